@@ -12,7 +12,7 @@
 static uint32_t hash_decision(const char *text)
 {
 	const char *arrow = strstr(text, " -> ");
-	char words[DIARY_TEXT_MAX];
+	char words[EVENT_RING_TEXT_MAX];
 	size_t len = 0;
 
 	for (text = arrow ? arrow : text; *text && len < sizeof(words); text++)
@@ -21,10 +21,10 @@ static uint32_t hash_decision(const char *text)
 	return crc32c(0, words, len);
 }
 
-static struct diary_line *new_line(const char *text)
+static struct event_ring_line *new_line(const char *text)
 {
-	size_t len = strnlen(text, DIARY_TEXT_MAX);
-	struct diary_line *line = xcalloc(1, sizeof(*line) + len + 1);
+	size_t len = strnlen(text, EVENT_RING_TEXT_MAX);
+	struct event_ring_line *line = xcalloc(1, sizeof(*line) + len + 1);
 
 	for (size_t i = 0; i < len; i++)
 		line->text[i] = text[i] >= ' ' && text[i] <= '~' ? text[i] : '?';
@@ -33,24 +33,24 @@ static struct diary_line *new_line(const char *text)
 	return line;
 }
 
-static void make_room(struct diary *diary, uint32_t decision)
+static void make_room(struct event_ring *event_ring, uint32_t decision)
 {
 	size_t n_alike = 0, oldest = 0;
 
-	for (size_t i = diary->n; i-- > 0;)
-		if (diary->lines[i]->decision == decision && ++n_alike == DIARY_ALIKE_MAX)
+	for (size_t i = event_ring->n; i-- > 0;)
+		if (event_ring->lines[i]->decision == decision && ++n_alike == EVENT_RING_ALIKE_MAX)
 			oldest = i;
-	if (n_alike < DIARY_ALIKE_MAX && diary->n < DIARY_LINES)
+	if (n_alike < EVENT_RING_ALIKE_MAX && event_ring->n < EVENT_RING_LINES)
 		return;
-	free(diary->lines[oldest]);
-	VEC_REMOVE(diary->lines, diary->n, oldest);
+	free(event_ring->lines[oldest]);
+	VEC_REMOVE(event_ring->lines, event_ring->n, oldest);
 }
 
-void diary_add(struct diary *diary, struct instant at, enum diary_level level, bool of_nodes,
-	       const char *text)
+void event_ring_add(struct event_ring *event_ring, struct instant at, enum event_ring_level level,
+		    bool of_nodes, const char *text)
 {
-	struct diary_line *last = diary->n ? diary->lines[diary->n - 1] : NULL;
-	struct diary_line *line = new_line(text);
+	struct event_ring_line *last = event_ring->n ? event_ring->lines[event_ring->n - 1] : NULL;
+	struct event_ring_line *line = new_line(text);
 
 	if (last && strcmp(last->text, line->text) == 0) {
 		last->at = at;
@@ -61,12 +61,12 @@ void diary_add(struct diary *diary, struct instant at, enum diary_level level, b
 	line->at = at;
 	line->level = level;
 	line->of_nodes = of_nodes;
-	make_room(diary, line->decision);
-	diary->lines[diary->n++] = line;
+	make_room(event_ring, line->decision);
+	event_ring->lines[event_ring->n++] = line;
 }
 
-void diary_done(struct diary *diary)
+void event_ring_done(struct event_ring *event_ring)
 {
-	while (diary->n > 0)
-		free(diary->lines[--diary->n]);
+	while (event_ring->n > 0)
+		free(event_ring->lines[--event_ring->n]);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The last lines of the log that are worth reading later: what `weftctl events` shows.
  *
- * log/ writes it, surveys and the page read it. Lines with one decision ("... -> restored") share a
+ * log/ writes it, queries and the page read it. Lines with one decision ("... -> restored") share a
  * quarter of the places, so a flood of them leaves the others alone. */
 #pragma once
 
@@ -11,32 +11,32 @@
 
 #include "base/instant.h"
 
-enum { DIARY_LINES = 256, DIARY_ALIKE_MAX = 64, DIARY_TEXT_MAX = 250 };
+enum { EVENT_RING_LINES = 256, EVENT_RING_ALIKE_MAX = 64, EVENT_RING_TEXT_MAX = 250 };
 
 /* The protocol's numbers. */
-enum diary_level {
-	DIARY_INFO,
-	DIARY_WARN,
-	DIARY_ERR,
-	DIARY_NEWS, /* of the cluster: every node has this line, so no survey asks for it */
-	DIARY_LEVELS,
+enum event_ring_level {
+	EVENT_RING_INFO,
+	EVENT_RING_WARN,
+	EVENT_RING_ERR,
+	EVENT_RING_NEWS, /* of the cluster: every node has this line, so no query asks for it */
+	EVENT_RING_LEVELS,
 };
 
-struct diary_line {
+struct event_ring_line {
 	struct instant at; /* by the boot clock; its last time */
 	uint32_t count;    /* in a row */
 	uint32_t decision; /* a hash */
-	enum diary_level level;
+	enum event_ring_level level;
 	bool of_nodes; /* it names no pod and no rule */
 	char text[];   /* plain ASCII */
 };
 
 /* Begins as { 0 }. */
-struct diary {
+struct event_ring {
 	size_t n;
-	struct diary_line *lines[DIARY_LINES]; /* owned; the oldest first */
+	struct event_ring_line *lines[EVENT_RING_LINES]; /* owned; the oldest first */
 };
 
-void diary_add(struct diary *diary, struct instant at, enum diary_level level, bool of_nodes,
-	       const char *text);
-void diary_done(struct diary *diary);
+void event_ring_add(struct event_ring *event_ring, struct instant at, enum event_ring_level level,
+		    bool of_nodes, const char *text);
+void event_ring_done(struct event_ring *event_ring);

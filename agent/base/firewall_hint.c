@@ -15,10 +15,10 @@ enum {
 
 struct command {
 	char *text;
-	size_t len; /* CURE_MAX or more: it does not fit */
-	const struct cure_chain *chain;
+	size_t len; /* HINT_MAX or more: it does not fit */
+	const struct hint_chain *chain;
 	const char *six; /* "6" or "", as in ip6tables */
-	char net[CURE_MAX];
+	char net[HINT_MAX];
 };
 
 static bool is_among(const char *word, const char *const *words)
@@ -36,16 +36,16 @@ static bool is_of_iptables(const char *table, const char *name)
 						"POSTROUTING", NULL });
 }
 
-enum cure_tool cure_tool_of(const char *family, const char *table, const char *name, bool met_ufw)
+enum hint_tool hint_tool_of(const char *family, const char *table, const char *name, bool met_ufw)
 {
 	if (strcmp(table, "firewalld") == 0)
-		return CURE_FIREWALLD;
+		return HINT_FIREWALLD;
 	if (strcmp(family, "inet") == 0 || !is_of_iptables(table, name))
-		return CURE_NFT;
-	return met_ufw ? CURE_UFW : CURE_IPTABLES;
+		return HINT_NFT;
+	return met_ufw ? HINT_UFW : HINT_IPTABLES;
 }
 
-bool cure_is_plain(const char *name)
+bool hint_is_plain(const char *name)
 {
 	size_t len = strspn(name, TEXT_ALNUM "_-.");
 
@@ -59,12 +59,12 @@ static unsigned bit_at(const uint8_t *ip, unsigned bit)
 	return ((unsigned)ip[bit / 8] >> (7 - bit % 8)) & 1u;
 }
 
-bool cure_net_widen(struct cure_net *net, const uint8_t *ip, size_t ip_len)
+bool hint_net_widen(struct hint_net *net, const uint8_t *ip, size_t ip_len)
 {
 	uint8_t bits = 0;
 
 	if (net->ip_len == 0 && (ip_len == 4 || ip_len == 16)) {
-		*net = (struct cure_net){ .ip_len = (uint8_t)ip_len,
+		*net = (struct hint_net){ .ip_len = (uint8_t)ip_len,
 					  .bits = (uint8_t)(ip_len * 8) };
 		memcpy(net->ip, ip, ip_len);
 	}
@@ -84,27 +84,27 @@ __attribute__((format(printf, 2, 3))) static void add_words(struct command *comm
 {
 	va_list args;
 
-	if (command->len >= CURE_MAX)
+	if (command->len >= HINT_MAX)
 		return;
 	va_start(args, format);
-	command->len += (size_t)vsnprintf(command->text + command->len, CURE_MAX - command->len,
+	command->len += (size_t)vsnprintf(command->text + command->len, HINT_MAX - command->len,
 					  format, args);
 	va_end(args);
 }
 
-static bool can_name_chain(const struct cure_chain *chain, bool six)
+static bool can_name_chain(const struct hint_chain *chain, bool six)
 {
-	if (chain->tool == CURE_IPTABLES || chain->tool == CURE_IPTABLES_LEGACY)
+	if (chain->tool == HINT_IPTABLES || chain->tool == HINT_IPTABLES_LEGACY)
 		return is_of_iptables(chain->table, chain->name);
-	if (chain->tool == CURE_NFT)
+	if (chain->tool == HINT_NFT)
 		return is_among(chain->family,
 				(const char *[]){ "inet", six ? "ip6" : "ip", NULL }) &&
-		       cure_is_plain(chain->table) && cure_is_plain(chain->name);
-	return chain->tool == CURE_UFW || chain->tool == CURE_FIREWALLD;
+		       hint_is_plain(chain->table) && hint_is_plain(chain->name);
+	return chain->tool == HINT_UFW || chain->tool == HINT_FIREWALLD;
 }
 
-static bool begin_command(struct command *command, char *text, const struct cure_chain *chain,
-			  const struct cure_net *net)
+static bool begin_command(struct command *command, char *text, const struct hint_chain *chain,
+			  const struct hint_net *net)
 {
 	struct command spelt = { .text = command->net };
 	uint8_t first[16] = { 0 };
@@ -125,19 +125,19 @@ static bool begin_command(struct command *command, char *text, const struct cure
 /* All that comes before a rule's conditions. */
 static void begin_rule(struct command *command)
 {
-	const struct cure_chain *chain = command->chain;
+	const struct hint_chain *chain = command->chain;
 
 	add_words(command, "%s", command->len ? " && " : "");
-	if (chain->tool == CURE_UFW) {
+	if (chain->tool == HINT_UFW) {
 		add_words(command, "ufw");
-	} else if (chain->tool == CURE_FIREWALLD) {
+	} else if (chain->tool == HINT_FIREWALLD) {
 		add_words(command, "firewall-cmd --permanent");
-	} else if (chain->tool == CURE_NFT) {
+	} else if (chain->tool == HINT_NFT) {
 		add_words(command, "nft insert rule %s %s %s ip%s", chain->family, chain->table,
 			  chain->name, command->six);
 	} else {
 		add_words(command, "ip%stables-%s", command->six,
-			  chain->tool == CURE_IPTABLES ? "nft" : "legacy");
+			  chain->tool == HINT_IPTABLES ? "nft" : "legacy");
 		if (strcmp(chain->table, "filter") != 0)
 			add_words(command, " -t %s", chain->table);
 		add_words(command, " -I %s", chain->name);
@@ -146,30 +146,30 @@ static void begin_rule(struct command *command)
 
 static bool end_command(struct command *command)
 {
-	if (command->len > 0 && command->chain->tool == CURE_FIREWALLD)
+	if (command->len > 0 && command->chain->tool == HINT_FIREWALLD)
 		add_words(command, " && firewall-cmd --reload");
-	if (command->len >= CURE_MAX)
+	if (command->len >= HINT_MAX)
 		command->text[0] = '\0';
 	return command->text[0] != '\0';
 }
 
-static void add_port_rule(struct command *command, const struct cure_port *port,
+static void add_port_rule(struct command *command, const struct hint_port *port,
 			  const char *protocol)
 {
-	enum cure_tool tool = command->chain->tool;
+	enum hint_tool tool = command->chain->tool;
 	const char *net = command->net;
 
 	begin_rule(command);
-	if (tool == CURE_UFW)
+	if (tool == HINT_UFW)
 		add_words(command, " prepend allow %s proto %s from %s to %s port %u",
 			  port->outbound ? "out" : "in", protocol, port->outbound ? "any" : net,
 			  port->outbound ? net : "any", port->number);
-	else if (tool == CURE_FIREWALLD) /* these quotes let the line be continued inside them */
+	else if (tool == HINT_FIREWALLD) /* these quotes let the line be continued inside them */
 		add_words(command,
 			  " --add-rich-rule=\"rule family=ipv%s source address=%s port port=%u "
 			  "protocol=%s accept\"",
 			  *command->six ? "6" : "4", net, port->number, protocol);
-	else if (tool == CURE_NFT)
+	else if (tool == HINT_NFT)
 		add_words(command, " %s %s %s dport %u accept", port->outbound ? "daddr" : "saddr",
 			  net, protocol, port->number);
 	else
@@ -177,14 +177,14 @@ static void add_port_rule(struct command *command, const struct cure_port *port,
 			  net, protocol, port->number);
 }
 
-bool cure_open_port(char ret[static CURE_MAX], const struct cure_chain *chain,
-		    const struct cure_port *port)
+bool hint_open_port(char ret[static HINT_MAX], const struct hint_chain *chain,
+		    const struct hint_port *port)
 {
 	struct command command;
 
 	/* firewalld filters outbound packets only by a policy object, whose name we lack. */
 	if (!begin_command(&command, ret, chain, &port->peers) || port->number == 0 ||
-	    (port->outbound && chain->tool == CURE_FIREWALLD))
+	    (port->outbound && chain->tool == HINT_FIREWALLD))
 		return false;
 	if (port->tcp)
 		add_port_rule(&command, port, "tcp");
@@ -194,19 +194,19 @@ bool cure_open_port(char ret[static CURE_MAX], const struct cure_chain *chain,
 }
 
 /* ufw and firewalld let answers pass by themselves. */
-bool cure_open_range(char ret[static CURE_MAX], const struct cure_chain *chain,
-		     const struct cure_net *range)
+bool hint_open_range(char ret[static HINT_MAX], const struct hint_chain *chain,
+		     const struct hint_net *range)
 {
 	struct command command;
 
 	if (!begin_command(&command, ret, chain, range))
 		return false;
 	begin_rule(&command);
-	if (chain->tool == CURE_UFW) {
+	if (chain->tool == HINT_UFW) {
 		add_words(&command, " route prepend allow from %s", command.net);
-	} else if (chain->tool == CURE_FIREWALLD) {
+	} else if (chain->tool == HINT_FIREWALLD) {
 		add_words(&command, " --zone=trusted --add-source=%s", command.net);
-	} else if (chain->tool == CURE_NFT) {
+	} else if (chain->tool == HINT_NFT) {
 		add_words(&command, " saddr %s accept", command.net);
 		begin_rule(&command);
 		add_words(&command, " daddr %s ct status confirmed,dnat accept", command.net);
@@ -221,16 +221,16 @@ bool cure_open_range(char ret[static CURE_MAX], const struct cure_chain *chain,
 }
 
 /* ufw and firewalld have no command for a rule before routing. */
-bool cure_open_device(char ret[static CURE_MAX], const struct cure_chain *chain,
-		      const struct cure_net *range, const char *device)
+bool hint_open_device(char ret[static HINT_MAX], const struct hint_chain *chain,
+		      const struct hint_net *range, const char *device)
 {
 	struct command command;
 
-	if (!begin_command(&command, ret, chain, range) || !cure_is_plain(device) ||
-	    chain->tool == CURE_UFW || chain->tool == CURE_FIREWALLD)
+	if (!begin_command(&command, ret, chain, range) || !hint_is_plain(device) ||
+	    chain->tool == HINT_UFW || chain->tool == HINT_FIREWALLD)
 		return false;
 	begin_rule(&command);
-	if (chain->tool == CURE_NFT)
+	if (chain->tool == HINT_NFT)
 		add_words(&command, " saddr %s iifname %s accept", command.net, device);
 	else
 		add_words(&command, " -i %s -s %s -j ACCEPT", device, command.net);

@@ -10,54 +10,54 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { CURE_MAX = 400 }; /* with the final 0 */
+enum { HINT_MAX = 400 }; /* with the final 0 */
 
 /* The program that manages a chain. Docker uses one of the two iptables. */
-enum cure_tool {
-	CURE_UNKNOWN,
-	CURE_NFT,
-	CURE_IPTABLES, /* iptables-nft */
-	CURE_IPTABLES_LEGACY,
-	CURE_UFW,
-	CURE_FIREWALLD,
-	CURE_TOOL_COUNT,
+enum hint_tool {
+	HINT_UNKNOWN,
+	HINT_NFT,
+	HINT_IPTABLES, /* iptables-nft */
+	HINT_IPTABLES_LEGACY,
+	HINT_UFW,
+	HINT_FIREWALLD,
+	HINT_TOOL_COUNT,
 };
 
 /* A chain with a hook, as nft names it: "ip", "filter", "INPUT". ufw and firewalld need no names,
  * and iptables no family. */
-struct cure_chain {
-	enum cure_tool tool;
+struct hint_chain {
+	enum hint_tool tool;
 	const char *family, *table, *name;
 };
 
-struct cure_net {
+struct hint_net {
 	uint8_t ip[16];       /* in network order; bits beyond the prefix are ignored */
 	uint8_t ip_len, bits; /* 4 or 16 bytes; the length of the prefix */
 };
 
-struct cure_port {
+struct hint_port {
 	bool outbound;
 	bool tcp, udp;
 	uint16_t number;       /* at the receiver */
-	struct cure_net peers; /* the senders; the receivers if outbound */
+	struct hint_net peers; /* the senders; the receivers if outbound */
 };
 
 /* For a chain of nftables. `met_ufw`: it jumps to a chain whose name begins with "ufw". */
-enum cure_tool cure_tool_of(const char *family, const char *table, const char *name, bool met_ufw);
+enum hint_tool hint_tool_of(const char *family, const char *table, const char *name, bool met_ufw);
 
 /* May this name of a table, chain or device stand in a command? */
-bool cure_is_plain(const char *name);
+bool hint_is_plain(const char *name);
 
 /* Widens the net just enough to hold this address, too; a zeroed net becomes the address. False,
  * and no change: the family differs, or the net would exceed a /16 (IPv6: a /48). */
-bool cure_net_widen(struct cure_net *net, const uint8_t *ip, size_t ip_len);
+bool hint_net_widen(struct hint_net *net, const uint8_t *ip, size_t ip_len);
 
 /* These three return false, and leave "", if no safe command is known. */
-bool cure_open_port(char ret[static CURE_MAX], const struct cure_chain *chain,
-		    const struct cure_port *port);
+bool hint_open_port(char ret[static HINT_MAX], const struct hint_chain *chain,
+		    const struct hint_port *port);
 /* Forwards packets from the range, and answers to it. Other hosts still cannot reach pods. */
-bool cure_open_range(char ret[static CURE_MAX], const struct cure_chain *chain,
-		     const struct cure_net *range);
+bool hint_open_range(char ret[static HINT_MAX], const struct hint_chain *chain,
+		     const struct hint_net *range);
 /* For a chain before routing: accepts packets from the range that enter by this device. */
-bool cure_open_device(char ret[static CURE_MAX], const struct cure_chain *chain,
-		      const struct cure_net *range, const char *device);
+bool hint_open_device(char ret[static HINT_MAX], const struct hint_chain *chain,
+		      const struct hint_net *range, const char *device);

@@ -103,7 +103,7 @@ extern const struct verb verb_attach;
 extern const struct verb verb_detach;
 extern const struct verb verb_leave;
 extern const struct verb verb_forget;
-extern const struct verb verb_keeper, verb_keeper_move, verb_keeper_take;
+extern const struct verb verb_leader, verb_leader_move, verb_leader_take;
 extern const struct verb verb_policy, verb_policy_list, verb_policy_load, verb_policy_explain;
 extern const struct verb verb_secret, verb_rotate_key, verb_weave;
 extern const struct verb verb_cluster_adopt;
@@ -119,7 +119,7 @@ enum {
 	CLIENT_SHOW_MS = 5000,     /* for a question */
 	CLIENT_TRACE_MS = 20000,   /* for a trace, which is slow by nature */
 	CLIENT_CHANGE_MS = 30000,  /* for a change, as for a CNI call */
-	CLIENT_SURVEY_MS = 100000, /* for one of 10,000 nodes, behind another */
+	CLIENT_QUERY_MS = 100000,  /* for one of 10,000 nodes, behind another */
 	CLIENT_ROTATE_MS = 300000, /* the agent gives up sooner, also with 10,000 peers */
 };
 
@@ -158,31 +158,30 @@ void client_answer_freep(Weft__Local__Answer **answer);
 
 /* What the verbs that ask all nodes share: status --all, events, ping and test. */
 
-enum { SURVEY_NAMES_SIZE = 1024, SURVEY_RTT_SIZE = 24 };
+enum { QUERY_NAMES_SIZE = 1024, QUERY_RTT_SIZE = 24 };
 
 /* The first of many names, n2 before n10. Begins as { 0 }. */
-struct survey_names {
+struct query_names {
 	size_t n;
 	const char *first[3]; /* borrowed */
 };
 
-/* As client_ask(); a non-NULL answer has its survey, with whole columns and this node first.
+/* As client_ask(); a non-NULL answer has its query, with whole columns and this node first.
  * `node` is the other end of a PATH, or NULL. */
-Weft__Local__Answer *survey_ask(const struct call *call, Weft__Local__SurveyAsk__Topic topic,
-				bool here, const char *node);
+Weft__Local__Answer *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
+			       bool here, const char *node);
 
-bool survey_is_down(const Weft__Local__SurveyNode *node);
+bool query_is_down(const Weft__Local__QueryNode *node);
 /* It has answered, and is not ready or names a fault of its own. */
-bool survey_is_broken(const Weft__Local__SurveyNode *node);
+bool query_is_broken(const Weft__Local__QueryNode *node);
 /* The nodes that have not answered, and are not known to be down. */
-struct survey_names survey_silent(const Weft__Local__Survey *survey);
+struct query_names query_silent(const Weft__Local__Query *query);
 /* "0.21 ms", "38 ms". Returns text. */
-const char *survey_rtt(char text[static SURVEY_RTT_SIZE], uint32_t rtt_us);
+const char *query_rtt(char text[static QUERY_RTT_SIZE], uint32_t rtt_us);
 
-void survey_names_add(struct survey_names *names, const char *name);
+void query_names_add(struct query_names *names, const char *name);
 /* "n1, n2 and n3", "n1, n2, n3 and 40 more". Returns text. */
-const char *survey_names_text(char text[static SURVEY_NAMES_SIZE],
-			      const struct survey_names *names);
+const char *query_names_text(char text[static QUERY_NAMES_SIZE], const struct query_names *names);
 
 /* ---- policy.c */
 

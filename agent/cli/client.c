@@ -80,7 +80,7 @@ static void explain_no_answer(enum talk_end end, const struct talk *talk, int er
 
 static void say_outcome_unknown(const Weft__Local__Request *request)
 {
-	const char *verb = request->what_case == WEFT__LOCAL__REQUEST__WHAT_KEEPER   ? "keeper"
+	const char *verb = request->what_case == WEFT__LOCAL__REQUEST__WHAT_LEADER   ? "leader"
 			   : request->what_case == WEFT__LOCAL__REQUEST__WHAT_FORGET ? "peers"
 										     : "status";
 
@@ -95,21 +95,21 @@ void client_answer_freep(Weft__Local__Answer **answer)
 	weft__local__answer__free_unpacked(*answer, NULL);
 }
 
-static bool has_whole_columns(const Weft__Local__Survey *survey)
+static bool has_whole_columns(const Weft__Local__Query *query)
 {
-	for (size_t i = 0; i < survey->n_nodes; i++) {
-		const Weft__Local__SurveyNode *node = survey->nodes[i];
+	for (size_t i = 0; i < query->n_nodes; i++) {
+		const Weft__Local__QueryNode *node = query->nodes[i];
 		size_t n = node->n_path_peer;
 
 		if (node->n_path_state != n || node->n_path_size != n || node->n_path_rtt_us != n ||
 		    node->n_path_unsettled != n)
 			return false;
 		while (n-- > 0)
-			if (node->path_peer[n] >= survey->n_nodes ||
-			    (unsigned)node->path_state[n] > SURVEY_PATH_WHOLE)
+			if (node->path_peer[n] >= query->n_nodes ||
+			    (unsigned)node->path_state[n] > QUERY_PATH_WHOLE)
 				return false;
 	}
-	return survey->n_nodes > 0;
+	return query->n_nodes > 0;
 }
 
 /* Protobuf lets any part of a message be absent. The verbs rely on this check. */
@@ -126,8 +126,8 @@ static bool is_complete(const Weft__Local__Request *request, const Weft__Local__
 		return flow && flow->from && flow->to && flow->egress && flow->ingress;
 	case WEFT__LOCAL__REQUEST__WHAT_TRACE:
 		return answer->trace && answer->trace->from && answer->trace->to;
-	case WEFT__LOCAL__REQUEST__WHAT_SURVEY:
-		return answer->survey && has_whole_columns(answer->survey);
+	case WEFT__LOCAL__REQUEST__WHAT_QUERY:
+		return answer->query && has_whole_columns(answer->query);
 	default:
 		return true;
 	}
@@ -137,7 +137,7 @@ static Weft__Local__Answer *send_request(const struct call *call,
 					 const Weft__Local__Request *request, const int *fds,
 					 size_t n_fds, int total_ms)
 {
-	bool is_long = total_ms == CLIENT_TRACE_MS || total_ms >= CLIENT_SURVEY_MS;
+	bool is_long = total_ms == CLIENT_TRACE_MS || total_ms >= CLIENT_QUERY_MS;
 	bool reached = false;
 	/* People can see that the agent is away, and decide how long to wait. */
 	struct talk talk = {
@@ -286,11 +286,11 @@ bool client_agrees(const char *question)
 
 /* ---- asking all nodes */
 
-Weft__Local__Answer *survey_ask(const struct call *call, Weft__Local__SurveyAsk__Topic topic,
-				bool here, const char *node)
+Weft__Local__Answer *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
+			       bool here, const char *node)
 {
-	Weft__Local__SurveyAsk ask = WEFT__LOCAL__SURVEY_ASK__INIT;
-	/* A survey is slow by nature, so a quick question shows first whether the agent hangs. */
+	Weft__Local__QueryAsk ask = WEFT__LOCAL__QUERY_ASK__INIT;
+	/* A query is slow by nature, so a quick question shows first whether the agent hangs. */
 	_cleanup_(client_answer_freep) Weft__Local__Answer *alive = client_ask_status(call, 0);
 
 	if (!alive)
@@ -299,39 +299,39 @@ Weft__Local__Answer *survey_ask(const struct call *call, Weft__Local__SurveyAsk_
 	ask.here = here;
 	if (node)
 		ask.node = (char *)(uintptr_t)node;
-	return client_ask(call, REQUEST(SURVEY, .survey = &ask), CLIENT_SURVEY_MS);
+	return client_ask(call, REQUEST(QUERY, .query = &ask), CLIENT_QUERY_MS);
 }
 
-bool survey_is_down(const Weft__Local__SurveyNode *node)
+bool query_is_down(const Weft__Local__QueryNode *node)
 {
 	return !node->answered && node->liveness == LIVENESS_DOWN;
 }
 
-bool survey_is_broken(const Weft__Local__SurveyNode *node)
+bool query_is_broken(const Weft__Local__QueryNode *node)
 {
 	return node->answered && (*node->fault || node->state != AGENT_IS_READY);
 }
 
-struct survey_names survey_silent(const Weft__Local__Survey *survey)
+struct query_names query_silent(const Weft__Local__Query *query)
 {
-	struct survey_names names = { 0 };
+	struct query_names names = { 0 };
 
-	for (size_t i = 0; i < survey->n_nodes; i++)
-		if (!survey->nodes[i]->answered && !survey_is_down(survey->nodes[i]))
-			survey_names_add(&names, survey->nodes[i]->name);
+	for (size_t i = 0; i < query->n_nodes; i++)
+		if (!query->nodes[i]->answered && !query_is_down(query->nodes[i]))
+			query_names_add(&names, query->nodes[i]->name);
 	return names;
 }
 
-const char *survey_rtt(char text[static SURVEY_RTT_SIZE], uint32_t rtt_us)
+const char *query_rtt(char text[static QUERY_RTT_SIZE], uint32_t rtt_us)
 {
 	if (rtt_us < 10000)
-		snprintf(text, SURVEY_RTT_SIZE, "%u.%02u ms", rtt_us / 1000, rtt_us % 1000 / 10);
+		snprintf(text, QUERY_RTT_SIZE, "%u.%02u ms", rtt_us / 1000, rtt_us % 1000 / 10);
 	else
-		snprintf(text, SURVEY_RTT_SIZE, "%u ms", rtt_us / 1000);
+		snprintf(text, QUERY_RTT_SIZE, "%u ms", rtt_us / 1000);
 	return text;
 }
 
-void survey_names_add(struct survey_names *names, const char *name)
+void query_names_add(struct query_names *names, const char *name)
 {
 	for (size_t i = 0; i <= names->n && i < sizeof(names->first) / sizeof(*names->first); i++)
 		if (i == names->n || strverscmp(name, names->first[i]) < 0) {
@@ -343,18 +343,18 @@ void survey_names_add(struct survey_names *names, const char *name)
 	names->n++;
 }
 
-const char *survey_names_text(char text[static SURVEY_NAMES_SIZE], const struct survey_names *names)
+const char *query_names_text(char text[static QUERY_NAMES_SIZE], const struct query_names *names)
 {
 	const char *const *first = names->first;
 
 	if (names->n <= 1)
-		snprintf(text, SURVEY_NAMES_SIZE, "%s", names->n ? first[0] : "no node");
+		snprintf(text, QUERY_NAMES_SIZE, "%s", names->n ? first[0] : "no node");
 	else if (names->n == 2)
-		snprintf(text, SURVEY_NAMES_SIZE, "%s and %s", first[0], first[1]);
+		snprintf(text, QUERY_NAMES_SIZE, "%s and %s", first[0], first[1]);
 	else if (names->n == 3)
-		snprintf(text, SURVEY_NAMES_SIZE, "%s, %s and %s", first[0], first[1], first[2]);
+		snprintf(text, QUERY_NAMES_SIZE, "%s, %s and %s", first[0], first[1], first[2]);
 	else
-		snprintf(text, SURVEY_NAMES_SIZE, "%s, %s, %s and %zu more", first[0], first[1],
+		snprintf(text, QUERY_NAMES_SIZE, "%s, %s, %s and %zu more", first[0], first[1],
 			 first[2], names->n - 3);
 	return text;
 }

@@ -20,7 +20,7 @@ struct lines {
 	size_t n, cap;
 	struct line *items; /* owned; the oldest first */
 	int64_t now_ms;     /* by this machine's clock: nodes send ages, so theirs do not matter */
-	struct survey_names cut, absent;
+	struct query_names cut, absent;
 };
 
 static int line_order(const void *a, const void *b)
@@ -32,20 +32,20 @@ static int line_order(const void *a, const void *b)
 	return left->order > right->order ? -1 : left->order < right->order;
 }
 
-static struct lines merge_events(const Weft__Local__Survey *survey, uint64_t max_age_ms)
+static struct lines merge_events(const Weft__Local__Query *query, uint64_t max_age_ms)
 {
 	struct lines lines = { 0 };
 	struct timespec now;
 
 	clock_gettime(CLOCK_REALTIME, &now);
 	lines.now_ms = (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-	for (size_t i = 0; i < survey->n_nodes; i++) {
-		const Weft__Local__SurveyNode *node = survey->nodes[i];
+	for (size_t i = 0; i < query->n_nodes; i++) {
+		const Weft__Local__QueryNode *node = query->nodes[i];
 
 		if (!node->answered)
-			survey_names_add(&lines.absent, node->name);
+			query_names_add(&lines.absent, node->name);
 		if (node->more_events_age_ms && node->more_events_age_ms <= max_age_ms)
-			survey_names_add(&lines.cut, node->name);
+			query_names_add(&lines.cut, node->name);
 		for (size_t e = 0; e < node->n_events; e++) {
 			if (node->events[e]->age_ms > max_age_ms)
 				continue;
@@ -106,7 +106,7 @@ static void print_event(const struct lines *lines, const struct line *line, int 
 static void print_events(const struct lines *lines, bool all)
 {
 	struct tm day = local_time_of(lines->now_ms);
-	char names[SURVEY_NAMES_SIZE];
+	char names[QUERY_NAMES_SIZE];
 	size_t width = 0;
 
 	for (size_t i = 0; all && i < lines->n; i++)
@@ -119,13 +119,13 @@ static void print_events(const struct lines *lines, bool all)
 	if (lines->cut.n)
 		show_wrapped("note: ", "",
 			     "%s sent only the newest events: run 'weftctl events' there",
-			     survey_names_text(names, &lines->cut));
+			     query_names_text(names, &lines->cut));
 	if (lines->absent.n)
 		show_wrapped("note: ", "", "%s did not answer",
-			     survey_names_text(names, &lines->absent));
+			     query_names_text(names, &lines->absent));
 }
 
-static void print_json(const struct lines *lines, const Weft__Local__Survey *survey,
+static void print_json(const struct lines *lines, const Weft__Local__Query *query,
 		       uint64_t max_age_ms)
 {
 	cJSON *json = cJSON_CreateObject(), *events = cJSON_AddArrayToObject(json, "events");
@@ -141,8 +141,8 @@ static void print_json(const struct lines *lines, const Weft__Local__Survey *sur
 		json_text(item, "node", line->node);
 		cJSON_AddItemToArray(events, item);
 	}
-	for (size_t i = 0; i < survey->n_nodes; i++) {
-		const Weft__Local__SurveyNode *node = survey->nodes[i];
+	for (size_t i = 0; i < query->n_nodes; i++) {
+		const Weft__Local__QueryNode *node = query->nodes[i];
 
 		if (!node->answered)
 			cJSON_AddItemToArray(absent, cJSON_CreateString(node->name));
@@ -155,16 +155,16 @@ static void print_json(const struct lines *lines, const Weft__Local__Survey *sur
 static enum exit_status run_events(const struct call *call)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-		survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__EVENTS, !call->all, NULL);
+		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS, !call->all, NULL);
 	uint64_t max_age_ms = call->given & VERB_SINCE ? call->since_s * UINT64_C(1000)
 						       : UINT64_MAX;
 	struct lines lines;
 
 	if (!answer)
 		return EXIT_FAILED;
-	lines = merge_events(answer->survey, max_age_ms);
+	lines = merge_events(answer->query, max_age_ms);
 	if (call->json)
-		print_json(&lines, answer->survey, max_age_ms);
+		print_json(&lines, answer->query, max_age_ms);
 	else
 		print_events(&lines, call->all);
 	free(lines.items);

@@ -237,7 +237,7 @@ static const char *const states[] = {
 };
 
 static const char *const reasons[EVIDENCE_COUNT] = {
-	[EVIDENCE_GRANTED] = "its owner asked the keeper for a block",
+	[EVIDENCE_GRANTED] = "its owner asked the leader for a block",
 	[EVIDENCE_INHERITED] = "the same node came back with a new identity",
 	[EVIDENCE_HELD] = "its owner came back with pods that live in this block",
 	[EVIDENCE_RELEASED] = "its last owner released it",
@@ -407,11 +407,11 @@ static bool is_larger(const char *range, const char *old)
 
 static bool may_grow(const struct call *call, const Weft__Local__Status *status)
 {
-	if (!status->is_keeper) {
+	if (!status->is_leader) {
 		fprintf(stderr,
-			"weftctl: only the keeper can change the range\n  next: run 'weftctl "
+			"weftctl: only the leader can change the range\n  next: run 'weftctl "
 			"range %s' on %s\n",
-			call->arg, *status->keeper ? status->keeper : "the keeper");
+			call->arg, *status->leader ? status->leader : "the leader");
 		return false;
 	}
 	if (call->yes || !is_larger(call->arg, status->range))
@@ -443,9 +443,9 @@ const struct verb verb_range = {
 	.arg = "PREFIX",
 	.options = VERB_YES,
 	.summary = "enlarge the range of the pods' addresses",
-	.help = "Run it on the keeper; pods keep their addresses and their traffic. PREFIX begins\n"
+	.help = "Run it on the leader; pods keep their addresses and their traffic. PREFIX begins\n"
 		"at the same address as the old range, and is a /12 at most. Weft checks it\n"
-		"against all nodes' addresses and the keeper's routes. Widen firewall rules and\n"
+		"against all nodes' addresses and the leader's routes. Widen firewall rules and\n"
 		"kube-proxy's clusterCIDR first. A pod whose default route belongs to another\n"
 		"network keeps its route to the old range: recreate it.\n\n"
 		"  --yes  do not ask\n",

@@ -18,9 +18,9 @@ static void print_text(const Weft__Local__Status *status)
 	char age[SHOW_AGE_SIZE];
 
 	if (status->ledger_version == 0) {
-		show_paragraph("keeper", "not known: the ledger has not arrived here");
+		show_paragraph("leader", "not known: the ledger has not arrived here");
 	} else {
-		show_paragraph("keeper", "%s (%s)", status->keeper, status->keeper_path);
+		show_paragraph("leader", "%s (%s)", status->leader, status->leader_path);
 		show_paragraph("state", "%s%s%s", leader_state_name(keeping->state),
 			       keeping->missing_ms ? " for " : "",
 			       keeping->missing_ms ? show_age(age, keeping->missing_ms) : "");
@@ -37,28 +37,28 @@ static void print_json(const Weft__Local__Status *status)
 	const Weft__Local__Keeping *keeping = keeping_of(status);
 	cJSON *json = json_of(&keeping->base);
 
-	json_text(json, "keeper", status->keeper);
-	cJSON_AddBoolToObject(json, "is_keeper", status->is_keeper);
+	json_text(json, "leader", status->leader);
+	cJSON_AddBoolToObject(json, "is_leader", status->is_leader);
 	json_u64(json, "ledger_version", status->ledger_version);
 	json_end(json);
 }
 
-static enum exit_status run_keeper(const struct call *call)
+static enum exit_status run_leader(const struct call *call)
 {
 	return client_show_status(call, 0, print_text, print_json);
 }
 
-static bool ask_change(const struct call *call, Weft__Local__KeeperChange *change)
+static bool ask_change(const struct call *call, Weft__Local__LeaderChange *change)
 {
-	return client_change(call, REQUEST(KEEPER, .keeper = change));
+	return client_change(call, REQUEST(LEADER, .leader = change));
 }
 
 static enum exit_status run_move(const struct call *call)
 {
-	Weft__Local__KeeperChange change = WEFT__LOCAL__KEEPER_CHANGE__INIT;
+	Weft__Local__LeaderChange change = WEFT__LOCAL__LEADER_CHANGE__INIT;
 
-	change.heir = (char *)(uintptr_t)call->arg;
-	return ask_change(call, &change) ? run_keeper(call) : EXIT_FAILED;
+	change.successor = (char *)(uintptr_t)call->arg;
+	return ask_change(call, &change) ? run_leader(call) : EXIT_FAILED;
 }
 
 static bool operator_agrees(const struct call *call)
@@ -67,16 +67,16 @@ static bool operator_agrees(const struct call *call)
 
 	if (!answer)
 		return false;
-	if (answer->status->is_keeper) {
-		fputs("This node is the keeper already. Go on only if 'weftctl status' says so.\n"
+	if (answer->status->is_leader) {
+		fputs("This node is the leader already. Go on only if 'weftctl status' says so.\n"
 		      "In 10 s it begins a new term, and gives up versions that no node shows.\n"
 		      "If it is a copy of a machine that runs, addresses can be given twice.\n",
 		      stderr);
 		return client_agrees("Begin a new term?");
 	}
 	fprintf(stderr,
-		"In 10 s this node becomes the keeper, with the newest ledger that it can get.\n"
-		"Make sure that the old keeper%s is off.\n"
+		"In 10 s this node becomes the leader, with the newest ledger that it can get.\n"
+		"Make sure that the old leader%s is off.\n"
 		"If it is only cut off, there are two ledgers, and addresses can be given twice.\n"
 		"When both sides meet, the smaller one loses its new blocks, and their pods\n"
 		"may lose their network.\n",
@@ -86,7 +86,7 @@ static bool operator_agrees(const struct call *call)
 
 static enum exit_status run_take(const struct call *call)
 {
-	Weft__Local__KeeperChange change = WEFT__LOCAL__KEEPER_CHANGE__INIT;
+	Weft__Local__LeaderChange change = WEFT__LOCAL__LEADER_CHANGE__INIT;
 
 	change.take = change.dry_run = true;
 	change.n_without = call->without.n;
@@ -94,38 +94,38 @@ static enum exit_status run_take(const struct call *call)
 	if (!call->yes && !(ask_change(call, &change) && operator_agrees(call)))
 		return EXIT_FAILED;
 	change.dry_run = false;
-	return ask_change(call, &change) ? run_keeper(call) : EXIT_FAILED;
+	return ask_change(call, &change) ? run_leader(call) : EXIT_FAILED;
 }
 
-const struct verb verb_keeper = {
-	.name = "keeper",
+const struct verb verb_leader = {
+	.name = "leader",
 	.summary = "show which node keeps the ledger",
-	.help = "The keeper writes the ledger, which says which node owns which addresses.\n"
+	.help = "The leader writes the ledger, which says which node owns which addresses.\n"
 		"While it is missing, no node gets a new block; owned blocks keep serving.\n"
-		"See also 'weftctl help keeper move' and 'weftctl help keeper take'.\n",
-	.run = run_keeper,
+		"See also 'weftctl help leader move' and 'weftctl help leader take'.\n",
+	.run = run_leader,
 };
 
-const struct verb verb_keeper_move = {
-	.name = "keeper move",
+const struct verb verb_leader_move = {
+	.name = "leader move",
 	.arg = "NODE",
 	.summary = "hand the ledger over to another node",
-	.help = "Run it on the keeper. NODE is asked first. No pod notices the move.\n"
-		"'weftctl leave' on the keeper does this by itself.\n"
-		"With 'store:kubernetes' for NODE, on a keeper that is a Kubernetes node, the\n"
-		"ledger moves into the API server for good; its keeper then changes by itself.\n",
+	.help = "Run it on the leader. NODE is asked first. No pod notices the move.\n"
+		"'weftctl leave' on the leader does this by itself.\n"
+		"With 'store:kubernetes' for NODE, on a leader that is a Kubernetes node, the\n"
+		"ledger moves into the API server for good; its leader then changes by itself.\n",
 	.run = run_move,
 };
 
-const struct verb verb_keeper_take = {
-	.name = "keeper take",
+const struct verb verb_leader_take = {
+	.name = "leader take",
 	.options = VERB_YES | VERB_WITHOUT,
-	.summary = "replace a keeper that is gone for good",
-	.help = "Run it on one node, which becomes the keeper. It is refused unless the keeper\n"
+	.summary = "replace a leader that is gone for good",
+	.help = "Run it on one node, which becomes the leader. It is refused unless the leader\n"
 		"has been missing for 10 minutes, and more than half of the remaining nodes are\n"
 		"alive. After a power cut the ledger comes from their backups: start all first.\n"
-		"Afterwards 'weftctl forget NODE' frees the old keeper's blocks.\n"
-		"On the keeper itself it continues with the newest ledger that can be found.\n\n"
+		"Afterwards 'weftctl forget NODE' frees the old leader's blocks.\n"
+		"On the leader itself it continues with the newest ledger that can be found.\n\n"
 		"  --without NODE  this node is off and does not count; may be repeated\n"
 		"  --yes           do not ask\n",
 	.run = run_take,

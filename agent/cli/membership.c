@@ -25,8 +25,8 @@ static bool confirm_leave(const struct call *call)
 		"Its name becomes free at once, its blocks after half a minute.\n"
 		"No pod can start here until weftd is restarted and joins again.\n",
 		status->name, status->blocks_own, status->blocks_own == 1 ? "" : "s");
-	if (status->is_keeper)
-		fprintf(stderr, "It is the keeper: another node must take over the ledger.\n");
+	if (status->is_leader)
+		fprintf(stderr, "It is the leader: another node must take over the ledger.\n");
 	return client_agrees("Leave the cluster?");
 }
 
@@ -69,22 +69,22 @@ const struct verb verb_leave = {
 static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
 					  const Weft__Local__Status *status)
 {
-	if (strcmp(name, status->keeper) == 0) {
+	if (strcmp(name, status->leader) == 0) {
 		bool shared = status->keeping && status->keeping->store == LEDGER_IN_KUBERNETES;
 
 		fprintf(stderr,
-			"weftctl: %s is the keeper, which cannot be forgotten\n  next: %s\n", name,
-			shared ? "stop its agent, and wait until 'weftctl keeper' names another"
-			       : "run 'weftctl keeper move' there; if it is gone for good, run\n"
-				 "        'weftctl keeper take' on another node");
+			"weftctl: %s is the leader, which cannot be forgotten\n  next: %s\n", name,
+			shared ? "stop its agent, and wait until 'weftctl leader' names another"
+			       : "run 'weftctl leader move' there; if it is gone for good, run\n"
+				 "        'weftctl leader take' on another node");
 		return NULL;
 	}
-	if (!status->is_keeper) {
+	if (!status->is_leader) {
 		fprintf(stderr,
-			"weftctl: only the keeper can forget a node\n  next: run 'weftctl "
+			"weftctl: only the leader can forget a node\n  next: run 'weftctl "
 			"forget %s%s' on %s\n",
 			name, stolen ? " --stolen" : "",
-			*status->keeper ? status->keeper : "the keeper");
+			*status->leader ? status->leader : "the leader");
 		return NULL;
 	}
 	for (size_t i = 0; i < status->n_peers; i++)
@@ -143,7 +143,7 @@ const struct verb verb_forget = {
 	.arg = "NODE",
 	.options = VERB_YES | VERB_STOLEN,
 	.summary = "free the name and the blocks of a node that is gone",
-	.help = "For a machine that is off for good, or was reinstalled. Run it on the keeper.\n"
+	.help = "For a machine that is off for good, or was reinstalled. Run it on the leader.\n"
 		"The name becomes free at once, the blocks after 10 minutes; 'weftctl peers'\n"
 		"shows the node as \"left\". Make sure that no pod runs there: a node that is\n"
 		"only cut off goes on using its addresses. If its agent comes back, it joins\n"
@@ -165,8 +165,8 @@ static bool confirm_adopt(const Weft__Local__Status *status)
 		"network and must restart; they will be named. No pod here reaches the old\n"
 		"cluster's nodes until those have moved too.\n",
 		status->name, status->n_pods, status->n_pods == 1 ? "" : "s");
-	if (status->is_keeper)
-		fprintf(stderr, "This node is the keeper: the old cluster's ledger is deleted.\n");
+	if (status->is_leader)
+		fprintf(stderr, "This node is the leader: the old cluster's ledger is deleted.\n");
 	return client_agrees("Move this node?");
 }
 
@@ -236,7 +236,7 @@ const struct verb verb_cluster_adopt = {
 	.options = VERB_YES,
 	.summary = "move this node into another cluster",
 	.help = "For two clusters that were meant to be one. Run it on each node of the younger\n"
-		"one, its keeper last; 'weftctl status' shows the other's UUID. Both need the\n"
+		"one, its leader last; 'weftctl status' shows the other's UUID. Both need the\n"
 		"same secret, range and ports, and a --peer of this node must be in the other.\n"
 		"It names the pods that must restart, and may be repeated.\n\n"
 		"  --yes  do not ask\n",

@@ -25,7 +25,7 @@ enum { PLAN_ITEMS_MAX = 6 };
 
 struct migrate_facts {
 	const Weft__Local__Status *status;
-	const Weft__Local__Survey *survey;
+	const Weft__Local__Query *query;
 	struct doctor_migration here;
 	bool accepted; /* the operator has read the cautions */
 };
@@ -50,53 +50,53 @@ struct plan {
 
 /* The nodes that have answered, by what they are. */
 struct census {
-	struct survey_names unfit; /* also those that have not */
-	struct survey_names due, without_weave, blocked;
+	struct query_names unfit; /* also those that have not */
+	struct query_names due, without_weave, blocked;
 	size_t n_begun, n_with_weave;
-	const Weft__Local__SurveyNode *next;
+	const Weft__Local__QueryNode *next;
 };
 
-static bool migrate_is_known(const Weft__Local__SurveyNode *node)
+static bool migrate_is_known(const Weft__Local__QueryNode *node)
 {
 	return node->answered && node->weave_stage != MIGRATION_UNKNOWN &&
 	       node->weave_stage < MIGRATION_STAGES;
 }
 
 /* Weave has pods there, or may get the new ones. */
-static bool migrate_is_due(const Weft__Local__SurveyNode *node)
+static bool migrate_is_due(const Weft__Local__QueryNode *node)
 {
 	return node->weave_stage == MIGRATION_WEAVE || node->weave_stage == MIGRATION_BLOCKED ||
 	       node->weave_pods > 0;
 }
 
 /* A node that is half moved comes first. Every node must name the same one. */
-static bool comes_before(const Weft__Local__SurveyNode *a, const Weft__Local__SurveyNode *b)
+static bool comes_before(const Weft__Local__QueryNode *a, const Weft__Local__QueryNode *b)
 {
 	if (a->weave_stage != b->weave_stage)
 		return a->weave_stage == MIGRATION_SWITCHED;
 	return strverscmp(a->name, b->name) < 0;
 }
 
-static struct census count_nodes(const Weft__Local__Survey *survey)
+static struct census count_nodes(const Weft__Local__Query *query)
 {
 	struct census census = { 0 };
 
-	for (size_t i = 0; i < survey->n_nodes; i++) {
-		const Weft__Local__SurveyNode *node = survey->nodes[i];
+	for (size_t i = 0; i < query->n_nodes; i++) {
+		const Weft__Local__QueryNode *node = query->nodes[i];
 
-		if (!migrate_is_known(node) || survey_is_broken(node))
-			survey_names_add(&census.unfit, node->name);
+		if (!migrate_is_known(node) || query_is_broken(node))
+			query_names_add(&census.unfit, node->name);
 		if (!migrate_is_known(node))
 			continue;
 		census.n_begun += node->weave_stage == MIGRATION_SWITCHED;
 		census.n_with_weave += node->weave_stage != MIGRATION_NONE;
 		if (node->weave_stage == MIGRATION_NONE)
-			survey_names_add(&census.without_weave, node->name);
+			query_names_add(&census.without_weave, node->name);
 		if (node->weave_stage == MIGRATION_BLOCKED)
-			survey_names_add(&census.blocked, node->name);
+			query_names_add(&census.blocked, node->name);
 		if (!migrate_is_due(node))
 			continue;
-		survey_names_add(&census.due, node->name);
+		query_names_add(&census.due, node->name);
 		if (!census.next || comes_before(node, census.next))
 			census.next = node;
 	}
@@ -114,7 +114,7 @@ static void add_cautions(const struct migrate_facts *facts, const struct census 
 	const Weft__Local__Enforcing *enforcing = facts->status->enforcing;
 	uint32_t policies = enforcing ? enforcing->policies : 0;
 	uint32_t rule = facts->status->encryption ? facts->status->encryption->rule : ENCRYPT_OFF;
-	char names[SURVEY_NAMES_SIZE];
+	char names[QUERY_NAMES_SIZE];
 
 	if (policies)
 		plan->cautions[plan->n_cautions++] = SAY(
@@ -130,7 +130,7 @@ static void add_cautions(const struct migrate_facts *facts, const struct census 
 	if (census->without_weave.n)
 		plan->cautions[plan->n_cautions++] =
 			SAY("Weave Net is missing on %s: pods there do not reach Weave's pods",
-			    survey_names_text(names, &census->without_weave));
+			    query_names_text(names, &census->without_weave));
 }
 
 /* Why no node may move now; or NULL. Pods cross between the networks on their own node, so every
@@ -139,11 +139,11 @@ static const char *find_obstacle(const struct migrate_facts *facts, const struct
 				 struct arena *arena)
 {
 	const Weft__Local__Status *status = facts->status;
-	char names[SURVEY_NAMES_SIZE];
+	char names[QUERY_NAMES_SIZE];
 
 	if (census->unfit.n)
 		return SAY("Weft is silent, not ready or broken on %s",
-			   survey_names_text(names, &census->unfit));
+			   query_names_text(names, &census->unfit));
 	if (status->n_faults)
 		return status->faults[0]->what;
 	for (size_t i = 0; i < status->n_warnings; i++)
@@ -169,18 +169,18 @@ static bool plan_repair(const struct migrate_facts *facts, const struct census *
 			struct plan *plan, struct arena *arena)
 {
 	const struct doctor_migration *here = &facts->here;
-	char names[SURVEY_NAMES_SIZE];
+	char names[QUERY_NAMES_SIZE];
 
 	plan->step = PLAN_REPAIR;
 	plan->where = "this node";
 	plan->what = find_obstacle(facts, census, arena);
 	if (plan->what) {
 		add_command(plan, "weftctl status --all");
-	} else if (facts->survey->nodes[0]->weave_stage == MIGRATION_BLOCKED ||
+	} else if (facts->query->nodes[0]->weave_stage == MIGRATION_BLOCKED ||
 		   (census->next && here->first)) {
 		plan->what = migrate_why_not_weft(here, arena);
 	} else if (census->blocked.n) {
-		plan->where = SAY("%s", survey_names_text(names, &census->blocked));
+		plan->where = SAY("%s", query_names_text(names, &census->blocked));
 		plan->what = SAY(
 			"Weft cannot choose the network of new pods on %s; the command says why",
 			plan->where);
@@ -205,7 +205,7 @@ static bool plan_repair(const struct migrate_facts *facts, const struct census *
 static void plan_move(const struct migrate_facts *facts, const struct census *census,
 		      struct plan *plan, struct arena *arena)
 {
-	const char *name = cure_is_plain(census->next->name) ? census->next->name : "NODE";
+	const char *name = hint_is_plain(census->next->name) ? census->next->name : "NODE";
 	const char *verb = facts->accepted ? "weftctl migrate switch --yes"
 					   : "weftctl migrate switch";
 	bool switched = census->next->weave_stage == MIGRATION_SWITCHED;
@@ -265,13 +265,13 @@ static void plan_remove(const struct migrate_facts *facts, struct plan *plan)
 /* Its texts are in the arena, or borrowed from the facts. */
 static struct plan migrate_plan(const struct migrate_facts *facts, struct arena *arena)
 {
-	struct census census = count_nodes(facts->survey);
+	struct census census = count_nodes(facts->query);
 	const struct finding *proxy = &facts->here.proxy;
 	struct plan plan = { 0 };
 
-	for (size_t i = 0; i < facts->survey->n_nodes; i++)
-		plan.n_moved += migrate_is_known(facts->survey->nodes[i]) &&
-				!migrate_is_due(facts->survey->nodes[i]);
+	for (size_t i = 0; i < facts->query->n_nodes; i++)
+		plan.n_moved += migrate_is_known(facts->query->nodes[i]) &&
+				!migrate_is_due(facts->query->nodes[i]);
 	if (census.next)
 		add_cautions(facts, &census, &plan, arena);
 	if (plan_repair(facts, &census, &plan, arena))
@@ -304,8 +304,8 @@ static struct plan migrate_plan(const struct migrate_facts *facts, struct arena 
 enum { ROWS_MAX = 10 };
 
 struct move {
-	Weft__Local__Answer *status, *survey; /* owned */
-	struct doctor_report report;          /* its arena has all texts */
+	Weft__Local__Answer *status, *query; /* owned */
+	struct doctor_report report;         /* its arena has all texts */
 	struct migrate_facts facts;
 	struct plan plan;
 };
@@ -313,7 +313,7 @@ struct move {
 static void move_done(struct move *move)
 {
 	client_answer_freep(&move->status);
-	client_answer_freep(&move->survey);
+	client_answer_freep(&move->query);
 	if (move->facts.status)
 		doctor_report_done(&move->report);
 }
@@ -323,12 +323,12 @@ static bool read_move(const struct call *call, bool here, struct move *ret)
 {
 	struct doctor_agent agent = { .end = TALK_ANSWERED };
 
-	ret->survey = survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE, here, NULL);
-	ret->status = ret->survey ? client_ask_status(call, WITH_PEERS) : NULL;
+	ret->query = query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, here, NULL);
+	ret->status = ret->query ? client_ask_status(call, WITH_PEERS) : NULL;
 	if (!ret->status)
 		return false;
 	agent.status = ret->status->status;
-	ret->facts = (struct migrate_facts){ agent.status, ret->survey->survey,
+	ret->facts = (struct migrate_facts){ agent.status, ret->query->query,
 					     doctor_migration(&agent, &ret->report), call->yes };
 	ret->plan = migrate_plan(&ret->facts, &ret->report.arena);
 	return true;
@@ -336,7 +336,7 @@ static bool read_move(const struct call *call, bool here, struct move *ret)
 
 /* ---- weftctl migrate */
 
-static const char *stage_word(const Weft__Local__SurveyNode *node)
+static const char *stage_word(const Weft__Local__QueryNode *node)
 {
 	if (!migrate_is_known(node))
 		return "unknown";
@@ -347,7 +347,7 @@ static const char *stage_word(const Weft__Local__SurveyNode *node)
 	return node->weave_stage == MIGRATION_WEAVE ? "on Weave" : "done";
 }
 
-static void add_row(struct table *table, const Weft__Local__SurveyNode *node)
+static void add_row(struct table *table, const Weft__Local__QueryNode *node)
 {
 	table_cell(table, "%s", node->name);
 	table_cell(table, "%s", stage_word(node));
@@ -359,7 +359,7 @@ static void add_row(struct table *table, const Weft__Local__SurveyNode *node)
 }
 
 /* Of many nodes: this one, and the first of those that still need something. */
-static void print_nodes(const Weft__Local__Survey *survey)
+static void print_nodes(const Weft__Local__Query *query)
 {
 	struct table table = { 0 };
 	size_t n = 0;
@@ -368,18 +368,18 @@ static void print_nodes(const Weft__Local__Survey *survey)
 	table_column(&table, "STAGE", 0, TABLE_LEFT);
 	table_column(&table, "WEAVE'S PODS", 0, TABLE_RIGHT);
 	table_column(&table, "WEFT'S PODS", 0, TABLE_RIGHT);
-	for (size_t i = 0; i < survey->n_nodes && n < ROWS_MAX; i++) {
-		const Weft__Local__SurveyNode *node = survey->nodes[i];
+	for (size_t i = 0; i < query->n_nodes && n < ROWS_MAX; i++) {
+		const Weft__Local__QueryNode *node = query->nodes[i];
 
-		if (i > 0 && survey->n_nodes > ROWS_MAX && migrate_is_known(node) &&
+		if (i > 0 && query->n_nodes > ROWS_MAX && migrate_is_known(node) &&
 		    !migrate_is_due(node))
 			continue;
 		add_row(&table, node);
 		n++;
 	}
 	table_end(&table);
-	if (n < survey->n_nodes)
-		show_line("and %zu more; '-o json' lists all", survey->n_nodes - n);
+	if (n < query->n_nodes)
+		show_line("and %zu more; '-o json' lists all", query->n_nodes - n);
 }
 
 /* The commands are one for the shell: pasted together, a failed drain stops the rest. */
@@ -419,8 +419,8 @@ static void print_json(const struct move *move)
 	json_text(json, "then", plan->then);
 	json_texts(json, "cautions", (char *const *)(uintptr_t)plan->cautions, plan->n_cautions);
 	nodes = cJSON_AddArrayToObject(json, "nodes");
-	for (size_t i = 0; i < move->facts.survey->n_nodes; i++) {
-		const Weft__Local__SurveyNode *node = move->facts.survey->nodes[i];
+	for (size_t i = 0; i < move->facts.query->n_nodes; i++) {
+		const Weft__Local__QueryNode *node = move->facts.query->nodes[i];
 		cJSON *item = json_with("name", node->name);
 
 		json_text(item, "stage", stage_word(node));
@@ -441,9 +441,9 @@ static enum exit_status run_migrate(const struct call *call)
 		print_json(&move);
 	} else {
 		show_line("%zu of %zu nodes have moved from Weave Net", move.plan.n_moved,
-			  move.facts.survey->n_nodes);
+			  move.facts.query->n_nodes);
 		puts("");
-		print_nodes(move.facts.survey);
+		print_nodes(move.facts.query);
 		puts("");
 		print_step(&move.plan);
 	}
@@ -485,7 +485,7 @@ static bool write_switch(const char *path, const char *conflist, const char *nam
 	return done;
 }
 
-/* A survey makes the agent read the directory, so that its status agrees at once. */
+/* A query makes the agent read the directory, so that its status agrees at once. */
 static enum exit_status conclude(const struct call *call, const char *network)
 {
 	_cleanup_(move_done) struct move move = { 0 };
@@ -495,7 +495,7 @@ static enum exit_status conclude(const struct call *call, const char *network)
 	if (call->json) {
 		cJSON *json = json_with("node", move.facts.status->name);
 
-		json_text(json, "stage", stage_word(move.facts.survey->nodes[0]));
+		json_text(json, "stage", stage_word(move.facts.query->nodes[0]));
 		json_end(json);
 	} else {
 		show_wrapped("", "", "new pods on %s go to %s; running pods stay where they are",

@@ -38,17 +38,17 @@ static enum show_tone tone_of(bool bad, bool doubtful)
 
 static void put_path(struct table *table, const Weft__Local__Peer *peer)
 {
-	char age[SHOW_AGE_SIZE], rtt[SURVEY_RTT_SIZE];
+	char age[SHOW_AGE_SIZE], rtt[QUERY_RTT_SIZE];
 
-	if (peer->path == SURVEY_PATH_UNKNOWN)
+	if (peer->path == QUERY_PATH_UNKNOWN)
 		table_cell(table, "-");
 	else
-		table_cell(table, "%s %s%s", survey_path_state_name(peer->path),
+		table_cell(table, "%s %s%s", query_path_state_name(peer->path),
 			   show_age(age, peer->path_since_ms), peer->direct ? ", direct" : "");
 	table_tone(table,
-		   tone_of(survey_path_is_torn(peer->path) || peer->path == SURVEY_PATH_SMALL,
-			   peer->path == SURVEY_PATH_SILENT || peer->path == SURVEY_PATH_SLOW));
-	table_cell(table, "%s", peer->rtt_us ? survey_rtt(rtt, peer->rtt_us) : "-");
+		   tone_of(query_path_is_unreachable(peer->path) || peer->path == QUERY_PATH_SMALL,
+			   peer->path == QUERY_PATH_SILENT || peer->path == QUERY_PATH_SLOW));
+	table_cell(table, "%s", peer->rtt_us ? query_rtt(rtt, peer->rtt_us) : "-");
 }
 
 static bool has_encryption(const Weft__Local__Status *status)
@@ -106,7 +106,7 @@ static void print_peers(const Weft__Local__Status *status)
 			put_encryption(&table, peer);
 		if (*peer->why)
 			table_note(&table, "%s", peer->why);
-		if (peer->path == SURVEY_PATH_SMALL)
+		if (peer->path == QUERY_PATH_SMALL)
 			table_note(&table, "packets above %u bytes do not reach it",
 				   peer->path_mtu);
 		note_facts(&table, peer, self);
@@ -144,10 +144,11 @@ const struct verb verb_peers = {
 		"\n"
 		"PATH is what probes find on the way of pods' packets, and for how long:\n"
 		"\"whole\", \"slow\" (200 ms or more), \"small\" (large packets are lost),\n"
-		"\"torn in\" (this node does not hear the peer), \"torn out\" (the reverse),\n"
-		"\"torn\" (both), or \"silent\" (no answer, but its agent may just be away). RTT\n"
-		"is the round trip from agent to agent. Above 100 peers, only a changing sample\n"
-		"has a PATH. \"direct\" means without the tunnel (weftd --direct).\n"
+		"\"unreachable in\" (this node does not hear the peer), \"unreachable out\" (the\n"
+		"reverse), \"unreachable\" (both), or \"silent\" (no answer, but its agent may\n"
+		"just be away). RTT is the round trip from agent to agent. Above 100 peers, only\n"
+		"a changing sample has a PATH. \"direct\" means without the tunnel\n"
+		"(weftd --direct).\n"
 		"\n"
 		"PAIR appears with weftd --encrypt: \"encrypted\", \"changing\", \"plain\" (no\n"
 		"rule asks for it), \"fallback\" (in clear, as 'prefer' allows), \"exposed\"\n"

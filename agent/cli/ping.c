@@ -4,7 +4,7 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 
-enum passing { PASSING_UNKNOWN, PASSING_TORN, PASSING_SMALL, PASSING_WHOLE, PASSING_SOME };
+enum passing { PASSING_UNKNOWN, PASSING_UNREACHABLE, PASSING_SMALL, PASSING_WHOLE, PASSING_SOME };
 
 /* One direction. Only its sender measures the size. */
 struct direction {
@@ -13,25 +13,25 @@ struct direction {
 	uint32_t size;
 };
 
-static uint32_t state_at(const Weft__Local__SurveyNode *node)
+static uint32_t state_at(const Weft__Local__QueryNode *node)
 {
-	return node->n_path_state ? node->path_state[0] : SURVEY_PATH_UNKNOWN;
+	return node->n_path_state ? node->path_state[0] : QUERY_PATH_UNKNOWN;
 }
 
 /* This node's own word goes first: the peer may lie. */
-static struct direction direction_of(const Weft__Local__Survey *survey, size_t sender)
+static struct direction direction_of(const Weft__Local__Query *query, size_t sender)
 {
-	const Weft__Local__SurveyNode *from = survey->nodes[sender], *to = survey->nodes[!sender];
-	uint32_t near = state_at(survey->nodes[0]), sent = state_at(from);
-	unsigned bit = sender ? SURVEY_PATH_TORN_IN : SURVEY_PATH_TORN_OUT;
+	const Weft__Local__QueryNode *from = query->nodes[sender], *to = query->nodes[!sender];
+	uint32_t near = state_at(query->nodes[0]), sent = state_at(from);
+	unsigned bit = sender ? QUERY_PATH_UNREACHABLE_IN : QUERY_PATH_UNREACHABLE_OUT;
 	struct direction ret = { from->name, to->name, PASSING_UNKNOWN, 0 };
 
-	if (survey_path_is_torn(near)) {
-		ret.passing = (unsigned)near & bit ? PASSING_TORN : PASSING_SOME;
-	} else if (near > SURVEY_PATH_SILENT && sent > SURVEY_PATH_SILENT) {
-		ret.passing = sent == SURVEY_PATH_SMALL ? PASSING_SMALL : PASSING_WHOLE;
+	if (query_path_is_unreachable(near)) {
+		ret.passing = (unsigned)near & bit ? PASSING_UNREACHABLE : PASSING_SOME;
+	} else if (near > QUERY_PATH_SILENT && sent > QUERY_PATH_SILENT) {
+		ret.passing = sent == QUERY_PATH_SMALL ? PASSING_SMALL : PASSING_WHOLE;
 		ret.size = from->path_size[0];
-	} else if (near > SURVEY_PATH_SILENT) {
+	} else if (near > QUERY_PATH_SILENT) {
 		ret.passing = PASSING_SOME;
 	}
 	return ret;
@@ -41,7 +41,7 @@ static void put_direction(struct table *table, const struct direction *way)
 {
 	table_cell(table, "%s", way->from);
 	table_cell(table, "%s", way->to);
-	if (way->passing == PASSING_TORN)
+	if (way->passing == PASSING_UNREACHABLE)
 		table_cell(table, "nothing");
 	else if (way->passing == PASSING_SMALL)
 		table_cell(table, "only packets of up to %u bytes", way->size);
@@ -51,36 +51,37 @@ static void put_direction(struct table *table, const struct direction *way)
 		table_cell(table, "small packets; larger ones were not measured");
 	else
 		table_cell(table, "not known");
-	if (way->passing == PASSING_TORN || way->passing == PASSING_SMALL)
+	if (way->passing == PASSING_UNREACHABLE || way->passing == PASSING_SMALL)
 		table_tone(table, SHOW_BAD);
 }
 
 static const char *verdict_of(const struct direction ways[static 2])
 {
-	if (ways[0].passing == PASSING_TORN || ways[1].passing == PASSING_TORN)
-		return "torn";
+	if (ways[0].passing == PASSING_UNREACHABLE || ways[1].passing == PASSING_UNREACHABLE)
+		return "unreachable";
 	if (ways[0].passing == PASSING_SMALL || ways[1].passing == PASSING_SMALL)
 		return "small";
 	return ways[0].passing == PASSING_UNKNOWN ? "silent" : "whole";
 }
 
-static void print_verdict(const Weft__Local__Survey *survey, const struct direction ways[static 2])
+static void print_verdict(const Weft__Local__Query *query, const struct direction ways[static 2])
 {
-	const Weft__Local__SurveyNode *peer = survey->nodes[1];
-	const struct direction *torn = &ways[ways[0].passing != PASSING_TORN];
-	char rtt[SURVEY_RTT_SIZE], age[SHOW_AGE_SIZE];
+	const Weft__Local__QueryNode *peer = query->nodes[1];
+	const struct direction *unreachable = &ways[ways[0].passing != PASSING_UNREACHABLE];
+	char rtt[QUERY_RTT_SIZE], age[SHOW_AGE_SIZE];
 
-	if (ways[0].passing == PASSING_TORN && ways[1].passing == PASSING_TORN)
-		show_wrapped("", "", "%s and %s do not hear each other", torn->from, torn->to);
-	else if (torn->passing == PASSING_TORN)
-		show_wrapped("", "", "%s does not hear %s", torn->to, torn->from);
+	if (ways[0].passing == PASSING_UNREACHABLE && ways[1].passing == PASSING_UNREACHABLE)
+		show_wrapped("", "", "%s and %s do not hear each other", unreachable->from,
+			     unreachable->to);
+	else if (unreachable->passing == PASSING_UNREACHABLE)
+		show_wrapped("", "", "%s does not hear %s", unreachable->to, unreachable->from);
 	else if (ways[0].passing != PASSING_UNKNOWN)
 		show_wrapped("", "", "%s answers in %s%s", peer->name,
-			     survey_rtt(rtt, survey->nodes[0]->path_rtt_us[0]),
+			     query_rtt(rtt, query->nodes[0]->path_rtt_us[0]),
 			     ways[0].passing == PASSING_SMALL || ways[1].passing == PASSING_SMALL
 				     ? ", but large packets are lost"
 				     : "");
-	else if (survey_is_down(peer))
+	else if (query_is_down(peer))
 		show_wrapped("", "", "%s does not answer: it has been down for %s", peer->name,
 			     show_age(age, peer->liveness_ms));
 	else
@@ -89,13 +90,13 @@ static void print_verdict(const Weft__Local__Survey *survey, const struct direct
 					    : ", and its agent cannot be reached");
 }
 
-static void print_ping(const Weft__Local__Survey *survey, const struct direction ways[static 2],
+static void print_ping(const Weft__Local__Query *query, const struct direction ways[static 2],
 		       bool good)
 {
 	struct table table = { 0 };
 
 	show_tone(good ? SHOW_GOOD : SHOW_BAD);
-	print_verdict(survey, ways);
+	print_verdict(query, ways);
 	show_tone(SHOW_PLAIN);
 	table_column(&table, "FROM", 16, TABLE_LEFT);
 	table_column(&table, "TO", 16, TABLE_LEFT);
@@ -103,16 +104,16 @@ static void print_ping(const Weft__Local__Survey *survey, const struct direction
 	put_direction(&table, &ways[0]);
 	put_direction(&table, &ways[1]);
 	table_end(&table);
-	if (!good && survey->nodes[1]->answered)
+	if (!good && query->nodes[1]->answered)
 		show_wrapped("next: ", "", "run 'weftctl doctor' on both nodes");
 	else if (!good)
 		show_wrapped("next: ", "", "check that the machine and its weftd run");
 }
 
-static void print_json(const Weft__Local__Survey *survey, const struct direction ways[static 2])
+static void print_json(const Weft__Local__Query *query, const struct direction ways[static 2])
 {
 	static const char *const words[] = { [PASSING_UNKNOWN] = "unknown",
-					     [PASSING_TORN] = "torn",
+					     [PASSING_UNREACHABLE] = "unreachable",
 					     [PASSING_SMALL] = "small",
 					     [PASSING_WHOLE] = "whole",
 					     [PASSING_SOME] = "passes" };
@@ -120,8 +121,8 @@ static void print_json(const Weft__Local__Survey *survey, const struct direction
 
 	json_text(json, "peer", ways[0].to);
 	json_text(json, "verdict", verdict_of(ways));
-	json_u64(json, "rtt_us", survey->nodes[0]->path_rtt_us[0]);
-	cJSON_AddBoolToObject(json, "agent_answered", survey->nodes[1]->answered);
+	json_u64(json, "rtt_us", query->nodes[0]->path_rtt_us[0]);
+	cJSON_AddBoolToObject(json, "agent_answered", query->nodes[1]->answered);
 	for (size_t i = 0; i < 2; i++) {
 		cJSON *way = cJSON_AddObjectToObject(json, i ? "in" : "out");
 
@@ -134,23 +135,23 @@ static void print_json(const Weft__Local__Survey *survey, const struct direction
 static enum exit_status run_ping(const struct call *call)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-		survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__PATH, false, call->arg);
+		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__PATH, false, call->arg);
 	struct direction ways[2];
 	bool good;
 
 	if (!answer)
 		return EXIT_FAILED;
-	if (answer->survey->n_nodes != 2 || answer->survey->nodes[0]->n_path_peer != 1) {
+	if (answer->query->n_nodes != 2 || answer->query->nodes[0]->n_path_peer != 1) {
 		fprintf(stderr, "weftctl: the agent's answer lacks the path\n");
 		return EXIT_FAILED;
 	}
-	ways[0] = direction_of(answer->survey, 0);
-	ways[1] = direction_of(answer->survey, 1);
+	ways[0] = direction_of(answer->query, 0);
+	ways[1] = direction_of(answer->query, 1);
 	good = ways[0].passing == PASSING_WHOLE && ways[1].passing >= PASSING_WHOLE;
 	if (call->json)
-		print_json(answer->survey, ways);
+		print_json(answer->query, ways);
 	else
-		print_ping(answer->survey, ways, good);
+		print_ping(answer->query, ways, good);
 	return good ? EXIT_OK : EXIT_NOT_READY;
 }
 
@@ -163,7 +164,7 @@ const struct verb verb_ping = {
 		"good path takes a moment, a bad one up to 18 s. Probes end at the nodes, so\n"
 		"forward rules and policies do not see them: 'weftctl trace' follows a real\n"
 		"packet.\n\n"
-		"The exit status is 0 if the path is whole, and 3 if it is torn, loses large\n"
-		"packets or gives no answer.\n",
+		"The exit status is 0 if the path is whole, and 3 if it is unreachable, loses\n"
+		"large packets or gives no answer.\n",
 	.run = run_ping,
 };

@@ -376,7 +376,7 @@ static void print_next(const Weft__Local__Explanation *all, const char *directio
 		show_wrapped("  next       ", "",
 			     "to allow it, add an %s rule to a policy that selects the pod: "
 			     "'kubectl -n %s edit networkpolicy'",
-			     direction, cure_is_plain(end->ns) ? end->ns : "NAMESPACE");
+			     direction, hint_is_plain(end->ns) ? end->ns : "NAMESPACE");
 	else
 		show_wrapped("  next       ", "",
 			     "to allow it, add an %s rule to your file of policies, and run "
@@ -524,7 +524,7 @@ const struct verb verb_trace = {
 	.summary = "follow a real packet, and name the rule that drops it",
 	.help = "Waits up to 5 s for a packet from FROM to TO, and shows what the kernels of\n"
 		"both nodes do with it: links, routes, neighbours and rules, also other\n"
-		"programs'. If a firewall drops what Weft needs, it prints the cure. Run it on\n"
+		"programs'. If a firewall drops what Weft needs, it prints the fix. Run it on\n"
 		"any node, while FROM tries to connect. It does not follow the answer.\n\n"
 		"  FROM, TO  a pod as namespace/name, a container id, what was given to 'weftctl\n"
 		"            attach', a node's name, or an address\n"

@@ -72,8 +72,8 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 		show_paragraph("check", "%s", verdict->check);
 }
 
-/* Faults of paths mostly share their cure with the first one. */
-static bool has_own_cure(const Weft__Local__Fault *fault)
+/* Faults of paths mostly share their hint with the first one. */
+static bool has_own_hint(const Weft__Local__Fault *fault)
 {
 	return fault_is_of_kernel(fault->kind) || fault->kind == FAULT_DOWN ||
 	       fault->kind == FAULT_NO_ENCRYPTION;
@@ -96,7 +96,7 @@ static void faults_print(const Weft__Local__Status *status, const char *if_well)
 		if (i == 0 && fault->kind == verdict->kind)
 			continue;
 		show_paragraph("also", "%s", sentence_of(text, fault));
-		if (*fault->next && (i == 0 || has_own_cure(fault)))
+		if (*fault->next && (i == 0 || has_own_hint(fault)))
 			show_paragraph("next", "%s", fault->next);
 	}
 	if (status->more_faults)
@@ -117,25 +117,25 @@ static void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 
 /* ---- a row for every node, the worst first */
 
-enum { SUMMARY_SIZE = SURVEY_NAMES_SIZE + 100, SCREEN_ROWS = 20 };
+enum { SUMMARY_SIZE = QUERY_NAMES_SIZE + 100, SCREEN_ROWS = 20 };
 
 /* The worst first. */
 enum rank { RANK_BROKEN, RANK_DOWN, RANK_SILENT, RANK_BAD_PATHS, RANK_WARNS, RANK_WELL, RANKS };
 
 struct row {
-	const Weft__Local__SurveyNode *node;
+	const Weft__Local__QueryNode *node;
 	enum rank rank;
-	size_t n_paths[SURVEY_PATH_WHOLE + 1];
-	size_t n_good, n_torn, n_measured;
+	size_t n_paths[QUERY_PATH_WHOLE + 1];
+	size_t n_good, n_unreachable, n_measured;
 };
 
 struct all {
-	const Weft__Local__Survey *survey;
+	const Weft__Local__Query *query;
 	struct row *rows; /* owned; one for each node */
-	struct survey_names ranked[RANKS];
+	struct query_names ranked[RANKS];
 };
 
-static struct row row_of(const Weft__Local__SurveyNode *node)
+static struct row row_of(const Weft__Local__QueryNode *node)
 {
 	struct row row = { .node = node, .rank = RANK_WELL };
 
@@ -143,15 +143,15 @@ static struct row row_of(const Weft__Local__SurveyNode *node)
 		uint32_t state = node->path_state[i];
 
 		row.n_paths[state]++;
-		row.n_good += state >= SURVEY_PATH_SLOW;
-		row.n_torn += survey_path_is_torn(state);
-		row.n_measured += state != SURVEY_PATH_UNKNOWN;
+		row.n_good += state >= QUERY_PATH_SLOW;
+		row.n_unreachable += query_path_is_unreachable(state);
+		row.n_measured += state != QUERY_PATH_UNKNOWN;
 	}
 	if (!node->answered)
-		row.rank = survey_is_down(node) ? RANK_DOWN : RANK_SILENT;
-	else if (survey_is_broken(node))
+		row.rank = query_is_down(node) ? RANK_DOWN : RANK_SILENT;
+	else if (query_is_broken(node))
 		row.rank = RANK_BROKEN;
-	else if (row.n_torn || row.n_paths[SURVEY_PATH_SMALL])
+	else if (row.n_unreachable || row.n_paths[QUERY_PATH_SMALL])
 		row.rank = RANK_BAD_PATHS;
 	else if (node->warnings)
 		row.rank = RANK_WARNS;
@@ -167,15 +167,15 @@ static int row_order(const void *a, const void *b)
 	return strverscmp(left->node->name, right->node->name);
 }
 
-static struct all rank_nodes(const Weft__Local__Survey *survey)
+static struct all rank_nodes(const Weft__Local__Query *query)
 {
-	struct all all = { .survey = survey, .rows = xcalloc(survey->n_nodes, sizeof(struct row)) };
+	struct all all = { .query = query, .rows = xcalloc(query->n_nodes, sizeof(struct row)) };
 
-	for (size_t i = 0; i < survey->n_nodes; i++)
-		all.rows[i] = row_of(survey->nodes[i]);
-	qsort(all.rows, survey->n_nodes, sizeof(struct row), row_order);
-	for (size_t i = 0; i < survey->n_nodes; i++)
-		survey_names_add(&all.ranked[all.rows[i].rank], all.rows[i].node->name);
+	for (size_t i = 0; i < query->n_nodes; i++)
+		all.rows[i] = row_of(query->nodes[i]);
+	qsort(all.rows, query->n_nodes, sizeof(struct row), row_order);
+	for (size_t i = 0; i < query->n_nodes; i++)
+		query_names_add(&all.ranked[all.rows[i].rank], all.rows[i].node->name);
 	return all;
 }
 
@@ -193,20 +193,20 @@ static enum health_state judge_rows(const struct all *all, char text[static SUMM
 		[RANK_WARNS] = { "has warnings", "have warnings", HEALTH_UNSURE },
 	};
 	enum rank rank = all->rows[0].rank;
-	char names[SURVEY_NAMES_SIZE];
+	char names[QUERY_NAMES_SIZE];
 
 	if (rank == RANK_SILENT && all->ranked[RANK_BAD_PATHS].n)
 		rank = RANK_BAD_PATHS;
 	if (rank == RANK_WELL)
 		return HEALTH_WELL;
-	snprintf(text, SUMMARY_SIZE, "%s %s", survey_names_text(names, &all->ranked[rank]),
+	snprintf(text, SUMMARY_SIZE, "%s %s", query_names_text(names, &all->ranked[rank]),
 		 all->ranked[rank].n == 1 ? sentences[rank].one : sentences[rank].many);
 	return sentences[rank].health;
 }
 
 static void put_state(struct table *table, const struct row *row)
 {
-	const Weft__Local__SurveyNode *node = row->node;
+	const Weft__Local__QueryNode *node = row->node;
 	char age[SHOW_AGE_SIZE];
 
 	if (node->answered)
@@ -225,11 +225,11 @@ static void put_state(struct table *table, const struct row *row)
 static void put_paths(struct table *table, const struct row *row)
 {
 	_cleanup_(freep) char *list = NULL;
-	size_t n_small = row->n_paths[SURVEY_PATH_SMALL];
-	size_t n_silent = row->n_paths[SURVEY_PATH_SILENT];
+	size_t n_small = row->n_paths[QUERY_PATH_SMALL];
+	size_t n_silent = row->n_paths[QUERY_PATH_SILENT];
 
-	if (row->n_torn)
-		list = show_list_add(list, "%zu torn", row->n_torn);
+	if (row->n_unreachable)
+		list = show_list_add(list, "%zu unreachable", row->n_unreachable);
 	if (n_small)
 		list = show_list_add(list, "%zu small", n_small);
 	if (n_silent)
@@ -237,13 +237,13 @@ static void put_paths(struct table *table, const struct row *row)
 	if (row->n_good)
 		list = show_list_add(list, "%zu whole", row->n_good);
 	table_cell(table, "%s", list ? list : "-");
-	if (row->n_torn || n_small)
+	if (row->n_unreachable || n_small)
 		table_tone(table, SHOW_BAD);
 }
 
 static void put_row(struct table *table, const struct row *row)
 {
-	const Weft__Local__SurveyNode *node = row->node;
+	const Weft__Local__QueryNode *node = row->node;
 
 	table_cell(table, "%s", node->name);
 	put_state(table, row);
@@ -271,14 +271,14 @@ static void print_summary(const struct all *all)
 {
 	static const char *const labels[RANK_WELL] = { "not well", "down", "no answer", "bad paths",
 						       "warnings" };
-	char names[SURVEY_NAMES_SIZE];
+	char names[QUERY_NAMES_SIZE];
 
 	puts("");
 	for (size_t rank = 0; rank < RANK_WELL; rank++)
 		if (all->ranked[rank].n)
 			show_paragraph(labels[rank], "%s",
-				       survey_names_text(names, &all->ranked[rank]));
-	show_paragraph("well", "%zu of %zu nodes", all->ranked[RANK_WELL].n, all->survey->n_nodes);
+				       query_names_text(names, &all->ranked[rank]));
+	show_paragraph("well", "%zu of %zu nodes", all->ranked[RANK_WELL].n, all->query->n_nodes);
 }
 
 static void print_rows(const struct all *all)
@@ -292,31 +292,31 @@ static void print_rows(const struct all *all)
 	table_column(&table, "FREE", 0, TABLE_RIGHT);
 	table_column(&table, "VERSION", 12, TABLE_LEFT);
 	table_column(&table, "ADDRESS", 0, TABLE_LEFT);
-	for (size_t i = 0; i < all->survey->n_nodes; i++)
+	for (size_t i = 0; i < all->query->n_nodes; i++)
 		put_row(&table, &all->rows[i]);
 	table_end(&table);
-	if (all->survey->isolated)
+	if (all->query->isolated)
 		show_wrapped("note: ", "", "this node is no member, or has no link to one");
 	else if (all->ranked[RANK_SILENT].n)
 		show_wrapped("note: ", "",
 			     "a node that does not answer may be well: its agent may be "
 			     "busy or restarting. Run 'weftctl status' there");
-	if (all->survey->sampled)
+	if (all->query->sampled)
 		show_wrapped("note: ", "",
 			     "with so many nodes, each measures a sample of its paths");
-	if (all->survey->n_nodes > SCREEN_ROWS)
+	if (all->query->n_nodes > SCREEN_ROWS)
 		print_summary(all);
 }
 
 static cJSON *json_of_row(const struct all *all, const struct row *row)
 {
-	const Weft__Local__SurveyNode *node = row->node;
+	const Weft__Local__QueryNode *node = row->node;
 	cJSON *json = json_of(&node->base), *paths = cJSON_AddArrayToObject(json, "paths");
 
 	for (size_t i = 0; i < node->n_path_peer; i++) {
-		cJSON *path = json_with("peer", all->survey->nodes[node->path_peer[i]]->name);
+		cJSON *path = json_with("peer", all->query->nodes[node->path_peer[i]]->name);
 
-		json_text(path, "path", survey_path_state_name(node->path_state[i]));
+		json_text(path, "path", query_path_state_name(node->path_state[i]));
 		json_u64(path, "path_mtu", node->path_size[i]);
 		json_u64(path, "rtt_us", node->path_rtt_us[i]);
 		cJSON_AddItemToArray(paths, path);
@@ -338,9 +338,9 @@ static void print_all_json(const struct all *all, const Weft__Local__Status *sta
 										     : "unsure"));
 	}
 	json_text(json, "node", status->name);
-	cJSON_AddBoolToObject(json, "sampled", all->survey->sampled);
+	cJSON_AddBoolToObject(json, "sampled", all->query->sampled);
 	nodes = cJSON_AddArrayToObject(json, "nodes");
-	for (size_t i = 0; i < all->survey->n_nodes; i++)
+	for (size_t i = 0; i < all->query->n_nodes; i++)
 		cJSON_AddItemToArray(nodes, json_of_row(all, &all->rows[i]));
 	json_end(json);
 }
@@ -348,7 +348,7 @@ static void print_all_json(const struct all *all, const Weft__Local__Status *sta
 static enum exit_status status_all_run(const struct call *call, const Weft__Local__Status *status)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-		survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE, false, NULL);
+		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL);
 	enum health_state health = faults_health(status), of_rows;
 	char verdict[SUMMARY_SIZE];
 	bool rows_decide;
@@ -356,7 +356,7 @@ static enum exit_status status_all_run(const struct call *call, const Weft__Loca
 
 	if (!answer)
 		return EXIT_FAILED;
-	all = rank_nodes(answer->survey);
+	all = rank_nodes(answer->query);
 	of_rows = judge_rows(&all, verdict);
 	rows_decide = health != HEALTH_BROKEN && of_rows != HEALTH_WELL;
 	if (rows_decide)
@@ -517,14 +517,14 @@ static void print_node(const Weft__Local__Status *status)
 			       status->underlay_reason);
 }
 
-static void print_keeper(const Weft__Local__Status *status)
+static void print_leader(const Weft__Local__Status *status)
 {
-	if (!status->keeper[0])
+	if (!status->leader[0])
 		show_paragraph("ledger", "not known yet");
-	else if (!status->is_keeper)
+	else if (!status->is_leader)
 		show_paragraph("ledger", "version %ju, kept by %s (%s)",
-			       (uintmax_t)status->ledger_version, status->keeper,
-			       status->keeper_path);
+			       (uintmax_t)status->ledger_version, status->leader,
+			       status->leader_path);
 	else
 		show_paragraph("ledger", "version %ju, kept by this node alone",
 			       (uintmax_t)status->ledger_version);
@@ -568,7 +568,7 @@ static void print_cluster(const Weft__Local__Status *status)
 	else
 		show_paragraph("cluster", "none yet");
 	print_keys(status);
-	print_keeper(status);
+	print_leader(status);
 	show_paragraph("members", "%u, linked to %u of them", status->members, status->links_up);
 	show_paragraph("pods", "%u", status->pods_up);
 	snprintf(blocks, sizeof(blocks), "; %u of %u blocks are free", status->blocks_free,

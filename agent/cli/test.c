@@ -35,7 +35,7 @@
 
 enum { SMALL, FULL, SIZES }; /* of packets */
 
-struct test_tally {
+struct test_score {
 	size_t passed, failed, untested;
 	size_t silent_nodes;     /* they have not answered, and are not known to be down */
 	cJSON *failures, *notes; /* NULL: the output is text */
@@ -44,7 +44,7 @@ struct test_tally {
 enum { SENTENCE_SIZE = 2048 };
 
 /* One sentence for n failed checks. `next` is a command for that node, or NULL. */
-__attribute__((format(printf, 5, 6))) static void test_fail(struct test_tally *tally, size_t n,
+__attribute__((format(printf, 5, 6))) static void test_fail(struct test_score *score, size_t n,
 							    const char *node, const char *next,
 							    const char *format, ...)
 {
@@ -55,8 +55,8 @@ __attribute__((format(printf, 5, 6))) static void test_fail(struct test_tally *t
 	va_start(args, format);
 	(void)vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	tally->failed += n;
-	if (!tally->failures) {
+	score->failed += n;
+	if (!score->failures) {
 		show_tone(SHOW_BAD);
 		show_wrapped("FAILED      ", "", "%s", text);
 		show_tone(SHOW_PLAIN);
@@ -68,11 +68,11 @@ __attribute__((format(printf, 5, 6))) static void test_fail(struct test_tally *t
 	json_text(item, "what", text);
 	json_u64(item, "checks", n);
 	json_text(item, "next", next);
-	cJSON_AddItemToArray(tally->failures, item);
+	cJSON_AddItemToArray(score->failures, item);
 }
 
 /* Why n checks were not made. */
-__attribute__((format(printf, 3, 4))) static void test_skip(struct test_tally *tally, size_t n,
+__attribute__((format(printf, 3, 4))) static void test_skip(struct test_score *score, size_t n,
 							    const char *format, ...)
 {
 	char text[SENTENCE_SIZE];
@@ -81,17 +81,17 @@ __attribute__((format(printf, 3, 4))) static void test_skip(struct test_tally *t
 	va_start(args, format);
 	(void)vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	tally->untested += n;
-	if (tally->notes)
-		cJSON_AddItemToArray(tally->notes, cJSON_CreateString(text));
+	score->untested += n;
+	if (score->notes)
+		cJSON_AddItemToArray(score->notes, cJSON_CreateString(text));
 	else
 		show_wrapped("not tested  ", "", "%s", text);
 }
 
 /* Advice for people; JSON leaves it out. */
-static void test_note(const struct test_tally *tally, const char *text)
+static void test_note(const struct test_score *score, const char *text)
 {
-	if (tally->notes)
+	if (score->notes)
 		return;
 	show_wrapped("note        ", "", "%s", text);
 	(void)fflush(stdout);
@@ -99,7 +99,7 @@ static void test_note(const struct test_tally *tally, const char *text)
 
 /* ---- nodes and paths */
 
-/* The part of `weftctl test` that a survey answers: all nodes, and the paths between them. */
+/* The part of `weftctl test` that a query answers: all nodes, and the paths between them. */
 
 enum {
 	FRESH_S = 12, /* protocol.md 2.13: a period and a round, and a second to spare */
@@ -126,7 +126,7 @@ struct failure {
 };
 
 struct results {
-	const Weft__Local__Survey *survey;
+	const Weft__Local__Query *query;
 	size_t passed, measured; /* checks of paths; paths */
 	bool unsettled;          /* waiting may change them */
 	size_t n, cap;
@@ -138,11 +138,13 @@ struct results {
 static void add_failure(struct results *results, size_t from, size_t i)
 {
 	static const enum trouble troubles[] = {
-		[SURVEY_PATH_TORN_IN] = TROUBLE_DEAF,    [SURVEY_PATH_TORN_OUT] = TROUBLE_UNHEARD,
-		[SURVEY_PATH_TORN] = TROUBLE_BOTH,       [SURVEY_PATH_SILENT] = TROUBLE_SILENT,
-		[SURVEY_PATH_SMALL] = TROUBLE_SMALL_OUT,
+		[QUERY_PATH_UNREACHABLE_IN] = TROUBLE_DEAF,
+		[QUERY_PATH_UNREACHABLE_OUT] = TROUBLE_UNHEARD,
+		[QUERY_PATH_UNREACHABLE] = TROUBLE_BOTH,
+		[QUERY_PATH_SILENT] = TROUBLE_SILENT,
+		[QUERY_PATH_SMALL] = TROUBLE_SMALL_OUT,
 	};
-	const Weft__Local__SurveyNode *node = results->survey->nodes[from];
+	const Weft__Local__QueryNode *node = results->query->nodes[from];
 
 	*VEC_PUSH(results->failures, results->n, results->cap) = (struct failure){
 		.ends = { from, node->path_peer[i] },
@@ -154,42 +156,43 @@ static void add_failure(struct results *results, size_t from, size_t i)
 /* Silence is a failure only if the peer's agent is known to run. */
 static void judge_paths(struct results *results, size_t from, size_t n_answered)
 {
-	const Weft__Local__Survey *survey = results->survey;
-	const Weft__Local__SurveyNode *node = survey->nodes[from];
+	const Weft__Local__Query *query = results->query;
+	const Weft__Local__QueryNode *node = query->nodes[from];
 	size_t n_known = 0; /* paths to nodes that have answered */
 
 	for (size_t i = 0; i < node->n_path_peer; i++) {
 		uint32_t state = node->path_state[i];
-		bool runs = survey->nodes[node->path_peer[i]]->answered;
-		bool silent = state == SURVEY_PATH_SILENT;
-		bool in_doubt = !survey_path_is_torn(state) && (silent || node->path_unsettled[i]);
+		bool runs = query->nodes[node->path_peer[i]]->answered;
+		bool silent = state == QUERY_PATH_SILENT;
+		bool in_doubt = !query_path_is_unreachable(state) &&
+				(silent || node->path_unsettled[i]);
 
-		if (state == SURVEY_PATH_UNKNOWN || (in_doubt && !runs))
+		if (state == QUERY_PATH_UNKNOWN || (in_doubt && !runs))
 			continue;
 		results->measured++;
 		n_known += runs;
-		results->unsettled |= in_doubt && !survey->sampled;
-		if (state >= SURVEY_PATH_SLOW)
+		results->unsettled |= in_doubt && !query->sampled;
+		if (state >= QUERY_PATH_SLOW)
 			results->passed += SIZES;
 		else
 			add_failure(results, from, i);
-		results->passed += state == SURVEY_PATH_SMALL;
+		results->passed += state == QUERY_PATH_SMALL;
 	}
-	results->unsettled |= !survey->sampled && n_known + 1 < n_answered;
+	results->unsettled |= !query->sampled && n_known + 1 < n_answered;
 }
 
-static struct results judge_survey(const Weft__Local__Survey *survey)
+static struct results judge_query(const Weft__Local__Query *query)
 {
-	struct results results = { .survey = survey };
+	struct results results = { .query = query };
 	size_t n_answered = 0;
 
-	for (size_t i = 0; i < survey->n_nodes; i++)
-		n_answered += survey->nodes[i]->answered != 0;
-	for (size_t i = 0; i < survey->n_nodes; i++) {
-		if (!survey->nodes[i]->answered)
+	for (size_t i = 0; i < query->n_nodes; i++)
+		n_answered += query->nodes[i]->answered != 0;
+	for (size_t i = 0; i < query->n_nodes; i++) {
+		if (!query->nodes[i]->answered)
 			continue;
 		judge_paths(&results, i, n_answered);
-		results.unsettled |= survey->nodes[i]->state != AGENT_IS_READY;
+		results.unsettled |= query->nodes[i]->state != AGENT_IS_READY;
 	}
 	results.unsettled |= n_answered > 1 && results.measured == 0;
 	return results;
@@ -202,18 +205,18 @@ static size_t checks_of(const struct failure *failure)
 	return failure->trouble == TROUBLE_SMALL_OUT ? 1 : SIZES;
 }
 
-static bool fails_itself(const Weft__Local__SurveyNode *node)
+static bool fails_itself(const Weft__Local__QueryNode *node)
 {
-	return survey_is_broken(node) || survey_is_down(node);
+	return query_is_broken(node) || query_is_down(node);
 }
 
 /* The node with the most failures that are not shown yet; n_nodes: there is none. Of the two ends
- * of one torn path, the one that does not hear is the likelier. */
+ * of one unreachable path, the one that does not hear is the likelier. */
 static size_t worst_node(const struct results *results, const bool *shown)
 {
-	const Weft__Local__Survey *survey = results->survey;
-	_cleanup_(freep) size_t *weights = xcalloc(survey->n_nodes + 1, sizeof(*weights));
-	size_t worst = survey->n_nodes;
+	const Weft__Local__Query *query = results->query;
+	_cleanup_(freep) size_t *weights = xcalloc(query->n_nodes + 1, sizeof(*weights));
+	size_t worst = query->n_nodes;
 
 	for (size_t i = 0; i < results->n; i++) {
 		const struct failure *failure = &results->failures[i];
@@ -223,8 +226,8 @@ static size_t worst_node(const struct results *results, const bool *shown)
 		weights[failure->ends[0]] += failure->trouble == TROUBLE_DEAF ? 3 : 2;
 		weights[failure->ends[1]] += failure->trouble == TROUBLE_UNHEARD ? 3 : 2;
 	}
-	for (size_t i = 0; i < survey->n_nodes; i++) {
-		weights[i] += !shown[i] && fails_itself(survey->nodes[i]);
+	for (size_t i = 0; i < query->n_nodes; i++) {
+		weights[i] += !shown[i] && fails_itself(query->nodes[i]);
 		if (weights[i] > weights[worst])
 			worst = i;
 	}
@@ -233,14 +236,14 @@ static size_t worst_node(const struct results *results, const bool *shown)
 
 /* The failures of one kind at one node. */
 struct bundle {
-	struct survey_names peers;
+	struct query_names peers;
 	size_t checks;
 	uint32_t size; /* the smallest that passes */
 };
 
 static struct bundle take_bundle(struct results *results, size_t node, enum trouble trouble)
 {
-	_cleanup_(freep) bool *named = xcalloc(results->survey->n_nodes, sizeof(*named));
+	_cleanup_(freep) bool *named = xcalloc(results->query->n_nodes, sizeof(*named));
 	struct bundle bundle = { .size = UINT32_MAX };
 
 	for (size_t i = 0; i < results->n; i++) {
@@ -255,13 +258,13 @@ static struct bundle take_bundle(struct results *results, size_t node, enum trou
 		bundle.checks += checks_of(failure);
 		bundle.size = failure->size < bundle.size ? failure->size : bundle.size;
 		if (!named[peer])
-			survey_names_add(&bundle.peers, results->survey->nodes[peer]->name);
+			query_names_add(&bundle.peers, results->query->nodes[peer]->name);
 		named[peer] = true;
 	}
 	return bundle;
 }
 
-static void show_bundle(struct test_tally *tally, const char *node, enum trouble trouble,
+static void show_bundle(struct test_score *score, const char *node, enum trouble trouble,
 			const struct bundle *bundle, const char *next)
 {
 	static const char *const verbs[TROUBLES] = {
@@ -271,22 +274,22 @@ static void show_bundle(struct test_tally *tally, const char *node, enum trouble
 		[TROUBLE_SILENT] = "has no working path, of unknown direction, with",
 	};
 	bool in = trouble == TROUBLE_SMALL_IN;
-	char peers[SURVEY_NAMES_SIZE];
+	char peers[QUERY_NAMES_SIZE];
 
-	(void)survey_names_text(peers, &bundle->peers);
+	(void)query_names_text(peers, &bundle->peers);
 	if (verbs[trouble])
-		test_fail(tally, bundle->checks, node, next, "%s %s %s", node, verbs[trouble],
+		test_fail(score, bundle->checks, node, next, "%s %s %s", node, verbs[trouble],
 			  peers);
 	else
-		test_fail(tally, bundle->checks, node, next,
+		test_fail(score, bundle->checks, node, next,
 			  "packets above %u bytes from %s do not reach %s", bundle->size,
 			  in ? peers : node, in ? node : peers);
 }
 
-static void show_group(struct results *results, size_t at, struct test_tally *tally)
+static void show_group(struct results *results, size_t at, struct test_score *score)
 {
-	const Weft__Local__SurveyNode *node = results->survey->nodes[at];
-	const char *next = survey_is_down(node) ? "systemctl status weftd" : "weftctl doctor";
+	const Weft__Local__QueryNode *node = results->query->nodes[at];
+	const char *next = query_is_down(node) ? "systemctl status weftd" : "weftctl doctor";
 	struct bundle bundles[TROUBLES];
 	char age[SHOW_AGE_SIZE];
 	size_t n_left = 0;
@@ -295,103 +298,103 @@ static void show_group(struct results *results, size_t at, struct test_tally *ta
 		bundles[trouble] = take_bundle(results, at, trouble);
 		n_left += bundles[trouble].checks > 0;
 	}
-	if (survey_is_down(node))
-		test_fail(tally, 1, node->name, n_left ? NULL : next, "%s has been down for %s",
+	if (query_is_down(node))
+		test_fail(score, 1, node->name, n_left ? NULL : next, "%s has been down for %s",
 			  node->name, show_age(age, node->liveness_ms));
 	else if (*node->fault)
-		test_fail(tally, 1, node->name, n_left ? NULL : next, "%s says: %s", node->name,
+		test_fail(score, 1, node->name, n_left ? NULL : next, "%s says: %s", node->name,
 			  node->fault);
-	else if (survey_is_broken(node))
-		test_fail(tally, 1, node->name, n_left ? NULL : next, "%s is not ready (%s)%s%s",
+	else if (query_is_broken(node))
+		test_fail(score, 1, node->name, n_left ? NULL : next, "%s is not ready (%s)%s%s",
 			  node->name, agent_state_name(node->state), *node->detail ? ": " : "",
 			  node->detail);
 	for (enum trouble trouble = 0; trouble < TROUBLES; trouble++)
 		if (bundles[trouble].checks)
-			show_bundle(tally, node->name, trouble, &bundles[trouble],
+			show_bundle(score, node->name, trouble, &bundles[trouble],
 				    --n_left ? NULL : next);
 }
 
-static void show_failures(struct results *results, struct test_tally *tally)
+static void show_failures(struct results *results, struct test_score *score)
 {
-	const Weft__Local__Survey *survey = results->survey;
-	_cleanup_(freep) bool *shown = xcalloc(survey->n_nodes, sizeof(*shown));
+	const Weft__Local__Query *query = results->query;
+	_cleanup_(freep) bool *shown = xcalloc(query->n_nodes, sizeof(*shown));
 	size_t rest = 0;
 
 	for (size_t n = 0; n < GROUPS_MAX; n++) {
 		size_t worst = worst_node(results, shown);
 
-		if (worst == survey->n_nodes)
+		if (worst == query->n_nodes)
 			break;
-		show_group(results, worst, tally);
+		show_group(results, worst, score);
 		shown[worst] = true;
 	}
 	for (size_t i = 0; i < results->n; i++)
 		rest += results->failures[i].shown ? 0 : checks_of(&results->failures[i]);
-	for (size_t i = 0; i < survey->n_nodes; i++) {
-		rest += !shown[i] && fails_itself(survey->nodes[i]);
-		tally->passed += survey->nodes[i]->answered && !fails_itself(survey->nodes[i]);
+	for (size_t i = 0; i < query->n_nodes; i++) {
+		rest += !shown[i] && fails_itself(query->nodes[i]);
+		score->passed += query->nodes[i]->answered && !fails_itself(query->nodes[i]);
 	}
 	if (rest)
-		test_fail(tally, rest, survey->nodes[0]->name, "weftctl status --all",
+		test_fail(score, rest, query->nodes[0]->name, "weftctl status --all",
 			  "%zu more checks, on other nodes", rest);
 }
 
-static void show_gaps(const struct results *results, struct test_tally *tally)
+static void show_gaps(const struct results *results, struct test_score *score)
 {
-	const Weft__Local__Survey *survey = results->survey;
-	size_t all = survey->n_nodes * (survey->n_nodes - 1), gaps = all - results->measured;
-	struct survey_names silent = survey_silent(survey);
+	const Weft__Local__Query *query = results->query;
+	size_t all = query->n_nodes * (query->n_nodes - 1), gaps = all - results->measured;
+	struct query_names silent = query_silent(query);
 	const char *why = "their nodes are away or not ready";
-	char names[SURVEY_NAMES_SIZE];
+	char names[QUERY_NAMES_SIZE];
 
-	tally->silent_nodes = silent.n;
+	score->silent_nodes = silent.n;
 	if (silent.n)
-		test_skip(tally, silent.n, "%s did not answer", survey_names_text(names, &silent));
-	if (survey->sampled)
+		test_skip(score, silent.n, "%s did not answer", query_names_text(names, &silent));
+	if (query->sampled)
 		why = "with so many nodes, each probes a sample; 'weftctl ping' measures any path";
 	if (gaps)
-		test_skip(tally, gaps * SIZES, "%zu of %zu paths: %s", gaps, all, why);
-	if (survey->n_nodes == 1)
-		test_skip(tally, 0, "paths: this node knows no other");
+		test_skip(score, gaps * SIZES, "%zu of %zu paths: %s", gaps, all, why);
+	if (query->n_nodes == 1)
+		test_skip(score, 0, "paths: this node knows no other");
 }
 
-/* Afterwards each path has a new result, or is in doubt. False: the agent gives no survey. */
-static bool await_new_probes(const struct call *call, const struct test_tally *tally)
+/* Afterwards each path has a new result, or is in doubt. False: the agent gives no query. */
+static bool await_new_probes(const struct call *call, const struct test_score *score)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-		survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE, false, NULL);
+		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL);
 	char text[64];
 
-	if (!answer || answer->survey->n_nodes == 1)
+	if (!answer || answer->query->n_nodes == 1)
 		return answer != NULL;
 	snprintf(text, sizeof(text), "waiting %d s, until each path has been probed anew", FRESH_S);
-	test_note(tally, text);
+	test_note(score, text);
 	sleep(FRESH_S); /* weft-tidy: other nodes send no word when they have measured */
 	return true;
 }
 
-/* False: the agent gave no survey, and that has been printed. */
-static bool test_paths(const struct call *call, struct test_tally *tally)
+/* False: the agent gave no query, and that has been printed. */
+static bool test_paths(const struct call *call, struct test_score *score)
 {
 	int64_t until_ms;
 
-	if (!await_new_probes(call, tally))
+	if (!await_new_probes(call, score))
 		return false;
 	until_ms = talk_now_ms() + PATIENCE_S * 1000;
 	for (unsigned round = 0;; round++) {
 		_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-			survey_ask(call, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE, false, NULL);
+			query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL);
 		struct results results;
 		bool is_last;
 
 		if (!answer)
 			return false;
-		results = judge_survey(answer->survey);
+		results = judge_query(answer->query);
 		is_last = !results.unsettled || talk_now_ms() >= until_ms;
 		if (is_last) {
-			tally->passed += results.passed;
-			show_failures(&results, tally);
-			show_gaps(&results, tally);
+			score->passed += results.passed;
+			show_failures(&results, score);
+			show_gaps(&results, score);
 		}
 		free(results.failures);
 		if (is_last)
@@ -534,7 +537,7 @@ struct target {
 
 struct plan {
 	const struct call *call;
-	struct test_tally *tally;
+	struct test_score *score;
 	const Weft__Local__Status *status;
 	const Weft__Local__Pod *pod;
 	bool kubernetes;
@@ -637,16 +640,16 @@ static void judge_target(struct plan *plan, size_t index, bool all_silent)
 
 	if (!(echoes[SMALL].answered && echoes[FULL].answered) && target->is_pod &&
 	    has_vanished(plan, target)) {
-		test_skip(plan->tally, SIZES, "pod %s was removed during the test",
+		test_skip(plan->score, SIZES, "pod %s was removed during the test",
 			  target->address);
 		return;
 	}
 	word_trace(trace, plan, index);
 	for (size_t size = 0; size < SIZES; size++)
 		if (echoes[size].answered)
-			plan->tally->passed++;
+			plan->score->passed++;
 		else
-			test_fail(plan->tally, 1, plan->status->name,
+			test_fail(plan->score, 1, plan->status->name,
 				  all_silent ? "weftctl doctor" : trace,
 				  "%s%s (%s) does not answer %u bytes from a pod on %s", what,
 				  target->peer->name, target->address, echoes[size].size,
@@ -655,24 +658,24 @@ static void judge_target(struct plan *plan, size_t index, bool all_silent)
 
 static void judge_targets(struct plan *plan)
 {
-	struct test_tally *tally = plan->tally;
-	size_t failed_before = tally->failed;
+	struct test_score *score = plan->score;
+	size_t failed_before = score->failed;
 	bool all_silent = true;
 
 	for (size_t i = 0; i < plan->n * SIZES; i++)
 		all_silent = all_silent && !plan->echoes[i].answered;
 	for (size_t i = 0; i < plan->n; i++)
 		judge_target(plan, i, all_silent);
-	if (tally->failed > failed_before && !all_silent)
-		test_note(tally,
+	if (score->failed > failed_before && !all_silent)
+		test_note(score,
 			  "in these traces the node sends, past its own forward rules. If the "
 			  "packet arrives, send and trace it from one of the node's pods");
 	if (plan->n_unknown)
-		test_skip(tally, plan->n_unknown * SIZES, "nodes whose address is not known");
+		test_skip(score, plan->n_unknown * SIZES, "nodes whose address is not known");
 	if (plan->n_empty)
-		test_skip(tally, plan->n_empty * SIZES, "pods, on nodes that have none");
+		test_skip(score, plan->n_empty * SIZES, "pods, on nodes that have none");
 	if (plan->n_refused)
-		test_skip(tally, plan->n_refused * SIZES,
+		test_skip(score, plan->n_refused * SIZES,
 			  "pods and nodes that network policies keep this test from");
 }
 
@@ -688,14 +691,14 @@ static void reach_nodes(struct plan *plan)
 	plan->echoes = echoes;
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (!add_node(plan, status->peers[i])) {
-			test_fail(plan->tally, 1, status->name, "weftctl status",
+			test_fail(plan->score, 1, status->name, "weftctl status",
 				  "pods were not tested: the agent names no target on %s",
 				  status->peers[i]->name);
 			return;
 		}
 	result = echo_all(plan->echoes, plan->n * SIZES);
 	if (result < 0)
-		test_fail(plan->tally, 1, status->name, NULL,
+		test_fail(plan->score, 1, status->name, NULL,
 			  "pods were not tested: no ICMP socket (%s). It needs CAP_NET_RAW, or the "
 			  "sysctl net.ipv4.ping_group_range",
 			  strerror(-result));
@@ -732,23 +735,23 @@ static void reach_service(struct plan *plan, const char *host, const char *port)
 		freeaddrinfo(found);
 	}
 	if (error)
-		test_fail(plan->tally, 1, node, "weftctl doctor",
+		test_fail(plan->score, 1, node, "weftctl doctor",
 			  "a pod on %s does not reach the Service kubernetes (%s): %s", node, host,
 			  strerror(error));
 	else
-		plan->tally->passed++;
+		plan->score->passed++;
 	hints.ai_flags = 0;
 	setenv("RES_OPTIONS", "timeout:2 attempts:2", 0);
 	error = getaddrinfo(SERVICE_NAME, port, &hints, &found);
 	if (error) {
-		test_fail(plan->tally, 1, node,
+		test_fail(plan->score, 1, node,
 			  "kubectl -n kube-system get pods -l k8s-app=kube-dns -o wide",
 			  "a pod on %s cannot resolve " SERVICE_NAME ": %s", node,
 			  gai_strerror(error));
 		return;
 	}
 	freeaddrinfo(found);
-	plan->tally->passed++;
+	plan->score->passed++;
 }
 
 /* ---- the pod */
@@ -781,10 +784,10 @@ static void fail_without_place(struct plan *plan, int error)
 	snprintf(command, sizeof(command), POD_COMMAND,
 		 node[strspn(node, TEXT_SMALL "-.")] ? "NODE" : node);
 	if (error == EIO)
-		test_fail(plan->tally, 1, node, "weftctl status", "no pod can be attached on %s",
+		test_fail(plan->score, 1, node, "weftctl status", "no pod can be attached on %s",
 			  node);
 	else
-		test_fail(plan->tally, 1, node,
+		test_fail(plan->score, 1, node,
 			  getenv(SERVICE_HOST) ? command
 			  : error == EPERM     ? "sudo weftctl test --pods"
 					       : NULL,
@@ -801,17 +804,17 @@ static void test_pods_await_kubectl(void)
 }
 
 /* It may leave this process in another network namespace. */
-static void test_pods(const struct call *call, struct test_tally *tally)
+static void test_pods(const struct call *call, struct test_score *score)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 	_cleanup_(test_place_leave) struct test_place place = { 0 };
 	const char *host = getenv(SERVICE_HOST), *port = getenv(SERVICE_PORT);
-	struct plan plan = { call, tally };
+	struct plan plan = { call, score };
 	int result = 0;
 
 	answer = client_ask_status(call, WITH_PEERS | WITH_PODS);
 	if (!answer) {
-		test_fail(tally, 1, "", NULL, "pods were not tested: the agent does not answer");
+		test_fail(score, 1, "", NULL, "pods were not tested: the agent does not answer");
 		return;
 	}
 	plan.status = answer->status;
@@ -829,54 +832,54 @@ static void test_pods(const struct call *call, struct test_tally *tally)
 		reach_service(&plan, host, port);
 	else if (plan.kubernetes)
 		test_skip(
-			tally, 2,
+			score, 2,
 			"a Service and DNS need a pod of Kubernetes. 'kubectl -n weft exec ds/weft "
 			"-- weftctl test --pods' prints the command that starts one");
 }
 
 /* ---- the verb */
 
-static void print_score(const struct test_tally *tally, cJSON *json)
+static void print_score(const struct test_score *score, cJSON *json)
 {
 	if (json) {
-		json_u64(json, "passed", tally->passed);
-		json_u64(json, "failed", tally->failed);
-		json_u64(json, "not_tested", tally->untested);
-		json_u64(json, "nodes_not_tested", tally->silent_nodes);
+		json_u64(json, "passed", score->passed);
+		json_u64(json, "failed", score->failed);
+		json_u64(json, "not_tested", score->untested);
+		json_u64(json, "nodes_not_tested", score->silent_nodes);
 		json_end(json);
 		return;
 	}
-	show_tone(tally->failed ? SHOW_BAD : tally->untested ? SHOW_WARN : SHOW_GOOD);
-	if (tally->silent_nodes)
-		show_line("%zu passed, %zu failed, %zu node%s not tested", tally->passed,
-			  tally->failed, tally->silent_nodes, tally->silent_nodes == 1 ? "" : "s");
+	show_tone(score->failed ? SHOW_BAD : score->untested ? SHOW_WARN : SHOW_GOOD);
+	if (score->silent_nodes)
+		show_line("%zu passed, %zu failed, %zu node%s not tested", score->passed,
+			  score->failed, score->silent_nodes, score->silent_nodes == 1 ? "" : "s");
 	else
-		show_line("%zu passed, %zu failed", tally->passed, tally->failed);
+		show_line("%zu passed, %zu failed", score->passed, score->failed);
 	show_tone(SHOW_PLAIN);
 }
 
 static enum exit_status run_test(const struct call *call)
 {
 	cJSON *json = call->json ? cJSON_CreateObject() : NULL;
-	struct test_tally tally = { 0 };
+	struct test_score score = { 0 };
 
 	if (json) {
-		tally.failures = cJSON_AddArrayToObject(json, "failures");
-		tally.notes = cJSON_AddArrayToObject(json, "notes");
+		score.failures = cJSON_AddArrayToObject(json, "failures");
+		score.notes = cJSON_AddArrayToObject(json, "notes");
 	}
 	test_pods_await_kubectl();
-	if (!test_paths(call, &tally)) {
+	if (!test_paths(call, &score)) {
 		cJSON_Delete(json);
 		return EXIT_FAILED;
 	}
 	if (call->pods)
-		test_pods(call, &tally);
-	else if (!tally.failed && !tally.silent_nodes)
-		test_note(&tally, "probes end at the nodes: 'weftctl test --pods' also tries pods");
-	print_score(&tally, json);
-	if (tally.failed)
+		test_pods(call, &score);
+	else if (!score.failed && !score.silent_nodes)
+		test_note(&score, "probes end at the nodes: 'weftctl test --pods' also tries pods");
+	print_score(&score, json);
+	if (score.failed)
 		return EXIT_NOT_READY;
-	return tally.silent_nodes ? EXIT_FAILED : EXIT_OK;
+	return score.silent_nodes ? EXIT_FAILED : EXIT_OK;
 }
 
 const struct verb verb_test = {

@@ -403,7 +403,7 @@ static const struct flag all_flags[] = {
 	{ "blocks", "N", FLAG_NUMBER(config.first_blocks, 1, GRANT_BLOCKS_MAX),
 	  "blocks of 64 addresses that this node starts with (1)" },
 	{ "max-blocks", "N", FLAG_NUMBER(config.max_blocks, 1, OWN_BLOCKS_MAX),
-	  "as the keeper, allow a node 1 to 64 blocks (16)" },
+	  "as the leader, allow a node 1 to 64 blocks (16)" },
 	{ "port", "PORT", FLAG_PORT(config.port), "TCP port of peers (6785)" },
 	{ "vxlan-port", "PORT", FLAG_PORT(config.vxlan_port),
 	  "UDP port of the tunnel (6785); probes: + 2" },

@@ -6,7 +6,7 @@ void view_changed(struct core *core)
 {
 	if (!core_in_cluster(&core->node)) {
 		core->node.cluster = core->node.view.config.cluster;
-		if (!keeper_is_active(core->node.keeper))
+		if (!leader_is_active(core->node.leader))
 			out_trace(&core->node.out, TRACE_INFO,
 				  "found a cluster (ledger version %llu) -> joining it",
 				  (unsigned long long)core->node.view.version);
@@ -18,7 +18,7 @@ void view_changed(struct core *core)
 	}
 	pods_log_view(&core->ipam);
 	if (terms_view_changed(&core->leader))
-		orders_keeper_changed(&core->ipam);
+		orders_leader_changed(&core->ipam);
 	if (range_view_changed(&core->ipam)) {
 		forward_range_changed(&core->route);
 		if (!MUTANT(range_adopts_none))
@@ -28,8 +28,8 @@ void view_changed(struct core *core)
 	gossip_view_changed(&core->member);
 	detector_view_changed(&core->member);
 	forward_view_changed(&core->route);
-	lanes_view_changed(&core->route);
-	sheets_view_changed(&core->policy);
+	transports_view_changed(&core->route);
+	slices_view_changed(&core->policy);
 	session_view_changed(&core->ipam);
 	feeds_view_changed(&core->replica);
 }

@@ -21,11 +21,12 @@ void requests_dispatch(struct core *core, const struct request *request)
 	case REQUEST_STATUS:
 		report_status(&core->status, request);
 		break;
-	case REQUEST_KEEPER:
-		if (request->keeper->take)
-			take_requested(&core->leader, request->client, request->keeper);
+	case REQUEST_LEADER:
+		if (request->leader->take)
+			take_requested(&core->leader, request->client, request->leader);
 		else
-			handover_requested(&core->leader, request->client, request->keeper->heir);
+			handover_requested(&core->leader, request->client,
+					   request->leader->successor);
 		break;
 	case REQUEST_RANGE:
 		range_request(&core->ipam, request->client, request->range);
@@ -55,19 +56,19 @@ void requests_dispatch(struct core *core, const struct request *request)
 		enforce_load(&core->policy, request);
 		break;
 	case REQUEST_POLICIES:
-		tallies_requested(&core->policy, request);
+		counters_requested(&core->policy, request);
 		break;
 	case REQUEST_EXPLAIN:
 		explain_requested(&core->diag, request);
 		break;
-	case REQUEST_SURVEY:
-		survey_requested(&core->diag, request);
+	case REQUEST_QUERY:
+		query_requested(&core->diag, request);
 		break;
 	case REQUEST_TRACE:
 		trace_requested(&core->diag, request);
 		break;
 	case REQUEST_ROTATE:
-		lane_keys_rotate(&core->route, request);
+		transport_keys_rotate(&core->route, request);
 		break;
 	}
 }
@@ -82,7 +83,7 @@ void requests_client_gone(struct core *core, uint32_t client)
 	handover_client_gone(&core->leader.handover, client);
 	take_client_gone(&core->leader, client);
 	trace_client_gone(&core->diag, client);
-	survey_client_gone(&core->diag, client);
-	lane_keys_client_gone(&core->route, client);
+	query_client_gone(&core->diag, client);
+	transport_keys_client_gone(&core->route, client);
 	session_client_gone(&core->ipam.session, client);
 }

@@ -16,7 +16,7 @@ static void link_closed(struct core *core, struct link *link, const char *reason
 	if (link->dialled)
 		dial_ended(&core->member, link, reason);
 	detector_link_closed(&core->member, link);
-	keeper_link_closed(core->node.keeper, link->id);
+	leader_link_closed(core->node.leader, link->id);
 	if (link->was_up)
 		core->member.links.closed_at = core->node.out.now;
 	core->node.out.counters[METRIC_CONNS_CLOSED] += link->was_up;
@@ -36,7 +36,7 @@ static void dispatch_message(struct core *core, struct link *link, const struct 
 		witness_ping(&core->leader, link, &message->ping);
 		clock_ping(&core->ipam, link, &message->ping);
 		repair_ping(&core->member, link, &message->ping);
-		sheets_repair_ping(&core->policy, link, &message->ping);
+		slices_repair_ping(&core->policy, link, &message->ping);
 		break;
 	case MESSAGE_DELTA:
 		if (!guests_include(&core->member, link))
@@ -50,9 +50,9 @@ static void dispatch_message(struct core *core, struct link *link, const struct 
 	case MESSAGE_WATCH:
 		trace_message(&core->diag, link, &message->watch);
 		break;
-	case MESSAGE_SURVEY:
-	case MESSAGE_SURVEY_ANSWERS:
-		survey_message(&core->diag, link, message);
+	case MESSAGE_QUERY:
+	case MESSAGE_QUERY_ANSWERS:
+		query_message(&core->diag, link, message);
 		break;
 	case MESSAGE_DIGEST:
 		repair_digest(&core->member, link, &message->digest);
@@ -60,14 +60,14 @@ static void dispatch_message(struct core *core, struct link *link, const struct 
 	case MESSAGE_WANT_MEMBERS:
 		repair_request(link, &message->want_members);
 		break;
-	case MESSAGE_SHEETS:
-		sheets_receive(&core->policy, link, &message->sheets);
+	case MESSAGE_SLICES:
+		slices_receive(&core->policy, link, &message->slices);
 		break;
-	case MESSAGE_SHEET_DIGEST:
-		sheets_repair_digest(&core->policy, link, &message->digest);
+	case MESSAGE_SLICE_DIGEST:
+		slices_repair_digest(&core->policy, link, &message->digest);
 		break;
-	case MESSAGE_WANT_SHEETS:
-		sheets_repair_request(&core->policy, link, &message->want_sheets);
+	case MESSAGE_WANT_SLICES:
+		slices_repair_request(&core->policy, link, &message->want_slices);
 		break;
 	case MESSAGE_FEED:
 		if (feeds_receive(&core->replica, link, &message->feed))
@@ -140,7 +140,7 @@ void link_events_fold(struct core *core, const struct event *event)
 		message_received(core, link, event->link.message);
 		if (link->greeted) {
 			detector_message(&core->member, link, event->link.message);
-			inquiries_heard(&core->leader, link);
+			session_checks_heard(&core->leader, link);
 		}
 	} else if (event->type == EVENT_LINK_CONNECTED && link->state == LINK_CONNECT) {
 		link_move(link, LINK_HANDSHAKE, core->node.out.now);

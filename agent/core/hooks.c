@@ -14,7 +14,7 @@ static void on_record_changed(struct core *core, const struct uid *uid,
 	pairs_follow(&core->route, uid, body);
 	paths_resume(&core->route, uid, body);
 	forward_member_changed(&core->route, uid);
-	sheets_member_changed(&core->policy, uid);
+	slices_member_changed(&core->policy, uid);
 }
 
 static void on_record_removed(struct core *core, const struct uid *uid)
@@ -28,7 +28,7 @@ static void on_complete_record(const struct core *core, struct member_body *body
 	body->ipv6 = !prefix48_is_none(core->ipam.ipv6.prefix);
 	body->takes = core->leader.take.state != TAKE_NONE;
 	body->card = direct_own_card(&core->route);
-	body->wg = lanes_own_part(&core->route.lanes);
+	body->wg = transports_own_part(&core->route.transports);
 	body->n_faults = core->route.paths.n_told;
 	body->faults = core->route.paths.told;
 }
@@ -40,12 +40,12 @@ static void on_send_ledger(struct core *core, struct link *link)
 
 static void on_send_endpoints(struct core *core, struct link *link)
 {
-	sheets_send(&core->policy, link);
+	slices_send(&core->policy, link);
 }
 
 static uint64_t on_endpoints_digest(const struct core *core)
 {
-	return sheets_digest(&core->policy);
+	return slices_digest(&core->policy);
 }
 
 static void on_met_own_uid(struct core *core, const struct link *link, const struct hello *hello)
@@ -55,7 +55,7 @@ static void on_met_own_uid(struct core *core, const struct link *link, const str
 
 static void on_refused_twin(struct core *core, const struct link *link)
 {
-	inquiries_twin_refused(&core->leader, link);
+	session_checks_twin_refused(&core->leader, link);
 }
 
 static void on_refused_as_twin(struct core *core, const struct link *link)
@@ -126,10 +126,10 @@ static bool on_submit(struct core *core, struct command *command)
 {
 	if (command->op == COMMAND_ATTACH) {
 		reviews_stamp_own(&core->leader, command);
-		inquiries_stamp_own(&core->leader, command);
+		session_checks_stamp_own(&core->leader, command);
 	}
 	return !shared_defers(&core->leader, command) &&
-	       keeper_submit(core->node.keeper, 0, command, &core->node.out);
+	       leader_submit(core->node.leader, 0, command, &core->node.out);
 }
 
 static bool on_leader_may_be_copy(const struct core *core)
@@ -139,12 +139,12 @@ static bool on_leader_may_be_copy(const struct core *core)
 
 static bool on_leader_catches_up(const struct core *core)
 {
-	return keeper_is_active(core->node.keeper) && !witness_heard(&core->leader);
+	return leader_is_active(core->node.leader) && !witness_heard(&core->leader);
 }
 
 static void on_clock_jumped(struct core *core)
 {
-	if (keeper_is_active(core->node.keeper) || !witness_heard(&core->leader))
+	if (leader_is_active(core->node.leader) || !witness_heard(&core->leader))
 		witness_ask(&core->leader);
 }
 
@@ -293,7 +293,7 @@ static void connect_pod(struct core *core, struct pod_ctx *ctx)
 	ctx->blocks = &core->ipam.blocks;
 	ctx->ipv6 = &core->ipam.ipv6;
 	ctx->pods = &core->ipam.pods;
-	ctx->lanes = &core->route.lanes;
+	ctx->transports = &core->route.transports;
 	ctx->hooks = &pod_hooks;
 	ctx->top = core;
 }
@@ -344,7 +344,7 @@ static void connect_status(struct core *core, struct status_ctx *ctx)
 	ctx->terms = &core->leader.terms;
 	ctx->paths = &core->route.paths;
 	ctx->direct = &core->route.direct;
-	ctx->lanes = &core->route.lanes;
+	ctx->transports = &core->route.transports;
 	ctx->pod_requests = &core->pod.pod_requests;
 	ctx->policies = core->policy.policies;
 	ctx->catalog = core->policy.catalog;
@@ -369,7 +369,7 @@ static void connect_diag(struct core *core, struct diag_ctx *ctx)
 	ctx->ipv6 = &core->ipam.ipv6;
 	ctx->pods = &core->ipam.pods;
 	ctx->paths = &core->route.paths;
-	ctx->lanes = &core->route.lanes;
+	ctx->transports = &core->route.transports;
 	ctx->policies = core->policy.policies;
 }
 

@@ -37,7 +37,7 @@ void agent_adopt(struct agent *agent, uint32_t client, const struct uuid *cluste
 
 static int remove_old_cluster(const struct directory *dir, struct err *err)
 {
-	static const char *const names[] = { "node.log", "keeper.log", "ledger-backup", "cache" };
+	static const char *const names[] = { "node.log", "leader.log", "ledger-backup", "cache" };
 	uint32_t removed;
 	int result = sweep_directory(dir, sizeof(names) / sizeof(names[0]), names, &removed, err);
 

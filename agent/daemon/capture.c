@@ -56,7 +56,7 @@ static void begin_watch(struct agent *agent)
 		err_refuse(&err, EOPNOTSUPP, "it runs with --data-plane=off");
 	else if (nft_watch_open(&kernel, &w->want, &err) == 0)
 		w->kernel = xmemdup(&kernel, sizeof(kernel));
-	if (w->kernel && w->want.send && knock_send(&w->want.flow, &err) < 0)
+	if (w->kernel && w->want.send && send_probe(&w->want.flow, &err) < 0)
 		remove_watch(w);
 	if (!w->kernel) {
 		w->news.step = WATCH_REFUSED;
@@ -84,7 +84,7 @@ static void read_watch(struct agent *agent, bool ends)
 	w->news.legacy = kernel->legacy;
 	w->news.lossy = kernel->lossy || (ends && !emptied);
 	if (ends) {
-		passage_check(&w->flow, &w->news.onward, &w->news.back);
+		route_lookup_check(&w->flow, &w->news.onward, &w->news.back);
 		remove_watch(w);
 	}
 	agent_event(agent, &event);

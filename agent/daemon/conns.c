@@ -134,7 +134,7 @@ static void on_message(struct agent *agent, struct agent_link *link, const struc
 
 	if (message->type == MESSAGE_HELLO)
 		tcp_greeted(link->conn);
-	if (message->type == MESSAGE_SURVEY)
+	if (message->type == MESSAGE_QUERY)
 		agent_cni_refresh(agent, 100); /* a peer may send any number */
 	event.link.link = link->id;
 	event.link.message = message;

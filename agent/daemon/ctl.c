@@ -183,7 +183,7 @@ static struct page_request agent_page_admit(struct agent_door *door, uint32_t id
 	return request;
 }
 
-/* For PAGE_STATUS and PAGE_NODES `what` answers SURVEY_CACHED. */
+/* For PAGE_STATUS and PAGE_NODES `what` answers QUERY_CACHED. */
 static struct bytes agent_page_answer(struct agent *agent, const struct agent_client *client,
 				      const struct answer *what, struct arena *arena)
 {
@@ -198,7 +198,7 @@ static struct bytes agent_page_answer(struct agent *agent, const struct agent_cl
 	else if (request.asked == PAGE_NODES)
 		page_json_nodes(&json, what, request.outline);
 	else if (request.asked == PAGE_EVENTS)
-		page_json_events(&json, agent->log->diary, loop_wall_offset_ms());
+		page_json_events(&json, agent->log->event_ring, loop_wall_offset_ms());
 	return page_http_encode(&request, writer_bytes(&json), client->http_body, arena);
 }
 
@@ -229,7 +229,7 @@ static void answer_client(struct agent *agent, const struct agent_client *client
 		   http ? http_answer(agent, client, what, &arena)
 			: local_answer_encode(&client->request, what, &arena));
 	arena_done(&arena);
-	if (what->survey && !http)
+	if (what->query && !http)
 		malloc_trim(0); /* the answers of 1,000 nodes leave a megabyte of holes */
 }
 
@@ -282,7 +282,7 @@ static bool may_be_served(struct agent *agent, const struct agent_client *client
 static const struct filter_counts *read_counts(struct agent *agent, struct agent_door *door,
 					       struct arena *arena)
 {
-	_cleanup_(freep) struct nft_tally *tallies = NULL;
+	_cleanup_(freep) struct nft_policy_counter *counters = NULL;
 	struct filter_counts counts = { 0 };
 	struct filter_count *items;
 
@@ -290,12 +290,12 @@ static const struct filter_counts *read_counts(struct agent *agent, struct agent
 	    (door->type == DOOR_HTTP && !instant_reached(loop_now(), door->count_at)))
 		return NULL;
 	door->count_at = instant_add_ms(loop_now(), METRICS_FRESH_MS);
-	if (nft_tallies(kernel_nft(agent->kernel), &tallies, &counts.n, NULL) < 0)
+	if (nft_policy_counters(kernel_nft(agent->kernel), &counters, &counts.n, NULL) < 0)
 		return NULL;
 	counts.items = items = arena_array(arena, counts.n, sizeof(*items));
 	for (size_t i = 0; i < counts.n; i++)
-		items[i] = (struct filter_count){ tallies[i].refused, tallies[i].id,
-						  tallies[i].packets };
+		items[i] = (struct filter_count){ counters[i].refused, counters[i].id,
+						  counters[i].packets };
 	return arena_memdup(arena, &counts, sizeof(counts));
 }
 
@@ -313,8 +313,8 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 	add_client(agent, client);
 	if (client->request.request.type == REQUEST_STATUS)
 		agent_kernel_refresh(agent);
-	if (client->request.request.type == REQUEST_SURVEY &&
-	    client->request.request.survey->scope != SURVEY_CACHED)
+	if (client->request.request.type == REQUEST_QUERY &&
+	    client->request.request.query->scope != QUERY_CACHED)
 		agent_cni_refresh(agent, 0);
 	if (client->request.request.type == REQUEST_ROTATE)
 		randombytes_buf(client->request.request.random, sizeof(event.request->random));
@@ -376,14 +376,14 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 
 static void ask_for_page(struct agent *agent, struct agent_client *client)
 {
-	struct survey_request survey = { .topic = SURVEY_OF_STATE, .scope = SURVEY_CACHED };
+	struct query_request query = { .topic = QUERY_OF_STATE, .scope = QUERY_CACHED };
 
-	survey.first_row = client->page.first_row;
-	survey.n_rows = client->page.asked == PAGE_NODES ? OVERVIEW_ROWS : 1;
-	client->request.request.type = REQUEST_SURVEY;
-	client->request.request.survey = &survey;
+	query.first_row = client->page.first_row;
+	query.n_rows = client->page.asked == PAGE_NODES ? OVERVIEW_ROWS : 1;
+	client->request.request.type = REQUEST_QUERY;
+	client->request.request.query = &query;
 	ask_core(agent, client);
-	client->request.request.survey = NULL;
+	client->request.request.query = NULL;
 }
 
 static void on_http_asked(void *arg, uint32_t id, struct bytes head)

@@ -254,7 +254,7 @@ void agent_cni_open(struct agent *agent);
 void agent_cni_start(struct agent *agent, size_t n_pods);
 /* Writes the network's configuration as soon as an ADD would succeed. */
 void agent_cni_turn(struct agent *agent);
-/* Before a survey: tells the core how far this node has moved from Weave Net, unless it has heard
+/* Before a query: tells the core how far this node has moved from Weave Net, unless it has heard
  * that within `fresh_ms`. */
 void agent_cni_refresh(struct agent *agent, int64_t fresh_ms);
 

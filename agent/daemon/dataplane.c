@@ -352,7 +352,7 @@ void agent_wire(struct agent *agent, struct agent_caller caller, const struct wi
 		 !local_server_fds(caller.server, caller.id, fds, &n))
 		err_set(&err, ECANCELED,
 			"the runtime closed the connection too early"); /* nobody would use it */
-	if (err.code == 0 && pod->extras.n_ports > 0)
+	if (err.code == 0 && pod->caps.n_ports > 0)
 		(void)kernel_open_ports(agent->kernel, pod, &err);
 	if (!loop_timer_runs(&agent->passes->news_timer))
 		loop_timer_start(&agent->passes->news_timer, NEWS_MS); /* for the fast path */

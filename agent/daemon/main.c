@@ -140,7 +140,7 @@ static int run_agent(struct setup *setup)
 	char words[LOG_WORDS_MAX];
 	struct agent agent;
 	struct err err = { 0 };
-	struct diary diary = { 0 };
+	struct event_ring event_ring = { 0 };
 	struct log log;
 	int code;
 
@@ -149,7 +149,7 @@ static int run_agent(struct setup *setup)
 		return agent_reset(options, &log);
 	if (is_unset(options))
 		return stay_unset(setup, &log);
-	log.diary = &diary;
+	log.event_ring = &event_ring;
 	log_notice(&log, "weftd " WEFT_VERSION " on %s", options->config.name);
 	setup_log_notes(setup, &log);
 	do {
@@ -165,7 +165,7 @@ static int run_agent(struct setup *setup)
 		}
 		agent_done(&agent);
 	} while (agent.starts_again);
-	diary_done(&diary);
+	event_ring_done(&event_ring);
 	return code;
 }
 

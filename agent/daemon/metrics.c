@@ -26,8 +26,8 @@ void agent_metrics_count(struct agent *agent, const struct agent_client *client,
 static void add_traffic(struct agent *agent, struct scrape *scrape)
 {
 	struct kernel *kernel = agent->kernel;
-	uint32_t tunnel = kernel_lane_index(kernel, LANE_TUNNEL);
-	uint32_t wg = kernel_lane_index(kernel, LANE_WG);
+	uint32_t tunnel = kernel_transport_index(kernel, TRANSPORT_TUNNEL);
+	uint32_t wg = kernel_transport_index(kernel, TRANSPORT_WG);
 	struct shortcut_counts ebpf = agent_fast_counts(agent);
 	uint64_t in, out;
 

@@ -19,7 +19,7 @@ static void on_datagram(void *arg, const struct udp_datagram *received)
 		return;
 	datagram.from_ip = received->from_ip;
 	datagram.to_ip = received->to_ip;
-	datagram.came_by = kernel_lane_of(agent->kernel, received->ifindex);
+	datagram.came_by = kernel_transport_of(agent->kernel, received->ifindex);
 	datagram.rtt_us = stamp_now_us() - datagram.stamp_us;
 	agent_event(agent, &(struct event){ .type = EVENT_DATAGRAM, .datagram = &datagram });
 }
@@ -48,9 +48,9 @@ static uint32_t find_device(const struct agent *agent, enum datagram_via via)
 {
 	if (via == VIA_LINK)
 		return agent->underlay.ifindex;
-	return kernel_lane_index(agent->kernel, via == VIA_WG       ? LANE_WG
-						: via == VIA_DETOUR ? LANE_DETOUR
-								    : LANE_TUNNEL);
+	return kernel_transport_index(agent->kernel, via == VIA_WG       ? TRANSPORT_WG
+						     : via == VIA_DETOUR ? TRANSPORT_DETOUR
+									 : TRANSPORT_TUNNEL);
 }
 
 void agent_datagram(struct agent *agent, const struct datagram *datagram)

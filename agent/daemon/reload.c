@@ -20,7 +20,7 @@ struct agent_reload {
 	struct loop_watch watch;
 };
 
-/* Only the usual file may be missing, and not as a link whose target is out of our sight. */
+/* Only the usual file may be missing, and not as a link whose target is not visible to us. */
 static int read_conf(const char *path, struct bytes *ret, struct err *err)
 {
 	struct stat link;

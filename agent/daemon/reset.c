@@ -34,7 +34,7 @@ enum { WATCH_S = 2 };
 
 /* The identity goes first: without it this node can never act as its old self again, even if the
  * reset is interrupted. */
-static const char *const state_files[] = { "identity",      "node.log", "keeper.log",
+static const char *const state_files[] = { "identity",      "node.log", "leader.log",
 					   "policy.log",    "cache",    "kube-secret",
 					   "ledger-backup", "adopting", "adopted" };
 static const char *const run_files[] = { "weft.sock", "kube.sock", "pods.log",
@@ -62,14 +62,14 @@ static size_t count_others(const struct ledger *ledger)
 
 	for (size_t i = 0; i < ledger->n_peers; i++)
 		n += ledger->peers[i].status == PEER_ATTACHED &&
-		     !ledger_is_keeper(ledger, &ledger->peers[i].uid);
+		     !ledger_is_leader(ledger, &ledger->peers[i].uid);
 	return n;
 }
 
 /* A log that cannot be read is ignored here, and removed like the others. */
 static void read_log(struct reset *reset, enum store_file file)
 {
-	struct keeper *keeper;
+	struct leader *leader;
 	struct wire_records reader;
 	struct bytes content = { 0 };
 	struct record record;
@@ -77,17 +77,17 @@ static void read_log(struct reset *reset, enum store_file file)
 	if (file_read(&reset->claim.state, store_name(file), STORE_FILE_BYTES_MAX, &content, NULL) <
 	    0)
 		return;
-	keeper = keeper_new();
+	leader = leader_new();
 	wire_records_init(&reader, file, content);
 	while (wire_records_next(&reader, &record) == WIRE_RECORDS_ONE) {
 		if (record.type == RECORD_NODE)
 			reset->n_blocks = record.node.n_blocks; /* none once it has left */
-		else if (record.type == RECORD_KEEPER)
-			(void)keeper_saved(keeper, &record.keeper);
+		else if (record.type == RECORD_LEADER)
+			(void)leader_saved(leader, &record.leader);
 	}
-	reset->n_orphans += count_others(keeper_value(keeper));
-	reset->kept_ledger = reset->kept_ledger || keeper_value(keeper)->version > 0;
-	keeper_free(keeper);
+	reset->n_orphans += count_others(leader_value(leader));
+	reset->kept_ledger = reset->kept_ledger || leader_value(leader)->version > 0;
+	leader_free(leader);
 	wire_records_done(&reader);
 	bytes_free(content);
 }
@@ -96,7 +96,7 @@ static void read_log(struct reset *reset, enum store_file file)
 static bool is_needed(struct reset *reset)
 {
 	read_log(reset, STORE_NODE);
-	read_log(reset, STORE_KEEPER);
+	read_log(reset, STORE_LEADER);
 	if (reset->n_orphans == 0 || reset->options->reset == RESET_FORCE)
 		return false;
 	log_line(reset->log, LOG_ERR,
@@ -107,7 +107,7 @@ static bool is_needed(struct reset *reset)
 		 "give up the cluster with 'weftd --reset=force'",
 		 reset->n_orphans, reset->n_orphans == 1 ? "" : "s");
 	log_line(reset->log, LOG_ERR,
-		 "if this machine is a copy of the keeper -> do not leave; run 'weftd "
+		 "if this machine is a copy of the leader -> do not leave; run 'weftd "
 		 "--reset=force', which does not affect the original");
 	return true;
 }
@@ -122,7 +122,7 @@ static void say_membership(const struct reset *reset)
 		log_line(reset->log, LOG_WARN,
 			 "this node had not left its cluster -> %zu block%s of addresses and its "
 			 "name stay reserved there until you run 'weftctl forget NODE' on "
-			 "the keeper",
+			 "the leader",
 			 reset->n_blocks, reset->n_blocks == 1 ? "" : "s");
 }
 

@@ -214,7 +214,7 @@ static int read_identity(struct agent *agent, struct err *err)
 		return result;
 	result = identity_decode(file, &agent->identity, err);
 	bytes_free(file);
-	/* Never replace a damaged identity automatically: under a new one a keeper could not write
+	/* Never replace a damaged identity automatically: under a new one a leader could not write
 	 * the ledger any more. */
 	return result < 0
 		       ? err_wrap(err,
@@ -317,8 +317,8 @@ static void fill_settings(struct agent *agent)
 
 	settings->uid = identity_uid(agent->identity.public_key);
 	settings->member_codec = &member_codec;
-	settings->survey_codec = &survey_codec;
-	settings->diary = agent->log->diary;
+	settings->query_codec = &query_codec;
+	settings->event_ring = agent->log->event_ring;
 	settings->sign_key = identity_sign_key(&agent->identity);
 	settings->incarnation = agent->identity.incarnation;
 	settings->vtep_mac = uid_mac(&settings->uid);

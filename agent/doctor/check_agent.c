@@ -18,52 +18,53 @@ enum {
 
 /* ---- the agent */
 
-static void check_start(struct exam *exam)
+static void check_start(struct doctor_ctx *ctx)
 {
-	const struct options *options = &exam->options;
-	const char *error = exam->options_error.text, *secret = options->secret_file;
+	const struct options *options = &ctx->options;
+	const char *error = ctx->options_error.text, *secret = options->secret_file;
 
-	if (exam->options_error.code)
-		exam_add(exam, (struct finding){
-				       .fact = SAY("the %s %.*s is not valid",
-						   *error == '/' ? "file" : "setting",
-						   (int)strcspn(error, ":"), error),
-				       .quote = SAY("%s", error),
-				       .effect = "weftd does not start",
-				       .advice = "correct it in " EXAM_CONF " or in the DaemonSet",
-			       });
-	else if (!exam->options_blind && *secret && !options->weave_password &&
+	if (ctx->options_error.code)
+		doctor_add(ctx,
+			   (struct finding){
+				   .fact = SAY("the %s %.*s is not valid",
+					       *error == '/' ? "file" : "setting",
+					       (int)strcspn(error, ":"), error),
+				   .quote = SAY("%s", error),
+				   .effect = "weftd does not start",
+				   .advice = "correct it in " DOCTOR_CONF " or in the DaemonSet",
+			   });
+	else if (!ctx->options_blind && *secret && !options->weave_password &&
 		 access(secret, F_OK) < 0 && errno == ENOENT)
-		exam_add(exam,
-			 (struct finding){
-				 .fact = "the file with the cluster's secret does not exist",
-				 .quote = SAY("%s", secret),
-				 .effect = "weftd does not start",
-				 .advice = "copy it from another node, or make the first one: "
-					   "see 'weftctl help secret'",
-			 });
+		doctor_add(ctx,
+			   (struct finding){
+				   .fact = "the file with the cluster's secret does not exist",
+				   .quote = SAY("%s", secret),
+				   .effect = "weftd does not start",
+				   .advice = "copy it from another node, or make the first one: "
+					     "see 'weftctl help secret'",
+			   });
 }
 
-const char *check_agent(struct exam *exam)
+const char *check_agent(struct doctor_ctx *ctx)
 {
-	const struct doctor_agent *agent = exam->agent;
+	const struct doctor_agent *agent = ctx->agent;
 	const char *fact = "the agent's answer cannot be read";
 
-	if (exam->status)
-		return SAY("weftd %s answers", exam->status->agent_version);
-	if (doctor_agent_is_closed(exam->agent))
-		return exam_unseen(exam, "only root may ask the agent: use sudo");
+	if (ctx->status)
+		return SAY("weftd %s answers", ctx->status->agent_version);
+	if (doctor_agent_is_closed(ctx->agent))
+		return doctor_unseen(ctx, "only root may ask the agent: use sudo");
 	if (agent->end == TALK_UNREACHABLE && agent->error != EAGAIN)
 		fact = "the agent is not running";
 	else if (agent->end != TALK_GARBLED)
 		fact = "the agent runs, but does not answer";
-	check_start(exam);
-	exam_add(exam, (struct finding){
-			       .fact = fact,
-			       .effect = "no pod can start or stop here, and new nodes get no "
-					 "routes; running pods keep their traffic",
-			       .command = exam_restart_command(exam),
-		       });
+	check_start(ctx);
+	doctor_add(ctx, (struct finding){
+				.fact = fact,
+				.effect = "no pod can start or stop here, and new nodes get no "
+					  "routes; running pods keep their traffic",
+				.command = doctor_restart_command(ctx),
+			});
 	return NULL;
 }
 
@@ -95,20 +96,20 @@ static const char *version_of(const Weft__Local__Peer *peer)
 	return "";
 }
 
-const char *check_versions(struct exam *exam)
+const char *check_versions(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Status *status = exam->status;
+	const Weft__Local__Status *status = ctx->status;
 	const char *own = status->agent_version;
 
 	if (strverscmp(own, WEFT_VERSION) < 0) {
-		exam_add(exam,
-			 (struct finding){
-				 .fact = SAY("the agent is weftd %s, but Weft " WEFT_VERSION
-					     " is installed",
-					     own),
-				 .effect = "the upgrade has no effect until the agent restarts",
-				 .command = exam_restart_command(exam),
-			 });
+		doctor_add(ctx,
+			   (struct finding){
+				   .fact = SAY("the agent is weftd %s, but Weft " WEFT_VERSION
+					       " is installed",
+					       own),
+				   .effect = "the upgrade has no effect until the agent restarts",
+				   .command = doctor_restart_command(ctx),
+			   });
 		return NULL;
 	}
 	for (size_t i = 0; i < status->n_peers; i++) {
@@ -117,19 +118,20 @@ const char *check_versions(struct exam *exam)
 
 		if (!behind && !is_far_behind(theirs, own))
 			continue;
-		exam_add(exam,
-			 (struct finding){
-				 .fact = SAY("%s runs weftd %s, and this node %s", name, theirs,
-					     own),
-				 .effect = "only neighbouring versions are tested with each other",
-				 .advice = SAY("install the newer Weft on %s first",
-					       behind ? "this node" : name),
-				 .command =
-					 exam->options.config.platform
-						 ? "kubectl -n weft rollout restart daemonset/weft"
-						 : "systemctl restart weftd",
-				 .where = behind ? NULL : name,
-			 });
+		doctor_add(
+			ctx,
+			(struct finding){
+				.fact = SAY("%s runs weftd %s, and this node %s", name, theirs,
+					    own),
+				.effect = "only neighbouring versions are tested with each other",
+				.advice = SAY("install the newer Weft on %s first",
+					      behind ? "this node" : name),
+				.command =
+					ctx->options.config.platform
+						? "kubectl -n weft rollout restart daemonset/weft"
+						: "systemctl restart weftd",
+				.where = behind ? NULL : name,
+			});
 		break;
 	}
 	return "no node is more than one version apart";
@@ -138,55 +140,56 @@ const char *check_versions(struct exam *exam)
 /* ---- identity */
 
 /* A twin of the tunnel's MAC needs no check: the agent renews its identity by itself. */
-const char *check_identity(struct exam *exam)
+const char *check_identity(struct doctor_ctx *ctx)
 {
 	static const char renew[] = "systemctl stop weftd && weftd --reset && rm -f "
 				    "/etc/machine-id /var/lib/dbus/machine-id && "
 				    "systemd-machine-id-setup";
 	static const char reset[] = "one machine is a copy of the other's disk. Reset the copy (a "
-				    "keeper's needs --reset=force), which removes its pods from "
+				    "leader's needs --reset=force), which removes its pods from "
 				    "the network";
-	const Weft__Local__Status *status = exam->status;
+	const Weft__Local__Status *status = ctx->status;
 	const char *rename = NULL, *fact;
-	bool plain = !exam->options.config.platform;
+	bool plain = !ctx->options.config.platform;
 
-	if (plain && status->uid.len >= 2 && cure_is_plain(status->name))
-		rename = exam_set_command(exam, "name",
-					  SAY("%.50s-%02x%02x", status->name, status->uid.data[0],
-					      status->uid.data[1]));
-	if ((fact = exam_claim_warning(exam, WARNING_DUPLICATE_IDENTITY)))
-		exam_add(exam,
-			 (struct finding){
-				 .fact = fact,
-				 .effect = "neither machine gives addresses to new pods",
-				 .advice =
-					 plain ? reset
-					       : "remove the copy's Node, and make it anew from an "
-						 "image without /var/lib/weft",
-				 /* On the wrong one of two keepers it would destroy the ledger. */
-				 .command = rename && !status->is_keeper
-						    ? SAY("%s && %s", renew, rename)
-						    : NULL,
-				 .where = "the copy, not the original",
-			 });
-	else if ((fact = exam_claim_warning(exam, WARNING_NAME_IN_USE)))
-		exam_add(exam,
-			 (struct finding){
-				 .fact = SAY("another machine has this node's name %s",
-					     status->name),
-				 .effect = "this node cannot join, and its pods get no addresses",
-				 .advice = SAY("the keeper says: %s", fact),
-				 .command = rename,
-			 });
+	if (plain && status->uid.len >= 2 && hint_is_plain(status->name))
+		rename = doctor_set_command(ctx, "name",
+					    SAY("%.50s-%02x%02x", status->name, status->uid.data[0],
+						status->uid.data[1]));
+	if ((fact = doctor_claim_warning(ctx, WARNING_DUPLICATE_IDENTITY)))
+		doctor_add(
+			ctx,
+			(struct finding){
+				.fact = fact,
+				.effect = "neither machine gives addresses to new pods",
+				.advice =
+					plain ? reset
+					      : "remove the copy's Node, and make it anew from an "
+						"image without /var/lib/weft",
+				/* On the wrong one of two leaders it would destroy the ledger. */
+				.command = rename && !status->is_leader
+						   ? SAY("%s && %s", renew, rename)
+						   : NULL,
+				.where = "the copy, not the original",
+			});
+	else if ((fact = doctor_claim_warning(ctx, WARNING_NAME_IN_USE)))
+		doctor_add(ctx,
+			   (struct finding){
+				   .fact = SAY("another machine has this node's name %s",
+					       status->name),
+				   .effect = "this node cannot join, and its pods get no addresses",
+				   .advice = SAY("the leader says: %s", fact),
+				   .command = rename,
+			   });
 	return "no other agent has this node's name or identity";
 }
 
 /* ---- clocks */
 
 /* Each node sees its neighbours' clocks only. A wrong clock differs from most of them. */
-const char *check_clock(struct exam *exam)
+const char *check_clock(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Status *status = exam->status;
+	const Weft__Local__Status *status = ctx->status;
 	const Weft__Local__Peer *worst = NULL;
 	size_t known = 0, apart = 0;
 
@@ -201,55 +204,55 @@ const char *check_clock(struct exam *exam)
 			worst = peer;
 	}
 	if (known == 0 && status->members > 1)
-		return exam_unseen(exam, "no linked node has told its time");
+		return doctor_unseen(ctx, "no linked node has told its time");
 	if (worst)
-		exam_add(exam,
-			 (struct finding){
-				 .fact = SAY("the clock of %s is %lld s %s this node's",
-					     worst->name, llabs(worst->clock_ahead_s),
-					     worst->clock_ahead_s > 0 ? "ahead of" : "behind"),
-				 .effect = "the times in the nodes' logs do not match",
-				 .command = "timedatectl set-ntp true",
-				 .where = known == 1 ? SAY("this node and %s", worst->name)
-					  : 2 * apart <= known ? worst->name
-							       : NULL,
-			 });
+		doctor_add(ctx,
+			   (struct finding){
+				   .fact = SAY("the clock of %s is %lld s %s this node's",
+					       worst->name, llabs(worst->clock_ahead_s),
+					       worst->clock_ahead_s > 0 ? "ahead of" : "behind"),
+				   .effect = "the times in the nodes' logs do not match",
+				   .command = "timedatectl set-ntp true",
+				   .where = known == 1 ? SAY("this node and %s", worst->name)
+					    : 2 * apart <= known ? worst->name
+								 : NULL,
+			   });
 	return SAY("no linked node's clock differs by more than %d s", CLOCK_APART_S);
 }
 
 /* ---- the ledger */
 
-static void check_keeper(struct exam *exam)
+static void check_leader(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Keeping *keeping = exam->status->keeping;
-	const char *keeper = exam->status->keeper;
+	const Weft__Local__Keeping *keeping = ctx->status->keeping;
+	const char *leader = ctx->status->leader;
 	struct finding finding = { .effect = "no node can join or get a new block of addresses" };
 
 	if (!keeping || (keeping->state != LEADER_IS_MISSING && keeping->state != LEADER_IS_LOST))
 		return;
-	exam_claim_warning(exam, WARNING_LEADER_MISSING);
-	finding.fact = SAY("the keeper %s is %s", keeper, leader_state_name(keeping->state));
+	doctor_claim_warning(ctx, WARNING_LEADER_MISSING);
+	finding.fact = SAY("the leader %s is %s", leader, leader_state_name(keeping->state));
 	if (keeping->store == LEDGER_IN_KUBERNETES) {
 		finding.advice = "another node takes over as soon as it reaches the API server";
 		finding.command = "kubectl -n weft get lease,pods -o wide";
 	} else if (keeping->state == LEADER_IS_LOST) {
 		finding.advice =
-			SAY("start %s if you can; the command is for a keeper that is gone "
+			SAY("start %s if you can; the command is for a leader that is gone "
 			    "for good",
-			    keeper);
-		finding.command = "weftctl keeper take";
+			    leader);
+		finding.command = "weftctl leader take";
 		finding.where = "one node only";
 	} else {
-		finding.advice = "if it is gone for good, 'weftctl keeper take' works after 10 min";
+		finding.advice = "if it is gone for good, 'weftctl leader take' works after 10 min";
 		finding.command = "systemctl restart weftd";
-		finding.where = keeper;
+		finding.where = leader;
 	}
-	exam_add(exam, finding);
+	doctor_add(ctx, finding);
 }
 
-static void check_absent(struct exam *exam)
+static void check_absent(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Status *status = exam->status;
+	const Weft__Local__Status *status = ctx->status;
 	size_t shown = 0;
 
 	for (size_t i = 0; i < status->n_peers && shown < NODES_SHOWN; i++) {
@@ -257,29 +260,29 @@ static void check_absent(struct exam *exam)
 
 		if ((peer->state != LIVENESS_DOWN && peer->state != LIVENESS_UNHEARD) ||
 		    peer->since_ms < DOWN_LONG_MS || peer->blocks == 0 ||
-		    is_word(peer->name, status->keeper))
+		    is_word(peer->name, status->leader))
 			continue;
 		shown++;
-		exam_add(exam,
-			 (struct finding){
-				 .fact = SAY("%s has been down for %ju h, and owns %u block%s",
-					     peer->name, (uintmax_t)(peer->since_ms / DOWN_LONG_MS),
-					     peer->blocks, peer->blocks == 1 ? "" : "s"),
-				 .effect = "no other node can use these addresses",
-				 .advice =
-					 "forget it only if it is gone for good, and runs no pods",
-				 .command = cure_is_plain(peer->name)
-						    ? SAY("weftctl forget %s", peer->name)
-						    : NULL,
-				 .where = SAY("the keeper, %s", status->keeper),
-			 });
+		doctor_add(
+			ctx,
+			(struct finding){
+				.fact = SAY("%s has been down for %ju h, and owns %u block%s",
+					    peer->name, (uintmax_t)(peer->since_ms / DOWN_LONG_MS),
+					    peer->blocks, peer->blocks == 1 ? "" : "s"),
+				.effect = "no other node can use these addresses",
+				.advice = "forget it only if it is gone for good, and runs no pods",
+				.command = hint_is_plain(peer->name)
+						   ? SAY("weftctl forget %s", peer->name)
+						   : NULL,
+				.where = SAY("the leader, %s", status->leader),
+			});
 	}
 }
 
-static void check_room(struct exam *exam)
+static void check_room(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Status *status = exam->status;
-	struct prefix larger = { exam->range.ip, (uint8_t)(exam->range.len - 1) };
+	const Weft__Local__Status *status = ctx->status;
+	struct prefix larger = { ctx->range.ip, (uint8_t)(ctx->range.len - 1) };
 	struct finding finding = {
 		.effect = "when the last is taken, new nodes and full nodes get no addresses",
 		.advice = "the range cannot grow: free blocks with 'weftctl forget NODE'",
@@ -290,60 +293,60 @@ static void check_room(struct exam *exam)
 	finding.fact = SAY("%u of the %u blocks of %s are free", status->blocks_free,
 			   status->blocks_total, status->range);
 	if (larger.len >= RANGE_LEN_MIN && !(larger.ip & ~prefix_mask(larger.len)) &&
-	    !exam->links_blind &&
-	    host_range_overlap(&exam->route, ip_prefix_from4(larger), &(struct err){ 0 }) == 0) {
+	    !ctx->links_blind &&
+	    host_range_overlap(&ctx->route, ip_prefix_from4(larger), &(struct err){ 0 }) == 0) {
 		finding.advice = "make sure that no other network uses the larger range";
-		finding.command = SAY("weftctl range %s", exam_prefix(exam, larger));
-		finding.where = SAY("the keeper, %s", status->keeper);
+		finding.command = SAY("weftctl range %s", doctor_prefix(ctx, larger));
+		finding.where = SAY("the leader, %s", status->leader);
 	}
-	exam_add(exam, finding);
+	doctor_add(ctx, finding);
 }
 
-const char *check_ledger(struct exam *exam)
+const char *check_ledger(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Status *status = exam->status;
+	const Weft__Local__Status *status = ctx->status;
 
 	if (status->ledger_version == 0)
-		return exam_unseen(exam, "the agent has no ledger yet");
-	check_keeper(exam);
-	check_absent(exam);
-	check_room(exam);
-	return SAY("%s keeps it; %u of %u blocks are free", status->keeper, status->blocks_free,
+		return doctor_unseen(ctx, "the agent has no ledger yet");
+	check_leader(ctx);
+	check_absent(ctx);
+	check_room(ctx);
+	return SAY("%s keeps it; %u of %u blocks are free", status->leader, status->blocks_free,
 		   status->blocks_total);
 }
 
 /* ---- all else that the agent complains of, so that doctor is never content when status is not */
 
-const char *check_status(struct exam *exam)
+const char *check_status(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Status *status = exam->status;
+	const Weft__Local__Status *status = ctx->status;
 
-	if (status->state != AGENT_IS_READY && !exam_is_claimed(exam, status->detail))
-		exam_add(exam, (struct finding){
-				       .fact = SAY("the agent is not ready, but %s",
-						   agent_state_name(status->state)),
-				       .effect = "new pods get no network on this node",
-				       .advice = *status->detail ? status->detail : NULL,
-			       });
+	if (status->state != AGENT_IS_READY && !doctor_is_claimed(ctx, status->detail))
+		doctor_add(ctx, (struct finding){
+					.fact = SAY("the agent is not ready, but %s",
+						    agent_state_name(status->state)),
+					.effect = "new pods get no network on this node",
+					.advice = *status->detail ? status->detail : NULL,
+				});
 	for (size_t i = 0; i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
 		bool far = *fault->node && !is_word(fault->node, status->name);
 
-		if (!exam_is_claimed(exam, fault))
-			exam_add(exam,
-				 (struct finding){
-					 .fact = fault->what,
-					 .effect = fault->kind == FAULT_NO_POLICY
-							   ? "its policies protect no pod yet"
-							   : "pods there may lack their network",
-					 .advice = fault->next,
-					 .command = far ? "weftctl doctor" : NULL,
-					 .where = far ? fault->node : NULL,
-				 });
+		if (!doctor_is_claimed(ctx, fault))
+			doctor_add(ctx,
+				   (struct finding){
+					   .fact = fault->what,
+					   .effect = fault->kind == FAULT_NO_POLICY
+							     ? "its policies protect no pod yet"
+							     : "pods there may lack their network",
+					   .advice = fault->next,
+					   .command = far ? "weftctl doctor" : NULL,
+					   .where = far ? fault->node : NULL,
+				   });
 	}
 	for (size_t i = 0; i < status->n_warnings; i++)
-		if (!exam_is_claimed(exam, status->warnings[i]->text))
-			exam_add(exam, (struct finding){ .level = FINDING_NOTE,
-							 .fact = status->warnings[i]->text });
+		if (!doctor_is_claimed(ctx, status->warnings[i]->text))
+			doctor_add(ctx, (struct finding){ .level = FINDING_NOTE,
+							  .fact = status->warnings[i]->text });
 	return "the agent complains of nothing else";
 }

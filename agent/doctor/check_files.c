@@ -27,61 +27,62 @@ static const struct manager {
 	  "/etc/systemd/network", "00-weft.network", NETWORKD_LINES, "networkctl reload" },
 };
 
-static const char *find_managed_link(struct exam *exam, const struct manager *manager)
+static const char *find_managed_link(struct doctor_ctx *ctx, const struct manager *manager)
 {
-	for (size_t i = 0; i < exam->n_links; i++) {
-		const struct rtnl_link *link = &exam->links[i];
+	for (size_t i = 0; i < ctx->n_links; i++) {
+		const struct rtnl_link *link = &ctx->links[i];
 		const char *state;
 
-		if (!exam_link_is_ours(link))
+		if (!doctor_link_is_ours(link))
 			continue;
-		state = exam_read(exam, SAY("%s/%u", manager->states, link->ifindex));
+		state = doctor_read(ctx, SAY("%s/%u", manager->states, link->ifindex));
 		if (state && strstr(state, manager->managed))
 			return link->name;
 	}
 	return NULL;
 }
 
-const char *check_managers(struct exam *exam)
+const char *check_managers(struct doctor_ctx *ctx)
 {
-	uintmax_t repairs = exam_repairs(exam, DRIFT_TUNNEL) + exam_repairs(exam, DRIFT_ADDRESS) +
-			    exam_repairs(exam, DRIFT_ROUTE) + exam_repairs(exam, DRIFT_HOST_END);
+	uintmax_t repairs = doctor_repairs(ctx, DRIFT_TUNNEL) + doctor_repairs(ctx, DRIFT_ADDRESS) +
+			    doctor_repairs(ctx, DRIFT_ROUTE) + doctor_repairs(ctx, DRIFT_HOST_END);
 	bool found = false;
 
 	for (size_t i = 0; i < sizeof(managers) / sizeof(managers[0]); i++) {
 		const struct manager *manager = &managers[i];
 		const char *path = SAY("%s/%s", manager->dir, manager->file);
-		const char *link = find_managed_link(exam, manager);
+		const char *link = find_managed_link(ctx, manager);
 
 		if (!link || access(path, F_OK) == 0)
 			continue;
-		if (manager->watches && !exam->status)
-			exam_unseen(exam, EXAM_NO_AGENT);
+		if (manager->watches && !ctx->status)
+			doctor_unseen(ctx, DOCTOR_NO_AGENT);
 		if (manager->watches && repairs == 0)
 			continue;
 		found = true;
-		exam_add(exam,
-			 (struct finding){
-				 .fact = SAY("%s manages Weft's link %s%s", manager->name, link,
-					     repairs ? SAY("; the agent has repaired %ju links, "
-							   "addresses or routes",
-							   repairs)
-						     : ""),
-				 .effect = "pods lose packets when it removes an address or route",
-				 .command = SAY("mkdir -p %s && printf '%%s\\n' %s >%s && %s",
-						manager->dir, manager->lines, path,
-						manager->reload),
-			 });
+		doctor_add(
+			ctx,
+			(struct finding){
+				.fact = SAY("%s manages Weft's link %s%s", manager->name, link,
+					    repairs ? SAY("; the agent has repaired %ju links, "
+							  "addresses or routes",
+							  repairs)
+						    : ""),
+				.effect = "pods lose packets when it removes an address or route",
+				.command = SAY("mkdir -p %s && printf '%%s\\n' %s >%s && %s",
+					       manager->dir, manager->lines, path, manager->reload),
+			});
 	}
-	if (!found && repairs >= REPAIRS_MANY + exam->n_links)
-		exam_add(exam,
-			 (struct finding){
-				 .level = FINDING_NOTE,
-				 .fact = SAY("the agent has repaired %ju links, addresses or "
-					     "routes since it started",
-					     repairs),
-				 .advice = "its log says which; 'ip monitor' shows the next change",
-			 });
+	if (!found && repairs >= REPAIRS_MANY + ctx->n_links)
+		doctor_add(ctx,
+			   (struct finding){
+				   .level = FINDING_NOTE,
+				   .fact = SAY("the agent has repaired %ju links, addresses or "
+					       "routes since it started",
+					       repairs),
+				   .advice =
+					   "its log says which; 'ip monitor' shows the next change",
+			   });
 	return "neither NetworkManager nor networkd disturbs Weft's links";
 }
 
@@ -94,17 +95,17 @@ static bool holds_the_logs(const char *dir)
 	return stat(dir, &ours) == 0 && stat("/var/log", &logs) == 0 && ours.st_dev == logs.st_dev;
 }
 
-const char *check_disk(struct exam *exam)
+const char *check_disk(struct doctor_ctx *ctx)
 {
-	char *dir = SAY("%s", exam->options.state), *slash;
+	char *dir = SAY("%s", ctx->options.state), *slash;
 	struct finding finding = { .effect = "the agent cannot start, join or take new blocks" };
 	struct statvfs disk;
 	uintmax_t room;
 
 	while (statvfs(*dir ? dir : "/", &disk) < 0) {
-		if (errno != ENOENT || exam->in_container || !(slash = strrchr(dir, '/')))
-			return exam_unseen(exam,
-					   SAY("%s cannot be seen (%s)", dir, strerror(errno)));
+		if (errno != ENOENT || ctx->in_container || !(slash = strrchr(dir, '/')))
+			return doctor_unseen(ctx,
+					     SAY("%s cannot be seen (%s)", dir, strerror(errno)));
 		*slash = '\0';
 	}
 	dir = *dir ? dir : SAY("/");
@@ -113,7 +114,7 @@ const char *check_disk(struct exam *exam)
 		finding.fact = SAY("%s is on a read-only file system", dir);
 		finding.advice =
 			"read 'dmesg' first: the kernel does this after errors of the disk";
-		if (exam_is_plain_path(dir))
+		if (doctor_is_plain_path(dir))
 			finding.command = SAY("findmnt -n -f -o TARGET -T %s | xargs mount -o "
 					      "remount,rw",
 					      dir);
@@ -129,14 +130,14 @@ const char *check_disk(struct exam *exam)
 	} else {
 		return SAY("%s is writable, and has %ju MiB free", dir, room >> 20);
 	}
-	exam_add(exam, finding);
+	doctor_add(ctx, finding);
 	return NULL;
 }
 
 /* ---- the container runtime's files */
 
 /* The agent installs its files when it starts, and then once a minute. */
-static void check_program(struct exam *exam, const char *path)
+static void check_program(struct doctor_ctx *ctx, const char *path)
 {
 	struct bytes ours = { 0 }, theirs = { 0 };
 	struct err err = { 0 };
@@ -146,23 +147,23 @@ static void check_program(struct exam *exam, const char *path)
 	if (result == -ENOENT)
 		fact = SAY("the CNI program %s is missing", path);
 	else if (result < 0 ||
-		 file_read_public(exam->options.cni_shim, PROGRAM_MAX, &ours, &err) < 0)
-		exam_unseen(exam, SAY("the CNI program cannot be compared: %s", err.text));
+		 file_read_public(ctx->options.cni_shim, PROGRAM_MAX, &ours, &err) < 0)
+		doctor_unseen(ctx, SAY("the CNI program cannot be compared: %s", err.text));
 	else if (!bytes_equal(ours, theirs))
 		fact = SAY("the CNI program %s is of another version than %s", path,
-			   exam->options.cni_shim);
+			   ctx->options.cni_shim);
 	if (fact)
-		exam_add(exam, (struct finding){
-				       .fact = fact,
-				       .effect = "new pods may fail to start",
-				       .advice = exam_claim_warning(exam, WARNING_CNI_PROGRAM),
-				       .command = exam_restart_command(exam),
-			       });
+		doctor_add(ctx, (struct finding){
+					.fact = fact,
+					.effect = "new pods may fail to start",
+					.advice = doctor_claim_warning(ctx, WARNING_CNI_PROGRAM),
+					.command = doctor_restart_command(ctx),
+				});
 	bytes_free(ours);
 	bytes_free(theirs);
 }
 
-static void report_portmap(struct exam *exam, const char *dir)
+static void report_portmap(struct doctor_ctx *ctx, const char *dir)
 {
 	static const char *const places[] = { "/usr/lib/cni", "/usr/libexec/cni", "/opt/cni/bin" };
 	struct finding finding = {
@@ -174,36 +175,35 @@ static void report_portmap(struct exam *exam, const char *dir)
 	};
 
 	for (size_t i = 0; i < sizeof(places) / sizeof(places[0]) && !finding.command; i++)
-		if (cni_host_has_plugin(places[i], "portmap", false) && exam_is_plain_path(dir)) {
+		if (cni_host_has_plugin(places[i], "portmap", false) && doctor_is_plain_path(dir)) {
 			finding.advice = "the agent uses the copy within a minute";
 			finding.command = SAY("cp %s/portmap %s", places[i], dir);
 		}
-	exam_add(exam, finding);
+	doctor_add(ctx, finding);
 }
 
-const char *check_cni(struct exam *exam)
+const char *check_cni(struct doctor_ctx *ctx)
 {
-	const char *bin = exam->options.cni_bin_dir, *conf = exam->options.cni_conf_dir;
-	const char *list = SAY("%s/" CNI_CONF_NAME, conf), *also = exam->options.cni_bin_also;
-	const char *lacking = cni_host_lacking(bin, also, "portmap", exam->in_container);
+	const char *bin = ctx->options.cni_bin_dir, *conf = ctx->options.cni_conf_dir;
+	const char *list = SAY("%s/" CNI_CONF_NAME, conf), *also = ctx->options.cni_bin_also;
+	const char *lacking = cni_host_lacking(bin, also, "portmap", ctx->in_container);
 
 	if (!*bin && !*conf)
 		return "the agent is to install nothing (--cni-bin-dir, --cni-conf-dir)";
 	if (*bin && access(bin, R_OK | X_OK) < 0 && errno != ENOENT)
-		return exam_unseen(exam, SAY("%s cannot be read (%s)", bin, strerror(errno)));
+		return doctor_unseen(ctx, SAY("%s cannot be read (%s)", bin, strerror(errno)));
 	if (*bin)
-		check_program(exam, SAY("%s/weft", bin));
+		check_program(ctx, SAY("%s/weft", bin));
 	if (*bin && access(also, R_OK | W_OK | X_OK) == 0)
-		check_program(exam, SAY("%s/weft", also));
-	if (*bin && lacking && exam->options.portmap)
-		report_portmap(exam, lacking);
-	if (*conf && exam->status && exam->status->state == AGENT_IS_READY &&
-	    access(list, F_OK) < 0)
-		exam_add(exam, (struct finding){
-				       .fact = SAY("%s is missing", list),
-				       .effect = "the container runtime gives Weft no new pods",
-				       .advice = exam_claim_warning(exam, WARNING_CNI_CONFIG),
-				       .command = exam_restart_command(exam),
-			       });
+		check_program(ctx, SAY("%s/weft", also));
+	if (*bin && lacking && ctx->options.portmap)
+		report_portmap(ctx, lacking);
+	if (*conf && ctx->status && ctx->status->state == AGENT_IS_READY && access(list, F_OK) < 0)
+		doctor_add(ctx, (struct finding){
+					.fact = SAY("%s is missing", list),
+					.effect = "the container runtime gives Weft no new pods",
+					.advice = doctor_claim_warning(ctx, WARNING_CNI_CONFIG),
+					.command = doctor_restart_command(ctx),
+				});
 	return "the container runtime has Weft's program";
 }

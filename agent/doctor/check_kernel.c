@@ -27,12 +27,12 @@ struct sysctl_line {
 
 #define OWN_FILE "/etc/sysctl.d/99-weft.conf"
 
-static void search_file(struct exam *exam, const char *path, const char *const *keys,
+static void search_file(struct doctor_ctx *ctx, const char *path, const char *const *keys,
 			struct sysctl_line *found)
 {
-	char *rest = exam_read(exam, path), *line;
+	char *rest = doctor_read(ctx, path), *line;
 
-	for (unsigned number = 1; (line = exam_next_line(&rest)); number++) {
+	for (unsigned number = 1; (line = doctor_next_line(&rest)); number++) {
 		const char *value = strchr(line, '=');
 
 		if (!value)
@@ -58,13 +58,13 @@ static int compare_names(const void *a, const void *b)
 }
 
 /* Of the lines that set one of these keys, the one that is applied last. They end with NULL. */
-static struct sysctl_line sysctls_find(struct exam *exam, const char *const *keys)
+static struct sysctl_line sysctls_find(struct doctor_ctx *ctx, const char *const *keys)
 {
 	struct sysctl_line found = { 0 };
 	const char *previous = "";
 	glob_t files = { 0 };
 
-	if (exam->in_container)
+	if (ctx->in_container)
 		return found;
 	if (glob("/{etc,run,usr/local/lib,usr/lib}/sysctl.d/*.conf", GLOB_BRACE, NULL, &files) == 0)
 		qsort(files.gl_pathv, files.gl_pathc, sizeof(char *), compare_names);
@@ -72,16 +72,16 @@ static struct sysctl_line sysctls_find(struct exam *exam, const char *const *key
 		const char *name = strrchr(files.gl_pathv[i], '/');
 
 		if (name && !is_word(name, previous))
-			search_file(exam, files.gl_pathv[i], keys, &found);
+			search_file(ctx, files.gl_pathv[i], keys, &found);
 		previous = name ? name : "";
 	}
 	globfree(&files);
-	search_file(exam, "/etc/sysctl.conf", keys, &found);
+	search_file(ctx, "/etc/sysctl.conf", keys, &found);
 	return found;
 }
 
 /* Sets a value now and at each boot. */
-static const char *sysctls_set_command(struct exam *exam, const char *setting)
+static const char *sysctls_set_command(struct doctor_ctx *ctx, const char *setting)
 {
 	return SAY("sysctl -w %s && echo %s >>" OWN_FILE, setting, setting);
 }
@@ -90,26 +90,26 @@ enum { FULL_PERCENT = 80, GROWTH_MS = 500, REPAIRS_MANY = 10 };
 
 /* ---- the forward hook */
 
-const char *check_forward(struct exam *exam)
+const char *check_forward(struct doctor_ctx *ctx)
 {
 	static const char effect[] = "pods here reach no other pod";
-	const struct options *options = &exam->options;
+	const struct options *options = &ctx->options;
 	struct firewall_want want = { .open = options->config.open_forward,
 				      .tunnel = WEFT_TUNNEL_NAME,
-				      .ranges = { ip_prefix_from4(exam->range) } };
-	const char *said = exam_claim_fault(exam, FAULT_FIREWALL);
+				      .ranges = { ip_prefix_from4(ctx->range) } };
+	const char *said = doctor_claim_fault(ctx, FAULT_FIREWALL);
 	char text[TEXT_LEN_MAX + 1] = "";
 	struct err err = { 0 };
 
 	if (!prefix48_is_none(options->config.v6_prefix))
 		want.ranges[FIREWALL_V6] =
-			ip6_of_blocks(options->config.v6_prefix, exam->range, exam->range);
-	if (!exam->status && exam->rules_blind)
-		return exam_unseen(exam, exam->rules_blind);
-	if (!exam->status && firewall_inspect(&exam->netfilter, &want, text, &err) < 0)
-		return exam_unseen(exam, SAY_ERR(&err));
+			ip6_of_blocks(options->config.v6_prefix, ctx->range, ctx->range);
+	if (!ctx->status && ctx->rules_blind)
+		return doctor_unseen(ctx, ctx->rules_blind);
+	if (!ctx->status && firewall_inspect(&ctx->netfilter, &want, text, &err) < 0)
+		return doctor_unseen(ctx, SAY_ERR(&err));
 	if (said || *text)
-		exam_add_sentence(exam, said ? said : text, effect);
+		doctor_add_sentence(ctx, said ? said : text, effect);
 	return "no chain of nftables or iptables-legacy drops all packets of pods; rules with "
 	       "conditions are not judged: use 'weftctl trace'";
 }
@@ -117,61 +117,63 @@ const char *check_forward(struct exam *exam)
 /* ---- settings */
 
 /* The agent switches forwarding on again, so its repairs are the only trace. */
-static void check_forwarding(struct exam *exam)
+static void check_forwarding(struct doctor_ctx *ctx)
 {
 	const char *keys[] = { "net.ipv4.ip_forward", "net.ipv4.conf.all.forwarding",
-			       SAY("net.ipv4.conf.%s.forwarding", exam->underlay.dev), NULL };
-	const struct rtnl_link *card = exam_link_named(exam, exam->underlay.dev);
-	uintmax_t repairs = exam_repairs(exam, DRIFT_SYSCTL);
-	struct sysctl_line line = sysctls_find(exam, keys);
+			       SAY("net.ipv4.conf.%s.forwarding", ctx->underlay.dev), NULL };
+	const struct rtnl_link *card = doctor_link_named(ctx, ctx->underlay.dev);
+	uintmax_t repairs = doctor_repairs(ctx, DRIFT_SYSCTL);
+	struct sysctl_line line = sysctls_find(ctx, keys);
 
-	if (!exam->status && card && exam_link_named(exam, WEFT_TUNNEL_NAME) &&
+	if (!ctx->status && card && doctor_link_named(ctx, WEFT_TUNNEL_NAME) &&
 	    !card->inet[IPV4_DEVCONF_FORWARDING])
-		exam_add(exam, (struct finding){
-				       .fact = SAY("forwarding is off on %s", card->name),
-				       .effect = "pods get no answers from outside the cluster",
-				       .advice = "a running agent switches it on",
-				       .command = exam_restart_command(exam),
-			       });
-	if (repairs > 0 && exam->in_container)
-		exam_unseen(exam, EXAM_NO_FILES);
+		doctor_add(ctx, (struct finding){
+					.fact = SAY("forwarding is off on %s", card->name),
+					.effect = "pods get no answers from outside the cluster",
+					.advice = "a running agent switches it on",
+					.command = doctor_restart_command(ctx),
+				});
+	if (repairs > 0 && ctx->in_container)
+		doctor_unseen(ctx, DOCTOR_NO_FILES);
 	if (repairs > 0 && line.path && line.value == 0)
-		exam_add(exam,
-			 (struct finding){
-				 .fact = SAY(
-					 "line %u of %s sets %s to 0; the agent has repaired %ju "
-					 "settings",
-					 line.number, line.path, line.key, repairs),
-				 .effect = "pods lose packets whenever a program applies that file",
-				 .command = exam_is_plain_path(line.path)
-						    ? SAY("sed -i --follow-symlinks '%us/^/#/' %s",
-							  line.number, line.path)
-						    : NULL,
-			 });
-	else if (repairs >= REPAIRS_MANY + exam->n_links)
-		exam_add(exam,
-			 (struct finding){
-				 .level = FINDING_NOTE,
-				 .fact = SAY("the agent has repaired %ju settings of forwarding or "
-					     "rp_filter since it started",
-					     repairs),
-				 .advice = "its log has the times; compare them with those of your "
-					   "configuration management",
-			 });
+		doctor_add(
+			ctx,
+			(struct finding){
+				.fact = SAY(
+					"line %u of %s sets %s to 0; the agent has repaired %ju "
+					"settings",
+					line.number, line.path, line.key, repairs),
+				.effect = "pods lose packets whenever a program applies that file",
+				.command = doctor_is_plain_path(line.path)
+						   ? SAY("sed -i --follow-symlinks '%us/^/#/' %s",
+							 line.number, line.path)
+						   : NULL,
+			});
+	else if (repairs >= REPAIRS_MANY + ctx->n_links)
+		doctor_add(
+			ctx,
+			(struct finding){
+				.level = FINDING_NOTE,
+				.fact = SAY("the agent has repaired %ju settings of forwarding or "
+					    "rp_filter since it started",
+					    repairs),
+				.advice = "its log has the times; compare them with those of your "
+					  "configuration management",
+			});
 }
 
 /* The larger value of `all` and the device counts. A device without a cable gets no packets. */
-static void check_rp_filter(struct exam *exam)
+static void check_rp_filter(struct doctor_ctx *ctx)
 {
-	const struct rtnl_link *card = exam_link_named(exam, exam->underlay.dev);
-	long long all = exam_read_number(exam, "/proc/sys/net/ipv4/conf/all/rp_filter");
+	const struct rtnl_link *card = doctor_link_named(ctx, ctx->underlay.dev);
+	long long all = doctor_read_number(ctx, "/proc/sys/net/ipv4/conf/all/rp_filter");
 	struct rtnl_route route;
 
-	if (!card || (card->flags & (IFF_LOOPBACK | IFF_NOARP)) || !cure_is_plain(card->name) ||
+	if (!card || (card->flags & (IFF_LOOPBACK | IFF_NOARP)) || !hint_is_plain(card->name) ||
 	    (all > card->inet[IPV4_DEVCONF_RP_FILTER] ? all : card->inet[IPV4_DEVCONF_RP_FILTER]) !=
 		    1)
 		return;
-	for (const struct exam_node *node = exam->nodes; node < exam->nodes + exam->n_nodes;
+	for (const struct doctor_node *node = ctx->nodes; node < ctx->nodes + ctx->n_nodes;
 	     node++) {
 		const char *keys[] = { "net.ipv4.conf.all.rp_filter",
 				       SAY("net.ipv4.conf.%s.rp_filter", card->name), NULL };
@@ -179,49 +181,49 @@ static void check_rp_filter(struct exam *exam)
 
 		/* A path that works has a routing rule for our address, which we do not follow. */
 		if (node->ip.len != 4 || (node->peer && node->peer->path_mtu > 0) ||
-		    rtnl_find_route(&exam->route, node->ip, &route, NULL) < 0 ||
+		    rtnl_find_route(&ctx->route, node->ip, &route, NULL) < 0 ||
 		    route.oif == card->ifindex)
 			continue;
-		line = sysctls_find(exam, keys);
-		exam_add(exam,
-			 (struct finding){
-				 .fact = SAY("rp_filter is 1 on %s%s, but the route to %s leaves "
-					     "by another device",
-					     card->name,
-					     line.path && line.value == 1
-						     ? SAY(" (line %u of %s)", line.number,
-							   line.path)
-						     : "",
-					     SAY_IP(node->ip)),
-				 .effect = "the kernel drops that node's packets",
-				 .command = sysctls_set_command(
-					 exam, SAY("net/ipv4/conf/%s/rp_filter=2", card->name)),
-			 });
+		line = sysctls_find(ctx, keys);
+		doctor_add(ctx,
+			   (struct finding){
+				   .fact = SAY("rp_filter is 1 on %s%s, but the route to %s leaves "
+					       "by another device",
+					       card->name,
+					       line.path && line.value == 1
+						       ? SAY(" (line %u of %s)", line.number,
+							     line.path)
+						       : "",
+					       SAY_IP(node->ip)),
+				   .effect = "the kernel drops that node's packets",
+				   .command = sysctls_set_command(
+					   ctx, SAY("net/ipv4/conf/%s/rp_filter=2", card->name)),
+			   });
 		return;
 	}
 }
 
-const char *check_sysctl(struct exam *exam)
+const char *check_sysctl(struct doctor_ctx *ctx)
 {
-	const char *said = exam_claim_fault(exam, FAULT_NO_IPV6);
+	const char *said = doctor_claim_fault(ctx, FAULT_NO_IPV6);
 	char text[TEXT_LEN_MAX + 1] = "";
 
-	check_forwarding(exam);
-	check_rp_filter(exam);
-	if (!exam->status && exam->options.config.ipv6)
-		ipv6_find_trouble(&exam->route, "", text);
+	check_forwarding(ctx);
+	check_rp_filter(ctx);
+	if (!ctx->status && ctx->options.config.ipv6)
+		ipv6_find_trouble(&ctx->route, "", text);
 	if (said || *text)
-		exam_add_sentence(exam, said ? said : SAY("IPv6: %s", text), "pods get no IPv6");
+		doctor_add_sentence(ctx, said ? said : SAY("IPv6: %s", text), "pods get no IPv6");
 	return "forwarding and rp_filter let pods' packets pass";
 }
 
 /* ---- modules */
 
-static const char *install_modules_command(struct exam *exam, const char *release)
+static const char *install_modules_command(struct doctor_ctx *ctx, const char *release)
 {
-	const char *system = exam_read(exam, "/etc/os-release");
+	const char *system = doctor_read(ctx, "/etc/os-release");
 
-	if (!system || !cure_is_plain(release))
+	if (!system || !hint_is_plain(release))
 		return NULL;
 	if (strstr(system, "ubuntu"))
 		return SAY("apt-get install linux-modules-extra-%s", release);
@@ -231,11 +233,12 @@ static const char *install_modules_command(struct exam *exam, const char *releas
 }
 
 /* Each name has a blank before it. NULL: the kernel's lists cannot be read. `extra` may be NULL. */
-static const char *find_missing_modules(struct exam *exam, const char *release, const char *extra)
+static const char *find_missing_modules(struct doctor_ctx *ctx, const char *release,
+					const char *extra)
 {
 	const char *const needed[] = { "vxlan", "nf_tables", "nf_conntrack", extra, NULL };
-	const char *loadable = exam_read(exam, SAY("/lib/modules/%s/modules.dep", release));
-	const char *built_in = exam_read(exam, SAY("/lib/modules/%s/modules.builtin", release));
+	const char *loadable = doctor_read(ctx, SAY("/lib/modules/%s/modules.dep", release));
+	const char *built_in = doctor_read(ctx, SAY("/lib/modules/%s/modules.builtin", release));
 	const char *missing = "";
 
 	if (!loadable || !built_in)
@@ -251,41 +254,41 @@ static const char *find_missing_modules(struct exam *exam, const char *release, 
 	return missing;
 }
 
-static void add_missing_modules(struct exam *exam, const char *release, const char *missing,
+static void add_missing_modules(struct doctor_ctx *ctx, const char *release, const char *missing,
 				const char *effect)
 {
-	const char *install = install_modules_command(exam, release);
+	const char *install = install_modules_command(ctx, release);
 
-	exam_add(exam, (struct finding){
-			       .fact = SAY("Linux %s lacks%s", release, missing),
-			       .effect = effect,
-			       .advice = install ? NULL : "install this kernel's modules",
-			       .command = install,
-		       });
+	doctor_add(ctx, (struct finding){
+				.fact = SAY("Linux %s lacks%s", release, missing),
+				.effect = effect,
+				.advice = install ? NULL : "install this kernel's modules",
+				.command = install,
+			});
 }
 
 /* The kernel loads a module when the agent needs it, so it only has to exist. */
-static const char *check_module_files(struct exam *exam)
+static const char *check_module_files(struct doctor_ctx *ctx)
 {
 	const char *missing;
 	struct utsname host;
 
-	if (exam->in_container || uname(&host) < 0)
-		return exam_unseen(exam, EXAM_NO_FILES);
-	missing = find_missing_modules(exam, host.release, NULL);
+	if (ctx->in_container || uname(&host) < 0)
+		return doctor_unseen(ctx, DOCTOR_NO_FILES);
+	missing = find_missing_modules(ctx, host.release, NULL);
 	if (!missing)
-		return exam_unseen(exam, SAY("/lib/modules/%s lists no modules", host.release));
+		return doctor_unseen(ctx, SAY("/lib/modules/%s lists no modules", host.release));
 	if (*missing)
-		add_missing_modules(exam, host.release, missing,
+		add_missing_modules(ctx, host.release, missing,
 				    "the agent cannot set up the pods' network");
 	return "vxlan, nf_tables and nf_conntrack exist";
 }
 
-static bool forbids_module(struct exam *exam, const char *path, const char *name)
+static bool forbids_module(struct doctor_ctx *ctx, const char *path, const char *name)
 {
-	char *rest = exam_read(exam, path), *line, verb[16], module[16];
+	char *rest = doctor_read(ctx, path), *line, verb[16], module[16];
 
-	while ((line = exam_next_line(&rest)))
+	while ((line = doctor_next_line(&rest)))
 		if (sscanf(line, "%15s %15s", verb, module) == 2 && is_word(module, name) &&
 		    (is_word(verb, "blacklist") || is_word(verb, "install")))
 			return true;
@@ -293,7 +296,7 @@ static bool forbids_module(struct exam *exam, const char *path, const char *name
 }
 
 /* Each path has a blank before it. */
-static const char *find_files_against(struct exam *exam, const char *module)
+static const char *find_files_against(struct doctor_ctx *ctx, const char *module)
 {
 	const char *found = "";
 	glob_t files = { 0 };
@@ -301,38 +304,38 @@ static const char *find_files_against(struct exam *exam, const char *module)
 	if (glob("/{etc,run,usr/local/lib,usr/lib}/modprobe.d/*.conf", GLOB_BRACE, NULL, &files))
 		return found;
 	for (size_t i = 0; i < files.gl_pathc; i++)
-		if (exam_is_plain_path(files.gl_pathv[i]) &&
-		    forbids_module(exam, files.gl_pathv[i], module))
+		if (doctor_is_plain_path(files.gl_pathv[i]) &&
+		    forbids_module(ctx, files.gl_pathv[i], module))
 			found = SAY("%s %s", found, files.gl_pathv[i]);
 	globfree(&files);
 	return found;
 }
 
 /* False also if the kernel's lists cannot be read. */
-static bool check_lacks_module(struct exam *exam, const char *module)
+static bool check_lacks_module(struct doctor_ctx *ctx, const char *module)
 {
 	struct utsname host;
-	const char *missing = exam->in_container || uname(&host) < 0
+	const char *missing = ctx->in_container || uname(&host) < 0
 				      ? NULL
-				      : find_missing_modules(exam, host.release, module);
+				      : find_missing_modules(ctx, host.release, module);
 
 	return missing && strstr(missing, module);
 }
 
 /* The kernel has already run modprobe in vain. So a bare `modprobe` fails too, or, against a
  * blacklist, helps only until the next boot. */
-static void check_report_module(struct exam *exam, const char *module, struct finding finding)
+static void check_report_module(struct doctor_ctx *ctx, const char *module, struct finding finding)
 {
 	const char *missing = NULL, *files = "";
 	struct utsname host;
 
 	finding.command = SAY("modprobe %s", module);
-	if (!exam->in_container && uname(&host) == 0) {
-		missing = find_missing_modules(exam, host.release, module);
-		files = find_files_against(exam, module);
+	if (!ctx->in_container && uname(&host) == 0) {
+		missing = find_missing_modules(ctx, host.release, module);
+		files = find_files_against(ctx, module);
 	}
 	if (missing && *missing) {
-		add_missing_modules(exam, host.release, missing, finding.effect);
+		add_missing_modules(ctx, host.release, missing, finding.effect);
 		return;
 	}
 	if (*files) {
@@ -341,23 +344,23 @@ static void check_report_module(struct exam *exam, const char *module, struct fi
 			SAY("sed -i -E 's/^\\s*(blacklist|install)\\s+%s(\\s|$)/#&/'%s && %s",
 			    module, files, finding.command);
 	}
-	exam_add(exam, finding);
+	doctor_add(ctx, finding);
 }
 
-const char *check_modules(struct exam *exam)
+const char *check_modules(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Kernel *kernel = exam->status ? exam->status->kernel : NULL;
-	const char *said = exam_claim_fault(exam, FAULT_NO_MODULE);
+	const Weft__Local__Kernel *kernel = ctx->status ? ctx->status->kernel : NULL;
+	const char *said = doctor_claim_fault(ctx, FAULT_NO_MODULE);
 
 	if (said)
-		exam_add_sentence(exam, said, "pods work without that function or protection");
-	if (kernel && exam_claim_warning(exam, WARNING_NO_VXLAN)) {
-		exam_claim_fault(exam, FAULT_NO_TUNNEL);
-		check_report_module(exam, "vxlan",
+		doctor_add_sentence(ctx, said, "pods work without that function or protection");
+	if (kernel && doctor_claim_warning(ctx, WARNING_NO_VXLAN)) {
+		doctor_claim_fault(ctx, FAULT_NO_TUNNEL);
+		check_report_module(ctx, "vxlan",
 				    (struct finding){ .fact = "the kernel has no VXLAN",
 						      .effect = "pods here reach no other node" });
 	} else if (!kernel || kernel->wanted == 0 || kernel->failed > 0) {
-		return check_module_files(exam);
+		return check_module_files(ctx);
 	}
 	return "the kernel accepts all that the agent needs";
 }
@@ -366,17 +369,18 @@ const char *check_modules(struct exam *exam)
 
 /* The files of /proc/net/stat have a line of names, then one of hexadecimal numbers for each CPU.
  * -1: there is no such column. */
-static long long read_statistic(struct exam *exam, const char *file, const char *name, bool summed)
+static long long read_statistic(struct doctor_ctx *ctx, const char *file, const char *name,
+				bool summed)
 {
-	char *rest = exam_read(exam, SAY("/proc/net/stat/%s", file));
-	char *line = exam_next_line(&rest), *word, *state;
+	char *rest = doctor_read(ctx, SAY("/proc/net/stat/%s", file));
+	char *line = doctor_next_line(&rest), *word, *state;
 	long long sum = -1;
 	size_t column = 0;
 
 	for (word = line ? strtok_r(line, " ", &state) : NULL; word && !is_word(word, name);
 	     column++)
 		word = strtok_r(NULL, " ", &state);
-	while (word && (summed || sum < 0) && (line = exam_next_line(&rest)) && *line) {
+	while (word && (summed || sum < 0) && (line = doctor_next_line(&rest)) && *line) {
 		unsigned long value = 0;
 
 		for (size_t i = 0; i <= column; i++)
@@ -391,36 +395,37 @@ static bool is_nearly_full(long long used, long long max)
 	return max > 0 && used * 100 > max * FULL_PERCENT;
 }
 
-const char *check_conntrack(struct exam *exam)
+const char *check_conntrack(struct doctor_ctx *ctx)
 {
-	long long used = exam_read_number(exam, "/proc/sys/net/netfilter/nf_conntrack_count");
-	long long max = exam_read_number(exam, "/proc/sys/net/netfilter/nf_conntrack_max");
-	long long failed = read_statistic(exam, "nf_conntrack", "insert_failed", true);
+	long long used = doctor_read_number(ctx, "/proc/sys/net/netfilter/nf_conntrack_count");
+	long long max = doctor_read_number(ctx, "/proc/sys/net/netfilter/nf_conntrack_max");
+	long long failed = read_statistic(ctx, "nf_conntrack", "insert_failed", true);
 
 	if (used < 0 || max < 0)
-		return exam_unseen(exam, "the kernel tracks no connections yet");
+		return doctor_unseen(ctx, "the kernel tracks no connections yet");
 	if (is_nearly_full(used, max))
-		exam_add(exam,
-			 (struct finding){
-				 .fact = SAY("conntrack holds %lld of %lld connections", used, max),
-				 .effect = "when it is full, the kernel drops new connections",
-				 .advice = exam->options.config.platform
-						   ? "raise kube-proxy's conntrack.min too: "
-						     "it sets this value when it starts"
-						   : NULL,
-				 .command = sysctls_set_command(
-					 exam, SAY("net.netfilter.nf_conntrack_max=%lld", 2 * max)),
-			 });
+		doctor_add(
+			ctx,
+			(struct finding){
+				.fact = SAY("conntrack holds %lld of %lld connections", used, max),
+				.effect = "when it is full, the kernel drops new connections",
+				.advice = ctx->options.config.platform
+						  ? "raise kube-proxy's conntrack.min too: "
+						    "it sets this value when it starts"
+						  : NULL,
+				.command = sysctls_set_command(
+					ctx, SAY("net.netfilter.nf_conntrack_max=%lld", 2 * max)),
+			});
 	if (failed > 0 && poll(NULL, 0, GROWTH_MS) == 0 &&
-	    read_statistic(exam, "nf_conntrack", "insert_failed", true) > failed)
-		exam_add(exam,
-			 (struct finding){
-				 .level = FINDING_NOTE,
-				 .fact = "conntrack's counter insert_failed is growing",
-				 .effect = "some first packets are lost: DNS may take 5 s",
-				 .advice = "pods race for the same ports of a NAT; a DNS cache "
-					   "on each node or reused connections help",
-			 });
+	    read_statistic(ctx, "nf_conntrack", "insert_failed", true) > failed)
+		doctor_add(ctx,
+			   (struct finding){
+				   .level = FINDING_NOTE,
+				   .fact = "conntrack's counter insert_failed is growing",
+				   .effect = "some first packets are lost: DNS may take 5 s",
+				   .advice = "pods race for the same ports of a NAT; a DNS cache "
+					     "on each node or reused connections help",
+			   });
 	return SAY("it holds %lld of %lld connections", used, max);
 }
 
@@ -438,37 +443,38 @@ static void forget_count(void *arg)
 
 /* The table is shared by all network namespaces, and only the first one shows it. Permanent entries
  * do not count against its limit: Weft has one for each node, and two for each pod. */
-static bool check_table(struct exam *exam, uint8_t family, const char *file, const char *ip)
+static bool check_table(struct doctor_ctx *ctx, uint8_t family, const char *file, const char *ip)
 {
-	long long used = read_statistic(exam, file, "entries", false), permanent = 0;
+	long long used = read_statistic(ctx, file, "entries", false), permanent = 0;
 	long long max =
-		exam_read_number(exam, SAY("/proc/sys/net/%s/neigh/default/gc_thresh3", ip));
+		doctor_read_number(ctx, SAY("/proc/sys/net/%s/neigh/default/gc_thresh3", ip));
 
 	if (used < 0 || max < 0 ||
-	    rtnl_dump_neighs(&exam->route, family, 0, count_permanent, forget_count, &permanent,
+	    rtnl_dump_neighs(&ctx->route, family, 0, count_permanent, forget_count, &permanent,
 			     &(struct err){ 0 }) < 0)
 		return false;
-	for (size_t i = 0; i < exam->n_links; i++)
-		permanent += rtnl_is_host_end(exam->links[i].name);
+	for (size_t i = 0; i < ctx->n_links; i++)
+		permanent += rtnl_is_host_end(ctx->links[i].name);
 	if (is_nearly_full(used - permanent, max))
-		exam_add(exam,
-			 (struct finding){
-				 .fact = SAY("the table of %s neighbours holds %lld of %lld",
-					     family == AF_INET ? "IPv4" : "IPv6", used - permanent,
-					     max),
-				 .effect = "when it is full, packets to further hosts are dropped",
-				 .command = sysctls_set_command(
-					 exam,
-					 SAY("net.%s.neigh.default.gc_thresh3=%lld", ip, 4 * max)),
-			 });
+		doctor_add(
+			ctx,
+			(struct finding){
+				.fact = SAY("the table of %s neighbours holds %lld of %lld",
+					    family == AF_INET ? "IPv4" : "IPv6", used - permanent,
+					    max),
+				.effect = "when it is full, packets to further hosts are dropped",
+				.command = sysctls_set_command(
+					ctx,
+					SAY("net.%s.neigh.default.gc_thresh3=%lld", ip, 4 * max)),
+			});
 	return true;
 }
 
-const char *check_neighbours(struct exam *exam)
+const char *check_neighbours(struct doctor_ctx *ctx)
 {
-	if (!check_table(exam, AF_INET, "arp_cache", "ipv4"))
-		return exam_unseen(exam, "only the machine's first network namespace shows it");
-	check_table(exam, AF_INET6, "ndisc_cache", "ipv6");
+	if (!check_table(ctx, AF_INET, "arp_cache", "ipv4"))
+		return doctor_unseen(ctx, "only the machine's first network namespace shows it");
+	check_table(ctx, AF_INET6, "ndisc_cache", "ipv6");
 	return "their tables have room";
 }
 
@@ -481,63 +487,64 @@ static bool is_of_pairs(const Weft__Local__Fault *fault)
 	return fault->kind == FAULT_NO_ENCRYPTION || fault->kind == FAULT_IN_CLEAR;
 }
 
-static void report_fault(struct exam *exam, const Weft__Local__Fault *fault)
+static void report_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
 {
-	bool far = !is_word(fault->node, exam->status->name);
+	bool far = !is_word(fault->node, ctx->status->name);
 
-	exam_add(exam, (struct finding){
-			       .fact = fault->what,
-			       .effect = fault->kind == FAULT_IN_CLEAR
-						 ? "the network between them can read pods' packets"
-						 : "pods of these nodes do not reach each other",
-			       .advice = fault->no_hint ? NULL : fault->next,
-			       .command = far ? "weftctl doctor" : NULL,
-			       .where = far ? fault->node : NULL,
-		       });
+	doctor_add(ctx,
+		   (struct finding){
+			   .fact = fault->what,
+			   .effect = fault->kind == FAULT_IN_CLEAR
+					     ? "the network between them can read pods' packets"
+					     : "pods of these nodes do not reach each other",
+			   .advice = fault->no_hint ? NULL : fault->next,
+			   .command = far ? "weftctl doctor" : NULL,
+			   .where = far ? fault->node : NULL,
+		   });
 }
 
 /* False: the agent has its devices, or needs none. */
-static bool report_own_trouble(struct exam *exam, const Weft__Local__Encryption *encryption)
+static bool report_own_trouble(struct doctor_ctx *ctx, const Weft__Local__Encryption *encryption)
 {
 	static const char effect[] = "pairs that must encrypt are cut off; with 'prefer' they talk "
 				     "in clear";
 
 	if (encryption->trouble == WG_NO_TROUBLE)
 		return false;
-	exam_claim_warning(exam, WARNING_NO_WIREGUARD);
+	doctor_claim_warning(ctx, WARNING_NO_WIREGUARD);
 	if (encryption->trouble == WG_NO_MODULE)
-		check_report_module(exam, "wireguard",
+		check_report_module(ctx, "wireguard",
 				    (struct finding){ .fact = "the kernel has no WireGuard",
 						      .effect = effect });
 	else
-		exam_add_sentence(exam, encryption->trouble_text, effect);
+		doctor_add_sentence(ctx, encryption->trouble_text, effect);
 	return true;
 }
 
-const char *check_encryption(struct exam *exam)
+const char *check_encryption(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Status *status = exam->status;
+	const Weft__Local__Status *status = ctx->status;
 	bool own;
 
-	if (!exam_encrypts(exam))
+	if (!doctor_encrypts(ctx))
 		return "no node asks this one for it";
 	if (!status) {
-		if (check_lacks_module(exam, "wireguard"))
-			check_report_module(exam, "wireguard",
+		if (check_lacks_module(ctx, "wireguard"))
+			check_report_module(ctx, "wireguard",
 					    (struct finding){ .fact = "the kernel has no WireGuard",
 							      .effect =
 								      "this node cannot encrypt" });
-		return exam_unseen(exam, EXAM_NO_AGENT);
+		return doctor_unseen(ctx, DOCTOR_NO_AGENT);
 	}
-	own = status->encryption && report_own_trouble(exam, status->encryption);
+	own = status->encryption && report_own_trouble(ctx, status->encryption);
 	for (size_t i = 0; i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
 
 		if (!is_of_pairs(fault))
 			continue;
-		exam_claim(exam, fault);
+		doctor_claim(ctx, fault);
 		if (!own || !is_word(fault->node, status->name))
-			report_fault(exam, fault);
+			report_fault(ctx, fault);
 	}
 	return "no pair that must encrypt is cut off or in clear";
 }

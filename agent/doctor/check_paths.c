@@ -16,7 +16,7 @@ enum {
 	OTHER_VXLAN_PORT = 8472,      /* Linux's own, which flannel and Cilium have made usual */
 };
 
-static bool is_torn(const Weft__Local__Fault *fault)
+static bool is_unreachable(const Weft__Local__Fault *fault)
 {
 	return fault->kind >= FAULT_DEAF && fault->kind <= FAULT_UNREACHABLE;
 }
@@ -24,21 +24,21 @@ static bool is_torn(const Weft__Local__Fault *fault)
 /* ---- the underlay */
 
 /* An address on another card than the underlay's; or none. */
-static struct ip find_other_address(const struct exam *exam)
+static struct ip find_other_address(const struct doctor_ctx *ctx)
 {
-	for (size_t l = 0; l < exam->n_links; l++) {
-		const struct rtnl_link *link = &exam->links[l];
+	for (size_t l = 0; l < ctx->n_links; l++) {
+		const struct rtnl_link *link = &ctx->links[l];
 
-		if (link->ifindex == exam->underlay.ifindex || exam_link_is_ours(link) ||
+		if (link->ifindex == ctx->underlay.ifindex || doctor_link_is_ours(link) ||
 		    (link->flags & (IFF_UP | IFF_LOOPBACK | IFF_NOARP)) != IFF_UP ||
 		    is_word(link->kind, "bridge") || is_word(link->kind, "vxlan"))
 			continue;
-		for (size_t i = 0; i < exam->n_addresses; i++) {
-			const struct rtnl_address *address = &exam->addresses[i];
+		for (size_t i = 0; i < ctx->n_addresses; i++) {
+			const struct rtnl_address *address = &ctx->addresses[i];
 
 			if (address->ifindex == link->ifindex && address->ip.len == 4 &&
 			    address->scope == RT_SCOPE_UNIVERSE &&
-			    !prefix_has(exam->range, ip_to4(&address->ip)))
+			    !prefix_has(ctx->range, ip_to4(&address->ip)))
 				return address->ip;
 		}
 	}
@@ -46,63 +46,64 @@ static struct ip find_other_address(const struct exam *exam)
 }
 
 /* In Kubernetes the address is the kubelet's. */
-static void propose_address(struct exam *exam, struct finding finding, struct ip ip)
+static void propose_address(struct doctor_ctx *ctx, struct finding finding, struct ip ip)
 {
 	if (ip.len == 0)
 		finding.advice = "give this host an address at which the other nodes reach it";
-	else if (exam->options.config.platform)
+	else if (ctx->options.config.platform)
 		finding.advice = SAY("start this node's kubelet with --node-ip=%s", SAY_IP(ip));
 	else
-		finding.command = exam_set_command(exam, "node-ip", SAY_IP(ip));
-	exam_add(exam, finding);
+		finding.command = doctor_set_command(ctx, "node-ip", SAY_IP(ip));
+	doctor_add(ctx, finding);
 }
 
 /* The agent has compared the address that a peer names with the one that its link comes from. */
-static void check_translation(struct exam *exam, const Weft__Local__Fault *fault)
+static void check_translation(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
 {
 	struct ip ip;
 
-	if (!fault->nat || !exam_parse_ip(fault->nat->seen, &ip))
+	if (!fault->nat || !doctor_parse_ip(fault->nat->seen, &ip))
 		return;
-	exam_claim(exam, fault);
-	exam_add(exam, (struct finding){
-			       .fact = fault->nat->text,
-			       .effect = "a NAT or a second card is in between: its tunnel packets "
-					 "are dropped as a stranger's",
-			       .command = exam->options.config.platform
-						  ? NULL
-						  : exam_set_command(exam, "advertise", SAY_IP(ip)),
-			       .advice = exam->options.config.platform ? fault->next : NULL,
-			       .where = fault->nat->node,
-		       });
+	doctor_claim(ctx, fault);
+	doctor_add(ctx,
+		   (struct finding){
+			   .fact = fault->nat->text,
+			   .effect = "a NAT or a second card is in between: its tunnel packets "
+				     "are dropped as a stranger's",
+			   .command = ctx->options.config.platform
+					      ? NULL
+					      : doctor_set_command(ctx, "advertise", SAY_IP(ip)),
+			   .advice = ctx->options.config.platform ? fault->next : NULL,
+			   .where = fault->nat->node,
+		   });
 }
 
-const char *check_underlay(struct exam *exam)
+const char *check_underlay(struct doctor_ctx *ctx)
 {
-	const struct underlay *underlay = &exam->underlay;
-	struct ip other = find_other_address(exam);
-	const char *twin = exam_claim_warning(exam, WARNING_SAME_ADDRESS);
+	const struct underlay *underlay = &ctx->underlay;
+	struct ip other = find_other_address(ctx);
+	const char *twin = doctor_claim_warning(ctx, WARNING_SAME_ADDRESS);
 	struct finding finding = { .effect = "the other nodes cannot reach this node's pods" };
 
 	if (!underlay->have) {
-		struct underlay free_choice = sight_underlay(exam, (struct ip){ 0 }, NULL);
+		struct underlay free_choice = collect_underlay(ctx, (struct ip){ 0 }, NULL);
 
-		exam_claim_warning(exam, WARNING_NO_UNDERLAY);
+		doctor_claim_warning(ctx, WARNING_NO_UNDERLAY);
 		finding.fact = SAY("%s", underlay->text);
-		propose_address(exam, finding, free_choice.ip);
+		propose_address(ctx, finding, free_choice.ip);
 	} else if (twin) {
 		finding.fact = twin;
-		propose_address(exam, finding, other);
+		propose_address(ctx, finding, other);
 	} else if (ip_to4(&underlay->ip) == VAGRANT_ADDRESS && !underlay->advertised.len &&
 		   other.len) {
 		finding.fact = SAY("the tunnel uses 10.0.2.15 on %s, which all machines of Vagrant "
 				   "have",
 				   underlay->dev);
-		propose_address(exam, finding, other);
+		propose_address(ctx, finding, other);
 	}
-	for (size_t i = 0; exam->status && i < exam->status->n_faults; i++)
-		check_translation(exam, exam->status->faults[i]);
-	return SAY("%s", exam->status ? exam->status->underlay_reason : underlay->text);
+	for (size_t i = 0; ctx->status && i < ctx->status->n_faults; i++)
+		check_translation(ctx, ctx->status->faults[i]);
+	return SAY("%s", ctx->status ? ctx->status->underlay_reason : underlay->text);
 }
 
 /* ---- this host's firewall */
@@ -113,146 +114,146 @@ static bool is_inner(const struct firewall_packet *packet)
 }
 
 /* An encrypted pair does not need the tunnel, and a plain one does not need WireGuard. */
-static bool is_needed(const struct exam *exam, const struct firewall_packet *packet,
-		      const struct exam_node *node)
+static bool is_needed(const struct doctor_ctx *ctx, const struct firewall_packet *packet,
+		      const struct doctor_node *node)
 {
 	uint32_t pair = node->peer ? node->peer->encryption : PAIR_IS_NONE;
 
 	if (packet->protocol != IPPROTO_UDP)
 		return true;
-	if (is_word(packet->dev, WEFT_WG_NAME) ||
-	    packet->port == exam->options.config.wg_ports[0] ||
-	    packet->port == exam->options.config.wg_ports[1])
+	if (is_word(packet->dev, WEFT_WG_NAME) || packet->port == ctx->options.config.wg_ports[0] ||
+	    packet->port == ctx->options.config.wg_ports[1])
 		return pair != PAIR_IS_PLAIN;
-	return pair != PAIR_IS_ENCRYPTED && exam->options.config.encrypt != ENCRYPT_ALL;
+	return pair != PAIR_IS_ENCRYPTED && ctx->options.config.encrypt != ENCRYPT_ALL;
 }
 
-static const char *name_firewall(struct exam *exam, const struct firewall_packet *packet)
+static const char *name_firewall(struct doctor_ctx *ctx, const struct firewall_packet *packet)
 {
 	char title[FIREWALL_TITLE_MAX];
 
-	if (packet->tool == CURE_UFW || packet->tool == CURE_FIREWALLD)
-		return packet->tool == CURE_UFW ? "ufw" : "firewalld";
-	if (packet->tool == CURE_IPTABLES_LEGACY)
+	if (packet->tool == HINT_UFW || packet->tool == HINT_FIREWALLD)
+		return packet->tool == HINT_UFW ? "ufw" : "firewalld";
+	if (packet->tool == HINT_IPTABLES_LEGACY)
 		return SAY("chain %s of iptables-legacy", packet->chain.name);
 	return SAY("chain %s", firewall_chain_title(title, &packet->chain));
 }
 
 /* Reports the first packet together with those that the same rule can let pass. */
-static void report_drop(struct exam *exam, struct firewall_packet *packets, size_t n,
+static void report_drop(struct doctor_ctx *ctx, struct firewall_packet *packets, size_t n,
 			const char *effect)
 {
 	const struct firewall_packet first = *packets;
-	const char *firewall = name_firewall(exam, &first);
-	struct cure_chain chain = { first.tool, firewall_chain_family(&first.chain),
+	const char *firewall = name_firewall(ctx, &first);
+	struct hint_chain chain = { first.tool, firewall_chain_family(&first.chain),
 				    first.chain.table, first.chain.name };
-	struct cure_port port = { .outbound = first.outbound,
+	struct hint_port port = { .outbound = first.outbound,
 				  .tcp = first.protocol == IPPROTO_TCP,
 				  .udp = first.protocol == IPPROTO_UDP,
 				  .number = first.port };
 	bool inner = is_inner(&first); /* one rule serves the whole range */
-	char command[CURE_MAX];
+	char command[HINT_MAX];
 	size_t nodes = 0;
 
 	for (struct firewall_packet *packet = packets; packet < packets + n; packet++)
 		if (packet->tool == first.tool && packet->outbound == first.outbound &&
-		    is_word(name_firewall(exam, packet), firewall) &&
-		    (cure_net_widen(&port.peers, packet->there.b, packet->there.len) || inner)) {
-			packet->tool = CURE_UNKNOWN;
+		    is_word(name_firewall(ctx, packet), firewall) &&
+		    (hint_net_widen(&port.peers, packet->there.b, packet->there.len) || inner)) {
+			packet->tool = HINT_UNKNOWN;
 			nodes++;
 		}
 	/* A node's address in the range changes with its first block. */
 	if (inner)
-		port.peers.bits = exam->range.len;
-	cure_open_port(command, &chain, &port);
-	exam_add(exam,
-		 (struct finding){
-			 .fact = SAY("%s drops %s %u %s %s%s", firewall, port.tcp ? "TCP" : "UDP",
-				     port.number, port.outbound ? "to" : "from",
-				     SAY_IP(first.there), nodes > 1 ? " and other nodes" : ""),
-			 .effect = effect,
-			 .advice = *command ? NULL : "allow this port there for all nodes",
-			 .command = *command ? SAY("%s", command) : NULL,
-		 });
+		port.peers.bits = ctx->range.len;
+	hint_open_port(command, &chain, &port);
+	doctor_add(ctx,
+		   (struct finding){
+			   .fact = SAY("%s drops %s %u %s %s%s", firewall, port.tcp ? "TCP" : "UDP",
+				       port.number, port.outbound ? "to" : "from",
+				       SAY_IP(first.there), nodes > 1 ? " and other nodes" : ""),
+			   .effect = effect,
+			   .advice = *command ? NULL : "allow this port there for all nodes",
+			   .command = *command ? SAY("%s", command) : NULL,
+		   });
 }
 
 /* Judges `model` to and from each node. Returns true if some are dropped. */
-static bool check_port(struct exam *exam, struct firewall_packet model, const char *effect)
+static bool check_port(struct doctor_ctx *ctx, struct firewall_packet model, const char *effect)
 {
 	struct firewall_packet *packets =
-		arena_array(&exam->report->arena, 2 * exam->n_nodes, sizeof(*packets));
+		arena_array(&ctx->report->arena, 2 * ctx->n_nodes, sizeof(*packets));
 	bool inner = is_inner(&model), dropped = false;
 	struct err err = { 0 };
 	size_t n = 0;
 
-	for (size_t i = 0; i < 2 * exam->n_nodes; i++) {
-		const struct exam_node *node = &exam->nodes[i / 2];
+	for (size_t i = 0; i < 2 * ctx->n_nodes; i++) {
+		const struct doctor_node *node = &ctx->nodes[i / 2];
 
 		model.outbound = i % 2;
 		model.there = node->ip;
-		if (inner && (!node->peer || !exam_parse_ip(node->peer->node_ip, &model.there)))
+		if (inner && (!node->peer || !doctor_parse_ip(node->peer->node_ip, &model.there)))
 			continue;
-		if (model.there.len == model.here.len && is_needed(exam, &model, node))
+		if (model.there.len == model.here.len && is_needed(ctx, &model, node))
 			packets[n++] = model;
 	}
-	if (exam->rules_blind)
-		exam_unseen(exam, exam->rules_blind);
-	else if (firewall_ports_judge(&exam->netfilter, packets, n, &err) < 0)
-		exam_unseen(exam, SAY_ERR(&err));
+	if (ctx->rules_blind)
+		doctor_unseen(ctx, ctx->rules_blind);
+	else if (firewall_ports_judge(&ctx->netfilter, packets, n, &err) < 0)
+		doctor_unseen(ctx, SAY_ERR(&err));
 	for (size_t i = 0; i < n; i++)
-		if (packets[i].tool != CURE_UNKNOWN) {
-			report_drop(exam, packets + i, n - i, effect);
+		if (packets[i].tool != HINT_UNKNOWN) {
+			report_drop(ctx, packets + i, n - i, effect);
 			dropped = true;
 		}
 	return dropped;
 }
 
-static struct firewall_packet packet_to(const struct exam *exam, uint8_t protocol, uint16_t port)
+static struct firewall_packet packet_to(const struct doctor_ctx *ctx, uint8_t protocol,
+					uint16_t port)
 {
 	struct firewall_packet packet = { .protocol = protocol,
 					  .untracked = protocol == IPPROTO_UDP,
 					  .port = port,
-					  .here = exam->underlay.ip,
-					  .ifindex = exam->underlay.ifindex };
+					  .here = ctx->underlay.ip,
+					  .ifindex = ctx->underlay.ifindex };
 
-	memcpy(packet.dev, exam->underlay.dev, sizeof(packet.dev));
+	memcpy(packet.dev, ctx->underlay.dev, sizeof(packet.dev));
 	return packet;
 }
 
 /* Without an agent, a walk that finds nothing proves half of it. */
-static const char *end_port_check(struct exam *exam, bool dropped, const char *well)
+static const char *end_port_check(struct doctor_ctx *ctx, bool dropped, const char *well)
 {
-	if (!exam->status && !dropped && !exam->rules_blind)
-		return exam_unseen(exam, "only the agent knows what passes beyond this host");
-	return exam->n_nodes ? well : "no other node is known";
+	if (!ctx->status && !dropped && !ctx->rules_blind)
+		return doctor_unseen(ctx, "only the agent knows what passes beyond this host");
+	return ctx->n_nodes ? well : "no other node is known";
 }
 
 /* ---- TCP */
 
 /* NULL: the secret is not the reason, or comes from no file. */
-static const char *advise_on_secret(struct exam *exam, uint32_t state)
+static const char *advise_on_secret(struct doctor_ctx *ctx, uint32_t state)
 {
-	if (state != TARGET_WRONG_SECRET || !*exam->options.secret_file)
+	if (state != TARGET_WRONG_SECRET || !*ctx->options.secret_file)
 		return NULL;
 	return SAY("this node's secret is in %s. Copy the right file to the nodes that lack it; "
 		   "weftd reads it again by itself",
-		   exam->options.secret_file);
+		   ctx->options.secret_file);
 }
 
-static void report_link(struct exam *exam, const char *node, const char *why, uint32_t state)
+static void report_link(struct doctor_ctx *ctx, const char *node, const char *why, uint32_t state)
 {
 	bool there = state == TARGET_NO_ANSWER;
 
-	exam_add(exam, (struct finding){
-			       .fact = SAY("no link to %s: %s", node, why),
-			       .effect = "the two agents exchange no news directly",
-			       .advice = there ? SAY("if the command finds nothing, allow TCP %u "
-						     "between the machines (security groups)",
-						     exam->options.config.port)
-					       : advise_on_secret(exam, state),
-			       .command = there ? "weftctl doctor" : NULL,
-			       .where = there ? node : NULL,
-		       });
+	doctor_add(ctx, (struct finding){
+				.fact = SAY("no link to %s: %s", node, why),
+				.effect = "the two agents exchange no news directly",
+				.advice = there ? SAY("if the command finds nothing, allow TCP %u "
+						      "between the machines (security groups)",
+						      ctx->options.config.port)
+						: advise_on_secret(ctx, state),
+				.command = there ? "weftctl doctor" : NULL,
+				.where = there ? node : NULL,
+			});
 }
 
 /* Of the targets from `first` up to before `end`. */
@@ -267,15 +268,15 @@ static size_t count_refusals(const Weft__Local__Status *status, size_t first, si
 	return n;
 }
 
-const char *check_tcp(struct exam *exam)
+const char *check_tcp(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Status *status = exam->status;
-	uint16_t port = exam->options.config.port;
-	bool dropped = check_port(exam, packet_to(exam, IPPROTO_TCP, port),
+	const Weft__Local__Status *status = ctx->status;
+	uint16_t port = ctx->options.config.port;
+	bool dropped = check_port(ctx, packet_to(ctx, IPPROTO_TCP, port),
 				  "agents cannot open links in this direction");
 	size_t shown = 0;
 
-	exam_claim_fault(exam, FAULT_REFUSED);
+	doctor_claim_fault(ctx, FAULT_REFUSED);
 	for (size_t i = 0; status && i < status->n_targets && shown < TARGETS_SHOWN; i++) {
 		const Weft__Local__Target *target = status->targets[i];
 		bool silent = target->state == TARGET_NO_ANSWER;
@@ -283,105 +284,105 @@ const char *check_tcp(struct exam *exam)
 
 		if ((silent && dropped) || count_refusals(status, 0, i, target->why) > 0)
 			continue;
-		report_link(exam,
+		report_link(ctx,
 			    alike ? SAY("%s and %zu more", target->target, alike) : target->target,
 			    target->why, target->state);
 		shown++;
 	}
 	for (size_t i = 0; status && !dropped && i < status->n_peers && shown < TARGETS_SHOWN; i++)
 		if (status->peers[i]->tcp_blocked) {
-			report_link(exam, status->peers[i]->name, status->peers[i]->why,
+			report_link(ctx, status->peers[i]->name, status->peers[i]->why,
 				    TARGET_NO_ANSWER);
 			shown++;
 		}
-	return end_port_check(exam, dropped, SAY("port %u is open, and no link is missing", port));
+	return end_port_check(ctx, dropped, SAY("port %u is open, and no link is missing", port));
 }
 
 /* ---- the tunnel */
 
 /* A filter of bogons drops all that leaves the tunnel, before any forward chain. The two pods are
  * those of firewall_walk_init(). */
-static bool check_arrivals(struct exam *exam, const char *device)
+static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 {
-	const struct rtnl_link *tunnel = exam_link_named(exam, device);
-	uint32_t last = exam->range.ip | (uint32_t)(UINT64_C(0xffffffff) >> exam->range.len);
+	const struct rtnl_link *tunnel = doctor_link_named(ctx, device);
+	uint32_t last = ctx->range.ip | (uint32_t)(UINT64_C(0xffffffff) >> ctx->range.len);
 	struct firewall_packet packet = { .forwarded = true,
 					  .protocol = IPPROTO_TCP,
 					  .port = FIREWALL_PORT,
 					  .here = ip_from4(last - 2),
 					  .there = ip_from4(last - 1),
 					  .ifindex = tunnel ? tunnel->ifindex : 0 };
-	struct cure_net range = { .ip_len = 4, .bits = exam->range.len };
-	struct cure_chain chain;
-	char command[CURE_MAX];
+	struct hint_net range = { .ip_len = 4, .bits = ctx->range.len };
+	struct hint_chain chain;
+	char command[HINT_MAX];
 	struct err err = { 0 };
 
 	strcpy(packet.dev, device);
 	/* check_port() has reported why the rules cannot be read. */
-	if (exam->rules_blind || firewall_ports_judge(&exam->netfilter, &packet, 1, &err) < 0 ||
-	    packet.tool == CURE_UNKNOWN)
+	if (ctx->rules_blind || firewall_ports_judge(&ctx->netfilter, &packet, 1, &err) < 0 ||
+	    packet.tool == HINT_UNKNOWN)
 		return false;
-	chain = (struct cure_chain){ packet.tool, firewall_chain_family(&packet.chain),
+	chain = (struct hint_chain){ packet.tool, firewall_chain_family(&packet.chain),
 				     packet.chain.table, packet.chain.name };
 	memcpy(range.ip, packet.there.b, range.ip_len);
-	cure_open_device(command, &chain, &range, device);
-	exam_add(exam, (struct finding){
-			       .fact = SAY("%s drops packets from %s that enter by %s",
-					   name_firewall(exam, &packet),
-					   exam_prefix(exam, exam->range), device),
-			       .effect = "pods of other nodes do not reach pods here",
-			       .advice = *command ? NULL : "accept these packets there",
-			       .command = *command ? SAY("%s", command) : NULL,
-		       });
+	hint_open_device(command, &chain, &range, device);
+	doctor_add(ctx, (struct finding){
+				.fact = SAY("%s drops packets from %s that enter by %s",
+					    name_firewall(ctx, &packet),
+					    doctor_prefix(ctx, ctx->range), device),
+				.effect = "pods of other nodes do not reach pods here",
+				.advice = *command ? NULL : "accept these packets there",
+				.command = *command ? SAY("%s", command) : NULL,
+			});
 	return true;
 }
 
 /* Connection tracking lets probes through many firewalls, so this is asked only after a fault. */
-static bool check_probes(struct exam *exam, const char *device)
+static bool check_probes(struct doctor_ctx *ctx, const char *device)
 {
-	const struct rtnl_link *tunnel = exam_link_named(exam, device);
+	const struct rtnl_link *tunnel = doctor_link_named(ctx, device);
 	struct firewall_packet packet = { .protocol = IPPROTO_UDP,
-					  .port = probe_port_beside(
-						  exam->options.config.vxlan_port),
+					  .port = probe_port_beside(ctx->options.config.vxlan_port),
 					  .ifindex = tunnel ? tunnel->ifindex : 0 };
 
 	strcpy(packet.dev, device);
-	return !exam->rules_blind && exam_parse_ip(exam->status->node_ip, &packet.here) &&
-	       check_port(exam, packet,
-			  "Weft's probes are lost, so paths seem torn; pods may still get through");
+	return !ctx->rules_blind && doctor_parse_ip(ctx->status->node_ip, &packet.here) &&
+	       check_port(ctx, packet,
+			  "Weft's probes are lost, so paths seem unreachable; pods may still get "
+			  "through");
 }
 
-static bool check_wireguard(struct exam *exam)
+static bool check_wireguard(struct doctor_ctx *ctx)
 {
-	const uint16_t *ports = exam->options.config.wg_ports;
-	bool dropped = check_port(exam, packet_to(exam, IPPROTO_UDP, ports[0]),
+	const uint16_t *ports = ctx->options.config.wg_ports;
+	bool dropped = check_port(ctx, packet_to(ctx, IPPROTO_UDP, ports[0]),
 				  "WireGuard cannot carry pods' packets between these nodes");
 
-	check_port(exam, packet_to(exam, IPPROTO_UDP, ports[1]),
+	check_port(ctx, packet_to(ctx, IPPROTO_UDP, ports[1]),
 		   "'weftctl rotate-key' cannot replace the key of any of these nodes");
-	return check_arrivals(exam, WEFT_WG_NAME) || dropped;
+	return check_arrivals(ctx, WEFT_WG_NAME) || dropped;
 }
 
 /* The agent has chosen the two ends. Only the first can send the packet. */
-static void propose_trace(struct exam *exam, const Weft__Local__Fault *fault,
+static void propose_trace(struct doctor_ctx *ctx, const Weft__Local__Fault *fault,
 			  struct finding *finding)
 {
 	const char *from = fault->from, *to = fault->to;
 
 	finding->command = finding->where = NULL;
-	if (!cure_is_plain(from) || !cure_is_plain(to))
+	if (!hint_is_plain(from) || !hint_is_plain(to))
 		return;
 	finding->command = SAY("weftctl trace %s %s --send", from, to);
-	finding->where = is_word(from, exam->status->name) ? NULL : from;
+	finding->where = is_word(from, ctx->status->name) ? NULL : from;
 }
 
-static void report_torn(struct exam *exam, const Weft__Local__Fault *fault, bool ours)
+static void report_unreachable(struct doctor_ctx *ctx, const Weft__Local__Fault *fault, bool ours)
 {
 	struct finding finding = { .fact = fault->what,
 				   .effect = "pods of these nodes do not reach each other",
 				   .command = "weftctl doctor",
 				   .where = fault->node };
-	unsigned port = exam->options.config.vxlan_port;
+	unsigned port = ctx->options.config.vxlan_port;
 
 	/* Agents with different ports refuse each other: that would cost the paths that work. */
 	if (ours ? fault->kind != FAULT_ALL_UNREACHABLE : fault->kind == FAULT_UNREACHABLE) {
@@ -389,85 +390,86 @@ static void report_torn(struct exam *exam, const Weft__Local__Fault *fault, bool
 			"no firewall of this host is certain to drop them. The trace shows where "
 			"they stop. If that is between the machines: %s",
 			fault->next);
-		propose_trace(exam, fault, &finding);
+		propose_trace(ctx, fault, &finding);
 	} else if (ours) {
 		finding.advice = SAY(
 			"no firewall of this host is certain to drop them: run 'weftctl doctor' at "
 			"the other end. If it finds none, they are lost between the machines: "
 			"%s. Where you cannot (VMware NSX), the command chooses another port",
 			fault->next);
-		finding.command = exam_set_command(
-			exam, "vxlan-port",
+		finding.command = doctor_set_command(
+			ctx, "vxlan-port",
 			SAY("%u", port == OTHER_VXLAN_PORT ? port + 10 : OTHER_VXLAN_PORT));
 		finding.where = "every node";
 	}
-	exam_add(exam, finding);
+	doctor_add(ctx, finding);
 }
 
-const char *check_tunnel(struct exam *exam)
+const char *check_tunnel(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Status *status = exam->status;
-	uint16_t port = exam->options.config.vxlan_port;
-	bool dropped = check_port(exam, packet_to(exam, IPPROTO_UDP, port),
+	const Weft__Local__Status *status = ctx->status;
+	uint16_t port = ctx->options.config.vxlan_port;
+	bool dropped = check_port(ctx, packet_to(ctx, IPPROTO_UDP, port),
 				  "pods here and pods of these nodes do not reach each other");
-	bool probed = false, measured = false, encrypts = exam_encrypts(exam);
+	bool probed = false, measured = false, encrypts = doctor_encrypts(ctx);
 
-	dropped = check_arrivals(exam, WEFT_TUNNEL_NAME) || dropped;
-	dropped = (encrypts && check_wireguard(exam)) || dropped;
+	dropped = check_arrivals(ctx, WEFT_TUNNEL_NAME) || dropped;
+	dropped = (encrypts && check_wireguard(ctx)) || dropped;
 	for (size_t i = 0; status && i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
 		bool ours = !*fault->node || is_word(fault->node, status->name);
 
-		if (!is_torn(fault) || exam_is_claimed(exam, fault))
+		if (!is_unreachable(fault) || doctor_is_claimed(ctx, fault))
 			continue;
-		exam_claim(exam, fault);
+		doctor_claim(ctx, fault);
 		if (!dropped && !probed)
-			dropped = check_probes(exam, WEFT_TUNNEL_NAME) ||
-				  (encrypts && check_probes(exam, WEFT_WG_NAME));
+			dropped = check_probes(ctx, WEFT_TUNNEL_NAME) ||
+				  (encrypts && check_probes(ctx, WEFT_WG_NAME));
 		probed = true;
 		if (!dropped || !ours)
-			report_torn(exam, fault, ours);
+			report_unreachable(ctx, fault, ours);
 	}
 	for (size_t i = 0; status && i < status->n_peers; i++)
 		measured = measured || status->peers[i]->path_mtu > 0;
 	if (status && status->members > 1 && !measured && !dropped && !probed)
-		return exam_unseen(exam, "no path is measured yet");
+		return doctor_unseen(ctx, "no path is measured yet");
 	return end_port_check(
-		exam, dropped,
-		encrypts ? "the UDP ports that the pairs need are open, and no path is torn"
-			 : SAY("UDP %u is open, and no path is torn", port));
+		ctx, dropped,
+		encrypts ? "the UDP ports that the pairs need are open, and no path is unreachable"
+			 : SAY("UDP %u is open, and no path is unreachable", port));
 }
 
 /* ---- sizes */
 
 /* A path has the smaller MTU of its two ends, so either may change. `far` NULL: this one. */
-static void propose_mtu(struct exam *exam, struct finding finding, uint32_t mtu, const char *far)
+static void propose_mtu(struct doctor_ctx *ctx, struct finding finding, uint32_t mtu,
+			const char *far)
 {
-	const char *dev = exam->status->underlay_dev;
+	const char *dev = ctx->status->underlay_dev;
 	struct ip own;
 
 	finding.advice = "repair the network if you can. Else lower the MTU, also in the host's "
 			 "network configuration, and recreate the pods there";
 	finding.where = far;
-	if (far && exam_parse_ip(exam->status->underlay, &own))
+	if (far && doctor_parse_ip(ctx->status->underlay, &own))
 		finding.command =
 			SAY("sh -c 'ip link set $(ip route get %s | grep -o \"dev [^ ]*\") "
 			    "mtu %u'",
 			    SAY_IP(own), mtu);
-	else if (!far && cure_is_plain(dev))
+	else if (!far && hint_is_plain(dev))
 		finding.command = SAY("ip link set dev %s mtu %u", dev, mtu);
-	exam_add(exam, finding);
+	doctor_add(ctx, finding);
 }
 
-const char *check_mtu(struct exam *exam)
+const char *check_mtu(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Status *status = exam->status;
+	const Weft__Local__Status *status = ctx->status;
 	const Weft__Local__Peer *worst = NULL;
 	uint32_t own = 0, largest = 0, n_small = 0, n_whole = 0;
 
 	for (size_t i = 0; i < status->n_peers; i++) {
 		const Weft__Local__Peer *peer = status->peers[i];
-		bool small = peer->path == SURVEY_PATH_SMALL;
+		bool small = peer->path == QUERY_PATH_SMALL;
 
 		if (peer->link == PEER_CONN_SELF)
 			own = peer->mtu;
@@ -487,9 +489,9 @@ const char *check_mtu(struct exam *exam)
 			carried -= WEFT_WG_OVERHEAD - WEFT_TUNNEL_OVERHEAD;
 		for (size_t i = 0; i < status->n_faults; i++)
 			if (status->faults[i]->kind == FAULT_SMALL_PACKETS)
-				exam_claim(exam, status->faults[i]);
+				doctor_claim(ctx, status->faults[i]);
 		propose_mtu(
-			exam,
+			ctx,
 			(struct finding){
 				.fact = SAY("the network carries only %u bytes to %s%s, but the "
 					    "interfaces claim more",
@@ -498,7 +500,7 @@ const char *check_mtu(struct exam *exam)
 			},
 			carried, n_small == 1 && n_whole > 0 ? worst->name : NULL);
 	} else if (own > ETHERNET_MTU && largest > 0 && largest < own) {
-		propose_mtu(exam,
+		propose_mtu(ctx,
 			    (struct finding){
 				    .fact = SAY("%s has MTU %u, and no other node more than %u",
 						status->underlay_dev, own, largest),
@@ -506,7 +508,7 @@ const char *check_mtu(struct exam *exam)
 			    },
 			    largest, NULL);
 	} else if (n_whole == 0 && status->members > 1) {
-		return exam_unseen(exam, "no path is measured yet");
+		return doctor_unseen(ctx, "no path is measured yet");
 	}
 	return SAY("pods have MTU %u, and no path carries less than it claims", status->mtu);
 }

@@ -35,7 +35,7 @@ static int find_path(const char *path)
 	int end = 0;
 
 	for (size_t i = 0; i < sizeof(homes) / sizeof(homes[0]); i++)
-		if (begins_with(path, homes[i]) && cure_is_plain(path + strlen(homes[i])))
+		if (begins_with(path, homes[i]) && hint_is_plain(path + strlen(homes[i])))
 			return open(path, O_PATH | O_CLOEXEC | O_NOFOLLOW);
 	if (sscanf(path, "/proc/%*[0-9]/ns/net%n", &end) == 0 && end > 0 && !path[end])
 		return open(path, O_PATH | O_CLOEXEC);
@@ -43,7 +43,7 @@ static int find_path(const char *path)
 }
 
 /* Returns a route socket, or -1. This process stays in the namespace. */
-static int enter(struct exam *exam, struct visit *visit)
+static int enter(struct doctor_ctx *ctx, struct visit *visit)
 {
 	int found = find_path(visit->pod->netns), netns_fd = -1, route_fd = -1;
 	char path[32], why[NETNS_WHY_SIZE];
@@ -53,7 +53,7 @@ static int enter(struct exam *exam, struct visit *visit)
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", found);
 	if (netns_open(path, &netns_fd, why) == 0) {
 		visit->view.ifindex =
-			pod_check_peer(&exam->route, visit->host_end->ifindex, netns_fd);
+			pod_check_peer(&ctx->route, visit->host_end->ifindex, netns_fd);
 		if (visit->view.ifindex != 0)
 			netns_route_socket(netns_fd, &route_fd, why);
 		close(netns_fd);
@@ -66,23 +66,22 @@ static int enter(struct exam *exam, struct visit *visit)
 
 static bool read_inside(struct visit *visit)
 {
-	exam_parse_ip(visit->pod->ip, &visit->view.ips[0]);
+	doctor_parse_ip(visit->pod->ip, &visit->view.ips[0]);
 	if (visit->pod->ip6_routed)
-		exam_parse_ip(visit->pod->ip6, &visit->view.ips[1]);
+		doctor_parse_ip(visit->pod->ip6, &visit->view.ips[1]);
 	return pod_check_read(&visit->view);
 }
 
 /* With several networks, the order of the routes is not ours to guess. */
-static bool is_simple(const struct exam *exam, struct visit *visit)
+static bool is_simple(const struct doctor_ctx *ctx, struct visit *visit)
 {
 	const Weft__Local__Pod *pod = visit->pod;
 	struct pod_routes there;
 
-	for (size_t i = 0; i < exam->status->n_pods; i++)
-		if (exam->status->pods[i] != pod &&
-		    is_word(exam->status->pods[i]->netns, pod->netns))
+	for (size_t i = 0; i < ctx->status->n_pods; i++)
+		if (ctx->status->pods[i] != pod && is_word(ctx->status->pods[i]->netns, pod->netns))
 			return false;
-	return !pod->no_default_route && cure_is_plain(pod->ifname) &&
+	return !pod->no_default_route && hint_is_plain(pod->ifname) &&
 	       is_word(pod->ifname, visit->view.link.name) &&
 	       pod_routes_read(&visit->view.inside, AF_INET, &there, &(struct err){ 0 }) >= 0 &&
 	       (!there.any || (there.ours && there.worst == 0));
@@ -90,7 +89,7 @@ static bool is_simple(const struct exam *exam, struct visit *visit)
 
 /* What io/dataplane/veth.c has set up. All of it, since routes go with the address and with the
  * link. */
-static const char *rewire_command(struct exam *exam, const struct visit *visit)
+static const char *rewire_command(struct doctor_ctx *ctx, const struct visit *visit)
 {
 	const char *dev = visit->pod->ifname, *steps = SAY("ip link set dev %s up", dev);
 
@@ -112,27 +111,27 @@ static const char *rewire_command(struct exam *exam, const struct visit *visit)
 	return SAY("nsenter --net=%s sh -ec '%s'", visit->pod->netns, steps);
 }
 
-static void report_pod(struct exam *exam, struct visit *visit, const char *trouble)
+static void report_pod(struct doctor_ctx *ctx, struct visit *visit, const char *trouble)
 {
 	const Weft__Local__Pod *pod = visit->pod;
-	bool simple = is_simple(exam, visit);
+	bool simple = is_simple(ctx, visit);
 
-	exam_add(exam,
-		 (struct finding){
-			 .fact = SAY("the pod %s %s", pod->ip, trouble),
-			 .quote = SAY("%s of %s", pod->ifname, *pod->pod ? pod->pod : pod->netns),
-			 .effect = "it neither reaches other pods nor answers them",
-			 .advice = simple ? NULL
-					  : "recreate the pod, or detach and attach it again",
-			 .command = simple ? rewire_command(exam, visit) : NULL,
-		 });
+	doctor_add(ctx,
+		   (struct finding){
+			   .fact = SAY("the pod %s %s", pod->ip, trouble),
+			   .quote = SAY("%s of %s", pod->ifname, *pod->pod ? pod->pod : pod->netns),
+			   .effect = "it neither reaches other pods nor answers them",
+			   .advice = simple ? NULL
+					    : "recreate the pod, or detach and attach it again",
+			   .command = simple ? rewire_command(ctx, visit) : NULL,
+		   });
 }
 
 /* False: it cannot be seen. */
-static bool visit_pod(struct exam *exam, const Weft__Local__Pod *pod, size_t *n_broken)
+static bool visit_pod(struct doctor_ctx *ctx, const Weft__Local__Pod *pod, size_t *n_broken)
 {
-	struct visit visit = { .pod = pod, .host_end = exam_link_named(exam, pod->host_if) };
-	int fd = visit.host_end ? enter(exam, &visit) : -1;
+	struct visit visit = { .pod = pod, .host_end = doctor_link_named(ctx, pod->host_if) };
+	int fd = visit.host_end ? enter(ctx, &visit) : -1;
 	const char *trouble;
 	bool seen;
 
@@ -144,45 +143,45 @@ static bool visit_pod(struct exam *exam, const Weft__Local__Pod *pod, size_t *n_
 	if (trouble && pod_check_serves_guest(&visit.view, netns_has_packet_socket()))
 		seen = false;
 	else if (trouble && ++*n_broken <= PODS_SHOWN)
-		report_pod(exam, &visit, trouble);
+		report_pod(ctx, &visit, trouble);
 	netlink_close(&visit.view.inside);
 	close(fd);
 	return seen;
 }
 
-const char *check_pods(struct exam *exam)
+const char *check_pods(struct doctor_ctx *ctx)
 {
 	size_t n_broken = 0, n_unseen = 0;
 	const char *first_unseen = NULL;
 	int home;
 
-	if (exam->status->n_pods == 0)
+	if (ctx->status->n_pods == 0)
 		return "this node has no pods";
-	home = exam->in_container ? -1 : open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
+	home = ctx->in_container ? -1 : open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
 	if (home < 0 || setns(home, CLONE_NEWNET) < 0) {
 		if (home >= 0)
 			close(home);
-		return exam_unseen(exam, "only root on the host may look into pods");
+		return doctor_unseen(ctx, "only root on the host may look into pods");
 	}
-	for (size_t i = 0; i < exam->status->n_pods; i++) {
-		const Weft__Local__Pod *pod = exam->status->pods[i];
+	for (size_t i = 0; i < ctx->status->n_pods; i++) {
+		const Weft__Local__Pod *pod = ctx->status->pods[i];
 
 		if ((pod->state == POD_IS_UP || pod->state == POD_IS_ORPHAN) &&
-		    !visit_pod(exam, pod, &n_broken) && !n_unseen++)
+		    !visit_pod(ctx, pod, &n_broken) && !n_unseen++)
 			first_unseen = pod->ip;
 	}
 	if (setns(home, CLONE_NEWNET) < 0)
 		abort(); /* later checks would take a pod for the host */
 	close(home);
 	if (n_broken > PODS_SHOWN)
-		exam_add(exam, (struct finding){
-				       .fact = SAY("%zu pods in all are broken inside", n_broken),
-				       .effect = "they do not reach other pods",
-				       .advice = "repair those above, and ask again",
-			       });
+		doctor_add(ctx, (struct finding){
+					.fact = SAY("%zu pods in all are broken inside", n_broken),
+					.effect = "they do not reach other pods",
+					.advice = "repair those above, and ask again",
+				});
 	if (first_unseen)
-		exam_unseen(exam,
-			    SAY("%s%s: its namespace is not found, or serves a guest", first_unseen,
-				n_unseen > 1 ? SAY(" and %zu more", n_unseen - 1) : ""));
+		doctor_unseen(ctx, SAY("%s%s: its namespace is not found, or serves a guest",
+				       first_unseen,
+				       n_unseen > 1 ? SAY(" and %zu more", n_unseen - 1) : ""));
 	return "each has its link up, its address and a route";
 }

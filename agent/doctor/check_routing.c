@@ -21,7 +21,7 @@ struct rule {
 
 /* What a rule's table has for the rule's part of the range. The lengths are -1 for no route. */
 struct diversion {
-	const struct exam *exam;
+	const struct doctor_ctx *ctx;
 	uint32_t table;
 	struct ip_prefix to;
 	int route_len, throw_len;
@@ -117,9 +117,9 @@ static void take_diversion(void *arg, const struct nlmsghdr *message)
 	if (!rtnl_read_route(message, &route) || route.table != found->table ||
 	    !(route.type == RTN_THROW ? covers : overlaps)(route.dst, found->to))
 		return;
-	for (size_t i = 0; i < found->exam->n_links; i++)
-		if (found->exam->links[i].ifindex == route.oif &&
-		    exam_link_is_ours(&found->exam->links[i]))
+	for (size_t i = 0; i < found->ctx->n_links; i++)
+		if (found->ctx->links[i].ifindex == route.oif &&
+		    doctor_link_is_ours(&found->ctx->links[i]))
 			return;
 	len = route.type == RTN_THROW ? &found->throw_len : &found->route_len;
 	*len = route.dst.len > *len ? route.dst.len : *len;
@@ -132,30 +132,29 @@ static void forget_diversion(void *arg)
 	found->route_len = found->throw_len = -1;
 }
 
-static bool diverts(struct exam *exam, const struct rule *rule, struct ip_prefix range)
+static bool diverts(struct doctor_ctx *ctx, const struct rule *rule, struct ip_prefix range)
 {
-	struct diversion found = { exam, rule->table, part_in(range, rule->to), -1, -1 };
+	struct diversion found = { ctx, rule->table, part_in(range, rule->to), -1, -1 };
 
-	if (rtnl_dump_routes(&exam->route, range.ip.len == 4 ? AF_INET : AF_INET6, 0,
-			     take_diversion, forget_diversion, &found, NULL) == 0)
+	if (rtnl_dump_routes(&ctx->route, range.ip.len == 4 ? AF_INET : AF_INET6, 0, take_diversion,
+			     forget_diversion, &found, NULL) == 0)
 		return found.route_len > found.throw_len;
-	exam_unseen(exam, SAY("the routing table %u cannot be read", rule->table));
+	doctor_unseen(ctx, SAY("the routing table %u cannot be read", rule->table));
 	return false;
 }
 
-static const char *say_selector(struct exam *exam, const char *word, struct ip_prefix prefix)
+static const char *say_selector(struct doctor_ctx *ctx, const char *word, struct ip_prefix prefix)
 {
 	return prefix.len ? SAY(" %s %s/%u", word, SAY_IP(prefix.ip), prefix.len) : "";
 }
 
 /* A removal has the whole rule: several may have one preference. A rule with a table of its own
  * serves other traffic, too, and so it stays. */
-static void report_rule(struct exam *exam, const struct rule *rule, struct ip_prefix range)
+static void report_rule(struct doctor_ctx *ctx, const struct rule *rule, struct ip_prefix range)
 {
 	const char *ip = range.ip.len == 4 ? "ip" : "ip -6";
-	const char *words = SAY("pref %u%s%s %s", rule->pref,
-				say_selector(exam, "from", rule->from),
-				say_selector(exam, "to", rule->to),
+	const char *words = SAY("pref %u%s%s %s", rule->pref, say_selector(ctx, "from", rule->from),
+				say_selector(ctx, "to", rule->to),
 				rule->refusal ? rule->refusal : SAY("lookup %u", rule->table));
 	struct finding finding = {
 		.fact = SAY("the routing rule '%s' covers pods' addresses", words),
@@ -166,14 +165,14 @@ static void report_rule(struct exam *exam, const struct rule *rule, struct ip_pr
 
 	if (!rule->refusal && rule->pref > 0) {
 		finding.command = SAY("%s rule add pref %u%s lookup main", ip, rule->pref - 1,
-				      say_selector(exam, "to", range));
+				      say_selector(ctx, "to", range));
 		finding.advice = "the command lasts until a reboot: exclude the range in the "
 				 "program that makes the rule, such as a VPN client";
 	}
-	exam_add(exam, finding);
+	doctor_add(ctx, finding);
 }
 
-static void check_family(struct exam *exam, struct ip_prefix range)
+static void check_family(struct doctor_ctx *ctx, struct ip_prefix range)
 {
 	_Alignas(struct nlmsghdr) char buffer[64];
 	struct nlmsghdr *request =
@@ -184,34 +183,34 @@ static void check_family(struct exam *exam, struct ip_prefix range)
 	size_t shown = 0;
 
 	header->family = range.ip.len == 4 ? AF_INET : AF_INET6;
-	if (netlink_dump(&exam->route, request, take_rule, forget_rules, &rules, &err) < 0)
-		exam_unseen(exam, SAY("the routing rules cannot be read: %s", SAY_ERR(&err)));
+	if (netlink_dump(&ctx->route, request, take_rule, forget_rules, &rules, &err) < 0)
+		doctor_unseen(ctx, SAY("the routing rules cannot be read: %s", SAY_ERR(&err)));
 	for (size_t i = 0; i < rules.n && shown < RULES_SHOWN; i++) {
 		const struct rule *rule = &rules.items[i];
 
 		if (is_reached(&rules, rule) &&
-		    (rule->refusal || (rule->table && diverts(exam, rule, range)))) {
-			report_rule(exam, rule, range);
+		    (rule->refusal || (rule->table && diverts(ctx, rule, range)))) {
+			report_rule(ctx, rule, range);
 			shown++;
 		}
 	}
 	free(rules.items);
 }
 
-const char *check_routing(struct exam *exam)
+const char *check_routing(struct doctor_ctx *ctx)
 {
-	struct prefix48 prefix = exam->options.config.v6_prefix;
+	struct prefix48 prefix = ctx->options.config.v6_prefix;
 
-	check_family(exam, ip_prefix_from4(exam->range));
-	for (size_t i = 0; exam->status && i < exam->status->n_pods; i++) {
+	check_family(ctx, ip_prefix_from4(ctx->range));
+	for (size_t i = 0; ctx->status && i < ctx->status->n_pods; i++) {
 		struct ip ip6;
 
 		/* The cluster may have chosen the prefix itself. */
-		if (exam->status->pods[i]->ip6_routed &&
-		    exam_parse_ip(exam->status->pods[i]->ip6, &ip6))
+		if (ctx->status->pods[i]->ip6_routed &&
+		    doctor_parse_ip(ctx->status->pods[i]->ip6, &ip6))
 			memcpy(prefix.b, ip6.b, sizeof(prefix.b));
 	}
 	if (!prefix48_is_none(prefix))
-		check_family(exam, ip6_of_blocks(prefix, exam->range, exam->range));
+		check_family(ctx, ip6_of_blocks(prefix, ctx->range, ctx->range));
 	return "no 'ip rule' refuses or diverts pods' packets by their addresses alone";
 }

@@ -17,7 +17,7 @@ enum need {
 /* Causes come before their effects: a check may claim a fault that a later one would report. */
 static const struct check {
 	const char *name;
-	const char *(*run)(struct exam *exam);
+	const char *(*run)(struct doctor_ctx *ctx);
 	unsigned needs;
 } checks[] = {
 	{ "agent", check_agent, 0 },
@@ -47,54 +47,54 @@ static const struct check {
 	{ "status", check_status, AGENT },
 };
 
-static const char *find_lack(const struct exam *exam, unsigned needs)
+static const char *find_lack(const struct doctor_ctx *ctx, unsigned needs)
 {
-	if ((needs & AGENT) && !exam->status)
-		return EXAM_NO_AGENT;
-	if ((needs & SETTINGS) && exam->options_blind)
-		return exam->options_blind;
-	if ((needs & LINKS) && exam->links_blind)
-		return exam->links_blind;
-	if ((needs & HOST_FILES) && exam->in_container)
-		return EXAM_NO_FILES;
-	return needs & RULES ? exam->rules_blind : NULL;
+	if ((needs & AGENT) && !ctx->status)
+		return DOCTOR_NO_AGENT;
+	if ((needs & SETTINGS) && ctx->options_blind)
+		return ctx->options_blind;
+	if ((needs & LINKS) && ctx->links_blind)
+		return ctx->links_blind;
+	if ((needs & HOST_FILES) && ctx->in_container)
+		return DOCTOR_NO_FILES;
+	return needs & RULES ? ctx->rules_blind : NULL;
 }
 
 void doctor_examine(const struct doctor_agent *agent, bool with_lines, struct doctor_report *ret)
 {
-	struct exam exam = { .report = ret, .agent = agent, .status = agent->status };
+	struct doctor_ctx ctx = { .report = ret, .agent = agent, .status = agent->status };
 
 	*ret = (struct doctor_report){ 0 };
 	arena_init(&ret->arena, ARENA_UNLIMITED);
-	sight_gather(&exam);
+	collect_gather(&ctx);
 	for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]); i++) {
-		const char *lack = find_lack(&exam, checks[i].needs), *well;
+		const char *lack = find_lack(&ctx, checks[i].needs), *well;
 		size_t before = ret->n_findings;
 
-		exam.check = checks[i].name;
-		well = lack ? exam_unseen(&exam, lack) : checks[i].run(&exam);
+		ctx.check = checks[i].name;
+		well = lack ? doctor_unseen(&ctx, lack) : checks[i].run(&ctx);
 		if (ret->n_findings == before)
-			exam_add(&exam, (struct finding){ .level = FINDING_WELL, .fact = well });
+			doctor_add(&ctx, (struct finding){ .level = FINDING_WELL, .fact = well });
 	}
 	if (with_lines)
-		sight_describe(&exam);
-	sight_done(&exam);
+		collect_describe(&ctx);
+	collect_done(&ctx);
 }
 
 struct doctor_migration doctor_migration(const struct doctor_agent *agent,
 					 struct doctor_report *report)
 {
-	struct exam exam = { .report = report, .agent = agent, .status = agent->status };
+	struct doctor_ctx ctx = { .report = report, .agent = agent, .status = agent->status };
 	struct doctor_migration found;
 
 	*report = (struct doctor_report){ 0 };
 	arena_init(&report->arena, ARENA_UNLIMITED);
-	sight_gather(&exam);
-	found = check_weave_describe(&exam);
-	check_kube_proxy(&exam);
-	if (exam.wrong_cluster_cidr)
+	collect_gather(&ctx);
+	found = check_weave_describe(&ctx);
+	check_kube_proxy(&ctx);
+	if (ctx.wrong_cluster_cidr)
 		found.proxy = report->findings[report->n_findings - 1];
-	sight_done(&exam);
+	collect_done(&ctx);
 	return found;
 }
 

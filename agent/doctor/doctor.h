@@ -61,7 +61,7 @@ struct doctor_report {
 void doctor_examine(const struct doctor_agent *agent, bool with_lines, struct doctor_report *ret);
 void doctor_report_done(struct doctor_report *report);
 
-/* What `weftctl migrate` needs to know of this node, beside the survey. */
+/* What `weftctl migrate` needs to know of this node, beside the query. */
 struct doctor_migration {
 	const char *conf_dir; /* the container runtime's; or "" */
 	const char *first;    /* the first file there, if no switch may replace it; or NULL */

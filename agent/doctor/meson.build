@@ -13,7 +13,7 @@ doctor_sources = files(
 	'doctor.c',
 	'kube_proxy.c',
 )
-# The cure for a network manager writes the lines that the package installs, as words of a shell.
+# The hint for a network manager writes the lines that the package installs, as words of a shell.
 manager_lines = []
 foreach name, file : {'NETWORKMANAGER': 'weft.conf', 'NETWORKD': '00-weft.network'}
 	words = []

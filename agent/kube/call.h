@@ -2,7 +2,7 @@
 #pragma once
 /*
  * One call of the agent (protocol.md 3.2) is one request about the ConfigMap `weft-ledger` or the
- * Lease `weft-keeper`. This module translates both ways for kube.h. It never retries: the agent
+ * Lease `weft-leader`. This module translates both ways for kube.h. It never retries: the agent
  * decides. The value is stored with gzip, because 5,000 nodes would not fit into 1 MiB otherwise.
  */
 #include <time.h>
@@ -26,7 +26,7 @@ Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply
 				const struct place *place, struct arena *arena);
 
 /*
- * One question of the keeper is one request: the review of a pod's token (protocol.md 2.1), or a
+ * One question of the leader is one request: the review of a pod's token (protocol.md 2.1), or a
  * consistent read of one Node (3.5). This module translates both ways for kube.h, and never
  * retries. Token and name come from another node, which may lie. A token is never logged.
  */

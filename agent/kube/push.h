@@ -12,7 +12,7 @@
 #include "kube/message.h"
 #include "log/log.h"
 
-enum { TELL_PATIENCE_MS = 1000, TELL_CALL_PATIENCE_MS = 4000 /* megabytes, to a busy keeper */ };
+enum { TELL_PATIENCE_MS = 1000, TELL_CALL_PATIENCE_MS = 4000 /* megabytes, to a busy leader */ };
 
 /* Gets what the agent wants from the API server; borrowed for the call. */
 struct tell_owner {

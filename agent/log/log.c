@@ -116,16 +116,16 @@ static void keep_line(struct log *log, enum log_level level, bool of_nodes, cons
 {
 	struct timespec now;
 
-	if (!log->diary)
+	if (!log->event_ring)
 		return;
 	clock_gettime(CLOCK_BOOTTIME, &now);
-	diary_add(log->diary,
-		  (struct instant){ (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000 },
-		  level < LOG_WARN     ? DIARY_ERR
-		  : level == LOG_WARN  ? DIARY_WARN
-		  : level == LOG_DEBUG ? DIARY_NEWS
-				       : DIARY_INFO,
-		  of_nodes, text);
+	event_ring_add(log->event_ring,
+		       (struct instant){ (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000 },
+		       level < LOG_WARN     ? EVENT_RING_ERR
+		       : level == LOG_WARN  ? EVENT_RING_WARN
+		       : level == LOG_DEBUG ? EVENT_RING_NEWS
+					    : EVENT_RING_INFO,
+		       of_nodes, text);
 }
 
 static void keep_trouble(struct log *log, enum log_level level, const char *format, va_list args)
@@ -225,12 +225,12 @@ void log_limited(struct log *log, enum log_source source, enum log_level level, 
 
 void log_of_nodes(struct log *log, enum log_source source, enum log_level level, const char *text)
 {
-	struct diary *diary = log->diary;
+	struct event_ring *event_ring = log->event_ring;
 
 	keep_line(log, level, true, text);
-	log->diary = NULL; /* it has the line */
+	log->event_ring = NULL; /* it has the line */
 	log_limited(log, source, level, "%s", text);
-	log->diary = diary;
+	log->event_ring = event_ring;
 }
 
 void log_flush(struct log *log)

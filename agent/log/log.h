@@ -43,7 +43,8 @@ struct log {
 	enum log_level level; /* the most verbose one printed; debug switches the limits off */
 	enum log_style style;
 	uint64_t lines[LOG_LEVEL_COUNT]; /* printed so far */
-	struct diary *diary; /* borrowed, or NULL; gets LOG_WARN and above, also if not printed */
+	/* borrowed, or NULL; gets LOG_WARN and above, also if not printed */
+	struct event_ring *event_ring;
 	struct log_bucket {
 		int64_t at_ms;    /* when `tokens` was right */
 		int64_t tokens;   /* in thousandths of a line */
@@ -61,9 +62,10 @@ void log_line(struct log *log, enum log_level level, const char *format, ...)
 void log_limited(struct log *log, enum log_source source, enum log_level level, const char *format,
 		 ...) __attribute__((format(printf, 4, 5)));
 
-/* A start or a recovery: printed as LOG_INFO, and kept in the diary. */
+/* A start or a recovery: printed as LOG_INFO, and kept in the event ring. */
 void log_notice(struct log *log, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* The same as log_limited() for a line that names only nodes. The diary keeps it at every level. */
+/* The same as log_limited() for a line that names only nodes. The event ring keeps it at every
+ * level. */
 void log_of_nodes(struct log *log, enum log_source source, enum log_level level, const char *text);
 
 /* Reports omitted lines when that is due; call it now and then. */

@@ -2,7 +2,7 @@
 // Turns /nodes.json into nodes in order of name, and one path for each direction that was measured.
 
 // From good to bad.
-const STATES = ["unknown", "whole", "slow", "small", "silent", "torn"];
+const STATES = ["unknown", "whole", "slow", "small", "silent", "unreachable"];
 const UNKNOWN = { state: "unknown" };
 
 export const rank = path => STATES.indexOf(path.state);
@@ -42,13 +42,15 @@ function addPath(from, to, path, bySender) {
 function addMeasurement(node, peer, [, us, word = "whole", mtu]) {
   if (word === "not measured")
     return;
-  if (!["torn", "torn in", "torn out"].includes(word)) {
+  if (!["unreachable", "unreachable in", "unreachable out"].includes(word)) {
     const weight = word === "whole" ? node.wholeWeight : 1;
     addPath(node, peer, { state: word, us, mtu, witness: node, weight }, true);
     return;
   }
-  addPath(node, peer, { state: word === "torn in" ? "whole" : "torn", witness: node }, true);
-  addPath(peer, node, { state: word === "torn out" ? "whole" : "torn", witness: node }, false);
+  addPath(node, peer,
+    { state: word === "unreachable in" ? "whole" : "unreachable", witness: node }, true);
+  addPath(peer, node,
+    { state: word === "unreachable out" ? "whole" : "unreachable", witness: node }, false);
 }
 
 // Among equal faults this node's own come first: it can trace them.
@@ -61,7 +63,7 @@ function worstOf(paths, self) {
 export function readCluster(told, status) {
   const blamed = new Set([status.verdict, ...status.faults].map(fault => fault.node));
   const listed = told.nodes.map(unabridged);
-  const rows = listed.map(node => readNode(node, blamed, status.survey === "done"));
+  const rows = listed.map(node => readNode(node, blamed, status.query === "done"));
   rows.forEach((node, row) => {
     for (const measured of listed[row].paths)
       if (rows[measured[0]] && measured[0] !== row)

@@ -45,9 +45,9 @@ function fillDot(pen, colour, radius) {
 function drawThread(pen, palette, { state, us, flaw = state }) {
   if (state === "unknown")
     return fillBar(pen, palette.line, 0, 0.9, 0.16);
-  if (state === "torn" || state === "silent") {
+  if (state === "unreachable" || state === "silent") {
     for (const end of [-0.4, 0.4])
-      fillBar(pen, state === "torn" ? palette.bad : palette.knot, end, 0.24, 0.52);
+      fillBar(pen, state === "unreachable" ? palette.bad : palette.knot, end, 0.24, 0.52);
     return;
   }
   const colour = palette.dye(us), sheen = pen.createLinearGradient(0, -0.4, 0, 0.4);
@@ -57,7 +57,7 @@ function drawThread(pen, palette, { state, us, flaw = state }) {
   fillBar(pen, sheen, 0, 1.18, 0.8);
   if (isFault({ state: flaw })) {
     fillDot(pen, palette.linen, 0.3);
-    fillDot(pen, flaw === "torn" ? palette.bad : palette.knot, 0.23);
+    fillDot(pen, flaw === "unreachable" ? palette.bad : palette.knot, 0.23);
   }
 }
 

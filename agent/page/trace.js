@@ -20,7 +20,9 @@ function ofTrace({ from, to, at_s, hops, next, next_node }) {
 
 function hopOf(from, to) {
   const path = pathOf(from, to);
-  const result = { torn: "dropped", small: "dropped", silent: "unknown", unknown: "unknown" };
+  const result = {
+    unreachable: "dropped", small: "dropped", silent: "unknown", unknown: "unknown",
+  };
   return { node: from.name, result: result[path.state] ?? "ok",
            text: `to ${to.name}${to.address ? ` at ${to.address}` : ""}: ${describePath(path)}` };
 }

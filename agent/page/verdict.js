@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The agent's verdict, three figures, and the faults with their cures.
+// The agent's verdict, three figures, and the faults with their hints.
 import { countOf, isFault } from "./cluster.js";
 import { clock, count, list, millis, number, say, sayParts } from "./words.js";
 
@@ -18,13 +18,13 @@ function headline(status, cluster) {
           ["span", words.slice(culprit + 1).join("")]];
 }
 
-const SURVEY_REMARKS = {
+const QUERY_REMARKS = {
   pending: "The other nodes are being asked for their paths.",
   "too large": "In so large a cluster the page asks no other node: run weftctl status --all.",
   isolated: "This node has no link, so it cannot ask the others.",
 };
 
-function lead({ survey }, { nodes }) {
+function lead({ query }, { nodes }) {
   const names = some => list(some.map(node => node.name));
   const pods = some => count(d3.sum(some, node => node.pods), "pod");
   const blamed = nodes.filter(node => node.blamed), unheard = nodes.filter(node => !node.answered);
@@ -32,16 +32,16 @@ function lead({ survey }, { nodes }) {
     `${pods(nodes)} on ${count(nodes.length, "node")}` +
       (blamed.length ? `; ${names(blamed)} ${blamed.length > 1 ? "have" : "has"} ${pods(blamed)}.`
                      : "."),
-    SURVEY_REMARKS[survey] ?? (unheard.length ? `No answer from ${names(unheard)}.` : ""),
+    QUERY_REMARKS[query] ?? (unheard.length ? `No answer from ${names(unheard)}.` : ""),
   ].join(" ");
 }
 
-function showFacts({ survey }, { nodes, paths, times }) {
+function showFacts({ query }, { nodes, paths, times }) {
   const measured = countOf(paths), whole = measured - paths.filter(isFault).length;
   const sampled = measured < nodes.length * (nodes.length - 1);
   const answered = nodes.filter(node => node.answered).length;
   const facts = [
-    survey === "done" && nodes.length &&
+    query === "done" && nodes.length &&
       [`${number(answered)} of ${number(nodes.length)}`, "nodes answer"],
     paths.length && [`${number(whole)} of ${number(measured)}`,
                      `${sampled ? "measured " : ""}paths are whole`],

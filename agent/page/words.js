@@ -25,7 +25,7 @@ export function shorten(name, most = 14) {
   return label.length > most ? `…${label.slice(1 - most)}` : label;
 }
 
-export const TONES = { torn: "bad", silent: "warn", small: "warn", slow: "warn" };
+export const TONES = { unreachable: "bad", silent: "warn", small: "warn", slow: "warn" };
 
 export function describePath({ state, us, mtu }) {
   return {
@@ -33,7 +33,7 @@ export function describePath({ state, us, mtu }) {
     slow: `slow: a round trip takes ${millis(us)}`,
     small: `packets above ${number(mtu ?? 0)} bytes do not arrive`,
     silent: "no answer; the path or the agent is down",
-    torn: "nothing arrives",
+    unreachable: "nothing arrives",
   }[state] ?? "not measured";
 }
 

@@ -124,8 +124,8 @@ def must_be_unchanged(path, owner, target):
     with open(target.root + path, "rb") as f:
         have = hashlib.md5(f.read(), usedforsecurity=False).hexdigest()
     if have not in [checksums(owner, target).get(s[1:]) for s in spellings(path, target)]:
-        cure = f"rm -r {target.root}" if target.root else f"apt-get install --reinstall {owner}"
-        raise ImageError(f"{path} differs from the file in the package {owner}: run '{cure}'")
+        hint = f"rm -r {target.root}" if target.root else f"apt-get install --reinstall {owner}"
+        raise ImageError(f"{path} differs from the file in the package {owner}: run '{hint}'")
 
 
 def installed(names, target=NATIVE):

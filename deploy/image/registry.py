@@ -79,13 +79,13 @@ def skopeo(ref, *argv):
         return done.stdout
     said = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
     said = re.sub(r'^.*(msg="| at destination: )|"$|\\', "", said)
-    host, cure = ref.partition("/")[0], "check the name, and that the registry runs"
+    host, hint = ref.partition("/")[0], "check the name, and that the registry runs"
     if re.search("unauthorized|authentication required|denied", said, re.I):
-        cure = f"run 'skopeo login {host}' as a user who may write there"
+        hint = f"run 'skopeo login {host}' as a user who may write there"
     elif re.search("x509|HTTP response to HTTPS", said):
-        cure = (f"put its CA into /etc/containers/certs.d/{host}/ca.crt, or mark it as insecure in "
+        hint = (f"put its CA into /etc/containers/certs.d/{host}/ca.crt, or mark it as insecure in "
                 "/etc/containers/registries.conf")
-    raise ImageError(f"cannot push to {ref} ({said}): {cure}")
+    raise ImageError(f"cannot push to {ref} ({said}): {hint}")
 
 
 def must_reach(ref):

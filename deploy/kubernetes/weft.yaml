@@ -25,7 +25,7 @@ kind: ClusterRole
 metadata:
   name: weft
 rules:
-# Find the other agents: addresses and UIDs of nodes, one list and then a watch. The keeper reads
+# Find the other agents: addresses and UIDs of nodes, one list and then a watch. The leader reads
 # one Node before it frees the addresses of a node that seems deleted.
 - apiGroups: [""]
   resources: [nodes]
@@ -38,7 +38,7 @@ rules:
 - apiGroups: [""]
   resources: [namespaces, pods]
   verbs: [list, watch]
-# The keeper asks on which node a new agent runs.
+# The leader asks on which node a new agent runs.
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]
   verbs: [create]
@@ -112,7 +112,7 @@ spec:
 ---
 # It may write only one ConfigMap and one Lease, and may take that Lease only for its own node. It
 # cannot make them immutable or undeletable. A node can take the Lease before it has run out;
-# keepers.yaml names the nodes that may take it at all.
+# leaders.yaml names the nodes that may take it at all.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -138,8 +138,8 @@ spec:
   - name: weft-kube
     expression: request.userInfo.username == 'system:serviceaccount:weft:weft'
   validations:
-  - expression: "object.metadata.name == (object.kind == 'Lease' ? 'weft-keeper' : 'weft-ledger')"
-    message: weft-kube may write only the ConfigMap weft-ledger and the Lease weft-keeper
+  - expression: "object.metadata.name == (object.kind == 'Lease' ? 'weft-leader' : 'weft-ledger')"
+    message: weft-kube may write only the ConfigMap weft-ledger and the Lease weft-leader
     reason: Forbidden
   - expression: >-
       object.kind != 'Lease' || dyn(object).spec.?holderIdentity.orValue('') in
@@ -163,8 +163,8 @@ spec:
 # While the Lease is renewed, only its holder may write the ledger. An old Lease must not count:
 # after this policy was deleted and applied again, an API server shows it the same Lease until that
 # server restarts (github.com/kubernetes/kubernetes/issues/130887), and no other node could ever
-# be the keeper. The clock is the time that the API server notes for a changed value.
-# The holder's dry run counts as another node's. If it passes, the keeper's status warns.
+# be the leader. The clock is the time that the API server notes for a changed value.
+# The holder's dry run counts as another node's. If it passes, the leader's status warns.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -203,7 +203,7 @@ spec:
       request.userInfo.extra[?'authentication.kubernetes.io/node-name'].orValue([]) ||
       variables.changed && size(variables.times) == 1 &&
       variables.times[0] > timestamp(params.spec.renewTime) + duration('15s')
-    message: only the holder of the Lease weft-keeper may write the ledger
+    message: only the holder of the Lease weft-leader may write the ledger
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -213,7 +213,7 @@ metadata:
 spec:
   policyName: weft-ledger
   # Without a Lease any node could create one. Deny would only stop the restore of a backup.
-  paramRef: {name: weft-keeper, namespace: weft, parameterNotFoundAction: Allow}
+  paramRef: {name: weft-leader, namespace: weft, parameterNotFoundAction: Allow}
   validationActions: [Deny]
 ---
 # It may create only one Secret, the cluster's. The type matters: Kubernetes writes a token that
@@ -273,7 +273,7 @@ rules:
 # The Lease says which node writes the ledger.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  resourceNames: [weft-keeper]
+  resourceNames: [weft-leader]
   verbs: [get, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -485,7 +485,7 @@ spec:
           defaultMode: 0444
           sources:
           - serviceAccountToken: {path: token, expirationSeconds: 3607}
-          # Proves to the keeper on which node this pod runs. The API server grants it nothing.
+          # Proves to the leader on which node this pod runs. The API server grants it nothing.
           - serviceAccountToken: {path: proof, audience: weft, expirationSeconds: 600}
           - configMap:
               name: kube-root-ca.crt

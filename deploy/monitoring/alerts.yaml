@@ -8,7 +8,7 @@ groups:
   # ---- Troubles of single nodes. Each rule asks that the trouble has lasted on one node: `for`
   # on a sum would add up the restarts of a rolling upgrade.
   - record: weft:trouble
-    labels: {trouble: PathTorn}
+    labels: {trouble: PathUnreachable}
     expr: max by (job, instance) (weft_fault == 1 and weft_fault offset 45s == 1)
   - record: weft:trouble
     labels: {trouble: NodeDown}
@@ -75,8 +75,8 @@ groups:
       (weft:trouble unless on (job, trouble) count by (job, trouble) (weft:trouble) > 3)
       or label_replace(count by (job, trouble) (weft:trouble) > 3, "instance", "many nodes", "", "")
 
-  - alert: PathTorn
-    expr: weft:trouble:named{trouble="PathTorn"}
+  - alert: PathUnreachable
+    expr: weft:trouble:named{trouble="PathUnreachable"}
     labels: {severity: critical}
     annotations:
       summary: "Weft: pods' packets are lost at {{ $labels.instance }}"
@@ -115,7 +115,7 @@ groups:
       description: >-
         Routes to new blocks are missing there. TCP 6785 may be blocked, or these are two
         clusters. Run the command there and on another node, and compare.
-      run: weftctl keeper
+      run: weftctl leader
   - alert: RepairStorm
     expr: weft:trouble:named{trouble="RepairStorm"}
     labels: {severity: warning}
@@ -152,17 +152,17 @@ groups:
       run: weftctl doctor --bundle - >weft-bundle.json
 
   # ---- Troubles of the whole cluster.
-  # Most nodes miss the keeper, or the keeper itself says that it cannot write.
-  - alert: NoKeeper
+  # Most nodes miss the leader, or the leader itself says that it cannot write.
+  - alert: NoLeader
     expr: >-
-      count by (job) (weft_keeper{state!="alive"}) > count by (job) (weft_keeper) / 2
-      or count by (job) (weft_keeper{state=~"asking|restoring"})
+      count by (job) (weft_leader{state!="alive"}) > count by (job) (weft_leader) / 2
+      or count by (job) (weft_leader{state=~"asking|restoring"})
     for: 5m
     labels: {severity: critical}
     annotations:
-      summary: "Weft: the ledger of {{ $labels.job }} has no keeper"
+      summary: "Weft: the ledger of {{ $labels.job }} has no leader"
       description: Pods work, but no node can join or get a new block. Run the command on any node.
-      run: weftctl keeper
+      run: weftctl leader
   - alert: AddressesLow
     expr: >-
       max by (job) (

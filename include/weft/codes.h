@@ -101,8 +101,8 @@ CODE_NAMES(health_state_name, HEALTH_STATE_LIST)
 	X(FAULT_DEAF, "deaf") \
 	X(FAULT_MUTE, "mute") \
 	X(FAULT_CUT_OFF, "cut off") \
-	X(FAULT_ALL_UNREACHABLE, "all torn") \
-	X(FAULT_UNREACHABLE, "torn") \
+	X(FAULT_ALL_UNREACHABLE, "all unreachable") \
+	X(FAULT_UNREACHABLE, "unreachable") \
 	X(FAULT_SMALL_PACKETS, "small packets only") \
 	X(FAULT_DOWN, "down") \
 	X(FAULT_SILENT, "silent") \
@@ -198,19 +198,19 @@ enum target_state { TARGET_STATE_LIST(CODE_ENUM) };
 CODE_NAMES(target_state_name, TARGET_STATE_LIST)
 
 /* IN means that the node which measures does not hear its peer. */
-#define SURVEY_PATH_STATE_LIST(X) \
-	X(SURVEY_PATH_UNKNOWN, "not measured") \
-	X(SURVEY_PATH_TORN_IN, "torn in") \
-	X(SURVEY_PATH_TORN_OUT, "torn out") \
-	X(SURVEY_PATH_TORN, "torn") \
-	X(SURVEY_PATH_SILENT, "silent") \
-	X(SURVEY_PATH_SMALL, "small") \
-	X(SURVEY_PATH_SLOW, "slow") \
-	X(SURVEY_PATH_WHOLE, "whole")
-enum __attribute__((packed)) survey_path_state {
-	SURVEY_PATH_STATE_LIST(CODE_ENUM) SURVEY_PATH_STATES
+#define QUERY_PATH_STATE_LIST(X) \
+	X(QUERY_PATH_UNKNOWN, "not measured") \
+	X(QUERY_PATH_UNREACHABLE_IN, "unreachable in") \
+	X(QUERY_PATH_UNREACHABLE_OUT, "unreachable out") \
+	X(QUERY_PATH_UNREACHABLE, "unreachable") \
+	X(QUERY_PATH_SILENT, "silent") \
+	X(QUERY_PATH_SMALL, "small") \
+	X(QUERY_PATH_SLOW, "slow") \
+	X(QUERY_PATH_WHOLE, "whole")
+enum __attribute__((packed)) query_path_state {
+	QUERY_PATH_STATE_LIST(CODE_ENUM) QUERY_PATH_STATES
 };
-CODE_NAMES(survey_path_state_name, SURVEY_PATH_STATE_LIST)
+CODE_NAMES(query_path_state_name, QUERY_PATH_STATE_LIST)
 
 /* ---- encryption */
 
@@ -356,7 +356,7 @@ static inline bool fault_is_of_kernel(uint32_t code)
 	return code >= FAULT_NO_TUNNEL && code <= FAULT_KERNEL;
 }
 
-static inline bool survey_path_is_torn(uint32_t state)
+static inline bool query_path_is_unreachable(uint32_t state)
 {
-	return state >= SURVEY_PATH_TORN_IN && state <= SURVEY_PATH_TORN;
+	return state >= QUERY_PATH_UNREACHABLE_IN && state <= QUERY_PATH_UNREACHABLE;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * `joiners N SECRET BLOCKS` plays N new nodes against the real keeper at 198.19.128.1.
+ * `joiners N SECRET BLOCKS` plays N new nodes against the real leader at 198.19.128.1.
  * Each dials from an address of its own, attaches, acquires its blocks and hangs up. They make no
  * records and fetch no ledger. The program fails if a node is refused, or a block is given twice.
  */
@@ -12,9 +12,9 @@
 #include "io/os/loop.h"
 #include "wire/peer/framing.h"
 
-#define KEEPER_IP UINT32_C(0xc6138001) /* for benchmarks (RFC 2544) */
+#define LEADER_IP UINT32_C(0xc6138001) /* for benchmarks (RFC 2544) */
 
-enum { AT_ONCE = 250 /* the keeper has 256 places */, PORT = 6785, AGAIN_MS = 1000 };
+enum { AT_ONCE = 250 /* the leader has 256 places */, PORT = 6785, AGAIN_MS = 1000 };
 
 struct joiner {
 	uint32_t number; /* from 1; 0: the place is free */
@@ -57,13 +57,13 @@ static void send_command(struct joiner *joiner)
 	joiner->again = instant_add_ms(loop_now(), AGAIN_MS);
 }
 
-static void dial_keeper(struct joiner *joiner, uint32_t number)
+static void dial_leader(struct joiner *joiner, uint32_t number)
 {
 	struct handshake_settings settings = { .dialled = true,
 					       .keyring = &keyring,
 					       .identity = &joiner->identity };
-	struct sockaddr_in from = { AF_INET, 0, { htonl(KEEPER_IP + number) } };
-	struct sockaddr_in to = { AF_INET, htons(PORT), { htonl(KEEPER_IP) } };
+	struct sockaddr_in from = { AF_INET, 0, { htonl(LEADER_IP + number) } };
+	struct sockaddr_in to = { AF_INET, htons(PORT), { htonl(LEADER_IP) } };
 	uint8_t seed[32];
 
 	*joiner = (struct joiner){ .number = number,
@@ -71,7 +71,7 @@ static void dial_keeper(struct joiner *joiner, uint32_t number)
 				   .again = instant_never() };
 	must(bind(joiner->fd, (struct sockaddr *)&from, sizeof(from)) == 0 &&
 		     connect(joiner->fd, (struct sockaddr *)&to, sizeof(to)) == 0,
-	     "cannot dial the keeper");
+	     "cannot dial the leader");
 	randombytes_buf(seed, sizeof(seed));
 	randombytes_buf(&settings.random, sizeof(settings.random));
 	identity_make(&joiner->identity, seed, &(struct binding){ 0 });
@@ -79,12 +79,12 @@ static void dial_keeper(struct joiner *joiner, uint32_t number)
 	send_bytes(joiner, wire_conn_output(&joiner->wire));
 }
 
-/* The keeper's HELLO has the cluster's settings. Names are as long as a cloud's. */
+/* The leader's HELLO has the cluster's settings. Names are as long as a cloud's. */
 static void greet_and_attach(struct joiner *joiner, struct message greeting)
 {
 	struct attach *attach = &joiner->command.command.attach;
 	struct hello *hello = &greeting.hello;
-	uint32_t ip = htonl(KEEPER_IP + joiner->number);
+	uint32_t ip = htonl(LEADER_IP + joiner->number);
 
 	hello->uid = identity_uid(joiner->identity.public_key);
 	hello->epoch = 0;
@@ -129,14 +129,14 @@ static void take_reply(struct joiner *joiner, const struct reply *reply)
 	joiner->number = 0;
 }
 
-static void read_keeper(struct joiner *joiner)
+static void read_leader(struct joiner *joiner)
 {
 	static uint8_t buffer[1 << 16];
 	ssize_t len = read(joiner->fd, buffer, sizeof(buffer));
 	enum wire_conn_result result = WIRE_CONN_MORE;
 	struct message message;
 
-	must(len > 0, "the keeper hangs up");
+	must(len > 0, "the leader hangs up");
 	for (size_t at = 0; joiner->number && (at < (size_t)len || result != WIRE_CONN_MORE);) {
 		if (result == WIRE_CONN_MORE)
 			at += wire_conn_feed(&joiner->wire,
@@ -160,7 +160,7 @@ static bool serve_joiner(struct joiner *joiner, bool readable)
 	if (instant_reached(loop_now(), joiner->again))
 		send_command(joiner);
 	if (readable)
-		read_keeper(joiner);
+		read_leader(joiner);
 	if (joiner->number)
 		return false;
 	wire_conn_done(&joiner->wire);
@@ -182,7 +182,7 @@ int main(int argc, char **argv)
 	while (done < n) {
 		for (size_t i = 0; i < AT_ONCE; i++) {
 			if (!joiners[i].number && begun < n)
-				dial_keeper(&joiners[i], ++begun);
+				dial_leader(&joiners[i], ++begun);
 			fds[i] = (struct pollfd){ joiners[i].number ? joiners[i].fd : -1, POLLIN };
 		}
 		(void)poll(fds, AT_ONCE, AGAIN_MS / 10);

@@ -13,7 +13,7 @@
 #include "core/ledger/ledger.h"
 #include "core/route/private.h"
 
-enum { FIRST_GRANT = 2, ROUNDS = 4, THAW_STEPS = 32 };
+enum { FIRST_GRANT = 2, ROUNDS = 4, EXPIRE_STEPS = 32 };
 
 struct peer {
 	struct uid uid;
@@ -79,15 +79,15 @@ static void replace_peer(struct cluster *cluster, struct peer *peer)
 	(void)apply_as(&cluster->ledger, &peer->uid, attach);
 }
 
-static void thaw_blocks(struct ledger *ledger)
+static void expire_blocks(struct ledger *ledger)
 {
 	for (uint32_t block = 0; block < ledger->n_blocks;) {
-		struct command thaw = { .op = COMMAND_THAW };
+		struct command expire = { .op = COMMAND_EXPIRE };
 
-		for (; block < ledger->n_blocks && thaw.blocks.n < COMMAND_BLOCKS_MAX; block++)
+		for (; block < ledger->n_blocks && expire.blocks.n < COMMAND_BLOCKS_MAX; block++)
 			if (ledger->blocks[block].state == BLOCK_COOLING)
-				thaw.blocks.block[thaw.blocks.n++] = block;
-		(void)apply_as(ledger, ledger_keeper(ledger), thaw);
+				expire.blocks.block[expire.blocks.n++] = block;
+		(void)apply_as(ledger, ledger_leader(ledger), expire);
 	}
 }
 
@@ -98,7 +98,7 @@ static size_t count_routes(const struct ledger *ledger, const struct peer *peer)
 	struct ways ways;
 	size_t n = 0;
 
-	ways_init(&ways, ledger_keeper(ledger), ledger->config.range);
+	ways_init(&ways, ledger_leader(ledger), ledger->config.range);
 	ways_set_peer(&ways, &peer->uid, ip_from4(1));
 	for (uint32_t i = 0; i < peer->n; i++)
 		ways_set_block(&ways, peer->blocks[i], &peer->uid);
@@ -130,7 +130,7 @@ static void print_routes(const struct cluster *cluster)
 int main(int argc, char **argv)
 {
 	struct ledger_config config = {
-		.keeper = { { 1 } }, .term = 1, .range = { 0x0a200000, 12 }, .block_len = BLOCK_LEN
+		.leader = { { 1 } }, .term = 1, .range = { 0x0a200000, 12 }, .block_len = BLOCK_LEN
 	};
 	struct cluster cluster = { 0 };
 
@@ -149,8 +149,8 @@ int main(int argc, char **argv)
 		if (peer->n == 0 || prng_below(&cluster.prng, 2) == 0)
 			replace_peer(&cluster, peer);
 		change_need(&cluster, peer);
-		if (step % THAW_STEPS == 0)
-			thaw_blocks(&cluster.ledger);
+		if (step % EXPIRE_STEPS == 0)
+			expire_blocks(&cluster.ledger);
 	}
 	print_routes(&cluster);
 	ledger_done(&cluster.ledger);

@@ -2,11 +2,11 @@
 /*
  * For test/bench/gossip: `played N` builds a cluster of N (stage.h) and prints what events cost a
  * real core, as lines of "name value". It fails if the real cores disagree. With `played N serve`
- * it then prints "serving", and lets one real weftd at a time dial the keeper. On SIGUSR1 the
- * keeper hands the ledger over to the node "guest".
+ * it then prints "serving", and lets one real weftd at a time dial the leader. On SIGUSR1 the
+ * leader hands the ledger over to the node "guest".
  *
- * `played N answer` measures nothing. It serves a cluster of N with the guest, in which the keeper
- * is the only core. Its played members have pods, and answer the guest's surveys.
+ * `played N answer` measures nothing. It serves a cluster of N with the guest, in which the leader
+ * is the only core. Its played members have pods, and answer the guest's queries.
  */
 #include <arpa/inet.h>
 #include <assert.h>
@@ -42,7 +42,7 @@ static void measure_start(struct stage *stage)
 	print_figure("all_members", "signatures_ms", cost->signatures_ms);
 }
 
-/* Means over the cores that are not the keeper. cpu_ms is the step that learns the news;
+/* Means over the cores that are not the leader. cpu_ms is the step that learns the news;
  * all_steps_cpu_ms also has the copies, the relaying and the PINGs of that time. */
 static void measure_event(struct stage *stage, const char *name, unsigned what, uint32_t first,
 			  uint32_t n)
@@ -69,7 +69,7 @@ static void measure_event(struct stage *stage, const char *name, unsigned what, 
 	print_figure(name, "signatures_ms", sum.signatures_ms / n / (double)OBSERVERS);
 	print_figure(name, "kernel_wants", sum.forwards / n / (double)OBSERVERS);
 	print_figure(name, "bytes_per_link", sum.bytes_out / n / (double)OBSERVERS);
-	print_figure(name, "keeper_with_signatures_ms",
+	print_figure(name, "leader_with_signatures_ms",
 		     (stage->costs[0].all_ms + stage->costs[0].signatures_ms) / n);
 }
 
@@ -90,7 +90,7 @@ struct guest {
 	uint32_t link;
 	struct endpoint from;
 	struct wire_conn wire;
-	struct survey_question question; /* its last flood */
+	struct query_question question; /* its last flood */
 	struct instant asked_at;
 	uint32_t n_speakers, n_to_answer; /* of the played members */
 };
@@ -99,7 +99,7 @@ static void open_wire(const struct stage *stage, struct wire_conn *wire, bool di
 {
 	struct handshake_settings settings = { .dialled = dialled,
 					       .keyring = &stage->keyring,
-					       .identity = &stage->keeper };
+					       .identity = &stage->leader };
 
 	randombytes_buf(&settings.random, sizeof(settings.random));
 	wire_conn_init(wire, &settings);
@@ -147,31 +147,31 @@ static void send_to_guest(void *arg, const struct message *message)
 								  sizeof(frame)) });
 }
 
-/* Evenly over the spread, and all by way of the keeper's link. */
-static void answer_survey(struct stage *stage, struct guest *guest)
+/* Evenly over the spread, and all by way of the leader's link. */
+static void answer_query(struct stage *stage, struct guest *guest)
 {
-	int64_t spread_ms = survey_spread_ms(&stage->cores[0]->diag);
+	int64_t spread_ms = query_spread_ms(&stage->cores[0]->diag);
 	int64_t left_ms = spread_ms - instant_diff_ms(loop_now(), guest->asked_at);
 
 	while (guest->n_to_answer && guest->n_to_answer * spread_ms > guest->n_speakers * left_ms) {
-		struct survey_answer answer =
+		struct query_answer answer =
 			stage_answer(stage, STAGE_CORES + --guest->n_to_answer, &guest->question);
 
-		send_to_guest(guest, &(struct message){ .type = MESSAGE_SURVEY_ANSWERS,
-							.survey_answers = { guest->question.id, 1,
-									    &answer } });
+		send_to_guest(guest, &(struct message){
+					     .type = MESSAGE_QUERY_ANSWERS,
+					     .query_answers = { guest->question.id, 1, &answer } });
 	}
 }
 
-/* The guest cannot dial played members, and accuses some of them. */
-static void refute_accusations(struct stage *stage, const struct guest *guest)
+/* The guest cannot dial played members, and suspects some of them. */
+static void refute_suspicions(struct stage *stage, const struct guest *guest)
 {
-	const struct core *keeper = stage->cores[0];
+	const struct core *leader = stage->cores[0];
 
-	for (size_t i = 0; guest->n_speakers && i < keeper->member.members.n; i++) {
-		const struct member *member = keeper->member.members.slots[i];
-		const char *name = member->accusation ? core_name_of(&keeper->node, &member->uid)
-						      : "";
+	for (size_t i = 0; guest->n_speakers && i < leader->member.members.n; i++) {
+		const struct member *member = leader->member.members.slots[i];
+		const char *name = member->suspicion ? core_name_of(&leader->node, &member->uid)
+						     : "";
 		uint32_t number = *name == 'w' ? (uint32_t)strtoul(strchr(name, '-') + 1, NULL, 10)
 					       : 0;
 
@@ -198,8 +198,8 @@ static bool read_guest(struct stage *stage, struct guest *guest)
 			guest->link = stage_connect(stage, STAGE_OUTSIDE, guest->from);
 		if (result != WIRE_CONN_MESSAGE)
 			continue;
-		if (message.type == MESSAGE_SURVEY && !message.survey.direct) {
-			guest->question = message.survey;
+		if (message.type == MESSAGE_QUERY && !message.query.direct) {
+			guest->question = message.query;
 			guest->asked_at = loop_now();
 			guest->n_to_answer = guest->n_speakers;
 		}
@@ -241,10 +241,10 @@ static void serve_guests(struct stage *stage, uint32_t n_speakers)
 		       read_guest(stage, &guest)) {
 			if (move_asked) {
 				move_asked = 0;
-				stage_move_keeper(stage, "guest");
+				stage_move_leader(stage, "guest");
 			}
-			answer_survey(stage, &guest);
-			refute_accusations(stage, &guest);
+			answer_query(stage, &guest);
+			refute_suspicions(stage, &guest);
 			stage_pass(stage, instant_diff_ms(loop_now(), stage->now) + ahead_ms);
 		}
 		stage_close(stage, guest.link);
@@ -285,10 +285,10 @@ int main(int argc, char **argv)
 	measure_event(&stage, "move", PLAY_SAY | PLAY_MOVED, STAGE_CORES, events);
 	measure_event(&stage, "version", PLAY_ACQUIRE, STAGE_CORES, events);
 	measure_event(&stage, "reboot", PLAY_ATTACH | PLAY_SAY, first, events);
-	print_figure("busy_keeper", "heap_mib", heap_mib_of(stage.cores[0]));
+	print_figure("busy_leader", "heap_mib", heap_mib_of(stage.cores[0]));
 	measure_idle(&stage);
 	measure_handshake(&stage);
-	print_figure("keeper", "heap_mib", heap_mib_of(stage.cores[0]));
+	print_figure("leader", "heap_mib", heap_mib_of(stage.cores[0]));
 	print_figure("core", "heap_mib", heap_mib_of(stage.cores[1]));
 	for (int i = 0; i < STAGE_CORES; i++)
 		if (stage.cores[i]->member.members.n != n ||

@@ -72,19 +72,19 @@ static void shake_members(void)
 	expect_agreement("two members were cut off");
 }
 
-static void shake_keeper(void)
+static void shake_leader(void)
 {
 	stage_cut_off(&stage, 0, true);
 	stage_pass(&stage, OUTAGE_MS);
 	stage_cut_off(&stage, 0, false);
-	expect_agreement("the keeper was cut off");
+	expect_agreement("the leader was cut off");
 	change_cluster();
 	expect_agreement("it has served again");
 
 	stage_kill(&stage, 0);
 	stage_pass(&stage, OUTAGE_MS);
 	stage_start(&stage, 0);
-	expect_agreement("the keeper was killed");
+	expect_agreement("the leader was killed");
 	change_cluster();
 	expect_agreement("it has served again");
 }
@@ -104,7 +104,7 @@ int main(int argc, char **argv)
 		stage_start(&stage, number);
 	expect_agreement("all have started");
 	shake_members();
-	shake_keeper();
+	shake_leader();
 	ledger_done(&agreed);
 	stage_done(&stage);
 	return 0;

@@ -67,7 +67,7 @@ static struct uid uid_of(const struct stage *stage, uint32_t number)
 {
 	uint32_t key[8] = { number };
 
-	return identity_uid(number ? (const uint8_t *)key : stage->keeper.public_key);
+	return identity_uid(number ? (const uint8_t *)key : stage->leader.public_key);
 }
 
 static struct sign_key key_of(uint32_t number)
@@ -129,8 +129,8 @@ static double queue_message(struct stage *stage, struct end to, const struct mes
 	queue_event(stage, to, EVENT_LINK_MESSAGE)->link.message = copy;
 	if (message->type == MESSAGE_FEED && to.number < STAGE_CORES)
 		stage->costs[to.number].feed_bytes_in += (double)body.len;
-	if (message->type >= MESSAGE_SHEETS && to.number < STAGE_CORES)
-		stage_count_sheets(&stage->costs[to.number], message, body.len);
+	if (message->type >= MESSAGE_SLICES && to.number < STAGE_CORES)
+		stage_count_slices(&stage->costs[to.number], message, body.len);
 	return (double)(4 + 2 + body.len + WIRE_SEAL_LEN);
 }
 
@@ -171,12 +171,12 @@ static void cut_rope(struct stage *stage, struct end near)
 	*rope = stage->ropes[--stage->n_ropes];
 }
 
-/* Played members relay nothing, so a core must not close its link to the keeper as surplus,
+/* Played members relay nothing, so a core must not close its link to the leader as surplus,
  * and must dial its --peer again if that link is lost. */
-static void keep_keepers_link(struct stage *stage, uint32_t number)
+static void keep_leaders_link(struct stage *stage, uint32_t number)
 {
-	struct uid keeper = uid_of(stage, 0);
-	struct link *link = links_up_with(&stage->cores[number]->member.links, &keeper);
+	struct uid leader = uid_of(stage, 0);
+	struct link *link = links_up_with(&stage->cores[number]->member.links, &leader);
 	struct endpoint peer = stage_endpoint(0);
 
 	if (link)
@@ -204,7 +204,7 @@ static void send_message(struct stage *stage, struct end near, const struct mess
 		(void)queue_message(stage, near, &hello);
 	} else if (message->type == MESSAGE_PING) {
 		(void)queue_message(stage, near, message);
-		keep_keepers_link(stage, near.number);
+		keep_leaders_link(stage, near.number);
 	}
 }
 
@@ -297,12 +297,12 @@ void stage_pass(struct stage *stage, int64_t ms)
 	}
 }
 
-static bool agrees(const struct core *core, const struct core *keeper)
+static bool agrees(const struct core *core, const struct core *leader)
 {
-	return core_ready(core) && !keeper->leader.witness.asking &&
-	       hash_eq(&core->node.view.root, &keeper->node.view.root) &&
-	       core->member.members.digest == keeper->member.members.digest &&
-	       sheets_digest(&core->policy) == sheets_digest(&keeper->policy) &&
+	return core_ready(core) && !leader->leader.witness.asking &&
+	       hash_eq(&core->node.view.root, &leader->node.view.root) &&
+	       core->member.members.digest == leader->member.members.digest &&
+	       slices_digest(&core->policy) == slices_digest(&leader->policy) &&
 	       core->member.members.n == core->node.view.n_peers;
 }
 
@@ -364,10 +364,10 @@ void stage_link(struct stage *stage, uint32_t number, uint32_t to)
 	deliver_all(stage);
 }
 
-void stage_move_keeper(struct stage *stage, const char *heir)
+void stage_move_leader(struct stage *stage, const char *successor)
 {
-	struct request request = { .type = REQUEST_KEEPER,
-				   .keeper = &(struct keeper_request){ .heir = heir } };
+	struct request request = { .type = REQUEST_LEADER,
+				   .leader = &(struct leader_request){ .successor = successor } };
 
 	step_core(stage, 0, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
@@ -390,12 +390,12 @@ static void recall_file(struct stage *stage, uint32_t number, enum store_file wh
 void stage_start(struct stage *stage, uint32_t number)
 {
 	uint32_t starts = stage->hosts[number].starts++;
-	struct endpoint keeper = stage_endpoint(0);
+	struct endpoint leader = stage_endpoint(0);
 	struct config settings = {
 		.uid = uid_of(stage, number),
 		.sign_key = key_of(number),
 		.member_codec = &member_codec,
-		.survey_codec = &survey_codec,
+		.query_codec = &query_codec,
 		.incarnation = starts + 1,
 		.nonce = starts * STAGE_CORES + number + 1,
 		.seed = number,
@@ -410,7 +410,7 @@ void stage_start(struct stage *stage, uint32_t number)
 		.keys = stage->keyring.ids,
 		.init = number == 0,
 		.n_peers = number > 0,
-		.peers = &keeper,
+		.peers = &leader,
 	};
 	struct start start = {
 		.settings = &settings,
@@ -429,7 +429,7 @@ void stage_init(struct stage *stage)
 {
 	*stage = (struct stage){ .now = { .ms = 1000000 } };
 	arena_init(&stage->arena, ARENA_UNLIMITED);
-	identity_make(&stage->keeper, (const uint8_t[32]){ 1 }, &(struct binding){ 0 });
+	identity_make(&stage->leader, (const uint8_t[32]){ 1 }, &(struct binding){ 0 });
 	if (keyring_decode(bytes_of(SECRET), "weft", &stage->keyring, NULL) < 0)
 		abort();
 	stage_start(stage, 0);
@@ -499,28 +499,28 @@ static void send_command(struct stage *stage, uint32_t link, uint32_t number, en
 
 static void send_record(struct stage *stage, uint32_t link, uint32_t number, bool moved)
 {
-	const struct core *keeper = stage->cores[0];
+	const struct core *leader = stage->cores[0];
 	struct member_update update = { .uid = uid_of(stage, number),
 					.incarnation = 1,
 					.version = ++stage->serial };
-	const struct peer_row *row = ledger_peer_by_uid(&keeper->node.view, &update.uid);
-	uint64_t digest = keeper->member.members.digest;
+	const struct peer_row *row = ledger_peer_by_uid(&leader->node.view, &update.uid);
+	uint64_t digest = leader->member.members.digest;
 	struct sign_key key = key_of(number);
 	struct statement statement;
 
 	assert(row);
-	gossip_own_body(&keeper->member, &update.body);
+	gossip_own_body(&leader->member, &update.body);
 	update.body.epoch = row->epoch;
 	update.body.nonce = row->nonce;
 	update.body.control = stage_endpoint(number);
 	update.body.vtep_ip = ip_from4(FIRST_IP + number + (moved ? 1 << 16 : 0));
 	update.raw = member_codec.encode(&update.body, &stage->arena);
-	members_statement(&update, &keeper->node.cluster, &statement);
+	members_statement(&update, &leader->node.cluster, &statement);
 	update.signature = sign_statement(&key, &statement);
 	stage_send(stage, link,
 		   &(struct message){ .type = MESSAGE_DELTA,
 				      .delta = { .n_members = 1, .members = &update } });
-	assert(keeper->member.members.digest != digest);
+	assert(leader->member.members.digest != digest);
 }
 
 void stage_play(struct stage *stage, uint32_t number, unsigned what)
@@ -539,13 +539,13 @@ void stage_play(struct stage *stage, uint32_t number, unsigned what)
 	if (what & PLAY_SAY)
 		send_record(stage, link, number, what & PLAY_MOVED);
 	if (what & (PLAY_ATTACH | PLAY_ACQUIRE | PLAY_PODS))
-		stage_send_sheets(stage, link, number, &hello.hello.uid, key_of(number));
+		stage_send_slices(stage, link, number, &hello.hello.uid, key_of(number));
 	if (dials)
 		stage_close(stage, link);
 }
 
-struct survey_answer stage_answer(struct stage *stage, uint32_t number,
-				  const struct survey_question *question)
+struct query_answer stage_answer(struct stage *stage, uint32_t number,
+				 const struct query_question *question)
 {
 	struct uid uid = uid_of(stage, number);
 

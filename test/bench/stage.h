@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * A large cluster for played.c, shaken.c and sheets.c.
+ * A large cluster for played.c, shaken.c and slices.c.
  *
- * Numbers below STAGE_CORES are real cores, and 0 is the keeper. All
- * others are played: they attach at the keeper and sign records and sheets, answer when they are
+ * Numbers below STAGE_CORES are real cores, and 0 is the leader. All
+ * others are played: they attach at the leader and sign records and slices, answer when they are
  * dialled, and agree with every PING. Messages take no time, and stores never fail.
  */
 #include "core/private.h"
@@ -20,7 +20,7 @@ struct cost {
 	double feeds_ms; /* steps that received rows */
 	double news_ms;  /* steps that verified a signature */
 	double bytes_out, feed_bytes_in, forwards;
-	double sheet_bytes_in, entries_in, kinds_in; /* all three messages; what they carry */
+	double slice_bytes_in, entries_in, kinds_in; /* all three messages; what they carry */
 };
 
 struct stage {
@@ -35,17 +35,17 @@ struct stage {
 			uint8_t *data; /* owned */
 		} files[STORE_FILE_COUNT];
 	} hosts[STAGE_CORES];
-	struct identity keeper;
+	struct identity leader;
 	struct keyring keyring;
 	size_t n_ropes, cap_ropes, n_due, cap_due;
 	struct rope *ropes; /* owned; links */
 	struct due *due;    /* owned; events on their way */
 	struct arena arena; /* of their messages */
 	uint64_t serial;    /* of links and records */
-	/* A played member's sheet has so many pods, of so many kinds in all. Its first pod is
+	/* A played member's slice has so many pods, of so many kinds in all. Its first pod is
 	 * another with each `round`. */
 	uint32_t pods_each, n_kinds, round;
-	/* Gets what the keeper sends to STAGE_OUTSIDE. */
+	/* Gets what the leader sends to STAGE_OUTSIDE. */
 	void (*outside)(void *arg, const struct message *message);
 	void *arg;
 };
@@ -60,10 +60,10 @@ void stage_agree(struct stage *stage);
 void stage_kill(struct stage *stage, uint32_t number); /* its files stay */
 void stage_cut_off(struct stage *stage, uint32_t number, bool cut_off);
 void stage_link(struct stage *stage, uint32_t number, uint32_t to); /* two real cores */
-void stage_move_keeper(struct stage *stage, const char *heir);
+void stage_move_leader(struct stage *stage, const char *successor);
 struct endpoint stage_endpoint(uint32_t number);
 
-/* A link to the keeper, with its handshake done. */
+/* A link to the leader, with its handshake done. */
 uint32_t stage_connect(struct stage *stage, uint32_t number, struct endpoint from);
 void stage_send(struct stage *stage, uint32_t link, const struct message *message);
 void stage_close(struct stage *stage, uint32_t link);
@@ -77,16 +77,16 @@ enum {
 	PLAY_JOIN = 7
 };
 
-/* A played member dials the keeper, does these things and hangs up. */
+/* A played member dials the leader, does these things and hangs up. */
 void stage_play(struct stage *stage, uint32_t number, unsigned what);
 void stage_join(struct stage *stage, uint32_t first, uint32_t end);
-/* What a played member says in a survey. The body lasts until the next message. */
-struct survey_answer stage_answer(struct stage *stage, uint32_t number,
-				  const struct survey_question *question);
+/* What a played member says in a query. The body lasts until the next message. */
+struct query_answer stage_answer(struct stage *stage, uint32_t number,
+				 const struct query_question *question);
 
-/* stage_sheets.c and stage_surveys.c, for stage.c */
-struct survey_answer stage_make_answer(struct stage *stage, uint32_t number, const struct uid *uid,
-				       struct sign_key key, const struct survey_question *question);
-void stage_send_sheets(struct stage *stage, uint32_t link, uint32_t number, const struct uid *uid,
+/* stage_slices.c and stage_queries.c, for stage.c */
+struct query_answer stage_make_answer(struct stage *stage, uint32_t number, const struct uid *uid,
+				      struct sign_key key, const struct query_question *question);
+void stage_send_slices(struct stage *stage, uint32_t link, uint32_t number, const struct uid *uid,
 		       struct sign_key key);
-void stage_count_sheets(struct cost *cost, const struct message *message, size_t bytes);
+void stage_count_slices(struct cost *cost, const struct message *message, size_t bytes);

@@ -10,8 +10,8 @@ import subprocess
 import bench
 import check
 
-RSS_MIB = 11  # the goal of 10, and 1 for the sheets of network policy (protocol.md 2.14)
-HEAP_MIB = {"core_heap_mib": 6.4, "keeper_heap_mib": 6.8}  # with 10,000 peers; equal in all runs
+RSS_MIB = 11  # the goal of 10, and 1 for the slices of network policy (protocol.md 2.14)
+HEAP_MIB = {"core_heap_mib": 6.4, "leader_heap_mib": 6.8}  # with 10,000 peers; equal in all runs
 GOALS = {"idle_bytes_per_s": 700, "change_reaches_all_s": 0.3, "crash_shows_s": 35,
          "statement_kernel_wants": 0, "move_kernel_wants": 1, "version_kernel_wants": 1}
 
@@ -25,13 +25,13 @@ def test():
     for name, goal in GOALS.items():
         check.must(figures[30, name] <= goal, f"{name} is {figures[30, name]}, the goal {goal}")
     check.must((1200, "power_cut_s") in figures, "no power cut is reckoned")
-    for name in ("rss_peak_mib", "keeper_rss_mib"):
+    for name in ("rss_peak_mib", "leader_rss_mib"):
         mib = figures[int(sizes[-1]), name]
         check.must(mib < RSS_MIB, f"{name} with {sizes[-1]} peers is {mib}, above {RSS_MIB}")
     for name, most in HEAP_MIB.items():
         mib = figures[int(sizes[-1]), name]
         check.must(mib < most, f"{name} with {sizes[-1]} peers is {mib}, above {most}")
-    for name in ("busy_keeper", "keeper"):  # a copy of the ledger takes 1
+    for name in ("busy_leader", "leader"):  # a copy of the ledger takes 1
         extra = figures[1200, f"{name}_heap_mib"] - figures[1200, "core_heap_mib"]
         check.must(extra < 0.5, f"{name} holds {extra} MiB more than another core")
 

@@ -60,13 +60,13 @@ def offers(*words):
     return [line.split("\t")[0] for line in output("weftctl", "--complete", *words).splitlines()]
 
 
-@table([("a verb", ["kee"], ["keeper"]),
-        ("a second word", ["keeper", ""], ["move", "take"]),
+@table([("a verb", ["kee"], ["leader"]),
+        ("a second word", ["leader", ""], ["move", "take"]),
         ("after help", ["help", "policy", "l"], ["list", "load"]),
         ("no argument after help", ["help", "forget", ""], []),
         ("nodes, but no dangerous name", ["forget", ""], ["alpha", "beta.example"]),
-        ("past options", ["-o", "json", "keeper", "--yes", "move", "b"], ["beta.example"]),
-        ("an option's node", ["keeper", "take", "--without", "a"], ["alpha"]),
+        ("past options", ["-o", "json", "leader", "--yes", "move", "b"], ["beta.example"]),
+        ("an option's node", ["leader", "take", "--without", "a"], ["alpha"]),
         ("nodes and pods", ["trace", "alpha", ""], ["alpha", "beta.example", "default/web-1"]),
         ("a port", ["trace", "alpha", "alpha", ""], []),
         ("one word too many", ["forget", "alpha", ""], []),
@@ -80,7 +80,7 @@ def weftctl_offers(words, wanted):
 
 
 TYPED = {"weftctl stat": "weftctl status",
-         "weftctl keeper m": "weftctl keeper move",
+         "weftctl leader m": "weftctl leader move",
          "weftctl forget b": "weftctl forget beta.example",
          "weftctl --socket=agent forget --sto": "weftctl --socket=agent forget --stolen",
          "weftctl who def": "weftctl who default/web-1",

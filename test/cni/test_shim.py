@@ -296,7 +296,7 @@ def ADD_carries_everything():
         request = agent.only_request()
         number = request["cni"].pop("number")
         equal(request, {"version": 1, "status": None, "leave": None, "kube": None, "wait": False,
-                    "called": None, "survey": None, "cni": {
+                    "called": None, "query": None, "cni": {
             "command": "ADD", "container_id": "c0ffee", "netns": netns.path, "ifname": "eth0",
             "args": "A=b", "config": CONFIG, "plain": False}}, "request")
         equal(number != 0, True, "number is set")
@@ -531,8 +531,8 @@ def STATUS_of_a_configuration_that_has_none():
         equal((done.code, done.stdout, done.stderr), (1, output, b""), "end")
 
 
-@table([("waiting", {"status": {"state": "waiting", "detail": "no keeper reachable: start n1"}},
-         "no keeper reachable: start n1"),
+@table([("waiting", {"status": {"state": "waiting", "detail": "no leader reachable: start n1"}},
+         "no leader reachable: start n1"),
         ("no status", {"error": "not now"}, "not now"), ("nothing", {}, "not ready")])
 def STATUS_not_ready(answer, words):
     with FakeAgent(new_path(), answers(**answer)) as agent:

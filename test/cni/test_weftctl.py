@@ -163,9 +163,9 @@ def paragraphs_fit_the_terminal(program):
             equal(" ".join(paragraph).split()[1:], words.split(), "words")
 
 
-@table([("another's", dict(is_keeper=False, keeper="n2", keeper_path="linked"),
+@table([("another's", dict(is_leader=False, leader="n2", leader_path="linked"),
          "version 7, kept by n2 (linked)"),
-        ("unknown", dict(is_keeper=False, keeper=""), "not known yet")])
+        ("unknown", dict(is_leader=False, leader=""), "not known yet")])
 @each_program
 def status_says_who_keeps_the_ledger(program, changes, words):
     with FakeAgent(new_path(), answers(status={**NODE, **changes})) as agent:
@@ -227,7 +227,7 @@ def ipam_with_a_lost_pod(program):
 
 @case
 @each_program
-def status_of_a_held_keeper(program):
+def status_of_a_held_leader(program):
     contains(shown(program, {"keeping": {"state": "asking"}}, "status"), "changes wait", "text")
 
 
@@ -523,7 +523,7 @@ def no_use_of_the_answer(program, behaviour, words):
         contains(done.stderr, words, "stderr")
 
 
-@table([("forget", ["forget", "n1"], "'weftctl keeper take' on another node\n"),
+@table([("forget", ["forget", "n1"], "'weftctl leader take' on another node\n"),
         ("leave", ["leave"], "a node with pods cannot leave")])
 @each_program
 def no_question_before_a_refusal(program, words, advice):

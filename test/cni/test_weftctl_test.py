@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=weftctl-test time=60
-"""How `weftctl test` judges a survey, with a fake agent. Its first survey has one node, which
+"""How `weftctl test` judges a query, with a fake agent. Its first query has one node, which
 spares the wait for new probes."""
 
 import json
@@ -24,11 +24,11 @@ def node(row, path=WHOLE, state="ready", unsettled=False):
             "path_unsettled": [unsettled]}
 
 
-def judge(program, *surveys):
-    """weftctl asks for the status before each survey."""
+def judge(program, *queries):
+    """weftctl asks for the status before each query."""
     alone = {"nodes": [{"name": "n1"}]}
-    behaviours = [answers(status=NODE, survey=survey)
-                  for survey in (alone, *surveys) for _ in range(2)]
+    behaviours = [answers(status=NODE, query=query)
+                  for query in (alone, *queries) for _ in range(2)]
     with (tempfile.TemporaryDirectory(prefix="weft-s-") as directory,
           FakeAgent(f"{directory}/s", *behaviours) as agent):
         done = subprocess.run([program, "test", "-o", "json"], capture_output=True, text=True,

@@ -45,8 +45,8 @@ static void try_config(struct bytes config, enum cni_verb verb)
 	}
 	must(strstr(CNI_VERSIONS(" "), decoded.version) && strlen(decoded.version) == 5);
 	must(*decoded.name || verb == CNI_DEL);
-	for (size_t i = 1; i < decoded.extras.n_ports; i++)
-		must(host_port_cmp(&decoded.extras.ports[i - 1], &decoded.extras.ports[i]) <= 0);
+	for (size_t i = 1; i < decoded.caps.n_ports; i++)
+		must(host_port_cmp(&decoded.caps.ports[i - 1], &decoded.caps.ports[i]) <= 0);
 	if (!cni_read_wishes(&decoded, "", &(struct pod_request){ 0 }, &problem))
 		tell(decoded.version, &problem);
 	if (*decoded.dns) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Every message into a live state, and the commands of an authenticated liar. Each input gets a
- * simulated cluster of its own: the keeper n1, the member n2 and the liar n3. No core may crash,
+ * simulated cluster of its own: the leader n1, the member n2 and the liar n3. No core may crash,
  * and the simulator's checker must hold.
  *
  * Input: a row of struct lie. Random bytes would hardly pass wire/, so a lie is a true message with
@@ -17,7 +17,7 @@
 #include "script.h"
 #include "wire/peer/codec.h"
 
-enum { LIAR = 3, LIES_MAX = 32, TYPES = MESSAGE_SURVEY_ANSWERS + 1, KEPT = 8, CHANGES = 2 };
+enum { LIAR = 3, LIES_MAX = 32, TYPES = MESSAGE_QUERY_ANSWERS + 1, KEPT = 8, CHANGES = 2 };
 enum { TO_MEMBER = 1, AS_OWN = 2, LONG_PAUSE = 4 | 8 | 16 };
 
 struct lie {
@@ -76,7 +76,7 @@ static struct command invent_command(struct world *world, const struct lie *lie)
 	struct command command = { .uid = core->node.settings.uid,
 				   .epoch = row ? row->epoch : 1,
 				   .seq = row ? row->last_seq + 1 : 1,
-				   .op = COMMAND_ATTACH + lie->which % COMMAND_KEEPER };
+				   .op = COMMAND_ATTACH + lie->which % COMMAND_LEADER };
 
 	if (command.op == COMMAND_ATTACH)
 		command.attach = (struct attach){ .name = "n3",
@@ -89,7 +89,7 @@ static struct command invent_command(struct world *world, const struct lie *lie)
 	else if (command.op == COMMAND_ACQUIRE)
 		command.acquire =
 			(struct acquire){ 1 + lie->number / 64U, lie->number & 32, block };
-	else if (command.op == COMMAND_RELEASE || command.op == COMMAND_THAW)
+	else if (command.op == COMMAND_RELEASE || command.op == COMMAND_EXPIRE)
 		command.blocks = (struct block_list){ 1, { block } };
 	return command;
 }
@@ -138,11 +138,11 @@ static void ignore_report(const struct answer *answer, void *context)
 	(void)context;
 }
 
-/* Each node asks all. The first lies meet surveys that are still open. */
-static void begin_surveys(struct world *world)
+/* Each node asks all. The first lies meet queries that are still open. */
+static void begin_queries(struct world *world)
 {
-	struct survey_request asked = { .topic = SURVEY_OF_STATE };
-	struct request request = { REQUEST_SURVEY, STORY_CLIENT, .brief = true, .survey = &asked };
+	struct query_request asked = { .topic = QUERY_OF_STATE };
+	struct request request = { REQUEST_QUERY, STORY_CLIENT, .brief = true, .query = &asked };
 
 	world->story_answered = ignore_report;
 	for (uint32_t n = 1; n <= LIAR; n++)
@@ -158,11 +158,11 @@ static void keep_questions(struct world *world, struct stage *stage)
 	struct flow flow = { core_address(&nth(world, 1)->core->node),
 			     core_address(&nth(world, 2)->core->node) };
 
-	for (uint32_t topic = SURVEY_OF_STATE; topic <= SURVEY_OF_PATH; topic++)
-		keep_message(stage, &(struct message){ .type = MESSAGE_SURVEY,
-						       .survey = { { liar->node.settings.uid },
-								   .topic = topic,
-								   .direct = true } });
+	for (uint32_t topic = QUERY_OF_STATE; topic <= QUERY_OF_PATH; topic++)
+		keep_message(stage, &(struct message){ .type = MESSAGE_QUERY,
+						       .query = { { liar->node.settings.uid },
+								  .topic = topic,
+								  .direct = true } });
 	for (enum watch_step step = WATCH_ASK; step < WATCH_STEP_COUNT; step++)
 		keep_message(stage, &(struct message){ .type = MESSAGE_WATCH,
 						       .watch = { 1, step, flow } });
@@ -192,7 +192,7 @@ static void begin_world(struct world *world, struct stage *stage)
 	pass(world, 100);
 	expect_up(world, 2, "honest", true);
 	expect(world, session_is_shown(&nth(world, LIAR)->core->ipam), "the liar is no member");
-	begin_surveys(world);
+	begin_queries(world);
 	keep_questions(world, stage);
 }
 

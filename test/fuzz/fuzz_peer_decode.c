@@ -37,23 +37,23 @@ static void must_be_plain(const char *text, size_t max)
 		must(*text >= ' ' && *text <= '~');
 }
 
-/* Only the asker of a survey reads these bytes, so every input is tried as such a body. */
-static void read_survey_body(struct bytes body)
+/* Only the asker of a query reads these bytes, so every input is tried as such a body. */
+static void read_query_body(struct bytes body)
 {
-	struct survey_facts facts;
+	struct query_facts facts;
 	struct arena arena;
 
 	arena_init(&arena, 256 << 10);
-	if (survey_codec.decode(body, &arena, &facts, NULL)) {
-		must_be_plain(facts.fault, SURVEY_TEXT_MAX);
-		must_be_plain(facts.detail, SURVEY_TEXT_MAX);
-		must_be_plain(facts.warning, SURVEY_TEXT_MAX);
-		must(facts.n_paths <= SURVEY_PATHS_MAX && facts.n_events <= DIARY_LINES);
+	if (query_codec.decode(body, &arena, &facts, NULL)) {
+		must_be_plain(facts.fault, QUERY_TEXT_MAX);
+		must_be_plain(facts.detail, QUERY_TEXT_MAX);
+		must_be_plain(facts.warning, QUERY_TEXT_MAX);
+		must(facts.n_paths <= QUERY_PATHS_MAX && facts.n_events <= EVENT_RING_LINES);
 		for (size_t i = 0; i < facts.n_paths; i++)
-			must(facts.paths[i].state < SURVEY_PATH_STATES);
+			must(facts.paths[i].state < QUERY_PATH_STATES);
 		for (size_t i = 0; i < facts.n_events; i++) {
-			must_be_plain(facts.events[i].text, DIARY_TEXT_MAX);
-			must(facts.events[i].level <= DIARY_ERR);
+			must_be_plain(facts.events[i].text, EVENT_RING_TEXT_MAX);
+			must(facts.events[i].level <= EVENT_RING_ERR);
 		}
 	}
 	arena_done(&arena);
@@ -67,7 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (size < 1 || size > 65535)
 		return 0;
-	read_survey_body((struct bytes){ data + 1, size - 1 });
+	read_query_body((struct bytes){ data + 1, size - 1 });
 	arena_init(&arena, 1 << 20);
 	if (peer_decode(all_types[data[0] % N_TYPES], (struct bytes){ data + 1, size - 1 }, &arena,
 			&message, &err))

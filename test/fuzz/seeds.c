@@ -49,10 +49,10 @@ static const char *type_name(enum message_type type)
 		return "trial";
 	case MESSAGE_WATCH:
 		return "watch";
-	case MESSAGE_SURVEY:
-		return "survey";
-	case MESSAGE_SURVEY_ANSWERS:
-		return "survey-answers";
+	case MESSAGE_QUERY:
+		return "query";
+	case MESSAGE_QUERY_ANSWERS:
+		return "query-answers";
 	case MESSAGE_PING:
 		return "ping";
 	case MESSAGE_DELTA:
@@ -61,12 +61,12 @@ static const char *type_name(enum message_type type)
 		return "digest";
 	case MESSAGE_WANT_MEMBERS:
 		return "want-members";
-	case MESSAGE_SHEETS:
-		return "sheets";
-	case MESSAGE_SHEET_DIGEST:
-		return "sheet-digest";
-	case MESSAGE_WANT_SHEETS:
-		return "want-sheets";
+	case MESSAGE_SLICES:
+		return "slices";
+	case MESSAGE_SLICE_DIGEST:
+		return "slice-digest";
+	case MESSAGE_WANT_SLICES:
+		return "want-slices";
 	case MESSAGE_FEED:
 		return "feed";
 	case MESSAGE_COMMAND:
@@ -88,7 +88,7 @@ static struct bytes small_message(struct prng *prng, struct arena *arena, enum m
 		packed = peer_encode(&message, arena);
 	} while (
 		packed.len > 1200 || (type == MESSAGE_DELTA && message.delta.n_members < 2) ||
-		(type == MESSAGE_SHEETS && (!message.sheets.n_sheets || !message.sheets.n_kinds)) ||
+		(type == MESSAGE_SLICES && (!message.slices.n_slices || !message.slices.n_kinds)) ||
 		(type == MESSAGE_COMMAND && message.command.op != COMMAND_ATTACH) ||
 		(type == MESSAGE_FEED &&
 		 (!message.feed.rows.config || message.feed.rows.n_peers < 1 ||
@@ -96,17 +96,17 @@ static struct bytes small_message(struct prng *prng, struct arena *arena, enum m
 	return packed;
 }
 
-static void survey_body(struct arena *arena)
+static void query_body(struct arena *arena)
 {
-	struct survey_path path = { 0x0a200001, 200, 1450, SURVEY_PATH_WHOLE, true };
-	struct survey_event event = { 5000, 2, DIARY_WARN, "torn -> shown" };
-	struct survey_facts facts = { AGENT_IS_READY, "deaf", "waits", "full", 1,   2, 3, 4,
-				      .n_paths = 1,   &path,  1,       &event, 6000 };
-	struct bytes packed = survey_codec.encode(&facts, arena);
+	struct query_path path = { 0x0a200001, 200, 1450, QUERY_PATH_WHOLE, true };
+	struct query_event event = { 5000, 2, EVENT_RING_WARN, "unreachable -> shown" };
+	struct query_facts facts = { AGENT_IS_READY, "deaf", "waits", "full", 1,   2, 3, 4,
+				     .n_paths = 1,   &path,  1,       &event, 6000 };
+	struct bytes packed = query_codec.encode(&facts, arena);
 	uint8_t body[SEED_MAX] = { 0 };
 
 	memcpy(body + 1, packed.data, packed.len);
-	save("peer_decode", "survey-body", body, packed.len + 1);
+	save("peer_decode", "query-body", body, packed.len + 1);
 }
 
 static void member_with_keys(struct arena *arena)
@@ -151,7 +151,7 @@ static void peers(struct prng *prng)
 		writer_u8(&w, 0);
 		writer_put(&w, packed.data, packed.len);
 	}
-	survey_body(&arena);
+	query_body(&arena);
 	member_with_keys(&arena);
 	save("conn", "from-the-preamble", stream, w.len);
 	memmove(stream + 2, stream + 2 + WIRE_PREAMBLE_LEN, w.len - 2 - WIRE_PREAMBLE_LEN);
@@ -170,7 +170,7 @@ static void records(struct prng *prng)
 		enum store_file file;
 		enum record_type type;
 	} kinds[] = {
-		{ "node", STORE_NODE, RECORD_NODE },   { "keeper", STORE_KEEPER, RECORD_KEEPER },
+		{ "node", STORE_NODE, RECORD_NODE },   { "leader", STORE_LEADER, RECORD_LEADER },
 		{ "alloc", STORE_PODS, RECORD_ALLOC }, { "free", STORE_PODS, RECORD_FREE },
 		{ "token", STORE_PODS, RECORD_TOKEN }, { "object", STORE_POLICY, RECORD_OBJECT },
 		{ "wg", STORE_WG, RECORD_WG },
@@ -179,7 +179,7 @@ static void records(struct prng *prng)
 	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
 		static uint8_t buf[WIRE_RECORD_MAX + 64];
 		struct record record = { .type = kinds[i].type };
-		struct rows *rows = &record.keeper.rows;
+		struct rows *rows = &record.leader.rows;
 		struct object object = { OBJECT_NAMESPACE, "", "a" };
 		struct host_port port = { ip_from4(1), 6, 80, 8080 };
 		uint8_t file = (uint8_t)(kinds[i].file + (kinds[i].file == STORE_WG ? 4 : 0));
@@ -188,7 +188,7 @@ static void records(struct prng *prng)
 		size_t len = 1;
 
 		arena_init(&arena, ARENA_UNLIMITED);
-		if (kinds[i].type == RECORD_KEEPER) {
+		if (kinds[i].type == RECORD_LEADER) {
 			do
 				random_rows(prng, &arena, rows);
 			while (!rows->config || rows->n_peers < 1 || rows->n_peers > 3);
@@ -201,12 +201,11 @@ static void records(struct prng *prng)
 			strcpy(record.pod.container_id, "0123abcd");
 			strcpy(record.pod.ifname, "eth0");
 			strcpy(record.pod.pod, "default/web-0");
-			record.pod.extras =
-				(struct pod_extras){ "weft", .n_ports = 1, .ports = &port };
+			record.pod.caps = (struct pod_caps){ "weft", .n_ports = 1, .ports = &port };
 		}
 		buf[0] = file;
 		len += wire_records_header(kinds[i].file, buf + len, 64);
-		for (int n = 0; n < (kinds[i].type == RECORD_KEEPER ? 1 : 2); n++)
+		for (int n = 0; n < (kinds[i].type == RECORD_LEADER ? 1 : 2); n++)
 			len += wire_record_encode(&record, buf + len, sizeof(buf) - len);
 		save("records", kinds[i].name, buf, len);
 		/* the same body, for the way behind the CRC */
@@ -265,7 +264,7 @@ static void questions(void)
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__StatusAsk status = WEFT__LOCAL__STATUS_ASK__INIT;
 	Weft__Local__Leave leave = WEFT__LOCAL__LEAVE__INIT;
-	Weft__Local__KeeperChange keeper = WEFT__LOCAL__KEEPER_CHANGE__INIT;
+	Weft__Local__LeaderChange leader = WEFT__LOCAL__LEADER_CHANGE__INIT;
 
 	call("add", "ADD", containerd_add);
 	call("del", "DEL", containerd_del);
@@ -282,13 +281,13 @@ static void questions(void)
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LEAVE;
 	request.leave = &leave;
 	ask("leave", &request);
-	keeper.take = true;
-	keeper.heir = (char *)(uintptr_t) "n2";
-	keeper.n_without = 1;
-	keeper.without = &keeper.heir;
-	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KEEPER;
-	request.keeper = &keeper;
-	ask("keeper", &request);
+	leader.take = true;
+	leader.successor = (char *)(uintptr_t) "n2";
+	leader.n_without = 1;
+	leader.without = &leader.successor;
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LEADER;
+	request.leader = &leader;
+	ask("leader", &request);
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_ROTATE_KEY;
 	request.rotate_key = &(Weft__Local__RotateKey)WEFT__LOCAL__ROTATE_KEY__INIT;
 	request.rotate_key->force = true;

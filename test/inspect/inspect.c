@@ -74,7 +74,7 @@ enum liveness core_inspect_liveness(const struct core *core, const struct uid *u
 {
 	const struct member *member = core_inspect_record(core, uid);
 
-	return member ? accusations_liveness(&core->member, member, now) : LIVENESS_ALIVE;
+	return member ? suspicions_liveness(&core->member, member, now) : LIVENESS_ALIVE;
 }
 
 static bool unsound(char text[256], const char *what)
@@ -90,9 +90,9 @@ bool core_inspect_sound(const struct core *core, char text[256])
 	if (members_recompute(&core->member.members, buckets) != core->member.members.digest ||
 	    memcmp(buckets, core->member.members.buckets, sizeof(buckets)) != 0)
 		return unsound(text, "the digest of the members is not the sum of their hashes");
-	if (!sheets_are_sound(&core->policy))
+	if (!slices_are_sound(&core->policy))
 		return unsound(text,
-			       "the sheets missed a change of the view, or their digest is off");
+			       "the slices missed a change of the view, or their digest is off");
 	if (!forward_is_sound(&core->route))
 		return unsound(text, "the ways to peers missed a change of the view or a member");
 	for (size_t i = 0; i < core->ipam.pods.n; i++) {

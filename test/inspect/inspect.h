@@ -23,7 +23,7 @@ size_t core_inspect_blocks(const struct core *core, uint32_t out[OWN_BLOCKS_MAX]
 bool core_inspect_block(const struct core *core, uint32_t block, struct inspect_block *out);
 /* Both hold the same statement of this member. */
 bool core_inspect_agree(const struct core *core, const struct core *other, const struct uid *uid);
-/* A uid without a record is not accused, so it counts as alive. */
+/* A uid without a record is not suspected, so it counts as alive. */
 enum liveness core_inspect_liveness(const struct core *core, const struct uid *uid,
 				    struct instant now);
 const struct member *core_inspect_record(const struct core *core, const struct uid *uid);

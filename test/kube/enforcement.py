@@ -298,23 +298,24 @@ def webhook(cluster, _):
 
 
 def address_given_again(cluster, at):
-    """The completed Pod stays in the API server with its address. The heir waits for a volume, so
-    its ADD is ours and can name that address."""
+    """The completed Pod stays in the API server with its address. The successor waits for a volume,
+    so its ADD is ours and can name that address."""
     db = at["db"]
     wait_until(lambda: not cluster.get("pods", "-n", SHOP, "-l", "batch")["items"], 60, "no batch")
     done, = dial_once(cluster, {"job": (MAY, 30)}, first=1)
     must_equal(outcome(done), "SYN 1 answered", "the connection of the job")
     node = cluster.node(done["spec"]["nodeName"])
-    shop.apply(cluster, with_volume(pod("heir", node.name, {}), configMap={"name": "absent"}))
-    uid = cluster.get("pod", "heir", "-n", SHOP)["metadata"]["uid"]
-    with by_hand(node, "heir", K8S_POD_NAMESPACE=SHOP, K8S_POD_UID=uid,
+    shop.apply(cluster, with_volume(pod("successor", node.name, {}), configMap={"name": "absent"}))
+    uid = cluster.get("pod", "successor", "-n", SHOP)["metadata"]["uid"]
+    with by_hand(node, "successor", K8S_POD_NAMESPACE=SHOP, K8S_POD_UID=uid,
                  IP=done["status"]["podIP"]) as place:
-        must_equal(place.address, done["status"]["podIP"], "the heir's address")
+        must_equal(place.address, done["status"]["podIP"], "the successor's address")
         must_not_reach(place, db.address)
-        cluster.kubectl("-n", SHOP, "label", "pod", "heir", "role=may")
+        cluster.kubectl("-n", SHOP, "label", "pod", "successor", "role=may")
         wait_reaches(place, db.address)
         cluster.kubectl("-n", SHOP, "delete", "pod", "job")
-        must(probe.ping(place, db.address) is None, "the deletion of the job shuts its heir out")
+        must(probe.ping(place, db.address) is None,
+             "the deletion of the job shuts its successor out")
 
 
 def peers_port(cluster, at):

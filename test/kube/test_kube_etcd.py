@@ -42,12 +42,12 @@ def changed_by_hand(cluster):
     with ledger_comes_back(cluster, "deleted"):
         kubectl("delete")
     with ledger_comes_back(cluster, "deleted with its Lease"):
-        kubectl("delete", "lease/weft-keeper")
+        kubectl("delete", "lease/weft-leader")
     with ledger_comes_back(cluster, "damaged, and deleted as advised"):
-        keeper = weft.keeper(cluster)
+        leader = weft.leader(cluster)
         kubectl("patch", "-p", '{"binaryData": {"ledger": "YQ=="}}')
-        fleet.timed(lambda: "delete it" in str(weft.ask(keeper, "status")["warnings"]), 30,
-                    "the keeper warns of the damage")
+        fleet.timed(lambda: "delete it" in str(weft.ask(leader, "status")["warnings"]), 30,
+                    "the leader warns of the damage")
         kubectl("delete")
 
 

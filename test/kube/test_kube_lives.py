@@ -70,27 +70,27 @@ def deleted_without_agents(cluster, pod):
     step("a pod that was deleted without an agent has left nothing")
 
 
-def keeper_gone(cluster):
-    keeper = weft.keeper(cluster)
-    cluster.power_off(keeper)
+def leader_gone(cluster):
+    leader = weft.leader(cluster)
+    cluster.power_off(leader)
     rebooted, other = cluster.nodes
     cluster.power_off(rebooted)
     cluster.power_on(rebooted)
-    fleet.timed(lambda: weft.head(cluster)["node"] != keeper.name, 60, "another node is the keeper")
+    fleet.timed(lambda: weft.head(cluster)["node"] != leader.name, 60, "another node is the leader")
     fleet.wait_agent(rebooted)
     both = [fleet.start_pod(cluster, node) for node in (rebooted, other)]
     fleet.check_network(cluster, *both)
-    step("a node that rebooted while the keeper was off starts pods")
-    fleet.delete_node(cluster, keeper)
+    step("a node that rebooted while the leader was off starts pods")
+    fleet.delete_node(cluster, leader)
     fleet.check_network(cluster, fleet.join(cluster, "n4", 4), *both)
-    step("a node joins after the keeper was removed for good")
+    step("a node joins after the leader was removed for good")
 
 
-def only_named_keepers(cluster):
-    weft.name_keepers(cluster, "n4")
+def only_named_leaders(cluster):
+    weft.name_leaders(cluster, "n4")
     fleet.timed(lambda: (head := fleet.all_show_the_store(cluster)) and head["node"] == "n4"
-                or NotYet(str(head)), 90, "the one node of keepers.yaml is the keeper")
-    cluster.kubectl("delete", "validatingadmissionpolicy", "weft-keepers")
+                or NotYet(str(head)), 90, "the one node of leaders.yaml is the leader")
+    cluster.kubectl("delete", "validatingadmissionpolicy", "weft-leaders")
 
 
 def age_store(cluster):
@@ -101,7 +101,7 @@ def age_store(cluster):
             fields[key] = then.isoformat() + fields[key][19:]
         return fields
     cluster.kubectl("replace", "-f", "-", stdin=json.dumps(json.loads(cluster.kubectl(
-        "-n", weft.NAMESPACE, "get", "lease/weft-keeper", "configmap/weft-ledger", "-o", "json",
+        "-n", weft.NAMESPACE, "get", "lease/weft-leader", "configmap/weft-ledger", "-o", "json",
         "--show-managed-fields"), object_hook=aged)))
 
 
@@ -126,15 +126,15 @@ def all_gone(cluster):
 
 def test():
     with fleet.installed(3) as cluster:
-        keeper = weft.keeper(cluster)
-        at_keeper = fleet.start_pod(cluster, keeper)
-        pod = installed_anew(cluster, next(n for n in cluster.nodes if n is not keeper), at_keeper)
-        state_lost(cluster, pod, at_keeper)
-        state_lost(cluster, at_keeper, pod)
-        must("without the Lease" not in str(weft.ask(keeper, "status")), "a false warning")
+        leader = weft.leader(cluster)
+        at_leader = fleet.start_pod(cluster, leader)
+        pod = installed_anew(cluster, next(n for n in cluster.nodes if n is not leader), at_leader)
+        state_lost(cluster, pod, at_leader)
+        state_lost(cluster, at_leader, pod)
+        must("without the Lease" not in str(weft.ask(leader, "status")), "a false warning")
         deleted_without_agents(cluster, pod)
-        keeper_gone(cluster)
-        only_named_keepers(cluster)
+        leader_gone(cluster)
+        only_named_leaders(cluster)
         all_gone(cluster)
 
 

@@ -80,12 +80,12 @@ def wait_step(cluster, name):
 
 
 def install_weft(cluster):
-    """The manifest as it is has Weave's range; the agents refuse it, and name the cure."""
-    def cure():
+    """The manifest as it is has Weave's range; the agents refuse it, and name the hint."""
+    def follow_hint():
         log = cluster.kubectl("-n", "weft", "logs", "ds/weft", "-c", "weftd", check=False).stdout
         return re.search(r"run '(kubectl [^']*)'", log) or NotYet(log)
     cluster.kubectl("apply", "-f", weft.MANIFEST)
-    type_in(cluster, wait_until(cure, 120, "the refusal of Weave's range", poll_s=1)[1])
+    type_in(cluster, wait_until(hint, 120, "the refusal of Weave's range", poll_s=1)[1])
     weft.wait_rolled_out(cluster, 240)
 
 

@@ -44,7 +44,7 @@ def replace(cluster, old, stays, number):
         with probe.Stream(stays, new, rate=fleet.RATE_HZ) as stream:
             fleet.remove_node(cluster, old)
             fleet.timed(lambda: (head := fleet.all_show_the_store(cluster))
-                        and head["node"] != old.name, 60, "all follow a living keeper")
+                        and head["node"] != old.name, 60, "all follow a living leader")
             late = fleet.start_pod(cluster, new.machine)
             faults.must_lose_nothing(stream, f"{old.name} was replaced")
     fleet.check_network(cluster, stays, new, late)
@@ -57,7 +57,7 @@ def free_blocks(node):
 
 def test():
     with fleet.installed(2) as cluster:
-        founder = weft.keeper(cluster)
+        founder = weft.leader(cluster)
         second, = (node for node in cluster.nodes if node is not founder)
         pod = fleet.start_pod(cluster, second)
         before = free_blocks(founder)

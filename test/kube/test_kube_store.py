@@ -87,8 +87,8 @@ def check_thief(cluster, holder):
     put("n1", "may not set", {"immutable": True})
     put("n1", "may not set", {}, finalizers=["weft.test/stay"])
     refused("n1", "cannot delete", "DELETE", "namespaces/weft/configmaps/weft-ledger")
-    for name, spec, words in (("weft-keeper", {"holderIdentity": "n1"}, "only for itself"),
-                              ("weft-keeper", {}, "only for itself"),
+    for name, spec, words in (("weft-leader", {"holderIdentity": "n1"}, "only for itself"),
+                              ("weft-leader", {}, "only for itself"),
                               ("other", {"holderIdentity": "n2"}, "may write only")):
         refused("n2", words, "POST", "namespaces/weft/leases",
                 {"metadata": {"name": name}, "spec": spec}, api="apis/coordination.k8s.io/v1")
@@ -99,10 +99,10 @@ def check_policy_applied_again(cluster, n1, n2):
     cluster.kubectl("delete", "validatingadmissionpolicy", "weft-ledger")
     wait_answer(lambda: take(n1) and write(n2))
     cluster.kubectl("apply", "-f", weft.MANIFEST)
-    weft.name_keepers(cluster, "n2")  # when this policy counts, so does the earlier one
-    wait_answer(lambda: take(n1), "not among the keepers")
+    weft.name_leaders(cluster, "n2")  # when this policy counts, so does the earlier one
+    wait_answer(lambda: take(n1), "not among the leaders")
     wait_answer(lambda: take(n2) and write(n2))
-    must_equal(write(n1)["result"], FAILED, "a write of a node that is not among the keepers")
+    must_equal(write(n1)["result"], FAILED, "a write of a node that is not among the leaders")
 
 
 def check_questions(cluster, n1):
@@ -143,8 +143,8 @@ def check_event(cluster, n1):
 def check_move(cluster):
     """A plain host with the ledger in its file becomes the Node n1."""
     host = cluster.control
-    cluster.kubectl("delete", "validatingadmissionpolicy", "weft-keepers")
-    cluster.kubectl("-n", weft.NAMESPACE, "delete", "configmap/weft-ledger", "lease/weft-keeper")
+    cluster.kubectl("delete", "validatingadmissionpolicy", "weft-leaders")
+    cluster.kubectl("-n", weft.NAMESPACE, "delete", "configmap/weft-ledger", "lease/weft-leader")
     secret = base64.b64decode(cluster.get("secret", "weft", "-n", weft.NAMESPACE)["data"]["secret"])
     host.run("sh", "-c", "umask 077; cat >/run/secret", stdin=secret.decode())
     argv = ("weftd", f"{TOOLS}/weftd", "--name=n1", "--node-ip", host.address)
@@ -156,10 +156,10 @@ def check_move(cluster):
     wait_until(lambda: "the API server lists" in weftd.log_text(), 60, "weft-kube reports")
     networks.wait_weftd(host)
     must(not weft.head(cluster), "the ledger has moved by itself")
-    host.run(f"{TOOLS}/weftctl", "keeper", "move", "store:kubernetes")
+    host.run(f"{TOOLS}/weftctl", "leader", "move", "store:kubernetes")
     must_equal(weft.head(cluster)["term"], "2", "the stored term")
     weftd.kill()
-    host.run("rm", "/var/lib/weft/keeper.log")
+    host.run("rm", "/var/lib/weft/leader.log")
     weftd.start()
     wait_until(lambda: weft.head(cluster)["term"] == "3" and fleet.blocks_of("n1", host) == blocks,
                90, "the next term has the blocks of the file", poll_s=1)
@@ -169,8 +169,8 @@ def check_warning(cluster):
     """Once Kubernetes has repaired its bug, this needs a deleted policy."""
     def warns():
         return "without the Lease" in str(weft.ask(cluster.control, "status")["warnings"])
-    wait_until(warns, 150, "the keeper warns of the policy that was applied again", poll_s=1)
-    weft.name_keepers(cluster, "n1")
+    wait_until(warns, 150, "the leader warns of the policy that was applied again", poll_s=1)
+    weft.name_leaders(cluster, "n1")
     wait_until(lambda: not warns(), 200, "the warning ends", poll_s=2)
 
 
@@ -183,7 +183,7 @@ def check_weft_kube(cluster):
         check_thief(cluster, n1)
         step("only the holder of the Lease writes the ledger")
         check_policy_applied_again(cluster, n1, n2)
-        step("a policy that was applied again stops no keeper; keepers.yaml stops other nodes")
+        step("a policy that was applied again stops no leader; leaders.yaml stops other nodes")
         check_questions(cluster, n1)
         step("only an agent's token proves a node")
         check_event(cluster, n1)
@@ -195,9 +195,9 @@ def test():
         check_weft_kube(cluster)
         with bare.weft_kube(cluster, "n1", cluster.control.root("/run/weft/kube.sock")):
             check_move(cluster)
-            step("weftctl keeper move has put a file into the API server")
+            step("weftctl leader move has put a file into the API server")
             check_warning(cluster)
-            step("the keeper's status warns while any node may write")
+            step("the leader's status warns while any node may write")
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ from fakeapi import (LISTED, LOOKED, NETWORK_UP, PATCHED, SECRET_READ, WAIT_S, F
                      refuses, says)
 
 LEDGER = "GET /api/v1/namespaces/weft/configmaps/weft-ledger"
-LEASE = "GET /apis/coordination.k8s.io/v1/namespaces/weft/leases/weft-keeper"
+LEASE = "GET /apis/coordination.k8s.io/v1/namespaces/weft/leases/weft-leader"
 THERE = says({"metadata": {"resourceVersion": "7"}})
 
 

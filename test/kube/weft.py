@@ -98,12 +98,12 @@ def head(cluster):
     return dict(word.split("=") for word in said.split()) or NotYet("no ledger is stored")
 
 
-def keeper(cluster):
+def leader(cluster):
     return cluster.node(head(cluster)["node"])
 
 
-def name_keepers(cluster, *names):
-    with open(os.path.join(MANIFESTS, "keepers.yaml"), encoding="ascii") as f:
+def name_leaders(cluster, *names):
+    with open(os.path.join(MANIFESTS, "leaders.yaml"), encoding="ascii") as f:
         cluster.kubectl("apply", "-f", "-",
                         stdin=f.read().replace("['first-node', 'second-node']", str(list(names))))
 

@@ -2,7 +2,7 @@
 /*
  * False evidence (protocol.md 3.3, 3.5): machines with living pods are reclaimed, and return with
  * `holds`. With COPY the second machine has the uid of the first instead, and each may once find
- * the other *away*. The ledger has one block. ATTACH and the keeper's timer may be late.
+ * the other *away*. The ledger has one block. ATTACH and the leader's timer may be late.
  *
  * PROPERTY: no two machines have pods in the block that are not isolated.
  *
@@ -29,7 +29,7 @@ byte version = 1, state = OWNED, owner = 1, changed = 1;
 byte session[3], epoch[3]; /* by uid: the machine, or 0 for FENCED */
 bool believes[3], pods[3], routed[3], holds[3], spent[3];
 byte seen[3]; /* of the ATTACH under way; 0: none */
-byte timer; bool rang; /* the keeper's, for the cooling that began in this version */
+byte timer; bool rang; /* the leader's, for the cooling that began in this version */
 
 #define set_block(s, o) state = s; owner = o; changed = version
 #define owns (state == OWNED && owner == uid)
@@ -81,12 +81,12 @@ proctype machine(byte m) {
 #else
 #define all_have_seen (!believes[1] && !believes[2])
 #endif
-active proctype keeper() {
+active proctype leader() {
 	do
 	:: d_step { (state == COOLING) -> timer = changed; rang = false }
 	:: d_step { (timer && (timer != changed || all_have_seen)) -> rang = true }
-	:: d_step { (version < V && state == COOLING && GUARD(thaw_in_time, rang) &&
-		GUARD(thaw_same_cooling, timer == changed)) ->
+	:: d_step { (version < V && state == COOLING && GUARD(expire_in_time, rang) &&
+		GUARD(expire_same_cooling, timer == changed)) ->
 		version++; set_block(FREE, 0); timer = 0; rang = false }
 	od
 }

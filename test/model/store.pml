@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Two keepers at once over one value that is replaced by compare-and-set (protocol.md 3.2): writes
- * that arrive late or never, lost answers, keepers that die, a store that goes back. The ledger is
+ * Two leaders at once over one value that is replaced by compare-and-set (protocol.md 3.2): writes
+ * that arrive late or never, lost answers, leaders that die, a store that goes back. The ledger is
  * one block here, so that every mistake about it is a duplicate.
  *
- * Both keepers are sure that they are the one. A keeper that waits no longer for an answer reads
+ * Both leaders are sure that they are the one. A leader that waits no longer for an answer reads
  * again, while its write may still be on its way. Agents may see any value that was ever shown.
  * Agent c uses the block when a shown value names it, stops for good, and only then releases it.
  * With RESTORE the store goes back once to an earlier state, as a database restored from a backup.
- * A keeper believes the members only about a term that it has read in the store; a liar shows it a
- * later one. The model assumes that a keeper which knows a lost term comes before the other's wait
- * ends. With SLEEPER one keeper begins with a ledger of a later term that an earlier restore lost.
+ * A leader believes the members only about a term that it has read in the store; a liar shows it a
+ * later one. The model assumes that a leader which knows a lost term comes before the other's wait
+ * ends. With SLEEPER one leader begins with a ledger of a later term that an earlier restore lost.
  *
  * PROPERTY: no two agents use the block.
  *
- * This is agent/core/leader/k8s_store.c without its Lease, which only saves writes. A keeper that does not
+ * This is agent/core/leader/k8s_store.c without its Lease, which only saves writes. A leader that does not
  * read its own last version begins a term. terms.pml has the other store.
  *
  * Beside the named rules, each of these must give a duplicate:
@@ -37,7 +37,7 @@
 /* owner 0: free; `since`: the store's own number of the write that it has or builds on */
 typedef value { byte owner, version, since }
 value store, shown, backup;
-value base[2], next[2], late[2]; /* what a keeper read; its write; one that nobody waits for */
+value base[2], next[2], late[2]; /* what a leader read; its write; one that nobody waits for */
 bool has_base[2], has_late[2], must_ask[2];
 byte write[2], seen_version[2], seen_owner[2]; /* seen: the newest that it read, wrote or heard */
 byte kept[2]; /* the last version of its own term; a term has 16 */
@@ -88,7 +88,7 @@ byte n_writes, number, uses[AGENTS+1]; /* 0: waits, 1: uses the block, 2: has st
 #define GRANT(c) :: d_step { (may_write && in_term && base[w].owner == 0 && uses[c] == 0) -> \
 	store_next(c, base[w].version) }
 
-proctype keeper(byte w) {
+proctype leader(byte w) {
 	do
 	:: d_step { (!has_base[w] && write[w] == NOTHING) -> /* a consistent read */
 		COPY(base[w], store); has_base[w] = true; show(store); note(store) }
@@ -164,6 +164,6 @@ init {
 #ifdef SLEEPER
 		seen_version[1] = LOST;
 #endif
-		run keeper(0); run keeper(1); run agent(1); run agent(2); run agent(3)
+		run leader(0); run leader(1); run agent(1); run agent(2); run agent(3)
 	}
 }

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Two nodes that keep the ledger in turn, each in its own file (protocol.md 3.2, 3.8): hand-over,
- * `keeper take`, a crash between writing and showing, a disk that is lost or put back, a neighbour
+ * `leader take`, a crash between writing and showing, a disk that is lost or put back, a neighbour
  * with an old version. The ledger is one block, which two agents want.
  *
  * PROPERTY: the members never accept two versions that give the block to different agents,
- * and no keeper grants it after they have accepted another owner.
+ * and no leader grants it after they have accepted another owner.
  *
  * The members are one variable, `shown`. So the model assumes that a witness answers, and that a
- * take reaches all members before the old keeper is back. Each assumption is needed:
+ * take reaches all members before the old leader is back. Each assumption is needed:
  *   UNHEARD  the wait for witnesses ends by its timer
- *   PARTED   the lost keeper runs, and some members still follow it
+ *   PARTED   the lost leader runs, and some members still follow it
  * How single members count votes is left to test/unit/core/leader/election.c and the simulator.
  * REACH must fail: the block is granted in a third term.
  */
@@ -20,25 +20,25 @@
 #endif
 
 /* version: 16 for each term. `key` names the term, and `by` the node that began it. */
-typedef value { byte version, key, owner; bit by, keeper, ended }
+typedef value { byte version, key, owner; bit by, leader, ended }
 value shown, stale, backup, disk[2], view[2];
 bool up[2], keeps[2], heard[2], agreed[2], told[3], restored;
 bit backup_of;
 byte n_writes;
 
 #define COPY(to, x) to.version = x.version; to.key = x.key; to.owner = x.owner; to.by = x.by; \
-	to.keeper = x.keeper; to.ended = x.ended
-#define CLEAR(x) x.version = 0; x.key = 0; x.owner = 0; x.by = 0; x.keeper = 0; x.ended = 0
+	to.leader = x.leader; to.ended = x.ended
+#define CLEAR(x) x.version = 0; x.key = 0; x.owner = 0; x.by = 0; x.leader = 0; x.ended = 0
 #define term(x) (x.version / 16)
 #define mine view[w]
 #ifdef PARTED
 #define is_lost true
 #define is_followed true
 #else
-#define is_lost (!up[shown.keeper])
+#define is_lost (!up[shown.leader])
 #define is_followed (mine.key == shown.key || \
 	GUARD(follow_later_term, term(mine) > term(shown)) && \
-	(mine.by == shown.keeper || is_lost))
+	(mine.by == shown.leader || is_lost))
 #endif
 #define may_write (up[w] && n_writes < V)
 #define may_apply (may_write && keeps[w] && heard[w] && GUARD(term_open, !mine.ended))
@@ -51,7 +51,7 @@ inline store_next() { n_writes++; mine.version++; COPY(disk[w], mine) }
 inline grant(c) { assert(!told[3 - c]); mine.owner = c; store_next() }
 inline begin_term() {
 	mine.version = 16 * (term(mine) + 1); mine.key = n_writes + 2;
-	mine.by = w; mine.keeper = w; mine.ended = false;
+	mine.by = w; mine.leader = w; mine.ended = false;
 	keeps[w] = true; heard[w] = true; agreed[w] = false; store_next()
 }
 inline publish() {
@@ -69,18 +69,18 @@ proctype node(bit w) {
 	:: d_step { (may_apply && !mine.owner) -> grant(1) }
 	:: d_step { (may_apply && !mine.owner) -> grant(2) }
 	:: d_step { may_apply -> agreed[1 - w] = view[1 - w].key == mine.key; /* end_term */
-		mine.keeper = 1 - w; mine.ended = true; store_next() }
+		mine.leader = 1 - w; mine.ended = true; store_next() }
 	:: d_step { (mine.version && is_followed) -> publish() }
 	:: d_step { (up[w] && is_newer(shown)) -> receive(shown) }
 	:: d_step { (up[w] && is_newer(stale)) -> receive(stale) }
 	:: d_step { (up[w] && GUARD(witness_knows_no_more, knows_no_more)) -> heard[w] = true }
-	:: d_step { (up[w] && has_rival && GUARD(outvoted_keeper_waits, false)) ->
+	:: d_step { (up[w] && has_rival && GUARD(outvoted_leader_waits, false)) ->
 		heard[w] = true } /* the timer does not end the wait among a rival's members */
 #ifdef UNHEARD
 	:: d_step { up[w] -> heard[w] = true }
 #endif
-	:: d_step { (may_write && mine.version && mine.keeper == w && !keeps[w] &&
-		(mine.ended && GUARD(heir_in_time, agreed[w]) ||
+	:: d_step { (may_write && mine.version && mine.leader == w && !keeps[w] &&
+		(mine.ended && GUARD(successor_in_time, agreed[w]) ||
 		GUARD(resume_witnessed, heard[w]))) ->
 		begin_term() } /* resume_keeping */
 	:: d_step { (may_write && GUARD(take_if_lost, is_lost) && !keeps[w] &&

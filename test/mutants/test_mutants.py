@@ -33,21 +33,21 @@ SIMULATED = {
     "contboot": "run-outlives-its-kernel",
     "rest_pressed": "the-last-address-rests",
     "answer_before_store": "first-pod",
-    "no_thaw": "the-keeper-leaves",
+    "no_thaw": "the-leader-leaves",
     "attach_claim": "another-machine-at-its-address",
     "displace_away": "a-copy-of-a-hidden-node",
     "displace_uid": "one-image-elsewhere",
     "away_inherits": "a-copy-of-a-silent-node",
     "no_holds": "run-lost-elsewhere",
-    "no_accusation": "a-copy-of-a-hidden-node",
+    "no_suspicion": "a-copy-of-a-hidden-node",
     "no_isolation": "a-displaced-node-returns",
     "filter_before_wire": "the-first-connection",
     "no_wait_for_labels": "the-first-connection",
     "half_a_list_acts": "restarts-under-policies",
-    "no_hold": "a-restart-without-sheets",
-    "no_wait_for_sheets": "a-restart-without-sheets",
-    "known_with_kinds": "a-restart-without-sheets",
-    "sheet_own_block": "a-word-for-a-foreign-pod",
+    "no_hold": "a-restart-without-slices",
+    "no_wait_for_slices": "a-restart-without-slices",
+    "known_with_kinds": "a-restart-without-slices",
+    "slice_own_block": "a-word-for-a-foreign-pod",
 }
 
 
@@ -63,7 +63,7 @@ def start(test, mutant):
                             preexec_fn=limit_child)
 
 
-def survey(test):
+def query(test):
     """The rules that it reaches; None if it fails or objects."""
     with start(test, "?") as process:
         output = process.stdout.read()
@@ -95,7 +95,7 @@ def hunt(names, tests, say=print):
         if not alive:
             break
         before = os.times().children_user
-        rules = survey(test)
+        rules = query(test)
         cost = os.times().children_user - before
         if rules is None:
             failed.append(f"{test[-1]} fails with all rules, too")

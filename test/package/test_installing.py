@@ -122,7 +122,7 @@ def play(cable, manual, deb, tarball):
     for what, act in {
         "an upgrade of the tarball": lambda: m1.type(unpack),
         "an upgrade from source": lambda: m2.type(manual.take(PAGE, "git pull")),
-        "the tarball's purge on the keeper": lambda: must_refuse(m1, purge, "alone keeps"),
+        "the tarball's purge on the leader": lambda: must_refuse(m1, purge, "alone keeps"),
         "tarball, package, tarball": lambda: to_the_package_and_back(
             m1, "/usr/local/lib/weft/uninstall", "weft-tarball/install"),
         "the tarball's purge without a reset": lambda: m1.type(

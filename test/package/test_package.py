@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=package time=1200 needs=root tier=long
 """The life of the Debian package on two machines that boot: installed without settings, set and
-rebooted, upgraded, removed and installed again under a stream of 1 kHz, and purged: on the keeper,
+rebooted, upgraded, removed and installed again under a stream of 1 kHz, and purged: on the leader,
 in a chroot, on a node of Kubernetes, and long after its libraries have gone."""
 
 import os
@@ -152,7 +152,7 @@ def test():
         for what, act in {
             "an upgrade of both": lambda: [upgrade(m1), upgrade(m2)],
             "removed and installed again": lambda: remove_and_install(m2),
-            "a purge on the keeper": lambda: purge_and_install(
+            "a purge on the leader": lambda: purge_and_install(
                 m1, "apt purge weft", 100, "WEFT_RESET=force"),
             "a purge without a reset": lambda: purge_and_install(
                 m2, "WEFT_RESET=no apt purge weft", 0, "pods stay"),
@@ -162,7 +162,7 @@ def test():
             must_lose_nothing(pods, what, act)
         m1.type("WEFT_RESET=force apt purge weft")
         must_be_clean(m1)
-        step("the keeper is purged by force")
+        step("the leader is purged by force")
         purge_much_later(m2)
 
 

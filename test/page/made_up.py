@@ -28,7 +28,7 @@ def paths_of(row, size, deaf, dice):
     for peer in peers if size <= 101 else dice.sample(peers, 30):
         us = int((220 + 450 * abs(row * 3 // size - peer * 3 // size)) * dice.uniform(0.9, 1.15))
         if deaf in (row, peer):
-            yield [peer, 0, "torn in" if row == deaf else "torn out"]
+            yield [peer, 0, "unreachable in" if row == deaf else "unreachable out"]
         else:
             yield [peer, us, "small", 1400] if (row, peer % 3) == (size - 4, 0) else [peer, us]
 
@@ -50,7 +50,7 @@ def cluster(size, mark=""):
     return {
         "status": {"node": names[0], "cluster": f"made-up{mark}", "version": f"0{mark}",
                    "health": "broken", "verdict": fault, "faults": [fault], "more_faults": False,
-                   "warnings": 1, "survey": "done",
+                   "warnings": 1, "query": "done",
                    "trace": mark and {"from": names[0], "to": names[deaf], "at_s": now,
                                       "hops": hops}},
         "nodes": {"count": size, "rows": 1, "range": "10.32.0.0/12", "blocks_total": 16384,

@@ -149,7 +149,7 @@ def state(node):
     return set(node.run("sh", "-c", STATE).splitlines())
 
 
-def cure(node, check, words, changes="^$", fakes=None, place=None, on=None, but=()):
+def follow_hint(node, check, words, changes="^$", fakes=None, place=None, on=None, but=()):
     """Waits for the finding, and runs its command on the node `on`. Then no finding is left, but
     those of the checks `but`, and each line of the state that differs matches `changes`."""
     finding, target = wait_finding(place or node, check, words), on or node

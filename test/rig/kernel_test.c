@@ -228,17 +228,17 @@ static void run_wg(struct test *test, struct order *order)
 	memset(device->secret_key, (int)number(order, 4), sizeof(device->secret_key));
 }
 
-/* lane UID LANE SEALED STANDBY KEY KEY */
-static void run_lane(struct test *test, struct order *order)
+/* transport UID TRANSPORT SEALED STANDBY KEY KEY */
+static void run_transport(struct test *test, struct order *order)
 {
 	struct uid peer = uid(order, 1);
-	struct way_lane lane = { (enum lane)number(order, 2),
-				 number(order, 3),
-				 number(order, 4),
-				 { wg_peer(number(order, 5), 6786),
-				   wg_peer(number(order, 6), 6788) } };
+	struct way_transport transport = { (enum transport)number(order, 2),
+					   number(order, 3),
+					   number(order, 4),
+					   { wg_peer(number(order, 5), 6786),
+					     wg_peer(number(order, 6), 6788) } };
 
-	ways_set_lane(&test->want.ways, &peer, &lane);
+	ways_set_transport(&test->want.ways, &peer, &transport);
 }
 
 /* peers N [encrypted]: that many with one /26 each, from the second block of the range on. */
@@ -250,9 +250,9 @@ static void run_peers(struct test *test, struct order *order)
 		ways_set_peer(&test->want.ways, &peer, ip_from4(UINT32_C(0xac100000) + i));
 		ways_set_block(&test->want.ways, i, &peer);
 		if (order->n > 2)
-			ways_set_lane(&test->want.ways, &peer,
-				      &(struct way_lane){ LANE_WG, true,
-							  .wg[0] = wg_peer(i, 6786) });
+			ways_set_transport(&test->want.ways, &peer,
+					   &(struct way_transport){ TRANSPORT_WG, true,
+								    .wg[0] = wg_peer(i, 6786) });
 	}
 }
 
@@ -433,7 +433,7 @@ static void run_found(struct test *test, struct order *order)
 		abort();
 	for (const struct found_route *r = routes; n-- > 0; r++)
 		answer(order, "%s/%u %d %d %d %d;", text_ip4(TEXT_BUF(IP4), r->dst.ip), r->dst.len,
-		       (int)r->lane, r->sealed, r->wg[0], r->wg[1]);
+		       (int)r->transport, r->sealed, r->wg[0], r->wg[1]);
 	free(routes);
 }
 
@@ -502,18 +502,30 @@ static const struct {
 	const char *verb;
 	void (*run)(struct test *test, struct order *order);
 } verbs[] = {
-	{ "clear", run_clear },     { "tunnel", run_tunnel },
-	{ "range", run_range },     { "leave", run_leave },
-	{ "free", run_free },       { "change", run_want },
-	{ "due", run_pass },        { "peer", run_peer },
-	{ "peers", run_peers },     { "unreachable", run_unreachable },
-	{ "pod", run_pod },         { "want", run_want },
-	{ "pass", run_pass },       { "events", run_events },
-	{ "wire", run_wire },       { "unwire", run_unwire },
-	{ "pods", run_pods },       { "underlay", run_underlay },
-	{ "overlap", run_overlap }, { "facts", run_facts },
-	{ "memory", run_memory },   { "wg", run_wg },
-	{ "lane", run_lane },       { "found", run_found },
+	{ "clear", run_clear },
+	{ "tunnel", run_tunnel },
+	{ "range", run_range },
+	{ "leave", run_leave },
+	{ "free", run_free },
+	{ "change", run_want },
+	{ "due", run_pass },
+	{ "peer", run_peer },
+	{ "peers", run_peers },
+	{ "unreachable", run_unreachable },
+	{ "pod", run_pod },
+	{ "want", run_want },
+	{ "pass", run_pass },
+	{ "events", run_events },
+	{ "wire", run_wire },
+	{ "unwire", run_unwire },
+	{ "pods", run_pods },
+	{ "underlay", run_underlay },
+	{ "overlap", run_overlap },
+	{ "facts", run_facts },
+	{ "memory", run_memory },
+	{ "wg", run_wg },
+	{ "transport", run_transport },
+	{ "found", run_found },
 };
 
 static void run(struct test *test, struct order *order)

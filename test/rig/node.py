@@ -26,7 +26,7 @@ TOOLS = "/usr/local/sbin"    # where a node finds our programs: first in everybo
 SECRET = f"{TOOLS}/secret"   # made for each run
 SOCKET = "/run/weft/weft.sock"
 CONFIG = {"cniVersion": "1.0.0", "name": "weft", "type": "weft"}
-READY_S = 90  # a keeper may wait 30 s for witnesses, and a denied node 30 s to ask again
+READY_S = 90  # a leader may wait 30 s for witnesses, and a denied node 30 s to ask again
 ANSWER_S = 5
 
 # $0 tag, $1 name, $2 disk, $3 tools, $4 machine id, $5 a build that stays writable for its coverage
@@ -305,7 +305,7 @@ class Node(Space):
             os.unlink(os.path.join(path, entry))
 
     def change_machine_id(self):
-        """As a new installation does: the keeper no longer recognises the machine."""
+        """As a new installation does: the leader no longer recognises the machine."""
         with open(self.machine_id, "w") as f:
             f.write(secrets.token_hex(16) + "\n")
 

@@ -107,7 +107,7 @@ def test():
         for i in (1, 0):
             pods[i] = check_reboot(cluster, cluster.nodes[i])
         all_answer(pods)
-        step("a member and the keeper are back after a reboot")
+        step("a member and the leader are back after a reboot")
         check_wrong_address(cluster, cluster.nodes[1])
 
 

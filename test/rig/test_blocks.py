@@ -71,20 +71,20 @@ def has_range(node, prefix):
             and prefix in node.run("nft", "list", "table", "inet", "weft"))
 
 
-def grow_range(keeper, node, witness):
-    keeper.ip("route add 10.32.64.0/24 dev eth1")
+def grow_range(leader, node, witness):
+    leader.ip("route add 10.32.64.0/24 dev eth1")
     node.ip("route add 10.32.15.0/24 dev eth1")
     must_refuse(node, f"'weftctl range {LARGER}' on n1", "range", LARGER, "--yes")
-    must_refuse(keeper, "--yes", "range", LARGER)
-    must_refuse(keeper, "overlaps the route 10.32.64.0/24", "range", "10.32.0.0/16", "--yes")
-    must_refuse(keeper, "same address", "range", "10.33.0.0/20")
-    must_refuse(keeper, "must be larger", "range", "10.32.0.0/25")
-    must_refuse(keeper, "not a range", "range", "10.32.0.0/40")
+    must_refuse(leader, "--yes", "range", LARGER)
+    must_refuse(leader, "overlaps the route 10.32.64.0/24", "range", "10.32.0.0/16", "--yes")
+    must_refuse(leader, "same address", "range", "10.33.0.0/20")
+    must_refuse(leader, "must be larger", "range", "10.32.0.0/25")
+    must_refuse(leader, "not a range", "range", "10.32.0.0/40")
     old = node.pod("old").attach()
     with probe.Stream(witness, old) as stream:
-        keeper.run("weftctl", "range", LARGER, "--yes")
-        wait_for(node, "the new range", lambda: all(has_range(n, LARGER) for n in (keeper, node)))
-        for restarted in (keeper, node):
+        leader.run("weftctl", "range", LARGER, "--yes")
+        wait_for(node, "the new range", lambda: all(has_range(n, LARGER) for n in (leader, node)))
+        for restarted in (leader, node):
             restarted.agent.stop()
             restarted.agent.start()
             must_equal(restarted.agent.wait_ready(90)["range"], LARGER, "the range")
@@ -95,14 +95,14 @@ def grow_range(keeper, node, witness):
     step("the range grows under a stream, and stays after restarts with the old --range")
 
 
-def request_addresses(keeper, node, witness):
+def request_addresses(leader, node, witness):
     far = node.pod("far").attach({**CONFIG, "runtimeConfig": {"ips": ["10.32.9.9/20"]}})
     must_equal(far.address, "10.32.9.9", "the requested address")
     for source, address in ((witness, far.address), (far, witness.address), (far, OUTSIDE)):
         wait_for(node, f"an answer of {address}", lambda: not probe.ping(source, address))
-    code, result = keeper.pod("rival").cni("ADD", CNI_ARGS="IP=10.32.9.10")
+    code, result = leader.pod("rival").cni("ADD", CNI_ARGS="IP=10.32.9.10")
     must(code and result["code"] == 11 and "of the node n2" in result["msg"], str(result))
-    must("10.32.8.8" in keeper.run("weftctl", "attach", "rival", "--ip", "10.32.8.8"), "--ip")
+    must("10.32.8.8" in leader.run("weftctl", "attach", "rival", "--ip", "10.32.8.8"), "--ip")
     far.remove()
     step("a pod gets the address that it requests, in the new part; an old pod reaches it")
 
@@ -117,14 +117,14 @@ def leave(node, witness):
 
 def test():
     with Rig(2, build_directory()) as rig:
-        keeper, node = rig.nodes
+        leader, node = rig.nodes
         rig.start_agents(("--range", "10.32.0.0/24"))
         rig.wait_connected()
-        witness = keeper.pod("witness").attach()
-        purge_connections(keeper, witness)
-        cancel_purges(keeper)
-        grow_range(keeper, node, witness)
-        request_addresses(keeper, node, witness)
+        witness = leader.pod("witness").attach()
+        purge_connections(leader, witness)
+        cancel_purges(leader)
+        grow_range(leader, node, witness)
+        request_addresses(leader, node, witness)
         leave(node, witness)
 
 

@@ -52,31 +52,31 @@ def ask_all(agents):
 
 
 def wait_agreed(agents):
-    """An agent that shows the keeper's version is asked again only if that version changes."""
+    """An agent that shows the leader's version is asked again only if that version changes."""
     shown = {}
 
     def agreed():
-        keeper = agents[0].status() or {}
-        version = keeper.get("ledger_version")
+        leader = agents[0].status() or {}
+        version = leader.get("ledger_version")
         behind = [agent for agent in agents if shown.get(agent, -1) != version]
         for agent in behind:
             must(agent.alive, f"{agent.name} ended:\n{agent.log_text()[-1000:]}")
-        if keeper.get("members") != len(agents):
-            return NotYet(f"the keeper has {keeper.get('members')} members")
+        if leader.get("members") != len(agents):
+            return NotYet(f"the leader has {leader.get('members')} members")
         result = True
         for agent, status in zip(behind, ask_all(behind), strict=True):
             have = [status.get(key) for key in ("state", "members", "ledger_version")]
             if have == ["gossiping", len(agents), version]:
                 shown[agent] = version
             else:
-                result = NotYet(f"{agent.name} has {have}, the keeper version {version}:\n"
+                result = NotYet(f"{agent.name} has {have}, the leader version {version}:\n"
                                 f"{agent.log_text()[-1000:]}")
         return result
     wait_until(agreed, AGREE_S, f"{len(agents)} agents agree", poll_s=len(agents) / 1000)
 
 
-def check_survey(agents):
-    """Real relays bring all answers to one agent. A starved one may miss a survey."""
+def check_query(agents):
+    """Real relays bring all answers to one agent. A starved one may miss a query."""
     def all_answer():
         begun = time.monotonic()
         rows = agents[-1].status("status", "--all")["nodes"] or []
@@ -84,8 +84,8 @@ def check_survey(agents):
         if silent or len(rows) != len(agents):
             return NotYet(f"{len(rows)} rows; no answer from {silent[:10]}")
         return time.monotonic() - begun
-    seconds = wait_until(all_answer, AGREE_S, "all agents answer a survey", poll_s=1)
-    step(f"{len(agents)} agents answer a survey in {seconds:.1f} s")
+    seconds = wait_until(all_answer, AGREE_S, "all agents answer a query", poll_s=1)
+    step(f"{len(agents)} agents answer a query in {seconds:.1f} s")
 
 
 def check_crowd(rig, size):
@@ -98,7 +98,7 @@ def check_crowd(rig, size):
          f"of {os.getloadavg()[0]:.0f}; the largest has {max(a.rss_kib() for a in agents)} KiB")
     status = agents[-1].status()
     must_equal(status["blocks_total"] - status["blocks_free"], size, "owned blocks")
-    check_survey(agents)
+    check_query(agents)
     for line in node.run("ss", "-Htn", "state", "established", "dport", "7000").splitlines():
         source, target = (end.split(":")[0] for end in line.split()[2:4])
         must(source != target or source in map(address_of, range(3)),

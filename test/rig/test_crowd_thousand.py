@@ -3,7 +3,7 @@
 # weft-test: name=crowd-thousand time=600 needs=root tier=long parallel=no agents=release
 """test_crowd.py with 1,000 agents. It prints their time: the goal is two minutes when idle.
 
-Each agent verifies a record and a sheet of every other. A machine that is too slow for that stalls
+Each agent verifies a record and a slice of every other. A machine that is too slow for that stalls
 for longer than links wait, and never recovers. It runs fewer agents, and reports a skip."""
 
 import ctypes

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=crowded time=900 needs=root tier=long agents=release
 """More than 16 blocks on one node (protocol.md 3.4). The node fills up, and the refusal names the
-cure. The keeper gets --max-blocks, and the node goes on to 1,100 pods. They outlive its agent."""
+hint. The leader gets --max-blocks, and the node goes on to 1,100 pods. They outlive its agent."""
 
 import json
 from types import SimpleNamespace
@@ -48,15 +48,15 @@ def check_pods(node, addresses, witness):
 
 def test(total=1100):
     with Cluster(2) as cluster:
-        keeper, node = cluster.nodes
-        witness, addresses = keeper.pod("witness").attach(), []
+        leader, node = cluster.nodes
+        witness, addresses = leader.pod("witness").attach(), []
         refusal = add_pods(node, addresses, total)
-        must(refusal and refusal["code"] == 11 and "may own 16; restart the keeper with a higher "
+        must(refusal and refusal["code"] == 11 and "may own 16; restart the leader with a higher "
              "--max-blocks" in refusal["msg"], f"after {len(addresses)} pods: {refusal}")
         step(f"pod {len(addresses) + 1} is refused: {refusal['msg']}")
 
-        keeper.agent.stop()
-        keeper.agent.start(*keeper.agent.options, "--max-blocks", 64)
+        leader.agent.stop()
+        leader.agent.start(*leader.agent.options, "--max-blocks", 64)
         wait_until(lambda: len(own_blocks(node)) > 16 or NotYet("it has 16"), 60, "a 17th block")
         must_equal(add_pods(node, addresses, total), None, "a refusal")
         check_pods(node, addresses, witness)

@@ -13,7 +13,7 @@ import sys
 import check
 import doctors
 from check import must, must_equal, step
-from doctors import CONF, Behind, cure, examine, troubles
+from doctors import CONF, Behind, hint, examine, troubles
 from firewalls import DOCKER, load, wait_ours
 from node import CONFINE, RANGE, SECRET
 from rig import Rig
@@ -77,7 +77,8 @@ def check_blind(node):
     must("unseen: " in user.run("weftctl", "doctor", check=False).stdout, "the text hides it")
     pod = Behind(node, "mount -t tmpfs etc /etc", *CONFINE, "env", "KUBERNETES_SERVICE_HOST=::1")
     must("managers" in checks_at("unseen", examine(pod)), "a container sees the host's files")
-    finding = cure(node, "tunnel", "chain inet mine in drops UDP 6785 from", "dport 6785 accept",
+    finding = follow_hint(node, "tunnel", "chain inet mine in drops UDP 6785 from",
+                          "dport 6785 accept",
                    place=pod)
     must("outside the container" in finding["where"], f"where to run it: {finding}")
     step("a user and a container say what they cannot see")
@@ -85,15 +86,15 @@ def check_blind(node):
 
 def check_bogons(node):
     node.run(*"iptables-nft -t raw -A PREROUTING -s 10.0.0.0/8 -i weft-vx -j DROP".split())
-    cure(node, "tunnel", f"PREROUTING drops packets from {RANGE} that enter by weft-vx",
+    follow_hint(node, "tunnel", f"PREROUTING drops packets from {RANGE} that enter by weft-vx",
          f'("weft-vx" ip saddr {RANGE}|saddr {RANGE} iifname "weft-vx") .*accept')
     node.nft("delete table ip raw")
 
 
 def check_copied_disk(node):
-    """Faked: the agent's answer. test_doctor_cluster.py copies a member's disk, and cures it."""
-    def finding(is_keeper):
-        status = {"state": "denied", "name": "n1", "uid": bytes(range(16)), "is_keeper": is_keeper,
+    """Faked: the agent's answer. test_doctor_cluster.py copies a member's disk, and hints it."""
+    def finding(is_leader):
+        status = {"state": "denied", "name": "n1", "uid": bytes(range(16)), "is_leader": is_leader,
                   "agent_version": "9.9.9",
                   "detail_code": "WARNING_DUPLICATE_IDENTITY",
                   "detail": "another agent runs with this node's identity"}
@@ -101,10 +102,10 @@ def check_copied_disk(node):
         with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):
             found = troubles(Behind(node, "", "env", "WEFT_SOCKET=/tmp/canned"))
         return next(f for f in found if f["check"] == "identity")
-    must("weftd --reset" in finding(False)["command"], "a member's copy has no cure")
+    must("weftd --reset" in finding(False)["command"], "a member's copy has no hint")
     found = finding(True)
-    must(not found["command"] and "--reset=force" in found["advice"], f"for a keeper: {found}")
-    step("no command resets a keeper, which may be the original")
+    must(not found["command"] and "--reset=force" in found["advice"], f"for a leader: {found}")
+    step("no command resets a leader, which may be the original")
 
 
 def check_refused(node):

@@ -15,7 +15,7 @@ import doctors
 import mtu
 import verdicts
 from check import must, must_equal, step
-from doctors import Behind, configure, cure, troubles, wait_finding, wait_healthy
+from doctors import Behind, configure, hint, troubles, wait_finding, wait_healthy
 from firewalls import load
 from node import SOCKET, TOOLS
 from rig import HELPERS, Rig
@@ -35,11 +35,11 @@ FIREWALLD = """table inet firewalld { chain filter_INPUT {
 MTUS = r"(eth0|weft-vx)\S* mtu|proto 87"
 
 
-def cure_all(node, changes):
+def hint_all(node, changes):
     """One firewall may be behind several findings."""
     found = [f for f in troubles(node) if f["check"] in ("tcp", "tunnel") and not f["where"]]
     for finding in found:
-        cure(node, finding["check"], finding["fact"], changes,
+        follow_hint(node, finding["check"], finding["fact"], changes,
              but=() if finding is found[-1] else ("tcp", "tunnel", "status"))
     return [finding["fact"] for finding in found]
 
@@ -51,14 +51,14 @@ def check_tcp(rig, n1, n2, n3):
     doctors.restart(n2)
     finding = wait_finding(n2, "tcp", f"no link to {n1.address}: connection refused")
     must_equal((finding["command"], finding["where"]), ("weftctl doctor", n1.address), "the way on")
-    cure(n1, "tcp", "drops TCP 6785 from", "tcp dport 6785 accept", but=("status", "tunnel"))
+    follow_hint(n1, "tcp", "drops TCP 6785 from", "tcp dport 6785 accept", but=("status", "tunnel"))
     doctors.restart(n3)
     verdicts.firewall(n2, "iif eth0 accept; iif weft-vx accept", policy="drop")
     wait_healthy(n2)
     verdicts.firewall(n2)
     load(n2, "iptables-legacy", "*filter\n-A OUTPUT -p tcp -m multiport --dports 6785 -j DROP\n"
          "-A INPUT -p udp -m multiport --sports 6785 -j DROP\nCOMMIT\n")
-    cure(n2, "tcp", "OUTPUT of iptables-legacy drops TCP 6785 to", "6785 -j ACCEPT")
+    follow_hint(n2, "tcp", "OUTPUT of iptables-legacy drops TCP 6785 to", "6785 -j ACCEPT")
 
 
 def check_tunnel(rig, n1, n2, n3):
@@ -67,9 +67,9 @@ def check_tunnel(rig, n1, n2, n3):
     must_equal(troubles(n3), [], "findings for a rule that the tunnel's packets do not reach")
     verdicts.firewall(n3, "ct state new accept; udp dport 6785 drop")
     must_equal(wait_finding(n1, "tunnel", "n3 does not hear the others")["where"], "n3", "where")
-    cure(n3, "tunnel", "drops UDP 6785 from", "udp dport 6785 accept")
+    follow_hint(n3, "tunnel", "drops UDP 6785 from", "udp dport 6785 accept")
     verdicts.firewall(n3, "udp dport 6787 drop")
-    cure(n3, "tunnel", "drops UDP 6787 from", "udp dport 6787 accept")
+    follow_hint(n3, "tunnel", "drops UDP 6787 from", "udp dport 6787 accept")
     n3.nft("delete table inet firewall\n" + FIREWALLD)
     finding = wait_finding(n3, "tunnel", "firewalld drops UDP 6785")
     must(finding["command"].startswith("firewall-cmd"), "no command of firewalld")
@@ -77,7 +77,7 @@ def check_tunnel(rig, n1, n2, n3):
     if shutil.which("ufw"):
         wait_healthy(n3)
         n3.run("sh", "-ec", UFW)
-        must_equal(len(cure_all(n3, "(?i)6785.*accept|/ufw/")), 2, "findings for ufw")
+        must_equal(len(hint_all(n3, "(?i)6785.*accept|/ufw/")), 2, "findings for ufw")
     else:
         step("ufw is not installed, and not tried")
 
@@ -105,18 +105,18 @@ def check_between(rig, n1, n2, n3):
 def check_mtu(rig, n1, n2, n3):
     mtu.cut_into_frames(rig)
     mtu.set_card(rig, n3, 9000)
-    cure(n3, "mtu", "eth0 has MTU 9000", MTUS)
+    follow_hint(n3, "mtu", "eth0 has MTU 9000", MTUS)
     rig.underlay.nft(HOLE)
     verdicts.wait_path(n1, n3, "whole")
     wait_finding(n2, "mtu", f"only {LIMIT} bytes to n")
-    cure(n1, "mtu", f"only {LIMIT} bytes to n2", MTUS, on=n2)
+    follow_hint(n1, "mtu", f"only {LIMIT} bytes to n2", MTUS, on=n2)
 
 
 def check_underlay(rig, n1, n2, n3):
     """n3 names an address that its packets do not come from, as behind a NAT."""
     configure(rig, n3, ADVERTISE="203.0.113.9")
     doctors.restart(n3)
-    cure(n1, "underlay", f"sees it at {n3.address}", "weftd.conf", on=n3)
+    follow_hint(n1, "underlay", f"sees it at {n3.address}", "weftd.conf", on=n3)
 
 
 def check_versions(rig, n1, n2, n3):
@@ -134,11 +134,11 @@ def check_versions(rig, n1, n2, n3):
     with answer_as(f"{major}.{minor}.99", f"{major}.{minor + 1}.0"):
         must_equal(troubles(place), [], "findings for neighbouring versions")
     with answer_as("0.0.9", "0.0.9"):
-        cure(n1, "versions", "is installed", place=place, fakes=upgrade)
+        follow_hint(n1, "versions", "is installed", place=place, fakes=upgrade)
     with answer_as(f"{major}.{minor}.99", f"{major}.{minor + 2}.0"):
-        cure(n1, "versions", "n3 runs weftd", place=place, fakes=upgrade)
+        follow_hint(n1, "versions", "n3 runs weftd", place=place, fakes=upgrade)
     with answer_as(f"{major}.{minor + 2}.0", f"{major}.{minor}.0"):
-        cure(n1, "versions", "n3 runs weftd", place=place, fakes=upgrade, on=n3)
+        follow_hint(n1, "versions", "n3 runs weftd", place=place, fakes=upgrade, on=n3)
 
 
 def check_identity(rig, n1, n2, n3):
@@ -146,13 +146,13 @@ def check_identity(rig, n1, n2, n3):
     twin = rig.add_node(4)
     doctors.prepare(rig, twin, NAME="n3")
     doctors.restart(twin)
-    cure(twin, "identity", "another machine has this node's name n3", joined)
+    follow_hint(twin, "identity", "another machine has this node's name n3", joined)
     copy = rig.add_node(5)
     doctors.prepare(rig, copy, NAME="n2", PEER=f"{n1.address},{n2.address}")
     shutil.copytree(n2.root("/var/lib/weft"), copy.root("/var/lib/weft"))
     doctors.write(copy, "/etc/machine-id", doctors.read(n2, "/etc/machine-id"))
     doctors.restart(copy)
-    cure(copy, "identity", "another agent runs with this node's identity", joined)
+    follow_hint(copy, "identity", "another agent runs with this node's identity", joined)
     must(doctors.read(copy, "/etc/machine-id") != doctors.read(n2, "/etc/machine-id"), "same id")
 
 
@@ -164,24 +164,24 @@ def check_clock(rig, n1, n2, n3):
     n3.agent.prefix = ("env", f"LD_PRELOAD={TOOLS}/wall_clock.so")
     doctors.restart(n3)
     must(re.search(r"is (99|10\d) s behind", wait_finding(n3, "clock", "behind")["fact"]), "time")
-    cure(n1, "clock", "the clock of n3 is", on=n3,
+    follow_hint(n1, "clock", "the clock of n3 is", on=n3,
          fakes={"timedatectl set-ntp true": lambda: n3.run("rm", "/tmp/ahead")})
 
 
 def check_ledger(rig, n1, n2, n3):
-    """Faked: an hour without a node, and ten minutes without the keeper, by canned answers."""
-    cure(n1, "ledger", "0 of the 4 blocks", r"10\.32\.0\.0/2[34]")
+    """Faked: an hour without a node, and ten minutes without the leader, by canned answers."""
+    follow_hint(n1, "ledger", "0 of the 4 blocks", r"10\.32\.0\.0/2[34]")
     n1.agent.kill()
-    wait_finding(n2, "ledger", "the keeper n1 is missing", 180)
-    cure(n2, "ledger", "the keeper n1 is missing", on=n1)
+    wait_finding(n2, "ledger", "the leader n1 is missing", 180)
+    follow_hint(n2, "ledger", "the leader n1 is missing", on=n1)
     peers = [{"name": name, "state": "down", "since_ms": ms, "blocks": 1}
              for name, ms in (("n3", 3600_000), ("n8", 3599_000), ("-x;reboot", 3600_000))]
-    status = {"state": "ready", "agent_version": "9.9.9", "ledger_version": 7, "keeper": "n1",
+    status = {"state": "ready", "agent_version": "9.9.9", "ledger_version": 7, "leader": "n1",
               "keeping": {"state": "lost"}, "peers": peers}
     with fakeagent.FakeAgent(n1.root("/tmp/canned"), fakeagent.answers(status=status)):
         found = troubles(Behind(n1, "", "env", "WEFT_SOCKET=/tmp/canned"))
     commands = [f["command"] for f in found if f["check"] == "ledger"]
-    must_equal(commands, ["weftctl keeper take", "weftctl forget n3", ""], "the commands")
+    must_equal(commands, ["weftctl leader take", "weftctl forget n3", ""], "the commands")
     rig.power_off(n3)
     wait_finding(n1, "status", "n3 is down", 180)
     doctors.run_command(n1, commands[1])

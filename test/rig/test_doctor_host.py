@@ -12,7 +12,7 @@ import sys
 import check
 import doctors
 from check import must, must_equal, step
-from doctors import CONF, FAKES, Behind, configure, cure, troubles, wait_finding, write
+from doctors import CONF, FAKES, Behind, configure, hint, troubles, wait_finding, write
 from firewalls import DOCKER, REJECT, load
 from node import RANGE, TOOLS
 from rig import Rig
@@ -37,9 +37,9 @@ NFT_SERVICES = """table ip kube-proxy {{
 
 def check_agent(rig, node):
     node.agent.kill()
-    cure(node, "agent", "is not running")
+    follow_hint(node, "agent", "is not running")
     node.agent.process.send_signal(signal.SIGSTOP)
-    cure(node, "agent", "does not answer")
+    follow_hint(node, "agent", "does not answer")
     node.agent.kill()
     configure(rig, node, SECRET_FILE="/etc/weft/none")
     wait_finding(node, "agent", "secret does not exist")
@@ -48,12 +48,12 @@ def check_agent(rig, node):
 def check_forward(rig, node):
     for how in ("iptables-nft", "iptables-legacy"):
         load(node, how, REJECT)
-        cure(node, "forward", "drops pods' packets", "(?i)10.32.0.0/12.*accept")
+        follow_hint(node, "forward", "drops pods' packets", "(?i)10.32.0.0/12.*accept")
         load(node, how, "*filter\n:FORWARD ACCEPT\nCOMMIT\n")
     node.agent.kill()
     configure(rig, node, OPEN_FORWARD='"never"')
     load(node, "iptables-nft", DOCKER)
-    cure(node, "forward", "ip filter FORWARD", "10.32.0.0/12.*accept", but=AGENT)
+    follow_hint(node, "forward", "ip filter FORWARD", "10.32.0.0/12.*accept", but=AGENT)
 
 
 def check_conditions(_, node):
@@ -78,8 +78,8 @@ def check_routing(_, node):
     for rule in (f"to {pod.address}/32 blackhole", f"from {pod.address}/32 prohibit",
                  "to 10.32.0.0/11 unreachable"):
         node.ip(f"rule add pref 100 {rule}")
-        cure(node, "routing", f"pref 100 {rule}")
-        must_equal(node.run("ip", "rule"), before, "the rules after the cure")
+        follow_hint(node, "routing", f"pref 100 {rule}")
+        must_equal(node.run("ip", "rule"), before, "the rules after the hint")
     node.ip("rule add pref 50 lookup 7777\nroute add 203.0.113.0/24 dev eth1 table 7777")
     must_equal(troubles(node), [], "findings for a table without pods' addresses")
     node.ip("route add default dev eth1 table 7777")
@@ -88,8 +88,8 @@ def check_routing(_, node):
         node.ip(harmless)
         must_equal(troubles(node), [], f"findings after {harmless}")
         node.ip(harmless.replace("add", "del"))
-    cure(node, "routing", "pref 50 lookup 7777")
-    must(pod.host_end in node.run("ip", "route", "get", pod.address), "the way after the cure")
+    follow_hint(node, "routing", "pref 50 lookup 7777")
+    must(pod.host_end in node.run("ip", "route", "get", pod.address), "the way after the hint")
     node.ip("rule del pref 50\nrule del pref 49\nroute flush table 7777")
 
 
@@ -116,10 +116,10 @@ def check_pods(_, node):
                           (f"addr del {pod.address}/32 dev eth0", "has lost its IPv4 address"),
                           ("link set eth0 down", "has its link down")):
         pod.ip(damage)
-        cure(node, "pods", f"{pod.address} {words}", pod.host_end)
-        must_equal(routes(), before, "the pod's routes after the cure")
+        follow_hint(node, "pods", f"{pod.address} {words}", pod.host_end)
+        must_equal(routes(), before, "the pod's routes after the hint")
     node.run("ip", "-6", "rule", "add", "pref", 9, "to", pod.address6, "blackhole")
-    cure(node, "routing", f"{pod.address6}/128 blackhole")
+    follow_hint(node, "routing", f"{pod.address6}/128 blackhole")
     two.ip("route flush table main")
     must_equal(wait_finding(node, "pods", two.address)["command"], "", "a command for two links")
     two.detach()
@@ -141,16 +141,16 @@ def check_sysctl(rig, node):
     must_equal(troubles(node), [], "findings for a file that has done no harm")
     node.sysctl("net/ipv4/ip_forward", 1)
     node.sysctl("net/ipv4/ip_forward", 0)
-    cure(node, "sysctl", "line 2 of /etc/sysctl.d/60-hard.conf", "60-hard")
+    follow_hint(node, "sysctl", "line 2 of /etc/sysctl.d/60-hard.conf", "60-hard")
     node.agent.kill()
     node.sysctl("net/ipv4/conf/eth0/forwarding", 0)
-    cure(node, "sysctl", "forwarding is off on eth0", "eth0/forwarding")
+    follow_hint(node, "sysctl", "forwarding is off on eth0", "eth0/forwarding")
     node.agent.kill()
     configure(rig, node, PEER="198.51.100.77")
     node.sysctl("net/ipv4/conf/all/rp_filter", 1)
     must_equal(troubles(node, AGENT), [], "findings for rp_filter with one way")
     node.ip("route add 198.51.100.77 via 10.0.2.2")
-    cure(node, "sysctl", "rp_filter is 1 on eth0", "eth0/rp_filter|99-weft", but=AGENT,
+    follow_hint(node, "sysctl", "rp_filter is 1 on eth0", "eth0/rp_filter|99-weft", but=AGENT,
          place=Behind(node, "mount -o remount,bind,rw /proc/sys"))
 
 
@@ -162,7 +162,7 @@ def check_modules(_, node):
     node.agent.kill()
     place = Behind(node, "mount -t overlay -o lowerdir=/tmp/lib:/usr/lib lib /usr/lib\n"
                    "mount -t tmpfs modules /sys/module")
-    cure(node, "modules", "lacks vxlan", place=place, but=AGENT, fakes={
+    follow_hint(node, "modules", "lacks vxlan", place=place, but=AGENT, fakes={
         f"apt-get install --reinstall linux-image-{os.uname().release}":
         lambda: write(node, f"{where}/modules.dep", "a/nf_conntrack.ko:\nb/vxlan.ko.zst:\n")})
 
@@ -178,9 +178,9 @@ def check_tables(_, node):
     node.ip("\n".join(f"neigh add 10.0.2.{n} lladdr 2:0:0:0:0:1 dev eth1" for n in (8, 9)))
     must_equal(troubles(place), [], "findings at 80 %, and for permanent neighbours")
     write(node, "/tmp/proc/sys/net/netfilter/nf_conntrack_count", "801\n")
-    cure(node, "conntrack", "801 of 1000", "99-weft", place=place)
+    follow_hint(node, "conntrack", "801 of 1000", "99-weft", place=place)
     node.ip("neigh del 10.0.2.9 dev eth1")
-    cure(node, "neighbours", "9 of 10", "99-weft", place=place)
+    follow_hint(node, "neighbours", "9 of 10", "99-weft", place=place)
 
 
 def check_networks(rig, node):
@@ -188,19 +188,19 @@ def check_networks(rig, node):
     node.ip("link add port master cni0 type veth peer name pod")
     must_equal(wait_finding(node, "networks", "cni0")["command"], "", "a command for a used bridge")
     node.ip("link del port")
-    cure(node, "networks", "cni0", "cni0")
+    follow_hint(node, "networks", "cni0", "cni0")
     node.ip("link add weave type bridge\naddr add 10.40.0.0/12 dev weave\nlink set weave up")
     must_equal([f["check"] for f in troubles(node)], ["networks"], "findings for Weave's bridge")
-    cure(node, "networks", "Weave Net has left links", "weave")
+    follow_hint(node, "networks", "Weave Net has left links", "weave")
     for how in ("iptables-nft", "iptables-legacy"):
         load(node, how, "*nat\n:WEAVE -\n-A POSTROUTING -j WEAVE\n-A WEAVE -d 224.0.0.0/4 -j RETURN"
              "\n-A POSTROUTING -s 172.17.0.0/16 -j MASQUERADE\nCOMMIT\n")
-        cure(node, "networks", f"left rules in {how}", "WEAVE|224.0.0.0|^$")
+        follow_hint(node, "networks", f"left rules in {how}", "WEAVE|224.0.0.0|^$")
     configure(rig, node, CNI_CONF_DIR="/tmp/cni/conf")
     write(node, "/tmp/cni/conf/05-cilium.conflist", "{}")
     doctors.restart(node)
     node.agent.wait_log("10-weft.conflist written")
-    cure(node, "networks", "05-cilium.conflist sorts before", "05-cilium")
+    follow_hint(node, "networks", "05-cilium.conflist sorts before", "05-cilium")
     write(node, "/tmp/cni/conf/00-$(reboot).conf", "{}")
     must_equal(wait_finding(node, "networks", "reboot")["command"], "", "a command with that name")
 
@@ -218,14 +218,14 @@ def check_weave(_, node):
 def check_overlap(rig, node):
     pod = node.pod("shadowed").attach()
     node.ip(f"route prepend {pod.address} via 10.0.2.2")
-    cure(node, "overlap", "is in the way", f"^{pod.address} via")
+    follow_hint(node, "overlap", "is in the way", f"^{pod.address} via")
     pod.detach()
     node.ip("route add 10.40.0.0/16 via 10.0.2.2\nroute add 10.64.0.0/16 via 10.0.2.2")
-    cure(node, "overlap", "10.40.0.0/16 on eth1", "weftd.conf|^unreachable 10.32")
+    follow_hint(node, "overlap", "10.40.0.0/16 on eth1", "weftd.conf|^unreachable 10.32")
     node.agent.kill()
     configure(rig, node)
     node.run("weftd", "--reset=force")
-    finding = cure(node, "overlap", "10.40.0.0/16 on eth1",
+    finding = follow_hint(node, "overlap", "10.40.0.0/16 on eth1",
                    r"weftd.conf|weft-vx|10\.[89]\d|forwarding")
     must("WEFT_RANGE=10.80.0.0/12" in finding["command"], "the first free range is not chosen")
 
@@ -249,7 +249,8 @@ def check_kube_proxy(rig, node):
         must_equal(wait_finding(node, "overlap", "the Service address 10.43.0.1")["command"], "",
                    "a command that changes a member's range")
         run_proxy("10.244.0.0/16")
-        cure(node, "kube-proxy", "clusterCIDR is 10.244.0.0/16", "10.244.0.0|10.32.0.0", but=AGENT,
+        follow_hint(node, "kube-proxy", "clusterCIDR is 10.244.0.0/16", "10.244.0.0|10.32.0.0",
+                    but=AGENT,
              fakes={"kubectl -n kube-system rollout restart daemonset/kube-proxy":
                     lambda: run_proxy(re.split("[ ,]", doctors.read(node, "/tmp/replaced"))[1])})
 
@@ -261,10 +262,10 @@ def check_managers(_, node):
     write(node, f"/run/systemd/netif/links/{index}", "ADMIN_STATE=unmanaged\n")
     must_equal(troubles(node), [], "findings for managers that change nothing")
     node.ip("addr flush dev weft-vx")
-    cure(node, "managers", "NetworkManager manages", "conf.d/weft.conf",
+    follow_hint(node, "managers", "NetworkManager manages", "conf.d/weft.conf",
          {"systemctl reload NetworkManager": lambda: None})
     write(node, f"/run/systemd/netif/links/{index}", "ADMIN_STATE=configured\n")
-    cure(node, "managers", "networkd manages", "00-weft.network",
+    follow_hint(node, "managers", "networkd manages", "00-weft.network",
          {"networkctl reload": lambda: None})
 
 
@@ -272,11 +273,11 @@ def check_disk(rig, node):
     node.agent.kill()
     configure(rig, node, STATE="/tmp/disk/weft")
     node.run("sh", "-ec", "mkdir /tmp/disk; mount -t tmpfs -o ro,size=9m disk /tmp/disk")
-    cure(node, "disk", "read-only", but=AGENT)
+    follow_hint(node, "disk", "read-only", but=AGENT)
     node.run("fallocate", "-l", "9m", "/tmp/disk/journal")
     must_equal(wait_finding(node, "disk", "is full")["command"], "", "a command for another disk")
     node.run("mount", "--bind", "/tmp/disk", "/var/log")
-    cure(node, "disk", "is full", but=AGENT, fakes={
+    follow_hint(node, "disk", "is full", but=AGENT, fakes={
         "journalctl --vacuum-size=100M": lambda: node.run("rm", "/tmp/disk/journal")})
 
 
@@ -285,22 +286,23 @@ def check_cni(rig, node):
               CNI_SHIM=f"{TOOLS}/weft", HOST_PORTS="portmap")
     doctors.restart(node)
     node.agent.wait_log("10-weft.conflist written")
-    must_equal(cure(node, "cni", "portmap is missing", "portmap")["level"], "note", "its level")
+    must_equal(follow_hint(node, "cni", "portmap is missing", "portmap")["level"], "note",
+               "its level")
     for name, words in (("bin/weft", "is missing"), ("conf/10-weft.conflist", "is missing")):
         os.unlink(node.root(f"/tmp/cni/{name}"))
-        cure(node, "cni", f"{name} {words}", f"{name}|conflist")
+        follow_hint(node, "cni", f"{name} {words}", f"{name}|conflist")
     write(node, "/tmp/cni/bin/weft", "an older one", 0o755)
-    cure(node, "cni", "another version", "bin/weft")
+    follow_hint(node, "cni", "another version", "bin/weft")
 
 
 def check_underlay(rig, node):
     node.ip(f"addr del {node.address}/24 dev eth0\naddr add 192.168.56.99/24 dev eth0\n"
             "route add default via 192.168.56.1")
-    cure(node, "underlay", f"has the address {node.address}", "weftd.conf")
+    follow_hint(node, "underlay", f"has the address {node.address}", "weftd.conf")
     configure(rig, node, NODE_IP="")
     node.ip("route replace default via 10.0.2.2")
     doctors.restart(node)
-    cure(node, "underlay", "10.0.2.15 on eth1", "weftd.conf")
+    follow_hint(node, "underlay", "10.0.2.15 on eth1", "weftd.conf")
     must("192.168.56.99" in doctors.read(node, CONF), "the other card is not chosen")
 
 

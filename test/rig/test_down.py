@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=down time=300 needs=root tier=long
 """A dead agent shows as down, and that changes no route: its pods stay reachable. The test is long
-because an agent accuses nobody in its first minute."""
+because an agent suspects nobody in its first minute."""
 
 import check
 from check import build_directory, must, must_equal, step

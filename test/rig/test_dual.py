@@ -91,7 +91,7 @@ def check_restart(cluster, near, far):
     with probe.Stream(near, far, far.address6) as stream:
         for node in cluster.nodes:
             node.agent.kill()
-        for node in reversed(cluster.nodes):  # the first has no ledger: its keeper is down
+        for node in reversed(cluster.nodes):  # the first has no ledger: its leader is down
             node.agent.start()
             node.agent.wait_log("0 added, 0 changed, 0 old ones removed")
         far.node.agent.kill()

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=dual-states time=300 needs=root
 """IPv6 is switched on in a running cluster, node by node, gets another prefix, and is switched off.
-Each host that cannot serve it says why, and the cure that it names works. IPv4 loses no packet."""
+Each host that cannot serve it says why, and the hint that it names works. IPv4 loses no packet."""
 
 import re
 
@@ -24,7 +24,7 @@ def restart(cluster, node, *flags):
     node.agent.wait_ready()
 
 
-def cure(node):
+def follow_hint(node):
     """As an operator would: with the command that status shows."""
     command = re.search(r"'(sysctl .*)'", node.agent.status()["ipv6_trouble"])[1]
     for setting in command.split()[2:]:
@@ -46,9 +46,9 @@ def check_forwarding(cluster, node):
     must_equal(node.run("weftctl", "status", check=False).returncode, 3, "the exit code of status")
     must(not node.pod("early").attach().address6, "a pod gets an address that cannot work")
     must(learnt(), "the agent took the host's default route away")
-    cure(node)
-    must(learnt(), "the cure took the host's default route away")
-    step("forwarding is off; the cure keeps the route that a router advertised")
+    follow_hint(node)
+    must(learnt(), "the hint took the host's default route away")
+    step("forwarding is off; the hint keeps the route that a router advertised")
 
 
 def check_switch_on(cluster, n1, n2):
@@ -75,7 +75,7 @@ def check_disabled(near, far):
     must(not pod.address6, "a pod gets an address that cannot work")
     must_equal(node.agent.status()["kernel"]["failed"], 0, "failed kernel objects")
     pod.remove()
-    cure(node)
+    follow_hint(node)
     dual.wait_state(node, wanted, "IPv6 to return")
     dual.reach(near, far.address6)
     pod = node.pod("unwilling")
@@ -146,25 +146,25 @@ def check_direct(cluster, near, far):
         must_equal(pod.node.route_to(other.address6)[0], "weft-vx", "the way of IPv6")
     probe.must_all_answer([(near, far.address6, far.name)])
     verdicts.firewall(far.node, inbound=f"{verdicts.TUNNEL} drop")
-    verdicts.wait_path(far.node, near.node, "torn in")
+    verdicts.wait_path(far.node, near.node, "unreachable in")
     verdicts.firewall(far.node)
     verdicts.wait_verdict(cluster.nodes, "", "the tunnel is whole again")
     step("beside direct routes IPv6 stays in the tunnel, which is still measured")
 
 
-def check_lost_block(cluster, keeper, pod):
+def check_lost_block(cluster, leader, pod):
     node = pod.node
     node.agent.kill()
 
     def forgotten():
-        """A keeper without any link waits just as long as `forget` waits for the keeper."""
-        keeper.run("weftctl", "forget", node.name, "--yes", check=False)
-        return f"{node.name} is gone, says the operator" in keeper.agent.log_text()
+        """A leader without any link waits just as long as `forget` waits for the leader."""
+        leader.run("weftctl", "forget", node.name, "--yes", check=False)
+        return f"{node.name} is gone, says the operator" in leader.agent.log_text()
     wait_until(forgotten, 120, f"{node.name} to be forgotten")
-    heir = cluster.add_node(3)
-    heir.agent.start(*[heir.address if word == node.address else word
+    successor = cluster.add_node(3)
+    successor.agent.start(*[successor.address if word == node.address else word
                        for word in node.agent.options])
-    heir.agent.wait_ready()
+    successor.agent.wait_ready()
     dual.reach(pod, dual.card_of(node))
     node.agent.start()
     dual.wait_warning(node, "outside this node's blocks")

@@ -106,7 +106,7 @@ def check_other_format(founder):
 
 
 def check_lost_logs(founder):
-    for name in ("node.log", "keeper.log"):
+    for name in ("node.log", "leader.log"):
         disk(founder, f"weft/{name}").write_text("damaged beyond repair")
     for _ in range(2):
         founder.start_agent([], init=True)
@@ -123,8 +123,8 @@ def check_reinstalled(founder, node):
     shutil.rmtree(disk(founder, "weft"))
     founder.start_agent([node], init=True)
     wait(founder, "a warning", lambda: founder.agent.wait_listening()["members"] == 3 and
-         "keeper is lost" in warnings(founder))
-    step("a founder without its disk says that the keeper is lost")
+         "leader is lost" in warnings(founder))
+    step("a founder without its disk says that the leader is lost")
 
 
 def check_adopt(older, younger, member):

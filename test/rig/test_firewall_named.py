@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=firewall-named time=240 needs=root
-"""A chain that drops pods' packets is named with its cure, and no other chain is. Real connections
+"""A chain that drops pods' packets is named with its hint, and no other chain is. Real connections
 confirm each judgement, and the commands in the agent's sentences are run."""
 
 import check
@@ -69,22 +69,22 @@ def check_judgement(near, far, how, rules, words):
     load(node, how, "flush ruleset" if how == "nft" else OPEN)
 
 
-def check_cure(router, near, far, how, rules, words, cure=None):
+def check_hint(router, near, far, how, rules, words, hint=None):
     """While the agent runs."""
     node = near.node
     load(node, how, rules)
     command = wait_complaint(node, words)
-    node.run("sh", "-ec", cure or command)
+    node.run("sh", "-ec", hint or command)
     wait_no_complaint(node)
     probe.ask(near, far.address, PORT)
-    if not cure:
+    if not hint:
         probe.must_all_answer([(near, OUTSIDE, "the outside")])
         router.ip(f"route replace {near.address} via {node.address}")
         must(probe.ping(router, near.address, 1), f"'{command}' opens pods to the LAN")
     load(node, how, "flush ruleset" if how == "nft" else OPEN)
-    if not cure:
+    if not hint:
         must_equal(probe.ping(router, near.address), None, "from the LAN, without a firewall")
-    step(f"named and cured: {command}")
+    step(f"named and fixed: {command}")
 
 
 def test():
@@ -97,11 +97,11 @@ def test():
             for rules, words in cases:
                 check_judgement(near, far, how, rules, words)
             step(f"{len(cases)} judgements of {how}")
-        check_cure(cluster.router, near, far, "nft", own_table(), "inet mine fw")
-        check_cure(cluster.router, near, far, "iptables-nft", DOCKER, "ip filter FORWARD")
-        check_cure(cluster.router, near, far, "iptables-nft", UFW, "ufw route prepend allow",
+        check_hint(cluster.router, near, far, "nft", own_table(), "inet mine fw")
+        check_hint(cluster.router, near, far, "iptables-nft", DOCKER, "ip filter FORWARD")
+        check_hint(cluster.router, near, far, "iptables-nft", UFW, "ufw route prepend allow",
                    f"iptables-nft -A ufw-user-forward -s {RANGE} -j ACCEPT")
-        check_cure(cluster.router, near, far, "iptables-legacy", DOCKER, "iptables-legacy")
+        check_hint(cluster.router, near, far, "iptables-legacy", DOCKER, "iptables-legacy")
         must_equal(far.node.run("cat", "/proc/net/ip_tables_names"), "", "legacy tables")
         for server in servers:
             probe.stop(server)

@@ -3,7 +3,7 @@
 # weft-test: name=host-ports time=180 needs=root
 """hostPorts lead to their pod from everywhere and at the right addresses only, follow the node's
 addresses, are repaired, outlive the agent and its records, and leave nothing behind.
-Faked: kube-ipvs0 is a bridge without IPVS. test/vm/test_fast_extras.py has SCTP's traffic."""
+Faked: kube-ipvs0 is a bridge without IPVS. test/vm/test_fast_caps.py has SCTP's traffic."""
 
 import json
 import os

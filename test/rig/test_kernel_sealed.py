@@ -16,8 +16,8 @@ TUNNEL, WG, DETOUR, NONE = range(4)
 TWIN = "98:00:00:00:0a:00"
 
 
-def lane(uid, which, sealed):
-    return f"lane {uid} {which} {sealed} 0 0 0"
+def transport(uid, which, sealed):
+    return f"transport {uid} {which} {sealed} 0 0 0"
 
 
 def check_muted(kernel, peer):
@@ -32,13 +32,13 @@ def check_muted(kernel, peer):
     kernel.want()
     kernel.good_pass()
     must("muted" not in str(kernel.node.weft_table()), "a plain node's table knows of seals")
-    kernel.change(lane(peer.uid, NONE, 1))
+    kernel.change(transport(peer.uid, NONE, 1))
     expect(1, "of a sealed peer")
     kernel.change(f"peer {TWIN} {peer.address} 4")
     expect(0, "while a plain peer has the same address")
-    kernel.change(lane(TWIN, NONE, 1))
+    kernel.change(transport(TWIN, NONE, 1))
     expect(1, "when both are sealed")
-    kernel.change(lane(TWIN, TUNNEL, 0))
+    kernel.change(transport(TWIN, TUNNEL, 0))
     expect(0, "when one is unsealed")
     kernel.change(f"leave {TWIN}")
     expect(1, "when that one has left")
@@ -47,7 +47,7 @@ def check_muted(kernel, peer):
 
 def check_found(kernel, peer):
     """As after a kill between the table and the routes."""
-    kernel.want(lane(peer.uid, NONE, 1))
+    kernel.want(transport(peer.uid, NONE, 1))
     kernel.good_pass()
     kernel.node.ip("route add 10.32.0.64/26 via 169.254.1.1 dev weft-vx onlink proto 87")
     must_equal(kernel.driver.call("found"), f"10.32.0.64/26 {TUNNEL} 1 0 0;", "the route found")
@@ -56,10 +56,10 @@ def check_found(kernel, peer):
 
 
 def check_standby(kernel, peer):
-    kernel.want(f"lane {peer.uid} {WG} 0 1 0 0")
+    kernel.want(f"transport {peer.uid} {WG} 0 1 0 0")
     kernel.good_pass()
     must_equal(kernel.node.json("ip", "-j", "route", "show", "10.32.0.64/26"), [], "the routes")
-    step("a lane without its device has no standby route")
+    step("a transport without its device has no standby route")
 
 
 def check_confirmed(kernel, peer):
@@ -67,7 +67,7 @@ def check_confirmed(kernel, peer):
     owner.stdin.write(b"delete table inet weft; add table inet weft { flags owner; }\n")
     owner.stdin.flush()
     wait_until(lambda: kernel.make_pass()["no_table"], 30, "a refused table", [owner])
-    kernel.want(lane(peer.uid, NONE, 1))
+    kernel.want(transport(peer.uid, NONE, 1))
     must(not kernel.make_pass()["confirmed"], "a want is confirmed without its table")
     owner.stdin.close()
     owner.wait()
@@ -75,9 +75,9 @@ def check_confirmed(kernel, peer):
     kernel.want()
     kernel.good_pass()
     metric = kernel.node.json("ip", "-j", "route", "show", "10.32.0.64/26")[0]["metric"]
-    kernel.change(lane(peer.uid, NONE, 0))
+    kernel.change(transport(peer.uid, NONE, 0))
     kernel.node.ip(f"route add blackhole 10.32.0.64/26 metric {metric}")
-    report = kernel.change(lane(peer.uid, TUNNEL, 0))
+    report = kernel.change(transport(peer.uid, TUNNEL, 0))
     must_equal((report["confirmed"], report["refused_hop"]), (True, kernel.next_hop(peer)),
                f"the report of a refused route, {report}")
     step("only what the kernel has is confirmed")

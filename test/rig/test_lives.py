@@ -37,19 +37,19 @@ def reboot_elsewhere(rig, node, witness):
     step("after a reboot with another address the node serves from a fresh block")
 
 
-def replace(rig, keeper, node, witness):
+def replace(rig, leader, node, witness):
     done = node.run("weftctl", "forget", "n2", "--yes", check=False)
     must(done.returncode == 1 and "'weftctl forget n2' on n1" in done.stderr, done.stderr)
     node.agent.kill()
-    done = keeper.run("weftctl", "forget", "n2", stdin="y\n", check=False)
+    done = leader.run("weftctl", "forget", "n2", stdin="y\n", check=False)
     must(done.returncode == 1 and "owns 1 block" in done.stderr, done.stderr)
-    heir = rig.add_node(3)
-    heir.agent.start(*[heir.address if word == node.address else word
+    successor = rig.add_node(3)
+    successor.agent.start(*[successor.address if word == node.address else word
                        for word in node.agent.options])
-    heir.agent.wait_log("weftctl forget n2")
-    said = keeper.run("weftctl", "forget", "n2", "--yes")
-    heir.agent.wait_ready(90)
-    reach(witness, heir.pod("heir").attach())
+    successor.agent.wait_log("weftctl forget n2")
+    said = leader.run("weftctl", "forget", "n2", "--yes")
+    successor.agent.wait_ready(90)
+    reach(witness, successor.pod("successor").attach())
     step(f"another machine has the name:\n{done.stderr}{said}")
 
 
@@ -79,27 +79,27 @@ def come_back(node):
     step("the forgotten machine returns and isolates its pod")
 
 
-def steal(keeper, node):
+def steal(leader, node):
     address = node.overlay_address()
-    keeper.run("weftctl", "forget", "n2", "--stolen", "--yes")
+    leader.run("weftctl", "forget", "n2", "--stolen", "--yes")
     node.agent.wait_log("reported stolen")
     wait_until(lambda: node.agent.count("state") == "banned", 60, "status to say so")
-    said = keeper.run("weftctl", "who", address)
+    said = leader.run("weftctl", "who", address)
     must("UTC" in said and "weftctl forget" in said, said)
     step(f"a stolen machine loses its links:\n{said}")
 
 
 def test():
     with Rig(2, build_directory()) as rig:
-        keeper, node = rig.nodes
+        leader, node = rig.nodes
         rig.start_agents()
         rig.wait_connected()
-        witness = keeper.pod("witness").attach()
+        witness = leader.pod("witness").attach()
         lose_disk(node, witness)
         reboot_elsewhere(rig, node, witness)
-        replace(rig, keeper, node, witness)
+        replace(rig, leader, node, witness)
         come_back(node)
-        steal(keeper, rig.nodes[-1])
+        steal(leader, rig.nodes[-1])
         must_be_unique(rig.nodes)
 
 

@@ -55,11 +55,12 @@ def check_at_rest(cluster, node):
     status = node.agent.status()
     have = wait_samples(cluster, node, {
         "weft_ready": 1, "weft_peers{state=alive}": 1, "weft_peers{state=unheard}": 0,
-        "weft_keeper{state=alive}": 1, "weft_blocks{state=owned}": 2,
+        "weft_leader{state=alive}": 1, "weft_blocks{state=owned}": 2,
         "weft_blocks{state=free}": 16382, "weave_max_ips": 2**20, "weft_kernel_refused": 0,
         "weave_ipam_unreachable_percentage": 0, "weave_connections{state=established}": 1,
         "weft_ledger_version": lambda n: n > 2, "weft_kernel_wanted": lambda n: n > 10,
-        "weft_paths{state=whole}": 1, "weft_fault{kind=torn}": 0, "weft_fault{kind=firewall}": 0,
+        "weft_paths{state=whole}": 1, "weft_fault{kind=unreachable}": 0,
+        "weft_fault{kind=firewall}": 0,
         "weft_path_rtt_seconds_sum": lambda s: s > 0, "process_cpu_seconds_total": lambda s: s > 0,
         "process_resident_memory_bytes": lambda n: 0.5 < n / 1024 / node.agent.rss_kib() < 2})
     must(f"weft_build_info{{version={status['agent_version']}}}" in have, "the version")

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=paths time=400 needs=root tier=long
 """UDP is blocked, or large packets are lost: into one node, out of it, and on both ends of a path.
-Or a FORWARD chain drops. Every node names the fault within 30 s, and no longer 30 s after the cure.
+Or a FORWARD chain drops. Every node names the fault within 30 s, and no longer 30 s after the hint.
 Firewalls that pods do not notice, stopped agents and a pod's flood are no fault. Each scene mostly
 waits, so all run at once, in clusters of their own. An argument runs one of them."""
 
@@ -40,13 +40,13 @@ sys.stdin.read()
 """
 
 
-def cure(cluster):
+def follow_hint(cluster):
     for node in cluster.nodes:
         firewall(node)
-    wait_verdict(cluster.nodes, "", "cured")
+    wait_verdict(cluster.nodes, "", "fixed")
     wait_whole(cluster.nodes)
     must_equal([node.run("weftctl", "status", check=False).returncode for node in cluster.nodes],
-               [0] * len(cluster.nodes), "exit codes after the cure")
+               [0] * len(cluster.nodes), "exit codes after the hint")
 
 
 def check_screen(node, sentence, advice):
@@ -67,18 +67,18 @@ def udp_on_one_node():
         for node in n1, n3:
             check_screen(node, "n3 does not hear the others", "allow UDP 6785 into n3")
         must_equal(n1.agent.status()["faults"][0]["node"], "n3", "the node to look at")
-        wait_path(n1, n3, "torn out")
-        wait_path(n3, n1, "torn in")
-        must("torn out" in n1.run("weftctl", "peers"), "peers does not show the path")
+        wait_path(n1, n3, "unreachable out")
+        wait_path(n3, n1, "unreachable in")
+        must("unreachable out" in n1.run("weftctl", "peers"), "peers does not show the path")
         n3.agent.wait_log("this node hears no other node")
         must_equal(n3.agent.status()["state"], "ready", "state of a deaf node")
         must_equal(n3.run("python3", "-c", READY).strip(), "200", "/readyz")
         n3.pod("n3-a").attach()
-        cure(cluster)
+        follow_hint(cluster)
         n1.agent.wait_log("path to n3 works again")
         firewall(n3, outbound=DROP_ALL)
         wait_verdict(cluster.nodes, "n3 is not heard by the others" + SINCE, "UDP blocked outbound")
-        cure(cluster)
+        follow_hint(cluster)
 
 
 def udp_on_both_ends():
@@ -88,11 +88,11 @@ def udp_on_both_ends():
         firewall(n2, inbound=f"ip saddr {n1.address} {DROP_ALL}")
         wait_verdict(cluster.nodes, f"n[12] neither hears nor is heard by n[12]{SINCE}(, says n.)?",
                      "UDP blocked on both ends of a path")
-        cure(cluster)
+        follow_hint(cluster)
         for node in cluster.nodes:
             firewall(node, inbound=DROP_ALL)
         wait_verdict(cluster.nodes, "no node hears another" + SINCE, "UDP blocked everywhere")
-        cure(cluster)
+        follow_hint(cluster)
 
 
 def large_on_one_node():
@@ -106,12 +106,12 @@ def large_on_one_node():
         must_equal(path_of(n1, n3)["path_mtu"], 1350, "the size that passes")
         must_equal(path_of(n3, n1)["path"], "whole", "the other direction")
         check_screen(n1, n1.agent.status()["faults"][0]["what"], "on n3 to 1400")
-        cure(cluster)
+        follow_hint(cluster)
         firewall(n3, outbound=DROP_LARGE)
         wait_verdict(cluster.nodes,
                      f"packets above 1350 bytes from n3 do not reach n[12] and n[12]{SINCE}"
                      "(, says n3)?", "large packets lost outbound")
-        cure(cluster)
+        follow_hint(cluster)
 
 
 def large_on_both_ends():
@@ -126,7 +126,7 @@ def large_on_both_ends():
         wait_verdict(cluster.nodes, f"packets above {min(sizes)} bytes from .*", "small ports")
         for node in cluster.nodes:
             cluster.underlay.ip(f"link set {node.name} mtu 1500")
-        cure(cluster)
+        follow_hint(cluster)
         firewall(n2, inbound=f"udp dport {PROBE_PORT} drop")
         wait_verdict(cluster.nodes, f"n2 does not hear n1{SINCE}", "only probes are dropped")
         check_screen(n1, "n2 does not hear n1", f"probes are dropped: allow UDP {PROBE_PORT}")
@@ -143,7 +143,7 @@ def forward_policy_drop():
         wait_verdict(cluster.nodes, sentence + SINCE, "FORWARD policy drop")
         check_screen(n1, sentence, "run 'weftctl status' on n2")
         check_screen(n2, sentence, "firewall forward")
-        cure(cluster)
+        follow_hint(cluster)
 
 
 def no_fault():
@@ -160,7 +160,7 @@ def no_fault():
         status = n1.agent.status()
         kinds = {fault["kind"] for fault in status["faults"]}
         must(status["health"] != "well" and kinds <= {"down", "silent", "alone"}, status)
-        step("a stopped and a dead agent are silent, not torn")
+        step("a stopped and a dead agent are silent, not unreachable")
         with n2.popen("python3", "-c", HOLD_PORT, stdin=subprocess.PIPE,
                       stdout=subprocess.PIPE) as holder:
             probe.wait_line(holder, NOTICED_S, "the port is taken")

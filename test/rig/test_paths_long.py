@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=paths-long time=1200 needs=root tier=long agents=release
-"""60 agents are stopped, killed and restarted at random, and none ever names a path as torn or
-small. Then one node goes deaf, and all name it.
+"""60 agents are stopped, killed and restarted at random, and none ever names a path as
+unreachable or small. Then one node goes deaf, and all name it.
 WEFT_SECONDS=3600 runs it for an hour, WEFT_SEED=N chooses other victims."""
 
 import os
@@ -68,7 +68,7 @@ def test():
         wait_verdict(cluster.nodes, f"{last.name} does not hear the others since .*", "deaf")
         must(path_of(first, last)["path"] != "whole", "a path to the deaf node is whole")
         firewall(last)
-        wait_verdict(cluster.nodes, "", "cured")
+        wait_verdict(cluster.nodes, "", "fixed")
 
 
 if __name__ == "__main__":

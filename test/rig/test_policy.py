@@ -166,9 +166,10 @@ def check_reuse(cluster, db, far):
     must_judge(both(job, db), both(db, job), "of a job")
     address = job.address
     job.remove()
-    heir = node.pod("heir").attach({**talk.config(app="heir"), "runtimeConfig": {"ips": [address]}})
+    successor = node.pod("successor").attach({**talk.config(app="successor"),
+                                              "runtimeConfig": {"ips": [address]}})
     wait_until(lambda: address not in str(policy_sets(db.node)) or NotYet("in a set"), 5, address)
-    must_judge(both(db, heir), both(heir, db), "of the next pod with that address")
+    must_judge(both(db, successor), both(successor, db), "of the next pod with that address")
     step("the next pod with an address is judged as itself")
 
 

@@ -34,7 +34,7 @@ def must_get_first_syn_through(pod, db):
 
 
 def check_first_instant(nodes, db):
-    """The pods are on the server's node and on another in turn. An ADD sends the sheet, and does
+    """The pods are on the server's node and on another in turn. An ADD sends the slice, and does
     not wait for its readers (policy.md 5). So the pod's agent is stopped after its answer, and the
     server's agent gets one turn, which a busy machine may give it late."""
     with talk.listen(db, False, "tcp", 80), talk.listen(db, False, "udp", 80) as server:

@@ -37,17 +37,17 @@ class Mixed(Cluster):
             node.agent.program = program
         super().start_agents(extra)
         if self.programs[0] != OLD:
-            renew_keeper(self.nodes[0])
+            renew_leader(self.nodes[0])
 
 
-def renew_keeper(node):
+def renew_leader(node):
     """It gives the ledger an IPv6 prefix, which old agents must pass on."""
     node.sysctl(dual.FORWARDING, 1)
     node.agent.stop()
     node.agent.program = "weftd"
     node.agent.start(*node.agent.options, *IPV6)
     node.agent.wait_ready()
-    wait_until(lambda: has_prefix(node) or NotYet("it has none"), 60, "the keeper's IPv6 prefix")
+    wait_until(lambda: has_prefix(node) or NotYet("it has none"), 60, "the leader's IPv6 prefix")
 
 
 def has_prefix(node):
@@ -66,7 +66,7 @@ def upgrade(node):
     node.pod("upgraded").attach()
 
 
-def check_surveys(cluster, new):
+def check_queries(cluster, new):
     logged = [len(node.agent.log_text()) for node in cluster.nodes]
     said = new.agent.status("status", "--all")
     must_equal({row["name"]: (row["answered"], row["liveness"] in ("alive", "this node"))
@@ -80,7 +80,7 @@ def check_surveys(cluster, new):
     for node, begin in zip(cluster.nodes, logged):
         must_equal(re.findall(r"link to .*(?:lost|closed).*", node.agent.log_text()[begin:]), [],
                    f"links that {node.name} has lost")
-    step("the old agent answers surveys, and keeps its links")
+    step("the old agent answers queries, and keeps its links")
 
 
 def check_paths(cluster):
@@ -88,11 +88,11 @@ def check_paths(cluster):
     old, = (node for node in cluster.nodes if node.agent.program == OLD)
     a, b = (node for node in cluster.nodes if node is not old)
     firewall(b, inbound=f"ip saddr {a.address} {TUNNEL} drop")
-    wait_verdict([a, b], f"{b.name} does not hear {a.name} .*", "a torn path")
+    wait_verdict([a, b], f"{b.name} does not hear {a.name} .*", "an unreachable path")
     must(path_of(a, old)["path"] in ("not measured", "whole"), "the old agent is judged")
     firewall(b)
-    wait_verdict([a, b], "", "cured")
-    check_surveys(cluster, a)
+    wait_verdict([a, b], "", "fixed")
+    check_queries(cluster, a)
     must_equal(old.agent.count("counters", "malformed_frames"), 0, "frames that it refused")
 
 
@@ -100,12 +100,12 @@ def test():
     previous = build_previous()
     for programs in ((OLD, "weftd", OLD), ("weftd", OLD, OLD)):
         with Mixed(previous, programs) as cluster:
-            founder, heir, _ = cluster.nodes
+            founder, successor, _ = cluster.nodes
             pods = cluster.attach_pods(1)
             addresses.must_work(cluster.nodes)
             with probe.Stream(pods[0], pods[1]) as stream:
-                founder.run("weftctl", "keeper", "move", heir.name)
-                heir.agent.wait_log("this node keeps the ledger")
+                founder.run("weftctl", "leader", "move", successor.name)
+                successor.agent.wait_log("this node keeps the ledger")
                 for node in reversed(cluster.nodes):
                     upgrade(node)
                     if node is cluster.nodes[-1]:
@@ -113,8 +113,8 @@ def test():
                 must_equal(stream.end()["lost"], 0, "lost packets")
             addresses.must_work(cluster.nodes)
             must(programs[0] == OLD or has_prefix(founder),
-                 "the prefix did not outlive an old keeper")
-            step(f"{programs[0]} was the keeper, then {programs[1]}; all are upgraded")
+                 "the prefix did not outlive an old leader")
+            step(f"{programs[0]} was the leader, then {programs[1]}; all are upgraded")
 
 
 if __name__ == "__main__":

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=prometheus time=500 needs=root tier=long
 """Debian's Prometheus scrapes three agents with the files of deploy/monitoring. A firewall rule on
-one node fires PathTorn for that node alone within two minutes, and the cure ends it. promtool
-accepts each agent's metrics, and each query of the dashboard has data."""
+one node fires PathUnreachable for that node alone within two minutes, and the hint ends it.
+promtool accepts each agent's metrics, and each query of the dashboard has data."""
 
 import json
 import math
@@ -69,7 +69,7 @@ def check_format(cluster):
     step("promtool accepts the metrics")
 
 
-def check_torn(prometheus, node):
+def check_unreachable(prometheus, node):
     firewall(node, inbound=f"{TUNNEL} drop")
     begun = time.monotonic()
     alert = prometheus.wait(lambda: prometheus.alerts() or NotYet("none"), "an alert")[0]
@@ -99,7 +99,7 @@ def test():
         wait_whole(cluster.nodes)
         prometheus.wait(lambda: prometheus.numbers("sum(weft_ready)") == [3], "three scrapes")
         cluster.attach_pods(1)
-        check_torn(prometheus, n3)
+        check_unreachable(prometheus, n3)
         check_format(cluster)
         check_dashboard(prometheus)
         firewall(n3)
@@ -108,13 +108,13 @@ def test():
                    "alerts since the start")
         rules = prometheus.ask("rules")["groups"][0]["rules"]
         must_equal([rule for rule in rules if rule["health"] != "ok"], [], "rules that fail")
-        step("the cure ends the alert, and no other has fired")
+        step("the hint ends the alert, and no other has fired")
         n1.agent.kill()
-        wait_samples(cluster, n3, {"weft_peers{state=down}": 1, "weft_keeper{state=missing}": 1,
+        wait_samples(cluster, n3, {"weft_peers{state=down}": 1, "weft_leader{state=missing}": 1,
                                    "weft_peers_longest_down_seconds": lambda s: s >= 5,
                                    "weave_connections{state=failed}": 1,
                                    "weave_ipam_unreachable_percentage": 0.006103})
-        step("the numbers of NodeDown and NoKeeper follow a dead keeper")
+        step("the numbers of NodeDown and NoLeader follow a dead leader")
 
 
 if __name__ == "__main__":

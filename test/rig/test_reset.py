@@ -3,7 +3,7 @@
 # weft-test: name=reset time=300 needs=root agents=release
 """weftd --reset: refused while an agent runs; otherwise it removes everything of Weft's and nothing
 else, and restores forwarding. It works with CAP_NET_ADMIN alone, and completes a reset that was
-killed. A node that left first gets its name back; one that did not is told. The only keeper of a
+killed. A node that left first gets its name back; one that did not is told. The only leader of a
 ledger that others need is reset by force only."""
 
 import signal
@@ -228,11 +228,11 @@ def check_needed(cluster):
     node.agent.stop()
     before, files = node.state(), world(node)["files"]
     done = reset(node)
-    must_equal(done.returncode, 1, "exit code of a reset of the only keeper")
+    must_equal(done.returncode, 1, "exit code of a reset of the only leader")
     must_say(done.stderr, "this node alone keeps its cluster's ledger", "the 2 other nodes",
              "nothing was removed", "--reset=force")
-    fail_on_difference(before, node.state(), "after a reset of the only keeper")
-    must_equal(world(node)["files"], files, "files after a reset of the only keeper")
+    fail_on_difference(before, node.state(), "after a reset of the only leader")
+    must_equal(world(node)["files"], files, "files after a reset of the only leader")
 
 
 def check_incapable(cluster):
@@ -273,7 +273,7 @@ def check_watch(node):
     must_equal(last.returncode, 0, "exit code of --reset=watch after SIGTERM")
 
 
-def check_lone_keeper(node):
+def check_lone_leader(node):
     """It keeps a ledger that nobody else needs."""
     node.agent.start("--name", "n1", "--auth=none", "--node-ip", node.address, "--init=alone")
     node.agent.wait_ready()
@@ -316,7 +316,7 @@ def test():
         step("completed after one that lacked the capability; a host that forwards goes on")
         check_watch(cluster.nodes[0])
         step("--reset=watch tells when Weft is back")
-        check_lone_keeper(cluster.nodes[0])
+        check_lone_leader(cluster.nodes[0])
         step("the last node goes without force")
 
 

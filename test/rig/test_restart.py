@@ -178,8 +178,8 @@ def check_left_beside_dead(cluster):
     must(last.address in entries and last.address in members, f"{entries}, {members}")
     for pod in list(last.pods.values()):
         pod.remove()
-    # The keeper waits for the dead node just as long as `leave` waits for the keeper.
-    wait_until(lambda: first.agent.status("keeper")["state"] == "alive", 90, "the keeper to write")
+    # The leader waits for the dead node just as long as `leave` waits for the leader.
+    wait_until(lambda: first.agent.status("leader")["state"] == "alive", 90, "the leader to write")
     last.run("weftctl", "leave", "--yes")
 
     def gone():

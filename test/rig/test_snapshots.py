@@ -15,7 +15,7 @@ from node import TOOLS
 from rig import HELPERS
 
 DISK = ("/var/lib/weft/identity", "/var/lib/weft/node.log")
-LOGS = ("/var/lib/weft/node.log", "/var/lib/weft/keeper.log", "/run/weft/pods.log")
+LOGS = ("/var/lib/weft/node.log", "/var/lib/weft/leader.log", "/run/weft/pods.log")
 
 
 def save(node, *paths):
@@ -78,14 +78,14 @@ def disk_goes_back(cluster, node):
 
 
 def last_records_are_damaged(cluster, _):
-    keeper = cluster.nodes[0]
+    leader = cluster.nodes[0]
     for number, path in enumerate(LOGS):
-        keeper.agent.kill()
-        content = save(keeper, path)[path]
-        restore(keeper, {path: content[:-1] + bytes([content[-1] ^ 1])})
-        keeper.agent.start()
-        keeper.agent.wait_log("restored from their copy" if "keeper" in path else "incomplete")
-        serve(keeper, f"damaged-{number}")
+        leader.agent.kill()
+        content = save(leader, path)[path]
+        restore(leader, {path: content[:-1] + bytes([content[-1] ^ 1])})
+        leader.agent.start()
+        leader.agent.wait_log("restored from their copy" if "leader" in path else "incomplete")
+        serve(leader, f"damaged-{number}")
 
 
 def all_are_power_cycled(cluster, _):
@@ -106,28 +106,28 @@ def disk_is_cloned(cluster, node):
     restore(copy, save(node, *DISK))
     copy.agent.start(*[copy.address if word == node.address else word
                        for word in node.agent.options], "--peer", cluster.nodes[0].address)
-    copy.agent.wait_log("rejected by the keeper")
+    copy.agent.wait_log("rejected by the leader")
     must_refuse(copy, "no block")
     serve(node, "original")
 
 
-def keeper_is_cloned(cluster, _):
-    keeper, copy = cluster.nodes[0], cluster.add_node(5)
+def leader_is_cloned(cluster, _):
+    leader, copy = cluster.nodes[0], cluster.add_node(5)
     copy.run("mkdir", "-m", "700", "/var/lib/weft")
-    restore(copy, save(keeper, *DISK, "/var/lib/weft/keeper.log"))
-    shutil.copyfile(keeper.machine_id, copy.machine_id)
-    copy.agent.start(*[copy.address if word == keeper.address else word
-                       for word in keeper.agent.options])
-    copy.agent.wait_log("this keeper also runs elsewhere")
+    restore(copy, save(leader, *DISK, "/var/lib/weft/leader.log"))
+    shutil.copyfile(leader.machine_id, copy.machine_id)
+    copy.agent.start(*[copy.address if word == leader.address else word
+                       for word in leader.agent.options])
+    copy.agent.wait_log("this leader also runs elsewhere")
     must_refuse(copy, "no block")
-    serve(keeper, "original")
+    serve(leader, "original")
 
 
 def test():
     with Cluster(3) as cluster:
         cluster.attach_pods(1)
         for event in (clock_jumps, disk_and_run_go_back, disk_goes_back, last_records_are_damaged,
-                      all_are_power_cycled, disk_is_cloned, keeper_is_cloned):
+                      all_are_power_cycled, disk_is_cloned, leader_is_cloned):
             event(cluster, cluster.nodes[2])
             addresses.must_work(cluster.nodes)
             step(event.__name__.replace("_", " "))

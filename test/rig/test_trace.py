@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=trace time=300 needs=root
 """`weftctl trace` follows a packet through the kernels of both nodes, names the rule or policy
-that drops it with a cure that works, and leaves nothing behind (protocol.md 2.15)."""
+that drops it with a hint that works, and leaves nothing behind (protocol.md 2.15)."""
 
 import contextlib
 import json
@@ -138,7 +138,7 @@ def check_answers(nodes, web, job):
     step("answers do not show that a connection would arrive")
 
 
-def cure(said, node, words, traffic):
+def follow_hint(said, node, words, traffic):
     """Runs the command as a person would, and the packet arrives."""
     must_equal(said["next_node"], node.name, f"where to run {said['next']}")
     node.run("sh", "-ec", said["next"])
@@ -159,29 +159,29 @@ def check_firewalls(nodes, web, db):
     with firewall(n1, "forward", "policy drop"):
         said = trace(n1, words, "dropped on n1", traffic)
         must_end(said, n1, "the policy of chain inet fw gate")
-        cure(said, n1, words, traffic)
+        follow_hint(said, n1, words, traffic)
     with firewall(n1, "input", "tcp dport 81 drop"):
         said = trace(n1, [web.address, "n1", "81", "--send"], "dropped on n1")
         must_end(said, n1, "fw gate")
         must("tcp dport 81 drop" in n1.run(*said["next"].split()), "Weft needs no port 81")
         n1.run(*next(note for note in said["notes"] if "nft delete" in note).split("'")[1].split())
         must("dport 81" not in n1.run(*said["next"].split()), "the advice leaves the rule")
-    step("another program's rule is named, and the policy of a forward chain is cured")
+    step("another program's rule is named, and the policy of a forward chain is fixed")
     with firewall(n2, "input", 'udp dport 6785 reject comment "deny by default"'):
         said = trace(n1, words, "dropped on n2", traffic)
         must_end(said, n2, "inet fw gate", 'udp dport 6785 reject comment "deny by default"')
         must(said["hops"][-2]["text"].startswith("tunnel packet udp/6785"), f"{said['hops']}")
         show(n1, words, traffic)
-        cure(said, n2, words, traffic)
+        follow_hint(said, n2, words, traffic)
     with firewall(n1, "output", "udp dport 6785 drop"):
-        cure(trace(n2, words, "dropped on n1", traffic), n1, words, traffic)
+        follow_hint(trace(n2, words, "dropped on n1", traffic), n1, words, traffic)
     n2.nft("""table netdev wire { chain cut { type filter hook ingress device eth0 priority 0;
                                               udp dport 6785 drop; }; }""")
     said = trace(n1, words, "lost between n1 and n2", traffic)
     must_end(said, n2, f"allow UDP 6785 from {n1.address} to {n2.address}")
     must(said["next"].endswith(f" and src host {n1.address}"), f"both ways: {said['next']}")
     n2.nft("delete table netdev wire")
-    step("the tunnel's port is closed inbound and outbound, and cured; and between the machines")
+    step("the tunnel's port is closed inbound and outbound, and fixed; and between the machines")
 
 
 def check_silence(nodes, web, db):

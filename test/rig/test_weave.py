@@ -105,11 +105,11 @@ def recover_870(cluster, address):
     wait_block(cluster, address, "free", 700)
     for node in cluster.nodes:
         node.agent.stop()
-    heir = cluster.add_node(5)
+    successor = cluster.add_node(5)
     cluster.start_agents(FLAGS)
-    heir.pod("heir").attach()
+    successor.pod("successor").attach()
     addresses.must_work(cluster.nodes)
-    must(heir.overlay_address() == address, "the new node has not got the dead node's block")
+    must(successor.overlay_address() == address, "the new node has not got the dead node's block")
     step("335, 870: after a relaunch of all agents a new node uses the dead node's addresses")
 
 

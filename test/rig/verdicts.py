@@ -7,7 +7,7 @@ import time
 from check import must, step
 from space import NotYet, wait_until
 
-NOTICED_S = 30  # a fault or its cure
+NOTICED_S = 30  # a fault or its hint
 POLL_S = 0.5
 TUNNEL = "udp dport 6785"
 PROBE_PORT = 6787
@@ -70,5 +70,5 @@ def wait_whole(nodes):
 def must_have_blamed_nobody(nodes):
     """The log has every fault, also one that no status was asked about."""
     for node in nodes:
-        found = re.findall(r".*path to \S+ (?:is torn|carries).*", node.agent.log_text())
+        found = re.findall(r".*path to \S+ (?:is unreachable|carries).*", node.agent.log_text())
         must(not found, f"{node.name} has logged a false fault: {found[:3]}")

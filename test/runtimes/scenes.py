@@ -70,9 +70,9 @@ def check_without_agent(pod):
     must_equal(node.weft_links(), ["weft-vx"], "links after a DEL without the agent")
     node.agent.start()
     books.must_agree(node, [])
-    heir = node.runtime.run(Wish("heir", ports=pod.ports))
-    must_equal(who_answers(node, node.address, HOST_PORT), heir.name, "the hostPort")
-    books.must_agree(node, [heir])
+    successor = node.runtime.run(Wish("successor", ports=pod.ports))
+    must_equal(who_answers(node, node.address, HOST_PORT), successor.name, "the hostPort")
+    books.must_agree(node, [successor])
 
 
 def check_restart(pod):

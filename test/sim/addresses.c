@@ -25,14 +25,14 @@ void double_range(struct world *world, struct node *node, const struct step *ste
 {
 	const struct ledger_config *config = &checker_chosen(world->checker)->value.config;
 	struct request request = { .type = REQUEST_RANGE, .range = config->range };
-	struct node *keeper = node_by_uid(world, &config->keeper);
+	struct node *leader = node_by_uid(world, &config->leader);
 
 	(void)node, (void)step;
-	if (!keeper || !keeper->core || keeper->frozen_until_ms > world->now_ms ||
+	if (!leader || !leader->core || leader->frozen_until_ms > world->now_ms ||
 	    request.range.len <= world->range.len)
 		return;
 	request.range.len--;
-	node_feed(world, keeper, &(struct event){ .type = EVENT_REQUEST, .request = &request });
+	node_feed(world, leader, &(struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 
 /* ---- stories */

@@ -25,7 +25,7 @@ struct api_lease {
 struct api_node {
 	bool deleted;                /* its Node */
 	bool cut;                    /* from the API server */
-	bool barred;                 /* keepers.yaml does not name it */
+	bool barred;                 /* leaders.yaml does not name it */
 	bool list_is_stuck;          /* its watch brings nothing */
 	bool flaky;                  /* calls and answers come late, never or twice */
 	bool fooled;                 /* every answer says that it has the Lease */

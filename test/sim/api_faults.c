@@ -43,7 +43,7 @@ void api_heals(struct world *world, struct node *node)
 }
 
 /* One node has the Lease, and would write the next command at once. */
-static bool a_keeper_serves(const struct world *world)
+static bool a_leader_serves(const struct world *world)
 {
 	const struct api *api = world->api;
 	uint32_t n = 0;
@@ -54,7 +54,7 @@ static bool a_keeper_serves(const struct world *world)
 		if (!core || !core->leader.lease.held)
 			continue;
 		if (core->leader.shared.state != SHARED_KEEPING || !witness_heard(&core->leader) ||
-		    !keeper_is_active(core->node.keeper) ||
+		    !leader_is_active(core->node.leader) ||
 		    core->node.view.version != api->ledger.value.version ||
 		    strcmp(api->lease.holder, world->nodes[i].name) != 0)
 			return false;
@@ -76,13 +76,13 @@ static bool a_call_may_be_lost(const struct world *world, int64_t healed_ms)
 	return false;
 }
 
-void api_expect_keeper(struct world *world)
+void api_expect_leader(struct world *world)
 {
 	for (int64_t ms = 0; world->climate.shared && !world->failed &&
-			     (!a_keeper_serves(world) || a_call_may_be_lost(world, ms));
+			     (!a_leader_serves(world) || a_call_may_be_lost(world, ms));
 	     ms += POLL_MS) {
 		if (ms > SERVES_MS + CALL_PATIENCE_MS + WITNESS_LINKED_MS)
-			world_violation(world, "L1", "no keeper serves %d s after the last fault",
+			world_violation(world, "L1", "no leader serves %d s after the last fault",
 					(int)(ms / 1000));
 		world_run_until(world, world->now_ms + POLL_MS);
 	}
@@ -100,10 +100,10 @@ static void go_back(struct world *world, void (*lose)(struct world *world))
 		    other->core->node.view.version != world->api->ledger.value.version)
 			return;
 	}
-	if (!a_keeper_serves(world))
+	if (!a_leader_serves(world))
 		return;
 	lose(world);
-	for (int i = 0; i < 2400 && !a_keeper_serves(world); i++)
+	for (int i = 0; i < 2400 && !a_leader_serves(world); i++)
 		world_run_until(world, world->now_ms + POLL_MS);
 }
 
@@ -125,7 +125,7 @@ void api_loses_ledger(struct world *world, struct node *node, const struct step 
 	go_back(world, api_delete_ledger);
 }
 
-/* A new machine with a new name gets its address. The keeper accepts eight names from there. */
+/* A new machine with a new name gets its address. The leader accepts eight names from there. */
 void api_replaces_node(struct world *world, struct node *node, const struct step *step)
 {
 	uint32_t *n = &world->api->nodes[node->index].n_replaced;

@@ -14,5 +14,5 @@ void api_loses_ledger(struct world *world, struct node *node, const struct step 
 void api_replaces_node(struct world *world, struct node *node, const struct step *step);
 void api_replaces_all(struct world *world, struct node *node, const struct step *step);
 
-/* L1 counts from here: the next keeper, and one more search after a call that was lost. */
-void api_expect_keeper(struct world *world);
+/* L1 counts from here: the next leader, and one more search after a call that was lost. */
+void api_expect_leader(struct world *world);

@@ -187,11 +187,11 @@ static bool follow_own_pod(const struct tenants *tenants, const struct node *nod
 	       pod->current_at != before.current_at;
 }
 
-/* Likewise. A value that the label has had before may be from an old sheet. */
+/* Likewise. A value that the label has had before may be from an old slice. */
 static bool follow_remote_pod(const struct node *node, struct tenant_pod *pod)
 {
 	uint32_t bit = 1U << node->index, seen = pod->seen_at, current = pod->current_at;
-	const char *name = current & bit ? NULL : sheets_name_of(&node->core->policy, pod->ip);
+	const char *name = current & bit ? NULL : slices_name_of(&node->core->policy, pod->ip);
 	const struct held_kind *kind;
 	const char *app;
 

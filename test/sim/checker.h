@@ -23,7 +23,7 @@
  *   L1   once faults stop, all agree on ledger and members in 15 s; what was asked for is done
  *   L2   the blocks of a node that has left, is forgotten or is deleted become free
  *   L3   below low water, with something free, a block comes within seconds
- *   L4   every accusation of a live, connected peer is withdrawn
+ *   L4   every suspicion of a live, connected peer is withdrawn
  *   ways what a node wants of its kernel leads to whom its view shows attached, and a route to the
  *        owner of each block in it: who has left has no FDB entry, no route, no place in the filter
  *   quiet who has nothing to say hardly dials or sends (told in stories)

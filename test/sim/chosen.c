@@ -57,7 +57,7 @@ static void hash_config(struct siphash *hash, const struct ledger_config *config
 {
 	siphash_u64(hash, config->number);
 	siphash_update(hash, &config->cluster, sizeof(config->cluster));
-	siphash_update(hash, &config->keeper, sizeof(config->keeper));
+	siphash_update(hash, &config->leader, sizeof(config->leader));
 	siphash_u64(hash, config->n_banned);
 	siphash_u64(hash, (uint64_t)config->range.ip << 32 | (uint64_t)config->range.len << 8 |
 				  config->block_len);
@@ -311,7 +311,7 @@ static void check_blocks(struct world *world, struct chosen *chosen,
 
 /* ---- history */
 
-/* Two keepers may choose one number for their terms, so the key names a term. 0: its last
+/* Two leaders may choose one number for their terms, so the key names a term. 0: its last
  * version. */
 static const struct chosen_version *
 known_version(const struct chosen *chosen, const struct ledger_config *config, uint64_t version)
@@ -351,7 +351,7 @@ static void check_base(struct world *world, const struct chosen *chosen,
 
 /* A whole value is there: is it one that we know, or the next one of its term? */
 static bool complete_value(struct world *world, struct chosen *chosen,
-			   const struct chosen_value *next, const struct record_keeper *record)
+			   const struct chosen_value *next, const struct record_leader *record)
 {
 	const struct chosen_version *old = known_version(chosen, &next->config, next->version);
 	const struct chosen_version *last = known_version(chosen, &next->config, 0);
@@ -381,7 +381,7 @@ static bool complete_value(struct world *world, struct chosen *chosen,
 				      sizeof(entry));
 	chosen->history[chosen->n_history++] = entry;
 	if (!continues && next->config.term <= chosen->value.config.term)
-		return false; /* a keeper that has not heard of its successor */
+		return false; /* a leader that has not heard of its successor */
 	if (continues || chosen->n_history == 1) {
 		check_peers(world, chosen, next);
 		check_blocks(world, chosen, next);
@@ -397,10 +397,10 @@ void chosen_reread(struct chosen_log *log)
 	log->write = 0;
 }
 
-/* A value in several records counts with its last; one that was torn off is followed by another
+/* A value in several records counts with its last; one that was partial off is followed by another
  * write's. */
 bool chosen_durable(struct world *world, struct chosen *chosen, struct chosen_log *log,
-		    const struct record_keeper *record)
+		    const struct record_leader *record)
 {
 	struct chosen_value *parts = &log->parts;
 
@@ -420,7 +420,7 @@ bool chosen_durable(struct world *world, struct chosen *chosen, struct chosen_lo
 
 /* ---- views and feeds */
 
-/* By the key that the keeper's disk names, whatever the view's own config says. */
+/* By the key that the leader's disk names, whatever the view's own config says. */
 static bool is_signed(const struct chosen_version *version, const struct ledger *view)
 {
 	struct statement statement;
@@ -449,7 +449,7 @@ void chosen_check_view(struct world *world, const struct chosen *chosen, const s
 				who, view->version);
 	else if (!is_signed(version, view))
 		world_violation(world, "V13",
-				"%s shows version %" PRIu64 " without the keeper's signature", who,
+				"%s shows version %" PRIu64 " without the leader's signature", who,
 				view->version);
 }
 
@@ -502,29 +502,29 @@ static const struct ledger *feed_source(struct world *world, const struct chosen
 static void feed_from(struct world *world, const struct chosen *chosen, struct ledger *copy,
 		      const struct ledger *newest)
 {
-	struct ledger_intake intake;
+	struct ledger_receiver receiver;
 	struct arena arena;
 	struct feed feed;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	intake_init(&intake);
-	intake_restart(&intake, copy->version);
+	receiver_init(&receiver);
+	receiver_restart(&receiver, copy->version);
 	for (int turns = 0; copy->version < newest->version && turns < 10000; turns++) {
 		uint64_t times = world_chance(world, RNG_CHECK, 10) ? 2 : 1;
 		bool rough = turns < 200; /* a long transfer must end too */
 
-		if (copy->config.term < newest->config.term && !intake.full)
-			intake_restart(&intake, 0);
+		if (copy->config.term < newest->config.term && !receiver.full)
+			receiver_restart(&receiver, 0);
 		arena_reset(&arena);
 		ledger_feed_next(rough ? feed_source(world, chosen, copy, newest) : newest, 0,
-				 intake_wants(&intake, copy),
+				 receiver_wants(&receiver, copy),
 				 200 + world_choose(world, RNG_CHECK, 2000), &arena, &feed);
 		for (; times > 0; times--)
-			(void)intake_feed(&intake, copy, &feed);
+			(void)receiver_feed(&receiver, copy, &feed);
 		if (rough && world_chance(world, RNG_CHECK, 5))
-			intake_restart(&intake, copy->version);
+			receiver_restart(&receiver, copy->version);
 	}
-	intake_done(&intake);
+	receiver_done(&receiver);
 	arena_done(&arena);
 }
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Both tables of protocol.md 3.3, row by row. n1 is the keeper, n2 stands by, n3 gives the cause
+ * Both tables of protocol.md 3.3, row by row. n1 is the leader, n2 stands by, n3 gives the cause
  * for a command; n4 is a spare machine. Each row runs in a world of its own for each manner of
  * delivery, and must leave the same ledger. Then all commands that were ever sent come again,
- * before and after a restart of the keeper, and must change nothing.
+ * before and after a restart of the leader, and must change nothing.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include "base/vec.h"
 #include "checker.h"
 #include "core/private.h"
-#include "keeper_faults.h"
+#include "leader_faults.h"
 #include "script.h"
 
 enum manner { ONCE, TWICE, LATE, KILLED_WRITING, KILLED_STORED, MANNER_COUNT };
@@ -20,7 +20,7 @@ struct row {
 	const char *name;
 	void (*cause)(struct world *world);
 	const char *effect; /* as expect_effect() says it */
-	bool typed;         /* at the keeper: a repetition is typed again */
+	bool typed;         /* at the leader: a repetition is typed again */
 	bool shared;
 	void (*prepare)(struct world *world);
 	int64_t extra_ms;
@@ -109,9 +109,9 @@ static void ban_n3(struct world *world)
 
 static void move_ledger(struct world *world)
 {
-	struct keeper_request move = { .heir = "n2" };
+	struct leader_request move = { .successor = "n2" };
 
-	type_at_n1(world, (struct request){ .type = REQUEST_KEEPER, .keeper = &move });
+	type_at_n1(world, (struct request){ .type = REQUEST_LEADER, .leader = &move });
 }
 
 static void grow_range(struct world *world)
@@ -235,11 +235,11 @@ static const struct row command_rows[] = {
 	{ "ACQUIRE of one block", add_exact, "owned+1 " },
 	{ "RANGE", grow_range, "blocks+8 ", true },
 	{ "LIMIT", limit_blocks, "limit+3 " },
-	{ "RELEASE, THAW", del_pods, "owned-1 ", .prepare = add_pods, .extra_ms = 720000 },
-	{ "LEAVE, THAW", ask_leave, "attached-1 owned-1 " },
+	{ "RELEASE, EXPIRE", del_pods, "owned-1 ", .prepare = add_pods, .extra_ms = 720000 },
+	{ "LEAVE, EXPIRE", ask_leave, "attached-1 owned-1 " },
 	{ "RECLAIM", forget_n3, "attached-1 owned-1 cooling+1 ", true, .prepare = power_off_n3 },
 	{ "BAN", ban_n3, "attached-1 owned-1 cooling+1 banned+1 ", true, .prepare = power_off_n3 },
-	{ "KEEPER", move_ledger, "keeper+1 ", true },
+	{ "LEADER", move_ledger, "leader+1 ", true },
 	{ 0 },
 };
 
@@ -307,15 +307,15 @@ static void replay_commands(struct world *world, struct tap *tap)
 		if (tap->sent[i].command.op == COMMAND_ATTACH &&
 		    boot_eq(&tap->sent[i].command.attach.boot, &nth(world, 4)->boot_id))
 			from = nth(world, 4);
-		if (from && from != keeper_of(world))
-			liar_send(world, from, keeper_of(world), &tap->sent[i]);
-		pass(world, 1100); /* the keeper's rate */
+		if (from && from != leader_of(world))
+			liar_send(world, from, leader_of(world), &tap->sent[i]);
+		pass(world, 1100); /* the leader's rate */
 	}
 	if (stored(world)->value.version != version || tap->n_replies == n_replies)
 		world_violation(world, "story", "old commands act again, or none was judged");
 }
 
-static void watch_keeper(struct world *world, const struct row *row, struct tap *tap)
+static void watch_leader(struct world *world, const struct row *row, struct tap *tap)
 {
 	const struct chosen_value *value = &stored(world)->value;
 	uint64_t version = value->version;
@@ -326,8 +326,8 @@ static void watch_keeper(struct world *world, const struct row *row, struct tap 
 			row->cause(world);
 		if (kills && (tap->manner == KILLED_STORED
 				      ? value->version != version
-				      : keeper_is_writing(keeper_of(world)->core->node.keeper))) {
-			restart_agent(world, row->shared ? keeper_of(world) : nth(world, 1));
+				      : leader_is_writing(leader_of(world)->core->node.leader))) {
+			restart_agent(world, row->shared ? leader_of(world) : nth(world, 1));
 			kills = false;
 		}
 		for (size_t i = 0; i < value->n_peers; i++)
@@ -336,13 +336,13 @@ static void watch_keeper(struct world *world, const struct row *row, struct tap 
 		pass(world, 1);
 	}
 	if (kills && row->effect[0])
-		world_violation(world, "story", "the keeper was never killed");
+		world_violation(world, "story", "the leader was never killed");
 }
 
 /* ---- judging */
 
 static const char *const figure_names[] = { "sessions", "attached", "owned",  "cooling",
-					    "banned",   "keeper",   "blocks", "limit" };
+					    "banned",   "leader",   "blocks", "limit" };
 
 struct figures {
 	int64_t of[sizeof(figure_names) / sizeof(figure_names[0])];
@@ -358,7 +358,7 @@ static struct figures take_figures(struct world *world, const struct tap *tap)
 	return (struct figures){
 		{ tap->n_sessions, n_attached, chosen_count(stored(world), BLOCK_OWNED),
 		  chosen_count(stored(world), BLOCK_COOLING), (int64_t)value->config.n_banned,
-		  world->climate.shared ? 0 : keeper_of(world)->index, value->n_blocks,
+		  world->climate.shared ? 0 : leader_of(world)->index, value->n_blocks,
 		  value->config.max_blocks }
 	};
 }
@@ -396,11 +396,11 @@ static void play_command(struct world *world, const struct row *row, enum manner
 	before = take_figures(world, &tap);
 	tap.manner = manner;
 	row->cause(world);
-	watch_keeper(world, row, &tap);
+	watch_leader(world, row, &tap);
 	expect_effect(world, before, take_figures(world, &tap), row->effect);
 	tap.manner = ONCE;
 	replay_commands(world, &tap);
-	restart_agent(world, keeper_of(world));
+	restart_agent(world, leader_of(world));
 	pass(world, 25000);
 	replay_commands(world, &tap);
 	free(tap.sent);

@@ -105,8 +105,8 @@ void datagrams_send(struct world *world, struct node *node, const struct datagra
 		return;
 	pair = node->index * world->n_nodes + to->index;
 	decoded.came_by = wireguard_carries(world, node, to, datagram->leaves_by);
-	if (decoded.came_by == LANE_NONE || size > datagrams->largest[pair] ||
-	    size + (decoded.came_by == LANE_TUNNEL ? TUNNEL_HEADERS : WG_HEADERS) > to->mtu ||
+	if (decoded.came_by == TRANSPORT_NONE || size > datagrams->largest[pair] ||
+	    size + (decoded.came_by == TRANSPORT_TUNNEL ? TUNNEL_HEADERS : WG_HEADERS) > to->mtu ||
 	    world_chance(world, RNG_NET, datagrams->loss_percent))
 		return;
 	decoded.from_ip = datagram->from_ip;
@@ -144,13 +144,13 @@ const char *datagrams_verdict(struct node *node)
 	return report.n_faults ? report.faults[0].what : "";
 }
 
-/* A machine was replaced, and this node has no accusation of its old agent yet. */
+/* A machine was replaced, and this node has no suspicion of its old agent yet. */
 static bool trusts_a_dead_member(const struct world *world, const struct node *node)
 {
 	const struct members *members = &node->core->member.members;
 
 	for (size_t i = 0; i < members->n; i++) {
-		bool known = members->slots[i]->accusation;
+		bool known = members->slots[i]->suspicion;
 
 		for (uint32_t j = 0; j < world->n_nodes; j++)
 			known |= uid_eq(&world->nodes[j].uid, &members->slots[i]->uid);
@@ -160,7 +160,7 @@ static bool trusts_a_dead_member(const struct world *world, const struct node *n
 	return false;
 }
 
-/* A dead member's faults end with its accusation, and detectors are mute after a storm. */
+/* A dead member's faults end with its suspicion, and detectors are mute after a storm. */
 void datagrams_expect_no_fault(struct world *world, int64_t within_ms)
 {
 	for (uint32_t i = 0; world->climate.probes && i < world->n_nodes && !world->failed;) {

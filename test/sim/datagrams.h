@@ -9,7 +9,7 @@
 
 enum {
 	DATAGRAMS_ALL = UINT16_MAX,
-	DATAGRAMS_NOTICED_MS = 30000, /* a fault or its cure, on every node */
+	DATAGRAMS_NOTICED_MS = 30000, /* a fault or its hint, on every node */
 };
 
 struct datagrams {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Nodes of Kubernetes that are reinstalled or deleted (protocol.md 3.3, 3.5). n1 is the keeper. */
+/* Nodes of Kubernetes that are reinstalled or deleted (protocol.md 3.3, 3.5). n1 is the leader. */
 #include "api.h"
 #include "checker.h"
 #include "inspect.h"
@@ -91,7 +91,7 @@ static void tell_all_reinstalled(struct world *world)
 	       "an old block serves without cooling");
 }
 
-/* Above eight members the last one has no helper, and its detector accuses nobody. */
+/* Above eight members the last one has no helper, and its detector suspects nobody. */
 static void tell_scaled_down(struct world *world)
 {
 	const struct chosen *chosen = checker_chosen(world->checker);
@@ -102,7 +102,7 @@ static void tell_scaled_down(struct world *world)
 		world->api->nodes[n - 1].deleted = true;
 	}
 	pass(world, 10 * MINUTE_MS);
-	expect(world, chosen_count(chosen, BLOCK_COOLING) == 0, "reclaimed without an accusation");
+	expect(world, chosen_count(chosen, BLOCK_COOLING) == 0, "reclaimed without a suspicion");
 	pass(world, 2 * MINUTE_MS);
 	expect(world, chosen_count(chosen, BLOCK_COOLING) == 1, "not one node is reclaimed");
 	expect_no_leak(world);
@@ -176,7 +176,7 @@ const struct story deletions[] = {
 	{ "token-all-reinstalled", "old names at new addresses", 3, tell_all_reinstalled },
 	{ "nodes-deleted", "the last node frees all blocks, slowly", 9, tell_scaled_down },
 	{ "node-deleted-alive", "reclaimed only when silent; it returns", 3, tell_deleted_alive },
-	{ "node-name-used-again", "the keeper's list is late", 3, tell_late_list },
+	{ "node-name-used-again", "the leader's list is late", 3, tell_late_list },
 	{ "node-deleted-with-ledger", "the others have only old backups", 3, tell_old_backups },
 	{ 0 },
 };

@@ -50,7 +50,7 @@ void disk_done(struct disk *disk)
 static const char *file_name(enum store_file file)
 {
 	static const char *const names[STORE_FILE_COUNT] = {
-		[STORE_NODE] = "node.log",        [STORE_KEEPER] = "keeper.log",
+		[STORE_NODE] = "node.log",        [STORE_LEADER] = "leader.log",
 		[STORE_PODS] = "/run's pods.log", [STORE_POLICY] = "policy.log",
 		[STORE_WG] = "/run's wg.log",
 	};
@@ -61,7 +61,7 @@ static const char *file_name(enum store_file file)
 static const char *store_trouble(enum store_file file, int error)
 {
 	if (error == EIO)
-		return file == STORE_KEEPER ? "keeper.log cannot be synced"
+		return file == STORE_LEADER ? "leader.log cannot be synced"
 					    : "a log on disk cannot be synced";
 	return store_is_in_run(file) ? "no space for pods.log in /run" : "no space on disk";
 }

@@ -3,8 +3,8 @@
 /*
  * One host's files: three logs on disk and one in /run, as bytes that really go through
  * wire/disk/records. A store takes its stages over time (written, synced, told), one at a time per
- * file; kill -9 stops between any two of them, a host's crash takes back what was not synced, torn
- * anywhere.
+ * file; kill -9 stops between any two of them, a host's crash takes back what was not synced,
+ * partial anywhere.
  */
 #include "core/api/action.h"
 #include "core/ledger/ledger.h"
@@ -60,9 +60,9 @@ void disk_run_lost(struct node *node);
 /* Copy all that is synced on one disk to the other, except /run. */
 void disk_copy(struct disk *to, const struct disk *from);
 void disk_copy_file(struct disk *to, const struct disk *from, enum store_file at);
-/* Read the logs as a starting agent does: cut torn tails like io/os/wal, and sync what it is going
- * to believe. Calls back for each record in order; returns a mask of files that are unusable (and
- * are now empty). */
+/* Read the logs as a starting agent does: cut partial tails like io/os/wal, and sync what it is
+ * going to believe. Calls back for each record in order; returns a mask of files that are unusable
+ * (and are now empty). */
 typedef void disk_record_fn(struct world *world, struct node *node, enum store_file file,
 			    const struct record *record);
 uint32_t disk_read_all(struct world *world, struct node *node, disk_record_fn *each);

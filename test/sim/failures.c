@@ -10,7 +10,7 @@
 
 enum { LIAR = 4, VICTIM = 3, POLL_MS = 250 };
 
-/* Until agents may accuse. */
+/* Until agents may suspect. */
 static void start_and_age(struct world *world)
 {
 	world->same_peers = true;
@@ -41,11 +41,11 @@ static void expect_down_by(struct world *world, uint32_t target, int64_t at_ms)
 		  at_ms - world->now_ms);
 }
 
-static void pass_unaccused(struct world *world, int ms)
+static void pass_unsuspected(struct world *world, int ms)
 {
 	for (; ms > 0; ms -= POLL_MS) {
 		pass(world, POLL_MS);
-		expect_no_accusation(world, 0);
+		expect_no_suspicion(world, 0);
 	}
 }
 
@@ -80,10 +80,10 @@ static void tell_crash(struct world *world)
 	start_and_age(world);
 	ip = dead->kernel.node_ip;
 	node_crash(world, dead, false);
-	/* 35 s at 10,000 nodes, where an accusation stands longer. */
+	/* 35 s at 10,000 nodes, where a suspicion stands longer. */
 	expect_down_by(world, world->n_nodes,
 		       world->now_ms + 35000 -
-			       (world->n_nodes > 100 ? 1 : 2) * ACCUSATIONS_DIGIT_MS);
+			       (world->n_nodes > 100 ? 1 : 2) * SUSPICIONS_DIGIT_MS);
 	pass(world, 4000);
 	for (uint32_t n = 1; n < world->n_nodes; n++)
 		if (!kernel_leads_to(&nth(world, n)->kernel, ip, dead->ip))
@@ -91,16 +91,16 @@ static void tell_crash(struct world *world)
 					n);
 	node_boot(world, dead);
 	node_start(world, dead);
-	expect_no_accusation(world, 15000);
+	expect_no_suspicion(world, 15000);
 }
 
 static void tell_stop(struct world *world)
 {
 	start_and_age(world);
 	node_stop(world, nth(world, VICTIM));
-	pass_unaccused(world, 1500);
+	pass_unsuspected(world, 1500);
 	start(world, VICTIM);
-	pass_unaccused(world, 15000);
+	pass_unsuspected(world, 15000);
 	node_stop(world, nth(world, VICTIM));
 	expect_down_by(world, VICTIM, world->now_ms + 11000);
 }
@@ -131,7 +131,7 @@ static void tell_path_fault(struct world *world)
 	start_and_age(world);
 	before = all_versions(world);
 	cut_both_ways(world, 2, 3);
-	pass_unaccused(world, 180000);
+	pass_unsuspected(world, 180000);
 	expect_between(world, "withdrawals", all_versions(world) - before, 0, 0);
 }
 
@@ -149,7 +149,7 @@ static void tell_halves(struct world *world)
 		expect_between(world, "nodes show a cut node as not down",
 			       count_others(world, n, LIVENESS_DOWN), 6, 6);
 	net_mend_all(world);
-	expect_no_accusation(world, 15000);
+	expect_no_suspicion(world, 15000);
 }
 
 /* With a back-off of up to 60 s the two would miss the 15 s of L1 and L4. */
@@ -160,35 +160,35 @@ static void tell_long_cuts(struct world *world)
 		cut_both_ways(world, 1, 2);
 		pass(world, 300000);
 		net_mend_all(world);
-		expect_no_accusation(world, 15000);
+		expect_no_suspicion(world, 15000);
 	}
 }
 
 /* ---- liars */
 
 /* Of the record that the liar holds, to all its neighbours. */
-static void accuse(struct world *world, uint32_t target)
+static void suspect(struct world *world, uint32_t target)
 {
-	liar_accuse(world, nth(world, LIAR), nth(world, target));
+	liar_suspect(world, nth(world, LIAR), nth(world, target));
 }
 
-static void tell_false_accusations(struct world *world)
+static void tell_false_suspicions(struct world *world)
 {
 	uint64_t before;
 
 	start_and_age(world);
 	before = own_version(world, VICTIM);
 	for (int i = 0; i < 20; i++) {
-		accuse(world, VICTIM);
+		suspect(world, VICTIM);
 		pass(world, 1000);
-		expect_no_accusation(world, 0);
+		expect_no_suspicion(world, 0);
 	}
 	expect_between(world, "withdrawals", own_version(world, VICTIM) - before, 20, 20);
 	expect_agreement(world);
 }
 
 /* Each of the liar's own neighbours answers once a second; beyond them its rate holds. */
-static void tell_accusation_flood(struct world *world)
+static void tell_suspicion_flood(struct world *world)
 {
 	struct message nothing = { .type = MESSAGE_DELTA };
 	uint64_t before, neighbours;
@@ -198,30 +198,30 @@ static void tell_accusation_flood(struct world *world)
 	neighbours = liar_send(world, nth(world, LIAR), NULL, &nothing);
 	for (int i = 0; i < 40; i++) {
 		for (uint32_t n = 1; n <= world->n_nodes; n++)
-			accuse(world, n);
+			suspect(world, n);
 		pass(world, 500);
 	}
 	expect_between(world, "withdrawals", all_versions(world) - before, 20,
-		       (neighbours + 3) * (20 + ACCUSATIONS_BURST + 1));
-	expect_no_accusation(world, 30000);
+		       (neighbours + 3) * (20 + SUSPICIONS_BURST + 1));
+	expect_no_suspicion(world, 30000);
 	expect_agreement(world);
 }
 
-/* In the first minute no honest node accuses. n2 hears of the accusation late. */
-static void tell_accuser_leaves(struct world *world)
+/* In the first minute no honest node suspects. n2 hears of the suspicion late. */
+static void tell_reporter_leaves(struct world *world)
 {
 	start_all(world);
 	node_kill(world, nth(world, VICTIM), "killed with -9");
 	node_kill(world, nth(world, 2), "killed with -9");
-	accuse(world, VICTIM);
+	suspect(world, VICTIM);
 	pass(world, 1000);
 	start(world, 2);
 	expect_down_by(world, VICTIM, world->now_ms + 20000);
 	work_ask(world, nth(world, LIAR), REQUEST_LEAVE);
 	pass(world, 2000);
-	accuse(world, VICTIM);
+	suspect(world, VICTIM);
 	pass(world, 1000);
-	expect_between(world, "nodes believe an accuser that has left",
+	expect_between(world, "nodes believe a reporter that has left",
 		       count_others(world, VICTIM, LIVENESS_ALIVE), 0, 0);
 	expect_down_by(world, VICTIM, 100000);
 }
@@ -243,7 +243,7 @@ static void tell_question_flood(struct world *world)
 	/* The predecessor dials too, at most every 5 s. */
 	expect_between(world, "dials in 30 s", world->counters.dials - before, 3 * helpers,
 		       3 * helpers + 7);
-	expect_no_accusation(world, 0);
+	expect_no_suspicion(world, 0);
 }
 
 const struct story failures[] = {
@@ -252,14 +252,15 @@ const struct story failures[] = {
 	{ "a-crash-among-200", "the same for 200 nodes", 200, tell_crash },
 	{ "a-clean-stop", "a restart shows nowhere, a stop everywhere", 3, tell_stop },
 	{ "a-dead-rack", "three survivors find all the dead", 30, tell_dead_rack },
-	{ "a-path-fault", "two nodes that only miss each other accuse nobody", 4, tell_path_fault },
+	{ "a-path-fault", "two nodes that only miss each other suspect nobody", 4,
+	  tell_path_fault },
 	{ "two-halves", "each shows the other as down, until the cut heals", 15, tell_halves },
 	{ "long-cuts", "two nodes meet again within 15 s each time", 2, tell_long_cuts },
-	{ "false-accusations", "accuse, withdraw, accuse: all agree each time", 12,
-	  tell_false_accusations },
-	{ "a-flood-of-accusations", "it costs the cluster a bounded number of records", 30,
-	  tell_accusation_flood },
-	{ "an-accuser-leaves", "its accusation ends everywhere", 4, tell_accuser_leaves },
+	{ "false-suspicions", "suspect, withdraw, suspect: all agree each time", 12,
+	  tell_false_suspicions },
+	{ "a-flood-of-suspicions", "it costs the cluster a bounded number of records", 30,
+	  tell_suspicion_flood },
+	{ "an-reporter-leaves", "its suspicion ends everywhere", 4, tell_reporter_leaves },
 	{ "a-flood-of-questions", "each helper dials the target once in 10 s", 6,
 	  tell_question_flood },
 	{ 0 },

@@ -3,12 +3,12 @@
 
 #include "checker.h"
 #include "core/private.h"
-#include "keeper_faults.h"
+#include "leader_faults.h"
 #include "network.h"
 #include "script.h"
 
 enum {
-	IDENTITIES_MAX = 3, /* the keeper limits the new names of one address */
+	IDENTITIES_MAX = 3, /* the leader limits the new names of one address */
 	PATIENCE_S = 75,    /* of the operator */
 	SETTLE_S = 180,
 };
@@ -40,7 +40,7 @@ void fate_jump_clock(struct world *world, struct node *node, const struct step *
 			step->value % 2 ? (int64_t)step->value : -(int64_t)step->value);
 }
 
-/* One bit of the last record, which was synced. The next process reads it as a torn tail. */
+/* One bit of the last record, which was synced. The next process reads it as a partial tail. */
 void fate_rot_log(struct world *world, struct node *node, const struct step *step)
 {
 	struct disk_file *file = &node->disk.file[STORE_NODE];
@@ -92,9 +92,9 @@ void fate_install_anew(struct world *world, struct node *node, const struct step
 
 static void forget_node(struct world *world, const struct node *node)
 {
-	const struct node *keeper = keeper_of(world);
+	const struct node *leader = leader_of(world);
 
-	if (keeper->core && keeper->frozen_until_ms <= world->now_ms)
+	if (leader->core && leader->frozen_until_ms <= world->now_ms)
 		forget(world, node->index + 1);
 }
 

@@ -8,11 +8,11 @@
 
 static bool agrees(const struct world *world, const struct node *node)
 {
-	const struct core *core = node->core, *keeper = world->nodes[0].core;
+	const struct core *core = node->core, *leader = world->nodes[0].core;
 
-	return core_ready(core) && core->node.view.version == keeper->node.view.version &&
-	       core->member.members.digest == keeper->member.members.digest &&
-	       sheets_digest(&core->policy) == sheets_digest(&keeper->policy) &&
+	return core_ready(core) && core->node.view.version == leader->node.view.version &&
+	       core->member.members.digest == leader->member.members.digest &&
+	       slices_digest(&core->policy) == slices_digest(&leader->policy) &&
 	       core->member.members.n == core->node.view.n_attached;
 }
 
@@ -23,7 +23,7 @@ static bool shows_last_down(const struct world *world, const struct node *node)
 		members_by_uid(&core->member.members, &world->nodes[world->n_nodes - 1].uid);
 
 	return member &&
-	       accusations_liveness(&core->member, member, node_now(world, node)) == LIVENESS_DOWN;
+	       suspicions_liveness(&core->member, member, node_now(world, node)) == LIVENESS_DOWN;
 }
 
 static double seconds_until_all(struct world *world,

@@ -426,7 +426,7 @@ void kernel_process_died(struct world *world, struct node *node)
 		    !world_chance(world, RNG_KERNEL, 30))
 			continue;
 		end = end_add(kernel, &op->wire);
-		end->torn = true;
+		end->unreachable = true;
 		end->seen.container_id[0] = end->seen.ifname[0] = '\0';
 		end->seen.ip = 0;
 	}

@@ -12,7 +12,7 @@
 
 struct kernel_end {
 	struct host_end seen; /* as a dump shows it */
-	bool torn;            /* made, but its alias was not set any more */
+	bool unreachable;     /* made, but its alias was not set any more */
 	bool isolated;
 };
 

@@ -37,7 +37,7 @@ static void reboot(struct world *world, uint32_t n)
 }
 
 /* A far newer version in which the liar owns block 0, signed with the liar's key. */
-static void forge(struct world *world, uint32_t n, bool as_keeper, struct forgery *ret)
+static void forge(struct world *world, uint32_t n, bool as_leader, struct forgery *ret)
 {
 	struct sign_key key = identity_sign_key(&nth(world, n)->identity);
 	struct ledger_config config = view_of(world, n)->config;
@@ -48,7 +48,7 @@ static void forge(struct world *world, uint32_t n, bool as_keeper, struct forger
 	ledger_copy(&ret->ledger, view_of(world, n));
 	row.changed = ret->ledger.version += 500000;
 	ledger_put_block(&ret->ledger, 0, &row);
-	if (as_keeper)
+	if (as_leader)
 		config.term_pk = key.pk;
 	ledger_put_config(&ret->ledger, &config);
 	ledger_rehash(&ret->ledger);
@@ -76,7 +76,7 @@ uint32_t liar_send_ledger(struct world *world, struct node *liar, const struct n
 static void forge_term(struct world *world, uint32_t n, struct forgery *ret)
 {
 	struct sign_key key = sign_key_from_seed(nth(world, n)->identity.public_key);
-	struct command command = { .uid = nth(world, n)->uid, .op = COMMAND_KEEPER };
+	struct command command = { .uid = nth(world, n)->uid, .op = COMMAND_LEADER };
 	const struct ledger_config *config = &view_of(world, n)->config;
 	struct reply reply;
 
@@ -117,7 +117,7 @@ uint32_t liar_spread_term(struct world *world, struct node *liar, const struct n
 	return n;
 }
 
-/* Also while the keeper reboots, and to a node without a view. */
+/* Also while the leader reboots, and to a node without a view. */
 static void tell_invented_term(struct world *world)
 {
 	start_all(world);
@@ -130,7 +130,7 @@ static void tell_invented_term(struct world *world)
 		pass(world, 5000);
 	}
 	expect(world, view_of(world, 1)->config.term <= 5,
-	       "the liar drives the keeper from term to term");
+	       "the liar drives the leader from term to term");
 	reboot(world, 2);
 	expect_joined(world, 2);
 }
@@ -145,7 +145,7 @@ static void tell_forged_version(struct world *world)
 	expect_joined(world, 4);
 }
 
-static bool pose_as_keeper(struct world *world, struct node *liar, const struct node *to,
+static bool pose_as_leader(struct world *world, struct node *liar, const struct node *to,
 			   struct message *message, void *context)
 {
 	struct forgery *forgery = context;
@@ -168,7 +168,7 @@ static void greet_first(struct world *world)
 	struct forgery forgery;
 
 	forge(world, 3, true, &forgery);
-	liar_rewrite(nth(world, 3), pose_as_keeper, &forgery);
+	liar_rewrite(nth(world, 3), pose_as_leader, &forgery);
 	nth(world, 1)->frozen_until_ms = nth(world, 2)->frozen_until_ms = world->now_ms + 1000;
 	start(world, 4);
 	pass(world, 900);
@@ -297,8 +297,8 @@ static void tell_invented_names(struct world *world)
 }
 
 const struct story ledger_liars[] = {
-	{ "a-forged-ledger", "no node shows it, and the keeper goes on", 4, tell_forged_version },
-	{ "an-invented-term", "no node follows it, and the keeper goes on", 4, tell_invented_term },
+	{ "a-forged-ledger", "no node shows it, and the leader goes on", 4, tell_forged_version },
+	{ "an-invented-term", "no node follows it, and the leader goes on", 4, tell_invented_term },
 	{ "a-liar-greets-a-newcomer", "its other sources decide", 4, tell_newcomer_greeted },
 	{ "a-liar-greets-after-a-reboot", "the key in node.log decides", 4, tell_member_greeted },
 	{ "a-relay-that-drops-rows", "its neighbour waits for an honest one", 4, tell_spoilt_rows },

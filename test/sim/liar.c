@@ -64,11 +64,11 @@ uint32_t liar_send_record(struct world *world, struct node *liar, const struct n
 	return n;
 }
 
-void liar_accuse(struct world *world, struct node *liar, const struct node *target)
+void liar_suspect(struct world *world, struct node *liar, const struct node *target)
 {
 	const struct member *record = core_inspect_record(liar->core, &target->uid);
 	struct sign_key key = identity_sign_key(&liar->identity);
-	struct accusation accusation = { .accuser = liar->uid, .key = key.pk };
+	struct suspicion suspicion = { .reporter = liar->uid, .key = key.pk };
 	struct member_update update;
 	struct statement statement;
 	uint8_t room[MEMBER_BODY_MAX];
@@ -77,9 +77,9 @@ void liar_accuse(struct world *world, struct node *liar, const struct node *targ
 		return;
 	members_update_of(record, &update);
 	update.raw = members_raw(core_inspect_members(liar->core), record, room);
-	update.accusation = &accusation;
-	accusations_statement(&update, &core_inspect_view(liar->core)->config.cluster, &statement);
-	accusation.signature = sign_statement(&key, &statement);
+	update.suspicion = &suspicion;
+	suspicions_statement(&update, &core_inspect_view(liar->core)->config.cluster, &statement);
+	suspicion.signature = sign_statement(&key, &statement);
 	liar_send(world, liar, NULL,
 		  &(struct message){ .type = MESSAGE_DELTA, .delta = { 1, &update } });
 }

@@ -19,7 +19,7 @@ struct liar {
 	liar_rewrite_fn *rewrite;
 	void *context;       /* the story's */
 	bool was_lied_to;    /* with a forgery, so this node may shun another (faults.c) */
-	bool was_shown_term; /* an invented one, whose inventor must not become the heir */
+	bool was_shown_term; /* an invented one, whose inventor must not become the successor */
 };
 
 /* From now on, also after a restart. NULL ends the rewriting. */
@@ -40,4 +40,4 @@ uint32_t liar_send_term(struct world *world, struct node *liar, const struct nod
 /* The same from all neighbours of `to`. The checker goes on judging their cores. */
 uint32_t liar_spread_term(struct world *world, struct node *liar, const struct node *to);
 /* To all neighbours, if the liar holds a record of the target. */
-void liar_accuse(struct world *world, struct node *liar, const struct node *target);
+void liar_suspect(struct world *world, struct node *liar, const struct node *target);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ATTACH table of protocol.md 3.3, a story for each row. n1 is the keeper and n3 has a pod.
+ * The ATTACH table of protocol.md 3.3, a story for each row. n1 is the leader and n3 has a pod.
  * Then an agent asks for the name of n3: on the same machine, or on its copy n4.
  */
 #include "checker.h"
@@ -8,7 +8,7 @@
 #include "network.h"
 #include "script.h"
 
-/* Of n3. From RUNS on the copy asks. HIDDEN: from the keeper, but not from n2. */
+/* Of n3. From RUNS on the copy asks. HIDDEN: from the leader, but not from n2. */
 enum destiny { REBOOTS, RESTARTS, LOSES_RUN, RUNS, HIDDEN, SILENT };
 enum change { MOVED = 1, NAT = 2, NEW_UID = 4, NEW_MACHINE = 8, NEW_NAME = 16 };
 enum result { DENIED, KEEPS_BLOCK, FRESH_BLOCK };
@@ -227,12 +227,12 @@ static void tell_copy_of_hidden_waits(struct world *world)
 	outwait_original(world, HIDDEN);
 }
 
-static void tell_keeper_alone_with_copy(struct world *world)
+static void tell_leader_alone_with_copy(struct world *world)
 {
 	(void)start_three(world);
-	for (uint32_t keeper_or_copy = 0; keeper_or_copy <= 3; keeper_or_copy += 3) {
-		net_cut(world, keeper_or_copy, 1, true);
-		net_cut(world, 1, keeper_or_copy, true);
+	for (uint32_t leader_or_copy = 0; leader_or_copy <= 3; leader_or_copy += 3) {
+		net_cut(world, leader_or_copy, 1, true);
+		net_cut(world, 1, leader_or_copy, true);
 	}
 	start_changed(world, strike_n3(world, HIDDEN), 0);
 	expect_copy_refused(world);
@@ -241,7 +241,7 @@ static void tell_keeper_alone_with_copy(struct world *world)
 	expect_copy_refused(world);
 }
 
-/* The keeper gets the address of n2, which all have in --peer. */
+/* The leader gets the address of n2, which all have in --peer. */
 static void tell_all_move(struct world *world)
 {
 	(void)start_three(world);
@@ -328,7 +328,7 @@ const struct story lives[] = {
 	  another_machine_at_its_address },
 	{ "one-image-elsewhere", "away: a proof is not enough", 4, one_image_elsewhere },
 	{ "one-image-twice", "alive: the running agent wins", 4, one_image_twice },
-	{ "a-copy-of-a-hidden-node", "alive: it answers the accusation", 4,
+	{ "a-copy-of-a-hidden-node", "alive: it answers the suspicion", 4,
 	  a_copy_of_a_hidden_node },
 	{ "a-copy-of-a-silent-node", "away: pods may live in the old block", 4,
 	  a_copy_of_a_silent_node },
@@ -343,10 +343,10 @@ const struct story lives[] = {
 	  tell_image_at_its_address },
 	{ "a-copy-outwaits-its-original", "refused once, it gains nothing by silence", 4,
 	  tell_copy_waits },
-	{ "a-copy-outwaits-a-hidden-node", "the same, after an answered accusation", 4,
+	{ "a-copy-outwaits-a-hidden-node", "the same, after an answered suspicion", 4,
 	  tell_copy_of_hidden_waits },
-	{ "the-keeper-alone-with-a-copy", "a cut-off keeper counts no silence", 4,
-	  tell_keeper_alone_with_copy },
+	{ "the-leader-alone-with-a-copy", "a cut-off leader counts no silence", 4,
+	  tell_leader_alone_with_copy },
 	{ "all-reboot-elsewhere", "each is the third member for the other", 3, tell_all_move },
 	{ "all-lose-their-disks", "the same with new uids", 3, tell_all_lose_disks },
 	{ "a-copy-has-the-old-block", "the original does not hold it", 4, tell_copy_has_old_block },

@@ -40,12 +40,13 @@ static void limit_pair(struct world *world, uint32_t from, uint32_t to, uint16_t
 	datagrams_limit(world, from - 1, to - 1, largest);
 }
 
-static void limit_node(struct world *world, uint32_t n, enum torn directions, uint16_t largest)
+static void limit_node(struct world *world, uint32_t n, enum unreachable directions,
+		       uint16_t largest)
 {
 	for (uint32_t other = 1; other <= world->n_nodes; other++) {
-		if (directions & TORN_IN)
+		if (directions & UNREACHABLE_IN)
 			limit_pair(world, other, n, largest);
-		if (directions & TORN_OUT)
+		if (directions & UNREACHABLE_OUT)
 			limit_pair(world, n, other, largest);
 	}
 }
@@ -81,7 +82,7 @@ static void pass_faultless(struct world *world, int64_t ms)
 	}
 }
 
-static void expect_cure(struct world *world)
+static void expect_hint(struct world *world)
 {
 	datagrams_mend_all(world);
 	expect_verdict(world, "");
@@ -99,42 +100,44 @@ static uint64_t count_records(struct world *world)
 
 /* ---- faults */
 
-static void tell_torn_node(struct world *world)
+static void tell_unreachable_node(struct world *world)
 {
 	static const char *const sentences[] = {
-		[TORN_IN] = "n3 does not hear the others",
-		[TORN_OUT] = "n3 is not heard by the others",
-		[TORN_BOTH] = "n3 and the others do not hear each other",
+		[UNREACHABLE_IN] = "n3 does not hear the others",
+		[UNREACHABLE_OUT] = "n3 is not heard by the others",
+		[UNREACHABLE_BOTH] = "n3 and the others do not hear each other",
 	};
 
 	start_probing(world);
-	for (enum torn torn = TORN_IN; torn <= TORN_BOTH; torn++) {
+	for (enum unreachable unreachable = UNREACHABLE_IN; unreachable <= UNREACHABLE_BOTH;
+	     unreachable++) {
 		uint64_t records;
 
-		limit_node(world, VICTIM, torn, 0);
-		expect_verdict(world, sentences[torn]);
+		limit_node(world, VICTIM, unreachable, 0);
+		expect_verdict(world, sentences[unreachable]);
 		pass(world, 20000);
 		records = count_records(world);
 		pass(world, 70000);
-		expect(world, says(nth(world, 1), sentences[torn]), "the fault is forgotten");
+		expect(world, says(nth(world, 1), sentences[unreachable]),
+		       "the fault is forgotten");
 		expect(world, count_records(world) == records, "a lasting fault makes new records");
-		expect_cure(world);
+		expect_hint(world);
 	}
 }
 
-static void tell_torn_ends(struct world *world)
+static void tell_unreachable_ends(struct world *world)
 {
 	start_probing(world);
-	limit_node(world, 1, TORN_OUT, 0);
-	limit_node(world, 2, TORN_OUT, 0);
+	limit_node(world, 1, UNREACHABLE_OUT, 0);
+	limit_node(world, 2, UNREACHABLE_OUT, 0);
 	expect_verdict(world, "n* is not heard by the others");
-	expect_cure(world);
-	limit_node(world, 1, TORN_IN, 0);
-	limit_node(world, 2, TORN_IN, 0);
+	expect_hint(world);
+	limit_node(world, 1, UNREACHABLE_IN, 0);
+	limit_node(world, 2, UNREACHABLE_IN, 0);
 	expect_verdict(world, "n* does not hear the others");
-	limit_node(world, 3, TORN_IN, 0);
+	limit_node(world, 3, UNREACHABLE_IN, 0);
 	expect_verdict(world, "no node hears another");
-	expect_cure(world);
+	expect_hint(world);
 }
 
 static uint32_t unlinked_peer(struct world *world, uint32_t n)
@@ -146,7 +149,7 @@ static uint32_t unlinked_peer(struct world *world, uint32_t n)
 	return peer;
 }
 
-static void tell_torn_pair(struct world *world)
+static void tell_unreachable_pair(struct world *world)
 {
 	uint32_t last = world->n_nodes, peer;
 	char sentence[64];
@@ -158,14 +161,14 @@ static void tell_torn_pair(struct world *world)
 	expect_verdict(world, sentence);
 	pass(world, 15000);
 	expect(world,
-	       path_of(world, last, peer)->torn == TORN_OUT &&
-		       path_of(world, peer, last)->torn == TORN_IN,
+	       path_of(world, last, peer)->unreachable == UNREACHABLE_OUT &&
+		       path_of(world, peer, last)->unreachable == UNREACHABLE_IN,
 	       "the two ends do not know the direction");
-	expect_cure(world);
+	expect_hint(world);
 	limit_pair(world, last, peer, 0);
 	limit_pair(world, peer, last, 0);
 	expect_verdict(world, "n* neither hears nor is heard by n*");
-	expect_cure(world);
+	expect_hint(world);
 }
 
 static void expect_mtu(struct world *world, uint32_t from, uint32_t to, uint16_t mtu)
@@ -181,7 +184,7 @@ static void tell_small(struct world *world)
 
 	start_probing(world);
 	for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
-		limit_node(world, VICTIM, TORN_IN, sizes[i]);
+		limit_node(world, VICTIM, UNREACHABLE_IN, sizes[i]);
 		snprintf(sentence, sizeof(sentence),
 			 "packets above %u bytes from * do not reach n3", sizes[i]);
 		expect_verdict(world, sentence);
@@ -189,22 +192,22 @@ static void tell_small(struct world *world)
 		expect_mtu(world, 1, VICTIM, sizes[i] > PATH_MTU_MIN ? sizes[i] : PATH_MTU_MIN);
 		expect_mtu(world, VICTIM, 1, 0);
 	}
-	expect_cure(world);
+	expect_hint(world);
 	expect_mtu(world, 1, VICTIM, 0);
-	limit_node(world, VICTIM, TORN_OUT, 1300);
+	limit_node(world, VICTIM, UNREACHABLE_OUT, 1300);
 	expect_verdict(world, "packets above 1300 bytes from n3 do not reach n?, n? and n?");
 	node_kill(world, nth(world, 1), "killed");
 	pass(world, 30000);
 	expect_mtu(world, VICTIM, 1, 1300);
-	expect_cure(world);
+	expect_hint(world);
 }
 
 static void tell_small_to_many(struct world *world)
 {
 	start_probing(world);
-	limit_node(world, VICTIM, TORN_OUT, 1300);
+	limit_node(world, VICTIM, UNREACHABLE_OUT, 1300);
 	expect_verdict(world, "packets above 1300 bytes from n3 do not reach n?, n? and 2 others");
-	expect_cure(world);
+	expect_hint(world);
 }
 
 /* The last record of a dead node names a fault for ever. */
@@ -212,7 +215,7 @@ static void tell_dead_witness(struct world *world)
 {
 	start_probing(world);
 	pass(world, DETECTOR_MUTE_MS);
-	limit_node(world, VICTIM, TORN_IN, 0);
+	limit_node(world, VICTIM, UNREACHABLE_IN, 0);
 	expect_verdict(world, "n3 does not hear the others");
 	pass(world, 15000);
 	node_crash(world, nth(world, VICTIM), false);
@@ -222,7 +225,7 @@ static void tell_dead_witness(struct world *world)
 	for (int i = 0; i < 70000 / POLL_MS; i++) {
 		pass(world, POLL_MS);
 		expect(world, path_of(world, 1, VICTIM)->trial.state == TRIAL_NONE,
-		       "an accused node is dialled for a trial");
+		       "a suspected node is dialled for a trial");
 	}
 }
 
@@ -237,7 +240,7 @@ static void tell_sample(struct world *world)
 	expect(world, world->datagrams->n_sent - sent <= 2 * PATHS_SAMPLE * world->n_nodes,
 	       "more than a sample is probed");
 	records = count_records(world);
-	limit_node(world, VICTIM, TORN_IN, 0);
+	limit_node(world, VICTIM, UNREACHABLE_IN, 0);
 	expect_verdict(world, "n3 does not hear the others");
 	pass(world, 10000);
 	dials = world->counters.dials;
@@ -257,10 +260,11 @@ static void tell_sample(struct world *world)
 					  &nth(world, n)->uid)
 					->due = node_now(world, nth(world, VICTIM));
 		pass(world, 500);
-		expect(world, !nth(world, VICTIM)->core->route.paths.torn_from_all,
-		       "two torn paths make a node accuse itself");
+		expect(world, !nth(world, VICTIM)->core->route.paths.unreachable_from_all,
+		       "two unreachable paths make a node blame itself");
 	}
-	expect(world, state_of(world, VICTIM, 1) == PATH_TORN, "a fault has left the sample");
+	expect(world, state_of(world, VICTIM, 1) == PATH_UNREACHABLE,
+	       "a fault has left the sample");
 }
 
 static void report_kernel(struct world *world, uint32_t n, const char *firewall)
@@ -319,7 +323,7 @@ static void tell_away(struct world *world)
 /* n1 does not hear n2. Returns what n1's first trial makes of it. */
 static uint8_t try_path(struct world *world, uint32_t stalled)
 {
-	uint8_t torn;
+	uint8_t unreachable;
 
 	limit_pair(world, 2, 1, 0);
 	for (int ms = 0; ms < 20000 && path_of(world, 1, 2)->trial.state != TRIAL_ASKED; ms += 10)
@@ -328,10 +332,10 @@ static uint8_t try_path(struct world *world, uint32_t stalled)
 	if (stalled)
 		freeze(world, stalled, 1700);
 	pass(world, 6000);
-	torn = path_of(world, 1, 2)->torn;
+	unreachable = path_of(world, 1, 2)->unreachable;
 	datagrams_mend_all(world);
 	pass(world, 15000);
-	return torn;
+	return unreachable;
 }
 
 static bool falsify_question(struct world *world, struct node *liar, const struct node *to,
@@ -350,14 +354,15 @@ static void tell_void_trials(struct world *world)
 	static bool ends;
 
 	start_probing(world);
-	expect(world, try_path(world, 0) == TORN_IN, "a trial finds nothing");
+	expect(world, try_path(world, 0) == UNREACHABLE_IN, "a trial finds nothing");
 	expect(world, !try_path(world, 1), "a trial counts although the asker stalled");
 	expect(world, !try_path(world, 2), "a trial counts although the peer stalled");
 	liar_rewrite(nth(world, 1), falsify_question, &ends);
 	ends = true;
 	expect(world, !try_path(world, 0), "a trial counts although a record is old");
 	ends = false;
-	expect(world, try_path(world, 0) & TORN_OUT, "probes with another token count as heard");
+	expect(world, try_path(world, 0) & UNREACHABLE_OUT,
+	       "probes with another token count as heard");
 }
 
 static void tell_lossy(struct world *world)
@@ -438,7 +443,8 @@ static void tell_forgeries(struct world *world)
 		forge_datagram(world, forged);
 		pass(world, POLL_MS);
 	}
-	expect(world, path_of(world, 1, OTHER)->torn == TORN_IN, "forged answers hide a fault");
+	expect(world, path_of(world, 1, OTHER)->unreachable == UNREACHABLE_IN,
+	       "forged answers hide a fault");
 }
 
 static void tell_lying_record(struct world *world)
@@ -496,21 +502,27 @@ static void tell_lying_crowd(struct world *world)
 		report_kernel(world, n, "a lie");
 	limit_pair(world, 1, OTHER, 0);
 	pass(world, DATAGRAMS_NOTICED_MS);
-	expect(world, lists(nth(world, 1), "n2 does not hear n1"), "liars hide our torn path");
-	limit_node(world, VICTIM, TORN_IN, 0);
+	expect(world, lists(nth(world, 1), "n2 does not hear n1"),
+	       "liars hide our unreachable path");
+	limit_node(world, VICTIM, UNREACHABLE_IN, 0);
 	pass(world, DATAGRAMS_NOTICED_MS);
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
 		expect(world, lists(nth(world, n), "n3 does not hear the others"),
-		       "liars hide the cause of our torn path");
+		       "liars hide the cause of our unreachable path");
 }
 
 const struct story path_stories[] = {
-	{ "torn-node", "UDP is blocked into a node, out of it, and both", 3, tell_torn_node },
-	{ "torn-node-12", "the same where most nodes have no link with it", 12, tell_torn_node },
-	{ "torn-ends", "UDP is blocked on two nodes of three, then on all", 3, tell_torn_ends },
-	{ "torn-two", "the only path of a cluster is torn", 2, tell_torn_pair },
-	{ "torn-pair", "one path is torn, between nodes without a link", 16, tell_torn_pair },
-	{ "torn-sample", "a deaf node among more peers than are probed", 110, tell_sample },
+	{ "unreachable-node", "UDP is blocked into a node, out of it, and both", 3,
+	  tell_unreachable_node },
+	{ "unreachable-node-12", "the same where most nodes have no link with it", 12,
+	  tell_unreachable_node },
+	{ "unreachable-ends", "UDP is blocked on two nodes of three, then on all", 3,
+	  tell_unreachable_ends },
+	{ "unreachable-two", "the only path of a cluster is unreachable", 2,
+	  tell_unreachable_pair },
+	{ "unreachable-pair", "one path is unreachable, between nodes without a link", 16,
+	  tell_unreachable_pair },
+	{ "unreachable-sample", "a deaf node among more peers than are probed", 110, tell_sample },
 	{ "small-packets", "large packets are lost, and the size is found", 4, tell_small },
 	{ "small-to-many", "of more than three nodes, the rest is counted", 5, tell_small_to_many },
 	{ "dead-witness", "a deaf node dies, and its fault is no longer shown", 4,

@@ -11,7 +11,7 @@
 enum {
 	HEALING_MS = 30000,       /* about */
 	PROBING_NODES_MAX = 20,   /* the cost of probes is quadratic */
-	POD_SHEETS_NODES_MAX = 5, /* and so is that of sheets */
+	POD_SLICES_NODES_MAX = 5, /* and so is that of slices */
 	BY_SEED = 101,            /* as `percent` of the last settings: they take no draw */
 };
 
@@ -37,7 +37,7 @@ static const struct setting {
 	{ "kernel-percent", offsetof(struct plan, climate.kernel_percent), 0, 10, 50 },
 	{ "disk-slow-percent", offsetof(struct plan, climate.disk_slow_percent), 0, 5, 40 },
 	{ "probes", offsetof(struct plan, climate.probes), 0, 1, 30 },
-	{ "pod-sheets", offsetof(struct plan, climate.pod_sheets), 0, 1, BY_SEED },
+	{ "pod-slices", offsetof(struct plan, climate.pod_slices), 0, 1, BY_SEED },
 	{ 0 },
 };
 
@@ -164,7 +164,7 @@ void plan_draw(struct plan *ret, const struct world_options *options)
 	*ret = (struct plan){ 0 };
 	choices_init(&choices, options->seed, 0, options->log_choices);
 	draw_settings(ret, &choices, options->nodes);
-	ret->climate.pod_sheets = options->seed % 32 == 1 && options->nodes <= POD_SHEETS_NODES_MAX;
+	ret->climate.pod_slices = options->seed % 32 == 1 && options->nodes <= POD_SLICES_NODES_MAX;
 	while ((at_ms += round_ms + below(&choices, 3 * round_ms)) + HEALING_MS < end_ms) {
 		step_add(ret, (struct step){ .at_ms = at_ms });
 		end_ms -= HEALING_MS;

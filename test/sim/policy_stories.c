@@ -20,10 +20,10 @@ static const char *unrest(const struct world *world)
 			return "a node is not ready, or a pod is not up";
 		if (world->tenants->nodes[node->index].n_changes != world->tenants->n_changes)
 			return "weft-kube has not told all changes";
-		if (sheets_missing(&node->core->policy) ||
-		    sheets_digest(&node->core->policy) !=
-			    sheets_digest(&world->nodes[0].core->policy))
-			return "a sheet is missing";
+		if (slices_missing(&node->core->policy) ||
+		    slices_digest(&node->core->policy) !=
+			    slices_digest(&world->nodes[0].core->policy))
+			return "a slice is missing";
 		if (node->core->policy.enforcing->keeps &&
 		    policies_count(node->core->policy.policies, OBJECT_POLICY))
 			return "a pod is held";
@@ -114,7 +114,7 @@ static void tell_first_connection(struct world *world)
 	}
 }
 
-/* The sheets are back before the second half of the policies. */
+/* The slices are back before the second half of the policies. */
 static void tell_restarts(struct world *world)
 {
 	begin_shop(world);
@@ -124,7 +124,7 @@ static void tell_restarts(struct world *world)
 	}
 }
 
-/* DB's node gets new policies while it has no sheets, and holds a pod whose set is new. */
+/* DB's node gets new policies while it has no slices, and holds a pod whose set is new. */
 static void tell_restart_alone(struct world *world)
 {
 	begin_shop(world);
@@ -291,7 +291,7 @@ static void strike_any_fault(struct world *world, struct node *node)
 	}
 }
 
-/* A round is shorter than a hold's wait for sheets: after that wait, P2 is not promised. */
+/* A round is shorter than a hold's wait for slices: after that wait, P2 is not promised. */
 static void tell_random_policies(struct world *world)
 {
 	tenants_begin(world);
@@ -322,9 +322,9 @@ const struct story policy_stories[] = {
 	  "a new pod is closed when it is wired, and admitted when it starts", 3,
 	  tell_first_connection },
 	{ "restarts-under-policies", "no flow is cut, and none is let through", 3, tell_restarts },
-	{ "a-restart-without-sheets", "running flows go on while their policy changes", 3,
+	{ "a-restart-without-slices", "running flows go on while their policy changes", 3,
 	  tell_restart_alone },
-	{ "a-first-chain-without-sheets", "an open pod stays open while it is held", 3,
+	{ "a-first-chain-without-slices", "an open pod stays open while it is held", 3,
 	  tell_first_chain },
 	{ "an-address-reused-in-a-hold", "its new pod does not get the former pod's rights", 3,
 	  tell_reuse_in_hold },

@@ -13,5 +13,5 @@ void expect_agreement(struct world *world);
 void expect_no_leak(struct world *world);
 /* L3: a node below low water gets a free block. */
 void expect_no_thirst(struct world *world, int64_t healed_ms);
-/* L4: within this time no running node holds an accusation of a running node. */
-void expect_no_accusation(struct world *world, int64_t within_ms);
+/* L4: within this time no running node holds a suspicion of a running node. */
+void expect_no_suspicion(struct world *world, int64_t within_ms);

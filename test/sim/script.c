@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "inspect.h"
-#include "keeper_faults.h"
+#include "leader_faults.h"
 
 struct node *nth(struct world *world, uint32_t n)
 {
@@ -55,11 +55,11 @@ void del(struct world *world, uint32_t n, const char *pod)
 
 void forget(struct world *world, uint32_t n)
 {
-	struct reclaim reclaim = { .epoch = core_inspect_view(keeper_of(world)->core)->version };
+	struct reclaim reclaim = { .epoch = core_inspect_view(leader_of(world)->core)->version };
 	struct request request = { .type = REQUEST_FORGET, .forget = &reclaim };
 
 	snprintf(reclaim.name, sizeof(reclaim.name), "%s", nth(world, n)->name);
-	node_feed(world, keeper_of(world),
+	node_feed(world, leader_of(world),
 		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 

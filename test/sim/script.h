@@ -20,17 +20,17 @@ extern const struct story deletions[];
 extern const struct story addresses[];
 extern const struct story ledger_liars[];
 extern const struct story member_lies[];
-extern const struct story sheet_stories[];
+extern const struct story slice_stories[];
 extern const struct story policy_stories[];
-extern const struct story keepers[];
+extern const struct story leaders[];
 extern const struct story troubles[];
 extern const struct story lives[];
 extern const struct story snapshots[];
 extern const struct story failures[];
 extern const struct story commands[];
 extern const struct story path_stories[];
-extern const struct story lane_stories[];
-extern const struct story survey_stories[];
+extern const struct story transport_stories[];
+extern const struct story query_stories[];
 
 struct node *nth(struct world *world, uint32_t n);
 void pass(struct world *world, int64_t ms);
@@ -41,10 +41,10 @@ void add(struct world *world, uint32_t n, const char *pod);
 /* The pods p0, p1 and so on, ten a second. */
 void add_many(struct world *world, uint32_t n, int count);
 void del(struct world *world, uint32_t n, const char *pod);
-/* `weftctl forget` on the keeper. */
+/* `weftctl forget` on the leader. */
 void forget(struct world *world, uint32_t n);
 
-/* n4 signs a sheet for the first block of `owner`, and sends it to `to` (sheet_stories.c). */
+/* n4 signs a slice for the first block of `owner`, and sends it to `to` (slice_stories.c). */
 uint32_t claim_block(struct world *world, uint32_t to, uint32_t owner);
 
 void expect(struct world *world, bool holds, const char *otherwise);

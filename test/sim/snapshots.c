@@ -5,7 +5,7 @@
  */
 #include "checker.h"
 #include "core/private.h"
-#include "keeper_faults.h"
+#include "leader_faults.h"
 #include "network.h"
 #include "script.h"
 
@@ -143,7 +143,7 @@ static void tell_clock_not_set(struct world *world)
 	expect_joined(world, 3);
 }
 
-static void tell_keeper_restored(struct world *world)
+static void tell_leader_restored(struct world *world)
 {
 	start_three(world);
 	take_snapshot(world, 1);
@@ -151,14 +151,14 @@ static void tell_keeper_restored(struct world *world)
 	restore_snapshot(world, 1, true);
 	expect_held_until_linked(world, 1);
 	add_many(world, 3, BLOCK_SIZE + 10);
-	expect(world, keeper_is_active(nth(world, 1)->core->node.keeper), "n1 keeps no ledger");
+	expect(world, leader_is_active(nth(world, 1)->core->node.leader), "n1 keeps no ledger");
 	expect(world, nth(world, 3)->core->ipam.blocks.n == 1, "n3 has got a block of n2");
 }
 
-/* The last record of keeper.log was synced and shown, and reads as a torn tail. */
+/* The last record of leader.log was synced and shown, and reads as a partial tail. */
 static void tell_last_grant_damaged(struct world *world)
 {
-	struct disk_file *log = &nth(world, 1)->disk.file[STORE_KEEPER];
+	struct disk_file *log = &nth(world, 1)->disk.file[STORE_LEADER];
 
 	start_three(world);
 	add_many(world, 2, BLOCK_SIZE + 10);
@@ -236,10 +236,10 @@ static void tell_two_operators(struct world *world)
 	       "one leave and one forget have not acted once each");
 }
 
-/* ---- a keeper at another address */
+/* ---- a leader at another address */
 
-/* n4 has the newest keeper.log, and cannot reach the first nodes. */
-static void fork_keeper(struct world *world, uint32_t n_hidden)
+/* n4 has the newest leader.log, and cannot reach the first nodes. */
+static void fork_leader(struct world *world, uint32_t n_hidden)
 {
 	start_three(world);
 	node_crash(world, nth(world, 4), false);
@@ -265,17 +265,17 @@ static void fork_keeper(struct world *world, uint32_t n_hidden)
 
 static void tell_fork_meets_original(struct world *world)
 {
-	fork_keeper(world, 0);
+	fork_leader(world, 0);
 }
 
 static void tell_fork_meets_members(struct world *world)
 {
-	fork_keeper(world, 1);
+	fork_leader(world, 1);
 }
 
 static void tell_fork_alone(struct world *world)
 {
-	fork_keeper(world, 3);
+	fork_leader(world, 3);
 }
 
 static void reboot_n1_elsewhere(struct world *world)
@@ -286,7 +286,7 @@ static void reboot_n1_elsewhere(struct world *world)
 	start(world, 1);
 }
 
-static void tell_keeper_moves(struct world *world)
+static void tell_leader_moves(struct world *world)
 {
 	start_all(world);
 	reboot_n1_elsewhere(world);
@@ -295,12 +295,12 @@ static void tell_keeper_moves(struct world *world)
 	       "the old block does not cool");
 }
 
-static void tell_last_keeper_moves(struct world *world)
+static void tell_last_leader_moves(struct world *world)
 {
 	start_all(world);
 	node_crash(world, nth(world, 2), false);
 	reboot_n1_elsewhere(world);
-	keeper_take(world, nth(world, 1), "n2");
+	leader_take(world, nth(world, 1), "n2");
 	expect_joined(world, 1);
 }
 
@@ -318,10 +318,10 @@ static void tell_backup_taken_among_many(struct world *world)
 		start(world, n);
 	}
 	pass(world, 2 * BACKUP_ALONE_MS + TRUST_LOST_MS);
-	keeper_take(world, taker, NULL);
+	leader_take(world, taker, NULL);
 	pass(world, 15000);
-	expect(world, keeper_is_silent(taker->core->node.keeper), "a few neighbours were enough");
-	keeper_take(world, taker, NULL);
+	expect(world, leader_is_silent(taker->core->node.leader), "a few neighbours were enough");
+	leader_take(world, taker, NULL);
 	for (uint32_t n = 2; n <= world->n_nodes; n++)
 		expect_joined(world, n);
 }
@@ -332,19 +332,19 @@ const struct story snapshots[] = {
 	  tell_memory_restored },
 	{ "a-snapshot-with-its-old-clock", "the ledger shows its later commands", 4,
 	  tell_clock_not_set },
-	{ "a-keeper-restored-with-memory", "it grants no block twice", 4, tell_keeper_restored },
-	{ "a-damaged-last-grant", "the members have what keeper.log lost", 4,
+	{ "a-leader-restored-with-memory", "it grants no block twice", 4, tell_leader_restored },
+	{ "a-damaged-last-grant", "the members have what leader.log lost", 4,
 	  tell_last_grant_damaged },
 	{ "a-clone-with-memory", "both hold ADD until one is gone", 4, tell_memory_cloned },
 	{ "clocks-jump", "pods wait only while no other node answers", 4, tell_clocks_jump },
 	{ "two-operators", "their commands are ordered, and each acts once", 4,
 	  tell_two_operators },
-	{ "a-keeper-meets-its-original", "the copy never writes", 4, tell_fork_meets_original },
-	{ "a-keeper-hears-of-its-original", "the same", 4, tell_fork_meets_members },
-	{ "a-copied-keeper-alone", "the same", 4, tell_fork_alone },
-	{ "the-keeper-reboots-elsewhere", "its old block cools", 3, tell_keeper_moves },
-	{ "a-lone-keeper-reboots-elsewhere", "it waits for no member", 1, tell_keeper_moves },
-	{ "the-last-node-reboots-elsewhere", "a take ends its wait", 2, tell_last_keeper_moves },
+	{ "a-leader-meets-its-original", "the copy never writes", 4, tell_fork_meets_original },
+	{ "a-leader-hears-of-its-original", "the same", 4, tell_fork_meets_members },
+	{ "a-copied-leader-alone", "the same", 4, tell_fork_alone },
+	{ "the-leader-reboots-elsewhere", "its old block cools", 3, tell_leader_moves },
+	{ "a-lone-leader-reboots-elsewhere", "it waits for no member", 1, tell_leader_moves },
+	{ "the-last-node-reboots-elsewhere", "a take ends its wait", 2, tell_last_leader_moves },
 	{ "backups-taken-among-many", "after a power cut few nodes have a link to the taker", 30,
 	  tell_backup_taken_among_many },
 	{ 0 },

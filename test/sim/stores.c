@@ -10,7 +10,7 @@
 #include "random.h"
 #include "script.h"
 
-enum { NEXT_KEEPER_MS = 30000, POLL_MS = 100 };
+enum { NEXT_LEADER_MS = 30000, POLL_MS = 100 };
 
 static void expect_that(struct world *world, bool holds, const char *otherwise)
 {
@@ -60,7 +60,7 @@ static void remove_node(struct world *world, uint32_t n)
 	world->api->nodes[n - 1].deleted = true;
 }
 
-/* n1 is the keeper. The first 50 have a pod; the other nodes do not exist yet. */
+/* n1 is the leader. The first 50 have a pod; the other nodes do not exist yet. */
 static void begin_with(struct world *world, uint32_t nodes)
 {
 	world->climate.shared = true;
@@ -86,7 +86,7 @@ static void kill_agents(struct world *world)
 		node_kill(world, nth(world, n), "killed with -9");
 }
 
-/* n1 is the keeper. */
+/* n1 is the leader. */
 static void pass_two_terms(struct world *world)
 {
 	for (int i = 0; i < 2; i++) {
@@ -96,7 +96,7 @@ static void pass_two_terms(struct world *world)
 	}
 }
 
-/* ---- the first start, and the next keeper */
+/* ---- the first start, and the next leader */
 
 static void tell_first_start(struct world *world)
 {
@@ -116,23 +116,23 @@ static void tell_first_start(struct world *world)
 		    calls[CALL_READ_LEASE] + calls[CALL_READ_HEAD] < 60 * 8 &&
 			    calls[CALL_READ_LEDGER] + calls[CALL_WRITE_LEDGER] == 0,
 		    "an idle cluster loads the API server");
-	expect_that(world, stored(world)->config.term == 1, "the keeper has changed");
+	expect_that(world, stored(world)->config.term == 1, "the leader has changed");
 }
 
-static void tell_keeper_dies(struct world *world)
+static void tell_leader_dies(struct world *world)
 {
 	begin_with(world, world->n_nodes - 1);
 	node_crash(world, nth(world, 1), false);
 	pass(world, 10000);
 	expect_that(world, stored(world)->config.term == 1, "the Lease was taken early");
-	join_node(world, world->n_nodes, NEXT_KEEPER_MS - 10000);
+	join_node(world, world->n_nodes, NEXT_LEADER_MS - 10000);
 	node_boot(world, nth(world, 1));
 	join_node(world, 1, 5000);
 	expect_agreement(world);
 }
 
 /* The worst moment: the Lease has just been renewed. */
-static void crash_keeper(struct world *world)
+static void crash_leader(struct world *world)
 {
 	uint64_t revision = world->api->lease.revision;
 
@@ -146,32 +146,32 @@ static void expect_term_between(struct world *world, int64_t least_ms, int64_t m
 	pass(world, least_ms);
 	expect_that(world, stored(world)->config.term == 1, "the members were not heard");
 	pass(world, most_ms - least_ms);
-	expect_that(world, stored(world)->config.term == 2, "the next keeper is late");
+	expect_that(world, stored(world)->config.term == 2, "the next leader is late");
 }
 
 static void tell_survivors(struct world *world)
 {
 	begin_with(world, 3);
-	crash_keeper(world);
+	crash_leader(world);
 	expect_term_between(world, LEASE_DURATION_MS, 20000);
 }
 
 static void tell_lone_survivor(struct world *world)
 {
 	begin_with(world, 2);
-	crash_keeper(world);
-	expect_term_between(world, WITNESS_TAKER_MS - POLL_MS, NEXT_KEEPER_MS - 1000);
+	crash_leader(world);
+	expect_term_between(world, WITNESS_TAKER_MS - POLL_MS, NEXT_LEADER_MS - 1000);
 }
 
 static void tell_survivor_reboots(struct world *world)
 {
 	begin_with(world, 3);
-	crash_keeper(world);
+	crash_leader(world);
 	node_crash(world, nth(world, 3), false);
 	pass(world, 23000);
 	node_boot(world, nth(world, 3));
 	start(world, 3);
-	expect_term_between(world, 0, NEXT_KEEPER_MS - 24000);
+	expect_term_between(world, 0, NEXT_LEADER_MS - 24000);
 	await_ready(world, 3, 3, 5000);
 }
 
@@ -183,16 +183,16 @@ static void tell_survivor_of_restore(struct world *world)
 	join_node(world, 2, 3000);
 	cut_off(world, 2, true);
 	join_node(world, 3, 5000);
-	crash_keeper(world);
+	crash_leader(world);
 	api_restore(world);
 	world->api->nodes[2].cut = true;
-	pass(world, NEXT_KEEPER_MS);
+	pass(world, NEXT_LEADER_MS);
 	cut_off(world, 2, false);
-	expect_term_between(world, 0, NEXT_KEEPER_MS);
+	expect_term_between(world, 0, NEXT_LEADER_MS);
 	expect_that(world, stored(world)->n_attached == 3, "rows are lost");
 }
 
-static void tell_keeper_restarts(struct world *world)
+static void tell_leader_restarts(struct world *world)
 {
 	begin_with(world, 3);
 	node_stop(world, nth(world, 1));
@@ -200,7 +200,7 @@ static void tell_keeper_restarts(struct world *world)
 	join_node(world, 4, 6000);
 }
 
-static void tell_keeper_leaves(struct world *world)
+static void tell_leader_leaves(struct world *world)
 {
 	begin_with(world, 0);
 	for (uint32_t n = 1; n <= 3; n++) {
@@ -208,16 +208,16 @@ static void tell_keeper_leaves(struct world *world)
 		pass(world, 2000);
 	}
 	work_ask(world, nth(world, 1), REQUEST_LEAVE);
-	pass(world, NEXT_KEEPER_MS);
+	pass(world, NEXT_LEADER_MS);
 	expect_that(world, nth(world, 1)->left && stored(world)->config.term == 2, "n1 has stayed");
 	join_node(world, 4, 3000);
 }
 
-static void tell_keeper_cut_off(struct world *world)
+static void tell_leader_cut_off(struct world *world)
 {
 	begin_with(world, 3);
 	cut_off(world, 1, true);
-	join_node(world, 4, LINK_DEAD_MS + LEASE_HIDDEN_MS + NEXT_KEEPER_MS);
+	join_node(world, 4, LINK_DEAD_MS + LEASE_HIDDEN_MS + NEXT_LEADER_MS);
 	pass(world, 120000);
 	cut_off(world, 1, false);
 	expect_agreement(world);
@@ -231,11 +231,11 @@ static void tell_disk_fails(struct world *world)
 	join_node(world, 3, 3000);
 	nth(world, 1)->disk.stalled_until_ms = world->now_ms + 600000;
 	pass(world, 4000);
-	join_node(world, 4, LEASE_DURATION_MS + NEXT_KEEPER_MS);
+	join_node(world, 4, LEASE_DURATION_MS + NEXT_LEADER_MS);
 }
 
 /* Only the store stands between them. */
-static void tell_two_keepers(struct world *world)
+static void tell_two_leaders(struct world *world)
 {
 	begin_with(world, 2);
 	for (uint32_t i = 0; i < 4; i++)
@@ -249,7 +249,7 @@ static void tell_two_keepers(struct world *world)
 	expect_joined(world, 4);
 	world->api->nodes[1].fooled = false;
 	net_mend_all(world);
-	pass(world, NEXT_KEEPER_MS);
+	pass(world, NEXT_LEADER_MS);
 	expect_agreement(world);
 }
 
@@ -287,7 +287,7 @@ static void tell_api_away(struct world *world)
 	expect_joined(world, 2);
 	expect_that(world, !core_ready(nth(world, 3)->core), "n3 has attached without the store");
 	world->api->away = false;
-	world->api->nodes[0].cut = true; /* the keeper is the last to get through */
+	world->api->nodes[0].cut = true; /* the leader is the last to get through */
 	pass(world, 5000);
 	world->api->nodes[0].cut = false;
 	await_ready(world, 3, 3, 15000);
@@ -304,7 +304,7 @@ static void tell_restored(struct world *world)
 	expect_line(world, "weft-ledger was rolled back");
 }
 
-/* The next keeper knows no more than the backup. */
+/* The next leader knows no more than the backup. */
 static void tell_restored_under_newcomer(struct world *world)
 {
 	begin_with(world, 1);
@@ -318,7 +318,7 @@ static void tell_restored_under_newcomer(struct world *world)
 	create_nodes(world, 4, 4);
 	pass(world, 3000);
 	cut_off(world, 4, false);
-	await_ready(world, 4, 4, NEXT_KEEPER_MS);
+	await_ready(world, 4, 4, NEXT_LEADER_MS);
 	expect_that(world, stored(world)->n_attached == 4, "rows are lost");
 }
 
@@ -341,7 +341,7 @@ static void lose_store_and_agents(struct world *world)
 	create_nodes(world, 2, 3);
 	pass(world, 55000);
 	start(world, 1);
-	join_node(world, 4, NEXT_KEEPER_MS);
+	join_node(world, 4, NEXT_LEADER_MS);
 	expect_agreement(world);
 }
 
@@ -368,7 +368,7 @@ static void tell_lost_terms(struct world *world)
 	node_kill(world, nth(world, 2), "killed with -9");
 	api_restore(world);
 	checker_shared_loses(world);
-	join_node(world, 3, 2 * NEXT_KEEPER_MS);
+	join_node(world, 3, 2 * NEXT_LEADER_MS);
 	start(world, 2);
 	pass(world, TERMS_RIVAL_MS + SHARED_MISSING_MS + 10000);
 	expect_that(world,
@@ -387,13 +387,13 @@ static void sleep_through_restore(struct world *world)
 	node_kill(world, nth(world, 1), "killed with -9");
 	api_restore(world);
 	checker_shared_loses(world);
-	join_node(world, 2, 2 * NEXT_KEEPER_MS);
+	join_node(world, 2, 2 * NEXT_LEADER_MS);
 }
 
 static void expect_store_prevails(struct world *world)
 {
 	start(world, 1);
-	pass(world, NEXT_KEEPER_MS + SHARED_MISSING_MS + 10000);
+	pass(world, NEXT_LEADER_MS + SHARED_MISSING_MS + 10000);
 	expect_that(world, !strstr(world->story, "restoring version"), "the lost ledger is back");
 	expect_that(world, stored(world)->config.term == 4, "n1 has no term to follow");
 	expect_joined(world, 1);
@@ -430,7 +430,7 @@ static void sleep_in_pairs(struct world *world, bool barred)
 	isolate(world, 1, 2, true);
 	api_restore(world);
 	checker_shared_loses(world);
-	join_node(world, 3, 2 * NEXT_KEEPER_MS);
+	join_node(world, 3, 2 * NEXT_LEADER_MS);
 	world->api->nodes[0].barred = world->api->nodes[1].barred = barred;
 	isolate(world, 1, 2, false);
 	cut_off(world, 3, !barred);
@@ -438,7 +438,7 @@ static void sleep_in_pairs(struct world *world, bool barred)
 	cut_off(world, 3, false);
 	expect_that(world, !strstr(world->story, "restoring version"), "the lost ledger is back");
 	expect_that(world, stored(world)->config.term > 3, "the sleepers have no term to follow");
-	pass(world, NEXT_KEEPER_MS);
+	pass(world, NEXT_LEADER_MS);
 	expect_agreement(world);
 }
 
@@ -471,7 +471,7 @@ static void tell_stranger_waits(struct world *world)
 {
 	restore_under_stranger(world);
 	world->api->nodes[1].barred = false;
-	await_ready(world, 4, 4, NEXT_KEEPER_MS);
+	await_ready(world, 4, 4, NEXT_LEADER_MS);
 	expect_joined(world, 4);
 	expect_line(world, "weft-ledger was rolled back");
 }
@@ -533,7 +533,7 @@ static void tell_liar_at_restore(struct world *world)
 	liar_rewrite(nth(world, 4), boast_of_term, NULL);
 	pass(world, 10000);
 	api_delete_ledger(world);
-	pass(world, SHARED_MISSING_MS + NEXT_KEEPER_MS);
+	pass(world, SHARED_MISSING_MS + NEXT_LEADER_MS);
 	expect_that(world, stored(world)->n_attached == 4, "the object is not back");
 }
 
@@ -553,26 +553,26 @@ const struct story stores[] = {
 	{ "shared-first-start", "all start at once: one founds, and few read", 30,
 	  tell_first_start },
 	{ "shared-crowd", "the same with many", 200, tell_first_start },
-	{ "shared-keeper-dies", "the next one serves within 30 s", 4, tell_keeper_dies },
-	{ "shared-keeper-of-many-dies", "the same when few watch", 24, tell_keeper_dies },
-	{ "shared-keeper-of-hundreds-dies", "the same", 200, tell_keeper_dies },
+	{ "shared-leader-dies", "the next one serves within 30 s", 4, tell_leader_dies },
+	{ "shared-leader-of-many-dies", "the same when few watch", 24, tell_leader_dies },
+	{ "shared-leader-of-hundreds-dies", "the same", 200, tell_leader_dies },
 	{ "shared-survivors", "they hear each other while the Lease runs out", 3, tell_survivors },
 	{ "shared-survivor-alone", "it serves within 30 s", 2, tell_lone_survivor },
 	{ "shared-survivor-reboots", "a late link prolongs no wait", 3, tell_survivor_reboots },
 	{ "shared-survivor-restore", "an old store does", 3, tell_survivor_of_restore },
-	{ "shared-keeper-restarts", "it takes its own Lease at once", 4, tell_keeper_restarts },
-	{ "shared-keeper-leaves", "it lets the Lease run out", 4, tell_keeper_leaves },
-	{ "shared-keeper-cut-off", "it reaches only the API server", 4, tell_keeper_cut_off },
-	{ "shared-disk-fails", "the keeper's disk is full, then hangs", 4, tell_disk_fails },
-	{ "shared-two-keepers", "each serves one half of a partition", 4, tell_two_keepers },
+	{ "shared-leader-restarts", "it takes its own Lease at once", 4, tell_leader_restarts },
+	{ "shared-leader-leaves", "it lets the Lease run out", 4, tell_leader_leaves },
+	{ "shared-leader-cut-off", "it reaches only the API server", 4, tell_leader_cut_off },
+	{ "shared-disk-fails", "the leader's disk is full, then hangs", 4, tell_disk_fails },
+	{ "shared-two-leaders", "each serves one half of a partition", 4, tell_two_leaders },
 	{ "shared-one-by-one", "all nodes are replaced, the founder first", 6, tell_one_by_one },
 	{ "shared-all-at-once", "all nodes go, new ones come an hour later", 4, tell_all_at_once },
 	{ "shared-api-away", "owned blocks serve, and the term goes on", 3, tell_api_away },
-	{ "shared-restored", "etcd goes back under the keeper", 4, tell_restored },
+	{ "shared-restored", "etcd goes back under the leader", 4, tell_restored },
 	{ "shared-restored-newcomer", "... under a new node", 4, tell_restored_under_newcomer },
 	{ "shared-restored-no-agent", "... while no agent runs", 4, tell_restored_with_agents },
 	{ "shared-lost-terms", "... and a node sleeps through it", 3, tell_lost_terms },
-	{ "shared-sleeper-votes", "... and shows its ledger to the keeper", 2, tell_sleeper_votes },
+	{ "shared-sleeper-votes", "... and shows its ledger to the leader", 2, tell_sleeper_votes },
 	{ "shared-sleeper-keeps", "... and wins the Lease", 3, tell_sleeper_keeps },
 	{ "shared-sleepers-vote", "two of them do not outvote the store", 3, tell_sleepers_vote },
 	{ "shared-sleepers-keep", "... nor overwrite it", 3, tell_sleepers_keep },
@@ -580,8 +580,8 @@ const struct story stores[] = {
 	{ "shared-only-strangers", "... or none may, and the store wins", 4, tell_only_strangers },
 	{ "shared-invented-term", "all neighbours show it in vain", 4, tell_invented_term },
 	{ "shared-liar-at-restore", "it costs a minute", 4, tell_liar_at_restore },
-	{ "shared-deleted", "an idle keeper restores the object", 4, tell_deleted },
-	{ "shared-deleted-no-agent", "the last keeper's disk has it", 4, tell_deleted_with_agents },
+	{ "shared-deleted", "an idle leader restores the object", 4, tell_deleted },
+	{ "shared-deleted-no-agent", "the last leader's disk has it", 4, tell_deleted_with_agents },
 	{ "shared-damaged", "it stays until the operator deletes it", 3, tell_damaged },
 	{ 0 },
 };

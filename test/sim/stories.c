@@ -52,7 +52,7 @@ static void tell_reboot(struct world *world)
 	expect_up(world, 2, "after", true);
 }
 
-static void tell_keeper_away(struct world *world)
+static void tell_leader_away(struct world *world)
 {
 	start_all(world);
 	add(world, 2, "before");
@@ -65,12 +65,12 @@ static void tell_keeper_away(struct world *world)
 	node_crash(world, nth(world, 3), false);
 	node_boot(world, nth(world, 3));
 	start(world, 3);
-	add(world, 3, "needs-the-keeper");
+	add(world, 3, "needs-the-leader");
 	pass(world, 6000); /* longer than an ADD waits */
-	expect_up(world, 3, "needs-the-keeper", false);
+	expect_up(world, 3, "needs-the-leader", false);
 	start(world, 1);
 	pass(world, 30000);
-	expect_up(world, 3, "needs-the-keeper", true);
+	expect_up(world, 3, "needs-the-leader", true);
 }
 
 static void tell_leave(struct world *world)
@@ -98,16 +98,16 @@ static const struct story stories[] = {
 	{ "first-pod", "three nodes form a cluster and attach pods", 3, tell_first_pod },
 	{ "killed", "an agent continues after kill -9", 3, tell_killed },
 	{ "reboot", "a host reboots: a new session, the same block", 3, tell_reboot },
-	{ "keeper-away", "the keeper's agent dies: owned blocks serve, new ones wait", 3,
-	  tell_keeper_away },
-	{ "leave", "a node leaves: its block cools, thaws, and it comes back", 3, tell_leave },
+	{ "leader-away", "the leader's agent dies: owned blocks serve, new ones wait", 3,
+	  tell_leader_away },
+	{ "leave", "a node leaves: its block cools, expires, and it comes back", 3, tell_leave },
 	{ 0 },
 };
 
 static const struct story *const tables[] = {
-	stories,      keepers,     addresses,     promises,       stores,         deletions,
-	ledger_liars, member_lies, sheet_stories, troubles,       lives,          snapshots,
-	failures,     commands,    path_stories,  policy_stories, survey_stories, lane_stories,
+	stories,      leaders,     addresses,     promises,       stores,        deletions,
+	ledger_liars, member_lies, slice_stories, troubles,       lives,         snapshots,
+	failures,     commands,    path_stories,  policy_stories, query_stories, transport_stories,
 };
 
 enum { N_TABLES = sizeof(tables) / sizeof(tables[0]), SMALL = 4, LARGE = 100 };

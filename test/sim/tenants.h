@@ -9,7 +9,7 @@
  *   P3  at rest it judges each flow as policies_judge() does on the true facts
  *
  * The newest facts are one state of policies, namespaces and own pods' labels, and each other pod
- * as on the last complete sheet. They bind from the end of the step that brought them. For a held
+ * as on the last complete slice. They bind from the end of the step that brought them. For a held
  * pod, each fact may have any value that was the newest since its last agent's last step; a label
  * any since its pod's ADD or the last rest. Until weft-kube speaks, a new pod may be judged by any
  * state that its node was told since the last rest, as policy.log may have it.

@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=sim/thousand time=1500 tier=long
-# 1,000 nodes with the same three --peer start at once, lose their keeper and a rack, and heal.
+# 1,000 nodes with the same three --peer start at once, lose their leader and a rack, and heal.
 set -eu
 : "${WEFT_BUILD:=$(dirname "$0")/../../build}"
 "$WEFT_BUILD/test/sim/sim" --replay /dev/stdin "$@" <<PLAN

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * A random world adds and removes several pods a second. Each would flood a sheet over all links,
- * and the world would take four times as long. So the linker (--wrap) leads pods past the sheets,
- * except in stories and with the setting "pod-sheets". Each block still has an empty sheet.
+ * A random world adds and removes several pods a second. Each would flood a slice over all links,
+ * and the world would take four times as long. So the linker (--wrap) leads pods past the slices,
+ * except in stories and with the setting "pod-slices". Each block still has an empty slice.
  */
 #include <stdbool.h>
 

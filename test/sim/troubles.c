@@ -223,7 +223,7 @@ static void tell_no_disk(struct world *world)
 
 #define KEY_NEXT "2222222222222222222222222222222222222222222222222222222222222222\n"
 
-/* The last node reboots between any two steps, and needs the keeper each time. */
+/* The last node reboots between any two steps, and needs the leader each time. */
 static void tell_new_key(struct world *world)
 {
 	static const char *const steps[] = { NODE_KEY_FIRST KEY_NEXT, KEY_NEXT };
@@ -265,7 +265,7 @@ const struct story troubles[] = {
 	{ "a-large-quiet-cluster", "the same for 100", 100, tell_quiet_cluster },
 	{ "a-reboot-with-another-address", "a machine that comes back elsewhere joins again", 3,
 	  tell_reboot_elsewhere },
-	{ "a-founder-that-reboots-with-another-address", "the same for the only keeper", 3,
+	{ "a-founder-that-reboots-with-another-address", "the same for the only leader", 3,
 	  tell_founder_reboots_elsewhere },
 	{ "a-new-lease-and-a-reboot", "an address that changed long ago locks nobody out", 3,
 	  tell_new_lease_then_reboot },

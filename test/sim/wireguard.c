@@ -65,7 +65,7 @@ void wireguard_agent_starts(struct world *world, const struct node *node, struct
 			routes[start->n_routes++] =
 				(struct found_route){ .dst = way->run,
 						      .hop = way->hop,
-						      .lane = way->lane,
+						      .transport = way->transport,
 						      .sealed = way->sealed,
 						      .wg = { way->wg[0].port, way->wg[1].port } };
 	}
@@ -83,7 +83,7 @@ void wireguard_host_died(struct world *world, const struct node *node)
 
 static bool is_readable(const struct wg_way *way)
 {
-	return way->standby || (way->routed && way->lane == LANE_TUNNEL);
+	return way->standby || (way->routed && way->transport == TRANSPORT_TUNNEL);
 }
 
 static bool knows_key(const struct world *world, const struct node *node, const struct node *of,
@@ -96,29 +96,32 @@ static bool knows_key(const struct world *world, const struct node *node, const 
 	       memcmp(&peer->pk, &host->pk[device], sizeof(peer->pk)) == 0;
 }
 
-enum lane wireguard_carries(const struct world *world, const struct node *from,
-			    const struct node *to, enum datagram_via leaves_by)
+enum transport wireguard_carries(const struct world *world, const struct node *from,
+				 const struct node *to, enum datagram_via leaves_by)
 {
 	const struct wg_way *way;
-	enum lane lane;
+	enum transport transport;
 
 	if (!world->wireguard)
-		return LANE_TUNNEL;
+		return TRANSPORT_TUNNEL;
 	way = wireguard_way(world, from, to);
 	if (leaves_by == VIA_ROUTE)
-		lane = way->routed ? way->lane : way->standby ? LANE_TUNNEL : LANE_NONE;
+		transport = way->routed    ? way->transport
+			    : way->standby ? TRANSPORT_TUNNEL
+					   : TRANSPORT_NONE;
 	else
-		lane = leaves_by == VIA_WG       ? LANE_WG
-		       : leaves_by == VIA_DETOUR ? LANE_DETOUR
-						 : LANE_TUNNEL;
-	if (lane == LANE_TUNNEL)
+		transport = leaves_by == VIA_WG       ? TRANSPORT_WG
+			    : leaves_by == VIA_DETOUR ? TRANSPORT_DETOUR
+						      : TRANSPORT_TUNNEL;
+	if (transport == TRANSPORT_TUNNEL)
 		return is_readable(way) && !way->sealed && !wireguard_way(world, to, from)->sealed
-			       ? lane
-			       : LANE_NONE;
-	return lane != LANE_NONE && knows_key(world, from, to, lane - LANE_WG) &&
-			       knows_key(world, to, from, lane - LANE_WG)
-		       ? lane
-		       : LANE_NONE;
+			       ? transport
+			       : TRANSPORT_NONE;
+	return transport != TRANSPORT_NONE &&
+			       knows_key(world, from, to, transport - TRANSPORT_WG) &&
+			       knows_key(world, to, from, transport - TRANSPORT_WG)
+		       ? transport
+		       : TRANSPORT_NONE;
 }
 
 /* ---- a pass */
@@ -155,20 +158,23 @@ static void install_way(struct wg_way *way, const struct wg_host *host, const st
 		if (want->peers_known)
 			*way = (struct wg_way){ 0 };
 	} else if (run.dst.len) {
-		*way = (struct wg_way){
-			run.lane != LANE_NONE,    run.sealed, run.standby, run.lane, run.run,
-			{ run.wg[0], run.wg[1] }, run.hop
-		};
+		*way = (struct wg_way){ run.transport != TRANSPORT_NONE,
+					run.sealed,
+					run.standby,
+					run.transport,
+					run.run,
+					{ run.wg[0], run.wg[1] },
+					run.hop };
 	} else {
 		way->sealed = run.sealed;
 		way->standby &= !run.sealed;
-		way->routed &= !run.sealed || way->lane != LANE_TUNNEL;
+		way->routed &= !run.sealed || way->transport != TRANSPORT_TUNNEL;
 	}
 	for (size_t i = 0; i < WG_DEVICES; i++)
 		if (!host->up[i]) {
 			way->wg[i] = (struct want_wg_peer){ 0 };
-			way->routed &= way->lane != LANE_WG + i;
-			way->standby &= way->lane != LANE_WG + i;
+			way->routed &= way->transport != TRANSPORT_WG + i;
+			way->standby &= way->transport != TRANSPORT_WG + i;
 		}
 }
 
@@ -189,13 +195,13 @@ static void check_sealing(struct world *world, const struct node *node, const st
 				node->index + 1, peer->index + 1);
 }
 
-static void check_passage(struct world *world, const struct node *from, const struct node *to)
+static void check_route_lookup(struct world *world, const struct node *from, const struct node *to)
 {
 	if (world->wireguard->lossless &&
-	    wireguard_carries(world, from, to, VIA_ROUTE) == LANE_NONE)
-		world_violation(world, "E2", "packets from n%u to n%u are lost on lane %d",
+	    wireguard_carries(world, from, to, VIA_ROUTE) == TRANSPORT_NONE)
+		world_violation(world, "E2", "packets from n%u to n%u are lost on transport %d",
 				from->index + 1, to->index + 1,
-				wireguard_way(world, from, to)->lane);
+				wireguard_way(world, from, to)->transport);
 }
 
 void wireguard_pass(struct world *world, const struct node *node, struct kernel_report *report)
@@ -214,8 +220,8 @@ void wireguard_pass(struct world *world, const struct node *node, struct kernel_
 			continue;
 		install_way(way, host, want, peer);
 		check_sealing(world, node, peer, &was);
-		check_passage(world, node, peer);
-		check_passage(world, peer, node);
+		check_route_lookup(world, node, peer);
+		check_route_lookup(world, peer, node);
 	}
 	report->serial = want->serial;
 	for (size_t i = 0; i < WG_DEVICES; i++)

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * A model of the lanes in all kernels (protocol.md 3.13), for the worlds that ask for it. A pass
- * comes late, and installs the last want as a whole. A WireGuard packet passes if each device has
- * the other's present key. Handshakes, nftables and half a pass are not modelled: test/vm has them.
+ * A model of the transports in all kernels (protocol.md 3.13), for the worlds that ask for it. A
+ * pass comes late, and installs the last want as a whole. A WireGuard packet passes if each device
+ * has the other's present key. Handshakes, nftables and half a pass are not modelled: test/vm has
+ * them.
  *
  * Two rules are checked after each pass:
  *   E1  a pair that must be encrypted gets no new readable route, and is not unsealed
@@ -16,7 +17,7 @@
 /* What one kernel has for one peer. */
 struct wg_way {
 	bool routed, sealed, standby;
-	enum lane lane;
+	enum transport transport;
 	struct prefix run;
 	struct want_wg_peer wg[WG_DEVICES];
 	uint32_t hop;
@@ -53,6 +54,6 @@ void wireguard_agent_starts(struct world *world, const struct node *node, struct
 			    struct start *start);
 void wireguard_pass(struct world *world, const struct node *node, struct kernel_report *report);
 void wireguard_host_died(struct world *world, const struct node *node);
-/* The lane on which this packet arrives; LANE_NONE: it is lost. */
-enum lane wireguard_carries(const struct world *world, const struct node *from,
-			    const struct node *to, enum datagram_via leaves_by);
+/* The transport on which this packet arrives; TRANSPORT_NONE: it is lost. */
+enum transport wireguard_carries(const struct world *world, const struct node *from,
+				 const struct node *to, enum datagram_via leaves_by);

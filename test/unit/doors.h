@@ -62,7 +62,7 @@ struct door {
 	uint64_t question;               /* the first in the last answer; 0: none */
 	uint32_t hung_up[64];
 	size_t n_hung_up, n_saved;
-	struct record saved[256]; /* of all logs but keeper.log, for the next life */
+	struct record saved[256]; /* of all logs but leader.log, for the next life */
 	struct arena saved_arena; /* what they point to */
 	struct filter filter;     /* the last one */
 	bool wired_unfiltered;    /* a WIRE came before the FILTER of its step */
@@ -172,7 +172,7 @@ static inline void door_keep_store(struct door *door, const struct action *actio
 		door_lose_policy_log(door);
 	door->n_records[action->store.file] += action->store.n;
 	for (size_t i = 0; i < action->store.n && door->n_saved < 256; i++)
-		if (action->store.records[i].type != RECORD_KEEPER)
+		if (action->store.records[i].type != RECORD_LEADER)
 			door->saved[door->n_saved++] =
 				record_copy(&door->saved_arena, action->store.records[i]);
 }
@@ -283,7 +283,7 @@ static inline void door_init(struct door *door)
 		.uid = uid_of(DOOR_SELF),
 		.sign_key = sign_key_of(DOOR_SELF),
 		.member_codec = &member_codec,
-		.survey_codec = &survey_codec,
+		.query_codec = &query_codec,
 		.incarnation = 3,
 		.nonce = 7,
 		.seed = 1,
@@ -297,12 +297,12 @@ static inline void door_init(struct door *door)
 		.vxlan_port = 6785,
 		.vni = 6785,
 		.first_blocks = 1,
-		.policy_off = true, /* enforcers.h and sheeted.h switch it on */
+		.policy_off = true, /* enforcers.h and slices.h switch it on */
 		.keys = { 1, { KEY_ID_NONE } },
 	};
 }
 
-/* Will found a cluster of its own, as its only keeper. */
+/* Will found a cluster of its own, as its only leader. */
 static inline void door_init_alone(struct door *door)
 {
 	door_init(door);
@@ -338,7 +338,7 @@ static inline void door_was_member(struct door *door)
 	record.node.cluster = door->ledger.config.cluster;
 	record.node.term = door->ledger.config.term;
 	record.node.term_pk = door->ledger.config.term_pk;
-	record.node.keeper_pk = door->ledger.config.proof.node_pk;
+	record.node.leader_pk = door->ledger.config.proof.node_pk;
 	record.node.range = door->settings.range;
 	record.node.block_len = BLOCK_LEN;
 	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });
@@ -510,7 +510,7 @@ static inline void door_show(struct door *door, uint32_t link, uint64_t after)
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	sign_as_keeper(&door->ledger);
+	sign_as_leader(&door->ledger);
 	do {
 		ledger_feed_next(&door->ledger, after, after, 16384, &arena, &message.feed);
 		after = message.feed.cursor;
@@ -529,7 +529,7 @@ static inline void door_attach(struct door *door, uint32_t link, unsigned first,
 	door_show(door, link, core_inspect_view(door->core)->version);
 }
 
-/* A peer dials a core that is the keeper, and attaches there; returns the link. */
+/* A peer dials a core that is the leader, and attaches there; returns the link. */
 static inline uint32_t door_join(struct door *door, unsigned number)
 {
 	struct hello hello = door_hello_of(door, number);

@@ -22,24 +22,24 @@ static inline void between_two(struct door *door, uint32_t *ret_a, uint32_t *ret
 	door_forget(door);
 }
 
-/* After door_init(): starts as the keeper, from a log with rows for the numbers 6 to `last`. */
-static inline void start_as_keeper(struct door *door, struct ledger_config config, unsigned last)
+/* After door_init(): starts as the leader, from a log with rows for the numbers 6 to `last`. */
+static inline void start_as_leader(struct door *door, struct ledger_config config, unsigned last)
 {
-	struct record record = { .type = RECORD_KEEPER,
-				 .keeper = { .write = 1, .whole = true, .last = true } };
+	struct record record = { .type = RECORD_LEADER,
+				 .leader = { .write = 1, .whole = true, .last = true } };
 	struct arena arena;
 	struct feed feed;
 
-	config.keeper = uid_of(DOOR_SELF);
+	config.leader = uid_of(DOOR_SELF);
 	ledger_done(&door->ledger);
 	ledger_found(&door->ledger, &config);
 	for (unsigned i = 6; i <= last; i++)
 		must(&door->ledger, attach_of(i, door_hello_of(door, i).name, 0, 1, i));
 	arena_init(&arena, ARENA_UNLIMITED);
 	ledger_feed_next(&door->ledger, 0, 0, 16384, &arena, &feed);
-	record.keeper.version = feed.upto;
-	record.keeper.rows = feed.rows;
-	memcpy(record.keeper.term_seed, sign_key_of(TERM_KEY).seed, 32);
+	record.leader.version = feed.upto;
+	record.leader.rows = feed.rows;
+	memcpy(record.leader.term_seed, sign_key_of(TERM_KEY).seed, 32);
 	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });
 	arena_done(&arena);
 	door_start(door);

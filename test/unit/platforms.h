@@ -121,7 +121,7 @@ static inline void offer_kept_store(struct door *door, struct uuid of)
 
 static inline bool founded(const struct door *door)
 {
-	return ledger_is_keeper(core_inspect_view(door->core), &door->settings.uid);
+	return ledger_is_leader(core_inspect_view(door->core), &door->settings.uid);
 }
 
 static inline void start(struct door *door, unsigned lost_stores)

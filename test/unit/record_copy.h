@@ -16,7 +16,7 @@ static inline struct record record_copy(struct arena *arena, struct record recor
 		record.pod.kind.data =
 			arena_memdup(arena, record.pod.kind.data, record.pod.kind.len);
 	if (record.type == RECORD_ALLOC)
-		record.pod.extras = extras_copy_into(arena, &record.pod.extras);
+		record.pod.caps = caps_copy_into(arena, &record.pod.caps);
 	if (record.type != RECORD_OBJECT)
 		return record;
 	object = arena_memdup(arena, record.object, sizeof(*object));

@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* A core that is number 5, and its keeper, number 1, which the test plays. */
+/* A core that is number 5, and its leader, number 1, which the test plays. */
 #include "doors.h"
 
 struct cluster {
 	struct door door;
-	uint32_t keeper; /* the link */
+	uint32_t leader; /* the link */
 };
 
 static inline void show(struct cluster *cluster)
 {
-	door_show(&cluster->door, cluster->keeper, 0);
+	door_show(&cluster->door, cluster->leader, 0);
 }
 
-/* The keeper dials, and shows its ledger. */
-static inline void meet_keeper(struct cluster *cluster)
+/* The leader dials, and shows its ledger. */
+static inline void meet_leader(struct cluster *cluster)
 {
-	cluster->keeper = door_accept(&cluster->door, door_hello_of(&cluster->door, 1));
+	cluster->leader = door_accept(&cluster->door, door_hello_of(&cluster->door, 1));
 	show(cluster);
 }
 
-/* There is a keeper, and this core has not started. */
+/* There is a leader, and this core has not started. */
 static inline void cluster_found(struct cluster *cluster)
 {
 	door_init(&cluster->door);
@@ -31,13 +31,13 @@ static inline void cluster_init(struct cluster *cluster)
 {
 	cluster_found(cluster);
 	door_start(&cluster->door);
-	meet_keeper(cluster);
+	meet_leader(cluster);
 }
 
 /* The last command since door_forget(), stamped; op COMMAND_UNKNOWN: none. */
 static inline struct command commanded(const struct cluster *cluster)
 {
-	const struct door_sent *sent = door_sent(&cluster->door, cluster->keeper, MESSAGE_COMMAND);
+	const struct door_sent *sent = door_sent(&cluster->door, cluster->leader, MESSAGE_COMMAND);
 	struct command command = { .op = COMMAND_UNKNOWN };
 
 	if (sent)
@@ -48,7 +48,7 @@ static inline struct command commanded(const struct cluster *cluster)
 	return command;
 }
 
-/* The keeper carries out what was asked last, and shows it. */
+/* The leader carries out what was asked last, and shows it. */
 static inline void carry_out(struct cluster *cluster)
 {
 	struct command command = commanded(cluster);

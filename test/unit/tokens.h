@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A keeper in Kubernetes (platforms.h), and agents that attach there with a token. */
+/* A leader in Kubernetes (platforms.h), and agents that attach there with a token. */
 #pragma once
 
 #include "neighbours.h"
@@ -21,7 +21,7 @@ static inline struct command attach_with(const struct door *door, unsigned numbe
 	return command;
 }
 
-/* Over a new link, from the address of number `from`. Waits for a held keeper. */
+/* Over a new link, from the address of number `from`. Waits for a held leader. */
 static inline enum outcome command_from(struct door *door, unsigned from, struct command command)
 {
 	struct hello hello = door_hello_of(door, from);
@@ -81,7 +81,7 @@ static inline void join_proven(struct door *door, unsigned number)
 }
 
 /* Kubernetes lists it and the numbers 11 and 12. */
-static inline void start_keeper(struct door *door, bool plain_nodes, bool manual)
+static inline void start_leader(struct door *door, bool plain_nodes, bool manual)
 {
 	start(door, 0);
 	door->settings.plain_nodes = plain_nodes;

@@ -9,8 +9,8 @@
 #include "core/api/message.h"
 #include "wire/peer/codec.h"
 #include "wire_random.h"
-#include "wire_sheets.h"
-#include "wire_surveys.h"
+#include "wire_slices.h"
+#include "wire_queries.h"
 #include "wire_watches.h"
 
 static inline void random_uid(struct prng *prng, struct uid *uid)
@@ -68,19 +68,19 @@ static inline void random_bye(struct prng *prng, struct bye *bye)
 		while (bye->try_instead[i].ip_len == 0);
 }
 
-static inline struct accusation *random_accusation(struct prng *prng, struct arena *arena)
+static inline struct suspicion *random_suspicion(struct prng *prng, struct arena *arena)
 {
-	struct accusation *accusation = arena_alloc(arena, sizeof(*accusation));
+	struct suspicion *suspicion = arena_alloc(arena, sizeof(*suspicion));
 
-	random_bytes(prng, (uint8_t *)accusation, sizeof(*accusation));
-	return accusation;
+	random_bytes(prng, (uint8_t *)suspicion, sizeof(*suspicion));
+	return suspicion;
 }
 
 static inline void random_ping(struct prng *prng, struct ping *ping)
 {
 	ping->seq = random_u32(prng);
 	ping->members_digest = random_u64(prng);
-	ping->sheets_digest = random_u64(prng);
+	ping->slices_digest = random_u64(prng);
 	ping->ledger_version = random_u64(prng);
 	ping->ledger_digest = random_u64(prng);
 	ping->want_low = random_bool(prng);
@@ -116,7 +116,7 @@ static inline void random_delta(struct prng *prng, struct arena *arena, struct d
 		random_member_body(prng, &members[i].body);
 		members[i].raw = member_codec.encode(&members[i].body, arena);
 		random_bytes(prng, members[i].signature.b, sizeof(members[i].signature.b));
-		members[i].accusation = random_bool(prng) ? random_accusation(prng, arena) : NULL;
+		members[i].suspicion = random_bool(prng) ? random_suspicion(prng, arena) : NULL;
 	}
 	*delta = (struct delta){ .n_members = n, .members = members, .page = random_bool(prng) };
 	random_uid(prng, &delta->cursor);
@@ -144,7 +144,7 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 {
 	config->number = random_u32(prng);
 	random_bytes(prng, config->cluster.b, sizeof(config->cluster.b));
-	random_uid(prng, &config->keeper);
+	random_uid(prng, &config->leader);
 	config->term = random_u64(prng);
 	random_bytes(prng, config->term_pk.b, sizeof(config->term_pk.b));
 	random_bytes(prng, &config->proof, sizeof(config->proof));
@@ -154,7 +154,7 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 	random_bytes(prng, config->ula48, sizeof(config->ula48));
 	config->max_blocks = config->number / 2;
 	config->n_banned = random_bool(prng);
-	config->banned = &config->keeper;
+	config->banned = &config->leader;
 	config->changed = random_u64(prng);
 }
 
@@ -254,7 +254,7 @@ static inline void random_command(struct prng *prng, struct command *command)
 	random_uid(prng, &command->uid);
 	command->epoch = random_u64(prng);
 	command->seq = random_u64(prng);
-	command->op = (enum command_op)prng_below(prng, COMMAND_THAW + 1);
+	command->op = (enum command_op)prng_below(prng, COMMAND_EXPIRE + 1);
 	if (command->op == COMMAND_ATTACH)
 		random_attach(prng, &command->attach);
 	if (command->op == COMMAND_ACQUIRE) {
@@ -262,7 +262,7 @@ static inline void random_command(struct prng *prng, struct command *command)
 		command->acquire.exact = command->acquire.count % 2;
 		command->acquire.block = command->acquire.count / 2;
 	}
-	if (command->op == COMMAND_RELEASE || command->op == COMMAND_THAW) {
+	if (command->op == COMMAND_RELEASE || command->op == COMMAND_EXPIRE) {
 		command->blocks.n = prng_below(prng, COMMAND_BLOCKS_MAX + 1);
 		for (size_t i = 0; i < command->blocks.n; i++)
 			command->blocks.block[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
@@ -290,11 +290,11 @@ static inline void random_reply(struct prng *prng, struct reply *reply)
 }
 
 static const enum message_type all_types[] = {
-	MESSAGE_HELLO,          MESSAGE_BYE,         MESSAGE_PING,    MESSAGE_DELTA,
-	MESSAGE_WANT_MEMBERS,   MESSAGE_FEED,        MESSAGE_COMMAND, MESSAGE_REPLY,
-	MESSAGE_DIGEST,         MESSAGE_HELPER,      MESSAGE_TRIAL,   MESSAGE_SHEETS,
-	MESSAGE_SHEET_DIGEST,   MESSAGE_WANT_SHEETS, MESSAGE_WATCH,   MESSAGE_SURVEY,
-	MESSAGE_SURVEY_ANSWERS,
+	MESSAGE_HELLO,         MESSAGE_BYE,         MESSAGE_PING,    MESSAGE_DELTA,
+	MESSAGE_WANT_MEMBERS,  MESSAGE_FEED,        MESSAGE_COMMAND, MESSAGE_REPLY,
+	MESSAGE_DIGEST,        MESSAGE_HELPER,      MESSAGE_TRIAL,   MESSAGE_SLICES,
+	MESSAGE_SLICE_DIGEST,  MESSAGE_WANT_SLICES, MESSAGE_WATCH,   MESSAGE_QUERY,
+	MESSAGE_QUERY_ANSWERS,
 };
 
 enum { N_TYPES = sizeof(all_types) / sizeof(all_types[0]) };
@@ -325,11 +325,11 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 	case MESSAGE_WATCH:
 		random_watch(prng, &message->watch);
 		break;
-	case MESSAGE_SURVEY:
-		random_survey(prng, &message->survey);
+	case MESSAGE_QUERY:
+		random_query(prng, &message->query);
 		break;
-	case MESSAGE_SURVEY_ANSWERS:
-		random_survey_answers(prng, arena, &message->survey_answers);
+	case MESSAGE_QUERY_ANSWERS:
+		random_query_answers(prng, arena, &message->query_answers);
 		break;
 	case MESSAGE_PING:
 		random_ping(prng, &message->ping);
@@ -340,14 +340,14 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 	case MESSAGE_WANT_MEMBERS:
 		random_want(prng, arena, &message->want_members);
 		break;
-	case MESSAGE_SHEETS:
-		random_sheets(prng, arena, &message->sheets);
+	case MESSAGE_SLICES:
+		random_slices(prng, arena, &message->slices);
 		break;
-	case MESSAGE_WANT_SHEETS:
-		random_want_sheets(prng, arena, &message->want_sheets);
+	case MESSAGE_WANT_SLICES:
+		random_want_slices(prng, arena, &message->want_slices);
 		break;
 	case MESSAGE_DIGEST:
-	case MESSAGE_SHEET_DIGEST:
+	case MESSAGE_SLICE_DIGEST:
 		message->digest.n =
 			random_hashes(prng, arena, MEMBER_BUCKETS, &message->digest.sums);
 		break;
@@ -405,7 +405,7 @@ static inline bool same_bye(const struct bye *a, const struct bye *b)
 
 static inline bool same_ping(const struct ping *a, const struct ping *b)
 {
-	return SAME(seq) && SAME(members_digest) && SAME(sheets_digest) && SAME(ledger_version) &&
+	return SAME(seq) && SAME(members_digest) && SAME(slices_digest) && SAME(ledger_version) &&
 	       SAME(ledger_digest) && SAME(want_low);
 }
 
@@ -420,7 +420,7 @@ static inline bool same_update(const struct member_update *a, const struct membe
 {
 	return SAME_BYTES(uid) && SAME(incarnation) && SAME(version) &&
 	       bytes_equal(a->raw, b->raw) &&
-	       (a->accusation && b->accusation ? SAME_BYTES(accusation[0]) : SAME(accusation)) &&
+	       (a->suspicion && b->suspicion ? SAME_BYTES(suspicion[0]) : SAME(suspicion)) &&
 	       SAME_BYTES(signature) && same_member_body(&a->body, &b->body);
 }
 
@@ -447,7 +447,7 @@ static inline bool same_delta(const struct delta *a, const struct delta *b)
 
 static inline bool same_config(const struct ledger_config *a, const struct ledger_config *b)
 {
-	return SAME(number) && SAME_BYTES(cluster) && SAME_BYTES(keeper) && SAME(term) &&
+	return SAME(number) && SAME_BYTES(cluster) && SAME_BYTES(leader) && SAME(term) &&
 	       SAME_BYTES(proof) && SAME(ended) && SAME_BYTES(term_pk) &&
 	       same_prefix(a->range, b->range) && SAME(block_len) && SAME_BYTES(ula48) &&
 	       SAME(max_blocks) && SAME(n_banned) && (!a->n_banned || SAME_BYTES(banned[0])) &&
@@ -510,10 +510,10 @@ static inline bool same_op(const struct command *a, const struct command *b)
 	case COMMAND_ACQUIRE:
 		return SAME(acquire.count) && SAME(acquire.exact) && SAME(acquire.block);
 	case COMMAND_RELEASE:
-	case COMMAND_THAW:
+	case COMMAND_EXPIRE:
 		return same_blocks(a->blocks.block, a->blocks.n, b->blocks.block, b->blocks.n);
 	case COMMAND_UNKNOWN:
-	case COMMAND_KEEPER:
+	case COMMAND_LEADER:
 	case COMMAND_RANGE:
 	case COMMAND_LIMIT:
 	case COMMAND_PREFIX:
@@ -555,22 +555,22 @@ static inline bool same_message(const struct message *a, const struct message *b
 		       SAME(trial.token) && SAME(trial.ends);
 	case MESSAGE_WATCH:
 		return same_watch(&a->watch, &b->watch);
-	case MESSAGE_SURVEY:
-		return same_survey(&a->survey, &b->survey);
-	case MESSAGE_SURVEY_ANSWERS:
-		return same_survey_answers(&a->survey_answers, &b->survey_answers);
+	case MESSAGE_QUERY:
+		return same_query(&a->query, &b->query);
+	case MESSAGE_QUERY_ANSWERS:
+		return same_query_answers(&a->query_answers, &b->query_answers);
 	case MESSAGE_PING:
 		return same_ping(&a->ping, &b->ping);
 	case MESSAGE_DELTA:
 		return same_delta(&a->delta, &b->delta);
 	case MESSAGE_WANT_MEMBERS:
 		return same_want(&a->want_members, &b->want_members);
-	case MESSAGE_SHEETS:
-		return same_sheets(&a->sheets, &b->sheets);
-	case MESSAGE_WANT_SHEETS:
-		return same_want_sheets(&a->want_sheets, &b->want_sheets);
+	case MESSAGE_SLICES:
+		return same_slices(&a->slices, &b->slices);
+	case MESSAGE_WANT_SLICES:
+		return same_want_slices(&a->want_slices, &b->want_slices);
 	case MESSAGE_DIGEST:
-	case MESSAGE_SHEET_DIGEST:
+	case MESSAGE_SLICE_DIGEST:
 		return SAME(digest.n) && same_hashes(a->digest.sums, b->digest.sums, a->digest.n);
 	case MESSAGE_FEED:
 		return same_feed(&a->feed, &b->feed);

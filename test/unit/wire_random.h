@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Random numbers and texts for the messages of wire_messages.h and wire_sheets.h. */
+/* Random numbers and texts for the messages of wire_messages.h and wire_slices.h. */
 #pragma once
 
 #include "base/prng.h"

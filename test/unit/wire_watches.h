@@ -34,18 +34,18 @@ static inline void random_sighting(struct prng *prng, struct sighting *seen)
 	seen->met_ufw = random_bool(prng);
 }
 
-static inline void random_passage(struct prng *prng, struct passage *passage)
+static inline void random_route_lookup(struct prng *prng, struct route_lookup *route_lookup)
 {
 	struct flow addresses = { 0 };
 
-	passage->state = (enum passage_state)prng_below(prng, PASSAGE_STATE_COUNT);
-	if (passage->state == PASSAGE_NONE)
+	route_lookup->state = (enum route_lookup_state)prng_below(prng, ROUTE_LOOKUP_STATE_COUNT);
+	if (route_lookup->state == ROUTE_LOOKUP_NONE)
 		return;
 	random_flow(prng, &addresses);
-	random_string(prng, passage->device, 0, IFNAME_LEN_MAX, ' ');
-	passage->neighbour = addresses.from;
-	passage->remote = random_bool(prng) ? addresses.to : (struct ip){ 0 };
-	passage->mtu = random_u32(prng);
+	random_string(prng, route_lookup->device, 0, IFNAME_LEN_MAX, ' ');
+	route_lookup->neighbour = addresses.from;
+	route_lookup->remote = random_bool(prng) ? addresses.to : (struct ip){ 0 };
+	route_lookup->mtu = random_u32(prng);
 }
 
 static inline void random_watch(struct prng *prng, struct watch_message *watch)
@@ -58,8 +58,8 @@ static inline void random_watch(struct prng *prng, struct watch_message *watch)
 	watch->legacy = random_bool(prng);
 	watch->lossy = random_bool(prng);
 	watch->yields = random_bool(prng);
-	random_passage(prng, &watch->onward);
-	random_passage(prng, &watch->back);
+	random_route_lookup(prng, &watch->onward);
+	random_route_lookup(prng, &watch->back);
 	random_string(prng, watch->text, 0, WATCH_TEXT_MAX, ' ');
 }
 
@@ -80,7 +80,7 @@ static inline bool same_sighting(const struct sighting *a, const struct sighting
 	       strcmp(a->base_chain, b->base_chain) == 0 && a->met_ufw == b->met_ufw;
 }
 
-static inline bool same_passage(const struct passage *a, const struct passage *b)
+static inline bool same_route_lookup(const struct route_lookup *a, const struct route_lookup *b)
 {
 	return a->state == b->state && strcmp(a->device, b->device) == 0 &&
 	       ip_eq(&a->neighbour, &b->neighbour) && ip_eq(&a->remote, &b->remote) &&
@@ -92,6 +92,6 @@ static inline bool same_watch(const struct watch_message *a, const struct watch_
 	return a->number == b->number && a->step == b->step && same_flow(&a->flow, &b->flow) &&
 	       same_sighting(&a->packet, &b->packet) && same_sighting(&a->tunnel, &b->tunnel) &&
 	       a->legacy == b->legacy && a->lossy == b->lossy && strcmp(a->text, b->text) == 0 &&
-	       a->yields == b->yields && same_passage(&a->onward, &b->onward) &&
-	       same_passage(&a->back, &b->back);
+	       a->yields == b->yields && same_route_lookup(&a->onward, &b->onward) &&
+	       same_route_lookup(&a->back, &b->back);
 }

@@ -187,10 +187,10 @@ def check_traffic(arm, near):
     return first
 
 
-def check_keeper(rig, arm, address):
+def check_leader(rig, arm, address):
     """A node that joins later has its blocks from the arm64 agent."""
     old, late = rig.nodes
-    old.run("weftctl", "keeper", "move", "arm", timeout_s=SLOW_S)
+    old.run("weftctl", "leader", "move", "arm", timeout_s=SLOW_S)
     late.agent.start("--name", late.name, "--node-ip", late.address, "--peer", ADDRESS,
                      "--secret-file", "/usr/local/sbin/secret")
     late.agent.wait_ready(SLOW_S)
@@ -243,7 +243,7 @@ def test():
             near = node.pod("near").attach()
             address = check_traffic(arm, near)
             check_policy(arm, node)
-            check_keeper(rig, arm, address)
+            check_leader(rig, arm, address)
             check_restart(arm, near, address)
 
 

@@ -28,8 +28,8 @@ def key(number):
     return base64.b64encode(number.to_bytes(4, "little").ljust(32, b"\x01")).decode()
 
 
-def lane(uid, which=WG, sealed=1, standby=0, keys=(7, 0)):
-    return f"lane {uid} {which} {sealed} {standby} {keys[0]} {keys[1]}"
+def transport(uid, which=WG, sealed=1, standby=0, keys=(7, 0)):
+    return f"transport {uid} {which} {sealed} {standby} {keys[0]} {keys[1]}"
 
 
 def settle(kernel):
@@ -46,7 +46,7 @@ def routes(node, block):
 
 def check_drift(kernel):
     node = kernel.node
-    kernel.want(*DEVICES, f"peer {A} 192.168.56.100 4 5", lane(A))
+    kernel.want(*DEVICES, f"peer {A} 192.168.56.100 4 5", transport(A))
     kernel.good_pass()
     kernel.quiet_pass("with a peer")
     must_equal(encrypted.allowed(node), {key(7): ["10.32.1.0/25", "fd00:0:0:4::/63"]}, "the peers")
@@ -68,35 +68,36 @@ def check_drift(kernel):
 
 def check_sealed(kernel):
     node = kernel.node
-    kernel.change(lane(A, sealed=0, standby=1))
+    kernel.change(transport(A, sealed=0, standby=1))
     must_equal((routes(node, 4), encrypted.sealed(node)), (["weft-wg", "weft-vx"], 0), "standby")
-    kernel.change(lane(A, standby=1))
+    kernel.change(transport(A, standby=1))
     must_equal((routes(node, 4), encrypted.sealed(node)), (["weft-wg"], 2), "sealed")
     node.ip("route add 10.32.1.9 via 192.168.56.1")
     done = node.run("bash", "-c", "echo >/dev/udp/10.32.1.9/9", check=False)
     must("not permitted" in done.stderr, f"a foreign route carries a sealed block: {done.stderr}")
     node.ip("route del 10.32.1.9")
     for which in (TUNNEL, NONE):
-        kernel.change(lane(A, which))
-        must_equal(routes(node, 4), [], f"routes of a sealed peer on lane {which}")
+        kernel.change(transport(A, which))
+        must_equal(routes(node, 4), [], f"routes of a sealed peer on transport {which}")
     step("a sealed peer has no readable way")
 
 
 def check_unheard(kernel):
     node = kernel.node
-    kernel.want(*DEVICES, f"peer {A} 192.168.56.100 4 5", lane(A), f"peer {B} 192.168.56.101 8",
-                lane(B, TUNNEL, 0, keys=(8, 0)))
+    kernel.want(*DEVICES, f"peer {A} 192.168.56.100 4 5", transport(A),
+                f"peer {B} 192.168.56.101 8",
+                transport(B, TUNNEL, 0, keys=(8, 0)))
     kernel.good_pass()
     before = encrypted.settings(node), node.state()
     kernel.restart()
     must_equal(kernel.driver.call("found"), "10.32.1.0/25 1 1 1 0;10.32.2.0/26 0 0 1 0;",
-               "the routes found, with lane, seal and devices")
+               "the routes found, with transport, seal and devices")
     for known, lines in ((0, ()), (1, (*DEVICES, f"peer {A} - 4 5", f"peer {B} - 8"))):
         kernel.settings["peers_known"] = known
         kernel.want(*lines)
         kernel.good_pass()
         must_equal((encrypted.settings(node), node.state()), before, f"with {lines}")
-    kernel.want(*DEVICES, f"peer {A} - 4 5", f"peer {B} - 8", lane(B, TUNNEL))
+    kernel.want(*DEVICES, f"peer {A} - 4 5", f"peer {B} - 8", transport(B, TUNNEL))
     kernel.good_pass()
     must_equal((routes(node, 4), routes(node, 8)), (["weft-wg"], []), "routes when B is sealed")
     kernel.want(*DEVICES)
@@ -118,7 +119,8 @@ def check_random_changes(kernel):
         return dice.choice((
             f"{peer} {dice.randrange(4, 12)}", f"{peer} {dice.randrange(4, 12)}",
             f"free {dice.randrange(4, 12)}", f"{peer}\nleave {uids[n]}",
-            f"{peer}\n" + lane(uids[n], dice.randrange(4), dice.randrange(2), dice.randrange(2),
+            f"{peer}\n" + transport(uids[n], dice.randrange(4), dice.randrange(2),
+                                    dice.randrange(2),
                                keys)))
     for _ in range(100):
         lines = [some_change() for _ in range(dice.randint(1, 4))]

@@ -95,17 +95,17 @@ def check_trace(rig, web, db):
     rig.underlay.nft("delete table bridge cloud")
     with firewall(n2, "input", "udp dport { 6785, 6786, 6788 } drop"):
         found = trace(n1, flow, "dropped on n2", traffic)
-        must("dport 6786 accept" in found["next"], f"the cure: {found['next']}")
+        must("dport 6786 accept" in found["next"], f"the hint: {found['next']}")
         wait_until(lambda: "UDP 6786 and 6788" in str(n2.agent.status()["faults"]), WAIT_S,
                    "a fault that names WireGuard's ports", poll_s=1)
-        cures = [f for f in doctors.troubles(n2) if " drops UDP " in f["fact"]]
-        must_equal([f["fact"].split(" drops UDP ")[1][:4] for f in cures], ["6786", "6788"],
+        hints = [f for f in doctors.troubles(n2) if " drops UDP " in f["fact"]]
+        must_equal([f["fact"].split(" drops UDP ")[1][:4] for f in hints], ["6786", "6788"],
                    "the ports that doctor names")
-        for cure in cures:
-            doctors.run_command(n2, cure["command"])
+        for hint in hints:
+            doctors.run_command(n2, hint["command"])
         trace(n1, flow, "arrives", traffic)
         doctors.wait_healthy(n2, seconds=2 * WAIT_S)
-    step("trace, status and doctor name WireGuard's ports, and doctor's cures work")
+    step("trace, status and doctor name WireGuard's ports, and doctor's hints work")
 
 
 def check_untrusted(rig):

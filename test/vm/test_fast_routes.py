@@ -104,12 +104,13 @@ def check_reuse(nodes, client, near, far):
     wait_until(lambda: f"src={address} " not in n1.run("conntrack", "-L", "--status", "SEEN_REPLY")
                or NotYet("still known"), 60, "conntrack forgetting the pod", poll_s=0.3)
     pod.attach({**CONFIG, "runtimeConfig": {"ips": [f"{address}/32"]}})
-    heir = Flows(pod)
-    fast.wait_listed(n1, "with the heir")
+    successor = Flows(pod)
+    fast.wait_listed(n1, "with the successor")
     client.wait_more(25, sent=True)
-    must_equal(heir.heard(), 0, "datagrams of old flows at the heir of address and host end")
+    must_equal(successor.heard(), 0,
+               "datagrams of old flows at the successor of address and host end")
     n1.nft("flush chain inet proxy policy_")
-    wait_until(heir.heard, 30, "datagrams at the heir without the policy")
+    wait_until(successor.heard, 30, "datagrams at the successor without the policy")
     for sender in (client, far):
         sender.close_all()
     step("no old flow reaches the next pod with an address")
@@ -127,10 +128,11 @@ def check_lost_block(cluster, client, far):
     wait_until(lambda: not n1.route_to(far.pod.address), 30, "the route to n2 going")
     must_hear_nothing(client, far, "to a node that has lost its block")
     step("flows end with their route")
-    heir = cluster.add_node(3)
-    heir.agent.start("--name", "n2", "--node-ip", heir.address, "--secret-file", SECRET, "--peer",
+    successor = cluster.add_node(3)
+    successor.agent.start("--name", "n2", "--node-ip", successor.address, "--secret-file", SECRET,
+                          "--peer",
                      n1.address)
-    heir.agent.wait_ready()
+    successor.agent.wait_ready()
     n2.agent.start()
     n2.agent.wait_log("isolated")
     fast.wait_listed(n2, "without the isolated pod", without=[far.pod.host_end])

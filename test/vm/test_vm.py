@@ -59,7 +59,7 @@ def check_without_module(machine, others):
     finding = doctors.wait_finding(machine, "modules", NO_TUNNEL, SLOW_S)
     must("vxlan" not in machine.run("cat", "/proc/modules"), "the module is loaded")
     must(machine.agent.status()["state"] != "ready", "a node without a tunnel is ready")
-    # Faked: that the module's file is missing, too. That cure needs Debian's archive.
+    # Faked: that the module's file is missing, too. That hint needs Debian's archive.
     listed = "/lib/modules/$(uname -r)/modules.dep"
     machine.type(f"sed -i.whole /vxlan/d {listed}")
     missing = doctors.wait_finding(machine, "modules", "lacks vxlan", SLOW_S)
@@ -128,7 +128,7 @@ def play(cluster):
     cluster.power_off(n1)
     must_reach([p2, p3])
     cluster.power_on(n1)
-    p1, = check_boot([n1], [p2, p3], "n1, the keeper, lost power")
+    p1, = check_boot([n1], [p2, p3], "n1, the leader, lost power")
     check_managers(n2, [p1, p2])
     check_purge(n3)
     must_reach([p1, p2])

@@ -36,7 +36,7 @@ struct bytes kind_bytes(const struct held_kind *kind, struct arena *arena);
 /* Its texts last as long as the kind. */
 const struct kind *kind_unpack(const struct held_kind *kind, struct arena *arena);
 const char *kind_label(const struct held_kind *kind, const char *key); /* NULL: it has none */
-/* What it costs in a sheet (protocol.md 2.14). Every agent must count alike. */
+/* What it costs in a slice (protocol.md 2.14). Every agent must count alike. */
 size_t kind_weight(const struct held_kind *kind);
 /* Takes a reference. The bytes are untrusted; NULL: kind_pack() has not made them. */
 const struct held_kind *kind_hold(struct policies *policies, struct bytes bytes);

@@ -63,7 +63,7 @@ static void feed_chain(struct chain *chain, bool affordable)
 	}
 }
 
-static void ration_namespace(const struct policies *policies, const struct local *first)
+static void budget_namespace(const struct policies *policies, const struct local *first)
 {
 	struct spending spent = { 0 };
 
@@ -75,14 +75,14 @@ static void ration_namespace(const struct policies *policies, const struct local
 			feed_chain(local->chains[d], is_affordable(&spent, 0));
 }
 
-static void ration_namespaces(struct policies *policies)
+static void budget_namespaces(struct policies *policies)
 {
 	locals_group(policies);
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		const struct local *local = policies->locals.at[i];
 
 		if (local->leads)
-			ration_namespace(policies, local);
+			budget_namespace(policies, local);
 	}
 }
 
@@ -90,13 +90,13 @@ void sets_settle(struct policies *policies)
 {
 	sets_remove_unused(policies);
 	if (policies->sets.n > 0)
-		ration_namespaces(policies);
-	policies->rationed = false;
+		budget_namespaces(policies);
+	policies->over_budget = false;
 	for (size_t i = 0; i < policies->sets.n; i++) {
 		struct set *set = policies->sets.at[i];
 
 		set_feed(policies, set, set->fed);
 		set->fed = false;
-		policies->rationed |= set->starved;
+		policies->over_budget |= set->starved;
 	}
 }

@@ -355,7 +355,7 @@ void sets_update(struct policies *policies, uint32_t ip, struct holder before, s
 		if (old.ip != new.ip || old.port != new.port)
 			replace_element(policies, set, old, new);
 	}
-	policies->outdated |= policies->rationed || effort > SPACE_EFFORT_MAX;
+	policies->outdated |= policies->over_budget || effort > SPACE_EFFORT_MAX;
 }
 
 void sets_relabel(struct policies *policies, struct space *space, const struct labels *labels)

@@ -14,7 +14,7 @@ enum { WORDING_MAX = 200 };
  *	policy_objects  policies and namespaces' labels
  *	policy_filter   lends the filter
  *	policy_chains   the filter's chains
- *	policy_rations  which sets get their elements
+ *	policy_budgets  which sets get their elements
  *	policy_sets     the filter's sets
  *	policy_judge    what the facts mean: selectors, the policies of a pod, policies_judge()
  *	policy_state    finds addresses, and lists changes
@@ -203,7 +203,7 @@ struct policies {
 
 	struct sorted sets, chains; /* by id */
 	size_t n_inhabited;         /* namespaces with pods */
-	bool rationed;              /* some set is starved */
+	bool over_budget;           /* some set is starved */
 	bool outdated;              /* some pod or set, or a fact that filter.knows tells */
 	struct local *newcomer;     /* a pod that is outdated, and has not set `outdated` */
 	struct filter_change *changes;

@@ -47,8 +47,8 @@ struct revision {
 /* Stands beside the value, so that a member need not read the rows. */
 struct ledger_head {
 	struct uuid cluster;
-	struct uid keeper;
-	char node[NAME_LEN_MAX + 1]; /* the keeper's */
+	struct uid leader;
+	char node[NAME_LEN_MAX + 1]; /* the leader's */
 	uint64_t term, version;
 	struct sign_pk term_pk;
 	struct hash root;
@@ -87,7 +87,7 @@ struct wire_pod {
 	struct ip ip6, node_ip6; /* or none */
 	struct ip_prefix range6; /* with ip6: of all pods */
 	bool replace; /* the same request may have left a half-made one: remove it first */
-	struct pod_extras extras;
+	struct pod_caps caps;
 };
 
 /* ---- answers to local clients */
@@ -96,7 +96,7 @@ struct status_report; /* status.h */
 struct policy_report;
 struct explanation;
 struct trace_report;
-struct survey_report;
+struct query_report;
 
 /* Why a request failed, in CNI's numbers where CNI has them. */
 enum answer_code {
@@ -151,7 +151,7 @@ struct answer {
 	const struct policy_report *policies;   /* POLICIES */
 	const struct explanation *explanation;  /* EXPLAIN */
 	const struct trace_report *trace;       /* TRACE */
-	const struct survey_report *survey;     /* SURVEY; for the page with `status` */
+	const struct query_report *query;       /* QUERY; for the page with `status` */
 };
 
 /* ---- the kernel state we want */
@@ -166,15 +166,15 @@ struct want_way {
 	/* Its underlay address. None: it was not heard of since we started, and the kernel may know
 	 * more. Routes inside its runs over its hop then stay, with the entries that they need. */
 	struct ip dst;
-	uint16_t mtu;      /* no larger packet reaches it; 0: not known */
-	struct mac card;   /* of its device on our link; zero: it has only the tunnel */
-	bool direct;       /* its packets go there; else that route serves probes only */
-	struct prefix run; /* length 0: this is the peer itself */
-	uint32_t metric;   /* of the run's route */
-	enum lane lane;    /* of its routes */
-	bool sealed;       /* nothing readable may go to it, or come in its name */
-	bool standby;      /* beside another lane, routes into the tunnel serve probes */
-	bool keepalive;    /* one of the two is behind NAT */
+	uint16_t mtu;             /* no larger packet reaches it; 0: not known */
+	struct mac card;          /* of its device on our link; zero: it has only the tunnel */
+	bool direct;              /* its packets go there; else that route serves probes only */
+	struct prefix run;        /* length 0: this is the peer itself */
+	uint32_t metric;          /* of the run's route */
+	enum transport transport; /* of its routes */
+	bool sealed;              /* nothing readable may go to it, or come in its name */
+	bool standby;   /* beside another transport, routes into the tunnel serve probes */
+	bool keepalive; /* one of the two is behind NAT */
 	/* A way without `dst` keeps the entries that the kernel has for its runs. */
 	struct want_wg_peer wg[WG_DEVICES];
 };
@@ -186,7 +186,7 @@ struct want_ways {
 	/* All peers, then all runs in order of address. *cursor begins at 0. */
 	bool (*next)(const void *ways, size_t *cursor, struct want_way *ret);
 	bool (*by_hop)(const void *ways, uint32_t hop, struct want_way *ret);
-	/* Only a broken keeper gives two peers one MAC. One of the two is found then. */
+	/* Only a broken leader gives two peers one MAC. One of the two is found then. */
 	bool (*by_mac)(const void *ways, const struct mac *mac, struct want_way *ret);
 	bool (*run_of)(const void *ways, uint32_t ip, struct want_way *ret);
 	/* Reads all peers. An index would cost more than it saves: peers seldom leave or move. */
@@ -223,10 +223,10 @@ static inline struct want_pod wire_pod_want(const struct wire_pod *pod)
 
 	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
 	memcpy(want.alias, pod->alias, sizeof(want.alias));
-	want.ingress = pod->extras.ingress;
-	want.egress = pod->extras.egress;
-	want.n_ports = pod->extras.n_ports;
-	want.ports = pod->extras.ports;
+	want.ingress = pod->caps.ingress;
+	want.egress = pod->caps.egress;
+	want.n_ports = pod->caps.n_ports;
+	want.ports = pod->caps.ports;
 	return want;
 }
 

@@ -31,21 +31,21 @@ struct sighting {
 	bool met_ufw;                        /* ... by way of ufw's rules */
 };
 
-enum passage_state {
-	PASSAGE_NONE, /* the address is the node's own, or nothing is known */
-	PASSAGE_WHOLE,
-	PASSAGE_NO_ROUTE,
-	PASSAGE_REFUSED, /* there is a route, but not for packets of this sender */
-	PASSAGE_DOWN,
-	PASSAGE_NO_NEIGHBOUR,
-	PASSAGE_NO_ENTRY,    /* the tunnel's forwarding entry */
-	PASSAGE_NO_UNDERLAY, /* the route of the tunnel packet */
-	PASSAGE_STATE_COUNT,
+enum route_lookup_state {
+	ROUTE_LOOKUP_NONE, /* the address is the node's own, or nothing is known */
+	ROUTE_LOOKUP_WHOLE,
+	ROUTE_LOOKUP_NO_ROUTE,
+	ROUTE_LOOKUP_REFUSED, /* there is a route, but not for packets of this sender */
+	ROUTE_LOOKUP_DOWN,
+	ROUTE_LOOKUP_NO_NEIGHBOUR,
+	ROUTE_LOOKUP_NO_ENTRY,    /* the tunnel's forwarding entry */
+	ROUTE_LOOKUP_NO_UNDERLAY, /* the route of the tunnel packet */
+	ROUTE_LOOKUP_STATE_COUNT,
 };
 
 /* How one kernel's tables lead to an address, as far as they do. */
-struct passage {
-	enum passage_state state;
+struct route_lookup {
+	enum route_lookup_state state;
 	char device[IFNAME_LEN_MAX + 1];
 	struct ip neighbour, remote; /* remote: the tunnel's other end */
 	uint32_t mtu;
@@ -69,6 +69,6 @@ struct watch_message {
 	bool legacy;                    /* iptables-legacy has tables, whose verdicts are unseen */
 	bool lossy;                     /* some of the kernel's reports were lost */
 	char text[WATCH_TEXT_MAX + 1];  /* REFUSED: one clause */
-	struct passage onward, back;    /* to the flow's receiver, to its sender */
-	bool yields;                    /* ASK: no operator waits for this watch */
+	struct route_lookup onward, back; /* to the flow's receiver, to its sender */
+	bool yields;                      /* ASK: no operator waits for this watch */
 };

@@ -23,7 +23,7 @@ struct config {
 	uint16_t vxlan_port;
 	uint32_t vni;
 	uint32_t first_blocks; /* blocks of the first grant */
-	uint32_t max_blocks;   /* for the ledger's config, if this agent is the keeper */
+	uint32_t max_blocks;   /* for the ledger's config, if this agent is the leader */
 	bool init, init_alone;
 	bool platform;       /* Kubernetes says who founds and where nodes are, through weft-kube */
 	bool gossip_only;    /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
@@ -44,9 +44,9 @@ struct config {
 	/* The agent finds or draws these when it starts. Lists are borrowed for one step. */
 	struct uid uid;
 	const struct member_codec *member_codec; /* static */
-	const struct survey_codec *survey_codec; /* the same */
-	const struct diary
-		*diary; /* lent for good, or NULL; quoted in answers, and decides nothing */
+	const struct query_codec *query_codec;   /* the same */
+	const struct event_ring
+		*event_ring; /* lent for good, or NULL; quoted in answers, and decides nothing */
 	struct sign_key sign_key;
 	uint64_t incarnation;
 	uint64_t nonce;          /* random per start */

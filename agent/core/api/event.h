@@ -77,7 +77,7 @@ struct found_route {
 	uint32_t hop; /* names the peer that it was made for */
 	uint16_t mtu; /* or 0 */
 	bool direct;
-	enum lane lane;
+	enum transport transport;
 	bool sealed;         /* our table refuses readable packets from `dst` */
 	bool wg[WG_DEVICES]; /* a peer of this device may send from `dst` */
 };
@@ -101,7 +101,7 @@ enum request_type {
 	REQUEST_STATUS,
 	REQUEST_RANGE,
 	REQUEST_LEAVE,
-	REQUEST_KEEPER,
+	REQUEST_LEADER,
 	REQUEST_FORGET,
 	REQUEST_ADOPT,
 	REQUEST_READY,    /* would an ADD succeed? Answered with its refusal if not */
@@ -110,7 +110,7 @@ enum request_type {
 	REQUEST_POLICIES, /* lists them */
 	REQUEST_EXPLAIN,
 	REQUEST_TRACE,
-	REQUEST_SURVEY,
+	REQUEST_QUERY,
 	REQUEST_ROTATE, /* new WireGuard keys; answered when they are in use, with a sentence */
 };
 
@@ -125,7 +125,7 @@ struct pod_request {
 	uint64_t wall_s;            /* for people */
 	char uid[POD_UID_MAX + 1];  /* K8S_POD_UID, or empty */
 	const struct kind *kind;    /* of an ADD, or NULL; borrowed for the step, also in a copy */
-	struct pod_extras extras;   /* of an ADD; borrowed for the step */
+	struct pod_caps caps;       /* of an ADD; borrowed for the step */
 	bool declares_ports;        /* of an ADD: its configuration gives portMappings to Weft */
 };
 
@@ -194,12 +194,12 @@ struct platform_news {
 	uint64_t stale_ms; /* for so long the objects could not be followed; 0: they are current */
 };
 
-enum { KEEPER_WITHOUT_MAX = 128 };
+enum { LEADER_WITHOUT_MAX = 128 };
 
-struct keeper_request { /* `weftctl keeper move` or `take` */
+struct leader_request { /* `weftctl leader move` or `take` */
 	bool take;
-	bool dry_run;     /* take: only say whether it would be refused */
-	const char *heir; /* move: a name; empty: any node */
+	bool dry_run;          /* take: only say whether it would be refused */
+	const char *successor; /* move: a name; empty: any node */
 	size_t n_without;
 	const char *const *without; /* take: names that do not count */
 };
@@ -231,7 +231,7 @@ struct gc_request {
 };
 
 struct filter_counts;
-struct survey_request;
+struct query_request;
 
 struct request {
 	enum request_type type;
@@ -247,11 +247,11 @@ struct request {
 	struct uuid cluster;                   /* ADOPT; not zero */
 	const struct gc_request *gc;           /* borrowed for the step */
 	const struct reclaim *forget;          /* borrowed for the step */
-	const struct keeper_request *keeper;   /* borrowed for the step */
+	const struct leader_request *leader;   /* borrowed for the step */
 	const struct platform_news *platform;  /* borrowed for the step */
 	const struct load_request *load;       /* borrowed for the step */
 	const struct explain_request *explain; /* borrowed for the step */
-	const struct survey_request *survey;   /* borrowed for the step */
+	const struct query_request *query;     /* borrowed for the step */
 	const struct filter_counts *counts;    /* POLICIES: the kernel's, borrowed; or NULL */
 };
 
@@ -273,9 +273,9 @@ struct kernel_report {
 	char text[TEXT_LEN_MAX + 1];     /* the first failure, or empty */
 	enum warning_code cause;         /* of that failure */
 	char no_table[TEXT_LEN_MAX + 1]; /* why the nftables table is not as wanted, or empty */
-	char no_ipv6[TEXT_LEN_MAX + 1];  /* it is wanted: why it cannot work, and the cure */
-	char firewall[TEXT_LEN_MAX + 1]; /* which chain drops pods' packets, and the cure */
-	char lacks[TEXT_LEN_MAX + 1];    /* which modules the kernel lacks, and the cure */
+	char no_ipv6[TEXT_LEN_MAX + 1];  /* it is wanted: why it cannot work, and the hint */
+	char firewall[TEXT_LEN_MAX + 1]; /* which chain drops pods' packets, and the hint */
+	char lacks[TEXT_LEN_MAX + 1];    /* which modules the kernel lacks, and the hint */
 	uint32_t table_reads;            /* of our nftables table, since the start */
 	bool no_tunnel;                  /* it is wanted, and `text` says why none is up */
 	bool ipvs;                       /* kube-proxy's device kube-ipvs0 exists */
@@ -283,7 +283,7 @@ struct kernel_report {
 	uint32_t refused_hops[REFUSED_HOPS_MAX]; /* but for these peers; the rest is 0 */
 	bool wg_up[WG_DEVICES];                  /* as wanted, with its key */
 	enum wg_trouble wg_trouble;
-	char no_wg[TEXT_LEN_MAX + 1]; /* the same in words, with the cure */
+	char no_wg[TEXT_LEN_MAX + 1]; /* the same in words, with the hint */
 };
 
 struct event {
@@ -332,7 +332,7 @@ struct event {
 		struct {
 			const char *trouble, *warning;
 			enum warning_code warning_code;
-			uint32_t weave_stage, weave_pods; /* for surveys */
+			uint32_t weave_stage, weave_pods; /* for queries */
 		} runtime;
 		const struct underlay *underlay;
 		const struct kernel_report *kernel;

@@ -26,12 +26,12 @@ enum message_type {
 	MESSAGE_COMMAND = 10,
 	MESSAGE_REPLY = 11,
 	MESSAGE_TRIAL = 12,
-	MESSAGE_SHEETS = 13,
-	MESSAGE_SHEET_DIGEST = 14,
-	MESSAGE_WANT_SHEETS = 15,
+	MESSAGE_SLICES = 13,
+	MESSAGE_SLICE_DIGEST = 14,
+	MESSAGE_WANT_SLICES = 15,
 	MESSAGE_WATCH = 16,
-	MESSAGE_SURVEY = 17,
-	MESSAGE_SURVEY_ANSWERS = 18,
+	MESSAGE_QUERY = 17,
+	MESSAGE_QUERY_ANSWERS = 18,
 };
 
 /* ---- link */
@@ -40,7 +40,7 @@ enum link_want { LINK_WANT_UNKNOWN, LINK_WANT_LOW, LINK_WANT_HIGH, LINK_WANT_COM
 
 struct hello {
 	struct uuid cluster;    /* zero: belongs to none yet */
-	struct sign_pk term_pk; /* of that cluster's keeper */
+	struct sign_pk term_pk; /* of that cluster's leader */
 	struct uid uid;
 	char name[NAME_LEN_MAX + 1];
 	uint64_t incarnation;
@@ -83,7 +83,7 @@ struct bye {
 
 struct ping {
 	uint32_t seq;
-	uint64_t members_digest, sheets_digest;
+	uint64_t members_digest, slices_digest;
 	uint64_t ledger_version;
 	uint64_t ledger_digest;
 	bool want_low;   /* from the dialler: this link may be displaced */
@@ -124,8 +124,8 @@ struct datagram {
 	enum datagram_type type;
 	enum datagram_via via;
 	enum datagram_via leaves_by; /* for our agent; not sent */
-	enum lane came_by;           /* by our agent; LANE_TUNNEL for any readable way */
-	enum lane lane;              /* in an answer on a lane: of the sender's routes to us */
+	enum transport came_by;      /* by our agent; TRANSPORT_TUNNEL for any readable way */
+	enum transport transport;    /* in an answer on a transport: of the sender's routes to us */
 	uint32_t from_ip, to_ip;
 	struct uid sender;
 	uint64_t key;      /* the nonce in the receiver's record: no pod knows it */
@@ -141,7 +141,8 @@ static inline uint16_t probe_port_beside(uint16_t vxlan_port)
 	return vxlan_port < UINT16_MAX - 1 ? vxlan_port + 2 : vxlan_port - 2;
 }
 
-enum torn { TORN_IN = 1, TORN_OUT = 2, TORN_BOTH = 3 }; /* bits; the protocol's numbers */
+/* bits; the protocol's numbers */
+enum unreachable { UNREACHABLE_IN = 1, UNREACHABLE_OUT = 2, UNREACHABLE_BOTH = 3 };
 
 /* The protocol's numbers, the worst first. */
 enum kernel_trouble {
@@ -157,17 +158,17 @@ enum kernel_trouble {
 struct path_fault {
 	struct uid peer; /* zero: all peers */
 	uint32_t minute; /* of its beginning, since 1970; for people only */
-	uint16_t mtu;    /* no larger packet reaches the peer; 0: the path is torn */
-	uint8_t torn;
+	uint16_t mtu;    /* no larger packet reaches the peer; 0: the path is unreachable */
+	uint8_t unreachable;
 	uint8_t kernel; /* enum kernel_trouble; then only `minute` is set besides */
 };
 
 /* ---- members */
 
 /* Of the very record that it travels with. */
-struct accusation {
-	struct uid accuser;
-	struct sign_pk key; /* counts only if the accuser's row has it */
+struct suspicion {
+	struct uid reporter;
+	struct sign_pk key; /* counts only if the reporter's row has it */
 	struct signature signature;
 };
 
@@ -187,7 +188,7 @@ struct member_body {
 	uint32_t node_ip;        /* its node address in the range; 0: none yet */
 	uint32_t mtu;            /* of its underlay; 0: none yet */
 	struct key_ids keys;     /* of its secret */
-	bool takes;              /* the ledger of a lost keeper (protocol.md 3.8) */
+	bool takes;              /* the ledger of a lost leader (protocol.md 3.8) */
 	struct mac card;         /* it wants direct routes to this MAC; zero: none */
 	bool ipv6;               /* it serves the ledger's IPv6 prefix */
 	bool answers_probes;
@@ -211,8 +212,8 @@ struct member_update {
 	uint64_t version;
 	struct bytes raw; /* the body as signed: relays pass it on, so unknown fields survive */
 	struct signature signature;
-	struct member_body body;             /* of a received update: `raw`, decoded */
-	const struct accusation *accusation; /* NULL: none */
+	struct member_body body;           /* of a received update: `raw`, decoded */
+	const struct suspicion *suspicion; /* NULL: none */
 };
 
 struct delta {
@@ -239,12 +240,12 @@ struct want_members {
 	const uint64_t *leaves;
 };
 
-/* ---- sheets (protocol.md 2.14). Bit i of a mask is address i of the block. */
+/* ---- slices (protocol.md 2.14). Bit i of a mask is address i of the block. */
 
-enum { FRAME_SHEETS_MAX = 64, FRAME_KINDS_MAX = 128 }; /* also in one request */
+enum { FRAME_SLICES_MAX = 64, FRAME_KINDS_MAX = 128 }; /* also in one request */
 
-/* What the owner of a block signs. (incarnation, version) orders the sheets of one block. */
-struct sheet_head {
+/* What the owner of a block signs. (incarnation, version) orders the slices of one block. */
+struct slice_head {
 	uint32_t block;
 	struct uid owner;
 	struct boot_id boot;
@@ -256,27 +257,27 @@ struct sheet_head {
 	struct signature signature;
 };
 
-struct sheet_entry {
+struct slice_entry {
 	const char *name;
 	struct kind_id kind;
 };
 
-struct sheet_update {
-	struct sheet_head head;
-	uint64_t given;                    /* the other entries are as in the receiver's sheet */
-	const struct sheet_entry *entries; /* one for each bit of `given`, ascending */
+struct slice_update {
+	struct slice_head head;
+	uint64_t given;                    /* the other entries are as in the receiver's slice */
+	const struct slice_entry *entries; /* one for each bit of `given`, ascending */
 };
 
-struct sheet_batch {
-	size_t n_sheets, n_kinds;
-	const struct sheet_update *sheets;
+struct slice_batch {
+	size_t n_slices, n_kinds;
+	const struct slice_update *slices;
 	const struct bytes *kinds; /* not checked yet */
-	bool page;                 /* the answer to WANT_SHEETS */
+	bool page;                 /* the answer to WANT_SLICES */
 	uint32_t n_done;           /* so many of the blocks in that request are answered */
 };
 
-/* Asks for these kinds, and for the sheet of each block unless it has this leaf. */
-struct want_sheets {
+/* Asks for these kinds, and for the slice of each block unless it has this leaf. */
+struct want_slices {
 	size_t n_blocks, n_kinds;
 	const uint32_t *blocks;
 	const uint64_t *leaves;
@@ -290,19 +291,19 @@ struct want_sheets {
 struct term_proof {
 	struct sign_pk node_pk;   /* of the node that began the term */
 	struct signature claim;   /* by that node, of the term and its key */
-	struct signature mandate; /* by a term key that handed over, of its heir; or zero */
+	struct signature mandate; /* by a term key that handed over, of its successor; or zero */
 };
 
 /* The root covers all of it, so an agent that drops a field cannot hold the ledger. */
 struct ledger_config {
 	uint32_t number; /* for people */
 	struct uuid cluster;
-	struct uid keeper;
+	struct uid leader;
 	uint64_t term;
 	struct sign_pk term_pk; /* signs every version of this term */
 	struct term_proof proof;
 	bool shared; /* the store is the API server, not a file */
-	bool ended;  /* the last version of its term: `keeper` begins the next */
+	bool ended;  /* the last version of its term: `leader` begins the next */
 	struct prefix range;
 	uint8_t block_len;
 	uint8_t ula48[6];    /* see ledger_prefix6() */
@@ -322,7 +323,7 @@ enum outcome {
 	OUTCOME_FENCED,
 	OUTCOME_OLD,
 	OUTCOME_REDIRECT,
-	OUTCOME_NO_KEEPER,
+	OUTCOME_NO_LEADER,
 	OUTCOME_BUSY,
 	OUTCOME_COUNT,
 };
@@ -357,7 +358,7 @@ struct __attribute__((packed)) block_row {
 	enum block_state state;
 	bool weak : 1; /* reclaimed without its owner's word: cools long, granted last */
 	enum evidence evidence : 7;
-	uint32_t minute;  /* of the change, since 1970 by the keeper's clock; for people only */
+	uint32_t minute;  /* of the change, since 1970 by the leader's clock; for people only */
 	uint64_t changed; /* ledger version that last changed it; 0: never touched */
 };
 
@@ -386,7 +387,7 @@ struct feed {
 	struct signature signature;
 };
 
-/* ---- commands to a keeper */
+/* ---- commands to a leader */
 
 enum command_op {
 	COMMAND_UNKNOWN,
@@ -394,8 +395,8 @@ enum command_op {
 	COMMAND_ACQUIRE,
 	COMMAND_RELEASE,
 	COMMAND_LEAVE,
-	COMMAND_THAW,
-	COMMAND_KEEPER,  /* on the wire only a question: would you keep the ledger? */
+	COMMAND_EXPIRE,
+	COMMAND_LEADER,  /* on the wire only a question: would you keep the ledger? */
 	COMMAND_RANGE,   /* never on the wire */
 	COMMAND_LIMIT,   /* the same */
 	COMMAND_RECLAIM, /* the same */
@@ -411,7 +412,7 @@ struct attach {
 	struct sign_pk sign_pk;
 	struct boot_id boot;
 	char node_ref[NODE_REF_MAX + 1];
-	struct bytes token; /* secret, borrowed; the keeper removes it when it stamps */
+	struct bytes token; /* secret, borrowed; the leader removes it when it stamps */
 	size_t n_holds;
 	uint32_t holds[OWN_BLOCKS_MAX]; /* blocks in which pods of the sender live */
 };
@@ -429,9 +430,9 @@ struct reclaim {
 	bool stolen;    /* ban its uid */
 };
 
-/* KEEPER ends a term in favour of `keeper`, or begins the sender's. */
+/* LEADER ends a term in favour of `leader`, or begins the sender's. */
 struct term_change {
-	struct uid keeper;
+	struct uid leader;
 	uint64_t term; /* that begins; 0: the ledger's ends */
 	bool shared;   /* at the end: the next term is in the shared store */
 	struct sign_pk term_pk;
@@ -443,7 +444,7 @@ struct block_list {
 	uint32_t block[COMMAND_BLOCKS_MAX];
 };
 
-/* The result of the keeper's search for the session that an ATTACH would end (protocol.md 3.3). */
+/* The result of the leader's search for the session that an ATTACH would end (protocol.md 3.3). */
 enum found {
 	FOUND_NOTHING,
 	FOUND_ITSELF,
@@ -452,14 +453,14 @@ enum found {
 	FOUND_RIVALLED, /* silent, but it once ran beside an agent that claimed its row */
 };
 
-/* Stamped by the keeper; what a sender put here is discarded. apply reads the ledger and
+/* Stamped by the leader; what a sender put here is discarded. apply reads the ledger and
  * this, nothing else. */
 struct observed {
 	enum found found;
 	bool name_proven; /* the platform says that the sender runs on the node of this name */
 	struct endpoint endpoint; /* the sender's address as seen, the port of its HELLO */
 	uint32_t members;
-	uint64_t cooled; /* THAW: the version in which the keeper saw these blocks cooled */
+	uint64_t cooled; /* EXPIRE: the version in which the leader saw these blocks cooled */
 	uint32_t minute;
 };
 
@@ -476,7 +477,7 @@ struct command {
 		uint32_t max_blocks;
 		struct term_change term;
 		struct reclaim reclaim;
-		struct block_list blocks; /* RELEASE, THAW */
+		struct block_list blocks; /* RELEASE, EXPIRE */
 	};
 	struct observed observed;
 };
@@ -504,13 +505,13 @@ struct message {
 		struct helper helper;
 		struct trial_message trial;
 		struct watch_message watch;
-		struct survey_question survey;
-		struct survey_answers survey_answers;
+		struct query_question query;
+		struct query_answers query_answers;
 		struct delta delta;
-		struct digest digest; /* also of SHEET_DIGEST */
+		struct digest digest; /* also of SLICE_DIGEST */
 		struct want_members want_members;
-		struct sheet_batch sheets;
-		struct want_sheets want_sheets;
+		struct slice_batch slices;
+		struct want_slices want_slices;
 		struct feed feed;
 		struct command command;
 		struct reply reply;

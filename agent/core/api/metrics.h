@@ -69,7 +69,7 @@ struct metric {
 	  "Attached pods that Kubernetes no longer has.") \
 	X(METRIC_LEDGER_VERSION, "weft_ledger_version", "gauge", \
 	  "The version of the ledger that this node has; 0: none.") \
-	X(METRIC_LEADER, "weft_keeper", "gauge", "The keeper's state, as this node sees it.", \
+	X(METRIC_LEADER, "weft_leader", "gauge", "The leader's state, as this node sees it.", \
 	  { "state" }) \
 	X(METRIC_BLOCKS, "weft_blocks", "gauge", \
 	  "Blocks of 64 addresses in the cluster's range.", { "state" }) \
@@ -109,9 +109,9 @@ struct metric {
 	X(METRIC_SLOW_GREETINGS, .key = "slow_greetings") \
 	X(METRIC_DISPLACED_CONNECTIONS, .key = "displaced_connections") \
 	X(METRIC_CURVE_OPERATIONS_WASTED, .key = "curve_operations_wasted") \
-	X(METRIC_SUSPICIONS_MADE, .key = "accusations_made") \
-	X(METRIC_SUSPICIONS_ANSWERED, .key = "accusations_answered") \
-	X(METRIC_SUSPICIONS_OVER_THE_RATE, .key = "accusations_over_the_rate") \
+	X(METRIC_SUSPICIONS_MADE, .key = "suspicions_made") \
+	X(METRIC_SUSPICIONS_ANSWERED, .key = "suspicions_answered") \
+	X(METRIC_SUSPICIONS_OVER_THE_RATE, .key = "suspicions_over_the_rate") \
 	X(METRIC_MESSAGES_RECEIVED, .key = "messages_received") \
 	X(METRIC_NEWS_SENT, .key = "news_sent") \
 	X(METRIC_DISK_SYNCS, .key = "disk_syncs") \

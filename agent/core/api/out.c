@@ -31,7 +31,7 @@ static void count_action(struct out *out, const struct action *action)
 		out->counters[METRIC_NEWS_SENT] += action->send.message->type != MESSAGE_PING &&
 						   action->send.message->type != MESSAGE_DIGEST &&
 						   action->send.message->type !=
-							   MESSAGE_SHEET_DIGEST;
+							   MESSAGE_SLICE_DIGEST;
 	else if (action->type == ACTION_STORE)
 		out->counters[METRIC_DISK_SYNCS] += !store_is_in_run(action->store.file);
 }

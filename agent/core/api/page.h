@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * What the page shows beside the status and the survey: the addresses of each node's pods, from the
- * ledger and the sheets, and the trace of this node's worst path. The survey's answer calls this
+ * What the page shows beside the status and the query: the addresses of each node's pods, from the
+ * ledger and the slices, and the trace of this node's worst path. The query's answer calls this
  * module; wire/ctl/page_json.c translates the result. All of it is in the step's arena.
  */
 #include "core/api/types.h"
@@ -16,7 +16,7 @@ enum {
 /* Bit i of a mask is address i of the block. */
 struct overview_block {
 	uint32_t ip;
-	bool known;             /* its sheet is here */
+	bool known;             /* its slice is here */
 	uint64_t used, resting; /* resting: of this node's blocks only */
 };
 
@@ -29,6 +29,6 @@ struct overview_node {
 struct overview {
 	const struct trace_report *trace; /* or NULL */
 	int64_t traced_s;                 /* Unix time */
-	size_t first_row, n_rows;         /* of the survey */
+	size_t first_row, n_rows;         /* of the query */
 	struct overview_node nodes[OVERVIEW_ROWS];
 };

@@ -1,38 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* The part of message.h that is about surveys (protocol.md 2.16). */
+/* The part of message.h that is about queries (protocol.md 2.16). */
 #include "core/api/types.h"
 
-enum { SURVEY_BODY_MAX = 8192, SURVEY_ANSWERS_MAX = 64 /* in one frame */ };
+enum { QUERY_BODY_MAX = 8192, QUERY_ANSWERS_MAX = 64 /* in one frame */ };
 
 /* The protocol's numbers. PATH: the one between the asker and the node that it asks directly. */
-enum survey_topic { SURVEY_OF_STATE = 1, SURVEY_OF_EVENTS = 2, SURVEY_OF_PATH = 3 };
+enum query_topic { QUERY_OF_STATE = 1, QUERY_OF_EVENTS = 2, QUERY_OF_PATH = 3 };
 
-struct survey_id {
+struct query_id {
 	struct uid asker;
 	uint64_t nonce;  /* of its record */
 	uint64_t number; /* counts the questions of that process */
 };
 
-struct survey_question {
-	struct survey_id id;
+struct query_question {
+	struct query_id id;
 	uint64_t epoch; /* of the asker's row */
-	uint32_t topic; /* enum survey_topic; one from the future is passed on, too */
+	uint32_t topic; /* enum query_topic; one from the future is passed on, too */
 	bool routine;   /* no person waits for it */
 	bool direct;    /* for the receiver alone */
 	bool begin;     /* PATH: measure it anew */
 	struct signature signature;
 };
 
-struct survey_answer {
+struct query_answer {
 	struct uid uid;
 	uint64_t epoch;
 	struct bytes body; /* as signed; only the asker decodes it */
 	struct signature signature;
 };
 
-struct survey_answers {
-	struct survey_id id;
+struct query_answers {
+	struct query_id id;
 	size_t n;
-	const struct survey_answer *items;
+	const struct query_answer *items;
 };

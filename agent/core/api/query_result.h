@@ -1,31 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * What a survey asks and finds (protocol.md 2.16). wire/ translates these structs for other agents
+ * What a query asks and finds (protocol.md 2.16). wire/ translates these structs for other agents
  * and for weftctl. A node speaks only for itself: its texts are plain ASCII, and may be lies.
  */
 #include "base/event_ring.h"
 #include "core/api/message.h"
 
 enum {
-	SURVEY_PATHS_MAX = 128,
-	SURVEY_TEXT_MAX = 180,
-	SURVEY_RTT_MAX_US = 100000000,
+	QUERY_PATHS_MAX = 128,
+	QUERY_TEXT_MAX = 180,
+	QUERY_RTT_MAX_US = 100000000,
 };
 
-_Static_assert((int)SURVEY_PATH_TORN_IN == TORN_IN && (int)SURVEY_PATH_TORN_OUT == TORN_OUT,
+_Static_assert((int)QUERY_PATH_UNREACHABLE_IN == UNREACHABLE_IN &&
+		       (int)QUERY_PATH_UNREACHABLE_OUT == UNREACHABLE_OUT,
 	       "a direction converts to a state");
 
-struct survey_path {
+struct query_path {
 	uint32_t peer;   /* between agents its node address; in a report the index of its row */
 	uint32_t rtt_us; /* 0 unless the path is small, slow or whole */
 	uint16_t size;   /* the largest packet that reaches the peer; 0 likewise */
-	enum survey_path_state state;
+	enum query_path_state state;
 	bool unsettled; /* the node is probing it again, and the state may change in seconds */
 };
 
 /* What one node says of itself. Texts are never NULL. */
-struct survey_facts {
+struct query_facts {
 	enum agent_state state;
 	const char *fault;   /* the first of its status that blames itself; or "" */
 	const char *detail;  /* why it is not ready; or "". May name a pod */
@@ -33,65 +34,65 @@ struct survey_facts {
 	uint32_t n_warnings, pods, blocks, addresses_free;
 	uint32_t weave_stage, weave_pods; /* weft/migration.h; the stage may be any number */
 	size_t n_paths; /* the worst first; a peer without an entry is not measured */
-	struct survey_path *paths;
+	struct query_path *paths;
 	size_t n_events; /* the newest first */
-	struct survey_event *events;
+	struct query_event *events;
 	uint64_t more_events_age_ms; /* of the newest that did not fit; 0: all did */
 };
 
-struct survey_event {
+struct query_event {
 	uint64_t age_ms; /* of its last time */
 	uint32_t count;
-	enum diary_level level;
+	enum event_ring_level level;
 	const char *text;
 };
 
-static inline struct survey_facts survey_no_facts(void)
+static inline struct query_facts query_no_facts(void)
 {
-	return (struct survey_facts){ .fault = "", .detail = "", .warning = "" };
+	return (struct query_facts){ .fault = "", .detail = "", .warning = "" };
 }
 
 /* Pure functions of wire/: the core signs and keeps an answer's body as bytes. */
-struct survey_codec {
-	struct bytes (*encode)(const struct survey_facts *facts, struct arena *arena);
-	bool (*decode)(struct bytes body, struct arena *arena, struct survey_facts *ret,
+struct query_codec {
+	struct bytes (*encode)(const struct query_facts *facts, struct arena *arena);
+	bool (*decode)(struct bytes body, struct arena *arena, struct query_facts *ret,
 		       struct err *err);
 };
 
 /* ---- local clients */
 
-enum survey_scope {
-	SURVEY_ALL,    /* asks all nodes, and waits for them */
-	SURVEY_CACHED, /* STATE, for the page: answered at once; a survey may follow */
-	SURVEY_HERE,   /* this node alone, at once */
+enum query_scope {
+	QUERY_ALL,    /* asks all nodes, and waits for them */
+	QUERY_CACHED, /* STATE, for the page: answered at once; a query may follow */
+	QUERY_HERE,   /* this node alone, at once */
 };
 
-struct survey_request {
-	enum survey_topic topic;
-	enum survey_scope scope;
+struct query_request {
+	enum query_topic topic;
+	enum query_scope scope;
 	const char *node; /* PATH: its other end */
 	/* CACHED: other peers' rows have only a name. 0 rows: all are whole. */
 	size_t first_row, n_rows;
 };
 
-struct survey_row {
+struct query_row {
 	const char *name; /* from the ledger */
 	enum liveness liveness;
-	uint64_t liveness_ms;             /* for so long this agent has known that */
-	const char *version;              /* from its record; or "" */
-	struct ip underlay;               /* the same; or none */
-	const struct survey_facts *facts; /* NULL: it did not answer, which proves nothing */
-	uint64_t age_ms;                  /* of the facts */
+	uint64_t liveness_ms;            /* for so long this agent has known that */
+	const char *version;             /* from its record; or "" */
+	struct ip underlay;              /* the same; or none */
+	const struct query_facts *facts; /* NULL: it did not answer, which proves nothing */
+	uint64_t age_ms;                 /* of the facts */
 };
 
 /* In the step's arena. */
-struct survey_report {
+struct query_report {
 	size_t n_rows; /* each ATTACHED row of the ledger and this node; for PATH the two ends */
-	struct survey_row *rows;
+	struct query_row *rows;
 	size_t self;    /* 0: this node's row is the first, and always has current facts */
 	bool sampled;   /* each node measures only some of its paths (2.13) */
-	bool pending;   /* CACHED: the first survey is not over yet */
-	bool too_large; /* CACHED: the page causes no survey of so many nodes */
+	bool pending;   /* CACHED: the first query is not over yet */
+	bool too_large; /* CACHED: the page causes no query of so many nodes */
 	bool isolated;  /* this node is no member, or has no link with one */
 	const struct overview *overview; /* CACHED */
 };

@@ -13,7 +13,7 @@
 enum store_file {
 	STORE_NODE,   /* disk, synced before the command or its use: own blocks, epoch, seq, "not
 			 mine" */
-	STORE_KEEPER, /* disk, synced before the answer: the ledger */
+	STORE_LEADER, /* disk, synced before the answer: the ledger */
 	STORE_PODS,   /* /run, never synced: pod records and the continuity token */
 	STORE_POLICY, /* disk; only `policy load` waits for it: namespaces and policies */
 	STORE_WG,     /* /run, never synced: the WireGuard keys (route/wg_keys.h) */
@@ -23,7 +23,7 @@ enum store_file {
 static inline const char *store_name(enum store_file file)
 {
 	static const char *const names[STORE_FILE_COUNT] = {
-		[STORE_NODE] = "node.log", [STORE_KEEPER] = "keeper.log",
+		[STORE_NODE] = "node.log", [STORE_LEADER] = "leader.log",
 		[STORE_PODS] = "pods.log", [STORE_POLICY] = "policy.log",
 		[STORE_WG] = "wg.log",
 	};
@@ -39,7 +39,7 @@ static inline bool store_is_in_run(enum store_file file)
 
 enum record_type {
 	RECORD_NODE = 1,   /* whole state: the last one counts */
-	RECORD_KEEPER = 2, /* the ledger, as rows on its base */
+	RECORD_LEADER = 2, /* the ledger, as rows on its base */
 	RECORD_ALLOC = 3,
 	RECORD_FREE = 4,
 	RECORD_TOKEN = 5,       /* the last one counts; epoch 0: none */
@@ -54,7 +54,7 @@ struct record_node {
 	struct uuid cluster;
 	struct sign_pk term_pk; /* a restarted agent is no newcomer (replica/trust.h) */
 	uint64_t term;
-	struct sign_pk keeper_pk;
+	struct sign_pk leader_pk;
 	struct prefix range;
 	uint8_t block_len;
 	uint64_t epoch;        /* of my session; 0: none */
@@ -65,8 +65,8 @@ struct record_node {
 					    address */
 };
 
-struct record_keeper {
-	uint64_t write; /* rises with each value; tells the parts of a torn one from the next */
+struct record_leader {
+	uint64_t write; /* rises with each value; tells the parts of a partial one from the next */
 	uint8_t term_seed[32]; /* secret; with a whole value only */
 	bool whole;            /* rows are the whole value, not a change to the one before */
 	bool last;             /* a value may span records; nothing counts before its last */
@@ -87,7 +87,7 @@ struct record_pod {
 	struct instant freed_at;   /* of a FREE */
 	char uid[POD_UID_MAX + 1]; /* or empty */
 	struct bytes kind;         /* packed, borrowed; empty: not known */
-	struct pod_extras extras;  /* borrowed */
+	struct pod_caps caps;      /* borrowed */
 };
 
 struct record_token {
@@ -118,7 +118,7 @@ struct record {
 	enum record_type type;
 	union {
 		struct record_node node;
-		struct record_keeper keeper;
+		struct record_leader leader;
 		struct record_pod pod; /* ALLOC; FREE uses container_id, ifname, ip and freed_at */
 		struct record_token token;
 		struct record_wg wg;

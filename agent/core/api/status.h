@@ -31,7 +31,7 @@ struct status_peer {
 	uint64_t epoch;
 	struct mac vtep_mac;
 	uint64_t since_ms, incarnation;
-	enum survey_path_state path;
+	enum query_path_state path;
 	uint64_t path_since_ms;
 	uint32_t rtt_us, path_mtu;
 	bool clock_known;
@@ -110,12 +110,12 @@ struct status_pod {
 	const struct host_port *ports;
 };
 
-struct status_keeper {
+struct status_leader {
 	enum leader_state state;
 	enum ledger_store store;
 	uint64_t term, missing_ms;
 	uint64_t refused_term; /* 0: none */
-	const char *refused_keeper, *refused_shown_by;
+	const char *refused_leader, *refused_shown_by;
 	const char *advice; /* NULL: nothing is to be done */
 };
 
@@ -140,11 +140,11 @@ struct status_encryption {
 
 struct status_report {
 	const char *agent_version, *name, *cluster_name, *detail, *underlay_dev, *underlay_reason,
-		*keeper_path;
+		*leader_path;
 	enum agent_state state;
 	enum warning_code detail_code;
 	struct uid uid;
-	bool auth_none, is_keeper;
+	bool auth_none, is_leader;
 	uint32_t pid;
 	uint16_t port; /* TCP, of the peers' links */
 	struct uuid cluster;
@@ -159,7 +159,7 @@ struct status_report {
 	uint32_t node_ip, mtu;
 	uint64_t ledger_version;
 	size_t n_warnings, n_counters, n_keys, n_targets, n_peers, n_blocks, n_pods;
-	const char *keeper; /* its name; NULL: not known yet */
+	const char *leader; /* its name; NULL: not known yet */
 	struct status_warning *warnings;
 	size_t n_faults;
 	const struct status_fault *faults;
@@ -173,7 +173,7 @@ struct status_report {
 	const struct status_block *blocks;
 	const struct status_pod *pods;
 	struct status_address address;
-	struct status_keeper keeping;
+	struct status_leader keeping;
 	struct status_enforcing enforcing;
 	struct status_encryption encryption;
 	uint32_t members, links_up, pods_up, blocks_own, addresses_free, addresses_resting,

@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The nouns of encryption between nodes (protocol.md 3.13), for all rooms. A lane is the device by
- * which pods' packets go to a peer. All zeros mean a cluster without encryption.
+ * The nouns of encryption between nodes (protocol.md 3.13), for all rooms. A transport is the
+ * device by which pods' packets go to a peer. All zeros mean a cluster without encryption.
  */
 #include "core/api/types.h"
 
 /* The protocol's numbers. */
-enum lane {
-	LANE_TUNNEL, /* or a direct route; readable */
-	LANE_WG,
-	LANE_DETOUR, /* a second WireGuard device, while one of the two nodes changes its key */
-	LANE_NONE,   /* no route */
+enum transport {
+	TRANSPORT_TUNNEL, /* or a direct route; readable */
+	TRANSPORT_WG,
+	/* a second WireGuard device, while one of the two nodes changes its key */
+	TRANSPORT_DETOUR,
+	TRANSPORT_NONE, /* no route */
 };
 
-/* Arrays of this length have LANE_WG, then LANE_DETOUR. */
+/* Arrays of this length have TRANSPORT_WG, then TRANSPORT_DETOUR. */
 enum { WG_DEVICES = 2 };
 enum { REFUSED_HOPS_MAX = 16 }; /* in a kernel_report */
 enum { TRUSTED_NETWORKS_MAX = 16 };
@@ -53,7 +54,7 @@ struct want_wg_peer {
 	struct wg_pk pk;
 };
 
-static inline bool lane_is_wg(enum lane lane)
+static inline bool transport_is_wg(enum transport transport)
 {
-	return lane == LANE_WG || lane == LANE_DETOUR;
+	return transport == TRANSPORT_WG || transport == TRANSPORT_DETOUR;
 }

@@ -30,13 +30,13 @@ enum {
 	WANT_LEAVES_MAX = 256,   /* leaves in one request for a page */
 	FEED_PEERS_MAX = 128,    /* ledger rows of peers in one frame */
 	FEED_BLOCKS_MAX = 1024,  /* ledger rows of blocks in one frame */
-	COMMAND_BLOCKS_MAX = 64, /* blocks that one RELEASE or THAW may name */
+	COMMAND_BLOCKS_MAX = 64, /* blocks that one RELEASE or EXPIRE may name */
 	BLOCKS_MAX = 16384,      /* a /12 in /26 */
 	BLOCK_LEN = 26, /* every cluster's; carried by messages and logs, refused if other */
 	BLOCK_SIZE = 64,
 	RANGE_LEN_MIN = 12,
 	IP6_MTU_MIN = 1280,    /* RFC 8200 section 5; below it a link has no IPv6 at all */
-	OWN_BLOCKS_MAX = 64,   /* of one name: 4,032 pods. The keeper enforces it */
+	OWN_BLOCKS_MAX = 64,   /* of one name: 4,032 pods. The leader enforces it */
 	OWN_BLOCKS_USUAL = 16, /* the default of --max-blocks */
 	GRANT_BLOCKS_MAX = 16, /* in one reply, which each peer's row may keep */
 	PODS_MAX = 16384,
@@ -154,7 +154,7 @@ struct rate_limit {
 
 /* What a runtime asks for a pod besides an address. All zero: nothing, or not
  * known. */
-struct pod_extras {
+struct pod_caps {
 	const char *network; /* its name in the configuration. NULL: the rest is zero, too */
 	struct mac mac;      /* zero: it is made from the address */
 	bool no_default_route;

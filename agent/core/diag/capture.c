@@ -47,16 +47,18 @@ bool watch_is_lent(const struct diag_ctx *ctx)
 
 static void want_wireguard(struct diag_ctx *ctx, struct want_watch *want)
 {
-	for (int sends = 0; sends < 2 && ctx->lanes->n > 0; sends++) {
+	for (int sends = 0; sends < 2 && ctx->transports->n > 0; sends++) {
 		const char *name =
 			flow_end_at(ctx->policy, sends ? &want->flow.to : &want->flow.from).node;
 		const struct peer_row *row = ledger_peer(ctx->view, name);
-		enum lane lane = row ? lanes_lane_to(ctx->route, &row->uid) : LANE_TUNNEL;
+		enum transport transport = row ? transports_transport_to(ctx->route, &row->uid)
+					       : TRANSPORT_TUNNEL;
 
-		if (!lane_is_wg(lane))
+		if (!transport_is_wg(transport))
 			continue;
 		want->wg_peer = members_underlay_ip(ctx->members, &row->uid);
-		want->wg_port = want->wg_peer.len ? ctx->settings->wg_ports[lane - LANE_WG] : 0;
+		want->wg_port =
+			want->wg_peer.len ? ctx->settings->wg_ports[transport - TRANSPORT_WG] : 0;
 		want->wg_sends = sends;
 	}
 }

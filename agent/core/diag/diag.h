@@ -34,20 +34,20 @@ void explain_requested(struct diag_ctx *ctx, const struct request *request);
 
 /* ---- member_events.c */
 
-void roster_run(struct diag_ctx *ctx);
+void member_events_run(struct diag_ctx *ctx);
 
 /* ---- query.c */
 
-struct surveys *surveys_new(void);
-void surveys_free(struct surveys *surveys);
+struct queries *queries_new(void);
+void queries_free(struct queries *queries);
 
-void survey_requested(struct diag_ctx *ctx, const struct request *request);
-void survey_client_gone(struct diag_ctx *ctx, uint32_t client);
-/* MESSAGE_SURVEY or MESSAGE_SURVEY_ANSWERS. */
-void survey_message(struct diag_ctx *ctx, struct link *link, const struct message *message);
+void query_requested(struct diag_ctx *ctx, const struct request *request);
+void query_client_gone(struct diag_ctx *ctx, uint32_t client);
+/* MESSAGE_QUERY or MESSAGE_QUERY_ANSWERS. */
+void query_message(struct diag_ctx *ctx, struct link *link, const struct message *message);
 /* After gossip_flush(): answers use a link only when gossip has left it free. */
-void survey_run(struct diag_ctx *ctx);
-struct instant survey_deadline(const struct diag_ctx *ctx);
+void query_run(struct diag_ctx *ctx);
+struct instant query_deadline(const struct diag_ctx *ctx);
 
 /* ---- trace.c */
 
@@ -58,7 +58,7 @@ void trace_message(struct diag_ctx *ctx, struct link *link, const struct watch_m
 void trace_watched(struct diag_ctx *ctx, const struct event *event);
 
 /* Somebody looks at the page, which may begin a trace. Returns the trace of a path that is still
- * torn, without the text of any rule, in the step's arena; or NULL. */
+ * unreachable, without the text of any rule, in the step's arena; or NULL. */
 const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms);
 
 void trace_run(struct diag_ctx *ctx);

@@ -208,7 +208,7 @@ static struct explanation *explain_any_pod(struct diag_ctx *ctx, struct flow flo
 			continue;
 		for (uint32_t i = 0; i < BLOCK_SIZE; i++) {
 			uint32_t ip4 = ctx->settings->range.ip + block * BLOCK_SIZE + i;
-			const char *name = sheets_name_of(ctx->policy, ip4);
+			const char *name = slices_name_of(ctx->policy, ip4);
 			struct ip ip = ip_from4(ip4);
 
 			if (!name || strstr(name, WEFT_TEST_NAME))

@@ -8,13 +8,13 @@
 static struct overview_block read_block(const struct diag_ctx *ctx, uint32_t index)
 {
 	const struct own_block *own = blocks_find(ctx->blocks, index);
-	const struct sheet *sheet = sheets_at(ctx->policy, index);
+	const struct slice *slice = slices_at(ctx->policy, index);
 
 	return (struct overview_block){
 		.ip = ctx->view->config.range.ip + index * BLOCK_SIZE,
-		.known = own || sheet,
+		.known = own || slice,
 		.used = own     ? own->used
-			: sheet ? sheet->head.used
+			: slice ? slice->head.used
 				: 0,
 		.resting = own ? own->resting : 0,
 	};
@@ -43,7 +43,7 @@ static bool is_among_fullest(const uint32_t *pods, size_t n, size_t at)
 	return n_fuller < OVERVIEW_FULLEST;
 }
 
-static void add_blocks(struct diag_ctx *ctx, const struct survey_row *rows,
+static void add_blocks(struct diag_ctx *ctx, const struct query_row *rows,
 		       struct overview *overview)
 {
 	const struct ledger *view = ctx->view;
@@ -77,12 +77,12 @@ static void add_blocks(struct diag_ctx *ctx, const struct survey_row *rows,
 				is_among_fullest(pods, view->n_peers, i);
 }
 
-const struct overview *overview_gather(struct diag_ctx *ctx, const struct survey_request *asked,
-				       const struct survey_report *survey)
+const struct overview *overview_gather(struct diag_ctx *ctx, const struct query_request *asked,
+				       const struct query_report *query)
 {
 	struct overview *overview = out_alloc(ctx->out, sizeof(*overview));
 	size_t first_row = asked->first_row, n_rows = asked->n_rows;
-	size_t left = first_row < survey->n_rows ? survey->n_rows - first_row : 0;
+	size_t left = first_row < query->n_rows ? query->n_rows - first_row : 0;
 	int64_t age_ms = 0;
 
 	assert(n_rows <= OVERVIEW_ROWS);
@@ -91,6 +91,6 @@ const struct overview *overview_gather(struct diag_ctx *ctx, const struct survey
 	overview->first_row = first_row;
 	overview->n_rows = n_rows < left ? n_rows : left;
 	if (overview->n_rows > 0)
-		add_blocks(ctx, &survey->rows[first_row], overview);
+		add_blocks(ctx, &query->rows[first_row], overview);
 	return overview;
 }

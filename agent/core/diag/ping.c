@@ -27,10 +27,10 @@ static void refuse_pair(struct diag_ctx *ctx, uint32_t client, const struct peer
 			      row->name, PATHS_MAX);
 }
 
-void survey_pair_requested(struct diag_ctx *ctx, uint32_t client, const char *name)
+void query_pair_requested(struct diag_ctx *ctx, uint32_t client, const char *name)
 {
 	const struct peer_row *row = ledger_peer(ctx->view, name);
-	struct surveys *surveys = ctx->surveys;
+	struct queries *queries = ctx->queries;
 	const struct member *member;
 
 	if (!row || row->status != PEER_ATTACHED) {
@@ -38,9 +38,9 @@ void survey_pair_requested(struct diag_ctx *ctx, uint32_t client, const char *na
 			      "this cluster has no node %.100s", name);
 		return;
 	}
-	if (surveys->n_pairs == SURVEY_PAIRS_MAX) {
+	if (queries->n_pairs == QUERY_PAIRS_MAX) {
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again in a few seconds",
-			      "%d pings run on this node", SURVEY_PAIRS_MAX);
+			      "%d pings run on this node", QUERY_PAIRS_MAX);
 		return;
 	}
 	if (!paths_measure(ctx->route, &row->uid)) {
@@ -50,50 +50,50 @@ void survey_pair_requested(struct diag_ctx *ctx, uint32_t client, const char *na
 	member = members_by_uid(ctx->members, &row->uid);
 	if (dial_is_candidate(ctx->member, member) && !links_with(ctx->links, &row->uid))
 		(void)dial_probe(ctx->member, member);
-	if (!surveys->pairs)
-		surveys->pairs = xcalloc(SURVEY_PAIRS_MAX, sizeof(*surveys->pairs));
-	surveys->pairs[surveys->n_pairs++] = (struct survey_pair){
+	if (!queries->pairs)
+		queries->pairs = xcalloc(QUERY_PAIRS_MAX, sizeof(*queries->pairs));
+	queries->pairs[queries->n_pairs++] = (struct query_pair){
 		.client = client,
 		.peer = row->uid,
-		.number = ++surveys->n_asked,
-		.until = instant_add_ms(ctx->out->now, SURVEY_PAIR_MS),
+		.number = ++queries->n_asked,
+		.until = instant_add_ms(ctx->out->now, QUERY_PAIR_MS),
 		.ask_at = ctx->out->now,
 		.heard_at = ctx->out->now,
 		.pause_ms = PAUSE_FIRST_MS,
 	};
 }
 
-static void end_pair(struct surveys *surveys, size_t at)
+static void end_pair(struct queries *queries, size_t at)
 {
-	surveys->pairs[at] = surveys->pairs[--surveys->n_pairs];
-	if (surveys->n_pairs > 0)
+	queries->pairs[at] = queries->pairs[--queries->n_pairs];
+	if (queries->n_pairs > 0)
 		return;
-	free(surveys->pairs);
-	surveys->pairs = NULL;
+	free(queries->pairs);
+	queries->pairs = NULL;
 }
 
-void survey_pair_client_gone(struct surveys *surveys, uint32_t client)
+void query_pair_client_gone(struct queries *queries, uint32_t client)
 {
-	for (size_t i = surveys->n_pairs; i-- > 0;)
-		if (surveys->pairs[i].client == client)
-			end_pair(surveys, i);
+	for (size_t i = queries->n_pairs; i-- > 0;)
+		if (queries->pairs[i].client == client)
+			end_pair(queries, i);
 }
 
-void survey_pair_answers(struct diag_ctx *ctx, struct link *link,
-			 const struct survey_answers *answers)
+void query_pair_answers(struct diag_ctx *ctx, struct link *link,
+			const struct query_answers *answers)
 {
-	for (size_t i = 0; i < ctx->surveys->n_pairs && answers->n == 1; i++) {
-		struct survey_pair *pair = &ctx->surveys->pairs[i];
-		struct survey_facts facts;
+	for (size_t i = 0; i < ctx->queries->n_pairs && answers->n == 1; i++) {
+		struct query_pair *pair = &ctx->queries->pairs[i];
+		struct query_facts facts;
 		struct arena arena;
 
 		if (pair->number != answers->id.number || !uid_eq(&pair->peer, &link->uid) ||
 		    pair->far_done)
 			continue;
 		arena_init(&arena, DECODED_MAX);
-		if (ctx->settings->survey_codec->decode(answers->items->body, &arena, &facts,
-							NULL)) {
-			pair->far = facts.n_paths ? facts.paths[0] : (struct survey_path){ 0 };
+		if (ctx->settings->query_codec->decode(answers->items->body, &arena, &facts,
+						       NULL)) {
+			pair->far = facts.n_paths ? facts.paths[0] : (struct query_path){ 0 };
 			pair->far_done = !pair->far.unsettled;
 			pair->heard = true;
 			pair->heard_at = ctx->out->now;
@@ -102,12 +102,12 @@ void survey_pair_answers(struct diag_ctx *ctx, struct link *link,
 	}
 }
 
-static const struct survey_facts *facts_of_end(struct diag_ctx *ctx, struct survey_path path,
-					       uint32_t other_row)
+static const struct query_facts *facts_of_end(struct diag_ctx *ctx, struct query_path path,
+					      uint32_t other_row)
 {
-	struct survey_facts *facts = out_alloc(ctx->out, sizeof(*facts));
+	struct query_facts *facts = out_alloc(ctx->out, sizeof(*facts));
 
-	*facts = survey_no_facts();
+	*facts = query_no_facts();
 	facts->n_paths = 1;
 	facts->paths = out_alloc(ctx->out, sizeof(path));
 	*facts->paths = path;
@@ -115,21 +115,21 @@ static const struct survey_facts *facts_of_end(struct diag_ctx *ctx, struct surv
 	return facts;
 }
 
-static void answer_pair(struct diag_ctx *ctx, const struct survey_pair *pair)
+static void answer_pair(struct diag_ctx *ctx, const struct query_pair *pair)
 {
-	struct survey_report *report = out_alloc(ctx->out, sizeof(*report));
+	struct query_report *report = out_alloc(ctx->out, sizeof(*report));
 
 	report->n_rows = 2;
 	report->rows = out_alloc(ctx->out, 2 * sizeof(*report->rows));
-	report->rows[0] = survey_row_of(ctx, &ctx->settings->uid);
+	report->rows[0] = query_row_of(ctx, &ctx->settings->uid);
 	report->rows[0].facts = facts_of_end(ctx, pair->near, 1);
-	report->rows[1] = survey_row_of(ctx, &pair->peer);
+	report->rows[1] = query_row_of(ctx, &pair->peer);
 	if (pair->heard)
 		report->rows[1].facts = facts_of_end(ctx, pair->far, 0);
-	answer_new(ctx->node, pair->client)->survey = report;
+	answer_new(ctx->node, pair->client)->query = report;
 }
 
-static void ask_far_end(struct diag_ctx *ctx, struct survey_pair *pair)
+static void ask_far_end(struct diag_ctx *ctx, struct query_pair *pair)
 {
 	struct link *link = links_up_with(ctx->links, &pair->peer);
 
@@ -137,52 +137,52 @@ static void ask_far_end(struct diag_ctx *ctx, struct survey_pair *pair)
 	if (pair->pause_ms < PAUSE_MAX_MS)
 		pair->pause_ms *= 2;
 	if (link && !pair->far_done)
-		survey_send_question(ctx, link,
-				     &(struct survey_question){
-					     .id = survey_own_id(ctx, pair->number),
-					     .topic = SURVEY_OF_PATH,
-					     .direct = true,
-					     .begin = !pair->heard,
-				     });
+		query_send_question(ctx, link,
+				    &(struct query_question){
+					    .id = query_own_id(ctx, pair->number),
+					    .topic = QUERY_OF_PATH,
+					    .direct = true,
+					    .begin = !pair->heard,
+				    });
 }
 
 /* True: it is over. A path outside the sample may be removed in the step in which it settles. */
-static bool advance_pair(struct diag_ctx *ctx, struct survey_pair *pair)
+static bool advance_pair(struct diag_ctx *ctx, struct query_pair *pair)
 {
 	struct instant now = ctx->out->now;
 
 	if (!pair->near_done) {
 		if (!paths_find(ctx->paths, &pair->peer))
 			(void)paths_measure(ctx->route, &pair->peer);
-		pair->near = survey_path_to(ctx, &pair->peer);
+		pair->near = query_path_to(ctx, &pair->peer);
 		pair->near_done = !pair->near.unsettled;
 	}
 	if (instant_reached(now, pair->until) ||
 	    (pair->near_done &&
-	     (pair->far_done || instant_diff_ms(now, pair->heard_at) >= SURVEY_DIRECT_MS)))
+	     (pair->far_done || instant_diff_ms(now, pair->heard_at) >= QUERY_DIRECT_MS)))
 		return true;
 	if (instant_reached(now, pair->ask_at))
 		ask_far_end(ctx, pair);
 	return false;
 }
 
-void survey_pair_run(struct diag_ctx *ctx)
+void query_pair_run(struct diag_ctx *ctx)
 {
-	struct surveys *surveys = ctx->surveys;
+	struct queries *queries = ctx->queries;
 
-	for (size_t i = surveys->n_pairs; i-- > 0;)
-		if (advance_pair(ctx, &surveys->pairs[i])) {
-			answer_pair(ctx, &surveys->pairs[i]);
-			end_pair(surveys, i);
+	for (size_t i = queries->n_pairs; i-- > 0;)
+		if (advance_pair(ctx, &queries->pairs[i])) {
+			answer_pair(ctx, &queries->pairs[i]);
+			end_pair(queries, i);
 		}
 }
 
-struct instant survey_pair_deadline(const struct surveys *surveys)
+struct instant query_pair_deadline(const struct queries *queries)
 {
 	struct instant at = instant_never();
 
-	for (size_t i = 0; i < surveys->n_pairs; i++)
+	for (size_t i = 0; i < queries->n_pairs; i++)
 		at = instant_min(at,
-				 instant_min(surveys->pairs[i].ask_at, surveys->pairs[i].until));
+				 instant_min(queries->pairs[i].ask_at, queries->pairs[i].until));
 	return at;
 }

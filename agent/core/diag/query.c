@@ -4,7 +4,7 @@
  * the page. Silence proves nothing: a relay may be old, busy or a liar.
  *
  *   query.c        the asker: clients that wait, the flood, direct questions to the silent
- *   query_relay.c  others' questions: rations, the way back, our own answer
+ *   query_relay.c  others' questions: budgets, the way back, our own answer
  *   ping.c   `weftctl ping`: both ends measure one path
  *   query_local.c    what this node says; the signed strings
  *   query.c   the report
@@ -23,136 +23,136 @@
 
 enum { PAGE_SPREADS = 4 }; /* between two floods for the page */
 
-struct surveys *surveys_new(void)
+struct queries *queries_new(void)
 {
-	struct surveys *surveys = xcalloc(1, sizeof(*surveys));
+	struct queries *queries = xcalloc(1, sizeof(*queries));
 
-	surveys->page_until = instant_never();
-	return surveys;
+	queries->page_until = instant_never();
+	return queries;
 }
 
-void surveys_free(struct surveys *surveys)
+void queries_free(struct queries *queries)
 {
-	survey_relay_done(surveys);
-	survey_store_done(&surveys->states);
-	survey_store_done(&surveys->events);
-	free(surveys->waiters);
-	free(surveys->pairs);
-	free(surveys);
+	query_relay_done(queries);
+	query_store_done(&queries->states);
+	query_store_done(&queries->events);
+	free(queries->waiters);
+	free(queries->pairs);
+	free(queries);
 }
 
-static void move_survey(struct diag_ctx *ctx, enum survey_phase next, int64_t ms)
+static void move_query(struct diag_ctx *ctx, enum query_phase next, int64_t ms)
 {
-	static const unsigned may_become[SURVEY_PHASES] = {
-		[SURVEY_IDLE] = MAY(SURVEY_FLOOD),
-		[SURVEY_FLOOD] = MAY(SURVEY_DIRECT) | MAY(SURVEY_IDLE),
-		[SURVEY_DIRECT] = MAY(SURVEY_IDLE),
+	static const unsigned may_become[QUERY_PHASES] = {
+		[QUERY_IDLE] = MAY(QUERY_FLOOD),
+		[QUERY_FLOOD] = MAY(QUERY_DIRECT) | MAY(QUERY_IDLE),
+		[QUERY_DIRECT] = MAY(QUERY_IDLE),
 	};
 
-	STATE_MOVE(may_become, ctx->surveys->phase, next);
-	ctx->surveys->until = instant_add_ms(ctx->out->now, ms);
+	STATE_MOVE(may_become, ctx->queries->phase, next);
+	ctx->queries->until = instant_add_ms(ctx->out->now, ms);
 }
 
-static struct survey_store *store_of_question(struct surveys *surveys)
+static struct query_store *store_of_question(struct queries *queries)
 {
-	return surveys->question.topic == SURVEY_OF_STATE ? &surveys->states : &surveys->events;
+	return queries->question.topic == QUERY_OF_STATE ? &queries->states : &queries->events;
 }
 
 /* ---- clients */
 
-/* The other parameters are those of survey_rows(). */
-static struct survey_report *answer_client(struct diag_ctx *ctx, const struct request *request,
-					   const struct survey_store *store, uint64_t number,
-					   struct instant since)
+/* The other parameters are those of query_rows(). */
+static struct query_report *answer_client(struct diag_ctx *ctx, const struct request *request,
+					  const struct query_store *store, uint64_t number,
+					  struct instant since)
 {
 	struct answer *answer = answer_new(ctx->node, request->client);
-	struct survey_report *report;
-	struct survey_facts own;
+	struct query_report *report;
+	struct query_facts own;
 
-	if (request->survey->topic == SURVEY_OF_STATE) {
+	if (request->query->topic == QUERY_OF_STATE) {
 		answer->status = report_gather(ctx->status, request);
-		own = survey_own_state(ctx, answer->status);
+		own = query_own_state(ctx, answer->status);
 	} else {
-		own = survey_own_events(ctx, true);
+		own = query_own_events(ctx, true);
 	}
-	answer->survey = report = survey_rows(ctx, request->survey, &own, store, number, since);
+	answer->query = report = query_rows(ctx, request->query, &own, store, number, since);
 	return report;
 }
 
 static int64_t page_pause_ms(const struct diag_ctx *ctx)
 {
-	int64_t ms = PAGE_SPREADS * survey_spread_ms(ctx);
+	int64_t ms = PAGE_SPREADS * query_spread_ms(ctx);
 
-	return ms > SURVEY_PAGE_PAUSE_MS ? ms : SURVEY_PAGE_PAUSE_MS;
+	return ms > QUERY_PAGE_PAUSE_MS ? ms : QUERY_PAGE_PAUSE_MS;
 }
 
 /* An answer outlasts one flood that misses its node, because relays refuse the page first. */
 static void serve_page(struct diag_ctx *ctx, const struct request *request)
 {
-	struct surveys *surveys = ctx->surveys;
+	struct queries *queries = ctx->queries;
 	struct instant since = instant_add_ms(ctx->out->now, -3 * page_pause_ms(ctx));
-	struct survey_report *report = answer_client(ctx, request, &surveys->states, 0, since);
+	struct query_report *report = answer_client(ctx, request, &queries->states, 0, since);
 
-	report->overview = overview_gather(ctx, request->survey, report);
-	report->too_large = ctx->view->n_attached > SURVEY_PAGE_ROWS_MAX;
+	report->overview = overview_gather(ctx, request->query, report);
+	report->too_large = ctx->view->n_attached > QUERY_PAGE_ROWS_MAX;
 	if (report->too_large)
 		return;
-	report->pending = !surveys->page_served;
-	surveys->page_until = instant_add_ms(ctx->out->now, SURVEY_PAGE_KEEP_MS);
-	surveys->page_wants |= instant_reached(ctx->out->now, surveys->page_at);
+	report->pending = !queries->page_served;
+	queries->page_until = instant_add_ms(ctx->out->now, QUERY_PAGE_KEEP_MS);
+	queries->page_wants |= instant_reached(ctx->out->now, queries->page_at);
 }
 
-void survey_requested(struct diag_ctx *ctx, const struct request *request)
+void query_requested(struct diag_ctx *ctx, const struct request *request)
 {
-	const struct survey_request *asked = request->survey;
-	struct surveys *surveys = ctx->surveys;
+	const struct query_request *asked = request->query;
+	struct queries *queries = ctx->queries;
 
-	if (asked->topic == SURVEY_OF_PATH) {
-		survey_pair_requested(ctx, request->client, asked->node);
-	} else if (asked->scope == SURVEY_CACHED) {
+	if (asked->topic == QUERY_OF_PATH) {
+		query_pair_requested(ctx, request->client, asked->node);
+	} else if (asked->scope == QUERY_CACHED) {
 		serve_page(ctx, request);
-	} else if (asked->scope == SURVEY_HERE) {
+	} else if (asked->scope == QUERY_HERE) {
 		(void)answer_client(ctx, request, NULL, 0, ctx->out->now);
 	} else {
-		*VEC_PUSH(surveys->waiters, surveys->n_waiters, surveys->cap_waiters) =
-			(struct survey_waiter){ request->client, asked->topic };
+		*VEC_PUSH(queries->waiters, queries->n_waiters, queries->cap_waiters) =
+			(struct query_waiter){ request->client, asked->topic };
 	}
 }
 
-void survey_client_gone(struct diag_ctx *ctx, uint32_t client)
+void query_client_gone(struct diag_ctx *ctx, uint32_t client)
 {
-	struct surveys *surveys = ctx->surveys;
+	struct queries *queries = ctx->queries;
 
-	survey_pair_client_gone(surveys, client);
-	for (size_t i = surveys->n_waiters; i-- > 0;)
-		if (surveys->waiters[i].client == client)
-			VEC_REMOVE(surveys->waiters, surveys->n_waiters, i);
+	query_pair_client_gone(queries, client);
+	for (size_t i = queries->n_waiters; i-- > 0;)
+		if (queries->waiters[i].client == client)
+			VEC_REMOVE(queries->waiters, queries->n_waiters, i);
 }
 
 /* One report serves all. Clients do not share the page's flood, which relays may have refused. */
 static void answer_waiters(struct diag_ctx *ctx)
 {
-	struct surveys *surveys = ctx->surveys;
-	struct survey_request asked = { .topic = surveys->question.topic };
-	const struct survey_report *report = NULL;
+	struct queries *queries = ctx->queries;
+	struct query_request asked = { .topic = queries->question.topic };
+	const struct query_report *report = NULL;
 	size_t n = 0;
 
-	for (size_t i = 0; i < surveys->n_waiters; i++) {
-		struct survey_waiter waiter = surveys->waiters[i];
+	for (size_t i = 0; i < queries->n_waiters; i++) {
+		struct query_waiter waiter = queries->waiters[i];
 		struct request request = { .client = waiter.client,
 					   .brief = true,
-					   .survey = &asked };
+					   .query = &asked };
 
-		if (waiter.topic != asked.topic || surveys->question.routine) {
-			surveys->waiters[n++] = waiter;
+		if (waiter.topic != asked.topic || queries->question.routine) {
+			queries->waiters[n++] = waiter;
 		} else if (report) {
-			answer_new(ctx->node, waiter.client)->survey = report;
+			answer_new(ctx->node, waiter.client)->query = report;
 		} else {
-			report = answer_client(ctx, &request, store_of_question(surveys),
-					       surveys->question.id.number, ctx->out->now);
+			report = answer_client(ctx, &request, store_of_question(queries),
+					       queries->question.id.number, ctx->out->now);
 		}
 	}
-	surveys->n_waiters = n;
+	queries->n_waiters = n;
 }
 
 /* ---- our question */
@@ -160,43 +160,43 @@ static void answer_waiters(struct diag_ctx *ctx)
 static void begin_flood(struct diag_ctx *ctx)
 {
 	const struct peer_row *row = gossip_row(ctx->member, &ctx->settings->uid);
-	struct surveys *surveys = ctx->surveys;
-	struct survey_question *question = &surveys->question;
-	int64_t spread_ms = survey_spread_ms(ctx), pause_ms = page_pause_ms(ctx);
+	struct queries *queries = ctx->queries;
+	struct query_question *question = &queries->question;
+	int64_t spread_ms = query_spread_ms(ctx), pause_ms = page_pause_ms(ctx);
 	struct statement statement;
 	size_t n_links;
 
-	*question = (struct survey_question){
-		.id = survey_own_id(ctx, ++surveys->n_asked),
+	*question = (struct query_question){
+		.id = query_own_id(ctx, ++queries->n_asked),
 		.epoch = row ? row->epoch : 0,
-		.topic = surveys->n_waiters ? surveys->waiters[0].topic : SURVEY_OF_STATE,
-		.routine = surveys->n_waiters == 0,
+		.topic = queries->n_waiters ? queries->waiters[0].topic : QUERY_OF_STATE,
+		.routine = queries->n_waiters == 0,
 	};
-	survey_question_statement(question, &ctx->node->cluster, &statement);
+	query_question_statement(question, &ctx->node->cluster, &statement);
 	question->signature = sign_statement(&ctx->settings->sign_key, &statement);
-	n_links = row && core_own_row(ctx->node) ? survey_flood(ctx, question, NULL) : 0;
-	move_survey(ctx, SURVEY_FLOOD, n_links ? spread_ms + SURVEY_GRACE_MS : 0);
-	surveys->flood_at = instant_add_ms(ctx->out->now, spread_ms);
-	surveys->n_settled = 0;
-	if (question->topic != SURVEY_OF_STATE)
+	n_links = row && core_own_row(ctx->node) ? query_flood(ctx, question, NULL) : 0;
+	move_query(ctx, QUERY_FLOOD, n_links ? spread_ms + QUERY_GRACE_MS : 0);
+	queries->flood_at = instant_add_ms(ctx->out->now, spread_ms);
+	queries->n_settled = 0;
+	if (question->topic != QUERY_OF_STATE)
 		return;
 	pause_ms += (int64_t)prng_below(&ctx->node->prng, (uint64_t)pause_ms / 10);
-	surveys->page_at = instant_add_ms(ctx->out->now, pause_ms);
-	surveys->page_wants = false;
+	queries->page_at = instant_add_ms(ctx->out->now, pause_ms);
+	queries->page_wants = false;
 }
 
-static bool has_answered(struct surveys *surveys, const struct uid *uid)
+static bool has_answered(struct queries *queries, const struct uid *uid)
 {
-	const struct survey_kept *kept = survey_store_find(store_of_question(surveys), uid);
+	const struct query_kept *kept = query_store_find(store_of_question(queries), uid);
 
-	return kept && kept->number == surveys->question.id.number;
+	return kept && kept->number == queries->question.id.number;
 }
 
-/* A member that runs refutes an accusation at once, so an accused one is not waited for. */
+/* A member that runs refutes a suspicion at once, so a suspected one is not waited for. */
 static bool is_awaited(struct diag_ctx *ctx, const struct member *member)
 {
-	return !member->accusation && !uid_eq(&member->uid, &ctx->settings->uid) &&
-	       !has_answered(ctx->surveys, &member->uid);
+	return !member->suspicion && !uid_eq(&member->uid, &ctx->settings->uid) &&
+	       !has_answered(ctx->queries, &member->uid);
 }
 
 static size_t find_awaited(struct diag_ctx *ctx, size_t slot)
@@ -209,7 +209,7 @@ static size_t find_awaited(struct diag_ctx *ctx, size_t slot)
 /* When a member leaves, the last one moves into its slot, which may have been passed. */
 static bool awaits_nobody(struct diag_ctx *ctx)
 {
-	size_t *n = &ctx->surveys->n_settled;
+	size_t *n = &ctx->queries->n_settled;
 
 	*n = find_awaited(ctx, *n);
 	if (*n >= ctx->members->n)
@@ -220,17 +220,17 @@ static bool awaits_nobody(struct diag_ctx *ctx)
 /* A second flood would meet the same relay that has lost their answers. */
 static void dial_silent(struct diag_ctx *ctx)
 {
-	struct surveys *surveys = ctx->surveys;
+	struct queries *queries = ctx->queries;
 	size_t start = (size_t)prng_below(&ctx->node->prng, ctx->members->n);
 
-	move_survey(ctx, SURVEY_DIRECT, SURVEY_DIRECT_MS);
-	surveys->question.direct = true;
-	for (size_t i = 0; i < ctx->members->n && surveys->n_silent < SURVEY_DIRECT_MAX; i++) {
+	move_query(ctx, QUERY_DIRECT, QUERY_DIRECT_MS);
+	queries->question.direct = true;
+	for (size_t i = 0; i < ctx->members->n && queries->n_silent < QUERY_DIRECT_MAX; i++) {
 		const struct member *member = ctx->members->slots[(start + i) % ctx->members->n];
 
 		if (!is_awaited(ctx, member) || !dial_is_candidate(ctx->member, member))
 			continue;
-		surveys->silent[surveys->n_silent++] = member->uid;
+		queries->silent[queries->n_silent++] = member->uid;
 		if (!links_with(ctx->links, &member->uid))
 			(void)dial_probe(ctx->member, member);
 	}
@@ -238,72 +238,72 @@ static void dial_silent(struct diag_ctx *ctx)
 
 static void ask_silent(struct diag_ctx *ctx)
 {
-	struct surveys *surveys = ctx->surveys;
+	struct queries *queries = ctx->queries;
 
-	for (size_t i = surveys->n_silent; i-- > 0;) {
-		struct link *link = links_up_with(ctx->links, &surveys->silent[i]);
+	for (size_t i = queries->n_silent; i-- > 0;) {
+		struct link *link = links_up_with(ctx->links, &queries->silent[i]);
 
 		if (!link)
 			continue;
-		survey_send_question(ctx, link, &surveys->question);
-		surveys->silent[i] = surveys->silent[--surveys->n_silent];
+		query_send_question(ctx, link, &queries->question);
+		queries->silent[i] = queries->silent[--queries->n_silent];
 	}
 }
 
-static void end_survey(struct diag_ctx *ctx)
+static void end_query(struct diag_ctx *ctx)
 {
-	struct surveys *surveys = ctx->surveys;
+	struct queries *queries = ctx->queries;
 
 	answer_waiters(ctx);
-	move_survey(ctx, SURVEY_IDLE, 0);
-	surveys->n_silent = 0;
-	surveys->page_served |= surveys->question.topic == SURVEY_OF_STATE;
-	survey_store_done(&surveys->events);
+	move_query(ctx, QUERY_IDLE, 0);
+	queries->n_silent = 0;
+	queries->page_served |= queries->question.topic == QUERY_OF_STATE;
+	query_store_done(&queries->events);
 }
 
 static void keep_answers(struct diag_ctx *ctx, struct link *link,
-			 const struct survey_answers *answers)
+			 const struct query_answers *answers)
 {
-	struct surveys *surveys = ctx->surveys;
+	struct queries *queries = ctx->queries;
 
 	for (size_t i = 0; i < answers->n; i++) {
-		const struct survey_answer *answer = &answers->items[i];
+		const struct query_answer *answer = &answers->items[i];
 
 		if (!uid_eq(&answer->uid, &ctx->settings->uid) &&
-		    !has_answered(surveys, &answer->uid) &&
-		    survey_verify_answer(ctx, link, &answers->id, answer))
-			survey_store_put(store_of_question(surveys),
-					 (struct survey_kept){ answer->uid, answers->id.number,
-							       ctx->out->now, answer->body });
+		    !has_answered(queries, &answer->uid) &&
+		    query_verify_answer(ctx, link, &answers->id, answer))
+			query_store_put(store_of_question(queries),
+					(struct query_kept){ answer->uid, answers->id.number,
+							     ctx->out->now, answer->body });
 	}
 }
 
-void survey_message(struct diag_ctx *ctx, struct link *link, const struct message *message)
+void query_message(struct diag_ctx *ctx, struct link *link, const struct message *message)
 {
-	const struct survey_answers *answers = &message->survey_answers;
-	const struct surveys *surveys = ctx->surveys;
+	const struct query_answers *answers = &message->query_answers;
+	const struct queries *queries = ctx->queries;
 
 	if (!gossip_row(ctx->member, &link->uid))
 		return;
-	if (message->type == MESSAGE_SURVEY)
-		survey_relay_question(ctx, link, &message->survey);
+	if (message->type == MESSAGE_QUERY)
+		query_relay_question(ctx, link, &message->query);
 	else if (!uid_eq(&answers->id.asker, &ctx->settings->uid))
-		survey_relay_answers(ctx, link, answers);
-	else if (surveys->phase != SURVEY_IDLE && survey_id_eq(&answers->id, &surveys->question.id))
+		query_relay_answers(ctx, link, answers);
+	else if (queries->phase != QUERY_IDLE && query_id_eq(&answers->id, &queries->question.id))
 		keep_answers(ctx, link, answers);
 	else
-		survey_pair_answers(ctx, link, answers);
+		query_pair_answers(ctx, link, answers);
 }
 
-static void advance_survey(struct diag_ctx *ctx)
+static void advance_query(struct diag_ctx *ctx)
 {
-	struct surveys *surveys = ctx->surveys;
-	bool is_time = instant_reached(ctx->out->now, surveys->until);
+	struct queries *queries = ctx->queries;
+	bool is_time = instant_reached(ctx->out->now, queries->until);
 
 	if (awaits_nobody(ctx) ||
-	    (is_time && (surveys->phase == SURVEY_DIRECT || surveys->question.routine ||
+	    (is_time && (queries->phase == QUERY_DIRECT || queries->question.routine ||
 			 !gossip_row(ctx->member, &ctx->settings->uid)))) {
-		end_survey(ctx);
+		end_query(ctx);
 		return;
 	}
 	if (is_time)
@@ -311,58 +311,58 @@ static void advance_survey(struct diag_ctx *ctx)
 	ask_silent(ctx);
 }
 
-static bool is_wanted(const struct surveys *surveys)
+static bool is_wanted(const struct queries *queries)
 {
-	return surveys->n_waiters > 0 || surveys->page_wants;
+	return queries->n_waiters > 0 || queries->page_wants;
 }
 
-void survey_run(struct diag_ctx *ctx)
+void query_run(struct diag_ctx *ctx)
 {
-	struct surveys *surveys = ctx->surveys;
+	struct queries *queries = ctx->queries;
 
-	survey_relay_run(ctx);
-	survey_pair_run(ctx);
-	if (surveys->phase == SURVEY_IDLE && is_wanted(surveys) &&
-	    instant_reached(ctx->out->now, surveys->flood_at))
+	query_relay_run(ctx);
+	query_pair_run(ctx);
+	if (queries->phase == QUERY_IDLE && is_wanted(queries) &&
+	    instant_reached(ctx->out->now, queries->flood_at))
 		begin_flood(ctx);
-	if (surveys->phase != SURVEY_IDLE)
-		advance_survey(ctx);
-	if (instant_reached(ctx->out->now, surveys->page_until))
-		surveys->page_until = instant_never();
-	if (surveys->phase == SURVEY_IDLE && instant_is_never(surveys->page_until)) {
-		survey_store_done(&surveys->states);
-		surveys->page_served = false;
+	if (queries->phase != QUERY_IDLE)
+		advance_query(ctx);
+	if (instant_reached(ctx->out->now, queries->page_until))
+		queries->page_until = instant_never();
+	if (queries->phase == QUERY_IDLE && instant_is_never(queries->page_until)) {
+		query_store_done(&queries->states);
+		queries->page_served = false;
 	}
 }
 
-struct instant survey_deadline(const struct diag_ctx *ctx)
+struct instant query_deadline(const struct diag_ctx *ctx)
 {
-	const struct surveys *surveys = ctx->surveys;
-	struct instant at = instant_min(survey_relay_deadline(ctx), survey_pair_deadline(surveys));
+	const struct queries *queries = ctx->queries;
+	struct instant at = instant_min(query_relay_deadline(ctx), query_pair_deadline(queries));
 
-	at = instant_min(at, surveys->page_until);
-	if (surveys->phase != SURVEY_IDLE)
-		return instant_min(at, surveys->until);
-	return is_wanted(surveys) ? instant_min(at, surveys->flood_at) : at;
+	at = instant_min(at, queries->page_until);
+	if (queries->phase != QUERY_IDLE)
+		return instant_min(at, queries->until);
+	return is_wanted(queries) ? instant_min(at, queries->flood_at) : at;
 }
 
 /* The answers that the asker keeps, and the report that it makes of them. */
 
 enum { DECODED_MAX = 256 << 10, NO_ROW = UINT16_MAX };
 
-static size_t place_in_store(const struct survey_store *store, const struct uid *uid)
+static size_t place_in_store(const struct query_store *store, const struct uid *uid)
 {
 	return VEC_LOWER_BOUND(store->n, i, uid_cmp(&store->items[i].uid, uid) < 0);
 }
 
-struct survey_kept *survey_store_find(const struct survey_store *store, const struct uid *uid)
+struct query_kept *query_store_find(const struct query_store *store, const struct uid *uid)
 {
 	return VEC_FIND(store->items, store->n, i, uid_cmp(&store->items[i].uid, uid));
 }
 
-void survey_store_put(struct survey_store *store, struct survey_kept kept)
+void query_store_put(struct query_store *store, struct query_kept kept)
 {
-	const struct survey_kept *old = survey_store_find(store, &kept.uid);
+	const struct query_kept *old = query_store_find(store, &kept.uid);
 	size_t at = place_in_store(store, &kept.uid);
 
 	if (old)
@@ -373,20 +373,20 @@ void survey_store_put(struct survey_store *store, struct survey_kept kept)
 	store->items[at] = kept;
 }
 
-void survey_store_done(struct survey_store *store)
+void query_store_done(struct query_store *store)
 {
 	for (size_t i = 0; i < store->n; i++)
 		bytes_free(store->items[i].body);
 	free(store->items);
-	*store = (struct survey_store){ 0 };
+	*store = (struct query_store){ 0 };
 }
 
 /* ---- the report */
 
-struct survey_row survey_row_of(struct diag_ctx *ctx, const struct uid *uid)
+struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid)
 {
 	const struct member *member = members_by_uid(ctx->members, uid);
-	struct survey_row row = {
+	struct query_row row = {
 		.name = ctx->settings->name,
 		.liveness = LIVENESS_SELF,
 		.liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at),
@@ -404,7 +404,7 @@ struct survey_row survey_row_of(struct diag_ctx *ctx, const struct uid *uid)
 	if (!member)
 		return row;
 	gossip_body(ctx->member, member, &body);
-	row.liveness = accusations_liveness(ctx->member, member, ctx->out->now);
+	row.liveness = suspicions_liveness(ctx->member, member, ctx->out->now);
 	row.liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, member->since);
 	row.version = out_text(ctx->out, "%s", body.facts.agent_version);
 	row.underlay = body.vtep_ip;
@@ -436,10 +436,10 @@ static const char *copy_text(struct diag_ctx *ctx, const char *text)
 }
 
 /* A node has one path to each other row, however many it lists. */
-static const struct survey_facts *copy_facts(struct diag_ctx *ctx, struct rows_index *index,
-					     size_t row, const struct survey_facts *from)
+static const struct query_facts *copy_facts(struct diag_ctx *ctx, struct rows_index *index,
+					    size_t row, const struct query_facts *from)
 {
-	struct survey_facts *to = out_alloc(ctx->out, sizeof(*to));
+	struct query_facts *to = out_alloc(ctx->out, sizeof(*to));
 
 	*to = *from;
 	to->fault = copy_text(ctx, from->fault);
@@ -465,15 +465,15 @@ static const struct survey_facts *copy_facts(struct diag_ctx *ctx, struct rows_i
 }
 
 /* An answer that cannot be read counts as none. */
-static void add_answer(struct diag_ctx *ctx, struct rows_index *index, struct survey_report *report,
-		       size_t row, const struct survey_kept *kept)
+static void add_answer(struct diag_ctx *ctx, struct rows_index *index, struct query_report *report,
+		       size_t row, const struct query_kept *kept)
 {
-	struct survey_facts facts;
+	struct query_facts facts;
 	struct arena arena;
 
 	arena_init(&arena, DECODED_MAX);
-	if (ctx->settings->survey_codec->decode(kept->body, &arena, &facts, NULL)) {
-		survey_trim(&facts, survey_budget(ctx));
+	if (ctx->settings->query_codec->decode(kept->body, &arena, &facts, NULL)) {
+		query_trim(&facts, query_budget(ctx));
 		report->rows[row].facts = copy_facts(ctx, index, row, &facts);
 		report->rows[row].age_ms = (uint64_t)instant_diff_ms(ctx->out->now, kept->at);
 	}
@@ -491,34 +491,34 @@ static bool is_isolated(const struct diag_ctx *ctx)
 	return ctx->view->n_attached > 1;
 }
 
-static bool is_asked_for(const struct survey_request *asked, size_t row)
+static bool is_asked_for(const struct query_request *asked, size_t row)
 {
 	return asked->n_rows == 0 ||
 	       (row >= asked->first_row && row - asked->first_row < asked->n_rows);
 }
 
-static bool is_shown(const struct diag_ctx *ctx, const struct survey_kept *kept, uint64_t number,
+static bool is_shown(const struct diag_ctx *ctx, const struct query_kept *kept, uint64_t number,
 		     struct instant since)
 {
 	const struct member *member = members_by_uid(ctx->members, &kept->uid);
 
 	if (number)
 		return kept->number == number;
-	return member && !member->accusation && !instant_after(since, kept->at);
+	return member && !member->suspicion && !instant_after(since, kept->at);
 }
 
-struct survey_report *survey_rows(struct diag_ctx *ctx, const struct survey_request *asked,
-				  const struct survey_facts *own, const struct survey_store *store,
-				  uint64_t number, struct instant since)
+struct query_report *query_rows(struct diag_ctx *ctx, const struct query_request *asked,
+				const struct query_facts *own, const struct query_store *store,
+				uint64_t number, struct instant since)
 {
-	struct survey_report *report = out_alloc(ctx->out, sizeof(*report));
+	struct query_report *report = out_alloc(ctx->out, sizeof(*report));
 	const struct ledger *view = ctx->view;
 	size_t most = store ? view->n_peers + 1 : 1;
 	struct rows_index index = { out_alloc(ctx->out, view->n_peers * sizeof(uint16_t)),
 				    out_alloc(ctx->out, most * sizeof(uint16_t)) };
 
 	report->rows = out_alloc(ctx->out, most * sizeof(*report->rows));
-	report->rows[report->n_rows++] = survey_row_of(ctx, &ctx->settings->uid);
+	report->rows[report->n_rows++] = query_row_of(ctx, &ctx->settings->uid);
 	report->sampled = paths_are_sampled(ctx->route);
 	report->isolated = is_isolated(ctx);
 	for (size_t i = 0; i < view->n_peers; i++) {
@@ -530,12 +530,12 @@ struct survey_report *survey_rows(struct diag_ctx *ctx, const struct survey_requ
 			continue;
 		*row = (uint16_t)report->n_rows++;
 		report->rows[*row] = is_asked_for(asked, *row)
-					     ? survey_row_of(ctx, &peer->uid)
-					     : (struct survey_row){ .name = peer->name };
+					     ? query_row_of(ctx, &peer->uid)
+					     : (struct query_row){ .name = peer->name };
 	}
 	report->rows[0].facts = copy_facts(ctx, &index, 0, own);
 	for (size_t i = 0; store && i < store->n; i++) {
-		const struct survey_kept *kept = &store->items[i];
+		const struct query_kept *kept = &store->items[i];
 		const struct peer_row *peer = gossip_row(ctx->member, &kept->uid);
 		size_t row = peer ? index.row_of_peer[peer - view->peers] : NO_ROW;
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What this node says in a survey, and the rules that askers and relays share. */
+/* What this node says in a query, and the rules that askers and relays share. */
 #include "core/diag/private.h"
 
 #include <sodium/crypto_generichash.h>
@@ -7,7 +7,7 @@
 enum {
 	ALL_BYTES = 192 << 10, /* of all answers, as long as each gets BUDGET_MIN */
 	BUDGET_MIN = 1024,
-	BUDGET_MAX = SURVEY_BODY_MAX / 8 * 7, /* relays allow an eighth more */
+	BUDGET_MAX = QUERY_BODY_MAX / 8 * 7, /* relays allow an eighth more */
 	BYTES_PER_MS = 256,
 	SPREAD_MIN_MS = 200,
 	/* The most that wire/ needs, without the texts. */
@@ -16,21 +16,21 @@ enum {
 	EVENT_BYTES = 24,
 };
 
-size_t survey_budget(const struct diag_ctx *ctx)
+size_t query_budget(const struct diag_ctx *ctx)
 {
 	size_t share = ALL_BYTES / (ctx->view->n_attached + 1);
 
 	return share < BUDGET_MIN ? BUDGET_MIN : share > BUDGET_MAX ? BUDGET_MAX : share;
 }
 
-int64_t survey_spread_ms(const struct diag_ctx *ctx)
+int64_t query_spread_ms(const struct diag_ctx *ctx)
 {
-	int64_t ms = (int64_t)(ctx->view->n_attached * survey_budget(ctx) / BYTES_PER_MS);
+	int64_t ms = (int64_t)(ctx->view->n_attached * query_budget(ctx) / BYTES_PER_MS);
 
 	return ms > SPREAD_MIN_MS ? ms : SPREAD_MIN_MS;
 }
 
-void survey_trim(struct survey_facts *facts, size_t budget)
+void query_trim(struct query_facts *facts, size_t budget)
 {
 	size_t used =
 		FACTS_BYTES + strlen(facts->fault) + strlen(facts->detail) + strlen(facts->warning);
@@ -50,10 +50,10 @@ void survey_trim(struct survey_facts *facts, size_t budget)
 
 /* ---- facts */
 
-struct survey_path survey_path_to(const struct diag_ctx *ctx, const struct uid *peer)
+struct query_path query_path_to(const struct diag_ctx *ctx, const struct uid *peer)
 {
 	const struct path *path = paths_find(ctx->paths, peer);
-	struct survey_path ret = { 0 };
+	struct query_path ret = { 0 };
 	struct path_ends ends;
 
 	if (!path || !path_ends_find(ctx->route, peer, &ends))
@@ -61,38 +61,38 @@ struct survey_path survey_path_to(const struct diag_ctx *ctx, const struct uid *
 	ret.peer = ends.peer_ip;
 	ret.state = path_code(path);
 	ret.unsettled = path->state == PATH_UNKNOWN || path->wanted || path_is_in_doubt(path);
-	if (ret.state > SURVEY_PATH_SILENT) {
+	if (ret.state > QUERY_PATH_SILENT) {
 		ret.size = path->mtu ? path->mtu : path->full;
-		ret.rtt_us = path->rtt_us < SURVEY_RTT_MAX_US ? path->rtt_us : SURVEY_RTT_MAX_US;
+		ret.rtt_us = path->rtt_us < QUERY_RTT_MAX_US ? path->rtt_us : QUERY_RTT_MAX_US;
 	}
 	return ret;
 }
 
-static void add_paths(struct diag_ctx *ctx, struct survey_facts *facts)
+static void add_paths(struct diag_ctx *ctx, struct query_facts *facts)
 {
-	struct survey_path all[PATHS_MAX];
+	struct query_path all[PATHS_MAX];
 	size_t n = ctx->paths->n;
 
-	_Static_assert((int)PATHS_MAX == (int)SURVEY_PATHS_MAX, "the decoder's bound");
+	_Static_assert((int)PATHS_MAX == (int)QUERY_PATHS_MAX, "the decoder's bound");
 	facts->paths = out_alloc(ctx->out, n * sizeof(*facts->paths));
 	for (size_t i = 0; i < n; i++)
-		all[i] = survey_path_to(ctx, &ctx->paths->items[i].uid);
-	for (unsigned state = 1; state <= SURVEY_PATH_STATES; state++)
+		all[i] = query_path_to(ctx, &ctx->paths->items[i].uid);
+	for (unsigned state = 1; state <= QUERY_PATH_STATES; state++)
 		for (size_t i = 0; i < n; i++)
-			if (all[i].peer && all[i].state == state % SURVEY_PATH_STATES)
+			if (all[i].peer && all[i].state == state % QUERY_PATH_STATES)
 				facts->paths[facts->n_paths++] = all[i];
 }
 
 static const char *cut_text(struct diag_ctx *ctx, const char *text)
 {
-	if (strlen(text) <= SURVEY_TEXT_MAX)
+	if (strlen(text) <= QUERY_TEXT_MAX)
 		return text;
-	return out_text(ctx->out, "%.*s..", SURVEY_TEXT_MAX - 2, text);
+	return out_text(ctx->out, "%.*s..", QUERY_TEXT_MAX - 2, text);
 }
 
-struct survey_facts survey_own_state(struct diag_ctx *ctx, const struct status_report *status)
+struct query_facts query_own_state(struct diag_ctx *ctx, const struct status_report *status)
 {
-	struct survey_facts facts = survey_no_facts();
+	struct query_facts facts = query_no_facts();
 
 	facts.state = status->state;
 	facts.detail = cut_text(ctx, status->detail);
@@ -114,20 +114,20 @@ struct survey_facts survey_own_state(struct diag_ctx *ctx, const struct status_r
 	return facts;
 }
 
-struct survey_facts survey_own_events(struct diag_ctx *ctx, bool with_news)
+struct query_facts query_own_events(struct diag_ctx *ctx, bool with_news)
 {
-	const struct diary *diary = ctx->settings->diary;
-	struct survey_facts facts = survey_no_facts();
-	size_t n = diary ? diary->n : 0;
+	const struct event_ring *event_ring = ctx->settings->event_ring;
+	struct query_facts facts = query_no_facts();
+	size_t n = event_ring ? event_ring->n : 0;
 
 	facts.events = out_alloc(ctx->out, n * sizeof(*facts.events));
 	while (n-- > 0) {
-		const struct diary_line *line = diary->lines[n];
+		const struct event_ring_line *line = event_ring->lines[n];
 		int64_t age_ms = instant_diff_ms(ctx->out->now, line->at);
 
 		/* Copied: the lines of this step may displace it before the answer is sent. */
-		if (with_news || line->level != DIARY_NEWS)
-			facts.events[facts.n_events++] = (struct survey_event){
+		if (with_news || line->level != EVENT_RING_NEWS)
+			facts.events[facts.n_events++] = (struct query_event){
 				.age_ms = age_ms > 0 ? (uint64_t)age_ms : 0,
 				.count = line->count,
 				.level = line->level,
@@ -139,25 +139,25 @@ struct survey_facts survey_own_events(struct diag_ctx *ctx, bool with_news)
 
 /* ---- signed strings */
 
-static void add_id(struct statement *statement, const struct survey_id *id)
+static void add_id(struct statement *statement, const struct query_id *id)
 {
 	statement_add_bytes(statement, id->asker.b, sizeof(id->asker.b));
 	statement_add_u64(statement, id->nonce);
 	statement_add_u64(statement, id->number);
 }
 
-void survey_question_statement(const struct survey_question *question, const struct uuid *cluster,
-			       struct statement *ret)
+void query_question_statement(const struct query_question *question, const struct uuid *cluster,
+			      struct statement *ret)
 {
-	statement_begin(ret, "weft survey 1", cluster);
+	statement_begin(ret, "weft query 1", cluster);
 	add_id(ret, &question->id);
 	statement_add_u64(ret, question->epoch);
 	statement_add_u64(ret, question->topic);
 	statement_add_u64(ret, question->routine);
 }
 
-void survey_answer_statement(const struct survey_id *id, const struct survey_answer *answer,
-			     const struct uuid *cluster, struct statement *ret)
+void query_answer_statement(const struct query_id *id, const struct query_answer *answer,
+			    const struct uuid *cluster, struct statement *ret)
 {
 	struct hash hash;
 
@@ -170,82 +170,82 @@ void survey_answer_statement(const struct survey_id *id, const struct survey_ans
 	statement_add_bytes(ret, hash.b, sizeof(hash.b));
 }
 
-bool survey_own_answer(struct diag_ctx *ctx, const struct survey_question *question,
-		       struct survey_answer *ret)
+bool query_own_answer(struct diag_ctx *ctx, const struct query_question *question,
+		      struct query_answer *ret)
 {
 	const struct peer_row *row = gossip_row(ctx->member, &ctx->settings->uid);
-	struct survey_facts facts = survey_no_facts();
+	struct query_facts facts = query_no_facts();
 	struct statement statement;
-	struct survey_path path;
+	struct query_path path;
 
 	if (!row || !core_own_row(ctx->node))
 		return false;
-	if (question->topic == SURVEY_OF_STATE) {
-		facts = survey_own_state(ctx, report_gather(ctx->status,
-							    &(struct request){ .brief = true }));
-	} else if (question->topic == SURVEY_OF_EVENTS) {
-		facts = survey_own_events(ctx, false);
-	} else if (question->topic == SURVEY_OF_PATH) {
-		path = survey_path_to(ctx, &question->id.asker);
+	if (question->topic == QUERY_OF_STATE) {
+		facts = query_own_state(ctx, report_gather(ctx->status,
+							   &(struct request){ .brief = true }));
+	} else if (question->topic == QUERY_OF_EVENTS) {
+		facts = query_own_events(ctx, false);
+	} else if (question->topic == QUERY_OF_PATH) {
+		path = query_path_to(ctx, &question->id.asker);
 		facts.paths = &path;
 		facts.n_paths = path.peer != 0;
 	} else {
 		return false;
 	}
-	survey_trim(&facts, survey_budget(ctx));
-	*ret = (struct survey_answer){
+	query_trim(&facts, query_budget(ctx));
+	*ret = (struct query_answer){
 		.uid = ctx->settings->uid,
 		.epoch = row->epoch,
-		.body = ctx->settings->survey_codec->encode(&facts, &ctx->out->arena),
+		.body = ctx->settings->query_codec->encode(&facts, &ctx->out->arena),
 	};
-	survey_answer_statement(&question->id, ret, &ctx->node->cluster, &statement);
+	query_answer_statement(&question->id, ret, &ctx->node->cluster, &statement);
 	ret->signature = sign_statement(&ctx->settings->sign_key, &statement);
 	return true;
 }
 
 /* A relay with another ledger may know another row, or have a somewhat larger budget. */
-bool survey_verify_answer(struct diag_ctx *ctx, struct link *link, const struct survey_id *id,
-			  const struct survey_answer *answer)
+bool query_verify_answer(struct diag_ctx *ctx, struct link *link, const struct query_id *id,
+			 const struct query_answer *answer)
 {
 	const struct peer_row *row = gossip_row(ctx->member, &answer->uid);
 	struct statement statement;
 
 	if (link->state != LINK_UP || !row || row->epoch != answer->epoch ||
-	    answer->body.len > survey_budget(ctx) / 8 * 9)
+	    answer->body.len > query_budget(ctx) / 8 * 9)
 		return false;
-	survey_answer_statement(id, answer, &ctx->node->cluster, &statement);
+	query_answer_statement(id, answer, &ctx->node->cluster, &statement);
 	if (sign_verify(&row->sign_pk, &statement, &answer->signature))
 		return true;
-	link_shun(ctx->links, link, "a forged answer to a survey", ctx->out);
+	link_shun(ctx->links, link, "a forged answer to a query", ctx->out);
 	return false;
 }
 
 /* ---- questions */
 
-struct survey_id survey_own_id(const struct diag_ctx *ctx, uint64_t number)
+struct query_id query_own_id(const struct diag_ctx *ctx, uint64_t number)
 {
-	return (struct survey_id){ ctx->settings->uid, ctx->settings->nonce, number };
+	return (struct query_id){ ctx->settings->uid, ctx->settings->nonce, number };
 }
 
-bool survey_id_eq(const struct survey_id *a, const struct survey_id *b)
+bool query_id_eq(const struct query_id *a, const struct query_id *b)
 {
 	return uid_eq(&a->asker, &b->asker) && a->nonce == b->nonce && a->number == b->number;
 }
 
-void survey_send_question(struct diag_ctx *ctx, struct link *link,
-			  const struct survey_question *question)
+void query_send_question(struct diag_ctx *ctx, struct link *link,
+			 const struct query_question *question)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
-	message->type = MESSAGE_SURVEY;
-	message->survey = *question;
+	message->type = MESSAGE_QUERY;
+	message->query = *question;
 	if (question->direct)
 		link->commanded_at = ctx->out->now; /* a link that was dialled for this must last */
 	link_send(link, message, ctx->out);
 }
 
-size_t survey_flood(struct diag_ctx *ctx, const struct survey_question *question,
-		    const struct link *except)
+size_t query_flood(struct diag_ctx *ctx, const struct query_question *question,
+		   const struct link *except)
 {
 	size_t n = 0;
 
@@ -255,7 +255,7 @@ size_t survey_flood(struct diag_ctx *ctx, const struct survey_question *question
 		if (link == except || !link_is_lasting(link) ||
 		    !gossip_row(ctx->member, &link->uid) || uid_eq(&link->uid, &question->id.asker))
 			continue;
-		survey_send_question(ctx, link, question);
+		query_send_question(ctx, link, question);
 		n++;
 	}
 	return n;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Other nodes' surveys. A flood gets a route: the link that brought it first, and a queue of
+ * Other nodes' queries. A flood gets a route: the link that brought it first, and a queue of
  * verified answers for that link. Each route has its own queue, so an asker that does not read
  * loses only its own answers.
  */
@@ -14,85 +14,84 @@
 
 enum { AROUND_BODY = 104 }; /* uid, epoch, signature and their tags */
 
-static void send_answers(struct diag_ctx *ctx, struct link *link, const struct survey_id *id,
-			 const struct survey_answer *answers, size_t n)
+static void send_answers(struct diag_ctx *ctx, struct link *link, const struct query_id *id,
+			 const struct query_answer *answers, size_t n)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
-	message->type = MESSAGE_SURVEY_ANSWERS;
-	message->survey_answers = (struct survey_answers){ *id, n, answers };
+	message->type = MESSAGE_QUERY_ANSWERS;
+	message->query_answers = (struct query_answers){ *id, n, answers };
 	link_send(link, message, ctx->out);
 }
 
 /* ---- askers */
 
-static size_t place_of_asker(const struct surveys *surveys, const struct uid *uid)
+static size_t place_of_asker(const struct queries *queries, const struct uid *uid)
 {
-	return VEC_LOWER_BOUND(surveys->n_askers, i, uid_cmp(&surveys->askers[i].uid, uid) < 0);
+	return VEC_LOWER_BOUND(queries->n_askers, i, uid_cmp(&queries->askers[i].uid, uid) < 0);
 }
 
-static struct survey_asker *find_asker(const struct surveys *surveys, const struct uid *uid)
+static struct query_asker *find_asker(const struct queries *queries, const struct uid *uid)
 {
-	return VEC_FIND(surveys->askers, surveys->n_askers, i,
-			uid_cmp(&surveys->askers[i].uid, uid));
+	return VEC_FIND(queries->askers, queries->n_askers, i,
+			uid_cmp(&queries->askers[i].uid, uid));
 }
 
-static struct survey_asker *keep_asker(struct diag_ctx *ctx, const struct uid *uid)
+static struct query_asker *keep_asker(struct diag_ctx *ctx, const struct uid *uid)
 {
-	struct surveys *surveys = ctx->surveys;
-	struct survey_asker *known = find_asker(surveys, uid);
+	struct queries *queries = ctx->queries;
+	struct query_asker *known = find_asker(queries, uid);
 	size_t n = 0, at;
 
 	if (known)
 		return known;
-	for (size_t i = 0; i < surveys->n_askers; i++)
-		if (gossip_row(ctx->member, &surveys->askers[i].uid))
-			surveys->askers[n++] = surveys->askers[i];
-	surveys->n_askers = n;
-	at = place_of_asker(surveys, uid);
-	*VEC_INSERT(surveys->askers, surveys->n_askers, surveys->cap_askers, at) =
-		(struct survey_asker){ .uid = *uid };
-	return &surveys->askers[at];
+	for (size_t i = 0; i < queries->n_askers; i++)
+		if (gossip_row(ctx->member, &queries->askers[i].uid))
+			queries->askers[n++] = queries->askers[i];
+	queries->n_askers = n;
+	at = place_of_asker(queries, uid);
+	*VEC_INSERT(queries->askers, queries->n_askers, queries->cap_askers, at) =
+		(struct query_asker){ .uid = *uid };
+	return &queries->askers[at];
 }
 
 /* The link proves who asks, and nothing is passed on: such a question has no signature. */
 static void answer_directly(struct diag_ctx *ctx, struct link *link,
-			    const struct survey_question *question)
+			    const struct query_question *question)
 {
-	struct instant fast = { ctx->out->now.ms * SURVEY_DIRECT_PER_SECOND };
-	struct survey_answer *answer;
+	struct instant fast = { ctx->out->now.ms * QUERY_DIRECT_PER_SECOND };
+	struct query_answer *answer;
 
 	if (!uid_eq(&question->id.asker, &link->uid) ||
-	    !pace_admit(&keep_asker(ctx, &link->uid)->directs_paced, SURVEY_DIRECT_BURST, fast))
+	    !pace_admit(&keep_asker(ctx, &link->uid)->directs_paced, QUERY_DIRECT_BURST, fast))
 		return;
-	if (question->topic == SURVEY_OF_PATH &&
+	if (question->topic == QUERY_OF_PATH &&
 	    (question->begin || !paths_find(ctx->paths, &link->uid)))
 		(void)paths_measure(ctx->route, &link->uid);
 	answer = out_alloc(ctx->out, sizeof(*answer));
-	if (survey_own_answer(ctx, question, answer))
+	if (query_own_answer(ctx, question, answer))
 		send_answers(ctx, link, &question->id, answer, 1);
 }
 
 /* ---- routes */
 
-static void end_route(struct survey_route *route)
+static void end_route(struct query_route *route)
 {
 	for (size_t i = 0; i < route->n; i++)
 		bytes_free(route->queue[i].body);
 	free(route->queue);
 	bitmap_done(&route->answered);
-	*route = (struct survey_route){ 0 };
+	*route = (struct query_route){ 0 };
 }
 
 /* An asker has one route. NULL: all places are taken that such a question may have. */
-static struct survey_route *choose_route(struct diag_ctx *ctx,
-					 const struct survey_question *question)
+static struct query_route *choose_route(struct diag_ctx *ctx, const struct query_question *question)
 {
-	struct survey_route *own = NULL, *spare = NULL;
+	struct query_route *own = NULL, *spare = NULL;
 	size_t n_routine = 0;
 
-	for (size_t i = 0; i < SURVEY_ROUTES; i++) {
-		struct survey_route *route = &ctx->surveys->routes[i];
+	for (size_t i = 0; i < QUERY_ROUTES; i++) {
+		struct query_route *route = &ctx->queries->routes[i];
 
 		if (route->live && uid_eq(&route->question.id.asker, &question->id.asker))
 			own = route;
@@ -101,17 +100,17 @@ static struct survey_route *choose_route(struct diag_ctx *ctx,
 		else if (!spare || !route->live)
 			spare = route;
 	}
-	if (question->routine && n_routine >= SURVEY_ROUTINE_ROUTES)
+	if (question->routine && n_routine >= QUERY_ROUTINE_ROUTES)
 		return NULL;
 	return own ? own : spare;
 }
 
-static bool admit_flood(struct diag_ctx *ctx, struct survey_asker *asker)
+static bool admit_flood(struct diag_ctx *ctx, struct query_asker *asker)
 {
-	int64_t spread_ms = survey_spread_ms(ctx);
+	int64_t spread_ms = query_spread_ms(ctx);
 	struct instant now = ctx->out->now;
 
-	if (instant_diff_ms(asker->floods_paced, now) > (SURVEY_ASKER_BURST - 1) * spread_ms)
+	if (instant_diff_ms(asker->floods_paced, now) > (QUERY_ASKER_BURST - 1) * spread_ms)
 		return false;
 	asker->floods_paced = instant_add_ms(instant_max(asker->floods_paced, now), spread_ms);
 	return true;
@@ -119,11 +118,11 @@ static bool admit_flood(struct diag_ctx *ctx, struct survey_asker *asker)
 
 /* Of the asker's present process, newer than its last, and signed. */
 static bool verify_flood(struct diag_ctx *ctx, struct link *link,
-			 const struct survey_question *question)
+			 const struct query_question *question)
 {
-	const struct survey_id *id = &question->id;
+	const struct query_id *id = &question->id;
 	const struct member *member = members_by_uid(ctx->members, &id->asker);
-	const struct survey_asker *asker = find_asker(ctx->surveys, &id->asker);
+	const struct query_asker *asker = find_asker(ctx->queries, &id->asker);
 	struct statement statement;
 	struct member_body body;
 
@@ -133,21 +132,21 @@ static bool verify_flood(struct diag_ctx *ctx, struct link *link,
 	gossip_body(ctx->member, member, &body);
 	if (body.nonce != id->nonce || body.epoch != question->epoch)
 		return false;
-	survey_question_statement(question, &ctx->node->cluster, &statement);
+	query_question_statement(question, &ctx->node->cluster, &statement);
 	if (sign_verify(&gossip_row(ctx->member, &id->asker)->sign_pk, &statement,
 			&question->signature))
 		return true;
-	link_shun(ctx->links, link, "a forged survey", ctx->out);
+	link_shun(ctx->links, link, "a forged query", ctx->out);
 	return false;
 }
 
-void survey_relay_question(struct diag_ctx *ctx, struct link *link,
-			   const struct survey_question *question)
+void query_relay_question(struct diag_ctx *ctx, struct link *link,
+			  const struct query_question *question)
 {
-	int64_t spread_ms = survey_spread_ms(ctx);
+	int64_t spread_ms = query_spread_ms(ctx);
 	struct instant spread = instant_add_ms(ctx->out->now, spread_ms);
-	struct survey_route *route;
-	struct survey_asker *asker;
+	struct query_route *route;
+	struct query_asker *asker;
 
 	if (question->direct) {
 		answer_directly(ctx, link, question);
@@ -162,60 +161,60 @@ void survey_relay_question(struct diag_ctx *ctx, struct link *link,
 	if (!route || !admit_flood(ctx, asker))
 		return;
 	end_route(route);
-	*route = (struct survey_route){
+	*route = (struct query_route){
 		.live = true,
 		.question = *question,
 		.link = link->id,
 		.answer_at = instant_add_ms(
 			ctx->out->now, (int64_t)prng_below(&ctx->node->prng, (uint64_t)spread_ms)),
-		.spent_at = instant_add_ms(spread, SURVEY_GRACE_MS),
-		.until = instant_add_ms(spread, SURVEY_ROUTE_MS),
+		.spent_at = instant_add_ms(spread, QUERY_GRACE_MS),
+		.until = instant_add_ms(spread, QUERY_ROUTE_MS),
 	};
-	(void)survey_flood(ctx, question, link);
+	(void)query_flood(ctx, question, link);
 }
 
 /* ---- answers */
 
-static bool has_room(const struct survey_route *route, const struct survey_answer *answer)
+static bool has_room(const struct query_route *route, const struct query_answer *answer)
 {
-	return route->bytes + AROUND_BODY + answer->body.len <= SURVEY_QUEUE_BYTES;
+	return route->bytes + AROUND_BODY + answer->body.len <= QUERY_QUEUE_BYTES;
 }
 
-static void queue_answer(struct survey_route *route, struct survey_answer answer)
+static void queue_answer(struct query_route *route, struct query_answer answer)
 {
 	answer.body.data = answer.body.len ? xmemdup(answer.body.data, answer.body.len) : NULL;
 	*VEC_PUSH(route->queue, route->n, route->cap) = answer;
 	route->bytes += AROUND_BODY + answer.body.len;
 }
 
-void survey_relay_answers(struct diag_ctx *ctx, struct link *link,
-			  const struct survey_answers *answers)
+void query_relay_answers(struct diag_ctx *ctx, struct link *link,
+			 const struct query_answers *answers)
 {
-	struct survey_route *route = NULL;
+	struct query_route *route = NULL;
 
-	for (size_t i = 0; i < SURVEY_ROUTES; i++)
-		if (ctx->surveys->routes[i].live &&
-		    survey_id_eq(&ctx->surveys->routes[i].question.id, &answers->id))
-			route = &ctx->surveys->routes[i];
+	for (size_t i = 0; i < QUERY_ROUTES; i++)
+		if (ctx->queries->routes[i].live &&
+		    query_id_eq(&ctx->queries->routes[i].question.id, &answers->id))
+			route = &ctx->queries->routes[i];
 	for (size_t i = 0; route && route->link != link->id && i < answers->n; i++) {
-		const struct survey_answer *answer = &answers->items[i];
+		const struct query_answer *answer = &answers->items[i];
 		uint32_t slot = members_find(ctx->members, &answer->uid);
 
 		if (slot == MEMBER_NONE || bitmap_test(&route->answered, slot) ||
 		    !has_room(route, answer) ||
-		    !survey_verify_answer(ctx, link, &answers->id, answer))
+		    !query_verify_answer(ctx, link, &answers->id, answer))
 			continue;
 		bitmap_set(&route->answered, slot);
 		queue_answer(route, *answer);
 	}
 }
 
-static void send_batch(struct diag_ctx *ctx, struct survey_route *route, struct link *link)
+static void send_batch(struct diag_ctx *ctx, struct query_route *route, struct link *link)
 {
-	struct survey_answer *batch = out_alloc(ctx->out, SURVEY_ANSWERS_MAX * sizeof(*batch));
+	struct query_answer *batch = out_alloc(ctx->out, QUERY_ANSWERS_MAX * sizeof(*batch));
 	size_t n = 0, bytes = 0;
 
-	for (; n < route->n && n < SURVEY_ANSWERS_MAX && bytes < SURVEY_BATCH_BYTES; n++) {
+	for (; n < route->n && n < QUERY_ANSWERS_MAX && bytes < QUERY_BATCH_BYTES; n++) {
 		struct bytes body = route->queue[n].body;
 
 		batch[n] = route->queue[n];
@@ -232,12 +231,12 @@ static void send_batch(struct diag_ctx *ctx, struct survey_route *route, struct 
 	send_answers(ctx, link, &route->question.id, batch, n);
 }
 
-void survey_relay_run(struct diag_ctx *ctx)
+void query_relay_run(struct diag_ctx *ctx)
 {
-	for (size_t i = 0; i < SURVEY_ROUTES; i++) {
-		struct survey_route *route = &ctx->surveys->routes[i];
+	for (size_t i = 0; i < QUERY_ROUTES; i++) {
+		struct query_route *route = &ctx->queries->routes[i];
 		struct link *link = route->live ? links_find(ctx->links, route->link) : NULL;
-		struct survey_answer own;
+		struct query_answer own;
 
 		if (!route->live)
 			continue;
@@ -248,7 +247,7 @@ void survey_relay_run(struct diag_ctx *ctx)
 		}
 		if (instant_reached(ctx->out->now, route->answer_at)) {
 			route->answer_at = instant_never();
-			if (survey_own_answer(ctx, &route->question, &own))
+			if (query_own_answer(ctx, &route->question, &own))
 				queue_answer(route, own);
 		}
 		if (route->n && instant_is_never(link->blocked_since) &&
@@ -257,12 +256,12 @@ void survey_relay_run(struct diag_ctx *ctx)
 	}
 }
 
-struct instant survey_relay_deadline(const struct diag_ctx *ctx)
+struct instant query_relay_deadline(const struct diag_ctx *ctx)
 {
 	struct instant at = instant_never();
 
-	for (size_t i = 0; i < SURVEY_ROUTES; i++) {
-		const struct survey_route *route = &ctx->surveys->routes[i];
+	for (size_t i = 0; i < QUERY_ROUTES; i++) {
+		const struct query_route *route = &ctx->queries->routes[i];
 		const struct link *link = route->live ? links_find(ctx->links, route->link) : NULL;
 
 		if (route->live)
@@ -273,9 +272,9 @@ struct instant survey_relay_deadline(const struct diag_ctx *ctx)
 	return at;
 }
 
-void survey_relay_done(struct surveys *surveys)
+void query_relay_done(struct queries *queries)
 {
-	for (size_t i = 0; i < SURVEY_ROUTES; i++)
-		end_route(&surveys->routes[i]);
-	free(surveys->askers);
+	for (size_t i = 0; i < QUERY_ROUTES; i++)
+		end_route(&queries->routes[i]);
+	free(queries->askers);
 }

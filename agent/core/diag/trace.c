@@ -8,8 +8,8 @@
  * The receiver's node is asked first and stopped last, so it cannot miss a packet that the sender's
  * node has seen. A node that refuses or is silent is left out, and the answer says so.
  *
- * For the page the agent traces its own probes on a torn path. That trace sends nothing, and gives
- * way to an operator's on both nodes.
+ * For the page the agent traces its own probes on an unreachable path. That trace sends nothing,
+ * and gives way to an operator's on both nodes.
  */
 #include "core/diag/private.h"
 
@@ -37,8 +37,8 @@ struct trace {
 struct trace_kept {
 	struct instant begun;
 	struct uid peer;
-	struct instant torn_since;
-	uint8_t torn;
+	struct instant unreachable_since;
+	uint8_t unreachable;
 	bool has_facts;
 	struct trace_facts facts;
 };
@@ -227,23 +227,26 @@ void trace_requested(struct diag_ctx *ctx, const struct request *request)
 
 /* ---- for the page */
 
-static bool is_still_torn(const struct diag_ctx *ctx, const struct trace_kept *kept)
+static bool is_still_unreachable(const struct diag_ctx *ctx, const struct trace_kept *kept)
 {
 	const struct path *path = paths_find(ctx->paths, &kept->peer);
 
-	return path && path->torn == kept->torn && path->since.ms == kept->torn_since.ms;
+	return path && path->unreachable == kept->unreachable &&
+	       path->since.ms == kept->unreachable_since.ms;
 }
 
-/* Torn both ways before one way, then the oldest. */
+/* Unreachable both ways before one way, then the oldest. */
 static const struct path *worst_path(const struct paths *paths)
 {
 	const struct path *worst = NULL;
 
 	for (size_t i = 0; i < paths->n; i++) {
 		const struct path *path = &paths->items[i];
-		int lead = worst ? (path->torn == TORN_BOTH) - (worst->torn == TORN_BOTH) : 1;
+		int lead = worst ? (path->unreachable == UNREACHABLE_BOTH) -
+					   (worst->unreachable == UNREACHABLE_BOTH)
+				 : 1;
 
-		if (path->state == PATH_TORN &&
+		if (path->state == PATH_UNREACHABLE &&
 		    (lead > 0 || (lead == 0 && instant_after(worst->since, path->since))))
 			worst = path;
 	}
@@ -259,17 +262,18 @@ static void trace_worst_path(struct diag_ctx *ctx)
 
 	if (!path || !path_ends_find(ctx->route, &path->uid, &ends))
 		return;
-	out = path->torn & TORN_OUT;
+	out = path->unreachable & UNREACHABLE_OUT;
 	trace.facts.flow = (struct flow){ ip_from4(out ? ends.own_ip : ends.peer_ip),
 					  ip_from4(out ? ends.peer_ip : ends.own_ip), PROTOCOL_UDP,
 					  ctx->settings->probe_port };
 	free(ctx->trace_kept);
-	ctx->trace_kept =
-		xmemdup(&(struct trace_kept){ ctx->out->now, path->uid, path->since, path->torn },
-			sizeof(struct trace_kept));
+	ctx->trace_kept = xmemdup(&(struct trace_kept){ ctx->out->now, path->uid, path->since,
+							path->unreachable },
+				  sizeof(struct trace_kept));
 	if (begin_trace(ctx, &trace))
 		out_trace(ctx->out, TRACE_INFO,
-			  "the page is open, and the path to %s is torn -> tracing its probes",
+			  "the page is open, and the path to %s is unreachable -> tracing its "
+			  "probes",
 			  core_name_of(ctx->node, &path->uid));
 }
 
@@ -297,7 +301,7 @@ static void forget_healed(struct diag_ctx *ctx)
 
 	if (!kept)
 		return;
-	kept->has_facts = kept->has_facts && is_still_torn(ctx, kept);
+	kept->has_facts = kept->has_facts && is_still_unreachable(ctx, kept);
 	if (!kept->has_facts && has_paused(ctx, kept) && !ctx->trace) {
 		free(kept);
 		ctx->trace_kept = NULL;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Chooses what to open after another program's chain has dropped a packet, for trace_hops.c. Only
- * traffic that Weft needs has a cure: the tunnel, probes, and forwarding for pods. Addresses and
+ * traffic that Weft needs has a hint: the tunnel, probes, and forwarding for pods. Addresses and
  * ports come from this node's own tables; the reporting node contributes only plain names.
  */
 #include "core/diag/private.h"
@@ -9,18 +9,18 @@
 #include "weft/net.h"
 
 /* kube-proxy drops for a reason, such as a Service without pods, and rewrites its chains. */
-static struct cure_chain chain_of(const struct sighting *seen, struct trace_cure *cure)
+static struct hint_chain chain_of(const struct sighting *seen, struct trace_hint *hint)
 {
 	bool proxy = strncmp(seen->chain, "KUBE-", 5) == 0 ||
 		     strcmp(seen->table, "kube-proxy") == 0;
 
-	*cure = (struct trace_cure){ proxy ? CURE_UNKNOWN
-					   : cure_tool_of(seen->family, seen->table,
+	*hint = (struct trace_hint){ proxy ? HINT_UNKNOWN
+					   : hint_tool_of(seen->family, seen->table,
 							  seen->base_chain, seen->met_ufw) };
-	return (struct cure_chain){ cure->tool, seen->family, seen->table, seen->base_chain };
+	return (struct hint_chain){ hint->tool, seen->family, seen->table, seen->base_chain };
 }
 
-uint16_t trace_cure_port(const struct diag_ctx *ctx, const struct sighting *seen)
+uint16_t trace_hint_port(const struct diag_ctx *ctx, const struct sighting *seen)
 {
 	const struct config *settings = ctx->settings;
 
@@ -29,7 +29,7 @@ uint16_t trace_cure_port(const struct diag_ctx *ctx, const struct sighting *seen
 	return settings->wg_ports[seen->first.port == settings->wg_ports[1]];
 }
 
-const char *trace_cure_device(const char *name)
+const char *trace_hint_device(const char *name)
 {
 	static const char *const devices[] = { WEFT_TUNNEL_NAME, WEFT_WG_NAME, WEFT_DETOUR_NAME };
 
@@ -39,23 +39,23 @@ const char *trace_cure_device(const char *name)
 	return NULL;
 }
 
-bool trace_cure_tunnel(const struct diag_ctx *ctx, const struct sighting *seen,
-		       const struct uid *node, const struct uid *other, struct trace_cure *ret)
+bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct sighting *seen,
+		       const struct uid *node, const struct uid *other, struct trace_hint *ret)
 {
-	struct cure_chain chain = chain_of(seen, ret);
-	struct cure_port port = { !*seen->in, .udp = true, .number = trace_cure_port(ctx, seen) };
+	struct hint_chain chain = chain_of(seen, ret);
+	struct hint_port port = { !*seen->in, .udp = true, .number = trace_hint_port(ctx, seen) };
 	struct ip first = members_underlay_ip(ctx->members, other);
 
-	(void)cure_net_widen(&port.peers, first.b, first.len);
+	(void)hint_net_widen(&port.peers, first.b, first.len);
 	for (size_t i = 0; i < ctx->members->n; i++) {
 		const struct member *member = ctx->members->slots[i];
 		struct ip ip = members_vtep(member);
 
 		if (ip.len > 0 && !uid_eq(&member->uid, node) &&
-		    !cure_net_widen(&port.peers, ip.b, ip.len))
+		    !hint_net_widen(&port.peers, ip.b, ip.len))
 			ret->partial = true;
 	}
-	return cure_open_port(ret->command, &chain, &port);
+	return hint_open_port(ret->command, &chain, &port);
 }
 
 /* A sighting names no hook. But a packet for a pod meets no input chain, and iptables' chains are
@@ -66,32 +66,32 @@ static bool is_dropped_before_routing(struct diag_ctx *ctx, const struct sightin
 	       (strcmp(seen->base_chain, "PREROUTING") == 0 && !strstr(seen->rule, "dport"));
 }
 
-bool trace_cure_packet(struct diag_ctx *ctx, const struct sighting *seen, struct trace_cure *ret)
+bool trace_hint_packet(struct diag_ctx *ctx, const struct sighting *seen, struct trace_hint *ret)
 {
 	const struct flow *flow = &seen->last;
 	struct ip_prefix range = ip_prefix_from4(ctx->settings->range);
-	struct cure_chain chain = chain_of(seen, ret);
-	struct cure_port port = { !*seen->in, .udp = true, .number = ctx->settings->probe_port };
+	struct hint_chain chain = chain_of(seen, ret);
+	struct hint_port port = { !*seen->in, .udp = true, .number = ctx->settings->probe_port };
 
 	if (flow->from.len == 16 && !prefix48_is_none(ctx->ipv6->prefix))
 		range = ip6_of_blocks(ctx->ipv6->prefix, ctx->settings->range,
 				      ctx->settings->range);
 	if (!ip_prefix_has(range, &flow->from))
 		return false;
-	port.peers = (struct cure_net){ .ip_len = range.ip.len, .bits = range.len };
+	port.peers = (struct hint_net){ .ip_len = range.ip.len, .bits = range.len };
 	memcpy(port.peers.ip, range.ip.b, sizeof(port.peers.ip));
 	/* A rule that keeps pods from an address outside is somebody's will. */
 	if (*seen->in && *seen->out) {
 		ret->whole = true;
 		return (seen->handle == 0 || ip_prefix_has(range, &flow->to)) &&
-		       cure_open_range(ret->command, &chain, &port.peers);
+		       hint_open_range(ret->command, &chain, &port.peers);
 	}
-	if (trace_cure_device(seen->in) && ip_prefix_has(range, &flow->to) &&
+	if (trace_hint_device(seen->in) && ip_prefix_has(range, &flow->to) &&
 	    is_dropped_before_routing(ctx, seen)) {
 		ret->whole = true;
-		return cure_open_device(ret->command, &chain, &port.peers,
-					trace_cure_device(seen->in));
+		return hint_open_device(ret->command, &chain, &port.peers,
+					trace_hint_device(seen->in));
 	}
 	return flow->protocol == PROTOCOL_UDP && flow->port == port.number &&
-	       ip_prefix_has(range, &flow->to) && cure_open_port(ret->command, &chain, &port);
+	       ip_prefix_has(range, &flow->to) && hint_open_port(ret->command, &chain, &port);
 }

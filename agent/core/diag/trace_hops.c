@@ -27,7 +27,7 @@ static bool is_final(const struct sighting *seen)
 
 static bool enters_tunnel(const struct sighting *seen)
 {
-	return seen->fate == FATE_LEFT && trace_cure_device(seen->out);
+	return seen->fate == FATE_LEFT && trace_hint_device(seen->out);
 }
 
 static bool is_delivered(const struct sighting *seen)
@@ -60,7 +60,7 @@ bool trace_hops_are_whole(const struct watch_message *news)
 
 static bool is_wireguard(const struct telling *t, const struct sighting *outer)
 {
-	return trace_cure_port(t->ctx, outer) != t->ctx->settings->vxlan_port;
+	return trace_hint_port(t->ctx, outer) != t->ctx->settings->vxlan_port;
 }
 
 static const char *address_text(struct telling *t, const struct ip *ip)
@@ -124,15 +124,15 @@ static void tell_refusal(struct telling *t, const struct sighting *seen)
 }
 
 /* NULL: there is none. */
-static const char *find_cure(struct telling *t, const struct sighting *seen)
+static const char *find_hint(struct telling *t, const struct sighting *seen)
 {
 	const struct trace_side *side = &t->facts->sides[t->which];
 	const struct trace_side *other = &t->facts->sides[t->which == SENDER ? RECEIVER : SENDER];
-	struct trace_cure *cure = out_alloc(t->out, sizeof(*cure));
+	struct trace_hint *hint = out_alloc(t->out, sizeof(*hint));
 	bool tunnel = seen == &side->news.tunnel;
 
-	if (tunnel ? !trace_cure_tunnel(t->ctx, seen, &side->uid, &other->uid, cure)
-		   : !trace_cure_packet(t->ctx, seen, cure))
+	if (tunnel ? !trace_hint_tunnel(t->ctx, seen, &side->uid, &other->uid, hint)
+		   : !trace_hint_packet(t->ctx, seen, hint))
 		return NULL;
 	if (tunnel)
 		add_note(t, out_text(t->out,
@@ -140,17 +140,17 @@ static const char *find_cure(struct telling *t, const struct sighting *seen)
 				     "'weftctl doctor' on %s: the firewall may also "
 				     "drop Weft's links or probes",
 				     t->node));
-	if (cure->whole)
+	if (hint->whole)
 		add_note(t, "the command accepts the pods' whole range, on all ports, before "
 			    "this firewall's other rules. If somebody meant those for pods, "
 			    "change only the rule that drops. Network policies still act");
-	if (cure->partial)
+	if (hint->partial)
 		add_note(t, "some nodes are in other networks: repeat the command for them");
-	if (cure->tool == CURE_NFT || cure->tool == CURE_IPTABLES)
+	if (hint->tool == HINT_NFT || hint->tool == HINT_IPTABLES)
 		add_note(t,
 			 "the command lasts until the firewall is reloaded: add its rules to the "
 			 "firewall's configuration, too");
-	return cure->command;
+	return hint->command;
 }
 
 /* A rule that names no port may be all that closes the machine. Other tools own their rules. */
@@ -158,21 +158,21 @@ static bool may_be_deleted(const struct sighting *seen)
 {
 	return seen->handle && strstr(seen->rule, "dport") && !strstr(seen->rule, "dport !=") &&
 	       *seen->base_chain && strcmp(seen->table, "kube-proxy") != 0 &&
-	       cure_tool_of(seen->family, seen->table, seen->base_chain, seen->met_ufw) == CURE_NFT;
+	       hint_tool_of(seen->family, seen->table, seen->base_chain, seen->met_ufw) == HINT_NFT;
 }
 
 static void tell_drop(struct telling *t, const struct sighting *seen)
 {
 	const char *chain = out_text(t->out, "%s %s %s", seen->family, seen->table, seen->chain);
 	bool ours = strcmp(seen->family, "inet") == 0 && strcmp(seen->table, "weft") == 0;
-	bool plain = cure_is_plain(seen->family) && cure_is_plain(seen->table) &&
-		     cure_is_plain(seen->chain);
+	bool plain = hint_is_plain(seen->family) && hint_is_plain(seen->table) &&
+		     hint_is_plain(seen->chain);
 	const char *list = plain ? out_text(t->out, "nft -a list chain %s", chain)
 				 : "nft -a list ruleset";
 	const char *rule = seen->handle ? out_text(t->out, "the rule with handle %llu in",
 						   (unsigned long long)seen->handle)
 					: "the policy of";
-	const char *cure = ours ? NULL : find_cure(t, seen);
+	const char *hint = ours ? NULL : find_hint(t, seen);
 
 	add_hop(t, HOP_DROPPED,
 		out_text(t->out, "by %s chain %s (%s)", rule, chain,
@@ -180,15 +180,15 @@ static void tell_drop(struct telling *t, const struct sighting *seen)
 		*seen->comment ? out_text(t->out, "%s%scomment \"%.120s\"", seen->rule,
 					  *seen->rule ? " " : "", seen->comment)
 			       : out_text(t->out, "%s", seen->rule));
-	if (cure && seen->handle && (!*seen->rule || strstr(seen->rule, "...")))
+	if (hint && seen->handle && (!*seen->rule || strstr(seen->rule, "...")))
 		add_note(t, out_text(t->out, "'%s' on %s shows the whole rule", list, t->node));
-	if (!cure && !ours && plain && may_be_deleted(seen))
+	if (!hint && !ours && plain && may_be_deleted(seen))
 		add_note(t,
 			 out_text(t->out,
 				  "if nobody meant this rule, 'nft delete rule %s handle %llu' on "
 				  "%s removes it",
 				  chain, (unsigned long long)seen->handle, t->node));
-	conclude(t, HOP_DROPPED, out_text(t->out, "dropped on %s", t->node), cure ? cure : list);
+	conclude(t, HOP_DROPPED, out_text(t->out, "dropped on %s", t->node), hint ? hint : list);
 }
 
 /* ---- one kernel's tables */
@@ -198,53 +198,54 @@ static const char *route_command(struct telling *t, const struct ip *to)
 	return out_text(t->out, "ip route get %s", address_text(t, to));
 }
 
-static const char *passage_text(struct telling *t, const struct passage *passage,
-				const struct ip *to)
+static const char *route_lookup_text(struct telling *t, const struct route_lookup *route_lookup,
+				     const struct ip *to)
 {
-	const char *text = out_text(t->out, "%s by %s", address_text(t, to), passage->device);
+	const char *text = out_text(t->out, "%s by %s", address_text(t, to), route_lookup->device);
 
-	if (!*passage->device)
+	if (!*route_lookup->device)
 		return address_text(t, to);
-	if (passage->neighbour.len > 0 && !ip_eq(&passage->neighbour, to))
+	if (route_lookup->neighbour.len > 0 && !ip_eq(&route_lookup->neighbour, to))
 		text = out_text(t->out, "%s, neighbour %s", text,
-				address_text(t, &passage->neighbour));
-	if (passage->remote.len > 0)
+				address_text(t, &route_lookup->neighbour));
+	if (route_lookup->remote.len > 0)
 		text = out_text(t->out, "%s, tunnel to %s", text,
-				address_text(t, &passage->remote));
-	return out_text(t->out, "%s, MTU %u", text, passage->mtu);
+				address_text(t, &route_lookup->remote));
+	return out_text(t->out, "%s, MTU %u", text, route_lookup->mtu);
 }
 
-/* Returns the command to go on with if the passage is broken, and else NULL. */
-static const char *tell_passage(struct telling *t, bool onward, enum hop_result if_broken)
+/* Returns the command to go on with if the route lookup is broken, and else NULL. */
+static const char *tell_route_lookup(struct telling *t, bool onward, enum hop_result if_broken)
 {
-	static const char *const faults[PASSAGE_STATE_COUNT] = {
-		[PASSAGE_NO_ROUTE] = "there is none, or it is a black hole",
-		[PASSAGE_REFUSED] = "not for this sender: forwarding is off, or rp_filter or an "
-				    "'ip rule' forbids it",
-		[PASSAGE_DOWN] = "the link is down, here or at its other end",
-		[PASSAGE_NO_NEIGHBOUR] = "the neighbour is unknown, or does not answer",
-		[PASSAGE_NO_ENTRY] = "the tunnel has no forwarding entry for the neighbour",
-		[PASSAGE_NO_UNDERLAY] = "the tunnel's other end has no route",
+	static const char *const faults[ROUTE_LOOKUP_STATE_COUNT] = {
+		[ROUTE_LOOKUP_NO_ROUTE] = "there is none, or it is a black hole",
+		[ROUTE_LOOKUP_REFUSED] =
+			"not for this sender: forwarding is off, or rp_filter or an "
+			"'ip rule' forbids it",
+		[ROUTE_LOOKUP_DOWN] = "the link is down, here or at its other end",
+		[ROUTE_LOOKUP_NO_NEIGHBOUR] = "the neighbour is unknown, or does not answer",
+		[ROUTE_LOOKUP_NO_ENTRY] = "the tunnel has no forwarding entry for the neighbour",
+		[ROUTE_LOOKUP_NO_UNDERLAY] = "the tunnel's other end has no route",
 	};
 	const struct watch_message *news = &t->facts->sides[t->which].news;
-	const struct passage *passage = onward ? &news->onward : &news->back;
+	const struct route_lookup *route_lookup = onward ? &news->onward : &news->back;
 	const struct ip *to = onward ? &t->facts->flow.to : &t->facts->flow.from;
-	const char *fault = faults[passage->state];
+	const char *fault = faults[route_lookup->state];
 
-	if (passage->state == PASSAGE_NONE)
+	if (route_lookup->state == ROUTE_LOOKUP_NONE)
 		return NULL;
 	add_hop(t, fault ? if_broken : HOP_OK,
 		out_text(t->out, "route %sto %s", onward ? "" : "back ",
-			 passage_text(t, passage, to)),
+			 route_lookup_text(t, route_lookup, to)),
 		fault ? fault : "");
-	if (!fault && (onward || t->which == SENDER) && (!t->mtu || passage->mtu < t->mtu)) {
-		t->mtu = passage->mtu;
-		t->narrowest = out_text(t->out, "%s on %s", passage->device, t->node);
+	if (!fault && (onward || t->which == SENDER) && (!t->mtu || route_lookup->mtu < t->mtu)) {
+		t->mtu = route_lookup->mtu;
+		t->narrowest = out_text(t->out, "%s on %s", route_lookup->device, t->node);
 	}
-	if (passage->state == PASSAGE_NO_UNDERLAY && passage->remote.len > 0)
-		return route_command(t, &passage->remote);
-	if (passage->state == PASSAGE_DOWN && cure_is_plain(passage->device))
-		return out_text(t->out, "ip link show dev %s", passage->device);
+	if (route_lookup->state == ROUTE_LOOKUP_NO_UNDERLAY && route_lookup->remote.len > 0)
+		return route_command(t, &route_lookup->remote);
+	if (route_lookup->state == ROUTE_LOOKUP_DOWN && hint_is_plain(route_lookup->device))
+		return out_text(t->out, "ip link show dev %s", route_lookup->device);
 	return fault ? "weftctl doctor" : NULL;
 }
 
@@ -259,10 +260,10 @@ static bool tell_onward(struct telling *t, const struct watch_message *news)
 	const char *next;
 
 	if (diverted || seen->fate == FATE_LOCAL ||
-	    (went_on && news->onward.state != PASSAGE_WHOLE) ||
+	    (went_on && news->onward.state != ROUTE_LOOKUP_WHOLE) ||
 	    (seen->fate == FATE_LEFT && strcmp(seen->out, news->onward.device) != 0))
 		return true;
-	next = tell_passage(t, true, result);
+	next = tell_route_lookup(t, true, result);
 	if (next)
 		conclude(t, result, out_text(t->out, "%s cannot pass it on", t->node), next);
 	return !next || result == HOP_UNKNOWN;
@@ -270,7 +271,7 @@ static bool tell_onward(struct telling *t, const struct watch_message *news)
 
 static void tell_back(struct telling *t)
 {
-	const char *next = tell_passage(t, false, HOP_UNKNOWN);
+	const char *next = tell_route_lookup(t, false, HOP_UNKNOWN);
 
 	if (next)
 		add_note(t, out_text(t->out, "%s cannot pass answers on: run '%s' there", t->node,
@@ -281,7 +282,7 @@ static void tell_back(struct telling *t)
 
 static void tell_vanishing(struct telling *t, const struct sighting *seen)
 {
-	bool legacy = t->facts->sides[t->which].news.legacy, plain = cure_is_plain(seen->in);
+	bool legacy = t->facts->sides[t->which].news.legacy, plain = hint_is_plain(seen->in);
 
 	add_hop(t, HOP_UNKNOWN, "no nftables rule drops it, and it does not go on",
 		out_text(t->out, "possible causes: %sits size, its TTL, rp_filter, IPVS, a queue",
@@ -522,7 +523,7 @@ static void tell_size(struct telling *t)
 
 	if (!uid_is_zero(&from->uid) && !uid_is_zero(&to->uid))
 		test = out_text(t->out, ". 'weftctl ping %s' on %s tests the path",
-				cure_is_plain(to->name) ? to->name : "NODE", from->name);
+				hint_is_plain(to->name) ? to->name : "NODE", from->name);
 	add_note(t, out_text(t->out,
 			     "the routes allow packets of up to %u bytes (%s sets the limit), "
 			     "but that size was not tested%s",

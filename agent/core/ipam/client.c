@@ -2,7 +2,7 @@
 /*
  * Our commands to the ledger, one at a time: ATTACH, ACQUIRE at low water, RELEASE of surplus,
  * LEAVE. session.c says whether we may send one. This module chooses it and sends it to the acting
- * keeper until the view shows its effect: a reply alone confirms nothing.
+ * leader until the view shows its effect: a reply alone confirms nothing.
  *
  *   NONE ---begin---> SAVING ---its seq is durable---> OUT ---+
  *    ^                  |  not stored                   |     | sent again: no reply, redirected,
@@ -83,25 +83,25 @@ void orders_settle(struct ipam_ctx *ctx)
 		ctx->session.why[0] = '\0';
 }
 
-/* NULL, or why a command cannot go to this keeper now. No link: the keeper is this agent. */
-static const char *reach_keeper(struct ipam_ctx *ctx, const struct uid *keeper, enum command_op op,
+/* NULL, or why a command cannot go to this leader now. No link: the leader is this agent. */
+static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, enum command_op op,
 				struct link **ret_link)
 {
-	const struct peer_row *row = gossip_row(ctx->member, keeper);
+	const struct peer_row *row = gossip_row(ctx->member, leader);
 
 	*ret_link = NULL;
-	if (keeper_is_active(ctx->node->keeper) && !ctx->view->config.shared &&
-	    !GUARD(keeper_stays, op != COMMAND_LEAVE))
+	if (leader_is_active(ctx->node->leader) && !ctx->view->config.shared &&
+	    !GUARD(leader_stays, op != COMMAND_LEAVE))
 		return "no other node has taken over the ledger yet";
-	if (uid_eq(keeper, &ctx->settings->uid))
-		return keeper_is_active(ctx->node->keeper)
+	if (uid_eq(leader, &ctx->settings->uid))
+		return leader_is_active(ctx->node->leader)
 			       ? NULL
-			       : "this node is named as keeper, and has not stored the ledger yet";
-	*ret_link = links_up_with(ctx->links, keeper);
+			       : "this node is named as leader, and has not stored the ledger yet";
+	*ret_link = links_up_with(ctx->links, leader);
 	if (*ret_link)
 		return NULL;
 	return out_text(ctx->out,
-			"no link to the keeper %s: new blocks must wait, owned blocks keep "
+			"no link to the leader %s: new blocks must wait, owned blocks keep "
 			"serving",
 			row ? row->name : "(not known yet)");
 }
@@ -110,7 +110,7 @@ const char *orders_leave_obstacle(struct ipam_ctx *ctx)
 {
 	struct link *link;
 
-	return reach_keeper(ctx, ledger_keeper(ctx->view), COMMAND_LEAVE, &link);
+	return reach_leader(ctx, ledger_leader(ctx->view), COMMAND_LEAVE, &link);
 }
 
 /* ---- to begin one */
@@ -219,8 +219,8 @@ static bool has_open_command(const struct ipam_ctx *ctx)
 	return row && row->epoch == ctx->session.epoch && row->last_seq < ctx->session.seq;
 }
 
-/* The keeper has said so, and the view still shows it. Another request would only make a new
- * version of the ledger, for the keeper to sync and for everybody to receive, with the same answer.
+/* The leader has said so, and the view still shows it. Another request would only make a new
+ * version of the ledger, for the leader to sync and for everybody to receive, with the same answer.
  * But only a new command overtakes one that the last process left open. */
 static bool nothing_is_free(const struct ipam_ctx *ctx)
 {
@@ -240,7 +240,7 @@ static void begin_due(struct ipam_ctx *ctx)
 
 	if (ctx->session.leave_wanted && ctx->pods.n)
 		session_stay(ctx, "a pod was attached in the meantime");
-	/* Only the keeper can return the blocks that a LEAVE takes off our disk. */
+	/* Only the leader can return the blocks that a LEAVE takes off our disk. */
 	if (ctx->session.leave_wanted && GUARD(leave_in_reach, !orders_leave_obstacle(ctx))) {
 		ctx->session.leave_begun = true;
 		command.op = COMMAND_LEAVE;
@@ -290,13 +290,13 @@ static void send_command(struct ipam_ctx *ctx)
 	const char *why;
 	struct message *message;
 
-	orders->asked = orders->has_redirect ? orders->redirect : *ledger_keeper(ctx->view);
-	why = reach_keeper(ctx, &orders->asked, orders->command.op, &link);
+	orders->asked = orders->has_redirect ? orders->redirect : *ledger_leader(ctx->view);
+	why = reach_leader(ctx, &orders->asked, orders->command.op, &link);
 	if (ctx->hooks->leader_may_be_copy(ctx->top))
-		why = "the keeper on this node checks that it is no copy";
+		why = "the leader on this node checks that it is no copy";
 	if (ctx->hooks->leader_catches_up(ctx->top))
 		text_line(ctx->session.why,
-			  "the keeper waits up to 30 s for the other nodes to show their ledger");
+			  "the leader waits up to 30 s for the other nodes to show their ledger");
 	orders->send_at =
 		instant_add_ms(ctx->out->now, prng_jitter_ms(&ctx->node->prng, SEND_AGAIN_MS, 10));
 	if (why) {
@@ -309,7 +309,7 @@ static void send_command(struct ipam_ctx *ctx)
 		command.observed = (struct observed){ .endpoint = core_listen(ctx->node),
 						      .members = (uint32_t)ctx->members->n };
 		if (!ctx->hooks->submit(ctx->top, &command))
-			text_line(ctx->session.why, "%s", "the keeper on this node is busy");
+			text_line(ctx->session.why, "%s", "the leader on this node is busy");
 		return;
 	}
 	message = out_alloc(ctx->out, sizeof(*message));
@@ -333,7 +333,7 @@ void orders_link_up(struct ipam_ctx *ctx, const struct link *link)
 		ctx->orders.send_at = ctx->out->now;
 }
 
-void orders_keeper_changed(struct ipam_ctx *ctx)
+void orders_leader_changed(struct ipam_ctx *ctx)
 {
 	ctx->orders.has_redirect = false;
 	ctx->orders.send_at = ctx->out->now;
@@ -351,7 +351,7 @@ static bool may_attach(const struct ipam_ctx *ctx)
 	/* `holds` needs a view that shows our blocks. */
 	if (ctx->pods.n && ctx->view->version < ctx->durable.node.confirmed_in)
 		return false;
-	/* A copy with our memory has our boot: the keeper would accept both in turn, for ever. */
+	/* A copy with our memory has our boot: the leader would accept both in turn, for ever. */
 	if (!GUARD(attach_without_twin, !clone_alarm(ctx->node) || !core_own_row(ctx->node)))
 		return false;
 	/* Our row must say where we listen, and a machine that boots may not know that yet. */
@@ -370,7 +370,7 @@ void orders_run(struct ipam_ctx *ctx)
 
 /* ---- replies */
 
-/* Wait as long as the keeper says, within reason: it may be wrong, and this node must not sleep for
+/* Wait as long as the leader says, within reason: it may be wrong, and this node must not sleep for
  * weeks. */
 static uint32_t wait_of(const struct reply *reply, uint32_t otherwise_ms)
 {
@@ -383,7 +383,7 @@ static void command_refused(struct ipam_ctx *ctx, const struct reply *reply)
 {
 	uint32_t wait_ms = wait_of(reply, DENIED_RETRY_MS);
 
-	out_trace(ctx->out, TRACE_ERR, "rejected by the keeper: %s -> retrying in %u s",
+	out_trace(ctx->out, TRACE_ERR, "rejected by the leader: %s -> retrying in %u s",
 		  reply->text, wait_ms / 1000);
 	ctx->orders.not_before = instant_add_ms(ctx->out->now, wait_ms);
 	orders_end(ctx);
@@ -397,7 +397,7 @@ void orders_reply(struct ipam_ctx *ctx, const struct uid *from, const struct rep
 	uint64_t awaited = orders->command.op == COMMAND_ATTACH ? orders->command.attach.nonce
 								: orders->command.seq;
 
-	/* Ignore replies from any other node than the keeper that we asked. */
+	/* Ignore replies from any other node than the leader that we asked. */
 	if (orders->state != ORDERS_OUT || reply->seq != awaited || !uid_eq(from, &orders->asked))
 		return;
 	/* An ADD that gets no address meanwhile shows this text. */
@@ -407,7 +407,7 @@ void orders_reply(struct ipam_ctx *ctx, const struct uid *from, const struct rep
 	case OUTCOME_OK: /* a reply confirms nothing: the view will show it */
 	case OUTCOME_OLD:
 		text_line(ctx->session.why, "%s",
-			  "the keeper has answered; its ledger has not arrived here yet");
+			  "the leader has answered; its ledger has not arrived here yet");
 		orders->send_at = instant_add_ms(ctx->out->now, REPLY_WAIT_MS);
 		break;
 	case OUTCOME_NO_SPACE:
@@ -422,7 +422,7 @@ void orders_reply(struct ipam_ctx *ctx, const struct uid *from, const struct rep
 		orders->redirect = reply->redirect;
 		orders->send_at = instant_add_ms(ctx->out->now, 200);
 		break;
-	case OUTCOME_NO_KEEPER:
+	case OUTCOME_NO_LEADER:
 	case OUTCOME_BUSY:
 	case OUTCOME_UNKNOWN:
 		orders->send_at = instant_add_ms(
@@ -440,5 +440,5 @@ const struct uid *orders_leader_to_reach(const struct ipam_ctx *ctx)
 	if (orders->state != ORDERS_OUT &&
 	    !(ctx->session.leave_wanted && ctx->session.state == SESSION_ATTACHED))
 		return NULL;
-	return orders->has_redirect ? &orders->redirect : ledger_keeper(ctx->view);
+	return orders->has_redirect ? &orders->redirect : ledger_leader(ctx->view);
 }

@@ -92,9 +92,9 @@ enum orders_state { ORDERS_NONE, ORDERS_SAVING, ORDERS_OUT, ORDERS_STATE_COUNT }
 
 void orders_init(struct orders *orders);
 void orders_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply);
-/* A link that was dialled for a command carries it at once: the keeper reclaims idle places. */
+/* A link that was dialled for a command carries it at once: the leader reclaims idle places. */
 void orders_link_up(struct ipam_ctx *ctx, const struct link *link);
-void orders_keeper_changed(struct ipam_ctx *ctx);
+void orders_leader_changed(struct ipam_ctx *ctx);
 /* NULL while no command waits for a leader. */
 const struct uid *orders_leader_to_reach(const struct ipam_ctx *ctx);
 
@@ -117,7 +117,7 @@ void clock_run(struct ipam_ctx *ctx);
 /* ---- ipv6.c */
 
 enum {
-	IPV6_LOOK_MS = 2000, /* of a keeper that waits to change the prefix */
+	IPV6_LOOK_MS = 2000, /* of a leader that waits to change the prefix */
 	IPV6_WARNINGS_MAX = 3,
 };
 
@@ -131,7 +131,7 @@ struct ipv6 {
 void ipv6_start(struct ipam_ctx *ctx);
 /* True: this node serves another prefix now, or none. */
 bool ipv6_view_changed(struct ipam_ctx *ctx);
-/* Logs new trouble. The keeper writes its --v6-prefix into the ledger. */
+/* Logs new trouble. The leader writes its --v6-prefix into the ledger. */
 void ipv6_run(struct ipam_ctx *ctx);
 struct instant ipv6_deadline(const struct ipam_ctx *ctx);
 
@@ -210,7 +210,7 @@ struct pod {
 	const char *name;                  /* "namespace/name", or empty */
 	const char *netns;
 	const struct held_kind *kind; /* held; NULL: not known */
-	struct pod_extras extras;     /* owned */
+	struct pod_caps caps;         /* owned */
 	uint64_t number;              /* of the request that made it */
 	uint64_t made_at_s;           /* wall clock, for people only */
 	uint32_t ip, mtu;
@@ -310,10 +310,10 @@ void pods_saved(struct pods *pods, const struct record *record, struct instant n
 /* A freed address begins to rest, whether or not its block is known to be ours. */
 void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, struct instant at);
 
-/* A request borrows its extras, and a pod owns a copy on the heap. extras_free empties them. */
-struct pod_extras extras_copy(const struct pod_extras *extras);
-struct pod_extras extras_copy_into(struct arena *arena, const struct pod_extras *extras);
-void extras_free(struct pod_extras *extras);
+/* A request borrows its capabilities, and a pod owns a copy on the heap. caps_free empties them. */
+struct pod_caps caps_copy(const struct pod_caps *caps);
+struct pod_caps caps_copy_into(struct arena *arena, const struct pod_caps *caps);
+void caps_free(struct pod_caps *caps);
 
 /* The log. Each returns or takes the tag under which EVENT_STORED will come. */
 uint64_t pods_log(struct ipam_ctx *ctx, enum record_type type, const struct pod *pod);
@@ -336,10 +336,10 @@ void pods_purge_address(struct ipam_ctx *ctx, uint32_t ip, bool remote);
 const char *range_start(struct ipam_ctx *ctx);
 /* True: the range is another one now. */
 bool range_view_changed(struct ipam_ctx *ctx);
-/* `weftctl range`; leader/commands.c brings the keeper's reply to the client. */
+/* `weftctl range`; leader/commands.c brings the leader's reply to the client. */
 void range_request(struct ipam_ctx *ctx, uint32_t client, struct prefix range);
 void range_client_gone(struct ipam_ctx *ctx, uint32_t client);
-/* The keeper writes its --max-blocks into the ledger, so that no agent asks in vain. */
+/* The leader writes its --max-blocks into the ledger, so that no agent asks in vain. */
 void range_publish_limit(struct ipam_ctx *ctx);
 
 /* ---- session.c */
@@ -368,7 +368,7 @@ struct session {
 	bool leave_begun;      /* a LEAVE may be on its way */
 	uint32_t leave_client; /* waits until the view shows LEFT; 0: none */
 	struct instant leave_until;
-	char why[TEXT_LEN_MAX + 1]; /* what the keeper said last, or what we wait for */
+	char why[TEXT_LEN_MAX + 1]; /* what the leader said last, or what we wait for */
 	bool name_in_use;           /* as the leader's last reply says */
 };
 

@@ -105,7 +105,7 @@ static struct census take_census(const struct ipam_ctx *ctx)
 	return census;
 }
 
-/* A node whose pods may use the ledger's prefix, or NULL. One keeper with a wrong flag must not
+/* A node whose pods may use the ledger's prefix, or NULL. One leader with a wrong flag must not
  * take their addresses away. */
 static const char *find_prefix_user(const struct ipam_ctx *ctx)
 {
@@ -135,7 +135,7 @@ static void log_trouble(struct ipam_ctx *ctx)
 
 struct instant ipv6_deadline(const struct ipam_ctx *ctx)
 {
-	return flag_differs(ctx) && keeper_is_active(ctx->node->keeper) ? ctx->ipv6.look_at
+	return flag_differs(ctx) && leader_is_active(ctx->node->leader) ? ctx->ipv6.look_at
 									: instant_never();
 }
 
@@ -152,7 +152,7 @@ void ipv6_run(struct ipam_ctx *ctx)
 	command = (struct command){ .uid = ctx->settings->uid,
 				    .op = COMMAND_PREFIX,
 				    .prefix6 = ctx->settings->v6_prefix };
-	(void)keeper_submit(ctx->node->keeper, 0, &command, ctx->out); /* the next look retries */
+	(void)leader_submit(ctx->node->leader, 0, &command, ctx->out); /* the next look retries */
 }
 
 /* ---- pods */
@@ -181,7 +181,7 @@ static const char *say_flag_differs(struct ipam_ctx *ctx)
 		prefix_text(ctx, ctx->settings->v6_prefix),
 		prefix_text(ctx, ledger_prefix6(ctx->view)),
 		user ? out_text(ctx->out, "all nodes (%.64s may still use the old one)", user)
-		     : "the keeper");
+		     : "the leader");
 }
 
 const char *ipv6_trouble(struct ipam_ctx *ctx)

@@ -84,7 +84,7 @@ static void note_term(struct ipam_ctx *ctx)
 {
 	ctx->durable.node.term_pk = ctx->trust->term_pk;
 	ctx->durable.node.term = ctx->trust->term;
-	ctx->durable.node.keeper_pk = ctx->trust->keeper_pk;
+	ctx->durable.node.leader_pk = ctx->trust->leader_pk;
 }
 
 bool durable_rewrite(struct ipam_ctx *ctx, uint64_t tag)
@@ -112,7 +112,7 @@ static void write_later_term(struct ipam_ctx *ctx)
 {
 	const struct record_node *node = &ctx->durable.node;
 
-	if (node->term != ctx->trust->term || !sign_pk_eq(&node->keeper_pk, &ctx->trust->keeper_pk))
+	if (node->term != ctx->trust->term || !sign_pk_eq(&node->leader_pk, &ctx->trust->leader_pk))
 		(void)durable_rewrite(ctx, DURABLE_TAG);
 }
 

@@ -44,39 +44,38 @@ void pods_init(struct pods *pods)
 			       .no_end_until = instant_never() };
 }
 
-struct pod_extras extras_copy(const struct pod_extras *extras)
+struct pod_caps caps_copy(const struct pod_caps *caps)
 {
-	struct pod_extras copy = *extras;
+	struct pod_caps copy = *caps;
 
-	copy.network = extras->network ? xstrdup(extras->network) : NULL;
-	copy.ports = extras->n_ports
-			     ? xmemdup(extras->ports, extras->n_ports * sizeof(*extras->ports))
-			     : NULL;
+	copy.network = caps->network ? xstrdup(caps->network) : NULL;
+	copy.ports = caps->n_ports ? xmemdup(caps->ports, caps->n_ports * sizeof(*caps->ports))
+				   : NULL;
 	return copy;
 }
 
-struct pod_extras extras_copy_into(struct arena *arena, const struct pod_extras *extras)
+struct pod_caps caps_copy_into(struct arena *arena, const struct pod_caps *caps)
 {
-	struct pod_extras copy = *extras;
+	struct pod_caps copy = *caps;
 
-	copy.network = extras->network ? arena_strdup(arena, extras->network) : NULL;
-	copy.ports = extras->n_ports ? arena_memdup(arena, extras->ports,
-						    extras->n_ports * sizeof(*extras->ports))
-				     : NULL;
+	copy.network = caps->network ? arena_strdup(arena, caps->network) : NULL;
+	copy.ports = caps->n_ports ? arena_memdup(arena, caps->ports,
+						  caps->n_ports * sizeof(*caps->ports))
+				   : NULL;
 	return copy;
 }
 
-void extras_free(struct pod_extras *extras)
+void caps_free(struct pod_caps *caps)
 {
-	free((void *)(uintptr_t)extras->network);
-	free((void *)(uintptr_t)extras->ports);
-	*extras = (struct pod_extras){ 0 };
+	free((void *)(uintptr_t)caps->network);
+	free((void *)(uintptr_t)caps->ports);
+	*caps = (struct pod_caps){ 0 };
 }
 
 static void pod_free(struct pods *pods, struct pod *pod)
 {
 	kind_release(pods->policies, pod->kind);
-	extras_free(&pod->extras);
+	caps_free(&pod->caps);
 	free(pod->failure);
 	free(pod);
 }
@@ -112,7 +111,7 @@ struct mac pod_mac_of(uint32_t ip)
 
 struct mac pod_mac(const struct pod *pod)
 {
-	return mac_is_zero(&pod->extras.mac) ? pod_mac_of(pod->ip) : pod->extras.mac;
+	return mac_is_zero(&pod->caps.mac) ? pod_mac_of(pod->ip) : pod->caps.mac;
 }
 
 struct mac pod_host_mac(void)
@@ -250,7 +249,7 @@ static struct pod *pod_of(const struct record_pod *record)
 	pod->ifname = put_string(&at, record->ifname);
 	pod->name = put_string(&at, record->pod);
 	pod->netns = put_string(&at, record->netns);
-	pod->extras = extras_copy(&record->extras);
+	pod->caps = caps_copy(&record->caps);
 	pod->number = record->number;
 	pod->made_at_s = record->made_at_s;
 	pod->ip = record->ip;
@@ -345,8 +344,8 @@ static void fill_record(struct ipam_ctx *ctx, const struct pod *pod, struct reco
 	if (record->type != RECORD_ALLOC)
 		return;
 	memcpy(ret->uid, pod->uid, sizeof(ret->uid));
-	if (pod->extras.network) /* An adopted pod has none: its ports are read from the kernel. */
-		ret->extras = extras_copy_into(&ctx->out->arena, &pod->extras);
+	if (pod->caps.network) /* An adopted pod has none: its ports are read from the kernel. */
+		ret->caps = caps_copy_into(&ctx->out->arena, &pod->caps);
 	if (pod->kind) /* which the same step may replace */
 		ret->kind = kind_bytes(pod->kind, &ctx->out->arena);
 }

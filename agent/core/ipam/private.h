@@ -31,8 +31,8 @@ struct orders {
 	struct command command;    /* in hand, unless NONE */
 	struct instant send_at;    /* OUT: the next time */
 	struct instant not_before; /* no new command before this */
-	struct uid asked;          /* the keeper that the command went to last */
-	struct uid redirect;       /* somebody other than the view's keeper was named */
+	struct uid asked;          /* the leader that the command went to last */
+	struct uid redirect;       /* somebody other than the view's leader was named */
 	bool has_redirect;
 };
 
@@ -49,7 +49,7 @@ void orders_settle(struct ipam_ctx *ctx);
 void orders_end(struct ipam_ctx *ctx);
 /* The same, and the next ATTACH does not wait out a refusal of that session. */
 void orders_session_ended(struct ipam_ctx *ctx);
-/* NULL, or why no keeper could receive a LEAVE now. */
+/* NULL, or why no leader could receive a LEAVE now. */
 const char *orders_leave_obstacle(struct ipam_ctx *ctx);
 /* Replaces a LEAVE in hand with a later command without effect. Needs durable_may_begin(). */
 void orders_overtake_leave(struct ipam_ctx *ctx);

@@ -87,9 +87,9 @@ void range_request(struct ipam_ctx *ctx, uint32_t client, struct prefix range)
 			      "%s contains the underlay address of %s", range_text(ctx, range),
 			      covered);
 	else if (ctx->node->range_client ||
-		 !keeper_submit(ctx->node->keeper, 0, &command, ctx->out))
+		 !leader_submit(ctx->node->leader, 0, &command, ctx->out))
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
-			      "the keeper is busy");
+			      "the leader is busy");
 	else
 		ctx->node->range_client = client;
 }
@@ -98,7 +98,7 @@ void range_client_gone(struct ipam_ctx *ctx, uint32_t client)
 {
 	if (ctx->node->range_client != client)
 		return;
-	keeper_withdraw(ctx->node->keeper, COMMAND_RANGE, client);
+	leader_withdraw(ctx->node->leader, COMMAND_RANGE, client);
 	ctx->node->range_client = 0;
 }
 
@@ -107,12 +107,12 @@ void range_publish_limit(struct ipam_ctx *ctx)
 	struct command command;
 
 	if (ctx->view->config.max_blocks == ctx->settings->max_blocks ||
-	    !keeper_is_active(ctx->node->keeper) ||
+	    !leader_is_active(ctx->node->leader) ||
 	    !instant_reached(ctx->out->now, ctx->limit_not_before))
 		return;
-	ctx->limit_not_before = instant_add_ms(ctx->out->now, KEEPER_RETRY_MS);
+	ctx->limit_not_before = instant_add_ms(ctx->out->now, LEADER_RETRY_MS);
 	command = (struct command){ .uid = ctx->settings->uid,
 				    .op = COMMAND_LIMIT,
 				    .max_blocks = ctx->settings->max_blocks };
-	(void)keeper_submit(ctx->node->keeper, 0, &command, ctx->out);
+	(void)leader_submit(ctx->node->leader, 0, &command, ctx->out);
 }

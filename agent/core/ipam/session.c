@@ -79,7 +79,7 @@ static bool continues(const struct ipam_ctx *ctx)
 		return false;
 	if (!uid_eq(&token->uid, &ctx->settings->uid))
 		return false;
-	/* A damaged last record reads as a torn tail, and the one before lacks a block. */
+	/* A damaged last record reads as a partial tail, and the one before lacks a block. */
 	if (!GUARD(continuity_log_whole, node->confirmed_in >= token->confirmed_in))
 		return false;
 	if (!GUARD(continuity_clock, !clock_differs(&ctx->clock, token->wall_offset_ms)))
@@ -418,7 +418,7 @@ static const char last_node[] = "this is the cluster's last node, so no other ca
 
 static bool is_last_node(const struct ipam_ctx *ctx)
 {
-	return keeper_is_active(ctx->node->keeper) && ctx->view->n_attached == 1;
+	return leader_is_active(ctx->node->leader) && ctx->view->n_attached == 1;
 }
 
 static void reconsider_leave(struct ipam_ctx *ctx)
@@ -430,7 +430,7 @@ static void reconsider_leave(struct ipam_ctx *ctx)
 		   instant_reached(ctx->out->now, ctx->session.leave_until)) {
 		const char *why = orders_leave_obstacle(ctx);
 
-		session_stay(ctx, why ? why : "it waits for its disk or for the keeper's answer");
+		session_stay(ctx, why ? why : "it waits for its disk or for the leader's answer");
 	}
 }
 
@@ -444,7 +444,7 @@ static void answer_leave(struct ipam_ctx *ctx)
 		answer_refuse(ctx->node, session->leave_client, ANSWER_TRY_LATER,
 			      "weftd keeps trying; run 'weftctl leave' again before you stop it",
 			      "this node has not left yet: %s",
-			      session->why[0] ? session->why : "the keeper has not answered");
+			      session->why[0] ? session->why : "the leader has not answered");
 	else
 		return;
 	session->leave_client = 0;
@@ -546,7 +546,7 @@ static bool may_leave(const struct ipam_ctx *ctx, char text[static TEXT_LEN_MAX 
 	else if (is_last_node(ctx))
 		text_line(text, "%s", last_node);
 	else if (ctx->session.leave_client)
-		text_line(text, "another 'weftctl leave' is waiting for the keeper already");
+		text_line(text, "another 'weftctl leave' is waiting for the leader already");
 	return text[0] == '\0';
 }
 

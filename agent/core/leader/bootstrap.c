@@ -27,7 +27,7 @@ static void platform_waiting_for(const struct leader_ctx *ctx, char text[static 
 	else if (ctx->node->platform.head.term)
 		text_line(text,
 			  "%s keeps the ledger: waiting to reach it or another node of the "
-			  "cluster, or for the next keeper",
+			  "cluster, or for the next leader",
 			  ctx->node->platform.head.node);
 	else if (ctx->lease.held)
 		text_line(text, "asking the other nodes whether a Weft cluster exists; waiting "
@@ -36,7 +36,7 @@ static void platform_waiting_for(const struct leader_ctx *ctx, char text[static 
 		text_line(text, "%s founds the cluster: waiting for its ledger", ctx->lease.holder);
 	else
 		text_line(text,
-			  "waiting for a node that Kubernetes lists to take the Lease weft-keeper");
+			  "waiting for a node that Kubernetes lists to take the Lease weft-leader");
 }
 
 /* ---- as every --peer says */
@@ -120,14 +120,14 @@ static void found_cluster(struct leader_ctx *ctx, const char *why)
 
 	config.cluster = ctx->settings->new_cluster;
 	config.shared = ctx->settings->platform;
-	config.keeper = ctx->settings->uid;
+	config.leader = ctx->settings->uid;
 	config.proof.node_pk = ctx->settings->sign_key.pk;
 	config.range = ctx->settings->range;
 	config.block_len = ctx->settings->block_len;
 	memcpy(config.ula48, ctx->settings->v6_prefix.b, sizeof(config.ula48));
 	ctx->node->founding = true;
 	out_trace(ctx->out, TRACE_INFO, "%s -> founding a cluster here", why);
-	keeper_found(ctx->node->keeper, &config, &ctx->settings->uid, ctx->settings->term_seed,
+	leader_found(ctx->node->leader, &config, &ctx->settings->uid, ctx->settings->term_seed,
 		     ctx->out);
 }
 

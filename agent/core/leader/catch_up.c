@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A store can go back, and the keeper cannot see that in the store (protocol.md 3.2). So it writes
+ * A store can go back, and the leader cannot see that in the store (protocol.md 3.2). So it writes
  * only after the members have shown what they know. Any agent may ask, also before it is the
- * keeper: gossip brings the newest version into its view meanwhile.
+ * leader: gossip brings the newest version into its view meanwhile.
  */
 #include "core/leader/private.h"
 
@@ -20,7 +20,7 @@ void witness_ask(struct leader_ctx *ctx)
 	ctx->witness.stored = 0;
 	ctx->witness.until = instant_add_ms(ctx->out->now, WITNESS_ALONE_MS);
 	forget_answers(ctx);
-	keeper_hold(ctx->node->keeper, true);
+	leader_hold(ctx->node->leader, true);
 }
 
 void witness_backdate(struct leader_ctx *ctx, struct instant since, uint64_t stored)
@@ -128,9 +128,9 @@ static void count_followers(struct leader_ctx *ctx)
 {
 	size_t n_linked = 0, n = 0;
 
-	if (keeper_is_silent(ctx->node->keeper))
+	if (leader_is_silent(ctx->node->leader))
 		ctx->witness.n_followers_awaited = 0;
-	if (ctx->witness.n_followers_awaited == 0 || !keeper_is_active(ctx->node->keeper))
+	if (ctx->witness.n_followers_awaited == 0 || !leader_is_active(ctx->node->leader))
 		return;
 	for (size_t i = 0; i < ctx->links->n; i++) {
 		const struct link *link = ctx->links->items[i];
@@ -148,11 +148,11 @@ static void count_followers(struct leader_ctx *ctx)
 void witness_run(struct leader_ctx *ctx)
 {
 	struct witness *witness = &ctx->witness;
-	bool linked = (witness->asking || keeper_is_active(ctx->node->keeper)) &&
+	bool linked = (witness->asking || leader_is_active(ctx->node->leader)) &&
 		      is_linked_for(ctx, 0);
 
 	count_followers(ctx);
-	if (!witness->asking && keeper_is_active(ctx->node->keeper) &&
+	if (!witness->asking && leader_is_active(ctx->node->leader) &&
 	    !GUARD(ask_after_last_link, linked || !witness->linked))
 		witness_ask(ctx);
 	if (witness->asking && linked && !witness->linked) {
@@ -162,11 +162,11 @@ void witness_run(struct leader_ctx *ctx)
 	if (witness->asking && !instant_reached(ctx->out->now, witness->until) &&
 	    !all_have_shown(ctx) && !has_heard_early(ctx))
 		return;
-	if (witness->asking && !GUARD(outvoted_keeper_waits, !trust_is_outvoted(ctx->replica)))
+	if (witness->asking && !GUARD(outvoted_leader_waits, !trust_is_outvoted(ctx->replica)))
 		return;
 	witness->asking = false;
 	witness->linked = linked;
-	keeper_hold(ctx->node->keeper, moved_holds(ctx) || witness_lacks_followers(ctx));
+	leader_hold(ctx->node->leader, moved_holds(ctx) || witness_lacks_followers(ctx));
 }
 
 struct instant witness_deadline(const struct leader_ctx *ctx)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands that peers send to this agent: a keeper stamps and submits them, any other agent
+/* Commands that peers send to this agent: a leader stamps and submits them, any other agent
  * redirects them. */
 #include "core/leader/private.h"
 
@@ -33,12 +33,12 @@ static void refuse_command(struct leader_ctx *ctx, struct link *link, const stru
 		reply.retry_ms = LEDGER_DENIED_RETRY_MS;
 	if (outcome == OUTCOME_REDIRECT) {
 		reply.has_redirect = true;
-		reply.redirect = *ledger_keeper(ctx->view);
+		reply.redirect = *ledger_leader(ctx->view);
 	}
 	reply_to(ctx, link, &reply);
 }
 
-/* Replace whatever the sender put there with what this keeper observes. */
+/* Replace whatever the sender put there with what this leader observes. */
 static void stamp(struct leader_ctx *ctx, const struct link *link, struct command *command)
 {
 	command->observed = (struct observed){ .endpoint = link->listens,
@@ -107,7 +107,7 @@ static bool admit_command(struct leader_ctx *ctx, struct link *link, const struc
 
 	if (quota_spend(&ctx->command_quota, &sender, 0, COMMANDS_INTERVAL_MS, ctx->out->now)) {
 		refuse_command(ctx, link, command, OUTCOME_BUSY,
-			       "the keeper accepts one command a second from each node");
+			       "the leader accepts one command a second from each node");
 		return false;
 	}
 	return true;
@@ -125,9 +125,9 @@ static bool admit_attach(struct leader_ctx *ctx, struct link *link, struct comma
 		refuse_command(ctx, link, command, outcome, why);
 		return false;
 	}
-	if (!inquiries_stamp(ctx, link, command)) {
+	if (!session_checks_stamp(ctx, link, command)) {
 		refuse_command(ctx, link, command, OUTCOME_BUSY,
-			       "the keeper checks that no other agent runs under this name, which "
+			       "the leader checks that no other agent runs under this name, which "
 			       "takes about 20 s; if all other nodes are down, start one, or see "
 			       "'weftctl forget --help'");
 		return false;
@@ -137,22 +137,24 @@ static bool admit_attach(struct leader_ctx *ctx, struct link *link, struct comma
 		refuse_command(ctx, link, command, OUTCOME_DENIED,
 			       out_text(ctx->out,
 					"too many new nodes have joined from this %s: "
-					"wait %lld min, or restart the keeper's agent",
+					"wait %lld min, or restart the leader's agent",
 					link->remote.ip_len == 16 ? "/64" : "address",
 					(long long)(wait_ms + 59999) / 60000));
 	return wait_ms == 0;
 }
 
-/* The keeper cannot take its last entry back, so the heir writes a new file before it agrees. */
-static void answer_as_heir(struct leader_ctx *ctx, struct link *link, const struct command *command)
+/* The leader cannot take its last entry back, so the successor writes a new file before it
+ * agrees. */
+static void answer_as_successor(struct leader_ctx *ctx, struct link *link,
+				const struct command *command)
 {
 	const char *objection = handover_objection(ctx);
 
 	if (objection) {
 		refuse_command(ctx, link, command, OUTCOME_DENIED, objection);
-	} else if (!GUARD(heir_asked_by_keeper, ledger_is_keeper(ctx->view, &link->uid))) {
-		refuse_command(ctx, link, command, OUTCOME_DENIED, "it follows another keeper");
-	} else if (ctx->terms.asked_on || !durable_rewrite(ctx->ipam, HEIR_TAG)) {
+	} else if (!GUARD(successor_asked_by_leader, ledger_is_leader(ctx->view, &link->uid))) {
+		refuse_command(ctx, link, command, OUTCOME_DENIED, "it follows another leader");
+	} else if (ctx->terms.asked_on || !durable_rewrite(ctx->ipam, SUCCESSOR_TAG)) {
 		refuse_command(ctx, link, command, OUTCOME_BUSY, "it waits for its disk");
 	} else {
 		ctx->terms.asked_on = link->id;
@@ -160,11 +162,11 @@ static void answer_as_heir(struct leader_ctx *ctx, struct link *link, const stru
 	}
 }
 
-void commands_heir_stored(struct leader_ctx *ctx, int error, const char *text)
+void commands_successor_stored(struct leader_ctx *ctx, int error, const char *text)
 {
 	struct link *link = links_find(ctx->links, ctx->terms.asked_on);
-	struct command question = { .op = COMMAND_KEEPER, .seq = ctx->terms.asked_seq };
-	const char *objection = GUARD(heir_can_write, !error) ? handover_objection(ctx) : text;
+	struct command question = { .op = COMMAND_LEADER, .seq = ctx->terms.asked_seq };
+	const char *objection = GUARD(successor_can_write, !error) ? handover_objection(ctx) : text;
 
 	ctx->terms.asked_on = 0;
 	if (!link || link->state != LINK_UP)
@@ -173,7 +175,7 @@ void commands_heir_stored(struct leader_ctx *ctx, int error, const char *text)
 		refuse_command(ctx, link, &question, OUTCOME_DENIED, objection);
 		return;
 	}
-	ctx->terms.heir_until = instant_add_ms(ctx->out->now, TERMS_HEIR_MS);
+	ctx->terms.successor_until = instant_add_ms(ctx->out->now, TERMS_SUCCESSOR_MS);
 	reply_to(ctx, link, &(struct reply){ .seq = question.seq, .outcome = OUTCOME_OK });
 }
 
@@ -182,25 +184,25 @@ void commands_take(struct leader_ctx *ctx, struct link *link, const struct comma
 	struct command stamped = *command;
 
 	link->n_unanswered++;
-	if (!uid_eq(&command->uid, &link->uid) || command->op == COMMAND_THAW) {
+	if (!uid_eq(&command->uid, &link->uid) || command->op == COMMAND_EXPIRE) {
 		out_trace(ctx->out, TRACE_PEER,
 			  "%s sent a command in another node's name -> link closed", link->name);
 		link_bye(link, BYE_PROTOCOL, "a command in another node's name", ctx->out);
 		return;
 	}
-	if (command->op == COMMAND_KEEPER) {
-		answer_as_heir(ctx, link, command);
+	if (command->op == COMMAND_LEADER) {
+		answer_as_successor(ctx, link, command);
 		return;
 	}
-	if (!keeper_is_active(ctx->node->keeper)) {
-		if (uid_eq(ledger_keeper(ctx->view), &ctx->settings->uid) ||
+	if (!leader_is_active(ctx->node->leader)) {
+		if (uid_eq(ledger_leader(ctx->view), &ctx->settings->uid) ||
 		    ctx->view->version == 0)
-			refuse_command(ctx, link, command, OUTCOME_NO_KEEPER,
-				       out_text(ctx->out, "%.64s does not act as the keeper now",
+			refuse_command(ctx, link, command, OUTCOME_NO_LEADER,
+				       out_text(ctx->out, "%.64s does not act as the leader now",
 						ctx->settings->name));
 		else
 			refuse_command(ctx, link, command, OUTCOME_REDIRECT,
-				       "another node is the keeper");
+				       "another node is the leader");
 		return;
 	}
 	if (!admit_command(ctx, link, command))
@@ -211,13 +213,13 @@ void commands_take(struct leader_ctx *ctx, struct link *link, const struct comma
 	if (!shared_reserve_room(ctx, command))
 		refuse_command(
 			ctx, link, command, OUTCOME_BUSY,
-			"the ConfigMap weft-ledger is full: see 'weftctl status' on the keeper");
+			"the ConfigMap weft-ledger is full: see 'weftctl status' on the leader");
 	else if (shared_defers(ctx, command))
 		refuse_command(ctx, link, command, OUTCOME_BUSY,
-			       "the keeper waits for nodes with blocks of a lost term");
-	else if (!keeper_submit(ctx->node->keeper, link->id, &stamped, ctx->out))
+			       "the leader waits for nodes with blocks of a lost term");
+	else if (!leader_submit(ctx->node->leader, link->id, &stamped, ctx->out))
 		refuse_command(ctx, link, command, OUTCOME_BUSY,
-			       "the keeper has too many commands waiting");
+			       "the leader has too many commands waiting");
 }
 
 void commands_forget(struct leader_ctx *ctx, uint32_t client, const struct reclaim *reclaim)
@@ -226,9 +228,9 @@ void commands_forget(struct leader_ctx *ctx, uint32_t client, const struct recla
 		.uid = ctx->settings->uid, .seq = client, .op = COMMAND_RECLAIM, .reclaim = *reclaim
 	};
 
-	if (ctx->forget_client || !keeper_submit(ctx->node->keeper, 0, &command, ctx->out))
+	if (ctx->forget_client || !leader_submit(ctx->node->leader, 0, &command, ctx->out))
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
-			      "the keeper is busy");
+			      "the leader is busy");
 	else
 		ctx->forget_client = client;
 }
@@ -237,7 +239,7 @@ void commands_client_gone(struct leader_ctx *ctx, uint32_t client)
 {
 	if (ctx->forget_client != client)
 		return;
-	keeper_withdraw(ctx->node->keeper, COMMAND_RECLAIM, client);
+	leader_withdraw(ctx->node->leader, COMMAND_RECLAIM, client);
 	ctx->forget_client = 0;
 }
 
@@ -252,17 +254,17 @@ static void answer_operator(struct leader_ctx *ctx, uint32_t *client, const stru
 	*client = 0;
 }
 
-void commands_reply(struct leader_ctx *ctx, const struct keeper_chosen *chosen)
+void commands_reply(struct leader_ctx *ctx, const struct leader_chosen *chosen)
 {
 	for (size_t i = 0; i < chosen->n_replies; i++) {
-		const struct keeper_reply *reply = &chosen->replies[i];
+		const struct leader_reply *reply = &chosen->replies[i];
 		struct link *link;
 
 		if (reply->op == COMMAND_RECLAIM) {
 			answer_operator(ctx, &ctx->forget_client, &reply->reply);
 			continue;
 		}
-		if (reply->op == COMMAND_KEEPER) {
+		if (reply->op == COMMAND_LEADER) {
 			handover_stored(ctx, &reply->reply);
 			continue;
 		}

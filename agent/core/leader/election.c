@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When this node begins a term (protocol.md 3.2). One rule serves a hand-over, a lost keeper.log
- * and one that went back: a node that the view names as keeper, and that is none, begins the next
+ * When this node begins a term (protocol.md 3.2). One rule serves a hand-over, a lost leader.log
+ * and one that went back: a node that the view names as leader, and that is none, begins the next
  * term on that view. replica/trust.h is the members' side.
  */
 #include "core/leader/private.h"
@@ -16,17 +16,17 @@ static uint64_t max_u64(uint64_t a, uint64_t b)
 void terms_went_back(struct leader_ctx *ctx, const char *who, uint64_t version)
 {
 	ctx->terms.proven = version;
-	keeper_stop(ctx->node->keeper, ctx->out);
+	leader_stop(ctx->node->leader, ctx->out);
 	out_trace(ctx->out, TRACE_ERR,
-		  "%s has seen ledger version %llu, the keeper's store ends at %llu: it was "
+		  "%s has seen ledger version %llu, the leader's store ends at %llu: it was "
 		  "rolled back -> nothing is written until the newest version is here",
 		  who, (unsigned long long)version,
-		  (unsigned long long)keeper_value(ctx->node->keeper)->version);
+		  (unsigned long long)leader_value(ctx->node->leader)->version);
 }
 
 bool terms_start(struct leader_ctx *ctx, bool log_lost)
 {
-	const struct ledger *logged = keeper_value(ctx->node->keeper);
+	const struct ledger *logged = leader_value(ctx->node->leader);
 	uint64_t seen = max_u64(ctx->trust->least_version, ctx->durable->node.confirmed_in);
 
 	ctx->terms.proven = seen;
@@ -38,7 +38,7 @@ bool terms_start(struct leader_ctx *ctx, bool log_lost)
 			terms_went_back(ctx, "this node", seen);
 		return false;
 	}
-	if (!keeper_start(ctx->node->keeper, &ctx->settings->uid, log_lost, ctx->out))
+	if (!leader_start(ctx->node->leader, &ctx->settings->uid, log_lost, ctx->out))
 		return false;
 	if (!MUTANT(no_witness_at_start))
 		witness_ask(ctx);
@@ -47,13 +47,13 @@ bool terms_start(struct leader_ctx *ctx, bool log_lost)
 
 void terms_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t above)
 {
-	struct keeper_term term = { .base = base,
+	struct leader_term term = { .base = base,
 				    .uid = &ctx->settings->uid,
 				    .node_key = &ctx->settings->sign_key };
 	struct statement input;
 
 	above = max_u64(above,
-			max_u64(base->config.term, keeper_value(ctx->node->keeper)->config.term));
+			max_u64(base->config.term, leader_value(ctx->node->leader)->config.term));
 	term.number = max_u64(above, max_u64(ctx->trust->term, ctx->terms.begun)) + 1;
 	ctx->terms.begun = term.number;
 	/* Time and root tell two lives of one memory snapshot apart. */
@@ -63,7 +63,7 @@ void terms_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t abo
 	statement_add_bytes(&input, base->root.b, sizeof(base->root.b));
 	(void)crypto_generichash(term.seed, sizeof(term.seed), input.b, input.len,
 				 ctx->settings->term_seed, sizeof(ctx->settings->term_seed));
-	keeper_begin(ctx->node->keeper, &term, ctx->out);
+	leader_begin(ctx->node->leader, &term, ctx->out);
 }
 
 static const char *name_of(const struct leader_ctx *ctx, const struct uid *uid)
@@ -84,12 +84,12 @@ bool terms_view_changed(struct leader_ctx *ctx)
 		return false;
 	out_event(ctx->out, TRACE_INFO, "term %llu has begun -> %s keeps the ledger",
 		  (unsigned long long)config->term,
-		  keeper_is_active(ctx->node->keeper) ? "this node"
-						      : name_of(ctx, &config->keeper));
+		  leader_is_active(ctx->node->leader) ? "this node"
+						      : name_of(ctx, &config->leader));
 	return true;
 }
 
-/* A copy of the keeper's machine must not take the ledger from its original. */
+/* A copy of the leader's machine must not take the ledger from its original. */
 static bool is_original(const struct leader_ctx *ctx)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
@@ -102,18 +102,20 @@ static bool is_original(const struct leader_ctx *ctx)
 static void resume_keeping(struct leader_ctx *ctx)
 {
 	struct terms *terms = &ctx->terms;
-	bool heir = ctx->view->config.ended && terms->begun <= ctx->view->config.term;
+	bool successor = ctx->view->config.ended && terms->begun <= ctx->view->config.term;
 
 	if (!GUARD(resume_on_proven, ctx->view->version >= terms->proven))
 		return;
-	/* Nothing follows the last version of a term. But a late heir may have been replaced. */
+	/* Nothing follows the last version of a term. But a late successor may have been
+	 * replaced. */
 	if (!terms->named &&
-	    !(heir && GUARD(heir_in_time, instant_after(terms->heir_until, ctx->out->now))))
+	    !(successor &&
+	      GUARD(successor_in_time, instant_after(terms->successor_until, ctx->out->now))))
 		witness_ask(ctx);
 	terms->named = true;
 	if (!GUARD(resume_witnessed, witness_heard(ctx)))
 		return;
-	if (heir) {
+	if (successor) {
 		terms_begin(ctx, ctx->view, 0);
 		return;
 	}
@@ -123,7 +125,7 @@ static void resume_keeping(struct leader_ctx *ctx)
 		return;
 	terms->again_at = instant_add_ms(ctx->out->now, TERMS_AGAIN_MS);
 	out_trace(ctx->out, TRACE_ERR,
-		  "keeper.log lacks ledger version %llu, the newest that the other nodes "
+		  "leader.log lacks ledger version %llu, the newest that the other nodes "
 		  "show -> restored from their copy",
 		  (unsigned long long)ctx->view->version);
 	terms_begin(ctx, ctx->view, 0);
@@ -153,14 +155,14 @@ static void outbid_rival(struct leader_ctx *ctx)
 
 	if (!rival || !GUARD(outbid_paced, instant_reached(ctx->out->now, ctx->terms.again_at)) ||
 	    !witness_heard(ctx) ||
-	    !GUARD(outbid_between_writes, !keeper_unshared(ctx->node->keeper)) ||
+	    !GUARD(outbid_between_writes, !leader_unshared(ctx->node->leader)) ||
 	    (ctx->view->config.shared && ctx->shared.state != SHARED_KEEPING) ||
 	    !GUARD(outbid_by_larger_side,
 		   trust_outnumbers(ctx->replica, rival) && !trust_is_outvoted(ctx->replica)))
 		return;
 	ctx->terms.again_at = instant_add_ms(ctx->out->now, TERMS_AGAIN_MS);
 	out_trace(ctx->out, TRACE_WARN,
-		  "%s follows a second keeper, which this node refuses -> beginning a "
+		  "%s follows a second leader, which this node refuses -> beginning a "
 		  "later term, which it can follow",
 		  rival->name);
 	terms_begin(ctx, ctx->view, rival->term.number);
@@ -168,18 +170,18 @@ static void outbid_rival(struct leader_ctx *ctx)
 
 void terms_run(struct leader_ctx *ctx)
 {
-	bool named = ledger_is_keeper(ctx->view, &ctx->settings->uid);
+	bool named = ledger_is_leader(ctx->view, &ctx->settings->uid);
 
 	trust_run(ctx->replica);
 	moved_run(ctx);
 	witness_run(ctx);
-	if (named && keeper_is_silent(ctx->node->keeper) && !ctx->view->config.shared) {
+	if (named && leader_is_silent(ctx->node->leader) && !ctx->view->config.shared) {
 		resume_keeping(ctx);
 		return;
 	}
 	ctx->terms.named = false;
-	if (keeper_is_active(ctx->node->keeper))
+	if (leader_is_active(ctx->node->leader))
 		outbid_rival(ctx);
 	else if (!named && ctx->view->version > 0)
-		keeper_erase(ctx->node->keeper, &ctx->trust->term_pk, ctx->out);
+		leader_erase(ctx->node->leader, &ctx->trust->term_pk, ctx->out);
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * `weftctl keeper take` (protocol.md 3.8): this node begins a term without the keeper's word.
+ * `weftctl leader take` (protocol.md 3.8): this node begins a term without the leader's word.
  *
  *   NONE --typed--> ANNOUNCED --10 s, and still allowed--> BEGUN --the others know--> NONE
  *
  * Our record says so in both states: of two nodes that take at once, the smaller uid goes on.
- * The new keeper writes nothing until others follow it: till then the old one would win.
+ * The new leader writes nothing until others follow it: till then the old one would win.
  */
 #include "core/leader/private.h"
 
@@ -24,10 +24,10 @@ static void take_become(struct leader_ctx *ctx, enum take_state next)
 	gossip_self_changed(ctx->member);
 }
 
-/* A keeper.log that went back is not shown, but may be all that is left. */
+/* A leader.log that went back is not shown, but may be all that is left. */
 static const struct ledger *newest_value(const struct leader_ctx *ctx)
 {
-	const struct ledger *logged = keeper_value(ctx->node->keeper);
+	const struct ledger *logged = leader_value(ctx->node->leader);
 
 	return logged->version > ctx->view->version ? logged : ctx->view;
 }
@@ -94,7 +94,7 @@ static bool answered_roll_call(const struct leader_ctx *ctx, size_t position)
 	return roll_call_counts(ctx) && bitmap_test(&ctx->take.call.answered, position);
 }
 
-struct census { /* of this node and all others but the lost keeper */
+struct census { /* of this node and all others but the lost leader */
 	size_t n, n_alive;
 	const char *absent, *first; /* one that is not alive; one that takes, and goes before us */
 };
@@ -110,7 +110,7 @@ static struct census count_nodes(const struct leader_ctx *ctx, const struct ledg
 		struct member_body body = { 0 };
 
 		if (row->status != PEER_ATTACHED || order == 0 ||
-		    ledger_is_keeper(value, &row->uid) || is_left_out(&ctx->take, &row->uid))
+		    ledger_is_leader(value, &row->uid) || is_left_out(&ctx->take, &row->uid))
 			continue;
 		census.n++;
 		if (!trust_is_alive(ctx->replica, &row->uid) &&
@@ -130,7 +130,7 @@ static struct census count_nodes(const struct leader_ctx *ctx, const struct ledg
 bool take_lacks_log(const struct leader_ctx *ctx)
 {
 	return newest_value(ctx)->version == 0 &&
-	       sign_pk_eq(&ctx->trust->keeper_pk, &ctx->settings->sign_key.pk);
+	       sign_pk_eq(&ctx->trust->leader_pk, &ctx->settings->sign_key.pk);
 }
 
 static void refuse_minority(struct leader_ctx *ctx, uint32_t client, const struct census *census)
@@ -151,11 +151,11 @@ static void refuse_minority(struct leader_ctx *ctx, uint32_t client, const struc
 static bool may_take(struct leader_ctx *ctx, uint32_t client)
 {
 	const struct ledger *value = newest_value(ctx);
-	bool named = ledger_is_keeper(value, &ctx->settings->uid);
+	bool named = ledger_is_leader(value, &ctx->settings->uid);
 	struct census census = count_nodes(ctx, value);
 
 	if (!GUARD(take_a_file, !value->config.shared))
-		answer_refuse(ctx->node, client, ANSWER_FAILED, "its keeper changes by itself",
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "its leader changes by itself",
 			      "the ledger is in Kubernetes");
 	else if (take_lacks_log(ctx))
 		answer_refuse(ctx->node, client, ANSWER_FAILED, TAKE_ADVISE_LOG,
@@ -164,28 +164,28 @@ static bool may_take(struct leader_ctx *ctx, uint32_t client)
 		answer_refuse(ctx->node, client, ANSWER_FAILED,
 			      "run it on a node that has joined and still runs",
 			      "this node has no ledger in which it is a member");
-	else if (!named && !GUARD(take_if_lost, trust_keeper_is_lost(ctx->replica)))
+	else if (!named && !GUARD(take_if_lost, trust_leader_is_lost(ctx->replica)))
 		answer_refuse(ctx->node, client, ANSWER_FAILED,
-			      "run 'weftctl keeper'; a keeper that runs hands over with 'weftctl "
-			      "keeper move'",
-			      "the keeper has not been missing for 10 min");
+			      "run 'weftctl leader'; a leader that runs hands over with 'weftctl "
+			      "leader move'",
+			      "the leader has not been missing for 10 min");
 	else if (!GUARD(take_by_majority, 2 * census.n_alive > census.n))
 		refuse_minority(ctx, client, &census);
 	else if (!GUARD(take_by_smaller_uid, !census.first))
 		answer_refuse(ctx->node, client, ANSWER_FAILED,
-			      "run 'weftctl keeper' in half a minute",
+			      "run 'weftctl leader' in half a minute",
 			      "%s takes the ledger, too, and goes first", census.first);
 	else
 		return true;
 	return false;
 }
 
-void take_requested(struct leader_ctx *ctx, uint32_t client, const struct keeper_request *request)
+void take_requested(struct leader_ctx *ctx, uint32_t client, const struct leader_request *request)
 {
 	struct take *take = &ctx->take;
 
 	if (take->state != TAKE_NONE) {
-		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "run 'weftctl keeper'",
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "run 'weftctl leader'",
 			      "this node takes the ledger already, or has just done so");
 		return;
 	}
@@ -217,7 +217,7 @@ void take_client_gone(struct leader_ctx *ctx, uint32_t client)
 	ctx->take.client = 0;
 	if (ctx->take.state != TAKE_ANNOUNCED || MUTANT(take_outlives_client))
 		return;
-	out_trace(ctx->out, TRACE_INFO, "'weftctl keeper take' was interrupted -> cancelled");
+	out_trace(ctx->out, TRACE_INFO, "'weftctl leader take' was interrupted -> cancelled");
 	take_become(ctx, TAKE_NONE);
 }
 
@@ -251,15 +251,15 @@ static struct instant take_state_ends(const struct take *take)
 void take_run(struct leader_ctx *ctx)
 {
 	struct take *take = &ctx->take;
-	bool lost = ctx->view->version > 0 && trust_keeper_is_lost(ctx->replica);
+	bool lost = ctx->view->version > 0 && trust_leader_is_lost(ctx->replica);
 
 	if (lost && !take->advised)
 		out_trace(ctx->out, TRACE_ERR,
-			  "the keeper has been missing for 10 min -> if it is gone for good, "
-			  "run 'weftctl keeper take' on one node");
+			  "the leader has been missing for 10 min -> if it is gone for good, "
+			  "run 'weftctl leader take' on one node");
 	take->advised = lost;
 	run_roll_call(ctx);
-	if (take->state == TAKE_BEGUN && keeper_is_active(ctx->node->keeper) &&
+	if (take->state == TAKE_BEGUN && leader_is_active(ctx->node->leader) &&
 	    !witness_lacks_followers(ctx)) {
 		answer_done(ctx->node, take->client);
 		take->client = 0;
@@ -271,11 +271,11 @@ void take_run(struct leader_ctx *ctx)
 		return;
 	}
 	/* A disk that has room again tomorrow must not begin a term by itself. */
-	if (!keeper_is_active(ctx->node->keeper) && !MUTANT(take_waits_for_ever))
-		keeper_stop(ctx->node->keeper, ctx->out);
-	if (keeper_is_active(ctx->node->keeper))
+	if (!leader_is_active(ctx->node->leader) && !MUTANT(take_waits_for_ever))
+		leader_stop(ctx->node->leader, ctx->out);
+	if (leader_is_active(ctx->node->leader))
 		answer_refuse(ctx->node, take->client, ANSWER_FAILED,
-			      "it writes nothing until they do: watch 'weftctl keeper'",
+			      "it writes nothing until they do: watch 'weftctl leader'",
 			      "this node has begun a term, but too few nodes follow it yet");
 	else
 		answer_refuse(ctx->node, take->client, ANSWER_FAILED, "weftd's log says why",

@@ -17,8 +17,8 @@ static bool is_reachable(const struct leader_ctx *ctx)
 	       (dialled > 0 && dialled < LINK_DIALLED_WANTED);
 }
 
-/* Such a keeper is still better than none: it may be the last node. */
-static bool is_poor_keeper(const struct leader_ctx *ctx)
+/* Such a leader is still better than none: it may be the last node. */
+static bool is_poor_leader(const struct leader_ctx *ctx)
 {
 	return !GUARD(lease_reachable,
 		      instant_diff_ms(ctx->out->now, ctx->lease.dialled_at) < LEASE_HIDDEN_MS) ||
@@ -36,7 +36,7 @@ static int64_t patience_ms(const struct leader_ctx *ctx)
 	    !GUARD(lease_holder_gone, platform_lists(ctx->node, ctx->lease.holder)) ||
 	    !GUARD(lease_for_stranded, !shared_is_stranded(ctx)))
 		return 0;
-	return is_poor_keeper(ctx) ? LEASE_POOR_TAKE_MS : LEASE_DURATION_MS;
+	return is_poor_leader(ctx) ? LEASE_POOR_TAKE_MS : LEASE_DURATION_MS;
 }
 
 static void write_lease(struct leader_ctx *ctx)
@@ -89,7 +89,7 @@ static void lease_written(struct leader_ctx *ctx, const struct call_answer *answ
 	lease->taken = !lease->held && lease->holder[0] && !names_us(ctx);
 	lease->quiet_since = lease->since;
 	if (lease->taken)
-		out_trace(ctx->out, TRACE_INFO, "the keeper %s %s -> Lease taken", lease->holder,
+		out_trace(ctx->out, TRACE_INFO, "the leader %s %s -> Lease taken", lease->holder,
 			  shared_is_stranded(ctx)                    ? "lacks the term of this node"
 			  : platform_lists(ctx->node, lease->holder) ? "does not renew its Lease"
 								     : "has no Node any more");
@@ -120,11 +120,11 @@ void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 }
 
 /* Most listed nodes may be dead, or not allowed to take the Lease. */
-static bool misses_keeper(const struct leader_ctx *ctx)
+static bool misses_leader(const struct leader_ctx *ctx)
 {
-	const struct member *keeper = members_by_uid(ctx->members, ledger_keeper(ctx->view));
+	const struct member *leader = members_by_uid(ctx->members, ledger_leader(ctx->view));
 
-	return !keeper || keeper->accusation || shared_is_behind(ctx);
+	return !leader || leader->suspicion || shared_is_behind(ctx);
 }
 
 struct instant lease_deadline(const struct leader_ctx *ctx)
@@ -135,8 +135,8 @@ struct instant lease_deadline(const struct leader_ctx *ctx)
 	if (lease->call.id)
 		return lease->call.until;
 	if (lease->held && lease->current)
-		wait_ms = is_poor_keeper(ctx) ? LEASE_POOR_RENEW_MS : LEASE_RENEW_MS;
-	else if (wait_ms > LEASE_MISSED_MS && misses_keeper(ctx))
+		wait_ms = is_poor_leader(ctx) ? LEASE_POOR_RENEW_MS : LEASE_RENEW_MS;
+	else if (wait_ms > LEASE_MISSED_MS && misses_leader(ctx))
 		wait_ms %= LEASE_MISSED_MS;
 	return instant_add_ms(lease->answered_at, wait_ms);
 }

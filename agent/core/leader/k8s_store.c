@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The ledger in the API server (protocol.md 3.2, 3.7). A member reads only its head, to learn whom
- * to follow. The holder of the Lease carries the keeper's writes there. It has one way to recover,
+ * to follow. The holder of the Lease carries the leader's writes there. It has one way to recover,
  * whatever went wrong: read the value, hear the witnesses, and continue on the newer of the two.
  *
  *   FOLLOWING --Lease--> READING --read--> ASKING --heard--> KEEPING
@@ -106,11 +106,11 @@ static int64_t head_pause_ms(const struct leader_ctx *ctx)
 
 static void doubt_store(struct leader_ctx *ctx, const char *why)
 {
-	if (ctx->shared.state == SHARED_KEEPING && keeper_is_active(ctx->node->keeper))
+	if (ctx->shared.state == SHARED_KEEPING && leader_is_active(ctx->node->leader))
 		out_trace(ctx->out, TRACE_WARN,
 			  "%s -> reading the ledger again; owned blocks keep serving", why);
 	ctx->lease.taken = false;
-	keeper_suspend(ctx->node->keeper, ctx->out);
+	leader_suspend(ctx->node->leader, ctx->out);
 	move_shared(ctx, SHARED_READING);
 }
 
@@ -140,7 +140,7 @@ static const char *load_value(struct leader_ctx *ctx, const struct call_answer *
 	if (!ledger_overlay(value, 0, answer->head.version, &answer->rows) ||
 	    !GUARD(stored_root, head_describes(&answer->head, value)) || !value->config.shared)
 		return "its rows are damaged";
-	if (!GUARD(keeper_not_banned, !ledger_bans(value, &ctx->settings->uid)))
+	if (!GUARD(leader_not_banned, !ledger_bans(value, &ctx->settings->uid)))
 		return "this node was reported stolen, and needs 'weftd --reset'";
 	return feeds_why_foreign(ctx->replica, &value->config);
 }
@@ -245,7 +245,7 @@ static bool start_keeping(struct leader_ctx *ctx)
 	if (base->version == 0)
 		return (ctx->shared.head_since.ms == 0 || witness_heard(ctx)) &&
 		       founding_try_shared(ctx);
-	if (keeper_is_writing(ctx->node->keeper) || !may_build_on(ctx, base))
+	if (leader_is_writing(ctx->node->leader) || !may_build_on(ctx, base))
 		return false;
 	if (shared_hears_of_term_after(ctx, base->config.term)) {
 		out_trace(ctx->out, TRACE_ERR,
@@ -255,7 +255,7 @@ static bool start_keeping(struct leader_ctx *ctx)
 		ctx->shared.grants_at = instant_add_ms(ctx->out->now, SHARED_HOLDS_MS);
 	}
 	/* A new term costs each node a full copy. */
-	if (keeper_is_active(ctx->node->keeper) &&
+	if (leader_is_active(ctx->node->leader) &&
 	    GUARD(resume_unchanged, head_describes(&ctx->node->platform.head, ctx->view)))
 		out_event(ctx->out, TRACE_INFO,
 			  "the API server has the newest ledger -> accepting commands again");
@@ -272,28 +272,28 @@ static void write_value(struct leader_ctx *ctx, const struct ledger *value)
 
 	call->replaces = ctx->shared.revision;
 	call->head = (struct ledger_head){ .cluster = value->config.cluster,
-					   .keeper = value->config.keeper,
+					   .leader = value->config.leader,
 					   .term = value->config.term,
 					   .version = value->version,
 					   .term_pk = value->config.term_pk,
 					   .root = value->root };
 	memcpy(call->head.node, ctx->settings->name, sizeof(call->head.node));
-	keeper_unshared_rows(ctx->node->keeper, &ctx->out->arena, &call->rows);
+	leader_unshared_rows(ctx->node->leader, &ctx->out->arena, &call->rows);
 	ctx->shared.written = call->head;
 }
 
 static void value_written(struct leader_ctx *ctx, const struct call_answer *answer)
 {
-	const struct ledger *value = keeper_unshared(ctx->node->keeper);
+	const struct ledger *value = leader_unshared(ctx->node->leader);
 	struct shared *shared = &ctx->shared;
 
 	shared->revision = answer->revision;
 	shared->bytes = answer->bytes;
 	shared->n_failures = 0;
 	learn_head(ctx, &shared->written);
-	/* The keeper may have stopped, or begun another term, since the call. */
+	/* The leader may have stopped, or begun another term, since the call. */
 	if (value && head_describes(&shared->written, value))
-		keeper_shared(ctx->node->keeper, ctx->out);
+		leader_shared(ctx->node->leader, ctx->out);
 	else
 		doubt_store(ctx, "the term has ended");
 }
@@ -315,7 +315,7 @@ bool shared_reserve_room(struct leader_ctx *ctx, const struct command *command)
 		return true;
 	if (!GUARD(room_for_name, !is_fuller_than(shared, SHARED_NAMES_PERCENT)))
 		return false;
-	if (keeper_is_writing(ctx->node->keeper))
+	if (leader_is_writing(ctx->node->leader))
 		shared->bytes += ROW_BYTES;
 	return true;
 }
@@ -376,7 +376,7 @@ static void follow_lease(struct leader_ctx *ctx)
 	if (ctx->lease.held == (shared->state != SHARED_FOLLOWING))
 		return;
 	shared->n_tries = shared->n_failures = shared->bytes = 0;
-	keeper_stop(ctx->node->keeper, ctx->out);
+	leader_stop(ctx->node->leader, ctx->out);
 	move_shared(ctx, ctx->lease.held ? SHARED_READING : SHARED_FOLLOWING);
 }
 
@@ -387,7 +387,7 @@ static struct instant next_read_at(const struct leader_ctx *ctx)
 
 	if (shared->state == SHARED_FOLLOWING)
 		return instant_add_ms(shared->answered_at, head_pause_ms(ctx));
-	if (keeper_is_writing(ctx->node->keeper))
+	if (leader_is_writing(ctx->node->leader))
 		return instant_never();
 	return instant_add_ms(shared->answered_at,
 			      shared->state == SHARED_READING ? retry_ms(shared) : LEASE_RENEW_MS);
@@ -408,17 +408,17 @@ void shared_run(struct leader_ctx *ctx)
 	follow_lease(ctx);
 	if (shared->state == SHARED_ASKING && start_keeping(ctx)) {
 		witness_end(ctx);
-		keeper_resume(ctx->node->keeper);
+		leader_resume(ctx->node->leader);
 		move_shared(ctx, SHARED_KEEPING);
 	}
-	if (shared->state == SHARED_KEEPING && keeper_is_silent(ctx->node->keeper))
+	if (shared->state == SHARED_KEEPING && leader_is_silent(ctx->node->leader))
 		move_shared(ctx, SHARED_READING);
-	else if (shared->state != SHARED_KEEPING && keeper_unshared(ctx->node->keeper))
-		keeper_suspend(ctx->node->keeper, ctx->out);
+	else if (shared->state != SHARED_KEEPING && leader_unshared(ctx->node->leader))
+		leader_suspend(ctx->node->leader, ctx->out);
 	if (shared->call.id)
 		return;
-	if (keeper_unshared(ctx->node->keeper)) {
-		write_value(ctx, keeper_unshared(ctx->node->keeper));
+	if (leader_unshared(ctx->node->leader)) {
+		write_value(ctx, leader_unshared(ctx->node->leader));
 	} else if (instant_reached(ctx->out->now, next_read_at(ctx))) {
 		shared->claimed = highest_claim(ctx);
 		(void)calls_open(ctx, &shared->call,
@@ -483,7 +483,7 @@ bool shared_may_keep(const struct leader_ctx *ctx)
 bool shared_is_failing(const struct leader_ctx *ctx)
 {
 	return ctx->shared.n_failures >= SHARED_FAILURES_MAX ||
-	       (keeper_is_writing(ctx->node->keeper) &&
+	       (leader_is_writing(ctx->node->leader) &&
 		instant_diff_ms(ctx->out->now, ctx->shared.answered_at) > LEASE_DURATION_MS);
 }
 
@@ -519,7 +519,7 @@ bool shared_is_stranded(const struct leader_ctx *ctx)
 	       GUARD(stranded_waits, instant_diff_ms(ctx->out->now, since) >= SHARED_STRANDED_MS);
 }
 
-/* Of a node that misses the keeper, between two reads of the Lease. */
+/* Of a node that misses the leader, between two reads of the Lease. */
 static int64_t longest_rest_ms(const struct leader_ctx *ctx)
 {
 	return shared_rest_span_ms(ctx) < LEASE_MISSED_MS ? shared_rest_span_ms(ctx)

@@ -35,7 +35,7 @@ void founding_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LE
 
 /* ---- catch_up.c */
 
-/* Earlier answers no longer count. An active keeper is held until witness_heard(). */
+/* Earlier answers no longer count. An active leader is held until witness_heard(). */
 void witness_ask(struct leader_ctx *ctx);
 bool witness_heard(const struct leader_ctx *ctx);
 bool witness_lacks_followers(const struct leader_ctx *ctx);
@@ -48,11 +48,11 @@ void commands_take(struct leader_ctx *ctx, struct link *link, const struct comma
 /* `weftctl forget`: answered when the RECLAIM is stored. */
 void commands_forget(struct leader_ctx *ctx, uint32_t client, const struct reclaim *reclaim);
 void commands_client_gone(struct leader_ctx *ctx, uint32_t client);
-void commands_reply(struct leader_ctx *ctx, const struct keeper_chosen *chosen);
-/* The write by which an heir tests its disk has finished. */
-void commands_heir_stored(struct leader_ctx *ctx, int error, const char *text);
+void commands_reply(struct leader_ctx *ctx, const struct leader_chosen *chosen);
+/* The write by which a successor tests its disk has finished. */
+void commands_successor_stored(struct leader_ctx *ctx, int error, const char *text);
 
-#define HEIR_TAG (UINT64_C(4) << 56)
+#define SUCCESSOR_TAG (UINT64_C(4) << 56)
 
 /* ---- election.c */
 
@@ -62,15 +62,15 @@ struct terms {
 	uint64_t shown;  /* the view's term */
 	bool named;      /* the view names this node, and the witnesses were asked */
 	struct instant again_at;
-	struct instant heir_until; /* this process has just agreed to a hand-over */
-	uint32_t asked_on;         /* the link that waits for this consent; 0: none */
+	struct instant successor_until; /* this process has just agreed to a hand-over */
+	uint32_t asked_on;              /* the link that waits for this consent; 0: none */
 	uint64_t asked_seq;
 	struct instant changed_at; /* the view */
 };
 
-/* True: keeper.log has a value to show. */
+/* True: leader.log has a value to show. */
 bool terms_start(struct leader_ctx *ctx, bool log_lost);
-/* `who` shows this keeper's signature under a version that its store lacks. */
+/* `who` shows this leader's signature under a version that its store lacks. */
 void terms_went_back(struct leader_ctx *ctx, const char *who, uint64_t version);
 bool terms_view_changed(struct leader_ctx *ctx); /* true: to another term */
 void terms_run(struct leader_ctx *ctx);
@@ -94,14 +94,14 @@ struct roll_call {
 struct take {
 	enum take_state state;
 	uint32_t client;
-	bool advised;         /* the log has said that the keeper is lost */
+	bool advised;         /* the log has said that the leader is lost */
 	struct instant since; /* of the state */
 	size_t n_without;
-	struct uid without[KEEPER_WITHOUT_MAX];
+	struct uid without[LEADER_WITHOUT_MAX];
 	struct roll_call call;
 };
 
-void take_requested(struct leader_ctx *ctx, uint32_t client, const struct keeper_request *request);
+void take_requested(struct leader_ctx *ctx, uint32_t client, const struct leader_request *request);
 void take_client_gone(struct leader_ctx *ctx, uint32_t client);
 /* This node began its term, and has no ledger now. */
 bool take_lacks_log(const struct leader_ctx *ctx);
@@ -122,9 +122,9 @@ const char *shared_warning(struct leader_ctx *ctx);
 
 /* This node holds the Lease, and asks the listed nodes whether they have a ledger. */
 bool shared_searches(const struct leader_ctx *ctx);
-/* The keeper's node, if gossip does not bring its term; or NULL. */
+/* The leader's node, if gossip does not bring its term; or NULL. */
 const char *shared_node_to_dial(const struct leader_ctx *ctx);
-/* This keeper has gone on without such a term, so blocks that seem FREE may have pods. */
+/* This leader has gone on without such a term, so blocks that seem FREE may have pods. */
 bool shared_defers(const struct leader_ctx *ctx, const struct command *command);
 
 /* ---- node_gc.c */
@@ -139,7 +139,7 @@ enum {
 void reclaims_told(struct leader_ctx *ctx, const struct platform_news *news);
 /* Returns how many questions there are. */
 size_t reclaims_ask(struct leader_ctx *ctx, struct platform_question ret[static RECLAIM_QUESTIONS]);
-/* For the keeper's status; or NULL. */
+/* For the leader's status; or NULL. */
 const char *reclaims_warning(struct leader_ctx *ctx);
 
 /* ---- readdress.c */
@@ -153,11 +153,11 @@ struct instant moved_deadline(const struct leader_ctx *ctx);
 
 /* ---- session_check.c */
 
-void inquiries_stamp_own(const struct leader_ctx *ctx, struct command *command);
+void session_checks_stamp_own(const struct leader_ctx *ctx, struct command *command);
 /* This link gives way to an older one with the same uid, so no ATTACH can come over it. */
-void inquiries_twin_refused(struct leader_ctx *ctx, const struct link *link);
+void session_checks_twin_refused(struct leader_ctx *ctx, const struct link *link);
 /* A message came over this greeted link. */
-void inquiries_heard(struct leader_ctx *ctx, const struct link *link);
+void session_checks_heard(struct leader_ctx *ctx, const struct link *link);
 
 /* ---- token_review.c */
 
@@ -168,7 +168,7 @@ size_t reviews_ask(struct leader_ctx *ctx, size_t room, struct platform_question
 
 /* The token for our ATTACH, in the step's arena; empty if it needs none. False: we lack it. */
 bool reviews_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret);
-/* The keeper's own ATTACH needs no review: the store has let this node write. */
+/* The leader's own ATTACH needs no review: the store has let this node write. */
 void reviews_stamp_own(const struct leader_ctx *ctx, struct command *command);
 
 /* ---- transfer.c */
@@ -185,8 +185,8 @@ struct handover {
 	char why[TEXT_LEN_MAX + 1]; /* it has not happened yet */
 };
 
-void handover_requested(struct leader_ctx *ctx, uint32_t client, const char *heir);
-/* The heir's answer, or any other reply. */
+void handover_requested(struct leader_ctx *ctx, uint32_t client, const char *successor);
+/* The successor's answer, or any other reply. */
 void handover_reply(struct leader_ctx *ctx, const struct link *link, const struct reply *reply);
 void handover_client_gone(struct handover *handover, uint32_t client);
 void handover_run(struct leader_ctx *ctx);

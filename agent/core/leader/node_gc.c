@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The keeper frees the blocks of Nodes that Kubernetes has deleted (protocol.md 3.5). The list of
+ * The leader frees the blocks of Nodes that Kubernetes has deleted (protocol.md 3.5). The list of
  * nodes may be late, so it only names candidates; a consistent read decides. weft-kube's messages
- * drive this instead of a timer, and a keeper that was frozen or replaced counts silence anew.
+ * drive this instead of a timer, and a leader that was frozen or replaced counts silence anew.
  */
 #include "core/leader/private.h"
 
@@ -67,7 +67,7 @@ static bool watch_silence(struct leader_ctx *ctx, struct unlisted *unlisted)
 	uint32_t slot = members_find(ctx->members, &unlisted->uid);
 	const struct member *member = slot == MEMBER_NONE ? NULL : ctx->members->slots[slot];
 	bool down = !member ||
-		    accusations_liveness(ctx->member, member, ctx->out->now) == LIVENESS_DOWN;
+		    suspicions_liveness(ctx->member, member, ctx->out->now) == LIVENESS_DOWN;
 	uint64_t incarnation = member ? member->incarnation : 0;
 	uint64_t version = member ? member->version : 0;
 
@@ -85,15 +85,15 @@ static bool watch_silence(struct leader_ctx *ctx, struct unlisted *unlisted)
 	}
 	if (!is_due(ctx, unlisted))
 		return false;
-	/* The detector of a large cluster's last node has no helper, and accuses nobody. */
-	if (member && !member->accusation && accusations_make(ctx->member, slot))
+	/* The detector of a large cluster's last node has no helper, and suspects nobody. */
+	if (member && !member->suspicion && suspicions_make(ctx->member, slot))
 		gossip_spread(ctx->member, slot, NULL);
 	return GUARD(silent_is_down, down);
 }
 
 static bool may_look(const struct leader_ctx *ctx)
 {
-	return keeper_is_active(ctx->node->keeper) && ctx->node->platform.whole.number &&
+	return leader_is_active(ctx->node->leader) && ctx->node->platform.whole.number &&
 	       GUARD(reclaim_mode, !ctx->settings->reclaim_manual);
 }
 
@@ -144,7 +144,7 @@ static void judge_finding(struct leader_ctx *ctx, struct unlisted *unlisted,
 	    !GUARD(node_stays_silent, watch_silence(ctx, unlisted)))
 		return;
 	memcpy(command.reclaim.name, row->name, strlen(row->name) + 1);
-	(void)keeper_submit(ctx->node->keeper, 0, &command, ctx->out); /* the next look retries */
+	(void)leader_submit(ctx->node->leader, 0, &command, ctx->out); /* the next look retries */
 }
 
 void reclaims_told(struct leader_ctx *ctx, const struct platform_news *news)

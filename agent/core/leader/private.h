@@ -34,7 +34,7 @@ struct witness {
 void witness_backdate(struct leader_ctx *ctx, struct instant since, uint64_t stored);
 /* The asker knows by other means that no node has more. */
 void witness_end(struct leader_ctx *ctx);
-/* A keeper that has taken the ledger is held until so many members show its term (3.8). */
+/* A leader that has taken the ledger is held until so many members show its term (3.8). */
 void witness_await_followers(struct leader_ctx *ctx, size_t n);
 void witness_run(struct leader_ctx *ctx);
 
@@ -50,7 +50,7 @@ enum {
 
 enum {
 	TERMS_AGAIN_MS = 600000, /* a liar or a clone can cause one new term in this time */
-	TERMS_HEIR_MS = 10000,
+	TERMS_SUCCESSOR_MS = 10000,
 	TERMS_RIVAL_MS = 30000, /* a rival that is not ahead has given way by then */
 	TERMS_RIVAL_AHEAD = 64, /* terms; a liar must not use up the numbers */
 };
@@ -88,7 +88,7 @@ static inline bool revision_eq(const struct revision *a, const struct revision *
 enum {
 	LEASE_READ_MS = 2000,
 	LEASE_WATCHERS = 8,      /* about so many nodes read the Lease at a time */
-	LEASE_MISSED_MS = 60000, /* the longest rest of a node that misses the keeper */
+	LEASE_MISSED_MS = 60000, /* the longest rest of a node that misses the leader */
 	LEASE_HIDDEN_MS = 30000, /* no other node has dialled this one for so long */
 	LEASE_POOR_RENEW_MS = 2 * LEASE_DURATION_MS, /* a better node takes it meanwhile ... */
 	LEASE_POOR_TAKE_MS = 3 * LEASE_DURATION_MS,  /* ... and another poor one does not */
@@ -216,23 +216,24 @@ void moved_run(struct leader_ctx *ctx);
 /* ---- session_check.c */
 
 enum {
-	INQUIRY_SILENCE_MS = 15000,
-	INQUIRY_STEP_MS = 2000, /* of silence at most, from one ATTACH to the next */
-	INQUIRY_DIAL_MS = 4000,
-	INQUIRY_IDLE_MS = 10000, /* without an ATTACH: the inquiry ends */
-	INQUIRY_WITNESS_MS = 2 * LINK_PING_MS,
-	INQUIRY_RECORDS_ALIVE = 3, /* the one that we had, one that may be late, and an answer */
-	INQUIRIES_MAX = 256,
+	SESSION_CHECK_SILENCE_MS = 15000,
+	SESSION_CHECK_STEP_MS = 2000, /* of silence at most, from one ATTACH to the next */
+	SESSION_CHECK_DIAL_MS = 4000,
+	SESSION_CHECK_IDLE_MS = 10000, /* without an ATTACH: the session check ends */
+	SESSION_CHECK_WITNESS_MS = 2 * LINK_PING_MS,
+	/* the one that we had, one that may be late, and an answer */
+	SESSION_CHECK_RECORDS_ALIVE = 3,
+	SESSION_CHECKS_MAX = 256,
 };
 
-struct inquiry_agent {
+struct session_check_agent {
 	struct uid uid;
 	struct boot_id boot;
 };
 
-struct inquiry {
+struct session_check {
 	uint64_t epoch; /* the key */
-	struct inquiry_agent sought,
+	struct session_check_agent sought,
 		answers; /* the session's; the one that we dialled at `place` */
 	struct endpoint place;
 	bool alive;
@@ -248,15 +249,15 @@ struct rivalry {
 	uint64_t epoch;
 };
 
-struct inquiries {
+struct session_checks {
 	size_t n, cap;
-	struct inquiry *items; /* owned */
+	struct session_check *items; /* owned */
 	size_t n_rivalries, cap_rivalries;
 	struct rivalry *rivalries; /* owned; at most one for each row */
 };
 
 /* Stamps observed.found of an ATTACH that came over this link. False: not known yet. */
-bool inquiries_stamp(struct leader_ctx *ctx, const struct link *link, struct command *command);
+bool session_checks_stamp(struct leader_ctx *ctx, const struct link *link, struct command *command);
 /* The ledger has a third member, and this node hears none. */
 bool core_may_be_cut_off(const struct leader_ctx *ctx, const struct uid *sought);
 
@@ -299,9 +300,9 @@ enum outcome reviews_stamp(struct leader_ctx *ctx, const struct uid *source,
 
 enum { HANDOVER_ASK_MS = 500, HANDOVER_WAIT_MS = 25000 /* less than weftctl waits */ };
 
-/* NULL, or why this node will not be the heir. */
+/* NULL, or why this node will not be the successor. */
 const char *handover_objection(const struct leader_ctx *ctx);
-/* Our keeper's answer to the last entry. */
+/* Our leader's answer to the last entry. */
 void handover_stored(struct leader_ctx *ctx, const struct reply *reply);
 
 struct leader_ctx {
@@ -328,8 +329,8 @@ struct leader_ctx {
 	struct take take;
 	struct moved moved;
 	struct witness witness;
-	struct quota command_quota, name_quota; /* the keeper's (leader/commands.c) */
-	struct inquiries inquiries;
+	struct quota command_quota, name_quota; /* the leader's (leader/commands.c) */
+	struct session_checks session_checks;
 	struct reviews reviews;
 	struct reclaims reclaims;
 	uint32_t forget_client; /* waits for its RECLAIM; 0: none */

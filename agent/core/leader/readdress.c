@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A file's keeper that boots at another address may be a copy, and no other node judges its ATTACH
+ * A file's leader that boots at another address may be a copy, and no other node judges its ATTACH
  * (protocol.md 3.3). So it searches for its own last session; catch_up.c holds it meanwhile. A liar
  * can prolong that search, but cannot begin one.
  */
@@ -16,7 +16,7 @@ static const struct peer_row *sought_row(const struct leader_ctx *ctx)
 	struct endpoint here = core_listen(ctx->node);
 	const struct peer_row *row;
 
-	if (!keeper_is_active(ctx->node->keeper) || ctx->view->config.shared || ctx->moved.cleared)
+	if (!leader_is_active(ctx->node->leader) || ctx->view->config.shared || ctx->moved.cleared)
 		return NULL;
 	row = ledger_member(ctx->view, &ctx->settings->uid);
 	if (!row || boot_eq(&row->boot, &ctx->settings->boot) || endpoint_eq(&row->endpoint, &here))
@@ -37,13 +37,13 @@ const char *moved_advice(struct leader_ctx *ctx)
 	if (!moved_holds(ctx) || !ctx->node->underlay.have)
 		return NULL;
 	if (by->ip_len == 0)
-		return "the keeper has booted at a new address and checks that it is no copy, for "
+		return "the leader has booted at a new address and checks that it is no copy, for "
 		       "15 s with a link to another node; if all others are gone, run 'weftctl "
-		       "keeper take' here";
+		       "leader take' here";
 	text_endpoint(at, by->ip, by->ip_len, by->port);
 	return out_text(ctx->out,
-			"%s says that this keeper also runs elsewhere. On a copy run 'weftd "
-			"--reset=force'; if the original is gone and this lasts, 'weftctl keeper "
+			"%s says that this leader also runs elsewhere. On a copy run 'weftd "
+			"--reset=force'; if the original is gone and this lasts, 'weftctl leader "
 			"take'",
 			at);
 }
@@ -81,14 +81,14 @@ void moved_run(struct leader_ctx *ctx)
 		return;
 	moved->look_at = instant_add_ms(ctx->out->now, LOOK_MS);
 	if (instant_reached(ctx->out->now, moved->dial_at)) {
-		moved->dial_at = instant_add_ms(ctx->out->now, INQUIRY_DIAL_MS);
+		moved->dial_at = instant_add_ms(ctx->out->now, SESSION_CHECK_DIAL_MS);
 		(void)dial_probe_at(ctx->member, &row->endpoint);
 	}
-	if (GUARD(moved_keeper_is_linked, !core_may_be_cut_off(ctx, &row->uid)))
+	if (GUARD(moved_leader_is_linked, !core_may_be_cut_off(ctx, &row->uid)))
 		moved->silent_ms += LOOK_MS;
 	else
 		moved->silent_ms = 0;
-	moved->cleared = moved->silent_ms > INQUIRY_SILENCE_MS;
+	moved->cleared = moved->silent_ms > SESSION_CHECK_SILENCE_MS;
 }
 
 /* A known copy dials no more: a second meeting would raise the original's alarm

@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The keeper looks for a session before an ATTACH may end it (protocol.md 3.3): it dials where the
- * session was last heard of, and accuses it. commands.c answers BUSY meanwhile. The repeated ATTACH
- * drives the search instead of a timer, so a frozen or cut-off keeper counts no silence.
+ * The leader looks for a session before an ATTACH may end it (protocol.md 3.3): it dials where the
+ * session was last heard of, and suspects it. commands.c answers BUSY meanwhile. The repeated
+ * ATTACH drives the search instead of a timer, so a frozen or cut-off leader counts no silence.
  */
 #include "core/leader/private.h"
 
 #include "base/vec.h"
 
-static bool is_behind(const struct inquiry_agent *agent, const struct link *link)
+static bool is_behind(const struct session_check_agent *agent, const struct link *link)
 {
 	return uid_eq(&agent->uid, &link->uid) && boot_eq(&agent->boot, &link->boot);
 }
 
-static void end_idle_inquiries(struct inquiries *all, struct instant now)
+static void end_idle_session_checks(struct session_checks *all, struct instant now)
 {
 	for (size_t i = all->n; i-- > 0;)
-		if (instant_diff_ms(now, all->items[i].asked_at) > INQUIRY_IDLE_MS)
+		if (instant_diff_ms(now, all->items[i].asked_at) > SESSION_CHECK_IDLE_MS)
 			all->items[i] = all->items[--all->n];
 }
 
-static bool had_rival(const struct inquiries *all, uint64_t epoch)
+static bool had_rival(const struct session_checks *all, uint64_t epoch)
 {
 	for (size_t i = 0; i < all->n_rivalries; i++)
 		if (all->rivalries[i].epoch == epoch)
@@ -28,12 +28,12 @@ static bool had_rival(const struct inquiries *all, uint64_t epoch)
 	return false;
 }
 
-static void note_alive(struct leader_ctx *ctx, struct inquiry *inquiry)
+static void note_alive(struct leader_ctx *ctx, struct session_check *session_check)
 {
-	struct inquiries *all = &ctx->inquiries;
+	struct session_checks *all = &ctx->session_checks;
 
-	inquiry->alive = true;
-	if (had_rival(all, inquiry->epoch))
+	session_check->alive = true;
+	if (had_rival(all, session_check->epoch))
 		return;
 	for (size_t i = all->n_rivalries; i-- > 0;) {
 		const struct peer_row *row = gossip_row(ctx->member, &all->rivalries[i].uid);
@@ -42,35 +42,36 @@ static void note_alive(struct leader_ctx *ctx, struct inquiry *inquiry)
 			all->rivalries[i] = all->rivalries[--all->n_rivalries];
 	}
 	*VEC_PUSH(all->rivalries, all->n_rivalries, all->cap_rivalries) =
-		(struct rivalry){ inquiry->sought.uid, inquiry->epoch };
+		(struct rivalry){ session_check->sought.uid, session_check->epoch };
 }
 
-void inquiries_heard(struct leader_ctx *ctx, const struct link *link)
+void session_checks_heard(struct leader_ctx *ctx, const struct link *link)
 {
-	end_idle_inquiries(&ctx->inquiries, ctx->out->now);
-	for (size_t i = 0; i < ctx->inquiries.n; i++) {
-		struct inquiry *inquiry = &ctx->inquiries.items[i];
+	end_idle_session_checks(&ctx->session_checks, ctx->out->now);
+	for (size_t i = 0; i < ctx->session_checks.n; i++) {
+		struct session_check *session_check = &ctx->session_checks.items[i];
 
-		if (is_behind(&inquiry->sought, link))
-			note_alive(ctx, inquiry);
-		if (link->dialled && endpoint_eq(&link->remote, &inquiry->place))
-			inquiry->answers = (struct inquiry_agent){ link->uid, link->boot };
+		if (is_behind(&session_check->sought, link))
+			note_alive(ctx, session_check);
+		if (link->dialled && endpoint_eq(&link->remote, &session_check->place))
+			session_check->answers =
+				(struct session_check_agent){ link->uid, link->boot };
 	}
 }
 
 /* NULL: there are too many. */
-static struct inquiry *inquiry_of(struct leader_ctx *ctx, const struct peer_row *row)
+static struct session_check *session_check_of(struct leader_ctx *ctx, const struct peer_row *row)
 {
-	struct inquiries *all = &ctx->inquiries;
+	struct session_checks *all = &ctx->session_checks;
 
-	end_idle_inquiries(all, ctx->out->now);
+	end_idle_session_checks(all, ctx->out->now);
 	for (size_t i = 0; i < all->n; i++)
 		if (all->items[i].epoch == row->epoch)
 			return &all->items[i];
-	if (all->n == INQUIRIES_MAX)
+	if (all->n == SESSION_CHECKS_MAX)
 		return NULL;
 	VEC_RESERVE(all->items, all->cap, all->n + 1);
-	all->items[all->n] = (struct inquiry){
+	all->items[all->n] = (struct session_check){
 		.epoch = row->epoch,
 		.sought = { row->uid, row->boot },
 		.asked_at = ctx->out->now,
@@ -79,46 +80,47 @@ static struct inquiry *inquiry_of(struct leader_ctx *ctx, const struct peer_row 
 	return &all->items[all->n++];
 }
 
-void inquiries_twin_refused(struct leader_ctx *ctx, const struct link *link)
+void session_checks_twin_refused(struct leader_ctx *ctx, const struct link *link)
 {
 	const struct peer_row *row = gossip_row(ctx->member, &link->uid);
 
-	if (keeper_is_active(ctx->node->keeper) && row && !boot_eq(&row->boot, &link->boot))
-		(void)inquiry_of(ctx, row);
+	if (leader_is_active(ctx->node->leader) && row && !boot_eq(&row->boot, &link->boot))
+		(void)session_check_of(ctx, row);
 }
 
 /* A record may be late, and may name another place: the search begins again. */
-static void read_record(struct leader_ctx *ctx, struct inquiry *inquiry,
+static void read_record(struct leader_ctx *ctx, struct session_check *session_check,
 			const struct member *member)
 {
-	if (inquiry->n_records > 0 && member->incarnation == inquiry->incarnation &&
-	    member->version == inquiry->version)
+	if (session_check->n_records > 0 && member->incarnation == session_check->incarnation &&
+	    member->version == session_check->version)
 		return;
-	if (++inquiry->n_records == INQUIRY_RECORDS_ALIVE)
-		note_alive(ctx, inquiry);
-	inquiry->incarnation = member->incarnation;
-	inquiry->version = member->version;
-	inquiry->answers = (struct inquiry_agent){ 0 };
-	inquiry->silent_ms = 0;
+	if (++session_check->n_records == SESSION_CHECK_RECORDS_ALIVE)
+		note_alive(ctx, session_check);
+	session_check->incarnation = member->incarnation;
+	session_check->version = member->version;
+	session_check->answers = (struct session_check_agent){ 0 };
+	session_check->silent_ms = 0;
 }
 
-/* Silence counts only while the accusation stands. The dial has one turn before that. */
-static void search_session(struct leader_ctx *ctx, struct inquiry *inquiry, bool proven,
+/* Silence counts only while the suspicion stands. The dial has one turn before that. */
+static void search_session(struct leader_ctx *ctx, struct session_check *session_check, bool proven,
 			   int64_t passed_ms)
 {
-	uint32_t slot = members_find(ctx->members, &inquiry->sought.uid);
+	uint32_t slot = members_find(ctx->members, &session_check->sought.uid);
 
-	if (instant_reached(ctx->out->now, inquiry->dial_at)) {
-		inquiry->dial_at = instant_add_ms(ctx->out->now, INQUIRY_DIAL_MS);
-		(void)dial_probe_at(ctx->member, &inquiry->place);
+	if (instant_reached(ctx->out->now, session_check->dial_at)) {
+		session_check->dial_at = instant_add_ms(ctx->out->now, SESSION_CHECK_DIAL_MS);
+		(void)dial_probe_at(ctx->member, &session_check->place);
 	}
 	/* When all nodes are replaced there is no third member; the API server stands for one. */
-	if (!proven && core_may_be_cut_off(ctx, &inquiry->sought.uid))
-		inquiry->silent_ms = 0;
-	else if (slot == MEMBER_NONE || ctx->members->slots[slot]->accusation ||
-		 MUTANT(no_accusation))
-		inquiry->silent_ms += passed_ms < INQUIRY_STEP_MS ? passed_ms : INQUIRY_STEP_MS;
-	else if (passed_ms > 0 && accusations_make(ctx->member, slot))
+	if (!proven && core_may_be_cut_off(ctx, &session_check->sought.uid))
+		session_check->silent_ms = 0;
+	else if (slot == MEMBER_NONE || ctx->members->slots[slot]->suspicion ||
+		 MUTANT(no_suspicion))
+		session_check->silent_ms +=
+			passed_ms < SESSION_CHECK_STEP_MS ? passed_ms : SESSION_CHECK_STEP_MS;
+	else if (passed_ms > 0 && suspicions_make(ctx->member, slot))
 		gossip_spread(ctx->member, slot, NULL);
 }
 
@@ -143,37 +145,37 @@ static enum found find_session(struct leader_ctx *ctx, const struct link *link,
 	struct endpoint place = place_of(ctx, row);
 	bool proven = command->observed.name_proven;
 	bool same_node = proven || uid_eq(&row->uid, &link->uid);
-	struct inquiry *inquiry;
+	struct session_check *session_check;
 	int64_t passed_ms;
 
 	if (uid_eq(&row->uid, &ctx->settings->uid))
 		return FOUND_ALIVE;
-	/* The link is as good as a dial, so a power cut costs the keeper none. */
+	/* The link is as good as a dial, so a power cut costs the leader none. */
 	if (same_node && endpoint_eq(&link->listens, &place) &&
 	    (link->dialled || link->from_listener))
 		return FOUND_ITSELF;
-	inquiry = inquiry_of(ctx, row);
-	if (!inquiry)
+	session_check = session_check_of(ctx, row);
+	if (!session_check)
 		return FOUND_NOTHING;
-	passed_ms = instant_diff_ms(ctx->out->now, inquiry->asked_at);
-	inquiry->asked_at = ctx->out->now;
-	inquiry->place = place;
+	passed_ms = instant_diff_ms(ctx->out->now, session_check->asked_at);
+	session_check->asked_at = ctx->out->now;
+	session_check->place = place;
 	if (member)
-		read_record(ctx, inquiry, member);
-	if (inquiry->alive)
+		read_record(ctx, session_check, member);
+	if (session_check->alive)
 		return FOUND_ALIVE;
 	/* Another uid also waits for silence: two machines of one image may share an address. */
-	if (same_node && is_behind(&inquiry->answers, link))
+	if (same_node && is_behind(&session_check->answers, link))
 		return FOUND_ITSELF;
-	search_session(ctx, inquiry, proven, passed_ms);
-	if (inquiry->silent_ms < INQUIRY_SILENCE_MS)
+	search_session(ctx, session_check, proven, passed_ms);
+	if (session_check->silent_ms < SESSION_CHECK_SILENCE_MS)
 		return FOUND_NOTHING;
-	if (had_rival(&ctx->inquiries, row->epoch) && !has_new_node(row, command))
+	if (had_rival(&ctx->session_checks, row->epoch) && !has_new_node(row, command))
 		return FOUND_RIVALLED;
-	return is_behind(&inquiry->answers, link) ? FOUND_ITSELF : FOUND_AWAY;
+	return is_behind(&session_check->answers, link) ? FOUND_ITSELF : FOUND_AWAY;
 }
 
-bool inquiries_stamp(struct leader_ctx *ctx, const struct link *link, struct command *command)
+bool session_checks_stamp(struct leader_ctx *ctx, const struct link *link, struct command *command)
 {
 	const struct peer_row *row = ledger_contested_row(ctx->view, command);
 
@@ -183,13 +185,13 @@ bool inquiries_stamp(struct leader_ctx *ctx, const struct link *link, struct com
 	return command->observed.found != FOUND_NOTHING;
 }
 
-/* readdress.c has searched for a file's keeper. */
-void inquiries_stamp_own(const struct leader_ctx *ctx, struct command *command)
+/* readdress.c has searched for a file's leader. */
+void session_checks_stamp_own(const struct leader_ctx *ctx, struct command *command)
 {
 	const struct peer_row *row = ledger_contested_row(ctx->view, command);
 	struct endpoint place = row ? place_of(ctx, row) : command->observed.endpoint;
 
-	if (GUARD(keeper_in_place, endpoint_eq(&place, &command->observed.endpoint)))
+	if (GUARD(leader_in_place, endpoint_eq(&place, &command->observed.endpoint)))
 		command->observed.found = FOUND_ITSELF;
 	else
 		command->observed.found = FOUND_AWAY;
@@ -219,7 +221,7 @@ bool core_may_be_cut_off(const struct leader_ctx *ctx, const struct uid *sought)
 		const struct link *link = ctx->links->items[i];
 
 		if (link->state == LINK_UP && is_third(ctx, row_behind(ctx, link), sought) &&
-		    instant_diff_ms(ctx->out->now, link->heard) <= INQUIRY_WITNESS_MS)
+		    instant_diff_ms(ctx->out->now, link->heard) <= SESSION_CHECK_WITNESS_MS)
 			return false;
 	}
 	for (size_t i = 0; i < ctx->view->n_peers; i++)

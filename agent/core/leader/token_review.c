@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * In Kubernetes the token of an agent's pod proves its node's name (protocol.md 2.1). The keeper's
+ * In Kubernetes the token of an agent's pod proves its node's name (protocol.md 2.1). The leader's
  * weft-kube has the API server review it; commands.c answers BUSY meanwhile, and the next ATTACH
  * finds the result here. A token is kept only until weft-kube has it, and is never printed.
  *
@@ -138,7 +138,7 @@ bool reviews_own_token(struct leader_ctx *ctx, const struct uid *to, struct byte
 	*ret = (struct bytes){ 0 };
 	if (!ctx->settings->platform ||
 	    !GUARD(token_if_needed, !gossip_row(ctx->member, &ctx->settings->uid)) ||
-	    !GUARD(token_for_keeper, ledger_is_keeper(ctx->view, to)))
+	    !GUARD(token_for_leader, ledger_is_leader(ctx->view, to)))
 		return true;
 	if (all->own_len)
 		*ret = copy_token(ctx, all->own_token, all->own_len);
@@ -253,7 +253,7 @@ enum outcome reviews_stamp(struct leader_ctx *ctx, const struct uid *source,
 			"this name: check --name, and recreate Weft's pod on this node";
 		return OUTCOME_DENIED;
 	}
-	*ret_why = "the keeper waits for the API server to review this node's token; if this "
-		   "lasts, read the log of weft-kube on the keeper's node";
+	*ret_why = "the leader waits for the API server to review this node's token; if this "
+		   "lasts, read the log of weft-kube on the leader's node";
 	return OUTCOME_BUSY;
 }

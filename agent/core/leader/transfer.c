@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A keeper with a file hands the ledger over, because it leaves or is told to (protocol.md 3.2).
+ * A leader with a file hands the ledger over, because it leaves or is told to (protocol.md 3.2).
  *
- *   NONE --move, leave--> ASKING --the heir agrees--> ENDING --a later term shows--> NONE
+ *   NONE --move, leave--> ASKING --the successor agrees--> ENDING --a later term shows--> NONE
  *                         ASKING <--the last entry is refused-- ENDING      timed out: NONE
  *
- * Nothing here is durable. Once the last entry is stored, gossip carries it, and the heir begins
- * its term when it sees the entry (election.c), whichever of the two is killed meanwhile.
+ * Nothing here is durable. Once the last entry is stored, gossip carries it, and the successor
+ * begins its term when it sees the entry (election.c), whichever of the two is killed meanwhile.
  */
 #include "core/leader/private.h"
 
@@ -23,17 +23,19 @@ static void handover_become(struct handover *handover, enum handover_state next)
 	STATE_MOVE(may_become, handover->state, next);
 }
 
-static void begin_handover(struct leader_ctx *ctx, uint32_t client, const struct peer_row *heir)
+static void begin_handover(struct leader_ctx *ctx, uint32_t client,
+			   const struct peer_row *successor)
 {
 	ctx->handover = (struct handover){
 		.client = client,
 		.term = ctx->view->config.term,
-		.wanted = heir ? heir->uid : (struct uid){ { 0 } },
+		.wanted = successor ? successor->uid : (struct uid){ { 0 } },
 		.seq = prng_u64(&ctx->node->prng),
 		.ask_at = ctx->out->now,
 		.until = instant_add_ms(ctx->out->now, HANDOVER_WAIT_MS),
 	};
-	text_line(ctx->handover.why, "no answer from %s", heir ? heir->name : "any other node");
+	text_line(ctx->handover.why, "no answer from %s",
+		  successor ? successor->name : "any other node");
 	handover_become(&ctx->handover, HANDOVER_ASKING);
 }
 
@@ -48,9 +50,9 @@ static void move_to_shared_store(struct leader_ctx *ctx, uint32_t client)
 		answer_refuse(ctx->node, client, ANSWER_FAILED,
 			      "move the ledger to a Kubernetes node without warnings first",
 			      "this node cannot write the ConfigMap weft-ledger");
-	} else if (!own || !keeper_hand_over(ctx->node->keeper, own, ctx->out)) {
+	} else if (!own || !leader_hand_over(ctx->node->leader, own, ctx->out)) {
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
-			      "the keeper is busy");
+			      "the leader is busy");
 	} else {
 		begin_handover(ctx, client, ledger_member(ctx->view, &ctx->settings->uid));
 		text_line(ctx->handover.why, "no node has written the ConfigMap weft-ledger yet");
@@ -58,31 +60,31 @@ static void move_to_shared_store(struct leader_ctx *ctx, uint32_t client)
 	}
 }
 
-void handover_requested(struct leader_ctx *ctx, uint32_t client, const char *heir)
+void handover_requested(struct leader_ctx *ctx, uint32_t client, const char *successor)
 {
-	const struct peer_row *row = ledger_peer(ctx->view, heir);
-	bool to_store = strcmp(heir, "store:kubernetes") == 0;
+	const struct peer_row *row = ledger_peer(ctx->view, successor);
+	bool to_store = strcmp(successor, "store:kubernetes") == 0;
 
 	if (!GUARD(move_a_file, !ctx->view->config.shared))
-		answer_refuse(ctx->node, client, ANSWER_FAILED, "its keeper changes by itself",
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "its leader changes by itself",
 			      "the ledger is in Kubernetes");
 	else if (ctx->view->config.ended)
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER,
-			      "'weftctl keeper' says what to do",
+			      "'weftctl leader' says what to do",
 			      "the ledger is handed over, but not yet stored");
-	else if (!keeper_is_active(ctx->node->keeper))
+	else if (!leader_is_active(ctx->node->leader))
 		answer_refuse(ctx->node, client, ANSWER_FAILED,
-			      "run it on the node that 'weftctl keeper' names",
-			      "only the keeper can move the ledger");
+			      "run it on the node that 'weftctl leader' names",
+			      "only the leader can move the ledger");
 	else if (!to_store && (!row || row->status != PEER_ATTACHED))
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "run 'weftctl peers'",
-			      "the cluster has no node '%s'", heir);
+			      "the cluster has no node '%s'", successor);
 	else if (ctx->handover.state != HANDOVER_NONE)
-		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "run 'weftctl keeper'",
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "run 'weftctl leader'",
 			      "the ledger is being moved already");
 	else if (to_store)
 		move_to_shared_store(ctx, client);
-	else if (ledger_is_keeper(ctx->view, &row->uid))
+	else if (ledger_is_leader(ctx->view, &row->uid))
 		answer_done(ctx->node, client);
 	else
 		begin_handover(ctx, client, row);
@@ -90,7 +92,7 @@ void handover_requested(struct leader_ctx *ctx, uint32_t client, const char *hei
 
 const char *handover_objection(const struct leader_ctx *ctx)
 {
-	if (!GUARD(heir_stays, !ctx->session->leave_wanted))
+	if (!GUARD(successor_stays, !ctx->session->leave_wanted))
 		return "it leaves the cluster";
 	if (ctx->session->state != SESSION_ATTACHED || clone_alarm(ctx->node) ||
 	    ctx->node->trouble[0])
@@ -106,7 +108,7 @@ static bool may_inherit(const struct leader_ctx *ctx, const struct link *link)
 	       (uid_is_zero(wanted) || uid_eq(wanted, &link->uid));
 }
 
-static struct link *link_to_heir(struct leader_ctx *ctx)
+static struct link *link_to_successor(struct leader_ctx *ctx)
 {
 	const struct uid *wanted = &ctx->handover.wanted;
 	const struct member *member = members_by_uid(ctx->members, wanted);
@@ -123,10 +125,10 @@ static struct link *link_to_heir(struct leader_ctx *ctx)
 	return NULL;
 }
 
-static void ask_heir(struct leader_ctx *ctx)
+static void ask_successor(struct leader_ctx *ctx)
 {
 	struct handover *handover = &ctx->handover;
-	struct link *link = link_to_heir(ctx);
+	struct link *link = link_to_successor(ctx);
 	struct message *message;
 
 	handover->ask_at = instant_add_ms(ctx->out->now, HANDOVER_ASK_MS);
@@ -136,21 +138,21 @@ static void ask_heir(struct leader_ctx *ctx)
 	message->type = MESSAGE_COMMAND;
 	message->command = (struct command){ .uid = ctx->settings->uid,
 					     .seq = handover->seq,
-					     .op = COMMAND_KEEPER };
+					     .op = COMMAND_LEADER };
 	link_send(link, message, ctx->out);
 }
 
 void handover_reply(struct leader_ctx *ctx, const struct link *link, const struct reply *reply)
 {
 	struct handover *handover = &ctx->handover;
-	const struct peer_row *heir = ledger_member(ctx->view, &link->uid);
+	const struct peer_row *successor = ledger_member(ctx->view, &link->uid);
 
-	if (handover->state != HANDOVER_ASKING || reply->seq != handover->seq || !heir ||
-	    !GUARD(heir_was_asked, may_inherit(ctx, link)))
+	if (handover->state != HANDOVER_ASKING || reply->seq != handover->seq || !successor ||
+	    !GUARD(successor_was_asked, may_inherit(ctx, link)))
 		return;
-	if (!GUARD(heir_agrees, reply->outcome == OUTCOME_OK)) {
-		text_line(handover->why, "%s refuses: %s", heir->name, reply->text);
-	} else if (keeper_hand_over(ctx->node->keeper, heir, ctx->out)) {
+	if (!GUARD(successor_agrees, reply->outcome == OUTCOME_OK)) {
+		text_line(handover->why, "%s refuses: %s", successor->name, reply->text);
+	} else if (leader_hand_over(ctx->node->leader, successor, ctx->out)) {
 		text_line(handover->why, "%s has agreed, but has not begun its term yet",
 			  ledger_member(ctx->view, &link->uid)->name);
 		handover_become(handover, HANDOVER_ENDING);
@@ -164,10 +166,10 @@ void handover_stored(struct leader_ctx *ctx, const struct reply *reply)
 	if (handover->state != HANDOVER_ENDING || reply->outcome == OUTCOME_OK)
 		return;
 	text_line(handover->why, "%s", reply->text);
-	handover->ask_at = instant_add_ms(ctx->out->now, KEEPER_RETRY_MS);
+	handover->ask_at = instant_add_ms(ctx->out->now, LEADER_RETRY_MS);
 	if (uid_eq(&handover->wanted, &ctx->settings->uid))
 		handover->until =
-			ctx->out->now; /* the shared store: there is no heir to ask again */
+			ctx->out->now; /* the shared store: there is no successor to ask again */
 	handover_become(handover, HANDOVER_ASKING);
 }
 
@@ -182,17 +184,17 @@ void handover_run(struct leader_ctx *ctx)
 	struct handover *handover = &ctx->handover;
 	bool moved =
 		ctx->view->config.term > handover->term &&
-		(ctx->view->config.shared || !ledger_is_keeper(ctx->view, &ctx->settings->uid));
+		(ctx->view->config.shared || !ledger_is_leader(ctx->view, &ctx->settings->uid));
 
 	if (handover->state == HANDOVER_NONE) {
-		if (ctx->session->leave_wanted && keeper_is_active(ctx->node->keeper) &&
+		if (ctx->session->leave_wanted && leader_is_active(ctx->node->leader) &&
 		    !ctx->view->config.shared)
 			begin_handover(ctx, 0, NULL);
 	} else if (moved) {
 		answer_done(ctx->node, handover->client);
 		handover_become(handover, HANDOVER_NONE);
 	} else if (instant_reached(ctx->out->now, handover->until)) {
-		answer_refuse(ctx->node, handover->client, ANSWER_TRY_LATER, "run 'weftctl keeper'",
+		answer_refuse(ctx->node, handover->client, ANSWER_TRY_LATER, "run 'weftctl leader'",
 			      "the ledger %s: %s",
 			      handover->state == HANDOVER_ENDING
 				      ? "is handed over, but not yet stored"
@@ -200,7 +202,7 @@ void handover_run(struct leader_ctx *ctx)
 			      handover->why);
 		handover_become(handover, HANDOVER_NONE);
 	} else if (instant_reached(ctx->out->now, handover_deadline(handover))) {
-		ask_heir(ctx);
+		ask_successor(ctx);
 	}
 }
 

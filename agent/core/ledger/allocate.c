@@ -9,7 +9,7 @@
  *   home   the first aligned super-block, from a slot given by the hash of the uid on, that nobody
  *          uses: there is room to grow, and two peers that join at once do not interleave
  *   fit    the smallest aligned free run that is large enough, else the largest
- * Every keeper computes the same, so nothing here may depend on anything but the arguments.
+ * Every leader computes the same, so nothing here may depend on anything but the arguments.
  */
 #include "core/ledger/private.h"
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The law (protocol.md 3.3). One function changes the ledger, and it reads nothing but the ledger
- * and the command with the keeper's stamp. test/model/ledger.pml abstracts this file: its
+ * and the command with the leader's stamp. test/model/ledger.pml abstracts this file: its
  * ledger() has a branch for each command that moves a block or a session.
  *
  * A command acts once, however often it comes and whatever its outcome: its seq and its reply stay
  * in the row, and a smaller seq or another epoch is OLD. The exceptions carry their own guard:
- * ATTACH names the version that it read, RECLAIM an epoch, THAW asks for the keeper's
+ * ATTACH names the version that it read, RECLAIM an epoch, EXPIRE asks for the leader's
  * own observation.
  */
 #include "core/ledger/private.h"
@@ -160,8 +160,8 @@ static void act(struct ledger *ledger, const struct command *command, struct pee
 	case COMMAND_PREFIX:
 	case COMMAND_LIMIT:
 	case COMMAND_ATTACH:
-	case COMMAND_KEEPER:
-	case COMMAND_THAW:
+	case COMMAND_LEADER:
+	case COMMAND_EXPIRE:
 	case COMMAND_RECLAIM:
 		assert(false && "not a command of a session");
 	}
@@ -240,40 +240,40 @@ static bool apply_in_session(struct ledger *ledger, const struct command *comman
 	return true;
 }
 
-/* ---- THAW and RECLAIM: a keeper's own, outside every session */
+/* ---- EXPIRE and RECLAIM: a leader's own, outside every session */
 
-static bool may_thaw(const struct ledger *ledger, uint32_t block, uint64_t cooled)
+static bool may_expire(const struct ledger *ledger, uint32_t block, uint64_t cooled)
 {
 	return block < ledger->n_blocks &&
-	       GUARD(thaw_cooling, ledger->blocks[block].state == BLOCK_COOLING) &&
-	       GUARD(thaw_same_cooling, ledger->blocks[block].changed <= cooled);
+	       GUARD(expire_cooling, ledger->blocks[block].state == BLOCK_COOLING) &&
+	       GUARD(expire_same_cooling, ledger->blocks[block].changed <= cooled);
 }
 
-static bool apply_thaw(struct ledger *ledger, const struct command *command, struct reply *reply)
+static bool apply_expire(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	const struct block_list *list = &command->blocks;
 	bool any = false;
 
-	if (!GUARD(thaw_by_keeper, ledger_is_keeper(ledger, &command->uid)) ||
-	    !GUARD(thaw_cooled, command->observed.cooled)) {
+	if (!GUARD(expire_by_leader, ledger_is_leader(ledger, &command->uid)) ||
+	    !GUARD(expire_cooled, command->observed.cooled)) {
 		ledger_say(reply, OUTCOME_DENIED,
-			   "only a keeper that saw a block cool may free it");
+			   "only a leader that saw a block cool may free it");
 		return false;
 	}
 	reply->outcome = OUTCOME_OK;
 	for (size_t i = 0; i < list->n; i++)
-		any = any || may_thaw(ledger, list->block[i], command->observed.cooled);
+		any = any || may_expire(ledger, list->block[i], command->observed.cooled);
 	if (!any)
 		return false;
 	ledger->version++;
 	for (size_t i = 0; i < list->n; i++)
-		if (may_thaw(ledger, list->block[i], command->observed.cooled))
+		if (may_expire(ledger, list->block[i], command->observed.cooled))
 			ledger_set_block(ledger, list->block[i], BLOCK_FREE, NULL,
 					 ledger->blocks[list->block[i]].evidence);
 	return true;
 }
 
-/* Blocks cool for 10 min, so the ledger itself has the count, for any keeper. */
+/* Blocks cool for 10 min, so the ledger itself has the count, for any leader. */
 size_t ledger_reclaim_room(const struct ledger *ledger)
 {
 	struct ledger_walk walk = ledger_walk_after(ledger, 0);
@@ -302,12 +302,12 @@ static bool is_new_ban(const struct ledger *ledger, const struct peer_row *row,
 static bool may_reclaim(const struct ledger *ledger, const struct peer_row *row,
 			const struct command *command, struct reply *reply)
 {
-	if (!GUARD(reclaim_by_keeper, ledger_is_keeper(ledger, &command->uid)))
-		ledger_say(reply, OUTCOME_DENIED, "only the keeper may forget a node");
+	if (!GUARD(reclaim_by_leader, ledger_is_leader(ledger, &command->uid)))
+		ledger_say(reply, OUTCOME_DENIED, "only the leader may forget a node");
 	else if (!row)
 		ledger_say(reply, OUTCOME_DENIED, "the ledger has no node of this name");
-	else if (!GUARD(reclaim_not_keeper, !ledger_is_keeper(ledger, &row->uid)))
-		ledger_say(reply, OUTCOME_DENIED, "the keeper cannot forget itself");
+	else if (!GUARD(reclaim_not_leader, !ledger_is_leader(ledger, &row->uid)))
+		ledger_say(reply, OUTCOME_DENIED, "the leader cannot forget itself");
 	else if (!GUARD(reclaim_epoch, row->epoch <= command->reclaim.epoch))
 		ledger_say(reply, OUTCOME_OLD,
 			   "%.*s has joined again in the meantime -> not forgotten", NAME_SHOWN,
@@ -386,7 +386,7 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 	if (!ledger_term_admits(ledger, command, reply))
 		return false;
 	switch (command->op) {
-	case COMMAND_KEEPER:
+	case COMMAND_LEADER:
 		changed = ledger_change_term(ledger, command, reply);
 		break;
 	case COMMAND_ATTACH:
@@ -406,8 +406,8 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 	case COMMAND_LIMIT:
 		changed = ledger_set_limit(ledger, command, reply);
 		break;
-	case COMMAND_THAW:
-		changed = apply_thaw(ledger, command, reply);
+	case COMMAND_EXPIRE:
+		changed = apply_expire(ledger, command, reply);
 		break;
 	case COMMAND_RECLAIM:
 		changed = apply_reclaim(ledger, command, reply);
@@ -457,7 +457,7 @@ void ledger_reclaim_block(struct ledger *ledger, uint32_t block, enum evidence e
 	ledger_put_block(ledger, block, &row);
 }
 
-/* The keeper's commands about the range, its limits and the IPv6 prefix (protocol.md 3.4, 3.9). */
+/* The leader's commands about the range, its limits and the IPv6 prefix (protocol.md 3.4, 3.9). */
 
 _Static_assert(1 << (BLOCK_LEN - RANGE_LEN_MIN) == BLOCKS_MAX, "the largest range");
 
@@ -487,8 +487,8 @@ bool ledger_grow_range(struct ledger *ledger, const struct command *command, str
 	struct ledger_config config = ledger->config;
 	struct prefix old = config.range, range = command->range;
 
-	if (!GUARD(range_keeper, ledger_is_keeper(ledger, &command->uid)))
-		ledger_say(reply, OUTCOME_DENIED, "only the keeper may change the range");
+	if (!GUARD(range_leader, ledger_is_leader(ledger, &command->uid)))
+		ledger_say(reply, OUTCOME_DENIED, "only the leader may change the range");
 	else if (!GUARD(range_start, range.ip == old.ip) ||
 		 !GUARD(range_grows, range.len <= old.len) ||
 		 !GUARD(range_aligned, prefix_has(range, old.ip)))
@@ -513,8 +513,8 @@ bool ledger_set_limit(struct ledger *ledger, const struct command *command, stru
 {
 	struct ledger_config config = ledger->config;
 
-	if (!GUARD(limit_keeper, ledger_is_keeper(ledger, &command->uid))) {
-		ledger_say(reply, OUTCOME_DENIED, "only the keeper may limit the blocks of a node");
+	if (!GUARD(limit_leader, ledger_is_leader(ledger, &command->uid))) {
+		ledger_say(reply, OUTCOME_DENIED, "only the leader may limit the blocks of a node");
 		return false;
 	}
 	reply->outcome = OUTCOME_OK;
@@ -539,8 +539,8 @@ bool ledger_set_prefix6(struct ledger *ledger, const struct command *command, st
 {
 	struct ledger_config config = ledger->config;
 
-	if (!GUARD(prefix_keeper, ledger_is_keeper(ledger, &command->uid))) {
-		ledger_say(reply, OUTCOME_DENIED, "only the keeper may change the IPv6 prefix");
+	if (!GUARD(prefix_leader, ledger_is_leader(ledger, &command->uid))) {
+		ledger_say(reply, OUTCOME_DENIED, "only the leader may change the IPv6 prefix");
 		return false;
 	}
 	reply->outcome = OUTCOME_OK;
@@ -550,7 +550,7 @@ bool ledger_set_prefix6(struct ledger *ledger, const struct command *command, st
 }
 
 /*
- * KEEPER, for ledger_apply(): a term ends, or another begins (protocol.md 3.2). Any node can begin
+ * LEADER, for ledger_apply(): a term ends, or another begins (protocol.md 3.2). Any node can begin
  * one on its own copy. Whether the members follow it is not the law's question, but
  * replica/trust.c's.
  */
@@ -580,19 +580,19 @@ bool ledger_verify_claim(const struct ledger_config *config)
 	return sign_verify(&config->proof.node_pk, &statement, &config->proof.claim);
 }
 
-static void state_mandate(const struct uuid *cluster, const struct sign_pk *heir,
+static void state_mandate(const struct uuid *cluster, const struct sign_pk *successor,
 			  struct statement *ret)
 {
-	statement_begin(ret, "weft heir 1", cluster);
-	statement_add_bytes(ret, heir->b, sizeof(heir->b));
+	statement_begin(ret, "weft successor 1", cluster);
+	statement_add_bytes(ret, successor->b, sizeof(successor->b));
 }
 
-struct signature ledger_sign_mandate(const struct uuid *cluster, const struct sign_pk *heir,
+struct signature ledger_sign_mandate(const struct uuid *cluster, const struct sign_pk *successor,
 				     const struct sign_key *term_key)
 {
 	struct statement statement;
 
-	state_mandate(cluster, heir, &statement);
+	state_mandate(cluster, successor, &statement);
 	return sign_statement(term_key, &statement);
 }
 
@@ -608,29 +608,29 @@ bool ledger_verify_mandate(const struct uuid *cluster, const struct term_proof *
 bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
 			struct reply *reply)
 {
-	if (command->op == COMMAND_KEEPER && command->term.term > 0)
+	if (command->op == COMMAND_LEADER && command->term.term > 0)
 		return true;
 	if (GUARD(term_open, !ledger->config.ended))
 		return true;
-	ledger_say(reply, OUTCOME_BUSY, "the ledger must move to its next keeper first");
+	ledger_say(reply, OUTCOME_BUSY, "the ledger must move to its next leader first");
 	reply->retry_ms = 1000;
 	return false;
 }
 
 static bool end_term(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
-	const struct peer_row *heir = ledger_peer_by_uid(ledger, &command->term.keeper);
+	const struct peer_row *successor = ledger_peer_by_uid(ledger, &command->term.leader);
 	struct ledger_config config = ledger->config;
 
-	if (!GUARD(end_by_keeper, ledger_is_keeper(ledger, &command->uid))) {
-		ledger_say(reply, OUTCOME_DENIED, "only the keeper may hand the ledger over");
+	if (!GUARD(end_by_leader, ledger_is_leader(ledger, &command->uid))) {
+		ledger_say(reply, OUTCOME_DENIED, "only the leader may hand the ledger over");
 		return false;
 	}
-	if (!heir || !GUARD(heir_attached, heir->status == PEER_ATTACHED)) {
-		ledger_say(reply, OUTCOME_DENIED, "the next keeper is not in the cluster");
+	if (!successor || !GUARD(successor_attached, successor->status == PEER_ATTACHED)) {
+		ledger_say(reply, OUTCOME_DENIED, "the next leader is not in the cluster");
 		return false;
 	}
-	config.keeper = heir->uid;
+	config.leader = successor->uid;
 	config.proof.mandate = command->term.proof.mandate;
 	config.ended = true;
 	config.shared = command->term.shared;
@@ -651,7 +651,7 @@ static bool begin_term(struct ledger *ledger, const struct command *command, str
 			   (unsigned long long)change->term, (unsigned long long)ledger->version);
 		return false;
 	}
-	config.keeper = command->uid;
+	config.leader = command->uid;
 	config.term = change->term;
 	config.term_pk = change->term_pk;
 	config.proof.node_pk = change->proof.node_pk;

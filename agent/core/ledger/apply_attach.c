@@ -12,7 +12,7 @@
 
 enum { UID_SHOWN = 4 };
 
-#define ADVISE_FORGET "drain or recreate its pods, and run 'weftctl forget %.*s' on the keeper"
+#define ADVISE_FORGET "drain or recreate its pods, and run 'weftctl forget %.*s' on the leader"
 
 enum attach_verdict {
 	ATTACH_NEW,      /* no session has this name */
@@ -264,15 +264,15 @@ static bool is_attached_already(const struct peer_row *row, const struct command
 	       GUARD(repeat_unseen, row->epoch > command->attach.seen);
 }
 
-/* A ledger in a file has no keeper any more if that node removes its identity. */
+/* A ledger in a file has no leader any more if that node removes its identity. */
 static void refuse_second_name(const struct ledger *ledger, const struct peer_row *own,
 			       struct reply *reply)
 {
-	if (GUARD(advice_fits_keeper,
-		  ledger_is_keeper(ledger, &own->uid) && !ledger->config.shared))
+	if (GUARD(advice_fits_leader,
+		  ledger_is_leader(ledger, &own->uid) && !ledger->config.shared))
 		ledger_say(reply, OUTCOME_DENIED,
-			   "this node's identity belongs to the name %.*s, the keeper -> start "
-			   "with that --name, and run 'weftctl keeper move' before you rename it",
+			   "this node's identity belongs to the name %.*s, the leader -> start "
+			   "with that --name, and run 'weftctl leader move' before you rename it",
 			   NAME_SHOWN, own->name);
 	else
 		ledger_say(reply, OUTCOME_DENIED,

@@ -30,7 +30,7 @@ static bool config_is_lawful(const struct ledger *ledger, const struct ledger_co
 {
 	const struct ledger_config *ours = &ledger->config;
 
-	if (uid_is_zero(&config->keeper) || uuid_is_zero(&config->cluster) ||
+	if (uid_is_zero(&config->leader) || uuid_is_zero(&config->cluster) ||
 	    !range_is_lawful(config))
 		return false;
 	return !ledger->blocks ||
@@ -177,66 +177,66 @@ static void trial_end(struct trial *trial, bool keep)
 
 /* ---- in */
 
-void intake_init(struct ledger_intake *intake)
+void receiver_init(struct ledger_receiver *receiver)
 {
-	*intake = (struct ledger_intake){ 0 };
+	*receiver = (struct ledger_receiver){ 0 };
 }
 
-void intake_done(struct ledger_intake *intake)
+void receiver_done(struct ledger_receiver *receiver)
 {
-	ledger_done(&intake->held);
+	ledger_done(&receiver->held);
 }
 
-void intake_restart(struct ledger_intake *intake, uint64_t after)
+void receiver_restart(struct ledger_receiver *receiver, uint64_t after)
 {
-	ledger_done(&intake->held);
-	intake->full = after == 0;
-	intake->oldest = 0;
-	intake->cursor = intake->upto = after;
+	ledger_done(&receiver->held);
+	receiver->full = after == 0;
+	receiver->oldest = 0;
+	receiver->cursor = receiver->upto = after;
 }
 
-uint64_t intake_wants(const struct ledger_intake *intake, const struct ledger *ledger)
+uint64_t receiver_wants(const struct ledger_receiver *receiver, const struct ledger *ledger)
 {
-	if (!intake->full && intake->cursor < ledger->version)
+	if (!receiver->full && receiver->cursor < ledger->version)
 		return ledger->version;
-	return intake->cursor;
+	return receiver->cursor;
 }
 
 /* Each name and each block once, so that a peer cannot make us hold more than a ledger. False: it
  * tries to. */
-static bool hold_rows(struct ledger_intake *intake, const struct ledger *ledger,
+static bool hold_rows(struct ledger_receiver *receiver, const struct ledger *ledger,
 		      const struct feed *feed)
 {
-	struct trial trial = { &intake->held };
+	struct trial trial = { &receiver->held };
 
 	try_config(&trial, feed->rows.config ? feed->rows.config : &ledger->config);
 	try_rows(&trial, &feed->rows);
-	if (feed->cursor > intake->cursor)
-		intake->cursor = feed->cursor;
-	if (feed->upto > intake->upto)
-		intake->upto = feed->upto;
-	if (!intake->oldest || feed->upto < intake->oldest)
-		intake->oldest = feed->upto;
-	return intake->held.n_peers <= MEMBERS_MAX;
+	if (feed->cursor > receiver->cursor)
+		receiver->cursor = feed->cursor;
+	if (feed->upto > receiver->upto)
+		receiver->upto = feed->upto;
+	if (!receiver->oldest || feed->upto < receiver->oldest)
+		receiver->oldest = feed->upto;
+	return receiver->held.n_peers <= MEMBERS_MAX;
 }
 
 /* All rows up to feed->upto are in: the root judges them. */
-static enum intake_result seal_version(struct ledger *ledger, const struct feed *feed)
+static enum receiver_result seal_version(struct ledger *ledger, const struct feed *feed)
 {
 	ledger_rehash(ledger);
 	if (!hash_eq(&ledger->root, &feed->root))
-		return INTAKE_FALSE;
+		return RECEIVER_FALSE;
 	if (ledger->n_peers > MEMBERS_MAX || !uids_come_once(ledger, ledger->version))
-		return INTAKE_REFUSED;
+		return RECEIVER_REFUSED;
 	ledger->version = feed->upto;
 	ledger->signature = feed->signature;
-	return INTAKE_SHOWN;
+	return RECEIVER_SHOWN;
 }
 
-static enum intake_result finish_changes(const struct ledger *held, struct ledger *ledger,
-					 const struct feed *feed)
+static enum receiver_result finish_changes(const struct ledger *held, struct ledger *ledger,
+					   const struct feed *feed)
 {
-	enum intake_result result;
+	enum receiver_result result;
 	struct trial trial = { ledger };
 
 	ledger_begin(ledger);
@@ -244,93 +244,93 @@ static enum intake_result finish_changes(const struct ledger *held, struct ledge
 	try_rows(&trial, &feed->rows);
 	ledger_expire_rows(ledger, ledger->version, feed->upto);
 	result = seal_version(ledger, feed);
-	trial_end(&trial, result == INTAKE_SHOWN);
+	trial_end(&trial, result == RECEIVER_SHOWN);
 	return result;
 }
 
-static enum intake_result finish_copy(struct ledger *held, struct ledger *ledger,
-				      const struct feed *feed)
+static enum receiver_result finish_copy(struct ledger *held, struct ledger *ledger,
+					const struct feed *feed)
 {
-	enum intake_result result;
+	enum receiver_result result;
 
 	ledger_expire_rows(held, 0, feed->upto);
 	result = seal_version(held, feed);
-	if (result != INTAKE_SHOWN)
-		return result == INTAKE_FALSE ? INTAKE_FORGED : result;
+	if (result != RECEIVER_SHOWN)
+		return result == RECEIVER_FALSE ? RECEIVER_FORGED : result;
 	ledger_move(ledger, held);
-	return INTAKE_SHOWN;
+	return RECEIVER_SHOWN;
 }
 
 /* A later term need not descend from the ledger, so it comes as a full copy only. */
-static bool copies_later_term(const struct ledger_intake *intake, const struct ledger *ledger,
+static bool copies_later_term(const struct ledger_receiver *receiver, const struct ledger *ledger,
 			      const struct feed *feed)
 {
-	const struct ledger_config *config = intake->held.blocks ? &intake->held.config
-								 : feed->rows.config;
+	const struct ledger_config *config = receiver->held.blocks ? &receiver->held.config
+								   : feed->rows.config;
 
-	return intake->full && config && config->term > ledger->config.term;
+	return receiver->full && config && config->term > ledger->config.term;
 }
 
 /* A session that we hold as ATTACHED may have ended and lost its row, which no frame says. */
-static bool is_behind_horizon(const struct ledger_intake *intake, const struct ledger *ledger,
+static bool is_behind_horizon(const struct ledger_receiver *receiver, const struct ledger *ledger,
 			      const struct feed *feed)
 {
-	uint64_t oldest = intake->full ? intake->oldest : ledger->version;
+	uint64_t oldest = receiver->full ? receiver->oldest : ledger->version;
 
 	return oldest > 0 && !GUARD(feed_in_reach, oldest >= ledger_horizon(feed->upto));
 }
 
-static enum intake_result take_frame(struct ledger_intake *intake, struct ledger *ledger,
-				     const struct feed *feed)
+static enum receiver_result take_frame(struct ledger_receiver *receiver, struct ledger *ledger,
+				       const struct feed *feed)
 {
-	const struct ledger *known = ledger->version > 0 && !copies_later_term(intake, ledger, feed)
-					     ? ledger
-					     : &intake->held;
+	const struct ledger *known =
+		ledger->version > 0 && !copies_later_term(receiver, ledger, feed) ? ledger
+										  : &receiver->held;
 	/* An earlier frame may have brought a larger range. */
-	const struct ledger *widest = intake->held.n_blocks > known->n_blocks ? &intake->held
-									      : known;
+	const struct ledger *widest = receiver->held.n_blocks > known->n_blocks ? &receiver->held
+										: known;
 	const struct ledger_config *signer = known->blocks ? &known->config : feed->rows.config;
 
 	/* Another link may have shown us a ledger since the held config came. */
 	if (!rows_are_lawful(widest, &feed->rows, feed->after, feed->cursor) ||
-	    (intake->held.blocks && !config_is_lawful(known, &intake->held.config)))
-		return INTAKE_REFUSED;
+	    (receiver->held.blocks && !config_is_lawful(known, &receiver->held.config)))
+		return RECEIVER_REFUSED;
 	if (!ledger_verify(signer, feed))
-		return INTAKE_FORGED;
+		return RECEIVER_FORGED;
 	if (!GUARD(version_of_term, ledger_term_of(feed->upto) == signer->term))
-		return INTAKE_REFUSED;
-	if (is_behind_horizon(intake, ledger, feed))
-		return INTAKE_BEHIND;
-	if (feed->complete && feed->upto < intake->upto)
-		return INTAKE_GAP;
-	if (feed->complete && !intake->full)
-		return finish_changes(&intake->held, ledger, feed);
-	if (!hold_rows(intake, ledger, feed))
-		return INTAKE_REFUSED;
-	return feed->complete ? finish_copy(&intake->held, ledger, feed) : INTAKE_MORE;
+		return RECEIVER_REFUSED;
+	if (is_behind_horizon(receiver, ledger, feed))
+		return RECEIVER_BEHIND;
+	if (feed->complete && feed->upto < receiver->upto)
+		return RECEIVER_GAP;
+	if (feed->complete && !receiver->full)
+		return finish_changes(&receiver->held, ledger, feed);
+	if (!hold_rows(receiver, ledger, feed))
+		return RECEIVER_REFUSED;
+	return feed->complete ? finish_copy(&receiver->held, ledger, feed) : RECEIVER_MORE;
 }
 
-enum intake_result intake_feed(struct ledger_intake *intake, struct ledger *ledger,
-			       const struct feed *feed)
+enum receiver_result receiver_feed(struct ledger_receiver *receiver, struct ledger *ledger,
+				   const struct feed *feed)
 {
-	enum intake_result result = INTAKE_REFUSED;
+	enum receiver_result result = RECEIVER_REFUSED;
 
 	assert(!feed->want);
-	intake->full |= ledger->version == 0;
+	receiver->full |= ledger->version == 0;
 	if (numbers_are_lawful(feed)) {
 		if (feed->upto < ledger->version ||
 		    (feed->upto == ledger->version &&
-		     (!intake->full || hash_eq(&feed->root, &ledger->root))))
-			return INTAKE_OLD;
-		intake->cursor = intake_wants(intake, ledger);
-		if (feed->after > intake->cursor)
-			return INTAKE_GAP;
-		result = take_frame(intake, ledger, feed);
+		     (!receiver->full || hash_eq(&feed->root, &ledger->root))))
+			return RECEIVER_OLD;
+		receiver->cursor = receiver_wants(receiver, ledger);
+		if (feed->after > receiver->cursor)
+			return RECEIVER_GAP;
+		result = take_frame(receiver, ledger, feed);
 	}
-	if (result != INTAKE_MORE)
-		intake_restart(intake, result == INTAKE_FALSE || result == INTAKE_BEHIND
-					       ? 0
-					       : ledger->version);
+	if (result != RECEIVER_MORE)
+		receiver_restart(receiver, result == RECEIVER_FALSE || result == RECEIVER_BEHIND
+						   ? 0
+						   : ledger->version);
 	return result;
 }
 

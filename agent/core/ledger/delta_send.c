@@ -51,7 +51,7 @@ static uint64_t count_rows(const struct ledger *ledger, uint64_t after, size_t m
 		bytes += walk.peer ? peer_bytes(walk.peer) : BLOCK_BYTES;
 		if (cursor > after && bytes > max_bytes)
 			return cursor;
-		/* Only a broken keeper signs one version of that size. Its rows are left out. */
+		/* Only a broken leader signs one version of that size. Its rows are left out. */
 		if (counted.n_peers > FEED_PEERS_MAX || counted.n_blocks > FEED_BLOCKS_MAX)
 			return cursor > after ? cursor : version;
 	}

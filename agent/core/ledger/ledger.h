@@ -3,14 +3,14 @@
 /*
  * The ledger: one value that says who is in the cluster and who owns which block.
  * Pure value: every change is ledger_apply(), every copy is brought up to date by the change feed,
- * and both give the same rows and the same root on every agent. Who may change it is the keeper's
+ * and both give the same rows and the same root on every agent. Who may change it is the leader's
  * business (writer.c); what we do about it is ipam/blocks.h's.
  *
  *   ledger.c         the value: rows and their indexes
  *   merkle.c    its hash tree and its signature
  *   apply.c   the law: what each command does
  *   apply_attach.c  ... and ATTACH
- *   apply.c    ... and KEEPER, with the signatures that tie terms together
+ *   apply.c    ... and LEADER, with the signatures that tie terms together
  *   allocate.c  which blocks an ACQUIRE gets
  *   delta_send.c    rows in order of change, out of one copy
  *   delta_receive.c  ... and into another
@@ -33,7 +33,7 @@ struct ledger {
 	uint64_t version; /* 0: nothing known, everything below is empty */
 	struct hash root;
 	uint64_t digest;            /* the start of the root, for PINGs */
-	struct signature signature; /* valid once the keeper has stored this version */
+	struct signature signature; /* valid once the leader has stored this version */
 	/* Rises when a walk cannot tell what changed: the whole value was replaced, or a uid lost
 	 * its row. A reader then starts anew. Not part of the value. */
 	uint64_t generation;
@@ -62,10 +62,10 @@ const struct ledger_config *ledger_config_copy(const struct ledger_config *confi
 struct peer_row ledger_row_copy(const struct peer_row *row, struct arena *arena);
 
 void ledger_sign(struct ledger *ledger, const struct sign_key *term_key);
-/* The keeper of this config has signed the version and root that the frame names. */
+/* The leader of this config has signed the version and root that the frame names. */
 bool ledger_verify(const struct ledger_config *config, const struct feed *feed);
 
-/* The versions of term t begin at ((t - 1) << 32) + 1, above all that an earlier keeper can
+/* The versions of term t begin at ((t - 1) << 32) + 1, above all that an earlier leader can
  * make. */
 #define LEDGER_TERM_MAX (UINT64_C(1) << 24)
 
@@ -77,20 +77,20 @@ static inline uint64_t ledger_term_of(uint64_t version)
 struct signature ledger_sign_claim(const struct uuid *cluster, uint64_t term,
 				   const struct sign_pk *term_pk, const struct sign_key *node_key);
 bool ledger_verify_claim(const struct ledger_config *config);
-struct signature ledger_sign_mandate(const struct uuid *cluster, const struct sign_pk *heir,
+struct signature ledger_sign_mandate(const struct uuid *cluster, const struct sign_pk *successor,
 				     const struct sign_key *term_key);
 /* This term key has handed over to the node that made the proof. */
 bool ledger_verify_mandate(const struct uuid *cluster, const struct term_proof *proof,
 			   const struct sign_pk *term_pk);
 
-/* The first value: version 1, one keeper, everything FREE. The ledger is empty before. */
+/* The first value: version 1, one leader, everything FREE. The ledger is empty before. */
 void ledger_found(struct ledger *ledger, const struct ledger_config *config);
 
 /* The law. Reads the ledger and the command with its stamp, nothing else. True: a new version
  * exists. *reply is always filled; reply->text says in a sentence why not. A reply to ATTACH names
  * the sender's blocks, but only the view confirms them. */
 bool ledger_apply(struct ledger *ledger, const struct command *command, struct reply *reply);
-/* The row whose session the keeper must look for before it stamps this ATTACH; or NULL. If another
+/* The row whose session the leader must look for before it stamps this ATTACH; or NULL. If another
  * session begins before the ATTACH is applied, the ATTACH is OLD. */
 const struct peer_row *ledger_contested_row(const struct ledger *ledger,
 					    const struct command *command);
@@ -108,11 +108,11 @@ const struct peer_row *ledger_peer_by_uid(const struct ledger *ledger, const str
 const struct peer_row *ledger_member(const struct ledger *ledger, const struct uid *uid);
 /* The row of another uid with the same tunnel MAC; or NULL. */
 const struct peer_row *ledger_mac_rival(const struct ledger *ledger, const struct uid *uid);
-const struct uid *ledger_keeper(const struct ledger *ledger); /* zero in an empty ledger */
-bool ledger_is_keeper(const struct ledger *ledger, const struct uid *uid);
+const struct uid *ledger_leader(const struct ledger *ledger); /* zero in an empty ledger */
+bool ledger_is_leader(const struct ledger *ledger, const struct uid *uid);
 struct prefix ledger_block_prefix(const struct ledger *ledger, uint32_t block);
 bool ledger_is_full(const struct ledger *ledger); /* no block is FREE: pressure */
-/* The most that ACQUIRE gives one name: the keeper's --max-blocks, up to OWN_BLOCKS_MAX. */
+/* The most that ACQUIRE gives one name: the leader's --max-blocks, up to OWN_BLOCKS_MAX. */
 uint32_t ledger_max_blocks(const struct ledger *ledger);
 /* The IPv6 prefix of pods: the one that was set, else a ULA made of the cluster's uuid. */
 struct prefix48 ledger_prefix6(const struct ledger *ledger);
@@ -143,7 +143,7 @@ void ledger_feed_next(const struct ledger *ledger, uint64_t after, uint64_t curs
 void ledger_all_rows(const struct ledger *ledger, struct arena *arena, struct rows *ret);
 
 /* Rows arriving over one link, held back until complete: a view never shows half a version. */
-struct ledger_intake {
+struct ledger_receiver {
 	bool full;       /* a copy from 0: replaces the view instead of adding to it */
 	uint64_t cursor; /* every row with changed <= cursor is in the view or held here */
 	uint64_t upto;   /* the newest version that rows held here come from */
@@ -151,30 +151,30 @@ struct ledger_intake {
 	struct ledger held;
 };
 
-enum intake_result {
-	INTAKE_MORE,    /* kept; not complete yet */
-	INTAKE_SHOWN,   /* the ledger is now at feed->upto */
-	INTAKE_OLD,     /* nothing newer than what we show */
-	INTAKE_GAP,     /* does not continue what we have: ask again from intake_wants() */
-	INTAKE_FALSE,   /* the view and these rows do not give the root: ask for a full copy */
-	INTAKE_BEHIND,  /* rows may have gone unseen: ask for a full copy, and blame nobody */
-	INTAKE_REFUSED, /* breaks a rule (order, another cluster or range): blame the peer */
-	INTAKE_FORGED,  /* a wrong signature, or a full copy that does not give its root */
+enum receiver_result {
+	RECEIVER_MORE,    /* kept; not complete yet */
+	RECEIVER_SHOWN,   /* the ledger is now at feed->upto */
+	RECEIVER_OLD,     /* nothing newer than what we show */
+	RECEIVER_GAP,     /* does not continue what we have: ask again from receiver_wants() */
+	RECEIVER_FALSE,   /* the view and these rows do not give the root: ask for a full copy */
+	RECEIVER_BEHIND,  /* rows may have gone unseen: ask for a full copy, and blame nobody */
+	RECEIVER_REFUSED, /* breaks a rule (order, another cluster or range): blame the peer */
+	RECEIVER_FORGED,  /* a wrong signature, or a full copy that does not give its root */
 };
 
-void intake_init(struct ledger_intake *intake);
-void intake_done(struct ledger_intake *intake);
-/* Forget what is held. after: the version that the ledger shows, never intake_wants(), which counts
- * what is forgotten here; or 0: a full copy is wanted, to replace what the ledger shows. */
-void intake_restart(struct ledger_intake *intake, uint64_t after);
+void receiver_init(struct ledger_receiver *receiver);
+void receiver_done(struct ledger_receiver *receiver);
+/* Forget what is held. after: the version that the ledger shows, never receiver_wants(), which
+ * counts what is forgotten here; or 0: a full copy is wanted, to replace what the ledger shows. */
+void receiver_restart(struct ledger_receiver *receiver, uint64_t after);
 /* From where to ask for rows: what is held already need not come again. */
-uint64_t intake_wants(const struct ledger_intake *intake, const struct ledger *ledger);
+uint64_t receiver_wants(const struct ledger_receiver *receiver, const struct ledger *ledger);
 /* Take a frame, in whatever order, however often, from whomever. The ledger never goes back.
  * A full copy into an empty ledger, or of a later term, may have any key: the caller checks it. */
-enum intake_result intake_feed(struct ledger_intake *intake, struct ledger *ledger,
-			       const struct feed *feed);
+enum receiver_result receiver_feed(struct ledger_receiver *receiver, struct ledger *ledger,
+				   const struct feed *feed);
 
-/* Rows of a trusted log (keeper.log) with after < changed <= version, where everything up to
+/* Rows of a trusted log (leader.log) with after < changed <= version, where everything up to
  * `after` is there already: the feed's law of order, no root; the ledger is then at `version`.
  * False: they break the law, and nothing was taken. */
 bool ledger_overlay(struct ledger *ledger, uint64_t after, uint64_t version,
@@ -188,20 +188,20 @@ uint32_t ledger_fair_share(const struct ledger *ledger, uint32_t members);
 /* ---- writer.c */
 
 enum {
-	KEEPER_WAITING_MAX = 256,
-	KEEPER_GATHER_MIN = 32,       /* with so many commands around one shared write ... */
-	KEEPER_GATHER_MS = 200,       /* ... the next one waits so long for as many */
-	KEEPER_COOL_MS = 30000,       /* a block, after RELEASE or LEAVE */
-	KEEPER_COOL_WEAK_MS = 600000, /* ... without its owner's word */
-	KEEPER_RETRY_MS = 5000,       /* after a disk that was full */
-	KEEPER_LOG_MIN = 64 << 10, /* bytes of changes below which keeper.log is never rewritten */
-	KEEPER_LOG_FACTOR = 4,     /* of the whole value: more changes than this, and it is */
+	LEADER_WAITING_MAX = 256,
+	LEADER_GATHER_MIN = 32,       /* with so many commands around one shared write ... */
+	LEADER_GATHER_MS = 200,       /* ... the next one waits so long for as many */
+	LEADER_COOL_MS = 30000,       /* a block, after RELEASE or LEAVE */
+	LEADER_COOL_WEAK_MS = 600000, /* ... without its owner's word */
+	LEADER_RETRY_MS = 5000,       /* after a disk that was full */
+	LEADER_LOG_MIN = 64 << 10, /* bytes of changes below which leader.log is never rewritten */
+	LEADER_LOG_FACTOR = 4,     /* of the whole value: more changes than this, and it is */
 };
 
-struct keeper_chosen { /* what finished: for core.c to carry out */
-	bool chosen;   /* keeper_value() is newer than before */
+struct leader_chosen { /* what finished: for core.c to carry out */
+	bool chosen;   /* leader_value() is newer than before */
 	size_t n_replies;
-	struct keeper_reply {
+	struct leader_reply {
 		uint32_t link; /* 0: from this agent itself */
 		struct uid uid;
 		enum command_op op;
@@ -209,7 +209,7 @@ struct keeper_chosen { /* what finished: for core.c to carry out */
 	} * replies; /* in the step's arena */
 };
 
-struct keeper_term { /* all is borrowed */
+struct leader_term { /* all is borrowed */
 	const struct ledger *base;
 	uint64_t number;
 	uint8_t seed[32];
@@ -217,73 +217,73 @@ struct keeper_term { /* all is borrowed */
 	const struct sign_key *node_key;
 };
 
-struct keeper *keeper_new(void);
-void keeper_free(struct keeper *keeper);
+struct leader *leader_new(void);
+void leader_free(struct leader *leader);
 
-/* Records of keeper.log, oldest first, before keeper_start. Returns false if they contradict each
+/* Records of leader.log, oldest first, before leader_start. Returns false if they contradict each
  * other; then this log is not trusted any more, whatever follows. */
-bool keeper_saved(struct keeper *keeper, const struct record_keeper *record);
-/* True if keeper.log has a value to show: it names `uid` as keeper, or it hands the ledger over.
+bool leader_saved(struct leader *leader, const struct record_leader *record);
+/* True if leader.log has a value to show: it names `uid` as leader, or it hands the ledger over.
  * log_lost: the file was there and could not be read. The trace says why not. */
-bool keeper_start(struct keeper *keeper, const struct uid *uid, bool log_lost, struct out *out);
-/* Found a cluster: version 1 with this keeper, on its way to disk; chosen when stored. Tried
- * again by keeper_thaw if the disk is full. Nothing was saved before. */
-void keeper_found(struct keeper *keeper, const struct ledger_config *config, const struct uid *uid,
+bool leader_start(struct leader *leader, const struct uid *uid, bool log_lost, struct out *out);
+/* Found a cluster: version 1 with this leader, on its way to disk; chosen when stored. Tried
+ * again by leader_expire if the disk is full. Nothing was saved before. */
+void leader_found(struct leader *leader, const struct ledger_config *config, const struct uid *uid,
 		  const uint8_t term_seed[32], struct out *out);
 /* The same with a later term on any value. It ends a term that this agent has. */
-void keeper_begin(struct keeper *keeper, const struct keeper_term *term, struct out *out);
-/* Submits the last command of this term (heir: this node, for a move into the shared store); the
- * keeper stops once it is stored. As keeper_submit(). */
-bool keeper_hand_over(struct keeper *keeper, const struct peer_row *heir, struct out *out);
+void leader_begin(struct leader *leader, const struct leader_term *term, struct out *out);
+/* Submits the last command of this term (successor: this node, for a move into the shared store);
+ * the leader stops once it is stored. As leader_submit(). */
+bool leader_hand_over(struct leader *leader, const struct peer_row *successor, struct out *out);
 /* The term is over here: commands that wait are refused, a store under way is never shown. */
-void keeper_stop(struct keeper *keeper, struct out *out);
-/* Empties a keeper.log that has another key than this one. Call again: the disk may refuse. */
-void keeper_erase(struct keeper *keeper, const struct sign_pk *current, struct out *out);
-/* While it is held, commands wait and nothing thaws. */
-void keeper_hold(struct keeper *keeper, bool held);
+void leader_stop(struct leader *leader, struct out *out);
+/* Empties a leader.log that has another key than this one. Call again: the disk may refuse. */
+void leader_erase(struct leader *leader, const struct sign_pk *current, struct out *out);
+/* While it is held, commands wait and nothing expires. */
+void leader_hold(struct leader *leader, bool held);
 
-bool keeper_is_active(const struct keeper *keeper);
-bool keeper_is_silent(const struct keeper *keeper); /* neither active nor about to be */
+bool leader_is_active(const struct leader *leader);
+bool leader_is_silent(const struct leader *leader); /* neither active nor about to be */
 /* The disk has refused the last write. */
-bool keeper_disk_is_full(const struct keeper *keeper);
+bool leader_disk_is_full(const struct leader *leader);
 /* The newest value that is chosen and durable here; version 0 before. */
-const struct ledger *keeper_value(const struct keeper *keeper);
-/* From now on that value lives in `view`, which stays the caller's. Only the keeper may change it
- * while keeper_is_active(). A round may move its rows: hold no pointer to one over a call here. */
-void keeper_show(struct keeper *keeper, struct ledger *view);
+const struct ledger *leader_value(const struct leader *leader);
+/* From now on that value lives in `view`, which stays the caller's. Only the leader may change it
+ * while leader_is_active(). A round may move its rows: hold no pointer to one over a call here. */
+void leader_show(struct leader *leader, struct ledger *view);
 
-/* A command, already stamped with what this keeper observed (`cooled` is the keeper's own to say).
- * False: the queue is full (answer BUSY). Starts a round if none runs. Call keeper_answered()
+/* A command, already stamped with what this leader observed (`cooled` is the leader's own to say).
+ * False: the queue is full (answer BUSY). Starts a round if none runs. Call leader_answered()
  * after: what changes nothing, a repeat or a refusal, is answered without a store. */
-bool keeper_submit(struct keeper *keeper, uint32_t link, const struct command *command,
+bool leader_submit(struct leader *leader, uint32_t link, const struct command *command,
 		   struct out *out);
 /* Replies that wait for nobody's disk. */
-void keeper_answered(struct keeper *keeper, struct out *out, struct keeper_chosen *ret);
-/* THAW what has cooled by this keeper's own clock since it saw the change (after a restart: since
- * the start); call from time to time, at the latest at keeper_deadline(). */
-void keeper_thaw(struct keeper *keeper, struct out *out);
+void leader_answered(struct leader *leader, struct out *out, struct leader_chosen *ret);
+/* EXPIRE what has cooled by this leader's own clock since it saw the change (after a restart: since
+ * the start); call from time to time, at the latest at leader_deadline(). */
+void leader_expire(struct leader *leader, struct out *out);
 /* A link that had commands waiting is gone: their replies have nowhere to go (the commands still
  * act). */
-void keeper_link_closed(struct keeper *keeper, uint32_t link);
+void leader_link_closed(struct leader *leader, uint32_t link);
 /* Drops a command of this agent, unless its round has begun. */
-void keeper_withdraw(struct keeper *keeper, enum command_op op, uint64_t seq);
-/* Finished store; tag as given in the action. True if the tag was the keeper's. */
-bool keeper_stored(struct keeper *keeper, uint64_t tag, int error, const char *text,
-		   struct out *out, struct keeper_chosen *ret);
-struct instant keeper_deadline(const struct keeper *keeper);
+void leader_withdraw(struct leader *leader, enum command_op op, uint64_t seq);
+/* Finished store; tag as given in the action. True if the tag was the leader's. */
+bool leader_stored(struct leader *leader, uint64_t tag, int error, const char *text,
+		   struct out *out, struct leader_chosen *ret);
+struct instant leader_deadline(const struct leader *leader);
 
 /* ---- with a shared store */
 
-bool keeper_is_writing(const struct keeper *keeper);
+bool leader_is_writing(const struct leader *leader);
 /* The config, version and root of the value that waits to be written there; or NULL. */
-const struct ledger *keeper_unshared(const struct keeper *keeper);
-void keeper_unshared_rows(struct keeper *keeper, struct arena *arena, struct rows *ret);
-/* The store has said "stored". keeper_stored() follows as with a file. */
-void keeper_shared(struct keeper *keeper, struct out *out);
+const struct ledger *leader_unshared(const struct leader *leader);
+void leader_unshared_rows(struct leader *leader, struct arena *arena, struct rows *ret);
+/* The store has said "stored". leader_stored() follows as with a file. */
+void leader_shared(struct leader *leader, struct out *out);
 /* It has said "changed", or nothing. That value is dropped, and all commands are BUSY until
- * keeper_resume(): their senders repeat them, so each is stamped anew. */
-void keeper_suspend(struct keeper *keeper, struct out *out);
-void keeper_resume(struct keeper *keeper);
+ * leader_resume(): their senders repeat them, so each is stamped anew. */
+void leader_suspend(struct leader *leader, struct out *out);
+void leader_resume(struct leader *leader);
 
-/* Store tags: the top byte says whose; keeper's are these. */
-#define KEEPER_TAG (UINT64_C(1) << 56)
+/* Store tags: the top byte says whose; leader's are these. */
+#define LEADER_TAG (UINT64_C(1) << 56)

@@ -139,7 +139,7 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_u64(hash, config->changed);
 	hash_u64(hash, config->number);
 	hash_bytes(hash, config->cluster.b, sizeof(config->cluster.b));
-	hash_bytes(hash, config->keeper.b, sizeof(config->keeper.b));
+	hash_bytes(hash, config->leader.b, sizeof(config->leader.b));
 	hash_u64(hash, config->term);
 	hash_bytes(hash, config->term_pk.b, sizeof(config->term_pk.b));
 	hash_bytes(hash, config->proof.node_pk.b, sizeof(config->proof.node_pk.b));

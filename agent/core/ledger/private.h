@@ -10,7 +10,7 @@ struct block_row;
 struct ledger_chooser {
 	const struct ledger *ledger;
 	const struct uid *uid;
-	uint32_t members; /* as the keeper counted them */
+	uint32_t members; /* as the leader counted them */
 	size_t n_own;
 	uint32_t own[OWN_BLOCKS_MAX]; /* ascending; grows with what was chosen */
 };
@@ -34,7 +34,7 @@ void ledger_reclaim_block(struct ledger *ledger, uint32_t block, enum evidence e
 bool ledger_attach(struct ledger *ledger, const struct command *command, struct reply *reply);
 
 bool ledger_change_term(struct ledger *ledger, const struct command *command, struct reply *reply);
-/* False: the command must wait for the next keeper. It has used no seq. */
+/* False: the command must wait for the next leader. It has used no seq. */
 bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
 			struct reply *reply);
 
@@ -90,23 +90,23 @@ size_t ledger_rows_bytes(const struct rows *rows);
 /* ---- writer_format.c */
 
 /* A command that took effect in this ledger, or an ATTACH that was denied: fact -> decision. */
-void keeper_tell(struct out *out, const struct ledger *ledger, const struct command *command,
+void leader_tell(struct out *out, const struct ledger *ledger, const struct command *command,
 		 const struct reply *reply);
 /* n blocks, `first` among them, have become FREE. */
-void keeper_tell_thawed(struct out *out, const struct ledger *ledger, uint32_t first, size_t n);
+void leader_tell_expired(struct out *out, const struct ledger *ledger, uint32_t first, size_t n);
 
 /* ---- writer_log.c */
 
-struct keeper_log {
+struct leader_log {
 	uint8_t term_seed[32];
 	struct sign_pk term_pk;  /* whose seed may be on the disk; zero: none */
 	struct instant erase_at; /* not before; never: it is under way, or done */
 	uint64_t last_write;  /* complete or not: its number is never used again; 0: an empty log */
 	struct ledger *value; /* the newest durable one; version 0: none */
-	struct ledger own;    /* holds it until keeper_log_move_value() */
+	struct ledger own;    /* holds it until leader_log_move_value() */
 	bool contradictory;   /* the log cannot be what this agent wrote */
 
-	struct keeper_log_parts { /* of a value that spans records, until its last one */
+	struct leader_log_parts { /* of a value that spans records, until its last one */
 		bool open, whole;
 		uint64_t base_version, version;
 		uint64_t after; /* where the next part's rows begin */
@@ -120,33 +120,33 @@ struct keeper_log {
 	bool rewrite; /* a store failed half-way, perhaps: the next one replaces the file */
 };
 
-void keeper_log_init(struct keeper_log *log);
-void keeper_log_done(struct keeper_log *log);
-void keeper_log_move_value(struct keeper_log *log, struct ledger *to);
+void leader_log_init(struct leader_log *log);
+void leader_log_done(struct leader_log *log);
+void leader_log_move_value(struct leader_log *log, struct ledger *to);
 
 /* One record, oldest first. False: it contradicts what came before. */
-bool keeper_log_read(struct keeper_log *log, const struct record_keeper *record);
+bool leader_log_read(struct leader_log *log, const struct record_leader *record);
 
 /* `next` is the first value of a term, or the changes to the log's value. A preview has all its
  * rows. It may use the log's value for that, so it must end before anything else reads that. */
-const struct ledger *keeper_log_preview(struct keeper_log *log, const struct ledger *next);
-void keeper_log_end_preview(struct keeper_log *log);
+const struct ledger *leader_log_preview(struct leader_log *log, const struct ledger *next);
+void leader_log_end_preview(struct leader_log *log);
 
 /* Ask io/ to make `next` durable. */
-void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_t tag,
+void leader_log_write(struct leader_log *log, const struct ledger *next, uint64_t tag,
 		      struct out *out);
 /* It is durable: the value catches up with `next`, which is left empty. */
-void keeper_log_written(struct keeper_log *log, struct ledger *next);
-/* It is not, and the file may have a torn tail. */
-void keeper_log_not_written(struct keeper_log *log);
+void leader_log_written(struct leader_log *log, struct ledger *next);
+/* It is not, and the file may have a partial tail. */
+void leader_log_not_written(struct leader_log *log);
 /* Ask io/ to empty the file, if it may hold a term key. */
-void keeper_log_erase(struct keeper_log *log, uint64_t tag, struct out *out);
-void keeper_log_erased(struct keeper_log *log, int error, const char *text, struct out *out);
+void leader_log_erase(struct leader_log *log, uint64_t tag, struct out *out);
+void leader_log_erased(struct leader_log *log, int error, const char *text, struct out *out);
 
 /*
  * Shared by writer.c (the rounds of a term) and writer.c (how a term begins and ends).
  *
- *   SILENT --keeper.log is good--> IDLE <--durable, or refused-- STORING
+ *   SILENT --leader.log is good--> IDLE <--durable, or refused-- STORING
  *     |                              ^ |                            ^
  *     found, begin                   | +------commands wait---------+
  *     v                              |
@@ -155,14 +155,14 @@ void keeper_log_erased(struct keeper_log *log, int error, const char *text, stru
  *   FOUND_LATER: the disk was full
  */
 
-enum keeper_state {
-	KEEPER_SILENT,
-	KEEPER_FOUNDING,
-	KEEPER_FOUND_LATER,
-	KEEPER_IDLE,
-	KEEPER_STORING,
-	KEEPER_DEAD,
-	KEEPER_STATE_COUNT,
+enum writer_state {
+	LEADER_SILENT,
+	LEADER_FOUNDING,
+	LEADER_FOUND_LATER,
+	LEADER_IDLE,
+	LEADER_STORING,
+	LEADER_DEAD,
+	LEADER_STATE_COUNT,
 };
 
 struct job { /* a command from submit to answer */
@@ -179,20 +179,20 @@ struct jobs {
 	struct job *items; /* owned */
 };
 
-struct cooling { /* a block that cools, as this keeper saw it begin */
+struct cooling { /* a block that cools, as this leader saw it begin */
 	uint32_t block;
 	uint64_t changed; /* if the row has another, it is another cooling, or over */
 	struct instant until;
 };
 
-struct keeper {
-	enum keeper_state state;
+struct leader {
+	enum writer_state state;
 	struct uid uid;
-	struct keeper_log log;
+	struct leader_log log;
 	struct sign_key term_key;
 	uint64_t n_stores;
 	bool held;
-	bool unshared;  /* the shared store must have `next` before keeper.log */
+	bool unshared;  /* the shared store must have `next` before leader.log */
 	bool suspended; /* that store is in doubt */
 
 	struct jobs waiting;
@@ -200,19 +200,19 @@ struct keeper {
 	struct instant gather_until;
 	struct jobs round;
 	struct ledger next; /* STORING: only what the round changes; FOUNDING: the whole value */
-	size_t n_thawed;    /* blocks that this round makes FREE */
-	uint32_t first_thawed;
+	size_t n_expired;   /* blocks that this round makes FREE */
+	uint32_t first_expired;
 
 	size_t n_answers, cap_answers;
-	struct keeper_reply *answers; /* owned; since the core last took them */
+	struct leader_reply *answers; /* owned; since the core last took them */
 
 	size_t n_cooling, cap_cooling;
 	struct cooling *cooling;   /* owned; in order of `until`; the first is never outdated */
 	struct instant not_before; /* no store of our own accord before this: the disk was full */
 };
 
-void keeper_become(struct keeper *keeper, enum keeper_state next);
-void keeper_refuse_suspended(struct keeper *keeper, struct jobs *jobs);
-void keeper_store_next(struct keeper *keeper, struct out *out);
-/* The value has been replaced: a cooling that this keeper has not seen before begins now. */
-void keeper_review_cooling(struct keeper *keeper, struct instant now);
+void leader_become(struct leader *leader, enum writer_state next);
+void leader_refuse_suspended(struct leader *leader, struct jobs *jobs);
+void leader_store_next(struct leader *leader, struct out *out);
+/* The value has been replaced: a cooling that this leader has not seen before begins now. */
+void leader_review_cooling(struct leader *leader, struct instant now);

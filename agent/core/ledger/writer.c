@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The one agent that writes the ledger: it applies commands and makes the result durable in its
- * store before it answers (protocol.md 3.2). writer_log.c is the store's half, keeper.log.
+ * store before it answers (protocol.md 3.2). writer_log.c is the store's half, leader.log.
  *
  *   IDLE -commands wait-> STORING -durable-> (chosen) IDLE
  *                         STORING -ENOSPC...-> IDLE, commands answered BUSY with the reason
  *                         STORING -any other error-> DIE: what a failed sync left on disk is
- *                                                    unknown, and a keeper may not guess
+ *                                                    unknown, and a leader may not guess
  *
- * A store that fails with ENOSPC or EDQUOT must leave the file readable; the keeper writes the
+ * A store that fails with ENOSPC or EDQUOT must leave the file readable; the leader writes the
  * whole file anew after one. `replace` stores are atomic.
  */
 /*
@@ -31,82 +31,82 @@
 
 enum { TAG_NUMBER_BITS = 56 };
 
-static const unsigned may_become[KEEPER_STATE_COUNT] = {
-	[KEEPER_SILENT] = MAY(KEEPER_FOUNDING) | MAY(KEEPER_IDLE),
-	[KEEPER_FOUNDING] = MAY(KEEPER_FOUND_LATER) | MAY(KEEPER_IDLE) | MAY(KEEPER_SILENT) |
-			    MAY(KEEPER_DEAD),
-	[KEEPER_FOUND_LATER] = MAY(KEEPER_FOUNDING) | MAY(KEEPER_SILENT),
-	[KEEPER_IDLE] = MAY(KEEPER_STORING) | MAY(KEEPER_SILENT),
-	[KEEPER_STORING] = MAY(KEEPER_IDLE) | MAY(KEEPER_SILENT) | MAY(KEEPER_DEAD),
-	[KEEPER_DEAD] = 0,
+static const unsigned may_become[LEADER_STATE_COUNT] = {
+	[LEADER_SILENT] = MAY(LEADER_FOUNDING) | MAY(LEADER_IDLE),
+	[LEADER_FOUNDING] = MAY(LEADER_FOUND_LATER) | MAY(LEADER_IDLE) | MAY(LEADER_SILENT) |
+			    MAY(LEADER_DEAD),
+	[LEADER_FOUND_LATER] = MAY(LEADER_FOUNDING) | MAY(LEADER_SILENT),
+	[LEADER_IDLE] = MAY(LEADER_STORING) | MAY(LEADER_SILENT),
+	[LEADER_STORING] = MAY(LEADER_IDLE) | MAY(LEADER_SILENT) | MAY(LEADER_DEAD),
+	[LEADER_DEAD] = 0,
 };
 
-void keeper_become(struct keeper *keeper, enum keeper_state next)
+void leader_become(struct leader *leader, enum writer_state next)
 {
-	STATE_MOVE(may_become, keeper->state, next);
+	STATE_MOVE(may_become, leader->state, next);
 }
 
-struct keeper *keeper_new(void)
+struct leader *leader_new(void)
 {
-	struct keeper *keeper = xcalloc(1, sizeof(*keeper));
+	struct leader *leader = xcalloc(1, sizeof(*leader));
 
-	keeper->state = KEEPER_SILENT;
-	keeper->not_before.ms = INT64_MIN;
-	keeper_log_init(&keeper->log);
-	ledger_init(&keeper->next);
-	return keeper;
+	leader->state = LEADER_SILENT;
+	leader->not_before.ms = INT64_MIN;
+	leader_log_init(&leader->log);
+	ledger_init(&leader->next);
+	return leader;
 }
 
-void keeper_free(struct keeper *keeper)
+void leader_free(struct leader *leader)
 {
-	if (!keeper)
+	if (!leader)
 		return;
-	keeper_log_done(&keeper->log);
-	ledger_done(&keeper->next);
-	free(keeper->waiting.items);
-	free(keeper->round.items);
-	free(keeper->answers);
-	free(keeper->cooling);
-	free(keeper);
+	leader_log_done(&leader->log);
+	ledger_done(&leader->next);
+	free(leader->waiting.items);
+	free(leader->round.items);
+	free(leader->answers);
+	free(leader->cooling);
+	free(leader);
 }
 
-bool keeper_is_active(const struct keeper *keeper)
+bool leader_is_active(const struct leader *leader)
 {
-	return keeper->state == KEEPER_IDLE || keeper->state == KEEPER_STORING;
+	return leader->state == LEADER_IDLE || leader->state == LEADER_STORING;
 }
 
-bool keeper_is_silent(const struct keeper *keeper)
+bool leader_is_silent(const struct leader *leader)
 {
-	return keeper->state == KEEPER_SILENT;
+	return leader->state == LEADER_SILENT;
 }
 
-bool keeper_disk_is_full(const struct keeper *keeper)
+bool leader_disk_is_full(const struct leader *leader)
 {
-	return !keeper_is_silent(keeper) && keeper->log.rewrite;
+	return !leader_is_silent(leader) && leader->log.rewrite;
 }
 
-void keeper_hold(struct keeper *keeper, bool held)
+void leader_hold(struct leader *leader, bool held)
 {
-	keeper->held = held;
+	leader->held = held;
 }
 
-const struct ledger *keeper_value(const struct keeper *keeper)
+const struct ledger *leader_value(const struct leader *leader)
 {
-	return keeper->log.value;
+	return leader->log.value;
 }
 
-void keeper_show(struct keeper *keeper, struct ledger *view)
+void leader_show(struct leader *leader, struct ledger *view)
 {
-	keeper_log_move_value(&keeper->log, view);
+	leader_log_move_value(&leader->log, view);
 }
 
 /* ---- answers */
 
-static void add_answer(struct keeper *keeper, const struct job *job)
+static void add_answer(struct leader *leader, const struct job *job)
 {
 	if (job->gone)
 		return;
-	*VEC_PUSH(keeper->answers, keeper->n_answers, keeper->cap_answers) = (struct keeper_reply){
+	*VEC_PUSH(leader->answers, leader->n_answers, leader->cap_answers) = (struct leader_reply){
 		.link = job->link,
 		.uid = job->command.uid,
 		.op = job->command.op,
@@ -114,48 +114,48 @@ static void add_answer(struct keeper *keeper, const struct job *job)
 	};
 }
 
-static void give_answers(struct keeper *keeper, struct out *out, struct keeper_chosen *ret)
+static void give_answers(struct leader *leader, struct out *out, struct leader_chosen *ret)
 {
-	if (keeper->n_answers == 0)
+	if (leader->n_answers == 0)
 		return;
-	ret->n_replies = keeper->n_answers;
-	ret->replies = out_alloc(out, keeper->n_answers * sizeof(*ret->replies));
-	memcpy(ret->replies, keeper->answers, keeper->n_answers * sizeof(*ret->replies));
-	keeper->n_answers = 0;
+	ret->n_replies = leader->n_answers;
+	ret->replies = out_alloc(out, leader->n_answers * sizeof(*ret->replies));
+	memcpy(ret->replies, leader->answers, leader->n_answers * sizeof(*ret->replies));
+	leader->n_answers = 0;
 }
 
-void keeper_answered(struct keeper *keeper, struct out *out, struct keeper_chosen *ret)
+void leader_answered(struct leader *leader, struct out *out, struct leader_chosen *ret)
 {
-	*ret = (struct keeper_chosen){ 0 };
-	give_answers(keeper, out, ret);
+	*ret = (struct leader_chosen){ 0 };
+	give_answers(leader, out, ret);
 }
 
 /* Answer without having acted. */
-static void refuse(struct keeper *keeper, struct jobs *jobs, enum outcome outcome, const char *text)
+static void refuse(struct leader *leader, struct jobs *jobs, enum outcome outcome, const char *text)
 {
 	for (size_t i = 0; i < jobs->n; i++) {
 		struct job *job = &jobs->items[i];
 		const struct command *command = &job->command;
 		size_t len = strnlen(text, TEXT_LEN_MAX);
 
-		job->reply = (struct reply){ .outcome = outcome, .retry_ms = KEEPER_RETRY_MS };
+		job->reply = (struct reply){ .outcome = outcome, .retry_ms = LEADER_RETRY_MS };
 		job->reply.seq = command->op == COMMAND_ATTACH ? command->attach.nonce
 							       : command->seq;
-		job->reply.ledger_version = keeper_value(keeper)->version;
+		job->reply.ledger_version = leader_value(leader)->version;
 		memcpy(job->reply.text, text, len);
-		add_answer(keeper, job);
+		add_answer(leader, job);
 	}
 	jobs->n = 0;
 }
 
-void keeper_refuse_suspended(struct keeper *keeper, struct jobs *jobs)
+void leader_refuse_suspended(struct leader *leader, struct jobs *jobs)
 {
-	refuse(keeper, jobs, OUTCOME_BUSY,
-	       "the keeper has lost the API server, or checks what it has -> new "
+	refuse(leader, jobs, OUTCOME_BUSY,
+	       "the leader has lost the API server, or checks what it has -> new "
 	       "blocks must wait, owned blocks keep serving");
 }
 
-static const char not_the_keeper[] =
+static const char not_the_leader[] =
 	"this node does not keep the ledger -> try again later; owned blocks keep serving";
 
 /* ---- what cools */
@@ -168,30 +168,30 @@ static bool still_cools(const struct ledger *ledger, const struct cooling *cooli
 	       GUARD(timer_same_cooling, row->changed == cooling->changed);
 }
 
-static void forget_cooled(struct keeper *keeper)
+static void forget_cooled(struct leader *leader)
 {
 	size_t n = 0;
 
-	while (n < keeper->n_cooling && !still_cools(keeper_value(keeper), &keeper->cooling[n]))
+	while (n < leader->n_cooling && !still_cools(leader_value(leader), &leader->cooling[n]))
 		n++;
-	keeper->n_cooling -= n;
+	leader->n_cooling -= n;
 	if (n > 0)
-		memmove(keeper->cooling, keeper->cooling + n,
-			keeper->n_cooling * sizeof(*keeper->cooling));
+		memmove(leader->cooling, leader->cooling + n,
+			leader->n_cooling * sizeof(*leader->cooling));
 }
 
-static void add_cooling(struct keeper *keeper, struct cooling cooling)
+static void add_cooling(struct leader *leader, struct cooling cooling)
 {
-	size_t at = VEC_LOWER_BOUND(keeper->n_cooling, i,
-				    !instant_after(keeper->cooling[i].until, cooling.until));
+	size_t at = VEC_LOWER_BOUND(leader->n_cooling, i,
+				    !instant_after(leader->cooling[i].until, cooling.until));
 
-	*VEC_INSERT(keeper->cooling, keeper->n_cooling, keeper->cap_cooling, at) = cooling;
+	*VEC_INSERT(leader->cooling, leader->n_cooling, leader->cap_cooling, at) = cooling;
 }
 
 /* Blocks that began to cool after this version cool from now on. */
-static void note_cooling(struct keeper *keeper, uint64_t after, struct instant now)
+static void note_cooling(struct leader *leader, uint64_t after, struct instant now)
 {
-	const struct ledger *value = keeper_value(keeper);
+	const struct ledger *value = leader_value(leader);
 	struct ledger_walk walk = ledger_walk_after(value, after);
 
 	while (ledger_walk_next(value, &walk)) {
@@ -200,72 +200,72 @@ static void note_cooling(struct keeper *keeper, uint64_t after, struct instant n
 		if (walk.peer || value->blocks[walk.block].state != BLOCK_COOLING)
 			continue;
 		cooling.until = instant_add_ms(
-			now, value->blocks[walk.block].weak ? KEEPER_COOL_WEAK_MS : KEEPER_COOL_MS);
-		if (!MUTANT(no_thaw))
-			add_cooling(keeper, cooling);
+			now, value->blocks[walk.block].weak ? LEADER_COOL_WEAK_MS : LEADER_COOL_MS);
+		if (!MUTANT(no_expire))
+			add_cooling(leader, cooling);
 	}
 }
 
-void keeper_review_cooling(struct keeper *keeper, struct instant now)
+void leader_review_cooling(struct leader *leader, struct instant now)
 {
-	const struct ledger *value = keeper_value(keeper);
+	const struct ledger *value = leader_value(leader);
 	struct bitmap seen = { 0 };
 	size_t n = 0;
 
-	note_cooling(keeper, 0, now);
-	for (size_t i = 0; i < keeper->n_cooling; i++) {
-		struct cooling cooling = keeper->cooling[i];
+	note_cooling(leader, 0, now);
+	for (size_t i = 0; i < leader->n_cooling; i++) {
+		struct cooling cooling = leader->cooling[i];
 
 		if (cooling.block >= value->n_blocks || !still_cools(value, &cooling) ||
 		    bitmap_test(&seen, cooling.block))
 			continue;
 		bitmap_set(&seen, cooling.block);
-		keeper->cooling[n++] = cooling;
+		leader->cooling[n++] = cooling;
 	}
-	keeper->n_cooling = n;
+	leader->n_cooling = n;
 	bitmap_done(&seen);
 }
 
-static bool has_cooled(const struct keeper *keeper, struct instant now)
+static bool has_cooled(const struct leader *leader, struct instant now)
 {
-	return keeper->n_cooling > 0 && instant_reached(now, keeper->cooling[0].until) &&
-	       instant_reached(now, keeper->not_before);
+	return leader->n_cooling > 0 && instant_reached(now, leader->cooling[0].until) &&
+	       instant_reached(now, leader->not_before);
 }
 
-static void thaw(struct keeper *keeper, const struct command *command)
+static void expire(struct leader *leader, const struct command *command)
 {
 	struct reply reply;
 
-	if (command->blocks.n == 0 || !ledger_apply(keeper->log.value, command, &reply))
+	if (command->blocks.n == 0 || !ledger_apply(leader->log.value, command, &reply))
 		return;
-	if (keeper->n_thawed == 0)
-		keeper->first_thawed = command->blocks.block[0];
-	keeper->n_thawed += command->blocks.n;
+	if (leader->n_expired == 0)
+		leader->first_expired = command->blocks.block[0];
+	leader->n_expired += command->blocks.n;
 }
 
 /* Never queued: whether a block has cooled is true of now, and of this cooling alone. */
-static void thaw_cooled(struct keeper *keeper, const struct out *out)
+static void expire_cooled(struct leader *leader, const struct out *out)
 {
 	struct command command = {
-		.uid = keeper->uid,
-		.op = COMMAND_THAW,
-		.observed = { .cooled = keeper_value(keeper)->version, .minute = out->minute },
+		.uid = leader->uid,
+		.op = COMMAND_EXPIRE,
+		.observed = { .cooled = leader_value(leader)->version, .minute = out->minute },
 	};
 
-	for (size_t i = 0; i < keeper->n_cooling; i++) {
-		const struct cooling *cooling = &keeper->cooling[i];
+	for (size_t i = 0; i < leader->n_cooling; i++) {
+		const struct cooling *cooling = &leader->cooling[i];
 
-		if (!GUARD(thaw_in_time, instant_reached(out->now, cooling->until)))
+		if (!GUARD(expire_in_time, instant_reached(out->now, cooling->until)))
 			break;
-		if (!still_cools(keeper_value(keeper), cooling))
+		if (!still_cools(leader_value(leader), cooling))
 			continue;
 		command.blocks.block[command.blocks.n++] = cooling->block;
 		if (command.blocks.n < COMMAND_BLOCKS_MAX)
 			continue;
-		thaw(keeper, &command);
+		expire(leader, &command);
 		command.blocks.n = 0;
 	}
-	thaw(keeper, &command);
+	expire(leader, &command);
 }
 
 /* ---- rounds */
@@ -276,118 +276,118 @@ static bool goes_to_shared_store(const struct ledger *value)
 	return value->config.shared && !value->config.ended;
 }
 
-void keeper_store_next(struct keeper *keeper, struct out *out)
+void leader_store_next(struct leader *leader, struct out *out)
 {
-	keeper->n_stores++;
-	assert(keeper->n_stores < UINT64_C(1) << TAG_NUMBER_BITS);
-	keeper->unshared = !GUARD(shared_before_shown, !goes_to_shared_store(&keeper->next));
-	if (!keeper->unshared)
-		keeper_log_write(&keeper->log, &keeper->next, KEEPER_TAG | keeper->n_stores, out);
+	leader->n_stores++;
+	assert(leader->n_stores < UINT64_C(1) << TAG_NUMBER_BITS);
+	leader->unshared = !GUARD(shared_before_shown, !goes_to_shared_store(&leader->next));
+	if (!leader->unshared)
+		leader_log_write(&leader->log, &leader->next, LEADER_TAG | leader->n_stores, out);
 }
 
 static bool has_old_evidence(const struct job *job, struct instant now)
 {
 	return job->command.op == COMMAND_RECLAIM && job->command.reclaim.node_gone &&
-	       !GUARD(evidence_is_fresh, instant_diff_ms(now, job->since) <= KEEPER_RETRY_MS);
+	       !GUARD(evidence_is_fresh, instant_diff_ms(now, job->since) <= LEADER_RETRY_MS);
 }
 
-static void apply_all(struct keeper *keeper, struct instant now)
+static void apply_all(struct leader *leader, struct instant now)
 {
-	for (size_t i = 0; i < keeper->round.n; i++) {
-		struct job *job = &keeper->round.items[i];
+	for (size_t i = 0; i < leader->round.n; i++) {
+		struct job *job = &leader->round.items[i];
 
 		if (!has_old_evidence(job, now))
-			job->acted = ledger_apply(keeper->log.value, &job->command, &job->reply);
+			job->acted = ledger_apply(leader->log.value, &job->command, &job->reply);
 	}
 }
 
 /* False: the round changes nothing. */
-static bool prepare_next(struct keeper *keeper, const struct out *out)
+static bool prepare_next(struct leader *leader, const struct out *out)
 {
-	struct ledger *value = keeper->log.value;
+	struct ledger *value = leader->log.value;
 	uint64_t before = value->version;
 	bool changed;
 
 	ledger_begin(value);
-	keeper->n_thawed = 0;
-	if (has_cooled(keeper, out->now))
-		thaw_cooled(keeper, out);
-	apply_all(keeper, out->now);
+	leader->n_expired = 0;
+	if (has_cooled(leader, out->now))
+		expire_cooled(leader, out);
+	apply_all(leader, out->now);
 	changed = value->version > before;
 	if (changed)
-		ledger_copy_changes(&keeper->next, value, before);
+		ledger_copy_changes(&leader->next, value, before);
 	ledger_roll_back(value);
 	return changed;
 }
 
-static void answer_round(struct keeper *keeper, struct out *out)
+static void answer_round(struct leader *leader, struct out *out)
 {
-	for (size_t i = 0; i < keeper->round.n; i++) {
-		const struct job *job = &keeper->round.items[i];
+	for (size_t i = 0; i < leader->round.n; i++) {
+		const struct job *job = &leader->round.items[i];
 
 		if (job->acted ||
 		    (job->command.op == COMMAND_ATTACH && job->reply.outcome == OUTCOME_DENIED))
-			keeper_tell(out, keeper_value(keeper), &job->command, &job->reply);
-		add_answer(keeper, job);
+			leader_tell(out, leader_value(leader), &job->command, &job->reply);
+		add_answer(leader, job);
 	}
-	keeper->round.n = 0;
+	leader->round.n = 0;
 }
 
 /* Everything that waits goes into one round; if it changes nothing, it needs no disk. */
-static void run(struct keeper *keeper, struct out *out)
+static void run(struct leader *leader, struct out *out)
 {
-	struct jobs swapped = keeper->round;
+	struct jobs swapped = leader->round;
 
-	assert(keeper->state == KEEPER_IDLE && keeper->round.n == 0);
-	if (!GUARD(held_keeper_waits, !keeper->held) || keeper->suspended)
+	assert(leader->state == LEADER_IDLE && leader->round.n == 0);
+	if (!GUARD(held_leader_waits, !leader->held) || leader->suspended)
 		return;
-	if (!GUARD(crowd_is_gathered, keeper->waiting.n >= keeper->n_expected ||
-					      instant_reached(out->now, keeper->gather_until)))
+	if (!GUARD(crowd_is_gathered, leader->waiting.n >= leader->n_expected ||
+					      instant_reached(out->now, leader->gather_until)))
 		return;
-	keeper->n_expected = 0;
-	if (keeper->waiting.n == 0 && !has_cooled(keeper, out->now))
+	leader->n_expected = 0;
+	if (leader->waiting.n == 0 && !has_cooled(leader, out->now))
 		return;
-	keeper->round = keeper->waiting;
-	keeper->waiting = swapped;
-	if (prepare_next(keeper, out)) {
+	leader->round = leader->waiting;
+	leader->waiting = swapped;
+	if (prepare_next(leader, out)) {
 		if (MUTANT(answer_before_store))
-			answer_round(keeper, out);
-		keeper_become(keeper, KEEPER_STORING);
-		keeper_store_next(keeper, out);
+			answer_round(leader, out);
+		leader_become(leader, LEADER_STORING);
+		leader_store_next(leader, out);
 	} else {
-		answer_round(keeper, out);
+		answer_round(leader, out);
 	}
 }
 
-bool keeper_submit(struct keeper *keeper, uint32_t link, const struct command *command,
+bool leader_submit(struct leader *leader, uint32_t link, const struct command *command,
 		   struct out *out)
 {
-	struct jobs *jobs = &keeper->waiting;
+	struct jobs *jobs = &leader->waiting;
 	struct job *job;
 
-	if (jobs->n >= KEEPER_WAITING_MAX)
+	if (jobs->n >= LEADER_WAITING_MAX)
 		return false;
 	job = VEC_PUSH(jobs->items, jobs->n, jobs->cap);
 	*job = (struct job){ .link = link, .since = out->now, .command = *command };
 	job->command.observed.cooled = 0;
 	job->command.observed.minute = out->minute;
-	if (keeper->suspended && keeper_is_active(keeper))
-		keeper_refuse_suspended(keeper, jobs);
-	else if (keeper->state == KEEPER_IDLE)
-		run(keeper, out);
-	else if (!keeper_is_active(keeper))
-		refuse(keeper, jobs, OUTCOME_NO_KEEPER, not_the_keeper);
+	if (leader->suspended && leader_is_active(leader))
+		leader_refuse_suspended(leader, jobs);
+	else if (leader->state == LEADER_IDLE)
+		run(leader, out);
+	else if (!leader_is_active(leader))
+		refuse(leader, jobs, OUTCOME_NO_LEADER, not_the_leader);
 	return true;
 }
 
-void keeper_thaw(struct keeper *keeper, struct out *out)
+void leader_expire(struct leader *leader, struct out *out)
 {
-	if (keeper->state == KEEPER_IDLE) {
-		run(keeper, out);
-	} else if (keeper->state == KEEPER_FOUND_LATER &&
-		   instant_reached(out->now, keeper->not_before)) {
-		keeper_become(keeper, KEEPER_FOUNDING);
-		keeper_store_next(keeper, out);
+	if (leader->state == LEADER_IDLE) {
+		run(leader, out);
+	} else if (leader->state == LEADER_FOUND_LATER &&
+		   instant_reached(out->now, leader->not_before)) {
+		leader_become(leader, LEADER_FOUNDING);
+		leader_store_next(leader, out);
 	}
 }
 
@@ -398,16 +398,16 @@ static void forget_link(struct jobs *jobs, uint32_t link)
 			jobs->items[i].gone = true;
 }
 
-void keeper_link_closed(struct keeper *keeper, uint32_t link)
+void leader_link_closed(struct leader *leader, uint32_t link)
 {
 	assert(link != 0);
-	forget_link(&keeper->waiting, link);
-	forget_link(&keeper->round, link);
+	forget_link(&leader->waiting, link);
+	forget_link(&leader->round, link);
 }
 
-void keeper_withdraw(struct keeper *keeper, enum command_op op, uint64_t seq)
+void leader_withdraw(struct leader *leader, enum command_op op, uint64_t seq)
 {
-	struct jobs *jobs = &keeper->waiting;
+	struct jobs *jobs = &leader->waiting;
 
 	for (size_t i = jobs->n; i-- > 0;) {
 		const struct job *job = &jobs->items[i];
@@ -417,26 +417,26 @@ void keeper_withdraw(struct keeper *keeper, enum command_op op, uint64_t seq)
 	}
 }
 
-struct instant keeper_deadline(const struct keeper *keeper)
+struct instant leader_deadline(const struct leader *leader)
 {
-	switch (keeper->state) {
-	case KEEPER_FOUND_LATER:
-		return keeper->not_before;
-	case KEEPER_IDLE:
-		if (keeper->held || keeper->suspended)
+	switch (leader->state) {
+	case LEADER_FOUND_LATER:
+		return leader->not_before;
+	case LEADER_IDLE:
+		if (leader->held || leader->suspended)
 			break;
-		if (keeper->n_expected > 0)
-			return keeper->gather_until;
-		if (keeper->n_cooling == 0)
+		if (leader->n_expected > 0)
+			return leader->gather_until;
+		if (leader->n_cooling == 0)
 			break;
-		if (instant_after(keeper->not_before, keeper->cooling[0].until))
-			return keeper->not_before;
-		return keeper->cooling[0].until;
-	case KEEPER_SILENT:
-	case KEEPER_FOUNDING:
-	case KEEPER_STORING:
-	case KEEPER_DEAD:
-	case KEEPER_STATE_COUNT:
+		if (instant_after(leader->not_before, leader->cooling[0].until))
+			return leader->not_before;
+		return leader->cooling[0].until;
+	case LEADER_SILENT:
+	case LEADER_FOUNDING:
+	case LEADER_STORING:
+	case LEADER_DEAD:
+	case LEADER_STATE_COUNT:
 		break;
 	}
 	return instant_never();
@@ -444,128 +444,128 @@ struct instant keeper_deadline(const struct keeper *keeper)
 
 /* ---- stores */
 
-static void disk_stored(struct keeper *keeper, struct out *out)
+static void disk_stored(struct leader *leader, struct out *out)
 {
-	uint64_t before = keeper_value(keeper)->version;
+	uint64_t before = leader_value(leader)->version;
 
-	keeper_log_written(&keeper->log, &keeper->next);
-	ledger_sign(keeper->log.value, &keeper->term_key);
-	if (keeper->state == KEEPER_FOUNDING) {
-		keeper_review_cooling(keeper, out->now);
+	leader_log_written(&leader->log, &leader->next);
+	ledger_sign(leader->log.value, &leader->term_key);
+	if (leader->state == LEADER_FOUNDING) {
+		leader_review_cooling(leader, out->now);
 	} else {
-		forget_cooled(keeper);
-		note_cooling(keeper, before, out->now);
+		forget_cooled(leader);
+		note_cooling(leader, before, out->now);
 	}
-	keeper_become(keeper, KEEPER_IDLE);
-	if (keeper->n_thawed > 0)
-		keeper_tell_thawed(out, keeper_value(keeper), keeper->first_thawed,
-				   keeper->n_thawed);
-	answer_round(keeper, out);
-	if (keeper_value(keeper)->config.ended)
-		keeper_stop(keeper, out);
+	leader_become(leader, LEADER_IDLE);
+	if (leader->n_expired > 0)
+		leader_tell_expired(out, leader_value(leader), leader->first_expired,
+				    leader->n_expired);
+	answer_round(leader, out);
+	if (leader_value(leader)->config.ended)
+		leader_stop(leader, out);
 }
 
-static void disk_refused(struct keeper *keeper, const char *text, struct out *out)
+static void disk_refused(struct leader *leader, const char *text, struct out *out)
 {
 	const char *busy;
 
-	if (goes_to_shared_store(&keeper->next)) {
-		if (!keeper->log.rewrite)
+	if (goes_to_shared_store(&leader->next)) {
+		if (!leader->log.rewrite)
 			out_trace(out, TRACE_WARN, "%s -> this node has no backup of the ledger",
 				  text);
-		disk_stored(keeper, out);
-		keeper_log_not_written(&keeper->log);
+		disk_stored(leader, out);
+		leader_log_not_written(&leader->log);
 		return;
 	}
-	keeper_log_not_written(&keeper->log);
-	keeper->not_before = instant_add_ms(out->now, KEEPER_RETRY_MS);
-	if (keeper->state == KEEPER_FOUNDING) {
-		keeper_become(keeper, KEEPER_FOUND_LATER);
+	leader_log_not_written(&leader->log);
+	leader->not_before = instant_add_ms(out->now, LEADER_RETRY_MS);
+	if (leader->state == LEADER_FOUNDING) {
+		leader_become(leader, LEADER_FOUND_LATER);
 		out_trace(out, TRACE_ERR, "%s: %s -> retrying",
-			  keeper->next.version == 1 ? "the cluster cannot be founded"
-						    : "this node cannot become the keeper",
+			  leader->next.version == 1 ? "the cluster cannot be founded"
+						    : "this node cannot become the leader",
 			  text);
 		return;
 	}
-	keeper_become(keeper, KEEPER_IDLE);
-	ledger_done(&keeper->next);
+	leader_become(leader, LEADER_IDLE);
+	ledger_done(&leader->next);
 	out_trace(out, TRACE_ERR,
 		  "the ledger cannot be changed: %s -> %zu commands rejected; owned blocks keep "
 		  "serving",
-		  text, keeper->round.n + keeper->waiting.n);
-	busy = out_text(out, "the keeper's disk: %s -> try again later", text);
-	refuse(keeper, &keeper->round, OUTCOME_BUSY, busy);
-	refuse(keeper, &keeper->waiting, OUTCOME_BUSY, busy);
+		  text, leader->round.n + leader->waiting.n);
+	busy = out_text(out, "the leader's disk: %s -> try again later", text);
+	refuse(leader, &leader->round, OUTCOME_BUSY, busy);
+	refuse(leader, &leader->waiting, OUTCOME_BUSY, busy);
 }
 
 /* After a failed sync the kernel may have dropped what it could not write and call the next sync a
  * success (fsyncgate, 2018): what is on disk is unknown until it is read back by a new process. */
-static void disk_failed(struct keeper *keeper, const char *text, struct out *out)
+static void disk_failed(struct leader *leader, const char *text, struct out *out)
 {
-	keeper_become(keeper, KEEPER_DEAD);
+	leader_become(leader, LEADER_DEAD);
 	out_add(out, ACTION_DIE)->die = out_text(
 		out,
-		"keeper.log: %s -> stopping, so that the next start reads what is really on disk",
+		"leader.log: %s -> stopping, so that the next start reads what is really on disk",
 		text);
 }
 
-bool keeper_stored(struct keeper *keeper, uint64_t tag, int error, const char *text,
-		   struct out *out, struct keeper_chosen *ret)
+bool leader_stored(struct leader *leader, uint64_t tag, int error, const char *text,
+		   struct out *out, struct leader_chosen *ret)
 {
-	uint64_t before = keeper_value(keeper)->version;
+	uint64_t before = leader_value(leader)->version;
 
-	*ret = (struct keeper_chosen){ 0 };
-	if (tag >> TAG_NUMBER_BITS != KEEPER_TAG >> TAG_NUMBER_BITS)
+	*ret = (struct leader_chosen){ 0 };
+	if (tag >> TAG_NUMBER_BITS != LEADER_TAG >> TAG_NUMBER_BITS)
 		return false;
-	if (tag == KEEPER_TAG)
-		keeper_log_erased(&keeper->log, error, text, out);
-	if (!GUARD(stored_in_this_term, tag == (KEEPER_TAG | keeper->n_stores)) ||
-	    tag == KEEPER_TAG || keeper->state == KEEPER_DEAD)
+	if (tag == LEADER_TAG)
+		leader_log_erased(&leader->log, error, text, out);
+	if (!GUARD(stored_in_this_term, tag == (LEADER_TAG | leader->n_stores)) ||
+	    tag == LEADER_TAG || leader->state == LEADER_DEAD)
 		return true;
-	assert(keeper->state == KEEPER_STORING || keeper->state == KEEPER_FOUNDING);
+	assert(leader->state == LEADER_STORING || leader->state == LEADER_FOUNDING);
 	if (error == ENOSPC || error == EDQUOT)
-		disk_refused(keeper, text, out);
+		disk_refused(leader, text, out);
 	else if (error)
-		disk_failed(keeper, text, out);
+		disk_failed(leader, text, out);
 	else
-		disk_stored(keeper, out);
-	ret->chosen = keeper_value(keeper)->version != before;
-	if (keeper->state == KEEPER_IDLE)
-		run(keeper, out);
-	give_answers(keeper, out, ret);
+		disk_stored(leader, out);
+	ret->chosen = leader_value(leader)->version != before;
+	if (leader->state == LEADER_IDLE)
+		run(leader, out);
+	give_answers(leader, out, ret);
 	return true;
 }
 
-void keeper_stop(struct keeper *keeper, struct out *out)
+void leader_stop(struct leader *leader, struct out *out)
 {
-	if (keeper->state == KEEPER_SILENT || keeper->state == KEEPER_DEAD)
+	if (leader->state == LEADER_SILENT || leader->state == LEADER_DEAD)
 		return;
-	keeper_become(keeper, KEEPER_SILENT);
-	keeper->n_stores++; /* the answer to a store under way is ignored */
-	keeper->n_thawed = 0;
-	keeper->term_key = (struct sign_key){ 0 };
-	memset(keeper->log.term_seed, 0, sizeof(keeper->log.term_seed));
-	ledger_done(&keeper->next);
-	if (keeper->round.n + keeper->waiting.n > 0)
+	leader_become(leader, LEADER_SILENT);
+	leader->n_stores++; /* the answer to a store under way is ignored */
+	leader->n_expired = 0;
+	leader->term_key = (struct sign_key){ 0 };
+	memset(leader->log.term_seed, 0, sizeof(leader->log.term_seed));
+	ledger_done(&leader->next);
+	if (leader->round.n + leader->waiting.n > 0)
 		out_trace(out, TRACE_WARN,
 			  "this node no longer keeps the ledger -> %zu commands rejected",
-			  keeper->round.n + keeper->waiting.n);
-	refuse(keeper, &keeper->round, OUTCOME_NO_KEEPER, not_the_keeper);
-	refuse(keeper, &keeper->waiting, OUTCOME_NO_KEEPER, not_the_keeper);
+			  leader->round.n + leader->waiting.n);
+	refuse(leader, &leader->round, OUTCOME_NO_LEADER, not_the_leader);
+	refuse(leader, &leader->waiting, OUTCOME_NO_LEADER, not_the_leader);
 }
 
-/* How this agent becomes the keeper: by its log, by founding, or with a new term. And how it
+/* How this agent becomes the leader: by its log, by founding, or with a new term. And how it
  * ends. */
 
-bool keeper_saved(struct keeper *keeper, const struct record_keeper *record)
+bool leader_saved(struct leader *leader, const struct record_leader *record)
 {
-	assert(keeper->state == KEEPER_SILENT);
-	return keeper_log_read(&keeper->log, record);
+	assert(leader->state == LEADER_SILENT);
+	return leader_log_read(&leader->log, record);
 }
 
-static bool distrust_log(struct keeper *keeper, struct out *out, const char *why)
+static bool distrust_log(struct leader *leader, struct out *out, const char *why)
 {
-	keeper->log.contradictory = true;
+	leader->log.contradictory = true;
 	out_trace(
 		out, TRACE_ERR,
 		"%s -> not used; owned blocks keep serving, the ledger must come from another node",
@@ -573,167 +573,167 @@ static bool distrust_log(struct keeper *keeper, struct out *out, const char *why
 	return false;
 }
 
-bool keeper_start(struct keeper *keeper, const struct uid *uid, bool log_lost, struct out *out)
+bool leader_start(struct leader *leader, const struct uid *uid, bool log_lost, struct out *out)
 {
-	const struct ledger *value = keeper_value(keeper);
+	const struct ledger *value = leader_value(leader);
 
-	keeper->uid = *uid;
+	leader->uid = *uid;
 	if (!GUARD(start_not_lost, !log_lost))
-		return distrust_log(keeper, out, "keeper.log is lost");
-	if (!GUARD(start_consistent, !keeper->log.contradictory))
-		return distrust_log(keeper, out, "keeper.log contradicts itself");
-	if (keeper->log.last_write == 0)
+		return distrust_log(leader, out, "leader.log is lost");
+	if (!GUARD(start_consistent, !leader->log.contradictory))
+		return distrust_log(leader, out, "leader.log contradicts itself");
+	if (leader->log.last_write == 0)
 		return false;
 	if (!GUARD(start_complete, value->version > 0))
-		return distrust_log(keeper, out, "keeper.log holds no complete ledger");
-	if (!value->config.ended && !GUARD(start_own_log, ledger_is_keeper(value, uid)))
-		return distrust_log(keeper, out, "keeper.log belongs to another node");
+		return distrust_log(leader, out, "leader.log holds no complete ledger");
+	if (!value->config.ended && !GUARD(start_own_log, ledger_is_leader(value, uid)))
+		return distrust_log(leader, out, "leader.log belongs to another node");
 	if (!GUARD(start_block_len, value->config.block_len == BLOCK_LEN))
-		return distrust_log(keeper, out, "keeper.log has blocks of another size");
-	keeper->term_key = sign_key_from_seed(keeper->log.term_seed);
-	if (!GUARD(start_term_key, sign_pk_eq(&keeper->term_key.pk, &value->config.term_pk)))
-		return distrust_log(keeper, out, "keeper.log lacks the key of its term");
-	ledger_sign(keeper->log.value, &keeper->term_key);
+		return distrust_log(leader, out, "leader.log has blocks of another size");
+	leader->term_key = sign_key_from_seed(leader->log.term_seed);
+	if (!GUARD(start_term_key, sign_pk_eq(&leader->term_key.pk, &value->config.term_pk)))
+		return distrust_log(leader, out, "leader.log lacks the key of its term");
+	ledger_sign(leader->log.value, &leader->term_key);
 	if (value->config.ended || value->config.shared)
 		return true;
-	keeper_review_cooling(keeper, out->now);
-	keeper_become(keeper, KEEPER_IDLE);
+	leader_review_cooling(leader, out->now);
+	leader_become(leader, LEADER_IDLE);
 	out_trace(out, TRACE_INFO,
-		  "keeper.log ends at ledger version %llu -> this node is the keeper",
+		  "leader.log ends at ledger version %llu -> this node is the leader",
 		  (unsigned long long)value->version);
 	return true;
 }
 
-static void use_seed(struct keeper *keeper, const uint8_t term_seed[32])
+static void use_seed(struct leader *leader, const uint8_t term_seed[32])
 {
-	memcpy(keeper->log.term_seed, term_seed, sizeof(keeper->log.term_seed));
-	keeper->term_key = sign_key_from_seed(term_seed);
+	memcpy(leader->log.term_seed, term_seed, sizeof(leader->log.term_seed));
+	leader->term_key = sign_key_from_seed(term_seed);
 }
 
-void keeper_found(struct keeper *keeper, const struct ledger_config *config, const struct uid *uid,
+void leader_found(struct leader *leader, const struct ledger_config *config, const struct uid *uid,
 		  const uint8_t term_seed[32], struct out *out)
 {
 	struct ledger_config first = *config;
 
-	if (keeper->log.contradictory) {
+	if (leader->log.contradictory) {
 		out_trace(out, TRACE_ERR,
-			  "keeper.log exists, but cannot be trusted -> no cluster founded; move "
+			  "leader.log exists, but cannot be trusted -> no cluster founded; move "
 			  "it away if its cluster is not needed");
 		return;
 	}
-	assert(uid_eq(&config->keeper, uid));
-	assert(keeper_value(keeper)->version == 0);
-	keeper->uid = *uid;
-	use_seed(keeper, term_seed);
+	assert(uid_eq(&config->leader, uid));
+	assert(leader_value(leader)->version == 0);
+	leader->uid = *uid;
+	use_seed(leader, term_seed);
 	first.term = 1;
-	first.term_pk = keeper->term_key.pk;
-	ledger_found(&keeper->next, &first);
-	keeper_become(keeper, KEEPER_FOUNDING);
-	keeper_store_next(keeper, out);
+	first.term_pk = leader->term_key.pk;
+	ledger_found(&leader->next, &first);
+	leader_become(leader, LEADER_FOUNDING);
+	leader_store_next(leader, out);
 }
 
-void keeper_begin(struct keeper *keeper, const struct keeper_term *term, struct out *out)
+void leader_begin(struct leader *leader, const struct leader_term *term, struct out *out)
 {
-	struct command command = { .uid = *term->uid, .op = COMMAND_KEEPER };
+	struct command command = { .uid = *term->uid, .op = COMMAND_LEADER };
 	struct reply reply;
 
-	keeper_stop(keeper, out);
-	if (keeper->state == KEEPER_DEAD)
+	leader_stop(leader, out);
+	if (leader->state == LEADER_DEAD)
 		return;
-	keeper->uid = *term->uid;
-	use_seed(keeper, term->seed);
+	leader->uid = *term->uid;
+	use_seed(leader, term->seed);
 	command.term = (struct term_change){
 		.term = term->number,
-		.term_pk = keeper->term_key.pk,
+		.term_pk = leader->term_key.pk,
 		.proof.node_pk = term->node_key->pk,
 		.proof.claim = ledger_sign_claim(&term->base->config.cluster, term->number,
-						 &keeper->term_key.pk, term->node_key),
+						 &leader->term_key.pk, term->node_key),
 	};
-	ledger_copy(&keeper->next, term->base);
-	if (!ledger_apply(&keeper->next, &command, &reply)) {
+	ledger_copy(&leader->next, term->base);
+	if (!ledger_apply(&leader->next, &command, &reply)) {
 		out_trace(out, TRACE_ERR, "%s -> this node does not keep the ledger", reply.text);
 		return;
 	}
-	keeper_become(keeper, KEEPER_FOUNDING);
-	keeper_store_next(keeper, out);
+	leader_become(leader, LEADER_FOUNDING);
+	leader_store_next(leader, out);
 }
 
-bool keeper_hand_over(struct keeper *keeper, const struct peer_row *heir, struct out *out)
+bool leader_hand_over(struct leader *leader, const struct peer_row *successor, struct out *out)
 {
-	struct command command = { .uid = keeper->uid,
-				   .op = COMMAND_KEEPER,
-				   .term.keeper = heir->uid };
+	struct command command = { .uid = leader->uid,
+				   .op = COMMAND_LEADER,
+				   .term.leader = successor->uid };
 
-	command.term.shared = uid_eq(&heir->uid, &keeper->uid);
-	command.term.proof.mandate = ledger_sign_mandate(&keeper_value(keeper)->config.cluster,
-							 &heir->sign_pk, &keeper->term_key);
-	return keeper_submit(keeper, 0, &command, out);
+	command.term.shared = uid_eq(&successor->uid, &leader->uid);
+	command.term.proof.mandate = ledger_sign_mandate(&leader_value(leader)->config.cluster,
+							 &successor->sign_pk, &leader->term_key);
+	return leader_submit(leader, 0, &command, out);
 }
 
-void keeper_erase(struct keeper *keeper, const struct sign_pk *current, struct out *out)
+void leader_erase(struct leader *leader, const struct sign_pk *current, struct out *out)
 {
-	if (keeper->state == KEEPER_SILENT &&
-	    GUARD(erase_other_term, !sign_pk_eq(&keeper->log.term_pk, current)))
-		keeper_log_erase(&keeper->log, KEEPER_TAG, out);
+	if (leader->state == LEADER_SILENT &&
+	    GUARD(erase_other_term, !sign_pk_eq(&leader->log.term_pk, current)))
+		leader_log_erase(&leader->log, LEADER_TAG, out);
 }
 
 /*
  * A round's way through the shared store, for core/leader/k8s_store.c. The value then goes into
- * keeper.log like any other. That copy decides nothing: it survives the loss of the object and of
+ * leader.log like any other. That copy decides nothing: it survives the loss of the object and of
  * all agents.
  */
 
-bool keeper_is_writing(const struct keeper *keeper)
+bool leader_is_writing(const struct leader *leader)
 {
-	return keeper->state == KEEPER_FOUNDING || keeper->state == KEEPER_STORING;
+	return leader->state == LEADER_FOUNDING || leader->state == LEADER_STORING;
 }
 
-const struct ledger *keeper_unshared(const struct keeper *keeper)
+const struct ledger *leader_unshared(const struct leader *leader)
 {
-	return keeper_is_writing(keeper) && keeper->unshared ? &keeper->next : NULL;
+	return leader_is_writing(leader) && leader->unshared ? &leader->next : NULL;
 }
 
 /* A write costs the same for one command as for all. In a crowd each answer brings another
  * command, which would just miss a write that began at once. */
-static void expect_commands(struct keeper *keeper, struct instant now)
+static void expect_commands(struct leader *leader, struct instant now)
 {
-	size_t n = keeper->round.n + keeper->waiting.n;
+	size_t n = leader->round.n + leader->waiting.n;
 
-	if (n < KEEPER_GATHER_MIN)
+	if (n < LEADER_GATHER_MIN)
 		return;
-	keeper->n_expected = n < KEEPER_WAITING_MAX ? n : KEEPER_WAITING_MAX;
-	keeper->gather_until = instant_add_ms(now, KEEPER_GATHER_MS);
+	leader->n_expected = n < LEADER_WAITING_MAX ? n : LEADER_WAITING_MAX;
+	leader->gather_until = instant_add_ms(now, LEADER_GATHER_MS);
 }
 
-void keeper_unshared_rows(struct keeper *keeper, struct arena *arena, struct rows *ret)
+void leader_unshared_rows(struct leader *leader, struct arena *arena, struct rows *ret)
 {
-	ledger_all_rows(keeper_log_preview(&keeper->log, &keeper->next), arena, ret);
-	keeper_log_end_preview(&keeper->log);
+	ledger_all_rows(leader_log_preview(&leader->log, &leader->next), arena, ret);
+	leader_log_end_preview(&leader->log);
 }
 
-void keeper_shared(struct keeper *keeper, struct out *out)
+void leader_shared(struct leader *leader, struct out *out)
 {
-	assert(keeper_unshared(keeper));
-	keeper->unshared = false;
-	expect_commands(keeper, out->now);
-	keeper_log_write(&keeper->log, &keeper->next, KEEPER_TAG | keeper->n_stores, out);
+	assert(leader_unshared(leader));
+	leader->unshared = false;
+	expect_commands(leader, out->now);
+	leader_log_write(&leader->log, &leader->next, LEADER_TAG | leader->n_stores, out);
 }
 
-void keeper_suspend(struct keeper *keeper, struct out *out)
+void leader_suspend(struct leader *leader, struct out *out)
 {
-	keeper->suspended = true;
-	keeper_refuse_suspended(keeper, &keeper->waiting);
-	if (!keeper_unshared(keeper))
+	leader->suspended = true;
+	leader_refuse_suspended(leader, &leader->waiting);
+	if (!leader_unshared(leader))
 		return;
-	keeper_refuse_suspended(keeper, &keeper->round);
-	ledger_done(&keeper->next);
-	if (keeper->state == KEEPER_FOUNDING)
-		keeper_stop(keeper, out);
+	leader_refuse_suspended(leader, &leader->round);
+	ledger_done(&leader->next);
+	if (leader->state == LEADER_FOUNDING)
+		leader_stop(leader, out);
 	else
-		keeper_become(keeper, KEEPER_IDLE);
+		leader_become(leader, LEADER_IDLE);
 }
 
-void keeper_resume(struct keeper *keeper)
+void leader_resume(struct leader *leader)
 {
-	keeper->suspended = false;
+	leader->suspended = false;
 }

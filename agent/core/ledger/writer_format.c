@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a keeper's decisions are called where people read them. Private to writer.c. */
+/* What a leader's decisions are called where people read them. Private to writer.c. */
 #include "core/ledger/private.h"
 
 #include "base/text.h"
@@ -59,7 +59,7 @@ static void tell_acquire(struct out *out, const struct ledger *ledger, const cha
 			  first, reply->n_blocks - 1);
 }
 
-void keeper_tell(struct out *out, const struct ledger *ledger, const struct command *command,
+void leader_tell(struct out *out, const struct ledger *ledger, const struct command *command,
 		 const struct reply *reply)
 {
 	const char *name = name_of(ledger, command);
@@ -73,19 +73,19 @@ void keeper_tell(struct out *out, const struct ledger *ledger, const struct comm
 		break;
 	case COMMAND_PREFIX:
 		out_trace(out, TRACE_INFO,
-			  "no node uses the cluster's IPv6 prefix -> the keeper's --v6-prefix "
+			  "no node uses the cluster's IPv6 prefix -> the leader's --v6-prefix "
 			  "replaces it");
 		break;
 	case COMMAND_LIMIT:
 		out_trace(out, TRACE_INFO,
-			  "the keeper has another --max-blocks -> a node gets at most %u",
+			  "the leader has another --max-blocks -> a node gets at most %u",
 			  ledger_max_blocks(ledger));
 		break;
 	case COMMAND_RELEASE:
 		out_trace(out, TRACE_INFO, "%s releases %zu block%s -> cooling", name,
 			  command->blocks.n, plural(command->blocks.n));
 		break;
-	case COMMAND_KEEPER:
+	case COMMAND_LEADER:
 		out_trace(out, TRACE_INFO,
 			  "the ledger is handed over -> term %llu ends with version %llu",
 			  (unsigned long long)ledger->config.term,
@@ -104,13 +104,13 @@ void keeper_tell(struct out *out, const struct ledger *ledger, const struct comm
 			  command->reclaim.stolen ? ", its identity is banned" : "");
 		break;
 	case COMMAND_RANGE: /* each agent logs it */
-	case COMMAND_THAW:
+	case COMMAND_EXPIRE:
 	case COMMAND_UNKNOWN:
 		break;
 	}
 }
 
-void keeper_tell_thawed(struct out *out, const struct ledger *ledger, uint32_t first, size_t n)
+void leader_tell_expired(struct out *out, const struct ledger *ledger, uint32_t first, size_t n)
 {
 	struct prefix prefix = ledger_block_prefix(ledger, first);
 	char text[TEXT_PREFIX_MAX];

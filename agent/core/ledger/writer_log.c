@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ledger in keeper.log: values as changes to the one before, and now and then a whole one.
+ * The ledger in leader.log: values as changes to the one before, and now and then a whole one.
  * Private to writer.c.
  */
 /*
- * Reading is strict: this agent alone writes keeper.log, so anything that it would not have written
+ * Reading is strict: this agent alone writes leader.log, so anything that it would not have written
  * means that somebody else did, or that the disk went back; then it must not write. What a crash
  * leaves is lawful: a value without its last record never counted, and the one after it builds on
  * the value before.
@@ -20,19 +20,19 @@
 
 enum { RECORD_BYTES = 64 << 10, ERASE_RETRY_MS = 60000 };
 
-void keeper_log_init(struct keeper_log *log)
+void leader_log_init(struct leader_log *log)
 {
-	*log = (struct keeper_log){ .value = &log->own };
+	*log = (struct leader_log){ .value = &log->own };
 }
 
-void keeper_log_done(struct keeper_log *log)
+void leader_log_done(struct leader_log *log)
 {
 	ledger_done(&log->own);
 	ledger_done(&log->parts.value);
-	*log = (struct keeper_log){ 0 };
+	*log = (struct leader_log){ 0 };
 }
 
-void keeper_log_move_value(struct keeper_log *log, struct ledger *to)
+void leader_log_move_value(struct leader_log *log, struct ledger *to)
 {
 	if (log->value == to)
 		return;
@@ -42,16 +42,16 @@ void keeper_log_move_value(struct keeper_log *log, struct ledger *to)
 
 /* ---- reading */
 
-static bool continues(const struct keeper_log *log, const struct record_keeper *record)
+static bool continues(const struct leader_log *log, const struct record_leader *record)
 {
-	const struct keeper_log_parts *parts = &log->parts;
+	const struct leader_log_parts *parts = &log->parts;
 
 	return parts->open && record->write == log->last_write && record->whole == parts->whole &&
 	       record->version == parts->version && record->base_version == parts->base_version;
 }
 
 /* The first record of a value: a write of its own, on the value that this log holds. */
-static bool begin_value(struct keeper_log *log, const struct record_keeper *record)
+static bool begin_value(struct leader_log *log, const struct record_leader *record)
 {
 	const struct ledger *value = log->value;
 
@@ -93,7 +93,7 @@ static bool same_cluster(const struct ledger *a, const struct ledger *b)
 	return a->version == 0 || uuid_eq(&a->config.cluster, &b->config.cluster);
 }
 
-static void count_bytes(struct keeper_log *log, bool whole, size_t bytes)
+static void count_bytes(struct leader_log *log, bool whole, size_t bytes)
 {
 	if (whole) {
 		log->whole_bytes = bytes;
@@ -104,9 +104,9 @@ static void count_bytes(struct keeper_log *log, bool whole, size_t bytes)
 }
 
 /* The last record has come: the value counts. */
-static bool end_value(struct keeper_log *log, const struct ledger *complete)
+static bool end_value(struct leader_log *log, const struct ledger *complete)
 {
-	struct keeper_log_parts *parts = &log->parts;
+	struct leader_log_parts *parts = &log->parts;
 
 	parts->open = false;
 	if (complete == &parts->value) {
@@ -119,9 +119,9 @@ static bool end_value(struct keeper_log *log, const struct ledger *complete)
 	return true;
 }
 
-static bool read_record(struct keeper_log *log, const struct record_keeper *record)
+static bool read_record(struct leader_log *log, const struct record_leader *record)
 {
-	struct keeper_log_parts *parts = &log->parts;
+	struct leader_log_parts *parts = &log->parts;
 	bool begins = !continues(log, record);
 	struct ledger *onto = &parts->value;
 
@@ -137,7 +137,7 @@ static bool read_record(struct keeper_log *log, const struct record_keeper *reco
 	return !record->last || end_value(log, onto);
 }
 
-bool keeper_log_read(struct keeper_log *log, const struct record_keeper *record)
+bool leader_log_read(struct leader_log *log, const struct record_leader *record)
 {
 	if (!log->contradictory && !read_record(log, record))
 		log->contradictory = true;
@@ -146,12 +146,12 @@ bool keeper_log_read(struct keeper_log *log, const struct record_keeper *record)
 
 /* ---- writing */
 
-static bool begins_term(const struct keeper_log *log, const struct ledger *next)
+static bool begins_term(const struct leader_log *log, const struct ledger *next)
 {
 	return next->config.term != log->value->config.term;
 }
 
-const struct ledger *keeper_log_preview(struct keeper_log *log, const struct ledger *next)
+const struct ledger *leader_log_preview(struct leader_log *log, const struct ledger *next)
 {
 	if (begins_term(log, next))
 		return next;
@@ -160,20 +160,20 @@ const struct ledger *keeper_log_preview(struct keeper_log *log, const struct led
 	return log->value;
 }
 
-void keeper_log_end_preview(struct keeper_log *log)
+void leader_log_end_preview(struct leader_log *log)
 {
 	if (log->value->undo)
 		ledger_roll_back(log->value);
 }
 
-static bool wants_whole(const struct keeper_log *log)
+static bool wants_whole(const struct leader_log *log)
 {
-	return log->rewrite || (log->change_bytes > KEEPER_LOG_MIN &&
-				log->change_bytes > KEEPER_LOG_FACTOR * log->whole_bytes);
+	return log->rewrite || (log->change_bytes > LEADER_LOG_MIN &&
+				log->change_bytes > LEADER_LOG_FACTOR * log->whole_bytes);
 }
 
 /* The value as records, in an array that grows; rows are in the arena. */
-static struct record *value_records(struct keeper_log *log, struct record_keeper *shape,
+static struct record *value_records(struct leader_log *log, struct record_leader *shape,
 				    const struct ledger *next, struct out *out, size_t *ret_n)
 {
 	uint64_t cursor = shape->whole ? 0 : shape->base_version;
@@ -188,17 +188,17 @@ static struct record *value_records(struct keeper_log *log, struct record_keeper
 		log->written_bytes += ledger_rows_bytes(&shape->rows);
 		VEC_RESERVE(records, cap, n + 1);
 		memset(&records[n], 0, sizeof(records[n]));
-		records[n].type = RECORD_KEEPER;
-		records[n++].keeper = *shape;
+		records[n].type = RECORD_LEADER;
+		records[n++].leader = *shape;
 	}
 	*ret_n = n;
 	return records;
 }
 
-void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_t tag,
+void leader_log_write(struct leader_log *log, const struct ledger *next, uint64_t tag,
 		      struct out *out)
 {
-	struct record_keeper shape = {
+	struct record_leader shape = {
 		.write = ++log->last_write,
 		.whole = wants_whole(log) || begins_term(log, next),
 		.version = next->version,
@@ -217,20 +217,20 @@ void keeper_log_write(struct keeper_log *log, const struct ledger *next, uint64_
 	log->term_pk = next->config.term_pk;
 	log->erase_at = out->now;
 	if (shape.whole)
-		next = keeper_log_preview(log, next);
+		next = leader_log_preview(log, next);
 	records = value_records(log, &shape, next, out, &n);
-	keeper_log_end_preview(log);
+	leader_log_end_preview(log);
 	kept = out_alloc(out, n * sizeof(*kept));
 	memcpy(kept, records, n * sizeof(*kept));
 	action = out_add(out, ACTION_STORE);
-	action->store.file = STORE_KEEPER;
+	action->store.file = STORE_LEADER;
 	action->store.tag = tag;
 	action->store.replace = shape.whole;
 	action->store.n = n;
 	action->store.records = kept;
 }
 
-void keeper_log_written(struct keeper_log *log, struct ledger *next)
+void leader_log_written(struct leader_log *log, struct ledger *next)
 {
 	if (begins_term(log, next))
 		ledger_move(log->value, next);
@@ -242,12 +242,12 @@ void keeper_log_written(struct keeper_log *log, struct ledger *next)
 		log->rewrite = false;
 }
 
-void keeper_log_not_written(struct keeper_log *log)
+void leader_log_not_written(struct leader_log *log)
 {
 	log->rewrite = !MUTANT(append_after_refusal);
 }
 
-void keeper_log_erase(struct keeper_log *log, uint64_t tag, struct out *out)
+void leader_log_erase(struct leader_log *log, uint64_t tag, struct out *out)
 {
 	struct action *action;
 
@@ -256,12 +256,12 @@ void keeper_log_erase(struct keeper_log *log, uint64_t tag, struct out *out)
 	log->erase_at = instant_never();
 	ledger_done(&log->own);
 	action = out_add(out, ACTION_STORE);
-	action->store.file = STORE_KEEPER;
+	action->store.file = STORE_LEADER;
 	action->store.tag = tag;
 	action->store.replace = true;
 }
 
-void keeper_log_erased(struct keeper_log *log, int error, const char *text, struct out *out)
+void leader_log_erased(struct leader_log *log, int error, const char *text, struct out *out)
 {
 	if (!error)
 		return;

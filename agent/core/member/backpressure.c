@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Rules for a large cluster in which many agents join at once (protocol.md 2.12). Places at the
- * --peer, the keeper's time and everybody's CPU are scarce then. dial, gossip, feeds and repair ask
+ * --peer, the leader's time and everybody's CPU are scarce then. dial, gossip, feeds and repair ask
  * here; in a small cluster every answer is no. No wait here needs a deadline: PINGs wake us.
  */
 #include "core/member/private.h"
@@ -43,7 +43,7 @@ bool crowd_awaits_block(struct member_ctx *ctx, const struct peer_row *row)
 	return !instant_reached(ctx->out->now, *until);
 }
 
-/* The keeper has hundreds of command links. */
+/* The leader has hundreds of command links. */
 bool crowd_is_quiet(const struct member_ctx *ctx, const struct link *link)
 {
 	if (link->want != LINK_WANT_COMMAND || !crowd_is_here(ctx))
@@ -54,8 +54,8 @@ bool crowd_is_quiet(const struct member_ctx *ctx, const struct link *link)
 	return false;
 }
 
-/* Many wait for the keeper's handshake, and a new dial would go to the end of that queue. */
-void crowd_queue_at_keeper(const struct member_ctx *ctx, struct link *link)
+/* Many wait for the leader's handshake, and a new dial would go to the end of that queue. */
+void crowd_queue_at_leader(const struct member_ctx *ctx, struct link *link)
 {
 	if (!link || link->state != LINK_HANDSHAKE || !crowd_is_here(ctx))
 		return;

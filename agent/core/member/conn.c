@@ -41,11 +41,11 @@ void links_init(struct links *links)
 static void link_free(struct link *link)
 {
 	bitmap_done(&link->dirty);
-	intake_done(&link->feed.intake);
+	receiver_done(&link->feed.receiver);
 	free(link->repair.request);
-	bitmap_done(&link->dirty_sheets);
-	bitmap_done(&link->sheets.wanted);
-	free(link->sheets.request);
+	bitmap_done(&link->dirty_slices);
+	bitmap_done(&link->slices.wanted);
+	free(link->slices.request);
 	free(link);
 }
 
@@ -69,10 +69,10 @@ struct link *links_add(struct links *links, uint32_t id, bool dialled,
 	link->since = link->heard = now;
 	link->deadline = instant_add_ms(now, dialled ? LINK_CONNECT_MS : LINK_GREET_MS);
 	link->retire_at = link->ping_at = link->flush_at = link->blocked_since = instant_never();
-	link->repair.differ_since = link->sheets.differ_since = instant_never();
+	link->repair.differ_since = link->slices.differ_since = instant_never();
 	link->ledger_behind_since = instant_never();
 	bitmap_init(&link->dirty);
-	intake_init(&link->feed.intake);
+	receiver_init(&link->feed.receiver);
 	*VEC_PUSH(links->items, links->n, links->cap) = link;
 	return link;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Whom to dial, and when: the next alive peer in ring order and two at random, the acting keeper
+ * Whom to dial, and when: the next alive peer in ring order and two at random, the acting leader
  * while a command waits, every --peer address that no known member answers at; while links are
  * wanted also, once, whom a full peer names, and who has next to no link, some of the platform's
  * nodes. Back-off is per address. An agent with enough links spares members that are full.
@@ -189,17 +189,17 @@ static void dial_successor(struct member_ctx *ctx)
 
 		if (link && link->state == LINK_UP)
 			return;
-		if (!member->accusation && another_answers_for(ctx, member))
+		if (!member->suspicion && another_answers_for(ctx, member))
 			ctx->dial.supplanted = member->uid;
-		if (!member->accusation && member_is_due(ctx, member)) {
+		if (!member->suspicion && member_is_due(ctx, member)) {
 			dial_member(ctx, member, LINK_WANT_HIGH);
 			return;
 		}
 	}
 }
 
-/* Of the accused members between us and our linked successor, the one that is due for longest. */
-static const struct member *next_accused(const struct member_ctx *ctx)
+/* Of the suspected members between us and our linked successor, the one that is due for longest. */
+static const struct member *next_suspected(const struct member_ctx *ctx)
 {
 	const struct members *members = &ctx->members;
 	size_t at = members_ring_after(members, &ctx->settings->uid);
@@ -213,7 +213,7 @@ static const struct member *next_accused(const struct member_ctx *ctx)
 
 		if (links_up_with(&ctx->links, &member->uid))
 			break;
-		if (!member->accusation || !member_is_due(ctx, member))
+		if (!member->suspicion || !member_is_due(ctx, member))
 			continue;
 		if (!target)
 			return member;
@@ -226,13 +226,13 @@ static const struct member *next_accused(const struct member_ctx *ctx)
 }
 
 /* One dial stays free: a dead rack must not keep us from the living. */
-static void dial_accused(struct member_ctx *ctx)
+static void dial_suspected(struct member_ctx *ctx)
 {
 	const struct member *member;
 
-	if (!bitmap_any(&ctx->members.accused))
+	if (!bitmap_any(&ctx->members.suspected))
 		return;
-	while (in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX - 1 && (member = next_accused(ctx)))
+	while (in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX - 1 && (member = next_suspected(ctx)))
 		dial_member(ctx, member, LINK_WANT_HIGH);
 }
 
@@ -263,7 +263,7 @@ static void dial_random(struct member_ctx *ctx, enum link_want want)
 	for (size_t i = 0; i < members->n; i++) {
 		const struct member *member = members->slots[(start + i) % members->n];
 
-		if (!member->accusation && member_is_due(ctx, member)) {
+		if (!member->suspicion && member_is_due(ctx, member)) {
 			dial_member(ctx, member, want);
 			return;
 		}
@@ -380,8 +380,8 @@ static void dial_platform(struct member_ctx *ctx)
 	}
 }
 
-/* New nodes may know only each other, and a new keeper none of the old ones. */
-static void dial_named_keeper(struct member_ctx *ctx)
+/* New nodes may know only each other, and a new leader none of the old ones. */
+static void dial_named_leader(struct member_ctx *ctx)
 {
 	const char *node = ctx->dial.needs.leader_node;
 	struct ip ip = node && !stored_term_is_shown(ctx) ? platform_ip_of(ctx->node, node)
@@ -389,7 +389,7 @@ static void dial_named_keeper(struct member_ctx *ctx)
 	struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 
 	if (ip.len && in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX &&
-	    !links_with(&ctx->links, &ctx->node->platform.head.keeper) && due(ctx, &endpoint))
+	    !links_with(&ctx->links, &ctx->node->platform.head.leader) && due(ctx, &endpoint))
 		dial(ctx, &endpoint, LINK_WANT_HIGH);
 }
 
@@ -418,8 +418,8 @@ static bool due_for_command(const struct member_ctx *ctx, const struct endpoint 
 	return due(ctx, endpoint);
 }
 
-/* The row has the address of the keeper's last ATTACH; its record has a newer one. */
-static void dial_keeper(struct member_ctx *ctx)
+/* The row has the address of the leader's last ATTACH; its record has a newer one. */
+static void dial_leader(struct member_ctx *ctx)
 {
 	const struct uid *uid = ctx->dial.needs.leader;
 	const struct peer_row *row = uid ? ledger_peer_by_uid(ctx->view, uid) : NULL;
@@ -430,7 +430,7 @@ static void dial_keeper(struct member_ctx *ctx)
 		return;
 	member = members_by_uid(&ctx->members, uid);
 	control = member ? members_control(member) : row->endpoint;
-	crowd_queue_at_keeper(ctx, links_to(&ctx->links, &control));
+	crowd_queue_at_leader(ctx, links_to(&ctx->links, &control));
 	if (in_flight(&ctx->links) >= DIAL_IN_FLIGHT_MAX)
 		return;
 	if (worth_dialling(ctx, &(struct member){ .uid = *uid }, &control) &&
@@ -449,7 +449,7 @@ static bool done_commanding(const struct member_ctx *ctx, const struct link *lin
 	       !ctx->dial.needs.has_command;
 }
 
-/* A keeper has places for many short links, none for links that are kept. */
+/* A leader has places for many short links, none for links that are kept. */
 static void free_places(struct member_ctx *ctx)
 {
 	for (size_t i = 0; i < ctx->links.n; i++) {
@@ -535,10 +535,10 @@ static void choose_dials(struct member_ctx *ctx, size_t up)
 		    in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX)
 			dial_offers(ctx, want);
 	dial_peers(ctx, want);
-	dial_named_keeper(ctx);
+	dial_named_leader(ctx);
 	dial_platform(ctx);
 	if (members)
-		dial_accused(ctx);
+		dial_suspected(ctx);
 }
 
 /* The earliest time at which somebody becomes due; links that open or close wake us anyway. */
@@ -573,7 +573,7 @@ void dial_run(struct member_ctx *ctx, const struct dial_needs *needs)
 
 	state->needs = *needs;
 	free_places(ctx);
-	dial_keeper(ctx);
+	dial_leader(ctx);
 	inputs = (struct dial_inputs){
 		.up = links_count(&ctx->links, LINK_UP, true) +
 		      links_count(&ctx->links, LINK_UP, false),

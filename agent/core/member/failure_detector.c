@@ -5,7 +5,7 @@
  * the peer ends the doubt. A doubt without a result is dropped: the next failed dial opens it
  * again.
  *
- *   WAITING --due--> ASKING --no--> (an accusation: suspicion.c)
+ *   WAITING --due--> ASKING --no--> (a suspicion: suspicion.c)
  *      ^               | yes
  *      +-- 30 s -- PATH_FAULT
  */
@@ -125,9 +125,9 @@ static void end_doubt(struct detector *detector, size_t at)
 	detector->doubts[at] = detector->doubts[--detector->n];
 }
 
-static bool may_accuse(const struct member_ctx *ctx, const struct member *member)
+static bool may_suspect(const struct member_ctx *ctx, const struct member *member)
 {
-	return member && !member->accusation && dial_is_candidate(ctx, member) &&
+	return member && !member->suspicion && dial_is_candidate(ctx, member) &&
 	       gossip_row(ctx, &ctx->settings->uid) &&
 	       instant_reached(ctx->out->now, ctx->detector.mute_until);
 }
@@ -138,7 +138,7 @@ static void open_doubt(struct member_ctx *ctx, const struct uid *uid, int64_t wa
 	struct detector *detector = &ctx->detector;
 	size_t at = find_doubt(detector, uid);
 
-	if (!may_accuse(ctx, member))
+	if (!may_suspect(ctx, member))
 		return;
 	if (at < detector->n) {
 		struct doubt *doubt = &detector->doubts[at];
@@ -215,11 +215,11 @@ static void count_answer(struct member_ctx *ctx, const struct link *link,
 	}
 }
 
-static void accuse_member(struct member_ctx *ctx, const struct uid *uid)
+static void suspect_member(struct member_ctx *ctx, const struct uid *uid)
 {
 	uint32_t slot = members_find(&ctx->members, uid);
 
-	if (accusations_make(ctx, slot))
+	if (suspicions_make(ctx, slot))
 		gossip_spread(ctx, slot, NULL);
 }
 
@@ -228,7 +228,7 @@ static bool advance_doubt(struct member_ctx *ctx, struct doubt *doubt)
 {
 	const struct member *member = members_by_uid(&ctx->members, &doubt->uid);
 
-	if (doubt->state == DOUBT_PATH_FAULT || !may_accuse(ctx, member) ||
+	if (doubt->state == DOUBT_PATH_FAULT || !may_suspect(ctx, member) ||
 	    member->incarnation != doubt->incarnation || member->version != doubt->version)
 		return false;
 	if (doubt->state == DOUBT_WAITING) {
@@ -241,7 +241,7 @@ static bool advance_doubt(struct member_ctx *ctx, struct doubt *doubt)
 	if (doubt->n_asked > 0 && doubt->n_no == 0)
 		worsen_health(ctx);
 	else if (doubt->n_asked > 0 || ctx->view->n_attached <= DETECTOR_ALONE_MAX)
-		accuse_member(ctx, &doubt->uid);
+		suspect_member(ctx, &doubt->uid);
 	return false;
 }
 
@@ -328,14 +328,14 @@ void detector_view_changed(struct member_ctx *ctx)
 	bool any_left = detector->view_generation != ctx->view->generation;
 
 	if (any_left) {
-		accusations_row_changed(ctx, NULL);
+		suspicions_row_changed(ctx, NULL);
 	} else {
 		struct ledger_walk walk = ledger_walk_after(ctx->view, detector->view_version);
 
 		while (ledger_walk_next(ctx->view, &walk)) {
 			if (!walk.peer)
 				continue;
-			accusations_row_changed(ctx, &walk.peer->uid);
+			suspicions_row_changed(ctx, &walk.peer->uid);
 			any_left |= walk.peer->status != PEER_ATTACHED;
 		}
 	}

@@ -157,7 +157,7 @@ static void send_ping(struct member_ctx *ctx, struct link *link)
 	message->ping = (struct ping){
 		.seq = ++link->ping_seq,
 		.members_digest = ctx->members.digest,
-		.sheets_digest = ctx->hooks->endpoints_digest(ctx->top),
+		.slices_digest = ctx->hooks->endpoints_digest(ctx->top),
 		.ledger_version = ctx->view->version,
 		.ledger_digest = ctx->view->digest,
 		.want_low = dial_wants_low(ctx, link),
@@ -215,7 +215,7 @@ static void receive_record(struct member_ctx *ctx, struct link *link,
 {
 	const struct peer_row *row = gossip_row(ctx, &update->uid);
 	uint32_t slot = members_find(&ctx->members, &update->uid);
-	enum accusation_result accused;
+	enum suspicion_result suspected;
 	int order;
 
 	if (!row || row->epoch != update->body.epoch)
@@ -224,7 +224,7 @@ static void receive_record(struct member_ctx *ctx, struct link *link,
 			? 1
 			: members_compare(&ctx->members, update, ctx->members.slots[slot]);
 	if (order < 0 ||
-	    (order == 0 && ctx->members.slots[slot]->accusation && !update->accusation)) {
+	    (order == 0 && ctx->members.slots[slot]->suspicion && !update->suspicion)) {
 		if (!bitmap_test(&ctx->gossip.held, slot))
 			mark(ctx, link, slot);
 		return;
@@ -242,10 +242,10 @@ static void receive_record(struct member_ctx *ctx, struct link *link,
 			spread_paced(ctx, slot, link);
 	}
 	bitmap_clear(&link->dirty, slot);
-	accused = accusations_receive(ctx, link, slot, update);
-	if (accused == ACCUSATION_KEPT)
+	suspected = suspicions_receive(ctx, link, slot, update);
+	if (suspected == SUSPICION_KEPT)
 		gossip_spread(ctx, slot, link);
-	else if (accused == ACCUSATION_OF_US)
+	else if (suspected == SUSPICION_OF_US)
 		gossip_self_changed(ctx);
 }
 
@@ -317,8 +317,8 @@ bool gossip_batch_add(const struct member_ctx *ctx, struct gossip_batch *batch, 
 
 	batch->slots[batch->n++] = slot;
 	batch->bytes += (size_t)AROUND_BODY + ctx->members.slots[slot]->raw_len;
-	if (ctx->members.slots[slot]->accusation)
-		batch->bytes += sizeof(struct accusation);
+	if (ctx->members.slots[slot]->suspicion)
+		batch->bytes += sizeof(struct suspicion);
 	return batch->n < DELTA_MEMBERS_MAX && batch->bytes < GOSSIP_TURN_BYTES;
 }
 
@@ -360,7 +360,7 @@ static bool has_more(const struct member_ctx *ctx, const struct link *link)
 {
 	return feeds_pending(ctx, link) ||
 	       (!link->feed.paused &&
-		(bitmap_any(&link->dirty) || bitmap_any(&link->dirty_sheets)));
+		(bitmap_any(&link->dirty) || bitmap_any(&link->dirty_slices)));
 }
 
 static void flush(struct member_ctx *ctx, struct link *link)
@@ -368,7 +368,7 @@ static void flush(struct member_ctx *ctx, struct link *link)
 	link->flush_at = instant_never();
 	link->rests_until = instant_add_ms(ctx->out->now, LINK_FLUSH_MS + ctx->crowd.slack_ms);
 	ctx->hooks->send_ledger(ctx->top, link);
-	/* The neighbour ignores a record or a sheet whose row it lacks. */
+	/* The neighbour ignores a record or a slice whose row it lacks. */
 	if (!feeds_pending(ctx, link) && !link->feed.paused) {
 		send_dirty(ctx, link);
 		ctx->hooks->send_endpoints(ctx->top, link);

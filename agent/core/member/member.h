@@ -94,7 +94,7 @@ enum {
 	LINK_DISPLACERS_MAX = 64,  /* uids that may displace a link in that time */
 	LINK_SHUN_MS = 600000,
 	LINK_SHUNNED_MAX = 64,        /* then the oldest is forgiven */
-	LINK_COMMAND_PLACES = 256,    /* a keeper's, for short command links */
+	LINK_COMMAND_PLACES = 256,    /* a leader's, for short command links */
 	LINK_COMMAND_IDLE_MS = 10000, /* then the dialler closes one */
 	LINK_COMMAND_GRACE_MS = 500,  /* the next command may be on its way for so long */
 };
@@ -107,7 +107,7 @@ struct link_feed {
 	bool offer;      /* it may not know our term: the next frame has the config */
 	struct instant rewinds_paced;
 
-	struct ledger_intake intake;
+	struct ledger_receiver receiver;
 	struct sign_pk shows;   /* the term key that the neighbour follows; zero: none */
 	struct instant ask_at;  /* we need its rows from then on; never: we do not */
 	struct instant copy_at; /* no full copy is requested before */
@@ -117,14 +117,14 @@ struct link_feed {
 /* The term of a neighbour that shows another key than ours (replica/trust.c). */
 struct link_term {
 	uint64_t number; /* 0: its config has not come */
-	struct uid keeper;
+	struct uid leader;
 	struct term_proof proof;
 	struct instant since;
-	bool vouched; /* by the keeper of our term */
+	bool vouched; /* by the leader of our term */
 };
 
 /* Anti-entropy for the pods of other nodes (policy/endpoints_sync.c). */
-struct link_sheets {
+struct link_slices {
 	bool compared; /* a PING has come */
 	bool digest_due;
 	struct instant differ_since; /* never: the digests agree */
@@ -133,10 +133,10 @@ struct link_sheets {
 	struct bucket_set differ; /* they become wanted blocks once we have its ledger */
 	struct bitmap wanted;     /* blocks */
 	size_t n_asked;           /* 0: no page is awaited */
-	uint16_t asked[FRAME_SHEETS_MAX];
+	uint16_t asked[FRAME_SLICES_MAX];
 	struct instant asked_at, rests_until;
 
-	struct sheets_request *request; /* the neighbour's, unanswered; owned */
+	struct slices_request *request; /* the neighbour's, unanswered; owned */
 	struct instant served_at;
 };
 
@@ -186,9 +186,9 @@ struct link {
 	uint32_t n_unanswered;              /* commands received here */
 	uint32_t ping_seq;
 	struct link_repair repair;
-	struct bitmap dirty_sheets; /* blocks whose newest sheet the neighbour may lack */
-	size_t dirty_sheets_from;
-	struct link_sheets sheets;
+	struct bitmap dirty_slices; /* blocks whose newest slice the neighbour may lack */
+	size_t dirty_slices_from;
+	struct link_slices slices;
 };
 
 /* A peer for which another's link was closed. */
@@ -274,14 +274,14 @@ struct member {
 	struct uid uid;
 	uint64_t incarnation, version;
 	struct signature signature;
-	struct accusation *accusation; /* owned; NULL: none */
-	struct instant since;          /* we know this incarnation as accused, or as not */
-	struct instant paced;          /* each statement that we pass on moves this by a second */
+	struct suspicion *suspicion; /* owned; NULL: none */
+	struct instant since;        /* we know this incarnation as suspected, or as not */
+	struct instant paced;        /* each statement that we pass on moves this by a second */
 	uint16_t mtu; /* of the body, like the addresses; gossip_body() has the rest */
 	uint16_t raw_len, control_port;
 	uint8_t control_ip_len, vtep_at, vtep_len;
 	bool ipv6 : 1, has_faults : 1;
-	uint8_t torn_from_all : 2; /* enum torn: the fault whose peer is zero */
+	uint8_t unreachable_from_all : 2; /* enum unreachable: the fault whose peer is zero */
 	/* The control address, and the tunnel's at `vtep_at`: 0 if they are the same. Then, for
 	 * each 8 bytes of the body, a mask and those that differ. */
 	uint8_t packed[];
@@ -292,7 +292,7 @@ struct members {
 	size_t n_with_faults;
 	struct member **slots;            /* owned, like each; dirty marks name a slot */
 	uint32_t *ring;                   /* owned; slots in order of uid */
-	struct bitmap accused;            /* slots */
+	struct bitmap suspected;          /* slots */
 	uint64_t digest;                  /* the sum of all leaves */
 	uint64_t buckets[MEMBER_BUCKETS]; /* the same by the first byte of the uid */
 
@@ -415,7 +415,7 @@ enum {
 	DETECTOR_HEALTH_MAX = 8,
 	DETECTOR_HELPERS = 3,
 	DETECTOR_BURST = 4,     /* questions; below the limits of helpers and relays */
-	DETECTOR_ALONE_MAX = 8, /* rows, up to which an agent accuses without a helper */
+	DETECTOR_ALONE_MAX = 8, /* rows, up to which an agent suspects without a helper */
 	DETECTOR_DOUBTS_MAX = 32,
 	DETECTOR_LEAVES_MAX = 64,
 };
@@ -524,9 +524,9 @@ size_t keys_report(struct member_ctx *ctx, const struct status_key **ret);
 /* ---- suspicion.c */
 
 /* True: the caller spreads the record. */
-bool accusations_make(struct member_ctx *ctx, uint32_t slot);
-enum liveness accusations_liveness(const struct member_ctx *ctx, const struct member *member,
-				   struct instant now);
+bool suspicions_make(struct member_ctx *ctx, uint32_t slot);
+enum liveness suspicions_liveness(const struct member_ctx *ctx, const struct member *member,
+				  struct instant now);
 
 /* ---- unjoined.c */
 

@@ -39,7 +39,7 @@ void link_drain(struct link *link, const char *reason, struct out *out);
 enum {
 	CROWD_ROWS = 32,
 	CROWD_ADMISSION_MS = 60000,  /* a newcomer relies on its first link for so long */
-	CROWD_QUEUE_MS = 30000,      /* for the keeper's greeting */
+	CROWD_QUEUE_MS = 30000,      /* for the leader's greeting */
 	CROWD_BLOCK_WAIT_MS = 10000, /* of a first record, for the node address */
 	CROWD_LATE_MS = 10,          /* a frame that leaves later shows a lack of CPU */
 	CROWD_VERSION_MS = 500,      /* each ledger version puts calm_at off by so much */
@@ -50,21 +50,21 @@ enum {
 };
 
 bool crowd_is_here(const struct member_ctx *ctx);
-/* This newcomer has the one link that it needs, and dials only the keeper. */
+/* This newcomer has the one link that it needs, and dials only the leader. */
 bool crowd_awaits_admission(const struct member_ctx *ctx);
 /* Our first record waits. `row` is ours. */
 bool crowd_awaits_block(struct member_ctx *ctx, const struct peer_row *row);
-/* `link` (may be NULL) is our dial of the keeper's address, and we have a command for it. */
-void crowd_queue_at_keeper(const struct member_ctx *ctx, struct link *link);
+/* `link` (may be NULL) is our dial of the leader's address, and we have a command for it. */
+void crowd_queue_at_leader(const struct member_ctx *ctx, struct link *link);
 
 /* ---- table.c */
 
 /* Adds the record, or replaces the one of its uid. Returns the slot. */
 uint32_t members_put(struct members *members, const struct member_update *update,
 		     struct instant now);
-/* Copies the accusation; NULL removes it. */
-void members_accuse(struct members *members, uint32_t slot, const struct accusation *accusation,
-		    struct instant now);
+/* Copies the suspicion; NULL removes it. */
+void members_suspect(struct members *members, uint32_t slot, const struct suspicion *suspicion,
+		     struct instant now);
 /* The member of the last slot moves into this one. */
 void members_remove(struct members *members, uint32_t slot);
 
@@ -73,7 +73,7 @@ size_t members_count_upto(const struct members *members, const struct uid *uid);
 
 /* The body as it was received, in `room` of at least raw_len bytes. */
 struct bytes members_raw(const struct members *members, const struct member *member, uint8_t *room);
-/* Borrows the accusation, and leaves ret->raw and ret->body empty. */
+/* Borrows the suspicion, and leaves ret->raw and ret->body empty. */
 void members_update_of(const struct member *member, struct member_update *ret);
 /* The string that the origin signs (protocol.md 2.11). */
 void members_statement(const struct member_update *update, const struct uuid *cluster,
@@ -206,29 +206,29 @@ enum { KEYS_RETIRE_MS = 10000 };
 
 /* ---- suspicion.c */
 
-enum { ACCUSATIONS_BURST = 8, ACCUSATIONS_DIGIT_MS = 5000 };
+enum { SUSPICIONS_BURST = 8, SUSPICIONS_DIGIT_MS = 5000 };
 
-enum accusation_result { ACCUSATION_IGNORED, ACCUSATION_KEPT, ACCUSATION_OF_US };
+enum suspicion_result { SUSPICION_IGNORED, SUSPICION_KEPT, SUSPICION_OF_US };
 
-struct accuser {
+struct reporter {
 	struct uid uid;
-	uint64_t epoch; /* of its row, when its accusations were last checked */
+	uint64_t epoch; /* of its row, when its suspicions were last checked */
 	struct instant paced;
 };
 
-struct accusations {
+struct suspicions {
 	size_t n, cap;
-	struct accuser *accusers; /* owned; in order of uid; each has a row */
+	struct reporter *reporters; /* owned; in order of uid; each has a row */
 };
 
-/* `accused` names the target's record and has the accusation, which need not be signed yet. */
-void accusations_statement(const struct member_update *accused, const struct uuid *cluster,
-			   struct statement *ret);
+/* `suspected` names the target's record and has the suspicion, which need not be signed yet. */
+void suspicions_statement(const struct member_update *suspected, const struct uuid *cluster,
+			  struct statement *ret);
 /* The update is the record that we hold in this slot. */
-enum accusation_result accusations_receive(struct member_ctx *ctx, struct link *link, uint32_t slot,
-					   const struct member_update *update);
+enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct link *link, uint32_t slot,
+					 const struct member_update *update);
 /* uid NULL: any row may have changed. */
-void accusations_row_changed(struct member_ctx *ctx, const struct uid *uid);
+void suspicions_row_changed(struct member_ctx *ctx, const struct uid *uid);
 
 /* ---- unjoined.c */
 
@@ -259,6 +259,6 @@ struct member_ctx {
 	struct dial dial;
 	struct detector detector;
 	struct probes probes;
-	struct accusations accusations;
+	struct suspicions suspicions;
 	struct adopt adopt;
 };

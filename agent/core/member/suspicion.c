@@ -1,25 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Accusations (protocol.md 2.6): failure_detector.c makes ours, gossip.c brings the others. One
- * belongs to the record that it accuses and ends with it. Only status and the choice of dials read
+ * Suspicions (protocol.md 2.6): failure_detector.c makes ours, gossip.c brings the others. One
+ * belongs to the record that it suspects and ends with it. Only status and the choice of dials read
  * them.
  *
- *   ALIVE --accused--> SUSPECT --time--> DOWN
- *     ^-------------------+---------------+  a newer record, or the accuser's row ends
+ *   ALIVE --suspected--> SUSPECT --time--> DOWN
+ *     ^-------------------+---------------+  a newer record, or the reporter's row ends
  */
 #include "core/member/private.h"
 
 #include "base/vec.h"
 #include "core/api/ratelimit.h"
 
-void accusations_statement(const struct member_update *accused, const struct uuid *cluster,
-			   struct statement *ret)
+void suspicions_statement(const struct member_update *suspected, const struct uuid *cluster,
+			  struct statement *ret)
 {
-	statement_begin(ret, "weft accusation 1", cluster);
-	statement_add_bytes(ret, accused->uid.b, sizeof(accused->uid.b));
-	statement_add_u64(ret, accused->incarnation);
-	statement_add_u64(ret, accused->version);
-	statement_add_bytes(ret, accused->accusation->accuser.b, sizeof(accused->uid.b));
+	statement_begin(ret, "weft suspicion 1", cluster);
+	statement_add_bytes(ret, suspected->uid.b, sizeof(suspected->uid.b));
+	statement_add_u64(ret, suspected->incarnation);
+	statement_add_u64(ret, suspected->version);
+	statement_add_bytes(ret, suspected->suspicion->reporter.b, sizeof(suspected->uid.b));
 }
 
 static const struct peer_row *attached_row(const struct member_ctx *ctx, const struct uid *uid)
@@ -29,126 +29,126 @@ static const struct peer_row *attached_row(const struct member_ctx *ctx, const s
 	return row && row->status == PEER_ATTACHED ? row : NULL;
 }
 
-/* NULL: the accusation is void. An honest relay with another ledger may know another key. */
-static const struct peer_row *accuser_row(const struct member_ctx *ctx,
-					  const struct accusation *accusation)
+/* NULL: the suspicion is void. An honest relay with another ledger may know another key. */
+static const struct peer_row *reporter_row(const struct member_ctx *ctx,
+					   const struct suspicion *suspicion)
 {
-	const struct peer_row *row = attached_row(ctx, &accusation->accuser);
+	const struct peer_row *row = attached_row(ctx, &suspicion->reporter);
 
-	return row && memcmp(&row->sign_pk, &accusation->key, sizeof(row->sign_pk)) == 0 ? row
-											 : NULL;
+	return row && memcmp(&row->sign_pk, &suspicion->key, sizeof(row->sign_pk)) == 0 ? row
+											: NULL;
 }
 
-static size_t accuser_position(const struct accusations *all, const struct uid *uid)
+static size_t reporter_position(const struct suspicions *all, const struct uid *uid)
 {
-	return VEC_LOWER_BOUND(all->n, i, uid_cmp(&all->accusers[i].uid, uid) < 0);
+	return VEC_LOWER_BOUND(all->n, i, uid_cmp(&all->reporters[i].uid, uid) < 0);
 }
 
-static struct instant *accuser_pace(struct member_ctx *ctx, const struct peer_row *row)
+static struct instant *reporter_pace(struct member_ctx *ctx, const struct peer_row *row)
 {
-	struct accusations *all = &ctx->accusations;
-	size_t at = accuser_position(all, &row->uid);
+	struct suspicions *all = &ctx->suspicions;
+	size_t at = reporter_position(all, &row->uid);
 
-	if (at == all->n || !uid_eq(&all->accusers[at].uid, &row->uid)) {
-		*VEC_INSERT(all->accusers, all->n, all->cap, at) =
-			(struct accuser){ row->uid, row->epoch, ctx->out->now };
+	if (at == all->n || !uid_eq(&all->reporters[at].uid, &row->uid)) {
+		*VEC_INSERT(all->reporters, all->n, all->cap, at) =
+			(struct reporter){ row->uid, row->epoch, ctx->out->now };
 	}
-	return &all->accusers[at].paced;
+	return &all->reporters[at].paced;
 }
 
-bool accusations_make(struct member_ctx *ctx, uint32_t slot)
+bool suspicions_make(struct member_ctx *ctx, uint32_t slot)
 {
 	const struct peer_row *row = attached_row(ctx, &ctx->settings->uid);
-	struct accusation accusation = { .accuser = ctx->settings->uid };
-	struct member_update accused;
+	struct suspicion suspicion = { .reporter = ctx->settings->uid };
+	struct member_update suspected;
 	struct statement statement;
 
-	if (!row || !pace_admit(accuser_pace(ctx, row), ACCUSATIONS_BURST, ctx->out->now))
+	if (!row || !pace_admit(reporter_pace(ctx, row), SUSPICIONS_BURST, ctx->out->now))
 		return false;
-	members_update_of(ctx->members.slots[slot], &accused);
-	accused.accusation = &accusation;
-	accusations_statement(&accused, &ctx->node->cluster, &statement);
-	accusation.key = row->sign_pk;
-	accusation.signature = sign_statement(&ctx->settings->sign_key, &statement);
-	members_accuse(&ctx->members, slot, &accusation, ctx->out->now);
+	members_update_of(ctx->members.slots[slot], &suspected);
+	suspected.suspicion = &suspicion;
+	suspicions_statement(&suspected, &ctx->node->cluster, &statement);
+	suspicion.key = row->sign_pk;
+	suspicion.signature = sign_statement(&ctx->settings->sign_key, &statement);
+	members_suspect(&ctx->members, slot, &suspicion, ctx->out->now);
 	ctx->out->counters[METRIC_SUSPICIONS_MADE]++;
 	out_event(ctx->out, TRACE_WARN,
 		  "%s cannot be reached -> reported as suspect; its routes stay",
-		  attached_row(ctx, &accused.uid)->name);
+		  attached_row(ctx, &suspected.uid)->name);
 	return true;
 }
 
-enum accusation_result accusations_receive(struct member_ctx *ctx, struct link *link, uint32_t slot,
-					   const struct member_update *update)
+enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct link *link, uint32_t slot,
+					 const struct member_update *update)
 {
-	const struct accusation *accusation = update->accusation;
-	const struct peer_row *row = accusation ? accuser_row(ctx, accusation) : NULL;
+	const struct suspicion *suspicion = update->suspicion;
+	const struct peer_row *row = suspicion ? reporter_row(ctx, suspicion) : NULL;
 	bool of_us = uid_eq(&update->uid, &ctx->settings->uid) &&
 		     update->body.nonce == ctx->settings->nonce;
 	struct statement statement;
 	struct instant paced;
 
-	if (!row || ctx->members.slots[slot]->accusation)
-		return ACCUSATION_IGNORED;
-	paced = *accuser_pace(ctx, row);
-	if (!of_us && !pace_admit(&paced, ACCUSATIONS_BURST, ctx->out->now)) {
+	if (!row || ctx->members.slots[slot]->suspicion)
+		return SUSPICION_IGNORED;
+	paced = *reporter_pace(ctx, row);
+	if (!of_us && !pace_admit(&paced, SUSPICIONS_BURST, ctx->out->now)) {
 		/* the digests differ, so repair brings it again */
 		ctx->out->counters[METRIC_SUSPICIONS_OVER_THE_RATE]++;
-		return ACCUSATION_IGNORED;
+		return SUSPICION_IGNORED;
 	}
-	accusations_statement(update, &ctx->node->cluster, &statement);
-	if (!sign_verify(&row->sign_pk, &statement, &accusation->signature)) {
-		link_shun(&ctx->links, link, "a forged accusation", ctx->out);
-		return ACCUSATION_IGNORED;
+	suspicions_statement(update, &ctx->node->cluster, &statement);
+	if (!sign_verify(&row->sign_pk, &statement, &suspicion->signature)) {
+		link_shun(&ctx->links, link, "a forged suspicion", ctx->out);
+		return SUSPICION_IGNORED;
 	}
 	if (of_us) {
 		ctx->out->counters[METRIC_SUSPICIONS_ANSWERED]++;
 		out_event(ctx->out, TRACE_WARN,
 			  "%s reports this node as suspect -> answered with a newer record",
 			  row->name);
-		return ACCUSATION_OF_US;
+		return SUSPICION_OF_US;
 	}
-	*accuser_pace(ctx, row) = paced; /* a forger must not use up its turns */
-	members_accuse(&ctx->members, slot, accusation, ctx->out->now);
-	return ACCUSATION_KEPT;
+	*reporter_pace(ctx, row) = paced; /* a forger must not use up its turns */
+	members_suspect(&ctx->members, slot, suspicion, ctx->out->now);
+	return SUSPICION_KEPT;
 }
 
 /* True: its session has ended. */
-static bool review_accuser(struct member_ctx *ctx, size_t at)
+static bool review_reporter(struct member_ctx *ctx, size_t at)
 {
-	struct accusations *all = &ctx->accusations;
-	const struct peer_row *row = attached_row(ctx, &all->accusers[at].uid);
+	struct suspicions *all = &ctx->suspicions;
+	const struct peer_row *row = attached_row(ctx, &all->reporters[at].uid);
 
-	if (row && row->epoch == all->accusers[at].epoch)
+	if (row && row->epoch == all->reporters[at].epoch)
 		return false;
 	if (row)
-		all->accusers[at].epoch = row->epoch;
+		all->reporters[at].epoch = row->epoch;
 	else
-		VEC_REMOVE(all->accusers, all->n, at);
+		VEC_REMOVE(all->reporters, all->n, at);
 	return true;
 }
 
-void accusations_row_changed(struct member_ctx *ctx, const struct uid *uid)
+void suspicions_row_changed(struct member_ctx *ctx, const struct uid *uid)
 {
-	size_t n = ctx->accusations.n, from = uid ? accuser_position(&ctx->accusations, uid) : 0;
-	const struct bitmap *accused = &ctx->members.accused;
+	size_t n = ctx->suspicions.n, from = uid ? reporter_position(&ctx->suspicions, uid) : 0;
+	const struct bitmap *suspected = &ctx->members.suspected;
 	bool ended = false;
 
 	for (size_t at = uid && from < n ? from + 1 : n; at-- > from;)
-		ended |= review_accuser(ctx, at);
-	for (size_t slot = 0; ended && (slot = bitmap_next(accused, slot)) != BITMAP_NONE; slot++)
-		if (!accuser_row(ctx, ctx->members.slots[slot]->accusation))
-			members_accuse(&ctx->members, (uint32_t)slot, NULL, ctx->out->now);
+		ended |= review_reporter(ctx, at);
+	for (size_t slot = 0; ended && (slot = bitmap_next(suspected, slot)) != BITMAP_NONE; slot++)
+		if (!reporter_row(ctx, ctx->members.slots[slot]->suspicion))
+			members_suspect(&ctx->members, (uint32_t)slot, NULL, ctx->out->now);
 }
 
-enum liveness accusations_liveness(const struct member_ctx *ctx, const struct member *member,
-				   struct instant now)
+enum liveness suspicions_liveness(const struct member_ctx *ctx, const struct member *member,
+				  struct instant now)
 {
-	int64_t stands_ms = ACCUSATIONS_DIGIT_MS;
+	int64_t stands_ms = SUSPICIONS_DIGIT_MS;
 
-	if (!member->accusation)
+	if (!member->suspicion)
 		return LIVENESS_ALIVE;
 	for (size_t others = ctx->view->n_attached - 1; others >= 10; others /= 10)
-		stands_ms += ACCUSATIONS_DIGIT_MS;
+		stands_ms += SUSPICIONS_DIGIT_MS;
 	return instant_diff_ms(now, member->since) < stands_ms ? LIVENESS_SUSPECT : LIVENESS_DOWN;
 }

@@ -27,10 +27,10 @@ void members_init(struct members *members)
 void members_done(struct members *members)
 {
 	for (size_t i = 0; i < members->n; i++) {
-		free(members->slots[i]->accusation);
+		free(members->slots[i]->suspicion);
 		free(members->slots[i]);
 	}
-	bitmap_done(&members->accused);
+	bitmap_done(&members->suspected);
 	for (size_t i = 0; i < MEMBER_PATTERNS; i++)
 		free(members->patterns[i]);
 	free(members->slots);
@@ -48,7 +48,7 @@ uint64_t members_leaf(const struct member *member)
 	siphash_u64(&hash, member->version);
 	/* A signer can repeat the first half for another body, but not the second. */
 	siphash_update(&hash, member->signature.b + 32, 8);
-	siphash_u64(&hash, member->accusation != NULL);
+	siphash_u64(&hash, member->suspicion != NULL);
 	return siphash_final(&hash);
 }
 
@@ -124,7 +124,7 @@ static void free_record(struct members *members, struct member *member)
 {
 	add_to_sums(members, &member->uid, -members_leaf(member));
 	members->n_with_faults -= member->has_faults;
-	free(member->accusation);
+	free(member->suspicion);
 	free(member);
 }
 
@@ -169,7 +169,7 @@ static void note_faults(struct members *members, struct member *member,
 	members->n_with_faults += member->has_faults;
 	for (size_t i = 0; i < body->n_faults; i++)
 		if (uid_is_zero(&body->faults[i].peer) && !body->faults[i].kernel)
-			member->torn_from_all = body->faults[i].torn & 3U;
+			member->unreachable_from_all = body->faults[i].unreachable & 3U;
 }
 
 uint32_t members_put(struct members *members, const struct member_update *update,
@@ -190,7 +190,7 @@ uint32_t members_put(struct members *members, const struct member_update *update
 		.incarnation = update->incarnation,
 		.version = update->version,
 		.signature = update->signature,
-		.since = old && !old->accusation && old->incarnation == update->incarnation
+		.since = old && !old->suspicion && old->incarnation == update->incarnation
 				 ? old->since
 				 : now,
 		.paced = old ? old->paced : now,
@@ -211,30 +211,30 @@ uint32_t members_put(struct members *members, const struct member_update *update
 	else
 		free_record(members, members->slots[slot]);
 	members->slots[slot] = member;
-	bitmap_clear(&members->accused, slot);
+	bitmap_clear(&members->suspected, slot);
 	add_to_sums(members, &member->uid, members_leaf(member));
 	return slot;
 }
 
-static void index_accused(struct members *members, uint32_t slot)
+static void index_suspected(struct members *members, uint32_t slot)
 {
-	if (members->slots[slot]->accusation)
-		bitmap_set(&members->accused, slot);
+	if (members->slots[slot]->suspicion)
+		bitmap_set(&members->suspected, slot);
 	else
-		bitmap_clear(&members->accused, slot);
+		bitmap_clear(&members->suspected, slot);
 }
 
-void members_accuse(struct members *members, uint32_t slot, const struct accusation *accusation,
-		    struct instant now)
+void members_suspect(struct members *members, uint32_t slot, const struct suspicion *suspicion,
+		     struct instant now)
 {
 	struct member *member = members->slots[slot];
 	uint64_t before = members_leaf(member);
 
-	free(member->accusation);
-	member->accusation = accusation ? xmemdup(accusation, sizeof(*accusation)) : NULL;
+	free(member->suspicion);
+	member->suspicion = suspicion ? xmemdup(suspicion, sizeof(*suspicion)) : NULL;
 	member->since = now;
 	add_to_sums(members, &member->uid, members_leaf(member) - before);
-	index_accused(members, slot);
+	index_suspected(members, slot);
 }
 
 void members_remove(struct members *members, uint32_t slot)
@@ -244,8 +244,8 @@ void members_remove(struct members *members, uint32_t slot)
 
 	members->ring[members_count_upto(members, &last->uid) - 1] = slot;
 	members->slots[slot] = last;
-	index_accused(members, slot);
-	bitmap_clear(&members->accused, members->n - 1);
+	index_suspected(members, slot);
+	bitmap_clear(&members->suspected, members->n - 1);
 	VEC_REMOVE(members->ring, members->n, at);
 	free_record(members, gone);
 }
@@ -289,7 +289,7 @@ void members_update_of(const struct member *member, struct member_update *ret)
 		.incarnation = member->incarnation,
 		.version = member->version,
 		.signature = member->signature,
-		.accusation = member->accusation,
+		.suspicion = member->suspicion,
 	};
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The proof that an ATTACH comes from a certain machine (protocol.md 2.1). The machine's secret
- * gives a key pair for each cluster, which signs the sender's uid. So no keeper learns anything
+ * gives a key pair for each cluster, which signs the sender's uid. So no leader learns anything
  * that it could use, and the proof outlives every term.
  */
 #include "core/node/node.h"

@@ -38,10 +38,10 @@ uint32_t core_tunnel_mtu(uint32_t underlay_mtu, uint8_t ip_len)
 	return underlay_mtu > headers ? underlay_mtu - headers : 0;
 }
 
-uint32_t core_lane_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum lane lane)
+uint32_t core_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport)
 {
 	uint32_t mtu = core_tunnel_mtu(underlay_mtu, ip_len);
-	uint32_t more = lane_is_wg(lane) ? WEFT_WG_OVERHEAD - WEFT_TUNNEL_OVERHEAD : 0;
+	uint32_t more = transport_is_wg(transport) ? WEFT_WG_OVERHEAD - WEFT_TUNNEL_OVERHEAD : 0;
 
 	return mtu > more ? mtu - more : 0;
 }

@@ -116,7 +116,7 @@ struct node_ctx {
 	struct uuid cluster; /* from disk or the view; zero: none yet */
 	bool founding;
 	bool logs_lost; /* of a cluster that was here: none is founded on such a disk */
-	struct keeper *keeper;
+	struct leader *leader;
 	uint32_t range_client; /* waits for its RANGE; 0: none */
 
 	struct kernel_report kernel;
@@ -132,7 +132,7 @@ struct node_ctx {
 	char runtime_warning[TEXT_LEN_MAX + 1]; /* the runtime may not ask us; or empty */
 	enum warning_code runtime_warning_code;
 	char trouble[TEXT_LEN_MAX + 1];   /* of the stores: said in status until it is over */
-	uint32_t weave_stage, weave_pods; /* for surveys */
+	uint32_t weave_stage, weave_pods; /* for queries */
 };
 
 void clone_met(struct node_ctx *ctx, uint64_t nonce);
@@ -146,7 +146,7 @@ struct endpoint core_listen(const struct node_ctx *ctx);
 struct ip core_address(const struct node_ctx *ctx);
 /* What fits through the tunnel over an underlay with this MTU and family; 0: nothing. */
 uint32_t core_tunnel_mtu(uint32_t underlay_mtu, uint8_t ip_len);
-uint32_t core_lane_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum lane lane);
+uint32_t core_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport);
 /* Of the tunnel and of pods; 0 if nothing fits into the underlay's packets. */
 uint32_t core_pod_mtu(const struct underlay *underlay);
 /* NULL unless it has our boot: only one of two agents with a uid speaks (protocol.md 2.7). */
@@ -176,7 +176,7 @@ void answer_refuse(struct node_ctx *ctx, uint32_t client, enum answer_code code,
 void answer_say(struct answer *ret, enum answer_code code, const char *details, const char *fmt,
 		...) __attribute__((format(printf, 4, 5)));
 
-/* For a node that owns as many blocks as it may: the limit and its cure. Returns `text`. */
+/* For a node that owns as many blocks as it may: the limit and its hint. Returns `text`. */
 const char *answer_limit_words(const struct node_ctx *ctx, char text[static TEXT_LEN_MAX + 1]);
 
 /* ---- underlay.c */

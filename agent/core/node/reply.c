@@ -72,7 +72,7 @@ const char *answer_limit_words(const struct node_ctx *ctx, char text[static TEXT
 
 	if (limit < OWN_BLOCKS_MAX)
 		text_line(text,
-			  "a node may own %u; restart the keeper with a higher --max-blocks (up to "
+			  "a node may own %u; restart the leader with a higher --max-blocks (up to "
 			  "%d)",
 			  limit, OWN_BLOCKS_MAX);
 	else

@@ -14,20 +14,20 @@
 void pod_requests_done(struct pod_requests *requests)
 {
 	for (size_t i = 0; i < requests->n_hungry; i++)
-		extras_free(&requests->hungry[i].request.pod.extras);
+		caps_free(&requests->hungry[i].request.pod.caps);
 	for (size_t i = 0; i < requests->n_waiting; i++)
-		extras_free(&requests->waiting[i].pod.extras);
+		caps_free(&requests->waiting[i].pod.caps);
 	free(requests->hungry);
 	free(requests->waiting);
 	*requests = (struct pod_requests){ 0 };
 }
 
-/* A request that waits owns its extras. */
+/* A request that waits owns its capabilities. */
 static struct request hold_request(const struct request *request)
 {
 	struct request held = *request;
 
-	held.pod.extras = extras_copy(&request->pod.extras);
+	held.pod.caps = caps_copy(&request->pod.caps);
 	return held;
 }
 
@@ -36,8 +36,8 @@ static struct request release_request(struct pod_ctx *ctx, struct request *held)
 {
 	struct request request = *held;
 
-	request.pod.extras = extras_copy_into(&ctx->out->arena, &held->pod.extras);
-	extras_free(&held->pod.extras);
+	request.pod.caps = caps_copy_into(&ctx->out->arena, &held->pod.caps);
+	caps_free(&held->pod.caps);
 	return request;
 }
 
@@ -128,7 +128,7 @@ static const char *no_further_block(const struct pod_ctx *ctx, char text[static 
 		return "no cluster found yet";
 	if (ctx->view->version == 0 && !ctx->session->why[0])
 		return "no linked peer has the ledger; is the founder's agent running?";
-	return ctx->session->why[0] ? ctx->session->why : "the keeper has not granted one yet";
+	return ctx->session->why[0] ? ctx->session->why : "the leader has not granted one yet";
 }
 
 static void say_no_address(const struct pod_ctx *ctx, struct answer *ret)
@@ -254,11 +254,11 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 		return false;
 	}
 	/* So a rollout of --encrypt=all stops at the first nodes that it cuts off. */
-	if (lanes_cut_off(ctx->lanes)) {
+	if (transports_cut_off(ctx->transports)) {
 		answer_say(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "this node must encrypt, and cannot: %s",
-			   ctx->lanes->trouble ? lanes_no_wg(ctx->route)
-					       : "its device is not up yet");
+			   ctx->transports->trouble ? transports_no_wg(ctx->route)
+						    : "its device is not up yet");
 		ret_why->cause = WARNING_NO_WIREGUARD;
 		return false;
 	}
@@ -341,7 +341,7 @@ static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request
 {
 	/* A pod that has yielded its ports must claim them anew. */
 	bool repeated = pod->number == request->pod.number && pod->number != 0 &&
-			(pod->has_end || pod->extras.n_ports == request->pod.extras.n_ports);
+			(pod->has_end || pod->caps.n_ports == request->pod.caps.n_ports);
 	char ip[TEXT_IP4_MAX];
 
 	if (pod->state != POD_UP) {
@@ -381,9 +381,9 @@ static void add_new(struct pod_ctx *ctx, const struct request *request, uint32_t
 		.ip = ip,
 		.prefix6 = ipv6_for_new_pod(ctx->ipam),
 		.number = asked->number,
-		.mtu = lanes_pod_mtu(ctx->route),
+		.mtu = transports_pod_mtu(ctx->route),
 		.made_at_s = asked->wall_s,
-		.extras = asked->extras,
+		.caps = asked->caps,
 	};
 	struct answer why;
 
@@ -484,7 +484,7 @@ static void forget_waiting(struct pod_requests *all, uint32_t client)
 		all->waiting[i].client = 0;
 		if (all->waiting[i].type == REQUEST_DEL)
 			continue;
-		extras_free(&all->waiting[i].pod.extras);
+		caps_free(&all->waiting[i].pod.caps);
 		VEC_REMOVE(all->waiting, all->n_waiting, i--);
 	}
 }

@@ -9,8 +9,8 @@
 /* The runtime cannot have listed a pod that came after it had started the CNI program. */
 static bool is_candidate(const struct pod *pod, const struct gc_request *gc)
 {
-	return pod->state == POD_UP && pod->extras.network &&
-	       strcmp(pod->extras.network, gc->network) == 0 && (gc->has_list || !pod->has_end) &&
+	return pod->state == POD_UP && pod->caps.network &&
+	       strcmp(pod->caps.network, gc->network) == 0 && (gc->has_list || !pod->has_end) &&
 	       (pod->earlier || !instant_after(pod->since, gc->began));
 }
 

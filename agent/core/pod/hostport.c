@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides which pod has which hostPort. The ports are part of a pod's extras, and no two pods'
- * ports overlap. A pod that has lost its host end keeps its ports on record, but they lead nowhere,
- * and the next pod that asks gets them: a DEL may never come. io/dataplane/hostport.c installs
- * them.
+ * Decides which pod has which hostPort. The ports are part of a pod's capabilities, and no two
+ * pods' ports overlap. A pod that has lost its host end keeps its ports on record, but they lead
+ * nowhere, and the next pod that asks gets them: a DEL may never come. io/dataplane/hostport.c
+ * installs them.
  */
 #include "core/pod/private.h"
 
@@ -30,7 +30,7 @@ static const char *flag_of(const struct pod_ctx *ctx, const struct host_port *po
 	if (port->protocol == PROTOCOL_UDP &&
 	    (port->port == settings->vxlan_port || port->port == settings->probe_port))
 		return "--vxlan-port";
-	if (port->protocol == PROTOCOL_UDP && ctx->lanes->devices[0].wanted &&
+	if (port->protocol == PROTOCOL_UDP && ctx->transports->devices[0].wanted &&
 	    (port->port == settings->wg_ports[0] || port->port == settings->wg_ports[1]))
 		return "--wireguard-port";
 	return NULL;
@@ -45,9 +45,9 @@ static void replace_ports(struct pod *pod, size_t n, const struct host_port *por
 {
 	struct host_port *copy = n > 0 ? xmemdup(ports, n * sizeof(*ports)) : NULL;
 
-	free((void *)(uintptr_t)pod->extras.ports);
-	pod->extras.ports = copy;
-	pod->extras.n_ports = n;
+	free((void *)(uintptr_t)pod->caps.ports);
+	pod->caps.ports = copy;
+	pod->caps.n_ports = n;
 }
 
 /* ---- ADD */
@@ -55,7 +55,7 @@ static void replace_ports(struct pod *pod, size_t n, const struct host_port *por
 bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *asked,
 		       struct answer *ret_why)
 {
-	if (!ctx->settings->left_portmap || !asked->extras.network || asked->declares_ports ||
+	if (!ctx->settings->left_portmap || !asked->caps.network || asked->declares_ports ||
 	    instant_diff_ms(ctx->out->now, ctx->node->started_at) >= PORTS_SWITCH_MS)
 		return true;
 	answer_say(ret_why, ANSWER_TRY_LATER, "the runtime will retry",
@@ -63,25 +63,25 @@ bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *aske
 	return false;
 }
 
-const struct host_port *ports_find_ipv6(const struct pod_extras *extras)
+const struct host_port *ports_find_ipv6(const struct pod_caps *caps)
 {
-	for (size_t i = 0; i < extras->n_ports; i++)
-		if (extras->ports[i].host_ip.len == 16)
-			return &extras->ports[i];
+	for (size_t i = 0; i < caps->n_ports; i++)
+		if (caps->ports[i].host_ip.len == 16)
+			return &caps->ports[i];
 	return NULL;
 }
 
-static bool can_serve(struct pod_ctx *ctx, const struct pod_extras *extras, struct answer *ret_why)
+static bool can_serve(struct pod_ctx *ctx, const struct pod_caps *caps, struct answer *ret_why)
 {
-	const struct host_port *six = ports_find_ipv6(extras);
+	const struct host_port *six = ports_find_ipv6(caps);
 
-	for (size_t i = 0; i < extras->n_ports; i++) {
-		const char *flag = flag_of(ctx, &extras->ports[i]);
+	for (size_t i = 0; i < caps->n_ports; i++) {
+		const char *flag = flag_of(ctx, &caps->ports[i]);
 
 		if (!flag)
 			continue;
 		answer_say(ret_why, ANSWER_BAD_CONFIG, "choose another hostPort",
-			   "%s is Weft's own (weftd %s)", word_port(ctx, &extras->ports[i]), flag);
+			   "%s is Weft's own (weftd %s)", word_port(ctx, &caps->ports[i]), flag);
 		return false;
 	}
 	if (six && prefix48_is_none(ipv6_for_new_pod(ctx->ipam)))
@@ -89,10 +89,10 @@ static bool can_serve(struct pod_ctx *ctx, const struct pod_extras *extras, stru
 			   "remove that hostIP, or start weftd with --families v4,v6",
 			   "%s has the hostIP %s, and pods on this node get no IPv6",
 			   word_port(ctx, six), text_ip(TEXT_BUF(IP), six->host_ip.b, 16));
-	else if (extras->no_default_route)
+	else if (caps->no_default_route)
 		answer_say(ret_why, ANSWER_BAD_CONFIG, "map the port on the pod's first network",
 			   "%s needs the default route for its answers, and defaultRoute is false",
-			   word_port(ctx, extras->ports));
+			   word_port(ctx, caps->ports));
 	else
 		return true;
 	return false;
@@ -105,8 +105,8 @@ static bool addresses_overlap(const struct ip *a, const struct ip *b)
 }
 
 /* The first of the held ports that is also asked for; or NULL. */
-static const struct host_port *find_overlap(const struct pod_extras *held,
-					    const struct pod_extras *asked)
+static const struct host_port *find_overlap(const struct pod_caps *held,
+					    const struct pod_caps *asked)
 {
 	for (size_t i = 0; i < held->n_ports; i++) {
 		const struct host_port *port = &held->ports[i];
@@ -138,25 +138,25 @@ static void yield_ports(struct pod_ctx *ctx, struct pod *holder, const struct ho
 	if (core_may_own(ctx->ipam, holder->ip))
 		pods_purge_address(ctx->ipam, holder->ip, false);
 	/* A record after its FREE would bring the pod back at the next start. */
-	if (holder->extras.network && holder->state != POD_FREEING)
+	if (holder->caps.network && holder->state != POD_FREEING)
 		(void)pods_log(ctx->ipam, RECORD_ALLOC, holder);
 	forward_node_changed(ctx->route);
 }
 
 bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why)
 {
-	size_t n_ports = asked->extras.n_ports;
+	size_t n_ports = asked->caps.n_ports;
 	const struct host_port *port;
 
 	if (n_ports == 0)
 		return true;
-	if (!can_serve(ctx, &asked->extras, ret_why))
+	if (!can_serve(ctx, &asked->caps, ret_why))
 		return false;
 	for (size_t i = 0; i < ctx->pods->n; i++) {
 		const struct pod *holder = ctx->pods->items[i];
 
-		n_ports += holder->extras.n_ports;
-		port = find_overlap(&holder->extras, &asked->extras);
+		n_ports += holder->caps.n_ports;
+		port = find_overlap(&holder->caps, &asked->caps);
 		if (!port || must_yield(holder, asked))
 			continue;
 		answer_say(ret_why, ANSWER_TRY_LATER, "delete that pod, or choose another hostPort",
@@ -169,7 +169,7 @@ bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct an
 		return false;
 	}
 	for (size_t i = 0; i < ctx->pods->n; i++)
-		if ((port = find_overlap(&ctx->pods->items[i]->extras, &asked->extras)))
+		if ((port = find_overlap(&ctx->pods->items[i]->caps, &asked->caps)))
 			yield_ports(ctx, ctx->pods->items[i], port);
 	return true;
 }
@@ -181,7 +181,7 @@ static void recover_ports(struct pod_ctx *ctx, const struct host_end *end)
 {
 	struct pod *pod = pods_by_host_if(ctx->pods, end->host_if);
 
-	if (!pod || pod->extras.network)
+	if (!pod || pod->caps.network)
 		return;
 	replace_ports(pod, end->n_ports, end->ports);
 	out_trace(ctx->out, TRACE_WARN,
@@ -192,11 +192,11 @@ static void recover_ports(struct pod_ctx *ctx, const struct host_end *end)
 /* An earlier agent may have run with other flags. */
 static void drop_own_ports(struct pod_ctx *ctx, struct pod *pod)
 {
-	struct host_port *kept = out_alloc(ctx->out, pod->extras.n_ports * sizeof(*kept));
+	struct host_port *kept = out_alloc(ctx->out, pod->caps.n_ports * sizeof(*kept));
 	size_t n = 0;
 
-	for (size_t i = 0; i < pod->extras.n_ports; i++) {
-		const struct host_port *port = &pod->extras.ports[i];
+	for (size_t i = 0; i < pod->caps.n_ports; i++) {
+		const struct host_port *port = &pod->caps.ports[i];
 		const char *flag = flag_of(ctx, port);
 
 		if (flag)
@@ -219,7 +219,7 @@ void ports_review(struct pod_ctx *ctx, const struct host_ends *found)
 	for (size_t i = 0; i < ctx->pods->n; i++) {
 		struct pod *pod = ctx->pods->items[i];
 
-		if (pod->extras.n_ports == 0)
+		if (pod->caps.n_ports == 0)
 			continue;
 		drop_own_ports(ctx, pod);
 		idle |= has_lost_end(pod);

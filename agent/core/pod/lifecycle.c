@@ -39,7 +39,7 @@ struct wire_pod *pod_steps_describe(struct pod_ctx *ctx, const struct pod *pod)
 	wire->mtu = pod->mtu;
 	wire->host_mac = pod_host_mac();
 	wire->pod_mac = pod_mac(pod);
-	wire->extras = extras_copy_into(&ctx->out->arena, &pod->extras);
+	wire->caps = caps_copy_into(&ctx->out->arena, &pod->caps);
 	return wire;
 }
 
@@ -198,7 +198,7 @@ void pod_steps_wired(struct pod_ctx *ctx, uint32_t job, int error, const char *t
 		attach_failed(ctx, pod, text);
 		return;
 	}
-	if (ipv4_only && ports_find_ipv6(&pod->extras)) {
+	if (ipv4_only && ports_find_ipv6(&pod->caps)) {
 		attach_failed(ctx, pod, "a hostIP is IPv6, and the sysctl disable_ipv6 is set");
 		return;
 	}
@@ -494,7 +494,7 @@ void answer_pod(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
 	ok->mtu = pod->mtu;
 	ok->host_mac = pod_host_mac();
 	ok->pod_mac = pod_mac(pod);
-	if (!pod->extras.no_default_route)
+	if (!pod->caps.no_default_route)
 		return;
 	ok->range = ip_prefix_from4(ctx->settings->range);
 	ok->range6 = ip6_of_blocks(pod->prefix6, ctx->settings->range, ctx->settings->range);

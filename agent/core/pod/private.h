@@ -40,7 +40,7 @@ bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *aske
 /* Call it right before the pod is recorded. It takes the ports from pods that must yield. */
 bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why);
 /* The first port that names an IPv6 address; or NULL. */
-const struct host_port *ports_find_ipv6(const struct pod_extras *extras);
+const struct host_port *ports_find_ipv6(const struct pod_caps *caps);
 /* Call it after the pods were compared with these host ends. */
 void ports_review(struct pod_ctx *ctx, const struct host_ends *found);
 
@@ -80,7 +80,7 @@ struct pod_ctx {
 	struct blocks *blocks;
 	const struct ipv6 *ipv6;
 	struct pods *pods;
-	const struct lanes *lanes;
+	const struct transports *transports;
 
 	const struct pod_hooks *hooks;
 	struct core *top; /* the first argument of each hook */

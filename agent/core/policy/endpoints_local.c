@@ -14,7 +14,7 @@ static void pod_changed(struct policy_ctx *ctx, uint32_t ip)
 	size_t block = (ip - ctx->settings->range.ip) / BLOCK_SIZE;
 
 	if (block < BLOCKS_MAX)
-		sheets_own_changed(ctx, block);
+		slices_own_changed(ctx, block);
 }
 
 /* Neighbours hang up at any other name. */
@@ -32,46 +32,46 @@ static char *copy_name(const char *name)
 	return copy;
 }
 
-void sheets_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
+void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
 		    const struct held_kind *kind)
 {
-	struct sheets *sheets = ctx->sheets;
-	struct own_pod pod = { .ip = ip, .early = !sheets->begun };
-	size_t at = sheets_own_place(sheets, ip);
+	struct slices *slices = ctx->slices;
+	struct own_pod pod = { .ip = ip, .early = !slices->begun };
+	size_t at = slices_own_place(slices, ip);
 
 	if (name) {
 		pod.name = copy_name(name);
 		pod.kind = kind ? kind_hold_id(ctx->policies, &kind->id) : NULL;
 	}
-	if (sheets_own_pod(ctx, ip)) {
-		pod.early = sheets->pods[at].early;
-		kind_release(ctx->policies, sheets->pods[at].kind);
-		free(sheets->pods[at].name);
-		VEC_REMOVE(sheets->pods, sheets->n_pods, at);
+	if (slices_own_pod(ctx, ip)) {
+		pod.early = slices->pods[at].early;
+		kind_release(ctx->policies, slices->pods[at].kind);
+		free(slices->pods[at].name);
+		VEC_REMOVE(slices->pods, slices->n_pods, at);
 	}
 	if (name) {
-		*VEC_INSERT(sheets->pods, sheets->n_pods, sheets->cap_pods, at) = pod;
+		*VEC_INSERT(slices->pods, slices->n_pods, slices->cap_pods, at) = pod;
 	}
 	pod_changed(ctx, ip);
 }
 
-static bool is_pending(const struct sheets *sheets, const struct own_pod *pod)
+static bool is_pending(const struct slices *slices, const struct own_pod *pod)
 {
-	return !sheets->complete && GUARD(pending_only_early, pod->early) &&
+	return !slices->complete && GUARD(pending_only_early, pod->early) &&
 	       (!pod->kind || pod->kind->unlabelled);
 }
 
-void sheets_own_complete(struct policy_ctx *ctx)
+void slices_own_complete(struct policy_ctx *ctx)
 {
-	struct sheets *sheets = ctx->sheets;
+	struct slices *slices = ctx->slices;
 
-	for (size_t i = 0; !sheets->complete && i < sheets->n_pods; i++)
-		if (is_pending(sheets, &sheets->pods[i]))
-			pod_changed(ctx, sheets->pods[i].ip);
-	sheets->complete = true;
+	for (size_t i = 0; !slices->complete && i < slices->n_pods; i++)
+		if (is_pending(slices, &slices->pods[i]))
+			pod_changed(ctx, slices->pods[i].ip);
+	slices->complete = true;
 }
 
-/* ---- sheets */
+/* ---- slices */
 
 /* The pods of one block. */
 struct own_span {
@@ -81,23 +81,23 @@ struct own_span {
 
 static struct own_span span_of(const struct policy_ctx *ctx, size_t block)
 {
-	const struct sheets *sheets = ctx->sheets;
-	uint32_t base = sheets_base(ctx, block);
+	const struct slices *slices = ctx->slices;
+	uint32_t base = slices_base(ctx, block);
 	struct own_span span = { 0 };
 
-	for (size_t i = sheets_own_place(sheets, base);
-	     i < sheets->n_pods && sheets->pods[i].ip - base < BLOCK_SIZE; i++) {
-		uint32_t offset = sheets->pods[i].ip - base;
+	for (size_t i = slices_own_place(slices, base);
+	     i < slices->n_pods && slices->pods[i].ip - base < BLOCK_SIZE; i++) {
+		uint32_t offset = slices->pods[i].ip - base;
 
-		span.at[offset] = &sheets->pods[i];
+		span.at[offset] = &slices->pods[i];
 		span.used |= offset_bit(offset);
-		if (is_pending(sheets, &sheets->pods[i]))
+		if (is_pending(slices, &slices->pods[i]))
 			span.pending |= offset_bit(offset);
 	}
 	return span;
 }
 
-/* The kinds that a sheet will name: references, or NULL. */
+/* The kinds that a slice will name: references, or NULL. */
 struct told_kinds {
 	const struct held_kind *at[BLOCK_SIZE];
 };
@@ -136,14 +136,14 @@ static const struct held_kind *kind_to_leave_out(const struct told_kinds *told)
 	const struct held_kind *worst = NULL;
 	size_t worst_share = 0, worst_weight = 0;
 
-	if (weigh_kinds(told, distinct, NULL) <= SHEET_WEIGHT_MAX)
+	if (weigh_kinds(told, distinct, NULL) <= SLICE_WEIGHT_MAX)
 		return NULL;
 	FOR_EACH_OFFSET (offset, distinct) {
 		const struct held_kind *kind = told->at[offset];
 		size_t share = weigh_kinds(told, distinct, kind->ns);
 		size_t weight = kind_weight(kind);
 
-		if (weight <= SHEET_WEIGHT_MAX / BLOCK_SIZE && share <= SHEET_WEIGHT_MAX / 2)
+		if (weight <= SLICE_WEIGHT_MAX / BLOCK_SIZE && share <= SLICE_WEIGHT_MAX / 2)
 			continue;
 		if (share > worst_share || (share == worst_share && weight > worst_weight)) {
 			worst = kind;
@@ -156,14 +156,14 @@ static const struct held_kind *kind_to_leave_out(const struct told_kinds *told)
 
 static void warn_too_heavy(struct policy_ctx *ctx, size_t block, const char *ns)
 {
-	if (bitmap_test(&ctx->sheets->too_heavy, block))
+	if (bitmap_test(&ctx->slices->too_heavy, block))
 		return;
-	bitmap_set(&ctx->sheets->too_heavy, block);
+	bitmap_set(&ctx->slices->too_heavy, block);
 	out_trace(ctx->out, TRACE_WARN,
 		  "the labels of the pods in %s take more than %d KiB -> other nodes know only the "
 		  "namespace of the largest pods in %s; give these pods fewer labels",
-		  text_prefix(TEXT_BUF(PREFIX), sheets_base(ctx, block), BLOCK_LEN),
-		  SHEET_WEIGHT_MAX >> 10, ns);
+		  text_prefix(TEXT_BUF(PREFIX), slices_base(ctx, block), BLOCK_LEN),
+		  SLICE_WEIGHT_MAX >> 10, ns);
 }
 
 /* A pod whose labels are left out keeps its namespace. */
@@ -180,7 +180,7 @@ static struct told_kinds choose_kinds(struct policy_ctx *ctx, size_t block,
 	if (heavy)
 		warn_too_heavy(ctx, block, heavy->ns);
 	else
-		bitmap_clear(&ctx->sheets->too_heavy, block);
+		bitmap_clear(&ctx->slices->too_heavy, block);
 	for (; heavy; heavy = kind_to_leave_out(&told))
 		FOR_EACH_OFFSET (offset, span->used)
 			if (told.at[offset] == heavy) {
@@ -190,15 +190,15 @@ static struct told_kinds choose_kinds(struct policy_ctx *ctx, size_t block,
 	return told;
 }
 
-static bool names_kind(const struct sheet *sheet, const struct held_kind *kind)
+static bool names_kind(const struct slice *slice, const struct held_kind *kind)
 {
-	for (int i = 0; sheet && i < __builtin_popcountll(sheet->head.used); i++)
-		if (sheet->pods[i].kind == kind)
+	for (int i = 0; slice && i < __builtin_popcountll(slice->head.used); i++)
+		if (slice->pods[i].kind == kind)
 			return true;
 	return false;
 }
 
-static void sign_head(struct policy_ctx *ctx, uint32_t block, struct sheet_head *head)
+static void sign_head(struct policy_ctx *ctx, uint32_t block, struct slice_head *head)
 {
 	struct statement statement;
 
@@ -206,19 +206,19 @@ static void sign_head(struct policy_ctx *ctx, uint32_t block, struct sheet_head 
 	head->owner = ctx->settings->uid;
 	head->boot = ctx->settings->boot;
 	head->granted = ctx->view->blocks[block].changed;
-	head->incarnation = ctx->sheets->incarnation;
-	head->version = ++ctx->sheets->own_version;
-	sheet_statement(head, &ctx->node->cluster, &statement);
+	head->incarnation = ctx->slices->incarnation;
+	head->version = ++ctx->slices->own_version;
+	slice_statement(head, &ctx->node->cluster, &statement);
 	head->signature = sign_statement(&ctx->settings->sign_key, &statement);
 }
 
 static void say_kinds(struct policy_ctx *ctx, uint32_t block, const struct own_span *span,
 		      const struct told_kinds *told)
 {
-	const struct sheet *old = sheets_at(ctx, block);
-	struct sheet_head head = { .used = span->used, .pending = span->pending };
-	struct sheet_draft draft = { 0 };
-	struct sheet *sheet;
+	const struct slice *old = slices_at(ctx, block);
+	struct slice_head head = { .used = span->used, .pending = span->pending };
+	struct slice_draft draft = { 0 };
+	struct slice *slice;
 	uint64_t novel = 0;
 
 	FOR_EACH_OFFSET (offset, span->used) {
@@ -231,16 +231,16 @@ static void say_kinds(struct policy_ctx *ctx, uint32_t block, const struct own_s
 		if (!names_kind(old, kind))
 			novel |= offset_bit(offset);
 	}
-	head.hash = sheet_hash(head.used, &draft);
+	head.hash = slice_hash(head.used, &draft);
 	if (old && old->head.used == head.used && old->head.pending == head.pending &&
-	    hash_eq(&old->head.hash, &head.hash) && !bitmap_test(&ctx->sheets->outbid, block))
+	    hash_eq(&old->head.hash, &head.hash) && !bitmap_test(&ctx->slices->outbid, block))
 		return;
-	bitmap_clear(&ctx->sheets->outbid, block);
+	bitmap_clear(&ctx->slices->outbid, block);
 	sign_head(ctx, block, &head);
-	sheet = sheet_new(ctx->policies, &head, &draft, old);
-	sheet->novel = novel;
-	sheets_replace(ctx, sheet);
-	sheets_spread(ctx, block, NULL);
+	slice = slice_new(ctx->policies, &head, &draft, old);
+	slice->novel = novel;
+	slices_replace(ctx, slice);
+	slices_spread(ctx, block, NULL);
 }
 
 static void say_block(struct policy_ctx *ctx, uint32_t block)
@@ -255,24 +255,24 @@ static void say_block(struct policy_ctx *ctx, uint32_t block)
 
 /* A restored disk has an old incarnation. A living clone answers in kind, so this is paced like
  * the same case of a record, which raises the alarm (protocol.md 2.7). */
-void sheets_outbid(struct policy_ctx *ctx, const struct link *link, const struct sheet_head *head)
+void slices_outbid(struct policy_ctx *ctx, const struct link *link, const struct slice_head *head)
 {
-	struct sheets *sheets = ctx->sheets;
+	struct slices *slices = ctx->slices;
 
-	if (head->incarnation > sheets->incarnation ||
-	    (head->incarnation == sheets->incarnation && head->version > sheets->own_version)) {
-		sheets->incarnation = head->incarnation;
-		sheets->own_version = head->version;
+	if (head->incarnation > slices->incarnation ||
+	    (head->incarnation == slices->incarnation && head->version > slices->own_version)) {
+		slices->incarnation = head->incarnation;
+		slices->own_version = head->version;
 	}
-	if (bitmap_test(&sheets->outbid, head->block))
+	if (bitmap_test(&slices->outbid, head->block))
 		return;
 	out_trace(ctx->out, TRACE_DEBUG,
-		  "%s has a newer sheet of this node than the node itself -> sent again with a "
+		  "%s has a newer slice of this node than the node itself -> sent again with a "
 		  "higher version",
 		  link->name);
-	bitmap_set(&sheets->outbid, head->block);
-	bitmap_set(&sheets->unsaid, head->block);
-	sheets->say_at = instant_min(sheets->say_at, instant_max(sheets->outbid_at, ctx->out->now));
+	bitmap_set(&slices->outbid, head->block);
+	bitmap_set(&slices->unsaid, head->block);
+	slices->say_at = instant_min(slices->say_at, instant_max(slices->outbid_at, ctx->out->now));
 }
 
 /* This needs no ledger: a restarted agent gives addresses without one. */
@@ -281,26 +281,26 @@ static void know_own_blocks(struct policy_ctx *ctx)
 	for (size_t i = 0; i < ctx->blocks->n; i++) {
 		uint32_t block = ctx->blocks->own[i]->index;
 
-		if (!bitmap_test(&ctx->sheets->known, block) && !span_of(ctx, block).pending)
-			sheets_set_known(ctx, block, true);
+		if (!bitmap_test(&ctx->slices->known, block) && !span_of(ctx, block).pending)
+			slices_set_known(ctx, block, true);
 	}
 }
 
-void sheets_say(struct policy_ctx *ctx)
+void slices_say(struct policy_ctx *ctx)
 {
-	struct sheets *sheets = ctx->sheets;
+	struct slices *slices = ctx->slices;
 
-	sheets->begun = true;
+	slices->begun = true;
 	know_own_blocks(ctx);
-	if (!instant_reached(ctx->out->now, sheets->say_at))
+	if (!instant_reached(ctx->out->now, slices->say_at))
 		return;
-	sheets->say_at = instant_never();
-	for (size_t block = 0; (block = bitmap_next(&sheets->unsaid, block)) != BITMAP_NONE;
+	slices->say_at = instant_never();
+	for (size_t block = 0; (block = bitmap_next(&slices->unsaid, block)) != BITMAP_NONE;
 	     block++) {
-		if (bitmap_test(&sheets->outbid, block))
-			sheets->outbid_at = instant_add_ms(ctx->out->now, GOSSIP_OUTDO_MS);
-		if (sheets_speaks_for(ctx, sheets_owner(ctx, block)))
+		if (bitmap_test(&slices->outbid, block))
+			slices->outbid_at = instant_add_ms(ctx->out->now, GOSSIP_OUTDO_MS);
+		if (slices_speaks_for(ctx, slices_owner(ctx, block)))
 			say_block(ctx, (uint32_t)block);
-		bitmap_clear(&sheets->unsaid, block);
+		bitmap_clear(&slices->unsaid, block);
 	}
 }

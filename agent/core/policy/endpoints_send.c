@@ -5,28 +5,28 @@
 
 /* ---- frames */
 
-enum { AROUND_SHEET = 190, AROUND_ITEM = 3 }; /* the head, and tags */
+enum { AROUND_SLICE = 190, AROUND_ITEM = 3 }; /* the head, and tags */
 
-void sheet_frame_init(struct sheet_frame *frame)
+void slice_frame_init(struct slice_frame *frame)
 {
-	frame->n_sheets = frame->n_kinds = frame->bytes = 0;
+	frame->n_slices = frame->n_kinds = frame->bytes = 0;
 }
 
-static size_t entry_bytes(const struct sheet_entry *entry)
+static size_t entry_bytes(const struct slice_entry *entry)
 {
 	return AROUND_ITEM + strlen(entry->name) + sizeof(entry->kind);
 }
 
-void sheet_frame_add(struct policy_ctx *ctx, struct sheet_frame *frame, const struct sheet *sheet,
+void slice_frame_add(struct policy_ctx *ctx, struct slice_frame *frame, const struct slice *slice,
 		     uint64_t given)
 {
-	struct sheet_entry *entry =
+	struct slice_entry *entry =
 		out_alloc(ctx->out, (size_t)__builtin_popcountll(given) * sizeof(*entry));
-	const struct sheet_pod *pod = sheet->pods;
+	const struct slice_pod *pod = slice->pods;
 
-	frame->sheets[frame->n_sheets++] = (struct sheet_update){ sheet->head, given, entry };
-	frame->bytes += AROUND_SHEET;
-	FOR_EACH_OFFSET (offset, sheet->head.used) {
+	frame->slices[frame->n_slices++] = (struct slice_update){ slice->head, given, entry };
+	frame->bytes += AROUND_SLICE;
+	FOR_EACH_OFFSET (offset, slice->head.used) {
 		if (given & offset_bit(offset)) {
 			*entry++ = pod->entry;
 			frame->bytes += entry_bytes(&pod->entry);
@@ -35,7 +35,7 @@ void sheet_frame_add(struct policy_ctx *ctx, struct sheet_frame *frame, const st
 	}
 }
 
-void sheet_frame_add_kind(struct sheet_frame *frame, const struct held_kind *kind)
+void slice_frame_add_kind(struct slice_frame *frame, const struct held_kind *kind)
 {
 	for (size_t i = 0; i < frame->n_kinds; i++)
 		if (frame->kinds[i] == kind)
@@ -44,19 +44,19 @@ void sheet_frame_add_kind(struct sheet_frame *frame, const struct held_kind *kin
 	frame->bytes += AROUND_ITEM + kind->len;
 }
 
-struct message *sheet_frame_message(struct policy_ctx *ctx, const struct sheet_frame *frame)
+struct message *slice_frame_message(struct policy_ctx *ctx, const struct slice_frame *frame)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
-	struct sheet_update *sheets = out_alloc(ctx->out, frame->n_sheets * sizeof(*sheets));
+	struct slice_update *slices = out_alloc(ctx->out, frame->n_slices * sizeof(*slices));
 	struct bytes *kinds = out_alloc(ctx->out, frame->n_kinds * sizeof(*kinds));
 
-	for (size_t i = 0; i < frame->n_sheets; i++)
-		sheets[i] = frame->sheets[i];
+	for (size_t i = 0; i < frame->n_slices; i++)
+		slices[i] = frame->slices[i];
 	for (size_t i = 0; i < frame->n_kinds; i++)
 		kinds[i] = kind_bytes(frame->kinds[i], &ctx->out->arena);
-	message->type = MESSAGE_SHEETS;
-	message->sheets = (struct sheet_batch){ .n_sheets = frame->n_sheets,
-						.sheets = sheets,
+	message->type = MESSAGE_SLICES;
+	message->slices = (struct slice_batch){ .n_slices = frame->n_slices,
+						.slices = slices,
 						.n_kinds = frame->n_kinds,
 						.kinds = kinds };
 	return message;
@@ -64,140 +64,140 @@ struct message *sheet_frame_message(struct policy_ctx *ctx, const struct sheet_f
 
 /* ---- sending */
 
-void sheets_mark(struct policy_ctx *ctx, struct link *link, const struct sheet *sheet)
+void slices_mark(struct policy_ctx *ctx, struct link *link, const struct slice *slice)
 {
-	bitmap_set(&link->dirty_sheets, sheet->head.block);
+	bitmap_set(&link->dirty_slices, slice->head.block);
 	link_touch(link, ctx->out->now);
-	if (sheet->urgent && !MUTANT(sheet_waits_for_tick))
+	if (slice->urgent && !MUTANT(slice_waits_for_tick))
 		link->flush_at = instant_min(link->flush_at, ctx->out->now);
 }
 
 /* An origin whose pace lies in the past is like one that never spoke. */
 static struct instant *pace_of(struct policy_ctx *ctx, const struct uid *uid)
 {
-	struct sheets *sheets = ctx->sheets;
+	struct slices *slices = ctx->slices;
 	size_t i = 0;
 
-	while (i < sheets->n_origins) {
-		if (instant_reached(ctx->out->now, sheets->origins[i].paced))
-			sheets->origins[i] = sheets->origins[--sheets->n_origins];
-		else if (uid_eq(&sheets->origins[i++].uid, uid))
-			return &sheets->origins[i - 1].paced;
+	while (i < slices->n_origins) {
+		if (instant_reached(ctx->out->now, slices->origins[i].paced))
+			slices->origins[i] = slices->origins[--slices->n_origins];
+		else if (uid_eq(&slices->origins[i++].uid, uid))
+			return &slices->origins[i - 1].paced;
 	}
-	VEC_RESERVE(sheets->origins, sheets->cap_origins, i + 1);
-	sheets->origins[sheets->n_origins++] = (struct sheets_origin){ *uid, ctx->out->now };
-	return &sheets->origins[i].paced;
+	VEC_RESERVE(slices->origins, slices->cap_origins, i + 1);
+	slices->origins[slices->n_origins++] = (struct slices_origin){ *uid, ctx->out->now };
+	return &slices->origins[i].paced;
 }
 
-static size_t news_bytes(const struct sheet *sheet)
+static size_t news_bytes(const struct slice *slice)
 {
-	const struct sheet_pod *pod = sheet->pods;
+	const struct slice_pod *pod = slice->pods;
 	size_t bytes = 0;
 
-	FOR_EACH_OFFSET (offset, sheet->head.used) {
-		if (sheet->fresh & offset_bit(offset))
+	FOR_EACH_OFFSET (offset, slice->head.used) {
+		if (slice->fresh & offset_bit(offset))
 			bytes += entry_bytes(&pod->entry);
-		if ((sheet->novel & offset_bit(offset)) && pod->kind)
+		if ((slice->novel & offset_bit(offset)) && pod->kind)
 			bytes += pod->kind->len;
 		pod++;
 	}
 	return bytes;
 }
 
-/* A held sheet is sent as it is then. */
-void sheets_spread(struct policy_ctx *ctx, size_t block, const struct link *except)
+/* A held slice is sent as it is then. */
+void slices_spread(struct policy_ctx *ctx, size_t block, const struct link *except)
 {
-	struct sheets *sheets = ctx->sheets;
-	const struct sheet *sheet = sheets_at(ctx, block);
+	struct slices *slices = ctx->slices;
+	const struct slice *slice = slices_at(ctx, block);
 	struct instant *paced, due;
 
-	bitmap_clear(&sheets->held, block);
-	if (!sheet || sheet->lacking)
+	bitmap_clear(&slices->held, block);
+	if (!slice || slice->lacking)
 		return;
-	if (sheet->bulk && !MUTANT(sheets_bulk_flooded)) {
-		sheets->got_bulk = true;
-		return;
-	}
-	paced = pace_of(ctx, &sheet->head.owner);
-	due = instant_add_ms(*paced, (int64_t)(1 - SHEETS_BURST) * SHEETS_PACE_MS);
-	if (!GUARD(sheets_paced, instant_reached(ctx->out->now, due))) {
-		bitmap_set(&sheets->held, block);
-		sheets->release_at = instant_min(sheets->release_at, due);
+	if (slice->bulk && !MUTANT(slices_bulk_flooded)) {
+		slices->got_bulk = true;
 		return;
 	}
-	*paced = instant_add_ms(*paced, SHEETS_PACE_MS + (int64_t)news_bytes(sheet) /
-								 SHEETS_PACE_BYTES_PER_MS);
+	paced = pace_of(ctx, &slice->head.owner);
+	due = instant_add_ms(*paced, (int64_t)(1 - SLICES_BURST) * SLICES_PACE_MS);
+	if (!GUARD(slices_paced, instant_reached(ctx->out->now, due))) {
+		bitmap_set(&slices->held, block);
+		slices->release_at = instant_min(slices->release_at, due);
+		return;
+	}
+	*paced = instant_add_ms(*paced, SLICES_PACE_MS + (int64_t)news_bytes(slice) /
+								 SLICES_PACE_BYTES_PER_MS);
 	for (size_t i = 0; i < ctx->links->n; i++) {
 		struct link *link = ctx->links->items[i];
 
 		if (link->state == LINK_UP && link != except && !crowd_is_quiet(ctx->member, link))
-			sheets_mark(ctx, link, sheet);
+			slices_mark(ctx, link, slice);
 	}
 }
 
-void sheets_release(struct policy_ctx *ctx)
+void slices_release(struct policy_ctx *ctx)
 {
-	struct sheets *sheets = ctx->sheets;
+	struct slices *slices = ctx->slices;
 
-	if (!instant_reached(ctx->out->now, sheets->release_at))
+	if (!instant_reached(ctx->out->now, slices->release_at))
 		return;
-	sheets->release_at = instant_never();
-	for (size_t block = 0; (block = bitmap_next(&sheets->held, block)) != BITMAP_NONE; block++)
-		sheets_spread(ctx, block, NULL);
+	slices->release_at = instant_never();
+	for (size_t block = 0; (block = bitmap_next(&slices->held, block)) != BITMAP_NONE; block++)
+		slices_spread(ctx, block, NULL);
 }
 
-static bool has_left(const struct policy_ctx *ctx, const struct sheet *sheet)
+static bool has_left(const struct policy_ctx *ctx, const struct slice *slice)
 {
 	for (size_t i = 0; i < ctx->links->n; i++)
 		if (ctx->links->items[i]->state == LINK_UP &&
-		    bitmap_test(&ctx->links->items[i]->dirty_sheets, sheet->head.block))
+		    bitmap_test(&ctx->links->items[i]->dirty_slices, slice->head.block))
 			return false;
-	return !sheet->lacking && !bitmap_test(&ctx->sheets->held, sheet->head.block);
+	return !slice->lacking && !bitmap_test(&ctx->slices->held, slice->head.block);
 }
 
-void sheets_replace(struct policy_ctx *ctx, struct sheet *sheet)
+void slices_replace(struct policy_ctx *ctx, struct slice *slice)
 {
-	const struct sheet *old = sheets_at(ctx, sheet->head.block);
+	const struct slice *old = slices_at(ctx, slice->head.block);
 
-	sheet->urgent = sheet->fresh || (old && old->head.used != sheet->head.used);
-	if (old && !has_left(ctx, old) && !MUTANT(sheet_forgets_news)) {
-		sheet->fresh |= old->fresh & sheet->head.used;
-		sheet->novel |= old->novel & sheet->head.used;
-		sheet->urgent |= old->urgent;
+	slice->urgent = slice->fresh || (old && old->head.used != slice->head.used);
+	if (old && !has_left(ctx, old) && !MUTANT(slice_forgets_news)) {
+		slice->fresh |= old->fresh & slice->head.used;
+		slice->novel |= old->novel & slice->head.used;
+		slice->urgent |= old->urgent;
 	}
-	sheets_keep(ctx, sheet);
+	slices_keep(ctx, slice);
 }
 
 /* The neighbour asks for kinds that find no room. */
-static void add_news(struct policy_ctx *ctx, struct sheet_frame *frame, const struct sheet *sheet)
+static void add_news(struct policy_ctx *ctx, struct slice_frame *frame, const struct slice *slice)
 {
-	sheet_frame_add(ctx, frame, sheet, sheet->fresh);
-	FOR_EACH_OFFSET (offset, sheet->novel) {
-		const struct sheet_pod *pod = sheet_pod_at(sheet, offset);
+	slice_frame_add(ctx, frame, slice, slice->fresh);
+	FOR_EACH_OFFSET (offset, slice->novel) {
+		const struct slice_pod *pod = slice_pod_at(slice, offset);
 
 		if (pod && pod->kind && frame->n_kinds < FRAME_KINDS_MAX &&
 		    frame->bytes < GOSSIP_TURN_BYTES)
-			sheet_frame_add_kind(frame, pod->kind);
+			slice_frame_add_kind(frame, pod->kind);
 	}
 }
 
 /* Continues after the block sent last, so that busy low blocks starve no others. */
-void sheets_send(struct policy_ctx *ctx, struct link *link)
+void slices_send(struct policy_ctx *ctx, struct link *link)
 {
-	struct sheet_frame frame;
+	struct slice_frame frame;
 
-	sheet_frame_init(&frame);
-	while (frame.n_sheets < FRAME_SHEETS_MAX && frame.bytes < GOSSIP_TURN_BYTES) {
-		size_t block = bitmap_next(&link->dirty_sheets, link->dirty_sheets_from);
-		const struct sheet *sheet = sheets_at(ctx, block);
+	slice_frame_init(&frame);
+	while (frame.n_slices < FRAME_SLICES_MAX && frame.bytes < GOSSIP_TURN_BYTES) {
+		size_t block = bitmap_next(&link->dirty_slices, link->dirty_slices_from);
+		const struct slice *slice = slices_at(ctx, block);
 
-		if (block == BITMAP_NONE && link->dirty_sheets_from == 0)
+		if (block == BITMAP_NONE && link->dirty_slices_from == 0)
 			break;
-		link->dirty_sheets_from = block == BITMAP_NONE ? 0 : block + 1;
-		bitmap_clear(&link->dirty_sheets, block);
-		if (sheet && !sheet->lacking)
-			add_news(ctx, &frame, sheet);
+		link->dirty_slices_from = block == BITMAP_NONE ? 0 : block + 1;
+		bitmap_clear(&link->dirty_slices, block);
+		if (slice && !slice->lacking)
+			add_news(ctx, &frame, slice);
 	}
-	if (frame.n_sheets > 0)
-		link_send(link, sheet_frame_message(ctx, &frame), ctx->out);
+	if (frame.n_slices > 0)
+		link_send(link, slice_frame_message(ctx, &frame), ctx->out);
 }

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sheets and kinds that the flood did not bring (protocol.md 2.14). Each side of a link fetches
+ * Slices and kinds that the flood did not bring (protocol.md 2.14). Each side of a link fetches
  * for itself, from one neighbour at a time, so nothing comes twice:
  *
  *   PING         -->  the digests differ
- *                <--  SHEET_DIGEST: 256 sums
- *   WANT_SHEETS  -->  blocks of the buckets that differ, with our leaves; ids of lacking kinds
- *                <--  SHEETS: one page
+ *                <--  SLICE_DIGEST: 256 sums
+ *   WANT_SLICES  -->  blocks of the buckets that differ, with our leaves; ids of lacking kinds
+ *                <--  SLICES: one page
  *
- * A change that does not fit our sheet, or names a kind that we lack, begins at the third line.
+ * A change that does not fit our slice, or names a kind that we lack, begins at the third line.
  */
 #include "core/policy/private.h"
 
@@ -17,23 +17,23 @@
 #include "base/xalloc.h"
 
 enum {
-	PAGE_BYTES = 32 << 10,     /* and one sheet, of 22 KiB at most: that fits a frame */
+	PAGE_BYTES = 32 << 10,     /* and one slice, of 22 KiB at most: that fits a frame */
 	SERVE_BYTES_PER_MS = 4096, /* to all neighbours together */
 };
 
-struct sheets_request {
+struct slices_request {
 	size_t n_blocks, n_kinds;
-	uint32_t blocks[FRAME_SHEETS_MAX];
-	uint64_t leaves[FRAME_SHEETS_MAX];
+	uint32_t blocks[FRAME_SLICES_MAX];
+	uint64_t leaves[FRAME_SLICES_MAX];
 	struct kind_id kinds[FRAME_KINDS_MAX];
 };
 
 /* ---- digests */
 
-void sheets_repair_ping(struct policy_ctx *ctx, struct link *link, const struct ping *ping)
+void slices_repair_ping(struct policy_ctx *ctx, struct link *link, const struct ping *ping)
 {
-	struct link_sheets *state = &link->sheets;
-	bool differ = ping->sheets_digest != ctx->sheets->digest;
+	struct link_slices *state = &link->slices;
+	bool differ = ping->slices_digest != ctx->slices->digest;
 
 	if (!state->compared) {
 		state->compared = true;
@@ -44,62 +44,62 @@ void sheets_repair_ping(struct policy_ctx *ctx, struct link *link, const struct 
 		state->differ_since = ctx->out->now;
 		state->digest_due = true;
 	}
-	ctx->sheets->repairs |= state->digest_due;
+	ctx->slices->repairs |= state->digest_due;
 }
 
 static void send_digest(struct policy_ctx *ctx, struct link *link)
 {
 	struct message *message;
 
-	link->sheets.digest_due = false;
-	if (ctx->sheets->digest == 0 || crowd_is_quiet(ctx->member, link))
+	link->slices.digest_due = false;
+	if (ctx->slices->digest == 0 || crowd_is_quiet(ctx->member, link))
 		return;
 	message = out_alloc(ctx->out, sizeof(*message));
-	message->type = MESSAGE_SHEET_DIGEST;
-	message->digest = (struct digest){ MEMBER_BUCKETS, ctx->sheets->sums };
+	message->type = MESSAGE_SLICE_DIGEST;
+	message->digest = (struct digest){ MEMBER_BUCKETS, ctx->slices->sums };
 	link_send(link, message, ctx->out);
 }
 
 static void note_bucket(struct policy_ctx *ctx, struct link *link, size_t bucket)
 {
-	link->sheets.differ.b[bucket / 8] |= (uint8_t)(1 << bucket % 8);
-	link->sheets.differs = ctx->sheets->repairs = true;
+	link->slices.differ.b[bucket / 8] |= (uint8_t)(1 << bucket % 8);
+	link->slices.differs = ctx->slices->repairs = true;
 }
 
-void sheets_repair_digest(struct policy_ctx *ctx, struct link *link, const struct digest *digest)
+void slices_repair_digest(struct policy_ctx *ctx, struct link *link, const struct digest *digest)
 {
 	for (size_t i = 0; i < digest->n; i++)
-		if (digest->sums[i] != 0 && digest->sums[i] != ctx->sheets->sums[i])
+		if (digest->sums[i] != 0 && digest->sums[i] != ctx->slices->sums[i])
 			note_bucket(ctx, link, i);
 }
 
 /* ---- fetching */
 
-void sheets_want(struct policy_ctx *ctx, struct link *link, size_t block)
+void slices_want(struct policy_ctx *ctx, struct link *link, size_t block)
 {
-	bitmap_set(&link->sheets.wanted, block);
-	link->sheets.wants = ctx->sheets->repairs = true;
+	bitmap_set(&link->slices.wanted, block);
+	link->slices.wants = ctx->slices->repairs = true;
 }
 
-void sheets_want_later(struct policy_ctx *ctx, struct link *link, uint32_t block)
+void slices_want_later(struct policy_ctx *ctx, struct link *link, uint32_t block)
 {
-	note_bucket(ctx, link, sheets_bucket(block));
+	note_bucket(ctx, link, slices_bucket(block));
 }
 
 /* A newcomer has the digest before the ledger that names the blocks. */
 static void want_differing(struct policy_ctx *ctx, struct link *link)
 {
-	struct link_sheets *state = &link->sheets;
+	struct link_slices *state = &link->slices;
 
 	if (!state->differs || state->wants || state->n_asked > 0 || ctx->view->version == 0 ||
 	    ctx->view->version < link->has_version)
 		return;
 	for (uint32_t block = 0; block < ctx->view->n_blocks; block++) {
-		uint8_t bucket = sheets_bucket(block);
+		uint8_t bucket = slices_bucket(block);
 
 		if (ctx->view->blocks[block].state == BLOCK_OWNED &&
 		    (state->differ.b[bucket / 8] & 1 << bucket % 8))
-			sheets_want(ctx, link, block);
+			slices_want(ctx, link, block);
 	}
 	state->differ = (struct bucket_set){ 0 };
 	state->differs = false;
@@ -113,22 +113,22 @@ static struct link *next_to_ask(const struct policy_ctx *ctx, struct instant *re
 
 	for (size_t i = 0; i < ctx->links->n; i++) {
 		struct link *link = ctx->links->items[i];
-		const struct link_sheets *state = &link->sheets;
+		const struct link_slices *state = &link->slices;
 
-		if (state->n_asked > 0 && !MUTANT(sheets_from_all_at_once))
+		if (state->n_asked > 0 && !MUTANT(slices_from_all_at_once))
 			patience = instant_max(patience,
 					       instant_add_ms(state->asked_at, REPAIR_PATIENCE_MS));
 		if (state->n_asked == 0 && state->wants && repair_is_idle(ctx->member, link) &&
 		    !guests_include(ctx->member, link) && !crowd_is_quiet(ctx->member, link) &&
-		    (!next || instant_after(next->sheets.rests_until, state->rests_until)))
+		    (!next || instant_after(next->slices.rests_until, state->rests_until)))
 			next = link;
 	}
-	*ret_at = next ? instant_max(patience, next->sheets.rests_until) : instant_never();
+	*ret_at = next ? instant_max(patience, next->slices.rests_until) : instant_never();
 	return next;
 }
 
-/* One that came for another sheet is taken when the page is here. */
-static void list_kind(struct policy_ctx *ctx, struct sheets_request *request,
+/* One that came for another slice is taken when the page is here. */
+static void list_kind(struct policy_ctx *ctx, struct slices_request *request,
 		      const struct kind_id *id)
 {
 	const struct held_kind *held = kind_hold_id(ctx->policies, id);
@@ -143,40 +143,40 @@ static void list_kind(struct policy_ctx *ctx, struct sheets_request *request,
 }
 
 /* False: the request has no room for its kinds. */
-static bool list_block(struct policy_ctx *ctx, struct sheets_request *request, uint32_t block)
+static bool list_block(struct policy_ctx *ctx, struct slices_request *request, uint32_t block)
 {
-	const struct sheet *sheet = sheets_at(ctx, block);
-	uint64_t lacking = sheet ? sheet->lacking : 0;
+	const struct slice *slice = slices_at(ctx, block);
+	uint64_t lacking = slice ? slice->lacking : 0;
 
 	if (request->n_kinds + (size_t)__builtin_popcountll(lacking) > FRAME_KINDS_MAX)
 		return false;
 	FOR_EACH_OFFSET (offset, lacking) {
-		const struct sheet_pod *pod = sheet_pod_at(sheet, offset);
+		const struct slice_pod *pod = slice_pod_at(slice, offset);
 
 		if (pod)
 			list_kind(ctx, request, &pod->entry.kind);
 	}
-	request->leaves[request->n_blocks] = sheet ? sheet_leaf(&sheet->head) : 0;
+	request->leaves[request->n_blocks] = slice ? slice_leaf(&slice->head) : 0;
 	request->blocks[request->n_blocks++] = block;
 	return true;
 }
 
 static void ask_for_page(struct policy_ctx *ctx, struct link *link)
 {
-	struct link_sheets *state = &link->sheets;
-	struct sheets_request *request = out_alloc(ctx->out, sizeof(*request));
+	struct link_slices *state = &link->slices;
+	struct slices_request *request = out_alloc(ctx->out, sizeof(*request));
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 	size_t block = 0;
 
 	while ((block = bitmap_next(&state->wanted, block)) != BITMAP_NONE &&
-	       state->n_asked < FRAME_SHEETS_MAX && list_block(ctx, request, (uint32_t)block)) {
+	       state->n_asked < FRAME_SLICES_MAX && list_block(ctx, request, (uint32_t)block)) {
 		state->asked[state->n_asked++] = (uint16_t)block;
 		bitmap_clear(&state->wanted, block);
 	}
 	state->wants = block != BITMAP_NONE;
 	state->asked_at = ctx->out->now;
-	message->type = MESSAGE_WANT_SHEETS;
-	message->want_sheets = (struct want_sheets){ .n_blocks = request->n_blocks,
+	message->type = MESSAGE_WANT_SLICES;
+	message->want_slices = (struct want_slices){ .n_blocks = request->n_blocks,
 						     .blocks = request->blocks,
 						     .leaves = request->leaves,
 						     .n_kinds = request->n_kinds,
@@ -185,15 +185,15 @@ static void ask_for_page(struct policy_ctx *ctx, struct link *link)
 }
 
 /* A neighbour that brought nothing is not asked for those kinds again until its next digest. */
-void sheets_paged(struct policy_ctx *ctx, struct link *link, uint32_t n_done, bool gained)
+void slices_paged(struct policy_ctx *ctx, struct link *link, uint32_t n_done, bool gained)
 {
-	struct link_sheets *state = &link->sheets;
+	struct link_slices *state = &link->slices;
 
 	for (size_t i = 0; i < state->n_asked; i++) {
-		const struct sheet *sheet = sheets_at(ctx, state->asked[i]);
+		const struct slice *slice = slices_at(ctx, state->asked[i]);
 
-		if (i >= n_done || (gained && sheet && sheet->lacking))
-			sheets_want(ctx, link, state->asked[i]);
+		if (i >= n_done || (gained && slice && slice->lacking))
+			slices_want(ctx, link, state->asked[i]);
 	}
 	state->n_asked = 0;
 	state->rests_until = instant_add_ms(ctx->out->now, gained ? 0 : LINK_FLUSH_MS);
@@ -201,10 +201,10 @@ void sheets_paged(struct policy_ctx *ctx, struct link *link, uint32_t n_done, bo
 
 /* ---- serving */
 
-void sheets_repair_request(struct policy_ctx *ctx, struct link *link,
-			   const struct want_sheets *request)
+void slices_repair_request(struct policy_ctx *ctx, struct link *link,
+			   const struct want_slices *request)
 {
-	struct sheets_request *copy = xcalloc(1, sizeof(*copy));
+	struct slices_request *copy = xcalloc(1, sizeof(*copy));
 
 	for (; copy->n_blocks < request->n_blocks; copy->n_blocks++) {
 		copy->blocks[copy->n_blocks] = request->blocks[copy->n_blocks];
@@ -212,9 +212,9 @@ void sheets_repair_request(struct policy_ctx *ctx, struct link *link,
 	}
 	for (; copy->n_kinds < request->n_kinds; copy->n_kinds++)
 		copy->kinds[copy->n_kinds] = request->kinds[copy->n_kinds];
-	free(link->sheets.request);
-	link->sheets.request = copy;
-	ctx->sheets->repairs = true;
+	free(link->slices.request);
+	link->slices.request = copy;
+	ctx->slices->repairs = true;
 }
 
 static struct link *next_to_serve(const struct policy_ctx *ctx, struct instant *ret_at)
@@ -224,47 +224,47 @@ static struct link *next_to_serve(const struct policy_ctx *ctx, struct instant *
 	for (size_t i = 0; i < ctx->links->n; i++) {
 		struct link *link = ctx->links->items[i];
 
-		if (link->sheets.request && repair_is_idle(ctx->member, link) &&
-		    (!next || instant_after(next->sheets.served_at, link->sheets.served_at)))
+		if (link->slices.request && repair_is_idle(ctx->member, link) &&
+		    (!next || instant_after(next->slices.served_at, link->slices.served_at)))
 			next = link;
 	}
-	*ret_at = next ? ctx->sheets->serve_at : instant_never();
+	*ret_at = next ? ctx->slices->serve_at : instant_never();
 	return next;
 }
 
 static void serve_page(struct policy_ctx *ctx, struct link *link)
 {
-	struct sheets_request *request = link->sheets.request;
-	struct sheet_frame frame;
+	struct slices_request *request = link->slices.request;
+	struct slice_frame frame;
 	struct message *message;
 	uint32_t n_done = 0;
 
-	sheet_frame_init(&frame);
-	/* Half for kinds: requests for kinds that never count must not stop the sheets. */
+	slice_frame_init(&frame);
+	/* Half for kinds: requests for kinds that never count must not stop the slices. */
 	for (size_t i = 0; i < request->n_kinds && frame.bytes < PAGE_BYTES / 2; i++) {
 		const struct held_kind *kind = kind_hold_id(ctx->policies, &request->kinds[i]);
 
 		if (kind)
-			sheet_frame_add_kind(&frame, kind);
+			slice_frame_add_kind(&frame, kind);
 		kind_release(ctx->policies, kind);
 	}
 	for (; n_done < request->n_blocks && frame.bytes < PAGE_BYTES; n_done++) {
-		const struct sheet *sheet = sheets_at(ctx, request->blocks[n_done]);
+		const struct slice *slice = slices_at(ctx, request->blocks[n_done]);
 
-		if (!sheet || sheet->lacking || sheet_leaf(&sheet->head) == request->leaves[n_done])
+		if (!slice || slice->lacking || slice_leaf(&slice->head) == request->leaves[n_done])
 			continue;
-		sheet_frame_add(ctx, &frame, sheet, sheet->head.used);
-		bitmap_clear(&link->dirty_sheets, sheet->head.block);
+		slice_frame_add(ctx, &frame, slice, slice->head.used);
+		bitmap_clear(&link->dirty_slices, slice->head.block);
 	}
-	message = sheet_frame_message(ctx, &frame);
-	message->sheets.page = true;
-	message->sheets.n_done = n_done;
+	message = slice_frame_message(ctx, &frame);
+	message->slices.page = true;
+	message->slices.n_done = n_done;
 	link_send(link, message, ctx->out);
 	free(request);
-	link->sheets.request = NULL;
-	link->sheets.served_at = ctx->out->now;
-	if (!MUTANT(sheets_served_unpaced))
-		ctx->sheets->serve_at =
+	link->slices.request = NULL;
+	link->slices.served_at = ctx->out->now;
+	if (!MUTANT(slices_served_unpaced))
+		ctx->slices->serve_at =
 			instant_add_ms(ctx->out->now, (int64_t)frame.bytes / SERVE_BYTES_PER_MS);
 }
 
@@ -275,26 +275,26 @@ static void announce_bulk(struct policy_ctx *ctx)
 	for (size_t i = 0; i < ctx->links->n; i++) {
 		const struct link *link = ctx->links->items[i];
 
-		if (link->state == LINK_UP && (link->sheets.wants || link->sheets.n_asked > 0))
+		if (link->state == LINK_UP && (link->slices.wants || link->slices.n_asked > 0))
 			return;
 	}
-	ctx->sheets->got_bulk = false;
+	ctx->slices->got_bulk = false;
 	for (size_t i = 0; i < ctx->links->n; i++)
-		ctx->links->items[i]->sheets.digest_due |= ctx->links->items[i]->sheets.compared;
+		ctx->links->items[i]->slices.digest_due |= ctx->links->items[i]->slices.compared;
 }
 
-void sheets_repair_run(struct policy_ctx *ctx)
+void slices_repair_run(struct policy_ctx *ctx)
 {
 	struct instant at;
 	struct link *link;
 
-	if (!ctx->sheets->repairs && !ctx->sheets->got_bulk)
+	if (!ctx->slices->repairs && !ctx->slices->got_bulk)
 		return;
-	if (ctx->sheets->got_bulk)
+	if (ctx->slices->got_bulk)
 		announce_bulk(ctx);
 	for (size_t i = 0; i < ctx->links->n; i++) {
 		link = ctx->links->items[i];
-		if (link->sheets.digest_due && repair_is_idle(ctx->member, link))
+		if (link->slices.digest_due && repair_is_idle(ctx->member, link))
 			send_digest(ctx, link);
 		want_differing(ctx, link);
 	}
@@ -302,20 +302,20 @@ void sheets_repair_run(struct policy_ctx *ctx)
 		ask_for_page(ctx, link);
 	while ((link = next_to_serve(ctx, &at)) && instant_reached(ctx->out->now, at))
 		serve_page(ctx, link);
-	ctx->sheets->repairs = false;
+	ctx->slices->repairs = false;
 	for (size_t i = 0; i < ctx->links->n; i++) {
-		const struct link_sheets *state = &ctx->links->items[i]->sheets;
+		const struct link_slices *state = &ctx->links->items[i]->slices;
 
-		ctx->sheets->repairs |= state->digest_due || state->differs || state->wants ||
+		ctx->slices->repairs |= state->digest_due || state->differs || state->wants ||
 					state->request;
 	}
 }
 
-struct instant sheets_repair_deadline(const struct policy_ctx *ctx)
+struct instant slices_repair_deadline(const struct policy_ctx *ctx)
 {
 	struct instant ask_at, serve_at;
 
-	if (!ctx->sheets->repairs)
+	if (!ctx->slices->repairs)
 		return instant_never();
 	(void)next_to_ask(ctx, &ask_at);
 	(void)next_to_serve(ctx, &serve_at);

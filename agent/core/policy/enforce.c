@@ -61,13 +61,13 @@ const char *enforce_namespace_in(struct policy_ctx *ctx, const char *name)
 }
 
 /* Of a pod from before the start, other nodes may know more than its namespace. */
-static void put_on_sheet(struct policy_ctx *ctx, const struct pod *pod, const char *ns)
+static void put_on_slice(struct policy_ctx *ctx, const struct pod *pod, const char *ns)
 {
 	const struct held_kind *unlabelled = NULL;
 
 	if (!pod->kind && (!pod->earlier || labels_are_known(ctx)))
 		unlabelled = kind_hold_unlabelled(ctx->policies, ns);
-	sheets_set_own(ctx, pod->ip, pod->name[0] ? pod->name : pod->container_id,
+	slices_set_own(ctx, pod->ip, pod->name[0] ? pod->name : pod->container_id,
 		       pod->kind ? pod->kind : unlabelled);
 	kind_release(ctx->policies, unlabelled);
 }
@@ -95,13 +95,13 @@ void enforce_pod(struct policy_ctx *ctx, struct pod *pod)
 	/* Also an open one: the last process may have given it a chain before it noted that. */
 	local.held = pod->kept && (!local.open || enforce_has_work(ctx));
 	policies_set_local(ctx->policies, &local);
-	put_on_sheet(ctx, pod, local.ns);
+	put_on_slice(ctx, pod, local.ns);
 }
 
 void enforce_pod_gone(struct policy_ctx *ctx, const struct pod *pod)
 {
 	policies_remove_local(ctx->policies, pod->host_if);
-	sheets_set_own(ctx, pod->ip, NULL, NULL);
+	slices_set_own(ctx, pod->ip, NULL, NULL);
 }
 
 void enforce_all_pods(struct policy_ctx *ctx)
@@ -114,14 +114,14 @@ void enforce_start(struct policy_ctx *ctx)
 {
 	struct enforcing *enforcing = ctx->enforcing;
 
-	enforcing->sheets_until = instant_never();
+	enforcing->slices_until = instant_never();
 	for (size_t i = 0; i < ctx->pods->n; i++)
 		ctx->pods->items[i]->kept = !ctx->settings->policy_off && !MUTANT(no_hold);
 }
 
 /* ---- kept pods */
 
-/* NULL: only sheets may be missing. A node that has begun has its pods' kinds in /run, so a list
+/* NULL: only slices may be missing. A node that has begun has its pods' kinds in /run, so a list
  * of pods that never comes does not keep it from following the policies. */
 static const char *missing_fact(const struct policy_ctx *ctx)
 {
@@ -146,7 +146,7 @@ const char *enforce_obstacle(struct policy_ctx *ctx)
 		return NULL;
 	if (missing_fact(ctx))
 		return missing_fact(ctx);
-	node = sheets_missing(ctx);
+	node = slices_missing(ctx);
 	return node ? out_text(ctx->out, "the pods of %s are not known", node)
 		    : "the labels of some of this node's pods are not known";
 }
@@ -170,7 +170,7 @@ static void release_pods(struct policy_ctx *ctx)
 /* Without policies a kept pod is as open as a judged one, so nothing is worth a look. */
 static bool may_release(const struct policy_ctx *ctx)
 {
-	return ctx->enforcing->keeps && !instant_is_never(ctx->enforcing->sheets_until) &&
+	return ctx->enforcing->keeps && !instant_is_never(ctx->enforcing->slices_until) &&
 	       (has_begun(ctx) || has_policies(ctx));
 }
 
@@ -178,23 +178,23 @@ static bool may_release(const struct policy_ctx *ctx)
 static void look_at_kept(struct policy_ctx *ctx)
 {
 	struct enforcing *enforcing = ctx->enforcing;
-	bool late = instant_reached(ctx->out->now, enforcing->sheets_until);
+	bool late = instant_reached(ctx->out->now, enforcing->slices_until);
 	const char *node;
 
 	if (!may_release(ctx) || !instant_reached(ctx->out->now, enforcing->look_at))
 		return;
 	enforcing->look_at = instant_add_ms(ctx->out->now, ENFORCE_LOOK_MS);
-	node = has_policies(ctx) && !enforcing->sheets_over ? sheets_missing(ctx) : NULL;
-	if (node && !late && !MUTANT(no_wait_for_sheets))
+	node = has_policies(ctx) && !enforcing->slices_over ? slices_missing(ctx) : NULL;
+	if (node && !late && !MUTANT(no_wait_for_slices))
 		return;
 	if (node)
 		out_trace(ctx->out, TRACE_WARN,
 			  "the pods of %s are not known after %d s -> policies act without them",
-			  node, ENFORCE_SHEETS_MS / 1000);
-	else if (!enforcing->sheets_over && has_policies(ctx))
+			  node, ENFORCE_SLICES_MS / 1000);
+	else if (!enforcing->slices_over && has_policies(ctx))
 		out_trace(ctx->out, TRACE_INFO,
 			  "policies and all pods are known -> enforced for running pods");
-	enforcing->sheets_over = true;
+	enforcing->slices_over = true;
 	release_pods(ctx);
 }
 
@@ -218,9 +218,9 @@ void enforce_run(struct policy_ctx *ctx)
 
 	if (ctx->forwarding->node_changed || ctx->forwarding->blocks_changed)
 		enforce_all_pods(ctx); /* one may have been adopted, or have lost its block */
-	if (!ctx->settings->policy_off && instant_is_never(enforcing->sheets_until) &&
+	if (!ctx->settings->policy_off && instant_is_never(enforcing->slices_until) &&
 	    !missing_fact(ctx))
-		enforcing->sheets_until = instant_add_ms(ctx->out->now, ENFORCE_SHEETS_MS);
+		enforcing->slices_until = instant_add_ms(ctx->out->now, ENFORCE_SLICES_MS);
 	look_at_kept(ctx);
 	note_begun(ctx);
 	catalog_log_run(ctx);
@@ -229,7 +229,7 @@ void enforce_run(struct policy_ctx *ctx)
 struct instant enforce_deadline(const struct policy_ctx *ctx)
 {
 	const struct enforcing *enforcing = ctx->enforcing;
-	bool looks = may_release(ctx) && (!enforcing->sheets_over || labels_are_known(ctx));
+	bool looks = may_release(ctx) && (!enforcing->slices_over || labels_are_known(ctx));
 
 	return instant_min(catalog_log_deadline(ctx), looks ? enforcing->look_at : instant_never());
 }

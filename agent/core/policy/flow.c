@@ -83,7 +83,7 @@ struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip)
 	struct flow_end end = { END_OUTSIDE, *ip, "", "", "", "", false };
 	uint32_t ip4 = in_range(ctx, ip);
 	const struct uid *node = ip4 ? owner_of(ctx, ip4) : node_at_underlay(ctx, ip);
-	const char *pod = ip4 ? sheets_name_of(ctx, ip4) : NULL;
+	const char *pod = ip4 ? slices_name_of(ctx, ip4) : NULL;
 	const struct kind *kind;
 
 	if (node)
@@ -114,7 +114,7 @@ static const char *refuse_namesakes(struct policy_ctx *ctx, const char *name, ui
 	const char *text =
 		out_text(ctx->out, "several addresses have the name %.60s:", name + bare);
 
-	for (int i = 0; ip && i < NAMESAKES_SHOWN; i++, ip = sheets_find(ctx, name, ip)) {
+	for (int i = 0; ip && i < NAMESAKES_SHOWN; i++, ip = slices_find(ctx, name, ip)) {
 		struct ip address = ip_from4(ip);
 		struct flow_end end = flow_end_at(ctx, &address);
 
@@ -131,7 +131,7 @@ static uint32_t find_attached(struct policy_ctx *ctx, const char *word)
 	const char *name = out_text(ctx->out, "plain-%s", word + len + (word[len] == '/'));
 	uint32_t found = 0;
 
-	for (uint32_t ip = 0; word[len] && (ip = sheets_find(ctx, name, ip));) {
+	for (uint32_t ip = 0; word[len] && (ip = slices_find(ctx, name, ip));) {
 		const struct held_kind *kind = policies_kind_at(ctx->policies, ip);
 
 		if (!kind || strlen(kind->ns) != len || memcmp(kind->ns, word, len) != 0)
@@ -159,9 +159,9 @@ static const char *find_pod(struct policy_ctx *ctx, const char *word, uint32_t *
 	for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++) {
 		const char *name = out_text(ctx->out, "%s%s", prefixes[i], word);
 
-		*ret = sheets_find(ctx, name, 0);
+		*ret = slices_find(ctx, name, 0);
 		if (*ret)
-			return sheets_find(ctx, name, *ret) ? refuse_namesakes(ctx, name, *ret)
+			return slices_find(ctx, name, *ret) ? refuse_namesakes(ctx, name, *ret)
 							    : NULL;
 	}
 	*ret = find_attached(ctx, word);

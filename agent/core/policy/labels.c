@@ -199,7 +199,7 @@ static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 	all->whole = all->arriving;
 	all->arriving = 0;
 	enforce_all_pods(ctx);
-	sheets_own_complete(ctx);
+	slices_own_complete(ctx);
 }
 
 void labels_told(struct policy_ctx *ctx, const struct platform_news *news)
@@ -234,7 +234,7 @@ void labels_start(struct policy_ctx *ctx)
 		enforce_pod(ctx, pod);
 	}
 	if (all_known || !ctx->settings->platform)
-		sheets_own_complete(ctx);
+		slices_own_complete(ctx);
 }
 
 /* A further interface must not open a pod that its labels isolate. */

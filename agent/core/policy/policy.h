@@ -28,12 +28,12 @@ struct link;
 struct pod;
 struct policies;
 struct policy_ctx;
-struct tallies;
+struct counters;
 
 /* ---- counters.c */
 
-void tallies_requested(struct policy_ctx *ctx, const struct request *request);
-void tallies_free(struct tallies *tallies); /* or NULL */
+void counters_requested(struct policy_ctx *ctx, const struct request *request);
+void counters_free(struct counters *counters); /* or NULL */
 
 /* ---- deny_log.c */
 
@@ -45,9 +45,9 @@ const char *refusals_cause(struct policy_ctx *ctx, enum direction direction, uin
 /* ---- endpoint_slice.c */
 
 /* Bit i of a mask is address i of the block. */
-struct sheet {
-	struct sheet_head head;
-	uint64_t lacking;     /* the signed kind is not here. Such a sheet is not passed on */
+struct slice {
+	struct slice_head head;
+	uint64_t lacking;     /* the signed kind is not here. Such a slice is not passed on */
 	struct instant since; /* it came */
 
 	/* How it is passed on (endpoints_send.c) */
@@ -56,48 +56,48 @@ struct sheet {
 	bool urgent;    /* a pod came, went or changed */
 	bool bulk;      /* one of many in a page: the other neighbours get a digest instead */
 
-	struct sheet_pod {
-		struct sheet_entry entry;     /* its name lies behind this array */
+	struct slice_pod {
+		struct slice_entry entry;     /* its name lies behind this array */
 		const struct held_kind *kind; /* a reference; or NULL */
 	} pods[];                             /* one for each bit of head.used */
 };
 
 /* ---- endpoints_sync.c */
 
-void sheets_repair_ping(struct policy_ctx *ctx, struct link *link, const struct ping *ping);
-void sheets_repair_digest(struct policy_ctx *ctx, struct link *link, const struct digest *digest);
-void sheets_repair_request(struct policy_ctx *ctx, struct link *link,
-			   const struct want_sheets *request);
-void sheets_repair_run(struct policy_ctx *ctx);
+void slices_repair_ping(struct policy_ctx *ctx, struct link *link, const struct ping *ping);
+void slices_repair_digest(struct policy_ctx *ctx, struct link *link, const struct digest *digest);
+void slices_repair_request(struct policy_ctx *ctx, struct link *link,
+			   const struct want_slices *request);
+void slices_repair_run(struct policy_ctx *ctx);
 
 /* ---- endpoints.c */
 
-struct sheets *sheets_new(void);
-void sheets_free(struct policy_ctx *ctx); /* before core->policies */
+struct slices *slices_new(void);
+void slices_free(struct policy_ctx *ctx); /* before core->policies */
 
 /* Of the pod at this address, on any node; in the step's arena, or NULL. */
-const char *sheets_name_of(struct policy_ctx *ctx, uint32_t ip);
+const char *slices_name_of(struct policy_ctx *ctx, uint32_t ip);
 
-void sheets_start(struct policy_ctx *ctx);
-void sheets_view_changed(struct policy_ctx *ctx); /* after forward_view_changed() */
-void sheets_member_changed(struct policy_ctx *ctx, const struct uid *uid);
-void sheets_receive(struct policy_ctx *ctx, struct link *link, const struct sheet_batch *batch);
+void slices_start(struct policy_ctx *ctx);
+void slices_view_changed(struct policy_ctx *ctx); /* after forward_view_changed() */
+void slices_member_changed(struct policy_ctx *ctx, const struct uid *uid);
+void slices_receive(struct policy_ctx *ctx, struct link *link, const struct slice_batch *batch);
 /* Before gossip_flush(). Messages borrow from the table, which stays as it is from then on. */
-void sheets_run(struct policy_ctx *ctx);
-void sheets_send(struct policy_ctx *ctx, struct link *link); /* one frame, if a sheet is dirty */
-uint64_t sheets_digest(const struct policy_ctx *ctx);
-struct instant sheets_deadline(const struct policy_ctx *ctx);
+void slices_run(struct policy_ctx *ctx);
+void slices_send(struct policy_ctx *ctx, struct link *link); /* one frame, if a slice is dirty */
+uint64_t slices_digest(const struct policy_ctx *ctx);
+struct instant slices_deadline(const struct policy_ctx *ctx);
 
-/* NULL: there is none. An empty sheet may be a copy that lasts until the caller's closing brace. */
-#define sheets_at(ctx, block) sheets_look_up(ctx, block, &(struct sheet){ 0 })
-struct sheet *sheets_look_up(const struct policy_ctx *ctx, size_t block, struct sheet *room);
+/* NULL: there is none. An empty slice may be a copy that lasts until the caller's closing brace. */
+#define slices_at(ctx, block) slices_look_up(ctx, block, &(struct slice){ 0 })
+struct slice *slices_look_up(const struct policy_ctx *ctx, size_t block, struct slice *room);
 
 /* ---- enforce.c */
 
 struct enforcing {
 	bool keeps;                  /* some pod may be kept */
-	struct instant sheets_until; /* never: other facts are missing too */
-	bool sheets_over;            /* they have come, or their time is over */
+	struct instant slices_until; /* never: other facts are missing too */
+	bool slices_over;            /* they have come, or their time is over */
 	struct instant look_at;
 	struct {
 		uint32_t client; /* 0: nobody waits */

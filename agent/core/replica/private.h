@@ -11,7 +11,7 @@ enum {
 	/* From the start until the file is read: */
 	BACKUP_BEHIND_MS = 10000, /* with a view, which may be another node's older backup */
 	BACKUP_ALONE_MS = 30000,
-	BACKUP_SHARED_MS = 120000, /* no operator is asked, so the last keeper gets more time */
+	BACKUP_SHARED_MS = 120000, /* no operator is asked, so the last leader gets more time */
 
 	BACKUP_SPREAD_MS = BACKUP_BEHIND_MS + 5000,
 };
@@ -19,7 +19,7 @@ enum {
 struct backup {
 	bool done;                 /* read, or not needed */
 	struct instant starved_at; /* the last step without a view */
-	struct ledger_intake intake;
+	struct ledger_receiver receiver;
 };
 
 /* ---- sync.c */

@@ -60,13 +60,13 @@ enum {
 struct trust {
 	struct sign_pk term_pk; /* zero: this node is a newcomer */
 	uint64_t term;
-	struct sign_pk keeper_pk;     /* of the node that began it; zero: only the store vouches */
+	struct sign_pk leader_pk;     /* of the node that began it; zero: only the store vouches */
 	struct sign_pk store_pk;      /* the term key that the shared store names; or zero */
 	uint64_t least_version;       /* shown last, by this process or the one before */
 	bool witnessed;               /* a source has shown a key */
 	struct instant alone_at;      /* from then on one source is enough */
-	struct uid keeper;            /* as the view named it last */
-	struct instant missing_since; /* that keeper; never: it is alive */
+	struct uid leader;            /* as the view named it last */
+	struct instant missing_since; /* that leader; never: it is alive */
 	struct instant agreed_at;     /* a neighbour has last shown a ledger of our term */
 	struct instant probe_at;
 	struct instant paid_at; /* the term numbers used so far, at TRUST_TERM_MS each */
@@ -90,6 +90,6 @@ const struct link *trust_rival(const struct replica_ctx *ctx);
 /* At least as many neighbours follow our term as this one's, or their number is irrelevant. */
 bool trust_outnumbers(const struct replica_ctx *ctx, const struct link *link);
 bool trust_is_outvoted(const struct replica_ctx *ctx); /* more of them follow some rival */
-bool trust_keeper_is_lost(const struct replica_ctx *ctx);
-/* A link counts, too: a node that has rebooted has no record until a keeper attaches it. */
+bool trust_leader_is_lost(const struct replica_ctx *ctx);
+/* A link counts, too: a node that has rebooted has no record until a leader attaches it. */
 bool trust_is_alive(const struct replica_ctx *ctx, const struct uid *uid);

@@ -29,7 +29,7 @@ const struct ledger *backup_to_save(const struct replica_ctx *ctx)
 	/* Agents that start together are short of CPU. */
 	if (!ctx->backup.done || ctx->view->version == 0 ||
 	    instant_diff_ms(ctx->out->now, ctx->node->started_at) < REST_LEAST_MS / 2 ||
-	    ledger_is_keeper(ctx->view, &ctx->settings->uid))
+	    ledger_is_leader(ctx->view, &ctx->settings->uid))
 		return NULL;
 	return ctx->view;
 }
@@ -61,26 +61,26 @@ static const char *why_unfit(struct replica_ctx *ctx, const struct feed *feed)
 bool backup_read(struct replica_ctx *ctx, const struct feed *feed)
 {
 	struct backup *backup = &ctx->backup;
-	enum intake_result result = INTAKE_OLD;
+	enum receiver_result result = RECEIVER_OLD;
 	const char *why = NULL;
 
-	backup->intake.full = true;
+	backup->receiver.full = true;
 	if (feed && feed->upto > ctx->view->version) {
 		why = why_unfit(ctx, feed);
-		result = why ? INTAKE_REFUSED : intake_feed(&backup->intake, ctx->view, feed);
+		result = why ? RECEIVER_REFUSED : receiver_feed(&backup->receiver, ctx->view, feed);
 	}
-	if (result == INTAKE_MORE)
+	if (result == RECEIVER_MORE)
 		return false;
 	backup->done = true;
-	intake_restart(&backup->intake, 0);
-	if (result == INTAKE_SHOWN)
+	receiver_restart(&backup->receiver, 0);
+	if (result == RECEIVER_SHOWN)
 		out_trace(ctx->out, TRACE_WARN,
 			  "no linked node has ledger version %llu -> using this node's backup",
 			  (unsigned long long)ctx->view->version);
-	else if (result != INTAKE_OLD)
+	else if (result != RECEIVER_OLD)
 		out_trace(ctx->out, TRACE_WARN, "the backup of the ledger: %s -> ignored",
 			  why ? why : "it is damaged");
-	return result == INTAKE_SHOWN;
+	return result == RECEIVER_SHOWN;
 }
 
 void backup_run(struct replica_ctx *ctx, bool has_session)
@@ -90,7 +90,7 @@ void backup_run(struct replica_ctx *ctx, bool has_session)
 	if (ctx->view->version == 0)
 		backup->starved_at = ctx->out->now;
 	backup->done = backup->done || !core_in_cluster(ctx->node) ||
-		       !keeper_is_silent(ctx->node->keeper) || has_session;
+		       !leader_is_silent(ctx->node->leader) || has_session;
 }
 
 bool core_backups_may_follow(const struct replica_ctx *ctx)

@@ -18,9 +18,9 @@ enum {
 	HEAD_START_MS = 60000, /* of the links that we dialled: a liar can fill all other places */
 };
 
-static void restart_intake(const struct replica_ctx *ctx, struct link *link)
+static void restart_receiver(const struct replica_ctx *ctx, struct link *link)
 {
-	intake_restart(&link->feed.intake, trust_differs(ctx, link) ? 0 : ctx->view->version);
+	receiver_restart(&link->feed.receiver, trust_differs(ctx, link) ? 0 : ctx->view->version);
 }
 
 /* ---- sending */
@@ -31,7 +31,7 @@ void feeds_link_up(struct replica_ctx *ctx, struct link *link)
 	link->feed.ask_at = instant_never();
 	link->feed.copy_at = ctx->out->now;
 	link->feed.offer |= trust_differs(ctx, link);
-	restart_intake(ctx, link);
+	restart_receiver(ctx, link);
 }
 
 void feeds_send(struct replica_ctx *ctx, struct link *link)
@@ -87,7 +87,7 @@ static void send_request(struct replica_ctx *ctx, struct link *link)
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_FEED;
-	message->feed = (struct feed){ .after = intake_wants(&link->feed.intake, ctx->view),
+	message->feed = (struct feed){ .after = receiver_wants(&link->feed.receiver, ctx->view),
 				       .upto = ctx->view->version,
 				       .want = true };
 	link->feed.ask_at = instant_never();
@@ -107,9 +107,9 @@ static bool need_copy(struct replica_ctx *ctx, struct link *link)
 	int64_t wait_ms = (int64_t)FEEDS_COPY_FIRST_MS << state->n_copies;
 
 	if (ctx->feeds.source == link->id ||
-	    (state->intake.full && !instant_is_never(state->ask_at)))
+	    (state->receiver.full && !instant_is_never(state->ask_at)))
 		return false;
-	intake_restart(&state->intake, 0);
+	receiver_restart(&state->receiver, 0);
 	state->ask_at = instant_after(state->copy_at, ctx->out->now) ? state->copy_at
 								     : ctx->out->now;
 	if (wait_ms < FEEDS_COPY_MAX_MS)
@@ -130,7 +130,7 @@ static void give_turn(struct replica_ctx *ctx, struct link *link)
 
 static void end_turn(struct replica_ctx *ctx, struct link *link)
 {
-	restart_intake(ctx, link);
+	restart_receiver(ctx, link);
 	if (ctx->feeds.source == link->id)
 		ctx->feeds.source = 0;
 }
@@ -157,7 +157,7 @@ void feeds_run(struct replica_ctx *ctx)
 		if (link->state != LINK_UP || !instant_reached(ctx->out->now, link->feed.ask_at))
 			continue;
 		/* A neighbour with nothing newer only learns our version, without a turn. */
-		if (link->has_version <= ctx->view->version && !link->feed.intake.full)
+		if (link->has_version <= ctx->view->version && !link->feed.receiver.full)
 			send_request(ctx, link);
 		else if ((!next ||
 			  instant_after(place_in_line(ctx, next), place_in_line(ctx, link))) &&
@@ -199,7 +199,7 @@ void feeds_ping(struct replica_ctx *ctx, struct link *link, const struct ping *p
 	trust_ping(ctx, link, ping);
 	if (ctx->view->version > 0 && ping->ledger_version == ctx->view->version &&
 	    ping->ledger_digest != ctx->view->digest && !trust_differs(ctx, link) &&
-	    GUARD(keeper_yields_at_fork, !ledger_is_keeper(ctx->view, &link->uid)) &&
+	    GUARD(leader_yields_at_fork, !ledger_is_leader(ctx->view, &link->uid)) &&
 	    need_copy(ctx, link))
 		out_trace(ctx->out, TRACE_PEER,
 			  "%s has a different ledger with the same version %llu -> "
@@ -223,51 +223,51 @@ static void shun_forger(struct replica_ctx *ctx, struct link *link)
 /* True: the view is a newer one now. */
 static bool take_feed(struct replica_ctx *ctx, struct link *link, const struct feed *feed)
 {
-	enum intake_result result = intake_feed(&link->feed.intake, ctx->view, feed);
+	enum receiver_result result = receiver_feed(&link->feed.receiver, ctx->view, feed);
 
-	if (result != INTAKE_MORE && result != INTAKE_GAP)
+	if (result != RECEIVER_MORE && result != RECEIVER_GAP)
 		end_turn(ctx, link);
 	switch (result) {
-	case INTAKE_MORE:
+	case RECEIVER_MORE:
 		if (!ctx->feeds.source)
 			give_turn(ctx, link);
 		link->feed.ask_at = instant_never();
 		break;
-	case INTAKE_SHOWN:
-		if (!MUTANT(keeper_outlives_term))
-			keeper_stop(ctx->node->keeper, ctx->out);
+	case RECEIVER_SHOWN:
+		if (!MUTANT(leader_outlives_term))
+			leader_stop(ctx->node->leader, ctx->out);
 		return true;
-	case INTAKE_OLD:
+	case RECEIVER_OLD:
 		if (!feed->complete)
 			need_rows(ctx, link);
 		break;
-	case INTAKE_GAP:
+	case RECEIVER_GAP:
 		need_rows(ctx, link);
 		break;
-	case INTAKE_FALSE:
+	case RECEIVER_FALSE:
 		ctx->out->counters[METRIC_FALSE_LEDGER_COPIES]++;
 		out_trace(ctx->out, TRACE_PEER,
 			  "%s sent ledger rows that do not match their root -> full copy requested",
 			  link->name);
 		(void)need_copy(ctx, link);
 		break;
-	case INTAKE_BEHIND:
+	case RECEIVER_BEHIND:
 		(void)need_copy(ctx, link);
 		break;
-	case INTAKE_REFUSED:
+	case RECEIVER_REFUSED:
 		ctx->out->counters[METRIC_LEDGER_ROWS_REFUSED]++;
 		out_trace(ctx->out, TRACE_PEER, "%s sent invalid ledger rows -> link closed",
 			  link->name);
 		link_bye(link, BYE_PROTOCOL, "invalid ledger rows", ctx->out);
 		break;
-	case INTAKE_FORGED:
+	case RECEIVER_FORGED:
 		shun_forger(ctx, link);
 		break;
 	}
 	return false;
 }
 
-/* The keeper learns nothing from gossip. But its own signature under a version that its log lacks
+/* The leader learns nothing from gossip. But its own signature under a version that its log lacks
  * proves that the log went back (protocol.md 3.2). The rows do not matter for that. */
 static void hold_against_own(struct replica_ctx *ctx, struct link *link, const struct feed *feed)
 {
@@ -351,7 +351,7 @@ bool feeds_receive(struct replica_ctx *ctx, struct link *link, const struct feed
 	if (feed->rows.config && !check_config(ctx, link, feed->rows.config))
 		return false;
 	learn_version(ctx, link, feed->upto);
-	if (keeper_is_active(ctx->node->keeper) && !trust_differs(ctx, link))
+	if (leader_is_active(ctx->node->leader) && !trust_differs(ctx, link))
 		hold_against_own(ctx, link, feed);
 	else if (is_before_restart(ctx, feed->upto))
 		end_turn(ctx, link);
@@ -369,7 +369,7 @@ void feeds_view_changed(struct replica_ctx *ctx)
 
 		if (link->state != LINK_UP)
 			continue;
-		if (link->feed.intake.full || link->feed.intake.upto <= ctx->view->version)
+		if (link->feed.receiver.full || link->feed.receiver.upto <= ctx->view->version)
 			end_turn(ctx, link);
 		if (feeds_pending(ctx->member, link) && !crowd_is_quiet(ctx->member, link))
 			link_touch(link, ctx->out->now);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which keeper's signature counts (protocol.md 2.11). A member has the term key in node.log. A
+ * Which leader's signature counts (protocol.md 2.11). A member has the term key in node.log. A
  * newcomer asks its own sources, the addresses of --peer and of the platform's nodes: any insider
  * can greet it first with a ledger of its own, but cannot answer at these addresses.
  *
@@ -97,7 +97,7 @@ void trust_start(struct replica_ctx *ctx, const struct record_node *node)
 	ctx->trust.term_pk = node->term_pk;
 	ctx->trust.term = node->term;
 	ctx->trust.agreed_at = ctx->out->now;
-	ctx->trust.keeper_pk = node->keeper_pk;
+	ctx->trust.leader_pk = node->leader_pk;
 	ctx->trust.missing_since = instant_never();
 }
 
@@ -110,10 +110,10 @@ bool trust_differs(const struct replica_ctx *ctx, const struct link *link)
 bool trust_obeys_store(const struct replica_ctx *ctx)
 {
 	return ctx->settings->platform && ctx->trust.term > 0 &&
-	       sign_pk_is_zero(&ctx->trust.keeper_pk);
+	       sign_pk_is_zero(&ctx->trust.leader_pk);
 }
 
-/* Else a former keeper could sign a later term with the key that we still follow. */
+/* Else a former leader could sign a later term with the key that we still follow. */
 static bool key_fits_term(const struct replica_ctx *ctx, const struct ledger_config *config)
 {
 	if (sign_pk_eq(&config->term_pk, &ctx->trust.term_pk))
@@ -126,7 +126,7 @@ static void check_voucher(const struct replica_ctx *ctx, struct link_term *term)
 {
 	term->vouched =
 		term->number > ctx->trust.term &&
-		(sign_pk_eq(&term->proof.node_pk, &ctx->trust.keeper_pk) ||
+		(sign_pk_eq(&term->proof.node_pk, &ctx->trust.leader_pk) ||
 		 GUARD(term_mandate, ledger_verify_mandate(&ctx->node->cluster, &term->proof,
 							   &ctx->trust.term_pk)));
 }
@@ -147,7 +147,7 @@ bool trust_offered(struct replica_ctx *ctx, struct link *link, const struct ledg
 		return false;
 	if (config->term > 1 && !GUARD(term_claim, ledger_verify_claim(config)))
 		return false;
-	link->term = (struct link_term){ config->term, config->keeper, config->proof, ctx->out->now,
+	link->term = (struct link_term){ config->term, config->leader, config->proof, ctx->out->now,
 					 false };
 	if (core_in_cluster(ctx->node))
 		check_voucher(ctx, &link->term);
@@ -177,15 +177,15 @@ void trust_view_changed(struct replica_ctx *ctx)
 	bool newcomer = sign_pk_is_zero(&trust->term_pk);
 
 	trust->least_version = ctx->view->version;
-	if (!uid_eq(&trust->keeper, &config->keeper)) {
-		trust->keeper = config->keeper;
+	if (!uid_eq(&trust->leader, &config->leader)) {
+		trust->leader = config->leader;
 		trust->missing_since = instant_never();
 	}
-	/* For good: no ledger moves out of the shared store, whatever a former keeper signs. */
+	/* For good: no ledger moves out of the shared store, whatever a former leader signs. */
 	if (trust_obeys_store(ctx) || (ctx->settings->platform && config->shared))
-		trust->keeper_pk = (struct sign_pk){ 0 };
+		trust->leader_pk = (struct sign_pk){ 0 };
 	else
-		trust->keeper_pk = config->proof.node_pk;
+		trust->leader_pk = config->proof.node_pk;
 	if (sign_pk_eq(&trust->term_pk, &config->term_pk))
 		return;
 	if (!newcomer)
@@ -203,7 +203,7 @@ void trust_view_changed(struct replica_ctx *ctx)
 
 /* ---- the neighbours' word */
 
-struct tally {
+struct counter {
 	size_t n_for, n_against; /* addresses: one insider has many names */
 };
 
@@ -244,28 +244,28 @@ static bool has_voted(const struct replica_ctx *ctx, size_t at)
 	return false;
 }
 
-static struct tally count_votes(const struct replica_ctx *ctx, const struct sign_pk *key)
+static struct counter count_votes(const struct replica_ctx *ctx, const struct sign_pk *key)
 {
-	struct tally tally = { 0 };
+	struct counter counter = { 0 };
 
 	for (size_t i = 0; i < ctx->links->n; i++) {
 		const struct link *link = ctx->links->items[i];
 
 		if (!has_vote(ctx, link) || !GUARD(one_vote_an_address, !has_voted(ctx, i)))
 			continue;
-		tally.n_for += sign_pk_eq(&link->feed.shows, key);
-		tally.n_against += !trust_differs(ctx, link);
+		counter.n_for += sign_pk_eq(&link->feed.shows, key);
+		counter.n_against += !trust_differs(ctx, link);
 	}
-	return tally;
+	return counter;
 }
 
 bool trust_outnumbers(const struct replica_ctx *ctx, const struct link *link)
 {
-	struct tally tally = count_votes(ctx, &link->feed.shows);
+	struct counter counter = count_votes(ctx, &link->feed.shows);
 
 	if (trust_obeys_store(ctx) && !MUTANT(store_has_no_vote))
 		return true;
-	return tally.n_against > 0 && tally.n_against >= tally.n_for;
+	return counter.n_against > 0 && counter.n_against >= counter.n_for;
 }
 
 bool trust_is_outvoted(const struct replica_ctx *ctx)
@@ -280,7 +280,7 @@ bool trust_is_outvoted(const struct replica_ctx *ctx)
 	return false;
 }
 
-bool trust_keeper_is_lost(const struct replica_ctx *ctx)
+bool trust_leader_is_lost(const struct replica_ctx *ctx)
 {
 	return !ctx->view->config.shared &&
 	       instant_reached(ctx->out->now,
@@ -310,7 +310,7 @@ static bool is_seconded(const struct replica_ctx *ctx, const struct link *link)
 bool trust_follows_term(const struct replica_ctx *ctx, const struct link *link)
 {
 	int64_t age_ms = instant_diff_ms(ctx->out->now, link->term.since);
-	struct tally tally;
+	struct counter counter;
 
 	if (!GUARD(follow_later_term, link->term.number > ctx->trust.term))
 		return false;
@@ -319,14 +319,14 @@ bool trust_follows_term(const struct replica_ctx *ctx, const struct link *link)
 	if (!GUARD(member_obeys_store, !trust_obeys_store(ctx)) ||
 	    !GUARD(terms_paced, can_afford_term(ctx, &link->term)))
 		return false;
-	if (link->term.vouched || ledger_is_keeper(ctx->view, &link->uid))
+	if (link->term.vouched || ledger_is_leader(ctx->view, &link->uid))
 		return true;
 	if (!GUARD(term_settles, age_ms >= TRUST_SETTLE_MS) || !has_vote(ctx, link))
 		return false;
-	if (GUARD(follow_if_lost, trust_keeper_is_lost(ctx)))
+	if (GUARD(follow_if_lost, trust_leader_is_lost(ctx)))
 		return true;
-	tally = count_votes(ctx, &link->feed.shows);
-	return GUARD(term_majority, tally.n_for > tally.n_against) &&
+	counter = count_votes(ctx, &link->feed.shows);
+	return GUARD(term_majority, counter.n_for > counter.n_against) &&
 	       GUARD(term_two_votes,
 		     is_seconded(ctx, link) || is_only_other(ctx, link) || is_left_alone(ctx));
 }
@@ -352,7 +352,7 @@ const struct link *trust_rival(const struct replica_ctx *ctx)
 
 /* ---- over time */
 
-/* In a large cluster such a node accuses nobody (member/failure_detector.c), so its records prove
+/* In a large cluster such a node suspects nobody (member/failure_detector.c), so its records prove
  * no life. */
 static bool is_isolated(const struct replica_ctx *ctx)
 {
@@ -367,7 +367,7 @@ bool trust_is_alive(const struct replica_ctx *ctx, const struct uid *uid)
 {
 	const struct member *member = members_by_uid(ctx->members, uid);
 
-	return (member && !member->accusation && GUARD(alive_by_hearsay, !is_isolated(ctx))) ||
+	return (member && !member->suspicion && GUARD(alive_by_hearsay, !is_isolated(ctx))) ||
 	       uid_eq(uid, &ctx->settings->uid) || links_up_with(ctx->links, uid);
 }
 
@@ -390,7 +390,7 @@ void trust_run(struct replica_ctx *ctx)
 	struct trust *trust = &ctx->trust;
 	const struct link *rival;
 
-	if (trust_is_alive(ctx, ledger_keeper(ctx->view)))
+	if (trust_is_alive(ctx, ledger_leader(ctx->view)))
 		trust->missing_since = instant_never();
 	else
 		trust->missing_since = instant_min(trust->missing_since, ctx->out->now);
@@ -402,8 +402,8 @@ void trust_run(struct replica_ctx *ctx)
 	/* After a partition all our neighbours may be of the smaller side. */
 	trust->probe_at = instant_add_ms(ctx->out->now, TRUST_PROBE_MS);
 	probe_row(ctx, &ctx->view->peers[prng_below(&ctx->node->prng, ctx->view->n_peers)]);
-	if (trust_keeper_is_lost(ctx))
-		probe_row(ctx, ledger_member(ctx->view, &trust->keeper));
+	if (trust_leader_is_lost(ctx))
+		probe_row(ctx, ledger_member(ctx->view, &trust->leader));
 }
 
 /* The longer waits need no deadline: the rival's PINGs wake us. */

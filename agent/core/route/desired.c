@@ -20,7 +20,8 @@ uint16_t forward_mtu_to(const struct route_ctx *ctx, const struct uid *uid)
 
 	if (!member || member->mtu == 0)
 		return learnt;
-	told = (uint16_t)core_lane_mtu(member->mtu, member->vtep_len, lanes_lane_to(ctx, uid));
+	told = (uint16_t)core_transport_mtu(member->mtu, member->vtep_len,
+					    transports_transport_to(ctx, uid));
 	if (told < PATH_MTU_MIN)
 		told = PATH_MTU_MIN;
 	return learnt != 0 && learnt < told ? learnt : told;
@@ -32,16 +33,16 @@ static void follow_row(const struct route_ctx *ctx, struct ways *ways, const str
 	bool reachable = row->status == PEER_ATTACHED && !uid_eq(&row->uid, &ctx->settings->uid);
 	struct ip dst = members_underlay_ip(ctx->members, &row->uid);
 	const struct direct_peer *direct = direct_find(&ctx->direct, &row->uid);
-	struct way_lane lane = pair_way(lanes_find(&ctx->lanes, &row->uid));
+	struct way_transport transport = pair_way(transports_find(&ctx->transports, &row->uid));
 
-	if (lane.sealed)
+	if (transport.sealed)
 		direct = NULL;
 	ways->dst_len = ctx->node->underlay_len;
 	ways_set_peer(ways, &row->uid, reachable ? dst : (struct ip){ 0 });
 	ways_set_mtu(ways, &row->uid, reachable ? forward_mtu_to(ctx, &row->uid) : 0);
 	ways_set_direct(ways, &row->uid, direct ? direct->card : (struct mac){ 0 },
-			direct && direct->on && lane.lane == LANE_TUNNEL);
-	ways_set_lane(ways, &row->uid, &lane);
+			direct && direct->on && transport.transport == TRANSPORT_TUNNEL);
+	ways_set_transport(ways, &row->uid, &transport);
 }
 
 void forward_member_changed(struct route_ctx *ctx, const struct uid *uid)
@@ -163,10 +164,10 @@ static bool isolates_any(const struct route_ctx *ctx)
 
 static void want_ports(struct route_ctx *ctx, const struct pod *pod, struct want_pod *want)
 {
-	if (pod->extras.n_ports == 0 || (pod->state == POD_UP && !pod->has_end))
+	if (pod->caps.n_ports == 0 || (pod->state == POD_UP && !pod->has_end))
 		return;
-	want->n_ports = pod->extras.n_ports;
-	want->ports = arena_memdup(&ctx->out->arena, pod->extras.ports,
+	want->n_ports = pod->caps.n_ports;
+	want->ports = arena_memdup(&ctx->out->arena, pod->caps.ports,
 				   want->n_ports * sizeof(*want->ports));
 }
 
@@ -188,8 +189,8 @@ static void add_pods(struct route_ctx *ctx, struct forward *forward)
 		want->ipv6 = pod_is_under(pod, ctx->ipv6->prefix);
 		want->pod_mac = pod_mac(pod);
 		pod_alias(pod, want->alias);
-		want->ingress = pod->extras.ingress;
-		want->egress = pod->extras.egress;
+		want->ingress = pod->caps.ingress;
+		want->egress = pod->caps.egress;
 		want_ports(ctx, pod, want);
 		forward->n_pods++;
 	}
@@ -233,12 +234,12 @@ static void want_wireguard(struct route_ctx *ctx, struct forward *forward)
 	ctx->forwarding.ways.keepalive = underlay->advertised.len > 0 &&
 					 !ip_eq(&underlay->advertised, &underlay->ip);
 	for (size_t i = 0; i < WG_DEVICES; i++) {
-		const struct lane_device *device = &ctx->lanes.devices[i];
+		const struct transport_device *device = &ctx->transports.devices[i];
 		struct want_wg_device *want = &forward->wg[i];
 
 		want->wanted = device->wanted;
 		want->port = ctx->settings->wg_ports[i];
-		want->mtu = lanes_device_mtu(ctx);
+		want->mtu = transports_device_mtu(ctx);
 		if (device->wanted)
 			memcpy(want->secret_key, device->secret_key, sizeof(want->secret_key));
 	}

@@ -95,7 +95,8 @@ static void begin_round(struct route_ctx *ctx, struct direct_peer *peer)
 	struct path_ends ends;
 
 	peer->answered[VIA_LINK] = peer->answered[VIA_TUNNEL] = false;
-	peer->in_round = ctx->settings->direct && lanes_lane_to(ctx, &peer->uid) == LANE_TUNNEL &&
+	peer->in_round = ctx->settings->direct &&
+			 transports_transport_to(ctx, &peer->uid) == TRANSPORT_TUNNEL &&
 			 path_ends_find(ctx, &peer->uid, &ends);
 	peer->due = instant_add_ms(ctx->out->now,
 				   peer->in_round ? DIRECT_ROUND_MS : period_ms(&ctx->direct));
@@ -181,7 +182,7 @@ void direct_datagram(struct route_ctx *ctx, const struct datagram *datagram)
 	if (!path_ends_of_datagram(ctx, datagram, &ends))
 		return;
 	answer.type = DATAGRAM_ANSWER;
-	answer.lane = LANE_TUNNEL;
+	answer.transport = TRANSPORT_TUNNEL;
 	if (datagram->type == DATAGRAM_PROBE && (peer || datagram->via == VIA_TUNNEL))
 		path_ends_send(ctx, &ends, answer);
 	else if (datagram->type == DATAGRAM_ANSWER && peer &&

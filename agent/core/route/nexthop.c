@@ -27,7 +27,7 @@ void ways_init(struct ways *ways, const struct uid *self, struct prefix range)
 void ways_done(struct ways *ways)
 {
 	free(ways->changes);
-	free(ways->lanes);
+	free(ways->transports);
 	free(ways->macs);
 	free(ways->peers);
 	free(ways->blocks);
@@ -82,21 +82,22 @@ static bool is_listed(const struct ways *ways, const struct way *way)
 	return way && way->first != WAYS_NO_BLOCK && !uid_eq(&way->uid, &ways->self);
 }
 
-static size_t place_of_lane(const struct ways *ways, const struct uid *uid)
+static size_t place_of_transport(const struct ways *ways, const struct uid *uid)
 {
-	return VEC_LOWER_BOUND(ways->n_lanes, i, uid_cmp(&ways->lanes[i].uid, uid) < 0);
+	return VEC_LOWER_BOUND(ways->n_transports, i, uid_cmp(&ways->transports[i].uid, uid) < 0);
 }
 
-static const struct way_lane *lane_of_way(const struct ways *ways, const struct way *way)
+static const struct way_transport *transport_of_way(const struct ways *ways, const struct way *way)
 {
-	static const struct way_lane tunnel;
+	static const struct way_transport tunnel;
 
-	return way->has_lane ? &ways->lanes[place_of_lane(ways, &way->uid)].lane : &tunnel;
+	return way->has_transport ? &ways->transports[place_of_transport(ways, &way->uid)].transport
+				  : &tunnel;
 }
 
 static bool describe_way(const struct ways *ways, const struct way *way, struct want_way *ret)
 {
-	const struct way_lane *lane;
+	const struct way_transport *transport;
 
 	if (!is_listed(ways, way))
 		return false;
@@ -107,14 +108,14 @@ static bool describe_way(const struct ways *ways, const struct way *way, struct 
 				  .card = way->card,
 				  .direct = way->direct,
 				  .mtu = way->mtu };
-	if (!way->has_lane)
+	if (!way->has_transport)
 		return true;
-	lane = lane_of_way(ways, way);
-	ret->lane = lane->lane;
-	ret->sealed = lane->sealed;
-	ret->standby = lane->standby;
+	transport = transport_of_way(ways, way);
+	ret->transport = transport->transport;
+	ret->sealed = transport->sealed;
+	ret->standby = transport->standby;
 	ret->keepalive = ways->keepalive;
-	memcpy(ret->wg, lane->wg, sizeof(ret->wg));
+	memcpy(ret->wg, transport->wg, sizeof(ret->wg));
 	return true;
 }
 
@@ -199,7 +200,7 @@ static bool is_muted(const void *arg, const struct ip *dst)
 	for (size_t i = 0; i < ways->n; i++) {
 		if (memcmp(&ways->peers[i].dst, dst, sizeof(*dst)) != 0)
 			continue;
-		if (!lane_of_way(ways, &ways->peers[i])->sealed)
+		if (!transport_of_way(ways, &ways->peers[i])->sealed)
 			return false;
 		found = true;
 	}
@@ -396,27 +397,28 @@ void ways_set_direct(struct ways *ways, const struct uid *uid, struct mac card, 
 	note_way(ways, way, false);
 }
 
-bool way_lane_eq(const struct way_lane *a, const struct way_lane *b)
+bool way_transport_eq(const struct way_transport *a, const struct way_transport *b)
 {
-	return a->lane == b->lane && a->sealed == b->sealed && a->standby == b->standby &&
+	return a->transport == b->transport && a->sealed == b->sealed && a->standby == b->standby &&
 	       memcmp(a->wg, b->wg, sizeof(a->wg)) == 0;
 }
 
-void ways_set_lane(struct ways *ways, const struct uid *uid, const struct way_lane *lane)
+void ways_set_transport(struct ways *ways, const struct uid *uid,
+			const struct way_transport *transport)
 {
 	struct way *way = find_way(ways, uid);
-	size_t at = place_of_lane(ways, uid);
+	size_t at = place_of_transport(ways, uid);
 
 	assert(way);
-	if (way_lane_eq(lane_of_way(ways, way), lane))
+	if (way_transport_eq(transport_of_way(ways, way), transport))
 		return;
 	note_way(ways, way, true);
-	if (!way->has_lane)
-		(void)VEC_INSERT(ways->lanes, ways->n_lanes, ways->cap_lanes, at);
-	ways->lanes[at] = (struct ways_lane){ *uid, *lane };
-	way->has_lane = !way_lane_eq(lane, &(struct way_lane){ 0 });
-	if (!way->has_lane)
-		VEC_REMOVE(ways->lanes, ways->n_lanes, at);
+	if (!way->has_transport)
+		(void)VEC_INSERT(ways->transports, ways->n_transports, ways->cap_transports, at);
+	ways->transports[at] = (struct ways_transport){ *uid, *transport };
+	way->has_transport = !way_transport_eq(transport, &(struct way_transport){ 0 });
+	if (!way->has_transport)
+		VEC_REMOVE(ways->transports, ways->n_transports, at);
 	note_way(ways, way, false);
 }
 
@@ -445,11 +447,11 @@ uint32_t ways_hop_of(const struct ways *ways, const struct uid *uid)
 void ways_remove_peer(struct ways *ways, const struct uid *uid)
 {
 	const struct way *way = find_way(ways, uid);
-	size_t at = place_of_lane(ways, uid);
+	size_t at = place_of_transport(ways, uid);
 
 	assert(way);
-	if (extract_way(ways, way).has_lane)
-		VEC_REMOVE(ways->lanes, ways->n_lanes, at);
+	if (extract_way(ways, way).has_transport)
+		VEC_REMOVE(ways->transports, ways->n_transports, at);
 	while ((way = find_misplaced(ways)))
 		insert_way(ways, extract_way(ways, way));
 }
@@ -508,7 +510,8 @@ bool ways_equal(const struct ways *a, const struct ways *b)
 			return false;
 	for (size_t i = 0; a->n == b->n && i < a->n; i++)
 		if (!way_equal(&a->peers[i], &b->peers[i]) || a->macs[i] != b->macs[i] ||
-		    !way_lane_eq(lane_of_way(a, &a->peers[i]), lane_of_way(b, &b->peers[i])))
+		    !way_transport_eq(transport_of_way(a, &a->peers[i]),
+				      transport_of_way(b, &b->peers[i])))
 			return false;
 	return a->n == b->n;
 }

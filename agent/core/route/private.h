@@ -13,8 +13,9 @@ void ways_set_peer(struct ways *ways, const struct uid *uid, struct ip dst);
 /* Of a peer that was added. */
 void ways_set_mtu(struct ways *ways, const struct uid *uid, uint16_t mtu);
 void ways_set_direct(struct ways *ways, const struct uid *uid, struct mac card, bool direct);
-void ways_set_lane(struct ways *ways, const struct uid *uid, const struct way_lane *lane);
-bool way_lane_eq(const struct way_lane *a, const struct way_lane *b);
+void ways_set_transport(struct ways *ways, const struct uid *uid,
+			const struct way_transport *transport);
+bool way_transport_eq(const struct way_transport *a, const struct way_transport *b);
 /* An address implies it. Only a peer that was routed may stay readable for a while (wg.c). */
 void ways_note_routed(struct ways *ways, const struct uid *uid);
 bool ways_was_routed(const struct ways *ways, const struct uid *uid);
@@ -80,7 +81,7 @@ enum {
 	TRIAL_AGAIN_DIALLED_MS = 60000, /* else */
 };
 
-/* After each lost round of a silent or torn path. Sets path->torn. */
+/* After each lost round of a silent or unreachable path. Sets path->unreachable. */
 void path_trials_advance(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
 void path_trials_void(struct route_ctx *ctx, struct path *path);
 /* It counts when the round has ended on time: until then beacons may wait in the socket. */
@@ -98,7 +99,7 @@ void path_trials_watch(struct route_ctx *ctx);
 enum {
 	PATH_FAULTS_PAUSE_MS = 3000,   /* between two records */
 	PATH_FAULTS_KERNEL_MS = 3000,  /* a pass that has failed is retried twice by then */
-	PATH_FAULTS_RECORDS_MAX = 256, /* with more, only an accusation of ourselves is added */
+	PATH_FAULTS_RECORDS_MAX = 256, /* with more, only a suspicion of ourselves is added */
 };
 
 /* The path has been measured again, or removed (NULL). */
@@ -108,41 +109,41 @@ void path_faults_run(struct route_ctx *ctx);
 /* ---- wg.c */
 
 /* NULL: it has no entry. The pointer lasts until the table changes. */
-struct pair *lanes_find(const struct lanes *lanes, const struct uid *uid);
-size_t lanes_place_of(const struct lanes *lanes, const struct uid *uid);
+struct pair *transports_find(const struct transports *transports, const struct uid *uid);
+size_t transports_place_of(const struct transports *transports, const struct uid *uid);
 /* For a move of all pairs: 30 s, and more in a large cluster. */
-int64_t lanes_patience_ms(const struct route_ctx *ctx);
-uint32_t lanes_device_mtu(const struct route_ctx *ctx);
+int64_t transports_patience_ms(const struct route_ctx *ctx);
+uint32_t transports_device_mtu(const struct route_ctx *ctx);
 /* The string that a key signs (protocol.md 3.13). */
-void lanes_key_statement(const struct uid *uid, struct statement *ret);
+void transports_key_statement(const struct uid *uid, struct statement *ret);
 /* Of a pair, or of NULL. */
-struct way_lane pair_way(const struct pair *pair);
+struct way_transport pair_way(const struct pair *pair);
 struct instant pair_deadline(const struct pair *pair);
 bool pair_is_encrypted(const struct pair *pair); /* in both directions */
 /* The kernel has all that was decided for it. */
 bool pair_is_installed(const struct route_ctx *ctx, const struct pair *pair);
-/* A bit for each lane that accepts the peer's packets. */
-unsigned pair_open_lanes(const struct pair *pair);
+/* A bit for each transport that accepts the peer's packets. */
+unsigned pair_open_transports(const struct pair *pair);
 /* The rotation cannot take its next step because of this pair. */
-bool lanes_rotation_awaits(const struct lanes *lanes, const struct pair *pair);
+bool transports_rotation_awaits(const struct transports *transports, const struct pair *pair);
 
-static inline unsigned lane_bit(enum lane lane)
+static inline unsigned transport_bit(enum transport transport)
 {
-	return lane == LANE_NONE ? 0 : 1U << lane;
+	return transport == TRANSPORT_NONE ? 0 : 1U << transport;
 }
 
-static inline enum lane lane_of_device(size_t index)
+static inline enum transport transport_of_device(size_t index)
 {
-	return index == 0 ? LANE_WG : LANE_DETOUR;
+	return index == 0 ? TRANSPORT_WG : TRANSPORT_DETOUR;
 }
 
 /* ---- wg_keys.c */
 
 /* `in_use`: the kernel has WireGuard routes or peers of the last process. */
-void lane_keys_start(struct route_ctx *ctx, bool in_use);
-void lane_keys_run(struct route_ctx *ctx);
-/* The key of this lane is about to change, or the kernel does not have it yet. */
-bool lane_keys_unsettled(const struct route_ctx *ctx, enum lane lane);
+void transport_keys_start(struct route_ctx *ctx, bool in_use);
+void transport_keys_run(struct route_ctx *ctx);
+/* The key of this transport is about to change, or the kernel does not have it yet. */
+bool transport_keys_unsettled(const struct route_ctx *ctx, enum transport transport);
 
 /* ---- wg_peer.c */
 
@@ -151,17 +152,17 @@ enum pair_rule pair_rule_of(const struct stance *a, const struct stance *b);
 
 /* The last process has left this route into the peer's blocks. */
 void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route);
-/* A probe has come on the wanted lane, and gets an answer. */
+/* A probe has come on the wanted transport, and gets an answer. */
 void pair_probed(struct route_ctx *ctx, struct pair *pair);
-/* Ours was answered. `theirs` is the lane of the peer's routes to us; NONE: it does not
- * want the lane of the probe. */
-void pair_answered(struct route_ctx *ctx, struct pair *pair, enum lane theirs);
+/* Ours was answered. `theirs` is the transport of the peer's routes to us; NONE: it does not
+ * want the transport of the probe. */
+void pair_answered(struct route_ctx *ctx, struct pair *pair, enum transport theirs);
 /* Only an answer can settle this pair. */
 bool pair_needs_answer(const struct pair *pair);
 /* After a change of this node. The next ticks follow all pairs. */
 void pairs_review(struct route_ctx *ctx);
 /* weft-wg has a new key: a pair that still uses it is cut off until the peer answers. */
-void pairs_forsake(struct lanes *lanes);
+void pairs_forsake(struct transports *transports);
 
 struct route_ctx {
 	/* These belong to the folders below. core_connect() sets them. */
@@ -182,6 +183,6 @@ struct route_ctx {
 
 	struct paths paths;
 	struct direct direct;
-	struct lanes lanes;
+	struct transports transports;
 	struct forwarding forwarding;
 };

@@ -2,7 +2,7 @@
 /*
  * What the paths to the peers carry (protocol.md 2.13). A path is probed in rounds: datagrams of
  * one size or several, and a second for the answers. Silence proves nothing, because the peer's
- * agent may be away while its kernel forwards. Only a trial finds a path torn.
+ * agent may be away while its kernel forwards. Only a trial finds a path unreachable.
  *
  *   probe.c        the rounds, the search for the size that passes, the choice of peers
  *   probe_direction.c  both sides of a trial
@@ -12,7 +12,7 @@
  *
  * The state follows from the last rounds, so every move is legal:
  *
- *   UNKNOWN --answers--> WHOLE, SLOW or SMALL --three rounds lost--> SILENT --trial--> TORN
+ *   UNKNOWN --answers--> WHOLE, SLOW or SMALL --three rounds lost--> SILENT --trial--> UNREACHABLE
  *                          ^---------------------- an answer -----------+----------------+
  */
 #include "core/route/private.h"
@@ -61,8 +61,8 @@ void paths_start(struct route_ctx *ctx, const struct start *start)
 
 static enum path_state state_of(const struct path *path)
 {
-	if (path->torn)
-		return PATH_TORN;
+	if (path->unreachable)
+		return PATH_UNREACHABLE;
 	if (path->n_lost == PATH_ROUNDS)
 		return PATH_SILENT;
 	if (!path->measured)
@@ -74,15 +74,17 @@ static enum path_state state_of(const struct path *path)
 
 static void log_path(struct route_ctx *ctx, const struct path *path, const struct path *was)
 {
-	static const char *const lost[] = { [TORN_IN] = "its packets do not reach this node",
-					    [TORN_OUT] = "this node's packets do not reach it",
-					    [TORN_BOTH] = "packets pass in neither direction" };
+	static const char *const lost[] = {
+		[UNREACHABLE_IN] = "its packets do not reach this node",
+		[UNREACHABLE_OUT] = "this node's packets do not reach it",
+		[UNREACHABLE_BOTH] = "packets pass in neither direction"
+	};
 	const char *name = gossip_row(ctx->member, &path->uid)->name;
 	struct out *out = ctx->out;
 
-	if (path->state == PATH_TORN)
-		out_event(out, TRACE_WARN, "path to %s is torn: %s -> run 'weftctl status'", name,
-			  lost[path->torn]);
+	if (path->state == PATH_UNREACHABLE)
+		out_event(out, TRACE_WARN, "path to %s is unreachable: %s -> run 'weftctl status'",
+			  name, lost[path->unreachable]);
 	else if (path->state == PATH_SMALL)
 		out_event(out, TRACE_WARN,
 			  "path to %s carries %u bytes, not %u -> run 'weftctl status'", name,
@@ -91,11 +93,11 @@ static void log_path(struct route_ctx *ctx, const struct path *path, const struc
 		out_event(out, TRACE_INFO, "path to %s is slow (%u ms) -> shown by 'weftctl peers'",
 			  name, path->rtt_us / 1000);
 	else if (path->state == PATH_SILENT)
-		(was->torn ? out_event : out_trace)(
-			out, was->torn ? TRACE_INFO : TRACE_DEBUG,
+		(was->unreachable ? out_event : out_trace)(
+			out, was->unreachable ? TRACE_INFO : TRACE_DEBUG,
 			"%s answers no probe, and its agent may be away -> its path is not judged",
 			name);
-	else if (was->torn || (was->mtu && !path->mtu) || was->state == PATH_SLOW)
+	else if (was->unreachable || (was->mtu && !path->mtu) || was->state == PATH_SLOW)
 		out_event(out, TRACE_INFO, "path to %s works again -> its fault is withdrawn",
 			  name);
 }
@@ -107,7 +109,8 @@ static void judge_path(struct route_ctx *ctx, struct path *path, const struct pa
 		path->since = ctx->out->now;
 		path->minute = ctx->out->minute;
 	}
-	if (path->state != was->state || path->torn != was->torn || path->mtu != was->mtu) {
+	if (path->state != was->state || path->unreachable != was->unreachable ||
+	    path->mtu != was->mtu) {
 		log_path(ctx, path, was);
 		forward_member_changed(ctx, &path->uid);
 	}
@@ -189,7 +192,7 @@ static uint8_t count_round(uint8_t n)
 
 static void count_answered(struct path *path)
 {
-	path->n_lost = path->torn = 0;
+	path->n_lost = path->unreachable = 0;
 	path->trial = (struct path_trial){ 0 };
 	path->rtt_us = path->best_rtt_us;
 	path->n_slow = path->rtt_us >= PATH_SLOW_US ? count_round(path->n_slow) : 0;
@@ -216,25 +219,26 @@ static void count_lost(struct route_ctx *ctx, struct path *path, const struct pa
 		return;
 	path->fails = 0;
 	path->n_odd = path->n_slow = 0;
-	if (ends->member->accusation)
-		path->torn = 0;
+	if (ends->member->suspicion)
+		path->unreachable = 0;
 	path_trials_advance(ctx, path, ends);
 }
 
-/* A fault stays until its cure is seen, unless its node says the same of itself. */
+/* A fault stays until its hint is seen, unless its node says the same of itself. */
 static bool stays_in_sample(const struct route_ctx *ctx, const struct path *path)
 {
 	if (path->wanted)
 		return true;
-	if (path->torn)
-		return ctx->paths.torn_from_all || path_faults_unexplained(ctx, path);
+	if (path->unreachable)
+		return ctx->paths.unreachable_from_all || path_faults_unexplained(ctx, path);
 	return path->mtu || path_is_in_doubt(path);
 }
 
 /* Paths share their seconds, so that one wake-up serves ten. */
 static struct instant next_round(const struct route_ctx *ctx, const struct path *path)
 {
-	int64_t period_ms = path->torn || path->mtu ? PATH_TROUBLED_PERIOD_MS : PATH_PERIOD_MS;
+	int64_t period_ms = path->unreachable || path->mtu ? PATH_TROUBLED_PERIOD_MS
+							   : PATH_PERIOD_MS;
 	int64_t at_ms = instant_diff_ms(ctx->out->now, ctx->node->started_at) + PATH_PERIOD_MS -
 			path->second * 1000;
 
@@ -483,7 +487,8 @@ void paths_resume(struct route_ctx *ctx, const struct uid *uid, const struct mem
 	mtu = paths->found[block];
 	paths->found[block] = 0;
 	if (mtu == 0 ||
-	    mtu >= core_lane_mtu(body->mtu, body->vtep_ip.len, lanes_lane_to(ctx, uid)) ||
+	    mtu >= core_transport_mtu(body->mtu, body->vtep_ip.len,
+				      transports_transport_to(ctx, uid)) ||
 	    paths->n == PATHS_MAX || paths_find(paths, uid))
 		return;
 	path = paths_add(paths, uid);

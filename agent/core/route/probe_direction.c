@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A trial tells a torn path from a silent agent, and finds the direction (protocol.md 2.13). The
- * asker goes on probing. Its peer sends a beacon each second, and after three it answers over the
- * link whether a probe came. A trial is void if either process stalls, or if the two do not know
- * each other's newest record.
+ * A trial tells an unreachable path from a silent agent, and finds the direction (protocol.md
+ * 2.13). The asker goes on probing. Its peer sends a beacon each second, and after three it answers
+ * over the link whether a probe came. A trial is void if either process stalls, or if the two do
+ * not know each other's newest record.
  *
  *   NONE --a link exists------------> ASKED --answer, stall or time-out--> NONE
  *     +--none--> DIALLING --link up----^
@@ -54,7 +54,7 @@ static bool may_dial(const struct route_ctx *ctx, const struct member *member)
 
 	for (size_t i = 0; i < paths->n; i++)
 		n_dials += paths->items[i].trial.state == TRIAL_DIALLING;
-	if (paths_are_sampled(ctx) && (member->torn_from_all || paths->torn_from_all))
+	if (paths_are_sampled(ctx) && (member->unreachable_from_all || paths->unreachable_from_all))
 		return false;
 	return n_dials < TRIAL_DIALS_MAX && dial_is_candidate(ctx->member, member);
 }
@@ -67,8 +67,8 @@ void path_trials_advance(struct route_ctx *ctx, struct path *path, const struct 
 	bool is_time = instant_reached(ctx->out->now, trial->at);
 
 	if (trial->result != TRIAL_VOID) {
-		path->torn = (trial->heard ? 0 : TORN_IN) |
-			     (trial->result == TRIAL_HEARD ? 0 : TORN_OUT);
+		path->unreachable = (trial->heard ? 0 : UNREACHABLE_IN) |
+				    (trial->result == TRIAL_HEARD ? 0 : UNREACHABLE_OUT);
 		end_trial(ctx, path,
 			  link && link_is_lasting(link) ? TRIAL_AGAIN_MS : TRIAL_AGAIN_DIALLED_MS);
 	} else if (trial->state == TRIAL_ASKED) {
@@ -79,7 +79,7 @@ void path_trials_advance(struct route_ctx *ctx, struct path *path, const struct 
 			ask_peer(ctx, path, ends, link);
 		else if (is_time || !links_to(ctx->links, &control))
 			end_trial(ctx, path, TRIAL_AGAIN_DIALLED_MS);
-	} else if (is_time && !ends->member->accusation) {
+	} else if (is_time && !ends->member->suspicion) {
 		if (link) {
 			ask_peer(ctx, path, ends, link);
 		} else if (may_dial(ctx, ends->member)) {

@@ -1,33 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The faults in our record (protocol.md 2.13). Each new record is flooded, so a fault is left out
- * when one of its two nodes accuses itself, or when many records have faults already.
+ * when one of its two nodes blames itself, or when many records have faults already.
  */
 #include "core/route/private.h"
 
 uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *path)
 {
 	const struct member *member = members_by_uid(ctx->members, &path->uid);
-	unsigned known = ctx->paths.torn_from_all;
+	unsigned known = ctx->paths.unreachable_from_all;
 
-	if (member && member->torn_from_all & TORN_IN)
-		known |= TORN_OUT;
-	if (member && member->torn_from_all & TORN_OUT)
-		known |= TORN_IN;
-	return (uint8_t)(path->torn & ~known);
+	if (member && member->unreachable_from_all & UNREACHABLE_IN)
+		known |= UNREACHABLE_OUT;
+	if (member && member->unreachable_from_all & UNREACHABLE_OUT)
+		known |= UNREACHABLE_IN;
+	return (uint8_t)(path->unreachable & ~known);
 }
 
-/* One torn path has two suspects. A silent peer is no witness for either side. A path that was
- * just drawn may be whole, so it delays the accusation, but does not end it. */
-static bool is_torn_from_all(const struct paths *paths, enum torn direction)
+/* One unreachable path has two suspects. A silent peer is no witness for either side. A path that
+ * was just drawn may be whole, so it delays the suspicion, but does not end it. */
+static bool is_unreachable_from_all(const struct paths *paths, enum unreachable direction)
 {
-	bool stands = paths->torn_from_all & direction;
+	bool stands = paths->unreachable_from_all & direction;
 	size_t n = 0;
 
 	for (size_t i = 0; i < paths->n; i++) {
 		const struct path *path = &paths->items[i];
 
-		if (path->torn & direction)
+		if (path->unreachable & direction)
 			n++;
 		else if (path->state != PATH_SILENT && !(path->state == PATH_UNKNOWN && stands))
 			return false;
@@ -38,26 +38,28 @@ static bool is_torn_from_all(const struct paths *paths, enum torn direction)
 static void judge_self(struct route_ctx *ctx)
 {
 	static const char *const facts[] = {
-		[TORN_IN] = "this node hears no other node",
-		[TORN_OUT] = "no other node hears this node",
-		[TORN_BOTH] = "this node and the others do not hear each other",
+		[UNREACHABLE_IN] = "this node hears no other node",
+		[UNREACHABLE_OUT] = "no other node hears this node",
+		[UNREACHABLE_BOTH] = "this node and the others do not hear each other",
 	};
 	struct paths *paths = &ctx->paths;
-	uint8_t torn = (is_torn_from_all(paths, TORN_IN) ? TORN_IN : 0) |
-		       (is_torn_from_all(paths, TORN_OUT) ? TORN_OUT : 0);
+	uint8_t unreachable =
+		(is_unreachable_from_all(paths, UNREACHABLE_IN) ? UNREACHABLE_IN : 0) |
+		(is_unreachable_from_all(paths, UNREACHABLE_OUT) ? UNREACHABLE_OUT : 0);
 
-	if (torn == paths->torn_from_all)
+	if (unreachable == paths->unreachable_from_all)
 		return;
-	if (!paths->torn_from_all)
-		paths->torn_minute = ctx->out->minute;
-	paths->torn_from_all = torn;
-	if (torn)
+	if (!paths->unreachable_from_all)
+		paths->unreachable_minute = ctx->out->minute;
+	paths->unreachable_from_all = unreachable;
+	if (unreachable)
 		out_event(ctx->out, TRACE_WARN,
 			  "%s -> reported as this node's fault; check that UDP %u may pass here",
-			  facts[torn], ctx->settings->vxlan_port);
+			  facts[unreachable], ctx->settings->vxlan_port);
 	else
 		out_event(ctx->out, TRACE_INFO,
-			  "not all paths of this node are torn any more -> its fault is withdrawn");
+			  "not all paths of this node are unreachable any more -> its fault is "
+			  "withdrawn");
 }
 
 static void plan_record(struct route_ctx *ctx, struct instant at)
@@ -122,19 +124,19 @@ void path_faults_measured(struct route_ctx *ctx, struct path *path)
 {
 	struct paths *paths = &ctx->paths;
 
-	if (path || paths->torn_from_all)
+	if (path || paths->unreachable_from_all)
 		judge_self(ctx);
-	if (path && path->state != PATH_TORN && path->state != PATH_SMALL)
+	if (path && path->state != PATH_UNREACHABLE && path->state != PATH_SMALL)
 		path->told = false;
 	else if (path && ctx->members->n_with_faults < PATH_FAULTS_RECORDS_MAX)
 		path->told |= path->state == PATH_SMALL || path_faults_unexplained(ctx, path);
-	if (paths->n_told || paths->torn_from_all || (path && path->told))
+	if (paths->n_told || paths->unreachable_from_all || (path && path->told))
 		plan_record(ctx, ctx->out->now);
 }
 
 static bool faults_equal(const struct path_fault *a, const struct path_fault *b)
 {
-	return uid_eq(&a->peer, &b->peer) && a->torn == b->torn && a->mtu == b->mtu &&
+	return uid_eq(&a->peer, &b->peer) && a->unreachable == b->unreachable && a->mtu == b->mtu &&
 	       a->kernel == b->kernel;
 }
 
@@ -160,18 +162,21 @@ void path_faults_run(struct route_ctx *ctx)
 		changed = put_fault(paths, n++,
 				    (struct path_fault){ .kernel = (uint8_t)paths->kernel,
 							 .minute = paths->kernel_minute });
-	if (paths->torn_from_all)
-		changed |= put_fault(paths, n++,
-				     (struct path_fault){ .torn = paths->torn_from_all,
-							  .minute = paths->torn_minute });
+	if (paths->unreachable_from_all)
+		changed |=
+			put_fault(paths, n++,
+				  (struct path_fault){ .unreachable = paths->unreachable_from_all,
+						       .minute = paths->unreachable_minute });
 	for (size_t i = 0; i < paths->n && n < PATH_FAULTS_MAX; i++) {
 		const struct path *path = &paths->items[i];
-		struct path_fault fault = { .peer = path->uid,
-					    .minute = path->minute,
-					    .mtu = path->torn ? 0 : path->mtu,
-					    .torn = (uint8_t)(path->torn & ~paths->torn_from_all) };
+		struct path_fault fault = {
+			.peer = path->uid,
+			.minute = path->minute,
+			.mtu = path->unreachable ? 0 : path->mtu,
+			.unreachable = (uint8_t)(path->unreachable & ~paths->unreachable_from_all)
+		};
 
-		if (path->told && (fault.torn || fault.mtu))
+		if (path->told && (fault.unreachable || fault.mtu))
 			changed |= put_fault(paths, n++, fault);
 	}
 	if (!changed && n == paths->n_told)

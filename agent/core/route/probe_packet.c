@@ -7,11 +7,11 @@
 static uint16_t full_size(const struct route_ctx *ctx, const struct member *peer)
 {
 	uint32_t mtu = peer->mtu < ctx->node->underlay.mtu ? peer->mtu : ctx->node->underlay.mtu;
-	enum lane lane = lanes_lane_to(ctx, &peer->uid);
-	uint32_t size = core_lane_mtu(mtu, peer->vtep_len, lane);
+	enum transport transport = transports_transport_to(ctx, &peer->uid);
+	uint32_t size = core_transport_mtu(mtu, peer->vtep_len, transport);
 
 	/* WireGuard pads to a multiple of 16, up to the MTU of the sender's device. */
-	if (lane_is_wg(lane) && peer->mtu != ctx->node->underlay.mtu)
+	if (transport_is_wg(transport) && peer->mtu != ctx->node->underlay.mtu)
 		size -= size % 16;
 	return size > DATAGRAM_SIZE_MIN ? (uint16_t)size : DATAGRAM_SIZE_MIN;
 }
@@ -24,7 +24,7 @@ bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct p
 
 	if (!ctx->settings->probe_port || !member || uid_eq(uid, &ctx->settings->uid) ||
 	    !ctx->node->underlay.have || member->vtep_len != ctx->node->underlay.ip.len ||
-	    lanes_lane_to(ctx, uid) == LANE_NONE || !core_own_row(ctx->node) ||
+	    transports_transport_to(ctx, uid) == TRANSPORT_NONE || !core_own_row(ctx->node) ||
 	    !core_owns_address(ctx->node, &ctx->settings->uid, own_ip))
 		return false;
 	gossip_body(ctx->member, member, &body);
@@ -64,10 +64,10 @@ void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct 
 	sent->sender = ctx->settings->uid;
 	sent->key = ends->peer_key;
 	/* A direct route has its own probes. Pods' IPv6 and the way back still need the tunnel. */
-	sent->leaves_by = datagram.via == VIA_ROUTE &&
-					  direct_find(&ctx->direct, &ends->member->uid) &&
-					  lanes_lane_to(ctx, &ends->member->uid) == LANE_TUNNEL
-				  ? VIA_TUNNEL
-				  : datagram.via;
+	sent->leaves_by =
+		datagram.via == VIA_ROUTE && direct_find(&ctx->direct, &ends->member->uid) &&
+				transports_transport_to(ctx, &ends->member->uid) == TRANSPORT_TUNNEL
+			? VIA_TUNNEL
+			: datagram.via;
 	out_add(ctx->out, ACTION_DATAGRAM)->datagram = sent;
 }

@@ -28,18 +28,18 @@ struct route_ctx;
 enum { WAYS_NO_BLOCK = UINT16_MAX, WAYS_CHANGES_MAX = 2048 };
 
 /* As in struct want_way. All zero for a peer in the tunnel. */
-struct way_lane {
-	enum lane lane;
+struct way_transport {
+	enum transport transport;
 	bool sealed, standby;
 	struct want_wg_peer wg[WG_DEVICES];
 };
 
 struct way {
 	struct uid uid;
-	struct ip dst;     /* its underlay address; none: not known, the kernel may know more */
-	bool direct : 1;   /* as in struct want_way, like `card` */
-	bool has_lane : 1; /* in ways.lanes */
-	bool routed : 1;   /* the kernel has, or had, routes to it */
+	struct ip dst;   /* its underlay address; none: not known, the kernel may know more */
+	bool direct : 1; /* as in struct want_way, like `card` */
+	bool has_transport : 1; /* in ways.transports */
+	bool routed : 1;        /* the kernel has, or had, routes to it */
 	struct mac card;
 	uint16_t hop;   /* the last 16 bits of its next hop, never 0 */
 	uint16_t first; /* of its blocks, the lowest */
@@ -54,11 +54,11 @@ struct ways {
 	size_t n, cap, cap_macs;
 	struct way *peers; /* owned; in order of hop */
 	uint64_t *macs;    /* owned; ascending: of each peer its MAC, then 16 bits of hop */
-	size_t n_lanes, cap_lanes;
-	struct ways_lane {
+	size_t n_transports, cap_transports;
+	struct ways_transport {
 		struct uid uid;
-		struct way_lane lane;
-	} * lanes; /* owned; in order of uid */
+		struct way_transport transport;
+	} * transports; /* owned; in order of uid */
 	uint32_t n_blocks;
 	struct ways_block {
 		uint16_t hop;          /* of its owner; 0: none */
@@ -159,7 +159,7 @@ enum {
 	PATHS_MAX = 128,
 };
 
-enum path_state { PATH_UNKNOWN, PATH_WHOLE, PATH_SLOW, PATH_SMALL, PATH_SILENT, PATH_TORN };
+enum path_state { PATH_UNKNOWN, PATH_WHOLE, PATH_SLOW, PATH_SMALL, PATH_SILENT, PATH_UNREACHABLE };
 
 struct path_trial {
 	enum { TRIAL_NONE, TRIAL_DIALLING, TRIAL_ASKED } state;
@@ -175,11 +175,11 @@ struct path {
 	struct instant since;
 	uint32_t minute; /* the same by the wall clock */
 	uint32_t rtt_us;
-	uint16_t mtu;  /* no larger packet reaches the peer; 0: the full size does */
-	uint8_t torn;  /* enum torn */
-	bool measured; /* the full size has passed, or `mtu` was found */
-	bool wanted;   /* somebody waits for the result of a new round */
-	bool told;     /* its fault belongs into our record */
+	uint16_t mtu;        /* no larger packet reaches the peer; 0: the full size does */
+	uint8_t unreachable; /* enum unreachable */
+	bool measured;       /* the full size has passed, or `mtu` was found */
+	bool wanted;         /* somebody waits for the result of a new round */
+	bool told;           /* its fault belongs into our record */
 
 	struct instant due; /* the round ends, or the next one begins */
 	uint8_t second;     /* of the period, in which it is probed */
@@ -192,15 +192,15 @@ struct path {
 };
 
 /* The state as it is reported, which includes the direction of a fault. */
-static inline enum survey_path_state path_code(const struct path *path)
+static inline enum query_path_state path_code(const struct path *path)
 {
-	static const enum survey_path_state states[] = {
-		[PATH_UNKNOWN] = SURVEY_PATH_UNKNOWN, [PATH_WHOLE] = SURVEY_PATH_WHOLE,
-		[PATH_SLOW] = SURVEY_PATH_SLOW,       [PATH_SMALL] = SURVEY_PATH_SMALL,
-		[PATH_SILENT] = SURVEY_PATH_SILENT,   [PATH_TORN] = SURVEY_PATH_TORN,
+	static const enum query_path_state states[] = {
+		[PATH_UNKNOWN] = QUERY_PATH_UNKNOWN, [PATH_WHOLE] = QUERY_PATH_WHOLE,
+		[PATH_SLOW] = QUERY_PATH_SLOW,       [PATH_SMALL] = QUERY_PATH_SMALL,
+		[PATH_SILENT] = QUERY_PATH_SILENT,   [PATH_UNREACHABLE] = QUERY_PATH_UNREACHABLE,
 	};
 
-	return path->torn ? (enum survey_path_state)path->torn : states[path->state];
+	return path->unreachable ? (enum query_path_state)path->unreachable : states[path->state];
 }
 
 /* The last rounds disagree with its state, or a trial runs: the next round follows at once. */
@@ -232,8 +232,8 @@ struct paths {
 	uint64_t members_digest, view_version; /* when a review was last planned */
 	struct instant review_at, reviewed_at;
 
-	uint8_t torn_from_all; /* enum torn: this node accuses itself */
-	uint32_t torn_minute;
+	uint8_t unreachable_from_all; /* enum unreachable: this node blames itself */
+	uint32_t unreachable_minute;
 	enum kernel_trouble kernel; /* the worst in the last pass */
 	struct instant kernel_since;
 	uint32_t kernel_minute;
@@ -268,12 +268,12 @@ struct path_ends {
 	uint16_t full; /* the size that both nodes' interfaces promise to pods */
 };
 
-/* False: one of the two has no node address or answers no probes, or no lane joins them. */
+/* False: one of the two has no node address or answers no probes, or no transport joins them. */
 bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret);
 
 /* ---- probe_faults.c */
 
-/* The directions of this path that no node's accusation of itself explains. */
+/* The directions of this path that no node's suspicion of itself explains. */
 uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *path);
 /* The agent's sentence about this trouble, or "" if its kernel has none of the kind. */
 const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_trouble trouble);
@@ -288,12 +288,12 @@ enum pair_rule {
 };
 
 /* Why a pair is not where its rule wants it. */
-enum lane_hitch {
+enum transport_hitch {
 	HITCH_NONE,
 	HITCH_MOVING,       /* for a few seconds */
 	HITCH_NO_ANSWER,    /* on `wanted`: its agent is away, or that UDP port is blocked */
 	HITCH_UNHEARD,      /* no record of the peer; its routes stay as they are */
-	HITCH_OWN_TROUBLE,  /* lanes_no_wg() has the words */
+	HITCH_OWN_TROUBLE,  /* transports_no_wg() has the words */
 	HITCH_OWN_KERNEL,   /* it refuses what was decided for the pair */
 	HITCH_PEER_TROUBLE, /* see `trouble` */
 	HITCH_NO_KEY,       /* its agent is away, or too old for encryption */
@@ -301,14 +301,14 @@ enum lane_hitch {
 };
 
 /* One pair, for people. */
-struct lane_facts {
-	enum lane lane, wanted;
+struct transport_facts {
+	enum transport transport, wanted;
 	bool sealed; /* only then is the pair encrypted in both directions, or cut */
 	enum pair_rule rule;
 	enum encrypt_rule by; /* the --encrypt that decides; OFF for a plain pair */
 	bool by_peer;         /* it is the peer's, and ours asks for less */
 	bool forsaken;        /* it has not shown that it knows our key */
-	enum lane_hitch hitch;
+	enum transport_hitch hitch;
 	enum wg_trouble trouble; /* the peer's */
 	struct wg_pk pk;         /* the peer's, on weft-wg; zero: none */
 };
@@ -320,7 +320,7 @@ enum rotation {
 };
 
 /* This node, for people. */
-struct lane_self {
+struct transport_self {
 	bool takes_part; /* it wants weft-wg */
 	struct wg_pk pk; /* of weft-wg; zero: its record has none */
 	enum rotation rotation;
@@ -343,11 +343,11 @@ struct pair {
 	enum pair_rule rule;
 	enum encrypt_rule by;
 	enum wg_trouble trouble;
-	enum lane lane, wanted;
-	unsigned used; /* a bit for each lane on which the peer may send */
+	enum transport transport, wanted;
+	unsigned used; /* a bit for each transport on which the peer may send */
 	bool by_peer, heard, false_key, warned;
 	bool was_on_wg;   /* since its routes last used the tunnel */
-	bool rekeyed;     /* a MAY pair: the key of its lane is new, and has not answered */
+	bool rekeyed;     /* a MAY pair: the key of its transport is new, and has not answered */
 	bool forsaken;    /* our key was replaced by force, and it has not answered since */
 	bool has_rule;    /* the peer's --encrypt is not off */
 	bool stale;       /* this node has changed since the pair was last followed */
@@ -356,15 +356,15 @@ struct pair {
 	struct pair_key keys[WG_DEVICES];
 	uint64_t last_keys[WG_DEVICES]; /* a hash of its last valid key there; 0: none yet */
 	uint64_t nonce;                 /* of the peer's process */
-	uint64_t token;                 /* of our probes; a new one with each wanted lane and key */
-	uint64_t serial;                /* of the `struct forward` with its last change */
-	uint64_t seal_serial;           /* of the one that sealed it; 0: it was found so */
-	struct instant due;             /* of the next probe */
-	struct instant closes;          /* the peer has left the other lanes: they close then */
-	struct instant seals;           /* of a MUST pair that is still readable */
+	uint64_t token;        /* of our probes; a new one with each wanted transport and key */
+	uint64_t serial;       /* of the `struct forward` with its last change */
+	uint64_t seal_serial;  /* of the one that sealed it; 0: it was found so */
+	struct instant due;    /* of the next probe */
+	struct instant closes; /* the peer has left the other transports: they close then */
+	struct instant seals;  /* of a MUST pair that is still readable */
 };
 
-struct lane_device {
+struct transport_device {
 	bool wanted;
 	uint32_t n_open;      /* pairs */
 	struct instant until; /* unneeded, it stays until then; or it went then */
@@ -375,7 +375,7 @@ struct lane_device {
 	struct wg_claim claim;
 };
 
-struct lanes {
+struct transports {
 	size_t n, cap;
 	struct pair *pairs; /* owned; in order of uid */
 	size_t cursor;      /* the next tick begins here */
@@ -396,7 +396,7 @@ struct lanes {
 	bool store_failed;
 	uint64_t n_seeds;
 	uint8_t stirred[32]; /* the randomness of the last request for a rotation */
-	struct lane_device devices[WG_DEVICES];
+	struct transport_device devices[WG_DEVICES];
 	bool shown;              /* our record has the keys */
 	enum wg_trouble trouble; /* in our record */
 	struct instant troubled_until, store_at, keys_due;
@@ -407,35 +407,36 @@ struct lanes {
 	char left_behind[TEXT_LEN_MAX + 1]; /* by --force: names */
 };
 
-void lanes_done(struct lanes *lanes);
-void lanes_start(struct route_ctx *ctx, const struct start *start);
+void transports_done(struct transports *transports);
+void transports_start(struct route_ctx *ctx, const struct start *start);
 /* After forward_view_changed(). */
-void lanes_view_changed(struct route_ctx *ctx);
+void transports_view_changed(struct route_ctx *ctx);
 /* False: the datagram is for probe.c or direct.c. */
-bool lanes_datagram(struct route_ctx *ctx, const struct datagram *datagram);
-void lanes_run(struct route_ctx *ctx);
-struct instant lanes_deadline(const struct lanes *lanes);
+bool transports_datagram(struct route_ctx *ctx, const struct datagram *datagram);
+void transports_run(struct route_ctx *ctx);
+struct instant transports_deadline(const struct transports *transports);
 
-/* wg.c: questions. None decodes a record; only lanes_self() reads all pairs. */
-void lanes_facts(const struct route_ctx *ctx, const struct uid *uid, struct lane_facts *ret);
-void lanes_self(const struct route_ctx *ctx, struct lane_self *ret);
-enum lane lanes_lane_to(const struct route_ctx *ctx, const struct uid *uid);
+/* wg.c: questions. None decodes a record; only transports_self() reads all pairs. */
+void transports_facts(const struct route_ctx *ctx, const struct uid *uid,
+		      struct transport_facts *ret);
+void transports_self(const struct route_ctx *ctx, struct transport_self *ret);
+enum transport transports_transport_to(const struct route_ctx *ctx, const struct uid *uid);
 /* Of a new pod: WireGuard's while this node takes part. */
-uint32_t lanes_pod_mtu(const struct route_ctx *ctx);
-/* Why this node has no device, with the cure; or empty. */
-const char *lanes_no_wg(const struct route_ctx *ctx);
+uint32_t transports_pod_mtu(const struct route_ctx *ctx);
+/* Why this node has no device, with the hint; or empty. */
+const char *transports_no_wg(const struct route_ctx *ctx);
 /* This node must encrypt with every peer, and has no device, or none yet. */
-bool lanes_cut_off(const struct lanes *lanes);
+bool transports_cut_off(const struct transports *transports);
 /* For our record. */
-struct member_wg lanes_own_part(const struct lanes *lanes);
+struct member_wg transports_own_part(const struct transports *transports);
 
 /* ---- wg_keys.c */
 
-#define LANE_KEYS_TAG (UINT64_C(6) << 56)
+#define TRANSPORT_KEYS_TAG (UINT64_C(6) << 56)
 
-void lane_keys_stored(struct route_ctx *ctx, int error, const char *text);
-void lane_keys_rotate(struct route_ctx *ctx, const struct request *request);
-void lane_keys_client_gone(struct route_ctx *ctx, uint32_t client);
+void transport_keys_stored(struct route_ctx *ctx, int error, const char *text);
+void transport_keys_rotate(struct route_ctx *ctx, const struct request *request);
+void transport_keys_client_gone(struct route_ctx *ctx, uint32_t client);
 
 /* ---- wg_peer.c */
 

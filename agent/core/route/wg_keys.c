@@ -36,7 +36,7 @@ static void self_changed(struct route_ctx *ctx)
 	pairs_review(ctx);
 }
 
-static void device_changed(struct route_ctx *ctx, struct lane_device *device)
+static void device_changed(struct route_ctx *ctx, struct transport_device *device)
 {
 	device->serial = forward_next_serial(ctx);
 	forward_node_changed(ctx);
@@ -50,19 +50,19 @@ static void draw_seed(struct route_ctx *ctx, uint8_t ret[static 32])
 	struct statement input;
 
 	statement_begin(&input, "weft wireguard seed", &(struct uuid){ 0 });
-	statement_add_u64(&input, ++ctx->lanes.n_seeds);
-	statement_add_bytes(&input, ctx->lanes.stirred, sizeof(ctx->lanes.stirred));
+	statement_add_u64(&input, ++ctx->transports.n_seeds);
+	statement_add_bytes(&input, ctx->transports.stirred, sizeof(ctx->transports.stirred));
 	(void)crypto_generichash(ret, 32, input.b, input.len, ctx->settings->wg_seed,
 				 sizeof(ctx->settings->wg_seed));
 }
 
 static void use_key(struct route_ctx *ctx, size_t index)
 {
-	struct sign_key key = sign_key_from_seed(ctx->lanes.keys.seeds[index]);
-	struct lane_device *device = &ctx->lanes.devices[index];
+	struct sign_key key = sign_key_from_seed(ctx->transports.keys.seeds[index]);
+	struct transport_device *device = &ctx->transports.devices[index];
 	struct statement statement;
 
-	lanes_key_statement(&ctx->settings->uid, &statement);
+	transports_key_statement(&ctx->settings->uid, &statement);
 	device->claim = (struct wg_claim){ key.pk, sign_statement(&key, &statement),
 					   ctx->settings->wg_ports[index] };
 	/* They refuse only points that no seed gives. */
@@ -78,10 +78,10 @@ static void store_keys(struct route_ctx *ctx, const struct record_wg *keys)
 	struct record *record = out_alloc(ctx->out, sizeof(*record));
 	struct action *action = out_add(ctx->out, ACTION_STORE);
 
-	ctx->lanes.storing = *keys;
+	ctx->transports.storing = *keys;
 	*record = (struct record){ .type = RECORD_WG, .wg = *keys };
 	action->store.file = STORE_WG;
-	action->store.tag = LANE_KEYS_TAG;
+	action->store.tag = TRANSPORT_KEYS_TAG;
 	action->store.replace = true;
 	action->store.n = 1;
 	action->store.records = record;
@@ -92,25 +92,26 @@ static bool seeds_differ(const struct record_wg *a, const struct record_wg *b, s
 	return memcmp(a->seeds[index], b->seeds[index], sizeof(a->seeds[index])) != 0;
 }
 
-bool lane_keys_unsettled(const struct route_ctx *ctx, enum lane lane)
+bool transport_keys_unsettled(const struct route_ctx *ctx, enum transport transport)
 {
-	const struct lanes *lanes = &ctx->lanes;
-	size_t index = lane - LANE_WG;
+	const struct transports *transports = &ctx->transports;
+	size_t index = transport - TRANSPORT_WG;
 
-	return lane_is_wg(lane) &&
-	       (ctx->node->kernel.serial < lanes->devices[index].serial ||
-		(has_keys(&lanes->storing) && seeds_differ(&lanes->storing, &lanes->keys, index)));
+	return transport_is_wg(transport) &&
+	       (ctx->node->kernel.serial < transports->devices[index].serial ||
+		(has_keys(&transports->storing) &&
+		 seeds_differ(&transports->storing, &transports->keys, index)));
 }
 
-void lane_keys_start(struct route_ctx *ctx, bool in_use)
+void transport_keys_start(struct route_ctx *ctx, bool in_use)
 {
-	struct lanes *lanes = &ctx->lanes;
+	struct transports *transports = &ctx->transports;
 
-	lanes->troubled_until = lanes->keys_due = instant_never();
-	lanes->store_at = ctx->out->now;
-	if (!uid_eq(&lanes->keys.uid, &ctx->settings->uid) ||
-	    !boot_eq(&lanes->keys.boot, &ctx->settings->boot)) {
-		lanes->keys = (struct record_wg){ 0 };
+	transports->troubled_until = transports->keys_due = instant_never();
+	transports->store_at = ctx->out->now;
+	if (!uid_eq(&transports->keys.uid, &ctx->settings->uid) ||
+	    !boot_eq(&transports->keys.boot, &ctx->settings->boot)) {
+		transports->keys = (struct record_wg){ 0 };
 		return;
 	}
 	for (size_t i = 0; i < WG_DEVICES; i++)
@@ -118,25 +119,26 @@ void lane_keys_start(struct route_ctx *ctx, bool in_use)
 	if (!in_use)
 		return;
 	/* A first record without the keys would make the peers remove us. */
-	lanes->shown = !MUTANT(wg_restart_hides_keys);
-	lanes->devices[0].wanted = true;
-	lanes->devices[0].until = instant_never();
-	lanes->devices[0].linger_ms = LINGER_MIN_MS;
+	transports->shown = !MUTANT(wg_restart_hides_keys);
+	transports->devices[0].wanted = true;
+	transports->devices[0].until = instant_never();
+	transports->devices[0].linger_ms = LINGER_MIN_MS;
 }
 
 /* ---- rotation */
 
 static void name_awaited(const struct route_ctx *ctx, char ret[static TEXT_LEN_MAX + 1])
 {
-	const struct lanes *lanes = &ctx->lanes;
+	const struct transports *transports = &ctx->transports;
 	char names[TEXT_LEN_MAX + 1] = "";
 	unsigned n = 0;
 
-	for (size_t i = 0; i < lanes->n; i++) {
-		if (!lanes_rotation_awaits(lanes, &lanes->pairs[i]) || ++n > NAMES_MAX)
+	for (size_t i = 0; i < transports->n; i++) {
+		if (!transports_rotation_awaits(transports, &transports->pairs[i]) ||
+		    ++n > NAMES_MAX)
 			continue;
 		text_line(ret, "%s%s%.40s", names, n > 1 ? ", " : "",
-			  core_name_of(ctx->node, &lanes->pairs[i].uid));
+			  core_name_of(ctx->node, &transports->pairs[i].uid));
 		text_line(names, "%s", ret);
 	}
 	if (n > NAMES_MAX)
@@ -145,50 +147,51 @@ static void name_awaited(const struct route_ctx *ctx, char ret[static TEXT_LEN_M
 		text_line(ret, "%s", names);
 }
 
-void lane_keys_rotate(struct route_ctx *ctx, const struct request *request)
+void transport_keys_rotate(struct route_ctx *ctx, const struct request *request)
 {
-	struct lanes *lanes = &ctx->lanes;
+	struct transports *transports = &ctx->transports;
 
-	if (lanes->trouble)
-		answer_refuse(ctx->node, request->client, ANSWER_FAILED, lanes_no_wg(ctx),
+	if (transports->trouble)
+		answer_refuse(ctx->node, request->client, ANSWER_FAILED, transports_no_wg(ctx),
 			      "this node has no WireGuard device, so it has no key to replace");
-	else if (!lanes->shown)
+	else if (!transports->shown)
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED,
 			      "start weftd with --encrypt=all to encrypt",
 			      "this node encrypts nothing, so it has no key to replace");
-	else if (lanes->client || lanes->asked || lanes->keys.leaving || has_keys(&lanes->storing))
+	else if (transports->client || transports->asked || transports->keys.leaving ||
+		 has_keys(&transports->storing))
 		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER,
 			      "run 'weftctl status' to see how far it is",
 			      "the key is being replaced already");
 	else {
-		lanes->client = request->client;
-		lanes->asked = true;
-		lanes->force = request->force;
-		memcpy(lanes->stirred, request->random, sizeof(lanes->stirred));
+		transports->client = request->client;
+		transports->asked = true;
+		transports->force = request->force;
+		memcpy(transports->stirred, request->random, sizeof(transports->stirred));
 	}
 }
 
-void lane_keys_client_gone(struct route_ctx *ctx, uint32_t client)
+void transport_keys_client_gone(struct route_ctx *ctx, uint32_t client)
 {
-	if (ctx->lanes.client == client)
-		ctx->lanes.client = 0;
+	if (ctx->transports.client == client)
+		ctx->transports.client = 0;
 }
 
 static void answer_rotated(struct route_ctx *ctx)
 {
-	struct lanes *lanes = &ctx->lanes;
+	struct transports *transports = &ctx->transports;
 	char names[TEXT_LEN_MAX + 1];
 	struct answer *answer;
 
-	if (!lanes->client)
+	if (!transports->client)
 		return;
 	name_awaited(ctx, names);
-	answer = answer_new(ctx->node, lanes->client);
-	if (lanes->left_behind[0])
+	answer = answer_new(ctx->node, transports->client);
+	if (transports->left_behind[0])
 		text_line(answer->text,
 			  "the key is replaced, but these nodes still accept the old key, and are "
 			  "cut off from this node until they learn the new one: %s",
-			  lanes->left_behind);
+			  transports->left_behind);
 	else if (names[0])
 		text_line(answer->text,
 			  "the key is replaced; the key of " WEFT_DETOUR_NAME
@@ -196,62 +199,63 @@ static void answer_rotated(struct route_ctx *ctx)
 			  names);
 	else
 		text_line(answer->text, "the key is replaced, and no pair uses the old one");
-	lanes->client = 0;
+	transports->client = 0;
 }
 
 static void refuse_rotation(struct route_ctx *ctx)
 {
-	struct lanes *lanes = &ctx->lanes;
+	struct transports *transports = &ctx->transports;
 
 	if (ctx->node->kernel.wg_trouble && !ctx->node->kernel.wg_up[1]) {
-		out_event(ctx->out, TRACE_WARN, "%s -> the old key stays", lanes_no_wg(ctx));
-		answer_refuse(ctx->node, lanes->client, ANSWER_FAILED, lanes_no_wg(ctx),
+		out_event(ctx->out, TRACE_WARN, "%s -> the old key stays", transports_no_wg(ctx));
+		answer_refuse(ctx->node, transports->client, ANSWER_FAILED, transports_no_wg(ctx),
 			      "the key stays, because this node cannot make " WEFT_DETOUR_NAME);
 	} else {
 		out_event(ctx->out, TRACE_WARN,
 			  "%s did not follow the change of key -> the old key stays",
-			  lanes->left_behind);
+			  transports->left_behind);
 		answer_refuse(
-			ctx->node, lanes->client, ANSWER_FAILED,
+			ctx->node, transports->client, ANSWER_FAILED,
 			out_text(ctx->out,
 				 "check that their agents run and that UDP %u may pass, or cut "
 				 "them off until then with 'weftctl rotate-key --force'",
 				 ctx->settings->wg_ports[1]),
 			"the key stays, because these nodes did not follow: %s",
-			lanes->left_behind);
+			transports->left_behind);
 	}
-	lanes->client = 0;
-	lanes->left_behind[0] = '\0';
+	transports->client = 0;
+	transports->left_behind[0] = '\0';
 }
 
 static void advance_rotation(struct route_ctx *ctx)
 {
-	struct lanes *lanes = &ctx->lanes;
-	struct record_wg next = lanes->keys;
-	bool is_over, all_left = GUARD(wg_all_have_left, lanes->devices[0].n_open == 0);
+	struct transports *transports = &ctx->transports;
+	struct record_wg next = transports->keys;
+	bool is_over, all_left = GUARD(wg_all_have_left, transports->devices[0].n_open == 0);
 
-	if (!lanes->has_patience)
-		lanes->patience = instant_add_ms(ctx->out->now, lanes_patience_ms(ctx));
-	lanes->has_patience = true;
-	is_over = instant_reached(ctx->out->now, lanes->patience);
-	if (lanes->asked) {
+	if (!transports->has_patience)
+		transports->patience = instant_add_ms(ctx->out->now, transports_patience_ms(ctx));
+	transports->has_patience = true;
+	is_over = instant_reached(ctx->out->now, transports->patience);
+	if (transports->asked) {
 		next.leaving = true;
-		next.force = lanes->force;
+		next.force = transports->force;
 	} else if (next.leaving && (all_left || is_over)) {
-		name_awaited(ctx, lanes->left_behind);
+		name_awaited(ctx, transports->left_behind);
 		if (all_left || next.force) {
 			draw_seed(ctx, next.seeds[0]);
 			next.returning = true;
 		}
 		next.leaving = next.force = false;
-	} else if (!next.leaving && lanes->devices[1].n_open == 0) {
+	} else if (!next.leaving && transports->devices[1].n_open == 0) {
 		draw_seed(ctx, next.seeds[1]);
 		next.returning = false;
 	} else {
 		if (is_over)
 			answer_rotated(ctx);
 		else
-			lanes->keys_due = instant_min(lanes->keys_due, lanes->patience);
+			transports->keys_due =
+				instant_min(transports->keys_due, transports->patience);
 		return;
 	}
 	store_keys(ctx, &next);
@@ -259,39 +263,39 @@ static void advance_rotation(struct route_ctx *ctx)
 
 static void store_failed(struct route_ctx *ctx, const char *text)
 {
-	struct lanes *lanes = &ctx->lanes;
+	struct transports *transports = &ctx->transports;
 
-	if (!lanes->store_failed)
+	if (!transports->store_failed)
 		out_trace(ctx->out, TRACE_ERR, "%s -> no new WireGuard key is used; retrying",
 			  text);
-	answer_refuse(ctx->node, lanes->client, ANSWER_IO,
+	answer_refuse(ctx->node, transports->client, ANSWER_IO,
 		      "make room in /run, and run the command again", "cannot store the key: %s",
 		      text);
-	lanes->client = 0;
-	lanes->store_at = instant_add_ms(ctx->out->now, STORE_AGAIN_MS);
+	transports->client = 0;
+	transports->store_at = instant_add_ms(ctx->out->now, STORE_AGAIN_MS);
 }
 
-void lane_keys_stored(struct route_ctx *ctx, int error, const char *text)
+void transport_keys_stored(struct route_ctx *ctx, int error, const char *text)
 {
-	struct lanes *lanes = &ctx->lanes;
-	struct record_wg was = lanes->keys, is = lanes->storing;
+	struct transports *transports = &ctx->transports;
+	struct record_wg was = transports->keys, is = transports->storing;
 
-	lanes->storing = (struct record_wg){ 0 };
-	lanes->asked = false;
+	transports->storing = (struct record_wg){ 0 };
+	transports->asked = false;
 	if (error)
 		store_failed(ctx, text);
-	lanes->store_failed = error != 0;
+	transports->store_failed = error != 0;
 	if (error)
 		return;
-	lanes->keys = is;
-	lanes->has_patience = false;
+	transports->keys = is;
+	transports->has_patience = false;
 	for (size_t i = 0; i < WG_DEVICES; i++)
 		if (seeds_differ(&was, &is, i))
 			use_key(ctx, i);
 	if (!has_keys(&was))
 		return;
 	if (seeds_differ(&was, &is, 0))
-		pairs_forsake(lanes);
+		pairs_forsake(transports);
 	self_changed(ctx);
 	if (is.leaving)
 		out_event(
@@ -301,10 +305,10 @@ void lane_keys_stored(struct route_ctx *ctx, int error, const char *text)
 		answer_rotated(ctx);
 	else if (!seeds_differ(&was, &is, 0))
 		refuse_rotation(ctx);
-	else if (lanes->left_behind[0])
+	else if (transports->left_behind[0])
 		out_event(ctx->out, TRACE_WARN,
 			  "%s did not follow the change of key -> replaced by force",
-			  lanes->left_behind);
+			  transports->left_behind);
 	else
 		out_event(ctx->out, TRACE_INFO,
 			  "no pair uses the old WireGuard key -> replaced; all pairs move back");
@@ -314,7 +318,7 @@ void lane_keys_stored(struct route_ctx *ctx, int error, const char *text)
 
 /* A member can change its rule every second. A device that is needed again soon therefore stays
  * twice as long the next time, and with it the keys in our record. */
-static void keep_device(struct route_ctx *ctx, struct lane_device *device, bool needed)
+static void keep_device(struct route_ctx *ctx, struct transport_device *device, bool needed)
 {
 	struct instant now = ctx->out->now;
 
@@ -338,67 +342,72 @@ static void keep_device(struct route_ctx *ctx, struct lane_device *device, bool 
 		device->wanted = false;
 		device_changed(ctx, device);
 	} else {
-		ctx->lanes.keys_due = instant_min(ctx->lanes.keys_due, device->until);
+		ctx->transports.keys_due = instant_min(ctx->transports.keys_due, device->until);
 	}
 }
 
 static void show_keys(struct route_ctx *ctx, bool shown, enum wg_trouble trouble)
 {
-	struct lanes *lanes = &ctx->lanes;
+	struct transports *transports = &ctx->transports;
 
-	lanes->troubled_until = instant_never();
-	if (shown == lanes->shown && trouble == lanes->trouble)
+	transports->troubled_until = instant_never();
+	if (shown == transports->shown && trouble == transports->trouble)
 		return;
-	lanes->shown = shown;
-	lanes->trouble = trouble;
+	transports->shown = shown;
+	transports->trouble = trouble;
 	if (trouble)
-		out_event(ctx->out, TRACE_WARN, "%s -> this node cannot encrypt", lanes_no_wg(ctx));
+		out_event(ctx->out, TRACE_WARN, "%s -> this node cannot encrypt",
+			  transports_no_wg(ctx));
 	self_changed(ctx);
 }
 
 static void follow_kernel(struct route_ctx *ctx)
 {
 	const struct kernel_report *kernel = &ctx->node->kernel;
-	struct lanes *lanes = &ctx->lanes;
+	struct transports *transports = &ctx->transports;
 
-	if (!lanes->devices[0].wanted) {
+	if (!transports->devices[0].wanted) {
 		show_keys(ctx, false, WG_NO_TROUBLE);
 	} else if (kernel->wg_up[0]) {
 		show_keys(ctx, true, WG_NO_TROUBLE);
 	} else if (kernel->wg_trouble) {
-		if (instant_is_never(lanes->troubled_until))
-			lanes->troubled_until = instant_add_ms(ctx->out->now, TROUBLE_MS);
-		if (!lanes->shown || instant_reached(ctx->out->now, lanes->troubled_until))
+		if (instant_is_never(transports->troubled_until))
+			transports->troubled_until = instant_add_ms(ctx->out->now, TROUBLE_MS);
+		if (!transports->shown ||
+		    instant_reached(ctx->out->now, transports->troubled_until))
 			show_keys(ctx, false, kernel->wg_trouble);
-		lanes->keys_due = instant_min(lanes->keys_due, lanes->troubled_until);
+		transports->keys_due =
+			instant_min(transports->keys_due, transports->troubled_until);
 	}
 }
 
-void lane_keys_run(struct route_ctx *ctx)
+void transport_keys_run(struct route_ctx *ctx)
 {
-	struct lanes *lanes = &ctx->lanes;
-	struct lane_device *devices = lanes->devices;
+	struct transports *transports = &ctx->transports;
+	struct transport_device *devices = transports->devices;
 	/* Before the first view nobody knows which pairs use which key. */
-	bool knows_pairs = lanes->view_version > 0;
-	bool rotates = (lanes->asked || lanes->keys.leaving || lanes->keys.returning) &&
-		       GUARD(wg_knows_pairs, knows_pairs);
-	bool needed = lanes->stance.rule != ENCRYPT_OFF || lanes->n_asking > 0 ||
+	bool knows_pairs = transports->view_version > 0;
+	bool rotates =
+		(transports->asked || transports->keys.leaving || transports->keys.returning) &&
+		GUARD(wg_knows_pairs, knows_pairs);
+	bool needed = transports->stance.rule != ENCRYPT_OFF || transports->n_asking > 0 ||
 		      devices[0].n_open > 0 || devices[1].n_open > 0 ||
 		      (!knows_pairs && devices[0].wanted);
 
-	lanes->keys_due = instant_never();
-	if (has_keys(&lanes->keys)) {
+	transports->keys_due = instant_never();
+	if (has_keys(&transports->keys)) {
 		keep_device(ctx, &devices[0], needed);
 		keep_device(ctx, &devices[1], devices[1].n_open > 0);
 		follow_kernel(ctx);
 	} else {
-		show_keys(ctx, false, needed && lanes->store_failed ? WG_REFUSED : WG_NO_TROUBLE);
+		show_keys(ctx, false,
+			  needed && transports->store_failed ? WG_REFUSED : WG_NO_TROUBLE);
 	}
-	if (has_keys(&lanes->storing) || !(has_keys(&lanes->keys) ? rotates : needed))
+	if (has_keys(&transports->storing) || !(has_keys(&transports->keys) ? rotates : needed))
 		return;
-	if (!instant_reached(ctx->out->now, lanes->store_at)) {
-		lanes->keys_due = instant_min(lanes->keys_due, lanes->store_at);
-	} else if (has_keys(&lanes->keys)) {
+	if (!instant_reached(ctx->out->now, transports->store_at)) {
+		transports->keys_due = instant_min(transports->keys_due, transports->store_at);
+	} else if (has_keys(&transports->keys)) {
 		advance_rotation(ctx);
 	} else {
 		struct record_wg first = { .boot = ctx->settings->boot, .uid = ctx->settings->uid };

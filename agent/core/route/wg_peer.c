@@ -41,8 +41,8 @@ enum pair_rule pair_rule_of(const struct stance *a, const struct stance *b)
 static void judge_rule(const struct route_ctx *ctx, struct pair *pair,
 		       const struct member_body *body)
 {
-	const struct stance *own = &ctx->lanes.stance;
-	struct stance peer = { ctx->lanes.deaf ? ENCRYPT_OFF : body->wg.rule,
+	const struct stance *own = &ctx->transports.stance;
+	struct stance peer = { ctx->transports.deaf ? ENCRYPT_OFF : body->wg.rule,
 			       { body->vtep_ip, body->wg.trusted_len } };
 
 	pair->rule = pair_rule_of(own, &peer);
@@ -56,7 +56,7 @@ static void judge_rule(const struct route_ctx *ctx, struct pair *pair,
 static void judge_unheard(const struct route_ctx *ctx, struct pair *pair,
 			  const struct peer_row *row)
 {
-	const struct stance *own = &ctx->lanes.stance;
+	const struct stance *own = &ctx->transports.stance;
 	struct stance peer = { .trusted.ip = endpoint_ip(&row->endpoint) };
 
 	if (rule_asked(own, &peer) <= pair->rule)
@@ -73,34 +73,34 @@ static uint64_t sum_of_key(const struct route_ctx *ctx, size_t device, const str
 	return siphash24(ctx->settings->term_seed, pk, sizeof(*pk)) + device;
 }
 
-static size_t place_of_key(const struct lanes *lanes, uint64_t sum)
+static size_t place_of_key(const struct transports *transports, uint64_t sum)
 {
-	return VEC_LOWER_BOUND(lanes->n_keys, i, lanes->key_sums[i] < sum);
+	return VEC_LOWER_BOUND(transports->n_keys, i, transports->key_sums[i] < sum);
 }
 
 /* The kernel knows a peer by its key. Two members that share a secret key would displace each
  * other without end, so the first one keeps it. */
 static bool reserve_key(struct route_ctx *ctx, size_t device, const struct wg_pk *pk)
 {
-	struct lanes *lanes = &ctx->lanes;
+	struct transports *transports = &ctx->transports;
 	uint64_t sum = sum_of_key(ctx, device, pk);
-	size_t at = place_of_key(lanes, sum);
+	size_t at = place_of_key(transports, sum);
 
-	if (!GUARD(wg_key_unique, at == lanes->n_keys || lanes->key_sums[at] != sum))
+	if (!GUARD(wg_key_unique, at == transports->n_keys || transports->key_sums[at] != sum))
 		return false;
-	*VEC_INSERT(lanes->key_sums, lanes->n_keys, lanes->cap_keys, at) = sum;
+	*VEC_INSERT(transports->key_sums, transports->n_keys, transports->cap_keys, at) = sum;
 	return true;
 }
 
 static void forget_key(struct route_ctx *ctx, struct pair *pair, size_t device)
 {
 	struct pair_key *key = &pair->keys[device];
-	struct lanes *lanes = &ctx->lanes;
+	struct transports *transports = &ctx->transports;
 
 	if (key->peer.port) {
-		size_t at = place_of_key(lanes, sum_of_key(ctx, device, &key->peer.pk));
+		size_t at = place_of_key(transports, sum_of_key(ctx, device, &key->peer.pk));
 
-		VEC_REMOVE(lanes->key_sums, lanes->n_keys, at);
+		VEC_REMOVE(transports->key_sums, transports->n_keys, at);
 	}
 	*key = (struct pair_key){ 0 };
 }
@@ -109,7 +109,7 @@ static bool is_key_proven(const struct uid *uid, const struct wg_claim *claim)
 {
 	struct statement statement;
 
-	lanes_key_statement(uid, &statement);
+	transports_key_statement(uid, &statement);
 	return sign_verify(&claim->pk, &statement, &claim->proof);
 }
 
@@ -138,7 +138,7 @@ static bool check_key(struct route_ctx *ctx, struct pair *pair, size_t device,
 	return key->peer.port != 0;
 }
 
-/* Returns the lanes for which both nodes have a key, of those that the pair wants or has. */
+/* Returns the transports for which both nodes have a key, of those that the pair wants or has. */
 static unsigned check_keys(struct route_ctx *ctx, struct pair *pair, const struct member_body *body,
 			   unsigned asked)
 {
@@ -146,10 +146,10 @@ static unsigned check_keys(struct route_ctx *ctx, struct pair *pair, const struc
 	bool false_key = false;
 
 	for (size_t i = 0; i < WG_DEVICES; i++) {
-		if (!(asked & lane_bit(lane_of_device(i))))
+		if (!(asked & transport_bit(transport_of_device(i))))
 			forget_key(ctx, pair, i);
 		else if (check_key(ctx, pair, i, &body->wg.keys[i]))
-			keyed |= lane_bit(lane_of_device(i));
+			keyed |= transport_bit(transport_of_device(i));
 		else
 			false_key |= body->wg.keys[i].port != 0;
 	}
@@ -160,32 +160,38 @@ static unsigned check_keys(struct route_ctx *ctx, struct pair *pair, const struc
 			  core_name_of(ctx->node, &pair->uid));
 	pair->warned |= false_key;
 	pair->false_key = false_key;
-	return ctx->lanes.shown ? keyed : 0;
+	return ctx->transports.shown ? keyed : 0;
 }
 
-static void choose_lane(struct route_ctx *ctx, struct pair *pair, const struct member_body *body)
+static void choose_transport(struct route_ctx *ctx, struct pair *pair,
+			     const struct member_body *body)
 {
-	enum lane lane = ctx->lanes.keys.leaving || body->wg.detour ? LANE_DETOUR : LANE_WG;
-	unsigned asked = pair->rule == PAIR_PLAIN ? 0 : lane_bit(LANE_WG) | lane_bit(lane);
+	enum transport transport =
+		ctx->transports.keys.leaving || body->wg.detour ? TRANSPORT_DETOUR : TRANSPORT_WG;
+	unsigned asked = pair->rule == PAIR_PLAIN
+				 ? 0
+				 : transport_bit(TRANSPORT_WG) | transport_bit(transport);
 	unsigned keyed = check_keys(ctx, pair, body, asked | pair->used);
 
-	pair->used &= keyed | lane_bit(LANE_TUNNEL);
-	if (asked & keyed & lane_bit(lane))
-		pair->wanted = lane;
+	pair->used &= keyed | transport_bit(TRANSPORT_TUNNEL);
+	if (asked & keyed & transport_bit(transport))
+		pair->wanted = transport;
 	else
-		pair->wanted = pair->rule == PAIR_MUST ? LANE_NONE : LANE_TUNNEL;
+		pair->wanted = pair->rule == PAIR_MUST ? TRANSPORT_NONE : TRANSPORT_TUNNEL;
 }
 
 /* ---- moves that need no answer */
 
 /* No probe can pass between the two. The record that says so may be an old one, so the way back to
- * the tunnel waits for a newer one, or for an answer. Without its device a lane has no standby. */
+ * the tunnel waits for a newer one, or for an answer. Without its device a transport has no
+ * standby. */
 static bool is_blind(const struct route_ctx *ctx, const struct pair *pair,
 		     const struct member_body *body)
 {
 	const struct ways *ways = &ctx->forwarding.ways;
-	bool returns = pair->was_on_wg && pair->wanted == LANE_TUNNEL;
-	bool is_down = lane_is_wg(pair->lane) && !ctx->node->kernel.wg_up[pair->lane - LANE_WG];
+	bool returns = pair->was_on_wg && pair->wanted == TRANSPORT_TUNNEL;
+	bool is_down = transport_is_wg(pair->transport) &&
+		       !ctx->node->kernel.wg_up[pair->transport - TRANSPORT_WG];
 
 	return !ctx->settings->probe_port ||
 	       (returns && is_down && pair->n_probes >= PROBES_IN_VAIN) ||
@@ -199,19 +205,21 @@ static bool is_blind(const struct route_ctx *ctx, const struct pair *pair,
 static void move_unasked(const struct route_ctx *ctx, struct pair *pair,
 			 const struct member_body *body)
 {
-	bool readable = pair->lane == LANE_TUNNEL;
+	bool readable = pair->transport == TRANSPORT_TUNNEL;
 
 	/* Without a route, the standby route of the probes would carry pods' packets too. */
-	if (pair->lane == LANE_NONE && pair->was_on_wg && pair->wanted == LANE_TUNNEL)
-		pair->lane = LANE_WG;
-	if (pair->lane == LANE_NONE) {
-		pair->lane = GUARD(wg_no_new_plain_route, pair->rule != PAIR_MUST) ? LANE_TUNNEL
-										   : pair->wanted;
-	} else if (!readable && pair->wanted == LANE_NONE) {
-		pair->lane = LANE_NONE;
+	if (pair->transport == TRANSPORT_NONE && pair->was_on_wg &&
+	    pair->wanted == TRANSPORT_TUNNEL)
+		pair->transport = TRANSPORT_WG;
+	if (pair->transport == TRANSPORT_NONE) {
+		pair->transport = GUARD(wg_no_new_plain_route, pair->rule != PAIR_MUST)
+					  ? TRANSPORT_TUNNEL
+					  : pair->wanted;
+	} else if (!readable && pair->wanted == TRANSPORT_NONE) {
+		pair->transport = TRANSPORT_NONE;
 	} else if (!(readable && pair->rule == PAIR_MAY) &&
 		   (is_blind(ctx, pair, body) || MUTANT(wg_move_without_answer))) {
-		pair->lane = pair->wanted;
+		pair->transport = pair->wanted;
 		pair->used = 0;
 		pair->forsaken = false;
 	}
@@ -227,36 +235,37 @@ static void follow_new_keys(const struct route_ctx *ctx, struct pair *pair)
 		if (!pair->keys[i].peer.port)
 			continue;
 		sum = sum_of_key(ctx, i, &pair->keys[i].peer.pk);
-		if (pair->rule == PAIR_MAY && pair->lane == lane_of_device(i) &&
+		if (pair->rule == PAIR_MAY && pair->transport == transport_of_device(i) &&
 		    pair->last_keys[i] && pair->last_keys[i] != sum) {
 			pair->rekeyed = true;
 			pair->n_probes = 0;
 		}
 		pair->last_keys[i] = sum;
 	}
-	pair->rekeyed &= pair->rule == PAIR_MAY && lane_is_wg(pair->wanted);
+	pair->rekeyed &= pair->rule == PAIR_MAY && transport_is_wg(pair->wanted);
 	if (pair->rekeyed && pair->n_probes >= PROBES_IN_VAIN) {
 		pair->rekeyed = false;
-		pair->lane = LANE_TUNNEL;
+		pair->transport = TRANSPORT_TUNNEL;
 	}
 }
 
 static void seal_when_due(struct route_ctx *ctx, struct pair *pair)
 {
-	if (pair->rule != PAIR_MUST || !(pair_open_lanes(pair) & lane_bit(LANE_TUNNEL))) {
+	if (pair->rule != PAIR_MUST ||
+	    !(pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL))) {
 		pair->seals = instant_never();
 		return;
 	}
 	if (instant_is_never(pair->seals))
-		pair->seals = instant_add_ms(ctx->out->now, lanes_patience_ms(ctx));
-	if (MUTANT(wg_no_deadline) ||
-	    (!instant_reached(ctx->out->now, pair->seals) && !pair->trouble && !ctx->lanes.trouble))
+		pair->seals = instant_add_ms(ctx->out->now, transports_patience_ms(ctx));
+	if (MUTANT(wg_no_deadline) || (!instant_reached(ctx->out->now, pair->seals) &&
+				       !pair->trouble && !ctx->transports.trouble))
 		return;
-	if (pair->wanted == LANE_TUNNEL)
-		pair->wanted = LANE_NONE;
-	if (pair->lane == LANE_TUNNEL)
-		pair->lane = pair->wanted;
-	pair->used &= ~lane_bit(LANE_TUNNEL);
+	if (pair->wanted == TRANSPORT_TUNNEL)
+		pair->wanted = TRANSPORT_NONE;
+	if (pair->transport == TRANSPORT_TUNNEL)
+		pair->transport = pair->wanted;
+	pair->used &= ~transport_bit(TRANSPORT_TUNNEL);
 	pair->seals = instant_never();
 }
 
@@ -264,17 +273,17 @@ static void seal_when_due(struct route_ctx *ctx, struct pair *pair)
 
 bool pair_needs_answer(const struct pair *pair)
 {
-	return pair->heard && pair->wanted != LANE_NONE && instant_is_never(pair->closes) &&
-	       (pair->rekeyed || pair->forsaken || pair->lane != pair->wanted ||
-		pair_open_lanes(pair) != lane_bit(pair->wanted));
+	return pair->heard && pair->wanted != TRANSPORT_NONE && instant_is_never(pair->closes) &&
+	       (pair->rekeyed || pair->forsaken || pair->transport != pair->wanted ||
+		pair_open_transports(pair) != transport_bit(pair->wanted));
 }
 
-static void count_pair(struct lanes *lanes, const struct pair *pair, uint32_t step)
+static void count_pair(struct transports *transports, const struct pair *pair, uint32_t step)
 {
-	lanes->n_asking += pair->rule != PAIR_PLAIN ? step : 0;
+	transports->n_asking += pair->rule != PAIR_PLAIN ? step : 0;
 	for (size_t i = 0; i < WG_DEVICES; i++)
-		if (pair_open_lanes(pair) & lane_bit(lane_of_device(i)))
-			lanes->devices[i].n_open += step;
+		if (pair_open_transports(pair) & transport_bit(transport_of_device(i)))
+			transports->devices[i].n_open += step;
 }
 
 static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struct pair *was)
@@ -285,16 +294,18 @@ static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struc
 	if (pair_is_encrypted(pair) && !pair_is_encrypted(was) && pair->heard)
 		out_trace(ctx->out, level, "%s is reached by WireGuard -> readable packets refused",
 			  name);
-	else if (pair->lane == LANE_TUNNEL && lane_is_wg(was->lane) && lane_is_wg(pair->wanted))
+	else if (pair->transport == TRANSPORT_TUNNEL && transport_is_wg(was->transport) &&
+		 transport_is_wg(pair->wanted))
 		out_trace(ctx->out, level,
 			  "%s does not answer with its new keys -> unencrypted until it does",
 			  name);
-	else if (pair->lane == LANE_TUNNEL && lane_is_wg(was->lane))
+	else if (pair->transport == TRANSPORT_TUNNEL && transport_is_wg(was->transport))
 		out_trace(ctx->out, pair->rule == PAIR_PLAIN ? level : TRACE_WARN,
 			  "%s %s -> back to the tunnel, unencrypted", name,
 			  pair->rule == PAIR_PLAIN ? "needs no encryption any more"
 						   : "and this node cannot both encrypt");
-	else if (pair->lane == LANE_NONE && was->lane != LANE_NONE && !was->is_new)
+	else if (pair->transport == TRANSPORT_NONE && was->transport != TRANSPORT_NONE &&
+		 !was->is_new)
 		out_event(ctx->out, level == TRACE_INFO ? TRACE_WARN : level,
 			  "packets to %s must be encrypted, and cannot be -> route removed; run "
 			  "'weftctl status'",
@@ -303,22 +314,22 @@ static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struc
 
 static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct pair *was)
 {
-	struct way_lane before = pair_way(was), after;
+	struct way_transport before = pair_way(was), after;
 	struct direct_peer *direct = direct_find(&ctx->direct, &pair->uid);
-	struct lanes *lanes = &ctx->lanes;
+	struct transports *transports = &ctx->transports;
 
-	pair->used |= lane_bit(pair->lane);
-	pair->forsaken &= pair->lane == LANE_WG;
-	if (pair->lane != LANE_NONE)
-		pair->was_on_wg = lane_is_wg(pair->lane);
+	pair->used |= transport_bit(pair->transport);
+	pair->forsaken &= pair->transport == TRANSPORT_WG;
+	if (pair->transport != TRANSPORT_NONE)
+		pair->was_on_wg = transport_is_wg(pair->transport);
 	pair->is_new = false;
-	count_pair(lanes, was, (uint32_t)-1);
-	count_pair(lanes, pair, 1);
-	lanes->due = instant_min(lanes->due, pair_deadline(pair));
+	count_pair(transports, was, (uint32_t)-1);
+	count_pair(transports, pair, 1);
+	transports->due = instant_min(transports->due, pair_deadline(pair));
 	after = pair_way(pair);
-	if (way_lane_eq(&before, &after))
+	if (way_transport_eq(&before, &after))
 		return;
-	if (direct && pair->lane != LANE_TUNNEL)
+	if (direct && pair->transport != TRANSPORT_TUNNEL)
 		direct->on = direct->in_round = false;
 	log_pair(ctx, pair, was);
 	pair->serial = forward_next_serial(ctx);
@@ -336,15 +347,15 @@ static void probe_within(const struct route_ctx *ctx, struct pair *pair, int64_t
 /* Earlier answers count no more. One record can make all nodes probe its origin, so they spread. */
 static void begin_attempt(struct route_ctx *ctx, struct pair *pair)
 {
-	struct lanes *lanes = &ctx->lanes;
-	int64_t wait_ms = FIRST_PROBE_MS + (int64_t)prng_below(&ctx->node->prng, 2 * lanes->n);
+	struct transports *transports = &ctx->transports;
+	int64_t wait_ms = FIRST_PROBE_MS + (int64_t)prng_below(&ctx->node->prng, 2 * transports->n);
 
-	lanes->n_tokens += !MUTANT(wg_same_token);
-	pair->token =
-		siphash24(ctx->settings->term_seed, &lanes->n_tokens, sizeof(lanes->n_tokens));
+	transports->n_tokens += !MUTANT(wg_same_token);
+	pair->token = siphash24(ctx->settings->term_seed, &transports->n_tokens,
+				sizeof(transports->n_tokens));
 	pair->n_probes = 0;
 	pair->closes = instant_never();
-	if (lane_is_wg(pair->wanted) && uid_cmp(&ctx->settings->uid, &pair->uid) > 0)
+	if (transport_is_wg(pair->wanted) && uid_cmp(&ctx->settings->uid, &pair->uid) > 0)
 		wait_ms += SECOND_PROBER_MS;
 	pair->due = instant_add_ms(ctx->out->now, wait_ms);
 }
@@ -354,7 +365,7 @@ static void begin_attempt(struct route_ctx *ctx, struct pair *pair)
 static struct pair plain_pair(const struct uid *uid)
 {
 	return (struct pair){ .uid = *uid,
-			      .used = lane_bit(LANE_TUNNEL),
+			      .used = transport_bit(TRANSPORT_TUNNEL),
 			      .due = instant_never(),
 			      .closes = instant_never(),
 			      .seals = instant_never() };
@@ -364,18 +375,18 @@ static struct pair plain_pair(const struct uid *uid)
 static struct pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *uid,
 				     struct pair *ret_was)
 {
-	struct lanes *lanes = &ctx->lanes;
-	struct pair *pair = lanes_find(lanes, uid);
-	size_t at = lanes_place_of(lanes, uid);
+	struct transports *transports = &ctx->transports;
+	struct pair *pair = transports_find(transports, uid);
+	size_t at = transports_place_of(transports, uid);
 
 	*ret_was = pair ? *pair : plain_pair(uid);
 	if (pair)
 		return pair;
 	ret_was->is_new = true;
-	pair = VEC_INSERT(lanes->pairs, lanes->n, lanes->cap, at);
+	pair = VEC_INSERT(transports->pairs, transports->n, transports->cap, at);
 	*pair = *ret_was;
 	if (!ways_was_routed(&ctx->forwarding.ways, uid)) {
-		pair->lane = pair->wanted = LANE_NONE;
+		pair->transport = pair->wanted = TRANSPORT_NONE;
 		pair->used = 0;
 	}
 	return pair;
@@ -383,17 +394,17 @@ static struct pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *ui
 
 static void remove_pair(struct route_ctx *ctx, const struct uid *uid)
 {
-	struct lanes *lanes = &ctx->lanes;
-	size_t at = lanes_place_of(lanes, uid);
+	struct transports *transports = &ctx->transports;
+	size_t at = transports_place_of(transports, uid);
 
-	count_pair(lanes, &lanes->pairs[at], (uint32_t)-1);
+	count_pair(transports, &transports->pairs[at], (uint32_t)-1);
 	for (size_t i = 0; i < WG_DEVICES; i++)
-		forget_key(ctx, &lanes->pairs[at], i);
-	VEC_REMOVE(lanes->pairs, lanes->n, at);
-	if (lanes->n == 0) {
-		free(lanes->pairs);
-		lanes->pairs = NULL;
-		lanes->cap = 0;
+		forget_key(ctx, &transports->pairs[at], i);
+	VEC_REMOVE(transports->pairs, transports->n, at);
+	if (transports->n == 0) {
+		free(transports->pairs);
+		transports->pairs = NULL;
+		transports->cap = 0;
 	}
 	forward_member_changed(ctx, uid);
 }
@@ -403,15 +414,15 @@ static void remove_if_plain(struct route_ctx *ctx, struct pair *pair)
 {
 	struct uid uid = pair->uid;
 
-	if (ctx->lanes.stance.rule != ENCRYPT_OFF || pair->has_rule ||
-	    pair_open_lanes(pair) != lane_bit(LANE_TUNNEL))
+	if (ctx->transports.stance.rule != ENCRYPT_OFF || pair->has_rule ||
+	    pair_open_transports(pair) != transport_bit(TRANSPORT_TUNNEL))
 		return;
 	if (pair_is_installed(ctx, pair)) {
 		remove_pair(ctx, &uid);
 		return;
 	}
 	pair->due = instant_add_ms(ctx->out->now, CLOSE_MS);
-	ctx->lanes.due = instant_min(ctx->lanes.due, pair->due);
+	ctx->transports.due = instant_min(ctx->transports.due, pair->due);
 }
 
 static void follow_pair(struct route_ctx *ctx, struct pair *pair, const struct pair *was,
@@ -421,15 +432,15 @@ static void follow_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	pair->heard = body && body->vtep_ip.len > 0;
 	if (pair->heard) {
 		judge_rule(ctx, pair, body);
-		choose_lane(ctx, pair, body);
+		choose_transport(ctx, pair, body);
 		follow_new_keys(ctx, pair);
 	} else {
 		judge_unheard(ctx, pair, row);
-		pair->wanted = pair->lane;
+		pair->wanted = pair->transport;
 	}
 	if (pair->wanted != was->wanted || pair->heard != was->heard ||
-	    (lane_is_wg(pair->wanted) &&
-	     pair->keys[pair->wanted - LANE_WG].claim != was->keys[pair->wanted - LANE_WG].claim))
+	    (transport_is_wg(pair->wanted) && pair->keys[pair->wanted - TRANSPORT_WG].claim !=
+						      was->keys[pair->wanted - TRANSPORT_WG].claim))
 		begin_attempt(ctx, pair);
 	if (instant_reached(ctx->out->now, pair->closes)) {
 		pair->closes = instant_never();
@@ -440,18 +451,18 @@ static void follow_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	seal_when_due(ctx, pair);
 	if (!pair_needs_answer(pair))
 		pair->due = instant_never();
-	probe_within(ctx, pair, lanes_patience_ms(ctx));
+	probe_within(ctx, pair, transports_patience_ms(ctx));
 	/* No row changes when the last block of a node that has gone is freed. */
 	if (row->status != PEER_ATTACHED)
-		pair->due = instant_add_ms(ctx->out->now, lanes_patience_ms(ctx));
+		pair->due = instant_add_ms(ctx->out->now, transports_patience_ms(ctx));
 }
 
 void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body)
 {
-	struct pair *pair = lanes_find(&ctx->lanes, uid), was;
+	struct pair *pair = transports_find(&ctx->transports, uid), was;
 	const struct peer_row *row;
 
-	if ((!pair && ctx->lanes.stance.rule == ENCRYPT_OFF &&
+	if ((!pair && ctx->transports.stance.rule == ENCRYPT_OFF &&
 	     (!body || body->wg.rule == ENCRYPT_OFF)) ||
 	    uid_eq(uid, &ctx->settings->uid))
 		return;
@@ -468,30 +479,33 @@ void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct mem
 	if (pair->heard && pair->nonce != body->nonce) {
 		pair->nonce = body->nonce;
 		probe_within(ctx, pair,
-			     FIRST_PROBE_MS + SECOND_PROBER_MS + 2 * (int64_t)ctx->lanes.n);
+			     FIRST_PROBE_MS + SECOND_PROBER_MS + 2 * (int64_t)ctx->transports.n);
 	}
 	commit_pair(ctx, pair, &was);
 	remove_if_plain(ctx, pair);
 }
 
-/* A kill within a pass can leave routes on two lanes. Both are open, so the safer one counts. */
+/* A kill within a pass can leave routes on two transports. Both are open, so the safer one
+ * counts. */
 void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route)
 {
-	unsigned open = route->sealed ? 0 : lane_bit(LANE_TUNNEL);
+	unsigned open = route->sealed ? 0 : transport_bit(TRANSPORT_TUNNEL);
 	struct pair *pair, was;
 
 	for (size_t i = 0; i < WG_DEVICES; i++)
-		open |= route->wg[i] ? lane_bit(lane_of_device(i)) : 0;
-	if (route->lane == LANE_TUNNEL && open == lane_bit(LANE_TUNNEL)) {
+		open |= route->wg[i] ? transport_bit(transport_of_device(i)) : 0;
+	if (route->transport == TRANSPORT_TUNNEL && open == transport_bit(TRANSPORT_TUNNEL)) {
 		ways_note_routed(&ctx->forwarding.ways, uid);
 		return;
 	}
 	pair = find_or_add_pair(ctx, uid, &was);
 	if (was.is_new)
 		pair->used = 0;
-	if (was.is_new || lane_is_wg(route->lane))
-		pair->lane = route->sealed && route->lane == LANE_TUNNEL ? LANE_NONE : route->lane;
-	pair->wanted = pair->lane;
+	if (was.is_new || transport_is_wg(route->transport))
+		pair->transport = route->sealed && route->transport == TRANSPORT_TUNNEL
+					  ? TRANSPORT_NONE
+					  : route->transport;
+	pair->wanted = pair->transport;
 	pair->used |= open;
 	commit_pair(ctx, pair, &was);
 	pair->seal_serial = 0;
@@ -499,16 +513,16 @@ void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct fou
 
 void pairs_review(struct route_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->lanes.n; i++)
-		ctx->lanes.pairs[i].stale = true;
-	if (ctx->lanes.n > 0)
-		ctx->lanes.due = ctx->out->now;
+	for (size_t i = 0; i < ctx->transports.n; i++)
+		ctx->transports.pairs[i].stale = true;
+	if (ctx->transports.n > 0)
+		ctx->transports.due = ctx->out->now;
 }
 
-void pairs_forsake(struct lanes *lanes)
+void pairs_forsake(struct transports *transports)
 {
-	for (size_t i = 0; i < lanes->n; i++)
-		lanes->pairs[i].forsaken = lanes->pairs[i].lane == LANE_WG;
+	for (size_t i = 0; i < transports->n; i++)
+		transports->pairs[i].forsaken = transports->pairs[i].transport == TRANSPORT_WG;
 }
 
 /* ---- probes */
@@ -518,21 +532,21 @@ void pair_probed(struct route_ctx *ctx, struct pair *pair)
 	struct pair was = *pair;
 
 	if (!MUTANT(wg_answer_binds_not))
-		pair->used |= lane_bit(pair->wanted);
+		pair->used |= transport_bit(pair->wanted);
 	probe_within(ctx, pair, NEXT_STEP_MS);
 	commit_pair(ctx, pair, &was);
 }
 
-/* The other lanes close only when both kernels have left them. */
-void pair_answered(struct route_ctx *ctx, struct pair *pair, enum lane theirs)
+/* The other transports close only when both kernels have left them. */
+void pair_answered(struct route_ctx *ctx, struct pair *pair, enum transport theirs)
 {
 	struct pair was = *pair;
 
-	if (!pair_needs_answer(pair) || !GUARD(wg_answer_agrees, theirs != LANE_NONE))
+	if (!pair_needs_answer(pair) || !GUARD(wg_answer_agrees, theirs != TRANSPORT_NONE))
 		return;
 	pair->rekeyed = pair->forsaken = false;
-	if (pair->lane != pair->wanted) {
-		pair->lane = pair->wanted;
+	if (pair->transport != pair->wanted) {
+		pair->transport = pair->wanted;
 		pair->n_probes = 0;
 		probe_within(ctx, pair, NEXT_STEP_MS);
 	} else if (GUARD(wg_peer_has_left, theirs == pair->wanted) &&

@@ -16,7 +16,7 @@ enum { FAULTS_SHOWN = 8, ARROWS_MAX = 256 };
 struct arrow {
 	const char *from, *to;
 	const char *witness; /* NULL: both ends, or this node */
-	enum { ARROW_TORN, ARROW_TORN_BOTH, ARROW_SMALL, ARROW_SHOWN } kind;
+	enum { ARROW_UNREACHABLE, ARROW_UNREACHABLE_BOTH, ARROW_SMALL, ARROW_SHOWN } kind;
 	uint32_t minute;
 	uint16_t mtu;
 	bool ours;
@@ -29,7 +29,7 @@ struct fault_list {
 	size_t n_arrows;
 	struct arrow *arrows;
 	size_t n_deaf, n_mute;
-	bool said_all_torn;
+	bool said_all_unreachable;
 	bool hearsay;                  /* of the faults that are added now */
 	bool is_hearsay[FAULTS_SHOWN]; /* nothing that this node measures confirms it */
 };
@@ -119,7 +119,7 @@ static const char *advise_both_ways(struct status_ctx *ctx, const char *doubt, c
 		     : out_text(ctx->out, "%s. Behind NAT, check --advertise, too", udp);
 }
 
-/* ---- nodes that accuse themselves */
+/* ---- nodes that blame themselves */
 
 static void add_kernel_fault(struct fault_list *found, const char *name,
 			     enum kernel_trouble trouble, uint32_t minute, const char *next)
@@ -195,17 +195,17 @@ static const struct member *witness_of(const struct status_ctx *ctx, const struc
 {
 	const struct member *member = members_by_uid(ctx->members, uid);
 
-	return member && !member->accusation ? member : NULL;
+	return member && !member->suspicion ? member : NULL;
 }
 
-static uint8_t torn_from_all(const struct status_ctx *ctx, const struct member *member)
+static uint8_t unreachable_from_all(const struct status_ctx *ctx, const struct member *member)
 {
 	if (uid_eq(&member->uid, &ctx->settings->uid))
-		return ctx->paths->torn_from_all;
-	return member->accusation ? 0 : member->torn_from_all;
+		return ctx->paths->unreachable_from_all;
+	return member->suspicion ? 0 : member->unreachable_from_all;
 }
 
-static void add_node_fault(struct fault_list *found, const char *name, uint8_t torn,
+static void add_node_fault(struct fault_list *found, const char *name, uint8_t unreachable,
 			   uint32_t minute)
 {
 	struct status_ctx *ctx = found->ctx;
@@ -213,24 +213,24 @@ static void add_node_fault(struct fault_list *found, const char *name, uint8_t t
 	size_t n = ctx->members->n;
 
 	/* The one healthy node among deaf ones is heard by nobody, too. */
-	if (!torn || (torn == TORN_IN && found->n_mute == n - 1) ||
-	    (torn == TORN_OUT && found->n_deaf == n - 1))
+	if (!unreachable || (unreachable == UNREACHABLE_IN && found->n_mute == n - 1) ||
+	    (unreachable == UNREACHABLE_OUT && found->n_deaf == n - 1))
 		return;
 	if (found->n_deaf == n) {
-		if (found->said_all_torn)
+		if (found->said_all_unreachable)
 			return;
-		found->said_all_torn = true;
+		found->said_all_unreachable = true;
 		fault.kind = FAULT_ALL_UNREACHABLE;
 		fault.node = NULL;
 		fault.what = "no node hears another";
 		fault.next = advise_both_ways(ctx, doubt_address(ctx, NULL, &fault.nat),
 					      "between all nodes");
-	} else if (torn == TORN_IN) {
+	} else if (unreachable == UNREACHABLE_IN) {
 		fault.kind = FAULT_DEAF;
 		fault.to = name;
 		fault.what = out_text(ctx->out, "%s does not hear the others", name);
 		fault.next = advise_udp(ctx, out_text(ctx->out, "into %s", name));
-	} else if (torn == TORN_OUT) {
+	} else if (unreachable == UNREACHABLE_OUT) {
 		fault.kind = FAULT_MUTE;
 		fault.from = name;
 		fault.what = out_text(ctx->out, "%s is not heard by the others", name);
@@ -259,7 +259,7 @@ static void add_arrow(struct fault_list *found, struct arrow arrow)
 			return;
 		}
 		if (known->from == arrow.to && known->to == arrow.from)
-			known->kind = arrow.kind = ARROW_TORN_BOTH;
+			known->kind = arrow.kind = ARROW_UNREACHABLE_BOTH;
 	}
 	if (found->n_arrows < ARROWS_MAX)
 		found->arrows[found->n_arrows++] = arrow;
@@ -278,20 +278,22 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 		.from = name, .witness = ours ? NULL : name, .minute = fault->minute, .ours = ours
 	};
 	struct arrow in = out;
-	uint8_t near = torn_from_all(ctx, origin), far;
+	uint8_t near = unreachable_from_all(ctx, origin), far;
 
 	if (!peer || peer == origin)
 		return;
-	far = torn_from_all(ctx, peer);
+	far = unreachable_from_all(ctx, peer);
 	in.from = out.to = core_name_of(ctx->node, &peer->uid);
 	in.to = name;
-	if (fault->torn & TORN_IN && !(near & TORN_IN) && !(far & TORN_OUT))
+	if (fault->unreachable & UNREACHABLE_IN && !(near & UNREACHABLE_IN) &&
+	    !(far & UNREACHABLE_OUT))
 		add_arrow(found, in);
-	if (!fault->torn) {
+	if (!fault->unreachable) {
 		out.kind = ARROW_SMALL;
 		out.mtu = fault->mtu;
 	}
-	if ((fault->torn & TORN_OUT || out.mtu) && !(near & TORN_OUT) && !(far & TORN_IN))
+	if ((fault->unreachable & UNREACHABLE_OUT || out.mtu) && !(near & UNREACHABLE_OUT) &&
+	    !(far & UNREACHABLE_IN))
 		add_arrow(found, out);
 }
 
@@ -348,7 +350,8 @@ static struct arrow take_bundle(struct fault_list *found, struct bundle bundle)
 			sum.mtu = arrow->mtu < sum.mtu ? arrow->mtu : sum.mtu;
 			sum.witness = arrow->witness == sum.witness ? sum.witness : NULL;
 			arrow->kind = ARROW_SHOWN;
-		} else if (first.kind == ARROW_TORN_BOTH && arrow->kind == ARROW_TORN_BOTH &&
+		} else if (first.kind == ARROW_UNREACHABLE_BOTH &&
+			   arrow->kind == ARROW_UNREACHABLE_BOTH &&
 			   (bundle.inward ? arrow->from == first.to : arrow->to == first.from)) {
 			arrow->kind = ARROW_SHOWN;
 		}
@@ -389,7 +392,7 @@ static void add_bundle(struct fault_list *found, struct bundle bundle)
 				      "interfaces claim: repair it, or set the MTU of the underlay "
 				      "interface on %s to %u",
 				      carried, node, carried);
-	} else if (sum.kind == ARROW_TORN_BOTH) {
+	} else if (sum.kind == ARROW_UNREACHABLE_BOTH) {
 		const char *doubt = doubt_address(ctx, node, &fault.nat);
 
 		fault.what = out_text(out, "%s neither hears nor is heard by %s", node, others);
@@ -414,17 +417,17 @@ static void add_own_paths(struct fault_list *found)
 
 	if (!self)
 		return;
-	add_node_fault(found, core_name_of(ctx->node, &self->uid), paths->torn_from_all,
-		       paths->torn_minute);
+	add_node_fault(found, core_name_of(ctx->node, &self->uid), paths->unreachable_from_all,
+		       paths->unreachable_minute);
 	for (size_t i = 0; i < paths->n; i++) {
 		const struct path *path = &paths->items[i];
 
-		if (path->state == PATH_TORN || path->state == PATH_SMALL)
+		if (path->state == PATH_UNREACHABLE || path->state == PATH_SMALL)
 			add_path_fault(found, self,
 				       &(struct path_fault){ .peer = path->uid,
 							     .minute = path->minute,
 							     .mtu = path->mtu,
-							     .torn = path->torn });
+							     .unreachable = path->unreachable });
 	}
 }
 
@@ -447,13 +450,13 @@ static void add_record(struct fault_list *found, const struct member *member)
 		else
 			add_path_fault(found, member, &body.faults[i]);
 	arena_done(&arena);
-	/* A peer's word about itself stands for our torn path to it. */
-	found->hearsay = !path || path->state != PATH_TORN;
+	/* A peer's word about itself stands for our unreachable path to it. */
+	found->hearsay = !path || path->state != PATH_UNREACHABLE;
 	if (found->hearsay && found->report->more_faults && found->report->n_faults == FAULTS_SHOWN)
 		return;
 	if (kernel.kernel)
 		add_kernel_fault(found, name, kernel.kernel, kernel.minute, NULL);
-	add_node_fault(found, name, member->torn_from_all, minute);
+	add_node_fault(found, name, member->unreachable_from_all, minute);
 }
 
 void report_faults(struct status_ctx *ctx, struct status_report *report)
@@ -468,8 +471,10 @@ void report_faults(struct status_ctx *ctx, struct status_report *report)
 
 	report->faults = found.faults;
 	for (size_t i = 0; i < members->n; i++) {
-		found.n_deaf += (torn_from_all(ctx, members->slots[i]) & TORN_IN) != 0;
-		found.n_mute += (torn_from_all(ctx, members->slots[i]) & TORN_OUT) != 0;
+		found.n_deaf += (unreachable_from_all(ctx, members->slots[i]) & UNREACHABLE_IN) !=
+				0;
+		found.n_mute += (unreachable_from_all(ctx, members->slots[i]) & UNREACHABLE_OUT) !=
+				0;
 	}
 	for (enum kernel_trouble trouble = KERNEL_NO_TUNNEL; trouble <= KERNEL_REFUSES; trouble++)
 		if (*path_faults_kernel_text(ctx->route, trouble))
@@ -483,7 +488,7 @@ void report_faults(struct status_ctx *ctx, struct status_report *report)
 	for (size_t i = 0; i < members->n; i++) {
 		const struct member *member = members->slots[members->ring[i]];
 
-		if (member->has_faults && !member->accusation &&
+		if (member->has_faults && !member->suspicion &&
 		    !uid_eq(&member->uid, &ctx->settings->uid))
 			add_record(&found, member);
 	}

@@ -42,10 +42,10 @@ enum agent_state health_agent_state(const struct status_ctx *ctx)
 	return states[ctx->session->state];
 }
 
-/* A second machine may have the name of a keeper that is only away, so the advice has an "if". */
-const char *health_lost_keeper(struct status_ctx *ctx)
+/* A second machine may have the name of a leader that is only away, so the advice has an "if". */
+const char *health_lost_leader(struct status_ctx *ctx)
 {
-	const struct peer_row *row = gossip_row(ctx->member, ledger_keeper(ctx->view));
+	const struct peer_row *row = gossip_row(ctx->member, ledger_leader(ctx->view));
 	struct endpoint own = core_listen(ctx->node), theirs;
 	const struct member *member;
 	bool same_name, same_address;
@@ -57,12 +57,12 @@ const char *health_lost_keeper(struct status_ctx *ctx)
 	theirs = member ? members_control(member) : row->endpoint;
 	same_name = strcmp(row->name, ctx->settings->name) == 0;
 	same_address = own.ip_len && endpoint_eq(&theirs, &own);
-	if (!same_address && (!same_name || (member && !member->accusation)))
+	if (!same_address && (!same_name || (member && !member->suspicion)))
 		return NULL;
 	return out_text(ctx->out,
-			"this node has the keeper's %s, not its disk. If that disk is gone, the "
-			"ledger's keeper is lost and no node can join -> "
-			"run 'weftctl keeper take' on another node; if this one is still refused, "
+			"this node has the leader's %s, not its disk. If that disk is gone, the "
+			"ledger's leader is lost and no node can join -> "
+			"run 'weftctl leader take' on another node; if this one is still refused, "
 			"'weftctl forget %.64s' there",
 			same_name ? "name" : "address", row->name);
 }
@@ -94,10 +94,10 @@ const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 		return out_text(ctx->out, "%s", waiting);
 	}
 	if (take_lacks_log(ctx->leader))
-		return "this node is the keeper, but has no usable keeper.log: " TAKE_ADVISE_LOG;
+		return "this node is the leader, but has no usable leader.log: " TAKE_ADVISE_LOG;
 	if (ctx->view->version == 0 && ctx->session->state != SESSION_ATTACHED)
 		return "the cluster's ledger has not arrived yet: no linked peer has it; "
-		       "is the keeper's agent running?";
+		       "is the leader's agent running?";
 	if (ctx->session->state == SESSION_ATTACHED && !pod_requests_ready(ctx->pod, &why)) {
 		*ret_code = why.cause;
 		return out_text(ctx->out, "%s", why.text);

@@ -89,7 +89,7 @@ void report_blocks(struct status_ctx *ctx, struct status_report *report)
 	report->blocks = blocks;
 }
 
-/* The answer to `weftctl who`. The ledger names a block's owner; its sheet names the pod. */
+/* The answer to `weftctl who`. The ledger names a block's owner; its slice names the pod. */
 
 static enum address_state state_in_own_block(const struct status_ctx *ctx,
 					     const struct own_block *own, uint32_t ip)
@@ -146,7 +146,7 @@ struct status_address report_address(struct status_ctx *ctx, const struct status
 	}
 	address.block = (struct prefix){ ip & prefix_mask(BLOCK_LEN), BLOCK_LEN };
 	address.owner = piece->owner;
-	address.pod = sheets_name_of(ctx->policy, ip);
+	address.pod = slices_name_of(ctx->policy, ip);
 	if (block < ctx->view->n_blocks) {
 		address.since_version = ctx->view->blocks[block].changed;
 		address.since_s = UINT64_C(60) * ctx->view->blocks[block].minute;

@@ -101,7 +101,7 @@ void report_k8s(struct status_ctx *ctx, struct status_report *report)
 		report_warn(report, WARNING_K8S_STORE,
 			    "the API server lets nodes without the Lease write the ledger, as it "
 			    "does after Weft was deleted and applied again (Kubernetes bug "
-			    "130887): restart the API server, or apply keepers.yaml; else check "
+			    "130887): restart the API server, or apply leaders.yaml; else check "
 			    "the policy weft-ledger and this node's clock");
 	report_warn(report, WARNING_K8S_NO_AGENT, warn_of_nodes(ctx));
 	report_warn(report, WARNING_K8S_NODES, reclaims_warning(ctx->leader));

@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The facts of `weftctl keeper`. Its advice is also a warning in `weftctl status`. */
+/* The facts of `weftctl leader`. Its advice is also a warning in `weftctl status`. */
 #include "core/status/private.h"
 
 enum { MISSING_SHOWN_MS = 5000, MOVING_SHOWN_MS = 15000, MINUTE_MS = 60000 };
 
-static const char *name_of_keeper(const struct status_ctx *ctx, const struct uid *uid)
+static const char *name_of_leader(const struct status_ctx *ctx, const struct uid *uid)
 {
 	const struct peer_row *row = ledger_peer_by_uid(ctx->view, uid);
 
 	return row ? row->name : "an unknown node";
 }
 
-static void report_missing(struct status_ctx *ctx, struct status_keeper *ret)
+static void report_missing(struct status_ctx *ctx, struct status_leader *ret)
 {
 	int64_t missing_ms = instant_diff_ms(ctx->out->now, ctx->trust->missing_since);
-	bool lost = trust_keeper_is_lost(ctx->replica);
+	bool lost = trust_leader_is_lost(ctx->replica);
 	const char *when = lost ? "now"
 				: out_text(ctx->out, "in %lld min",
 					   (long long)(TRUST_LOST_MS - missing_ms + MINUTE_MS - 1) /
@@ -24,32 +24,32 @@ static void report_missing(struct status_ctx *ctx, struct status_keeper *ret)
 	if (missing_ms >= MISSING_SHOWN_MS)
 		ret->advice =
 			out_text(ctx->out,
-				 "the keeper %.64s has been missing for %lld min: no node gets a "
-				 "new block. If it is gone for good, run 'weftctl keeper take' on "
+				 "the leader %.64s has been missing for %lld min: no node gets a "
+				 "new block. If it is gone for good, run 'weftctl leader take' on "
 				 "one node %s",
-				 name_of_keeper(ctx, ledger_keeper(ctx->view)),
+				 name_of_leader(ctx, ledger_leader(ctx->view)),
 				 (long long)missing_ms / MINUTE_MS, when);
 }
 
-static void report_moving(struct status_ctx *ctx, struct status_keeper *ret)
+static void report_moving(struct status_ctx *ctx, struct status_leader *ret)
 {
 	if (instant_diff_ms(ctx->out->now, ctx->terms->changed_at) >= MOVING_SHOWN_MS)
 		ret->advice = out_text(
 			ctx->out,
-			"the new keeper %.40s has not stored the ledger: no node gets a new block. "
-			"Check its disk, or stop it and run 'weftctl keeper take' 10 min later",
-			name_of_keeper(ctx, ledger_keeper(ctx->view)));
+			"the new leader %.40s has not stored the ledger: no node gets a new block. "
+			"Check its disk, or stop it and run 'weftctl leader take' 10 min later",
+			name_of_leader(ctx, ledger_leader(ctx->view)));
 }
 
 static void report_refused(struct status_ctx *ctx, const struct link *rival,
-			   struct status_keeper *ret)
+			   struct status_leader *ret)
 {
 	ret->refused_term = rival->term.number;
-	ret->refused_keeper = name_of_keeper(ctx, &rival->term.keeper);
+	ret->refused_leader = name_of_leader(ctx, &rival->term.leader);
 	ret->refused_shown_by = rival->name;
 	ret->advice = out_text(
-		ctx->out, "%.40s shows term %llu with %.40s as keeper: refused%s", rival->name,
-		(unsigned long long)rival->term.number, ret->refused_keeper,
+		ctx->out, "%.40s shows term %llu with %.40s as leader: refused%s", rival->name,
+		(unsigned long long)rival->term.number, ret->refused_leader,
 		trust_obeys_store(ctx->replica)
 			? " until this node reads it in the ConfigMap weft-ledger"
 		: trust_outnumbers(ctx->replica, rival) &&
@@ -61,44 +61,44 @@ static void report_refused(struct status_ctx *ctx, const struct link *rival,
 
 static const struct ledger *newest_value(const struct status_ctx *ctx)
 {
-	return ctx->view->version ? ctx->view : keeper_value(ctx->node->keeper);
+	return ctx->view->version ? ctx->view : leader_value(ctx->node->leader);
 }
 
-enum leader_state report_keeper_state(const struct status_ctx *ctx)
+enum leader_state report_leader_state(const struct status_ctx *ctx)
 {
-	if (keeper_is_active(ctx->node->keeper))
+	if (leader_is_active(ctx->node->leader))
 		return witness_heard(ctx->leader) && !witness_lacks_followers(ctx->leader)
 			       ? LEADER_IS_ALIVE
 			       : LEADER_IS_ASKING;
-	if (ledger_is_keeper(newest_value(ctx), &ctx->settings->uid))
+	if (ledger_is_leader(newest_value(ctx), &ctx->settings->uid))
 		return LEADER_IS_RESTORING;
 	if (ctx->view->version == 0)
 		return LEADER_IS_UNKNOWN;
 	if (!instant_is_never(ctx->trust->missing_since))
-		return trust_keeper_is_lost(ctx->replica) ? LEADER_IS_LOST : LEADER_IS_MISSING;
+		return trust_leader_is_lost(ctx->replica) ? LEADER_IS_LOST : LEADER_IS_MISSING;
 	return ctx->view->config.ended ? LEADER_IS_MOVING : LEADER_IS_ALIVE;
 }
 
-void report_keeper(struct status_ctx *ctx, struct status_report *report)
+void report_leader(struct status_ctx *ctx, struct status_report *report)
 {
-	struct status_keeper *ret = &report->keeping;
+	struct status_leader *ret = &report->keeping;
 	enum warning_code code = WARNING_LEADER;
 	const struct ledger *value = newest_value(ctx);
 	const struct link *rival = trust_rival(ctx->replica);
 	bool shared = value->version ? value->config.shared : ctx->settings->platform;
 
-	*ret = (struct status_keeper){ .state = report_keeper_state(ctx),
+	*ret = (struct status_leader){ .state = report_leader_state(ctx),
 				       .store = shared ? LEDGER_IN_KUBERNETES : LEDGER_IN_FILE,
 				       .term = ctx->trust->term };
-	if (keeper_is_active(ctx->node->keeper)) {
+	if (leader_is_active(ctx->node->leader)) {
 		if (witness_lacks_followers(ctx->leader))
 			ret->advice = "this node has taken the ledger, and writes nothing until "
 				      "most nodes follow it; a restarted node may need 10 min";
-	} else if (ledger_is_keeper(value, &ctx->settings->uid)) {
-		ret->advice = "this node is the keeper, but its keeper.log lacks the newest "
+	} else if (ledger_is_leader(value, &ctx->settings->uid)) {
+		ret->advice = "this node is the leader, but its leader.log lacks the newest "
 			      "ledger: no node "
 			      "gets a new block. If this lasts although the disk has room and the "
-			      "other nodes run, run 'weftctl keeper take' here, unless this "
+			      "other nodes run, run 'weftctl leader take' here, unless this "
 			      "machine is a copy";
 	} else if (ctx->view->version && !instant_is_never(ctx->trust->missing_since)) {
 		report_missing(ctx, ret);
@@ -106,12 +106,12 @@ void report_keeper(struct status_ctx *ctx, struct status_report *report)
 	} else if (ctx->view->version && value->config.ended) {
 		report_moving(ctx, ret);
 	}
-	if (keeper_disk_is_full(ctx->node->keeper))
-		ret->advice = "this node is the keeper, and its disk is full: no node gets a new "
-			      "block. Make room for keeper.log; this warning ends with the next "
+	if (leader_disk_is_full(ctx->node->leader))
+		ret->advice = "this node is the leader, and its disk is full: no node gets a new "
+			      "block. Make room for leader.log; this warning ends with the next "
 			      "change of the ledger";
 	if (shared)
-		ret->advice = NULL; /* the Lease finds the next keeper */
+		ret->advice = NULL; /* the Lease finds the next leader */
 	if (rival && !trust_follows_term(ctx->replica, rival))
 		report_refused(ctx, rival, ret);
 	report_warn(report, ret->refused_term ? WARNING_LEADER : code, ret->advice);

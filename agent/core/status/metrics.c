@@ -31,7 +31,7 @@ static void add_peers(const struct status_ctx *ctx, struct scrape *scrape, struc
 		       uid_cmp(&members->slots[members->ring[at]]->uid, &row->uid) <= 0)
 			member = members->slots[members->ring[at++]];
 		if (member && uid_eq(&member->uid, &row->uid))
-			liveness = accusations_liveness(ctx->member, member, now);
+			liveness = suspicions_liveness(ctx->member, member, now);
 		n[liveness]++;
 		if (liveness == LIVENESS_DOWN)
 			down_since = instant_min(down_since, member->since);
@@ -68,11 +68,12 @@ static void add_connections(const struct status_ctx *ctx, struct scrape *scrape)
 static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	static const char *const words[] = {
-		[PATH_UNKNOWN] = "unknown", [PATH_WHOLE] = "whole",   [PATH_SLOW] = "slow",
-		[PATH_SMALL] = "small",     [PATH_SILENT] = "silent", [PATH_TORN] = "torn",
+		[PATH_UNKNOWN] = "unknown", [PATH_WHOLE] = "whole",
+		[PATH_SLOW] = "slow",       [PATH_SMALL] = "small",
+		[PATH_SILENT] = "silent",   [PATH_UNREACHABLE] = "unreachable",
 	};
-	uint32_t n[PATH_TORN + 1] = { 0 };
-	bool torn = ctx->paths->torn_from_all;
+	uint32_t n[PATH_UNREACHABLE + 1] = { 0 };
+	bool unreachable = ctx->paths->unreachable_from_all;
 
 	for (size_t i = 0; i < ctx->paths->n; i++) {
 		const struct path *path = &ctx->paths->items[i];
@@ -81,16 +82,16 @@ static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 		if (!row)
 			continue;
 		n[path->state]++;
-		torn |= path_faults_unexplained(ctx->route, path) != 0;
+		unreachable |= path_faults_unexplained(ctx->route, path) != 0;
 		metrics_add_sample(
 			scrape, (struct metric_sample){
 					METRIC_PEER_PATH, { row->name, words[path->state] }, 1 });
-		if (path_code(path) > SURVEY_PATH_SILENT)
+		if (path_code(path) > QUERY_PATH_SILENT)
 			metrics_add(scrape, METRIC_PEER_RTT_SECONDS, row->name, path->rtt_us);
 	}
-	for (size_t i = 0; i <= PATH_TORN; i++)
+	for (size_t i = 0; i <= PATH_UNREACHABLE; i++)
 		metrics_add(scrape, METRIC_PATHS, words[i], n[i]);
-	metrics_add(scrape, METRIC_FAULT, "torn", torn);
+	metrics_add(scrape, METRIC_FAULT, "unreachable", unreachable);
 	metrics_add(scrape, METRIC_FAULT, "firewall", ctx->node->kernel.firewall[0] != '\0');
 }
 
@@ -167,7 +168,7 @@ void report_metrics(const struct status_ctx *ctx, struct scrape *scrape)
 	metrics_add(scrape, METRIC_READY, NULL,
 		    pod_requests_ready(ctx->pod, &(struct answer){ 0 }));
 	metrics_add(scrape, METRIC_LEDGER_VERSION, NULL, ctx->view->version);
-	metrics_add(scrape, METRIC_LEADER, leader_state_name(report_keeper_state(ctx)), 1);
+	metrics_add(scrape, METRIC_LEADER, leader_state_name(report_leader_state(ctx)), 1);
 	add_peers(ctx, scrape, &absent);
 	add_blocks(ctx, scrape, &absent);
 	free(absent.uids);

@@ -33,12 +33,12 @@ static void show_liveness(struct status_ctx *ctx, const struct member *member,
 	bool other_family = ctx->node->underlay.have && member->vtep_len &&
 			    member->vtep_len != ctx->node->underlay_len;
 
-	peer->state = accusations_liveness(ctx->member, member, ctx->out->now);
+	peer->state = suspicions_liveness(ctx->member, member, ctx->out->now);
 	peer->since_ms = (uint64_t)instant_diff_ms(ctx->out->now, member->since);
-	peer->tcp_blocked = helper && !member->accusation && !other_family;
-	if (member->accusation)
+	peer->tcp_blocked = helper && !member->suspicion && !other_family;
+	if (member->suspicion)
 		peer->why = out_text(ctx->out, "%s could not reach its agent; its routes stay",
-				     gossip_row(ctx->member, &member->accusation->accuser)->name);
+				     gossip_row(ctx->member, &member->suspicion->reporter)->name);
 	else if (other_family)
 		peer->why = out_text(ctx->out, "other family: its underlay is %s, this node's %s",
 				     ip_family_name(member->vtep_len),
@@ -57,7 +57,7 @@ static void show_path(const struct status_ctx *ctx, const struct path *path,
 		return;
 	peer->path = path_code(path);
 	peer->path_since_ms = (uint64_t)instant_diff_ms(ctx->out->now, path->since);
-	if (path->state == PATH_TORN || path->state == PATH_SILENT)
+	if (path->state == PATH_UNREACHABLE || path->state == PATH_SILENT)
 		return;
 	peer->rtt_us = path->rtt_us;
 	peer->path_mtu = path->mtu ? path->mtu : path->full;
@@ -70,7 +70,7 @@ static void show_direct(struct status_ctx *ctx, const struct member_body *body,
 
 	peer->direct = direct && direct->on;
 	if (!ctx->settings->direct || peer->direct || *peer->why ||
-	    lanes_lane_to(ctx->route, &peer->uid) != LANE_TUNNEL)
+	    transports_transport_to(ctx->route, &peer->uid) != TRANSPORT_TUNNEL)
 		return;
 	if (direct)
 		peer->why = "no direct route yet: it needs answers without the tunnel; rp_filter=1 "

@@ -27,8 +27,8 @@ struct health {
 enum agent_state health_agent_state(const struct status_ctx *ctx);
 /* Why it is not "ready", or what else to know; empty: nothing. Lives until the next step. */
 const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code);
-/* NULL, or a warning: this node seems to be the keeper's machine, installed anew. */
-const char *health_lost_keeper(struct status_ctx *ctx);
+/* NULL, or a warning: this node seems to be the leader's machine, installed anew. */
+const char *health_lost_leader(struct status_ctx *ctx);
 
 /* ---- report.c */
 
@@ -46,8 +46,8 @@ static inline void report_warn(struct status_report *report, enum warning_code c
 /* For report_status(), once the report has its peers and blocks. */
 struct status_address report_address(struct status_ctx *ctx, const struct status_report *report,
 				     uint32_t ip);
-void report_keeper(struct status_ctx *ctx, struct status_report *report);
-enum leader_state report_keeper_state(const struct status_ctx *ctx);
+void report_leader(struct status_ctx *ctx, struct status_report *report);
+enum leader_state report_leader_state(const struct status_ctx *ctx);
 void report_enforce(struct status_ctx *ctx, struct status_report *report);
 void report_k8s(struct status_ctx *ctx, struct status_report *report);
 void report_peers(struct status_ctx *ctx, struct status_report *report);
@@ -75,7 +75,7 @@ bool targets_all_missed(const struct status_ctx *ctx);
 
 /*
  * Words what route/wg.h knows of each pair, for status, peers and /metrics: one state, and if that
- * is not the wanted one, the reason and the cure. A pair counts as encrypted only if neither node
+ * is not the wanted one, the reason and the hint. A pair counts as encrypted only if neither node
  * can send to the other in clear.
  */
 
@@ -113,7 +113,7 @@ struct status_ctx {
 	const struct terms *terms;
 	const struct paths *paths;
 	const struct direct *direct;
-	const struct lanes *lanes;
+	const struct transports *transports;
 	const struct pod_requests *pod_requests;
 	struct policies *policies;
 	const struct catalog *catalog;

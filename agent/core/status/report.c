@@ -115,15 +115,15 @@ static void fill_pods(struct status_ctx *ctx, struct status_report *report, uint
 			.state = is_foreign(ctx, pod) ? POD_IS_FOREIGN : pod_status_of(pod),
 			.ip = pod->ip,
 			.ip6 = ipv6_of_pod(ctx->ipam, pod),
-			.no_default_route = pod->extras.no_default_route,
+			.no_default_route = pod->caps.no_default_route,
 			.ip6_dead = !prefix48_is_none(pod->prefix6) &&
 				    !pod_is_under(pod, ctx->ipv6->prefix),
 			.mtu = pod->mtu,
 			.mac = pod_mac(pod),
-			.ingress_bits_per_s = pod->extras.ingress.bits_per_s,
-			.egress_bits_per_s = pod->extras.egress.bits_per_s,
-			.n_ports = pod->extras.n_ports,
-			.ports = extras_copy_into(&ctx->out->arena, &pod->extras).ports,
+			.ingress_bits_per_s = pod->caps.ingress.bits_per_s,
+			.egress_bits_per_s = pod->caps.egress.bits_per_s,
+			.n_ports = pod->caps.n_ports,
+			.ports = caps_copy_into(&ctx->out->arena, &pod->caps).ports,
 			.since_ms = pod_age_ms(ctx, pod, wall_s),
 		};
 		memcpy(ret->host_if, pod->host_if, sizeof(ret->host_if));
@@ -179,8 +179,8 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 	report_pairs(ctx, report);
 	report_k8s(ctx, report);
 	report_warn(report, WARNING_OTHER_CLUSTER, adopt_warning(ctx->member));
-	report_warn(report, WARNING_LEADER, health_lost_keeper(ctx));
-	report_keeper(ctx, report);
+	report_warn(report, WARNING_LEADER, health_lost_leader(ctx));
+	report_leader(ctx, report);
 	report_enforce(ctx, report);
 	warn_of_foreign(ctx, report);
 	report_warn(report, WARNING_ORPHANS, orphans_warning(ctx->policy));
@@ -214,11 +214,11 @@ static void fill_ledger(struct status_ctx *ctx, struct status_report *report)
 	report->cluster = ctx->node->cluster;
 	report->cluster_name = ctx->settings->cluster_name;
 	report->ledger_version = view->version;
-	report->keeper = view->version ? core_name_of(ctx->node, ledger_keeper(view)) : NULL;
-	report->is_keeper = keeper_is_active(ctx->node->keeper);
-	report->keeper_path = report->is_keeper    ? "this node"
+	report->leader = view->version ? core_name_of(ctx->node, ledger_leader(view)) : NULL;
+	report->is_leader = leader_is_active(ctx->node->leader);
+	report->leader_path = report->is_leader    ? "this node"
 			      : view->version == 0 ? "not known yet"
-			      : links_up_with(ctx->links, ledger_keeper(view))
+			      : links_up_with(ctx->links, ledger_leader(view))
 				      ? "linked"
 				      : "no link now; dialled when needed";
 	report->blocks_total = view->version ? ledger_block_count(&view->config) : 0;
@@ -261,7 +261,7 @@ static void fill_node(struct status_ctx *ctx, struct status_report *report)
 	report->underlay_dev = ctx->node->underlay.dev;
 	report->underlay_reason = ctx->node->underlay.text;
 	report->underlay_ip = core_address(ctx->node);
-	report->mtu = lanes_pod_mtu(ctx->route);
+	report->mtu = transports_pod_mtu(ctx->route);
 	report->members =
 		(uint32_t)ctx->members->n + !members_by_uid(ctx->members, &ctx->settings->uid);
 	report->links_up = (uint32_t)(links_count(ctx->links, LINK_UP, true) +

@@ -53,12 +53,11 @@ static enum absence absence_of(const struct status_ctx *ctx, const struct uid *u
 	*ret_since = silent ? path->since : instant_never();
 	if (!member)
 		return UNHEARD;
-	if (member->accusation) {
+	if (member->suspicion) {
 		*ret_since = instant_diff_ms(member->since, ctx->node->started_at) < FIRST_NEWS_MS
 				     ? instant_never()
 				     : instant_min(*ret_since, member->since);
-		return accusations_liveness(ctx->member, member, now) == LIVENESS_DOWN ? DOWN
-										       : LATE;
+		return suspicions_liveness(ctx->member, member, now) == LIVENESS_DOWN ? DOWN : LATE;
 	}
 	if (silent)
 		return instant_diff_ms(now, path->since) >= SILENT_LASTS_MS ? SILENT : LATE;
@@ -136,7 +135,7 @@ static struct status_fault fault_of_silent(struct status_ctx *ctx, const struct 
 	return fault;
 }
 
-/* Never, while there is a link. Without links a node is slow to accuse others
+/* Never, while there is a link. Without links a node is slow to suspect others
  * (member/failure_detector.h), and its probes may all pass. */
 static struct instant unlinked_since(const struct status_ctx *ctx)
 {
@@ -334,7 +333,7 @@ static bool explains_unready(const struct status_ctx *ctx, const struct status_r
 			     const struct status_fault *fault)
 {
 	if (fault->kind == FAULT_NO_ENCRYPTION)
-		return lanes_cut_off(ctx->lanes);
+		return transports_cut_off(ctx->transports);
 	return fault_is_of_kernel(fault->kind) && strcmp(fault->node, report->name) == 0;
 }
 

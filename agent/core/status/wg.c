@@ -9,15 +9,15 @@ struct group {
 	const struct uid *first;
 };
 
-static enum pair_state state_of(const struct lane_facts *facts)
+static enum pair_state state_of(const struct transport_facts *facts)
 {
 	if (facts->forsaken)
 		return PAIR_IS_CUT;
-	if (facts->sealed && lane_is_wg(facts->lane))
-		return facts->wanted == LANE_TUNNEL ? PAIR_IS_CHANGING : PAIR_IS_ENCRYPTED;
+	if (facts->sealed && transport_is_wg(facts->transport))
+		return facts->wanted == TRANSPORT_TUNNEL ? PAIR_IS_CHANGING : PAIR_IS_ENCRYPTED;
 	if (facts->hitch == HITCH_MOVING)
 		return PAIR_IS_CHANGING;
-	if (facts->lane == LANE_NONE)
+	if (facts->transport == TRANSPORT_NONE)
 		return PAIR_IS_CUT;
 	if (facts->rule == PAIR_PLAIN)
 		return facts->hitch == HITCH_NO_ANSWER ? PAIR_IS_CHANGING : PAIR_IS_PLAIN;
@@ -36,35 +36,35 @@ static uint32_t count_others(const struct status_ctx *ctx)
 
 bool report_pairs_count(const struct status_ctx *ctx, struct status_pairs *ret)
 {
-	const struct lanes *lanes = ctx->lanes;
+	const struct transports *transports = ctx->transports;
 	uint32_t others;
 
 	*ret = (struct status_pairs){ 0 };
-	if (lanes->n == 0 && ctx->settings->encrypt == ENCRYPT_OFF)
+	if (transports->n == 0 && ctx->settings->encrypt == ENCRYPT_OFF)
 		return false;
-	for (size_t i = 0; i < lanes->n; i++) {
-		struct lane_facts facts;
+	for (size_t i = 0; i < transports->n; i++) {
+		struct transport_facts facts;
 
-		lanes_facts(ctx->route, &lanes->pairs[i].uid, &facts);
+		transports_facts(ctx->route, &transports->pairs[i].uid, &facts);
 		ret->in_state[state_of(&facts)]++;
 		ret->encrypted_by[facts.by] += state_of(&facts) == PAIR_IS_ENCRYPTED;
 	}
 	others = count_others(ctx);
-	if (others > lanes->n)
-		ret->in_state[PAIR_IS_PLAIN] += others - (uint32_t)lanes->n;
+	if (others > transports->n)
+		ret->in_state[PAIR_IS_PLAIN] += others - (uint32_t)transports->n;
 	return true;
 }
 
-/* ---- reasons and cures */
+/* ---- reasons and hints */
 
-static unsigned port_of(const struct status_ctx *ctx, enum lane lane)
+static unsigned port_of(const struct status_ctx *ctx, enum transport transport)
 {
-	return lane_is_wg(lane) ? ctx->settings->wg_ports[lane - LANE_WG]
-				: ctx->settings->vxlan_port;
+	return transport_is_wg(transport) ? ctx->settings->wg_ports[transport - TRANSPORT_WG]
+					  : ctx->settings->vxlan_port;
 }
 
 /* NULL: nothing is wrong. */
-static const char *reason_of(struct status_ctx *ctx, const struct lane_facts *facts,
+static const char *reason_of(struct status_ctx *ctx, const struct transport_facts *facts,
 			     const char *name)
 {
 	static const char *const troubles[] = {
@@ -85,7 +85,8 @@ static const char *reason_of(struct status_ctx *ctx, const struct lane_facts *fa
 	case HITCH_UNHEARD:
 		return out_text(out, "%s has not been heard of", name);
 	case HITCH_OWN_TROUBLE:
-		return out_text(out, "%s %s", ctx->settings->name, troubles[ctx->lanes->trouble]);
+		return out_text(out, "%s %s", ctx->settings->name,
+				troubles[ctx->transports->trouble]);
 	case HITCH_OWN_KERNEL:
 		return out_text(out, "the kernel of %s refuses the change", ctx->settings->name);
 	case HITCH_PEER_TROUBLE:
@@ -98,18 +99,19 @@ static const char *reason_of(struct status_ctx *ctx, const struct lane_facts *fa
 	return NULL;
 }
 
-static bool is_own(enum lane_hitch hitch)
+static bool is_own(enum transport_hitch hitch)
 {
 	return hitch == HITCH_OWN_TROUBLE || hitch == HITCH_OWN_KERNEL;
 }
 
 /* Returns NULL if only `weftctl doctor` can say more. */
-static const char *cure_of(struct status_ctx *ctx, const struct lane_facts *facts, const char *name)
+static const char *hint_of(struct status_ctx *ctx, const struct transport_facts *facts,
+			   const char *name)
 {
 	struct out *out = ctx->out;
 
-	if (facts->hitch == HITCH_OWN_TROUBLE && lanes_no_wg(ctx->route)[0])
-		return out_text(out, "%s", lanes_no_wg(ctx->route));
+	if (facts->hitch == HITCH_OWN_TROUBLE && transports_no_wg(ctx->route)[0])
+		return out_text(out, "%s", transports_no_wg(ctx->route));
 	if (facts->hitch == HITCH_NO_KEY)
 		return out_text(out, "start the agent on %s", name);
 	if (facts->hitch == HITCH_FALSE_KEY)
@@ -126,15 +128,15 @@ static struct status_fault fault_of(struct status_ctx *ctx, struct group group,
 				    enum fault_code kind, const char *effect)
 {
 	const char *self = ctx->settings->name, *name, *more, *node, *hint;
-	struct lane_facts facts;
+	struct transport_facts facts;
 
 	if (group.n == 0)
 		return (struct status_fault){ 0 };
-	lanes_facts(ctx->route, group.first, &facts);
+	transports_facts(ctx->route, group.first, &facts);
 	name = core_name_of(ctx->node, group.first);
 	more = group.n > 1 ? out_text(ctx->out, " (and %u more)", group.n - 1) : "";
 	node = is_own(facts.hitch) ? self : name;
-	hint = cure_of(ctx, &facts, name);
+	hint = hint_of(ctx, &facts, name);
 	return (struct status_fault){
 		.kind = kind,
 		.node = node,
@@ -159,12 +161,12 @@ static void warn_of_pairs(struct status_ctx *ctx, struct status_report *report, 
 /* The verdict speaks of peers that were not heard of. */
 static void group_hitches(const struct status_ctx *ctx, struct group groups[static PAIR_STATES])
 {
-	for (size_t i = 0; i < ctx->lanes->n; i++) {
-		const struct uid *uid = &ctx->lanes->pairs[i].uid;
-		struct lane_facts facts;
+	for (size_t i = 0; i < ctx->transports->n; i++) {
+		const struct uid *uid = &ctx->transports->pairs[i].uid;
+		struct transport_facts facts;
 		struct group *group;
 
-		lanes_facts(ctx->route, uid, &facts);
+		transports_facts(ctx->route, uid, &facts);
 		if (facts.hitch == HITCH_NONE || facts.hitch == HITCH_MOVING ||
 		    facts.hitch == HITCH_UNHEARD)
 			continue;
@@ -179,9 +181,9 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 {
 	struct status_encryption *ret = &report->encryption;
 	struct group groups[PAIR_STATES] = { 0 };
-	struct lane_self self;
+	struct transport_self self;
 
-	lanes_self(ctx->route, &self);
+	transports_self(ctx->route, &self);
 	*ret = (struct status_encryption){
 		.rule = ctx->settings->encrypt,
 		.port = ctx->settings->wg_ports[0],
@@ -189,8 +191,8 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 		.rotates = self.rotation != ROTATION_NONE,
 		.n_awaited = self.n_awaited,
 		.trouble = ctx->node->kernel.wg_trouble ? ctx->node->kernel.wg_trouble
-							: ctx->lanes->trouble,
-		.no_wg = lanes_no_wg(ctx->route),
+							: ctx->transports->trouble,
+		.no_wg = transports_no_wg(ctx->route),
 	};
 	if (!report_pairs_count(ctx, &ret->pairs))
 		ret->pairs.in_state[PAIR_IS_PLAIN] = count_others(ctx);
@@ -202,15 +204,15 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 	warn_of_pairs(ctx, report, groups[PAIR_IS_FALLBACK], "talk in clear");
 	warn_of_pairs(ctx, report, groups[PAIR_IS_CHANGING], "cannot finish a change");
 	/* With peers, the sentences above have it. */
-	if (!(ctx->lanes->trouble && ctx->lanes->n_asking))
+	if (!(ctx->transports->trouble && ctx->transports->n_asking))
 		report_warn(report, WARNING_NO_WIREGUARD, ret->no_wg);
 }
 
 void report_pair(struct status_ctx *ctx, struct status_peer *peer)
 {
-	struct lane_facts facts;
+	struct transport_facts facts;
 
-	lanes_facts(ctx->route, &peer->uid, &facts);
+	transports_facts(ctx->route, &peer->uid, &facts);
 	peer->pair = state_of(&facts);
 	peer->pair_by = facts.by;
 	peer->wg_pk = facts.pk;

@@ -116,10 +116,10 @@ void kernel_take_moves(struct kernel *kernel, struct conntrack_moves *ret);
 /* The caller frees the array. */
 int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
 			struct err *err);
-/* The lane's device as of the last audit; 0: there is none. */
-uint32_t kernel_lane_index(const struct kernel *kernel, enum lane lane);
-/* LANE_TUNNEL for any link but the WireGuard devices. */
-enum lane kernel_lane_of(const struct kernel *kernel, uint32_t ifindex);
+/* The transport's device as of the last audit; 0: there is none. */
+uint32_t kernel_transport_index(const struct kernel *kernel, enum transport transport);
+/* TRANSPORT_TUNNEL for any link but the WireGuard devices. */
+enum transport kernel_transport_of(const struct kernel *kernel, uint32_t ifindex);
 
 bool kernel_has_flowtable(const struct kernel *kernel);
 /* NULL: there is no underlay yet. */

@@ -125,8 +125,9 @@ void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void
 	if (address.ip.len)
 		give_item(&to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
 	/* A device without an address has a strict source check, whatever its setting says. */
-	for (enum lane lane = LANE_WG; address.ip.len && lane <= LANE_DETOUR; lane++)
-		if ((address.ifindex = kernel_lane_index(kernel, lane)) != 0)
+	for (enum transport transport = TRANSPORT_WG;
+	     address.ip.len && transport <= TRANSPORT_DETOUR; transport++)
+		if ((address.ifindex = kernel_transport_index(kernel, transport)) != 0)
 			give_item(&to,
 				  (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
 	address = (struct rtnl_address){ .ifindex = kernel->tunnel,
@@ -162,7 +163,8 @@ static void give_direct(const struct kernel *kernel, const struct want_way *way,
 {
 	uint32_t card = kernel_direct_card(kernel), mtu = route_mtu(kernel, way);
 
-	if (card == 0 || mac_is_zero(&way->card) || way->lane != LANE_TUNNEL || way->sealed)
+	if (card == 0 || mac_is_zero(&way->card) || way->transport != TRANSPORT_TUNNEL ||
+	    way->sealed)
 		return;
 	if (way->run.len)
 		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
@@ -184,19 +186,19 @@ static void give_direct(const struct kernel *kernel, const struct want_way *way,
 /* WireGuard ignores the hop. It tells a restarted agent whose route this is. */
 static void give_run(struct giving *to, const struct kernel *kernel, const struct want_way *way)
 {
-	const struct kernel_wg_device *wg = kernel_wg_of_lane(kernel, way->lane);
+	const struct kernel_wg_device *wg = kernel_wg_of_transport(kernel, way->transport);
 	struct rtnl_route route = { .dst = ip_prefix_from4(way->run),
 				    .metric = way->metric,
-				    .oif = kernel_lane_index(kernel, way->lane),
+				    .oif = kernel_transport_index(kernel, way->transport),
 				    .via = ip_from4(way->hop),
 				    .src = source_of(kernel),
 				    .mtu = route_mtu(kernel, way),
 				    .onlink = true };
 
-	if (way->lane == LANE_NONE || route.oif == 0 || (way->sealed && !wg))
+	if (way->transport == TRANSPORT_NONE || route.oif == 0 || (way->sealed && !wg))
 		return;
 	if (wg) /* it pads packets, but never beyond its device's MTU */
-		route.mtu = way->mtu < kernel->want.wg[way->lane - LANE_WG].mtu
+		route.mtu = way->mtu < kernel->want.wg[way->transport - TRANSPORT_WG].mtu
 				    ? way->mtu / WG_PADDING * WG_PADDING
 				    : 0;
 	give_route(to, route);
@@ -211,12 +213,12 @@ static void give_run(struct giving *to, const struct kernel *kernel, const struc
 	give_route(to, route);
 }
 
-/* Behind the lane's route, where only a probe that names the tunnel finds it. Without the lane's
- * device it would be the only route, and carry pods' packets. */
+/* Behind the transport's route, where only a probe that names the tunnel finds it. Without the
+ * transport's device it would be the only route, and carry pods' packets. */
 static void give_standby(struct giving *to, const struct kernel *kernel, const struct want_way *way)
 {
-	if (way->standby && !way->sealed && kernel_wg_of_lane(kernel, way->lane) &&
-	    kernel_lane_index(kernel, way->lane) != 0)
+	if (way->standby && !way->sealed && kernel_wg_of_transport(kernel, way->transport) &&
+	    kernel_transport_index(kernel, way->transport) != 0)
 		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
 						    .metric = way->metric + 1,
 						    .oif = kernel->tunnel,

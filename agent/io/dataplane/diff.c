@@ -164,7 +164,8 @@ static bool is_on_host_end(const struct kernel_pass *pass, const struct kernel_i
 {
 	uint32_t link = kernel_item_link(item);
 
-	return link != pass->have.tunnel && kernel_lane_of(pass->kernel, link) == LANE_TUNNEL &&
+	return link != pass->have.tunnel &&
+	       kernel_transport_of(pass->kernel, link) == TRANSPORT_TUNNEL &&
 	       kernel_is_ours(&pass->have, link);
 }
 

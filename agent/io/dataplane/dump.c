@@ -121,7 +121,7 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	for (size_t i = 0; i < have->n; i++)
 		if (have->links[i].ifindex == have->tunnel ||
 		    rtnl_is_host_end(have->links[i].name) ||
-		    (have->expected && rtnl_lane_of(&have->links[i]) != LANE_TUNNEL))
+		    (have->expected && rtnl_transport_of(&have->links[i]) != TRANSPORT_TUNNEL))
 			have->ours[have->n_ours++] = have->links[i].ifindex;
 	if (have->n_ours > 0)
 		qsort(have->ours, have->n_ours, sizeof(*have->ours), compare_indices);
@@ -148,13 +148,14 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 	if (!kernel_way_of(have->expected, item, &way) || way.dst.len)
 		return false;
 	if (item->kind == KERNEL_ROUTES) {
-		enum lane lane = kernel_lane_of(have->expected, item->route.oif);
+		enum transport transport = kernel_transport_of(have->expected, item->route.oif);
 
-		if (ip_last4(&item->route.via) != way.hop || (way.sealed && lane == LANE_TUNNEL) ||
+		if (ip_last4(&item->route.via) != way.hop ||
+		    (way.sealed && transport == TRANSPORT_TUNNEL) ||
 		    kernel_dst4(have->expected, &item->route).len < way.run.len)
 			return false;
-		if (lane != LANE_TUNNEL)
-			have->spares_wg[lane - LANE_WG] = true;
+		if (transport != TRANSPORT_TUNNEL)
+			have->spares_wg[transport - TRANSPORT_WG] = true;
 		bitmap_set(hops, way.hop & UINT16_MAX);
 		return true;
 	}
@@ -181,7 +182,7 @@ static bool keep_item(struct kernel_have *have, const struct kernel_item *item)
 {
 	const struct kernel *kernel = have->expected;
 	const struct kernel_wg_device *wg =
-		kernel_wg_of_lane(kernel, kernel_lane_of(kernel, kernel_item_link(item)));
+		kernel_wg_of_transport(kernel, kernel_transport_of(kernel, kernel_item_link(item)));
 
 	if (!wg && (have->tunnel == 0 || (kernel_item_link(item) != have->tunnel &&
 					  !kernel_direct_may_stay(kernel, item))))

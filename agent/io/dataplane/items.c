@@ -271,29 +271,32 @@ void kernel_state_done(struct kernel_state *state)
 	*state = (struct kernel_state){ 0 };
 }
 
-/* ---- lanes */
+/* ---- transports */
 
 const char *kernel_wg_name(size_t which)
 {
 	return which == 0 ? WEFT_WG_NAME : WEFT_DETOUR_NAME;
 }
 
-const struct kernel_wg_device *kernel_wg_of_lane(const struct kernel *kernel, enum lane lane)
+const struct kernel_wg_device *kernel_wg_of_transport(const struct kernel *kernel,
+						      enum transport transport)
 {
-	return lane == LANE_WG || lane == LANE_DETOUR ? &kernel->wg.devices[lane - LANE_WG] : NULL;
+	return transport == TRANSPORT_WG || transport == TRANSPORT_DETOUR
+		       ? &kernel->wg.devices[transport - TRANSPORT_WG]
+		       : NULL;
 }
 
-enum lane kernel_lane_of(const struct kernel *kernel, uint32_t ifindex)
+enum transport kernel_transport_of(const struct kernel *kernel, uint32_t ifindex)
 {
 	for (size_t which = 0; ifindex != 0 && which < WG_DEVICES; which++)
 		if (kernel->wg.devices[which].ifindex == ifindex)
-			return (enum lane)(LANE_WG + which);
-	return LANE_TUNNEL;
+			return (enum transport)(TRANSPORT_WG + which);
+	return TRANSPORT_TUNNEL;
 }
 
-uint32_t kernel_lane_index(const struct kernel *kernel, enum lane lane)
+uint32_t kernel_transport_index(const struct kernel *kernel, enum transport transport)
 {
-	const struct kernel_wg_device *device = kernel_wg_of_lane(kernel, lane);
+	const struct kernel_wg_device *device = kernel_wg_of_transport(kernel, transport);
 
 	return !device ? kernel->tunnel : device->up ? device->ifindex : 0;
 }

@@ -26,7 +26,8 @@ static const struct rtnl_setting tunnel_settings[TUNNEL_SETTINGS] = {
 bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint32_t number,
 			    uint32_t value)
 {
-	bool tunnel = ifindex == kernel->tunnel || kernel_lane_of(kernel, ifindex) != LANE_TUNNEL;
+	bool tunnel = ifindex == kernel->tunnel ||
+		      kernel_transport_of(kernel, ifindex) != TRANSPORT_TUNNEL;
 	const struct rtnl_setting *settings = tunnel ? tunnel_settings : pods_settings;
 
 	for (int i = 0; i < (tunnel ? TUNNEL_SETTINGS : PODS_SETTINGS); i++)

@@ -127,7 +127,7 @@ static bool is_our_link(const struct kernel *kernel, uint32_t ifindex)
 {
 	return ifindex != 0 &&
 	       (ifindex == kernel->tunnel || kernel_pod_on(&kernel->pods, ifindex) ||
-		kernel_lane_of(kernel, ifindex) != LANE_TUNNEL);
+		kernel_transport_of(kernel, ifindex) != TRANSPORT_TUNNEL);
 }
 
 /* The underlay's device, or the default route's. */

@@ -159,7 +159,7 @@ struct kernel_have {
 	size_t n, cap;
 	struct rtnl_link *links; /* all, sorted by name */
 	size_t n_ours, cap_ours;
-	uint32_t *ours;            /* sorted indices of the lanes' devices and of host ends */
+	uint32_t *ours;            /* sorted indices of the transports' devices and of host ends */
 	uint32_t tunnel;           /* index of the tunnel; 0: there is none */
 	uint32_t way_out;          /* index of the device of the default route; 0: there is none */
 	bool leads_to_gateway;     /* a route of the host does, not the default one */
@@ -295,8 +295,9 @@ struct kernel {
 
 /* `which`, here and below, is a place in arrays of WG_DEVICES. */
 const char *kernel_wg_name(size_t which);
-/* NULL for the other lanes. */
-const struct kernel_wg_device *kernel_wg_of_lane(const struct kernel *kernel, enum lane lane);
+/* NULL for the other transports. */
+const struct kernel_wg_device *kernel_wg_of_transport(const struct kernel *kernel,
+						      enum transport transport);
 
 static inline void kernel_owe(struct kernel *kernel, enum kernel_due due)
 {
@@ -368,7 +369,7 @@ void kernel_check_port(struct kernel_pass *pass);
 /* The WireGuard devices have the tunnel's settings. */
 bool kernel_tunnel_settings_differ(const struct rtnl_link *link);
 void kernel_put_tunnel_settings(struct nlmsghdr *message, uint32_t mtu);
-/* Of a lane's device or a host end. number: IPV4_DEVCONF_... */
+/* Of a transport's device or a host end. number: IPV4_DEVCONF_... */
 bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint32_t number,
 			    uint32_t value);
 /* In what a notification can show, apart from being down. */

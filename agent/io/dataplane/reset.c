@@ -190,7 +190,7 @@ static void empty_wireguard(const struct kernel_have *have)
 	struct wg wg = { NETLINK_CLOSED };
 
 	for (size_t i = 0; i < have->n; i++)
-		if (rtnl_lane_of(&have->links[i]) != LANE_TUNNEL &&
+		if (rtnl_transport_of(&have->links[i]) != TRANSPORT_TUNNEL &&
 		    wg_connect(&wg, &(struct err){ 0 }) == 0)
 			(void)wg_remove_peers(&wg, have->links[i].ifindex, &(struct err){ 0 });
 	netlink_close(&wg.nl);

@@ -53,7 +53,7 @@ static int read_device(struct kernel *kernel, struct listing *listing, size_t wh
 		return result;
 	}
 	/* A link of another kind may have the name. The first pass reports that. */
-	if (rtnl_lane_of(&link) == LANE_TUNNEL)
+	if (rtnl_transport_of(&link) == TRANSPORT_TUNNEL)
 		return 0;
 	listing->wg[which] = link.ifindex;
 	listing->marking = (uint8_t)(1 << which);
@@ -83,16 +83,16 @@ static int read_marks(struct kernel *kernel, struct listing *listing, struct err
 }
 
 /* The kernel lists the routes of one prefix together, the winner first. */
-static enum lane find_lane(const struct listing *listing, const struct rtnl_route *route)
+static enum transport find_transport(const struct listing *listing, const struct rtnl_route *route)
 {
 	const struct found_route *before = listing->n ? &listing->routes[listing->n - 1] : NULL;
 
 	if (before && before->dst.ip == ip_to4(&route->dst.ip) && before->dst.len == route->dst.len)
-		return before->lane;
+		return before->transport;
 	for (size_t which = 0; which < WG_DEVICES; which++)
 		if (route->oif == listing->wg[which])
-			return (enum lane)(LANE_WG + which);
-	return LANE_TUNNEL;
+			return (enum transport)(TRANSPORT_WG + which);
+	return TRANSPORT_TUNNEL;
 }
 
 static bool is_standby(const struct rtnl_route *route)
@@ -115,7 +115,7 @@ static void take_route(void *arg, const struct nlmsghdr *message)
 				      .hop = ip_last4(&route.via),
 				      .mtu = (uint16_t)route.mtu,
 				      .direct = kernel_direct_is_in_use(&route),
-				      .lane = find_lane(listing, &route),
+				      .transport = find_transport(listing, &route),
 				      .sealed = marks & MARK_SEALED };
 	for (size_t which = 0; which < WG_DEVICES; which++)
 		found.wg[which] = marks >> which & 1;
@@ -140,7 +140,7 @@ int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t 
 	}
 	/* The last agent may have ended between a move and its purge. */
 	for (size_t i = 0; i < listing.n; i++)
-		if (listing.routes[i].lane != LANE_TUNNEL)
+		if (listing.routes[i].transport != TRANSPORT_TUNNEL)
 			kernel_wg_note_move(kernel, listing.routes[i].dst);
 	*ret = listing.routes;
 	*ret_n = listing.n;

@@ -105,7 +105,7 @@ static void put_way_back(struct netlink_batch *batch, struct ip ip, struct rtnl_
  * replaces its old rule, too. */
 static uint32_t choose_metric(const struct pod_routes *there, const struct wire_pod *pod)
 {
-	if (pod->extras.no_default_route)
+	if (pod->caps.no_default_route)
 		return N_TABLES / 2 + crc32c(0, pod->pod_if, strlen(pod->pod_if)) % (N_TABLES / 2);
 	return there->any ? there->worst + (there->worst < UINT32_MAX) : 0;
 }
@@ -126,7 +126,7 @@ static void pod_routes_put(struct netlink_batch *batch, const struct pod_routes 
 			   uint32_t ifindex, struct ip ip, struct ip_prefix range,
 			   const struct wire_pod *pod)
 {
-	bool is_4 = ip.len == 4, default_route = !pod->extras.no_default_route;
+	bool is_4 = ip.len == 4, default_route = !pod->caps.no_default_route;
 	struct rtnl_route gateway = {
 		.dst = ip_prefix_of_host(is_4 ? ip_from4(WEFT_POD_GATEWAY)
 					      : ip6_link_local(WEFT_POD_GATEWAY)),
@@ -322,13 +322,13 @@ static int limit_rates(const struct wiring *wiring, struct err *err)
 /* A server that is bound to no address answers with that of the default route's interface. */
 static int refuse_udp_ports(const struct wire_pod *pod, struct err *err)
 {
-	for (size_t i = 0; i < pod->extras.n_ports; i++)
-		if (pod->extras.ports[i].protocol == PROTOCOL_UDP)
+	for (size_t i = 0; i < pod->caps.n_ports; i++)
+		if (pod->caps.ports[i].protocol == PROTOCOL_UDP)
 			return err_refuse(
 				err, EINVAL,
 				"hostPort %u/udp needs the default route for its answers, "
 				"and %s is not the pod's first network: map it there",
-				pod->extras.ports[i].port, pod->pod_if);
+				pod->caps.ports[i].port, pod->pod_if);
 	return 0;
 }
 

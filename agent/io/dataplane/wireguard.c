@@ -205,7 +205,7 @@ static bool compare_peer(struct comparison *c, const struct kernel_mention *firs
 	bool differs = !first->had || have->preshared || have->keepalive_s != want.keepalive_s;
 	bool moved = !ip_eq(&have->dst, &want.dst) || have->port != want.port;
 
-	want.greet = !first->had && c->greets && way->lane == LANE_WG + c->which;
+	want.greet = !first->had && c->greets && way->transport == TRANSPORT_WG + c->which;
 	if (differs || (moved && !(c->judging && way->keepalive)))
 		queue_entry(c, want);
 	return differs;
@@ -371,7 +371,7 @@ bool kernel_wg_is_behind(const struct kernel *kernel)
 
 /*
  * Makes, repairs and removes the two WireGuard devices, in audits. A device that cannot be made is
- * a state with a name and a cure, not a failure of the pass: the core decides what that means for
+ * a state with a name and a hint, not a failure of the pass: the core decides what that means for
  * each peer. A node without encryption opens no socket here, and never asks for the module.
  */
 
@@ -379,7 +379,7 @@ static const struct rtnl_link *find_device(const struct kernel_have *have, size_
 {
 	const struct rtnl_link *link = kernel_link_named(have, kernel_wg_name(which));
 
-	return link && rtnl_lane_of(link) != LANE_TUNNEL ? link : NULL;
+	return link && rtnl_transport_of(link) != TRANSPORT_TUNNEL ? link : NULL;
 }
 
 void kernel_wg_find(struct kernel_pass *pass)
@@ -429,8 +429,8 @@ void kernel_wg_note_move(struct kernel *kernel, struct prefix run)
 void kernel_wg_note_route(struct kernel *kernel, const struct rtnl_route *route)
 {
 	if (route->oif != 0 && route->dst.ip.len == 4 &&
-	    (route->oif == kernel_lane_index(kernel, LANE_WG) ||
-	     route->oif == kernel_lane_index(kernel, LANE_DETOUR)))
+	    (route->oif == kernel_transport_index(kernel, TRANSPORT_WG) ||
+	     route->oif == kernel_transport_index(kernel, TRANSPORT_DETOUR)))
 		kernel_wg_note_move(kernel,
 				    (struct prefix){ ip_to4(&route->dst.ip), route->dst.len });
 }

@@ -106,8 +106,8 @@ const char *firewall_chain_family(const struct firewall_chain *chain)
 
 bool firewall_chain_is_iptables(const struct firewall_chain *chain)
 {
-	return cure_tool_of(firewall_chain_family(chain), chain->table, chain->name, false) ==
-	       CURE_IPTABLES;
+	return hint_tool_of(firewall_chain_family(chain), chain->table, chain->name, false) ==
+	       HINT_IPTABLES;
 }
 
 const char *firewall_chain_title(char text[static FIREWALL_TITLE_MAX],

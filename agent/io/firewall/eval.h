@@ -3,7 +3,7 @@
 /*
  * Follows an imagined packet through another program's rules: the first of a TCP connection between
  * pods of two nodes, or one to a port of Weft (eval.h). Counters would need traffic to
- * show a fault and its cure, and would cost every packet some time.
+ * show a fault and its hint, and would cost every packet some time.
  *
  * We understand what Docker, ufw, firewalld and kube-proxy write, and not everything. A condition
  * that we do not understand counts in the packet's favour, so that a drop is certain.
@@ -102,7 +102,7 @@ struct firewall_packet {
 	char dev[IFNAME_LEN_MAX + 1];
 
 	/* The answer: a chain that is certain to drop it. */
-	enum cure_tool tool; /* CURE_UNKNOWN: there is none */
+	enum hint_tool tool; /* HINT_UNKNOWN: there is none */
 	struct firewall_chain chain;
 };
 

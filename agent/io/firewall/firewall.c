@@ -118,29 +118,29 @@ void firewall_doubt(struct firewall *firewall)
 
 /* ---- does a chain drop pods' packets? */
 
-static bool find_cure(char command[static CURE_MAX], const struct ip_prefix *range,
+static bool find_hint(char command[static HINT_MAX], const struct ip_prefix *range,
 		      const struct firewall_chain *chain, bool ufw)
 {
-	struct cure_chain named = { ufw ? CURE_UFW : CURE_IPTABLES_LEGACY, "", "filter",
+	struct hint_chain named = { ufw ? HINT_UFW : HINT_IPTABLES_LEGACY, "", "filter",
 				    "FORWARD" };
-	struct cure_net net = { .ip_len = range->ip.len, .bits = range->len };
+	struct hint_net net = { .ip_len = range->ip.len, .bits = range->len };
 
 	memcpy(net.ip, range->ip.b, sizeof(net.ip));
 	if (chain) {
 		const char *family = firewall_chain_family(chain);
 
-		named = (struct cure_chain){ cure_tool_of(family, chain->table, chain->name, ufw),
+		named = (struct hint_chain){ hint_tool_of(family, chain->table, chain->name, ufw),
 					     family, chain->table, chain->name };
 	}
-	return cure_open_range(command, &named, &net);
+	return hint_open_range(command, &named, &net);
 }
 
 /* chain NULL: of iptables-legacy. A command is never cut: it names the chain, too. */
 static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firewall *firewall,
 			  const struct firewall_chain *chain, size_t family, bool ufw)
 {
-	char title[FIREWALL_TITLE_MAX], range[FIREWALL_RANGE_MAX], command[CURE_MAX];
-	bool cured = find_cure(command, &firewall->want.ranges[family], chain, ufw);
+	char title[FIREWALL_TITLE_MAX], range[FIREWALL_RANGE_MAX], command[HINT_MAX];
+	bool fixed = find_hint(command, &firewall->want.ranges[family], chain, ufw);
 	enum { ROOM = TEXT_LEN_MAX + 1 };
 
 	firewall_range_text(range, &firewall->want, family);
@@ -149,7 +149,7 @@ static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 	else
 		snprintf(title, sizeof(title), "FORWARD of ip%stables-legacy",
 			 family == FIREWALL_V6 ? "6" : "");
-	if (cured &&
+	if (fixed &&
 	    (snprintf(text, ROOM, "chain %s drops pods' packets" HINT_RUN "%s'", title, command) <
 		     ROOM ||
 	     snprintf(text, ROOM, "a chain drops pods' packets" HINT_RUN "%s'", command) < ROOM))
@@ -165,7 +165,7 @@ static void look_for_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 {
 	struct firewall_want want = firewall->want;
 
-	for (int way = 0; way < (want.lanes ? 4 : 2) && !text[0]; way++) {
+	for (int way = 0; way < (want.transports ? 4 : 2) && !text[0]; way++) {
 		struct firewall_walk walk;
 
 		if (way == 2)

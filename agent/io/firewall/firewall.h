@@ -5,7 +5,7 @@
  * drop in theirs, and Docker and ufw set the policy to drop. ruleset/ruleset.c calls this.
  *
  * allow.c appends rules for pods to such chains (--open-forward). eval.h finds out
- * whether pods' packets are dropped all the same, which becomes a sentence with the cure.
+ * whether pods' packets are dropped all the same, which becomes a sentence with the hint.
  */
 #include "base/err.h"
 #include "core/api/types.h"
@@ -20,7 +20,7 @@ struct firewall_want {
 	bool open;      /* false: remove our rules */
 	bool conntrack; /* the kernel has it */
 	char tunnel[IFNAME_LEN_MAX + 1];
-	bool lanes;                                 /* pods' packets take weft-wg too */
+	bool transports;                            /* pods' packets take weft-wg too */
 	struct ip_prefix ranges[FIREWALL_FAMILIES]; /* of pods; length 0: not this family */
 };
 

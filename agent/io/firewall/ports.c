@@ -41,7 +41,7 @@ static bool meets_hook(const struct firewall_packet *packet, uint32_t hook)
 {
 	if (packet->forwarded && hook != NF_INET_PRE_ROUTING)
 		return false;
-	return packet->tool == CURE_UNKNOWN && packet->outbound == (hook == NF_INET_LOCAL_OUT);
+	return packet->tool == HINT_UNKNOWN && packet->outbound == (hook == NF_INET_LOCAL_OUT);
 }
 
 static void judge_by_chain(struct netlink *nl, const struct firewall_chain *chain,
@@ -53,7 +53,7 @@ static void judge_by_chain(struct netlink *nl, const struct firewall_chain *chai
 		return;
 	packet->chain = *chain;
 	packet->tool =
-		cure_tool_of(firewall_chain_family(chain), chain->table, chain->name, walk.met_ufw);
+		hint_tool_of(firewall_chain_family(chain), chain->table, chain->name, walk.met_ufw);
 }
 
 static void judge_by_legacy(size_t family, uint32_t hook, struct firewall_packet *packets, size_t n)
@@ -72,7 +72,7 @@ static void judge_by_legacy(size_t family, uint32_t hook, struct firewall_packet
 		    !firewall_legacy_drops(&table, &walk))
 			continue;
 		packets[i].chain = chain;
-		packets[i].tool = walk.met_ufw ? CURE_UFW : CURE_IPTABLES_LEGACY;
+		packets[i].tool = walk.met_ufw ? HINT_UFW : HINT_IPTABLES_LEGACY;
 	}
 	free(table.entries);
 }

@@ -103,7 +103,8 @@ static const struct rtnl_address *address_of(const struct host *host, const stru
 
 static bool is_tunnel(const struct rtnl_link *link)
 {
-	return strncmp(link->name, "weft-vx", 7) == 0 || rtnl_lane_of(link) != LANE_TUNNEL;
+	return strncmp(link->name, "weft-vx", 7) == 0 ||
+	       rtnl_transport_of(link) != TRANSPORT_TUNNEL;
 }
 
 /* ---- the underlay */

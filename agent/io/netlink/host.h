@@ -75,7 +75,7 @@ bool host_has_ipv6(void);
  * makes the kernel drop the default routes that it has learnt from routers.
  */
 
-/* Why pods' IPv6 cannot work, and the cure; or an empty text. disabled_on: one of Weft's links that
+/* Why pods' IPv6 cannot work, and the hint; or an empty text. disabled_on: one of Weft's links that
  * has disable_ipv6 set, or empty. */
 void ipv6_find_trouble(struct netlink *route, const char *disabled_on,
 		       char ret[static TEXT_LEN_MAX + 1]);

@@ -31,13 +31,13 @@ bool rtnl_is_host_end(const char *name)
 	return true;
 }
 
-enum lane rtnl_lane_of(const struct rtnl_link *link)
+enum transport rtnl_transport_of(const struct rtnl_link *link)
 {
 	if (strcmp(link->kind, "wireguard") != 0)
-		return LANE_TUNNEL;
-	return strcmp(link->name, WEFT_WG_NAME) == 0       ? LANE_WG
-	       : strcmp(link->name, WEFT_DETOUR_NAME) == 0 ? LANE_DETOUR
-							   : LANE_TUNNEL;
+		return TRANSPORT_TUNNEL;
+	return strcmp(link->name, WEFT_WG_NAME) == 0       ? TRANSPORT_WG
+	       : strcmp(link->name, WEFT_DETOUR_NAME) == 0 ? TRANSPORT_DETOUR
+							   : TRANSPORT_TUNNEL;
 }
 
 static void read_vxlan(const struct nlattr *data, struct rtnl_vxlan *ret)

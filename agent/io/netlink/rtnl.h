@@ -81,8 +81,8 @@ bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret);
 
 /* Is it the name of a host end: "wf" and 12 hex digits? */
 bool rtnl_is_host_end(const char *name);
-/* LANE_TUNNEL for any link but Weft's two WireGuard devices. */
-enum lane rtnl_lane_of(const struct rtnl_link *link);
+/* TRANSPORT_TUNNEL for any link but Weft's two WireGuard devices. */
+enum transport rtnl_transport_of(const struct rtnl_link *link);
 
 /* Each appends one message. type: RTM_NEW... or RTM_DEL... */
 void rtnl_put_address(struct netlink_batch *batch, uint16_t type,

@@ -76,68 +76,68 @@ static int tcp_socket_dialler(struct ip only_ip, const struct endpoint *to)
 
 /* ---- connections that have not greeted yet */
 
-static size_t place_of(const struct lobby *lobby, const struct tcp_conn *conn)
+static size_t place_of(const struct backlog *backlog, const struct tcp_conn *conn)
 {
 	size_t i = 0;
 
-	while (i < lobby->n && lobby->places[i].conn != conn)
+	while (i < backlog->n && backlog->places[i].conn != conn)
 		i++;
 	return i;
 }
 
-static bool goes_before(const struct lobby_place *younger, const struct lobby_place *older)
+static bool goes_before(const struct backlog_place *younger, const struct backlog_place *older)
 {
 	if (younger->n_alike != older->n_alike)
 		return younger->n_alike > older->n_alike;
 	return older->trusted && !younger->trusted;
 }
 
-static struct tcp_conn *displace_one(struct lobby *lobby)
+static struct tcp_conn *displace_one(struct backlog *backlog)
 {
-	const struct lobby_place *first = lobby->places;
+	const struct backlog_place *first = backlog->places;
 	struct tcp_conn *conn;
 
-	for (size_t i = 1; i < lobby->n; i++)
-		if (goes_before(&lobby->places[i], first))
-			first = &lobby->places[i];
+	for (size_t i = 1; i < backlog->n; i++)
+		if (goes_before(&backlog->places[i], first))
+			first = &backlog->places[i];
 	conn = first->conn;
-	lobby_leave(lobby, conn);
+	backlog_leave(backlog, conn);
 	return conn;
 }
 
-struct tcp_conn *lobby_enter(struct lobby *lobby, struct tcp_conn *conn,
-			     const struct endpoint *from)
+struct tcp_conn *backlog_enter(struct backlog *backlog, struct tcp_conn *conn,
+			       const struct endpoint *from)
 {
 	struct reader r = reader_of((struct bytes){ from->ip, from->ip_len });
-	struct lobby_place place = { conn, reader_be(&r, from->ip_len == 4 ? 4 : 8) };
+	struct backlog_place place = { conn, reader_be(&r, from->ip_len == 4 ? 4 : 8) };
 
-	for (size_t i = 0; i < lobby->n; i++)
-		if (lobby->places[i].source == place.source)
-			place.n_alike = ++lobby->places[i].n_alike;
-	lobby->places[lobby->n++] = place;
-	return lobby->n > LOBBY_PLACES ? displace_one(lobby) : NULL;
+	for (size_t i = 0; i < backlog->n; i++)
+		if (backlog->places[i].source == place.source)
+			place.n_alike = ++backlog->places[i].n_alike;
+	backlog->places[backlog->n++] = place;
+	return backlog->n > BACKLOG_PLACES ? displace_one(backlog) : NULL;
 }
 
-void lobby_trust(struct lobby *lobby, const struct tcp_conn *conn)
+void backlog_trust(struct backlog *backlog, const struct tcp_conn *conn)
 {
-	size_t at = place_of(lobby, conn);
+	size_t at = place_of(backlog, conn);
 
-	if (at < lobby->n)
-		lobby->places[at].trusted = true;
+	if (at < backlog->n)
+		backlog->places[at].trusted = true;
 }
 
-void lobby_leave(struct lobby *lobby, const struct tcp_conn *conn)
+void backlog_leave(struct backlog *backlog, const struct tcp_conn *conn)
 {
-	size_t at = place_of(lobby, conn);
+	size_t at = place_of(backlog, conn);
 	uint64_t source;
 
-	if (at == lobby->n)
+	if (at == backlog->n)
 		return;
-	source = lobby->places[at].source;
-	VEC_REMOVE(lobby->places, lobby->n, at);
-	for (size_t i = 0; i < lobby->n; i++)
-		if (lobby->places[i].source == source)
-			lobby->places[i].n_alike--;
+	source = backlog->places[at].source;
+	VEC_REMOVE(backlog->places, backlog->n, at);
+	for (size_t i = 0; i < backlog->n; i++)
+		if (backlog->places[i].source == source)
+			backlog->places[i].n_alike--;
 }
 
 /* ---- connections */
@@ -518,7 +518,7 @@ struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user
 
 /* ---- accepting */
 
-/* A conn that was refused after HELLO is outside the lobby, and its peer may never close it. */
+/* A conn that was refused after HELLO is outside the backlog, and its peer may never close it. */
 static void close_oldest_draining(struct tcp *tcp)
 {
 	struct tcp_conn *oldest = NULL;
@@ -551,7 +551,7 @@ static void take_newcomer(struct tcp *tcp)
 	if (tcp->n_accepted > TCP_ACCEPTED_MAX)
 		close_oldest_draining(tcp);
 	displaced = tcp->n_accepted > TCP_ACCEPTED_MAX ? conn
-						       : lobby_enter(&tcp->lobby, conn, &from);
+						       : backlog_enter(&tcp->backlog, conn, &from);
 	if (displaced) {
 		tcp->owner->displaced(tcp->arg, displaced);
 		conn_close(displaced, "too many connections");
@@ -677,12 +677,12 @@ void *tcp_user(const struct tcp_conn *conn)
 
 void tcp_trust(struct tcp_conn *conn)
 {
-	lobby_trust(&conn->tcp->lobby, conn);
+	backlog_trust(&conn->tcp->backlog, conn);
 }
 
 void tcp_greeted(struct tcp_conn *conn)
 {
-	lobby_leave(&conn->tcp->lobby, conn);
+	backlog_leave(&conn->tcp->backlog, conn);
 }
 
 bool tcp_is_open(const struct tcp_conn *conn)

@@ -25,29 +25,29 @@
  * equals a connection that has shown the secret stays, and then the younger one.
  */
 
-enum { LOBBY_PLACES = 256 };
+enum { BACKLOG_PLACES = 256 };
 
 struct tcp_conn;
 
-struct lobby {
+struct backlog {
 	size_t n;
-	struct lobby_place {
+	struct backlog_place {
 		struct tcp_conn *conn;
 		uint64_t source;  /* an IPv4 address, or the /64 of an IPv6 address */
 		uint16_t n_alike; /* other places of that source */
 		bool trusted;
-	} places[LOBBY_PLACES + 1]; /* the oldest first */
+	} places[BACKLOG_PLACES + 1]; /* the oldest first */
 };
 
 /* Returns the conn that lost its place, which may be the new one; NULL if there was room. */
-struct tcp_conn *lobby_enter(struct lobby *lobby, struct tcp_conn *conn,
-			     const struct endpoint *from);
+struct tcp_conn *backlog_enter(struct backlog *backlog, struct tcp_conn *conn,
+			       const struct endpoint *from);
 /* These two ignore a conn that has no place. */
-void lobby_trust(struct lobby *lobby, const struct tcp_conn *conn);
-void lobby_leave(struct lobby *lobby, const struct tcp_conn *conn);
+void backlog_trust(struct backlog *backlog, const struct tcp_conn *conn);
+void backlog_leave(struct backlog *backlog, const struct tcp_conn *conn);
 
 enum {
-	TCP_ACCEPTED_MAX = LOBBY_PLACES + 320, /* the core's places, and some that drain */
+	TCP_ACCEPTED_MAX = BACKLOG_PLACES + 320, /* the core's places, and some that drain */
 	TCP_USER_TIMEOUT_MS = 10000,
 	TCP_UNSENT_MAX = 64 << 10,  /* in the kernel, for one conn; the rest is queued here */
 	TCP_QUEUES_MAX = 640 << 10, /* of all conns; then the one with most is closed */
@@ -89,7 +89,7 @@ struct tcp {
 	uint32_t n_flagged;     /* conns for which tcp_turn() has something to do */
 	uint32_t n_accepted;
 	size_t queued; /* bytes, of all conns */
-	struct lobby lobby;
+	struct backlog backlog;
 	struct tcp_share accepting;
 	bool newcomer_waits; /* libuv holds one that tcp_turn() will take */
 	bool listening;      /* the listener's handle is not closed */
@@ -119,9 +119,9 @@ struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user
 /* The owner's, untouched. */
 void tcp_set_user(struct tcp_conn *conn, void *user);
 void *tcp_user(const struct tcp_conn *conn);
-/* The peer has shown the secret: strangers lose their places in the lobby first. */
+/* The peer has shown the secret: strangers lose their places in the backlog first. */
 void tcp_trust(struct tcp_conn *conn);
-/* The peer is identified: the conn leaves the lobby. */
+/* The peer is identified: the conn leaves the backlog. */
 void tcp_greeted(struct tcp_conn *conn);
 /* Neither draining nor closing. */
 bool tcp_is_open(const struct tcp_conn *conn);

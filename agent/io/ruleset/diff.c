@@ -312,39 +312,40 @@ int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *co
 	return 0;
 }
 
-struct tallies {
+struct counters {
 	size_t n, cap;
-	struct nft_tally *items;
+	struct nft_policy_counter *items;
 };
 
-static void take_tally(void *arg, const struct nlmsghdr *message)
+static void add_policy_counter(void *arg, const struct nlmsghdr *message)
 {
-	struct tallies *tallies = arg;
+	struct counters *counters = arg;
 	struct counter counter;
 	struct nft_name name;
 
 	if (!read_counter(message, &counter) || !nft_name_parse(counter.name, &name) ||
 	    name.role < NFT_ROLE_ALLOWED)
 		return;
-	*VEC_PUSH(tallies->items, tallies->n, tallies->cap) =
-		(struct nft_tally){ name.role == NFT_ROLE_REFUSED, name.id, counter.packets,
-				    counter.bytes };
+	*VEC_PUSH(counters->items, counters->n, counters->cap) =
+		(struct nft_policy_counter){ name.role == NFT_ROLE_REFUSED, name.id,
+					     counter.packets, counter.bytes };
 }
 
-static void forget_tallies(void *arg)
+static void forget_counters(void *arg)
 {
-	((struct tallies *)arg)->n = 0;
+	((struct counters *)arg)->n = 0;
 }
 
-int nft_read_tallies(struct netlink *nl, struct nft_tally **ret, size_t *ret_n, struct err *err)
+int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret, size_t *ret_n,
+			     struct err *err)
 {
-	struct tallies tallies = { 0 };
+	struct counters counters = { 0 };
 	char buffer[128];
-	int result = nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ), take_tally,
-			      forget_tallies, &tallies, err);
+	int result = nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ), add_policy_counter,
+			      forget_counters, &counters, err);
 
-	*ret = tallies.items;
-	*ret_n = tallies.n;
+	*ret = counters.items;
+	*ret_n = counters.n;
 	return result;
 }
 

@@ -75,8 +75,9 @@ int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err)
 int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *counts,
 		      struct err *err);
 /* The counters of policies and their chains. The caller frees the array. */
-struct nft_tally;
-int nft_read_tallies(struct netlink *nl, struct nft_tally **ret, size_t *ret_n, struct err *err);
+struct nft_policy_counter;
+int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret, size_t *ret_n,
+			     struct err *err);
 
 /* `name_attr` holds the object's name. */
 struct nlmsghdr *nft_put_removal(struct netlink_batch *batch, uint16_t what, uint16_t name_attr,

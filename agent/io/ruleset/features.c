@@ -69,7 +69,8 @@ bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings)
 	for (enum nft_part part = 0; part < NFT_PARTS; part++) {
 		if (lacks[part] || (part == NFT_PART_FLOWTABLE && !settings->flowtable) ||
 		    (part == NFT_PART_LOG && !settings->filtering) ||
-		    (part == NFT_PART_ADDRESS_NAT && !settings->host_ports && !settings->lanes) ||
+		    (part == NFT_PART_ADDRESS_NAT && !settings->host_ports &&
+		     !settings->transports) ||
 		    !part_is_missing(nl, part))
 			continue;
 		lacks[part] = found = true;

@@ -54,7 +54,7 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 	now |= settings->local_ip.len > 0 ? HAS_UNDERLAY : 0;
 	now |= settings->local_ip.len == 4 ? IPV4_UNDERLAY : 0;
 	now |= settings->card != 0 ? DIRECT : 0;
-	now |= settings->lanes ? ENCRYPTION : 0;
+	now |= settings->transports ? ENCRYPTION : 0;
 	now |= nft_has_flowtable(settings) ? FLOWTABLE : NO_FLOWTABLE;
 	now |= settings->filtering ? POLICY | POLICY_OR_HOST_PORTS : 0;
 	now |= settings->host_ports ? HOST_PORTS | POLICY_OR_HOST_PORTS : 0;
@@ -153,7 +153,7 @@ const struct nft_chain_kind nft_chains[] = {
 	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, ALWAYS },
 	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, FLOWTABLE },
 	{ "direct", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, DIRECT | NAT },
-	{ "lanes", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, ENCRYPTION | NAT },
+	{ "transports", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, ENCRYPTION | NAT },
 	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, NAT },
 	{ "leaving", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, ALWAYS },
 	{ 0 },
@@ -359,16 +359,16 @@ static const struct row {
 
 	/* The kernel ends a masqueraded connection when its output device changes, and keeps this
 	 * one. */
-	{ "lanes", "Services come from the node's address", DUAL,
+	{ "transports", "Services come from the node's address", DUAL,
 	  { { KUBE_MARK }, { OIF, OVERLAY }, { DADDR, RANGE }, { SNAT_TO_NODE } } },
 	/* The peer's WireGuard drops sources outside our blocks. Packets that the node merely
 	 * forwards are not translated: with the node's address they would pass a policy that admits
 	 * the node. */
-	{ "lanes", "WireGuard carries the range only", DUAL,
+	{ "transports", "WireGuard carries the range only", DUAL,
 	  { { IIF, NO_DEVICE }, { SADDR, RANGE, NOT }, { OIF, WIREGUARD }, { SNAT_TO_NODE } } },
 	/* Without this rule the other node would answer through WireGuard, from an address outside
 	 * its blocks. */
-	{ "lanes", "nodes must not answer through WireGuard", NODES_SEE_PODS | DUAL,
+	{ "transports", "nodes must not answer through WireGuard", NODES_SEE_PODS | DUAL,
 	  { { SADDR, RANGE }, { DADDR_IN, NFT_MEMBERS }, { MASQUERADE } } },
 
 	{ "to_ports", "hostPorts", DUAL,
@@ -550,7 +550,7 @@ static void match_device(struct builder *b, bool in, enum device device, uint32_
 		nft_match_links(b->rule, name, op, "wf");
 	else if (device == WIREGUARD)
 		nft_match_links(b->rule, name, op, WEFT_WG_NAME);
-	else if (b->settings->lanes)
+	else if (b->settings->transports)
 		nft_match_links(b->rule, name, op, "weft-");
 	else
 		nft_match_link(b->rule, name, op, b->settings->tunnel);

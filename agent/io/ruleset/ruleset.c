@@ -134,7 +134,7 @@ static void follow_settings(struct nft *nft)
 {
 	struct firewall_want firewall = {
 		.open = nft->settings.config->open_forward,
-		.lanes = nft->settings.lanes,
+		.transports = nft->settings.transports,
 		.conntrack = !nft->settings.lacks[NFT_PART_CONNTRACK],
 		.ranges = { nft->settings.range, nft->settings.range6 },
 	};
@@ -583,9 +583,10 @@ bool nft_has_narrowed(struct nft *nft)
 	return narrowed && nft->settings.filtering && nft_has_flowtable(&nft->settings);
 }
 
-int nft_tallies(struct nft *nft, struct nft_tally **ret, size_t *ret_n, struct err *err)
+int nft_policy_counters(struct nft *nft, struct nft_policy_counter **ret, size_t *ret_n,
+			struct err *err)
 {
-	return nft_read_tallies(nft->nl, ret, ret_n, err);
+	return nft_read_policy_counters(nft->nl, ret, ret_n, err);
 }
 
 static int change_for_add(struct nft *nft, const char *what, const char *host_if, struct err *err)

@@ -100,14 +100,15 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err);
 bool nft_has_narrowed(struct nft *nft);
 
 /* Packets that the rules have judged, while some chain uses the counter. */
-struct nft_tally {
+struct nft_policy_counter {
 	bool refused;
 	uint64_t id; /* of the chain that has refused, or of the policy that has allowed */
 	uint64_t packets, bytes;
 };
 
 /* The caller frees the array, after a failure too. */
-int nft_tallies(struct nft *nft, struct nft_tally **ret, size_t *ret_n, struct err *err);
+int nft_policy_counters(struct nft *nft, struct nft_policy_counter **ret, size_t *ret_n,
+			struct err *err);
 
 /* Sets the report's `lacks`, `firewall` and `table_reads`. */
 void nft_troubles(const struct nft *nft, struct kernel_report *report);

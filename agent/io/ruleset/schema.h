@@ -67,8 +67,8 @@ struct nft_settings {
 	struct prefix48 prefix6;
 	const struct config *config;
 	bool peers_known;
-	uint32_t card; /* index of the device with direct routes; 0: none */
-	bool lanes;    /* there are WireGuard devices beside the tunnel, or should be */
+	uint32_t card;   /* index of the device with direct routes; 0: none */
+	bool transports; /* there are WireGuard devices beside the tunnel, or should be */
 	uint16_t wg_ports[WG_DEVICES]; /* 0 without them */
 	bool flowtable;                /* make NFT_FLOWTABLE, without devices */
 	bool filtering;                /* some pod has a chain; ruleset.c finds this out */

@@ -20,7 +20,7 @@ static int send_from(int fd, const struct flow *flow)
 	return flow->protocol == PROTOCOL_UDP ? (int)send(fd, "", 0, 0) : 0;
 }
 
-int knock_send(const struct flow *flow, struct err *err)
+int send_probe(const struct flow *flow, struct err *err)
 {
 	int type = flow->protocol == PROTOCOL_UDP ? SOCK_DGRAM : SOCK_STREAM;
 	int fd = socket(flow->to.len == 16 ? AF_INET6 : AF_INET,

@@ -93,12 +93,13 @@ void nft_words_of_rule(char ret[static WATCH_RULE_MAX + 1], const struct nlattr 
  * the tunnel, the forwarding entry and the route of the tunnel packet. It sends nothing.
  */
 
-/* Towards flow->to and towards flow->from. Whatever cannot be read stays PASSAGE_NONE. */
-void passage_check(const struct flow *flow, struct passage *ret_onward, struct passage *ret_back);
+/* Towards flow->to and towards flow->from. Whatever cannot be read stays ROUTE_LOOKUP_NONE. */
+void route_lookup_check(const struct flow *flow, struct route_lookup *ret_onward,
+			struct route_lookup *ret_back);
 
 /* ---- a test packet (send_probe.c) */
 
 /* Sends one packet from an address of this node, for `weftctl trace --send`. */
 
 /* A SYN or an empty datagram; no answer is awaited. A rule that drops it is no error. */
-int knock_send(const struct flow *flow, struct err *err);
+int send_probe(const struct flow *flow, struct err *err);

@@ -301,7 +301,7 @@ static void note_entries(struct weave_sweep *sweep, const struct table *table)
 	}
 }
 
-static const char *cure_for(int code)
+static const char *hint_for(int code)
 {
 	if (code == ENOENT)
 		return "in Kubernetes apply clean-weave.yaml; on the host itself run 'touch " LOCK
@@ -310,7 +310,7 @@ static const char *cure_for(int code)
 }
 
 /* firewall_legacy_has() takes a list that it cannot read for an empty one. */
-static void check_sight(struct weave_sweep *sweep)
+static void check_visibility(struct weave_sweep *sweep)
 {
 	static const char list[] = "/proc/self/net/ip_tables_names";
 	struct err err;
@@ -323,7 +323,7 @@ static void check_sight(struct weave_sweep *sweep)
 
 void weave_sweep_legacy(struct weave_sweep *sweep)
 {
-	check_sight(sweep);
+	check_visibility(sweep);
 	for (const char *const *name = weave_tables; *name; name++) {
 		struct table table = { 0 };
 		struct err err = { 0 };
@@ -340,7 +340,7 @@ void weave_sweep_legacy(struct weave_sweep *sweep)
 			note_entries(sweep, &table);
 		} else {
 			err_wrap(&err, "iptables-legacy -t %s", *name);
-			weave_sweep_fail(sweep, &err, cure_for(err.code));
+			weave_sweep_fail(sweep, &err, hint_for(err.code));
 		}
 		forget_table(&table);
 		if (table.fd >= 0)

@@ -24,7 +24,7 @@ void weave_sweep_note(struct weave_sweep *sweep, const char *format, ...)
 	log_line(sweep->log, LOG_INFO, "%s -> removed", text);
 }
 
-void weave_sweep_fail(struct weave_sweep *sweep, const struct err *err, const char *cure)
+void weave_sweep_fail(struct weave_sweep *sweep, const struct err *err, const char *hint)
 {
 	char words[LOG_WORDS_MAX];
 
@@ -32,7 +32,7 @@ void weave_sweep_fail(struct weave_sweep *sweep, const struct err *err, const ch
 		sweep->census->unseen = *err;
 	if (sweep->removes)
 		log_line(sweep->log, LOG_ERR, "%s -> %s, and clean again", log_words(words, err),
-			 cure ? cure : "fix this");
+			 hint ? hint : "fix this");
 }
 
 void weave_sweep_pause(void)

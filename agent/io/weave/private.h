@@ -81,8 +81,8 @@ struct weave_sweep {
 /* For an object that was found, or removed if the sweep removes. */
 void weave_sweep_note(struct weave_sweep *sweep, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* cure: what to do before the next run; NULL: nothing is known. */
-void weave_sweep_fail(struct weave_sweep *sweep, const struct err *err, const char *cure);
+/* hint: what to do before the next run; NULL: nothing is known. */
+void weave_sweep_fail(struct weave_sweep *sweep, const struct err *err, const char *hint);
 /* Between two tries, of which a step has WEAVE_TRIES. */
 enum { WEAVE_TRIES = 100 };
 void weave_sweep_pause(void);

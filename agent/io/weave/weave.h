@@ -71,7 +71,7 @@ void weave_remove(const struct weave_places *places, bool force, struct log *log
 /* ---- the stage of a migration (stage.c) */
 
 /*
- * Reads how far this node has moved from Weave Net, for the agent's surveys and for doctor/.
+ * Reads how far this node has moved from Weave Net, for the agent's queries and for doctor/.
  * Nothing of it is stored: it follows from Weave's bridge and from the runtime's directory.
  */
 

@@ -199,12 +199,12 @@ static void take_wishes(const cJSON *config, struct cni_config *ret)
 	note_wish(json_member(annotations, "weft/mac"), ret->annotated.mac);
 }
 
-static bool take_extras(const cJSON *config, struct arena *arena, struct cni_config *ret,
-			struct cni_problem *problem)
+static bool take_caps(const cJSON *config, struct arena *arena, struct cni_config *ret,
+		      struct cni_problem *problem)
 {
-	ret->extras.network = arena_strdup(arena, ret->name);
-	return check_add(config, problem) && cni_rates_decode(config, &ret->extras, problem) &&
-	       cni_ports_decode(config, arena, &ret->extras, problem);
+	ret->caps.network = arena_strdup(arena, ret->name);
+	return check_add(config, problem) && cni_rates_decode(config, &ret->caps, problem) &&
+	       cni_ports_decode(config, arena, &ret->caps, problem);
 }
 
 static bool take_for_verb(const cJSON *config, enum cni_verb verb, const char *ifname,
@@ -215,7 +215,7 @@ static bool take_for_verb(const cJSON *config, enum cni_verb verb, const char *i
 		take_wishes(config, ret);
 		ret->declares_ports = cJSON_IsTrue(
 			json_member(json_member(config, "capabilities"), "portMappings"));
-		return take_extras(config, arena, ret, problem) &&
+		return take_caps(config, arena, ret, problem) &&
 		       cni_take_network(config, ret, problem);
 	case CNI_CHECK:
 		return cni_take_previous(config, ifname, &ret->previous, problem);
@@ -357,7 +357,7 @@ bool cni_read_wishes(const struct cni_config *config, const char *args, struct p
 {
 	struct cni_wishes wish = config->wishes;
 
-	ret->extras = config->extras;
+	ret->caps = config->caps;
 	ret->declares_ports = config->declares_ports;
 	choose_wish(wish.ip, args, "IP", config->annotated.ip);
 	choose_wish(wish.mac, args, "MAC", config->annotated.mac);
@@ -365,8 +365,7 @@ bool cni_read_wishes(const struct cni_config *config, const char *args, struct p
 		return cni_fail(ret_problem, CNI_UNSUPPORTED_FIELD,
 				"request one IPv4 address, or none",
 				"the address %s cannot be served", wish.ip);
-	return !*wish.mac ||
-	       (ret->extras.network && parse_wished_mac(wish.mac, &ret->extras.mac)) ||
+	return !*wish.mac || (ret->caps.network && parse_wished_mac(wish.mac, &ret->caps.mac)) ||
 	       cni_fail(ret_problem, CNI_UNSUPPORTED_FIELD,
 			"request one unicast MAC such as 02:00:00:00:00:01, or none",
 			"the MAC %s cannot be served", wish.mac);

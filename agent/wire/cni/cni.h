@@ -48,7 +48,7 @@ struct cni_config {
 	char version[CNI_VERSION_MAX + 1]; /* one of ours */
 	char name[NAME_LEN_MAX + 1];
 	struct cni_wishes wishes, annotated;
-	struct pod_extras extras; /* of an ADD, in its arena */
+	struct pod_caps caps; /* of an ADD, in its arena */
 	bool declares_ports;
 	char dns[CNI_DNS_MAX];        /* of an ADD: the result's, as JSON; or "" */
 	struct cni_previous previous; /* of a CHECK */
@@ -78,9 +78,10 @@ bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem);
 bool cni_config_decode(struct bytes json, enum cni_verb verb, const char *ifname,
 		       struct arena *arena, struct cni_config *ret,
 		       struct cni_problem *ret_problem);
-/* Fills in the addresses and the extras of an ADD. Address and MAC come from its configuration,
- * else from CNI_ARGS, else from the pod's annotations. An IPv6 address also names the IPv4 address
- * that it ends in. False: it requests what Weft cannot give, and must not ignore. */
+/* Fills in the addresses and the capabilities of an ADD. Address and MAC come from its
+ * configuration, else from CNI_ARGS, else from the pod's annotations. An IPv6 address also names
+ * the IPv4 address that it ends in. False: it requests what Weft cannot give, and must not
+ * ignore. */
 bool cni_read_wishes(const struct cni_config *config, const char *args, struct pod_request *ret,
 		     struct cni_problem *ret_problem);
 /* Six pairs of digits with ':' or '-' between them. */

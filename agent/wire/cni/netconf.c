@@ -141,7 +141,7 @@ bool cni_take_network(const cJSON *config, struct cni_config *ret, struct cni_pr
 	if (default_route && !cJSON_IsBool(default_route))
 		return cni_fail(ret_problem, CNI_BAD_CONFIG, "",
 				"defaultRoute is neither true nor false");
-	ret->extras.no_default_route = cJSON_IsFalse(default_route);
+	ret->caps.no_default_route = cJSON_IsFalse(default_route);
 	return refuse_unsupported(config, ret_problem) && take_dns(config, ret->dns, ret_problem);
 }
 
@@ -201,7 +201,7 @@ static bool check_subnets(const cJSON *bandwidth, const char *key, struct cni_pr
 			"bandwidth.%s cannot be served", key);
 }
 
-bool cni_rates_decode(const cJSON *config, struct pod_extras *ret, struct cni_problem *ret_problem)
+bool cni_rates_decode(const cJSON *config, struct pod_caps *ret, struct cni_problem *ret_problem)
 {
 	const cJSON *bandwidth =
 		json_member_in_any_case(json_member(config, "runtimeConfig"), "bandwidth");
@@ -310,7 +310,7 @@ static bool remove_duplicates(struct host_port *ports, size_t *n, struct cni_pro
 	return true;
 }
 
-bool cni_ports_decode(const cJSON *config, struct arena *arena, struct pod_extras *ret,
+bool cni_ports_decode(const cJSON *config, struct arena *arena, struct pod_caps *ret,
 		      struct cni_problem *ret_problem)
 {
 	const cJSON *list =

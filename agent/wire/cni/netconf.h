@@ -16,7 +16,7 @@ bool cni_take_network(const cJSON *config, struct cni_config *ret, struct cni_pr
  */
 
 /* Sets ret->ingress and ret->egress. A burst that means "unlimited" becomes 0, like none. */
-bool cni_rates_decode(const cJSON *config, struct pod_extras *ret, struct cni_problem *ret_problem);
+bool cni_rates_decode(const cJSON *config, struct pod_caps *ret, struct cni_problem *ret_problem);
 
 /*
  * Reads the capability portMappings for cni.c. Keys match in any case: containerd writes
@@ -24,7 +24,7 @@ bool cni_rates_decode(const cJSON *config, struct pod_extras *ret, struct cni_pr
  */
 
 /* Sets the ports of *ret, in the arena, in their order and without duplicates. */
-bool cni_ports_decode(const cJSON *config, struct arena *arena, struct pod_extras *ret,
+bool cni_ports_decode(const cJSON *config, struct arena *arena, struct pod_caps *ret,
 		      struct cni_problem *ret_problem);
 
 /*

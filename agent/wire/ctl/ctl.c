@@ -17,7 +17,7 @@ enum {
 };
 
 static const struct unpack_count counts[] = {
-	{ &weft__local__keeper_change__descriptor, 4, KEEPER_WITHOUT_MAX },
+	{ &weft__local__leader_change__descriptor, 4, LEADER_WITHOUT_MAX },
 	{ &weft__local__kube__descriptor, 4, KUBE_NODES_MAX },
 	{ &weft__local__kube__descriptor, 9, QUESTIONS_MAX },
 	{ &weft__local__kube__descriptor, 11, LOCAL_LISTS_MAX },
@@ -172,8 +172,8 @@ static struct bytes answer_report(const struct local_request *request, const str
 		to.explanation = explanation_give(from->explanation, arena);
 	if (from->trace)
 		to.trace = explanation_give_trace(from->trace, arena);
-	if (from->survey)
-		to.survey = local_survey_give(from->survey, arena);
+	if (from->query)
+		to.query = local_query_give(from->query, arena);
 	return frame_answer(&to, arena);
 }
 
@@ -216,7 +216,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	case REQUEST_POLICIES:
 	case REQUEST_EXPLAIN:
 	case REQUEST_TRACE:
-	case REQUEST_SURVEY:
+	case REQUEST_QUERY:
 		return answer_report(request, answer, arena);
 	case REQUEST_ROTATE:
 		return answer_done(answer->text, arena);
@@ -225,7 +225,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	case REQUEST_CHECK:
 	case REQUEST_GC:
 	case REQUEST_LEAVE:
-	case REQUEST_KEEPER:
+	case REQUEST_LEADER:
 	case REQUEST_FORGET:
 	case REQUEST_ADOPT:
 	case REQUEST_READY:
@@ -394,22 +394,22 @@ static const char *copy_name(const char *name, struct arena *arena)
 	return memcpy(give_room(arena, len + 1, 1), name, len);
 }
 
-static int decode_keeper(struct decoding *d, const Weft__Local__KeeperChange *from)
+static int decode_leader(struct decoding *d, const Weft__Local__LeaderChange *from)
 {
-	struct keeper_request *request = give_room(d->arena, 1, sizeof(*request));
-	const char **without = give_room(d->arena, KEEPER_WITHOUT_MAX, sizeof(*without));
+	struct leader_request *request = give_room(d->arena, 1, sizeof(*request));
+	const char **without = give_room(d->arena, LEADER_WITHOUT_MAX, sizeof(*without));
 
 	for (size_t i = 0; i < from->n_without; i++)
 		without[i] = copy_name(from->without[i], d->arena);
-	*request = (struct keeper_request){
+	*request = (struct leader_request){
 		.take = from->take,
 		.dry_run = from->dry_run,
-		.heir = copy_name(from->heir, d->arena),
+		.successor = copy_name(from->successor, d->arena),
 		.n_without = from->n_without,
 		.without = without,
 	};
-	d->ret->request.type = REQUEST_KEEPER;
-	d->ret->request.keeper = request;
+	d->ret->request.type = REQUEST_LEADER;
+	d->ret->request.leader = request;
 	return 0;
 }
 
@@ -454,37 +454,36 @@ static int decode_explain(struct decoding *d, enum request_type type,
 							   : "run 'weftctl help policy explain'");
 }
 
-SAME_NUMBER(SURVEY_OF_STATE, WEFT__LOCAL__SURVEY_ASK__TOPIC__STATE);
-SAME_NUMBER(SURVEY_OF_EVENTS, WEFT__LOCAL__SURVEY_ASK__TOPIC__EVENTS);
-SAME_NUMBER(SURVEY_OF_PATH, WEFT__LOCAL__SURVEY_ASK__TOPIC__PATH);
+SAME_NUMBER(QUERY_OF_STATE, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE);
+SAME_NUMBER(QUERY_OF_EVENTS, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS);
+SAME_NUMBER(QUERY_OF_PATH, WEFT__LOCAL__QUERY_ASK__TOPIC__PATH);
 
-static const struct survey_request *local_survey_take(const Weft__Local__SurveyAsk *from,
-						      struct arena *arena, struct err *err)
+static const struct query_request *local_query_take(const Weft__Local__QueryAsk *from,
+						    struct arena *arena, struct err *err)
 {
-	struct survey_request *request = give_room(arena, 1, sizeof(*request));
+	struct query_request *request = give_room(arena, 1, sizeof(*request));
 	char *node = give_room(arena, NAME_LEN_MAX + 1, 1);
 	unsigned topic = (unsigned)from->topic;
 
-	if (topic < SURVEY_OF_STATE || topic > SURVEY_OF_PATH) {
+	if (topic < QUERY_OF_STATE || topic > QUERY_OF_PATH) {
 		err_refuse(err, EINVAL, "this agent does not know the topic");
 		return NULL;
 	}
-	if (topic == SURVEY_OF_PATH && !take_name(from->node, "the node's name", node, err))
+	if (topic == QUERY_OF_PATH && !take_name(from->node, "the node's name", node, err))
 		return NULL;
-	*request = (struct survey_request){ (enum survey_topic)topic,
-					    from->here ? SURVEY_HERE : SURVEY_ALL, node };
+	*request = (struct query_request){ (enum query_topic)topic,
+					   from->here ? QUERY_HERE : QUERY_ALL, node };
 	return request;
 }
 
-static int decode_survey(struct decoding *d, const Weft__Local__SurveyAsk *from)
+static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 {
 	struct err why = { 0 };
 
-	d->ret->request.type = REQUEST_SURVEY;
+	d->ret->request.type = REQUEST_QUERY;
 	d->ret->request.brief = true;
-	d->ret->request.survey = local_survey_take(from, d->arena, &why);
-	return d->ret->request.survey ? 0
-				      : reject_unknown_client(d, why.text, "run 'weftctl help'");
+	d->ret->request.query = local_query_take(from, d->arena, &why);
+	return d->ret->request.query ? 0 : reject_unknown_client(d, why.text, "run 'weftctl help'");
 }
 
 static int decode_what(struct decoding *d, const Weft__Local__Request *from)
@@ -513,14 +512,14 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return decode_explain(d, REQUEST_EXPLAIN, from->explain);
 	case WEFT__LOCAL__REQUEST__WHAT_TRACE:
 		return decode_explain(d, REQUEST_TRACE, from->trace);
-	case WEFT__LOCAL__REQUEST__WHAT_SURVEY:
-		return decode_survey(d, from->survey);
+	case WEFT__LOCAL__REQUEST__WHAT_QUERY:
+		return decode_query(d, from->query);
 	case WEFT__LOCAL__REQUEST__WHAT_ADOPT:
 		return decode_adopt(d, from->adopt);
 	case WEFT__LOCAL__REQUEST__WHAT_FORGET:
 		return decode_forget(d, from->forget);
-	case WEFT__LOCAL__REQUEST__WHAT_KEEPER:
-		return decode_keeper(d, from->keeper);
+	case WEFT__LOCAL__REQUEST__WHAT_LEADER:
+		return decode_leader(d, from->leader);
 	case WEFT__LOCAL__REQUEST__WHAT_LOAD:
 		return decode_load(d, from->load);
 	case WEFT__LOCAL__REQUEST__WHAT_LEAVE:

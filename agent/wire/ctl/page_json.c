@@ -90,22 +90,22 @@ static void add_trace(struct writer *json, const struct overview *overview)
 void page_json_status(struct writer *json, const struct answer *answer)
 {
 	const struct status_report *status = answer->status;
-	const struct survey_report *survey = answer->survey;
+	const struct query_report *query = answer->query;
 
 	add_string(json, "{\"node\":", status->name);
 	add_string(json, ",\"cluster\":", status->cluster_name);
 	add_string(json, ",\"version\":", status->agent_version);
 	add_string(json, ",\"health\":", health_state_name(status->health));
-	add_string(json, ",\"survey\":",
-		   survey->too_large  ? "too large"
-		   : survey->isolated ? "isolated"
-		   : survey->pending  ? "pending"
-				      : "done");
+	add_string(json, ",\"query\":",
+		   query->too_large  ? "too large"
+		   : query->isolated ? "isolated"
+		   : query->pending  ? "pending"
+				     : "done");
 	add_raw(json, ",\"warnings\":%zu,\"more_faults\":%s,\"verdict\":", status->n_warnings,
 		truth(status->more_faults));
 	add_fault(json, &status->verdict);
-	if (survey->overview->trace)
-		add_trace(json, survey->overview);
+	if (query->overview->trace)
+		add_trace(json, query->overview);
 	add_raw(json, ",\"faults\":[");
 	for (size_t i = 0; i < status->n_faults && item_fits(json); i++) {
 		add_raw(json, "%s", comma(i));
@@ -135,20 +135,19 @@ static void add_blocks(struct writer *json, const struct overview_node *node)
 }
 
 struct outline {
-	size_t whole_max;                  /* paths of each node */
-	const struct survey_path *slowest; /* of the whole ones in this part; it is added to them */
+	size_t whole_max;                 /* paths of each node */
+	const struct query_path *slowest; /* of the whole ones in this part; it is added to them */
 };
 
-static struct outline plan_outline(const struct survey_report *survey)
+static struct outline plan_outline(const struct query_report *query)
 {
-	struct outline outline = { OUTLINE_PATHS / survey->n_rows + 1 };
+	struct outline outline = { OUTLINE_PATHS / query->n_rows + 1 };
 
-	for (size_t i = 0; i < survey->overview->n_rows; i++) {
-		const struct survey_facts *facts =
-			survey->rows[survey->overview->first_row + i].facts;
+	for (size_t i = 0; i < query->overview->n_rows; i++) {
+		const struct query_facts *facts = query->rows[query->overview->first_row + i].facts;
 
 		for (size_t p = 0; facts && p < facts->n_paths; p++)
-			if (facts->paths[p].state == SURVEY_PATH_WHOLE &&
+			if (facts->paths[p].state == QUERY_PATH_WHOLE &&
 			    (!outline.slowest || facts->paths[p].rtt_us > outline.slowest->rtt_us))
 				outline.slowest = &facts->paths[p];
 	}
@@ -158,19 +157,19 @@ static struct outline plan_outline(const struct survey_report *survey)
 /* [peer's row, microseconds], and unless the path is whole also its state and size. Returns the
  * number of whole paths that an outline leaves out. All nodes list their peers in one order, so
  * each `row` keeps other ones. */
-static size_t add_paths(struct writer *json, const struct survey_facts *facts, size_t row,
+static size_t add_paths(struct writer *json, const struct query_facts *facts, size_t row,
 			const struct outline *outline)
 {
 	size_t n_whole = 0, n_added = 0, n_left_out = 0;
 
 	for (size_t i = 0; facts && i < facts->n_paths; i++)
-		n_whole += facts->paths[i].state == SURVEY_PATH_WHOLE;
+		n_whole += facts->paths[i].state == QUERY_PATH_WHOLE;
 	add_raw(json, "[");
-	for (size_t i = 0; facts && i < facts->n_paths && i < SURVEY_PATHS_MAX; i++) {
-		const struct survey_path *path = &facts->paths[i];
-		bool whole = path->state == SURVEY_PATH_WHOLE;
+	for (size_t i = 0; facts && i < facts->n_paths && i < QUERY_PATHS_MAX; i++) {
+		const struct query_path *path = &facts->paths[i];
+		bool whole = path->state == QUERY_PATH_WHOLE;
 
-		if (outline && path->state == SURVEY_PATH_UNKNOWN)
+		if (outline && path->state == QUERY_PATH_UNKNOWN)
 			continue;
 		if (outline && whole && path != outline->slowest &&
 		    (row + i) * outline->whole_max % n_whole >= outline->whole_max) {
@@ -179,8 +178,7 @@ static size_t add_paths(struct writer *json, const struct survey_facts *facts, s
 		}
 		add_raw(json, "%s[%u,%u", comma(n_added++), path->peer, path->rtt_us);
 		if (!whole)
-			add_raw(json, ",\"%s\",%u", survey_path_state_name(path->state),
-				path->size);
+			add_raw(json, ",\"%s\",%u", query_path_state_name(path->state), path->size);
 		add_raw(json, "]");
 	}
 	add_raw(json, "]");
@@ -188,12 +186,11 @@ static size_t add_paths(struct writer *json, const struct survey_facts *facts, s
 }
 
 /* In an outline most nodes are [name, pods], and with an answer [name, pods, paths, left out]. */
-static void add_node(struct writer *json, const struct survey_report *survey, size_t at,
+static void add_node(struct writer *json, const struct query_report *query, size_t at,
 		     const struct outline *outline)
 {
-	const struct overview_node *node =
-		&survey->overview->nodes[at - survey->overview->first_row];
-	const struct survey_row *row = &survey->rows[at];
+	const struct overview_node *node = &query->overview->nodes[at - query->overview->first_row];
+	const struct query_row *row = &query->rows[at];
 	const struct ip *ip = &row->underlay;
 
 	if (outline && !node->among_fullest && row->liveness == LIVENESS_ALIVE) {
@@ -213,49 +210,49 @@ static void add_node(struct writer *json, const struct survey_report *survey, si
 }
 
 /* Parts with equal sums mean the same nodes by their rows. */
-static uint32_t sum_of_rows(const struct survey_report *survey)
+static uint32_t sum_of_rows(const struct query_report *query)
 {
 	uint32_t sum = 0;
 
-	for (size_t i = 0; i < survey->n_rows; i++)
-		sum = crc32c(sum, survey->rows[i].name, strlen(survey->rows[i].name) + 1);
+	for (size_t i = 0; i < query->n_rows; i++)
+		sum = crc32c(sum, query->rows[i].name, strlen(query->rows[i].name) + 1);
 	return sum;
 }
 
 void page_json_nodes(struct writer *json, const struct answer *answer, bool outline)
 {
 	const struct status_report *status = answer->status;
-	const struct overview *overview = answer->survey->overview;
-	struct outline plan = plan_outline(answer->survey);
+	const struct overview *overview = answer->query->overview;
+	struct outline plan = plan_outline(answer->query);
 
-	outline &= answer->survey->n_rows > OVERVIEW_ROWS;
-	add_raw(json, "{\"count\":%zu,\"rows\":%u,\"range\":\"%s\"", answer->survey->n_rows,
-		sum_of_rows(answer->survey),
+	outline &= answer->query->n_rows > OVERVIEW_ROWS;
+	add_raw(json, "{\"count\":%zu,\"rows\":%u,\"range\":\"%s\"", answer->query->n_rows,
+		sum_of_rows(answer->query),
 		text_prefix(TEXT_BUF(PREFIX), status->range.ip, status->range.len));
 	add_raw(json, ",\"blocks_total\":%u,\"blocks_free\":%u,\"outline\":%s,\"nodes\":[",
 		status->blocks_total, status->blocks_free, truth(outline));
 	for (size_t i = 0; i < overview->n_rows && item_fits(json); i++) {
 		add_raw(json, "%s", comma(i));
-		add_node(json, answer->survey, overview->first_row + i, outline ? &plan : NULL);
+		add_node(json, answer->query, overview->first_row + i, outline ? &plan : NULL);
 	}
 	add_raw(json, "]}\n");
 }
 
 /* ---- the events */
 
-void page_json_events(struct writer *json, const struct diary *diary, int64_t offset_ms)
+void page_json_events(struct writer *json, const struct event_ring *event_ring, int64_t offset_ms)
 {
 	size_t n = 0;
 
 	add_raw(json, "{\"events\":[");
-	for (size_t i = diary ? diary->n : 0; i-- > 0 && n < PAGE_EVENTS_MAX;) {
-		const struct diary_line *line = diary->lines[i];
+	for (size_t i = event_ring ? event_ring->n : 0; i-- > 0 && n < PAGE_EVENTS_MAX;) {
+		const struct event_ring_line *line = event_ring->lines[i];
 
 		if (!line->of_nodes)
 			continue;
 		add_raw(json, "%s{\"at_s\":%" PRId64 ",\"times\":%u,\"warning\":%s", comma(n++),
 			(line->at.ms + offset_ms) / 1000, line->count,
-			truth(line->level == DIARY_WARN || line->level == DIARY_ERR));
+			truth(line->level == EVENT_RING_WARN || line->level == EVENT_RING_ERR));
 		add_string(json, ",\"text\":", line->text);
 		add_raw(json, "}");
 	}

@@ -13,10 +13,10 @@
 
 enum { PAGE_JSON_MAX = 64 << 10, PAGE_EVENTS_MAX = 40 };
 
-/* Of an answer to SURVEY_CACHED. */
+/* Of an answer to QUERY_CACHED. */
 void page_json_status(struct writer *json, const struct answer *answer);
 /* The outline of more than OVERVIEW_ROWS nodes has what the page shows until a group is opened: all
  * faults, some of the whole paths, and the blocks of the fullest nodes. */
 void page_json_nodes(struct writer *json, const struct answer *answer, bool outline);
-/* `diary` may be NULL. `offset_ms` turns its instants into Unix time. */
-void page_json_events(struct writer *json, const struct diary *diary, int64_t offset_ms);
+/* `event_ring` may be NULL. `offset_ms` turns its instants into Unix time. */
+void page_json_events(struct writer *json, const struct event_ring *event_ring, int64_t offset_ms);

@@ -43,7 +43,7 @@ Weft__Local__Trace *explanation_give_trace(const struct trace_report *from, stru
 Weft__Local__Policies *explanation_give_policies(const struct policy_report *from,
 						 struct arena *arena);
 
-Weft__Local__Survey *local_survey_give(const struct survey_report *report, struct arena *arena);
+Weft__Local__Query *local_query_give(const struct query_report *report, struct arena *arena);
 
 /* ---- k8s.c */
 

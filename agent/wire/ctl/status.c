@@ -294,13 +294,13 @@ static void give_ipv6(const struct status_report *report, Weft__Local__Status *t
 			give(arena_printf(arena, "%s/%u", give_any_ip(range.ip, arena), range.len));
 }
 
-static Weft__Local__Keeping *give_keeping(const struct status_keeper *from, struct arena *arena)
+static Weft__Local__Keeping *give_keeping(const struct status_leader *from, struct arena *arena)
 {
 	Weft__Local__Keeping *to = NEW(keeping, arena);
 
 	to->state = from->state;
 	to->store = from->store;
-	to->refused_keeper = give(from->refused_keeper);
+	to->refused_leader = give(from->refused_leader);
 	to->refused_shown_by = give(from->refused_shown_by);
 	to->advice = give(from->advice);
 	to->term = from->term;
@@ -356,10 +356,10 @@ static void give_cluster(const struct status_report *report, Weft__Local__Status
 	to->block_len = report->block_len;
 	to->epoch = report->epoch;
 	to->ledger_version = report->ledger_version;
-	to->keeper = give(report->keeper);
+	to->leader = give(report->leader);
 	to->keeping = give_keeping(&report->keeping, arena);
-	to->is_keeper = report->is_keeper;
-	to->keeper_path = give(report->keeper_path);
+	to->is_leader = report->is_leader;
+	to->leader_path = give(report->leader_path);
 	to->members = report->members;
 	to->links_up = report->links_up;
 	to->pods_up = report->pods_up;
@@ -419,7 +419,7 @@ Weft__Local__Status *status_give(const struct status_report *report,
 
 /* ---- the answers of all nodes */
 
-static void give_paths(const struct survey_facts *facts, Weft__Local__SurveyNode *to,
+static void give_paths(const struct query_facts *facts, Weft__Local__QueryNode *to,
 		       struct arena *arena)
 {
 	size_t n = facts->n_paths;
@@ -440,12 +440,12 @@ static void give_paths(const struct survey_facts *facts, Weft__Local__SurveyNode
 	}
 }
 
-static void give_events(const struct survey_row *row, Weft__Local__SurveyNode *to,
+static void give_events(const struct query_row *row, Weft__Local__QueryNode *to,
 			struct arena *arena)
 {
-	static const enum event_level levels[DIARY_LEVELS] = { SEVERITY_INFO, SEVERITY_WARN,
-							       SEVERITY_ERR, SEVERITY_INFO };
-	const struct survey_facts *facts = row->facts;
+	static const enum event_level levels[EVENT_RING_LEVELS] = { SEVERITY_INFO, SEVERITY_WARN,
+								    SEVERITY_ERR, SEVERITY_INFO };
+	const struct query_facts *facts = row->facts;
 
 	if (facts->more_events_age_ms)
 		to->more_events_age_ms = facts->more_events_age_ms + row->age_ms;
@@ -461,10 +461,10 @@ static void give_events(const struct survey_row *row, Weft__Local__SurveyNode *t
 	}
 }
 
-static Weft__Local__SurveyNode *give_queried_node(const struct survey_row *row, struct arena *arena)
+static Weft__Local__QueryNode *give_queried_node(const struct query_row *row, struct arena *arena)
 {
-	Weft__Local__SurveyNode *to = NEW(survey_node, arena);
-	const struct survey_facts *facts = row->facts;
+	Weft__Local__QueryNode *to = NEW(query_node, arena);
+	const struct query_facts *facts = row->facts;
 
 	to->name = give_string(row->name);
 	to->liveness = row->liveness;
@@ -489,9 +489,9 @@ static Weft__Local__SurveyNode *give_queried_node(const struct survey_row *row, 
 	return to;
 }
 
-Weft__Local__Survey *local_survey_give(const struct survey_report *report, struct arena *arena)
+Weft__Local__Query *local_query_give(const struct query_report *report, struct arena *arena)
 {
-	Weft__Local__Survey *to = NEW(survey, arena);
+	Weft__Local__Query *to = NEW(query, arena);
 
 	to->sampled = report->sampled;
 	to->isolated = report->isolated;

@@ -24,9 +24,9 @@ char *shared_head_encode(const struct ledger_head *head, struct arena *arena)
 {
 	return arena_printf(arena,
 			    "format=%d node=%s term=%" PRIu64 " version=%" PRIu64
-			    " cluster=%s keeper=%s key=%s root=%s",
+			    " cluster=%s leader=%s key=%s root=%s",
 			    FORMAT, head->node, head->term, head->version, HEX(head->cluster),
-			    HEX(head->keeper), HEX(head->term_pk), HEX(head->root));
+			    HEX(head->leader), HEX(head->term_pk), HEX(head->root));
 }
 
 /* The value of the next word, which must begin with `label`. */
@@ -74,7 +74,7 @@ int shared_head_decode(const char *text, struct ledger_head *ret, struct err *er
 	    take_number(&text, " term=", &ret->term) &&
 	    take_number(&text, " version=", &ret->version) &&
 	    take_hex(&text, " cluster=", &ret->cluster, sizeof(ret->cluster)) &&
-	    take_hex(&text, " keeper=", &ret->keeper, sizeof(ret->keeper)) &&
+	    take_hex(&text, " leader=", &ret->leader, sizeof(ret->leader)) &&
 	    take_hex(&text, " key=", &ret->term_pk, sizeof(ret->term_pk)) &&
 	    take_hex(&text, " root=", &ret->root, sizeof(ret->root)))
 		return 0;

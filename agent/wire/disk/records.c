@@ -14,16 +14,16 @@ enum {
 	HEAD_LEN = 5, /* length and type */
 	CRC_LEN = 4,
 	FRAME_LEN = HEAD_LEN + CRC_LEN,
-	KEEPER_WHOLE = 1,
-	KEEPER_LAST = 2,
+	LEADER_WHOLE = 1,
+	LEADER_LAST = 2,
 	ARENA_MAX = 1 << 20,
 	/* Limit of the search for a good record after a bad one, in bytes under a CRC. Garbage that
-	 * needs more is no torn tail. */
+	 * needs more is no partial tail. */
 	SEARCH_MAX = 64 << 20,
 };
 
 static const char file_letters[STORE_FILE_COUNT] = {
-	[STORE_NODE] = 'n',   [STORE_KEEPER] = 'k', [STORE_PODS] = 'p',
+	[STORE_NODE] = 'n',   [STORE_LEADER] = 'k', [STORE_PODS] = 'p',
 	[STORE_POLICY] = 'o', [STORE_WG] = 'w',
 };
 
@@ -32,8 +32,8 @@ static bool belongs(enum store_file file, uint8_t type)
 	switch (type) {
 	case RECORD_NODE:
 		return file == STORE_NODE;
-	case RECORD_KEEPER:
-		return file == STORE_KEEPER;
+	case RECORD_LEADER:
+		return file == STORE_LEADER;
 	case RECORD_ALLOC:
 	case RECORD_FREE:
 	case RECORD_VIEW:
@@ -81,7 +81,7 @@ static void put_node(struct writer *w, const struct record_node *node)
 	writer_put(w, node->cluster.b, sizeof(node->cluster.b));
 	writer_put(w, node->term_pk.b, sizeof(node->term_pk.b));
 	writer_be64(w, node->term);
-	writer_put(w, node->keeper_pk.b, sizeof(node->keeper_pk.b));
+	writer_put(w, node->leader_pk.b, sizeof(node->leader_pk.b));
 	writer_be32(w, node->range.ip);
 	writer_u8(w, node->range.len);
 	writer_u8(w, node->block_len);
@@ -98,7 +98,7 @@ static bool get_node(struct reader *r, struct record_node *ret)
 	reader_copy(r, ret->cluster.b, sizeof(ret->cluster.b));
 	reader_copy(r, ret->term_pk.b, sizeof(ret->term_pk.b));
 	ret->term = reader_be64(r);
-	reader_copy(r, ret->keeper_pk.b, sizeof(ret->keeper_pk.b));
+	reader_copy(r, ret->leader_pk.b, sizeof(ret->leader_pk.b));
 	ret->range.ip = reader_be32(r);
 	ret->range.len = reader_u8(r);
 	ret->block_len = reader_u8(r);
@@ -117,36 +117,36 @@ static bool get_node(struct reader *r, struct record_node *ret)
 	return true;
 }
 
-static void put_keeper(struct writer *w, const struct record_keeper *keeper)
+static void put_leader(struct writer *w, const struct record_leader *leader)
 {
 	struct arena arena;
 	struct bytes rows;
 
-	writer_be64(w, keeper->write);
+	writer_be64(w, leader->write);
 	writer_u8(w,
-		  (uint8_t)((keeper->whole ? KEEPER_WHOLE : 0) | (keeper->last ? KEEPER_LAST : 0)));
-	writer_be64(w, keeper->base_version);
-	writer_be64(w, keeper->version);
-	writer_put(w, keeper->term_seed, sizeof(keeper->term_seed));
+		  (uint8_t)((leader->whole ? LEADER_WHOLE : 0) | (leader->last ? LEADER_LAST : 0)));
+	writer_be64(w, leader->base_version);
+	writer_be64(w, leader->version);
+	writer_put(w, leader->term_seed, sizeof(leader->term_seed));
 	arena_init(&arena, ARENA_UNLIMITED);
-	rows = pb_encode(&rows_table, &keeper->rows, &arena);
+	rows = pb_encode(&rows_table, &leader->rows, &arena);
 	writer_put(w, rows.data, rows.len);
 	arena_done(&arena);
 }
 
-static bool get_keeper(struct reader *r, struct arena *arena, struct record_keeper *ret,
+static bool get_leader(struct reader *r, struct arena *arena, struct record_leader *ret,
 		       struct err *err)
 {
 	uint8_t flags;
 
 	ret->write = reader_be64(r);
 	flags = reader_u8(r);
-	ret->whole = flags & KEEPER_WHOLE;
-	ret->last = flags & KEEPER_LAST;
+	ret->whole = flags & LEADER_WHOLE;
+	ret->last = flags & LEADER_LAST;
 	ret->base_version = reader_be64(r);
 	ret->version = reader_be64(r);
 	reader_copy(r, ret->term_seed, sizeof(ret->term_seed));
-	if (r->broken || flags > (KEEPER_WHOLE | KEEPER_LAST))
+	if (r->broken || flags > (LEADER_WHOLE | LEADER_LAST))
 		return false;
 	return pb_decode(&rows_table, reader_bytes(r, r->left), arena, &ret->rows, err);
 }
@@ -184,19 +184,19 @@ static bool get_port(struct reader *r, struct host_port *ret)
 	return ret->port != 0 && ret->pod_port != 0 && protocol_name(ret->protocol);
 }
 
-static void put_extras(struct writer *w, const struct pod_extras *extras)
+static void put_caps(struct writer *w, const struct pod_caps *caps)
 {
-	put_string(w, extras->network ? extras->network : "");
-	writer_put(w, extras->mac.b, sizeof(extras->mac.b));
-	writer_u8(w, extras->no_default_route);
-	put_rate(w, &extras->ingress);
-	put_rate(w, &extras->egress);
-	writer_be16(w, (uint16_t)extras->n_ports);
-	for (size_t i = 0; i < extras->n_ports; i++)
-		put_port(w, &extras->ports[i]);
+	put_string(w, caps->network ? caps->network : "");
+	writer_put(w, caps->mac.b, sizeof(caps->mac.b));
+	writer_u8(w, caps->no_default_route);
+	put_rate(w, &caps->ingress);
+	put_rate(w, &caps->egress);
+	writer_be16(w, (uint16_t)caps->n_ports);
+	for (size_t i = 0; i < caps->n_ports; i++)
+		put_port(w, &caps->ports[i]);
 }
 
-static bool get_extras(struct reader *r, struct arena *arena, struct pod_extras *ret)
+static bool get_caps(struct reader *r, struct arena *arena, struct pod_caps *ret)
 {
 	struct host_port *ports;
 	char *network = give_room(arena, NAME_LEN_MAX + 1, 1);
@@ -235,7 +235,7 @@ static void put_pod(struct writer *w, const struct record_pod *pod, bool whole)
 	writer_be16(w, (uint16_t)pod->kind.len);
 	writer_put(w, pod->kind.data, pod->kind.len);
 	writer_put(w, pod->prefix6.b, sizeof(pod->prefix6.b));
-	put_extras(w, &pod->extras);
+	put_caps(w, &pod->caps);
 }
 
 static void get_pod(struct reader *r, struct record_pod *ret, bool whole)
@@ -344,8 +344,8 @@ static void put_body(struct writer *w, const struct record *record)
 	case RECORD_NODE:
 		put_node(w, &record->node);
 		break;
-	case RECORD_KEEPER:
-		put_keeper(w, &record->keeper);
+	case RECORD_LEADER:
+		put_leader(w, &record->leader);
 		break;
 	case RECORD_ALLOC:
 		put_pod(w, &record->pod, true);
@@ -380,11 +380,11 @@ static bool get_body(struct reader *r, struct arena *arena, struct record *ret, 
 	switch (ret->type) {
 	case RECORD_NODE:
 		return get_node(r, &ret->node);
-	case RECORD_KEEPER:
-		return get_keeper(r, arena, &ret->keeper, err);
+	case RECORD_LEADER:
+		return get_leader(r, arena, &ret->leader, err);
 	case RECORD_ALLOC:
 		get_pod(r, &ret->pod, true);
-		return get_extras(r, arena, &ret->pod.extras);
+		return get_caps(r, arena, &ret->pod.caps);
 	case RECORD_FREE:
 		get_pod(r, &ret->pod, false);
 		return true;
@@ -463,7 +463,7 @@ static void advance(struct wire_records *reader, size_t len)
 	reader->rest.len -= len;
 }
 
-/* False with err, or with nothing left when even the header is torn. */
+/* False with err, or with nothing left when even the header is partial. */
 static bool read_header(struct wire_records *reader)
 {
 	uint8_t header[WIRE_RECORDS_HEADER_LEN];

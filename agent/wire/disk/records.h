@@ -5,7 +5,7 @@
  * header), and the ledger in a ConfigMap of Kubernetes (configmap.h). It opens no file itself.
  *
  * Log records <-> bytes. A file begins with 8 bytes, magic and format version; then per record u32
- * length of the body | u8 type | body | u32 CRC-32C over length, type and body. A torn tail (an
+ * length of the body | u8 type | body | u32 CRC-32C over length, type and body. A partial tail (an
  * incomplete last record, or a last record with a bad CRC) is cut. The file is unusable if a good
  * record follows a bad one, or if a record has a good CRC and invalid content.
  *

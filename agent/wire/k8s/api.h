@@ -86,7 +86,7 @@ struct kube_event {
 };
 
 #define KUBE_LEDGER "weft-ledger" /* the ConfigMap */
-#define KUBE_LEASE  "weft-keeper"
+#define KUBE_LEASE  "weft-leader"
 
 /* Either of them, or its metadata. All but `version` is empty if it is missing or damaged: the
  * agent judges the content. */

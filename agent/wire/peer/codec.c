@@ -68,7 +68,7 @@ static const struct pb_table bye_table = { &weft__peer__bye__descriptor, FIELDS(
 static const struct pb_field ping_fields[] = {
 	{ FIELD(PING, seq, seq), PB_NUMBER },
 	{ FIELD(PING, members, members_digest), PB_NUMBER },
-	{ FIELD(PING, sheets, sheets_digest), PB_NUMBER },
+	{ FIELD(PING, slices, slices_digest), PB_NUMBER },
 	{ FIELD(PING, ledger_version, ledger_version), PB_NUMBER },
 	{ FIELD(PING, ledger_digest, ledger_digest), PB_NUMBER },
 	{ FIELD(PING, want_low, want_low), PB_BOOL },
@@ -189,7 +189,7 @@ struct member_wg wg_part_decode(struct bytes bytes)
 static const struct pb_field path_fault_fields[] = {
 	{ FIELD(PATH_FAULT, peer, peer), PB_BYTES_OR_NONE },
 	{ FIELD(PATH_FAULT, minute, minute), PB_NUMBER },
-	{ FIELD(PATH_FAULT, torn, torn), PB_LENIENT, .max = UINT8_MAX },
+	{ FIELD(PATH_FAULT, unreachable, unreachable), PB_LENIENT, .max = UINT8_MAX },
 	{ FIELD(PATH_FAULT, mtu, mtu), PB_LENIENT, .max = UINT16_MAX },
 	{ FIELD(PATH_FAULT, kernel, kernel), PB_LENIENT, .max = KERNEL_TROUBLE_COUNT - 1 },
 };
@@ -203,8 +203,8 @@ static void drop_unknown_faults(const Weft__Peer__MemberBody *from, struct membe
 
 	body->n_faults = 0;
 	for (size_t i = 0; i < from->n_faults; i++) {
-		faults[i].torn = from->faults[i]->torn & TORN_BOTH;
-		if (faults[i].torn || faults[i].mtu || faults[i].kernel)
+		faults[i].unreachable = from->faults[i]->unreachable & UNREACHABLE_BOTH;
+		if (faults[i].unreachable || faults[i].mtu || faults[i].kernel)
 			faults[body->n_faults++] = faults[i];
 	}
 }
@@ -278,14 +278,14 @@ static bool unpack_member_body(struct bytes raw, struct arena *arena, struct mem
 
 const struct member_codec member_codec = { pack_member_body, unpack_member_body };
 
-#define ACCUSATION Weft__Peer__Accusation, struct accusation
-static const struct pb_field accusation_fields[] = {
-	{ FIELD(ACCUSATION, accuser, accuser), PB_UID },
-	{ FIELD(ACCUSATION, key, key), PB_BYTES },
-	{ FIELD(ACCUSATION, signature, signature), PB_BYTES },
+#define SUSPICION Weft__Peer__Suspicion, struct suspicion
+static const struct pb_field suspicion_fields[] = {
+	{ FIELD(SUSPICION, reporter, reporter), PB_UID },
+	{ FIELD(SUSPICION, key, key), PB_BYTES },
+	{ FIELD(SUSPICION, signature, signature), PB_BYTES },
 };
-static const struct pb_table accusation_table = { &weft__peer__accusation__descriptor,
-						  FIELDS(accusation_fields) };
+static const struct pb_table suspicion_table = { &weft__peer__suspicion__descriptor,
+						 FIELDS(suspicion_fields) };
 
 #define MEMBER Weft__Peer__Member, struct member_update
 static const struct pb_field member_fields[] = {
@@ -294,7 +294,7 @@ static const struct pb_field member_fields[] = {
 	{ FIELD(MEMBER, version, version), PB_NUMBER },
 	{ FIELD(MEMBER, body, raw), PB_BLOB, .max = MEMBER_BODY_MAX },
 	{ FIELD(MEMBER, signature, signature), PB_BYTES_OR_NONE },
-	{ POINTER(MEMBER, accusation, accusation), PB_MESSAGE, .table = &accusation_table },
+	{ POINTER(MEMBER, suspicion, suspicion), PB_MESSAGE, .table = &suspicion_table },
 };
 
 /* A relay of another version may have found a bad body good, so its connection stays. The core
@@ -350,35 +350,35 @@ static bool decode_pod_name(struct pb_decoder *d, const ProtobufCBinaryData *fro
 		memcpy(name, from->data, from->len);
 	*ret = name;
 	return (strlen(name) == from->len && text_is_name(name, POD_NAME_MAX)) ||
-	       pb_refuse(d, "Sheet.names has one that is empty, too long or not printable");
+	       pb_refuse(d, "Slice.names has one that is empty, too long or not printable");
 }
 
-#define SHEET Weft__Peer__Sheet, struct sheet_update
-static const struct pb_field sheet_fields[] = {
-	{ FIELD(SHEET, block, head.block), PB_NUMBER, .max = BLOCKS_MAX - 1 },
-	{ FIELD(SHEET, owner, head.owner), PB_UID },
-	{ FIELD(SHEET, boot, head.boot), PB_BYTES },
-	{ FIELD(SHEET, granted, head.granted), PB_NUMBER },
-	{ FIELD(SHEET, incarnation, head.incarnation), PB_NUMBER },
-	{ FIELD(SHEET, version, head.version), PB_NUMBER },
-	{ FIELD(SHEET, used, head.used), PB_NUMBER },
-	{ FIELD(SHEET, pending, head.pending), PB_NUMBER },
-	{ FIELD(SHEET, hash, head.hash), PB_BYTES },
-	{ FIELD(SHEET, signature, head.signature), PB_BYTES },
-	{ FIELD(SHEET, given, given), PB_NUMBER },
+#define SLICE Weft__Peer__Slice, struct slice_update
+static const struct pb_field slice_fields[] = {
+	{ FIELD(SLICE, block, head.block), PB_NUMBER, .max = BLOCKS_MAX - 1 },
+	{ FIELD(SLICE, owner, head.owner), PB_UID },
+	{ FIELD(SLICE, boot, head.boot), PB_BYTES },
+	{ FIELD(SLICE, granted, head.granted), PB_NUMBER },
+	{ FIELD(SLICE, incarnation, head.incarnation), PB_NUMBER },
+	{ FIELD(SLICE, version, head.version), PB_NUMBER },
+	{ FIELD(SLICE, used, head.used), PB_NUMBER },
+	{ FIELD(SLICE, pending, head.pending), PB_NUMBER },
+	{ FIELD(SLICE, hash, head.hash), PB_BYTES },
+	{ FIELD(SLICE, signature, head.signature), PB_BYTES },
+	{ FIELD(SLICE, given, given), PB_NUMBER },
 };
 
-static bool decode_sheet(struct pb_decoder *d, const void *pb, void *ours)
+static bool decode_slice(struct pb_decoder *d, const void *pb, void *ours)
 {
-	const Weft__Peer__Sheet *from = pb;
-	struct sheet_update *ret = ours;
+	const Weft__Peer__Slice *from = pb;
+	struct slice_update *ret = ours;
 	size_t n = (size_t)__builtin_popcountll(from->given);
-	struct sheet_entry *entries;
+	struct slice_entry *entries;
 
 	if (from->n_names != n || from->kinds.len != n * sizeof(struct kind_id))
-		return pb_refuse(d, "Sheet has columns of different lengths");
+		return pb_refuse(d, "Slice has columns of different lengths");
 	if ((from->pending | from->given) & ~from->used)
-		return pb_refuse(d, "Sheet.used lacks an address of pending or given");
+		return pb_refuse(d, "Slice.used lacks an address of pending or given");
 	ret->entries = entries = pb_alloc(d, n, sizeof(*entries));
 	for (size_t i = 0; entries && i < n; i++) {
 		if (!decode_pod_name(d, &from->names[i], &entries[i].name))
@@ -388,10 +388,10 @@ static bool decode_sheet(struct pb_decoder *d, const void *pb, void *ours)
 	return entries != NULL;
 }
 
-static void encode_sheet(const void *ours, void *pb, struct arena *arena)
+static void encode_slice(const void *ours, void *pb, struct arena *arena)
 {
-	const struct sheet_update *from = ours;
-	Weft__Peer__Sheet *to = pb;
+	const struct slice_update *from = ours;
+	Weft__Peer__Slice *to = pb;
 	size_t n = (size_t)__builtin_popcountll(from->given);
 	struct kind_id *kinds = give_room(arena, n, sizeof(*kinds));
 
@@ -404,50 +404,50 @@ static void encode_sheet(const void *ours, void *pb, struct arena *arena)
 	to->kinds = give_bytes(kinds, n * sizeof(*kinds));
 }
 
-static const struct pb_table sheet_table = { &weft__peer__sheet__descriptor, FIELDS(sheet_fields),
-					     decode_sheet, encode_sheet };
+static const struct pb_table slice_table = { &weft__peer__slice__descriptor, FIELDS(slice_fields),
+					     decode_slice, encode_slice };
 
-#define SHEETS Weft__Peer__Sheets, struct sheet_batch
-static const struct pb_field sheets_fields[] = {
-	{ LIST(SHEETS, sheets, sheets, n_sheets), PB_MESSAGE, .table = &sheet_table },
-	{ LIST(SHEETS, kinds, kinds, n_kinds), PB_BLOB, .max = SIZE_MAX }, /* The core checks. */
-	{ FIELD(SHEETS, page, page), PB_BOOL },
-	{ FIELD(SHEETS, done, n_done), PB_NUMBER },
+#define SLICES Weft__Peer__Slices, struct slice_batch
+static const struct pb_field slices_fields[] = {
+	{ LIST(SLICES, slices, slices, n_slices), PB_MESSAGE, .table = &slice_table },
+	{ LIST(SLICES, kinds, kinds, n_kinds), PB_BLOB, .max = SIZE_MAX }, /* The core checks. */
+	{ FIELD(SLICES, page, page), PB_BOOL },
+	{ FIELD(SLICES, done, n_done), PB_NUMBER },
 };
-static const struct pb_table sheets_table = { &weft__peer__sheets__descriptor,
-					      FIELDS(sheets_fields) };
+static const struct pb_table slices_table = { &weft__peer__slices__descriptor,
+					      FIELDS(slices_fields) };
 
-#define WANT_SHEETS Weft__Peer__WantSheets, struct want_sheets
-static const struct pb_field want_sheets_fields[] = {
-	{ LIST(WANT_SHEETS, blocks, blocks, n_blocks), PB_NUMBER, .max = BLOCKS_MAX - 1 },
-	{ LIST(WANT_SHEETS, leaves, leaves, n_blocks), PB_NUMBER },
+#define WANT_SLICES Weft__Peer__WantSlices, struct want_slices
+static const struct pb_field want_slices_fields[] = {
+	{ LIST(WANT_SLICES, blocks, blocks, n_blocks), PB_NUMBER, .max = BLOCKS_MAX - 1 },
+	{ LIST(WANT_SLICES, leaves, leaves, n_blocks), PB_NUMBER },
 };
 
-static bool decode_want_sheets(struct pb_decoder *d, const void *pb, void *ours)
+static bool decode_want_slices(struct pb_decoder *d, const void *pb, void *ours)
 {
-	const Weft__Peer__WantSheets *from = pb;
-	struct want_sheets *ret = ours;
+	const Weft__Peer__WantSlices *from = pb;
+	struct want_slices *ret = ours;
 
 	if (from->n_leaves != from->n_blocks)
-		return pb_refuse(d, "WantSheets has columns of different lengths");
+		return pb_refuse(d, "WantSlices has columns of different lengths");
 	ret->n_kinds = from->kinds.len / sizeof(struct kind_id);
 	ret->kinds = (const struct kind_id *)from->kinds.data;
 	return (from->kinds.len % sizeof(struct kind_id) == 0 && ret->n_kinds <= FRAME_KINDS_MAX) ||
-	       pb_refuse(d, "WantSheets.kinds has too many ids, or a part of one");
+	       pb_refuse(d, "WantSlices.kinds has too many ids, or a part of one");
 }
 
-static void encode_want_sheets(const void *ours, void *pb, struct arena *arena)
+static void encode_want_slices(const void *ours, void *pb, struct arena *arena)
 {
-	const struct want_sheets *from = ours;
-	Weft__Peer__WantSheets *to = pb;
+	const struct want_slices *from = ours;
+	Weft__Peer__WantSlices *to = pb;
 
 	(void)arena;
 	to->kinds = give_bytes(from->kinds, from->n_kinds * sizeof(*from->kinds));
 }
 
-static const struct pb_table want_sheets_table = { &weft__peer__want_sheets__descriptor,
-						   FIELDS(want_sheets_fields), decode_want_sheets,
-						   encode_want_sheets };
+static const struct pb_table want_slices_table = { &weft__peer__want_slices__descriptor,
+						   FIELDS(want_slices_fields), decode_want_slices,
+						   encode_want_slices };
 
 /* ---- captures, for `weftctl trace` */
 
@@ -498,30 +498,31 @@ static const struct pb_field sighting_fields[] = {
 static const struct pb_table sighting_table = { &weft__peer__sighting__descriptor,
 						FIELDS(sighting_fields) };
 
-#define PASSAGE Weft__Peer__Passage, struct passage
-static const struct pb_field passage_fields[] = {
-	{ FIELD(PASSAGE, state, state), PB_NUMBER },
-	{ FIELD(PASSAGE, device, device), PB_TEXT },
-	{ FIELD(PASSAGE, neighbour, neighbour), PB_IP },
-	{ FIELD(PASSAGE, remote, remote), PB_IP },
-	{ FIELD(PASSAGE, mtu, mtu), PB_NUMBER },
+#define ROUTE_LOOKUP Weft__Peer__RouteLookup, struct route_lookup
+static const struct pb_field route_lookup_fields[] = {
+	{ FIELD(ROUTE_LOOKUP, state, state), PB_NUMBER },
+	{ FIELD(ROUTE_LOOKUP, device, device), PB_TEXT },
+	{ FIELD(ROUTE_LOOKUP, neighbour, neighbour), PB_IP },
+	{ FIELD(ROUTE_LOOKUP, remote, remote), PB_IP },
+	{ FIELD(ROUTE_LOOKUP, mtu, mtu), PB_NUMBER },
 };
 
-static bool is_empty_passage(const void *ours)
+static bool is_empty_route_lookup(const void *ours)
 {
-	const struct passage *passage = ours;
+	const struct route_lookup *route_lookup = ours;
 
-	return passage->state == PASSAGE_NONE;
+	return route_lookup->state == ROUTE_LOOKUP_NONE;
 }
 
-static bool is_unknown_passage(const void *pb)
+static bool is_unknown_route_lookup(const void *pb)
 {
-	return ((const Weft__Peer__Passage *)pb)->state >= PASSAGE_STATE_COUNT;
+	return ((const Weft__Peer__RouteLookup *)pb)->state >= ROUTE_LOOKUP_STATE_COUNT;
 }
 
-static const struct pb_table passage_table = { &weft__peer__passage__descriptor,
-					       FIELDS(passage_fields), .is_empty = is_empty_passage,
-					       .is_unknown = is_unknown_passage };
+static const struct pb_table route_lookup_table = { &weft__peer__route_lookup__descriptor,
+						    FIELDS(route_lookup_fields),
+						    .is_empty = is_empty_route_lookup,
+						    .is_unknown = is_unknown_route_lookup };
 
 #define WATCH Weft__Peer__Watch, struct watch_message
 static const struct pb_field watch_fields[] = {
@@ -533,8 +534,8 @@ static const struct pb_field watch_fields[] = {
 	{ FIELD(WATCH, legacy, legacy), PB_BOOL },
 	{ FIELD(WATCH, lossy, lossy), PB_BOOL },
 	{ FIELD(WATCH, text, text), PB_TEXT },
-	{ FIELD(WATCH, onward, onward), PB_MESSAGE, .table = &passage_table },
-	{ FIELD(WATCH, back, back), PB_MESSAGE, .table = &passage_table },
+	{ FIELD(WATCH, onward, onward), PB_MESSAGE, .table = &route_lookup_table },
+	{ FIELD(WATCH, back, back), PB_MESSAGE, .table = &route_lookup_table },
 	{ FIELD(WATCH, yields, yields), PB_BOOL },
 };
 
@@ -555,102 +556,102 @@ enum { UNSETTLED = 64 }; /* added to a path's state */
 
 #define AGE_MAX_MS (UINT64_C(3650) * 86400 * 1000)
 
-#define SURVEY     Weft__Peer__Survey, struct survey_question
-static const struct pb_field survey_fields[] = {
-	{ FIELD(SURVEY, asker, id.asker), PB_UID },
-	{ FIELD(SURVEY, nonce, id.nonce), PB_NUMBER },
-	{ FIELD(SURVEY, number, id.number), PB_NUMBER },
-	{ FIELD(SURVEY, epoch, epoch), PB_NUMBER },
-	{ FIELD(SURVEY, topic, topic), PB_NUMBER },
-	{ FIELD(SURVEY, routine, routine), PB_BOOL },
-	{ FIELD(SURVEY, direct, direct), PB_BOOL },
-	{ FIELD(SURVEY, begin, begin), PB_BOOL },
-	{ FIELD(SURVEY, signature, signature), PB_BYTES_OR_NONE },
+#define QUERY      Weft__Peer__Query, struct query_question
+static const struct pb_field query_fields[] = {
+	{ FIELD(QUERY, asker, id.asker), PB_UID },
+	{ FIELD(QUERY, nonce, id.nonce), PB_NUMBER },
+	{ FIELD(QUERY, number, id.number), PB_NUMBER },
+	{ FIELD(QUERY, epoch, epoch), PB_NUMBER },
+	{ FIELD(QUERY, topic, topic), PB_NUMBER },
+	{ FIELD(QUERY, routine, routine), PB_BOOL },
+	{ FIELD(QUERY, direct, direct), PB_BOOL },
+	{ FIELD(QUERY, begin, begin), PB_BOOL },
+	{ FIELD(QUERY, signature, signature), PB_BYTES_OR_NONE },
 };
-static const struct pb_table survey_table = { &weft__peer__survey__descriptor,
-					      FIELDS(survey_fields) };
+static const struct pb_table query_table = { &weft__peer__query__descriptor, FIELDS(query_fields) };
 
-#define SURVEY_ANSWER Weft__Peer__SurveyAnswer, struct survey_answer
-static const struct pb_field survey_answer_fields[] = {
-	{ FIELD(SURVEY_ANSWER, uid, uid), PB_UID },
-	{ FIELD(SURVEY_ANSWER, epoch, epoch), PB_NUMBER },
-	{ FIELD(SURVEY_ANSWER, body, body), PB_BLOB, .max = SURVEY_BODY_MAX },
-	{ FIELD(SURVEY_ANSWER, signature, signature), PB_BYTES },
+#define QUERY_ANSWER Weft__Peer__QueryAnswer, struct query_answer
+static const struct pb_field query_answer_fields[] = {
+	{ FIELD(QUERY_ANSWER, uid, uid), PB_UID },
+	{ FIELD(QUERY_ANSWER, epoch, epoch), PB_NUMBER },
+	{ FIELD(QUERY_ANSWER, body, body), PB_BLOB, .max = QUERY_BODY_MAX },
+	{ FIELD(QUERY_ANSWER, signature, signature), PB_BYTES },
 };
-static const struct pb_table survey_answer_table = { &weft__peer__survey_answer__descriptor,
-						     FIELDS(survey_answer_fields) };
+static const struct pb_table query_answer_table = { &weft__peer__query_answer__descriptor,
+						    FIELDS(query_answer_fields) };
 
-#define SURVEY_ANSWERS Weft__Peer__SurveyAnswers, struct survey_answers
-static const struct pb_field survey_answers_fields[] = {
-	{ FIELD(SURVEY_ANSWERS, asker, id.asker), PB_UID },
-	{ FIELD(SURVEY_ANSWERS, nonce, id.nonce), PB_NUMBER },
-	{ FIELD(SURVEY_ANSWERS, number, id.number), PB_NUMBER },
-	{ LIST(SURVEY_ANSWERS, answers, items, n), PB_MESSAGE, .table = &survey_answer_table },
+#define QUERY_ANSWERS Weft__Peer__QueryAnswers, struct query_answers
+static const struct pb_field query_answers_fields[] = {
+	{ FIELD(QUERY_ANSWERS, asker, id.asker), PB_UID },
+	{ FIELD(QUERY_ANSWERS, nonce, id.nonce), PB_NUMBER },
+	{ FIELD(QUERY_ANSWERS, number, id.number), PB_NUMBER },
+	{ LIST(QUERY_ANSWERS, answers, items, n), PB_MESSAGE, .table = &query_answer_table },
 };
-static const struct pb_table survey_answers_table = { &weft__peer__survey_answers__descriptor,
-						      FIELDS(survey_answers_fields) };
+static const struct pb_table query_answers_table = { &weft__peer__query_answers__descriptor,
+						     FIELDS(query_answers_fields) };
 
-#define SURVEY_EVENT Weft__Peer__SurveyEvent, struct survey_event
-static const struct pb_field survey_event_fields[] = {
-	{ FIELD(SURVEY_EVENT, age_ms, age_ms), PB_LENIENT, .max = AGE_MAX_MS,
+#define QUERY_EVENT Weft__Peer__QueryEvent, struct query_event
+static const struct pb_field query_event_fields[] = {
+	{ FIELD(QUERY_EVENT, age_ms, age_ms), PB_LENIENT, .max = AGE_MAX_MS,
 	  .fallback = AGE_MAX_MS },
-	{ FIELD(SURVEY_EVENT, count, count), PB_NUMBER },
-	{ FIELD(SURVEY_EVENT, level, level), PB_LENIENT, .max = DIARY_ERR, .fallback = DIARY_INFO },
-	{ POINTER(SURVEY_EVENT, text, text), PB_TEXT, .max = DIARY_TEXT_MAX },
+	{ FIELD(QUERY_EVENT, count, count), PB_NUMBER },
+	{ FIELD(QUERY_EVENT, level, level), PB_LENIENT, .max = EVENT_RING_ERR,
+	  .fallback = EVENT_RING_INFO },
+	{ POINTER(QUERY_EVENT, text, text), PB_TEXT, .max = EVENT_RING_TEXT_MAX },
 };
-static const struct pb_table survey_event_table = { &weft__peer__survey_event__descriptor,
-						    FIELDS(survey_event_fields) };
+static const struct pb_table query_event_table = { &weft__peer__query_event__descriptor,
+						   FIELDS(query_event_fields) };
 
-#define SURVEY_BODY Weft__Peer__SurveyBody, struct survey_facts
-static const struct pb_field survey_body_fields[] = {
-	{ FIELD(SURVEY_BODY, state, state), PB_NUMBER },
-	{ POINTER(SURVEY_BODY, fault, fault), PB_TEXT, .max = SURVEY_TEXT_MAX },
-	{ POINTER(SURVEY_BODY, detail, detail), PB_TEXT, .max = SURVEY_TEXT_MAX },
-	{ POINTER(SURVEY_BODY, warning, warning), PB_TEXT, .max = SURVEY_TEXT_MAX },
-	{ FIELD(SURVEY_BODY, warnings, n_warnings), PB_NUMBER },
-	{ FIELD(SURVEY_BODY, pods, pods), PB_NUMBER },
-	{ FIELD(SURVEY_BODY, blocks, blocks), PB_NUMBER },
-	{ FIELD(SURVEY_BODY, addresses_free, addresses_free), PB_NUMBER },
-	{ FIELD(SURVEY_BODY, weave_stage, weave_stage), PB_NUMBER },
-	{ FIELD(SURVEY_BODY, weave_pods, weave_pods), PB_NUMBER },
-	{ LIST(SURVEY_BODY, events, events, n_events), PB_MESSAGE, .table = &survey_event_table },
-	{ FIELD(SURVEY_BODY, more_events_age_ms, more_events_age_ms), PB_LENIENT, .max = AGE_MAX_MS,
+#define QUERY_BODY Weft__Peer__QueryBody, struct query_facts
+static const struct pb_field query_body_fields[] = {
+	{ FIELD(QUERY_BODY, state, state), PB_NUMBER },
+	{ POINTER(QUERY_BODY, fault, fault), PB_TEXT, .max = QUERY_TEXT_MAX },
+	{ POINTER(QUERY_BODY, detail, detail), PB_TEXT, .max = QUERY_TEXT_MAX },
+	{ POINTER(QUERY_BODY, warning, warning), PB_TEXT, .max = QUERY_TEXT_MAX },
+	{ FIELD(QUERY_BODY, warnings, n_warnings), PB_NUMBER },
+	{ FIELD(QUERY_BODY, pods, pods), PB_NUMBER },
+	{ FIELD(QUERY_BODY, blocks, blocks), PB_NUMBER },
+	{ FIELD(QUERY_BODY, addresses_free, addresses_free), PB_NUMBER },
+	{ FIELD(QUERY_BODY, weave_stage, weave_stage), PB_NUMBER },
+	{ FIELD(QUERY_BODY, weave_pods, weave_pods), PB_NUMBER },
+	{ LIST(QUERY_BODY, events, events, n_events), PB_MESSAGE, .table = &query_event_table },
+	{ FIELD(QUERY_BODY, more_events_age_ms, more_events_age_ms), PB_LENIENT, .max = AGE_MAX_MS,
 	  .fallback = AGE_MAX_MS },
 };
 
 /* The paths travel as columns, which are much shorter than a message for each. */
-static bool decode_survey_body(struct pb_decoder *d, const void *pb, void *ours)
+static bool decode_query_body(struct pb_decoder *d, const void *pb, void *ours)
 {
-	const Weft__Peer__SurveyBody *from = pb;
-	struct survey_facts *ret = ours;
+	const Weft__Peer__QueryBody *from = pb;
+	struct query_facts *ret = ours;
 	size_t n = from->n_path_peer;
 
 	if (from->n_path_state != n || from->n_path_size != n || from->n_path_rtt_us != n)
-		return pb_refuse(d, "SurveyBody has columns of different lengths");
+		return pb_refuse(d, "QueryBody has columns of different lengths");
 	ret->paths = pb_alloc(d, n, sizeof(*ret->paths));
 	if (!ret->paths)
 		return false;
 	for (size_t i = 0; i < n; i++) {
 		uint32_t state = from->path_state[i] & ~(uint32_t)UNSETTLED;
 		uint32_t size = from->path_size[i], rtt_us = from->path_rtt_us[i];
-		struct survey_path *path = &ret->paths[ret->n_paths++];
+		struct query_path *path = &ret->paths[ret->n_paths++];
 
 		path->peer = from->path_peer[i];
 		path->unsettled = from->path_state[i] & UNSETTLED;
-		path->state = state < SURVEY_PATH_STATES ? (enum survey_path_state)state
-							 : SURVEY_PATH_UNKNOWN;
-		if (path->state <= SURVEY_PATH_SILENT)
+		path->state = state < QUERY_PATH_STATES ? (enum query_path_state)state
+							: QUERY_PATH_UNKNOWN;
+		if (path->state <= QUERY_PATH_SILENT)
 			continue;
 		path->size = size < UINT16_MAX ? (uint16_t)size : UINT16_MAX;
-		path->rtt_us = rtt_us < SURVEY_RTT_MAX_US ? rtt_us : SURVEY_RTT_MAX_US;
+		path->rtt_us = rtt_us < QUERY_RTT_MAX_US ? rtt_us : QUERY_RTT_MAX_US;
 	}
 	return true;
 }
 
-static void encode_survey_body(const void *ours, void *pb, struct arena *arena)
+static void encode_query_body(const void *ours, void *pb, struct arena *arena)
 {
-	const struct survey_facts *from = ours;
-	Weft__Peer__SurveyBody *to = pb;
+	const struct query_facts *from = ours;
+	Weft__Peer__QueryBody *to = pb;
 	size_t n = from->n_paths;
 
 	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = n;
@@ -659,7 +660,7 @@ static void encode_survey_body(const void *ours, void *pb, struct arena *arena)
 	to->path_size = give_room(arena, n, sizeof(uint32_t));
 	to->path_rtt_us = give_room(arena, n, sizeof(uint32_t));
 	for (size_t i = 0; i < n; i++) {
-		const struct survey_path *path = &from->paths[i];
+		const struct query_path *path = &from->paths[i];
 
 		to->path_peer[i] = path->peer;
 		to->path_state[i] = (uint32_t)path->state + (path->unsettled ? UNSETTLED : 0U);
@@ -668,23 +669,23 @@ static void encode_survey_body(const void *ours, void *pb, struct arena *arena)
 	}
 }
 
-static const struct pb_table survey_body_table = { &weft__peer__survey_body__descriptor,
-						   FIELDS(survey_body_fields), decode_survey_body,
-						   encode_survey_body };
+static const struct pb_table query_body_table = { &weft__peer__query_body__descriptor,
+						  FIELDS(query_body_fields), decode_query_body,
+						  encode_query_body };
 
-static struct bytes pack_survey_body(const struct survey_facts *body, struct arena *arena)
+static struct bytes pack_query_body(const struct query_facts *body, struct arena *arena)
 {
-	return pb_encode(&survey_body_table, body, arena);
+	return pb_encode(&query_body_table, body, arena);
 }
 
-static bool unpack_survey_body(struct bytes raw, struct arena *arena, struct survey_facts *ret,
-			       struct err *err)
+static bool unpack_query_body(struct bytes raw, struct arena *arena, struct query_facts *ret,
+			      struct err *err)
 {
 	memset(ret, 0, sizeof(*ret));
-	return pb_decode(&survey_body_table, raw, arena, ret, err);
+	return pb_decode(&query_body_table, raw, arena, ret, err);
 }
 
-const struct survey_codec survey_codec = { pack_survey_body, unpack_survey_body };
+const struct query_codec query_codec = { pack_query_body, unpack_query_body };
 
 /* ---- all types */
 
@@ -703,12 +704,12 @@ static const struct {
 	[MESSAGE_COMMAND] = { &command_table, .critical = true },
 	[MESSAGE_REPLY] = { &reply_table, .critical = true },
 	[MESSAGE_TRIAL] = { &trial_table },
-	[MESSAGE_SHEETS] = { &sheets_table },
-	[MESSAGE_SHEET_DIGEST] = { &digest_table },
-	[MESSAGE_WANT_SHEETS] = { &want_sheets_table },
+	[MESSAGE_SLICES] = { &slices_table },
+	[MESSAGE_SLICE_DIGEST] = { &digest_table },
+	[MESSAGE_WANT_SLICES] = { &want_slices_table },
 	[MESSAGE_WATCH] = { &watch_table },
-	[MESSAGE_SURVEY] = { &survey_table },
-	[MESSAGE_SURVEY_ANSWERS] = { &survey_answers_table },
+	[MESSAGE_QUERY] = { &query_table },
+	[MESSAGE_QUERY_ANSWERS] = { &query_answers_table },
 };
 
 bool peer_knows(uint8_t type)
@@ -755,7 +756,7 @@ size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAG
 	writer_be32(&w, datagram->stamp_us);
 	writer_be64(&w, datagram->token);
 	writer_put(&w, datagram->sender.b, sizeof(datagram->sender.b));
-	writer_be32(&w, datagram->lane);
+	writer_be32(&w, datagram->transport);
 	return datagram->type == DATAGRAM_PROBE ? (size_t)datagram->size - IP_AND_UDP
 						: DATAGRAM_HEAD_LEN;
 }
@@ -764,7 +765,7 @@ bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
 {
 	struct reader r = reader_of(head);
 	uint8_t type, via;
-	uint32_t lane;
+	uint32_t transport;
 
 	if (head.len < DATAGRAM_HEAD_LEN)
 		return false;
@@ -775,8 +776,8 @@ bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
 	ret->stamp_us = reader_be32(&r);
 	ret->token = reader_be64(&r);
 	reader_copy(&r, ret->sender.b, sizeof(ret->sender.b));
-	lane = reader_be32(&r);
-	ret->lane = lane < LANE_NONE ? (enum lane)lane : LANE_NONE;
+	transport = reader_be32(&r);
+	ret->transport = transport < TRANSPORT_NONE ? (enum transport)transport : TRANSPORT_NONE;
 	if (type < DATAGRAM_PROBE || type > DATAGRAM_BEACON || via >= DATAGRAM_VIAS)
 		return false;
 	ret->type = (enum datagram_type)type;

@@ -33,7 +33,7 @@ struct bytes peer_encode(const struct message *message, struct arena *arena);
 /* The core signs, keeps and relays these two kinds of bodies as bytes. So it calls their codecs
  * itself, and gets them in its settings. */
 extern const struct member_codec member_codec;
-extern const struct survey_codec survey_codec;
+extern const struct query_codec query_codec;
 
 /* ledger.c. The files on disk use the rows too; at most FEED_PEERS_MAX and FEED_BLOCKS_MAX. */
 extern const struct pb_table rows_table, feed_table, command_table, reply_table;

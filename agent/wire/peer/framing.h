@@ -17,7 +17,7 @@
 
 enum {
 	WIRE_FRAME_MAX = 65536,
-	WIRE_GREETING_MAX = 4096, /* of a frame until HELLO: one address may fill the lobby */
+	WIRE_GREETING_MAX = 4096, /* of a frame until HELLO: one address may fill the backlog */
 	WIRE_SEAL_LEN = crypto_secretstream_xchacha20poly1305_ABYTES,
 	WIRE_ENCODED_MAX = 4 + WIRE_FRAME_MAX + WIRE_SEAL_LEN,
 	WIRE_FRAME_ARENA_MAX = 1 << 20, /* a frame's decoded form never takes more */

@@ -22,7 +22,7 @@ SAME_NUMBER(OUTCOME_NO_SPACE, WEFT__PEER__OUTCOME__OC_NO_SPACE);
 SAME_NUMBER(OUTCOME_FENCED, WEFT__PEER__OUTCOME__OC_FENCED);
 SAME_NUMBER(OUTCOME_OLD, WEFT__PEER__OUTCOME__OC_OLD);
 SAME_NUMBER(OUTCOME_REDIRECT, WEFT__PEER__OUTCOME__OC_REDIRECT);
-SAME_NUMBER(OUTCOME_NO_KEEPER, WEFT__PEER__OUTCOME__OC_NO_KEEPER);
+SAME_NUMBER(OUTCOME_NO_LEADER, WEFT__PEER__OUTCOME__OC_NO_LEADER);
 SAME_NUMBER(OUTCOME_BUSY, WEFT__PEER__OUTCOME__OC_BUSY);
 
 /* ---- commands */
@@ -101,11 +101,11 @@ static bool decode_command(struct pb_decoder *d, const void *pb, void *ours)
 	case WEFT__PEER__COMMAND__OP_RELEASE:
 		ret->op = COMMAND_RELEASE;
 		return pb_read(d, &blocks_table, from->release, &ret->blocks);
-	case WEFT__PEER__COMMAND__OP_THAW:
-		ret->op = COMMAND_THAW;
-		return pb_read(d, &blocks_table, from->thaw, &ret->blocks);
-	case WEFT__PEER__COMMAND__OP_KEEPER:
-		ret->op = from->keeper ? COMMAND_KEEPER : COMMAND_UNKNOWN;
+	case WEFT__PEER__COMMAND__OP_EXPIRE:
+		ret->op = COMMAND_EXPIRE;
+		return pb_read(d, &blocks_table, from->expire, &ret->blocks);
+	case WEFT__PEER__COMMAND__OP_LEADER:
+		ret->op = from->leader ? COMMAND_LEADER : COMMAND_UNKNOWN;
 		return true;
 	case WEFT__PEER__COMMAND__OP_LEAVE:
 		ret->op = from->leave ? COMMAND_LEAVE : COMMAND_UNKNOWN;
@@ -132,9 +132,9 @@ static void encode_command(const void *ours, void *pb, struct arena *arena)
 		to->op_case = WEFT__PEER__COMMAND__OP_ATTACH;
 		to->attach = pb_build(&attach_table, &from->attach, arena);
 		return;
-	case COMMAND_KEEPER:
-		to->op_case = WEFT__PEER__COMMAND__OP_KEEPER;
-		to->keeper = true;
+	case COMMAND_LEADER:
+		to->op_case = WEFT__PEER__COMMAND__OP_LEADER;
+		to->leader = true;
 		return;
 	case COMMAND_ACQUIRE:
 		to->op_case = WEFT__PEER__COMMAND__OP_ACQUIRE;
@@ -148,9 +148,9 @@ static void encode_command(const void *ours, void *pb, struct arena *arena)
 		to->op_case = WEFT__PEER__COMMAND__OP_LEAVE;
 		to->leave = true;
 		return;
-	case COMMAND_THAW:
-		to->op_case = WEFT__PEER__COMMAND__OP_THAW;
-		to->thaw = pb_build(&blocks_table, &from->blocks, arena);
+	case COMMAND_EXPIRE:
+		to->op_case = WEFT__PEER__COMMAND__OP_EXPIRE;
+		to->expire = pb_build(&blocks_table, &from->blocks, arena);
 		return;
 	}
 }
@@ -199,7 +199,7 @@ const struct pb_table reply_table = { &weft__peer__reply__descriptor, FIELDS(rep
 static const struct pb_field config_fields[] = {
 	{ FIELD(CONFIG, number, number), PB_NUMBER },
 	{ FIELD(CONFIG, cluster_uuid, cluster), PB_BYTES },
-	{ FIELD(CONFIG, keeper, keeper), PB_UID },
+	{ FIELD(CONFIG, leader, leader), PB_UID },
 	{ FIELD(CONFIG, term, term), PB_NUMBER },
 	{ FIELD(CONFIG, term_pk, term_pk), PB_BYTES_OR_NONE },
 	{ FIELD(CONFIG, node_pk, proof.node_pk), PB_BYTES_OR_NONE },

@@ -5,23 +5,23 @@
 
 #include "check.h"
 
-static struct diary diary;
+static struct event_ring event_ring;
 
 static void add(int64_t at_ms, const char *text)
 {
-	diary_add(&diary, (struct instant){ at_ms }, DIARY_WARN, false, text);
+	event_ring_add(&event_ring, (struct instant){ at_ms }, EVENT_RING_WARN, false, text);
 }
 
 static void a_repeated_line_is_counted(void)
 {
-	add(1, "torn -> shown");
-	add(2, "torn -> shown");
+	add(1, "unreachable -> shown");
+	add(2, "unreachable -> shown");
 	add(3, "whole -> withdrawn");
-	add(4, "torn -> shown");
-	REQUIRE(diary.n == 3);
-	CHECK(diary.lines[0]->count == 2 && diary.lines[0]->at.ms == 2);
-	CHECK_UINT(diary.lines[2]->count, 1);
-	diary_done(&diary);
+	add(4, "unreachable -> shown");
+	REQUIRE(event_ring.n == 3);
+	CHECK(event_ring.lines[0]->count == 2 && event_ring.lines[0]->at.ms == 2);
+	CHECK_UINT(event_ring.lines[2]->count, 1);
+	event_ring_done(&event_ring);
 }
 
 static void a_flood_leaves_other_lines_alone(void)
@@ -34,19 +34,19 @@ static void a_flood_leaves_other_lines_alone(void)
 			 i);
 		add(i, text);
 	}
-	REQUIRE(diary.n == 1 + DIARY_ALIKE_MAX);
-	CHECK_STR(diary.lines[0]->text, "the disk is full -> retrying");
-	CHECK_INT(diary.lines[1]->at.ms, 1001 - DIARY_ALIKE_MAX);
-	diary_done(&diary);
+	REQUIRE(event_ring.n == 1 + EVENT_RING_ALIKE_MAX);
+	CHECK_STR(event_ring.lines[0]->text, "the disk is full -> retrying");
+	CHECK_INT(event_ring.lines[1]->at.ms, 1001 - EVENT_RING_ALIKE_MAX);
+	event_ring_done(&event_ring);
 }
 
 static void the_oldest_line_goes_first(void)
 {
 	for (int i = 0; i < 300; i++)
 		add(i, (char[]){ (char)('a' + i % 26), '\0' });
-	REQUIRE(diary.n == DIARY_LINES);
-	CHECK_INT(diary.lines[0]->at.ms, 300 - DIARY_LINES);
-	diary_done(&diary);
+	REQUIRE(event_ring.n == EVENT_RING_LINES);
+	CHECK_INT(event_ring.lines[0]->at.ms, 300 - EVENT_RING_LINES);
+	event_ring_done(&event_ring);
 }
 
 static void a_text_is_short_and_plain(void)
@@ -55,9 +55,9 @@ static void a_text_is_short_and_plain(void)
 
 	memset(text + 6, 'x', sizeof(text) - 7);
 	add(0, text);
-	CHECK_UINT(strlen(diary.lines[0]->text), DIARY_TEXT_MAX);
-	CHECK_MEM(diary.lines[0]->text, "?[2J??x", 7);
-	diary_done(&diary);
+	CHECK_UINT(strlen(event_ring.lines[0]->text), EVENT_RING_TEXT_MAX);
+	CHECK_MEM(event_ring.lines[0]->text, "?[2J??x", 7);
+	event_ring_done(&event_ring);
 }
 
 int main(void)

@@ -96,7 +96,7 @@ static void each_connection_has_keys_of_its_own(void)
 	world_done();
 }
 
-static void the_lobby_learns_of_secret_and_greeting(void)
+static void the_backlog_learns_of_secret_and_greeting(void)
 {
 	struct agent *agent = world_init();
 	struct message hello = {
@@ -105,10 +105,10 @@ static void the_lobby_learns_of_secret_and_greeting(void)
 	};
 
 	hello.hello.uid = dial_self(agent, 1)->wire.proven;
-	CHECK(agent->tcp.lobby.n == 1 && agent->tcp.lobby.places[0].trusted);
+	CHECK(agent->tcp.backlog.n == 1 && agent->tcp.backlog.places[0].trusted);
 	agent_send(agent, 1, &hello);
 	await_event(EVENT_LINK_MESSAGE);
-	CHECK_UINT(agent->tcp.lobby.n, 0);
+	CHECK_UINT(agent->tcp.backlog.n, 0);
 	world_done();
 }
 
@@ -134,7 +134,7 @@ int main(void)
 {
 	RUN(the_number_of_a_living_link_is_not_used_again);
 	RUN(each_connection_has_keys_of_its_own);
-	RUN(the_lobby_learns_of_secret_and_greeting);
+	RUN(the_backlog_learns_of_secret_and_greeting);
 	RUN(a_link_that_we_close_holds_no_input);
 	return check_report();
 }

@@ -42,7 +42,7 @@ static void only_the_head_may_come_from_a_cache(void)
 	CHECK_STR(ask(TYPE(READ_HEAD), ""), "GET " MAPS "/weft-ledger?resourceVersion=0");
 	CHECK(world.request.metadata_only);
 	CHECK_STR(ask(TYPE(READ_LEDGER), ""), "GET " MAPS "/weft-ledger");
-	CHECK_STR(ask(TYPE(READ_LEASE), ""), "GET " LEASES "/weft-keeper");
+	CHECK_STR(ask(TYPE(READ_LEASE), ""), "GET " LEASES "/weft-leader");
 }
 
 static void a_write_names_what_it_replaces(void)
@@ -57,7 +57,7 @@ static void a_write_names_what_it_replaces(void)
 	CHECK_STR(read->head, "a=b");
 	CHECK(bytes_are((struct bytes){ read->value.data, read->value.len }, "rows"));
 	CHECK_STR(ask(TYPE(WRITE_LEASE), ""), "POST " LEASES);
-	CHECK_STR(ask(TYPE(WRITE_LEASE), "42"), "PUT " LEASES "/weft-keeper");
+	CHECK_STR(ask(TYPE(WRITE_LEASE), "42"), "PUT " LEASES "/weft-leader");
 	CHECK(strstr(world.request.body, "\"1970-01-01T00:00:01.000002Z\""));
 	read = answer(TYPE(READ_LEASE), 200, world.request.body);
 	CHECK_STR(read->revision, "42");
@@ -90,7 +90,7 @@ static void only_the_api_server_says_absent_or_changed(void)
 			 "{\"kind\":\"Status\",\"message\":\"policy denied request: no\"}")
 			  ->text,
 		  "the API server at https://10.96.0.1:443 forbids us to write the Lease "
-		  "weft-keeper (403: no)");
+		  "weft-leader (403: no)");
 }
 
 /* Of so many zeroes, stored without the last `cut` bytes. */
@@ -113,7 +113,7 @@ static size_t length_read(uInt len, size_t cut)
 	return read->value.len;
 }
 
-static void a_bomb_or_a_torn_value_is_empty(void)
+static void a_bomb_or_a_unreachable_value_is_empty(void)
 {
 	CHECK_UINT(length_read(WEFT_LEDGER_MAX, 0), WEFT_LEDGER_MAX);
 	CHECK_UINT(length_read(WEFT_LEDGER_MAX + 1, 0), 0);
@@ -126,7 +126,7 @@ int main(void)
 	RUN(only_the_head_may_come_from_a_cache);
 	RUN(a_write_names_what_it_replaces);
 	RUN(only_the_api_server_says_absent_or_changed);
-	RUN(a_bomb_or_a_torn_value_is_empty);
+	RUN(a_bomb_or_a_unreachable_value_is_empty);
 	world_done(&world);
 	return check_report();
 }

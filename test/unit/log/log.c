@@ -169,13 +169,13 @@ static void debug_is_asked_for(void)
 	world_done(&w);
 }
 
-static void the_diary_keeps_trouble_that_is_not_printed(void)
+static void the_event_ring_keeps_trouble_that_is_not_printed(void)
 {
 	static struct world w;
-	struct diary diary = { 0 };
+	struct event_ring event_ring = { 0 };
 
 	world_init(&w, LOG_ERR, LOG_PLAIN);
-	w.log.diary = &diary;
+	w.log.event_ring = &event_ring;
 	log_line(&w.log, LOG_INFO, "quiet");
 	log_limited(&w.log, LOG_OUTSIDER, LOG_PEER, "a stranger");
 	log_limited(&w.log, LOG_OUTSIDER, LOG_WARN, "a pod");
@@ -183,11 +183,12 @@ static void the_diary_keeps_trouble_that_is_not_printed(void)
 	log_of_nodes(&w.log, LOG_OURS, LOG_DEBUG, "a join");
 	log_notice(&w.log, "over");
 	CHECK_STR(printed(&w), "");
-	REQUIRE(diary.n == 4);
-	CHECK(diary.lines[0]->level == DIARY_WARN && !diary.lines[0]->of_nodes);
-	CHECK(diary.lines[1]->of_nodes && diary.lines[1]->count == 1);
-	CHECK(diary.lines[2]->level == DIARY_NEWS && diary.lines[3]->level == DIARY_INFO);
-	diary_done(&diary);
+	REQUIRE(event_ring.n == 4);
+	CHECK(event_ring.lines[0]->level == EVENT_RING_WARN && !event_ring.lines[0]->of_nodes);
+	CHECK(event_ring.lines[1]->of_nodes && event_ring.lines[1]->count == 1);
+	CHECK(event_ring.lines[2]->level == EVENT_RING_NEWS &&
+	      event_ring.lines[3]->level == EVENT_RING_INFO);
+	event_ring_done(&event_ring);
 	world_done(&w);
 }
 
@@ -218,7 +219,7 @@ int main(void)
 	RUN(one_event_is_one_line);
 	RUN(outsiders_are_limited);
 	RUN(debug_is_asked_for);
-	RUN(the_diary_keeps_trouble_that_is_not_printed);
+	RUN(the_event_ring_keeps_trouble_that_is_not_printed);
 	RUN(words_of_errors);
 	return check_report();
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Other nodes' surveys, among members that repeat, forge and flood. */
-#include "surveyed.h"
+/* Other nodes' queries, among members that repeat, forge and flood. */
+#include "queried.h"
 
-static const uint8_t junk[SURVEY_BODY_MAX] = { 0xff };
+static const uint8_t junk[QUERY_BODY_MAX] = { 0xff };
 
-static struct survey_answer junk_of(const struct survey_id *id, unsigned origin, size_t len)
+static struct query_answer junk_of(const struct query_id *id, unsigned origin, size_t len)
 {
 	return answer_of(id, origin, origin, (struct bytes){ junk, len });
 }
@@ -13,23 +13,22 @@ static void a_question_is_passed_on_and_answered_once(void)
 {
 	begin_cluster();
 	CHECK(hear_question(link_a, question_of(7, 1, false)));
-	CHECK(door_sent(&door, link_b, MESSAGE_SURVEY) &&
-	      !door_sent(&door, link_a, MESSAGE_SURVEY));
+	CHECK(door_sent(&door, link_b, MESSAGE_QUERY) && !door_sent(&door, link_a, MESSAGE_QUERY));
 	CHECK(!hear_question(link_b, question_of(7, 1, false)));
 	pass_ms(SPREAD_MS);
-	CHECK(door_sent(&door, link_a, MESSAGE_SURVEY_ANSWERS));
+	CHECK(door_sent(&door, link_a, MESSAGE_QUERY_ANSWERS));
 	CHECK_UINT(n_relayed, 1);
 	door_done(&door);
 }
 
 static void a_recorded_question_is_never_flooded_again(void)
 {
-	struct survey_question other;
+	struct query_question other;
 
 	begin_cluster();
 	CHECK(hear_question(link_a, question_of(7, 5, false)));
 	pass_ms(20000);
-	CHECK(instant_is_never(survey_deadline(&door.core->diag)));
+	CHECK(instant_is_never(query_deadline(&door.core->diag)));
 	CHECK(!hear_question(link_a, question_of(7, 5, false)));
 	CHECK(!hear_question(link_a, question_of(7, 4, false)));
 	other = question_of(7, 6, false);
@@ -45,7 +44,7 @@ static void a_recorded_question_is_never_flooded_again(void)
 static void a_restarted_asker_counts_anew(void)
 {
 	struct member_update record = door_member_of(7, 2, 1);
-	struct survey_question question;
+	struct query_question question;
 
 	begin_cluster();
 	CHECK(hear_question(link_a, question_of(7, 5, false)));
@@ -58,7 +57,7 @@ static void a_restarted_asker_counts_anew(void)
 
 static void a_forged_question_costs_its_victim_nothing(void)
 {
-	struct survey_question forged;
+	struct query_question forged;
 
 	begin_cluster();
 	forged = question_of(7, 9, true);
@@ -72,7 +71,7 @@ static void a_forged_question_costs_its_victim_nothing(void)
 
 static void a_guest_neither_asks_nor_hears(void)
 {
-	struct survey_question direct = { .id = { uid_of(12) }, .topic = 1, .direct = true };
+	struct query_question direct = { .id = { uid_of(12) }, .topic = 1, .direct = true };
 	uint32_t guest;
 
 	begin_cluster();
@@ -81,7 +80,7 @@ static void a_guest_neither_asks_nor_hears(void)
 	CHECK(!hear_question(guest, direct) && n_relayed == 0);
 	CHECK(!hear_question(guest, question_of(7, 1, false)));
 	CHECK(hear_question(link_a, question_of(7, 1, false)));
-	CHECK(!door_sent(&door, guest, MESSAGE_SURVEY));
+	CHECK(!door_sent(&door, guest, MESSAGE_QUERY));
 	door_done(&door);
 }
 
@@ -92,7 +91,7 @@ static void an_asker_gets_one_flood_in_a_spread(void)
 	begin_cluster();
 	while (number < 50 && hear_question(link_a, question_of(7, number, false)))
 		number++;
-	CHECK_UINT(number, SURVEY_ASKER_BURST + 1);
+	CHECK_UINT(number, QUERY_ASKER_BURST + 1);
 	CHECK(hear_question(link_a, question_of(8, 1, false)));
 	pass_ms(SPREAD_MS);
 	CHECK(hear_question(link_a, question_of(7, 50, false)));
@@ -109,14 +108,14 @@ static void pages_leave_places_for_people(void)
 	CHECK(hear_question(link_a, question_of(7, 1, false)));
 	CHECK(hear_question(link_a, question_of(8, 1, false)));
 	CHECK(!hear_question(link_a, question_of(9, 1, false)));
-	pass_ms(SPREAD_MS + SURVEY_GRACE_MS);
+	pass_ms(SPREAD_MS + QUERY_GRACE_MS);
 	CHECK(hear_question(link_a, question_of(9, 2, false)));
 	door_done(&door);
 }
 
 static void a_topic_from_the_future_is_passed_on(void)
 {
-	struct survey_question question;
+	struct query_question question;
 
 	begin_cluster();
 	question = question_of(7, 1, false);
@@ -130,8 +129,8 @@ static void a_topic_from_the_future_is_passed_on(void)
 
 static void one_true_answer_of_each_origin_is_relayed(void)
 {
-	struct survey_answer stale;
-	struct survey_id id, other;
+	struct query_answer stale;
+	struct query_id id, other;
 
 	begin_cluster();
 	id = other = question_of(7, 1, false).id;
@@ -141,7 +140,7 @@ static void one_true_answer_of_each_origin_is_relayed(void)
 	hear_answer(link_b, &id, junk_of(&id, 8, 11));
 	hear_answer(link_b, &other, junk_of(&other, 9, 10));
 	hear_answer(link_a, &id, junk_of(&id, 9, 10));
-	hear_answer(link_b, &id, junk_of(&id, 9, SURVEY_BODY_MAX));
+	hear_answer(link_b, &id, junk_of(&id, 9, QUERY_BODY_MAX));
 	stale = junk_of(&id, 9, 10);
 	stale.epoch++;
 	hear_answer(link_b, &id, stale);
@@ -155,7 +154,7 @@ static void one_true_answer_of_each_origin_is_relayed(void)
 
 static void a_slow_link_gets_a_bounded_queue(void)
 {
-	struct survey_id id;
+	struct query_id id;
 
 	begin_cluster();
 	door_attach(&door, link_a, 10, 22);
@@ -173,23 +172,23 @@ static void a_slow_link_gets_a_bounded_queue(void)
 	door_step(&door, (struct event){ .type = EVENT_LINK_WRITABLE, .link.link = link_a });
 	CHECK_UINT(n_relayed, 3);
 	door_wait(&door, 1000);
-	CHECK_UINT(n_relayed, 1 + SURVEY_QUEUE_BYTES / 7104 + 1);
-	CHECK(largest_batch < 2 * SURVEY_BATCH_BYTES);
+	CHECK_UINT(n_relayed, 1 + QUERY_QUEUE_BYTES / 7104 + 1);
+	CHECK(largest_batch < 2 * QUERY_BATCH_BYTES);
 	door_done(&door);
 }
 
-static void direct_questions_have_a_ration_for_each_asker(void)
+static void direct_questions_have_a_budget_for_each_asker(void)
 {
-	struct survey_question direct = { .id = { uid_of(2) }, .topic = 1, .direct = true };
+	struct query_question direct = { .id = { uid_of(2) }, .topic = 1, .direct = true };
 
 	begin_cluster();
 	CHECK(!hear_question(link_b, direct) && n_relayed == 0);
 	for (int i = 0; i < 100; i++)
 		CHECK(!hear_question(link_a, direct));
-	CHECK_UINT(n_relayed, SURVEY_DIRECT_BURST);
+	CHECK_UINT(n_relayed, QUERY_DIRECT_BURST);
 	direct.id.asker = uid_of(3);
 	(void)hear_question(link_b, direct);
-	CHECK_UINT(n_relayed, SURVEY_DIRECT_BURST + 1);
+	CHECK_UINT(n_relayed, QUERY_DIRECT_BURST + 1);
 	door_done(&door);
 }
 
@@ -205,6 +204,6 @@ int main(void)
 	RUN(a_topic_from_the_future_is_passed_on);
 	RUN(one_true_answer_of_each_origin_is_relayed);
 	RUN(a_slow_link_gets_a_bounded_queue);
-	RUN(direct_questions_have_a_ration_for_each_asker);
+	RUN(direct_questions_have_a_budget_for_each_asker);
 	return check_report();
 }

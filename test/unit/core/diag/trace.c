@@ -236,7 +236,7 @@ static const struct trace_report *report_after(struct sighting packet, struct si
 	return report_of((struct watch_message){ .packet = packet, .tunnel = tunnel });
 }
 
-static bool next_names_device(const char *device, enum passage_state onward)
+static bool next_names_device(const char *device, enum route_lookup_state onward)
 {
 	struct watch_message news = { .packet = { FATE_SEEN }, .onward = { onward } };
 	bool named;
@@ -252,22 +252,22 @@ static bool next_names_device(const char *device, enum passage_state onward)
 /* Another node chooses the name, and root pastes the command. */
 static void only_a_plain_device_gets_into_a_command(void)
 {
-	CHECK(next_names_device("eth7", PASSAGE_DOWN));
-	CHECK(!next_names_device("e;reboot", PASSAGE_DOWN));
-	CHECK(next_names_device("eth7", PASSAGE_WHOLE));
-	CHECK(!next_names_device("e;reboot", PASSAGE_WHOLE));
+	CHECK(next_names_device("eth7", ROUTE_LOOKUP_DOWN));
+	CHECK(!next_names_device("e;reboot", ROUTE_LOOKUP_DOWN));
+	CHECK(next_names_device("eth7", ROUTE_LOOKUP_WHOLE));
+	CHECK(!next_names_device("e;reboot", ROUTE_LOOKUP_WHOLE));
 }
 
 static const char *next_after(struct sighting packet, struct sighting tunnel)
 {
-	static char next[CURE_MAX];
+	static char next[HINT_MAX];
 
 	strcpy(next, report_after(packet, tunnel)->next);
 	door_done(&door);
 	return next;
 }
 
-static void only_what_weft_needs_has_a_cure(void)
+static void only_what_weft_needs_has_a_hint(void)
 {
 	struct sighting none = { 0 }, drop = { FATE_DROPPED, .in = "eth0", .family = "ip",
 					       .table = "t", .chain = "c", .base_chain = "b" };
@@ -344,7 +344,7 @@ static struct sighting drop_in(const char *table, const char *chain, const char 
 	return drop;
 }
 
-static void a_drop_before_routing_has_a_cure(void)
+static void a_drop_before_routing_has_a_hint(void)
 {
 	struct sighting none = { 0 }, drop = drop_in("raw", "PREROUTING", "weft-vx", "");
 
@@ -367,7 +367,7 @@ static bool has_note(const struct trace_report *report, const char *words)
 	return found;
 }
 
-static void the_tunnels_cure_leads_to_doctor(void)
+static void the_tunnels_hint_leads_to_doctor(void)
 {
 	struct sighting none = { 0 }, drop = drop_in("filter", "INPUT", "eth0", "");
 
@@ -389,14 +389,14 @@ static const struct trace_report *report_between(struct ip from, struct watch_me
 static void the_size_is_called_untested(void)
 {
 	struct watch_message news = { .step = WATCH_ENDED,
-				      .onward = { PASSAGE_WHOLE, .mtu = 1450 } };
+				      .onward = { ROUTE_LOOKUP_WHOLE, .mtu = 1450 } };
 
 	begin();
 	CHECK(has_note(report_between(underlay_of(2), news),
 		       "not tested. 'weftctl ping node-3' on node-2"));
 }
 
-static void a_cure_for_the_whole_range_says_so(void)
+static void a_hint_for_the_whole_range_says_so(void)
 {
 	struct sighting none = { 0 }, drop = drop_in("filter", "FORWARD", "weft-vx", "wf1");
 
@@ -430,17 +430,17 @@ static uint32_t join_with_probes(unsigned number)
 }
 
 /* It stays so: no round ends. */
-static void set_path(unsigned number, uint8_t torn)
+static void set_path(unsigned number, uint8_t unreachable)
 {
 	struct uid uid = uid_of(number);
 	struct path *path = paths_find(&door.core->route.paths, &uid);
 
 	REQUIRE(path);
-	*path = (struct path){ uid, torn ? PATH_TORN : PATH_WHOLE, door.now, .torn = torn,
-			       .due = instant_never() };
+	*path = (struct path){ uid, unreachable ? PATH_UNREACHABLE : PATH_WHOLE, door.now,
+			       .unreachable = unreachable, .due = instant_never() };
 }
 
-static void begin_torn(void)
+static void begin_unreachable(void)
 {
 	door_init_alone(&door);
 	door.settings.probe_port = 6787;
@@ -449,8 +449,8 @@ static void begin_torn(void)
 	link_a = join_with_probes(2);
 	link_b = join_with_probes(3);
 	door_wait(&door, PATH_ROUND_MS);
-	set_path(2, TORN_IN);
-	set_path(3, TORN_BOTH);
+	set_path(2, UNREACHABLE_IN);
+	set_path(3, UNREACHABLE_BOTH);
 }
 
 /* True: a trace runs after somebody has looked. */
@@ -483,7 +483,7 @@ static void the_page_traces_the_worst_path_after_each_pause(void)
 {
 	const struct trace_report *report;
 
-	begin_torn();
+	begin_unreachable();
 	CHECK(!door.core->diag.trace && look());
 	CHECK(sent(link_b).yields && sent(link_b).flow.port == 6787);
 	report = kept_after(WATCH_ENDED);
@@ -495,22 +495,22 @@ static void the_page_traces_the_worst_path_after_each_pause(void)
 	door_done(&door);
 }
 
-static void a_cure_is_not_shown_after_it_has_worked(void)
+static void a_hint_is_not_shown_after_it_has_worked(void)
 {
 	struct uid uid = uid_of(3);
 
-	begin_torn();
+	begin_unreachable();
 	CHECK(look() && kept_after(WATCH_ENDED));
-	paths_find(&door.core->route.paths, &uid)->torn = TORN_IN;
+	paths_find(&door.core->route.paths, &uid)->unreachable = UNREACHABLE_IN;
 	CHECK(!trace_kept(&door.core->diag, &(int64_t){ 0 }));
 	door_done(&door);
 }
 
 static void another_fault_waits_for_the_pause(void)
 {
-	begin_torn();
+	begin_unreachable();
 	CHECK(look() && kept_after(WATCH_ENDED));
-	set_path(3, TORN_OUT);
+	set_path(3, UNREACHABLE_OUT);
 	CHECK(!look() && !trace_kept(&door.core->diag, &(int64_t){ 0 }));
 	pass_pause();
 	CHECK(door.core->diag.trace);
@@ -519,7 +519,7 @@ static void another_fault_waits_for_the_pause(void)
 
 static void a_refused_attempt_is_repeated_after_the_pause(void)
 {
-	begin_torn();
+	begin_unreachable();
 	CHECK(look() && kept_after(WATCH_REFUSED));
 	CHECK(!look());
 	pass_pause();
@@ -531,7 +531,7 @@ static void the_page_yields_to_operators(void)
 {
 	struct watch_message ask = { 1, WATCH_ASK };
 
-	begin_torn();
+	begin_unreachable();
 	ask.flow = (struct flow){ underlay_of(2), core_address(&door.core->node) };
 	hear(link_a, ask);
 	CHECK(!look());
@@ -544,7 +544,7 @@ static void the_page_yields_to_operators(void)
 	CHECK(!look());
 	door_done(&door);
 
-	begin_torn();
+	begin_unreachable();
 	CHECK(look());
 	request_trace(CLIENT, underlay_of(3), underlay_of(2));
 	CHECK(sent(link_b).step == WATCH_STOP && sent(link_a).step == WATCH_ASK);
@@ -581,14 +581,14 @@ int main(void)
 	RUN(members_get_few_watches);
 	RUN(a_watch_ends_with_its_link);
 	RUN(only_a_plain_device_gets_into_a_command);
-	RUN(only_what_weft_needs_has_a_cure);
+	RUN(only_what_weft_needs_has_a_hint);
 	RUN(only_nfts_rule_for_a_port_is_to_be_deleted);
-	RUN(a_drop_before_routing_has_a_cure);
-	RUN(the_tunnels_cure_leads_to_doctor);
+	RUN(a_drop_before_routing_has_a_hint);
+	RUN(the_tunnels_hint_leads_to_doctor);
 	RUN(the_size_is_called_untested);
-	RUN(a_cure_for_the_whole_range_says_so);
+	RUN(a_hint_for_the_whole_range_says_so);
 	RUN(the_page_traces_the_worst_path_after_each_pause);
-	RUN(a_cure_is_not_shown_after_it_has_worked);
+	RUN(a_hint_is_not_shown_after_it_has_worked);
 	RUN(another_fault_waits_for_the_pause);
 	RUN(a_refused_attempt_is_repeated_after_the_pause);
 	RUN(the_page_yields_to_operators);

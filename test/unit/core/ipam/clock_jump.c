@@ -29,14 +29,14 @@ static void only_a_member_on_a_new_link_ends_the_hold(void)
 	CHECK(core_ready(door->core));
 	door->wall_offset_ms--;
 	door_ask(door, REQUEST_ADD, "pod-a");
-	ping(door, cluster.keeper, door->ledger.version);
+	ping(door, cluster.leader, door->ledger.version);
 	ping(door, door_accept(door, door_hello_of(door, 9)), door->ledger.version);
-	meet_keeper(&cluster);
-	ping(door, cluster.keeper, door->ledger.version - 1);
-	ping(door, cluster.keeper, door->ledger.version + 1);
+	meet_leader(&cluster);
+	ping(door, cluster.leader, door->ledger.version - 1);
+	ping(door, cluster.leader, door->ledger.version + 1);
 	CHECK(!core_ready(door->core));
 	CHECK_UINT(door->n_answers + door->n_stores, 0);
-	ping(door, cluster.keeper, door->ledger.version);
+	ping(door, cluster.leader, door->ledger.version);
 	CHECK_UINT(door->n_wires, 1);
 	door_wait(door, 2000);
 	CHECK_INT(commanded(&cluster).op, COMMAND_UNKNOWN);
@@ -60,7 +60,7 @@ static void neither_time_nor_a_restart_ends_the_hold(void)
 	door_done(door);
 }
 
-static void a_keeper_is_its_own_witness_only_without_other_members(void)
+static void a_leader_is_its_own_witness_only_without_other_members(void)
 {
 	struct door door;
 
@@ -82,6 +82,6 @@ int main(void)
 {
 	RUN(only_a_member_on_a_new_link_ends_the_hold);
 	RUN(neither_time_nor_a_restart_ends_the_hold);
-	RUN(a_keeper_is_its_own_witness_only_without_other_members);
+	RUN(a_leader_is_its_own_witness_only_without_other_members);
 	return check_report();
 }

@@ -216,7 +216,7 @@ static void the_warnings_decode_no_record(void)
 }
 
 /* Of a cluster with the prefix `first` and the member 6. */
-static void start_keeper(struct door *door, struct prefix48 flag)
+static void start_leader(struct door *door, struct prefix48 flag)
 {
 	struct ledger_config config = config_of(20);
 
@@ -224,15 +224,15 @@ static void start_keeper(struct door *door, struct prefix48 flag)
 	door->settings.ipv6 = true;
 	door->settings.v6_prefix = flag;
 	memcpy(config.ula48, first.b, sizeof(config.ula48));
-	start_as_keeper(door, config, 6);
+	start_as_leader(door, config, 6);
 }
 
-static void the_keeper_changes_only_a_prefix_that_no_node_uses(void)
+static void the_leader_changes_only_a_prefix_that_no_node_uses(void)
 {
 	struct door door;
 	uint32_t link;
 
-	start_keeper(&door, second);
+	start_leader(&door, second);
 	door_wait(&door, 60000);
 	CHECK(blames(&door, "node-6 may still use the old one"));
 	link = door_accept(&door, door_hello_of(&door, 6));
@@ -245,7 +245,7 @@ static void the_keeper_changes_only_a_prefix_that_no_node_uses(void)
 	door_done(&door);
 }
 
-static void only_the_keeper_sets_the_prefix(void)
+static void only_the_leader_sets_the_prefix(void)
 {
 	struct command command = command_of(2, 0, 0, COMMAND_PREFIX);
 	struct ledger ledger = ledger_of(20);
@@ -269,7 +269,7 @@ int main(void)
 	RUN(a_named_address_must_be_the_derived_one);
 	RUN(nodes_that_differ_are_named);
 	RUN(the_warnings_decode_no_record);
-	RUN(the_keeper_changes_only_a_prefix_that_no_node_uses);
-	RUN(only_the_keeper_sets_the_prefix);
+	RUN(the_leader_changes_only_a_prefix_that_no_node_uses);
+	RUN(only_the_leader_sets_the_prefix);
 	return check_report();
 }

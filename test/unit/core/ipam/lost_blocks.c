@@ -64,7 +64,7 @@ static void a_restart_does_not_lift_the_isolation(void)
 		ready_with_pod(&cluster);
 		take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
 		restart_after(door, stopped ? 480000 : 0);
-		meet_keeper(&cluster);
+		meet_leader(&cluster);
 		CHECK(is_isolated(door));
 		door_again(door);
 		CHECK(is_isolated(door));
@@ -97,7 +97,7 @@ static void the_node_address_goes_with_its_block(void)
 		take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
 		restart_after(door, stopped ? 480000 : 0);
 		CHECK(!door->forward.node_ip_lost);
-		meet_keeper(&cluster);
+		meet_leader(&cluster);
 		CHECK(door->forward.node_ip_lost);
 		carry_out(&cluster);
 		CHECK(door->forward.node_ip_lost);
@@ -116,9 +116,9 @@ static void without_a_disk_the_node_address_follows_the_boot_in_the_row(void)
 	cluster_found(&cluster);
 	take_row(door, 9, door->settings.boot, FOUND_ITSELF);
 	door_start(door);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	denial.reply.seq = commanded(&cluster).attach.nonce;
-	door_hear(door, cluster.keeper, &denial);
+	door_hear(door, cluster.leader, &denial);
 	CHECK(!door->forward.node_ip_lost);
 	take_row(door, 9, boot_of(77), FOUND_AWAY);
 	show(&cluster);
@@ -145,7 +145,7 @@ static void a_view_from_before_the_grant_isolates_nothing(void)
 	door_again(door);
 	ledger_done(&door->ledger);
 	door->ledger = before;
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	REQUIRE(core_inspect_view(door->core)->version == before.version);
 	CHECK(!is_isolated(door));
 	CHECK_INT(commanded(&cluster).op, COMMAND_UNKNOWN);
@@ -223,7 +223,7 @@ static void lose_commands(size_t n_lost)
 		must(&door->ledger,
 		     attach_of(number, door_hello_of(door, number).name, 0, 1, number));
 	door_again(door);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	CHECK_UINT(own_block(door), UINT32_MAX);
 	REQUIRE(commanded(&cluster).op == COMMAND_ATTACH);
 	carry_out(&cluster);
@@ -284,7 +284,7 @@ static void a_full_disk_does_not_keep_a_lost_block_serving(void)
 	door->refused_stores = 1 << STORE_NODE;
 	door->settings.first_blocks = 2;
 	door_again(door);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	REQUIRE(door_said(door, "no space left") && own_block(door) == block);
 	take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
 	show(&cluster);
@@ -311,7 +311,7 @@ static void an_older_node_log_isolates_no_pod_of_ours(void)
 	last_node_record(door)->blocks[0] ^= 1;
 	door_again(door);
 	CHECK_UINT(own_block(door), UINT32_MAX);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	CHECK(!is_isolated(door));
 	carry_out(&cluster);
 	CHECK_UINT(own_block(door), block);

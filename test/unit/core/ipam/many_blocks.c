@@ -110,7 +110,7 @@ static void a_founder_gets_16_blocks(void)
 	struct door door;
 
 	found_alone(&door, 16);
-	expect_limit(&door, 16, "may own 16; restart the keeper with a higher --max-blocks");
+	expect_limit(&door, 16, "may own 16; restart the leader with a higher --max-blocks");
 	CHECK(door.n_records[STORE_NODE] > 1);
 	door_done(&door);
 }

@@ -22,7 +22,7 @@ static void attach_holding(struct ledger *ledger, unsigned number, uint32_t bloc
 	must(ledger, command);
 }
 
-static void only_the_keeper_and_only_larger(void)
+static void only_the_leader_and_only_larger(void)
 {
 	const struct command denied[] = { range_of(2, FIRST_IP, 19), range_of(1, FIRST_IP, 21),
 					  range_of(1, FIRST_IP, 11) };
@@ -44,23 +44,23 @@ static void only_the_keeper_and_only_larger(void)
 }
 
 /* The lie, if any, replaces the config in each frame. */
-static enum intake_result transfer(struct ledger *to, const struct ledger *from, size_t max_bytes,
-				   const struct ledger_config *lie)
+static enum receiver_result transfer(struct ledger *to, const struct ledger *from, size_t max_bytes,
+				     const struct ledger_config *lie)
 {
 	struct feed feed = { .cursor = to->version };
-	enum intake_result result = INTAKE_MORE;
-	struct ledger_intake intake;
+	enum receiver_result result = RECEIVER_MORE;
+	struct ledger_receiver receiver;
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	intake_init(&intake);
-	while (result == INTAKE_MORE) {
+	receiver_init(&receiver);
+	while (result == RECEIVER_MORE) {
 		ledger_feed_next(from, 0, feed.cursor, max_bytes, &arena, &feed);
 		if (lie)
 			feed.rows.config = lie;
-		result = intake_feed(&intake, to, &feed);
+		result = receiver_feed(&receiver, to, &feed);
 	}
-	intake_done(&intake);
+	receiver_done(&receiver);
 	arena_done(&arena);
 	return result;
 }
@@ -75,13 +75,13 @@ static void a_feed_carries_the_range_and_a_liar_changes_nothing(void)
 	ledger_copy(&before, &ledger);
 	must(&ledger, range_of(1, FIRST_IP, 18));
 	lie.changed = ledger.version;
-	CHECK_INT(transfer(&view, &ledger, 9999, &lie), INTAKE_FALSE);
+	CHECK_INT(transfer(&view, &ledger, 9999, &lie), RECEIVER_FALSE);
 	for (unsigned number = 3; number < 8; number++)
 		attach_holding(&ledger, number, 200 + number);
 	lie.range.len = 12;
-	CHECK_INT(transfer(&view, &ledger, 9999, &lie), INTAKE_FALSE);
+	CHECK_INT(transfer(&view, &ledger, 9999, &lie), RECEIVER_FALSE);
 	CHECK(same_ledger(&view, &before));
-	CHECK_INT(transfer(&view, &ledger, 1, NULL), INTAKE_SHOWN);
+	CHECK_INT(transfer(&view, &ledger, 1, NULL), RECEIVER_SHOWN);
 	CHECK(same_ledger(&view, &ledger));
 	check_ledger(&view);
 	ledger_done(&before);
@@ -97,7 +97,7 @@ static void the_ledger_and_then_the_disk_beat_the_flag(void)
 	cluster_found(&cluster);
 	door->settings.range.len = 12;
 	door_start(door);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	CHECK_UINT(door->forward.range.len, 20);
 	carry_out(&cluster);
 	carry_out(&cluster);
@@ -122,7 +122,7 @@ static uint32_t start_under_a_far_pod(struct cluster *cluster)
 	door_start(door);
 	host_end_name(end.container_id, end.ifname, end.host_if);
 	door_step(door, (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { 1, &end } });
-	meet_keeper(cluster);
+	meet_leader(cluster);
 	carry_out(cluster);
 	return end.ip;
 }
@@ -148,7 +148,7 @@ static void a_pod_beyond_a_range_that_went_back_is_isolated(void)
 	attach_holding(&door->ledger, 1, 0);
 	attach_holding(&door->ledger, DOOR_SELF, 1);
 	door_again(door);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	carry_out(&cluster);
 	REQUIRE(door->pods.n_pods == 1);
 	CHECK(door->pods.pods[0].isolated);
@@ -195,7 +195,7 @@ static void the_limit_binds_a_liar_and_takes_no_block(void)
 
 int main(void)
 {
-	RUN(only_the_keeper_and_only_larger);
+	RUN(only_the_leader_and_only_larger);
 	RUN(a_feed_carries_the_range_and_a_liar_changes_nothing);
 	RUN(the_ledger_and_then_the_disk_beat_the_flag);
 	RUN(a_pod_beyond_the_flag_keeps_its_address);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Our right to command, from ATTACH to LEAVE, seen through the door of a core that is number 5. The
- * keeper is number 1, played here: it applies what it is sent and shows the ledger. */
+ * leader is number 1, played here: it applies what it is sent and shows the ledger. */
 #include "core/ipam/ipam.h"
 
 #include "core/api/status.h"
@@ -8,7 +8,7 @@
 #include "weft/host_end.h"
 
 enum {
-	FIRST_EPOCH = 3, /* after the founding and the ATTACH of the keeper */
+	FIRST_EPOCH = 3, /* after the founding and the ATTACH of the leader */
 	RETRY_MS = 5000,
 	HUNGRY_PODS = 58, /* of a block: so few are left then that one more is asked for */
 };
@@ -25,7 +25,7 @@ static void reply(struct cluster *cluster, struct command command, enum outcome 
 		message.reply.has_redirect = true;
 		message.reply.redirect = uid_of(3);
 	}
-	door_hear(&cluster->door, cluster->keeper, &message);
+	door_hear(&cluster->door, cluster->leader, &message);
 }
 
 /* It asks for the session after the last one, and gets it. */
@@ -107,7 +107,7 @@ static void nothing_leaves_before_it_is_durable(void)
 	cluster_found(&cluster);
 	door->refused_stores = DOOR_ALL_STORES;
 	door_start(door);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
 	CHECK(door_said(door, "no space left -> no new blocks until it can be written"));
 	door->refused_stores = 0;
@@ -200,15 +200,15 @@ static void a_command_goes_where_it_is_sent_on(void)
 	cluster_init(&cluster);
 	command = commanded(&cluster);
 	other = door_accept(door, door_hello_of(door, 3));
-	reply(&cluster, command, OUTCOME_REDIRECT, "another node is the keeper");
+	reply(&cluster, command, OUTCOME_REDIRECT, "another node is the leader");
 	CHECK(door_sent(door, other, MESSAGE_COMMAND) == NULL);
 	door_wait(door, 500);
 	REQUIRE(door_sent(door, other, MESSAGE_COMMAND) != NULL);
 	CHECK_INT(door_sent(door, other, MESSAGE_COMMAND)->message.command.op, COMMAND_ATTACH);
 	/* Replies of anybody who was not asked are nobody's business. */
 	door_forget(door);
-	reply(&cluster, command, OUTCOME_DENIED, "says an old keeper");
-	CHECK(!door_said(door, "says an old keeper"));
+	reply(&cluster, command, OUTCOME_DENIED, "says an old leader");
+	CHECK(!door_said(door, "says an old leader"));
 	door_done(door);
 }
 
@@ -223,7 +223,7 @@ static void the_same_boot_goes_on_and_asks_nobody(void)
 	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
 	CHECK_UINT(own_block(door), block);
 	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	door_wait(door, 3000);
 	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
 	door_done(door);
@@ -240,7 +240,7 @@ static void another_boot_attaches_anew_to_its_blocks(void)
 	door_again(door);
 	CHECK_UINT(core_inspect_epoch(door->core), 0);
 	CHECK_UINT(own_block(door), UINT32_MAX);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	attaches_anew(&cluster);
 	CHECK_UINT(own_block(door), block);
 	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
@@ -259,7 +259,7 @@ static void a_command_of_the_last_life_is_not_said_again(void)
 	CHECK_UINT(commanded(&cluster).seq, 1);
 	door_again(door);
 	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	CHECK_UINT(own_block(door), UINT32_MAX);
 	CHECK_INT(commanded(&cluster).op, COMMAND_ACQUIRE);
 	CHECK_UINT(commanded(&cluster).seq, 2);
@@ -281,7 +281,7 @@ static void a_token_that_does_not_match_ends_the_session(void)
 	door->n_saved--;
 	door_again(door);
 	CHECK_UINT(core_inspect_epoch(door->core), 0);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	attaches_anew(&cluster);
 	door_done(door);
 }
@@ -326,7 +326,7 @@ static void an_address_rests_on_in_a_new_session(void)
 			door->saved[i].token.epoch = 0;
 	door_again(door);
 	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-b").code, ANSWER_OK);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	attaches_anew(&cluster);
 	CHECK_UINT(addresses_resting(door), 2);
 	next = door_ask(door, REQUEST_ADD, "pod-c").ip;
@@ -427,7 +427,7 @@ static void who_is_down_is_listed(void)
 	REQUIRE(peer != NULL);
 	CHECK_STR(liveness_name(peer->state), "not heard of");
 	CHECK_UINT(peer->n_blocks, 1);
-	door_tell(door, cluster.keeper, door_member_of(9, 1, 1));
+	door_tell(door, cluster.leader, door_member_of(9, 1, 1));
 	peer = peer_named(door, "node-9");
 	REQUIRE(peer != NULL);
 	CHECK_STR(liveness_name(peer->state), "alive");
@@ -469,7 +469,7 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	/* it may be ours: the view will show */
 	CHECK_STR(pod_status_name(status->pods[0].state), "up");
 	CHECK_UINT(status->n_warnings, 0);
-	meet_keeper(&cluster);
+	meet_leader(&cluster);
 	carry_out(&cluster);
 	carry_out(&cluster);
 	CHECK(door_said(door, "pod old has 10.32.3.66, which is outside this node's blocks"));
@@ -498,7 +498,7 @@ static void the_token_of_another_uid_continues_nothing(void)
 	door_done(&cluster.door);
 }
 
-/* The keeper's disk went back, and a clone has got our epoch and made our command. */
+/* The leader's disk went back, and a clone has got our epoch and made our command. */
 static void a_row_with_another_nonce_confirms_no_block(void)
 {
 	struct cluster cluster;
@@ -518,18 +518,18 @@ static void a_row_with_another_nonce_confirms_no_block(void)
 	door_done(door);
 }
 
-static void without_the_keeper_a_node_stays(void)
+static void without_the_leader_a_node_stays(void)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
 
 	ready(&cluster);
-	door_close(door, cluster.keeper);
+	door_close(door, cluster.leader);
 	(void)door_ask(door, REQUEST_LEAVE, "");
 	CHECK_STR(door_ask(door, REQUEST_ADD, "pod-a").text,
 		  "this node is leaving the cluster, and accepts no new pods");
 	door_wait(door, 11000);
-	CHECK(strstr(door->answer.text, "stays in the cluster: no link to the keeper"));
+	CHECK(strstr(door->answer.text, "stays in the cluster: no link to the leader"));
 	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
 	door_again(door);
 	CHECK(own_block(door) != UINT32_MAX);
@@ -557,6 +557,6 @@ int main(void)
 	RUN(pods_in_foreign_blocks_are_told_of);
 	RUN(the_token_of_another_uid_continues_nothing);
 	RUN(a_row_with_another_nonce_confirms_no_block);
-	RUN(without_the_keeper_a_node_stays);
+	RUN(without_the_leader_a_node_stays);
 	return check_report();
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which commands a keeper accepts, and how many. */
+/* Which commands a leader accepts, and how many. */
 #include "core/private.h"
 
 #include "doors.h"
@@ -174,7 +174,7 @@ static struct command reboot_of_2(struct door *door, unsigned number)
 	return command;
 }
 
-/* How often the agent asks from address 9 until the keeper decides. Its own stamp is a lie. */
+/* How often the agent asks from address 9 until the leader decides. Its own stamp is a lie. */
 static unsigned count_attaches(int64_t pause_ms, bool original_greets, enum outcome expected)
 {
 	enum outcome outcome = OUTCOME_BUSY;
@@ -197,7 +197,7 @@ static unsigned count_attaches(int64_t pause_ms, bool original_greets, enum outc
 	return n;
 }
 
-static void silence_counts_only_while_the_keeper_listens(void)
+static void silence_counts_only_while_the_leader_listens(void)
 {
 	CHECK_UINT(count_attaches(1000, false, OUTCOME_OK), 16);
 	CHECK_UINT(count_attaches(9000, false, OUTCOME_OK), 9);
@@ -205,7 +205,7 @@ static void silence_counts_only_while_the_keeper_listens(void)
 	CHECK_UINT(count_attaches(1000, true, OUTCOME_DENIED), 2);
 }
 
-static void the_keeper_dials_the_old_address(void)
+static void the_leader_dials_the_old_address(void)
 {
 	struct hello hello;
 	struct door door;
@@ -220,7 +220,7 @@ static void the_keeper_dials_the_old_address(void)
 	door_done(&door);
 }
 
-/* A new uid on the machine of node-2 asks until the keeper decides, and answers its dials. */
+/* A new uid on the machine of node-2 asks until the leader decides, and answers its dials. */
 static enum outcome take_over(struct door *door, unsigned number, uint32_t living_link)
 {
 	uint64_t seen = core_inspect_view(door->core)->version;
@@ -272,7 +272,7 @@ static void a_new_uid_costs_a_name(void)
 	door_done(&door);
 }
 
-/* Each keeper has seen the proof. */
+/* Each leader has seen the proof. */
 static void a_proof_counts_for_its_own_uid_alone(void)
 {
 	struct command seen = attach_of(2, "node-2", 0, 1, 1), thief;
@@ -305,7 +305,7 @@ static void an_interrupted_command_is_dropped(void)
 		door_init_alone(&door);
 		door_start(&door);
 		(void)door_join(&door, 2);
-		witness_ask(&door.core->leader); /* the keeper waits for node-2 */
+		witness_ask(&door.core->leader); /* the leader waits for node-2 */
 		for (size_t i = 0; i < 2; i++)
 			door_step(&door,
 				  (struct event){ .type = EVENT_REQUEST, .request = &requests[i] });
@@ -326,8 +326,8 @@ int main(void)
 	RUN(eight_commands_then_one_a_second);
 	RUN(guests_of_one_address_share_a_quota_and_only_attach);
 	RUN(an_address_gets_eight_names_then_one_an_hour);
-	RUN(silence_counts_only_while_the_keeper_listens);
-	RUN(the_keeper_dials_the_old_address);
+	RUN(silence_counts_only_while_the_leader_listens);
+	RUN(the_leader_dials_the_old_address);
 	RUN(a_living_link_wins_against_the_dial);
 	RUN(a_new_uid_costs_a_name);
 	RUN(a_proof_counts_for_its_own_uid_alone);

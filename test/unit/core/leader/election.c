@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which later term a core follows, and when it begins one. test/sim/keepers.c has whole
+/* Which later term a core follows, and when it begins one. test/sim/leaders.c has whole
  * clusters. */
 #include "core/ledger/private.h"
 #include "core/private.h"
@@ -78,10 +78,10 @@ static uint64_t term_after(int seconds)
 	}
 }
 
-static void make_term(unsigned keeper, uint64_t term)
+static void make_term(unsigned leader, uint64_t term)
 {
-	struct sign_key key = sign_key_of(NEW_KEY + (unsigned)term), node = sign_key_of(keeper);
-	struct command command = { .uid = uid_of(keeper), .op = COMMAND_KEEPER };
+	struct sign_key key = sign_key_of(NEW_KEY + (unsigned)term), node = sign_key_of(leader);
+	struct command command = { .uid = uid_of(leader), .op = COMMAND_LEADER };
 	struct reply reply;
 
 	ledger_copy(&later, &door.ledger);
@@ -104,7 +104,7 @@ static void start_member(unsigned last)
 }
 
 /* With rows for 2 up to `last`, all linked. */
-static void start_keeper(unsigned last)
+static void start_leader(unsigned last)
 {
 	door_init_alone(&door);
 	door_start(&door);
@@ -133,7 +133,7 @@ static void votes_count_by_address_and_row(void)
 	meet_at(3, 2, &later);
 	meet(20, &later);
 	CHECK_UINT(term_after(10), 1);
-	CHECK(warns(&door, "node-2 shows term 2 with node-2 as keeper: refused"));
+	CHECK(warns(&door, "node-2 shows term 2 with node-2 as leader: refused"));
 	meet(6, view());
 	meet(4, &later);
 	CHECK_UINT(term_after(10), 1);
@@ -152,7 +152,7 @@ static void the_first_two_voices_do_not_decide(void)
 	end();
 }
 
-static void a_patient_liar_gains_nothing_by_a_restart_of_the_keeper(void)
+static void a_patient_liar_gains_nothing_by_a_restart_of_the_leader(void)
 {
 	start_member(LAST);
 	meet(2, &later);
@@ -237,7 +237,7 @@ static void a_dialled_guest_counts_only_for_a_node_that_is_left_alone(void)
 	end();
 }
 
-static void a_keeper_cannot_use_up_the_terms(void)
+static void a_leader_cannot_use_up_the_terms(void)
 {
 	start_member(LAST);
 	make_term(1, LEDGER_TERM_MAX);
@@ -262,7 +262,7 @@ static void a_term_key_signs_no_other_term(void)
 	config.proof.claim = ledger_sign_claim(&config.cluster, 2, &config.term_pk, &node);
 	ledger_put_config(&later, &config);
 	ledger_rehash(&later);
-	sign_as_keeper(&later);
+	sign_as_leader(&later);
 	part(1);
 	door_again(&door); /* so that it accepts a full copy */
 	meet(2, &later);
@@ -281,7 +281,7 @@ static void a_relay_may_change_its_term_in_a_transfer(void)
 	end();
 }
 
-static void the_keeper_gives_way_at_a_fork(void)
+static void the_leader_gives_way_at_a_fork(void)
 {
 	const struct door_sent *sent;
 
@@ -295,11 +295,11 @@ static void the_keeper_gives_way_at_a_fork(void)
 	end();
 }
 
-/* ---- the keeper */
+/* ---- the leader */
 
 static void a_liar_costs_one_term_in_ten_minutes(void)
 {
-	start_keeper(4);
+	start_leader(4);
 	make_term(2, 1000);
 	meet(2, &later);
 	CHECK_UINT(term_after(40), 1);
@@ -307,7 +307,7 @@ static void a_liar_costs_one_term_in_ten_minutes(void)
 	CHECK_UINT(term_after(40), 6);
 	make_term(2, 7);
 	CHECK_UINT(term_after(560), 6);
-	CHECK(keeper_is_active(door.core->node.keeper));
+	CHECK(leader_is_active(door.core->node.leader));
 	end();
 }
 
@@ -321,16 +321,16 @@ static void meet_boasting_guest(void)
 
 static void a_higher_claim_does_not_prevent_outbidding(void)
 {
-	start_keeper(4);
+	start_leader(4);
 	meet_boasting_guest();
 	meet(2, &later);
 	CHECK_UINT(term_after(40), 3);
 	end();
 }
 
-static void a_higher_claim_does_not_free_an_outvoted_keeper(void)
+static void a_higher_claim_does_not_free_an_outvoted_leader(void)
 {
-	start_keeper(3);
+	start_leader(3);
 	part(2);
 	part(3);
 	meet_boasting_guest();
@@ -340,21 +340,21 @@ static void a_higher_claim_does_not_free_an_outvoted_keeper(void)
 	end();
 }
 
-static void a_keeper_alone_does_not_outbid(void)
+static void a_leader_alone_does_not_outbid(void)
 {
-	start_keeper(3);
+	start_leader(3);
 	part(3);
 	meet(2, &later);
 	CHECK_UINT(term_after(590), 1);
 	CHECK_UINT(term_after(12), 2);
-	CHECK(!keeper_is_active(door.core->node.keeper));
-	CHECK_UINT(door.n_records[STORE_KEEPER], 0);
+	CHECK(!leader_is_active(door.core->node.leader));
+	CHECK_UINT(door.n_records[STORE_LEADER], 0);
 	end();
 }
 
-static void without_its_last_link_the_keeper_asks_again(void)
+static void without_its_last_link_the_leader_asks_again(void)
 {
-	start_keeper(2);
+	start_leader(2);
 	part(2);
 	(void)door_join(&door, 7);
 	meet(20, &later);
@@ -368,7 +368,7 @@ static void without_its_last_link_the_keeper_asks_again(void)
 
 static void a_witness_of_another_value_is_waited_for(void)
 {
-	start_keeper(2);
+	start_leader(2);
 	part(2);
 	door.ledger.digest++;
 	meet(2, &door.ledger);
@@ -378,11 +378,11 @@ static void a_witness_of_another_value_is_waited_for(void)
 	end();
 }
 
-static void a_returning_keeper_waits_among_rivals(void)
+static void a_returning_leader_waits_among_rivals(void)
 {
 	struct hello hello;
 
-	start_keeper(2);
+	start_leader(2);
 	terms_begin(&door.core->leader, view(), 0);
 	door_step(
 		&door,
@@ -420,12 +420,12 @@ static void a_restarted_neighbour_seconds_a_term(void)
 	end();
 }
 
-static void a_late_heir_asks_first(void)
+static void a_late_successor_asks_first(void)
 {
 	start_member(LAST);
 	must(&door.ledger, (struct command){ .uid = uid_of(1),
-					     .op = COMMAND_KEEPER,
-					     .term.keeper = uid_of(DOOR_SELF) });
+					     .op = COMMAND_LEADER,
+					     .term.leader = uid_of(DOOR_SELF) });
 	door_show(&door, links[1], 0);
 	CHECK_UINT(term_after(8), 1);
 	CHECK_UINT(term_after(4), 2);
@@ -435,12 +435,12 @@ static void a_late_heir_asks_first(void)
 static void write_elsewhere(unsigned number)
 {
 	must(&door.ledger, attach_of(number, door_hello_of(&door, number).name, 0, 1, number));
-	sign_as_keeper(&door.ledger);
+	sign_as_leader(&door.ledger);
 }
 
-static void a_keeper_that_went_back_begins_on_the_newest(void)
+static void a_leader_that_went_back_begins_on_the_newest(void)
 {
-	start_keeper(3);
+	start_leader(3);
 	write_elsewhere(7);
 	meet(2, &door.ledger);
 	send_rows(2, 0, 1);
@@ -458,9 +458,9 @@ static void a_keeper_that_went_back_begins_on_the_newest(void)
 	end();
 }
 
-static void type(struct keeper_request typed)
+static void type(struct leader_request typed)
 {
-	struct request request = { .type = REQUEST_KEEPER, .client = 9, .keeper = &typed };
+	struct request request = { .type = REQUEST_LEADER, .client = 9, .leader = &typed };
 
 	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
@@ -469,25 +469,25 @@ static void only_the_node_that_was_asked_can_agree(void)
 {
 	struct message yes = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_OK };
 
-	start_keeper(3);
-	type((struct keeper_request){ .heir = "node-2" });
+	start_leader(3);
+	type((struct leader_request){ .successor = "node-2" });
 	REQUIRE(door_sent(&door, links[2], MESSAGE_COMMAND));
 	yes.reply.seq = door_sent(&door, links[2], MESSAGE_COMMAND)->message.command.seq;
 	door_hear(&door, links[3], &yes);
 	CHECK_UINT(term_after(26), 1);
 	CHECK_STR(door.answer.text, "the ledger has not moved: no answer from node-2");
 	door_hear(&door, links[2], &yes);
-	CHECK(keeper_is_active(door.core->node.keeper));
+	CHECK(leader_is_active(door.core->node.leader));
 	end();
 }
 
-static void a_keeper_leaves_only_to_a_willing_heir(void)
+static void a_leader_leaves_only_to_a_willing_successor(void)
 {
 	struct message no = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_DENIED };
 	struct message question = { .type = MESSAGE_COMMAND,
-				    .command = { .uid = uid_of(2), .op = COMMAND_KEEPER } };
+				    .command = { .uid = uid_of(2), .op = COMMAND_LEADER } };
 
-	start_keeper(2);
+	start_leader(2);
 	(void)door_ask(&door, REQUEST_LEAVE, "");
 	door_wait(&door, 1);
 	REQUIRE(door_sent(&door, links[2], MESSAGE_COMMAND));
@@ -497,34 +497,34 @@ static void a_keeper_leaves_only_to_a_willing_heir(void)
 	CHECK_STR(door_sent(&door, links[2], MESSAGE_REPLY)->message.reply.text,
 		  "it leaves the cluster");
 	CHECK_UINT(term_after(12), 1);
-	CHECK(keeper_is_active(door.core->node.keeper));
+	CHECK(leader_is_active(door.core->node.leader));
 	CHECK_STR(door.answer.text,
 		  "this node stays in the cluster: no other node has taken over the ledger yet");
 	end();
 }
 
-static void a_keeper_that_returns_in_time_stays(void)
+static void a_leader_that_returns_in_time_stays(void)
 {
 	start_member(DOOR_SELF);
 	part(1);
 	meet(2, view());
 	meet(3, view());
 	CHECK_UINT(term_after(600), 1);
-	CHECK(warns(&door, "run 'weftctl keeper take' on one node now"));
-	type((struct keeper_request){ .take = true, .dry_run = true });
+	CHECK(warns(&door, "run 'weftctl leader take' on one node now"));
+	type((struct leader_request){ .take = true, .dry_run = true });
 	CHECK_INT(door.answer.code, ANSWER_OK);
 	CHECK_UINT(term_after(20), 1);
-	type((struct keeper_request){ .take = true });
+	type((struct leader_request){ .take = true });
 	meet(1, view());
 	CHECK_UINT(term_after(20), 1);
-	CHECK_STR(door.answer.text, "the keeper has not been missing for 10 min");
+	CHECK_STR(door.answer.text, "the leader has not been missing for 10 min");
 	end();
 }
 
 static void an_interrupted_take_is_cancelled(void)
 {
-	start_keeper(3);
-	type((struct keeper_request){ .take = true });
+	start_leader(3);
+	type((struct leader_request){ .take = true });
 	CHECK_INT(door.core->leader.take.state, TAKE_ANNOUNCED);
 	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE,
 					 .client = door.core->leader.take.client });
@@ -534,8 +534,8 @@ static void an_interrupted_take_is_cancelled(void)
 
 static void a_take_without_followers_is_no_success(void)
 {
-	start_keeper(3);
-	type((struct keeper_request){ .take = true });
+	start_leader(3);
+	type((struct leader_request){ .take = true });
 	CHECK_UINT(term_after(30), 2);
 	CHECK_STR(door.answer.text, "this node has begun a term, but too few nodes follow it yet");
 	CHECK(warns(&door, "writes nothing"));
@@ -548,31 +548,31 @@ int main(void)
 {
 	RUN(votes_count_by_address_and_row);
 	RUN(the_first_two_voices_do_not_decide);
-	RUN(a_patient_liar_gains_nothing_by_a_restart_of_the_keeper);
+	RUN(a_patient_liar_gains_nothing_by_a_restart_of_the_leader);
 	RUN(a_claim_must_be_signed_by_the_node_that_it_names);
 	RUN(a_version_must_be_of_its_term);
 	RUN(no_restart_leads_back_or_sideways);
 	RUN(without_a_ledger_guests_count);
 	RUN(a_dialled_guest_counts_only_for_a_node_that_is_left_alone);
-	RUN(a_keeper_cannot_use_up_the_terms);
+	RUN(a_leader_cannot_use_up_the_terms);
 	RUN(a_term_key_signs_no_other_term);
 	RUN(a_relay_may_change_its_term_in_a_transfer);
-	RUN(the_keeper_gives_way_at_a_fork);
+	RUN(the_leader_gives_way_at_a_fork);
 	RUN(a_liar_costs_one_term_in_ten_minutes);
 	RUN(a_higher_claim_does_not_prevent_outbidding);
-	RUN(a_higher_claim_does_not_free_an_outvoted_keeper);
-	RUN(a_keeper_alone_does_not_outbid);
-	RUN(without_its_last_link_the_keeper_asks_again);
+	RUN(a_higher_claim_does_not_free_an_outvoted_leader);
+	RUN(a_leader_alone_does_not_outbid);
+	RUN(without_its_last_link_the_leader_asks_again);
 	RUN(a_witness_of_another_value_is_waited_for);
-	RUN(a_keeper_that_went_back_begins_on_the_newest);
+	RUN(a_leader_that_went_back_begins_on_the_newest);
 	RUN(only_the_node_that_was_asked_can_agree);
-	RUN(a_keeper_that_returns_in_time_stays);
+	RUN(a_leader_that_returns_in_time_stays);
 	RUN(an_interrupted_take_is_cancelled);
 	RUN(a_take_without_followers_is_no_success);
-	RUN(a_returning_keeper_waits_among_rivals);
+	RUN(a_returning_leader_waits_among_rivals);
 	RUN(a_restarted_neighbour_seconds_a_term);
-	RUN(a_late_heir_asks_first);
+	RUN(a_late_successor_asks_first);
 	RUN(a_second_first_term_is_a_forgery);
-	RUN(a_keeper_leaves_only_to_a_willing_heir);
+	RUN(a_leader_leaves_only_to_a_willing_successor);
 	return check_report();
 }

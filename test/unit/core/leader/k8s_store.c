@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One keeper over a shared store that fails at a chosen moment. test/sim/stores.c has clusters. */
+/* One leader over a shared store that fails at a chosen moment. test/sim/stores.c has clusters. */
 #include "core/private.h"
 
 #include "platforms.h"
@@ -24,7 +24,7 @@ static void submit_attach(struct door *door, unsigned number)
 {
 	struct command command = attach_command(door, number);
 
-	CHECK(keeper_submit(door->core->node.keeper, 99, &command, &door->core->node.out));
+	CHECK(leader_submit(door->core->node.leader, 99, &command, &door->core->node.out));
 	door_wait(door, 0);
 }
 
@@ -121,12 +121,12 @@ static void commands_that_wait_share_one_write(void)
 
 	start_alone(&door);
 	api.silent = 1 << CALL_WRITE_LEDGER;
-	for (unsigned i = 0; i <= KEEPER_WAITING_MAX; i++)
+	for (unsigned i = 0; i <= LEADER_WAITING_MAX; i++)
 		submit_attach(&door, 20 + i);
 	api.silent = api.n_calls[CALL_WRITE_LEDGER] = 0;
 	deliver(&door, api.answers[0]);
 	CHECK_UINT(api.n_calls[CALL_WRITE_LEDGER], 1);
-	CHECK_UINT(door.core->node.view.n_attached, KEEPER_WAITING_MAX + 2);
+	CHECK_UINT(door.core->node.view.n_attached, LEADER_WAITING_MAX + 2);
 	/* more rows than a frame has */
 	CHECK(hash_eq(&api.value.root, &door.core->node.view.root));
 	door_done(&door);
@@ -138,7 +138,7 @@ static void a_crowd_is_gathered_for_a_moment(void)
 
 	start_alone(&door);
 	api.silent = 1 << CALL_WRITE_LEDGER;
-	for (unsigned i = 0; i < KEEPER_GATHER_MIN; i++)
+	for (unsigned i = 0; i < LEADER_GATHER_MIN; i++)
 		submit_attach(&door, 20 + i);
 	api.silent = 0;
 	deliver(&door, api.answers[0]);
@@ -147,16 +147,16 @@ static void a_crowd_is_gathered_for_a_moment(void)
 	CHECK(shows_row(&door, 21) && shows_row(&door, 100));
 	submit_attach(&door, 101);
 	CHECK(!shows_row(&door, 101));
-	door_wait(&door, KEEPER_GATHER_MS);
+	door_wait(&door, LEADER_GATHER_MS);
 	CHECK(shows_row(&door, 101));
 	door_done(&door);
 }
 
-/* No member would link with this keeper. */
+/* No member would link with this leader. */
 static void a_banned_node_begins_no_term(void)
 {
 	struct command ban = { .op = COMMAND_RECLAIM, .reclaim = { "node-5", .stolen = true } };
-	struct command take = { .uid = uid_of(20), .op = COMMAND_KEEPER, .term.term = 2 };
+	struct command take = { .uid = uid_of(20), .op = COMMAND_LEADER, .term.term = 2 };
 	struct door door;
 
 	start_alone(&door);
@@ -234,7 +234,7 @@ static void a_fork_shows_under_a_later_change_of_the_block(void)
 	door_done(&door);
 }
 
-/* Else the write's answer makes the keeper read the value, and wait for the rival's term. */
+/* Else the write's answer makes the leader read the value, and wait for the rival's term. */
 static void a_rival_interrupts_no_write(void)
 {
 	struct link *rival;

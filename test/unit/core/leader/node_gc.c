@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When the keeper frees the blocks of a deleted Node, and when it must not (protocol.md 3.5). */
+/* When the leader frees the blocks of a deleted Node, and when it must not (protocol.md 3.5). */
 #include "core/private.h"
 
 #include "tokens.h"
@@ -19,7 +19,7 @@ static uint64_t question_within(struct door *door, int seconds, uint32_t link)
 
 static void delete_eleven(struct door *door, bool manual)
 {
-	start_keeper(door, false, manual);
+	start_leader(door, false, manual);
 	join_proven(door, 11);
 	join_proven(door, 12);
 	tell_gone(door, 6, "node-11");
@@ -52,7 +52,7 @@ static void only_a_fresh_no_frees_blocks(void)
 			tell_nodes(&door, 7, 11, 2);
 		else if (i == LINKED)
 			linked(&door, 11);
-		else if (i == HELD) /* the keeper loses its last link, and waits for witnesses */
+		else if (i == HELD) /* the leader loses its last link, and waits for witnesses */
 			door_close(&door, link);
 		tell_finding(&door, finding);
 		door_wait(&door, 40000);
@@ -99,16 +99,16 @@ static void a_node_with_a_record_must_be_down(void)
 	door_done(&door);
 }
 
-static void a_keeper_at_another_address_does_not_inherit(void)
+static void a_leader_at_another_address_does_not_inherit(void)
 {
 	struct command command = { .op = COMMAND_ATTACH, .observed.endpoint = endpoint_of(99) };
 	struct door door;
 
-	start_keeper(&door, false, false);
+	start_leader(&door, false, false);
 	command.uid = door.settings.uid;
 	command.attach.seen = door.core->node.view.version;
 	memcpy(command.attach.name, door.settings.name, sizeof(command.attach.name));
-	inquiries_stamp_own(&door.core->leader, &command);
+	session_checks_stamp_own(&door.core->leader, &command);
 	CHECK_INT(command.observed.found, FOUND_AWAY);
 	door_done(&door);
 }
@@ -122,7 +122,7 @@ static void never_in_manual_mode_and_never_a_plain_host(void)
 	CHECK(!question_within(&door, 400, 0));
 	door_done(&door);
 
-	start_keeper(&door, true, false);
+	start_leader(&door, true, false);
 	command = attach_with(&door, 2, "host", "");
 	memcpy(command.attach.node_ref, "its own", 8);
 	CHECK_INT(command_from(&door, 2, command), OUTCOME_OK);
@@ -149,7 +149,7 @@ int main(void)
 	RUN(only_a_fresh_no_frees_blocks);
 	RUN(the_count_begins_anew);
 	RUN(a_node_with_a_record_must_be_down);
-	RUN(a_keeper_at_another_address_does_not_inherit);
+	RUN(a_leader_at_another_address_does_not_inherit);
 	RUN(never_in_manual_mode_and_never_a_plain_host);
 	RUN(status_names_a_node_that_waits);
 	return check_report();

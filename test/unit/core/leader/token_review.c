@@ -24,7 +24,7 @@ static void only_a_yes_for_this_node_admits(void)
 		struct command command;
 		struct door door;
 
-		start_keeper(&door, false, false);
+		start_leader(&door, false, false);
 		command = attach_with(&door, 11, "node-11", "eyJ");
 		CHECK_INT(command_from(&door, 11, command), OUTCOME_BUSY);
 		finding.id += next_question(&door);
@@ -45,7 +45,7 @@ static void a_plain_host_needs_the_flag_and_a_name_of_its_own(void)
 	for (int allowed = 0; allowed < 2; allowed++) {
 		struct door door;
 
-		start_keeper(&door, allowed, false);
+		start_leader(&door, allowed, false);
 		join_proven(&door, 13);
 		CHECK_INT(command_from(&door, 2, attach_with(&door, 2, "node-11", "")),
 			  OUTCOME_BUSY);
@@ -62,7 +62,7 @@ static void bad_tokens_cost_few_reviews(void)
 	struct door door;
 	size_t n = 0;
 
-	start_keeper(&door, false, false);
+	start_leader(&door, false, false);
 	for (unsigned s = 0; s < 60; s++) {
 		CHECK_INT(command_from(&door, 2, attach_with(&door, 100 + s, "node-11", "bad")),
 			  OUTCOME_BUSY);
@@ -78,7 +78,7 @@ static void many_addresses_fill_no_table(void)
 {
 	struct door door;
 
-	start_keeper(&door, false, false);
+	start_leader(&door, false, false);
 	for (unsigned i = 0; i < REVIEWS_MAX + 2 * REVIEWS_OPEN_MAX; i++) {
 		command_from(&door, 20 + i / 8, attach_with(&door, 100 + i, "node-11", "bad"));
 		if (i < REVIEWS_MAX)
@@ -104,14 +104,14 @@ static enum outcome claim_eleven(struct door *door, const char *ref, uint32_t li
 	return outcome;
 }
 
-/* A former keeper has seen the token. */
+/* A former leader has seen the token. */
 static void a_replayed_token_beats_no_running_agent(void)
 {
 	struct hello hello;
 	struct door door;
 	uint32_t link;
 
-	start_keeper(&door, false, false);
+	start_leader(&door, false, false);
 	join_proven(&door, 11);
 	hello = door_hello_of(&door, 11);
 	hello.boot = boot_of(11);
@@ -140,7 +140,7 @@ static void a_row_replaces_the_token_for_its_own_name_only(void)
 {
 	struct door door;
 
-	start_keeper(&door, false, false);
+	start_leader(&door, false, false);
 	join_proven(&door, 11);
 	command_from(&door, 11, attach_with(&door, 21, "node-11", "eyJ"));
 	tell_finding(&door,
@@ -166,27 +166,27 @@ static size_t token_sent(struct door *door, uint32_t link)
 	return sent ? sent->message.command.attach.token.len : SIZE_MAX;
 }
 
-static void the_token_goes_to_the_keeper_alone_and_only_for_a_row(void)
+static void the_token_goes_to_the_leader_alone_and_only_for_a_row(void)
 {
 	for (unsigned has_row = 0; has_row < 2; has_row++) {
 		struct reply redirect = { .seq = 7,
 					  .outcome = OUTCOME_REDIRECT,
 					  .has_redirect = true,
 					  .redirect = uid_of(2) };
-		uint32_t keeper, other;
+		uint32_t leader, other;
 		struct door door;
 
 		door_init(&door);
 		door.settings.platform = true;
 		door_was_member(&door);
 		door_start(&door);
-		keeper = linked(&door, 1);
+		leader = linked(&door, 1);
 		other = linked(&door, 2);
-		door_attach(&door, keeper, 1, DOOR_SELF - 1 + has_row);
-		CHECK_UINT(token_sent(&door, keeper), has_row ? 0 : SIZE_MAX);
+		door_attach(&door, leader, 1, DOOR_SELF - 1 + has_row);
+		CHECK_UINT(token_sent(&door, leader), has_row ? 0 : SIZE_MAX);
 		tell(&door, &(struct platform_news){ .token = bytes_of("eyJ") });
-		CHECK_UINT(token_sent(&door, keeper), has_row ? 0 : 3);
-		door_hear(&door, keeper,
+		CHECK_UINT(token_sent(&door, leader), has_row ? 0 : 3);
+		door_hear(&door, leader,
 			  &(struct message){ .type = MESSAGE_REPLY, .reply = redirect });
 		CHECK_UINT(token_sent(&door, other), 0);
 		door_done(&door);
@@ -201,6 +201,6 @@ int main(void)
 	RUN(many_addresses_fill_no_table);
 	RUN(a_replayed_token_beats_no_running_agent);
 	RUN(a_row_replaces_the_token_for_its_own_name_only);
-	RUN(the_token_goes_to_the_keeper_alone_and_only_for_a_row);
+	RUN(the_token_goes_to_the_leader_alone_and_only_for_a_row);
 	return check_report();
 }

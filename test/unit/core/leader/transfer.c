@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What keeper, heir and members say when a disk is full (protocol.md 3.2). */
+/* What leader, successor and members say when a disk is full (protocol.md 3.2). */
 #include "core/private.h"
 #include "neighbours.h"
 
 static struct door door;
-static uint32_t other; /* the link to the keeper, or to the heir */
+static uint32_t other; /* the link to the leader, or to the successor */
 
 static void pass_seconds(int seconds)
 {
@@ -38,22 +38,22 @@ static void start_member(void)
 static struct reply ask_as(unsigned number, uint32_t link)
 {
 	struct message question = { .type = MESSAGE_COMMAND,
-				    .command = { .uid = uid_of(number), .op = COMMAND_KEEPER } };
+				    .command = { .uid = uid_of(number), .op = COMMAND_LEADER } };
 
 	door_forget(&door);
 	door_hear(&door, link, &question);
 	return door_sent(&door, link, MESSAGE_REPLY)->message.reply;
 }
 
-static void end_term(unsigned heir)
+static void end_term(unsigned successor)
 {
 	must(&door.ledger, (struct command){ .uid = uid_of(1),
-					     .op = COMMAND_KEEPER,
-					     .term.keeper = uid_of(heir) });
+					     .op = COMMAND_LEADER,
+					     .term.leader = uid_of(successor) });
 	door_show(&door, other, 0);
 }
 
-static void an_heir_writes_before_it_agrees(void)
+static void an_successor_writes_before_it_agrees(void)
 {
 	start_member();
 	CHECK_INT(ask_as(2, door_accept(&door, door_hello_of(&door, 2))).outcome, OUTCOME_DENIED);
@@ -61,12 +61,12 @@ static void an_heir_writes_before_it_agrees(void)
 	CHECK_INT(ask_as(1, other).outcome, OUTCOME_DENIED);
 	door.refused_stores = 0;
 	CHECK_INT(ask_as(1, other).outcome, OUTCOME_OK);
-	door.refused_stores = 1u << STORE_KEEPER;
+	door.refused_stores = 1u << STORE_LEADER;
 	end_term(DOOR_SELF);
 	CHECK(warns(&door, "its disk is full"));
 	door.refused_stores = 0;
 	pass_seconds(6);
-	CHECK(keeper_is_active(door.core->node.keeper) && !warns(&door, "its disk is full"));
+	CHECK(leader_is_active(door.core->node.leader) && !warns(&door, "its disk is full"));
 	door_done(&door);
 }
 
@@ -79,19 +79,19 @@ static void members_warn_of_a_move_that_lasts(void)
 	pass_seconds(12);
 	CHECK(!warns(&door, "has not stored the ledger"));
 	pass_seconds(4);
-	CHECK(warns(&door, "the new keeper node-2 has not stored the ledger"));
+	CHECK(warns(&door, "the new leader node-2 has not stored the ledger"));
 	door_done(&door);
 }
 
-static void move_to(const char *heir)
+static void move_to(const char *successor)
 {
-	struct keeper_request typed = { .heir = heir };
-	struct request request = { .type = REQUEST_KEEPER, .client = 9, .keeper = &typed };
+	struct leader_request typed = { .successor = successor };
+	struct request request = { .type = REQUEST_LEADER, .client = 9, .leader = &typed };
 
 	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 
-static void a_keeper_says_how_far_the_move_is(void)
+static void a_leader_says_how_far_the_move_is(void)
 {
 	struct message yes = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_OK };
 
@@ -102,9 +102,9 @@ static void a_keeper_says_how_far_the_move_is(void)
 	move_to("node-2");
 	REQUIRE(door_sent(&door, other, MESSAGE_COMMAND));
 	yes.reply.seq = door_sent(&door, other, MESSAGE_COMMAND)->message.command.seq;
-	door.refused_stores = 1u << STORE_KEEPER;
+	door.refused_stores = 1u << STORE_LEADER;
 	door_hear(&door, other, &yes);
-	CHECK(keeper_is_active(door.core->node.keeper) && warns(&door, "its disk is full"));
+	CHECK(leader_is_active(door.core->node.leader) && warns(&door, "its disk is full"));
 	door.refused_stores = 0;
 	door_hear(&door, other, &yes);
 	pass_seconds(26);
@@ -116,8 +116,8 @@ static void a_keeper_says_how_far_the_move_is(void)
 
 int main(void)
 {
-	RUN(an_heir_writes_before_it_agrees);
+	RUN(an_successor_writes_before_it_agrees);
 	RUN(members_warn_of_a_move_that_lasts);
-	RUN(a_keeper_says_how_far_the_move_is);
+	RUN(a_leader_says_how_far_the_move_is);
 	return check_report();
 }

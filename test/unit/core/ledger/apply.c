@@ -220,7 +220,7 @@ static void attach_under_a_second_name(void)
 	struct reply reply = refused(&ledger, attach_of(1, "node-b", 2, 12, 1), OUTCOME_DENIED);
 
 	CHECK(says(&reply, "belongs to the name node-a"));
-	CHECK(says(&reply, "keeper move") && !strstr(reply.text, "identity file"));
+	CHECK(says(&reply, "leader move") && !strstr(reply.text, "identity file"));
 	must(&ledger, attach_of(2, "node-c", ledger.version, 13, 2));
 	reply = refused(&ledger, attach_of(2, "node-d", ledger.version, 14, 2), OUTCOME_DENIED);
 	CHECK(says(&reply, "identity file and run 'weftctl forget node-c'"));
@@ -374,7 +374,7 @@ static void acquire_when_nothing_is_left(void)
 	CHECK_UINT(reply.retry_ms, 5000);
 	CHECK(says(&reply, "4 of 4 are owned"));
 	must(&ledger, release_of(1, 2, 3, 0));
-	must(&ledger, thaw_of(1, 0));
+	must(&ledger, expire_of(1, 0));
 	reply = refused(&ledger, acquire_of(2, epoch_of(&ledger, 2), 1, 1), OUTCOME_NO_SPACE);
 	CHECK_UINT(reply.n_blocks, 0);
 	CHECK(says(&reply, "no block was free when it was requested"));
@@ -461,25 +461,25 @@ static void leave_cools_everything(void)
 	ledger_done(&ledger);
 }
 
-static void thaw_is_for_keepers_that_saw_it_cool(void)
+static void expire_is_for_leaders_that_saw_it_cool(void)
 {
 	struct ledger ledger = with_a();
 	struct command command;
 	uint32_t block = must(&ledger, acquire_of(1, 2, 2, 1)).blocks[0];
 
-	refused(&ledger, thaw_of(1, block), OUTCOME_OK); /* owned: nothing to thaw */
+	refused(&ledger, expire_of(1, block), OUTCOME_OK); /* owned: nothing to expire */
 	must(&ledger, release_of(1, 2, 3, block));
-	refused(&ledger, thaw_of(2, block), OUTCOME_DENIED);
-	command = thaw_of(1, block);
+	refused(&ledger, expire_of(2, block), OUTCOME_DENIED);
+	command = expire_of(1, block);
 	command.observed.cooled = 0;
 	refused(&ledger, command, OUTCOME_DENIED);
 	CHECK_INT(ledger.blocks[block].state, BLOCK_COOLING);
-	command = thaw_of(1, 9999);
+	command = expire_of(1, 9999);
 	command.blocks.block[command.blocks.n++] = block;
 	command.blocks.block[command.blocks.n++] = block;
 	must(&ledger, command);
 	CHECK_INT(ledger.blocks[block].state, BLOCK_FREE);
-	refused(&ledger, thaw_of(1, block), OUTCOME_OK);
+	refused(&ledger, expire_of(1, block), OUTCOME_OK);
 	check_ledger(&ledger);
 	ledger_done(&ledger);
 }
@@ -491,7 +491,7 @@ static void weak_until_somebody_owned_it(void)
 
 	row.changed = ++ledger.version;
 	ledger_put_block(&ledger, 40, &row);
-	must(&ledger, thaw_of(1, 40));
+	must(&ledger, expire_of(1, 40));
 	CHECK(ledger.blocks[40].state == BLOCK_FREE && ledger.blocks[40].weak);
 	row = (struct block_row){ .state = BLOCK_OWNED, .owner = uid_of(1) };
 	row.changed = ++ledger.version;
@@ -507,7 +507,7 @@ static void reclaim_ends_only_the_session_that_it_names(void)
 	struct command command = command_of(1, 0, 0, COMMAND_RECLAIM);
 
 	command.reclaim = (struct reclaim){ "node-a", 2 };
-	refused(&ledger, command, OUTCOME_DENIED); /* the keeper */
+	refused(&ledger, command, OUTCOME_DENIED); /* the leader */
 	command.reclaim = (struct reclaim){ "node-b", 3 };
 	refused(&ledger, command, OUTCOME_DENIED);
 	must(&ledger, attach_of(2, "node-b", 0, 21, 1));
@@ -552,7 +552,7 @@ int main(void)
 	RUN(the_first_grant_is_a_fair_share);
 	RUN(release_frees_own_blocks_alone);
 	RUN(leave_cools_everything);
-	RUN(thaw_is_for_keepers_that_saw_it_cool);
+	RUN(expire_is_for_leaders_that_saw_it_cool);
 	RUN(weak_until_somebody_owned_it);
 	RUN(reclaim_ends_only_the_session_that_it_names);
 	return check_report();

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* KEEPER in the law. */
+/* LEADER in the law. */
 #include "ledgers.h"
 
-static struct command keeper_command(unsigned sender, unsigned heir, uint64_t term)
+static struct command leader_command(unsigned sender, unsigned successor, uint64_t term)
 {
 	return (struct command){ .uid = uid_of(sender),
-				 .op = COMMAND_KEEPER,
-				 .term = { .keeper = uid_of(heir), .term = term } };
+				 .op = COMMAND_LEADER,
+				 .term = { .leader = uid_of(successor), .term = term } };
 }
 
 static void nothing_follows_the_end_but_a_term(void)
@@ -16,11 +16,11 @@ static void nothing_follows_the_end_but_a_term(void)
 	must(&ledger, attach_of(2, "b", 0, 1, 2));
 	must(&ledger, attach_of(3, "c", 0, 1, 3));
 	must(&ledger, command_of(3, epoch_of(&ledger, 3), 1, COMMAND_LEAVE));
-	CHECK_INT(apply(&ledger, keeper_command(2, 2, 0), false).outcome, OUTCOME_DENIED);
-	CHECK_INT(apply(&ledger, keeper_command(1, 3, 0), false).outcome, OUTCOME_DENIED);
-	CHECK_INT(apply(&ledger, keeper_command(1, 4, 0), false).outcome, OUTCOME_DENIED);
-	must(&ledger, keeper_command(1, 2, 0));
-	CHECK_INT(apply(&ledger, keeper_command(2, 2, 0), false).outcome, OUTCOME_BUSY);
+	CHECK_INT(apply(&ledger, leader_command(2, 2, 0), false).outcome, OUTCOME_DENIED);
+	CHECK_INT(apply(&ledger, leader_command(1, 3, 0), false).outcome, OUTCOME_DENIED);
+	CHECK_INT(apply(&ledger, leader_command(1, 4, 0), false).outcome, OUTCOME_DENIED);
+	must(&ledger, leader_command(1, 2, 0));
+	CHECK_INT(apply(&ledger, leader_command(2, 2, 0), false).outcome, OUTCOME_BUSY);
 	CHECK_INT(apply(&ledger, acquire_of(2, epoch_of(&ledger, 2), 1, 1), false).outcome,
 		  OUTCOME_BUSY);
 	ledger_done(&ledger);
@@ -29,14 +29,14 @@ static void nothing_follows_the_end_but_a_term(void)
 static void each_term_has_its_own_versions(void)
 {
 	struct ledger ledger = ledger_of(20);
-	struct command third = keeper_command(2, 2, 3);
+	struct command third = leader_command(2, 2, 3);
 	struct reply reply;
 
 	CHECK(ledger_apply(&ledger, &third, &reply));
 	CHECK_UINT(ledger.version, UINT64_C(0x200000001));
 	CHECK_UINT(ledger_term_of(ledger.version), 3);
 	CHECK_INT(apply(&ledger, third, false).outcome, OUTCOME_OLD);
-	CHECK_INT(apply(&ledger, keeper_command(2, 2, LEDGER_TERM_MAX + 1), false).outcome,
+	CHECK_INT(apply(&ledger, leader_command(2, 2, LEDGER_TERM_MAX + 1), false).outcome,
 		  OUTCOME_OLD);
 	ledger_done(&ledger);
 }

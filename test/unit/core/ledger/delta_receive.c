@@ -7,7 +7,7 @@
 struct scene {
 	struct arena arena;
 	struct history history;
-	struct ledger_intake intake;
+	struct ledger_receiver receiver;
 	struct ledger view;   /* at an earlier version of the history */
 	struct ledger before; /* the same, to compare with */
 	struct feed feed;     /* the whole way from the view to the history */
@@ -46,7 +46,7 @@ static void scene_init(struct scene *scene, unsigned view_versions, unsigned ver
 	history_run(&scene->history, versions);
 	ledger_init(&scene->before);
 	ledger_copy(&scene->before, &scene->view);
-	intake_init(&scene->intake);
+	receiver_init(&scene->receiver);
 	ledger_feed_next(&scene->history.ledger, scene->view.version, 0, 1 << 20, &scene->arena,
 			 &scene->feed);
 	REQUIRE(scene->feed.complete && scene->feed.rows.n_peers > 2 &&
@@ -56,22 +56,22 @@ static void scene_init(struct scene *scene, unsigned view_versions, unsigned ver
 
 static void scene_done(struct scene *scene)
 {
-	intake_done(&scene->intake);
+	receiver_done(&scene->receiver);
 	ledger_done(&scene->view);
 	ledger_done(&scene->before);
 	ledger_done(&scene->history.ledger);
 	arena_done(&scene->arena);
 }
 
-static enum intake_result give(struct scene *scene)
+static enum receiver_result give(struct scene *scene)
 {
-	return intake_feed(&scene->intake, &scene->view, &scene->feed);
+	return receiver_feed(&scene->receiver, &scene->view, &scene->feed);
 }
 
 /* The frame, spoilt, has this result and no effect, and an honest one after it is taken. */
-static void spoilt(struct scene *scene, enum intake_result expected, const char *what)
+static void spoilt(struct scene *scene, enum receiver_result expected, const char *what)
 {
-	enum intake_result result = give(scene);
+	enum receiver_result result = give(scene);
 	struct feed honest;
 
 	if (result != expected)
@@ -79,11 +79,11 @@ static void spoilt(struct scene *scene, enum intake_result expected, const char 
 	CHECK_INT(result, expected);
 	CHECK(same_ledger(&scene->view, &scene->before));
 	CHECK_UINT(digest_from_scratch(&scene->view), scene->view.digest);
-	CHECK_UINT(intake_wants(&scene->intake, &scene->view),
-		   result == INTAKE_FALSE ? 0 : scene->view.version);
-	ledger_feed_next(&scene->history.ledger, intake_wants(&scene->intake, &scene->view), 0,
+	CHECK_UINT(receiver_wants(&scene->receiver, &scene->view),
+		   result == RECEIVER_FALSE ? 0 : scene->view.version);
+	ledger_feed_next(&scene->history.ledger, receiver_wants(&scene->receiver, &scene->view), 0,
 			 1 << 20, &scene->arena, &honest);
-	CHECK_INT(intake_feed(&scene->intake, &scene->view, &honest), INTAKE_SHOWN);
+	CHECK_INT(receiver_feed(&scene->receiver, &scene->view, &honest), RECEIVER_SHOWN);
 	CHECK(same_ledger(&scene->view, &scene->history.ledger));
 	scene_done(scene);
 }
@@ -99,12 +99,12 @@ static void spoilt(struct scene *scene, enum intake_result expected, const char 
 static void rows_that_are_not_the_ledger(void)
 {
 	for (unsigned from = 0; from <= 40; from += 40) {
-		enum intake_result lie = from ? INTAKE_FALSE : INTAKE_FORGED;
+		enum receiver_result lie = from ? RECEIVER_FALSE : RECEIVER_FORGED;
 
-		SPOILT(from, INTAKE_FORGED, s.feed.root.b[31]++);
-		SPOILT(from, INTAKE_FORGED, s.feed.signature.b[0]++);
-		SPOILT(from, INTAKE_FORGED, s.feed.cursor = ++s.feed.upto);
-		SPOILT(from, INTAKE_FORGED, (s.feed.upto++, s.feed.complete = false));
+		SPOILT(from, RECEIVER_FORGED, s.feed.root.b[31]++);
+		SPOILT(from, RECEIVER_FORGED, s.feed.signature.b[0]++);
+		SPOILT(from, RECEIVER_FORGED, s.feed.cursor = ++s.feed.upto);
+		SPOILT(from, RECEIVER_FORGED, (s.feed.upto++, s.feed.complete = false));
 		SPOILT(from, lie, s.peers[1].nonce++);
 		SPOILT(from, lie, s.blocks[1].row.weak = !s.blocks[1].row.weak);
 		SPOILT(from, lie, s.blocks[1].row.evidence = EVIDENCE_NONE);
@@ -120,47 +120,48 @@ static void rows_that_are_not_the_ledger(void)
 static void frames_that_break_the_order(void)
 {
 	for (unsigned from = 0; from <= 40; from += 40) {
-		SPOILT(from, INTAKE_REFUSED, s.peers[1].changed = s.peers[0].changed - 1);
-		SPOILT(from, INTAKE_REFUSED, s.blocks[2].row.changed = s.blocks[1].row.changed - 1);
-		SPOILT(from, INTAKE_REFUSED, s.peers[0].changed = s.feed.after);
-		SPOILT(from, INTAKE_REFUSED, s.blocks[0].row.changed = s.feed.after);
-		SPOILT(from, INTAKE_REFUSED,
+		SPOILT(from, RECEIVER_REFUSED, s.peers[1].changed = s.peers[0].changed - 1);
+		SPOILT(from, RECEIVER_REFUSED,
+		       s.blocks[2].row.changed = s.blocks[1].row.changed - 1);
+		SPOILT(from, RECEIVER_REFUSED, s.peers[0].changed = s.feed.after);
+		SPOILT(from, RECEIVER_REFUSED, s.blocks[0].row.changed = s.feed.after);
+		SPOILT(from, RECEIVER_REFUSED,
 		       s.peers[s.feed.rows.n_peers - 1].changed = s.feed.upto + 1);
-		SPOILT(from, INTAKE_REFUSED,
+		SPOILT(from, RECEIVER_REFUSED,
 		       s.blocks[s.feed.rows.n_blocks - 1].row.changed = UINT64_MAX);
-		SPOILT(from, INTAKE_REFUSED, s.feed.cursor--);
-		SPOILT(from, INTAKE_REFUSED, s.feed.complete = false);
-		SPOILT(from, INTAKE_REFUSED, s.feed.cursor = s.feed.upto + 1);
-		SPOILT(from, INTAKE_REFUSED, s.feed.after = s.feed.cursor + 1);
+		SPOILT(from, RECEIVER_REFUSED, s.feed.cursor--);
+		SPOILT(from, RECEIVER_REFUSED, s.feed.complete = false);
+		SPOILT(from, RECEIVER_REFUSED, s.feed.cursor = s.feed.upto + 1);
+		SPOILT(from, RECEIVER_REFUSED, s.feed.after = s.feed.cursor + 1);
 	}
 }
 
 static void rows_that_no_ledger_holds(void)
 {
 	for (unsigned from = 0; from <= 40; from += 40) {
-		SPOILT(from, INTAKE_REFUSED, s.peers[0].name = "");
-		SPOILT(from, INTAKE_REFUSED, s.peers[0].uid = (struct uid){ 0 });
-		SPOILT(from, INTAKE_REFUSED, s.peers[0].epoch = 0);
-		SPOILT(from, INTAKE_REFUSED, s.peers[0].status = PEER_STATUS_UNKNOWN);
-		SPOILT(from, INTAKE_REFUSED, s.peers[0].status = (enum peer_status)9);
-		SPOILT(from, INTAKE_REFUSED, s.peers[0].last_reply.n_blocks = 17);
-		SPOILT(from, INTAKE_REFUSED, s.peers[0].endpoint.ip_len = 17);
-		SPOILT(from, INTAKE_REFUSED, s.blocks[0].block = BLOCKS_MAX);
-		SPOILT(from, INTAKE_REFUSED, s.blocks[0].block = 64);
-		SPOILT(from, INTAKE_REFUSED, s.blocks[0].row.state = (enum block_state)9);
-		SPOILT(from, INTAKE_REFUSED,
+		SPOILT(from, RECEIVER_REFUSED, s.peers[0].name = "");
+		SPOILT(from, RECEIVER_REFUSED, s.peers[0].uid = (struct uid){ 0 });
+		SPOILT(from, RECEIVER_REFUSED, s.peers[0].epoch = 0);
+		SPOILT(from, RECEIVER_REFUSED, s.peers[0].status = PEER_STATUS_UNKNOWN);
+		SPOILT(from, RECEIVER_REFUSED, s.peers[0].status = (enum peer_status)9);
+		SPOILT(from, RECEIVER_REFUSED, s.peers[0].last_reply.n_blocks = 17);
+		SPOILT(from, RECEIVER_REFUSED, s.peers[0].endpoint.ip_len = 17);
+		SPOILT(from, RECEIVER_REFUSED, s.blocks[0].block = BLOCKS_MAX);
+		SPOILT(from, RECEIVER_REFUSED, s.blocks[0].block = 64);
+		SPOILT(from, RECEIVER_REFUSED, s.blocks[0].row.state = (enum block_state)9);
+		SPOILT(from, RECEIVER_REFUSED,
 		       (s.blocks[0].row.state = BLOCK_OWNED,
 			s.blocks[0].row.owner = (struct uid){ 0 }));
-		SPOILT(from, INTAKE_REFUSED,
+		SPOILT(from, RECEIVER_REFUSED,
 		       (s.blocks[0].row.state = BLOCK_FREE, s.blocks[0].row.owner = uid_of(1)));
 	}
-	SPOILT(0, INTAKE_REFUSED, s.config.keeper = (struct uid){ 0 });
-	SPOILT(0, INTAKE_REFUSED, s.config.range.len = 27);
-	SPOILT(0, INTAKE_REFUSED, s.config.range.len = 11);
-	SPOILT(0, INTAKE_REFUSED, s.config.block_len = 40);
-	SPOILT(0, INTAKE_REFUSED, s.config.range.ip++);
-	SPOILT(0, INTAKE_REFUSED, s.config.cluster = (struct uuid){ 0 });
-	SPOILT(0, INTAKE_REFUSED, s.feed.rows.config = NULL);
+	SPOILT(0, RECEIVER_REFUSED, s.config.leader = (struct uid){ 0 });
+	SPOILT(0, RECEIVER_REFUSED, s.config.range.len = 27);
+	SPOILT(0, RECEIVER_REFUSED, s.config.range.len = 11);
+	SPOILT(0, RECEIVER_REFUSED, s.config.block_len = 40);
+	SPOILT(0, RECEIVER_REFUSED, s.config.range.ip++);
+	SPOILT(0, RECEIVER_REFUSED, s.config.cluster = (struct uuid){ 0 });
+	SPOILT(0, RECEIVER_REFUSED, s.feed.rows.config = NULL);
 }
 
 static void another_cluster_is_refused(void)
@@ -179,7 +180,7 @@ static void another_cluster_is_refused(void)
 		if (i == 2)
 			other.block_len--;
 		scene.feed.rows.config = &other;
-		spoilt(&scene, INTAKE_REFUSED, "another cluster");
+		spoilt(&scene, RECEIVER_REFUSED, "another cluster");
 	}
 }
 
@@ -188,10 +189,10 @@ static void what_is_old_is_passed_over(void)
 	static struct scene scene;
 
 	scene_init(&scene, 40, 60);
-	CHECK_INT(give(&scene), INTAKE_SHOWN);
-	CHECK_INT(give(&scene), INTAKE_OLD);
+	CHECK_INT(give(&scene), RECEIVER_SHOWN);
+	CHECK_INT(give(&scene), RECEIVER_OLD);
 	scene.feed.root.b[0]++; /* it is not even looked at: nothing would be taken */
-	CHECK_INT(give(&scene), INTAKE_OLD);
+	CHECK_INT(give(&scene), RECEIVER_OLD);
 	CHECK(same_ledger(&scene.view, &scene.history.ledger));
 	scene_done(&scene);
 }
@@ -205,11 +206,11 @@ static void a_missing_frame_is_a_gap(void)
 	ledger_feed_next(&scene.history.ledger, 41, 0, 1000, &scene.arena, &first);
 	ledger_feed_next(&scene.history.ledger, first.cursor, 0, 1 << 20, &scene.arena, &second);
 	CHECK(!first.complete && second.complete);
-	CHECK_INT(intake_feed(&scene.intake, &scene.view, &second), INTAKE_GAP);
-	CHECK_UINT(intake_wants(&scene.intake, &scene.view), 41);
-	CHECK_INT(intake_feed(&scene.intake, &scene.view, &first), INTAKE_MORE);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &second), RECEIVER_GAP);
+	CHECK_UINT(receiver_wants(&scene.receiver, &scene.view), 41);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &first), RECEIVER_MORE);
 	CHECK(same_ledger(&scene.view, &scene.before));
-	CHECK_INT(intake_feed(&scene.intake, &scene.view, &second), INTAKE_SHOWN);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &second), RECEIVER_SHOWN);
 	CHECK(same_ledger(&scene.view, &scene.history.ledger));
 	scene_done(&scene);
 }
@@ -227,14 +228,14 @@ static void an_older_end_does_not_complete_newer_rows(void)
 	ledger_copy(&older, &scene.history.ledger);
 	history_run(&scene.history, 200);
 	ledger_feed_next(&scene.history.ledger, 41, 0, 1, &scene.arena, &feed);
-	CHECK_INT(intake_feed(&scene.intake, &scene.view, &feed), INTAKE_MORE);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &feed), RECEIVER_MORE);
 	ledger_feed_next(&older, feed.cursor < older.version ? feed.cursor : older.version, 0,
 			 1 << 20, &scene.arena, &feed);
-	CHECK_INT(intake_feed(&scene.intake, &scene.view, &feed), INTAKE_GAP);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &feed), RECEIVER_GAP);
 	CHECK(same_ledger(&scene.view, &scene.before));
-	ledger_feed_next(&older, intake_wants(&scene.intake, &scene.view), 0, 1 << 20, &scene.arena,
-			 &feed);
-	CHECK_INT(intake_feed(&scene.intake, &scene.view, &feed), INTAKE_SHOWN);
+	ledger_feed_next(&older, receiver_wants(&scene.receiver, &scene.view), 0, 1 << 20,
+			 &scene.arena, &feed);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &feed), RECEIVER_SHOWN);
 	CHECK(same_ledger(&scene.view, &older));
 	ledger_done(&older);
 	scene_done(&scene);
@@ -249,24 +250,24 @@ static void a_full_copy_mends_a_view(void)
 	struct feed feed;
 
 	scene_init(&scene, 40, 60);
-	CHECK_INT(give(&scene), INTAKE_SHOWN);
+	CHECK_INT(give(&scene), RECEIVER_SHOWN);
 	bogus.name = bogus.node_ref = "bogus";
 	bogus.changed = 5;
 	ledger_put_peer(&scene.view, &bogus);
 	ledger_rehash(&scene.view);
 	CHECK(scene.view.digest != scene.history.ledger.digest);
-	intake_restart(&scene.intake, 0);
+	receiver_restart(&scene.receiver, 0);
 	ledger_feed_next(&scene.history.ledger, 60, 0, 1 << 20, &scene.arena, &feed);
-	CHECK_INT(intake_feed(&scene.intake, &scene.view, &feed), INTAKE_GAP);
-	CHECK_UINT(intake_wants(&scene.intake, &scene.view), 0);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &feed), RECEIVER_GAP);
+	CHECK_UINT(receiver_wants(&scene.receiver, &scene.view), 0);
 	ledger_feed_next(&scene.history.ledger, 0, 0, 1 << 20, &scene.arena, &feed);
-	CHECK_INT(intake_feed(&scene.intake, &scene.view, &feed), INTAKE_SHOWN);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &feed), RECEIVER_SHOWN);
 	CHECK(same_ledger(&scene.view, &scene.history.ledger));
 	check_ledger(&scene.view);
 	/* An older copy does not bring it back. */
-	intake_restart(&scene.intake, 0);
+	receiver_restart(&scene.receiver, 0);
 	ledger_feed_next(&scene.before, 0, 0, 1 << 20, &scene.arena, &feed);
-	CHECK_INT(intake_feed(&scene.intake, &scene.view, &feed), INTAKE_OLD);
+	CHECK_INT(receiver_feed(&scene.receiver, &scene.view, &feed), RECEIVER_OLD);
 	CHECK(same_ledger(&scene.view, &scene.history.ledger));
 	scene_done(&scene);
 }
@@ -274,31 +275,31 @@ static void a_full_copy_mends_a_view(void)
 static void a_liar_cannot_make_us_hold_more_than_a_ledger(void)
 {
 	struct ledger view = ledger_of(20);
-	struct ledger_intake intake;
+	struct ledger_receiver receiver;
 	struct peer_row row = { .epoch = 1, .status = PEER_ATTACHED, .uid = uid_of(5) };
 	struct feed feed = { .upto = 1 << 20, .rows = { .n_peers = 1, .peers = &row } };
-	enum intake_result result = INTAKE_MORE;
+	enum receiver_result result = RECEIVER_MORE;
 	unsigned n = 0;
 	char name[16];
 
 	row.name = row.node_ref = name;
 	view.version = feed.upto;
-	sign_as_keeper(&view);
+	sign_as_leader(&view);
 	feed.root = view.root;
 	feed.signature = view.signature;
 	view.version = 1;
-	intake_init(&intake);
-	intake_restart(&intake, 0);
-	for (; result == INTAKE_MORE && n < 2 * MEMBERS_MAX; n++) {
+	receiver_init(&receiver);
+	receiver_restart(&receiver, 0);
+	for (; result == RECEIVER_MORE && n < 2 * MEMBERS_MAX; n++) {
 		snprintf(name, sizeof(name), "node-%u", n * 7919 % 100003);
 		feed.after = n ? n + 1 : 0;
 		feed.cursor = row.changed = n + 2;
-		result = intake_feed(&intake, &view, &feed);
+		result = receiver_feed(&receiver, &view, &feed);
 	}
-	CHECK_INT(result, INTAKE_REFUSED);
+	CHECK_INT(result, RECEIVER_REFUSED);
 	CHECK_UINT(n, MEMBERS_MAX + 1);
-	CHECK_UINT(intake.held.n_peers, 0);
-	intake_done(&intake);
+	CHECK_UINT(receiver.held.n_peers, 0);
+	receiver_done(&receiver);
 	ledger_done(&view);
 }
 
@@ -320,11 +321,11 @@ static void a_shown_uid_gets_no_second_name(void)
 	ledger_put_peer(&broken, &row);
 	ledger_rehash(&broken);
 	broken.version = s.feed.upto;
-	sign_as_keeper(&broken);
+	sign_as_leader(&broken);
 	s.feed.root = broken.root;
 	s.feed.signature = broken.signature;
 	ledger_done(&broken);
-	spoilt(&s, INTAKE_REFUSED, "a second name");
+	spoilt(&s, RECEIVER_REFUSED, "a second name");
 	scene_done(&s);
 	scene_init(&s, 40, 60);
 	CHECK(!ledger_overlay(&s.view, 40, s.feed.upto,

@@ -97,13 +97,13 @@ static void nothing_new_is_an_empty_frame(void)
 static void one_version_is_never_split(void)
 {
 	struct ledger ledger = ledger_of(12), view;
-	struct ledger_intake intake;
+	struct ledger_receiver receiver;
 	struct arena arena;
 	struct feed feed;
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	ledger_init(&view);
-	intake_init(&intake);
+	receiver_init(&receiver);
 	must(&ledger, attach_of(1, "node-a", 0, 1, 1));
 	must(&ledger, acquire_of(1, 2, 1, 16));
 	must(&ledger, command_of(1, 2, 2, COMMAND_LEAVE));
@@ -111,9 +111,9 @@ static void one_version_is_never_split(void)
 	CHECK(feed.complete);
 	CHECK_UINT(feed.rows.n_blocks, 16);
 	feed = next(&ledger, 0, 1 << 20, &arena);
-	CHECK_INT(intake_feed(&intake, &view, &feed), INTAKE_SHOWN);
+	CHECK_INT(receiver_feed(&receiver, &view, &feed), RECEIVER_SHOWN);
 	CHECK(same_ledger(&view, &ledger));
-	intake_done(&intake);
+	receiver_done(&receiver);
 	ledger_done(&view);
 	arena_done(&arena);
 	ledger_done(&ledger);
@@ -131,7 +131,7 @@ struct net {
 	struct ledger senders[SENDERS];
 	uint64_t cursors[SENDERS]; /* where each goes on */
 	struct ledger view;
-	struct ledger_intake links[LINKS];
+	struct ledger_receiver links[LINKS];
 	struct arena arena; /* of all frames of this run */
 	size_t n_kept;
 	struct feed kept[KEPT];
@@ -149,28 +149,29 @@ static void receive(struct net *net, unsigned link, const struct feed *feed,
 		    const uint64_t *digests)
 {
 	uint64_t before = net->view.version, digest = net->view.digest;
-	enum intake_result result = intake_feed(&net->links[link], &net->view, feed);
+	enum receiver_result result = receiver_feed(&net->links[link], &net->view, feed);
 
 	switch (result) {
-	case INTAKE_SHOWN:
+	case RECEIVER_SHOWN:
 		net->shown++;
 		CHECK(net->view.version > before);
 		CHECK_UINT(net->view.version, feed->upto);
 		CHECK_UINT(net->view.digest, digests[net->view.version]);
 		CHECK_UINT(digest_from_scratch(&net->view), net->view.digest);
 		return;
-	case INTAKE_GAP:
+	case RECEIVER_GAP:
 		net->gaps++;
 		break;
-	case INTAKE_MORE:
-	case INTAKE_OLD:
+	case RECEIVER_MORE:
+	case RECEIVER_OLD:
 		break;
-	case INTAKE_FORGED:
-	case INTAKE_BEHIND:
-	case INTAKE_FALSE:
-	case INTAKE_REFUSED:
-		CHECK(result != INTAKE_BEHIND && result != INTAKE_FALSE && result != INTAKE_FORGED);
-		CHECK(result != INTAKE_REFUSED);
+	case RECEIVER_FORGED:
+	case RECEIVER_BEHIND:
+	case RECEIVER_FALSE:
+	case RECEIVER_REFUSED:
+		CHECK(result != RECEIVER_BEHIND && result != RECEIVER_FALSE &&
+		      result != RECEIVER_FORGED);
+		CHECK(result != RECEIVER_REFUSED);
 		break;
 	}
 	CHECK_UINT(net->view.version, before);
@@ -186,7 +187,7 @@ static void send(struct net *net, const uint64_t *digests)
 	if (below(net, 12) == 0)
 		net->cursors[from] = 0;
 	else if (below(net, 4) == 0)
-		net->cursors[from] = intake_wants(&net->links[link], &net->view);
+		net->cursors[from] = receiver_wants(&net->links[link], &net->view);
 	if (net->cursors[from] > net->senders[from].version)
 		return;
 	feed = next(&net->senders[from], net->cursors[from], 1 + below(net, 3000), &net->arena);
@@ -210,7 +211,7 @@ static void turn(struct net *net, uint64_t *digests)
 	} else if (dice == 1) { /* a sender catches up; it never goes back */
 		ledger_copy(&net->senders[below(net, SENDERS)], &history->ledger);
 	} else if (dice == 2 && below(net, 10) == 0) { /* a link is new */
-		intake_restart(&net->links[below(net, LINKS)], net->view.version);
+		receiver_restart(&net->links[below(net, LINKS)], net->view.version);
 	} else if (dice <= 4 && net->n_kept > 0) {
 		receive(net, below(net, LINKS), &net->kept[below(net, (unsigned)net->n_kept)],
 			digests);
@@ -232,7 +233,7 @@ static void net_init(struct net *net, uint64_t seed)
 static void net_done(struct net *net)
 {
 	for (int i = 0; i < LINKS; i++)
-		intake_done(&net->links[i]);
+		receiver_done(&net->links[i]);
 	for (int i = 0; i < SENDERS; i++)
 		ledger_done(&net->senders[i]);
 	ledger_done(&net->view);
@@ -244,10 +245,10 @@ static void net_done(struct net *net)
 static void settle(struct net *net, const uint64_t *digests)
 {
 	const struct ledger *newest = &net->history.ledger;
-	struct ledger_intake *link = &net->links[0];
+	struct ledger_receiver *link = &net->links[0];
 
 	for (int i = 0; i < 1000 && net->view.version < newest->version; i++) {
-		uint64_t after = intake_wants(link, &net->view);
+		uint64_t after = receiver_wants(link, &net->view);
 		struct feed feed = next(newest, after, 1 + below(net, 500), &net->arena);
 
 		receive(net, 0, &feed, digests);
@@ -284,7 +285,7 @@ static void any_order_gives_the_same_ledger(void)
 static void a_broken_transfer_resumes(void)
 {
 	struct history history;
-	struct ledger_intake intake;
+	struct ledger_receiver receiver;
 	struct ledger view;
 	struct arena arena;
 	struct feed feed, first;
@@ -293,20 +294,20 @@ static void a_broken_transfer_resumes(void)
 	history_init(&history, 9, 18);
 	history_run(&history, 400);
 	ledger_init(&view);
-	intake_init(&intake);
+	receiver_init(&receiver);
 	for (int i = 0; i < 3; i++) {
-		feed = next(&history.ledger, intake_wants(&intake, &view), 500, &arena);
-		CHECK_INT(intake_feed(&intake, &view, &feed), INTAKE_MORE);
+		feed = next(&history.ledger, receiver_wants(&receiver, &view), 500, &arena);
+		CHECK_INT(receiver_feed(&receiver, &view, &feed), RECEIVER_MORE);
 		if (i == 0)
 			first = feed;
 	}
-	CHECK_INT(intake_feed(&intake, &view, &first), INTAKE_MORE); /* loses no progress */
-	CHECK_UINT(intake_wants(&intake, &view), feed.cursor);
+	CHECK_INT(receiver_feed(&receiver, &view, &first), RECEIVER_MORE); /* loses no progress */
+	CHECK_UINT(receiver_wants(&receiver, &view), feed.cursor);
 	history_run(&history, 1); /* meanwhile it moved on */
-	feed = next(&history.ledger, intake_wants(&intake, &view), 1 << 20, &arena);
-	CHECK_INT(intake_feed(&intake, &view, &feed), INTAKE_SHOWN);
+	feed = next(&history.ledger, receiver_wants(&receiver, &view), 1 << 20, &arena);
+	CHECK_INT(receiver_feed(&receiver, &view, &feed), RECEIVER_SHOWN);
 	CHECK(same_ledger(&view, &history.ledger));
-	intake_done(&intake);
+	receiver_done(&receiver);
 	ledger_done(&view);
 	arena_done(&arena);
 	ledger_done(&history.ledger);

@@ -2,7 +2,7 @@
 /* Guards that another guard usually hides: in each case here, one of them decides alone. */
 #include "core/ledger/private.h"
 #include "core/private.h"
-#include "keepers.h"
+#include "leaders.h"
 
 /* Number 2 is node-b, epoch 2, nonce 12. Returns its block; the version is 3. */
 static uint32_t attach_b(struct ledger *ledger)
@@ -31,27 +31,27 @@ static void a_session_gets_its_own_blocks_once(void)
 {
 	struct ledger ledger = ledger_of(20);
 	uint32_t block = attach_b(&ledger);
-	struct command heir = attach_of(3, "node-b", 4, 14, 2);
+	struct command successor = attach_of(3, "node-b", 4, 14, 2);
 
 	CHECK_UINT(must(&ledger, holding(attach_of(2, "node-b", 3, 13, 1), block)).n_blocks, 1);
-	heir.attach.proof = proof_of(2);
-	must(&ledger, heir);
+	successor.attach.proof = proof_of(2);
+	must(&ledger, successor);
 	CHECK_UINT(owned_by(&ledger, 3), 1);
 	ledger_done(&ledger);
 }
 
-static void a_cooling_block_is_not_held_or_thawed_on_old_news(void)
+static void a_cooling_block_is_not_held_or_expired_on_old_news(void)
 {
 	struct ledger ledger = ledger_of(20);
 	uint32_t block = attach_b(&ledger);
 	struct command copy = holding(attach_of(2, "node-b", 2, 13, 2), block);
-	struct command thaw = thaw_of(1, block);
+	struct command expire = expire_of(1, block);
 
 	copy.observed.found = FOUND_AWAY;
 	CHECK_UINT(must(&ledger, copy).n_blocks, 0);
 	CHECK_UINT(must(&ledger, holding(attach_of(3, "node-c", 4, 14, 1), block)).n_blocks, 0);
-	thaw.observed.cooled = 3;
-	apply(&ledger, thaw, false);
+	expire.observed.cooled = 3;
+	apply(&ledger, expire, false);
 	CHECK_INT(ledger.blocks[block].state, BLOCK_COOLING);
 	ledger_done(&ledger);
 }
@@ -82,22 +82,22 @@ static void a_log_only_goes_forward(void)
 {
 	struct ledger ledger = ledger_of(20);
 	struct rows rows = { .config = &ledger.config };
-	const struct record_keeper good = {
+	const struct record_leader good = {
 		.write = 1, .whole = true, .last = true, .version = 5, .rows = rows
 	};
-	const struct record_keeper bad[] = {
+	const struct record_leader bad[] = {
 		{ .write = 2, .last = true, .version = 5, .rows = rows }, /* as the first record */
 		{ .write = 2, .whole = true, .last = true, .version = 4, .rows = rows },
 		{ .write = 2, .last = true, .base_version = 5, .version = 5 },
 	};
 
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
-		struct keeper_log log;
+		struct leader_log log;
 
-		keeper_log_init(&log);
-		CHECK(i == 0 || keeper_log_read(&log, &good));
-		CHECK(!keeper_log_read(&log, &bad[i]));
-		keeper_log_done(&log);
+		leader_log_init(&log);
+		CHECK(i == 0 || leader_log_read(&log, &good));
+		CHECK(!leader_log_read(&log, &bad[i]));
+		leader_log_done(&log);
 	}
 	ledger_done(&ledger);
 }
@@ -114,7 +114,7 @@ static void an_unfit_log_is_named(void)
 
 		config.changed = 1;
 		config.block_len = i == 1 ? 25 : 26;
-		disk.records[0] = (struct record_keeper){ .write = 1,
+		disk.records[0] = (struct record_leader){ .write = 1,
 							  .whole = true,
 							  .last = i != 0,
 							  .version = 1,
@@ -151,7 +151,7 @@ int main(void)
 {
 	RUN(a_nonce_alone_is_no_repetition);
 	RUN(a_session_gets_its_own_blocks_once);
-	RUN(a_cooling_block_is_not_held_or_thawed_on_old_news);
+	RUN(a_cooling_block_is_not_held_or_expired_on_old_news);
 	RUN(a_proof_names_one_row);
 	RUN(a_log_only_goes_forward);
 	RUN(an_unfit_log_is_named);

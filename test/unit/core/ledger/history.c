@@ -32,10 +32,10 @@ static bool same_command(const struct command *a, const struct command *b)
 	return a->epoch == b->epoch && a->seq == b->seq;
 }
 
-/* THAW is the keeper's and made anew each time; whoever owns a block sends the others. */
+/* EXPIRE is the leader's and made anew each time; whoever owns a block sends the others. */
 static void note_act(struct watch *watch, const struct command *command)
 {
-	if (command->op == COMMAND_THAW)
+	if (command->op == COMMAND_EXPIRE)
 		return;
 	for (size_t i = 0; i < watch->n; i++)
 		if (same_command(&watch->sent[i].command, command))
@@ -79,7 +79,7 @@ static bool lawful_attach(const struct block_row *was, const struct block_row *n
 	return now->state == BLOCK_OWNED && command->attach.n_holds > 0;
 }
 
-/* FREE -> OWNED by the sender -> COOLING by its owner -> FREE by THAW, and no other way. */
+/* FREE -> OWNED by the sender -> COOLING by its owner -> FREE by EXPIRE, and no other way. */
 static bool lawful_move(const struct block_row *was, const struct block_row *now,
 			const struct command *command)
 {
@@ -93,7 +93,7 @@ static bool lawful_move(const struct block_row *was, const struct block_row *now
 		return now->state == BLOCK_COOLING && uid_eq(&was->owner, &command->uid) &&
 		       (command->op == COMMAND_RELEASE || command->op == COMMAND_LEAVE);
 	case BLOCK_COOLING:
-		return now->state == BLOCK_FREE && command->op == COMMAND_THAW;
+		return now->state == BLOCK_FREE && command->op == COMMAND_EXPIRE;
 	case BLOCK_HELD:
 		break;
 	}
@@ -119,7 +119,7 @@ static void check_change(struct watch *watch, const struct ledger *before,
 		CHECK(uid_eq(&after->peers[i].uid, &command->uid));
 		CHECK_UINT(after->peers[i].changed, after->version);
 	}
-	if (command->op != COMMAND_THAW)
+	if (command->op != COMMAND_EXPIRE)
 		check_sessions(watch, before, command);
 }
 
@@ -145,13 +145,13 @@ static void send(struct watch *watch, const struct command *command)
 	ledger_done(&before);
 }
 
-/* The network kept some command, and the keeper stamps it with what it sees now. */
+/* The network kept some command, and the leader stamps it with what it sees now. */
 static void send_again(struct watch *watch)
 {
 	struct command command =
 		watch->sent[history_below(&watch->history, (unsigned)watch->n)].command;
 
-	if (command.op == COMMAND_THAW)
+	if (command.op == COMMAND_EXPIRE)
 		return;
 	command.observed.found = (enum found)history_below(&watch->history, FOUND_AWAY + 1);
 	watch->repeated++;

@@ -24,15 +24,15 @@ static struct peer_row row_of(unsigned number, uint64_t changed)
 static void founded_with_everything_free(void)
 {
 	struct ledger ledger = ledger_of(20);
-	struct uid keeper = uid_of(1), other = uid_of(2);
+	struct uid leader = uid_of(1), other = uid_of(2);
 
 	CHECK_UINT(ledger.version, 1);
 	CHECK_UINT(ledger.n_blocks, 64);
 	CHECK_UINT(ledger.config.changed, 1);
 	for (uint32_t i = 0; i < ledger.n_blocks; i++)
 		CHECK(ledger.blocks[i].state == BLOCK_FREE && ledger.blocks[i].changed == 0);
-	CHECK(ledger_is_keeper(&ledger, &keeper));
-	CHECK(!ledger_is_keeper(&ledger, &other));
+	CHECK(ledger_is_leader(&ledger, &leader));
+	CHECK(!ledger_is_leader(&ledger, &other));
 	check_ledger(&ledger);
 	ledger_done(&ledger);
 }
@@ -201,7 +201,7 @@ static void every_field_is_in_the_digest(void)
 	CONFIG_WITH(ended = true);
 	CONFIG_WITH(number++);
 	CONFIG_WITH(cluster.b[0] ^= 1);
-	CONFIG_WITH(keeper.b[0] ^= 1);
+	CONFIG_WITH(leader.b[0] ^= 1);
 	CONFIG_WITH(range.ip++);
 	CONFIG_WITH(range.len++);
 	CONFIG_WITH(block_len--);

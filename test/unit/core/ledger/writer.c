@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rounds, answers, thawing and refusals. Logs are in core/ledger/writer_log.c. */
-#include "keepers.h"
+/* Rounds, answers, expiring and refusals. Logs are in core/ledger/writer_log.c. */
+#include "leaders.h"
 
 static struct desk *founded(struct disk *disk, uint8_t range_len)
 {
@@ -31,12 +31,12 @@ static void founding(void)
 	desk = desk_new(&disk);
 	desk_found(desk, 20);
 	CHECK(desk->storing && desk->replace);
-	CHECK(!keeper_is_active(desk->keeper));
-	CHECK_UINT(keeper_value(desk->keeper)->version, 0);
+	CHECK(!leader_is_active(desk->leader));
+	CHECK_UINT(leader_value(desk->leader)->version, 0);
 	desk_stored(desk, 0);
-	CHECK(desk->done.chosen && keeper_is_active(desk->keeper));
-	CHECK_UINT(keeper_value(desk->keeper)->version, 1);
-	check_ledger(keeper_value(desk->keeper));
+	CHECK(desk->done.chosen && leader_is_active(desk->leader));
+	CHECK_UINT(leader_value(desk->leader)->version, 1);
+	check_ledger(leader_value(desk->leader));
 	end(desk);
 }
 
@@ -44,20 +44,20 @@ static void answers_wait_for_the_disk(void)
 {
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 20);
-	struct uid keeper = uid_of(1);
+	struct uid leader = uid_of(1);
 
 	CHECK(desk_submit(desk, 7, attach_of(2, "node-b", 0, 21, 1)));
 	CHECK(desk->storing && !desk->replace);
 	CHECK_UINT(desk->done.n_replies, 0);
-	CHECK_UINT(keeper_value(desk->keeper)->version, 1);
+	CHECK_UINT(leader_value(desk->leader)->version, 1);
 	desk_stored(desk, 0);
 	CHECK(desk->done.chosen);
 	REQUIRE(desk->done.n_replies == 1);
 	CHECK_UINT(desk->done.replies[0].link, 7);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
 	CHECK_UINT(desk->done.replies[0].reply.seq, 21);
-	CHECK_UINT(keeper_value(desk->keeper)->version, 2);
-	CHECK(uid_eq(ledger_keeper(keeper_value(desk->keeper)), &keeper));
+	CHECK_UINT(leader_value(desk->leader)->version, 2);
+	CHECK(uid_eq(ledger_leader(leader_value(desk->leader)), &leader));
 	CHECK(desk_said(desk, "node-b at 192.0.2.2:6785 wants to join -> attached, session 2"));
 	end(desk);
 }
@@ -68,7 +68,7 @@ static void a_round_leaves_no_trace_until_it_is_stored(void)
 	static struct disk disk;
 	static struct history history;
 	struct desk *desk = founded(&disk, 20);
-	const struct ledger *value = keeper_value(desk->keeper);
+	const struct ledger *value = leader_value(desk->leader);
 
 	history_init(&history, 1, 20);
 	for (int i = 0; i < 200; i++) {
@@ -114,8 +114,8 @@ static void what_waits_is_one_round(void)
 	}
 	CHECK(!desk->storing);
 	CHECK_UINT(desk->stores, 3);
-	CHECK_UINT(keeper_value(desk->keeper)->version, 21);
-	check_ledger(keeper_value(desk->keeper));
+	CHECK_UINT(leader_value(desk->leader)->version, 21);
+	check_ledger(leader_value(desk->leader));
 	end(desk);
 }
 
@@ -152,14 +152,14 @@ static void the_queue_is_bounded(void)
 	struct desk *desk = founded(&disk, 20);
 
 	desk_submit(desk, 1, attach_of(1, "node-a", 0, 1, 1));
-	for (unsigned i = 0; i < KEEPER_WAITING_MAX; i++)
+	for (unsigned i = 0; i < LEADER_WAITING_MAX; i++)
 		CHECK(desk_submit(desk, 2, acquire_of(1, 2, i + 1, 1)));
 	CHECK(!desk_submit(desk, 2, acquire_of(1, 2, 999, 1)));
 	desk_stored(desk, 0);
 	CHECK(desk_submit(desk, 2, acquire_of(1, 2, 999, 1)));
 	desk_stored(desk, 0);
-	CHECK_UINT(desk->done.n_replies, KEEPER_WAITING_MAX);
-	CHECK_UINT(keeper_value(desk->keeper)->version, 2 + KEEPER_WAITING_MAX);
+	CHECK_UINT(desk->done.n_replies, LEADER_WAITING_MAX);
+	CHECK_UINT(leader_value(desk->leader)->version, 2 + LEADER_WAITING_MAX);
 	desk_stored(desk, 0);
 	end(desk);
 }
@@ -172,13 +172,13 @@ static void a_closed_link_gets_nothing_but_its_commands_act(void)
 	desk_submit(desk, 5, attach_of(1, "node-a", 0, 1, 1));
 	desk_submit(desk, 5, attach_of(2, "node-b", 0, 2, 1));
 	desk_submit(desk, 0, attach_of(3, "node-c", 0, 3, 1)); /* our own */
-	keeper_link_closed(desk->keeper, 5);
+	leader_link_closed(desk->leader, 5);
 	desk_stored(desk, 0);
 	CHECK_UINT(desk->done.n_replies, 0);
 	desk_stored(desk, 0);
 	REQUIRE(desk->done.n_replies == 1);
 	CHECK_UINT(desk->done.replies[0].link, 0);
-	CHECK_UINT(keeper_value(desk->keeper)->n_peers, 3);
+	CHECK_UINT(leader_value(desk->leader)->n_peers, 3);
 	end(desk);
 }
 
@@ -186,9 +186,9 @@ static void other_stores_are_not_ours(void)
 {
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 20);
-	struct keeper_chosen chosen;
+	struct leader_chosen chosen;
 
-	CHECK(!keeper_stored(desk->keeper, (UINT64_C(2) << 56) | 1, 0, NULL, &desk->out, &chosen));
+	CHECK(!leader_stored(desk->leader, (UINT64_C(2) << 56) | 1, 0, NULL, &desk->out, &chosen));
 	CHECK(!chosen.chosen && chosen.n_replies == 0);
 	end(desk);
 }
@@ -214,9 +214,9 @@ static void a_full_disk_refuses(int error)
 		CHECK(desk->done.replies[i].reply.retry_ms > 0);
 	}
 	CHECK_UINT(desk->done.replies[1].reply.seq, 77);
-	CHECK_UINT(keeper_value(desk->keeper)->version, 2);
-	CHECK(desk_said(desk, "the ledger cannot be changed: keeper.log: something"));
-	CHECK(keeper_is_active(desk->keeper));
+	CHECK_UINT(leader_value(desk->leader)->version, 2);
+	CHECK(desk_said(desk, "the ledger cannot be changed: leader.log: something"));
+	CHECK(leader_is_active(desk->leader));
 	/* The same command again: it has not acted. The whole file is written anew, as its end is
 	 * in doubt, under a number of its own. */
 	desk_submit(desk, 3, acquire_of(1, 2, 1, 2));
@@ -224,7 +224,7 @@ static void a_full_disk_refuses(int error)
 	CHECK(desk->records[0].write > before);
 	desk_stored(desk, 0);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
-	CHECK_UINT(owned_by(keeper_value(desk->keeper), 1), 2);
+	CHECK_UINT(owned_by(leader_value(desk->leader), 1), 2);
 	desk_do(desk, acquire_of(1, 2, 2, 1));
 	CHECK(!desk->replace);
 	end(desk);
@@ -246,9 +246,9 @@ static void any_other_failure_ends_the_process(void)
 
 		desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
 		desk_stored(desk, errors[i]);
-		CHECK(desk->died && !keeper_is_active(desk->keeper));
+		CHECK(desk->died && !leader_is_active(desk->leader));
 		CHECK_UINT(desk->done.n_replies, 0);
-		CHECK_UINT(keeper_value(desk->keeper)->version, 1);
+		CHECK_UINT(leader_value(desk->leader)->version, 1);
 		desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
 		CHECK(!desk->storing);
 		end(desk);
@@ -264,17 +264,17 @@ static void founding_on_a_full_disk_is_tried_again(void)
 	desk = desk_new(&disk);
 	desk_found(desk, 20);
 	desk_stored(desk, ENOSPC);
-	CHECK(!desk->done.chosen && !desk->died && !keeper_is_active(desk->keeper));
+	CHECK(!desk->done.chosen && !desk->died && !leader_is_active(desk->leader));
 	CHECK(desk_said(desk, "the cluster cannot be founded"));
-	CHECK_INT(keeper_deadline(desk->keeper).ms, KEEPER_RETRY_MS);
-	desk_thaw(desk);
+	CHECK_INT(leader_deadline(desk->leader).ms, LEADER_RETRY_MS);
+	desk_expire(desk);
 	CHECK(!desk->storing);
-	desk->now.ms = KEEPER_RETRY_MS;
-	desk_thaw(desk);
+	desk->now.ms = LEADER_RETRY_MS;
+	desk_expire(desk);
 	CHECK(desk->storing && desk->replace);
-	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
+	CHECK(instant_is_never(leader_deadline(desk->leader)));
 	desk_stored(desk, 0);
-	CHECK(desk->done.chosen && keeper_is_active(desk->keeper));
+	CHECK(desk->done.chosen && leader_is_active(desk->leader));
 	end(desk);
 }
 
@@ -282,7 +282,7 @@ static void founding_on_a_full_disk_is_tried_again(void)
 
 static enum block_state state_of(const struct desk *desk, uint32_t block)
 {
-	return keeper_value(desk->keeper)->blocks[block].state;
+	return leader_value(desk->leader)->blocks[block].state;
 }
 
 static void blocks_cool_for_thirty_seconds(void)
@@ -294,21 +294,21 @@ static void blocks_cool_for_thirty_seconds(void)
 	desk->now.ms = 1000;
 	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
 	block = desk_do(desk, acquire_of(1, 2, 1, 1)).blocks[0];
-	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
+	CHECK(instant_is_never(leader_deadline(desk->leader)));
 	desk_do(desk, release_of(1, 2, 2, block));
-	CHECK_INT(keeper_deadline(desk->keeper).ms, 31000);
+	CHECK_INT(leader_deadline(desk->leader).ms, 31000);
 	desk->now.ms = 30999;
-	desk_thaw(desk);
+	desk_expire(desk);
 	CHECK(!desk->storing);
 	desk->now.ms = 31000;
-	desk_thaw(desk);
+	desk_expire(desk);
 	CHECK(desk->storing);
-	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
+	CHECK(instant_is_never(leader_deadline(desk->leader)));
 	desk_stored(desk, 0);
 	CHECK_INT(state_of(desk, block), BLOCK_FREE);
 	CHECK(desk_said(desk, "/26 has cooled -> free"));
-	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
-	desk_thaw(desk);
+	CHECK(instant_is_never(leader_deadline(desk->leader)));
+	desk_expire(desk);
 	CHECK(!desk->storing);
 	end(desk);
 }
@@ -324,7 +324,7 @@ static uint32_t cooling(struct desk *desk)
 	return block;
 }
 
-/* The clock is this keeper's own, from when it saw the change: after a restart from the start. */
+/* The clock is this leader's own, from when it saw the change: after a restart from the start. */
 static void a_new_process_cools_anew(void)
 {
 	static struct disk disk;
@@ -334,12 +334,12 @@ static void a_new_process_cools_anew(void)
 	next = desk_new(&disk);
 	next->now.ms = 29000;
 	CHECK(desk_start(next, 1));
-	CHECK_INT(keeper_deadline(next->keeper).ms, 59000);
+	CHECK_INT(leader_deadline(next->leader).ms, 59000);
 	desk_free(desk);
 	end(next);
 }
 
-static void leaving_cools_all_and_thaws_all(void)
+static void leaving_cools_all_and_expires_all(void)
 {
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 14);
@@ -349,13 +349,13 @@ static void leaving_cools_all_and_thaws_all(void)
 		desk_do(desk, acquire_of(1, epoch, 1, 16));
 		desk_do(desk, command_of(1, epoch, 2, COMMAND_LEAVE));
 	}
-	desk->now.ms = KEEPER_COOL_MS;
-	desk_thaw(desk);
+	desk->now.ms = LEADER_COOL_MS;
+	desk_expire(desk);
 	desk_stored(desk, 0);
 	CHECK(desk_said(desk, "159 more have cooled -> free"));
 	for (uint32_t i = 0; i < 1024; i++)
 		CHECK_INT(state_of(desk, i), BLOCK_FREE);
-	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
+	CHECK(instant_is_never(leader_deadline(desk->leader)));
 	end(desk);
 }
 
@@ -367,20 +367,20 @@ static void a_command_may_have_what_cooled_at_that_moment(void)
 	(void)cooling(desk);
 	desk_do(desk, attach_of(2, "node-b", 0, 2, 1));
 	CHECK_INT(desk_do(desk, acquire_of(2, 5, 1, 1)).outcome, OUTCOME_NO_SPACE);
-	desk->now.ms = KEEPER_COOL_MS;
+	desk->now.ms = LEADER_COOL_MS;
 	CHECK_INT(desk_do(desk, acquire_of(2, 5, 2, 1)).outcome, OUTCOME_OK);
-	CHECK_UINT(owned_by(keeper_value(desk->keeper), 2), 1);
+	CHECK_UINT(owned_by(leader_value(desk->leader), 2), 1);
 	/* Released again: it cools again, in full. */
 	desk->now.ms += 10;
 	desk_do(desk, release_of(2, 5, 3, 0));
-	CHECK_INT(keeper_deadline(desk->keeper).ms, 2 * KEEPER_COOL_MS + 10);
-	desk->now.ms += KEEPER_COOL_MS - 1;
-	desk_thaw(desk);
+	CHECK_INT(leader_deadline(desk->leader).ms, 2 * LEADER_COOL_MS + 10);
+	desk->now.ms += LEADER_COOL_MS - 1;
+	desk_expire(desk);
 	CHECK(!desk->storing);
 	end(desk);
 }
 
-/* Thawed, granted and released again within one round: that it cooled once is over. */
+/* Expired, granted and released again within one round: that it cooled once is over. */
 static void one_cooling_is_not_another(void)
 {
 	static struct disk disk;
@@ -390,50 +390,50 @@ static void one_cooling_is_not_another(void)
 	desk_submit(desk, 3, attach_of(2, "node-b", 0, 2, 1));
 	desk_submit(desk, 3, acquire_of(1, 2, 3, 1));
 	desk_submit(desk, 3, release_of(1, 2, 4, 0));
-	desk->now.ms = KEEPER_COOL_MS;
+	desk->now.ms = LEADER_COOL_MS;
 	desk_stored(desk, 0);
 	desk_stored(desk, 0);
 	CHECK_INT(state_of(desk, 0), BLOCK_COOLING);
-	CHECK_UINT(keeper_value(desk->keeper)->version, 8);
-	CHECK_INT(keeper_deadline(desk->keeper).ms, 2 * KEEPER_COOL_MS);
-	desk_thaw(desk);
+	CHECK_UINT(leader_value(desk->leader)->version, 8);
+	CHECK_INT(leader_deadline(desk->leader).ms, 2 * LEADER_COOL_MS);
+	desk_expire(desk);
 	CHECK(!desk->storing);
 	end(desk);
 }
 
-static void a_full_disk_delays_thawing(void)
+static void a_full_disk_delays_expiring(void)
 {
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 20);
 	uint32_t block = cooling(desk);
 
-	desk->now.ms = KEEPER_COOL_MS;
-	desk_thaw(desk);
+	desk->now.ms = LEADER_COOL_MS;
+	desk_expire(desk);
 	desk_stored(desk, ENOSPC);
 	CHECK(!desk->storing); /* not again at once: that would spin */
-	CHECK_INT(keeper_deadline(desk->keeper).ms, KEEPER_COOL_MS + KEEPER_RETRY_MS);
-	desk->now.ms += KEEPER_RETRY_MS;
-	desk_thaw(desk);
+	CHECK_INT(leader_deadline(desk->leader).ms, LEADER_COOL_MS + LEADER_RETRY_MS);
+	desk->now.ms += LEADER_RETRY_MS;
+	desk_expire(desk);
 	desk_stored(desk, 0);
 	CHECK_INT(state_of(desk, block), BLOCK_FREE);
 	end(desk);
 }
 
-/* "Cooled" is what this keeper saw, not what a command says. */
-static void nobody_else_thaws(void)
+/* "Cooled" is what this leader saw, not what a command says. */
+static void nobody_else_expires(void)
 {
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 20);
 	uint32_t block = cooling(desk);
 
-	CHECK_INT(desk_do(desk, thaw_of(1, block)).outcome, OUTCOME_DENIED);
+	CHECK_INT(desk_do(desk, expire_of(1, block)).outcome, OUTCOME_DENIED);
 	CHECK_INT(state_of(desk, block), BLOCK_COOLING);
 	end(desk);
 }
 
-/* ---- not the keeper */
+/* ---- not the leader */
 
-static void a_node_that_is_no_keeper_says_so(void)
+static void a_node_that_is_no_leader_says_so(void)
 {
 	static struct disk disk;
 	struct desk *desk;
@@ -441,13 +441,13 @@ static void a_node_that_is_no_keeper_says_so(void)
 	disk_init(&disk);
 	desk = desk_new(&disk);
 	CHECK(!desk_start(desk, 1));
-	CHECK_STR(desk->said, ""); /* most nodes are no keepers: nothing to say */
-	CHECK_INT(desk_do(desk, attach_of(1, "node-a", 0, 1, 1)).outcome, OUTCOME_NO_KEEPER);
-	CHECK(instant_is_never(keeper_deadline(desk->keeper)));
+	CHECK_STR(desk->said, ""); /* most nodes are no leaders: nothing to say */
+	CHECK_INT(desk_do(desk, attach_of(1, "node-a", 0, 1, 1)).outcome, OUTCOME_NO_LEADER);
+	CHECK(instant_is_never(leader_deadline(desk->leader)));
 	end(desk);
 }
 
-static void a_distrusted_keeper_is_silent(void)
+static void a_distrusted_leader_is_silent(void)
 {
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 20);
@@ -455,14 +455,14 @@ static void a_distrusted_keeper_is_silent(void)
 	desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
 	desk_submit(desk, 4, attach_of(2, "node-b", 0, 2, 1));
 	desk_step(desk);
-	keeper_stop(desk->keeper, &desk->out);
-	keeper_answered(desk->keeper, &desk->out, &desk->done);
+	leader_stop(desk->leader, &desk->out);
+	leader_answered(desk->leader, &desk->out, &desk->done);
 	CHECK_UINT(desk->done.n_replies, 2);
-	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_NO_KEEPER);
+	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_NO_LEADER);
 	desk_stored(desk, 0); /* too late: nobody shows it */
-	CHECK(!desk->done.chosen && !keeper_is_active(desk->keeper));
-	CHECK_UINT(keeper_value(desk->keeper)->version, 1);
-	CHECK_INT(desk_do(desk, attach_of(3, "node-c", 0, 3, 1)).outcome, OUTCOME_NO_KEEPER);
+	CHECK(!desk->done.chosen && !leader_is_active(desk->leader));
+	CHECK_UINT(leader_value(desk->leader)->version, 1);
+	CHECK_INT(desk_do(desk, attach_of(3, "node-c", 0, 3, 1)).outcome, OUTCOME_NO_LEADER);
 	end(desk);
 }
 
@@ -481,12 +481,12 @@ int main(void)
 	RUN(founding_on_a_full_disk_is_tried_again);
 	RUN(blocks_cool_for_thirty_seconds);
 	RUN(a_new_process_cools_anew);
-	RUN(leaving_cools_all_and_thaws_all);
+	RUN(leaving_cools_all_and_expires_all);
 	RUN(a_command_may_have_what_cooled_at_that_moment);
 	RUN(one_cooling_is_not_another);
-	RUN(a_full_disk_delays_thawing);
-	RUN(nobody_else_thaws);
-	RUN(a_node_that_is_no_keeper_says_so);
-	RUN(a_distrusted_keeper_is_silent);
+	RUN(a_full_disk_delays_expiring);
+	RUN(nobody_else_expires);
+	RUN(a_node_that_is_no_leader_says_so);
+	RUN(a_distrusted_leader_is_silent);
 	return check_report();
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keeper.log: what is read back is what was chosen, wherever the log ends, and a log that this
+/* leader.log: what is read back is what was chosen, wherever the log ends, and a log that this
  * agent cannot have written is not believed. */
 #include "core/ledger/private.h"
-#include "keepers.h"
+#include "leaders.h"
 #include "wire/disk/records.h"
 
 /* What every complete value in the log is, by its write. */
@@ -16,7 +16,7 @@ struct chosen {
 
 static void note(struct chosen *chosen, const struct desk *desk, uint64_t write)
 {
-	const struct ledger *value = keeper_value(desk->keeper);
+	const struct ledger *value = leader_value(desk->leader);
 
 	REQUIRE(chosen->n < DISK_MAX);
 	CHECK(chosen->n == 0 || write > chosen->items[chosen->n - 1].write);
@@ -32,7 +32,7 @@ static void live(struct desk *desk, struct history *history, unsigned rounds, un
 	for (unsigned i = 0; i < rounds; i++) {
 		unsigned n = history_below(history, 4) == 0 ? burst : 1;
 
-		ledger_copy(&history->ledger, keeper_value(desk->keeper));
+		ledger_copy(&history->ledger, leader_value(desk->leader));
 		for (unsigned j = 0; j < n; j++)
 			(void)desk_submit(desk, 3, history_next(history));
 		while (desk->storing) {
@@ -45,7 +45,7 @@ static void live(struct desk *desk, struct history *history, unsigned rounds, un
 				note(chosen, desk, write);
 		}
 		desk->now.ms += history_below(history, 20000);
-		desk_thaw(desk);
+		desk_expire(desk);
 		if (desk->storing) {
 			uint64_t write = desk->records[0].write;
 
@@ -100,8 +100,8 @@ static void every_prefix(struct disk *disk, const struct chosen *chosen)
 		struct desk *desk = desk_new(disk);
 
 		disk->n = n;
-		CHECK(desk_start(desk, 1) == (keeper_value(desk->keeper)->version > 0));
-		expect_prefix(disk, n, chosen, keeper_value(desk->keeper));
+		CHECK(desk_start(desk, 1) == (leader_value(desk->leader)->version > 0));
+		expect_prefix(disk, n, chosen, leader_value(desk->leader));
 		desk_free(desk);
 	}
 	disk->n = whole;
@@ -132,24 +132,24 @@ static int64_t version_in(const uint8_t *data, size_t len, const struct chosen *
 {
 	enum wire_records_result result;
 	struct wire_records reader;
-	struct keeper_log log;
+	struct leader_log log;
 	struct record record;
 	uint64_t version;
 
-	keeper_log_init(&log);
-	wire_records_init(&reader, STORE_KEEPER, (struct bytes){ data, len });
+	leader_log_init(&log);
+	wire_records_init(&reader, STORE_LEADER, (struct bytes){ data, len });
 	while ((result = wire_records_next(&reader, &record)) == WIRE_RECORDS_ONE)
-		CHECK(keeper_log_read(&log, &record.keeper));
+		CHECK(leader_log_read(&log, &record.leader));
 	version = log.value->version;
 	REQUIRE(version <= chosen->n);
 	if (version > 0)
 		CHECK_UINT(log.value->digest, chosen->items[version - 1].digest);
 	wire_records_done(&reader);
-	keeper_log_done(&log);
+	leader_log_done(&log);
 	return result == WIRE_RECORDS_LOST ? -1 : (int64_t)version;
 }
 
-/* Each record of this log makes one version. Damage in the last one looks like a torn tail. */
+/* Each record of this log makes one version. Damage in the last one looks like a partial tail. */
 static void a_recorded_log_is_cut_and_corrupted_at_every_byte(void)
 {
 	static struct disk disk;
@@ -158,7 +158,7 @@ static void a_recorded_log_is_cut_and_corrupted_at_every_byte(void)
 	const struct command commands[] = { attach_of(1, "node-a", 0, 1, 1), acquire_of(1, 2, 1, 2),
 					    release_of(1, 2, 2, 1) };
 	struct desk *desk = founded(&disk, 20, &chosen);
-	size_t len = wire_records_header(STORE_KEEPER, file, sizeof(file)), ends[4];
+	size_t len = wire_records_header(STORE_LEADER, file, sizeof(file)), ends[4];
 	int64_t whole = 0;
 
 	for (size_t i = 0; i < 3; i++) {
@@ -166,7 +166,7 @@ static void a_recorded_log_is_cut_and_corrupted_at_every_byte(void)
 		note(&chosen, desk, desk->records[0].write);
 	}
 	for (size_t i = 0; i < 4; i++) {
-		struct record record = { .type = RECORD_KEEPER, .keeper = disk.records[i] };
+		struct record record = { .type = RECORD_LEADER, .leader = disk.records[i] };
 
 		len += wire_record_encode(&record, file + len, sizeof(file) - len);
 		ends[i] = len;
@@ -193,7 +193,7 @@ static void attach_many(struct desk *desk, unsigned first, unsigned n, uint64_t 
 	}
 }
 
-/* More peers than fit one record: changes and wholes in parts, torn between any two of them. */
+/* More peers than fit one record: changes and wholes in parts, partial between any two of them. */
 static void values_in_parts(void)
 {
 	static struct disk disk;
@@ -212,43 +212,43 @@ static void values_in_parts(void)
 		}
 	}
 	CHECK(parts >= 3);
-	CHECK_UINT(keeper_value(desk->keeper)->n_peers, 1000);
+	CHECK_UINT(leader_value(desk->leader)->n_peers, 1000);
 	every_prefix(&disk, &chosen);
 	desk_free(desk);
 	arena_done(&disk.arena);
 }
 
 /* A crash between the parts of a value; the next process goes on from the value before, under a
- * number that the torn one never had, and its log is whole again. */
-static void life_after_a_torn_value(void)
+ * number that the partial one never had, and its log is whole again. */
+static void life_after_a_partial_value(void)
 {
 	static struct disk disk;
 	static struct chosen chosen;
 	struct desk *desk = founded(&disk, 12, &chosen);
 	struct ledger value;
-	uint64_t torn;
+	uint64_t partial;
 
 	attach_many(desk, 1, 1, 0);
 	attach_many(desk, 2, 200, 0);
 	desk_stored(desk, 0);
 	CHECK(desk->storing && desk->n_records > 1);
-	torn = desk->records[0].write;
+	partial = desk->records[0].write;
 	disk.records[disk.n++] = desk->records[0];
 	desk_free(desk);
 
 	desk = desk_new(&disk);
 	CHECK(desk_start(desk, 1));
-	CHECK_UINT(keeper_value(desk->keeper)->n_peers, 1);
+	CHECK_UINT(leader_value(desk->leader)->n_peers, 1);
 	attach_many(desk, 500, 1, 0);
-	CHECK(!desk->replace && desk->records[0].write > torn);
+	CHECK(!desk->replace && desk->records[0].write > partial);
 	desk_stored(desk, 0);
 	ledger_init(&value);
-	ledger_copy(&value, keeper_value(desk->keeper));
+	ledger_copy(&value, leader_value(desk->leader));
 	desk_free(desk);
 
 	desk = desk_new(&disk);
 	CHECK(desk_start(desk, 1));
-	CHECK(same_ledger(keeper_value(desk->keeper), &value));
+	CHECK(same_ledger(leader_value(desk->leader), &value));
 	desk_free(desk);
 	ledger_done(&value);
 	arena_done(&disk.arena);
@@ -260,7 +260,7 @@ static void a_whole_begins_with_its_config(void)
 {
 	struct ledger ledger = ledger_of(20);
 	struct ledger_config config = ledger.config;
-	struct keeper_log from, to;
+	struct leader_log from, to;
 	struct out out;
 	const struct action *action;
 
@@ -274,20 +274,20 @@ static void a_whole_begins_with_its_config(void)
 	config.changed = ++ledger.version;
 	ledger_put_config(&ledger, &config);
 	ledger_rehash(&ledger);
-	keeper_log_init(&from);
-	keeper_log_init(&to);
+	leader_log_init(&from);
+	leader_log_init(&to);
 	out_init(&out);
-	keeper_log_write(&from, &ledger, 1, &out);
+	leader_log_write(&from, &ledger, 1, &out);
 	REQUIRE(out.actions.n == 1);
 	action = &out.actions.items[0];
 	CHECK(action->store.replace && action->store.n > 2);
 	for (size_t i = 0; i < action->store.n; i++)
-		CHECK(keeper_log_read(&to, &action->store.records[i].keeper));
+		CHECK(leader_log_read(&to, &action->store.records[i].leader));
 	CHECK(same_ledger(to.value, &ledger));
 	check_ledger(to.value);
 	out_done(&out);
-	keeper_log_done(&from);
-	keeper_log_done(&to);
+	leader_log_done(&from);
+	leader_log_done(&to);
 	ledger_done(&ledger);
 }
 
@@ -315,13 +315,13 @@ static void the_log_does_not_grow_for_ever(void)
 		for (unsigned i = 0; i < 60; i++) {
 			CHECK_INT(desk_do(desk, release_of(1, epoch, ++seq, 0)).outcome,
 				  OUTCOME_OK);
-			CHECK(log_bytes(&disk) < 2 * KEEPER_LOG_MIN);
+			CHECK(log_bytes(&disk) < 2 * LEADER_LOG_MIN);
 		}
 		replaces += desk->replaces;
 		desk_free(desk);
 		desk = desk_new(&disk);
 		CHECK(desk_start(desk, 1));
-		CHECK_UINT(keeper_value(desk->keeper)->version, 2 + seq);
+		CHECK_UINT(leader_value(desk->leader)->version, 2 + seq);
 	}
 	CHECK(replaces > 5);
 	desk_free(desk);
@@ -373,11 +373,11 @@ static void not_believed(const char *what)
 
 	if (desk_start(desk, 1))
 		printf("believed: %s\n", what);
-	CHECK(!keeper_is_active(desk->keeper));
+	CHECK(!leader_is_active(desk->leader));
 	CHECK(desk_said(desk, "-> not used"));
 	/* And no cluster is founded over it. */
 	desk_step(desk);
-	keeper_found(desk->keeper, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
+	leader_found(desk->leader, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
 	desk_look(desk);
 	CHECK(!desk->storing);
 	CHECK(desk_said(desk, "no cluster founded"));
@@ -394,7 +394,7 @@ static void not_believed(const char *what)
 
 static void swap_records(size_t a, size_t b)
 {
-	struct record_keeper was = a_log.records[a];
+	struct record_leader was = a_log.records[a];
 
 	a_log.records[a] = a_log.records[b];
 	a_log.records[b] = was;
@@ -402,7 +402,7 @@ static void swap_records(size_t a, size_t b)
 
 static void logs_that_contradict_themselves(void)
 {
-	struct record_keeper *r = a_log.records;
+	struct record_leader *r = a_log.records;
 
 	NOT_BELIEVED(r[0].write = 0);
 	NOT_BELIEVED(r[3].write++);
@@ -418,13 +418,13 @@ static void logs_that_contradict_themselves(void)
 	NOT_BELIEVED((r[4] = r[3]));                                      /* one twice */
 	NOT_BELIEVED(r[4].rows.n_peers = 0; r[4].rows.n_blocks = 0; r[4].whole = true);
 	NOT_BELIEVED((r[a_log.n] = r[0], a_log.n++)); /* an older whole after it */
-	NOT_BELIEVED(((struct ledger_config *)(uintptr_t)r[0].rows.config)->keeper =
+	NOT_BELIEVED(((struct ledger_config *)(uintptr_t)r[0].rows.config)->leader =
 			     (struct uid){ 0 });
 }
 
 static void a_whole_of_another_cluster(void)
 {
-	struct record_keeper *r = a_log.records;
+	struct record_leader *r = a_log.records;
 
 	write_a_log();
 	r[5] = r[0];
@@ -436,7 +436,7 @@ static void a_whole_of_another_cluster(void)
 	not_believed("another cluster");
 }
 
-static void a_lost_log_makes_no_keeper(void)
+static void a_lost_log_makes_no_leader(void)
 {
 	static struct disk disk;
 	struct uid uid = uid_of(1);
@@ -444,15 +444,15 @@ static void a_lost_log_makes_no_keeper(void)
 
 	disk_init(&disk);
 	desk = desk_new(&disk);
-	CHECK(!keeper_start(desk->keeper, &uid, true, &desk->out));
+	CHECK(!leader_start(desk->leader, &uid, true, &desk->out));
 	desk_look(desk);
-	CHECK(desk_said(desk, "keeper.log is lost -> not used"));
-	CHECK(!keeper_is_active(desk->keeper));
+	CHECK(desk_said(desk, "leader.log is lost -> not used"));
+	CHECK(!leader_is_active(desk->leader));
 	desk_free(desk);
 	arena_done(&disk.arena);
 }
 
-static void a_log_of_somebody_else_makes_no_keeper(void)
+static void a_log_of_somebody_else_makes_no_leader(void)
 {
 	struct desk *desk;
 
@@ -469,13 +469,13 @@ int main(void)
 	RUN(every_prefix_is_a_value_that_was_chosen);
 	RUN(a_recorded_log_is_cut_and_corrupted_at_every_byte);
 	RUN(values_in_parts);
-	RUN(life_after_a_torn_value);
+	RUN(life_after_a_partial_value);
 	RUN(a_whole_begins_with_its_config);
 	RUN(the_log_does_not_grow_for_ever);
 	RUN(write_numbers_are_never_used_again);
 	RUN(logs_that_contradict_themselves);
 	RUN(a_whole_of_another_cluster);
-	RUN(a_lost_log_makes_no_keeper);
-	RUN(a_log_of_somebody_else_makes_no_keeper);
+	RUN(a_lost_log_makes_no_leader);
+	RUN(a_log_of_somebody_else_makes_no_leader);
 	return check_report();
 }

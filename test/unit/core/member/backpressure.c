@@ -4,7 +4,7 @@
 
 #include "neighbours.h"
 
-enum { KEEPER = 1, FIRST = 10, LAST = 49 };
+enum { LEADER = 1, FIRST = 10, LAST = 49 };
 
 static void ping(struct door *door, uint32_t link)
 {
@@ -28,10 +28,10 @@ static size_t dials_to(const struct door *door, unsigned number)
 	return n;
 }
 
-/* Its --peer are a member, which has told it everything, and the keeper, which has not greeted. */
-static uint32_t arrive(struct door *door, uint32_t *ret_to_keeper)
+/* Its --peer are a member, which has told it everything, and the leader, which has not greeted. */
+static uint32_t arrive(struct door *door, uint32_t *ret_to_leader)
 {
-	struct endpoint peers[] = { endpoint_of(FIRST), endpoint_of(KEEPER) };
+	struct endpoint peers[] = { endpoint_of(FIRST), endpoint_of(LEADER) };
 	uint32_t link;
 
 	door_init(door);
@@ -40,24 +40,24 @@ static uint32_t arrive(struct door *door, uint32_t *ret_to_keeper)
 	door_was_member(door);
 	door_start(door);
 	link = door->dials[0].link;
-	*ret_to_keeper = door->dials[1].link;
+	*ret_to_leader = door->dials[1].link;
 	door_forget(door);
 	door_step(door,
-		  (struct event){ .type = EVENT_LINK_CONNECTED, .link.link = *ret_to_keeper });
+		  (struct event){ .type = EVENT_LINK_CONNECTED, .link.link = *ret_to_leader });
 	door_reach(door, link, door_hello_of(door, FIRST));
 	ping(door, link);
-	door_attach(door, link, KEEPER, KEEPER);
+	door_attach(door, link, LEADER, LEADER);
 	door_attach(door, link, FIRST, LAST);
-	door_tell(door, link, door_member_of(KEEPER, 1, 1));
+	door_tell(door, link, door_member_of(LEADER, 1, 1));
 	for (unsigned number = FIRST; number <= LAST; number++)
 		door_tell(door, link, door_member_of(number, 1, 1));
 	return link;
 }
 
-/* The keeper applies the last command, and the neighbour shows the result. */
-static void grant(struct door *door, uint32_t to_keeper, uint32_t link)
+/* The leader applies the last command, and the neighbour shows the result. */
+static void grant(struct door *door, uint32_t to_leader, uint32_t link)
 {
-	const struct door_sent *sent = door_sent(door, to_keeper, MESSAGE_COMMAND);
+	const struct door_sent *sent = door_sent(door, to_leader, MESSAGE_COMMAND);
 
 	REQUIRE(sent != NULL);
 	must(&door->ledger, sent->message.command);
@@ -66,46 +66,46 @@ static void grant(struct door *door, uint32_t to_keeper, uint32_t link)
 	door_wait(door, 100);
 }
 
-static uint32_t attach(struct door *door, uint32_t *ret_to_keeper)
+static uint32_t attach(struct door *door, uint32_t *ret_to_leader)
 {
-	uint32_t link = arrive(door, ret_to_keeper);
+	uint32_t link = arrive(door, ret_to_leader);
 
-	door_greet(door, *ret_to_keeper, door_hello_of(door, KEEPER));
-	grant(door, *ret_to_keeper, link);
+	door_greet(door, *ret_to_leader, door_hello_of(door, LEADER));
+	grant(door, *ret_to_leader, link);
 	return link;
 }
 
 static void a_newcomer_relies_on_one_link_for_a_minute(void)
 {
 	struct door door;
-	uint32_t to_keeper, link = arrive(&door, &to_keeper);
+	uint32_t to_leader, link = arrive(&door, &to_leader);
 
 	wait_linked(&door, link, CROWD_ADMISSION_MS - 2000);
-	CHECK_UINT(door.n_dials, dials_to(&door, KEEPER));
+	CHECK_UINT(door.n_dials, dials_to(&door, LEADER));
 	wait_linked(&door, link, 4000);
-	CHECK(door.n_dials > dials_to(&door, KEEPER));
+	CHECK(door.n_dials > dials_to(&door, LEADER));
 	door_done(&door);
 }
 
-static void a_dial_keeps_its_place_in_the_keepers_queue(void)
+static void a_dial_keeps_its_place_in_the_leaders_queue(void)
 {
 	struct door door;
-	uint32_t to_keeper, link = arrive(&door, &to_keeper);
+	uint32_t to_leader, link = arrive(&door, &to_leader);
 
 	wait_linked(&door, link, CROWD_QUEUE_MS - 1000);
-	door_greet(&door, to_keeper, door_hello_of(&door, KEEPER));
-	REQUIRE(door_sent(&door, to_keeper, MESSAGE_COMMAND) != NULL);
-	CHECK_INT(door_sent(&door, to_keeper, MESSAGE_HELLO)->message.hello.want,
+	door_greet(&door, to_leader, door_hello_of(&door, LEADER));
+	REQUIRE(door_sent(&door, to_leader, MESSAGE_COMMAND) != NULL);
+	CHECK_INT(door_sent(&door, to_leader, MESSAGE_HELLO)->message.hello.want,
 		  LINK_WANT_COMMAND);
 	door_done(&door);
 }
 
-static void a_newcomer_sends_no_helper_to_the_keeper(void)
+static void a_newcomer_sends_no_helper_to_the_leader(void)
 {
 	struct door door;
-	uint32_t to_keeper, link = arrive(&door, &to_keeper);
+	uint32_t to_leader, link = arrive(&door, &to_leader);
 
-	door_close(&door, to_keeper);
+	door_close(&door, to_leader);
 	for (int i = 0; i < 90; i++) {
 		for (size_t d = 0; d < door.n_dials; d++)
 			door_close(&door, door.dials[d].link);
@@ -119,10 +119,10 @@ static void a_newcomer_sends_no_helper_to_the_keeper(void)
 static void a_join_makes_one_record(void)
 {
 	struct door door;
-	uint32_t to_keeper, link = attach(&door, &to_keeper);
+	uint32_t to_leader, link = attach(&door, &to_leader);
 
 	CHECK(!said_of(&door, link, DOOR_SELF));
-	grant(&door, to_keeper, link);
+	grant(&door, to_leader, link);
 	REQUIRE(said_of(&door, link, DOOR_SELF) != NULL);
 	CHECK_UINT(said_of(&door, link, DOOR_SELF)->version, 1);
 	CHECK(said_of(&door, link, DOOR_SELF)->body.node_ip != 0);
@@ -133,7 +133,7 @@ static void a_join_makes_one_record(void)
 static void a_record_comes_without_a_block_too(void)
 {
 	struct door door;
-	uint32_t to_keeper, link = attach(&door, &to_keeper);
+	uint32_t to_leader, link = attach(&door, &to_leader);
 
 	wait_linked(&door, link, CROWD_BLOCK_WAIT_MS + 1000);
 	CHECK(said_of(&door, link, DOOR_SELF) != NULL);
@@ -143,14 +143,14 @@ static void a_record_comes_without_a_block_too(void)
 static void a_peer_is_a_member_like_any_other(void)
 {
 	struct door door;
-	uint32_t to_keeper, link = attach(&door, &to_keeper);
+	uint32_t to_leader, link = attach(&door, &to_leader);
 
-	grant(&door, to_keeper, link);
-	door_close(&door, to_keeper);
+	grant(&door, to_leader, link);
+	door_close(&door, to_leader);
 	for (size_t i = 0; i < door.n_dials; i++)
 		door_reach(&door, door.dials[i].link, door_hello_of(&door, door.dials[i].to.ip[3]));
 	wait_linked(&door, link, 5000);
-	CHECK_UINT(dials_to(&door, KEEPER), 0);
+	CHECK_UINT(dials_to(&door, LEADER), 0);
 	door_done(&door);
 }
 
@@ -212,7 +212,7 @@ static size_t relay(struct door *door, uint32_t from, uint32_t to, bool punctual
 static void a_late_agent_sends_fuller_frames_and_recovers(void)
 {
 	struct door door;
-	uint32_t to_keeper, from = arrive(&door, &to_keeper), to = linked(&door, LAST);
+	uint32_t to_leader, from = arrive(&door, &to_leader), to = linked(&door, LAST);
 	struct message differs = { .type = MESSAGE_PING };
 	size_t frames;
 
@@ -279,18 +279,18 @@ static void a_full_peer_is_asked_less_and_less(void)
 	door_done(&door);
 }
 
-static void refuse(struct door *door, uint32_t to_keeper)
+static void refuse(struct door *door, uint32_t to_leader)
 {
 	door_forget(door);
-	door_reach(door, to_keeper, door_hello_of(door, KEEPER));
-	door_hear(door, to_keeper,
+	door_reach(door, to_leader, door_hello_of(door, LEADER));
+	door_hear(door, to_leader,
 		  &(struct message){ .type = MESSAGE_BYE, .bye.reason = BYE_FULL });
-	door_close(door, to_keeper);
+	door_close(door, to_leader);
 }
 
-static void a_full_keeper_is_asked_for_a_command_place_at_once(void)
+static void a_full_leader_is_asked_for_a_command_place_at_once(void)
 {
-	struct endpoint peers[] = { endpoint_of(FIRST), endpoint_of(KEEPER) };
+	struct endpoint peers[] = { endpoint_of(FIRST), endpoint_of(LEADER) };
 	struct door door;
 	uint32_t link;
 
@@ -303,9 +303,9 @@ static void a_full_keeper_is_asked_for_a_command_place_at_once(void)
 	refuse(&door, door.dials[1].link);
 	door_reach(&door, link, door_hello_of(&door, FIRST));
 	ping(&door, link);
-	door_attach(&door, link, KEEPER, KEEPER);
-	door_tell(&door, link, door_member_of(KEEPER, 1, 1));
-	REQUIRE(door.n_dials == 1 && dials_to(&door, KEEPER) == 1);
+	door_attach(&door, link, LEADER, LEADER);
+	door_tell(&door, link, door_member_of(LEADER, 1, 1));
+	REQUIRE(door.n_dials == 1 && dials_to(&door, LEADER) == 1);
 	link = door.dials[0].link;
 	refuse(&door, link);
 	CHECK_INT(door_sent(&door, link, MESSAGE_HELLO)->message.hello.want, LINK_WANT_COMMAND);
@@ -318,8 +318,8 @@ static void a_full_keeper_is_asked_for_a_command_place_at_once(void)
 int main(void)
 {
 	RUN(a_newcomer_relies_on_one_link_for_a_minute);
-	RUN(a_dial_keeps_its_place_in_the_keepers_queue);
-	RUN(a_newcomer_sends_no_helper_to_the_keeper);
+	RUN(a_dial_keeps_its_place_in_the_leaders_queue);
+	RUN(a_newcomer_sends_no_helper_to_the_leader);
 	RUN(a_join_makes_one_record);
 	RUN(a_record_comes_without_a_block_too);
 	RUN(a_peer_is_a_member_like_any_other);
@@ -327,6 +327,6 @@ int main(void)
 	RUN(a_late_agent_sends_fuller_frames_and_recovers);
 	RUN(all_links_get_their_ping_in_one_step);
 	RUN(a_full_peer_is_asked_less_and_less);
-	RUN(a_full_keeper_is_asked_for_a_command_place_at_once);
+	RUN(a_full_leader_is_asked_for_a_command_place_at_once);
 	return check_report();
 }

@@ -410,7 +410,7 @@ static void an_island_keeps_dialling_its_full_peer(void)
 	door_done(&door);
 }
 
-static void a_full_keeper_is_dialled_for_a_command(void)
+static void a_full_leader_is_dialled_for_a_command(void)
 {
 	struct door door;
 
@@ -569,7 +569,7 @@ int main(void)
 	RUN(a_full_member_is_skipped_for_a_minute);
 	RUN(an_agent_with_two_links_skips_no_address);
 	RUN(an_island_keeps_dialling_its_full_peer);
-	RUN(a_full_keeper_is_dialled_for_a_command);
+	RUN(a_full_leader_is_dialled_for_a_command);
 	RUN(with_three_links_only_the_successor_stays_high);
 	RUN(a_member_is_not_sought_where_another_answers);
 	RUN(a_reinstalled_peer_is_linked);

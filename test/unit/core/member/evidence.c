@@ -45,21 +45,21 @@ static void a_block_says_since_when_and_why(void)
 	CHECK_UINT(ledger.blocks[block].minute, 77);
 	CHECK_UINT(ledger.blocks[block_of(&ledger, 3, 0)].minute, 0);
 	check_ledger(&ledger);
-	must(&ledger, thaw_of(1, block));
+	must(&ledger, expire_of(1, block));
 	CHECK(ledger.blocks[block].evidence == EVIDENCE_NODE_GONE && ledger.blocks[block].weak);
 	ledger_done(&ledger);
 }
 
-static void a_late_thaw_ends_no_later_cooling(void)
+static void a_late_expire_ends_no_later_cooling(void)
 {
 	struct ledger ledger = with_owners(2);
-	struct command thaw = thaw_of(1, block_of(&ledger, 2, 0));
+	struct command expire = expire_of(1, block_of(&ledger, 2, 0));
 
-	thaw.observed.cooled = ledger.version;
+	expire.observed.cooled = ledger.version;
 	must(&ledger, reclaim_of(&ledger, 2, by_operator));
-	apply(&ledger, thaw, false);
-	thaw.observed.cooled++;
-	must(&ledger, thaw);
+	apply(&ledger, expire, false);
+	expire.observed.cooled++;
+	must(&ledger, expire);
 	ledger_done(&ledger);
 }
 
@@ -77,7 +77,7 @@ static void a_fifth_of_the_rows_cools_at_once(void)
 		must(&ledger, reclaim_of(&ledger, 2, by_operator));
 		for (unsigned number = 3; number < next; number++)
 			for (size_t b = 0; b < 2; b++)
-				must(&ledger, thaw_of(1, block_of(&ledger, number, b)));
+				must(&ledger, expire_of(1, block_of(&ledger, number, b)));
 		must(&ledger, reclaim_of(&ledger, next, gone));
 		ledger_done(&ledger);
 	}
@@ -146,7 +146,7 @@ static void a_ban_by_hearsay_changes_only_the_status(void)
 int main(void)
 {
 	RUN(a_block_says_since_when_and_why);
-	RUN(a_late_thaw_ends_no_later_cooling);
+	RUN(a_late_expire_ends_no_later_cooling);
 	RUN(a_fifth_of_the_rows_cools_at_once);
 	RUN(a_ban_is_for_ever);
 	RUN(no_link_with_a_banned_agent);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Doubts, help and accusations of one core, seen through its door (protocol.md 2.6). */
+/* Doubts, help and suspicions of one core, seen through its door (protocol.md 2.6). */
 #include "core/member/private.h"
 
 #include "core/api/status.h"
@@ -68,19 +68,19 @@ static void hear_helper(uint32_t link, unsigned target, bool answer, bool reacha
 				     .helper = { uid_of(target), answer, reachable } });
 }
 
-static void hear_accusation(unsigned from, unsigned target, uint64_t version, unsigned accuser,
-			    unsigned signer)
+static void hear_suspicion(unsigned from, unsigned target, uint64_t version, unsigned reporter,
+			   unsigned signer)
 {
 	struct member_update update = door_member_of(target, 1, version);
-	struct accusation accusation = { uid_of(accuser),
-					 row_by_number(&door.ledger, accuser)->sign_pk,
-					 { { 0 } } };
+	struct suspicion suspicion = { uid_of(reporter),
+				       row_by_number(&door.ledger, reporter)->sign_pk,
+				       { { 0 } } };
 	struct sign_key key = sign_key_of(signer);
 	struct statement statement;
 
-	update.accusation = &accusation;
-	accusations_statement(&update, &door.ledger.config.cluster, &statement);
-	accusation.signature = sign_statement(&key, &statement);
+	update.suspicion = &suspicion;
+	suspicions_statement(&update, &door.ledger.config.cluster, &statement);
+	suspicion.signature = sign_statement(&key, &statement);
 	door_tell(&door, link_of(from), update);
 }
 
@@ -265,7 +265,7 @@ static void a_helper_needs_a_fresh_word(void)
 static void a_helper_dials_once_in_ten_seconds(void)
 {
 	start_among(5, FAR, 1);
-	hear_accusation(A, FAR, 1, A, A); /* so that the core does not dial it for itself */
+	hear_suspicion(A, FAR, 1, A, A); /* so that the core does not dial it for itself */
 	door_forget(&door);
 	for (unsigned second = 0; second <= 10; second++) {
 		hear_helper(link_of(X + second % 5), FAR, false, false);
@@ -292,8 +292,8 @@ static void questions_are_limited(void)
 static void only_the_target_withdraws(void)
 {
 	start_among(3, B, 1);
-	hear_accusation(A, X, 1, A, A);
-	hear_accusation(B, X, 1, B, B);
+	hear_suspicion(A, X, 1, A, A);
+	hear_suspicion(B, X, 1, B, B);
 	door_wait(&door, 100);
 	CHECK(door_sent(&door, link_of(X), MESSAGE_DELTA));
 	door_forget(&door);
@@ -301,22 +301,22 @@ static void only_the_target_withdraws(void)
 	CHECK(door_sent(&door, link_of(A), MESSAGE_DELTA));
 	CHECK(strstr(shown(X).why, "node-11 could not reach"));
 	door_tell(&door, link_of(X), door_member_of(X, 1, 2));
-	hear_accusation(A, X, 1, A, A);
+	hear_suspicion(A, X, 1, A, A);
 	CHECK_STR(liveness_name(shown(X).state), "alive");
 	CHECK_UINT(shown(X).since_ms, 0);
-	hear_accusation(B, X, 2, A, B);
+	hear_suspicion(B, X, 2, A, B);
 	CHECK_STR(liveness_name(shown(X).state), "alive");
-	CHECK(strstr(door_bye_text(&door, link_of(B)), "forged accusation"));
+	CHECK(strstr(door_bye_text(&door, link_of(B)), "forged suspicion"));
 	door_done(&door);
 }
 
-static void one_accusation_a_second(void)
+static void one_suspicion_a_second(void)
 {
 	start_among(2, 40, 1);
 	for (unsigned last = 27; last < 30; last++) {
 		for (unsigned number = 20; number <= 40; number++)
-			hear_accusation(X, number, 1, A, A);
-		hear_accusation(X, 40, 1, A, X); /* not even verified */
+			hear_suspicion(X, number, 1, A, A);
+		hear_suspicion(X, 40, 1, A, X); /* not even verified */
 		CHECK(!door_sent(&door, link_of(X), MESSAGE_BYE));
 		CHECK_STR(liveness_name(shown(last).state), "suspect");
 		CHECK_STR(liveness_name(shown(last + 1).state), "alive");
@@ -329,19 +329,19 @@ static void one_accusation_a_second(void)
 	door_done(&door);
 }
 
-static void an_accusation_ends_with_its_accusers_row(void)
+static void an_suspicion_ends_with_its_reporters_row(void)
 {
 	uint64_t before;
 
 	start_among(3, B, 1);
 	before = door.ledger.version;
-	hear_accusation(X, B, 1, A, A);
+	hear_suspicion(X, B, 1, A, A);
 	must(&door.ledger, (struct command){ .op = COMMAND_LEAVE,
 					     .uid = uid_of(A),
 					     .seq = 1,
 					     .epoch = row_by_number(&door.ledger, A)->epoch });
 	door_show(&door, link_of(X), before);
-	hear_accusation(X, B, 1, A, A);
+	hear_suspicion(X, B, 1, A, A);
 	wait_s(2);
 	CHECK_STR(liveness_name(shown(B).state), "alive");
 	CHECK(!door_sent(&door, link_of(X), MESSAGE_BYE));
@@ -363,37 +363,37 @@ static void doubts_are_paced(void)
 
 static void a_relay_that_knows_another_key_is_no_forger(void)
 {
-	struct accusation accusation = { .accuser = uid_of(A) };
+	struct suspicion suspicion = { .reporter = uid_of(A) };
 	struct member_update update = door_member_of(X, 1, 1);
 
 	start_among(3, B, 1);
-	update.accusation = &accusation;
+	update.suspicion = &suspicion;
 	door_tell(&door, link_of(B), update);
 	CHECK_STR(liveness_name(shown(X).state), "alive");
 	CHECK(!door_sent(&door, link_of(B), MESSAGE_BYE));
 	door_done(&door);
 }
 
-static void the_digest_covers_accusations(void)
+static void the_digest_covers_suspicions(void)
 {
 	uint64_t before;
 
 	start_among(2, A, 1);
 	wait_s(4);
 	before = door_sent(&door, link_of(A), MESSAGE_PING)->message.ping.members_digest;
-	hear_accusation(A, X, 1, A, A);
+	hear_suspicion(A, X, 1, A, A);
 	wait_s(4);
 	CHECK(door_sent(&door, link_of(A), MESSAGE_PING)->message.ping.members_digest != before);
 	door_done(&door);
 }
 
 /* The liar repeats the numbers and the signature of our record, with another nonce in the body. */
-static void a_false_body_does_not_make_us_keep_our_own_accusation(void)
+static void a_false_body_does_not_make_us_keep_our_own_suspicion(void)
 {
 	struct member_update own;
 	struct message message = { .type = MESSAGE_DELTA, .delta = { 1, &own } };
 	struct sign_key key = sign_key_of(A);
-	struct accusation accusation = { .accuser = uid_of(A), .key = key.pk };
+	struct suspicion suspicion = { .reporter = uid_of(A), .key = key.pk };
 	const struct door_sent *answer;
 	struct statement statement;
 	struct arena arena;
@@ -402,9 +402,9 @@ static void a_false_body_does_not_make_us_keep_our_own_accusation(void)
 	start_among(3, B, 1);
 	door_tell(&door, link_of(A), door_member_of(DOOR_SELF, 1, 1));
 	own = door_sent(&door, link_of(A), MESSAGE_DELTA)->members[0];
-	own.accusation = &accusation;
-	accusations_statement(&own, &door.ledger.config.cluster, &statement);
-	accusation.signature = sign_statement(&key, &statement);
+	own.suspicion = &suspicion;
+	suspicions_statement(&own, &door.ledger.config.cluster, &statement);
+	suspicion.signature = sign_statement(&key, &statement);
 	own.body.nonce++;
 	own.raw = member_codec.encode(&own.body, &arena);
 	door_hear(&door, link_of(A), &message);
@@ -416,7 +416,7 @@ static void a_false_body_does_not_make_us_keep_our_own_accusation(void)
 	answer = door_sent(&door, link_of(X), MESSAGE_DELTA);
 	REQUIRE(answer != NULL);
 	CHECK_UINT(answer->members[0].version, own.version + 1);
-	CHECK(answer->members[0].accusation == NULL);
+	CHECK(answer->members[0].suspicion == NULL);
 	arena_done(&arena);
 	door_done(&door);
 }
@@ -425,12 +425,12 @@ static void dials_for_others_leave_us_our_own(void)
 {
 	start_among(5, FAR + 3, 1);
 	for (unsigned number = FAR; number <= FAR + 3; number++) {
-		hear_accusation(A, number, 1, A, A);
+		hear_suspicion(A, number, 1, A, A);
 		hear_helper(link_of(A), number, false, false);
 	}
 	CHECK_UINT(door.n_dials, 4);
 	door_forget(&door);
-	door_attach(&door, link_of(A), 1, 1); /* the keeper, for which a command waits */
+	door_attach(&door, link_of(A), 1, 1); /* the leader, for which a command waits */
 	CHECK(door.n_dials == 1 && door.dials[0].to.ip[3] == 1);
 	door_done(&door);
 }
@@ -481,12 +481,12 @@ int main(void)
 	RUN(a_helper_dials_once_in_ten_seconds);
 	RUN(questions_are_limited);
 	RUN(only_the_target_withdraws);
-	RUN(one_accusation_a_second);
-	RUN(an_accusation_ends_with_its_accusers_row);
+	RUN(one_suspicion_a_second);
+	RUN(an_suspicion_ends_with_its_reporters_row);
 	RUN(doubts_are_paced);
 	RUN(a_relay_that_knows_another_key_is_no_forger);
-	RUN(the_digest_covers_accusations);
-	RUN(a_false_body_does_not_make_us_keep_our_own_accusation);
+	RUN(the_digest_covers_suspicions);
+	RUN(a_false_body_does_not_make_us_keep_our_own_suspicion);
 	RUN(dials_for_others_leave_us_our_own);
 	RUN(a_beaten_record_does_not_return);
 	RUN(links_of_one_address_do_not_mute_us);

@@ -432,7 +432,7 @@ static void the_command_place_idle_longest_is_reclaimed(void)
 	door_wait(&door, 1);
 	command.command = attach_of(1000, "answered", 0, 1, 1);
 	door_hear(&door, first, &command);
-	/* Past the door, so that the keeper's disk never finishes. */
+	/* Past the door, so that the leader's disk never finishes. */
 	command.command = attach_of(1001, "unanswered", 0, 2, 2);
 	event.now = door.now;
 	event.link.link = first + 1;

@@ -94,7 +94,7 @@ static void a_million_invented_identities_leave_nothing(void)
 	door_done(&door);
 }
 
-static void a_newcomer_finds_the_keeper_by_its_row(void)
+static void a_newcomer_finds_the_leader_by_its_row(void)
 {
 	struct door door;
 
@@ -135,8 +135,8 @@ static void a_claimed_address_does_not_hide_a_peer(void)
 	door_done(&door);
 }
 
-/* The liar's record leads our dial to the keeper, so that the address counts as taken over. */
-static void a_claimed_address_does_not_hide_the_keeper(void)
+/* The liar's record leads our dial to the leader, so that the address counts as taken over. */
+static void a_claimed_address_does_not_hide_the_leader(void)
 {
 	struct member_update lie = door_member_of(9, 1, 1);
 	struct door door;
@@ -207,7 +207,7 @@ static struct cost receive_guests(struct door *door, uint32_t member)
 	return cost;
 }
 
-/* At the keeper; all of them in test_million.sh. One round gives each address its eight names. */
+/* At the leader; all of them in test_million.sh. One round gives each address its eight names. */
 static void a_million_guests_that_attach_leave_nothing(void)
 {
 	unsigned n = getenv("WEFT_MILLION") ? 1000000 : 3 * ROUND_GUESTS;
@@ -242,9 +242,9 @@ int main(void)
 	RUN(guests_displace_nobody_and_go_first);
 	RUN(a_guest_listens_until_it_has_a_row);
 	RUN(a_million_invented_identities_leave_nothing);
-	RUN(a_newcomer_finds_the_keeper_by_its_row);
+	RUN(a_newcomer_finds_the_leader_by_its_row);
 	RUN(a_claimed_address_does_not_hide_a_peer);
-	RUN(a_claimed_address_does_not_hide_the_keeper);
+	RUN(a_claimed_address_does_not_hide_the_leader);
 	RUN(a_million_guests_that_attach_leave_nothing);
 	return check_report();
 }

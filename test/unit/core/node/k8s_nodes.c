@@ -154,7 +154,7 @@ static void without_the_lease_it_waits(void)
 
 static void lost_logs_found_nothing(void)
 {
-	static const enum store_file logs[] = { STORE_NODE, STORE_KEEPER };
+	static const enum store_file logs[] = { STORE_NODE, STORE_LEADER };
 	struct door door;
 
 	for (size_t i = 0; i < 2; i++) {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GC, orphans, and the extras that both depend on. test/rig/test_verbs.py has the real kernel. */
+/* GC, orphans, and the capabilities that both depend on. test/rig/test_verbs.py has the real
+ * kernel. */
 #include "core/private.h"
 #include "enforcers.h"
 
@@ -12,7 +13,7 @@ static struct wire_pod add_to(struct door *door, const char *network, const char
 	snprintf(request.pod.pod, sizeof(request.pod.pod), "default/%.1s", id);
 	snprintf(request.pod.uid, sizeof(request.pod.uid), "%s", id);
 	request.pod.wall_s = (uint64_t)door->now.ms / 1000;
-	request.pod.extras = (struct pod_extras){ network, .mac = { { network ? 2 : 0 } } };
+	request.pod.caps = (struct pod_caps){ network, .mac = { { network ? 2 : 0 } } };
 	ask(door, request);
 	return door->wire;
 }
@@ -141,7 +142,7 @@ static void only_the_end_of_its_own_caller_leaves_gc_unanswered(void)
 	}
 }
 
-static void extras_are_stored_first_and_outlive_the_agent(void)
+static void caps_are_stored_first_and_outlive_the_agent(void)
 {
 	struct door door;
 
@@ -160,7 +161,7 @@ static void extras_are_stored_first_and_outlive_the_agent(void)
 	door_again(&door);
 	REQUIRE(!pod_of(&door, "a") && pod_of(&door, "b") && pod_of(&door, "c"));
 	CHECK_UINT(pod_mac(pod_of(&door, "b")).b[0], 2);
-	CHECK(!pod_of(&door, "c")->extras.network);
+	CHECK(!pod_of(&door, "c")->caps.network);
 	door_done(&door);
 }
 
@@ -295,7 +296,7 @@ int main(void)
 	RUN(gc_removes_a_pod_of_an_earlier_agent);
 	RUN(gc_waits_for_its_own_pods_and_runs_alone);
 	RUN(only_the_end_of_its_own_caller_leaves_gc_unanswered);
-	RUN(extras_are_stored_first_and_outlive_the_agent);
+	RUN(caps_are_stored_first_and_outlive_the_agent);
 	RUN(the_log_does_not_grow);
 	RUN(a_pod_that_kubernetes_does_not_list_is_an_orphan);
 	RUN(so_is_the_older_sandbox_of_a_pod);

@@ -15,20 +15,17 @@ static void start_alone(struct door *door)
 }
 
 /* A pod's id begins with the letter that is its uid, and is its request's number. */
-static struct answer add_with(struct door *door, const char *id, struct pod_extras extras)
+static struct answer add_with(struct door *door, const char *id, struct pod_caps caps)
 {
 	static uint32_t client = 5000;
 	struct request request = {
 		.type = REQUEST_ADD,
 		.client = ++client,
-		.pod = { .ifname = "eth0",
-			 .uid = { id[0] },
-			 .number = strlen(id),
-			 .extras = extras },
+		.pod = { .ifname = "eth0", .uid = { id[0] }, .number = strlen(id), .caps = caps },
 	};
 
 	strcpy(request.pod.container_id, id);
-	request.pod.extras.network = "weft";
+	request.pod.caps.network = "weft";
 	door->answer = (struct answer){ .code = ANSWER_FAILED };
 	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &request });
 	return door->answer;
@@ -36,7 +33,7 @@ static struct answer add_with(struct door *door, const char *id, struct pod_extr
 
 static struct answer add(struct door *door, const char *id, struct host_port port)
 {
-	return add_with(door, id, (struct pod_extras){ .n_ports = 1, .ports = &port });
+	return add_with(door, id, (struct pod_caps){ .n_ports = 1, .ports = &port });
 }
 
 static bool is_refused(struct answer answer, enum answer_code code, const char *words)
@@ -85,7 +82,7 @@ static void ports_that_overlap_are_refused(void)
 				   "80/tcp is in use by a"));
 	CHECK(is_refused(add(&door, "c", web_at(0)), ANSWER_TRY_LATER, "in use by a"));
 	CHECK(is_refused(add(&door, "c", web_at(0xc0000202)), ANSWER_TRY_LATER, "in use by b"));
-	CHECK_INT(add_with(&door, "c", (struct pod_extras){ .n_ports = 2, .ports = both }).code,
+	CHECK_INT(add_with(&door, "c", (struct pod_caps){ .n_ports = 2, .ports = both }).code,
 		  ANSWER_OK);
 	CHECK(is_refused(add(&door, "d", both[1]), ANSWER_TRY_LATER, "81/tcp is in use by c"));
 	door_ask(&door, REQUEST_DEL, "c");
@@ -108,7 +105,7 @@ static void what_cannot_work_is_refused(void)
 	port.host_ip.len = 16;
 	CHECK(is_refused(add(&door, "a", port), ANSWER_BAD_CONFIG, "get no IPv6"));
 	CHECK(is_refused(add_with(&door, "a",
-				  (struct pod_extras){
+				  (struct pod_caps){
 					  .no_default_route = true, .n_ports = 1, .ports = &web }),
 			 ANSWER_BAD_CONFIG, "defaultRoute"));
 	door_done(&door);
@@ -182,7 +179,7 @@ static void a_port_that_has_become_wefts_own_is_dropped(void)
 static void a_node_has_a_limit(void)
 {
 	static struct host_port ports[POD_PORTS_MAX];
-	struct pod_extras extras = { .n_ports = POD_PORTS_MAX, .ports = ports };
+	struct pod_caps caps = { .n_ports = POD_PORTS_MAX, .ports = ports };
 	struct door door;
 
 	start_alone(&door);
@@ -194,7 +191,7 @@ static void a_node_has_a_limit(void)
 						       .port = (uint16_t)(10000 +
 									  n * POD_PORTS_MAX + i),
 						       .pod_port = 1 };
-		CHECK_INT(add_with(&door, id, extras).code,
+		CHECK_INT(add_with(&door, id, caps).code,
 			  n < PORTS_MAX / POD_PORTS_MAX ? ANSWER_OK : ANSWER_TRY_LATER);
 	}
 	door_done(&door);

@@ -44,7 +44,7 @@ static void a_hopeless_request_is_refused_at_once_and_takes_no_block(void)
 	ask_for(door, door_ask(door, REQUEST_ADD, "first").ip);
 	CHECK(is_refused(door, ANSWER_TRY_LATER, "in use by first"));
 	ask_for(door, base + 9);
-	must(&door->ledger, exact_of(&door->ledger, 1, other)); /* the keeper was faster */
+	must(&door->ledger, exact_of(&door->ledger, 1, other)); /* the leader was faster */
 	carry_out(&cluster);
 	CHECK(is_refused(door, ANSWER_TRY_LATER, "of the node node-1"));
 	CHECK_UINT(owned_by(&door->ledger, DOOR_SELF), 1);
@@ -65,7 +65,7 @@ static void a_waiting_request_holds_up_no_other_and_ends(void)
 	ask_for(door, door->settings.range.ip + other * BLOCK_SIZE + 9);
 	CHECK(door_ask(door, REQUEST_ADD, "any").ip != 0);
 	door_wait(door, 5000);
-	CHECK(is_refused(door, ANSWER_TRY_LATER, "the keeper has not granted"));
+	CHECK(is_refused(door, ANSWER_TRY_LATER, "the leader has not granted"));
 	door_done(door);
 }
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whose sheet counts, and what core/acl/acl is told (protocol.md 2.14). */
-#include "sheeted.h"
+/* Whose slice counts, and what core/acl/acl is told (protocol.md 2.14). */
+#include "slices.h"
 
-static void a_sheet_names_pods(void)
+static void a_slice_names_pods(void)
 {
 	struct paper paper;
 	uint32_t block;
@@ -15,12 +15,12 @@ static void a_sheet_names_pods(void)
 	write_pod(&paper, 9, "shop/web", NO_KIND);
 	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
 	CHECK_STR(app_at(block, 9), "-");
-	CHECK_STR(sheets_name_of(&door.core->policy, ip_in(block, 9)), "shop/web");
-	CHECK(!sheets_name_of(&door.core->policy, ip_in(block, 3)) &&
-	      !sheets_name_of(&door.core->policy, 1));
-	CHECK_UINT(sheets_find(&door.core->policy, "shop/web", 0), ip_in(block, 2));
-	CHECK_UINT(sheets_find(&door.core->policy, "shop/web", ip_in(block, 2)), ip_in(block, 9));
-	CHECK_UINT(sheets_find(&door.core->policy, "shop/web", ip_in(block, 9)), 0);
+	CHECK_STR(slices_name_of(&door.core->policy, ip_in(block, 9)), "shop/web");
+	CHECK(!slices_name_of(&door.core->policy, ip_in(block, 3)) &&
+	      !slices_name_of(&door.core->policy, 1));
+	CHECK_UINT(slices_find(&door.core->policy, "shop/web", 0), ip_in(block, 2));
+	CHECK_UINT(slices_find(&door.core->policy, "shop/web", ip_in(block, 2)), ip_in(block, 9));
+	CHECK_UINT(slices_find(&door.core->policy, "shop/web", ip_in(block, 9)), 0);
 	paper.head.used = 0;
 	tell(link_a, signed_by(4, &paper, 0), NO_KIND);
 	CHECK_STR(app_at(block, 2), "-");
@@ -46,7 +46,7 @@ static void nobody_speaks_for_a_foreign_block(void)
 
 static void a_forger_loses_its_link(void)
 {
-	struct sheet_update update;
+	struct slice_update update;
 	struct paper paper;
 
 	begin();
@@ -57,7 +57,7 @@ static void a_forger_loses_its_link(void)
 
 	/* A true head over other entries. */
 	update = signed_by(4, &paper, WHOLE);
-	update.entries = &(struct sheet_entry){ "shop/web", id_of(kind_of("root")) };
+	update.entries = &(struct slice_entry){ "shop/web", id_of(kind_of("root")) };
 	tell(link_b, update, kind_of("root"));
 	CHECK(is_shunned(link_b));
 	CHECK_STR(app_at(paper.head.block, 2), "web");
@@ -75,9 +75,9 @@ static void a_guest_is_not_heard(void)
 	end();
 }
 
-static void an_old_sheet_is_answered_with_the_new_one(void)
+static void an_old_slice_is_answered_with_the_new_one(void)
 {
-	struct sheet_update old;
+	struct slice_update old;
 	struct paper paper;
 
 	begin();
@@ -91,17 +91,17 @@ static void an_old_sheet_is_answered_with_the_new_one(void)
 	tell(link_b, old, kind_of("web"));
 	door_wait(&door, LINK_FLUSH_MS);
 	CHECK_STR(app_at(paper.head.block, 2), "job");
-	CHECK_UINT(last_sheet(link_b)->head.incarnation, 2);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SHEETS), 0);
+	CHECK_UINT(last_slice(link_b)->head.incarnation, 2);
+	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 0);
 	end();
 }
 
-static void two_sheets_of_one_version_end_as_one(void)
+static void two_slices_of_one_version_end_as_one(void)
 {
 	const char *winner[2];
 
 	for (int first = 0; first < 2; first++) {
-		struct sheet_update updates[2];
+		struct slice_update updates[2];
 		const char *apps[] = { "web", "job" };
 
 		begin();
@@ -126,7 +126,7 @@ static void attach_again(unsigned number, unsigned boot)
 	show_news();
 }
 
-static void a_sheet_outlasts_a_session_but_no_boot(void)
+static void a_slice_outlasts_a_session_but_no_boot(void)
 {
 	struct paper paper;
 
@@ -144,7 +144,7 @@ static void a_sheet_outlasts_a_session_but_no_boot(void)
 }
 
 /* It is stored without most of its head. The last version does not fit that form. */
-static void an_empty_sheet_is_passed_on_as_signed_until_its_boot_ends(void)
+static void an_empty_slice_is_passed_on_as_signed_until_its_boot_ends(void)
 {
 	const uint64_t versions[] = { 0, UINT32_MAX - 1, UINT32_MAX };
 
@@ -154,25 +154,25 @@ static void an_empty_sheet_is_passed_on_as_signed_until_its_boot_ends(void)
 		uint64_t digest;
 
 		begin();
-		digest = sheets_digest(&door.core->policy);
+		digest = slices_digest(&door.core->policy);
 		paper = paper_of(4, block_of(4, 0));
 		paper.head.version = versions[i];
 		tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
-		CHECK_UINT(door.core->policy.sheets->table.n_whole, versions[i] == UINT32_MAX);
+		CHECK_UINT(door.core->policy.slices->table.n_whole, versions[i] == UINT32_MAX);
 		door_wait(&door, LINK_FLUSH_MS);
-		sheet_statement(&last_sheet(link_b)->head, &door.ledger.config.cluster, &got);
+		slice_statement(&last_slice(link_b)->head, &door.ledger.config.cluster, &got);
 		CHECK(sign_verify(&row_by_number(&door.ledger, 4)->sign_pk, &got,
-				  &last_sheet(link_b)->head.signature));
+				  &last_slice(link_b)->head.signature));
 		attach_again(4, 4);
-		CHECK_UINT(sheets_digest(&door.core->policy), digest + sheet_leaf(&paper.head));
+		CHECK_UINT(slices_digest(&door.core->policy), digest + slice_leaf(&paper.head));
 		attach_again(4, 44);
-		CHECK_UINT(sheets_digest(&door.core->policy), digest);
+		CHECK_UINT(slices_digest(&door.core->policy), digest);
 		CHECK(knows(paper.head.block));
 		end();
 	}
 }
 
-static void a_sheet_ends_with_its_grant(void)
+static void a_slice_ends_with_its_grant(void)
 {
 	struct command again;
 	struct paper paper;
@@ -182,7 +182,7 @@ static void a_sheet_ends_with_its_grant(void)
 	paper = with_web();
 	epoch = epoch_of(&door.ledger, 4);
 	must(&door.ledger, release_of(4, epoch, 2, paper.head.block));
-	must(&door.ledger, thaw_of(1, paper.head.block));
+	must(&door.ledger, expire_of(1, paper.head.block));
 	again = acquire_of(4, epoch, 3, 1);
 	again.acquire = (struct acquire){ 1, true, paper.head.block };
 	must(&door.ledger, again);
@@ -213,7 +213,7 @@ static void the_last_kind_stands_in_for_a_while(void)
 	CHECK_STR(app_at(block, 3), "-");
 	CHECK_STR(app_at(block, 4), "-");
 	CHECK(knows(block));
-	door_wait(&door, SHEETS_STAND_IN_MS);
+	door_wait(&door, SLICES_STAND_IN_MS);
 	CHECK_STR(app_at(block, 2), "-");
 	tell_page_of_kind(link_a, kind_of("db"));
 	CHECK_STR(app_at(block, 2), "db");
@@ -230,7 +230,7 @@ static void a_pending_pod_keeps_its_kind(void)
 	write_pod(&paper, 2, "0123abcd", NO_KIND);
 	paper.head.pending = offset_bit(2);
 	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
-	door_wait(&door, SHEETS_STAND_IN_MS);
+	door_wait(&door, SLICES_STAND_IN_MS);
 	CHECK_STR(app_at(paper.head.block, 2), "web");
 	paper.head.pending = 0;
 	tell(link_a, signed_by(4, &paper, 0), NO_KIND);
@@ -238,7 +238,7 @@ static void a_pending_pod_keeps_its_kind(void)
 	end();
 }
 
-static void tell_empty_sheets(unsigned number, unsigned n)
+static void tell_empty_slices(unsigned number, unsigned n)
 {
 	while (n-- > 0) {
 		struct paper paper = paper_of(number, block_of(number, n));
@@ -253,13 +253,13 @@ static void knowledge_needs_ledger_record_labels_and_kinds(void)
 	uint32_t block, free_block = 0;
 
 	begin_alone();
-	CHECK(sheets_missing(&door.core->policy) && !knows(0));
+	CHECK(slices_missing(&door.core->policy) && !knows(0));
 	meet_neighbours(3);
 	while (door.ledger.blocks[free_block].state != BLOCK_FREE)
 		free_block++;
 	CHECK(knows(free_block) && knows(block_of(DOOR_SELF, 0)));
-	tell_empty_sheets(2, OWN_BLOCKS_USUAL);
-	tell_empty_sheets(3, 1);
+	tell_empty_slices(2, OWN_BLOCKS_USUAL);
+	tell_empty_slices(3, 1);
 	CHECK(knows(block_of(2, 0)) && !knows(block_of(3, 0)));
 	door_tell(&door, link_a, door_member_of(3, 1, 1));
 	CHECK(knows(block_of(3, 0)));
@@ -273,9 +273,9 @@ static void knowledge_needs_ledger_record_labels_and_kinds(void)
 	paper.head.pending = 0;
 	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
 	CHECK(!knows(block));
-	CHECK_STR(sheets_missing(&door.core->policy), "node-4");
+	CHECK_STR(slices_missing(&door.core->policy), "node-4");
 	tell_page_of_kind(link_a, kind_of("web"));
-	CHECK(knows(block) && !sheets_missing(&door.core->policy));
+	CHECK(knows(block) && !slices_missing(&door.core->policy));
 	end();
 }
 
@@ -284,13 +284,13 @@ static void only_a_member_that_is_down_is_excused(void)
 	struct uid uid = uid_of(4);
 
 	begin();
-	tell_empty_sheets(2, OWN_BLOCKS_USUAL);
-	tell_empty_sheets(3, 1);
-	members_accuse(&door.core->member.members, members_find(&door.core->member.members, &uid),
-		       &(struct accusation){ uid_of(2), sign_key_of(2).pk, { { 0 } } }, door.now);
-	CHECK_STR(sheets_missing(&door.core->policy), "node-4");
-	door_wait(&door, ACCUSATIONS_DIGIT_MS);
-	CHECK(!sheets_missing(&door.core->policy) && !knows(block_of(4, 0)));
+	tell_empty_slices(2, OWN_BLOCKS_USUAL);
+	tell_empty_slices(3, 1);
+	members_suspect(&door.core->member.members, members_find(&door.core->member.members, &uid),
+			&(struct suspicion){ uid_of(2), sign_key_of(2).pk, { { 0 } } }, door.now);
+	CHECK_STR(slices_missing(&door.core->policy), "node-4");
+	door_wait(&door, SUSPICIONS_DIGIT_MS);
+	CHECK(!slices_missing(&door.core->policy) && !knows(block_of(4, 0)));
 	end();
 }
 
@@ -306,41 +306,41 @@ static size_t count_held(const struct bytes *kinds, size_t n)
 /* The liar fills its block with large kinds, then calls those pods pending and adds more. */
 static void a_liars_kinds_are_bounded(void)
 {
-	enum { FIT = SHEET_WEIGHT_MAX / 4000 };
+	enum { FIT = SLICE_WEIGHT_MAX / 4000 };
 	struct bytes kinds[BLOCK_SIZE];
-	struct sheet_update update;
+	struct slice_update update;
 	struct paper paper;
 
 	begin();
 	paper = paper_of(2, block_of(2, 0));
 	for (uint32_t i = 0; i < BLOCK_SIZE; i++)
 		kinds[i] = kind_sized(arena_printf(&scratch, "a%u", i), 3950);
-	tell_batch(link_a, (struct sheet_batch){ .n_kinds = BLOCK_SIZE, .kinds = kinds });
+	tell_batch(link_a, (struct slice_batch){ .n_kinds = BLOCK_SIZE, .kinds = kinds });
 	CHECK_UINT(count_held(kinds, BLOCK_SIZE), 0);
 	for (uint32_t i = 0; i < BLOCK_SIZE; i++)
 		write_pod(&paper, i, "shop/fat", kinds[i]);
 	for (uint32_t n = 0; n < BLOCK_SIZE; n += FIT) {
 		paper.head.pending = offset_bit(n) - 1;
 		update = signed_by(2, &paper, WHOLE);
-		tell_batch(link_a, (struct sheet_batch){ 1, BLOCK_SIZE, &update, kinds, false, 0 });
+		tell_batch(link_a, (struct slice_batch){ 1, BLOCK_SIZE, &update, kinds, false, 0 });
 		CHECK_UINT(count_held(kinds, BLOCK_SIZE), n == 0 ? FIT : 2 * FIT);
 		if (n == 0)
-			CHECK_UINT(count_heard(link_b, MESSAGE_SHEETS), 0);
+			CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 0);
 	}
 	end();
 }
 
 int main(void)
 {
-	RUN(a_sheet_names_pods);
+	RUN(a_slice_names_pods);
 	RUN(nobody_speaks_for_a_foreign_block);
 	RUN(a_forger_loses_its_link);
 	RUN(a_guest_is_not_heard);
-	RUN(an_old_sheet_is_answered_with_the_new_one);
-	RUN(two_sheets_of_one_version_end_as_one);
-	RUN(a_sheet_outlasts_a_session_but_no_boot);
-	RUN(an_empty_sheet_is_passed_on_as_signed_until_its_boot_ends);
-	RUN(a_sheet_ends_with_its_grant);
+	RUN(an_old_slice_is_answered_with_the_new_one);
+	RUN(two_slices_of_one_version_end_as_one);
+	RUN(a_slice_outlasts_a_session_but_no_boot);
+	RUN(an_empty_slice_is_passed_on_as_signed_until_its_boot_ends);
+	RUN(a_slice_ends_with_its_grant);
 	RUN(the_last_kind_stands_in_for_a_while);
 	RUN(a_pending_pod_keeps_its_kind);
 	RUN(knowledge_needs_ledger_record_labels_and_kinds);

@@ -1,58 +1,58 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a core says of its own pods, and how sheets travel (protocol.md 2.14). */
-#include "sheeted.h"
+/* What a core says of its own pods, and how slices travel (protocol.md 2.14). */
+#include "slices.h"
 
-/* ---- own sheets */
+/* ---- own slices */
 
 static void a_pod_leaves_in_its_step(void)
 {
 	begin();
 	set_own(2, "shop/web-1", kind_of("web"));
 	step();
-	CHECK_UINT(last_heard(link_a, MESSAGE_SHEETS)->sheets.n_kinds, 1);
+	CHECK_UINT(last_heard(link_a, MESSAGE_SLICES)->slices.n_kinds, 1);
 	set_own(3, "shop/web\n2", kind_of("web"));
 	step();
-	CHECK_UINT(count_heard(link_a, MESSAGE_SHEETS), 2);
-	CHECK_UINT(last_heard(link_b, MESSAGE_SHEETS)->sheets.n_kinds, 0);
-	CHECK_UINT(last_sheet(link_b)->given, offset_bit(3));
-	CHECK_STR(last_sheet(link_b)->entries[0].name, "shop/web?2");
-	CHECK_UINT(sheets_find(&door.core->policy, "shop/web-1", 0),
+	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 2);
+	CHECK_UINT(last_heard(link_b, MESSAGE_SLICES)->slices.n_kinds, 0);
+	CHECK_UINT(last_slice(link_b)->given, offset_bit(3));
+	CHECK_STR(last_slice(link_b)->entries[0].name, "shop/web?2");
+	CHECK_UINT(slices_find(&door.core->policy, "shop/web-1", 0),
 		   ip_in(block_of(DOOR_SELF, 0), 2));
 	set_own(2, "shop/web-1", kind_of("web"));
 	step();
-	CHECK_UINT(count_heard(link_a, MESSAGE_SHEETS), 2);
+	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 2);
 	set_own(2, NULL, NO_KIND);
 	step();
-	CHECK_UINT(last_sheet(link_a)->head.used, offset_bit(3));
+	CHECK_UINT(last_slice(link_a)->head.used, offset_bit(3));
 	end();
 }
 
-static void an_empty_block_has_a_sheet(void)
+static void an_empty_block_has_a_slice(void)
 {
 	begin_alone();
 	meet_neighbours(0);
-	CHECK_UINT(last_sheet(link_b)->head.block, block_of(DOOR_SELF, 0));
-	CHECK_UINT(last_sheet(link_b)->head.used, 0);
+	CHECK_UINT(last_slice(link_b)->head.block, block_of(DOOR_SELF, 0));
+	CHECK_UINT(last_slice(link_b)->head.used, 0);
 	end();
 }
 
 static void only_pods_from_before_are_pending(void)
 {
 	begin();
-	door.core->policy.sheets->begun = door.core->policy.sheets->complete = false;
+	door.core->policy.slices->begun = door.core->policy.slices->complete = false;
 	set_own(2, "0123abcd", NO_KIND);
 	set_own(3, "shop/web", kind_of("web"));
 	step();
 	set_own(4, "shop/late", NO_KIND);
 	step();
-	CHECK_UINT(last_sheet(link_a)->head.pending, offset_bit(2));
-	sheets_own_complete(&door.core->policy);
+	CHECK_UINT(last_slice(link_a)->head.pending, offset_bit(2));
+	slices_own_complete(&door.core->policy);
 	door_wait(&door, LINK_FLUSH_MS);
-	CHECK_UINT(last_sheet(link_a)->head.pending, 0);
+	CHECK_UINT(last_slice(link_a)->head.pending, 0);
 	end();
 }
 
-static bool is_told(const struct sheet_entry *entry, struct bytes kind)
+static bool is_told(const struct slice_entry *entry, struct bytes kind)
 {
 	return memcmp(entry->kind.b, id_of(kind).b, sizeof(entry->kind.b)) == 0;
 }
@@ -60,17 +60,17 @@ static bool is_told(const struct sheet_entry *entry, struct bytes kind)
 static void the_heaviest_kinds_are_left_out(void)
 {
 	const struct bytes unlabelled = { (const uint8_t *)"shop\0\xff\xff", 7 };
-	const struct sheet_update *sheet;
+	const struct slice_update *slice;
 
 	begin();
 	for (uint32_t i = 2; i < 40; i++)
 		set_own(i, "shop/fat", kind_sized(arena_printf(&scratch, "a%u", i), 3900));
 	set_own(40, "shop/web", kind_sized("web", 800));
 	step();
-	sheet = last_sheet(link_a);
-	REQUIRE(__builtin_popcountll(sheet->given) == 39);
-	CHECK(is_told(&sheet->entries[8], unlabelled));
-	CHECK(is_told(&sheet->entries[38], kind_sized("web", 800)));
+	slice = last_slice(link_a);
+	REQUIRE(__builtin_popcountll(slice->given) == 39);
+	CHECK(is_told(&slice->entries[8], unlabelled));
+	CHECK(is_told(&slice->entries[38], kind_sized("web", 800)));
 	CHECK(door_said(&door, "in shop; give these pods fewer labels"));
 	end();
 }
@@ -79,7 +79,7 @@ static void the_heaviest_kinds_are_left_out(void)
 static void a_heavy_namespace_hurts_only_itself(void)
 {
 	for (size_t size = 900; size < 3000; size += 1000) {
-		const struct sheet_update *sheet;
+		const struct slice_update *slice;
 
 		begin();
 		for (uint32_t i = 2; i < BLOCK_SIZE; i++)
@@ -87,9 +87,9 @@ static void a_heavy_namespace_hurts_only_itself(void)
 				kind_in(i < 10 ? "shop" : "tenant",
 					arena_printf(&scratch, "a%u", i), i < 10 ? 3900 : size));
 		step();
-		sheet = last_sheet(link_a);
+		slice = last_slice(link_a);
 		for (uint32_t i = 2; i < 10; i++)
-			CHECK(is_told(&sheet->entries[i - 2],
+			CHECK(is_told(&slice->entries[i - 2],
 				      kind_sized(arena_printf(&scratch, "a%u", i), 3900)));
 		CHECK(door_said(&door, "pods in tenant;"));
 		end();
@@ -98,7 +98,7 @@ static void a_heavy_namespace_hurts_only_itself(void)
 
 static void many_namespaces_displace_no_ordinary_kind(void)
 {
-	const struct sheet_update *sheet;
+	const struct slice_update *slice;
 
 	begin();
 	for (uint32_t i = 2; i < BLOCK_SIZE; i++) {
@@ -107,14 +107,14 @@ static void many_namespaces_displace_no_ordinary_kind(void)
 		set_own(i, "pod", i < 32 ? kind_sized(name, 900) : kind_in(name, name, 3000));
 	}
 	step();
-	sheet = last_sheet(link_a);
+	slice = last_slice(link_a);
 	for (uint32_t i = 2; i < 32; i++)
-		CHECK(is_told(&sheet->entries[i - 2],
+		CHECK(is_told(&slice->entries[i - 2],
 			      kind_sized(arena_printf(&scratch, "a%u", i), 900)));
 	end();
 }
 
-static void a_sheet_from_a_later_disk_is_outbid(void)
+static void a_slice_from_a_later_disk_is_outbid(void)
 {
 	struct paper paper;
 
@@ -124,16 +124,16 @@ static void a_sheet_from_a_later_disk_is_outbid(void)
 	write_pod(&paper, 2, "shop/admin", kind_of("admin"));
 	tell(link_a, signed_by(DOOR_SELF, &paper, WHOLE), kind_of("admin"));
 	door_wait(&door, LINK_FLUSH_MS);
-	CHECK(sheet_compare(&last_sheet(link_a)->head, &paper.head) > 0);
-	CHECK_UINT(last_sheet(link_a)->head.used, 0);
+	CHECK(slice_compare(&last_slice(link_a)->head, &paper.head) > 0);
+	CHECK_UINT(last_slice(link_a)->head.used, 0);
 
 	/* A living clone gets an answer in 5 s. */
 	paper.head.version = 100;
 	tell(link_a, signed_by(DOOR_SELF, &paper, WHOLE), NO_KIND);
 	door_wait(&door, GOSSIP_OUTDO_MS - 100);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SHEETS), 1);
+	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 1);
 	door_wait(&door, 200);
-	CHECK(sheet_compare(&last_sheet(link_a)->head, &paper.head) > 0);
+	CHECK(slice_compare(&last_slice(link_a)->head, &paper.head) > 0);
 	end();
 }
 
@@ -141,7 +141,7 @@ static void a_sheet_from_a_later_disk_is_outbid(void)
 
 static void only_the_news_is_passed_on(void)
 {
-	struct sheet_update update;
+	struct slice_update update;
 	struct paper paper;
 
 	begin();
@@ -152,7 +152,7 @@ static void only_the_news_is_passed_on(void)
 	tell(link_b, update, kind_of("web"));
 	door_wait(&door, 100);
 	CHECK_UINT(heard.n, 1);
-	CHECK_UINT(last_sheet(link_b)->given, offset_bit(3));
+	CHECK_UINT(last_slice(link_b)->given, offset_bit(3));
 	CHECK(heard.items[0].bytes < 200);
 	end();
 }
@@ -169,8 +169,8 @@ static void a_slow_link_gets_all_news_in_one(void)
 		tell(link_a, signed_by(4, &paper, offset_bit(i)), NO_KIND);
 	}
 	door_step(&door, (struct event){ .type = EVENT_LINK_WRITABLE, .link.link = link_b });
-	CHECK_UINT(count_heard(link_b, MESSAGE_SHEETS), 2);
-	CHECK_UINT(last_sheet(link_b)->given, offset_bit(4) | offset_bit(5));
+	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 2);
+	CHECK_UINT(last_slice(link_b)->given, offset_bit(4) | offset_bit(5));
 	end();
 }
 
@@ -189,14 +189,14 @@ static void an_origin_is_paced(void)
 		write_pod(paper, 2, arena_printf(&scratch, "shop/job-%u", i), NO_KIND);
 		tell(link_a, signed_by(2, paper, WHOLE), NO_KIND);
 	}
-	n = count_heard(link_b, MESSAGE_SHEETS);
-	CHECK_UINT(n, SHEETS_BURST);
+	n = count_heard(link_b, MESSAGE_SLICES);
+	CHECK_UINT(n, SLICES_BURST);
 	(void)with_web();
-	door_wait(&door, SHEETS_PACE_MS);
-	CHECK_UINT(count_heard(link_b, MESSAGE_SHEETS), 1);
-	door_wait(&door, SHEETS_PACE_MS);
-	CHECK_UINT(count_heard(link_b, MESSAGE_SHEETS), 2);
-	CHECK_UINT(last_sheet(link_b)->head.version, 100);
+	door_wait(&door, SLICES_PACE_MS);
+	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 1);
+	door_wait(&door, SLICES_PACE_MS);
+	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 2);
+	CHECK_UINT(last_slice(link_b)->head.version, 100);
 	end();
 }
 
@@ -204,7 +204,7 @@ static void an_origin_is_paced(void)
 
 static void a_change_that_does_not_fit_is_fetched_whole(void)
 {
-	struct sheet_update update;
+	struct slice_update update;
 	struct paper paper;
 
 	begin();
@@ -213,18 +213,18 @@ static void a_change_that_does_not_fit_is_fetched_whole(void)
 	write_pod(&paper, 3, "shop/web-2", kind_of("web"));
 	tell(link_a, signed_by(4, &paper, offset_bit(3)), NO_KIND);
 	CHECK(!is_shunned(link_a));
-	CHECK_UINT(last_heard(link_a, MESSAGE_WANT_SHEETS)->want_sheets.blocks[0],
+	CHECK_UINT(last_heard(link_a, MESSAGE_WANT_SLICES)->want_slices.blocks[0],
 		   paper.head.block);
 	update = signed_by(4, &paper, WHOLE);
-	tell_batch(link_a, (struct sheet_batch){ 1, 0, &update, NULL, true, 1 });
+	tell_batch(link_a, (struct slice_batch){ 1, 0, &update, NULL, true, 1 });
 	CHECK_STR(app_at(paper.head.block, 3), "web");
-	CHECK_UINT(last_sheet(link_b)->given, offset_bit(2) | offset_bit(3));
+	CHECK_UINT(last_slice(link_b)->given, offset_bit(2) | offset_bit(3));
 	end();
 }
 
 static void a_withheld_kind_comes_from_another_neighbour(void)
 {
-	struct sheet_update update;
+	struct slice_update update;
 	struct paper paper;
 
 	begin();
@@ -232,16 +232,16 @@ static void a_withheld_kind_comes_from_another_neighbour(void)
 	write_pod(&paper, 3, "shop/db", kind_of("db"));
 	update = signed_by(4, &paper, offset_bit(3));
 	tell(link_a, update, NO_KIND);
-	CHECK_UINT(last_heard(link_a, MESSAGE_WANT_SHEETS)->want_sheets.n_kinds, 1);
+	CHECK_UINT(last_heard(link_a, MESSAGE_WANT_SLICES)->want_slices.n_kinds, 1);
 	tell(link_b, update, NO_KIND);
 	door_wait(&door, REPAIR_PATIENCE_MS);
-	CHECK_UINT(count_heard(link_b, MESSAGE_SHEETS), 0);
-	CHECK_UINT(last_heard(link_b, MESSAGE_WANT_SHEETS)->want_sheets.n_kinds, 1);
+	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 0);
+	CHECK_UINT(last_heard(link_b, MESSAGE_WANT_SLICES)->want_slices.n_kinds, 1);
 	tell_page_of_kind(link_b, kind_of("db"));
 	CHECK_STR(app_at(paper.head.block, 3), "db");
 	tell_page_of_kind(link_a, NO_KIND);
 	door_wait(&door, 1000);
-	CHECK_UINT(count_heard(link_a, MESSAGE_WANT_SHEETS), 1);
+	CHECK_UINT(count_heard(link_a, MESSAGE_WANT_SLICES), 1);
 	end();
 }
 
@@ -251,19 +251,19 @@ static void tell_digest(uint32_t link)
 
 	memset(sums, 1, sizeof(sums));
 	door_hear(&door, link,
-		  &(struct message){ .type = MESSAGE_SHEET_DIGEST,
+		  &(struct message){ .type = MESSAGE_SLICE_DIGEST,
 				     .digest = { MEMBER_BUCKETS, sums } });
 }
 
 static void a_joiner_asks_one_neighbour_at_a_time(void)
 {
-	struct sheet_update updates[OWN_BLOCKS_USUAL];
-	const struct want_sheets *want;
+	struct slice_update updates[OWN_BLOCKS_USUAL];
+	const struct want_slices *want;
 	struct message ping = { .type = MESSAGE_PING };
 	size_t n_listed = 0;
 
 	begin();
-	ping.ping.sheets_digest = sheets_digest(&door.core->policy);
+	ping.ping.slices_digest = slices_digest(&door.core->policy);
 	door_hear(&door, link_b, &ping);
 	tell_digest(link_a);
 	tell_digest(link_b);
@@ -273,15 +273,15 @@ static void a_joiner_asks_one_neighbour_at_a_time(void)
 
 		updates[i] = signed_by(2, &paper, WHOLE);
 	}
-	tell_batch(link_a, (struct sheet_batch){ OWN_BLOCKS_USUAL, 0, updates, NULL, true, 64 });
-	want = &last_heard(link_b, MESSAGE_WANT_SHEETS)->want_sheets;
+	tell_batch(link_a, (struct slice_batch){ OWN_BLOCKS_USUAL, 0, updates, NULL, true, 64 });
+	want = &last_heard(link_b, MESSAGE_WANT_SLICES)->want_slices;
 	for (size_t i = 0; i < want->n_blocks; i++)
 		n_listed += want->leaves[i] != 0;
 	CHECK_UINT(n_listed, OWN_BLOCKS_USUAL + 1);
-	tell_batch(link_b, (struct sheet_batch){ .page = true, .n_done = 64 });
+	tell_batch(link_b, (struct slice_batch){ .page = true, .n_done = 64 });
 	door_wait(&door, 100);
-	CHECK_UINT(count_heard(link_b, MESSAGE_SHEETS), 0);
-	CHECK_UINT(count_heard(link_b, MESSAGE_SHEET_DIGEST), 1);
+	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 0);
+	CHECK_UINT(count_heard(link_b, MESSAGE_SLICE_DIGEST), 1);
 	end();
 }
 
@@ -290,8 +290,8 @@ static void pages_fit_a_frame_and_are_paced(void)
 	char *name = memset(calloc(1, POD_NAME_MAX + 1), 'n', POD_NAME_MAX);
 	uint32_t blocks[OWN_BLOCKS_USUAL];
 	uint64_t leaves[OWN_BLOCKS_USUAL] = { 0 };
-	struct message request = { .type = MESSAGE_WANT_SHEETS,
-				   .want_sheets = { OWN_BLOCKS_USUAL, 0, blocks, leaves, NULL } };
+	struct message request = { .type = MESSAGE_WANT_SLICES,
+				   .want_slices = { OWN_BLOCKS_USUAL, 0, blocks, leaves, NULL } };
 
 	begin();
 	for (unsigned i = 0; i < OWN_BLOCKS_USUAL; i++) {
@@ -300,16 +300,16 @@ static void pages_fit_a_frame_and_are_paced(void)
 		for (uint32_t offset = 0; offset < BLOCK_SIZE; offset++)
 			write_pod(&paper, offset, name, NO_KIND);
 		tell(link_a, signed_by(2, &paper, WHOLE), NO_KIND);
-		leaves[i] = i == 0 ? sheet_leaf(&paper.head) : 0;
+		leaves[i] = i == 0 ? slice_leaf(&paper.head) : 0;
 	}
 	heard.n = 0;
 	for (int i = 0; i < 10; i++)
 		door_hear(&door, link_a, &request);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SHEETS), 1);
-	CHECK_UINT(last_heard(link_a, MESSAGE_SHEETS)->sheets.n_sheets, 2);
-	CHECK_UINT(last_heard(link_a, MESSAGE_SHEETS)->sheets.n_done, 3);
+	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 1);
+	CHECK_UINT(last_heard(link_a, MESSAGE_SLICES)->slices.n_slices, 2);
+	CHECK_UINT(last_heard(link_a, MESSAGE_SLICES)->slices.n_done, 3);
 	door_wait(&door, 100);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SHEETS), 2);
+	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 2);
 	free(name);
 	end();
 }
@@ -321,26 +321,26 @@ static void digests_that_stay_apart_are_compared(void)
 	begin();
 	ping.ping.ledger_version = door.ledger.version;
 	ping.ping.ledger_digest = door.ledger.digest;
-	ping.ping.sheets_digest = sheets_digest(&door.core->policy);
+	ping.ping.slices_digest = slices_digest(&door.core->policy);
 	door_hear(&door, link_a, &ping);
 	(void)with_web();
 	door_hear(&door, link_a, &ping);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SHEET_DIGEST), 0);
+	CHECK_UINT(count_heard(link_a, MESSAGE_SLICE_DIGEST), 0);
 	door_wait(&door, LINK_PING_MS);
 	door_hear(&door, link_a, &ping);
-	CHECK_UINT(count_heard(link_a, MESSAGE_SHEET_DIGEST), 1);
+	CHECK_UINT(count_heard(link_a, MESSAGE_SLICE_DIGEST), 1);
 	end();
 }
 
 int main(void)
 {
 	RUN(a_pod_leaves_in_its_step);
-	RUN(an_empty_block_has_a_sheet);
+	RUN(an_empty_block_has_a_slice);
 	RUN(only_pods_from_before_are_pending);
 	RUN(the_heaviest_kinds_are_left_out);
 	RUN(a_heavy_namespace_hurts_only_itself);
 	RUN(many_namespaces_displace_no_ordinary_kind);
-	RUN(a_sheet_from_a_later_disk_is_outbid);
+	RUN(a_slice_from_a_later_disk_is_outbid);
 	RUN(only_the_news_is_passed_on);
 	RUN(a_slow_link_gets_all_news_in_one);
 	RUN(an_origin_is_paced);

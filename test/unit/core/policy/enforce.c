@@ -4,7 +4,7 @@
 
 #include "enforcers.h"
 
-static void old_pods_are_held_until_sheets_come(void)
+static void old_pods_are_held_until_slices_come(void)
 {
 	struct wire_pod old, new;
 	struct door door;
@@ -15,7 +15,7 @@ static void old_pods_are_held_until_sheets_come(void)
 	door_again(&door); /* without a ledger */
 	find_ends(&door, old, old);
 	new = add(&door, "new", "", NULL);
-	door_wait(&door, ENFORCE_SHEETS_MS - 1);
+	door_wait(&door, ENFORCE_SLICES_MS - 1);
 	CHECK(filtered(&door, old).held && !filtered(&door, new).held && !is_open(&door, new));
 	CHECK_STR(policy_state_name(status_of(&door)->enforcing.state), "holding");
 	door_wait(&door, 1 + ENFORCE_LOOK_MS);
@@ -36,7 +36,7 @@ static void the_disk_ends_no_hold(void)
 	unknown = add(&door, "b", "2", NULL);
 	restart_kube(&door);
 	find_ends(&door, known, unknown);
-	door_wait(&door, 3 * ENFORCE_SHEETS_MS);
+	door_wait(&door, 3 * ENFORCE_SLICES_MS);
 	CHECK(filtered(&door, known).held && warns(&door, "started 3 min ago: policies and"));
 	tell_policies(&door, OBJECTS(DENY_ALL));
 	CHECK(!filtered(&door, known).held && filtered(&door, unknown).held);
@@ -78,7 +78,7 @@ static void the_first_enforcement_waits_for_all_facts(void)
 	tell_list(&door, OBJECT_POD, 1, FIRST, OBJECTS(POD("db", "2", "db")));
 	REQUIRE(status_of(&door)->n_faults == 1);
 	CHECK(strstr(status_of(&door)->faults[0].next, "pods have not come"));
-	door_wait(&door, 3 * ENFORCE_SHEETS_MS);
+	door_wait(&door, 3 * ENFORCE_SLICES_MS);
 	CHECK(!filtered(&door, web).chains[INGRESS] && !filtered(&door, db).chains[INGRESS]);
 	tell_list(&door, OBJECT_POD, 1, LAST, OBJECTS(POD("web", "1", "web")));
 	CHECK(!refuses(&door, web, db) && refuses(&door, db, web));
@@ -159,7 +159,7 @@ static void status_says_what_weakens_policies(void)
 
 int main(void)
 {
-	RUN(old_pods_are_held_until_sheets_come);
+	RUN(old_pods_are_held_until_slices_come);
 	RUN(the_disk_ends_no_hold);
 	RUN(without_policies_nothing_is_held);
 	RUN(the_first_enforcement_waits_for_all_facts);

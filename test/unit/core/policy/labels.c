@@ -151,7 +151,7 @@ static void without_kubernetes_the_add_has_them(void)
 	door_again(&door);
 	web = add(&door, "web", "", "web");
 	find_ends(&door, db, web);
-	door_wait(&door, ENFORCE_SHEETS_MS);
+	door_wait(&door, ENFORCE_SLICES_MS);
 	CHECK(!filtered(&door, db).held && !refuses(&door, web, db) && refuses(&door, db, web));
 	CHECK_UINT(status_of(&door)->enforcing.unknown_pods, 0);
 	door_done(&door);

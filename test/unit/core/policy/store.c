@@ -147,7 +147,7 @@ static void a_lost_log_is_not_an_empty_one(void)
 	door_lose_policy_log(&door);
 	door_again(&door);
 	find_ends(&door, pod, pod);
-	door_wait(&door, 2 * ENFORCE_SHEETS_MS);
+	door_wait(&door, 2 * ENFORCE_SLICES_MS);
 	CHECK(filtered(&door, pod).held && !core_ready(door.core));
 	CHECK(warns(&door, "has lost its policies"));
 	CHECK_INT(load(&door, NO_OBJECTS), ANSWER_OK);

@@ -25,17 +25,17 @@ static void age_to(struct ledger *ledger, uint64_t version)
 	join(ledger, 1);
 }
 
-static enum intake_result feed_all(struct ledger_intake *intake, struct ledger *to,
-				   const struct ledger *from, size_t frames)
+static enum receiver_result feed_all(struct ledger_receiver *receiver, struct ledger *to,
+				     const struct ledger *from, size_t frames)
 {
-	enum intake_result result = INTAKE_MORE;
+	enum receiver_result result = RECEIVER_MORE;
 	struct arena arena;
 	struct feed feed;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	while (result == INTAKE_MORE && frames-- > 0) {
-		ledger_feed_next(from, intake_wants(intake, to), 0, 1, &arena, &feed);
-		result = intake_feed(intake, to, &feed);
+	while (result == RECEIVER_MORE && frames-- > 0) {
+		ledger_feed_next(from, receiver_wants(receiver, to), 0, 1, &arena, &feed);
+		result = receiver_feed(receiver, to, &feed);
 	}
 	arena_done(&arena);
 	return result;
@@ -45,7 +45,7 @@ static void all_copies_drop_the_same_rows(void)
 {
 	enum { FED, BEGUN, CAUGHT_UP, FAR_BEHIND, LOGGED, COPIES };
 	struct ledger ledger = ledger_of(20), before = { 0 }, copies[COPIES] = { 0 };
-	struct ledger_intake intake = { 0 }, begun = { 0 };
+	struct ledger_receiver receiver = { 0 }, begun = { 0 };
 	struct arena arena;
 	struct rows rows;
 
@@ -62,7 +62,7 @@ static void all_copies_drop_the_same_rows(void)
 	ledger_copy(&copies[FED], &ledger);
 	ledger_copy(&copies[CAUGHT_UP], &ledger);
 	ledger_copy(&copies[LOGGED], &ledger);
-	CHECK_INT(feed_all(&begun, &copies[BEGUN], &ledger, 30), INTAKE_MORE);
+	CHECK_INT(feed_all(&begun, &copies[BEGUN], &ledger, 30), RECEIVER_MORE);
 	join(&ledger, 41);
 	CHECK(ledger.n_peers == 21 && row_by_number(&ledger, 3));
 	must(&ledger, attach_of(2, "renamed", ledger.version, 1, 2));
@@ -70,13 +70,13 @@ static void all_copies_drop_the_same_rows(void)
 
 	/* A false frame leaves the rows where they are. */
 	ledger.peers[ledger.n_peers - 1].nonce++;
-	CHECK_INT(feed_all(&intake, &copies[FED], &ledger, 99), INTAKE_FALSE);
+	CHECK_INT(feed_all(&receiver, &copies[FED], &ledger, 99), RECEIVER_FALSE);
 	ledger.peers[ledger.n_peers - 1].nonce--;
 	CHECK(same_ledger(&copies[FED], &before));
 
-	intake_restart(&intake, before.version);
-	CHECK_INT(feed_all(&intake, &copies[FED], &ledger, 99), INTAKE_SHOWN);
-	CHECK_INT(feed_all(&begun, &copies[BEGUN], &ledger, 99), INTAKE_SHOWN);
+	receiver_restart(&receiver, before.version);
+	CHECK_INT(feed_all(&receiver, &copies[FED], &ledger, 99), RECEIVER_SHOWN);
+	CHECK_INT(feed_all(&begun, &copies[BEGUN], &ledger, 99), RECEIVER_SHOWN);
 	ledger_catch_up(&copies[CAUGHT_UP], &ledger);
 	ledger_catch_up(&copies[FAR_BEHIND], &ledger);
 	arena_init(&arena, ARENA_UNLIMITED);
@@ -95,15 +95,15 @@ static void all_copies_drop_the_same_rows(void)
 static void a_slow_copy_is_no_forgery(void)
 {
 	struct ledger ledger = ledger_of(20), copy = { 0 };
-	struct ledger_intake intake = { 0 };
+	struct ledger_receiver receiver = { 0 };
 
 	join(&ledger, 2);
 	join(&ledger, 3);
-	CHECK_INT(feed_all(&intake, &copy, &ledger, 1), INTAKE_MORE);
+	CHECK_INT(feed_all(&receiver, &copy, &ledger, 1), RECEIVER_MORE);
 	leave(&ledger, 2);
 	age_to(&ledger, FIRST_GONE);
-	CHECK_INT(feed_all(&intake, &copy, &ledger, 99), INTAKE_BEHIND);
-	CHECK_INT(feed_all(&intake, &copy, &ledger, 99), INTAKE_SHOWN);
+	CHECK_INT(feed_all(&receiver, &copy, &ledger, 99), RECEIVER_BEHIND);
+	CHECK_INT(feed_all(&receiver, &copy, &ledger, 99), RECEIVER_SHOWN);
 	ledger_done(&copy);
 	ledger_done(&ledger);
 }
@@ -125,7 +125,7 @@ static void an_agent_far_behind_copies_and_reads_again(void)
 {
 	const struct door_sent *sent;
 	struct door door;
-	uint32_t two, three, keeper;
+	uint32_t two, three, leader;
 	uint64_t shown_version;
 
 	between_two(&door, &two, &three);
@@ -139,9 +139,9 @@ static void an_agent_far_behind_copies_and_reads_again(void)
 	CHECK(!door_said(&door, "root"));
 	door_show(&door, two, 0);
 	CHECK(same_ledger(core_inspect_view(door.core), &door.ledger));
-	keeper = linked(&door, 1);
+	leader = linked(&door, 1);
 	door_wait(&door, 1500);
-	sent = door_sent(&door, keeper, MESSAGE_COMMAND);
+	sent = door_sent(&door, leader, MESSAGE_COMMAND);
 	CHECK(sent && sent->message.command.attach.seen == FIRST_GONE);
 	door_done(&door);
 }

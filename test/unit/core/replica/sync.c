@@ -184,7 +184,7 @@ static void a_dialled_link_goes_first_and_gets_more_time(void)
 	end();
 }
 
-static void only_its_own_signature_stops_the_keeper(void)
+static void only_its_own_signature_stops_the_leader(void)
 {
 	for (uint64_t ahead = 0; ahead < 2; ahead++) {
 		struct sign_key key = sign_key_of(2);
@@ -198,7 +198,7 @@ static void only_its_own_signature_stops_the_keeper(void)
 		hear(linked(3), frame_after(1));
 		CHECK(door_said(&door, "node-3 sent a forged ledger"));
 		CHECK(!door_said(&door, "it was rolled back"));
-		sign_as_keeper(&door.ledger);
+		sign_as_leader(&door.ledger);
 		hear(linked(4), frame_after(1));
 		CHECK(door_said(&door, "it was rolled back"));
 		end();
@@ -208,16 +208,16 @@ static void only_its_own_signature_stops_the_keeper(void)
 static void an_old_version_does_not_end_a_continued_session(void)
 {
 	struct feed old;
-	uint32_t keeper;
+	uint32_t leader;
 
 	begin(door_init);
 	add_rows(1, 1);
 	must(&door.ledger, attach_of(9, "node-5", 0, 1, 1));
 	must(&door.ledger, command_of(9, epoch_of(&door.ledger, 9), 1, COMMAND_LEAVE));
-	hear(keeper = linked(1), old = frame_after(0));
+	hear(leader = linked(1), old = frame_after(0));
 	for (int i = 0; i < 2; i++) { /* ATTACH and ACQUIRE */
-		must(&door.ledger, door_sent(&door, keeper, MESSAGE_COMMAND)->message.command);
-		hear(keeper, frame_after(0));
+		must(&door.ledger, door_sent(&door, leader, MESSAGE_COMMAND)->message.command);
+		hear(leader, frame_after(0));
 	}
 	door_again(&door);
 	CHECK(core_ready(door.core));
@@ -269,7 +269,7 @@ static void a_restart_does_not_go_back_to_an_old_ledger(void)
 {
 	for (int empty = 0; empty < 2; empty++) {
 		struct feed first, old;
-		uint32_t keeper, liar, block;
+		uint32_t leader, liar, block;
 
 		begin(door_init);
 		first = frame_after(0);
@@ -279,11 +279,11 @@ static void a_restart_does_not_go_back_to_an_old_ledger(void)
 		old = frame_after(0);
 		must(&door.ledger, release_of(2, epoch_of(&door.ledger, 2), 2, block));
 		must(&door.ledger, acquire_of(3, epoch_of(&door.ledger, 3), 1, 1));
-		hear(keeper = linked(1), frame_after(0));
+		hear(leader = linked(1), frame_after(0));
 		for (int i = 0; i < 2; i++) {
 			must(&door.ledger,
-			     door_sent(&door, keeper, MESSAGE_COMMAND)->message.command);
-			hear(keeper, frame_after(0));
+			     door_sent(&door, leader, MESSAGE_COMMAND)->message.command);
+			hear(leader, frame_after(0));
 		}
 		door_again(&door);
 		hear(liar = linked(empty ? 100 : 2), empty ? first : old);
@@ -304,7 +304,7 @@ int main(void)
 	RUN(copies_are_requested_ever_more_rarely);
 	RUN(a_joiner_asks_one_neighbour_at_a_time);
 	RUN(a_dialled_link_goes_first_and_gets_more_time);
-	RUN(only_its_own_signature_stops_the_keeper);
+	RUN(only_its_own_signature_stops_the_leader);
 	RUN(an_old_version_does_not_end_a_continued_session);
 	RUN(a_dialled_liar_costs_one_turn);
 	RUN(a_guest_gets_few_full_copies);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Each step of a move between lanes (protocol.md 3.13). The test plays the peers and the kernel. */
+/* Each step of a move between transports (protocol.md 3.13). The test plays the peers and the
+ * kernel. */
 #include "core/private.h"
 #include "doors.h"
 
@@ -13,7 +14,7 @@ static bool peers_are_deaf;
 static struct pair *pair_of(unsigned number)
 {
 	struct uid uid = uid_of(number);
-	struct pair *pair = lanes_find(&door.core->route.lanes, &uid);
+	struct pair *pair = transports_find(&door.core->route.transports, &uid);
 
 	REQUIRE(pair);
 	return pair;
@@ -62,7 +63,7 @@ static struct member_wg part_of(unsigned number, enum encrypt_rule rule, unsigne
 	struct uid uid = uid_of(number);
 	struct statement statement;
 
-	lanes_key_statement(&uid, &statement);
+	transports_key_statement(&uid, &statement);
 	for (unsigned i = 0; key && i < WG_DEVICES; i++) {
 		struct sign_key pair = sign_key_of(key + i);
 
@@ -134,28 +135,29 @@ static struct datagram receive(struct datagram datagram)
 	return sent;
 }
 
-static enum datagram_via via_of(enum lane lane)
+static enum datagram_via via_of(enum transport transport)
 {
-	return lane == LANE_TUNNEL ? VIA_TUNNEL : VIA_WG + (lane - LANE_WG);
+	return transport == TRANSPORT_TUNNEL ? VIA_TUNNEL : VIA_WG + (transport - TRANSPORT_WG);
 }
 
-static struct datagram probe(enum lane lane)
+static struct datagram probe(enum transport transport)
 {
-	return receive((struct datagram){ DATAGRAM_PROBE, via_of(lane), .came_by = lane });
+	return receive(
+		(struct datagram){ DATAGRAM_PROBE, via_of(transport), .came_by = transport });
 }
 
-static void answer(enum lane lane, enum lane theirs)
+static void answer(enum transport transport, enum transport theirs)
 {
-	receive((struct datagram){ DATAGRAM_ANSWER, via_of(lane), .came_by = lane, .lane = theirs,
-				   .token = pair_of(PEER)->token });
+	receive((struct datagram){ DATAGRAM_ANSWER, via_of(transport), .came_by = transport,
+				   .transport = theirs, .token = pair_of(PEER)->token });
 }
 
-static void move_to(enum lane lane)
+static void move_to(enum transport transport)
 {
 	pass_with_kernel(FIRST_PROBE);
-	answer(lane, lane);
+	answer(transport, transport);
 	pass_with_kernel(100);
-	answer(lane, lane);
+	answer(transport, transport);
 	pass_with_kernel(1200);
 }
 
@@ -168,7 +170,7 @@ static struct status_encryption status(void)
 	return encryption;
 }
 
-static bool cure_has(struct status_fault fault, const char *words)
+static bool hint_has(struct status_fault fault, const char *words)
 {
 	return fault.what && strstr(fault.next, words);
 }
@@ -200,9 +202,9 @@ static void without_a_rule_nothing_is_made(void)
 {
 	begin(ENCRYPT_OFF, 1);
 	pass_with_kernel(1000);
-	CHECK(!door.core->route.lanes.pairs && !door.core->route.forwarding.ways.lanes);
+	CHECK(!door.core->route.transports.pairs && !door.core->route.forwarding.ways.transports);
 	CHECK(!door.forward.wg[0].wanted && !door.n_records[STORE_WG]);
-	CHECK(instant_is_never(lanes_deadline(&door.core->route.lanes)));
+	CHECK(instant_is_never(transports_deadline(&door.core->route.transports)));
 	door_done(&door);
 	begin(ENCRYPT_OFF, KEY_ID_NONE);
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
@@ -211,58 +213,58 @@ static void without_a_rule_nothing_is_made(void)
 	door_done(&door);
 }
 
-static void a_lane_closes_when_both_kernels_have_left(void)
+static void a_transport_closes_when_both_kernels_have_left(void)
 {
 	begin_move();
-	CHECK(way_of(PEER).lane == LANE_TUNNEL && way_of(PEER).wg[0].port == 6786);
-	answer(LANE_WG, LANE_WG);
-	CHECK(way_of(PEER).lane == LANE_WG && way_of(PEER).mtu == 1440);
-	CHECK_INT(probe(LANE_WG).type, 0);
-	answer(LANE_WG, LANE_WG);
+	CHECK(way_of(PEER).transport == TRANSPORT_TUNNEL && way_of(PEER).wg[0].port == 6786);
+	answer(TRANSPORT_WG, TRANSPORT_WG);
+	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).mtu == 1440);
+	CHECK_INT(probe(TRANSPORT_WG).type, 0);
+	answer(TRANSPORT_WG, TRANSPORT_WG);
 	pass_with_kernel(2000);
 	CHECK(!way_of(PEER).sealed);
-	CHECK_INT(probe(LANE_WG).lane, LANE_WG);
-	answer(LANE_WG, LANE_TUNNEL);
+	CHECK_INT(probe(TRANSPORT_WG).transport, TRANSPORT_WG);
+	answer(TRANSPORT_WG, TRANSPORT_TUNNEL);
 	pass_with_kernel(2000);
-	answer(LANE_WG, LANE_WG);
+	answer(TRANSPORT_WG, TRANSPORT_WG);
 	pass_with_kernel(900);
 	CHECK(!way_of(PEER).sealed);
 	pass_with_kernel(300);
 	CHECK(way_of(PEER).sealed);
-	CHECK(instant_is_never(lanes_deadline(&door.core->route.lanes)));
+	CHECK(instant_is_never(transports_deadline(&door.core->route.transports)));
 	CHECK_UINT(door_ask(&door, REQUEST_ADD, "pod").mtu, 1440);
 	door_done(&door);
 }
 
-static void only_a_fresh_answer_on_the_lane_counts(void)
+static void only_a_fresh_answer_on_the_transport_counts(void)
 {
-	struct datagram old = { DATAGRAM_ANSWER, VIA_WG, .lane = LANE_WG };
+	struct datagram old = { DATAGRAM_ANSWER, VIA_WG, .transport = TRANSPORT_WG };
 
 	begin_move();
 	old.token = pair_of(PEER)->token;
 	receive(old);
-	CHECK_INT(way_of(PEER).lane, LANE_TUNNEL);
+	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 100));
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
 	pass_with_kernel(FIRST_PROBE);
-	old.came_by = LANE_WG;
+	old.came_by = TRANSPORT_WG;
 	receive(old);
-	CHECK_INT(way_of(PEER).lane, LANE_TUNNEL);
+	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
 	door_done(&door);
 }
 
-static void an_answer_keeps_its_lane_open(void)
+static void an_answer_keeps_its_transport_open(void)
 {
 	begin_move();
-	CHECK_INT(probe(LANE_DETOUR).type, 0);
-	CHECK_INT(probe(LANE_TUNNEL).lane, LANE_NONE);
-	CHECK_INT(probe(LANE_WG).leaves_by, VIA_WG);
+	CHECK_INT(probe(TRANSPORT_DETOUR).type, 0);
+	CHECK_INT(probe(TRANSPORT_TUNNEL).transport, TRANSPORT_NONE);
+	CHECK_INT(probe(TRANSPORT_WG).leaves_by, VIA_WG);
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 100));
 	pass_with_kernel(5000);
 	CHECK(way_of(PEER).wg[0].port && door.forward.wg[0].wanted);
-	move_to(LANE_TUNNEL);
+	move_to(TRANSPORT_TUNNEL);
 	pass_with_kernel(2500);
-	CHECK(!door.forward.wg[0].wanted && !door.core->route.lanes.n);
+	CHECK(!door.forward.wg[0].wanted && !door.core->route.transports.n);
 	door_done(&door);
 }
 
@@ -270,13 +272,13 @@ static void an_answer_keeps_its_lane_open(void)
 static void a_record_alone_makes_no_route_readable(void)
 {
 	begin_move();
-	move_to(LANE_WG);
+	move_to(TRANSPORT_WG);
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 0));
 	pass_with_kernel(FIRST_PROBE);
-	answer(LANE_TUNNEL, LANE_NONE);
-	CHECK(way_of(PEER).lane == LANE_WG && way_of(PEER).standby);
-	answer(LANE_TUNNEL, LANE_TUNNEL);
-	CHECK(way_of(PEER).lane == LANE_TUNNEL && !way_of(PEER).standby);
+	answer(TRANSPORT_TUNNEL, TRANSPORT_NONE);
+	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).standby);
+	answer(TRANSPORT_TUNNEL, TRANSPORT_TUNNEL);
+	CHECK(way_of(PEER).transport == TRANSPORT_TUNNEL && !way_of(PEER).standby);
 	door_done(&door);
 }
 
@@ -296,9 +298,9 @@ static void a_direct_route_ends_but_its_mac_is_accepted_until_sealed(void)
 					   .token = path_ends_token(&door.core->route, &uid) });
 	}
 	CHECK(way_of(PEER).direct);
-	answer(LANE_WG, LANE_TUNNEL);
+	answer(TRANSPORT_WG, TRANSPORT_TUNNEL);
 	CHECK(!way_of(PEER).direct && way_of(PEER).card.b[0]);
-	move_to(LANE_WG);
+	move_to(TRANSPORT_WG);
 	CHECK(way_of(PEER).sealed && !way_of(PEER).card.b[0]);
 	door_done(&door);
 }
@@ -308,17 +310,17 @@ static void a_key_counts_for_one_member(void)
 	begin(ENCRYPT_ALL, 1);
 	tell(OTHER, part_of(PEER, ENCRYPT_ALL, 100));
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 100));
-	CHECK(way_of(OTHER).lane == LANE_NONE && !way_of(OTHER).wg[0].port);
-	CHECK(way_of(PEER).lane == LANE_WG && way_of(PEER).wg[0].port);
+	CHECK(way_of(OTHER).transport == TRANSPORT_NONE && !way_of(OTHER).wg[0].port);
+	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).wg[0].port);
 	CHECK(door_said(&door, "node-3 publishes a WireGuard key that is not its own"));
 	door_forget(&door);
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
-	CHECK(way_of(OTHER).lane == LANE_NONE && way_of(PEER).wg[0].port);
+	CHECK(way_of(OTHER).transport == TRANSPORT_NONE && way_of(PEER).wg[0].port);
 	CHECK(!door_said(&door, "not its own"));
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 200));
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 0));
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
-	CHECK_INT(way_of(OTHER).lane, LANE_WG);
+	CHECK_INT(way_of(OTHER).transport, TRANSPORT_WG);
 	door_done(&door);
 }
 
@@ -326,9 +328,9 @@ static void a_silent_pair_is_sealed_at_its_deadline(void)
 {
 	begin_move();
 	door_wait(&door, PATIENCE - 2 * FIRST_PROBE);
-	CHECK_INT(way_of(PEER).lane, LANE_TUNNEL);
+	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
 	door_wait(&door, FIRST_PROBE);
-	CHECK(way_of(PEER).lane == LANE_WG && way_of(PEER).sealed);
+	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
 	door_done(&door);
 }
 
@@ -336,13 +338,14 @@ static void a_lost_device_gets_time_to_return(void)
 {
 	begin(ENCRYPT_PREFER, 1);
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 100));
-	move_to(LANE_WG);
+	move_to(TRANSPORT_WG);
 	report(WG_PORT_TAKEN);
 	door_wait(&door, 29000);
-	CHECK(way_of(PEER).sealed && lanes_own_part(&door.core->route.lanes).keys[0].port);
+	CHECK(way_of(PEER).sealed &&
+	      transports_own_part(&door.core->route.transports).keys[0].port);
 	door_wait(&door, 2000);
 	CHECK(way_of(PEER).standby && door.forward.wg[0].wanted);
-	CHECK_INT(lanes_own_part(&door.core->route.lanes).trouble, WG_PORT_TAKEN);
+	CHECK_INT(transports_own_part(&door.core->route.transports).trouble, WG_PORT_TAKEN);
 	door_done(&door);
 }
 
@@ -369,13 +372,14 @@ static void a_key_is_stored_before_it_is_used(void)
 	door.refused_stores = 1u << STORE_WG;
 	tell(OTHER, part_of(OTHER, ENCRYPT_ALL, 100));
 	pass_with_kernel(6000);
-	CHECK(!door.forward.wg[0].wanted && way_of(OTHER).lane == LANE_NONE && door.n_errors == 1);
-	CHECK(cure_has(status().faults[1], "make room in /run"));
-	CHECK_INT(lanes_own_part(&door.core->route.lanes).trouble, WG_REFUSED);
+	CHECK(!door.forward.wg[0].wanted && way_of(OTHER).transport == TRANSPORT_NONE &&
+	      door.n_errors == 1);
+	CHECK(hint_has(status().faults[1], "make room in /run"));
+	CHECK_INT(transports_own_part(&door.core->route.transports).trouble, WG_REFUSED);
 	door.refused_stores = 0;
 	pass_with_kernel(5000);
 	CHECK(!status().trouble && !status().no_wg[0]);
-	CHECK_INT(way_of(OTHER).lane, LANE_WG);
+	CHECK_INT(way_of(OTHER).transport, TRANSPORT_WG);
 	before = door.forward.wg[0];
 	door.refused_stores = 1u << STORE_WG;
 	CHECK_INT(door_ask(&door, REQUEST_ROTATE, "").code, ANSWER_IO);
@@ -406,15 +410,17 @@ static void restart_with_route(struct found_route *route, unsigned number)
 
 static void a_restart_wants_what_the_kernel_has(void)
 {
-	struct found_route route = { .lane = LANE_WG, .sealed = true, .wg = { true, true } };
+	struct found_route route = { .transport = TRANSPORT_WG,
+				     .sealed = true,
+				     .wg = { true, true } };
 	struct want_wg_device before;
 	struct member_wg part;
 
 	begin_move();
-	move_to(LANE_WG);
+	move_to(TRANSPORT_WG);
 	before = door.forward.wg[0];
 	restart_with_route(&route, PEER);
-	part = lanes_own_part(&door.core->route.lanes);
+	part = transports_own_part(&door.core->route.transports);
 	CHECK(part.keys[0].port && door.forward.wg[0].wanted);
 	CHECK(memcmp(before.secret_key, door.forward.wg[0].secret_key, 32) == 0);
 	door_show(&door, door_accept(&door, door_hello_of(&door, OTHER)), 0);
@@ -422,7 +428,7 @@ static void a_restart_wants_what_the_kernel_has(void)
 	CHECK(way_of(PEER).sealed && !way_of(PEER).dst.len && door.forward.wg[1].wanted);
 	door.settings.boot.b[0]++;
 	door_again(&door);
-	CHECK(!lanes_own_part(&door.core->route.lanes).keys[0].port);
+	CHECK(!transports_own_part(&door.core->route.transports).keys[0].port);
 	door_done(&door);
 }
 
@@ -441,7 +447,7 @@ static struct wg_pk key_from(uint8_t term_seed, uint8_t wg_seed, uint8_t random)
 	if (random)
 		door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
 	pass_with_kernel(500);
-	pk = door.core->route.lanes.devices[0].pk;
+	pk = door.core->route.transports.devices[0].pk;
 	door_done(&door);
 	return pk;
 }
@@ -456,12 +462,13 @@ static void no_stored_or_earlier_secret_gives_a_key(void)
 static void a_route_of_the_last_owner_counts_for_nothing(void)
 {
 	for (unsigned owner = PEER; owner <= OTHER; owner++) {
-		struct found_route route = { .lane = LANE_TUNNEL };
+		struct found_route route = { .transport = TRANSPORT_TUNNEL };
 
 		begin(ENCRYPT_ALL, 1);
 		restart_with_route(&route, owner);
 		door_show(&door, door_accept(&door, door_hello_of(&door, OTHER)), 0);
-		CHECK_INT(pair_of(PEER)->lane, owner == PEER ? LANE_TUNNEL : LANE_NONE);
+		CHECK_INT(pair_of(PEER)->transport,
+			  owner == PEER ? TRANSPORT_TUNNEL : TRANSPORT_NONE);
 		door_done(&door);
 	}
 }
@@ -471,21 +478,22 @@ static void a_may_pair_begins_anew_when_the_peer_has_rebooted(void)
 	for (enum encrypt_rule rule = ENCRYPT_PREFER; rule <= ENCRYPT_ALL; rule += 2) {
 		begin(ENCRYPT_OFF, 1);
 		tell(PEER, part_of(PEER, rule, 100));
-		move_to(LANE_WG);
+		move_to(TRANSPORT_WG);
 		tell(PEER, part_of(PEER, rule, 100));
 		CHECK(way_of(PEER).sealed);
 		tell(PEER, part_of(PEER, rule, 200));
 		pass_with_kernel(FIRST_PROBE);
-		answer(LANE_WG, LANE_TUNNEL);
+		answer(TRANSPORT_WG, TRANSPORT_TUNNEL);
 		CHECK(way_of(PEER).sealed && !pair_needs_answer(pair_of(PEER)));
 		tell(PEER, part_of(PEER, rule, 300));
 		pass_with_kernel(25000);
-		CHECK(way_of(PEER).lane == LANE_WG && way_of(PEER).sealed);
+		CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
 		pass_with_kernel(15000);
-		CHECK_INT(way_of(PEER).lane, rule == ENCRYPT_ALL ? LANE_WG : LANE_TUNNEL);
+		CHECK_INT(way_of(PEER).transport,
+			  rule == ENCRYPT_ALL ? TRANSPORT_WG : TRANSPORT_TUNNEL);
 		CHECK_INT(way_of(PEER).sealed, rule == ENCRYPT_ALL);
-		move_to(LANE_WG);
-		CHECK(way_of(PEER).lane == LANE_WG && way_of(PEER).sealed);
+		move_to(TRANSPORT_WG);
+		CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).sealed);
 		door_done(&door);
 	}
 }
@@ -495,20 +503,20 @@ static void what_the_kernel_refused_is_not_claimed(void)
 	struct kernel_report kernel = { .wg_up = { true } };
 	struct event event = { .type = EVENT_KERNEL, .kernel = &kernel };
 	struct uid peer = uid_of(PEER), other = uid_of(OTHER);
-	struct lane_facts facts;
+	struct transport_facts facts;
 
 	begin_move();
 	kernel.serial = door.forward.serial;
 	kernel.refused_hops[0] = ways_hop_of(&door.core->route.forwarding.ways, &other);
 	door_step(&door, event);
-	CHECK_INT(probe(LANE_WG).type, DATAGRAM_ANSWER);
+	CHECK_INT(probe(TRANSPORT_WG).type, DATAGRAM_ANSWER);
 	kernel.refused_hops[1] = way_of(PEER).hop;
 	door_step(&door, event);
-	CHECK_INT(probe(LANE_WG).type, 0);
+	CHECK_INT(probe(TRANSPORT_WG).type, 0);
 	door_wait(&door, PATIENCE);
 	strcpy(kernel.no_table, "refused");
 	door_step(&door, event);
-	lanes_facts(&door.core->route, &peer, &facts);
+	transports_facts(&door.core->route, &peer, &facts);
 	CHECK(way_of(PEER).sealed && !facts.sealed && facts.hitch == HITCH_OWN_KERNEL);
 	door_done(&door);
 }
@@ -516,34 +524,35 @@ static void what_the_kernel_refused_is_not_claimed(void)
 static void a_cut_pair_returns_only_after_an_answer(void)
 {
 	begin_move();
-	move_to(LANE_WG);
+	move_to(TRANSPORT_WG);
 	tell(PEER, part_of(PEER, ENCRYPT_ALL, 0));
-	CHECK_INT(way_of(PEER).lane, LANE_NONE);
+	CHECK_INT(way_of(PEER).transport, TRANSPORT_NONE);
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 0));
 	pass_with_kernel(2 * PATIENCE);
-	CHECK(way_of(PEER).lane == LANE_WG && way_of(PEER).standby && door.forward.wg[0].wanted);
-	answer(LANE_TUNNEL, LANE_TUNNEL);
-	CHECK_INT(way_of(PEER).lane, LANE_TUNNEL);
+	CHECK(way_of(PEER).transport == TRANSPORT_WG && way_of(PEER).standby &&
+	      door.forward.wg[0].wanted);
+	answer(TRANSPORT_TUNNEL, TRANSPORT_TUNNEL);
+	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
 	door_done(&door);
 }
 
 static void a_record_without_probes_must_last(void)
 {
 	begin_move();
-	move_to(LANE_WG);
+	move_to(TRANSPORT_WG);
 	peers_are_deaf = true;
 	tell(PEER, part_of(PEER, ENCRYPT_OFF, 0));
 	peers_are_deaf = false;
 	pass_with_kernel(25000);
-	CHECK_INT(way_of(PEER).lane, LANE_WG);
+	CHECK_INT(way_of(PEER).transport, TRANSPORT_WG);
 	pass_with_kernel(10000);
-	CHECK_INT(way_of(PEER).lane, LANE_TUNNEL);
+	CHECK_INT(way_of(PEER).transport, TRANSPORT_TUNNEL);
 	door_done(&door);
 }
 
 static void a_refused_table_blames_no_peer_and_breaks_no_seal(void)
 {
-	struct found_route route = { .lane = LANE_WG, .sealed = true, .wg = { true } };
+	struct found_route route = { .transport = TRANSPORT_WG, .sealed = true, .wg = { true } };
 	struct kernel_report kernel = { .wg_up = { true }, .no_table = "refused" };
 	struct event event = { .type = EVENT_KERNEL, .kernel = &kernel };
 
@@ -551,9 +560,9 @@ static void a_refused_table_blames_no_peer_and_breaks_no_seal(void)
 	door_step(&door, event);
 	door_wait(&door, 20000);
 	CHECK(pair_of(PEER)->n_probes <= 3);
-	CHECK(cure_has(status().faults[0], door.settings.name));
-	CHECK(cure_has(status().faults[0], "weftctl doctor"));
-	move_to(LANE_WG);
+	CHECK(hint_has(status().faults[0], door.settings.name));
+	CHECK(hint_has(status().faults[0], "weftctl doctor"));
+	move_to(TRANSPORT_WG);
 	restart_with_route(&route, PEER);
 	door_show(&door, door_accept(&door, door_hello_of(&door, OTHER)), 0);
 	door_step(&door, event);
@@ -565,9 +574,9 @@ int main(void)
 {
 	RUN(the_stricter_rule_wins);
 	RUN(without_a_rule_nothing_is_made);
-	RUN(a_lane_closes_when_both_kernels_have_left);
-	RUN(only_a_fresh_answer_on_the_lane_counts);
-	RUN(an_answer_keeps_its_lane_open);
+	RUN(a_transport_closes_when_both_kernels_have_left);
+	RUN(only_a_fresh_answer_on_the_transport_counts);
+	RUN(an_answer_keeps_its_transport_open);
 	RUN(a_record_alone_makes_no_route_readable);
 	RUN(a_direct_route_ends_but_its_mac_is_accepted_until_sealed);
 	RUN(a_key_counts_for_one_member);

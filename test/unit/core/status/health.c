@@ -3,7 +3,7 @@
 
 #include "neighbours.h"
 
-/* Number 2 shows a ledger whose keeper, number 1, has this name and address. Returns its link. */
+/* Number 2 shows a ledger whose leader, number 1, has this name and address. Returns its link. */
 static uint32_t meet_cluster(struct door *door, const char *name, unsigned address)
 {
 	struct command attach = attach_of(1, name, 0, 1, 1);
@@ -18,38 +18,38 @@ static uint32_t meet_cluster(struct door *door, const char *name, unsigned addre
 	return link;
 }
 
-static void a_reinstalled_keeper_says_that_it_is_lost(void)
+static void a_reinstalled_leader_says_that_it_is_lost(void)
 {
 	struct door door;
 
 	(void)meet_cluster(&door, "node-5", 1);
-	CHECK(warns(&door, "the keeper's name") && warns(&door, "keeper take"));
+	CHECK(warns(&door, "the leader's name") && warns(&door, "leader take"));
 	door_done(&door);
 	(void)meet_cluster(&door, "node-1", DOOR_SELF);
-	CHECK(warns(&door, "the keeper's address") &&
+	CHECK(warns(&door, "the leader's address") &&
 	      warns(&door, "still refused, 'weftctl forget node-1' there"));
 	door_done(&door);
 }
 
-static void a_keeper_that_is_elsewhere_or_alive_is_not_lost(void)
+static void a_leader_that_is_elsewhere_or_alive_is_not_lost(void)
 {
 	struct door door;
 
 	(void)meet_cluster(&door, "node-1", 1);
-	CHECK(!warns(&door, "keeper is lost"));
+	CHECK(!warns(&door, "leader is lost"));
 	door_done(&door);
 	door_tell(&door, meet_cluster(&door, "node-5", 1), door_member_of(1, 1, 1));
-	CHECK(!warns(&door, "keeper is lost"));
+	CHECK(!warns(&door, "leader is lost"));
 	door_done(&door);
 	(void)meet_cluster(&door, "node-5", 1);
 	(void)linked(&door, 1);
-	CHECK(!warns(&door, "keeper is lost"));
+	CHECK(!warns(&door, "leader is lost"));
 	door_done(&door);
 }
 
 int main(void)
 {
-	RUN(a_reinstalled_keeper_says_that_it_is_lost);
-	RUN(a_keeper_that_is_elsewhere_or_alive_is_not_lost);
+	RUN(a_reinstalled_leader_says_that_it_is_lost);
+	RUN(a_leader_that_is_elsewhere_or_alive_is_not_lost);
 	return check_report();
 }

@@ -22,17 +22,17 @@ static uint64_t sample(enum metric_id id, const char *label)
 	return value;
 }
 
-static void accuse(uint32_t link, unsigned target, unsigned accuser)
+static void suspect(uint32_t link, unsigned target, unsigned reporter)
 {
 	struct member_update update = door_member_of(target, 1, 1);
-	struct accusation accusation = { .accuser = uid_of(accuser) };
-	struct sign_key key = sign_key_of(accuser);
+	struct suspicion suspicion = { .reporter = uid_of(reporter) };
+	struct sign_key key = sign_key_of(reporter);
 	struct statement statement;
 
-	accusation.key = key.pk;
-	update.accusation = &accusation;
-	accusations_statement(&update, &door.ledger.config.cluster, &statement);
-	accusation.signature = sign_statement(&key, &statement);
+	suspicion.key = key.pk;
+	update.suspicion = &suspicion;
+	suspicions_statement(&update, &door.ledger.config.cluster, &statement);
+	suspicion.signature = sign_statement(&key, &statement);
 	door_tell(&door, link, update);
 }
 
@@ -55,7 +55,7 @@ static void blocks_are_unreachable_while_their_owner_is_away(void)
 	door_tell(&door, link, door_member_of(3, 1, 1));
 	CHECK_UINT(sample(METRIC_PEERS, "unheard"), 0);
 	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL), 0);
-	accuse(link, 3, 2);
+	suspect(link, 3, 2);
 	CHECK_UINT(sample(METRIC_PEERS, "suspect"), 1);
 	CHECK_UINT(sample(METRIC_PEERS_LONGEST_DOWN_SECONDS, NULL), 0);
 	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL), 0);

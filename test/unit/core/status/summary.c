@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The first sentence of `weftctl status`. The core is the keeper, and 6 and 7 join it. */
+/* The first sentence of `weftctl status`. The core is the leader, and 6 and 7 join it. */
 #include "core/private.h"
 
 #include "neighbours.h"
@@ -43,12 +43,12 @@ static void check_verdict(const char *health, const char *sentence)
 	CHECK_STR(status()->verdict.what, sentence);
 }
 
-static void accuse(unsigned number)
+static void suspect(unsigned number)
 {
 	struct uid uid = uid_of(number);
 
-	REQUIRE(accusations_make(&door.core->member,
-				 members_find(&door.core->member.members, &uid)));
+	REQUIRE(suspicions_make(&door.core->member,
+				members_find(&door.core->member.members, &uid)));
 }
 
 /* As if probes had found this. */
@@ -95,7 +95,7 @@ static void a_node_that_is_down_is_named_with_its_time(void)
 	start_three();
 	wait_s(120);
 	since_s = (uint64_t)door.core->node.out.minute * 60;
-	accuse(7);
+	suspect(7);
 	check_verdict("unsure", "node-7 does not answer");
 	CHECK(strstr(status()->verdict.next, "firewall"));
 	CHECK_STR(status()->verdict.check, "run 'weftctl doctor' here and on node-7");
@@ -105,7 +105,7 @@ static void a_node_that_is_down_is_named_with_its_time(void)
 	CHECK_UINT(status()->verdict.since_s, since_s);
 	CHECK(strstr(status()->verdict.next, "'weftctl forget node-7'"));
 	CHECK_STR(status()->verdict.check, "run 'weftctl doctor' on node-7");
-	accuse(6);
+	suspect(6);
 	wait_s(5);
 	check_verdict("broken", "node-5 reaches none of the 2 other nodes");
 	door_tell(&door, links[0], door_member_of(6, 1, 2));
@@ -139,12 +139,12 @@ static void a_node_without_links_is_not_well_though_its_probes_pass(void)
 	door_done(&door);
 }
 
-static void a_torn_path_comes_before_a_node_that_is_down(void)
+static void a_unreachable_path_comes_before_a_node_that_is_down(void)
 {
 	start_three();
-	accuse(7);
+	suspect(7);
 	wait_s(60);
-	set_path(6, PATH_TORN, 0)->torn = TORN_IN;
+	set_path(6, PATH_UNREACHABLE, 0)->unreachable = UNREACHABLE_IN;
 	check_verdict("broken", "node-5 does not hear node-6");
 	CHECK_STR(status()->verdict.check, "run 'weftctl doctor'. To see where a packet stops, run "
 					   "'weftctl trace node-6 node-5 --send' on node-6");
@@ -213,7 +213,7 @@ int main(void)
 	RUN(a_node_that_is_down_is_named_with_its_time);
 	RUN(silence_that_lasts_is_a_fault);
 	RUN(a_node_without_links_is_not_well_though_its_probes_pass);
-	RUN(a_torn_path_comes_before_a_node_that_is_down);
+	RUN(a_unreachable_path_comes_before_a_node_that_is_down);
 	RUN(a_wrong_secret_has_its_own_code);
 	RUN(a_node_that_its_peers_refuse_is_not_well);
 	RUN(no_command_has_a_name_that_a_shell_would_obey);

@@ -11,19 +11,19 @@ static void check_pair(struct pair pair, enum pair_state state, const char *heal
 		       const char *words)
 {
 	const struct status_report *report;
-	struct lanes before;
+	struct transports before;
 
 	door_init_alone(&door);
 	door_start(&door);
 	door_wait(&door, 10000);
 	door_tell(&door, door_join(&door, 6), door_member_of(6, 1, 1));
-	before = door.core->route.lanes;
+	before = door.core->route.transports;
 	pair.uid = uid_of(6);
 	pair.heard = true;
 	paths_add(&door.core->route.paths, &pair.uid)->state = PATH_WHOLE;
 	door.core->node.settings.wg_ports[0] = 6786;
 	door.core->node.settings.wg_ports[1] = 6788;
-	door.core->route.lanes = (struct lanes){ .n = 1, .pairs = &pair, .shown = true };
+	door.core->route.transports = (struct transports){ .n = 1, .pairs = &pair, .shown = true };
 	report = report_gather(&door.core->status, &(struct request){ .type = REQUEST_STATUS });
 	CHECK_UINT(report->encryption.pairs.in_state[state], 1);
 	CHECK_STR(health_state_name(report->health), health);
@@ -31,16 +31,16 @@ static void check_pair(struct pair pair, enum pair_state state, const char *heal
 		   (report->n_warnings &&
 		    strstr(report->warnings[report->n_warnings - 1].text, words))))
 		printf("  '%s' is not in: %s\n", words, report->verdict.what);
-	door.core->route.lanes = before;
+	door.core->route.transports = before;
 	door_done(&door);
 }
 
 static void a_pair_is_encrypted_only_when_the_tunnel_is_closed(void)
 {
-	struct pair pair = { .rule = PAIR_MUST, .lane = LANE_WG, .wanted = LANE_WG };
+	struct pair pair = { .rule = PAIR_MUST, .transport = TRANSPORT_WG, .wanted = TRANSPORT_WG };
 
 	check_pair(pair, PAIR_IS_ENCRYPTED, "well", "on 2 nodes");
-	pair.used = (uint8_t)lane_bit(LANE_TUNNEL);
+	pair.used = (uint8_t)transport_bit(TRANSPORT_TUNNEL);
 	check_pair(pair, PAIR_IS_CHANGING, "unsure", "still changes the encryption of 1 pair");
 	pair.n_probes = LONG_UNANSWERED;
 	check_pair(pair, PAIR_IS_EXPOSED, "broken", "still talk in clear");
@@ -50,7 +50,9 @@ static void a_pair_is_encrypted_only_when_the_tunnel_is_closed(void)
 
 static void a_cut_pair_is_a_fault_with_its_reason(void)
 {
-	struct pair pair = { .rule = PAIR_MUST, .lane = LANE_NONE, .wanted = LANE_NONE };
+	struct pair pair = { .rule = PAIR_MUST,
+			     .transport = TRANSPORT_NONE,
+			     .wanted = TRANSPORT_NONE };
 
 	check_pair(pair, PAIR_IS_CUT, "broken", "shows no key, and still sends in clear");
 	pair.false_key = true;
@@ -62,13 +64,13 @@ static void a_cut_pair_is_a_fault_with_its_reason(void)
 static void a_change_that_hangs_names_its_port(void)
 {
 	struct pair pair = { .rule = PAIR_MUST,
-			     .lane = LANE_WG,
-			     .wanted = LANE_DETOUR,
+			     .transport = TRANSPORT_WG,
+			     .wanted = TRANSPORT_DETOUR,
 			     .n_probes = LONG_UNANSWERED };
 
 	check_pair(pair, PAIR_IS_ENCRYPTED, "well", "does not answer on UDP 6788");
 	pair.rule = PAIR_PLAIN;
-	pair.wanted = LANE_TUNNEL;
+	pair.wanted = TRANSPORT_TUNNEL;
 	check_pair(pair, PAIR_IS_CHANGING, "unsure", "cannot finish a change");
 }
 

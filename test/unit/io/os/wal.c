@@ -129,19 +129,19 @@ static void replacement_has_its_place(void)
 	struct world w;
 
 	world_init(&w);
-	begin(&w, STORE_KEEPER, 0);
-	store_append(&w.store, STORE_KEEPER, 1, bytes("old"));
-	store_append(&w.store, STORE_KEEPER, 2, bytes("older"));
-	store_replace(&w.store, STORE_KEEPER, 3, bytes("NEXT"), bytes("whole"));
-	store_append(&w.store, STORE_KEEPER, 4, bytes("+1"));
-	store_append(&w.store, STORE_KEEPER, 5, bytes("+2"));
+	begin(&w, STORE_LEADER, 0);
+	store_append(&w.store, STORE_LEADER, 1, bytes("old"));
+	store_append(&w.store, STORE_LEADER, 2, bytes("older"));
+	store_replace(&w.store, STORE_LEADER, 3, bytes("NEXT"), bytes("whole"));
+	store_append(&w.store, STORE_LEADER, 4, bytes("+1"));
+	store_append(&w.store, STORE_LEADER, 5, bytes("+2"));
 	wait_for(&w, 5);
 	for (size_t i = 0; i < 5; i++) {
 		CHECK_UINT(w.tags[i], i + 1);
 		CHECK_INT(w.errors[i], 0);
 	}
-	check_content(&w.disk, "keeper.log", "NEXTwhole+1+2");
-	CHECK(faccessat(w.disk.fd, "keeper.log.new", F_OK, 0) < 0);
+	check_content(&w.disk, "leader.log", "NEXTwhole+1+2");
+	CHECK(faccessat(w.disk.fd, "leader.log.new", F_OK, 0) < 0);
 	world_done(&w);
 }
 
@@ -161,7 +161,7 @@ static void memory_is_written_at_once(void)
 	world_done(&w);
 }
 
-static void torn_end_is_cut(void)
+static void partial_end_is_cut(void)
 {
 	struct bytes content = { 0 };
 	struct err err = { 0 };
@@ -188,13 +188,13 @@ static void lost_is_kept_aside(void)
 	struct world w;
 
 	world_init(&w);
-	REQUIRE(file_replace(&w.disk, "keeper.log", bytes("nonsense"), &err) == 0);
-	CHECK(store_lose(&w.store, STORE_KEEPER, 41, &err) == 0);
-	begin(&w, STORE_KEEPER, 0);
-	store_append(&w.store, STORE_KEEPER, 1, bytes("new"));
+	REQUIRE(file_replace(&w.disk, "leader.log", bytes("nonsense"), &err) == 0);
+	CHECK(store_lose(&w.store, STORE_LEADER, 41, &err) == 0);
+	begin(&w, STORE_LEADER, 0);
+	store_append(&w.store, STORE_LEADER, 1, bytes("new"));
 	wait_for(&w, 1);
-	check_content(&w.disk, "keeper.log.lost-41", "nonsense");
-	check_content(&w.disk, "keeper.log", "HEADnew");
+	check_content(&w.disk, "leader.log.lost-41", "nonsense");
+	check_content(&w.disk, "leader.log", "HEADnew");
 	world_done(&w);
 }
 
@@ -294,9 +294,9 @@ static int write_log(struct world *w, bool replace, const char *text)
 	size_t n = w->n;
 
 	if (replace)
-		store_replace(&w->store, STORE_KEEPER, n, bytes("HEAD"), bytes(text));
+		store_replace(&w->store, STORE_LEADER, n, bytes("HEAD"), bytes(text));
 	else
-		store_append(&w->store, STORE_KEEPER, n, bytes(text));
+		store_append(&w->store, STORE_LEADER, n, bytes(text));
 	wait_for(w, n + 1);
 	return w->errors[n];
 }
@@ -304,7 +304,7 @@ static int write_log(struct world *w, bool replace, const char *text)
 static void world_with_a_record(struct world *w)
 {
 	world_init(w);
-	begin(w, STORE_KEEPER, 0);
+	begin(w, STORE_LEADER, 0);
 	CHECK_INT(write_log(w, false, "first"), 0);
 }
 
@@ -319,8 +319,8 @@ static void failed_sync_leaves_no_trace(void)
 		CHECK_INT(write_log(&w, false, "appended"), errors[i]);
 		sync_error = errors[i];
 		CHECK_INT(write_log(&w, true, "compacted"), errors[i]);
-		check_content(&w.disk, "keeper.log", "HEADfirst");
-		CHECK(faccessat(w.disk.fd, "keeper.log.new", F_OK, 0) < 0);
+		check_content(&w.disk, "leader.log", "HEADfirst");
+		CHECK(faccessat(w.disk.fd, "leader.log.new", F_OK, 0) < 0);
 	}
 	world_done(&w);
 }
@@ -335,7 +335,7 @@ static void nothing_is_appended_before_a_bad_end_is_cut(void)
 	truncate_error = EIO;
 	CHECK_INT(write_log(&w, false, "2"), EIO);
 	CHECK_INT(write_log(&w, false, "3"), 0);
-	check_content(&w.disk, "keeper.log", "HEADfirst3");
+	check_content(&w.disk, "leader.log", "HEADfirst3");
 	world_done(&w);
 }
 
@@ -354,9 +354,9 @@ static void compaction_overwrites_what_a_crash_left(void)
 	struct world w;
 
 	world_with_a_record(&w);
-	REQUIRE(file_replace(&w.disk, "keeper.log.new", bytes("HEADhalf of a"), NULL) == 0);
+	REQUIRE(file_replace(&w.disk, "leader.log.new", bytes("HEADhalf of a"), NULL) == 0);
 	CHECK_INT(write_log(&w, true, "all"), 0);
-	check_content(&w.disk, "keeper.log", "HEADall");
+	check_content(&w.disk, "leader.log", "HEADall");
 	world_done(&w);
 }
 
@@ -366,7 +366,7 @@ static void a_log_that_cannot_be_synced_does_not_begin(void)
 
 	world_init(&w);
 	sync_error = EIO;
-	CHECK_INT(store_begin(&w.store, STORE_KEEPER, 0, NULL), -EIO);
+	CHECK_INT(store_begin(&w.store, STORE_LEADER, 0, NULL), -EIO);
 	directory_error = EIO;
 	CHECK_INT(store_begin(&w.store, STORE_NODE, 0, NULL), -EIO);
 	world_done(&w);
@@ -496,7 +496,7 @@ int main(void)
 	RUN(appends_keep_their_order);
 	RUN(replacement_has_its_place);
 	RUN(memory_is_written_at_once);
-	RUN(torn_end_is_cut);
+	RUN(partial_end_is_cut);
 	RUN(lost_is_kept_aside);
 	RUN(too_large_is_not_read);
 	RUN(full_disk);

@@ -6,7 +6,7 @@
 #include "check.h"
 #include "cni_configs.h"
 
-static struct pod_extras extras;
+static struct pod_caps caps;
 static struct cni_problem problem;
 
 static bool decode(const char *json, enum cni_verb verb)
@@ -16,7 +16,7 @@ static bool decode(const char *json, enum cni_verb verb)
 	bool good = cni_config_decode((struct bytes){ (const uint8_t *)json, strlen(json) }, verb,
 				      "eth0", &arena, &config, &problem);
 
-	extras = config.extras;
+	caps = config.caps;
 	return good;
 }
 
@@ -33,8 +33,8 @@ static const char *with(const char *bandwidth)
 
 static bool gives(const char *json, struct rate_limit ingress, struct rate_limit egress)
 {
-	return decode(json, CNI_ADD) && memcmp(&extras.ingress, &ingress, sizeof(ingress)) == 0 &&
-	       memcmp(&extras.egress, &egress, sizeof(egress)) == 0;
+	return decode(json, CNI_ADD) && memcmp(&caps.ingress, &ingress, sizeof(ingress)) == 0 &&
+	       memcmp(&caps.egress, &egress, sizeof(egress)) == 0;
 }
 
 #define LIMIT(rate, burst) ((struct rate_limit){ rate, burst })

@@ -370,7 +370,7 @@ static void addresses_of_the_callers_choice(void)
 	     "the address 10.1.2.3/24,fd00::1 cannot be served");
 	wish("\"runtimeConfig\":{\"IPs\":[7]}", "", "the address (not a string) cannot be served");
 	wish("\"runtimeConfig\":{\"Mac\":\"02:11:22:33:44:55\"}", "MAC=02:00:00:00:00:01", "");
-	CHECK(mac_eq(&wished.extras.mac, &(struct mac){ { 2, 0x11, 0x22, 0x33, 0x44, 0x55 } }));
+	CHECK(mac_eq(&wished.caps.mac, &(struct mac){ { 2, 0x11, 0x22, 0x33, 0x44, 0x55 } }));
 	wish(none, "MAC=03:00:00:00:00:01", "the MAC 03:00:00:00:00:01 cannot be served");
 	wish(none, "MAC=00:00:00:00:00:00", "the MAC 00:00:00:00:00:00 cannot be served");
 	wish(none, "MAC=02:00:00:00:00-01", "the MAC 02:00:00:00:00-01 cannot be served");
@@ -380,7 +380,7 @@ static void addresses_of_the_callers_choice(void)
 	CHECK_UINT(wish(ANNOTATED("weft/ip", "10.32.0.7"), "IP=10.32.0.9", ""), 0x0a200009);
 	CHECK_UINT(wish(ANNOTATED("Weft/IP", "10.32.0.7"), "", ""), 0);
 	wish(ANNOTATED("weft/mac", "02-00-00-00-00-09"), "", "");
-	CHECK_UINT(wished.extras.mac.b[5], 9);
+	CHECK_UINT(wished.caps.mac.b[5], 9);
 	/* nothing is asked for */
 	wish("\"runtimeConfig\":{\"ips\":[],\"mac\":\"\"},\"args\":{\"cni\":{\"ips\":null}}",
 	     "IP=;MAC=", "");

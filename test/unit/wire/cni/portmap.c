@@ -23,8 +23,8 @@ static const char *decode(const char *json, enum cni_verb verb)
 		CHECK(*problem.details);
 		return arena_strdup(&arena, problem.text);
 	}
-	for (size_t i = 0; i < config.extras.n_ports; i++) {
-		const struct host_port *port = &config.extras.ports[i];
+	for (size_t i = 0; i < config.caps.n_ports; i++) {
+		const struct host_port *port = &config.caps.ports[i];
 
 		text = arena_printf(&arena, "%s%s %u/%s %u;", text,
 				    text_ip(TEXT_BUF(IP), port->host_ip.b, port->host_ip.len),

@@ -62,11 +62,11 @@ static void peers_are_named_only_on_request(void)
 	begin();
 	metrics_add(&scrape, METRIC_PEER_RTT_SECONDS, "n2", 250);
 	metrics_add_sample(&scrape,
-			   (struct metric_sample){ METRIC_PEER_PATH, { "n3", "torn" }, 1 });
+			   (struct metric_sample){ METRIC_PEER_PATH, { "n3", "unreachable" }, 1 });
 	CHECK(!strstr(encoded(), "peer=\""));
 	per_peer = true;
 	text = encoded();
-	CHECK(has_line(text, "weft_peer_path{peer=\"n3\",state=\"torn\"} 1"));
+	CHECK(has_line(text, "weft_peer_path{peer=\"n3\",state=\"unreachable\"} 1"));
 	CHECK(has_line(text, "weft_peer_rtt_seconds{peer=\"n2\"} 0.00025"));
 	CHECK(!strstr(text, "weft_peer_rtt_seconds{peer=\"n3\"}"));
 	CHECK(has_line(text, "weft_path_rtt_seconds_sum 0.0005"));

@@ -16,10 +16,10 @@ enum { ROWS = 1000, FAULTS = 10 };
 /* The most that lying peers can make of each document. */
 struct worst {
 	char text[2000];
-	struct survey_path paths[SURVEY_PATHS_MAX];
-	struct survey_facts facts;
-	struct survey_row rows[ROWS];
-	struct survey_report survey;
+	struct query_path paths[QUERY_PATHS_MAX];
+	struct query_facts facts;
+	struct query_row rows[ROWS];
+	struct query_report query;
 	struct status_fault faults[FAULTS];
 	struct status_report status;
 	struct trace_report trace;
@@ -34,28 +34,28 @@ static struct worst *worst_new(void)
 	struct worst *w = xcalloc(1, sizeof(*w));
 	const char *t = memset(w->text, '"', sizeof(w->text) - 1);
 
-	for (size_t i = 0; i < SURVEY_PATHS_MAX; i++)
-		w->paths[i] = (struct survey_path){ ROWS - 1, UINT32_MAX, UINT16_MAX,
-						    SURVEY_PATH_UNKNOWN };
-	w->facts = (struct survey_facts){ .n_paths = SURVEY_PATHS_MAX, .paths = w->paths };
+	for (size_t i = 0; i < QUERY_PATHS_MAX; i++)
+		w->paths[i] =
+			(struct query_path){ ROWS - 1, UINT32_MAX, UINT16_MAX, QUERY_PATH_UNKNOWN };
+	w->facts = (struct query_facts){ .n_paths = QUERY_PATHS_MAX, .paths = w->paths };
 	for (size_t i = 0; i < ROWS; i++)
-		w->rows[i] = (struct survey_row){ .name = t,
-						  .liveness = LIVENESS_UNHEARD,
-						  .facts = &w->facts };
+		w->rows[i] = (struct query_row){ .name = t,
+						 .liveness = LIVENESS_UNHEARD,
+						 .facts = &w->facts };
 	for (size_t i = 0; i < FAULTS; i++)
 		w->faults[i] = (struct status_fault){
 			.node = t, .what = t, .next = t, .check = t, .witness = t
 		};
 	for (size_t i = 0; i < TRACE_HOPS_MAX; i++)
 		w->trace.hops[w->trace.n_hops++] = (struct hop){ HOP_DROPPED, t, t, t };
-	w->survey =
-		(struct survey_report){ .n_rows = ROWS, .rows = w->rows, .overview = &w->overview };
+	w->query =
+		(struct query_report){ .n_rows = ROWS, .rows = w->rows, .overview = &w->overview };
 	w->status = (struct status_report){ .name = "a\\\"\n\xff",
 					    .verdict = w->faults[0],
 					    .n_faults = FAULTS,
 					    .faults = w->faults };
 	w->overview = (struct overview){ .trace = &w->trace, .n_rows = OVERVIEW_ROWS };
-	w->answer = (struct answer){ .status = &w->status, .survey = &w->survey };
+	w->answer = (struct answer){ .status = &w->status, .query = &w->query };
 	w->json = writer_to(w->room, sizeof(w->room));
 	return w;
 }
@@ -101,11 +101,11 @@ static void an_outline_keeps_faults_and_the_slowest_path(void)
 
 	w->facts.n_paths = 31;
 	for (uint32_t i = 1; i <= 30; i++)
-		w->paths[i] = (struct survey_path){ i, i == 9 ? 900 : 100, 0, SURVEY_PATH_WHOLE };
-	w->paths[0] = (struct survey_path){ .state = SURVEY_PATH_TORN };
+		w->paths[i] = (struct query_path){ i, i == 9 ? 900 : 100, 0, QUERY_PATH_WHOLE };
+	w->paths[0] = (struct query_path){ .state = QUERY_PATH_UNREACHABLE };
 	for (size_t i = 0; i < ROWS; i++)
-		w->rows[i] = (struct survey_row){ "n", i ? LIVENESS_ALIVE : LIVENESS_DOWN,
-						  .facts = &w->facts };
+		w->rows[i] = (struct query_row){ "n", i ? LIVENESS_ALIVE : LIVENESS_DOWN,
+						 .facts = &w->facts };
 	w->overview.nodes[1].among_fullest = true;
 	page_json_nodes(&w->json, &w->answer, true);
 	tree = parse_written(&w->json);
@@ -129,21 +129,22 @@ static void an_outline_keeps_faults_and_the_slowest_path(void)
 static void events_name_no_pod(void)
 {
 	_cleanup_(freep) struct worst *w = worst_new();
-	struct diary diary = { 0 };
+	struct event_ring event_ring = { 0 };
 	const cJSON *events;
 	cJSON *tree;
 
-	diary_add(&diary, (struct instant){ 1000 }, DIARY_INFO, true, "n2 joined");
-	diary_add(&diary, (struct instant){ 2000 }, DIARY_WARN, true, "n3 is down");
-	diary_add(&diary, (struct instant){ 3000 }, DIARY_WARN, false, "pod shop/db is gone");
-	page_json_events(&w->json, &diary, 40000);
+	event_ring_add(&event_ring, (struct instant){ 1000 }, EVENT_RING_INFO, true, "n2 joined");
+	event_ring_add(&event_ring, (struct instant){ 2000 }, EVENT_RING_WARN, true, "n3 is down");
+	event_ring_add(&event_ring, (struct instant){ 3000 }, EVENT_RING_WARN, false,
+		       "pod shop/db is gone");
+	page_json_events(&w->json, &event_ring, 40000);
 	tree = parse_written(&w->json);
 	events = json_member(tree, "events");
 	CHECK_INT(cJSON_GetArraySize(events), 2);
 	CHECK_STR(cJSON_GetStringValue(json_member(events->child, "text")), "n3 is down");
 	CHECK_INT(json_member(events->child, "at_s")->valueint, 42);
 	cJSON_Delete(tree);
-	diary_done(&diary);
+	event_ring_done(&event_ring);
 }
 
 int main(void)

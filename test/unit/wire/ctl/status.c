@@ -54,10 +54,10 @@ static struct status_report full_report(void)
 		.detail = "fine",
 		.underlay_dev = "eth0",
 		.underlay_reason = "default route",
-		.keeper_path = "linked",
+		.leader_path = "linked",
 		.uid = { { 9 } },
 		.auth_none = true,
-		.is_keeper = true,
+		.is_leader = true,
 		.pid = 4711,
 		.port = 6785,
 		.cluster = { { 8 } },
@@ -70,7 +70,7 @@ static struct status_report full_report(void)
 		.underlay_ip = { { 192, 0, 2, 1 }, 4 },
 		.mtu = 1450,
 		.ledger_version = 12,
-		.keeper = "node-2",
+		.leader = "node-2",
 		.n_warnings = 1,
 		.warnings = warnings,
 		.n_counters = 1,
@@ -148,9 +148,9 @@ static void the_node_is_told(void)
 	CHECK_STR(status->underlay_reason, "default route");
 	CHECK_UINT(status->mtu, 1450);
 	CHECK_UINT(status->ledger_version, 12);
-	CHECK_STR(status->keeper, "node-2");
-	CHECK(status->is_keeper);
-	CHECK_STR(status->keeper_path, "linked");
+	CHECK_STR(status->leader, "node-2");
+	CHECK(status->is_leader);
+	CHECK_STR(status->leader_path, "linked");
 	CHECK_UINT(status->n_warnings, 1);
 	CHECK_STR(status->warnings[0]->text, "a warning");
 	CHECK_UINT(status->warnings[0]->code, WARNING_DISK);

@@ -16,7 +16,7 @@ static const uint64_t seed = 7172;
 static void random_node(struct prng *prng, struct record_node *node)
 {
 	random_bytes(prng, node->term_pk.b, sizeof(node->term_pk.b));
-	random_bytes(prng, node->keeper_pk.b, sizeof(node->keeper_pk.b));
+	random_bytes(prng, node->leader_pk.b, sizeof(node->leader_pk.b));
 	node->term = prng_u64(prng);
 	random_bytes(prng, node->cluster.b, sizeof(node->cluster.b));
 	node->range = random_prefix(prng);
@@ -29,16 +29,16 @@ static void random_node(struct prng *prng, struct record_node *node)
 		node->blocks[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
 }
 
-static void random_keeper(struct prng *prng, struct arena *arena, struct record_keeper *keeper)
+static void random_leader(struct prng *prng, struct arena *arena, struct record_leader *leader)
 {
-	random_bytes(prng, keeper->term_seed, sizeof(keeper->term_seed));
-	keeper->write = random_u64(prng);
-	keeper->whole = random_bool(prng);
-	keeper->last = random_bool(prng);
-	keeper->base_version = random_u64(prng);
-	keeper->version = random_u64(prng);
+	random_bytes(prng, leader->term_seed, sizeof(leader->term_seed));
+	leader->write = random_u64(prng);
+	leader->whole = random_bool(prng);
+	leader->last = random_bool(prng);
+	leader->base_version = random_u64(prng);
+	leader->version = random_u64(prng);
 	if (random_bool(prng))
-		random_rows(prng, arena, &keeper->rows);
+		random_rows(prng, arena, &leader->rows);
 }
 
 static void random_pod(struct prng *prng, struct record_pod *pod, bool whole)
@@ -63,19 +63,19 @@ static void random_pod(struct prng *prng, struct record_pod *pod, bool whole)
 		pod->prefix6 = (struct prefix48){ { 0xfd, 1, 2, 3, 4, (uint8_t)pod->mtu } };
 }
 
-static void random_extras(struct prng *prng, struct arena *arena, struct record_pod *pod)
+static void random_caps(struct prng *prng, struct arena *arena, struct record_pod *pod)
 {
-	struct pod_extras *extras = &pod->extras;
+	struct pod_caps *caps = &pod->caps;
 	struct host_port *ports = arena_array(arena, 3, sizeof(*ports));
 
-	extras->network = arena_printf(arena, "n%u", random_u32(prng));
-	random_bytes(prng, extras->mac.b, sizeof(extras->mac.b));
-	extras->no_default_route = random_bool(prng);
-	extras->ingress = (struct rate_limit){ random_u64(prng), 1 };
-	extras->egress = (struct rate_limit){ 2, random_u64(prng) };
-	extras->n_ports = (size_t)prng_below(prng, 4);
-	extras->ports = ports;
-	for (uint8_t i = 0; i < extras->n_ports; i++) {
+	caps->network = arena_printf(arena, "n%u", random_u32(prng));
+	random_bytes(prng, caps->mac.b, sizeof(caps->mac.b));
+	caps->no_default_route = random_bool(prng);
+	caps->ingress = (struct rate_limit){ random_u64(prng), 1 };
+	caps->egress = (struct rate_limit){ 2, random_u64(prng) };
+	caps->n_ports = (size_t)prng_below(prng, 4);
+	caps->ports = ports;
+	for (uint8_t i = 0; i < caps->n_ports; i++) {
 		ports[i].host_ip.len = (uint8_t)(4 * i * i);
 		random_bytes(prng, ports[i].host_ip.b, ports[i].host_ip.len);
 		ports[i].protocol = random_bool(prng) ? PROTOCOL_TCP : PROTOCOL_SCTP;
@@ -101,8 +101,8 @@ static enum record_type random_type(struct prng *prng, enum store_file file)
 	switch (file) {
 	case STORE_NODE:
 		return RECORD_NODE;
-	case STORE_KEEPER:
-		return RECORD_KEEPER;
+	case STORE_LEADER:
+		return RECORD_LEADER;
 	case STORE_POLICY:
 		return random_bool(prng) ? RECORD_POLICY : RECORD_OBJECT;
 	case STORE_PODS:
@@ -124,14 +124,14 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 	case RECORD_NODE:
 		random_node(prng, &record->node);
 		break;
-	case RECORD_KEEPER:
-		random_keeper(prng, arena, &record->keeper);
+	case RECORD_LEADER:
+		random_leader(prng, arena, &record->leader);
 		break;
 	case RECORD_ALLOC:
 	case RECORD_FREE:
 		random_pod(prng, &record->pod, record->type == RECORD_ALLOC);
 		if (record->type == RECORD_ALLOC)
-			random_extras(prng, arena, &record->pod);
+			random_caps(prng, arena, &record->pod);
 		break;
 	case RECORD_WG:
 		random_bytes(prng, &record->wg, offsetof(struct record_wg, leaving));
@@ -166,12 +166,12 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 
 static bool same_node(const struct record_node *a, const struct record_node *b)
 {
-	return SAME_BYTES(cluster) && SAME_BYTES(term_pk) && SAME(term) && SAME_BYTES(keeper_pk) &&
+	return SAME_BYTES(cluster) && SAME_BYTES(term_pk) && SAME(term) && SAME_BYTES(leader_pk) &&
 	       same_prefix(a->range, b->range) && SAME(block_len) && SAME(epoch) && SAME(seq) &&
 	       SAME(confirmed_in) && same_blocks(a->blocks, a->n_blocks, b->blocks, b->n_blocks);
 }
 
-static bool same_keeper(const struct record_keeper *a, const struct record_keeper *b)
+static bool same_leader(const struct record_leader *a, const struct record_leader *b)
 {
 	return SAME(write) && SAME_BYTES(term_seed) && SAME(whole) && SAME(last) &&
 	       SAME(base_version) && SAME(version) && same_rows(&a->rows, &b->rows);
@@ -185,7 +185,7 @@ static bool same_pod(const struct record_pod *a, const struct record_pod *b)
 	       bytes_equal(a->kind, b->kind);
 }
 
-static bool same_extras(const struct pod_extras *a, const struct pod_extras *b)
+static bool same_caps(const struct pod_caps *a, const struct pod_caps *b)
 {
 	return SAME_STRING(network) && SAME_BYTES(mac) && SAME(no_default_route) &&
 	       SAME(ingress.bits_per_s) && SAME(ingress.burst_bits) && SAME(egress.bits_per_s) &&
@@ -200,12 +200,12 @@ static bool same_record(const struct record *a, const struct record *b)
 	switch (a->type) {
 	case RECORD_NODE:
 		return same_node(&a->node, &b->node);
-	case RECORD_KEEPER:
-		return same_keeper(&a->keeper, &b->keeper);
+	case RECORD_LEADER:
+		return same_leader(&a->leader, &b->leader);
 	case RECORD_FREE:
 		return same_pod(&a->pod, &b->pod);
 	case RECORD_ALLOC:
-		return same_pod(&a->pod, &b->pod) && same_extras(&a->pod.extras, &b->pod.extras);
+		return same_pod(&a->pod, &b->pod) && same_caps(&a->pod.caps, &b->pod.caps);
 	case RECORD_WG:
 		return SAME_BYTES(wg);
 	case RECORD_VIEW:
@@ -461,14 +461,14 @@ static void nonsense_is_lost(void)
 	refuse_body(STORE_NODE, RECORD_NODE, zeroes, 80, node);
 	zeroes[52] = 0;
 	zeroes[8] = 4; /* unknown flag */
-	refuse_body(STORE_KEEPER, RECORD_KEEPER, zeroes, 57,
-		    "keeper.log has an invalid record at byte 8");
+	refuse_body(STORE_LEADER, RECORD_LEADER, zeroes, 57,
+		    "leader.log has an invalid record at byte 8");
 	zeroes[8] = 0;
 	zeroes[57] = 0x0a; /* rows: a config that reaches beyond the end */
 	zeroes[58] = 1;
 	refuse_body(
-		STORE_KEEPER, RECORD_KEEPER, zeroes, 59,
-		"keeper.log has an invalid record at byte 8: Rows.config reaches beyond the end");
+		STORE_LEADER, RECORD_LEADER, zeroes, 59,
+		"leader.log has an invalid record at byte 8: Rows.config reaches beyond the end");
 }
 
 int main(void)

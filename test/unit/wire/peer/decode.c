@@ -356,65 +356,65 @@ static void knows_its_types(void)
 	CHECK(!peer_knows(0) && peer_knows(MESSAGE_HELPER) && peer_knows(MESSAGE_REPLY) &&
 	      !peer_knows(19));
 	CHECK(peer_is_critical(MESSAGE_COMMAND) && !peer_is_critical(MESSAGE_PING));
-	CHECK(!peer_is_critical(MESSAGE_SURVEY) && !peer_is_critical(MESSAGE_SURVEY_ANSWERS));
+	CHECK(!peer_is_critical(MESSAGE_QUERY) && !peer_is_critical(MESSAGE_QUERY_ANSWERS));
 }
 
 /* One pod, at address 2. */
-static void put_sheet(struct probe *p, uint32_t block, uint64_t used, const char *name, size_t len)
+static void put_slice(struct probe *p, uint32_t block, uint64_t used, const char *name, size_t len)
 {
 	static const uint8_t zeroes[64];
 	uint8_t room[1024];
-	struct writer sheet = writer_to(room, sizeof(room));
+	struct writer slice = writer_to(room, sizeof(room));
 
 	probe_begin(p);
-	pb_number(&sheet, 1, block);
-	pb_bytes(&sheet, 2, some_uid, 16);
-	pb_bytes(&sheet, 3, zeroes, 16);
-	pb_number(&sheet, 7, used);
-	pb_bytes(&sheet, 9, zeroes, 32);
-	pb_bytes(&sheet, 10, zeroes, 64);
-	pb_number(&sheet, 11, 4);
+	pb_number(&slice, 1, block);
+	pb_bytes(&slice, 2, some_uid, 16);
+	pb_bytes(&slice, 3, zeroes, 16);
+	pb_number(&slice, 7, used);
+	pb_bytes(&slice, 9, zeroes, 32);
+	pb_bytes(&slice, 10, zeroes, 64);
+	pb_number(&slice, 11, 4);
 	if (name)
-		pb_bytes(&sheet, 12, name, len);
-	pb_bytes(&sheet, 13, zeroes, 16);
-	pb_message(&p->w, 1, &sheet);
+		pb_bytes(&slice, 12, name, len);
+	pb_bytes(&slice, 13, zeroes, 16);
+	pb_message(&p->w, 1, &slice);
 }
 
-static void sheets_are_bounded(void)
+static void slices_are_bounded(void)
 {
 	static const char *const bad =
-		"Sheet.names has one that is empty, too long or not printable";
+		"Slice.names has one that is empty, too long or not printable";
 	static const uint8_t ids[16 * (FRAME_KINDS_MAX + 1)];
 	static struct probe p;
 	char name[POD_NAME_MAX + 1];
 
 	memset(name, 'n', sizeof(name));
-	put_sheet(&p, 0, 4, name, POD_NAME_MAX);
-	accepted(&p, MESSAGE_SHEETS);
+	put_slice(&p, 0, 4, name, POD_NAME_MAX);
+	accepted(&p, MESSAGE_SLICES);
 	arena_done(&p.arena);
-	put_sheet(&p, 0, 4, name, POD_NAME_MAX + 1);
-	refused(&p, MESSAGE_SHEETS, bad);
-	put_sheet(&p, 0, 4, "a\nb", 3);
-	refused(&p, MESSAGE_SHEETS, bad);
-	put_sheet(&p, 0, 4, "a\0b", 3);
-	refused(&p, MESSAGE_SHEETS, bad);
-	put_sheet(&p, 0, 4, NULL, 0);
-	refused(&p, MESSAGE_SHEETS, "Sheet has columns of different lengths");
-	put_sheet(&p, 0, 8, "a", 1);
-	refused(&p, MESSAGE_SHEETS, "Sheet.used lacks an address of pending or given");
-	put_sheet(&p, BLOCKS_MAX, 4, "a", 1);
-	refused(&p, MESSAGE_SHEETS, "Sheet.block is 16384, at most 16383 is allowed");
+	put_slice(&p, 0, 4, name, POD_NAME_MAX + 1);
+	refused(&p, MESSAGE_SLICES, bad);
+	put_slice(&p, 0, 4, "a\nb", 3);
+	refused(&p, MESSAGE_SLICES, bad);
+	put_slice(&p, 0, 4, "a\0b", 3);
+	refused(&p, MESSAGE_SLICES, bad);
+	put_slice(&p, 0, 4, NULL, 0);
+	refused(&p, MESSAGE_SLICES, "Slice has columns of different lengths");
+	put_slice(&p, 0, 8, "a", 1);
+	refused(&p, MESSAGE_SLICES, "Slice.used lacks an address of pending or given");
+	put_slice(&p, BLOCKS_MAX, 4, "a", 1);
+	refused(&p, MESSAGE_SLICES, "Slice.block is 16384, at most 16383 is allowed");
 	probe_begin(&p);
 	pb_number(&p.w, 1, 7);
-	refused(&p, MESSAGE_WANT_SHEETS, "WantSheets has columns of different lengths");
+	refused(&p, MESSAGE_WANT_SLICES, "WantSlices has columns of different lengths");
 	probe_begin(&p);
 	pb_bytes(&p.w, 3, ids, sizeof(ids));
-	refused(&p, MESSAGE_WANT_SHEETS, "WantSheets.kinds has too many ids, or a part of one");
+	refused(&p, MESSAGE_WANT_SLICES, "WantSlices.kinds has too many ids, or a part of one");
 }
 
 int main(void)
 {
-	RUN(sheets_are_bounded);
+	RUN(slices_are_bounded);
 	RUN(hello_needs_uid_and_name);
 	RUN(hello_is_bounded);
 	RUN(unknown_enums_are_unknown);

@@ -59,10 +59,10 @@ static void the_smallest_come_back(void)
 			message.command.uid.b[15] = 1;
 		if (message.type == MESSAGE_HELPER)
 			message.helper.target.b[15] = 1;
-		if (message.type == MESSAGE_SURVEY)
-			message.survey.id.asker.b[15] = 1;
-		if (message.type == MESSAGE_SURVEY_ANSWERS)
-			message.survey_answers.id.asker.b[15] = 1;
+		if (message.type == MESSAGE_QUERY)
+			message.query.id.asker.b[15] = 1;
+		if (message.type == MESSAGE_QUERY_ANSWERS)
+			message.query_answers.id.asker.b[15] = 1;
 		round_trip(&message, 0);
 	}
 }

@@ -166,7 +166,7 @@ static void peers_are_bounded(void)
 
 static void config_is_bounded(void)
 {
-	struct ledger_config config = { .cluster.b = { 1 }, .keeper.b = { 1 } };
+	struct ledger_config config = { .cluster.b = { 1 }, .leader.b = { 1 } };
 	struct rows rows = { .config = &config }, back;
 	Weft__Peer__Rows *given;
 	struct arena arena;
@@ -175,9 +175,9 @@ static void config_is_bounded(void)
 	arena_init(&arena, ARENA_UNLIMITED);
 	given = pb_build(&rows_table, &rows, &arena);
 	CHECK(read_rows(given, &arena, &back, &err));
-	given->config->keeper.len = 0;
+	given->config->leader.len = 0;
 	CHECK(!read_rows(given, &arena, &back, &err));
-	CHECK_STR(err.text, "Config.keeper has 0 bytes, expected 16");
+	CHECK_STR(err.text, "Config.leader has 0 bytes, expected 16");
 	given = pb_build(&rows_table, &rows, &arena);
 	given->config->cluster_uuid.len = 0;
 	CHECK(!read_rows(given, &arena, &back, &err));

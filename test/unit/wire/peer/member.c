@@ -71,9 +71,10 @@ static void faults_are_bounded(void)
 	memset(&body.facts.agent_version, 'a', sizeof(body.facts.agent_version) - 1);
 	memset(&body.facts.kernel_version, 'k', sizeof(body.facts.kernel_version) - 1);
 	for (size_t i = 0; i <= PATH_FAULTS_MAX; i++)
-		faults[i] = (struct path_fault){ { { 1 } }, UINT32_MAX, UINT16_MAX, TORN_BOTH };
+		faults[i] =
+			(struct path_fault){ { { 1 } }, UINT32_MAX, UINT16_MAX, UNREACHABLE_BOTH };
 	faults[0].mtu = 0;
-	faults[0].torn = 4;
+	faults[0].unreachable = 4;
 	arena_init(&arena, ARENA_UNLIMITED);
 	raw = member_codec.encode(&body, &arena);
 	CHECK(raw.len < MEMBER_BODY_MAX - 256);
@@ -99,7 +100,8 @@ static void the_largest_body_fits(void)
 	body.facts.agent_version[sizeof(body.facts.agent_version) - 1] = '\0';
 	body.facts.kernel_version[sizeof(body.facts.kernel_version) - 1] = '\0';
 	for (size_t i = 0; i < PATH_FAULTS_MAX; i++)
-		faults[i] = (struct path_fault){ { { 1 } }, UINT32_MAX, UINT16_MAX, TORN_BOTH };
+		faults[i] =
+			(struct path_fault){ { { 1 } }, UINT32_MAX, UINT16_MAX, UNREACHABLE_BOTH };
 	body.n_faults = PATH_FAULTS_MAX;
 	body.faults = faults;
 	arena_init(&arena, ARENA_UNLIMITED);

@@ -50,13 +50,13 @@ static void accepted(struct probe *p, const ProtobufCMessageDescriptor *message)
 static void every_repeated_field_has_a_limit(void)
 {
 	static const ProtobufCMessageDescriptor *const roots[] = {
-		&weft__peer__hello__descriptor,          &weft__peer__bye__descriptor,
-		&weft__peer__ping__descriptor,           &weft__peer__delta__descriptor,
-		&weft__peer__want_members__descriptor,   &weft__peer__feed__descriptor,
-		&weft__peer__command__descriptor,        &weft__peer__reply__descriptor,
-		&weft__peer__member_body__descriptor,    &weft__peer__digest__descriptor,
-		&weft__peer__sheets__descriptor,         &weft__peer__want_sheets__descriptor,
-		&weft__peer__survey_answers__descriptor, &weft__peer__survey_body__descriptor,
+		&weft__peer__hello__descriptor,         &weft__peer__bye__descriptor,
+		&weft__peer__ping__descriptor,          &weft__peer__delta__descriptor,
+		&weft__peer__want_members__descriptor,  &weft__peer__feed__descriptor,
+		&weft__peer__command__descriptor,       &weft__peer__reply__descriptor,
+		&weft__peer__member_body__descriptor,   &weft__peer__digest__descriptor,
+		&weft__peer__slices__descriptor,        &weft__peer__want_slices__descriptor,
+		&weft__peer__query_answers__descriptor, &weft__peer__query_body__descriptor,
 	};
 	const ProtobufCMessageDescriptor *queue[64];
 	size_t n = 0, n_repeated = 0;

@@ -2,14 +2,14 @@
 # node can take the Lease, and then decide which node gets the traffic of which addresses.
 #
 # Write the names of two or more nodes that you trust and that stay, such as those of the control
-# plane. Then: kubectl apply -f keepers.yaml. While none of them runs, no new node gets addresses.
+# plane. Then: kubectl apply -f leaders.yaml. While none of them runs, no new node gets addresses.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: weft-keepers
+  name: weft-leaders
 spec:
   variables:
-  - name: keepers
+  - name: leaders
     expression: "['first-node', 'second-node']"
   failurePolicy: Fail
   matchConstraints:
@@ -25,18 +25,18 @@ spec:
   - name: weft-kube
     expression: request.userInfo.username == 'system:serviceaccount:weft:weft'
   validations:
-  # A refused dry run shows the keeper that the ledger is guarded (see weft.yaml).
+  # A refused dry run shows the leader that the ledger is guarded (see weft.yaml).
   - expression: >-
       !request.dryRun &&
       request.userInfo.extra[?'authentication.kubernetes.io/node-name'].orValue([])
-      .exists(node, node in variables.keepers)
-    message: this node is not among the keepers
+      .exists(node, node in variables.leaders)
+    message: this node is not among the leaders
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: weft-keepers
+  name: weft-leaders
 spec:
-  policyName: weft-keepers
+  policyName: weft-leaders
   validationActions: [Deny]

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=fast_extras time=1500 needs=root tier=long
+# weft-test: name=fast_caps time=1500 needs=root tier=long
 """hostPorts and bandwidth on Debian's kernel, which has modules, a flowtable and SCTP. A missing
 module is named, no request makes the kernel run modprobe, a limit holds for an offloaded flow, and
 such a flow follows its hostPort to the next pod."""
@@ -78,7 +78,7 @@ def check_no_modprobe(node):
     with open(CALLS, encoding="utf-8") as f:
         must_equal([line.split()[-1] for line in f], ["netdev-control", "control"],
                    "the kernel's calls of modprobe")
-    step("ADD, CHECK, DEL and a survey run no modprobe")
+    step("ADD, CHECK, DEL and a query run no modprobe")
 
 
 def is_offloaded(node, sock):

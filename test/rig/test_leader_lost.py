@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=keeper-lost time=1000 needs=root tier=long
-"""`weftctl keeper take` after a power cut (protocol.md 3.8), and the return of the old keeper."""
+# weft-test: name=leader-lost time=1000 needs=root tier=long
+"""`weftctl leader take` after a power cut (protocol.md 3.8), and the return of the old leader."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ import check
 from check import build_directory, must_equal, step
 from rig import Rig
 from space import NotYet, wait_until
-from test_keeper import must_refuse, wait_all
+from test_leader import must_refuse, wait_all
 
 
 def backup_of(node):
@@ -34,21 +34,21 @@ def test():
         living[1].agent.wait_log("using this node's backup", 120)
         taker.agent.wait_log("backup of the ledger cannot be read", 120)
         step("after a power cut one whole backup is enough")
-        wait_until(lambda: "keeper take" in taker.agent.log_text() or NotYet("not logged"), 800,
-                   "the keeper to be lost", [taker.agent.process])
+        wait_until(lambda: "leader take" in taker.agent.log_text() or NotYet("not logged"), 800,
+                   "the leader to be lost", [taker.agent.process])
         wait_all(living, state="lost")
-        step(taker.run("weftctl", "keeper"))
+        step(taker.run("weftctl", "leader"))
         must_refuse(taker, "only 2 of 4", "take", "--yes")
         must_refuse(taker, "addresses can be given twice", "take", "--without", "n4")
-        step(taker.run("weftctl", "keeper", "take", "--without", "n4", "--yes"))
-        wait_all(living, keeper=taker.name, term=2)
+        step(taker.run("weftctl", "leader", "take", "--without", "n4", "--yes"))
+        wait_all(living, leader=taker.name, term=2)
         for node in off:
             rig.power_on(node)
             rig.start_agent(node)
             node.agent.wait_ready(60)
-        wait_all(rig.nodes, keeper=taker.name, term=2)
+        wait_all(rig.nodes, leader=taker.name, term=2)
         must_equal(len({node.pod("new").attach().address for node in rig.nodes}), 5, "addresses")
-        step("the old keeper gives way")
+        step("the old leader gives way")
 
 
 if __name__ == "__main__":

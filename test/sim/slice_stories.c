@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How sheets spread, also past an insider (protocol.md 2.14). The stories write pods straight into
- * a core's sheet, at addresses that no ADD reaches here.
+ * How slices spread, also past an insider (protocol.md 2.14). The stories write pods straight into
+ * a core's slice, at addresses that no ADD reaches here.
  */
 #include <stdio.h>
 
@@ -31,7 +31,7 @@ static void set_pod(struct world *world, uint32_t n, uint32_t offset, const char
 			core->policy.policies,
 			kind_pack(&(struct kind){ "shop", { 1, &(struct label){ "app", app } } },
 				  &arena));
-	sheets_set_own(&core->policy, sheets_base(&core->policy, block_of(world, n)) + offset, app,
+	slices_set_own(&core->policy, slices_base(&core->policy, block_of(world, n)) + offset, app,
 		       kind);
 	kind_release(core->policy.policies, kind);
 	arena_done(&arena);
@@ -41,8 +41,8 @@ static void set_pod(struct world *world, uint32_t n, uint32_t offset, const char
 /* "-": no pod, or no labels. */
 static const char *app_seen_by(struct world *world, uint32_t n, uint32_t owner, uint32_t offset)
 {
-	const struct sheet *sheet = sheets_at(&nth(world, n)->core->policy, block_of(world, owner));
-	const struct sheet_pod *pod = sheet_pod_at(sheet, offset);
+	const struct slice *slice = slices_at(&nth(world, n)->core->policy, block_of(world, owner));
+	const struct slice_pod *pod = slice_pod_at(slice, offset);
 
 	return pod && pod->kind ? kind_label(pod->kind, "app") : "-";
 }
@@ -51,7 +51,7 @@ static void expect_app(struct world *world, uint32_t owner, uint32_t offset, con
 {
 	for (uint32_t n = 1; n <= world->n_nodes && !world->failed; n++)
 		if (strcmp(app_seen_by(world, n, owner, offset), app) != 0)
-			world_violation(world, "sheets", "n%u takes pod %u of n%u for %s, not %s",
+			world_violation(world, "slices", "n%u takes pod %u of n%u for %s, not %s",
 					n, offset, owner, app_seen_by(world, n, owner, offset),
 					app);
 }
@@ -112,14 +112,14 @@ static void tell_partition(struct world *world)
 static bool count_entries(struct world *world, struct node *from, const struct node *to,
 			  struct message *message, void *context)
 {
-	const struct sheet_batch *batch = &message->sheets;
+	const struct slice_batch *batch = &message->slices;
 	size_t *counts = context;
 
 	(void)from;
-	if (message->type != MESSAGE_SHEETS || to != nth(world, RELAY))
+	if (message->type != MESSAGE_SLICES || to != nth(world, RELAY))
 		return true;
-	for (size_t i = 0; i < batch->n_sheets; i++)
-		counts[0] += (size_t)__builtin_popcountll(batch->sheets[i].given);
+	for (size_t i = 0; i < batch->n_slices; i++)
+		counts[0] += (size_t)__builtin_popcountll(batch->slices[i].given);
 	counts[1] += batch->n_kinds;
 	return true;
 }
@@ -143,11 +143,11 @@ static void tell_restart(struct world *world)
 		liar_rewrite(nth(world, n), count_entries, counts);
 	node_kill(world, nth(world, RELAY), "the story");
 	start(world, RELAY);
-	expect(world, sheets_missing(&nth(world, RELAY)->core->policy),
+	expect(world, slices_missing(&nth(world, RELAY)->core->policy),
 	       "nothing is missing at the start");
 	pass(world, 1000);
-	expect(world, !sheets_missing(&nth(world, RELAY)->core->policy),
-	       "a sheet is missing after 1 s");
+	expect(world, !slices_missing(&nth(world, RELAY)->core->policy),
+	       "a slice is missing after 1 s");
 	pass(world, 20000);
 	expect_app(world, VICTIM, FIRST, "app-0");
 	if (counts[0] != PODS * (world->n_nodes - 1) || counts[1] != PODS)
@@ -161,9 +161,9 @@ static bool drop_kinds(struct world *world, struct node *liar, const struct node
 		       struct message *message, void *context)
 {
 	(void)world, (void)liar, (void)to, (void)context;
-	if (message->type == MESSAGE_SHEETS)
-		message->sheets.n_kinds = 0;
-	return message->type != MESSAGE_SHEETS || !message->sheets.page;
+	if (message->type == MESSAGE_SLICES)
+		message->slices.n_kinds = 0;
+	return message->type != MESSAGE_SLICES || !message->slices.page;
 }
 
 static void tell_withheld_kinds(struct world *world)
@@ -177,64 +177,64 @@ static void tell_withheld_kinds(struct world *world)
 }
 
 /* The liar signs; `head` says as whom. Returns the number of links that carried it. */
-static uint32_t send_sheet(struct world *world, uint32_t to, struct sheet_head head,
+static uint32_t send_slice(struct world *world, uint32_t to, struct slice_head head,
 			   const char *name)
 {
 	struct sign_key key = identity_sign_key(&nth(world, LIAR)->identity);
-	struct sheet_draft draft = { .at[FIRST].name = name };
+	struct slice_draft draft = { .at[FIRST].name = name };
 	struct statement statement;
-	struct sheet_update update;
+	struct slice_update update;
 
 	head.version++;
 	head.used = offset_bit(FIRST);
-	head.hash = sheet_hash(head.used, &draft);
-	sheet_statement(&head, &nth(world, LIAR)->core->node.cluster, &statement);
+	head.hash = slice_hash(head.used, &draft);
+	slice_statement(&head, &nth(world, LIAR)->core->node.cluster, &statement);
 	head.signature = sign_statement(&key, &statement);
-	update = (struct sheet_update){ head, head.used, &draft.at[FIRST] };
+	update = (struct slice_update){ head, head.used, &draft.at[FIRST] };
 	return liar_send(world, nth(world, LIAR), nth(world, to),
-			 &(struct message){ .type = MESSAGE_SHEETS, .sheets = { 1, 0, &update } });
+			 &(struct message){ .type = MESSAGE_SLICES, .slices = { 1, 0, &update } });
 }
 
-static struct sheet_head head_at(struct world *world, uint32_t n, uint32_t owner)
+static struct slice_head head_at(struct world *world, uint32_t n, uint32_t owner)
 {
-	const struct sheet *sheet = sheets_at(&nth(world, n)->core->policy, block_of(world, owner));
+	const struct slice *slice = slices_at(&nth(world, n)->core->policy, block_of(world, owner));
 
-	expect(world, sheet != NULL, "a sheet is missing");
-	return sheet ? sheet->head : (struct sheet_head){ .owner = nth(world, owner)->uid };
+	expect(world, slice != NULL, "a slice is missing");
+	return slice ? slice->head : (struct slice_head){ .owner = nth(world, owner)->uid };
 }
 
 uint32_t claim_block(struct world *world, uint32_t to, uint32_t owner)
 {
-	struct sheet_head head = head_at(world, to, owner);
+	struct slice_head head = head_at(world, to, owner);
 
 	head.owner = nth(world, LIAR)->uid;
 	head.boot = nth(world, LIAR)->boot_id;
-	return send_sheet(world, to, head, "admin");
+	return send_slice(world, to, head, "admin");
 }
 
 static void tell_foreign_block(struct world *world)
 {
-	struct sheet_head head;
+	struct slice_head head;
 
 	begin_story(world);
 	expect(world, claim_block(world, RELAY, VICTIM) == 1, "the liar has no link");
 	pass(world, 1000);
 	expect_app(world, VICTIM, FIRST, "web");
 	head = head_at(world, RELAY, VICTIM);
-	expect(world, send_sheet(world, RELAY, head, "admin") == 1, "the liar has no link");
+	expect(world, send_slice(world, RELAY, head, "admin") == 1, "the liar has no link");
 	pass(world, 30000);
 	expect_app(world, VICTIM, FIRST, "web");
-	expect(world, send_sheet(world, RELAY, head, "admin") == 0, "the forger has a link again");
+	expect(world, send_slice(world, RELAY, head, "admin") == 0, "the forger has a link again");
 }
 
 static void tell_replay(struct world *world)
 {
-	struct sheet_entry entry = { .name = "web" };
-	struct sheet_update old = { .given = offset_bit(FIRST), .entries = &entry };
-	const struct sheet_pod *pod;
+	struct slice_entry entry = { .name = "web" };
+	struct slice_update old = { .given = offset_bit(FIRST), .entries = &entry };
+	const struct slice_pod *pod;
 
 	begin_story(world);
-	pod = sheet_pod_at(sheets_at(&nth(world, LIAR)->core->policy, block_of(world, VICTIM)),
+	pod = slice_pod_at(slices_at(&nth(world, LIAR)->core->policy, block_of(world, VICTIM)),
 			   FIRST);
 	if (!pod)
 		return;
@@ -245,17 +245,17 @@ static void tell_replay(struct world *world)
 	pass(world, 100);
 	for (int i = 0; i < 100; i++) {
 		liar_send(world, nth(world, LIAR), NULL,
-			  &(struct message){ .type = MESSAGE_SHEETS, .sheets = { 1, 0, &old } });
+			  &(struct message){ .type = MESSAGE_SLICES, .slices = { 1, 0, &old } });
 		pass(world, 3);
 		expect_app(world, VICTIM, FIRST, "-");
 	}
 }
 
-static bool drop_sheets(struct world *world, struct node *liar, const struct node *to,
+static bool drop_slices(struct world *world, struct node *liar, const struct node *to,
 			struct message *message, void *context)
 {
 	(void)world, (void)liar, (void)to, (void)context;
-	return message->type < MESSAGE_SHEETS;
+	return message->type < MESSAGE_SLICES;
 }
 
 static void tell_flood(struct world *world)
@@ -264,30 +264,30 @@ static void tell_flood(struct world *world)
 	char name[32];
 
 	begin_story(world);
-	liar_rewrite(nth(world, LIAR), drop_sheets, NULL);
+	liar_rewrite(nth(world, LIAR), drop_slices, NULL);
 	cut_pair(world, LIAR, WITNESS);
 	cut_pair(world, LIAR, VICTIM);
 	for (int i = 0; i < 500 && !world->failed; i++) {
 		uint64_t version = head_at(world, WITNESS, LIAR).version;
 
 		snprintf(name, sizeof(name), "pod-%d", i);
-		send_sheet(world, RELAY, head_at(world, RELAY, LIAR), name);
+		send_slice(world, RELAY, head_at(world, RELAY, LIAR), name);
 		pass(world, 10);
 		n_changes += head_at(world, WITNESS, LIAR).version != version;
 	}
-	if (n_changes < 100 || n_changes > SHEETS_BURST + 100 + 4)
-		world_violation(world, "quiet", "%u of 500 sheets in 5 s are passed on", n_changes);
+	if (n_changes < 100 || n_changes > SLICES_BURST + 100 + 4)
+		world_violation(world, "quiet", "%u of 500 slices in 5 s are passed on", n_changes);
 }
 
-const struct story sheet_stories[] = {
+const struct story slice_stories[] = {
 	{ "forty-new-pods", "all nodes know each within 30 ms", 12, tell_burst },
-	{ "sheets-across-a-cut", "a node that is down keeps its sheet; healing brings the changes",
+	{ "slices-across-a-cut", "a node that is down keeps its slice; healing brings the changes",
 	  4, tell_partition },
-	{ "sheets-after-a-kill", "the agent gets each pod and each kind once", 12, tell_restart },
+	{ "slices-after-a-kill", "the agent gets each pod and each kind once", 12, tell_restart },
 	{ "withheld-kinds", "another neighbour brings them", 4, tell_withheld_kinds },
-	{ "a-sheet-of-a-foreign-block", "no node keeps it, and a forger loses its link", 4,
+	{ "a-slice-of-a-foreign-block", "no node keeps it, and a forger loses its link", 4,
 	  tell_foreign_block },
-	{ "a-replayed-sheet", "a pod that has gone does not return", 4, tell_replay },
-	{ "a-flood-of-sheets", "about 20 a second are passed on", 4, tell_flood },
+	{ "a-replayed-slice", "a pod that has gone does not return", 4, tell_replay },
+	{ "a-flood-of-slices", "about 20 a second are passed on", 4, tell_flood },
 	{ 0 },
 };

@@ -19,12 +19,12 @@ static struct wg_way *way_of(struct world *world, uint32_t from, uint32_t to)
 	return wireguard_way(world, nth(world, from), nth(world, to));
 }
 
-static struct lane_facts facts_of(struct world *world, uint32_t from, uint32_t to)
+static struct transport_facts facts_of(struct world *world, uint32_t from, uint32_t to)
 {
-	struct lane_facts facts = { 0 };
+	struct transport_facts facts = { 0 };
 
 	if (nth(world, from)->core)
-		lanes_facts(&nth(world, from)->core->route, &nth(world, to)->uid, &facts);
+		transports_facts(&nth(world, from)->core->route, &nth(world, to)->uid, &facts);
 	return facts;
 }
 
@@ -36,34 +36,37 @@ static void restart_with(struct world *world, uint32_t n, enum encrypt_rule rule
 	start(world, n);
 }
 
-/* The kernel of `from` has this lane for `to`, and no other. */
-static bool has_only(struct world *world, uint32_t from, uint32_t to, enum lane lane)
+/* The kernel of `from` has this transport for `to`, and no other. */
+static bool has_only(struct world *world, uint32_t from, uint32_t to, enum transport transport)
 {
 	const struct wg_way *way = way_of(world, from, to);
 
-	return wireguard_carries(world, nth(world, from), nth(world, to), VIA_ROUTE) == lane &&
-	       way->routed == (lane != LANE_NONE) && way->sealed == (lane != LANE_TUNNEL) &&
-	       !way->standby && !way->wg[0].port == (lane != LANE_WG) && !way->wg[1].port;
+	return wireguard_carries(world, nth(world, from), nth(world, to), VIA_ROUTE) == transport &&
+	       way->routed == (transport != TRANSPORT_NONE) &&
+	       way->sealed == (transport != TRANSPORT_TUNNEL) && !way->standby &&
+	       !way->wg[0].port == (transport != TRANSPORT_WG) && !way->wg[1].port;
 }
 
-static void expect_pair(struct world *world, uint32_t a, uint32_t b, enum lane lane,
+static void expect_pair(struct world *world, uint32_t a, uint32_t b, enum transport transport,
 			int64_t within_ms)
 {
-	for (; !has_only(world, a, b, lane) || !has_only(world, b, a, lane); within_ms -= POLL_MS) {
+	for (; !has_only(world, a, b, transport) || !has_only(world, b, a, transport);
+	     within_ms -= POLL_MS) {
 		if (within_ms <= 0)
-			world_violation(world, "story", "n%u and n%u have not settled on lane %d",
-					a, b, lane);
+			world_violation(world, "story",
+					"n%u and n%u have not settled on transport %d", a, b,
+					transport);
 		if (world->failed)
 			return;
 		pass(world, POLL_MS);
 	}
 }
 
-static void expect_all(struct world *world, enum lane lane, int64_t within_ms)
+static void expect_all(struct world *world, enum transport transport, int64_t within_ms)
 {
 	for (uint32_t a = 1; a <= world->n_nodes; a++)
 		for (uint32_t b = 1; b < a; b++)
-			expect_pair(world, a, b, lane, within_ms);
+			expect_pair(world, a, b, transport, within_ms);
 }
 
 static void pass_faultless(struct world *world, int64_t ms)
@@ -87,7 +90,7 @@ static void start_with(struct world *world, enum encrypt_rule rule)
 static void start_lossless(struct world *world, enum encrypt_rule rule)
 {
 	start_with(world, rule);
-	expect_all(world, rule == ENCRYPT_OFF ? LANE_TUNNEL : LANE_WG, MOVE_MS);
+	expect_all(world, rule == ENCRYPT_OFF ? TRANSPORT_TUNNEL : TRANSPORT_WG, MOVE_MS);
 	world->wireguard->lossless = true;
 }
 
@@ -102,7 +105,7 @@ static void expect_no_trace(struct world *world, uint32_t n)
 		    &body);
 	expect(world, !host_of(world, n)->up[0] && !host_of(world, n)->up[1], "a device stays");
 	expect(world, !body.wg.rule && !body.wg.keys[0].port, "keys stay in the record");
-	expect(world, !core->route.lanes.pairs && !core->route.forwarding.ways.n_lanes,
+	expect(world, !core->route.transports.pairs && !core->route.forwarding.ways.n_transports,
 	       "pairs stay in memory");
 }
 
@@ -111,18 +114,18 @@ static void tell_on_off(struct world *world)
 	start_lossless(world, ENCRYPT_OFF);
 	restart_with(world, 1, ENCRYPT_ALL);
 	pass_faultless(world, MOVE_MS);
-	expect_pair(world, 1, 2, LANE_WG, 0);
-	expect_pair(world, 2, 3, LANE_TUNNEL, 0);
+	expect_pair(world, 1, 2, TRANSPORT_WG, 0);
+	expect_pair(world, 2, 3, TRANSPORT_TUNNEL, 0);
 	expect(world, facts_of(world, 2, 1).by_peer && !facts_of(world, 1, 2).by_peer,
 	       "the wrong node's rule is named");
 	for (uint32_t n = 2; n <= world->n_nodes; n++)
 		restart_with(world, n, ENCRYPT_ALL);
 	pass_faultless(world, 2 * MOVE_MS);
-	expect_all(world, LANE_WG, 0);
+	expect_all(world, TRANSPORT_WG, 0);
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
 		restart_with(world, n, ENCRYPT_OFF);
 	pass_faultless(world, MOVE_MS);
-	expect_all(world, LANE_TUNNEL, 0);
+	expect_all(world, TRANSPORT_TUNNEL, 0);
 	for (uint32_t n = 1; n <= world->n_nodes && !world->failed; n++)
 		expect_no_trace(world, n);
 }
@@ -135,13 +138,13 @@ static void tell_untrusted(struct world *world)
 	node_move(world, nth(world, 3), 0xc6336403);
 	pass(world, MOVE_MS);
 	restart_with(world, 1, ENCRYPT_UNTRUSTED);
-	expect_pair(world, 1, 3, LANE_WG, MOVE_MS);
-	expect_pair(world, 1, 2, LANE_TUNNEL, 0);
+	expect_pair(world, 1, 3, TRANSPORT_WG, MOVE_MS);
+	expect_pair(world, 1, 2, TRANSPORT_TUNNEL, 0);
 	expect(world, !host_of(world, 2)->up[0], "a trusted peer makes a device");
 	world->wireguard->lossless = false;
 	node_move(world, nth(world, 2), 0xc6336402);
-	expect_pair(world, 1, 2, LANE_WG, 2 * MOVE_MS);
-	expect_pair(world, 2, 3, LANE_TUNNEL, 0);
+	expect_pair(world, 1, 2, TRANSPORT_WG, 2 * MOVE_MS);
+	expect_pair(world, 2, 3, TRANSPORT_TUNNEL, 0);
 }
 
 static void tell_no_module(struct world *world)
@@ -149,35 +152,35 @@ static void tell_no_module(struct world *world)
 	wireguard_begin(world);
 	host_of(world, 3)->no_module = true;
 	start_with(world, ENCRYPT_PREFER);
-	expect_pair(world, 1, 2, LANE_WG, MOVE_MS);
-	expect_pair(world, 1, 3, LANE_TUNNEL, 0);
+	expect_pair(world, 1, 2, TRANSPORT_WG, MOVE_MS);
+	expect_pair(world, 1, 3, TRANSPORT_TUNNEL, 0);
 	expect(world, facts_of(world, 1, 3).hitch == HITCH_PEER_TROUBLE, "the peer is not blamed");
 	expect(world, facts_of(world, 3, 1).hitch == HITCH_OWN_TROUBLE, "it does not blame itself");
 	restart_with(world, 1, ENCRYPT_ALL);
-	expect_pair(world, 1, 3, LANE_NONE, 2000);
+	expect_pair(world, 1, 3, TRANSPORT_NONE, 2000);
 	pass_faultless(world, 2 * MOVE_MS);
 	restart_with(world, 1, ENCRYPT_OFF);
-	expect_pair(world, 1, 3, LANE_TUNNEL, 2000);
+	expect_pair(world, 1, 3, TRANSPORT_TUNNEL, 2000);
 	restart_with(world, 1, ENCRYPT_ALL);
 	host_of(world, 3)->no_module = false;
 	kernel_pass_later(world, nth(world, 3), 1000);
-	expect_all(world, LANE_WG, MOVE_MS);
+	expect_all(world, TRANSPORT_WG, MOVE_MS);
 }
 
 static void tell_lost_device(struct world *world)
 {
 	start_with(world, ENCRYPT_OFF);
 	restart_with(world, 1, ENCRYPT_ALL);
-	expect_all(world, LANE_WG, 2 * MOVE_MS);
+	expect_all(world, TRANSPORT_WG, 2 * MOVE_MS);
 	host_of(world, 2)->no_module = true;
 	kernel_pass_later(world, nth(world, 2), 1000);
-	expect_all(world, LANE_NONE, PATIENCE_MS + MOVE_MS);
+	expect_all(world, TRANSPORT_NONE, PATIENCE_MS + MOVE_MS);
 	restart_with(world, 1, ENCRYPT_OFF);
 	pass(world, MOVE_MS);
 	expect(world,
-	       wireguard_carries(world, nth(world, 2), nth(world, 1), VIA_ROUTE) == LANE_NONE,
+	       wireguard_carries(world, nth(world, 2), nth(world, 1), VIA_ROUTE) == TRANSPORT_NONE,
 	       "a record alone makes a pair readable");
-	expect_all(world, LANE_TUNNEL, PATIENCE_MS);
+	expect_all(world, TRANSPORT_TUNNEL, PATIENCE_MS);
 }
 
 static void tell_blocked(struct world *world)
@@ -194,13 +197,13 @@ static void tell_blocked(struct world *world)
 	expect(world, way_of(world, 1, 2)->sealed && way_of(world, 2, 1)->sealed,
 	       "a blocked port keeps the pair readable");
 	host_of(world, 2)->blocked[0] = false;
-	expect_all(world, LANE_WG, 0);
+	expect_all(world, TRANSPORT_WG, 0);
 }
 
 static void tell_prefer_reboot(struct world *world)
 {
 	start_with(world, ENCRYPT_PREFER);
-	expect_all(world, LANE_WG, MOVE_MS);
+	expect_all(world, TRANSPORT_WG, MOVE_MS);
 	node_crash(world, nth(world, 2), false);
 	host_of(world, 2)->blocked[0] = true;
 	node_boot(world, nth(world, 2));
@@ -210,10 +213,11 @@ static void tell_prefer_reboot(struct world *world)
 	pass(world, PATIENCE_MS);
 	world->wireguard->lossless = true;
 	expect(world,
-	       wireguard_carries(world, nth(world, 1), nth(world, 2), VIA_ROUTE) == LANE_TUNNEL,
+	       wireguard_carries(world, nth(world, 1), nth(world, 2), VIA_ROUTE) ==
+		       TRANSPORT_TUNNEL,
 	       "a firewall cuts a pair that need not be encrypted");
 	host_of(world, 2)->blocked[0] = false;
-	expect_all(world, LANE_WG, PATIENCE_MS + MOVE_MS);
+	expect_all(world, TRANSPORT_WG, PATIENCE_MS + MOVE_MS);
 }
 
 static void tell_away(struct world *world)
@@ -224,9 +228,10 @@ static void tell_away(struct world *world)
 	pass(world, PATIENCE_MS - 4000);
 	world->wireguard->lossless = false;
 	pass(world, 4000);
-	expect(world, has_only(world, 1, 2, LANE_NONE), "an unheard peer keeps its readable route");
+	expect(world, has_only(world, 1, 2, TRANSPORT_NONE),
+	       "an unheard peer keeps its readable route");
 	start(world, 2);
-	expect_all(world, LANE_WG, MOVE_MS);
+	expect_all(world, TRANSPORT_WG, MOVE_MS);
 }
 
 static void tell_restarts(struct world *world)
@@ -236,8 +241,8 @@ static void tell_restarts(struct world *world)
 
 	start_lossless(world, ENCRYPT_OFF);
 	restart_with(world, 1, ENCRYPT_ALL);
-	expect_pair(world, 1, 2, LANE_WG, MOVE_MS);
-	expect_pair(world, 1, 3, LANE_WG, MOVE_MS);
+	expect_pair(world, 1, 2, TRANSPORT_WG, MOVE_MS);
+	expect_pair(world, 1, 3, TRANSPORT_WG, MOVE_MS);
 	before = *way_of(world, 1, 2);
 	node_kill(world, nth(world, 2), "killed with -9");
 	node_kill(world, nth(world, 3), "killed with -9");
@@ -253,13 +258,13 @@ static void tell_restarts(struct world *world)
 	node_crash(world, nth(world, 2), false);
 	node_boot(world, nth(world, 2));
 	start(world, 2);
-	expect_pair(world, 1, 2, LANE_WG, MOVE_MS);
+	expect_pair(world, 1, 2, TRANSPORT_WG, MOVE_MS);
 	expect(world, memcmp(&pk, host_of(world, 2)->pk, sizeof(pk)) != 0, "a key outlives a boot");
 	node_kill(world, nth(world, 1), "killed with -9");
 	disk_run_lost(nth(world, 1));
 	start(world, 1);
 	pass(world, MOVE_MS);
-	expect_pair(world, 1, 2, LANE_WG, 0);
+	expect_pair(world, 1, 2, TRANSPORT_WG, 0);
 }
 
 static void tell_replaced(struct world *world)
@@ -268,20 +273,20 @@ static void tell_replaced(struct world *world)
 	struct machine_proof proof;
 
 	start_with(world, ENCRYPT_ALL);
-	expect_all(world, LANE_WG, MOVE_MS);
+	expect_all(world, TRANSPORT_WG, MOVE_MS);
 	node_crash(world, nth(world, 3), false);
 	pass(world, 4 * MOVE_MS);
 	forget(world, 3);
 	pass(world, MOVE_MS);
 	expect(world,
 	       !way_of(world, 2, 3)->wg[0].port &&
-		       !lanes_find(&nth(world, 2)->core->route.lanes, &old),
+		       !transports_find(&nth(world, 2)->core->route.transports, &old),
 	       "a forgotten node keeps its session");
 	node_install_anew(world, nth(world, 3));
 	node_boot(world, nth(world, 3));
 	start(world, 3);
 	expect_joined(world, 3);
-	expect_all(world, LANE_WG, MOVE_MS);
+	expect_all(world, TRANSPORT_WG, MOVE_MS);
 	node_crash(world, nth(world, 3), false);
 	proof = nth(world, 3)->proof;
 	node_install_anew(world, nth(world, 3));
@@ -289,8 +294,9 @@ static void tell_replaced(struct world *world)
 	node_boot(world, nth(world, 3));
 	start(world, 3);
 	expect_joined(world, 3);
-	expect_all(world, LANE_WG, MOVE_MS);
-	expect(world, nth(world, 2)->core->route.lanes.n == 2, "a replaced node keeps its entry");
+	expect_all(world, TRANSPORT_WG, MOVE_MS);
+	expect(world, nth(world, 2)->core->route.transports.n == 2,
+	       "a replaced node keeps its entry");
 }
 
 /* ---- rotation */
@@ -328,7 +334,7 @@ static void expect_answer(struct world *world, enum answer_code code, const char
 
 static bool has_key(struct world *world, uint32_t n, const struct wg_host *old, size_t device)
 {
-	return memcmp(&nth(world, n)->core->route.lanes.devices[device].pk, &old->pk[device],
+	return memcmp(&nth(world, n)->core->route.transports.devices[device].pk, &old->pk[device],
 		      sizeof(struct wg_pk)) == 0;
 }
 
@@ -338,18 +344,18 @@ static void tell_rotation(struct world *world)
 
 	start_lossless(world, ENCRYPT_ALL);
 	old = *host_of(world, 1);
-	old.pk[1] = nth(world, 1)->core->route.lanes.devices[1].pk;
+	old.pk[1] = nth(world, 1)->core->route.transports.devices[1].pk;
 	rotate(world, 1, false);
 	expect_answer(world, ANSWER_OK, "no pair uses the old one", MOVE_MS);
 	expect(world, !has_key(world, 1, &old, 0) && !has_key(world, 1, &old, 1),
 	       "an old key stays");
-	expect_all(world, LANE_WG, 2000);
+	expect_all(world, TRANSPORT_WG, 2000);
 	for (uint32_t n = 1; n <= world->n_nodes; n++) {
 		rotate(world, n, false);
 		pass(world, 1200);
 	}
 	pass_faultless(world, 3 * MOVE_MS);
-	expect_all(world, LANE_WG, 0);
+	expect_all(world, TRANSPORT_WG, 0);
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
 		expect(world, !host_of(world, n)->up[1], "the second device stays");
 	old = *host_of(world, 2);
@@ -358,7 +364,7 @@ static void tell_rotation(struct world *world)
 	restart_with(world, 2, ENCRYPT_ALL);
 	pass(world, 2 * MOVE_MS);
 	expect(world, !has_key(world, 2, &old, 0), "a restart ends the rotation");
-	expect_all(world, LANE_WG, 0);
+	expect_all(world, TRANSPORT_WG, 0);
 }
 
 static void tell_forced(struct world *world)
@@ -370,16 +376,16 @@ static void tell_forced(struct world *world)
 	node_kill(world, nth(world, 3), "killed with -9");
 	rotate(world, 1, false);
 	expect_answer(world, ANSWER_FAILED, "did not follow: n3", PATIENCE_MS);
-	expect_all(world, LANE_WG, MOVE_MS);
+	expect_all(world, TRANSPORT_WG, MOVE_MS);
 	expect(world, has_key(world, 1, &old, 0), "a refused rotation changes the key");
 	world->wireguard->lossless = false;
 	rotate(world, 1, true);
 	expect_answer(world, ANSWER_OK, "learn the new one: n3", PATIENCE_MS + MOVE_MS);
-	expect_pair(world, 1, 2, LANE_WG, MOVE_MS);
+	expect_pair(world, 1, 2, TRANSPORT_WG, MOVE_MS);
 	expect(world, facts_of(world, 1, 3).forsaken && !facts_of(world, 1, 2).forsaken,
 	       "n1 does not know who lacks its key");
 	start(world, 3);
-	expect_all(world, LANE_WG, MOVE_MS);
+	expect_all(world, TRANSPORT_WG, MOVE_MS);
 	pass(world, MOVE_MS);
 	expect(world, facts_of(world, 1, 3).hitch == HITCH_NONE, "n3 still counts as cut off");
 }
@@ -396,13 +402,13 @@ static void tell_stolen_key(struct world *world)
 	update.uid = liar->uid;
 	update.incarnation = liar->incarnation;
 	gossip_own_body(&liar->core->member, &update.body);
-	update.body.wg = lanes_own_part(&nth(world, 2)->core->route.lanes);
+	update.body.wg = transports_own_part(&nth(world, 2)->core->route.transports);
 	(void)liar_send_record(world, liar, NULL, update);
 	liar_rewrite(liar, liar_withhold_records, NULL);
 	for (int i = 0; i < 2 && !world->failed; i++) {
 		pass(world, 3000);
-		expect_pair(world, 1, 2, LANE_WG, 0);
-		expect(world, has_only(world, 1, 3, LANE_NONE), "a stolen key is used");
+		expect_pair(world, 1, 2, TRANSPORT_WG, 0);
+		expect(world, has_only(world, 1, 3, TRANSPORT_NONE), "a stolen key is used");
 		expect(world, facts_of(world, 1, 3).hitch == HITCH_FALSE_KEY,
 		       "the liar is not named");
 		restart_with(world, 1, ENCRYPT_ALL);
@@ -457,13 +463,13 @@ static void tell_storms(struct world *world)
 			for (uint32_t b = 1; b < a; b++)
 				expect_pair(world, a, b,
 					    host_of(world, a)->rule || host_of(world, b)->rule
-						    ? LANE_WG
-						    : LANE_TUNNEL,
+						    ? TRANSPORT_WG
+						    : TRANSPORT_TUNNEL,
 					    MOVE_MS);
 	}
 }
 
-const struct story lane_stories[] = {
+const struct story transport_stories[] = {
 	{ "encrypt-on-off", "encryption begins and ends without a lost packet", 3, tell_on_off },
 	{ "encrypt-untrusted", "only pairs across networks are encrypted", 3, tell_untrusted },
 	{ "encrypt-no-module", "without WireGuard a pair is plain, or cut", 3, tell_no_module },

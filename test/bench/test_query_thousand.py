@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=survey-thousand time=600 needs=root tier=long
+# weft-test: name=query-thousand time=600 needs=root tier=long
 """The page, status --all, events --all and test on one real agent among 1,000 nodes.
 
-The keeper is a real core. The 998 others are played (stage_surveys.c): their answers are signed
+The leader is a real core. The 998 others are played (stage_queries.c): their answers are signed
 and of full size, but pass no relay, and their paths are made up. test_crowd.py has real
 relays."""
 
@@ -30,14 +30,14 @@ from browser import Browser, need_chromium  # noqa: E402
 from test_page import WIRE_MAX, keep_shot, must_have_stayed_at  # noqa: E402
 
 NODES, PLAYED = 1000, 998
-KEEPER, SECRET = "198.18.0.1", "1" * 64  # as in stage.c
+LEADER, SECRET = "198.18.0.1", "1" * 64  # as in stage.c
 DEAF = "worker-00400.example"
 GROWTH_KIB = 1024
 PEAK_KIB = 6 * 1024  # for the moment in which weftctl's answer is made
 PATIENCE_S = 180
 
 
-def wait_sheets(node):
+def wait_slices(node):
     """They take megabytes, which must not count as the page's. Asks for a pod of each 8th node."""
     blocks = re.findall(r"^(\S+/26) .*onlink", node.run("ip", "route"), re.M)
     left = {str(ipaddress.ip_network(block)[2]) for block in blocks[::8]}
@@ -46,19 +46,19 @@ def wait_sheets(node):
     def all_known():
         left.intersection_update(node.run("sh", "-c", script, "sh", *left,
                                           timeout_s=PATIENCE_S).split())
-        return len(left) <= 1 or NotYet(f"no pod is known at {left}")  # the keeper has none
+        return len(left) <= 1 or NotYet(f"no pod is known at {left}")  # the leader has none
     wait_until(all_known, PATIENCE_S, "the pods of all nodes", poll_s=1)
 
 
 def join(rig):
     stage, node = rig.nodes
     shutil.copy(os.path.join(rig.build, "test/bench/played"), rig.tools)
-    stage.ip(f"addr add {KEEPER}/32 dev eth0")
-    node.ip(f"route add {KEEPER} via {stage.address}")
+    stage.ip(f"addr add {LEADER}/32 dev eth0")
+    node.ip(f"route add {LEADER} via {stage.address}")
     played = stage.popen(f"{TOOLS}/played", NODES, "answer", stdout=subprocess.PIPE, text=True)
     must_equal(played.stdout.readline(), "serving\n", "the first line of played")
     node.run("sh", "-c", f"umask 077; echo {SECRET} >/run/secret")
-    node.agent.start("--name=guest", "--node-ip", node.address, "--peer", KEEPER,
+    node.agent.start("--name=guest", "--node-ip", node.address, "--peer", LEADER,
                      "--secret-file", "/run/secret")
 
     def knows_all():
@@ -66,7 +66,7 @@ def join(rig):
         return routes >= NODES - 1 or NotYet(f"{routes} routes")
     wait_until(knows_all, PATIENCE_S, "all routes", [node.agent.process, played], poll_s=1)
     node.agent.wait_ready()
-    wait_sheets(node)
+    wait_slices(node)
     # After a repair the agent returns its free memory, in which any growth could hide.
     node.ip(f"route del unreachable {RANGE}")
     wait_until(lambda: node.run("ip", "route", "show", RANGE), PATIENCE_S, "a repair", poll_s=1)
@@ -114,7 +114,8 @@ def check_page(node, growth):
         step(f"the page has taken {first} bytes")
         must(first < WIRE_MAX, "too many bytes")
         must(re.search(r"29,9\d\d of (29,9\d\d|30,0\d\d)", browser.text("#facts")), "the paths")
-        must("torn" in browser.text("#says") and DEAF in browser.text("#trace-title"), "the fault")
+        must("unreachable" in browser.text("#says") and DEAF in browser.text("#trace-title"),
+             "the fault")
         must_equal(browser.value("[...document.querySelectorAll('#patches svg')].map("
                                  "svg => +svg.ariaLabel.match(/: (\\d+) pods/)[1]).sort()"),
                    [29] * 9 + [30] * 33, "pods of the fullest nodes")

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A core between two neighbours, which write sheets. The numbers 2 to 9 have rows and
+/* A core between two neighbours, which write slices. The numbers 2 to 9 have rows and
  * records; 2 has 16 blocks, and 3, 4 and the core have one each. */
 #pragma once
 
@@ -11,7 +11,7 @@ static struct door door;
 static struct arena scratch;
 static uint32_t link_a, link_b; /* with 2 and with 3 */
 
-/* All that the core sent about sheets, as its neighbours decode it. */
+/* All that the core sent about slices, as its neighbours decode it. */
 static struct {
 	size_t n;
 	struct overheard {
@@ -26,7 +26,7 @@ static inline void overhear(uint32_t link, const struct message *message)
 	struct overheard *item = &heard.items[heard.n];
 	struct bytes packed;
 
-	if (message->type < MESSAGE_SHEETS)
+	if (message->type < MESSAGE_SLICES)
 		return;
 	REQUIRE(heard.n++ < sizeof(heard.items) / sizeof(*item));
 	packed = peer_encode(message, &scratch);
@@ -53,12 +53,12 @@ static inline const struct message *last_heard(uint32_t link, enum message_type 
 	abort();
 }
 
-static inline const struct sheet_update *last_sheet(uint32_t link)
+static inline const struct slice_update *last_slice(uint32_t link)
 {
-	const struct sheet_batch *batch = &last_heard(link, MESSAGE_SHEETS)->sheets;
+	const struct slice_batch *batch = &last_heard(link, MESSAGE_SLICES)->slices;
 
-	REQUIRE(batch->n_sheets > 0);
-	return &batch->sheets[batch->n_sheets - 1];
+	REQUIRE(batch->n_slices > 0);
+	return &batch->slices[batch->n_slices - 1];
 }
 
 static inline void step(void)
@@ -197,11 +197,11 @@ static inline bool knows(uint32_t block)
 	return filter.knows(filter.state, ip_in(block, 2));
 }
 
-/* ---- sheets */
+/* ---- slices */
 
 struct paper {
-	struct sheet_head head;
-	struct sheet_draft draft;
+	struct slice_head head;
+	struct slice_draft draft;
 };
 
 /* An empty one for this block, as this number would begin it now. */
@@ -218,47 +218,47 @@ static inline void write_pod(struct paper *paper, uint32_t offset, const char *n
 			     struct bytes kind)
 {
 	paper->head.used |= offset_bit(offset);
-	paper->draft.at[offset] = (struct sheet_entry){ .name = name };
+	paper->draft.at[offset] = (struct slice_entry){ .name = name };
 	if (kind.len > 0)
 		paper->draft.at[offset].kind = id_of(kind);
 }
 
 /* Its next version, with the entries of `given`. */
-static inline struct sheet_update signed_by(unsigned number, struct paper *paper, uint64_t given)
+static inline struct slice_update signed_by(unsigned number, struct paper *paper, uint64_t given)
 {
-	struct sheet_entry *entries = arena_array(&scratch, BLOCK_SIZE, sizeof(*entries));
+	struct slice_entry *entries = arena_array(&scratch, BLOCK_SIZE, sizeof(*entries));
 	struct sign_key key = sign_key_of(number);
 	struct statement statement;
 	size_t n = 0;
 
 	paper->head.version++;
-	paper->head.hash = sheet_hash(paper->head.used, &paper->draft);
-	sheet_statement(&paper->head, &door.ledger.config.cluster, &statement);
+	paper->head.hash = slice_hash(paper->head.used, &paper->draft);
+	slice_statement(&paper->head, &door.ledger.config.cluster, &statement);
 	paper->head.signature = sign_statement(&key, &statement);
 	FOR_EACH_OFFSET (offset, given & paper->head.used)
 		entries[n++] = paper->draft.at[offset];
-	return (struct sheet_update){ paper->head, given & paper->head.used, entries };
+	return (struct slice_update){ paper->head, given & paper->head.used, entries };
 }
 
 #define WHOLE   UINT64_MAX
 #define NO_KIND ((struct bytes){ 0 })
 
-static inline void tell_batch(uint32_t link, struct sheet_batch batch)
+static inline void tell_batch(uint32_t link, struct slice_batch batch)
 {
-	door_hear(&door, link, &(struct message){ .type = MESSAGE_SHEETS, .sheets = batch });
+	door_hear(&door, link, &(struct message){ .type = MESSAGE_SLICES, .slices = batch });
 }
 
-static inline void tell(uint32_t link, struct sheet_update update, struct bytes kind)
+static inline void tell(uint32_t link, struct slice_update update, struct bytes kind)
 {
-	tell_batch(link, (struct sheet_batch){ 1, kind.len > 0, &update, &kind, false, 0 });
+	tell_batch(link, (struct slice_batch){ 1, kind.len > 0, &update, &kind, false, 0 });
 }
 
 static inline void tell_page_of_kind(uint32_t link, struct bytes kind)
 {
-	tell_batch(link, (struct sheet_batch){ 0, kind.len > 0, NULL, &kind, true, 1 });
+	tell_batch(link, (struct slice_batch){ 0, kind.len > 0, NULL, &kind, true, 1 });
 }
 
-/* The sheet of number 4, with shop/web at address 2. The core has passed it on. */
+/* The slice of number 4, with shop/web at address 2. The core has passed it on. */
 static inline struct paper with_web(void)
 {
 	struct paper paper = paper_of(4, block_of(4, 0));
@@ -275,11 +275,11 @@ static inline void set_own(uint32_t offset, const char *name, struct bytes bytes
 	const struct held_kind *kind = bytes.len ? kind_hold(door.core->policy.policies, bytes)
 						 : NULL;
 
-	sheets_set_own(&door.core->policy, ip_in(block_of(DOOR_SELF, 0), offset), name, kind);
+	slices_set_own(&door.core->policy, ip_in(block_of(DOOR_SELF, 0), offset), name, kind);
 	kind_release(door.core->policy.policies, kind);
 }
 
 static inline bool is_shunned(uint32_t link)
 {
-	return door_sent(&door, link, MESSAGE_BYE) && door_said(&door, "a forged sheet of node-4");
+	return door_sent(&door, link, MESSAGE_BYE) && door_said(&door, "a forged slice of node-4");
 }

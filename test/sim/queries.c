@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stories of surveys (protocol.md 2.16): whole clusters answer, also around a relay that lies. */
+/* Stories of queries (protocol.md 2.16): whole clusters answer, also around a relay that lies. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -14,35 +14,35 @@ enum { FULL = 1450, PATIENCE_MS = 60000, POLL_MS = 10 };
 struct seen {
 	bool done;
 	size_t n_rows, n_answered, n_down, n_whole;
-	struct survey_path first[2]; /* of the first two rows */
+	struct query_path first[2]; /* of the first two rows */
 	int64_t took_ms;
 	uint64_t bytes, dials;
 };
 
 static void note_report(const struct answer *answer, void *context)
 {
-	const struct survey_report *report = answer->survey;
+	const struct query_report *report = answer->query;
 	struct seen *seen = context;
 
 	seen->done = true;
 	seen->n_rows = report ? report->n_rows : 0;
 	for (size_t i = 0; i < seen->n_rows; i++) {
-		const struct survey_facts *facts = report->rows[i].facts;
+		const struct query_facts *facts = report->rows[i].facts;
 
 		seen->n_down += report->rows[i].liveness == LIVENESS_DOWN;
 		if (!facts)
 			continue;
 		seen->n_answered++;
 		for (size_t p = 0; p < facts->n_paths; p++)
-			seen->n_whole += facts->paths[p].state == SURVEY_PATH_WHOLE;
+			seen->n_whole += facts->paths[p].state == QUERY_PATH_WHOLE;
 		if (i < 2 && facts->n_paths)
 			seen->first[i] = facts->paths[0];
 	}
 }
 
-static struct seen ask(struct world *world, uint32_t n, struct survey_request asked)
+static struct seen ask(struct world *world, uint32_t n, struct query_request asked)
 {
-	struct request request = { REQUEST_SURVEY, STORY_CLIENT, .brief = true, .survey = &asked };
+	struct request request = { REQUEST_QUERY, STORY_CLIENT, .brief = true, .query = &asked };
 	struct counters before = world->counters;
 	struct seen seen = { 0 };
 
@@ -51,7 +51,7 @@ static struct seen ask(struct world *world, uint32_t n, struct survey_request as
 	node_feed(world, nth(world, n),
 		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
 	for (; !seen.done && !world->failed; seen.took_ms += POLL_MS) {
-		expect(world, seen.took_ms < PATIENCE_MS, "a survey does not end");
+		expect(world, seen.took_ms < PATIENCE_MS, "a query does not end");
 		pass(world, POLL_MS);
 	}
 	world->story_answered = NULL;
@@ -63,14 +63,14 @@ static struct seen ask(struct world *world, uint32_t n, struct survey_request as
 
 static struct seen ask_all(struct world *world, uint32_t n)
 {
-	return ask(world, n, (struct survey_request){ .topic = SURVEY_OF_STATE });
+	return ask(world, n, (struct query_request){ .topic = QUERY_OF_STATE });
 }
 
 static struct seen ping(struct world *world, uint32_t from, uint32_t to)
 {
 	return ask(world, from,
-		   (struct survey_request){ .topic = SURVEY_OF_PATH,
-					    .node = nth(world, to)->core->node.settings.name });
+		   (struct query_request){ .topic = QUERY_OF_PATH,
+					   .node = nth(world, to)->core->node.settings.name });
 }
 
 static void start_probing(struct world *world, int64_t ms)
@@ -88,10 +88,10 @@ static bool swallow_answers(struct world *world, struct node *liar, const struct
 	(void)liar;
 	(void)to;
 	(void)context;
-	return message->type != MESSAGE_SURVEY_ANSWERS;
+	return message->type != MESSAGE_QUERY_ANSWERS;
 }
 
-static void tell_survey(struct world *world)
+static void tell_query(struct world *world)
 {
 	size_t n = world->n_nodes;
 	struct seen seen;
@@ -122,13 +122,15 @@ static void tell_ping(struct world *world)
 	expect(world, seen.first[0].size == FULL && seen.first[1].size == 1300,
 	       "the size of the way back is not measured anew");
 	datagrams_limit(world, 2, 1, 0);
-	expect(world, ping(world, 2, 3).first[0].state == SURVEY_PATH_TORN_IN, "not torn in");
+	expect(world, ping(world, 2, 3).first[0].state == QUERY_PATH_UNREACHABLE_IN,
+	       "not unreachable in");
 	datagrams_limit(world, 1, 2, 0);
-	expect(world, ping(world, 2, 3).first[0].state == SURVEY_PATH_TORN, "the trial is old");
+	expect(world, ping(world, 2, 3).first[0].state == QUERY_PATH_UNREACHABLE,
+	       "the trial is old");
 	datagrams_mend_all(world);
 	seen = ping(world, 2, 3);
 	expect(world, seen.first[0].size == FULL && seen.first[1].size == FULL,
-	       "the cure is unseen");
+	       "the hint is unseen");
 }
 
 /* Prints the cost, with what the cluster sends anyway. */
@@ -139,15 +141,15 @@ static void tell_crowd(struct world *world)
 
 	start_probing(world, 25000);
 	seen = ask_all(world, asker);
-	printf("a survey of %u nodes: %zu answers, %zu paths, %" PRId64 " ms, %" PRIu64
+	printf("a query of %u nodes: %zu answers, %zu paths, %" PRId64 " ms, %" PRIu64
 	       " bytes a node\n",
 	       world->n_nodes, seen.n_answered, seen.n_whole, seen.took_ms,
 	       seen.bytes / world->n_nodes);
 	expect(world, seen.n_answered == world->n_nodes, "answers are missing");
 	expect(world,
-	       seen.took_ms < survey_spread_ms(&nth(world, asker)->core->diag) + SURVEY_GRACE_MS,
+	       seen.took_ms < query_spread_ms(&nth(world, asker)->core->diag) + QUERY_GRACE_MS,
 	       "the flood has missed a node");
-	expect(world, seen.bytes / world->n_nodes < 8192, "a survey costs too much");
+	expect(world, seen.bytes / world->n_nodes < 8192, "a query costs too much");
 	while (paths_find(&nth(world, asker)->core->route.paths, &nth(world, peer)->uid) ||
 	       paths_find(&nth(world, peer)->core->route.paths, &nth(world, asker)->uid))
 		peer++;
@@ -157,10 +159,9 @@ static void tell_crowd(struct world *world)
 	       "a path outside both samples is not measured");
 }
 
-const struct story survey_stories[] = {
-	{ "survey", "all nodes answer, also behind relays that swallow answers", 16, tell_survey },
+const struct story query_stories[] = {
+	{ "query", "all nodes answer, also behind relays that swallow answers", 16, tell_query },
 	{ "ping", "each ping measures both directions anew", 3, tell_ping },
-	{ "survey-sample", "a survey and a ping among more peers than are probed", 110,
-	  tell_crowd },
+	{ "query-sample", "a query and a ping among more peers than are probed", 110, tell_crowd },
 	{ 0 },
 };

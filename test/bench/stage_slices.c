@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The sheets of played members. Names and labels are those of a Deployment from a Helm chart. */
+/* The slices of played members. Names and labels are those of a Deployment from a Helm chart. */
 #include <sodium.h>
 
 #include "core/policy/private.h"
@@ -25,13 +25,13 @@ static struct bytes pack_kind(struct arena *arena, uint32_t kind)
 		arena);
 }
 
-static void send_sheet(struct stage *stage, uint32_t link, uint32_t number, struct sheet_head head,
+static void send_slice(struct stage *stage, uint32_t link, uint32_t number, struct slice_head head,
 		       const struct sign_key *key)
 {
 	struct bytes kinds[BLOCK_SIZE];
 	struct statement statement;
-	struct sheet_update update;
-	struct sheet_draft draft;
+	struct slice_update update;
+	struct slice_draft draft;
 
 	for (uint32_t i = 0; i < stage->pods_each; i++) {
 		uint32_t pod = number * stage->pods_each + i, kind = pod % stage->n_kinds;
@@ -44,38 +44,38 @@ static void send_sheet(struct stage *stage, uint32_t link, uint32_t number, stru
 				     kind % 200, kind, pod + (i == 0 ? stage->round << 16 : 0));
 		head.used |= offset_bit(2 + i);
 	}
-	head.hash = sheet_hash(head.used, &draft);
-	sheet_statement(&head, &stage->cores[0]->node.cluster, &statement);
+	head.hash = slice_hash(head.used, &draft);
+	slice_statement(&head, &stage->cores[0]->node.cluster, &statement);
 	head.signature = sign_statement(key, &statement);
-	update = (struct sheet_update){ head, head.used, &draft.at[2] };
+	update = (struct slice_update){ head, head.used, &draft.at[2] };
 	stage_send(stage, link,
-		   &(struct message){ .type = MESSAGE_SHEETS,
-				      .sheets = { 1, stage->pods_each, &update, kinds } });
+		   &(struct message){ .type = MESSAGE_SLICES,
+				      .slices = { 1, stage->pods_each, &update, kinds } });
 }
 
-void stage_send_sheets(struct stage *stage, uint32_t link, uint32_t number, const struct uid *uid,
+void stage_send_slices(struct stage *stage, uint32_t link, uint32_t number, const struct uid *uid,
 		       struct sign_key key)
 {
-	const struct core *keeper = stage->cores[0];
-	const struct ways *ways = &keeper->route.forwarding.ways;
-	const struct peer_row *row = ledger_member(&keeper->node.view, uid);
-	struct sheet_head head = { .owner = *uid, .version = ++stage->serial };
+	const struct core *leader = stage->cores[0];
+	const struct ways *ways = &leader->route.forwarding.ways;
+	const struct peer_row *row = ledger_member(&leader->node.view, uid);
+	struct slice_head head = { .owner = *uid, .version = ++stage->serial };
 
 	assert(row);
 	head.boot = row->boot;
 	for (uint32_t i = ways_first_of(ways, uid); i != WAYS_NO_BLOCK; i = ways->blocks[i].next) {
 		head.block = i;
-		head.granted = keeper->node.view.blocks[i].changed;
-		send_sheet(stage, link, number, head, &key);
+		head.granted = leader->node.view.blocks[i].changed;
+		send_slice(stage, link, number, head, &key);
 	}
 }
 
-void stage_count_sheets(struct cost *cost, const struct message *message, size_t bytes)
+void stage_count_slices(struct cost *cost, const struct message *message, size_t bytes)
 {
-	cost->sheet_bytes_in += (double)bytes;
-	if (message->type != MESSAGE_SHEETS)
+	cost->slice_bytes_in += (double)bytes;
+	if (message->type != MESSAGE_SLICES)
 		return;
-	cost->kinds_in += (double)message->sheets.n_kinds;
-	for (size_t i = 0; i < message->sheets.n_sheets; i++)
-		cost->entries_in += __builtin_popcountll(message->sheets.sheets[i].given);
+	cost->kinds_in += (double)message->slices.n_kinds;
+	for (size_t i = 0; i < message->slices.n_slices; i++)
+		cost->entries_in += __builtin_popcountll(message->slices.slices[i].given);
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=survey time=300 needs=root
+# weft-test: name=query time=300 needs=root
 """status --all, events, ping and test right after an install, and with an agent that hangs."""
 
 import json

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=survey-faults time=500 needs=root tier=long
+# weft-test: name=query-faults time=500 needs=root tier=long
 """A node is deaf, loses large packets, goes down and comes back, as status --all, events, ping and
 test show it. Agents suspect nobody in their first minute, so this takes two."""
 
@@ -10,7 +10,7 @@ import time
 import check
 from check import Cluster, must, must_equal
 from space import NotYet, wait_until
-from test_survey import texts, weftctl
+from test_query import texts, weftctl
 from verdicts import NOTICED_S, POLL_S, TUNNEL, firewall
 
 
@@ -25,7 +25,7 @@ def results_are_new(n1, n3):
     firewall(n3, inbound=f"{TUNNEL} drop")
     must("n3 does not hear n1 and n2\n" in weftctl(n1, "test", code=3), "right after the fault")
     firewall(n3)
-    must(weftctl(n1, "test").endswith("15 passed, 0 failed\n"), "right after the cure")
+    must(weftctl(n1, "test").endswith("15 passed, 0 failed\n"), "right after the hint")
 
 
 def one_is_deaf(n1, n2, n3):
@@ -34,8 +34,9 @@ def one_is_deaf(n1, n2, n3):
     until(n1, ("ping", "n3"), "^n3 does not hear n1\n")
     until(n3, ("ping", "n2"), "^n3 does not hear n2\n")
     said = weftctl(n1, "ping", "n3", "-o", "json", code=3)
-    must_equal((said["out"]["state"], said["in"]["state"]), ("torn", "passes"), "directions")
-    until(n1, ("status", "--all"), r"^n3 does not hear the others.*ADDRESS\nn3 +broken +2 torn")
+    must_equal((said["out"]["state"], said["in"]["state"]), ("unreachable", "passes"), "directions")
+    until(n1, ("status", "--all"),
+          r"^n3 does not hear the others.*ADDRESS\nn3 +broken +2 unreachable")
     weftctl(n1, "status", "--all", code=3)
     said = weftctl(n2, "test", code=3)
     must("n3 does not hear n1 and n2\n" in said and said.endswith("6 passed, 9 failed\n"), said)
@@ -52,7 +53,8 @@ def large_packets_are_lost(n1, n3):
     firewall(n3)
     weftctl(n3, "ping", "n1")
     of_path = [text for _, text in texts(n1) if text.startswith("path to n3")]
-    must(re.search("torn.*1350 bytes.*works again[^\n]*$", "\n".join(of_path), re.S), of_path)
+    must(re.search("unreachable.*1350 bytes.*works again[^\n]*$", "\n".join(of_path), re.S),
+         of_path)
 
 
 def one_is_down(cluster, n1, n2):

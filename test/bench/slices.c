@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What sheets cost a real core (protocol.md 2.14). `sheets NODES PODS KINDS` builds a cluster
+ * What slices cost a real core (protocol.md 2.14). `slices NODES PODS KINDS` builds a cluster
  * (stage.h) whose played members have PODS pods each, and prints lines of "name value". It fails if
  * a joiner gets a pod or a kind twice, or a bound is passed.
  */
@@ -44,7 +44,7 @@ static bool measure_joiner(struct stage *stage, double n_pods)
 	stage_pass(stage, 10000);
 	good = report("joiner_copies_of_a_pod", cost->entries_in / n_pods, 1.01);
 	good &= report("joiner_copies_of_a_kind", cost->kinds_in / stage->n_kinds, 1.01);
-	printf("joiner_sheet_bytes %.0f\njoiner_cpu_ms %.1f\n", cost->sheet_bytes_in,
+	printf("joiner_slice_bytes %.0f\njoiner_cpu_ms %.1f\n", cost->slice_bytes_in,
 	       cost->all_ms + cost->signatures_ms);
 	return good;
 }
@@ -57,7 +57,7 @@ static bool measure_change(struct stage *stage)
 	stage->round++;
 	play_pods(stage, STAGE_CORES + EVENTS);
 	printf("change_cpu_ms %.3f\n", (cost->all_ms + cost->signatures_ms) / (double)EVENTS);
-	return report("change_bytes_per_copy", cost->sheet_bytes_in / cost->entries_in, 256);
+	return report("change_bytes_per_copy", cost->slice_bytes_in / cost->entries_in, 256);
 }
 
 int main(int argc, char **argv)
@@ -68,7 +68,7 @@ int main(int argc, char **argv)
 	bool good;
 
 	if (n < STAGE_CORES + EVENTS || n >= MEMBERS_MAX || sodium_init() < 0) {
-		fputs("usage: sheets NODES PODS KINDS, such as 1005 30 3000\n", stderr);
+		fputs("usage: slices NODES PODS KINDS, such as 1005 30 3000\n", stderr);
 		return 2;
 	}
 	stage_init(&stage);

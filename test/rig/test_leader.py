@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=keeper time=200 needs=root
-"""The keeper changes under a stream (protocol.md 3.2): it is moved, its log is put back, and it
-leaves. test_keeper_lost.py adds the ten minutes after which it can be taken."""
+# weft-test: name=leader time=200 needs=root
+"""The leader changes under a stream (protocol.md 3.2): it is moved, its log is put back, and it
+leaves. test_leader_lost.py adds the ten minutes after which it can be taken."""
 
 import subprocess
 from pathlib import Path
@@ -15,23 +15,23 @@ from space import NotYet, wait_until
 
 
 def log_of(node):
-    return Path(node.directory, "var-lib", "weft", "keeper.log")
+    return Path(node.directory, "var-lib", "weft", "leader.log")
 
 
 def wait_all(nodes, seconds=60, **wanted):
     def shown():
-        seen = [node.agent.status("keeper") or {} for node in nodes]
+        seen = [node.agent.status("leader") or {} for node in nodes]
         return all(wanted.items() <= one.items() for one in seen) or NotYet(str(seen))
     wait_until(shown, seconds, f"all to show {wanted}", [node.agent.process for node in nodes])
 
 
 def must_refuse(node, words, *args):
-    done = node.run("weftctl", "keeper", *args, check=False)
-    must(done.returncode == 1 and words in done.stderr, f"keeper {args}: {done}")
+    done = node.run("weftctl", "leader", *args, check=False)
+    must(done.returncode == 1 and words in done.stderr, f"leader {args}: {done}")
 
 
 def reboot(rig, node):
-    """It gives no address before a keeper has attached it."""
+    """It gives no address before a leader has attached it."""
     rig.power_off(node)
     rig.power_on(node)
     rig.start_agent(node)
@@ -51,41 +51,41 @@ def restart_on_a_full_disk(node):
     step("an agent restarts on a full disk, and gives addresses")
 
 
-def kill_under_a_move(keeper, full):
-    with keeper.popen("weftctl", "keeper", "move", full.name, text=True,
+def kill_under_a_move(leader, full):
+    with leader.popen("weftctl", "leader", "move", full.name, text=True,
                       stderr=subprocess.PIPE) as asking:
         must("not done yet" in asking.stderr.readline(), "the move does not wait for room")
-        keeper.agent.kill()
+        leader.agent.kill()
         must("outcome is unknown" in asking.stderr.read(), "weftctl does not warn")
-    keeper.agent.start()
-    wait_all([keeper], keeper=keeper.name, state="alive")
+    leader.agent.start()
+    wait_all([leader], leader=leader.name, state="alive")
     step("the ledger does not move to a full disk")
 
 
 def move(rig, old, new):
-    must_refuse(new, "only the keeper", "move", new.name)
+    must_refuse(new, "only the leader", "move", new.name)
     must_refuse(old, "no node 'n9'", "move", "n9")
     must_refuse(old, "no node ''", "move", "")
     must_refuse(new, "not been missing", "take", "--yes")
-    said = old.run("weftctl", "keeper", "move", new.name)
-    wait_all(rig.nodes, keeper=new.name, term=2, state="alive")
+    said = old.run("weftctl", "leader", "move", new.name)
+    wait_all(rig.nodes, leader=new.name, term=2, state="alive")
     wait_until(lambda: log_of(old).stat().st_size < 32 or NotYet("it is there"), 30,
                "the old term key to be erased", [old.agent.process])
     step(f"the ledger is moved:\n{said}")
 
 
-def put_back(rig, keeper, other):
-    old = log_of(keeper).read_bytes()
+def put_back(rig, leader, other):
+    old = log_of(leader).read_bytes()
     reboot(rig, other)
     epoch = other.agent.status()["epoch"]
-    keeper.agent.kill()
-    log_of(keeper).write_bytes(old)
-    keeper.agent.start()
-    keeper.agent.wait_listening()
-    wait_all(rig.nodes, keeper=keeper.name, term=3)
-    must("rolled back" in keeper.agent.log_text(True), "no alarm")
+    leader.agent.kill()
+    log_of(leader).write_bytes(old)
+    leader.agent.start()
+    leader.agent.wait_listening()
+    wait_all(rig.nodes, leader=leader.name, term=3)
+    must("rolled back" in leader.agent.log_text(True), "no alarm")
     must_equal(other.agent.status()["epoch"], epoch, "the session that the old log lacks")
-    step("an old keeper.log is replaced by the members' ledger")
+    step("an old leader.log is replaced by the members' ledger")
 
 
 def test():
@@ -107,7 +107,7 @@ def test():
             wait_all([first, *others], term=4)
             reboot(rig, first)
             must_equal(stream.end()["lost"], 0, "packets lost")
-        step("the keeper has left, and its heir attaches a node")
+        step("the leader has left, and its successor attaches a node")
 
 
 if __name__ == "__main__":

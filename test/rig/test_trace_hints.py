@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=trace-cures time=400 needs=root tier=long
+# weft-test: name=trace-hints time=400 needs=root tier=long
 """`weftctl trace` words the rules of nft and iptables, and names what the kernel's tables lack. Its
-cures work with iptables and with the real ufw. They admit the nodes, and no other host."""
+hints work with iptables and with the real ufw. They admit the nodes, and no other host."""
 
 import shutil
 
@@ -10,7 +10,7 @@ import check
 import talk
 from check import must, must_equal, step
 from firewalls import DOCKER, load
-from test_trace import cure, firewall, must_end, trace
+from test_trace import hint, firewall, must_end, trace
 
 # A rule, and its words where they differ.
 NFT_RULES = (
@@ -85,14 +85,14 @@ def check_tables(nodes, web, db):
 
 def check_iptables(n2, words, traffic):
     load(n2, "iptables-nft", DOCKER)
-    cure(trace(n2, words, "dropped on n2", traffic), n2, words, traffic)
+    follow_hint(trace(n2, words, "dropped on n2", traffic), n2, words, traffic)
     n2.run("sh", "-ec", "iptables-nft -N deny; iptables-nft -A deny -p udp -j DROP; "
                         "iptables-nft -A INPUT -j deny")
     said = trace(n2, words, "dropped on n2", traffic)
     must_end(said, n2, "ip filter deny")
-    cure(said, n2, words, traffic)
+    follow_hint(said, n2, words, traffic)
     n2.nft("delete table ip filter")
-    step("Docker's policy and a chain of iptables are cured")
+    step("Docker's policy and a chain of iptables are fixed")
 
 
 def check_ufw(cluster, web, db):
@@ -105,19 +105,19 @@ def check_ufw(cluster, web, db):
     n2.run("sh", "-ec", said["next"])
     said = trace(n1, words, "dropped on n2", traffic)
     must_end(said, n2, "the policy of chain ip filter FORWARD")
-    cure(said, n2, words, traffic)
+    follow_hint(said, n2, words, traffic)
     trace(n3, ["n3", words[1], "udp/53"], "arrives", (n3, words[1]))
     router = cluster.router
     router.ip(f"route replace {db.address} via {n2.address}")
     source = router.json("ip", "-j", "route", "get", n2.address)[0]["prefsrc"]
     for to, port in ((n2.address, 6785), (db.address, 53)):
         said = trace(n2, [source, to, f"udp/{port}"], "dropped on n2", (router, to, port))
-        must(not said["next"].startswith("ufw"), f"a cure for a stranger: {said['next']}")
-    step("ufw's defaults are cured for all nodes, and another host stays outside")
+        must(not said["next"].startswith("ufw"), f"a hint for a stranger: {said['next']}")
+    step("ufw's defaults are fixed for all nodes, and another host stays outside")
     n2.run("ufw", "deny", "out", "6785/udp")
     words, traffic = words[::-1], (db, web.address)
-    cure(trace(n1, words, "dropped on n2", traffic), n2, words, traffic)
-    step("ufw's outbound rule is cured")
+    follow_hint(trace(n1, words, "dropped on n2", traffic), n2, words, traffic)
+    step("ufw's outbound rule is fixed")
 
 
 def test():

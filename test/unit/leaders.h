@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A keeper with a disk that does what the test says. For the tests of the keeper and its log. */
+/* A leader with a disk that does what the test says. For the tests of the leader and its log. */
 #pragma once
 
 #include <errno.h>
@@ -9,14 +9,14 @@
 
 enum { DISK_MAX = 20000 };
 
-struct disk { /* keeper.log as records; rows live in the arena */
+struct disk { /* leader.log as records; rows live in the arena */
 	struct arena arena;
 	size_t n;
-	struct record_keeper records[DISK_MAX];
+	struct record_leader records[DISK_MAX];
 };
 
 struct desk {
-	struct keeper *keeper;
+	struct leader *leader;
 	struct out out;
 	struct instant now;
 	struct disk *disk; /* borrowed: it outlives the process */
@@ -24,9 +24,9 @@ struct desk {
 	bool storing, replace, died;
 	uint64_t tag;
 	size_t n_records;
-	struct record_keeper records[512];
+	struct record_leader records[512];
 	unsigned stores, replaces;
-	struct keeper_chosen done; /* of the last call that gave some */
+	struct leader_chosen done; /* of the last call that gave some */
 	char said[2048];           /* trace lines of the last step */
 };
 
@@ -36,9 +36,9 @@ static inline void disk_init(struct disk *disk)
 	disk->n = 0;
 }
 
-static inline struct record_keeper disk_keep(struct disk *disk, const struct record_keeper *from)
+static inline struct record_leader disk_keep(struct disk *disk, const struct record_leader *from)
 {
-	struct record_keeper kept = *from;
+	struct record_leader kept = *from;
 	struct rows *rows = &kept.rows;
 	struct peer_row *peers = arena_array(&disk->arena, rows->n_peers, sizeof(*peers));
 
@@ -70,7 +70,7 @@ static inline void desk_look(struct desk *desk)
 			desk->died = true;
 		} else {
 			REQUIRE(action->type == ACTION_STORE && !desk->storing);
-			CHECK_INT(action->store.file, STORE_KEEPER);
+			CHECK_INT(action->store.file, STORE_LEADER);
 			desk->storing = true;
 			desk->stores++;
 			desk->replace = action->store.replace;
@@ -80,7 +80,7 @@ static inline void desk_look(struct desk *desk)
 			REQUIRE(desk->n_records <= 512);
 			for (size_t j = 0; j < action->store.n; j++)
 				desk->records[j] =
-					disk_keep(desk->disk, &action->store.records[j].keeper);
+					disk_keep(desk->disk, &action->store.records[j].leader);
 		}
 	}
 }
@@ -95,7 +95,7 @@ static inline struct desk *desk_new(struct disk *disk)
 	struct desk *desk = calloc(1, sizeof(*desk));
 
 	REQUIRE(desk);
-	desk->keeper = keeper_new();
+	desk->leader = leader_new();
 	desk->disk = disk;
 	out_init(&desk->out);
 	desk_step(desk);
@@ -104,7 +104,7 @@ static inline struct desk *desk_new(struct disk *disk)
 
 static inline void desk_free(struct desk *desk)
 {
-	keeper_free(desk->keeper);
+	leader_free(desk->leader);
 	out_done(&desk->out);
 	free(desk);
 }
@@ -116,11 +116,11 @@ static inline bool desk_start(struct desk *desk, unsigned number)
 	bool active;
 
 	for (size_t i = 0; i < desk->disk->n; i++)
-		(void)keeper_saved(desk->keeper, &desk->disk->records[i]);
+		(void)leader_saved(desk->leader, &desk->disk->records[i]);
 	desk_step(desk);
-	active = keeper_start(desk->keeper, &uid, false, &desk->out);
+	active = leader_start(desk->leader, &uid, false, &desk->out);
 	desk_look(desk);
-	CHECK(active == keeper_is_active(desk->keeper));
+	CHECK(active == leader_is_active(desk->leader));
 	return active;
 }
 
@@ -131,7 +131,7 @@ static inline void desk_found(struct desk *desk, uint8_t range_len)
 
 	CHECK(!desk_start(desk, 1));
 	desk_step(desk);
-	keeper_found(desk->keeper, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
+	leader_found(desk->leader, &config, &uid, sign_key_of(TERM_KEY).seed, &desk->out);
 	desk_look(desk);
 }
 
@@ -149,20 +149,20 @@ static inline void desk_stored(struct desk *desk, int error)
 		}
 	}
 	desk_step(desk);
-	CHECK(keeper_stored(desk->keeper, desk->tag, error,
-			    error ? "keeper.log: something about the disk" : NULL, &desk->out,
+	CHECK(leader_stored(desk->leader, desk->tag, error,
+			    error ? "leader.log: something about the disk" : NULL, &desk->out,
 			    &desk->done));
 	desk_look(desk);
 }
 
-/* The replies that keeper_answered has after a submit. */
+/* The replies that leader_answered has after a submit. */
 static inline bool desk_submit(struct desk *desk, uint32_t link, struct command command)
 {
 	bool taken;
 
 	desk_step(desk);
-	taken = keeper_submit(desk->keeper, link, &command, &desk->out);
-	keeper_answered(desk->keeper, &desk->out, &desk->done);
+	taken = leader_submit(desk->leader, link, &command, &desk->out);
+	leader_answered(desk->leader, &desk->out, &desk->done);
 	desk_look(desk);
 	return taken;
 }
@@ -177,10 +177,10 @@ static inline struct reply desk_do(struct desk *desk, struct command command)
 	return desk->done.replies[0].reply;
 }
 
-static inline void desk_thaw(struct desk *desk)
+static inline void desk_expire(struct desk *desk)
 {
 	desk_step(desk);
-	keeper_thaw(desk->keeper, &desk->out);
+	leader_expire(desk->leader, &desk->out);
 	desk_look(desk);
 }
 

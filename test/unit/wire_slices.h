@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The part of wire_messages.h that is about sheets. */
+/* The part of wire_messages.h that is about slices. */
 #pragma once
 
 #include "core/api/message.h"
 #include "wire_random.h"
 
-static inline void random_sheet(struct prng *prng, struct arena *arena, struct sheet_update *ret)
+static inline void random_slice(struct prng *prng, struct arena *arena, struct slice_update *ret)
 {
-	struct sheet_entry *entries = arena_array(arena, BLOCK_SIZE, sizeof(*entries));
+	struct slice_entry *entries = arena_array(arena, BLOCK_SIZE, sizeof(*entries));
 
 	random_bytes(prng, &ret->head, sizeof(ret->head));
 	ret->head.block %= BLOCKS_MAX;
@@ -23,14 +23,14 @@ static inline void random_sheet(struct prng *prng, struct arena *arena, struct s
 	}
 }
 
-static inline void random_sheets(struct prng *prng, struct arena *arena, struct sheet_batch *ret)
+static inline void random_slices(struct prng *prng, struct arena *arena, struct slice_batch *ret)
 {
-	struct sheet_update *sheets = arena_array(arena, 4, sizeof(*sheets));
+	struct slice_update *slices = arena_array(arena, 4, sizeof(*slices));
 	struct bytes *kinds = arena_array(arena, 4, sizeof(*kinds));
 
-	*ret = (struct sheet_batch){ .sheets = sheets, .kinds = kinds };
-	for (size_t n = prng_below(prng, 5); ret->n_sheets < n;)
-		random_sheet(prng, arena, &sheets[ret->n_sheets++]);
+	*ret = (struct slice_batch){ .slices = slices, .kinds = kinds };
+	for (size_t n = prng_below(prng, 5); ret->n_slices < n;)
+		random_slice(prng, arena, &slices[ret->n_slices++]);
 	for (size_t n = prng_below(prng, 5); ret->n_kinds < n;) {
 		size_t len = prng_below(prng, 300);
 		uint8_t *data = arena_alloc(arena, len);
@@ -42,15 +42,15 @@ static inline void random_sheets(struct prng *prng, struct arena *arena, struct 
 	ret->n_done = random_u32(prng);
 }
 
-static inline void random_want_sheets(struct prng *prng, struct arena *arena,
-				      struct want_sheets *ret)
+static inline void random_want_slices(struct prng *prng, struct arena *arena,
+				      struct want_slices *ret)
 {
-	uint32_t *blocks = arena_array(arena, FRAME_SHEETS_MAX, sizeof(*blocks));
-	uint64_t *leaves = arena_array(arena, FRAME_SHEETS_MAX, sizeof(*leaves));
+	uint32_t *blocks = arena_array(arena, FRAME_SLICES_MAX, sizeof(*blocks));
+	uint64_t *leaves = arena_array(arena, FRAME_SLICES_MAX, sizeof(*leaves));
 	struct kind_id *kinds = arena_array(arena, FRAME_KINDS_MAX, sizeof(*kinds));
 
-	*ret = (struct want_sheets){ .blocks = blocks, .leaves = leaves, .kinds = kinds };
-	ret->n_blocks = prng_below(prng, FRAME_SHEETS_MAX + 1);
+	*ret = (struct want_slices){ .blocks = blocks, .leaves = leaves, .kinds = kinds };
+	ret->n_blocks = prng_below(prng, FRAME_SLICES_MAX + 1);
 	ret->n_kinds = prng_below(prng, FRAME_KINDS_MAX + 1);
 	for (size_t i = 0; i < ret->n_blocks; i++) {
 		blocks[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
@@ -59,9 +59,9 @@ static inline void random_want_sheets(struct prng *prng, struct arena *arena,
 	random_bytes(prng, kinds, ret->n_kinds * sizeof(*kinds));
 }
 
-static inline bool same_sheet(const struct sheet_update *a, const struct sheet_update *b)
+static inline bool same_slice(const struct slice_update *a, const struct slice_update *b)
 {
-	const struct sheet_head *x = &a->head, *y = &b->head;
+	const struct slice_head *x = &a->head, *y = &b->head;
 	bool same = x->block == y->block && uid_eq(&x->owner, &y->owner) &&
 		    boot_eq(&x->boot, &y->boot) && x->granted == y->granted &&
 		    x->incarnation == y->incarnation && x->version == y->version &&
@@ -76,19 +76,19 @@ static inline bool same_sheet(const struct sheet_update *a, const struct sheet_u
 	return same;
 }
 
-static inline bool same_sheets(const struct sheet_batch *a, const struct sheet_batch *b)
+static inline bool same_slices(const struct slice_batch *a, const struct slice_batch *b)
 {
-	bool same = a->n_sheets == b->n_sheets && a->n_kinds == b->n_kinds && a->page == b->page &&
+	bool same = a->n_slices == b->n_slices && a->n_kinds == b->n_kinds && a->page == b->page &&
 		    a->n_done == b->n_done;
 
-	for (size_t i = 0; same && i < a->n_sheets; i++)
-		same = same_sheet(&a->sheets[i], &b->sheets[i]);
+	for (size_t i = 0; same && i < a->n_slices; i++)
+		same = same_slice(&a->slices[i], &b->slices[i]);
 	for (size_t i = 0; same && i < a->n_kinds; i++)
 		same = bytes_equal(a->kinds[i], b->kinds[i]);
 	return same;
 }
 
-static inline bool same_want_sheets(const struct want_sheets *a, const struct want_sheets *b)
+static inline bool same_want_slices(const struct want_slices *a, const struct want_slices *b)
 {
 	bool same = a->n_blocks == b->n_blocks && a->n_kinds == b->n_kinds;
 

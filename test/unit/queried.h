@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A core between two neighbours, in a cluster whose members 2 to 9 ask and answer surveys. */
+/* A core between two neighbours, in a cluster whose members 2 to 9 ask and answer queries. */
 #pragma once
 
 #include "core/private.h"
@@ -17,11 +17,11 @@ static inline void count_answers(uint32_t link, const struct message *message)
 	size_t bytes = 0;
 
 	(void)link;
-	if (message->type != MESSAGE_SURVEY_ANSWERS)
+	if (message->type != MESSAGE_QUERY_ANSWERS)
 		return;
-	n_relayed += message->survey_answers.n;
-	for (size_t i = 0; i < message->survey_answers.n; i++)
-		bytes += message->survey_answers.items[i].body.len;
+	n_relayed += message->query_answers.n;
+	for (size_t i = 0; i < message->query_answers.n; i++)
+		bytes += message->query_answers.items[i].body.len;
 	largest_batch = bytes > largest_batch ? bytes : largest_batch;
 }
 
@@ -51,57 +51,56 @@ static inline void begin_cluster(void)
 		if (i != DOOR_SELF)
 			door_tell(&door, link_a, door_member_of(i, 1, 1));
 	pass_ms(100);
-	REQUIRE(survey_spread_ms(&door.core->diag) == SPREAD_MS);
+	REQUIRE(query_spread_ms(&door.core->diag) == SPREAD_MS);
 	door.overhear = count_answers;
 	n_relayed = largest_batch = 0;
 	door_forget(&door);
 }
 
-static inline struct survey_question sign_question(struct survey_question question, unsigned signer)
+static inline struct query_question sign_question(struct query_question question, unsigned signer)
 {
 	struct sign_key key = sign_key_of(signer);
 	struct statement statement;
 
-	survey_question_statement(&question, &door.core->node.cluster, &statement);
+	query_question_statement(&question, &door.core->node.cluster, &statement);
 	question.signature = sign_statement(&key, &statement);
 	return question;
 }
 
-static inline struct survey_question question_of(unsigned asker, uint64_t number, bool routine)
+static inline struct query_question question_of(unsigned asker, uint64_t number, bool routine)
 {
-	return sign_question((struct survey_question){ .id = { uid_of(asker), 100 * asker, number },
-						       .epoch = epoch_of(&door.ledger, asker),
-						       .topic = SURVEY_OF_STATE,
-						       .routine = routine },
+	return sign_question((struct query_question){ .id = { uid_of(asker), 100 * asker, number },
+						      .epoch = epoch_of(&door.ledger, asker),
+						      .topic = QUERY_OF_STATE,
+						      .routine = routine },
 			     asker);
 }
 
 /* True: the core has passed it on. */
-static inline bool hear_question(uint32_t link, struct survey_question question)
+static inline bool hear_question(uint32_t link, struct query_question question)
 {
 	door_forget(&door);
-	door_hear(&door, link, &(struct message){ .type = MESSAGE_SURVEY, .survey = question });
-	return door_count_sent(&door, MESSAGE_SURVEY) > 0;
+	door_hear(&door, link, &(struct message){ .type = MESSAGE_QUERY, .query = question });
+	return door_count_sent(&door, MESSAGE_QUERY) > 0;
 }
 
-static inline struct survey_answer answer_of(const struct survey_id *id, unsigned origin,
-					     unsigned signer, struct bytes body)
+static inline struct query_answer answer_of(const struct query_id *id, unsigned origin,
+					    unsigned signer, struct bytes body)
 {
-	struct survey_answer answer = { uid_of(origin), epoch_of(&door.ledger, origin), body };
+	struct query_answer answer = { uid_of(origin), epoch_of(&door.ledger, origin), body };
 	struct sign_key key = sign_key_of(signer);
 	struct statement statement;
 
-	survey_answer_statement(id, &answer, &door.core->node.cluster, &statement);
+	query_answer_statement(id, &answer, &door.core->node.cluster, &statement);
 	answer.signature = sign_statement(&key, &statement);
 	return answer;
 }
 
-static inline void hear_answer(uint32_t link, const struct survey_id *id,
-			       struct survey_answer answer)
+static inline void hear_answer(uint32_t link, const struct query_id *id, struct query_answer answer)
 {
 	door_hear(&door, link,
-		  &(struct message){ .type = MESSAGE_SURVEY_ANSWERS,
-				     .survey_answers = { *id, 1, &answer } });
+		  &(struct message){ .type = MESSAGE_QUERY_ANSWERS,
+				     .query_answers = { *id, 1, &answer } });
 }
 
 static inline bool is_up(uint32_t link)

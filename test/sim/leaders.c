@@ -1,28 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A keeper with a file changes (protocol.md 2.11, 3.2, 3.8). n1 is the first keeper. */
+/* A leader with a file changes (protocol.md 2.11, 3.2, 3.8). n1 is the first leader. */
 #include "api.h"
 #include "core/private.h"
-#include "keeper_faults.h"
+#include "leader_faults.h"
 #include "network.h"
 #include "random.h"
 #include "script.h"
 #include "watch.h"
 #include "wire/disk/records.h"
 
-enum { LOST_MS = 680000 }; /* nobody accuses in its first minute */
+enum { LOST_MS = 680000 }; /* nobody suspects in its first minute */
 
 /* All that run follow n, no other has a term key on disk, and none has blamed a relay. */
-static void expect_keeper(struct world *world, uint32_t n, uint64_t term)
+static void expect_leader(struct world *world, uint32_t n, uint64_t term)
 {
 	for (uint32_t i = 1; i <= world->n_nodes; i++) {
 		const struct core *core = nth(world, i)->core;
-		bool has_log = nth(world, i)->disk.file[STORE_KEEPER].len > WIRE_RECORDS_HEADER_LEN;
+		bool has_log = nth(world, i)->disk.file[STORE_LEADER].len > WIRE_RECORDS_HEADER_LEN;
 
 		if (!core)
 			continue;
-		if (!ledger_is_keeper(&core->node.view, &nth(world, n)->uid) ||
+		if (!ledger_is_leader(&core->node.view, &nth(world, n)->uid) ||
 		    core->node.view.config.term != term ||
-		    keeper_is_active(core->node.keeper) != (i == n))
+		    leader_is_active(core->node.leader) != (i == n))
 			world_violation(world, "story", "n%u does not follow n%u in term %u", i, n,
 					(unsigned)term);
 		if (has_log != (i == n))
@@ -60,14 +60,14 @@ static void start_cluster(struct world *world)
 
 static void move_to(struct world *world, uint32_t n)
 {
-	keeper_move(world, nth(world, n));
+	leader_move(world, nth(world, n));
 	pass(world, 2000);
 }
 
-/* The heir's disk fills up just after the write that tests it. */
+/* The successor's disk fills up just after the write that tests it. */
 static void move_to_filling_disk(struct world *world, uint32_t n, int64_t full_ms)
 {
-	keeper_move(world, nth(world, n));
+	leader_move(world, nth(world, n));
 	for (int i = 0; i < 2000 && !nth(world, n)->core->leader.terms.asked_on; i++)
 		pass(world, 1);
 	nth(world, n)->disk.full_until_ms = world->now_ms + full_ms;
@@ -76,7 +76,7 @@ static void move_to_filling_disk(struct world *world, uint32_t n, int64_t full_m
 
 static void take_on(struct world *world, uint32_t n, const char *without)
 {
-	keeper_take(world, nth(world, n), without);
+	leader_take(world, nth(world, n), without);
 	pass(world, 15000);
 }
 
@@ -89,16 +89,16 @@ static void cut_after(struct world *world, uint32_t n)
 
 /* ---- handing over */
 
-static void tell_keeper_leaves(struct world *world)
+static void tell_leader_leaves(struct world *world)
 {
 	start_cluster(world);
 	nth(world, 2)->disk.stalled_until_ms = world->now_ms + 8000;
 	work_ask(world, nth(world, 2), REQUEST_LEAVE);
 	pass(world, 100);
-	keeper_move(world, nth(world, 2));
+	leader_move(world, nth(world, 2));
 	work_ask(world, nth(world, 1), REQUEST_LEAVE);
 	pass(world, 27000);
-	expect_keeper(world, 3, 2);
+	expect_leader(world, 3, 2);
 	host_off(world, 1);
 	pass(world, 31000);
 	if (chosen_count(checker_chosen(world->checker), BLOCK_FREE) + 1 !=
@@ -107,7 +107,7 @@ static void tell_keeper_leaves(struct world *world)
 	expect_new_session(world, 3);
 }
 
-/* n2 agrees to be the heir, and sends its LEAVE before it becomes the keeper. */
+/* n2 agrees to be the successor, and sends its LEAVE before it becomes the leader. */
 static void tell_all_leave(struct world *world)
 {
 	start_cluster(world);
@@ -117,7 +117,7 @@ static void tell_all_leave(struct world *world)
 	work_ask(world, nth(world, 2), REQUEST_LEAVE);
 	pass(world, 15000);
 	host_off(world, 1);
-	expect_keeper(world, 2, 2);
+	expect_leader(world, 2, 2);
 	expect_joined(world, 2);
 	expect(world, !nth(world, 2)->core->ipam.session.leave_wanted, "n2 is still leaving");
 	expect(world, nth(world, 2)->core->ipam.durable.node.n_blocks == 1,
@@ -128,7 +128,7 @@ static void tell_killed_handover(struct world *world)
 {
 	start_cluster(world);
 	for (uint32_t round = 0; round < 64 && !world->failed; round++) {
-		struct node *from = keeper_of(world), *to = nth(world, (from->index + 1) % 3 + 1);
+		struct node *from = leader_of(world), *to = nth(world, (from->index + 1) % 3 + 1);
 		struct node *victim = round % 2 ? from : to;
 
 		victim->kill_after = 1 + round / 4;
@@ -139,15 +139,15 @@ static void tell_killed_handover(struct world *world)
 		host_on(world, victim->index + 1);
 		pass(world, 12000);
 		move_to(world, to->index + 1);
-		expect_keeper(world, to->index + 1, round + 2);
+		expect_leader(world, to->index + 1, round + 2);
 	}
 }
 
 static void tell_last_entry_alone(struct world *world)
 {
 	start_cluster(world);
-	keeper_move(world, nth(world, 2));
-	for (int i = 0; i < 2000 && keeper_of(world)->index == 0; i++)
+	leader_move(world, nth(world, 2));
+	for (int i = 0; i < 2000 && leader_of(world)->index == 0; i++)
 		pass(world, 1);
 	for (uint32_t n = 1; n <= 3; n++)
 		host_off(world, n);
@@ -157,7 +157,7 @@ static void tell_last_entry_alone(struct world *world)
 	for (uint32_t n = 1; n <= 3; n++)
 		host_on(world, n);
 	expect_joined(world, 1);
-	expect_keeper(world, 2, 2);
+	expect_leader(world, 2, 2);
 }
 
 static void tell_full_disks(struct world *world)
@@ -165,12 +165,12 @@ static void tell_full_disks(struct world *world)
 	start_cluster(world);
 	nth(world, 1)->disk.full_until_ms = world->now_ms + 4000;
 	move_to(world, 2);
-	expect_keeper(world, 1, 1);
+	expect_leader(world, 1, 1);
 	pass(world, 2000);
 	move_to_filling_disk(world, 2, 10000);
 	nth(world, 1)->disk.full_until_ms = world->now_ms + 30000;
 	pass(world, 90000);
-	expect_keeper(world, 2, 2);
+	expect_leader(world, 2, 2);
 }
 
 /* n4 is off, n5 is cut off. Then n4 loses its disk: its machine was proven in term 1. */
@@ -188,7 +188,7 @@ static void tell_missed_terms(struct world *world)
 	net_mend_all(world);
 	start(world, 4);
 	pass(world, 20000);
-	expect_keeper(world, 3, 3);
+	expect_leader(world, 3, 3);
 	host_off(world, 4);
 	node_new_identity(world, nth(world, 4));
 	disk_copy(&nth(world, 4)->disk, &empty);
@@ -201,7 +201,7 @@ static void tell_large_move(struct world *world)
 	pass(world, 20000);
 	for (uint32_t term = 2; term <= 3; term++) {
 		move_to(world, 20 * term);
-		expect_keeper(world, 20 * term, term);
+		expect_leader(world, 20 * term, term);
 	}
 	expect_agreement(world);
 }
@@ -212,7 +212,7 @@ static void tell_move_to_store(struct world *world)
 	static const struct node store = { .name = "store:kubernetes" };
 
 	start_cluster(world);
-	keeper_move(world, &store);
+	leader_move(world, &store);
 	pass(world, 2000);
 	world->climate.shared = true;
 	for (uint32_t n = 1; n <= 3; n++) {
@@ -220,11 +220,11 @@ static void tell_move_to_store(struct world *world)
 		start(world, n);
 		pass(world, 5000);
 	}
-	expect_keeper(world, 1, 1);
-	keeper_move(world, &store);
+	expect_leader(world, 1, 1);
+	leader_move(world, &store);
 	pass(world, 20000);
-	take_on(world, keeper_of(world)->index + 1, NULL);
-	move_to(world, (keeper_of(world)->index + 1) % 3 + 1);
+	take_on(world, leader_of(world)->index + 1, NULL);
+	move_to(world, (leader_of(world)->index + 1) % 3 + 1);
 	if (world->api->ledger.value.config.term != 2 ||
 	    checker_chosen(world->checker)->value.config.term != 2)
 		world_violation(world, "story", "the API server does not have term 2");
@@ -234,43 +234,43 @@ static void tell_move_to_store(struct world *world)
 
 /* ---- taking */
 
-static void lose_keeper(struct world *world)
+static void lose_leader(struct world *world)
 {
 	start_cluster(world);
 	host_off(world, 1);
 	pass(world, LOST_MS);
 }
 
-static void tell_keeper_lost(struct world *world)
+static void tell_leader_lost(struct world *world)
 {
 	start_cluster(world);
 	host_off(world, 1);
 	pass(world, 580000);
 	take_on(world, 2, NULL);
-	expect_keeper(world, 1, 1);
+	expect_leader(world, 1, 1);
 	host_off(world, 3);
 	pass(world, 100000);
 	take_on(world, 2, NULL);
-	expect_keeper(world, 1, 1);
+	expect_leader(world, 1, 1);
 	take_on(world, 2, "n3");
-	expect_keeper(world, 2, 2);
+	expect_leader(world, 2, 2);
 	host_on(world, 3);
 	pass(world, 600000);
 	expect_joined(world, 3);
 	host_on(world, 1);
 	expect_joined(world, 1);
-	expect_keeper(world, 2, 2);
+	expect_leader(world, 2, 2);
 }
 
 static void take_twice(struct world *world, bool smaller_first)
 {
 	uint32_t smaller = uid_cmp(&nth(world, 2)->uid, &nth(world, 3)->uid) < 0 ? 2 : 3;
 
-	lose_keeper(world);
-	keeper_take(world, nth(world, smaller_first ? smaller : 5 - smaller), NULL);
+	lose_leader(world);
+	leader_take(world, nth(world, smaller_first ? smaller : 5 - smaller), NULL);
 	pass(world, smaller_first ? 0 : 5000);
 	take_on(world, smaller_first ? 5 - smaller : smaller, NULL);
-	expect_keeper(world, smaller, 2);
+	expect_leader(world, smaller, 2);
 }
 
 static void tell_taken_at_once(struct world *world)
@@ -285,20 +285,20 @@ static void tell_taken_in_turn(struct world *world)
 
 static void tell_two_takers_meet(struct world *world)
 {
-	lose_keeper(world);
+	lose_leader(world);
 	cut_after(world, 2);
-	keeper_take(world, nth(world, 2), NULL);
+	leader_take(world, nth(world, 2), NULL);
 	take_on(world, 3, NULL);
 	pass(world, 30000);
 	world->checker->chosen.may_lose = true;
 	net_mend_all(world);
 	pass(world, 60000);
-	expect_keeper(world, 3, 3);
+	expect_leader(world, 3, 3);
 	expect_new_session(world, 2);
 }
 
-/* The old keeper runs on, and gives n2 a session that the taken ledger lacks. */
-static void tell_cut_off_keeper(struct world *world)
+/* The old leader runs on, and gives n2 a session that the taken ledger lacks. */
+static void tell_cut_off_leader(struct world *world)
 {
 	uint32_t taker = world->n_nodes;
 
@@ -311,12 +311,12 @@ static void tell_cut_off_keeper(struct world *world)
 	pass(world, 15000);
 	net_mend_all(world);
 	pass(world, 60000);
-	expect_keeper(world, taker, 2);
+	expect_leader(world, taker, 2);
 	expect_agreement(world);
 	expect_joined(world, 2);
 }
 
-static void tell_heir_dies(struct world *world)
+static void tell_successor_dies(struct world *world)
 {
 	start_cluster(world);
 	nth(world, 3)->disk.full_until_ms = world->now_ms + LOST_MS + 80000;
@@ -328,7 +328,7 @@ static void tell_heir_dies(struct world *world)
 	take_on(world, 1, NULL);
 	host_on(world, 2);
 	expect_joined(world, 2);
-	expect_keeper(world, 1, 2);
+	expect_leader(world, 1, 2);
 }
 
 /* The cut heals before n3 follows. n1 wins, so n2 must not have written. */
@@ -338,7 +338,7 @@ static void tell_unfollowed_take(struct world *world)
 	cut_after(world, 1);
 	pass(world, LOST_MS);
 	world->checker->chosen.may_lose = true;
-	keeper_take(world, nth(world, 2), NULL);
+	leader_take(world, nth(world, 2), NULL);
 	pass(world, TAKE_ANNOUNCE_MS + 500);
 	forget(world, 1);
 	pass(world, 500);
@@ -351,25 +351,25 @@ static void tell_unfollowed_take(struct world *world)
 	pass(world, 60000);
 	net_mend_all(world);
 	pass(world, 90000);
-	expect_keeper(world, 1, 3);
+	expect_leader(world, 1, 3);
 }
 
 static void tell_last_survivor(struct world *world)
 {
 	const char *off[] = { "n2", "n3", "n4", "n5", "n6", "n7", "n8" };
-	struct keeper_request typed = { .take = true, .n_without = 7, .without = off };
-	struct request request = { .type = REQUEST_KEEPER, .keeper = &typed };
+	struct leader_request typed = { .take = true, .n_without = 7, .without = off };
+	struct request request = { .type = REQUEST_LEADER, .leader = &typed };
 
 	start_cluster(world);
 	for (uint32_t n = 1; n <= 8; n++)
 		host_off(world, n);
 	pass(world, LOST_MS);
 	take_on(world, 9, NULL);
-	expect_keeper(world, 1, 1);
+	expect_leader(world, 1, 1);
 	node_feed(world, nth(world, 9),
 		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
 	pass(world, 15000);
-	expect_keeper(world, 9, 2);
+	expect_leader(world, 9, 2);
 	expect_new_session(world, 9);
 }
 
@@ -402,20 +402,20 @@ static void tell_late_witness(struct world *world)
 		put_n1_back(world);
 		net_mend_all(world);
 		expect_joined(world, 1);
-		expect_keeper(world, 1, term);
+		expect_leader(world, 1, term);
 	}
 }
 
-static void tell_former_keeper_put_back(struct world *world)
+static void tell_former_leader_put_back(struct world *world)
 {
 	move_on_from_snapshot(world);
 	move_to(world, 2);
 	put_n1_back(world);
 	expect_joined(world, 1);
-	expect_keeper(world, 2, 2);
+	expect_leader(world, 2, 2);
 }
 
-/* /run knows better than the disk, so no time-out lets the keeper write. */
+/* /run knows better than the disk, so no time-out lets the leader write. */
 static void tell_files_put_back(struct world *world)
 {
 	move_on_from_snapshot(world);
@@ -427,23 +427,23 @@ static void tell_files_put_back(struct world *world)
 	forget(world, 2);
 	net_mend_all(world);
 	pass(world, 25000);
-	expect_keeper(world, 1, 2);
+	expect_leader(world, 1, 2);
 }
 
 static void tell_log_lost(struct world *world)
 {
 	start_cluster(world);
 	host_off(world, 1);
-	nth(world, 1)->disk.file[STORE_KEEPER].data[WIRE_RECORDS_HEADER_LEN + 20] ^= 1;
+	nth(world, 1)->disk.file[STORE_LEADER].data[WIRE_RECORDS_HEADER_LEN + 20] ^= 1;
 	expect_new_session(world, 1);
-	expect_keeper(world, 1, 2);
+	expect_leader(world, 1, 2);
 }
 
 static void tell_only_log_lost(struct world *world)
 {
 	start_cluster(world);
 	host_off(world, 1);
-	nth(world, 1)->disk.file[STORE_KEEPER].data[WIRE_RECORDS_HEADER_LEN + 20] ^= 1;
+	nth(world, 1)->disk.file[STORE_LEADER].data[WIRE_RECORDS_HEADER_LEN + 20] ^= 1;
 	host_on(world, 1);
 	pass(world, 1000);
 	expect(world,
@@ -452,7 +452,7 @@ static void tell_only_log_lost(struct world *world)
 	       "the status names no way out");
 }
 
-static void tell_copied_keeper(struct world *world)
+static void tell_copied_leader(struct world *world)
 {
 	start_cluster(world);
 	host_off(world, 4);
@@ -465,7 +465,7 @@ static void tell_copied_keeper(struct world *world)
 	host_off(world, 4);
 	start(world, 1);
 	expect_new_session(world, 2);
-	expect_keeper(world, 1, 1);
+	expect_leader(world, 1, 1);
 }
 
 /* ---- the members' backups */
@@ -489,7 +489,7 @@ static void cut_power_and_lose_log(struct world *world)
 	pass(world, SAVED_MS);
 	for (uint32_t n = 1; n <= 4; n++)
 		host_off(world, n);
-	disk_copy_file(&nth(world, 1)->disk, &empty, STORE_KEEPER);
+	disk_copy_file(&nth(world, 1)->disk, &empty, STORE_LEADER);
 	host_on(world, 2);
 }
 
@@ -504,7 +504,7 @@ static void tell_backup_taken(struct world *world)
 	host_on(world, 4);
 	for (uint32_t n = 2; n <= 4; n++)
 		expect_joined(world, n);
-	expect_keeper(world, 2, 2);
+	expect_leader(world, 2, 2);
 }
 
 static void tell_backup_restores_log(struct world *world)
@@ -515,7 +515,7 @@ static void tell_backup_restores_log(struct world *world)
 	host_on(world, 3);
 	host_on(world, 4);
 	expect_joined(world, 1);
-	expect_keeper(world, 1, 2);
+	expect_leader(world, 1, 2);
 }
 
 static void tell_backup_restores_object(struct world *world)
@@ -559,39 +559,39 @@ static void tell_unfit_backups(struct world *world)
 	}
 }
 
-const struct story keepers[] = {
-	{ "the-keeper-leaves", "it hands over first, and not to a node that leaves", 3,
-	  tell_keeper_leaves },
+const struct story leaders[] = {
+	{ "the-leader-leaves", "it hands over first, and not to a node that leaves", 3,
+	  tell_leader_leaves },
 	{ "all-leave-at-once", "the last node stays, and serves", 2, tell_all_leave },
 	{ "killed-in-a-hand-over", "either side, after each action", 3, tell_killed_handover },
 	{ "a-power-cut-in-a-hand-over", "the last entry is on one disk", 3, tell_last_entry_alone },
 	{ "a-hand-over-with-full-disks", "each step waits for room", 3, tell_full_disks },
-	{ "a-file-moves-into-the-api-server", "then the keeper changes by itself", 3,
+	{ "a-file-moves-into-the-api-server", "then the leader changes by itself", 3,
 	  tell_move_to_store },
 	{ "missed-terms", "two neighbours bring a node into the newest", 5, tell_missed_terms },
 	{ "a-move-among-many", "all follow in two seconds", 300, tell_large_move },
-	{ "a-lost-keeper", "taken after ten minutes, by a majority; it gives way", 3,
-	  tell_keeper_lost },
+	{ "a-lost-leader", "taken after ten minutes, by a majority; it gives way", 3,
+	  tell_leader_lost },
 	{ "taken-twice-at-once", "the smaller uid goes on", 4, tell_taken_at_once },
 	{ "taken-twice-in-turn", "the same if it comes second", 4, tell_taken_in_turn },
 	{ "two-takers-meet", "the larger side moves a term ahead", 4, tell_two_takers_meet },
-	{ "a-cut-off-keeper", "its side gives way after a take", 5, tell_cut_off_keeper },
-	{ "a-cut-off-keeper-among-many", "the same for 7 of 16", 16, tell_cut_off_keeper },
-	{ "the-heir-dies", "an ended term can be taken", 3, tell_heir_dies },
-	{ "a-late-witness", "a keeper that went back waits for it", 3, tell_late_witness },
-	{ "a-former-keeper-put-back", "it follows its heir", 3, tell_former_keeper_put_back },
-	{ "the-keepers-files-put-back", "it waits however long it is alone", 3,
+	{ "a-cut-off-leader", "its side gives way after a take", 5, tell_cut_off_leader },
+	{ "a-cut-off-leader-among-many", "the same for 7 of 16", 16, tell_cut_off_leader },
+	{ "the-successor-dies", "an ended term can be taken", 3, tell_successor_dies },
+	{ "a-late-witness", "a leader that went back waits for it", 3, tell_late_witness },
+	{ "a-former-leader-put-back", "it follows its successor", 3, tell_former_leader_put_back },
+	{ "the-leaders-files-put-back", "it waits however long it is alone", 3,
 	  tell_files_put_back },
-	{ "a-damaged-keeper-log", "the members' copy restores it", 3, tell_log_lost },
+	{ "a-damaged-leader-log", "the members' copy restores it", 3, tell_log_lost },
 	{ "the-only-ledger-is-lost", "the status says what to do", 1, tell_only_log_lost },
-	{ "a-copied-keeper", "the copy begins no term", 4, tell_copied_keeper },
-	{ "backups-taken", "a power cut destroys the keeper: the newest counts", 4,
+	{ "a-copied-leader", "the copy begins no term", 4, tell_copied_leader },
+	{ "backups-taken", "a power cut destroys the leader: the newest counts", 4,
 	  tell_backup_taken },
-	{ "backups-restore-the-log", "... or only its keeper.log", 4, tell_backup_restores_log },
+	{ "backups-restore-the-log", "... or only its leader.log", 4, tell_backup_restores_log },
 	{ "backups-restore-the-object", "... or the ConfigMap too", 4,
 	  tell_backup_restores_object },
 	{ "backups-unfit", "old or false ones are ignored", 5, tell_unfit_backups },
 	{ "a-take-that-nobody-follows", "it writes nothing", 3, tell_unfollowed_take },
-	{ "the-last-of-nine", "it accuses nobody, and can take", 9, tell_last_survivor },
+	{ "the-last-of-nine", "it suspects nobody, and can take", 9, tell_last_survivor },
 	{ 0 },
 };

@@ -21,7 +21,7 @@
 #include "weft/version.h"
 
 #include "env.h"
-#include "host_end.h"
+#include "host_veth.h"
 #include "hung.h"
 #include "netns.h"
 #include "reply.h"
@@ -241,12 +241,12 @@ static bool is_away(const struct call *call)
 }
 
 /* DEL opens no namespace: it may be gone, its path empty or used again. Container id and interface
- * name are enough to find the host end.
+ * name are enough to find the host veth.
  *
- * Without an agent this program removes the host end, so that pods can end while the agent is
+ * Without an agent this program removes the host veth, so that pods can end while the agent is
  * replaced. A starting agent first listens, and then frees the addresses of pods without a host
  * end. So ask again after the removal: an agent that listens now gets the DEL, and one that does
- * not listen yet will notice the missing host end.
+ * not listen yet will notice the missing host veth.
  */
 static int run_del(const struct env *env, struct problem *problem)
 {
@@ -266,7 +266,7 @@ static int run_del(const struct env *env, struct problem *problem)
 	}
 	ask_agent(&call, env, NULL, 0);
 	if (is_away(&call)) {
-		error = -host_end_remove(env->container_id, env->ifname);
+		error = -host_veth_remove(env->container_id, env->ifname);
 		if (error) {
 			problem_set(problem, CNI_TRY_LATER,
 				    "the agent is not running on this node, and without it %s "
@@ -339,11 +339,11 @@ static int run_status(const struct env *env, struct problem *problem)
 }
 
 /* CRI-O drops the address of each pod whose CHECK fails, and a pod works without the agent. So the
- * host end decides if no agent answers. */
+ * host veth decides if no agent answers. */
 static int run_check(const struct env *env, struct problem *problem)
 {
 	struct call call = { .talk = { .socket = talk_socket(), .total_ms = CHECK_TOTAL_MS } };
-	bool is_up = host_end_is_up(env->container_id, env->ifname); /* while we are outside */
+	bool is_up = host_veth_is_up(env->container_id, env->ifname); /* while we are outside */
 	int fds[TALK_FDS_MAX];
 
 	if (!enter_pod(env, fds, problem) || !read_config(&call.config, problem))

@@ -30,7 +30,7 @@ void core_metrics(const struct core *core, struct scrape *scrape);
 /* For the next EVENT_START. The caller saves it when convenient, or never. */
 const struct peer_cache *core_peer_cache(const struct core *core);
 
-/* The backup of the ledger (replica/snapshot.h). After each rest the caller passes the file's
+/* The backup of the ledger (replica/snapshot.c). After each rest the caller passes the file's
  * frames as EVENT_BACKUP while they are wanted. Then it saves core_backup(), unless that is
  * NULL. */
 int64_t core_backup_rest_ms(const struct core *core);

@@ -4,12 +4,12 @@
 
 void view_changed(struct core *core)
 {
-	if (!core_in_cluster(&core->node)) {
+	if (!node_in_cluster(&core->node)) {
 		core->node.cluster = core->node.view.config.cluster;
 		if (!leader_is_active(core->node.leader))
-			out_trace(&core->node.out, TRACE_INFO,
-				  "found a cluster (ledger version %llu) -> joining it",
-				  (unsigned long long)core->node.view.version);
+			out_log(&core->node.out, TRACE_INFO,
+				"found a cluster (ledger version %llu) -> joining it",
+				(unsigned long long)core->node.view.version);
 	}
 	trust_view_changed(&core->replica);
 	if (ipv6_view_changed(&core->ipam)) {
@@ -17,19 +17,19 @@ void view_changed(struct core *core)
 		forward_node_changed(&core->route);
 	}
 	pods_log_view(&core->ipam);
-	if (terms_view_changed(&core->leader))
-		orders_leader_changed(&core->ipam);
+	if (election_view_changed(&core->leader))
+		client_leader_changed(&core->ipam);
 	if (range_view_changed(&core->ipam)) {
 		forward_range_changed(&core->route);
 		if (!MUTANT(range_adopts_none))
-			pod_steps_adopt_left(&core->pod);
+			lifecycle_adopt_left(&core->pod);
 	}
-	greet_view_changed(&core->member);
+	hello_view_changed(&core->member);
 	gossip_view_changed(&core->member);
 	detector_view_changed(&core->member);
 	forward_view_changed(&core->route);
 	transports_view_changed(&core->route);
 	slices_view_changed(&core->policy);
 	session_view_changed(&core->ipam);
-	feeds_view_changed(&core->replica);
+	sync_view_changed(&core->replica);
 }

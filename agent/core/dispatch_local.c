@@ -23,9 +23,9 @@ void requests_dispatch(struct core *core, const struct request *request)
 		break;
 	case REQUEST_LEADER:
 		if (request->leader->take)
-			take_requested(&core->leader, request->client, request->leader);
+			force_requested(&core->leader, request->client, request->leader);
 		else
-			handover_requested(&core->leader, request->client,
+			transfer_requested(&core->leader, request->client,
 					   request->leader->successor);
 		break;
 	case REQUEST_RANGE:
@@ -44,11 +44,11 @@ void requests_dispatch(struct core *core, const struct request *request)
 		report_ready(&core->status, request->client);
 		break;
 	case REQUEST_PLATFORM:
-		platform_told(&core->node, request);
-		catalog_told(&core->policy, request->platform);
+		k8s_told(&core->node, request);
+		policy_store_told(&core->policy, request->platform);
 		labels_told(&core->policy, request->platform);
-		reviews_told(&core->leader, request->platform);
-		reclaims_told(&core->leader, request->platform);
+		token_review_told(&core->leader, request->platform);
+		node_gc_told(&core->leader, request->platform);
 		core->member.dial.changed = true;
 		report_platform(&core->status, request->client);
 		break;
@@ -80,8 +80,8 @@ void requests_client_gone(struct core *core, uint32_t client)
 	pod_gc_client_gone(&core->pod, client);
 	enforce_load_client_gone(&core->policy, client);
 	commands_client_gone(&core->leader, client);
-	handover_client_gone(&core->leader.handover, client);
-	take_client_gone(&core->leader, client);
+	transfer_client_gone(&core->leader.handover, client);
+	force_client_gone(&core->leader, client);
 	trace_client_gone(&core->diag, client);
 	query_client_gone(&core->diag, client);
 	transport_keys_client_gone(&core->route, client);

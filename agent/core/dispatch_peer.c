@@ -1,29 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Gives each event of a link, and each message on it, to the module that it concerns. */
+/* Gives each event of a connection, and each message on it, to the module that it concerns. */
 #include "core/private.h"
 
-_Static_assert(METRIC_DISPLACED_CONNECTIONS - METRIC_FOREIGN_CONNECTIONS == LINK_FAULT_COUNT - 2,
+_Static_assert(METRIC_DISPLACED_CONNECTIONS - METRIC_FOREIGN_CONNECTIONS == CONN_FAULT_COUNT - 2,
 	       "each fault has a counter, in the same order");
 
-static void link_closed(struct core *core, struct link *link, const char *reason)
+static void conn_closed(struct core *core, struct conn *conn, const char *reason)
 {
-	if (link->state == LINK_UP)
+	if (conn->state == CONN_UP)
 		out_event(&core->node.out, TRACE_WARN, "link to %s lost (%s) -> dialling again",
-			  link->name, reason);
-	else if (link->state != LINK_DRAIN && link->dialled)
-		out_trace(&core->node.out, TRACE_DEBUG, "%s: %s -> retrying later",
-			  link_label(link, &core->node.out), reason);
-	if (link->dialled)
-		dial_ended(&core->member, link, reason);
-	detector_link_closed(&core->member, link);
-	leader_link_closed(core->node.leader, link->id);
-	if (link->was_up)
-		core->member.links.closed_at = core->node.out.now;
-	core->node.out.counters[METRIC_CONNS_CLOSED] += link->was_up;
-	links_remove(&core->member.links, link);
+			  conn->name, reason);
+	else if (conn->state != CONN_DRAIN && conn->dialled)
+		out_log(&core->node.out, TRACE_DEBUG, "%s: %s -> retrying later",
+			conn_label(conn, &core->node.out), reason);
+	if (conn->dialled)
+		dial_ended(&core->member, conn, reason);
+	detector_conn_closed(&core->member, conn);
+	leader_conn_closed(core->node.leader, conn->id);
+	if (conn->was_up)
+		core->member.conns.closed_at = core->node.out.now;
+	core->node.out.counters[METRIC_CONNS_CLOSED] += conn->was_up;
+	conns_remove(&core->member.conns, conn);
 }
 
-static void dispatch_message(struct core *core, struct link *link, const struct message *message)
+static void dispatch_message(struct core *core, struct conn *conn, const struct message *message)
 {
 	switch (message->type) {
 	case MESSAGE_HELLO:
@@ -31,123 +31,123 @@ static void dispatch_message(struct core *core, struct link *link, const struct 
 	case MESSAGE_HELPER:
 		break;
 	case MESSAGE_PING:
-		gossip_ping(&core->member, link, &message->ping);
-		feeds_ping(&core->replica, link, &message->ping);
-		witness_ping(&core->leader, link, &message->ping);
-		clock_ping(&core->ipam, link, &message->ping);
-		repair_ping(&core->member, link, &message->ping);
-		slices_repair_ping(&core->policy, link, &message->ping);
+		gossip_ping(&core->member, conn, &message->ping);
+		sync_ping(&core->replica, conn, &message->ping);
+		catch_up_ping(&core->leader, conn, &message->ping);
+		clock_ping(&core->ipam, conn, &message->ping);
+		anti_entropy_ping(&core->member, conn, &message->ping);
+		slices_repair_ping(&core->policy, conn, &message->ping);
 		break;
 	case MESSAGE_DELTA:
-		if (!guests_include(&core->member, link))
-			gossip_delta(&core->member, link, &message->delta,
-				     repair_is_bulk(&message->delta));
-		repair_page(&core->member, link, &message->delta);
+		if (!unjoined_include(&core->member, conn))
+			gossip_delta(&core->member, conn, &message->delta,
+				     anti_entropy_is_bulk(&message->delta));
+		anti_entropy_page(&core->member, conn, &message->delta);
 		break;
 	case MESSAGE_TRIAL:
-		paths_trial(&core->route, link, &message->trial);
+		paths_trial(&core->route, conn, &message->trial);
 		break;
-	case MESSAGE_WATCH:
-		trace_message(&core->diag, link, &message->watch);
+	case MESSAGE_CAPTURE:
+		trace_message(&core->diag, conn, &message->watch);
 		break;
 	case MESSAGE_QUERY:
 	case MESSAGE_QUERY_ANSWERS:
-		query_message(&core->diag, link, message);
+		query_message(&core->diag, conn, message);
 		break;
 	case MESSAGE_DIGEST:
-		repair_digest(&core->member, link, &message->digest);
+		anti_entropy_digest(&core->member, conn, &message->digest);
 		break;
 	case MESSAGE_WANT_MEMBERS:
-		repair_request(link, &message->want_members);
+		anti_entropy_request(conn, &message->want_members);
 		break;
 	case MESSAGE_SLICES:
-		slices_receive(&core->policy, link, &message->slices);
+		slices_receive(&core->policy, conn, &message->slices);
 		break;
 	case MESSAGE_SLICE_DIGEST:
-		slices_repair_digest(&core->policy, link, &message->digest);
+		slices_repair_digest(&core->policy, conn, &message->digest);
 		break;
 	case MESSAGE_WANT_SLICES:
-		slices_repair_request(&core->policy, link, &message->want_slices);
+		slices_repair_request(&core->policy, conn, &message->want_slices);
 		break;
 	case MESSAGE_FEED:
-		if (feeds_receive(&core->replica, link, &message->feed))
+		if (sync_receive(&core->replica, conn, &message->feed))
 			view_changed(core);
 		break;
 	case MESSAGE_COMMAND:
-		commands_take(&core->leader, link, &message->command);
+		commands_take(&core->leader, conn, &message->command);
 		break;
 	case MESSAGE_REPLY:
-		orders_reply(&core->ipam, &link->uid, &message->reply);
-		handover_reply(&core->leader, link, &message->reply);
+		client_reply(&core->ipam, &conn->uid, &message->reply);
+		transfer_reply(&core->leader, conn, &message->reply);
 		break;
 	}
 }
 
-static void hello_received(struct core *core, struct link *link, const struct hello *hello)
+static void hello_received(struct core *core, struct conn *conn, const struct hello *hello)
 {
-	if (!greet_check(&core->member, link, hello))
+	if (!hello_check(&core->member, conn, hello))
 		return;
-	trust_greeted(&core->replica, link, hello);
-	take_greeted(&core->leader, hello);
+	trust_greeted(&core->replica, conn, hello);
+	force_greeted(&core->leader, hello);
 	/* After a power cut most members get BYE(FULL) here, and send no PING. */
-	witness_ping(&core->leader, link,
-		     &(struct ping){ .ledger_version = hello->ledger_version });
-	if (!greet_accept(&core->member, link, hello))
+	catch_up_ping(&core->leader, conn,
+		      &(struct ping){ .ledger_version = hello->ledger_version });
+	if (!hello_accept(&core->member, conn, hello))
 		return;
-	feeds_link_up(&core->replica, link);
-	gossip_link_up(&core->member, link);
-	orders_link_up(&core->ipam, link);
+	sync_conn_up(&core->replica, conn);
+	gossip_conn_up(&core->member, conn);
+	client_conn_up(&core->ipam, conn);
 }
 
-static void message_received(struct core *core, struct link *link, const struct message *message)
+static void message_received(struct core *core, struct conn *conn, const struct message *message)
 {
-	link->heard = core->node.out.now;
+	conn->heard = core->node.out.now;
 	core->node.out.counters[METRIC_MESSAGES_RECEIVED]++;
-	if (link->state == LINK_DRAIN)
+	if (conn->state == CONN_DRAIN)
 		return;
 	if (message->type == MESSAGE_HELLO)
-		hello_received(core, link, &message->hello);
+		hello_received(core, conn, &message->hello);
 	else if (message->type == MESSAGE_BYE)
-		greet_bye(&core->member, link, &message->bye);
-	else if (link->state != LINK_UP)
-		link_bye(link, BYE_PROTOCOL, "a message before the greeting", &core->node.out);
+		hello_bye(&core->member, conn, &message->bye);
+	else if (conn->state != CONN_UP)
+		conn_bye(conn, BYE_PROTOCOL, "a message before the greeting", &core->node.out);
 	else
-		dispatch_message(core, link, message);
+		dispatch_message(core, conn, message);
 }
 
-void link_events_fold(struct core *core, const struct event *event)
+void conn_events_fold(struct core *core, const struct event *event)
 {
-	struct link *link = links_find(&core->member.links, event->link.link);
+	struct conn *conn = conns_find(&core->member.conns, event->conn.conn);
 
-	if (event->type == EVENT_LINK_ACCEPTED) {
-		(void)links_add(&core->member.links, event->link.link, false, &event->link.from,
+	if (event->type == EVENT_CONN_ACCEPTED) {
+		(void)conns_add(&core->member.conns, event->conn.conn, false, &event->conn.from,
 				core->node.out.now);
 		return;
 	}
-	if (!link)
+	if (!conn)
 		return;
-	if (event->type == EVENT_LINK_CLOSED) {
-		link->fault = link->fault ? link->fault : event->link.fault;
-		if (link->fault)
-			core->node.out.counters[METRIC_FOREIGN_CONNECTIONS + link->fault -
-						LINK_FAULT_FOREIGN]++;
+	if (event->type == EVENT_CONN_CLOSED) {
+		conn->fault = conn->fault ? conn->fault : event->conn.fault;
+		if (conn->fault)
+			core->node.out.counters[METRIC_FOREIGN_CONNECTIONS + conn->fault -
+						CONN_FAULT_FOREIGN]++;
 		core->node.out.counters[METRIC_CURVE_OPERATIONS_WASTED] +=
-			event->link.curve_operations;
-		link_closed(core, link, event->link.reason);
-	} else if (event->type == EVENT_LINK_WRITABLE) {
-		link->blocked_since = instant_never();
-	} else if (event->type == EVENT_LINK_MESSAGE) {
-		message_received(core, link, event->link.message);
-		if (link->greeted) {
-			detector_message(&core->member, link, event->link.message);
-			session_checks_heard(&core->leader, link);
+			event->conn.curve_operations;
+		conn_closed(core, conn, event->conn.reason);
+	} else if (event->type == EVENT_CONN_WRITABLE) {
+		conn->blocked_since = instant_never();
+	} else if (event->type == EVENT_CONN_MESSAGE) {
+		message_received(core, conn, event->conn.message);
+		if (conn->greeted) {
+			detector_message(&core->member, conn, event->conn.message);
+			session_checks_heard(&core->leader, conn);
 		}
-	} else if (event->type == EVENT_LINK_CONNECTED && link->state == LINK_CONNECT) {
-		link_move(link, LINK_HANDSHAKE, core->node.out.now);
-	} else if (event->type == EVENT_LINK_SECURED && link->state == LINK_HANDSHAKE) {
-		link->heard = core->node.out.now;
-		if (keys_admit(&core->member, link, event->link.key_id))
-			greet_secured(&core->member, link, &core->replica.trust.term_pk,
+	} else if (event->type == EVENT_CONN_CONNECTED && conn->state == CONN_CONNECT) {
+		conn_move(conn, CONN_HANDSHAKE, core->node.out.now);
+	} else if (event->type == EVENT_CONN_SECURED && conn->state == CONN_HANDSHAKE) {
+		conn->heard = core->node.out.now;
+		if (keys_admit(&core->member, conn, event->conn.key_id))
+			hello_secured(&core->member, conn, &core->replica.trust.term_pk,
 				      core->ipam.session.epoch);
 	}
 }

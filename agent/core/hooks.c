@@ -26,21 +26,21 @@ static void on_complete_record(const struct core *core, struct member_body *body
 {
 	body->node_ip = blocks_node_ip(&core->ipam.blocks);
 	body->ipv6 = !prefix48_is_none(core->ipam.ipv6.prefix);
-	body->takes = core->leader.take.state != TAKE_NONE;
-	body->card = direct_own_card(&core->route);
+	body->takes = core->leader.take.state != FORCE_NONE;
+	body->card = direct_own_nic(&core->route);
 	body->wg = transports_own_part(&core->route.transports);
 	body->n_faults = core->route.paths.n_told;
 	body->faults = core->route.paths.told;
 }
 
-static void on_send_ledger(struct core *core, struct link *link)
+static void on_send_ledger(struct core *core, struct conn *conn)
 {
-	feeds_send(&core->replica, link);
+	sync_send(&core->replica, conn);
 }
 
-static void on_send_endpoints(struct core *core, struct link *link)
+static void on_send_endpoints(struct core *core, struct conn *conn)
 {
-	slices_send(&core->policy, link);
+	slices_send(&core->policy, conn);
 }
 
 static uint64_t on_endpoints_digest(const struct core *core)
@@ -48,19 +48,19 @@ static uint64_t on_endpoints_digest(const struct core *core)
 	return slices_digest(&core->policy);
 }
 
-static void on_met_own_uid(struct core *core, const struct link *link, const struct hello *hello)
+static void on_met_own_uid(struct core *core, const struct conn *conn, const struct hello *hello)
 {
-	moved_met(&core->leader, link, hello);
+	readdress_met(&core->leader, conn, hello);
 }
 
-static void on_refused_twin(struct core *core, const struct link *link)
+static void on_refused_twin(struct core *core, const struct conn *conn)
 {
-	session_checks_twin_refused(&core->leader, link);
+	session_checks_twin_refused(&core->leader, conn);
 }
 
-static void on_refused_as_twin(struct core *core, const struct link *link)
+static void on_refused_as_twin(struct core *core, const struct conn *conn)
 {
-	moved_refused(&core->leader, link);
+	readdress_refused(&core->leader, conn);
 }
 
 static const struct member_hooks member_hooks = {
@@ -79,7 +79,7 @@ static const struct member_hooks member_hooks = {
 
 static void on_store_went_back(struct core *core, const char *peer, uint64_t version)
 {
-	terms_went_back(&core->leader, peer, version);
+	election_went_back(&core->leader, peer, version);
 }
 
 static const struct replica_hooks replica_hooks = {
@@ -100,11 +100,11 @@ static void on_ownership_changed(struct core *core)
 
 static bool on_next_own_block(const struct core *core, uint32_t *block)
 {
-	const struct ways *ways = &core->route.forwarding.ways;
+	const struct nexthops *nexthops = &core->route.forwarding.nexthops;
 
-	*block = *block == UINT32_MAX ? ways_first_of(ways, &ways->self)
-				      : ways->blocks[*block].next;
-	return *block != WAYS_NO_BLOCK;
+	*block = *block == UINT32_MAX ? nexthops_first_of(nexthops, &nexthops->self)
+				      : nexthops->blocks[*block].next;
+	return *block != NEXTHOPS_NO_BLOCK;
 }
 
 static size_t on_waiting_adds(const struct core *core)
@@ -114,43 +114,43 @@ static size_t on_waiting_adds(const struct core *core)
 
 static bool on_wanted_block(const struct core *core, uint32_t *ret)
 {
-	return exact_wanted_block(&core->pod, ret);
+	return static_ip_wanted_block(&core->pod, ret);
 }
 
 static size_t on_policy_mark(const struct core *core, struct record *ret)
 {
-	return catalog_log_mark(&core->policy.catalog->log, ret);
+	return policy_store_log_mark(&core->policy.catalog->log, ret);
 }
 
 static bool on_submit(struct core *core, struct command *command)
 {
 	if (command->op == COMMAND_ATTACH) {
-		reviews_stamp_own(&core->leader, command);
+		token_review_stamp_own(&core->leader, command);
 		session_checks_stamp_own(&core->leader, command);
 	}
-	return !shared_defers(&core->leader, command) &&
+	return !k8s_store_defers(&core->leader, command) &&
 	       leader_submit(core->node.leader, 0, command, &core->node.out);
 }
 
 static bool on_leader_may_be_copy(const struct core *core)
 {
-	return moved_holds(&core->leader);
+	return readdress_holds(&core->leader);
 }
 
 static bool on_leader_catches_up(const struct core *core)
 {
-	return leader_is_active(core->node.leader) && !witness_heard(&core->leader);
+	return leader_is_active(core->node.leader) && !catch_up_heard(&core->leader);
 }
 
 static void on_clock_jumped(struct core *core)
 {
-	if (leader_is_active(core->node.leader) || !witness_heard(&core->leader))
-		witness_ask(&core->leader);
+	if (leader_is_active(core->node.leader) || !catch_up_heard(&core->leader))
+		catch_up_ask(&core->leader);
 }
 
 static bool on_own_token(struct core *core, const struct uid *to, struct bytes *ret)
 {
-	return reviews_own_token(&core->leader, to, ret);
+	return token_review_own_token(&core->leader, to, ret);
 }
 
 static const struct ipam_hooks ipam_hooks = {
@@ -224,7 +224,7 @@ static void connect_replica(struct core *core, struct replica_ctx *ctx)
 	ctx->view = &core->node.view;
 	ctx->members = &core->member.members;
 	ctx->crowd = &core->member.crowd;
-	ctx->links = &core->member.links;
+	ctx->conns = &core->member.conns;
 	ctx->dial = &core->member.dial;
 	ctx->hooks = &replica_hooks;
 	ctx->top = core;
@@ -238,7 +238,7 @@ static void connect_ipam(struct core *core, struct ipam_ctx *ctx)
 	ctx->settings = &core->node.settings;
 	ctx->view = &core->node.view;
 	ctx->members = &core->member.members;
-	ctx->links = &core->member.links;
+	ctx->conns = &core->member.conns;
 	ctx->trust = &core->replica.trust;
 	ctx->hooks = &ipam_hooks;
 	ctx->top = core;
@@ -254,7 +254,7 @@ static void connect_leader(struct core *core, struct leader_ctx *ctx)
 	ctx->settings = &core->node.settings;
 	ctx->view = &core->node.view;
 	ctx->members = &core->member.members;
-	ctx->links = &core->member.links;
+	ctx->conns = &core->member.conns;
 	ctx->keys = &core->member.keys;
 	ctx->dial = &core->member.dial;
 	ctx->trust = &core->replica.trust;
@@ -271,7 +271,7 @@ static void connect_route(struct core *core, struct route_ctx *ctx)
 	ctx->settings = &core->node.settings;
 	ctx->view = &core->node.view;
 	ctx->members = &core->member.members;
-	ctx->links = &core->member.links;
+	ctx->conns = &core->member.conns;
 	ctx->keys = &core->member.keys;
 	ctx->session = &core->ipam.session;
 	ctx->durable = &core->ipam.durable;
@@ -309,7 +309,7 @@ static void connect_policy(struct core *core, struct policy_ctx *ctx)
 	ctx->view = &core->node.view;
 	ctx->members = &core->member.members;
 	ctx->crowd = &core->member.crowd;
-	ctx->links = &core->member.links;
+	ctx->conns = &core->member.conns;
 	ctx->blocks = &core->ipam.blocks;
 	ctx->ipv6 = &core->ipam.ipv6;
 	ctx->pods = &core->ipam.pods;
@@ -332,7 +332,7 @@ static void connect_status(struct core *core, struct status_ctx *ctx)
 	ctx->view = &core->node.view;
 	ctx->members = &core->member.members;
 	ctx->gossip = &core->member.gossip;
-	ctx->links = &core->member.links;
+	ctx->conns = &core->member.conns;
 	ctx->keys = &core->member.keys;
 	ctx->dial = &core->member.dial;
 	ctx->trust = &core->replica.trust;
@@ -363,7 +363,7 @@ static void connect_diag(struct core *core, struct diag_ctx *ctx)
 	ctx->settings = &core->node.settings;
 	ctx->view = &core->node.view;
 	ctx->members = &core->member.members;
-	ctx->links = &core->member.links;
+	ctx->conns = &core->member.conns;
 	ctx->clock = &core->ipam.clock;
 	ctx->blocks = &core->ipam.blocks;
 	ctx->ipv6 = &core->ipam.ipv6;

@@ -17,10 +17,10 @@
 enum { READ_MS = 20 };
 
 struct agent_watch {
-	struct want_watch want;
-	struct watch_message news; /* of the watch that was begun last */
-	struct flow flow;          /* ... and its flow */
-	struct nft_watch *kernel;  /* owned; NULL: no rules are in place */
+	struct want_capture want;
+	struct capture_message news; /* of the watch that was begun last */
+	struct flow flow;            /* ... and its flow */
+	struct nft_capture *kernel;  /* owned; NULL: no rules are in place */
 	struct loop_timer timer;
 };
 
@@ -38,47 +38,47 @@ static struct sighting sighting_of(const struct nft_followed *followed)
 static void remove_watch(struct agent_watch *w)
 {
 	if (w->kernel)
-		nft_watch_close(w->kernel);
+		nft_capture_close(w->kernel);
 	free(w->kernel);
 	w->kernel = NULL;
 }
 
-static void begin_watch(struct agent *agent)
+static void begin_capture(struct agent *agent)
 {
 	struct agent_watch *w = agent->watch;
 	char words[LOG_WORDS_MAX];
-	struct nft_watch kernel;
+	struct nft_capture kernel;
 	struct err err = { 0 };
 
-	w->news = (struct watch_message){ w->want.number, WATCH_RUNS };
+	w->news = (struct capture_message){ w->want.number, CAPTURE_RUNS };
 	w->flow = w->want.flow;
 	if (agent->settings.gossip_only)
 		err_refuse(&err, EOPNOTSUPP, "it runs with --data-plane=off");
-	else if (nft_watch_open(&kernel, &w->want, &err) == 0)
+	else if (nft_capture_open(&kernel, &w->want, &err) == 0)
 		w->kernel = xmemdup(&kernel, sizeof(kernel));
 	if (w->kernel && w->want.send && send_probe(&w->want.flow, &err) < 0)
 		remove_watch(w);
 	if (!w->kernel) {
-		w->news.step = WATCH_REFUSED;
-		snprintf(w->news.text, sizeof(w->news.text), "%.*s", WATCH_TEXT_MAX,
+		w->news.step = CAPTURE_REFUSED;
+		snprintf(w->news.text, sizeof(w->news.text), "%.*s", CAPTURE_TEXT_MAX,
 			 log_words(words, &err));
 	}
-	agent_event(agent, &(struct event){ .type = EVENT_WATCHED, .watched.news = &w->news });
+	agent_event(agent, &(struct event){ .type = EVENT_CAPTURED, .watched.news = &w->news });
 }
 
 static void read_watch(struct agent *agent, bool ends)
 {
 	struct agent_watch *w = agent->watch;
-	struct nft_watch *kernel = w->kernel;
-	bool emptied = nft_watch_read(kernel);
-	struct event event = { .type = EVENT_WATCHED,
+	struct nft_capture *kernel = w->kernel;
+	bool emptied = nft_capture_read(kernel);
+	struct event event = { .type = EVENT_CAPTURED,
 			       .watched = { &w->news, kernel->packet.direction,
 					    kernel->packet.chain } };
 
 	if (!ends && kernel->packet.sighting.fate == w->news.packet.fate &&
 	    kernel->tunnel.sighting.fate == w->news.tunnel.fate)
 		return;
-	w->news.step = ends ? WATCH_ENDED : WATCH_RUNS;
+	w->news.step = ends ? CAPTURE_ENDED : CAPTURE_RUNS;
 	w->news.packet = sighting_of(&kernel->packet);
 	w->news.tunnel = sighting_of(&kernel->tunnel);
 	w->news.legacy = kernel->legacy;
@@ -98,12 +98,12 @@ static void on_watch_timer(void *arg)
 	if (w->kernel)
 		read_watch(agent, w->want.number != w->news.number);
 	if (!w->kernel && w->want.number != 0 && w->want.number != w->news.number)
-		begin_watch(agent);
+		begin_capture(agent);
 	if (w->kernel)
 		loop_timer_start(&w->timer, READ_MS);
 }
 
-void agent_watch(struct agent *agent, const struct want_watch *want)
+void agent_watch(struct agent *agent, const struct want_capture *want)
 {
 	agent->watch->want = *want;
 	agent_fast_suspend(agent, want->number != 0);
@@ -120,7 +120,7 @@ void agent_watch_open(struct agent *agent)
 	if (agent->settings.gossip_only ||
 	    netlink_open(&nl, NETLINK_NETFILTER, &(struct err){ 0 }) < 0)
 		return;
-	nft_watch_sweep(&nl);
+	nft_capture_sweep(&nl);
 	netlink_close(&nl);
 }
 

@@ -11,7 +11,7 @@
 
 /* ---- the table */
 
-static struct agent_link *find_link(const struct agent *agent, uint32_t id)
+static struct agent_conn *find_conn(const struct agent *agent, uint32_t id)
 {
 	for (size_t i = 0; i < agent->conns->n_links; i++)
 		if (agent->conns->links[i]->id == id)
@@ -25,83 +25,83 @@ static uint32_t unused_accepted_id(struct agent *agent)
 	uint32_t id;
 
 	do
-		id = LINK_ACCEPTED_BIT | ++agent->conns->next_link;
-	while (find_link(agent, id));
+		id = CONN_ACCEPTED_BIT | ++agent->conns->next_conn;
+	while (find_conn(agent, id));
 	return id;
 }
 
-static struct agent_link *add_link(struct agent *agent, uint32_t id, const struct endpoint *remote)
+static struct agent_conn *add_conn(struct agent *agent, uint32_t id, const struct endpoint *remote)
 {
-	struct agent_link *link = xcalloc(1, sizeof(*link));
+	struct agent_conn *link = xcalloc(1, sizeof(*link));
 	struct handshake_settings settings = {
-		.dialled = !(id & LINK_ACCEPTED_BIT),
+		.dialled = !(id & CONN_ACCEPTED_BIT),
 		.keyring = &agent->keyring,
 		.identity = &agent->identity,
 	};
 
-	assert(!find_link(agent, id));
+	assert(!find_conn(agent, id));
 	link->id = id;
 	link->remote = *remote;
 	randombytes_buf(&settings.random, sizeof(settings.random));
 	wire_conn_init(&link->wire, &settings);
 	sodium_memzero(&settings, sizeof(settings));
-	*VEC_PUSH(agent->conns->links, agent->conns->n_links, agent->conns->cap_links) = link;
+	*VEC_PUSH(agent->conns->links, agent->conns->n_links, agent->conns->cap_conns) = link;
 	return link;
 }
 
-static void link_free(struct agent_link *link)
+static void conn_free(struct agent_conn *link)
 {
 	wire_conn_done(&link->wire);
 	free(link);
 }
 
-static void drop_link(struct agent *agent, struct agent_link *link)
+static void drop_conn(struct agent *agent, struct agent_conn *link)
 {
 	size_t i = 0;
 
 	while (agent->conns->links[i] != link)
 		i++;
 	VEC_REMOVE(agent->conns->links, agent->conns->n_links, i);
-	link_free(link);
+	conn_free(link);
 }
 
-void agent_links_open(struct agent *agent)
+void agent_conns_open(struct agent *agent)
 {
 	agent->conns = arena_alloc(&agent->parts, sizeof(*agent->conns));
 	agent->conns->frame = xmalloc(WIRE_ENCODED_MAX);
 }
 
-size_t agent_links_count(const struct agent *agent)
+size_t agent_conns_count(const struct agent *agent)
 {
 	return agent->conns->n_links;
 }
 
-void agent_links_free(struct agent *agent)
+void agent_conns_free(struct agent *agent)
 {
 	if (!agent->conns)
 		return;
 	for (size_t i = 0; i < agent->conns->n_links; i++)
-		link_free(agent->conns->links[i]);
+		conn_free(agent->conns->links[i]);
 	free(agent->conns->links);
 	free(agent->conns->frame);
 }
 
 /* ---- what happens to connections */
 
-static void link_event(struct agent *agent, const struct agent_link *link, enum event_type type)
+static void conn_event(struct agent *agent, const struct agent_conn *link, enum event_type type)
 {
 	struct event event = { .type = type };
 
-	event.link.link = link->id;
-	event.link.from = link->remote;
-	event.link.key_id = link->wire.key_id;
+	event.conn.conn = link->id;
+	event.conn.from = link->remote;
+	event.conn.key_id = link->wire.key_id;
 	agent_event(agent, &event);
 }
 
 static void on_accepted(void *arg, struct tcp_conn *conn, const struct endpoint *from)
 {
 	struct agent *agent = arg;
-	struct agent_link *link;
+	struct agent_conn *link;
 
 	if (agent->keyring.ids.n == 0) {
 		tcp_hangup(conn, 0, "this node has no secret yet");
@@ -112,36 +112,36 @@ static void on_accepted(void *arg, struct tcp_conn *conn, const struct endpoint 
 		tcp_hangup(conn, 0, "this node's underlay is IPv4");
 		return;
 	}
-	link = add_link(agent, unused_accepted_id(agent), from);
+	link = add_conn(agent, unused_accepted_id(agent), from);
 	link->conn = conn;
 	tcp_set_user(conn, link);
 	tcp_send(conn, wire_conn_output(&link->wire));
-	link_event(agent, link, EVENT_LINK_ACCEPTED);
+	conn_event(agent, link, EVENT_CONN_ACCEPTED);
 }
 
 static void on_connected(void *arg, struct tcp_conn *conn)
 {
 	struct agent *agent = arg;
-	struct agent_link *link = tcp_user(conn);
+	struct agent_conn *link = tcp_user(conn);
 
 	tcp_send(conn, wire_conn_output(&link->wire));
-	link_event(agent, link, EVENT_LINK_CONNECTED);
+	conn_event(agent, link, EVENT_CONN_CONNECTED);
 }
 
-static void on_message(struct agent *agent, struct agent_link *link, const struct message *message)
+static void on_message(struct agent *agent, struct agent_conn *link, const struct message *message)
 {
-	struct event event = { .type = EVENT_LINK_MESSAGE };
+	struct event event = { .type = EVENT_CONN_MESSAGE };
 
 	if (message->type == MESSAGE_HELLO)
 		tcp_greeted(link->conn);
 	if (message->type == MESSAGE_QUERY)
 		agent_cni_refresh(agent, 100); /* a peer may send any number */
-	event.link.link = link->id;
-	event.link.message = message;
+	event.conn.conn = link->id;
+	event.conn.message = message;
 	agent_event(agent, &event);
 }
 
-static void log_closing(struct agent *agent, const struct agent_link *link, const char *why)
+static void log_closing(struct agent *agent, const struct agent_conn *link, const char *why)
 {
 	char from[TEXT_ENDPOINT_MAX];
 
@@ -150,7 +150,7 @@ static void log_closing(struct agent *agent, const struct agent_link *link, cons
 }
 
 /* Also on a link that a message has closed: the next call frees that message. */
-static void take_messages(struct agent *agent, struct agent_link *link)
+static void take_messages(struct agent *agent, struct agent_conn *link)
 {
 	struct message message;
 
@@ -164,7 +164,7 @@ static void take_messages(struct agent *agent, struct agent_link *link)
 		case WIRE_CONN_MORE:
 			return;
 		case WIRE_CONN_SECURED:
-			link_event(agent, link, EVENT_LINK_SECURED);
+			conn_event(agent, link, EVENT_CONN_SECURED);
 			break;
 		case WIRE_CONN_MESSAGE:
 			on_message(agent, link, &message);
@@ -180,7 +180,7 @@ static void take_messages(struct agent *agent, struct agent_link *link)
 static void on_received(void *arg, struct tcp_conn *conn, struct bytes bytes)
 {
 	struct agent *agent = arg;
-	struct agent_link *link = tcp_user(conn);
+	struct agent_conn *link = tcp_user(conn);
 
 	while (bytes.len > 0 && tcp_is_open(conn)) {
 		size_t taken = wire_conn_feed(&link->wire, bytes);
@@ -193,28 +193,28 @@ static void on_received(void *arg, struct tcp_conn *conn, struct bytes bytes)
 
 static void on_writable(void *arg, struct tcp_conn *conn)
 {
-	link_event(arg, tcp_user(conn), EVENT_LINK_WRITABLE);
+	conn_event(arg, tcp_user(conn), EVENT_CONN_WRITABLE);
 }
 
 static void on_closed(void *arg, struct tcp_conn *conn, const char *reason)
 {
 	struct agent *agent = arg;
-	struct agent_link *link = tcp_user(conn);
-	struct event event = { .type = EVENT_LINK_CLOSED };
+	struct agent_conn *link = tcp_user(conn);
+	struct event event = { .type = EVENT_CONN_CLOSED };
 
 	if (!link)
 		return;
-	event.link.link = link->id;
-	event.link.reason = reason;
-	event.link.fault = link->displaced ? LINK_FAULT_DISPLACED : wire_conn_fault(&link->wire);
-	event.link.curve_operations = link->wire.handshake.noise.curve_operations;
-	drop_link(agent, link);
+	event.conn.conn = link->id;
+	event.conn.reason = reason;
+	event.conn.fault = link->displaced ? CONN_FAULT_DISPLACED : wire_conn_fault(&link->wire);
+	event.conn.curve_operations = link->wire.handshake.noise.curve_operations;
+	drop_conn(agent, link);
 	agent_event(agent, &event);
 }
 
 static void on_displaced(void *arg, struct tcp_conn *conn)
 {
-	struct agent_link *link = tcp_user(conn);
+	struct agent_conn *link = tcp_user(conn);
 
 	link->displaced = true;
 	log_closing(arg, link, "too many unidentified connections");
@@ -233,14 +233,14 @@ const struct tcp_owner agent_tcp_owner = {
 
 void agent_dial(struct agent *agent, uint32_t id, const struct endpoint *to)
 {
-	struct agent_link *link = add_link(agent, id, to);
+	struct agent_conn *link = add_conn(agent, id, to);
 
 	link->conn = tcp_dial(&agent->tcp, to, link);
 }
 
 void agent_send(struct agent *agent, uint32_t id, const struct message *message)
 {
-	struct agent_link *link = find_link(agent, id);
+	struct agent_conn *link = find_conn(agent, id);
 	size_t len;
 
 	if (!link || !tcp_is_open(link->conn))
@@ -251,7 +251,7 @@ void agent_send(struct agent *agent, uint32_t id, const struct message *message)
 
 void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason)
 {
-	struct agent_link *link = find_link(agent, id);
+	struct agent_conn *link = find_conn(agent, id);
 
 	if (!link)
 		return;

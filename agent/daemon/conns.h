@@ -5,7 +5,7 @@
 #include "wire/peer/framing.h"
 
 /* One connection with another agent, by the number that the core knows it by. */
-struct agent_link {
+struct agent_conn {
 	uint32_t id;
 	struct tcp_conn *conn; /* io/os/tcp's */
 	struct wire_conn wire;
@@ -14,8 +14,8 @@ struct agent_link {
 };
 
 struct agent_conns {
-	size_t n_links, cap_links;
-	struct agent_link **links; /* owned */
-	uint32_t next_link;
+	size_t n_links, cap_conns;
+	struct agent_conn **links; /* owned */
+	uint32_t next_conn;
 	uint8_t *frame; /* owned; what is being sent */
 };

@@ -17,7 +17,7 @@ struct agent_purge {
 		struct prefix48 prefix6;         /* of the last one that had any */
 		bool has_own, has_moves;
 	} waiting, running;
-	struct port_ways ports;       /* of the running reading */
+	struct port_mappings ports;   /* of the running reading */
 	struct conntrack_moves moves; /* likewise */
 	struct loop_timer timer;
 	struct instant began_at; /* the last reading */
@@ -70,7 +70,7 @@ static void purge_done(void *arg)
 			 log_words(words, &purge->err));
 	purge->took_ms = instant_diff_ms(loop_now(), purge->began_at);
 	purge->failing = purge->err.code != 0;
-	port_ways_done(&purge->ports);
+	port_mappings_done(&purge->ports);
 	free(purge->moves.runs);
 	purge->moves = (struct conntrack_moves){ 0 };
 	free(purge->running.items);

@@ -442,7 +442,7 @@ static const struct local_owner asked_over_http = {
 /* ---- answers */
 
 static void answer_check(struct agent *agent, const struct agent_client *client,
-			 const struct wire_pod *pod)
+			 const struct attach_pod *pod)
 {
 	struct answer answer = { .code = ANSWER_OK };
 	struct err err = { 0 };

@@ -33,16 +33,16 @@ static void carry_out(struct agent *agent, const struct action *action)
 {
 	switch (action->type) {
 	case ACTION_DIAL:
-		agent_dial(agent, action->dial.link, &action->dial.to);
+		agent_dial(agent, action->dial.conn, &action->dial.to);
 		break;
 	case ACTION_SEND:
-		agent_send(agent, action->send.link, action->send.message);
+		agent_send(agent, action->send.conn, action->send.message);
 		break;
 	case ACTION_DATAGRAM:
 		agent_datagram(agent, action->datagram);
 		break;
 	case ACTION_HANGUP:
-		agent_hangup(agent, action->hangup.link, action->hangup.drain_ms,
+		agent_hangup(agent, action->hangup.conn, action->hangup.drain_ms,
 			     action->hangup.reason);
 		break;
 	case ACTION_STORE:
@@ -51,12 +51,12 @@ static void carry_out(struct agent *agent, const struct action *action)
 	case ACTION_CALL:
 		agent_call(agent, action->call);
 		break;
-	case ACTION_WIRE:
+	case ACTION_ATTACH:
 		agent_purge_cancel(agent, action->wire->ip);
-		agent_wire(agent, agent_caller(agent, action->wire->client), action->wire);
+		agent_attach(agent, agent_caller(agent, action->wire->client), action->wire);
 		break;
-	case ACTION_UNWIRE:
-		agent_unwire(agent, action->unwire.job, action->unwire.host_if);
+	case ACTION_DETACH:
+		agent_detach(agent, action->unwire.job, action->unwire.host_if);
 		break;
 	case ACTION_PURGE:
 		agent_purge(agent, action->purge_ip, action->purge_prefix6, action->purge_remote);
@@ -70,7 +70,7 @@ static void carry_out(struct agent *agent, const struct action *action)
 	case ACTION_FILTER:
 		agent_filter(agent, action->filter);
 		break;
-	case ACTION_WATCH:
+	case ACTION_CAPTURE:
 		agent_watch(agent, &action->watch);
 		break;
 	case ACTION_TRACE:
@@ -95,7 +95,7 @@ static void carry_out(struct agent *agent, const struct action *action)
 
 static bool all_said(const struct agent *agent)
 {
-	return agent_links_count(agent) == 0 && loop_working(&agent->loop) == 0;
+	return agent_conns_count(agent) == 0 && loop_working(&agent->loop) == 0;
 }
 
 static void begin_stop(struct agent *agent)
@@ -168,14 +168,14 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 	/* Listen before our first dial, because the peer may dial back. Connections are accepted
 	 * only when the loop runs. */
 	result = tcp_listen(&agent->tcp, err);
-	/* Listen before we read the host ends: while no agent listens, DEL removes them by
+	/* Listen before we read the host veths: while no agent listens, DEL removes them by
 	 * itself. */
 	if (result == 0)
 		result = agent_local_open(agent, err);
 	if (result < 0)
 		return result;
 	if (!agent->settings.gossip_only)
-		result = kernel_pods(agent->kernel, &start->host_ends, err);
+		result = kernel_pods(agent->kernel, &start->host_veths, err);
 	if (result < 0)
 		return err_wrap(err, "find the pods that run here");
 	if (!agent->settings.gossip_only)
@@ -184,7 +184,7 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 		return result;
 	start->routes = routes;
 	agent_probes_open(agent);
-	agent_cni_start(agent, start->host_ends.n);
+	agent_cni_start(agent, start->host_veths.n);
 	agent_event(agent, &(struct event){ .type = EVENT_START, .start = start });
 	free(routes);
 	if (agent->end == AGENT_DIED)
@@ -226,7 +226,7 @@ static int open_parts(struct agent *agent, struct err *err)
 			  &agent_tcp_owner, agent, err);
 	if (result < 0)
 		return result;
-	agent_links_open(agent);
+	agent_conns_open(agent);
 	result = agent_kernel_watch(agent, err);
 	if (result == 0)
 		result = agent_fast_open(agent, err);
@@ -301,7 +301,7 @@ void agent_done(struct agent *agent)
 	agent_filter_close(agent);
 	agent_store_close(agent);
 	agent_purge_close(agent);
-	agent_links_free(agent);
+	agent_conns_free(agent);
 	agent_clients_free(agent);
 	agent_peers_free(agent);
 	agent_events_close(agent);

@@ -223,12 +223,12 @@ void agent_secret_told(struct agent *agent, struct bytes file);
 
 /* conns.c */
 extern const struct tcp_owner agent_tcp_owner;
-void agent_links_open(struct agent *agent);
-size_t agent_links_count(const struct agent *agent);
+void agent_conns_open(struct agent *agent);
+size_t agent_conns_count(const struct agent *agent);
 void agent_dial(struct agent *agent, uint32_t id, const struct endpoint *to);
 void agent_send(struct agent *agent, uint32_t id, const struct message *message);
 void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason);
-void agent_links_free(struct agent *agent);
+void agent_conns_free(struct agent *agent);
 
 /* ctl.c */
 int agent_local_open(struct agent *agent, struct err *err);
@@ -296,7 +296,7 @@ struct shortcut_counts agent_fast_counts(const struct agent *agent);
 /* capture.c */
 void agent_watch_open(struct agent *agent);
 void agent_watch_close(struct agent *agent);
-void agent_watch(struct agent *agent, const struct want_watch *want);
+void agent_watch(struct agent *agent, const struct want_capture *want);
 
 /* dataplane.c */
 int agent_kernel_open(struct agent *agent, struct err *err);
@@ -308,9 +308,10 @@ void agent_kernel_look_at_underlay(struct agent *agent);
 void agent_kernel_refresh(struct agent *agent);
 void agent_forward(struct agent *agent, const struct forward *forward);
 int agent_check_pod(struct agent *agent, struct agent_caller caller,
-		    const struct local_request *asked, const struct wire_pod *pod, struct err *err);
-void agent_wire(struct agent *agent, struct agent_caller caller, const struct wire_pod *pod);
-void agent_unwire(struct agent *agent, uint32_t job, const char *host_if);
+		    const struct local_request *asked, const struct attach_pod *pod,
+		    struct err *err);
+void agent_attach(struct agent *agent, struct agent_caller caller, const struct attach_pod *pod);
+void agent_detach(struct agent *agent, uint32_t job, const char *host_if);
 struct host_wish;
 struct host_wish agent_wish(const struct agent *agent);
 

@@ -207,11 +207,11 @@ void agent_kernel_look_at_underlay(struct agent *agent)
 
 static void look_at_pods(struct agent *agent)
 {
-	struct event event = { .type = EVENT_HOST_ENDS };
+	struct event event = { .type = EVENT_HOST_VETHS };
 	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
-	if (kernel_pods(agent->kernel, &event.host_ends, &err) < 0)
+	if (kernel_pods(agent->kernel, &event.host_veths, &err) < 0)
 		log_line(agent->log, LOG_WARN,
 			 "the pods' interfaces cannot be read: %s -> retrying at the next change",
 			 log_words(words, &err));
@@ -226,7 +226,7 @@ static void on_news_timer(void *arg)
 	struct agent *agent = arg;
 	struct kernel_news news;
 
-	on_kernel_events(agent); /* the number of a host end that was made in this turn */
+	on_kernel_events(agent); /* the number of a host veth that was made in this turn */
 	news = agent->passes->news;
 	agent->passes->news = (struct kernel_news){ 0 };
 	if (agent->end != AGENT_GOES_ON)
@@ -287,7 +287,7 @@ int agent_kernel_watch(struct agent *agent, struct err *err)
 
 static void wired(struct agent *agent, uint32_t job, bool ipv4_only, const struct err *err)
 {
-	struct event event = { .type = EVENT_POD_WIRED };
+	struct event event = { .type = EVENT_POD_ATTACHED };
 	char words[LOG_WORDS_MAX];
 
 	event.pod.job = job;
@@ -315,7 +315,8 @@ static bool previous_lacks(const struct cni_previous *previous, uint32_t ip)
 }
 
 int agent_check_pod(struct agent *agent, struct agent_caller caller,
-		    const struct local_request *asked, const struct wire_pod *pod, struct err *err)
+		    const struct local_request *asked, const struct attach_pod *pod,
+		    struct err *err)
 {
 	struct pods_sockets sockets = sockets_of(agent);
 	struct pod_check check = { pod, -1, -1, asked->previous.mac, asked->has_packet_socket };
@@ -337,7 +338,7 @@ int agent_check_pod(struct agent *agent, struct agent_caller caller,
 }
 
 /* Not on a worker: handing it over would take longer than the work. */
-void agent_wire(struct agent *agent, struct agent_caller caller, const struct wire_pod *pod)
+void agent_attach(struct agent *agent, struct agent_caller caller, const struct attach_pod *pod)
 {
 	struct pods_sockets sockets = sockets_of(agent);
 	struct err err = { 0 };
@@ -348,7 +349,7 @@ void agent_wire(struct agent *agent, struct agent_caller caller, const struct wi
 	kernel_want_pod(agent->kernel, pod);
 	if (!local_server_fds(caller.server, caller.id, fds, &n) || n != LOCAL_FDS_MAX)
 		err_set(&err, ECANCELED, "the runtime closed the connection");
-	else if ((result = pods_wire(&sockets, pod, fds[0], fds[1], &err)) >= 0 &&
+	else if ((result = pods_attach(&sockets, pod, fds[0], fds[1], &err)) >= 0 &&
 		 !local_server_fds(caller.server, caller.id, fds, &n))
 		err_set(&err, ECANCELED,
 			"the runtime closed the connection too early"); /* nobody would use it */
@@ -364,28 +365,28 @@ struct unwiring {
 	struct unwiring *next;
 	struct agent *agent;
 	uint32_t job;
-	/* The host end's number at the time of the request; 0: there was none. By the time a worker
-	 * runs, the name may belong to another link. */
+	/* The host veth's number at the time of the request; 0: there was none. By the time a
+	 * worker runs, the name may belong to another link. */
 	uint32_t ifindex;
 	uint32_t ifb; /* the same of its ifb */
 	char host_if[IFNAME_LEN_MAX + 1];
-	bool told;      /* the core knows that the host end is gone */
+	bool told;      /* the core knows that the host veth is gone */
 	struct err err; /* the worker's */
 };
 
-static void unwire_run(void *arg)
+static void detach_run(void *arg)
 {
 	struct unwiring *unwiring = arg;
 
 	if (unwiring->ifindex != 0)
-		(void)pods_unwire_link(unwiring->ifindex, unwiring->host_if, &unwiring->err);
+		(void)pods_detach_link(unwiring->ifindex, unwiring->host_if, &unwiring->err);
 	if (unwiring->ifb != 0 && unwiring->err.code == 0)
-		(void)pods_unwire_link(unwiring->ifb, "its ifb", &unwiring->err);
+		(void)pods_detach_link(unwiring->ifb, "its ifb", &unwiring->err);
 }
 
 static void unwired(struct unwiring *unwiring)
 {
-	struct event event = { .type = EVENT_POD_UNWIRED };
+	struct event event = { .type = EVENT_POD_DETACHED };
 	char words[LOG_WORDS_MAX];
 
 	if (unwiring->told)
@@ -397,7 +398,7 @@ static void unwired(struct unwiring *unwiring)
 	agent_event(unwiring->agent, &event);
 }
 
-/* The kernel reports a deleted host end, whose name is then free, some 20 ms before the deleting
+/* The kernel reports a deleted host veth, whose name is then free, some 20 ms before the deleting
  * call returns (it waits for RCU). The runtime need not wait that long: the address is not reused
  * for far longer. It does wait for an ifb, which the next ADD of this name would use again. False:
  * we did not remove this one. */
@@ -414,7 +415,7 @@ static bool tell_gone(struct agent *agent, uint32_t ifindex)
 	return ours;
 }
 
-static void unwire_done(void *arg)
+static void detach_done(void *arg)
 {
 	struct unwiring *unwiring = arg, **at = &unwiring->agent->passes->unwirings;
 
@@ -426,7 +427,7 @@ static void unwire_done(void *arg)
 	free(unwiring);
 }
 
-void agent_unwire(struct agent *agent, uint32_t job, const char *host_if)
+void agent_detach(struct agent *agent, uint32_t job, const char *host_if)
 {
 	struct unwiring *unwiring = xcalloc(1, sizeof(*unwiring));
 
@@ -440,5 +441,5 @@ void agent_unwire(struct agent *agent, uint32_t job, const char *host_if)
 	agent->passes->unwirings = unwiring;
 	unwiring->job = job;
 	memcpy(unwiring->host_if, host_if, sizeof(unwiring->host_if));
-	loop_work(&agent->loop, unwire_run, unwire_done, unwiring);
+	loop_work(&agent->loop, detach_run, detach_done, unwiring);
 }

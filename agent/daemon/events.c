@@ -47,12 +47,12 @@ void agent_log_decision(struct agent *agent, enum trace_level level, bool of_nod
 static enum log_source source_of(enum event_type type)
 {
 	switch (type) {
-	case EVENT_LINK_ACCEPTED:
-	case EVENT_LINK_CONNECTED:
-	case EVENT_LINK_SECURED:
-	case EVENT_LINK_MESSAGE:
-	case EVENT_LINK_WRITABLE:
-	case EVENT_LINK_CLOSED:
+	case EVENT_CONN_ACCEPTED:
+	case EVENT_CONN_CONNECTED:
+	case EVENT_CONN_SECURED:
+	case EVENT_CONN_MESSAGE:
+	case EVENT_CONN_WRITABLE:
+	case EVENT_CONN_CLOSED:
 		return LOG_OUTSIDER;
 	case EVENT_TIME:
 	case EVENT_DATAGRAM: /* only members know the key */
@@ -60,10 +60,10 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_CALLED:
 	case EVENT_REQUEST:
 	case EVENT_REQUEST_GONE:
-	case EVENT_POD_WIRED:
-	case EVENT_POD_UNWIRED:
-	case EVENT_HOST_ENDS:
-	case EVENT_WATCHED:
+	case EVENT_POD_ATTACHED:
+	case EVENT_POD_DETACHED:
+	case EVENT_HOST_VETHS:
+	case EVENT_CAPTURED:
 		return LOG_PODS;
 	case EVENT_SAVED:
 	case EVENT_BACKUP:
@@ -103,10 +103,10 @@ static void wait_in_line(struct agent *agent, const struct event *event)
 
 	if (event->type == EVENT_STORED && event->stored.text)
 		waiting.event.stored.text = waiting.text = xstrdup(event->stored.text);
-	else if (event->type == EVENT_POD_WIRED && event->pod.text)
+	else if (event->type == EVENT_POD_ATTACHED && event->pod.text)
 		waiting.event.pod.text = waiting.text = xstrdup(event->pod.text);
 	else
-		assert(event->type == EVENT_STORED || event->type == EVENT_POD_WIRED);
+		assert(event->type == EVENT_STORED || event->type == EVENT_POD_ATTACHED);
 	*VEC_PUSH(agent->events->waiting, agent->events->n_waiting, agent->events->cap_waiting) =
 		waiting;
 }

@@ -45,7 +45,7 @@ static const char *find_managed_link(struct doctor_ctx *ctx, const struct manage
 const char *check_managers(struct doctor_ctx *ctx)
 {
 	uintmax_t repairs = doctor_repairs(ctx, DRIFT_TUNNEL) + doctor_repairs(ctx, DRIFT_ADDRESS) +
-			    doctor_repairs(ctx, DRIFT_ROUTE) + doctor_repairs(ctx, DRIFT_HOST_END);
+			    doctor_repairs(ctx, DRIFT_ROUTE) + doctor_repairs(ctx, DRIFT_HOST_VETH);
 	bool found = false;
 
 	for (size_t i = 0; i < sizeof(managers) / sizeof(managers[0]); i++) {

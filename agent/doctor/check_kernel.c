@@ -454,7 +454,7 @@ static bool check_table(struct doctor_ctx *ctx, uint8_t family, const char *file
 			     &(struct err){ 0 }) < 0)
 		return false;
 	for (size_t i = 0; i < ctx->n_links; i++)
-		permanent += rtnl_is_host_end(ctx->links[i].name);
+		permanent += rtnl_is_host_veth(ctx->links[i].name);
 	if (is_nearly_full(used - permanent, max))
 		doctor_add(
 			ctx,

@@ -20,7 +20,7 @@ enum { PODS_SHOWN = 5 };
 /* One interface of a pod. */
 struct visit {
 	const Weft__Local__Pod *pod;
-	const struct rtnl_link *host_end;
+	const struct rtnl_link *host_veth;
 	struct pod_view view;
 };
 
@@ -53,7 +53,7 @@ static int enter(struct doctor_ctx *ctx, struct visit *visit)
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", found);
 	if (netns_open(path, &netns_fd, why) == 0) {
 		visit->view.ifindex =
-			pod_check_peer(&ctx->route, visit->host_end->ifindex, netns_fd);
+			pod_check_peer(&ctx->route, visit->host_veth->ifindex, netns_fd);
 		if (visit->view.ifindex != 0)
 			netns_route_socket(netns_fd, &route_fd, why);
 		close(netns_fd);
@@ -101,7 +101,7 @@ static const char *rewire_command(struct doctor_ctx *ctx, const struct visit *vi
 
 		steps = SAY("%s; ip addr replace %s dev %s%s; ip neigh replace %s lladdr %s dev %s",
 			    steps, SAY_IP(visit->view.ips[i]), dev, i ? " nodad" : "", via,
-			    text_mac(TEXT_BUF(MAC), visit->host_end->mac.b), dev);
+			    text_mac(TEXT_BUF(MAC), visit->host_veth->mac.b), dev);
 		steps = i ? SAY("%s; ip addr replace %s/64 dev %s nodad", steps, SAY_IP(local), dev)
 			  : SAY("%s; ip route replace %s dev %s proto %d", steps, via, dev,
 				RTNL_PROTOCOL_WEFT);
@@ -130,8 +130,8 @@ static void report_pod(struct doctor_ctx *ctx, struct visit *visit, const char *
 /* False: it cannot be seen. */
 static bool visit_pod(struct doctor_ctx *ctx, const Weft__Local__Pod *pod, size_t *n_broken)
 {
-	struct visit visit = { .pod = pod, .host_end = doctor_link_named(ctx, pod->host_if) };
-	int fd = visit.host_end ? enter(ctx, &visit) : -1;
+	struct visit visit = { .pod = pod, .host_veth = doctor_link_named(ctx, pod->host_if) };
+	int fd = visit.host_veth ? enter(ctx, &visit) : -1;
 	const char *trouble;
 	bool seen;
 

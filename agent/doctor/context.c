@@ -164,7 +164,7 @@ const struct rtnl_link *doctor_link_named(const struct doctor_ctx *ctx, const ch
 bool doctor_link_is_ours(const struct rtnl_link *link)
 {
 	return is_word(link->name, WEFT_TUNNEL_NAME) || is_word(link->name, WEFT_WG_NAME) ||
-	       is_word(link->name, WEFT_DETOUR_NAME) || rtnl_is_host_end(link->name) ||
+	       is_word(link->name, WEFT_DETOUR_NAME) || rtnl_is_host_veth(link->name) ||
 	       shaping_is_ifb(link, (char[IFNAME_LEN_MAX + 1]){ 0 });
 }
 

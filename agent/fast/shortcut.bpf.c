@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Four tc filters that carry packets between a pod's host end and the underlay's device. They
+ * Four tc filters that carry packets between a pod's host veth and the underlay's device. They
  * decide nothing: for 100 ms they repeat what the flowtable did with one packet of the same flow.
  *
  *   from_pod      --tag-->  flowtable, weft-vx  -->  to_underlay   learns the outer headers
- *   from_underlay --tag-->  weft-vx, flowtable  -->  to_pod        learns the host end and the MACs
+ *   from_underlay --tag-->  weft-vx, flowtable  -->  to_pod        learns the veth and the MACs
  *
  * The tag is in skb->priority. ip_forward() overwrites that, so only a packet that took the
  * flowtable arrives with it. Conntrack does not check the TCP window of such a flow. A packet that
@@ -77,7 +77,7 @@ struct slot {
 	__u64 headers[OUTER_LEN / 8]; /* to a pod: Ethernet only */
 	__u64 until_ns;               /* 0: the tagged packet has not come out */
 	struct flow flow;
-	__u32 sender; /* the host end's number, or the outer source address */
+	__u32 sender; /* the host veth's number, or the outer source address */
 	__u32 size;   /* the kernel has passed a packet of this size */
 	__u32 generation, endings, turn;
 	__u32 ifindex;
@@ -368,7 +368,7 @@ static __always_inline void pull_headers(struct __sk_buff *skb)
 
 #define DECAPSULATE (BPF_F_ADJ_ROOM_FIXED_GSO | BPF_F_ADJ_ROOM_NO_CSUM_RESET)
 
-/* It sends by the host end, not straight into the pod: limits, counters and tcpdump are there. */
+/* It sends by the host veth, not straight into the pod: limits, counters and tcpdump are there. */
 SEC("tc") int weft_from_underlay(struct __sk_buff *skb)
 {
 	struct outer *outer = outer_begin(skb);

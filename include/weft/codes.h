@@ -154,7 +154,7 @@ CODE_NAMES(fast_path_name, FAST_PATH_LIST)
 	X(DRIFT_ROUTE, "route") \
 	X(DRIFT_NEIGHBOUR, "neighbour") \
 	X(DRIFT_FDB, "fdb") \
-	X(DRIFT_HOST_END, "host_end") \
+	X(DRIFT_HOST_VETH, "host_veth") \
 	X(DRIFT_SYSCTL, "sysctl") \
 	X(DRIFT_TABLE, "table") \
 	X(DRIFT_FIREWALL, "firewall")

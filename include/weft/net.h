@@ -3,15 +3,15 @@
 #pragma once
 
 /* The gateway of every pod, 169.254.1.1. No host has this address: the pod gets a permanent
- * neighbour entry for it, and if it loses that, its host end answers ARP. */
+ * neighbour entry for it, and if it loses that, its host veth answers ARP. */
 #define WEFT_POD_GATEWAY 0xa9fe0101U
-/* With IPv6 the host end has this gateway in fe80::/96, and every pod has the next address. */
+/* With IPv6 the host veth has this gateway in fe80::/96, and every pod has the next address. */
 #define WEFT_POD_LINK_LOCAL (WEFT_POD_GATEWAY + 1)
 
 /* The first bytes of the MACs at both ends of every pod's link; locally administered. */
 #define WEFT_MAC_BEGIN 0x0e, 0x77
-/* The same for all host ends: a pod's gateway looks alike everywhere, so a later fast path need not
- * rewrite it. */
+/* The same for all host veths: a pod's gateway looks alike everywhere, so a later fast path need
+ * not rewrite it. */
 #define WEFT_HOST_MAC    WEFT_MAC_BEGIN, 0x65, 0x66, 0x74, 0x01
 
 #define WEFT_TUNNEL_NAME "weft-vx"

@@ -34,7 +34,7 @@
 enum { WORD_MAX = 255, RANGE_LEN = 12, MTU = 1450 };
 
 struct pod {
-	struct wire_pod wire;
+	struct attach_pod wire;
 	char netns[WORD_MAX + 1];
 	int netns_fd, route_fd; /* as the shim would pass them */
 };
@@ -94,7 +94,7 @@ static void must_do(int result, const struct err *err)
 static struct pod make_pod(size_t number, const char *id, const char *netns)
 {
 	struct pod pod = { .netns_fd = -1, .route_fd = -1 };
-	struct wire_pod *wire = &pod.wire;
+	struct attach_pod *wire = &pod.wire;
 	uint8_t high = (uint8_t)(number >> 8), low = (uint8_t)number;
 
 	snprintf(pod.netns, sizeof(pod.netns), "%s", netns);
@@ -142,7 +142,7 @@ static void wire_all(const struct pods *pods, const struct pods_sockets *sockets
 
 		open_pod(pod, own_netns);
 		costs[i] = begin();
-		result = pods_wire(sockets, &pod->wire, pod->netns_fd, pod->route_fd, &err);
+		result = pods_attach(sockets, &pod->wire, pod->netns_fd, pod->route_fd, &err);
 		end(&costs[i]);
 		must_do(result, &err);
 		close(pod->route_fd);
@@ -162,7 +162,7 @@ static void unwire_all(const struct pods *pods)
 		int result;
 
 		costs[i] = begin();
-		result = pods_unwire(pods->items[i].wire.host_if, &err);
+		result = pods_detach(pods->items[i].wire.host_if, &err);
 		end(&costs[i]);
 		must_do(result, &err);
 	}

@@ -88,7 +88,7 @@ static void greet_and_attach(struct joiner *joiner, struct message greeting)
 
 	hello->uid = identity_uid(joiner->identity.public_key);
 	hello->epoch = 0;
-	hello->want = LINK_WANT_COMMAND;
+	hello->want = CONN_WANT_COMMAND;
 	memcpy(hello->listen.ip, &ip, sizeof(ip));
 	snprintf(hello->name, sizeof(hello->name), "ip-198-18-%u-%u.eu-west-1.compute.internal",
 		 hello->listen.ip[2], hello->listen.ip[3]);

@@ -28,7 +28,7 @@ enum { RANGE = 0x0a200000, UNDERLAY = 0x64400000, MOVES = 101 };
 struct stage {
 	struct log log;
 	struct kernel *kernel;
-	struct ways ways;
+	struct nexthops nexthops;
 	struct forward forward;
 	struct uid last; /* peer */
 	int64_t wall_ns, cpu_ns;
@@ -84,9 +84,9 @@ static unsigned settle_kernel(struct stage *stage)
 	}
 }
 
-static unsigned want_ways(struct stage *stage)
+static unsigned want_nexthops(struct stage *stage)
 {
-	ways_lend(&stage->ways, &stage->forward);
+	nexthops_lend(&stage->nexthops, &stage->forward);
 	kernel_want(stage->kernel, &stage->forward);
 	stage->forward.peers_only = true;
 	return settle_kernel(stage);
@@ -116,14 +116,14 @@ static void start_stage(struct stage *stage, uint32_t n)
 	};
 	log_init(&stage->log, STDERR_FILENO, LOG_ERR, LOG_PLAIN);
 	must_succeed(kernel_new(&stage->log, &stage->kernel, &err), err.text);
-	ways_init(&stage->ways, &(struct uid){ 0 }, stage->forward.range);
-	(void)want_ways(stage);
+	nexthops_init(&stage->nexthops, &(struct uid){ 0 }, stage->forward.range);
+	(void)want_nexthops(stage);
 	prng_seed(&prng, n);
 	for (uint32_t i = 1; i <= n; i++) {
 		for (size_t k = 0; k < sizeof(stage->last.b); k++)
 			stage->last.b[k] = (uint8_t)prng_below(&prng, 256);
-		ways_set_peer(&stage->ways, &stage->last, ip_from4(UNDERLAY + i));
-		ways_set_block(&stage->ways, i, &stage->last);
+		nexthops_set_peer(&stage->nexthops, &stage->last, ip_from4(UNDERLAY + i));
+		nexthops_set_block(&stage->nexthops, i, &stage->last);
 	}
 }
 
@@ -144,7 +144,7 @@ static void take_tunnel_down(void)
 static void time_weft(struct stage *stage)
 {
 	begin_figure(stage);
-	must_succeed(want_ways(stage) != 1, "our own changes have caused an audit");
+	must_succeed(want_nexthops(stage) != 1, "our own changes have caused an audit");
 	end_figure(stage, "from_nothing");
 	begin_figure(stage);
 	kernel_audit(stage->kernel);
@@ -153,8 +153,8 @@ static void time_weft(struct stage *stage)
 	must_succeed((int)kernel_sent(stage->kernel), "an audit has found a difference");
 	for (uint32_t i = 1; i <= MOVES; i++) {
 		begin_figure(stage);
-		ways_set_peer(&stage->ways, &stage->last, ip_from4(UNDERLAY - i));
-		must_succeed((int)want_ways(stage), "a peer's move has caused an audit");
+		nexthops_set_peer(&stage->nexthops, &stage->last, ip_from4(UNDERLAY - i));
+		must_succeed((int)want_nexthops(stage), "a peer's move has caused an audit");
 		end_figure(stage, "one_peer");
 	}
 	take_tunnel_down();
@@ -166,27 +166,29 @@ static void time_weft(struct stage *stage)
 
 /* ---- the floor */
 
-static void put_entry(struct netlink_batch *batch, const struct want_way *way, uint32_t tunnel)
+static void put_entry(struct netlink_batch *batch, const struct want_nexthop *nexthop,
+		      uint32_t tunnel)
 {
 	struct rtnl_neigh entry = { .family = AF_BRIDGE,
 				    .state = NUD_PERMANENT,
 				    .flags = NTF_SELF,
 				    .ifindex = tunnel,
-				    .dst = way->dst,
-				    .mac = way->mac };
+				    .dst = nexthop->dst,
+				    .mac = nexthop->mac };
 
 	rtnl_put_neigh(batch, RTM_NEWNEIGH, &entry, netlink_name_text, "a forwarding entry");
 }
 
-static void put_way(struct netlink_batch *batch, const struct want_way *way, uint32_t tunnel)
+static void put_way(struct netlink_batch *batch, const struct want_nexthop *nexthop,
+		    uint32_t tunnel)
 {
 	struct rtnl_neigh neigh = { .family = AF_INET,
 				    .state = NUD_PERMANENT,
 				    .ifindex = tunnel,
-				    .ip = ip_from4(way->hop),
-				    .mac = way->mac };
-	struct rtnl_route route = { .dst = ip_prefix_from4(way->run),
-				    .metric = way->metric,
+				    .ip = ip_from4(nexthop->hop),
+				    .mac = nexthop->mac };
+	struct rtnl_route route = { .dst = ip_prefix_from4(nexthop->run),
+				    .metric = nexthop->metric,
 				    .type = RTN_UNICAST,
 				    .protocol = RTNL_PROTOCOL_WEFT,
 				    .oif = tunnel,
@@ -194,12 +196,12 @@ static void put_way(struct netlink_batch *batch, const struct want_way *way, uin
 				    .src = ip_from4(RANGE + 1),
 				    .onlink = true };
 
-	if (way->run.len) {
+	if (nexthop->run.len) {
 		rtnl_put_route(batch, RTM_NEWROUTE, NLM_F_CREATE | NLM_F_EXCL, &route,
 			       netlink_name_text, "a route");
 		return;
 	}
-	put_entry(batch, way, tunnel);
+	put_entry(batch, nexthop, tunnel);
 	rtnl_put_neigh(batch, RTM_NEWNEIGH, &neigh, netlink_name_text, "a neighbour");
 }
 
@@ -221,7 +223,7 @@ static void ignore_message(void *arg, const struct nlmsghdr *message)
 static void time_floor(struct stage *stage)
 {
 	uint32_t tunnel = if_nametoindex("weft-vx");
-	struct want_way way, first = { 0 };
+	struct want_nexthop nexthop, first = { 0 };
 	struct netlink_batch batch;
 	struct err err = { 0 };
 	struct netlink nl;
@@ -229,9 +231,10 @@ static void time_floor(struct stage *stage)
 	kernel_free(stage->kernel);
 	must_succeed(netlink_open(&nl, NETLINK_ROUTE, &err), err.text);
 	netlink_batch_init(&batch, &nl);
-	for (size_t cursor = 0; stage->forward.ways.next(&stage->ways, &cursor, &way);) {
-		first = batch.n ? first : way;
-		put_way(&batch, &way, tunnel);
+	for (size_t cursor = 0;
+	     stage->forward.nexthops.next(&stage->nexthops, &cursor, &nexthop);) {
+		first = batch.n ? first : nexthop;
+		put_way(&batch, &nexthop, tunnel);
 	}
 	time_batch(stage, &batch, "from_nothing");
 	begin_figure(stage);
@@ -261,6 +264,6 @@ int main(int argc, char **argv)
 		time_floor(&stage);
 	else
 		time_weft(&stage);
-	ways_done(&stage.ways);
+	nexthops_done(&stage.nexthops);
 	return EXIT_SUCCESS;
 }

@@ -93,19 +93,19 @@ static void expire_blocks(struct ledger *ledger)
 
 static size_t count_routes(const struct ledger *ledger, const struct peer *peer)
 {
-	struct want_way way;
+	struct want_nexthop nexthop;
 	struct forward forward;
-	struct ways ways;
+	struct nexthops nexthops;
 	size_t n = 0;
 
-	ways_init(&ways, ledger_leader(ledger), ledger->config.range);
-	ways_set_peer(&ways, &peer->uid, ip_from4(1));
+	nexthops_init(&nexthops, ledger_leader(ledger), ledger->config.range);
+	nexthops_set_peer(&nexthops, &peer->uid, ip_from4(1));
 	for (uint32_t i = 0; i < peer->n; i++)
-		ways_set_block(&ways, peer->blocks[i], &peer->uid);
-	ways_lend(&ways, &forward);
-	for (size_t cursor = 0; forward.ways.next(&ways, &cursor, &way);)
-		n += way.run.len > 0;
-	ways_done(&ways);
+		nexthops_set_block(&nexthops, peer->blocks[i], &peer->uid);
+	nexthops_lend(&nexthops, &forward);
+	for (size_t cursor = 0; forward.nexthops.next(&nexthops, &cursor, &nexthop);)
+		n += nexthop.run.len > 0;
+	nexthops_done(&nexthops);
 	return n;
 }
 

@@ -62,7 +62,7 @@ static void measure_event(struct stage *stage, const char *name, unsigned what, 
 		sum.signatures_ms += stage->costs[i].signatures_ms;
 		sum.forwards += stage->costs[i].forwards;
 		sum.bytes_out +=
-			stage->costs[i].bytes_out / (double)stage->cores[i]->member.links.n;
+			stage->costs[i].bytes_out / (double)stage->cores[i]->member.conns.n;
 	}
 	print_figure(name, "cpu_ms", sum.news_ms / n / (double)OBSERVERS);
 	print_figure(name, "all_steps_cpu_ms", sum.all_ms / n / (double)OBSERVERS);
@@ -79,7 +79,7 @@ static void measure_idle(struct stage *stage)
 	stage_pass(stage, 300000);
 	stage_agree(stage);
 	print_figure("idle", "bytes_per_link_s",
-		     stage->costs[1].bytes_out / 300 / (double)stage->cores[1]->member.links.n);
+		     stage->costs[1].bytes_out / 300 / (double)stage->cores[1]->member.conns.n);
 	print_figure("idle", "cpu_ms_per_s", stage->costs[1].all_ms / 300);
 }
 
@@ -170,7 +170,7 @@ static void refute_suspicions(struct stage *stage, const struct guest *guest)
 
 	for (size_t i = 0; guest->n_speakers && i < leader->member.members.n; i++) {
 		const struct member *member = leader->member.members.slots[i];
-		const char *name = member->suspicion ? core_name_of(&leader->node, &member->uid)
+		const char *name = member->suspicion ? node_name_of(&leader->node, &member->uid)
 						     : "";
 		uint32_t number = *name == 'w' ? (uint32_t)strtoul(strchr(name, '-') + 1, NULL, 10)
 					       : 0;

@@ -16,7 +16,7 @@
 
 struct rope {
 	struct end {
-		uint32_t number, link;
+		uint32_t number, conn;
 	} ends[2];
 };
 
@@ -83,7 +83,7 @@ static void write_name(char name[static NAME_LEN_MAX + 1], uint32_t number)
 }
 
 static struct message hello_of(const struct stage *stage, uint32_t number, uint32_t to,
-			       enum link_want want)
+			       enum conn_want want)
 {
 	const struct ledger *view = &stage->cores[stage->cores[0] ? 0 : to]->node.view;
 	struct message message = { .type = MESSAGE_HELLO };
@@ -108,7 +108,7 @@ static struct event *queue_event(struct stage *stage, struct end to, enum event_
 {
 	struct event event = {
 		.type = type,
-		.link = { .link = to.link, .key_id = stage->keyring.ids.id[0], .reason = "closed" }
+		.conn = { .conn = to.conn, .key_id = stage->keyring.ids.id[0], .reason = "closed" }
 	};
 
 	assert(stage->n_due < 100000 && "a core acts without end, and no time passes");
@@ -126,7 +126,7 @@ static double queue_message(struct stage *stage, struct end to, const struct mes
 
 	if (!peer_decode(message->type, body, &stage->arena, copy, NULL))
 		abort();
-	queue_event(stage, to, EVENT_LINK_MESSAGE)->link.message = copy;
+	queue_event(stage, to, EVENT_CONN_MESSAGE)->conn.message = copy;
 	if (message->type == MESSAGE_FEED && to.number < STAGE_CORES)
 		stage->costs[to.number].feed_bytes_in += (double)body.len;
 	if (message->type >= MESSAGE_SLICES && to.number < STAGE_CORES)
@@ -147,16 +147,16 @@ static struct rope *find_rope(const struct stage *stage, struct end near, struct
 
 static uint32_t tie_rope(struct stage *stage, struct end dialler, struct endpoint from, uint32_t to)
 {
-	struct end listener = { to, LINK_ACCEPTED_BIT | (uint32_t)++stage->serial };
+	struct end listener = { to, CONN_ACCEPTED_BIT | (uint32_t)++stage->serial };
 
 	stage->ropes = vec_reserve(stage->ropes, &stage->cap_ropes, stage->n_ropes + 1,
 				   sizeof(*stage->ropes));
 	stage->ropes[stage->n_ropes++] = (struct rope){ { dialler, listener } };
-	queue_event(stage, listener, EVENT_LINK_ACCEPTED)->link.from = from;
-	queue_event(stage, dialler, EVENT_LINK_CONNECTED);
-	queue_event(stage, dialler, EVENT_LINK_SECURED);
-	queue_event(stage, listener, EVENT_LINK_SECURED);
-	return listener.link;
+	queue_event(stage, listener, EVENT_CONN_ACCEPTED)->conn.from = from;
+	queue_event(stage, dialler, EVENT_CONN_CONNECTED);
+	queue_event(stage, dialler, EVENT_CONN_SECURED);
+	queue_event(stage, listener, EVENT_CONN_SECURED);
+	return listener.conn;
 }
 
 static void cut_rope(struct stage *stage, struct end near)
@@ -164,10 +164,10 @@ static void cut_rope(struct stage *stage, struct end near)
 	struct end far;
 	struct rope *rope = find_rope(stage, near, &far);
 
-	queue_event(stage, near, EVENT_LINK_CLOSED);
+	queue_event(stage, near, EVENT_CONN_CLOSED);
 	if (!rope)
 		return;
-	queue_event(stage, far, EVENT_LINK_CLOSED);
+	queue_event(stage, far, EVENT_CONN_CLOSED);
 	*rope = stage->ropes[--stage->n_ropes];
 }
 
@@ -176,7 +176,7 @@ static void cut_rope(struct stage *stage, struct end near)
 static void keep_leaders_link(struct stage *stage, uint32_t number)
 {
 	struct uid leader = uid_of(stage, 0);
-	struct link *link = links_up_with(&stage->cores[number]->member.links, &leader);
+	struct conn *link = conns_up_with(&stage->cores[number]->member.conns, &leader);
 	struct endpoint peer = stage_endpoint(0);
 
 	if (link)
@@ -192,13 +192,13 @@ static void send_message(struct stage *stage, struct end near, const struct mess
 	if (!find_rope(stage, near, &far))
 		return;
 	stage->costs[near.number].bytes_out += queue_message(stage, far, message);
-	queue_event(stage, near, EVENT_LINK_WRITABLE);
+	queue_event(stage, near, EVENT_CONN_WRITABLE);
 	if (far.number == STAGE_OUTSIDE)
 		stage->outside(stage->arg, message);
-	if (far.number < STAGE_CORES || !(far.link & LINK_ACCEPTED_BIT))
+	if (far.number < STAGE_CORES || !(far.conn & CONN_ACCEPTED_BIT))
 		return;
 	if (message->type == MESSAGE_HELLO) {
-		struct message hello = hello_of(stage, far.number, near.number, LINK_WANT_UNKNOWN);
+		struct message hello = hello_of(stage, far.number, near.number, CONN_WANT_UNKNOWN);
 
 		hello.hello.ledger_version = message->hello.ledger_version;
 		(void)queue_message(stage, near, &hello);
@@ -233,7 +233,7 @@ static void carry_out(struct stage *stage, uint32_t number, const struct action 
 {
 	assert(action->type != ACTION_DIE);
 	if (action->type == ACTION_DIAL) {
-		struct end near = { number, action->dial.link };
+		struct end near = { number, action->dial.conn };
 		const uint8_t *ip = action->dial.to.ip;
 		uint32_t to = ip[2] * 256U + ip[3] - 1;
 
@@ -242,10 +242,10 @@ static void carry_out(struct stage *stage, uint32_t number, const struct action 
 		else
 			cut_rope(stage, near);
 	} else if (action->type == ACTION_SEND) {
-		send_message(stage, (struct end){ number, action->send.link },
+		send_message(stage, (struct end){ number, action->send.conn },
 			     action->send.message);
 	} else if (action->type == ACTION_HANGUP) {
-		cut_rope(stage, (struct end){ number, action->hangup.link });
+		cut_rope(stage, (struct end){ number, action->hangup.conn });
 	} else if (action->type == ACTION_STORE) {
 		store_records(&stage->hosts[number], action);
 		*queue_event(stage, (struct end){ number }, EVENT_STORED) =
@@ -270,7 +270,7 @@ static void step_core(struct stage *stage, uint32_t number, struct event event)
 	cost->all_ms += ms;
 	cost->signatures_ms += signatures_ms;
 	cost->news_ms += n_verified ? ms : 0;
-	if (event.type == EVENT_LINK_MESSAGE && event.link.message->type == MESSAGE_FEED)
+	if (event.type == EVENT_CONN_MESSAGE && event.conn.message->type == MESSAGE_FEED)
 		cost->feeds_ms += ms;
 	for (size_t i = 0; i < actions->n; i++)
 		carry_out(stage, number, &actions->items[i]);
@@ -356,10 +356,10 @@ void stage_cut_off(struct stage *stage, uint32_t number, bool cut_off)
 void stage_link(struct stage *stage, uint32_t number, uint32_t to)
 {
 	struct endpoint at = stage_endpoint(to);
-	struct links *links = &stage->cores[number]->member.links;
+	struct conns *links = &stage->cores[number]->member.conns;
 	struct end near = { number, links->next_id++ };
 
-	links_add(links, near.link, true, &at, stage->now)->want = LINK_WANT_HIGH;
+	conns_add(links, near.conn, true, &at, stage->now)->want = CONN_WANT_HIGH;
 	(void)tie_rope(stage, near, stage_endpoint(number), to);
 	deliver_all(stage);
 }
@@ -525,8 +525,8 @@ static void send_record(struct stage *stage, uint32_t link, uint32_t number, boo
 
 void stage_play(struct stage *stage, uint32_t number, unsigned what)
 {
-	struct message hello = hello_of(stage, number, 0, LINK_WANT_COMMAND);
-	const struct link *held = links_up_with(&stage->cores[0]->member.links, &hello.hello.uid);
+	struct message hello = hello_of(stage, number, 0, CONN_WANT_COMMAND);
+	const struct conn *held = conns_up_with(&stage->cores[0]->member.conns, &hello.hello.uid);
 	bool dials = !held;
 	uint32_t link = dials ? stage_connect(stage, number, hello.hello.listen) : held->id;
 

@@ -16,7 +16,7 @@ static void add_paths(struct stage *stage, uint32_t number, struct query_facts *
 		const struct member *peer =
 			leader->member.members
 				.slots[leader->member.members.ring[at % leader->member.members.n]];
-		uint32_t block = ways_first_of(&leader->route.forwarding.ways, &peer->uid);
+		uint32_t block = nexthops_first_of(&leader->route.forwarding.nexthops, &peer->uid);
 		struct query_path path = { leader->node.view.config.range.ip + block * BLOCK_SIZE +
 						   1,
 					   200 + randombytes_uniform(1200), 1450,
@@ -25,7 +25,7 @@ static void add_paths(struct stage *stage, uint32_t number, struct query_facts *
 		struct member_body body;
 
 		gossip_body(&leader->member, peer, &body);
-		if (block == WAYS_NO_BLOCK ||
+		if (block == NEXTHOPS_NO_BLOCK ||
 		    memcmp(body.control.ip, stage_endpoint(number).ip, 4) == 0)
 			continue;
 		if (number == DEAF || memcmp(body.control.ip, deaf.ip, 4) == 0)

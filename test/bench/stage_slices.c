@@ -19,7 +19,7 @@ static struct bytes pack_kind(struct arena *arena, uint32_t kind)
 	struct named_port ports[] = { { "http", PROTOCOL_TCP, 8080 },
 				      { "metrics", PROTOCOL_TCP, 9090 } };
 
-	return kind_pack(
+	return identity_pack(
 		&(struct kind){
 			arena_printf(arena, "team-%03u", kind % 200), { 6, labels }, 2, ports },
 		arena);
@@ -37,8 +37,8 @@ static void send_slice(struct stage *stage, uint32_t link, uint32_t number, stru
 		uint32_t pod = number * stage->pods_each + i, kind = pod % stage->n_kinds;
 
 		kinds[i] = pack_kind(&stage->arena, kind);
-		crypto_generichash(draft.at[2 + i].kind.b, sizeof(struct kind_id), kinds[i].data,
-				   kinds[i].len, NULL, 0);
+		crypto_generichash(draft.at[2 + i].kind.b, sizeof(struct identity_id),
+				   kinds[i].data, kinds[i].len, NULL, 0);
 		draft.at[2 + i].name =
 			arena_printf(&stage->arena, "team-%03u/service-%05u-6d4b75cb6d-%05x",
 				     kind % 200, kind, pod + (i == 0 ? stage->round << 16 : 0));
@@ -57,13 +57,14 @@ void stage_send_slices(struct stage *stage, uint32_t link, uint32_t number, cons
 		       struct sign_key key)
 {
 	const struct core *leader = stage->cores[0];
-	const struct ways *ways = &leader->route.forwarding.ways;
+	const struct nexthops *nexthops = &leader->route.forwarding.nexthops;
 	const struct peer_row *row = ledger_member(&leader->node.view, uid);
 	struct slice_head head = { .owner = *uid, .version = ++stage->serial };
 
 	assert(row);
 	head.boot = row->boot;
-	for (uint32_t i = ways_first_of(ways, uid); i != WAYS_NO_BLOCK; i = ways->blocks[i].next) {
+	for (uint32_t i = nexthops_first_of(nexthops, uid); i != NEXTHOPS_NO_BLOCK;
+	     i = nexthops->blocks[i].next) {
 		head.block = i;
 		head.granted = leader->node.view.blocks[i].changed;
 		send_slice(stage, link, number, head, &key);

@@ -5,16 +5,17 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct policies *policies = policies_new();
-	const struct held_kind *kind = kind_hold(policies, (struct bytes){ data, size });
+	const struct held_identity *kind = identity_hold(policies, (struct bytes){ data, size });
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	if (kind &&
 	    kind != (kind->unlabelled
-			     ? kind_hold_unlabelled(policies, kind->ns)
-			     : kind_hold(policies, kind_pack(kind_unpack(kind, &arena), &arena))))
+			     ? identity_hold_unlabelled(policies, kind->ns)
+			     : identity_hold(policies,
+					     identity_pack(identity_unpack(kind, &arena), &arena))))
 		abort();
-	if (kind && !bytes_equal(kind_bytes(kind, &arena), (struct bytes){ data, size }))
+	if (kind && !bytes_equal(identity_bytes(kind, &arena), (struct bytes){ data, size }))
 		abort();
 	arena_done(&arena);
 	policies_free(policies);

@@ -155,16 +155,16 @@ static void begin_queries(struct world *world)
 static void keep_questions(struct world *world, struct stage *stage)
 {
 	const struct core *liar = nth(world, LIAR)->core;
-	struct flow flow = { core_address(&nth(world, 1)->core->node),
-			     core_address(&nth(world, 2)->core->node) };
+	struct flow flow = { node_underlay_ip(&nth(world, 1)->core->node),
+			     node_underlay_ip(&nth(world, 2)->core->node) };
 
 	for (uint32_t topic = QUERY_OF_STATE; topic <= QUERY_OF_PATH; topic++)
 		keep_message(stage, &(struct message){ .type = MESSAGE_QUERY,
 						       .query = { { liar->node.settings.uid },
 								  .topic = topic,
 								  .direct = true } });
-	for (enum watch_step step = WATCH_ASK; step < WATCH_STEP_COUNT; step++)
-		keep_message(stage, &(struct message){ .type = MESSAGE_WATCH,
+	for (enum capture_step step = CAPTURE_ASK; step < CAPTURE_STEP_COUNT; step++)
+		keep_message(stage, &(struct message){ .type = MESSAGE_CAPTURE,
 						       .watch = { 1, step, flow } });
 }
 

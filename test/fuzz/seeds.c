@@ -47,7 +47,7 @@ static const char *type_name(enum message_type type)
 		return "helper";
 	case MESSAGE_TRIAL:
 		return "trial";
-	case MESSAGE_WATCH:
+	case MESSAGE_CAPTURE:
 		return "watch";
 	case MESSAGE_QUERY:
 		return "query";

@@ -87,7 +87,7 @@ proctype node(bit w) {
 		mine.key == shown.key && !is_newer(shown)) -> begin_term(); publish() }
 	:: d_step { up[w] -> up[w] = false; keeps[w] = false; heard[w] = false;
 		agreed[w] = false; CLEAR(mine) }
-	:: d_step { !up[w] -> up[w] = true; COPY(mine, disk[w]); /* terms_start */
+	:: d_step { !up[w] -> up[w] = true; COPY(mine, disk[w]); /* election_start */
 		keeps[w] = mine.version > 0; heard[w] = MUTANT(no_witness_at_start) }
 	:: d_step { (!restored && !backup.version) -> COPY(backup, disk[w]); backup_of = w }
 	:: d_step { (!restored && !up[w] && backup_of == w) -> COPY(disk[w], backup);

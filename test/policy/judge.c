@@ -83,9 +83,10 @@ static void add_pod(struct court *court, const cJSON *item, uint32_t number)
 	if (local.ip == 0 || cJSON_IsTrue(json_member(json_member(item, "spec"), "hostNetwork")))
 		return;
 	if (pod.pod.kind)
-		local.kind = kind_hold(court->policies, kind_pack(pod.pod.kind, &court->arena));
+		local.kind =
+			identity_hold(court->policies, identity_pack(pod.pod.kind, &court->arena));
 	policies_set_local(court->policies, &local);
-	kind_release(court->policies, local.kind);
+	identity_release(court->policies, local.kind);
 }
 
 static void add_objects(struct court *court, const cJSON *list, const char *kind)

@@ -42,19 +42,19 @@ static void must_do(bool done, const struct err *err)
 	exit(EXIT_FAILURE);
 }
 
-static const char *take_word(void)
+static const char *decode_word(void)
 {
 	return rest ? strsep(&rest, " \n") : "";
 }
 
-static uint32_t take_number(void)
+static uint32_t decode_number(void)
 {
-	return (uint32_t)strtoul(take_word(), NULL, 10);
+	return (uint32_t)strtoul(decode_word(), NULL, 10);
 }
 
 static uint32_t take_ip(void)
 {
-	return ntohl(inet_addr(take_word()));
+	return ntohl(inet_addr(decode_word()));
 }
 
 static struct object take_object(void)
@@ -69,8 +69,8 @@ static struct object take_object(void)
 /* A ClusterNetworkPolicy, for which there is no reader yet. */
 static void put_outer(void)
 {
-	enum tier tier = take_number();
-	enum rule_action action = take_number();
+	enum tier tier = decode_number();
+	enum rule_action action = decode_number();
 	struct object object = take_object();
 
 	object.ns = "";
@@ -88,28 +88,29 @@ static void put_outer(void)
 	(void)policies_put(policies, &object);
 }
 
-static const struct held_kind *take_kind(void)
+static const struct held_identity *take_kind(void)
 {
-	return rest[0] == '-' ? NULL
-			      : kind_hold(policies, kind_pack(take_object().pod.kind, &arena));
+	return rest[0] == '-'
+		       ? NULL
+		       : identity_hold(policies, identity_pack(take_object().pod.kind, &arena));
 }
 
 static void set_remote(void)
 {
-	uint32_t ip = take_ip(), count = take_number();
-	const struct held_kind *kind = take_kind();
+	uint32_t ip = take_ip(), count = decode_number();
+	const struct held_identity *kind = take_kind();
 
 	for (uint32_t i = 0; i < count; i++)
 		policies_set_remote(policies, ip + i, kind);
-	kind_release(policies, kind);
+	identity_release(policies, kind);
 }
 
 static void set_local(void)
 {
-	struct local_pod pod = { .host_if = take_word() };
+	struct local_pod pod = { .host_if = decode_word() };
 
 	pod.ip = take_ip();
-	pod.held = take_number();
+	pod.held = decode_number();
 	pod.kind = take_kind();
 	pod.ns = pod.kind ? pod.kind->ns : "";
 	if (pod.kind)
@@ -117,12 +118,12 @@ static void set_local(void)
 	else
 		policies_remove_local(policies, pod.host_if);
 	nft_want_pod(nft, pod.host_if, pod.ip, pod.kind != NULL);
-	kind_release(policies, pod.kind);
+	identity_release(policies, pod.kind);
 }
 
 static void set_known(void)
 {
-	uint32_t ip = take_ip(), count = take_number(), known = take_number();
+	uint32_t ip = take_ip(), count = decode_number(), known = decode_number();
 
 	for (uint32_t i = 0; i < count; i++)
 		policies_set_known(policies, ip + i * BLOCK_SIZE, known);
@@ -130,7 +131,7 @@ static void set_known(void)
 
 static void want_pod(void)
 {
-	const char *host_if = take_word();
+	const char *host_if = decode_word();
 
 	nft_want_pod(nft, host_if, take_ip(), true);
 }
@@ -153,7 +154,7 @@ static void write_table(const char *verb)
 	if (strcmp(verb, "audit") == 0)
 		nft_audit(nft);
 	if (strcmp(verb, "allow") == 0) {
-		const char *host_if = take_word();
+		const char *host_if = decode_word();
 
 		(void)nft_allow_pod(nft, host_if, take_ip(), &err);
 	} else {
@@ -221,7 +222,7 @@ int main(void)
 	nft_want(nft, &forward);
 	while (getline(&line, &size, stdin) > 0) {
 		rest = line;
-		obey(take_word());
+		obey(decode_word());
 		log_flush(&log);
 		arena_reset(&arena);
 	}

@@ -50,7 +50,7 @@ static const struct config configs[2][2] = {
 
 struct want {
 	struct forward forward;
-	struct ways ways;
+	struct nexthops nexthops;
 	size_t cap_pods;
 	struct want_pod *pods;
 };
@@ -136,10 +136,10 @@ static void run_clear(struct test *test, struct order *order)
 	struct want *want = &test->want;
 
 	(void)order;
-	ways_done(&want->ways);
+	nexthops_done(&want->nexthops);
 	free(want->pods);
 	*want = (struct want){ .forward = { .config = configs[0], .peers_known = true } };
-	ways_init(&want->ways, &(struct uid){ 0 }, (struct prefix){ RANGE, 12 });
+	nexthops_init(&want->nexthops, &(struct uid){ 0 }, (struct prefix){ RANGE, 12 });
 }
 
 static void run_tunnel(struct test *test, struct order *order)
@@ -189,9 +189,9 @@ static void run_peer(struct test *test, struct order *order)
 {
 	struct uid peer = uid(order, 1);
 
-	ways_set_peer(&test->want.ways, &peer, ip_from4_or_none(ip(order, 2)));
+	nexthops_set_peer(&test->want.nexthops, &peer, ip_from4_or_none(ip(order, 2)));
 	for (size_t i = 3; i < order->n; i++)
-		ways_set_block(&test->want.ways, number(order, i), &peer);
+		nexthops_set_block(&test->want.nexthops, number(order, i), &peer);
 }
 
 /* leave UID */
@@ -199,13 +199,13 @@ static void run_leave(struct test *test, struct order *order)
 {
 	struct uid peer = uid(order, 1);
 
-	ways_remove_peer(&test->want.ways, &peer);
+	nexthops_remove_peer(&test->want.nexthops, &peer);
 }
 
 /* free BLOCK */
 static void run_free(struct test *test, struct order *order)
 {
-	ways_set_block(&test->want.ways, number(order, 1), NULL);
+	nexthops_set_block(&test->want.nexthops, number(order, 1), NULL);
 }
 
 /* Number 0 is none. */
@@ -232,13 +232,13 @@ static void run_wg(struct test *test, struct order *order)
 static void run_transport(struct test *test, struct order *order)
 {
 	struct uid peer = uid(order, 1);
-	struct way_transport transport = { (enum transport)number(order, 2),
-					   number(order, 3),
-					   number(order, 4),
-					   { wg_peer(number(order, 5), 6786),
-					     wg_peer(number(order, 6), 6788) } };
+	struct nexthop_transport transport = { (enum transport)number(order, 2),
+					       number(order, 3),
+					       number(order, 4),
+					       { wg_peer(number(order, 5), 6786),
+						 wg_peer(number(order, 6), 6788) } };
 
-	ways_set_transport(&test->want.ways, &peer, &transport);
+	nexthops_set_transport(&test->want.nexthops, &peer, &transport);
 }
 
 /* peers N [encrypted]: that many with one /26 each, from the second block of the range on. */
@@ -247,12 +247,13 @@ static void run_peers(struct test *test, struct order *order)
 	for (uint32_t i = 1; i <= number(order, 1); i++) {
 		struct uid peer = { { 0x98, 0, 0, (uint8_t)(i >> 8), (uint8_t)i } };
 
-		ways_set_peer(&test->want.ways, &peer, ip_from4(UINT32_C(0xac100000) + i));
-		ways_set_block(&test->want.ways, i, &peer);
+		nexthops_set_peer(&test->want.nexthops, &peer, ip_from4(UINT32_C(0xac100000) + i));
+		nexthops_set_block(&test->want.nexthops, i, &peer);
 		if (order->n > 2)
-			ways_set_transport(&test->want.ways, &peer,
-					   &(struct way_transport){ TRANSPORT_WG, true,
-								    .wg[0] = wg_peer(i, 6786) });
+			nexthops_set_transport(
+				&test->want.nexthops, &peer,
+				&(struct nexthop_transport){ TRANSPORT_WG, true,
+							     .wg[0] = wg_peer(i, 6786) });
 	}
 }
 
@@ -276,7 +277,7 @@ static void run_want(struct test *test, struct order *order)
 	want->forward.peers_only = strcmp(word(order, 0), "change") == 0;
 	want->forward.pods = want->pods;
 	want->forward.serial = ++test->serial;
-	ways_lend(&want->ways, &want->forward);
+	nexthops_lend(&want->nexthops, &want->forward);
 	kernel_want(test->kernel, &want->forward);
 }
 
@@ -342,12 +343,12 @@ static void run_wire(struct test *test, struct order *order)
 {
 	struct pods_sockets sockets = { kernel_route_socket(test->kernel),
 					kernel_nft(test->kernel) };
-	struct wire_pod pod = { .ip = ip(order, 4),
-				.node_ip = ip(order, 5),
-				.mtu = number(order, 6),
-				.host_mac = mac(order, 7),
-				.pod_mac = mac(order, 8),
-				.replace = number(order, 9) };
+	struct attach_pod pod = { .ip = ip(order, 4),
+				  .node_ip = ip(order, 5),
+				  .mtu = number(order, 6),
+				  .host_mac = mac(order, 7),
+				  .pod_mac = mac(order, 8),
+				  .replace = number(order, 9) };
 	struct err err = { 0 };
 	int64_t begin;
 
@@ -355,7 +356,7 @@ static void run_wire(struct test *test, struct order *order)
 	name(order, 2, pod.pod_if, sizeof(pod.pod_if));
 	name(order, 3, pod.alias, sizeof(pod.alias));
 	begin = now_us();
-	if (pods_wire(&sockets, &pod, order->fds[0], order->fds[1], &err) < 0)
+	if (pods_attach(&sockets, &pod, order->fds[0], order->fds[1], &err) < 0)
 		answer_error(order, &err);
 	else
 		answer(order, "ok %lld", (long long)(now_us() - begin));
@@ -375,7 +376,7 @@ static void *unwire(void *arg)
 
 	if (unwiring->ifindex != 0)
 		unwiring->result =
-			pods_unwire_link(unwiring->ifindex, unwiring->host_if, &unwiring->err);
+			pods_detach_link(unwiring->ifindex, unwiring->host_if, &unwiring->err);
 	return NULL;
 }
 
@@ -407,7 +408,7 @@ static void run_unwire(struct test *test, struct order *order)
 
 static void run_pods(struct test *test, struct order *order)
 {
-	struct host_ends pods;
+	struct host_veths pods;
 	struct err err = { 0 };
 
 	if (kernel_pods(test->kernel, &pods, &err) < 0) {
@@ -416,7 +417,7 @@ static void run_pods(struct test *test, struct order *order)
 	}
 	answer(order, "[");
 	for (size_t i = 0; i < pods.n; i++) {
-		const struct host_end *pod = &pods.ends[i];
+		const struct host_veth *pod = &pods.ends[i];
 
 		answer(order, "%s[\"%s\",\"%s\",\"%s\",\"%s\",%u]", i ? "," : "", pod->host_if,
 		       pod->container_id, pod->ifname, text_ip4(TEXT_BUF(IP4), pod->ip), pod->mtu);
@@ -601,7 +602,7 @@ int main(void)
 		send(CHANNEL, order->answer, strlen(order->answer), MSG_NOSIGNAL);
 	}
 	kernel_free(test.kernel);
-	ways_done(&want->ways);
+	nexthops_done(&want->nexthops);
 	free(want->pods);
 	free(order);
 	return EXIT_SUCCESS;

@@ -192,15 +192,15 @@ static bool follow_remote_pod(const struct node *node, struct tenant_pod *pod)
 {
 	uint32_t bit = 1U << node->index, seen = pod->seen_at, current = pod->current_at;
 	const char *name = current & bit ? NULL : slices_name_of(&node->core->policy, pod->ip);
-	const struct held_kind *kind;
+	const struct held_identity *kind;
 	const char *app;
 
 	if (!name || !policies_know(node->core->policy.policies, pod->ip) ||
 	    strcmp(strchr(name, '/') ? strchr(name, '/') + 1 : name, pod->name) != 0)
 		return false;
 	pod->seen_at |= bit;
-	kind = policies_kind_at(node->core->policy.policies, pod->ip);
-	app = kind && kind->n_labels == 1 ? kind_label(kind, "app") : NULL;
+	kind = policies_identity_at(node->core->policy.policies, pod->ip);
+	app = kind && kind->n_labels == 1 ? identity_label(kind, "app") : NULL;
 	if (app && !(pod->former >> pod->told & 1) && (uint32_t)(app[0] - '0') == pod->told)
 		pod->current_at |= bit;
 	return pod->seen_at != seen || pod->current_at != current;
@@ -244,8 +244,9 @@ void flows_check_at_rest(struct world *world)
 		if (!pod->deleted)
 			policies_set_remote(
 				truth, pod->ip,
-				kind_hold(truth,
-					  kind_pack(tenants_pod(pod, &arena).pod.kind, &arena)));
+				identity_hold(truth,
+					      identity_pack(tenants_pod(pod, &arena).pod.kind,
+							    &arena)));
 	check_all_sides(world, truth);
 	policies_free(truth);
 	arena_done(&arena);

@@ -163,7 +163,7 @@ static bool tend_node(struct world *world, struct node *node, int waited_s)
 
 	if (!core)
 		return false;
-	if (node->fate.copied && clone_alarm(&core->node)) {
+	if (node->fate.copied && duplicate_id_alarm(&core->node)) {
 		node_stop(world, node);
 		return false;
 	}

@@ -48,7 +48,7 @@ static void print_links(const struct world *world)
 	size_t sum = 0, most = 0;
 
 	for (uint32_t i = 0; i < world->n_nodes; i++) {
-		size_t n = world->nodes[i].core->member.links.n;
+		size_t n = world->nodes[i].core->member.conns.n;
 
 		sum += n;
 		most = n > most ? n : most;

@@ -41,7 +41,7 @@ static struct kernel_end *by_name(struct kernel *kernel, const char *host_if)
 struct kernel_end *kernel_find(struct node *node, const char *container_id, const char *ifname)
 {
 	for (size_t i = 0; i < node->kernel.n_ends; i++) {
-		struct host_end *seen = &node->kernel.ends[i].seen;
+		struct host_veth *seen = &node->kernel.ends[i].seen;
 
 		if (strcmp(seen->container_id, container_id) == 0 &&
 		    strcmp(seen->ifname, ifname) == 0)
@@ -60,7 +60,7 @@ static void end_remove(struct kernel *kernel, const char *host_if)
 	vec_close_gap(kernel->ends, kernel->n_ends--, (size_t)(end - kernel->ends), sizeof(*end));
 }
 
-static struct kernel_end *end_add(struct kernel *kernel, const struct wire_pod *wire)
+static struct kernel_end *end_add(struct kernel *kernel, const struct attach_pod *wire)
 {
 	struct kernel_end end = { .seen.ip = wire->ip, .seen.mtu = wire->mtu };
 	const char *slash = strchr(wire->alias, '/');
@@ -88,10 +88,10 @@ void kernel_end_goes(struct world *world, struct node *node, const char *contain
 	checker_use_changed(world, node);
 }
 
-struct host_ends kernel_dump(const struct node *node)
+struct host_veths kernel_dump(const struct node *node)
 {
-	struct host_ends ret = { .n = node->kernel.n_ends };
-	struct host_end *ends = xcalloc(ret.n + 1, sizeof(*ends));
+	struct host_veths ret = { .n = node->kernel.n_ends };
+	struct host_veth *ends = xcalloc(ret.n + 1, sizeof(*ends));
 
 	for (size_t i = 0; i < ret.n; i++)
 		ends[i] = node->kernel.ends[i].seen;
@@ -151,7 +151,7 @@ static void submit_op(struct world *world, struct node *node, struct kernel_op o
 				  .a = op.id });
 }
 
-void kernel_wire(struct world *world, struct node *node, const struct wire_pod *wire)
+void kernel_wire(struct world *world, struct node *node, const struct attach_pod *wire)
 {
 	submit_op(world, node, (struct kernel_op){ .job = wire->job, .wire = *wire });
 }
@@ -167,7 +167,7 @@ void kernel_unwire(struct world *world, struct node *node, uint32_t job, const c
 static void op_task(struct world *world, struct node *node, uint32_t id)
 {
 	struct kernel *kernel = &node->kernel;
-	struct event event = { .type = EVENT_POD_WIRED };
+	struct event event = { .type = EVENT_POD_ATTACHED };
 	size_t at = 0;
 	struct kernel_op op;
 
@@ -179,7 +179,7 @@ static void op_task(struct world *world, struct node *node, uint32_t id)
 	op = kernel->ops[at];
 	vec_close_gap(kernel->ops, kernel->n_ops--, at, sizeof(op));
 	if (op.unwire)
-		event.type = EVENT_POD_UNWIRED;
+		event.type = EVENT_POD_DETACHED;
 	event.pod.job = op.job;
 	event.pod.error = op.error;
 	event.pod.text = op.text;
@@ -212,10 +212,10 @@ static void pass_task(struct world *world, struct node *node, bool own_accord)
 	node_feed(world, node, &event);
 	if (!own_accord || node->life != life || !node->core)
 		return;
-	event = (struct event){ .type = EVENT_HOST_ENDS };
-	event.host_ends = kernel_dump(node);
+	event = (struct event){ .type = EVENT_HOST_VETHS };
+	event.host_veths = kernel_dump(node);
 	node_feed(world, node, &event);
-	free((void *)(uintptr_t)event.host_ends.ends);
+	free((void *)(uintptr_t)event.host_veths.ends);
 	if (node->life == life && node->core)
 		kernel_pass_later(world, node, KERNEL_PASS_MS);
 }

@@ -11,8 +11,8 @@
 #include "world.h"
 
 struct kernel_end {
-	struct host_end seen; /* as a dump shows it */
-	bool unreachable;     /* made, but its alias was not set any more */
+	struct host_veth seen; /* as a dump shows it */
+	bool unreachable;      /* made, but its alias was not set any more */
 	bool isolated;
 };
 
@@ -22,7 +22,7 @@ struct kernel_op { /* a wiring or unwiring that the agent waits for */
 	bool unwire, done;
 	int error;
 	const char *text;
-	struct wire_pod wire; /* of an unwiring: host_if alone */
+	struct attach_pod wire; /* of an unwiring: host_if alone */
 };
 
 struct kernel {
@@ -51,7 +51,7 @@ struct node;
 
 void kernel_done(struct kernel *kernel);
 void kernel_task(struct world *world, const struct task *task);
-void kernel_wire(struct world *world, struct node *node, const struct wire_pod *wire);
+void kernel_wire(struct world *world, struct node *node, const struct attach_pod *wire);
 void kernel_unwire(struct world *world, struct node *node, uint32_t job, const char *host_if);
 void kernel_filter(struct world *world, struct node *node, const struct filter *filter);
 void kernel_forward(struct world *world, struct node *node, const struct forward *forward);
@@ -66,7 +66,7 @@ struct kernel_end *kernel_find(struct node *node, const char *container_id, cons
 void kernel_end_goes(struct world *world, struct node *node, const char *container_id,
 		     const char *ifname, const char *why);
 /* The host ends as a dump shows them; they are the caller's to free. */
-struct host_ends kernel_dump(const struct node *node);
+struct host_veths kernel_dump(const struct node *node);
 /* A packet to this pod address goes through the tunnel to that underlay address. */
 bool kernel_leads_to(const struct kernel *kernel, uint32_t ip, uint32_t underlay);
 const struct mac *kernel_neighbour(const struct kernel *kernel, uint32_t via); /* NULL: none */

@@ -114,7 +114,7 @@ static void confirm_original(struct world *world, struct node *leader)
 
 	if (!row || leader != leader_of(world) || leader_is_active(core->node.leader))
 		return;
-	here = core_listen(&core->node);
+	here = node_listen(&core->node);
 	if (endpoint_eq(&row->endpoint, &here))
 		return;
 	leader_take(world, leader, NULL);
@@ -144,13 +144,13 @@ bool a_node_lacks_a_second_voice(const struct world *world)
 {
 	for (uint32_t i = 0; i < world->n_nodes && !world->climate.shared; i++) {
 		const struct core *core = world->nodes[i].core;
-		const struct link *rival = core ? trust_rival(&core->replica) : NULL;
+		const struct conn *rival = core ? trust_rival(&core->replica) : NULL;
 		size_t n = 0;
 
 		if (!rival || rival->term.vouched || core->node.view.version > 0)
 			continue;
-		for (size_t at = 0; at < core->member.links.n; at++)
-			n += sign_pk_eq(&core->member.links.items[at]->feed.shows,
+		for (size_t at = 0; at < core->member.conns.n; at++)
+			n += sign_pk_eq(&core->member.conns.items[at]->feed.shows,
 					&rival->feed.shows);
 		if (n == 1)
 			return true;

@@ -27,7 +27,7 @@ static void expect_leader(struct world *world, uint32_t n, uint64_t term)
 					(unsigned)term);
 		if (has_log != (i == n))
 			world_violation(world, "story", "n%u keeps the key of an ended term", i);
-		if (core->member.links.n_shunned ||
+		if (core->member.conns.n_shunned ||
 		    core->node.out.counters[METRIC_FALSE_LEDGER_COPIES] ||
 		    core->node.out.counters[METRIC_LEDGER_ROWS_REFUSED])
 			world_violation(world, "story", "n%u blames an honest relay", i);
@@ -339,7 +339,7 @@ static void tell_unfollowed_take(struct world *world)
 	pass(world, LOST_MS);
 	world->checker->chosen.may_lose = true;
 	leader_take(world, nth(world, 2), NULL);
-	pass(world, TAKE_ANNOUNCE_MS + 500);
+	pass(world, FORCE_ANNOUNCE_MS + 500);
 	forget(world, 1);
 	pass(world, 500);
 	expect(world, ledger_member(&nth(world, 2)->core->node.view, &nth(world, 1)->uid),
@@ -511,7 +511,7 @@ static void tell_backup_restores_log(struct world *world)
 {
 	cut_power_and_lose_log(world);
 	host_on(world, 1);
-	pass(world, BACKUP_ALONE_MS - 1000);
+	pass(world, SNAPSHOT_ALONE_MS - 1000);
 	host_on(world, 3);
 	host_on(world, 4);
 	expect_joined(world, 1);
@@ -523,13 +523,13 @@ static void tell_backup_restores_object(struct world *world)
 	world->climate.shared = true;
 	cut_power_and_lose_log(world);
 	world->api->away = true;
-	pass(world, BACKUP_SHARED_MS + 20000);
+	pass(world, SNAPSHOT_SHARED_MS + 20000);
 	expect(world, nth(world, 2)->core->node.view.version == 0, "the object may still exist");
 	host_off(world, 2);
 	world->api->away = false;
 	api_delete_ledger(world);
 	host_on(world, 2);
-	pass(world, BACKUP_SHARED_MS - 1000);
+	pass(world, SNAPSHOT_SHARED_MS - 1000);
 	host_on(world, 3);
 	expect_joined(world, 2);
 	expect(world, world->api->ledger.value.n_attached == 4, "rows are lost");
@@ -553,7 +553,7 @@ static void tell_unfit_backups(struct world *world)
 	ledger_copy(&nth(world, 4)->disk.backup, &nth(world, 4)->snapshot.disk.backup);
 	for (uint32_t n = 2; n <= 4; n++) {
 		host_on(world, n);
-		pass(world, 2 * BACKUP_ALONE_MS);
+		pass(world, 2 * SNAPSHOT_ALONE_MS);
 		expect(world, nth(world, n)->core->node.view.version == 0,
 		       "an unfit backup is shown");
 	}

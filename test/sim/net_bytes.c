@@ -150,7 +150,7 @@ void flow_maybe_writable(struct world *world, struct net_end *end)
 		   (struct task){ .kind = TASK_LINK_WRITABLE,
 				  .node = end->node,
 				  .life = end->life,
-				  .a = end->link });
+				  .a = end->conn });
 }
 
 /* ---- arriving */
@@ -160,9 +160,9 @@ static void feed_link(struct world *world, struct node *node, enum event_type ty
 {
 	struct event event = { .type = type };
 
-	event.link.link = end->link;
-	event.link.key_id = end->wire.key_id;
-	event.link.message = message;
+	event.conn.conn = end->conn;
+	event.conn.key_id = end->wire.key_id;
+	event.conn.message = message;
 	node_feed(world, node, &event);
 }
 
@@ -179,7 +179,7 @@ static bool is_refusal_right(const struct world *world, const struct net_conn *c
 	const struct net_end *end = &conn->end[side], *other = &conn->end[!side];
 
 	return world->nodes[other->node].liar.lies ||
-	       (end->wire.fault == LINK_FAULT_WRONG_KEY &&
+	       (end->wire.fault == CONN_FAULT_WRONG_KEY &&
 		abs((int)end->key_stage - (int)other->key_stage) > 1);
 }
 
@@ -202,7 +202,7 @@ static void read_all(struct world *world, struct net_conn *conn, int side, struc
 			if (result == WIRE_CONN_BROKEN && is_refusal_right(world, conn, side)) {
 				world_say(world, node->index, "refuses a frame: %s",
 					  end->wire.err.text);
-				net_hangup(world, node, end->link, 0, "a broken frame");
+				net_hangup(world, node, end->conn, 0, "a broken frame");
 				return;
 			}
 			if (result == WIRE_CONN_BROKEN) {
@@ -213,8 +213,8 @@ static void read_all(struct world *world, struct net_conn *conn, int side, struc
 			}
 			flow_handshake(world, conn, side);
 			feed_link(world, node,
-				  result == WIRE_CONN_SECURED ? EVENT_LINK_SECURED
-							      : EVENT_LINK_MESSAGE,
+				  result == WIRE_CONN_SECURED ? EVENT_CONN_SECURED
+							      : EVENT_CONN_MESSAGE,
 				  end, result == WIRE_CONN_SECURED ? NULL : &message);
 			if (world->failed || !still(world, slot, serial, side))
 				return;

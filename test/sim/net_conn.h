@@ -27,7 +27,7 @@ struct net_flow {      /* what one end sent and the other has not got */
 
 struct net_end {
 	enum end_state state;
-	uint32_t node, life, link;
+	uint32_t node, life, conn;
 	uint32_t key_stage; /* of its node, when it wrote its preamble */
 	bool greeted;       /* it has sent HELLO */
 	struct wire_conn wire;

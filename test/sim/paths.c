@@ -144,7 +144,7 @@ static uint32_t unlinked_peer(struct world *world, uint32_t n)
 {
 	uint32_t peer = n - 1;
 
-	while (peer > 1 && links_with(&nth(world, n)->core->member.links, &nth(world, peer)->uid))
+	while (peer > 1 && conns_with(&nth(world, n)->core->member.conns, &nth(world, peer)->uid))
 		peer--;
 	return peer;
 }

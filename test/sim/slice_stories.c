@@ -15,25 +15,26 @@ static uint32_t block_of(struct world *world, uint32_t n)
 {
 	const struct core *core = nth(world, n)->core;
 
-	return ways_first_of(&core->route.forwarding.ways, &core->node.settings.uid);
+	return nexthops_first_of(&core->route.forwarding.nexthops, &core->node.settings.uid);
 }
 
 /* app NULL: the pod goes. */
 static void set_pod(struct world *world, uint32_t n, uint32_t offset, const char *app)
 {
 	struct core *core = nth(world, n)->core;
-	const struct held_kind *kind = NULL;
+	const struct held_identity *kind = NULL;
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	if (app)
-		kind = kind_hold(
+		kind = identity_hold(
 			core->policy.policies,
-			kind_pack(&(struct kind){ "shop", { 1, &(struct label){ "app", app } } },
-				  &arena));
+			identity_pack(&(struct kind){ "shop",
+						      { 1, &(struct label){ "app", app } } },
+				      &arena));
 	slices_set_own(&core->policy, slices_base(&core->policy, block_of(world, n)) + offset, app,
 		       kind);
-	kind_release(core->policy.policies, kind);
+	identity_release(core->policy.policies, kind);
 	arena_done(&arena);
 	node_feed(world, nth(world, n), &(struct event){ .type = EVENT_TIME });
 }
@@ -44,7 +45,7 @@ static const char *app_seen_by(struct world *world, uint32_t n, uint32_t owner, 
 	const struct slice *slice = slices_at(&nth(world, n)->core->policy, block_of(world, owner));
 	const struct slice_pod *pod = slice_pod_at(slice, offset);
 
-	return pod && pod->kind ? kind_label(pod->kind, "app") : "-";
+	return pod && pod->kind ? identity_label(pod->kind, "app") : "-";
 }
 
 static void expect_app(struct world *world, uint32_t owner, uint32_t offset, const char *app)

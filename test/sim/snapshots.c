@@ -188,8 +188,8 @@ static void tell_memory_cloned(struct world *world)
 	pass(world, 30000);
 	for (int s = 0; s < 400; s++) {
 		expect(world,
-		       clone_alarm(&nth(world, 3)->core->node) &&
-			       clone_alarm(&nth(world, SPARE)->core->node),
+		       duplicate_id_alarm(&nth(world, 3)->core->node) &&
+			       duplicate_id_alarm(&nth(world, SPARE)->core->node),
 		       "one of the two gives addresses");
 		pass(world, 1000);
 	}
@@ -317,7 +317,7 @@ static void tell_backup_taken_among_many(struct world *world)
 		node_boot(world, nth(world, n));
 		start(world, n);
 	}
-	pass(world, 2 * BACKUP_ALONE_MS + TRUST_LOST_MS);
+	pass(world, 2 * SNAPSHOT_ALONE_MS + TRUST_LOST_MS);
 	leader_take(world, taker, NULL);
 	pass(world, 15000);
 	expect(world, leader_is_silent(taker->core->node.leader), "a few neighbours were enough");

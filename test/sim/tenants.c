@@ -8,7 +8,7 @@
 #include "node.h"
 #include "wire/k8s/objects.h"
 
-enum { WATCH_MS = 200 }; /* from the API server to an agent, at most */
+enum { CAPTURE_MS = 200 }; /* from the API server to an agent, at most */
 
 struct tenants *tenants_begin(struct world *world)
 {
@@ -25,7 +25,7 @@ struct tenants *tenants_begin(struct world *world)
 
 static void tell_soon(struct world *world, const struct node *node)
 {
-	api_tell_once(world, node, 1 + (int64_t)world_choose(world, RNG_API, WATCH_MS));
+	api_tell_once(world, node, 1 + (int64_t)world_choose(world, RNG_API, CAPTURE_MS));
 }
 
 static void note_change(struct world *world)

@@ -105,7 +105,8 @@ static void expect_no_trace(struct world *world, uint32_t n)
 		    &body);
 	expect(world, !host_of(world, n)->up[0] && !host_of(world, n)->up[1], "a device stays");
 	expect(world, !body.wg.rule && !body.wg.keys[0].port, "keys stay in the record");
-	expect(world, !core->route.transports.pairs && !core->route.forwarding.ways.n_transports,
+	expect(world,
+	       !core->route.transports.pairs && !core->route.forwarding.nexthops.n_transports,
 	       "pairs stay in memory");
 }
 

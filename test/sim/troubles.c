@@ -94,8 +94,8 @@ static void tell_quiet_cluster(struct world *world)
 		world_violation(world, "quiet", "idle nodes dial %" PRIu64 " times a minute",
 				dials);
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		if (links_count(&nth(world, n)->core->member.links, LINK_UP, true) !=
-		    LINK_DIALLED_WANTED)
+		if (conns_count(&nth(world, n)->core->member.conns, CONN_UP, true) !=
+		    CONN_DIALLED_WANTED)
 			world_violation(world, "quiet", "n%u has not three dialled links", n);
 }
 

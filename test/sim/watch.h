@@ -32,7 +32,7 @@ struct watch { /* what is known of one node from outside */
 	struct record_token token; /* likewise */
 	struct record_node node;   /* node.log, as durable */
 	size_t n_found;
-	struct host_end *found; /* owned; at the start of this process; ip 0: freed since */
+	struct host_veth *found; /* owned; at the start of this process; ip 0: freed since */
 	struct chosen_log leader_log;
 	uint64_t sent_epoch;
 	uint64_t sent_seq;     /* the last command that left, under that epoch */

@@ -18,7 +18,7 @@ void wireguard_begin(struct world *world)
 	world->climate.probes = 1;
 	world->wireguard = xcalloc(1, sizeof(*world->wireguard));
 	world->wireguard->hosts = xcalloc(n, sizeof(struct wg_host));
-	world->wireguard->ways = xcalloc(n * n, sizeof(struct wg_way));
+	world->wireguard->nexthops = xcalloc(n * n, sizeof(struct wg_way));
 }
 
 void wireguard_free(struct wireguard *wireguard)
@@ -26,7 +26,7 @@ void wireguard_free(struct wireguard *wireguard)
 	if (!wireguard)
 		return;
 	free(wireguard->hosts);
-	free(wireguard->ways);
+	free(wireguard->nexthops);
 	free(wireguard);
 }
 
@@ -38,7 +38,7 @@ struct wg_host *wireguard_host(const struct world *world, const struct node *nod
 struct wg_way *wireguard_way(const struct world *world, const struct node *from,
 			     const struct node *to)
 {
-	return &world->wireguard->ways[from->index * world->n_nodes + to->index];
+	return &world->wireguard->nexthops[from->index * world->n_nodes + to->index];
 }
 
 void wireguard_agent_starts(struct world *world, const struct node *node, struct config *settings,
@@ -59,15 +59,16 @@ void wireguard_agent_starts(struct world *world, const struct node *node, struct
 	settings->trusted[0] = host->trusted;
 	start->routes = routes = xcalloc(world->n_nodes, sizeof(*routes));
 	for (uint32_t i = 0; i < world->n_nodes; i++) {
-		const struct wg_way *way = wireguard_way(world, node, &world->nodes[i]);
+		const struct wg_way *nexthop = wireguard_way(world, node, &world->nodes[i]);
 
-		if (way->routed)
-			routes[start->n_routes++] =
-				(struct found_route){ .dst = way->run,
-						      .hop = way->hop,
-						      .transport = way->transport,
-						      .sealed = way->sealed,
-						      .wg = { way->wg[0].port, way->wg[1].port } };
+		if (nexthop->routed)
+			routes[start->n_routes++] = (struct found_route){
+				.dst = nexthop->run,
+				.hop = nexthop->hop,
+				.transport = nexthop->transport,
+				.sealed = nexthop->sealed,
+				.wg = { nexthop->wg[0].port, nexthop->wg[1].port }
+			};
 	}
 }
 
@@ -81,9 +82,9 @@ void wireguard_host_died(struct world *world, const struct node *node)
 
 /* ---- packets */
 
-static bool is_readable(const struct wg_way *way)
+static bool is_readable(const struct wg_way *nexthop)
 {
-	return way->standby || (way->routed && way->transport == TRANSPORT_TUNNEL);
+	return nexthop->standby || (nexthop->routed && nexthop->transport == TRANSPORT_TUNNEL);
 }
 
 static bool knows_key(const struct world *world, const struct node *node, const struct node *of,
@@ -99,22 +100,23 @@ static bool knows_key(const struct world *world, const struct node *node, const 
 enum transport wireguard_carries(const struct world *world, const struct node *from,
 				 const struct node *to, enum datagram_via leaves_by)
 {
-	const struct wg_way *way;
+	const struct wg_way *nexthop;
 	enum transport transport;
 
 	if (!world->wireguard)
 		return TRANSPORT_TUNNEL;
-	way = wireguard_way(world, from, to);
+	nexthop = wireguard_way(world, from, to);
 	if (leaves_by == VIA_ROUTE)
-		transport = way->routed    ? way->transport
-			    : way->standby ? TRANSPORT_TUNNEL
-					   : TRANSPORT_NONE;
+		transport = nexthop->routed    ? nexthop->transport
+			    : nexthop->standby ? TRANSPORT_TUNNEL
+					       : TRANSPORT_NONE;
 	else
 		transport = leaves_by == VIA_WG       ? TRANSPORT_WG
 			    : leaves_by == VIA_DETOUR ? TRANSPORT_DETOUR
 						      : TRANSPORT_TUNNEL;
 	if (transport == TRANSPORT_TUNNEL)
-		return is_readable(way) && !way->sealed && !wireguard_way(world, to, from)->sealed
+		return is_readable(nexthop) && !nexthop->sealed &&
+				       !wireguard_way(world, to, from)->sealed
 			       ? transport
 			       : TRANSPORT_NONE;
 	return transport != TRANSPORT_NONE &&
@@ -139,58 +141,58 @@ static void install_devices(struct wg_host *host, const struct forward *want)
 	}
 }
 
-static bool find_run(const struct forward *want, const struct node *peer, struct want_way *ret)
+static bool find_run(const struct forward *want, const struct node *peer, struct want_nexthop *ret)
 {
 	struct mac mac = uid_mac(&peer->uid);
 
-	for (size_t cursor = 0; want->ways.next(want->ways.ways, &cursor, ret);)
+	for (size_t cursor = 0; want->nexthops.next(want->nexthops.nexthops, &cursor, ret);)
 		if (ret->run.len && mac_eq(&ret->mac, &mac))
 			return true;
 	return false;
 }
 
-static void install_way(struct wg_way *way, const struct wg_host *host, const struct forward *want,
-			const struct node *peer)
+static void install_way(struct wg_way *nexthop, const struct wg_host *host,
+			const struct forward *want, const struct node *peer)
 {
-	struct want_way run;
+	struct want_nexthop run;
 
 	if (!find_run(want, peer, &run)) {
 		if (want->peers_known)
-			*way = (struct wg_way){ 0 };
+			*nexthop = (struct wg_way){ 0 };
 	} else if (run.dst.len) {
-		*way = (struct wg_way){ run.transport != TRANSPORT_NONE,
-					run.sealed,
-					run.standby,
-					run.transport,
-					run.run,
-					{ run.wg[0], run.wg[1] },
-					run.hop };
+		*nexthop = (struct wg_way){ run.transport != TRANSPORT_NONE,
+					    run.sealed,
+					    run.standby,
+					    run.transport,
+					    run.run,
+					    { run.wg[0], run.wg[1] },
+					    run.hop };
 	} else {
-		way->sealed = run.sealed;
-		way->standby &= !run.sealed;
-		way->routed &= !run.sealed || way->transport != TRANSPORT_TUNNEL;
+		nexthop->sealed = run.sealed;
+		nexthop->standby &= !run.sealed;
+		nexthop->routed &= !run.sealed || nexthop->transport != TRANSPORT_TUNNEL;
 	}
 	for (size_t i = 0; i < WG_DEVICES; i++)
 		if (!host->up[i]) {
-			way->wg[i] = (struct want_wg_peer){ 0 };
-			way->routed &= way->transport != TRANSPORT_WG + i;
-			way->standby &= way->transport != TRANSPORT_WG + i;
+			nexthop->wg[i] = (struct want_wg_peer){ 0 };
+			nexthop->routed &= nexthop->transport != TRANSPORT_WG + i;
+			nexthop->standby &= nexthop->transport != TRANSPORT_WG + i;
 		}
 }
 
 static void check_sealing(struct world *world, const struct node *node, const struct node *peer,
 			  const struct wg_way *was)
 {
-	const struct wg_way *way = wireguard_way(world, node, peer);
+	const struct wg_way *nexthop = wireguard_way(world, node, peer);
 	const struct wg_host *theirs = wireguard_host(world, peer);
 	bool must = wireguard_host(world, node)->running == ENCRYPT_ALL ||
 		    (theirs->running == ENCRYPT_ALL &&
 		     world->now_ms - theirs->running_since_ms > HEARD_MS);
 
-	if (must && is_readable(way) && !is_readable(was))
+	if (must && is_readable(nexthop) && !is_readable(was))
 		world_violation(world, "E1", "n%u gets a readable route to n%u", node->index + 1,
 				peer->index + 1);
-	if (must && was->sealed && !way->sealed && way->routed)
+	if (must && was->sealed && !nexthop->sealed && nexthop->routed)
 		world_violation(world, "E1", "n%u accepts readable packets of n%u again",
 				node->index + 1, peer->index + 1);
 }
@@ -214,11 +216,11 @@ void wireguard_pass(struct world *world, const struct node *node, struct kernel_
 	host = wireguard_host(world, node);
 	install_devices(host, want);
 	for (const struct node *peer = world->nodes; peer < world->nodes + world->n_nodes; peer++) {
-		struct wg_way *way = wireguard_way(world, node, peer), was = *way;
+		struct wg_way *nexthop = wireguard_way(world, node, peer), was = *nexthop;
 
 		if (peer == node)
 			continue;
-		install_way(way, host, want, peer);
+		install_way(nexthop, host, want, peer);
 		check_sealing(world, node, peer, &was);
 		check_route_lookup(world, node, peer);
 		check_route_lookup(world, peer, node);

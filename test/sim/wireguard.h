@@ -35,9 +35,9 @@ struct wg_host {
 
 struct wireguard {
 	bool lossless;
-	uint32_t pass_ms;      /* at most, from a want to its pass */
-	struct wg_host *hosts; /* owned */
-	struct wg_way *ways;   /* owned; n_nodes squared, from * n + to */
+	uint32_t pass_ms;        /* at most, from a want to its pass */
+	struct wg_host *hosts;   /* owned */
+	struct wg_way *nexthops; /* owned; n_nodes squared, from * n + to */
 };
 
 struct node;

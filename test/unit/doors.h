@@ -16,14 +16,14 @@
 enum { DOOR_SELF = 5, DOOR_MEMBERS_MAX = 16, DOOR_ALL_STORES = (1 << STORE_FILE_COUNT) - 1 };
 
 struct door_sent {
-	uint32_t link;
+	uint32_t conn;
 	struct message message; /* of a DELTA: see below; the rows of a FEED are gone */
 	size_t n_members;
 	struct member_update members[DOOR_MEMBERS_MAX];
 };
 
 struct door_dial {
-	uint32_t link;
+	uint32_t conn;
 	struct endpoint to;
 };
 
@@ -44,7 +44,7 @@ struct door {
 	const struct found_route *routes;
 	uint32_t slow; /* the link whose peer reads nothing; all others read at once */
 	const struct call_answer *(*serve)(const struct store_call *call); /* NULL: no answer */
-	void (*overhear)(uint32_t link,
+	void (*overhear)(uint32_t conn,
 			 const struct message *message); /* each, while it is whole */
 
 	size_t n_sent, n_dials, n_stores, n_forwards, n_wires, n_unwires, n_answers;
@@ -58,7 +58,7 @@ struct door {
 	struct forward pods;        /* only the wanted pods: their array is owned */
 	struct answer answer;       /* the last one; what it points to lives until the next step */
 	struct platform_answer platform; /* the last that there was */
-	struct wire_pod wire;            /* likewise */
+	struct attach_pod wire;          /* likewise */
 	uint64_t question;               /* the first in the last answer; 0: none */
 	uint32_t hung_up[64];
 	size_t n_hung_up, n_saved;
@@ -97,11 +97,11 @@ static inline void door_keep_sent(struct door *door, const struct action *action
 	struct door_sent *sent = &door->sent[door->n_sent];
 
 	if (door->overhear)
-		door->overhear(action->send.link, message);
+		door->overhear(action->send.conn, message);
 	if (door->n_sent == 256)
 		return;
 	door->n_sent++;
-	sent->link = action->send.link;
+	sent->conn = action->send.conn;
 	sent->message = *message;
 	sent->n_members = 0;
 	if (message->type == MESSAGE_DELTA)
@@ -131,7 +131,7 @@ static inline void door_keep_forward(struct door *door, const struct forward *fo
 
 /* `wire` is NULL for an UNWIRE. */
 static inline void door_keep_pod(struct door *door, const char *host_if,
-				 const struct wire_pod *wire)
+				 const struct attach_pod *wire)
 {
 	struct want_pod *pods = (struct want_pod *)(uintptr_t)door->pods.pods;
 	size_t *n = &door->pods.n_pods;
@@ -142,7 +142,7 @@ static inline void door_keep_pod(struct door *door, const char *host_if,
 	if (!wire)
 		return;
 	door->pods.pods = pods = xrealloc(pods, ++*n, sizeof(*pods));
-	pods[*n - 1] = wire_pod_want(wire);
+	pods[*n - 1] = attach_pod_want(wire);
 }
 
 static inline bool door_refuses(const struct door *door, enum store_file file)
@@ -185,11 +185,11 @@ static inline void door_keep(struct door *door, const struct action *action)
 		door_keep_sent(door, action);
 	else if (action->type == ACTION_DIAL && door->n_dials < 64)
 		door->dials[door->n_dials++] =
-			(struct door_dial){ action->dial.link, action->dial.to };
+			(struct door_dial){ action->dial.conn, action->dial.to };
 	else if (action->type == ACTION_STORE)
 		door_keep_store(door, action);
 	else if (action->type == ACTION_HANGUP && door->n_hung_up < 64)
-		door->hung_up[door->n_hung_up++] = action->hangup.link;
+		door->hung_up[door->n_hung_up++] = action->hangup.conn;
 	else if (action->type == ACTION_FORWARD)
 		door_keep_forward(door, action->forward);
 	else if (action->type == ACTION_TRACE) {
@@ -205,23 +205,23 @@ static inline void door_keep(struct door *door, const struct action *action)
 					 ? door->platform.questions[0].id
 					 : 0;
 		door->n_answers++;
-	} else if (action->type == ACTION_WIRE)
+	} else if (action->type == ACTION_ATTACH)
 		door->wire = *action->wire;
-	if (action->type == ACTION_WIRE)
+	if (action->type == ACTION_ATTACH)
 		door_keep_pod(door, action->wire->host_if, action->wire);
-	if (action->type == ACTION_UNWIRE)
+	if (action->type == ACTION_DETACH)
 		door_keep_pod(door, action->unwire.host_if, NULL);
 	door->n_new_identities += action->type == ACTION_NEW_IDENTITY;
-	door->n_wires += action->type == ACTION_WIRE;
-	door->n_unwires += action->type == ACTION_UNWIRE;
+	door->n_wires += action->type == ACTION_ATTACH;
+	door->n_unwires += action->type == ACTION_DETACH;
 }
 
 /* The event that answers an action at once; EVENT_TYPE_COUNT: none does. */
 static inline struct event door_answer(const struct door *door, const struct action *action)
 {
-	if (action->type == ACTION_SEND && action->send.link != door->slow)
-		return (struct event){ .type = EVENT_LINK_WRITABLE,
-				       .link.link = action->send.link };
+	if (action->type == ACTION_SEND && action->send.conn != door->slow)
+		return (struct event){ .type = EVENT_CONN_WRITABLE,
+				       .conn.conn = action->send.conn };
 	if (action->type == ACTION_STORE)
 		return (struct event){
 			.type = EVENT_STORED,
@@ -231,13 +231,13 @@ static inline struct event door_answer(const struct door *door, const struct act
 		};
 	if (action->type == ACTION_CALL)
 		return (struct event){ .type = EVENT_CALLED, .called = door->serve(action->call) };
-	if (action->type == ACTION_WIRE && !door->slow_kernel)
-		return (struct event){ .type = EVENT_POD_WIRED,
+	if (action->type == ACTION_ATTACH && !door->slow_kernel)
+		return (struct event){ .type = EVENT_POD_ATTACHED,
 				       .pod = { .job = action->wire->job,
 						.error = door->refuse_wires ? 17 : 0,
 						.text = "eth0 exists" } };
-	if (action->type == ACTION_UNWIRE && !door->slow_kernel)
-		return (struct event){ .type = EVENT_POD_UNWIRED,
+	if (action->type == ACTION_DETACH && !door->slow_kernel)
+		return (struct event){ .type = EVENT_POD_DETACHED,
 				       .pod = { .job = action->unwire.job,
 						.error = door->refuse_unwires ? 1 : 0,
 						.text = "not permitted" } };
@@ -258,7 +258,7 @@ static inline void door_step(struct door *door, struct event event)
 	answers = xcalloc(actions->n + 1, sizeof(*answers));
 	for (size_t i = 0; i < actions->n; i++) {
 		door_keep(door, &actions->items[i]);
-		wired |= actions->items[i].type == ACTION_WIRE;
+		wired |= actions->items[i].type == ACTION_ATTACH;
 		if (actions->items[i].type == ACTION_FILTER) {
 			door->filter = *actions->items[i].filter;
 			door->wired_unfiltered |= wired;
@@ -402,10 +402,10 @@ static inline void door_wait(struct door *door, int64_t ms)
 
 /* ---- peers */
 
-static inline void door_hear(struct door *door, uint32_t link, const struct message *message)
+static inline void door_hear(struct door *door, uint32_t conn, const struct message *message)
 {
-	door_step(door, (struct event){ .type = EVENT_LINK_MESSAGE,
-					.link = { .link = link, .message = message } });
+	door_step(door, (struct event){ .type = EVENT_CONN_MESSAGE,
+					.conn = { .conn = conn, .message = message } });
 }
 
 static inline struct hello door_hello_of(const struct door *door, unsigned number)
@@ -418,7 +418,7 @@ static inline struct hello door_hello_of(const struct door *door, unsigned numbe
 		.tunnel_port = door->settings.vxlan_port,
 		.range = door->settings.range,
 		.block_len = 26,
-		.want = LINK_WANT_LOW,
+		.want = CONN_WANT_LOW,
 		.agent_version = "test",
 	};
 
@@ -426,38 +426,38 @@ static inline struct hello door_hello_of(const struct door *door, unsigned numbe
 	return hello;
 }
 
-static inline void door_greet(struct door *door, uint32_t link, struct hello hello)
+static inline void door_greet(struct door *door, uint32_t conn, struct hello hello)
 {
-	struct event event = { EVENT_LINK_SECURED, .link = { link, .key_id = door->key_id } };
+	struct event event = { EVENT_CONN_SECURED, .conn = { conn, .key_id = door->key_id } };
 
 	door_step(door, event);
-	door_hear(door, link, &(struct message){ .type = MESSAGE_HELLO, .hello = hello });
+	door_hear(door, conn, &(struct message){ .type = MESSAGE_HELLO, .hello = hello });
 }
 
 /* A peer dials; returns the link. */
 static inline uint32_t door_accept(struct door *door, struct hello hello)
 {
-	uint32_t link = LINK_ACCEPTED_BIT | ++door->accepted;
+	uint32_t conn = CONN_ACCEPTED_BIT | ++door->accepted;
 	struct endpoint from = hello.listen;
 
 	from.port = 999; /* who dials does not come from where it listens */
-	door_step(door, (struct event){ .type = EVENT_LINK_ACCEPTED,
-					.link = { .link = link, .from = from } });
-	door_greet(door, link, hello);
-	return link;
+	door_step(door, (struct event){ .type = EVENT_CONN_ACCEPTED,
+					.conn = { .conn = conn, .from = from } });
+	door_greet(door, conn, hello);
+	return conn;
 }
 
 /* A peer answers the link that the core dialled. */
-static inline void door_reach(struct door *door, uint32_t link, struct hello hello)
+static inline void door_reach(struct door *door, uint32_t conn, struct hello hello)
 {
-	door_step(door, (struct event){ .type = EVENT_LINK_CONNECTED, .link.link = link });
-	door_greet(door, link, hello);
+	door_step(door, (struct event){ .type = EVENT_CONN_CONNECTED, .conn.conn = conn });
+	door_greet(door, conn, hello);
 }
 
-static inline void door_close(struct door *door, uint32_t link)
+static inline void door_close(struct door *door, uint32_t conn)
 {
-	door_step(door, (struct event){ .type = EVENT_LINK_CLOSED,
-					.link = { .link = link, .reason = "reset" } });
+	door_step(door, (struct event){ .type = EVENT_CONN_CLOSED,
+					.conn = { .conn = conn, .reason = "reset" } });
 }
 
 static inline struct member_update door_member_of(unsigned number, uint64_t incarnation,
@@ -491,7 +491,7 @@ static inline void door_sign(const struct door *door, struct member_update *upda
 	update->signature = sign_statement(&key, &statement);
 }
 
-static inline void door_tell(struct door *door, uint32_t link, struct member_update update)
+static inline void door_tell(struct door *door, uint32_t conn, struct member_update update)
 {
 	struct message message = { .type = MESSAGE_DELTA,
 				   .delta = { .n_members = 1, .members = &update } };
@@ -499,12 +499,12 @@ static inline void door_tell(struct door *door, uint32_t link, struct member_upd
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	door_sign(door, &update, &arena);
-	door_hear(door, link, &message);
+	door_hear(door, conn, &message);
 	arena_done(&arena);
 }
 
 /* All that the ledger has, or what is newer than `after`. */
-static inline void door_show(struct door *door, uint32_t link, uint64_t after)
+static inline void door_show(struct door *door, uint32_t conn, uint64_t after)
 {
 	struct message message = { .type = MESSAGE_FEED };
 	struct arena arena;
@@ -514,19 +514,19 @@ static inline void door_show(struct door *door, uint32_t link, uint64_t after)
 	do {
 		ledger_feed_next(&door->ledger, after, after, 16384, &arena, &message.feed);
 		after = message.feed.cursor;
-		door_hear(door, link, &message);
+		door_hear(door, conn, &message);
 	} while (!message.feed.complete);
 	arena_done(&arena);
 }
 
 /* These numbers get a row if they have none, and the core is shown the ledger. */
-static inline void door_attach(struct door *door, uint32_t link, unsigned first, unsigned last)
+static inline void door_attach(struct door *door, uint32_t conn, unsigned first, unsigned last)
 {
 	for (unsigned number = first; number <= last; number++)
 		if (!row_by_number(&door->ledger, number))
 			must(&door->ledger,
 			     attach_of(number, door_hello_of(door, number).name, 0, 1, number));
-	door_show(door, link, core_inspect_view(door->core)->version);
+	door_show(door, conn, core_inspect_view(door->core)->version);
 }
 
 /* A peer dials a core that is the leader, and attaches there; returns the link. */
@@ -535,19 +535,19 @@ static inline uint32_t door_join(struct door *door, unsigned number)
 	struct hello hello = door_hello_of(door, number);
 	struct message message = { .type = MESSAGE_COMMAND,
 				   .command = attach_of(number, hello.name, 0, 1, number) };
-	uint32_t link = door_accept(door, hello);
+	uint32_t conn = door_accept(door, hello);
 
 	message.command.attach.seen = core_inspect_view(door->core)->version;
-	door_hear(door, link, &message);
-	return link;
+	door_hear(door, conn, &message);
+	return conn;
 }
 
 /* The last message of this type over this link; NULL: none since door_forget(). */
-static inline const struct door_sent *door_sent(const struct door *door, uint32_t link,
+static inline const struct door_sent *door_sent(const struct door *door, uint32_t conn,
 						enum message_type type)
 {
 	for (size_t i = door->n_sent; i-- > 0;)
-		if (door->sent[i].link == link && door->sent[i].message.type == type)
+		if (door->sent[i].conn == conn && door->sent[i].message.type == type)
 			return &door->sent[i];
 	return NULL;
 }
@@ -562,9 +562,9 @@ static inline size_t door_count_sent(const struct door *door, enum message_type 
 	return n;
 }
 
-static inline const char *door_bye_text(const struct door *door, uint32_t link)
+static inline const char *door_bye_text(const struct door *door, uint32_t conn)
 {
-	const struct door_sent *bye = door_sent(door, link, MESSAGE_BYE);
+	const struct door_sent *bye = door_sent(door, conn, MESSAGE_BYE);
 
 	REQUIRE(bye != NULL);
 	return bye->message.bye.text;

@@ -124,8 +124,8 @@ static inline void start_kube_with(struct door *door, const char *const *policie
 
 /* The pod is "default/NAME". `app` is its label without Kubernetes, or NULL. The result is valid if
  * it was wired at once. */
-static inline struct wire_pod add(struct door *door, const char *name, const char *uid,
-				  const char *app)
+static inline struct attach_pod add(struct door *door, const char *name, const char *uid,
+				    const char *app)
 {
 	struct label label = { "app", app };
 	struct kind kind = { "default", { 1, &label } };
@@ -141,16 +141,16 @@ static inline struct wire_pod add(struct door *door, const char *name, const cha
 }
 
 /* After door_again(). */
-static inline void find_ends(struct door *door, struct wire_pod a, struct wire_pod b)
+static inline void find_ends(struct door *door, struct attach_pod a, struct attach_pod b)
 {
-	struct host_end ends[2] = { 0 };
+	struct host_veth ends[2] = { 0 };
 
 	memcpy(ends[0].host_if, a.host_if, sizeof(a.host_if));
 	memcpy(ends[1].host_if, b.host_if, sizeof(b.host_if));
-	door_step(door, (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { 2, ends } });
+	door_step(door, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 2, ends } });
 }
 
-static inline struct filter_pod filtered(const struct door *door, struct wire_pod pod)
+static inline struct filter_pod filtered(const struct door *door, struct attach_pod pod)
 {
 	struct filter_pod found = { 0 };
 
@@ -158,12 +158,12 @@ static inline struct filter_pod filtered(const struct door *door, struct wire_po
 	return found;
 }
 
-static inline bool is_open(const struct door *door, struct wire_pod pod)
+static inline bool is_open(const struct door *door, struct attach_pod pod)
 {
 	return !filtered(door, pod).held && filtered(door, pod).chains[INGRESS] == 0;
 }
 
-static inline bool refuses(const struct door *door, struct wire_pod from, struct wire_pod to)
+static inline bool refuses(const struct door *door, struct attach_pod from, struct attach_pod to)
 {
 	struct flow flow = { ip_from4(from.ip), ip_from4(to.ip), PROTOCOL_TCP, 80 };
 

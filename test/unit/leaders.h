@@ -156,12 +156,12 @@ static inline void desk_stored(struct desk *desk, int error)
 }
 
 /* The replies that leader_answered has after a submit. */
-static inline bool desk_submit(struct desk *desk, uint32_t link, struct command command)
+static inline bool desk_submit(struct desk *desk, uint32_t conn, struct command command)
 {
 	bool taken;
 
 	desk_step(desk);
-	taken = leader_submit(desk->leader, link, &command, &desk->out);
+	taken = leader_submit(desk->leader, conn, &command, &desk->out);
 	leader_answered(desk->leader, &desk->out, &desk->done);
 	desk_look(desk);
 	return taken;

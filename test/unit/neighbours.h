@@ -46,7 +46,7 @@ static inline void start_as_leader(struct door *door, struct ledger_config confi
 }
 
 /* What was said of this member over this link since door_forget(). */
-static inline const struct member_update *said_of(const struct door *door, uint32_t link,
+static inline const struct member_update *said_of(const struct door *door, uint32_t conn,
 						  unsigned number)
 {
 	const struct member_update *last = NULL;
@@ -54,7 +54,7 @@ static inline const struct member_update *said_of(const struct door *door, uint3
 
 	for (size_t i = 0; i < door->n_sent; i++)
 		for (size_t m = 0; m < door->sent[i].n_members; m++)
-			if (door->sent[i].link == link &&
+			if (door->sent[i].conn == conn &&
 			    uid_eq(&door->sent[i].members[m].uid, &uid))
 				last = &door->sent[i].members[m];
 	return last;

@@ -65,7 +65,7 @@ static inline struct bytes kind_of(const char *ns, const char *labels, const cha
 			       ns, labels, ports));
 
 	REQUIRE(pod.pod.kind);
-	return kind_pack(pod.pod.kind, &arena);
+	return identity_pack(pod.pod.kind, &arena);
 }
 
 static inline void put(struct object object)
@@ -88,19 +88,20 @@ static inline void delete_policy(const char *ns, const char *name)
 static inline void put_local(uint32_t n, const char *ns, const char *labels, const char *ports)
 {
 	struct local_pod pod = { TEXT("we%u", n), POD(n), ns,
-				 labels ? kind_hold(policies, kind_of(ns, labels, ports)) : NULL };
+				 labels ? identity_hold(policies, kind_of(ns, labels, ports))
+					: NULL };
 
 	policies_set_local(policies, &pod);
-	kind_release(policies, pod.kind);
+	identity_release(policies, pod.kind);
 }
 
 static inline void put_remotes(uint32_t first, uint32_t n, const char *ns, const char *labels)
 {
-	const struct held_kind *kind = kind_hold(policies, kind_of(ns, labels, ""));
+	const struct held_identity *kind = identity_hold(policies, kind_of(ns, labels, ""));
 
 	for (uint32_t i = 0; i < n; i++)
 		policies_set_remote(policies, POD(first + i), kind);
-	kind_release(policies, kind);
+	identity_release(policies, kind);
 }
 
 static inline struct ip address(const char *text)

@@ -12,11 +12,11 @@ static uint32_t link_a, link_b; /* with the numbers 2 and 3 */
 static size_t n_relayed;        /* answers that the core has sent, its own included */
 static size_t largest_batch;    /* bytes of bodies */
 
-static inline void count_answers(uint32_t link, const struct message *message)
+static inline void count_answers(uint32_t conn, const struct message *message)
 {
 	size_t bytes = 0;
 
-	(void)link;
+	(void)conn;
 	if (message->type != MESSAGE_QUERY_ANSWERS)
 		return;
 	n_relayed += message->query_answers.n;
@@ -25,9 +25,9 @@ static inline void count_answers(uint32_t link, const struct message *message)
 	largest_batch = bytes > largest_batch ? bytes : largest_batch;
 }
 
-static inline void hear_ping(uint32_t link)
+static inline void hear_ping(uint32_t conn)
 {
-	door_hear(&door, link,
+	door_hear(&door, conn,
 		  &(struct message){ .type = MESSAGE_PING,
 				     .ping = { .members_digest = door.core->member.members.digest,
 					       .ledger_version = door.core->node.view.version,
@@ -77,10 +77,10 @@ static inline struct query_question question_of(unsigned asker, uint64_t number,
 }
 
 /* True: the core has passed it on. */
-static inline bool hear_question(uint32_t link, struct query_question question)
+static inline bool hear_question(uint32_t conn, struct query_question question)
 {
 	door_forget(&door);
-	door_hear(&door, link, &(struct message){ .type = MESSAGE_QUERY, .query = question });
+	door_hear(&door, conn, &(struct message){ .type = MESSAGE_QUERY, .query = question });
 	return door_count_sent(&door, MESSAGE_QUERY) > 0;
 }
 
@@ -96,14 +96,14 @@ static inline struct query_answer answer_of(const struct query_id *id, unsigned 
 	return answer;
 }
 
-static inline void hear_answer(uint32_t link, const struct query_id *id, struct query_answer answer)
+static inline void hear_answer(uint32_t conn, const struct query_id *id, struct query_answer answer)
 {
-	door_hear(&door, link,
+	door_hear(&door, conn,
 		  &(struct message){ .type = MESSAGE_QUERY_ANSWERS,
 				     .query_answers = { *id, 1, &answer } });
 }
 
-static inline bool is_up(uint32_t link)
+static inline bool is_up(uint32_t conn)
 {
-	return links_find(&door.core->member.links, link)->state == LINK_UP;
+	return conns_find(&door.core->member.conns, conn)->state == CONN_UP;
 }

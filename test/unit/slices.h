@@ -15,13 +15,13 @@ static uint32_t link_a, link_b; /* with 2 and with 3 */
 static struct {
 	size_t n;
 	struct overheard {
-		uint32_t link;
+		uint32_t conn;
 		size_t bytes;
 		struct message message;
 	} items[1024];
 } heard;
 
-static inline void overhear(uint32_t link, const struct message *message)
+static inline void overhear(uint32_t conn, const struct message *message)
 {
 	struct overheard *item = &heard.items[heard.n];
 	struct bytes packed;
@@ -31,31 +31,31 @@ static inline void overhear(uint32_t link, const struct message *message)
 	REQUIRE(heard.n++ < sizeof(heard.items) / sizeof(*item));
 	packed = peer_encode(message, &scratch);
 	CHECK(packed.len < 65000);
-	*item = (struct overheard){ .link = link, .bytes = packed.len };
+	*item = (struct overheard){ .conn = conn, .bytes = packed.len };
 	REQUIRE(peer_decode(message->type, packed, &scratch, &item->message, NULL));
 }
 
-static inline size_t count_heard(uint32_t link, enum message_type type)
+static inline size_t count_heard(uint32_t conn, enum message_type type)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < heard.n; i++)
-		n += heard.items[i].link == link && heard.items[i].message.type == type;
+		n += heard.items[i].conn == conn && heard.items[i].message.type == type;
 	return n;
 }
 
-static inline const struct message *last_heard(uint32_t link, enum message_type type)
+static inline const struct message *last_heard(uint32_t conn, enum message_type type)
 {
 	for (size_t i = heard.n; i-- > 0;)
-		if (heard.items[i].link == link && heard.items[i].message.type == type)
+		if (heard.items[i].conn == conn && heard.items[i].message.type == type)
 			return &heard.items[i].message;
-	REQUIRE(count_heard(link, type) > 0);
+	REQUIRE(count_heard(conn, type) > 0);
 	abort();
 }
 
-static inline const struct slice_update *last_slice(uint32_t link)
+static inline const struct slice_update *last_slice(uint32_t conn)
 {
-	const struct slice_batch *batch = &last_heard(link, MESSAGE_SLICES)->slices;
+	const struct slice_batch *batch = &last_heard(conn, MESSAGE_SLICES)->slices;
 
 	REQUIRE(batch->n_slices > 0);
 	return &batch->slices[batch->n_slices - 1];
@@ -145,7 +145,7 @@ static inline struct bytes kind_in(const char *ns, const char *app, size_t size)
 	char *filling = memset(arena_alloc(&scratch, size + 1), 'x', size);
 	struct label labels[] = { { "app", app }, { "filling", filling } };
 
-	return kind_pack(&(struct kind){ .ns = ns, .labels = { 2, labels } }, &scratch);
+	return identity_pack(&(struct kind){ .ns = ns, .labels = { 2, labels } }, &scratch);
 }
 
 static inline struct bytes kind_sized(const char *app, size_t size)
@@ -158,35 +158,35 @@ static inline struct bytes kind_of(const char *app)
 	return kind_sized(app, 0);
 }
 
-static inline struct kind_id id_of(struct bytes kind)
+static inline struct identity_id id_of(struct bytes kind)
 {
 	struct policies *policies = policies_new();
-	const struct held_kind *held = kind_hold(policies, kind);
-	struct kind_id id;
+	const struct held_identity *held = identity_hold(policies, kind);
+	struct identity_id id;
 
 	REQUIRE(held);
 	id = held->id;
-	kind_release(policies, held);
+	identity_release(policies, held);
 	policies_free(policies);
 	return id;
 }
 
 static inline bool holds_kind(struct bytes bytes)
 {
-	struct kind_id id = id_of(bytes);
-	const struct held_kind *kind = kind_hold_id(door.core->policy.policies, &id);
+	struct identity_id id = id_of(bytes);
+	const struct held_identity *kind = identity_hold_id(door.core->policy.policies, &id);
 
-	kind_release(door.core->policy.policies, kind);
+	identity_release(door.core->policy.policies, kind);
 	return kind != NULL;
 }
 
 /* What core/acl/acl knows of this address; "-": nothing. */
 static inline const char *app_at(uint32_t block, uint32_t offset)
 {
-	const struct held_kind *kind =
-		policies_kind_at(door.core->policy.policies, ip_in(block, offset));
+	const struct held_identity *kind =
+		policies_identity_at(door.core->policy.policies, ip_in(block, offset));
 
-	return kind ? kind_label(kind, "app") : "-";
+	return kind ? identity_label(kind, "app") : "-";
 }
 
 static inline bool knows(uint32_t block)
@@ -243,19 +243,19 @@ static inline struct slice_update signed_by(unsigned number, struct paper *paper
 #define WHOLE   UINT64_MAX
 #define NO_KIND ((struct bytes){ 0 })
 
-static inline void tell_batch(uint32_t link, struct slice_batch batch)
+static inline void tell_batch(uint32_t conn, struct slice_batch batch)
 {
-	door_hear(&door, link, &(struct message){ .type = MESSAGE_SLICES, .slices = batch });
+	door_hear(&door, conn, &(struct message){ .type = MESSAGE_SLICES, .slices = batch });
 }
 
-static inline void tell(uint32_t link, struct slice_update update, struct bytes kind)
+static inline void tell(uint32_t conn, struct slice_update update, struct bytes kind)
 {
-	tell_batch(link, (struct slice_batch){ 1, kind.len > 0, &update, &kind, false, 0 });
+	tell_batch(conn, (struct slice_batch){ 1, kind.len > 0, &update, &kind, false, 0 });
 }
 
-static inline void tell_page_of_kind(uint32_t link, struct bytes kind)
+static inline void tell_page_of_kind(uint32_t conn, struct bytes kind)
 {
-	tell_batch(link, (struct slice_batch){ 0, kind.len > 0, NULL, &kind, true, 1 });
+	tell_batch(conn, (struct slice_batch){ 0, kind.len > 0, NULL, &kind, true, 1 });
 }
 
 /* The slice of number 4, with shop/web at address 2. The core has passed it on. */
@@ -272,14 +272,14 @@ static inline struct paper with_web(void)
 
 static inline void set_own(uint32_t offset, const char *name, struct bytes bytes)
 {
-	const struct held_kind *kind = bytes.len ? kind_hold(door.core->policy.policies, bytes)
-						 : NULL;
+	const struct held_identity *kind =
+		bytes.len ? identity_hold(door.core->policy.policies, bytes) : NULL;
 
 	slices_set_own(&door.core->policy, ip_in(block_of(DOOR_SELF, 0), offset), name, kind);
-	kind_release(door.core->policy.policies, kind);
+	identity_release(door.core->policy.policies, kind);
 }
 
-static inline bool is_shunned(uint32_t link)
+static inline bool is_shunned(uint32_t conn)
 {
-	return door_sent(&door, link, MESSAGE_BYE) && door_said(&door, "a forged slice of node-4");
+	return door_sent(&door, conn, MESSAGE_BYE) && door_said(&door, "a forged slice of node-4");
 }

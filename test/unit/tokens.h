@@ -26,18 +26,18 @@ static inline enum outcome command_from(struct door *door, unsigned from, struct
 {
 	struct hello hello = door_hello_of(door, from);
 	const struct door_sent *reply;
-	uint32_t link;
+	uint32_t conn;
 
 	hello.uid = command.uid;
 	hello.boot = command.attach.boot;
-	link = door_accept(door, hello);
+	conn = door_accept(door, hello);
 	door_forget(door);
-	door_hear(door, link, &(struct message){ .type = MESSAGE_COMMAND, .command = command });
-	for (int s = 0; !(reply = door_sent(door, link, MESSAGE_REPLY)); s++) {
+	door_hear(door, conn, &(struct message){ .type = MESSAGE_COMMAND, .command = command });
+	for (int s = 0; !(reply = door_sent(door, conn, MESSAGE_REPLY)); s++) {
 		REQUIRE(s < 11);
 		door_wait(door, 1000);
 	}
-	door_close(door, link);
+	door_close(door, conn);
 	CHECK(!door_said(door, "eyJ"));
 	return reply->message.reply.outcome;
 }

@@ -66,30 +66,31 @@ static inline int route_cmp(const void *a, const void *b)
 	return address_cmp(&left->metric, &right->metric);
 }
 
-static inline void want_peers_add(struct want_peers *list, const struct want_way *way)
+static inline void want_peers_add(struct want_peers *list, const struct want_nexthop *nexthop)
 {
-	struct want_route route = { way->run, way->metric, way->hop };
+	struct want_route route = { nexthop->run, nexthop->metric, nexthop->hop };
 
-	if (way->run.len && way->dst.len) {
+	if (nexthop->run.len && nexthop->dst.len) {
 		list->routes[list->n_routes++] = route;
-	} else if (way->run.len) {
+	} else if (nexthop->run.len) {
 		list->keep[list->n_keep++] = route;
-	} else if (way->dst.len) {
-		list->fdb[list->n_fdb++] = (struct want_fdb){ way->mac, ip_to4(&way->dst) };
-		list->neigh[list->n_neigh++] = (struct want_neigh){ way->hop, way->mac };
-		list->members[list->n_members++] = ip_to4(&way->dst);
+	} else if (nexthop->dst.len) {
+		list->fdb[list->n_fdb++] = (struct want_fdb){ nexthop->mac, ip_to4(&nexthop->dst) };
+		list->neigh[list->n_neigh++] = (struct want_neigh){ nexthop->hop, nexthop->mac };
+		list->members[list->n_members++] = ip_to4(&nexthop->dst);
 	}
 }
 
 static inline struct want_peers want_peers_of(const struct forward *forward)
 {
-	const struct want_ways *ways = &forward->ways;
-	struct want_way *all = NULL, way;
+	const struct want_nexthops *nexthops = &forward->nexthops;
+	struct want_nexthop *all = NULL, nexthop;
 	struct want_peers list = { 0 };
 	size_t n = 0, cap = 0;
 
-	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way); all[n++] = way)
-		all = vec_reserve(all, &cap, n + 1, sizeof(way));
+	for (size_t cursor = 0; nexthops->next(nexthops->nexthops, &cursor, &nexthop);
+	     all[n++] = nexthop)
+		all = vec_reserve(all, &cap, n + 1, sizeof(nexthop));
 	list.fdb = xcalloc(n, sizeof(*list.fdb));
 	list.neigh = xcalloc(n, sizeof(*list.neigh));
 	list.members = xcalloc(n, sizeof(*list.members));

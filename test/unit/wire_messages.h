@@ -52,7 +52,7 @@ static inline void random_hello(struct prng *prng, struct hello *hello)
 	hello->tunnel_port = (uint16_t)random_u32(prng);
 	hello->range = random_prefix(prng);
 	hello->block_len = (uint8_t)prng_below(prng, 33);
-	hello->want = (enum link_want)prng_below(prng, 4);
+	hello->want = (enum conn_want)prng_below(prng, 4);
 	random_string(prng, hello->agent_version, 0, AGENT_VERSION_MAX, ' ');
 	hello->ledger_version = random_u64(prng);
 }
@@ -293,7 +293,7 @@ static const enum message_type all_types[] = {
 	MESSAGE_HELLO,         MESSAGE_BYE,         MESSAGE_PING,    MESSAGE_DELTA,
 	MESSAGE_WANT_MEMBERS,  MESSAGE_FEED,        MESSAGE_COMMAND, MESSAGE_REPLY,
 	MESSAGE_DIGEST,        MESSAGE_HELPER,      MESSAGE_TRIAL,   MESSAGE_SLICES,
-	MESSAGE_SLICE_DIGEST,  MESSAGE_WANT_SLICES, MESSAGE_WATCH,   MESSAGE_QUERY,
+	MESSAGE_SLICE_DIGEST,  MESSAGE_WANT_SLICES, MESSAGE_CAPTURE, MESSAGE_QUERY,
 	MESSAGE_QUERY_ANSWERS,
 };
 
@@ -322,7 +322,7 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 							 (enum trial_result)prng_below(prng, 3),
 							 prng_u64(prng), prng_u64(prng) };
 		break;
-	case MESSAGE_WATCH:
+	case MESSAGE_CAPTURE:
 		random_watch(prng, &message->watch);
 		break;
 	case MESSAGE_QUERY:
@@ -553,7 +553,7 @@ static inline bool same_message(const struct message *a, const struct message *b
 	case MESSAGE_TRIAL:
 		return SAME(trial.number) && SAME(trial.answer) && SAME(trial.result) &&
 		       SAME(trial.token) && SAME(trial.ends);
-	case MESSAGE_WATCH:
+	case MESSAGE_CAPTURE:
 		return same_watch(&a->watch, &b->watch);
 	case MESSAGE_QUERY:
 		return same_query(&a->query, &b->query);

@@ -47,11 +47,11 @@ static inline void random_want_slices(struct prng *prng, struct arena *arena,
 {
 	uint32_t *blocks = arena_array(arena, FRAME_SLICES_MAX, sizeof(*blocks));
 	uint64_t *leaves = arena_array(arena, FRAME_SLICES_MAX, sizeof(*leaves));
-	struct kind_id *kinds = arena_array(arena, FRAME_KINDS_MAX, sizeof(*kinds));
+	struct identity_id *kinds = arena_array(arena, FRAME_IDENTITIES_MAX, sizeof(*kinds));
 
 	*ret = (struct want_slices){ .blocks = blocks, .leaves = leaves, .kinds = kinds };
 	ret->n_blocks = prng_below(prng, FRAME_SLICES_MAX + 1);
-	ret->n_kinds = prng_below(prng, FRAME_KINDS_MAX + 1);
+	ret->n_kinds = prng_below(prng, FRAME_IDENTITIES_MAX + 1);
 	for (size_t i = 0; i < ret->n_blocks; i++) {
 		blocks[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
 		leaves[i] = random_u64(prng);
@@ -71,8 +71,8 @@ static inline bool same_slice(const struct slice_update *a, const struct slice_u
 
 	for (int i = 0; same && i < __builtin_popcountll(a->given); i++)
 		same = strcmp(a->entries[i].name, b->entries[i].name) == 0 &&
-		       memcmp(&a->entries[i].kind, &b->entries[i].kind, sizeof(struct kind_id)) ==
-			       0;
+		       memcmp(&a->entries[i].kind, &b->entries[i].kind,
+			      sizeof(struct identity_id)) == 0;
 	return same;
 }
 
@@ -95,6 +95,6 @@ static inline bool same_want_slices(const struct want_slices *a, const struct wa
 	for (size_t i = 0; same && i < a->n_blocks; i++)
 		same = a->blocks[i] == b->blocks[i] && a->leaves[i] == b->leaves[i];
 	for (size_t i = 0; same && i < a->n_kinds; i++)
-		same = memcmp(&a->kinds[i], &b->kinds[i], sizeof(struct kind_id)) == 0;
+		same = memcmp(&a->kinds[i], &b->kinds[i], sizeof(struct identity_id)) == 0;
 	return same;
 }

@@ -24,13 +24,13 @@ static inline void random_sighting(struct prng *prng, struct sighting *seen)
 	random_string(prng, seen->in, 0, IFNAME_LEN_MAX, ' ');
 	random_string(prng, seen->out, 0, IFNAME_LEN_MAX, ' ');
 	random_string(prng, seen->family, 0, sizeof(seen->family) - 1, ' ');
-	random_string(prng, seen->table, 0, WATCH_NAME_MAX, ' ');
-	random_string(prng, seen->chain, 0, WATCH_NAME_MAX, ' ');
-	random_string(prng, seen->comment, 0, WATCH_TEXT_MAX, ' ');
+	random_string(prng, seen->table, 0, CAPTURE_NAME_MAX, ' ');
+	random_string(prng, seen->chain, 0, CAPTURE_NAME_MAX, ' ');
+	random_string(prng, seen->comment, 0, CAPTURE_TEXT_MAX, ' ');
 	seen->handle = random_u64(prng);
 	seen->by_policy = random_bool(prng);
-	random_string(prng, seen->rule, 0, WATCH_RULE_MAX, ' ');
-	random_string(prng, seen->base_chain, 0, WATCH_NAME_MAX, ' ');
+	random_string(prng, seen->rule, 0, CAPTURE_RULE_MAX, ' ');
+	random_string(prng, seen->base_chain, 0, CAPTURE_NAME_MAX, ' ');
 	seen->met_ufw = random_bool(prng);
 }
 
@@ -48,10 +48,10 @@ static inline void random_route_lookup(struct prng *prng, struct route_lookup *r
 	route_lookup->mtu = random_u32(prng);
 }
 
-static inline void random_watch(struct prng *prng, struct watch_message *watch)
+static inline void random_watch(struct prng *prng, struct capture_message *watch)
 {
 	watch->number = random_u32(prng);
-	watch->step = (enum watch_step)prng_below(prng, WATCH_STEP_COUNT);
+	watch->step = (enum capture_step)prng_below(prng, CAPTURE_STEP_COUNT);
 	random_flow(prng, &watch->flow);
 	random_sighting(prng, &watch->packet);
 	random_sighting(prng, &watch->tunnel);
@@ -60,7 +60,7 @@ static inline void random_watch(struct prng *prng, struct watch_message *watch)
 	watch->yields = random_bool(prng);
 	random_route_lookup(prng, &watch->onward);
 	random_route_lookup(prng, &watch->back);
-	random_string(prng, watch->text, 0, WATCH_TEXT_MAX, ' ');
+	random_string(prng, watch->text, 0, CAPTURE_TEXT_MAX, ' ');
 }
 
 static inline bool same_flow(const struct flow *a, const struct flow *b)
@@ -87,7 +87,7 @@ static inline bool same_route_lookup(const struct route_lookup *a, const struct 
 	       a->mtu == b->mtu;
 }
 
-static inline bool same_watch(const struct watch_message *a, const struct watch_message *b)
+static inline bool same_watch(const struct capture_message *a, const struct capture_message *b)
 {
 	return a->number == b->number && a->step == b->step && same_flow(&a->flow, &b->flow) &&
 	       same_sighting(&a->packet, &b->packet) && same_sighting(&a->tunnel, &b->tunnel) &&

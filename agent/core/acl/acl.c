@@ -31,14 +31,15 @@ void policies_free(struct policies *policies)
 		free(policies->nodes[table].words);
 	for (size_t type = 0; type < OBJECT_TYPES; type++)
 		sorted_free(&policies->objects[type]);
-	kinds_done(policies);
+	identities_done(policies);
 	bitmap_done(&policies->known);
 	free(policies->changes);
 	free(policies);
 }
 
-/* The order of kinds is that of their places in memory: the sets sort what they read here. */
-static size_t resident_index(const struct space *space, const struct held_kind *kind, uint32_t ip)
+/* The order of identities is that of their places in memory: the sets sort what they read here. */
+static size_t resident_index(const struct space *space, const struct held_identity *kind,
+			     uint32_t ip)
 {
 	const struct resident *at = space->residents;
 
@@ -55,18 +56,18 @@ static void hand_over_address(struct policies *policies, uint32_t ip, struct hol
 	if (before.kind == after.kind && ip_eq(&before.node, &after.node))
 		return;
 	if (before.kind) {
-		struct space *space = kind_space(before.kind);
+		struct space *space = identity_space(before.kind);
 		size_t i = resident_index(space, before.kind, ip);
 
 		VEC_REMOVE(space->residents, space->n_residents, i);
 		policies->n_inhabited -= space->n_residents == 0;
 	}
 	if (after.kind) {
-		struct space *space = kind_space(after.kind);
+		struct space *space = identity_space(after.kind);
 		size_t i = resident_index(space, after.kind, ip);
 
 		*VEC_INSERT(space->residents, space->n_residents, space->cap_residents, i) =
-			(struct resident){ after.kind, kind_sketch(after.kind), ip };
+			(struct resident){ after.kind, identity_sketch(after.kind), ip };
 		policies->n_inhabited += space->n_residents == 1;
 	}
 	sets_update(policies, ip, before, after);
@@ -82,13 +83,13 @@ void policies_set_range(struct policies *policies, struct prefix range, struct p
 	sets_outdate(policies);
 }
 
-void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_kind *kind)
+void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_identity *kind)
 {
 	uint32_t offset = ip % BLOCK_SIZE, base = ip - offset;
 	size_t i = remote_index(policies, base);
 	struct remote_block *block = sorted_at(&policies->remotes, i);
 	struct holder before = holder_at(policies, ip);
-	const struct held_kind *old;
+	const struct held_identity *old;
 
 	if (!block || block->base != base) {
 		if (!kind)
@@ -98,10 +99,10 @@ void policies_set_remote(struct policies *policies, uint32_t ip, const struct he
 		sorted_insert(&policies->remotes, i, block);
 	}
 	old = block->kinds[offset];
-	block->kinds[offset] = kind_share(kind);
+	block->kinds[offset] = identity_share(kind);
 	block->n_pods = block->n_pods + (kind != NULL) - (old != NULL);
 	hand_over_address(policies, ip, before);
-	kind_release(policies, old);
+	identity_release(policies, old);
 	if (block->n_pods == 0) {
 		sorted_remove(&policies->remotes, i);
 		free(block);
@@ -135,8 +136,9 @@ static struct local *add_local(struct policies *policies, const char *host_if, u
 
 void policies_set_local(struct policies *policies, const struct local_pod *pod)
 {
-	const struct held_kind *old,
-		*kind = pod->kind ? kind_share(pod->kind) : kind_hold_unlabelled(policies, pod->ns);
+	const struct held_identity *old,
+		*kind = pod->kind ? identity_share(pod->kind)
+				  : identity_hold_unlabelled(policies, pod->ns);
 	struct local *local = local_named(policies, pod->host_if);
 	struct holder before;
 
@@ -156,7 +158,7 @@ void policies_set_local(struct policies *policies, const struct local_pod *pod)
 	local->open = pod->open;
 	local->pod.held = pod->held;
 	hand_over_address(policies, pod->ip, before);
-	kind_release(policies, old);
+	identity_release(policies, old);
 }
 
 void policies_remove_local(struct policies *policies, const char *host_if)
@@ -173,7 +175,7 @@ void policies_remove_local(struct policies *policies, const char *host_if)
 	policies->outdated |= local->chains[INGRESS] || local->chains[EGRESS]; /* frees budget */
 	local_drop_chains(policies, local);
 	hand_over_address(policies, local->pod.ip, before);
-	kind_release(policies, local->kind);
+	identity_release(policies, local->kind);
 	if (policies->newcomer == local)
 		policies->newcomer = NULL;
 	free(local);

@@ -19,34 +19,36 @@
 struct policies *policies_new(void);
 void policies_free(struct policies *policies);
 
-/* ---- kinds, each held once */
+/* ---- identities, each held once */
 
-struct held_kind {
-	struct kind_id id;
+struct held_identity {
+	struct identity_id id;
 	const char *ns;
-	uint16_t len; /* of kind_bytes() */
+	uint16_t len; /* of identity_bytes() */
 	uint16_t n_labels, n_ports;
 	bool unlabelled; /* only its namespace is known */
 };
 
-/* Empty: it would be larger than KIND_BYTES_MAX. */
-struct bytes kind_pack(const struct kind *kind, struct arena *arena);
-/* As it travels and is stored: one kind has one form. */
-struct bytes kind_bytes(const struct held_kind *kind, struct arena *arena);
-/* Its texts last as long as the kind. */
-const struct kind *kind_unpack(const struct held_kind *kind, struct arena *arena);
-const char *kind_label(const struct held_kind *kind, const char *key); /* NULL: it has none */
+/* Empty: it would be larger than IDENTITY_BYTES_MAX. */
+struct bytes identity_pack(const struct kind *kind, struct arena *arena);
+/* As it travels and is stored: one identity has one form. */
+struct bytes identity_bytes(const struct held_identity *kind, struct arena *arena);
+/* Its texts last as long as the identity. */
+const struct kind *identity_unpack(const struct held_identity *kind, struct arena *arena);
+/* NULL: it has none */
+const char *identity_label(const struct held_identity *kind, const char *key);
 /* What it costs in a slice (protocol.md 2.14). Every agent must count alike. */
-size_t kind_weight(const struct held_kind *kind);
-/* Takes a reference. The bytes are untrusted; NULL: kind_pack() has not made them. */
-const struct held_kind *kind_hold(struct policies *policies, struct bytes bytes);
+size_t identity_weight(const struct held_identity *kind);
+/* Takes a reference. The bytes are untrusted; NULL: identity_pack() has not made them. */
+const struct held_identity *identity_hold(struct policies *policies, struct bytes bytes);
 /* Takes a reference. NULL: nobody holds it. */
-const struct held_kind *kind_hold_id(struct policies *policies, const struct kind_id *id);
-/* Takes a reference to the kind of a pod whose labels are not known. NULL: `ns` is no name. */
-const struct held_kind *kind_hold_unlabelled(struct policies *policies, const char *ns);
-void kind_release(struct policies *policies, const struct held_kind *kind); /* or NULL */
+const struct held_identity *identity_hold_id(struct policies *policies,
+					     const struct identity_id *id);
+/* Takes a reference to the identity of a pod whose labels are not known. NULL: `ns` is no name. */
+const struct held_identity *identity_hold_unlabelled(struct policies *policies, const char *ns);
+void identity_release(struct policies *policies, const struct held_identity *kind); /* or NULL */
 
-/* ---- facts. Everything is copied; a kind gets a reference of its own. */
+/* ---- facts. Everything is copied; an identity gets a reference of its own. */
 
 /* Adds, replaces or removes a namespace or a policy. False: there are too many. A policy for which
  * there is no room leaves a stub that isolates its namespace (policy.md 2.1). */
@@ -65,7 +67,7 @@ uint64_t policy_id(const struct object *policy);
 void policies_expect_namespaces(struct policies *policies, bool expected);
 void policies_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6);
 /* Another node's pod. NULL: there is none, or its labels are not known. */
-void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_kind *kind);
+void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_identity *kind);
 /* The pods of this block are known, or there can be none. At first no block is. */
 void policies_set_known(struct policies *policies, uint32_t block_base, bool known);
 /* A node address, and that node's address outside the range. None: it is no node's any more. */
@@ -74,10 +76,10 @@ void policies_set_node(struct policies *policies, uint32_t ip, struct ip outside
 struct local_pod {
 	const char *host_if;
 	uint32_t ip;
-	const char *ns;               /* empty: not known either */
-	const struct held_kind *kind; /* NULL: not known */
-	bool held;                    /* as in struct filter_pod */
-	bool open;                    /* it has no chains, though it is a peer of others */
+	const char *ns;                   /* empty: not known either */
+	const struct held_identity *kind; /* NULL: not known */
+	bool held;                        /* as in struct filter_pod */
+	bool open;                        /* it has no chains, though it is a peer of others */
 };
 
 void policies_set_local(struct policies *policies, const struct local_pod *pod);
@@ -88,7 +90,7 @@ void policies_remove_local(struct policies *policies, const char *host_if);
 /* The pods of this address's block are known. */
 bool policies_know(const struct policies *policies, uint32_t ip);
 /* Of the pod at this address, on any node; or NULL. */
-const struct held_kind *policies_kind_at(const struct policies *policies, uint32_t ip);
+const struct held_identity *policies_identity_at(const struct policies *policies, uint32_t ip);
 /* One sentence if the filter that was last lent allows less than the policies say, because they are
  * beyond a bound (policy.md 2.1); or NULL. */
 const char *policies_excess(const struct policies *policies, struct arena *arena);
@@ -125,13 +127,13 @@ void policies_judge(const struct policies *policies, const struct flow *flow, bo
 
 /* ---- format.c */
 
-const char *wording_labels(struct out *out, const struct labels *labels);
+const char *acl_format_labels(struct out *out, const struct labels *labels);
 /* As kubectl takes it after -l; empty if it selects all. */
-const char *wording_selector(struct out *out, const struct selector *selector);
+const char *acl_format_selector(struct out *out, const struct selector *selector);
 /* "app=web or 192.0.2.0/24 on tcp/80" */
-const char *wording_rule(struct out *out, const struct policy_rule *rule);
+const char *acl_format_rule(struct out *out, const struct policy_rule *rule);
 /* All its rules, or "nothing". */
-const char *wording_side(struct out *out, const struct policy_side *side);
+const char *acl_format_side(struct out *out, const struct policy_side *side);
 /* "tcp/80", "icmp" */
-const char *wording_port(struct out *out, const struct flow *flow);
-const char *wording_direction(enum direction direction);
+const char *acl_format_port(struct out *out, const struct flow *flow);
+const char *acl_format_direction(enum direction direction);

@@ -19,7 +19,7 @@ struct rule_sets {
 struct draft {
 	struct policies *policies;
 	struct sorted *known; /* struct rule_sets, by `of` */
-	const struct held_kind *kind;
+	const struct held_identity *kind;
 	struct chain chain;
 	size_t cap_rules, cap_sets;
 };
@@ -177,7 +177,7 @@ static void compile_rule(struct draft *draft, const struct stored_object *stored
 		if (port != &any && (port->protocol == 0 || made.first > made.last))
 			continue; /* it matches nothing, but the filter would read "any" */
 		if (port->name[0] && !by_peers) {
-			made.first = made.last = kind_port(draft->kind, port);
+			made.first = made.last = identity_port(draft->kind, port);
 			if (made.first == 0)
 				continue;
 		}

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Parts of policies in words, for explanations and the log. Tenants write policies of any size, so
- * a text that would exceed WORDING_MAX ends in "...". Results lie in the step's arena.
+ * a text that would exceed ACL_FORMAT_MAX ends in "...". Results lie in the step's arena.
  */
 #include "core/acl/private.h"
 
@@ -11,13 +11,13 @@
 #include "base/text.h"
 
 struct phrase {
-	size_t len; /* above WORDING_MAX: it is cut, and takes no more */
-	char text[WORDING_MAX + 1];
+	size_t len; /* above ACL_FORMAT_MAX: it is cut, and takes no more */
+	char text[ACL_FORMAT_MAX + 1];
 };
 
 static bool has_room(const struct phrase *phrase)
 {
-	return phrase->len <= WORDING_MAX;
+	return phrase->len <= ACL_FORMAT_MAX;
 }
 
 __attribute__((format(printf, 2, 3))) static void add_words(struct phrase *phrase, const char *fmt,
@@ -36,7 +36,7 @@ __attribute__((format(printf, 2, 3))) static void add_words(struct phrase *phras
 static const char *end_phrase(struct out *out, const struct phrase *phrase)
 {
 	return has_room(phrase) ? out_text(out, "%s", phrase->text)
-				: out_text(out, "%.*s...", WORDING_MAX - 3, phrase->text);
+				: out_text(out, "%.*s...", ACL_FORMAT_MAX - 3, phrase->text);
 }
 
 static void add_requirement(struct phrase *phrase, const struct requirement *item)
@@ -118,7 +118,7 @@ static void add_rule(struct phrase *phrase, const struct policy_rule *rule)
 	}
 }
 
-const char *wording_labels(struct out *out, const struct labels *labels)
+const char *acl_format_labels(struct out *out, const struct labels *labels)
 {
 	struct phrase phrase = { 0 };
 
@@ -128,7 +128,7 @@ const char *wording_labels(struct out *out, const struct labels *labels)
 	return end_phrase(out, &phrase);
 }
 
-const char *wording_selector(struct out *out, const struct selector *selector)
+const char *acl_format_selector(struct out *out, const struct selector *selector)
 {
 	struct phrase phrase = { 0 };
 
@@ -136,7 +136,7 @@ const char *wording_selector(struct out *out, const struct selector *selector)
 	return end_phrase(out, &phrase);
 }
 
-const char *wording_rule(struct out *out, const struct policy_rule *rule)
+const char *acl_format_rule(struct out *out, const struct policy_rule *rule)
 {
 	struct phrase phrase = { 0 };
 
@@ -144,7 +144,7 @@ const char *wording_rule(struct out *out, const struct policy_rule *rule)
 	return end_phrase(out, &phrase);
 }
 
-const char *wording_side(struct out *out, const struct policy_side *side)
+const char *acl_format_side(struct out *out, const struct policy_side *side)
 {
 	struct phrase phrase = { 0 };
 
@@ -155,7 +155,7 @@ const char *wording_side(struct out *out, const struct policy_side *side)
 	return side->n_rules ? end_phrase(out, &phrase) : "nothing";
 }
 
-const char *wording_port(struct out *out, const struct flow *flow)
+const char *acl_format_port(struct out *out, const struct flow *flow)
 {
 	const char *name = protocol_name(flow->protocol);
 
@@ -166,7 +166,7 @@ const char *wording_port(struct out *out, const struct flow *flow)
 	return out_text(out, "protocol %u", flow->protocol);
 }
 
-const char *wording_direction(enum direction direction)
+const char *acl_format_direction(enum direction direction)
 {
 	return direction == INGRESS ? "ingress" : "egress";
 }

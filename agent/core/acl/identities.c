@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Holds each kind and each namespace once, and counts references. A kind's bytes come from peers
- * and from /run, so only the one form that kind_pack() makes is accepted. Each text ends in a zero:
+ * Holds each identity and each namespace once, and counts references. An identity's bytes come from
+ * peers and from /run, so only the one form that identity_pack() makes is accepted. Each text ends
+ * in a zero:
  *
  *	namespace, be16 n, n * (key, value) by key, be16 m, m * (name, protocol, be16 number)
  *
- * The pods of a StatefulSet each have a kind, and differ in a label or two. So a kind borrows the
- * texts that it has in common with a *pattern*: an earlier kind of its namespace.
+ * The pods of a StatefulSet each have an identity, and differ in a label or two. So an identity
+ * borrows the texts that it has in common with a *pattern*: an earlier identity of its namespace.
  */
 #include "core/acl/private.h"
 
@@ -19,10 +20,10 @@ enum { UNLABELLED = 0xffff }; /* as n; nothing follows */
 enum { BORROWED = 0x8000 };
 
 /* One allocation. Its pieces are each label's key and value, then the ports as they travel. */
-struct stored_kind {
-	struct held_kind held;
+struct stored_identity {
+	struct held_identity held;
 	struct space *space;
-	struct stored_kind *pattern; /* or NULL */
+	struct stored_identity *pattern; /* or NULL */
 	uint64_t sketch;
 	uint32_t refs;
 	uint32_t users;    /* of this memory: its borrowers, and itself while it has references */
@@ -96,9 +97,9 @@ static int compare_labels(const void *a, const void *b)
 	return strcmp(((const struct label *)a)->key, ((const struct label *)b)->key);
 }
 
-struct bytes kind_pack(const struct kind *kind, struct arena *arena)
+struct bytes identity_pack(const struct kind *kind, struct arena *arena)
 {
-	uint8_t buffer[KIND_BYTES_MAX];
+	uint8_t buffer[IDENTITY_BYTES_MAX];
 	struct writer w = writer_to(buffer, sizeof(buffer));
 	size_t n = kind->labels.n;
 	_cleanup_(freep) struct label *labels = xcalloc(n + 1, sizeof(*labels));
@@ -134,8 +135,8 @@ static const char *read_text(struct reader *r, size_t min, size_t max)
 }
 
 /* Without arrays it only checks and counts. */
-static bool read_kind(struct bytes bytes, struct label *labels, struct named_port *ports,
-		      struct kind *ret, bool *ret_unlabelled)
+static bool read_identity(struct bytes bytes, struct label *labels, struct named_port *ports,
+			  struct kind *ret, bool *ret_unlabelled)
 {
 	struct reader r = reader_of(bytes);
 	const char *last = "";
@@ -147,9 +148,9 @@ static bool read_kind(struct bytes bytes, struct label *labels, struct named_por
 	if (*ret_unlabelled)
 		ret->labels.n = 0;
 	for (size_t i = 0; i < ret->labels.n && !r.broken; i++) {
-		struct label label = { .key = read_text(&r, 1, KIND_BYTES_MAX) };
+		struct label label = { .key = read_text(&r, 1, IDENTITY_BYTES_MAX) };
 
-		label.value = read_text(&r, 0, KIND_BYTES_MAX);
+		label.value = read_text(&r, 0, IDENTITY_BYTES_MAX);
 		r.broken |= strcmp(last, label.key) >= 0;
 		last = label.key;
 		if (labels)
@@ -174,14 +175,14 @@ uint64_t label_sketch(const char *key, const char *value)
 	return UINT64_C(1) << sum % 64 | UINT64_C(1) << sum / 64 % 64;
 }
 
-static struct stored_kind *stored_kind_of(const struct held_kind *kind)
+static struct stored_identity *stored_identity_of(const struct held_identity *kind)
 {
-	return (struct stored_kind *)(uintptr_t)kind;
+	return (struct stored_identity *)(uintptr_t)kind;
 }
 
 /* ---- pieces */
 
-static const char *piece_at(const struct stored_kind *stored, size_t i)
+static const char *piece_at(const struct stored_identity *stored, size_t i)
 {
 	uint16_t at = stored->pieces[i];
 
@@ -189,7 +190,7 @@ static const char *piece_at(const struct stored_kind *stored, size_t i)
 }
 
 /* The piece that is this key; SIZE_MAX: none. */
-static size_t find_key(const struct stored_kind *stored, const char *key)
+static size_t find_key(const struct stored_identity *stored, const char *key)
 {
 	size_t n = stored->held.n_labels;
 	size_t at = VEC_LOWER_BOUND(n, i, strcmp(piece_at(stored, 2 * i), key) < 0);
@@ -197,22 +198,22 @@ static size_t find_key(const struct stored_kind *stored, const char *key)
 	return at < n && strcmp(piece_at(stored, 2 * at), key) == 0 ? 2 * at : SIZE_MAX;
 }
 
-const char *kind_label(const struct held_kind *kind, const char *key)
+const char *identity_label(const struct held_identity *kind, const char *key)
 {
-	size_t i = find_key(stored_kind_of(kind), key);
+	size_t i = find_key(stored_identity_of(kind), key);
 
-	return i == SIZE_MAX ? NULL : piece_at(stored_kind_of(kind), i + 1);
+	return i == SIZE_MAX ? NULL : piece_at(stored_identity_of(kind), i + 1);
 }
 
-struct named_port kind_port_at(const struct held_kind *kind, size_t i)
+struct named_port identity_port_at(const struct held_identity *kind, size_t i)
 {
-	const char *name = piece_at(stored_kind_of(kind), 2 * (size_t)kind->n_labels + i);
+	const char *name = piece_at(stored_identity_of(kind), 2 * (size_t)kind->n_labels + i);
 	const uint8_t *rest = (const uint8_t *)name + strlen(name) + 1;
 
 	return (struct named_port){ name, rest[0], (uint16_t)(rest[1] << 8 | rest[2]) };
 }
 
-const struct kind *kind_unpack(const struct held_kind *kind, struct arena *arena)
+const struct kind *identity_unpack(const struct held_identity *kind, struct arena *arena)
 {
 	struct label *labels = arena_array(arena, kind->n_labels, sizeof(*labels));
 	struct named_port *ports = arena_array(arena, kind->n_ports, sizeof(*ports));
@@ -220,14 +221,14 @@ const struct kind *kind_unpack(const struct held_kind *kind, struct arena *arena
 
 	assert(labels && ports);
 	for (size_t i = 0; i < kind->n_labels; i++)
-		labels[i] = (struct label){ piece_at(stored_kind_of(kind), 2 * i),
-					    piece_at(stored_kind_of(kind), 2 * i + 1) };
+		labels[i] = (struct label){ piece_at(stored_identity_of(kind), 2 * i),
+					    piece_at(stored_identity_of(kind), 2 * i + 1) };
 	for (size_t i = 0; i < kind->n_ports; i++)
-		ports[i] = kind_port_at(kind, i);
+		ports[i] = identity_port_at(kind, i);
 	return arena_memdup(arena, &whole, sizeof(whole));
 }
 
-struct bytes kind_bytes(const struct held_kind *kind, struct arena *arena)
+struct bytes identity_bytes(const struct held_identity *kind, struct arena *arena)
 {
 	uint8_t *room = arena_alloc(arena, kind->len);
 	struct writer w = writer_to(room, kind->len);
@@ -236,30 +237,30 @@ struct bytes kind_bytes(const struct held_kind *kind, struct arena *arena)
 	write_text(&w, kind->ns);
 	writer_be16(&w, kind->unlabelled ? UNLABELLED : kind->n_labels);
 	for (size_t i = 0; i < 2 * (size_t)kind->n_labels; i++)
-		write_text(&w, piece_at(stored_kind_of(kind), i));
+		write_text(&w, piece_at(stored_identity_of(kind), i));
 	if (!kind->unlabelled)
 		writer_be16(&w, kind->n_ports);
 	for (size_t i = 0; i < kind->n_ports; i++)
-		write_port(&w, kind_port_at(kind, i));
+		write_port(&w, identity_port_at(kind, i));
 	return writer_bytes(&w);
 }
 
-size_t kind_weight(const struct held_kind *kind)
+size_t identity_weight(const struct held_identity *kind)
 {
 	enum { ITEM_WEIGHT = 16 };
 
 	return kind->len + ITEM_WEIGHT * ((size_t)kind->n_labels + kind->n_ports);
 }
 
-/* A kind in the making. */
-struct kind_layout {
-	struct stored_kind *stored; /* NULL while it measures */
-	const struct stored_kind *pattern;
+/* An identity in the making. */
+struct identity_layout {
+	struct stored_identity *stored; /* NULL while it measures */
+	const struct stored_identity *pattern;
 	size_t n_pieces, size;
 };
 
 /* A piece is a text and `extra` bytes. It is borrowed if the pattern's piece `like` is the same. */
-static void add_piece(struct kind_layout *layout, const char *text, size_t extra, size_t like)
+static void add_piece(struct identity_layout *layout, const char *text, size_t extra, size_t like)
 {
 	const char *other = like == SIZE_MAX ? NULL : piece_at(layout->pattern, like);
 	size_t len = strlen(text) + 1 + extra, at = layout->size;
@@ -275,13 +276,13 @@ static void add_piece(struct kind_layout *layout, const char *text, size_t extra
 		layout->stored->pieces[layout->n_pieces++] = (uint16_t)at;
 }
 
-/* `kind` is from read_kind(). Returns the size of the allocation. */
-static size_t lay_out_kind(const struct kind *kind, const struct stored_kind *pattern,
-			   struct stored_kind *stored)
+/* `kind` is from read_identity(). Returns the size of the allocation. */
+static size_t lay_out_identity(const struct kind *kind, const struct stored_identity *pattern,
+			       struct stored_identity *stored)
 {
 	size_t n_pieces = 2 * kind->labels.n + kind->n_ports;
-	struct kind_layout layout = { stored, pattern, 0,
-				      sizeof(*stored) + n_pieces * sizeof(*stored->pieces) };
+	struct identity_layout layout = { stored, pattern, 0,
+					  sizeof(*stored) + n_pieces * sizeof(*stored->pieces) };
 
 	for (size_t i = 0; i < kind->labels.n; i++) {
 		const struct label *label = &kind->labels.items[i];
@@ -300,25 +301,25 @@ static size_t lay_out_kind(const struct kind *kind, const struct stored_kind *pa
 
 /* A borrower may be the last to keep its pattern in memory. So the two together must not exceed
  * the borrower's weight, which bounds what a liar costs. */
-static bool should_borrow(const struct held_kind *held, const struct kind *kind,
-			  const struct stored_kind *pattern)
+static bool should_borrow(const struct held_identity *held, const struct kind *kind,
+			  const struct stored_identity *pattern)
 {
-	size_t own = lay_out_kind(kind, pattern, NULL) - sizeof(*pattern);
+	size_t own = lay_out_identity(kind, pattern, NULL) - sizeof(*pattern);
 
-	return own <= held->len / 2U && own + pattern->held.len <= kind_weight(held);
+	return own <= held->len / 2U && own + pattern->held.len <= identity_weight(held);
 }
 
-static struct stored_kind *store_kind(struct held_kind held, const struct kind *kind,
-				      struct space *space)
+static struct stored_identity *store_identity(struct held_identity held, const struct kind *kind,
+					      struct space *space)
 {
-	struct stored_kind *pattern = space->pattern, *stored;
+	struct stored_identity *pattern = space->pattern, *stored;
 
 	if (pattern && !should_borrow(&held, kind, pattern))
 		pattern = NULL;
-	stored = xmalloc(lay_out_kind(kind, pattern, NULL));
-	*stored = (struct stored_kind){ held, space, pattern, .refs = 1, .users = 1 };
+	stored = xmalloc(lay_out_identity(kind, pattern, NULL));
+	*stored = (struct stored_identity){ held, space, pattern, .refs = 1, .users = 1 };
 	stored->held.ns = space->name;
-	(void)lay_out_kind(kind, pattern, stored);
+	(void)lay_out_identity(kind, pattern, stored);
 	for (size_t i = 0; i < kind->labels.n; i++)
 		stored->sketch |=
 			label_sketch(kind->labels.items[i].key, kind->labels.items[i].value);
@@ -329,7 +330,7 @@ static struct stored_kind *store_kind(struct held_kind held, const struct kind *
 	return stored;
 }
 
-static void free_kind(struct stored_kind *stored)
+static void free_identity(struct stored_identity *stored)
 {
 	if (stored->pattern && --stored->pattern->users == 0)
 		free(stored->pattern);
@@ -339,88 +340,91 @@ static void free_kind(struct stored_kind *stored)
 
 /* ---- the table */
 
-static size_t kind_index(const struct policies *policies, const struct kind_id *id)
+static size_t identity_index(const struct policies *policies, const struct identity_id *id)
 {
-	return SORTED_INDEX(&policies->kinds, struct held_kind, it,
+	return SORTED_INDEX(&policies->kinds, struct held_identity, it,
 			    memcmp(&it->id, id, sizeof(*id)) < 0);
 }
 
-const struct held_kind *kind_share(const struct held_kind *kind)
+const struct held_identity *identity_share(const struct held_identity *kind)
 {
 	if (kind)
-		stored_kind_of(kind)->refs++;
+		stored_identity_of(kind)->refs++;
 	return kind;
 }
 
-const struct held_kind *kind_hold_id(struct policies *policies, const struct kind_id *id)
+const struct held_identity *identity_hold_id(struct policies *policies,
+					     const struct identity_id *id)
 {
-	const struct held_kind *kind = sorted_at(&policies->kinds, kind_index(policies, id));
+	const struct held_identity *kind =
+		sorted_at(&policies->kinds, identity_index(policies, id));
 
-	return kind && memcmp(&kind->id, id, sizeof(*id)) == 0 ? kind_share(kind) : NULL;
+	return kind && memcmp(&kind->id, id, sizeof(*id)) == 0 ? identity_share(kind) : NULL;
 }
 
-const struct held_kind *kind_hold(struct policies *policies, struct bytes bytes)
+const struct held_identity *identity_hold(struct policies *policies, struct bytes bytes)
 {
 	_cleanup_(freep) struct named_port *ports = NULL;
 	_cleanup_(freep) struct label *labels = NULL;
-	struct held_kind held = { .len = (uint16_t)bytes.len };
-	const struct held_kind *known;
-	struct stored_kind *stored;
+	struct held_identity held = { .len = (uint16_t)bytes.len };
+	const struct held_identity *known;
+	struct stored_identity *stored;
 	struct kind kind;
 
-	if (bytes.len > KIND_BYTES_MAX || !read_kind(bytes, NULL, NULL, &kind, &held.unlabelled))
+	if (bytes.len > IDENTITY_BYTES_MAX ||
+	    !read_identity(bytes, NULL, NULL, &kind, &held.unlabelled))
 		return NULL;
 	(void)crypto_generichash(held.id.b, sizeof(held.id.b), bytes.data, bytes.len, NULL, 0);
-	known = kind_hold_id(policies, &held.id);
+	known = identity_hold_id(policies, &held.id);
 	if (known)
 		return known;
 	held.n_labels = (uint16_t)kind.labels.n;
 	held.n_ports = (uint16_t)kind.n_ports;
 	labels = xcalloc(kind.labels.n + 1, sizeof(*labels));
 	ports = xcalloc(kind.n_ports + 1, sizeof(*ports));
-	(void)read_kind(bytes, labels, ports, &kind, &held.unlabelled);
-	stored = store_kind(held, &kind, space_hold(policies, kind.ns));
-	sorted_insert(&policies->kinds, kind_index(policies, &held.id), stored);
+	(void)read_identity(bytes, labels, ports, &kind, &held.unlabelled);
+	stored = store_identity(held, &kind, space_hold(policies, kind.ns));
+	sorted_insert(&policies->kinds, identity_index(policies, &held.id), stored);
 	return &stored->held;
 }
 
-const struct held_kind *kind_hold_unlabelled(struct policies *policies, const char *ns)
+const struct held_identity *identity_hold_unlabelled(struct policies *policies, const char *ns)
 {
 	uint8_t buffer[NAMESPACE_LEN_MAX + 3];
 	struct writer w = writer_to(buffer, sizeof(buffer));
 
 	write_text(&w, ns);
 	writer_be16(&w, UNLABELLED);
-	return w.broken ? NULL : kind_hold(policies, writer_bytes(&w));
+	return w.broken ? NULL : identity_hold(policies, writer_bytes(&w));
 }
 
-void kind_release(struct policies *policies, const struct held_kind *kind)
+void identity_release(struct policies *policies, const struct held_identity *kind)
 {
-	struct stored_kind *stored = stored_kind_of(kind);
+	struct stored_identity *stored = stored_identity_of(kind);
 
 	if (!stored || --stored->refs > 0)
 		return;
-	sorted_remove(&policies->kinds, kind_index(policies, &kind->id));
+	sorted_remove(&policies->kinds, identity_index(policies, &kind->id));
 	if (stored->space->pattern == stored)
 		stored->space->pattern = NULL;
 	space_release(policies, stored->space);
-	free_kind(stored);
+	free_identity(stored);
 }
 
-struct space *kind_space(const struct held_kind *kind)
+struct space *identity_space(const struct held_identity *kind)
 {
-	return stored_kind_of(kind)->space;
+	return stored_identity_of(kind)->space;
 }
 
-uint64_t kind_sketch(const struct held_kind *kind)
+uint64_t identity_sketch(const struct held_identity *kind)
 {
-	return kind ? stored_kind_of(kind)->sketch : 0;
+	return kind ? stored_identity_of(kind)->sketch : 0;
 }
 
-void kinds_done(struct policies *policies)
+void identities_done(struct policies *policies)
 {
 	for (size_t i = 0; i < policies->kinds.n; i++)
-		free_kind(policies->kinds.at[i]);
+		free_identity(policies->kinds.at[i]);
 	free(policies->kinds.at);
 	for (size_t i = 0; i < policies->spaces.n; i++)
 		space_free(policies->spaces.at[i]);

@@ -2,7 +2,7 @@
 /*
  * Holds the sets that local pods' chains use. A set is the union of one rule's peers, so a rule
  * costs its peers plus its ports, not their product. A changed address asks each set once; a new
- * set asks each kind of the namespaces that it selects once.
+ * set asks each identity of the namespaces that it selects once.
  */
 #include "core/acl/private.h"
 
@@ -229,9 +229,9 @@ static uint64_t pod_effort(const struct set *set, size_t terms, uint64_t sketch)
 static uint64_t holder_effort(const struct policies *policies, const struct set *set,
 			      struct holder holder)
 {
-	size_t terms = holder.kind ? terms_in(policies, set, kind_space(holder.kind)) : 0;
+	size_t terms = holder.kind ? terms_in(policies, set, identity_space(holder.kind)) : 0;
 
-	return terms > 0 ? pod_effort(set, terms, kind_sketch(holder.kind)) : 0;
+	return terms > 0 ? pod_effort(set, terms, identity_sketch(holder.kind)) : 0;
 }
 
 uint64_t set_effort(const struct policies *policies, const struct set *set)
@@ -272,14 +272,14 @@ static struct filter_element wanted_element(const struct policies *policies, con
 {
 	const struct recipe *recipe = &set->recipe;
 	bool named = recipe->type == FILTER_NAMED_PORT, wanted = false;
-	uint16_t port = named ? kind_port(holder.kind, &recipe->port) : 0;
+	uint16_t port = named ? identity_port(holder.kind, &recipe->port) : 0;
 
 	if (recipe->type == FILTER_RANGES || (named && port == 0))
 		return (struct filter_element){ 0 };
 	if (recipe->family == 0) {
 		for (size_t i = 0; holder.kind && !wanted && i < recipe->n_peers; i++)
-			wanted = peer_has_kind(policies, &recipe->peers[i], recipe->home,
-					       holder.kind);
+			wanted = peer_has_identity(policies, &recipe->peers[i], recipe->home,
+						   holder.kind);
 	} else if (named) {
 		struct ip own = recipe->family == 4
 					? ip_from4(ip)
@@ -334,9 +334,9 @@ static void replace_element(struct policies *policies, struct set *set, struct f
 
 void sets_update(struct policies *policies, uint32_t ip, struct holder before, struct holder after)
 {
-	const struct space *from = before.kind ? kind_space(before.kind) : NULL;
-	const struct space *to = after.kind ? kind_space(after.kind) : NULL;
-	uint64_t sketch = kind_sketch(before.kind) | kind_sketch(after.kind), effort = 0;
+	const struct space *from = before.kind ? identity_space(before.kind) : NULL;
+	const struct space *to = after.kind ? identity_space(after.kind) : NULL;
+	uint64_t sketch = identity_sketch(before.kind) | identity_sketch(after.kind), effort = 0;
 
 	for (size_t i = 0; i < policies->sets.n; i++) {
 		struct set *set = policies->sets.at[i];

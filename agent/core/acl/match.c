@@ -30,14 +30,14 @@ static bool requirement_holds(const struct requirement *requirement, const char 
 	return listed == (requirement->op == SELECT_IN);
 }
 
-static bool selects_kind(const struct selector *selector, const struct held_kind *kind)
+static bool selects_identity(const struct selector *selector, const struct held_identity *kind)
 {
 	if (!GUARD(policy_unlabelled, !kind->unlabelled))
 		return selector->n == 0;
 	for (size_t i = 0; i < selector->n; i++) {
 		const struct requirement *it = &selector->items[i];
 
-		if (!requirement_holds(it, kind_label(kind, it->key)))
+		if (!requirement_holds(it, identity_label(kind, it->key)))
 			return false;
 	}
 	return true;
@@ -80,17 +80,17 @@ bool peer_has_space(const struct policies *policies, const struct policy_peer *p
 	return true;
 }
 
-bool peer_has_kind(const struct policies *policies, const struct policy_peer *peer,
-		   const struct space *home, const struct held_kind *kind)
+bool peer_has_identity(const struct policies *policies, const struct policy_peer *peer,
+		       const struct space *home, const struct held_identity *kind)
 {
-	return peer_has_space(policies, peer, home, kind_space(kind)) &&
-	       selects_kind(&peer->pods, kind);
+	return peer_has_space(policies, peer, home, identity_space(kind)) &&
+	       selects_identity(&peer->pods, kind);
 }
 
-uint16_t kind_port(const struct held_kind *kind, const struct policy_port *port)
+uint16_t identity_port(const struct held_identity *kind, const struct policy_port *port)
 {
 	for (size_t i = 0; kind && i < kind->n_ports; i++) {
-		struct named_port it = kind_port_at(kind, i);
+		struct named_port it = identity_port_at(kind, i);
 
 		if (it.protocol == port->protocol && strcmp(it.name, port->name) == 0)
 			return it.number;
@@ -104,19 +104,19 @@ enum selected { SELECTED_NOT, SELECTED_PERHAPS, SELECTED };
 
 static enum selected policy_selects(const struct policies *policies,
 				    const struct stored_object *stored,
-				    const struct held_kind *kind)
+				    const struct held_identity *kind)
 {
 	const struct policy *policy = &stored->object.policy;
 	const struct space *space;
 
 	if (!kind)
 		return SELECTED_PERHAPS;
-	space = kind_space(kind);
+	space = identity_space(kind);
 	if (policy->tier != TIER_NAMESPACE &&
 	    !peer_has_space(policies, &policy->subject, stored->space, space))
 		return !space->labels && policies->namespaces_expected ? SELECTED_PERHAPS
 								       : SELECTED_NOT;
-	if (selects_kind(&policy->subject.pods, kind))
+	if (selects_identity(&policy->subject.pods, kind))
 		return SELECTED;
 	return kind->unlabelled ? SELECTED_PERHAPS : SELECTED_NOT;
 }
@@ -124,7 +124,7 @@ static enum selected policy_selects(const struct policies *policies,
 /* Policies spend their namespace's budget in the order of their names. One that does not fit spends
  * nothing, so the small ones behind it still count. */
 static void choose_among(const struct policies *policies, size_t first, size_t end,
-			 const struct held_kind *kind, enum direction direction,
+			 const struct held_identity *kind, enum direction direction,
 			 struct choices *ret)
 {
 	size_t subject_terms = 0, terms = 0, networks = 0, rules = 0;
@@ -177,14 +177,14 @@ static size_t first_policy_of(const struct sorted *all, const char *ns)
 	return SORTED_INDEX(all, struct object, it, strcmp(it->ns, ns) < 0);
 }
 
-struct choices policies_choose(const struct policies *policies, const struct held_kind *kind,
+struct choices policies_choose(const struct policies *policies, const struct held_identity *kind,
 			       enum direction direction)
 {
 	const struct sorted *all = &policies->objects[OBJECT_POLICY];
 	const struct stored_object *head = sorted_at(all, 0);
 	size_t n_outer = head && !head->object.ns[0] ? head->space->n_policies : 0;
 	size_t first = kind ? first_policy_of(all, kind->ns) : n_outer;
-	size_t end = kind ? first + kind_space(kind)->n_policies : all->n;
+	size_t end = kind ? first + identity_space(kind)->n_policies : all->n;
 	struct choices choices = { 0 };
 
 	choose_among(policies, 0, n_outer, kind, direction, &choices);
@@ -248,7 +248,7 @@ static bool peer_matches(const struct question *q, const struct policy_peer *pee
 
 	if (peer->type != PEER_BLOCK)
 		return other->holder.kind &&
-		       peer_has_kind(q->policies, peer, home, other->holder.kind);
+		       peer_has_identity(q->policies, peer, home, other->holder.kind);
 	if (direction == INGRESS && node->len > 0 && block_has(peer, node))
 		return true;
 	return block_has(peer, other->ip);
@@ -261,7 +261,7 @@ static bool port_matches(const struct question *q, const struct policy_port *por
 	if (port->protocol != q->flow->protocol)
 		return false;
 	if (port->name[0])
-		return number != 0 && number == kind_port(q->ends[INGRESS].holder.kind, port);
+		return number != 0 && number == identity_port(q->ends[INGRESS].holder.kind, port);
 	return port->first <= number && number <= port->last;
 }
 

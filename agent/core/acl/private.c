@@ -51,9 +51,9 @@ struct holder holder_at(const struct policies *policies, uint32_t ip)
 	return (struct holder){ .node = node_outside(policies, ip) };
 }
 
-const struct held_kind *policies_kind_at(const struct policies *policies, uint32_t ip)
+const struct held_identity *policies_identity_at(const struct policies *policies, uint32_t ip)
 {
-	const struct held_kind *kind = holder_at(policies, ip).kind;
+	const struct held_identity *kind = holder_at(policies, ip).kind;
 
 	return kind && !kind->unlabelled ? kind : NULL;
 }
@@ -91,7 +91,7 @@ void locals_outdate(struct policies *policies, const struct space *space)
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *local = policies->locals.at[i];
 
-		if (!space || !local->kind || kind_space(local->kind) == space)
+		if (!space || !local->kind || identity_space(local->kind) == space)
 			local->outdated = policies->outdated = true;
 	}
 }
@@ -103,11 +103,11 @@ void locals_group(struct policies *policies)
 
 		local->sibling = NULL;
 		if (local->kind)
-			kind_space(local->kind)->last_grouped = NULL;
+			identity_space(local->kind)->last_grouped = NULL;
 	}
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *local = policies->locals.at[i];
-		struct space *space = local->kind ? kind_space(local->kind) : NULL;
+		struct space *space = local->kind ? identity_space(local->kind) : NULL;
 
 		local->leads = !space || !space->last_grouped;
 		if (space && space->last_grouped)

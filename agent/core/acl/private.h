@@ -5,7 +5,7 @@
 
 /* ---- format.c */
 
-enum { WORDING_MAX = 200 };
+enum { ACL_FORMAT_MAX = 200 };
 
 /*
  * The inside of core/acl/acl, for its own files. Each calls only those below it:
@@ -19,7 +19,7 @@ enum { WORDING_MAX = 200 };
  *	policy_judge    what the facts mean: selectors, the policies of a pod, policies_judge()
  *	policy_state    finds addresses, and lists changes
  *	policy_nodes    node addresses
- *	policy_kinds    kinds and namespaces, each held once
+ *	policy_kinds    identities and namespaces, each held once
  *	policy_copy     copies objects
  *	policy_ranges   merges ipBlocks
  *
@@ -58,17 +58,18 @@ struct sorted {
 			}))
 
 struct resident {
-	const struct held_kind *kind;
-	uint64_t sketch; /* the kind's */
+	const struct held_identity *kind;
+	uint64_t sketch; /* the identity's */
 	uint32_t ip;
 };
 
-/* A namespace that an object, a kind or a set names. */
+/* A namespace that an object, an identity or a set names. */
 struct space {
 	size_t refs;
-	struct stored_kind *pattern; /* its newest kind that borrows no text, or NULL */
-	const struct labels *labels; /* its object's, or NULL */
-	struct resident *residents;  /* its pods on all nodes; those of one kind stand together */
+	struct stored_identity *pattern; /* its newest identity that borrows no text, or NULL */
+	const struct labels *labels;     /* its object's, or NULL */
+	/* its pods on all nodes; those of one identity stand together */
+	struct resident *residents;
 	size_t n_residents, cap_residents;
 	size_t n_policies, policy_bytes;
 	struct local *last_grouped; /* scratch of locals_group() */
@@ -93,7 +94,7 @@ struct stored_object {
 struct remote_block {
 	uint32_t base;
 	size_t n_pods;
-	const struct held_kind *kinds[BLOCK_SIZE];
+	const struct held_identity *kinds[BLOCK_SIZE];
 };
 
 enum { NODE_TABLES = 2 }; /* by the family of the address outside the range */
@@ -105,7 +106,7 @@ struct node_table {
 
 struct local {
 	struct filter_pod pod;
-	const struct held_kind *kind; /* NULL: not even its namespace is known */
+	const struct held_identity *kind; /* NULL: not even its namespace is known */
 	struct chain *chains[DIRECTIONS];
 	bool open;
 	bool outdated;     /* its chains */
@@ -123,7 +124,7 @@ struct local {
 
 /* Who has an address. At most one is set. */
 struct holder {
-	const struct held_kind *kind;
+	const struct held_identity *kind;
 	struct ip node; /* its address outside the range */
 };
 
@@ -197,7 +198,7 @@ struct policies {
 	struct prefix48 prefix6;
 	struct bitmap known;   /* by the block's number in the largest range */
 	struct sorted remotes; /* blocks, by address */
-	struct sorted locals;  /* by host end */
+	struct sorted locals;  /* by host veth */
 	struct sorted locals_by_ip;
 	struct node_table nodes[NODE_TABLES];
 
@@ -245,15 +246,15 @@ void sorted_remove(struct sorted *sorted, size_t i);
 void sorted_free(struct sorted *sorted);
 struct space *space_hold(struct policies *policies, const char *name);
 void space_release(struct policies *policies, struct space *space); /* or NULL */
-struct space *kind_space(const struct held_kind *kind);
-struct named_port kind_port_at(const struct held_kind *kind, size_t i);
+struct space *identity_space(const struct held_identity *kind);
+struct named_port identity_port_at(const struct held_identity *kind, size_t i);
 /* A sketch is a Bloom filter of labels: two bits for each. It spares most comparisons of texts. */
 uint64_t label_sketch(const char *key, const char *value);
-uint64_t kind_sketch(const struct held_kind *kind); /* or NULL */
+uint64_t identity_sketch(const struct held_identity *kind); /* or NULL */
 /* Another reference; NULL stays NULL. */
-const struct held_kind *kind_share(const struct held_kind *kind);
-/* Frees kinds and namespaces, whoever holds them. */
-void kinds_done(struct policies *policies);
+const struct held_identity *identity_share(const struct held_identity *kind);
+/* Frees identities and namespaces, whoever holds them. */
+void identities_done(struct policies *policies);
 
 /* ---- objects.c. Each result is one allocation that begins with `head` zeroed bytes. */
 
@@ -275,7 +276,7 @@ struct choices {
 enum rule_effect { EFFECT_NONE, EFFECT_AS_WRITTEN, EFFECT_DENY_ALL };
 
 /* The caller frees `items`. */
-struct choices policies_choose(const struct policies *policies, const struct held_kind *kind,
+struct choices policies_choose(const struct policies *policies, const struct held_identity *kind,
 			       enum direction direction);
 enum rule_effect choice_effect(const struct choice *choice, const struct policy_rule *rule);
 size_t choices_isolating(const struct choices *choices, struct arena *arena,
@@ -285,10 +286,10 @@ size_t selector_terms(const struct selector *selector);
 size_t peer_terms(const struct policy_peer *peer);
 bool peer_has_space(const struct policies *policies, const struct policy_peer *peer,
 		    const struct space *home, const struct space *space);
-bool peer_has_kind(const struct policies *policies, const struct policy_peer *peer,
-		   const struct space *home, const struct held_kind *kind);
+bool peer_has_identity(const struct policies *policies, const struct policy_peer *peer,
+		       const struct space *home, const struct held_identity *kind);
 /* The number that this pod gives to the port's name; 0: none. */
-uint16_t kind_port(const struct held_kind *kind, const struct policy_port *port);
+uint16_t identity_port(const struct held_identity *kind, const struct policy_port *port);
 
 /* Of the peers' ipBlocks; the caller frees them. */
 struct filter_range *ranges_make(const struct policy_peer *peers, size_t n, size_t *ret_n);

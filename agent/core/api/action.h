@@ -16,13 +16,13 @@ enum action_type {
 	ACTION_HANGUP,   /* flush what is queued for at most `drain_ms`, then close */
 	ACTION_STORE,
 	ACTION_CALL,   /* of the shared store or its Lease */
-	ACTION_WIRE,   /* the pod is wanted from now on */
-	ACTION_UNWIRE, /* and no more */
+	ACTION_ATTACH, /* the pod is wanted from now on */
+	ACTION_DETACH, /* and no more */
 	ACTION_PURGE,  /* the conntrack entries of a freed address; no event follows */
 	ACTION_ANSWER,
 	ACTION_FORWARD,
-	ACTION_FILTER, /* comes before the WIRE of a pod that it names; no event follows */
-	ACTION_WATCH,  /* replaces the last one; EVENT_WATCHED follows, in a later turn */
+	ACTION_FILTER,  /* comes before the WIRE of a pod that it names; no event follows */
+	ACTION_CAPTURE, /* replaces the last one; EVENT_CAPTURED follows, in a later turn */
 	ACTION_TRACE,
 	ACTION_DIE,          /* cannot go on: print, exit non-zero; the data plane stays */
 	ACTION_NEW_IDENTITY, /* replace the identity on disk; ACTION_DIE follows */
@@ -74,7 +74,7 @@ struct store_call {
 
 /* ---- wiring of pods */
 
-struct wire_pod {
+struct attach_pod {
 	uint32_t job;
 	uint32_t client; /* whose descriptors to use */
 	char host_if[IFNAME_LEN_MAX + 1];
@@ -144,8 +144,9 @@ struct answer {
 	uint32_t mtu;
 	struct mac host_mac, pod_mac;
 	struct ip_prefix range,
-		range6;               /* without a default route: all that the pod has a route to */
-	const struct wire_pod *check; /* CHECK: the record is good, and the kernel must have this */
+		range6; /* without a default route: all that the pod has a route to */
+	/* CHECK: the record is good, and the kernel must have this */
+	const struct attach_pod *check;
 	const struct status_report *status;     /* STATUS */
 	const struct platform_answer *platform; /* PLATFORM */
 	const struct policy_report *policies;   /* POLICIES */
@@ -156,11 +157,11 @@ struct answer {
 
 /* ---- the kernel state we want */
 
-enum { WAY_METRIC_STEP = 32 }; /* a run's metric is a multiple of this, plus its length */
+enum { NEXTHOP_METRIC_STEP = 32 }; /* a run's metric is a multiple of this, plus its length */
 
 /* A peer, or one aligned run of its blocks. */
-struct want_way {
-	uint32_t number; /* small, and no other's until the ways change */
+struct want_nexthop {
+	uint32_t number; /* small, and no other's until the nexthops change */
 	uint32_t hop;    /* stands for the peer on the tunnel */
 	struct mac mac;  /* of its tunnel */
 	/* Its underlay address. None: it was not heard of since we started, and the kernel may know
@@ -175,31 +176,32 @@ struct want_way {
 	bool sealed;              /* nothing readable may go to it, or come in its name */
 	bool standby;   /* beside another transport, routes into the tunnel serve probes */
 	bool keepalive; /* one of the two is behind NAT */
-	/* A way without `dst` keeps the entries that the kernel has for its runs. */
+	/* A nexthop without `dst` keeps the entries that the kernel has for its runs. */
 	struct want_wg_peer wg[WG_DEVICES];
 };
 
-/* The core's ways, lent: a copy for 10,000 peers would take half a megabyte. They change only in a
- * step that ends with ACTION_FORWARD. Each function returns false if there is no such way. */
-struct want_ways {
-	const void *ways;
+/* The core's nexthops, lent: a copy for 10,000 peers would take half a megabyte. They change only
+ * in a step that ends with ACTION_FORWARD. Each function returns false if there is no such
+ * nexthop. */
+struct want_nexthops {
+	const void *nexthops;
 	/* All peers, then all runs in order of address. *cursor begins at 0. */
-	bool (*next)(const void *ways, size_t *cursor, struct want_way *ret);
-	bool (*by_hop)(const void *ways, uint32_t hop, struct want_way *ret);
+	bool (*next)(const void *nexthops, size_t *cursor, struct want_nexthop *ret);
+	bool (*by_hop)(const void *nexthops, uint32_t hop, struct want_nexthop *ret);
 	/* Only a broken leader gives two peers one MAC. One of the two is found then. */
-	bool (*by_mac)(const void *ways, const struct mac *mac, struct want_way *ret);
-	bool (*run_of)(const void *ways, uint32_t ip, struct want_way *ret);
+	bool (*by_mac)(const void *nexthops, const struct mac *mac, struct want_nexthop *ret);
+	bool (*run_of)(const void *nexthops, uint32_t ip, struct want_nexthop *ret);
 	/* Reads all peers. An index would cost more than it saves: peers seldom leave or move. */
-	bool (*has_dst)(const void *ways, const struct ip *dst);
+	bool (*has_dst)(const void *nexthops, const struct ip *dst);
 	/* Likewise: some peer has this address, and all that have it are sealed. */
-	bool (*is_muted)(const void *ways, const struct ip *dst);
+	bool (*is_muted)(const void *nexthops, const struct ip *dst);
 };
 
-/* Each way that changes is listed as it was and as it is. The first entry that mentions a kernel
- * object says whether the object was wanted before, and how. */
-struct way_change {
+/* Each nexthop that changes is listed as it was and as it is. The first entry that mentions a
+ * kernel object says whether the object was wanted before, and how. */
+struct nexthop_change {
 	bool before;
-	struct want_way way;
+	struct want_nexthop nexthop;
 };
 
 struct want_pod {
@@ -215,7 +217,7 @@ struct want_pod {
 	const struct host_port *ports;
 };
 
-static inline struct want_pod wire_pod_want(const struct wire_pod *pod)
+static inline struct want_pod attach_pod_want(const struct attach_pod *pod)
 {
 	struct want_pod want = {
 		.ip = pod->ip, .ipv6 = pod->ip6.len > 0, .mtu = pod->mtu, .pod_mac = pod->pod_mac
@@ -241,7 +243,7 @@ struct want_tunnel {
 };
 
 struct forward {
-	bool peers_only;  /* only ways and `unreachable` have changed; `pods` is not set */
+	bool peers_only;  /* only nexthops and `unreachable` have changed; `pods` is not set */
 	bool peers_known; /* false (no ledger yet): remove nothing of what peers need */
 	bool have_tunnel; /* false: no underlay yet, leave the tunnel as it is */
 	struct want_tunnel tunnel;
@@ -260,15 +262,15 @@ struct forward {
 	struct prefix unreachable[OWN_BLOCKS_MAX + 1];
 	size_t n_pods;
 	const struct want_pod
-		*pods; /* each: route, neighbour, sysctls, source rule, if its host end exists */
-	struct want_ways ways;
+		*pods; /* each: route, neighbour, sysctls, source rule, if its host veth exists */
+	struct want_nexthops nexthops;
 	size_t n_changes; /* since the last ACTION_FORWARD */
-	const struct way_change *changes;
-	bool too_many; /* to list: any way may have changed */
+	const struct nexthop_change *changes;
+	bool too_many; /* to list: any nexthop may have changed */
 };
 
 /* The packets that the kernel should report on. */
-struct want_watch {
+struct want_capture {
 	uint32_t number;  /* another number is another watch; 0: none */
 	struct flow flow; /* protocol 0: any */
 	uint16_t tunnel_port;
@@ -285,15 +287,15 @@ struct action {
 	enum action_type type;
 	union {
 		struct {
-			uint32_t link; /* chosen by the core, below LINK_ACCEPTED_BIT */
+			uint32_t conn; /* chosen by the core, below CONN_ACCEPTED_BIT */
 			struct endpoint to;
 		} dial;
 		struct {
-			uint32_t link;
+			uint32_t conn;
 			const struct message *message;
 		} send;
 		struct {
-			uint32_t link;
+			uint32_t conn;
 			uint32_t drain_ms; /* 0: at once */
 			const char *reason;
 		} hangup;
@@ -306,7 +308,7 @@ struct action {
 		} store;
 		const struct store_call *call;
 		const struct datagram *datagram;
-		const struct wire_pod *wire;
+		const struct attach_pod *wire;
 		struct {
 			uint32_t job;
 			char host_if[IFNAME_LEN_MAX + 1];
@@ -323,7 +325,7 @@ struct action {
 		const struct answer *answer;
 		const struct forward *forward;
 		const struct filter *filter;
-		struct want_watch watch;
+		struct want_capture watch;
 		struct {
 			enum trace_level level;
 			const char *text; /* "fact -> decision" */
@@ -335,7 +337,7 @@ struct action {
 
 /* Links that others dialled to us are numbered by the agent with this bit set; ours by the core
  * without it. */
-#define LINK_ACCEPTED_BIT UINT32_C(0x80000000)
+#define CONN_ACCEPTED_BIT UINT32_C(0x80000000)
 
 struct actions {
 	size_t n, cap;

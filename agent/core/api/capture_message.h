@@ -4,7 +4,7 @@
  * numbers. */
 #include "core/api/k8s_objects.h"
 
-enum { WATCH_NAME_MAX = 64, WATCH_RULE_MAX = 120, WATCH_TEXT_MAX = 250 };
+enum { CAPTURE_NAME_MAX = 64, CAPTURE_RULE_MAX = 120, CAPTURE_TEXT_MAX = 250 };
 
 enum fate {
 	FATE_UNSEEN,
@@ -22,13 +22,14 @@ struct sighting {
 	char in[IFNAME_LEN_MAX + 1]; /* empty: the node sent it */
 	char out[IFNAME_LEN_MAX + 1];
 	/* DROPPED */
-	char family[8], table[WATCH_NAME_MAX + 1], chain[WATCH_NAME_MAX + 1];
-	uint64_t handle;                  /* of the rule; 0: the chain's policy */
-	char comment[WATCH_TEXT_MAX + 1]; /* the rule's; or the policies, if `by_policy` */
+	char family[8], table[CAPTURE_NAME_MAX + 1], chain[CAPTURE_NAME_MAX + 1];
+	uint64_t handle;                    /* of the rule; 0: the chain's policy */
+	char comment[CAPTURE_TEXT_MAX + 1]; /* the rule's; or the policies, if `by_policy` */
 	bool by_policy;
-	char rule[WATCH_RULE_MAX + 1]; /* for people; "..." stands for parts that are not worded */
-	char base_chain[WATCH_NAME_MAX + 1]; /* the chain with a hook that has led to `chain` */
-	bool met_ufw;                        /* ... by way of ufw's rules */
+	/* for people; "..." stands for parts that are not worded */
+	char rule[CAPTURE_RULE_MAX + 1];
+	char base_chain[CAPTURE_NAME_MAX + 1]; /* the chain with a hook that has led to `chain` */
+	bool met_ufw;                          /* ... by way of ufw's rules */
 };
 
 enum route_lookup_state {
@@ -51,24 +52,24 @@ struct route_lookup {
 	uint32_t mtu;
 };
 
-enum watch_step {
-	WATCH_UNKNOWN,
-	WATCH_ASK,
-	WATCH_STOP,
-	WATCH_RUNS,  /* the rules are in place; sent again for each new fate */
-	WATCH_ENDED, /* the answer to STOP */
-	WATCH_REFUSED,
-	WATCH_STEP_COUNT,
+enum capture_step {
+	CAPTURE_UNKNOWN,
+	CAPTURE_ASK,
+	CAPTURE_STOP,
+	CAPTURE_RUNS,  /* the rules are in place; sent again for each new fate */
+	CAPTURE_ENDED, /* the answer to STOP */
+	CAPTURE_REFUSED,
+	CAPTURE_STEP_COUNT,
 };
 
-struct watch_message {
+struct capture_message {
 	uint32_t number; /* the asker's */
-	enum watch_step step;
-	struct flow flow;               /* ASK; protocol 0: any */
-	struct sighting packet, tunnel; /* one of the flow; a tunnel packet with one inside */
-	bool legacy;                    /* iptables-legacy has tables, whose verdicts are unseen */
-	bool lossy;                     /* some of the kernel's reports were lost */
-	char text[WATCH_TEXT_MAX + 1];  /* REFUSED: one clause */
+	enum capture_step step;
+	struct flow flow;                /* ASK; protocol 0: any */
+	struct sighting packet, tunnel;  /* one of the flow; a tunnel packet with one inside */
+	bool legacy;                     /* iptables-legacy has tables, whose verdicts are unseen */
+	bool lossy;                      /* some of the kernel's reports were lost */
+	char text[CAPTURE_TEXT_MAX + 1]; /* REFUSED: one clause */
 	struct route_lookup onward, back; /* to the flow's receiver, to its sender */
 	bool yields;                      /* ASK: no operator waits for this watch */
 };

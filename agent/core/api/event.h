@@ -15,34 +15,34 @@ enum event_type {
 	EVENT_SAVED,          /* one record read back from a log, before START */
 	EVENT_START,          /* the world as found; after it the core acts */
 	EVENT_TIME,           /* the deadline has come, or nothing but time passed */
-	EVENT_LINK_ACCEPTED,  /* a peer dialled us */
-	EVENT_LINK_CONNECTED, /* our dial succeeded at TCP */
-	EVENT_LINK_SECURED,   /* the handshake is done; messages may flow */
-	EVENT_LINK_MESSAGE,
-	EVENT_LINK_WRITABLE, /* after a SEND: less than 64 KiB are queued */
-	EVENT_LINK_CLOSED,   /* gone, for whatever reason; the id is never used again */
+	EVENT_CONN_ACCEPTED,  /* a peer dialled us */
+	EVENT_CONN_CONNECTED, /* our dial succeeded at TCP */
+	EVENT_CONN_SECURED,   /* the handshake is done; messages may flow */
+	EVENT_CONN_MESSAGE,
+	EVENT_CONN_WRITABLE, /* after a SEND: less than 64 KiB are queued */
+	EVENT_CONN_CLOSED,   /* gone, for whatever reason; the id is never used again */
 	EVENT_STORED,        /* a STORE finished */
 	EVENT_BACKUP,        /* the next frame of the backup, while core_wants_backup() */
 	EVENT_CALLED,        /* a CALL was answered: perhaps late, twice or never */
 	EVENT_REQUEST,       /* a local client asks */
 	EVENT_REQUEST_GONE,  /* ... and left before it was answered */
-	EVENT_POD_WIRED,     /* a WIRE finished */
-	EVENT_POD_UNWIRED,   /* an UNWIRE finished: the name is free again */
+	EVENT_POD_ATTACHED,  /* a WIRE finished */
+	EVENT_POD_DETACHED,  /* an UNWIRE finished: the name is free again */
 	EVENT_PEERS,         /* addresses of --peer became known */
 	EVENT_KEYS,          /* the secret has other keys, or cannot be read */
 	EVENT_RUNTIME,       /* what may keep a container runtime from calling us */
 	EVENT_UNDERLAY,      /* the underlay's address, device or MTU changed */
 	EVENT_KERNEL,        /* a pass of want against have finished */
-	EVENT_HOST_ENDS,     /* host ends that exist now (after a dump) */
+	EVENT_HOST_VETHS,    /* host veths that exist now (after a dump) */
 	EVENT_DATAGRAM,      /* came to the probe socket */
 	EVENT_REFUSED,       /* the filter dropped a packet; only some are reported */
-	EVENT_WATCHED,       /* a watch has begun, failed, seen more or ended */
+	EVENT_CAPTURED,      /* a watch has begun, failed, seen more or ended */
 	EVENT_STOP,          /* SIGTERM: say goodbye, leave the data plane */
 	EVENT_TYPE_COUNT,
 };
 
-/* A host end found in the kernel. */
-struct host_end {
+/* A host veth found in the kernel. */
+struct host_veth {
 	char host_if[IFNAME_LEN_MAX + 1];
 	char container_id[CONTAINER_ID_MAX + 1]; /* from its alias; empty: it has none */
 	char ifname[IFNAME_LEN_MAX + 1];
@@ -53,9 +53,9 @@ struct host_end {
 	const struct host_port *ports;
 };
 
-struct host_ends {
+struct host_veths {
 	size_t n;
-	const struct host_end *ends;
+	const struct host_veth *ends;
 };
 
 struct underlay {
@@ -85,7 +85,7 @@ struct found_route {
 struct start {
 	const struct config *settings;
 	struct peer_cache cache;
-	struct host_ends host_ends;
+	struct host_veths host_veths;
 	struct underlay underlay;
 	size_t n_routes;
 	const struct found_route *routes;
@@ -225,7 +225,7 @@ struct attachment {
 struct gc_request {
 	const char *network;
 	struct instant began; /* the CNI program was started then */
-	bool has_list;        /* false: it is null, and only records without a host end go */
+	bool has_list;        /* false: it is null, and only records without a host veth go */
 	size_t n;
 	const struct attachment *valid;
 };
@@ -295,14 +295,14 @@ struct event {
 		const struct feed *backup; /* NULL: there is no more */
 		const struct start *start;
 		struct {
-			uint32_t link;
+			uint32_t conn;
 			struct endpoint from; /* ACCEPTED: the other side's address */
 			const struct message *message;
 			const char *reason;        /* CLOSED: one clause, never NULL */
-			enum link_fault fault;     /* CLOSED */
+			enum conn_fault fault;     /* CLOSED */
 			uint32_t curve_operations; /* CLOSED: of an unfinished handshake */
 			uint64_t key_id;           /* SECURED */
-		} link;
+		} conn;
 		struct {
 			const struct key_ids *ids; /* in use now */
 			const char *trouble;       /* why they are not those of the secret; or "" */
@@ -343,10 +343,11 @@ struct event {
 			uint64_t chain; /* that refused it; 0: not known */
 		} refused;
 		struct {
-			const struct watch_message *news; /* with the number of the ACTION_WATCH */
+			/* with the number of the ACTION_CAPTURE */
+			const struct capture_message *news;
 			enum direction direction;
 			uint64_t chain; /* of the filter, if one has dropped the packet; else 0 */
 		} watched;
-		struct host_ends host_ends;
+		struct host_veths host_veths;
 	};
 };

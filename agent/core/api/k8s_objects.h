@@ -11,7 +11,7 @@ enum {
 	NAMESPACE_LEN_MAX = 63,
 	POD_UID_MAX = 64,
 	PORT_NAME_MAX = 15,
-	KIND_BYTES_MAX = 4096, /* a pod with a larger kind counts as one with unknown labels */
+	IDENTITY_BYTES_MAX = 4096, /* a pod with a larger kind counts as one with unknown labels */
 	OBJECT_BYTES_MAX = 256 << 10, /* as JSON, without annotations and managed fields */
 	POLICIES_MAX = 16384,
 	NAMESPACES_MAX = 16384,

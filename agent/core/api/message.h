@@ -29,14 +29,14 @@ enum message_type {
 	MESSAGE_SLICES = 13,
 	MESSAGE_SLICE_DIGEST = 14,
 	MESSAGE_WANT_SLICES = 15,
-	MESSAGE_WATCH = 16,
+	MESSAGE_CAPTURE = 16,
 	MESSAGE_QUERY = 17,
 	MESSAGE_QUERY_ANSWERS = 18,
 };
 
 /* ---- link */
 
-enum link_want { LINK_WANT_UNKNOWN, LINK_WANT_LOW, LINK_WANT_HIGH, LINK_WANT_COMMAND };
+enum conn_want { CONN_WANT_UNKNOWN, CONN_WANT_LOW, CONN_WANT_HIGH, CONN_WANT_COMMAND };
 
 struct hello {
 	struct uuid cluster;    /* zero: belongs to none yet */
@@ -52,7 +52,7 @@ struct hello {
 	uint16_t tunnel_port;   /* 0: it does not say */
 	struct prefix range;
 	uint8_t block_len;
-	enum link_want want;
+	enum conn_want want;
 	char agent_version[AGENT_VERSION_MAX + 1];
 	uint64_t ledger_version;
 };
@@ -115,7 +115,7 @@ enum { DATAGRAM_SIZE_MIN = 72 }; /* with the headers of IPv4 and UDP */
 
 enum datagram_type { DATAGRAM_PROBE = 1, DATAGRAM_ANSWER = 2, DATAGRAM_BEACON = 3 };
 
-/* ROUTE: as pods' packets go. The others name the device (route/direct.h). The protocol's
+/* ROUTE: as pods' packets go. The others name the device (route/direct.c). The protocol's
  * numbers. */
 enum datagram_via { VIA_ROUTE, VIA_LINK, VIA_TUNNEL, VIA_WG, VIA_DETOUR, DATAGRAM_VIAS };
 
@@ -242,7 +242,7 @@ struct want_members {
 
 /* ---- slices (protocol.md 2.14). Bit i of a mask is address i of the block. */
 
-enum { FRAME_SLICES_MAX = 64, FRAME_KINDS_MAX = 128 }; /* also in one request */
+enum { FRAME_SLICES_MAX = 64, FRAME_IDENTITIES_MAX = 128 }; /* also in one request */
 
 /* What the owner of a block signs. (incarnation, version) orders the slices of one block. */
 struct slice_head {
@@ -259,7 +259,7 @@ struct slice_head {
 
 struct slice_entry {
 	const char *name;
-	struct kind_id kind;
+	struct identity_id kind;
 };
 
 struct slice_update {
@@ -281,7 +281,7 @@ struct want_slices {
 	size_t n_blocks, n_kinds;
 	const uint32_t *blocks;
 	const uint64_t *leaves;
-	const struct kind_id *kinds;
+	const struct identity_id *kinds;
 };
 
 /* ---- the ledger's rows */
@@ -504,7 +504,7 @@ struct message {
 		struct ping ping;
 		struct helper helper;
 		struct trial_message trial;
-		struct watch_message watch;
+		struct capture_message watch;
 		struct query_question query;
 		struct query_answers query_answers;
 		struct delta delta;

@@ -97,7 +97,7 @@ struct action *out_add(struct out *out, enum action_type type)
 	return action;
 }
 
-void out_trace(struct out *out, enum trace_level level, const char *fmt, ...)
+void out_log(struct out *out, enum trace_level level, const char *fmt, ...)
 {
 	struct action *action = out_add(out, ACTION_TRACE);
 	va_list args;

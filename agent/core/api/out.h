@@ -35,9 +35,9 @@ void text_line(char buf[static TEXT_LEN_MAX + 1], const char *fmt, ...)
 struct action *out_add(struct out *out, enum action_type type);
 
 /* A decision in the grammar "fact -> decision". */
-void out_trace(struct out *out, enum trace_level level, const char *fmt, ...)
+void out_log(struct out *out, enum trace_level level, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
-/* As out_trace(), for a line that names nodes but no pod and no rule. The event ring keeps it at
+/* As out_log(), for a line that names nodes but no pod and no rule. The event ring keeps it at
  * every level, and the page may show it. At TRACE_DEBUG it is news that all nodes have. */
 void out_event(struct out *out, enum trace_level level, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));

@@ -93,6 +93,6 @@ struct query_report {
 	bool sampled;   /* each node measures only some of its paths (2.13) */
 	bool pending;   /* CACHED: the first query is not over yet */
 	bool too_large; /* CACHED: the page causes no query of so many nodes */
-	bool isolated;  /* this node is no member, or has no link with one */
+	bool isolated;  /* this node is no member, or has no connection with one */
 	const struct overview *overview; /* CACHED */
 };

@@ -16,7 +16,7 @@ enum store_file {
 	STORE_LEADER, /* disk, synced before the answer: the ledger */
 	STORE_PODS,   /* /run, never synced: pod records and the continuity token */
 	STORE_POLICY, /* disk; only `policy load` waits for it: namespaces and policies */
-	STORE_WG,     /* /run, never synced: the WireGuard keys (route/wg_keys.h) */
+	STORE_WG,     /* /run, never synced: the WireGuard keys (route/wg_keys.c) */
 	STORE_FILE_COUNT,
 };
 
@@ -52,7 +52,7 @@ enum record_type {
 
 struct record_node {
 	struct uuid cluster;
-	struct sign_pk term_pk; /* a restarted agent is no newcomer (replica/trust.h) */
+	struct sign_pk term_pk; /* a restarted agent is no newcomer (replica/trust.c) */
 	uint64_t term;
 	struct sign_pk leader_pk;
 	struct prefix range;

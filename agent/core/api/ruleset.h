@@ -4,7 +4,7 @@
  * The filter: what the kernel should enforce for this node's pods (policy.md 3). The core lends it
  * with ACTION_FILTER, and io/ compares it with the kernel.
  *
- *   pod (host end) --per direction--> chain --rule--> set of addresses
+ *   pod (host veth) --per direction--> chain --rule--> set of addresses
  *
  * Sets and chains are shared, and named by a hash of their definition. So a restarted agent wants
  * what the kernel has, and nothing changes under a name but the elements of a set. Pods' addresses
@@ -71,7 +71,7 @@ struct filter_change {
  * function returns false if there is no such object. A cursor begins at 0. */
 struct filter {
 	const void *state;
-	bool needed; /* some pod has a chain or is held. Then a host end without a pod is closed */
+	bool needed; /* some pod has a chain or is held. Then a host veth without a pod is closed */
 	bool (*set)(const void *state, uint64_t id, struct filter_set *ret);
 	bool (*chain)(const void *state, uint64_t id, struct filter_chain *ret);
 	bool (*pod)(const void *state, const char *host_if, struct filter_pod *ret);

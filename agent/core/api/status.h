@@ -21,7 +21,7 @@ struct status_peer {
 	struct uid uid;
 	const char *name, *why;
 	enum liveness state;
-	enum peer_conn link;
+	enum peer_conn conn;
 	bool tcp_blocked; /* another node reaches its agent, and this one does not */
 	struct facts facts;
 	struct endpoint endpoint;

@@ -70,7 +70,7 @@ struct hash {
 	uint8_t b[32]; /* BLAKE2b-256 */
 };
 
-struct kind_id {
+struct identity_id {
 	uint8_t b
 		/* BLAKE2b-128 of a kind's bytes (acl/acl.h); zero: the labels are not known */
 		[16];
@@ -172,18 +172,18 @@ struct key_ids {
 #define KEY_ID_NONE UINT64_C(0) /* links without authentication */
 
 /* Why a connection was refused or cut; status counts each. */
-enum link_fault {
-	LINK_FAULT_NONE,
-	LINK_FAULT_FOREIGN, /* another protocol, version or cluster name */
-	LINK_FAULT_WRONG_KEY,
-	LINK_FAULT_HANDSHAKE, /* replayed, downgraded or changed on its way */
-	LINK_FAULT_FORGED,    /* the same of a frame; or HELLO in another's name */
-	LINK_FAULT_LENGTH,
-	LINK_FAULT_MALFORMED,
-	LINK_FAULT_TRUNCATED,
-	LINK_FAULT_SLOW,
-	LINK_FAULT_DISPLACED,
-	LINK_FAULT_COUNT,
+enum conn_fault {
+	CONN_FAULT_NONE,
+	CONN_FAULT_FOREIGN, /* another protocol, version or cluster name */
+	CONN_FAULT_WRONG_KEY,
+	CONN_FAULT_HANDSHAKE, /* replayed, downgraded or changed on its way */
+	CONN_FAULT_FORGED,    /* the same of a frame; or HELLO in another's name */
+	CONN_FAULT_LENGTH,
+	CONN_FAULT_MALFORMED,
+	CONN_FAULT_TRUNCATED,
+	CONN_FAULT_SLOW,
+	CONN_FAULT_DISPLACED,
+	CONN_FAULT_COUNT,
 };
 
 static inline int uid_cmp(const struct uid *a, const struct uid *b)

@@ -9,30 +9,30 @@
 #include "base/text.h"
 #include "core/api/ratelimit.h"
 
-void watch_send(struct diag_ctx *ctx, struct link *link, const struct watch_message *message)
+void capture_send(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *message)
 {
 	struct message *sent = out_alloc(ctx->out, sizeof(*sent));
 
-	sent->type = MESSAGE_WATCH;
+	sent->type = MESSAGE_CAPTURE;
 	sent->watch = *message;
-	link_send(link, sent, ctx->out);
+	conn_send(conn, sent, ctx->out);
 }
 
-static void copy_text(char to[static WATCH_TEXT_MAX + 1], const char *text)
+static void copy_text(char to[static CAPTURE_TEXT_MAX + 1], const char *text)
 {
-	size_t len = strnlen(text, WATCH_TEXT_MAX);
+	size_t len = strnlen(text, CAPTURE_TEXT_MAX);
 
 	memcpy(to, text, len);
 	to[len] = '\0';
 }
 
-static void send_refusal(struct diag_ctx *ctx, struct link *link, uint32_t number, const char *why)
+static void send_refusal(struct diag_ctx *ctx, struct conn *conn, uint32_t number, const char *why)
 {
-	struct watch_message refusal = { .number = number, .step = WATCH_REFUSED };
+	struct capture_message refusal = { .number = number, .step = CAPTURE_REFUSED };
 
 	copy_text(refusal.text, why);
-	if (link && instant_is_never(link->blocked_since))
-		watch_send(ctx, link, &refusal);
+	if (conn && instant_is_never(conn->blocked_since))
+		capture_send(ctx, conn, &refusal);
 }
 
 static bool is_for_us(const struct diag_ctx *ctx)
@@ -40,12 +40,12 @@ static bool is_for_us(const struct diag_ctx *ctx)
 	return uid_eq(&ctx->watch->asker, &ctx->settings->uid);
 }
 
-bool watch_is_lent(const struct diag_ctx *ctx)
+bool capture_is_lent(const struct diag_ctx *ctx)
 {
 	return ctx->watch->wanted && !is_for_us(ctx);
 }
 
-static void want_wireguard(struct diag_ctx *ctx, struct want_watch *want)
+static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
 {
 	for (int sends = 0; sends < 2 && ctx->transports->n > 0; sends++) {
 		const char *name =
@@ -63,14 +63,14 @@ static void want_wireguard(struct diag_ctx *ctx, struct want_watch *want)
 	}
 }
 
-static void begin_watch(struct diag_ctx *ctx, const struct uid *asker,
-			const struct watch_message *ask, bool send)
+static void begin_capture(struct diag_ctx *ctx, const struct uid *asker,
+			  const struct capture_message *ask, bool send)
 {
 	struct capture *watch = ctx->watch;
-	struct want_watch want;
+	struct want_capture want;
 
-	if (watch_is_lent(ctx) && !uid_eq(&watch->asker, asker))
-		send_refusal(ctx, links_up_with(ctx->links, &watch->asker), watch->number,
+	if (capture_is_lent(ctx) && !uid_eq(&watch->asker, asker))
+		send_refusal(ctx, conns_up_with(ctx->conns, &watch->asker), watch->number,
 			     uid_eq(asker, &ctx->settings->uid)
 				     ? "it has begun a trace of its own"
 				     : "an operator has begun a trace there");
@@ -79,21 +79,21 @@ static void begin_watch(struct diag_ctx *ctx, const struct uid *asker,
 				   .yields = ask->yields,
 				   .asker = *asker,
 				   .number = ask->number,
-				   .until = instant_add_ms(ctx->out->now, WATCH_MS),
+				   .until = instant_add_ms(ctx->out->now, CAPTURE_MS),
 				   .paced = watch->paced };
-	want = (struct want_watch){ watch->serial, ask->flow, ctx->settings->vxlan_port, send };
+	want = (struct want_capture){ watch->serial, ask->flow, ctx->settings->vxlan_port, send };
 	want_wireguard(ctx, &want);
-	out_add(ctx->out, ACTION_WATCH)->watch = want;
+	out_add(ctx->out, ACTION_CAPTURE)->watch = want;
 }
 
 static void remove_rules(struct diag_ctx *ctx)
 {
-	out_add(ctx->out, ACTION_WATCH)->watch = (struct want_watch){ 0 };
+	out_add(ctx->out, ACTION_CAPTURE)->watch = (struct want_capture){ 0 };
 }
 
-void watch_begin_own(struct diag_ctx *ctx, const struct watch_message *ask, bool send)
+void capture_begin_own(struct diag_ctx *ctx, const struct capture_message *ask, bool send)
 {
-	begin_watch(ctx, &ctx->settings->uid, ask, send);
+	begin_capture(ctx, &ctx->settings->uid, ask, send);
 }
 
 static bool is_here(struct diag_ctx *ctx, const struct ip *ip)
@@ -102,40 +102,40 @@ static bool is_here(struct diag_ctx *ctx, const struct ip *ip)
 }
 
 /* NULL: nothing speaks against it. The search for the ends reads all members, so it comes last. */
-static const char *why_not_watch(struct diag_ctx *ctx, const struct link *link,
-				 const struct watch_message *ask)
+static const char *why_not_capture(struct diag_ctx *ctx, const struct conn *conn,
+				   const struct capture_message *ask)
 {
 	const struct flow *flow = &ask->flow;
-	struct instant slow = { ctx->out->now.ms / WATCH_PACE_S };
+	struct instant slow = { ctx->out->now.ms / CAPTURE_PACE_S };
 
-	if (!gossip_row(ctx->member, &link->uid))
+	if (!gossip_row(ctx->member, &conn->uid))
 		return "it does not know the asking node as a member";
-	if (ctx->watch->wanted && !uid_eq(&ctx->watch->asker, &link->uid) &&
+	if (ctx->watch->wanted && !uid_eq(&ctx->watch->asker, &conn->uid) &&
 	    (ask->yields || !ctx->watch->yields))
 		return "another trace runs there";
-	if (!pace_admit(&ctx->watch->paced, ask->yields ? WATCH_BURST / 2 : WATCH_BURST, slow))
+	if (!pace_admit(&ctx->watch->paced, ask->yields ? CAPTURE_BURST / 2 : CAPTURE_BURST, slow))
 		return "other nodes have asked it for too many traces";
 	if (!is_here(ctx, &flow->from) && !is_here(ctx, &flow->to))
 		return "it has neither of the two addresses";
 	return NULL;
 }
 
-void watch_asked(struct diag_ctx *ctx, struct link *link, const struct watch_message *ask)
+void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask)
 {
 	const struct flow *flow = &ask->flow;
-	const char *why_not = why_not_watch(ctx, link, ask);
+	const char *why_not = why_not_capture(ctx, conn, ask);
 
 	if (why_not) {
-		send_refusal(ctx, link, ask->number, why_not);
+		send_refusal(ctx, conn, ask->number, why_not);
 		return;
 	}
-	out_trace(ctx->out, TRACE_INFO, "%s traces %s to %s -> watching these packets", link->name,
-		  text_ip(TEXT_BUF(IP), flow->from.b, flow->from.len),
-		  text_ip(TEXT_BUF(IP), flow->to.b, flow->to.len));
-	begin_watch(ctx, &link->uid, ask, false);
+	out_log(ctx->out, TRACE_INFO, "%s traces %s to %s -> watching these packets", conn->name,
+		text_ip(TEXT_BUF(IP), flow->from.b, flow->from.len),
+		text_ip(TEXT_BUF(IP), flow->to.b, flow->to.len));
+	begin_capture(ctx, &conn->uid, ask, false);
 }
 
-void watch_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number)
+void capture_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number)
 {
 	struct capture *watch = ctx->watch;
 
@@ -145,11 +145,11 @@ void watch_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number)
 	remove_rules(ctx);
 }
 
-const struct watch_message *watch_report(struct diag_ctx *ctx, const struct event *event)
+const struct capture_message *capture_report(struct diag_ctx *ctx, const struct event *event)
 {
 	struct capture *watch = ctx->watch;
-	struct watch_message *news;
-	struct link *link;
+	struct capture_message *news;
+	struct conn *conn;
 
 	if (!watch->wanted || event->watched.news->number != watch->serial)
 		return NULL;
@@ -157,33 +157,33 @@ const struct watch_message *watch_report(struct diag_ctx *ctx, const struct even
 	*news = *event->watched.news;
 	news->number = watch->number;
 	watch->begun = true;
-	watch->wanted = news->step == WATCH_RUNS;
+	watch->wanted = news->step == CAPTURE_RUNS;
 	if (event->watched.chain) {
 		news->packet.by_policy = true;
 		copy_text(news->packet.comment,
-			  refusals_cause(ctx->policy, event->watched.direction,
+			  deny_log_cause(ctx->policy, event->watched.direction,
 					 event->watched.chain));
 	}
 	if (is_for_us(ctx))
 		return news;
-	link = links_up_with(ctx->links, &watch->asker);
-	if (link)
-		watch_send(ctx, link, news);
+	conn = conns_up_with(ctx->conns, &watch->asker);
+	if (conn)
+		capture_send(ctx, conn, news);
 	return NULL;
 }
 
-void watch_run(struct diag_ctx *ctx)
+void capture_run(struct diag_ctx *ctx)
 {
 	struct capture *watch = ctx->watch;
 
 	if (watch->wanted && (instant_reached(ctx->out->now, watch->until) ||
-			      (!is_for_us(ctx) && !links_up_with(ctx->links, &watch->asker)))) {
+			      (!is_for_us(ctx) && !conns_up_with(ctx->conns, &watch->asker)))) {
 		watch->wanted = false;
 		remove_rules(ctx);
 	}
 }
 
-struct instant watch_deadline(const struct diag_ctx *ctx)
+struct instant capture_deadline(const struct diag_ctx *ctx)
 {
 	return ctx->watch->wanted ? ctx->watch->until : instant_never();
 }

@@ -25,8 +25,8 @@ struct diag_ctx;
 
 /* ---- capture.c */
 
-void watch_run(struct diag_ctx *ctx);
-struct instant watch_deadline(const struct diag_ctx *ctx);
+void capture_run(struct diag_ctx *ctx);
+struct instant capture_deadline(const struct diag_ctx *ctx);
 
 /* ---- explain.c */
 
@@ -44,8 +44,8 @@ void queries_free(struct queries *queries);
 void query_requested(struct diag_ctx *ctx, const struct request *request);
 void query_client_gone(struct diag_ctx *ctx, uint32_t client);
 /* MESSAGE_QUERY or MESSAGE_QUERY_ANSWERS. */
-void query_message(struct diag_ctx *ctx, struct link *link, const struct message *message);
-/* After gossip_flush(): answers use a link only when gossip has left it free. */
+void query_message(struct diag_ctx *ctx, struct conn *conn, const struct message *message);
+/* After gossip_flush(): answers use a connection only when gossip has left it free. */
 void query_run(struct diag_ctx *ctx);
 struct instant query_deadline(const struct diag_ctx *ctx);
 
@@ -54,8 +54,8 @@ struct instant query_deadline(const struct diag_ctx *ctx);
 void trace_requested(struct diag_ctx *ctx, const struct request *request);
 void trace_client_gone(struct diag_ctx *ctx, uint32_t client);
 /* These two also serve other nodes' traces (capture.c). */
-void trace_message(struct diag_ctx *ctx, struct link *link, const struct watch_message *message);
-void trace_watched(struct diag_ctx *ctx, const struct event *event);
+void trace_message(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *message);
+void trace_captured(struct diag_ctx *ctx, const struct event *event);
 
 /* Somebody looks at the page, which may begin a trace. Returns the trace of a path that is still
  * unreachable, without the text of any rule, in the step's arena; or NULL. */

@@ -33,7 +33,7 @@ static void word_isolation(struct diag_ctx *ctx, const struct ruling *ruling,
 		const char *name = add_policy(ctx, side, policy);
 
 		add_detail(side, out_text(out, "%s allows %s", name,
-					  wording_side(out, &policy->policy.sides[direction])));
+					  acl_format_side(out, &policy->policy.sides[direction])));
 		if (*policy->trouble)
 			add_detail(side, out_text(out, "%s: %s", name, policy->trouble));
 	}
@@ -63,12 +63,10 @@ static void word_ruling(struct diag_ctx *ctx, const struct ruling *ruling, enum 
 	if (ruling->reason != RULING_RULE)
 		return;
 	side->text = out_text(ctx->out, "by %s, spec.%s[%zu]", add_policy(ctx, side, ruling->by),
-			      wording_direction(direction), ruling->rule);
-	add_detail(
-		side,
-		out_text(ctx->out, "which allows %s",
-			 wording_rule(ctx->out,
-				      &ruling->by->policy.sides[direction].rules[ruling->rule])));
+			      acl_format_direction(direction), ruling->rule);
+	add_detail(side, out_text(ctx->out, "which allows %s",
+				  acl_format_rule(ctx->out, &ruling->by->policy.sides[direction]
+								     .rules[ruling->rule])));
 }
 
 /* The node of `end` enforces this side. This node knows all only of its own pods. */
@@ -179,7 +177,7 @@ static struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow 
 	ret->kubernetes = ctx->settings->platform;
 	ret->from = flow_end_at(ctx->policy, &flow->from);
 	ret->to = flow_end_at(ctx->policy, &flow->to);
-	ret->port = wording_port(ctx->out, flow);
+	ret->port = acl_format_port(ctx->out, flow);
 	policies_judge(ctx->policies, flow,
 		       ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,
 		       &ctx->out->arena, &judgement);

@@ -46,7 +46,7 @@ static void note_returns(struct diag_ctx *ctx)
 			member_events->down[n++] = member_events->down[i];
 		else if (member)
 			out_event(ctx->out, TRACE_DEBUG, "%s is back -> alive",
-				  core_name_of(ctx->node, &member->uid));
+				  node_name_of(ctx->node, &member->uid));
 	}
 	member_events->n_down = n;
 }
@@ -63,8 +63,8 @@ static void note_down(struct diag_ctx *ctx, const struct member *member)
 	*VEC_INSERT(member_events->down, member_events->n_down, member_events->cap_down, at) =
 		member->uid;
 	out_event(ctx->out, TRACE_DEBUG, "%s is down, says %s -> its routes stay",
-		  core_name_of(ctx->node, &member->uid),
-		  core_name_of(ctx->node, &member->suspicion->reporter));
+		  node_name_of(ctx->node, &member->uid),
+		  node_name_of(ctx->node, &member->suspicion->reporter));
 }
 
 void member_events_run(struct diag_ctx *ctx)

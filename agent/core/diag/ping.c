@@ -48,7 +48,7 @@ void query_pair_requested(struct diag_ctx *ctx, uint32_t client, const char *nam
 		return;
 	}
 	member = members_by_uid(ctx->members, &row->uid);
-	if (dial_is_candidate(ctx->member, member) && !links_with(ctx->links, &row->uid))
+	if (dial_is_candidate(ctx->member, member) && !conns_with(ctx->conns, &row->uid))
 		(void)dial_probe(ctx->member, member);
 	if (!queries->pairs)
 		queries->pairs = xcalloc(QUERY_PAIRS_MAX, sizeof(*queries->pairs));
@@ -79,7 +79,7 @@ void query_pair_client_gone(struct queries *queries, uint32_t client)
 			end_pair(queries, i);
 }
 
-void query_pair_answers(struct diag_ctx *ctx, struct link *link,
+void query_pair_answers(struct diag_ctx *ctx, struct conn *conn,
 			const struct query_answers *answers)
 {
 	for (size_t i = 0; i < ctx->queries->n_pairs && answers->n == 1; i++) {
@@ -87,7 +87,7 @@ void query_pair_answers(struct diag_ctx *ctx, struct link *link,
 		struct query_facts facts;
 		struct arena arena;
 
-		if (pair->number != answers->id.number || !uid_eq(&pair->peer, &link->uid) ||
+		if (pair->number != answers->id.number || !uid_eq(&pair->peer, &conn->uid) ||
 		    pair->far_done)
 			continue;
 		arena_init(&arena, DECODED_MAX);
@@ -131,13 +131,13 @@ static void answer_pair(struct diag_ctx *ctx, const struct query_pair *pair)
 
 static void ask_far_end(struct diag_ctx *ctx, struct query_pair *pair)
 {
-	struct link *link = links_up_with(ctx->links, &pair->peer);
+	struct conn *conn = conns_up_with(ctx->conns, &pair->peer);
 
 	pair->ask_at = instant_add_ms(ctx->out->now, pair->pause_ms);
 	if (pair->pause_ms < PAUSE_MAX_MS)
 		pair->pause_ms *= 2;
-	if (link && !pair->far_done)
-		query_send_question(ctx, link,
+	if (conn && !pair->far_done)
+		query_send_question(ctx, conn,
 				    &(struct query_question){
 					    .id = query_own_id(ctx, pair->number),
 					    .topic = QUERY_OF_PATH,

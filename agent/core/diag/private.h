@@ -12,13 +12,13 @@
 /* ---- capture.c */
 
 enum {
-	WATCH_MS = 15000, /* then it ends without a word; longer than any trace */
-	WATCH_BURST = 32, /* for all members together */
-	WATCH_PACE_S = 5, /* then one in this time */
+	CAPTURE_MS = 15000, /* then it ends without a word; longer than any trace */
+	CAPTURE_BURST = 32, /* for all members together */
+	CAPTURE_PACE_S = 5, /* then one in this time */
 };
 
 struct capture {
-	uint32_t serial; /* the number of the last ACTION_WATCH */
+	uint32_t serial; /* the number of the last ACTION_CAPTURE */
 	bool wanted, begun, yields;
 	struct uid asker;
 	uint32_t number; /* the asker's */
@@ -26,15 +26,15 @@ struct capture {
 	struct instant paced;
 };
 
-void watch_send(struct diag_ctx *ctx, struct link *link, const struct watch_message *message);
+void capture_send(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *message);
 
 /* A member's watch runs here. */
-bool watch_is_lent(const struct diag_ctx *ctx);
-void watch_begin_own(struct diag_ctx *ctx, const struct watch_message *ask, bool send);
-void watch_asked(struct diag_ctx *ctx, struct link *link, const struct watch_message *ask);
-void watch_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number);
+bool capture_is_lent(const struct diag_ctx *ctx);
+void capture_begin_own(struct diag_ctx *ctx, const struct capture_message *ask, bool send);
+void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask);
+void capture_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number);
 /* Passes the kernel's news on to a member. Returns them if they are for this agent; else NULL. */
-const struct watch_message *watch_report(struct diag_ctx *ctx, const struct event *event);
+const struct capture_message *capture_report(struct diag_ctx *ctx, const struct event *event);
 
 /* ---- explain.c */
 
@@ -85,7 +85,7 @@ struct query_asker {
 struct query_route {
 	bool live;
 	struct query_question question;
-	uint32_t link;
+	uint32_t conn;
 	struct instant answer_at;      /* ours; never: it is queued */
 	struct instant spent_at;       /* the asker waits no longer: the place may be taken */
 	struct instant until, send_at; /* of the route; of the next batch */
@@ -131,7 +131,7 @@ struct queries {
 	struct instant flood_at;        /* no flood of ours before */
 	size_t n_settled;               /* slots of members that need no waiting for */
 	size_t n_silent;
-	struct uid silent[QUERY_DIRECT_MAX]; /* to ask as soon as there is a link */
+	struct uid silent[QUERY_DIRECT_MAX]; /* to ask as soon as there is a connection */
 	size_t n_waiters, cap_waiters;
 	struct query_waiter *waiters; /* owned; in order of arrival */
 	struct query_store states, events;
@@ -166,18 +166,18 @@ void query_answer_statement(const struct query_id *id, const struct query_answer
 			    const struct uuid *cluster, struct statement *ret);
 struct query_id query_own_id(const struct diag_ctx *ctx, uint64_t number);
 bool query_id_eq(const struct query_id *a, const struct query_id *b);
-void query_send_question(struct diag_ctx *ctx, struct link *link,
+void query_send_question(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_question *question);
-/* Over all lasting links with members but one, which may be NULL. Returns their number. */
+/* Over all lasting connections with members but one, which may be NULL. Returns their number. */
 size_t query_flood(struct diag_ctx *ctx, const struct query_question *question,
-		   const struct link *except);
-/* False: ignore it. The link is shunned only for what no honest relay sends. */
-bool query_verify_answer(struct diag_ctx *ctx, struct link *link, const struct query_id *id,
+		   const struct conn *except);
+/* False: ignore it. The connection is shunned only for what no honest relay sends. */
+bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct query_id *id,
 			 const struct query_answer *answer);
 
-void query_relay_question(struct diag_ctx *ctx, struct link *link,
+void query_relay_question(struct diag_ctx *ctx, struct conn *conn,
 			  const struct query_question *question);
-void query_relay_answers(struct diag_ctx *ctx, struct link *link,
+void query_relay_answers(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_answers *answers);
 void query_relay_run(struct diag_ctx *ctx);
 struct instant query_relay_deadline(const struct diag_ctx *ctx);
@@ -185,7 +185,7 @@ void query_relay_done(struct queries *queries);
 
 void query_pair_requested(struct diag_ctx *ctx, uint32_t client, const char *name);
 void query_pair_client_gone(struct queries *queries, uint32_t client);
-void query_pair_answers(struct diag_ctx *ctx, struct link *link,
+void query_pair_answers(struct diag_ctx *ctx, struct conn *conn,
 			const struct query_answers *answers);
 void query_pair_run(struct diag_ctx *ctx);
 struct instant query_pair_deadline(const struct queries *queries);
@@ -240,7 +240,7 @@ struct trace_side {
 	struct uid uid; /* zero: the end is on no node, or both are on the other side's */
 	char name[TEXT_LEN_MAX + 1];
 	bool asked;
-	struct watch_message news; /* its last; WATCH_UNKNOWN: none came */
+	struct capture_message news; /* its last; CAPTURE_UNKNOWN: none came */
 };
 
 struct trace_facts {
@@ -251,7 +251,7 @@ struct trace_facts {
 };
 
 /* The node has no more to say about its packet. */
-bool trace_hops_are_whole(const struct watch_message *news);
+bool trace_hops_are_whole(const struct capture_message *news);
 /* In the step's arena; it borrows nothing from the facts. */
 const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts);
 
@@ -266,7 +266,7 @@ struct diag_ctx {
 	const struct config *settings;
 	const struct ledger *view;
 	const struct members *members;
-	struct links *links;
+	struct conns *conns;
 	const struct clock *clock;
 	const struct blocks *blocks;
 	const struct ipv6 *ipv6;

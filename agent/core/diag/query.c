@@ -174,7 +174,7 @@ static void begin_flood(struct diag_ctx *ctx)
 	};
 	query_question_statement(question, &ctx->node->cluster, &statement);
 	question->signature = sign_statement(&ctx->settings->sign_key, &statement);
-	n_links = row && core_own_row(ctx->node) ? query_flood(ctx, question, NULL) : 0;
+	n_links = row && node_own_row(ctx->node) ? query_flood(ctx, question, NULL) : 0;
 	move_query(ctx, QUERY_FLOOD, n_links ? spread_ms + QUERY_GRACE_MS : 0);
 	queries->flood_at = instant_add_ms(ctx->out->now, spread_ms);
 	queries->n_settled = 0;
@@ -231,7 +231,7 @@ static void dial_silent(struct diag_ctx *ctx)
 		if (!is_awaited(ctx, member) || !dial_is_candidate(ctx->member, member))
 			continue;
 		queries->silent[queries->n_silent++] = member->uid;
-		if (!links_with(ctx->links, &member->uid))
+		if (!conns_with(ctx->conns, &member->uid))
 			(void)dial_probe(ctx->member, member);
 	}
 }
@@ -241,11 +241,11 @@ static void ask_silent(struct diag_ctx *ctx)
 	struct queries *queries = ctx->queries;
 
 	for (size_t i = queries->n_silent; i-- > 0;) {
-		struct link *link = links_up_with(ctx->links, &queries->silent[i]);
+		struct conn *conn = conns_up_with(ctx->conns, &queries->silent[i]);
 
-		if (!link)
+		if (!conn)
 			continue;
-		query_send_question(ctx, link, &queries->question);
+		query_send_question(ctx, conn, &queries->question);
 		queries->silent[i] = queries->silent[--queries->n_silent];
 	}
 }
@@ -261,7 +261,7 @@ static void end_query(struct diag_ctx *ctx)
 	query_store_done(&queries->events);
 }
 
-static void keep_answers(struct diag_ctx *ctx, struct link *link,
+static void keep_answers(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_answers *answers)
 {
 	struct queries *queries = ctx->queries;
@@ -271,28 +271,28 @@ static void keep_answers(struct diag_ctx *ctx, struct link *link,
 
 		if (!uid_eq(&answer->uid, &ctx->settings->uid) &&
 		    !has_answered(queries, &answer->uid) &&
-		    query_verify_answer(ctx, link, &answers->id, answer))
+		    query_verify_answer(ctx, conn, &answers->id, answer))
 			query_store_put(store_of_question(queries),
 					(struct query_kept){ answer->uid, answers->id.number,
 							     ctx->out->now, answer->body });
 	}
 }
 
-void query_message(struct diag_ctx *ctx, struct link *link, const struct message *message)
+void query_message(struct diag_ctx *ctx, struct conn *conn, const struct message *message)
 {
 	const struct query_answers *answers = &message->query_answers;
 	const struct queries *queries = ctx->queries;
 
-	if (!gossip_row(ctx->member, &link->uid))
+	if (!gossip_row(ctx->member, &conn->uid))
 		return;
 	if (message->type == MESSAGE_QUERY)
-		query_relay_question(ctx, link, &message->query);
+		query_relay_question(ctx, conn, &message->query);
 	else if (!uid_eq(&answers->id.asker, &ctx->settings->uid))
-		query_relay_answers(ctx, link, answers);
+		query_relay_answers(ctx, conn, answers);
 	else if (queries->phase != QUERY_IDLE && query_id_eq(&answers->id, &queries->question.id))
-		keep_answers(ctx, link, answers);
+		keep_answers(ctx, conn, answers);
 	else
-		query_pair_answers(ctx, link, answers);
+		query_pair_answers(ctx, conn, answers);
 }
 
 static void advance_query(struct diag_ctx *ctx)
@@ -391,13 +391,13 @@ struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid)
 		.liveness = LIVENESS_SELF,
 		.liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at),
 		.version = ctx->settings->facts.agent_version,
-		.underlay = core_address(ctx->node),
+		.underlay = node_underlay_ip(ctx->node),
 	};
 	struct member_body body;
 
 	if (uid_eq(uid, &ctx->settings->uid))
 		return row;
-	row.name = core_name_of(ctx->node, uid);
+	row.name = node_name_of(ctx->node, uid);
 	row.liveness = LIVENESS_UNHEARD;
 	row.version = "";
 	row.underlay = (struct ip){ 0 };
@@ -484,9 +484,9 @@ static bool is_isolated(const struct diag_ctx *ctx)
 {
 	if (!gossip_row(ctx->member, &ctx->settings->uid))
 		return true;
-	for (size_t i = 0; i < ctx->links->n; i++)
-		if (ctx->links->items[i]->state == LINK_UP &&
-		    gossip_row(ctx->member, &ctx->links->items[i]->uid))
+	for (size_t i = 0; i < ctx->conns->n; i++)
+		if (ctx->conns->items[i]->state == CONN_UP &&
+		    gossip_row(ctx->member, &ctx->conns->items[i]->uid))
 			return false;
 	return ctx->view->n_attached > 1;
 }

@@ -178,7 +178,7 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 	struct statement statement;
 	struct query_path path;
 
-	if (!row || !core_own_row(ctx->node))
+	if (!row || !node_own_row(ctx->node))
 		return false;
 	if (question->topic == QUERY_OF_STATE) {
 		facts = query_own_state(ctx, report_gather(ctx->status,
@@ -204,19 +204,19 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 }
 
 /* A relay with another ledger may know another row, or have a somewhat larger budget. */
-bool query_verify_answer(struct diag_ctx *ctx, struct link *link, const struct query_id *id,
+bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct query_id *id,
 			 const struct query_answer *answer)
 {
 	const struct peer_row *row = gossip_row(ctx->member, &answer->uid);
 	struct statement statement;
 
-	if (link->state != LINK_UP || !row || row->epoch != answer->epoch ||
+	if (conn->state != CONN_UP || !row || row->epoch != answer->epoch ||
 	    answer->body.len > query_budget(ctx) / 8 * 9)
 		return false;
 	query_answer_statement(id, answer, &ctx->node->cluster, &statement);
 	if (sign_verify(&row->sign_pk, &statement, &answer->signature))
 		return true;
-	link_shun(ctx->links, link, "a forged answer to a query", ctx->out);
+	conn_shun(ctx->conns, conn, "a forged answer to a query", ctx->out);
 	return false;
 }
 
@@ -232,7 +232,7 @@ bool query_id_eq(const struct query_id *a, const struct query_id *b)
 	return uid_eq(&a->asker, &b->asker) && a->nonce == b->nonce && a->number == b->number;
 }
 
-void query_send_question(struct diag_ctx *ctx, struct link *link,
+void query_send_question(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_question *question)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
@@ -240,22 +240,23 @@ void query_send_question(struct diag_ctx *ctx, struct link *link,
 	message->type = MESSAGE_QUERY;
 	message->query = *question;
 	if (question->direct)
-		link->commanded_at = ctx->out->now; /* a link that was dialled for this must last */
-	link_send(link, message, ctx->out);
+		/* a connection that was dialled for this must last */
+		conn->commanded_at = ctx->out->now;
+	conn_send(conn, message, ctx->out);
 }
 
 size_t query_flood(struct diag_ctx *ctx, const struct query_question *question,
-		   const struct link *except)
+		   const struct conn *except)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		struct conn *conn = ctx->conns->items[i];
 
-		if (link == except || !link_is_lasting(link) ||
-		    !gossip_row(ctx->member, &link->uid) || uid_eq(&link->uid, &question->id.asker))
+		if (conn == except || !conn_is_lasting(conn) ||
+		    !gossip_row(ctx->member, &conn->uid) || uid_eq(&conn->uid, &question->id.asker))
 			continue;
-		query_send_question(ctx, link, question);
+		query_send_question(ctx, conn, question);
 		n++;
 	}
 	return n;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Other nodes' queries. A flood gets a route: the link that brought it first, and a queue of
- * verified answers for that link. Each route has its own queue, so an asker that does not read
- * loses only its own answers.
+ * Other nodes' queries. A flood gets a route: the connection that brought it first, and a queue of
+ * verified answers for that connection. Each route has its own queue, so an asker that does not
+ * read loses only its own answers.
  */
 #include "core/diag/private.h"
 
@@ -14,14 +14,14 @@
 
 enum { AROUND_BODY = 104 }; /* uid, epoch, signature and their tags */
 
-static void send_answers(struct diag_ctx *ctx, struct link *link, const struct query_id *id,
+static void send_answers(struct diag_ctx *ctx, struct conn *conn, const struct query_id *id,
 			 const struct query_answer *answers, size_t n)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_QUERY_ANSWERS;
 	message->query_answers = (struct query_answers){ *id, n, answers };
-	link_send(link, message, ctx->out);
+	conn_send(conn, message, ctx->out);
 }
 
 /* ---- askers */
@@ -55,22 +55,22 @@ static struct query_asker *keep_asker(struct diag_ctx *ctx, const struct uid *ui
 	return &queries->askers[at];
 }
 
-/* The link proves who asks, and nothing is passed on: such a question has no signature. */
-static void answer_directly(struct diag_ctx *ctx, struct link *link,
+/* The connection proves who asks, and nothing is passed on: such a question has no signature. */
+static void answer_directly(struct diag_ctx *ctx, struct conn *conn,
 			    const struct query_question *question)
 {
 	struct instant fast = { ctx->out->now.ms * QUERY_DIRECT_PER_SECOND };
 	struct query_answer *answer;
 
-	if (!uid_eq(&question->id.asker, &link->uid) ||
-	    !pace_admit(&keep_asker(ctx, &link->uid)->directs_paced, QUERY_DIRECT_BURST, fast))
+	if (!uid_eq(&question->id.asker, &conn->uid) ||
+	    !pace_admit(&keep_asker(ctx, &conn->uid)->directs_paced, QUERY_DIRECT_BURST, fast))
 		return;
 	if (question->topic == QUERY_OF_PATH &&
-	    (question->begin || !paths_find(ctx->paths, &link->uid)))
-		(void)paths_measure(ctx->route, &link->uid);
+	    (question->begin || !paths_find(ctx->paths, &conn->uid)))
+		(void)paths_measure(ctx->route, &conn->uid);
 	answer = out_alloc(ctx->out, sizeof(*answer));
 	if (query_own_answer(ctx, question, answer))
-		send_answers(ctx, link, &question->id, answer, 1);
+		send_answers(ctx, conn, &question->id, answer, 1);
 }
 
 /* ---- routes */
@@ -117,7 +117,7 @@ static bool admit_flood(struct diag_ctx *ctx, struct query_asker *asker)
 }
 
 /* Of the asker's present process, newer than its last, and signed. */
-static bool verify_flood(struct diag_ctx *ctx, struct link *link,
+static bool verify_flood(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_question *question)
 {
 	const struct query_id *id = &question->id;
@@ -136,11 +136,11 @@ static bool verify_flood(struct diag_ctx *ctx, struct link *link,
 	if (sign_verify(&gossip_row(ctx->member, &id->asker)->sign_pk, &statement,
 			&question->signature))
 		return true;
-	link_shun(ctx->links, link, "a forged query", ctx->out);
+	conn_shun(ctx->conns, conn, "a forged query", ctx->out);
 	return false;
 }
 
-void query_relay_question(struct diag_ctx *ctx, struct link *link,
+void query_relay_question(struct diag_ctx *ctx, struct conn *conn,
 			  const struct query_question *question)
 {
 	int64_t spread_ms = query_spread_ms(ctx);
@@ -149,10 +149,10 @@ void query_relay_question(struct diag_ctx *ctx, struct link *link,
 	struct query_asker *asker;
 
 	if (question->direct) {
-		answer_directly(ctx, link, question);
+		answer_directly(ctx, conn, question);
 		return;
 	}
-	if (!verify_flood(ctx, link, question))
+	if (!verify_flood(ctx, conn, question))
 		return;
 	asker = keep_asker(ctx, &question->id.asker);
 	asker->nonce = question->id.nonce;
@@ -164,13 +164,13 @@ void query_relay_question(struct diag_ctx *ctx, struct link *link,
 	*route = (struct query_route){
 		.live = true,
 		.question = *question,
-		.link = link->id,
+		.conn = conn->id,
 		.answer_at = instant_add_ms(
 			ctx->out->now, (int64_t)prng_below(&ctx->node->prng, (uint64_t)spread_ms)),
 		.spent_at = instant_add_ms(spread, QUERY_GRACE_MS),
 		.until = instant_add_ms(spread, QUERY_ROUTE_MS),
 	};
-	(void)query_flood(ctx, question, link);
+	(void)query_flood(ctx, question, conn);
 }
 
 /* ---- answers */
@@ -187,7 +187,7 @@ static void queue_answer(struct query_route *route, struct query_answer answer)
 	route->bytes += AROUND_BODY + answer.body.len;
 }
 
-void query_relay_answers(struct diag_ctx *ctx, struct link *link,
+void query_relay_answers(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_answers *answers)
 {
 	struct query_route *route = NULL;
@@ -196,20 +196,20 @@ void query_relay_answers(struct diag_ctx *ctx, struct link *link,
 		if (ctx->queries->routes[i].live &&
 		    query_id_eq(&ctx->queries->routes[i].question.id, &answers->id))
 			route = &ctx->queries->routes[i];
-	for (size_t i = 0; route && route->link != link->id && i < answers->n; i++) {
+	for (size_t i = 0; route && route->conn != conn->id && i < answers->n; i++) {
 		const struct query_answer *answer = &answers->items[i];
 		uint32_t slot = members_find(ctx->members, &answer->uid);
 
 		if (slot == MEMBER_NONE || bitmap_test(&route->answered, slot) ||
 		    !has_room(route, answer) ||
-		    !query_verify_answer(ctx, link, &answers->id, answer))
+		    !query_verify_answer(ctx, conn, &answers->id, answer))
 			continue;
 		bitmap_set(&route->answered, slot);
 		queue_answer(route, *answer);
 	}
 }
 
-static void send_batch(struct diag_ctx *ctx, struct query_route *route, struct link *link)
+static void send_batch(struct diag_ctx *ctx, struct query_route *route, struct conn *conn)
 {
 	struct query_answer *batch = out_alloc(ctx->out, QUERY_ANSWERS_MAX * sizeof(*batch));
 	size_t n = 0, bytes = 0;
@@ -227,20 +227,20 @@ static void send_batch(struct diag_ctx *ctx, struct query_route *route, struct l
 	route->n -= n;
 	route->bytes -= bytes;
 	memmove(route->queue, route->queue + n, route->n * sizeof(*route->queue));
-	route->send_at = instant_add_ms(ctx->out->now, LINK_FLUSH_MS);
-	send_answers(ctx, link, &route->question.id, batch, n);
+	route->send_at = instant_add_ms(ctx->out->now, CONN_FLUSH_MS);
+	send_answers(ctx, conn, &route->question.id, batch, n);
 }
 
 void query_relay_run(struct diag_ctx *ctx)
 {
 	for (size_t i = 0; i < QUERY_ROUTES; i++) {
 		struct query_route *route = &ctx->queries->routes[i];
-		struct link *link = route->live ? links_find(ctx->links, route->link) : NULL;
+		struct conn *conn = route->live ? conns_find(ctx->conns, route->conn) : NULL;
 		struct query_answer own;
 
 		if (!route->live)
 			continue;
-		if (!link || link->state != LINK_UP ||
+		if (!conn || conn->state != CONN_UP ||
 		    instant_reached(ctx->out->now, route->until)) {
 			end_route(route);
 			continue;
@@ -250,9 +250,9 @@ void query_relay_run(struct diag_ctx *ctx)
 			if (query_own_answer(ctx, &route->question, &own))
 				queue_answer(route, own);
 		}
-		if (route->n && instant_is_never(link->blocked_since) &&
+		if (route->n && instant_is_never(conn->blocked_since) &&
 		    instant_reached(ctx->out->now, route->send_at))
-			send_batch(ctx, route, link);
+			send_batch(ctx, route, conn);
 	}
 }
 
@@ -262,11 +262,11 @@ struct instant query_relay_deadline(const struct diag_ctx *ctx)
 
 	for (size_t i = 0; i < QUERY_ROUTES; i++) {
 		const struct query_route *route = &ctx->queries->routes[i];
-		const struct link *link = route->live ? links_find(ctx->links, route->link) : NULL;
+		const struct conn *conn = route->live ? conns_find(ctx->conns, route->conn) : NULL;
 
 		if (route->live)
 			at = instant_min(at, instant_min(route->until, route->answer_at));
-		if (link && route->n && instant_is_never(link->blocked_since))
+		if (conn && route->n && instant_is_never(conn->blocked_since))
 			at = instant_min(at, route->send_at);
 	}
 	return at;

@@ -57,23 +57,24 @@ static void move_trace(struct diag_ctx *ctx, enum phase next, int64_t ms)
 
 /* ---- the two nodes */
 
-static void tell_side(struct diag_ctx *ctx, struct trace_side *side, enum watch_step step)
+static void tell_side(struct diag_ctx *ctx, struct trace_side *side, enum capture_step step)
 {
 	const struct trace *trace = ctx->trace;
-	struct link *link = links_up_with(ctx->links, &side->uid);
-	struct watch_message message = { trace->number, step, trace->facts.flow,
-					 .yields = trace->for_page };
+	struct conn *conn = conns_up_with(ctx->conns, &side->uid);
+	struct capture_message message = { trace->number, step, trace->facts.flow,
+					   .yields = trace->for_page };
 
 	if (uid_eq(&side->uid, &ctx->settings->uid)) {
 		side->asked = true;
-		if (step == WATCH_ASK)
-			watch_begin_own(ctx, &message, trace->facts.sent);
+		if (step == CAPTURE_ASK)
+			capture_begin_own(ctx, &message, trace->facts.sent);
 		else
-			watch_stop(ctx, &side->uid, trace->number);
-	} else if (link) {
+			capture_stop(ctx, &side->uid, trace->number);
+	} else if (conn) {
 		side->asked = true;
-		link->commanded_at = ctx->out->now; /* a link that was dialled for this must last */
-		watch_send(ctx, link, &message);
+		/* a connection that was dialled for this must last */
+		conn->commanded_at = ctx->out->now;
+		capture_send(ctx, conn, &message);
 	}
 }
 
@@ -81,7 +82,7 @@ static void stop_sides(struct diag_ctx *ctx)
 {
 	for (size_t i = 0; i < TRACE_SIDES; i++)
 		if (ctx->trace->facts.sides[i].asked)
-			tell_side(ctx, &ctx->trace->facts.sides[i], WATCH_STOP);
+			tell_side(ctx, &ctx->trace->facts.sides[i], CAPTURE_STOP);
 }
 
 static void end_trace(struct diag_ctx *ctx)
@@ -103,7 +104,7 @@ void trace_client_gone(struct diag_ctx *ctx, uint32_t client)
 }
 
 static void note_news(struct diag_ctx *ctx, const struct uid *from,
-		      const struct watch_message *news)
+		      const struct capture_message *news)
 {
 	struct trace *trace = ctx->trace;
 
@@ -120,19 +121,19 @@ static void note_news(struct diag_ctx *ctx, const struct uid *from,
 	}
 }
 
-void trace_message(struct diag_ctx *ctx, struct link *link, const struct watch_message *message)
+void trace_message(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *message)
 {
-	if (message->step == WATCH_ASK)
-		watch_asked(ctx, link, message);
-	else if (message->step == WATCH_STOP)
-		watch_stop(ctx, &link->uid, message->number);
-	else if (message->step != WATCH_UNKNOWN)
-		note_news(ctx, &link->uid, message);
+	if (message->step == CAPTURE_ASK)
+		capture_asked(ctx, conn, message);
+	else if (message->step == CAPTURE_STOP)
+		capture_stop(ctx, &conn->uid, message->number);
+	else if (message->step != CAPTURE_UNKNOWN)
+		note_news(ctx, &conn->uid, message);
 }
 
-void trace_watched(struct diag_ctx *ctx, const struct event *event)
+void trace_captured(struct diag_ctx *ctx, const struct event *event)
 {
-	const struct watch_message *news = watch_report(ctx, event);
+	const struct capture_message *news = capture_report(ctx, event);
 
 	if (news)
 		note_news(ctx, &ctx->settings->uid, news);
@@ -179,7 +180,7 @@ static void dial_side(struct diag_ctx *ctx, const struct trace_side *side)
 {
 	const struct member *member = members_by_uid(ctx->members, &side->uid);
 
-	if (member && dial_is_candidate(ctx->member, member) && !links_with(ctx->links, &side->uid))
+	if (member && dial_is_candidate(ctx->member, member) && !conns_with(ctx->conns, &side->uid))
 		(void)dial_probe(ctx->member, member);
 }
 
@@ -271,10 +272,10 @@ static void trace_worst_path(struct diag_ctx *ctx)
 							path->unreachable },
 				  sizeof(struct trace_kept));
 	if (begin_trace(ctx, &trace))
-		out_trace(ctx->out, TRACE_INFO,
-			  "the page is open, and the path to %s is unreachable -> tracing its "
-			  "probes",
-			  core_name_of(ctx->node, &path->uid));
+		out_log(ctx->out, TRACE_INFO,
+			"the page is open, and the path to %s is unreachable -> tracing its "
+			"probes",
+			node_name_of(ctx->node, &path->uid));
 }
 
 /* Anybody on the node may read the page, and only root may read rules. */
@@ -283,7 +284,7 @@ static void keep_facts(struct trace_kept *kept, const struct trace_facts *facts)
 	kept->facts = *facts;
 	kept->has_facts = true;
 	for (size_t i = 0; i < TRACE_SIDES; i++) {
-		struct watch_message *news = &kept->facts.sides[i].news;
+		struct capture_message *news = &kept->facts.sides[i].news;
 
 		news->packet.rule[0] = news->packet.comment[0] = '\0';
 		news->tunnel.rule[0] = news->tunnel.comment[0] = '\0';
@@ -328,30 +329,31 @@ const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms)
 
 /* ---- the phases */
 
-/* Asks the node as soon as there is a link. True: the trace need not wait for it any longer. */
+/* Asks the node as soon as there is a connection. True: the trace need not wait for it any
+ * longer. */
 static bool begin_side(struct diag_ctx *ctx, struct trace_side *side)
 {
-	if (uid_is_zero(&side->uid) || side->news.step != WATCH_UNKNOWN ||
+	if (uid_is_zero(&side->uid) || side->news.step != CAPTURE_UNKNOWN ||
 	    instant_reached(ctx->out->now, ctx->trace->until))
 		return true;
 	if (!side->asked)
-		tell_side(ctx, side, WATCH_ASK);
+		tell_side(ctx, side, CAPTURE_ASK);
 	return false;
 }
 
 static bool has_seen_enough(struct diag_ctx *ctx)
 {
 	struct trace *trace = ctx->trace;
-	const struct watch_message *sender = &trace->facts.sides[SENDER].news;
-	const struct watch_message *receiver = &trace->facts.sides[RECEIVER].news;
+	const struct capture_message *sender = &trace->facts.sides[SENDER].news;
+	const struct capture_message *receiver = &trace->facts.sides[RECEIVER].news;
 
-	if (sender->step == WATCH_RUNS && !trace_hops_are_whole(sender))
+	if (sender->step == CAPTURE_RUNS && !trace_hops_are_whole(sender))
 		return false;
-	if (sender->step == WATCH_RUNS && !trace->in_flight) {
+	if (sender->step == CAPTURE_RUNS && !trace->in_flight) {
 		trace->in_flight = true;
 		trace->until = instant_add_ms(ctx->out->now, TRACE_FLIGHT_MS);
 	}
-	return receiver->step != WATCH_RUNS || trace_hops_are_whole(receiver) ||
+	return receiver->step != CAPTURE_RUNS || trace_hops_are_whole(receiver) ||
 	       sender->packet.fate == FATE_DROPPED || sender->tunnel.fate == FATE_DROPPED;
 }
 
@@ -364,7 +366,7 @@ void trace_run(struct diag_ctx *ctx)
 	forget_healed(ctx);
 	if (!trace)
 		return;
-	if (trace->for_page && watch_is_lent(ctx) && !ctx->watch->yields) {
+	if (trace->for_page && capture_is_lent(ctx) && !ctx->watch->yields) {
 		cancel_trace(ctx);
 		return;
 	}
@@ -381,9 +383,9 @@ void trace_run(struct diag_ctx *ctx)
 		stop_sides(ctx);
 		move_trace(ctx, PHASE_CLOSING, TRACE_ASK_MS);
 	}
-	if (trace->phase != PHASE_CLOSING ||
-	    ((sides[SENDER].news.step == WATCH_RUNS || sides[RECEIVER].news.step == WATCH_RUNS) &&
-	     !instant_reached(now, trace->until)))
+	if (trace->phase != PHASE_CLOSING || ((sides[SENDER].news.step == CAPTURE_RUNS ||
+					       sides[RECEIVER].news.step == CAPTURE_RUNS) &&
+					      !instant_reached(now, trace->until)))
 		return;
 	if (trace->for_page)
 		keep_facts(ctx->trace_kept, &trace->facts);

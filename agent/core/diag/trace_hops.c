@@ -49,7 +49,7 @@ static bool awaits_tunnel(const struct sighting *seen)
 	return enters_tunnel(seen) && !is_translated(seen);
 }
 
-bool trace_hops_are_whole(const struct watch_message *news)
+bool trace_hops_are_whole(const struct capture_message *news)
 {
 	if (awaits_tunnel(&news->packet))
 		return is_final(&news->tunnel);
@@ -70,14 +70,14 @@ static const char *address_text(struct telling *t, const struct ip *ip)
 
 static const char *flow_text(struct telling *t, const struct flow *flow)
 {
-	return out_text(t->out, "%s from %s to %s", wording_port(t->out, flow),
+	return out_text(t->out, "%s from %s to %s", acl_format_port(t->out, flow),
 			address_text(t, &flow->from), address_text(t, &flow->to));
 }
 
 /* Addresses, because they mean the same on every node and need no quotes. */
 static const char *trace_command(struct telling *t, const struct flow *flow, const char *more)
 {
-	const char *port = flow->protocol ? wording_port(t->out, flow) : "";
+	const char *port = flow->protocol ? acl_format_port(t->out, flow) : "";
 
 	if (strchr(port, ' '))
 		port = "";
@@ -119,7 +119,7 @@ static void tell_refusal(struct telling *t, const struct sighting *seen)
 			 ? out_text(t->out, "weftctl policy explain %s %s %s",
 				    address_text(t, &seen->last.from),
 				    address_text(t, &seen->last.to),
-				    wording_port(t->out, &seen->last))
+				    acl_format_port(t->out, &seen->last))
 			 : "weftctl policy");
 }
 
@@ -227,7 +227,7 @@ static const char *tell_route_lookup(struct telling *t, bool onward, enum hop_re
 		[ROUTE_LOOKUP_NO_ENTRY] = "the tunnel has no forwarding entry for the neighbour",
 		[ROUTE_LOOKUP_NO_UNDERLAY] = "the tunnel's other end has no route",
 	};
-	const struct watch_message *news = &t->facts->sides[t->which].news;
+	const struct capture_message *news = &t->facts->sides[t->which].news;
 	const struct route_lookup *route_lookup = onward ? &news->onward : &news->back;
 	const struct ip *to = onward ? &t->facts->flow.to : &t->facts->flow.from;
 	const char *fault = faults[route_lookup->state];
@@ -251,7 +251,7 @@ static const char *tell_route_lookup(struct telling *t, bool onward, enum hop_re
 
 /* The tables were read after the packet, and for the address that was asked for. So they count
  * only if they agree with what was seen. False: they explain the packet's end. */
-static bool tell_onward(struct telling *t, const struct watch_message *news)
+static bool tell_onward(struct telling *t, const struct capture_message *news)
 {
 	const struct sighting *seen = &news->packet;
 	bool diverted = seen->last.to.len > 0 && !ip_eq(&seen->last.to, &t->facts->flow.to);
@@ -297,7 +297,7 @@ static void tell_vanishing(struct telling *t, const struct sighting *seen)
 /* False: the packet is dropped. */
 static bool tell_sighting(struct telling *t, const struct sighting *seen)
 {
-	const struct watch_message *news = &t->facts->sides[t->which].news;
+	const struct capture_message *news = &t->facts->sides[t->which].news;
 	bool inner = seen == &news->packet;
 	const char *as = is_translated(seen)
 				 ? out_text(t->out, "translated to %s", flow_text(t, &seen->last))
@@ -331,12 +331,12 @@ static bool tell_sighting(struct telling *t, const struct sighting *seen)
 /* ---- one node */
 
 /* A watch that has not ended properly proves no silence. */
-static bool has_watched(const struct trace_side *side)
+static bool has_captured(const struct trace_side *side)
 {
-	const struct watch_message *news = &side->news;
+	const struct capture_message *news = &side->news;
 
-	return news->step == WATCH_ENDED ||
-	       (news->step == WATCH_RUNS &&
+	return news->step == CAPTURE_ENDED ||
+	       (news->step == CAPTURE_RUNS &&
 		(news->packet.fate != FATE_UNSEEN || news->tunnel.fate != FATE_UNSEEN));
 }
 
@@ -347,7 +347,7 @@ static void tell_absence(struct telling *t, const struct trace_side *side)
 				   side->asked ? "does not answer: it may be stopped"
 					       : "cannot be reached: it may be stopped");
 
-	if (side->news.step == WATCH_REFUSED)
+	if (side->news.step == CAPTURE_REFUSED)
 		why = side->news.text;
 	add_hop(t, HOP_UNKNOWN, "this node was not watched", out_text(t->out, "%s", why));
 	conclude(t, HOP_UNKNOWN, out_text(t->out, "%s was not watched", t->node),
@@ -357,9 +357,9 @@ static void tell_absence(struct telling *t, const struct trace_side *side)
 /* Only a tunnel packet passes the hooks whatever the flowtable has, and keeps its inner header. */
 static bool is_lost_between(const struct trace_facts *facts)
 {
-	const struct watch_message *receiver = &facts->sides[RECEIVER].news;
+	const struct capture_message *receiver = &facts->sides[RECEIVER].news;
 
-	return facts->had_time && receiver->step == WATCH_ENDED && !receiver->lossy &&
+	return facts->had_time && receiver->step == CAPTURE_ENDED && !receiver->lossy &&
 	       receiver->tunnel.fate == FATE_UNSEEN && receiver->packet.fate == FATE_UNSEEN;
 }
 
@@ -386,7 +386,7 @@ static void tell_loss(struct telling *t)
 			  address_text(t, &outer->from)));
 }
 
-static void tell_no_packet(struct telling *t, const struct watch_message *news, size_t which)
+static void tell_no_packet(struct telling *t, const struct capture_message *news, size_t which)
 {
 	if (news->tunnel.fate == FATE_UNSEEN || is_wireguard(t, &news->tunnel))
 		add_hop(t, HOP_UNKNOWN, "no such packet was seen", "");
@@ -425,11 +425,11 @@ static void tell_end(struct telling *t, const struct sighting *seen, size_t whic
 static bool tell_side(struct telling *t, size_t which)
 {
 	const struct trace_side *side = &t->facts->sides[which];
-	const struct watch_message *news = &side->news;
+	const struct capture_message *news = &side->news;
 
 	t->node = out_text(t->out, "%s", side->name);
 	t->which = which;
-	if (!has_watched(side)) {
+	if (!has_captured(side)) {
 		tell_absence(t, side);
 		return true;
 	}
@@ -537,7 +537,7 @@ const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct 
 
 	report->from = flow_end_at(ctx->policy, &facts->flow.from);
 	report->to = flow_end_at(ctx->policy, &facts->flow.to);
-	report->port = facts->flow.protocol ? wording_port(t.out, &facts->flow) : "any port";
+	report->port = facts->flow.protocol ? acl_format_port(t.out, &facts->flow) : "any port";
 	for (size_t i = 0; i < TRACE_SIDES; i++)
 		if (!uid_is_zero(&facts->sides[i].uid) && !tell_side(&t, i))
 			break;

@@ -22,74 +22,74 @@ enum {
 	WAIT_MAX_MS = 300000,
 };
 
-static const unsigned may_become[ORDERS_STATE_COUNT] = {
-	[ORDERS_NONE] = MAY(ORDERS_SAVING),
-	[ORDERS_SAVING] = MAY(ORDERS_OUT) | MAY(ORDERS_NONE),
-	[ORDERS_OUT] = MAY(ORDERS_NONE),
+static const unsigned may_become[CLIENT_STATE_COUNT] = {
+	[CLIENT_NONE] = MAY(CLIENT_SAVING),
+	[CLIENT_SAVING] = MAY(CLIENT_OUT) | MAY(CLIENT_NONE),
+	[CLIENT_OUT] = MAY(CLIENT_NONE),
 };
 
-static void orders_become(struct orders *orders, enum orders_state next)
+static void orders_become(struct orders *orders, enum client_state next)
 {
 	STATE_MOVE(may_become, orders->state, next);
 }
 
-void orders_init(struct orders *orders)
+void client_init(struct orders *orders)
 {
 	*orders = (struct orders){ .not_before = { .ms = INT64_MIN } };
 }
 
-void orders_end(struct ipam_ctx *ctx)
+void client_end(struct ipam_ctx *ctx)
 {
-	if (ctx->orders.state != ORDERS_NONE)
-		orders_become(&ctx->orders, ORDERS_NONE);
+	if (ctx->orders.state != CLIENT_NONE)
+		orders_become(&ctx->orders, CLIENT_NONE);
 	ctx->orders.has_redirect = false;
 }
 
-void orders_session_ended(struct ipam_ctx *ctx)
+void client_session_ended(struct ipam_ctx *ctx)
 {
-	orders_end(ctx);
+	client_end(ctx);
 	if (!MUTANT(refusal_outlives_session))
 		ctx->orders.not_before = ctx->out->now;
 }
 
-void orders_saved(struct ipam_ctx *ctx)
+void client_saved(struct ipam_ctx *ctx)
 {
-	orders_become(&ctx->orders, ORDERS_OUT);
+	orders_become(&ctx->orders, CLIENT_OUT);
 	ctx->orders.send_at = ctx->out->now;
 }
 
 /* Take the number back: if no command carried it, our row would never show it, and the view would
  * never confirm this session. An ATTACH has a nonce instead. */
-void orders_not_saved(struct ipam_ctx *ctx)
+void client_not_saved(struct ipam_ctx *ctx)
 {
 	struct orders *orders = &ctx->orders;
 
-	if (orders->state == ORDERS_SAVING && orders->command.op != COMMAND_ATTACH)
+	if (orders->state == CLIENT_SAVING && orders->command.op != COMMAND_ATTACH)
 		ctx->session.seq--;
-	orders_end(ctx);
+	client_end(ctx);
 }
 
 /* The command has taken effect when the row's last seq is its own. */
-void orders_settle(struct ipam_ctx *ctx)
+void client_settle(struct ipam_ctx *ctx)
 {
 	struct orders *orders = &ctx->orders;
 
-	if (orders->state != ORDERS_OUT || !session_is_shown(ctx))
+	if (orders->state != CLIENT_OUT || !session_is_shown(ctx))
 		return;
-	orders_end(ctx);
+	client_end(ctx);
 	if (session_my_row(ctx)->last_reply.outcome == OUTCOME_NO_SPACE)
 		orders->not_before = instant_add_ms(ctx->out->now, NO_SPACE_MS);
 	else
 		ctx->session.why[0] = '\0';
 }
 
-/* NULL, or why a command cannot go to this leader now. No link: the leader is this agent. */
+/* NULL, or why a command cannot go to this leader now. No connection: the leader is this agent. */
 static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, enum command_op op,
-				struct link **ret_link)
+				struct conn **ret_conn)
 {
 	const struct peer_row *row = gossip_row(ctx->member, leader);
 
-	*ret_link = NULL;
+	*ret_conn = NULL;
 	if (leader_is_active(ctx->node->leader) && !ctx->view->config.shared &&
 	    !GUARD(leader_stays, op != COMMAND_LEAVE))
 		return "no other node has taken over the ledger yet";
@@ -97,8 +97,8 @@ static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, 
 		return leader_is_active(ctx->node->leader)
 			       ? NULL
 			       : "this node is named as leader, and has not stored the ledger yet";
-	*ret_link = links_up_with(ctx->links, leader);
-	if (*ret_link)
+	*ret_conn = conns_up_with(ctx->conns, leader);
+	if (*ret_conn)
 		return NULL;
 	return out_text(ctx->out,
 			"no link to the leader %s: new blocks must wait, owned blocks keep "
@@ -106,11 +106,11 @@ static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, 
 			row ? row->name : "(not known yet)");
 }
 
-const char *orders_leave_obstacle(struct ipam_ctx *ctx)
+const char *client_leave_obstacle(struct ipam_ctx *ctx)
 {
-	struct link *link;
+	struct conn *conn;
 
-	return reach_leader(ctx, ledger_leader(ctx->view), COMMAND_LEAVE, &link);
+	return reach_leader(ctx, ledger_leader(ctx->view), COMMAND_LEAVE, &conn);
 }
 
 /* ---- to begin one */
@@ -123,8 +123,8 @@ static void begin_command(struct ipam_ctx *ctx, const struct command *command)
 	orders->command.uid = ctx->settings->uid;
 	orders->command.epoch = ctx->session.epoch;
 	orders->command.seq = ++ctx->session.seq;
-	orders_become(orders, ORDERS_SAVING);
-	durable_begin(ctx, DURABLE_SEQ);
+	orders_become(orders, CLIENT_SAVING);
+	persist_begin(ctx, PERSIST_SEQ);
 }
 
 /* The signed view says so, not a reply. Our uid has no row, so it loses nothing. */
@@ -158,11 +158,11 @@ static void begin_attach(struct ipam_ctx *ctx)
 		.boot = ctx->settings->boot,
 	};
 	memcpy(attach->name, ctx->settings->name, sizeof(attach->name));
-	memcpy(attach->node_ref, platform_node_ref(ctx->node), sizeof(attach->node_ref));
+	memcpy(attach->node_ref, k8s_node_ref(ctx->node), sizeof(attach->node_ref));
 	machine_prove(&ctx->settings->machine_proof, &ctx->node->cluster, &orders->command);
 	session_prepare_attach(ctx, attach);
-	orders_become(orders, ORDERS_SAVING);
-	durable_begin(ctx, DURABLE_END);
+	orders_become(orders, CLIENT_SAVING);
+	persist_begin(ctx, PERSIST_END);
 }
 
 static uint32_t first_grant(const struct ipam_ctx *ctx)
@@ -179,7 +179,7 @@ static uint32_t hunger(const struct ipam_ctx *ctx, bool exact)
 {
 	struct blocks_counts counts = blocks_count(&ctx->blocks);
 
-	if (clone_alarm(ctx->node) || ctx->clock.holds)
+	if (duplicate_id_alarm(ctx->node) || ctx->clock.holds)
 		return 0;
 	if (!GUARD(hunger_limit, ctx->blocks.n < ledger_max_blocks(ctx->view)))
 		return 0;
@@ -196,7 +196,7 @@ static struct surplus next_surplus(const struct ipam_ctx *ctx)
 			      ledger_is_full(ctx->view) && !MUTANT(no_pressure));
 }
 
-struct instant orders_surplus_at(const struct ipam_ctx *ctx)
+struct instant client_surplus_at(const struct ipam_ctx *ctx)
 {
 	return next_surplus(ctx).at;
 }
@@ -241,7 +241,7 @@ static void begin_due(struct ipam_ctx *ctx)
 	if (ctx->session.leave_wanted && ctx->pods.n)
 		session_stay(ctx, "a pod was attached in the meantime");
 	/* Only the leader can return the blocks that a LEAVE takes off our disk. */
-	if (ctx->session.leave_wanted && GUARD(leave_in_reach, !orders_leave_obstacle(ctx))) {
+	if (ctx->session.leave_wanted && GUARD(leave_in_reach, !client_leave_obstacle(ctx))) {
 		ctx->session.leave_begun = true;
 		command.op = COMMAND_LEAVE;
 		for (size_t i = 0; i < ctx->blocks.n; i++)
@@ -260,9 +260,9 @@ static void begin_due(struct ipam_ctx *ctx)
 		back->leaving = !MUTANT(reuse);
 		command.op = COMMAND_RELEASE;
 		command.blocks = (struct block_list){ .n = 1, .block = { back->index } };
-		out_trace(ctx->out, TRACE_INFO, "block %u %s -> released", back->index,
-			  ledger_is_full(ctx->view) ? "is unused, and the range is full"
-						    : "has been unused for a long time");
+		out_log(ctx->out, TRACE_INFO, "block %u %s -> released", back->index,
+			ledger_is_full(ctx->view) ? "is unused, and the range is full"
+						  : "has been unused for a long time");
 		begin_command(ctx, &command);
 	} else if (ledger_is_full(ctx->view) &&
 		   !GUARD(open_command_overtaken, !has_open_command(ctx))) {
@@ -271,11 +271,11 @@ static void begin_due(struct ipam_ctx *ctx)
 	}
 }
 
-void orders_overtake_leave(struct ipam_ctx *ctx)
+void client_overtake_leave(struct ipam_ctx *ctx)
 {
-	if (ctx->orders.state != ORDERS_OUT || ctx->orders.command.op != COMMAND_LEAVE)
+	if (ctx->orders.state != CLIENT_OUT || ctx->orders.command.op != COMMAND_LEAVE)
 		return;
-	orders_end(ctx);
+	client_end(ctx);
 	for (size_t i = 0; i < ctx->blocks.n; i++)
 		ctx->blocks.own[i]->confirmed = false; /* node.log must name them again */
 	begin_command(ctx, &(struct command){ .op = COMMAND_RELEASE }); /* of nothing */
@@ -286,12 +286,12 @@ void orders_overtake_leave(struct ipam_ctx *ctx)
 static void send_command(struct ipam_ctx *ctx)
 {
 	struct orders *orders = &ctx->orders;
-	struct link *link;
+	struct conn *conn;
 	const char *why;
 	struct message *message;
 
 	orders->asked = orders->has_redirect ? orders->redirect : *ledger_leader(ctx->view);
-	why = reach_leader(ctx, &orders->asked, orders->command.op, &link);
+	why = reach_leader(ctx, &orders->asked, orders->command.op, &conn);
 	if (ctx->hooks->leader_may_be_copy(ctx->top))
 		why = "the leader on this node checks that it is no copy";
 	if (ctx->hooks->leader_catches_up(ctx->top))
@@ -303,10 +303,10 @@ static void send_command(struct ipam_ctx *ctx)
 		text_line(ctx->session.why, "%s", why);
 		return;
 	}
-	if (!link) {
+	if (!conn) {
 		struct command command = orders->command;
 
-		command.observed = (struct observed){ .endpoint = core_listen(ctx->node),
+		command.observed = (struct observed){ .endpoint = node_listen(ctx->node),
 						      .members = (uint32_t)ctx->members->n };
 		if (!ctx->hooks->submit(ctx->top, &command))
 			text_line(ctx->session.why, "%s", "the leader on this node is busy");
@@ -316,24 +316,24 @@ static void send_command(struct ipam_ctx *ctx)
 	message->type = MESSAGE_COMMAND;
 	message->command = orders->command;
 	/* Any host could repeat the proof there, under our uid. */
-	if (orders->command.op == COMMAND_ATTACH && link->key_id == KEY_ID_NONE)
+	if (orders->command.op == COMMAND_ATTACH && conn->key_id == KEY_ID_NONE)
 		message->command.attach.proof = (struct machine_proof){ 0 };
 	if (orders->command.op == COMMAND_ATTACH &&
-	    !ctx->hooks->own_token(ctx->top, &link->uid, &message->command.attach.token)) {
+	    !ctx->hooks->own_token(ctx->top, &conn->uid, &message->command.attach.token)) {
 		text_line(ctx->session.why, "waiting for weft-kube to read this pod's token");
 		return;
 	}
-	link->commanded_at = ctx->out->now;
-	link_send(link, message, ctx->out);
+	conn->commanded_at = ctx->out->now;
+	conn_send(conn, message, ctx->out);
 }
 
-void orders_link_up(struct ipam_ctx *ctx, const struct link *link)
+void client_conn_up(struct ipam_ctx *ctx, const struct conn *conn)
 {
-	if (link->dialled && link->want == LINK_WANT_COMMAND)
+	if (conn->dialled && conn->want == CONN_WANT_COMMAND)
 		ctx->orders.send_at = ctx->out->now;
 }
 
-void orders_leader_changed(struct ipam_ctx *ctx)
+void client_leader_changed(struct ipam_ctx *ctx)
 {
 	ctx->orders.has_redirect = false;
 	ctx->orders.send_at = ctx->out->now;
@@ -341,8 +341,8 @@ void orders_leader_changed(struct ipam_ctx *ctx)
 
 static bool may_begin(const struct ipam_ctx *ctx)
 {
-	return ctx->view->version > 0 && durable_may_begin(ctx) &&
-	       ctx->orders.state == ORDERS_NONE &&
+	return ctx->view->version > 0 && persist_may_begin(ctx) &&
+	       ctx->orders.state == CLIENT_NONE &&
 	       instant_reached(ctx->out->now, ctx->orders.not_before);
 }
 
@@ -352,19 +352,19 @@ static bool may_attach(const struct ipam_ctx *ctx)
 	if (ctx->pods.n && ctx->view->version < ctx->durable.node.confirmed_in)
 		return false;
 	/* A copy with our memory has our boot: the leader would accept both in turn, for ever. */
-	if (!GUARD(attach_without_twin, !clone_alarm(ctx->node) || !core_own_row(ctx->node)))
+	if (!GUARD(attach_without_twin, !duplicate_id_alarm(ctx->node) || !node_own_row(ctx->node)))
 		return false;
 	/* Our row must say where we listen, and a machine that boots may not know that yet. */
 	return ctx->node->underlay.have && may_begin(ctx);
 }
 
-void orders_run(struct ipam_ctx *ctx)
+void client_run(struct ipam_ctx *ctx)
 {
 	if (ctx->session.state == SESSION_NONE && may_attach(ctx))
 		begin_attach(ctx);
 	else if (ctx->session.state == SESSION_ATTACHED && may_begin(ctx))
 		begin_due(ctx);
-	if (ctx->orders.state == ORDERS_OUT && instant_reached(ctx->out->now, ctx->orders.send_at))
+	if (ctx->orders.state == CLIENT_OUT && instant_reached(ctx->out->now, ctx->orders.send_at))
 		send_command(ctx);
 }
 
@@ -383,22 +383,22 @@ static void command_refused(struct ipam_ctx *ctx, const struct reply *reply)
 {
 	uint32_t wait_ms = wait_of(reply, DENIED_RETRY_MS);
 
-	out_trace(ctx->out, TRACE_ERR, "rejected by the leader: %s -> retrying in %u s",
-		  reply->text, wait_ms / 1000);
+	out_log(ctx->out, TRACE_ERR, "rejected by the leader: %s -> retrying in %u s", reply->text,
+		wait_ms / 1000);
 	ctx->orders.not_before = instant_add_ms(ctx->out->now, wait_ms);
-	orders_end(ctx);
+	client_end(ctx);
 	if (ctx->session.state == SESSION_ATTACHING)
 		session_become(&ctx->session, SESSION_DENIED);
 }
 
-void orders_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply)
+void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply)
 {
 	struct orders *orders = &ctx->orders;
 	uint64_t awaited = orders->command.op == COMMAND_ATTACH ? orders->command.attach.nonce
 								: orders->command.seq;
 
 	/* Ignore replies from any other node than the leader that we asked. */
-	if (orders->state != ORDERS_OUT || reply->seq != awaited || !uid_eq(from, &orders->asked))
+	if (orders->state != CLIENT_OUT || reply->seq != awaited || !uid_eq(from, &orders->asked))
 		return;
 	/* An ADD that gets no address meanwhile shows this text. */
 	memcpy(ctx->session.why, reply->text, sizeof(ctx->session.why));
@@ -433,11 +433,11 @@ void orders_reply(struct ipam_ctx *ctx, const struct uid *from, const struct rep
 	}
 }
 
-const struct uid *orders_leader_to_reach(const struct ipam_ctx *ctx)
+const struct uid *client_leader_to_reach(const struct ipam_ctx *ctx)
 {
 	const struct orders *orders = &ctx->orders;
 
-	if (orders->state != ORDERS_OUT &&
+	if (orders->state != CLIENT_OUT &&
 	    !(ctx->session.leave_wanted && ctx->session.state == SESSION_ATTACHED))
 		return NULL;
 	return orders->has_redirect ? &orders->redirect : ledger_leader(ctx->view);

@@ -11,39 +11,39 @@ static void clock_jumped(struct ipam_ctx *ctx, int64_t offset_ms)
 {
 	struct clock *clock = &ctx->clock;
 
-	out_trace(ctx->out, TRACE_WARN,
-		  "the clock jumped by %+lld s, as after a restored snapshot -> new pods wait "
-		  "until another node confirms the ledger",
-		  (long long)(offset_ms - clock->offset_ms) / 1000);
+	out_log(ctx->out, TRACE_WARN,
+		"the clock jumped by %+lld s, as after a restored snapshot -> new pods wait "
+		"until another node confirms the ledger",
+		(long long)(offset_ms - clock->offset_ms) / 1000);
 	clock->offset_ms = offset_ms;
 	clock->n_jumps++;
 	clock->holds = true;
 	clock->known_version = ctx->trust->least_version;
 	clock->awaited_version = 0;
-	for (size_t i = 0; i < ctx->links->n; i++)
-		link_bye(ctx->links->items[i], BYE_SUPERSEDED, "the clock jumped", ctx->out);
+	for (size_t i = 0; i < ctx->conns->n; i++)
+		conn_bye(ctx->conns->items[i], BYE_SUPERSEDED, "the clock jumped", ctx->out);
 	dial_at_once(ctx->member);
 	ctx->hooks->clock_jumped(ctx->top);
 }
 
 void clock_read(struct ipam_ctx *ctx, int64_t offset_ms)
 {
-	if (!core_in_cluster(ctx->node))
+	if (!node_in_cluster(ctx->node))
 		ctx->clock.offset_ms = ctx->clock.confirmed_offset_ms = offset_ms;
 	else if (clock_differs(&ctx->clock, offset_ms))
 		clock_jumped(ctx, offset_ms);
 }
 
 /* The lowest version counts: a liar can name one that never comes. */
-void clock_ping(struct ipam_ctx *ctx, struct link *link, const struct ping *ping)
+void clock_ping(struct ipam_ctx *ctx, struct conn *conn, const struct ping *ping)
 {
 	struct clock *clock = &ctx->clock;
 	uint64_t version = ping->ledger_version;
 
-	link->clock_known = ping->wall_s != 0;
-	link->clock_ahead_s = (int32_t)(ping->wall_s - ctx->out->wall_s);
+	conn->clock_known = ping->wall_s != 0;
+	conn->clock_ahead_s = (int32_t)(ping->wall_s - ctx->out->wall_s);
 	if (!clock->holds || !GUARD(clock_witness_recent, version >= clock->known_version) ||
-	    !GUARD(clock_witness_member, gossip_row(ctx->member, &link->uid)))
+	    !GUARD(clock_witness_member, gossip_row(ctx->member, &conn->uid)))
 		return;
 	if (!clock->awaited_version || version < clock->awaited_version)
 		clock->awaited_version = version;
@@ -68,7 +68,7 @@ void clock_run(struct ipam_ctx *ctx)
 		return;
 	clock->holds = false;
 	clock->confirmed_offset_ms = clock->offset_ms;
-	durable_note_clock(ctx);
+	persist_note_clock(ctx);
 	out_event(ctx->out, TRACE_INFO,
 		  "ledger version %llu is confirmed after the clock's jump -> pods no longer wait",
 		  (unsigned long long)ctx->view->version);

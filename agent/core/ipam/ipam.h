@@ -88,15 +88,16 @@ struct instant blocks_rest_deadline(const struct blocks *blocks);
 
 /* ---- client.c */
 
-enum orders_state { ORDERS_NONE, ORDERS_SAVING, ORDERS_OUT, ORDERS_STATE_COUNT };
+enum client_state { CLIENT_NONE, CLIENT_SAVING, CLIENT_OUT, CLIENT_STATE_COUNT };
 
-void orders_init(struct orders *orders);
-void orders_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply);
-/* A link that was dialled for a command carries it at once: the leader reclaims idle places. */
-void orders_link_up(struct ipam_ctx *ctx, const struct link *link);
-void orders_leader_changed(struct ipam_ctx *ctx);
+void client_init(struct orders *orders);
+void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply);
+/* A connection that was dialled for a command carries it at once: the leader reclaims idle
+ * places. */
+void client_conn_up(struct ipam_ctx *ctx, const struct conn *conn);
+void client_leader_changed(struct ipam_ctx *ctx);
 /* NULL while no command waits for a leader. */
-const struct uid *orders_leader_to_reach(const struct ipam_ctx *ctx);
+const struct uid *client_leader_to_reach(const struct ipam_ctx *ctx);
 
 /* ---- clock_jump.c */
 
@@ -111,7 +112,7 @@ struct clock {
 
 /* Before each event. */
 void clock_read(struct ipam_ctx *ctx, int64_t offset_ms);
-void clock_ping(struct ipam_ctx *ctx, struct link *link, const struct ping *ping);
+void clock_ping(struct ipam_ctx *ctx, struct conn *conn, const struct ping *ping);
 void clock_run(struct ipam_ctx *ctx);
 
 /* ---- ipv6.c */
@@ -148,19 +149,19 @@ bool ipv6_exceeds_mtu(const struct ipam_ctx *ctx);
 
 /* ---- persist.c */
 
-enum durable_step {
-	DURABLE_IDLE,
-	DURABLE_END,
-	DURABLE_ATTACH,
-	DURABLE_SEQ,
-	DURABLE_SEQ_TOKEN,
-	DURABLE_BLOCKS,
-	DURABLE_BLOCKS_TOKEN,
-	DURABLE_STEP_COUNT,
+enum persist_step {
+	PERSIST_IDLE,
+	PERSIST_END,
+	PERSIST_ATTACH,
+	PERSIST_SEQ,
+	PERSIST_SEQ_TOKEN,
+	PERSIST_BLOCKS,
+	PERSIST_BLOCKS_TOKEN,
+	PERSIST_STEP_COUNT,
 };
 
 struct durable {
-	enum durable_step step; /* whose store is under way */
+	enum persist_step step; /* whose store is under way */
 	uint64_t tag;           /* of that store */
 	uint64_t n_stores;
 	size_t n_records;        /* in node.log */
@@ -170,35 +171,35 @@ struct durable {
 	struct record_token token;
 };
 
-void durable_init(struct durable *durable);
+void persist_init(struct durable *durable);
 /* A store has finished, perhaps not one of ours. */
-void durable_stored(struct ipam_ctx *ctx, uint64_t tag, int error, const char *text);
+void persist_stored(struct ipam_ctx *ctx, uint64_t tag, int error, const char *text);
 /* Replaces node.log outside the chains; a failure leaves it as it was. False: not now. */
-bool durable_rewrite(struct ipam_ctx *ctx, uint64_t tag);
+bool persist_rewrite(struct ipam_ctx *ctx, uint64_t tag);
 /* These three write the token outside a chain, and nothing waits for them. */
-void durable_note_ended(struct ipam_ctx *ctx);
-void durable_note_clock(struct ipam_ctx *ctx);
-void durable_run(struct ipam_ctx *ctx); /* renews its mark */
-struct instant durable_deadline(const struct ipam_ctx *ctx);
+void persist_note_ended(struct ipam_ctx *ctx);
+void persist_note_clock(struct ipam_ctx *ctx);
+void persist_run(struct ipam_ctx *ctx); /* renews its mark */
+struct instant persist_deadline(const struct ipam_ctx *ctx);
 
-#define DURABLE_TAG (UINT64_C(2) << 56)
+#define PERSIST_TAG (UINT64_C(2) << 56)
 
 /* ---- pods.c */
 
 enum pod_state {
 	POD_NONE, /* not in the table yet */
 	POD_RECORDING,
-	POD_WIRING,
+	POD_ATTACHING,
 	POD_UP,
-	POD_UNWIRING,
+	POD_DETACHING,
 	POD_FREEING,
 	POD_STATE_COUNT,
 };
 
 enum {
 	POD_REWRITE_MS = 5000,
-	POD_NO_END_MS = 300000, /* without a host end it waits this long for its DEL */
-	/* The same for a host end that went while no agent ran: the CNI program then removed it
+	POD_NO_END_MS = 300000, /* without a host veth it waits this long for its DEL */
+	/* The same for a host veth that went while no agent ran: the CNI program then removed it
 	 * itself and does not repeat its DEL (cni-shim/main.c). This is long enough for an ADD that
 	 * had got no further than its record to be repeated, and to keep its address. */
 	POD_NO_END_EARLIER_MS = 500,
@@ -209,25 +210,25 @@ struct pod {
 	const char *container_id, *ifname; /* the key; these four are in `strings` */
 	const char *name;                  /* "namespace/name", or empty */
 	const char *netns;
-	const struct held_kind *kind; /* held; NULL: not known */
-	struct pod_caps caps;         /* owned */
-	uint64_t number;              /* of the request that made it */
-	uint64_t made_at_s;           /* wall clock, for people only */
+	const struct held_identity *kind; /* held; NULL: not known */
+	struct pod_caps caps;             /* owned */
+	uint64_t number;                  /* of the request that made it */
+	uint64_t made_at_s;               /* wall clock, for people only */
 	uint32_t ip, mtu;
 	struct prefix48 prefix6; /* of its IPv6 address, or none */
 	enum pod_state state;
-	bool has_end; /* its host end exists, as far as we know */
+	bool has_end; /* its host veth exists, as far as we know */
 	bool earlier; /* the record is from an earlier life of the agent: that ADD may never have
 			    been answered */
-	bool kept; /* as it was, until all facts of network policy are known (policy/enforce.h) */
+	bool kept; /* as it was, until all facts of network policy are known (policy/enforce.c) */
 	bool collected;       /* by the last GC */
-	bool suspect, orphan; /* policy/orphans.h */
+	bool suspect, orphan; /* policy/orphans.c */
 	uint32_t client;      /* whose ADD this is, 0: nobody waits */
 	uint32_t job;         /* of the wiring or unwiring under way, 0: none */
 	uint64_t tag;         /* of the store under way, 0: none */
 	struct instant since; /* in this state */
 	struct instant suspect_since;
-	struct instant no_end_until; /* UP without a host end: given up then */
+	struct instant no_end_until; /* UP without a host veth: given up then */
 	char *failure;               /* owned; being rolled back: what the ADD is told */
 	struct pod *next_busy;
 	char host_if[IFNAME_LEN_MAX + 1];
@@ -252,10 +253,10 @@ struct freed_address {
 	struct instant at;
 };
 
-/* A host end that says whose it is, of a pod that cannot be in the table: its address is of another
- * range, or it is another agent's. It stays until its DEL. */
+/* A host veth that says whose it is, of a pod that cannot be in the table: its address is of
+ * another range, or it is another agent's. It stays until its DEL. */
 struct left_end {
-	struct host_end end;
+	struct host_veth end;
 	uint32_t job;    /* of its removal; 0: nobody has asked for that */
 	uint32_t client; /* who has */
 };
@@ -270,7 +271,7 @@ struct pods {
 	uint64_t next_tag;
 	struct instant rewrite_at; /* a record could not be written: the whole log then */
 	uint64_t log_records;      /* in pods.log since it was last rewritten */
-	bool has_idle_ports;       /* a pod with hostPorts had no host end at the last look */
+	bool has_idle_ports;       /* a pod with hostPorts had no host veth at the last look */
 	size_t n_freed, cap_freed;
 	struct freed_address *freed; /* owned; they rest, in blocks not known to be ours (yet) */
 	size_t n_left;
@@ -300,7 +301,7 @@ enum pod_status pod_status_of(const struct pod *pod);
 bool pod_is_wanted(const struct pod *pod); /* of the kernel: being wired, or up */
 /* The only way into a state; whatever was under way is not any more. */
 void pod_become(struct pods *pods, struct pod *pod, enum pod_state next, struct instant now);
-/* A pod without a host end is given up then. */
+/* A pod without a host veth is given up then. */
 void pod_give_up_at(struct pods *pods, struct pod *pod, struct instant at);
 
 /* At start: records read back, oldest first; then, for each block that is known to be ours, what
@@ -375,7 +376,7 @@ struct session {
 /* What this folder tells the subsystems above it, or asks of them. See core/hooks.c. */
 struct ipam_hooks {
 	void (*blocks_changed)(struct core *top);
-	/* core_may_own() may give another answer now. */
+	/* ipam_may_own() may give another answer now. */
 	void (*ownership_changed)(struct core *top);
 	/* Steps through our blocks in the ledger by the routes' index. Begin with UINT32_MAX. */
 	bool (*next_own_block)(const struct core *top, uint32_t *block);
@@ -406,6 +407,6 @@ struct instant session_deadline(const struct ipam_ctx *ctx);
 /* The view shows this session, with every command that we sent. */
 bool session_is_shown(const struct ipam_ctx *ctx);
 /* It does not, and is not older than our blocks: a liar can show any old version. */
-bool core_lost_block(const struct ipam_ctx *ctx, uint32_t index);
+bool ipam_lost_block(const struct ipam_ctx *ctx, uint32_t index);
 /* False: the block of this address is lost, and a pod there is isolated (protocol.md 3.5). */
-bool core_may_own(const struct ipam_ctx *ctx, uint32_t ip);
+bool ipam_may_own(const struct ipam_ctx *ctx, uint32_t ip);

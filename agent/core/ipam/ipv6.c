@@ -34,8 +34,8 @@ static bool serve_prefix(struct ipam_ctx *ctx, struct prefix48 prefix)
 		return false;
 	ctx->ipv6.prefix = prefix;
 	if (!prefix48_is_none(prefix))
-		out_trace(ctx->out, TRACE_INFO, "ipalloc: pods also get IPv6 addresses from %s",
-			  prefix_text(ctx, prefix));
+		out_log(ctx->out, TRACE_INFO, "ipalloc: pods also get IPv6 addresses from %s",
+			prefix_text(ctx, prefix));
 	return true;
 }
 
@@ -62,7 +62,7 @@ static bool flag_differs(const struct ipam_ctx *ctx)
 
 static bool mtu_fits(const struct ipam_ctx *ctx)
 {
-	return core_pod_mtu(&ctx->node->underlay) >= IP6_MTU_MIN;
+	return node_pod_mtu(&ctx->node->underlay) >= IP6_MTU_MIN;
 }
 
 bool ipv6_exceeds_mtu(const struct ipam_ctx *ctx)
@@ -125,8 +125,7 @@ static void log_trouble(struct ipam_ctx *ctx)
 		return;
 	ctx->ipv6.logged = troubles;
 	if (troubles)
-		out_trace(
-			ctx->out, TRACE_WARN,
+		out_log(ctx->out, TRACE_WARN,
 			"no IPv6 on this node: %s -> new pods get IPv4 alone%s", ipv6_trouble(ctx),
 			ipv6_exceeds_mtu(ctx) ? ", and running pods lose IPv6 to other nodes" : "");
 	else
@@ -193,9 +192,9 @@ const char *ipv6_trouble(struct ipam_ctx *ctx)
 	if (ipv6_exceeds_mtu(ctx))
 		return out_text(ctx->out,
 				"pods have MTU %u, and IPv6 needs %u: raise the MTU of %s by %u",
-				core_pod_mtu(&ctx->node->underlay), IP6_MTU_MIN,
+				node_pod_mtu(&ctx->node->underlay), IP6_MTU_MIN,
 				ctx->node->underlay.dev,
-				IP6_MTU_MIN - core_pod_mtu(&ctx->node->underlay));
+				IP6_MTU_MIN - node_pod_mtu(&ctx->node->underlay));
 	if (ctx->node->kernel.no_ipv6[0])
 		return ctx->node->kernel.no_ipv6;
 	return prefix48_is_none(ctx->ipv6.prefix) ? "the cluster's prefix is not known yet" : NULL;

@@ -26,25 +26,25 @@ enum { NODE_LOG_REWRITE = 256, DURABLE_RETRY_MS = 5000 };
 
 static const struct {
 	bool to_token; /* else to node.log */
-	enum durable_step next;
-} chain[DURABLE_STEP_COUNT] = {
-	[DURABLE_IDLE] = { .next = DURABLE_IDLE },
-	[DURABLE_END] = { .to_token = true, .next = DURABLE_ATTACH },
-	[DURABLE_ATTACH] = { .next = DURABLE_IDLE },
-	[DURABLE_SEQ] = { .next = DURABLE_SEQ_TOKEN },
-	[DURABLE_SEQ_TOKEN] = { .to_token = true, .next = DURABLE_IDLE },
-	[DURABLE_BLOCKS] = { .next = DURABLE_BLOCKS_TOKEN },
-	[DURABLE_BLOCKS_TOKEN] = { .to_token = true, .next = DURABLE_IDLE },
+	enum persist_step next;
+} chain[PERSIST_STEP_COUNT] = {
+	[PERSIST_IDLE] = { .next = PERSIST_IDLE },
+	[PERSIST_END] = { .to_token = true, .next = PERSIST_ATTACH },
+	[PERSIST_ATTACH] = { .next = PERSIST_IDLE },
+	[PERSIST_SEQ] = { .next = PERSIST_SEQ_TOKEN },
+	[PERSIST_SEQ_TOKEN] = { .to_token = true, .next = PERSIST_IDLE },
+	[PERSIST_BLOCKS] = { .next = PERSIST_BLOCKS_TOKEN },
+	[PERSIST_BLOCKS_TOKEN] = { .to_token = true, .next = PERSIST_IDLE },
 };
 
-void durable_init(struct durable *durable)
+void persist_init(struct durable *durable)
 {
 	*durable = (struct durable){ .after = { .ms = INT64_MIN } };
 }
 
-bool durable_may_begin(const struct ipam_ctx *ctx)
+bool persist_may_begin(const struct ipam_ctx *ctx)
 {
-	return ctx->durable.step == DURABLE_IDLE &&
+	return ctx->durable.step == PERSIST_IDLE &&
 	       instant_reached(ctx->out->now, ctx->durable.after);
 }
 
@@ -59,25 +59,25 @@ static struct record_token token_without_session(const struct ipam_ctx *ctx)
 	};
 }
 
-void durable_note_ended(struct ipam_ctx *ctx)
+void persist_note_ended(struct ipam_ctx *ctx)
 {
 	ctx->durable.token = token_without_session(ctx);
 	pods_log_mark(ctx);
 }
 
-void durable_note_clock(struct ipam_ctx *ctx)
+void persist_note_clock(struct ipam_ctx *ctx)
 {
 	ctx->durable.token.wall_offset_ms = ctx->clock.confirmed_offset_ms;
 	pods_log_mark(ctx);
 }
 
-struct instant durable_deadline(const struct ipam_ctx *ctx)
+struct instant persist_deadline(const struct ipam_ctx *ctx)
 {
 	const struct durable *durable = &ctx->durable;
 
 	if (ctx->session.state != SESSION_ATTACHED || durable->token.epoch != ctx->session.epoch)
 		return instant_never();
-	return instant_add_ms(durable->token.marked_at, DURABLE_MARK_MS);
+	return instant_add_ms(durable->token.marked_at, PERSIST_MARK_MS);
 }
 
 static void note_term(struct ipam_ctx *ctx)
@@ -87,13 +87,13 @@ static void note_term(struct ipam_ctx *ctx)
 	ctx->durable.node.leader_pk = ctx->trust->leader_pk;
 }
 
-bool durable_rewrite(struct ipam_ctx *ctx, uint64_t tag)
+bool persist_rewrite(struct ipam_ctx *ctx, uint64_t tag)
 {
 	struct durable *durable = &ctx->durable;
 	struct record *record;
 	struct action *action;
 
-	if (durable->node.term == 0 || durable->step != DURABLE_IDLE || durable->rewrite)
+	if (durable->node.term == 0 || durable->step != PERSIST_IDLE || durable->rewrite)
 		return false;
 	note_term(ctx);
 	record = out_alloc(ctx->out, sizeof(*record));
@@ -113,13 +113,13 @@ static void write_later_term(struct ipam_ctx *ctx)
 	const struct record_node *node = &ctx->durable.node;
 
 	if (node->term != ctx->trust->term || !sign_pk_eq(&node->leader_pk, &ctx->trust->leader_pk))
-		(void)durable_rewrite(ctx, DURABLE_TAG);
+		(void)persist_rewrite(ctx, PERSIST_TAG);
 }
 
-void durable_run(struct ipam_ctx *ctx)
+void persist_run(struct ipam_ctx *ctx)
 {
 	write_later_term(ctx);
-	if (!instant_reached(ctx->out->now, durable_deadline(ctx)))
+	if (!instant_reached(ctx->out->now, persist_deadline(ctx)))
 		return;
 	ctx->durable.token.marked_at = ctx->out->now;
 	pods_log_mark(ctx);
@@ -130,7 +130,7 @@ static void write_token(struct ipam_ctx *ctx)
 	struct durable *durable = &ctx->durable;
 
 	durable->token = token_without_session(ctx);
-	if (durable->step != DURABLE_END) {
+	if (durable->step != PERSIST_END) {
 		durable->token.epoch = ctx->session.epoch;
 		durable->token.seq = ctx->session.seq;
 		durable->token.confirmed_in = durable->node.confirmed_in;
@@ -170,9 +170,9 @@ static void write_node(struct ipam_ctx *ctx)
 	note_session(ctx);
 	/* Before an ATTACH they stay as they were: the order in which they were granted outlives
 	 * the session, the node address hangs on it. */
-	if (durable->step != DURABLE_ATTACH)
+	if (durable->step != PERSIST_ATTACH)
 		note_blocks(ctx);
-	if (durable->step == DURABLE_BLOCKS)
+	if (durable->step == PERSIST_BLOCKS)
 		durable->node.confirmed_in = ctx->view->version;
 	record->type = RECORD_NODE;
 	record->node = durable->node;
@@ -184,22 +184,22 @@ static void write_node(struct ipam_ctx *ctx)
 	action->store.records = record;
 }
 
-static void write_step(struct ipam_ctx *ctx, enum durable_step step)
+static void write_step(struct ipam_ctx *ctx, enum persist_step step)
 {
 	struct durable *durable = &ctx->durable;
 
 	durable->step = step;
-	durable->tag = DURABLE_TAG | ++durable->n_stores;
+	durable->tag = PERSIST_TAG | ++durable->n_stores;
 	if (chain[step].to_token)
 		write_token(ctx);
 	else
 		write_node(ctx);
 }
 
-void durable_begin(struct ipam_ctx *ctx, enum durable_step first)
+void persist_begin(struct ipam_ctx *ctx, enum persist_step first)
 {
-	assert(ctx->durable.step == DURABLE_IDLE);
-	assert(first == DURABLE_END || first == DURABLE_SEQ || first == DURABLE_BLOCKS);
+	assert(ctx->durable.step == PERSIST_IDLE);
+	assert(first == PERSIST_END || first == PERSIST_SEQ || first == PERSIST_BLOCKS);
 	write_step(ctx, first);
 }
 
@@ -209,32 +209,32 @@ static void store_failed(struct ipam_ctx *ctx, const char *text)
 
 	ctx->node->trouble_of = STORE_NODE;
 	text_line(ctx->node->trouble, "%s", text);
-	out_trace(ctx->out, TRACE_ERR,
-		  "%s -> no new blocks until it can be written; retrying in %d s", text,
-		  DURABLE_RETRY_MS / 1000);
-	durable->step = DURABLE_IDLE;
+	out_log(ctx->out, TRACE_ERR,
+		"%s -> no new blocks until it can be written; retrying in %d s", text,
+		DURABLE_RETRY_MS / 1000);
+	durable->step = PERSIST_IDLE;
 	durable->after = instant_add_ms(ctx->out->now, DURABLE_RETRY_MS);
 	durable->rewrite = true;
 	durable->token.epoch = 0; /* whatever it says in /run, this life has not proven it */
-	orders_not_saved(ctx);
+	client_not_saved(ctx);
 	session_not_durable(ctx);
 }
 
-void durable_stored(struct ipam_ctx *ctx, uint64_t tag, int error, const char *text)
+void persist_stored(struct ipam_ctx *ctx, uint64_t tag, int error, const char *text)
 {
 	struct durable *durable = &ctx->durable;
-	enum durable_step done = durable->step;
+	enum persist_step done = durable->step;
 
-	if (tag != durable->tag || done == DURABLE_IDLE)
+	if (tag != durable->tag || done == PERSIST_IDLE)
 		return;
 	if (error) {
 		store_failed(ctx, text);
 		return;
 	}
-	core_trouble_over(ctx->node, STORE_NODE);
+	node_trouble_over(ctx->node, STORE_NODE);
 	durable->rewrite = false;
-	durable->step = DURABLE_IDLE;
+	durable->step = PERSIST_IDLE;
 	session_durable(ctx, done);
-	if (chain[done].next != DURABLE_IDLE)
+	if (chain[done].next != PERSIST_IDLE)
 		write_step(ctx, chain[done].next);
 }

@@ -11,7 +11,7 @@
  *               +-> (gone:           +-- not removed -+
  *                   not stored)      UP -> WIRING: the same ADD after a crash
  *
- *   (recorded by an earlier life, or its host end found) -> UP
+ *   (recorded by an earlier life, or its host veth found) -> UP
  */
 #include "core/ipam/private.h"
 
@@ -23,17 +23,17 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "weft/host_end.h"
+#include "weft/host_veth.h"
 #include "weft/net.h"
 
 enum { LOG_SLACK = 1024 };
 
 static const unsigned may_become[POD_STATE_COUNT] = {
 	[POD_NONE] = MAY(POD_RECORDING) | MAY(POD_UP),
-	[POD_RECORDING] = MAY(POD_WIRING),
-	[POD_WIRING] = MAY(POD_UP) | MAY(POD_UNWIRING),
-	[POD_UP] = MAY(POD_UNWIRING) | MAY(POD_WIRING),
-	[POD_UNWIRING] = MAY(POD_FREEING) | MAY(POD_UP),
+	[POD_RECORDING] = MAY(POD_ATTACHING),
+	[POD_ATTACHING] = MAY(POD_UP) | MAY(POD_DETACHING),
+	[POD_UP] = MAY(POD_DETACHING) | MAY(POD_ATTACHING),
+	[POD_DETACHING] = MAY(POD_FREEING) | MAY(POD_UP),
 	[POD_FREEING] = 0,
 };
 
@@ -74,7 +74,7 @@ void caps_free(struct pod_caps *caps)
 
 static void pod_free(struct pods *pods, struct pod *pod)
 {
-	kind_release(pods->policies, pod->kind);
+	identity_release(pods->policies, pod->kind);
 	caps_free(&pod->caps);
 	free(pod->failure);
 	free(pod);
@@ -122,9 +122,12 @@ struct mac pod_host_mac(void)
 enum pod_status pod_status_of(const struct pod *pod)
 {
 	static const enum pod_status shown[POD_STATE_COUNT] = {
-		[POD_NONE] = POD_IS_NEW,           [POD_RECORDING] = POD_IS_RECORDING,
-		[POD_WIRING] = POD_IS_ATTACHING,   [POD_UP] = POD_IS_UP,
-		[POD_UNWIRING] = POD_IS_DETACHING, [POD_FREEING] = POD_IS_DETACHING,
+		[POD_NONE] = POD_IS_NEW,
+		[POD_RECORDING] = POD_IS_RECORDING,
+		[POD_ATTACHING] = POD_IS_ATTACHING,
+		[POD_UP] = POD_IS_UP,
+		[POD_DETACHING] = POD_IS_DETACHING,
+		[POD_FREEING] = POD_IS_DETACHING,
 	};
 
 	if (pod->state == POD_UP && !pod->has_end)
@@ -134,7 +137,7 @@ enum pod_status pod_status_of(const struct pod *pod)
 
 bool pod_is_wanted(const struct pod *pod)
 {
-	return pod->state == POD_WIRING || pod->state == POD_UP;
+	return pod->state == POD_ATTACHING || pod->state == POD_UP;
 }
 
 void pod_give_up_at(struct pods *pods, struct pod *pod, struct instant at)
@@ -265,9 +268,9 @@ struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum
 	size_t at = pod_position(pods, record->container_id, record->ifname);
 	struct pod *pod = pod_of(record);
 
-	host_end_name(record->container_id, record->ifname, pod->host_if);
+	host_veth_name(record->container_id, record->ifname, pod->host_if);
 	if (record->kind.len > 0)
-		pod->kind = kind_hold(pods->policies, record->kind);
+		pod->kind = identity_hold(pods->policies, record->kind);
 	pod_become(pods, pod, first, now);
 	*VEC_INSERT(pods->items, pods->n, pods->cap, at) = pod;
 	return pod;
@@ -347,7 +350,7 @@ static void fill_record(struct ipam_ctx *ctx, const struct pod *pod, struct reco
 	if (pod->caps.network) /* An adopted pod has none: its ports are read from the kernel. */
 		ret->caps = caps_copy_into(&ctx->out->arena, &pod->caps);
 	if (pod->kind) /* which the same step may replace */
-		ret->kind = kind_bytes(pod->kind, &ctx->out->arena);
+		ret->kind = identity_bytes(pod->kind, &ctx->out->arena);
 }
 
 uint64_t pods_log(struct ipam_ctx *ctx, enum record_type type, const struct pod *pod)

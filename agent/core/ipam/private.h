@@ -27,7 +27,7 @@ struct surplus blocks_surplus(const struct blocks *blocks, uint32_t first_grant,
 /* ---- client.c */
 
 struct orders {
-	enum orders_state state;
+	enum client_state state;
 	struct command command;    /* in hand, unless NONE */
 	struct instant send_at;    /* OUT: the next time */
 	struct instant not_before; /* no new command before this */
@@ -37,22 +37,22 @@ struct orders {
 };
 
 /* Begin a new command if one is due, or send the one in hand again. */
-void orders_run(struct ipam_ctx *ctx);
-struct instant orders_surplus_at(const struct ipam_ctx *ctx); /* when the next RELEASE is due */
+void client_run(struct ipam_ctx *ctx);
+struct instant client_surplus_at(const struct ipam_ctx *ctx); /* when the next RELEASE is due */
 /* The command in hand is durable: it may leave. */
-void orders_saved(struct ipam_ctx *ctx);
+void client_saved(struct ipam_ctx *ctx);
 /* The command in hand could not be stored and was never sent: the next one gets its number. */
-void orders_not_saved(struct ipam_ctx *ctx);
+void client_not_saved(struct ipam_ctx *ctx);
 /* Look whether the view shows the effect of the command in hand. */
-void orders_settle(struct ipam_ctx *ctx);
+void client_settle(struct ipam_ctx *ctx);
 /* Drop it, if there is one. */
-void orders_end(struct ipam_ctx *ctx);
+void client_end(struct ipam_ctx *ctx);
 /* The same, and the next ATTACH does not wait out a refusal of that session. */
-void orders_session_ended(struct ipam_ctx *ctx);
+void client_session_ended(struct ipam_ctx *ctx);
 /* NULL, or why no leader could receive a LEAVE now. */
-const char *orders_leave_obstacle(struct ipam_ctx *ctx);
-/* Replaces a LEAVE in hand with a later command without effect. Needs durable_may_begin(). */
-void orders_overtake_leave(struct ipam_ctx *ctx);
+const char *client_leave_obstacle(struct ipam_ctx *ctx);
+/* Replaces a LEAVE in hand with a later command without effect. Needs persist_may_begin(). */
+void client_overtake_leave(struct ipam_ctx *ctx);
 
 /* ---- clock_jump.c */
 
@@ -67,13 +67,13 @@ static inline bool clock_differs(const struct clock *clock, int64_t offset_ms)
 /* ---- persist.c */
 
 enum {
-	DURABLE_MARK_MS = 60000,
-	DURABLE_MARK_VALID_MS = 480000, /* less than a reclaimed block cools */
+	PERSIST_MARK_MS = 60000,
+	PERSIST_MARK_VALID_MS = 480000, /* less than a reclaimed block cools */
 };
 
-bool durable_may_begin(const struct ipam_ctx *ctx);
+bool persist_may_begin(const struct ipam_ctx *ctx);
 /* END, SEQ or BLOCKS: begin its chain, with what the session and the blocks are now. */
-void durable_begin(struct ipam_ctx *ctx, enum durable_step first);
+void persist_begin(struct ipam_ctx *ctx, enum persist_step first);
 
 /* ---- pods.c */
 
@@ -83,7 +83,7 @@ void pods_take_addresses(struct pods *pods, struct blocks *blocks, const struct 
 
 enum { SESSION_LEAVE_WAIT_MS = 10000 };
 
-void session_durable(struct ipam_ctx *ctx, enum durable_step done);
+void session_durable(struct ipam_ctx *ctx, enum persist_step done);
 void session_not_durable(struct ipam_ctx *ctx);
 void session_stay(struct ipam_ctx *ctx, const char *why); /* gives up leaving */
 
@@ -93,7 +93,7 @@ const struct peer_row *session_my_row(const struct ipam_ctx *ctx);
 /* Fills in `holds`. */
 void session_prepare_attach(struct ipam_ctx *ctx, struct attach *attach);
 /* Without a session: the view shows that no other machine has got this block since we had it. */
-bool core_kept_block(const struct ipam_ctx *ctx, uint32_t index);
+bool ipam_kept_block(const struct ipam_ctx *ctx, uint32_t index);
 
 struct ipam_ctx {
 	/* These belong to the folders below. core_connect() sets them. */
@@ -103,7 +103,7 @@ struct ipam_ctx {
 	struct config *settings;
 	const struct ledger *view;
 	const struct members *members;
-	struct links *links;
+	struct conns *conns;
 	const struct trust *trust;
 
 	const struct ipam_hooks *hooks;

@@ -34,12 +34,12 @@ const char *range_start(struct ipam_ctx *ctx)
 				"(weftd --reset; its pods lose their network)",
 				text, range_text(ctx, flag), text);
 	if (range.len != flag.len)
-		out_trace(ctx->out, TRACE_WARN,
-			  "--range is %s, but the cluster has %s -> flag ignored; only "
-			  "'weftctl range' changes the range",
-			  range_text(ctx, flag), text);
+		out_log(ctx->out, TRACE_WARN,
+			"--range is %s, but the cluster has %s -> flag ignored; only "
+			"'weftctl range' changes the range",
+			range_text(ctx, flag), text);
 	ctx->settings->range = range;
-	out_trace(ctx->out, TRACE_INFO, "ipalloc: pods on all nodes get addresses from %s", text);
+	out_log(ctx->out, TRACE_INFO, "ipalloc: pods on all nodes get addresses from %s", text);
 	return NULL;
 }
 
@@ -53,14 +53,14 @@ bool range_view_changed(struct ipam_ctx *ctx)
 	if (range.len > ctx->settings->range.len &&
 	    !GUARD(range_stays, ctx->durable.node.confirmed_in == 0))
 		return false;
-	out_trace(ctx->out, TRACE_INFO, "ipalloc: the ledger has the range %s -> it replaces %s",
-		  range_text(ctx, range), range_text(ctx, ctx->settings->range));
+	out_log(ctx->out, TRACE_INFO, "ipalloc: the ledger has the range %s -> it replaces %s",
+		range_text(ctx, range), range_text(ctx, ctx->settings->range));
 	ctx->settings->range = range;
 	blocks_set_range(&ctx->blocks, range);
 	return true;
 }
 
-/* Each node drops the links and tunnel packets of an address in the range. */
+/* Each node drops the connections and tunnel packets of an address in the range. */
 static const char *find_covered_node(const struct ipam_ctx *ctx, struct prefix range)
 {
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {

@@ -85,7 +85,7 @@ static bool continues(const struct ipam_ctx *ctx)
 	if (!GUARD(continuity_clock, !clock_differs(&ctx->clock, token->wall_offset_ms)))
 		return false;
 	/* The operator may have forgotten this node while no agent ran. */
-	if (!instant_after(token->marked_at, instant_add_ms(ctx->out->now, -DURABLE_MARK_VALID_MS)))
+	if (!instant_after(token->marked_at, instant_add_ms(ctx->out->now, -PERSIST_MARK_VALID_MS)))
 		return false;
 	return boot_eq(&token->boot, &ctx->settings->boot) || MUTANT(contboot);
 }
@@ -103,10 +103,10 @@ void session_start(struct ipam_ctx *ctx)
 		session_become(session, SESSION_ATTACHED);
 		session->epoch = node->epoch;
 		session->continued = true;
-		out_trace(ctx->out, TRACE_INFO,
-			  "same boot, same session (epoch %llu) -> continuing with %zu block%s",
-			  (unsigned long long)node->epoch, node->n_blocks,
-			  node->n_blocks == 1 ? "" : "s");
+		out_log(ctx->out, TRACE_INFO,
+			"same boot, same session (epoch %llu) -> continuing with %zu block%s",
+			(unsigned long long)node->epoch, node->n_blocks,
+			node->n_blocks == 1 ? "" : "s");
 	}
 	session->seq = node->seq;
 	if (!go_on && !MUTANT(trustdisk))
@@ -149,7 +149,7 @@ static void add_hold(const struct ipam_ctx *ctx, struct attach *attach, uint32_t
 	/* A copy that displaced us has our uid, and may have pods in its blocks. But a row with our
 	 * boot is from an ATTACH of our last process. */
 	if (ctx->view->blocks[index].state == BLOCK_OWNED &&
-	    ((ctx->session.displaced && !core_own_row(ctx->node)) || !core_kept_block(ctx, index)))
+	    ((ctx->session.displaced && !node_own_row(ctx->node)) || !ipam_kept_block(ctx, index)))
 		return;
 	for (size_t i = 0; i < attach->n_holds; i++)
 		if (attach->holds[i] == index)
@@ -177,14 +177,14 @@ static void say_foreign(struct ipam_ctx *ctx)
 		const struct pod *pod = ctx->pods.items[i];
 		char ip[TEXT_IP4_MAX];
 
-		if (pod->state != POD_UP || core_may_own(ctx, pod->ip))
+		if (pod->state != POD_UP || ipam_may_own(ctx, pod->ip))
 			continue;
 		text_ip4(ip, pod->ip);
-		out_trace(ctx->out, TRACE_WARN,
-			  "pod %s has %s, which is outside this node's blocks -> %s; "
-			  "recreate it ('weftctl pods' lists all such pods)",
-			  pod->container_id, ip,
-			  ctx->settings->keep_lost ? "only this node reaches it" : "isolated");
+		out_log(ctx->out, TRACE_WARN,
+			"pod %s has %s, which is outside this node's blocks -> %s; "
+			"recreate it ('weftctl pods' lists all such pods)",
+			pod->container_id, ip,
+			ctx->settings->keep_lost ? "only this node reaches it" : "isolated");
 		return;
 	}
 }
@@ -228,7 +228,7 @@ static bool all_confirmed(const struct ipam_ctx *ctx)
 static void become_displaced(struct ipam_ctx *ctx)
 {
 	ctx->session.displaced = true;
-	durable_note_ended(ctx);
+	persist_note_ended(ctx);
 	while (ctx->blocks.n)
 		drop_block(ctx, ctx->blocks.own[0]->index);
 	say_foreign(ctx);
@@ -241,10 +241,10 @@ static void judge_old_blocks(struct ipam_ctx *ctx)
 
 	ctx->hooks->ownership_changed(ctx->top);
 	/* An old node.log may name none of the blocks that we have. */
-	if (!GUARD(displaced_by_another, !core_own_row(ctx->node)))
+	if (!GUARD(displaced_by_another, !node_own_row(ctx->node)))
 		return;
 	for (size_t i = 0; i < node->n_blocks; i++)
-		if (!core_lost_block(ctx, node->blocks[i]))
+		if (!ipam_lost_block(ctx, node->blocks[i]))
 			return;
 	if (node->n_blocks > 0 && !ctx->session.displaced)
 		become_displaced(ctx);
@@ -294,19 +294,19 @@ static void judge_session(struct ipam_ctx *ctx, const struct peer_row *row)
 
 	if (!why)
 		return;
-	out_trace(ctx->out, TRACE_WARN,
-		  "the ledger %s, this agent has session %llu -> attaching again", why,
-		  (unsigned long long)ctx->session.epoch);
+	out_log(ctx->out, TRACE_WARN,
+		"the ledger %s, this agent has session %llu -> attaching again", why,
+		(unsigned long long)ctx->session.epoch);
 	/* An older session in our row has displaced nobody: the store has lost our ATTACH. */
 	if (row && row->epoch >= ctx->session.epoch &&
 	    (row->status != PEER_ATTACHED || !uid_eq(&row->uid, &ctx->settings->uid) ||
 	     !boot_eq(&row->boot, &ctx->settings->boot)))
 		become_displaced(ctx);
 	else
-		durable_note_ended(ctx);
+		persist_note_ended(ctx);
 	if (drop_unowned_blocks(ctx))
 		say_foreign(ctx);
-	orders_session_ended(ctx);
+	client_session_ended(ctx);
 	ctx->session.epoch = 0;
 	ctx->session.continued = false;
 	ctx->session.nonce = prng_u64(&ctx->node->prng) ^ ctx->settings->nonce;
@@ -324,7 +324,7 @@ static void attached(struct ipam_ctx *ctx, const struct peer_row *row)
 	session->continued = false;
 	session->displaced = false;
 	(void)drop_unowned_blocks(ctx);
-	orders_end(ctx);
+	client_end(ctx);
 	session->why[0] = '\0';
 	gossip_self_changed(ctx->member);
 	out_event(ctx->out, TRACE_INFO, "attached as %s in session %llu (ledger version %llu)",
@@ -339,7 +339,7 @@ static bool has_left(const struct ipam_ctx *ctx)
 
 	if (row)
 		return row->status == PEER_LEFT;
-	return ctx->orders.state == ORDERS_OUT && ctx->orders.command.op == COMMAND_LEAVE &&
+	return ctx->orders.state == CLIENT_OUT && ctx->orders.command.op == COMMAND_LEAVE &&
 	       ctx->session.epoch < ledger_horizon(ctx->view->version);
 }
 
@@ -363,7 +363,7 @@ static void look_at_view(struct ipam_ctx *ctx)
 		while (ctx->blocks.n)
 			blocks_remove(&ctx->blocks, ctx->blocks.own[0]->index);
 		blocks_changed(ctx);
-		orders_end(ctx);
+		client_end(ctx);
 		text_line(session->why,
 			  "this node has left the cluster; restart weftd to join again");
 		out_event(ctx->out, TRACE_INFO,
@@ -375,10 +375,10 @@ static void look_at_view(struct ipam_ctx *ctx)
 	if (session->state == SESSION_ATTACHING &&
 	    ledger_attach_is_old(ctx->view, &ctx->orders.command)) {
 		session_become(session, SESSION_NONE);
-		orders_end(ctx);
+		client_end(ctx);
 	}
-	orders_settle(ctx);
-	if (!session_is_shown(ctx) || ctx->orders.state != ORDERS_NONE)
+	client_settle(ctx);
+	if (!session_is_shown(ctx) || ctx->orders.state != CLIENT_NONE)
 		return;
 	session->shown_seq = session->seq;
 	changed = adopt_blocks(ctx);
@@ -389,7 +389,7 @@ static void look_at_view(struct ipam_ctx *ctx)
 	    ctx->durable.node.epoch == session->epoch &&
 	    ctx->durable.token.epoch == session->epoch && ctx->durable.token.seq == session->seq)
 		return;
-	durable_begin(ctx, DURABLE_BLOCKS);
+	persist_begin(ctx, PERSIST_BLOCKS);
 }
 
 void session_view_changed(struct ipam_ctx *ctx)
@@ -406,7 +406,7 @@ void session_stay(struct ipam_ctx *ctx, const char *why)
 {
 	struct session *session = &ctx->session;
 
-	out_trace(ctx->out, TRACE_WARN, "%s -> this node does not leave", why);
+	out_log(ctx->out, TRACE_WARN, "%s -> this node does not leave", why);
 	answer_refuse(ctx->node, session->leave_client, ANSWER_FAILED, "",
 		      "this node stays in the cluster: %s", why);
 	session->leave_wanted = session->leave_begun = false;
@@ -423,12 +423,12 @@ static bool is_last_node(const struct ipam_ctx *ctx)
 
 static void reconsider_leave(struct ipam_ctx *ctx)
 {
-	if (is_last_node(ctx) && !ctx->view->config.shared && durable_may_begin(ctx)) {
-		orders_overtake_leave(ctx);
+	if (is_last_node(ctx) && !ctx->view->config.shared && persist_may_begin(ctx)) {
+		client_overtake_leave(ctx);
 		session_stay(ctx, last_node);
 	} else if (!ctx->session.leave_begun &&
 		   instant_reached(ctx->out->now, ctx->session.leave_until)) {
-		const char *why = orders_leave_obstacle(ctx);
+		const char *why = client_leave_obstacle(ctx);
 
 		session_stay(ctx, why ? why : "it waits for its disk or for the leader's answer");
 	}
@@ -456,14 +456,14 @@ void session_run(struct ipam_ctx *ctx)
 
 	if (ctx->node->stopping)
 		return;
-	if (session->look_again && durable_may_begin(ctx))
+	if (session->look_again && persist_may_begin(ctx))
 		look_at_view(ctx);
 	if (session->state == SESSION_DENIED &&
 	    instant_reached(ctx->out->now, ctx->orders.not_before))
 		session_become(session, SESSION_NONE);
 	if (session->leave_wanted && session->state != SESSION_LEFT)
 		reconsider_leave(ctx);
-	orders_run(ctx);
+	client_run(ctx);
 	if (session->leave_client)
 		answer_leave(ctx);
 }
@@ -480,39 +480,39 @@ static void confirm_blocks(struct ipam_ctx *ctx)
 			continue;
 		block->confirmed = true;
 		text_prefix(prefix, block->base, BLOCK_LEN);
-		out_trace(ctx->out, TRACE_INFO,
-			  "ipalloc: block %s is ours in ledger version %llu -> pods can get its "
-			  "addresses",
-			  prefix, (unsigned long long)ctx->view->version);
+		out_log(ctx->out, TRACE_INFO,
+			"ipalloc: block %s is ours in ledger version %llu -> pods can get its "
+			"addresses",
+			prefix, (unsigned long long)ctx->view->version);
 	}
 }
 
-void session_durable(struct ipam_ctx *ctx, enum durable_step done)
+void session_durable(struct ipam_ctx *ctx, enum persist_step done)
 {
 	struct session *session = &ctx->session;
 
 	switch (done) {
-	case DURABLE_END:
+	case PERSIST_END:
 		session->epoch = 0;
 		session->seq = 0;
 		break;
-	case DURABLE_ATTACH:
+	case PERSIST_ATTACH:
 		session_become(session, SESSION_ATTACHING);
-		orders_saved(ctx);
+		client_saved(ctx);
 		break;
-	case DURABLE_SEQ_TOKEN:
-		orders_saved(ctx);
+	case PERSIST_SEQ_TOKEN:
+		client_saved(ctx);
 		break;
-	case DURABLE_BLOCKS:
+	case PERSIST_BLOCKS:
 		if (session->state == SESSION_ATTACHED &&
 		    ctx->durable.node.epoch == session->epoch &&
 		    !why_ended(ctx, session_my_row(ctx)))
 			confirm_blocks(ctx);
 		break;
-	case DURABLE_IDLE:
-	case DURABLE_SEQ:
-	case DURABLE_BLOCKS_TOKEN:
-	case DURABLE_STEP_COUNT:
+	case PERSIST_IDLE:
+	case PERSIST_SEQ:
+	case PERSIST_BLOCKS_TOKEN:
+	case PERSIST_STEP_COUNT:
 		break;
 	}
 }
@@ -576,11 +576,11 @@ void session_client_gone(struct session *session, uint32_t client)
 
 static struct instant next_command_at(const struct ipam_ctx *ctx)
 {
-	struct instant surplus = orders_surplus_at(ctx);
+	struct instant surplus = client_surplus_at(ctx);
 
-	if (ctx->node->stopping || ctx->durable.step != DURABLE_IDLE)
+	if (ctx->node->stopping || ctx->durable.step != PERSIST_IDLE)
 		return instant_never();
-	if (ctx->orders.state == ORDERS_OUT)
+	if (ctx->orders.state == CLIENT_OUT)
 		return ctx->orders.send_at;
 	if (instant_after(ctx->durable.after, ctx->out->now))
 		return ctx->durable.after;
@@ -598,7 +598,7 @@ struct instant session_deadline(const struct ipam_ctx *ctx)
 	return ctx->session.leave_client ? instant_min(at, ctx->session.leave_until) : at;
 }
 
-bool core_kept_block(const struct ipam_ctx *ctx, uint32_t index)
+bool ipam_kept_block(const struct ipam_ctx *ctx, uint32_t index)
 {
 	const struct peer_row *row = ledger_peer(ctx->view, ctx->settings->name);
 	const struct block_row *block;
@@ -614,15 +614,15 @@ bool core_kept_block(const struct ipam_ctx *ctx, uint32_t index)
 		boot_eq(&row->boot, &ctx->settings->boot));
 }
 
-bool core_lost_block(const struct ipam_ctx *ctx, uint32_t index)
+bool ipam_lost_block(const struct ipam_ctx *ctx, uint32_t index)
 {
 	uint64_t confirmed_in = ctx->durable.node.confirmed_in;
 
 	return confirmed_in > 0 && ctx->view->version >= confirmed_in &&
-	       !core_kept_block(ctx, index);
+	       !ipam_kept_block(ctx, index);
 }
 
-bool core_may_own(const struct ipam_ctx *ctx, uint32_t ip)
+bool ipam_may_own(const struct ipam_ctx *ctx, uint32_t ip)
 {
 	uint32_t index = (ip - ctx->settings->range.ip) / BLOCK_SIZE;
 
@@ -630,5 +630,5 @@ bool core_may_own(const struct ipam_ctx *ctx, uint32_t ip)
 		return true;
 	if (ctx->session.state == SESSION_ATTACHED || ctx->session.displaced)
 		return blocks_find(&ctx->blocks, index) != NULL;
-	return !core_lost_block(ctx, index);
+	return !ipam_lost_block(ctx, index);
 }

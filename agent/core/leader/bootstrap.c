@@ -75,17 +75,17 @@ static void peers_waiting_for(const struct leader_ctx *ctx, char text[static TEX
 
 /* ---- why not yet */
 
-void founding_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
+void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
 {
 	text[0] = '\0';
-	if (core_in_cluster(ctx->node))
+	if (node_in_cluster(ctx->node))
 		return;
-	if (core_is_offered_cluster(ctx->member) && ctx->node->platform.head.term) {
+	if (member_is_offered_cluster(ctx->member) && ctx->node->platform.head.term) {
 		text_line(text, "a cluster exists already: waiting for the ledger that the "
 				"ConfigMap weft-ledger names");
 		return;
 	}
-	if (core_is_offered_cluster(ctx->member)) {
+	if (member_is_offered_cluster(ctx->member)) {
 		text_line(text,
 			  "a cluster exists already: waiting for its ledger, which %s must "
 			  "confirm; this node must be able to dial them, and they must agree",
@@ -126,19 +126,19 @@ static void found_cluster(struct leader_ctx *ctx, const char *why)
 	config.block_len = ctx->settings->block_len;
 	memcpy(config.ula48, ctx->settings->v6_prefix.b, sizeof(config.ula48));
 	ctx->node->founding = true;
-	out_trace(ctx->out, TRACE_INFO, "%s -> founding a cluster here", why);
+	out_log(ctx->out, TRACE_INFO, "%s -> founding a cluster here", why);
 	leader_found(ctx->node->leader, &config, &ctx->settings->uid, ctx->settings->term_seed,
 		     ctx->out);
 }
 
 static bool may_found(const struct leader_ctx *ctx)
 {
-	return !core_in_cluster(ctx->node) && !ctx->node->founding && !ctx->node->stopping &&
+	return !node_in_cluster(ctx->node) && !ctx->node->founding && !ctx->node->stopping &&
 	       !ctx->node->logs_lost && !adopt_is_pending(ctx->member) && ctx->keys->ids.n > 0 &&
-	       !core_is_offered_cluster(ctx->member);
+	       !member_is_offered_cluster(ctx->member);
 }
 
-bool founding_try_shared(struct leader_ctx *ctx)
+bool bootstrap_try_shared(struct leader_ctx *ctx)
 {
 	if (!may_found(ctx) || !GUARD(found_after_asking, dial_platform_asked(ctx->member)))
 		return false;
@@ -146,13 +146,13 @@ bool founding_try_shared(struct leader_ctx *ctx)
 	return true;
 }
 
-void founding_try(struct leader_ctx *ctx)
+void bootstrap_try(struct leader_ctx *ctx)
 {
 	char waiting[TEXT_LEN_MAX + 1];
 
 	if (ctx->settings->platform || !ctx->settings->init || !may_found(ctx))
 		return;
-	founding_waiting_for(ctx, waiting);
+	bootstrap_waiting_for(ctx, waiting);
 	if (waiting[0] && !ctx->settings->init_alone)
 		return;
 	found_cluster(ctx,

@@ -13,40 +13,40 @@ static void forget_answers(struct leader_ctx *ctx)
 	ctx->witness.generation = ctx->view->generation;
 }
 
-void witness_ask(struct leader_ctx *ctx)
+void catch_up_ask(struct leader_ctx *ctx)
 {
 	ctx->witness.asking = true;
 	ctx->witness.linked = false;
 	ctx->witness.stored = 0;
-	ctx->witness.until = instant_add_ms(ctx->out->now, WITNESS_ALONE_MS);
+	ctx->witness.until = instant_add_ms(ctx->out->now, CATCH_UP_ALONE_MS);
 	forget_answers(ctx);
 	leader_hold(ctx->node->leader, true);
 }
 
-void witness_backdate(struct leader_ctx *ctx, struct instant since, uint64_t stored)
+void catch_up_backdate(struct leader_ctx *ctx, struct instant since, uint64_t stored)
 {
 	ctx->witness.early = since;
 	ctx->witness.stored = stored;
 }
 
-bool witness_heard(const struct leader_ctx *ctx)
+bool catch_up_heard(const struct leader_ctx *ctx)
 {
-	return !ctx->witness.asking && !moved_holds(ctx);
+	return !ctx->witness.asking && !readdress_holds(ctx);
 }
 
-void witness_end(struct leader_ctx *ctx)
+void catch_up_end(struct leader_ctx *ctx)
 {
 	ctx->witness.until = ctx->out->now;
 }
 
-void witness_ping(struct leader_ctx *ctx, const struct link *link, const struct ping *ping)
+void catch_up_ping(struct leader_ctx *ctx, const struct conn *conn, const struct ping *ping)
 {
-	const struct peer_row *row = ctx->witness.asking ? ledger_member(ctx->view, &link->uid)
+	const struct peer_row *row = ctx->witness.asking ? ledger_member(ctx->view, &conn->uid)
 							 : NULL;
 	const struct ledger *view = ctx->view;
 
 	if (!GUARD(rival_is_no_witness,
-		   !trust_differs(ctx->replica, link) || ping->ledger_version == 0 ||
+		   !trust_differs(ctx->replica, conn) || ping->ledger_version == 0 ||
 			   ledger_term_of(ping->ledger_version) < ctx->trust->term))
 		return;
 	if (row && GUARD(witness_knows_no_more, ping->ledger_version < view->version ||
@@ -61,14 +61,14 @@ static bool is_awaited(const struct leader_ctx *ctx, size_t position)
 
 	return row->status == PEER_ATTACHED && !uid_eq(&row->uid, &ctx->settings->uid) &&
 	       !bitmap_test(&ctx->witness.shown, position) &&
-	       (!platform_list_held(ctx->node) || platform_lists(ctx->node, row->name));
+	       (!k8s_list_held(ctx->node) || k8s_lists(ctx->node, row->name));
 }
 
 static bool neighbour_is_ahead(const struct leader_ctx *ctx, uint64_t version)
 {
-	for (size_t i = 0; i < ctx->links->n; i++)
-		if (ctx->links->items[i]->state == LINK_UP &&
-		    ctx->links->items[i]->has_version > version)
+	for (size_t i = 0; i < ctx->conns->n; i++)
+		if (ctx->conns->items[i]->state == CONN_UP &&
+		    ctx->conns->items[i]->has_version > version)
 			return true;
 	return false;
 }
@@ -89,12 +89,12 @@ static bool all_have_shown(struct leader_ctx *ctx)
 
 static bool is_linked_for(const struct leader_ctx *ctx, int64_t ms)
 {
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		const struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		const struct conn *conn = ctx->conns->items[i];
 
-		if (link->state == LINK_UP && link->placed &&
-		    instant_diff_ms(ctx->out->now, link->since) >= ms &&
-		    (!sign_pk_is_zero(&link->feed.shows) || ledger_member(ctx->view, &link->uid)))
+		if (conn->state == CONN_UP && conn->placed &&
+		    instant_diff_ms(ctx->out->now, conn->since) >= ms &&
+		    (!sign_pk_is_zero(&conn->feed.shows) || ledger_member(ctx->view, &conn->uid)))
 			return true;
 	}
 	return false;
@@ -104,8 +104,8 @@ static bool is_linked_for(const struct leader_ctx *ctx, int64_t ms)
 static bool has_heard_early(const struct leader_ctx *ctx)
 {
 	const struct witness *witness = &ctx->witness;
-	int64_t wait_ms = is_linked_for(ctx, WITNESS_LINKED_MS) ? WITNESS_LINKED_MS
-								: WITNESS_TAKER_MS;
+	int64_t wait_ms = is_linked_for(ctx, CATCH_UP_LINKED_MS) ? CATCH_UP_LINKED_MS
+								 : CATCH_UP_TAKER_MS;
 
 	return witness->stored > 0 &&
 	       GUARD(taker_has_listened,
@@ -114,12 +114,12 @@ static bool has_heard_early(const struct leader_ctx *ctx)
 						  !neighbour_is_ahead(ctx, witness->stored));
 }
 
-void witness_await_followers(struct leader_ctx *ctx, size_t n)
+void catch_up_await_followers(struct leader_ctx *ctx, size_t n)
 {
 	ctx->witness.n_followers_awaited = n;
 }
 
-bool witness_lacks_followers(const struct leader_ctx *ctx)
+bool catch_up_lacks_followers(const struct leader_ctx *ctx)
 {
 	return !GUARD(take_is_followed, ctx->witness.n_followers_awaited == 0);
 }
@@ -132,20 +132,20 @@ static void count_followers(struct leader_ctx *ctx)
 		ctx->witness.n_followers_awaited = 0;
 	if (ctx->witness.n_followers_awaited == 0 || !leader_is_active(ctx->node->leader))
 		return;
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		const struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		const struct conn *conn = ctx->conns->items[i];
 
-		if (link->state != LINK_UP || !ledger_member(ctx->view, &link->uid))
+		if (conn->state != CONN_UP || !ledger_member(ctx->view, &conn->uid))
 			continue;
 		n_linked++;
-		n += sign_pk_eq(&link->feed.shows, &ctx->view->config.term_pk);
+		n += sign_pk_eq(&conn->feed.shows, &ctx->view->config.term_pk);
 	}
 	if (n >= ctx->witness.n_followers_awaited ||
-	    (n >= WITNESS_FOLLOWERS_MIN && 2 * n > n_linked))
+	    (n >= CATCH_UP_FOLLOWERS_MIN && 2 * n > n_linked))
 		ctx->witness.n_followers_awaited = 0;
 }
 
-void witness_run(struct leader_ctx *ctx)
+void catch_up_run(struct leader_ctx *ctx)
 {
 	struct witness *witness = &ctx->witness;
 	bool linked = (witness->asking || leader_is_active(ctx->node->leader)) &&
@@ -154,10 +154,10 @@ void witness_run(struct leader_ctx *ctx)
 	count_followers(ctx);
 	if (!witness->asking && leader_is_active(ctx->node->leader) &&
 	    !GUARD(ask_after_last_link, linked || !witness->linked))
-		witness_ask(ctx);
+		catch_up_ask(ctx);
 	if (witness->asking && linked && !witness->linked) {
 		witness->linked = true;
-		witness->until = instant_add_ms(ctx->out->now, WITNESS_LINKED_MS);
+		witness->until = instant_add_ms(ctx->out->now, CATCH_UP_LINKED_MS);
 	}
 	if (witness->asking && !instant_reached(ctx->out->now, witness->until) &&
 	    !all_have_shown(ctx) && !has_heard_early(ctx))
@@ -166,10 +166,10 @@ void witness_run(struct leader_ctx *ctx)
 		return;
 	witness->asking = false;
 	witness->linked = linked;
-	leader_hold(ctx->node->leader, moved_holds(ctx) || witness_lacks_followers(ctx));
+	leader_hold(ctx->node->leader, readdress_holds(ctx) || catch_up_lacks_followers(ctx));
 }
 
-struct instant witness_deadline(const struct leader_ctx *ctx)
+struct instant catch_up_deadline(const struct leader_ctx *ctx)
 {
 	return ctx->witness.asking && instant_after(ctx->witness.until, ctx->out->now)
 		       ? ctx->witness.until

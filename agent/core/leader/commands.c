@@ -6,16 +6,16 @@
 #include "base/err.h"
 #include "base/siphash.h"
 
-static void reply_to(struct leader_ctx *ctx, struct link *link, const struct reply *reply)
+static void reply_to(struct leader_ctx *ctx, struct conn *conn, const struct reply *reply)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_REPLY;
 	message->reply = *reply;
-	link->n_unanswered--;
-	link->commanded_at = ctx->out->now;
-	link->flush_at = ctx->out->now; /* only the ledger confirms a command */
-	link_send(link, message, ctx->out);
+	conn->n_unanswered--;
+	conn->commanded_at = ctx->out->now;
+	conn->flush_at = ctx->out->now; /* only the ledger confirms a command */
+	conn_send(conn, message, ctx->out);
 }
 
 static uint64_t number_of(const struct command *command)
@@ -23,7 +23,7 @@ static uint64_t number_of(const struct command *command)
 	return command->op == COMMAND_ATTACH ? command->attach.nonce : command->seq;
 }
 
-static void refuse_command(struct leader_ctx *ctx, struct link *link, const struct command *command,
+static void refuse_command(struct leader_ctx *ctx, struct conn *conn, const struct command *command,
 			   enum outcome outcome, const char *text)
 {
 	struct reply reply = { .seq = number_of(command), .outcome = outcome, .retry_ms = 1000 };
@@ -35,13 +35,13 @@ static void refuse_command(struct leader_ctx *ctx, struct link *link, const stru
 		reply.has_redirect = true;
 		reply.redirect = *ledger_leader(ctx->view);
 	}
-	reply_to(ctx, link, &reply);
+	reply_to(ctx, conn, &reply);
 }
 
 /* Replace whatever the sender put there with what this leader observes. */
-static void stamp(struct leader_ctx *ctx, const struct link *link, struct command *command)
+static void stamp(struct leader_ctx *ctx, const struct conn *conn, struct command *command)
 {
-	command->observed = (struct observed){ .endpoint = link->listens,
+	command->observed = (struct observed){ .endpoint = conn->listens,
 					       .members = (uint32_t)ctx->members->n };
 	if (command->op == COMMAND_ATTACH &&
 	    !GUARD(proof_signed, machine_verify(&ctx->node->cluster, command)))
@@ -50,13 +50,13 @@ static void stamp(struct leader_ctx *ctx, const struct link *link, struct comman
 
 /* An insider invents uids at will, but not addresses; except within a /64 of IPv6. That is one
  * source, unless nodes live there: then it is 256. */
-static struct uid source_of(const struct leader_ctx *ctx, const struct link *link)
+static struct uid source_of(const struct leader_ctx *ctx, const struct conn *conn)
 {
-	struct uid source = { { link->remote.ip_len } };
+	struct uid source = { { conn->remote.ip_len } };
 
-	memcpy(source.b + 1, link->remote.ip, link->remote.ip_len == 4 ? 4 : 8);
-	for (size_t i = 8; ctx->node->underlay_len == 16 && i < link->remote.ip_len; i++)
-		source.b[9] = (uint8_t)(source.b[9] + link->remote.ip[i]);
+	memcpy(source.b + 1, conn->remote.ip, conn->remote.ip_len == 4 ? 4 : 8);
+	for (size_t i = 8; ctx->node->underlay_len == 16 && i < conn->remote.ip_len; i++)
+		source.b[9] = (uint8_t)(source.b[9] + conn->remote.ip[i]);
 	return source;
 }
 
@@ -81,32 +81,32 @@ static int64_t spend_name(struct leader_ctx *ctx, struct uid source, uint64_t de
 }
 
 /* How long a uid without a row must wait for one (protocol.md 3.3). */
-static int64_t name_wait_ms(struct leader_ctx *ctx, const struct link *link,
+static int64_t name_wait_ms(struct leader_ctx *ctx, const struct conn *conn,
 			    const struct command *command)
 {
 	const char *name = command->attach.name;
 	const struct peer_row *row = ledger_peer(ctx->view, name);
 	struct siphash deed;
 
-	if (command->observed.name_proven || (row && uid_eq(&row->uid, &link->uid)))
+	if (command->observed.name_proven || (row && uid_eq(&row->uid, &conn->uid)))
 		return 0;
 	if (row && row->status == PEER_ATTACHED && command->observed.found != FOUND_ITSELF)
 		return 0; /* the ledger will refuse it */
 	/* With a secret key: two names with one hash would count once. */
 	siphash_init(&deed, ctx->settings->term_seed);
-	siphash_update(&deed, link->uid.b, sizeof(link->uid.b));
+	siphash_update(&deed, conn->uid.b, sizeof(conn->uid.b));
 	siphash_update(&deed, name, strlen(name));
-	return spend_name(ctx, source_of(ctx, link), siphash_final(&deed));
+	return spend_name(ctx, source_of(ctx, conn), siphash_final(&deed));
 }
 
 /* False: the command was refused. */
-static bool admit_command(struct leader_ctx *ctx, struct link *link, const struct command *command)
+static bool admit_command(struct leader_ctx *ctx, struct conn *conn, const struct command *command)
 {
-	bool has_row = ledger_peer_by_uid(ctx->view, &link->uid) != NULL;
-	struct uid sender = has_row ? link->uid : source_of(ctx, link);
+	bool has_row = ledger_peer_by_uid(ctx->view, &conn->uid) != NULL;
+	struct uid sender = has_row ? conn->uid : source_of(ctx, conn);
 
 	if (quota_spend(&ctx->command_quota, &sender, 0, COMMANDS_INTERVAL_MS, ctx->out->now)) {
-		refuse_command(ctx, link, command, OUTCOME_BUSY,
+		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "the leader accepts one command a second from each node");
 		return false;
 	}
@@ -114,111 +114,111 @@ static bool admit_command(struct leader_ctx *ctx, struct link *link, const struc
 }
 
 /* Completes the stamp. False: the ATTACH was refused. */
-static bool admit_attach(struct leader_ctx *ctx, struct link *link, struct command *command)
+static bool admit_attach(struct leader_ctx *ctx, struct conn *conn, struct command *command)
 {
-	struct uid source = source_of(ctx, link);
+	struct uid source = source_of(ctx, conn);
 	const char *why = NULL;
-	enum outcome outcome = reviews_stamp(ctx, &source, command, &why);
+	enum outcome outcome = token_review_stamp(ctx, &source, command, &why);
 	int64_t wait_ms;
 
 	if (outcome != OUTCOME_OK) {
-		refuse_command(ctx, link, command, outcome, why);
+		refuse_command(ctx, conn, command, outcome, why);
 		return false;
 	}
-	if (!session_checks_stamp(ctx, link, command)) {
-		refuse_command(ctx, link, command, OUTCOME_BUSY,
+	if (!session_checks_stamp(ctx, conn, command)) {
+		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "the leader checks that no other agent runs under this name, which "
 			       "takes about 20 s; if all other nodes are down, start one, or see "
 			       "'weftctl forget --help'");
 		return false;
 	}
-	wait_ms = name_wait_ms(ctx, link, command);
+	wait_ms = name_wait_ms(ctx, conn, command);
 	if (wait_ms > 0)
-		refuse_command(ctx, link, command, OUTCOME_DENIED,
+		refuse_command(ctx, conn, command, OUTCOME_DENIED,
 			       out_text(ctx->out,
 					"too many new nodes have joined from this %s: "
 					"wait %lld min, or restart the leader's agent",
-					link->remote.ip_len == 16 ? "/64" : "address",
+					conn->remote.ip_len == 16 ? "/64" : "address",
 					(long long)(wait_ms + 59999) / 60000));
 	return wait_ms == 0;
 }
 
 /* The leader cannot take its last entry back, so the successor writes a new file before it
  * agrees. */
-static void answer_as_successor(struct leader_ctx *ctx, struct link *link,
+static void answer_as_successor(struct leader_ctx *ctx, struct conn *conn,
 				const struct command *command)
 {
-	const char *objection = handover_objection(ctx);
+	const char *objection = transfer_objection(ctx);
 
 	if (objection) {
-		refuse_command(ctx, link, command, OUTCOME_DENIED, objection);
-	} else if (!GUARD(successor_asked_by_leader, ledger_is_leader(ctx->view, &link->uid))) {
-		refuse_command(ctx, link, command, OUTCOME_DENIED, "it follows another leader");
-	} else if (ctx->terms.asked_on || !durable_rewrite(ctx->ipam, SUCCESSOR_TAG)) {
-		refuse_command(ctx, link, command, OUTCOME_BUSY, "it waits for its disk");
+		refuse_command(ctx, conn, command, OUTCOME_DENIED, objection);
+	} else if (!GUARD(successor_asked_by_leader, ledger_is_leader(ctx->view, &conn->uid))) {
+		refuse_command(ctx, conn, command, OUTCOME_DENIED, "it follows another leader");
+	} else if (ctx->terms.asked_on || !persist_rewrite(ctx->ipam, SUCCESSOR_TAG)) {
+		refuse_command(ctx, conn, command, OUTCOME_BUSY, "it waits for its disk");
 	} else {
-		ctx->terms.asked_on = link->id;
+		ctx->terms.asked_on = conn->id;
 		ctx->terms.asked_seq = command->seq;
 	}
 }
 
 void commands_successor_stored(struct leader_ctx *ctx, int error, const char *text)
 {
-	struct link *link = links_find(ctx->links, ctx->terms.asked_on);
+	struct conn *conn = conns_find(ctx->conns, ctx->terms.asked_on);
 	struct command question = { .op = COMMAND_LEADER, .seq = ctx->terms.asked_seq };
-	const char *objection = GUARD(successor_can_write, !error) ? handover_objection(ctx) : text;
+	const char *objection = GUARD(successor_can_write, !error) ? transfer_objection(ctx) : text;
 
 	ctx->terms.asked_on = 0;
-	if (!link || link->state != LINK_UP)
+	if (!conn || conn->state != CONN_UP)
 		return;
 	if (objection) {
-		refuse_command(ctx, link, &question, OUTCOME_DENIED, objection);
+		refuse_command(ctx, conn, &question, OUTCOME_DENIED, objection);
 		return;
 	}
-	ctx->terms.successor_until = instant_add_ms(ctx->out->now, TERMS_SUCCESSOR_MS);
-	reply_to(ctx, link, &(struct reply){ .seq = question.seq, .outcome = OUTCOME_OK });
+	ctx->terms.successor_until = instant_add_ms(ctx->out->now, ELECTION_SUCCESSOR_MS);
+	reply_to(ctx, conn, &(struct reply){ .seq = question.seq, .outcome = OUTCOME_OK });
 }
 
-void commands_take(struct leader_ctx *ctx, struct link *link, const struct command *command)
+void commands_take(struct leader_ctx *ctx, struct conn *conn, const struct command *command)
 {
 	struct command stamped = *command;
 
-	link->n_unanswered++;
-	if (!uid_eq(&command->uid, &link->uid) || command->op == COMMAND_EXPIRE) {
-		out_trace(ctx->out, TRACE_PEER,
-			  "%s sent a command in another node's name -> link closed", link->name);
-		link_bye(link, BYE_PROTOCOL, "a command in another node's name", ctx->out);
+	conn->n_unanswered++;
+	if (!uid_eq(&command->uid, &conn->uid) || command->op == COMMAND_EXPIRE) {
+		out_log(ctx->out, TRACE_PEER,
+			"%s sent a command in another node's name -> link closed", conn->name);
+		conn_bye(conn, BYE_PROTOCOL, "a command in another node's name", ctx->out);
 		return;
 	}
 	if (command->op == COMMAND_LEADER) {
-		answer_as_successor(ctx, link, command);
+		answer_as_successor(ctx, conn, command);
 		return;
 	}
 	if (!leader_is_active(ctx->node->leader)) {
 		if (uid_eq(ledger_leader(ctx->view), &ctx->settings->uid) ||
 		    ctx->view->version == 0)
-			refuse_command(ctx, link, command, OUTCOME_NO_LEADER,
+			refuse_command(ctx, conn, command, OUTCOME_NO_LEADER,
 				       out_text(ctx->out, "%.64s does not act as the leader now",
 						ctx->settings->name));
 		else
-			refuse_command(ctx, link, command, OUTCOME_REDIRECT,
+			refuse_command(ctx, conn, command, OUTCOME_REDIRECT,
 				       "another node is the leader");
 		return;
 	}
-	if (!admit_command(ctx, link, command))
+	if (!admit_command(ctx, conn, command))
 		return;
-	stamp(ctx, link, &stamped);
-	if (command->op == COMMAND_ATTACH && !admit_attach(ctx, link, &stamped))
+	stamp(ctx, conn, &stamped);
+	if (command->op == COMMAND_ATTACH && !admit_attach(ctx, conn, &stamped))
 		return;
-	if (!shared_reserve_room(ctx, command))
+	if (!k8s_store_reserve_room(ctx, command))
 		refuse_command(
-			ctx, link, command, OUTCOME_BUSY,
+			ctx, conn, command, OUTCOME_BUSY,
 			"the ConfigMap weft-ledger is full: see 'weftctl status' on the leader");
-	else if (shared_defers(ctx, command))
-		refuse_command(ctx, link, command, OUTCOME_BUSY,
+	else if (k8s_store_defers(ctx, command))
+		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "the leader waits for nodes with blocks of a lost term");
-	else if (!leader_submit(ctx->node->leader, link->id, &stamped, ctx->out))
-		refuse_command(ctx, link, command, OUTCOME_BUSY,
+	else if (!leader_submit(ctx->node->leader, conn->id, &stamped, ctx->out))
+		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "the leader has too many commands waiting");
 }
 
@@ -258,26 +258,26 @@ void commands_reply(struct leader_ctx *ctx, const struct leader_chosen *chosen)
 {
 	for (size_t i = 0; i < chosen->n_replies; i++) {
 		const struct leader_reply *reply = &chosen->replies[i];
-		struct link *link;
+		struct conn *conn;
 
 		if (reply->op == COMMAND_RECLAIM) {
 			answer_operator(ctx, &ctx->forget_client, &reply->reply);
 			continue;
 		}
 		if (reply->op == COMMAND_LEADER) {
-			handover_stored(ctx, &reply->reply);
+			transfer_stored(ctx, &reply->reply);
 			continue;
 		}
 		if (reply->op == COMMAND_RANGE) {
 			answer_operator(ctx, &ctx->node->range_client, &reply->reply);
 			continue;
 		}
-		if (reply->link == 0) {
-			orders_reply(ctx->ipam, &ctx->settings->uid, &reply->reply);
+		if (reply->conn == 0) {
+			client_reply(ctx->ipam, &ctx->settings->uid, &reply->reply);
 			continue;
 		}
-		link = links_find(ctx->links, reply->link);
-		if (link && link->state == LINK_UP && uid_eq(&link->uid, &reply->uid))
-			reply_to(ctx, link, &reply->reply);
+		conn = conns_find(ctx->conns, reply->conn);
+		if (conn && conn->state == CONN_UP && uid_eq(&conn->uid, &reply->uid))
+			reply_to(ctx, conn, &reply->reply);
 	}
 }

@@ -2,7 +2,7 @@
 /*
  * When this node begins a term (protocol.md 3.2). One rule serves a hand-over, a lost leader.log
  * and one that went back: a node that the view names as leader, and that is none, begins the next
- * term on that view. replica/trust.h is the members' side.
+ * term on that view. replica/trust.c is the members' side.
  */
 #include "core/leader/private.h"
 
@@ -13,39 +13,39 @@ static uint64_t max_u64(uint64_t a, uint64_t b)
 	return a > b ? a : b;
 }
 
-void terms_went_back(struct leader_ctx *ctx, const char *who, uint64_t version)
+void election_went_back(struct leader_ctx *ctx, const char *who, uint64_t version)
 {
 	ctx->terms.proven = version;
 	leader_stop(ctx->node->leader, ctx->out);
-	out_trace(ctx->out, TRACE_ERR,
-		  "%s has seen ledger version %llu, the leader's store ends at %llu: it was "
-		  "rolled back -> nothing is written until the newest version is here",
-		  who, (unsigned long long)version,
-		  (unsigned long long)leader_value(ctx->node->leader)->version);
+	out_log(ctx->out, TRACE_ERR,
+		"%s has seen ledger version %llu, the leader's store ends at %llu: it was "
+		"rolled back -> nothing is written until the newest version is here",
+		who, (unsigned long long)version,
+		(unsigned long long)leader_value(ctx->node->leader)->version);
 }
 
-bool terms_start(struct leader_ctx *ctx, bool log_lost)
+bool election_start(struct leader_ctx *ctx, bool log_lost)
 {
 	const struct ledger *logged = leader_value(ctx->node->leader);
 	uint64_t seen = max_u64(ctx->trust->least_version, ctx->durable->node.confirmed_in);
 
 	ctx->terms.proven = seen;
 	ctx->terms.shown = ctx->trust->term;
-	if (logged->version > 0 && core_in_cluster(ctx->node) &&
+	if (logged->version > 0 && node_in_cluster(ctx->node) &&
 	    !GUARD(log_not_behind, logged->version >= seen)) {
 		if (logged->config.term >= ctx->trust->term && !logged->config.ended &&
 		    !logged->config.shared)
-			terms_went_back(ctx, "this node", seen);
+			election_went_back(ctx, "this node", seen);
 		return false;
 	}
 	if (!leader_start(ctx->node->leader, &ctx->settings->uid, log_lost, ctx->out))
 		return false;
 	if (!MUTANT(no_witness_at_start))
-		witness_ask(ctx);
+		catch_up_ask(ctx);
 	return true;
 }
 
-void terms_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t above)
+void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t above)
 {
 	struct leader_term term = { .base = base,
 				    .uid = &ctx->settings->uid,
@@ -73,7 +73,7 @@ static const char *name_of(const struct leader_ctx *ctx, const struct uid *uid)
 	return row ? row->name : "a new node";
 }
 
-bool terms_view_changed(struct leader_ctx *ctx)
+bool election_view_changed(struct leader_ctx *ctx)
 {
 	const struct ledger_config *config = &ctx->view->config;
 	uint64_t before = ctx->terms.shown;
@@ -93,10 +93,11 @@ bool terms_view_changed(struct leader_ctx *ctx)
 static bool is_original(const struct leader_ctx *ctx)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
-	struct endpoint here = core_listen(ctx->node);
+	struct endpoint here = node_listen(ctx->node);
 
-	return !clone_alarm(ctx->node) && (!row || boot_eq(&row->boot, &ctx->settings->boot) ||
-					   endpoint_eq(&row->endpoint, &here));
+	return !duplicate_id_alarm(ctx->node) &&
+	       (!row || boot_eq(&row->boot, &ctx->settings->boot) ||
+		endpoint_eq(&row->endpoint, &here));
 }
 
 static void resume_keeping(struct leader_ctx *ctx)
@@ -111,39 +112,39 @@ static void resume_keeping(struct leader_ctx *ctx)
 	if (!terms->named &&
 	    !(successor &&
 	      GUARD(successor_in_time, instant_after(terms->successor_until, ctx->out->now))))
-		witness_ask(ctx);
+		catch_up_ask(ctx);
 	terms->named = true;
-	if (!GUARD(resume_witnessed, witness_heard(ctx)))
+	if (!GUARD(resume_witnessed, catch_up_heard(ctx)))
 		return;
 	if (successor) {
-		terms_begin(ctx, ctx->view, 0);
+		election_begin(ctx, ctx->view, 0);
 		return;
 	}
 	if (!GUARD(resume_original, is_original(ctx)) ||
-	    !GUARD(resume_after_backups, !core_backups_may_follow(ctx->replica)) ||
+	    !GUARD(resume_after_backups, !replica_backups_may_follow(ctx->replica)) ||
 	    !GUARD(resume_paced, instant_reached(ctx->out->now, terms->again_at)))
 		return;
-	terms->again_at = instant_add_ms(ctx->out->now, TERMS_AGAIN_MS);
-	out_trace(ctx->out, TRACE_ERR,
-		  "leader.log lacks ledger version %llu, the newest that the other nodes "
-		  "show -> restored from their copy",
-		  (unsigned long long)ctx->view->version);
-	terms_begin(ctx, ctx->view, 0);
+	terms->again_at = instant_add_ms(ctx->out->now, ELECTION_AGAIN_MS);
+	out_log(ctx->out, TRACE_ERR,
+		"leader.log lacks ledger version %llu, the newest that the other nodes "
+		"show -> restored from their copy",
+		(unsigned long long)ctx->view->version);
+	election_begin(ctx, ctx->view, 0);
 }
 
-static const struct link *rival_to_outbid(const struct leader_ctx *ctx)
+static const struct conn *rival_to_outbid(const struct leader_ctx *ctx)
 {
-	const struct link *rival = NULL;
+	const struct conn *rival = NULL;
 
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		const struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		const struct conn *conn = ctx->conns->items[i];
 
-		if (trust_is_rival(ctx->replica, link) &&
-		    instant_diff_ms(ctx->out->now, link->term.since) >= TERMS_RIVAL_MS &&
+		if (trust_is_rival(ctx->replica, conn) &&
+		    instant_diff_ms(ctx->out->now, conn->term.since) >= ELECTION_RIVAL_MS &&
 		    GUARD(outbid_bounded,
-			  link->term.number - ctx->trust->term <= TERMS_RIVAL_AHEAD) &&
-		    (!rival || link->term.number > rival->term.number))
-			rival = link;
+			  conn->term.number - ctx->trust->term <= ELECTION_RIVAL_AHEAD) &&
+		    (!rival || conn->term.number > rival->term.number))
+			rival = conn;
 	}
 	return rival;
 }
@@ -151,30 +152,30 @@ static const struct link *rival_to_outbid(const struct leader_ctx *ctx)
 /* No agent goes back to an earlier term, so the larger side must move ahead of the smaller. */
 static void outbid_rival(struct leader_ctx *ctx)
 {
-	const struct link *rival = rival_to_outbid(ctx);
+	const struct conn *rival = rival_to_outbid(ctx);
 
 	if (!rival || !GUARD(outbid_paced, instant_reached(ctx->out->now, ctx->terms.again_at)) ||
-	    !witness_heard(ctx) ||
+	    !catch_up_heard(ctx) ||
 	    !GUARD(outbid_between_writes, !leader_unshared(ctx->node->leader)) ||
-	    (ctx->view->config.shared && ctx->shared.state != SHARED_KEEPING) ||
+	    (ctx->view->config.shared && ctx->shared.state != K8S_STORE_KEEPING) ||
 	    !GUARD(outbid_by_larger_side,
 		   trust_outnumbers(ctx->replica, rival) && !trust_is_outvoted(ctx->replica)))
 		return;
-	ctx->terms.again_at = instant_add_ms(ctx->out->now, TERMS_AGAIN_MS);
-	out_trace(ctx->out, TRACE_WARN,
-		  "%s follows a second leader, which this node refuses -> beginning a "
-		  "later term, which it can follow",
-		  rival->name);
-	terms_begin(ctx, ctx->view, rival->term.number);
+	ctx->terms.again_at = instant_add_ms(ctx->out->now, ELECTION_AGAIN_MS);
+	out_log(ctx->out, TRACE_WARN,
+		"%s follows a second leader, which this node refuses -> beginning a "
+		"later term, which it can follow",
+		rival->name);
+	election_begin(ctx, ctx->view, rival->term.number);
 }
 
-void terms_run(struct leader_ctx *ctx)
+void election_run(struct leader_ctx *ctx)
 {
 	bool named = ledger_is_leader(ctx->view, &ctx->settings->uid);
 
 	trust_run(ctx->replica);
-	moved_run(ctx);
-	witness_run(ctx);
+	readdress_run(ctx);
+	catch_up_run(ctx);
 	if (named && leader_is_silent(ctx->node->leader) && !ctx->view->config.shared) {
 		resume_keeping(ctx);
 		return;

@@ -11,13 +11,13 @@
 
 #include "base/fsm.h"
 
-static const unsigned may_become[TAKE_STATE_COUNT] = {
-	[TAKE_NONE] = MAY(TAKE_ANNOUNCED),
-	[TAKE_ANNOUNCED] = MAY(TAKE_BEGUN) | MAY(TAKE_NONE),
-	[TAKE_BEGUN] = MAY(TAKE_NONE),
+static const unsigned may_become[FORCE_STATE_COUNT] = {
+	[FORCE_NONE] = MAY(FORCE_ANNOUNCED),
+	[FORCE_ANNOUNCED] = MAY(FORCE_BEGUN) | MAY(FORCE_NONE),
+	[FORCE_BEGUN] = MAY(FORCE_NONE),
 };
 
-static void take_become(struct leader_ctx *ctx, enum take_state next)
+static void take_become(struct leader_ctx *ctx, enum force_state next)
 {
 	STATE_MOVE(may_become, ctx->take.state, next);
 	ctx->take.since = ctx->out->now;
@@ -45,7 +45,7 @@ static bool roll_call_counts(const struct leader_ctx *ctx)
 	const struct roll_call *call = &ctx->take.call;
 
 	return call->version > 0 && call->version == newest_value(ctx)->version &&
-	       instant_diff_ms(ctx->out->now, call->at) < TAKE_ANSWER_VALID_MS;
+	       instant_diff_ms(ctx->out->now, call->at) < FORCE_ANSWER_VALID_MS;
 }
 
 static void begin_roll_call(struct leader_ctx *ctx)
@@ -62,7 +62,7 @@ static void begin_roll_call(struct leader_ctx *ctx)
 
 static struct instant next_call_at(const struct roll_call *call)
 {
-	return call->n_left > 0 ? instant_add_ms(call->at, TAKE_CALL_MS) : instant_never();
+	return call->n_left > 0 ? instant_add_ms(call->at, FORCE_CALL_MS) : instant_never();
 }
 
 static void run_roll_call(struct leader_ctx *ctx)
@@ -81,7 +81,7 @@ static void run_roll_call(struct leader_ctx *ctx)
 	}
 }
 
-void take_greeted(struct leader_ctx *ctx, const struct hello *hello)
+void force_greeted(struct leader_ctx *ctx, const struct hello *hello)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &hello->uid);
 
@@ -127,7 +127,7 @@ static struct census count_nodes(const struct leader_ctx *ctx, const struct ledg
 	return census;
 }
 
-bool take_lacks_log(const struct leader_ctx *ctx)
+bool force_lacks_log(const struct leader_ctx *ctx)
 {
 	return newest_value(ctx)->version == 0 &&
 	       sign_pk_eq(&ctx->trust->leader_pk, &ctx->settings->sign_key.pk);
@@ -138,7 +138,7 @@ static void refuse_minority(struct leader_ctx *ctx, uint32_t client, const struc
 	const char *next = out_text(ctx->out,
 				    "start the others and repeat this in %zu s, or name those "
 				    "that are really off: --without %s",
-				    5 + census->n * TAKE_CALL_MS / 1000, census->absent);
+				    5 + census->n * FORCE_CALL_MS / 1000, census->absent);
 
 	answer_refuse(ctx->node, client, ANSWER_FAILED, next,
 		      "only %zu of %zu nodes are alive, so this node may be the one that "
@@ -157,8 +157,8 @@ static bool may_take(struct leader_ctx *ctx, uint32_t client)
 	if (!GUARD(take_a_file, !value->config.shared))
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "its leader changes by itself",
 			      "the ledger is in Kubernetes");
-	else if (take_lacks_log(ctx))
-		answer_refuse(ctx->node, client, ANSWER_FAILED, TAKE_ADVISE_LOG,
+	else if (force_lacks_log(ctx))
+		answer_refuse(ctx->node, client, ANSWER_FAILED, FORCE_ADVISE_LOG,
 			      "this node has no ledger to continue from");
 	else if (!named && !ledger_member(value, &ctx->settings->uid))
 		answer_refuse(ctx->node, client, ANSWER_FAILED,
@@ -180,11 +180,11 @@ static bool may_take(struct leader_ctx *ctx, uint32_t client)
 	return false;
 }
 
-void take_requested(struct leader_ctx *ctx, uint32_t client, const struct leader_request *request)
+void force_requested(struct leader_ctx *ctx, uint32_t client, const struct leader_request *request)
 {
 	struct take *take = &ctx->take;
 
-	if (take->state != TAKE_NONE) {
+	if (take->state != FORCE_NONE) {
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "run 'weftctl leader'",
 			      "this node takes the ledger already, or has just done so");
 		return;
@@ -207,18 +207,18 @@ void take_requested(struct leader_ctx *ctx, uint32_t client, const struct leader
 		return;
 	}
 	take->client = client;
-	take_become(ctx, TAKE_ANNOUNCED);
+	take_become(ctx, FORCE_ANNOUNCED);
 }
 
-void take_client_gone(struct leader_ctx *ctx, uint32_t client)
+void force_client_gone(struct leader_ctx *ctx, uint32_t client)
 {
 	if (ctx->take.client != client)
 		return;
 	ctx->take.client = 0;
-	if (ctx->take.state != TAKE_ANNOUNCED || MUTANT(take_outlives_client))
+	if (ctx->take.state != FORCE_ANNOUNCED || MUTANT(take_outlives_client))
 		return;
-	out_trace(ctx->out, TRACE_INFO, "'weftctl leader take' was interrupted -> cancelled");
-	take_become(ctx, TAKE_NONE);
+	out_log(ctx->out, TRACE_INFO, "'weftctl leader take' was interrupted -> cancelled");
+	take_become(ctx, FORCE_NONE);
 }
 
 static void begin_taken_term(struct leader_ctx *ctx)
@@ -226,47 +226,46 @@ static void begin_taken_term(struct leader_ctx *ctx)
 	const struct ledger *value = newest_value(ctx);
 
 	if (!GUARD(take_still_allowed, may_take(ctx, ctx->take.client))) {
-		take_become(ctx, TAKE_NONE);
+		take_become(ctx, FORCE_NONE);
 		return;
 	}
-	out_trace(
-		ctx->out, TRACE_WARN,
+	out_log(ctx->out, TRACE_WARN,
 		"the operator says that this node takes the ledger -> continuing from version %llu",
 		(unsigned long long)value->version);
-	witness_await_followers(ctx, count_nodes(ctx, value).n / 2);
+	catch_up_await_followers(ctx, count_nodes(ctx, value).n / 2);
 	ctx->moved.cleared = true;
-	terms_begin(ctx, value, ledger_term_of(ctx->terms.proven));
-	take_become(ctx, TAKE_BEGUN);
+	election_begin(ctx, value, ledger_term_of(ctx->terms.proven));
+	take_become(ctx, FORCE_BEGUN);
 }
 
 static struct instant take_state_ends(const struct take *take)
 {
-	if (take->state == TAKE_NONE)
+	if (take->state == FORCE_NONE)
 		return instant_never();
-	if (take->state == TAKE_ANNOUNCED)
-		return instant_add_ms(take->since, TAKE_ANNOUNCE_MS);
-	return instant_add_ms(take->since, take->client ? TAKE_STORE_MS : TAKE_SPREAD_MS);
+	if (take->state == FORCE_ANNOUNCED)
+		return instant_add_ms(take->since, FORCE_ANNOUNCE_MS);
+	return instant_add_ms(take->since, take->client ? FORCE_STORE_MS : FORCE_SPREAD_MS);
 }
 
-void take_run(struct leader_ctx *ctx)
+void force_run(struct leader_ctx *ctx)
 {
 	struct take *take = &ctx->take;
 	bool lost = ctx->view->version > 0 && trust_leader_is_lost(ctx->replica);
 
 	if (lost && !take->advised)
-		out_trace(ctx->out, TRACE_ERR,
-			  "the leader has been missing for 10 min -> if it is gone for good, "
-			  "run 'weftctl leader take' on one node");
+		out_log(ctx->out, TRACE_ERR,
+			"the leader has been missing for 10 min -> if it is gone for good, "
+			"run 'weftctl leader take' on one node");
 	take->advised = lost;
 	run_roll_call(ctx);
-	if (take->state == TAKE_BEGUN && leader_is_active(ctx->node->leader) &&
-	    !witness_lacks_followers(ctx)) {
+	if (take->state == FORCE_BEGUN && leader_is_active(ctx->node->leader) &&
+	    !catch_up_lacks_followers(ctx)) {
 		answer_done(ctx->node, take->client);
 		take->client = 0;
 	}
 	if (!instant_reached(ctx->out->now, take_state_ends(take)))
 		return;
-	if (take->state == TAKE_ANNOUNCED) {
+	if (take->state == FORCE_ANNOUNCED) {
 		begin_taken_term(ctx);
 		return;
 	}
@@ -280,10 +279,10 @@ void take_run(struct leader_ctx *ctx)
 	else
 		answer_refuse(ctx->node, take->client, ANSWER_FAILED, "weftd's log says why",
 			      "this node could not store the ledger");
-	take_become(ctx, TAKE_NONE);
+	take_become(ctx, FORCE_NONE);
 }
 
-struct instant take_deadline(const struct take *take)
+struct instant force_deadline(const struct take *take)
 {
 	return instant_min(take_state_ends(take), next_call_at(&take->call));
 }

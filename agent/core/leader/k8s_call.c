@@ -5,7 +5,8 @@
  */
 #include "core/leader/private.h"
 
-struct store_call *calls_open(struct leader_ctx *ctx, struct open_call *open, enum call_type type)
+struct store_call *k8s_call_open(struct leader_ctx *ctx, struct open_call *open,
+				 enum call_type type)
 {
 	struct store_call *call = out_alloc(ctx->out, sizeof(*call));
 
@@ -16,8 +17,8 @@ struct store_call *calls_open(struct leader_ctx *ctx, struct open_call *open, en
 	return call;
 }
 
-const struct call_answer *calls_close(const struct leader_ctx *ctx, struct open_call *open,
-				      const struct call_answer *answer)
+const struct call_answer *k8s_call_close(const struct leader_ctx *ctx, struct open_call *open,
+					 const struct call_answer *answer)
 {
 	static const struct call_answer silence = { .text = "the API server does not answer" };
 

@@ -10,11 +10,10 @@
 /* Every member is dialled by its predecessor. With few nodes our own dials may reach them all. */
 static bool is_reachable(const struct leader_ctx *ctx)
 {
-	size_t dialled = links_count(ctx->links, LINK_UP, true);
+	size_t dialled = conns_count(ctx->conns, CONN_UP, true);
 
-	return links_count(ctx->links, LINK_UP, false) > 0 ||
-	       dialled >= platform_nodes(ctx->node) ||
-	       (dialled > 0 && dialled < LINK_DIALLED_WANTED);
+	return conns_count(ctx->conns, CONN_UP, false) > 0 || dialled >= k8s_nodes(ctx->node) ||
+	       (dialled > 0 && dialled < CONN_DIALLED_WANTED);
 }
 
 /* Such a leader is still better than none: it may be the last node. */
@@ -22,7 +21,7 @@ static bool is_poor_leader(const struct leader_ctx *ctx)
 {
 	return !GUARD(lease_reachable,
 		      instant_diff_ms(ctx->out->now, ctx->lease.dialled_at) < LEASE_HIDDEN_MS) ||
-	       !GUARD(lease_writes_work, !shared_is_failing(ctx));
+	       !GUARD(lease_writes_work, !k8s_store_is_failing(ctx));
 }
 
 static bool names_us(const struct leader_ctx *ctx)
@@ -32,16 +31,15 @@ static bool names_us(const struct leader_ctx *ctx)
 
 static int64_t patience_ms(const struct leader_ctx *ctx)
 {
-	if (names_us(ctx) ||
-	    !GUARD(lease_holder_gone, platform_lists(ctx->node, ctx->lease.holder)) ||
-	    !GUARD(lease_for_stranded, !shared_is_stranded(ctx)))
+	if (names_us(ctx) || !GUARD(lease_holder_gone, k8s_lists(ctx->node, ctx->lease.holder)) ||
+	    !GUARD(lease_for_stranded, !k8s_store_is_stranded(ctx)))
 		return 0;
 	return is_poor_leader(ctx) ? LEASE_POOR_TAKE_MS : LEASE_DURATION_MS;
 }
 
 static void write_lease(struct leader_ctx *ctx)
 {
-	calls_open(ctx, &ctx->lease.call, CALL_WRITE_LEASE)->replaces = ctx->lease.revision;
+	k8s_call_open(ctx, &ctx->lease.call, CALL_WRITE_LEASE)->replaces = ctx->lease.revision;
 }
 
 void lease_give_up(struct leader_ctx *ctx, int64_t ms)
@@ -55,7 +53,7 @@ void lease_give_up(struct leader_ctx *ctx, int64_t ms)
 static int64_t draw_rest_ms(struct leader_ctx *ctx)
 {
 	return LEASE_READ_MS +
-	       (int64_t)prng_below(&ctx->node->prng, 1 + (uint64_t)shared_rest_span_ms(ctx));
+	       (int64_t)prng_below(&ctx->node->prng, 1 + (uint64_t)k8s_store_rest_span_ms(ctx));
 }
 
 static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer, bool watched)
@@ -73,11 +71,11 @@ static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer,
 		lease->holder_since = ctx->out->now;
 	memcpy(lease->holder, answer->holder, sizeof(lease->holder));
 	if (lease->held && lease->holder[0] && !names_us(ctx)) {
-		out_trace(ctx->out, TRACE_WARN, "%s has taken the Lease -> giving way",
-			  lease->holder);
+		out_log(ctx->out, TRACE_WARN, "%s has taken the Lease -> giving way",
+			lease->holder);
 		lease_give_up(ctx, LEASE_DURATION_MS);
 	}
-	if (shared_may_keep(ctx) && instant_reached(ctx->out->now, lease->not_before) &&
+	if (k8s_store_may_keep(ctx) && instant_reached(ctx->out->now, lease->not_before) &&
 	    GUARD(lease_ran_out, instant_diff_ms(ctx->out->now, lease->since) >= patience_ms(ctx)))
 		write_lease(ctx);
 }
@@ -89,10 +87,10 @@ static void lease_written(struct leader_ctx *ctx, const struct call_answer *answ
 	lease->taken = !lease->held && lease->holder[0] && !names_us(ctx);
 	lease->quiet_since = lease->since;
 	if (lease->taken)
-		out_trace(ctx->out, TRACE_INFO, "the leader %s %s -> Lease taken", lease->holder,
-			  shared_is_stranded(ctx)                    ? "lacks the term of this node"
-			  : platform_lists(ctx->node, lease->holder) ? "does not renew its Lease"
-								     : "has no Node any more");
+		out_log(ctx->out, TRACE_INFO, "the leader %s %s -> Lease taken", lease->holder,
+			k8s_store_is_stranded(ctx)            ? "lacks the term of this node"
+			: k8s_lists(ctx->node, lease->holder) ? "does not renew its Lease"
+							      : "has no Node any more");
 	lease->held = instant_reached(ctx->out->now, lease->not_before);
 	lease->revision = answer->revision;
 	lease->since = ctx->out->now;
@@ -124,7 +122,7 @@ static bool misses_leader(const struct leader_ctx *ctx)
 {
 	const struct member *leader = members_by_uid(ctx->members, ledger_leader(ctx->view));
 
-	return !leader || leader->suspicion || shared_is_behind(ctx);
+	return !leader || leader->suspicion || k8s_store_is_behind(ctx);
 }
 
 struct instant lease_deadline(const struct leader_ctx *ctx)
@@ -147,12 +145,12 @@ void lease_run(struct leader_ctx *ctx)
 
 	if (lease->rest_ms == 0 || is_reachable(ctx))
 		lease->dialled_at = ctx->out->now;
-	if (lease->held && !shared_may_keep(ctx))
+	if (lease->held && !k8s_store_may_keep(ctx))
 		lease_give_up(ctx, 0);
 	if (lease->call.id || !instant_reached(ctx->out->now, lease_deadline(ctx)))
 		return;
 	if (lease->held && lease->current)
 		write_lease(ctx);
 	else
-		(void)calls_open(ctx, &lease->call, CALL_READ_LEASE);
+		(void)k8s_call_open(ctx, &lease->call, CALL_READ_LEASE);
 }

@@ -14,23 +14,25 @@
 
 enum { ROW_BYTES = 200 };
 
-static const unsigned may_become[SHARED_STATE_COUNT] = {
-	[SHARED_FOLLOWING] = MAY(SHARED_READING),
-	[SHARED_READING] = MAY(SHARED_ASKING) | MAY(SHARED_READING) | MAY(SHARED_FOLLOWING),
-	[SHARED_ASKING] = MAY(SHARED_KEEPING) | MAY(SHARED_READING) | MAY(SHARED_FOLLOWING),
-	[SHARED_KEEPING] = MAY(SHARED_READING) | MAY(SHARED_FOLLOWING),
+static const unsigned may_become[K8S_STORE_STATE_COUNT] = {
+	[K8S_STORE_FOLLOWING] = MAY(K8S_STORE_READING),
+	[K8S_STORE_READING] = MAY(K8S_STORE_ASKING) | MAY(K8S_STORE_READING) |
+			      MAY(K8S_STORE_FOLLOWING),
+	[K8S_STORE_ASKING] = MAY(K8S_STORE_KEEPING) | MAY(K8S_STORE_READING) |
+			     MAY(K8S_STORE_FOLLOWING),
+	[K8S_STORE_KEEPING] = MAY(K8S_STORE_READING) | MAY(K8S_STORE_FOLLOWING),
 };
 
-static void move_shared(struct leader_ctx *ctx, enum shared_state next)
+static void move_shared(struct leader_ctx *ctx, enum k8s_store_state next)
 {
 	struct shared *shared = &ctx->shared;
 
 	STATE_MOVE(may_become, shared->state, next);
 	shared->since = ctx->out->now;
 	shared->call.id = 0;
-	if (next != SHARED_ASKING)
+	if (next != K8S_STORE_ASKING)
 		ledger_done(&shared->value);
-	if (next != SHARED_KEEPING)
+	if (next != K8S_STORE_KEEPING)
 		ctx->node->founding = false;
 }
 
@@ -47,80 +49,80 @@ static bool is_in_use(const struct leader_ctx *ctx)
 static void learn_head(struct leader_ctx *ctx, const struct ledger_head *head)
 {
 	struct shared *shared = &ctx->shared;
-	bool was_another = platform_is_another(ctx->node);
+	bool was_another = k8s_is_another(ctx->node);
 
 	if (!sign_pk_eq(&ctx->node->platform.head.term_pk, &head->term_pk)) {
 		shared->head_since = ctx->out->now;
 		shared->unfit[0] = '\0';
 		ctx->dial->changed = true;
 	}
-	if (!shared_is_behind(ctx))
+	if (!k8s_store_is_behind(ctx))
 		shared->behind_since = ctx->out->now;
 	ctx->node->platform.head = *head;
 	ctx->node->platform.head_read = true;
 	if (!MUTANT(store_names_nobody))
 		ctx->trust->store_pk = head->term_pk;
-	if (platform_is_another(ctx->node) && !was_another)
-		out_trace(ctx->out, TRACE_ERR,
-			  "the ConfigMap weft-ledger belongs to another cluster, kept by "
-			  "%s, than this node is in -> no new pods here; keep one of the "
-			  "two and remove the other: run 'weftd --reset' on its nodes, and "
-			  "delete the ConfigMap if it belongs to that one",
-			  head->node);
+	if (k8s_is_another(ctx->node) && !was_another)
+		out_log(ctx->out, TRACE_ERR,
+			"the ConfigMap weft-ledger belongs to another cluster, kept by "
+			"%s, than this node is in -> no new pods here; keep one of the "
+			"two and remove the other: run 'weftd --reset' on its nodes, and "
+			"delete the ConfigMap if it belongs to that one",
+			head->node);
 }
 
 static uint64_t highest_claim(const struct leader_ctx *ctx)
 {
 	uint64_t term = ctx->trust->term;
 
-	for (size_t i = 0; i < ctx->links->n; i++)
-		if (ctx->links->items[i]->term.number > term)
-			term = ctx->links->items[i]->term.number;
+	for (size_t i = 0; i < ctx->conns->n; i++)
+		if (ctx->conns->items[i]->term.number > term)
+			term = ctx->conns->items[i]->term.number;
 	return term;
 }
 
 static int64_t retry_ms(const struct shared *shared)
 {
-	return shared->n_tries > 3 ? SHARED_RETRY_MAX_MS
-				   : (SHARED_RETRY_MS << shared->n_tries) - SHARED_RETRY_MS;
+	return shared->n_tries > 3 ? K8S_STORE_RETRY_MAX_MS
+				   : (K8S_STORE_RETRY_MS << shared->n_tries) - K8S_STORE_RETRY_MS;
 }
 
 /* No node watches the object: each of thousands would hear of every write. */
 static int64_t head_pause_ms(const struct leader_ctx *ctx)
 {
 	const struct shared *shared = &ctx->shared;
-	int64_t factor = 1 + (int64_t)platform_nodes(ctx->node) / SHARED_HEAD_NODES;
+	int64_t factor = 1 + (int64_t)k8s_nodes(ctx->node) / K8S_STORE_HEAD_NODES;
 	uint64_t claim = highest_claim(ctx);
 
 	if (claim > ctx->node->platform.head.term && claim != shared->claimed)
-		return SHARED_RETRY_MS;
+		return K8S_STORE_RETRY_MS;
 	if (claim > ctx->node->platform.head.term || ctx->view->version == 0 ||
-	    platform_is_another(ctx->node) ||
+	    k8s_is_another(ctx->node) ||
 	    (strcmp(ctx->node->platform.head.node, ctx->lease.holder) != 0 &&
 	     instant_after(ctx->lease.answered_at, shared->answered_at)))
 		return retry_ms(shared) * factor;
-	return SHARED_HEAD_MS * factor;
+	return K8S_STORE_HEAD_MS * factor;
 }
 
 /* ---- reading, and what follows from it */
 
 static void doubt_store(struct leader_ctx *ctx, const char *why)
 {
-	if (ctx->shared.state == SHARED_KEEPING && leader_is_active(ctx->node->leader))
-		out_trace(ctx->out, TRACE_WARN,
-			  "%s -> reading the ledger again; owned blocks keep serving", why);
+	if (ctx->shared.state == K8S_STORE_KEEPING && leader_is_active(ctx->node->leader))
+		out_log(ctx->out, TRACE_WARN,
+			"%s -> reading the ledger again; owned blocks keep serving", why);
 	ctx->lease.taken = false;
 	leader_suspend(ctx->node->leader, ctx->out);
-	move_shared(ctx, SHARED_READING);
+	move_shared(ctx, K8S_STORE_READING);
 }
 
 /* It is never overwritten: a newer agent may have written it. */
 static void refuse_value(struct leader_ctx *ctx, const char *why)
 {
 	text_line(ctx->shared.unfit, "%s", why);
-	out_trace(ctx->out, TRACE_ERR, "%s -> this node does not keep the ledger",
-		  shared_warning(ctx));
-	lease_give_up(ctx, SHARED_UNFIT_MS);
+	out_log(ctx->out, TRACE_ERR, "%s -> this node does not keep the ledger",
+		k8s_store_warning(ctx));
+	lease_give_up(ctx, K8S_STORE_UNFIT_MS);
 }
 
 static bool head_describes(const struct ledger_head *head, const struct ledger *value)
@@ -142,7 +144,7 @@ static const char *load_value(struct leader_ctx *ctx, const struct call_answer *
 		return "its rows are damaged";
 	if (!GUARD(leader_not_banned, !ledger_bans(value, &ctx->settings->uid)))
 		return "this node was reported stolen, and needs 'weftd --reset'";
-	return feeds_why_foreign(ctx->replica, &value->config);
+	return sync_why_foreign(ctx->replica, &value->config);
 }
 
 static void value_read(struct leader_ctx *ctx, const struct call_answer *answer)
@@ -155,17 +157,17 @@ static void value_read(struct leader_ctx *ctx, const struct call_answer *answer)
 	}
 	ctx->shared.unfit[0] = '\0';
 	ctx->shared.revision = answer->revision;
-	move_shared(ctx, SHARED_ASKING);
+	move_shared(ctx, K8S_STORE_ASKING);
 	ctx->dial->changed = true;
-	witness_ask(ctx);
+	catch_up_ask(ctx);
 	/* A restore would have changed the Lease, or failed a call. */
 	if (ctx->lease.taken && !MUTANT(taker_asks_late))
-		witness_backdate(ctx, ctx->lease.quiet_since, ctx->shared.value.version);
+		catch_up_backdate(ctx, ctx->lease.quiet_since, ctx->shared.value.version);
 }
 
 static bool lists_another_member(const struct leader_ctx *ctx, const struct ledger *value)
 {
-	for (size_t i = 0; i < platform_nodes(ctx->node); i++) {
+	for (size_t i = 0; i < k8s_nodes(ctx->node); i++) {
 		const struct peer_row *row =
 			ledger_peer(value, ctx->node->platform.whole.nodes[i].name);
 
@@ -180,26 +182,26 @@ static bool nobody_knows_more(const struct leader_ctx *ctx)
 {
 	const struct shared *shared = &ctx->shared;
 
-	for (size_t i = 0; i < ctx->links->n; i++)
-		if (ctx->links->items[i]->has_version > shared->value.version)
+	for (size_t i = 0; i < ctx->conns->n; i++)
+		if (ctx->conns->items[i]->has_version > shared->value.version)
 			return false;
-	return !core_is_offered_cluster(ctx->member) &&
+	return !member_is_offered_cluster(ctx->member) &&
 	       (dial_platform_asked(ctx->member) ||
-		instant_diff_ms(ctx->out->now, shared->since) >= WITNESS_LINKED_MS) &&
+		instant_diff_ms(ctx->out->now, shared->since) >= CATCH_UP_LINKED_MS) &&
 	       !lists_another_member(ctx, &shared->value);
 }
 
 static bool may_build_on(const struct leader_ctx *ctx, const struct ledger *base)
 {
 	if (ctx->shared.value.version == 0 &&
-	    !GUARD(restore_after_backups, !core_backups_may_follow(ctx->replica)))
+	    !GUARD(restore_after_backups, !replica_backups_may_follow(ctx->replica)))
 		return false;
 	return GUARD(shared_witnessed,
-		     witness_heard(ctx) || (shared_searches(ctx) && nobody_knows_more(ctx))) &&
-	       GUARD(shared_awaits_claim, !shared_awaits_stranded(ctx, base->config.term)) &&
+		     catch_up_heard(ctx) || (k8s_store_searches(ctx) && nobody_knows_more(ctx))) &&
+	       GUARD(shared_awaits_claim, !k8s_store_awaits_stranded(ctx, base->config.term)) &&
 	       GUARD(shared_on_proven, base->version >= ctx->terms.proven ||
 					       ctx->view->version >= ctx->terms.proven ||
-					       shared_search_is_over(ctx));
+					       k8s_store_search_is_over(ctx));
 }
 
 static void begin_term_on(struct leader_ctx *ctx, const struct ledger *base)
@@ -207,23 +209,23 @@ static void begin_term_on(struct leader_ctx *ctx, const struct ledger *base)
 	const struct ledger *stored = &ctx->shared.value;
 
 	if (base->version < ctx->view->version)
-		out_trace(ctx->out, TRACE_ERR,
-			  "the cluster has continued without this node's ledger version %llu -> "
-			  "using the ConfigMap weft-ledger",
-			  (unsigned long long)ctx->view->version);
+		out_log(ctx->out, TRACE_ERR,
+			"the cluster has continued without this node's ledger version %llu -> "
+			"using the ConfigMap weft-ledger",
+			(unsigned long long)ctx->view->version);
 	else if (base->version < ctx->terms.proven)
-		out_trace(ctx->out, TRACE_ERR,
-			  "no node has ledger version %llu any more -> continuing from "
-			  "version %llu; blocks granted since then return to the nodes that "
-			  "have pods there",
-			  (unsigned long long)ctx->terms.proven, (unsigned long long)base->version);
+		out_log(ctx->out, TRACE_ERR,
+			"no node has ledger version %llu any more -> continuing from "
+			"version %llu; blocks granted since then return to the nodes that "
+			"have pods there",
+			(unsigned long long)ctx->terms.proven, (unsigned long long)base->version);
 	else if (base != stored && !base->config.ended)
-		out_trace(ctx->out, TRACE_ERR,
-			  "the ConfigMap weft-ledger was %s -> restoring version %llu, the "
-			  "newest that the nodes show",
-			  stored->version ? "rolled back" : "deleted",
-			  (unsigned long long)base->version);
-	terms_begin(ctx, base, 0);
+		out_log(ctx->out, TRACE_ERR,
+			"the ConfigMap weft-ledger was %s -> restoring version %llu, the "
+			"newest that the nodes show",
+			stored->version ? "rolled back" : "deleted",
+			(unsigned long long)base->version);
+	election_begin(ctx, base, 0);
 }
 
 /* After a restore the higher number may be that of a lost term. */
@@ -233,7 +235,7 @@ static const struct ledger *choose_base(const struct leader_ctx *ctx)
 
 	if (GUARD(shared_newest_base, shared->value.version >= ctx->view->version))
 		return &shared->value;
-	return GUARD(restore_a_descendant, !shared_has_forked(ctx)) ? ctx->view : &shared->value;
+	return GUARD(restore_a_descendant, !k8s_store_has_forked(ctx)) ? ctx->view : &shared->value;
 }
 
 /* False: not yet. */
@@ -243,16 +245,16 @@ static bool start_keeping(struct leader_ctx *ctx)
 
 	/* If there was an object, nodes may have joined since they said that they know none. */
 	if (base->version == 0)
-		return (ctx->shared.head_since.ms == 0 || witness_heard(ctx)) &&
-		       founding_try_shared(ctx);
+		return (ctx->shared.head_since.ms == 0 || catch_up_heard(ctx)) &&
+		       bootstrap_try_shared(ctx);
 	if (leader_is_writing(ctx->node->leader) || !may_build_on(ctx, base))
 		return false;
-	if (shared_hears_of_term_after(ctx, base->config.term)) {
-		out_trace(ctx->out, TRACE_ERR,
-			  "a neighbour claims a term that the ConfigMap weft-ledger lacks, and no "
-			  "node has restored it -> continuing without it; new blocks in %d s",
-			  SHARED_HOLDS_MS / 1000);
-		ctx->shared.grants_at = instant_add_ms(ctx->out->now, SHARED_HOLDS_MS);
+	if (k8s_store_hears_of_term_after(ctx, base->config.term)) {
+		out_log(ctx->out, TRACE_ERR,
+			"a neighbour claims a term that the ConfigMap weft-ledger lacks, and no "
+			"node has restored it -> continuing without it; new blocks in %d s",
+			K8S_STORE_HOLDS_MS / 1000);
+		ctx->shared.grants_at = instant_add_ms(ctx->out->now, K8S_STORE_HOLDS_MS);
 	}
 	/* A new term costs each node a full copy. */
 	if (leader_is_active(ctx->node->leader) &&
@@ -268,7 +270,7 @@ static bool start_keeping(struct leader_ctx *ctx)
 
 static void write_value(struct leader_ctx *ctx, const struct ledger *value)
 {
-	struct store_call *call = calls_open(ctx, &ctx->shared.call, CALL_WRITE_LEDGER);
+	struct store_call *call = k8s_call_open(ctx, &ctx->shared.call, CALL_WRITE_LEDGER);
 
 	call->replaces = ctx->shared.revision;
 	call->head = (struct ledger_head){ .cluster = value->config.cluster,
@@ -304,16 +306,16 @@ static bool is_fuller_than(const struct shared *shared, uint32_t percent)
 }
 
 /* A value that is too large would fail every write, also the one that frees a row. */
-bool shared_reserve_room(struct leader_ctx *ctx, const struct command *command)
+bool k8s_store_reserve_room(struct leader_ctx *ctx, const struct command *command)
 {
 	struct shared *shared = &ctx->shared;
 
 	if (command->op == COMMAND_ACQUIRE)
-		return !is_fuller_than(shared, SHARED_BLOCKS_PERCENT);
+		return !is_fuller_than(shared, K8S_STORE_BLOCKS_PERCENT);
 	if (!ctx->view->config.shared || command->op != COMMAND_ATTACH ||
 	    ledger_peer(ctx->view, command->attach.name))
 		return true;
-	if (!GUARD(room_for_name, !is_fuller_than(shared, SHARED_NAMES_PERCENT)))
+	if (!GUARD(room_for_name, !is_fuller_than(shared, K8S_STORE_NAMES_PERCENT)))
 		return false;
 	if (leader_is_writing(ctx->node->leader))
 		shared->bytes += ROW_BYTES;
@@ -332,7 +334,7 @@ static void ledger_answered(struct leader_ctx *ctx, const struct call_answer *an
 	shared->n_tries++;
 	if (type != CALL_WRITE_LEDGER && answer->result == CALL_DONE)
 		learn_head(ctx, exists ? &answer->head : &(struct ledger_head){ 0 });
-	if (shared->state == SHARED_FOLLOWING) {
+	if (shared->state == K8S_STORE_FOLLOWING) {
 		if (answer->result == CALL_UNREADABLE)
 			text_line(shared->unfit, "%s", answer->text);
 	} else if (!GUARD(silence_is_not_stored, answer->result != CALL_FAILED)) {
@@ -351,21 +353,21 @@ static void ledger_answered(struct leader_ctx *ctx, const struct call_answer *an
 	}
 }
 
-void shared_answered(struct leader_ctx *ctx, const struct call_answer *answer)
+void k8s_store_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 {
 	struct shared *shared = &ctx->shared;
 	const struct call_answer *ended;
 
 	if (ctx->node->stopping || !is_in_use(ctx))
 		return;
-	if ((ended = calls_close(ctx, &ctx->lease.call, answer))) {
+	if ((ended = k8s_call_close(ctx, &ctx->lease.call, answer))) {
 		lease_answered(ctx, ended);
-		if (ended->result == CALL_FAILED && shared->state != SHARED_FOLLOWING) {
+		if (ended->result == CALL_FAILED && shared->state != K8S_STORE_FOLLOWING) {
 			shared->n_failures = 0;
 			doubt_store(ctx, ended->text);
 		}
 	}
-	if ((ended = calls_close(ctx, &shared->call, answer)))
+	if ((ended = k8s_call_close(ctx, &shared->call, answer)))
 		ledger_answered(ctx, ended);
 }
 
@@ -373,11 +375,11 @@ static void follow_lease(struct leader_ctx *ctx)
 {
 	struct shared *shared = &ctx->shared;
 
-	if (ctx->lease.held == (shared->state != SHARED_FOLLOWING))
+	if (ctx->lease.held == (shared->state != K8S_STORE_FOLLOWING))
 		return;
 	shared->n_tries = shared->n_failures = shared->bytes = 0;
 	leader_stop(ctx->node->leader, ctx->out);
-	move_shared(ctx, ctx->lease.held ? SHARED_READING : SHARED_FOLLOWING);
+	move_shared(ctx, ctx->lease.held ? K8S_STORE_READING : K8S_STORE_FOLLOWING);
 }
 
 /* A holder reads the head too: an idle one would not notice that the object is gone. */
@@ -385,15 +387,16 @@ static struct instant next_read_at(const struct leader_ctx *ctx)
 {
 	const struct shared *shared = &ctx->shared;
 
-	if (shared->state == SHARED_FOLLOWING)
+	if (shared->state == K8S_STORE_FOLLOWING)
 		return instant_add_ms(shared->answered_at, head_pause_ms(ctx));
 	if (leader_is_writing(ctx->node->leader))
 		return instant_never();
-	return instant_add_ms(shared->answered_at,
-			      shared->state == SHARED_READING ? retry_ms(shared) : LEASE_RENEW_MS);
+	return instant_add_ms(shared->answered_at, shared->state == K8S_STORE_READING
+							   ? retry_ms(shared)
+							   : LEASE_RENEW_MS);
 }
 
-void shared_run(struct leader_ctx *ctx)
+void k8s_store_run(struct leader_ctx *ctx)
 {
 	struct shared *shared = &ctx->shared;
 
@@ -402,18 +405,18 @@ void shared_run(struct leader_ctx *ctx)
 		follow_lease(ctx);
 		return;
 	}
-	shared_answered(ctx, NULL);
+	k8s_store_answered(ctx, NULL);
 	if (ctx->node->platform.head_read)
 		lease_run(ctx);
 	follow_lease(ctx);
-	if (shared->state == SHARED_ASKING && start_keeping(ctx)) {
-		witness_end(ctx);
+	if (shared->state == K8S_STORE_ASKING && start_keeping(ctx)) {
+		catch_up_end(ctx);
 		leader_resume(ctx->node->leader);
-		move_shared(ctx, SHARED_KEEPING);
+		move_shared(ctx, K8S_STORE_KEEPING);
 	}
-	if (shared->state == SHARED_KEEPING && leader_is_silent(ctx->node->leader))
-		move_shared(ctx, SHARED_READING);
-	else if (shared->state != SHARED_KEEPING && leader_unshared(ctx->node->leader))
+	if (shared->state == K8S_STORE_KEEPING && leader_is_silent(ctx->node->leader))
+		move_shared(ctx, K8S_STORE_READING);
+	else if (shared->state != K8S_STORE_KEEPING && leader_unshared(ctx->node->leader))
 		leader_suspend(ctx->node->leader, ctx->out);
 	if (shared->call.id)
 		return;
@@ -421,14 +424,14 @@ void shared_run(struct leader_ctx *ctx)
 		write_value(ctx, leader_unshared(ctx->node->leader));
 	} else if (instant_reached(ctx->out->now, next_read_at(ctx))) {
 		shared->claimed = highest_claim(ctx);
-		(void)calls_open(ctx, &shared->call,
-				 shared->state == SHARED_READING ? CALL_READ_LEDGER
-								 : CALL_READ_HEAD);
+		(void)k8s_call_open(ctx, &shared->call,
+				    shared->state == K8S_STORE_READING ? CALL_READ_LEDGER
+								       : CALL_READ_HEAD);
 	}
 }
 
 /* The waits of ASKING need no deadline: weft-kube speaks once a second. */
-struct instant shared_deadline(const struct leader_ctx *ctx)
+struct instant k8s_store_deadline(const struct leader_ctx *ctx)
 {
 	const struct shared *shared = &ctx->shared;
 
@@ -438,7 +441,7 @@ struct instant shared_deadline(const struct leader_ctx *ctx)
 			   ctx->node->platform.head_read ? lease_deadline(ctx) : instant_never());
 }
 
-const char *shared_warning(struct leader_ctx *ctx)
+const char *k8s_store_warning(struct leader_ctx *ctx)
 {
 	const struct shared *shared = &ctx->shared;
 	const char *trouble = shared->call.trouble[0] ? shared->call.trouble
@@ -457,39 +460,39 @@ const char *shared_warning(struct leader_ctx *ctx)
 				"keep serving: %s",
 				trouble);
 	if (ctx->node->platform.head_read && ctx->node->platform.head.term == 0 &&
-	    ctx->view->version == 0 && core_in_cluster(ctx->node))
+	    ctx->view->version == 0 && node_in_cluster(ctx->node))
 		return "the ConfigMap weft-ledger is gone, and no linked node has the "
 		       "ledger: start the node that kept it last, or restore the "
 		       "ConfigMap; else follow the steps in reset.yaml";
-	if (is_fuller_than(shared, SHARED_WARN_PERCENT))
+	if (is_fuller_than(shared, K8S_STORE_WARN_PERCENT))
 		return out_text(ctx->out,
 				"the ledger fills %u %% of the ConfigMap weft-ledger; from %d %% "
 				"on no new node can join: run 'weftctl forget NODE' for nodes "
 				"that are gone, then restart weftd here",
-				shared->bytes / (SHARED_BYTES_MAX / 100), SHARED_NAMES_PERCENT);
+				shared->bytes / (SHARED_BYTES_MAX / 100), K8S_STORE_NAMES_PERCENT);
 	return NULL;
 }
 
 /* The questions that other modules ask about the shared store. Nothing changes here. */
 
-bool shared_may_keep(const struct leader_ctx *ctx)
+bool k8s_store_may_keep(const struct leader_ctx *ctx)
 {
 	return ctx->node->platform.head_read && ctx->node->platform.whole.has_self &&
 	       ctx->node->underlay.have && ctx->keys->ids.n > 0 &&
-	       ctx->session->state != SESSION_LEFT && !clone_alarm(ctx->node) &&
-	       GUARD(keep_own_cluster, !platform_is_another(ctx->node));
+	       ctx->session->state != SESSION_LEFT && !duplicate_id_alarm(ctx->node) &&
+	       GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
 }
 
-bool shared_is_failing(const struct leader_ctx *ctx)
+bool k8s_store_is_failing(const struct leader_ctx *ctx)
 {
-	return ctx->shared.n_failures >= SHARED_FAILURES_MAX ||
+	return ctx->shared.n_failures >= K8S_STORE_FAILURES_MAX ||
 	       (leader_is_writing(ctx->node->leader) &&
 		instant_diff_ms(ctx->out->now, ctx->shared.answered_at) > LEASE_DURATION_MS);
 }
 
-bool shared_searches(const struct leader_ctx *ctx)
+bool k8s_store_searches(const struct leader_ctx *ctx)
 {
-	return ctx->shared.state == SHARED_ASKING && ctx->view->version == 0;
+	return ctx->shared.state == K8S_STORE_ASKING && ctx->view->version == 0;
 }
 
 static bool head_has_stood(const struct leader_ctx *ctx, int64_t ms)
@@ -498,38 +501,39 @@ static bool head_has_stood(const struct leader_ctx *ctx, int64_t ms)
 	       instant_diff_ms(ctx->out->now, ctx->shared.head_since) >= ms;
 }
 
-bool shared_is_behind(const struct leader_ctx *ctx)
+bool k8s_store_is_behind(const struct leader_ctx *ctx)
 {
 	return ctx->node->platform.head_read && ctx->node->platform.head.term <= ctx->trust->term &&
 	       !sign_pk_eq(&ctx->node->platform.head.term_pk, &ctx->trust->term_pk);
 }
 
 /* A node without a ledger can restore nothing. It only needs a later term than its own. */
-bool shared_is_stranded(const struct leader_ctx *ctx)
+bool k8s_store_is_stranded(const struct leader_ctx *ctx)
 {
 	struct instant since = instant_max(ctx->shared.behind_since, ctx->lease.holder_since);
 
-	if (!shared_is_behind(ctx))
+	if (!k8s_store_is_behind(ctx))
 		return false;
 	if (ctx->view->version == 0)
 		return strcmp(ctx->node->platform.head.node, ctx->lease.holder) == 0 &&
-		       head_has_stood(ctx, TERMS_RIVAL_MS);
-	return links_count(ctx->links, LINK_UP, true) + links_count(ctx->links, LINK_UP, false) >
+		       head_has_stood(ctx, ELECTION_RIVAL_MS);
+	return conns_count(ctx->conns, CONN_UP, true) + conns_count(ctx->conns, CONN_UP, false) >
 		       0 &&
-	       GUARD(stranded_waits, instant_diff_ms(ctx->out->now, since) >= SHARED_STRANDED_MS);
+	       GUARD(stranded_waits,
+		     instant_diff_ms(ctx->out->now, since) >= K8S_STORE_STRANDED_MS);
 }
 
 /* Of a node that misses the leader, between two reads of the Lease. */
 static int64_t longest_rest_ms(const struct leader_ctx *ctx)
 {
-	return shared_rest_span_ms(ctx) < LEASE_MISSED_MS ? shared_rest_span_ms(ctx)
-							  : LEASE_MISSED_MS;
+	return k8s_store_rest_span_ms(ctx) < LEASE_MISSED_MS ? k8s_store_rest_span_ms(ctx)
+							     : LEASE_MISSED_MS;
 }
 
-bool shared_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
+bool k8s_store_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
 {
-	for (size_t i = 0; i < ctx->links->n; i++)
-		if (ledger_term_of(ctx->links->items[i]->has_version) > term)
+	for (size_t i = 0; i < ctx->conns->n; i++)
+		if (ledger_term_of(ctx->conns->items[i]->has_version) > term)
 			return true;
 	return false;
 }
@@ -538,7 +542,7 @@ bool shared_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
 static int64_t waited_ms(const struct leader_ctx *ctx)
 {
 	const struct shared *shared = &ctx->shared;
-	struct instant since = shared_is_behind(ctx) && !MUTANT(stranded_wait_anew)
+	struct instant since = k8s_store_is_behind(ctx) && !MUTANT(stranded_wait_anew)
 				       ? shared->behind_since
 				       : shared->since;
 
@@ -546,32 +550,32 @@ static int64_t waited_ms(const struct leader_ctx *ctx)
 }
 
 /* A node without a ledger searches only while it holds the Lease. */
-bool shared_search_is_over(const struct leader_ctx *ctx)
+bool k8s_store_search_is_over(const struct leader_ctx *ctx)
 {
-	return instant_diff_ms(ctx->out->now, ctx->shared.since) >= SHARED_MISSING_MS ||
-	       (ctx->view->version > 0 && waited_ms(ctx) >= SHARED_MISSING_MS);
+	return instant_diff_ms(ctx->out->now, ctx->shared.since) >= K8S_STORE_MISSING_MS ||
+	       (ctx->view->version > 0 && waited_ms(ctx) >= K8S_STORE_MISSING_MS);
 }
 
-bool shared_awaits_stranded(const struct leader_ctx *ctx, uint64_t term)
+bool k8s_store_awaits_stranded(const struct leader_ctx *ctx, uint64_t term)
 {
-	int64_t wait_ms = SHARED_MISSING_MS + 2 * longest_rest_ms(ctx);
+	int64_t wait_ms = K8S_STORE_MISSING_MS + 2 * longest_rest_ms(ctx);
 
 	return GUARD(claim_wait_ends, waited_ms(ctx) < wait_ms) &&
-	       shared_hears_of_term_after(ctx, term);
+	       k8s_store_hears_of_term_after(ctx, term);
 }
 
-bool shared_defers(const struct leader_ctx *ctx, const struct command *command)
+bool k8s_store_defers(const struct leader_ctx *ctx, const struct command *command)
 {
 	return command->op == COMMAND_ACQUIRE &&
 	       !GUARD(holds_come_first, instant_reached(ctx->out->now, ctx->shared.grants_at));
 }
 
-const char *shared_node_to_dial(const struct leader_ctx *ctx)
+const char *k8s_store_node_to_dial(const struct leader_ctx *ctx)
 {
 	const struct ledger_head *head = &ctx->node->platform.head;
 
-	if (head->version <= ctx->view->version || platform_is_another(ctx->node) ||
-	    !head_has_stood(ctx, ctx->view->version ? SHARED_GOSSIP_MS : SHARED_RETRY_MS))
+	if (head->version <= ctx->view->version || k8s_is_another(ctx->node) ||
+	    !head_has_stood(ctx, ctx->view->version ? K8S_STORE_GOSSIP_MS : K8S_STORE_RETRY_MS))
 		return NULL;
 	return head->node;
 }
@@ -594,10 +598,10 @@ static bool block_has_forked(const struct leader_ctx *ctx, uint32_t at)
 		       known->changed != owner->changed;
 	/* That owner has come since the restore, or had gone before it. Clocks can be wrong. */
 	return !MUTANT(fork_by_time) && theirs->minute > ours->minute &&
-	       GUARD(fork_owner_lives, links_up_with(ctx->links, &owner->uid));
+	       GUARD(fork_owner_lives, conns_up_with(ctx->conns, &owner->uid));
 }
 
-bool shared_has_forked(const struct leader_ctx *ctx)
+bool k8s_store_has_forked(const struct leader_ctx *ctx)
 {
 	const struct ledger *stored = &ctx->shared.value;
 
@@ -607,7 +611,7 @@ bool shared_has_forked(const struct leader_ctx *ctx)
 	return false;
 }
 
-int64_t shared_rest_span_ms(const struct leader_ctx *ctx)
+int64_t k8s_store_rest_span_ms(const struct leader_ctx *ctx)
 {
-	return (int64_t)(platform_nodes(ctx->node) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
+	return (int64_t)(k8s_nodes(ctx->node) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
 }

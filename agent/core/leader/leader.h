@@ -29,22 +29,22 @@ struct reviews;
 
 /* ---- bootstrap.c */
 
-void founding_try(struct leader_ctx *ctx);
+void bootstrap_try(struct leader_ctx *ctx);
 /* A sentence on why no cluster is founded or joined yet; empty: it is. */
-void founding_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1]);
+void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1]);
 
 /* ---- catch_up.c */
 
-/* Earlier answers no longer count. An active leader is held until witness_heard(). */
-void witness_ask(struct leader_ctx *ctx);
-bool witness_heard(const struct leader_ctx *ctx);
-bool witness_lacks_followers(const struct leader_ctx *ctx);
-void witness_ping(struct leader_ctx *ctx, const struct link *link, const struct ping *ping);
-struct instant witness_deadline(const struct leader_ctx *ctx);
+/* Earlier answers no longer count. An active leader is held until catch_up_heard(). */
+void catch_up_ask(struct leader_ctx *ctx);
+bool catch_up_heard(const struct leader_ctx *ctx);
+bool catch_up_lacks_followers(const struct leader_ctx *ctx);
+void catch_up_ping(struct leader_ctx *ctx, const struct conn *conn, const struct ping *ping);
+struct instant catch_up_deadline(const struct leader_ctx *ctx);
 
 /* ---- commands.c */
 
-void commands_take(struct leader_ctx *ctx, struct link *link, const struct command *command);
+void commands_take(struct leader_ctx *ctx, struct conn *conn, const struct command *command);
 /* `weftctl forget`: answered when the RECLAIM is stored. */
 void commands_forget(struct leader_ctx *ctx, uint32_t client, const struct reclaim *reclaim);
 void commands_client_gone(struct leader_ctx *ctx, uint32_t client);
@@ -63,25 +63,25 @@ struct terms {
 	bool named;      /* the view names this node, and the witnesses were asked */
 	struct instant again_at;
 	struct instant successor_until; /* this process has just agreed to a hand-over */
-	uint32_t asked_on;              /* the link that waits for this consent; 0: none */
+	uint32_t asked_on;              /* the connection that waits for this consent; 0: none */
 	uint64_t asked_seq;
 	struct instant changed_at; /* the view */
 };
 
 /* True: leader.log has a value to show. */
-bool terms_start(struct leader_ctx *ctx, bool log_lost);
+bool election_start(struct leader_ctx *ctx, bool log_lost);
 /* `who` shows this leader's signature under a version that its store lacks. */
-void terms_went_back(struct leader_ctx *ctx, const char *who, uint64_t version);
-bool terms_view_changed(struct leader_ctx *ctx); /* true: to another term */
-void terms_run(struct leader_ctx *ctx);
+void election_went_back(struct leader_ctx *ctx, const char *who, uint64_t version);
+bool election_view_changed(struct leader_ctx *ctx); /* true: to another term */
+void election_run(struct leader_ctx *ctx);
 
 /* ---- force.c */
 
-#define TAKE_ADVISE_LOG                                                                       \
+#define FORCE_ADVISE_LOG                                                                      \
 	"start another node, which may have the ledger, or restore the file, or give up the " \
 	"cluster with 'weftd --reset'"
 
-enum take_state { TAKE_NONE, TAKE_ANNOUNCED, TAKE_BEGUN, TAKE_STATE_COUNT };
+enum force_state { FORCE_NONE, FORCE_ANNOUNCED, FORCE_BEGUN, FORCE_STATE_COUNT };
 
 /* After a power cut no node has a session, and so no record. A refused take dials such nodes. */
 struct roll_call {
@@ -92,7 +92,7 @@ struct roll_call {
 };
 
 struct take {
-	enum take_state state;
+	enum force_state state;
 	uint32_t client;
 	bool advised;         /* the log has said that the leader is lost */
 	struct instant since; /* of the state */
@@ -101,31 +101,31 @@ struct take {
 	struct roll_call call;
 };
 
-void take_requested(struct leader_ctx *ctx, uint32_t client, const struct leader_request *request);
-void take_client_gone(struct leader_ctx *ctx, uint32_t client);
+void force_requested(struct leader_ctx *ctx, uint32_t client, const struct leader_request *request);
+void force_client_gone(struct leader_ctx *ctx, uint32_t client);
 /* This node began its term, and has no ledger now. */
-bool take_lacks_log(const struct leader_ctx *ctx);
-void take_greeted(struct leader_ctx *ctx, const struct hello *hello);
-void take_run(struct leader_ctx *ctx);
-struct instant take_deadline(const struct take *take);
+bool force_lacks_log(const struct leader_ctx *ctx);
+void force_greeted(struct leader_ctx *ctx, const struct hello *hello);
+void force_run(struct leader_ctx *ctx);
+struct instant force_deadline(const struct take *take);
 
 /* ---- k8s_store.c */
 
 /* NULL: only time has passed. */
-void shared_answered(struct leader_ctx *ctx, const struct call_answer *answer);
+void k8s_store_answered(struct leader_ctx *ctx, const struct call_answer *answer);
 /* After all that submits commands. */
-void shared_run(struct leader_ctx *ctx);
-struct instant shared_deadline(const struct leader_ctx *ctx);
+void k8s_store_run(struct leader_ctx *ctx);
+struct instant k8s_store_deadline(const struct leader_ctx *ctx);
 
 /* Why no block can be granted, now or soon, in the step's arena; or NULL. */
-const char *shared_warning(struct leader_ctx *ctx);
+const char *k8s_store_warning(struct leader_ctx *ctx);
 
 /* This node holds the Lease, and asks the listed nodes whether they have a ledger. */
-bool shared_searches(const struct leader_ctx *ctx);
+bool k8s_store_searches(const struct leader_ctx *ctx);
 /* The leader's node, if gossip does not bring its term; or NULL. */
-const char *shared_node_to_dial(const struct leader_ctx *ctx);
+const char *k8s_store_node_to_dial(const struct leader_ctx *ctx);
 /* This leader has gone on without such a term, so blocks that seem FREE may have pods. */
-bool shared_defers(const struct leader_ctx *ctx, const struct command *command);
+bool k8s_store_defers(const struct leader_ctx *ctx, const struct command *command);
 
 /* ---- node_gc.c */
 
@@ -136,47 +136,47 @@ enum {
 	RECLAIM_QUESTIONS = 8, /* in one look */
 };
 
-void reclaims_told(struct leader_ctx *ctx, const struct platform_news *news);
+void node_gc_told(struct leader_ctx *ctx, const struct platform_news *news);
 /* Returns how many questions there are. */
-size_t reclaims_ask(struct leader_ctx *ctx, struct platform_question ret[static RECLAIM_QUESTIONS]);
+size_t node_gc_ask(struct leader_ctx *ctx, struct platform_question ret[static RECLAIM_QUESTIONS]);
 /* For the leader's status; or NULL. */
-const char *reclaims_warning(struct leader_ctx *ctx);
+const char *node_gc_warning(struct leader_ctx *ctx);
 
 /* ---- readdress.c */
 
-bool moved_holds(const struct leader_ctx *ctx);
-const char *moved_advice(struct leader_ctx *ctx); /* NULL unless it holds */
+bool readdress_holds(const struct leader_ctx *ctx);
+const char *readdress_advice(struct leader_ctx *ctx); /* NULL unless it holds */
 /* An agent with our uid has greeted. */
-void moved_met(struct leader_ctx *ctx, const struct link *link, const struct hello *hello);
-void moved_refused(struct leader_ctx *ctx, const struct link *link); /* by BYE(TWIN) */
-struct instant moved_deadline(const struct leader_ctx *ctx);
+void readdress_met(struct leader_ctx *ctx, const struct conn *conn, const struct hello *hello);
+void readdress_refused(struct leader_ctx *ctx, const struct conn *conn); /* by BYE(TWIN) */
+struct instant readdress_deadline(const struct leader_ctx *ctx);
 
 /* ---- session_check.c */
 
 void session_checks_stamp_own(const struct leader_ctx *ctx, struct command *command);
-/* This link gives way to an older one with the same uid, so no ATTACH can come over it. */
-void session_checks_twin_refused(struct leader_ctx *ctx, const struct link *link);
-/* A message came over this greeted link. */
-void session_checks_heard(struct leader_ctx *ctx, const struct link *link);
+/* This connection gives way to an older one with the same uid, so no ATTACH can come over it. */
+void session_checks_twin_refused(struct leader_ctx *ctx, const struct conn *conn);
+/* A message came over this greeted connection. */
+void session_checks_heard(struct leader_ctx *ctx, const struct conn *conn);
 
 /* ---- token_review.c */
 
-void reviews_done(struct reviews *reviews);
-void reviews_told(struct leader_ctx *ctx, const struct platform_news *news);
+void token_review_done(struct reviews *reviews);
+void token_review_told(struct leader_ctx *ctx, const struct platform_news *news);
 /* Returns how many new questions there are; at most `room` are open at once. */
-size_t reviews_ask(struct leader_ctx *ctx, size_t room, struct platform_question *ret);
+size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct platform_question *ret);
 
 /* The token for our ATTACH, in the step's arena; empty if it needs none. False: we lack it. */
-bool reviews_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret);
+bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret);
 /* The leader's own ATTACH needs no review: the store has let this node write. */
-void reviews_stamp_own(const struct leader_ctx *ctx, struct command *command);
+void token_review_stamp_own(const struct leader_ctx *ctx, struct command *command);
 
 /* ---- transfer.c */
 
-enum handover_state { HANDOVER_NONE, HANDOVER_ASKING, HANDOVER_ENDING, HANDOVER_STATE_COUNT };
+enum transfer_state { TRANSFER_NONE, TRANSFER_ASKING, TRANSFER_ENDING, TRANSFER_STATE_COUNT };
 
 struct handover {
-	enum handover_state state;
+	enum transfer_state state;
 	uint32_t client;
 	uint64_t term;     /* that shall end */
 	struct uid wanted; /* zero: any member */
@@ -185,9 +185,9 @@ struct handover {
 	char why[TEXT_LEN_MAX + 1]; /* it has not happened yet */
 };
 
-void handover_requested(struct leader_ctx *ctx, uint32_t client, const char *successor);
+void transfer_requested(struct leader_ctx *ctx, uint32_t client, const char *successor);
 /* The successor's answer, or any other reply. */
-void handover_reply(struct leader_ctx *ctx, const struct link *link, const struct reply *reply);
-void handover_client_gone(struct handover *handover, uint32_t client);
-void handover_run(struct leader_ctx *ctx);
-struct instant handover_deadline(const struct handover *handover);
+void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struct reply *reply);
+void transfer_client_gone(struct handover *handover, uint32_t client);
+void transfer_run(struct leader_ctx *ctx);
+struct instant transfer_deadline(const struct handover *handover);

@@ -29,7 +29,7 @@ static struct unlisted continue_unlisted(const struct leader_ctx *ctx, const str
 
 static void find_unlisted(struct leader_ctx *ctx)
 {
-	const struct platform_list *list = &ctx->node->platform.whole;
+	const struct k8s_list *list = &ctx->node->platform.whole;
 	const struct ledger *view = ctx->view;
 	_cleanup_(freep) bool *listed = xcalloc(view->n_peers + 1, sizeof(*listed));
 	struct unlisted *found = NULL;
@@ -71,7 +71,7 @@ static bool watch_silence(struct leader_ctx *ctx, struct unlisted *unlisted)
 	uint64_t incarnation = member ? member->incarnation : 0;
 	uint64_t version = member ? member->version : 0;
 
-	if (!GUARD(silent_has_no_link, !links_up_with(ctx->links, &unlisted->uid)) ||
+	if (!GUARD(silent_has_no_link, !conns_up_with(ctx->conns, &unlisted->uid)) ||
 	    !GUARD(silent_has_no_news,
 		   incarnation == unlisted->incarnation && version == unlisted->version)) {
 		unlisted->incarnation = incarnation;
@@ -97,7 +97,7 @@ static bool may_look(const struct leader_ctx *ctx)
 	       GUARD(reclaim_mode, !ctx->settings->reclaim_manual);
 }
 
-size_t reclaims_ask(struct leader_ctx *ctx, struct platform_question ret[static RECLAIM_QUESTIONS])
+size_t node_gc_ask(struct leader_ctx *ctx, struct platform_question ret[static RECLAIM_QUESTIONS])
 {
 	struct reclaims *all = &ctx->reclaims;
 	int64_t passed_ms = instant_diff_ms(ctx->out->now, all->looked_at);
@@ -116,7 +116,7 @@ size_t reclaims_ask(struct leader_ctx *ctx, struct platform_question ret[static 
 		unlisted->question = 0;
 		if (!watch_silence(ctx, unlisted) || n == room || n == RECLAIM_QUESTIONS)
 			continue;
-		unlisted->question = platform_question_id(ctx->node);
+		unlisted->question = k8s_question_id(ctx->node);
 		ret[n++] = (struct platform_question){
 			.id = unlisted->question,
 			.node = out_text(ctx->out, "%s", row_of(ctx, unlisted)->name),
@@ -140,19 +140,19 @@ static void judge_finding(struct leader_ctx *ctx, struct unlisted *unlisted,
 	if (result == FINDING_YES)
 		unlisted->since = ctx->out->now;
 	if (!row || !GUARD(node_is_gone, result == FINDING_NO) ||
-	    !GUARD(node_stays_unlisted, !platform_lists(ctx->node, row->name)) ||
+	    !GUARD(node_stays_unlisted, !k8s_lists(ctx->node, row->name)) ||
 	    !GUARD(node_stays_silent, watch_silence(ctx, unlisted)))
 		return;
 	memcpy(command.reclaim.name, row->name, strlen(row->name) + 1);
 	(void)leader_submit(ctx->node->leader, 0, &command, ctx->out); /* the next look retries */
 }
 
-void reclaims_told(struct leader_ctx *ctx, const struct platform_news *news)
+void node_gc_told(struct leader_ctx *ctx, const struct platform_news *news)
 {
 	struct reclaims *all = &ctx->reclaims;
 
 	if (!GUARD(finding_is_fresh,
-		   instant_diff_ms(ctx->out->now, all->looked_at) <= PLATFORM_QUESTION_MS))
+		   instant_diff_ms(ctx->out->now, all->looked_at) <= K8S_QUESTION_MS))
 		return;
 	for (size_t f = 0; f < news->n_findings; f++)
 		for (size_t i = 0; i < all->n; i++)
@@ -161,7 +161,7 @@ void reclaims_told(struct leader_ctx *ctx, const struct platform_news *news)
 				judge_finding(ctx, &all->items[i], news->findings[f].result);
 }
 
-const char *reclaims_warning(struct leader_ctx *ctx)
+const char *node_gc_warning(struct leader_ctx *ctx)
 {
 	const struct reclaims *all = &ctx->reclaims;
 	const char *name = NULL;

@@ -10,12 +10,12 @@
 /* ---- bootstrap.c */
 
 /* The ledger object does not exist. False: not yet, or never. */
-bool founding_try_shared(struct leader_ctx *ctx);
+bool bootstrap_try_shared(struct leader_ctx *ctx);
 
 /* ---- catch_up.c */
 
-enum { WITNESS_LINKED_MS = 10000, WITNESS_ALONE_MS = 30000, WITNESS_TAKER_MS = 25000 };
-enum { WITNESS_FOLLOWERS_MIN = 3 }; /* where the neighbours stand for a large cluster */
+enum { CATCH_UP_LINKED_MS = 10000, CATCH_UP_ALONE_MS = 30000, CATCH_UP_TAKER_MS = 25000 };
+enum { CATCH_UP_FOLLOWERS_MIN = 3 }; /* where the neighbours stand for a large cluster */
 
 struct witness {
 	bool asking;
@@ -24,19 +24,19 @@ struct witness {
 	uint64_t generation;  /* of the view, whose positions of rows follow */
 	struct bitmap shown;  /* these know no more than we do */
 	size_t n_done;        /* no row before this is waited for */
-	struct instant early; /* see witness_backdate() */
+	struct instant early; /* see catch_up_backdate() */
 	uint64_t stored;      /* 0: not backdated */
 	size_t n_followers_awaited;
 };
 
-/* After witness_ask(), for a node that takes another's Lease: the store has this version, and was
+/* After catch_up_ask(), for a node that takes another's Lease: the store has this version, and was
  * not restored since then. That time counts, too, unless this node or a neighbour knows more. */
-void witness_backdate(struct leader_ctx *ctx, struct instant since, uint64_t stored);
+void catch_up_backdate(struct leader_ctx *ctx, struct instant since, uint64_t stored);
 /* The asker knows by other means that no node has more. */
-void witness_end(struct leader_ctx *ctx);
+void catch_up_end(struct leader_ctx *ctx);
 /* A leader that has taken the ledger is held until so many members show its term (3.8). */
-void witness_await_followers(struct leader_ctx *ctx, size_t n);
-void witness_run(struct leader_ctx *ctx);
+void catch_up_await_followers(struct leader_ctx *ctx, size_t n);
+void catch_up_run(struct leader_ctx *ctx);
 
 /* ---- commands.c */
 
@@ -49,19 +49,19 @@ enum {
 /* ---- election.c */
 
 enum {
-	TERMS_AGAIN_MS = 600000, /* a liar or a clone can cause one new term in this time */
-	TERMS_SUCCESSOR_MS = 10000,
-	TERMS_RIVAL_MS = 30000, /* a rival that is not ahead has given way by then */
-	TERMS_RIVAL_AHEAD = 64, /* terms; a liar must not use up the numbers */
+	ELECTION_AGAIN_MS = 600000, /* a liar or a clone can cause one new term in this time */
+	ELECTION_SUCCESSOR_MS = 10000,
+	ELECTION_RIVAL_MS = 30000, /* a rival that is not ahead has given way by then */
+	ELECTION_RIVAL_AHEAD = 64, /* terms; a liar must not use up the numbers */
 };
 
 /* With a fresh key, above `above` and all terms that this node has had. */
-void terms_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t above);
+void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t above);
 
 /* ---- force.c */
 
-enum { TAKE_ANNOUNCE_MS = 10000, TAKE_STORE_MS = 15000, TAKE_SPREAD_MS = 60000 };
-enum { TAKE_CALL_MS = 100, TAKE_ANSWER_VALID_MS = 120000 };
+enum { FORCE_ANNOUNCE_MS = 10000, FORCE_STORE_MS = 15000, FORCE_SPREAD_MS = 60000 };
+enum { FORCE_CALL_MS = 100, FORCE_ANSWER_VALID_MS = 120000 };
 
 /* ---- k8s_call.c */
 
@@ -73,10 +73,11 @@ struct open_call {
 };
 
 /* The caller completes the result, which lives in the step's arena. */
-struct store_call *calls_open(struct leader_ctx *ctx, struct open_call *open, enum call_type type);
+struct store_call *k8s_call_open(struct leader_ctx *ctx, struct open_call *open,
+				 enum call_type type);
 /* What ends the call now; or NULL. `answer` may be another call's, or NULL. */
-const struct call_answer *calls_close(const struct leader_ctx *ctx, struct open_call *open,
-				      const struct call_answer *answer);
+const struct call_answer *k8s_call_close(const struct leader_ctx *ctx, struct open_call *open,
+					 const struct call_answer *answer);
 
 static inline bool revision_eq(const struct revision *a, const struct revision *b)
 {
@@ -119,38 +120,38 @@ struct instant lease_deadline(const struct leader_ctx *ctx);
 /* ---- k8s_store.c */
 
 enum {
-	SHARED_RETRY_MS = 250, /* doubles with each call that leads nowhere, up to ... */
-	SHARED_RETRY_MAX_MS = 2000,
-	SHARED_HEAD_MS = 60000,     /* between two reads of a head that agrees with the view */
-	SHARED_HEAD_NODES = 100,    /* each so many nodes add one such pause */
-	SHARED_GOSSIP_MS = 5000,    /* a term has arrived by then, unless we are on an island */
-	SHARED_MISSING_MS = 60000,  /* the search for a version that this node has once shown */
-	SHARED_STRANDED_MS = 20000, /* a holder that knows our term has restored it by then */
-	SHARED_HOLDS_MS = 30000,    /* nodes with blocks of a lost term have attached by then */
-	SHARED_UNFIT_MS = 60000,
-	SHARED_FAILURES_MAX = 8,
-	SHARED_WARN_PERCENT = 90,
-	SHARED_NAMES_PERCENT = 95, /* the rest is for blocks, and for rows that end */
-	SHARED_BLOCKS_PERCENT = 99,
+	K8S_STORE_RETRY_MS = 250, /* doubles with each call that leads nowhere, up to ... */
+	K8S_STORE_RETRY_MAX_MS = 2000,
+	K8S_STORE_HEAD_MS = 60000,     /* between two reads of a head that agrees with the view */
+	K8S_STORE_HEAD_NODES = 100,    /* each so many nodes add one such pause */
+	K8S_STORE_GOSSIP_MS = 5000,    /* a term has arrived by then, unless we are on an island */
+	K8S_STORE_MISSING_MS = 60000,  /* the search for a version that this node has once shown */
+	K8S_STORE_STRANDED_MS = 20000, /* a holder that knows our term has restored it by then */
+	K8S_STORE_HOLDS_MS = 30000,    /* nodes with blocks of a lost term have attached by then */
+	K8S_STORE_UNFIT_MS = 60000,
+	K8S_STORE_FAILURES_MAX = 8,
+	K8S_STORE_WARN_PERCENT = 90,
+	K8S_STORE_NAMES_PERCENT = 95, /* the rest is for blocks, and for rows that end */
+	K8S_STORE_BLOCKS_PERCENT = 99,
 };
 
-enum shared_state {
-	SHARED_FOLLOWING,
-	SHARED_READING,
-	SHARED_ASKING,
-	SHARED_KEEPING,
-	SHARED_STATE_COUNT,
+enum k8s_store_state {
+	K8S_STORE_FOLLOWING,
+	K8S_STORE_READING,
+	K8S_STORE_ASKING,
+	K8S_STORE_KEEPING,
+	K8S_STORE_STATE_COUNT,
 };
 
 struct shared {
-	enum shared_state state;
+	enum k8s_store_state state;
 	struct instant since; /* of the state */
 	struct open_call call;
 	struct instant answered_at;
 	uint32_t n_tries;             /* calls since the last progress */
 	uint32_t n_failures;          /* of this holder, while its Lease works */
 	struct instant head_since;    /* the head has named its key; 0: there never was one */
-	struct instant behind_since;  /* shared_is_behind() */
+	struct instant behind_since;  /* k8s_store_is_behind() */
 	struct instant grants_at;     /* no new block before */
 	uint64_t claimed;             /* the neighbours' highest term, at the last read */
 	struct revision revision;     /* that the next write replaces */
@@ -161,24 +162,24 @@ struct shared {
 };
 
 /* False: the object is too full for this command. */
-bool shared_reserve_room(struct leader_ctx *ctx, const struct command *command);
+bool k8s_store_reserve_room(struct leader_ctx *ctx, const struct command *command);
 
-bool shared_may_keep(const struct leader_ctx *ctx);
+bool k8s_store_may_keep(const struct leader_ctx *ctx);
 /* This holder's reads, writes or disk fail, and another node's may work. */
-bool shared_is_failing(const struct leader_ctx *ctx);
+bool k8s_store_is_failing(const struct leader_ctx *ctx);
 /* The store named this node's term once, and now names none that the node can follow. */
-bool shared_is_behind(const struct leader_ctx *ctx);
+bool k8s_store_is_behind(const struct leader_ctx *ctx);
 /* ... and the holder of the Lease does not repair that, so this node must. */
-bool shared_is_stranded(const struct leader_ctx *ctx);
-bool shared_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term);
+bool k8s_store_is_stranded(const struct leader_ctx *ctx);
+bool k8s_store_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term);
 /* This holder has waited long enough for a version that it has once shown. */
-bool shared_search_is_over(const struct leader_ctx *ctx);
+bool k8s_store_search_is_over(const struct leader_ctx *ctx);
 /* A neighbour claims a later term than this one. If that is true, it soon takes the Lease. */
-bool shared_awaits_stranded(const struct leader_ctx *ctx, uint64_t term);
+bool k8s_store_awaits_stranded(const struct leader_ctx *ctx, uint64_t term);
 /* The value that was read has a change which this node's later ledger cannot descend from. */
-bool shared_has_forked(const struct leader_ctx *ctx);
+bool k8s_store_has_forked(const struct leader_ctx *ctx);
 /* A node rests up to so long between two watches of the Lease. */
-int64_t shared_rest_span_ms(const struct leader_ctx *ctx);
+int64_t k8s_store_rest_span_ms(const struct leader_ctx *ctx);
 
 /* ---- node_gc.c */
 
@@ -200,7 +201,7 @@ struct reclaims {
 
 /* ---- readdress.c */
 
-enum { MOVED_TWIN_MS = 60000 }; /* no link to a dead machine lasts so long */
+enum { READDRESS_TWIN_MS = 60000 }; /* no connection to a dead machine lasts so long */
 
 struct moved {
 	bool cleared; /* by silence, or by the operator */
@@ -211,7 +212,7 @@ struct moved {
 	struct instant first_told_at;
 };
 
-void moved_run(struct leader_ctx *ctx);
+void readdress_run(struct leader_ctx *ctx);
 
 /* ---- session_check.c */
 
@@ -220,7 +221,7 @@ enum {
 	SESSION_CHECK_STEP_MS = 2000, /* of silence at most, from one ATTACH to the next */
 	SESSION_CHECK_DIAL_MS = 4000,
 	SESSION_CHECK_IDLE_MS = 10000, /* without an ATTACH: the session check ends */
-	SESSION_CHECK_WITNESS_MS = 2 * LINK_PING_MS,
+	SESSION_CHECK_WITNESS_MS = 2 * CONN_PING_MS,
 	/* the one that we had, one that may be late, and an answer */
 	SESSION_CHECK_RECORDS_ALIVE = 3,
 	SESSION_CHECKS_MAX = 256,
@@ -256,18 +257,18 @@ struct session_checks {
 	struct rivalry *rivalries; /* owned; at most one for each row */
 };
 
-/* Stamps observed.found of an ATTACH that came over this link. False: not known yet. */
-bool session_checks_stamp(struct leader_ctx *ctx, const struct link *link, struct command *command);
+/* Stamps observed.found of an ATTACH that came over this connection. False: not known yet. */
+bool session_checks_stamp(struct leader_ctx *ctx, const struct conn *conn, struct command *command);
 /* The ledger has a third member, and this node hears none. */
-bool core_may_be_cut_off(const struct leader_ctx *ctx, const struct uid *sought);
+bool leader_may_be_cut_off(const struct leader_ctx *ctx, const struct uid *sought);
 
 /* ---- token_review.c */
 
 enum {
-	REVIEWS_MAX = 1024,
-	REVIEWS_OPEN_MAX = 256,     /* without a result */
-	REVIEW_INTERVAL_MS = 10000, /* for each source address, after a burst */
-	REVIEW_VALID_MS = 30000,    /* a result; longer than the search for a session */
+	TOKEN_REVIEW_MAX = 1024,
+	TOKEN_REVIEW_OPEN_MAX = 256, /* without a result */
+	REVIEW_INTERVAL_MS = 10000,  /* for each source address, after a burst */
+	REVIEW_VALID_MS = 30000,     /* a result; longer than the search for a session */
 	REVIEW_RETRY_MS = 2000,
 };
 
@@ -293,17 +294,17 @@ struct reviews {
 };
 
 /* Stamps an ATTACH from this source address, and removes its token. Unless OK, *ret_why is set. */
-enum outcome reviews_stamp(struct leader_ctx *ctx, const struct uid *source,
-			   struct command *command, const char **ret_why);
+enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source,
+				struct command *command, const char **ret_why);
 
 /* ---- transfer.c */
 
-enum { HANDOVER_ASK_MS = 500, HANDOVER_WAIT_MS = 25000 /* less than weftctl waits */ };
+enum { TRANSFER_ASK_MS = 500, TRANSFER_WAIT_MS = 25000 /* less than weftctl waits */ };
 
 /* NULL, or why this node will not be the successor. */
-const char *handover_objection(const struct leader_ctx *ctx);
+const char *transfer_objection(const struct leader_ctx *ctx);
 /* Our leader's answer to the last entry. */
-void handover_stored(struct leader_ctx *ctx, const struct reply *reply);
+void transfer_stored(struct leader_ctx *ctx, const struct reply *reply);
 
 struct leader_ctx {
 	/* These belong to the folders below. core_connect() sets them. */
@@ -315,7 +316,7 @@ struct leader_ctx {
 	const struct config *settings;
 	struct ledger *view;
 	const struct members *members;
-	struct links *links;
+	struct conns *conns;
 	const struct keys *keys;
 	struct dial *dial;
 	struct trust *trust;

@@ -8,9 +8,9 @@
 
 #include "base/vec.h"
 
-static bool is_behind(const struct session_check_agent *agent, const struct link *link)
+static bool is_behind(const struct session_check_agent *agent, const struct conn *conn)
 {
-	return uid_eq(&agent->uid, &link->uid) && boot_eq(&agent->boot, &link->boot);
+	return uid_eq(&agent->uid, &conn->uid) && boot_eq(&agent->boot, &conn->boot);
 }
 
 static void end_idle_session_checks(struct session_checks *all, struct instant now)
@@ -45,17 +45,17 @@ static void note_alive(struct leader_ctx *ctx, struct session_check *session_che
 		(struct rivalry){ session_check->sought.uid, session_check->epoch };
 }
 
-void session_checks_heard(struct leader_ctx *ctx, const struct link *link)
+void session_checks_heard(struct leader_ctx *ctx, const struct conn *conn)
 {
 	end_idle_session_checks(&ctx->session_checks, ctx->out->now);
 	for (size_t i = 0; i < ctx->session_checks.n; i++) {
 		struct session_check *session_check = &ctx->session_checks.items[i];
 
-		if (is_behind(&session_check->sought, link))
+		if (is_behind(&session_check->sought, conn))
 			note_alive(ctx, session_check);
-		if (link->dialled && endpoint_eq(&link->remote, &session_check->place))
+		if (conn->dialled && endpoint_eq(&conn->remote, &session_check->place))
 			session_check->answers =
-				(struct session_check_agent){ link->uid, link->boot };
+				(struct session_check_agent){ conn->uid, conn->boot };
 	}
 }
 
@@ -80,11 +80,11 @@ static struct session_check *session_check_of(struct leader_ctx *ctx, const stru
 	return &all->items[all->n++];
 }
 
-void session_checks_twin_refused(struct leader_ctx *ctx, const struct link *link)
+void session_checks_twin_refused(struct leader_ctx *ctx, const struct conn *conn)
 {
-	const struct peer_row *row = gossip_row(ctx->member, &link->uid);
+	const struct peer_row *row = gossip_row(ctx->member, &conn->uid);
 
-	if (leader_is_active(ctx->node->leader) && row && !boot_eq(&row->boot, &link->boot))
+	if (leader_is_active(ctx->node->leader) && row && !boot_eq(&row->boot, &conn->boot))
 		(void)session_check_of(ctx, row);
 }
 
@@ -114,7 +114,7 @@ static void search_session(struct leader_ctx *ctx, struct session_check *session
 		(void)dial_probe_at(ctx->member, &session_check->place);
 	}
 	/* When all nodes are replaced there is no third member; the API server stands for one. */
-	if (!proven && core_may_be_cut_off(ctx, &session_check->sought.uid))
+	if (!proven && leader_may_be_cut_off(ctx, &session_check->sought.uid))
 		session_check->silent_ms = 0;
 	else if (slot == MEMBER_NONE || ctx->members->slots[slot]->suspicion ||
 		 MUTANT(no_suspicion))
@@ -138,21 +138,21 @@ static bool has_new_node(const struct peer_row *row, const struct command *comma
 	       GUARD(rival_has_new_node, strcmp(row->node_ref, command->attach.node_ref) != 0);
 }
 
-static enum found find_session(struct leader_ctx *ctx, const struct link *link,
+static enum found find_session(struct leader_ctx *ctx, const struct conn *conn,
 			       const struct peer_row *row, const struct command *command)
 {
 	const struct member *member = members_by_uid(ctx->members, &row->uid);
 	struct endpoint place = place_of(ctx, row);
 	bool proven = command->observed.name_proven;
-	bool same_node = proven || uid_eq(&row->uid, &link->uid);
+	bool same_node = proven || uid_eq(&row->uid, &conn->uid);
 	struct session_check *session_check;
 	int64_t passed_ms;
 
 	if (uid_eq(&row->uid, &ctx->settings->uid))
 		return FOUND_ALIVE;
-	/* The link is as good as a dial, so a power cut costs the leader none. */
-	if (same_node && endpoint_eq(&link->listens, &place) &&
-	    (link->dialled || link->from_listener))
+	/* The connection is as good as a dial, so a power cut costs the leader none. */
+	if (same_node && endpoint_eq(&conn->listens, &place) &&
+	    (conn->dialled || conn->from_listener))
 		return FOUND_ITSELF;
 	session_check = session_check_of(ctx, row);
 	if (!session_check)
@@ -165,23 +165,23 @@ static enum found find_session(struct leader_ctx *ctx, const struct link *link,
 	if (session_check->alive)
 		return FOUND_ALIVE;
 	/* Another uid also waits for silence: two machines of one image may share an address. */
-	if (same_node && is_behind(&session_check->answers, link))
+	if (same_node && is_behind(&session_check->answers, conn))
 		return FOUND_ITSELF;
 	search_session(ctx, session_check, proven, passed_ms);
 	if (session_check->silent_ms < SESSION_CHECK_SILENCE_MS)
 		return FOUND_NOTHING;
 	if (had_rival(&ctx->session_checks, row->epoch) && !has_new_node(row, command))
 		return FOUND_RIVALLED;
-	return is_behind(&session_check->answers, link) ? FOUND_ITSELF : FOUND_AWAY;
+	return is_behind(&session_check->answers, conn) ? FOUND_ITSELF : FOUND_AWAY;
 }
 
-bool session_checks_stamp(struct leader_ctx *ctx, const struct link *link, struct command *command)
+bool session_checks_stamp(struct leader_ctx *ctx, const struct conn *conn, struct command *command)
 {
 	const struct peer_row *row = ledger_contested_row(ctx->view, command);
 
 	if (!row)
 		return true;
-	command->observed.found = find_session(ctx, link, row, command);
+	command->observed.found = find_session(ctx, conn, row, command);
 	return command->observed.found != FOUND_NOTHING;
 }
 
@@ -205,23 +205,23 @@ static bool is_third(const struct leader_ctx *ctx, const struct peer_row *row,
 }
 
 /* All nodes may have lost their disks: a new uid with a member's name and address counts for it. */
-static const struct peer_row *row_behind(const struct leader_ctx *ctx, const struct link *link)
+static const struct peer_row *row_behind(const struct leader_ctx *ctx, const struct conn *conn)
 {
-	const struct peer_row *row = ledger_peer(ctx->view, link->name);
+	const struct peer_row *row = ledger_peer(ctx->view, conn->name);
 
-	return row && endpoint_eq(&row->endpoint, &link->listens)
+	return row && endpoint_eq(&row->endpoint, &conn->listens)
 		       ? row
-		       : ledger_member(ctx->view, &link->uid);
+		       : ledger_member(ctx->view, &conn->uid);
 }
 
 /* A member counts with any boot: all nodes may have come back with new addresses. */
-bool core_may_be_cut_off(const struct leader_ctx *ctx, const struct uid *sought)
+bool leader_may_be_cut_off(const struct leader_ctx *ctx, const struct uid *sought)
 {
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		const struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		const struct conn *conn = ctx->conns->items[i];
 
-		if (link->state == LINK_UP && is_third(ctx, row_behind(ctx, link), sought) &&
-		    instant_diff_ms(ctx->out->now, link->heard) <= SESSION_CHECK_WITNESS_MS)
+		if (conn->state == CONN_UP && is_third(ctx, row_behind(ctx, conn), sought) &&
+		    instant_diff_ms(ctx->out->now, conn->heard) <= SESSION_CHECK_WITNESS_MS)
 			return false;
 	}
 	for (size_t i = 0; i < ctx->view->n_peers; i++)

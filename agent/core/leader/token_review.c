@@ -13,7 +13,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-void reviews_done(struct reviews *reviews)
+void token_review_done(struct reviews *reviews)
 {
 	for (size_t i = 0; i < reviews->n; i++)
 		free(reviews->items[i].token);
@@ -90,7 +90,7 @@ static void settle_review(struct review *review, const struct platform_finding *
 	memcpy(review->ref, finding->ref, sizeof(review->ref));
 }
 
-void reviews_told(struct leader_ctx *ctx, const struct platform_news *news)
+void token_review_told(struct leader_ctx *ctx, const struct platform_news *news)
 {
 	struct reviews *all = &ctx->reviews;
 
@@ -107,7 +107,7 @@ void reviews_told(struct leader_ctx *ctx, const struct platform_news *news)
 				settle_review(&all->items[i], &news->findings[f], ctx->out->now);
 }
 
-size_t reviews_ask(struct leader_ctx *ctx, size_t room, struct platform_question *ret)
+size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct platform_question *ret)
 {
 	struct reviews *all = &ctx->reviews;
 	size_t n = 0, n_asked = count_reviews(all, REVIEW_ASKED);
@@ -118,8 +118,8 @@ size_t reviews_ask(struct leader_ctx *ctx, size_t room, struct platform_question
 		if (review->state != REVIEW_WAITING)
 			continue;
 		review->state = REVIEW_ASKED;
-		review->until = instant_add_ms(ctx->out->now, PLATFORM_QUESTION_MS);
-		review->question = platform_question_id(ctx->node);
+		review->until = instant_add_ms(ctx->out->now, K8S_QUESTION_MS);
+		review->question = k8s_question_id(ctx->node);
 		ret[n++] = (struct platform_question){
 			review->question, copy_token(ctx, review->token, review->token_len), ""
 		};
@@ -131,7 +131,7 @@ size_t reviews_ask(struct leader_ctx *ctx, size_t room, struct platform_question
 
 /* ---- ATTACH */
 
-bool reviews_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret)
+bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret)
 {
 	const struct reviews *all = &ctx->reviews;
 
@@ -151,9 +151,9 @@ static bool make_room(struct reviews *all)
 	size_t at = 0;
 
 	if (count_reviews(all, REVIEW_WAITING) + count_reviews(all, REVIEW_ASKED) ==
-	    REVIEWS_OPEN_MAX)
+	    TOKEN_REVIEW_OPEN_MAX)
 		return false;
-	if (all->n < REVIEWS_MAX)
+	if (all->n < TOKEN_REVIEW_MAX)
 		return true;
 	while (all->items[at].state <= REVIEW_ASKED)
 		at++;
@@ -199,10 +199,10 @@ static void stamp_proven(struct command *command, const char *ref)
 	stamp_ref(command, ref[0] ? ref : "?");
 }
 
-void reviews_stamp_own(const struct leader_ctx *ctx, struct command *command)
+void token_review_stamp_own(const struct leader_ctx *ctx, struct command *command)
 {
 	if (ctx->settings->platform)
-		stamp_proven(command, platform_node_ref(ctx->node));
+		stamp_proven(command, k8s_node_ref(ctx->node));
 }
 
 static bool may_be_plain(const struct leader_ctx *ctx, const char *name)
@@ -211,12 +211,12 @@ static bool may_be_plain(const struct leader_ctx *ctx, const char *name)
 
 	return GUARD(plain_nodes_allowed, ctx->settings->plain_nodes) &&
 	       GUARD(plain_is_unlisted,
-		     ctx->node->platform.whole.number && !platform_lists(ctx->node, name)) &&
+		     ctx->node->platform.whole.number && !k8s_lists(ctx->node, name)) &&
 	       GUARD(plain_has_no_node, !row || row->status != PEER_ATTACHED || !row->node_ref[0]);
 }
 
-enum outcome reviews_stamp(struct leader_ctx *ctx, const struct uid *source,
-			   struct command *command, const char **ret_why)
+enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source,
+				struct command *command, const char **ret_why)
 {
 	const struct peer_row *own = gossip_row(ctx->member, &command->uid);
 	struct bytes token = command->attach.token;

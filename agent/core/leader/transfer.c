@@ -12,13 +12,13 @@
 
 #include "base/fsm.h"
 
-static const unsigned may_become[HANDOVER_STATE_COUNT] = {
-	[HANDOVER_NONE] = MAY(HANDOVER_ASKING),
-	[HANDOVER_ASKING] = MAY(HANDOVER_ENDING) | MAY(HANDOVER_NONE),
-	[HANDOVER_ENDING] = MAY(HANDOVER_ASKING) | MAY(HANDOVER_NONE),
+static const unsigned may_become[TRANSFER_STATE_COUNT] = {
+	[TRANSFER_NONE] = MAY(TRANSFER_ASKING),
+	[TRANSFER_ASKING] = MAY(TRANSFER_ENDING) | MAY(TRANSFER_NONE),
+	[TRANSFER_ENDING] = MAY(TRANSFER_ASKING) | MAY(TRANSFER_NONE),
 };
 
-static void handover_become(struct handover *handover, enum handover_state next)
+static void handover_become(struct handover *handover, enum transfer_state next)
 {
 	STATE_MOVE(may_become, handover->state, next);
 }
@@ -32,11 +32,11 @@ static void begin_handover(struct leader_ctx *ctx, uint32_t client,
 		.wanted = successor ? successor->uid : (struct uid){ { 0 } },
 		.seq = prng_u64(&ctx->node->prng),
 		.ask_at = ctx->out->now,
-		.until = instant_add_ms(ctx->out->now, HANDOVER_WAIT_MS),
+		.until = instant_add_ms(ctx->out->now, TRANSFER_WAIT_MS),
 	};
 	text_line(ctx->handover.why, "no answer from %s",
 		  successor ? successor->name : "any other node");
-	handover_become(&ctx->handover, HANDOVER_ASKING);
+	handover_become(&ctx->handover, TRANSFER_ASKING);
 }
 
 /* Whichever node gets the Lease finds no object, and begins its term on our last entry. */
@@ -46,7 +46,7 @@ static void move_to_shared_store(struct leader_ctx *ctx, uint32_t client)
 
 	if (!GUARD(share_with_api,
 		   ctx->node->platform.has_store && ctx->node->platform.whole.has_self) ||
-	    ctx->node->platform.trouble[0] || platform_is_another(ctx->node)) {
+	    ctx->node->platform.trouble[0] || k8s_is_another(ctx->node)) {
 		answer_refuse(ctx->node, client, ANSWER_FAILED,
 			      "move the ledger to a Kubernetes node without warnings first",
 			      "this node cannot write the ConfigMap weft-ledger");
@@ -56,11 +56,11 @@ static void move_to_shared_store(struct leader_ctx *ctx, uint32_t client)
 	} else {
 		begin_handover(ctx, client, ledger_member(ctx->view, &ctx->settings->uid));
 		text_line(ctx->handover.why, "no node has written the ConfigMap weft-ledger yet");
-		handover_become(&ctx->handover, HANDOVER_ENDING);
+		handover_become(&ctx->handover, TRANSFER_ENDING);
 	}
 }
 
-void handover_requested(struct leader_ctx *ctx, uint32_t client, const char *successor)
+void transfer_requested(struct leader_ctx *ctx, uint32_t client, const char *successor)
 {
 	const struct peer_row *row = ledger_peer(ctx->view, successor);
 	bool to_store = strcmp(successor, "store:kubernetes") == 0;
@@ -79,7 +79,7 @@ void handover_requested(struct leader_ctx *ctx, uint32_t client, const char *suc
 	else if (!to_store && (!row || row->status != PEER_ATTACHED))
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "run 'weftctl peers'",
 			      "the cluster has no node '%s'", successor);
-	else if (ctx->handover.state != HANDOVER_NONE)
+	else if (ctx->handover.state != TRANSFER_NONE)
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "run 'weftctl leader'",
 			      "the ledger is being moved already");
 	else if (to_store)
@@ -90,37 +90,37 @@ void handover_requested(struct leader_ctx *ctx, uint32_t client, const char *suc
 		begin_handover(ctx, client, row);
 }
 
-const char *handover_objection(const struct leader_ctx *ctx)
+const char *transfer_objection(const struct leader_ctx *ctx)
 {
 	if (!GUARD(successor_stays, !ctx->session->leave_wanted))
 		return "it leaves the cluster";
-	if (ctx->session->state != SESSION_ATTACHED || clone_alarm(ctx->node) ||
+	if (ctx->session->state != SESSION_ATTACHED || duplicate_id_alarm(ctx->node) ||
 	    ctx->node->trouble[0])
 		return "it is not ready; run 'weftctl status' there";
 	return NULL;
 }
 
-static bool may_inherit(const struct leader_ctx *ctx, const struct link *link)
+static bool may_inherit(const struct leader_ctx *ctx, const struct conn *conn)
 {
 	const struct uid *wanted = &ctx->handover.wanted;
 
-	return ledger_member(ctx->view, &link->uid) && !trust_differs(ctx->replica, link) &&
-	       (uid_is_zero(wanted) || uid_eq(wanted, &link->uid));
+	return ledger_member(ctx->view, &conn->uid) && !trust_differs(ctx->replica, conn) &&
+	       (uid_is_zero(wanted) || uid_eq(wanted, &conn->uid));
 }
 
-static struct link *link_to_successor(struct leader_ctx *ctx)
+static struct conn *conn_to_successor(struct leader_ctx *ctx)
 {
 	const struct uid *wanted = &ctx->handover.wanted;
 	const struct member *member = members_by_uid(ctx->members, wanted);
-	size_t n = ctx->links->n, start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
+	size_t n = ctx->conns->n, start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
 
 	for (size_t i = 0; i < n; i++) {
-		struct link *link = ctx->links->items[(start + i) % n];
+		struct conn *conn = ctx->conns->items[(start + i) % n];
 
-		if (link->state == LINK_UP && may_inherit(ctx, link))
-			return link;
+		if (conn->state == CONN_UP && may_inherit(ctx, conn))
+			return conn;
 	}
-	if (member && !links_with(ctx->links, wanted))
+	if (member && !conns_with(ctx->conns, wanted))
 		(void)dial_probe(ctx->member, member);
 	return NULL;
 }
@@ -128,88 +128,88 @@ static struct link *link_to_successor(struct leader_ctx *ctx)
 static void ask_successor(struct leader_ctx *ctx)
 {
 	struct handover *handover = &ctx->handover;
-	struct link *link = link_to_successor(ctx);
+	struct conn *conn = conn_to_successor(ctx);
 	struct message *message;
 
-	handover->ask_at = instant_add_ms(ctx->out->now, HANDOVER_ASK_MS);
-	if (!link || !witness_heard(ctx))
+	handover->ask_at = instant_add_ms(ctx->out->now, TRANSFER_ASK_MS);
+	if (!conn || !catch_up_heard(ctx))
 		return;
 	message = out_alloc(ctx->out, sizeof(*message));
 	message->type = MESSAGE_COMMAND;
 	message->command = (struct command){ .uid = ctx->settings->uid,
 					     .seq = handover->seq,
 					     .op = COMMAND_LEADER };
-	link_send(link, message, ctx->out);
+	conn_send(conn, message, ctx->out);
 }
 
-void handover_reply(struct leader_ctx *ctx, const struct link *link, const struct reply *reply)
+void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struct reply *reply)
 {
 	struct handover *handover = &ctx->handover;
-	const struct peer_row *successor = ledger_member(ctx->view, &link->uid);
+	const struct peer_row *successor = ledger_member(ctx->view, &conn->uid);
 
-	if (handover->state != HANDOVER_ASKING || reply->seq != handover->seq || !successor ||
-	    !GUARD(successor_was_asked, may_inherit(ctx, link)))
+	if (handover->state != TRANSFER_ASKING || reply->seq != handover->seq || !successor ||
+	    !GUARD(successor_was_asked, may_inherit(ctx, conn)))
 		return;
 	if (!GUARD(successor_agrees, reply->outcome == OUTCOME_OK)) {
 		text_line(handover->why, "%s refuses: %s", successor->name, reply->text);
 	} else if (leader_hand_over(ctx->node->leader, successor, ctx->out)) {
 		text_line(handover->why, "%s has agreed, but has not begun its term yet",
-			  ledger_member(ctx->view, &link->uid)->name);
-		handover_become(handover, HANDOVER_ENDING);
+			  ledger_member(ctx->view, &conn->uid)->name);
+		handover_become(handover, TRANSFER_ENDING);
 	}
 }
 
-void handover_stored(struct leader_ctx *ctx, const struct reply *reply)
+void transfer_stored(struct leader_ctx *ctx, const struct reply *reply)
 {
 	struct handover *handover = &ctx->handover;
 
-	if (handover->state != HANDOVER_ENDING || reply->outcome == OUTCOME_OK)
+	if (handover->state != TRANSFER_ENDING || reply->outcome == OUTCOME_OK)
 		return;
 	text_line(handover->why, "%s", reply->text);
 	handover->ask_at = instant_add_ms(ctx->out->now, LEADER_RETRY_MS);
 	if (uid_eq(&handover->wanted, &ctx->settings->uid))
 		handover->until =
 			ctx->out->now; /* the shared store: there is no successor to ask again */
-	handover_become(handover, HANDOVER_ASKING);
+	handover_become(handover, TRANSFER_ASKING);
 }
 
-void handover_client_gone(struct handover *handover, uint32_t client)
+void transfer_client_gone(struct handover *handover, uint32_t client)
 {
 	if (handover->client == client)
 		handover->client = 0;
 }
 
-void handover_run(struct leader_ctx *ctx)
+void transfer_run(struct leader_ctx *ctx)
 {
 	struct handover *handover = &ctx->handover;
 	bool moved =
 		ctx->view->config.term > handover->term &&
 		(ctx->view->config.shared || !ledger_is_leader(ctx->view, &ctx->settings->uid));
 
-	if (handover->state == HANDOVER_NONE) {
+	if (handover->state == TRANSFER_NONE) {
 		if (ctx->session->leave_wanted && leader_is_active(ctx->node->leader) &&
 		    !ctx->view->config.shared)
 			begin_handover(ctx, 0, NULL);
 	} else if (moved) {
 		answer_done(ctx->node, handover->client);
-		handover_become(handover, HANDOVER_NONE);
+		handover_become(handover, TRANSFER_NONE);
 	} else if (instant_reached(ctx->out->now, handover->until)) {
 		answer_refuse(ctx->node, handover->client, ANSWER_TRY_LATER, "run 'weftctl leader'",
 			      "the ledger %s: %s",
-			      handover->state == HANDOVER_ENDING
+			      handover->state == TRANSFER_ENDING
 				      ? "is handed over, but not yet stored"
 				      : "has not moved",
 			      handover->why);
-		handover_become(handover, HANDOVER_NONE);
-	} else if (instant_reached(ctx->out->now, handover_deadline(handover))) {
+		handover_become(handover, TRANSFER_NONE);
+	} else if (instant_reached(ctx->out->now, transfer_deadline(handover))) {
 		ask_successor(ctx);
 	}
 }
 
-struct instant handover_deadline(const struct handover *handover)
+struct instant transfer_deadline(const struct handover *handover)
 {
-	if (handover->state == HANDOVER_NONE)
+	if (handover->state == TRANSFER_NONE)
 		return instant_never();
-	return handover->state == HANDOVER_ASKING ? instant_min(handover->ask_at, handover->until)
+	return handover->state == TRANSFER_ASKING ? instant_min(handover->ask_at, handover->until)
 						  : handover->until;
 }

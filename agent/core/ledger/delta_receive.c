@@ -291,7 +291,7 @@ static enum receiver_result take_frame(struct ledger_receiver *receiver, struct 
 										: known;
 	const struct ledger_config *signer = known->blocks ? &known->config : feed->rows.config;
 
-	/* Another link may have shown us a ledger since the held config came. */
+	/* Another connection may have shown us a ledger since the held config came. */
 	if (!rows_are_lawful(widest, &feed->rows, feed->after, feed->cursor) ||
 	    (receiver->held.blocks && !config_is_lawful(known, &receiver->held.config)))
 		return RECEIVER_REFUSED;

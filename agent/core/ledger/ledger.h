@@ -4,7 +4,7 @@
  * The ledger: one value that says who is in the cluster and who owns which block.
  * Pure value: every change is ledger_apply(), every copy is brought up to date by the change feed,
  * and both give the same rows and the same root on every agent. Who may change it is the leader's
- * business (writer.c); what we do about it is ipam/blocks.h's.
+ * business (writer.c); what we do about it is ipam/blocks.c's.
  *
  *   ledger.c         the value: rows and their indexes
  *   merkle.c    its hash tree and its signature
@@ -142,7 +142,8 @@ void ledger_feed_next(const struct ledger *ledger, uint64_t after, uint64_t curs
 /* The whole value, for a store that is replaced whole; ledger_overlay() reads it back. */
 void ledger_all_rows(const struct ledger *ledger, struct arena *arena, struct rows *ret);
 
-/* Rows arriving over one link, held back until complete: a view never shows half a version. */
+/* Rows arriving over one connection, held back until complete: a view never shows half a
+ * version. */
 struct ledger_receiver {
 	bool full;       /* a copy from 0: replaces the view instead of adding to it */
 	uint64_t cursor; /* every row with changed <= cursor is in the view or held here */
@@ -202,7 +203,7 @@ struct leader_chosen { /* what finished: for core.c to carry out */
 	bool chosen;   /* leader_value() is newer than before */
 	size_t n_replies;
 	struct leader_reply {
-		uint32_t link; /* 0: from this agent itself */
+		uint32_t conn; /* 0: from this agent itself */
 		struct uid uid;
 		enum command_op op;
 		struct reply reply;
@@ -255,16 +256,16 @@ void leader_show(struct leader *leader, struct ledger *view);
 /* A command, already stamped with what this leader observed (`cooled` is the leader's own to say).
  * False: the queue is full (answer BUSY). Starts a round if none runs. Call leader_answered()
  * after: what changes nothing, a repeat or a refusal, is answered without a store. */
-bool leader_submit(struct leader *leader, uint32_t link, const struct command *command,
+bool leader_submit(struct leader *leader, uint32_t conn, const struct command *command,
 		   struct out *out);
 /* Replies that wait for nobody's disk. */
 void leader_answered(struct leader *leader, struct out *out, struct leader_chosen *ret);
 /* EXPIRE what has cooled by this leader's own clock since it saw the change (after a restart: since
  * the start); call from time to time, at the latest at leader_deadline(). */
 void leader_expire(struct leader *leader, struct out *out);
-/* A link that had commands waiting is gone: their replies have nowhere to go (the commands still
- * act). */
-void leader_link_closed(struct leader *leader, uint32_t link);
+/* A connection that had commands waiting is gone: their replies have nowhere to go (the commands
+ * still act). */
+void leader_conn_closed(struct leader *leader, uint32_t conn);
 /* Drops a command of this agent, unless its round has begun. */
 void leader_withdraw(struct leader *leader, enum command_op op, uint64_t seq);
 /* Finished store; tag as given in the action. True if the tag was the leader's. */

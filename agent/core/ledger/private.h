@@ -166,7 +166,7 @@ enum writer_state {
 };
 
 struct job { /* a command from submit to answer */
-	uint32_t link;
+	uint32_t conn;
 	bool gone;  /* nobody waits for the answer */
 	bool acted; /* it made a new version */
 	struct instant since;

@@ -107,7 +107,7 @@ static void add_answer(struct leader *leader, const struct job *job)
 	if (job->gone)
 		return;
 	*VEC_PUSH(leader->answers, leader->n_answers, leader->cap_answers) = (struct leader_reply){
-		.link = job->link,
+		.conn = job->conn,
 		.uid = job->command.uid,
 		.op = job->command.op,
 		.reply = job->reply,
@@ -359,7 +359,7 @@ static void run(struct leader *leader, struct out *out)
 	}
 }
 
-bool leader_submit(struct leader *leader, uint32_t link, const struct command *command,
+bool leader_submit(struct leader *leader, uint32_t conn, const struct command *command,
 		   struct out *out)
 {
 	struct jobs *jobs = &leader->waiting;
@@ -368,7 +368,7 @@ bool leader_submit(struct leader *leader, uint32_t link, const struct command *c
 	if (jobs->n >= LEADER_WAITING_MAX)
 		return false;
 	job = VEC_PUSH(jobs->items, jobs->n, jobs->cap);
-	*job = (struct job){ .link = link, .since = out->now, .command = *command };
+	*job = (struct job){ .conn = conn, .since = out->now, .command = *command };
 	job->command.observed.cooled = 0;
 	job->command.observed.minute = out->minute;
 	if (leader->suspended && leader_is_active(leader))
@@ -391,18 +391,18 @@ void leader_expire(struct leader *leader, struct out *out)
 	}
 }
 
-static void forget_link(struct jobs *jobs, uint32_t link)
+static void forget_conn(struct jobs *jobs, uint32_t conn)
 {
 	for (size_t i = 0; i < jobs->n; i++)
-		if (jobs->items[i].link == link)
+		if (jobs->items[i].conn == conn)
 			jobs->items[i].gone = true;
 }
 
-void leader_link_closed(struct leader *leader, uint32_t link)
+void leader_conn_closed(struct leader *leader, uint32_t conn)
 {
-	assert(link != 0);
-	forget_link(&leader->waiting, link);
-	forget_link(&leader->round, link);
+	assert(conn != 0);
+	forget_conn(&leader->waiting, conn);
+	forget_conn(&leader->round, conn);
 }
 
 void leader_withdraw(struct leader *leader, enum command_op op, uint64_t seq)
@@ -412,7 +412,7 @@ void leader_withdraw(struct leader *leader, enum command_op op, uint64_t seq)
 	for (size_t i = jobs->n; i-- > 0;) {
 		const struct job *job = &jobs->items[i];
 
-		if (job->link == 0 && job->command.op == op && job->command.seq == seq)
+		if (job->conn == 0 && job->command.op == op && job->command.seq == seq)
 			VEC_REMOVE(jobs->items, jobs->n, i);
 	}
 }
@@ -471,8 +471,8 @@ static void disk_refused(struct leader *leader, const char *text, struct out *ou
 
 	if (goes_to_shared_store(&leader->next)) {
 		if (!leader->log.rewrite)
-			out_trace(out, TRACE_WARN, "%s -> this node has no backup of the ledger",
-				  text);
+			out_log(out, TRACE_WARN, "%s -> this node has no backup of the ledger",
+				text);
 		disk_stored(leader, out);
 		leader_log_not_written(&leader->log);
 		return;
@@ -481,18 +481,18 @@ static void disk_refused(struct leader *leader, const char *text, struct out *ou
 	leader->not_before = instant_add_ms(out->now, LEADER_RETRY_MS);
 	if (leader->state == LEADER_FOUNDING) {
 		leader_become(leader, LEADER_FOUND_LATER);
-		out_trace(out, TRACE_ERR, "%s: %s -> retrying",
-			  leader->next.version == 1 ? "the cluster cannot be founded"
-						    : "this node cannot become the leader",
-			  text);
+		out_log(out, TRACE_ERR, "%s: %s -> retrying",
+			leader->next.version == 1 ? "the cluster cannot be founded"
+						  : "this node cannot become the leader",
+			text);
 		return;
 	}
 	leader_become(leader, LEADER_IDLE);
 	ledger_done(&leader->next);
-	out_trace(out, TRACE_ERR,
-		  "the ledger cannot be changed: %s -> %zu commands rejected; owned blocks keep "
-		  "serving",
-		  text, leader->round.n + leader->waiting.n);
+	out_log(out, TRACE_ERR,
+		"the ledger cannot be changed: %s -> %zu commands rejected; owned blocks keep "
+		"serving",
+		text, leader->round.n + leader->waiting.n);
 	busy = out_text(out, "the leader's disk: %s -> try again later", text);
 	refuse(leader, &leader->round, OUTCOME_BUSY, busy);
 	refuse(leader, &leader->waiting, OUTCOME_BUSY, busy);
@@ -547,9 +547,9 @@ void leader_stop(struct leader *leader, struct out *out)
 	memset(leader->log.term_seed, 0, sizeof(leader->log.term_seed));
 	ledger_done(&leader->next);
 	if (leader->round.n + leader->waiting.n > 0)
-		out_trace(out, TRACE_WARN,
-			  "this node no longer keeps the ledger -> %zu commands rejected",
-			  leader->round.n + leader->waiting.n);
+		out_log(out, TRACE_WARN,
+			"this node no longer keeps the ledger -> %zu commands rejected",
+			leader->round.n + leader->waiting.n);
 	refuse(leader, &leader->round, OUTCOME_NO_LEADER, not_the_leader);
 	refuse(leader, &leader->waiting, OUTCOME_NO_LEADER, not_the_leader);
 }
@@ -566,8 +566,7 @@ bool leader_saved(struct leader *leader, const struct record_leader *record)
 static bool distrust_log(struct leader *leader, struct out *out, const char *why)
 {
 	leader->log.contradictory = true;
-	out_trace(
-		out, TRACE_ERR,
+	out_log(out, TRACE_ERR,
 		"%s -> not used; owned blocks keep serving, the ledger must come from another node",
 		why);
 	return false;
@@ -598,9 +597,9 @@ bool leader_start(struct leader *leader, const struct uid *uid, bool log_lost, s
 		return true;
 	leader_review_cooling(leader, out->now);
 	leader_become(leader, LEADER_IDLE);
-	out_trace(out, TRACE_INFO,
-		  "leader.log ends at ledger version %llu -> this node is the leader",
-		  (unsigned long long)value->version);
+	out_log(out, TRACE_INFO,
+		"leader.log ends at ledger version %llu -> this node is the leader",
+		(unsigned long long)value->version);
 	return true;
 }
 
@@ -616,9 +615,9 @@ void leader_found(struct leader *leader, const struct ledger_config *config, con
 	struct ledger_config first = *config;
 
 	if (leader->log.contradictory) {
-		out_trace(out, TRACE_ERR,
-			  "leader.log exists, but cannot be trusted -> no cluster founded; move "
-			  "it away if its cluster is not needed");
+		out_log(out, TRACE_ERR,
+			"leader.log exists, but cannot be trusted -> no cluster founded; move "
+			"it away if its cluster is not needed");
 		return;
 	}
 	assert(uid_eq(&config->leader, uid));
@@ -651,7 +650,7 @@ void leader_begin(struct leader *leader, const struct leader_term *term, struct 
 	};
 	ledger_copy(&leader->next, term->base);
 	if (!ledger_apply(&leader->next, &command, &reply)) {
-		out_trace(out, TRACE_ERR, "%s -> this node does not keep the ledger", reply.text);
+		out_log(out, TRACE_ERR, "%s -> this node does not keep the ledger", reply.text);
 		return;
 	}
 	leader_become(leader, LEADER_FOUNDING);

@@ -25,16 +25,16 @@ static void tell_attach(struct out *out, const struct command *command, const st
 	text_endpoint(at, command->observed.endpoint.ip, command->observed.endpoint.ip_len,
 		      command->observed.endpoint.port);
 	if (reply->outcome == OUTCOME_OK && command->observed.found == FOUND_AWAY)
-		out_trace(out, TRACE_WARN,
-			  "%s is at %s now, and silent at its old address -> attached, "
-			  "session %llu; its unused blocks cool for 10 min",
-			  command->attach.name, at, (unsigned long long)reply->epoch);
+		out_log(out, TRACE_WARN,
+			"%s is at %s now, and silent at its old address -> attached, "
+			"session %llu; its unused blocks cool for 10 min",
+			command->attach.name, at, (unsigned long long)reply->epoch);
 	else if (reply->outcome == OUTCOME_OK)
-		out_trace(out, TRACE_INFO, "%s at %s wants to join -> attached, session %llu",
-			  command->attach.name, at, (unsigned long long)reply->epoch);
+		out_log(out, TRACE_INFO, "%s at %s wants to join -> attached, session %llu",
+			command->attach.name, at, (unsigned long long)reply->epoch);
 	else
-		out_trace(out, TRACE_PEER, "%s at %s wants to join -> denied: %s",
-			  command->attach.name, at, reply->text);
+		out_log(out, TRACE_PEER, "%s at %s wants to join -> denied: %s",
+			command->attach.name, at, reply->text);
 }
 
 static void tell_acquire(struct out *out, const struct ledger *ledger, const char *name,
@@ -45,18 +45,18 @@ static void tell_acquire(struct out *out, const struct ledger *ledger, const cha
 	struct prefix prefix;
 
 	if (reply->n_blocks == 0) {
-		out_trace(out, TRACE_WARN, "%s wants %u block%s -> none: %s", name, count,
-			  plural(count), reply->text);
+		out_log(out, TRACE_WARN, "%s wants %u block%s -> none: %s", name, count,
+			plural(count), reply->text);
 		return;
 	}
 	prefix = ledger_block_prefix(ledger, reply->blocks[0]);
 	text_prefix(first, prefix.ip, prefix.len);
 	if (reply->n_blocks == 1)
-		out_trace(out, TRACE_INFO, "%s wants %u block%s -> %s", name, count, plural(count),
-			  first);
+		out_log(out, TRACE_INFO, "%s wants %u block%s -> %s", name, count, plural(count),
+			first);
 	else
-		out_trace(out, TRACE_INFO, "%s wants %u blocks -> %s and %zu more", name, count,
-			  first, reply->n_blocks - 1);
+		out_log(out, TRACE_INFO, "%s wants %u blocks -> %s and %zu more", name, count,
+			first, reply->n_blocks - 1);
 }
 
 void leader_tell(struct out *out, const struct ledger *ledger, const struct command *command,
@@ -72,36 +72,35 @@ void leader_tell(struct out *out, const struct ledger *ledger, const struct comm
 		tell_acquire(out, ledger, name, command, reply);
 		break;
 	case COMMAND_PREFIX:
-		out_trace(out, TRACE_INFO,
-			  "no node uses the cluster's IPv6 prefix -> the leader's --v6-prefix "
-			  "replaces it");
+		out_log(out, TRACE_INFO,
+			"no node uses the cluster's IPv6 prefix -> the leader's --v6-prefix "
+			"replaces it");
 		break;
 	case COMMAND_LIMIT:
-		out_trace(out, TRACE_INFO,
-			  "the leader has another --max-blocks -> a node gets at most %u",
-			  ledger_max_blocks(ledger));
+		out_log(out, TRACE_INFO,
+			"the leader has another --max-blocks -> a node gets at most %u",
+			ledger_max_blocks(ledger));
 		break;
 	case COMMAND_RELEASE:
-		out_trace(out, TRACE_INFO, "%s releases %zu block%s -> cooling", name,
-			  command->blocks.n, plural(command->blocks.n));
+		out_log(out, TRACE_INFO, "%s releases %zu block%s -> cooling", name,
+			command->blocks.n, plural(command->blocks.n));
 		break;
 	case COMMAND_LEADER:
-		out_trace(out, TRACE_INFO,
-			  "the ledger is handed over -> term %llu ends with version %llu",
-			  (unsigned long long)ledger->config.term,
-			  (unsigned long long)ledger->version);
+		out_log(out, TRACE_INFO,
+			"the ledger is handed over -> term %llu ends with version %llu",
+			(unsigned long long)ledger->config.term,
+			(unsigned long long)ledger->version);
 		break;
 	case COMMAND_LEAVE:
-		out_trace(out, TRACE_INFO, "%s leaves -> its blocks cool", name);
+		out_log(out, TRACE_INFO, "%s leaves -> its blocks cool", name);
 		break;
 	case COMMAND_RECLAIM:
-		out_trace(out, TRACE_WARN,
-			  "%s %s -> its name is free, its blocks cool for 10 min%s",
-			  command->reclaim.name,
-			  command->reclaim.node_gone
-				  ? "has no Node in Kubernetes, and was silent for 5 min"
-				  : "is gone, says the operator",
-			  command->reclaim.stolen ? ", its identity is banned" : "");
+		out_log(out, TRACE_WARN, "%s %s -> its name is free, its blocks cool for 10 min%s",
+			command->reclaim.name,
+			command->reclaim.node_gone
+				? "has no Node in Kubernetes, and was silent for 5 min"
+				: "is gone, says the operator",
+			command->reclaim.stolen ? ", its identity is banned" : "");
 		break;
 	case COMMAND_RANGE: /* each agent logs it */
 	case COMMAND_EXPIRE:
@@ -117,7 +116,7 @@ void leader_tell_expired(struct out *out, const struct ledger *ledger, uint32_t 
 
 	text_prefix(text, prefix.ip, prefix.len);
 	if (n == 1)
-		out_trace(out, TRACE_INFO, "%s has cooled -> free", text);
+		out_log(out, TRACE_INFO, "%s has cooled -> free", text);
 	else
-		out_trace(out, TRACE_INFO, "%s and %zu more have cooled -> free", text, n - 1);
+		out_log(out, TRACE_INFO, "%s and %zu more have cooled -> free", text, n - 1);
 }

@@ -266,6 +266,5 @@ void leader_log_erased(struct leader_log *log, int error, const char *text, stru
 	if (!error)
 		return;
 	log->erase_at = instant_add_ms(out->now, ERASE_RETRY_MS);
-	out_trace(out, TRACE_WARN, "the key of an ended term is still on disk: %s -> retrying",
-		  text);
+	out_log(out, TRACE_WARN, "the key of an ended term is still on disk: %s -> retrying", text);
 }

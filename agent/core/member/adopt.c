@@ -30,7 +30,7 @@ static const char *advise_move(struct member_ctx *ctx)
 
 static const struct uuid *own_cluster(const struct member_ctx *ctx)
 {
-	return core_in_cluster(ctx->node) ? &ctx->node->cluster : &ctx->settings->adopted;
+	return node_in_cluster(ctx->node) ? &ctx->node->cluster : &ctx->settings->adopted;
 }
 
 const char *adopt_mismatch(struct member_ctx *ctx, const struct uuid *cluster, bool dialled)
@@ -51,7 +51,7 @@ const char *adopt_mismatch(struct member_ctx *ctx, const struct uuid *cluster, b
 
 const char *adopt_warning(struct member_ctx *ctx)
 {
-	if (uuid_is_zero(&ctx->adopt.met[0]) || !core_in_cluster(ctx->node) ||
+	if (uuid_is_zero(&ctx->adopt.met[0]) || !node_in_cluster(ctx->node) ||
 	    ctx->settings->platform ||
 	    instant_diff_ms(ctx->out->now, ctx->adopt.met_at) >= ADOPT_WARN_MS)
 		return NULL;
@@ -61,7 +61,7 @@ const char *adopt_warning(struct member_ctx *ctx)
 
 bool adopt_is_pending(const struct member_ctx *ctx)
 {
-	return !core_in_cluster(ctx->node) && !uuid_is_zero(&ctx->settings->adopted);
+	return !node_in_cluster(ctx->node) && !uuid_is_zero(&ctx->settings->adopted);
 }
 
 void adopt_requested(struct member_ctx *ctx, uint32_t client, const struct uuid *cluster)

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records that the flood did not bring (protocol.md 2.5). Each side of a link fetches for itself:
+ * Records that the flood did not bring (protocol.md 2.5). Each side of a connection fetches for
+ * itself:
  *
  *   PING          -->  the digests differ
  *                 <--  DIGEST: 256 sums
  *   WANT_MEMBERS  -->  the buckets that differ, a range of uids, and the leaves that we have there
  *                 <--  DELTA: one page of other records, and a cursor for the next request
  *
- * A neighbour that lies or stalls gets no more than it asks for, and stops no other link's repair.
+ * A neighbour that lies or stalls gets no more than it asks for, and stops no other connection's
+ * repair.
  */
 #include "core/member/private.h"
 
@@ -35,65 +37,65 @@ static size_t next_in_buckets(const struct members *members, const struct bucket
 	return at;
 }
 
-bool repair_is_idle(const struct member_ctx *ctx, const struct link *link)
+bool anti_entropy_is_idle(const struct member_ctx *ctx, const struct conn *conn)
 {
-	return link->state == LINK_UP && instant_is_never(link->blocked_since) &&
-	       !feeds_pending(ctx, link) && !link->feed.paused;
+	return conn->state == CONN_UP && instant_is_never(conn->blocked_since) &&
+	       !feeds_pending(ctx, conn) && !conn->feed.paused;
 }
 
 /* ---- digests */
 
-void repair_ping(struct member_ctx *ctx, struct link *link, const struct ping *ping)
+void anti_entropy_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping)
 {
-	struct link_repair *repair = &link->repair;
+	struct conn_repair *repair = &conn->repair;
 	bool differ = ping->members_digest != ctx->members.digest;
 
 	if (!repair->compared) {
 		repair->compared = true;
 		repair->digest_due = differ && ctx->members.n > 0;
 	} else if (ping->ledger_version == ctx->view->version &&
-		   link_differed(&repair->differ_since, differ, ctx->out->now,
+		   conn_differed(&repair->differ_since, differ, ctx->out->now,
 				 ctx->crowd.slack_ms)) {
 		repair->differ_since = ctx->out->now;
 		repair->digest_due = true;
 	}
 }
 
-static void send_digest(struct member_ctx *ctx, struct link *link)
+static void send_digest(struct member_ctx *ctx, struct conn *conn)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
-	link->repair.digest_due = false;
+	conn->repair.digest_due = false;
 	message->type = MESSAGE_DIGEST;
 	message->digest = (struct digest){ MEMBER_BUCKETS, ctx->members.buckets };
-	link_send(link, message, ctx->out);
+	conn_send(conn, message, ctx->out);
 }
 
-/* Needs no deadline: the PINGs of our links wake us. */
+/* Needs no deadline: the PINGs of our connections wake us. */
 static void force_digest(struct member_ctx *ctx)
 {
 	struct repair *repair = &ctx->repair;
 	bool first = repair->forced_at.ms == 0;
-	struct link *chosen = NULL;
+	struct conn *chosen = NULL;
 
 	if (!instant_reached(ctx->out->now, repair->forced_at))
 		return;
-	repair->forced_at = instant_add_ms(ctx->out->now,
-					   prng_jitter_ms(&ctx->node->prng, REPAIR_FORCED_MS, 50));
+	repair->forced_at = instant_add_ms(
+		ctx->out->now, prng_jitter_ms(&ctx->node->prng, ANTI_ENTROPY_FORCED_MS, 50));
 	if (first)
 		return;
 	ctx->members.digest = members_recompute(&ctx->members, ctx->members.buckets);
-	for (size_t i = 0, n_up = 0; i < ctx->links.n; i++)
-		if (ctx->links.items[i]->state == LINK_UP &&
+	for (size_t i = 0, n_up = 0; i < ctx->conns.n; i++)
+		if (ctx->conns.items[i]->state == CONN_UP &&
 		    prng_below(&ctx->node->prng, ++n_up) == 0)
-			chosen = ctx->links.items[i];
+			chosen = ctx->conns.items[i];
 	if (chosen)
 		chosen->repair.digest_due = true;
 }
 
 /* ---- fetching */
 
-static void begin_fetch(struct link_repair *repair)
+static void begin_fetch(struct conn_repair *repair)
 {
 	static const struct bucket_set none;
 
@@ -103,9 +105,9 @@ static void begin_fetch(struct link_repair *repair)
 	repair->cursor = (struct uid){ 0 };
 }
 
-void repair_digest(struct member_ctx *ctx, struct link *link, const struct digest *digest)
+void anti_entropy_digest(struct member_ctx *ctx, struct conn *conn, const struct digest *digest)
 {
-	struct link_repair *repair = &link->repair;
+	struct conn_repair *repair = &conn->repair;
 
 	repair->later = (struct bucket_set){ 0 };
 	for (size_t i = 0; i < digest->n; i++)
@@ -115,14 +117,14 @@ void repair_digest(struct member_ctx *ctx, struct link *link, const struct diges
 		begin_fetch(repair);
 }
 
-bool repair_is_bulk(const struct delta *delta)
+bool anti_entropy_is_bulk(const struct delta *delta)
 {
-	return delta->page && delta->n_members > REPAIR_FLOOD_MAX;
+	return delta->page && delta->n_members > ANTI_ENTROPY_FLOOD_MAX;
 }
 
-void repair_page(struct member_ctx *ctx, struct link *link, const struct delta *delta)
+void anti_entropy_page(struct member_ctx *ctx, struct conn *conn, const struct delta *delta)
 {
-	struct link_repair *repair = &link->repair;
+	struct conn_repair *repair = &conn->repair;
 
 	/* A newcomer ignores records until it trusts a ledger, and must fetch them then. */
 	if (ctx->view->version == 0) {
@@ -136,39 +138,39 @@ void repair_page(struct member_ctx *ctx, struct link *link, const struct delta *
 		repair->cursor = delta->cursor;
 		return;
 	}
-	for (size_t i = 0; repair->got_bulk && i < ctx->links.n; i++)
-		ctx->links.items[i]->repair.digest_due |= ctx->links.items[i] != link;
+	for (size_t i = 0; repair->got_bulk && i < ctx->conns.n; i++)
+		ctx->conns.items[i]->repair.digest_due |= ctx->conns.items[i] != conn;
 	repair->got_bulk = false;
 	begin_fetch(repair);
 }
 
 /* Neighbours take turns, and each request lists what the others have brought. NULL: none. */
-static struct link *next_to_ask(const struct member_ctx *ctx, struct instant *ret_at)
+static struct conn *next_to_ask(const struct member_ctx *ctx, struct instant *ret_at)
 {
 	struct instant patience = { 0 };
-	struct link *next = NULL;
+	struct conn *next = NULL;
 
-	for (size_t i = 0; i < ctx->links.n && ctx->view->version > 0; i++) {
-		struct link *link = ctx->links.items[i];
-		const struct link_repair *repair = &link->repair;
+	for (size_t i = 0; i < ctx->conns.n && ctx->view->version > 0; i++) {
+		struct conn *conn = ctx->conns.items[i];
+		const struct conn_repair *repair = &conn->repair;
 
 		if (repair->awaits_page)
-			patience = later_of(patience,
-					    instant_add_ms(repair->asked_at, REPAIR_PATIENCE_MS));
-		else if (repair->fetching && repair_is_idle(ctx, link) &&
-			 !guests_include(ctx, link) && !crowd_is_quiet(ctx, link) &&
+			patience = later_of(patience, instant_add_ms(repair->asked_at,
+								     ANTI_ENTROPY_PATIENCE_MS));
+		else if (repair->fetching && anti_entropy_is_idle(ctx, conn) &&
+			 !unjoined_include(ctx, conn) && !backpressure_is_quiet(ctx, conn) &&
 			 (!next || instant_after(next->repair.asked_at, repair->asked_at)))
-			next = link;
+			next = conn;
 	}
-	*ret_at = next ? later_of(patience, instant_add_ms(next->repair.asked_at, LINK_FLUSH_MS))
+	*ret_at = next ? later_of(patience, instant_add_ms(next->repair.asked_at, CONN_FLUSH_MS))
 		       : instant_never();
 	return next;
 }
 
-static void ask_for_page(struct member_ctx *ctx, struct link *link)
+static void ask_for_page(struct member_ctx *ctx, struct conn *conn)
 {
 	const struct members *members = &ctx->members;
-	struct link_repair *repair = &link->repair;
+	struct conn_repair *repair = &conn->repair;
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 	uint64_t *leaves = out_alloc(ctx->out, WANT_LEAVES_MAX * sizeof(*leaves));
 	struct want_members *want = &message->want_members;
@@ -189,12 +191,12 @@ static void ask_for_page(struct member_ctx *ctx, struct link *link)
 	}
 	repair->awaits_page = true;
 	repair->asked_at = ctx->out->now;
-	link_send(link, message, ctx->out);
+	conn_send(conn, message, ctx->out);
 }
 
 /* ---- serving */
 
-void repair_request(struct link *link, const struct want_members *request)
+void anti_entropy_request(struct conn *conn, const struct want_members *request)
 {
 	struct want_members *copy =
 		xcalloc(1, sizeof(*copy) + request->n_leaves * sizeof(uint64_t));
@@ -204,24 +206,24 @@ void repair_request(struct link *link, const struct want_members *request)
 		leaves[i] = request->leaves[i];
 	*copy = *request;
 	copy->leaves = leaves;
-	free(link->repair.request);
-	link->repair.request = copy;
+	free(conn->repair.request);
+	conn->repair.request = copy;
 }
 
-static struct link *next_to_serve(const struct member_ctx *ctx, struct instant *ret_at)
+static struct conn *next_to_serve(const struct member_ctx *ctx, struct instant *ret_at)
 {
-	struct link *next = NULL;
+	struct conn *next = NULL;
 
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		struct link *link = ctx->links.items[i];
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		struct conn *conn = ctx->conns.items[i];
 
-		if (link->repair.request && repair_is_idle(ctx, link) &&
-		    (!next || instant_after(next->repair.served_at, link->repair.served_at)))
-			next = link;
+		if (conn->repair.request && anti_entropy_is_idle(ctx, conn) &&
+		    (!next || instant_after(next->repair.served_at, conn->repair.served_at)))
+			next = conn;
 	}
-	*ret_at = next ? instant_add_ms(next->repair.served_at, LINK_FLUSH_MS) : instant_never();
-	if (ctx->repair.n_pages == REPAIR_PAGES_PER_TICK)
-		*ret_at = later_of(*ret_at, instant_add_ms(ctx->repair.tick_at, LINK_FLUSH_MS));
+	*ret_at = next ? instant_add_ms(next->repair.served_at, CONN_FLUSH_MS) : instant_never();
+	if (ctx->repair.n_pages == ANTI_ENTROPY_PAGES_PER_TICK)
+		*ret_at = later_of(*ret_at, instant_add_ms(ctx->repair.tick_at, CONN_FLUSH_MS));
 	return next;
 }
 
@@ -233,10 +235,10 @@ static bool lists_leaf(const struct want_members *want, uint64_t leaf)
 	return false;
 }
 
-static void serve_page(struct member_ctx *ctx, struct link *link)
+static void serve_page(struct member_ctx *ctx, struct conn *conn)
 {
 	const struct members *members = &ctx->members;
-	const struct want_members *want = link->repair.request;
+	const struct want_members *want = conn->repair.request;
 	size_t at = members_count_upto(members, &want->after);
 	size_t end = uid_is_zero(&want->upto) ? members->n
 					      : members_count_upto(members, &want->upto);
@@ -253,37 +255,37 @@ static void serve_page(struct member_ctx *ctx, struct link *link)
 			break;
 		}
 	}
-	message = gossip_batch_message(ctx, link, &batch);
+	message = gossip_batch_message(ctx, conn, &batch);
 	message->delta.page = true;
 	message->delta.cursor = cursor;
-	link_send(link, message, ctx->out);
-	free(link->repair.request);
-	link->repair.request = NULL;
-	link->repair.served_at = ctx->out->now;
-	if (instant_diff_ms(ctx->out->now, ctx->repair.tick_at) >= LINK_FLUSH_MS) {
+	conn_send(conn, message, ctx->out);
+	free(conn->repair.request);
+	conn->repair.request = NULL;
+	conn->repair.served_at = ctx->out->now;
+	if (instant_diff_ms(ctx->out->now, ctx->repair.tick_at) >= CONN_FLUSH_MS) {
 		ctx->repair.tick_at = ctx->out->now;
 		ctx->repair.n_pages = 0;
 	}
 	ctx->repair.n_pages++;
 }
 
-void repair_run(struct member_ctx *ctx)
+void anti_entropy_run(struct member_ctx *ctx)
 {
 	struct instant at;
-	struct link *link;
+	struct conn *conn;
 
 	force_digest(ctx);
-	for (size_t i = 0; i < ctx->links.n; i++)
-		if (ctx->links.items[i]->repair.digest_due &&
-		    repair_is_idle(ctx, ctx->links.items[i]))
-			send_digest(ctx, ctx->links.items[i]);
-	if ((link = next_to_ask(ctx, &at)) && instant_reached(ctx->out->now, at))
-		ask_for_page(ctx, link);
-	while ((link = next_to_serve(ctx, &at)) && instant_reached(ctx->out->now, at))
-		serve_page(ctx, link);
+	for (size_t i = 0; i < ctx->conns.n; i++)
+		if (ctx->conns.items[i]->repair.digest_due &&
+		    anti_entropy_is_idle(ctx, ctx->conns.items[i]))
+			send_digest(ctx, ctx->conns.items[i]);
+	if ((conn = next_to_ask(ctx, &at)) && instant_reached(ctx->out->now, at))
+		ask_for_page(ctx, conn);
+	while ((conn = next_to_serve(ctx, &at)) && instant_reached(ctx->out->now, at))
+		serve_page(ctx, conn);
 }
 
-struct instant repair_deadline(const struct member_ctx *ctx)
+struct instant anti_entropy_deadline(const struct member_ctx *ctx)
 {
 	struct instant ask_at, serve_at;
 

@@ -6,61 +6,61 @@
  */
 #include "core/member/private.h"
 
-bool crowd_is_here(const struct member_ctx *ctx)
+bool backpressure_is_here(const struct member_ctx *ctx)
 {
-	return ctx->view->n_attached >= CROWD_ROWS;
+	return ctx->view->n_attached >= BACKPRESSURE_ROWS;
 }
 
 /* This process has made no record yet. */
 static bool is_newcomer(const struct member_ctx *ctx)
 {
-	return crowd_is_here(ctx) && ctx->gossip.version == 0;
+	return backpressure_is_here(ctx) && ctx->gossip.version == 0;
 }
 
-/* More links would take places from other newcomers, and would all lead to the members of the
+/* More connections would take places from other newcomers, and would all lead to the members of the
  * first page. The time limit is for a neighbour that shows an old ledger. */
-bool crowd_awaits_admission(const struct member_ctx *ctx)
+bool backpressure_awaits_admission(const struct member_ctx *ctx)
 {
-	for (size_t i = 0; is_newcomer(ctx) && i < ctx->links.n; i++) {
-		const struct link *link = ctx->links.items[i];
+	for (size_t i = 0; is_newcomer(ctx) && i < ctx->conns.n; i++) {
+		const struct conn *conn = ctx->conns.items[i];
 
-		if (link->dialled && link_is_lasting(link) &&
-		    instant_diff_ms(ctx->out->now, link->since) < CROWD_ADMISSION_MS)
+		if (conn->dialled && conn_is_lasting(conn) &&
+		    instant_diff_ms(ctx->out->now, conn->since) < BACKPRESSURE_ADMISSION_MS)
 			return true;
 	}
 	return false;
 }
 
 /* The first block brings the node address: one record instead of two for all to verify. */
-bool crowd_awaits_block(struct member_ctx *ctx, const struct peer_row *row)
+bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *row)
 {
 	struct instant *until = &ctx->crowd.block_until;
 
 	if (!is_newcomer(ctx) || row->last_seq > 0)
 		return false;
 	if (until->ms == 0)
-		*until = instant_add_ms(ctx->out->now, CROWD_BLOCK_WAIT_MS);
+		*until = instant_add_ms(ctx->out->now, BACKPRESSURE_BLOCK_WAIT_MS);
 	return !instant_reached(ctx->out->now, *until);
 }
 
-/* The leader has hundreds of command links. */
-bool crowd_is_quiet(const struct member_ctx *ctx, const struct link *link)
+/* The leader has hundreds of command connections. */
+bool backpressure_is_quiet(const struct member_ctx *ctx, const struct conn *conn)
 {
-	if (link->want != LINK_WANT_COMMAND || !crowd_is_here(ctx))
+	if (conn->want != CONN_WANT_COMMAND || !backpressure_is_here(ctx))
 		return false;
-	for (size_t i = 0; i < ctx->links.n; i++)
-		if (link_is_lasting(ctx->links.items[i]))
+	for (size_t i = 0; i < ctx->conns.n; i++)
+		if (conn_is_lasting(ctx->conns.items[i]))
 			return true;
 	return false;
 }
 
 /* Many wait for the leader's handshake, and a new dial would go to the end of that queue. */
-void crowd_queue_at_leader(const struct member_ctx *ctx, struct link *link)
+void backpressure_queue_at_leader(const struct member_ctx *ctx, struct conn *conn)
 {
-	if (!link || link->state != LINK_HANDSHAKE || !crowd_is_here(ctx))
+	if (!conn || conn->state != CONN_HANDSHAKE || !backpressure_is_here(ctx))
 		return;
-	link->want = LINK_WANT_COMMAND;
-	link->deadline = instant_add_ms(link->since, CROWD_QUEUE_MS);
+	conn->want = CONN_WANT_COMMAND;
+	conn->deadline = instant_add_ms(conn->since, BACKPRESSURE_QUEUE_MS);
 }
 
 /* The ledger has risen by more than two versions a second for a while. */
@@ -72,18 +72,18 @@ static bool is_rush(struct member_ctx *ctx)
 
 	if (rush_ms < 0)
 		rush_ms = 0;
-	for (; versions > 0 && rush_ms < CROWD_RUSH_MAX_MS; versions--)
-		rush_ms += CROWD_VERSION_MS;
+	for (; versions > 0 && rush_ms < BACKPRESSURE_RUSH_MAX_MS; versions--)
+		rush_ms += BACKPRESSURE_VERSION_MS;
 	crowd->version = ctx->view->version;
 	crowd->calm_at = instant_add_ms(ctx->out->now, rush_ms);
-	return crowd_is_here(ctx) && rush_ms > CROWD_RUSH_MS;
+	return backpressure_is_here(ctx) && rush_ms > BACKPRESSURE_RUSH_MS;
 }
 
 /* A frame costs more CPU than a record in it. So an agent that is short of CPU sends fewer and
- * fuller frames, and its neighbours' other links carry the news meanwhile. */
-void crowd_adapt_tick(struct member_ctx *ctx)
+ * fuller frames, and its neighbours' other connections carry the news meanwhile. */
+void backpressure_adapt_tick(struct member_ctx *ctx)
 {
-	int64_t most_ms = (int64_t)ctx->view->n_attached * CROWD_SLACK_PER_ROW_MS;
+	int64_t most_ms = (int64_t)ctx->view->n_attached * BACKPRESSURE_SLACK_PER_ROW_MS;
 	int64_t *slack_ms = &ctx->crowd.slack_ms;
 	struct instant now = ctx->out->now, due = instant_never();
 
@@ -91,19 +91,19 @@ void crowd_adapt_tick(struct member_ctx *ctx)
 		*slack_ms = 0;
 		return;
 	}
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		const struct link *link = ctx->links.items[i];
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		const struct conn *conn = ctx->conns.items[i];
 
-		due = instant_min(due, link->ping_at);
-		if (instant_is_never(link->blocked_since))
-			due = instant_min(due, link->flush_at);
+		due = instant_min(due, conn->ping_at);
+		if (instant_is_never(conn->blocked_since))
+			due = instant_min(due, conn->flush_at);
 	}
-	if (instant_diff_ms(now, due) > CROWD_LATE_MS)
-		*slack_ms = 3 * *slack_ms + LINK_FLUSH_MS;
+	if (instant_diff_ms(now, due) > BACKPRESSURE_LATE_MS)
+		*slack_ms = 3 * *slack_ms + CONN_FLUSH_MS;
 	else if (instant_reached(now, ctx->gossip.ping_at))
 		*slack_ms = *slack_ms * 2 / 3;
-	if (most_ms > CROWD_SLACK_MAX_MS)
-		most_ms = CROWD_SLACK_MAX_MS;
+	if (most_ms > BACKPRESSURE_SLACK_MAX_MS)
+		most_ms = BACKPRESSURE_SLACK_MAX_MS;
 	if (*slack_ms > most_ms)
 		*slack_ms = most_ms;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Connections between agents, from dial to close. conn.c holds the table and the state machine,
- * dial.c decides whom to dial, hello.c what a HELLO is worth, gossip.c what to say over a link that
- * is UP. io/os/tcp does the rest.
+ * dial.c decides whom to dial, hello.c what a HELLO is worth, gossip.c what to say over a
+ * connection that is UP. io/os/tcp does the rest.
  *
  *   CONNECT --connected--> HANDSHAKE --secured--> HELLO --both said--> UP
  *      |                      |                     |                  |
@@ -10,8 +10,8 @@
  *                                                   +---- our BYE -----+--> DRAIN --> (closed:
  * freed)
  *
- * An accepted link begins in HANDSHAKE. Limits: 2 s for CONNECT, 5 s in all until UP, 2 s of DRAIN,
- * 12 s of silence.
+ * An accepted connection begins in HANDSHAKE. Limits: 2 s for CONNECT, 5 s in all until UP, 2 s of
+ * DRAIN, 12 s of silence.
  */
 #include "core/member/private.h"
 
@@ -23,328 +23,329 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-static const unsigned may_become[LINK_STATE_COUNT] = {
-	[LINK_CONNECT] = MAY(LINK_HANDSHAKE) | MAY(LINK_DRAIN),
-	[LINK_HANDSHAKE] = MAY(LINK_HELLO) | MAY(LINK_DRAIN),
-	[LINK_HELLO] = MAY(LINK_UP) | MAY(LINK_DRAIN),
-	[LINK_UP] = MAY(LINK_DRAIN),
-	[LINK_DRAIN] = 0,
+static const unsigned may_become[CONN_STATE_COUNT] = {
+	[CONN_CONNECT] = MAY(CONN_HANDSHAKE) | MAY(CONN_DRAIN),
+	[CONN_HANDSHAKE] = MAY(CONN_HELLO) | MAY(CONN_DRAIN),
+	[CONN_HELLO] = MAY(CONN_UP) | MAY(CONN_DRAIN),
+	[CONN_UP] = MAY(CONN_DRAIN),
+	[CONN_DRAIN] = 0,
 };
 
-void links_init(struct links *links)
+void conns_init(struct conns *conns)
 {
-	*links = (struct links){ .next_id = 1 };
-	for (size_t i = 0; i < LINK_DISPLACERS_MAX; i++)
-		links->displacers[i].until.ms = INT64_MIN;
+	*conns = (struct conns){ .next_id = 1 };
+	for (size_t i = 0; i < CONN_DISPLACERS_MAX; i++)
+		conns->displacers[i].until.ms = INT64_MIN;
 }
 
-static void link_free(struct link *link)
+static void conn_free(struct conn *conn)
 {
-	bitmap_done(&link->dirty);
-	receiver_done(&link->feed.receiver);
-	free(link->repair.request);
-	bitmap_done(&link->dirty_slices);
-	bitmap_done(&link->slices.wanted);
-	free(link->slices.request);
-	free(link);
+	bitmap_done(&conn->dirty);
+	receiver_done(&conn->feed.receiver);
+	free(conn->repair.request);
+	bitmap_done(&conn->dirty_slices);
+	bitmap_done(&conn->slices.wanted);
+	free(conn->slices.request);
+	free(conn);
 }
 
-void links_done(struct links *links)
+void conns_done(struct conns *conns)
 {
-	for (size_t i = 0; i < links->n; i++)
-		link_free(links->items[i]);
-	free(links->items);
-	*links = (struct links){ 0 };
+	for (size_t i = 0; i < conns->n; i++)
+		conn_free(conns->items[i]);
+	free(conns->items);
+	*conns = (struct conns){ 0 };
 }
 
-struct link *links_add(struct links *links, uint32_t id, bool dialled,
+struct conn *conns_add(struct conns *conns, uint32_t id, bool dialled,
 		       const struct endpoint *remote, struct instant now)
 {
-	struct link *link = xcalloc(1, sizeof(*link));
+	struct conn *conn = xcalloc(1, sizeof(*conn));
 
-	link->id = id;
-	link->dialled = dialled;
-	link->remote = *remote;
-	link->state = dialled ? LINK_CONNECT : LINK_HANDSHAKE;
-	link->since = link->heard = now;
-	link->deadline = instant_add_ms(now, dialled ? LINK_CONNECT_MS : LINK_GREET_MS);
-	link->retire_at = link->ping_at = link->flush_at = link->blocked_since = instant_never();
-	link->repair.differ_since = link->slices.differ_since = instant_never();
-	link->ledger_behind_since = instant_never();
-	bitmap_init(&link->dirty);
-	receiver_init(&link->feed.receiver);
-	*VEC_PUSH(links->items, links->n, links->cap) = link;
-	return link;
+	conn->id = id;
+	conn->dialled = dialled;
+	conn->remote = *remote;
+	conn->state = dialled ? CONN_CONNECT : CONN_HANDSHAKE;
+	conn->since = conn->heard = now;
+	conn->deadline = instant_add_ms(now, dialled ? CONN_CONNECT_MS : CONN_GREET_MS);
+	conn->retire_at = conn->ping_at = conn->flush_at = conn->blocked_since = instant_never();
+	conn->repair.differ_since = conn->slices.differ_since = instant_never();
+	conn->ledger_behind_since = instant_never();
+	bitmap_init(&conn->dirty);
+	receiver_init(&conn->feed.receiver);
+	*VEC_PUSH(conns->items, conns->n, conns->cap) = conn;
+	return conn;
 }
 
-struct link *links_find(const struct links *links, uint32_t id)
+struct conn *conns_find(const struct conns *conns, uint32_t id)
 {
-	for (size_t i = 0; i < links->n; i++)
-		if (links->items[i]->id == id)
-			return links->items[i];
+	for (size_t i = 0; i < conns->n; i++)
+		if (conns->items[i]->id == id)
+			return conns->items[i];
 	return NULL;
 }
 
-void links_remove(struct links *links, struct link *link)
+void conns_remove(struct conns *conns, struct conn *conn)
 {
-	for (size_t i = 0; i < links->n; i++) {
-		if (links->items[i] != link)
+	for (size_t i = 0; i < conns->n; i++) {
+		if (conns->items[i] != conn)
 			continue;
-		VEC_REMOVE(links->items, links->n, i);
-		link_free(link);
+		VEC_REMOVE(conns->items, conns->n, i);
+		conn_free(conn);
 		return;
 	}
 	assert(false && "a link that is not in the table");
 }
 
-struct link *links_with(const struct links *links, const struct uid *uid)
+struct conn *conns_with(const struct conns *conns, const struct uid *uid)
 {
-	for (size_t i = 0; i < links->n; i++) {
-		struct link *link = links->items[i];
+	for (size_t i = 0; i < conns->n; i++) {
+		struct conn *conn = conns->items[i];
 
-		if (link->greeted && link->state != LINK_DRAIN && uid_eq(&link->uid, uid))
-			return link;
+		if (conn->greeted && conn->state != CONN_DRAIN && uid_eq(&conn->uid, uid))
+			return conn;
 	}
 	return NULL;
 }
 
-struct link *links_up_with(const struct links *links, const struct uid *uid)
+struct conn *conns_up_with(const struct conns *conns, const struct uid *uid)
 {
-	for (size_t i = 0; i < links->n; i++)
-		if (links->items[i]->state == LINK_UP && uid_eq(&links->items[i]->uid, uid))
-			return links->items[i];
+	for (size_t i = 0; i < conns->n; i++)
+		if (conns->items[i]->state == CONN_UP && uid_eq(&conns->items[i]->uid, uid))
+			return conns->items[i];
 	return NULL;
 }
 
-struct link *links_to(const struct links *links, const struct endpoint *remote)
+struct conn *conns_to(const struct conns *conns, const struct endpoint *remote)
 {
-	for (size_t i = 0; i < links->n; i++) {
-		struct link *link = links->items[i];
+	for (size_t i = 0; i < conns->n; i++) {
+		struct conn *conn = conns->items[i];
 
-		if (link->dialled && link->state != LINK_DRAIN &&
-		    endpoint_eq(&link->remote, remote))
-			return link;
+		if (conn->dialled && conn->state != CONN_DRAIN &&
+		    endpoint_eq(&conn->remote, remote))
+			return conn;
 	}
 	return NULL;
 }
 
-size_t links_count(const struct links *links, enum link_state state, bool dialled)
+size_t conns_count(const struct conns *conns, enum conn_state state, bool dialled)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < links->n; i++)
-		n += links->items[i]->state == state && links->items[i]->dialled == dialled;
+	for (size_t i = 0; i < conns->n; i++)
+		n += conns->items[i]->state == state && conns->items[i]->dialled == dialled;
 	return n;
 }
 
-bool link_is_lasting(const struct link *link)
+bool conn_is_lasting(const struct conn *conn)
 {
-	return link->state == LINK_UP && link->placed && link->want != LINK_WANT_COMMAND;
+	return conn->state == CONN_UP && conn->placed && conn->want != CONN_WANT_COMMAND;
 }
 
-size_t links_count_lasting(const struct links *links)
+size_t conns_count_lasting(const struct conns *conns)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < links->n; i++)
-		n += link_is_lasting(links->items[i]);
+	for (size_t i = 0; i < conns->n; i++)
+		n += conn_is_lasting(conns->items[i]);
 	return n;
 }
 
 /* No entry is overwritten before its time: invented uids would clear the table. */
-bool links_add_displacer(struct links *links, const struct uid *uid, struct instant now)
+bool conns_add_displacer(struct conns *conns, const struct uid *uid, struct instant now)
 {
 	struct displacer *unused = NULL;
 
-	for (size_t i = 0; i < LINK_DISPLACERS_MAX; i++) {
-		if (instant_reached(now, links->displacers[i].until))
-			unused = &links->displacers[i];
-		else if (uid_eq(&links->displacers[i].uid, uid))
+	for (size_t i = 0; i < CONN_DISPLACERS_MAX; i++) {
+		if (instant_reached(now, conns->displacers[i].until))
+			unused = &conns->displacers[i];
+		else if (uid_eq(&conns->displacers[i].uid, uid))
 			return false;
 	}
 	if (!unused)
 		return false;
-	*unused = (struct displacer){ .uid = *uid, .until = instant_add_ms(now, LINK_DISPLACE_MS) };
+	*unused = (struct displacer){ .uid = *uid, .until = instant_add_ms(now, CONN_DISPLACE_MS) };
 	return true;
 }
 
-void link_move(struct link *link, enum link_state next, struct instant now)
+void conn_move(struct conn *conn, enum conn_state next, struct instant now)
 {
-	STATE_MOVE(may_become, link->state, next);
+	STATE_MOVE(may_become, conn->state, next);
 	switch (next) {
-	case LINK_CONNECT:
-	case LINK_HANDSHAKE:
-		link->deadline = instant_add_ms(now, LINK_GREET_MS);
+	case CONN_CONNECT:
+	case CONN_HANDSHAKE:
+		conn->deadline = instant_add_ms(now, CONN_GREET_MS);
 		break;
-	case LINK_HELLO: /* the 5 s run since HANDSHAKE */
+	case CONN_HELLO: /* the 5 s run since HANDSHAKE */
 		break;
-	case LINK_UP:
-		link->was_up = true;
-		link->since = link->commanded_at = now;
-		link->deadline = instant_never();
+	case CONN_UP:
+		conn->was_up = true;
+		conn->since = conn->commanded_at = now;
+		conn->deadline = instant_never();
 		break;
-	case LINK_DRAIN:
-		/* io closes after LINK_DRAIN_MS and says so; twice that means it was lost, and is
+	case CONN_DRAIN:
+		/* io closes after CONN_DRAIN_MS and says so; twice that means it was lost, and is
 		 * asked for again. */
-		link->deadline = instant_add_ms(now, 2 * LINK_DRAIN_MS);
-		link->flush_at = link->ping_at = instant_never();
+		conn->deadline = instant_add_ms(now, 2 * CONN_DRAIN_MS);
+		conn->flush_at = conn->ping_at = instant_never();
 		break;
-	case LINK_STATE_COUNT:
+	case CONN_STATE_COUNT:
 		assert(false && "not a state");
 	}
 }
 
-const char *link_label(const struct link *link, struct out *out)
+const char *conn_label(const struct conn *conn, struct out *out)
 {
 	char buf[TEXT_ENDPOINT_MAX];
 
-	if (link->greeted)
-		return link->name;
-	text_endpoint(buf, link->remote.ip, link->remote.ip_len, link->remote.port);
+	if (conn->greeted)
+		return conn->name;
+	text_endpoint(buf, conn->remote.ip, conn->remote.ip_len, conn->remote.port);
 	return out_text(out, "%s", buf);
 }
 
-static void hangup(struct link *link, uint32_t drain_ms, const char *reason, struct out *out)
+static void hangup(struct conn *conn, uint32_t drain_ms, const char *reason, struct out *out)
 {
 	struct action *action = out_add(out, ACTION_HANGUP);
 
-	action->hangup.link = link->id;
+	action->hangup.conn = conn->id;
 	action->hangup.drain_ms = drain_ms;
 	action->hangup.reason = reason;
 }
 
-void link_send(struct link *link, const struct message *message, struct out *out)
+void conn_send(struct conn *conn, const struct message *message, struct out *out)
 {
 	struct action *action = out_add(out, ACTION_SEND);
 
-	action->send.link = link->id;
+	action->send.conn = conn->id;
 	action->send.message = message;
-	if (instant_is_never(link->blocked_since))
-		link->blocked_since = out->now;
+	if (instant_is_never(conn->blocked_since))
+		conn->blocked_since = out->now;
 }
 
-void link_bye(struct link *link, enum bye_reason reason, const char *text, struct out *out)
+void conn_bye(struct conn *conn, enum bye_reason reason, const char *text, struct out *out)
 {
-	if (link->state == LINK_DRAIN)
+	if (conn->state == CONN_DRAIN)
 		return;
-	out->counters[METRIC_CONNS_REFUSED] += link->state != LINK_UP;
-	if (link->state == LINK_HELLO || link->state == LINK_UP) {
+	out->counters[METRIC_CONNS_REFUSED] += conn->state != CONN_UP;
+	if (conn->state == CONN_HELLO || conn->state == CONN_UP) {
 		struct message *message = out_alloc(out, sizeof(*message));
 
 		message->type = MESSAGE_BYE;
 		message->bye.reason = reason;
 		text_line(message->bye.text, "%s", text);
-		link_send(link, message, out);
+		conn_send(conn, message, out);
 	}
-	hangup(link, link->state == LINK_CONNECT ? 0 : LINK_DRAIN_MS, out_text(out, "%s", text),
+	hangup(conn, conn->state == CONN_CONNECT ? 0 : CONN_DRAIN_MS, out_text(out, "%s", text),
 	       out);
-	link_move(link, LINK_DRAIN, out->now);
+	conn_move(conn, CONN_DRAIN, out->now);
 }
 
-void link_drain(struct link *link, const char *reason, struct out *out)
+void conn_drain(struct conn *conn, const char *reason, struct out *out)
 {
-	hangup(link, LINK_DRAIN_MS, reason, out);
-	link_move(link, LINK_DRAIN, out->now);
+	hangup(conn, CONN_DRAIN_MS, reason, out);
+	conn_move(conn, CONN_DRAIN, out->now);
 }
 
-void link_close(struct link *link, const char *reason, struct out *out)
+void conn_close(struct conn *conn, const char *reason, struct out *out)
 {
-	hangup(link, 0, reason, out);
-	link_move(link, LINK_DRAIN, out->now);
+	hangup(conn, 0, reason, out);
+	conn_move(conn, CONN_DRAIN, out->now);
 }
 
-static void drop(struct link *link, const char *reason, struct out *out)
+static void drop(struct conn *conn, const char *reason, struct out *out)
 {
-	link->lost = link->state == LINK_UP;
-	if (link->lost)
-		out_trace(out, TRACE_WARN, "link to %s: %s -> closed, dialling again",
-			  link_label(link, out), reason);
-	link_close(link, reason, out);
+	conn->lost = conn->state == CONN_UP;
+	if (conn->lost)
+		out_log(out, TRACE_WARN, "link to %s: %s -> closed, dialling again",
+			conn_label(conn, out), reason);
+	conn_close(conn, reason, out);
 }
 
-void links_expire(struct links *links, struct out *out)
+void conns_expire(struct conns *conns, struct out *out)
 {
-	for (size_t i = 0; i < links->n; i++) {
-		struct link *link = links->items[i];
+	for (size_t i = 0; i < conns->n; i++) {
+		struct conn *conn = conns->items[i];
 
-		if (link->state == LINK_DRAIN) {
-			if (instant_reached(out->now, link->deadline)) {
-				hangup(link, 0, "closing took too long", out);
-				link->deadline = instant_add_ms(out->now, 2 * LINK_DRAIN_MS);
+		if (conn->state == CONN_DRAIN) {
+			if (instant_reached(out->now, conn->deadline)) {
+				hangup(conn, 0, "closing took too long", out);
+				conn->deadline = instant_add_ms(out->now, 2 * CONN_DRAIN_MS);
 			}
-		} else if (instant_reached(out->now, link->deadline)) {
-			link->fault = link->state == LINK_CONNECT ? LINK_FAULT_NONE
-								  : LINK_FAULT_SLOW;
-			drop(link,
-			     link->state == LINK_CONNECT ? "no answer" : "no greeting within 5 s",
+		} else if (instant_reached(out->now, conn->deadline)) {
+			conn->fault = conn->state == CONN_CONNECT ? CONN_FAULT_NONE
+								  : CONN_FAULT_SLOW;
+			drop(conn,
+			     conn->state == CONN_CONNECT ? "no answer" : "no greeting within 5 s",
 			     out);
-		} else if (link->state != LINK_UP) {
+		} else if (conn->state != CONN_UP) {
 			continue;
-		} else if (instant_reached(out->now, link->retire_at)) {
-			link_bye(link, BYE_SUPERSEDED, "the link's key was removed from the secret",
+		} else if (instant_reached(out->now, conn->retire_at)) {
+			conn_bye(conn, BYE_SUPERSEDED, "the link's key was removed from the secret",
 				 out);
-		} else if (instant_reached(out->now, instant_add_ms(link->heard, LINK_DEAD_MS))) {
-			drop(link, "12 s of silence", out);
+		} else if (instant_reached(out->now, instant_add_ms(conn->heard, CONN_DEAD_MS))) {
+			drop(conn, "12 s of silence", out);
 		} else if (instant_reached(out->now,
-					   instant_add_ms(link->blocked_since, LINK_SLOW_MS))) {
-			drop(link, "it has read nothing for 15 s", out);
+					   instant_add_ms(conn->blocked_since, CONN_SLOW_MS))) {
+			drop(conn, "it has read nothing for 15 s", out);
 		}
 	}
 }
 
-struct instant links_deadline(const struct links *links)
+struct instant conns_deadline(const struct conns *conns)
 {
 	struct instant at = instant_never();
 
-	for (size_t i = 0; i < links->n; i++) {
-		const struct link *link = links->items[i];
+	for (size_t i = 0; i < conns->n; i++) {
+		const struct conn *conn = conns->items[i];
 
-		at = instant_min(at, link->deadline);
-		if (link->state != LINK_UP)
+		at = instant_min(at, conn->deadline);
+		if (conn->state != CONN_UP)
 			continue;
-		at = instant_min(at, instant_add_ms(link->heard, LINK_DEAD_MS));
-		at = instant_min(at, instant_add_ms(link->blocked_since, LINK_SLOW_MS));
-		at = instant_min(at, link->retire_at);
-		at = instant_min(at, link->ping_at);
-		if (instant_is_never(link->blocked_since))
-			at = instant_min(at, link->flush_at);
+		at = instant_min(at, instant_add_ms(conn->heard, CONN_DEAD_MS));
+		at = instant_min(at, instant_add_ms(conn->blocked_since, CONN_SLOW_MS));
+		at = instant_min(at, conn->retire_at);
+		at = instant_min(at, conn->ping_at);
+		if (instant_is_never(conn->blocked_since))
+			at = instant_min(at, conn->flush_at);
 	}
 	return at;
 }
 
-void link_touch(struct link *link, struct instant now)
+void conn_touch(struct conn *conn, struct instant now)
 {
-	struct instant idle = link->rests_until;
+	struct instant idle = conn->rests_until;
 
-	/* At once when the link was idle for a tick, else at the next: bursts travel together. */
-	link->flush_at = instant_min(link->flush_at, instant_after(idle, now) ? idle : now);
+	/* At once when the connection was idle for a tick, else at the next: bursts travel
+	 * together. */
+	conn->flush_at = instant_min(conn->flush_at, instant_after(idle, now) ? idle : now);
 }
 
-bool link_differed(struct instant *since, bool differ, struct instant now, int64_t slack_ms)
+bool conn_differed(struct instant *since, bool differ, struct instant now, int64_t slack_ms)
 {
 	if (!differ)
 		*since = instant_never();
 	else if (instant_is_never(*since))
 		*since = now;
 	return differ &&
-	       instant_reached(now, instant_add_ms(*since, LINK_DIFFER_MS + 2 * slack_ms));
+	       instant_reached(now, instant_add_ms(*since, CONN_DIFFER_MS + 2 * slack_ms));
 }
 
-void link_shun(struct links *links, struct link *link, const char *what, struct out *out)
+void conn_shun(struct conns *conns, struct conn *conn, const char *what, struct out *out)
 {
-	size_t at = links->n_shunned++ % LINK_SHUNNED_MAX;
+	size_t at = conns->n_shunned++ % CONN_SHUNNED_MAX;
 
-	links->shunned[at].uid = link->uid;
-	links->shunned[at].until = instant_add_ms(out->now, LINK_SHUN_MS);
-	out_trace(out, TRACE_PEER, "%s sent %s -> no link with it for 10 min", link->name, what);
-	link_bye(link, BYE_PROTOCOL, what, out);
+	conns->shunned[at].uid = conn->uid;
+	conns->shunned[at].until = instant_add_ms(out->now, CONN_SHUN_MS);
+	out_log(out, TRACE_PEER, "%s sent %s -> no link with it for 10 min", conn->name, what);
+	conn_bye(conn, BYE_PROTOCOL, what, out);
 }
 
-bool links_shuns(const struct links *links, const struct uid *uid, struct instant now)
+bool conns_shuns(const struct conns *conns, const struct uid *uid, struct instant now)
 {
-	for (size_t i = 0; i < links->n_shunned && i < LINK_SHUNNED_MAX; i++)
-		if (uid_eq(&links->shunned[i].uid, uid) &&
-		    instant_after(links->shunned[i].until, now))
+	for (size_t i = 0; i < conns->n_shunned && i < CONN_SHUNNED_MAX; i++)
+		if (uid_eq(&conns->shunned[i].uid, uid) &&
+		    instant_after(conns->shunned[i].until, now))
 			return true;
 	return false;
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Whom to dial, and when: the next alive peer in ring order and two at random, the acting leader
- * while a command waits, every --peer address that no known member answers at; while links are
- * wanted also, once, whom a full peer names, and who has next to no link, some of the platform's
- * nodes. Back-off is per address. An agent with enough links spares members that are full.
+ * while a command waits, every --peer address that no known member answers at; while connections
+ * are wanted also, once, whom a full peer names, and who has next to no connection, some of the
+ * platform's nodes. Back-off is per address. An agent with enough connections spares members that
+ * are full.
  */
 #include "core/member/private.h"
 
@@ -15,14 +16,14 @@
 enum { PLATFORM_DRAWS = 16 }; /* per step */
 
 /* Probes do not count: a neighbour could use up our dials with its questions. */
-static size_t in_flight(const struct links *links)
+static size_t in_flight(const struct conns *conns)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < links->n; i++) {
-		const struct link *link = links->items[i];
+	for (size_t i = 0; i < conns->n; i++) {
+		const struct conn *conn = conns->items[i];
 
-		n += link->dialled && !link->probe && link->state < LINK_UP;
+		n += conn->dialled && !conn->probe && conn->state < CONN_UP;
 	}
 	return n;
 }
@@ -33,37 +34,37 @@ static bool due(const struct member_ctx *ctx, const struct endpoint *endpoint)
 
 	if (target && !instant_reached(ctx->out->now, target->next_at))
 		return false;
-	return endpoint->ip_len > 0 && !links_to(&ctx->links, endpoint);
+	return endpoint->ip_len > 0 && !conns_to(&ctx->conns, endpoint);
 }
 
-static struct link *open_link(struct member_ctx *ctx, const struct endpoint *endpoint,
-			      enum link_want want)
+static struct conn *open_conn(struct member_ctx *ctx, const struct endpoint *endpoint,
+			      enum conn_want want)
 {
-	struct link *link =
-		links_add(&ctx->links, ctx->links.next_id++, true, endpoint, ctx->out->now);
+	struct conn *conn =
+		conns_add(&ctx->conns, ctx->conns.next_id++, true, endpoint, ctx->out->now);
 	struct action *action = out_add(ctx->out, ACTION_DIAL);
 
-	link->want = want;
-	action->dial.link = link->id;
+	conn->want = want;
+	action->dial.conn = conn->id;
 	action->dial.to = *endpoint;
-	return link;
+	return conn;
 }
 
-static struct link *dial(struct member_ctx *ctx, const struct endpoint *endpoint,
-			 enum link_want want)
+static struct conn *dial(struct member_ctx *ctx, const struct endpoint *endpoint,
+			 enum conn_want want)
 {
 	struct dial_target *target = dial_target(&ctx->dial, endpoint);
 
 	target->dialled_since = true;
-	if (want != LINK_WANT_COMMAND)
+	if (want != CONN_WANT_COMMAND)
 		target->full = false;
 	/* Until it is greeted this dial counts as failed: one rule for every way in which it can
 	 * end. */
 	dial_failed(ctx, endpoint);
-	return open_link(ctx, endpoint, want);
+	return open_conn(ctx, endpoint, want);
 }
 
-static void dial_member(struct member_ctx *ctx, const struct member *member, enum link_want want)
+static void dial_member(struct member_ctx *ctx, const struct member *member, enum conn_want want)
 {
 	struct endpoint control = members_control(member);
 
@@ -73,42 +74,42 @@ static void dial_member(struct member_ctx *ctx, const struct member *member, enu
 bool dial_is_candidate(const struct member_ctx *ctx, const struct member *member)
 {
 	return !uid_eq(&member->uid, &ctx->settings->uid) &&
-	       !links_shuns(&ctx->links, &member->uid, ctx->out->now);
+	       !conns_shuns(&ctx->conns, &member->uid, ctx->out->now);
 }
 
-/* As a command link: every agent has places for these, and it ends by itself. */
-struct link *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoint)
+/* As a command connection: every agent has places for these, and it ends by itself. */
+struct conn *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoint)
 {
-	struct link *link;
+	struct conn *conn;
 
-	if (endpoint->ip_len == 0 || links_to(&ctx->links, endpoint))
+	if (endpoint->ip_len == 0 || conns_to(&ctx->conns, endpoint))
 		return NULL;
-	link = open_link(ctx, endpoint, LINK_WANT_COMMAND);
-	link->probe = true;
-	return link;
+	conn = open_conn(ctx, endpoint, CONN_WANT_COMMAND);
+	conn->probe = true;
+	return conn;
 }
 
 bool dial_probe(struct member_ctx *ctx, const struct member *member)
 {
 	struct endpoint control = members_control(member);
-	struct link *link = dial_probe_at(ctx, &control);
+	struct conn *conn = dial_probe_at(ctx, &control);
 
-	if (link)
-		link->meant = member->uid;
-	return link != NULL;
+	if (conn)
+		conn->meant = member->uid;
+	return conn != NULL;
 }
 
-const struct uid *dial_missed(const struct member_ctx *ctx, const struct link *link)
+const struct uid *dial_missed(const struct member_ctx *ctx, const struct conn *conn)
 {
-	const struct dial_target *target = dial_find(&ctx->dial, &link->remote);
-	const struct uid *uid = &link->meant;
+	const struct dial_target *target = dial_find(&ctx->dial, &conn->remote);
+	const struct uid *uid = &conn->meant;
 
-	if (!link->dialled || link->probe)
+	if (!conn->dialled || conn->probe)
 		return NULL;
 	/* Dials of a --peer may use every turn of a member's address. */
 	if (uid_is_zero(uid) && target)
 		uid = &target->uid;
-	return uid_eq(uid, &link->uid) || links_with(&ctx->links, uid) ? NULL : uid;
+	return uid_eq(uid, &conn->uid) || conns_with(&ctx->conns, uid) ? NULL : uid;
 }
 
 /* Dials for an old record would use every turn of the address, and lock out the agent there. */
@@ -119,13 +120,13 @@ static bool has_lost_address(const struct member_ctx *ctx, const struct member *
 
 	return target && target->taken_over && !uid_eq(&target->uid, &member->uid) &&
 	       (instant_after(target->taken_over_until, ctx->out->now) ||
-		links_with(&ctx->links, &target->uid));
+		conns_with(&ctx->conns, &target->uid));
 }
 
 static bool worth_dialling(const struct member_ctx *ctx, const struct member *member,
 			   const struct endpoint *control)
 {
-	return dial_is_candidate(ctx, member) && !links_with(&ctx->links, &member->uid) &&
+	return dial_is_candidate(ctx, member) && !conns_with(&ctx->conns, &member->uid) &&
 	       !has_lost_address(ctx, member, control);
 }
 
@@ -140,11 +141,12 @@ static bool is_in_ring(const struct member_ctx *ctx, const struct dial_target *t
 
 static bool is_spared(const struct member_ctx *ctx, const struct dial_target *target)
 {
-	return target->full && links_count_lasting(&ctx->links) >= LINK_ENOUGH &&
+	return target->full && conns_count_lasting(&ctx->conns) >= CONN_ENOUGH &&
 	       is_in_ring(ctx, target);
 }
 
-/* For a lasting link. The end of a skip needs no deadline: the PINGs of our links wake us. */
+/* For a lasting connection. The end of a skip needs no deadline: the PINGs of our connections wake
+ * us. */
 static bool member_is_due(const struct member_ctx *ctx, const struct member *member)
 {
 	struct endpoint control = members_control(member);
@@ -170,14 +172,14 @@ static bool has_our_address(const struct member_ctx *ctx, const struct member *m
 static bool another_answers_for(const struct member_ctx *ctx, const struct member *member)
 {
 	struct endpoint control = members_control(member);
-	const struct link *link = links_to(&ctx->links, &control);
+	const struct conn *conn = conns_to(&ctx->conns, &control);
 
-	return (link && link->state == LINK_UP) || has_lost_address(ctx, member, &control) ||
+	return (conn && conn->state == CONN_UP) || has_lost_address(ctx, member, &control) ||
 	       has_our_address(ctx, member, &control);
 }
 
-/* The nearest successor we hold no link to, walking over those whose time has not come: a dead one
- * hides nobody. */
+/* The nearest successor we hold no connection to, walking over those whose time has not come: a
+ * dead one hides nobody. */
 static void dial_successor(struct member_ctx *ctx)
 {
 	const struct members *members = &ctx->members;
@@ -185,20 +187,21 @@ static void dial_successor(struct member_ctx *ctx)
 
 	for (size_t i = 0; at != MEMBER_NONE && i < members->n; i++) {
 		const struct member *member = members->slots[members->ring[(at + i) % members->n]];
-		struct link *link = links_with(&ctx->links, &member->uid);
+		struct conn *conn = conns_with(&ctx->conns, &member->uid);
 
-		if (link && link->state == LINK_UP)
+		if (conn && conn->state == CONN_UP)
 			return;
 		if (!member->suspicion && another_answers_for(ctx, member))
 			ctx->dial.supplanted = member->uid;
 		if (!member->suspicion && member_is_due(ctx, member)) {
-			dial_member(ctx, member, LINK_WANT_HIGH);
+			dial_member(ctx, member, CONN_WANT_HIGH);
 			return;
 		}
 	}
 }
 
-/* Of the suspected members between us and our linked successor, the one that is due for longest. */
+/* Of the suspected members between us and our connected successor, the one that is due for
+ * longest. */
 static const struct member *next_suspected(const struct member_ctx *ctx)
 {
 	const struct members *members = &ctx->members;
@@ -211,7 +214,7 @@ static const struct member *next_suspected(const struct member_ctx *ctx)
 		struct endpoint control = members_control(member);
 		const struct dial_target *target = dial_find(&ctx->dial, &control);
 
-		if (links_up_with(&ctx->links, &member->uid))
+		if (conns_up_with(&ctx->conns, &member->uid))
 			break;
 		if (!member->suspicion || !member_is_due(ctx, member))
 			continue;
@@ -232,30 +235,30 @@ static void dial_suspected(struct member_ctx *ctx)
 
 	if (!bitmap_any(&ctx->members.suspected))
 		return;
-	while (in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX - 1 && (member = next_suspected(ctx)))
-		dial_member(ctx, member, LINK_WANT_HIGH);
+	while (in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX - 1 && (member = next_suspected(ctx)))
+		dial_member(ctx, member, CONN_WANT_HIGH);
 }
 
-/* Our link with the nearest successor that has one; or NULL. */
-static const struct link *successor_link(const struct member_ctx *ctx)
+/* Our connection with the nearest successor that has one; or NULL. */
+static const struct conn *successor_conn(const struct member_ctx *ctx)
 {
 	const struct members *members = &ctx->members;
 	size_t at = members_ring_after(members, &ctx->settings->uid);
-	const struct link *link = NULL;
+	const struct conn *conn = NULL;
 
-	for (size_t i = 0; at != MEMBER_NONE && i < members->n && !link; i++)
-		link = links_up_with(&ctx->links,
+	for (size_t i = 0; at != MEMBER_NONE && i < members->n && !conn; i++)
+		conn = conns_up_with(&ctx->conns,
 				     &members->slots[members->ring[(at + i) % members->n]]->uid);
-	return link;
+	return conn;
 }
 
-bool dial_wants_low(const struct member_ctx *ctx, const struct link *link)
+bool dial_wants_low(const struct member_ctx *ctx, const struct conn *conn)
 {
-	return link->dialled && link->want == LINK_WANT_HIGH &&
-	       links_count_lasting(&ctx->links) >= LINK_ENOUGH && link != successor_link(ctx);
+	return conn->dialled && conn->want == CONN_WANT_HIGH &&
+	       conns_count_lasting(&ctx->conns) >= CONN_ENOUGH && conn != successor_conn(ctx);
 }
 
-static void dial_random(struct member_ctx *ctx, enum link_want want)
+static void dial_random(struct member_ctx *ctx, enum conn_want want)
 {
 	const struct members *members = &ctx->members;
 	size_t start = members->n ? (size_t)prng_below(&ctx->node->prng, members->n) : 0;
@@ -274,16 +277,16 @@ static void dial_random(struct member_ctx *ctx, enum link_want want)
  * is asked. */
 bool dial_is_reached(const struct member_ctx *ctx, const struct dial_target *target)
 {
-	return target->known && links_with(&ctx->links, &target->uid) &&
-	       (target->answered || core_in_cluster(ctx->node));
+	return target->known && conns_with(&ctx->conns, &target->uid) &&
+	       (target->answered || node_in_cluster(ctx->node));
 }
 
 /* All agents may have the same --peer, so a full one is spared without a time limit. */
-static void dial_peers(struct member_ctx *ctx, enum link_want want)
+static void dial_peers(struct member_ctx *ctx, enum conn_want want)
 {
-	bool all_full = crowd_is_here(ctx) && links_count_lasting(&ctx->links) > 0;
+	bool all_full = backpressure_is_here(ctx) && conns_count_lasting(&ctx->conns) > 0;
 
-	for (size_t i = 0; i < ctx->dial.n && in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX; i++) {
+	for (size_t i = 0; i < ctx->dial.n && in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX; i++) {
 		struct dial_target target = ctx->dial.targets[i];
 
 		/* Status lists a failed --peer until it has answered. */
@@ -292,7 +295,7 @@ static void dial_peers(struct member_ctx *ctx, enum link_want want)
 		if (!dial_is_reached(ctx, &target) && !is_spared(ctx, &target) &&
 		    due(ctx, &target.endpoint))
 			dial(ctx, &target.endpoint,
-			     is_in_ring(ctx, &target) ? want : LINK_WANT_HIGH);
+			     is_in_ring(ctx, &target) ? want : CONN_WANT_HIGH);
 	}
 }
 
@@ -302,28 +305,28 @@ static void dial_cached(struct member_ctx *ctx)
 {
 	struct dial *state = &ctx->dial;
 
-	if (!core_in_cluster(ctx->node) ||
+	if (!node_in_cluster(ctx->node) ||
 	    (ctx->view->version > 0 && (ctx->members.n > 1 || ctx->view->n_attached <= 1)))
 		return;
-	/* A new link brings the members within a moment. */
-	for (size_t i = 0; i < ctx->links.n; i++)
-		if (ctx->links.items[i]->state == LINK_UP &&
-		    instant_diff_ms(ctx->out->now, ctx->links.items[i]->since) < DIAL_REVIEW_MS)
+	/* A new connection brings the members within a moment. */
+	for (size_t i = 0; i < ctx->conns.n; i++)
+		if (ctx->conns.items[i]->state == CONN_UP &&
+		    instant_diff_ms(ctx->out->now, ctx->conns.items[i]->since) < DIAL_REVIEW_MS)
 			return;
-	for (size_t i = 0; i < state->cache.n && in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX / 2;
+	for (size_t i = 0; i < state->cache.n && in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX / 2;
 	     i++) {
 		const struct endpoint *endpoint =
 			&state->cache.at[state->cache_next++ % state->cache.n];
 		const struct dial_target *target = dial_find(state, endpoint);
 
 		if (due(ctx, endpoint) && !(target && dial_is_reached(ctx, target)))
-			dial(ctx, endpoint, LINK_WANT_HIGH);
+			dial(ctx, endpoint, CONN_WANT_HIGH);
 	}
 }
 
 const struct dial_target *dial_platform_target(const struct member_ctx *ctx, size_t i)
 {
-	struct ip ip = platform_node_ip(ctx->node, i);
+	struct ip ip = k8s_node_ip(ctx->node, i);
 	struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 
 	return ip.len ? dial_find(&ctx->dial, &endpoint) : NULL;
@@ -333,50 +336,48 @@ const struct dial_target *dial_platform_target(const struct member_ctx *ctx, siz
  * nodes that are listed no more says nothing of those that are. */
 bool dial_platform_asked(const struct member_ctx *ctx)
 {
-	size_t n = 0, none = 0, ended = 0, nodes = platform_nodes(ctx->node);
+	size_t n = 0, none = 0, ended = 0, nodes = k8s_nodes(ctx->node);
 
 	for (size_t i = 0; i < nodes; i++) {
 		const struct dial_target *target = dial_platform_target(ctx, i);
 
-		n += platform_node_ip(ctx->node, i).len && n < PLATFORM_ASK;
+		n += k8s_node_ip(ctx->node, i).len && n < K8S_ASK;
 		none += target && target->says_none;
 		ended += target && target->ended;
 	}
-	return none >= n ||
-	       (ended >= n && instant_reached(ctx->out->now, platform_patience(ctx->node)));
+	return none >= n || (ended >= n && instant_reached(ctx->out->now, k8s_patience(ctx->node)));
 }
 
 /* A neighbour has a ledger of the term that the API server names. */
 static bool stored_term_is_shown(const struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->links.n; i++)
-		if (ctx->links.items[i]->has_version > 0 &&
-		    sign_pk_eq(&ctx->links.items[i]->feed.shows, ctx->dial.needs.store_pk))
+	for (size_t i = 0; i < ctx->conns.n; i++)
+		if (ctx->conns.items[i]->has_version > 0 &&
+		    sign_pk_eq(&ctx->conns.items[i]->feed.shows, ctx->dial.needs.store_pk))
 			return true;
 	return false;
 }
 
-/* A few of the platform's nodes, drawn by lot: who has some links, or found the cluster, has better
- * knowledge of where others are. */
+/* A few of the platform's nodes, drawn by lot: who has some connections, or found the cluster, has
+ * better knowledge of where others are. */
 static void dial_platform(struct member_ctx *ctx)
 {
-	size_t nodes = platform_nodes(ctx->node);
+	size_t nodes = k8s_nodes(ctx->node);
 
 	for (int i = 0; nodes && i < PLATFORM_DRAWS; i++) {
-		size_t up = links_count(&ctx->links, LINK_UP, true) +
-			    links_count(&ctx->links, LINK_UP, false);
-		struct ip ip =
-			platform_node_ip(ctx->node, (size_t)prng_below(&ctx->node->prng, nodes));
+		size_t up = conns_count(&ctx->conns, CONN_UP, true) +
+			    conns_count(&ctx->conns, CONN_UP, false);
+		struct ip ip = k8s_node_ip(ctx->node, (size_t)prng_below(&ctx->node->prng, nodes));
 		struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 		const struct dial_target *target;
 
-		if (in_flight(&ctx->links) >= DIAL_IN_FLIGHT_MAX ||
-		    (up >= 2 && (!core_is_offered_cluster(ctx) || stored_term_is_shown(ctx)) &&
-		     (!ctx->dial.needs.searches || up >= PLATFORM_ASK)))
+		if (in_flight(&ctx->conns) >= DIAL_IN_FLIGHT_MAX ||
+		    (up >= 2 && (!member_is_offered_cluster(ctx) || stored_term_is_shown(ctx)) &&
+		     (!ctx->dial.needs.searches || up >= K8S_ASK)))
 			return;
 		target = dial_find(&ctx->dial, &endpoint);
 		if (ip.len && !(target && dial_is_reached(ctx, target)) && due(ctx, &endpoint))
-			dial(ctx, &endpoint, LINK_WANT_HIGH);
+			dial(ctx, &endpoint, CONN_WANT_HIGH);
 	}
 }
 
@@ -384,17 +385,17 @@ static void dial_platform(struct member_ctx *ctx)
 static void dial_named_leader(struct member_ctx *ctx)
 {
 	const char *node = ctx->dial.needs.leader_node;
-	struct ip ip = node && !stored_term_is_shown(ctx) ? platform_ip_of(ctx->node, node)
+	struct ip ip = node && !stored_term_is_shown(ctx) ? k8s_ip_of(ctx->node, node)
 							  : (struct ip){ 0 };
 	struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 
-	if (ip.len && in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX &&
-	    !links_with(&ctx->links, &ctx->node->platform.head.leader) && due(ctx, &endpoint))
-		dial(ctx, &endpoint, LINK_WANT_HIGH);
+	if (ip.len && in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX &&
+	    !conns_with(&ctx->conns, &ctx->node->platform.head.leader) && due(ctx, &endpoint))
+		dial(ctx, &endpoint, CONN_WANT_HIGH);
 }
 
 /* Each once: what a peer names need not be an agent at all. */
-static void dial_offers(struct member_ctx *ctx, enum link_want want)
+static void dial_offers(struct member_ctx *ctx, enum conn_want want)
 {
 	for (size_t i = 0; i < ctx->dial.n; i++) {
 		struct dial_target *target = &ctx->dial.targets[i];
@@ -408,13 +409,13 @@ static void dial_offers(struct member_ctx *ctx, enum link_want want)
 	}
 }
 
-/* Commands have their own places, so the refusal of a lasting link is no reason to wait. */
+/* Commands have their own places, so the refusal of a lasting connection is no reason to wait. */
 static bool due_for_command(const struct member_ctx *ctx, const struct endpoint *endpoint)
 {
 	const struct dial_target *target = dial_find(&ctx->dial, endpoint);
 
 	if (target && target->full && !target->dialled_since)
-		return !links_to(&ctx->links, endpoint);
+		return !conns_to(&ctx->conns, endpoint);
 	return due(ctx, endpoint);
 }
 
@@ -430,78 +431,78 @@ static void dial_leader(struct member_ctx *ctx)
 		return;
 	member = members_by_uid(&ctx->members, uid);
 	control = member ? members_control(member) : row->endpoint;
-	crowd_queue_at_leader(ctx, links_to(&ctx->links, &control));
-	if (in_flight(&ctx->links) >= DIAL_IN_FLIGHT_MAX)
+	backpressure_queue_at_leader(ctx, conns_to(&ctx->conns, &control));
+	if (in_flight(&ctx->conns) >= DIAL_IN_FLIGHT_MAX)
 		return;
 	if (worth_dialling(ctx, &(struct member){ .uid = *uid }, &control) &&
 	    due_for_command(ctx, &control))
-		dial(ctx, &control, LINK_WANT_COMMAND)->meant = *uid;
+		dial(ctx, &control, CONN_WANT_COMMAND)->meant = *uid;
 }
 
 static size_t wanted(const struct member_ctx *ctx)
 {
-	return links_count(&ctx->links, LINK_UP, true) + in_flight(&ctx->links);
+	return conns_count(&ctx->conns, CONN_UP, true) + in_flight(&ctx->conns);
 }
 
-static bool done_commanding(const struct member_ctx *ctx, const struct link *link)
+static bool done_commanding(const struct member_ctx *ctx, const struct conn *conn)
 {
-	return link->dialled && link->state == LINK_UP && link->want == LINK_WANT_COMMAND &&
+	return conn->dialled && conn->state == CONN_UP && conn->want == CONN_WANT_COMMAND &&
 	       !ctx->dial.needs.has_command;
 }
 
-/* A leader has places for many short links, none for links that are kept. */
+/* A leader has places for many short connections, none for connections that are kept. */
 static void free_places(struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		struct link *link = ctx->links.items[i];
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		struct conn *conn = ctx->conns.items[i];
 
-		if (done_commanding(ctx, link) &&
+		if (done_commanding(ctx, conn) &&
 		    instant_reached(ctx->out->now,
-				    instant_add_ms(link->commanded_at, LINK_COMMAND_IDLE_MS)))
-			link_bye(link, BYE_REBALANCE, "no more commands", ctx->out);
+				    instant_add_ms(conn->commanded_at, CONN_COMMAND_IDLE_MS)))
+			conn_bye(conn, BYE_REBALANCE, "no more commands", ctx->out);
 	}
 }
 
-/* A link that reaches far around the ring spreads news fastest. A --peer needs its places for
+/* A connection that reaches far around the ring spreads news fastest. A --peer needs its places for
  * newcomers. */
-static size_t worth_of_link(const struct member_ctx *ctx, const struct link *link)
+static size_t worth_of_conn(const struct member_ctx *ctx, const struct conn *conn)
 {
-	const struct dial_target *target = dial_find(&ctx->dial, &link->remote);
+	const struct dial_target *target = dial_find(&ctx->dial, &conn->remote);
 	const struct members *members = &ctx->members;
 
 	if (target && target->configured)
 		return 0;
-	return (members_count_upto(members, &link->uid) + members->n -
+	return (members_count_upto(members, &conn->uid) + members->n -
 		members_count_upto(members, &ctx->settings->uid)) %
 	       members->n;
 }
 
-/* Each --peer and each former successor leaves a link behind (protocol.md 2.2). */
-static void close_surplus_link(struct member_ctx *ctx)
+/* Each --peer and each former successor leaves a connection behind (protocol.md 2.2). */
+static void close_surplus_conn(struct member_ctx *ctx)
 {
-	const struct link *successor;
-	struct link *least = NULL;
+	const struct conn *successor;
+	struct conn *least = NULL;
 	size_t n = 0;
 
-	if (ctx->members.n < DIAL_MESH_BELOW || wanted(ctx) <= LINK_DIALLED_WANTED)
+	if (ctx->members.n < DIAL_MESH_BELOW || wanted(ctx) <= CONN_DIALLED_WANTED)
 		return;
-	successor = successor_link(ctx);
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		struct link *link = ctx->links.items[i];
+	successor = successor_conn(ctx);
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		struct conn *conn = ctx->conns.items[i];
 
-		if (!link->dialled || link->state != LINK_UP || link->want == LINK_WANT_COMMAND ||
-		    instant_diff_ms(ctx->out->now, link->since) < DIAL_SETTLED_MS ||
-		    !members_by_uid(&ctx->members, &link->uid))
+		if (!conn->dialled || conn->state != CONN_UP || conn->want == CONN_WANT_COMMAND ||
+		    instant_diff_ms(ctx->out->now, conn->since) < DIAL_SETTLED_MS ||
+		    !members_by_uid(&ctx->members, &conn->uid))
 			continue;
 		n++;
-		if (link != successor &&
-		    (!least || worth_of_link(ctx, link) < worth_of_link(ctx, least)))
-			least = link;
+		if (conn != successor &&
+		    (!least || worth_of_conn(ctx, conn) < worth_of_conn(ctx, least)))
+			least = conn;
 	}
-	if (n <= LINK_DIALLED_WANTED || !least)
+	if (n <= CONN_DIALLED_WANTED || !least)
 		return;
 	dial_full(ctx, &least->remote);
-	link_bye(least, BYE_REBALANCE, "it has enough links", ctx->out);
+	conn_bye(least, BYE_REBALANCE, "it has enough links", ctx->out);
 }
 
 /* An evicted address is due again at once. If all dials fail at once, a large cluster would be
@@ -516,23 +517,23 @@ static bool may_dial_members(const struct member_ctx *ctx)
 
 static void choose_dials(struct member_ctx *ctx, size_t up)
 {
-	enum link_want want = up < 2 ? LINK_WANT_HIGH : LINK_WANT_LOW;
+	enum conn_want want = up < 2 ? CONN_WANT_HIGH : CONN_WANT_LOW;
 	bool members = may_dial_members(ctx);
 
-	close_surplus_link(ctx);
+	close_surplus_conn(ctx);
 	dial_forget(ctx);
-	if (crowd_awaits_admission(ctx))
+	if (backpressure_awaits_admission(ctx))
 		return;
 	dial_cached(ctx);
-	if (members && in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX)
+	if (members && in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX)
 		dial_successor(ctx);
-	for (int i = 0; members && i < LINK_DIALLED_WANTED; i++)
-		if (wanted(ctx) < LINK_DIALLED_WANTED &&
-		    in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX)
+	for (int i = 0; members && i < CONN_DIALLED_WANTED; i++)
+		if (wanted(ctx) < CONN_DIALLED_WANTED &&
+		    in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX)
 			dial_random(ctx, want);
-	for (int i = 0; i < LINK_DIALLED_WANTED; i++)
-		if (wanted(ctx) < LINK_DIALLED_WANTED &&
-		    in_flight(&ctx->links) < DIAL_IN_FLIGHT_MAX)
+	for (int i = 0; i < CONN_DIALLED_WANTED; i++)
+		if (wanted(ctx) < CONN_DIALLED_WANTED &&
+		    in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX)
 			dial_offers(ctx, want);
 	dial_peers(ctx, want);
 	dial_named_leader(ctx);
@@ -541,12 +542,13 @@ static void choose_dials(struct member_ctx *ctx, size_t up)
 		dial_suspected(ctx);
 }
 
-/* The earliest time at which somebody becomes due; links that open or close wake us anyway. */
+/* The earliest time at which somebody becomes due; connections that open or close wake us
+ * anyway. */
 static struct instant next_due(const struct member_ctx *ctx)
 {
 	struct instant at = instant_never();
 
-	if (in_flight(&ctx->links) >= DIAL_IN_FLIGHT_MAX)
+	if (in_flight(&ctx->conns) >= DIAL_IN_FLIGHT_MAX)
 		return at;
 	if (!may_dial_members(ctx))
 		at = ctx->dial.evicted_until;
@@ -558,7 +560,7 @@ static struct instant next_due(const struct member_ctx *ctx)
 		if (!instant_after(target->next_at, ctx->out->now) ||
 		    !instant_after(at, target->next_at))
 			continue;
-		if (links_to(&ctx->links, &target->endpoint) || dial_is_reached(ctx, target))
+		if (conns_to(&ctx->conns, &target->endpoint) || dial_is_reached(ctx, target))
 			continue;
 		at = target->next_at;
 	}
@@ -575,10 +577,10 @@ void dial_run(struct member_ctx *ctx, const struct dial_needs *needs)
 	free_places(ctx);
 	dial_leader(ctx);
 	inputs = (struct dial_inputs){
-		.up = links_count(&ctx->links, LINK_UP, true) +
-		      links_count(&ctx->links, LINK_UP, false),
-		.lasting = links_count_lasting(&ctx->links),
-		.in_flight = in_flight(&ctx->links),
+		.up = conns_count(&ctx->conns, CONN_UP, true) +
+		      conns_count(&ctx->conns, CONN_UP, false),
+		.lasting = conns_count_lasting(&ctx->conns),
+		.in_flight = in_flight(&ctx->conns),
 		.members = ctx->members.n,
 		.rows = ctx->view->n_attached,
 	};
@@ -597,10 +599,10 @@ struct instant dial_deadline(const struct member_ctx *ctx)
 {
 	struct instant at = ctx->dial.due_at;
 
-	for (size_t i = 0; i < ctx->links.n; i++)
-		if (done_commanding(ctx, ctx->links.items[i]))
-			at = instant_min(at, instant_add_ms(ctx->links.items[i]->commanded_at,
-							    LINK_COMMAND_IDLE_MS));
+	for (size_t i = 0; i < ctx->conns.n; i++)
+		if (done_commanding(ctx, ctx->conns.items[i]))
+			at = instant_min(at, instant_add_ms(ctx->conns.items[i]->commanded_at,
+							    CONN_COMMAND_IDLE_MS));
 	return at;
 }
 
@@ -621,7 +623,8 @@ void dial_done(struct dial *dial)
 	*dial = (struct dial){ 0 };
 }
 
-/* Where this endpoint is or belongs in the index: while links are wanted every member is looked up.
+/* Where this endpoint is or belongs in the index: while connections are wanted every member is
+ * looked up.
  */
 static size_t position(const struct dial *dial, const struct endpoint *endpoint)
 {
@@ -731,7 +734,8 @@ void dial_failed(struct member_ctx *ctx, const struct endpoint *endpoint)
 		target->backoff_ms = DIAL_BACKOFF_MAX_MS;
 }
 
-/* What keeps us from a link there. It goes on for as long as no link comes, whatever the reason. */
+/* What keeps us from a connection there. It goes on for as long as no connection comes, whatever
+ * the reason. */
 static void note(struct member_ctx *ctx, struct dial_target *target, enum target_state state,
 		 const char *why)
 {
@@ -754,21 +758,21 @@ static void cache_endpoint(struct peer_cache *cache, const struct endpoint *endp
 	cache->at[0] = *endpoint;
 }
 
-void dial_greeted(struct member_ctx *ctx, const struct link *link, const struct hello *hello,
+void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct hello *hello,
 		  bool says_none)
 {
 	bool of_cluster = !uuid_is_zero(&hello->cluster);
 
 	ctx->dial.changed = true;
-	if (link->listens.ip_len == ctx->node->underlay_len)
-		cache_endpoint(&ctx->dial.cache, &link->listens);
+	if (conn->listens.ip_len == ctx->node->underlay_len)
+		cache_endpoint(&ctx->dial.cache, &conn->listens);
 	/* Nobody founds a second cluster because the one who knows of the first was not asked. */
-	if (of_cluster && !core_in_cluster(ctx->node))
-		(void)dial_target(&ctx->dial, &link->listens);
+	if (of_cluster && !node_in_cluster(ctx->node))
+		(void)dial_target(&ctx->dial, &conn->listens);
 	for (size_t i = 0; i < ctx->dial.n; i++) {
 		struct dial_target *target = &ctx->dial.targets[i];
-		bool answers = link->dialled && endpoint_eq(&target->endpoint, &link->remote);
-		bool is_there = answers || endpoint_eq(&target->endpoint, &link->listens);
+		bool answers = conn->dialled && endpoint_eq(&target->endpoint, &conn->remote);
+		bool is_there = answers || endpoint_eq(&target->endpoint, &conn->listens);
 
 		if (!is_there && !endpoint_eq(&target->endpoint, &hello->listen))
 			continue;
@@ -783,34 +787,34 @@ void dial_greeted(struct member_ctx *ctx, const struct link *link, const struct 
 			free(target->why);
 			target->why = NULL;
 		}
-		/* Over another link it may take its word back, never give it. */
+		/* Over another connection it may take its word back, never give it. */
 		target->says_none = says_none && (answers || target->says_none);
 		if (!answers)
 			target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
 		/* It has just come up: whoever waits for its word asks now. */
-		if (!target->answered && !core_in_cluster(ctx->node) &&
-		    endpoint_eq(&target->endpoint, &link->listens))
+		if (!target->answered && !node_in_cluster(ctx->node) &&
+		    endpoint_eq(&target->endpoint, &conn->listens))
 			target->next_at = ctx->out->now;
 	}
 }
 
-void dial_ended(struct member_ctx *ctx, const struct link *link, const char *reason)
+void dial_ended(struct member_ctx *ctx, const struct conn *conn, const char *reason)
 {
-	struct dial_target *target = dial_target(&ctx->dial, &link->remote);
+	struct dial_target *target = dial_target(&ctx->dial, &conn->remote);
 
 	target->ended = true;
 	/* A greeting is not enough: BYE(FULL) comes after it. */
-	if (link->placed)
+	if (conn->placed)
 		target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
 	/* Who was greeted has said more: that it is welcome, or why not. */
-	if (link->greeted || link->refused)
+	if (conn->greeted || conn->refused)
 		return;
 	/* An older dial may end late. The long pause must end with the belief that it is for. */
 	if (target->is_self)
-		dial_failed(ctx, &link->remote);
-	if (link->fault == LINK_FAULT_WRONG_KEY)
+		dial_failed(ctx, &conn->remote);
+	if (conn->fault == CONN_FAULT_WRONG_KEY)
 		note(ctx, target, TARGET_WRONG_SECRET, reason);
-	else if (link->state == LINK_HANDSHAKE || link->state == LINK_HELLO)
+	else if (conn->state == CONN_HANDSHAKE || conn->state == CONN_HELLO)
 		note(ctx, target, TARGET_REFUSES, reason);
 	else
 		note(ctx, target, TARGET_NO_ANSWER, reason);
@@ -846,7 +850,7 @@ void dial_taken_over(struct member_ctx *ctx, const struct endpoint *endpoint)
 
 void dial_offered(struct member_ctx *ctx, const struct endpoint *endpoint)
 {
-	struct endpoint own = core_listen(ctx->node);
+	struct endpoint own = node_listen(ctx->node);
 	struct dial_target *target;
 
 	if (endpoint->ip_len == 0 || endpoint_eq(endpoint, &own) || dial_find(&ctx->dial, endpoint))
@@ -879,8 +883,8 @@ void dial_is_self(struct member_ctx *ctx, const struct endpoint *endpoint)
 
 static bool is_forgotten(const struct member_ctx *ctx, const struct dial_target *target)
 {
-	return !target->configured && !links_to(&ctx->links, &target->endpoint) &&
-	       !(target->known && links_with(&ctx->links, &target->uid)) &&
+	return !target->configured && !conns_to(&ctx->conns, &target->endpoint) &&
+	       !(target->known && conns_with(&ctx->conns, &target->uid)) &&
 	       instant_reached(ctx->out->now, instant_add_ms(target->next_at, DIAL_FORGET_MS));
 }
 
@@ -904,10 +908,10 @@ void dial_forget(struct member_ctx *ctx)
 	}
 }
 
-bool core_is_offered_cluster(const struct member_ctx *ctx)
+bool member_is_offered_cluster(const struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->links.n && !core_in_cluster(ctx->node); i++)
-		if (!sign_pk_is_zero(&ctx->links.items[i]->feed.shows))
+	for (size_t i = 0; i < ctx->conns.n && !node_in_cluster(ctx->node); i++)
+		if (!sign_pk_is_zero(&ctx->conns.items[i]->feed.shows))
 			return true;
 	return false;
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which peers seem gone (protocol.md 2.6). A silent link, a lost link or a failed dial opens a
- * doubt, and neighbours are asked (indirect_ping.c is their side). A message or a newer record of
- * the peer ends the doubt. A doubt without a result is dropped: the next failed dial opens it
- * again.
+ * Which peers seem gone (protocol.md 2.6). A silent connection, a lost connection or a failed dial
+ * opens a doubt, and neighbours are asked (indirect_ping.c is their side). A message or a newer
+ * record of the peer ends the doubt. A doubt without a result is dropped: the next failed dial
+ * opens it again.
  *
  *   WAITING --due--> ASKING --no--> (a suspicion: suspicion.c)
  *      ^               | yes
@@ -55,43 +55,45 @@ static void review_health(struct member_ctx *ctx)
 		detector->health--;
 		detector->health_at = instant_add_ms(detector->health_at, DETECTOR_HEALTH_MS);
 	}
-	for (size_t i = 0; i < ctx->links.n; i++)
-		lags |= instant_diff_ms(ctx->out->now, ctx->links.items[i]->ping_at) >
+	for (size_t i = 0; i < ctx->conns.n; i++)
+		lags |= instant_diff_ms(ctx->out->now, ctx->conns.items[i]->ping_at) >
 			DETECTOR_LAG_MS;
 	if (lags)
 		worsen_health(ctx);
 }
 
-/* Guests do not count: anybody with the secret can open and drop their links in any number. */
-static bool is_member_link(const struct member_ctx *ctx, const struct link *link)
+/* Guests do not count: anybody with the secret can open and drop their connections in any
+ * number. */
+static bool is_member_conn(const struct member_ctx *ctx, const struct conn *conn)
 {
-	return (link->state == LINK_UP || link->lost) && !link->doubted &&
-	       gossip_row(ctx, &link->uid);
+	return (conn->state == CONN_UP || conn->lost) && !conn->doubted &&
+	       gossip_row(ctx, &conn->uid);
 }
 
-static bool is_lasting_member_link(const struct member_ctx *ctx, const struct link *link)
+static bool is_lasting_member_conn(const struct member_ctx *ctx, const struct conn *conn)
 {
-	return is_member_link(ctx, link) && link->want != LINK_WANT_COMMAND;
+	return is_member_conn(ctx, conn) && conn->want != CONN_WANT_COMMAND;
 }
 
-/* An address counts once: a liar with many names would mute us by dropping their links. */
+/* An address counts once: a liar with many names would mute us by dropping their connections. */
 static size_t count_neighbours(const struct member_ctx *ctx)
 {
-	struct link *const *links = ctx->links.items;
+	struct conn *const *conns = ctx->conns.items;
 	size_t n = 0;
 
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		bool counts = is_lasting_member_link(ctx, links[i]);
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		bool counts = is_lasting_member_conn(ctx, conns[i]);
 
 		for (size_t j = 0; counts && j < i; j++)
-			counts = !endpoint_eq(&links[j]->listens, &links[i]->listens) ||
-				 !is_lasting_member_link(ctx, links[j]);
+			counts = !endpoint_eq(&conns[j]->listens, &conns[i]->listens) ||
+				 !is_lasting_member_conn(ctx, conns[j]);
 		n += counts;
 	}
 	return n;
 }
 
-/* The loss of an only link says nothing about us: in a cluster of two it is the normal sign. */
+/* The loss of an only connection says nothing about us: in a cluster of two it is the normal
+ * sign. */
 static void count_loss(struct member_ctx *ctx)
 {
 	struct detector *detector = &ctx->detector;
@@ -99,11 +101,11 @@ static void count_loss(struct member_ctx *ctx)
 
 	if (instant_reached(ctx->out->now, detector->losses_until)) {
 		detector->losses_until = instant_add_ms(ctx->out->now, DETECTOR_HEALTH_MS);
-		detector->links_before = left + 1;
+		detector->conns_before = left + 1;
 	}
-	if (detector->links_before < 2 || 2 * left >= detector->links_before)
+	if (detector->conns_before < 2 || 2 * left >= detector->conns_before)
 		return;
-	detector->links_before = 0;
+	detector->conns_before = 0;
 	detector->mute_until = instant_add_ms(ctx->out->now, DETECTOR_MUTE_MS);
 	worsen_health(ctx);
 }
@@ -160,40 +162,40 @@ static void open_doubt(struct member_ctx *ctx, const struct uid *uid, int64_t wa
 		};
 }
 
-static void doubt_link(struct member_ctx *ctx, struct link *link, int64_t wait_ms)
+static void doubt_conn(struct member_ctx *ctx, struct conn *conn, int64_t wait_ms)
 {
-	bool counts = is_lasting_member_link(ctx, link);
+	bool counts = is_lasting_member_conn(ctx, conn);
 
-	link->doubted = true;
+	conn->doubted = true;
 	if (counts)
 		count_loss(ctx);
-	open_doubt(ctx, &link->uid, wait_ms);
+	open_doubt(ctx, &conn->uid, wait_ms);
 }
 
-/* A link that has missed a PING may have died together with the doubted one. */
-static bool can_help(const struct member_ctx *ctx, const struct link *link)
+/* A connection that has missed a PING may have died together with the doubted one. */
+static bool can_help(const struct member_ctx *ctx, const struct conn *conn)
 {
-	return link->state == LINK_UP && is_member_link(ctx, link) &&
-	       instant_diff_ms(ctx->out->now, link->heard) < 2 * LINK_PING_MS;
+	return conn->state == CONN_UP && is_member_conn(ctx, conn) &&
+	       instant_diff_ms(ctx->out->now, conn->heard) < 2 * CONN_PING_MS;
 }
 
 static void ask_helpers(struct member_ctx *ctx, struct doubt *doubt)
 {
-	size_t n = ctx->links.n, start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
+	size_t n = ctx->conns.n, start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
 
 	doubt->n_asked = doubt->n_no = 0;
 	for (size_t i = 0; i < n && doubt->n_asked < DETECTOR_HELPERS; i++) {
-		struct link *link = ctx->links.items[(start + i) % n];
+		struct conn *conn = ctx->conns.items[(start + i) % n];
 
-		if (!can_help(ctx, link))
+		if (!can_help(ctx, conn))
 			continue;
-		doubt->helpers[doubt->n_asked++] = link->id;
-		probes_send(ctx, link, (struct helper){ .target = doubt->uid });
+		doubt->helpers[doubt->n_asked++] = conn->id;
+		indirect_ping_send(ctx, conn, (struct helper){ .target = doubt->uid });
 	}
 	move_doubt(ctx, doubt, DOUBT_ASKING, stretch_ms(ctx, DETECTOR_ASK_MS));
 }
 
-static void count_answer(struct member_ctx *ctx, const struct link *link,
+static void count_answer(struct member_ctx *ctx, const struct conn *conn,
 			 const struct helper *answer)
 {
 	size_t at = find_doubt(&ctx->detector, &answer->target);
@@ -202,11 +204,11 @@ static void count_answer(struct member_ctx *ctx, const struct link *link,
 	if (at == ctx->detector.n || doubt->state != DOUBT_ASKING)
 		return;
 	for (size_t i = 0; i < doubt->n_asked; i++) {
-		if (doubt->helpers[i] != link->id)
+		if (doubt->helpers[i] != conn->id)
 			continue;
 		doubt->helpers[i] = 0;
 		if (answer->reachable) {
-			doubt->reached_by = link->uid;
+			doubt->reached_by = conn->uid;
 			/* Shown for twice as long, so that the next failed dial finds it. */
 			move_doubt(ctx, doubt, DOUBT_PATH_FAULT, 2 * DETECTOR_PATH_FAULT_MS);
 		} else if (++doubt->n_no == doubt->n_asked) {
@@ -254,41 +256,41 @@ const struct peer_row *detector_path_fault(const struct member_ctx *ctx, const s
 
 /* ---- events */
 
-void detector_message(struct member_ctx *ctx, struct link *link, const struct message *message)
+void detector_message(struct member_ctx *ctx, struct conn *conn, const struct message *message)
 {
-	size_t at = find_doubt(&ctx->detector, &link->uid);
+	size_t at = find_doubt(&ctx->detector, &conn->uid);
 
 	if (at < ctx->detector.n)
 		end_doubt(&ctx->detector, at);
 	if (message->type == MESSAGE_BYE && message->bye.reason == BYE_LEAVING) {
-		open_doubt(ctx, &link->uid, stretch_ms(ctx, DETECTOR_RESTART_MS));
+		open_doubt(ctx, &conn->uid, stretch_ms(ctx, DETECTOR_RESTART_MS));
 		return;
 	}
-	link->doubted = false;
-	probes_heard(ctx, &link->uid);
-	if (message->type != MESSAGE_HELPER || link->state != LINK_UP)
+	conn->doubted = false;
+	indirect_ping_heard(ctx, &conn->uid);
+	if (message->type != MESSAGE_HELPER || conn->state != CONN_UP)
 		return;
 	if (message->helper.answer)
-		count_answer(ctx, link, &message->helper);
+		count_answer(ctx, conn, &message->helper);
 	else
-		probes_asked(ctx, link, &message->helper.target);
+		indirect_ping_asked(ctx, conn, &message->helper.target);
 }
 
-void detector_link_closed(struct member_ctx *ctx, struct link *link)
+void detector_conn_closed(struct member_ctx *ctx, struct conn *conn)
 {
-	const struct uid *missed = dial_missed(ctx, link);
+	const struct uid *missed = dial_missed(ctx, conn);
 
-	if (link->state == LINK_UP || link->lost)
-		doubt_link(ctx, link, stretch_ms(ctx, DETECTOR_RESTART_MS));
+	if (conn->state == CONN_UP || conn->lost)
+		doubt_conn(ctx, conn, stretch_ms(ctx, DETECTOR_RESTART_MS));
 	else if (missed)
 		open_doubt(ctx, missed, 0);
 }
 
-static struct instant silent_at(const struct member_ctx *ctx, const struct link *link)
+static struct instant silent_at(const struct member_ctx *ctx, const struct conn *conn)
 {
-	if (link->state != LINK_UP || link->doubted)
+	if (conn->state != CONN_UP || conn->doubted)
 		return instant_never();
-	return instant_add_ms(link->heard, stretch_ms(ctx, DETECTOR_SILENT_MS));
+	return instant_add_ms(conn->heard, stretch_ms(ctx, DETECTOR_SILENT_MS));
 }
 
 void detector_run(struct member_ctx *ctx)
@@ -299,22 +301,22 @@ void detector_run(struct member_ctx *ctx)
 	if (!uid_is_zero(&ctx->dial.supplanted))
 		open_doubt(ctx, &ctx->dial.supplanted, 0);
 	ctx->dial.supplanted = (struct uid){ 0 };
-	for (size_t i = 0; i < ctx->links.n; i++)
-		if (instant_reached(ctx->out->now, silent_at(ctx, ctx->links.items[i])))
-			doubt_link(ctx, ctx->links.items[i], 0);
+	for (size_t i = 0; i < ctx->conns.n; i++)
+		if (instant_reached(ctx->out->now, silent_at(ctx, ctx->conns.items[i])))
+			doubt_conn(ctx, ctx->conns.items[i], 0);
 	for (size_t i = detector->n; i-- > 0;)
 		if (instant_reached(ctx->out->now, detector->doubts[i].until) &&
 		    !advance_doubt(ctx, &detector->doubts[i]))
 			end_doubt(detector, i);
-	probes_run(ctx);
+	indirect_ping_run(ctx);
 }
 
 struct instant detector_deadline(const struct member_ctx *ctx)
 {
-	struct instant at = probes_deadline(&ctx->probes);
+	struct instant at = indirect_ping_deadline(&ctx->probes);
 
-	for (size_t i = 0; i < ctx->links.n; i++)
-		at = instant_min(at, silent_at(ctx, ctx->links.items[i]));
+	for (size_t i = 0; i < ctx->conns.n; i++)
+		at = instant_min(at, silent_at(ctx, ctx->conns.items[i]));
 	for (size_t i = 0; i < ctx->detector.n; i++)
 		at = instant_min(at, ctx->detector.doubts[i].until);
 	return at;

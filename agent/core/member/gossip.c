@@ -2,9 +2,9 @@
 /*
  * Which records to keep, and what to send to which neighbour (protocol.md 2.5, 2.11). A record is
  * kept while its session stands in an ATTACHED row, and is checked once with that row's key.
- * There are no queues: each link has a set of dirty marks, and the current value is sent. The
- * flood: changed here -> dirty on all links; newer received -> keep, dirty on all but the sender's;
- * equal -> clear the mark of that link; older -> set it.
+ * There are no queues: each connection has a set of dirty marks, and the current value is sent. The
+ * flood: changed here -> dirty on all connections; newer received -> keep, dirty on all but the
+ * sender's; equal -> clear the mark of that connection; older -> set it.
  */
 #include "core/member/private.h"
 
@@ -47,24 +47,24 @@ uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member)
 
 /* ---- marks */
 
-static void mark(struct member_ctx *ctx, struct link *link, uint32_t slot)
+static void mark(struct member_ctx *ctx, struct conn *conn, uint32_t slot)
 {
-	bitmap_set(&link->dirty, slot);
-	link_touch(link, ctx->out->now);
+	bitmap_set(&conn->dirty, slot);
+	conn_touch(conn, ctx->out->now);
 }
 
-void gossip_spread(struct member_ctx *ctx, uint32_t slot, const struct link *except)
+void gossip_spread(struct member_ctx *ctx, uint32_t slot, const struct conn *except)
 {
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		struct link *link = ctx->links.items[i];
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		struct conn *conn = ctx->conns.items[i];
 
-		if (link->state == LINK_UP && link != except && !crowd_is_quiet(ctx, link))
-			mark(ctx, link, slot);
+		if (conn->state == CONN_UP && conn != except && !backpressure_is_quiet(ctx, conn))
+			mark(ctx, conn, slot);
 	}
 }
 
 /* One statement a second of each origin (protocol.md 2.4). A held record is sent as it is then. */
-static void spread_paced(struct member_ctx *ctx, uint32_t slot, const struct link *except)
+static void spread_paced(struct member_ctx *ctx, uint32_t slot, const struct conn *except)
 {
 	struct member *member = ctx->members.slots[slot];
 	struct instant now = ctx->out->now;
@@ -102,13 +102,13 @@ static uint32_t keep_record(struct member_ctx *ctx, const struct member_update *
 
 void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret)
 {
-	const struct peer_row *row = core_own_row(ctx->node);
+	const struct peer_row *row = node_own_row(ctx->node);
 
 	*ret = (struct member_body){
 		.epoch = row ? row->epoch : 0,
 		.nonce = ctx->settings->nonce,
-		.control = core_listen(ctx->node),
-		.vtep_ip = core_address(ctx->node),
+		.control = node_listen(ctx->node),
+		.vtep_ip = node_underlay_ip(ctx->node),
 		.mtu = ctx->node->underlay.mtu,
 		.keys = ctx->keys.ids,
 		.facts = ctx->settings->facts,
@@ -133,8 +133,8 @@ void gossip_say(struct member_ctx *ctx, bool has_block)
 		gossip->outdo_at = instant_add_ms(ctx->out->now, GOSSIP_OUTDO_MS);
 		gossip->say_again = true;
 	}
-	if (!gossip->say_again || !core_own_row(ctx->node) ||
-	    (!has_block && crowd_awaits_block(ctx, core_own_row(ctx->node))))
+	if (!gossip->say_again || !node_own_row(ctx->node) ||
+	    (!has_block && backpressure_awaits_block(ctx, node_own_row(ctx->node))))
 		return;
 	gossip->say_again = false;
 	update = (struct member_update){ .uid = ctx->settings->uid,
@@ -147,55 +147,55 @@ void gossip_say(struct member_ctx *ctx, bool has_block)
 	spread_paced(ctx, keep_record(ctx, &update), NULL);
 }
 
-/* ---- links */
+/* ---- connections */
 
-static void send_ping(struct member_ctx *ctx, struct link *link)
+static void send_ping(struct member_ctx *ctx, struct conn *conn)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_PING;
 	message->ping = (struct ping){
-		.seq = ++link->ping_seq,
+		.seq = ++conn->ping_seq,
 		.members_digest = ctx->members.digest,
 		.slices_digest = ctx->hooks->endpoints_digest(ctx->top),
 		.ledger_version = ctx->view->version,
 		.ledger_digest = ctx->view->digest,
-		.want_low = dial_wants_low(ctx, link),
+		.want_low = dial_wants_low(ctx, conn),
 		.wall_s = ctx->out->wall_s,
 	};
-	link_send(link, message, ctx->out);
+	conn_send(conn, message, ctx->out);
 	if (instant_reached(ctx->out->now, ctx->gossip.ping_at))
 		ctx->gossip.ping_at = instant_add_ms(
-			ctx->out->now, prng_jitter_ms(&ctx->node->prng, LINK_PING_MS, 10));
-	link->ping_at = ctx->gossip.ping_at;
+			ctx->out->now, prng_jitter_ms(&ctx->node->prng, CONN_PING_MS, 10));
+	conn->ping_at = ctx->gossip.ping_at;
 }
 
-void gossip_link_up(struct member_ctx *ctx, struct link *link)
+void gossip_conn_up(struct member_ctx *ctx, struct conn *conn)
 {
-	link->heard = ctx->out->now;
-	link_touch(link, ctx->out->now);
-	send_ping(ctx, link);
+	conn->heard = ctx->out->now;
+	conn_touch(conn, ctx->out->now);
+	send_ping(ctx, conn);
 }
 
 /* ---- records of others */
 
 /* Our key has signed a newer record than we made: an earlier process whose disk was rolled back, or
  * a clone. A still newer one ends it. A living clone answers in kind, and that is an alarm. */
-static void outdo(struct member_ctx *ctx, const struct link *link,
+static void outdo(struct member_ctx *ctx, const struct conn *conn,
 		  const struct member_update *update)
 {
 	ctx->gossip.incarnation = update->incarnation;
 	ctx->gossip.version = update->version;
 	ctx->gossip.outdone = true;
-	clone_met(ctx->node, update->body.nonce);
-	out_trace(ctx->out, TRACE_WARN,
-		  "%s has a newer record of this node than the node itself -> sent again with a "
-		  "higher version (a restored or cloned disk?)",
-		  link->name);
+	duplicate_id_met(ctx->node, update->body.nonce);
+	out_log(ctx->out, TRACE_WARN,
+		"%s has a newer record of this node than the node itself -> sent again with a "
+		"higher version (a restored or cloned disk?)",
+		conn->name);
 }
 
 /* A session has one key. So an honest relay has checked with this key, whichever ledger it has. */
-static bool verify_record(struct member_ctx *ctx, struct link *link, const struct peer_row *row,
+static bool verify_record(struct member_ctx *ctx, struct conn *conn, const struct peer_row *row,
 			  const struct member_update *update)
 {
 	struct statement statement;
@@ -205,12 +205,12 @@ static bool verify_record(struct member_ctx *ctx, struct link *link, const struc
 	if (sign_verify(&row->sign_pk, &statement, &update->signature))
 		return true;
 	ctx->out->counters[METRIC_FALSE_RECORDS]++;
-	link_shun(&ctx->links, link, out_text(ctx->out, "a forged record of %s", row->name),
+	conn_shun(&ctx->conns, conn, out_text(ctx->out, "a forged record of %s", row->name),
 		  ctx->out);
 	return false;
 }
 
-static void receive_record(struct member_ctx *ctx, struct link *link,
+static void receive_record(struct member_ctx *ctx, struct conn *conn,
 			   const struct member_update *update, bool bulk)
 {
 	const struct peer_row *row = gossip_row(ctx, &update->uid);
@@ -226,41 +226,41 @@ static void receive_record(struct member_ctx *ctx, struct link *link,
 	if (order < 0 ||
 	    (order == 0 && ctx->members.slots[slot]->suspicion && !update->suspicion)) {
 		if (!bitmap_test(&ctx->gossip.held, slot))
-			mark(ctx, link, slot);
+			mark(ctx, conn, slot);
 		return;
 	}
 	if (order > 0) {
-		if (!verify_record(ctx, link, row, update))
+		if (!verify_record(ctx, conn, row, update))
 			return;
 		bulk = bulk && slot == MEMBER_NONE;
 		slot = keep_record(ctx, update);
-		if (uid_eq(&update->uid, &ctx->settings->uid) && core_own_row(ctx->node))
-			outdo(ctx, link, update);
+		if (uid_eq(&update->uid, &ctx->settings->uid) && node_own_row(ctx->node))
+			outdo(ctx, conn, update);
 		else if (bulk)
-			link->repair.got_bulk = true;
+			conn->repair.got_bulk = true;
 		else
-			spread_paced(ctx, slot, link);
+			spread_paced(ctx, slot, conn);
 	}
-	bitmap_clear(&link->dirty, slot);
-	suspected = suspicions_receive(ctx, link, slot, update);
+	bitmap_clear(&conn->dirty, slot);
+	suspected = suspicions_receive(ctx, conn, slot, update);
 	if (suspected == SUSPICION_KEPT)
-		gossip_spread(ctx, slot, link);
+		gossip_spread(ctx, slot, conn);
 	else if (suspected == SUSPICION_OF_US)
 		gossip_self_changed(ctx);
 }
 
-void gossip_delta(struct member_ctx *ctx, struct link *link, const struct delta *delta, bool bulk)
+void gossip_delta(struct member_ctx *ctx, struct conn *conn, const struct delta *delta, bool bulk)
 {
-	for (size_t i = 0; i < delta->n_members && link->state == LINK_UP; i++)
-		receive_record(ctx, link, &delta->members[i], bulk);
+	for (size_t i = 0; i < delta->n_members && conn->state == CONN_UP; i++)
+		receive_record(ctx, conn, &delta->members[i], bulk);
 }
 
-void gossip_ping(struct member_ctx *ctx, struct link *link, const struct ping *ping)
+void gossip_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping)
 {
-	ctx->links.called_stolen = false;
-	link->placed = true;
-	if (ping->want_low && !link->dialled && link->want == LINK_WANT_HIGH)
-		link->want = LINK_WANT_LOW;
+	ctx->conns.called_stolen = false;
+	conn->placed = true;
+	if (ping->want_low && !conn->dialled && conn->want == CONN_WANT_HIGH)
+		conn->want = CONN_WANT_LOW;
 }
 
 /* ---- a record ends with its session */
@@ -284,8 +284,8 @@ static void remove_if_ended(struct member_ctx *ctx, struct uid uid)
 		return;
 	members_remove(&ctx->members, slot);
 	move_mark(&ctx->gossip.held, ctx->members.n, slot);
-	for (size_t i = 0; i < ctx->links.n; i++)
-		move_mark(&ctx->links.items[i]->dirty, ctx->members.n, slot);
+	for (size_t i = 0; i < ctx->conns.n; i++)
+		move_mark(&ctx->conns.items[i]->dirty, ctx->members.n, slot);
 	ctx->hooks->record_removed(ctx->top, &uid);
 }
 
@@ -322,7 +322,7 @@ bool gossip_batch_add(const struct member_ctx *ctx, struct gossip_batch *batch, 
 	return batch->n < DELTA_MEMBERS_MAX && batch->bytes < GOSSIP_TURN_BYTES;
 }
 
-struct message *gossip_batch_message(struct member_ctx *ctx, struct link *link,
+struct message *gossip_batch_message(struct member_ctx *ctx, struct conn *conn,
 				     const struct gossip_batch *batch)
 {
 	struct member_update *updates = out_alloc(ctx->out, batch->n * sizeof(*updates));
@@ -334,7 +334,7 @@ struct message *gossip_batch_message(struct member_ctx *ctx, struct link *link,
 		members_update_of(member, &updates[i]);
 		updates[i].raw =
 			members_raw(&ctx->members, member, out_alloc(ctx->out, member->raw_len));
-		bitmap_clear(&link->dirty, batch->slots[i]);
+		bitmap_clear(&conn->dirty, batch->slots[i]);
 	}
 	message->type = MESSAGE_DELTA;
 	message->delta = (struct delta){ .n_members = batch->n, .members = updates };
@@ -342,54 +342,54 @@ struct message *gossip_batch_message(struct member_ctx *ctx, struct link *link,
 }
 
 /* Continues after the slot sent last, so that busy low slots starve no others. */
-static void send_dirty(struct member_ctx *ctx, struct link *link)
+static void send_dirty(struct member_ctx *ctx, struct conn *conn)
 {
 	struct gossip_batch batch = { 0 };
-	size_t slot = bitmap_next(&link->dirty, link->dirty_from);
+	size_t slot = bitmap_next(&conn->dirty, conn->dirty_from);
 
 	if (slot == BITMAP_NONE)
-		slot = bitmap_next(&link->dirty, 0);
+		slot = bitmap_next(&conn->dirty, 0);
 	while (slot != BITMAP_NONE && gossip_batch_add(ctx, &batch, (uint32_t)slot))
-		slot = bitmap_next(&link->dirty, slot + 1);
-	link->dirty_from = slot == BITMAP_NONE ? 0 : slot + 1;
+		slot = bitmap_next(&conn->dirty, slot + 1);
+	conn->dirty_from = slot == BITMAP_NONE ? 0 : slot + 1;
 	if (batch.n)
-		link_send(link, gossip_batch_message(ctx, link, &batch), ctx->out);
+		conn_send(conn, gossip_batch_message(ctx, conn, &batch), ctx->out);
 }
 
-static bool has_more(const struct member_ctx *ctx, const struct link *link)
+static bool has_more(const struct member_ctx *ctx, const struct conn *conn)
 {
-	return feeds_pending(ctx, link) ||
-	       (!link->feed.paused &&
-		(bitmap_any(&link->dirty) || bitmap_any(&link->dirty_slices)));
+	return feeds_pending(ctx, conn) ||
+	       (!conn->feed.paused &&
+		(bitmap_any(&conn->dirty) || bitmap_any(&conn->dirty_slices)));
 }
 
-static void flush(struct member_ctx *ctx, struct link *link)
+static void flush(struct member_ctx *ctx, struct conn *conn)
 {
-	link->flush_at = instant_never();
-	link->rests_until = instant_add_ms(ctx->out->now, LINK_FLUSH_MS + ctx->crowd.slack_ms);
-	ctx->hooks->send_ledger(ctx->top, link);
+	conn->flush_at = instant_never();
+	conn->rests_until = instant_add_ms(ctx->out->now, CONN_FLUSH_MS + ctx->crowd.slack_ms);
+	ctx->hooks->send_ledger(ctx->top, conn);
 	/* The neighbour ignores a record or a slice whose row it lacks. */
-	if (!feeds_pending(ctx, link) && !link->feed.paused) {
-		send_dirty(ctx, link);
-		ctx->hooks->send_endpoints(ctx->top, link);
+	if (!feeds_pending(ctx, conn) && !conn->feed.paused) {
+		send_dirty(ctx, conn);
+		ctx->hooks->send_endpoints(ctx->top, conn);
 	}
-	if (has_more(ctx, link))
-		link->flush_at = ctx->out->now;
+	if (has_more(ctx, conn))
+		conn->flush_at = ctx->out->now;
 }
 
 void gossip_flush(struct member_ctx *ctx)
 {
 	release_held(ctx);
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		struct link *link = ctx->links.items[i];
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		struct conn *conn = ctx->conns.items[i];
 
-		if (link->state != LINK_UP)
+		if (conn->state != CONN_UP)
 			continue;
-		if (instant_reached(ctx->out->now, link->ping_at))
-			send_ping(ctx, link);
-		if (instant_is_never(link->blocked_since) &&
-		    instant_reached(ctx->out->now, link->flush_at))
-			flush(ctx, link);
+		if (instant_reached(ctx->out->now, conn->ping_at))
+			send_ping(ctx, conn);
+		if (instant_is_never(conn->blocked_since) &&
+		    instant_reached(ctx->out->now, conn->flush_at))
+			flush(ctx, conn);
 	}
 }
 
@@ -401,9 +401,9 @@ struct instant gossip_deadline(const struct member_ctx *ctx)
 			   gossip->outdone ? gossip->outdo_at : instant_never());
 }
 
-bool feeds_pending(const struct member_ctx *ctx, const struct link *link)
+bool feeds_pending(const struct member_ctx *ctx, const struct conn *conn)
 {
-	if (link->feed.offer)
+	if (conn->feed.offer)
 		return ctx->view->version > 0;
-	return !link->feed.paused && link->feed.cursor < ctx->view->version;
+	return !conn->feed.paused && conn->feed.cursor < ctx->view->version;
 }

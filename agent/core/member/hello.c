@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What a HELLO is worth: the same cluster or none yet, not ourselves, one
- * link per pair, room at the table. Says ours, judges theirs, founds the cluster when every --peer
- * says that there is none.
+ * connection per pair, room at the table. Says ours, judges theirs, founds the cluster when every
+ * --peer says that there is none.
  */
 #include "core/member/private.h"
 
 #include "base/text.h"
 
-void greet_secured(struct member_ctx *ctx, struct link *link, const struct sign_pk *term_pk,
+void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk,
 		   uint64_t epoch)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
@@ -23,17 +23,17 @@ void greet_secured(struct member_ctx *ctx, struct link *link, const struct sign_
 	hello->incarnation = ctx->gossip.incarnation;
 	hello->nonce = ctx->settings->nonce;
 	hello->epoch = epoch;
-	hello->will_found = ctx->settings->init && !core_in_cluster(ctx->node);
-	hello->listen = core_listen(ctx->node);
+	hello->will_found = ctx->settings->init && !node_in_cluster(ctx->node);
+	hello->listen = node_listen(ctx->node);
 	hello->tunnel_port = ctx->settings->vxlan_port;
 	hello->range = ctx->settings->range;
 	hello->block_len = ctx->settings->block_len;
-	hello->want = link->dialled ? link->want : LINK_WANT_UNKNOWN;
+	hello->want = conn->dialled ? conn->want : CONN_WANT_UNKNOWN;
 	memcpy(hello->agent_version, ctx->settings->facts.agent_version,
 	       sizeof(hello->agent_version));
 	hello->ledger_version = ctx->view->version;
-	link_move(link, LINK_HELLO, ctx->out->now);
-	link_send(link, message, ctx->out);
+	conn_move(conn, CONN_HELLO, ctx->out->now);
+	conn_send(conn, message, ctx->out);
 }
 
 /* NULL, or which port differs. A node keeps its pods away from others' ports by knowing its own,
@@ -53,26 +53,26 @@ static const char *other_port(struct member_ctx *ctx, const struct hello *hello)
 
 static const char banned[] = "its identity was reported stolen: run 'weftd --reset' there";
 
-void greet_view_changed(struct member_ctx *ctx)
+void hello_view_changed(struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		struct link *link = ctx->links.items[i];
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		struct conn *conn = ctx->conns.items[i];
 
-		if (link->state == LINK_UP &&
-		    !GUARD(link_not_banned, !ledger_bans(ctx->view, &link->uid)))
-			link_bye(link, BYE_BANNED, banned, ctx->out);
+		if (conn->state == CONN_UP &&
+		    !GUARD(link_not_banned, !ledger_bans(ctx->view, &conn->uid)))
+			conn_bye(conn, BYE_BANNED, banned, ctx->out);
 	}
 }
 
 /* NULL, or why the two of us cannot be in one cluster. */
-static const char *mismatch(struct member_ctx *ctx, const struct link *link,
+static const char *mismatch(struct member_ctx *ctx, const struct conn *conn,
 			    const struct hello *hello)
 {
 	char ours[TEXT_PREFIX_MAX], theirs[TEXT_PREFIX_MAX];
-	const struct uuid *meant = platform_cluster(ctx->node);
+	const struct uuid *meant = k8s_cluster(ctx->node);
 	const char *port = other_port(ctx, hello);
 
-	if (!core_in_cluster(ctx->node) && meant && !uuid_is_zero(&hello->cluster) &&
+	if (!node_in_cluster(ctx->node) && meant && !uuid_is_zero(&hello->cluster) &&
 	    !uuid_eq(&hello->cluster, meant))
 		return "it belongs to another cluster than the ConfigMap names";
 	if (!GUARD(hello_not_banned, !ledger_bans(ctx->view, &hello->uid)))
@@ -81,7 +81,7 @@ static const char *mismatch(struct member_ctx *ctx, const struct link *link,
 		return port;
 	if (hello->range.ip == ctx->settings->range.ip &&
 	    hello->block_len == ctx->settings->block_len)
-		return adopt_mismatch(ctx, &hello->cluster, link->dialled);
+		return adopt_mismatch(ctx, &hello->cluster, conn->dialled);
 	text_prefix(ours, ctx->settings->range.ip, ctx->settings->range.len);
 	text_prefix(theirs, hello->range.ip, hello->range.len);
 	return out_text(ctx->out,
@@ -90,62 +90,62 @@ static const char *mismatch(struct member_ctx *ctx, const struct link *link,
 			theirs, hello->block_len, ours, ctx->settings->block_len);
 }
 
-static bool are_two_machines(const struct link *a, const struct link *b)
+static bool are_two_machines(const struct conn *a, const struct conn *b)
 {
 	return !boot_eq(&a->boot, &b->boot) && !endpoint_eq(&a->listens, &b->listens);
 }
 
-/* Of two links with one peer the one dialled by the smaller uid stays; both sides
+/* Of two connections with one peer the one dialled by the smaller uid stays; both sides
  * decide alike. When both were dialled by the same side, or an older life of the peer holds the
  * first, the newer one stays (protocol.md 2.2). */
-static bool newcomer_stays(const struct member_ctx *ctx, const struct link *old,
-			   const struct link *link)
+static bool newcomer_stays(const struct member_ctx *ctx, const struct conn *old,
+			   const struct conn *conn)
 {
-	bool ours_is_smaller = uid_cmp(&ctx->settings->uid, &link->uid) < 0;
-	const struct peer_row *row = gossip_row(ctx, &link->uid);
+	bool ours_is_smaller = uid_cmp(&ctx->settings->uid, &conn->uid) < 0;
+	const struct peer_row *row = gossip_row(ctx, &conn->uid);
 
 	/* Two machines with one uid: a copy must not cut off its original (protocol.md 2.7). But an
 	 * agent whose session has ended gives addresses until it gets the ledger. */
-	if (are_two_machines(old, link))
-		return row && (boot_eq(&row->boot, &link->boot) ||
-			       (link->epoch && link->epoch < row->epoch));
-	if (old->incarnation != link->incarnation)
-		return link->incarnation > old->incarnation;
-	if (old->dialled == link->dialled)
+	if (are_two_machines(old, conn))
+		return row && (boot_eq(&row->boot, &conn->boot) ||
+			       (conn->epoch && conn->epoch < row->epoch));
+	if (old->incarnation != conn->incarnation)
+		return conn->incarnation > old->incarnation;
+	if (old->dialled == conn->dialled)
 		return true;
-	return link->dialled == ours_is_smaller;
+	return conn->dialled == ours_is_smaller;
 }
 
-/* Another link with the same peer; there is one at most. */
-static struct link *twin_of(const struct member_ctx *ctx, const struct link *link)
+/* Another connection with the same peer; there is one at most. */
+static struct conn *twin_of(const struct member_ctx *ctx, const struct conn *conn)
 {
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		struct link *old = ctx->links.items[i];
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		struct conn *old = ctx->conns.items[i];
 
-		if (old != link && old->greeted && old->state != LINK_DRAIN &&
-		    uid_eq(&old->uid, &link->uid))
+		if (old != conn && old->greeted && old->state != CONN_DRAIN &&
+		    uid_eq(&old->uid, &conn->uid))
 			return old;
 	}
 	return NULL;
 }
 
-/* Places at the table that are taken, but for this link's. */
-static size_t accepted(const struct links *links, bool for_commands, const struct link *except)
+/* Places at the table that are taken, but for this connection's. */
+static size_t accepted(const struct conns *conns, bool for_commands, const struct conn *except)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < links->n; i++) {
-		const struct link *link = links->items[i];
+	for (size_t i = 0; i < conns->n; i++) {
+		const struct conn *conn = conns->items[i];
 
-		n += link != except && !link->dialled && link->state == LINK_UP &&
-		     (link->want == LINK_WANT_COMMAND) == for_commands;
+		n += conn != except && !conn->dialled && conn->state == CONN_UP &&
+		     (conn->want == CONN_WANT_COMMAND) == for_commands;
 	}
 	return n;
 }
 
 /* Neighbours in the ring, from a random place on. Uids are hashes, so these members have nothing
  * else in common. */
-static void draw_alternatives(struct member_ctx *ctx, const struct link *link, struct bye *bye)
+static void draw_alternatives(struct member_ctx *ctx, const struct conn *conn, struct bye *bye)
 {
 	const struct members *members = &ctx->members;
 	size_t start = members->n ? (size_t)prng_below(&ctx->node->prng, members->n) : 0;
@@ -155,12 +155,12 @@ static void draw_alternatives(struct member_ctx *ctx, const struct link *link, s
 			members->slots[members->ring[(start + i) % members->n]];
 
 		if (dial_is_candidate(ctx, member) && member->control_ip_len &&
-		    !uid_eq(&member->uid, &link->uid))
+		    !uid_eq(&member->uid, &conn->uid))
 			bye->try_instead[bye->n_try_instead++] = members_control(member);
 	}
 }
 
-static void say_full(struct member_ctx *ctx, struct link *link)
+static void say_full(struct member_ctx *ctx, struct conn *conn)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 	struct bye *bye = &message->bye;
@@ -168,121 +168,122 @@ static void say_full(struct member_ctx *ctx, struct link *link)
 	message->type = MESSAGE_BYE;
 	bye->reason = BYE_FULL;
 	memcpy(bye->text, "no room for another link", sizeof("no room for another link"));
-	draw_alternatives(ctx, link, bye);
-	link_send(link, message, ctx->out);
+	draw_alternatives(ctx, conn, bye);
+	conn_send(conn, message, ctx->out);
 	ctx->out->counters[METRIC_CONNS_REFUSED]++;
-	link_drain(link, "no room for another link", ctx->out);
+	conn_drain(conn, "no room for another link", ctx->out);
 }
 
-static struct link *random_link(struct member_ctx *ctx, const struct link *except)
+static struct conn *random_conn(struct member_ctx *ctx, const struct conn *except)
 {
-	size_t start = (size_t)prng_below(&ctx->node->prng, ctx->links.n);
+	size_t start = (size_t)prng_below(&ctx->node->prng, ctx->conns.n);
 
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		struct link *link = ctx->links.items[(start + i) % ctx->links.n];
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		struct conn *conn = ctx->conns.items[(start + i) % ctx->conns.n];
 
-		if (link != except && !link->dialled && link->state == LINK_UP &&
-		    link->want == LINK_WANT_LOW)
-			return link;
+		if (conn != except && !conn->dialled && conn->state == CONN_UP &&
+		    conn->want == CONN_WANT_LOW)
+			return conn;
 	}
 	return NULL;
 }
 
-static bool displace_link(struct member_ctx *ctx, const struct uid *newcomer,
-			  const struct link *except)
+static bool displace_conn(struct member_ctx *ctx, const struct uid *newcomer,
+			  const struct conn *except)
 {
-	struct link *displaced = random_link(ctx, except);
+	struct conn *displaced = random_conn(ctx, except);
 
-	if (!displaced || !links_add_displacer(&ctx->links, newcomer, ctx->out->now))
+	if (!displaced || !conns_add_displacer(&ctx->conns, newcomer, ctx->out->now))
 		return false;
-	link_bye(displaced, BYE_REBALANCE, "it needs the place for a peer with fewer links",
+	conn_bye(displaced, BYE_REBALANCE, "it needs the place for a peer with fewer links",
 		 ctx->out);
 	return true;
 }
 
-/* Without the grace a crowd of agents would close each other's links before any command came. */
-static bool is_idle_command_link(const struct link *link, struct instant now)
+/* Without the grace a crowd of agents would close each other's connections before any command
+ * came. */
+static bool is_idle_command_conn(const struct conn *conn, struct instant now)
 {
-	return !link->dialled && link->state == LINK_UP && link->want == LINK_WANT_COMMAND &&
-	       link->n_unanswered == 0 &&
-	       instant_reached(now, instant_add_ms(link->commanded_at, LINK_COMMAND_GRACE_MS));
+	return !conn->dialled && conn->state == CONN_UP && conn->want == CONN_WANT_COMMAND &&
+	       conn->n_unanswered == 0 &&
+	       instant_reached(now, instant_add_ms(conn->commanded_at, CONN_COMMAND_GRACE_MS));
 }
 
 static bool reclaim_command_place(struct member_ctx *ctx)
 {
-	struct link *longest = NULL;
+	struct conn *longest = NULL;
 
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		struct link *link = ctx->links.items[i];
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		struct conn *conn = ctx->conns.items[i];
 
-		if (is_idle_command_link(link, ctx->out->now) &&
-		    (!longest || instant_after(longest->commanded_at, link->commanded_at)))
-			longest = link;
+		if (is_idle_command_conn(conn, ctx->out->now) &&
+		    (!longest || instant_after(longest->commanded_at, conn->commanded_at)))
+			longest = conn;
 	}
 	if (!longest)
 		return false;
-	link_bye(longest, BYE_REBALANCE, "it needs the place for another node's command", ctx->out);
+	conn_bye(longest, BYE_REBALANCE, "it needs the place for another node's command", ctx->out);
 	return true;
 }
 
-/* Room for this accepted link at the table, once `old` (may be NULL) is closed? Makes some for a
- * peer that has nowhere else to go. */
-static bool find_place(struct member_ctx *ctx, const struct link *link, const struct link *old)
+/* Room for this accepted connection at the table, once `old` (may be NULL) is closed? Makes some
+ * for a peer that has nowhere else to go. */
+static bool find_place(struct member_ctx *ctx, const struct conn *conn, const struct conn *old)
 {
-	size_t taken = accepted(&ctx->links, link->want == LINK_WANT_COMMAND, old);
-	size_t places = link->want == LINK_WANT_COMMAND ? LINK_COMMAND_PLACES
-			: link->want == LINK_WANT_HIGH  ? LINK_ACCEPTED_HARD
-							: LINK_ACCEPTED_SOFT;
-	bool guest = guests_include(ctx, link);
+	size_t taken = accepted(&ctx->conns, conn->want == CONN_WANT_COMMAND, old);
+	size_t places = conn->want == CONN_WANT_COMMAND ? CONN_COMMAND_PLACES
+			: conn->want == CONN_WANT_HIGH  ? CONN_ACCEPTED_HARD
+							: CONN_ACCEPTED_SOFT;
+	bool guest = unjoined_include(ctx, conn);
 
-	if (guest && !guests_claim_address(ctx, link))
+	if (guest && !unjoined_claim_address(ctx, conn))
 		return false;
-	if (taken < places || (link->want == LINK_WANT_COMMAND && reclaim_command_place(ctx)))
+	if (taken < places || (conn->want == CONN_WANT_COMMAND && reclaim_command_place(ctx)))
 		return true;
 	if (guest)
 		return false;
-	return guests_make_room(ctx, link, taken - places) ||
-	       (link->want == LINK_WANT_HIGH && displace_link(ctx, &link->uid, old));
+	return unjoined_make_room(ctx, conn, taken - places) ||
+	       (conn->want == CONN_WANT_HIGH && displace_conn(ctx, &conn->uid, old));
 }
 
-static bool seat(struct member_ctx *ctx, struct link *link, const struct link *old)
+static bool seat(struct member_ctx *ctx, struct conn *conn, const struct conn *old)
 {
-	if (link->dialled || find_place(ctx, link, old))
+	if (conn->dialled || find_place(ctx, conn, old))
 		return true;
-	say_full(ctx, link);
+	say_full(ctx, conn);
 	return false;
 }
 
-/* One link with each peer. The old one goes when the new one has its place, not before: else both
- * could be lost. Returns false when `link` itself had to go. */
-static bool keep_one(struct member_ctx *ctx, struct link *link)
+/* One connection with each peer. The old one goes when the new one has its place, not before: else
+ * both could be lost. Returns false when `conn` itself had to go. */
+static bool keep_one(struct member_ctx *ctx, struct conn *conn)
 {
-	struct link *old = twin_of(ctx, link);
+	struct conn *old = twin_of(ctx, conn);
 	enum bye_reason reason;
 
 	if (!old)
-		return seat(ctx, link, NULL);
-	reason = old->dialled == link->dialled || old->incarnation != link->incarnation
+		return seat(ctx, conn, NULL);
+	reason = old->dialled == conn->dialled || old->incarnation != conn->incarnation
 			 ? BYE_SUPERSEDED
 			 : BYE_DUPLICATE;
-	if (are_two_machines(old, link))
+	if (are_two_machines(old, conn))
 		reason = BYE_TWIN;
-	if (!newcomer_stays(ctx, old, link)) {
-		ctx->hooks->refused_twin(ctx->top, link);
-		link_bye(link, reason, "there is another link already", ctx->out);
+	if (!newcomer_stays(ctx, old, conn)) {
+		ctx->hooks->refused_twin(ctx->top, conn);
+		conn_bye(conn, reason, "there is another link already", ctx->out);
 		return false;
 	}
-	if (!seat(ctx, link, old))
+	if (!seat(ctx, conn, old))
 		return false;
-	link_bye(old, reason, "a newer link replaces it", ctx->out);
+	conn_bye(old, reason, "a newer link replaces it", ctx->out);
 	return true;
 }
 
 /* The address as we see it: what the sender believes of itself may be behind a NAT. */
-static struct endpoint where_it_listens(const struct member_ctx *ctx, const struct link *link,
+static struct endpoint where_it_listens(const struct member_ctx *ctx, const struct conn *conn,
 					const struct hello *hello)
 {
-	struct endpoint at = link->remote;
+	struct endpoint at = conn->remote;
 
 	/* Without an address of its own yet it cannot say; one number is open everywhere
 	 * (decisions.md 1). */
@@ -290,31 +291,31 @@ static struct endpoint where_it_listens(const struct member_ctx *ctx, const stru
 	return at;
 }
 
-static void learn(struct member_ctx *ctx, struct link *link, const struct hello *hello)
+static void learn(struct member_ctx *ctx, struct conn *conn, const struct hello *hello)
 {
-	link->uid = hello->uid;
-	memcpy(link->name, hello->name, sizeof(link->name));
-	link->boot = hello->boot;
-	link->epoch = hello->epoch;
-	link->incarnation = hello->incarnation;
-	link->listens = where_it_listens(ctx, link, hello);
-	link->from_listener = endpoint_eq(&link->listens, &hello->listen);
-	link->has_version = hello->ledger_version;
-	if (!link->dialled)
-		link->want = hello->want;
+	conn->uid = hello->uid;
+	memcpy(conn->name, hello->name, sizeof(conn->name));
+	conn->boot = hello->boot;
+	conn->epoch = hello->epoch;
+	conn->incarnation = hello->incarnation;
+	conn->listens = where_it_listens(ctx, conn, hello);
+	conn->from_listener = endpoint_eq(&conn->listens, &hello->listen);
+	conn->has_version = hello->ledger_version;
+	if (!conn->dialled)
+		conn->want = hello->want;
 }
 
-static void refuse(struct member_ctx *ctx, struct link *link, const struct hello *hello,
+static void refuse(struct member_ctx *ctx, struct conn *conn, const struct hello *hello,
 		   const char *why)
 {
-	struct endpoint at = link->dialled ? link->remote : where_it_listens(ctx, link, hello);
+	struct endpoint at = conn->dialled ? conn->remote : where_it_listens(ctx, conn, hello);
 
 	/* Who dialled us is of interest for as long as we might found a cluster beside its own. */
-	if (link->dialled || !core_in_cluster(ctx->node))
+	if (conn->dialled || !node_in_cluster(ctx->node))
 		dial_mismatched(ctx, &at, !uuid_is_zero(&hello->cluster), why);
-	link->refused = true;
-	out_trace(ctx->out, TRACE_ERR, "%s: %s -> not linked, retrying in 5 min", hello->name, why);
-	link_bye(link, ledger_bans(ctx->view, &hello->uid) ? BYE_BANNED : BYE_CLUSTER_MISMATCH, why,
+	conn->refused = true;
+	out_log(ctx->out, TRACE_ERR, "%s: %s -> not linked, retrying in 5 min", hello->name, why);
+	conn_bye(conn, ledger_bans(ctx->view, &hello->uid) ? BYE_BANNED : BYE_CLUSTER_MISMATCH, why,
 		 ctx->out);
 }
 
@@ -326,66 +327,66 @@ static bool yields_to(const struct member_ctx *ctx, const struct hello *hello)
 	       uid_cmp(&hello->uid, &ctx->settings->uid) < 0;
 }
 
-/* Returns false when the link had to go. */
-static bool keep_if_meant(struct member_ctx *ctx, struct link *link)
+/* Returns false when the connection had to go. */
+static bool keep_if_meant(struct member_ctx *ctx, struct conn *conn)
 {
-	if (uid_is_zero(&link->meant) || uid_eq(&link->meant, &link->uid))
+	if (uid_is_zero(&conn->meant) || uid_eq(&conn->meant, &conn->uid))
 		return true;
-	dial_taken_over(ctx, &link->remote);
-	out_trace(ctx->out, TRACE_DEBUG,
-		  "%s answers at the address of another member -> link closed", link->name);
-	link_bye(link, BYE_SUPERSEDED, "the dial was meant for another agent", ctx->out);
+	dial_taken_over(ctx, &conn->remote);
+	out_log(ctx->out, TRACE_DEBUG, "%s answers at the address of another member -> link closed",
+		conn->name);
+	conn_bye(conn, BYE_SUPERSEDED, "the dial was meant for another agent", ctx->out);
 	return false;
 }
 
-bool greet_check(struct member_ctx *ctx, struct link *link, const struct hello *hello)
+bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *hello)
 {
 	const char *why;
 
-	if (link->state != LINK_HELLO || link->greeted) {
-		link_bye(link, BYE_PROTOCOL, "an unexpected greeting", ctx->out);
+	if (conn->state != CONN_HELLO || conn->greeted) {
+		conn_bye(conn, BYE_PROTOCOL, "an unexpected greeting", ctx->out);
 		return false;
 	}
 	if (uid_eq(&hello->uid, &ctx->settings->uid)) {
-		ctx->hooks->met_own_uid(ctx->top, link, hello);
+		ctx->hooks->met_own_uid(ctx->top, conn, hello);
 		if (hello->nonce != ctx->settings->nonce)
-			clone_met(ctx->node, hello->nonce);
-		else if (link->dialled)
-			dial_is_self(ctx, &link->remote);
-		link->refused = hello->nonce == ctx->settings->nonce;
-		link_bye(link, BYE_SELF,
-			 link->refused ? "the agent dialled itself" : "a copy of this node answers",
+			duplicate_id_met(ctx->node, hello->nonce);
+		else if (conn->dialled)
+			dial_is_self(ctx, &conn->remote);
+		conn->refused = hello->nonce == ctx->settings->nonce;
+		conn_bye(conn, BYE_SELF,
+			 conn->refused ? "the agent dialled itself" : "a copy of this node answers",
 			 ctx->out);
 		return false;
 	}
-	if (links_shuns(&ctx->links, &hello->uid, ctx->out->now)) {
-		link_bye(link, BYE_PROTOCOL, "a forgery less than 10 min ago", ctx->out);
+	if (conns_shuns(&ctx->conns, &hello->uid, ctx->out->now)) {
+		conn_bye(conn, BYE_PROTOCOL, "a forgery less than 10 min ago", ctx->out);
 		return false;
 	}
-	why = mismatch(ctx, link, hello);
+	why = mismatch(ctx, conn, hello);
 	if (why) {
-		refuse(ctx, link, hello, why);
+		refuse(ctx, conn, hello, why);
 		return false;
 	}
-	learn(ctx, link, hello);
+	learn(ctx, conn, hello);
 	return true;
 }
 
-bool greet_accept(struct member_ctx *ctx, struct link *link, const struct hello *hello)
+bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello *hello)
 {
-	link->greeted = true;
-	dial_greeted(ctx, link, hello, uuid_is_zero(&hello->cluster) && !yields_to(ctx, hello));
-	if (!keep_if_meant(ctx, link) || !keep_one(ctx, link))
+	conn->greeted = true;
+	dial_greeted(ctx, conn, hello, uuid_is_zero(&hello->cluster) && !yields_to(ctx, hello));
+	if (!keep_if_meant(ctx, conn) || !keep_one(ctx, conn))
 		return false;
-	link_move(link, LINK_UP, ctx->out->now);
+	conn_move(conn, CONN_UP, ctx->out->now);
 	ctx->out->counters[METRIC_CONNS_OPENED]++;
-	(link->want == LINK_WANT_COMMAND ? out_trace : out_event)(
-		ctx->out, TRACE_INFO, "link to %s up (%s)", link->name,
-		link->dialled ? "we dialled" : "it dialled");
+	(conn->want == CONN_WANT_COMMAND ? out_log : out_event)(
+		ctx->out, TRACE_INFO, "link to %s up (%s)", conn->name,
+		conn->dialled ? "we dialled" : "it dialled");
 	return true;
 }
 
-void greet_bye(struct member_ctx *ctx, struct link *link, const struct bye *bye)
+void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye)
 {
 	static const enum trace_level level[BYE_REASON_COUNT] = {
 		[BYE_CLUSTER_MISMATCH] = TRACE_ERR,
@@ -396,23 +397,23 @@ void greet_bye(struct member_ctx *ctx, struct link *link, const struct bye *bye)
 	};
 
 	/* Who does not fit is refused by both, and the other's "its" would be ours. */
-	if (link->refused)
+	if (conn->refused)
 		return;
-	out_trace(ctx->out, bye->reason < BYE_REASON_COUNT ? level[bye->reason] : TRACE_DEBUG,
-		  "%s closed the link: %s", link_label(link, ctx->out),
-		  bye->text[0] ? bye->text : "no reason given");
-	ctx->links.called_stolen |= bye->reason == BYE_BANNED;
+	out_log(ctx->out, bye->reason < BYE_REASON_COUNT ? level[bye->reason] : TRACE_DEBUG,
+		"%s closed the link: %s", conn_label(conn, ctx->out),
+		bye->text[0] ? bye->text : "no reason given");
+	ctx->conns.called_stolen |= bye->reason == BYE_BANNED;
 	if (bye->reason == BYE_TWIN)
-		ctx->hooks->refused_as_twin(ctx->top, link);
-	if ((bye->reason == BYE_CLUSTER_MISMATCH || bye->reason == BYE_BANNED) && link->dialled)
-		dial_mismatched(ctx, &link->remote, true,
+		ctx->hooks->refused_as_twin(ctx->top, conn);
+	if ((bye->reason == BYE_CLUSTER_MISMATCH || bye->reason == BYE_BANNED) && conn->dialled)
+		dial_mismatched(ctx, &conn->remote, true,
 				out_text(ctx->out, "it says of this node: %s", bye->text));
-	if (link->dialled && link->want != LINK_WANT_COMMAND &&
+	if (conn->dialled && conn->want != CONN_WANT_COMMAND &&
 	    (bye->reason == BYE_FULL || bye->reason == BYE_REBALANCE))
-		dial_full(ctx, &link->remote);
-	for (size_t i = 0; link->dialled && bye->reason == BYE_FULL && i < bye->n_try_instead; i++)
+		dial_full(ctx, &conn->remote);
+	for (size_t i = 0; conn->dialled && bye->reason == BYE_FULL && i < bye->n_try_instead; i++)
 		dial_offered(ctx, &bye->try_instead[i]);
-	if (link->state == LINK_DRAIN)
+	if (conn->state == CONN_DRAIN)
 		return;
-	link_close(link, out_text(ctx->out, "it closed the link: %s", bye->text), ctx->out);
+	conn_close(conn, out_text(ctx->out, "it closed the link: %s", bye->text), ctx->out);
 }

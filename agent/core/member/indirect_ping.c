@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The helper's side of protocol.md 2.6: a neighbour asks "can you reach X?". Over a link with X the
- * helper asks X the same question; else it dials X. Only a message that comes after the question
- * means yes, because our own link may have died a moment ago. Questions beyond the limits get no
- * answer.
+ * The helper's side of protocol.md 2.6: a neighbour asks "can you reach X?". Over a connection with
+ * X the helper asks X the same question; else it dials X. Only a message that comes after the
+ * question means yes, because our own connection may have died a moment ago. Questions beyond the
+ * limits get no answer.
  */
 #include "core/member/private.h"
 
 #include "core/api/ratelimit.h"
 
-void probes_send(struct member_ctx *ctx, struct link *link, struct helper helper)
+void indirect_ping_send(struct member_ctx *ctx, struct conn *conn, struct helper helper)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_HELPER;
 	message->helper = helper;
-	link_send(link, message, ctx->out);
+	conn_send(conn, message, ctx->out);
 }
 
 static const struct probe *recent_dial(const struct member_ctx *ctx, const struct uid *target)
@@ -30,26 +30,27 @@ static const struct probe *recent_dial(const struct member_ctx *ctx, const struc
 	return NULL;
 }
 
-void probes_asked(struct member_ctx *ctx, struct link *link, const struct uid *target)
+void indirect_ping_asked(struct member_ctx *ctx, struct conn *conn, const struct uid *target)
 {
 	const struct member *member = members_by_uid(&ctx->members, target);
-	struct probe probe = { .target = *target, .asker = link->id, .asked_at = ctx->out->now };
-	struct link *direct = links_up_with(&ctx->links, target);
+	struct probe probe = { .target = *target, .asker = conn->id, .asked_at = ctx->out->now };
+	struct conn *direct = conns_up_with(&ctx->conns, target);
 	const struct probe *recent = recent_dial(ctx, target);
 
 	/* A helper asks for many, so this has no rate. Queued bytes are an answer too. */
 	if (uid_eq(target, &ctx->settings->uid)) {
-		if (instant_is_never(link->blocked_since))
-			probes_send(ctx, link,
-				    (struct helper){
-					    .target = *target, .answer = true, .reachable = true });
+		if (instant_is_never(conn->blocked_since))
+			indirect_ping_send(ctx, conn,
+					   (struct helper){ .target = *target,
+							    .answer = true,
+							    .reachable = true });
 		return;
 	}
-	if (!member || !gossip_row(ctx, &link->uid) || ctx->probes.n == PROBES_MAX ||
-	    !pace_admit(&link->questions_paced, PROBE_BURST, ctx->out->now))
+	if (!member || !gossip_row(ctx, &conn->uid) || ctx->probes.n == INDIRECT_PING_MAX ||
+	    !pace_admit(&conn->questions_paced, PROBE_BURST, ctx->out->now))
 		return;
 	if (direct)
-		probes_send(ctx, direct, (struct helper){ .target = *target });
+		indirect_ping_send(ctx, direct, (struct helper){ .target = *target });
 	else if (recent)
 		probe.reached = recent->reached;
 	else if (dial_is_candidate(ctx, member))
@@ -59,36 +60,36 @@ void probes_asked(struct member_ctx *ctx, struct link *link, const struct uid *t
 	ctx->probes.items[ctx->probes.n++] = probe;
 }
 
-void probes_heard(struct member_ctx *ctx, const struct uid *uid)
+void indirect_ping_heard(struct member_ctx *ctx, const struct uid *uid)
 {
 	for (size_t i = 0; i < ctx->probes.n; i++)
 		ctx->probes.items[i].reached |= uid_eq(&ctx->probes.items[i].target, uid);
 }
 
-void probes_run(struct member_ctx *ctx)
+void indirect_ping_run(struct member_ctx *ctx)
 {
 	struct probes *probes = &ctx->probes;
 
 	for (size_t i = probes->n; i-- > 0;) {
 		struct probe *probe = &probes->items[i];
 		int64_t age_ms = instant_diff_ms(ctx->out->now, probe->asked_at);
-		struct link *asker;
+		struct conn *asker;
 
 		if (!probe->reached && age_ms < PROBE_ANSWER_MS)
 			continue;
-		asker = probe->asker ? links_find(&ctx->links, probe->asker) : NULL;
-		if (asker && asker->state == LINK_UP)
-			probes_send(ctx, asker,
-				    (struct helper){ .target = probe->target,
-						     .answer = true,
-						     .reachable = probe->reached });
+		asker = probe->asker ? conns_find(&ctx->conns, probe->asker) : NULL;
+		if (asker && asker->state == CONN_UP)
+			indirect_ping_send(ctx, asker,
+					   (struct helper){ .target = probe->target,
+							    .answer = true,
+							    .reachable = probe->reached });
 		probe->asker = 0;
 		if (!probe->dialled || age_ms >= PROBE_REDIAL_MS)
 			*probe = probes->items[--probes->n];
 	}
 }
 
-struct instant probes_deadline(const struct probes *probes)
+struct instant indirect_ping_deadline(const struct probes *probes)
 {
 	struct instant at = instant_never();
 

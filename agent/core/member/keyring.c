@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The keys of this node's secret, by their public ids alone (protocol.md 2.3). This module ends the
- * links of a key that was removed, and counts for status which members have which key.
+ * connections of a key that was removed, and counts for status which members have which key.
  */
 #include "core/member/private.h"
 
@@ -18,24 +18,24 @@ static bool log_difference(struct member_ctx *ctx, const struct key_ids *these,
 	for (size_t i = 0; i < these->n; i++) {
 		if (key_ids_have(those, these->id[i]))
 			continue;
-		out_trace(ctx->out, TRACE_INFO, "key %s %s",
-			  text_key_id(TEXT_BUF(KEY_ID), these->id[i]), what);
+		out_log(ctx->out, TRACE_INFO, "key %s %s",
+			text_key_id(TEXT_BUF(KEY_ID), these->id[i]), what);
 		any = true;
 	}
 	return any;
 }
 
-static void retire_links(struct member_ctx *ctx)
+static void retire_conns(struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->links.n; i++) {
-		struct link *link = ctx->links.items[i];
+	for (size_t i = 0; i < ctx->conns.n; i++) {
+		struct conn *conn = ctx->conns.items[i];
 
-		if (link->state != LINK_HELLO && link->state != LINK_UP)
+		if (conn->state != CONN_HELLO && conn->state != CONN_UP)
 			continue;
-		if (key_ids_have(&ctx->keys.ids, link->key_id))
-			link->retire_at = instant_never();
-		else if (instant_is_never(link->retire_at))
-			link->retire_at =
+		if (key_ids_have(&ctx->keys.ids, conn->key_id))
+			conn->retire_at = instant_never();
+		else if (instant_is_never(conn->retire_at))
+			conn->retire_at =
 				instant_add_ms(ctx->out->now, (int64_t)prng_below(&ctx->node->prng,
 										  KEYS_RETIRE_MS));
 	}
@@ -51,20 +51,20 @@ void keys_changed(struct member_ctx *ctx, const struct key_ids *ids, const char 
 	keys->ids = *ids;
 	text_line(keys->trouble, "%s", trouble);
 	if (trouble[0])
-		out_trace(ctx->out, TRACE_ERR, "%s", trouble);
+		out_log(ctx->out, TRACE_ERR, "%s", trouble);
 	if (added)
 		dial_at_once(ctx);
 	if (added || removed)
 		gossip_self_changed(ctx);
-	retire_links(ctx);
+	retire_conns(ctx);
 }
 
-bool keys_admit(struct member_ctx *ctx, struct link *link, uint64_t key_id)
+bool keys_admit(struct member_ctx *ctx, struct conn *conn, uint64_t key_id)
 {
-	link->key_id = key_id;
+	conn->key_id = key_id;
 	if (key_ids_have(&ctx->keys.ids, key_id))
 		return true;
-	link_close(link, "its key was removed from the secret", ctx->out);
+	conn_close(conn, "its key was removed from the secret", ctx->out);
 	return false;
 }
 

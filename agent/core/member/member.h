@@ -28,7 +28,7 @@
 #include "core/ledger/ledger.h"
 
 struct core;
-struct link;
+struct conn;
 struct member_ctx;
 
 /* ---- adopt.c */
@@ -41,13 +41,13 @@ bool adopt_is_pending(const struct member_ctx *ctx);
 /* ---- anti_entropy.c */
 
 enum {
-	REPAIR_FORCED_MS = 60000,
-	REPAIR_PATIENCE_MS = 200, /* for a page; then another neighbour is asked, too */
-	REPAIR_PAGES_PER_TICK = 8,
-	REPAIR_FLOOD_MAX = 16, /* new members in a larger page are announced by a DIGEST */
+	ANTI_ENTROPY_FORCED_MS = 60000,
+	ANTI_ENTROPY_PATIENCE_MS = 200, /* for a page; then another neighbour is asked, too */
+	ANTI_ENTROPY_PAGES_PER_TICK = 8,
+	ANTI_ENTROPY_FLOOD_MAX = 16, /* new members in a larger page are announced by a DIGEST */
 };
 
-struct link_repair {
+struct conn_repair {
 	bool compared; /* a PING has come */
 	bool digest_due;
 	struct instant differ_since; /* never: the digests agree */
@@ -62,45 +62,45 @@ struct link_repair {
 };
 
 /* Repair is the last class of sending: all else has left, the ledger above all. */
-bool repair_is_idle(const struct member_ctx *ctx, const struct link *link);
-void repair_ping(struct member_ctx *ctx, struct link *link, const struct ping *ping);
-void repair_digest(struct member_ctx *ctx, struct link *link, const struct digest *digest);
-void repair_request(struct link *link, const struct want_members *request);
+bool anti_entropy_is_idle(const struct member_ctx *ctx, const struct conn *conn);
+void anti_entropy_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping);
+void anti_entropy_digest(struct member_ctx *ctx, struct conn *conn, const struct digest *digest);
+void anti_entropy_request(struct conn *conn, const struct want_members *request);
 /* After gossip_delta(). */
-void repair_page(struct member_ctx *ctx, struct link *link, const struct delta *delta);
+void anti_entropy_page(struct member_ctx *ctx, struct conn *conn, const struct delta *delta);
 /* The other neighbours probably have these records: they are not flooded. */
-bool repair_is_bulk(const struct delta *delta);
-void repair_run(struct member_ctx *ctx);
-struct instant repair_deadline(const struct member_ctx *ctx);
+bool anti_entropy_is_bulk(const struct delta *delta);
+void anti_entropy_run(struct member_ctx *ctx);
+struct instant anti_entropy_deadline(const struct member_ctx *ctx);
 
 /* ---- conn.c */
 
-enum link_state { LINK_CONNECT, LINK_HANDSHAKE, LINK_HELLO, LINK_UP, LINK_DRAIN, LINK_STATE_COUNT };
+enum conn_state { CONN_CONNECT, CONN_HANDSHAKE, CONN_HELLO, CONN_UP, CONN_DRAIN, CONN_STATE_COUNT };
 
 enum {
-	LINK_CONNECT_MS = 2000,
-	LINK_GREET_MS = 5000,
-	LINK_DRAIN_MS = 2000,
-	LINK_PING_MS = 3000,
-	LINK_DEAD_MS = 12000,
-	LINK_SLOW_MS = 15000,
-	LINK_FLUSH_MS = 20,
-	LINK_DIFFER_MS = 2000,
-	LINK_DIALLED_WANTED = 3, /* one successor, two at random */
-	LINK_ENOUGH = 3,         /* an agent with so many leaves scarce places to others */
-	LINK_ACCEPTED_SOFT = 12,
-	LINK_ACCEPTED_HARD = 16,
-	LINK_DISPLACE_MS = 600000, /* between two displacements for one uid */
-	LINK_DISPLACERS_MAX = 64,  /* uids that may displace a link in that time */
-	LINK_SHUN_MS = 600000,
-	LINK_SHUNNED_MAX = 64,        /* then the oldest is forgiven */
-	LINK_COMMAND_PLACES = 256,    /* a leader's, for short command links */
-	LINK_COMMAND_IDLE_MS = 10000, /* then the dialler closes one */
-	LINK_COMMAND_GRACE_MS = 500,  /* the next command may be on its way for so long */
+	CONN_CONNECT_MS = 2000,
+	CONN_GREET_MS = 5000,
+	CONN_DRAIN_MS = 2000,
+	CONN_PING_MS = 3000,
+	CONN_DEAD_MS = 12000,
+	CONN_SLOW_MS = 15000,
+	CONN_FLUSH_MS = 20,
+	CONN_DIFFER_MS = 2000,
+	CONN_DIALLED_WANTED = 3, /* one successor, two at random */
+	CONN_ENOUGH = 3,         /* an agent with so many leaves scarce places to others */
+	CONN_ACCEPTED_SOFT = 12,
+	CONN_ACCEPTED_HARD = 16,
+	CONN_DISPLACE_MS = 600000, /* between two displacements for one uid */
+	CONN_DISPLACERS_MAX = 64,  /* uids that may displace a connection in that time */
+	CONN_SHUN_MS = 600000,
+	CONN_SHUNNED_MAX = 64,        /* then the oldest is forgiven */
+	CONN_COMMAND_PLACES = 256,    /* a leader's, for short command connections */
+	CONN_COMMAND_IDLE_MS = 10000, /* then the dialler closes one */
+	CONN_COMMAND_GRACE_MS = 500,  /* the next command may be on its way for so long */
 };
 
-/* The ledger's transfers over one link (replica/sync.c). */
-struct link_feed {
+/* The ledger's transfers over one connection (replica/sync.c). */
+struct conn_feed {
 	uint64_t cursor; /* the neighbour has every row up to here, or was sent it */
 	bool asked;      /* it wants all frames up to our version */
 	bool paused;     /* it was offered the first of several frames, and has not asked */
@@ -115,7 +115,7 @@ struct link_feed {
 };
 
 /* The term of a neighbour that shows another key than ours (replica/trust.c). */
-struct link_term {
+struct conn_term {
 	uint64_t number; /* 0: its config has not come */
 	struct uid leader;
 	struct term_proof proof;
@@ -124,7 +124,7 @@ struct link_term {
 };
 
 /* Anti-entropy for the pods of other nodes (policy/endpoints_sync.c). */
-struct link_slices {
+struct conn_slices {
 	bool compared; /* a PING has come */
 	bool digest_due;
 	struct instant differ_since; /* never: the digests agree */
@@ -140,15 +140,15 @@ struct link_slices {
 	struct instant served_at;
 };
 
-struct link {
+struct conn {
 	uint32_t id;
-	enum link_state state;
+	enum conn_state state;
 	bool dialled;
 	bool greeted; /* the other side's HELLO was good: uid and the like are known */
 	bool refused; /* ... or it was not */
 	bool was_up;
-	bool placed;         /* a PING came: the other side has a place for this link */
-	enum link_want want; /* the dialler's */
+	bool placed;         /* a PING came: the other side has a place for this connection */
+	enum conn_want want; /* the dialler's */
 	struct endpoint remote;
 	struct endpoint listens; /* where the other side can be dialled, once greeted */
 	bool from_listener;      /* its HELLO names that endpoint: no NAT is in between */
@@ -159,8 +159,8 @@ struct link {
 	struct boot_id boot;
 	struct instant since, heard, deadline, ping_at;
 	uint64_t key_id;          /* of the handshake */
-	struct instant retire_at; /* that key was removed: the link ends then */
-	enum link_fault fault;    /* why it was closed */
+	struct instant retire_at; /* that key was removed: the connection ends then */
+	enum conn_fault fault;    /* why it was closed */
 
 	bool clock_known;      /* by its last PING */
 	int32_t clock_ahead_s; /* of our wall clock */
@@ -178,78 +178,78 @@ struct link {
 	struct instant rests_until;   /* a tick after the last flush */
 	struct instant blocked_since; /* a SEND is not written out yet; never: writable */
 	uint64_t has_version;         /* of the ledger, as far as we know */
-	struct link_feed feed;
-	struct link_term term;
+	struct conn_feed feed;
+	struct conn_term term;
 	bool has_ledger;                    /* by its last PING */
 	struct instant ledger_behind_since; /* never: they agree */
-	struct instant commanded_at;        /* COMMAND links: last use */
+	struct instant commanded_at;        /* COMMAND connections: last use */
 	uint32_t n_unanswered;              /* commands received here */
 	uint32_t ping_seq;
-	struct link_repair repair;
+	struct conn_repair repair;
 	struct bitmap dirty_slices; /* blocks whose newest slice the neighbour may lack */
 	size_t dirty_slices_from;
-	struct link_slices slices;
+	struct conn_slices slices;
 };
 
-/* A peer for which another's link was closed. */
+/* A peer for which another's connection was closed. */
 struct displacer {
 	struct uid uid;
 	struct instant until; /* then the entry is free */
 };
 
-struct links {
+struct conns {
 	size_t n, cap;
-	struct link **items; /* owned; in order of creation */
+	struct conn **items; /* owned; in order of creation */
 	uint32_t next_id;
 	bool called_stolen; /* a peer has said so of our identity, and no PING has come since */
 	struct instant closed_at; /* when the last established connection ended */
-	struct displacer displacers[LINK_DISPLACERS_MAX];
+	struct displacer displacers[CONN_DISPLACERS_MAX];
 	uint64_t n_shunned; /* ever */
 	struct {
 		struct uid uid;
 		struct instant until;
-	} shunned[LINK_SHUNNED_MAX];
+	} shunned[CONN_SHUNNED_MAX];
 };
 
-void links_init(struct links *links);
-void links_done(struct links *links);
+void conns_init(struct conns *conns);
+void conns_done(struct conns *conns);
 
-struct link *links_add(struct links *links, uint32_t id, bool dialled,
+struct conn *conns_add(struct conns *conns, uint32_t id, bool dialled,
 		       const struct endpoint *remote, struct instant now);
-struct link *links_find(const struct links *links, uint32_t id);
-void links_remove(struct links *links, struct link *link); /* frees it */
+struct conn *conns_find(const struct conns *conns, uint32_t id);
+void conns_remove(struct conns *conns, struct conn *conn); /* frees it */
 
-/* The UP link with this peer, or NULL. */
-struct link *links_up_with(const struct links *links, const struct uid *uid);
-/* Any link with it that is greeted and not draining. */
-struct link *links_with(const struct links *links, const struct uid *uid);
-struct link *links_to(const struct links *links,
+/* The UP connection with this peer, or NULL. */
+struct conn *conns_up_with(const struct conns *conns, const struct uid *uid);
+/* Any connection with it that is greeted and not draining. */
+struct conn *conns_with(const struct conns *conns, const struct uid *uid);
+struct conn *conns_to(const struct conns *conns,
 		      const struct endpoint *remote); /* dialled, not draining */
-size_t links_count(const struct links *links, enum link_state state, bool dialled);
-bool link_is_lasting(const struct link *link);
+size_t conns_count(const struct conns *conns, enum conn_state state, bool dialled);
+bool conn_is_lasting(const struct conn *conn);
 
-void link_move(struct link *link, enum link_state next, struct instant now);
-const char *link_label(const struct link *link,
+void conn_move(struct conn *conn, enum conn_state next, struct instant now);
+const char *conn_label(const struct conn *conn,
 		       struct out *out); /* the peer's name, or its address */
 
-/* Say BYE (when the other side can understand it) and close. The link drains; it is freed when
- * EVENT_LINK_CLOSED comes. */
-void link_bye(struct link *link, enum bye_reason reason, const char *text, struct out *out);
-/* The peer sent what no honest relay sends (protocol.md 2.11): BYE, and no link with its uid for
- * ten minutes. `what` continues "NAME sent ...". */
-void link_shun(struct links *links, struct link *link, const char *what, struct out *out);
+/* Say BYE (when the other side can understand it) and close. The connection drains; it is freed
+ * when EVENT_CONN_CLOSED comes. */
+void conn_bye(struct conn *conn, enum bye_reason reason, const char *text, struct out *out);
+/* The peer sent what no honest relay sends (protocol.md 2.11): BYE, and no connection with its uid
+ * for ten minutes. `what` continues "NAME sent ...". */
+void conn_shun(struct conns *conns, struct conn *conn, const char *what, struct out *out);
 /* Close without a word: nothing the other side could read is left to say. */
-void link_close(struct link *link, const char *reason, struct out *out);
+void conn_close(struct conn *conn, const char *reason, struct out *out);
 /* Send one message; the pointer must live in the step's arena. */
-void link_send(struct link *link, const struct message *message, struct out *out);
+void conn_send(struct conn *conn, const struct message *message, struct out *out);
 /* Something waits to be sent: schedules the next flush. */
-void link_touch(struct link *link, struct instant now);
+void conn_touch(struct conn *conn, struct instant now);
 /* True once `differ` has lasted long enough; the flood is usually on its way, so repair waits. */
-bool link_differed(struct instant *since, bool differ, struct instant now, int64_t slack_ms);
+bool conn_differed(struct instant *since, bool differ, struct instant now, int64_t slack_ms);
 
 /* Close what took too long; the earliest time at which something will have. */
-void links_expire(struct links *links, struct out *out);
-struct instant links_deadline(const struct links *links);
+void conns_expire(struct conns *conns, struct out *out);
+struct instant conns_deadline(const struct conns *conns);
 
 /* ---- backpressure.c */
 
@@ -260,10 +260,10 @@ struct crowd {
 	struct instant block_until; /* our first record waits until then; 0: it has not waited */
 };
 
-/* This link carries no flood. */
-bool crowd_is_quiet(const struct member_ctx *ctx, const struct link *link);
+/* This connection carries no flood. */
+bool backpressure_is_quiet(const struct member_ctx *ctx, const struct conn *conn);
 /* First in each step. */
-void crowd_adapt_tick(struct member_ctx *ctx);
+void backpressure_adapt_tick(struct member_ctx *ctx);
 
 /* ---- table.c */
 
@@ -330,15 +330,15 @@ struct dial_target {
 	bool known;              /* an agent answered at this address, or dialled from it: uid */
 	struct uid uid;
 	struct uid witness;   /* the agent that answered our dial there */
-	struct sign_pk shows; /* ... and the term key that it follows (replica/trust.h) */
+	struct sign_pk shows; /* ... and the term key that it follows (replica/trust.c) */
 	struct instant next_at;
-	bool full;          /* it had no place for our last link */
+	bool full;          /* it had no place for our last connection */
 	bool dialled_since; /* ... and we have dialled it again */
 	struct instant full_at;
 	bool taken_over; /* another agent answered than the member that we dialled */
 	struct instant taken_over_until;
 	int64_t backoff_ms;
-	char *why;            /* owned; why no link came of it the last time; NULL: one did */
+	char *why;            /* owned; why no connection came of it the last time; NULL: one did */
 	struct instant since; /* none came since */
 };
 
@@ -380,16 +380,16 @@ struct dial_target *dial_target(struct dial *dial,
 /* Replaces the list of configured addresses. */
 void dial_configured(struct dial *dial, size_t n, const struct endpoint *peers);
 void dial_missing(struct dial *dial, size_t n, const char *const *names);
-/* This link, which we dialled, is over. */
-void dial_ended(struct member_ctx *ctx, const struct link *link, const char *reason);
-/* An agent that we are linked to is known to answer there. */
+/* This connection, which we dialled, is over. */
+void dial_ended(struct member_ctx *ctx, const struct conn *conn, const char *reason);
+/* An agent that we are connected to is known to answer there. */
 bool dial_is_reached(const struct member_ctx *ctx, const struct dial_target *target);
 /* Another agent that may be dialled at the address in its record. */
 bool dial_is_candidate(const struct member_ctx *ctx, const struct member *member);
 /* For a neighbour's question, whatever the back-off. False: no new dial is needed or possible. */
 bool dial_probe(struct member_ctx *ctx, const struct member *member);
 /* The same for any agent at this endpoint. NULL: no new dial. */
-struct link *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoint);
+struct conn *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoint);
 /* Of the platform's node i; NULL: it was not dialled. */
 const struct dial_target *dial_platform_target(const struct member_ctx *ctx, size_t i);
 /* Enough of the platform's nodes were asked, and the dials that began are over. */
@@ -400,7 +400,7 @@ void dial_at_once(struct member_ctx *ctx);
 void dial_run(struct member_ctx *ctx, const struct dial_needs *needs);
 struct instant dial_deadline(const struct member_ctx *ctx);
 /* This node is a newcomer, and a neighbour is in a cluster. */
-bool core_is_offered_cluster(const struct member_ctx *ctx);
+bool member_is_offered_cluster(const struct member_ctx *ctx);
 
 /* ---- failure_detector.c */
 
@@ -421,11 +421,11 @@ enum {
 };
 
 void detector_start(struct member_ctx *ctx);
-/* Any message on a greeted link, after its own handler. */
-void detector_message(struct member_ctx *ctx, struct link *link, const struct message *message);
-void detector_link_closed(struct member_ctx *ctx, struct link *link);
+/* Any message on a greeted connection, after its own handler. */
+void detector_message(struct member_ctx *ctx, struct conn *conn, const struct message *message);
+void detector_conn_closed(struct member_ctx *ctx, struct conn *conn);
 void detector_view_changed(struct member_ctx *ctx);
-/* Before links expire and PINGs leave: an overdue PING shows that the loop lags. */
+/* Before connections expire and PINGs leave: an overdue PING shows that the loop lags. */
 void detector_run(struct member_ctx *ctx);
 struct instant detector_deadline(const struct member_ctx *ctx);
 
@@ -450,7 +450,7 @@ struct gossip {
 	uint64_t view_version, view_generation; /* the members fit this view */
 	struct bitmap held;                     /* slots whose origin speaks too often */
 	struct instant release_at;              /* of the first of them */
-	struct instant ping_at;                 /* of all links: one wake-up */
+	struct instant ping_at;                 /* of all connections: one wake-up */
 };
 
 /* What this folder tells the subsystems above it, or asks of them. See core/hooks.c. */
@@ -462,18 +462,18 @@ struct member_hooks {
 	void (*complete_record)(const struct core *top, struct member_body *body);
 
 	/* A connection sends the ledger first, then member records, then endpoints. */
-	void (*send_ledger)(struct core *top, struct link *link);
-	void (*send_endpoints)(struct core *top, struct link *link);
+	void (*send_ledger)(struct core *top, struct conn *conn);
+	void (*send_endpoints)(struct core *top, struct conn *conn);
 	uint64_t (*endpoints_digest)(const struct core *top);
 
 	/* These are the signs that two machines have one uid. */
-	void (*met_own_uid)(struct core *top, const struct link *link, const struct hello *hello);
-	void (*refused_twin)(struct core *top, const struct link *link);
-	void (*refused_as_twin)(struct core *top, const struct link *link);
+	void (*met_own_uid)(struct core *top, const struct conn *conn, const struct hello *hello);
+	void (*refused_twin)(struct core *top, const struct conn *conn);
+	void (*refused_as_twin)(struct core *top, const struct conn *conn);
 };
 
-/* Marks the record on all links but one, which may be NULL. */
-void gossip_spread(struct member_ctx *ctx, uint32_t slot, const struct link *except);
+/* Marks the record on all connections but one, which may be NULL. */
+void gossip_spread(struct member_ctx *ctx, uint32_t slot, const struct conn *except);
 
 /* NULL: this uid has no ATTACHED row. Every member has one. */
 const struct peer_row *gossip_row(const struct member_ctx *ctx, const struct uid *uid);
@@ -487,26 +487,26 @@ void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret);
 /* what our own record says: said at the step's end */
 void gossip_self_changed(struct member_ctx *ctx);
 void gossip_say(struct member_ctx *ctx, bool has_block); /* our own record, if it changed */
-void gossip_link_up(struct member_ctx *ctx, struct link *link);
+void gossip_conn_up(struct member_ctx *ctx, struct conn *conn);
 /* bulk: new members are not flooded; repair announces them. */
-void gossip_delta(struct member_ctx *ctx, struct link *link, const struct delta *delta, bool bulk);
-void gossip_ping(struct member_ctx *ctx, struct link *link, const struct ping *ping);
+void gossip_delta(struct member_ctx *ctx, struct conn *conn, const struct delta *delta, bool bulk);
+void gossip_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping);
 void gossip_view_changed(struct member_ctx *ctx); /* removes the records of ended sessions */
-void gossip_flush(struct member_ctx *ctx);        /* what is due on writable links */
+void gossip_flush(struct member_ctx *ctx);        /* what is due on writable connections */
 struct instant gossip_deadline(const struct member_ctx *ctx);
-bool feeds_pending(const struct member_ctx *ctx, const struct link *link);
+bool feeds_pending(const struct member_ctx *ctx, const struct conn *conn);
 
 /* ---- hello.c */
 
-void greet_secured(struct member_ctx *ctx, struct link *link, const struct sign_pk *term_pk,
+void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk,
 		   uint64_t epoch);
-void greet_bye(struct member_ctx *ctx, struct link *link, const struct bye *bye);
-/* Closes the links with banned agents. */
-void greet_view_changed(struct member_ctx *ctx);
+void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye);
+/* Closes the connections with banned agents. */
+void hello_view_changed(struct member_ctx *ctx);
 /* Does the peer belong in this cluster? If not, it gets a BYE. */
-bool greet_check(struct member_ctx *ctx, struct link *link, const struct hello *hello);
-/* Brings a checked link up, unless it is a duplicate or there is no place for it. */
-bool greet_accept(struct member_ctx *ctx, struct link *link, const struct hello *hello);
+bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *hello);
+/* Brings a checked connection up, unless it is a duplicate or there is no place for it. */
+bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello *hello);
 
 /* ---- keyring.c */
 
@@ -516,8 +516,8 @@ struct keys {
 };
 
 void keys_changed(struct member_ctx *ctx, const struct key_ids *ids, const char *trouble);
-/* A handshake is done. False: its key was removed meanwhile, and the link is closed. */
-bool keys_admit(struct member_ctx *ctx, struct link *link, uint64_t key_id);
+/* A handshake is done. False: its key was removed meanwhile, and the connection is closed. */
+bool keys_admit(struct member_ctx *ctx, struct conn *conn, uint64_t key_id);
 /* This node's keys, then some that only others have; in the step's arena. */
 size_t keys_report(struct member_ctx *ctx, const struct status_key **ret);
 
@@ -531,4 +531,4 @@ enum liveness suspicions_liveness(const struct member_ctx *ctx, const struct mem
 /* ---- unjoined.c */
 
 /* False while we have no ledger: we cannot tell then. */
-bool guests_include(const struct member_ctx *ctx, const struct link *link);
+bool unjoined_include(const struct member_ctx *ctx, const struct conn *conn);

@@ -25,37 +25,39 @@ struct repair {
 
 /* ---- conn.c */
 
-/* Links that both sides mean to keep: no command links, and none that may still get BYE(FULL). */
-size_t links_count_lasting(const struct links *links);
-/* Records that this peer displaces a link now. False: it may not. */
-bool links_add_displacer(struct links *links, const struct uid *uid, struct instant now);
+/* Connections that both sides mean to keep: no command connections, and none that may still get
+ * BYE(FULL). */
+size_t conns_count_lasting(const struct conns *conns);
+/* Records that this peer displaces a connection now. False: it may not. */
+bool conns_add_displacer(struct conns *conns, const struct uid *uid, struct instant now);
 
-bool links_shuns(const struct links *links, const struct uid *uid, struct instant now);
+bool conns_shuns(const struct conns *conns, const struct uid *uid, struct instant now);
 /* Close when what was sent is written out: the goodbye was said already. */
-void link_drain(struct link *link, const char *reason, struct out *out);
+void conn_drain(struct conn *conn, const char *reason, struct out *out);
 
 /* ---- backpressure.c */
 
 enum {
-	CROWD_ROWS = 32,
-	CROWD_ADMISSION_MS = 60000,  /* a newcomer relies on its first link for so long */
-	CROWD_QUEUE_MS = 30000,      /* for the leader's greeting */
-	CROWD_BLOCK_WAIT_MS = 10000, /* of a first record, for the node address */
-	CROWD_LATE_MS = 10,          /* a frame that leaves later shows a lack of CPU */
-	CROWD_VERSION_MS = 500,      /* each ledger version puts calm_at off by so much */
-	CROWD_RUSH_MS = 8000,        /* a rush: calm_at is further away */
-	CROWD_RUSH_MAX_MS = 30000,
-	CROWD_SLACK_PER_ROW_MS = 20,
-	CROWD_SLACK_MAX_MS = 5000,
+	BACKPRESSURE_ROWS = 32,
+	/* a newcomer relies on its first connection for so long */
+	BACKPRESSURE_ADMISSION_MS = 60000,
+	BACKPRESSURE_QUEUE_MS = 30000,      /* for the leader's greeting */
+	BACKPRESSURE_BLOCK_WAIT_MS = 10000, /* of a first record, for the node address */
+	BACKPRESSURE_LATE_MS = 10,          /* a frame that leaves later shows a lack of CPU */
+	BACKPRESSURE_VERSION_MS = 500,      /* each ledger version puts calm_at off by so much */
+	BACKPRESSURE_RUSH_MS = 8000,        /* a rush: calm_at is further away */
+	BACKPRESSURE_RUSH_MAX_MS = 30000,
+	BACKPRESSURE_SLACK_PER_ROW_MS = 20,
+	BACKPRESSURE_SLACK_MAX_MS = 5000,
 };
 
-bool crowd_is_here(const struct member_ctx *ctx);
-/* This newcomer has the one link that it needs, and dials only the leader. */
-bool crowd_awaits_admission(const struct member_ctx *ctx);
+bool backpressure_is_here(const struct member_ctx *ctx);
+/* This newcomer has the one connection that it needs, and dials only the leader. */
+bool backpressure_awaits_admission(const struct member_ctx *ctx);
 /* Our first record waits. `row` is ours. */
-bool crowd_awaits_block(struct member_ctx *ctx, const struct peer_row *row);
-/* `link` (may be NULL) is our dial of the leader's address, and we have a command for it. */
-void crowd_queue_at_leader(const struct member_ctx *ctx, struct link *link);
+bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *row);
+/* `conn` (may be NULL) is our dial of the leader's address, and we have a command for it. */
+void backpressure_queue_at_leader(const struct member_ctx *ctx, struct conn *conn);
 
 /* ---- table.c */
 
@@ -93,8 +95,8 @@ enum {
 	/* Halves of a cluster find each other within seconds of healing. */
 	DIAL_BACKOFF_MAX_MS = 10000,
 	DIAL_REVIEW_MS = 1000,   /* a step after so long chooses anew, whatever has changed */
-	DIAL_MESH_BELOW = 8,     /* members: they keep all their links */
-	DIAL_SETTLED_MS = 20000, /* a link of this age may replace another */
+	DIAL_MESH_BELOW = 8,     /* members: they keep all their connections */
+	DIAL_SETTLED_MS = 20000, /* a connection of this age may replace another */
 	DIAL_SKIP_MS = 60000,
 	DIAL_MISMATCH_MS = 300000,
 	DIAL_FORGET_MS = 300000, /* an address that nobody configured, after it became due */
@@ -109,16 +111,17 @@ void dial_forget(struct member_ctx *ctx);
 void dial_failed(struct member_ctx *ctx, const struct endpoint *endpoint);
 /* Somebody answers at the address dialled, and says that it listens at another. Anybody can say
  * that of any address, so only who answers there is taken to say that there is no cluster. */
-void dial_greeted(struct member_ctx *ctx, const struct link *link, const struct hello *hello,
+void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct hello *hello,
 		  bool says_none);
 void dial_mismatched(struct member_ctx *ctx, const struct endpoint *endpoint, bool of_cluster,
 		     const char *why);
-/* The agent that we expected behind this closed link and have no link with; or NULL. */
-const struct uid *dial_missed(const struct member_ctx *ctx, const struct link *link);
-/* We dialled this link as HIGH, and no longer depend on it. */
-bool dial_wants_low(const struct member_ctx *ctx, const struct link *link);
+/* The agent that we expected behind this closed connection and have no connection with; or NULL. */
+const struct uid *dial_missed(const struct member_ctx *ctx, const struct conn *conn);
+/* We dialled this connection as HIGH, and no longer depend on it. */
+bool dial_wants_low(const struct member_ctx *ctx, const struct conn *conn);
 void dial_is_self(struct member_ctx *ctx, const struct endpoint *endpoint);
-/* The agent there has refused or displaced our link for lack of room, or we gave its place back. */
+/* The agent there has refused or displaced our connection for lack of room, or we gave its place
+ * back. */
 void dial_full(struct member_ctx *ctx, const struct endpoint *endpoint);
 /* After dial_greeted(): the agent there is not the member that we dialled. */
 void dial_taken_over(struct member_ctx *ctx, const struct endpoint *endpoint);
@@ -134,7 +137,7 @@ struct doubt {
 	uint64_t incarnation, version; /* of its record when the doubt began */
 	enum doubt_state state;
 	struct instant until;
-	uint32_t helpers[DETECTOR_HELPERS]; /* links that owe an answer; else 0 */
+	uint32_t helpers[DETECTOR_HELPERS]; /* connections that owe an answer; else 0 */
 	uint32_t n_asked, n_no;
 	struct uid reached_by; /* the helper that said yes last; zero: none did */
 };
@@ -145,7 +148,7 @@ struct detector {
 	struct instant paced, mute_until;
 	int64_t health; /* 0 is best */
 	struct instant health_at;
-	size_t links_before; /* the losses that count together until ... */
+	size_t conns_before; /* the losses that count together until ... */
 	struct instant losses_until;
 	uint64_t view_version, view_generation;
 	size_t n_leaves; /* ever */
@@ -165,8 +168,9 @@ struct gossip_batch {
 
 /* False: the batch is full now. */
 bool gossip_batch_add(const struct member_ctx *ctx, struct gossip_batch *batch, uint32_t slot);
-/* Clears the link's marks of these records. The table must not change in the rest of the step. */
-struct message *gossip_batch_message(struct member_ctx *ctx, struct link *link,
+/* Clears the connection's marks of these records. The table must not change in the rest of the
+ * step. */
+struct message *gossip_batch_message(struct member_ctx *ctx, struct conn *conn,
 				     const struct gossip_batch *batch);
 
 uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member);
@@ -176,13 +180,13 @@ uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member)
 enum {
 	PROBE_ANSWER_MS = 2000,
 	PROBE_REDIAL_MS = 10000,
-	PROBE_BURST = 8, /* questions of one link */
-	PROBES_MAX = 64,
+	PROBE_BURST = 8, /* questions of one connection */
+	INDIRECT_PING_MAX = 64,
 };
 
 struct probe {
 	struct uid target;
-	uint32_t asker; /* its link; 0: answered */
+	uint32_t asker; /* its connection; 0: answered */
 	struct instant asked_at;
 	bool dialled; /* then it stays for PROBE_REDIAL_MS */
 	bool reached;
@@ -190,18 +194,19 @@ struct probe {
 
 struct probes {
 	size_t n;
-	struct probe items[PROBES_MAX];
+	struct probe items[INDIRECT_PING_MAX];
 };
 
-void probes_send(struct member_ctx *ctx, struct link *link, struct helper helper);
-void probes_asked(struct member_ctx *ctx, struct link *link, const struct uid *target);
-void probes_heard(struct member_ctx *ctx, const struct uid *uid);
-void probes_run(struct member_ctx *ctx);
-struct instant probes_deadline(const struct probes *probes);
+void indirect_ping_send(struct member_ctx *ctx, struct conn *conn, struct helper helper);
+void indirect_ping_asked(struct member_ctx *ctx, struct conn *conn, const struct uid *target);
+void indirect_ping_heard(struct member_ctx *ctx, const struct uid *uid);
+void indirect_ping_run(struct member_ctx *ctx);
+struct instant indirect_ping_deadline(const struct probes *probes);
 
 /* ---- keyring.c */
 
-/* Links of a removed key end at random within this time, so that a node never loses all at once. */
+/* Connections of a removed key end at random within this time, so that a node never loses all at
+ * once. */
 enum { KEYS_RETIRE_MS = 10000 };
 
 /* ---- suspicion.c */
@@ -225,7 +230,7 @@ struct suspicions {
 void suspicions_statement(const struct member_update *suspected, const struct uuid *cluster,
 			  struct statement *ret);
 /* The update is the record that we hold in this slot. */
-enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct link *link, uint32_t slot,
+enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *conn, uint32_t slot,
 					 const struct member_update *update);
 /* uid NULL: any row may have changed. */
 void suspicions_row_changed(struct member_ctx *ctx, const struct uid *uid);
@@ -234,11 +239,11 @@ void suspicions_row_changed(struct member_ctx *ctx, const struct uid *uid);
 
 enum { GUEST_STAY_MS = 5000 }; /* enough to attach; then the next from its address replaces it */
 
-/* For a guest's new link. False: another guest from its address stays. */
-bool guests_claim_address(struct member_ctx *ctx, const struct link *link);
-/* For a member's new link: closes the oldest guest's in that kind of place, if guests hold more
- * than `excess` of these places. */
-bool guests_make_room(struct member_ctx *ctx, const struct link *link, size_t excess);
+/* For a guest's new connection. False: another guest from its address stays. */
+bool unjoined_claim_address(struct member_ctx *ctx, const struct conn *conn);
+/* For a member's new connection: closes the oldest guest's in that kind of place, if guests hold
+ * more than `excess` of these places. */
+bool unjoined_make_room(struct member_ctx *ctx, const struct conn *conn, size_t excess);
 
 struct member_ctx {
 	/* These belong to the folders below. core_connect() sets them. */
@@ -254,7 +259,7 @@ struct member_ctx {
 	struct crowd crowd;
 	struct gossip gossip;
 	struct repair repair;
-	struct links links;
+	struct conns conns;
 	struct keys keys;
 	struct dial dial;
 	struct detector detector;

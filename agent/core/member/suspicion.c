@@ -78,7 +78,7 @@ bool suspicions_make(struct member_ctx *ctx, uint32_t slot)
 	return true;
 }
 
-enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct link *link, uint32_t slot,
+enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *conn, uint32_t slot,
 					 const struct member_update *update)
 {
 	const struct suspicion *suspicion = update->suspicion;
@@ -98,7 +98,7 @@ enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct link *li
 	}
 	suspicions_statement(update, &ctx->node->cluster, &statement);
 	if (!sign_verify(&row->sign_pk, &statement, &suspicion->signature)) {
-		link_shun(&ctx->links, link, "a forged suspicion", ctx->out);
+		conn_shun(&ctx->conns, conn, "a forged suspicion", ctx->out);
 		return SUSPICION_IGNORED;
 	}
 	if (of_us) {

@@ -9,12 +9,12 @@
  */
 enum { CLONE_TWICE_MS = 60000, CLONE_ALARM_MS = 300000 };
 
-bool clone_alarm(const struct node_ctx *ctx)
+bool duplicate_id_alarm(const struct node_ctx *ctx)
 {
 	return !instant_is_never(ctx->clone.until) && instant_after(ctx->clone.until, ctx->out.now);
 }
 
-void clone_met(struct node_ctx *ctx, uint64_t nonce)
+void duplicate_id_met(struct node_ctx *ctx, uint64_t nonce)
 {
 	struct instant now = ctx->out.now;
 	bool again = ctx->clone.nonce == nonce &&
@@ -26,9 +26,9 @@ void clone_met(struct node_ctx *ctx, uint64_t nonce)
 	ctx->clone.seen = now;
 	if (!again)
 		return;
-	if (!clone_alarm(ctx))
-		out_trace(&ctx->out, TRACE_ERR,
-			  "another agent runs with this node's identity -> no new addresses "
-			  "given; give each node its own disk and machine-id");
+	if (!duplicate_id_alarm(ctx))
+		out_log(&ctx->out, TRACE_ERR,
+			"another agent runs with this node's identity -> no new addresses "
+			"given; give each node its own disk and machine-id");
 	ctx->clone.until = instant_add_ms(now, CLONE_ALARM_MS);
 }

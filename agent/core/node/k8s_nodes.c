@@ -13,24 +13,24 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-void platform_init(struct platform *platform)
+void k8s_init(struct platform *platform)
 {
 	*platform = (struct platform){ 0 };
 }
 
-static void list_done(struct platform_list *list)
+static void list_done(struct k8s_list *list)
 {
 	for (size_t i = 0; i < list->n; i++)
 		free(list->nodes[i].name);
 	free(list->nodes);
-	*list = (struct platform_list){ 0 };
+	*list = (struct k8s_list){ 0 };
 }
 
-void platform_done(struct platform *platform)
+void k8s_done(struct platform *platform)
 {
 	list_done(&platform->whole);
 	list_done(&platform->arriving);
-	platform_init(platform);
+	k8s_init(platform);
 }
 
 /* The names come from a program of ours, so nobody chooses them to collide. */
@@ -43,7 +43,7 @@ static uint64_t key_of(const char *name)
 
 /* ---- the list of nodes */
 
-static struct platform_place *find_place(const struct platform_list *list, uint64_t key)
+static struct k8s_place *find_place(const struct k8s_list *list, uint64_t key)
 {
 	for (size_t i = 0; i < list->n; i++)
 		if (list->nodes[i].key == key)
@@ -51,7 +51,7 @@ static struct platform_place *find_place(const struct platform_list *list, uint6
 	return NULL;
 }
 
-static void take_out(struct platform_list *list, struct platform_place *place)
+static void take_out(struct k8s_list *list, struct k8s_place *place)
 {
 	free(place->name);
 	*place = list->nodes[--list->n];
@@ -60,33 +60,32 @@ static void take_out(struct platform_list *list, struct platform_place *place)
 /* A list that replaces another one makes no node new. */
 static struct instant listed_since(const struct node_ctx *ctx, uint64_t key)
 {
-	const struct platform_place *place = find_place(&ctx->platform.whole, key);
+	const struct k8s_place *place = find_place(&ctx->platform.whole, key);
 
 	return place ? place->since : ctx->out.now;
 }
 
-static void leave_out(struct node_ctx *ctx, struct platform_list *list)
+static void leave_out(struct node_ctx *ctx, struct k8s_list *list)
 {
 	if (!list->overfull && !ctx->platform.whole.overfull)
-		out_trace(&ctx->out, TRACE_WARN,
-			  "the API server lists more than %d other nodes -> the rest is ignored",
-			  PLATFORM_NODES_MAX);
+		out_log(&ctx->out, TRACE_WARN,
+			"the API server lists more than %d other nodes -> the rest is ignored",
+			K8S_NODES_MAX);
 	list->overfull = true;
 }
 
-static void set_addresses(struct platform_place *place, const struct platform_node *node)
+static void set_addresses(struct k8s_place *place, const struct platform_node *node)
 {
 	place->ip = node->ip;
 	memcpy(place->ip6, node->ip6, sizeof(place->ip6));
 }
 
-static void add_place(struct node_ctx *ctx, struct platform_list *list,
-		      const struct platform_node *node)
+static void add_place(struct node_ctx *ctx, struct k8s_list *list, const struct platform_node *node)
 {
 	uint64_t key = key_of(node->name);
 
 	VEC_RESERVE(list->nodes, list->cap, list->n + 1);
-	list->nodes[list->n] = (struct platform_place){
+	list->nodes[list->n] = (struct k8s_place){
 		.key = key,
 		.name = xstrdup(node->name),
 		.since = listed_since(ctx, key),
@@ -94,16 +93,15 @@ static void add_place(struct node_ctx *ctx, struct platform_list *list,
 	set_addresses(&list->nodes[list->n++], node);
 }
 
-static void put_node(struct node_ctx *ctx, struct platform_list *list,
-		     const struct platform_node *node)
+static void put_node(struct node_ctx *ctx, struct k8s_list *list, const struct platform_node *node)
 {
-	struct platform_place *place = find_place(list, key_of(node->name));
+	struct k8s_place *place = find_place(list, key_of(node->name));
 
 	if (place && node->gone)
 		take_out(list, place);
 	else if (place)
 		set_addresses(place, node);
-	else if (!node->gone && list->n == PLATFORM_NODES_MAX)
+	else if (!node->gone && list->n == K8S_NODES_MAX)
 		leave_out(ctx, list);
 	else if (!node->gone)
 		add_place(ctx, list, node);
@@ -115,7 +113,7 @@ static bool is_this_node(const struct node_ctx *ctx, const struct platform_node 
 }
 
 /* This node is not one of the others. */
-static void learn_self(struct node_ctx *ctx, struct platform_list *list,
+static void learn_self(struct node_ctx *ctx, struct k8s_list *list,
 		       const struct platform_node *node)
 {
 	list->has_self = !node->gone;
@@ -130,17 +128,17 @@ static void complete_list(struct node_ctx *ctx)
 
 	list_done(&platform->whole);
 	platform->whole = platform->arriving;
-	platform->arriving = (struct platform_list){ 0 };
+	platform->arriving = (struct k8s_list){ 0 };
 	if (first)
 		platform->asking_since = ctx->out.now;
 	if (first)
-		out_trace(&ctx->out, TRACE_INFO, "the API server lists %zu other node%s%s",
-			  platform->whole.n, platform->whole.n == 1 ? "" : "s",
-			  core_in_cluster(ctx) ? "" : " -> asking them for a cluster");
+		out_log(&ctx->out, TRACE_INFO, "the API server lists %zu other node%s%s",
+			platform->whole.n, platform->whole.n == 1 ? "" : "s",
+			node_in_cluster(ctx) ? "" : " -> asking them for a cluster");
 }
 
 /* NULL: an earlier process of ours got the beginning of this list. */
-static struct platform_list *list_of(struct platform *platform, const struct platform_news *news)
+static struct k8s_list *list_of(struct platform *platform, const struct platform_news *news)
 {
 	if (news->list && news->first) {
 		list_done(&platform->arriving);
@@ -154,7 +152,7 @@ static struct platform_list *list_of(struct platform *platform, const struct pla
 
 static void take_nodes(struct node_ctx *ctx, const struct platform_news *news)
 {
-	struct platform_list *list = list_of(&ctx->platform, news);
+	struct k8s_list *list = list_of(&ctx->platform, news);
 
 	for (size_t i = 0; list && i < news->n; i++) {
 		if (is_this_node(ctx, &news->nodes[i]))
@@ -175,14 +173,14 @@ static void take_trouble(struct node_ctx *ctx, const char trouble[static TEXT_LE
 	if (strcmp(before, trouble) == 0)
 		return;
 	if (trouble[0])
-		out_trace(&ctx->out, TRACE_WARN, "weft-kube: %s", trouble);
+		out_log(&ctx->out, TRACE_WARN, "weft-kube: %s", trouble);
 	else
 		out_event(&ctx->out, TRACE_INFO,
 			  "weft-kube: the problem is over -> node updates continue");
 	memcpy(before, trouble, TEXT_LEN_MAX + 1);
 }
 
-void platform_told(struct node_ctx *ctx, const struct request *request)
+void k8s_told(struct node_ctx *ctx, const struct request *request)
 {
 	const struct platform_news *news = request->platform;
 	struct platform *platform = &ctx->platform;
@@ -195,7 +193,7 @@ void platform_told(struct node_ctx *ctx, const struct request *request)
 	ctx->platform.has_store |= news->takes_calls;
 }
 
-int64_t platform_silent_ms(const struct node_ctx *ctx)
+int64_t k8s_silent_ms(const struct node_ctx *ctx)
 {
 	const struct platform *platform = &ctx->platform;
 
@@ -203,40 +201,40 @@ int64_t platform_silent_ms(const struct node_ctx *ctx)
 }
 
 /* weft-kube may bring a finding for our last process. */
-uint64_t platform_question_id(struct node_ctx *ctx)
+uint64_t k8s_question_id(struct node_ctx *ctx)
 {
 	return (ctx->settings.nonce >> 1) + ++ctx->platform.n_questions;
 }
 
-const char *platform_node_ref(const struct node_ctx *ctx)
+const char *k8s_node_ref(const struct node_ctx *ctx)
 {
 	return ctx->settings.node_ref[0] ? ctx->settings.node_ref : ctx->platform.own_ref;
 }
 
-const struct uuid *platform_cluster(const struct node_ctx *ctx)
+const struct uuid *k8s_cluster(const struct node_ctx *ctx)
 {
 	return ctx->platform.head.term ? &ctx->platform.head.cluster : NULL;
 }
 
-bool platform_is_another(const struct node_ctx *ctx)
+bool k8s_is_another(const struct node_ctx *ctx)
 {
-	const struct uuid *named = platform_cluster(ctx);
+	const struct uuid *named = k8s_cluster(ctx);
 
-	return core_in_cluster(ctx) && named && !uuid_eq(named, &ctx->cluster);
+	return node_in_cluster(ctx) && named && !uuid_eq(named, &ctx->cluster);
 }
 
-struct instant platform_patience(const struct node_ctx *ctx)
+struct instant k8s_patience(const struct node_ctx *ctx)
 {
-	return instant_add_ms(ctx->platform.asking_since, PLATFORM_WAIT_MS);
+	return instant_add_ms(ctx->platform.asking_since, K8S_WAIT_MS);
 }
 
-size_t platform_nodes(const struct node_ctx *ctx)
+size_t k8s_nodes(const struct node_ctx *ctx)
 {
 	return ctx->platform.whole.n;
 }
 
 /* Of our underlay's family, if the node has one. */
-static struct ip address_of(const struct node_ctx *ctx, const struct platform_place *place)
+static struct ip address_of(const struct node_ctx *ctx, const struct k8s_place *place)
 {
 	struct ip six = { .len = 16 };
 
@@ -246,29 +244,29 @@ static struct ip address_of(const struct node_ctx *ctx, const struct platform_pl
 	return ip_from4_or_none(place->ip);
 }
 
-struct ip platform_node_ip(const struct node_ctx *ctx, size_t i)
+struct ip k8s_node_ip(const struct node_ctx *ctx, size_t i)
 {
 	struct ip ip = address_of(ctx, &ctx->platform.whole.nodes[i]);
 
 	return ctx->underlay.have && ip_eq(&ip, &ctx->underlay.ip) ? (struct ip){ 0 } : ip;
 }
 
-bool platform_lists(const struct node_ctx *ctx, const char *node)
+bool k8s_lists(const struct node_ctx *ctx, const char *node)
 {
 	return find_place(&ctx->platform.whole, key_of(node)) != NULL;
 }
 
-struct ip platform_ip_of(const struct node_ctx *ctx, const char *node)
+struct ip k8s_ip_of(const struct node_ctx *ctx, const char *node)
 {
-	const struct platform_place *place = find_place(&ctx->platform.whole, key_of(node));
+	const struct k8s_place *place = find_place(&ctx->platform.whole, key_of(node));
 
 	return place ? address_of(ctx, place) : (struct ip){ 0 };
 }
 
 /* 0 makes weft-kube send the list again: there is room now for nodes that were left out. */
-uint64_t platform_list_held(const struct node_ctx *ctx)
+uint64_t k8s_list_held(const struct node_ctx *ctx)
 {
-	const struct platform_list *whole = &ctx->platform.whole;
+	const struct k8s_list *whole = &ctx->platform.whole;
 
-	return whole->overfull && whole->n < PLATFORM_NODES_MAX ? 0 : whole->number;
+	return whole->overfull && whole->n < K8S_NODES_MAX ? 0 : whole->number;
 }

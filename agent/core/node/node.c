@@ -3,18 +3,18 @@
 
 #include "weft/net.h"
 
-bool core_in_cluster(const struct node_ctx *ctx)
+bool node_in_cluster(const struct node_ctx *ctx)
 {
 	return !uuid_is_zero(&ctx->cluster);
 }
 
-void core_trouble_over(struct node_ctx *ctx, enum store_file file)
+void node_trouble_over(struct node_ctx *ctx, enum store_file file)
 {
 	if (ctx->trouble_of == file)
 		ctx->trouble[0] = '\0';
 }
 
-struct ip core_address(const struct node_ctx *ctx)
+struct ip node_underlay_ip(const struct node_ctx *ctx)
 {
 	const struct underlay *underlay = &ctx->underlay;
 
@@ -23,14 +23,14 @@ struct ip core_address(const struct node_ctx *ctx)
 	return underlay->advertised.len > 0 ? underlay->advertised : underlay->ip;
 }
 
-struct endpoint core_listen(const struct node_ctx *ctx)
+struct endpoint node_listen(const struct node_ctx *ctx)
 {
 	if (!ctx->underlay.have) /* no codec carries a port alone */
 		return (struct endpoint){ 0 };
-	return endpoint_at(core_address(ctx), ctx->settings.port);
+	return endpoint_at(node_underlay_ip(ctx), ctx->settings.port);
 }
 
-uint32_t core_tunnel_mtu(uint32_t underlay_mtu, uint8_t ip_len)
+uint32_t node_tunnel_mtu(uint32_t underlay_mtu, uint8_t ip_len)
 {
 	/* Around a pod's packet: IP 20 or 40, UDP 8, VXLAN 8, Ethernet 14 (RFC 7348 section 5). */
 	uint32_t headers = ip_len == 16 ? 70 : 50;
@@ -38,34 +38,34 @@ uint32_t core_tunnel_mtu(uint32_t underlay_mtu, uint8_t ip_len)
 	return underlay_mtu > headers ? underlay_mtu - headers : 0;
 }
 
-uint32_t core_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport)
+uint32_t node_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport)
 {
-	uint32_t mtu = core_tunnel_mtu(underlay_mtu, ip_len);
+	uint32_t mtu = node_tunnel_mtu(underlay_mtu, ip_len);
 	uint32_t more = transport_is_wg(transport) ? WEFT_WG_OVERHEAD - WEFT_TUNNEL_OVERHEAD : 0;
 
 	return mtu > more ? mtu - more : 0;
 }
 
-uint32_t core_pod_mtu(const struct underlay *underlay)
+uint32_t node_pod_mtu(const struct underlay *underlay)
 {
-	return core_tunnel_mtu(underlay->mtu, underlay->ip.len);
+	return node_tunnel_mtu(underlay->mtu, underlay->ip.len);
 }
 
-const struct peer_row *core_own_row(const struct node_ctx *ctx)
+const struct peer_row *node_own_row(const struct node_ctx *ctx)
 {
 	const struct peer_row *row = ledger_member(&ctx->view, &ctx->settings.uid);
 
 	return row && boot_eq(&row->boot, &ctx->settings.boot) ? row : NULL;
 }
 
-const char *core_name_of(const struct node_ctx *ctx, const struct uid *uid)
+const char *node_name_of(const struct node_ctx *ctx, const struct uid *uid)
 {
 	const struct peer_row *row = ledger_peer_by_uid(&ctx->view, uid);
 
 	return row ? row->name : "(unknown)";
 }
 
-bool core_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip)
+bool node_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip)
 {
 	const struct ledger *view = &ctx->view;
 	uint32_t block = (ip - view->config.range.ip) / BLOCK_SIZE;

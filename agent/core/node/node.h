@@ -25,29 +25,29 @@ struct node_ctx;
 /* ---- k8s_nodes.c */
 
 enum {
-	PLATFORM_NODES_MAX = 16384,
-	PLATFORM_ASK = 64, /* so many of the nodes are asked for a cluster before one is founded */
+	K8S_NODES_MAX = 16384,
+	K8S_ASK = 64, /* so many of the nodes are asked for a cluster before one is founded */
 	/* ... and so long it is waited for those that do not answer: their agents may be starting,
 	 * with a cluster on their disks. */
-	PLATFORM_WAIT_MS = 30000,
+	K8S_WAIT_MS = 30000,
 	/* weft-kube speaks once a second (its KUBE_TICK_MS) and waits a second for an answer
 	 * (TELL_PATIENCE_MS), whatever the API server does. It may also have ended: a kubelet
 	 * starts it again at once, and ten seconds later when it ends again. */
-	PLATFORM_SILENCE_MS = 15000,
+	K8S_SILENCE_MS = 15000,
 	/* A node is listed before its agent's image is there, and an agent that starts is told of
 	 * the others within seconds. */
-	PLATFORM_NEW_MS = 30000,
-	PLATFORM_NAMED = 5,           /* nodes in one warning */
-	PLATFORM_QUESTION_MS = 10000, /* a later finding is ignored */
+	K8S_NEW_MS = 30000,
+	K8S_NAMED = 5,           /* nodes in one warning */
+	K8S_QUESTION_MS = 10000, /* a later finding is ignored */
 };
 
 /* The other nodes, as one list of the API server's told them. */
-struct platform_list {
+struct k8s_list {
 	uint64_t number; /* 0: none */
 	bool has_self;   /* this node is in it, too */
 	bool overfull;   /* it was longer than can be kept */
 	size_t n, cap;
-	struct platform_place {
+	struct k8s_place {
 		uint64_t key;         /* of the node's name */
 		char *name;           /* owned */
 		uint32_t ip;          /* 0: none yet */
@@ -57,7 +57,7 @@ struct platform_list {
 };
 
 struct platform {
-	struct platform_list whole, arriving;
+	struct k8s_list whole, arriving;
 	uint64_t n_questions;
 	bool told;
 	struct instant told_at;         /* last */
@@ -71,30 +71,30 @@ struct platform {
 	struct ledger_head head; /* of that ledger; term 0: there is none */
 };
 
-void platform_init(struct platform *platform);
-void platform_done(struct platform *platform);
+void k8s_init(struct platform *platform);
+void k8s_done(struct platform *platform);
 
-void platform_told(struct node_ctx *ctx, const struct request *request);
-uint64_t platform_question_id(struct node_ctx *ctx);
+void k8s_told(struct node_ctx *ctx, const struct request *request);
+uint64_t k8s_question_id(struct node_ctx *ctx);
 /* For our ledger row: tells machines of one name apart. */
-const char *platform_node_ref(const struct node_ctx *ctx);
+const char *k8s_node_ref(const struct node_ctx *ctx);
 /* The platform lists this other node. */
-bool platform_lists(const struct node_ctx *ctx, const char *node);
+bool k8s_lists(const struct node_ctx *ctx, const char *node);
 /* Since weft-kube last spoke, or since the start. */
-int64_t platform_silent_ms(const struct node_ctx *ctx);
+int64_t k8s_silent_ms(const struct node_ctx *ctx);
 /* The list that we hold whole. */
-uint64_t platform_list_held(const struct node_ctx *ctx);
+uint64_t k8s_list_held(const struct node_ctx *ctx);
 /* Until then we wait for nodes that do not answer. */
-struct instant platform_patience(const struct node_ctx *ctx);
+struct instant k8s_patience(const struct node_ctx *ctx);
 /* How many other nodes there are, and where an agent of one may be; none: not known, or here. */
-size_t platform_nodes(const struct node_ctx *ctx);
-struct ip platform_node_ip(const struct node_ctx *ctx, size_t i);
-struct ip platform_ip_of(const struct node_ctx *ctx, const char *node);
+size_t k8s_nodes(const struct node_ctx *ctx);
+struct ip k8s_node_ip(const struct node_ctx *ctx, size_t i);
+struct ip k8s_ip_of(const struct node_ctx *ctx, const char *node);
 /* The cluster whose ledger the API server has; or NULL. */
-const struct uuid *platform_cluster(const struct node_ctx *ctx);
+const struct uuid *k8s_cluster(const struct node_ctx *ctx);
 /* The platform names another cluster than the one that this node is in: two clusters share the
  * range, and an address that is given in one may be in use in the other. */
-bool platform_is_another(const struct node_ctx *ctx);
+bool k8s_is_another(const struct node_ctx *ctx);
 
 /* ---- node.c */
 
@@ -103,7 +103,7 @@ struct node_ctx {
 	struct out out;
 	bool started, stopping;
 	struct instant started_at;
-	struct config settings; /* as START told them; range: see ipam/range.h; peers: not kept */
+	struct config settings; /* as START told them; range: see ipam/range.c; peers: not kept */
 	struct prng prng;
 	struct underlay underlay;
 	struct ip last_ip;    /* of the underlay; stays while there is none */
@@ -135,26 +135,26 @@ struct node_ctx {
 	uint32_t weave_stage, weave_pods; /* for queries */
 };
 
-void clone_met(struct node_ctx *ctx, uint64_t nonce);
-bool clone_alarm(const struct node_ctx *ctx); /* no new address or block until it ends */
+void duplicate_id_met(struct node_ctx *ctx, uint64_t nonce);
+bool duplicate_id_alarm(const struct node_ctx *ctx); /* no new address or block until it ends */
 
 /* node.c: questions about the whole state that several modules ask */
-void core_trouble_over(struct node_ctx *ctx, enum store_file file);
-bool core_in_cluster(const struct node_ctx *ctx);
-struct endpoint core_listen(const struct node_ctx *ctx);
+void node_trouble_over(struct node_ctx *ctx, enum store_file file);
+bool node_in_cluster(const struct node_ctx *ctx);
+struct endpoint node_listen(const struct node_ctx *ctx);
 /* This node's address as other nodes see it; or none. */
-struct ip core_address(const struct node_ctx *ctx);
+struct ip node_underlay_ip(const struct node_ctx *ctx);
 /* What fits through the tunnel over an underlay with this MTU and family; 0: nothing. */
-uint32_t core_tunnel_mtu(uint32_t underlay_mtu, uint8_t ip_len);
-uint32_t core_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport);
+uint32_t node_tunnel_mtu(uint32_t underlay_mtu, uint8_t ip_len);
+uint32_t node_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport);
 /* Of the tunnel and of pods; 0 if nothing fits into the underlay's packets. */
-uint32_t core_pod_mtu(const struct underlay *underlay);
+uint32_t node_pod_mtu(const struct underlay *underlay);
 /* NULL unless it has our boot: only one of two agents with a uid speaks (protocol.md 2.7). */
-const struct peer_row *core_own_row(const struct node_ctx *ctx);
+const struct peer_row *node_own_row(const struct node_ctx *ctx);
 /* Of any row, ATTACHED or not. */
-const char *core_name_of(const struct node_ctx *ctx, const struct uid *uid);
+const char *node_name_of(const struct node_ctx *ctx, const struct uid *uid);
 /* A node address counts only in a block of that node (protocol.md 2.7). */
-bool core_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip);
+bool node_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip);
 
 /* ---- machine_id.c */
 

@@ -13,18 +13,18 @@ static void say_underlay(struct node_ctx *ctx)
 	const struct underlay *underlay = &ctx->underlay;
 
 	if (underlay->have)
-		out_trace(&ctx->out, TRACE_INFO, "underlay: %s -> pods get MTU %u", underlay->text,
-			  core_pod_mtu(underlay));
+		out_log(&ctx->out, TRACE_INFO, "underlay: %s -> pods get MTU %u", underlay->text,
+			node_pod_mtu(underlay));
 	else
-		out_trace(&ctx->out, TRACE_WARN,
-			  "no underlay address: %s -> the tunnel stays as it is", underlay->text);
+		out_log(&ctx->out, TRACE_WARN,
+			"no underlay address: %s -> the tunnel stays as it is", underlay->text);
 }
 
 void underlay_start(struct node_ctx *ctx, const struct underlay *underlay)
 {
 	ctx->underlay = *underlay;
 	ctx->underlay_len = underlay->have ? underlay->ip.len : 4;
-	ctx->last_mtu = core_pod_mtu(underlay);
+	ctx->last_mtu = node_pod_mtu(underlay);
 	ctx->last_ip = underlay->have ? underlay->ip : (struct ip){ 0 };
 	say_underlay(ctx);
 }
@@ -32,7 +32,7 @@ void underlay_start(struct node_ctx *ctx, const struct underlay *underlay)
 struct underlay_change underlay_update(struct node_ctx *ctx, const struct underlay *underlay)
 {
 	struct underlay_change change = { 0 };
-	uint32_t mtu = core_pod_mtu(underlay);
+	uint32_t mtu = node_pod_mtu(underlay);
 
 	ctx->underlay = *underlay;
 	say_underlay(ctx);

@@ -124,7 +124,7 @@ static const char *no_further_block(const struct pod_ctx *ctx, char text[static 
 	if (ledger_is_full(ctx->view) && ctx->session->state == SESSION_ATTACHED)
 		return "the range is full; unused blocks come back within 2 minutes, or see "
 		       "'weftctl range --help'";
-	if (!core_in_cluster(ctx->node))
+	if (!node_in_cluster(ctx->node))
 		return "no cluster found yet";
 	if (ctx->view->version == 0 && !ctx->session->why[0])
 		return "no linked peer has the ledger; is the founder's agent running?";
@@ -137,7 +137,7 @@ static void say_no_address(const struct pod_ctx *ctx, struct answer *ret)
 	char text[TEXT_LEN_MAX + 1];
 	const char *why = no_further_block(ctx, text);
 
-	if (clone_alarm(ctx->node))
+	if (duplicate_id_alarm(ctx->node))
 		answer_say(ret, ANSWER_TRY_LATER, "give each node its own disk and machine-id",
 			   "another agent runs with this node's identity: this node gives no "
 			   "new addresses");
@@ -185,9 +185,9 @@ static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 			   "a pod would reach only this node; the agent retries by itself",
 			   "this node has no address that other nodes can reach: %s",
 			   ctx->node->underlay.text);
-	else if (platform_is_another(ctx->node))
+	else if (k8s_is_another(ctx->node))
 		say_another_cluster(ret_why);
-	else if (clone_alarm(ctx->node))
+	else if (duplicate_id_alarm(ctx->node))
 		say_no_address(ctx, ret_why);
 	else if (ctx->pods->n >= PODS_MAX)
 		answer_say(ret_why, ANSWER_TRY_LATER, "delete some of them",
@@ -278,7 +278,7 @@ static bool is_hopeless(const struct pod_ctx *ctx, const struct request *request
 {
 	struct answer why;
 
-	return request->pod.ip && !exact_may_come(ctx, request->pod.ip, &why);
+	return request->pod.ip && !static_ip_may_come(ctx, request->pod.ip, &why);
 }
 
 static void refuse_no_address(struct pod_ctx *ctx, const struct request *request)
@@ -293,7 +293,7 @@ static void refuse_no_address(struct pod_ctx *ctx, const struct request *request
 	}
 	if (!ip || ctx->clock->holds)
 		say_no_address(ctx, &why);
-	else if (serves(ctx, &why) && exact_may_come(ctx, ip, &why))
+	else if (serves(ctx, &why) && static_ip_may_come(ctx, ip, &why))
 		answer_say(&why, ANSWER_TRY_LATER, "run 'weftctl status' on this node",
 			   "this node cannot give %s yet: %s", text_ip4(TEXT_BUF(IP4), ip),
 			   blocks_of_ip(ctx->blocks, ip) ? "its block does not serve"
@@ -351,7 +351,7 @@ static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request
 	if (!repeated && !pod->has_end) {
 		/* Detached when there was no agent, and now attached anew. */
 		wait_on(ctx, pod, request);
-		pod_steps_unwire(ctx, pod);
+		lifecycle_detach(ctx, pod);
 		return;
 	}
 	if (!repeated) {
@@ -371,7 +371,7 @@ static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request
 	pod->earlier = true;
 	pod->kept &= pod->has_end; /* else it never ran, and is judged like a new one */
 	pod->client = request->client;
-	pod_steps_wire(ctx, pod);
+	lifecycle_attach(ctx, pod);
 }
 
 static void add_new(struct pod_ctx *ctx, const struct request *request, uint32_t ip)
@@ -397,7 +397,7 @@ static void add_new(struct pod_ctx *ctx, const struct request *request, uint32_t
 	memcpy(record.pod, asked->pod, sizeof(record.pod));
 	memcpy(record.netns, asked->netns, sizeof(record.netns));
 	ctx->hooks->add_labels(ctx->top, request, &record);
-	pod_steps_record(ctx, &record, request->client);
+	lifecycle_record(ctx, &record, request->client);
 }
 
 void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
@@ -408,7 +408,7 @@ void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
 
 	if (pod && !ctx->node->stopping)
 		add_again(ctx, pod, request);
-	else if (!serves(ctx, &why) || !exact_ip6_fits(ctx, &request->pod, &why) ||
+	else if (!serves(ctx, &why) || !static_ip_ip6_fits(ctx, &request->pod, &why) ||
 		 !ports_are_settled(ctx, &request->pod, &why))
 		answer_refuse_as(ctx->node, request->client, &why);
 	else if (ctx->session->leave_wanted || ctx->pod_requests.n_hungry || ctx->clock->holds ||
@@ -422,7 +422,7 @@ void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
 
 static void answer_checked(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
 {
-	struct wire_pod *wire = pod_steps_describe(ctx, pod);
+	struct attach_pod *wire = lifecycle_describe(ctx, pod);
 
 	if (!pod_is_under(pod, ctx->ipv6->prefix))
 		wire->ip6 = (struct ip){ 0 }; /* the node no longer serves it */
@@ -438,7 +438,7 @@ void pod_requests_check(struct pod_ctx *ctx, const struct request *request)
 	if (!pod || pod->state != POD_UP || !pod->has_end)
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "recreate the pod",
 			      "%s of this pod is not attached", request->pod.ifname);
-	else if (!core_may_own(ctx->ipam, pod->ip))
+	else if (!ipam_may_own(ctx->ipam, pod->ip))
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "recreate the pod",
 			      "this node has lost the block of %s", text_ip4(ip, pod->ip));
 	else
@@ -463,13 +463,13 @@ void pod_requests_del(struct pod_ctx *ctx, const struct request *request)
 			      "DEL came in the meantime");
 	}
 	if (!pod) {
-		if (!pod_steps_remove_left(ctx, request))
+		if (!lifecycle_remove_left(ctx, request))
 			answer_done(ctx->node, request->client);
 	} else if (pod->state != POD_UP) {
 		wait_on(ctx, pod, request);
 	} else {
 		pod->client = request->client;
-		pod_steps_unwire(ctx, pod);
+		lifecycle_detach(ctx, pod);
 	}
 }
 
@@ -521,7 +521,7 @@ static void feed_hungry(struct pod_ctx *ctx)
 		bool patient = !instant_reached(ctx->out->now, labels_deadline(&all->hungry[i]));
 		uint32_t ip;
 		bool has = !known && !ctx->session->leave_wanted && ctx->node->underlay.have &&
-			   !clone_alarm(ctx->node) && !ctx->clock->holds &&
+			   !duplicate_id_alarm(ctx->node) && !ctx->clock->holds &&
 			   !lacks_facts(ctx, &request, patient) && take_address(ctx, &request, &ip);
 
 		if (!known && !has && !late && !is_hopeless(ctx, &request))

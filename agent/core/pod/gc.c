@@ -38,9 +38,9 @@ void pod_gc_requested(struct pod_ctx *ctx, const struct request *request)
 
 		if (!pod->collected)
 			continue;
-		out_trace(ctx->out, TRACE_INFO, "GC: the runtime no longer has %s of %s -> removed",
-			  pod->ifname, pod_title(pod));
-		pod_steps_unwire(ctx, pod);
+		out_log(ctx->out, TRACE_INFO, "GC: the runtime no longer has %s of %s -> removed",
+			pod->ifname, pod_title(pod));
+		lifecycle_detach(ctx, pod);
 	}
 	ctx->pod_gc = (struct pod_gc){ .runs = true, .client = request->client };
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decides which pod has which hostPort. The ports are part of a pod's capabilities, and no two
- * pods' ports overlap. A pod that has lost its host end keeps its ports on record, but they lead
+ * pods' ports overlap. A pod that has lost its host veth keeps its ports on record, but they lead
  * nowhere, and the next pod that asks gets them: a DEL may never come. io/dataplane/hostport.c
  * installs them.
  */
@@ -123,7 +123,7 @@ static const struct host_port *find_overlap(const struct pod_caps *held,
 /* kubelet makes a pod's next sandbox only when it has given up the last one. */
 static bool must_yield(const struct pod *holder, const struct pod_request *asked)
 {
-	return has_lost_end(holder) || holder->state == POD_UNWIRING ||
+	return has_lost_end(holder) || holder->state == POD_DETACHING ||
 	       holder->state == POD_FREEING ||
 	       (holder->uid[0] && strcmp(holder->uid, asked->uid) == 0 &&
 		strcmp(holder->container_id, asked->container_id) != 0);
@@ -131,11 +131,11 @@ static bool must_yield(const struct pod *holder, const struct pod_request *asked
 
 static void yield_ports(struct pod_ctx *ctx, struct pod *holder, const struct host_port *port)
 {
-	out_trace(ctx->out, TRACE_INFO,
-		  "a new pod asks for %s of %s, which has ended -> that pod loses its hostPorts",
-		  word_port(ctx, port), pod_title(holder));
+	out_log(ctx->out, TRACE_INFO,
+		"a new pod asks for %s of %s, which has ended -> that pod loses its hostPorts",
+		word_port(ctx, port), pod_title(holder));
 	replace_ports(holder, 0, NULL);
-	if (core_may_own(ctx->ipam, holder->ip))
+	if (ipam_may_own(ctx->ipam, holder->ip))
 		pods_purge_address(ctx->ipam, holder->ip, false);
 	/* A record after its FREE would bring the pod back at the next start. */
 	if (holder->caps.network && holder->state != POD_FREEING)
@@ -177,16 +177,16 @@ bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct an
 /* ---- pods that exist */
 
 /* They are not recorded again, because the network's name stays unknown. */
-static void recover_ports(struct pod_ctx *ctx, const struct host_end *end)
+static void recover_ports(struct pod_ctx *ctx, const struct host_veth *end)
 {
 	struct pod *pod = pods_by_host_if(ctx->pods, end->host_if);
 
 	if (!pod || pod->caps.network)
 		return;
 	replace_ports(pod, end->n_ports, end->ports);
-	out_trace(ctx->out, TRACE_WARN,
-		  "%s has hostPorts but no record of them -> kept at the node's present addresses",
-		  pod_title(pod));
+	out_log(ctx->out, TRACE_WARN,
+		"%s has hostPorts but no record of them -> kept at the node's present addresses",
+		pod_title(pod));
 }
 
 /* An earlier agent may have run with other flags. */
@@ -200,16 +200,16 @@ static void drop_own_ports(struct pod_ctx *ctx, struct pod *pod)
 		const char *flag = flag_of(ctx, port);
 
 		if (flag)
-			out_trace(ctx->out, TRACE_WARN,
-				  "%s of %s is now Weft's own (%s) -> no longer mapped",
-				  word_port(ctx, port), pod_title(pod), flag);
+			out_log(ctx->out, TRACE_WARN,
+				"%s of %s is now Weft's own (%s) -> no longer mapped",
+				word_port(ctx, port), pod_title(pod), flag);
 		else
 			kept[n++] = *port;
 	}
 	replace_ports(pod, n, kept);
 }
 
-void ports_review(struct pod_ctx *ctx, const struct host_ends *found)
+void ports_review(struct pod_ctx *ctx, const struct host_veths *found)
 {
 	bool idle = false;
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Moves a pod through its states (ipam/pods.h has the picture): begins each step, and handles the
+ * Moves a pod through its states (ipam/pods.c has the picture): begins each step, and handles the
  * result from the store or the kernel. cni.c calls it for requests, core.c for results.
  */
 #include "core/pod/private.h"
@@ -11,9 +11,9 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "weft/host_end.h"
+#include "weft/host_veth.h"
 
-void pod_steps_record(struct pod_ctx *ctx, const struct record_pod *record, uint32_t client)
+void lifecycle_record(struct pod_ctx *ctx, const struct record_pod *record, uint32_t client)
 {
 	struct pod *pod = pods_insert(ctx->pods, record, POD_RECORDING, ctx->out->now);
 
@@ -23,9 +23,9 @@ void pod_steps_record(struct pod_ctx *ctx, const struct record_pod *record, uint
 		answer_pod(ctx, pod, client);
 }
 
-struct wire_pod *pod_steps_describe(struct pod_ctx *ctx, const struct pod *pod)
+struct attach_pod *lifecycle_describe(struct pod_ctx *ctx, const struct pod *pod)
 {
-	struct wire_pod *wire = out_alloc(ctx->out, sizeof(*wire));
+	struct attach_pod *wire = out_alloc(ctx->out, sizeof(*wire));
 	struct prefix range = ctx->settings->range;
 
 	memcpy(wire->host_if, pod->host_if, sizeof(wire->host_if));
@@ -43,39 +43,39 @@ struct wire_pod *pod_steps_describe(struct pod_ctx *ctx, const struct pod *pod)
 	return wire;
 }
 
-void pod_steps_wire(struct pod_ctx *ctx, struct pod *pod)
+void lifecycle_attach(struct pod_ctx *ctx, struct pod *pod)
 {
-	struct wire_pod *wire = pod_steps_describe(ctx, pod);
+	struct attach_pod *wire = lifecycle_describe(ctx, pod);
 
-	pod_become(ctx->pods, pod, POD_WIRING, ctx->out->now);
+	pod_become(ctx->pods, pod, POD_ATTACHING, ctx->out->now);
 	pod->job = wire->job = ctx->pods->next_job++;
 	wire->client = pod->client;
 	wire->replace = pod->earlier;
 	ctx->hooks->added(ctx->top, pod);
-	forward_pod_wired(ctx->route, pod->ip);
-	out_add(ctx->out, ACTION_WIRE)->wire = wire;
+	forward_pod_attached(ctx->route, pod->ip);
+	out_add(ctx->out, ACTION_ATTACH)->wire = wire;
 }
 
-static void unwire_host_end(struct pod_ctx *ctx, uint32_t job, const char *host_if)
+static void detach_host_veth(struct pod_ctx *ctx, uint32_t job, const char *host_if)
 {
-	struct action *action = out_add(ctx->out, ACTION_UNWIRE);
+	struct action *action = out_add(ctx->out, ACTION_DETACH);
 
 	action->unwire.job = job;
 	memcpy(action->unwire.host_if, host_if, sizeof(action->unwire.host_if));
 }
 
-void pod_steps_unwire(struct pod_ctx *ctx, struct pod *pod)
+void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod)
 {
-	pod_become(ctx->pods, pod, POD_UNWIRING, ctx->out->now);
+	pod_become(ctx->pods, pod, POD_DETACHING, ctx->out->now);
 	pod->job = ctx->pods->next_job++;
-	unwire_host_end(ctx, pod->job, pod->host_if);
+	detach_host_veth(ctx, pod->job, pod->host_if);
 }
 
-static void unwire_stray(struct pod_ctx *ctx, const char *host_if)
+static void detach_stray(struct pod_ctx *ctx, const char *host_if)
 {
-	out_trace(ctx->out, TRACE_WARN,
-		  "%s has no record and no alias that names its pod -> removed", host_if);
-	unwire_host_end(ctx, ctx->pods->next_job++, host_if);
+	out_log(ctx->out, TRACE_WARN, "%s has no record and no alias that names its pod -> removed",
+		host_if);
+	detach_host_veth(ctx, ctx->pods->next_job++, host_if);
 }
 
 static void begin_freeing(struct pod_ctx *ctx, struct pod *pod)
@@ -99,7 +99,7 @@ static void rest_address(struct pod_ctx *ctx, uint32_t ip)
 /* In a lost block the address may be another node's by now, and so may its connections. */
 static void purge_connections(struct pod_ctx *ctx, uint32_t ip)
 {
-	if (core_may_own(ctx->ipam, ip))
+	if (ipam_may_own(ctx->ipam, ip))
 		pods_purge_address(ctx->ipam, ip, false);
 }
 
@@ -121,12 +121,12 @@ static void address_freed(struct pod_ctx *ctx, struct pod *pod, int error, const
 	text_ip4(ip, pod->ip);
 	/* No reason to keep the address: its next record implies this one. */
 	if (error)
-		out_trace(ctx->out, TRACE_WARN, "%s -> %s freed without a record", text, ip);
+		out_log(ctx->out, TRACE_WARN, "%s -> %s freed without a record", text, ip);
 	rest_address(ctx, pod->ip);
 	purge_connections(ctx, pod->ip);
 	ctx->out->counters[METRIC_PODS_DETACHED]++;
-	out_trace(ctx->out, TRACE_INFO, "ipalloc: %s of %s freed -> rests %d s", ip,
-		  pod->container_id, REST_MS / 1000);
+	out_log(ctx->out, TRACE_INFO, "ipalloc: %s of %s freed -> rests %d s", ip,
+		pod->container_id, REST_MS / 1000);
 	if (pod->failure)
 		answer_refuse(ctx->node, pod->client, ANSWER_FAILED, "", "%s", pod->failure);
 	else
@@ -145,14 +145,14 @@ static void unrecorded(struct pod_ctx *ctx, struct pod *pod, const char *text)
 	pod_requests_wake(ctx, pod, true);
 }
 
-void pod_steps_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *text)
+void lifecycle_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *text)
 {
 	/* A record, a FREE, an adoption, the whole log: whatever failed, the log is wrong now and
 	 * must be written again. */
 	if (error)
 		ctx->pods->rewrite_at = instant_add_ms(ctx->out->now, POD_REWRITE_MS);
 	else
-		core_trouble_over(ctx->node, STORE_PODS);
+		node_trouble_over(ctx->node, STORE_PODS);
 	for (struct pod *pod = ctx->pods->busy; pod; pod = pod->next_busy) {
 		if (pod->tag != tag)
 			continue;
@@ -162,7 +162,7 @@ void pod_steps_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *
 		else if (error)
 			unrecorded(ctx, pod, text);
 		else
-			pod_steps_wire(ctx, pod);
+			lifecycle_attach(ctx, pod);
 		return;
 	}
 }
@@ -172,29 +172,30 @@ static void attach_failed(struct pod_ctx *ctx, struct pod *pod, const char *text
 	pod->failure = xstrdup(out_text(ctx->out, "cannot attach %s: %s", pod->ifname, text));
 	/* Remove it in any case: io/ may have failed to clean up, or an earlier process may have
 	 * made it. */
-	pod_steps_unwire(ctx, pod);
+	lifecycle_detach(ctx, pod);
 }
 
 static void give_up_ipv6(struct pod_ctx *ctx, struct pod *pod)
 {
-	out_trace(ctx->out, TRACE_WARN,
-		  "the sysctl disable_ipv6 is set in %s or at its host end -> it gets IPv4 alone",
-		  pod->container_id);
+	out_log(ctx->out, TRACE_WARN,
+		"the sysctl disable_ipv6 is set in %s or at its host end -> it gets IPv4 alone",
+		pod->container_id);
 	pod->prefix6 = (struct prefix48){ 0 };
 	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
 	forward_node_changed(ctx->route);
 }
 
-void pod_steps_wired(struct pod_ctx *ctx, uint32_t job, int error, const char *text, bool ipv4_only)
+void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char *text,
+			bool ipv4_only)
 {
 	struct pod *pod = pods_by_job(ctx->pods, job);
 	char ip[TEXT_IP4_MAX];
 
-	if (!pod || pod->state != POD_WIRING)
+	if (!pod || pod->state != POD_ATTACHING)
 		return;
 	if (error) {
-		out_trace(ctx->out, TRACE_WARN, "attaching %s failed: %s -> undone, ADD refused",
-			  pod->container_id, text);
+		out_log(ctx->out, TRACE_WARN, "attaching %s failed: %s -> undone, ADD refused",
+			pod->container_id, text);
 		attach_failed(ctx, pod, text);
 		return;
 	}
@@ -203,7 +204,7 @@ void pod_steps_wired(struct pod_ctx *ctx, uint32_t job, int error, const char *t
 		return;
 	}
 	if (!pod->client) { /* the asker left: nobody would ever use it */
-		pod_steps_unwire(ctx, pod);
+		lifecycle_detach(ctx, pod);
 		return;
 	}
 	if (ipv4_only)
@@ -213,15 +214,15 @@ void pod_steps_wired(struct pod_ctx *ctx, uint32_t job, int error, const char *t
 	pod->earlier = false;
 	ctx->out->counters[METRIC_PODS_ATTACHED]++;
 	text_ip4(ip, pod->ip);
-	out_trace(ctx->out, TRACE_INFO, "ipalloc: %s given to %s%s%s on %s", ip, pod->container_id,
-		  pod->name[0] ? " " : "", pod->name, pod->host_if);
+	out_log(ctx->out, TRACE_INFO, "ipalloc: %s given to %s%s%s on %s", ip, pod->container_id,
+		pod->name[0] ? " " : "", pod->name, pod->host_if);
 	if (!MUTANT(answer_first))
 		answer_pod(ctx, pod, pod->client);
 	pod->client = 0;
 	pod_requests_wake(ctx, pod, false);
 }
 
-static void left_unwired(struct pod_ctx *ctx, uint32_t job, int error, const char *text)
+static void left_detached(struct pod_ctx *ctx, uint32_t job, int error, const char *text)
 {
 	struct pods *pods = ctx->pods;
 
@@ -244,21 +245,21 @@ static void left_unwired(struct pod_ctx *ctx, uint32_t job, int error, const cha
 	}
 }
 
-void pod_steps_unwired(struct pod_ctx *ctx, uint32_t job, int error, const char *text)
+void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char *text)
 {
 	struct pod *pod = pods_by_job(ctx->pods, job);
 	const char *why;
 
 	if (!pod)
-		left_unwired(ctx, job, error, text);
-	if (!pod || pod->state != POD_UNWIRING)
+		left_detached(ctx, job, error, text);
+	if (!pod || pod->state != POD_DETACHING)
 		return;
 	if (!error) {
 		begin_freeing(ctx, pod);
 		return;
 	}
-	out_trace(ctx->out, TRACE_ERR, "%s cannot be removed: %s -> its address stays in use",
-		  pod->host_if, text);
+	out_log(ctx->out, TRACE_ERR, "%s cannot be removed: %s -> its address stays in use",
+		pod->host_if, text);
 	why = out_text(ctx->out, "cannot remove %s: %s", pod->host_if, text);
 	answer_refuse(ctx->node, pod->client, ANSWER_FAILED, "the runtime will retry", "%s", why);
 	pod->client = 0;
@@ -278,8 +279,7 @@ static void watch_no_end(struct pod_ctx *ctx)
 		if (pod->state != POD_UP || pod->has_end) {
 			pod->no_end_until = instant_never();
 		} else if (instant_is_never(pod->no_end_until)) {
-			out_trace(
-				ctx->out, TRACE_INFO,
+			out_log(ctx->out, TRACE_INFO,
 				"host end %s of %s is gone without a DEL -> if the pod still runs, "
 				"recreate it",
 				pod->host_if, pod_title(pod));
@@ -289,17 +289,17 @@ static void watch_no_end(struct pod_ctx *ctx)
 	}
 }
 
-static bool adoptable(const struct pod_ctx *ctx, const struct host_end *end)
+static bool adoptable(const struct pod_ctx *ctx, const struct host_veth *end)
 {
 	char expected[IFNAME_LEN_MAX + 1];
 
 	if (!end->container_id[0] || !end->ip || !prefix_has(ctx->settings->range, end->ip))
 		return false;
-	host_end_name(end->container_id, end->ifname, expected);
+	host_veth_name(end->container_id, end->ifname, expected);
 	return strcmp(expected, end->host_if) == 0 && !pods_by_ip(ctx->pods, end->ip);
 }
 
-static void adopt(struct pod_ctx *ctx, const struct host_end *end)
+static void adopt(struct pod_ctx *ctx, const struct host_veth *end)
 {
 	struct record_pod record = { .ip = end->ip, .prefix6 = end->prefix6, .mtu = end->mtu };
 	struct pod *pod;
@@ -313,11 +313,11 @@ static void adopt(struct pod_ctx *ctx, const struct host_end *end)
 	blocks_use(ctx->blocks, end->ip);
 	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
 	text_ip4(ip, end->ip);
-	out_trace(ctx->out, TRACE_WARN, "pod %s on %s has %s but no record -> adopted",
-		  end->container_id, end->host_if, ip);
+	out_log(ctx->out, TRACE_WARN, "pod %s on %s has %s but no record -> adopted",
+		end->container_id, end->host_if, ip);
 }
 
-void pod_steps_adopt_left(struct pod_ctx *ctx)
+void lifecycle_adopt_left(struct pod_ctx *ctx)
 {
 	struct pods *pods = ctx->pods;
 
@@ -330,14 +330,14 @@ void pod_steps_adopt_left(struct pod_ctx *ctx)
 	watch_no_end(ctx);
 }
 
-static void say_left(struct pod_ctx *ctx, const struct host_end *end)
+static void say_left(struct pod_ctx *ctx, const struct host_veth *end)
 {
 	char ip[TEXT_IP4_MAX];
 
-	out_trace(ctx->out, TRACE_WARN,
-		  "%s of container %s (%s) belongs to another range or another agent -> left alone "
-		  "until its pod is deleted",
-		  end->host_if, end->container_id, end->ip ? text_ip4(ip, end->ip) : "no address");
+	out_log(ctx->out, TRACE_WARN,
+		"%s of container %s (%s) belongs to another range or another agent -> left alone "
+		"until its pod is deleted",
+		end->host_if, end->container_id, end->ip ? text_ip4(ip, end->ip) : "no address");
 }
 
 /* Takes ownership of `found`, which has room for those that are being removed. Each is logged once,
@@ -377,12 +377,12 @@ static void keep_left(struct pod_ctx *ctx, struct left_end *found, size_t n)
 		forward_node_changed(ctx->route);
 }
 
-bool pod_steps_remove_left(struct pod_ctx *ctx, const struct request *request)
+bool lifecycle_remove_left(struct pod_ctx *ctx, const struct request *request)
 {
 	char host_if[IFNAME_LEN_MAX + 1];
 	struct left_end *left;
 
-	host_end_name(request->pod.container_id, request->pod.ifname, host_if);
+	host_veth_name(request->pod.container_id, request->pod.ifname, host_if);
 	left = pods_find_left(ctx->pods, host_if);
 	if (!left)
 		return false;
@@ -393,13 +393,13 @@ bool pod_steps_remove_left(struct pod_ctx *ctx, const struct request *request)
 	}
 	left->job = ctx->pods->next_job++;
 	left->client = request->client;
-	unwire_host_end(ctx, left->job, host_if);
+	detach_host_veth(ctx, left->job, host_if);
 	return true;
 }
 
 /* The interface's name counts, which is a hash: the alias may be lost, the pod must not. The alias
  * only spares the search through all pods. */
-static struct pod *pod_of_end(const struct pods *pods, const struct host_end *end)
+static struct pod *pod_of_end(const struct pods *pods, const struct host_veth *end)
 {
 	struct pod *pod = pods_find(pods, end->container_id, end->ifname);
 
@@ -407,10 +407,10 @@ static struct pod *pod_of_end(const struct pods *pods, const struct host_end *en
 							      : pods_by_host_if(pods, end->host_if);
 }
 
-/* Records and host ends are both right. A record without a host end waits for its DEL. A host end
- * without a record is adopted if its alias names a pod that can be ours, left alone if it names
- * another, and removed if it has no alias. */
-void pod_steps_host_ends(struct pod_ctx *ctx, const struct host_ends *found)
+/* Records and host veths are both right. A record without a host veth waits for its DEL. A host
+ * veth without a record is adopted if its alias names a pod that can be ours, left alone if it
+ * names another, and removed if it has no alias. */
+void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found)
 {
 	struct left_end *left = xcalloc(found->n + ctx->pods->n_left + 1, sizeof(*left));
 	size_t n_left = 0;
@@ -419,7 +419,7 @@ void pod_steps_host_ends(struct pod_ctx *ctx, const struct host_ends *found)
 		if (ctx->pods->items[i]->state == POD_UP)
 			ctx->pods->items[i]->has_end = false;
 	for (size_t i = 0; i < found->n; i++) {
-		const struct host_end *end = &found->ends[i];
+		const struct host_veth *end = &found->ends[i];
 		struct pod *pod = pod_of_end(ctx->pods, end);
 
 		if (pod) {
@@ -430,7 +430,7 @@ void pod_steps_host_ends(struct pod_ctx *ctx, const struct host_ends *found)
 		} else if (end->container_id[0]) {
 			left[n_left++] = (struct left_end){ .end = *end };
 		} else {
-			unwire_stray(ctx, end->host_if);
+			detach_stray(ctx, end->host_if);
 		}
 	}
 	keep_left(ctx, left, n_left);
@@ -438,9 +438,9 @@ void pod_steps_host_ends(struct pod_ctx *ctx, const struct host_ends *found)
 	watch_no_end(ctx);
 }
 
-void pod_steps_start(struct pod_ctx *ctx, const struct host_ends *found)
+void lifecycle_start(struct pod_ctx *ctx, const struct host_veths *found)
 {
-	pod_steps_host_ends(ctx, found);
+	lifecycle_host_veths(ctx, found);
 	ipv6_start(ctx->ipam);
 	purge_resting(ctx);
 	for (size_t i = 0; i < ctx->pods->n; i++)
@@ -448,9 +448,9 @@ void pod_steps_start(struct pod_ctx *ctx, const struct host_ends *found)
 			pod_give_up_at(ctx->pods, ctx->pods->items[i],
 				       instant_add_ms(ctx->out->now, POD_NO_END_EARLIER_MS));
 	if (ctx->pods->n || ctx->pods->log_records)
-		out_trace(ctx->out, TRACE_INFO,
-			  "%zu pod%s recorded before this agent started -> kept", ctx->pods->n,
-			  ctx->pods->n == 1 ? "" : "s");
+		out_log(ctx->out, TRACE_INFO,
+			"%zu pod%s recorded before this agent started -> kept", ctx->pods->n,
+			ctx->pods->n == 1 ? "" : "s");
 }
 
 /* ---- what time brings */
@@ -465,21 +465,20 @@ static void drop_no_end(struct pod_ctx *ctx)
 			pod_give_up_at(ctx->pods, pod, pod->no_end_until);
 			continue;
 		}
-		out_trace(ctx->out, TRACE_INFO,
-			  "%s no longer has an interface -> its address is freed",
-			  pod->container_id);
+		out_log(ctx->out, TRACE_INFO,
+			"%s no longer has an interface -> its address is freed", pod->container_id);
 		pod->client = 0;
-		pod_steps_unwire(ctx, pod);
+		lifecycle_detach(ctx, pod);
 	}
 }
 
-void pod_steps_run(struct pod_ctx *ctx)
+void lifecycle_run(struct pod_ctx *ctx)
 {
 	if (instant_reached(ctx->out->now, ctx->pods->no_end_until))
 		drop_no_end(ctx);
 }
 
-struct instant pod_steps_deadline(const struct pod_ctx *ctx)
+struct instant lifecycle_deadline(const struct pod_ctx *ctx)
 {
 	return ctx->pods->no_end_until;
 }

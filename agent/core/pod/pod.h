@@ -63,23 +63,23 @@ void pod_gc_run(struct pod_ctx *ctx);
 
 /* ---- lifecycle.c */
 
-/* At start: compare the host ends that exist with the records. */
-void pod_steps_start(struct pod_ctx *ctx, const struct host_ends *found);
+/* At start: compare the host veths that exist with the records. */
+void lifecycle_start(struct pod_ctx *ctx, const struct host_veths *found);
 
 /* Results from io/. */
-void pod_steps_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *text);
-void pod_steps_wired(struct pod_ctx *ctx, uint32_t job, int error, const char *text,
-		     bool ipv4_only);
-void pod_steps_unwired(struct pod_ctx *ctx, uint32_t job, int error, const char *text);
-/* The host ends that exist now: adopt, complain, leave or remove. */
-void pod_steps_host_ends(struct pod_ctx *ctx, const struct host_ends *found);
+void lifecycle_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *text);
+void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char *text,
+			bool ipv4_only);
+void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char *text);
+/* The host veths that exist now: adopt, complain, leave or remove. */
+void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found);
 /* The range has grown: it may contain pods that were left alone. */
-void pod_steps_adopt_left(struct pod_ctx *ctx);
+void lifecycle_adopt_left(struct pod_ctx *ctx);
 
-void pod_steps_run(struct pod_ctx *ctx); /* pods whose DEL never came */
-struct instant pod_steps_deadline(const struct pod_ctx *ctx);
+void lifecycle_run(struct pod_ctx *ctx); /* pods whose DEL never came */
+struct instant lifecycle_deadline(const struct pod_ctx *ctx);
 
 /* ---- static_ip.c */
 
 /* A FREE block for which an ADD waits. */
-bool exact_wanted_block(const struct pod_ctx *ctx, uint32_t *ret);
+bool static_ip_wanted_block(const struct pod_ctx *ctx, uint32_t *ret);

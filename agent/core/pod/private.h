@@ -41,31 +41,31 @@ bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *aske
 bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why);
 /* The first port that names an IPv6 address; or NULL. */
 const struct host_port *ports_find_ipv6(const struct pod_caps *caps);
-/* Call it after the pods were compared with these host ends. */
-void ports_review(struct pod_ctx *ctx, const struct host_ends *found);
+/* Call it after the pods were compared with these host veths. */
+void ports_review(struct pod_ctx *ctx, const struct host_veths *found);
 
 /* ---- lifecycle.c */
 
 /* What the kernel should have of this pod; in the step's arena. */
-struct wire_pod *pod_steps_describe(struct pod_ctx *ctx, const struct pod *pod);
+struct attach_pod *lifecycle_describe(struct pod_ctx *ctx, const struct pod *pod);
 
 /* Begin: RECORDING, WIRING, UNWIRING. */
-void pod_steps_record(struct pod_ctx *ctx, const struct record_pod *record, uint32_t client);
-void pod_steps_wire(struct pod_ctx *ctx, struct pod *pod);
-void pod_steps_unwire(struct pod_ctx *ctx, struct pod *pod);
+void lifecycle_record(struct pod_ctx *ctx, const struct record_pod *record, uint32_t client);
+void lifecycle_attach(struct pod_ctx *ctx, struct pod *pod);
+void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod);
 
-/* DEL of a pod that was left alone: remove its host end, then answer. False: there is none. */
-bool pod_steps_remove_left(struct pod_ctx *ctx, const struct request *request);
+/* DEL of a pod that was left alone: remove its host veth, then answer. False: there is none. */
+bool lifecycle_remove_left(struct pod_ctx *ctx, const struct request *request);
 
 void answer_pod(struct pod_ctx *ctx, const struct pod *pod, uint32_t client);
 
 /* ---- static_ip.c */
 
 /* False: *ret_why has the refusal. */
-bool exact_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *ret_why);
+bool static_ip_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *ret_why);
 /* False: the ADD names an IPv6 address that does not follow from its IPv4 address. */
-bool exact_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *asked,
-		    struct answer *ret_why);
+bool static_ip_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *asked,
+			struct answer *ret_why);
 
 struct pod_ctx {
 	/* These belong to the folders below. core_connect() sets them. */

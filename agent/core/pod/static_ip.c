@@ -35,7 +35,7 @@ static bool block_may_be_ours(const struct pod_ctx *ctx, uint32_t block, const c
 	return false;
 }
 
-bool exact_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *ret_why)
+bool static_ip_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *ret_why)
 {
 	const struct pod *pod = pods_by_ip(ctx->pods, ip);
 	struct prefix range = ctx->view->config.range;
@@ -57,8 +57,8 @@ bool exact_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *ret_w
 	return false;
 }
 
-bool exact_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *asked,
-		    struct answer *ret_why)
+bool static_ip_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *asked,
+			struct answer *ret_why)
 {
 	struct prefix48 prefix = ipv6_for_new_pod(ctx->ipam);
 	struct ip given = ip6_of(prefix, ctx->settings->range, asked->ip);
@@ -78,7 +78,7 @@ bool exact_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *asked,
 	return false;
 }
 
-bool exact_wanted_block(const struct pod_ctx *ctx, uint32_t *ret)
+bool static_ip_wanted_block(const struct pod_ctx *ctx, uint32_t *ret)
 {
 	for (size_t i = 0; i < ctx->pod_requests.n_hungry; i++) {
 		uint32_t ip = ctx->pod_requests.hungry[i].request.pod.ip;

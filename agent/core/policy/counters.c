@@ -129,7 +129,7 @@ void counters_requested(struct policy_ctx *ctx, const struct request *request)
 			row.refused = counter->refused;
 		}
 		if (!request->brief)
-			row.selects = wording_selector(ctx->out, &object->policy.subject.pods);
+			row.selects = acl_format_selector(ctx->out, &object->policy.subject.pods);
 		if (counter || !request->brief)
 			rows[report->n_rows++] = row;
 	}

@@ -19,7 +19,7 @@ struct sender {
 
 struct refusals {
 	struct instant paced;
-	struct sender senders[REFUSALS_BURST];
+	struct sender senders[DENY_LOG_BURST];
 };
 
 /* Its entry, or else the one whose budget is fullest. */
@@ -27,7 +27,7 @@ static struct sender *find_sender(struct refusals *refusals, const struct ip *ip
 {
 	struct sender *oldest = refusals->senders;
 
-	for (struct sender *s = refusals->senders; s < refusals->senders + REFUSALS_BURST; s++) {
+	for (struct sender *s = refusals->senders; s < refusals->senders + DENY_LOG_BURST; s++) {
 		if (ip_eq(&s->flow.from, ip))
 			return s;
 		if (instant_after(oldest->paced, s->paced))
@@ -42,7 +42,7 @@ static bool is_repeated(const struct sender *sender, const struct flow *flow, ui
 {
 	return ip_eq(&sender->flow.to, &flow->to) && sender->flow.protocol == flow->protocol &&
 	       sender->flow.port == flow->port && sender->chain == chain &&
-	       instant_diff_ms(now, sender->said) < REFUSALS_SENDER_MS;
+	       instant_diff_ms(now, sender->said) < DENY_LOG_SENDER_MS;
 }
 
 static bool may_be_logged(struct policy_ctx *ctx, const struct flow *flow, uint64_t chain,
@@ -55,13 +55,13 @@ static bool may_be_logged(struct policy_ctx *ctx, const struct flow *flow, uint6
 
 	if (known && is_repeated(entry, flow, chain, now))
 		return false;
-	if (instant_diff_ms(paced, now) > (REFUSALS_SENDER_BURST - 1) * REFUSALS_SENDER_MS ||
-	    !pace_admit(&ctx->refusals->paced, REFUSALS_BURST, now)) {
+	if (instant_diff_ms(paced, now) > (DENY_LOG_SENDER_BURST - 1) * DENY_LOG_SENDER_MS ||
+	    !pace_admit(&ctx->refusals->paced, DENY_LOG_BURST, now)) {
 		entry->left_out |= known;
 		return false;
 	}
 	*ret_left_out = known && entry->left_out;
-	*entry = (struct sender){ *flow, chain, now, instant_add_ms(paced, REFUSALS_SENDER_MS) };
+	*entry = (struct sender){ *flow, chain, now, instant_add_ms(paced, DENY_LOG_SENDER_MS) };
 	return true;
 }
 
@@ -76,12 +76,12 @@ static const char *end_text(struct policy_ctx *ctx, const struct ip *ip)
 			address);
 }
 
-const char *refusals_cause(struct policy_ctx *ctx, enum direction direction, uint64_t chain)
+const char *deny_log_cause(struct policy_ctx *ctx, enum direction direction, uint64_t chain)
 {
 	struct out *out = ctx->out;
 	const struct object *const *by;
 	size_t n = policies_of_chain(ctx->policies, chain, &out->arena, &by);
-	const char *side = wording_direction(direction), *first;
+	const char *side = acl_format_direction(direction), *first;
 
 	if (chain == 0)
 		return "the kernel has no rules for this pod";
@@ -90,12 +90,12 @@ const char *refusals_cause(struct policy_ctx *ctx, enum direction direction, uin
 	first = out_text(out, "%s isolated by %s/%.120s", side, by[0]->ns, by[0]->name);
 	if (n == 1)
 		return out_text(out, "%s, which allows %s", first,
-				wording_side(out, &by[0]->policy.sides[direction]));
+				acl_format_side(out, &by[0]->policy.sides[direction]));
 	return out_text(out, "%s%s %s/%.120s%s", first, n == 2 ? " and" : ",", by[1]->ns,
 			by[1]->name, n == 2 ? "" : out_text(out, " and %zu more", n - 2));
 }
 
-void refusals_log(struct policy_ctx *ctx, const struct event *event)
+void deny_log_log(struct policy_ctx *ctx, const struct event *event)
 {
 	const struct flow *flow = &event->refused.flow;
 	uint64_t chain = event->refused.chain;
@@ -107,9 +107,9 @@ void refusals_log(struct policy_ctx *ctx, const struct event *event)
 	if (!may_be_logged(ctx, flow, chain, &left_out))
 		return;
 	/* A line has 511 bytes, and the decision must fit. */
-	out_trace(out, TRACE_INFO, "%.450s -> refused%s",
-		  out_text(out, "%s to %s, %s: %s", end_text(ctx, &flow->from),
-			   end_text(ctx, &flow->to), wording_port(out, flow),
-			   refusals_cause(ctx, event->refused.direction, chain)),
-		  left_out ? ", like more of its flows that are not logged" : "");
+	out_log(out, TRACE_INFO, "%.450s -> refused%s",
+		out_text(out, "%s to %s, %s: %s", end_text(ctx, &flow->from),
+			 end_text(ctx, &flow->to), acl_format_port(out, flow),
+			 deny_log_cause(ctx, event->refused.direction, chain)),
+		left_out ? ", like more of its flows that are not logged" : "");
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One slice as an agent holds it (protocol.md 2.14): what its owner signed, and the kind that
- * counts for each pod. The two differ while a kind is on its way. The kind from the slice before
- * may then stand in, so that no running connection is cut.
+ * One slice as an agent holds it (protocol.md 2.14): what its owner signed, and the identity that
+ * counts for each pod. The two differ while an identity is on its way. The identity from the slice
+ * before may then stand in, so that no running connection is cut.
  */
 #include "core/policy/private.h"
 
@@ -24,7 +24,7 @@ const struct slice_pod *slice_pod_at(const struct slice *slice, uint64_t offset)
 	return &slice->pods[place_of(slice->head.used, offset)];
 }
 
-static bool same_id(const struct kind_id *a, const struct kind_id *b)
+static bool same_id(const struct identity_id *a, const struct identity_id *b)
 {
 	return memcmp(a->b, b->b, sizeof(a->b)) == 0;
 }
@@ -33,7 +33,7 @@ static bool same_id(const struct kind_id *a, const struct kind_id *b)
 
 struct hash slice_hash(uint64_t used, const struct slice_draft *draft)
 {
-	uint8_t room[BLOCK_SIZE * (sizeof(struct kind_id) + POD_NAME_MAX + 1)];
+	uint8_t room[BLOCK_SIZE * (sizeof(struct identity_id) + POD_NAME_MAX + 1)];
 	struct writer writer = writer_to(room, sizeof(room));
 	struct hash hash;
 
@@ -98,16 +98,16 @@ uint64_t slice_leaf(const struct slice_head *head)
 	return siphash24(key, head->signature.b, sizeof(head->signature.b));
 }
 
-/* ---- kinds */
+/* ---- identities */
 
-bool slice_scale_add(struct slice_scale *scale, const struct held_kind *kind)
+bool slice_scale_add(struct slice_scale *scale, const struct held_identity *kind)
 {
 	for (size_t i = 0; i < scale->n; i++)
 		if (scale->kinds[i] == kind)
 			return true;
-	if (scale->weight + kind_weight(kind) > SLICE_WEIGHT_MAX)
+	if (scale->weight + identity_weight(kind) > SLICE_WEIGHT_MAX)
 		return false;
-	scale->weight += kind_weight(kind);
+	scale->weight += identity_weight(kind);
 	scale->kinds[scale->n++] = kind;
 	return true;
 }
@@ -118,20 +118,20 @@ void slice_resolve(struct policies *policies, struct slice *slice)
 	struct slice_scale scale = { 0 };
 
 	FOR_EACH_OFFSET (offset, head->used & ~head->pending & ~slice->lacking) {
-		const struct held_kind *kind = slice->pods[place_of(head->used, offset)].kind;
+		const struct held_identity *kind = slice->pods[place_of(head->used, offset)].kind;
 
 		if (kind)
 			(void)slice_scale_add(&scale, kind);
 	}
 	FOR_EACH_OFFSET (offset, slice->lacking) {
 		struct slice_pod *pod = &slice->pods[place_of(head->used, offset)];
-		const struct held_kind *kind = kind_hold_id(policies, &pod->entry.kind);
+		const struct held_identity *kind = identity_hold_id(policies, &pod->entry.kind);
 
 		if (!kind || !GUARD(slice_weight, slice_scale_add(&scale, kind))) {
-			kind_release(policies, kind);
+			identity_release(policies, kind);
 			continue;
 		}
-		kind_release(policies, pod->kind);
+		identity_release(policies, pod->kind);
 		pod->kind = kind;
 		slice->lacking &= ~offset_bit(offset);
 	}
@@ -153,7 +153,7 @@ static void find_stand_ins(struct policies *policies, struct slice *slice, const
 		    !GUARD(stand_in_same_pod, strcmp(before->entry.name, pod->entry.name) == 0))
 			continue;
 		if (slice_scale_add(&scale, before->kind))
-			pod->kind = kind_hold_id(policies, &before->kind->id);
+			pod->kind = identity_hold_id(policies, &before->kind->id);
 	}
 }
 
@@ -162,7 +162,7 @@ void slice_end_stand_ins(struct policies *policies, struct slice *slice)
 	FOR_EACH_OFFSET (offset, slice->lacking) {
 		struct slice_pod *pod = &slice->pods[place_of(slice->head.used, offset)];
 
-		kind_release(policies, pod->kind);
+		identity_release(policies, pod->kind);
 		pod->kind = NULL;
 	}
 }
@@ -189,7 +189,7 @@ struct slice *slice_new(struct policies *policies, const struct slice_head *head
 		slice->pods[place_of(head->used, offset)].entry =
 			(struct slice_entry){ memcpy(name, entry->name, size), entry->kind };
 		name += size;
-		if (!same_id(&entry->kind, &(struct kind_id){ 0 }))
+		if (!same_id(&entry->kind, &(struct identity_id){ 0 }))
 			slice->lacking |= offset_bit(offset) & ~head->pending;
 		if (!before || !same_id(&before->entry.kind, &entry->kind) ||
 		    strcmp(before->entry.name, entry->name) != 0)
@@ -203,6 +203,6 @@ struct slice *slice_new(struct policies *policies, const struct slice_head *head
 void slice_free(struct policies *policies, struct slice *slice)
 {
 	for (int i = 0; slice && i < __builtin_popcountll(slice->head.used); i++)
-		kind_release(policies, slice->pods[i].kind);
+		identity_release(policies, slice->pods[i].kind);
 	free(slice);
 }

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tells every agent which pod has which address (protocol.md 2.14). The owner of a block signs one
- * slice for it: the name and the kind of each pod there. This module gives those of other nodes to
- * core/acl/acl, and with them the range, the nodes' addresses, and which blocks are known.
+ * slice for it: the name and the identity of each pod there. This module gives those of other nodes
+ * to core/acl/acl, and with them the range, the nodes' addresses, and which blocks are known.
  *
  *   endpoint_slice.c          one slice
  *   endpoints.c   stores them
  *   endpoints.c         follows the ledger, and feeds core/acl/acl
  *   endpoints_send.c   passes changes on
  *   endpoints_local.c     this node's pods and slices
- *   endpoints_sync.c  slices and kinds that the flood did not bring
+ *   endpoints_sync.c  slices and identities that the flood did not bring
  *   endpoints_receive.c  what neighbours send, and what is due in a step
  */
 #include "core/policy/private.h"
@@ -34,7 +34,7 @@ void slices_free(struct policy_ctx *ctx)
 
 	slices_free_table(ctx);
 	for (size_t i = 0; i < slices->n_pods; i++) {
-		kind_release(ctx->policies, slices->pods[i].kind);
+		identity_release(ctx->policies, slices->pods[i].kind);
 		free(slices->pods[i].name);
 	}
 	bitmap_done(&slices->known);
@@ -96,8 +96,8 @@ static bool is_remote(const struct policy_ctx *ctx, const struct slice *slice)
 	return slice && !uid_eq(&slice->head.owner, &ctx->settings->uid);
 }
 
-static const struct held_kind *remote_kind(const struct policy_ctx *ctx, const struct slice *slice,
-					   uint64_t offset)
+static const struct held_identity *remote_identity(const struct policy_ctx *ctx,
+						   const struct slice *slice, uint64_t offset)
 {
 	const struct slice_pod *pod = slice_pod_at(slice, offset);
 
@@ -107,7 +107,7 @@ static const struct held_kind *remote_kind(const struct policy_ctx *ctx, const s
 static void tell_pod(struct policy_ctx *ctx, size_t block, uint64_t offset)
 {
 	policies_set_remote(ctx->policies, slices_base(ctx, block) + (uint32_t)offset,
-			    remote_kind(ctx, slices_at(ctx, block), offset));
+			    remote_identity(ctx, slices_at(ctx, block), offset));
 }
 
 void slices_set_known(struct policy_ctx *ctx, size_t block, bool known)
@@ -205,7 +205,7 @@ static void put_slice(struct policy_ctx *ctx, uint32_t block, struct slice *slic
 	old = slices_store(ctx, block, slice);
 	now = slices_at(ctx, block);
 	FOR_EACH_OFFSET (offset, (old ? old->head.used : 0) | (now ? now->head.used : 0))
-		if (remote_kind(ctx, old, offset) != remote_kind(ctx, now, offset))
+		if (remote_identity(ctx, old, offset) != remote_identity(ctx, now, offset))
 			tell_pod(ctx, block, offset);
 	purge_gone(ctx, old, now);
 	slice_free(ctx->policies, old);
@@ -283,9 +283,10 @@ static void follow_block(struct policy_ctx *ctx, uint32_t block)
 
 void slices_member_changed(struct policy_ctx *ctx, const struct uid *uid)
 {
-	const struct ways *ways = &ctx->forwarding->ways;
+	const struct nexthops *nexthops = &ctx->forwarding->nexthops;
 
-	for (uint32_t i = ways_first_of(ways, uid); i != WAYS_NO_BLOCK; i = ways->blocks[i].next)
+	for (uint32_t i = nexthops_first_of(nexthops, uid); i != NEXTHOPS_NO_BLOCK;
+	     i = nexthops->blocks[i].next)
 		follow_block(ctx, i);
 }
 
@@ -298,8 +299,8 @@ void slices_view_changed(struct policy_ctx *ctx)
 
 	tell_range(ctx);
 	if (anew) {
-		for (uint32_t i = 0;
-		     i < ctx->forwarding->ways.n_blocks || slices_next_block(ctx, i) < BLOCKS_MAX;
+		for (uint32_t i = 0; i < ctx->forwarding->nexthops.n_blocks ||
+				     slices_next_block(ctx, i) < BLOCKS_MAX;
 		     i++)
 			follow_block(ctx, i);
 	} else {

@@ -33,7 +33,7 @@ static char *copy_name(const char *name)
 }
 
 void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
-		    const struct held_kind *kind)
+		    const struct held_identity *kind)
 {
 	struct slices *slices = ctx->slices;
 	struct own_pod pod = { .ip = ip, .early = !slices->begun };
@@ -41,11 +41,11 @@ void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
 
 	if (name) {
 		pod.name = copy_name(name);
-		pod.kind = kind ? kind_hold_id(ctx->policies, &kind->id) : NULL;
+		pod.kind = kind ? identity_hold_id(ctx->policies, &kind->id) : NULL;
 	}
 	if (slices_own_pod(ctx, ip)) {
 		pod.early = slices->pods[at].early;
-		kind_release(ctx->policies, slices->pods[at].kind);
+		identity_release(ctx->policies, slices->pods[at].kind);
 		free(slices->pods[at].name);
 		VEC_REMOVE(slices->pods, slices->n_pods, at);
 	}
@@ -97,13 +97,13 @@ static struct own_span span_of(const struct policy_ctx *ctx, size_t block)
 	return span;
 }
 
-/* The kinds that a slice will name: references, or NULL. */
-struct told_kinds {
-	const struct held_kind *at[BLOCK_SIZE];
+/* The identities that a slice will name: references, or NULL. */
+struct told_identities {
+	const struct held_identity *at[BLOCK_SIZE];
 };
 
-/* One offset for each kind. */
-static uint64_t distinct_kinds(const struct told_kinds *told)
+/* One offset for each identity. */
+static uint64_t distinct_identities(const struct told_identities *told)
 {
 	uint64_t distinct = 0;
 
@@ -118,30 +118,31 @@ static uint64_t distinct_kinds(const struct told_kinds *told)
 }
 
 /* `ns` NULL: of all namespaces. */
-static size_t weigh_kinds(const struct told_kinds *told, uint64_t offsets, const char *ns)
+static size_t weigh_identities(const struct told_identities *told, uint64_t offsets, const char *ns)
 {
 	size_t weight = 0;
 
 	FOR_EACH_OFFSET (offset, offsets)
 		if (!ns || strcmp(told->at[offset]->ns, ns) == 0)
-			weight += kind_weight(told->at[offset]);
+			weight += identity_weight(told->at[offset]);
 	return weight;
 }
 
-/* The heaviest kind of the heaviest namespace; NULL: all fit. An ordinary kind of a namespace with
- * at most half the budget is spared: else a tenant with many small namespaces could displace it. */
-static const struct held_kind *kind_to_leave_out(const struct told_kinds *told)
+/* The heaviest identity of the heaviest namespace; NULL: all fit. An ordinary identity of a
+ * namespace with at most half the budget is spared: else a tenant with many small namespaces could
+ * displace it. */
+static const struct held_identity *identity_to_leave_out(const struct told_identities *told)
 {
-	uint64_t distinct = distinct_kinds(told);
-	const struct held_kind *worst = NULL;
+	uint64_t distinct = distinct_identities(told);
+	const struct held_identity *worst = NULL;
 	size_t worst_share = 0, worst_weight = 0;
 
-	if (weigh_kinds(told, distinct, NULL) <= SLICE_WEIGHT_MAX)
+	if (weigh_identities(told, distinct, NULL) <= SLICE_WEIGHT_MAX)
 		return NULL;
 	FOR_EACH_OFFSET (offset, distinct) {
-		const struct held_kind *kind = told->at[offset];
-		size_t share = weigh_kinds(told, distinct, kind->ns);
-		size_t weight = kind_weight(kind);
+		const struct held_identity *kind = told->at[offset];
+		size_t share = weigh_identities(told, distinct, kind->ns);
+		size_t weight = identity_weight(kind);
 
 		if (weight <= SLICE_WEIGHT_MAX / BLOCK_SIZE && share <= SLICE_WEIGHT_MAX / 2)
 			continue;
@@ -159,38 +160,40 @@ static void warn_too_heavy(struct policy_ctx *ctx, size_t block, const char *ns)
 	if (bitmap_test(&ctx->slices->too_heavy, block))
 		return;
 	bitmap_set(&ctx->slices->too_heavy, block);
-	out_trace(ctx->out, TRACE_WARN,
-		  "the labels of the pods in %s take more than %d KiB -> other nodes know only the "
-		  "namespace of the largest pods in %s; give these pods fewer labels",
-		  text_prefix(TEXT_BUF(PREFIX), slices_base(ctx, block), BLOCK_LEN),
-		  SLICE_WEIGHT_MAX >> 10, ns);
+	out_log(ctx->out, TRACE_WARN,
+		"the labels of the pods in %s take more than %d KiB -> other nodes know only the "
+		"namespace of the largest pods in %s; give these pods fewer labels",
+		text_prefix(TEXT_BUF(PREFIX), slices_base(ctx, block), BLOCK_LEN),
+		SLICE_WEIGHT_MAX >> 10, ns);
 }
 
 /* A pod whose labels are left out keeps its namespace. */
-static struct told_kinds choose_kinds(struct policy_ctx *ctx, size_t block,
-				      const struct own_span *span)
+static struct told_identities choose_identities(struct policy_ctx *ctx, size_t block,
+						const struct own_span *span)
 {
-	struct told_kinds told = { 0 };
-	const struct held_kind *heavy;
+	struct told_identities told = { 0 };
+	const struct held_identity *heavy;
 
 	FOR_EACH_OFFSET (offset, span->used & ~span->pending)
 		if (span->at[offset]->kind)
-			told.at[offset] = kind_hold_id(ctx->policies, &span->at[offset]->kind->id);
-	heavy = kind_to_leave_out(&told);
+			told.at[offset] =
+				identity_hold_id(ctx->policies, &span->at[offset]->kind->id);
+	heavy = identity_to_leave_out(&told);
 	if (heavy)
 		warn_too_heavy(ctx, block, heavy->ns);
 	else
 		bitmap_clear(&ctx->slices->too_heavy, block);
-	for (; heavy; heavy = kind_to_leave_out(&told))
+	for (; heavy; heavy = identity_to_leave_out(&told))
 		FOR_EACH_OFFSET (offset, span->used)
 			if (told.at[offset] == heavy) {
-				told.at[offset] = kind_hold_unlabelled(ctx->policies, heavy->ns);
-				kind_release(ctx->policies, heavy); /* the pod still holds it */
+				told.at[offset] =
+					identity_hold_unlabelled(ctx->policies, heavy->ns);
+				identity_release(ctx->policies, heavy); /* the pod still holds it */
 			}
 	return told;
 }
 
-static bool names_kind(const struct slice *slice, const struct held_kind *kind)
+static bool names_identity(const struct slice *slice, const struct held_identity *kind)
 {
 	for (int i = 0; slice && i < __builtin_popcountll(slice->head.used); i++)
 		if (slice->pods[i].kind == kind)
@@ -212,8 +215,8 @@ static void sign_head(struct policy_ctx *ctx, uint32_t block, struct slice_head 
 	head->signature = sign_statement(&ctx->settings->sign_key, &statement);
 }
 
-static void say_kinds(struct policy_ctx *ctx, uint32_t block, const struct own_span *span,
-		      const struct told_kinds *told)
+static void say_identities(struct policy_ctx *ctx, uint32_t block, const struct own_span *span,
+			   const struct told_identities *told)
 {
 	const struct slice *old = slices_at(ctx, block);
 	struct slice_head head = { .used = span->used, .pending = span->pending };
@@ -222,13 +225,13 @@ static void say_kinds(struct policy_ctx *ctx, uint32_t block, const struct own_s
 	uint64_t novel = 0;
 
 	FOR_EACH_OFFSET (offset, span->used) {
-		const struct held_kind *kind = told->at[offset];
+		const struct held_identity *kind = told->at[offset];
 
 		draft.at[offset].name = span->at[offset]->name;
 		if (!kind)
 			continue;
 		draft.at[offset].kind = kind->id;
-		if (!names_kind(old, kind))
+		if (!names_identity(old, kind))
 			novel |= offset_bit(offset);
 	}
 	head.hash = slice_hash(head.used, &draft);
@@ -246,16 +249,16 @@ static void say_kinds(struct policy_ctx *ctx, uint32_t block, const struct own_s
 static void say_block(struct policy_ctx *ctx, uint32_t block)
 {
 	struct own_span span = span_of(ctx, block);
-	struct told_kinds told = choose_kinds(ctx, block, &span);
+	struct told_identities told = choose_identities(ctx, block, &span);
 
-	say_kinds(ctx, block, &span, &told);
+	say_identities(ctx, block, &span, &told);
 	FOR_EACH_OFFSET (offset, span.used)
-		kind_release(ctx->policies, told.at[offset]);
+		identity_release(ctx->policies, told.at[offset]);
 }
 
-/* A restored disk has an old incarnation. A living clone answers in kind, so this is paced like
+/* A restored disk has an old incarnation. A living clone answers in identity, so this is paced like
  * the same case of a record, which raises the alarm (protocol.md 2.7). */
-void slices_outbid(struct policy_ctx *ctx, const struct link *link, const struct slice_head *head)
+void slices_outbid(struct policy_ctx *ctx, const struct conn *conn, const struct slice_head *head)
 {
 	struct slices *slices = ctx->slices;
 
@@ -266,10 +269,10 @@ void slices_outbid(struct policy_ctx *ctx, const struct link *link, const struct
 	}
 	if (bitmap_test(&slices->outbid, head->block))
 		return;
-	out_trace(ctx->out, TRACE_DEBUG,
-		  "%s has a newer slice of this node than the node itself -> sent again with a "
-		  "higher version",
-		  link->name);
+	out_log(ctx->out, TRACE_DEBUG,
+		"%s has a newer slice of this node than the node itself -> sent again with a "
+		"higher version",
+		conn->name);
 	bitmap_set(&slices->outbid, head->block);
 	bitmap_set(&slices->unsaid, head->block);
 	slices->say_at = instant_min(slices->say_at, instant_max(slices->outbid_at, ctx->out->now));

@@ -35,7 +35,7 @@ void slice_frame_add(struct policy_ctx *ctx, struct slice_frame *frame, const st
 	}
 }
 
-void slice_frame_add_kind(struct slice_frame *frame, const struct held_kind *kind)
+void slice_frame_add_identity(struct slice_frame *frame, const struct held_identity *kind)
 {
 	for (size_t i = 0; i < frame->n_kinds; i++)
 		if (frame->kinds[i] == kind)
@@ -53,7 +53,7 @@ struct message *slice_frame_message(struct policy_ctx *ctx, const struct slice_f
 	for (size_t i = 0; i < frame->n_slices; i++)
 		slices[i] = frame->slices[i];
 	for (size_t i = 0; i < frame->n_kinds; i++)
-		kinds[i] = kind_bytes(frame->kinds[i], &ctx->out->arena);
+		kinds[i] = identity_bytes(frame->kinds[i], &ctx->out->arena);
 	message->type = MESSAGE_SLICES;
 	message->slices = (struct slice_batch){ .n_slices = frame->n_slices,
 						.slices = slices,
@@ -64,12 +64,12 @@ struct message *slice_frame_message(struct policy_ctx *ctx, const struct slice_f
 
 /* ---- sending */
 
-void slices_mark(struct policy_ctx *ctx, struct link *link, const struct slice *slice)
+void slices_mark(struct policy_ctx *ctx, struct conn *conn, const struct slice *slice)
 {
-	bitmap_set(&link->dirty_slices, slice->head.block);
-	link_touch(link, ctx->out->now);
+	bitmap_set(&conn->dirty_slices, slice->head.block);
+	conn_touch(conn, ctx->out->now);
 	if (slice->urgent && !MUTANT(slice_waits_for_tick))
-		link->flush_at = instant_min(link->flush_at, ctx->out->now);
+		conn->flush_at = instant_min(conn->flush_at, ctx->out->now);
 }
 
 /* An origin whose pace lies in the past is like one that never spoke. */
@@ -105,7 +105,7 @@ static size_t news_bytes(const struct slice *slice)
 }
 
 /* A held slice is sent as it is then. */
-void slices_spread(struct policy_ctx *ctx, size_t block, const struct link *except)
+void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *except)
 {
 	struct slices *slices = ctx->slices;
 	const struct slice *slice = slices_at(ctx, block);
@@ -127,11 +127,12 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct link *exce
 	}
 	*paced = instant_add_ms(*paced, SLICES_PACE_MS + (int64_t)news_bytes(slice) /
 								 SLICES_PACE_BYTES_PER_MS);
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		struct conn *conn = ctx->conns->items[i];
 
-		if (link->state == LINK_UP && link != except && !crowd_is_quiet(ctx->member, link))
-			slices_mark(ctx, link, slice);
+		if (conn->state == CONN_UP && conn != except &&
+		    !backpressure_is_quiet(ctx->member, conn))
+			slices_mark(ctx, conn, slice);
 	}
 }
 
@@ -148,9 +149,9 @@ void slices_release(struct policy_ctx *ctx)
 
 static bool has_left(const struct policy_ctx *ctx, const struct slice *slice)
 {
-	for (size_t i = 0; i < ctx->links->n; i++)
-		if (ctx->links->items[i]->state == LINK_UP &&
-		    bitmap_test(&ctx->links->items[i]->dirty_slices, slice->head.block))
+	for (size_t i = 0; i < ctx->conns->n; i++)
+		if (ctx->conns->items[i]->state == CONN_UP &&
+		    bitmap_test(&ctx->conns->items[i]->dirty_slices, slice->head.block))
 			return false;
 	return !slice->lacking && !bitmap_test(&ctx->slices->held, slice->head.block);
 }
@@ -168,36 +169,36 @@ void slices_replace(struct policy_ctx *ctx, struct slice *slice)
 	slices_keep(ctx, slice);
 }
 
-/* The neighbour asks for kinds that find no room. */
+/* The neighbour asks for identities that find no room. */
 static void add_news(struct policy_ctx *ctx, struct slice_frame *frame, const struct slice *slice)
 {
 	slice_frame_add(ctx, frame, slice, slice->fresh);
 	FOR_EACH_OFFSET (offset, slice->novel) {
 		const struct slice_pod *pod = slice_pod_at(slice, offset);
 
-		if (pod && pod->kind && frame->n_kinds < FRAME_KINDS_MAX &&
+		if (pod && pod->kind && frame->n_kinds < FRAME_IDENTITIES_MAX &&
 		    frame->bytes < GOSSIP_TURN_BYTES)
-			slice_frame_add_kind(frame, pod->kind);
+			slice_frame_add_identity(frame, pod->kind);
 	}
 }
 
 /* Continues after the block sent last, so that busy low blocks starve no others. */
-void slices_send(struct policy_ctx *ctx, struct link *link)
+void slices_send(struct policy_ctx *ctx, struct conn *conn)
 {
 	struct slice_frame frame;
 
 	slice_frame_init(&frame);
 	while (frame.n_slices < FRAME_SLICES_MAX && frame.bytes < GOSSIP_TURN_BYTES) {
-		size_t block = bitmap_next(&link->dirty_slices, link->dirty_slices_from);
+		size_t block = bitmap_next(&conn->dirty_slices, conn->dirty_slices_from);
 		const struct slice *slice = slices_at(ctx, block);
 
-		if (block == BITMAP_NONE && link->dirty_slices_from == 0)
+		if (block == BITMAP_NONE && conn->dirty_slices_from == 0)
 			break;
-		link->dirty_slices_from = block == BITMAP_NONE ? 0 : block + 1;
-		bitmap_clear(&link->dirty_slices, block);
+		conn->dirty_slices_from = block == BITMAP_NONE ? 0 : block + 1;
+		bitmap_clear(&conn->dirty_slices, block);
 		if (slice && !slice->lacking)
 			add_news(ctx, &frame, slice);
 	}
 	if (frame.n_slices > 0)
-		link_send(link, slice_frame_message(ctx, &frame), ctx->out);
+		conn_send(conn, slice_frame_message(ctx, &frame), ctx->out);
 }

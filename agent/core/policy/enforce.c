@@ -34,7 +34,7 @@ static bool labels_are_known(const struct policy_ctx *ctx)
 
 bool enforce_admits(const struct policy_ctx *ctx, struct answer *ret_why)
 {
-	if (ctx->settings->policy_off || GUARD(policies_before_pods, catalog_is_usable(ctx)))
+	if (ctx->settings->policy_off || GUARD(policies_before_pods, policy_store_is_usable(ctx)))
 		return true;
 	if (ctx->settings->platform)
 		answer_say(ret_why, ANSWER_TRY_LATER,
@@ -63,13 +63,13 @@ const char *enforce_namespace_in(struct policy_ctx *ctx, const char *name)
 /* Of a pod from before the start, other nodes may know more than its namespace. */
 static void put_on_slice(struct policy_ctx *ctx, const struct pod *pod, const char *ns)
 {
-	const struct held_kind *unlabelled = NULL;
+	const struct held_identity *unlabelled = NULL;
 
 	if (!pod->kind && (!pod->earlier || labels_are_known(ctx)))
-		unlabelled = kind_hold_unlabelled(ctx->policies, ns);
+		unlabelled = identity_hold_unlabelled(ctx->policies, ns);
 	slices_set_own(ctx, pod->ip, pod->name[0] ? pod->name : pod->container_id,
 		       pod->kind ? pod->kind : unlabelled);
-	kind_release(ctx->policies, unlabelled);
+	identity_release(ctx->policies, unlabelled);
 }
 
 bool enforce_is_open(const struct policy_ctx *ctx, const struct pod *pod)
@@ -86,7 +86,7 @@ void enforce_pod(struct policy_ctx *ctx, struct pod *pod)
 	if (pod->state == POD_RECORDING || pod->state == POD_FREEING)
 		return;
 	/* The address may be another node's by now, and its pod must not get this one's rights. */
-	if (!core_may_own(ctx->ipam, pod->ip) && !ctx->settings->keep_lost) {
+	if (!ipam_may_own(ctx->ipam, pod->ip) && !ctx->settings->keep_lost) {
 		enforce_pod_gone(ctx, pod);
 		return;
 	}
@@ -121,13 +121,13 @@ void enforce_start(struct policy_ctx *ctx)
 
 /* ---- kept pods */
 
-/* NULL: only slices may be missing. A node that has begun has its pods' kinds in /run, so a list
- * of pods that never comes does not keep it from following the policies. */
+/* NULL: only slices may be missing. A node that has begun has its pods' identities in /run, so a
+ * list of pods that never comes does not keep it from following the policies. */
 static const char *missing_fact(const struct policy_ctx *ctx)
 {
 	if (!has_begun(ctx) && ctx->view->version == 0)
 		return "the cluster's ledger has not arrived";
-	if (!catalog_is_fresh(ctx))
+	if (!policy_store_is_fresh(ctx))
 		return ctx->settings->platform
 			       ? "policies and namespaces have not come from the API server"
 			       : "this node has lost its policies";
@@ -188,12 +188,12 @@ static void look_at_kept(struct policy_ctx *ctx)
 	if (node && !late && !MUTANT(no_wait_for_slices))
 		return;
 	if (node)
-		out_trace(ctx->out, TRACE_WARN,
-			  "the pods of %s are not known after %d s -> policies act without them",
-			  node, ENFORCE_SLICES_MS / 1000);
+		out_log(ctx->out, TRACE_WARN,
+			"the pods of %s are not known after %d s -> policies act without them",
+			node, ENFORCE_SLICES_MS / 1000);
 	else if (!enforcing->slices_over && has_policies(ctx))
-		out_trace(ctx->out, TRACE_INFO,
-			  "policies and all pods are known -> enforced for running pods");
+		out_log(ctx->out, TRACE_INFO,
+			"policies and all pods are known -> enforced for running pods");
 	enforcing->slices_over = true;
 	release_pods(ctx);
 }
@@ -206,10 +206,10 @@ static void note_begun(struct policy_ctx *ctx)
 	const struct enforcing *enforcing = ctx->enforcing;
 
 	if (ctx->settings->policy_off)
-		catalog_log_enforces(ctx, false);
+		policy_store_log_enforces(ctx, false);
 	else if ((has_begun(ctx) || ctx->view->version > 0) && !enforcing->keeps &&
-		 catalog_is_usable(ctx))
-		catalog_log_enforces(ctx, has_policies(ctx));
+		 policy_store_is_usable(ctx))
+		policy_store_log_enforces(ctx, has_policies(ctx));
 }
 
 void enforce_run(struct policy_ctx *ctx)
@@ -223,7 +223,7 @@ void enforce_run(struct policy_ctx *ctx)
 		enforcing->slices_until = instant_add_ms(ctx->out->now, ENFORCE_SLICES_MS);
 	look_at_kept(ctx);
 	note_begun(ctx);
-	catalog_log_run(ctx);
+	policy_store_log_run(ctx);
 }
 
 struct instant enforce_deadline(const struct policy_ctx *ctx)
@@ -231,7 +231,8 @@ struct instant enforce_deadline(const struct policy_ctx *ctx)
 	const struct enforcing *enforcing = ctx->enforcing;
 	bool looks = may_release(ctx) && (!enforcing->slices_over || labels_are_known(ctx));
 
-	return instant_min(catalog_log_deadline(ctx), looks ? enforcing->look_at : instant_never());
+	return instant_min(policy_store_log_deadline(ctx),
+			   looks ? enforcing->look_at : instant_never());
 }
 
 void enforce_emit(struct policy_ctx *ctx)
@@ -244,7 +245,8 @@ void enforce_emit(struct policy_ctx *ctx)
 		return;
 	filter = out_alloc(ctx->out, sizeof(*filter));
 	policies_lend(ctx->policies, &ctx->out->arena, filter);
-	while (at < actions->n && GUARD(filter_before_wire, actions->items[at].type != ACTION_WIRE))
+	while (at < actions->n &&
+	       GUARD(filter_before_wire, actions->items[at].type != ACTION_ATTACH))
 		at++;
 	*VEC_INSERT(actions->items, actions->n, actions->cap, at) =
 		(struct action){ .type = ACTION_FILTER, .filter = filter };

@@ -41,7 +41,7 @@ static uint32_t node_address(struct policy_ctx *ctx, const struct uid *uid)
 	if (!member)
 		return 0;
 	gossip_body(ctx->member, member, &body);
-	return core_owns_address(ctx->node, uid, body.node_ip) ? body.node_ip : 0;
+	return node_owns_address(ctx->node, uid, body.node_ip) ? body.node_ip : 0;
 }
 
 static const struct uid *owner_of(const struct policy_ctx *ctx, uint32_t ip)
@@ -57,7 +57,7 @@ static const struct uid *owner_of(const struct policy_ctx *ctx, uint32_t ip)
 
 static const struct uid *node_at_underlay(const struct policy_ctx *ctx, const struct ip *ip)
 {
-	struct ip own = core_address(ctx->node);
+	struct ip own = node_underlay_ip(ctx->node);
 
 	if (ip_eq(ip, &own))
 		return &ctx->settings->uid;
@@ -72,10 +72,11 @@ static const struct uid *node_at_underlay(const struct policy_ctx *ctx, const st
 
 const struct kind *flow_end_kind(struct policy_ctx *ctx, const struct flow_end *end)
 {
-	const struct held_kind *kind =
-		end->type == END_POD ? policies_kind_at(ctx->policies, ip_last4(&end->ip)) : NULL;
+	const struct held_identity *kind =
+		end->type == END_POD ? policies_identity_at(ctx->policies, ip_last4(&end->ip))
+				     : NULL;
 
-	return kind ? kind_unpack(kind, &ctx->out->arena) : NULL;
+	return kind ? identity_unpack(kind, &ctx->out->arena) : NULL;
 }
 
 struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip)
@@ -88,7 +89,7 @@ struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip)
 
 	if (node)
 		end.node = uid_eq(node, &ctx->settings->uid) ? ctx->settings->name
-							     : core_name_of(ctx->node, node);
+							     : node_name_of(ctx->node, node);
 	if (pod) {
 		end.type = END_POD;
 		end.name = pod;
@@ -101,7 +102,7 @@ struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip)
 	kind = flow_end_kind(ctx, &end);
 	if (kind) {
 		end.ns = kind->ns;
-		end.labels = wording_labels(ctx->out, &kind->labels);
+		end.labels = acl_format_labels(ctx->out, &kind->labels);
 		end.labels_known = true;
 	}
 	return end;
@@ -124,7 +125,7 @@ static const char *refuse_namesakes(struct policy_ctx *ctx, const char *name, ui
 	return out_text(ctx->out, "%s%s", text, ip ? " and more" : "");
 }
 
-/* 0: there is none. Such a pod has its namespace in its kind, and not in its name. */
+/* 0: there is none. Such a pod has its namespace in its identity, and not in its name. */
 static uint32_t find_attached(struct policy_ctx *ctx, const char *word)
 {
 	size_t len = strcspn(word, "/");
@@ -132,7 +133,7 @@ static uint32_t find_attached(struct policy_ctx *ctx, const char *word)
 	uint32_t found = 0;
 
 	for (uint32_t ip = 0; word[len] && (ip = slices_find(ctx, name, ip));) {
-		const struct held_kind *kind = policies_kind_at(ctx->policies, ip);
+		const struct held_identity *kind = policies_identity_at(ctx->policies, ip);
 
 		if (!kind || strlen(kind->ns) != len || memcmp(kind->ns, word, len) != 0)
 			continue;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The kinds of this node's pods (policy.md 4). In Kubernetes weft-kube announces each pod, mostly
- * before its ADD; elsewhere the ADD brings the labels. A pod keeps its kind until its DEL, whatever
- * the API server says of its end. pod/cni.c and core.c call this module.
+ * The identities of this node's pods (policy.md 4). In Kubernetes weft-kube announces each pod,
+ * mostly before its ADD; elsewhere the ADD brings the labels. A pod keeps its identity until its
+ * DEL, whatever the API server says of its end. pod/cni.c and core.c call this module.
  */
 #include "core/policy/private.h"
 
@@ -14,13 +14,13 @@
 static void remove_announced(struct labelling *all, struct policies *policies, size_t at)
 {
 	free(all->announced[at].name);
-	kind_release(policies, all->announced[at].kind);
+	identity_release(policies, all->announced[at].kind);
 	VEC_REMOVE(all->announced, all->n_announced, at);
 }
 
 static void remove_wish(struct labelling *all, struct policies *policies, size_t at)
 {
-	kind_release(policies, all->wishes[at].kind);
+	identity_release(policies, all->wishes[at].kind);
 	all->wishes[at] = all->wishes[--all->n_wishes];
 }
 
@@ -36,14 +36,14 @@ void labels_free(struct labelling *labelling, struct policies *policies)
 }
 
 /* NULL: it is too large. */
-static const struct held_kind *hold_kind(struct policy_ctx *ctx, const struct kind *kind)
+static const struct held_identity *hold_identity(struct policy_ctx *ctx, const struct kind *kind)
 {
-	struct bytes bytes = kind_pack(kind, &ctx->out->arena);
+	struct bytes bytes = identity_pack(kind, &ctx->out->arena);
 
-	return bytes.len ? kind_hold(ctx->policies, bytes) : NULL;
+	return bytes.len ? identity_hold(ctx->policies, bytes) : NULL;
 }
 
-/* Its host end is all that was left of it, so it has no name. */
+/* Its host veth is all that was left of it, so it has no name. */
 static bool was_adopted(const struct pod *pod)
 {
 	return pod->number == 0 && pod->made_at_s == 0 && !pod->name[0];
@@ -55,7 +55,8 @@ static struct bytes pack_plain(struct policy_ctx *ctx, const char *name)
 {
 	const char *ns = enforce_namespace_in(ctx, name);
 
-	return kind_pack(&(struct kind){ .ns = *ns ? ns : DEFAULT_NAMESPACE }, &ctx->out->arena);
+	return identity_pack(&(struct kind){ .ns = *ns ? ns : DEFAULT_NAMESPACE },
+			     &ctx->out->arena);
 }
 
 static size_t find_wish(const struct labelling *all, uint32_t client)
@@ -70,16 +71,16 @@ static size_t find_wish(const struct labelling *all, uint32_t client)
 bool labels_asked(struct policy_ctx *ctx, const struct request *request)
 {
 	struct labelling *all = ctx->labelling;
-	const struct held_kind *kind;
+	const struct held_identity *kind;
 
 	if (!request->pod.kind || ctx->settings->platform)
 		return true;
-	kind = hold_kind(ctx, request->pod.kind);
+	kind = hold_identity(ctx, request->pod.kind);
 	if (!kind) {
 		answer_refuse(ctx->node, request->client, ANSWER_BAD_CONFIG,
 			      "use fewer or shorter ones",
 			      "the pod's labels and named ports take more than %d bytes",
-			      KIND_BYTES_MAX);
+			      IDENTITY_BYTES_MAX);
 		return false;
 	}
 	*VEC_PUSH(all->wishes, all->n_wishes, all->cap_wishes) =
@@ -152,8 +153,8 @@ static void relabel_pods(struct policy_ctx *ctx, const struct announced_pod *ann
 		    (pod->kind == announced->kind && strcmp(pod->uid, announced->uid) == 0))
 			continue;
 		memcpy(pod->uid, announced->uid, sizeof(pod->uid));
-		kind_release(ctx->policies, pod->kind);
-		pod->kind = announced->kind ? kind_hold_id(ctx->policies, &announced->kind->id)
+		identity_release(ctx->policies, pod->kind);
+		pod->kind = announced->kind ? identity_hold_id(ctx->policies, &announced->kind->id)
 					    : NULL;
 		(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
 		enforce_pod(ctx, pod);
@@ -173,7 +174,7 @@ static void announce_pod(struct policy_ctx *ctx, const struct object *object)
 		return;
 	announced.name = xstrdup(name);
 	memcpy(announced.uid, object->pod.uid, strnlen(object->pod.uid, POD_UID_MAX));
-	announced.kind = object->pod.kind ? hold_kind(ctx, object->pod.kind) : NULL;
+	announced.kind = object->pod.kind ? hold_identity(ctx, object->pod.kind) : NULL;
 	*VEC_INSERT(all->announced, all->n_announced, all->cap_announced, at) = announced;
 	relabel_pods(ctx, &announced);
 }
@@ -212,12 +213,13 @@ void labels_told(struct policy_ctx *ctx, const struct platform_news *news)
 bool labels_may_come(const struct policy_ctx *ctx, const struct pod_request *asked)
 {
 	return ctx->settings->platform && enforce_has_work(ctx) && asked->pod[0] &&
-	       catalog_away_ms(ctx) == 0 && !find_announced(ctx->labelling, asked->pod, asked->uid);
+	       policy_store_away_ms(ctx) == 0 &&
+	       !find_announced(ctx->labelling, asked->pod, asked->uid);
 }
 
 bool labels_is_unlisted(const struct policy_ctx *ctx, const char *name)
 {
-	return ctx->labelling->whole != 0 && catalog_away_ms(ctx) == 0 &&
+	return ctx->labelling->whole != 0 && policy_store_away_ms(ctx) == 0 &&
 	       !find_announced(ctx->labelling, name, "");
 }
 
@@ -238,7 +240,7 @@ void labels_start(struct policy_ctx *ctx)
 }
 
 /* A further interface must not open a pod that its labels isolate. */
-static struct bytes kind_without_wish(struct policy_ctx *ctx, const struct pod_request *asked)
+static struct bytes identity_without_wish(struct policy_ctx *ctx, const struct pod_request *asked)
 {
 	for (size_t i = pods_first_of(ctx->pods, asked->container_id); i < ctx->pods->n; i++) {
 		const struct pod *pod = ctx->pods->items[i];
@@ -246,7 +248,7 @@ static struct bytes kind_without_wish(struct policy_ctx *ctx, const struct pod_r
 		if (strcmp(pod->container_id, asked->container_id) != 0)
 			break;
 		if (pod->kind && pod->state != POD_FREEING)
-			return kind_bytes(pod->kind, &ctx->out->arena);
+			return identity_bytes(pod->kind, &ctx->out->arena);
 	}
 	return pack_plain(ctx, asked->pod);
 }
@@ -261,11 +263,11 @@ void labels_of_new_pod(struct policy_ctx *ctx, const struct request *request,
 
 	if (!ctx->settings->platform) {
 		ret->kind = wish < all->n_wishes
-				    ? kind_bytes(all->wishes[wish].kind, &ctx->out->arena)
-				    : kind_without_wish(ctx, asked);
+				    ? identity_bytes(all->wishes[wish].kind, &ctx->out->arena)
+				    : identity_without_wish(ctx, asked);
 		return;
 	}
 	memcpy(ret->uid, announced ? announced->uid : asked->uid, sizeof(ret->uid));
 	if (announced && announced->kind)
-		ret->kind = kind_bytes(announced->kind, &ctx->out->arena);
+		ret->kind = identity_bytes(announced->kind, &ctx->out->arena);
 }

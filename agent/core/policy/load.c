@@ -15,13 +15,13 @@ void enforce_load(struct policy_ctx *ctx, const struct request *request)
 			      "%s",
 			      ctx->node->stopping ? "the agent is stopping"
 						  : "another load is under way");
-	} else if ((why_not = catalog_replace(ctx, request->load))) {
+	} else if ((why_not = policy_store_replace(ctx, request->load))) {
 		answer_refuse(ctx->node, request->client, ANSWER_BAD_CONFIG, "nothing was changed",
 			      "%s", why_not);
 	} else {
-		out_trace(ctx->out, TRACE_INFO,
-			  "weftctl policy load -> network policies replaced, now %zu",
-			  policies_count(ctx->policies, OBJECT_POLICY));
+		out_log(ctx->out, TRACE_INFO,
+			"weftctl policy load -> network policies replaced, now %zu",
+			policies_count(ctx->policies, OBJECT_POLICY));
 		enforcing->load.client = request->client;
 		enforcing->load.until = instant_add_ms(ctx->out->now, ENFORCE_LOAD_MS);
 		enforcing->load.pass = 0;
@@ -70,7 +70,7 @@ static bool waits_for_kept_pods(const struct policy_ctx *ctx)
 void enforce_load_run(struct policy_ctx *ctx)
 {
 	struct enforcing *enforcing = ctx->enforcing;
-	const struct catalog_log *log = &ctx->catalog->log;
+	const struct policy_store_log *log = &ctx->catalog->log;
 
 	if (!enforcing->load.client || waits_for_kept_pods(ctx))
 		return;

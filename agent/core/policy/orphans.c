@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Pods whose DEL was lost while something still holds their network namespace. Their host end
+ * Pods whose DEL was lost while something still holds their network namespace. Their host veth
  * lives, so the kernel shows nothing wrong. But Kubernetes no longer lists such a pod, or the
  * runtime has attached a younger sandbox under its name. They are counted and named, and not freed:
  * a static pod runs without being listed. core.c calls this module after each list of the host
@@ -36,10 +36,10 @@ static void judge_pod(struct policy_ctx *ctx, struct pod *pod, const char *suspi
 	} else if (!pod->orphan &&
 		   instant_diff_ms(ctx->out->now, pod->suspect_since) >= ORPHAN_AFTER_MS) {
 		pod->orphan = true;
-		out_trace(ctx->out, TRACE_WARN,
-			  "%s is still attached, but %s -> kept; if 'crictl pods' does not show "
-			  "it, run 'weftctl detach %s --ifname %s'",
-			  pod->name, suspicion, pod->container_id, pod->ifname);
+		out_log(ctx->out, TRACE_WARN,
+			"%s is still attached, but %s -> kept; if 'crictl pods' does not show "
+			"it, run 'weftctl detach %s --ifname %s'",
+			pod->name, suspicion, pod->container_id, pod->ifname);
 	}
 }
 

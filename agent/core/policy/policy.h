@@ -24,7 +24,7 @@
 #include "core/api/sign.h"
 #include "core/node/node.h"
 
-struct link;
+struct conn;
 struct pod;
 struct policies;
 struct policy_ctx;
@@ -38,35 +38,35 @@ void counters_free(struct counters *counters); /* or NULL */
 /* ---- deny_log.c */
 
 /* core->refusals is one allocation, for free(). */
-void refusals_log(struct policy_ctx *ctx, const struct event *event);
+void deny_log_log(struct policy_ctx *ctx, const struct event *event);
 /* Names the policies of a chain that has refused a packet. The facts may have changed since. */
-const char *refusals_cause(struct policy_ctx *ctx, enum direction direction, uint64_t chain);
+const char *deny_log_cause(struct policy_ctx *ctx, enum direction direction, uint64_t chain);
 
 /* ---- endpoint_slice.c */
 
 /* Bit i of a mask is address i of the block. */
 struct slice {
 	struct slice_head head;
-	uint64_t lacking;     /* the signed kind is not here. Such a slice is not passed on */
+	uint64_t lacking;     /* the signed identity is not here. Such a slice is not passed on */
 	struct instant since; /* it came */
 
 	/* How it is passed on (endpoints_send.c) */
 	uint64_t fresh; /* entries that neighbours may lack */
-	uint64_t novel; /* the same of their kinds */
+	uint64_t novel; /* the same of their identities */
 	bool urgent;    /* a pod came, went or changed */
 	bool bulk;      /* one of many in a page: the other neighbours get a digest instead */
 
 	struct slice_pod {
-		struct slice_entry entry;     /* its name lies behind this array */
-		const struct held_kind *kind; /* a reference; or NULL */
-	} pods[];                             /* one for each bit of head.used */
+		struct slice_entry entry;         /* its name lies behind this array */
+		const struct held_identity *kind; /* a reference; or NULL */
+	} pods[];                                 /* one for each bit of head.used */
 };
 
 /* ---- endpoints_sync.c */
 
-void slices_repair_ping(struct policy_ctx *ctx, struct link *link, const struct ping *ping);
-void slices_repair_digest(struct policy_ctx *ctx, struct link *link, const struct digest *digest);
-void slices_repair_request(struct policy_ctx *ctx, struct link *link,
+void slices_repair_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping);
+void slices_repair_digest(struct policy_ctx *ctx, struct conn *conn, const struct digest *digest);
+void slices_repair_request(struct policy_ctx *ctx, struct conn *conn,
 			   const struct want_slices *request);
 void slices_repair_run(struct policy_ctx *ctx);
 
@@ -81,10 +81,10 @@ const char *slices_name_of(struct policy_ctx *ctx, uint32_t ip);
 void slices_start(struct policy_ctx *ctx);
 void slices_view_changed(struct policy_ctx *ctx); /* after forward_view_changed() */
 void slices_member_changed(struct policy_ctx *ctx, const struct uid *uid);
-void slices_receive(struct policy_ctx *ctx, struct link *link, const struct slice_batch *batch);
+void slices_receive(struct policy_ctx *ctx, struct conn *conn, const struct slice_batch *batch);
 /* Before gossip_flush(). Messages borrow from the table, which stays as it is from then on. */
 void slices_run(struct policy_ctx *ctx);
-void slices_send(struct policy_ctx *ctx, struct link *link); /* one frame, if a slice is dirty */
+void slices_send(struct policy_ctx *ctx, struct conn *conn); /* one frame, if a slice is dirty */
 uint64_t slices_digest(const struct policy_ctx *ctx);
 struct instant slices_deadline(const struct policy_ctx *ctx);
 
@@ -148,15 +148,15 @@ struct labelling {
 		char *name; /* owned; "namespace/name", in this order */
 		char uid[POD_UID_MAX + 1];
 		uint32_t ip;
-		const struct held_kind *kind; /* held; or NULL */
-		bool listed;                  /* by the newest list */
-	} * announced;                        /* owned */
+		const struct held_identity *kind; /* held; or NULL */
+		bool listed;                      /* by the newest list */
+	} * announced;                            /* owned */
 	/* A request that waits cannot keep what it has borrowed. */
 	size_t n_wishes, cap_wishes;
 	struct label_wish {
 		uint32_t client;
-		const struct held_kind *kind; /* held */
-	} * wishes;                           /* owned */
+		const struct held_identity *kind; /* held */
+	} * wishes;                               /* owned */
 };
 
 void labels_free(struct labelling *labelling, struct policies *policies);
@@ -167,7 +167,7 @@ void labels_told(struct policy_ctx *ctx, const struct platform_news *news);
 bool labels_asked(struct policy_ctx *ctx, const struct request *request);
 /* The announcement of this pod is missing, matters, and may come. */
 bool labels_may_come(const struct policy_ctx *ctx, const struct pod_request *asked);
-/* Fills in uid and kind of a new pod; the kind is borrowed for the step. */
+/* Fills in uid and identity of a new pod; the identity is borrowed for the step. */
 void labels_of_new_pod(struct policy_ctx *ctx, const struct request *request,
 		       struct record_pod *ret);
 void labels_run(struct policy_ctx *ctx);
@@ -181,7 +181,7 @@ const char *orphans_warning(struct policy_ctx *ctx);
 
 /* ---- store.c */
 
-struct catalog_log {
+struct policy_store_log {
 	bool enforces; /* the kernel may have chains of ours */
 	bool marked;   /* /run has said so, or the opposite; its word beats the disk's */
 	bool stale;    /* a write has failed, so policy.log lacks something */
@@ -193,7 +193,7 @@ struct catalog_log {
 };
 
 /* Its record in pods.log. False: it needs none. */
-static inline bool catalog_log_mark(const struct catalog_log *log, struct record *ret)
+static inline bool policy_store_log_mark(const struct policy_store_log *log, struct record *ret)
 {
 	if (!log->marked && !log->enforces)
 		return false;
@@ -203,33 +203,33 @@ static inline bool catalog_log_mark(const struct catalog_log *log, struct record
 }
 
 struct catalog {
-	struct catalog_list {
+	struct policy_store_list {
 		uint64_t whole, arriving; /* their numbers; 0: none */
 		struct policies *aside;   /* owned; what has come of the arriving one */
 	} lists[OBJECT_POD];
 	bool complete; /* it was whole at some time, perhaps in an earlier process */
 	bool stale;    /* weft-kube cannot follow the API server */
 	struct instant stale_since;
-	struct catalog_log log;
+	struct policy_store_log log;
 };
 
-void catalog_free(struct catalog *catalog);
-void catalog_start(struct policy_ctx *ctx, bool log_lost);
+void policy_store_free(struct catalog *catalog);
+void policy_store_start(struct policy_ctx *ctx, bool log_lost);
 /* Namespaces and policies; the lists of pods are for core/policy/labels. */
-void catalog_told(struct policy_ctx *ctx, const struct platform_news *news);
+void policy_store_told(struct policy_ctx *ctx, const struct platform_news *news);
 
 /* Names the first object with a part that allows nothing, in the step's arena; or NULL. */
-const char *catalog_trouble(struct policy_ctx *ctx, const struct policies *policies);
+const char *policy_store_trouble(struct policy_ctx *ctx, const struct policies *policies);
 
 /* For so long no news can come from the API server; 0: they can. */
-int64_t catalog_away_ms(const struct policy_ctx *ctx);
+int64_t policy_store_away_ms(const struct policy_ctx *ctx);
 
-void catalog_log_saved(struct policy_ctx *ctx, const struct record *record);
+void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record);
 /* These objects have changed; the log gets them as they are now. */
-void catalog_log_changes(struct policy_ctx *ctx, size_t n, const struct object *objects);
-void catalog_log_enforces(struct policy_ctx *ctx, bool enforces);
-void catalog_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text);
-void catalog_log_run(struct policy_ctx *ctx);
-struct instant catalog_log_deadline(const struct policy_ctx *ctx);
+void policy_store_log_changes(struct policy_ctx *ctx, size_t n, const struct object *objects);
+void policy_store_log_enforces(struct policy_ctx *ctx, bool enforces);
+void policy_store_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text);
+void policy_store_log_run(struct policy_ctx *ctx);
+struct instant policy_store_log_deadline(const struct policy_ctx *ctx);
 
-#define CATALOG_TAG (UINT64_C(5) << 56)
+#define POLICY_STORE_TAG (UINT64_C(5) << 56)

@@ -11,14 +11,14 @@
 /* ---- deny_log.c */
 
 enum {
-	REFUSALS_SENDER_BURST = 5,
-	REFUSALS_SENDER_MS = 30000, /* then one line in this time */
-	REFUSALS_BURST = 128,       /* of all senders; then one line a second */
+	DENY_LOG_SENDER_BURST = 5,
+	DENY_LOG_SENDER_MS = 30000, /* then one line in this time */
+	DENY_LOG_BURST = 128,       /* of all senders; then one line a second */
 };
 
 /* ---- endpoint_slice.c */
 
-enum { SLICE_WEIGHT_MAX = 64 << 10 }; /* of the distinct kinds of one slice */
+enum { SLICE_WEIGHT_MAX = 64 << 10 }; /* of the distinct identities of one slice */
 
 /* The entries of a slice in the making. Names are borrowed. */
 struct slice_draft {
@@ -52,18 +52,19 @@ struct slice *slice_new(struct policies *policies, const struct slice_head *head
 void slice_free(struct policies *policies, struct slice *slice); /* or NULL */
 /* NULL: there is no slice, or no pod. */
 const struct slice_pod *slice_pod_at(const struct slice *slice, uint64_t offset);
-/* Takes the lacking kinds that this node holds now, as far as their weight allows. */
+/* Takes the lacking identities that this node holds now, as far as their weight allows. */
 void slice_resolve(struct policies *policies, struct slice *slice);
-void slice_end_stand_ins(struct policies *policies, struct slice *slice); /* for lacking kinds */
+/* for lacking identities */
+void slice_end_stand_ins(struct policies *policies, struct slice *slice);
 
-/* Adds up the weight of distinct kinds. */
+/* Adds up the weight of distinct identities. */
 struct slice_scale {
 	size_t n, weight;
-	const struct held_kind *kinds[BLOCK_SIZE];
+	const struct held_identity *kinds[BLOCK_SIZE];
 };
 
 /* False: the sum would be above SLICE_WEIGHT_MAX, and nothing is added. */
-bool slice_scale_add(struct slice_scale *scale, const struct held_kind *kind);
+bool slice_scale_add(struct slice_scale *scale, const struct held_identity *kind);
 
 /* ---- endpoints_sync.c */
 
@@ -75,7 +76,7 @@ struct instant slices_repair_deadline(const struct policy_ctx *ctx);
  * free. The slice leaves at the end of the step. Pods from before the start must be set in its
  * step. */
 void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
-		    const struct held_kind *kind);
+		    const struct held_identity *kind);
 /* The labels of this node's pods are known, as far as they ever will be. Until then a pod from
  * before the start that has none is pending: other nodes keep what they know of it. */
 void slices_own_complete(struct policy_ctx *ctx);
@@ -100,9 +101,9 @@ enum {
 
 struct own_pod {
 	uint32_t ip;
-	bool early;                   /* it ran before this agent */
-	char *name;                   /* owned */
-	const struct held_kind *kind; /* a reference; or NULL */
+	bool early;                       /* it ran before this agent */
+	char *name;                       /* owned */
+	const struct held_identity *kind; /* a reference; or NULL */
 };
 
 /* Both arrays are in order of block, and a block is in one at most. */
@@ -115,7 +116,7 @@ struct slice_table {
 
 struct slices {
 	struct slice_table table;
-	uint64_t digest;               /* the sum of the leaves of slices that lack no kind */
+	uint64_t digest;               /* the sum of the leaves of slices that lack no identity */
 	uint64_t sums[MEMBER_BUCKETS]; /* the same by slices_bucket() */
 	uint64_t version, generation;  /* of the view that the table follows */
 	struct prefix range;           /* as core/acl/acl was told, like the next three */
@@ -145,7 +146,7 @@ struct slices {
 	struct instant release_at;
 
 	/* endpoints_sync.c */
-	bool repairs; /* some link may have work: most steps look at none */
+	bool repairs; /* some connection may have work: most steps look at none */
 	bool got_bulk;
 	struct instant serve_at;
 };
@@ -154,7 +155,7 @@ struct slices {
 struct slice_frame {
 	size_t n_slices, n_kinds, bytes;
 	struct slice_update slices[FRAME_SLICES_MAX];
-	const struct held_kind *kinds[FRAME_KINDS_MAX];
+	const struct held_identity *kinds[FRAME_IDENTITIES_MAX];
 };
 
 /* Owners get blocks at round numbers, so the low bits would not do. */
@@ -174,7 +175,7 @@ void slices_free_table(struct policy_ctx *ctx);
 /* The owner's row if a slice with this head counts now; else NULL. */
 const struct peer_row *slices_signer(const struct policy_ctx *ctx, const struct slice_head *head);
 void slices_keep(struct policy_ctx *ctx, struct slice *slice); /* takes it, like slices_store() */
-bool slices_resolve(struct policy_ctx *ctx, struct slice *slice); /* true: it got a kind */
+bool slices_resolve(struct policy_ctx *ctx, struct slice *slice); /* true: it got an identity */
 void slices_set_known(struct policy_ctx *ctx, size_t block, bool known);
 bool slices_speaks_for(const struct policy_ctx *ctx, const struct peer_row *owner);
 void slices_own_changed(struct policy_ctx *ctx, size_t block);
@@ -183,25 +184,25 @@ size_t slices_own_place(const struct slices *slices, uint32_t ip); /* in `pods` 
 void slices_end_stand_ins(struct policy_ctx *ctx);                 /* those that are due */
 
 /* Our key has signed this slice, and it beats ours. */
-void slices_outbid(struct policy_ctx *ctx, const struct link *link, const struct slice_head *head);
+void slices_outbid(struct policy_ctx *ctx, const struct conn *conn, const struct slice_head *head);
 void slices_say(struct policy_ctx *ctx);
 
 /* Keeps a new slice with the news of the one before, if these have not left yet. */
 void slices_replace(struct policy_ctx *ctx, struct slice *slice);
-void slices_mark(struct policy_ctx *ctx, struct link *link, const struct slice *slice);
-void slices_spread(struct policy_ctx *ctx, size_t block, const struct link *except);
+void slices_mark(struct policy_ctx *ctx, struct conn *conn, const struct slice *slice);
+void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *except);
 void slices_release(struct policy_ctx *ctx);
 void slice_frame_init(struct slice_frame *frame);
 void slice_frame_add(struct policy_ctx *ctx, struct slice_frame *frame, const struct slice *slice,
 		     uint64_t given);
-void slice_frame_add_kind(struct slice_frame *frame, const struct held_kind *kind);
+void slice_frame_add_identity(struct slice_frame *frame, const struct held_identity *kind);
 struct message *slice_frame_message(struct policy_ctx *ctx, const struct slice_frame *frame);
 
-void slices_want(struct policy_ctx *ctx, struct link *link, size_t block);
+void slices_want(struct policy_ctx *ctx, struct conn *conn, size_t block);
 /* The view may be behind this neighbour's: ask for the block's bucket when it is not. */
-void slices_want_later(struct policy_ctx *ctx, struct link *link, uint32_t block);
-/* After a page was received. `gained`: it brought a slice or a kind. */
-void slices_paged(struct policy_ctx *ctx, struct link *link, uint32_t n_done, bool gained);
+void slices_want_later(struct policy_ctx *ctx, struct conn *conn, uint32_t block);
+/* After a page was received. `gained`: it brought a slice or an identity. */
+void slices_paged(struct policy_ctx *ctx, struct conn *conn, uint32_t n_done, bool gained);
 uint32_t slices_base(const struct policy_ctx *ctx, size_t block);
 
 /* ---- enforce.c */
@@ -232,17 +233,17 @@ enum { ORPHAN_AFTER_MS = 110000 }; /* two audits: a DEL may simply be slow */
 /* ---- store.c */
 
 enum {
-	CATALOG_AWAY_MS = 2000, /* a watch that is broken for less is only being renewed */
-	CATALOG_RETRY_MS = 5000,
+	POLICY_STORE_AWAY_MS = 2000, /* a watch that is broken for less is only being renewed */
+	POLICY_STORE_RETRY_MS = 5000,
 };
 
 /* Replaces everything, or nothing: then the result says why. */
-const char *catalog_replace(struct policy_ctx *ctx, const struct load_request *load);
+const char *policy_store_replace(struct policy_ctx *ctx, const struct load_request *load);
 
 /* It is as its source has it now, as far as this process can know. */
-bool catalog_is_fresh(const struct policy_ctx *ctx);
+bool policy_store_is_fresh(const struct policy_ctx *ctx);
 /* New pods may be judged by it: it is fresh, or the last that there is. */
-bool catalog_is_usable(const struct policy_ctx *ctx);
+bool policy_store_is_usable(const struct policy_ctx *ctx);
 
 struct policy_ctx {
 	/* These belong to the folders below. core_connect() sets them. */
@@ -255,7 +256,7 @@ struct policy_ctx {
 	const struct ledger *view;
 	const struct members *members;
 	const struct crowd *crowd;
-	struct links *links;
+	struct conns *conns;
 	const struct blocks *blocks;
 	const struct ipv6 *ipv6;
 	struct pods *pods;

@@ -9,14 +9,14 @@
 
 #include <stdlib.h>
 
-static void drop_arriving(struct catalog_list *list)
+static void drop_arriving(struct policy_store_list *list)
 {
 	policies_free(list->aside);
 	list->aside = NULL;
 	list->arriving = 0;
 }
 
-void catalog_free(struct catalog *catalog)
+void policy_store_free(struct catalog *catalog)
 {
 	drop_arriving(&catalog->lists[OBJECT_NAMESPACE]);
 	drop_arriving(&catalog->lists[OBJECT_POLICY]);
@@ -24,7 +24,7 @@ void catalog_free(struct catalog *catalog)
 }
 
 /* Without Kubernetes an empty log is complete, unless there is a sign that it had more. */
-void catalog_start(struct policy_ctx *ctx, bool log_lost)
+void policy_store_start(struct policy_ctx *ctx, bool log_lost)
 {
 	struct catalog *catalog = ctx->catalog;
 
@@ -41,7 +41,7 @@ static const char *name_of(struct policy_ctx *ctx, const struct object *object)
 			object->name);
 }
 
-const char *catalog_trouble(struct policy_ctx *ctx, const struct policies *policies)
+const char *policy_store_trouble(struct policy_ctx *ctx, const struct policies *policies)
 {
 	for (enum object_type type = OBJECT_NAMESPACE; type <= OBJECT_POLICY; type++)
 		for (size_t i = 0; i < policies_count(policies, type); i++) {
@@ -65,8 +65,8 @@ static bool put_object(struct policy_ctx *ctx, const struct object *object)
 	if (object->gone ? !old : old && bytes_equal(old->source, object->source))
 		return false;
 	if (!object->gone && object->trouble[0])
-		out_trace(ctx->out, TRACE_WARN, "%s: %s -> that part allows nothing",
-			  name_of(ctx, object), object->trouble);
+		out_log(ctx->out, TRACE_WARN, "%s: %s -> that part allows nothing",
+			name_of(ctx, object), object->trouble);
 	if (!policies_put(ctx->policies, object))
 		ctx->catalog->log.due = true; /* for the stub, which has another name */
 	return true;
@@ -97,12 +97,12 @@ static void copy_list(struct policy_ctx *ctx, const struct policies *from, enum 
 static void complete_list(struct policy_ctx *ctx, enum object_type type)
 {
 	struct catalog *catalog = ctx->catalog;
-	struct catalog_list *list = &catalog->lists[type];
+	struct policy_store_list *list = &catalog->lists[type];
 
 	copy_list(ctx, list->aside, type);
 	list->whole = list->arriving;
 	drop_arriving(list);
-	if (catalog_is_fresh(ctx) && !catalog->complete)
+	if (policy_store_is_fresh(ctx) && !catalog->complete)
 		catalog->complete = catalog->log.due = true;
 }
 
@@ -114,13 +114,13 @@ static void change_list(struct policy_ctx *ctx, const struct object_list *news)
 	for (size_t i = 0; i < news->n; i++)
 		if (put_object(ctx, &news->objects[i]))
 			changed[n++] = news->objects[i];
-	catalog_log_changes(ctx, n, changed);
+	policy_store_log_changes(ctx, n, changed);
 }
 
 /* A list whose beginning went to an earlier process is ignored; weft-kube then sends it anew. */
 static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 {
-	struct catalog_list *list = &ctx->catalog->lists[news->type];
+	struct policy_store_list *list = &ctx->catalog->lists[news->type];
 
 	if (news->first) {
 		drop_arriving(list);
@@ -137,7 +137,7 @@ static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 	}
 }
 
-void catalog_told(struct policy_ctx *ctx, const struct platform_news *news)
+void policy_store_told(struct policy_ctx *ctx, const struct platform_news *news)
 {
 	ctx->catalog->stale = news->stale_ms > 0;
 	ctx->catalog->stale_since = instant_add_ms(ctx->out->now, -(int64_t)news->stale_ms);
@@ -162,10 +162,10 @@ static const char *collect_load(struct policy_ctx *ctx, const struct load_reques
 			return out_text(ctx->out, "%s has too many peers or ports",
 					name_of(ctx, object));
 	}
-	return catalog_trouble(ctx, aside);
+	return policy_store_trouble(ctx, aside);
 }
 
-const char *catalog_replace(struct policy_ctx *ctx, const struct load_request *load)
+const char *policy_store_replace(struct policy_ctx *ctx, const struct load_request *load)
 {
 	struct catalog *catalog = ctx->catalog;
 	struct policies *aside = policies_new();
@@ -183,7 +183,7 @@ const char *catalog_replace(struct policy_ctx *ctx, const struct load_request *l
 
 /* ---- how far it can be trusted */
 
-bool catalog_is_fresh(const struct policy_ctx *ctx)
+bool policy_store_is_fresh(const struct policy_ctx *ctx)
 {
 	const struct catalog *catalog = ctx->catalog;
 
@@ -192,22 +192,23 @@ bool catalog_is_fresh(const struct policy_ctx *ctx)
 	return catalog->lists[OBJECT_NAMESPACE].whole && catalog->lists[OBJECT_POLICY].whole;
 }
 
-bool catalog_is_usable(const struct policy_ctx *ctx)
+bool policy_store_is_usable(const struct policy_ctx *ctx)
 {
-	return catalog_is_fresh(ctx) ||
-	       (ctx->catalog->complete && GUARD(disk_is_last_resort, catalog_away_ms(ctx) > 0));
+	return policy_store_is_fresh(ctx) ||
+	       (ctx->catalog->complete &&
+		GUARD(disk_is_last_resort, policy_store_away_ms(ctx) > 0));
 }
 
-int64_t catalog_away_ms(const struct policy_ctx *ctx)
+int64_t policy_store_away_ms(const struct policy_ctx *ctx)
 {
 	const struct catalog *catalog = ctx->catalog;
 	int64_t stale_ms = catalog->stale ? instant_diff_ms(ctx->out->now, catalog->stale_since)
 					  : 0;
-	int64_t silent_ms = platform_silent_ms(ctx->node);
+	int64_t silent_ms = k8s_silent_ms(ctx->node);
 
-	if (stale_ms >= CATALOG_AWAY_MS)
+	if (stale_ms >= POLICY_STORE_AWAY_MS)
 		return stale_ms;
-	return ctx->settings->platform && silent_ms >= PLATFORM_SILENCE_MS ? silent_ms : 0;
+	return ctx->settings->platform && silent_ms >= K8S_SILENCE_MS ? silent_ms : 0;
 }
 
 /*
@@ -217,9 +218,9 @@ int64_t catalog_away_ms(const struct policy_ctx *ctx)
 
 enum { APPENDED_MAX = 4 << 20, RECORD_BYTES = 512 /* at most, without its source */ };
 
-void catalog_log_saved(struct policy_ctx *ctx, const struct record *record)
+void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record)
 {
-	struct catalog_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->catalog->log;
 
 	if (record->type == RECORD_OBJECT) {
 		(void)policies_put(ctx->policies, record->object);
@@ -243,7 +244,7 @@ static void write_mark(struct policy_ctx *ctx)
 {
 	struct record mark = { 0 };
 
-	if (!catalog_log_mark(&ctx->catalog->log, &mark))
+	if (!policy_store_log_mark(&ctx->catalog->log, &mark))
 		return;
 	ctx->catalog->log.marked = true;
 	pods_log_other(ctx->ipam, &mark);
@@ -253,12 +254,12 @@ static void write_mark(struct policy_ctx *ctx)
 
 static struct record *begin_store(struct policy_ctx *ctx, size_t n, bool replace)
 {
-	struct catalog_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->catalog->log;
 	struct record *records = out_alloc(ctx->out, n * sizeof(*records));
 	struct action *action = out_add(ctx->out, ACTION_STORE);
 
 	action->store.file = STORE_POLICY;
-	action->store.tag = CATALOG_TAG | ++log->n_stores;
+	action->store.tag = POLICY_STORE_TAG | ++log->n_stores;
 	action->store.replace = replace;
 	action->store.n = n;
 	action->store.records = records;
@@ -287,9 +288,9 @@ static const struct object *copy_for_log(struct policy_ctx *ctx, const struct ob
 	return arena_memdup(arena, &copy, sizeof(copy));
 }
 
-void catalog_log_changes(struct policy_ctx *ctx, size_t n, const struct object *objects)
+void policy_store_log_changes(struct policy_ctx *ctx, size_t n, const struct object *objects)
 {
-	struct catalog_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->catalog->log;
 	struct record *records;
 
 	if (n == 0)
@@ -306,9 +307,9 @@ void catalog_log_changes(struct policy_ctx *ctx, size_t n, const struct object *
 	}
 }
 
-void catalog_log_enforces(struct policy_ctx *ctx, bool enforces)
+void policy_store_log_enforces(struct policy_ctx *ctx, bool enforces)
 {
-	struct catalog_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->catalog->log;
 
 	if (log->enforces == enforces)
 		return;
@@ -320,7 +321,7 @@ void catalog_log_enforces(struct policy_ctx *ctx, bool enforces)
 /* No object changes in the rest of the step, so the records borrow them. */
 static void replace_log(struct policy_ctx *ctx)
 {
-	struct catalog_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->catalog->log;
 	size_t n = policies_count(ctx->policies, OBJECT_NAMESPACE) +
 		   policies_count(ctx->policies, OBJECT_POLICY);
 	struct record *record = begin_store(ctx, n + 1, true);
@@ -336,9 +337,9 @@ static void replace_log(struct policy_ctx *ctx)
 	log->appended = 0;
 }
 
-void catalog_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text)
+void policy_store_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text)
 {
-	struct catalog_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->catalog->log;
 	bool replaced = tag == log->replace_tag, was_stale = log->stale;
 
 	if (replaced)
@@ -346,7 +347,7 @@ void catalog_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const c
 	if (error) {
 		text_line(log->trouble, "%s", text);
 		log->stale = log->due = true;
-		log->retry_at = instant_add_ms(ctx->out->now, CATALOG_RETRY_MS);
+		log->retry_at = instant_add_ms(ctx->out->now, POLICY_STORE_RETRY_MS);
 	} else if (replaced) {
 		log->trouble[0] = '\0';
 		log->stale = false;
@@ -354,22 +355,22 @@ void catalog_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const c
 	if (log->stale == was_stale)
 		return;
 	if (error)
-		out_trace(ctx->out, TRACE_ERR, "%s -> policies act without it; retrying every %d s",
-			  text, CATALOG_RETRY_MS / 1000);
+		out_log(ctx->out, TRACE_ERR, "%s -> policies act without it; retrying every %d s",
+			text, POLICY_STORE_RETRY_MS / 1000);
 	write_mark(ctx);
 }
 
 /* One replacement at a time: a slow disk must not collect copies of the catalog. */
-struct instant catalog_log_deadline(const struct policy_ctx *ctx)
+struct instant policy_store_log_deadline(const struct policy_ctx *ctx)
 {
-	const struct catalog_log *log = &ctx->catalog->log;
+	const struct policy_store_log *log = &ctx->catalog->log;
 
 	return log->due && ctx->catalog->complete && !log->replace_tag ? log->retry_at
 								       : instant_never();
 }
 
-void catalog_log_run(struct policy_ctx *ctx)
+void policy_store_log_run(struct policy_ctx *ctx)
 {
-	if (instant_reached(ctx->out->now, catalog_log_deadline(ctx)))
+	if (instant_reached(ctx->out->now, policy_store_log_deadline(ctx)))
 		replace_log(ctx);
 }

@@ -9,11 +9,11 @@
 
 enum {
 	/* From the start until the file is read: */
-	BACKUP_BEHIND_MS = 10000, /* with a view, which may be another node's older backup */
-	BACKUP_ALONE_MS = 30000,
-	BACKUP_SHARED_MS = 120000, /* no operator is asked, so the last leader gets more time */
+	SNAPSHOT_BEHIND_MS = 10000, /* with a view, which may be another node's older backup */
+	SNAPSHOT_ALONE_MS = 30000,
+	SNAPSHOT_SHARED_MS = 120000, /* no operator is asked, so the last leader gets more time */
 
-	BACKUP_SPREAD_MS = BACKUP_BEHIND_MS + 5000,
+	SNAPSHOT_SPREAD_MS = SNAPSHOT_BEHIND_MS + 5000,
 };
 
 struct backup {
@@ -25,26 +25,27 @@ struct backup {
 /* ---- sync.c */
 
 enum {
-	FEEDS_TURN_MS = 5000, /* while others wait; doubles with each turn that a link has lost */
-	FEEDS_COPY_FIRST_MS = 1000,
-	FEEDS_COPY_MAX_MS = 300000,
+	/* while others wait; doubles with each turn that a connection has lost */
+	SYNC_TURN_MS = 5000,
+	SYNC_COPY_FIRST_MS = 1000,
+	SYNC_COPY_MAX_MS = 300000,
 };
 
 struct feeds {
-	uint32_t source; /* the link that has the turn; 0: none */
+	uint32_t source; /* the connection that has the turn; 0: none */
 	struct instant turn_until;
 };
 
 /* ---- trust.c */
 
 /* The neighbour follows this key, by its own word. */
-void trust_shown(struct replica_ctx *ctx, struct link *link, const struct sign_pk *term_pk);
-/* A ledger may come over this link. */
-bool trust_admits(struct replica_ctx *ctx, const struct link *link);
+void trust_shown(struct replica_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk);
+/* A ledger may come over this connection. */
+bool trust_admits(struct replica_ctx *ctx, const struct conn *conn);
 
-void trust_ping(struct replica_ctx *ctx, struct link *link, const struct ping *ping);
+void trust_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *ping);
 /* The neighbour has sent this config. False: no honest relay sends it. */
-bool trust_offered(struct replica_ctx *ctx, struct link *link, const struct ledger_config *config);
+bool trust_offered(struct replica_ctx *ctx, struct conn *conn, const struct ledger_config *config);
 
 struct replica_ctx {
 	/* These belong to the folders below. core_connect() sets them. */
@@ -55,7 +56,7 @@ struct replica_ctx {
 	struct ledger *view;
 	const struct members *members;
 	const struct crowd *crowd;
-	struct links *links;
+	struct conns *conns;
 	struct dial *dial;
 
 	const struct replica_hooks *hooks;

@@ -20,13 +20,13 @@ struct replica_ctx;
 /* ---- snapshot.c */
 
 /* NULL: the end of the file. True: the view is a newer one now. */
-bool backup_read(struct replica_ctx *ctx, const struct feed *feed);
-void backup_run(struct replica_ctx *ctx, bool has_session);
+bool snapshot_read(struct replica_ctx *ctx, const struct feed *feed);
+void snapshot_run(struct replica_ctx *ctx, bool has_session);
 /* The view came late, so it may be a backup, and other nodes may be about to show newer ones. */
-bool core_backups_may_follow(const struct replica_ctx *ctx);
-int64_t backup_interval_ms(const struct replica_ctx *ctx);
-bool backup_is_wanted(const struct replica_ctx *ctx, struct instant now);
-const struct ledger *backup_to_save(const struct replica_ctx *ctx);
+bool replica_backups_may_follow(const struct replica_ctx *ctx);
+int64_t snapshot_interval_ms(const struct replica_ctx *ctx);
+bool snapshot_is_wanted(const struct replica_ctx *ctx, struct instant now);
+const struct ledger *snapshot_to_save(const struct replica_ctx *ctx);
 
 /* ---- sync.c */
 
@@ -36,15 +36,15 @@ struct replica_hooks {
 };
 
 /* NULL, or why this config can never be ours. */
-const char *feeds_why_foreign(struct replica_ctx *ctx, const struct ledger_config *config);
-void feeds_link_up(struct replica_ctx *ctx, struct link *link);
-void feeds_ping(struct replica_ctx *ctx, struct link *link, const struct ping *ping);
+const char *sync_why_foreign(struct replica_ctx *ctx, const struct ledger_config *config);
+void sync_conn_up(struct replica_ctx *ctx, struct conn *conn);
+void sync_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *ping);
 /* True: the view is a newer one now. */
-bool feeds_receive(struct replica_ctx *ctx, struct link *link, const struct feed *feed);
-void feeds_view_changed(struct replica_ctx *ctx);
-void feeds_run(struct replica_ctx *ctx); /* asks for what is missing */
-struct instant feeds_deadline(const struct replica_ctx *ctx);
-void feeds_send(struct replica_ctx *ctx, struct link *link); /* one frame, if one is pending */
+bool sync_receive(struct replica_ctx *ctx, struct conn *conn, const struct feed *feed);
+void sync_view_changed(struct replica_ctx *ctx);
+void sync_run(struct replica_ctx *ctx); /* asks for what is missing */
+struct instant sync_deadline(const struct replica_ctx *ctx);
+void sync_send(struct replica_ctx *ctx, struct conn *conn); /* one frame, if one is pending */
 
 /* ---- trust.c */
 
@@ -72,24 +72,24 @@ struct trust {
 	struct instant paid_at; /* the term numbers used so far, at TRUST_TERM_MS each */
 };
 
-void trust_greeted(struct replica_ctx *ctx, struct link *link, const struct hello *hello);
+void trust_greeted(struct replica_ctx *ctx, struct conn *conn, const struct hello *hello);
 
 void trust_start(struct replica_ctx *ctx, const struct record_node *node);
 void trust_view_changed(struct replica_ctx *ctx);
 void trust_run(struct replica_ctx *ctx);
 struct instant trust_deadline(const struct replica_ctx *ctx);
 /* This node is a member, and the neighbour follows another key. */
-bool trust_differs(const struct replica_ctx *ctx, const struct link *link);
+bool trust_differs(const struct replica_ctx *ctx, const struct conn *conn);
 /* This member has weft-kube and a shared ledger: votes and vouchers count for nothing. */
 bool trust_obeys_store(const struct replica_ctx *ctx);
-bool trust_follows_term(const struct replica_ctx *ctx, const struct link *link);
+bool trust_follows_term(const struct replica_ctx *ctx, const struct conn *conn);
 /* The neighbour has another key, and claims our term at least. */
-bool trust_is_rival(const struct replica_ctx *ctx, const struct link *link);
+bool trust_is_rival(const struct replica_ctx *ctx, const struct conn *conn);
 /* The rival with the highest claim, or NULL. Any guest can be that one. */
-const struct link *trust_rival(const struct replica_ctx *ctx);
+const struct conn *trust_rival(const struct replica_ctx *ctx);
 /* At least as many neighbours follow our term as this one's, or their number is irrelevant. */
-bool trust_outnumbers(const struct replica_ctx *ctx, const struct link *link);
+bool trust_outnumbers(const struct replica_ctx *ctx, const struct conn *conn);
 bool trust_is_outvoted(const struct replica_ctx *ctx); /* more of them follow some rival */
 bool trust_leader_is_lost(const struct replica_ctx *ctx);
-/* A link counts, too: a node that has rebooted has no record until a leader attaches it. */
+/* A connection counts, too: a node that has rebooted has no record until a leader attaches it. */
 bool trust_is_alive(const struct replica_ctx *ctx, const struct uid *uid);

@@ -11,11 +11,11 @@ enum { REST_LEAST_MS = 30000, REST_PER_ROW_MS = 60 };
 static int64_t wait_ms(const struct replica_ctx *ctx)
 {
 	if (ctx->view->version > 0)
-		return BACKUP_BEHIND_MS;
-	return ctx->settings->platform ? BACKUP_SHARED_MS : BACKUP_ALONE_MS;
+		return SNAPSHOT_BEHIND_MS;
+	return ctx->settings->platform ? SNAPSHOT_SHARED_MS : SNAPSHOT_ALONE_MS;
 }
 
-bool backup_is_wanted(const struct replica_ctx *ctx, struct instant now)
+bool snapshot_is_wanted(const struct replica_ctx *ctx, struct instant now)
 {
 	bool no_object = ctx->node->platform.head_read && ctx->node->platform.head.term == 0;
 
@@ -24,7 +24,7 @@ bool backup_is_wanted(const struct replica_ctx *ctx, struct instant now)
 	       instant_diff_ms(now, ctx->node->started_at) >= wait_ms(ctx);
 }
 
-const struct ledger *backup_to_save(const struct replica_ctx *ctx)
+const struct ledger *snapshot_to_save(const struct replica_ctx *ctx)
 {
 	/* Agents that start together are short of CPU. */
 	if (!ctx->backup.done || ctx->view->version == 0 ||
@@ -34,7 +34,7 @@ const struct ledger *backup_to_save(const struct replica_ctx *ctx)
 	return ctx->view;
 }
 
-int64_t backup_interval_ms(const struct replica_ctx *ctx)
+int64_t snapshot_interval_ms(const struct replica_ctx *ctx)
 {
 	return ctx->backup.done ? REST_LEAST_MS + REST_PER_ROW_MS * (int64_t)ctx->view->n_peers
 				: 1000;
@@ -55,10 +55,10 @@ static const char *why_unfit(struct replica_ctx *ctx, const struct feed *feed)
 		return "it is of another term";
 	if (config->shared && !ctx->settings->platform)
 		return "the ledger is in Kubernetes";
-	return feeds_why_foreign(ctx, config);
+	return sync_why_foreign(ctx, config);
 }
 
-bool backup_read(struct replica_ctx *ctx, const struct feed *feed)
+bool snapshot_read(struct replica_ctx *ctx, const struct feed *feed)
 {
 	struct backup *backup = &ctx->backup;
 	enum receiver_result result = RECEIVER_OLD;
@@ -74,29 +74,29 @@ bool backup_read(struct replica_ctx *ctx, const struct feed *feed)
 	backup->done = true;
 	receiver_restart(&backup->receiver, 0);
 	if (result == RECEIVER_SHOWN)
-		out_trace(ctx->out, TRACE_WARN,
-			  "no linked node has ledger version %llu -> using this node's backup",
-			  (unsigned long long)ctx->view->version);
+		out_log(ctx->out, TRACE_WARN,
+			"no linked node has ledger version %llu -> using this node's backup",
+			(unsigned long long)ctx->view->version);
 	else if (result != RECEIVER_OLD)
-		out_trace(ctx->out, TRACE_WARN, "the backup of the ledger: %s -> ignored",
-			  why ? why : "it is damaged");
+		out_log(ctx->out, TRACE_WARN, "the backup of the ledger: %s -> ignored",
+			why ? why : "it is damaged");
 	return result == RECEIVER_SHOWN;
 }
 
-void backup_run(struct replica_ctx *ctx, bool has_session)
+void snapshot_run(struct replica_ctx *ctx, bool has_session)
 {
 	struct backup *backup = &ctx->backup;
 
 	if (ctx->view->version == 0)
 		backup->starved_at = ctx->out->now;
-	backup->done = backup->done || !core_in_cluster(ctx->node) ||
+	backup->done = backup->done || !node_in_cluster(ctx->node) ||
 		       !leader_is_silent(ctx->node->leader) || has_session;
 }
 
-bool core_backups_may_follow(const struct replica_ctx *ctx)
+bool replica_backups_may_follow(const struct replica_ctx *ctx)
 {
 	struct instant at = ctx->backup.starved_at;
 
-	return instant_diff_ms(at, ctx->node->started_at) >= BACKUP_BEHIND_MS &&
-	       instant_diff_ms(ctx->out->now, at) < BACKUP_SPREAD_MS;
+	return instant_diff_ms(at, ctx->node->started_at) >= SNAPSHOT_BEHIND_MS &&
+	       instant_diff_ms(ctx->out->now, at) < SNAPSHOT_SPREAD_MS;
 }

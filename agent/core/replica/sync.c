@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ledger on its way between neighbours (protocol.md 2.5): which rows a link still needs, and
- * what received rows are worth. member/gossip.c decides when a link is flushed.
+ * The ledger on its way between neighbours (protocol.md 2.5): which rows a connection still needs,
+ * and what received rows are worth. member/gossip.c decides when a connection is flushed.
  *
  * One frame is sent unasked. A transfer of several frames goes on only when the receiver asks, and
  * it gives that turn to one neighbour at a time: rows that no root has judged yet are held once.
@@ -14,155 +14,156 @@
 enum {
 	FRAME_BYTES = 16384,
 	REWINDS_BURST = 4,
-	DOUBLINGS_MAX = 3,     /* of a turn */
-	HEAD_START_MS = 60000, /* of the links that we dialled: a liar can fill all other places */
+	DOUBLINGS_MAX = 3, /* of a turn */
+	/* of the connections that we dialled: a liar can fill all other places */
+	HEAD_START_MS = 60000,
 };
 
-static void restart_receiver(const struct replica_ctx *ctx, struct link *link)
+static void restart_receiver(const struct replica_ctx *ctx, struct conn *conn)
 {
-	receiver_restart(&link->feed.receiver, trust_differs(ctx, link) ? 0 : ctx->view->version);
+	receiver_restart(&conn->feed.receiver, trust_differs(ctx, conn) ? 0 : ctx->view->version);
 }
 
 /* ---- sending */
 
-void feeds_link_up(struct replica_ctx *ctx, struct link *link)
+void sync_conn_up(struct replica_ctx *ctx, struct conn *conn)
 {
-	link->feed.cursor = link->has_version;
-	link->feed.ask_at = instant_never();
-	link->feed.copy_at = ctx->out->now;
-	link->feed.offer |= trust_differs(ctx, link);
-	restart_receiver(ctx, link);
+	conn->feed.cursor = conn->has_version;
+	conn->feed.ask_at = instant_never();
+	conn->feed.copy_at = ctx->out->now;
+	conn->feed.offer |= trust_differs(ctx, conn);
+	restart_receiver(ctx, conn);
 }
 
-void feeds_send(struct replica_ctx *ctx, struct link *link)
+void sync_send(struct replica_ctx *ctx, struct conn *conn)
 {
 	struct message *message;
-	bool offer = link->feed.offer;
+	bool offer = conn->feed.offer;
 
-	if (!feeds_pending(ctx->member, link))
+	if (!feeds_pending(ctx->member, conn))
 		return;
 	message = out_alloc(ctx->out, sizeof(*message));
 	message->type = MESSAGE_FEED;
-	ledger_feed_next(ctx->view, offer ? 0 : link->feed.cursor, 0, FRAME_BYTES, &ctx->out->arena,
+	ledger_feed_next(ctx->view, offer ? 0 : conn->feed.cursor, 0, FRAME_BYTES, &ctx->out->arena,
 			 &message->feed);
-	link_send(link, message, ctx->out);
-	link->feed.offer = false;
-	if (offer && link->feed.cursor >= ctx->view->version)
+	conn_send(conn, message, ctx->out);
+	conn->feed.offer = false;
+	if (offer && conn->feed.cursor >= ctx->view->version)
 		return;
-	link->feed.cursor = message->feed.cursor;
-	link->feed.paused = !message->feed.complete && !link->feed.asked;
+	conn->feed.cursor = message->feed.cursor;
+	conn->feed.paused = !message->feed.complete && !conn->feed.asked;
 	if (message->feed.complete) {
-		link->has_version = ctx->view->version;
-		link->feed.asked = false;
+		conn->has_version = ctx->view->version;
+		conn->feed.asked = false;
 	}
 }
 
 /* The neighbour's own word: a false one withholds rows from that neighbour alone. */
-static void learn_version(struct replica_ctx *ctx, struct link *link, uint64_t version)
+static void learn_version(struct replica_ctx *ctx, struct conn *conn, uint64_t version)
 {
-	if (version <= link->has_version)
+	if (version <= conn->has_version)
 		return;
-	link->has_version = link->feed.cursor = version;
-	link->feed.paused = false;
-	link_touch(link, ctx->out->now);
+	conn->has_version = conn->feed.cursor = version;
+	conn->feed.paused = false;
+	conn_touch(conn, ctx->out->now);
 }
 
-static void grant_request(struct replica_ctx *ctx, struct link *link, const struct feed *feed)
+static void grant_request(struct replica_ctx *ctx, struct conn *conn, const struct feed *feed)
 {
 	/* An honest neighbour asks again when our PINGs still show more than it has. */
-	if (feed->after < link->feed.cursor &&
-	    !pace_admit(&link->feed.rewinds_paced, REWINDS_BURST, ctx->out->now))
+	if (feed->after < conn->feed.cursor &&
+	    !pace_admit(&conn->feed.rewinds_paced, REWINDS_BURST, ctx->out->now))
 		return;
-	link->has_version = feed->upto;
-	link->feed.cursor = feed->after;
-	link->feed.paused = false;
-	link->feed.asked = feeds_pending(ctx->member, link);
-	link->flush_at = ctx->out->now;
+	conn->has_version = feed->upto;
+	conn->feed.cursor = feed->after;
+	conn->feed.paused = false;
+	conn->feed.asked = feeds_pending(ctx->member, conn);
+	conn->flush_at = ctx->out->now;
 }
 
 /* ---- asking */
 
-static void send_request(struct replica_ctx *ctx, struct link *link)
+static void send_request(struct replica_ctx *ctx, struct conn *conn)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_FEED;
-	message->feed = (struct feed){ .after = receiver_wants(&link->feed.receiver, ctx->view),
+	message->feed = (struct feed){ .after = receiver_wants(&conn->feed.receiver, ctx->view),
 				       .upto = ctx->view->version,
 				       .want = true };
-	link->feed.ask_at = instant_never();
-	link_send(link, message, ctx->out);
+	conn->feed.ask_at = instant_never();
+	conn_send(conn, message, ctx->out);
 }
 
-static void need_rows(struct replica_ctx *ctx, struct link *link)
+static void need_rows(struct replica_ctx *ctx, struct conn *conn)
 {
-	if (instant_is_never(link->feed.ask_at))
-		link->feed.ask_at = ctx->out->now;
+	if (instant_is_never(conn->feed.ask_at))
+		conn->feed.ask_at = ctx->out->now;
 }
 
 /* From the same neighbour, so that a liar pays for it. False: one is requested already. */
-static bool need_copy(struct replica_ctx *ctx, struct link *link)
+static bool need_copy(struct replica_ctx *ctx, struct conn *conn)
 {
-	struct link_feed *state = &link->feed;
-	int64_t wait_ms = (int64_t)FEEDS_COPY_FIRST_MS << state->n_copies;
+	struct conn_feed *state = &conn->feed;
+	int64_t wait_ms = (int64_t)SYNC_COPY_FIRST_MS << state->n_copies;
 
-	if (ctx->feeds.source == link->id ||
+	if (ctx->feeds.source == conn->id ||
 	    (state->receiver.full && !instant_is_never(state->ask_at)))
 		return false;
 	receiver_restart(&state->receiver, 0);
 	state->ask_at = instant_after(state->copy_at, ctx->out->now) ? state->copy_at
 								     : ctx->out->now;
-	if (wait_ms < FEEDS_COPY_MAX_MS)
+	if (wait_ms < SYNC_COPY_MAX_MS)
 		state->n_copies++;
 	else
-		wait_ms = FEEDS_COPY_MAX_MS;
+		wait_ms = SYNC_COPY_MAX_MS;
 	state->copy_at = instant_add_ms(state->ask_at, wait_ms);
 	return true;
 }
 
-static void give_turn(struct replica_ctx *ctx, struct link *link)
+static void give_turn(struct replica_ctx *ctx, struct conn *conn)
 {
-	ctx->feeds.source = link->id;
+	ctx->feeds.source = conn->id;
 	ctx->feeds.turn_until =
-		instant_add_ms(ctx->out->now, (int64_t)FEEDS_TURN_MS << link->feed.n_turns_lost);
-	send_request(ctx, link);
+		instant_add_ms(ctx->out->now, (int64_t)SYNC_TURN_MS << conn->feed.n_turns_lost);
+	send_request(ctx, conn);
 }
 
-static void end_turn(struct replica_ctx *ctx, struct link *link)
+static void end_turn(struct replica_ctx *ctx, struct conn *conn)
 {
-	restart_receiver(ctx, link);
-	if (ctx->feeds.source == link->id)
+	restart_receiver(ctx, conn);
+	if (ctx->feeds.source == conn->id)
 		ctx->feeds.source = 0;
 }
 
 /* The source comes last: else it could renew its own turn. */
-static struct instant place_in_line(const struct replica_ctx *ctx, const struct link *link)
+static struct instant place_in_line(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	if (link->id == ctx->feeds.source)
+	if (conn->id == ctx->feeds.source)
 		return instant_never();
-	return instant_add_ms(link->feed.ask_at, link->dialled ? 0 : HEAD_START_MS);
+	return instant_add_ms(conn->feed.ask_at, conn->dialled ? 0 : HEAD_START_MS);
 }
 
-void feeds_run(struct replica_ctx *ctx)
+void sync_run(struct replica_ctx *ctx)
 {
-	struct link *source = NULL, *next = NULL;
+	struct conn *source = NULL, *next = NULL;
 
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		struct conn *conn = ctx->conns->items[i];
 
-		if (link->id == ctx->feeds.source && link->state != LINK_UP)
-			end_turn(ctx, link);
-		if (link->id == ctx->feeds.source)
-			source = link;
-		if (link->state != LINK_UP || !instant_reached(ctx->out->now, link->feed.ask_at))
+		if (conn->id == ctx->feeds.source && conn->state != CONN_UP)
+			end_turn(ctx, conn);
+		if (conn->id == ctx->feeds.source)
+			source = conn;
+		if (conn->state != CONN_UP || !instant_reached(ctx->out->now, conn->feed.ask_at))
 			continue;
 		/* A neighbour with nothing newer only learns our version, without a turn. */
-		if (link->has_version <= ctx->view->version && !link->feed.receiver.full)
-			send_request(ctx, link);
+		if (conn->has_version <= ctx->view->version && !conn->feed.receiver.full)
+			send_request(ctx, conn);
 		else if ((!next ||
-			  instant_after(place_in_line(ctx, next), place_in_line(ctx, link))) &&
-			 trust_admits(ctx, link))
-			next = link;
+			  instant_after(place_in_line(ctx, next), place_in_line(ctx, conn))) &&
+			 trust_admits(ctx, conn))
+			next = conn;
 	}
 	if (!source)
 		ctx->feeds.source = 0;
@@ -182,56 +183,56 @@ static struct instant if_ahead(const struct replica_ctx *ctx, struct instant at)
 	return instant_after(at, ctx->out->now) ? at : instant_never();
 }
 
-struct instant feeds_deadline(const struct replica_ctx *ctx)
+struct instant sync_deadline(const struct replica_ctx *ctx)
 {
 	struct instant at = if_ahead(ctx, ctx->trust.alone_at);
 
 	if (ctx->feeds.source)
 		at = instant_min(at, if_ahead(ctx, ctx->feeds.turn_until));
-	for (size_t i = 0; i < ctx->links->n; i++)
-		at = instant_min(at, if_ahead(ctx, ctx->links->items[i]->feed.ask_at));
+	for (size_t i = 0; i < ctx->conns->n; i++)
+		at = instant_min(at, if_ahead(ctx, ctx->conns->items[i]->feed.ask_at));
 	return at;
 }
 
-void feeds_ping(struct replica_ctx *ctx, struct link *link, const struct ping *ping)
+void sync_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *ping)
 {
-	learn_version(ctx, link, ping->ledger_version);
-	trust_ping(ctx, link, ping);
+	learn_version(ctx, conn, ping->ledger_version);
+	trust_ping(ctx, conn, ping);
 	if (ctx->view->version > 0 && ping->ledger_version == ctx->view->version &&
-	    ping->ledger_digest != ctx->view->digest && !trust_differs(ctx, link) &&
-	    GUARD(leader_yields_at_fork, !ledger_is_leader(ctx->view, &link->uid)) &&
-	    need_copy(ctx, link))
-		out_trace(ctx->out, TRACE_PEER,
-			  "%s has a different ledger with the same version %llu -> "
-			  "full copy requested",
-			  link->name, (unsigned long long)ping->ledger_version);
-	if (link_differed(&link->ledger_behind_since, ping->ledger_version > ctx->view->version,
+	    ping->ledger_digest != ctx->view->digest && !trust_differs(ctx, conn) &&
+	    GUARD(leader_yields_at_fork, !ledger_is_leader(ctx->view, &conn->uid)) &&
+	    need_copy(ctx, conn))
+		out_log(ctx->out, TRACE_PEER,
+			"%s has a different ledger with the same version %llu -> "
+			"full copy requested",
+			conn->name, (unsigned long long)ping->ledger_version);
+	if (conn_differed(&conn->ledger_behind_since, ping->ledger_version > ctx->view->version,
 			  ctx->out->now, ctx->crowd->slack_ms)) {
-		link->ledger_behind_since = ctx->out->now;
-		need_rows(ctx, link);
+		conn->ledger_behind_since = ctx->out->now;
+		need_rows(ctx, conn);
 	}
 }
 
 /* ---- receiving */
 
-static void shun_forger(struct replica_ctx *ctx, struct link *link)
+static void shun_forger(struct replica_ctx *ctx, struct conn *conn)
 {
 	ctx->out->counters[METRIC_LEDGER_ROWS_REFUSED]++;
-	link_shun(ctx->links, link, "a forged ledger", ctx->out);
+	conn_shun(ctx->conns, conn, "a forged ledger", ctx->out);
 }
 
 /* True: the view is a newer one now. */
-static bool take_feed(struct replica_ctx *ctx, struct link *link, const struct feed *feed)
+static bool take_feed(struct replica_ctx *ctx, struct conn *conn, const struct feed *feed)
 {
-	enum receiver_result result = receiver_feed(&link->feed.receiver, ctx->view, feed);
+	enum receiver_result result = receiver_feed(&conn->feed.receiver, ctx->view, feed);
 
 	if (result != RECEIVER_MORE && result != RECEIVER_GAP)
-		end_turn(ctx, link);
+		end_turn(ctx, conn);
 	switch (result) {
 	case RECEIVER_MORE:
 		if (!ctx->feeds.source)
-			give_turn(ctx, link);
-		link->feed.ask_at = instant_never();
+			give_turn(ctx, conn);
+		conn->feed.ask_at = instant_never();
 		break;
 	case RECEIVER_SHOWN:
 		if (!MUTANT(leader_outlives_term))
@@ -239,29 +240,29 @@ static bool take_feed(struct replica_ctx *ctx, struct link *link, const struct f
 		return true;
 	case RECEIVER_OLD:
 		if (!feed->complete)
-			need_rows(ctx, link);
+			need_rows(ctx, conn);
 		break;
 	case RECEIVER_GAP:
-		need_rows(ctx, link);
+		need_rows(ctx, conn);
 		break;
 	case RECEIVER_FALSE:
 		ctx->out->counters[METRIC_FALSE_LEDGER_COPIES]++;
-		out_trace(ctx->out, TRACE_PEER,
-			  "%s sent ledger rows that do not match their root -> full copy requested",
-			  link->name);
-		(void)need_copy(ctx, link);
+		out_log(ctx->out, TRACE_PEER,
+			"%s sent ledger rows that do not match their root -> full copy requested",
+			conn->name);
+		(void)need_copy(ctx, conn);
 		break;
 	case RECEIVER_BEHIND:
-		(void)need_copy(ctx, link);
+		(void)need_copy(ctx, conn);
 		break;
 	case RECEIVER_REFUSED:
 		ctx->out->counters[METRIC_LEDGER_ROWS_REFUSED]++;
-		out_trace(ctx->out, TRACE_PEER, "%s sent invalid ledger rows -> link closed",
-			  link->name);
-		link_bye(link, BYE_PROTOCOL, "invalid ledger rows", ctx->out);
+		out_log(ctx->out, TRACE_PEER, "%s sent invalid ledger rows -> link closed",
+			conn->name);
+		conn_bye(conn, BYE_PROTOCOL, "invalid ledger rows", ctx->out);
 		break;
 	case RECEIVER_FORGED:
-		shun_forger(ctx, link);
+		shun_forger(ctx, conn);
 		break;
 	}
 	return false;
@@ -269,28 +270,28 @@ static bool take_feed(struct replica_ctx *ctx, struct link *link, const struct f
 
 /* The leader learns nothing from gossip. But its own signature under a version that its log lacks
  * proves that the log went back (protocol.md 3.2). The rows do not matter for that. */
-static void hold_against_own(struct replica_ctx *ctx, struct link *link, const struct feed *feed)
+static void hold_against_own(struct replica_ctx *ctx, struct conn *conn, const struct feed *feed)
 {
 	const struct ledger *view = ctx->view;
 
-	end_turn(ctx, link);
+	end_turn(ctx, conn);
 	if (feed->upto < view->version ||
 	    (feed->upto == view->version && hash_eq(&feed->root, &view->root)))
 		return;
 	if (!ledger_verify(&view->config, feed)) {
-		shun_forger(ctx, link);
+		shun_forger(ctx, conn);
 		return;
 	}
-	ctx->hooks->store_went_back(ctx->top, link->name, feed->upto);
+	ctx->hooks->store_went_back(ctx->top, conn->name, feed->upto);
 	if (feed->upto == view->version)
-		(void)need_copy(ctx, link);
-	need_rows(ctx, link);
+		(void)need_copy(ctx, conn);
+	need_rows(ctx, conn);
 }
 
-const char *feeds_why_foreign(struct replica_ctx *ctx, const struct ledger_config *config)
+const char *sync_why_foreign(struct replica_ctx *ctx, const struct ledger_config *config)
 {
-	const struct uuid *cluster = core_in_cluster(ctx->node) ? &ctx->node->cluster
-								: platform_cluster(ctx->node);
+	const struct uuid *cluster = node_in_cluster(ctx->node) ? &ctx->node->cluster
+								: k8s_cluster(ctx->node);
 	char ours[TEXT_PREFIX_MAX], theirs[TEXT_PREFIX_MAX];
 
 	if (adopt_is_pending(ctx->member))
@@ -309,69 +310,69 @@ const char *feeds_why_foreign(struct replica_ctx *ctx, const struct ledger_confi
 			theirs, ours);
 }
 
-/* False: the link was closed. */
-static bool check_config(struct replica_ctx *ctx, struct link *link,
+/* False: the connection was closed. */
+static bool check_config(struct replica_ctx *ctx, struct conn *conn,
 			 const struct ledger_config *config)
 {
-	const char *foreign = feeds_why_foreign(ctx, config);
-	bool same_key = sign_pk_eq(&link->feed.shows, &config->term_pk);
+	const char *foreign = sync_why_foreign(ctx, config);
+	bool same_key = sign_pk_eq(&conn->feed.shows, &config->term_pk);
 
 	if (foreign)
-		link_bye(link, BYE_CLUSTER_MISMATCH, foreign, ctx->out);
-	else if (!trust_offered(ctx, link, config))
-		shun_forger(ctx, link);
-	if (link->state != LINK_UP)
+		conn_bye(conn, BYE_CLUSTER_MISMATCH, foreign, ctx->out);
+	else if (!trust_offered(ctx, conn, config))
+		shun_forger(ctx, conn);
+	if (conn->state != CONN_UP)
 		return false;
-	trust_shown(ctx, link, &config->term_pk);
+	trust_shown(ctx, conn, &config->term_pk);
 	if (!GUARD(one_key_a_transfer, same_key || config->term == 1))
-		end_turn(ctx, link);
+		end_turn(ctx, conn);
 	return true;
 }
 
-static bool backs_off(const struct replica_ctx *ctx, const struct link *link)
+static bool backs_off(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	return !instant_is_never(if_ahead(ctx, link->feed.ask_at));
+	return !instant_is_never(if_ahead(ctx, conn->feed.ask_at));
 }
 
 /* A signature never expires: an old version would take a restarted agent's routes back. */
 static bool is_before_restart(const struct replica_ctx *ctx, uint64_t version)
 {
-	return core_in_cluster(ctx->node) && ctx->view->version == 0 &&
+	return node_in_cluster(ctx->node) && ctx->view->version == 0 &&
 	       version < ctx->trust.least_version;
 }
 
-bool feeds_receive(struct replica_ctx *ctx, struct link *link, const struct feed *feed)
+bool sync_receive(struct replica_ctx *ctx, struct conn *conn, const struct feed *feed)
 {
-	bool may_hold = ctx->feeds.source == 0 || ctx->feeds.source == link->id;
+	bool may_hold = ctx->feeds.source == 0 || ctx->feeds.source == conn->id;
 
 	if (feed->want) {
-		grant_request(ctx, link, feed);
+		grant_request(ctx, conn, feed);
 		return false;
 	}
-	if (feed->rows.config && !check_config(ctx, link, feed->rows.config))
+	if (feed->rows.config && !check_config(ctx, conn, feed->rows.config))
 		return false;
-	learn_version(ctx, link, feed->upto);
-	if (leader_is_active(ctx->node->leader) && !trust_differs(ctx, link))
-		hold_against_own(ctx, link, feed);
+	learn_version(ctx, conn, feed->upto);
+	if (leader_is_active(ctx->node->leader) && !trust_differs(ctx, conn))
+		hold_against_own(ctx, conn, feed);
 	else if (is_before_restart(ctx, feed->upto))
-		end_turn(ctx, link);
-	else if ((feed->complete || may_hold) && !backs_off(ctx, link) && trust_admits(ctx, link))
-		return take_feed(ctx, link, feed);
+		end_turn(ctx, conn);
+	else if ((feed->complete || may_hold) && !backs_off(ctx, conn) && trust_admits(ctx, conn))
+		return take_feed(ctx, conn, feed);
 	else
-		need_rows(ctx, link);
+		need_rows(ctx, conn);
 	return false;
 }
 
-void feeds_view_changed(struct replica_ctx *ctx)
+void sync_view_changed(struct replica_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		struct conn *conn = ctx->conns->items[i];
 
-		if (link->state != LINK_UP)
+		if (conn->state != CONN_UP)
 			continue;
-		if (link->feed.receiver.full || link->feed.receiver.upto <= ctx->view->version)
-			end_turn(ctx, link);
-		if (feeds_pending(ctx->member, link) && !crowd_is_quiet(ctx->member, link))
-			link_touch(link, ctx->out->now);
+		if (conn->feed.receiver.full || conn->feed.receiver.upto <= ctx->view->version)
+			end_turn(ctx, conn);
+		if (feeds_pending(ctx->member, conn) && !backpressure_is_quiet(ctx->member, conn))
+			conn_touch(conn, ctx->out->now);
 	}
 }

@@ -9,23 +9,23 @@
  */
 #include "core/replica/private.h"
 
-void trust_shown(struct replica_ctx *ctx, struct link *link, const struct sign_pk *term_pk)
+void trust_shown(struct replica_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk)
 {
-	ctx->dial->changed |= !core_in_cluster(ctx->node);
-	link->feed.shows = *term_pk;
-	for (size_t i = 0; i < ctx->dial->n && !core_in_cluster(ctx->node); i++)
-		if (uid_eq(&ctx->dial->targets[i].witness, &link->uid))
+	ctx->dial->changed |= !node_in_cluster(ctx->node);
+	conn->feed.shows = *term_pk;
+	for (size_t i = 0; i < ctx->dial->n && !node_in_cluster(ctx->node); i++)
+		if (uid_eq(&ctx->dial->targets[i].witness, &conn->uid))
 			ctx->dial->targets[i].shows = *term_pk;
 }
 
-void trust_greeted(struct replica_ctx *ctx, struct link *link, const struct hello *hello)
+void trust_greeted(struct replica_ctx *ctx, struct conn *conn, const struct hello *hello)
 {
-	const struct link *twin = links_up_with(ctx->links, &link->uid);
+	const struct conn *twin = conns_up_with(ctx->conns, &conn->uid);
 
-	if (link->dialled)
-		dial_target(ctx->dial, &link->remote)->witness = link->uid;
-	/* A ledger on the other link may have overtaken this HELLO. */
-	trust_shown(ctx, link,
+	if (conn->dialled)
+		dial_target(ctx->dial, &conn->remote)->witness = conn->uid;
+	/* A ledger on the other connection may have overtaken this HELLO. */
+	trust_shown(ctx, conn,
 		    twin && sign_pk_is_zero(&hello->term_pk) ? &twin->feed.shows : &hello->term_pk);
 }
 
@@ -59,28 +59,28 @@ static struct poll poll_sources(const struct replica_ctx *ctx, const struct sign
 	for (size_t i = 0; i < ctx->dial->n; i++)
 		if (ctx->dial->targets[i].configured)
 			poll_source(&poll, &ctx->dial->targets[i]);
-	for (size_t i = 0; i < platform_nodes(ctx->node); i++)
-		if (platform_node_ip(ctx->node, i).len > 0)
+	for (size_t i = 0; i < k8s_nodes(ctx->node); i++)
+		if (k8s_node_ip(ctx->node, i).len > 0)
 			poll_source(&poll, dial_platform_target(ctx->member, i));
 	return poll;
 }
 
-bool trust_admits(struct replica_ctx *ctx, const struct link *link)
+bool trust_admits(struct replica_ctx *ctx, const struct conn *conn)
 {
 	struct trust *trust = &ctx->trust;
 	struct poll poll;
 
-	if (core_in_cluster(ctx->node))
-		return !trust_differs(ctx, link) || trust_follows_term(ctx, link);
-	if (ctx->node->founding || sign_pk_is_zero(&link->feed.shows))
+	if (node_in_cluster(ctx->node))
+		return !trust_differs(ctx, conn) || trust_follows_term(ctx, conn);
+	if (ctx->node->founding || sign_pk_is_zero(&conn->feed.shows))
 		return false;
-	if (sign_pk_eq(&trust->store_pk, &link->feed.shows))
+	if (sign_pk_eq(&trust->store_pk, &conn->feed.shows))
 		return true;
 	if (ctx->node->platform.has_store &&
 	    !GUARD(newcomer_obeys_store,
 		   ctx->node->platform.head_read && ctx->node->platform.head.term == 0))
 		return false;
-	poll = poll_sources(ctx, &link->feed.shows);
+	poll = poll_sources(ctx, &conn->feed.shows);
 	/* A node without any source can only wait to be dialled. */
 	if (poll.n_sources == 0)
 		return !ctx->settings->platform && ctx->dial->n_missing == 0;
@@ -101,10 +101,10 @@ void trust_start(struct replica_ctx *ctx, const struct record_node *node)
 	ctx->trust.missing_since = instant_never();
 }
 
-bool trust_differs(const struct replica_ctx *ctx, const struct link *link)
+bool trust_differs(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	return !sign_pk_is_zero(&ctx->trust.term_pk) && !sign_pk_is_zero(&link->feed.shows) &&
-	       !sign_pk_eq(&link->feed.shows, &ctx->trust.term_pk);
+	return !sign_pk_is_zero(&ctx->trust.term_pk) && !sign_pk_is_zero(&conn->feed.shows) &&
+	       !sign_pk_eq(&conn->feed.shows, &ctx->trust.term_pk);
 }
 
 bool trust_obeys_store(const struct replica_ctx *ctx)
@@ -122,7 +122,7 @@ static bool key_fits_term(const struct replica_ctx *ctx, const struct ledger_con
 	       config->term == ctx->node->platform.head.term;
 }
 
-static void check_voucher(const struct replica_ctx *ctx, struct link_term *term)
+static void check_voucher(const struct replica_ctx *ctx, struct conn_term *term)
 {
 	term->vouched =
 		term->number > ctx->trust.term &&
@@ -131,31 +131,31 @@ static void check_voucher(const struct replica_ctx *ctx, struct link_term *term)
 							   &ctx->trust.term_pk)));
 }
 
-bool trust_offered(struct replica_ctx *ctx, struct link *link, const struct ledger_config *config)
+bool trust_offered(struct replica_ctx *ctx, struct conn *conn, const struct ledger_config *config)
 {
-	const struct sign_pk *key = core_in_cluster(ctx->node) ? &ctx->trust.term_pk
-							       : &link->feed.shows;
+	const struct sign_pk *key = node_in_cluster(ctx->node) ? &ctx->trust.term_pk
+							       : &conn->feed.shows;
 	bool expected = sign_pk_is_zero(key) || sign_pk_eq(key, &config->term_pk);
 
 	if (!GUARD(one_term_a_key, key_fits_term(ctx, config)))
 		return false;
-	if (link->term.number > 0 && config->term == link->term.number &&
-	    sign_pk_eq(&link->feed.shows, &config->term_pk))
+	if (conn->term.number > 0 && config->term == conn->term.number &&
+	    sign_pk_eq(&conn->feed.shows, &config->term_pk))
 		return true;
 	/* A cluster is founded once. */
 	if (config->term <= 1 && !GUARD(one_first_term, expected || ctx->trust.term > 1))
 		return false;
 	if (config->term > 1 && !GUARD(term_claim, ledger_verify_claim(config)))
 		return false;
-	link->term = (struct link_term){ config->term, config->leader, config->proof, ctx->out->now,
+	conn->term = (struct conn_term){ config->term, config->leader, config->proof, ctx->out->now,
 					 false };
-	if (core_in_cluster(ctx->node))
-		check_voucher(ctx, &link->term);
+	if (node_in_cluster(ctx->node))
+		check_voucher(ctx, &conn->term);
 	return true;
 }
 
 /* A liar that is followed once vouches for each next term, so a bound on one jump is too little. */
-static bool can_afford_term(const struct replica_ctx *ctx, const struct link_term *term)
+static bool can_afford_term(const struct replica_ctx *ctx, const struct conn_term *term)
 {
 	struct instant from = instant_max(ctx->trust.paid_at, term->since);
 	int64_t credit = TRUST_TERMS_BURST + instant_diff_ms(ctx->out->now, from) / TRUST_TERM_MS;
@@ -193,11 +193,11 @@ void trust_view_changed(struct replica_ctx *ctx)
 	trust->term_pk = config->term_pk;
 	trust->term = config->term;
 	trust->agreed_at = ctx->out->now;
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		struct conn *conn = ctx->conns->items[i];
 
-		link->feed.offer |= !newcomer || trust_differs(ctx, link);
-		check_voucher(ctx, &link->term);
+		conn->feed.offer |= !newcomer || trust_differs(ctx, conn);
+		check_voucher(ctx, &conn->term);
 	}
 }
 
@@ -213,33 +213,33 @@ static bool is_left_alone(const struct replica_ctx *ctx)
 }
 
 /* Our rows may be so old that they name no living node. Then the agents that we dial count. */
-static bool may_vote(const struct replica_ctx *ctx, const struct link *link)
+static bool may_vote(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	if (ctx->view->version == 0 || ledger_member(ctx->view, &link->uid))
+	if (ctx->view->version == 0 || ledger_member(ctx->view, &conn->uid))
 		return true;
-	return link->dialled && GUARD(dialled_guests_wait, is_left_alone(ctx));
+	return conn->dialled && GUARD(dialled_guests_wait, is_left_alone(ctx));
 }
 
-static bool has_vote(const struct replica_ctx *ctx, const struct link *link)
+static bool has_vote(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	return link->state == LINK_UP && link->has_ledger &&
-	       GUARD(guests_do_not_vote, may_vote(ctx, link));
+	return conn->state == CONN_UP && conn->has_ledger &&
+	       GUARD(guests_do_not_vote, may_vote(ctx, conn));
 }
 
-void trust_ping(struct replica_ctx *ctx, struct link *link, const struct ping *ping)
+void trust_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *ping)
 {
-	link->has_ledger = ping->ledger_version > 0;
-	if (link->has_ledger && !trust_differs(ctx, link))
+	conn->has_ledger = ping->ledger_version > 0;
+	if (conn->has_ledger && !trust_differs(ctx, conn))
 		ctx->trust.agreed_at = ctx->out->now;
 }
 
 static bool has_voted(const struct replica_ctx *ctx, size_t at)
 {
-	const struct link *link = ctx->links->items[at];
+	const struct conn *conn = ctx->conns->items[at];
 
 	for (size_t i = 0; i < at; i++)
-		if (endpoint_eq(&ctx->links->items[i]->listens, &link->listens) &&
-		    has_vote(ctx, ctx->links->items[i]))
+		if (endpoint_eq(&ctx->conns->items[i]->listens, &conn->listens) &&
+		    has_vote(ctx, ctx->conns->items[i]))
 			return true;
 	return false;
 }
@@ -248,20 +248,20 @@ static struct counter count_votes(const struct replica_ctx *ctx, const struct si
 {
 	struct counter counter = { 0 };
 
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		const struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		const struct conn *conn = ctx->conns->items[i];
 
-		if (!has_vote(ctx, link) || !GUARD(one_vote_an_address, !has_voted(ctx, i)))
+		if (!has_vote(ctx, conn) || !GUARD(one_vote_an_address, !has_voted(ctx, i)))
 			continue;
-		counter.n_for += sign_pk_eq(&link->feed.shows, key);
-		counter.n_against += !trust_differs(ctx, link);
+		counter.n_for += sign_pk_eq(&conn->feed.shows, key);
+		counter.n_against += !trust_differs(ctx, conn);
 	}
 	return counter;
 }
 
-bool trust_outnumbers(const struct replica_ctx *ctx, const struct link *link)
+bool trust_outnumbers(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	struct counter counter = count_votes(ctx, &link->feed.shows);
+	struct counter counter = count_votes(ctx, &conn->feed.shows);
 
 	if (trust_obeys_store(ctx) && !MUTANT(store_has_no_vote))
 		return true;
@@ -270,11 +270,11 @@ bool trust_outnumbers(const struct replica_ctx *ctx, const struct link *link)
 
 bool trust_is_outvoted(const struct replica_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		const struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		const struct conn *conn = ctx->conns->items[i];
 
-		if (trust_is_rival(ctx, link) && has_vote(ctx, link) &&
-		    !trust_outnumbers(ctx, link))
+		if (trust_is_rival(ctx, conn) && has_vote(ctx, conn) &&
+		    !trust_outnumbers(ctx, conn))
 			return true;
 	}
 	return false;
@@ -287,65 +287,65 @@ bool trust_leader_is_lost(const struct replica_ctx *ctx)
 			       instant_add_ms(ctx->trust.missing_since, TRUST_LOST_MS));
 }
 
-static bool is_only_other(const struct replica_ctx *ctx, const struct link *link)
+static bool is_only_other(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	return ctx->view->n_attached == 2 && ledger_member(ctx->view, &link->uid) &&
+	return ctx->view->n_attached == 2 && ledger_member(ctx->view, &conn->uid) &&
 	       ledger_member(ctx->view, &ctx->settings->uid);
 }
 
 /* A restarted neighbour counts here without a ledger: we may be its only way to one. */
-static bool is_seconded(const struct replica_ctx *ctx, const struct link *link)
+static bool is_seconded(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		const struct link *other = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		const struct conn *other = ctx->conns->items[i];
 
-		if (other->state == LINK_UP && may_vote(ctx, other) &&
-		    !endpoint_eq(&other->listens, &link->listens) &&
-		    sign_pk_eq(&other->feed.shows, &link->feed.shows))
+		if (other->state == CONN_UP && may_vote(ctx, other) &&
+		    !endpoint_eq(&other->listens, &conn->listens) &&
+		    sign_pk_eq(&other->feed.shows, &conn->feed.shows))
 			return true;
 	}
 	return false;
 }
 
-bool trust_follows_term(const struct replica_ctx *ctx, const struct link *link)
+bool trust_follows_term(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	int64_t age_ms = instant_diff_ms(ctx->out->now, link->term.since);
+	int64_t age_ms = instant_diff_ms(ctx->out->now, conn->term.since);
 	struct counter counter;
 
-	if (!GUARD(follow_later_term, link->term.number > ctx->trust.term))
+	if (!GUARD(follow_later_term, conn->term.number > ctx->trust.term))
 		return false;
-	if (sign_pk_eq(&ctx->trust.store_pk, &link->feed.shows))
+	if (sign_pk_eq(&ctx->trust.store_pk, &conn->feed.shows))
 		return true;
 	if (!GUARD(member_obeys_store, !trust_obeys_store(ctx)) ||
-	    !GUARD(terms_paced, can_afford_term(ctx, &link->term)))
+	    !GUARD(terms_paced, can_afford_term(ctx, &conn->term)))
 		return false;
-	if (link->term.vouched || ledger_is_leader(ctx->view, &link->uid))
+	if (conn->term.vouched || ledger_is_leader(ctx->view, &conn->uid))
 		return true;
-	if (!GUARD(term_settles, age_ms >= TRUST_SETTLE_MS) || !has_vote(ctx, link))
+	if (!GUARD(term_settles, age_ms >= TRUST_SETTLE_MS) || !has_vote(ctx, conn))
 		return false;
 	if (GUARD(follow_if_lost, trust_leader_is_lost(ctx)))
 		return true;
-	counter = count_votes(ctx, &link->feed.shows);
+	counter = count_votes(ctx, &conn->feed.shows);
 	return GUARD(term_majority, counter.n_for > counter.n_against) &&
 	       GUARD(term_two_votes,
-		     is_seconded(ctx, link) || is_only_other(ctx, link) || is_left_alone(ctx));
+		     is_seconded(ctx, conn) || is_only_other(ctx, conn) || is_left_alone(ctx));
 }
 
-bool trust_is_rival(const struct replica_ctx *ctx, const struct link *link)
+bool trust_is_rival(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	return link->term.number >= ctx->trust.term && link->state == LINK_UP &&
-	       trust_differs(ctx, link);
+	return conn->term.number >= ctx->trust.term && conn->state == CONN_UP &&
+	       trust_differs(ctx, conn);
 }
 
-const struct link *trust_rival(const struct replica_ctx *ctx)
+const struct conn *trust_rival(const struct replica_ctx *ctx)
 {
-	const struct link *rival = NULL;
+	const struct conn *rival = NULL;
 
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		const struct link *link = ctx->links->items[i];
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		const struct conn *conn = ctx->conns->items[i];
 
-		if (trust_is_rival(ctx, link) && (!rival || link->term.number > rival->term.number))
-			rival = link;
+		if (trust_is_rival(ctx, conn) && (!rival || conn->term.number > rival->term.number))
+			rival = conn;
 	}
 	return rival;
 }
@@ -356,9 +356,9 @@ const struct link *trust_rival(const struct replica_ctx *ctx)
  * no life. */
 static bool is_isolated(const struct replica_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->links->n; i++)
-		if (ctx->links->items[i]->state == LINK_UP &&
-		    ledger_member(ctx->view, &ctx->links->items[i]->uid))
+	for (size_t i = 0; i < ctx->conns->n; i++)
+		if (ctx->conns->items[i]->state == CONN_UP &&
+		    ledger_member(ctx->view, &ctx->conns->items[i]->uid))
 			return false;
 	return ctx->view->n_attached > DETECTOR_ALONE_MAX;
 }
@@ -368,7 +368,7 @@ bool trust_is_alive(const struct replica_ctx *ctx, const struct uid *uid)
 	const struct member *member = members_by_uid(ctx->members, uid);
 
 	return (member && !member->suspicion && GUARD(alive_by_hearsay, !is_isolated(ctx))) ||
-	       uid_eq(uid, &ctx->settings->uid) || links_up_with(ctx->links, uid);
+	       uid_eq(uid, &ctx->settings->uid) || conns_up_with(ctx->conns, uid);
 }
 
 static void probe_row(struct replica_ctx *ctx, const struct peer_row *row)
@@ -376,7 +376,7 @@ static void probe_row(struct replica_ctx *ctx, const struct peer_row *row)
 	const struct member *member;
 
 	if (!row || row->status != PEER_ATTACHED || uid_eq(&row->uid, &ctx->settings->uid) ||
-	    links_with(ctx->links, &row->uid))
+	    conns_with(ctx->conns, &row->uid))
 		return;
 	member = members_by_uid(ctx->members, &row->uid);
 	if (member)
@@ -388,7 +388,7 @@ static void probe_row(struct replica_ctx *ctx, const struct peer_row *row)
 void trust_run(struct replica_ctx *ctx)
 {
 	struct trust *trust = &ctx->trust;
-	const struct link *rival;
+	const struct conn *rival;
 
 	if (trust_is_alive(ctx, ledger_leader(ctx->view)))
 		trust->missing_since = instant_never();
@@ -411,11 +411,11 @@ struct instant trust_deadline(const struct replica_ctx *ctx)
 {
 	struct instant at = instant_never();
 
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		const struct link *link = ctx->links->items[i];
-		struct instant settled = instant_add_ms(link->term.since, TRUST_SETTLE_MS);
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		const struct conn *conn = ctx->conns->items[i];
+		struct instant settled = instant_add_ms(conn->term.since, TRUST_SETTLE_MS);
 
-		if (instant_after(settled, ctx->out->now) && trust_is_rival(ctx, link))
+		if (instant_after(settled, ctx->out->now) && trust_is_rival(ctx, conn))
 			at = instant_min(at, settled);
 	}
 	return at;

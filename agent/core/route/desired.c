@@ -20,7 +20,7 @@ uint16_t forward_mtu_to(const struct route_ctx *ctx, const struct uid *uid)
 
 	if (!member || member->mtu == 0)
 		return learnt;
-	told = (uint16_t)core_transport_mtu(member->mtu, member->vtep_len,
+	told = (uint16_t)node_transport_mtu(member->mtu, member->vtep_len,
 					    transports_transport_to(ctx, uid));
 	if (told < PATH_MTU_MIN)
 		told = PATH_MTU_MIN;
@@ -28,21 +28,23 @@ uint16_t forward_mtu_to(const struct route_ctx *ctx, const struct uid *uid)
 }
 
 /* Only attached nodes get an address: gossip from a stranger must not open the tunnel. */
-static void follow_row(const struct route_ctx *ctx, struct ways *ways, const struct peer_row *row)
+static void follow_row(const struct route_ctx *ctx, struct nexthops *nexthops,
+		       const struct peer_row *row)
 {
 	bool reachable = row->status == PEER_ATTACHED && !uid_eq(&row->uid, &ctx->settings->uid);
 	struct ip dst = members_underlay_ip(ctx->members, &row->uid);
 	const struct direct_peer *direct = direct_find(&ctx->direct, &row->uid);
-	struct way_transport transport = pair_way(transports_find(&ctx->transports, &row->uid));
+	struct nexthop_transport transport =
+		pair_nexthop(transports_find(&ctx->transports, &row->uid));
 
 	if (transport.sealed)
 		direct = NULL;
-	ways->dst_len = ctx->node->underlay_len;
-	ways_set_peer(ways, &row->uid, reachable ? dst : (struct ip){ 0 });
-	ways_set_mtu(ways, &row->uid, reachable ? forward_mtu_to(ctx, &row->uid) : 0);
-	ways_set_direct(ways, &row->uid, direct ? direct->card : (struct mac){ 0 },
-			direct && direct->on && transport.transport == TRANSPORT_TUNNEL);
-	ways_set_transport(ways, &row->uid, &transport);
+	nexthops->dst_len = ctx->node->underlay_len;
+	nexthops_set_peer(nexthops, &row->uid, reachable ? dst : (struct ip){ 0 });
+	nexthops_set_mtu(nexthops, &row->uid, reachable ? forward_mtu_to(ctx, &row->uid) : 0);
+	nexthops_set_direct(nexthops, &row->uid, direct ? direct->card : (struct mac){ 0 },
+			    direct && direct->on && transport.transport == TRANSPORT_TUNNEL);
+	nexthops_set_transport(nexthops, &row->uid, &transport);
 }
 
 void forward_member_changed(struct route_ctx *ctx, const struct uid *uid)
@@ -50,54 +52,54 @@ void forward_member_changed(struct route_ctx *ctx, const struct uid *uid)
 	const struct peer_row *row = ledger_peer_by_uid(ctx->view, uid);
 
 	if (row)
-		follow_row(ctx, &ctx->forwarding.ways, row);
+		follow_row(ctx, &ctx->forwarding.nexthops, row);
 }
 
 /* A name went to another uid. The view does not say which uid had it. */
 static void remove_rowless(struct route_ctx *ctx)
 {
-	struct ways *ways = &ctx->forwarding.ways;
+	struct nexthops *nexthops = &ctx->forwarding.nexthops;
 
-	for (size_t i = 0; ways->n > ctx->view->n_peers; i++) {
-		struct uid uid = ways->peers[i % ways->n].uid;
+	for (size_t i = 0; nexthops->n > ctx->view->n_peers; i++) {
+		struct uid uid = nexthops->peers[i % nexthops->n].uid;
 
 		if (ledger_peer_by_uid(ctx->view, &uid))
 			continue;
-		ways_remove_peer(ways, &uid);
+		nexthops_remove_peer(nexthops, &uid);
 		ctx->forwarding.n_rowless++;
 	}
 }
 
-static void follow_block(const struct ledger *view, struct ways *ways, uint32_t block)
+static void follow_block(const struct ledger *view, struct nexthops *nexthops, uint32_t block)
 {
 	bool owned = block < view->n_blocks && view->blocks[block].state == BLOCK_OWNED;
 
-	if (block < ways->n_blocks)
-		ways_set_block(ways, block, owned ? &view->blocks[block].owner : NULL);
+	if (block < nexthops->n_blocks)
+		nexthops_set_block(nexthops, block, owned ? &view->blocks[block].owner : NULL);
 }
 
-static void follow_all(const struct route_ctx *ctx, struct ways *ways)
+static void follow_all(const struct route_ctx *ctx, struct nexthops *nexthops)
 {
 	for (struct ledger_walk walk = ledger_walk_after(ctx->view, 0);
 	     ledger_walk_next(ctx->view, &walk);)
 		if (walk.peer)
-			follow_row(ctx, ways, walk.peer);
-	for (uint32_t block = 0; block < ways->n_blocks; block++)
-		follow_block(ctx->view, ways, block);
+			follow_row(ctx, nexthops, walk.peer);
+	for (uint32_t block = 0; block < nexthops->n_blocks; block++)
+		follow_block(ctx->view, nexthops, block);
 }
 
-/* Peers come first: a block needs the way to its owner. */
-static void follow_changes(const struct route_ctx *ctx, struct ways *ways, uint64_t after)
+/* Peers come first: a block needs the nexthop to its owner. */
+static void follow_changes(const struct route_ctx *ctx, struct nexthops *nexthops, uint64_t after)
 {
 	const struct ledger *view = ctx->view;
 	struct ledger_walk peers = ledger_walk_after(view, after), blocks = peers;
 
 	while (ledger_walk_next(view, &peers))
 		if (peers.peer)
-			follow_row(ctx, ways, peers.peer);
+			follow_row(ctx, nexthops, peers.peer);
 	while (ledger_walk_next(view, &blocks))
 		if (!blocks.peer)
-			follow_block(view, ways, blocks.block);
+			follow_block(view, nexthops, blocks.block);
 }
 
 void forward_view_changed(struct route_ctx *ctx)
@@ -105,9 +107,9 @@ void forward_view_changed(struct route_ctx *ctx)
 	struct forwarding *forwarding = &ctx->forwarding;
 
 	if (forwarding->generation == ctx->view->generation)
-		follow_changes(ctx, &forwarding->ways, forwarding->version);
+		follow_changes(ctx, &forwarding->nexthops, forwarding->version);
 	else
-		follow_all(ctx, &forwarding->ways);
+		follow_all(ctx, &forwarding->nexthops);
 	remove_rowless(ctx);
 	if (forwarding->version == 0)
 		forward_node_changed(ctx); /* from now on io/ removes what is not wanted */
@@ -117,30 +119,30 @@ void forward_view_changed(struct route_ctx *ctx)
 
 void forward_range_changed(struct route_ctx *ctx)
 {
-	struct ways *ways = &ctx->forwarding.ways;
+	struct nexthops *nexthops = &ctx->forwarding.nexthops;
 
-	ways_done(ways);
-	ways_init(ways, &ctx->settings->uid, ctx->settings->range);
-	follow_all(ctx, ways);
+	nexthops_done(nexthops);
+	nexthops_init(nexthops, &ctx->settings->uid, ctx->settings->range);
+	follow_all(ctx, nexthops);
 	forward_node_changed(ctx);
 }
 
 void forward_family_changed(struct route_ctx *ctx)
 {
-	follow_all(ctx, &ctx->forwarding.ways);
+	follow_all(ctx, &ctx->forwarding.nexthops);
 }
 
 bool forward_is_sound(const struct route_ctx *ctx)
 {
-	struct ways fresh;
+	struct nexthops fresh;
 	bool sound;
 
 	if (!ctx->forwarding.begun)
 		return true;
-	ways_init(&fresh, &ctx->settings->uid, ctx->settings->range);
+	nexthops_init(&fresh, &ctx->settings->uid, ctx->settings->range);
 	follow_all(ctx, &fresh);
-	sound = ways_equal(&fresh, &ctx->forwarding.ways);
-	ways_done(&fresh);
+	sound = nexthops_equal(&fresh, &ctx->forwarding.nexthops);
+	nexthops_done(&fresh);
 	return sound;
 }
 
@@ -148,7 +150,7 @@ bool forward_is_sound(const struct route_ctx *ctx)
 
 static bool isolates(const struct route_ctx *ctx, uint32_t ip)
 {
-	return !core_may_own(ctx->ipam, ip) && !ctx->settings->keep_lost && !MUTANT(no_isolation);
+	return !ipam_may_own(ctx->ipam, ip) && !ctx->settings->keep_lost && !MUTANT(no_isolation);
 }
 
 static bool isolates_any(const struct route_ctx *ctx)
@@ -196,7 +198,7 @@ static void add_pods(struct route_ctx *ctx, struct forward *forward)
 	}
 	/* Interfaces that we left alone keep their address, unless a pod of ours has it. */
 	for (size_t i = 0; i < ctx->pods->n_left; i++) {
-		const struct host_end *end = &ctx->pods->left[i].end;
+		const struct host_veth *end = &ctx->pods->left[i].end;
 		struct want_pod *want = &pods[forward->n_pods];
 
 		if (ctx->pods->left[i].job || end->ip == 0 || pods_by_ip(ctx->pods, end->ip))
@@ -220,7 +222,7 @@ static void want_tunnel(const struct route_ctx *ctx, struct forward *forward)
 		.vni = ctx->settings->vni,
 		.port = ctx->settings->vxlan_port,
 		.mac = ctx->settings->vtep_mac,
-		.mtu = core_pod_mtu(underlay),
+		.mtu = node_pod_mtu(underlay),
 		.local_ip = underlay->ip,
 		.dev_ifindex = underlay->ifindex,
 	};
@@ -231,8 +233,8 @@ static void want_wireguard(struct route_ctx *ctx, struct forward *forward)
 	const struct underlay *underlay = &ctx->node->underlay;
 
 	/* The side behind NAT keeps its mapping alive. */
-	ctx->forwarding.ways.keepalive = underlay->advertised.len > 0 &&
-					 !ip_eq(&underlay->advertised, &underlay->ip);
+	ctx->forwarding.nexthops.keepalive = underlay->advertised.len > 0 &&
+					     !ip_eq(&underlay->advertised, &underlay->ip);
 	for (size_t i = 0; i < WG_DEVICES; i++) {
 		const struct transport_device *device = &ctx->transports.devices[i];
 		struct want_wg_device *want = &forward->wg[i];
@@ -266,7 +268,7 @@ static bool is_node_ip_lost(const struct route_ctx *ctx)
 	if (ctx->session->displaced || state == SESSION_ATTACHED || state == SESSION_LEFT)
 		return true;
 	if (node->n_blocks > 0)
-		return core_lost_block(ctx->ipam, node->blocks[0]);
+		return ipam_lost_block(ctx->ipam, node->blocks[0]);
 	/* Without node.log we do not know the block. It stays while the row is this kernel's. */
 	row = ledger_peer(ctx->view, ctx->settings->name);
 	return state == SESSION_DENIED &&
@@ -299,7 +301,7 @@ static bool have_blocks_changed_more(const struct route_ctx *ctx)
 }
 
 /* The action says neither that the pod is isolated, nor that an interface loses its address. */
-void forward_pod_wired(struct route_ctx *ctx, uint32_t ip)
+void forward_pod_attached(struct route_ctx *ctx, uint32_t ip)
 {
 	bool special = isolates(ctx, ip);
 
@@ -318,8 +320,8 @@ void forward_emit(struct route_ctx *ctx)
 	if (lost != forwarding->node_ip_lost || have_blocks_changed_more(ctx))
 		forward_node_changed(ctx);
 	forwarding->node_ip_lost = lost;
-	if (!forwarding->node_changed && !forwarding->blocks_changed && !forwarding->ways.changed &&
-	    !forwarding->serial_awaited)
+	if (!forwarding->node_changed && !forwarding->blocks_changed &&
+	    !forwarding->nexthops.changed && !forwarding->serial_awaited)
 		return;
 	forward = out_alloc(ctx->out, sizeof(*forward));
 	forward->peers_only = !forwarding->node_changed;
@@ -336,7 +338,7 @@ void forward_emit(struct route_ctx *ctx)
 	want_tunnel(ctx, forward);
 	want_wireguard(ctx, forward);
 	want_unreachable(ctx, forward);
-	ways_lend(&forwarding->ways, forward);
+	nexthops_lend(&forwarding->nexthops, forward);
 	if (!forward->peers_only)
 		add_pods(ctx, forward);
 	forwarding->node_changed = forwarding->blocks_changed = forwarding->serial_awaited = false;

@@ -64,7 +64,7 @@ static void remove_peer(struct route_ctx *ctx, size_t at)
 }
 
 /* By now the peers have our record, and send through the tunnel. */
-static void close_link(struct route_ctx *ctx)
+static void close_conn(struct route_ctx *ctx)
 {
 	while (ctx->direct.n > 0)
 		remove_peer(ctx, ctx->direct.n - 1);
@@ -115,16 +115,14 @@ static void move_peer(struct route_ctx *ctx, struct direct_peer *peer)
 	peer->n_against = 0;
 	forward_member_changed(ctx, &peer->uid);
 	if (peer->on) {
-		out_trace(ctx->out, TRACE_INFO,
-			  "%s answers on %s without the tunnel -> direct route", name,
-			  ctx->node->underlay.dev);
+		out_log(ctx->out, TRACE_INFO, "%s answers on %s without the tunnel -> direct route",
+			name, ctx->node->underlay.dev);
 		return;
 	}
 	if (peer->n_falls < FALLS_MAX)
 		peer->n_falls++;
 	peer->due = instant_add_ms(ctx->out->now, DIRECT_PERIOD_MS << peer->n_falls);
-	out_trace(
-		ctx->out, TRACE_WARN,
+	out_log(ctx->out, TRACE_WARN,
 		"%s answers through the tunnel, but no longer directly on %s -> back to the tunnel",
 		name, ctx->node->underlay.dev);
 }
@@ -150,7 +148,7 @@ void direct_run(struct route_ctx *ctx)
 	if (!instant_reached(ctx->out->now, direct->due))
 		return;
 	if (instant_reached(ctx->out->now, direct->closes))
-		close_link(ctx);
+		close_conn(ctx);
 	direct->due = direct->closes;
 	for (size_t i = direct->n; i-- > 0;) {
 		struct direct_peer *peer = &direct->peers[i];
@@ -202,7 +200,7 @@ struct direct_peer *direct_find(const struct direct *direct, const struct uid *u
 	return VEC_FIND(direct->peers, direct->n, i, uid_cmp(&direct->peers[i].uid, uid));
 }
 
-struct mac direct_own_card(const struct route_ctx *ctx)
+struct mac direct_own_nic(const struct route_ctx *ctx)
 {
 	return ctx->settings->direct ? ctx->node->underlay.card : (struct mac){ 0 };
 }
@@ -215,7 +213,7 @@ static bool shares_link(const struct underlay *underlay, const struct member_bod
 }
 
 /* Else a member could name another's MAC, withdraw it, and so close the link to that one. */
-static bool is_card_taken(const struct route_ctx *ctx, const struct mac *card)
+static bool is_nic_taken(const struct route_ctx *ctx, const struct mac *card)
 {
 	for (size_t i = 0; i < ctx->direct.n; i++) {
 		const struct direct_peer *peer = &ctx->direct.peers[i];
@@ -233,7 +231,7 @@ static bool was_direct(struct route_ctx *ctx, const struct uid *uid)
 	bool was = false;
 
 	for (size_t i = direct->n_found; i-- > 0;)
-		if (core_owns_address(ctx->node, uid, direct->found[i])) {
+		if (node_owns_address(ctx->node, uid, direct->found[i])) {
 			direct->found[i] = direct->found[--direct->n_found];
 			was = true;
 		}
@@ -251,7 +249,7 @@ void direct_follow_record(struct route_ctx *ctx, const struct uid *uid,
 	if (!direct->accepts || !ctx->node->underlay.have || uid_eq(uid, &ctx->settings->uid) ||
 	    (peer && shares && mac_eq(&peer->card, &body->card)))
 		return;
-	if (!shares || is_card_taken(ctx, &body->card)) {
+	if (!shares || is_nic_taken(ctx, &body->card)) {
 		if (peer)
 			VEC_REMOVE(direct->peers, direct->n, at);
 	} else if (peer) {

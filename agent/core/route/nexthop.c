@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ways to all peers (protocol.md 3.10): next hop, address and blocks of each. desired.c sets
- * one peer or one block at a time, and io/ looks them up one at a time. The result depends on what
- * was set, never on the order: a restarted agent wants what the kernel has.
+ * The nexthops to all peers (protocol.md 3.10): next hop, address and blocks of each. desired.c
+ * sets one peer or one block at a time, and io/ looks them up one at a time. The result depends on
+ * what was set, never on the order: a restarted agent wants what the kernel has.
  */
 #include "core/route/private.h"
 
@@ -15,36 +15,36 @@
 
 #define HOPS UINT32_C(0xa9fe0000) /* 169.254.0.0/16 */
 
-_Static_assert((int)BLOCKS_MAX <= (int)WAYS_NO_BLOCK, "a block's number has 16 bits");
+_Static_assert((int)BLOCKS_MAX <= (int)NEXTHOPS_NO_BLOCK, "a block's number has 16 bits");
 
-void ways_init(struct ways *ways, const struct uid *self, struct prefix range)
+void nexthops_init(struct nexthops *nexthops, const struct uid *self, struct prefix range)
 {
-	*ways = (struct ways){ .self = *self, .range = range, .dst_len = 4 };
-	ways->n_blocks = UINT32_C(1) << (BLOCK_LEN - range.len);
-	ways->blocks = xcalloc(ways->n_blocks, sizeof(*ways->blocks));
+	*nexthops = (struct nexthops){ .self = *self, .range = range, .dst_len = 4 };
+	nexthops->n_blocks = UINT32_C(1) << (BLOCK_LEN - range.len);
+	nexthops->blocks = xcalloc(nexthops->n_blocks, sizeof(*nexthops->blocks));
 }
 
-void ways_done(struct ways *ways)
+void nexthops_done(struct nexthops *nexthops)
 {
-	free(ways->changes);
-	free(ways->transports);
-	free(ways->macs);
-	free(ways->peers);
-	free(ways->blocks);
+	free(nexthops->changes);
+	free(nexthops->transports);
+	free(nexthops->macs);
+	free(nexthops->peers);
+	free(nexthops->blocks);
 }
 
 /* ---- what io/ sees */
 
-static size_t place_of_hop(const struct ways *ways, uint16_t hop)
+static size_t place_of_hop(const struct nexthops *nexthops, uint16_t hop)
 {
-	return VEC_LOWER_BOUND(ways->n, i, ways->peers[i].hop < hop);
+	return VEC_LOWER_BOUND(nexthops->n, i, nexthops->peers[i].hop < hop);
 }
 
-static struct way *holder_of(const struct ways *ways, uint16_t hop)
+static struct nexthop *holder_of(const struct nexthops *nexthops, uint16_t hop)
 {
-	size_t at = place_of_hop(ways, hop);
+	size_t at = place_of_hop(nexthops, hop);
 
-	return at < ways->n && ways->peers[at].hop == hop ? &ways->peers[at] : NULL;
+	return at < nexthops->n && nexthops->peers[at].hop == hop ? &nexthops->peers[at] : NULL;
 }
 
 static uint64_t mac_key(const struct mac *mac, uint16_t hop)
@@ -56,84 +56,91 @@ static uint64_t mac_key(const struct mac *mac, uint16_t hop)
 	return key << 16 | hop;
 }
 
-static size_t place_of_mac(const struct ways *ways, uint64_t key)
+static size_t place_of_mac(const struct nexthops *nexthops, uint64_t key)
 {
-	return VEC_LOWER_BOUND(ways->n, i, ways->macs[i] < key);
+	return VEC_LOWER_BOUND(nexthops->n, i, nexthops->macs[i] < key);
 }
 
 /* The size of the largest aligned run of one owner's blocks that contains this block. */
-static uint32_t run_around(const struct ways *ways, uint32_t block)
+static uint32_t run_around(const struct nexthops *nexthops, uint32_t block)
 {
 	uint32_t run = 1;
 
-	for (; run < ways->n_blocks; run *= 2)
+	for (; run < nexthops->n_blocks; run *= 2)
 		for (uint32_t i = run; i < run * 2; i++)
-			if (ways->blocks[block ^ i].hop != ways->blocks[block].hop)
+			if (nexthops->blocks[block ^ i].hop != nexthops->blocks[block].hop)
 				return run;
 	return run;
 }
 
 /* The tunnel has one family. No address of the range may pass for a member's
  * (io/ruleset/rules.c). */
-static bool is_listed(const struct ways *ways, const struct way *way)
+static bool is_listed(const struct nexthops *nexthops, const struct nexthop *nexthop)
 {
-	if (way && way->dst.len)
-		return way->dst.len == ways->dst_len && !prefix_has(ways->range, ip_to4(&way->dst));
-	return way && way->first != WAYS_NO_BLOCK && !uid_eq(&way->uid, &ways->self);
+	if (nexthop && nexthop->dst.len)
+		return nexthop->dst.len == nexthops->dst_len &&
+		       !prefix_has(nexthops->range, ip_to4(&nexthop->dst));
+	return nexthop && nexthop->first != NEXTHOPS_NO_BLOCK &&
+	       !uid_eq(&nexthop->uid, &nexthops->self);
 }
 
-static size_t place_of_transport(const struct ways *ways, const struct uid *uid)
+static size_t place_of_transport(const struct nexthops *nexthops, const struct uid *uid)
 {
-	return VEC_LOWER_BOUND(ways->n_transports, i, uid_cmp(&ways->transports[i].uid, uid) < 0);
+	return VEC_LOWER_BOUND(nexthops->n_transports, i,
+			       uid_cmp(&nexthops->transports[i].uid, uid) < 0);
 }
 
-static const struct way_transport *transport_of_way(const struct ways *ways, const struct way *way)
+static const struct nexthop_transport *transport_of_nexthop(const struct nexthops *nexthops,
+							    const struct nexthop *nexthop)
 {
-	static const struct way_transport tunnel;
+	static const struct nexthop_transport tunnel;
 
-	return way->has_transport ? &ways->transports[place_of_transport(ways, &way->uid)].transport
-				  : &tunnel;
+	return nexthop->has_transport
+		       ? &nexthops->transports[place_of_transport(nexthops, &nexthop->uid)]
+				  .transport
+		       : &tunnel;
 }
 
-static bool describe_way(const struct ways *ways, const struct way *way, struct want_way *ret)
+static bool describe_nexthop(const struct nexthops *nexthops, const struct nexthop *nexthop,
+			     struct want_nexthop *ret)
 {
-	const struct way_transport *transport;
+	const struct nexthop_transport *transport;
 
-	if (!is_listed(ways, way))
+	if (!is_listed(nexthops, nexthop))
 		return false;
-	*ret = (struct want_way){ .number = (uint32_t)(way - ways->peers),
-				  .hop = HOPS | way->hop,
-				  .mac = uid_mac(&way->uid),
-				  .dst = way->dst,
-				  .card = way->card,
-				  .direct = way->direct,
-				  .mtu = way->mtu };
-	if (!way->has_transport)
+	*ret = (struct want_nexthop){ .number = (uint32_t)(nexthop - nexthops->peers),
+				      .hop = HOPS | nexthop->hop,
+				      .mac = uid_mac(&nexthop->uid),
+				      .dst = nexthop->dst,
+				      .card = nexthop->card,
+				      .direct = nexthop->direct,
+				      .mtu = nexthop->mtu };
+	if (!nexthop->has_transport)
 		return true;
-	transport = transport_of_way(ways, way);
+	transport = transport_of_nexthop(nexthops, nexthop);
 	ret->transport = transport->transport;
 	ret->sealed = transport->sealed;
 	ret->standby = transport->standby;
-	ret->keepalive = ways->keepalive;
+	ret->keepalive = nexthops->keepalive;
 	memcpy(ret->wg, transport->wg, sizeof(ret->wg));
 	return true;
 }
 
 /* The metric is fixed per prefix, since REPLACE matches (prefix, metric); different metrics keep
  * the kernel's hash chains short. */
-static bool describe_run(const struct ways *ways, uint32_t block, struct want_way *ret)
+static bool describe_run(const struct nexthops *nexthops, uint32_t block, struct want_nexthop *ret)
 {
-	uint16_t hop = ways->blocks[block].hop;
+	uint16_t hop = nexthops->blocks[block].hop;
 	uint32_t run, first;
 
-	if (hop == 0 || !describe_way(ways, holder_of(ways, hop), ret))
+	if (hop == 0 || !describe_nexthop(nexthops, holder_of(nexthops, hop), ret))
 		return false;
-	run = run_around(ways, block);
+	run = run_around(nexthops, block);
 	first = block & ~(run - 1);
-	ret->number = (uint32_t)ways->n + first;
-	ret->run = (struct prefix){ .ip = ways->range.ip + first * BLOCK_SIZE,
+	ret->number = (uint32_t)nexthops->n + first;
+	ret->run = (struct prefix){ .ip = nexthops->range.ip + first * BLOCK_SIZE,
 				    .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(run)) };
-	ret->metric = (first + 1) * WAY_METRIC_STEP + ret->run.len;
+	ret->metric = (first + 1) * NEXTHOP_METRIC_STEP + ret->run.len;
 	return true;
 }
 
@@ -142,111 +149,115 @@ static uint32_t blocks_in(struct prefix run)
 	return UINT32_C(1) << (BLOCK_LEN - run.len);
 }
 
-static bool find_next(const void *arg, size_t *cursor, struct want_way *ret)
+static bool find_next(const void *arg, size_t *cursor, struct want_nexthop *ret)
 {
-	const struct ways *ways = arg;
+	const struct nexthops *nexthops = arg;
 
-	while (*cursor < ways->n)
-		if (describe_way(ways, &ways->peers[(*cursor)++], ret))
+	while (*cursor < nexthops->n)
+		if (describe_nexthop(nexthops, &nexthops->peers[(*cursor)++], ret))
 			return true;
-	for (; *cursor < ways->n + ways->n_blocks; ++*cursor)
-		if (describe_run(ways, (uint32_t)(*cursor - ways->n), ret)) {
+	for (; *cursor < nexthops->n + nexthops->n_blocks; ++*cursor)
+		if (describe_run(nexthops, (uint32_t)(*cursor - nexthops->n), ret)) {
 			*cursor += blocks_in(ret->run);
 			return true;
 		}
 	return false;
 }
 
-static bool find_by_hop(const void *ways, uint32_t hop, struct want_way *ret)
+static bool find_by_hop(const void *nexthops, uint32_t hop, struct want_nexthop *ret)
 {
-	return hop >> 16 == HOPS >> 16 && describe_way(ways, holder_of(ways, (uint16_t)hop), ret);
+	return hop >> 16 == HOPS >> 16 &&
+	       describe_nexthop(nexthops, holder_of(nexthops, (uint16_t)hop), ret);
 }
 
-static bool find_by_mac(const void *arg, const struct mac *mac, struct want_way *ret)
+static bool find_by_mac(const void *arg, const struct mac *mac, struct want_nexthop *ret)
 {
-	const struct ways *ways = arg;
+	const struct nexthops *nexthops = arg;
 	uint64_t key = mac_key(mac, 0);
 	bool found = false;
 
-	for (size_t i = place_of_mac(ways, key);
-	     i < ways->n && ways->macs[i] >> 16 == key >> 16 && !(found && ret->dst.len); i++)
-		found |= describe_way(ways, holder_of(ways, (uint16_t)ways->macs[i]), ret);
+	for (size_t i = place_of_mac(nexthops, key);
+	     i < nexthops->n && nexthops->macs[i] >> 16 == key >> 16 && !(found && ret->dst.len);
+	     i++)
+		found |= describe_nexthop(nexthops,
+					  holder_of(nexthops, (uint16_t)nexthops->macs[i]), ret);
 	return found;
 }
 
-static bool find_run(const void *arg, uint32_t ip, struct want_way *ret)
+static bool find_run(const void *arg, uint32_t ip, struct want_nexthop *ret)
 {
-	const struct ways *ways = arg;
+	const struct nexthops *nexthops = arg;
 
-	return prefix_has(ways->range, ip) &&
-	       describe_run(ways, (ip - ways->range.ip) / BLOCK_SIZE, ret);
+	return prefix_has(nexthops->range, ip) &&
+	       describe_run(nexthops, (ip - nexthops->range.ip) / BLOCK_SIZE, ret);
 }
 
 static bool has_dst(const void *arg, const struct ip *dst)
 {
-	const struct ways *ways = arg;
+	const struct nexthops *nexthops = arg;
 
-	for (size_t i = 0; i < ways->n; i++)
-		if (memcmp(&ways->peers[i].dst, dst, sizeof(*dst)) == 0)
+	for (size_t i = 0; i < nexthops->n; i++)
+		if (memcmp(&nexthops->peers[i].dst, dst, sizeof(*dst)) == 0)
 			return true;
 	return false;
 }
 
 static bool is_muted(const void *arg, const struct ip *dst)
 {
-	const struct ways *ways = arg;
+	const struct nexthops *nexthops = arg;
 	bool found = false;
 
-	for (size_t i = 0; i < ways->n; i++) {
-		if (memcmp(&ways->peers[i].dst, dst, sizeof(*dst)) != 0)
+	for (size_t i = 0; i < nexthops->n; i++) {
+		if (memcmp(&nexthops->peers[i].dst, dst, sizeof(*dst)) != 0)
 			continue;
-		if (!transport_of_way(ways, &ways->peers[i])->sealed)
+		if (!transport_of_nexthop(nexthops, &nexthops->peers[i])->sealed)
 			return false;
 		found = true;
 	}
 	return found;
 }
 
-void ways_lend(struct ways *ways, struct forward *ret)
+void nexthops_lend(struct nexthops *nexthops, struct forward *ret)
 {
-	ret->ways = (struct want_ways){ ways,     find_next, find_by_hop, find_by_mac,
-					find_run, has_dst,   is_muted };
-	ret->n_changes = ways->n_changes;
-	ret->changes = ways->changes;
-	ret->too_many = ways->changed && ways->n_changes == 0;
-	ways->n_changes = 0;
-	ways->changed = false;
+	ret->nexthops = (struct want_nexthops){ nexthops, find_next, find_by_hop, find_by_mac,
+						find_run, has_dst,   is_muted };
+	ret->n_changes = nexthops->n_changes;
+	ret->changes = nexthops->changes;
+	ret->too_many = nexthops->changed && nexthops->n_changes == 0;
+	nexthops->n_changes = 0;
+	nexthops->changed = false;
 }
 
-static void drop_changes(struct ways *ways)
+static void drop_changes(struct nexthops *nexthops)
 {
-	free(ways->changes);
-	ways->changes = NULL;
-	ways->n_changes = ways->cap_changes = 0;
+	free(nexthops->changes);
+	nexthops->changes = NULL;
+	nexthops->n_changes = nexthops->cap_changes = 0;
 }
 
 /* False: there are too many to list. */
-static bool add_change(struct ways *ways, const struct way_change *change)
+static bool add_change(struct nexthops *nexthops, const struct nexthop_change *change)
 {
-	if (!ways->changed || ways->n_changes == WAYS_CHANGES_MAX)
-		drop_changes(ways);
-	if (ways->changed && ways->n_changes == 0)
+	if (!nexthops->changed || nexthops->n_changes == NEXTHOPS_CHANGES_MAX)
+		drop_changes(nexthops);
+	if (nexthops->changed && nexthops->n_changes == 0)
 		return false;
-	ways->changed = true;
-	*VEC_PUSH(ways->changes, ways->n_changes, ways->cap_changes) = *change;
+	nexthops->changed = true;
+	*VEC_PUSH(nexthops->changes, nexthops->n_changes, nexthops->cap_changes) = *change;
 	return true;
 }
 
 /* Call it before and after each change of a peer or its blocks. */
-static void note_way(struct ways *ways, const struct way *way, bool before)
+static void note_nexthop(struct nexthops *nexthops, const struct nexthop *nexthop, bool before)
 {
-	struct way_change change = { .before = before };
+	struct nexthop_change change = { .before = before };
 
-	if (!describe_way(ways, way, &change.way))
+	if (!describe_nexthop(nexthops, nexthop, &change.nexthop))
 		return;
-	for (uint32_t block = way->first; add_change(ways, &change) && block != WAYS_NO_BLOCK;) {
-		(void)describe_run(ways, block, &change.way);
-		block = ways->blocks[block + blocks_in(change.way.run) - 1].next;
+	for (uint32_t block = nexthop->first;
+	     add_change(nexthops, &change) && block != NEXTHOPS_NO_BLOCK;) {
+		(void)describe_run(nexthops, block, &change.nexthop);
+		block = nexthops->blocks[block + blocks_in(change.nexthop.run) - 1].next;
 	}
 }
 
@@ -274,244 +285,249 @@ static uint16_t next_hop(const struct uid *uid, uint32_t attempt)
 
 /* The first choice that no smaller uid holds. All rows of the ledger count, heard of or not: after
  * a restart, the first node heard of must not get the hop that the kernel uses for another. */
-static uint16_t hop_due_to(const struct ways *ways, const struct uid *uid)
+static uint16_t hop_due_to(const struct nexthops *nexthops, const struct uid *uid)
 {
 	for (uint32_t attempt = 0;; attempt++) {
 		uint16_t hop = next_hop(uid, attempt);
-		const struct way *holder = holder_of(ways, hop);
+		const struct nexthop *holder = holder_of(nexthops, hop);
 
 		if (!holder || uid_cmp(&holder->uid, uid) >= 0)
 			return hop;
 	}
 }
 
-static struct way *find_way(const struct ways *ways, const struct uid *uid)
+static struct nexthop *find_nexthop(const struct nexthops *nexthops, const struct uid *uid)
 {
-	struct way *way = holder_of(ways, hop_due_to(ways, uid));
+	struct nexthop *nexthop = holder_of(nexthops, hop_due_to(nexthops, uid));
 
-	return way && uid_eq(&way->uid, uid) ? way : NULL;
+	return nexthop && uid_eq(&nexthop->uid, uid) ? nexthop : NULL;
 }
 
-static void label_blocks(struct ways *ways, const struct way *way, uint16_t hop)
+static void label_blocks(struct nexthops *nexthops, const struct nexthop *nexthop, uint16_t hop)
 {
-	for (uint32_t block = way->first; block != WAYS_NO_BLOCK; block = ways->blocks[block].next)
-		ways->blocks[block].hop = hop;
+	for (uint32_t block = nexthop->first; block != NEXTHOPS_NO_BLOCK;
+	     block = nexthops->blocks[block].next)
+		nexthops->blocks[block].hop = hop;
 }
 
-/* The copy keeps the list of its blocks, for insert_way(). */
-static struct way extract_way(struct ways *ways, const struct way *way)
+/* The copy keeps the list of its blocks, for insert_nexthop(). */
+static struct nexthop extract_nexthop(struct nexthops *nexthops, const struct nexthop *nexthop)
 {
-	struct way copy = *way;
-	struct mac mac = uid_mac(&way->uid);
+	struct nexthop copy = *nexthop;
+	struct mac mac = uid_mac(&nexthop->uid);
 
-	note_way(ways, way, true);
-	label_blocks(ways, way, 0);
-	vec_close_gap(ways->macs, ways->n, place_of_mac(ways, mac_key(&mac, way->hop)),
-		      sizeof(*ways->macs));
-	VEC_REMOVE(ways->peers, ways->n, (size_t)(way - ways->peers));
+	note_nexthop(nexthops, nexthop, true);
+	label_blocks(nexthops, nexthop, 0);
+	vec_close_gap(nexthops->macs, nexthops->n,
+		      place_of_mac(nexthops, mac_key(&mac, nexthop->hop)), sizeof(*nexthops->macs));
+	VEC_REMOVE(nexthops->peers, nexthops->n, (size_t)(nexthop - nexthops->peers));
 	return copy;
 }
 
-static void insert_mac(struct ways *ways, const struct way *way)
+static void insert_mac(struct nexthops *nexthops, const struct nexthop *nexthop)
 {
-	struct mac mac = uid_mac(&way->uid);
-	uint64_t key = mac_key(&mac, way->hop);
-	size_t at = place_of_mac(ways, key);
+	struct mac mac = uid_mac(&nexthop->uid);
+	uint64_t key = mac_key(&mac, nexthop->hop);
+	size_t at = place_of_mac(nexthops, key);
 
-	ways->macs = vec_open_gap(ways->macs, &ways->cap_macs, ways->n, at, sizeof(key));
-	ways->macs[at] = key;
+	nexthops->macs =
+		vec_open_gap(nexthops->macs, &nexthops->cap_macs, nexthops->n, at, sizeof(key));
+	nexthops->macs[at] = key;
 }
 
 /* A larger uid that holds the hop moves on to its own next choice. */
-static void insert_way(struct ways *ways, struct way way)
+static void insert_nexthop(struct nexthops *nexthops, struct nexthop nexthop)
 {
-	struct way displaced;
+	struct nexthop displaced;
 
 	do {
-		uint16_t hop = way.hop = hop_due_to(ways, &way.uid);
-		const struct way *holder = holder_of(ways, hop);
-		size_t at = place_of_hop(ways, hop);
+		uint16_t hop = nexthop.hop = hop_due_to(nexthops, &nexthop.uid);
+		const struct nexthop *holder = holder_of(nexthops, hop);
+		size_t at = place_of_hop(nexthops, hop);
 
-		displaced = holder ? extract_way(ways, holder) : (struct way){ 0 };
-		insert_mac(ways, &way);
-		*VEC_INSERT(ways->peers, ways->n, ways->cap, at) = way;
-		label_blocks(ways, &way, hop);
-		note_way(ways, &ways->peers[at], false);
-		way = displaced;
+		displaced = holder ? extract_nexthop(nexthops, holder) : (struct nexthop){ 0 };
+		insert_mac(nexthops, &nexthop);
+		*VEC_INSERT(nexthops->peers, nexthops->n, nexthops->cap, at) = nexthop;
+		label_blocks(nexthops, &nexthop, hop);
+		note_nexthop(nexthops, &nexthops->peers[at], false);
+		nexthop = displaced;
 	} while (displaced.hop);
 }
 
 /* A peer that can have an earlier choice than the hop that it holds. */
-static const struct way *find_misplaced(const struct ways *ways)
+static const struct nexthop *find_misplaced(const struct nexthops *nexthops)
 {
-	for (size_t i = 0; i < ways->n; i++) {
-		const struct way *way = &ways->peers[i];
+	for (size_t i = 0; i < nexthops->n; i++) {
+		const struct nexthop *nexthop = &nexthops->peers[i];
 
-		if (way->hop != next_hop(&way->uid, 0) && way->hop != hop_due_to(ways, &way->uid))
-			return way;
+		if (nexthop->hop != next_hop(&nexthop->uid, 0) &&
+		    nexthop->hop != hop_due_to(nexthops, &nexthop->uid))
+			return nexthop;
 	}
 	return NULL;
 }
 
 /* ---- changes */
 
-void ways_set_peer(struct ways *ways, const struct uid *uid, struct ip dst)
+void nexthops_set_peer(struct nexthops *nexthops, const struct uid *uid, struct ip dst)
 {
-	struct way *way = find_way(ways, uid);
+	struct nexthop *nexthop = find_nexthop(nexthops, uid);
 
-	if (!way) {
-		insert_way(ways, (struct way){ .uid = *uid,
-					       .dst = dst,
-					       .routed = dst.len > 0,
-					       .first = WAYS_NO_BLOCK });
-	} else if (!ip_eq(&way->dst, &dst)) {
-		note_way(ways, way, true);
-		way->dst = dst;
-		way->routed |= dst.len > 0;
-		note_way(ways, way, false);
+	if (!nexthop) {
+		insert_nexthop(nexthops, (struct nexthop){ .uid = *uid,
+							   .dst = dst,
+							   .routed = dst.len > 0,
+							   .first = NEXTHOPS_NO_BLOCK });
+	} else if (!ip_eq(&nexthop->dst, &dst)) {
+		note_nexthop(nexthops, nexthop, true);
+		nexthop->dst = dst;
+		nexthop->routed |= dst.len > 0;
+		note_nexthop(nexthops, nexthop, false);
 	}
 }
 
-void ways_set_mtu(struct ways *ways, const struct uid *uid, uint16_t mtu)
+void nexthops_set_mtu(struct nexthops *nexthops, const struct uid *uid, uint16_t mtu)
 {
-	struct way *way = find_way(ways, uid);
+	struct nexthop *nexthop = find_nexthop(nexthops, uid);
 
-	assert(way);
-	if (way->mtu == mtu)
+	assert(nexthop);
+	if (nexthop->mtu == mtu)
 		return;
-	note_way(ways, way, true);
-	way->mtu = mtu;
-	note_way(ways, way, false);
+	note_nexthop(nexthops, nexthop, true);
+	nexthop->mtu = mtu;
+	note_nexthop(nexthops, nexthop, false);
 }
 
-void ways_set_direct(struct ways *ways, const struct uid *uid, struct mac card, bool direct)
+void nexthops_set_direct(struct nexthops *nexthops, const struct uid *uid, struct mac card,
+			 bool direct)
 {
-	struct way *way = find_way(ways, uid);
+	struct nexthop *nexthop = find_nexthop(nexthops, uid);
 
-	assert(way);
-	if (mac_eq(&way->card, &card) && way->direct == direct)
+	assert(nexthop);
+	if (mac_eq(&nexthop->card, &card) && nexthop->direct == direct)
 		return;
-	note_way(ways, way, true);
-	way->card = card;
-	way->direct = direct;
-	note_way(ways, way, false);
+	note_nexthop(nexthops, nexthop, true);
+	nexthop->card = card;
+	nexthop->direct = direct;
+	note_nexthop(nexthops, nexthop, false);
 }
 
-bool way_transport_eq(const struct way_transport *a, const struct way_transport *b)
+bool nexthop_transport_eq(const struct nexthop_transport *a, const struct nexthop_transport *b)
 {
 	return a->transport == b->transport && a->sealed == b->sealed && a->standby == b->standby &&
 	       memcmp(a->wg, b->wg, sizeof(a->wg)) == 0;
 }
 
-void ways_set_transport(struct ways *ways, const struct uid *uid,
-			const struct way_transport *transport)
+void nexthops_set_transport(struct nexthops *nexthops, const struct uid *uid,
+			    const struct nexthop_transport *transport)
 {
-	struct way *way = find_way(ways, uid);
-	size_t at = place_of_transport(ways, uid);
+	struct nexthop *nexthop = find_nexthop(nexthops, uid);
+	size_t at = place_of_transport(nexthops, uid);
 
-	assert(way);
-	if (way_transport_eq(transport_of_way(ways, way), transport))
+	assert(nexthop);
+	if (nexthop_transport_eq(transport_of_nexthop(nexthops, nexthop), transport))
 		return;
-	note_way(ways, way, true);
-	if (!way->has_transport)
-		(void)VEC_INSERT(ways->transports, ways->n_transports, ways->cap_transports, at);
-	ways->transports[at] = (struct ways_transport){ *uid, *transport };
-	way->has_transport = !way_transport_eq(transport, &(struct way_transport){ 0 });
-	if (!way->has_transport)
-		VEC_REMOVE(ways->transports, ways->n_transports, at);
-	note_way(ways, way, false);
+	note_nexthop(nexthops, nexthop, true);
+	if (!nexthop->has_transport)
+		(void)VEC_INSERT(nexthops->transports, nexthops->n_transports,
+				 nexthops->cap_transports, at);
+	nexthops->transports[at] = (struct nexthops_transport){ *uid, *transport };
+	nexthop->has_transport = !nexthop_transport_eq(transport, &(struct nexthop_transport){ 0 });
+	if (!nexthop->has_transport)
+		VEC_REMOVE(nexthops->transports, nexthops->n_transports, at);
+	note_nexthop(nexthops, nexthop, false);
 }
 
-void ways_note_routed(struct ways *ways, const struct uid *uid)
+void nexthops_note_routed(struct nexthops *nexthops, const struct uid *uid)
 {
-	struct way *way = find_way(ways, uid);
+	struct nexthop *nexthop = find_nexthop(nexthops, uid);
 
-	if (way)
-		way->routed = true;
+	if (nexthop)
+		nexthop->routed = true;
 }
 
-bool ways_was_routed(const struct ways *ways, const struct uid *uid)
+bool nexthops_was_routed(const struct nexthops *nexthops, const struct uid *uid)
 {
-	const struct way *way = find_way(ways, uid);
+	const struct nexthop *nexthop = find_nexthop(nexthops, uid);
 
-	return way && way->routed;
+	return nexthop && nexthop->routed;
 }
 
-uint32_t ways_hop_of(const struct ways *ways, const struct uid *uid)
+uint32_t nexthops_hop_of(const struct nexthops *nexthops, const struct uid *uid)
 {
-	const struct way *way = find_way(ways, uid);
+	const struct nexthop *nexthop = find_nexthop(nexthops, uid);
 
-	return way ? HOPS | way->hop : 0;
+	return nexthop ? HOPS | nexthop->hop : 0;
 }
 
-void ways_remove_peer(struct ways *ways, const struct uid *uid)
+void nexthops_remove_peer(struct nexthops *nexthops, const struct uid *uid)
 {
-	const struct way *way = find_way(ways, uid);
-	size_t at = place_of_transport(ways, uid);
+	const struct nexthop *nexthop = find_nexthop(nexthops, uid);
+	size_t at = place_of_transport(nexthops, uid);
 
-	assert(way);
-	if (extract_way(ways, way).has_transport)
-		VEC_REMOVE(ways->transports, ways->n_transports, at);
-	while ((way = find_misplaced(ways)))
-		insert_way(ways, extract_way(ways, way));
+	assert(nexthop);
+	if (extract_nexthop(nexthops, nexthop).has_transport)
+		VEC_REMOVE(nexthops->transports, nexthops->n_transports, at);
+	while ((nexthop = find_misplaced(nexthops)))
+		insert_nexthop(nexthops, extract_nexthop(nexthops, nexthop));
 }
 
 /* Where the block is, or belongs, in the chain of this peer's blocks. */
-static uint16_t *link_to_block(struct ways *ways, struct way *way, uint32_t block)
+static uint16_t *conn_to_block(struct nexthops *nexthops, struct nexthop *nexthop, uint32_t block)
 {
-	uint16_t *link = &way->first;
+	uint16_t *conn = &nexthop->first;
 
-	while (*link < block)
-		link = &ways->blocks[*link].next;
-	return link;
+	while (*conn < block)
+		conn = &nexthops->blocks[*conn].next;
+	return conn;
 }
 
-void ways_set_block(struct ways *ways, uint32_t block, const struct uid *owner)
+void nexthops_set_block(struct nexthops *nexthops, uint32_t block, const struct uid *owner)
 {
-	struct way *was, *is = owner ? find_way(ways, owner) : NULL;
+	struct nexthop *was, *is = owner ? find_nexthop(nexthops, owner) : NULL;
 
-	assert(block < ways->n_blocks);
-	was = holder_of(ways, ways->blocks[block].hop);
+	assert(block < nexthops->n_blocks);
+	was = holder_of(nexthops, nexthops->blocks[block].hop);
 	if (was == is)
 		return;
-	note_way(ways, was, true);
-	note_way(ways, is, true);
+	note_nexthop(nexthops, was, true);
+	note_nexthop(nexthops, is, true);
 	if (was)
-		*link_to_block(ways, was, block) = ways->blocks[block].next;
-	ways->blocks[block].hop = is ? is->hop : 0;
+		*conn_to_block(nexthops, was, block) = nexthops->blocks[block].next;
+	nexthops->blocks[block].hop = is ? is->hop : 0;
 	if (is) {
-		uint16_t *link = link_to_block(ways, is, block);
+		uint16_t *conn = conn_to_block(nexthops, is, block);
 
-		ways->blocks[block].next = *link;
-		*link = (uint16_t)block;
+		nexthops->blocks[block].next = *conn;
+		*conn = (uint16_t)block;
 	}
-	note_way(ways, was, false);
-	note_way(ways, is, false);
+	note_nexthop(nexthops, was, false);
+	note_nexthop(nexthops, is, false);
 }
 
-uint32_t ways_first_of(const struct ways *ways, const struct uid *uid)
+uint32_t nexthops_first_of(const struct nexthops *nexthops, const struct uid *uid)
 {
-	const struct way *way = find_way(ways, uid);
+	const struct nexthop *nexthop = find_nexthop(nexthops, uid);
 
-	return way ? way->first : WAYS_NO_BLOCK;
+	return nexthop ? nexthop->first : NEXTHOPS_NO_BLOCK;
 }
 
-static bool way_equal(const struct way *a, const struct way *b)
+static bool nexthop_equal(const struct nexthop *a, const struct nexthop *b)
 {
 	return uid_eq(&a->uid, &b->uid) && ip_eq(&a->dst, &b->dst) && a->mtu == b->mtu &&
 	       mac_eq(&a->card, &b->card) && a->direct == b->direct && a->hop == b->hop &&
 	       a->first == b->first;
 }
 
-bool ways_equal(const struct ways *a, const struct ways *b)
+bool nexthops_equal(const struct nexthops *a, const struct nexthops *b)
 {
 	for (uint32_t i = 0; i < a->n_blocks; i++)
 		if (a->blocks[i].hop != b->blocks[i].hop)
 			return false;
 	for (size_t i = 0; a->n == b->n && i < a->n; i++)
-		if (!way_equal(&a->peers[i], &b->peers[i]) || a->macs[i] != b->macs[i] ||
-		    !way_transport_eq(transport_of_way(a, &a->peers[i]),
-				      transport_of_way(b, &b->peers[i])))
+		if (!nexthop_equal(&a->peers[i], &b->peers[i]) || a->macs[i] != b->macs[i] ||
+		    !nexthop_transport_eq(transport_of_nexthop(a, &a->peers[i]),
+					  transport_of_nexthop(b, &b->peers[i])))
 			return false;
 	return a->n == b->n;
 }

@@ -9,27 +9,28 @@
 /* ---- nexthop.c */
 
 /* Adds the peer if it is new. io/ sees no peer whose address the tunnel cannot use. */
-void ways_set_peer(struct ways *ways, const struct uid *uid, struct ip dst);
+void nexthops_set_peer(struct nexthops *nexthops, const struct uid *uid, struct ip dst);
 /* Of a peer that was added. */
-void ways_set_mtu(struct ways *ways, const struct uid *uid, uint16_t mtu);
-void ways_set_direct(struct ways *ways, const struct uid *uid, struct mac card, bool direct);
-void ways_set_transport(struct ways *ways, const struct uid *uid,
-			const struct way_transport *transport);
-bool way_transport_eq(const struct way_transport *a, const struct way_transport *b);
+void nexthops_set_mtu(struct nexthops *nexthops, const struct uid *uid, uint16_t mtu);
+void nexthops_set_direct(struct nexthops *nexthops, const struct uid *uid, struct mac card,
+			 bool direct);
+void nexthops_set_transport(struct nexthops *nexthops, const struct uid *uid,
+			    const struct nexthop_transport *transport);
+bool nexthop_transport_eq(const struct nexthop_transport *a, const struct nexthop_transport *b);
 /* An address implies it. Only a peer that was routed may stay readable for a while (wg.c). */
-void ways_note_routed(struct ways *ways, const struct uid *uid);
-bool ways_was_routed(const struct ways *ways, const struct uid *uid);
+void nexthops_note_routed(struct nexthops *nexthops, const struct uid *uid);
+bool nexthops_was_routed(const struct nexthops *nexthops, const struct uid *uid);
 /* Reads all peers: one of them may have wanted the next hop that becomes free. */
-void ways_remove_peer(struct ways *ways, const struct uid *uid);
+void nexthops_remove_peer(struct nexthops *nexthops, const struct uid *uid);
 /* An owner that is NULL, or no peer, is none. */
-void ways_set_block(struct ways *ways, uint32_t block, const struct uid *owner);
+void nexthops_set_block(struct nexthops *nexthops, uint32_t block, const struct uid *owner);
 
-/* As in `struct want_way`; 0: it is no peer. */
-uint32_t ways_hop_of(const struct ways *ways, const struct uid *uid);
+/* As in `struct want_nexthop`; 0: it is no peer. */
+uint32_t nexthops_hop_of(const struct nexthops *nexthops, const struct uid *uid);
 /* Of one range: the same peers, with the same addresses, next hops and blocks. */
-bool ways_equal(const struct ways *a, const struct ways *b);
-/* Sets ret->ways, and ret->changes, which are valid until the next change. */
-void ways_lend(struct ways *ways, struct forward *ret);
+bool nexthops_equal(const struct nexthops *a, const struct nexthops *b);
+/* Sets ret->nexthops, and ret->changes, which are valid until the next change. */
+void nexthops_lend(struct nexthops *nexthops, struct forward *ret);
 
 /* ---- desired.c */
 
@@ -39,7 +40,7 @@ uint16_t forward_mtu_to(const struct route_ctx *ctx, const struct uid *uid);
 
 /* Of the ACTION_FORWARD that now ends this step. */
 uint64_t forward_next_serial(struct route_ctx *ctx);
-/* The ways equal those built from scratch. False only if this program is broken. */
+/* The nexthops equal those built from scratch. False only if this program is broken. */
 bool forward_is_sound(const struct route_ctx *ctx);
 
 /* ---- direct.c */
@@ -89,7 +90,7 @@ void path_trials_answered(struct route_ctx *ctx, struct path *path,
 			  const struct trial_message *answer);
 
 /* The other side. */
-void path_trials_asked(struct route_ctx *ctx, struct link *link,
+void path_trials_asked(struct route_ctx *ctx, struct conn *conn,
 		       const struct trial_message *question);
 void path_trials_probed(struct route_ctx *ctx, const struct datagram *probe);
 void path_trials_watch(struct route_ctx *ctx);
@@ -117,7 +118,7 @@ uint32_t transports_device_mtu(const struct route_ctx *ctx);
 /* The string that a key signs (protocol.md 3.13). */
 void transports_key_statement(const struct uid *uid, struct statement *ret);
 /* Of a pair, or of NULL. */
-struct way_transport pair_way(const struct pair *pair);
+struct nexthop_transport pair_nexthop(const struct pair *pair);
 struct instant pair_deadline(const struct pair *pair);
 bool pair_is_encrypted(const struct pair *pair); /* in both directions */
 /* The kernel has all that was decided for it. */
@@ -173,7 +174,7 @@ struct route_ctx {
 	const struct config *settings;
 	const struct ledger *view;
 	const struct members *members;
-	struct links *links;
+	struct conns *conns;
 	const struct keys *keys;
 	const struct session *session;
 	const struct durable *durable;

@@ -45,7 +45,7 @@ void paths_start(struct route_ctx *ctx, const struct start *start)
 		struct prefix dst = start->routes[i].dst;
 		uint16_t mtu = start->routes[i].mtu;
 
-		if (mtu == 0 || mtu == core_pod_mtu(&ctx->node->underlay) || dst.len < range.len ||
+		if (mtu == 0 || mtu == node_pod_mtu(&ctx->node->underlay) || dst.len < range.len ||
 		    dst.len > BLOCK_LEN || !prefix_has(range, dst.ip))
 			continue;
 		if (!paths->found) {
@@ -93,7 +93,7 @@ static void log_path(struct route_ctx *ctx, const struct path *path, const struc
 		out_event(out, TRACE_INFO, "path to %s is slow (%u ms) -> shown by 'weftctl peers'",
 			  name, path->rtt_us / 1000);
 	else if (path->state == PATH_SILENT)
-		(was->unreachable ? out_event : out_trace)(
+		(was->unreachable ? out_event : out_log)(
 			out, was->unreachable ? TRACE_INFO : TRACE_DEBUG,
 			"%s answers no probe, and its agent may be away -> its path is not judged",
 			name);
@@ -438,12 +438,12 @@ void paths_datagram(struct route_ctx *ctx, const struct datagram *datagram)
 		path->trial.heard = true;
 }
 
-void paths_trial(struct route_ctx *ctx, struct link *link, const struct trial_message *trial)
+void paths_trial(struct route_ctx *ctx, struct conn *conn, const struct trial_message *trial)
 {
-	struct path *path = paths_find(&ctx->paths, &link->uid);
+	struct path *path = paths_find(&ctx->paths, &conn->uid);
 
 	if (!trial->answer) {
-		path_trials_asked(ctx, link, trial);
+		path_trials_asked(ctx, conn, trial);
 		/* Its agent is back, so our own trial need not wait. */
 		if (path && path->state == PATH_SILENT && path->trial.state == TRIAL_NONE)
 			path->trial.at = ctx->out->now;
@@ -482,12 +482,12 @@ void paths_resume(struct route_ctx *ctx, const struct uid *uid, const struct mem
 	struct path *path;
 	uint16_t mtu;
 
-	if (block >= paths->n_found || !core_owns_address(ctx->node, uid, body->node_ip))
+	if (block >= paths->n_found || !node_owns_address(ctx->node, uid, body->node_ip))
 		return;
 	mtu = paths->found[block];
 	paths->found[block] = 0;
 	if (mtu == 0 ||
-	    mtu >= core_transport_mtu(body->mtu, body->vtep_ip.len,
+	    mtu >= node_transport_mtu(body->mtu, body->vtep_ip.len,
 				      transports_transport_to(ctx, uid)) ||
 	    paths->n == PATHS_MAX || paths_find(paths, uid))
 		return;

@@ -2,23 +2,23 @@
 /*
  * A trial tells an unreachable path from a silent agent, and finds the direction (protocol.md
  * 2.13). The asker goes on probing. Its peer sends a beacon each second, and after three it answers
- * over the link whether a probe came. A trial is void if either process stalls, or if the two do
- * not know each other's newest record.
+ * over the connection whether a probe came. A trial is void if either process stalls, or if the two
+ * do not know each other's newest record.
  *
- *   NONE --a link exists------------> ASKED --answer, stall or time-out--> NONE
- *     +--none--> DIALLING --link up----^
+ *   NONE --a connection exists------------> ASKED --answer, stall or time-out--> NONE
+ *     +--none--> DIALLING --connection up----^
  */
 #include "core/route/private.h"
 
 #include "base/vec.h"
 
-static void send_trial(struct route_ctx *ctx, struct link *link, struct trial_message trial)
+static void send_trial(struct route_ctx *ctx, struct conn *conn, struct trial_message trial)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 
 	message->type = MESSAGE_TRIAL;
 	message->trial = trial;
-	link_send(link, message, ctx->out);
+	conn_send(conn, message, ctx->out);
 }
 
 /* ---- the asker */
@@ -35,12 +35,12 @@ void path_trials_void(struct route_ctx *ctx, struct path *path)
 }
 
 static void ask_peer(struct route_ctx *ctx, struct path *path, const struct path_ends *ends,
-		     struct link *link)
+		     struct conn *conn)
 {
 	path->trial = (struct path_trial){ .state = TRIAL_ASKED,
 					   .number = ++ctx->paths.n_trials,
 					   .at = instant_add_ms(ctx->out->now, TRIAL_PATIENCE_MS) };
-	send_trial(ctx, link,
+	send_trial(ctx, conn,
 		   (struct trial_message){ .number = path->trial.number,
 					   .token = path_ends_token(ctx, &path->uid),
 					   .ends = path_ends_hash(ctx, ends) });
@@ -61,7 +61,7 @@ static bool may_dial(const struct route_ctx *ctx, const struct member *member)
 
 void path_trials_advance(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
-	struct link *link = links_up_with(ctx->links, &path->uid);
+	struct conn *conn = conns_up_with(ctx->conns, &path->uid);
 	struct endpoint control = members_control(ends->member);
 	struct path_trial *trial = &path->trial;
 	bool is_time = instant_reached(ctx->out->now, trial->at);
@@ -70,18 +70,18 @@ void path_trials_advance(struct route_ctx *ctx, struct path *path, const struct 
 		path->unreachable = (trial->heard ? 0 : UNREACHABLE_IN) |
 				    (trial->result == TRIAL_HEARD ? 0 : UNREACHABLE_OUT);
 		end_trial(ctx, path,
-			  link && link_is_lasting(link) ? TRIAL_AGAIN_MS : TRIAL_AGAIN_DIALLED_MS);
+			  conn && conn_is_lasting(conn) ? TRIAL_AGAIN_MS : TRIAL_AGAIN_DIALLED_MS);
 	} else if (trial->state == TRIAL_ASKED) {
-		if (is_time || !link)
+		if (is_time || !conn)
 			path_trials_void(ctx, path);
 	} else if (trial->state == TRIAL_DIALLING) {
-		if (link)
-			ask_peer(ctx, path, ends, link);
-		else if (is_time || !links_to(ctx->links, &control))
+		if (conn)
+			ask_peer(ctx, path, ends, conn);
+		else if (is_time || !conns_to(ctx->conns, &control))
 			end_trial(ctx, path, TRIAL_AGAIN_DIALLED_MS);
 	} else if (is_time && !ends->member->suspicion) {
-		if (link) {
-			ask_peer(ctx, path, ends, link);
+		if (conn) {
+			ask_peer(ctx, path, ends, conn);
 		} else if (may_dial(ctx, ends->member)) {
 			(void)dial_probe(ctx->member, ends->member);
 			trial->state = TRIAL_DIALLING;
@@ -110,24 +110,24 @@ static struct path_watch *find_watch(const struct paths *paths, const struct uid
 	return NULL;
 }
 
-void path_trials_asked(struct route_ctx *ctx, struct link *link,
+void path_trials_asked(struct route_ctx *ctx, struct conn *conn,
 		       const struct trial_message *question)
 {
 	struct paths *paths = &ctx->paths;
 	struct path_ends ends;
 
-	if (find_watch(paths, &link->uid) || paths->n_watches == PATHS_MAX ||
-	    !path_ends_find(ctx, &link->uid, &ends) ||
+	if (find_watch(paths, &conn->uid) || paths->n_watches == PATHS_MAX ||
+	    !path_ends_find(ctx, &conn->uid, &ends) ||
 	    path_ends_hash(ctx, &ends) != question->ends) {
-		if (instant_is_never(link->blocked_since))
-			send_trial(ctx, link,
+		if (instant_is_never(conn->blocked_since))
+			send_trial(ctx, conn,
 				   (struct trial_message){ .number = question->number,
 							   .answer = true });
 		return;
 	}
 	*VEC_PUSH(paths->watches, paths->n_watches, paths->cap_watches) =
-		(struct path_watch){ .uid = link->uid,
-				     .link = link->id,
+		(struct path_watch){ .uid = conn->uid,
+				     .conn = conn->id,
 				     .number = question->number,
 				     .token = question->token,
 				     .due = ctx->out->now };
@@ -146,10 +146,10 @@ void path_trials_probed(struct route_ctx *ctx, const struct datagram *probe)
 static bool advance_watch(struct route_ctx *ctx, struct path_watch *watch)
 {
 	struct trial_message answer = { .number = watch->number, .answer = true };
-	struct link *link = links_find(ctx->links, watch->link);
+	struct conn *conn = conns_find(ctx->conns, watch->conn);
 	struct path_ends ends;
 
-	if (!link || link->state != LINK_UP)
+	if (!conn || conn->state != CONN_UP)
 		return false;
 	if (instant_diff_ms(ctx->out->now, watch->due) <= PATH_LATE_MS &&
 	    path_ends_find(ctx, &watch->uid, &ends)) {
@@ -163,7 +163,7 @@ static bool advance_watch(struct route_ctx *ctx, struct path_watch *watch)
 		}
 		answer.result = watch->heard ? TRIAL_HEARD : TRIAL_NOT_HEARD;
 	}
-	send_trial(ctx, link, answer);
+	send_trial(ctx, conn, answer);
 	return false;
 }
 

@@ -8,7 +8,7 @@ static uint16_t full_size(const struct route_ctx *ctx, const struct member *peer
 {
 	uint32_t mtu = peer->mtu < ctx->node->underlay.mtu ? peer->mtu : ctx->node->underlay.mtu;
 	enum transport transport = transports_transport_to(ctx, &peer->uid);
-	uint32_t size = core_transport_mtu(mtu, peer->vtep_len, transport);
+	uint32_t size = node_transport_mtu(mtu, peer->vtep_len, transport);
 
 	/* WireGuard pads to a multiple of 16, up to the MTU of the sender's device. */
 	if (transport_is_wg(transport) && peer->mtu != ctx->node->underlay.mtu)
@@ -24,8 +24,8 @@ bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct p
 
 	if (!ctx->settings->probe_port || !member || uid_eq(uid, &ctx->settings->uid) ||
 	    !ctx->node->underlay.have || member->vtep_len != ctx->node->underlay.ip.len ||
-	    transports_transport_to(ctx, uid) == TRANSPORT_NONE || !core_own_row(ctx->node) ||
-	    !core_owns_address(ctx->node, &ctx->settings->uid, own_ip))
+	    transports_transport_to(ctx, uid) == TRANSPORT_NONE || !node_own_row(ctx->node) ||
+	    !node_owns_address(ctx->node, &ctx->settings->uid, own_ip))
 		return false;
 	gossip_body(ctx->member, member, &body);
 	*ret = (struct path_ends){ .member = member,
@@ -33,7 +33,7 @@ bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct p
 				   .peer_ip = body.node_ip,
 				   .peer_key = body.nonce,
 				   .full = full_size(ctx, member) };
-	return body.answers_probes && core_owns_address(ctx->node, uid, body.node_ip);
+	return body.answers_probes && node_owns_address(ctx->node, uid, body.node_ip);
 }
 
 bool path_ends_of_datagram(const struct route_ctx *ctx, const struct datagram *datagram,

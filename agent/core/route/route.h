@@ -25,63 +25,63 @@ struct route_ctx;
 
 /* ---- nexthop.c */
 
-enum { WAYS_NO_BLOCK = UINT16_MAX, WAYS_CHANGES_MAX = 2048 };
+enum { NEXTHOPS_NO_BLOCK = UINT16_MAX, NEXTHOPS_CHANGES_MAX = 2048 };
 
-/* As in struct want_way. All zero for a peer in the tunnel. */
-struct way_transport {
+/* As in struct want_nexthop. All zero for a peer in the tunnel. */
+struct nexthop_transport {
 	enum transport transport;
 	bool sealed, standby;
 	struct want_wg_peer wg[WG_DEVICES];
 };
 
-struct way {
+struct nexthop {
 	struct uid uid;
 	struct ip dst;   /* its underlay address; none: not known, the kernel may know more */
-	bool direct : 1; /* as in struct want_way, like `card` */
-	bool has_transport : 1; /* in ways.transports */
+	bool direct : 1; /* as in struct want_nexthop, like `card` */
+	bool has_transport : 1; /* in nexthops.transports */
 	bool routed : 1;        /* the kernel has, or had, routes to it */
 	struct mac card;
 	uint16_t hop;   /* the last 16 bits of its next hop, never 0 */
 	uint16_t first; /* of its blocks, the lowest */
-	uint16_t mtu;   /* as in want_way */
+	uint16_t mtu;   /* as in want_nexthop */
 };
 
-struct ways {
+struct nexthops {
 	struct uid self;
 	struct prefix range;
 	uint8_t dst_len; /* of the tunnel's family, 4 at first. Its change is not listed. */
 	bool keepalive;  /* for all WireGuard peers. Its change is not listed either. */
 	size_t n, cap, cap_macs;
-	struct way *peers; /* owned; in order of hop */
-	uint64_t *macs;    /* owned; ascending: of each peer its MAC, then 16 bits of hop */
+	struct nexthop *peers; /* owned; in order of hop */
+	uint64_t *macs;        /* owned; ascending: of each peer its MAC, then 16 bits of hop */
 	size_t n_transports, cap_transports;
-	struct ways_transport {
+	struct nexthops_transport {
 		struct uid uid;
-		struct way_transport transport;
+		struct nexthop_transport transport;
 	} * transports; /* owned; in order of uid */
 	uint32_t n_blocks;
-	struct ways_block {
-		uint16_t hop;          /* of its owner; 0: none */
-		uint16_t next;         /* block of that owner */
-	} * blocks;                    /* owned */
-	bool changed;                  /* since ways_lend() */
-	size_t n_changes, cap_changes; /* 0 though changed: there were too many */
-	struct way_change *changes;    /* owned */
+	struct nexthops_block {
+		uint16_t hop;           /* of its owner; 0: none */
+		uint16_t next;          /* block of that owner */
+	} * blocks;                     /* owned */
+	bool changed;                   /* since nexthops_lend() */
+	size_t n_changes, cap_changes;  /* 0 though changed: there were too many */
+	struct nexthop_change *changes; /* owned */
 };
 
-void ways_init(struct ways *ways, const struct uid *self, struct prefix range);
-void ways_done(struct ways *ways);
+void nexthops_init(struct nexthops *nexthops, const struct uid *self, struct prefix range);
+void nexthops_done(struct nexthops *nexthops);
 
-/* Its lowest block, or WAYS_NO_BLOCK; blocks[].next leads to the others. */
-uint32_t ways_first_of(const struct ways *ways, const struct uid *uid);
+/* Its lowest block, or NEXTHOPS_NO_BLOCK; blocks[].next leads to the others. */
+uint32_t nexthops_first_of(const struct nexthops *nexthops, const struct uid *uid);
 
 /* ---- desired.c */
 
 struct forwarding {
-	struct ways ways;
-	uint64_t version, generation;      /* of the view that the ways follow */
+	struct nexthops nexthops;
+	uint64_t version, generation;      /* of the view that the nexthops follow */
 	uint64_t serial;                   /* of the last ACTION_FORWARD */
-	uint64_t n_rowless;                /* ways that were removed with their rows */
+	uint64_t n_rowless;                /* nexthops that were removed with their rows */
 	bool node_changed, blocks_changed; /* since the last ACTION_FORWARD */
 	bool serial_awaited;               /* the next one is due even if io/ sees no change */
 	bool begun;                        /* there was one: it had everything */
@@ -94,8 +94,8 @@ struct forwarding {
  * pods, and an audit of the kernel. */
 void forward_node_changed(struct route_ctx *ctx);
 void forward_blocks_changed(struct route_ctx *ctx);
-/* With each ACTION_WIRE. */
-void forward_pod_wired(struct route_ctx *ctx, uint32_t ip);
+/* With each ACTION_ATTACH. */
+void forward_pod_attached(struct route_ctx *ctx, uint32_t ip);
 /* After the record of this member came, changed or went. */
 void forward_member_changed(struct route_ctx *ctx, const struct uid *uid);
 /* After the view got a new version or was replaced. */
@@ -103,7 +103,7 @@ void forward_view_changed(struct route_ctx *ctx);
 void forward_range_changed(struct route_ctx *ctx);
 /* After the underlay went from IPv4 to IPv6, or back. */
 void forward_family_changed(struct route_ctx *ctx);
-/* At the end of a step and never earlier: the action lends the ways as they are then. */
+/* At the end of a step and never earlier: the action lends the nexthops as they are then. */
 void forward_emit(struct route_ctx *ctx);
 
 /* ---- direct.c */
@@ -135,7 +135,7 @@ void direct_datagram(struct route_ctx *ctx, const struct datagram *datagram);
 void direct_run(struct route_ctx *ctx);
 
 /* The MAC for our record; zero: this node wants no direct routes, or can have none. */
-struct mac direct_own_card(const struct route_ctx *ctx);
+struct mac direct_own_nic(const struct route_ctx *ctx);
 /* Before forward_member_changed(). */
 void direct_follow_record(struct route_ctx *ctx, const struct uid *uid,
 			  const struct member_body *body);
@@ -212,7 +212,7 @@ static inline bool path_is_in_doubt(const struct path *path)
 /* A peer's trial. */
 struct path_watch {
 	struct uid uid;
-	uint32_t link, number;
+	uint32_t conn, number;
 	uint64_t token;
 	uint8_t n_beacons;
 	bool heard;
@@ -247,7 +247,7 @@ void paths_init(struct paths *paths);
 void paths_done(struct paths *paths);
 void paths_start(struct route_ctx *ctx, const struct start *start);
 void paths_datagram(struct route_ctx *ctx, const struct datagram *datagram);
-void paths_trial(struct route_ctx *ctx, struct link *link, const struct trial_message *trial);
+void paths_trial(struct route_ctx *ctx, struct conn *conn, const struct trial_message *trial);
 /* Probes this peer at once, also outside the sample; `wanted` ends with the result. False: it
  * cannot be probed, or the table is full. */
 bool paths_measure(struct route_ctx *ctx, const struct uid *uid);

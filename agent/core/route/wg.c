@@ -54,7 +54,7 @@ static void follow_self(struct route_ctx *ctx)
 {
 	bool deaf = ctx->settings->gossip_only || key_ids_have(&ctx->keys->ids, KEY_ID_NONE);
 	struct transports *transports = &ctx->transports;
-	struct ip address = core_address(ctx->node);
+	struct ip address = node_underlay_ip(ctx->node);
 
 	if (address.len > 0 && !ip_eq(&address, &transports->stance.trusted.ip)) {
 		transports->stance.trusted = trusted_around(ctx->settings, address);
@@ -125,7 +125,7 @@ static void resume_routes(struct route_ctx *ctx)
 		if (block < view->n_blocks && view->blocks[block].state == BLOCK_OWNED &&
 		    !uid_eq(&view->blocks[block].owner, &ctx->settings->uid) &&
 		    transports->found[i].hop ==
-			    ways_hop_of(&ctx->forwarding.ways, &view->blocks[block].owner))
+			    nexthops_hop_of(&ctx->forwarding.nexthops, &view->blocks[block].owner))
 			routes[n++] = (struct owned_route){ view->blocks[block].owner,
 							    &transports->found[i] };
 	}
@@ -327,24 +327,24 @@ bool pair_is_installed(const struct route_ctx *ctx, const struct pair *pair)
 	const uint32_t *refused = ctx->node->kernel.refused_hops;
 
 	for (size_t i = 0; i < REFUSED_HOPS_MAX && refused[i]; i++)
-		if (refused[i] == ways_hop_of(&ctx->forwarding.ways, &pair->uid))
+		if (refused[i] == nexthops_hop_of(&ctx->forwarding.nexthops, &pair->uid))
 			return false;
 	return ctx->node->kernel.serial >= pair->serial;
 }
 
-struct way_transport pair_way(const struct pair *pair)
+struct nexthop_transport pair_nexthop(const struct pair *pair)
 {
-	struct way_transport way = { 0 };
+	struct nexthop_transport nexthop = { 0 };
 
 	if (!pair)
-		return way;
-	way.transport = pair->transport;
-	way.sealed = !(pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL));
-	way.standby = pair->wanted == TRANSPORT_TUNNEL && pair->transport != TRANSPORT_TUNNEL;
+		return nexthop;
+	nexthop.transport = pair->transport;
+	nexthop.sealed = !(pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL));
+	nexthop.standby = pair->wanted == TRANSPORT_TUNNEL && pair->transport != TRANSPORT_TUNNEL;
 	for (size_t i = 0; i < WG_DEVICES; i++)
 		if (pair_open_transports(pair) & transport_bit(transport_of_device(i)))
-			way.wg[i] = pair->keys[i].peer;
-	return way;
+			nexthop.wg[i] = pair->keys[i].peer;
+	return nexthop;
 }
 
 struct instant pair_deadline(const struct pair *pair)
@@ -360,17 +360,17 @@ int64_t transports_patience_ms(const struct route_ctx *ctx)
 uint32_t transports_device_mtu(const struct route_ctx *ctx)
 {
 	const struct underlay *underlay = &ctx->node->underlay;
-	uint32_t mtu = core_transport_mtu(underlay->mtu, underlay->ip.len, TRANSPORT_WG);
-	bool has_ipv6 = ctx->settings->ipv6 && core_pod_mtu(underlay) >= IP6_MTU_MIN;
+	uint32_t mtu = node_transport_mtu(underlay->mtu, underlay->ip.len, TRANSPORT_WG);
+	bool has_ipv6 = ctx->settings->ipv6 && node_pod_mtu(underlay) >= IP6_MTU_MIN;
 
-	/* Below its minimum a link loses IPv6. Rather the outer packets are fragmented. */
+	/* Below its minimum a connection loses IPv6. Rather the outer packets are fragmented. */
 	return has_ipv6 && mtu < IP6_MTU_MIN ? IP6_MTU_MIN : mtu;
 }
 
 uint32_t transports_pod_mtu(const struct route_ctx *ctx)
 {
 	return ctx->transports.devices[0].wanted ? transports_device_mtu(ctx)
-						 : core_pod_mtu(&ctx->node->underlay);
+						 : node_pod_mtu(&ctx->node->underlay);
 }
 
 const char *transports_no_wg(const struct route_ctx *ctx)
@@ -464,7 +464,7 @@ void transports_facts(const struct route_ctx *ctx, const struct uid *uid,
 		ret->sealed = false;
 	if ((ctx->node->kernel.no_table[0] || ctx->node->kernel.failed) &&
 	    (ret->hitch == HITCH_MOVING || ret->hitch == HITCH_NO_ANSWER ||
-	     (ret->hitch == HITCH_NONE && ret->sealed != pair_way(pair).sealed)))
+	     (ret->hitch == HITCH_NONE && ret->sealed != pair_nexthop(pair).sealed)))
 		ret->hitch = HITCH_OWN_KERNEL;
 }
 

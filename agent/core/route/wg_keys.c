@@ -138,7 +138,7 @@ static void name_awaited(const struct route_ctx *ctx, char ret[static TEXT_LEN_M
 		    ++n > NAMES_MAX)
 			continue;
 		text_line(ret, "%s%s%.40s", names, n > 1 ? ", " : "",
-			  core_name_of(ctx->node, &transports->pairs[i].uid));
+			  node_name_of(ctx->node, &transports->pairs[i].uid));
 		text_line(names, "%s", ret);
 	}
 	if (n > NAMES_MAX)
@@ -266,8 +266,7 @@ static void store_failed(struct route_ctx *ctx, const char *text)
 	struct transports *transports = &ctx->transports;
 
 	if (!transports->store_failed)
-		out_trace(ctx->out, TRACE_ERR, "%s -> no new WireGuard key is used; retrying",
-			  text);
+		out_log(ctx->out, TRACE_ERR, "%s -> no new WireGuard key is used; retrying", text);
 	answer_refuse(ctx->node, transports->client, ANSWER_IO,
 		      "make room in /run, and run the command again", "cannot store the key: %s",
 		      text);

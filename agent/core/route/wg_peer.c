@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * One pair (wg.c): its rule, the peer's keys, and its moves. Every change of an entry is made
- * here, and reaches the ways at once. member/gossip.c calls it for each record, wg.c for the rest.
+ * here, and reaches the nexthops at once. member/gossip.c calls it for each record, wg.c for the
+ * rest.
  */
 #include "core/route/private.h"
 
@@ -157,7 +158,7 @@ static unsigned check_keys(struct route_ctx *ctx, struct pair *pair, const struc
 		out_event(ctx->out, TRACE_WARN,
 			  "%s publishes a WireGuard key that is not its own -> key ignored; if you "
 			  "do not trust that node, run 'weftctl forget'",
-			  core_name_of(ctx->node, &pair->uid));
+			  node_name_of(ctx->node, &pair->uid));
 	pair->warned |= false_key;
 	pair->false_key = false_key;
 	return ctx->transports.shown ? keyed : 0;
@@ -188,7 +189,7 @@ static void choose_transport(struct route_ctx *ctx, struct pair *pair,
 static bool is_blind(const struct route_ctx *ctx, const struct pair *pair,
 		     const struct member_body *body)
 {
-	const struct ways *ways = &ctx->forwarding.ways;
+	const struct nexthops *nexthops = &ctx->forwarding.nexthops;
 	bool returns = pair->was_on_wg && pair->wanted == TRANSPORT_TUNNEL;
 	bool is_down = transport_is_wg(pair->transport) &&
 		       !ctx->node->kernel.wg_up[pair->transport - TRANSPORT_WG];
@@ -196,8 +197,8 @@ static bool is_blind(const struct route_ctx *ctx, const struct pair *pair,
 	return !ctx->settings->probe_port ||
 	       (returns && is_down && pair->n_probes >= PROBES_IN_VAIN) ||
 	       (!body->answers_probes && (!returns || pair->n_probes >= PROBES_IN_VAIN)) ||
-	       ways_first_of(ways, &pair->uid) == WAYS_NO_BLOCK ||
-	       ways_first_of(ways, &ctx->settings->uid) == WAYS_NO_BLOCK;
+	       nexthops_first_of(nexthops, &pair->uid) == NEXTHOPS_NO_BLOCK ||
+	       nexthops_first_of(nexthops, &ctx->settings->uid) == NEXTHOPS_NO_BLOCK;
 }
 
 /* A MAY pair leaves the tunnel only after an answer: a firewall must not cut it. A pair returns to
@@ -289,21 +290,20 @@ static void count_pair(struct transports *transports, const struct pair *pair, u
 static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struct pair *was)
 {
 	enum trace_level level = ctx->view->n_peers > PATHS_ALL_MAX ? TRACE_DEBUG : TRACE_INFO;
-	const char *name = core_name_of(ctx->node, &pair->uid);
+	const char *name = node_name_of(ctx->node, &pair->uid);
 
 	if (pair_is_encrypted(pair) && !pair_is_encrypted(was) && pair->heard)
-		out_trace(ctx->out, level, "%s is reached by WireGuard -> readable packets refused",
-			  name);
+		out_log(ctx->out, level, "%s is reached by WireGuard -> readable packets refused",
+			name);
 	else if (pair->transport == TRANSPORT_TUNNEL && transport_is_wg(was->transport) &&
 		 transport_is_wg(pair->wanted))
-		out_trace(ctx->out, level,
-			  "%s does not answer with its new keys -> unencrypted until it does",
-			  name);
+		out_log(ctx->out, level,
+			"%s does not answer with its new keys -> unencrypted until it does", name);
 	else if (pair->transport == TRANSPORT_TUNNEL && transport_is_wg(was->transport))
-		out_trace(ctx->out, pair->rule == PAIR_PLAIN ? level : TRACE_WARN,
-			  "%s %s -> back to the tunnel, unencrypted", name,
-			  pair->rule == PAIR_PLAIN ? "needs no encryption any more"
-						   : "and this node cannot both encrypt");
+		out_log(ctx->out, pair->rule == PAIR_PLAIN ? level : TRACE_WARN,
+			"%s %s -> back to the tunnel, unencrypted", name,
+			pair->rule == PAIR_PLAIN ? "needs no encryption any more"
+						 : "and this node cannot both encrypt");
 	else if (pair->transport == TRANSPORT_NONE && was->transport != TRANSPORT_NONE &&
 		 !was->is_new)
 		out_event(ctx->out, level == TRACE_INFO ? TRACE_WARN : level,
@@ -314,7 +314,7 @@ static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struc
 
 static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct pair *was)
 {
-	struct way_transport before = pair_way(was), after;
+	struct nexthop_transport before = pair_nexthop(was), after;
 	struct direct_peer *direct = direct_find(&ctx->direct, &pair->uid);
 	struct transports *transports = &ctx->transports;
 
@@ -326,8 +326,8 @@ static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	count_pair(transports, was, (uint32_t)-1);
 	count_pair(transports, pair, 1);
 	transports->due = instant_min(transports->due, pair_deadline(pair));
-	after = pair_way(pair);
-	if (way_transport_eq(&before, &after))
+	after = pair_nexthop(pair);
+	if (nexthop_transport_eq(&before, &after))
 		return;
 	if (direct && pair->transport != TRANSPORT_TUNNEL)
 		direct->on = direct->in_round = false;
@@ -371,7 +371,7 @@ static struct pair plain_pair(const struct uid *uid)
 			      .seals = instant_never() };
 }
 
-/* *ret_was is the pair as the ways have it. */
+/* *ret_was is the pair as the nexthops have it. */
 static struct pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *uid,
 				     struct pair *ret_was)
 {
@@ -385,7 +385,7 @@ static struct pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *ui
 	ret_was->is_new = true;
 	pair = VEC_INSERT(transports->pairs, transports->n, transports->cap, at);
 	*pair = *ret_was;
-	if (!ways_was_routed(&ctx->forwarding.ways, uid)) {
+	if (!nexthops_was_routed(&ctx->forwarding.nexthops, uid)) {
 		pair->transport = pair->wanted = TRANSPORT_NONE;
 		pair->used = 0;
 	}
@@ -468,7 +468,7 @@ void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct mem
 		return;
 	row = ledger_peer_by_uid(ctx->view, uid);
 	if (!row || (row->status != PEER_ATTACHED &&
-		     ways_first_of(&ctx->forwarding.ways, uid) == WAYS_NO_BLOCK)) {
+		     nexthops_first_of(&ctx->forwarding.nexthops, uid) == NEXTHOPS_NO_BLOCK)) {
 		if (pair)
 			remove_pair(ctx, uid);
 		return;
@@ -495,7 +495,7 @@ void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct fou
 	for (size_t i = 0; i < WG_DEVICES; i++)
 		open |= route->wg[i] ? transport_bit(transport_of_device(i)) : 0;
 	if (route->transport == TRANSPORT_TUNNEL && open == transport_bit(TRANSPORT_TUNNEL)) {
-		ways_note_routed(&ctx->forwarding.ways, uid);
+		nexthops_note_routed(&ctx->forwarding.nexthops, uid);
 		return;
 	}
 	pair = find_or_add_pair(ctx, uid, &was);

@@ -5,7 +5,7 @@
 
 static bool is_alone(const struct status_ctx *ctx)
 {
-	return links_count(ctx->links, LINK_UP, true) + links_count(ctx->links, LINK_UP, false) ==
+	return conns_count(ctx->conns, CONN_UP, true) + conns_count(ctx->conns, CONN_UP, false) ==
 	       0;
 }
 
@@ -18,8 +18,8 @@ static bool is_missed(const struct status_ctx *ctx, const struct dial_target *ta
 {
 	if (target->is_self || !target->why || dial_is_reached(ctx->member, target))
 		return false;
-	/* A node with a link needs no others, except those to its --peer addresses. */
-	return target->configured || !core_in_cluster(ctx->node) || is_alone(ctx);
+	/* A node with a connection needs no others, except those to its --peer addresses. */
+	return target->configured || !node_in_cluster(ctx->node) || is_alone(ctx);
 }
 
 /* As --peer would name it. */

@@ -66,24 +66,24 @@ static const char *advise_udp(struct status_ctx *ctx, const char *where)
 			probe_port_beside(ctx->settings->vxlan_port));
 }
 
-/* A link to this node (NULL: any) that ends elsewhere than its tunnel is said to. */
+/* A connection to this node (NULL: any) that ends elsewhere than its tunnel is said to. */
 static struct status_nat find_nat(struct status_ctx *ctx, const char *name)
 {
-	for (size_t i = 0; i < ctx->links->n; i++) {
-		const struct link *link = ctx->links->items[i];
-		struct ip seen = endpoint_ip(&link->remote), told;
+	for (size_t i = 0; i < ctx->conns->n; i++) {
+		const struct conn *conn = ctx->conns->items[i];
+		struct ip seen = endpoint_ip(&conn->remote), told;
 
-		if (link->state != LINK_UP || (name && strcmp(link->name, name) != 0))
+		if (conn->state != CONN_UP || (name && strcmp(conn->name, name) != 0))
 			continue;
-		told = members_underlay_ip(ctx->members, &link->uid);
+		told = members_underlay_ip(ctx->members, &conn->uid);
 		if (told.len == seen.len && !ip_eq(&told, &seen))
 			return (struct status_nat){
-				.node = link->name,
+				.node = conn->name,
 				.seen = seen,
 				.text = out_text(
 					ctx->out,
 					"%s names the address %s, but this node sees it at %s",
-					link->name, text_ip(TEXT_BUF(IP), told.b, told.len),
+					conn->name, text_ip(TEXT_BUF(IP), told.b, told.len),
 					text_ip(TEXT_BUF(IP), seen.b, seen.len)),
 			};
 	}
@@ -110,7 +110,7 @@ static const char *doubt_address(struct status_ctx *ctx, const char *name,
 }
 
 /* A node that names a wrong address gets no packets, and peers drop its own as a stranger's. Its
- * links still work. `doubt` may be NULL. */
+ * connections still work. `doubt` may be NULL. */
 static const char *advise_both_ways(struct status_ctx *ctx, const char *doubt, const char *where)
 {
 	const char *udp = advise_udp(ctx, where);
@@ -273,7 +273,7 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 	const struct status_ctx *ctx = found->ctx;
 	const struct member *peer = witness_of(ctx, &fault->peer);
 	bool ours = uid_eq(&origin->uid, &ctx->settings->uid);
-	const char *name = core_name_of(ctx->node, &origin->uid);
+	const char *name = node_name_of(ctx->node, &origin->uid);
 	struct arrow out = {
 		.from = name, .witness = ours ? NULL : name, .minute = fault->minute, .ours = ours
 	};
@@ -283,7 +283,7 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 	if (!peer || peer == origin)
 		return;
 	far = unreachable_from_all(ctx, peer);
-	in.from = out.to = core_name_of(ctx->node, &peer->uid);
+	in.from = out.to = node_name_of(ctx->node, &peer->uid);
 	in.to = name;
 	if (fault->unreachable & UNREACHABLE_IN && !(near & UNREACHABLE_IN) &&
 	    !(far & UNREACHABLE_OUT))
@@ -376,7 +376,7 @@ static void add_bundle(struct fault_list *found, struct bundle bundle)
 				      .node = node,
 				      .witness = sum.witness,
 				      .since_s = (uint64_t)sum.minute * 60 };
-	uint32_t carried = sum.mtu + ctx->node->underlay.mtu - core_pod_mtu(&ctx->node->underlay);
+	uint32_t carried = sum.mtu + ctx->node->underlay.mtu - node_pod_mtu(&ctx->node->underlay);
 
 	found->hearsay = !sum.ours;
 	if (sum.kind != ARROW_SMALL) { /* the packet of a trace is small */
@@ -417,7 +417,7 @@ static void add_own_paths(struct fault_list *found)
 
 	if (!self)
 		return;
-	add_node_fault(found, core_name_of(ctx->node, &self->uid), paths->unreachable_from_all,
+	add_node_fault(found, node_name_of(ctx->node, &self->uid), paths->unreachable_from_all,
 		       paths->unreachable_minute);
 	for (size_t i = 0; i < paths->n; i++) {
 		const struct path *path = &paths->items[i];
@@ -433,7 +433,7 @@ static void add_own_paths(struct fault_list *found)
 
 static void add_record(struct fault_list *found, const struct member *member)
 {
-	const char *name = core_name_of(found->ctx->node, &member->uid);
+	const char *name = node_name_of(found->ctx->node, &member->uid);
 	const struct path *path = paths_find(found->ctx->paths, &member->uid);
 	struct path_fault kernel = { 0 };
 	struct member_body body;

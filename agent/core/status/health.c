@@ -12,10 +12,10 @@ static const uint8_t sentence_key[] = "weft health said";
 /* A banned agent gets no ledger, so this is only a peer's word. It changes nothing but status. */
 static bool seems_banned(const struct status_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->links->n && ctx->links->called_stolen; i++)
-		if (ctx->links->items[i]->state == LINK_UP && ctx->links->items[i]->placed)
+	for (size_t i = 0; i < ctx->conns->n && ctx->conns->called_stolen; i++)
+		if (ctx->conns->items[i]->state == CONN_UP && ctx->conns->items[i]->placed)
 			return false;
-	return ctx->links->called_stolen;
+	return ctx->conns->called_stolen;
 }
 
 enum agent_state health_agent_state(const struct status_ctx *ctx)
@@ -33,7 +33,7 @@ enum agent_state health_agent_state(const struct status_ctx *ctx)
 		return AGENT_IS_BANNED;
 	if (ctx->session->leave_wanted && ctx->session->state == SESSION_ATTACHED)
 		return AGENT_IS_LEAVING;
-	if (!core_in_cluster(ctx->node))
+	if (!node_in_cluster(ctx->node))
 		return AGENT_IS_SEARCHING;
 	if (pod_requests_ready(ctx->pod, &why))
 		return AGENT_IS_READY;
@@ -46,12 +46,12 @@ enum agent_state health_agent_state(const struct status_ctx *ctx)
 const char *health_lost_leader(struct status_ctx *ctx)
 {
 	const struct peer_row *row = gossip_row(ctx->member, ledger_leader(ctx->view));
-	struct endpoint own = core_listen(ctx->node), theirs;
+	struct endpoint own = node_listen(ctx->node), theirs;
 	const struct member *member;
 	bool same_name, same_address;
 
 	if (!row || ctx->view->config.shared || gossip_row(ctx->member, &ctx->settings->uid) ||
-	    links_up_with(ctx->links, &row->uid))
+	    conns_up_with(ctx->conns, &row->uid))
 		return NULL;
 	member = members_by_uid(ctx->members, &row->uid);
 	theirs = member ? members_control(member) : row->endpoint;
@@ -70,13 +70,13 @@ const char *health_lost_leader(struct status_ctx *ctx)
 const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 {
 	char waiting[TEXT_LEN_MAX + 1];
-	const char *moved = moved_advice(ctx->leader);
+	const char *moved = readdress_advice(ctx->leader);
 	struct answer why;
 
 	*ret_code = WARNING_OTHER;
 	if (moved)
 		return moved;
-	if (clone_alarm(ctx->node)) {
+	if (duplicate_id_alarm(ctx->node)) {
 		*ret_code = WARNING_DUPLICATE_IDENTITY;
 		return "another agent runs with this node's identity: give each node its own "
 		       "disk and machine-id; this ends 5 min after the copy, or with a restart";
@@ -87,14 +87,14 @@ const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 	if (ctx->node->trouble[0])
 		return ctx->node->trouble;
 	if (ctx->view->version == 0 && !ctx->node->platform.trouble[0] &&
-	    shared_warning(ctx->leader))
-		return shared_warning(ctx->leader);
-	if (!core_in_cluster(ctx->node)) {
-		founding_waiting_for(ctx->leader, waiting);
+	    k8s_store_warning(ctx->leader))
+		return k8s_store_warning(ctx->leader);
+	if (!node_in_cluster(ctx->node)) {
+		bootstrap_waiting_for(ctx->leader, waiting);
 		return out_text(ctx->out, "%s", waiting);
 	}
-	if (take_lacks_log(ctx->leader))
-		return "this node is the leader, but has no usable leader.log: " TAKE_ADVISE_LOG;
+	if (force_lacks_log(ctx->leader))
+		return "this node is the leader, but has no usable leader.log: " FORCE_ADVISE_LOG;
 	if (ctx->view->version == 0 && ctx->session->state != SESSION_ATTACHED)
 		return "the cluster's ledger has not arrived yet: no linked peer has it; "
 		       "is the leader's agent running?";
@@ -109,14 +109,14 @@ const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 	return ctx->session->why;
 }
 
-/* The sentence, with the first reason why others are not linked. */
+/* The sentence, with the first reason why others are not connected. */
 static const char *line_of(struct status_ctx *ctx)
 {
 	const char *detail = health_detail(ctx, &(enum warning_code){ 0 });
 	const struct status_target *targets;
 	size_t n = targets_missed(ctx, &targets);
 
-	if (n == 0 || (core_in_cluster(ctx->node) && !targets_all_missed(ctx)))
+	if (n == 0 || (node_in_cluster(ctx->node) && !targets_all_missed(ctx)))
 		return detail;
 	detail = out_text(ctx->out, "%s; no link to %s: %s", detail, targets->target, targets->why);
 	return n == 1 ? detail
@@ -130,7 +130,7 @@ void health_say(struct status_ctx *ctx)
 	uint64_t hash;
 
 	/* This runs after every step: build the sentence only when it may be logged. */
-	if (core_in_cluster(ctx->node) && !health_detail(ctx, &(enum warning_code){ 0 })[0]) {
+	if (node_in_cluster(ctx->node) && !health_detail(ctx, &(enum warning_code){ 0 })[0]) {
 		health->since = instant_never();
 		health->said = 0;
 		return;
@@ -143,7 +143,7 @@ void health_say(struct status_ctx *ctx)
 	line = line_of(ctx);
 	hash = siphash24(sentence_key, line, strlen(line));
 	if (line[0] && hash != health->said)
-		out_trace(ctx->out, TRACE_WARN, "%s", line);
+		out_log(ctx->out, TRACE_WARN, "%s", line);
 	health->said = hash;
 }
 

@@ -41,7 +41,7 @@ static void add_block(struct status_ctx *ctx, struct status_report *report,
 			    .len = (uint8_t)(BLOCK_LEN - __builtin_ctz(piece)) },
 		.state = row->state,
 		.owner = row->state == BLOCK_OWNED || row->state == BLOCK_HELD
-				 ? core_name_of(ctx->node, &row->owner)
+				 ? node_name_of(ctx->node, &row->owner)
 				 : "",
 		.count = piece,
 	};

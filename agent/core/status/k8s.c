@@ -9,9 +9,9 @@
 
 static const char *warn_of_silence(struct status_ctx *ctx)
 {
-	int64_t silent_s = platform_silent_ms(ctx->node) / 1000;
+	int64_t silent_s = k8s_silent_ms(ctx->node) / 1000;
 
-	if (silent_s < PLATFORM_SILENCE_MS / 1000)
+	if (silent_s < K8S_SILENCE_MS / 1000)
 		return NULL;
 	return out_text(ctx->out,
 			"weft-kube, which runs beside this agent, has been silent for %lld %s: "
@@ -50,26 +50,26 @@ static const char **member_names(struct status_ctx *ctx, size_t *ret_n)
 
 static const char *warn_of_nodes(struct status_ctx *ctx)
 {
-	const struct platform_list *list = &ctx->node->platform.whole;
-	struct instant old = instant_add_ms(ctx->out->now, -PLATFORM_NEW_MS);
+	const struct k8s_list *list = &ctx->node->platform.whole;
+	struct instant old = instant_add_ms(ctx->out->now, -K8S_NEW_MS);
 	size_t n_members, n = 0, total = list->n + list->has_self;
 	const char **members = member_names(ctx, &n_members);
 	const char *names = "";
 
 	for (size_t i = 0; i < list->n; i++) {
-		const struct platform_place *place = &list->nodes[i];
+		const struct k8s_place *place = &list->nodes[i];
 
 		if (instant_after(place->since, old) ||
 		    bsearch(&place->name, members, n_members, sizeof(*members), name_cmp))
 			continue;
-		if (n++ < PLATFORM_NAMED)
+		if (n++ < K8S_NAMED)
 			names = out_text(ctx->out, "%s%s%s", names, *names ? ", " : "",
 					 place->name);
 	}
 	if (!n)
 		return NULL;
-	if (n > PLATFORM_NAMED)
-		names = out_text(ctx->out, "%s and %zu more", names, n - PLATFORM_NAMED);
+	if (n > K8S_NAMED)
+		names = out_text(ctx->out, "%s and %zu more", names, n - K8S_NAMED);
 	return out_text(ctx->out,
 			"Kubernetes lists %zu node%s; no agent is known on: %s; pods there get "
 			"no address: check that Weft's own pod runs there, and that its TCP port "
@@ -84,7 +84,7 @@ static const char *warn_of_length(struct status_ctx *ctx)
 	return out_text(ctx->out,
 			"Kubernetes lists more than %d other nodes, which is more than Weft can "
 			"serve: the rest is ignored; delete Nodes that no longer exist",
-			PLATFORM_NODES_MAX);
+			K8S_NODES_MAX);
 }
 
 void report_k8s(struct status_ctx *ctx, struct status_report *report)
@@ -96,7 +96,7 @@ void report_k8s(struct status_ctx *ctx, struct status_report *report)
 	/* The last error of a silent weft-kube may be over by now. */
 	silence = warn_of_silence(ctx);
 	report_warn(report, WARNING_K8S_API, silence ? silence : warn_of_trouble(ctx));
-	report_warn(report, WARNING_K8S_STORE, shared_warning(ctx->leader));
+	report_warn(report, WARNING_K8S_STORE, k8s_store_warning(ctx->leader));
 	if (ctx->node->platform.unguarded)
 		report_warn(report, WARNING_K8S_STORE,
 			    "the API server lets nodes without the Lease write the ledger, as it "
@@ -104,6 +104,6 @@ void report_k8s(struct status_ctx *ctx, struct status_report *report)
 			    "130887): restart the API server, or apply leaders.yaml; else check "
 			    "the policy weft-ledger and this node's clock");
 	report_warn(report, WARNING_K8S_NO_AGENT, warn_of_nodes(ctx));
-	report_warn(report, WARNING_K8S_NODES, reclaims_warning(ctx->leader));
+	report_warn(report, WARNING_K8S_NODES, node_gc_warning(ctx->leader));
 	report_warn(report, WARNING_K8S_NODES, warn_of_length(ctx));
 }

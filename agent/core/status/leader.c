@@ -41,7 +41,7 @@ static void report_moving(struct status_ctx *ctx, struct status_leader *ret)
 			name_of_leader(ctx, ledger_leader(ctx->view)));
 }
 
-static void report_refused(struct status_ctx *ctx, const struct link *rival,
+static void report_refused(struct status_ctx *ctx, const struct conn *rival,
 			   struct status_leader *ret)
 {
 	ret->refused_term = rival->term.number;
@@ -67,7 +67,7 @@ static const struct ledger *newest_value(const struct status_ctx *ctx)
 enum leader_state report_leader_state(const struct status_ctx *ctx)
 {
 	if (leader_is_active(ctx->node->leader))
-		return witness_heard(ctx->leader) && !witness_lacks_followers(ctx->leader)
+		return catch_up_heard(ctx->leader) && !catch_up_lacks_followers(ctx->leader)
 			       ? LEADER_IS_ALIVE
 			       : LEADER_IS_ASKING;
 	if (ledger_is_leader(newest_value(ctx), &ctx->settings->uid))
@@ -84,14 +84,14 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 	struct status_leader *ret = &report->keeping;
 	enum warning_code code = WARNING_LEADER;
 	const struct ledger *value = newest_value(ctx);
-	const struct link *rival = trust_rival(ctx->replica);
+	const struct conn *rival = trust_rival(ctx->replica);
 	bool shared = value->version ? value->config.shared : ctx->settings->platform;
 
 	*ret = (struct status_leader){ .state = report_leader_state(ctx),
 				       .store = shared ? LEDGER_IN_KUBERNETES : LEDGER_IN_FILE,
 				       .term = ctx->trust->term };
 	if (leader_is_active(ctx->node->leader)) {
-		if (witness_lacks_followers(ctx->leader))
+		if (catch_up_lacks_followers(ctx->leader))
 			ret->advice = "this node has taken the ledger, and writes nothing until "
 				      "most nodes follow it; a restarted node may need 10 min";
 	} else if (ledger_is_leader(value, &ctx->settings->uid)) {

@@ -47,19 +47,19 @@ static void add_peers(const struct status_ctx *ctx, struct scrape *scrape, struc
 		    (uint64_t)instant_diff_ms(now, down_since) / 1000);
 }
 
-static uint32_t count_links_in(const struct status_ctx *ctx, enum link_state state)
+static uint32_t count_conns_in(const struct status_ctx *ctx, enum conn_state state)
 {
-	return (uint32_t)(links_count(ctx->links, state, true) +
-			  links_count(ctx->links, state, false));
+	return (uint32_t)(conns_count(ctx->conns, state, true) +
+			  conns_count(ctx->conns, state, false));
 }
 
 static void add_connections(const struct status_ctx *ctx, struct scrape *scrape)
 {
-	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "established", count_links_in(ctx, LINK_UP));
+	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "established", count_conns_in(ctx, CONN_UP));
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "pending",
-		    count_links_in(ctx, LINK_HANDSHAKE) + count_links_in(ctx, LINK_HELLO));
+		    count_conns_in(ctx, CONN_HANDSHAKE) + count_conns_in(ctx, CONN_HELLO));
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "connecting",
-		    count_links_in(ctx, LINK_CONNECT));
+		    count_conns_in(ctx, CONN_CONNECT));
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "failed", targets_count_missed(ctx));
 }
 

@@ -23,7 +23,7 @@ static void show_self(struct status_ctx *ctx, struct status_peer *peer)
 	show_body(&body, peer);
 	peer->incarnation = ctx->gossip->incarnation;
 	peer->state = ctx->session->state == SESSION_LEFT ? LIVENESS_LEFT : LIVENESS_SELF;
-	peer->link = PEER_CONN_SELF;
+	peer->conn = PEER_CONN_SELF;
 }
 
 static void show_liveness(struct status_ctx *ctx, const struct member *member,
@@ -82,16 +82,16 @@ static void show_direct(struct status_ctx *ctx, const struct member_body *body,
 static void show_member(struct status_ctx *ctx, const struct member *member,
 			struct status_peer *peer)
 {
-	const struct link *up = links_up_with(ctx->links, &member->uid);
+	const struct conn *up = conns_up_with(ctx->conns, &member->uid);
 	struct member_body body;
 
 	gossip_body(ctx->member, member, &body);
-	if (!core_owns_address(ctx->node, &member->uid, body.node_ip))
+	if (!node_owns_address(ctx->node, &member->uid, body.node_ip))
 		body.node_ip = 0;
 	show_body(&body, peer);
 	peer->incarnation = member->incarnation;
-	peer->link = !up ? PEER_CONN_NONE : up->dialled ? PEER_CONN_DIALLED : PEER_CONN_ACCEPTED;
-	if (!up && links_count(ctx->links, LINK_UP, true) < LINK_DIALLED_WANTED)
+	peer->conn = !up ? PEER_CONN_NONE : up->dialled ? PEER_CONN_DIALLED : PEER_CONN_ACCEPTED;
+	if (!up && conns_count(ctx->conns, CONN_UP, true) < CONN_DIALLED_WANTED)
 		peer->why = "no link: retrying every few seconds; its routes stay";
 	peer->clock_known = up && up->clock_known;
 	peer->clock_ahead_s = peer->clock_known ? up->clock_ahead_s : 0;

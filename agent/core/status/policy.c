@@ -27,13 +27,13 @@ static const char *warn_of_unknown(struct status_ctx *ctx, struct status_enforci
 			ret->unknown_pods > 1
 				? out_text(ctx->out, " and %u more", ret->unknown_pods - 1)
 				: "",
-			KIND_BYTES_MAX,
+			IDENTITY_BYTES_MAX,
 			ctx->settings->platform ? "read the log of weft-kube" : "attach it again");
 }
 
 static const char *warn_of_objects(struct status_ctx *ctx)
 {
-	const char *trouble = catalog_trouble(ctx->policy, ctx->policies);
+	const char *trouble = policy_store_trouble(ctx->policy, ctx->policies);
 
 	return trouble ? out_text(ctx->out, "%s -> that part allows nothing", trouble) : NULL;
 }
@@ -79,7 +79,7 @@ void report_enforce(struct status_ctx *ctx, struct status_report *report)
 	struct status_enforcing *ret = &report->enforcing;
 
 	ret->policies = (uint32_t)policies_count(ctx->policies, OBJECT_POLICY);
-	ret->stale_ms = (uint64_t)catalog_away_ms(ctx->policy);
+	ret->stale_ms = (uint64_t)policy_store_away_ms(ctx->policy);
 	report_warn(report, WARNING_POLICY, warn_of_state(ctx, ret));
 	report_warn(report, WARNING_POLICY, warn_of_unknown(ctx, ret));
 	report_warn(report, WARNING_POLICY, warn_of_objects(ctx));

@@ -60,21 +60,21 @@ void report_faults(struct status_ctx *ctx, struct status_report *report);
 void report_verdict(struct status_ctx *ctx, struct status_report *report);
 
 /*
- * The peers that this node should be linked to and is not, each with the reason, from the records
- * of member/dial.c.
+ * The peers that this node should be connected to and is not, each with the reason, from the
+ * records of member/dial.c.
  */
 
 /* The most useful first: peers that refuse, names without address, peers that do not answer. The
  * array and its texts live until the next step. */
 size_t targets_missed(struct status_ctx *ctx, const struct status_target **ret);
 size_t targets_count_missed(const struct status_ctx *ctx);
-/* While nobody is linked: how many --peer addresses refuse this node, and the first of them. */
+/* While nobody is connected: how many --peer addresses refuse this node, and the first of them. */
 size_t targets_refusing(struct status_ctx *ctx, struct status_target *ret_first);
-/* Some are missed, and nobody at all is linked. */
+/* Some are missed, and nobody at all is connected. */
 bool targets_all_missed(const struct status_ctx *ctx);
 
 /*
- * Words what route/wg.h knows of each pair, for status, peers and /metrics: one state, and if that
+ * Words what route/wg.c knows of each pair, for status, peers and /metrics: one state, and if that
  * is not the wanted one, the reason and the hint. A pair counts as encrypted only if neither node
  * can send to the other in clear.
  */
@@ -101,7 +101,7 @@ struct status_ctx {
 	const struct ledger *view;
 	const struct members *members;
 	const struct gossip *gossip;
-	const struct links *links;
+	const struct conns *conns;
 	const struct keys *keys;
 	const struct dial *dial;
 	const struct trust *trust;

@@ -54,7 +54,7 @@ static uint64_t pod_age_ms(const struct status_ctx *ctx, const struct pod *pod, 
 /* Kept because it runs, but isolated: the owner of the block may give its address. */
 static bool is_foreign(const struct status_ctx *ctx, const struct pod *pod)
 {
-	return pod->state == POD_UP && !core_may_own(ctx->ipam, pod->ip);
+	return pod->state == POD_UP && !ipam_may_own(ctx->ipam, pod->ip);
 }
 
 static void warn_of_foreign(struct status_ctx *ctx, struct status_report *report)
@@ -78,14 +78,14 @@ static void warn_of_foreign(struct status_ctx *ctx, struct status_report *report
 /* Two machines behind NATs of one kind, say: the kernel would send tunnel packets to itself. */
 static void warn_of_same_address(struct status_ctx *ctx, struct status_report *report)
 {
-	struct ip own = core_address(ctx->node);
+	struct ip own = node_underlay_ip(ctx->node);
 
 	for (size_t i = 0; i < ctx->members->n; i++) {
 		const struct member *member = ctx->members->slots[ctx->members->ring[i]];
 		struct ip theirs = members_vtep(member);
 
 		if (!ctx->node->underlay.have || !ip_eq(&theirs, &own) ||
-		    !links_up_with(ctx->links, &member->uid))
+		    !conns_up_with(ctx->conns, &member->uid))
 			continue;
 		report_warn(
 			report, WARNING_SAME_ADDRESS,
@@ -162,7 +162,7 @@ static void warn_of_keys(struct status_ctx *ctx, struct status_report *report)
 static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 {
 	report->warnings = out_alloc(ctx->out, WARNINGS_MAX * sizeof(*report->warnings));
-	if (clone_alarm(ctx->node))
+	if (duplicate_id_alarm(ctx->node))
 		report_warn(report, WARNING_DUPLICATE_IDENTITY,
 			    "another agent runs with this node's identity: this node gives no new "
 			    "addresses");
@@ -170,7 +170,7 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 	report_warn(report, WARNING_RELOAD, ctx->node->peers_trouble);
 	report_warn(report, WARNING_CNI_PROGRAM, ctx->node->runtime_trouble);
 	report_warn(report, ctx->node->runtime_warning_code, ctx->node->runtime_warning);
-	if (platform_is_another(ctx->node))
+	if (k8s_is_another(ctx->node))
 		report_warn(
 			report, WARNING_OTHER_CLUSTER,
 			"the ConfigMap names another cluster than this node's: no new pods here "
@@ -214,11 +214,11 @@ static void fill_ledger(struct status_ctx *ctx, struct status_report *report)
 	report->cluster = ctx->node->cluster;
 	report->cluster_name = ctx->settings->cluster_name;
 	report->ledger_version = view->version;
-	report->leader = view->version ? core_name_of(ctx->node, ledger_leader(view)) : NULL;
+	report->leader = view->version ? node_name_of(ctx->node, ledger_leader(view)) : NULL;
 	report->is_leader = leader_is_active(ctx->node->leader);
 	report->leader_path = report->is_leader    ? "this node"
 			      : view->version == 0 ? "not known yet"
-			      : links_up_with(ctx->links, ledger_leader(view))
+			      : conns_up_with(ctx->conns, ledger_leader(view))
 				      ? "linked"
 				      : "no link now; dialled when needed";
 	report->blocks_total = view->version ? ledger_block_count(&view->config) : 0;
@@ -260,12 +260,12 @@ static void fill_node(struct status_ctx *ctx, struct status_report *report)
 	report->node_ip = blocks_node_ip(ctx->blocks);
 	report->underlay_dev = ctx->node->underlay.dev;
 	report->underlay_reason = ctx->node->underlay.text;
-	report->underlay_ip = core_address(ctx->node);
+	report->underlay_ip = node_underlay_ip(ctx->node);
 	report->mtu = transports_pod_mtu(ctx->route);
 	report->members =
 		(uint32_t)ctx->members->n + !members_by_uid(ctx->members, &ctx->settings->uid);
-	report->links_up = (uint32_t)(links_count(ctx->links, LINK_UP, true) +
-				      links_count(ctx->links, LINK_UP, false));
+	report->links_up = (uint32_t)(conns_count(ctx->conns, CONN_UP, true) +
+				      conns_count(ctx->conns, CONN_UP, false));
 	report->blocks_own = (uint32_t)ctx->blocks->n;
 	report->addresses_free = counts.free;
 	report->addresses_resting = counts.resting;
@@ -311,10 +311,10 @@ void report_status(struct status_ctx *ctx, const struct request *request)
 static void fill_questions(struct status_ctx *ctx, struct platform_answer *answer)
 {
 	struct platform_question *asked = out_alloc(ctx->out, QUESTIONS_MAX * sizeof(*asked));
-	size_t n = reclaims_ask(ctx->leader, asked);
+	size_t n = node_gc_ask(ctx->leader, asked);
 
 	answer->n_questions =
-		n + reviews_ask(ctx->leader, QUESTIONS_MAX - RECLAIM_QUESTIONS, asked + n);
+		n + token_review_ask(ctx->leader, QUESTIONS_MAX - RECLAIM_QUESTIONS, asked + n);
 	answer->questions = asked;
 }
 
@@ -326,7 +326,7 @@ static void fill_lost(struct status_ctx *ctx, struct platform_answer *answer)
 	for (size_t i = 0; i < ctx->pods->n; i++) {
 		const struct pod *pod = ctx->pods->items[i];
 
-		if (is_foreign(ctx, pod) && n++ < PLATFORM_NAMED)
+		if (is_foreign(ctx, pod) && n++ < K8S_NAMED)
 			names = out_text(ctx->out, "%s %s", names,
 					 *pod->name ? pod->name : pod->container_id);
 	}
@@ -345,7 +345,7 @@ void report_platform(struct status_ctx *ctx, uint32_t client)
 	platform->uid = ctx->settings->uid;
 	memcpy(platform->name, ctx->settings->name, sizeof(platform->name));
 	platform->cluster = ctx->node->cluster;
-	platform->list = platform_list_held(ctx->node);
+	platform->list = k8s_list_held(ctx->node);
 	platform->object_lists[OBJECT_NAMESPACE] = ctx->catalog->lists[OBJECT_NAMESPACE].whole;
 	platform->object_lists[OBJECT_POLICY] = ctx->catalog->lists[OBJECT_POLICY].whole;
 	platform->object_lists[OBJECT_POD] = ctx->labelling->whole;

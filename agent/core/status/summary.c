@@ -12,7 +12,7 @@
 
 enum {
 	SILENT_LASTS_MS = 30000, /* longer than a trial, or an agent's restart */
-	ALONE_LASTS_MS = 10000,  /* a link ends after 15 s of silence; README promises 30 s */
+	ALONE_LASTS_MS = 10000,  /* a connection ends after 15 s of silence; README promises 30 s */
 	MEASURING_MS = 30000,    /* a new member without a path by then cannot be probed */
 	FIRST_NEWS_MS = 5000,    /* what we hear so soon after our start is older than we are */
 	AWAY_FAULTS = 2,
@@ -135,16 +135,16 @@ static struct status_fault fault_of_silent(struct status_ctx *ctx, const struct 
 	return fault;
 }
 
-/* Never, while there is a link. Without links a node is slow to suspect others
- * (member/failure_detector.h), and its probes may all pass. */
+/* Never, while there is a connection. Without connections a node is slow to suspect others
+ * (member/failure_detector.c), and its probes may all pass. */
 static struct instant unlinked_since(const struct status_ctx *ctx)
 {
-	const struct links *links = ctx->links;
+	const struct conns *conns = ctx->conns;
 
-	for (size_t i = 0; i < links->n; i++)
-		if (links->items[i]->was_up)
+	for (size_t i = 0; i < conns->n; i++)
+		if (conns->items[i]->was_up)
 			return instant_never();
-	return ctx->out->counters[METRIC_CONNS_CLOSED] ? links->closed_at : ctx->node->started_at;
+	return ctx->out->counters[METRIC_CONNS_CLOSED] ? conns->closed_at : ctx->node->started_at;
 }
 
 static bool is_alone(const struct status_ctx *ctx, const struct group *groups, size_t n_others)

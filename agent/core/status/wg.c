@@ -133,7 +133,7 @@ static struct status_fault fault_of(struct status_ctx *ctx, struct group group,
 	if (group.n == 0)
 		return (struct status_fault){ 0 };
 	transports_facts(ctx->route, group.first, &facts);
-	name = core_name_of(ctx->node, group.first);
+	name = node_name_of(ctx->node, group.first);
 	more = group.n > 1 ? out_text(ctx->out, " (and %u more)", group.n - 1) : "";
 	node = is_own(facts.hitch) ? self : name;
 	hint = hint_of(ctx, &facts, name);

@@ -11,7 +11,7 @@
 
 #include "io/netlink/netlink.h"
 #include "io/netlink/rtnl.h"
-#include "weft/host_end.h"
+#include "weft/host_veth.h"
 #include "weft/net.h"
 
 enum {
@@ -66,16 +66,16 @@ bool shaping_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNAME
 		return false;
 	memcpy(ret_host_if, link->name, sizeof(link->name));
 	ret_host_if[1] = 'f';
-	return rtnl_is_host_end(ret_host_if);
+	return rtnl_is_host_veth(ret_host_if);
 }
 
 /* Its number is 0 if there is none. */
 static struct rtnl_link read_ifb(struct netlink *route, const char *host_if)
 {
-	char name[HOST_END_SIZE];
+	char name[HOST_VETH_SIZE];
 	struct rtnl_link link;
 
-	host_end_ifb_name(host_if, name);
+	host_veth_ifb_name(host_if, name);
 	(void)rtnl_get_link(route, name, &link, NULL);
 	return strcmp(link.kind, "ifb") == 0 ? link : (struct rtnl_link){ 0 };
 }
@@ -102,13 +102,13 @@ static int make_ifb(struct netlink *route, const char *host_if, uint32_t *ret_if
 		    struct err *err)
 {
 	static const uint8_t mac[] = { WEFT_HOST_MAC }; /* udev replaces a random one */
-	char name[HOST_END_SIZE];
+	char name[HOST_VETH_SIZE];
 	struct netlink_batch batch;
 	struct nlmsghdr *message;
 	struct nlattr *info;
 	int result;
 
-	host_end_ifb_name(host_if, name);
+	host_veth_ifb_name(host_if, name);
 	*ret_ifindex = shaping_find_ifb(route, host_if);
 	netlink_batch_init(&batch, route);
 	message = rtnl_put_link(&batch, RTM_NEWLINK, *ret_ifindex, name, IFF_UP, IFF_UP, "ifb");

@@ -7,7 +7,7 @@
  *   to the pod      tbf of wf... -> pod
  *   from the pod    wf... -> clsact, u32, mirred -> tbf of wb... -> received by wf... again
  *
- * The qdiscs go with the host end; the ifb does not. Without its ifb the pod can send nothing.
+ * The qdiscs go with the host veth; the ifb does not. Without its ifb the pod can send nothing.
  * veth.c, veth_check.c and bandwidth_sync.c call this module. For a pod without limits,
  * shaping_install and shaping_check make no system call.
  */
@@ -26,7 +26,7 @@ int shaping_install(struct netlink *route, const struct want_pod *pod, uint32_t 
 int shaping_check(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
 		  struct err *err);
 
-/* True: the link is a pod's ifb, and ret_host_if is the name of that pod's host end. */
+/* True: the link is a pod's ifb, and ret_host_if is the name of that pod's host veth. */
 bool shaping_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNAME_LEN_MAX + 1]);
-/* The number of the ifb that belongs to this host end; 0: there is none. */
+/* The number of the ifb that belongs to this host veth; 0: there is none. */
 uint32_t shaping_find_ifb(struct netlink *route, const char *host_if);

@@ -38,7 +38,7 @@ static void report_repair(struct kernel_pass *pass, const struct err *difference
 		pass->changed++;
 		return;
 	}
-	pass->repaired[DRIFT_HOST_END]++;
+	pass->repaired[DRIFT_HOST_VETH]++;
 	if (pass->told++ < KERNEL_REPAIRS_LOGGED)
 		log_line(pass->kernel->log, LOG_WARN, "%s -> bandwidth limit restored",
 			 difference->text);

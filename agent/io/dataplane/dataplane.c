@@ -128,7 +128,7 @@ void kernel_want(struct kernel *kernel, const struct forward *forward)
 	if (blocks)
 		kernel_note_node(kernel, false);
 	if (forward->peers_only) {
-		kernel_note_ways(kernel, forward);
+		kernel_note_nexthops(kernel, forward);
 		return;
 	}
 	kernel_pods_replace(&kernel->pods, forward->n_pods, forward->pods);
@@ -136,17 +136,17 @@ void kernel_want(struct kernel *kernel, const struct forward *forward)
 	kernel_owe(kernel, KERNEL_DUE_NODE);
 }
 
-/* A notification brings the number of its host end. */
-void kernel_want_pod(struct kernel *kernel, const struct wire_pod *pod)
+/* A notification brings the number of its host veth. */
+void kernel_want_pod(struct kernel *kernel, const struct attach_pod *pod)
 {
-	struct want_pod want = wire_pod_want(pod);
+	struct want_pod want = attach_pod_want(pod);
 
 	kernel_pods_set_link(&kernel->pods, kernel_pods_put(&kernel->pods, &want), 0);
 	kernel_fast_note_pod(kernel, pod->host_if);
 	nft_want_pod(kernel->nft, pod->host_if, pod->ip, true);
 }
 
-/* Its route and neighbour go with the host end, and its element with the next pass. */
+/* Its route and neighbour go with the host veth, and its element with the next pass. */
 void kernel_forget_pod(struct kernel *kernel, const char *host_if)
 {
 	struct kernel_pod *pod = kernel_pod_named(&kernel->pods, host_if);

@@ -3,7 +3,7 @@
 /*
  * Keeps the kernel's part of the data plane as the core wants it (struct forward).
  *
- * That is the tunnel, its FDB, neighbours and routes, the node's address, pods' host ends with
+ * That is the tunnel, its FDB, neighbours and routes, the node's address, pods' host veths with
  * routes and neighbours, forwarding per device, and the nftables table (ruleset/ruleset.h). A pass
  * sends the difference between the want and what the kernel has. For changes of peers, it takes the
  * want before them as what the kernel has, and costs what changed. An audit is a pass that reads
@@ -36,20 +36,20 @@
 struct kernel;
 struct log;
 struct nft;
-struct port_ways;
+struct port_mappings;
 
 /* Opens its sockets in the current network namespace. The log stays the caller's. */
 int kernel_new(struct log *log, struct kernel **ret, struct err *err);
 void kernel_free(struct kernel *kernel);
 
-/* Sets the wanted state. Copies the pods and borrows the ways, which passes and kernel_events()
+/* Sets the wanted state. Copies the pods and borrows the nexthops, which passes and kernel_events()
  * read. */
 void kernel_want(struct kernel *kernel, const struct forward *forward);
 /* Call these before a pod is wired or unwired. Only the second makes a pass due, which may
  * wait until the runtime has its answer. */
-void kernel_want_pod(struct kernel *kernel, const struct wire_pod *pod);
+void kernel_want_pod(struct kernel *kernel, const struct attach_pod *pod);
 void kernel_forget_pod(struct kernel *kernel, const char *host_if);
-/* Puts the host ends of pods that were wired since the last call on the fast path, in one
+/* Puts the host veths of pods that were wired since the last call on the fast path, in one
  * transaction. Pods work without it, so call this when their runtimes have their answers. */
 void kernel_list_new_ends(struct kernel *kernel);
 
@@ -79,8 +79,8 @@ int kernel_events_fd(const struct kernel *kernel);
 struct kernel_news {
 	bool drift;    /* another program changed an object of ours: kernel_due() */
 	bool underlay; /* an address, link or route changed that may move it: host_underlay() */
-	bool pods;     /* notifications were lost, so any host end may have vanished */
-	/* The numbers of host ends that vanished; their names may be used again from now on. Valid
+	bool pods;     /* notifications were lost, so any host veth may have vanished */
+	/* The numbers of host veths that vanished; their names may be used again from now on. Valid
 	 * until the next call. */
 	size_t n_gone;
 	const uint32_t *gone;
@@ -92,9 +92,9 @@ void kernel_events(struct kernel *kernel, struct kernel_news *ret);
 /* ---- pods */
 
 /* Lists each wf* link with its alias, route and MTU. The arrays are valid until the next call. */
-int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err);
+int kernel_pods(struct kernel *kernel, struct host_veths *ret, struct err *err);
 
-/* The number of a host end, or 0. Ask before kernel_forget_pod(): a question to the kernel would
+/* The number of a host veth, or 0. Ask before kernel_forget_pod(): a question to the kernel would
  * wait for the removal of the last pod, which holds the lock of all links (RTNL). */
 uint32_t kernel_end_of(struct kernel *kernel, const char *host_if);
 /* The number of the pod's ifb (bandwidth.h), or 0. Ask before kernel_forget_pod(): that saves a pod
@@ -102,13 +102,13 @@ uint32_t kernel_end_of(struct kernel *kernel, const char *host_if);
 uint32_t kernel_ifb_of(struct kernel *kernel, const char *host_if);
 
 /* Installs the hostPorts of a pod that was just wired. */
-int kernel_open_ports(struct kernel *kernel, const struct wire_pod *pod, struct err *err);
+int kernel_open_ports(struct kernel *kernel, const struct attach_pod *pod, struct err *err);
 /* For CHECK: fails if the kernel's maps lack a hostPort of this pod. */
 int kernel_check_ports(struct kernel *kernel, const char *host_if, struct err *err);
 /* Ports of UDP and SCTP that were installed since they were last taken. Conntrack may still send
  * their flows elsewhere. The second function adds them to *ret, sorted. */
 bool kernel_has_new_ports(const struct kernel *kernel);
-void kernel_take_new_ports(struct kernel *kernel, struct port_ways *ret);
+void kernel_take_new_ports(struct kernel *kernel, struct port_mappings *ret);
 /* The same for routes that have gone to WireGuard. The caller owns *ret. */
 bool kernel_has_moves(const struct kernel *kernel);
 void kernel_take_moves(struct kernel *kernel, struct conntrack_moves *ret);
@@ -124,7 +124,7 @@ enum transport kernel_transport_of(const struct kernel *kernel, uint32_t ifindex
 bool kernel_has_flowtable(const struct kernel *kernel);
 /* NULL: there is no underlay yet. */
 const struct want_tunnel *kernel_wanted_tunnel(const struct kernel *kernel);
-/* Of the wanted pods' host ends, ascending. The caller frees the array. */
+/* Of the wanted pods' host veths, ascending. The caller frees the array. */
 uint32_t *kernel_end_numbers(const struct kernel *kernel, size_t *ret_n);
 
 /* The socket for requests by netlink/host.h and veth.h on the loop's thread. */
@@ -139,7 +139,7 @@ struct nft *kernel_nft(struct kernel *kernel);
  * ends, protocol 87, table inet weft). So an interrupted reset can be repeated, and a node without
  * its files can be reset.
  *
- * Host ends go first, because no pod may send without the table's checks. The table goes last,
+ * Host veths go first, because no pod may send without the table's checks. The table goes last,
  * after its work is done: only the table lists the devices whose forwarding Weft switched on.
  *
  * Works in the current network namespace and needs CAP_NET_ADMIN there.

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Says which items the node, a way and a pod should have. A difference, an audit and the judging of
- * a notification all ask here. Nothing is stored: the items of 10,000 peers would take 2.5 MB.
+ * Says which items the node, a nexthop and a pod should have. A difference, an audit and the
+ * judging of a notification all ask here. Nothing is stored: the items of 10,000 peers would take
+ * 2.5 MB.
  */
 #include "io/dataplane/private.h"
 
@@ -14,7 +15,7 @@
 #define METRIC_LAST   UINT32_MAX
 #define METRIC_USUAL6 1024 /* IPv6 makes this of 0 */
 
-enum source { OF_NODE, OF_UNREACHABLE, OF_WAY, OF_POD, SOURCES };
+enum source { OF_NODE, OF_UNREACHABLE, OF_NEXTHOP, OF_POD, SOURCES };
 enum { ITEMS_MAX = 5 }; /* of one source, or of one kind */
 enum { WG_PADDING = 16 };
 
@@ -58,9 +59,9 @@ static struct ip source_of(const struct kernel *kernel)
 }
 
 /* A route's MTU must never be above its device's: the kernel would believe it. */
-static uint32_t route_mtu(const struct kernel *kernel, const struct want_way *way)
+static uint32_t route_mtu(const struct kernel *kernel, const struct want_nexthop *nexthop)
 {
-	return way->mtu < kernel->tunnel_mtu ? way->mtu : 0;
+	return nexthop->mtu < kernel->tunnel_mtu ? nexthop->mtu : 0;
 }
 
 /* ---- IPv6: a twin of each item, where the link can have it (protocol.md 3.9) */
@@ -87,14 +88,15 @@ static struct ip_prefix twin_of_blocks(const struct kernel *kernel, struct prefi
 	return ip6_of_blocks(kernel->want.prefix6, kernel->want.range, blocks);
 }
 
-static void give_hop6(struct giving *to, const struct kernel *kernel, const struct want_way *way)
+static void give_hop6(struct giving *to, const struct kernel *kernel,
+		      const struct want_nexthop *nexthop)
 {
 	if (tunnel_wants_ipv6(kernel))
 		give_neigh(to, (struct rtnl_neigh){ .family = AF_INET6,
 						    .state = NUD_PERMANENT,
 						    .ifindex = kernel->tunnel,
-						    .ip = ip6_link_local(way->hop),
-						    .mac = way->mac });
+						    .ip = ip6_link_local(nexthop->hop),
+						    .mac = nexthop->mac });
 }
 
 static void give_pod6(struct giving *to, const struct kernel *kernel, const struct kernel_pod *pod)
@@ -135,7 +137,7 @@ void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void
 					 .len = 128 };
 	if (address.ip.len)
 		give_item(&to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
-	/* A host end answers ARP only for addresses whose route leads elsewhere. The pods' gateway
+	/* A host veth answers ARP only for addresses whose route leads elsewhere. The pods' gateway
 	 * address exists nowhere, and the host may have no other route to it. If it has one, to a
 	 * device with that address, that route wins. */
 	if (kernel->tunnel_is_up && !kernel->leads_to_gateway)
@@ -159,18 +161,19 @@ void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void
 }
 
 /* Like the tunnel's, with the peer's card in place of its tunnel. Pods keep the tunnel's MTU. */
-static void give_direct(const struct kernel *kernel, const struct want_way *way, struct giving *to)
+static void give_direct(const struct kernel *kernel, const struct want_nexthop *nexthop,
+			struct giving *to)
 {
-	uint32_t card = kernel_direct_card(kernel), mtu = route_mtu(kernel, way);
+	uint32_t card = kernel_direct_nic(kernel), mtu = route_mtu(kernel, nexthop);
 
-	if (card == 0 || mac_is_zero(&way->card) || way->transport != TRANSPORT_TUNNEL ||
-	    way->sealed)
+	if (card == 0 || mac_is_zero(&nexthop->card) || nexthop->transport != TRANSPORT_TUNNEL ||
+	    nexthop->sealed)
 		return;
-	if (way->run.len)
-		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
-						    .metric = kernel_direct_metric(way),
+	if (nexthop->run.len)
+		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(nexthop->run),
+						    .metric = kernel_direct_metric(nexthop),
 						    .oif = card,
-						    .via = ip_from4(way->hop),
+						    .via = ip_from4(nexthop->hop),
 						    .src = source_of(kernel),
 						    .mtu = mtu ? mtu : kernel->tunnel_mtu,
 						    .onlink = true });
@@ -179,35 +182,36 @@ static void give_direct(const struct kernel *kernel, const struct want_way *way,
 						    .state = NUD_PERMANENT,
 						    .protocol = RTNL_PROTOCOL_WEFT,
 						    .ifindex = card,
-						    .ip = ip_from4(way->hop),
-						    .mac = way->card });
+						    .ip = ip_from4(nexthop->hop),
+						    .mac = nexthop->card });
 }
 
 /* WireGuard ignores the hop. It tells a restarted agent whose route this is. */
-static void give_run(struct giving *to, const struct kernel *kernel, const struct want_way *way)
+static void give_run(struct giving *to, const struct kernel *kernel,
+		     const struct want_nexthop *nexthop)
 {
-	const struct kernel_wg_device *wg = kernel_wg_of_transport(kernel, way->transport);
-	struct rtnl_route route = { .dst = ip_prefix_from4(way->run),
-				    .metric = way->metric,
-				    .oif = kernel_transport_index(kernel, way->transport),
-				    .via = ip_from4(way->hop),
+	const struct kernel_wg_device *wg = kernel_wg_of_transport(kernel, nexthop->transport);
+	struct rtnl_route route = { .dst = ip_prefix_from4(nexthop->run),
+				    .metric = nexthop->metric,
+				    .oif = kernel_transport_index(kernel, nexthop->transport),
+				    .via = ip_from4(nexthop->hop),
 				    .src = source_of(kernel),
-				    .mtu = route_mtu(kernel, way),
+				    .mtu = route_mtu(kernel, nexthop),
 				    .onlink = true };
 
-	if (way->transport == TRANSPORT_NONE || route.oif == 0 || (way->sealed && !wg))
+	if (nexthop->transport == TRANSPORT_NONE || route.oif == 0 || (nexthop->sealed && !wg))
 		return;
 	if (wg) /* it pads packets, but never beyond its device's MTU */
-		route.mtu = way->mtu < kernel->want.wg[way->transport - TRANSPORT_WG].mtu
-				    ? way->mtu / WG_PADDING * WG_PADDING
+		route.mtu = nexthop->mtu < kernel->want.wg[nexthop->transport - TRANSPORT_WG].mtu
+				    ? nexthop->mtu / WG_PADDING * WG_PADDING
 				    : 0;
 	give_route(to, route);
 	if (!tunnel_wants_ipv6(kernel) || (wg && !wg->has_ipv6))
 		return;
 	if (route.mtu > 0 && route.mtu < IP6_MTU_MIN)
 		route.mtu = IP6_MTU_MIN; /* no sender goes lower; outer packets are fragmented */
-	route.dst = twin_of_blocks(kernel, way->run);
-	route.via = ip6_link_local(way->hop);
+	route.dst = twin_of_blocks(kernel, nexthop->run);
+	route.via = ip6_link_local(nexthop->hop);
 	route.src = source6_of(kernel);
 	route.onlink = false;
 	give_route(to, route);
@@ -215,43 +219,45 @@ static void give_run(struct giving *to, const struct kernel *kernel, const struc
 
 /* Behind the transport's route, where only a probe that names the tunnel finds it. Without the
  * transport's device it would be the only route, and carry pods' packets. */
-static void give_standby(struct giving *to, const struct kernel *kernel, const struct want_way *way)
+static void give_standby(struct giving *to, const struct kernel *kernel,
+			 const struct want_nexthop *nexthop)
 {
-	if (way->standby && !way->sealed && kernel_wg_of_transport(kernel, way->transport) &&
-	    kernel_transport_index(kernel, way->transport) != 0)
-		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(way->run),
-						    .metric = way->metric + 1,
+	if (nexthop->standby && !nexthop->sealed &&
+	    kernel_wg_of_transport(kernel, nexthop->transport) &&
+	    kernel_transport_index(kernel, nexthop->transport) != 0)
+		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(nexthop->run),
+						    .metric = nexthop->metric + 1,
 						    .oif = kernel->tunnel,
-						    .via = ip_from4(way->hop),
+						    .via = ip_from4(nexthop->hop),
 						    .src = source_of(kernel),
 						    .onlink = true });
 }
 
-void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *way,
-			  kernel_visit visit, void *arg)
+void kernel_wanted_of_nexthop(const struct kernel *kernel, const struct want_nexthop *nexthop,
+			      kernel_visit visit, void *arg)
 {
-	struct giving to = giving_of(OF_WAY, way->number, visit, arg);
+	struct giving to = giving_of(OF_NEXTHOP, nexthop->number, visit, arg);
 
-	if (!way->dst.len || !kernel->tunnel_is_up)
+	if (!nexthop->dst.len || !kernel->tunnel_is_up)
 		return;
-	give_direct(kernel, way, &to);
-	if (way->run.len) {
-		give_run(&to, kernel, way);
-		give_standby(&to, kernel, way);
+	give_direct(kernel, nexthop, &to);
+	if (nexthop->run.len) {
+		give_run(&to, kernel, nexthop);
+		give_standby(&to, kernel, nexthop);
 		return;
 	}
-	give_hop6(&to, kernel, way);
+	give_hop6(&to, kernel, nexthop);
 	give_neigh(&to, (struct rtnl_neigh){ .family = AF_BRIDGE,
 					     .state = NUD_PERMANENT,
 					     .flags = NTF_SELF,
 					     .ifindex = kernel->tunnel,
-					     .dst = way->dst,
-					     .mac = way->mac });
+					     .dst = nexthop->dst,
+					     .mac = nexthop->mac });
 	give_neigh(&to, (struct rtnl_neigh){ .family = AF_INET,
 					     .state = NUD_PERMANENT,
 					     .ifindex = kernel->tunnel,
-					     .ip = ip_from4(way->hop),
-					     .mac = way->mac });
+					     .ip = ip_from4(nexthop->hop),
+					     .mac = nexthop->mac });
 }
 
 static void items_of_pod(const struct kernel *kernel, size_t place, kernel_visit visit, void *arg)
@@ -271,14 +277,14 @@ static void items_of_pod(const struct kernel *kernel, size_t place, kernel_visit
 
 void kernel_wanted_each(const struct kernel *kernel, kernel_visit visit, void *arg)
 {
-	const struct want_ways *ways = &kernel->want.ways;
-	struct want_way way;
+	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	struct want_nexthop nexthop;
 
 	kernel_wanted_of_node(kernel, visit, arg);
 	for (size_t i = 0; i < kernel->pods.n; i++)
 		items_of_pod(kernel, i, visit, arg);
-	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way);)
-		kernel_wanted_of_way(kernel, &way, visit, arg);
+	for (size_t cursor = 0; nexthops->next(nexthops->nexthops, &cursor, &nexthop);)
+		kernel_wanted_of_nexthop(kernel, &nexthop, visit, arg);
 }
 
 /* ---- from a key to its source */
@@ -311,16 +317,17 @@ static size_t place_of_pod(const struct kernel *kernel, const struct kernel_item
 	return pod ? kernel_pod_place(&kernel->pods, pod->want.ip) : kernel->pods.n;
 }
 
-bool kernel_way_of(const struct kernel *kernel, const struct kernel_item *key, struct want_way *ret)
+bool kernel_nexthop_of(const struct kernel *kernel, const struct kernel_item *key,
+		       struct want_nexthop *ret)
 {
-	const struct want_ways *ways = &kernel->want.ways;
+	const struct want_nexthops *nexthops = &kernel->want.nexthops;
 
 	if (key->kind == KERNEL_FDB)
-		return ways->by_mac(ways->ways, &key->neigh.mac, ret);
+		return nexthops->by_mac(nexthops->nexthops, &key->neigh.mac, ret);
 	if (key->kind == KERNEL_NEIGHS)
-		return ways->by_hop(ways->ways, ip_last4(&key->neigh.ip), ret);
+		return nexthops->by_hop(nexthops->nexthops, ip_last4(&key->neigh.ip), ret);
 	return key->kind == KERNEL_ROUTES &&
-	       ways->run_of(ways->ways, kernel_dst4(kernel, &key->route).ip, ret);
+	       nexthops->run_of(nexthops->nexthops, kernel_dst4(kernel, &key->route).ip, ret);
 }
 
 bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route)
@@ -350,11 +357,11 @@ bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *k
 			struct kernel_wanted *ret)
 {
 	struct search search = { key, ret, false };
-	struct want_way way;
+	struct want_nexthop nexthop;
 	size_t place;
 
-	if (kernel_way_of(kernel, key, &way))
-		kernel_wanted_of_way(kernel, &way, match_item, &search);
+	if (kernel_nexthop_of(kernel, key, &nexthop))
+		kernel_wanted_of_nexthop(kernel, &nexthop, match_item, &search);
 	if (search.found)
 		return true;
 	place = place_of_pod(kernel, key);
@@ -372,24 +379,24 @@ bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *k
  * before it while in use, else just behind it, where only a probe that names the device finds it.
  */
 
-uint32_t kernel_direct_card(const struct kernel *kernel)
+uint32_t kernel_direct_nic(const struct kernel *kernel)
 {
 	return kernel->want.accepts_direct ? kernel->want.tunnel.dev_ifindex : 0;
 }
 
-uint32_t kernel_direct_metric(const struct want_way *way)
+uint32_t kernel_direct_metric(const struct want_nexthop *nexthop)
 {
-	return way->direct ? way->metric - 1 : way->metric + 1;
+	return nexthop->direct ? nexthop->metric - 1 : nexthop->metric + 1;
 }
 
 bool kernel_direct_is_in_use(const struct rtnl_route *route)
 {
-	return route->via.len == 4 && (route->metric + 1) % WAY_METRIC_STEP == route->dst.len;
+	return route->via.len == 4 && (route->metric + 1) % NEXTHOP_METRIC_STEP == route->dst.len;
 }
 
 bool kernel_direct_may_stay(const struct kernel *kernel, const struct kernel_item *item)
 {
-	uint32_t card = kernel_direct_card(kernel);
+	uint32_t card = kernel_direct_nic(kernel);
 
 	if (card == 0 || kernel_item_link(item) != card)
 		return false;

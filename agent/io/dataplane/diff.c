@@ -52,30 +52,30 @@ void kernel_note_mac(struct kernel *kernel, const struct kernel_pod *pod)
 }
 
 /* Only a dump shows what the kernel has of a peer that is not heard of. */
-static bool needs_dump(const struct kernel *kernel, const struct way_change *change)
+static bool needs_dump(const struct kernel *kernel, const struct nexthop_change *change)
 {
-	const struct want_ways *ways = &kernel->want.ways;
-	struct want_way now;
+	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	struct want_nexthop now;
 
-	return bitmap_test(&kernel->spared, change->way.hop & UINT16_MAX) ||
-	       (change->way.dst.len && ways->by_hop(ways->ways, change->way.hop, &now) &&
-		!now.dst.len);
+	return bitmap_test(&kernel->spared, change->nexthop.hop & UINT16_MAX) ||
+	       (change->nexthop.dst.len &&
+		nexthops->by_hop(nexthops->nexthops, change->nexthop.hop, &now) && !now.dst.len);
 }
 
-void kernel_note_ways(struct kernel *kernel, const struct forward *forward)
+void kernel_note_nexthops(struct kernel *kernel, const struct forward *forward)
 {
-	const struct way_change *changes = forward->changes;
+	const struct nexthop_change *changes = forward->changes;
 
 	for (size_t i = 0; i < forward->n_changes; i++) {
 		kernel->spared_changed |= needs_dump(kernel, &changes[i]);
-		kernel_wanted_of_way(kernel, &changes[i].way,
-				     changes[i].before ? note_before : note_after, kernel);
+		kernel_wanted_of_nexthop(kernel, &changes[i].nexthop,
+					 changes[i].before ? note_before : note_after, kernel);
 	}
 	kernel->is_known &= !forward->too_many;
 	if (!kernel->is_known || kernel->spared_changed)
 		kernel_doubt(kernel);
-	kernel_wg_note_ways(kernel, forward->n_changes, changes);
-	kernel_table_note_ways(kernel, forward->n_changes, changes);
+	kernel_wg_note_nexthops(kernel, forward->n_changes, changes);
+	kernel_table_note_nexthops(kernel, forward->n_changes, changes);
 }
 
 static int compare_changes(const void *a, const void *b)
@@ -160,7 +160,7 @@ static void install_item(struct kernel_pass *pass, const struct kernel_item *wan
 		pass->judging = false; /* the routes that prefer it went with it */
 }
 
-static bool is_on_host_end(const struct kernel_pass *pass, const struct kernel_item *item)
+static bool is_on_host_veth(const struct kernel_pass *pass, const struct kernel_item *item)
 {
 	uint32_t link = kernel_item_link(item);
 
@@ -171,9 +171,9 @@ static bool is_on_host_end(const struct kernel_pass *pass, const struct kernel_i
 
 static void remove_item(struct kernel_pass *pass, const struct kernel_item *item)
 {
-	/* What is on a host end comes and goes with the pod. But it never has an IPv4 address. */
+	/* What is on a host veth comes and goes with the pod. But it never has an IPv4 address. */
 	bool of_pod = (item->kind != KERNEL_ADDRESSES || item->address.ip.len == 16) &&
-		      is_on_host_end(pass, item);
+		      is_on_host_veth(pass, item);
 
 	put_item(pass, PUT_REMOVE, item);
 	if (of_pod || pass->kernel->spared_changed ||
@@ -230,10 +230,10 @@ void kernel_remove_last_addresses(struct kernel_pass *pass)
 
 	for (size_t i = 0; i < have->n && have->items[i].kind == KERNEL_ADDRESSES; i++) {
 		const struct kernel_item *item = &have->items[i];
-		bool on_host_end = is_on_host_end(pass, item);
+		bool on_host_veth = is_on_host_veth(pass, item);
 
 		if (item->address.ip.len == 16 ||
-		    (!on_host_end && !pass->kernel->want.node_ip_lost))
+		    (!on_host_veth && !pass->kernel->want.node_ip_lost))
 			continue;
 		if (item->address.ifindex == pass->have.tunnel)
 			log_line(pass->kernel->log, LOG_INFO,

@@ -78,7 +78,7 @@ static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *k
 	found->renamed = true;
 }
 
-/* A host end that has lost both its name and its alias is known by its number alone. */
+/* A host veth that has lost both its name and its alias is known by its number alone. */
 static void find_renamed_ends(struct kernel_have *have, const struct kernel *kernel)
 {
 	for (size_t i = 0; i < have->n; i++) {
@@ -120,7 +120,7 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	have->tunnel = link && strcmp(link->kind, "vxlan") == 0 ? link->ifindex : 0;
 	for (size_t i = 0; i < have->n; i++)
 		if (have->links[i].ifindex == have->tunnel ||
-		    rtnl_is_host_end(have->links[i].name) ||
+		    rtnl_is_host_veth(have->links[i].name) ||
 		    (have->expected && rtnl_transport_of(&have->links[i]) != TRANSPORT_TUNNEL))
 			have->ours[have->n_ours++] = have->links[i].ifindex;
 	if (have->n_ours > 0)
@@ -143,35 +143,35 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 {
 	struct bitmap *hops = &have->expected->spared;
-	struct want_way way;
+	struct want_nexthop nexthop;
 
-	if (!kernel_way_of(have->expected, item, &way) || way.dst.len)
+	if (!kernel_nexthop_of(have->expected, item, &nexthop) || nexthop.dst.len)
 		return false;
 	if (item->kind == KERNEL_ROUTES) {
 		enum transport transport = kernel_transport_of(have->expected, item->route.oif);
 
-		if (ip_last4(&item->route.via) != way.hop ||
-		    (way.sealed && transport == TRANSPORT_TUNNEL) ||
-		    kernel_dst4(have->expected, &item->route).len < way.run.len)
+		if (ip_last4(&item->route.via) != nexthop.hop ||
+		    (nexthop.sealed && transport == TRANSPORT_TUNNEL) ||
+		    kernel_dst4(have->expected, &item->route).len < nexthop.run.len)
 			return false;
 		if (transport != TRANSPORT_TUNNEL)
 			have->spares_wg[transport - TRANSPORT_WG] = true;
-		bitmap_set(hops, way.hop & UINT16_MAX);
+		bitmap_set(hops, nexthop.hop & UINT16_MAX);
 		return true;
 	}
 	if (item->kind != KERNEL_NEIGHS && item->kind != KERNEL_FDB)
-		return bitmap_test(hops, way.hop & UINT16_MAX);
+		return bitmap_test(hops, nexthop.hop & UINT16_MAX);
 	if (item->neigh.protocol == RTNL_PROTOCOL_WEFT) {
-		*VEC_PUSH(have->cards, have->n_cards, have->cap_cards) = item->neigh.mac;
-		bitmap_set(hops, way.hop & UINT16_MAX);
+		*VEC_PUSH(have->cards, have->n_nics, have->cap_nics) = item->neigh.mac;
+		bitmap_set(hops, nexthop.hop & UINT16_MAX);
 		return true;
 	}
-	if (!bitmap_test(hops, way.hop & UINT16_MAX) ||
-	    memcmp(&item->neigh.mac, &way.mac, sizeof(way.mac)) != 0)
+	if (!bitmap_test(hops, nexthop.hop & UINT16_MAX) ||
+	    memcmp(&item->neigh.mac, &nexthop.mac, sizeof(nexthop.mac)) != 0)
 		return false;
 	if (item->kind == KERNEL_FDB && item->neigh.dst.len) {
 		*VEC_PUSH(have->spared, have->n_spared, have->cap_spared) =
-			(struct kernel_spared){ item->neigh.dst, way.sealed };
+			(struct kernel_spared){ item->neigh.dst, nexthop.sealed };
 	}
 	return true;
 }
@@ -210,7 +210,7 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 	const struct rtnl_route *route = &item->route;
 	struct kernel_wanted wanted;
 	struct kernel_item ours = *item;
-	struct want_way way;
+	struct want_nexthop nexthop;
 	char name[128], theirs[TEXT_IP_MAX + sizeof("/128")];
 	uint8_t len;
 
@@ -218,13 +218,14 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 		return;
 	kernel->has_foreign_routes = true;
 	len = kernel_dst4(kernel, route).len;
-	if (kernel_way_of(kernel, item, &way) &&
-	    (len > way.run.len || (len == way.run.len && route->metric <= way.metric)))
+	if (kernel_nexthop_of(kernel, item, &nexthop) &&
+	    (len > nexthop.run.len || (len == nexthop.run.len && route->metric <= nexthop.metric)))
 		ours.route = (struct rtnl_route){
-			.dst = route->dst.ip.len == 4 ? ip_prefix_from4(way.run)
-						      : ip6_of_blocks(kernel->want.prefix6,
-								      kernel->want.range, way.run),
-			.metric = way.metric,
+			.dst = route->dst.ip.len == 4
+				       ? ip_prefix_from4(nexthop.run)
+				       : ip6_of_blocks(kernel->want.prefix6, kernel->want.range,
+						       nexthop.run),
+			.metric = nexthop.metric,
 		};
 	if (have->shadowing.code || !kernel_wanted_find(kernel, &ours, &wanted) ||
 	    wanted.item.route.type != RTN_UNICAST)
@@ -275,7 +276,7 @@ static void forget_kind(void *arg)
 	if (have->reading == KERNEL_FDB)
 		have->n_spared = 0;
 	if (have->reading == KERNEL_NEIGHS)
-		have->n_cards = 0;
+		have->n_nics = 0;
 }
 
 static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_kind kind,

@@ -91,7 +91,7 @@ static int remove_filters(struct netlink *route, uint32_t ifindex, struct err *e
 		tc_address(request, ifindex, filter_parents[i], FILTER_HANDLE, FILTER_INFO);
 		mnl_attr_put_strz(request, TCA_KIND, "bpf");
 		result = netlink_ask(route, request, NULL, NULL, NULL);
-		/* The others say in many ways that there is no such filter. */
+		/* The others say in many nexthops that there is no such filter. */
 		if (result == -EPERM || result == -ENOMEM || result == -ENOBUFS)
 			return err_set(err, -result, "remove a tc filter of weft-fast");
 		removed += result == 0;
@@ -183,7 +183,7 @@ int shortcuts_follow_tunnel(struct shortcuts *shortcuts, const struct want_tunne
 	return result;
 }
 
-/* A new host end waits for the next call: a CNI plugin after Weft cannot add its qdisc `ingress`
+/* A new host veth waits for the next call: a CNI plugin after Weft cannot add its qdisc `ingress`
  * beside our clsact. */
 int shortcuts_follow_ends(struct shortcuts *shortcuts, size_t n, const uint32_t *ifindexes,
 			  struct err *err)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Puts the eBPF programs of weft-fast on the underlay's device and the host ends, and says when
+ * Puts the eBPF programs of weft-fast on the underlay's device and the host veths, and says when
  * they may act (weft/shortcut.h). daemon/ebpf.c calls it. It needs CAP_NET_ADMIN and no bpf().
  *
  * Any subset of the filters is safe: a packet without a shortcut takes the flowtable. The filters
@@ -21,7 +21,7 @@ int shortcuts_new(struct netlink *route, const int fds[static SHORTCUT_FDS], str
 void shortcuts_free(struct shortcuts *shortcuts);
 
 /* Call both once a second: they take the time for granted. `tunnel` has an IPv4 address on an
- * Ethernet device; NULL: there is no such tunnel. The host ends' numbers ascend. */
+ * Ethernet device; NULL: there is no such tunnel. The host veths' numbers ascend. */
 int shortcuts_follow_tunnel(struct shortcuts *shortcuts, const struct want_tunnel *tunnel,
 			    struct prefix range, struct err *err);
 int shortcuts_follow_ends(struct shortcuts *shortcuts, size_t n, const uint32_t *ifindexes,

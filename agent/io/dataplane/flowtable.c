@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The fast path: keeps the transports and the pods' host ends in the flowtable's list of devices.
+ * The fast path: keeps the transports and the pods' host veths in the flowtable's list of devices.
  * Packets from a device that is not listed take the slow path, so no failure here is a fault.
  *
  * Before Linux 6.16 a device that goes leaves the list, and a new one of the same name is not in

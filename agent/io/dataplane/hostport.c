@@ -67,11 +67,11 @@ bool kernel_ports_heard(struct kernel *kernel, const struct rtnl_address *addres
 
 /* ---- the want */
 
-static void add_way(struct port_ways *ways, const struct kernel *kernel, const struct want_pod *pod,
-		    const struct host_port *port, struct ip ip)
+static void add_nexthop(struct port_mappings *mappings, const struct kernel *kernel,
+			const struct want_pod *pod, const struct host_port *port, struct ip ip)
 {
 	const struct ip *named = &port->host_ip;
-	struct port_way way = {
+	struct port_mapping mapping = {
 		.ip = ip,
 		.pod_ip = ip.len == 4 ? ip_from4(pod->ip)
 				      : ip6_of(kernel->want.prefix6, kernel->want.range, pod->ip),
@@ -81,57 +81,58 @@ static void add_way(struct port_ways *ways, const struct kernel *kernel, const s
 		.rank = (uint8_t)(ip_is_any(named) + (named->len == 0)),
 	};
 
-	if (ip.len == 0 || (ip.len == 16 && (!pod->ipv6 || way.pod_ip.len == 0)))
+	if (ip.len == 0 || (ip.len == 16 && (!pod->ipv6 || mapping.pod_ip.len == 0)))
 		return;
 	if (named->len == 0 || (named->len == ip.len && (ip_is_any(named) || ip_eq(named, &ip))))
-		port_ways_add(ways, &way);
+		port_mappings_add(mappings, &mapping);
 }
 
 /* An audit gives the tunnel its addresses only after the table. Other addresses of the loopback
  * belong to programs such as systemd-resolved, unless a port names one. */
-static void add_ways(struct port_ways *ways, const struct kernel *kernel,
-		     const struct want_pod *pod, const struct host_port *port)
+static void add_nexthops(struct port_mappings *mappings, const struct kernel *kernel,
+			 const struct want_pod *pod, const struct host_port *port)
 {
 	const struct forward *want = &kernel->want;
 
 	for (size_t i = 0; i < kernel->ports.n_ips; i++)
-		add_way(ways, kernel, pod, port, kernel->ports.ips[i]);
-	add_way(ways, kernel, pod, port, ip_from4_or_none(want->node_ip));
-	add_way(ways, kernel, pod, port, ip6_of(want->prefix6, want->range, want->node_ip));
-	add_way(ways, kernel, pod, port,
-		ip_is_loopback4(&port->host_ip) ? port->host_ip : ip_from4(LOOPBACK));
+		add_nexthop(mappings, kernel, pod, port, kernel->ports.ips[i]);
+	add_nexthop(mappings, kernel, pod, port, ip_from4_or_none(want->node_ip));
+	add_nexthop(mappings, kernel, pod, port, ip6_of(want->prefix6, want->range, want->node_ip));
+	add_nexthop(mappings, kernel, pod, port,
+		    ip_is_loopback4(&port->host_ip) ? port->host_ip : ip_from4(LOOPBACK));
 }
 
 /* The client of a TCP connection begins a new one by itself. */
-static void note_new(struct kernel_ports *ports, struct port_way *way)
+static void note_new(struct kernel_ports *ports, struct port_mapping *mapping)
 {
-	way->is_new = way->protocol != PROTOCOL_TCP;
-	ports->has_new |= way->is_new;
+	mapping->is_new = mapping->protocol != PROTOCOL_TCP;
+	ports->has_new |= mapping->is_new;
 }
 
-static void replace_ways(struct kernel *kernel, struct port_ways ways)
+static void replace_nexthops(struct kernel *kernel, struct port_mappings mappings)
 {
 	struct kernel_ports *ports = &kernel->ports;
-	bool changed = ways.n != ports->ways.n;
+	bool changed = mappings.n != ports->mappings.n;
 
-	for (size_t i = 0; i < ways.n; i++) {
-		const struct port_way *old = port_ways_find_same(&ports->ways, &ways.items[i]);
+	for (size_t i = 0; i < mappings.n; i++) {
+		const struct port_mapping *old =
+			port_mappings_find_same(&ports->mappings, &mappings.items[i]);
 
 		changed |= !old;
 		if (!old || old->is_new)
-			note_new(ports, &ways.items[i]);
+			note_new(ports, &mappings.items[i]);
 	}
-	port_ways_done(&ports->ways);
-	ports->ways = ways;
+	port_mappings_done(&ports->mappings);
+	ports->mappings = mappings;
 	if (changed)
-		nft_want_ports(kernel->nft, &ways);
+		nft_want_ports(kernel->nft, &mappings);
 }
 
 int kernel_ports_follow(struct kernel *kernel, struct err *err)
 {
 	struct kernel_pods *pods = &kernel->pods;
 	bool reading = pods->n_with_ports > 0 && !kernel->ports.knows_ips;
-	struct port_ways ways = { 0 };
+	struct port_mappings mappings = { 0 };
 
 	if (!pods->ports_changed && !reading)
 		return 0;
@@ -143,16 +144,16 @@ int kernel_ports_follow(struct kernel *kernel, struct err *err)
 
 		/* The address of an isolated pod may be another node's by now. */
 		for (size_t k = 0; k < pod->n_ports && !pod->isolated; k++)
-			add_ways(&ways, kernel, pod, &pod->ports[k]);
+			add_nexthops(&mappings, kernel, pod, &pod->ports[k]);
 	}
-	port_ways_sort(&ways);
-	replace_ways(kernel, ways);
+	port_mappings_sort(&mappings);
+	replace_nexthops(kernel, mappings);
 	return 0;
 }
 
 void kernel_ports_done(struct kernel_ports *ports)
 {
-	port_ways_done(&ports->ways);
+	port_mappings_done(&ports->mappings);
 	free(ports->ips);
 	free(ports->found);
 }
@@ -170,7 +171,7 @@ static bool serves_loopback(const struct want_pod *pod)
 	return false;
 }
 
-/* Without this setting no packet from 127.0.0.1 leaves by the host end. With it, only our table
+/* Without this setting no packet from 127.0.0.1 leaves by the host veth. With it, only our table
  * keeps the pod from the node's loopback (CVE-2020-8558), so the table must be in place. */
 static void put_localnet(struct netlink_batch *batch, const char *host_if)
 {
@@ -208,11 +209,11 @@ static void warn_of_absent_ip(struct kernel *kernel, const struct want_pod *pod)
 {
 	for (size_t i = 0; i < pod->n_ports; i++) {
 		const struct host_port *port = &pod->ports[i];
-		struct port_way key = { .ip = port->host_ip,
-					.protocol = port->protocol,
-					.port = port->port };
+		struct port_mapping key = { .ip = port->host_ip,
+					    .protocol = port->protocol,
+					    .port = port->port };
 
-		if (ip_is_any(&key.ip) || port_ways_find(&kernel->ports.ways, &key))
+		if (ip_is_any(&key.ip) || port_mappings_find(&kernel->ports.mappings, &key))
 			continue;
 		log_line(kernel->log, LOG_WARN,
 			 "hostIP %s of the pod on %s is no address of this node -> its hostPort "
@@ -222,9 +223,9 @@ static void warn_of_absent_ip(struct kernel *kernel, const struct want_pod *pod)
 	}
 }
 
-int kernel_open_ports(struct kernel *kernel, const struct wire_pod *pod, struct err *err)
+int kernel_open_ports(struct kernel *kernel, const struct attach_pod *pod, struct err *err)
 {
-	struct want_pod want = wire_pod_want(pod);
+	struct want_pod want = attach_pod_want(pod);
 	struct netlink_batch batch;
 	int result = kernel_ports_follow(kernel, err);
 
@@ -244,22 +245,23 @@ int kernel_open_ports(struct kernel *kernel, const struct wire_pod *pod, struct 
 int kernel_check_ports(struct kernel *kernel, const char *host_if, struct err *err)
 {
 	const struct kernel_pod *pod = kernel_pod_named(&kernel->pods, host_if);
-	struct port_ways have = { 0 };
+	struct port_mappings have = { 0 };
 	int result;
 
 	if (!pod || pod->want.n_ports == 0)
 		return 0;
 	result = nft_ports_read(&kernel->filter, &have, err);
-	for (size_t i = 0; result == 0 && i < kernel->ports.ways.n; i++) {
-		const struct port_way *way = &kernel->ports.ways.items[i];
+	for (size_t i = 0; result == 0 && i < kernel->ports.mappings.n; i++) {
+		const struct port_mapping *mapping = &kernel->ports.mappings.items[i];
 
-		if (ip_last4(&way->pod_ip) == pod->want.ip && !port_ways_find_same(&have, way))
+		if (ip_last4(&mapping->pod_ip) == pod->want.ip &&
+		    !port_mappings_find_same(&have, mapping))
 			result = err_refuse(err, ENOENT,
 					    "hostPort %u/%s at %s is missing in table inet weft",
-					    way->port, protocol_name(way->protocol),
-					    text_ip(TEXT_BUF(IP), way->ip.b, way->ip.len));
+					    mapping->port, protocol_name(mapping->protocol),
+					    text_ip(TEXT_BUF(IP), mapping->ip.b, mapping->ip.len));
 	}
-	port_ways_done(&have);
+	port_mappings_done(&have);
 	return result;
 }
 
@@ -270,8 +272,8 @@ void kernel_ports_note_pass(const struct kernel_pass *pass)
 	struct kernel_ports *ports = &pass->kernel->ports;
 
 	ports->failing = pass->table.code != 0;
-	for (size_t i = 0; (ports->failing || pass->nft.repaired > 0) && i < ports->ways.n; i++)
-		note_new(ports, &ports->ways.items[i]);
+	for (size_t i = 0; (ports->failing || pass->nft.repaired > 0) && i < ports->mappings.n; i++)
+		note_new(ports, &ports->mappings.items[i]);
 }
 
 bool kernel_has_new_ports(const struct kernel *kernel)
@@ -279,25 +281,25 @@ bool kernel_has_new_ports(const struct kernel *kernel)
 	return kernel->ports.has_new && !kernel->ports.failing && !nft_filter_is_due(kernel->nft);
 }
 
-void kernel_take_new_ports(struct kernel *kernel, struct port_ways *ret)
+void kernel_take_new_ports(struct kernel *kernel, struct port_mappings *ret)
 {
 	struct kernel_ports *ports = &kernel->ports;
 
 	if (!kernel_has_new_ports(kernel))
 		return;
 	ports->has_new = false;
-	for (size_t i = 0; i < ports->ways.n; i++) {
-		if (ports->ways.items[i].is_new)
-			port_ways_add(ret, &ports->ways.items[i]);
-		ports->ways.items[i].is_new = false;
+	for (size_t i = 0; i < ports->mappings.n; i++) {
+		if (ports->mappings.items[i].is_new)
+			port_mappings_add(ret, &ports->mappings.items[i]);
+		ports->mappings.items[i].is_new = false;
 	}
 }
 
 /* ---- at the start */
 
-void kernel_ports_find(struct kernel *kernel, size_t n, struct host_end *ends)
+void kernel_ports_find(struct kernel *kernel, size_t n, struct host_veth *ends)
 {
-	struct port_ways have = { 0 };
+	struct port_mappings have = { 0 };
 	struct host_port *next, *last;
 
 	/* The first pass reports a fault of nftables. */
@@ -306,16 +308,17 @@ void kernel_ports_find(struct kernel *kernel, size_t n, struct host_end *ends)
 	last = next + have.n;
 	free(kernel->ports.found);
 	kernel->ports.found = next;
-	for (struct host_end *end = ends; end < ends + n; end++) {
+	for (struct host_veth *end = ends; end < ends + n; end++) {
 		end->ports = next;
 		for (size_t i = 0; i < have.n && next < last; i++) {
-			const struct port_way *way = &have.items[i];
+			const struct port_mapping *mapping = &have.items[i];
 
-			if (ip_last4(&way->pod_ip) == end->ip && protocol_name(way->protocol))
-				*next++ = (struct host_port){ way->ip, way->protocol, way->port,
-							      way->pod_port };
+			if (ip_last4(&mapping->pod_ip) == end->ip &&
+			    protocol_name(mapping->protocol))
+				*next++ = (struct host_port){ mapping->ip, mapping->protocol,
+							      mapping->port, mapping->pod_port };
 		}
 		end->n_ports = (size_t)(next - end->ports);
 	}
-	port_ways_done(&have);
+	port_mappings_done(&have);
 }

@@ -309,7 +309,7 @@ void kernel_check_port(struct kernel_pass *pass)
 			   rival->name, want->port, want->name);
 }
 
-/* ---- host ends */
+/* ---- host veths */
 
 static const struct mac host_mac = { { WEFT_HOST_MAC } };
 
@@ -364,7 +364,7 @@ static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
 	netlink_batch_forgive(&pass->batch, ENODEV); /* its pod may have ended */
 	if (pass->kernel->audited)
 		kernel_note_repair(
-			pass, settings && !down ? DRIFT_SYSCTL : DRIFT_HOST_END,
+			pass, settings && !down ? DRIFT_SYSCTL : DRIFT_HOST_VETH,
 			"host end %s: %s changed by another program -> restored", end->name,
 			settings && !down ? "forwarding, source check or ARP" : difference);
 	else /* an earlier version may have created it */

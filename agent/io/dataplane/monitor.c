@@ -131,7 +131,7 @@ static bool is_our_link(const struct kernel *kernel, uint32_t ifindex)
 }
 
 /* The underlay's device, or the default route's. */
-static bool is_card(const struct kernel *kernel, uint32_t ifindex)
+static bool is_nic(const struct kernel *kernel, uint32_t ifindex)
 {
 	return ifindex == kernel->way_out ||
 	       (kernel->want.have_tunnel && ifindex == kernel->want.tunnel.dev_ifindex);
@@ -139,8 +139,8 @@ static bool is_card(const struct kernel *kernel, uint32_t ifindex)
 
 /* ---- links */
 
-/* A host end that ends goes down first, so it is only a suspect until the next pass. */
-static void heard_host_end(struct kernel *kernel, const struct rtnl_link *link, bool gone)
+/* A host veth that ends goes down first, so it is only a suspect until the next pass. */
+static void heard_host_veth(struct kernel *kernel, const struct rtnl_link *link, bool gone)
 {
 	struct kernel_pod *pod = kernel_pod_named(&kernel->pods, link->name);
 
@@ -168,8 +168,8 @@ static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 			note_drift(kernel, news);
 		return;
 	}
-	if (rtnl_is_host_end(link.name)) {
-		heard_host_end(kernel, &link, gone);
+	if (rtnl_is_host_veth(link.name)) {
+		heard_host_veth(kernel, &link, gone);
 	} else if (link.ifindex == kernel->tunnel) {
 		if (gone || !(link.flags & IFF_UP) == kernel->tunnel_is_up ||
 		    kernel_tunnel_differs(kernel, &link))
@@ -178,8 +178,8 @@ static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 		note_drift(kernel, news);
 	} else {
 		kernel_heard_ifb(kernel, &link, gone);
-		news->underlay |= !kernel->want.have_tunnel || is_card(kernel, link.ifindex);
-		if (is_card(kernel, link.ifindex) || strcmp(link.name, tunnel->name) == 0 ||
+		news->underlay |= !kernel->want.have_tunnel || is_nic(kernel, link.ifindex);
+		if (is_nic(kernel, link.ifindex) || strcmp(link.name, tunnel->name) == 0 ||
 		    link.vxlan.port == tunnel->port)
 			note_drift(kernel, news);
 	}
@@ -258,7 +258,7 @@ static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0)
 		news->underlay = true;
 	if (type == RTM_DELADDR && item.address.ip.len == 4 &&
-	    item.address.ifindex == kernel_direct_card(kernel)) {
+	    item.address.ifindex == kernel_direct_nic(kernel)) {
 		kernel->is_known = false; /* with its last one, the card loses our direct routes */
 		note_drift(kernel, news);
 	}
@@ -270,7 +270,8 @@ static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 		heard_pod_neigh(kernel, message, &item, &wanted.item, news);
 		return;
 	} else if (gone && (pod = kernel_pod_on(&kernel->pods, kernel_item_link(&item)))) {
-		kernel_pods_suspect(&kernel->pods, pod, true); /* IPv6 tells when a host end goes */
+		/* IPv6 tells when a host veth goes */
+		kernel_pods_suspect(&kernel->pods, pod, true);
 		return;
 	} else {
 		drift = is_drift(kernel, &item, true) || gone ||
@@ -301,7 +302,7 @@ static void heard_setting(struct kernel *kernel, const struct nlmsghdr *message,
 		return; /* all settings at once: the device is new */
 	ifindex = attr_u32(at[NETCONFA_IFINDEX], 0);
 	if (attr_u32(at[NETCONFA_FORWARDING], 1) == 0 &&
-	    (is_our_link(kernel, ifindex) || is_card(kernel, ifindex)))
+	    (is_our_link(kernel, ifindex) || is_nic(kernel, ifindex)))
 		note_drift(kernel, news);
 	/* New kernels also report what we set ourselves, without saying who did. */
 	if (!is_our_link(kernel, ifindex))

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The wanted pods, sorted three ways: the core names a pod's host end, a route names its address,
- * and other notifications name its link's number.
+ * The wanted pods, sorted three nexthops: the core names a pod's host veth, a route names its
+ * address, and other notifications name its link's number.
  */
 #include "io/dataplane/private.h"
 

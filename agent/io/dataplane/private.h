@@ -82,11 +82,11 @@ void kernel_state_done(struct kernel_state *state);
 
 struct kernel_pod {
 	struct want_pod want; /* its ports are owned */
-	uint32_t ifindex;     /* of its host end; 0: there is none */
-	uint32_t listed;      /* the host end that we put into the flowtable; 0: none */
+	uint32_t ifindex;     /* of its host veth; 0: there is none */
+	uint32_t listed;      /* the host veth that we put into the flowtable; 0: none */
 	struct mac mac;       /* the last that ARP has found */
-	bool lacks_ipv6;      /* its host end does, as of the last audit */
-	bool suspect;         /* a notification showed drift; forgotten if the host end goes */
+	bool lacks_ipv6;      /* its host veth does, as of the last audit */
+	bool suspect;         /* a notification showed drift; forgotten if the host veth goes */
 	uint8_t n_arp;        /* notifications that its packets caused, since kernel_audit() */
 	bool flooded;         /* it was logged for too many */
 	bool had_ifb;         /* an audit saw one, which the want may not know of */
@@ -123,8 +123,8 @@ void kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh)
 typedef void (*kernel_visit)(void *arg, const struct kernel_item *item, size_t slot);
 
 void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void *arg);
-void kernel_wanted_of_way(const struct kernel *kernel, const struct want_way *way,
-			  kernel_visit visit, void *arg);
+void kernel_wanted_of_nexthop(const struct kernel *kernel, const struct want_nexthop *nexthop,
+			      kernel_visit visit, void *arg);
 /* In an order in which the kernel accepts them. */
 void kernel_wanted_each(const struct kernel *kernel, kernel_visit visit, void *arg);
 
@@ -136,9 +136,9 @@ struct kernel_wanted {
 /* The wanted item with this key. */
 bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *key,
 			struct kernel_wanted *ret);
-/* The way that an item with this key would belong to. */
-bool kernel_way_of(const struct kernel *kernel, const struct kernel_item *key,
-		   struct want_way *ret);
+/* The nexthop that an item with this key would belong to. */
+bool kernel_nexthop_of(const struct kernel *kernel, const struct kernel_item *key,
+		       struct want_nexthop *ret);
 /* The route's destination. For IPv6, the part of the range that it stands for, or length 0. */
 struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *route);
 bool kernel_wants_ipv6(const struct kernel *kernel);
@@ -147,8 +147,8 @@ bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route
 /* ---- direct routes (desired.c) */
 
 /* The underlay's device, if peers may send to it without the tunnel; else 0. */
-uint32_t kernel_direct_card(const struct kernel *kernel);
-uint32_t kernel_direct_metric(const struct want_way *way);
+uint32_t kernel_direct_nic(const struct kernel *kernel);
+uint32_t kernel_direct_metric(const struct want_nexthop *nexthop);
 bool kernel_direct_is_in_use(const struct rtnl_route *route);
 /* May this item on the card stay while its peer is not heard of? */
 bool kernel_direct_may_stay(const struct kernel *kernel, const struct kernel_item *item);
@@ -159,7 +159,7 @@ struct kernel_have {
 	size_t n, cap;
 	struct rtnl_link *links; /* all, sorted by name */
 	size_t n_ours, cap_ours;
-	uint32_t *ours;            /* sorted indices of the transports' devices and of host ends */
+	uint32_t *ours;            /* sorted indices of the transports' devices and of host veths */
 	uint32_t tunnel;           /* index of the tunnel; 0: there is none */
 	uint32_t way_out;          /* index of the device of the default route; 0: there is none */
 	bool leads_to_gateway;     /* a route of the host does, not the default one */
@@ -173,7 +173,7 @@ struct kernel_have {
 		struct ip dst;
 		bool sealed;
 	} * spared; /* peers whose entries stay */
-	size_t n_cards, cap_cards;
+	size_t n_nics, cap_nics;
 	struct mac *cards;          /* and their MACs on our link */
 	bool spares_wg[WG_DEVICES]; /* routes into it stay */
 	struct err shadowing;       /* names a foreign route that wins against ours; or code 0 */
@@ -212,11 +212,11 @@ struct kernel_fast {
 };
 
 struct kernel_ports {
-	struct port_ways ways; /* sorted; as ruleset/ruleset.h wants them */
+	struct port_mappings mappings; /* sorted; as ruleset/ruleset.h wants them */
 	size_t n_ips, cap_ips;
 	struct ip *ips; /* owned; of the node */
 	bool knows_ips;
-	bool has_new;            /* some way may be is_new */
+	bool has_new;            /* some nexthop may be is_new */
 	bool failing;            /* the last pass has not written the table */
 	struct host_port *found; /* owned; kernel_pods() lends them */
 };
@@ -288,7 +288,7 @@ struct kernel {
 	char trouble[TEXT_LEN_MAX + 1]; /* the failure that was logged last */
 
 	/* For callers, until their next call. */
-	struct host_end *ends;
+	struct host_veth *ends;
 	uint32_t *gone;
 	size_t n_gone, cap_gone;
 };
@@ -315,7 +315,7 @@ void kernel_note_change(struct kernel *kernel, struct kernel_change change);
 void kernel_note_node(struct kernel *kernel, bool before);
 /* Has the next pass give the pod's IPv6 neighbour the MAC that ARP has found. */
 void kernel_note_mac(struct kernel *kernel, const struct kernel_pod *pod);
-void kernel_note_ways(struct kernel *kernel, const struct forward *forward);
+void kernel_note_nexthops(struct kernel *kernel, const struct forward *forward);
 /* Keeps the first change of each key. */
 void kernel_sort_changes(struct kernel *kernel);
 
@@ -369,12 +369,12 @@ void kernel_check_port(struct kernel_pass *pass);
 /* The WireGuard devices have the tunnel's settings. */
 bool kernel_tunnel_settings_differ(const struct rtnl_link *link);
 void kernel_put_tunnel_settings(struct nlmsghdr *message, uint32_t mtu);
-/* Of a transport's device or a host end. number: IPV4_DEVCONF_... */
+/* Of a transport's device or a host veth. number: IPV4_DEVCONF_... */
 bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint32_t number,
 			    uint32_t value);
 /* In what a notification can show, apart from being down. */
 bool kernel_tunnel_differs(const struct kernel *kernel, const struct rtnl_link *link);
-/* The same for a host end: a word for the first difference, or NULL. */
+/* The same for a host veth: a word for the first difference, or NULL. */
 const char *kernel_end_difference(const struct want_pod *pod, const struct rtnl_link *end);
 
 /* Removes the addresses whose loss takes routes and neighbours along. */
@@ -404,8 +404,8 @@ void kernel_wg_report(const struct kernel *kernel, struct kernel_report *ret);
 
 /* ---- their peers (wireguard.c) */
 
-void kernel_wg_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
-/* Compares what was read with all ways. The routes must have been read. */
+void kernel_wg_note_nexthops(struct kernel *kernel, size_t n, const struct nexthop_change *changes);
+/* Compares what was read with all nexthops. The routes must have been read. */
 void kernel_wg_audit_peers(struct kernel_pass *pass);
 /* Sends one message for each device, at most. */
 void kernel_wg_send_peers(struct kernel_pass *pass);
@@ -415,7 +415,8 @@ void kernel_wg_forget_peers(struct kernel_wg_device *device);
 
 /* ---- the table's part (ruleset.c) */
 
-void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes);
+void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
+				const struct nexthop_change *changes);
 void kernel_table_want_all(struct kernel_pass *pass);
 void kernel_table_pass(struct kernel_pass *pass);
 
@@ -428,8 +429,8 @@ bool kernel_ports_heard(struct kernel *kernel, const struct rtnl_address *addres
 /* Call both after the table's pass; the second in an audit. */
 void kernel_ports_note_pass(const struct kernel_pass *pass);
 void kernel_ports_repair_ends(struct kernel_pass *pass);
-/* Sets the ports of each host end to those that the table has. */
-void kernel_ports_find(struct kernel *kernel, size_t n, struct host_end *ends);
+/* Sets the ports of each host veth to those that the table has. */
+void kernel_ports_find(struct kernel *kernel, size_t n, struct host_veth *ends);
 void kernel_ports_done(struct kernel_ports *ports);
 
 /* ---- the monitor's filter (monitor.c) */

@@ -107,7 +107,7 @@ static bool has_route(const struct kernel_have *have, uint32_t ifindex)
 	return false;
 }
 
-/* The alias of a host end is "container id/interface name". */
+/* The alias of a host veth is "container id/interface name". */
 static bool has_mark(const struct rtnl_link *link)
 {
 	const char *slash = strrchr(link->alias, '/');
@@ -118,7 +118,7 @@ static bool has_mark(const struct rtnl_link *link)
 /* The name alone is no proof, and the alias may be lost: check for either alias or route. */
 static bool is_pods(const struct kernel_have *have, const struct rtnl_link *link)
 {
-	return rtnl_is_host_end(link->name) && strcmp(link->kind, "veth") == 0 &&
+	return rtnl_is_host_veth(link->name) && strcmp(link->kind, "veth") == 0 &&
 	       (has_mark(link) || has_route(have, link->ifindex));
 }
 
@@ -238,7 +238,7 @@ static void say_strangers(const struct reset *reset)
 	for (size_t i = 0; i < reset->have.n; i++) {
 		const struct rtnl_link *link = &reset->have.links[i];
 
-		if (rtnl_is_host_end(link->name) && !is_pods(&reset->have, link))
+		if (rtnl_is_host_veth(link->name) && !is_pods(&reset->have, link))
 			add_part(list, "%s", link->name);
 	}
 	if (list[0])
@@ -406,7 +406,7 @@ void kernel_reset(struct log *log, struct kernel_reset *ret)
 		remove_links_and_routes(&reset, &removed);
 		say_strangers(&reset);
 		close_firewalls(&reset);
-		nft_watch_sweep(&reset.filter);
+		nft_capture_sweep(&reset.filter);
 		remove_table(&reset, &removed);
 	}
 	ret->pods = removed.pods;

@@ -97,7 +97,7 @@ static enum transport find_transport(const struct listing *listing, const struct
 
 static bool is_standby(const struct rtnl_route *route)
 {
-	return route->mtu == 0 && route->metric % WAY_METRIC_STEP > route->dst.len;
+	return route->mtu == 0 && route->metric % NEXTHOP_METRIC_STEP > route->dst.len;
 }
 
 static void take_route(void *arg, const struct nlmsghdr *message)

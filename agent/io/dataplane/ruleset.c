@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps the elements that ruleset/ruleset.h wants in step with ways and pods, and runs its part of
- * a pass. */
+/* Keeps the elements that ruleset/ruleset.h wants in step with nexthops and pods, and runs its part
+ * of a pass. */
 #include "io/dataplane/private.h"
 
 /* Two peers may have one address, and only a dump shows that of a spared peer. */
-static void note_left(struct kernel *kernel, const struct want_way *was)
+static void note_left(struct kernel *kernel, const struct want_nexthop *was)
 {
-	const struct want_ways *ways = &kernel->want.ways;
-	struct want_way now;
+	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	struct want_nexthop now;
 
-	if ((ways->by_hop(ways->ways, was->hop, &now) && ip_eq(&now.dst, &was->dst)) ||
-	    ways->has_dst(ways->ways, &was->dst))
+	if ((nexthops->by_hop(nexthops->nexthops, was->hop, &now) && ip_eq(&now.dst, &was->dst)) ||
+	    nexthops->has_dst(nexthops->nexthops, &was->dst))
 		return;
 	if (bitmap_any(&kernel->spared))
 		kernel_doubt(kernel);
@@ -18,52 +18,55 @@ static void note_left(struct kernel *kernel, const struct want_way *was)
 		nft_want_member(kernel->nft, NFT_MEMBERS, was->dst, false);
 }
 
-static void note_muted(struct kernel *kernel, const struct way_change *change)
+static void note_muted(struct kernel *kernel, const struct nexthop_change *change)
 {
-	const struct want_ways *ways = &kernel->want.ways;
-	const struct want_way *way = &change->way;
-	struct want_way now;
+	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	const struct want_nexthop *nexthop = &change->nexthop;
+	struct want_nexthop now;
 
-	if (change->before && ways->by_hop(ways->ways, way->hop, &now) &&
-	    ip_eq(&now.dst, &way->dst))
+	if (change->before && nexthops->by_hop(nexthops->nexthops, nexthop->hop, &now) &&
+	    ip_eq(&now.dst, &nexthop->dst))
 		return; /* a later change has it */
-	nft_want_member(kernel->nft, NFT_MUTED, way->dst,
-			(change->before || way->sealed) && ways->is_muted(ways->ways, &way->dst));
+	nft_want_member(kernel->nft, NFT_MUTED, nexthop->dst,
+			(change->before || nexthop->sealed) &&
+				nexthops->is_muted(nexthops->nexthops, &nexthop->dst));
 }
 
-void kernel_table_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes)
+void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
+				const struct nexthop_change *changes)
 {
 	for (size_t i = 0; i < n && kernel->due < KERNEL_DUE_AUDIT; i++) {
-		const struct want_way *way = &changes[i].way;
+		const struct want_nexthop *nexthop = &changes[i].nexthop;
 
-		if (way->sealed && !kernel->wg.in_use)
+		if (nexthop->sealed && !kernel->wg.in_use)
 			kernel_doubt(kernel);
-		if (way->sealed && way->run.len)
-			nft_want_sealed(kernel->nft, way->run, !changes[i].before);
-		if (way->run.len || !way->dst.len)
+		if (nexthop->sealed && nexthop->run.len)
+			nft_want_sealed(kernel->nft, nexthop->run, !changes[i].before);
+		if (nexthop->run.len || !nexthop->dst.len)
 			continue;
-		nft_want_card(kernel->nft, &way->card, !changes[i].before);
+		nft_want_nic(kernel->nft, &nexthop->card, !changes[i].before);
 		if (kernel->wg.in_use)
 			note_muted(kernel, &changes[i]);
 		if (changes[i].before)
-			note_left(kernel, way);
+			note_left(kernel, nexthop);
 		else
-			nft_want_member(kernel->nft, NFT_MEMBERS, way->dst, true);
+			nft_want_member(kernel->nft, NFT_MEMBERS, nexthop->dst, true);
 	}
 }
 
 /* The table guards a WireGuard device for as long as it exists. */
 static void want_settings(struct kernel *kernel)
 {
-	const struct want_ways *ways = &kernel->want.ways;
+	const struct want_nexthops *nexthops = &kernel->want.nexthops;
 	struct forward want = kernel->want;
-	struct want_way way;
+	struct want_nexthop nexthop;
 	bool in_use = false;
 
 	for (size_t which = 0; which < WG_DEVICES; which++)
 		in_use |= want.wg[which].wanted || kernel->wg.devices[which].ifindex != 0;
-	for (size_t cursor = 0; !in_use && ways->next(ways->ways, &cursor, &way) && !way.run.len;)
-		in_use = way.sealed;
+	for (size_t cursor = 0;
+	     !in_use && nexthops->next(nexthops->nexthops, &cursor, &nexthop) && !nexthop.run.len;)
+		in_use = nexthop.sealed;
 	kernel->wg.in_use = want.wg[0].wanted = in_use;
 	nft_want(kernel->nft, &want);
 }
@@ -71,13 +74,14 @@ static void want_settings(struct kernel *kernel)
 /* The sealed peers come first: another one may have the same address, and need the tunnel. */
 static void want_muted(struct kernel_pass *pass, bool sealed)
 {
-	const struct want_ways *ways = &pass->kernel->want.ways;
+	const struct want_nexthops *nexthops = &pass->kernel->want.nexthops;
 	struct nft *nft = pass->kernel->nft;
-	struct want_way way;
+	struct want_nexthop nexthop;
 
-	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way) && !way.run.len;)
-		if (way.dst.len && way.sealed == sealed)
-			nft_want_member(nft, NFT_MUTED, way.dst, sealed);
+	for (size_t cursor = 0;
+	     nexthops->next(nexthops->nexthops, &cursor, &nexthop) && !nexthop.run.len;)
+		if (nexthop.dst.len && nexthop.sealed == sealed)
+			nft_want_member(nft, NFT_MUTED, nexthop.dst, sealed);
 	for (size_t i = 0; i < pass->have.n_spared; i++)
 		if (pass->have.spared[i].sealed == sealed)
 			nft_want_member(nft, NFT_MUTED, pass->have.spared[i].dst, sealed);
@@ -86,21 +90,23 @@ static void want_muted(struct kernel_pass *pass, bool sealed)
 void kernel_table_want_all(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
-	const struct want_ways *ways = &kernel->want.ways;
-	struct want_way way;
+	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	struct want_nexthop nexthop;
 
 	want_settings(kernel);
 	nft_forget_members(kernel->nft);
-	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way) && !way.run.len;)
-		if (way.dst.len) {
-			nft_want_member(kernel->nft, NFT_MEMBERS, way.dst, true);
-			nft_want_card(kernel->nft, &way.card, true);
+	for (size_t cursor = 0;
+	     nexthops->next(nexthops->nexthops, &cursor, &nexthop) && !nexthop.run.len;)
+		if (nexthop.dst.len) {
+			nft_want_member(kernel->nft, NFT_MEMBERS, nexthop.dst, true);
+			nft_want_nic(kernel->nft, &nexthop.card, true);
 		}
-	for (size_t cursor = 0; kernel->wg.in_use && ways->next(ways->ways, &cursor, &way);)
-		if (way.sealed && way.run.len)
-			nft_want_sealed(kernel->nft, way.run, true);
-	for (size_t i = 0; i < pass->have.n_cards; i++)
-		nft_want_card(kernel->nft, &pass->have.cards[i], true);
+	for (size_t cursor = 0;
+	     kernel->wg.in_use && nexthops->next(nexthops->nexthops, &cursor, &nexthop);)
+		if (nexthop.sealed && nexthop.run.len)
+			nft_want_sealed(kernel->nft, nexthop.run, true);
+	for (size_t i = 0; i < pass->have.n_nics; i++)
+		nft_want_nic(kernel->nft, &pass->have.cards[i], true);
 	for (size_t i = 0; i < pass->have.n_spared; i++)
 		nft_want_member(kernel->nft, NFT_MEMBERS, pass->have.spared[i].dst, true);
 	if (kernel->wg.in_use) {

@@ -103,7 +103,7 @@ static void put_way_back(struct netlink_batch *batch, struct ip ip, struct rtnl_
 /* Each metric is one interface's. The last there is leads to a refusal. Without a default route
  * the next interface would not see the metric, so it comes from the name: then the same name
  * replaces its old rule, too. */
-static uint32_t choose_metric(const struct pod_routes *there, const struct wire_pod *pod)
+static uint32_t choose_metric(const struct pod_routes *there, const struct attach_pod *pod)
 {
 	if (pod->caps.no_default_route)
 		return N_TABLES / 2 + crc32c(0, pod->pod_if, strlen(pod->pod_if)) % (N_TABLES / 2);
@@ -111,8 +111,8 @@ static uint32_t choose_metric(const struct pod_routes *there, const struct wire_
 }
 
 /* Our first interface has no rule for its address, so its answers must not meet a longer route. */
-static void keep_first_way(struct netlink_batch *batch, const struct pod_routes *there,
-			   struct rtnl_route pods)
+static void keep_first_nexthop(struct netlink_batch *batch, const struct pod_routes *there,
+			       struct rtnl_route pods)
 {
 	pods.oif = there->best_oif;
 	pods.metric = there->best;
@@ -124,7 +124,7 @@ static void keep_first_way(struct netlink_batch *batch, const struct pod_routes 
  * batch reaches these messages. */
 static void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there,
 			   uint32_t ifindex, struct ip ip, struct ip_prefix range,
-			   const struct wire_pod *pod)
+			   const struct attach_pod *pod)
 {
 	bool is_4 = ip.len == 4, default_route = !pod->caps.no_default_route;
 	struct rtnl_route gateway = {
@@ -156,7 +156,7 @@ static void pod_routes_put(struct netlink_batch *batch, const struct pod_routes 
 	if (default_route && !there->any && !there->to_pods)
 		return;
 	if (!default_route && there->ours && range.len > 0)
-		keep_first_way(batch, there, pods);
+		keep_first_nexthop(batch, there, pods);
 	if ((!default_route || !there->ours) && range.len > 0)
 		put_route(batch, &pods, "the route to all pods");
 	put_way_back(batch, ip, all);
@@ -183,7 +183,7 @@ const struct rtnl_setting pods_settings[PODS_SETTINGS] = {
 /* The state of one wiring. */
 struct wiring {
 	const struct pods_sockets *host;
-	const struct wire_pod *pod;
+	const struct attach_pod *pod;
 	int netns_fd;
 	struct netlink inside; /* borrowed from the shim: the pod's rtnetlink */
 	uint32_t host_ifindex, pod_ifindex;
@@ -240,7 +240,7 @@ static void put_queues(struct nlmsghdr *message)
 /* Creates both ends at once, both down. */
 static void put_pair(struct netlink_batch *batch, const struct wiring *wiring)
 {
-	const struct wire_pod *pod = wiring->pod;
+	const struct attach_pod *pod = wiring->pod;
 	struct nlmsghdr *message = netlink_batch_add(batch, RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL,
 						     sizeof(struct ifinfomsg), netlink_name_text,
 						     "the pair of links");
@@ -269,7 +269,7 @@ static void put_pair(struct netlink_batch *batch, const struct wiring *wiring)
  * that is up without a carrier they make it read all IPv6 routes, one for each pod. */
 static void put_host_settings(struct netlink_batch *batch, const struct wiring *wiring)
 {
-	const struct wire_pod *pod = wiring->pod;
+	const struct attach_pod *pod = wiring->pod;
 	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, 0, 0,
 						 "settings of the host end");
 
@@ -282,7 +282,7 @@ static void put_host_settings(struct netlink_batch *batch, const struct wiring *
 
 static int make_pair(struct wiring *wiring, struct err *err)
 {
-	const struct wire_pod *pod = wiring->pod;
+	const struct attach_pod *pod = wiring->pod;
 	struct netlink_batch batch;
 	struct err refused = { 0 };
 	int result;
@@ -291,7 +291,7 @@ static int make_pair(struct wiring *wiring, struct err *err)
 		if (!pod->replace)
 			return err_refuse(err, EEXIST, "%s already exists on the node",
 					  pod->host_if);
-		result = pods_unwire(pod->host_if, err);
+		result = pods_detach(pod->host_if, err);
 		if (result < 0)
 			return result;
 	}
@@ -311,7 +311,7 @@ static int make_pair(struct wiring *wiring, struct err *err)
 
 static int limit_rates(const struct wiring *wiring, struct err *err)
 {
-	struct want_pod want = wire_pod_want(wiring->pod);
+	struct want_pod want = attach_pod_want(wiring->pod);
 	struct netlink *route = wiring->host->route;
 
 	if (!shaping_is_wanted(&want))
@@ -320,7 +320,7 @@ static int limit_rates(const struct wiring *wiring, struct err *err)
 }
 
 /* A server that is bound to no address answers with that of the default route's interface. */
-static int refuse_udp_ports(const struct wire_pod *pod, struct err *err)
+static int refuse_udp_ports(const struct attach_pod *pod, struct err *err)
 {
 	for (size_t i = 0; i < pod->caps.n_ports; i++)
 		if (pod->caps.ports[i].protocol == PROTOCOL_UDP)
@@ -334,7 +334,7 @@ static int refuse_udp_ports(const struct wire_pod *pod, struct err *err)
 
 static int set_up_inside(struct wiring *wiring, struct err *err)
 {
-	const struct wire_pod *pod = wiring->pod;
+	const struct attach_pod *pod = wiring->pod;
 	struct rtnl_address address = { .ip = ip_from4(pod->ip),
 					.len = 32,
 					.scope = RT_SCOPE_UNIVERSE };
@@ -410,7 +410,7 @@ struct rtnl_address pods_gateway6(uint32_t host_ifindex)
 				      .scope = RT_SCOPE_LINK };
 }
 
-/* Lets the host end send at once. It came up before its peer, so the kernel silently drops what it
+/* Lets the host veth send at once. It came up before its peer, so the kernel silently drops what it
  * sends until a worker (linkwatch) has seen the new carrier: late on a busy machine. A new queue
  * length makes the kernel look now (dev_qdisc_change_tx_queue_len); a veth does not use it. */
 static void put_host_start(struct netlink_batch *batch, const struct wiring *wiring)
@@ -423,7 +423,7 @@ static void put_host_start(struct netlink_batch *batch, const struct wiring *wir
 
 static int put_host(const struct wiring *wiring, const struct rtnl_route *route, struct err *err)
 {
-	const struct wire_pod *pod = wiring->pod;
+	const struct attach_pod *pod = wiring->pod;
 	struct rtnl_neigh neigh = pods_neigh(wiring->host_ifindex, route->dst.ip, &pod->pod_mac);
 	struct rtnl_address gateway = pods_gateway6(wiring->host_ifindex);
 	struct netlink_batch batch;
@@ -440,11 +440,11 @@ static int put_host(const struct wiring *wiring, const struct rtnl_route *route,
 	return netlink_batch_finish(&batch, err);
 }
 
-/* The host end must never have an IPv4 address. Without one, both strict and loose source checks
+/* The host veth must never have an IPv4 address. Without one, both strict and loose source checks
  * drop packets that have no route back through this very link. */
 static int set_up_host(struct wiring *wiring, struct ip ip, struct ip node_ip, struct err *err)
 {
-	const struct wire_pod *pod = wiring->pod;
+	const struct attach_pod *pod = wiring->pod;
 	struct rtnl_route route = {
 		.dst = ip_prefix_of_host(ip),
 		.type = RTN_UNICAST,
@@ -475,7 +475,7 @@ static int set_up_host(struct wiring *wiring, struct ip ip, struct ip node_ip, s
 
 static int set_up_inside6(struct wiring *wiring, struct err *err)
 {
-	const struct wire_pod *pod = wiring->pod;
+	const struct attach_pod *pod = wiring->pod;
 	uint32_t ifindex = wiring->pod_ifindex;
 	struct rtnl_address own = { .ifindex = ifindex, .ip = pod->ip6, .len = 128 };
 	struct rtnl_address local = { .ifindex = ifindex,
@@ -528,9 +528,9 @@ static int add_ipv6(struct wiring *wiring, struct err *err)
 	return result;
 }
 
-static int wire_ends(struct wiring *wiring, struct err *err)
+static int attach_ends(struct wiring *wiring, struct err *err)
 {
-	const struct wire_pod *pod = wiring->pod;
+	const struct attach_pod *pod = wiring->pod;
 	struct err ignored = { 0 };
 	int result = check_descriptors(wiring, err);
 
@@ -547,20 +547,20 @@ static int wire_ends(struct wiring *wiring, struct err *err)
 			set_up_host(wiring, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip), err);
 	if (result == 0 && pod->ip6.len > 0)
 		result = add_ipv6(wiring, err);
-	if (result < 0 && wiring->free_name && pods_unwire(pod->host_if, &ignored) < 0)
+	if (result < 0 && wiring->free_name && pods_detach(pod->host_if, &ignored) < 0)
 		err_wrap(err, "%s could not be removed (%s)", pod->host_if, ignored.text);
 	return result;
 }
 
-int pods_wire(const struct pods_sockets *sockets, const struct wire_pod *pod, int netns_fd,
-	      int route_fd, struct err *err)
+int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod, int netns_fd,
+		int route_fd, struct err *err)
 {
 	struct wiring wiring = { .host = sockets, .pod = pod, .netns_fd = netns_fd };
 	int result = netlink_borrow(&wiring.inside, route_fd, err);
 
 	text_ip4(wiring.ip, pod->ip);
 	if (result == 0)
-		result = wire_ends(&wiring, err);
+		result = attach_ends(&wiring, err);
 	netlink_close(&wiring.inside);
 	return result;
 }
@@ -589,7 +589,7 @@ uint32_t pods_ifindex(struct netlink *route, const char *host_if)
 }
 
 /* Finds the link by name if the number is 0. */
-static int unwire_link(uint32_t ifindex, const char *host_if, struct err *err)
+static int detach_link(uint32_t ifindex, const char *host_if, struct err *err)
 {
 	struct netlink nl;
 	struct netlink_batch batch;
@@ -607,13 +607,13 @@ static int unwire_link(uint32_t ifindex, const char *host_if, struct err *err)
 	return result;
 }
 
-int pods_unwire(const char *host_if, struct err *err)
+int pods_detach(const char *host_if, struct err *err)
 {
-	return unwire_link(0, host_if, err);
+	return detach_link(0, host_if, err);
 }
 
-int pods_unwire_link(uint32_t ifindex, const char *host_if, struct err *err)
+int pods_detach_link(uint32_t ifindex, const char *host_if, struct err *err)
 {
 	assert(ifindex != 0);
-	return unwire_link(ifindex, host_if, err);
+	return detach_link(ifindex, host_if, err);
 }

@@ -12,7 +12,7 @@
 #include "io/netlink/netlink.h"
 #include "io/netlink/rtnl.h"
 
-/* Settings of each host end, from the start, and restored when another program changes them. */
+/* Settings of each host veth, from the start, and restored when another program changes them. */
 enum { PODS_SETTINGS = 3 };
 extern const struct rtnl_setting pods_settings[PODS_SETTINGS];
 
@@ -24,7 +24,7 @@ extern const struct rtnl_setting pods_settings[PODS_SETTINGS];
 struct rtnl_neigh pods_neigh(uint32_t host_ifindex, struct ip ip, const struct mac *pod_mac);
 void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
 		    const void *object);
-/* Of a host end whose pod has IPv6. Without it the node could neither ask for the pod's MAC nor
+/* Of a host veth whose pod has IPv6. Without it the node could neither ask for the pod's MAC nor
  * answer for the gateway: proxy_ndp cannot be set by netlink. */
 struct rtnl_address pods_gateway6(uint32_t host_ifindex);
 
@@ -42,23 +42,23 @@ struct pods_sockets {
  * ms. netns_fd and route_fd stay the caller's. On failure only the pod's ifb may be left
  * (bandwidth.h), err is a sentence for the pod's event, and the result is a negative errno.
  * PODS_IPV4_ONLY is success without pod->ip6: the sysctl disable_ipv6 is set at one end. */
-int pods_wire(const struct pods_sockets *sockets, const struct wire_pod *pod, int netns_fd,
-	      int route_fd, struct err *err);
+int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod, int netns_fd,
+		int route_fd, struct err *err);
 
 /* 0: rtnl_find_link finds none, or fails. */
 uint32_t pods_link_number(struct netlink *route, const char *name);
-/* The number of a host end, also after another program renamed it; 0: there is none. The kernel
+/* The number of a host veth, also after another program renamed it; 0: there is none. The kernel
  * does not reuse numbers, unlike names. */
 uint32_t pods_ifindex(struct netlink *route, const char *host_if);
 
-/* Removes a host end, and with it the pod's end; a missing one is success. Blocks for 15 to 30 ms
+/* Removes a host veth, and with it the pod's end; a missing one is success. Blocks for 15 to 30 ms
  * (an RCU barrier). Barriers overlap: call it from as many workers as there may be removals at once
  * (UV_THREADPOOL_SIZE=32; libuv's default of 4 is slow). Opens its own socket. The link is gone,
  * and its name free, before this returns: see kernel_news.gone. */
-int pods_unwire(const char *host_if, struct err *err);
+int pods_detach(const char *host_if, struct err *err);
 /* The same, but only for the link with this number: a newer link with the same name stays. host_if
  * is for messages only. */
-int pods_unwire_link(uint32_t ifindex, const char *host_if, struct err *err);
+int pods_detach_link(uint32_t ifindex, const char *host_if, struct err *err);
 
 /* ---- routes inside the pod */
 
@@ -71,11 +71,12 @@ int pods_unwire_link(uint32_t ifindex, const char *host_if, struct err *err);
  * has the default route"). The later interface gets
  *
  *   - the same routes behind all that are there (metric), so that they count when the others go;
- *   - the way to all pods, unless the default route that counts is Weft's and leads there already;
+ *   - the route to all pods, unless the default route that counts is Weft's and leads there
+ *   already;
  *   - a rule that what is sent from its address leaves by it: the node accepts each address from
  *     one interface only, so an answer that left by the default route would be dropped as spoofed.
  *
- * An interface that asks for no default route gets the way to all pods and the rule. Its metric
+ * An interface that asks for no default route gets the route to all pods and the rule. Its metric
  * is high, so an interface of Weft with a default route still carries what goes to pods.
  *
  * With the interface the kernel removes its routes, not its rule, whose table is then empty and
@@ -112,8 +113,8 @@ struct pod_view {
 	bool has[2];
 };
 
-/* The number of the host end's peer, if that is in this namespace; else 0. Paths and process ids
- * are used again, but the kernel knows where a host end leads. */
+/* The number of the host veth's peer, if that is in this namespace; else 0. Paths and process ids
+ * are used again, but the kernel knows where a host veth leads. */
 uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_fd);
 /* Fills in `link` and `has`, and forgets an IPv6 address that the pod has disabled. */
 bool pod_check_read(struct pod_view *view);
@@ -124,8 +125,8 @@ const char *pod_check_trouble(struct pod_view *view);
 bool pod_check_serves_guest(const struct pod_view *view, bool has_packet_socket);
 
 struct pod_check {
-	const struct wire_pod *pod;
-	int netns_fd, route_fd; /* -1: the client sent none; only the host end counts */
+	const struct attach_pod *pod;
+	int netns_fd, route_fd; /* -1: the client sent none; only the host veth counts */
 	struct mac mac;         /* that the runtime has recorded; zero: any */
 	bool has_packet_socket;
 };

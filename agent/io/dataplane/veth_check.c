@@ -26,7 +26,7 @@ static void take_link(void *arg, const struct nlmsghdr *message)
 	rtnl_read_link(message, arg);
 }
 
-/* ---- the way in */
+/* ---- incoming packets */
 
 struct peer {
 	uint32_t ifindex, nsid;
@@ -168,7 +168,7 @@ static int judge_inside(struct pod_view *view, const struct pod_check *check, st
 static int check_inside(struct netlink *host, uint32_t host_ifindex, const struct pod_check *check,
 			struct err *err)
 {
-	const struct wire_pod *pod = check->pod;
+	const struct attach_pod *pod = check->pod;
 	struct pod_view view = { .ifindex = pod_check_peer(host, host_ifindex, check->netns_fd),
 				 .ips = { ip_from4(pod->ip), pod->ip6 } };
 	int result;
@@ -185,9 +185,9 @@ static int check_inside(struct netlink *host, uint32_t host_ifindex, const struc
 
 int pod_check(const struct pods_sockets *host, const struct pod_check *check, struct err *err)
 {
-	const struct wire_pod *pod = check->pod;
+	const struct attach_pod *pod = check->pod;
 	uint32_t ifindex = pods_ifindex(host->route, pod->host_if);
-	struct want_pod want = wire_pod_want(pod);
+	struct want_pod want = attach_pod_want(pod);
 	struct rtnl_route route;
 	struct rtnl_link link;
 	int result;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lists the host ends that exist, for the core: at the start, and after one has vanished. */
+/* Lists the host veths that exist, for the core: at the start, and after one has vanished. */
 #include "io/dataplane/private.h"
 
 #include <stdio.h>
@@ -11,7 +11,7 @@
 #include "io/dataplane/veth.h"
 
 /* Splits "container id/ifname"; leaves both empty if the alias looks different. */
-static void split_alias(const char *alias, struct host_end *end)
+static void split_alias(const char *alias, struct host_veth *end)
 {
 	const char *slash = strrchr(alias, '/');
 	size_t id_len = slash ? (size_t)(slash - alias) : 0;
@@ -25,10 +25,10 @@ static void split_alias(const char *alias, struct host_end *end)
 
 struct listing {
 	const struct kernel_have *have;
-	struct host_end *ends; /* in the order of have->ours */
+	struct host_veth *ends; /* in the order of have->ours */
 };
 
-static struct host_end *end_on(const struct listing *listing, uint32_t ifindex)
+static struct host_veth *end_on(const struct listing *listing, uint32_t ifindex)
 {
 	const struct kernel_have *have = listing->have;
 
@@ -53,10 +53,11 @@ static void take_pod_route(void *arg, const struct nlmsghdr *message)
 
 static int compare_ends(const void *a, const void *b)
 {
-	return strcmp(((const struct host_end *)a)->host_if, ((const struct host_end *)b)->host_if);
+	return strcmp(((const struct host_veth *)a)->host_if,
+		      ((const struct host_veth *)b)->host_if);
 }
 
-int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err)
+int kernel_pods(struct kernel *kernel, struct host_veths *ret, struct err *err)
 {
 	struct kernel_have have = { 0 };
 	struct listing listing = { &have, NULL };
@@ -66,9 +67,9 @@ int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err)
 	kernel->ends = listing.ends = xcalloc(have.n_ours + 1, sizeof(*listing.ends));
 	for (size_t i = 0; result == 0 && i < have.n; i++) {
 		const struct rtnl_link *link = &have.links[i];
-		struct host_end *end = end_on(&listing, link->ifindex);
+		struct host_veth *end = end_on(&listing, link->ifindex);
 
-		if (!rtnl_is_host_end(link->name))
+		if (!rtnl_is_host_veth(link->name))
 			continue;
 		end->mtu = link->mtu;
 		memcpy(end->host_if, link->name, sizeof(end->host_if));
@@ -80,7 +81,7 @@ int kernel_pods(struct kernel *kernel, struct host_ends *ret, struct err *err)
 	if (result == 0 && !kernel->wanting)
 		kernel_ports_find(kernel, have.n_ours, listing.ends);
 	qsort(listing.ends, have.n_ours, sizeof(*listing.ends), compare_ends);
-	*ret = (struct host_ends){ .n = have.n_ours, .ends = listing.ends };
+	*ret = (struct host_veths){ .n = have.n_ours, .ends = listing.ends };
 	kernel_have_done(&have);
 	return result < 0 ? err_wrap(err, "read the pods' interfaces") : 0;
 }

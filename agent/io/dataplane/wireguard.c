@@ -15,13 +15,13 @@
 /* ---- peers */
 
 /*
- * Keeps the peers of the WireGuard devices, and their allowed prefixes, as the ways want them.
+ * Keeps the peers of the WireGuard devices, and their allowed prefixes, as the nexthops want them.
  *
- * A mention names an entry that may differ. It comes from a change of a way; in an audit, from the
- * dump and from every way. The first mention of an entry says what the kernel has, and the ways say
- * what it should have. The differences wait in a queue, and each pass sends one message of it:
- * 10,000 new peers take a second, and pods are added meanwhile. A route may so come before its
- * peer. The device drops such packets.
+ * A mention names an entry that may differ. It comes from a change of a nexthop; in an audit, from
+ * the dump and from every nexthop. The first mention of an entry says what the kernel has, and the
+ * nexthops say what it should have. The differences wait in a queue, and each pass sends one
+ * message of it: 10,000 new peers take a second, and pods are added meanwhile. A route may so come
+ * before its peer. The device drops such packets.
  */
 
 enum { KEEPALIVE_S = 25 }; /* shorter than the memory of common NATs */
@@ -32,7 +32,7 @@ static const struct wg_pk bin = { "weft: prefixes on their way out" };
 
 struct kernel_mention {
 	struct wg_entry entry;
-	uint32_t hop; /* of its way; 0: it comes from the dump */
+	uint32_t hop; /* of its nexthop; 0: it comes from the dump */
 	uint32_t order;
 	bool had;
 };
@@ -66,19 +66,19 @@ void kernel_wg_forget_peers(struct kernel_wg_device *device)
 	device->refused_peers = false;
 }
 
-/* ---- what a way wants */
+/* ---- what a nexthop wants */
 
-static bool is_peer(const struct want_way *way, size_t which)
+static bool is_peer(const struct want_nexthop *nexthop, size_t which)
 {
-	return way->dst.len && way->wg[which].port;
+	return nexthop->dst.len && nexthop->wg[which].port;
 }
 
-static struct wg_entry peer_of(const struct want_way *way, size_t which)
+static struct wg_entry peer_of(const struct want_nexthop *nexthop, size_t which)
 {
-	return (struct wg_entry){ .pk = way->wg[which].pk,
-				  .dst = way->dst,
-				  .port = way->wg[which].port,
-				  .keepalive_s = way->keepalive ? KEEPALIVE_S : 0 };
+	return (struct wg_entry){ .pk = nexthop->wg[which].pk,
+				  .dst = nexthop->dst,
+				  .port = nexthop->wg[which].port,
+				  .keepalive_s = nexthop->keepalive ? KEEPALIVE_S : 0 };
 }
 
 static struct ip_prefix prefix_of(const struct kernel *kernel, struct prefix run, bool six)
@@ -87,27 +87,28 @@ static struct ip_prefix prefix_of(const struct kernel *kernel, struct prefix run
 		   : ip_prefix_from4(run);
 }
 
-static void mention_way(struct kernel *kernel, size_t which, const struct want_way *way, bool had)
+static void mention_nexthop(struct kernel *kernel, size_t which, const struct want_nexthop *nexthop,
+			    bool had)
 {
 	struct kernel_wg_device *device = &kernel->wg.devices[which];
-	struct kernel_mention mention = { peer_of(way, which), way->hop, .had = had };
+	struct kernel_mention mention = { peer_of(nexthop, which), nexthop->hop, .had = had };
 
-	if (!is_peer(way, which))
+	if (!is_peer(nexthop, which))
 		return;
-	if (way->run.len)
-		mention.entry.allowed = prefix_of(kernel, way->run, false);
+	if (nexthop->run.len)
+		mention.entry.allowed = prefix_of(kernel, nexthop->run, false);
 	add_mention(device, mention);
-	if (!way->run.len || !kernel_wants_ipv6(kernel))
+	if (!nexthop->run.len || !kernel_wants_ipv6(kernel))
 		return;
-	mention.entry.allowed = prefix_of(kernel, way->run, true);
+	mention.entry.allowed = prefix_of(kernel, nexthop->run, true);
 	add_mention(device, mention);
 }
 
-void kernel_wg_note_ways(struct kernel *kernel, size_t n, const struct way_change *changes)
+void kernel_wg_note_nexthops(struct kernel *kernel, size_t n, const struct nexthop_change *changes)
 {
 	for (size_t which = 0; which < WG_DEVICES; which++)
 		for (size_t i = 0; i < n && kernel->wg.devices[which].up; i++)
-			mention_way(kernel, which, &changes[i].way, changes[i].before);
+			mention_nexthop(kernel, which, &changes[i].nexthop, changes[i].before);
 }
 
 /* ---- the difference */
@@ -164,33 +165,33 @@ enum claim { UNCLAIMED, CLAIMED, CLAIMED_BY_OTHER, SPARED };
 static enum claim claim_on(const struct comparison *c, const struct wg_entry *entry)
 {
 	const struct kernel *kernel = c->pass->kernel;
-	const struct want_ways *ways = &kernel->want.ways;
+	const struct want_nexthops *nexthops = &kernel->want.nexthops;
 	struct prefix blocks = kernel_dst4(kernel, &(struct rtnl_route){ .dst = entry->allowed });
 	struct ip_prefix wanted;
-	struct want_way way;
+	struct want_nexthop nexthop;
 
-	if (!blocks.len || !ways->run_of(ways->ways, blocks.ip, &way))
+	if (!blocks.len || !nexthops->run_of(nexthops->nexthops, blocks.ip, &nexthop))
 		return UNCLAIMED;
-	if (!way.dst.len)
-		return blocks.len >= way.run.len &&
-				       bitmap_test(&kernel->spared, way.hop & UINT16_MAX)
+	if (!nexthop.dst.len)
+		return blocks.len >= nexthop.run.len &&
+				       bitmap_test(&kernel->spared, nexthop.hop & UINT16_MAX)
 			       ? SPARED
 			       : UNCLAIMED;
-	wanted = prefix_of(kernel, way.run, entry->allowed.ip.len == 16);
-	if (!is_peer(&way, c->which) || compare_prefixes(&wanted, &entry->allowed) != 0)
+	wanted = prefix_of(kernel, nexthop.run, entry->allowed.ip.len == 16);
+	if (!is_peer(&nexthop, c->which) || compare_prefixes(&wanted, &entry->allowed) != 0)
 		return UNCLAIMED;
-	return has_key(entry, &way.wg[c->which].pk) ? CLAIMED : CLAIMED_BY_OTHER;
+	return has_key(entry, &nexthop.wg[c->which].pk) ? CLAIMED : CLAIMED_BY_OTHER;
 }
 
-/* The way that wants this key. */
+/* The nexthop that wants this key. */
 static bool find_owner(const struct comparison *c, size_t n, const struct kernel_mention *of_key,
-		       struct want_way *ret)
+		       struct want_nexthop *ret)
 {
-	const struct want_ways *ways = &c->pass->kernel->want.ways;
+	const struct want_nexthops *nexthops = &c->pass->kernel->want.nexthops;
 
 	for (size_t i = 0; i < n; i++)
-		if (ways->by_hop(ways->ways, of_key[i].hop, ret) && is_peer(ret, c->which) &&
-		    has_key(&of_key->entry, &ret->wg[c->which].pk))
+		if (nexthops->by_hop(nexthops->nexthops, of_key[i].hop, ret) &&
+		    is_peer(ret, c->which) && has_key(&of_key->entry, &ret->wg[c->which].pk))
 			return true;
 	return false;
 }
@@ -198,15 +199,15 @@ static bool find_owner(const struct comparison *c, size_t n, const struct kernel
 /* The kernel follows a peer to the address and port that it sends from. That is no drift, and
  * behind NAT it is needed. Returns true for any other difference. */
 static bool compare_peer(struct comparison *c, const struct kernel_mention *first,
-			 const struct want_way *way)
+			 const struct want_nexthop *nexthop)
 {
 	const struct wg_entry *have = &first->entry;
-	struct wg_entry want = peer_of(way, c->which);
+	struct wg_entry want = peer_of(nexthop, c->which);
 	bool differs = !first->had || have->preshared || have->keepalive_s != want.keepalive_s;
 	bool moved = !ip_eq(&have->dst, &want.dst) || have->port != want.port;
 
-	want.greet = !first->had && c->greets && way->transport == TRANSPORT_WG + c->which;
-	if (differs || (moved && !(c->judging && way->keepalive)))
+	want.greet = !first->had && c->greets && nexthop->transport == TRANSPORT_WG + c->which;
+	if (differs || (moved && !(c->judging && nexthop->keepalive)))
 		queue_entry(c, want);
 	return differs;
 }
@@ -215,8 +216,8 @@ static bool compare_peer(struct comparison *c, const struct kernel_mention *firs
 static bool compare_key(struct comparison *c, size_t n, const struct kernel_mention *of_key)
 {
 	bool may_remove = c->pass->kernel->want.peers_known, differs = false, spared = false;
-	struct want_way way;
-	bool wanted = find_owner(c, n, of_key, &way);
+	struct want_nexthop nexthop;
+	bool wanted = find_owner(c, n, of_key, &nexthop);
 
 	for (size_t i = 0; !wanted && i < n; i++)
 		spared |= of_key[i].hop == 0 && claim_on(c, &of_key[i].entry) == SPARED;
@@ -226,7 +227,7 @@ static bool compare_key(struct comparison *c, size_t n, const struct kernel_ment
 		return may_remove;
 	}
 	if (wanted && !of_key->entry.allowed.ip.len)
-		differs = compare_peer(c, of_key, &way);
+		differs = compare_peer(c, of_key, &nexthop);
 	for (size_t i = 1; i < n; i++) {
 		const struct wg_entry *entry = &of_key[i].entry;
 		enum claim claim;
@@ -291,8 +292,8 @@ static int kernel_wg_read(struct kernel *kernel, size_t which, struct wg_device 
 void kernel_wg_audit_peers(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
-	const struct want_ways *ways = &kernel->want.ways;
-	struct want_way way;
+	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	struct want_nexthop nexthop;
 
 	for (size_t which = 0; which < WG_DEVICES; which++) {
 		struct kernel_wg_device *device = &kernel->wg.devices[which];
@@ -301,8 +302,8 @@ void kernel_wg_audit_peers(struct kernel_pass *pass)
 
 		if (!device->up)
 			continue;
-		for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way);)
-			mention_way(kernel, which, &way, false);
+		for (size_t cursor = 0; nexthops->next(nexthops->nexthops, &cursor, &nexthop);)
+			mention_nexthop(kernel, which, &nexthop, false);
 		compare_mentioned(&c);
 		if (!c.judging || c.drifted == 0)
 			continue;
@@ -689,18 +690,18 @@ void kernel_wg_remove_unwanted(struct kernel_pass *pass)
 /* The peers of which the kernel has refused a route or an entry. False: there are too many. */
 static bool list_refused(const struct kernel *kernel, uint32_t ret[static REFUSED_HOPS_MAX])
 {
-	struct want_way way;
+	struct want_nexthop nexthop;
 
 	for (size_t i = 0; i < kernel->refused.n; i++) {
 		size_t at = 0;
 
-		if (!kernel_way_of(kernel, &kernel->refused.items[i], &way))
+		if (!kernel_nexthop_of(kernel, &kernel->refused.items[i], &nexthop))
 			continue;
-		while (at < REFUSED_HOPS_MAX && ret[at] != 0 && ret[at] != way.hop)
+		while (at < REFUSED_HOPS_MAX && ret[at] != 0 && ret[at] != nexthop.hop)
 			at++;
 		if (at == REFUSED_HOPS_MAX)
 			return false;
-		ret[at] = way.hop;
+		ret[at] = nexthop.hop;
 	}
 	return true;
 }

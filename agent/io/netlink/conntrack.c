@@ -16,7 +16,7 @@ struct purge {
 	size_t n;
 	const struct conntrack_address *addresses;
 	struct prefix48 prefix6;
-	const struct port_ways *ports;
+	const struct port_mappings *ports;
 	const struct conntrack_moves *moves;
 	uint8_t family; /* of the running dump */
 	struct netlink_batch deletions;
@@ -83,16 +83,16 @@ static struct sender sender_of(const struct nlattr *tuple)
 
 /* The flow goes to a hostPort, and ends at the node. A translated one may be a Service's; those to
  * the port's last pod go with that pod's address. */
-static bool misses_pod(const struct port_ways *ports, const struct nlattr *const *attrs)
+static bool misses_pod(const struct port_mappings *ports, const struct nlattr *const *attrs)
 {
 	struct sender client = sender_of(attrs[CTA_TUPLE_ORIG]);
 	struct sender server = sender_of(attrs[CTA_TUPLE_REPLY]);
-	struct port_way way = { .ip = client.to_ip,
-				.protocol = client.protocol,
-				.port = client.to_port };
+	struct port_mapping way = { .ip = client.to_ip,
+				    .protocol = client.protocol,
+				    .port = client.to_port };
 
 	return ip_eq(&server.ip, &client.to_ip) && server.port == client.to_port &&
-	       port_ways_find(ports, &way);
+	       port_mappings_find(ports, &way);
 }
 
 static bool is_stranded(const struct conntrack_moves *moves, const struct nlattr *reply)
@@ -158,7 +158,7 @@ static int purge_family(struct purge *purge, struct netlink *reader, uint8_t fam
 }
 
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
-		    const struct port_ways *ports, const struct conntrack_moves *moves,
+		    const struct port_mappings *ports, const struct conntrack_moves *moves,
 		    struct err *err)
 {
 	struct netlink reader = NETLINK_CLOSED, writer = NETLINK_CLOSED;

@@ -34,7 +34,7 @@ struct conntrack_moves {
  * one of the sorted `ports` that end at the node, and those that `moves` has stranded. Returns 0 or
  * a negative errno. */
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
-		    const struct port_ways *ports, const struct conntrack_moves *moves,
+		    const struct port_mappings *ports, const struct conntrack_moves *moves,
 		    struct err *err);
 
 struct conntrack_flows {

@@ -367,7 +367,7 @@ static void look_for_overlap(void *arg, const struct nlmsghdr *message)
 		    : route.dst.ip.len == 16 || !ip_prefix_has(route.dst, &overlap->range.ip))
 		return;
 	link = link_indexed(overlap->host, route.oif);
-	if (link && (is_tunnel(link) || rtnl_is_host_end(link->name)))
+	if (link && (is_tunnel(link) || rtnl_is_host_veth(link->name)))
 		return;
 	overlap->found = true;
 	overlap->route = route;
@@ -428,7 +428,7 @@ static bool is_hardware(const struct rtnl_link *link)
 	static const struct mac none;
 
 	return link->hardware == ARPHRD_ETHER && !is_tunnel(link) &&
-	       !rtnl_is_host_end(link->name) && memcmp(link->mac.b, none.b, sizeof(none.b)) != 0;
+	       !rtnl_is_host_veth(link->name) && memcmp(link->mac.b, none.b, sizeof(none.b)) != 0;
 }
 
 static void find_mac(const struct host *host, uint32_t underlay, struct host_facts *ret)
@@ -533,7 +533,7 @@ static int read_setting(const char *link, const char *name)
 }
 
 /* Forwarding would remove such a default route (the kernel's rt6_purge_dflt_routers). */
-static bool find_learning_card(struct netlink *nl, char ret[static IF_NAMESIZE])
+static bool find_learning_nic(struct netlink *nl, char ret[static IF_NAMESIZE])
 {
 	/* An address for documentation (RFC 3849). */
 	struct ip outside = { { 0x20, 0x01, 0x0d, 0xb8, 0xff, 0xff, [15] = 1 }, 16 };
@@ -547,7 +547,7 @@ static void say_no_forwarding(struct netlink *route, char ret[static TEXT_LEN_MA
 {
 	char card[IF_NAMESIZE];
 
-	if (find_learning_card(route, card))
+	if (find_learning_nic(route, card))
 		snprintf(ret, TEXT_LEN_MAX + 1,
 			 "forwarding is off, and would cost %s the routes that it learnt from its "
 			 "router" HINT_RUN "sysctl -w net/ipv6/conf/%s/accept_ra=2 "

@@ -5,12 +5,12 @@
 
 #include "base/vec.h"
 
-void port_ways_add(struct port_ways *ways, const struct port_way *way)
+void port_mappings_add(struct port_mappings *mappings, const struct port_mapping *mapping)
 {
-	*VEC_PUSH(ways->items, ways->n, ways->cap) = *way;
+	*VEC_PUSH(mappings->items, mappings->n, mappings->cap) = *mapping;
 }
 
-static int compare_keys(const struct port_way *a, const struct port_way *b)
+static int compare_keys(const struct port_mapping *a, const struct port_mapping *b)
 {
 	int order = a->port != b->port ? a->port - b->port : a->protocol - b->protocol;
 
@@ -19,41 +19,44 @@ static int compare_keys(const struct port_way *a, const struct port_way *b)
 
 static int compare_ways(const void *a, const void *b)
 {
-	const struct port_way *x = a, *y = b;
+	const struct port_mapping *x = a, *y = b;
 	int order = compare_keys(x, y);
 
 	return order != 0 ? order : x->rank - y->rank;
 }
 
-void port_ways_sort(struct port_ways *ways)
+void port_mappings_sort(struct port_mappings *mappings)
 {
 	size_t kept = 1;
 
-	if (ways->n == 0)
+	if (mappings->n == 0)
 		return;
-	qsort(ways->items, ways->n, sizeof(*ways->items), compare_ways);
-	for (size_t i = 1; i < ways->n; i++)
-		if (compare_keys(&ways->items[kept - 1], &ways->items[i]) != 0)
-			ways->items[kept++] = ways->items[i];
-	ways->n = kept;
+	qsort(mappings->items, mappings->n, sizeof(*mappings->items), compare_ways);
+	for (size_t i = 1; i < mappings->n; i++)
+		if (compare_keys(&mappings->items[kept - 1], &mappings->items[i]) != 0)
+			mappings->items[kept++] = mappings->items[i];
+	mappings->n = kept;
 }
 
-const struct port_way *port_ways_find(const struct port_ways *ways, const struct port_way *key)
+const struct port_mapping *port_mappings_find(const struct port_mappings *mappings,
+					      const struct port_mapping *key)
 {
-	return VEC_FIND(ways->items, ways->n, i, compare_keys(&ways->items[i], key));
+	return VEC_FIND(mappings->items, mappings->n, i, compare_keys(&mappings->items[i], key));
 }
 
-const struct port_way *port_ways_find_same(const struct port_ways *ways, const struct port_way *way)
+const struct port_mapping *port_mappings_find_same(const struct port_mappings *mappings,
+						   const struct port_mapping *mapping)
 {
-	const struct port_way *found = port_ways_find(ways, way);
+	const struct port_mapping *found = port_mappings_find(mappings, mapping);
 
-	return found && found->pod_port == way->pod_port && ip_eq(&found->pod_ip, &way->pod_ip)
+	return found && found->pod_port == mapping->pod_port &&
+			       ip_eq(&found->pod_ip, &mapping->pod_ip)
 		       ? found
 		       : NULL;
 }
 
-void port_ways_done(struct port_ways *ways)
+void port_mappings_done(struct port_mappings *mappings)
 {
-	free(ways->items);
-	*ways = (struct port_ways){ 0 };
+	free(mappings->items);
+	*mappings = (struct port_mappings){ 0 };
 }

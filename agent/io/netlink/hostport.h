@@ -3,7 +3,7 @@
 /* A hostPort at one address of the node: one element of a map in table inet weft. */
 #include "core/api/types.h"
 
-struct port_way {
+struct port_mapping {
 	struct ip ip, pod_ip; /* of one family */
 	uint8_t protocol;
 	uint16_t port, pod_port;
@@ -12,17 +12,18 @@ struct port_way {
 	bool is_new;  /* conntrack may still send its flows elsewhere */
 };
 
-struct port_ways {
+struct port_mappings {
 	size_t n, cap;
-	struct port_way *items; /* owned */
+	struct port_mapping *items; /* owned */
 };
 
-void port_ways_add(struct port_ways *ways, const struct port_way *way);
+void port_mappings_add(struct port_mappings *mappings, const struct port_mapping *mapping);
 /* Keeps one way of each key: address, protocol and port. */
-void port_ways_sort(struct port_ways *ways);
+void port_mappings_sort(struct port_mappings *mappings);
 /* Of sorted ways: the one with this key, or NULL. */
-const struct port_way *port_ways_find(const struct port_ways *ways, const struct port_way *key);
+const struct port_mapping *port_mappings_find(const struct port_mappings *mappings,
+					      const struct port_mapping *key);
 /* The same, if it also leads to the same place. */
-const struct port_way *port_ways_find_same(const struct port_ways *ways,
-					   const struct port_way *way);
-void port_ways_done(struct port_ways *ways);
+const struct port_mapping *port_mappings_find_same(const struct port_mappings *mappings,
+						   const struct port_mapping *mapping);
+void port_mappings_done(struct port_mappings *mappings);

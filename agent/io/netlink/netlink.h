@@ -9,7 +9,7 @@
  *
  * The kernel handles rtnetlink and nfnetlink requests inside sendmsg(), so every answer is queued
  * when it returns. Nothing here waits: a missing answer is lost (the queue overflowed), not late.
- * Used by the loop's thread, and by the workers that remove host ends, each with its own socket.
+ * Used by the loop's thread, and by the workers that remove host veths, each with its own socket.
  */
 #include <endian.h>
 #include <libmnl/libmnl.h>

@@ -16,12 +16,12 @@
 #include <sys/socket.h>
 
 #include "io/netlink/netlink.h"
-#include "weft/host_end.h"
+#include "weft/host_veth.h"
 #include "weft/net.h"
 
 /* ---- links */
 
-bool rtnl_is_host_end(const char *name)
+bool rtnl_is_host_veth(const char *name)
 {
 	if (strlen(name) != 14 || strncmp(name, "wf", 2) != 0)
 		return false;
@@ -89,7 +89,7 @@ static void read_settings(const struct nlattr *spec, struct rtnl_link *ret)
 	ret->addr_gen_mode = attr_u8(inet6[IFLA_INET6_ADDR_GEN_MODE], 0);
 }
 
-/* A renamed host end is still a host end, and its pod lives. Its MAC and its alias ("container
+/* A renamed host veth is still a host veth, and its pod lives. Its MAC and its alias ("container
  * id/ifname") give its right name. */
 static void find_right_name(struct rtnl_link *link)
 {
@@ -97,12 +97,12 @@ static void find_right_name(struct rtnl_link *link)
 	const char *slash = strrchr(link->alias, '/');
 	char container_id[sizeof(link->alias)];
 
-	if (rtnl_is_host_end(link->name) || !slash || slash == link->alias ||
+	if (rtnl_is_host_veth(link->name) || !slash || slash == link->alias ||
 	    strcmp(link->kind, "veth") != 0 || memcmp(link->mac.b, mac, sizeof(mac)) != 0)
 		return;
 	snprintf(container_id, sizeof(container_id), "%.*s", (int)(slash - link->alias),
 		 link->alias);
-	host_end_name(container_id, slash + 1, link->name);
+	host_veth_name(container_id, slash + 1, link->name);
 	link->renamed = true;
 }
 

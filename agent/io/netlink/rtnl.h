@@ -79,8 +79,8 @@ bool rtnl_read_address(const struct nlmsghdr *message, struct rtnl_address *ret)
 bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret);
 bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret);
 
-/* Is it the name of a host end: "wf" and 12 hex digits? */
-bool rtnl_is_host_end(const char *name);
+/* Is it the name of a host veth: "wf" and 12 hex digits? */
+bool rtnl_is_host_veth(const char *name);
 /* TRANSPORT_TUNNEL for any link but Weft's two WireGuard devices. */
 enum transport rtnl_transport_of(const struct rtnl_link *link);
 

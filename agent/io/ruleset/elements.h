@@ -84,7 +84,7 @@ void nft_elements_put_removals(struct nft_elements *elements, struct netlink_bat
 void nft_elements_settle(struct nft_elements *elements, bool committed);
 
 /* May visit an element twice. key is NULL for one that has none of the set's length, such as `*`.
- * A missing set is empty. Keys are as names.h describes them. */
+ * A missing set is empty. Keys are as schema.h describes them. */
 typedef void (*nft_key_visit)(void *arg, const uint8_t *key);
 int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_key_visit visit,
 		      void *arg, struct err *err);
@@ -98,7 +98,7 @@ struct nft_list {
 	struct nlattr *nest;
 };
 
-/* Takes the key as names.h describes it. */
+/* Takes the key as schema.h describes it. */
 void nft_put_element(struct nft_list *list, const uint8_t *key);
 
 /* ---- interval sets */

@@ -20,20 +20,20 @@ static uint16_t get_port(const uint8_t *at)
 	return (uint16_t)(at[0] << 8 | at[1]);
 }
 
-void nft_ports_want(struct nft_elements *maps, const struct port_ways *ways)
+void nft_ports_want(struct nft_elements *maps, const struct port_mappings *mappings)
 {
 	nft_elements_want_none(&maps[0]);
 	nft_elements_want_none(&maps[1]);
-	for (size_t i = 0; i < ways->n; i++) {
-		const struct port_way *way = &ways->items[i];
+	for (size_t i = 0; i < mappings->n; i++) {
+		const struct port_mapping *mapping = &mappings->items[i];
 		uint8_t key[NFT_KEY_MAX] = { 0 };
-		size_t len = way->ip.len;
+		size_t len = mapping->ip.len;
 
-		memcpy(key, way->ip.b, len);
-		key[len] = way->protocol;
-		put_port(key + len + 4, way->port);
-		memcpy(key + len + 8, way->pod_ip.b, len);
-		put_port(key + 2 * len + 8, way->pod_port);
+		memcpy(key, mapping->ip.b, len);
+		key[len] = mapping->protocol;
+		put_port(key + len + 4, mapping->port);
+		memcpy(key + len + 8, mapping->pod_ip.b, len);
+		put_port(key + 2 * len + 8, mapping->pod_port);
 		nft_elements_want(&maps[len == 16], key, true);
 	}
 }
@@ -57,27 +57,27 @@ void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *set
 }
 
 struct reading {
-	struct port_ways *ways;
+	struct port_mappings *mappings;
 	uint8_t len;
 };
 
 static void take_element(void *arg, const uint8_t *key)
 {
 	const struct reading *reading = arg;
-	struct port_way way = { .ip.len = reading->len, .pod_ip.len = reading->len };
+	struct port_mapping mapping = { .ip.len = reading->len, .pod_ip.len = reading->len };
 	size_t len = reading->len;
 
 	if (!key)
 		return;
-	memcpy(way.ip.b, key, len);
-	way.protocol = key[len];
-	way.port = get_port(key + len + 4);
-	memcpy(way.pod_ip.b, key + len + 8, len);
-	way.pod_port = get_port(key + 2 * len + 8);
-	port_ways_add(reading->ways, &way);
+	memcpy(mapping.ip.b, key, len);
+	mapping.protocol = key[len];
+	mapping.port = get_port(key + len + 4);
+	memcpy(mapping.pod_ip.b, key + len + 8, len);
+	mapping.pod_port = get_port(key + 2 * len + 8);
+	port_mappings_add(reading->mappings, &mapping);
 }
 
-int nft_ports_read(struct netlink *nl, struct port_ways *ret, struct err *err)
+int nft_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err)
 {
 	int result = nft_read_elements(nl, &nft_sets[NFT_HOST_PORTS], take_element,
 				       &(struct reading){ ret, 4 }, err);
@@ -85,7 +85,7 @@ int nft_ports_read(struct netlink *nl, struct port_ways *ret, struct err *err)
 	if (result == 0)
 		result = nft_read_elements(nl, &nft_sets[NFT_HOST_PORTS6], take_element,
 					   &(struct reading){ ret, 16 }, err);
-	port_ways_sort(ret);
+	port_mappings_sort(ret);
 	return result;
 }
 

@@ -13,10 +13,10 @@
 #include "io/ruleset/elements.h"
 
 /* `maps`: NFT_HOST_PORTS and the set behind it. */
-void nft_ports_want(struct nft_elements *maps, const struct port_ways *ways);
+void nft_ports_want(struct nft_elements *maps, const struct port_mappings *mappings);
 /* For NFT_PORTS, which always exists: the ports of agents and tunnels. */
 void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *settings);
 /* The kernel's elements, sorted. The caller frees them, after a failure too. */
-int nft_ports_read(struct netlink *nl, struct port_ways *ret, struct err *err);
+int nft_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err);
 /* Fails if the kernel lacks a module that the rules need. */
 int nft_ports_check_parts(const struct nft_settings *settings, struct err *err);

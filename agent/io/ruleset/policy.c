@@ -31,7 +31,7 @@ void nft_filter_done(struct nft_filter *filter)
 	free(filter->ends);
 }
 
-/* ---- host ends */
+/* ---- host veths */
 
 static size_t place_of(const struct nft_filter *filter, const char *host_if)
 {
@@ -98,7 +98,7 @@ static bool keeps_chain(const struct nft_filter *filter, const struct nft_end *e
 	       (chain.id == NFT_CHAIN_OPEN || nft_objects_intact(&filter->objects, chain));
 }
 
-/* Before the first filter. A host end whose chain is lost is closed. */
+/* Before the first filter. A host veth whose chain is lost is closed. */
 static void keep_end(struct nft_filter *filter, struct nft_end *end)
 {
 	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++) {

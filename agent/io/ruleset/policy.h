@@ -2,10 +2,11 @@
 #pragma once
 /*
  * Brings the core's filter into the table (policy.md 3), for ruleset.c. It decides which chains
- * each host end has in the four maps; policy_objects.c provides these chains and all that they use.
+ * each host veth has in the four maps; policy_objects.c provides these chains and all that they
+ * use.
  *
- * The first reading adopts what a former agent has left. Until a filter comes, every host end keeps
- * its chains; after that only those of held pods do. An open one stays open in the same way.
+ * The first reading adopts what a former agent has left. Until a filter comes, every host veth
+ * keeps its chains; after that only those of held pods do. An open one stays open in the same way.
  */
 #include "core/api/ruleset.h"
 #include "io/ruleset/diff.h"
@@ -33,7 +34,7 @@ enum nft_role nft_policy_role(enum filter_set_type type);
 
 /*
  * The chains, sets and counters of network policy: which the kernel has, and which are in use. Only
- * policy.c calls this. A host end uses chains, and a chain uses sets, counters and the
+ * policy.c calls this. A host veth uses chains, and a chain uses sets, counters and the
  * chain behind its Pass. An object is made with its first user and removed with the last one.
  *
  * The filter says what an object contains. An object that the filter does not have was found in the
@@ -126,5 +127,5 @@ void nft_filter_note_add(struct nft_filter *filter, const char *host_if);
 bool nft_filter_plan(struct nft_filter *filter);
 
 bool nft_filter_isolates(const struct nft_filter *filter, const char *host_if);
-/* Does a host end have a chain that only the kernel knows? A new table would lose it. */
+/* Does a host veth have a chain that only the kernel knows? A new table would lose it. */
 bool nft_filter_holds(const struct nft_filter *filter);

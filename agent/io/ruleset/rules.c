@@ -88,7 +88,7 @@ const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_MEMBERS6] = { "members6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, ALWAYS },
 	[NFT_MUTED] = { "muted", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
 	[NFT_MUTED6] = { "muted6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
-	[NFT_CARDS] = { "cards", TYPE_ETHER, 6, ORDER_NETWORK, NFT_EXTRA_WAITS, DIRECT },
+	[NFT_NICS] = { "cards", TYPE_ETHER, 6, ORDER_NETWORK, NFT_EXTRA_WAITS, DIRECT },
 	[NFT_SEALED] = { "sealed", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
 	[NFT_SEALED6] = { "sealed6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
 			  ENCRYPTION | IPV6 },
@@ -275,7 +275,7 @@ static const struct row {
 	  { { DADDR, LOOPBACK }, { IIF, LO, NOT }, { COUNT_DROP, DROP_LOOPBACK } } },
 
 	{ "arriving", "members send directly", DIRECT,
-	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE }, { MAC_IN, NFT_CARDS },
+	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE }, { MAC_IN, NFT_NICS },
 	    { ACCEPT } } },
 	/* With a direct route the way back uses that device, so the next rule would let any host
 	 * there pass. */

@@ -163,10 +163,10 @@ void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wante
 	nft_elements_want(&nft->sets[set + (ip.len == 16)], ip.b, wanted);
 }
 
-void nft_want_card(struct nft *nft, const struct mac *card, bool wanted)
+void nft_want_nic(struct nft *nft, const struct mac *card, bool wanted)
 {
 	if (!mac_is_zero(card))
-		nft_elements_want(&nft->sets[NFT_CARDS], card->b, wanted);
+		nft_elements_want(&nft->sets[NFT_NICS], card->b, wanted);
 }
 
 void nft_want_sealed(struct nft *nft, struct prefix run, bool wanted)
@@ -198,7 +198,7 @@ void nft_forget_pods(struct nft *nft)
 	nft_elements_want_none(&nft->sets[NFT_PODS6]);
 }
 
-void nft_want_ports(struct nft *nft, const struct port_ways *ways)
+void nft_want_ports(struct nft *nft, const struct port_mappings *ways)
 {
 	bool had = nft->settings.host_ports;
 
@@ -609,7 +609,7 @@ int nft_open_ports(struct nft *nft, const char *host_if, struct err *err)
 	return nft_ports_check_parts(&nft->settings, err);
 }
 
-/* Any failure counts: a host end that is in no map is closed. */
+/* Any failure counts: a host veth that is in no map is closed. */
 static int allow_with_filter(struct nft *nft, const char *host_if, uint32_t ip, struct err *err)
 {
 	nft_want_pod(nft, host_if, ip, true);

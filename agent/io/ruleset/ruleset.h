@@ -32,7 +32,7 @@
 
 struct log;
 struct nft;
-struct port_ways;
+struct port_mappings;
 
 struct nft_report {
 	uint32_t wanted;   /* chains, rules, sets, counters and elements */
@@ -57,17 +57,17 @@ void nft_want(struct nft *nft, const struct forward *forward);
 /* An address for NFT_MEMBERS or NFT_MUTED. While the peers are not known, none is removed. */
 void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wanted);
 /* Likewise a MAC that may send pods' packets without the tunnel; zero is ignored. */
-void nft_want_card(struct nft *nft, const struct mac *card, bool wanted);
+void nft_want_nic(struct nft *nft, const struct mac *card, bool wanted);
 /* Likewise blocks that only WireGuard may carry. */
 void nft_want_sealed(struct nft *nft, struct prefix run, bool wanted);
 void nft_forget_members(struct nft *nft); /* and cards, and sealed blocks */
 
-/* A host end and the address that it may send from. */
+/* A host veth and the address that it may send from. */
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted);
 void nft_forget_pods(struct nft *nft);
 
 /* All hostPorts. This makes nft_filter_is_due(), too. */
-void nft_want_ports(struct nft *nft, const struct port_ways *ways);
+void nft_want_ports(struct nft *nft, const struct port_mappings *ways);
 
 /* Notes a device whose forwarding we switch on, in the table's set `opened`, where a later reset
  * finds it. */

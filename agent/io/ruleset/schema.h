@@ -16,17 +16,17 @@ enum nft_set {
 	NFT_MEMBERS6, /* the same of IPv6 */
 	NFT_MUTED,    /* those of them that only sealed peers have: they may not */
 	NFT_MUTED6,
-	NFT_CARDS,  /* MACs that may send pods' packets without the tunnel */
+	NFT_NICS,   /* MACs that may send pods' packets without the tunnel */
 	NFT_SEALED, /* blocks that only WireGuard may carry */
 	NFT_SEALED6,
-	NFT_PODS,   /* host end . address that it may send from */
+	NFT_PODS,   /* host veth . address that it may send from */
 	NFT_OPENED, /* devices whose forwarding we switched on */
 	NFT_PORTS,  /* protocol . port where agents and tunnels listen */
 	/* Maps from the node's address . protocol . port to a pod's address . port. */
 	NFT_HOST_PORTS,
 	NFT_HOST_PORTS6,
-	NFT_PODS6, /* host end . its pod's IPv6 address */
-	/* Maps from a host end to its chain (policy.h), for packets of the side that began a
+	NFT_PODS6, /* host veth . its pod's IPv6 address */
+	/* Maps from a host veth to its chain (policy.h), for packets of the side that began a
 	 * flow and for answers. */
 	NFT_INGRESS,
 	NFT_EGRESS,

@@ -21,12 +21,12 @@ struct report {
 	char table[FIREWALL_NAME_MAX + 1], chain[FIREWALL_NAME_MAX + 1];
 };
 
-int nft_watch_open(struct nft_watch *watch, const struct want_watch *want, struct err *err)
+int nft_capture_open(struct nft_capture *watch, const struct want_capture *want, struct err *err)
 {
 	static const int group = NFNLGRP_NFTRACE;
 	int result;
 
-	*watch = (struct nft_watch){ .nl = NETLINK_CLOSED, .reports = NETLINK_CLOSED };
+	*watch = (struct nft_capture){ .nl = NETLINK_CLOSED, .reports = NETLINK_CLOSED };
 	watch->legacy = firewall_legacy_has(FIREWALL_V4, "") ||
 			firewall_legacy_has(FIREWALL_V6, "");
 	result = netlink_open(&watch->reports, NETLINK_NETFILTER, err);
@@ -35,7 +35,7 @@ int nft_watch_open(struct nft_watch *watch, const struct want_watch *want, struc
 	if (result == 0)
 		result = netlink_open(&watch->nl, NETLINK_NETFILTER, err);
 	if (result == 0)
-		result = nft_watch_install(&watch->nl, want, err);
+		result = nft_capture_install(&watch->nl, want, err);
 	if (result < 0) {
 		netlink_close(&watch->nl);
 		netlink_close(&watch->reports);
@@ -43,16 +43,16 @@ int nft_watch_open(struct nft_watch *watch, const struct want_watch *want, struc
 	return result;
 }
 
-void nft_watch_close(struct nft_watch *watch)
+void nft_capture_close(struct nft_capture *watch)
 {
-	nft_watch_sweep(&watch->nl);
+	nft_capture_sweep(&watch->nl);
 	netlink_close(&watch->nl);
 	netlink_close(&watch->reports);
 }
 
 /* ---- parts of a report */
 
-static void append_header(struct nft_watch_header *header, const struct nlattr *attr)
+static void append_header(struct nft_capture_header *header, const struct nlattr *attr)
 {
 	size_t len = attr ? mnl_attr_get_payload_len(attr) : 0;
 
@@ -63,7 +63,7 @@ static void append_header(struct nft_watch_header *header, const struct nlattr *
 }
 
 /* Only the first report from each base chain has the headers. */
-static void read_header(const struct report *report, struct nft_watch_header *header)
+static void read_header(const struct report *report, struct nft_capture_header *header)
 {
 	if (!report->at[NFTA_TRACE_NETWORK_HEADER])
 		return;
@@ -130,7 +130,7 @@ static void ask_for_rule(struct netlink *nl, const struct report *report,
 	(void)netlink_ask(nl, request, take_rule, followed, &(struct err){ 0 });
 }
 
-static void note_drop(struct nft_watch *watch, const struct report *report,
+static void note_drop(struct nft_capture *watch, const struct report *report,
 		      struct nft_followed *followed)
 {
 	static const char *const families[] = {
@@ -195,7 +195,7 @@ static void note_mark(const struct report *report, uint32_t id, struct nft_follo
 
 /* The only rule of a last chain matches answers, which say nothing about a new connection. A packet
  * that leaves by lo has prerouting and input before it. */
-static void note_last_chain(const struct report *report, enum nft_watch_role role,
+static void note_last_chain(const struct report *report, enum nft_capture_role role,
 			    struct nft_followed *followed)
 {
 	char out[IF_NAMESIZE] = "";
@@ -203,16 +203,16 @@ static void note_last_chain(const struct report *report, enum nft_watch_role rol
 	read_device(report->at[NFTA_TRACE_OIF], out);
 	if (is_rule(report)) {
 		*followed = (struct nft_followed){ 0 };
-	} else if (role == NFT_WATCH_LOCAL || (*out && strcmp(out, "lo") != 0)) {
-		followed->sighting.fate = role == NFT_WATCH_LEFT ? FATE_LEFT : FATE_LOCAL;
+	} else if (role == NFT_CAPTURE_LOCAL || (*out && strcmp(out, "lo") != 0)) {
+		followed->sighting.fate = role == NFT_CAPTURE_LEFT ? FATE_LEFT : FATE_LOCAL;
 		memcpy(followed->sighting.out, out, sizeof(out));
 	}
 }
 
-static void take_report(struct nft_watch *watch, const struct nlmsghdr *message)
+static void take_report(struct nft_capture *watch, const struct nlmsghdr *message)
 {
 	struct report report = { message };
-	enum nft_watch_role role = NFT_WATCH_NONE;
+	enum nft_capture_role role = NFT_CAPTURE_NONE;
 	struct nft_followed *followed;
 	uint32_t id;
 
@@ -220,11 +220,11 @@ static void take_report(struct nft_watch *watch, const struct nlmsghdr *message)
 	attr_text(report.at[NFTA_TRACE_TABLE], report.table, sizeof(report.table));
 	attr_text(report.at[NFTA_TRACE_CHAIN], report.chain, sizeof(report.chain));
 	id = attr_u32(report.at[NFTA_TRACE_ID], 0);
-	if (nft_family(message) == NFPROTO_INET && strcmp(report.table, NFT_WATCH_TABLE) == 0)
-		role = nft_watch_role_of(report.chain);
-	if (is_rule(&report) && role == NFT_WATCH_PACKET)
+	if (nft_family(message) == NFPROTO_INET && strcmp(report.table, NFT_CAPTURE_TABLE) == 0)
+		role = nft_capture_role_of(report.chain);
+	if (is_rule(&report) && role == NFT_CAPTURE_PACKET)
 		note_mark(&report, id, &watch->packet, &watch->tunnel);
-	if (is_rule(&report) && role == NFT_WATCH_TUNNEL)
+	if (is_rule(&report) && role == NFT_CAPTURE_TUNNEL)
 		note_mark(&report, id, &watch->tunnel, &watch->packet);
 	followed = id == watch->tunnel.id ? &watch->tunnel : &watch->packet;
 	if (id != followed->id || followed->sighting.fate != FATE_SEEN)
@@ -233,11 +233,11 @@ static void take_report(struct nft_watch *watch, const struct nlmsghdr *message)
 	note_chain(&report, followed);
 	if (is_drop(&report))
 		note_drop(watch, &report, followed);
-	else if (role == NFT_WATCH_LEFT || role == NFT_WATCH_LOCAL)
+	else if (role == NFT_CAPTURE_LEFT || role == NFT_CAPTURE_LOCAL)
 		note_last_chain(&report, role, followed);
 }
 
-bool nft_watch_read(struct nft_watch *watch)
+bool nft_capture_read(struct nft_capture *watch)
 {
 	for (int i = 0; i < DATAGRAMS_MAX; i++) {
 		const struct nlmsghdr *message = (const void *)watch->reports.buffer;

@@ -25,28 +25,28 @@ enum {
 
 static const struct chain {
 	const char *name;
-	enum nft_watch_role role;
+	enum nft_capture_role role;
 	uint32_t hook;
 	int32_t priority;
 } chains[] = {
-	{ "packet_in", NFT_WATCH_PACKET, NF_INET_PRE_ROUTING, FIRST },
-	{ "packet_out", NFT_WATCH_PACKET, NF_INET_LOCAL_OUT, FIRST },
-	{ "service_in", NFT_WATCH_PACKET, NF_INET_PRE_ROUTING, BEHIND_DNAT },
-	{ "service_out", NFT_WATCH_PACKET, NF_INET_LOCAL_OUT, BEHIND_DNAT },
-	{ "tunnel_in", NFT_WATCH_TUNNEL, NF_INET_PRE_ROUTING, FIRST },
-	{ "tunnel_out", NFT_WATCH_TUNNEL, NF_INET_LOCAL_OUT, FIRST },
-	{ "left", NFT_WATCH_LEFT, NF_INET_POST_ROUTING, LAST },
-	{ "local", NFT_WATCH_LOCAL, NF_INET_LOCAL_IN, LAST },
+	{ "packet_in", NFT_CAPTURE_PACKET, NF_INET_PRE_ROUTING, FIRST },
+	{ "packet_out", NFT_CAPTURE_PACKET, NF_INET_LOCAL_OUT, FIRST },
+	{ "service_in", NFT_CAPTURE_PACKET, NF_INET_PRE_ROUTING, BEHIND_DNAT },
+	{ "service_out", NFT_CAPTURE_PACKET, NF_INET_LOCAL_OUT, BEHIND_DNAT },
+	{ "tunnel_in", NFT_CAPTURE_TUNNEL, NF_INET_PRE_ROUTING, FIRST },
+	{ "tunnel_out", NFT_CAPTURE_TUNNEL, NF_INET_LOCAL_OUT, FIRST },
+	{ "left", NFT_CAPTURE_LEFT, NF_INET_POST_ROUTING, LAST },
+	{ "local", NFT_CAPTURE_LOCAL, NF_INET_LOCAL_IN, LAST },
 };
 
 enum { N_CHAINS = sizeof(chains) / sizeof(chains[0]) };
 
-enum nft_watch_role nft_watch_role_of(const char *chain)
+enum nft_capture_role nft_capture_role_of(const char *chain)
 {
 	for (size_t i = 0; i < N_CHAINS; i++)
 		if (strcmp(chains[i].name, chain) == 0)
 			return chains[i].role;
-	return NFT_WATCH_NONE;
+	return NFT_CAPTURE_NONE;
 }
 
 /* ---- rules */
@@ -70,7 +70,7 @@ static void match_packet(struct nftnl_rule *rule, const struct flow *flow)
 }
 
 /* The mark does not survive the tunnel. The inner header is taken to have no options. */
-static void match_tunnel(struct nftnl_rule *rule, const struct want_watch *want)
+static void match_tunnel(struct nftnl_rule *rule, const struct want_capture *want)
 {
 	const struct flow *flow = &want->flow;
 	bool six = flow->to.len == 16;
@@ -85,7 +85,7 @@ static void match_tunnel(struct nftnl_rule *rule, const struct want_watch *want)
 		match_bytes(rule, INNER_AT + (six ? 40 : 20) + DPORT, &port, sizeof(port));
 }
 
-static void match_wireguard(struct nftnl_rule *rule, const struct want_watch *want)
+static void match_wireguard(struct nftnl_rule *rule, const struct want_capture *want)
 {
 	uint16_t port = htons(want->wg_port);
 
@@ -118,7 +118,7 @@ static struct nlmsghdr *put_object(struct netlink_batch *batch, uint16_t what, c
 		batch, what, what == NFT_MSG_DELTABLE ? 0 : NLM_F_CREATE | NLM_F_EXCL, NFPROTO_INET,
 		name);
 
-	mnl_attr_put_strz(message, NFTA_TABLE_NAME, NFT_WATCH_TABLE);
+	mnl_attr_put_strz(message, NFTA_TABLE_NAME, NFT_CAPTURE_TABLE);
 	return message;
 }
 
@@ -149,7 +149,7 @@ static void put_gate(struct netlink_batch *batch)
 }
 
 static void put_chain(struct netlink_batch *batch, const struct chain *chain,
-		      const struct want_watch *want)
+		      const struct want_capture *want)
 {
 	struct nlmsghdr *message = put_object(batch, NFT_MSG_NEWCHAIN, chain->name);
 	struct nftnl_rule *rule;
@@ -162,19 +162,19 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 	attr_put_be32(message, NFTA_HOOK_PRIORITY, (uint32_t)chain->priority);
 	mnl_attr_nest_end(message, hook);
 	/* Both ends probe from that port, so conntrack takes the probes of one for answers. */
-	if (chain->role > NFT_WATCH_TUNNEL && want->flow.protocol == PROTOCOL_UDP &&
+	if (chain->role > NFT_CAPTURE_TUNNEL && want->flow.protocol == PROTOCOL_UDP &&
 	    want->flow.port == probe_port_beside(want->tunnel_port))
 		return;
-	rule = nft_new_rule(NFPROTO_INET, NFT_WATCH_TABLE, chain->name);
-	if (chain->role == NFT_WATCH_TUNNEL && want->wg_port)
+	rule = nft_new_rule(NFPROTO_INET, NFT_CAPTURE_TABLE, chain->name);
+	if (chain->role == NFT_CAPTURE_TUNNEL && want->wg_port)
 		match_wireguard(rule, want);
-	else if (chain->role == NFT_WATCH_TUNNEL)
+	else if (chain->role == NFT_CAPTURE_TUNNEL)
 		match_tunnel(rule, want);
-	else if (chain->role == NFT_WATCH_PACKET)
+	else if (chain->role == NFT_CAPTURE_PACKET)
 		match_packet(rule, &want->flow);
 	else
 		nft_match_direction(rule, IP_CT_DIR_REPLY);
-	if (chain->role <= NFT_WATCH_TUNNEL)
+	if (chain->role <= NFT_CAPTURE_TUNNEL)
 		mark_some(rule);
 	else
 		nft_verdict(rule, NF_ACCEPT, NULL);
@@ -182,7 +182,7 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 	nftnl_rule_free(rule);
 }
 
-static int write_table(struct netlink *nl, const struct want_watch *want, uint32_t flags,
+static int write_table(struct netlink *nl, const struct want_capture *want, uint32_t flags,
 		       struct err *err)
 {
 	struct netlink_batch batch;
@@ -195,23 +195,23 @@ static int write_table(struct netlink *nl, const struct want_watch *want, uint32
 	return nft_commit(&batch, err);
 }
 
-int nft_watch_install(struct netlink *nl, const struct want_watch *want, struct err *err)
+int nft_capture_install(struct netlink *nl, const struct want_capture *want, struct err *err)
 {
-	nft_watch_sweep(nl);
+	nft_capture_sweep(nl);
 	if (write_table(nl, want, TABLE_OWNED, &(struct err){ 0 }) == 0 ||
 	    write_table(nl, want, 0, err) == 0)
 		return 0;
-	return err_wrap(err, "make table inet " NFT_WATCH_TABLE);
+	return err_wrap(err, "make table inet " NFT_CAPTURE_TABLE);
 }
 
 /* Ask first: the kernel takes a grace period to undo a rejected transaction. */
-void nft_watch_sweep(struct netlink *nl)
+void nft_capture_sweep(struct netlink *nl)
 {
 	uint32_t buffer[16] = { 0 };
 	struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETTABLE, NFPROTO_INET);
 	struct netlink_batch batch;
 
-	mnl_attr_put_strz(request, NFTA_TABLE_NAME, NFT_WATCH_TABLE);
+	mnl_attr_put_strz(request, NFTA_TABLE_NAME, NFT_CAPTURE_TABLE);
 	if (netlink_ask(nl, request, NULL, NULL, &(struct err){ 0 }) < 0)
 		return;
 	nft_begin(&batch, nl);

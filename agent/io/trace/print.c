@@ -49,15 +49,15 @@ struct wording {
 __attribute__((format(printf, 2, 3))) static void add_word(struct wording *w, const char *format,
 							   ...)
 {
-	size_t len = strlen(w->text), room = WATCH_RULE_MAX + 1 - len;
-	char word[WATCH_RULE_MAX + 1];
+	size_t len = strlen(w->text), room = CAPTURE_RULE_MAX + 1 - len;
+	char word[CAPTURE_RULE_MAX + 1];
 	va_list args;
 
 	va_start(args, format);
 	vsnprintf(word, sizeof(word), format, args);
 	va_end(args);
 	if ((size_t)snprintf(w->text + len, room, "%s%s", len ? " " : "", word) >= room)
-		strcpy(w->text + WATCH_RULE_MAX - strlen(UNKNOWN), UNKNOWN);
+		strcpy(w->text + CAPTURE_RULE_MAX - strlen(UNKNOWN), UNKNOWN);
 }
 
 static void add_unknown(struct wording *w)
@@ -258,7 +258,7 @@ static void word_range(struct wording *w, const struct nlattr *const *at)
 
 static void word_lookup(struct wording *w, const struct nlattr *const *at)
 {
-	char set[WATCH_NAME_MAX + 1];
+	char set[CAPTURE_NAME_MAX + 1];
 
 	attr_text(at[NFTA_LOOKUP_SET], set, sizeof(set));
 	if (w->type != TYPE_UNKNOWN)
@@ -354,7 +354,7 @@ static const struct {
 
 enum { N_KINDS = sizeof(kinds) / sizeof(kinds[0]) };
 
-void nft_words_of_rule(char ret[static WATCH_RULE_MAX + 1], const struct nlattr *expressions,
+void nft_words_of_rule(char ret[static CAPTURE_RULE_MAX + 1], const struct nlattr *expressions,
 		       bool six)
 {
 	struct wording wording = { .text = ret, .six = six };

@@ -21,7 +21,7 @@
  * packet matches (trace.h). Packets that other programs have marked are ignored.
  */
 
-struct nft_watch_header {
+struct nft_capture_header {
 	size_t len;
 	uint8_t data[64]; /* untrusted; from the IP header on */
 };
@@ -29,23 +29,23 @@ struct nft_watch_header {
 struct nft_followed {
 	uint32_t id;              /* the kernel's, for this packet; 0: none */
 	struct sighting sighting; /* without its flows, which are in these: */
-	struct nft_watch_header first, last;
+	struct nft_capture_header first, last;
 	char out[IFNAME_LEN_MAX + 1]; /* at the last hook so far */
 	uint64_t chain;               /* of the filter, if one has dropped it; else 0 */
 	enum direction direction;
 };
 
-struct nft_watch {
+struct nft_capture {
 	struct netlink nl, reports;
 	struct nft_followed packet, tunnel;
-	bool legacy, lossy; /* as in struct watch_message */
+	bool legacy, lossy; /* as in struct capture_message */
 };
 
 /* After a failure there is nothing to close. */
-int nft_watch_open(struct nft_watch *watch, const struct want_watch *want, struct err *err);
+int nft_capture_open(struct nft_capture *watch, const struct want_capture *want, struct err *err);
 /* Reads without waiting. False: more reports are left. */
-bool nft_watch_read(struct nft_watch *watch);
-void nft_watch_close(struct nft_watch *watch);
+bool nft_capture_read(struct nft_capture *watch);
+void nft_capture_close(struct nft_capture *watch);
 
 /* ---- marking packets (nftrace_rules.c) */
 
@@ -57,22 +57,22 @@ void nft_watch_close(struct nft_watch *watch);
  * has no owner: there it stays until the next start, and its rules end by a timeout.
  */
 
-#define NFT_WATCH_TABLE "weft_trace"
+#define NFT_CAPTURE_TABLE "weft_trace"
 
 /* A rule of the first two kinds of chains marks a packet. The others are empty, and come last. */
-enum nft_watch_role {
-	NFT_WATCH_PACKET,
-	NFT_WATCH_TUNNEL,
-	NFT_WATCH_LEFT,
-	NFT_WATCH_LOCAL,
-	NFT_WATCH_NONE,
+enum nft_capture_role {
+	NFT_CAPTURE_PACKET,
+	NFT_CAPTURE_TUNNEL,
+	NFT_CAPTURE_LEFT,
+	NFT_CAPTURE_LOCAL,
+	NFT_CAPTURE_NONE,
 };
 
-enum nft_watch_role nft_watch_role_of(const char *chain);
+enum nft_capture_role nft_capture_role_of(const char *chain);
 
-int nft_watch_install(struct netlink *nl, const struct want_watch *want, struct err *err);
+int nft_capture_install(struct netlink *nl, const struct want_capture *want, struct err *err);
 /* Removes the table, if there is one that this socket may remove. */
-void nft_watch_sweep(struct netlink *nl);
+void nft_capture_sweep(struct netlink *nl);
 
 /* ---- a rule as text (print.c) */
 
@@ -83,7 +83,7 @@ void nft_watch_sweep(struct netlink *nl);
  */
 
 /* `expressions` is a rule's NFTA_RULE_EXPRESSIONS, or NULL. `six`: it has matched IPv6. */
-void nft_words_of_rule(char ret[static WATCH_RULE_MAX + 1], const struct nlattr *expressions,
+void nft_words_of_rule(char ret[static CAPTURE_RULE_MAX + 1], const struct nlattr *expressions,
 		       bool six);
 
 /* ---- the route of a flow (route_get.c) */

@@ -66,7 +66,7 @@ static bool has_policy(const struct ipsec *ipsec, uint32_t from, uint32_t to)
 }
 
 /* IKE daemons and Docker give their states a reqid. */
-static void take_state(void *arg, const struct nlmsghdr *message)
+static void read_state(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *at[XFRMA_MARK + 1];
 	struct xfrm_usersa_info state;
@@ -133,7 +133,7 @@ void weave_sweep_xfrm(struct weave_sweep *sweep)
 		result = netlink_dump(&nl, netlink_request(buffer, XFRM_MSG_GETPOLICY, 0),
 				      take_policy, NULL, &ipsec, &err);
 	if (result == 0 && ipsec.n_policies > 0)
-		result = netlink_dump(&nl, netlink_request(buffer, XFRM_MSG_GETSA, 0), take_state,
+		result = netlink_dump(&nl, netlink_request(buffer, XFRM_MSG_GETSA, 0), read_state,
 				      NULL, &ipsec, &err);
 	for (size_t i = 0; i < ipsec.n_states && result == 0; i++)
 		result = remove_state(sweep, &nl, &ipsec.states[i], &err);

@@ -95,7 +95,7 @@ bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem)
 /* ---- configuration */
 
 /* Exactly one of ours: "1.0" is not "1.0.0". */
-static bool take_version(const cJSON *config, struct cni_config *ret, struct cni_problem *problem)
+static bool decode_version(const cJSON *config, struct cni_config *ret, struct cni_problem *problem)
 {
 	const cJSON *member = json_member(config, "cniVersion");
 	const char *said = "0.1.0"; /* what absent and empty mean */
@@ -188,7 +188,7 @@ static void note_wishes(const cJSON *object, struct cni_wishes *ret)
 }
 
 /* The keys are exact, as an admission policy would name them. */
-static void take_wishes(const cJSON *config, struct cni_config *ret)
+static void decode_wishes(const cJSON *config, struct cni_config *ret)
 {
 	const cJSON *runtime = json_member(config, "runtimeConfig");
 	const cJSON *annotations = json_member(runtime, CNI_ANNOTATIONS);
@@ -199,23 +199,24 @@ static void take_wishes(const cJSON *config, struct cni_config *ret)
 	note_wish(json_member(annotations, "weft/mac"), ret->annotated.mac);
 }
 
-static bool take_caps(const cJSON *config, struct arena *arena, struct cni_config *ret,
-		      struct cni_problem *problem)
+static bool decode_caps(const cJSON *config, struct arena *arena, struct cni_config *ret,
+			struct cni_problem *problem)
 {
 	ret->caps.network = arena_strdup(arena, ret->name);
 	return check_add(config, problem) && cni_rates_decode(config, &ret->caps, problem) &&
 	       cni_ports_decode(config, arena, &ret->caps, problem);
 }
 
-static bool take_for_verb(const cJSON *config, enum cni_verb verb, const char *ifname,
-			  struct arena *arena, struct cni_config *ret, struct cni_problem *problem)
+static bool decode_for_verb(const cJSON *config, enum cni_verb verb, const char *ifname,
+			    struct arena *arena, struct cni_config *ret,
+			    struct cni_problem *problem)
 {
 	switch (verb) {
 	case CNI_ADD:
-		take_wishes(config, ret);
+		decode_wishes(config, ret);
 		ret->declares_ports = cJSON_IsTrue(
 			json_member(json_member(config, "capabilities"), "portMappings"));
-		return take_caps(config, arena, ret, problem) &&
+		return decode_caps(config, arena, ret, problem) &&
 		       cni_take_network(config, ret, problem);
 	case CNI_CHECK:
 		return cni_take_previous(config, ifname, &ret->previous, problem);
@@ -250,9 +251,9 @@ bool cni_config_decode(struct bytes json, enum cni_verb verb, const char *ifname
 				"error parsing the configuration on stdin: %.150s", why.text);
 	if (cJSON_IsObject(config))
 		good = take_name(config, ret, ret_problem) &&
-		       take_version(config, ret, ret_problem) &&
+		       decode_version(config, ret, ret_problem) &&
 		       cni_version_allows(ret->version, verb, ret_problem) &&
-		       take_for_verb(config, verb, ifname, arena, ret, ret_problem);
+		       decode_for_verb(config, verb, ifname, arena, ret, ret_problem);
 	else
 		good = cni_fail(ret_problem, CNI_BAD_JSON, "",
 				"the configuration on stdin is not a JSON object");

@@ -104,7 +104,8 @@ static bool copy_list(const cJSON *list, const char *name, cJSON *to, struct cni
 
 /* The configuration's wins, as with the reference plugins. A runtime has other names for two of
  * the lists. */
-static bool take_dns(const cJSON *config, char ret[static CNI_DNS_MAX], struct cni_problem *problem)
+static bool decode_dns(const cJSON *config, char ret[static CNI_DNS_MAX],
+		       struct cni_problem *problem)
 {
 	bool own = !is_empty(json_member(config, "dns"));
 	const cJSON *dns =
@@ -142,7 +143,7 @@ bool cni_take_network(const cJSON *config, struct cni_config *ret, struct cni_pr
 		return cni_fail(ret_problem, CNI_BAD_CONFIG, "",
 				"defaultRoute is neither true nor false");
 	ret->caps.no_default_route = cJSON_IsFalse(default_route);
-	return refuse_unsupported(config, ret_problem) && take_dns(config, ret->dns, ret_problem);
+	return refuse_unsupported(config, ret_problem) && decode_dns(config, ret->dns, ret_problem);
 }
 
 /* ---- the capability bandwidth */
@@ -157,8 +158,8 @@ bool cni_take_network(const cJSON *config, struct cni_config *ret, struct cni_pr
 enum { RATE_MIN = 8 }; /* the kernel counts bytes */
 
 /* An absent number is 0. */
-static bool take_bits(const cJSON *bandwidth, const char *key, bool is_burst, uint64_t *ret,
-		      struct cni_problem *problem)
+static bool decode_bits(const cJSON *bandwidth, const char *key, bool is_burst, uint64_t *ret,
+			struct cni_problem *problem)
 {
 	const cJSON *number = json_member_in_any_case(bandwidth, key);
 	double value = number ? number->valuedouble : 0;
@@ -176,11 +177,11 @@ static bool take_bits(const cJSON *bandwidth, const char *key, bool is_burst, ui
 	return true;
 }
 
-static bool take_limit(const cJSON *bandwidth, const char *rate, const char *burst,
-		       struct rate_limit *ret, struct cni_problem *problem)
+static bool decode_limit(const cJSON *bandwidth, const char *rate, const char *burst,
+			 struct rate_limit *ret, struct cni_problem *problem)
 {
-	if (!take_bits(bandwidth, rate, false, &ret->bits_per_s, problem) ||
-	    !take_bits(bandwidth, burst, true, &ret->burst_bits, problem))
+	if (!decode_bits(bandwidth, rate, false, &ret->bits_per_s, problem) ||
+	    !decode_bits(bandwidth, burst, true, &ret->burst_bits, problem))
 		return false;
 	if (ret->bits_per_s == 0 && ret->burst_bits > 0)
 		return cni_fail(problem, CNI_BAD_CONFIG, "give a rate, or remove the burst",
@@ -212,8 +213,8 @@ bool cni_rates_decode(const cJSON *config, struct pod_caps *ret, struct cni_prob
 				"runtimeConfig.bandwidth is not an object");
 	return check_subnets(bandwidth, "shapedSubnets", ret_problem) &&
 	       check_subnets(bandwidth, "unshapedSubnets", ret_problem) &&
-	       take_limit(bandwidth, "ingressRate", "ingressBurst", &ret->ingress, ret_problem) &&
-	       take_limit(bandwidth, "egressRate", "egressBurst", &ret->egress, ret_problem);
+	       decode_limit(bandwidth, "ingressRate", "ingressBurst", &ret->ingress, ret_problem) &&
+	       decode_limit(bandwidth, "egressRate", "egressBurst", &ret->egress, ret_problem);
 }
 
 /* ---- the capability portMappings */
@@ -221,8 +222,8 @@ bool cni_rates_decode(const cJSON *config, struct pod_caps *ret, struct cni_prob
 #define ADVICE "correct the pod's ports (podman: --publish)"
 
 /* An absent number is 0, as in Go. */
-static bool take_number(const cJSON *mapping, const char *key, uint16_t least, uint16_t *ret,
-			struct cni_problem *problem)
+static bool decode_number(const cJSON *mapping, const char *key, uint16_t least, uint16_t *ret,
+			  struct cni_problem *problem)
 {
 	const cJSON *member = json_member_in_any_case(mapping, key);
 	int value = member ? member->valueint : 0;
@@ -243,7 +244,7 @@ static const char *text_of(const cJSON *mapping, const char *key)
 	return !member ? "" : cJSON_IsString(member) ? member->valuestring : "(not a string)";
 }
 
-static bool take_protocol(const char *text, uint8_t *ret, struct cni_problem *problem)
+static bool decode_protocol(const char *text, uint8_t *ret, struct cni_problem *problem)
 {
 	static const uint8_t protocols[] = { PROTOCOL_TCP, PROTOCOL_UDP, PROTOCOL_SCTP };
 
@@ -257,7 +258,7 @@ static bool take_protocol(const char *text, uint8_t *ret, struct cni_problem *pr
 }
 
 /* Linux routes no IPv6 packet from the loopback address or from another link to a pod. */
-static bool take_host_ip(const char *text, struct ip *ret, struct cni_problem *problem)
+static bool decode_host_ip(const char *text, struct ip *ret, struct cni_problem *problem)
 {
 	uint32_t four;
 
@@ -272,17 +273,17 @@ static bool take_host_ip(const char *text, struct ip *ret, struct cni_problem *p
 			"portMappings: hostIP %s cannot lead to a pod", text);
 }
 
-static bool take_mapping(const cJSON *mapping, struct host_port *ret, struct cni_problem *problem)
+static bool decode_mapping(const cJSON *mapping, struct host_port *ret, struct cni_problem *problem)
 {
 	if (!cJSON_IsObject(mapping))
 		return cni_fail(problem, CNI_BAD_CONFIG, ADVICE,
 				"portMappings: an entry is not an object");
-	if (!take_number(mapping, "hostPort", 0, &ret->port, problem))
+	if (!decode_number(mapping, "hostPort", 0, &ret->port, problem))
 		return false;
 	return ret->port == 0 ||
-	       (take_number(mapping, "containerPort", 1, &ret->pod_port, problem) &&
-		take_protocol(text_of(mapping, "protocol"), &ret->protocol, problem) &&
-		take_host_ip(text_of(mapping, "hostIP"), &ret->host_ip, problem));
+	       (decode_number(mapping, "containerPort", 1, &ret->pod_port, problem) &&
+		decode_protocol(text_of(mapping, "protocol"), &ret->protocol, problem) &&
+		decode_host_ip(text_of(mapping, "hostIP"), &ret->host_ip, problem));
 }
 
 static int compare_ports(const void *a, const void *b)
@@ -322,9 +323,9 @@ bool cni_ports_decode(const cJSON *config, struct arena *arena, struct pod_caps 
 		return true;
 	if (!cJSON_IsArray(list))
 		return cni_fail(ret_problem, CNI_BAD_CONFIG, ADVICE, "portMappings is not a list");
-	ports = give_room(arena, (size_t)cJSON_GetArraySize(list) + 1, sizeof(*ports));
+	ports = encode_room(arena, (size_t)cJSON_GetArraySize(list) + 1, sizeof(*ports));
 	for (const cJSON *mapping = list->child; mapping; mapping = mapping->next) {
-		if (!take_mapping(mapping, &ports[n], ret_problem))
+		if (!decode_mapping(mapping, &ports[n], ret_problem))
 			return false;
 		n += ports[n].port != 0;
 	}
@@ -365,7 +366,7 @@ static const char *string_member(const cJSON *object, const char *name)
 
 /* ---- CHECK */
 
-static void take_previous_ips(const cJSON *ips, int interface, struct cni_previous *ret)
+static void decode_previous_ips(const cJSON *ips, int interface, struct cni_previous *ret)
 {
 	const cJSON *entry;
 
@@ -400,7 +401,7 @@ bool cni_take_previous(const cJSON *config, const char *ifname, struct cni_previ
 		if (strcmp(string_member(interface, "name"), ifname) == 0 &&
 		    *string_member(interface, "sandbox")) {
 			(void)cni_parse_mac(string_member(interface, "mac"), &ret->mac);
-			take_previous_ips(json_member(previous, "ips"), index, ret);
+			decode_previous_ips(json_member(previous, "ips"), index, ret);
 			break;
 		}
 		index++;
@@ -429,7 +430,7 @@ bool cni_take_attachments(const cJSON *config, struct arena *arena, struct gc_re
 		return cni_fail(ret_problem, CNI_BAD_CONFIG, "nothing was removed",
 				"%s is not a list", key);
 	ret->has_list = list != NULL;
-	ret->valid = valid = give_room(arena, (size_t)cJSON_GetArraySize(list), sizeof(*valid));
+	ret->valid = valid = encode_room(arena, (size_t)cJSON_GetArraySize(list), sizeof(*valid));
 	cJSON_ArrayForEach(entry, list)
 	{
 		const char *id = string_member(entry, "containerID");

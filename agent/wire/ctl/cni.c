@@ -28,8 +28,8 @@ static void fill_pod(const Weft__Local__Cni *cni, struct pod_request *ret)
 	ret->number = cni->number;
 }
 
-static bool take_labels(struct bytes config, struct arena *arena, struct pod_request *pod,
-			struct cni_problem *problem)
+static bool decode_labels(struct bytes config, struct arena *arena, struct pod_request *pod,
+			  struct cni_problem *problem)
 {
 	struct err why = { 0 };
 
@@ -70,5 +70,5 @@ bool local_cni_take(const Weft__Local__Cni *cni, bool labels, struct arena *aren
 	ret->wants_fds = true;
 	strcpy(ret->dns, config.dns);
 	return cni_read_wishes(&config, cni->args, pod, ret_problem) &&
-	       (!labels || take_labels(json, arena, pod, ret_problem));
+	       (!labels || decode_labels(json, arena, pod, ret_problem));
 }

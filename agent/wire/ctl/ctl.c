@@ -45,7 +45,7 @@ static struct bytes frame_answer(Weft__Local__Answer *answer, struct arena *aren
 
 	answer->version = LOCAL_VERSION;
 	len = weft__local__answer__get_packed_size(answer);
-	framed = give_room(arena, LENGTH_LEN + len, 1);
+	framed = encode_room(arena, LENGTH_LEN + len, 1);
 	w = writer_to(framed, LENGTH_LEN);
 
 	assert(len <= WEFT_ANSWER_MAX);
@@ -320,7 +320,7 @@ static int decode_adopt(struct decoding *d, const char *text)
 	return reject_unknown_client(d, "this is not a cluster's uuid", "run 'weftctl status'");
 }
 
-static bool take_secret(struct decoding *d, const ProtobufCBinaryData *from, struct err *err)
+static bool decode_secret(struct decoding *d, const ProtobufCBinaryData *from, struct err *err)
 {
 	uint8_t *copy;
 
@@ -328,7 +328,7 @@ static bool take_secret(struct decoding *d, const ProtobufCBinaryData *from, str
 		return err_refuse(err, EINVAL, "Kube.secret is too long"), false;
 	if (from->len == 0)
 		return true;
-	copy = give_room(d->arena, from->len, 1);
+	copy = encode_room(d->arena, from->len, 1);
 	memcpy(copy, from->data, from->len);
 	d->ret->secret = (struct bytes){ copy, from->len };
 	return true;
@@ -336,7 +336,7 @@ static bool take_secret(struct decoding *d, const ProtobufCBinaryData *from, str
 
 static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 {
-	struct platform_news *news = give_room(d->arena, 1, sizeof(*news));
+	struct platform_news *news = encode_room(d->arena, 1, sizeof(*news));
 	struct err why = { 0 };
 	bool good = true;
 
@@ -344,13 +344,13 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 		d->ret->waits = true;
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_CALLED) {
 		*d->ret_answer = answer_done("", d->arena);
-		d->ret->called = give_room(d->arena, 1, sizeof(*d->ret->called));
+		d->ret->called = encode_room(d->arena, 1, sizeof(*d->ret->called));
 		good = local_kube_take_called(from->called, d->arena, d->ret->called, &why);
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_KUBE) {
 		d->ret->request.type = REQUEST_PLATFORM;
 		d->ret->request.platform = news;
 		good = local_kube_take_news(from->kube, d->arena, news, &why) &&
-		       take_secret(d, &from->kube->secret, &why);
+		       decode_secret(d, &from->kube->secret, &why);
 	} else {
 		return reject_unknown_client(d, "this socket serves weft-kube only",
 					     "use weft.sock as root");
@@ -362,7 +362,7 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 
 static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
 {
-	struct reclaim *reclaim = give_room(d->arena, 1, sizeof(*reclaim));
+	struct reclaim *reclaim = encode_room(d->arena, 1, sizeof(*reclaim));
 	struct err why = { 0 };
 
 	d->ret->request.type = REQUEST_FORGET;
@@ -376,7 +376,7 @@ static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
 
 static int decode_load(struct decoding *d, const Weft__Local__Load *from)
 {
-	struct load_request *load = give_room(d->arena, 1, sizeof(*load));
+	struct load_request *load = encode_room(d->arena, 1, sizeof(*load));
 	struct err why = { 0 };
 
 	d->ret->request.type = REQUEST_LOAD;
@@ -391,13 +391,13 @@ static const char *copy_name(const char *name, struct arena *arena)
 {
 	size_t len = strnlen(name, NAME_LEN_MAX + 1);
 
-	return memcpy(give_room(arena, len + 1, 1), name, len);
+	return memcpy(encode_room(arena, len + 1, 1), name, len);
 }
 
 static int decode_leader(struct decoding *d, const Weft__Local__LeaderChange *from)
 {
-	struct leader_request *request = give_room(d->arena, 1, sizeof(*request));
-	const char **without = give_room(d->arena, LEADER_WITHOUT_MAX, sizeof(*without));
+	struct leader_request *request = encode_room(d->arena, 1, sizeof(*request));
+	const char **without = encode_room(d->arena, LEADER_WITHOUT_MAX, sizeof(*without));
 
 	for (size_t i = 0; i < from->n_without; i++)
 		without[i] = copy_name(from->without[i], d->arena);
@@ -416,7 +416,7 @@ static int decode_leader(struct decoding *d, const Weft__Local__LeaderChange *fr
 static const struct explain_request *explanation_take_request(const Weft__Local__Explain *from,
 							      struct arena *arena, struct err *err)
 {
-	struct explain_request *ret = give_room(arena, 1, sizeof(*ret));
+	struct explain_request *ret = encode_room(arena, 1, sizeof(*ret));
 
 	if (!text_is_name(from->from, POD_NAME_MAX) || !text_is_name(from->to, POD_NAME_MAX)) {
 		err_refuse(err, EINVAL, "each end must be one word: a pod, a node or an address");
@@ -461,8 +461,8 @@ SAME_NUMBER(QUERY_OF_PATH, WEFT__LOCAL__QUERY_ASK__TOPIC__PATH);
 static const struct query_request *local_query_take(const Weft__Local__QueryAsk *from,
 						    struct arena *arena, struct err *err)
 {
-	struct query_request *request = give_room(arena, 1, sizeof(*request));
-	char *node = give_room(arena, NAME_LEN_MAX + 1, 1);
+	struct query_request *request = encode_room(arena, 1, sizeof(*request));
+	char *node = encode_room(arena, NAME_LEN_MAX + 1, 1);
 	unsigned topic = (unsigned)from->topic;
 
 	if (topic < QUERY_OF_STATE || topic > QUERY_OF_PATH) {

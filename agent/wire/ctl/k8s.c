@@ -25,9 +25,9 @@ static bool take_object(const Weft__Local__Object *from, bool strict, struct are
 	return objects_decode(json, strict, arena, ret, err);
 }
 
-static struct object_list take_list(const Weft__Local__ObjectList *from, struct arena *arena)
+static struct object_list decode_list(const Weft__Local__ObjectList *from, struct arena *arena)
 {
-	struct object *objects = give_room(arena, from->n_objects, sizeof(*objects));
+	struct object *objects = encode_room(arena, from->n_objects, sizeof(*objects));
 	struct object_list list = { .type = (enum object_type)(from->type - 1),
 				    .list = from->list,
 				    .first = from->first,
@@ -43,14 +43,14 @@ static struct object_list take_list(const Weft__Local__ObjectList *from, struct 
 
 void local_take_lists(const Weft__Local__Kube *from, struct arena *arena, struct platform_news *ret)
 {
-	struct object_list *lists = give_room(arena, from->n_objects, sizeof(*lists));
+	struct object_list *lists = encode_room(arena, from->n_objects, sizeof(*lists));
 
 	arena->limit = ARENA_UNLIMITED;
 	ret->lists = lists;
 	ret->stale_ms = from->stale_ms < UINT64_C(1) << 40 ? from->stale_ms : UINT64_C(1) << 40;
 	for (size_t i = 0; i < from->n_objects; i++)
 		if ((unsigned)from->objects[i]->type - 1 < OBJECT_TYPES)
-			lists[ret->n_lists++] = take_list(from->objects[i], arena);
+			lists[ret->n_lists++] = decode_list(from->objects[i], arena);
 }
 
 bool local_take_load(const Weft__Local__Load *from, struct arena *arena, struct load_request *ret,
@@ -59,7 +59,7 @@ bool local_take_load(const Weft__Local__Load *from, struct arena *arena, struct 
 	struct object *objects;
 
 	arena->limit = ARENA_UNLIMITED;
-	objects = give_room(arena, from->n_objects, sizeof(*objects));
+	objects = encode_room(arena, from->n_objects, sizeof(*objects));
 	*ret = (struct load_request){ from->n_objects, objects };
 	for (size_t i = 0; i < from->n_objects; i++) {
 		struct err why = { 0 };
@@ -105,7 +105,7 @@ static bool read_ports(const struct field *list, struct kind *ret)
 
 	if (!field_is_list(list, &ret->n_ports))
 		return false;
-	ret->ports = port = give_room(list->reading->arena, ret->n_ports, sizeof(*port));
+	ret->ports = port = encode_room(list->reading->arena, ret->n_ports, sizeof(*port));
 	for (struct field item = field_first(list); item.json; field_next(&item), port++) {
 		struct field name = field_member(&item, "name");
 		struct field protocol = field_member(&item, "protocol");
@@ -119,7 +119,7 @@ static bool read_ports(const struct field *list, struct kind *ret)
 	return true;
 }
 
-static bool read_kind(const struct field *root, const char *pod, const struct kind **ret)
+static bool read_identity(const struct field *root, const char *pod, const struct kind **ret)
 {
 	struct field args = field_member(root, "args"), cni = field_member(&args, "cni");
 	struct field ns = field_member(&cni, "namespace"), labels = field_member(&cni, "labels");
@@ -130,7 +130,7 @@ static bool read_kind(const struct field *root, const char *pod, const struct ki
 
 	if (!ns.json && !labels.json && !ports.json)
 		return true;
-	*ret = kind = give_room(arena, 1, sizeof(*kind));
+	*ret = kind = encode_room(arena, 1, sizeof(*kind));
 	kind->ns = slash ? arena_printf(arena, "%.*s", (int)(slash - pod), pod) : "default";
 	return (!ns.json || field_text(&ns, SYNTAX_NAMESPACE, &kind->ns)) &&
 	       read_labels(&labels, &kind->labels) && read_ports(&ports, kind);
@@ -150,7 +150,7 @@ bool local_take_kind(struct bytes config, const char *pod, struct arena *arena,
 	if (!tree)
 		return false;
 	arena->limit = ARENA_UNLIMITED;
-	good = read_kind(&(struct field){ .reading = &reading, .json = tree }, pod, ret);
+	good = read_identity(&(struct field){ .reading = &reading, .json = tree }, pod, ret);
 	cJSON_Delete(tree);
 	if (!good)
 		err_refuse(err, EINVAL, "%s", reading.complaint);
@@ -168,7 +168,8 @@ SAME_NUMBER(CALL_CHANGED, WEFT__LOCAL__CALLED__RESULT__CHANGED);
 
 /* ---- news and their answer */
 
-static bool take_node(const Weft__Local__KubeNode *from, struct platform_node *ret, struct err *err)
+static bool decode_node(const Weft__Local__KubeNode *from, struct platform_node *ret,
+			struct err *err)
 {
 	*ret = (struct platform_node){ .gone = from->gone };
 	if (!take_name(from->name, "KubeNode.name", ret->name, err))
@@ -181,8 +182,8 @@ static bool take_node(const Weft__Local__KubeNode *from, struct platform_node *r
 	return !from->address[0] || text_parse_ip4(from->address, &ret->ip, err) == 0;
 }
 
-static bool take_finding(const Weft__Local__Finding *from, struct platform_finding *ret,
-			 struct err *err)
+static bool decode_finding(const Weft__Local__Finding *from, struct platform_finding *ret,
+			   struct err *err)
 {
 	ret->id = from->id;
 	ret->result = (unsigned)from->result <= FINDING_NO ? (enum finding_result)from->result
@@ -194,8 +195,8 @@ static bool take_finding(const Weft__Local__Finding *from, struct platform_findi
 bool local_kube_take_news(const Weft__Local__Kube *from, struct arena *arena,
 			  struct platform_news *ret, struct err *err)
 {
-	struct platform_node *nodes = give_room(arena, from->n_nodes, sizeof(*nodes));
-	struct platform_finding *findings = give_room(arena, from->n_findings, sizeof(*findings));
+	struct platform_node *nodes = encode_room(arena, from->n_nodes, sizeof(*nodes));
+	struct platform_finding *findings = encode_room(arena, from->n_findings, sizeof(*findings));
 
 	*ret = (struct platform_news){ .takes_calls = true,
 				       .unguarded = from->unguarded,
@@ -210,17 +211,17 @@ bool local_kube_take_news(const Weft__Local__Kube *from, struct arena *arena,
 	if (ret->token.len > POD_TOKEN_MAX)
 		return err_refuse(err, EINVAL, "Kube.token is too long"), false;
 	for (size_t i = 0; i < from->n_nodes; i++)
-		if (!take_node(from->nodes[i], &nodes[i], err))
+		if (!decode_node(from->nodes[i], &nodes[i], err))
 			return false;
 	for (size_t i = 0; i < from->n_findings; i++)
-		if (!take_finding(from->findings[i], &findings[i], err))
+		if (!decode_finding(from->findings[i], &findings[i], err))
 			return false;
 	local_take_lists(from, arena, ret);
 	return take_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err);
 }
 
-static Weft__Local__Question *give_question(const struct platform_question *from,
-					    struct arena *arena)
+static Weft__Local__Question *encode_question(const struct platform_question *from,
+					      struct arena *arena)
 {
 	Weft__Local__Question *to = NEW(question, arena);
 
@@ -238,15 +239,15 @@ Weft__Local__KubeAnswer *local_kube_give_answer(const struct platform_answer *fr
 
 	to->uid = give_bytes(&from->uid, sizeof(from->uid));
 	to->name = give_string(from->name);
-	to->cluster = give_bytes_or_none(&from->cluster, sizeof(from->cluster));
+	to->cluster = encode_bytes_or_none(&from->cluster, sizeof(from->cluster));
 	to->list = from->list;
 	to->namespaces = from->object_lists[OBJECT_NAMESPACE];
 	to->policies = from->object_lists[OBJECT_POLICY];
 	to->pods = from->object_lists[OBJECT_POD];
 	to->ready = from->ready;
-	to->detail = give_text(from->detail, arena);
-	to->lost = give_text(from->lost, arena);
-	GIVE_LIST(to, questions, from->questions, from->n_questions, give_question, arena);
+	to->detail = encode_text(from->detail, arena);
+	to->lost = encode_text(from->lost, arena);
+	ENCODE_LIST(to, questions, from->questions, from->n_questions, encode_question, arena);
 	return to;
 }
 
@@ -275,8 +276,8 @@ Weft__Local__Call *local_kube_give_call(const struct store_call *from, struct ar
 	return to;
 }
 
-static void take_ledger(const Weft__Local__Called *from, struct arena *arena,
-			struct call_answer *ret)
+static void decode_ledger(const Weft__Local__Called *from, struct arena *arena,
+			  struct call_answer *ret)
 {
 	struct bytes value = { from->value.data, from->value.len };
 	struct err why = { 0 };
@@ -304,6 +305,6 @@ bool local_kube_take_called(const Weft__Local__Called *from, struct arena *arena
 	if (ret->result == CALL_DONE && *from->revision &&
 	    (from->type == WEFT__LOCAL__CALL__TYPE__READ_HEAD ||
 	     from->type == WEFT__LOCAL__CALL__TYPE__READ_LEDGER))
-		take_ledger(from, arena, ret);
+		decode_ledger(from, arena, ret);
 	return true;
 }

@@ -13,7 +13,7 @@
 
 static inline void *new_message(const ProtobufCMessageDescriptor *type, struct arena *arena)
 {
-	void *message = give_room(arena, 1, type->sizeof_message);
+	void *message = encode_room(arena, 1, type->sizeof_message);
 
 	protobuf_c_message_init(type, message);
 	return message;
@@ -23,10 +23,10 @@ static inline void *new_message(const ProtobufCMessageDescriptor *type, struct a
 #define NEW(type, arena) new_message(&weft__local__##type##__descriptor, arena)
 
 /* Fills a repeated field with the messages that `give_item` makes of n items. */
-#define GIVE_LIST(to, field, items, n, give_item, arena)                  \
+#define ENCODE_LIST(to, field, items, n, give_item, arena)                \
 	do {                                                              \
 		(to)->n_##field = (n);                                    \
-		(to)->field = give_room(arena, (n), sizeof(void *));      \
+		(to)->field = encode_room(arena, (n), sizeof(void *));    \
 		for (size_t i_ = 0; i_ < (n); i_++)                       \
 			(to)->field[i_] = give_item(&(items)[i_], arena); \
 	} while (0)

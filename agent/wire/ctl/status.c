@@ -17,30 +17,30 @@ static char *give(const char *text)
 
 static char *room_for(struct arena *arena, size_t size)
 {
-	return give_room(arena, size, 1);
+	return encode_room(arena, size, 1);
 }
 
-static char *give_ip(uint32_t ip, struct arena *arena)
+static char *encode_ip(uint32_t ip, struct arena *arena)
 {
 	return ip ? give(text_ip4(room_for(arena, TEXT_IP4_MAX), ip)) : give("");
 }
 
-static char *give_any_ip(struct ip ip, struct arena *arena)
+static char *encode_any_ip(struct ip ip, struct arena *arena)
 {
 	return ip.len ? give(text_ip(room_for(arena, TEXT_IP_MAX), ip.b, ip.len)) : give("");
 }
 
-static char *give_prefix(struct prefix prefix, struct arena *arena)
+static char *encode_prefix(struct prefix prefix, struct arena *arena)
 {
 	return give(text_prefix(room_for(arena, TEXT_PREFIX_MAX), prefix.ip, prefix.len));
 }
 
-static char *give_mac(const struct mac *mac, struct arena *arena)
+static char *encode_mac(const struct mac *mac, struct arena *arena)
 {
 	return give(text_mac(room_for(arena, TEXT_MAC_MAX), mac->b));
 }
 
-static char *give_endpoint_text(const struct endpoint *endpoint, struct arena *arena)
+static char *encode_endpoint_text(const struct endpoint *endpoint, struct arena *arena)
 {
 	if (endpoint->ip_len == 0)
 		return give("");
@@ -48,21 +48,21 @@ static char *give_endpoint_text(const struct endpoint *endpoint, struct arena *a
 				  endpoint->ip_len, endpoint->port));
 }
 
-static ProtobufCBinaryData give_uid(const struct uid *uid)
+static ProtobufCBinaryData encode_uid(const struct uid *uid)
 {
 	return give_bytes(uid->b, sizeof(uid->b));
 }
 
-static char **give_strings(const char *const *texts, size_t n, struct arena *arena)
+static char **encode_strings(const char *const *texts, size_t n, struct arena *arena)
 {
-	char **given = give_room(arena, n, sizeof(char *));
+	char **given = encode_room(arena, n, sizeof(char *));
 
 	for (size_t i = 0; i < n; i++)
 		given[i] = give(texts[i]);
 	return given;
 }
 
-static char *give_wg_key(const struct wg_pk *pk, struct arena *arena)
+static char *encode_wg_key(const struct wg_pk *pk, struct arena *arena)
 {
 	enum { SIZE = sodium_base64_ENCODED_LEN(sizeof(pk->b), sodium_base64_VARIANT_ORIGINAL) };
 
@@ -72,10 +72,10 @@ static char *give_wg_key(const struct wg_pk *pk, struct arena *arena)
 				 sodium_base64_VARIANT_ORIGINAL);
 }
 
-static void give_facts(const struct facts *facts, Weft__Local__Peer *to, struct arena *arena)
+static void encode_facts(const struct facts *facts, Weft__Local__Peer *to, struct arena *arena)
 {
 	to->n_facts = n_fact_fields;
-	to->facts = give_room(arena, n_fact_fields, sizeof(Weft__Local__Fact *));
+	to->facts = encode_room(arena, n_fact_fields, sizeof(Weft__Local__Fact *));
 	for (size_t i = 0; i < n_fact_fields; i++) {
 		to->facts[i] = NEW(fact, arena);
 		to->facts[i]->name = give(fact_fields[i].name);
@@ -83,24 +83,24 @@ static void give_facts(const struct facts *facts, Weft__Local__Peer *to, struct 
 	}
 }
 
-static Weft__Local__Peer *give_peer(const struct status_peer *peer, struct arena *arena)
+static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct arena *arena)
 {
 	Weft__Local__Peer *to = NEW(peer, arena);
 
 	to->name = give(peer->name);
-	to->uid = give_uid(&peer->uid);
+	to->uid = encode_uid(&peer->uid);
 	to->state = peer->state;
-	to->endpoint = give_endpoint_text(&peer->endpoint, arena);
-	to->underlay = give_any_ip(peer->vtep_ip, arena);
-	to->vtep_mac = give_mac(&peer->vtep_mac, arena);
+	to->endpoint = encode_endpoint_text(&peer->endpoint, arena);
+	to->underlay = encode_any_ip(peer->vtep_ip, arena);
+	to->vtep_mac = encode_mac(&peer->vtep_mac, arena);
 	to->mtu = peer->mtu;
-	to->link = peer->link;
+	to->link = peer->conn;
 	to->since_ms = peer->since_ms;
 	to->epoch = peer->epoch;
 	to->blocks = peer->n_blocks;
 	to->incarnation = peer->incarnation;
-	give_facts(&peer->facts, to, arena);
-	to->node_ip = give_ip(peer->node_ip, arena);
+	encode_facts(&peer->facts, to, arena);
+	to->node_ip = encode_ip(peer->node_ip, arena);
 	to->ipv6 = peer->ipv6;
 	to->direct = peer->direct;
 	to->tcp_blocked = peer->tcp_blocked;
@@ -116,15 +116,15 @@ static Weft__Local__Peer *give_peer(const struct status_peer *peer, struct arena
 	to->encryption = peer->pair;
 	to->encryption_rule = give(encrypt_rule_name(peer->pair_by));
 	to->encryption_why = give(peer->pair_why);
-	to->wireguard_key = give_wg_key(&peer->wg_pk, arena);
+	to->wireguard_key = encode_wg_key(&peer->wg_pk, arena);
 	return to;
 }
 
-static Weft__Local__Block *give_block(const struct status_block *block, struct arena *arena)
+static Weft__Local__Block *encode_block(const struct status_block *block, struct arena *arena)
 {
 	Weft__Local__Block *to = NEW(block, arena);
 
-	to->prefix = give_prefix(block->prefix, arena);
+	to->prefix = encode_prefix(block->prefix, arena);
 	to->state = block->state;
 	to->owner = give(block->owner);
 	to->own = block->own;
@@ -136,41 +136,41 @@ static Weft__Local__Block *give_block(const struct status_block *block, struct a
 	return to;
 }
 
-static Weft__Local__HostPort *give_host_port(const struct host_port *from, struct arena *arena)
+static Weft__Local__HostPort *encode_host_port(const struct host_port *from, struct arena *arena)
 {
 	Weft__Local__HostPort *to = NEW(host_port, arena);
 
-	to->host_ip = give_any_ip(from->host_ip, arena);
+	to->host_ip = encode_any_ip(from->host_ip, arena);
 	to->protocol = give(protocol_name(from->protocol));
 	to->port = from->port;
 	to->pod_port = from->pod_port;
 	return to;
 }
 
-static Weft__Local__Pod *give_pod(const struct status_pod *pod, struct arena *arena)
+static Weft__Local__Pod *encode_pod(const struct status_pod *pod, struct arena *arena)
 {
 	Weft__Local__Pod *to = NEW(pod, arena);
 
 	to->container_id = give(pod->container_id);
 	to->ifname = give(pod->ifname);
-	to->ip = give_ip(pod->ip, arena);
-	to->ip6 = give_any_ip(pod->ip6, arena);
+	to->ip = encode_ip(pod->ip, arena);
+	to->ip6 = encode_any_ip(pod->ip6, arena);
 	to->ip6_routed = pod->ip6.len && !pod->ip6_dead;
 	to->no_default_route = pod->no_default_route;
 	to->host_if = give_string(pod->host_if);
 	to->pod = give(pod->pod);
 	to->state = pod->state;
 	to->since_ms = pod->since_ms;
-	to->mac = give_mac(&pod->mac, arena);
+	to->mac = encode_mac(&pod->mac, arena);
 	to->mtu = pod->mtu;
 	to->ingress_bits_per_s = pod->ingress_bits_per_s;
 	to->egress_bits_per_s = pod->egress_bits_per_s;
 	to->netns = give(pod->netns);
-	GIVE_LIST(to, ports, pod->ports, pod->n_ports, give_host_port, arena);
+	ENCODE_LIST(to, ports, pod->ports, pod->n_ports, encode_host_port, arena);
 	return to;
 }
 
-static Weft__Local__Target *give_target(const struct status_target *from, struct arena *arena)
+static Weft__Local__Target *encode_target(const struct status_target *from, struct arena *arena)
 {
 	Weft__Local__Target *to = NEW(target, arena);
 
@@ -181,7 +181,7 @@ static Weft__Local__Target *give_target(const struct status_target *from, struct
 	return to;
 }
 
-static Weft__Local__Key *give_key(const struct status_key *from, struct arena *arena)
+static Weft__Local__Key *encode_key(const struct status_key *from, struct arena *arena)
 {
 	Weft__Local__Key *to = NEW(key, arena);
 
@@ -193,7 +193,7 @@ static Weft__Local__Key *give_key(const struct status_key *from, struct arena *a
 	return to;
 }
 
-static Weft__Local__Counter *give_counter(const struct status_counter *from, struct arena *arena)
+static Weft__Local__Counter *encode_counter(const struct status_counter *from, struct arena *arena)
 {
 	Weft__Local__Counter *to = NEW(counter, arena);
 
@@ -203,7 +203,7 @@ static Weft__Local__Counter *give_counter(const struct status_counter *from, str
 	return to;
 }
 
-static Weft__Local__Warning *give_warning(const struct status_warning *from, struct arena *arena)
+static Weft__Local__Warning *encode_warning(const struct status_warning *from, struct arena *arena)
 {
 	Weft__Local__Warning *to = NEW(warning, arena);
 
@@ -212,7 +212,7 @@ static Weft__Local__Warning *give_warning(const struct status_warning *from, str
 	return to;
 }
 
-static Weft__Local__Fault *give_fault(const struct status_fault *from, struct arena *arena)
+static Weft__Local__Fault *encode_fault(const struct status_fault *from, struct arena *arena)
 {
 	Weft__Local__Fault *to = NEW(fault, arena);
 
@@ -229,23 +229,23 @@ static Weft__Local__Fault *give_fault(const struct status_fault *from, struct ar
 	if (from->nat.node) {
 		to->nat = NEW(nat, arena);
 		to->nat->node = give(from->nat.node);
-		to->nat->seen = give_any_ip(from->nat.seen, arena);
+		to->nat->seen = encode_any_ip(from->nat.seen, arena);
 		to->nat->text = give(from->nat.text);
 	}
 	return to;
 }
 
-static Weft__Local__Kernel *give_kernel(const struct status_report *report, struct arena *arena)
+static Weft__Local__Kernel *encode_kernel(const struct status_report *report, struct arena *arena)
 {
 	Weft__Local__Kernel *to = NEW(kernel, arena);
 
 	to->passes = report->kernel_passes;
-	to->repairs = give_room(arena, DRIFT_KINDS, sizeof(Weft__Local__Counter *));
+	to->repairs = encode_room(arena, DRIFT_KINDS, sizeof(Weft__Local__Counter *));
 	for (enum drift_kind i = 0; i < DRIFT_KINDS; i++) {
 		struct status_counter repairs = { drift_kind_name(i), report->kernel_repaired[i],
 						  i };
 
-		to->repairs[to->n_repairs++] = give_counter(&repairs, arena);
+		to->repairs[to->n_repairs++] = encode_counter(&repairs, arena);
 		to->repaired += repairs.value;
 	}
 	to->wanted = report->kernel_wanted;
@@ -265,7 +265,7 @@ static void give_node(const struct status_report *report, Weft__Local__Status *t
 {
 	to->agent_version = give(report->agent_version);
 	to->name = give(report->name);
-	to->uid = give_uid(&report->uid);
+	to->uid = encode_uid(&report->uid);
 	to->auth_none = report->auth_none;
 	to->state = report->state;
 	to->detail = give(report->detail);
@@ -273,28 +273,29 @@ static void give_node(const struct status_report *report, Weft__Local__Status *t
 	to->uptime_ms = report->uptime_ms;
 	to->pid = report->pid;
 	to->port = report->port;
-	to->node_ip = give_ip(report->node_ip, arena);
-	to->underlay = give_any_ip(report->underlay_ip, arena);
+	to->node_ip = encode_ip(report->node_ip, arena);
+	to->underlay = encode_any_ip(report->underlay_ip, arena);
 	to->underlay_dev = give(report->underlay_dev);
 	to->underlay_reason = give(report->underlay_reason);
 	to->mtu = report->mtu;
-	to->kernel = give_kernel(report, arena);
+	to->kernel = encode_kernel(report, arena);
 }
 
-static void give_ipv6(const struct status_report *report, Weft__Local__Status *to,
-		      struct arena *arena)
+static void encode_ipv6(const struct status_report *report, Weft__Local__Status *to,
+			struct arena *arena)
 {
 	struct ip_prefix range = ip6_of_blocks(report->prefix6, report->range, report->range);
 
 	to->families = give(report->ipv6 ? "v4,v6" : "v4");
 	to->ipv6_trouble = give(report->ipv6_trouble);
-	to->node_ip6 = give_any_ip(ip6_of(report->prefix6, report->range, report->node_ip), arena);
+	to->node_ip6 =
+		encode_any_ip(ip6_of(report->prefix6, report->range, report->node_ip), arena);
 	if (!prefix48_is_none(report->prefix6))
-		to->range6 =
-			give(arena_printf(arena, "%s/%u", give_any_ip(range.ip, arena), range.len));
+		to->range6 = give(
+			arena_printf(arena, "%s/%u", encode_any_ip(range.ip, arena), range.len));
 }
 
-static Weft__Local__Keeping *give_keeping(const struct status_leader *from, struct arena *arena)
+static Weft__Local__Keeping *encode_keeping(const struct status_leader *from, struct arena *arena)
 {
 	Weft__Local__Keeping *to = NEW(keeping, arena);
 
@@ -309,8 +310,8 @@ static Weft__Local__Keeping *give_keeping(const struct status_leader *from, stru
 	return to;
 }
 
-static Weft__Local__Enforcing *give_enforcing(const struct status_enforcing *from,
-					      struct arena *arena)
+static Weft__Local__Enforcing *encode_enforcing(const struct status_enforcing *from,
+						struct arena *arena)
 {
 	Weft__Local__Enforcing *to = NEW(enforcing, arena);
 
@@ -321,25 +322,25 @@ static Weft__Local__Enforcing *give_enforcing(const struct status_enforcing *fro
 	return to;
 }
 
-static Weft__Local__Encryption *give_encryption(const struct status_encryption *from,
-						struct arena *arena)
+static Weft__Local__Encryption *encode_encryption(const struct status_encryption *from,
+						  struct arena *arena)
 {
 	Weft__Local__Encryption *to = NEW(encryption, arena);
 
 	to->rule = from->rule;
-	to->pairs = give_room(arena, PAIR_STATES, sizeof(Weft__Local__Counter *));
+	to->pairs = encode_room(arena, PAIR_STATES, sizeof(Weft__Local__Counter *));
 	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++)
-		to->pairs[to->n_pairs++] = give_counter(
+		to->pairs[to->n_pairs++] = encode_counter(
 			&(struct status_counter){ pair_state_name(i), from->pairs.in_state[i], i },
 			arena);
-	to->encrypted_by = give_room(arena, ENCRYPT_ALL, sizeof(Weft__Local__Counter *));
+	to->encrypted_by = encode_room(arena, ENCRYPT_ALL, sizeof(Weft__Local__Counter *));
 	for (enum encrypt_rule i = ENCRYPT_ALL; i > ENCRYPT_OFF; i--)
 		to->encrypted_by[to->n_encrypted_by++] =
-			give_counter(&(struct status_counter){ encrypt_rule_name(i),
-							       from->pairs.encrypted_by[i], i },
-				     arena);
+			encode_counter(&(struct status_counter){ encrypt_rule_name(i),
+								 from->pairs.encrypted_by[i], i },
+				       arena);
 	to->port = from->port;
-	to->key = give_wg_key(&from->pk, arena);
+	to->key = encode_wg_key(&from->pk, arena);
 	to->rotates = from->rotates;
 	to->awaited = from->n_awaited;
 	to->trouble = from->trouble;
@@ -347,17 +348,17 @@ static Weft__Local__Encryption *give_encryption(const struct status_encryption *
 	return to;
 }
 
-static void give_cluster(const struct status_report *report, Weft__Local__Status *to,
-			 struct arena *arena)
+static void encode_cluster(const struct status_report *report, Weft__Local__Status *to,
+			   struct arena *arena)
 {
 	to->cluster_name = give(report->cluster_name);
-	to->cluster_uuid = give_bytes_or_none(report->cluster.b, sizeof(report->cluster.b));
-	to->range = give_prefix(report->range, arena);
+	to->cluster_uuid = encode_bytes_or_none(report->cluster.b, sizeof(report->cluster.b));
+	to->range = encode_prefix(report->range, arena);
 	to->block_len = report->block_len;
 	to->epoch = report->epoch;
 	to->ledger_version = report->ledger_version;
 	to->leader = give(report->leader);
-	to->keeping = give_keeping(&report->keeping, arena);
+	to->keeping = encode_keeping(&report->keeping, arena);
 	to->is_leader = report->is_leader;
 	to->leader_path = give(report->leader_path);
 	to->members = report->members;
@@ -370,13 +371,14 @@ static void give_cluster(const struct status_report *report, Weft__Local__Status
 	to->blocks_total = report->blocks_total;
 }
 
-static Weft__Local__Address *give_address(const struct status_address *address, struct arena *arena)
+static Weft__Local__Address *encode_address(const struct status_address *address,
+					    struct arena *arena)
 {
 	Weft__Local__Address *to = NEW(address, arena);
 
 	to->state = address->state;
 	if (address->block.len)
-		to->block = give_prefix(address->block, arena);
+		to->block = encode_prefix(address->block, arena);
 	to->owner = give(address->owner);
 	to->since_version = address->since_version;
 	to->since_s = address->since_s;
@@ -391,46 +393,46 @@ Weft__Local__Status *status_give(const struct status_report *report,
 	Weft__Local__Status *to = NEW(status, arena);
 
 	give_node(report, to, arena);
-	give_cluster(report, to, arena);
-	give_ipv6(report, to, arena);
-	to->enforcing = give_enforcing(&report->enforcing, arena);
-	to->encryption = give_encryption(&report->encryption, arena);
+	encode_cluster(report, to, arena);
+	encode_ipv6(report, to, arena);
+	to->enforcing = encode_enforcing(&report->enforcing, arena);
+	to->encryption = encode_encryption(&report->encryption, arena);
 	to->health = report->health;
-	to->verdict = give_fault(&report->verdict, arena);
+	to->verdict = encode_fault(&report->verdict, arena);
 	to->more_faults = report->more_faults;
-	GIVE_LIST(to, warnings, report->warnings, report->n_warnings, give_warning, arena);
+	ENCODE_LIST(to, warnings, report->warnings, report->n_warnings, encode_warning, arena);
 	to->n_arguments = asked->start.n_arguments;
-	to->arguments = give_strings(asked->start.arguments, asked->start.n_arguments, arena);
+	to->arguments = encode_strings(asked->start.arguments, asked->start.n_arguments, arena);
 	to->n_variables = asked->start.n_variables;
-	to->variables = give_strings(asked->start.variables, asked->start.n_variables, arena);
-	GIVE_LIST(to, counters, report->counters, report->n_counters, give_counter, arena);
-	GIVE_LIST(to, faults, report->faults, report->n_faults, give_fault, arena);
-	GIVE_LIST(to, keys, report->keys, report->n_keys, give_key, arena);
-	GIVE_LIST(to, targets, report->targets, report->n_targets, give_target, arena);
-	to->address = give_address(&report->address, arena);
+	to->variables = encode_strings(asked->start.variables, asked->start.n_variables, arena);
+	ENCODE_LIST(to, counters, report->counters, report->n_counters, encode_counter, arena);
+	ENCODE_LIST(to, faults, report->faults, report->n_faults, encode_fault, arena);
+	ENCODE_LIST(to, keys, report->keys, report->n_keys, encode_key, arena);
+	ENCODE_LIST(to, targets, report->targets, report->n_targets, encode_target, arena);
+	to->address = encode_address(&report->address, arena);
 	if (asked->peers)
-		GIVE_LIST(to, peers, report->peers, report->n_peers, give_peer, arena);
+		ENCODE_LIST(to, peers, report->peers, report->n_peers, encode_peer, arena);
 	if (asked->blocks)
-		GIVE_LIST(to, blocks, report->blocks, report->n_blocks, give_block, arena);
+		ENCODE_LIST(to, blocks, report->blocks, report->n_blocks, encode_block, arena);
 	if (asked->pods)
-		GIVE_LIST(to, pods, report->pods, report->n_pods, give_pod, arena);
+		ENCODE_LIST(to, pods, report->pods, report->n_pods, encode_pod, arena);
 	return to;
 }
 
 /* ---- the answers of all nodes */
 
-static void give_paths(const struct query_facts *facts, Weft__Local__QueryNode *to,
-		       struct arena *arena)
+static void encode_paths(const struct query_facts *facts, Weft__Local__QueryNode *to,
+			 struct arena *arena)
 {
 	size_t n = facts->n_paths;
 
 	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = n;
 	to->n_path_unsettled = n;
-	to->path_peer = give_room(arena, n, sizeof(*to->path_peer));
-	to->path_state = give_room(arena, n, sizeof(*to->path_state));
-	to->path_size = give_room(arena, n, sizeof(*to->path_size));
-	to->path_rtt_us = give_room(arena, n, sizeof(*to->path_rtt_us));
-	to->path_unsettled = give_room(arena, n, sizeof(*to->path_unsettled));
+	to->path_peer = encode_room(arena, n, sizeof(*to->path_peer));
+	to->path_state = encode_room(arena, n, sizeof(*to->path_state));
+	to->path_size = encode_room(arena, n, sizeof(*to->path_size));
+	to->path_rtt_us = encode_room(arena, n, sizeof(*to->path_rtt_us));
+	to->path_unsettled = encode_room(arena, n, sizeof(*to->path_unsettled));
 	for (size_t i = 0; i < n; i++) {
 		to->path_peer[i] = facts->paths[i].peer;
 		to->path_state[i] = facts->paths[i].state;
@@ -440,8 +442,8 @@ static void give_paths(const struct query_facts *facts, Weft__Local__QueryNode *
 	}
 }
 
-static void give_events(const struct query_row *row, Weft__Local__QueryNode *to,
-			struct arena *arena)
+static void encode_events(const struct query_row *row, Weft__Local__QueryNode *to,
+			  struct arena *arena)
 {
 	static const enum event_level levels[EVENT_RING_LEVELS] = { SEVERITY_INFO, SEVERITY_WARN,
 								    SEVERITY_ERR, SEVERITY_INFO };
@@ -450,7 +452,7 @@ static void give_events(const struct query_row *row, Weft__Local__QueryNode *to,
 	if (facts->more_events_age_ms)
 		to->more_events_age_ms = facts->more_events_age_ms + row->age_ms;
 	to->n_events = facts->n_events;
-	to->events = give_room(arena, facts->n_events, sizeof(Weft__Local__Event *));
+	to->events = encode_room(arena, facts->n_events, sizeof(Weft__Local__Event *));
 	for (size_t i = 0; i < facts->n_events; i++) {
 		Weft__Local__Event *item = to->events[i] = NEW(event, arena);
 
@@ -461,7 +463,7 @@ static void give_events(const struct query_row *row, Weft__Local__QueryNode *to,
 	}
 }
 
-static Weft__Local__QueryNode *give_queried_node(const struct query_row *row, struct arena *arena)
+static Weft__Local__QueryNode *encode_queried_node(const struct query_row *row, struct arena *arena)
 {
 	Weft__Local__QueryNode *to = NEW(query_node, arena);
 	const struct query_facts *facts = row->facts;
@@ -470,7 +472,7 @@ static Weft__Local__QueryNode *give_queried_node(const struct query_row *row, st
 	to->liveness = row->liveness;
 	to->liveness_ms = row->liveness_ms;
 	to->version = give_string(row->version);
-	to->underlay = give_any_ip(row->underlay, arena);
+	to->underlay = encode_any_ip(row->underlay, arena);
 	if (!facts)
 		return to;
 	to->answered = true;
@@ -484,8 +486,8 @@ static Weft__Local__QueryNode *give_queried_node(const struct query_row *row, st
 	to->addresses_free = facts->addresses_free;
 	to->weave_stage = facts->weave_stage;
 	to->weave_pods = facts->weave_pods;
-	give_paths(facts, to, arena);
-	give_events(row, to, arena);
+	encode_paths(facts, to, arena);
+	encode_events(row, to, arena);
 	return to;
 }
 
@@ -495,20 +497,20 @@ Weft__Local__Query *local_query_give(const struct query_report *report, struct a
 
 	to->sampled = report->sampled;
 	to->isolated = report->isolated;
-	GIVE_LIST(to, nodes, report->rows, report->n_rows, give_queried_node, arena);
+	ENCODE_LIST(to, nodes, report->rows, report->n_rows, encode_queried_node, arena);
 	return to;
 }
 
 /* ---- policies and traces */
 
-static Weft__Local__FlowEnd *give_end(const struct flow_end *from, struct arena *arena)
+static Weft__Local__FlowEnd *encode_end(const struct flow_end *from, struct arena *arena)
 {
 	Weft__Local__FlowEnd *to = NEW(flow_end, arena);
 
 	to->type = from->type;
 	to->name = give_string(from->name);
 	to->address =
-		give_string(text_ip(give_room(arena, TEXT_IP_MAX, 1), from->ip.b, from->ip.len));
+		give_string(text_ip(encode_room(arena, TEXT_IP_MAX, 1), from->ip.b, from->ip.len));
 	to->node = give_string(from->node);
 	to->ns = give_string(from->ns);
 	to->labels = give_string(from->labels);
@@ -516,7 +518,7 @@ static Weft__Local__FlowEnd *give_end(const struct flow_end *from, struct arena 
 	return to;
 }
 
-static Weft__Local__Ruling *give_side(const struct explained_side *from, struct arena *arena)
+static Weft__Local__Ruling *encode_side(const struct explained_side *from, struct arena *arena)
 {
 	Weft__Local__Ruling *to = NEW(ruling, arena);
 
@@ -536,22 +538,22 @@ Weft__Local__Explanation *explanation_give(const struct explanation *from, struc
 
 	to->kubernetes = from->kubernetes;
 	to->verdict = from->verdict;
-	to->from = give_end(&from->from, arena);
-	to->to = give_end(&from->to, arena);
+	to->from = encode_end(&from->from, arena);
+	to->to = encode_end(&from->to, arena);
 	to->port = give_string(from->port);
-	to->egress = give_side(&from->sides[EGRESS], arena);
-	to->ingress = give_side(&from->sides[INGRESS], arena);
+	to->egress = encode_side(&from->sides[EGRESS], arena);
+	to->ingress = encode_side(&from->sides[INGRESS], arena);
 	return to;
 }
 
-static Weft__Local__Hop *give_hop(const struct hop *from, struct arena *arena)
+static Weft__Local__Hop *encode_hop(const struct hop *from, struct arena *arena)
 {
 	Weft__Local__Hop *to = NEW(hop, arena);
 
 	to->result = from->result;
 	to->node = give_string(from->node);
-	to->text = give_text(from->text, arena);
-	to->detail = give_text(from->detail, arena);
+	to->text = encode_text(from->text, arena);
+	to->detail = encode_text(from->detail, arena);
 	return to;
 }
 
@@ -561,10 +563,10 @@ Weft__Local__Trace *explanation_give_trace(const struct trace_report *from, stru
 
 	to->verdict = from->verdict;
 	to->summary = give_string(from->summary);
-	to->from = give_end(&from->from, arena);
-	to->to = give_end(&from->to, arena);
+	to->from = encode_end(&from->from, arena);
+	to->to = encode_end(&from->to, arena);
 	to->port = give_string(from->port);
-	GIVE_LIST(to, hops, from->hops, from->n_hops, give_hop, arena);
+	ENCODE_LIST(to, hops, from->hops, from->n_hops, encode_hop, arena);
 	to->n_notes = from->n_notes;
 	to->notes = arena_memdup(arena, from->notes, sizeof(from->notes));
 	to->next = give_string(from->next);
@@ -572,8 +574,8 @@ Weft__Local__Trace *explanation_give_trace(const struct trace_report *from, stru
 	return to;
 }
 
-/* POLICIES_MAX of these must fit into one answer: give_text() cuts the longest part. */
-static Weft__Local__Policy *give_row(const struct policy_row *from, struct arena *arena)
+/* POLICIES_MAX of these must fit into one answer: encode_text() cuts the longest part. */
+static Weft__Local__Policy *encode_row(const struct policy_row *from, struct arena *arena)
 {
 	const struct policy_side *sides = from->object->policy.sides;
 	Weft__Local__Policy *to = NEW(policy, arena);
@@ -587,7 +589,7 @@ static Weft__Local__Policy *give_row(const struct policy_row *from, struct arena
 	to->egress_rules = (uint32_t)sides[EGRESS].n_rules;
 	to->allowed_packets = from->allowed;
 	to->refused_packets = from->refused;
-	to->trouble = give_text(from->object->trouble, arena);
+	to->trouble = encode_text(from->object->trouble, arena);
 	return to;
 }
 
@@ -597,6 +599,6 @@ Weft__Local__Policies *explanation_give_policies(const struct policy_report *fro
 	Weft__Local__Policies *to = NEW(policies, arena);
 
 	to->refused_packets = from->refused;
-	GIVE_LIST(to, policies, from->rows, from->n_rows, give_row, arena);
+	ENCODE_LIST(to, policies, from->rows, from->n_rows, encode_row, arena);
 	return to;
 }

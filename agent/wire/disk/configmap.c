@@ -30,7 +30,7 @@ char *shared_head_encode(const struct ledger_head *head, struct arena *arena)
 }
 
 /* The value of the next word, which must begin with `label`. */
-static bool take_word(const char **text, const char *label, char ret[static NAME_LEN_MAX + 1])
+static bool decode_word(const char **text, const char *label, char ret[static NAME_LEN_MAX + 1])
 {
 	size_t len;
 
@@ -46,19 +46,19 @@ static bool take_word(const char **text, const char *label, char ret[static NAME
 	return text_is_name(ret, NAME_LEN_MAX);
 }
 
-static bool take_number(const char **text, const char *label, uint64_t *ret)
+static bool decode_number(const char **text, const char *label, uint64_t *ret)
 {
 	char word[NAME_LEN_MAX + 1];
 
-	return take_word(text, label, word) &&
+	return decode_word(text, label, word) &&
 	       text_parse_number(word, 0, UINT64_MAX, ret, NULL) == 0;
 }
 
-static bool take_hex(const char **text, const char *label, void *ret, size_t len)
+static bool decode_hex(const char **text, const char *label, void *ret, size_t len)
 {
 	char word[NAME_LEN_MAX + 1];
 
-	return take_word(text, label, word) && text_parse_hex(word, ret, len, NULL) == 0;
+	return decode_word(text, label, word) && text_parse_hex(word, ret, len, NULL) == 0;
 }
 
 int shared_head_decode(const char *text, struct ledger_head *ret, struct err *err)
@@ -66,17 +66,17 @@ int shared_head_decode(const char *text, struct ledger_head *ret, struct err *er
 	uint64_t format = 0;
 
 	*ret = (struct ledger_head){ 0 };
-	if (take_number(&text, "format=", &format) && format != FORMAT)
+	if (decode_number(&text, "format=", &format) && format != FORMAT)
 		return err_refuse(err, EPROTONOSUPPORT,
 				  "the stored ledger has format %" PRIu64 ", this agent reads %d",
 				  format, FORMAT);
-	if (format == FORMAT && take_word(&text, " node=", ret->node) &&
-	    take_number(&text, " term=", &ret->term) &&
-	    take_number(&text, " version=", &ret->version) &&
-	    take_hex(&text, " cluster=", &ret->cluster, sizeof(ret->cluster)) &&
-	    take_hex(&text, " leader=", &ret->leader, sizeof(ret->leader)) &&
-	    take_hex(&text, " key=", &ret->term_pk, sizeof(ret->term_pk)) &&
-	    take_hex(&text, " root=", &ret->root, sizeof(ret->root)))
+	if (format == FORMAT && decode_word(&text, " node=", ret->node) &&
+	    decode_number(&text, " term=", &ret->term) &&
+	    decode_number(&text, " version=", &ret->version) &&
+	    decode_hex(&text, " cluster=", &ret->cluster, sizeof(ret->cluster)) &&
+	    decode_hex(&text, " leader=", &ret->leader, sizeof(ret->leader)) &&
+	    decode_hex(&text, " key=", &ret->term_pk, sizeof(ret->term_pk)) &&
+	    decode_hex(&text, " root=", &ret->root, sizeof(ret->root)))
 		return 0;
 	return err_refuse(err, EBADMSG, "the head of the stored ledger is damaged");
 }

@@ -199,7 +199,7 @@ static void put_caps(struct writer *w, const struct pod_caps *caps)
 static bool get_caps(struct reader *r, struct arena *arena, struct pod_caps *ret)
 {
 	struct host_port *ports;
-	char *network = give_room(arena, NAME_LEN_MAX + 1, 1);
+	char *network = encode_room(arena, NAME_LEN_MAX + 1, 1);
 
 	get_string(r, network, NAME_LEN_MAX + 1);
 	ret->network = network[0] ? network : NULL;
@@ -210,7 +210,7 @@ static bool get_caps(struct reader *r, struct arena *arena, struct pod_caps *ret
 	ret->n_ports = reader_be16(r);
 	if (ret->n_ports > POD_PORTS_MAX)
 		return false;
-	ret->ports = ports = give_room(arena, ret->n_ports, sizeof(*ports));
+	ret->ports = ports = encode_room(arena, ret->n_ports, sizeof(*ports));
 	for (size_t i = 0; i < ret->n_ports; i++)
 		if (!get_port(r, &ports[i]))
 			return false;
@@ -322,9 +322,9 @@ static void put_object(struct writer *w, const struct object *object)
 static bool get_object(struct reader *r, struct arena *arena, const struct object **ret,
 		       struct err *err)
 {
-	struct object *object = give_room(arena, 1, sizeof(*object));
-	char *ns = give_room(arena, NAMESPACE_LEN_MAX + 1, 1);
-	char *name = give_room(arena, NAME_LEN_MAX + 1, 1);
+	struct object *object = encode_room(arena, 1, sizeof(*object));
+	char *ns = encode_room(arena, NAMESPACE_LEN_MAX + 1, 1);
+	char *name = encode_room(arena, NAME_LEN_MAX + 1, 1);
 	uint8_t type = reader_u8(r);
 
 	get_string(r, ns, NAMESPACE_LEN_MAX + 1);

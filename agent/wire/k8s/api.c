@@ -42,7 +42,8 @@ static const char *string_of(const cJSON *json)
 
 /* 1..max printable characters without a blank: it becomes a key, a part of a URL, a word in a log
  * line. */
-static int take_word(struct bytes value, const char *field, char *ret, size_t max, struct err *err)
+static int decode_word(struct bytes value, const char *field, char *ret, size_t max,
+		       struct err *err)
 {
 	cJSON *json = parse(value);
 	const char *text = string_of(json);
@@ -148,7 +149,7 @@ static void find_network(struct bytes conditions, struct kube_item *ret)
 	}
 }
 
-static void take_node(struct bytes metadata, struct bytes status, struct kube_item *ret)
+static void decode_node(struct bytes metadata, struct bytes status, struct kube_item *ret)
 {
 	struct bytes os = json_cut_field(json_cut_field(metadata, "labels"), "kubernetes.io/os");
 	struct json_field fields[] = { { .name = "addresses" }, { .name = "conditions" } };
@@ -171,17 +172,18 @@ static int take_identity(enum kube_resource resource, struct bytes metadata, str
 
 	(void)json_cut_fields(metadata, fields, 4);
 	if (resource == KUBE_POLICIES || resource == KUBE_PODS) {
-		result = take_word(fields[0].value, "metadata.namespace", name, KUBE_NAME_MAX, err);
+		result = decode_word(fields[0].value, "metadata.namespace", name, KUBE_NAME_MAX,
+				     err);
 		name += strlen(name);
 		*name++ = '/';
 	}
 	if (result == 0)
-		result = take_word(fields[1].value, "metadata.name", name, KUBE_NAME_MAX, err);
+		result = decode_word(fields[1].value, "metadata.name", name, KUBE_NAME_MAX, err);
 	if (result == 0)
-		result = take_word(fields[2].value, "metadata.uid", ret->uid, KUBE_UID_MAX, err);
+		result = decode_word(fields[2].value, "metadata.uid", ret->uid, KUBE_UID_MAX, err);
 	if (result == 0)
-		result = take_word(fields[3].value, "metadata.resourceVersion", ret->version,
-				   KUBE_VERSION_MAX, err);
+		result = decode_word(fields[3].value, "metadata.resourceVersion", ret->version,
+				     KUBE_VERSION_MAX, err);
 	return result;
 }
 
@@ -202,7 +204,7 @@ static int take_item(enum kube_resource resource, struct bytes json, struct aren
 	if (result == 0)
 		result = take_identity(resource, parts.metadata, ret, err);
 	if (result == 0 && resource == KUBE_NODES)
-		take_node(parts.metadata, parts.status, ret);
+		decode_node(parts.metadata, parts.status, ret);
 	else if (result == 0)
 		kube_cut(resource, &parts, arena, ret);
 	return result;
@@ -215,18 +217,18 @@ int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err)
 
 /* ---- a page of a list */
 
-static int take_page_metadata(struct bytes json, struct kube_page *ret, struct err *err)
+static int decode_page_metadata(struct bytes json, struct kube_page *ret, struct err *err)
 {
 	struct json_field metadata[] = { { .name = "resourceVersion" }, { .name = "continue" } };
 	struct bytes next;
 	int result = cut_object(json, "metadata", metadata, 2, err);
 
 	if (result == 0)
-		result = take_word(metadata[0].value, "metadata.resourceVersion", ret->version,
-				   KUBE_VERSION_MAX, err);
+		result = decode_word(metadata[0].value, "metadata.resourceVersion", ret->version,
+				     KUBE_VERSION_MAX, err);
 	next = metadata[1].value;
 	if (result == 0 && next.len > 0 && !bytes_are(next, "\"\""))
-		result = take_word(next, "metadata.continue", ret->next, KUBE_NEXT_MAX, err);
+		result = decode_word(next, "metadata.continue", ret->next, KUBE_NEXT_MAX, err);
 	return result;
 }
 
@@ -247,8 +249,8 @@ static int count_items(enum kube_resource resource, struct bytes items, size_t *
 	return cut.whole ? 0 : refuse_field(err, "items", "a whole array");
 }
 
-static int take_items(enum kube_resource resource, struct bytes items, struct arena *arena,
-		      struct kube_page *ret, struct err *err)
+static int decode_items(enum kube_resource resource, struct bytes items, struct arena *arena,
+			struct kube_page *ret, struct err *err)
 {
 	struct json_cut cut;
 	struct bytes item;
@@ -279,10 +281,10 @@ int kube_page_decode(enum kube_resource resource, struct bytes json, struct aren
 	if (result == 0)
 		result = expect_kind(page[0].value, "kind", resource, "List", err);
 	if (result == 0)
-		result = take_page_metadata(page[1].value, ret, err);
+		result = decode_page_metadata(page[1].value, ret, err);
 	/* Go prints an empty list as null. */
 	if (result == 0 && !bytes_are(page[2].value, "null"))
-		result = take_items(resource, page[2].value, arena, ret, err);
+		result = decode_items(resource, page[2].value, arena, ret, err);
 	return result;
 }
 
@@ -314,18 +316,18 @@ int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *e
 
 /* ---- a watch */
 
-static int take_bookmark(struct bytes metadata, struct kube_event *ret, struct err *err)
+static int decode_bookmark(struct bytes metadata, struct kube_event *ret, struct err *err)
 {
 	struct json_field version = { .name = "resourceVersion" };
 
 	ret->type = KUBE_EVENT_BOOKMARK;
 	(void)json_cut_fields(metadata, &version, 1);
-	return take_word(version.value, "metadata.resourceVersion", ret->item.version,
-			 KUBE_VERSION_MAX, err);
+	return decode_word(version.value, "metadata.resourceVersion", ret->item.version,
+			   KUBE_VERSION_MAX, err);
 }
 
-static int take_event(enum kube_resource resource, struct bytes type, struct bytes json,
-		      struct arena *arena, struct kube_event *ret, struct err *err)
+static int decode_event(enum kube_resource resource, struct bytes type, struct bytes json,
+			struct arena *arena, struct kube_event *ret, struct err *err)
 {
 	struct json_field object[] = { { .name = "kind" }, { .name = "metadata" } };
 
@@ -337,7 +339,7 @@ static int take_event(enum kube_resource resource, struct bytes type, struct byt
 	if (expect_kind(object[0].value, "object.kind", resource, "", err) < 0)
 		return -EBADMSG;
 	if (bytes_are(type, "\"BOOKMARK\""))
-		return take_bookmark(object[1].value, ret, err);
+		return decode_bookmark(object[1].value, ret, err);
 	if (bytes_are(type, "\"DELETED\""))
 		ret->type = KUBE_EVENT_DELETED;
 	else if (!bytes_are(type, "\"ADDED\"") && !bytes_are(type, "\"MODIFIED\""))
@@ -353,12 +355,12 @@ int kube_event_decode(enum kube_resource resource, struct bytes line, struct are
 
 	*ret = (struct kube_event){ .type = KUBE_EVENT_THERE };
 	return result < 0 ? result
-			  : take_event(resource, event[0].value, event[1].value, arena, ret, err);
+			  : decode_event(resource, event[0].value, event[1].value, arena, ret, err);
 }
 
 /* ---- the ledger and its Lease */
 
-static struct bytes take_base64(struct bytes value, struct arena *arena)
+static struct bytes decode_base64(struct bytes value, struct arena *arena)
 {
 	cJSON *json = parse(value);
 	const char *text = string_of(json);
@@ -383,10 +385,10 @@ int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_store
 		return result;
 	take_text(json_cut_field(json_cut_field(object[0].value, "annotations"), HEAD_ANNOTATION),
 		  ret->head, KUBE_HEAD_MAX);
-	ret->value = take_base64(json_cut_field(object[1].value, "ledger"), arena);
+	ret->value = decode_base64(json_cut_field(object[1].value, "ledger"), arena);
 	take_text(json_cut_field(object[2].value, "holderIdentity"), ret->holder, KUBE_NAME_MAX);
-	return take_word(json_cut_field(object[0].value, "resourceVersion"),
-			 "metadata.resourceVersion", ret->version, KUBE_VERSION_MAX, err);
+	return decode_word(json_cut_field(object[0].value, "resourceVersion"),
+			   "metadata.resourceVersion", ret->version, KUBE_VERSION_MAX, err);
 }
 
 /* ---- a TokenReview */
@@ -402,11 +404,11 @@ int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *e
 	if (!bytes_are(json_cut_field(status, "authenticated"), "true") ||
 	    !bytes_are(first_of(json_cut_field(status, "audiences")), "\"" AUDIENCE "\""))
 		return 0;
-	(void)take_word(json_cut_field(user, "username"), "", ret->user, KUBE_TEXT_MAX, NULL);
-	(void)take_word(first_of(json_cut_field(extra, "authentication.kubernetes.io/node-name")),
-			"", ret->node, KUBE_NAME_MAX, NULL);
-	(void)take_word(first_of(json_cut_field(extra, "authentication.kubernetes.io/node-uid")),
-			"", ret->node_uid, KUBE_UID_MAX, NULL);
+	(void)decode_word(json_cut_field(user, "username"), "", ret->user, KUBE_TEXT_MAX, NULL);
+	(void)decode_word(first_of(json_cut_field(extra, "authentication.kubernetes.io/node-name")),
+			  "", ret->node, KUBE_NAME_MAX, NULL);
+	(void)decode_word(first_of(json_cut_field(extra, "authentication.kubernetes.io/node-uid")),
+			  "", ret->node_uid, KUBE_UID_MAX, NULL);
 	return 0;
 }
 
@@ -414,11 +416,11 @@ int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *e
 
 enum { SECRET_BASE64_MAX = (WEFT_SECRET_FILE_MAX + 2) / 3 * 4 };
 
-static bool take_key_file(struct bytes value, struct kube_secret *ret)
+static bool decode_key_file(struct bytes value, struct kube_secret *ret)
 {
 	char text[SECRET_BASE64_MAX + 1];
 
-	return take_word(value, "data.secret", text, SECRET_BASE64_MAX, NULL) == 0 &&
+	return decode_word(value, "data.secret", text, SECRET_BASE64_MAX, NULL) == 0 &&
 	       sodium_base642bin(ret->data, sizeof(ret->data), text, strlen(text), NULL, &ret->len,
 				 NULL, BASE64) == 0;
 }
@@ -436,7 +438,7 @@ int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *e
 	(void)json_cut_fields(secret[1].value, &file, 1);
 	if (file.value.len == 0 || bytes_are(file.value, "\"\"") || bytes_are(file.value, "null"))
 		return err_refuse(err, EBADMSG, "data.secret is missing or empty");
-	if (!take_key_file(file.value, ret))
+	if (!decode_key_file(file.value, ret))
 		return err_refuse(err, EBADMSG, "data.secret: expected base64 of at most %d bytes",
 				  WEFT_SECRET_FILE_MAX);
 	return 0;

@@ -363,8 +363,8 @@ static void read_namespace(const struct field *root, const struct field *metadat
 	ret->labels = (struct labels){ n, labels };
 }
 
-/* No kind of KIND_BYTES_MAX has more. */
-enum { NAMED_PORTS_MAX = KIND_BYTES_MAX / 4 };
+/* No kind of IDENTITY_BYTES_MAX has more. */
+enum { NAMED_PORTS_MAX = IDENTITY_BYTES_MAX / 4 };
 
 struct named_ports {
 	size_t n;

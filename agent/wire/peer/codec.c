@@ -7,9 +7,9 @@
 #include "base/text.h"
 #include "wire/peer/fields.h"
 
-SAME_NUMBER(LINK_WANT_LOW, WEFT__PEER__WANT__WANT_LOW);
-SAME_NUMBER(LINK_WANT_HIGH, WEFT__PEER__WANT__WANT_HIGH);
-SAME_NUMBER(LINK_WANT_COMMAND, WEFT__PEER__WANT__WANT_COMMAND);
+SAME_NUMBER(CONN_WANT_LOW, WEFT__PEER__WANT__WANT_LOW);
+SAME_NUMBER(CONN_WANT_HIGH, WEFT__PEER__WANT__WANT_HIGH);
+SAME_NUMBER(CONN_WANT_COMMAND, WEFT__PEER__WANT__WANT_COMMAND);
 SAME_NUMBER(BYE_LEAVING, WEFT__PEER__BYE_REASON__BYE_LEAVING);
 SAME_NUMBER(BYE_FULL, WEFT__PEER__BYE_REASON__BYE_FULL);
 SAME_NUMBER(BYE_DUPLICATE, WEFT__PEER__BYE_REASON__BYE_DUPLICATE);
@@ -40,7 +40,7 @@ static const struct pb_field hello_fields[] = {
 	{ FIELD(HELLO, range_v4, range.ip), PB_NUMBER },
 	{ FIELD(HELLO, range_len, range.len), PB_NUMBER },
 	{ FIELD(HELLO, block_len, block_len), PB_NUMBER, .max = 32 },
-	{ FIELD(HELLO, want, want), PB_LENIENT, .max = LINK_WANT_COMMAND },
+	{ FIELD(HELLO, want, want), PB_LENIENT, .max = CONN_WANT_COMMAND },
 	{ FIELD(HELLO, agent_version, agent_version), PB_TEXT },
 	{ FIELD(HELLO, ledger_version, ledger_version), PB_NUMBER },
 };
@@ -123,7 +123,7 @@ static void decode_facts(const Weft__Peer__MemberBody *from, struct facts *ret)
 static void encode_facts(const struct facts *facts, Weft__Peer__MemberBody *to, struct arena *arena)
 {
 	for (size_t i = 0; i < n_fact_fields; i++) {
-		char *text = give_text((const char *)facts + fact_fields[i].offset, arena);
+		char *text = encode_text((const char *)facts + fact_fields[i].offset, arena);
 
 		memcpy((char *)to + fact_fields[i].wire_offset, &text, sizeof(text));
 	}
@@ -249,13 +249,13 @@ static void encode_member_body(const void *ours, void *pb, struct arena *arena)
 	const struct member_body *from = ours;
 	Weft__Peer__MemberBody *to = pb;
 	struct ip node_ip = ip_from4(from->node_ip);
-	uint8_t *wg = give_room(arena, WG_PART_MAX, 1);
+	uint8_t *wg = encode_room(arena, WG_PART_MAX, 1);
 
 	if (from->vtep_ip.len == 16)
 		to->vtep_ip6 = give_bytes(from->vtep_ip.b, 16);
 	else
-		to->vtep_ip4 = give_bytes_or_none(from->vtep_ip.b, 4);
-	to->node_ip4 = give_bytes_or_none(arena_memdup(arena, node_ip.b, 4), 4);
+		to->vtep_ip4 = encode_bytes_or_none(from->vtep_ip.b, 4);
+	to->node_ip4 = encode_bytes_or_none(arena_memdup(arena, node_ip.b, 4), 4);
 	to->wg = give_bytes(wg, wg_part_encode(&from->wg, wg));
 	encode_facts(&from->facts, to, arena);
 }
@@ -375,7 +375,7 @@ static bool decode_slice(struct pb_decoder *d, const void *pb, void *ours)
 	size_t n = (size_t)__builtin_popcountll(from->given);
 	struct slice_entry *entries;
 
-	if (from->n_names != n || from->kinds.len != n * sizeof(struct kind_id))
+	if (from->n_names != n || from->kinds.len != n * sizeof(struct identity_id))
 		return pb_refuse(d, "Slice has columns of different lengths");
 	if ((from->pending | from->given) & ~from->used)
 		return pb_refuse(d, "Slice.used lacks an address of pending or given");
@@ -383,7 +383,7 @@ static bool decode_slice(struct pb_decoder *d, const void *pb, void *ours)
 	for (size_t i = 0; entries && i < n; i++) {
 		if (!decode_pod_name(d, &from->names[i], &entries[i].name))
 			return false;
-		entries[i].kind = ((const struct kind_id *)from->kinds.data)[i];
+		entries[i].kind = ((const struct identity_id *)from->kinds.data)[i];
 	}
 	return entries != NULL;
 }
@@ -393,10 +393,10 @@ static void encode_slice(const void *ours, void *pb, struct arena *arena)
 	const struct slice_update *from = ours;
 	Weft__Peer__Slice *to = pb;
 	size_t n = (size_t)__builtin_popcountll(from->given);
-	struct kind_id *kinds = give_room(arena, n, sizeof(*kinds));
+	struct identity_id *kinds = encode_room(arena, n, sizeof(*kinds));
 
 	to->n_names = n;
-	to->names = give_room(arena, n, sizeof(*to->names));
+	to->names = encode_room(arena, n, sizeof(*to->names));
 	for (size_t i = 0; i < n; i++) {
 		to->names[i] = give_bytes(from->entries[i].name, strlen(from->entries[i].name));
 		kinds[i] = from->entries[i].kind;
@@ -430,9 +430,10 @@ static bool decode_want_slices(struct pb_decoder *d, const void *pb, void *ours)
 
 	if (from->n_leaves != from->n_blocks)
 		return pb_refuse(d, "WantSlices has columns of different lengths");
-	ret->n_kinds = from->kinds.len / sizeof(struct kind_id);
-	ret->kinds = (const struct kind_id *)from->kinds.data;
-	return (from->kinds.len % sizeof(struct kind_id) == 0 && ret->n_kinds <= FRAME_KINDS_MAX) ||
+	ret->n_kinds = from->kinds.len / sizeof(struct identity_id);
+	ret->kinds = (const struct identity_id *)from->kinds.data;
+	return (from->kinds.len % sizeof(struct identity_id) == 0 &&
+		ret->n_kinds <= FRAME_IDENTITIES_MAX) ||
 	       pb_refuse(d, "WantSlices.kinds has too many ids, or a part of one");
 }
 
@@ -524,10 +525,10 @@ static const struct pb_table route_lookup_table = { &weft__peer__route_lookup__d
 						    .is_empty = is_empty_route_lookup,
 						    .is_unknown = is_unknown_route_lookup };
 
-#define WATCH Weft__Peer__Watch, struct watch_message
+#define WATCH Weft__Peer__Watch, struct capture_message
 static const struct pb_field watch_fields[] = {
 	{ FIELD(WATCH, number, number), PB_NUMBER },
-	{ FIELD(WATCH, step, step), PB_LENIENT, .max = WATCH_STEP_COUNT - 1 },
+	{ FIELD(WATCH, step, step), PB_LENIENT, .max = CAPTURE_STEP_COUNT - 1 },
 	{ FIELD(WATCH, flow, flow), PB_MESSAGE, .table = &flow_table },
 	{ FIELD(WATCH, packet, packet), PB_MESSAGE, .table = &sighting_table },
 	{ FIELD(WATCH, tunnel, tunnel), PB_MESSAGE, .table = &sighting_table },
@@ -542,9 +543,9 @@ static const struct pb_field watch_fields[] = {
 static bool decode_watch(struct pb_decoder *d, const void *pb, void *ours)
 {
 	const Weft__Peer__Watch *from = pb;
-	struct watch_message *ret = ours;
+	struct capture_message *ret = ours;
 
-	return ret->step != WATCH_ASK || from->flow || pb_refuse(d, "Watch asks without a flow");
+	return ret->step != CAPTURE_ASK || from->flow || pb_refuse(d, "Watch asks without a flow");
 }
 
 static const struct pb_table watch_table = { &weft__peer__watch__descriptor, FIELDS(watch_fields),
@@ -655,10 +656,10 @@ static void encode_query_body(const void *ours, void *pb, struct arena *arena)
 	size_t n = from->n_paths;
 
 	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = n;
-	to->path_peer = give_room(arena, n, sizeof(uint32_t));
-	to->path_state = give_room(arena, n, sizeof(uint32_t));
-	to->path_size = give_room(arena, n, sizeof(uint32_t));
-	to->path_rtt_us = give_room(arena, n, sizeof(uint32_t));
+	to->path_peer = encode_room(arena, n, sizeof(uint32_t));
+	to->path_state = encode_room(arena, n, sizeof(uint32_t));
+	to->path_size = encode_room(arena, n, sizeof(uint32_t));
+	to->path_rtt_us = encode_room(arena, n, sizeof(uint32_t));
 	for (size_t i = 0; i < n; i++) {
 		const struct query_path *path = &from->paths[i];
 
@@ -707,7 +708,7 @@ static const struct {
 	[MESSAGE_SLICES] = { &slices_table },
 	[MESSAGE_SLICE_DIGEST] = { &digest_table },
 	[MESSAGE_WANT_SLICES] = { &want_slices_table },
-	[MESSAGE_WATCH] = { &watch_table },
+	[MESSAGE_CAPTURE] = { &watch_table },
 	[MESSAGE_QUERY] = { &query_table },
 	[MESSAGE_QUERY_ANSWERS] = { &query_answers_table },
 };

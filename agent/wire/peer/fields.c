@@ -20,7 +20,7 @@ static const struct unpack_count counts[] = {
 	{ &weft__peer__want_members__descriptor, 1, WANT_LEAVES_MAX },
 	{ &weft__peer__slice__descriptor, 12, BLOCK_SIZE },
 	{ &weft__peer__slices__descriptor, 1, FRAME_SLICES_MAX },
-	{ &weft__peer__slices__descriptor, 2, FRAME_KINDS_MAX },
+	{ &weft__peer__slices__descriptor, 2, FRAME_IDENTITIES_MAX },
 	{ &weft__peer__want_slices__descriptor, 1, FRAME_SLICES_MAX },
 	{ &weft__peer__want_slices__descriptor, 2, FRAME_SLICES_MAX },
 	{ &weft__peer__query_answers__descriptor, 4, QUERY_ANSWERS_MAX },
@@ -312,7 +312,7 @@ static bool encode_value(const struct pb_field *field, const void *from, void *t
 		*(ProtobufCBinaryData *)to = give_bytes(from, field->at.size);
 		return true;
 	case PB_BYTES_OR_NONE:
-		*(ProtobufCBinaryData *)to = give_bytes_or_none(from, field->at.size);
+		*(ProtobufCBinaryData *)to = encode_bytes_or_none(from, field->at.size);
 		return true;
 	case PB_IP:
 		*(ProtobufCBinaryData *)to =
@@ -328,7 +328,7 @@ static bool encode_value(const struct pb_field *field, const void *from, void *t
 	case PB_NAME:
 		return store_pointer(to, give_string(from));
 	case PB_TEXT:
-		return store_pointer(to, give_text(from, arena));
+		return store_pointer(to, encode_text(from, arena));
 	case PB_ENDPOINT:
 		return store_pointer(to, encode_endpoint(from, arena));
 	case PB_MESSAGE:
@@ -352,7 +352,7 @@ static void encode_field(const struct pb_field *field, const char *ours, char *p
 	if (at->repeated) {
 		n = load_number(ours + at->count_offset, sizeof(n));
 		assert(at->pointer || n * at->size <= at->array_size);
-		to = store_pointer(to, give_room(arena, n, at->pb_size));
+		to = store_pointer(to, encode_room(arena, n, at->pb_size));
 	}
 	for (size_t i = 0; i < n; i++)
 		n_sent +=
@@ -363,7 +363,7 @@ static void encode_field(const struct pb_field *field, const char *ours, char *p
 
 void *pb_build(const struct pb_table *table, const void *ours, struct arena *arena)
 {
-	void *pb = give_room(arena, 1, table->descriptor->sizeof_message);
+	void *pb = encode_room(arena, 1, table->descriptor->sizeof_message);
 
 	protobuf_c_message_init(table->descriptor, pb);
 	for (const struct pb_field *field = table->fields; field < table->fields + table->n_fields;
@@ -377,7 +377,7 @@ void *pb_build(const struct pb_table *table, const void *ours, struct arena *are
 struct bytes pb_encode(const struct pb_table *table, const void *ours, struct arena *arena)
 {
 	const ProtobufCMessage *pb = pb_build(table, ours, arena);
-	uint8_t *packed = give_room(arena, protobuf_c_message_get_packed_size(pb), 1);
+	uint8_t *packed = encode_room(arena, protobuf_c_message_get_packed_size(pb), 1);
 
 	return (struct bytes){ packed, protobuf_c_message_pack(pb, packed) };
 }

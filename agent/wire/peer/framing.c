@@ -45,9 +45,9 @@ struct bytes wire_conn_output(struct wire_conn *conn)
 	return output;
 }
 
-enum link_fault wire_conn_fault(const struct wire_conn *conn)
+enum conn_fault wire_conn_fault(const struct wire_conn *conn)
 {
-	return conn->in_len > 0 ? LINK_FAULT_TRUNCATED : conn->fault;
+	return conn->in_len > 0 ? CONN_FAULT_TRUNCATED : conn->fault;
 }
 
 static size_t seal_len(const struct wire_conn *conn)
@@ -116,7 +116,7 @@ void wire_conn_drop_input(struct wire_conn *conn)
 	conn->in_cap = 0;
 }
 
-static enum wire_conn_result fail_conn(struct wire_conn *conn, enum link_fault fault)
+static enum wire_conn_result fail_conn(struct wire_conn *conn, enum conn_fault fault)
 {
 	assert(conn->err.code);
 	conn->state = WIRE_FAILED;
@@ -146,7 +146,7 @@ static enum wire_conn_result next_handshake(struct wire_conn *conn)
 {
 	struct writer w = writer_to(conn->out, sizeof(conn->out));
 	bool whole = conn->in_len == in_wanted(conn);
-	enum link_fault fault;
+	enum conn_fault fault;
 
 	assert(conn->out_len == 0);
 	fault = handshake_read(&conn->handshake, (struct bytes){ conn->in, conn->in_len }, &w,
@@ -174,7 +174,7 @@ static enum wire_conn_result skip_message(struct wire_conn *conn, uint8_t type, 
 	if (flags & FLAG_CRITICAL) {
 		err_refuse(&conn->err, EPROTO,
 			   "a critical message of type %u, which this agent does not know", type);
-		return fail_conn(conn, LINK_FAULT_MALFORMED);
+		return fail_conn(conn, CONN_FAULT_MALFORMED);
 	}
 	wire_conn_drop_input(conn);
 	return WIRE_CONN_MORE;
@@ -202,11 +202,11 @@ static enum wire_conn_result decode_frame(struct wire_conn *conn, struct bytes f
 		return skip_message(conn, type, flags);
 	if (!peer_decode((enum message_type)type, reader_bytes(&r, r.left), &conn->arena, ret,
 			 &conn->err))
-		return fail_conn(conn, LINK_FAULT_MALFORMED);
+		return fail_conn(conn, CONN_FAULT_MALFORMED);
 	if (type == MESSAGE_HELLO && seal_len(conn) && !uid_eq(&ret->hello.uid, &conn->proven)) {
 		err_refuse(&conn->err, EACCES,
 			   "it greets with an identity whose key it does not have");
-		return fail_conn(conn, LINK_FAULT_FORGED);
+		return fail_conn(conn, CONN_FAULT_FORGED);
 	}
 	conn->greeted |= type == MESSAGE_HELLO;
 	wire_conn_drop_input(conn);
@@ -222,7 +222,7 @@ static enum wire_conn_result next_frame(struct wire_conn *conn, struct message *
 	if (!frame_len_is_good(conn)) {
 		err_refuse(&conn->err, EMSGSIZE, "a frame of %zu bytes, expected %zu to %zu",
 			   frame_len(conn), FRAME_HEAD_LEN + seal_len(conn), frame_len_max(conn));
-		return fail_conn(conn, LINK_FAULT_LENGTH);
+		return fail_conn(conn, CONN_FAULT_LENGTH);
 	}
 	if (conn->in_len < LENGTH_LEN + frame_len(conn))
 		return WIRE_CONN_MORE;
@@ -230,7 +230,7 @@ static enum wire_conn_result next_frame(struct wire_conn *conn, struct message *
 	if (seal_len(conn) && !open_frame(conn, &frame)) {
 		err_refuse(&conn->err, EBADMSG,
 			   "a frame is not authentic: replayed, or changed on its way");
-		return fail_conn(conn, LINK_FAULT_FORGED);
+		return fail_conn(conn, CONN_FAULT_FORGED);
 	}
 	return decode_frame(conn, frame, ret);
 }

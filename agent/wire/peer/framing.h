@@ -45,7 +45,7 @@ struct wire_conn {
 	uint8_t *in; /* owned: a frame on its way at most; grows as its bytes arrive */
 	size_t in_len, in_cap;
 	struct arena arena; /* of the message last returned */
-	enum link_fault fault;
+	enum conn_fault fault;
 	struct err err;
 };
 
@@ -57,7 +57,7 @@ void wire_conn_done(struct wire_conn *conn);
 struct bytes wire_conn_output(struct wire_conn *conn);
 
 /* What was wrong with the connection, if it ends now. */
-enum link_fault wire_conn_fault(const struct wire_conn *conn);
+enum conn_fault wire_conn_fault(const struct wire_conn *conn);
 
 /* Takes as many of these bytes as fit, at most one frame, and returns how many. Call next() until
  * MORE, then feed again. A broken connection discards all bytes. */

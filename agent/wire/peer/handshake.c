@@ -13,7 +13,7 @@
 
 enum { MAGIC_LEN = 8 };
 
-/* No text protocol and no TLS begins with this first byte. The line ends reveal a link that
+/* No text protocol and no TLS begins with this first byte. The line ends reveal a connection that
  * "translates" them. */
 static const uint8_t magic[MAGIC_LEN] = { 0x8b, 'w', 'e', 'f', 't', '\r', '\n', '\0' };
 
@@ -78,7 +78,7 @@ static bool choose_key(const struct key_ids *dialler, const struct key_ids *list
 	return key_ids_have(dialler, KEY_ID_NONE) && key_ids_have(listener, KEY_ID_NONE);
 }
 
-static enum link_fault agree_on_key(struct handshake *handshake, struct reader *r, struct err *err)
+static enum conn_fault agree_on_key(struct handshake *handshake, struct reader *r, struct err *err)
 {
 	const struct key_ids *ours = &handshake->keyring.ids;
 	struct key_ids theirs = { .n = KEY_IDS_MAX };
@@ -95,46 +95,46 @@ static enum link_fault agree_on_key(struct handshake *handshake, struct reader *
 			   "its secret differs (key %s, here %s): give all nodes the same secret",
 			   text_key_id(TEXT_BUF(KEY_ID), theirs.id[0]),
 			   text_key_id(TEXT_BUF(KEY_ID), ours->id[0]));
-		return LINK_FAULT_WRONG_KEY;
+		return CONN_FAULT_WRONG_KEY;
 	}
 	key = &handshake->keyring.keys[key_ids_find(ours, handshake->key_id)];
 	if (key->cluster_tag != tags[key_ids_find(&theirs, handshake->key_id)]) {
 		err_refuse(err, EPROTO, "its --cluster differs from this node's");
-		return LINK_FAULT_FOREIGN;
+		return CONN_FAULT_FOREIGN;
 	}
 	memcpy(handshake->own.psk, key->psk, NOISE_KEY_LEN);
 	handshake->agreed = true;
-	return LINK_FAULT_NONE;
+	return CONN_FAULT_NONE;
 }
 
 /* ---- Noise */
 
-static enum link_fault fail_noise(struct err *err)
+static enum conn_fault fail_noise(struct err *err)
 {
 	err_refuse(err, EACCES, "its handshake is not authentic: replayed, or changed on its way");
-	return LINK_FAULT_HANDSHAKE;
+	return CONN_FAULT_HANDSHAKE;
 }
 
-static enum link_fault write_noise(struct handshake *handshake, struct writer *to, struct err *err)
+static enum conn_fault write_noise(struct handshake *handshake, struct writer *to, struct err *err)
 {
 	struct noise *noise = &handshake->noise;
 
 	if (noise->n_messages < NOISE_MESSAGES && !noise_write(noise, (struct bytes){ 0 }, to))
 		return fail_noise(err);
 	handshake->done = noise->n_messages == NOISE_MESSAGES;
-	return LINK_FAULT_NONE;
+	return CONN_FAULT_NONE;
 }
 
-static enum link_fault read_preamble(struct handshake *handshake, struct bytes arrived,
+static enum conn_fault read_preamble(struct handshake *handshake, struct bytes arrived,
 				     struct writer *to, struct err *err)
 {
 	struct reader r = reader_of(arrived);
-	enum link_fault fault;
+	enum conn_fault fault;
 
 	if (check_protocol(&r, err) < 0)
-		return LINK_FAULT_FOREIGN;
+		return CONN_FAULT_FOREIGN;
 	if (arrived.len < WIRE_PREAMBLE_LEN)
-		return LINK_FAULT_NONE;
+		return CONN_FAULT_NONE;
 	fault = agree_on_key(handshake, &r, err);
 	handshake->done = !fault && handshake->key_id == KEY_ID_NONE;
 	if (fault || handshake->done)
@@ -143,16 +143,16 @@ static enum link_fault read_preamble(struct handshake *handshake, struct bytes a
 	noise_init(&handshake->noise, handshake->dialled, &handshake->own,
 		   (struct bytes){ (const uint8_t *)handshake->preambles,
 				   sizeof(handshake->preambles) });
-	return handshake->dialled ? write_noise(handshake, to, err) : LINK_FAULT_NONE;
+	return handshake->dialled ? write_noise(handshake, to, err) : CONN_FAULT_NONE;
 }
 
-enum link_fault handshake_read(struct handshake *handshake, struct bytes arrived, struct writer *to,
+enum conn_fault handshake_read(struct handshake *handshake, struct bytes arrived, struct writer *to,
 			       struct err *err)
 {
 	if (!handshake->agreed)
 		return read_preamble(handshake, arrived, to, err);
 	if (arrived.len < handshake_wanted(handshake))
-		return LINK_FAULT_NONE;
+		return CONN_FAULT_NONE;
 	if (!noise_read(&handshake->noise, arrived, &(struct writer){ 0 }))
 		return fail_noise(err);
 	handshake->trusted = true;

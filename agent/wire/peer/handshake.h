@@ -39,5 +39,5 @@ void handshake_begin(struct handshake *handshake, const struct handshake_setting
 /* The length of what the other side must send next. */
 size_t handshake_wanted(const struct handshake *handshake);
 /* Checks what has arrived of it. If that is all, takes the step and writes our answer. */
-enum link_fault handshake_read(struct handshake *handshake, struct bytes arrived, struct writer *to,
+enum conn_fault handshake_read(struct handshake *handshake, struct bytes arrived, struct writer *to,
 			       struct err *err);

@@ -377,21 +377,21 @@ static uint32_t owner_ref(struct owners *owners, const struct uid *uid)
 
 static Weft__Peer__BlockRows *encode_block_rows(const struct rows *rows, struct arena *arena)
 {
-	Weft__Peer__BlockRows *to = give_room(arena, 1, sizeof(*to));
-	struct owners *owners = give_room(arena, 1, sizeof(*owners));
+	Weft__Peer__BlockRows *to = encode_room(arena, 1, sizeof(*to));
+	struct owners *owners = encode_room(arena, 1, sizeof(*owners));
 	size_t n = rows->n_blocks;
 
 	weft__peer__block_rows__init(to);
-	owners->list = give_room(arena, n, sizeof(*owners->list));
+	owners->list = encode_room(arena, n, sizeof(*owners->list));
 	to->n_block = to->n_owner_ref = to->n_state = to->n_weak = to->n_changed = n;
 	to->n_evidence = to->n_minute = n;
-	to->block = give_room(arena, n, sizeof(*to->block));
-	to->owner_ref = give_room(arena, n, sizeof(*to->owner_ref));
-	to->state = give_room(arena, n, sizeof(*to->state));
-	to->weak = give_room(arena, n, sizeof(*to->weak));
-	to->evidence = give_room(arena, n, sizeof(*to->evidence));
-	to->minute = give_room(arena, n, sizeof(*to->minute));
-	to->changed = give_room(arena, n, sizeof(*to->changed));
+	to->block = encode_room(arena, n, sizeof(*to->block));
+	to->owner_ref = encode_room(arena, n, sizeof(*to->owner_ref));
+	to->state = encode_room(arena, n, sizeof(*to->state));
+	to->weak = encode_room(arena, n, sizeof(*to->weak));
+	to->evidence = encode_room(arena, n, sizeof(*to->evidence));
+	to->minute = encode_room(arena, n, sizeof(*to->minute));
+	to->changed = encode_room(arena, n, sizeof(*to->changed));
 	for (size_t i = 0; i < n; i++) {
 		const struct block_change *change = &rows->blocks[i];
 

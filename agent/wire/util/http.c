@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <strings.h>
 
-static bool take_word(struct bytes *from, const char *word)
+static bool decode_word(struct bytes *from, const char *word)
 {
 	size_t len = strlen(word);
 
@@ -45,7 +45,7 @@ static bool split_path(struct bytes *line, struct bytes *ret_path)
 enum http_asked http_decode(struct bytes head, bool *ret_body)
 {
 	struct bytes line = first_line(head), path;
-	bool get = take_word(&line, "GET "), only_head = !get && take_word(&line, "HEAD ");
+	bool get = decode_word(&line, "GET "), only_head = !get && decode_word(&line, "HEAD ");
 	const uint8_t *method_end;
 
 	*ret_body = !only_head;
@@ -56,7 +56,7 @@ enum http_asked http_decode(struct bytes head, bool *ret_body)
 		line = (struct bytes){ method_end + 1,
 				       line.len - (size_t)(method_end + 1 - line.data) };
 	}
-	if (!split_path(&line, &path) || !take_word(&line, " HTTP/1.") || line.len != 1)
+	if (!split_path(&line, &path) || !decode_word(&line, " HTTP/1.") || line.len != 1)
 		return HTTP_GARBAGE;
 	if (!get && !only_head)
 		return HTTP_NOT_GET;

@@ -369,7 +369,7 @@ static bool go_on(struct json_cut *cut)
 	return true;
 }
 
-static bool take_value(struct json_cut *cut, struct bytes *ret)
+static bool decode_value(struct json_cut *cut, struct bytes *ret)
 {
 	size_t len = value_len(cut->rest);
 
@@ -393,12 +393,12 @@ bool json_cut_member(struct json_cut *cut, struct bytes *ret_key, struct bytes *
 	if (!cut_byte(&cut->rest, ':'))
 		return false;
 	cut_space(&cut->rest);
-	return take_value(cut, ret_value);
+	return decode_value(cut, ret_value);
 }
 
 bool json_cut_element(struct json_cut *cut, struct bytes *ret_value)
 {
-	return go_on(cut) && take_value(cut, ret_value);
+	return go_on(cut) && decode_value(cut, ret_value);
 }
 
 bool json_cut_fields(struct bytes object, struct json_field *fields, size_t n)

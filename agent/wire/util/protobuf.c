@@ -326,7 +326,7 @@ ProtobufCBinaryData give_bytes(const void *data, size_t len)
 	return (ProtobufCBinaryData){ .data = (uint8_t *)(uintptr_t)data, .len = len };
 }
 
-ProtobufCBinaryData give_bytes_or_none(const void *data, size_t len)
+ProtobufCBinaryData encode_bytes_or_none(const void *data, size_t len)
 {
 	return give_bytes(data, is_zero(data, len) ? 0 : len);
 }
@@ -336,16 +336,16 @@ char *give_string(const char *text)
 	return (char *)(uintptr_t)text;
 }
 
-char *give_text(const char *text, struct arena *arena)
+char *encode_text(const char *text, struct arena *arena)
 {
 	size_t len = strnlen(text, WIRE_STRING_MAX);
-	char *copy = give_room(arena, len + 1, 1);
+	char *copy = encode_room(arena, len + 1, 1);
 
 	copy_printable(copy, text, len);
 	return copy;
 }
 
-void *give_room(struct arena *arena, size_t count, size_t size)
+void *encode_room(struct arena *arena, size_t count, size_t size)
 {
 	void *room = arena_array(arena, count, size);
 

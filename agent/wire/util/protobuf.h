@@ -64,12 +64,12 @@ bool take_text(const char *from, const char *field, char *ret, size_t max, struc
 
 ProtobufCBinaryData give_bytes(const void *data, size_t len);
 /* Nothing when all is zero. */
-ProtobufCBinaryData give_bytes_or_none(const void *data, size_t len);
+ProtobufCBinaryData encode_bytes_or_none(const void *data, size_t len);
 /* Generated structs have no const; packing does not write. */
 char *give_string(const char *text);
 /* A sentence, cut to the length that a frame may carry; '?' replaces all but plain ASCII. */
-char *give_text(const char *text, struct arena *arena);
+char *encode_text(const char *text, struct arena *arena);
 /* Arena memory whose size the caller has bounded: never NULL. */
-void *give_room(struct arena *arena, size_t count, size_t size);
+void *encode_room(struct arena *arena, size_t count, size_t size);
 
 enum { WIRE_STRING_MAX = 253 };

@@ -21,9 +21,9 @@ void agent_cni_refresh(struct agent *agent, int64_t fresh_ms)
 
 void agent_event(struct agent *agent, const struct event *event)
 {
-	if (event->type == EVENT_LINK_MESSAGE && event->link.message->type == MESSAGE_BYE)
-		agent_hangup(agent, event->link.link, PATIENCE_MS, "refused");
-	if (event->type != world.awaited || !(event->link.link & LINK_ACCEPTED_BIT))
+	if (event->type == EVENT_CONN_MESSAGE && event->conn.message->type == MESSAGE_BYE)
+		agent_hangup(agent, event->conn.conn, PATIENCE_MS, "refused");
+	if (event->type != world.awaited || !(event->conn.conn & CONN_ACCEPTED_BIT))
 		return;
 	fixture_satisfy(&world.fixture);
 }
@@ -39,7 +39,7 @@ static struct agent *world_init(void)
 
 	world = (struct world){ .agent = { .log = &world.log } };
 	arena_init(&agent->parts, ARENA_UNLIMITED);
-	agent_links_open(agent);
+	agent_conns_open(agent);
 	log_init(&world.log, STDOUT_FILENO, LOG_INFO, LOG_PLAIN);
 	fixture_init(&world.fixture);
 	world.fixture.turn = on_turn;
@@ -57,7 +57,7 @@ static void world_done(void)
 	tcp_done(&world.agent.tcp);
 	fixture_done(&world.fixture);
 	tcp_free(&world.agent.tcp);
-	agent_links_free(&world.agent);
+	agent_conns_free(&world.agent);
 	arena_done(&world.agent.parts);
 }
 
@@ -68,12 +68,12 @@ static void await_event(enum event_type type)
 }
 
 /* Returns the accepted end. */
-static struct agent_link *dial_self(struct agent *agent, uint32_t id)
+static struct agent_conn *dial_self(struct agent *agent, uint32_t id)
 {
 	struct endpoint to = { .ip = { 127, 0, 0, 1 }, .ip_len = 4, .port = tcp_port(&agent->tcp) };
 
 	agent_dial(agent, id, &to);
-	await_event(EVENT_LINK_SECURED);
+	await_event(EVENT_CONN_SECURED);
 	return agent->conns->links[agent->conns->n_links - 1];
 }
 
@@ -82,7 +82,7 @@ static void the_number_of_a_living_link_is_not_used_again(void)
 	struct agent *agent = world_init();
 	uint32_t first = dial_self(agent, 1)->id;
 
-	agent->conns->next_link += LINK_ACCEPTED_BIT - 1;
+	agent->conns->next_conn += CONN_ACCEPTED_BIT - 1;
 	CHECK(dial_self(agent, 2)->id != first);
 	world_done();
 }
@@ -90,7 +90,7 @@ static void the_number_of_a_living_link_is_not_used_again(void)
 static void each_connection_has_keys_of_its_own(void)
 {
 	struct agent *agent = world_init();
-	const struct agent_link *first = dial_self(agent, 1), *second = dial_self(agent, 2);
+	const struct agent_conn *first = dial_self(agent, 1), *second = dial_self(agent, 2);
 
 	CHECK(memcmp(first->wire.send.k, second->wire.send.k, sizeof(first->wire.send.k)) != 0);
 	world_done();
@@ -107,7 +107,7 @@ static void the_backlog_learns_of_secret_and_greeting(void)
 	hello.hello.uid = dial_self(agent, 1)->wire.proven;
 	CHECK(agent->tcp.backlog.n == 1 && agent->tcp.backlog.places[0].trusted);
 	agent_send(agent, 1, &hello);
-	await_event(EVENT_LINK_MESSAGE);
+	await_event(EVENT_CONN_MESSAGE);
 	CHECK_UINT(agent->tcp.backlog.n, 0);
 	world_done();
 }
@@ -115,7 +115,7 @@ static void the_backlog_learns_of_secret_and_greeting(void)
 static void a_link_that_we_close_holds_no_input(void)
 {
 	struct agent *agent = world_init();
-	struct agent_link *link = dial_self(agent, 1);
+	struct agent_conn *link = dial_self(agent, 1);
 	size_t len = wire_conn_encode(&agent->conns->links[0]->wire,
 				      &(struct message){ .type = MESSAGE_BYE }, world.frame,
 				      sizeof(world.frame));
@@ -126,7 +126,7 @@ static void a_link_that_we_close_holds_no_input(void)
 	link = dial_self(agent, 2);
 	agent_tcp_owner.received(agent, link->conn, (struct bytes){ world.frame, len - 1 });
 	agent_hangup(agent, link->id, PATIENCE_MS, "replaced");
-	CHECK_INT(wire_conn_fault(&link->wire), LINK_FAULT_NONE);
+	CHECK_INT(wire_conn_fault(&link->wire), CONN_FAULT_NONE);
 	world_done();
 }
 

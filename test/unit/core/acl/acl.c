@@ -189,7 +189,7 @@ static struct prefix48 prefix6_now(void)
 static void tell_fact(struct policies *to, size_t slot)
 {
 	const struct fact *fact = &facts[slot];
-	const struct held_kind *kind = kind_hold(to, fact->kind);
+	const struct held_identity *kind = identity_hold(to, fact->kind);
 	const char *host_if = TEXT("%zu", slot);
 
 	if (slot < LOCAL)
@@ -203,7 +203,7 @@ static void tell_fact(struct policies *to, size_t slot)
 		policies_set_node(to, fact->ip, fact->outside);
 	else if (slot < SETTINGS)
 		CHECK(policies_put(to, &fact->object));
-	kind_release(to, kind);
+	identity_release(to, kind);
 	if (slot < SETTINGS)
 		return;
 	policies_expect_namespaces(to, fact->there);

@@ -7,26 +7,26 @@ static void a_kind_has_one_form_and_is_held_once(void)
 {
 	struct label labels[] = { { "b", "" }, { "a", "1" } };
 	struct named_port port = { "p", PROTOCOL_TCP, 0x150 };
-	const struct held_kind *kind;
-	struct kind_id id;
+	const struct held_identity *kind;
+	struct identity_id id;
 	struct bytes bytes;
 
 	begin_world();
-	bytes = kind_pack(&(struct kind){ "n", { 2, labels }, 1, &port }, &arena);
+	bytes = identity_pack(&(struct kind){ "n", { 2, labels }, 1, &port }, &arena);
 	CHECK(bytes_equal(bytes, BYTES("n\0\0\2a\0"
 				       "1\0b\0\0\0\1p\0\6\1\x50")));
-	kind = kind_hold(policies, bytes);
+	kind = identity_hold(policies, bytes);
 	REQUIRE(kind && kind->n_labels == 2 && kind->n_ports == 1);
-	CHECK_STR(kind_label(kind, "a"), "1");
-	CHECK_UINT(kind_unpack(kind, &arena)->ports[0].number, 0x150);
+	CHECK_STR(identity_label(kind, "a"), "1");
+	CHECK_UINT(identity_unpack(kind, &arena)->ports[0].number, 0x150);
 	id = kind->id;
-	CHECK(kind_hold(policies, bytes) == kind && kind_hold_id(policies, &id) == kind);
+	CHECK(identity_hold(policies, bytes) == kind && identity_hold_id(policies, &id) == kind);
 	policies_set_remote(policies, POD(1), kind);
 	for (int i = 0; i < 3; i++)
-		kind_release(policies, kind);
-	CHECK(policies_kind_at(policies, POD(1)) == kind);
+		identity_release(policies, kind);
+	CHECK(policies_identity_at(policies, POD(1)) == kind);
 	policies_set_remote(policies, POD(1), NULL);
-	CHECK(!kind_hold_id(policies, &id));
+	CHECK(!identity_hold_id(policies, &id));
 }
 
 /* Each order of release: a pattern may go before its borrowers. */
@@ -35,7 +35,7 @@ static void kinds_that_are_alike_share_their_texts(void)
 	enum { N = 3 };
 
 	for (size_t first = 0; first < N; first++) {
-		const struct held_kind *kinds[N];
+		const struct held_identity *kinds[N];
 		struct bytes bytes[N];
 
 		begin_world();
@@ -44,32 +44,33 @@ static void kinds_that_are_alike_share_their_texts(void)
 						  { i < 2 ? "index" : "a", TEXT("%zu", i) } };
 			struct named_port port = { "p", PROTOCOL_TCP, i < 2 ? 80 : 81 };
 
-			bytes[i] =
-				kind_pack(&(struct kind){ "n", { 2, labels }, 1, &port }, &arena);
-			kinds[i] = kind_hold(policies, bytes[i]);
+			bytes[i] = identity_pack(&(struct kind){ "n", { 2, labels }, 1, &port },
+						 &arena);
+			kinds[i] = identity_hold(policies, bytes[i]);
 			REQUIRE(kinds[i]);
-			CHECK(kind_label(kinds[i], "app") == kind_label(kinds[0], "app"));
+			CHECK(identity_label(kinds[i], "app") == identity_label(kinds[0], "app"));
 		}
 		for (size_t gone = 0; gone < N; gone++) {
-			struct kind_id id = kinds[(first + gone) % N]->id;
+			struct identity_id id = kinds[(first + gone) % N]->id;
 
 			for (size_t i = first + gone; i < first + N; i++)
-				CHECK(bytes_equal(kind_bytes(kinds[i % N], &arena), bytes[i % N]));
-			kind_release(policies, kinds[(first + gone) % N]);
-			CHECK(!kind_hold_id(policies, &id));
+				CHECK(bytes_equal(identity_bytes(kinds[i % N], &arena),
+						  bytes[i % N]));
+			identity_release(policies, kinds[(first + gone) % N]);
+			CHECK(!identity_hold_id(policies, &id));
 		}
 	}
 }
 
 static void a_small_kind_keeps_no_large_one_in_memory(void)
 {
-	const struct held_kind *large, *small;
+	const struct held_identity *large, *small;
 
 	begin_world();
-	large = kind_hold(policies, kind_of("n", TEXT("'app':'%060d','b':'%060d'", 0, 0), ""));
-	small = kind_hold(policies, kind_of("n", TEXT("'app':'%060d'", 0), ""));
+	large = identity_hold(policies, kind_of("n", TEXT("'app':'%060d','b':'%060d'", 0, 0), ""));
+	small = identity_hold(policies, kind_of("n", TEXT("'app':'%060d'", 0), ""));
 	REQUIRE(large && small);
-	CHECK(kind_label(small, "app") != kind_label(large, "app"));
+	CHECK(identity_label(small, "app") != identity_label(large, "app"));
 }
 
 static void other_bytes_are_no_kind(void)
@@ -90,10 +91,10 @@ static void other_bytes_are_no_kind(void)
 
 	begin_world();
 	for (size_t i = 0; i < sizeof(bad) / sizeof(*bad); i++)
-		CHECK(!kind_hold(policies, bad[i]));
+		CHECK(!identity_hold(policies, bad[i]));
 	good = kind_of("n", "'a':'b'", "{'name':'p','containerPort':1}");
 	while (good.len-- > 0)
-		CHECK(!kind_hold(policies, good));
+		CHECK(!identity_hold(policies, good));
 }
 
 static void a_kind_that_is_too_large_is_not_packed(void)
@@ -102,23 +103,23 @@ static void a_kind_that_is_too_large_is_not_packed(void)
 	struct kind kind = { "n", { 1, &label } };
 
 	begin_world();
-	label.value = TEXT("%0*d", KIND_BYTES_MAX - 9, 0);
-	CHECK(kind_hold(policies, kind_pack(&kind, &arena)));
+	label.value = TEXT("%0*d", IDENTITY_BYTES_MAX - 9, 0);
+	CHECK(identity_hold(policies, identity_pack(&kind, &arena)));
 	label.value = TEXT("%s0", label.value);
-	CHECK_UINT(kind_pack(&kind, &arena).len, 0);
+	CHECK_UINT(identity_pack(&kind, &arena).len, 0);
 }
 
 static void unknown_labels_are_not_no_labels(void)
 {
-	const struct held_kind *kind;
+	const struct held_identity *kind;
 
 	begin_world();
-	kind = kind_hold_unlabelled(policies, "n");
+	kind = identity_hold_unlabelled(policies, "n");
 	REQUIRE(kind && kind->unlabelled);
-	CHECK(kind_hold(policies, kind_bytes(kind, &arena)) == kind);
-	CHECK(kind_hold(policies, kind_of("n", "", "")) != kind);
-	CHECK(!kind_hold_unlabelled(policies, "") &&
-	      !kind_hold_unlabelled(policies, TEXT("%064d", 0)));
+	CHECK(identity_hold(policies, identity_bytes(kind, &arena)) == kind);
+	CHECK(identity_hold(policies, kind_of("n", "", "")) != kind);
+	CHECK(!identity_hold_unlabelled(policies, "") &&
+	      !identity_hold_unlabelled(policies, TEXT("%064d", 0)));
 }
 
 int main(void)

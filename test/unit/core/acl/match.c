@@ -230,7 +230,7 @@ static void unknown_labels_match_empty_selectors_only(void)
 {
 	begin();
 	put_local(NEW, "a", NULL, "");
-	CHECK(reaches(WEB, NEW, 80) && !policies_kind_at(policies, POD(NEW)));
+	CHECK(reaches(WEB, NEW, 80) && !policies_identity_at(policies, POD(NEW)));
 	put_policy("a", "p",
 		   "'podSelector':{'matchExpressions':[{'key':'x',"
 		   "'operator':'DoesNotExist'}]},'ingress':[{}]");

@@ -24,7 +24,7 @@ static const char *reason(struct door *door, const char *from, const char *to)
 static void finds_the_ends(void)
 {
 	struct door door;
-	struct wire_pod web;
+	struct attach_pod web;
 
 	start_plain(&door);
 	load(&door, OBJECTS(ALLOW_WEB));
@@ -77,15 +77,15 @@ static void does_not_guess_of_an_unknown_block(void)
 {
 	struct door door;
 	const char *address;
-	uint32_t link, block;
+	uint32_t conn, block;
 
 	door_init(&door);
 	door.settings.policy_off = false;
 	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
 	block = must(&door.ledger, acquire_of(1, epoch_of(&door.ledger, 1), 1, 1)).blocks[0];
 	door_start(&door);
-	link = door_accept(&door, door_hello_of(&door, 1));
-	door_show(&door, link, 0);
+	conn = door_accept(&door, door_hello_of(&door, 1));
+	door_show(&door, conn, 0);
 	address = text_ip4(TEXT_BUF(IP4), door.ledger.config.range.ip + block * BLOCK_SIZE + 9);
 	CHECK_INT(explain(&door, "203.0.113.9", address)->verdict, VERDICT_ALLOWED);
 	begin_load(&door, OBJECTS(DENY_ALL));
@@ -113,7 +113,7 @@ static void knows_of_a_spent_budget(void)
 {
 	enum { SELECTORS = 128, PODS = 2200 };
 	char rules[SELECTORS * 120], policy[sizeof(rules) + 200];
-	const struct held_kind *kind;
+	const struct held_identity *kind;
 	struct door door;
 	size_t len = 0;
 	uint32_t first;
@@ -141,7 +141,7 @@ static void knows_of_a_spent_budget(void)
 }
 
 /* Returns whether it was logged. */
-static bool refuse(struct door *door, uint32_t from, struct wire_pod to, uint16_t port,
+static bool refuse(struct door *door, uint32_t from, struct attach_pod to, uint16_t port,
 		   uint64_t chain)
 {
 	struct flow flow = { ip_from4(from), ip_from4(to.ip), PROTOCOL_TCP, port };
@@ -154,7 +154,7 @@ static bool refuse(struct door *door, uint32_t from, struct wire_pod to, uint16_
 
 static void a_flood_hides_no_other_pod(void)
 {
-	struct wire_pod db, job, scanner;
+	struct attach_pod db, job, scanner;
 	struct door door;
 	unsigned lines = 0;
 	uint64_t chain;
@@ -167,19 +167,19 @@ static void a_flood_hides_no_other_pod(void)
 	chain = filtered(&door, db).chains[INGRESS];
 	for (uint16_t port = 1; port < 1000; port++)
 		lines += refuse(&door, scanner.ip, db, port, chain);
-	CHECK_UINT(lines, REFUSALS_SENDER_BURST);
+	CHECK_UINT(lines, DENY_LOG_SENDER_BURST);
 	CHECK(refuse(&door, job.ip, db, 80, chain));
 	CHECK(strstr(door.said, "default/job (") && strstr(door.said, " to default/db ("));
 	CHECK(strstr(door.said, "tcp/80: ingress isolated by default/web, which allows app=web"));
 	CHECK(!refuse(&door, job.ip, db, 80, chain));
 	CHECK(refuse(&door, job.ip, db, 80, chain + 1) && strstr(door.said, "earlier policies"));
-	door_wait(&door, REFUSALS_SENDER_MS);
+	door_wait(&door, DENY_LOG_SENDER_MS);
 	CHECK(refuse(&door, scanner.ip, db, 1, chain) && strstr(door.said, "not logged"));
 	CHECK(!refuse(&door, scanner.ip, db, 2, chain));
 	lines = 0;
 	for (uint32_t host = 1; host < 1000; host++)
 		lines += refuse(&door, 0xcb000000 + host, db, 80, chain);
-	CHECK(lines > 0 && lines <= REFUSALS_BURST);
+	CHECK(lines > 0 && lines <= DENY_LOG_BURST);
 	door_done(&door);
 }
 

@@ -164,7 +164,7 @@ static void a_liar_speaks_only_for_itself(void)
 	door_done(&door);
 }
 
-static uint32_t give_block(unsigned number)
+static uint32_t encode_block(unsigned number)
 {
 	const struct peer_row *row = row_by_number(&door.ledger, number);
 	struct command command = { .uid = row->uid,
@@ -185,8 +185,8 @@ static void a_liar_has_one_path_to_each_other_node(void)
 	struct query_id id;
 
 	begin_cluster();
-	paths[2].peer = give_block(7);
-	paths[3] = paths[4] = (struct query_path){ give_block(8), 5, 5, QUERY_PATH_UNREACHABLE };
+	paths[2].peer = encode_block(7);
+	paths[3] = paths[4] = (struct query_path){ encode_block(8), 5, 5, QUERY_PATH_UNREACHABLE };
 	facts.paths = paths;
 	facts.n_paths = 5;
 	request_query(CLIENT, QUERY_OF_STATE, QUERY_ALL);

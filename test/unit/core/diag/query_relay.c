@@ -147,7 +147,7 @@ static void one_true_answer_of_each_origin_is_relayed(void)
 	CHECK(is_up(link_b));
 	hear_answer(link_b, &id, junk_of(&other, 9, 10));
 	CHECK(!is_up(link_b));
-	pass_ms(SPREAD_MS + LINK_FLUSH_MS);
+	pass_ms(SPREAD_MS + CONN_FLUSH_MS);
 	CHECK_UINT(n_relayed, 2);
 	door_done(&door);
 }
@@ -169,7 +169,7 @@ static void a_slow_link_gets_a_bounded_queue(void)
 	door_wait(&door, 1000); /* ends only if no deadline spins */
 	CHECK_UINT(n_relayed, 1);
 	door.slow = 0;
-	door_step(&door, (struct event){ .type = EVENT_LINK_WRITABLE, .link.link = link_a });
+	door_step(&door, (struct event){ .type = EVENT_CONN_WRITABLE, .conn.conn = link_a });
 	CHECK_UINT(n_relayed, 3);
 	door_wait(&door, 1000);
 	CHECK_UINT(n_relayed, 1 + QUERY_QUEUE_BYTES / 7104 + 1);

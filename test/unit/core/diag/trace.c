@@ -35,16 +35,16 @@ static void request_trace(uint32_t client, struct ip from, struct ip to)
 }
 
 /* The last one over this link. */
-static struct watch_message sent(uint32_t link)
+static struct capture_message sent(uint32_t conn)
 {
-	const struct door_sent *last = door_sent(&door, link, MESSAGE_WATCH);
+	const struct door_sent *last = door_sent(&door, conn, MESSAGE_CAPTURE);
 
-	return last ? last->message.watch : (struct watch_message){ 0 };
+	return last ? last->message.watch : (struct capture_message){ 0 };
 }
 
-static void hear(uint32_t link, struct watch_message watch)
+static void hear(uint32_t conn, struct capture_message watch)
 {
-	door_hear(&door, link, &(struct message){ .type = MESSAGE_WATCH, .watch = watch });
+	door_hear(&door, conn, &(struct message){ .type = MESSAGE_CAPTURE, .watch = watch });
 }
 
 /* The report lives until the next step. */
@@ -58,10 +58,10 @@ static const struct trace_report *await_report(void)
 	return door.answer.trace;
 }
 
-static struct watch_message left_by_tunnel(uint32_t number, enum watch_step step)
+static struct capture_message left_by_tunnel(uint32_t number, enum capture_step step)
 {
-	return (struct watch_message){ number, step, .packet = { FATE_LEFT, .out = "weft-vx" },
-				       .tunnel = { FATE_LEFT, .out = "eth0" } };
+	return (struct capture_message){ number, step, .packet = { FATE_LEFT, .out = "weft-vx" },
+					 .tunnel = { FATE_LEFT, .out = "eth0" } };
 }
 
 static void a_silent_node_is_not_blamed(void)
@@ -72,15 +72,15 @@ static void a_silent_node_is_not_blamed(void)
 	begin();
 	request_trace(CLIENT, underlay_of(2), underlay_of(3));
 	number = sent(link_b).number;
-	CHECK(sent(link_b).step == WATCH_ASK && sent(link_a).step == WATCH_UNKNOWN);
+	CHECK(sent(link_b).step == CAPTURE_ASK && sent(link_a).step == CAPTURE_UNKNOWN);
 	door_wait(&door, TRACE_ASK_MS);
-	hear(link_a, left_by_tunnel(number, WATCH_RUNS));
-	hear(link_a, left_by_tunnel(number, WATCH_ENDED));
+	hear(link_a, left_by_tunnel(number, CAPTURE_RUNS));
+	hear(link_a, left_by_tunnel(number, CAPTURE_ENDED));
 	report = await_report();
 	CHECK(report->verdict == HOP_UNKNOWN && strstr(report->summary, "was not watched"));
 	CHECK(strstr(report->next, "weftctl trace"));
 	CHECK(strstr(report->hops[report->n_hops - 1].detail, "firewall. Run 'weftctl doctor'"));
-	CHECK_UINT(links_find(&door.core->member.links, link_b)->state, LINK_UP);
+	CHECK_UINT(conns_find(&door.core->member.conns, link_b)->state, CONN_UP);
 	door_done(&door);
 }
 
@@ -93,12 +93,12 @@ static enum hop_result verdict_of_no_arrival(int64_t late_ms, bool lossy)
 	request_trace(CLIENT, underlay_of(2), underlay_of(3));
 	number = sent(link_b).number;
 	door_wait(&door, late_ms);
-	hear(link_b, (struct watch_message){ number, WATCH_RUNS });
-	hear(link_a, left_by_tunnel(number, WATCH_RUNS));
+	hear(link_b, (struct capture_message){ number, CAPTURE_RUNS });
+	hear(link_a, left_by_tunnel(number, CAPTURE_RUNS));
 	door_wait(&door, TRACE_FLIGHT_MS);
-	CHECK_UINT(sent(link_b).step, WATCH_STOP);
-	hear(link_a, left_by_tunnel(number, WATCH_ENDED));
-	hear(link_b, (struct watch_message){ number, WATCH_ENDED, .lossy = lossy });
+	CHECK_UINT(sent(link_b).step, CAPTURE_STOP);
+	hear(link_a, left_by_tunnel(number, CAPTURE_ENDED));
+	hear(link_b, (struct capture_message){ number, CAPTURE_ENDED, .lossy = lossy });
 	verdict = await_report()->verdict;
 	door_done(&door);
 	return verdict;
@@ -114,7 +114,8 @@ static void only_an_unbroken_watch_proves_a_loss(void)
 /* Only its tunnel packets pass a hook. */
 static void a_flow_on_the_fast_path_has_no_verdict(void)
 {
-	struct watch_message news = { .step = WATCH_ENDED, .tunnel = { FATE_LOCAL, .in = "eth0" } };
+	struct capture_message news = { .step = CAPTURE_ENDED,
+					.tunnel = { FATE_LOCAL, .in = "eth0" } };
 	const struct trace_report *report;
 
 	begin();
@@ -128,9 +129,9 @@ static void a_flow_on_the_fast_path_has_no_verdict(void)
 
 static void a_liar_speaks_only_for_itself(void)
 {
-	struct watch_message lie = { .step = WATCH_ENDED,
-				     .packet = { FATE_DROPPED, .family = "ip", .table = "a; reboot",
-						 .chain = "b" } };
+	struct capture_message lie = { .step = CAPTURE_ENDED,
+				       .packet = { FATE_DROPPED, .family = "ip",
+						   .table = "a; reboot", .chain = "b" } };
 	const struct trace_report *report;
 
 	begin();
@@ -149,7 +150,8 @@ static void a_refusal_is_shown_with_its_reason(void)
 {
 	begin();
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
-	hear(link_b, (struct watch_message){ sent(link_b).number, WATCH_REFUSED, .text = "no" });
+	hear(link_b,
+	     (struct capture_message){ sent(link_b).number, CAPTURE_REFUSED, .text = "no" });
 	CHECK(strcmp(await_report()->hops[0].detail, "no") == 0);
 	door_done(&door);
 }
@@ -162,7 +164,7 @@ static void a_node_without_a_link_is_dialled(void)
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(9));
 	CHECK_UINT(door.answer.code, ANSWER_FAILED);
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(4));
-	CHECK(links_to(&door.core->member.links, &control));
+	CHECK(conns_to(&door.core->member.conns, &control));
 	CHECK(strstr(await_report()->hops[0].detail, "cannot be reached"));
 	door_done(&door);
 }
@@ -174,37 +176,38 @@ static void one_trace_runs_until_its_client_leaves(void)
 	request_trace(CLIENT + 1, underlay_of(2), underlay_of(3));
 	CHECK_UINT(door.answer.code, ANSWER_TRY_LATER);
 	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = CLIENT });
-	CHECK(sent(link_b).step == WATCH_STOP && !door.core->diag.trace);
+	CHECK(sent(link_b).step == CAPTURE_STOP && !door.core->diag.trace);
 	door_done(&door);
 }
 
 static void members_get_few_watches(void)
 {
-	struct watch_message ask = { 1, WATCH_ASK };
+	struct capture_message ask = { 1, CAPTURE_ASK };
 
 	begin();
 	ask.flow = (struct flow){ underlay_of(2), underlay_of(3) };
 	hear(link_a, ask);
 	CHECK(strstr(sent(link_a).text, "neither"));
-	ask.flow.to = core_address(&door.core->node);
-	for (int i = 0; i < 2 * WATCH_BURST; i++)
+	ask.flow.to = node_underlay_ip(&door.core->node);
+	for (int i = 0; i < 2 * CAPTURE_BURST; i++)
 		hear(link_a, ask);
-	CHECK_UINT(door.core->diag.watch->serial, WATCH_BURST - 1);
+	CHECK_UINT(door.core->diag.watch->serial, CAPTURE_BURST - 1);
 	hear(link_b, ask);
 	CHECK(strstr(sent(link_b).text, "another trace"));
-	hear(link_b, (struct watch_message){ 1, WATCH_STOP });
+	hear(link_b, (struct capture_message){ 1, CAPTURE_STOP });
 	CHECK(door.core->diag.watch->wanted);
 	request_trace(CLIENT, ask.flow.from, ask.flow.to);
 	CHECK(strstr(sent(link_a).text, "of its own"));
-	CHECK_UINT(door.core->diag.watch->serial, WATCH_BURST);
+	CHECK_UINT(door.core->diag.watch->serial, CAPTURE_BURST);
 	door_done(&door);
 }
 
 static void a_watch_ends_with_its_link(void)
 {
 	begin();
-	hear(link_a, (struct watch_message){
-			     1, WATCH_ASK, { underlay_of(2), core_address(&door.core->node) } });
+	hear(link_a,
+	     (struct capture_message){
+		     1, CAPTURE_ASK, { underlay_of(2), node_underlay_ip(&door.core->node) } });
 	CHECK(door.core->diag.watch->wanted);
 	door_close(&door, link_a);
 	CHECK(!door.core->diag.watch->wanted);
@@ -212,19 +215,19 @@ static void a_watch_ends_with_its_link(void)
 }
 
 /* door_step() would follow with further steps, and they end the report's life. */
-static const struct trace_report *report_of(struct watch_message news)
+static const struct trace_report *report_of(struct capture_message news)
 {
-	struct message message = { .type = MESSAGE_WATCH, .watch = news };
-	struct event event = { .type = EVENT_LINK_MESSAGE };
+	struct message message = { .type = MESSAGE_CAPTURE, .watch = news };
+	struct event event = { .type = EVENT_CONN_MESSAGE };
 	const struct actions *actions;
 
 	begin();
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
 	message.watch.number = sent(link_b).number;
-	message.watch.step = WATCH_ENDED;
+	message.watch.step = CAPTURE_ENDED;
 	event.now = door.now;
-	event.link.link = link_b;
-	event.link.message = &message;
+	event.conn.conn = link_b;
+	event.conn.message = &message;
 	actions = core_step(door.core, &event);
 	for (size_t i = 0; i < actions->n; i++)
 		door_keep(&door, &actions->items[i]);
@@ -233,12 +236,12 @@ static const struct trace_report *report_of(struct watch_message news)
 
 static const struct trace_report *report_after(struct sighting packet, struct sighting tunnel)
 {
-	return report_of((struct watch_message){ .packet = packet, .tunnel = tunnel });
+	return report_of((struct capture_message){ .packet = packet, .tunnel = tunnel });
 }
 
 static bool next_names_device(const char *device, enum route_lookup_state onward)
 {
-	struct watch_message news = { .packet = { FATE_SEEN }, .onward = { onward } };
+	struct capture_message news = { .packet = { FATE_SEEN }, .onward = { onward } };
 	bool named;
 
 	news.packet.first = (struct flow){ ip_from4(0xcb007109), ip_from4(0xcb00710a) };
@@ -375,12 +378,12 @@ static void the_tunnels_hint_leads_to_doctor(void)
 }
 
 /* Without the core's part of a trace: node-2 and node-3 have watched. */
-static const struct trace_report *report_between(struct ip from, struct watch_message sender)
+static const struct trace_report *report_between(struct ip from, struct capture_message sender)
 {
 	struct trace_facts facts = {
 		.flow = { from, underlay_of(3) },
 		.sides = { { uid_of(2), "node-2", true, sender },
-			   { uid_of(3), "node-3", true, { .step = WATCH_ENDED } } }
+			   { uid_of(3), "node-3", true, { .step = CAPTURE_ENDED } } }
 	};
 
 	return trace_hops_report(&door.core->diag, &facts);
@@ -388,8 +391,8 @@ static const struct trace_report *report_between(struct ip from, struct watch_me
 
 static void the_size_is_called_untested(void)
 {
-	struct watch_message news = { .step = WATCH_ENDED,
-				      .onward = { ROUTE_LOOKUP_WHOLE, .mtu = 1450 } };
+	struct capture_message news = { .step = CAPTURE_ENDED,
+					.onward = { ROUTE_LOOKUP_WHOLE, .mtu = 1450 } };
 
 	begin();
 	CHECK(has_note(report_between(underlay_of(2), news),
@@ -412,10 +415,10 @@ static uint32_t join_with_probes(unsigned number)
 {
 	struct member_update update = door_member_of(number, 1, 1);
 	const struct ledger *view = &door.core->node.view;
-	uint32_t link = door_join(&door, number), block = 0;
+	uint32_t conn = door_join(&door, number), block = 0;
 	struct arena arena;
 
-	door_hear(&door, link,
+	door_hear(&door, conn,
 		  &(struct message){ .type = MESSAGE_COMMAND,
 				     .command = acquire_of(number, epoch_of(view, number), 1, 1) });
 	while (!uid_eq(&view->blocks[block].owner, &update.uid))
@@ -424,9 +427,9 @@ static uint32_t join_with_probes(unsigned number)
 	update.body.answers_probes = true;
 	arena_init(&arena, ARENA_UNLIMITED);
 	door_sign(&door, &update, &arena);
-	door_tell(&door, link, door_decoded(update));
+	door_tell(&door, conn, door_decoded(update));
 	arena_done(&arena);
-	return link;
+	return conn;
 }
 
 /* It stays so: no round ends. */
@@ -469,12 +472,12 @@ static void pass_pause(void)
 	(void)trace_kept(&door.core->diag, &(int64_t){ 0 });
 }
 
-static const struct trace_report *kept_after(enum watch_step step)
+static const struct trace_report *kept_after(enum capture_step step)
 {
 	hear(link_b,
-	     (struct watch_message){ sent(link_b).number, step,
-				     .tunnel = { FATE_DROPPED, .handle = 1, .rule = "private",
-						 .comment = "private" } });
+	     (struct capture_message){ sent(link_b).number, step,
+				       .tunnel = { FATE_DROPPED, .handle = 1, .rule = "private",
+						   .comment = "private" } });
 	door_wait(&door, TRACE_ASK_MS + TRACE_PROBE_WAIT_MS);
 	return trace_kept(&door.core->diag, &(int64_t){ 0 });
 }
@@ -486,7 +489,7 @@ static void the_page_traces_the_worst_path_after_each_pause(void)
 	begin_unreachable();
 	CHECK(!door.core->diag.trace && look());
 	CHECK(sent(link_b).yields && sent(link_b).flow.port == 6787);
-	report = kept_after(WATCH_ENDED);
+	report = kept_after(CAPTURE_ENDED);
 	REQUIRE(report && report->verdict == HOP_DROPPED);
 	CHECK_STR(report->hops[report->n_hops - 1].detail, "");
 	CHECK(!look() && trace_kept(&door.core->diag, &(int64_t){ 0 }));
@@ -500,7 +503,7 @@ static void a_hint_is_not_shown_after_it_has_worked(void)
 	struct uid uid = uid_of(3);
 
 	begin_unreachable();
-	CHECK(look() && kept_after(WATCH_ENDED));
+	CHECK(look() && kept_after(CAPTURE_ENDED));
 	paths_find(&door.core->route.paths, &uid)->unreachable = UNREACHABLE_IN;
 	CHECK(!trace_kept(&door.core->diag, &(int64_t){ 0 }));
 	door_done(&door);
@@ -509,7 +512,7 @@ static void a_hint_is_not_shown_after_it_has_worked(void)
 static void another_fault_waits_for_the_pause(void)
 {
 	begin_unreachable();
-	CHECK(look() && kept_after(WATCH_ENDED));
+	CHECK(look() && kept_after(CAPTURE_ENDED));
 	set_path(3, UNREACHABLE_OUT);
 	CHECK(!look() && !trace_kept(&door.core->diag, &(int64_t){ 0 }));
 	pass_pause();
@@ -520,7 +523,7 @@ static void another_fault_waits_for_the_pause(void)
 static void a_refused_attempt_is_repeated_after_the_pause(void)
 {
 	begin_unreachable();
-	CHECK(look() && kept_after(WATCH_REFUSED));
+	CHECK(look() && kept_after(CAPTURE_REFUSED));
 	CHECK(!look());
 	pass_pause();
 	CHECK(door.core->diag.trace);
@@ -529,39 +532,39 @@ static void a_refused_attempt_is_repeated_after_the_pause(void)
 
 static void the_page_yields_to_operators(void)
 {
-	struct watch_message ask = { 1, WATCH_ASK };
+	struct capture_message ask = { 1, CAPTURE_ASK };
 
 	begin_unreachable();
-	ask.flow = (struct flow){ underlay_of(2), core_address(&door.core->node) };
+	ask.flow = (struct flow){ underlay_of(2), node_underlay_ip(&door.core->node) };
 	hear(link_a, ask);
 	CHECK(!look());
-	hear(link_a, (struct watch_message){ 1, WATCH_STOP });
+	hear(link_a, (struct capture_message){ 1, CAPTURE_STOP });
 	CHECK(look());
 	hear(link_a, ask);
-	CHECK(!door.core->diag.trace && sent(link_b).step == WATCH_STOP &&
-	      watch_is_lent(&door.core->diag));
-	hear(link_a, (struct watch_message){ 1, WATCH_STOP });
+	CHECK(!door.core->diag.trace && sent(link_b).step == CAPTURE_STOP &&
+	      capture_is_lent(&door.core->diag));
+	hear(link_a, (struct capture_message){ 1, CAPTURE_STOP });
 	CHECK(!look());
 	door_done(&door);
 
 	begin_unreachable();
 	CHECK(look());
 	request_trace(CLIENT, underlay_of(3), underlay_of(2));
-	CHECK(sent(link_b).step == WATCH_STOP && sent(link_a).step == WATCH_ASK);
+	CHECK(sent(link_b).step == CAPTURE_STOP && sent(link_a).step == CAPTURE_ASK);
 	CHECK(!sent(link_a).yields && door.n_answers == 0);
 	door_done(&door);
 }
 
 static void the_pages_of_members_yield_too(void)
 {
-	struct watch_message page = { 1, WATCH_ASK, .yields = true }, ask;
+	struct capture_message page = { 1, CAPTURE_ASK, .yields = true }, ask;
 
 	begin();
-	page.flow = (struct flow){ underlay_of(2), core_address(&door.core->node) };
-	ask = (struct watch_message){ 2, WATCH_ASK, page.flow };
-	for (int i = 0; i < WATCH_BURST; i++)
+	page.flow = (struct flow){ underlay_of(2), node_underlay_ip(&door.core->node) };
+	ask = (struct capture_message){ 2, CAPTURE_ASK, page.flow };
+	for (int i = 0; i < CAPTURE_BURST; i++)
 		hear(link_a, page);
-	CHECK_UINT(door.core->diag.watch->serial, WATCH_BURST / 2);
+	CHECK_UINT(door.core->diag.watch->serial, CAPTURE_BURST / 2);
 	hear(link_b, ask);
 	CHECK(strstr(sent(link_a).text, "an operator") && door.core->diag.watch->number == 2);
 	hear(link_a, page);

@@ -9,14 +9,14 @@ static void jump(struct door *door, int64_t by_ms)
 	door_wait(door, 0);
 }
 
-static void ping(struct door *door, uint32_t link, uint64_t version)
+static void ping(struct door *door, uint32_t conn, uint64_t version)
 {
 	struct message message = {
 		.type = MESSAGE_PING,
 		.ping = { .ledger_version = version, .ledger_digest = door->ledger.digest },
 	};
 
-	door_hear(door, link, &message);
+	door_hear(door, conn, &message);
 }
 
 static void only_a_member_on_a_new_link_ends_the_hold(void)

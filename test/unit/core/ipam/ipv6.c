@@ -162,12 +162,12 @@ static void a_named_address_must_be_the_derived_one(void)
 	door_done(&door);
 }
 
-static void hear_of(struct door *door, uint32_t link, unsigned number, bool ipv6)
+static void hear_of(struct door *door, uint32_t conn, unsigned number, bool ipv6)
 {
 	struct member_update update = door_member_of(number, 1, (uint64_t)door->now.ms);
 
 	update.body.ipv6 = ipv6;
-	door_tell(door, link, update);
+	door_tell(door, conn, update);
 	door_wait(door, 2 * IPV6_LOOK_MS);
 }
 
@@ -175,14 +175,14 @@ static void nodes_that_differ_are_named(void)
 {
 	for (int here = 0; here < 2; here++) {
 		struct door door;
-		uint32_t link;
+		uint32_t conn;
 
 		start_alone(&door, here, none);
-		link = door_join(&door, 6);
-		hear_of(&door, link, 6, !here);
+		conn = door_join(&door, 6);
+		hear_of(&door, conn, 6, !here);
 		CHECK(warns(&door,
 			    here ? "node-6 has no IPv6, unlike" : "node-6 has IPv6, unlike"));
-		hear_of(&door, link, 6, here);
+		hear_of(&door, conn, 6, here);
 		CHECK(!warns(&door, "unlike"));
 		door_done(&door);
 	}
@@ -230,16 +230,16 @@ static void start_leader(struct door *door, struct prefix48 flag)
 static void the_leader_changes_only_a_prefix_that_no_node_uses(void)
 {
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	start_leader(&door, second);
 	door_wait(&door, 60000);
 	CHECK(blames(&door, "node-6 may still use the old one"));
-	link = door_accept(&door, door_hello_of(&door, 6));
-	hear_of(&door, link, 6, true);
+	conn = door_accept(&door, door_hello_of(&door, 6));
+	hear_of(&door, conn, 6, true);
 	CHECK(blames(&door, "is 2001:db8:7::/48, but the cluster has fd12:34:56::/48"));
 	CHECK(prefix48_is_none(door.forward.prefix6));
-	hear_of(&door, link, 6, false);
+	hear_of(&door, conn, 6, false);
 	CHECK(prefix48_eq(ledger_prefix6(core_inspect_view(door.core)), second));
 	CHECK(prefix48_eq(door.forward.prefix6, second));
 	door_done(&door);

@@ -168,14 +168,14 @@ static void a_block_granted_after_the_sender_looked_is_not_held(void)
 
 static void an_interface_that_was_left_alone_is_isolated_and_held(void)
 {
-	struct host_end end = { .host_if = "other", .container_id = "old", .ifname = "eth0" };
+	struct host_veth end = { .host_if = "other", .container_id = "old", .ifname = "eth0" };
 	struct cluster cluster;
 	struct door *door = &cluster.door;
 	uint32_t block = ready(&cluster);
 
 	end.ip = door->settings.range.ip + block * BLOCK_SIZE + 9;
-	door_step(door,
-		  (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { .n = 1, .ends = &end } });
+	door_step(door, (struct event){ .type = EVENT_HOST_VETHS,
+					.host_veths = { .n = 1, .ends = &end } });
 	CHECK(!is_isolated(door));
 	take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
 	show(&cluster);

@@ -132,7 +132,7 @@ static void an_attach_holds_all_blocks(void)
 {
 	const struct door_sent *sent;
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	door_init(&door);
 	door.settings.policy_off = true;
@@ -145,10 +145,10 @@ static void an_attach_holds_all_blocks(void)
 		door_step(&door, (struct event){ .type = EVENT_SAVED, .saved = &record });
 	}
 	door_start(&door);
-	link = door_accept(&door, door_hello_of(&door, 1));
-	door_show(&door, link, 0);
+	conn = door_accept(&door, door_hello_of(&door, 1));
+	door_show(&door, conn, 0);
 	door_wait(&door, 100);
-	sent = door_sent(&door, link, MESSAGE_COMMAND);
+	sent = door_sent(&door, conn, MESSAGE_COMMAND);
 	REQUIRE(sent && sent->message.command.op == COMMAND_ATTACH);
 	CHECK_UINT(sent->message.command.attach.n_holds, 20);
 	door_done(&door);

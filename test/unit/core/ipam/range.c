@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The range grows (protocol.md 3.4): the law, the feed, and agents that knew another length. */
 #include "sessions.h"
-#include "weft/host_end.h"
+#include "weft/host_veth.h"
 
 enum { FIRST_IP = 0x0a200000 };
 
@@ -112,16 +112,16 @@ static void the_ledger_and_then_the_disk_beat_the_flag(void)
 /* The agent has the old --range and no files, and a pod lives in the new part. */
 static uint32_t start_under_a_far_pod(struct cluster *cluster)
 {
-	struct host_end end = { .container_id = "old",
-				.ifname = "eth0",
-				.ip = FIRST_IP + 200 * BLOCK_SIZE + 2 };
+	struct host_veth end = { .container_id = "old",
+				 .ifname = "eth0",
+				 .ip = FIRST_IP + 200 * BLOCK_SIZE + 2 };
 	struct door *door = &cluster->door;
 
 	cluster_found(cluster);
 	must(&door->ledger, range_of(1, FIRST_IP, 18));
 	door_start(door);
-	host_end_name(end.container_id, end.ifname, end.host_if);
-	door_step(door, (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { 1, &end } });
+	host_veth_name(end.container_id, end.ifname, end.host_if);
+	door_step(door, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 1, &end } });
 	meet_leader(cluster);
 	carry_out(cluster);
 	return end.ip;

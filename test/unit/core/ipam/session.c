@@ -5,7 +5,7 @@
 
 #include "core/api/status.h"
 #include "sessions.h"
-#include "weft/host_end.h"
+#include "weft/host_veth.h"
 
 enum {
 	FIRST_EPOCH = 3, /* after the founding and the ATTACH of the leader */
@@ -442,7 +442,7 @@ static void pods_in_foreign_blocks_are_told_of(void)
 		.type = RECORD_ALLOC,
 		.pod = { .container_id = "old", .ifname = "eth0", .ip = 0x0a200342 },
 	};
-	struct host_end end = { .container_id = "old", .ifname = "eth0", .ip = 0x0a200342 };
+	struct host_veth end = { .container_id = "old", .ifname = "eth0", .ip = 0x0a200342 };
 	struct cluster cluster;
 	struct door *door = &cluster.door;
 	struct start start = {
@@ -451,7 +451,7 @@ static void pods_in_foreign_blocks_are_told_of(void)
 			      .ip = ip_from4(0xc0000205),
 			      .dev = "eth0",
 			      .mtu = 1500 },
-		.host_ends = { .n = 1, .ends = &end },
+		.host_veths = { .n = 1, .ends = &end },
 	};
 	const struct status_report *status;
 	struct command rival = attach_of(8, "node-8", 0, 1, 1);
@@ -459,7 +459,7 @@ static void pods_in_foreign_blocks_are_told_of(void)
 				.client = 99,
 				.platform = &(struct platform_news){ 0 } };
 
-	host_end_name("old", "eth0", end.host_if);
+	host_veth_name("old", "eth0", end.host_if);
 	cluster_found(&cluster);
 	rival.attach.holds[rival.attach.n_holds++] = 0x342 / BLOCK_SIZE;
 	must(&door->ledger, rival);

@@ -20,7 +20,7 @@ static void found(struct door *door)
 static enum outcome send_after(struct door *door, struct hello hello, struct command command)
 {
 	const struct door_sent *reply;
-	uint32_t link;
+	uint32_t conn;
 
 	if (command.op == COMMAND_ATTACH && !command.attach.proof_signature.b[0]) {
 		struct machine_proof secret = command.attach.proof;
@@ -28,11 +28,11 @@ static enum outcome send_after(struct door *door, struct hello hello, struct com
 		machine_prove(&secret, &door->settings.new_cluster, &command);
 	}
 	hello.uid = command.uid;
-	link = door_accept(door, hello);
+	conn = door_accept(door, hello);
 	door_forget(door);
-	door_hear(door, link, &(struct message){ .type = MESSAGE_COMMAND, .command = command });
-	door_close(door, link);
-	reply = door_sent(door, link, MESSAGE_REPLY);
+	door_hear(door, conn, &(struct message){ .type = MESSAGE_COMMAND, .command = command });
+	door_close(door, conn);
+	reply = door_sent(door, conn, MESSAGE_REPLY);
 	REQUIRE(reply != NULL);
 	return reply->message.reply.outcome;
 }
@@ -214,7 +214,7 @@ static void the_leader_dials_the_old_address(void)
 	hello = door_hello_of(&door, 2);
 	CHECK_INT(join_from(&door, 2, 2), OUTCOME_OK);
 	REQUIRE(door.n_dials == 1); /* from the cache; its back-off keeps ordinary dials away */
-	door_close(&door, door.dials[0].link);
+	door_close(&door, door.dials[0].conn);
 	CHECK_INT(send_from(&door, 9, reboot_of_2(&door, 2)), OUTCOME_BUSY);
 	CHECK(door.n_dials > 0 && endpoint_eq(&door.dials[0].to, &hello.listen));
 	door_done(&door);
@@ -234,8 +234,8 @@ static enum outcome take_over(struct door *door, unsigned number, uint32_t livin
 		outcome = send_from(door, 2, command);
 		door_wait(door, 1000);
 		for (size_t i = 0; i < door->n_dials; i++) {
-			door_reach(door, door->dials[i].link, hello);
-			door_close(door, door->dials[i].link);
+			door_reach(door, door->dials[i].conn, hello);
+			door_close(door, door->dials[i].conn);
 		}
 		if (living_link && second == 8)
 			door_hear(door, living_link, &(struct message){ .type = MESSAGE_PING });
@@ -247,7 +247,7 @@ static void found_with_2(struct door *door)
 {
 	found(door);
 	CHECK_INT(join_from(door, 2, 2), OUTCOME_OK);
-	door_close(door, door->dials[0].link);
+	door_close(door, door->dials[0].conn);
 }
 
 static void a_living_link_wins_against_the_dial(void)
@@ -305,7 +305,7 @@ static void an_interrupted_command_is_dropped(void)
 		door_init_alone(&door);
 		door_start(&door);
 		(void)door_join(&door, 2);
-		witness_ask(&door.core->leader); /* the leader waits for node-2 */
+		catch_up_ask(&door.core->leader); /* the leader waits for node-2 */
 		for (size_t i = 0; i < 2; i++)
 			door_step(&door,
 				  (struct event){ .type = EVENT_REQUEST, .request = &requests[i] });

@@ -9,7 +9,7 @@ enum { LAST = 9, NEW_KEY = 77 };
 
 static struct door door;
 static struct ledger later, boast;
-static uint32_t links[32]; /* by number; 0: none */
+static uint32_t conns[32]; /* by number; 0: none */
 static const struct ledger *shows[32];
 
 static const struct ledger *view(void)
@@ -23,7 +23,7 @@ static void ping(unsigned number)
 				   .ping = { .ledger_version = shows[number]->version,
 					     .ledger_digest = shows[number]->digest } };
 
-	door_hear(&door, links[number], &message);
+	door_hear(&door, conns[number], &message);
 }
 
 static void send_rows(unsigned number, uint64_t after, size_t bytes)
@@ -33,7 +33,7 @@ static void send_rows(unsigned number, uint64_t after, size_t bytes)
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	ledger_feed_next(shows[number], after, 0, bytes, &arena, &message.feed);
-	door_hear(&door, links[number], &message);
+	door_hear(&door, conns[number], &message);
 	arena_done(&arena);
 }
 
@@ -43,8 +43,8 @@ static void meet_at(unsigned number, unsigned address, const struct ledger *ledg
 
 	hello.listen = endpoint_of(address);
 	hello.ledger_version = ledger->version;
-	if (!links[number])
-		links[number] = door_accept(&door, hello);
+	if (!conns[number])
+		conns[number] = door_accept(&door, hello);
 	shows[number] = ledger;
 	ping(number);
 }
@@ -56,8 +56,8 @@ static void meet(unsigned number, const struct ledger *ledger)
 
 static void part(unsigned number)
 {
-	door_close(&door, links[number]);
-	links[number] = 0;
+	door_close(&door, conns[number]);
+	conns[number] = 0;
 }
 
 /* Each neighbour shows its ledger every two seconds. */
@@ -65,7 +65,7 @@ static uint64_t term_after(int seconds)
 {
 	for (;; seconds -= 2) {
 		for (unsigned number = 0; number < 32; number++) {
-			if (!links[number])
+			if (!conns[number])
 				continue;
 			ping(number);
 			if (shows[number] != view())
@@ -98,7 +98,7 @@ static void start_member(unsigned last)
 	door_was_member(&door);
 	door_start(&door);
 	meet(1, view());
-	door_attach(&door, links[1], 1, last);
+	door_attach(&door, conns[1], 1, last);
 	ping(1);
 	make_term(2, 2);
 }
@@ -109,7 +109,7 @@ static void start_leader(unsigned last)
 	door_init_alone(&door);
 	door_start(&door);
 	for (unsigned number = 2; number <= last; number++) {
-		links[number] = door_join(&door, number);
+		conns[number] = door_join(&door, number);
 		meet(number, view());
 	}
 	ledger_copy(&door.ledger, view());
@@ -118,7 +118,7 @@ static void start_leader(unsigned last)
 
 static void end(void)
 {
-	memset(links, 0, sizeof(links));
+	memset(conns, 0, sizeof(conns));
 	ledger_done(&later);
 	ledger_done(&boast);
 	door_done(&door);
@@ -202,12 +202,12 @@ static void no_restart_leads_back_or_sideways(void)
 	CHECK_UINT(term_after(0), 2);
 	part(1);
 	door.saved[door.n_saved++] = (struct record){ .type = RECORD_VIEW }; /* a reboot */
-	memset(links, 0, sizeof(links));
+	memset(conns, 0, sizeof(conns));
 	door_again(&door);
 	meet(2, &door.ledger);
 	meet(3, &door.ledger);
 	CHECK_UINT(term_after(10), 0);
-	CHECK_UINT(door.core->member.links.n_shunned, 0);
+	CHECK_UINT(door.core->member.conns.n_shunned, 0);
 	end();
 }
 
@@ -230,8 +230,8 @@ static void a_dialled_guest_counts_only_for_a_node_that_is_left_alone(void)
 	part(1);
 	meet(20, &later);
 	meet(21, &later);
-	for (size_t i = 0; i < door.core->member.links.n; i++)
-		door.core->member.links.items[i]->dialled = true;
+	for (size_t i = 0; i < door.core->member.conns.n; i++)
+		door.core->member.conns.items[i]->dialled = true;
 	CHECK_UINT(term_after(590), 1);
 	CHECK_UINT(term_after(12), 2);
 	end();
@@ -290,7 +290,7 @@ static void the_leader_gives_way_at_a_fork(void)
 	door_forget(&door);
 	door.ledger.digest++;
 	meet(1, &door.ledger);
-	sent = door_sent(&door, links[1], MESSAGE_FEED);
+	sent = door_sent(&door, conns[1], MESSAGE_FEED);
 	CHECK(!sent || !sent->message.feed.want);
 	end();
 }
@@ -336,7 +336,7 @@ static void a_higher_claim_does_not_free_an_outvoted_leader(void)
 	meet_boasting_guest();
 	meet(2, &later);
 	CHECK_UINT(term_after(40), 1);
-	CHECK(!witness_heard(&door.core->leader));
+	CHECK(!catch_up_heard(&door.core->leader));
 	end();
 }
 
@@ -359,7 +359,7 @@ static void without_its_last_link_the_leader_asks_again(void)
 	(void)door_join(&door, 7);
 	meet(20, &later);
 	meet(2, view());
-	door_wait(&door, WITNESS_LINKED_MS - 1);
+	door_wait(&door, CATCH_UP_LINKED_MS - 1);
 	CHECK(!row_by_number(view(), 7));
 	door_wait(&door, 1);
 	CHECK(row_by_number(view(), 7));
@@ -372,9 +372,9 @@ static void a_witness_of_another_value_is_waited_for(void)
 	part(2);
 	door.ledger.digest++;
 	meet(2, &door.ledger);
-	CHECK(!witness_heard(&door.core->leader));
+	CHECK(!catch_up_heard(&door.core->leader));
 	meet(2, view());
-	CHECK(witness_heard(&door.core->leader));
+	CHECK(catch_up_heard(&door.core->leader));
 	end();
 }
 
@@ -383,7 +383,7 @@ static void a_returning_leader_waits_among_rivals(void)
 	struct hello hello;
 
 	start_leader(2);
-	terms_begin(&door.core->leader, view(), 0);
+	election_begin(&door.core->leader, view(), 0);
 	door_step(
 		&door,
 		door_answer(&door,
@@ -395,12 +395,12 @@ static void a_returning_leader_waits_among_rivals(void)
 	hello = door_hello_of(&door, 2);
 	hello.term_pk = later.config.term_pk;
 	hello.ledger_version = later.version;
-	links[2] = door_accept(&door, hello);
+	conns[2] = door_accept(&door, hello);
 	meet(2, &later);
-	CHECK(!witness_heard(&door.core->leader));
+	CHECK(!catch_up_heard(&door.core->leader));
 	part(7);
 	CHECK_UINT(term_after(60), 2);
-	CHECK(!witness_heard(&door.core->leader));
+	CHECK(!catch_up_heard(&door.core->leader));
 	end();
 }
 
@@ -426,7 +426,7 @@ static void a_late_successor_asks_first(void)
 	must(&door.ledger, (struct command){ .uid = uid_of(1),
 					     .op = COMMAND_LEADER,
 					     .term.leader = uid_of(DOOR_SELF) });
-	door_show(&door, links[1], 0);
+	door_show(&door, conns[1], 0);
 	CHECK_UINT(term_after(8), 1);
 	CHECK_UINT(term_after(4), 2);
 	end();
@@ -471,12 +471,12 @@ static void only_the_node_that_was_asked_can_agree(void)
 
 	start_leader(3);
 	type((struct leader_request){ .successor = "node-2" });
-	REQUIRE(door_sent(&door, links[2], MESSAGE_COMMAND));
-	yes.reply.seq = door_sent(&door, links[2], MESSAGE_COMMAND)->message.command.seq;
-	door_hear(&door, links[3], &yes);
+	REQUIRE(door_sent(&door, conns[2], MESSAGE_COMMAND));
+	yes.reply.seq = door_sent(&door, conns[2], MESSAGE_COMMAND)->message.command.seq;
+	door_hear(&door, conns[3], &yes);
 	CHECK_UINT(term_after(26), 1);
 	CHECK_STR(door.answer.text, "the ledger has not moved: no answer from node-2");
-	door_hear(&door, links[2], &yes);
+	door_hear(&door, conns[2], &yes);
 	CHECK(leader_is_active(door.core->node.leader));
 	end();
 }
@@ -490,11 +490,11 @@ static void a_leader_leaves_only_to_a_willing_successor(void)
 	start_leader(2);
 	(void)door_ask(&door, REQUEST_LEAVE, "");
 	door_wait(&door, 1);
-	REQUIRE(door_sent(&door, links[2], MESSAGE_COMMAND));
-	no.reply.seq = door_sent(&door, links[2], MESSAGE_COMMAND)->message.command.seq;
-	door_hear(&door, links[2], &no);
-	door_hear(&door, links[2], &question);
-	CHECK_STR(door_sent(&door, links[2], MESSAGE_REPLY)->message.reply.text,
+	REQUIRE(door_sent(&door, conns[2], MESSAGE_COMMAND));
+	no.reply.seq = door_sent(&door, conns[2], MESSAGE_COMMAND)->message.command.seq;
+	door_hear(&door, conns[2], &no);
+	door_hear(&door, conns[2], &question);
+	CHECK_STR(door_sent(&door, conns[2], MESSAGE_REPLY)->message.reply.text,
 		  "it leaves the cluster");
 	CHECK_UINT(term_after(12), 1);
 	CHECK(leader_is_active(door.core->node.leader));
@@ -525,7 +525,7 @@ static void an_interrupted_take_is_cancelled(void)
 {
 	start_leader(3);
 	type((struct leader_request){ .take = true });
-	CHECK_INT(door.core->leader.take.state, TAKE_ANNOUNCED);
+	CHECK_INT(door.core->leader.take.state, FORCE_ANNOUNCED);
 	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE,
 					 .client = door.core->leader.take.client });
 	CHECK_UINT(term_after(20), 1);

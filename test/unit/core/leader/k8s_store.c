@@ -89,7 +89,7 @@ static void a_holder_that_cannot_write_lets_the_lease_run_out(void)
 	door_wait(&door, 2 * LEASE_POOR_RENEW_MS);
 	CHECK_UINT(api.n_calls[CALL_WRITE_LEASE], 2);
 	api.failing = 0;
-	door_wait(&door, SHARED_RETRY_MAX_MS);
+	door_wait(&door, K8S_STORE_RETRY_MAX_MS);
 	CHECK(founded(&door));
 	door_done(&door);
 }
@@ -106,11 +106,11 @@ static void a_full_object_warns_and_takes_no_new_name(void)
 		api.ledger.bytes = SHARED_BYTES_MAX / 100 * percent;
 		submit_attach(&door, percent);
 		CHECK(status_warns(&door, "the ledger fills") == (percent >= 90));
-		CHECK(shared_reserve_room(&door.core->leader, &fresh) == (percent < 95));
-		CHECK(shared_reserve_room(&door.core->leader,
-					  &(struct command){ .op = COMMAND_ACQUIRE }) ==
+		CHECK(k8s_store_reserve_room(&door.core->leader, &fresh) == (percent < 95));
+		CHECK(k8s_store_reserve_room(&door.core->leader,
+					     &(struct command){ .op = COMMAND_ACQUIRE }) ==
 		      (percent < 99));
-		CHECK(shared_reserve_room(&door.core->leader, &known));
+		CHECK(k8s_store_reserve_room(&door.core->leader, &known));
 	}
 	door_done(&door);
 }
@@ -218,41 +218,41 @@ static void a_fork_shows_under_a_later_change_of_the_block(void)
 	view->version = third + 9;
 	stored->blocks[0] = (struct block_row){ .owner = uid_of(DOOR_SELF), .changed = second + 2 };
 	view->blocks[0] = (struct block_row){ .changed = third + 2, .minute = 50 };
-	CHECK(!shared_has_forked(&door.core->leader));
+	CHECK(!k8s_store_has_forked(&door.core->leader));
 	stored->peers[0].changed = second + 2;
-	CHECK(shared_has_forked(&door.core->leader));
+	CHECK(k8s_store_has_forked(&door.core->leader));
 	must(stored, attach_of(20, "node-20", stored->version, 1, 20));
 	for (uint32_t i = 1; i < stored->n_blocks; i++)
 		stored->blocks[i] = view->blocks[i];
 	stored->blocks[0].owner = uid_of(20);
 	stored->blocks[0].minute = 50;
-	CHECK(!shared_has_forked(&door.core->leader));
+	CHECK(!k8s_store_has_forked(&door.core->leader));
 	stored->blocks[0].minute = 51;
-	CHECK(shared_has_forked(&door.core->leader));
-	door.core->member.links.items[0]->uid = uid_of(21);
-	CHECK(!shared_has_forked(&door.core->leader));
+	CHECK(k8s_store_has_forked(&door.core->leader));
+	door.core->member.conns.items[0]->uid = uid_of(21);
+	CHECK(!k8s_store_has_forked(&door.core->leader));
 	door_done(&door);
 }
 
 /* Else the write's answer makes the leader read the value, and wait for the rival's term. */
 static void a_rival_interrupts_no_write(void)
 {
-	struct link *rival;
+	struct conn *rival;
 	struct door door;
 
 	start_alone(&door);
-	rival = links_find(&door.core->member.links, door_accept(&door, door_hello_of(&door, 20)));
+	rival = conns_find(&door.core->member.conns, door_accept(&door, door_hello_of(&door, 20)));
 	api.silent = 1 << CALL_WRITE_LEDGER;
 	submit_attach(&door, 21);
 	rival->feed.shows = (struct sign_pk){ { 1 } };
-	rival->term = (struct link_term){ .number = 2,
-					  .since = instant_add_ms(door.now, -TERMS_RIVAL_MS) };
+	rival->term = (struct conn_term){ .number = 2,
+					  .since = instant_add_ms(door.now, -ELECTION_RIVAL_MS) };
 	rival->has_version = UINT64_MAX;
 	wait(&door, 0);
 	api.silent = 0;
 	deliver(&door, api.answers[0]);
 	door_wait(&door, 1000);
-	CHECK(door.core->leader.shared.state == SHARED_KEEPING);
+	CHECK(door.core->leader.shared.state == K8S_STORE_KEEPING);
 	CHECK_UINT(api.value.config.term, 3);
 	door_done(&door);
 }

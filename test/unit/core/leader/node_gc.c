@@ -5,12 +5,12 @@
 #include "tokens.h"
 
 /* Waits for a question, at most so many seconds. The peer behind `link` stays alive. */
-static uint64_t question_within(struct door *door, int seconds, uint32_t link)
+static uint64_t question_within(struct door *door, int seconds, uint32_t conn)
 {
 	uint64_t id = 0;
 
 	for (int s = 0; s < seconds && !id; s++) {
-		door_hear(door, link, &(struct message){ .type = MESSAGE_PING });
+		door_hear(door, conn, &(struct message){ .type = MESSAGE_PING });
 		door_wait(door, 1000);
 		id = next_question(door);
 	}
@@ -39,21 +39,21 @@ static void only_a_fresh_no_frees_blocks(void)
 							      : i == FAILED ? FINDING_FAILED
 									    : FINDING_NO };
 		struct door door;
-		uint32_t link;
+		uint32_t conn;
 
 		delete_eleven(&door, false);
-		link = linked(&door, 12);
-		CHECK(!question_within(&door, 299, link));
-		finding.id = question_within(&door, 31, link);
+		conn = linked(&door, 12);
+		CHECK(!question_within(&door, 299, conn));
+		finding.id = question_within(&door, 31, conn);
 		REQUIRE(finding.id);
 		if (i == LATE)
-			door_wait(&door, PLATFORM_QUESTION_MS + 1);
+			door_wait(&door, K8S_QUESTION_MS + 1);
 		else if (i == LISTED_AGAIN)
 			tell_nodes(&door, 7, 11, 2);
 		else if (i == LINKED)
 			linked(&door, 11);
 		else if (i == HELD) /* the leader loses its last link, and waits for witnesses */
-			door_close(&door, link);
+			door_close(&door, conn);
 		tell_finding(&door, finding);
 		door_wait(&door, 40000);
 		CHECK_INT(row_at(&door, "node-11")->status,
@@ -68,19 +68,19 @@ static void the_count_begins_anew(void)
 
 	for (int i = 0; i < CASES; i++) {
 		struct door door;
-		uint32_t link;
+		uint32_t conn;
 
 		delete_eleven(&door, false);
 		CHECK(!question_within(&door, 200, 0));
 		if (i == NOT_WATCHED)
 			door_wait(&door, RECLAIM_GAP_MS + 1);
-		link = linked(&door, 12);
+		conn = linked(&door, 12);
 		if (i == NEW_SESSION)
 			attach_again(&door);
 		else if (i == NEW_RECORD)
-			door_tell(&door, link, door_member_of(11, 1, 1));
-		CHECK(!question_within(&door, 299, link));
-		CHECK(question_within(&door, 400, link));
+			door_tell(&door, conn, door_member_of(11, 1, 1));
+		CHECK(!question_within(&door, 299, conn));
+		CHECK(question_within(&door, 400, conn));
 		door_done(&door);
 	}
 }
@@ -89,12 +89,12 @@ static void a_node_with_a_record_must_be_down(void)
 {
 	struct uid uid = uid_of(11);
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	delete_eleven(&door, false);
-	link = linked(&door, 12);
-	door_tell(&door, link, door_member_of(11, 1, 1));
-	CHECK(question_within(&door, 700, link));
+	conn = linked(&door, 12);
+	door_tell(&door, conn, door_member_of(11, 1, 1));
+	CHECK(question_within(&door, 700, conn));
 	CHECK_INT(core_inspect_liveness(door.core, &uid, door.core->node.out.now), LIVENESS_DOWN);
 	door_done(&door);
 }

@@ -13,7 +13,7 @@ static void only_a_yes_for_this_node_admits(void)
 	} rows[] = {
 		{ { 0, FINDING_YES, "node-11" }, 0, OUTCOME_OK },
 		{ { 1, FINDING_YES, "node-11" }, 0, OUTCOME_BUSY },
-		{ { 0, FINDING_YES, "node-11" }, PLATFORM_QUESTION_MS, OUTCOME_BUSY },
+		{ { 0, FINDING_YES, "node-11" }, K8S_QUESTION_MS, OUTCOME_BUSY },
 		{ { 0, FINDING_YES, "node-12" }, 0, OUTCOME_DENIED },
 		{ { 0, FINDING_NO, "node-11" }, 0, OUTCOME_DENIED },
 		{ { 0, FINDING_FAILED, "node-11" }, 0, OUTCOME_BUSY },
@@ -79,9 +79,9 @@ static void many_addresses_fill_no_table(void)
 	struct door door;
 
 	start_leader(&door, false, false);
-	for (unsigned i = 0; i < REVIEWS_MAX + 2 * REVIEWS_OPEN_MAX; i++) {
+	for (unsigned i = 0; i < TOKEN_REVIEW_MAX + 2 * TOKEN_REVIEW_OPEN_MAX; i++) {
 		command_from(&door, 20 + i / 8, attach_with(&door, 100 + i, "node-11", "bad"));
-		if (i < REVIEWS_MAX)
+		if (i < TOKEN_REVIEW_MAX)
 			tell_finding(&door,
 				     (struct platform_finding){ next_question(&door), FINDING_NO });
 	}
@@ -109,15 +109,15 @@ static void a_replayed_token_beats_no_running_agent(void)
 {
 	struct hello hello;
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	start_leader(&door, false, false);
 	join_proven(&door, 11);
 	hello = door_hello_of(&door, 11);
 	hello.boot = boot_of(11);
-	link = door_accept(&door, hello);
-	CHECK_INT(claim_eleven(&door, "first", link), OUTCOME_DENIED);
-	door_close(&door, link);
+	conn = door_accept(&door, hello);
+	CHECK_INT(claim_eleven(&door, "first", conn), OUTCOME_DENIED);
+	door_close(&door, conn);
 	door_wait(&door, 30000);
 	CHECK_INT(claim_eleven(&door, "first", 0), OUTCOME_DENIED);
 	CHECK_INT(claim_eleven(&door, "a new Node", 0), OUTCOME_OK);
@@ -156,13 +156,13 @@ static void a_row_replaces_the_token_for_its_own_name_only(void)
 	door_done(&door);
 }
 
-static size_t token_sent(struct door *door, uint32_t link)
+static size_t token_sent(struct door *door, uint32_t conn)
 {
 	const struct door_sent *sent;
 
 	door_forget(door);
 	door_wait(door, 1500);
-	sent = door_sent(door, link, MESSAGE_COMMAND);
+	sent = door_sent(door, conn, MESSAGE_COMMAND);
 	return sent ? sent->message.command.attach.token.len : SIZE_MAX;
 }
 

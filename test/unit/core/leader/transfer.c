@@ -35,14 +35,14 @@ static void start_member(void)
 	door_show(&door, other, 0);
 }
 
-static struct reply ask_as(unsigned number, uint32_t link)
+static struct reply ask_as(unsigned number, uint32_t conn)
 {
 	struct message question = { .type = MESSAGE_COMMAND,
 				    .command = { .uid = uid_of(number), .op = COMMAND_LEADER } };
 
 	door_forget(&door);
-	door_hear(&door, link, &question);
-	return door_sent(&door, link, MESSAGE_REPLY)->message.reply;
+	door_hear(&door, conn, &question);
+	return door_sent(&door, conn, MESSAGE_REPLY)->message.reply;
 }
 
 static void end_term(unsigned successor)

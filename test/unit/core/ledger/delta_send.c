@@ -131,7 +131,7 @@ struct net {
 	struct ledger senders[SENDERS];
 	uint64_t cursors[SENDERS]; /* where each goes on */
 	struct ledger view;
-	struct ledger_receiver links[LINKS];
+	struct ledger_receiver conns[LINKS];
 	struct arena arena; /* of all frames of this run */
 	size_t n_kept;
 	struct feed kept[KEPT];
@@ -145,11 +145,11 @@ static unsigned below(struct net *net, unsigned n)
 
 /* Whatever else is true: the view is a version that the history went through, and never an older
  * one. Versions are remembered by their digest. */
-static void receive(struct net *net, unsigned link, const struct feed *feed,
+static void receive(struct net *net, unsigned conn, const struct feed *feed,
 		    const uint64_t *digests)
 {
 	uint64_t before = net->view.version, digest = net->view.digest;
-	enum receiver_result result = receiver_feed(&net->links[link], &net->view, feed);
+	enum receiver_result result = receiver_feed(&net->conns[conn], &net->view, feed);
 
 	switch (result) {
 	case RECEIVER_SHOWN:
@@ -180,14 +180,14 @@ static void receive(struct net *net, unsigned link, const struct feed *feed,
 
 static void send(struct net *net, const uint64_t *digests)
 {
-	unsigned from = below(net, SENDERS), link = below(net, LINKS);
+	unsigned from = below(net, SENDERS), conn = below(net, LINKS);
 	struct feed feed;
 
 	/* Begin anew, resume where the receiver says, or just go on. */
 	if (below(net, 12) == 0)
 		net->cursors[from] = 0;
 	else if (below(net, 4) == 0)
-		net->cursors[from] = receiver_wants(&net->links[link], &net->view);
+		net->cursors[from] = receiver_wants(&net->conns[conn], &net->view);
 	if (net->cursors[from] > net->senders[from].version)
 		return;
 	feed = next(&net->senders[from], net->cursors[from], 1 + below(net, 3000), &net->arena);
@@ -197,7 +197,7 @@ static void send(struct net *net, const uint64_t *digests)
 	else
 		net->kept[below(net, KEPT)] = feed;
 	if (below(net, 6) > 0) /* else it is lost, or comes late */
-		receive(net, link, &feed, digests);
+		receive(net, conn, &feed, digests);
 }
 
 static void turn(struct net *net, uint64_t *digests)
@@ -211,7 +211,7 @@ static void turn(struct net *net, uint64_t *digests)
 	} else if (dice == 1) { /* a sender catches up; it never goes back */
 		ledger_copy(&net->senders[below(net, SENDERS)], &history->ledger);
 	} else if (dice == 2 && below(net, 10) == 0) { /* a link is new */
-		receiver_restart(&net->links[below(net, LINKS)], net->view.version);
+		receiver_restart(&net->conns[below(net, LINKS)], net->view.version);
 	} else if (dice <= 4 && net->n_kept > 0) {
 		receive(net, below(net, LINKS), &net->kept[below(net, (unsigned)net->n_kept)],
 			digests);
@@ -233,7 +233,7 @@ static void net_init(struct net *net, uint64_t seed)
 static void net_done(struct net *net)
 {
 	for (int i = 0; i < LINKS; i++)
-		receiver_done(&net->links[i]);
+		receiver_done(&net->conns[i]);
 	for (int i = 0; i < SENDERS; i++)
 		ledger_done(&net->senders[i]);
 	ledger_done(&net->view);
@@ -245,10 +245,10 @@ static void net_done(struct net *net)
 static void settle(struct net *net, const uint64_t *digests)
 {
 	const struct ledger *newest = &net->history.ledger;
-	struct ledger_receiver *link = &net->links[0];
+	struct ledger_receiver *conn = &net->conns[0];
 
 	for (int i = 0; i < 1000 && net->view.version < newest->version; i++) {
-		uint64_t after = receiver_wants(link, &net->view);
+		uint64_t after = receiver_wants(conn, &net->view);
 		struct feed feed = next(newest, after, 1 + below(net, 500), &net->arena);
 
 		receive(net, 0, &feed, digests);

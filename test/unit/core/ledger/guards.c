@@ -132,19 +132,19 @@ static void a_late_answer_of_the_store_is_none(void)
 	struct open_call open = { .id = 7, .until.ms = 5000 };
 	struct call_answer answer = { .id = 7, .result = CALL_DONE };
 
-	CHECK_INT(calls_close(&leader, &open, &answer)->result, CALL_FAILED);
+	CHECK_INT(k8s_call_close(&leader, &open, &answer)->result, CALL_FAILED);
 }
 
 static void the_first_term_has_one_key(void)
 {
 	static struct core core;
-	struct link link = { .feed.shows = sign_key_of(7).pk };
+	struct conn conn = { .feed.shows = sign_key_of(7).pk };
 	struct ledger_config config = config_of(20);
 
 	core_connect(&core);
-	CHECK(!trust_offered(&core.replica, &link, &config));
-	config.term_pk = link.feed.shows;
-	CHECK(trust_offered(&core.replica, &link, &config));
+	CHECK(!trust_offered(&core.replica, &conn, &config));
+	config.term_pk = conn.feed.shows;
+	CHECK(trust_offered(&core.replica, &conn, &config));
 }
 
 int main(void)

@@ -53,7 +53,7 @@ static void answers_wait_for_the_disk(void)
 	desk_stored(desk, 0);
 	CHECK(desk->done.chosen);
 	REQUIRE(desk->done.n_replies == 1);
-	CHECK_UINT(desk->done.replies[0].link, 7);
+	CHECK_UINT(desk->done.replies[0].conn, 7);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
 	CHECK_UINT(desk->done.replies[0].reply.seq, 21);
 	CHECK_UINT(leader_value(desk->leader)->version, 2);
@@ -109,7 +109,7 @@ static void what_waits_is_one_round(void)
 	desk_stored(desk, 0);
 	CHECK_UINT(desk->done.n_replies, 19);
 	for (uint32_t i = 0; i < 19; i++) {
-		CHECK_UINT(desk->done.replies[i].link, i + 2);
+		CHECK_UINT(desk->done.replies[i].conn, i + 2);
 		CHECK_UINT(desk->done.replies[i].reply.seq, i + 2);
 	}
 	CHECK(!desk->storing);
@@ -172,12 +172,12 @@ static void a_closed_link_gets_nothing_but_its_commands_act(void)
 	desk_submit(desk, 5, attach_of(1, "node-a", 0, 1, 1));
 	desk_submit(desk, 5, attach_of(2, "node-b", 0, 2, 1));
 	desk_submit(desk, 0, attach_of(3, "node-c", 0, 3, 1)); /* our own */
-	leader_link_closed(desk->leader, 5);
+	leader_conn_closed(desk->leader, 5);
 	desk_stored(desk, 0);
 	CHECK_UINT(desk->done.n_replies, 0);
 	desk_stored(desk, 0);
 	REQUIRE(desk->done.n_replies == 1);
-	CHECK_UINT(desk->done.replies[0].link, 0);
+	CHECK_UINT(desk->done.replies[0].conn, 0);
 	CHECK_UINT(leader_value(desk->leader)->n_peers, 3);
 	end(desk);
 }

@@ -5,33 +5,33 @@
 #include "neighbours.h"
 #include "wire/peer/codec.h"
 
-static void ping(struct door *door, uint32_t link, uint64_t version)
+static void ping(struct door *door, uint32_t conn, uint64_t version)
 {
 	struct message message = { .type = MESSAGE_PING,
 				   .ping = { .members_digest = 12345, .ledger_version = version } };
 
-	door_hear(door, link, &message);
+	door_hear(door, conn, &message);
 }
 
-static void show_sum(struct door *door, uint32_t link, uint64_t sum)
+static void show_sum(struct door *door, uint32_t conn, uint64_t sum)
 {
 	uint64_t sums[MEMBER_BUCKETS] = { [0xee] = sum };
 
-	door_hear(door, link,
+	door_hear(door, conn,
 		  &(struct message){ .type = MESSAGE_DIGEST, .digest = { MEMBER_BUCKETS, sums } });
 }
 
 static void a_new_link_gets_a_digest_and_no_records(void)
 {
 	struct door door;
-	uint32_t a, b, link;
+	uint32_t a, b, conn;
 
 	between_two(&door, &a, &b);
-	link = linked(&door, 4);
-	ping(&door, link, 0);
+	conn = linked(&door, 4);
+	ping(&door, conn, 0);
 	door_wait(&door, 100);
-	REQUIRE(door_sent(&door, link, MESSAGE_DIGEST) != NULL);
-	CHECK(door_sent(&door, link, MESSAGE_FEED) < door_sent(&door, link, MESSAGE_DIGEST));
+	REQUIRE(door_sent(&door, conn, MESSAGE_DIGEST) != NULL);
+	CHECK(door_sent(&door, conn, MESSAGE_FEED) < door_sent(&door, conn, MESSAGE_DIGEST));
 	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 0);
 	door_done(&door);
 }
@@ -80,7 +80,7 @@ static void a_silent_neighbour_is_asked_once_and_stops_no_other(void)
 	show_sum(&door, a, 2);
 	show_sum(&door, b, 1);
 	CHECK(door_sent(&door, b, MESSAGE_WANT_MEMBERS) == NULL);
-	door_wait(&door, 5 * REPAIR_PATIENCE_MS);
+	door_wait(&door, 5 * ANTI_ENTROPY_PATIENCE_MS);
 	CHECK(door_sent(&door, b, MESSAGE_WANT_MEMBERS) != NULL);
 	CHECK_UINT(door_count_sent(&door, MESSAGE_WANT_MEMBERS), 2);
 	door_done(&door);
@@ -100,7 +100,7 @@ static void pages_are_paced_and_wait_for_the_reader(void)
 	for (uint32_t i = 0; i < 36; i++)
 		door_hear(&door, a + i / 3, &want);
 	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 8);
-	door_wait(&door, LINK_FLUSH_MS);
+	door_wait(&door, CONN_FLUSH_MS);
 	CHECK(door_sent(&door, a + 11, MESSAGE_DELTA) != NULL);
 	door_wait(&door, 100);
 	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 8 + 11);
@@ -113,7 +113,7 @@ enum { FIRST = 10, LAST = 709 };
 
 struct pair {
 	struct door doors[2];
-	uint32_t links[2], third[2];
+	uint32_t conns[2], third[2];
 	size_t n_records, n_requests, n_third_records, n_third_digests;
 };
 
@@ -138,19 +138,19 @@ static void step_pair(struct pair *pair, int side, struct event event)
 		REQUIRE(peer_decode(action->send.message->type,
 				    peer_encode(action->send.message, &arena), &arena, copy, NULL));
 		events[n++] =
-			(struct event){ .type = EVENT_LINK_WRITABLE,
-					.link = { .link = action->send.link, .message = copy } };
+			(struct event){ .type = EVENT_CONN_WRITABLE,
+					.conn = { .conn = action->send.conn, .message = copy } };
 	}
 	for (size_t i = 0; i < n; i++) {
-		const struct message *message = events[i].link.message;
+		const struct message *message = events[i].conn.message;
 		size_t n_records = message->type == MESSAGE_DELTA ? message->delta.n_members : 0;
 
-		if (events[i].link.link == pair->links[side]) {
+		if (events[i].conn.conn == pair->conns[side]) {
 			pair->n_records += n_records;
 			pair->n_requests += message->type == MESSAGE_WANT_MEMBERS;
 			step_pair(pair, !side,
-				  (struct event){ .type = EVENT_LINK_MESSAGE,
-						  .link = { .link = pair->links[!side],
+				  (struct event){ .type = EVENT_CONN_MESSAGE,
+						  .conn = { .conn = pair->conns[!side],
 							    .message = message } });
 		} else {
 			pair->n_third_records += n_records;
@@ -175,7 +175,7 @@ static void repair_between(struct pair *pair, unsigned gap)
 		door_start(door);
 		pair->third[side] = linked(door, 2);
 		door_attach(door, pair->third[side], 2, LAST);
-		door_wait(door, CROWD_BLOCK_WAIT_MS);
+		door_wait(door, BACKPRESSURE_BLOCK_WAIT_MS);
 		door_hear(door, pair->third[side], &(struct message){ .type = MESSAGE_DELTA });
 		for (unsigned number = FIRST; number <= LAST; number++)
 			if (side == 0 || number % gap != 0)
@@ -183,7 +183,7 @@ static void repair_between(struct pair *pair, unsigned gap)
 		door_wait(door, 100);
 		hello = door_hello_of(door, 6 - side);
 		hello.ledger_version = door->ledger.version;
-		pair->links[side] = door_accept(door, hello);
+		pair->conns[side] = door_accept(door, hello);
 	}
 	for (int i = 0; i < 1000; i++) {
 		pair->doors[i % 2].now.ms += 10;
@@ -211,21 +211,21 @@ static void all_records_come_once_and_are_not_flooded(void)
 	repair_between(&pair, 1);
 	CHECK_UINT(pair.n_records, 700 + 2);
 	CHECK(pair.n_requests <= 12);
-	CHECK(pair.n_third_records <= REPAIR_FLOOD_MAX + 1);
+	CHECK(pair.n_third_records <= ANTI_ENTROPY_FLOOD_MAX + 1);
 	CHECK_UINT(pair.n_third_digests, 1);
 }
 
 static void records_that_came_before_the_ledger_are_fetched(void)
 {
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	door_init(&door);
 	door_start(&door);
-	link = linked(&door, 2);
-	door_tell(&door, link, door_member_of(2, 1, 1));
+	conn = linked(&door, 2);
+	door_tell(&door, conn, door_member_of(2, 1, 1));
 	CHECK_UINT(door_count_sent(&door, MESSAGE_WANT_MEMBERS), 0);
-	door_attach(&door, link, 2, 2);
+	door_attach(&door, conn, 2, 2);
 	door_wait(&door, 100);
 	CHECK_UINT(door_count_sent(&door, MESSAGE_WANT_MEMBERS), 1);
 	door_done(&door);
@@ -233,9 +233,9 @@ static void records_that_came_before_the_ledger_are_fetched(void)
 
 static void a_large_page_is_no_way_around_the_pace(void)
 {
-	struct member_update updates[REPAIR_FLOOD_MAX + 1] = { door_member_of(9, 1, 2) };
+	struct member_update updates[ANTI_ENTROPY_FLOOD_MAX + 1] = { door_member_of(9, 1, 2) };
 	struct message page = { .type = MESSAGE_DELTA,
-				.delta = { REPAIR_FLOOD_MAX + 1, updates, .page = true } };
+				.delta = { ANTI_ENTROPY_FLOOD_MAX + 1, updates, .page = true } };
 	struct arena arena;
 	struct door door;
 	uint32_t a, b;
@@ -272,14 +272,14 @@ static void a_page_has_only_the_wanted_buckets(void)
 static void a_page_waits_for_a_paused_feed(void)
 {
 	struct door door;
-	uint32_t a, b, link;
+	uint32_t a, b, conn;
 
 	between_two(&door, &a, &b);
 	door_attach(&door, a, 10, 10 + 2 * FEED_PEERS_MAX);
-	link = linked(&door, 4);
-	door_hear(&door, link, &(struct message){ .type = MESSAGE_WANT_MEMBERS });
+	conn = linked(&door, 4);
+	door_hear(&door, conn, &(struct message){ .type = MESSAGE_WANT_MEMBERS });
 	door_wait(&door, 100);
-	CHECK(door_sent(&door, link, MESSAGE_FEED) && !door_sent(&door, link, MESSAGE_DELTA));
+	CHECK(door_sent(&door, conn, MESSAGE_FEED) && !door_sent(&door, conn, MESSAGE_DELTA));
 	door_done(&door);
 }
 

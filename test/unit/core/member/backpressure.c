@@ -6,15 +6,15 @@
 
 enum { LEADER = 1, FIRST = 10, LAST = 49 };
 
-static void ping(struct door *door, uint32_t link)
+static void ping(struct door *door, uint32_t conn)
 {
-	door_hear(door, link, &(struct message){ .type = MESSAGE_PING });
+	door_hear(door, conn, &(struct message){ .type = MESSAGE_PING });
 }
 
-static void wait_linked(struct door *door, uint32_t link, int64_t ms)
+static void wait_linked(struct door *door, uint32_t conn, int64_t ms)
 {
 	for (; ms > 0; ms -= 1000) {
-		ping(door, link);
+		ping(door, conn);
 		door_wait(door, 1000);
 	}
 }
@@ -32,57 +32,57 @@ static size_t dials_to(const struct door *door, unsigned number)
 static uint32_t arrive(struct door *door, uint32_t *ret_to_leader)
 {
 	struct endpoint peers[] = { endpoint_of(FIRST), endpoint_of(LEADER) };
-	uint32_t link;
+	uint32_t conn;
 
 	door_init(door);
 	door->settings.peers = peers;
 	door->settings.n_peers = 2;
 	door_was_member(door);
 	door_start(door);
-	link = door->dials[0].link;
-	*ret_to_leader = door->dials[1].link;
+	conn = door->dials[0].conn;
+	*ret_to_leader = door->dials[1].conn;
 	door_forget(door);
 	door_step(door,
-		  (struct event){ .type = EVENT_LINK_CONNECTED, .link.link = *ret_to_leader });
-	door_reach(door, link, door_hello_of(door, FIRST));
-	ping(door, link);
-	door_attach(door, link, LEADER, LEADER);
-	door_attach(door, link, FIRST, LAST);
-	door_tell(door, link, door_member_of(LEADER, 1, 1));
+		  (struct event){ .type = EVENT_CONN_CONNECTED, .conn.conn = *ret_to_leader });
+	door_reach(door, conn, door_hello_of(door, FIRST));
+	ping(door, conn);
+	door_attach(door, conn, LEADER, LEADER);
+	door_attach(door, conn, FIRST, LAST);
+	door_tell(door, conn, door_member_of(LEADER, 1, 1));
 	for (unsigned number = FIRST; number <= LAST; number++)
-		door_tell(door, link, door_member_of(number, 1, 1));
-	return link;
+		door_tell(door, conn, door_member_of(number, 1, 1));
+	return conn;
 }
 
 /* The leader applies the last command, and the neighbour shows the result. */
-static void grant(struct door *door, uint32_t to_leader, uint32_t link)
+static void grant(struct door *door, uint32_t to_leader, uint32_t conn)
 {
 	const struct door_sent *sent = door_sent(door, to_leader, MESSAGE_COMMAND);
 
 	REQUIRE(sent != NULL);
 	must(&door->ledger, sent->message.command);
 	door_forget(door);
-	door_show(door, link, core_inspect_view(door->core)->version);
+	door_show(door, conn, core_inspect_view(door->core)->version);
 	door_wait(door, 100);
 }
 
 static uint32_t attach(struct door *door, uint32_t *ret_to_leader)
 {
-	uint32_t link = arrive(door, ret_to_leader);
+	uint32_t conn = arrive(door, ret_to_leader);
 
 	door_greet(door, *ret_to_leader, door_hello_of(door, LEADER));
-	grant(door, *ret_to_leader, link);
-	return link;
+	grant(door, *ret_to_leader, conn);
+	return conn;
 }
 
 static void a_newcomer_relies_on_one_link_for_a_minute(void)
 {
 	struct door door;
-	uint32_t to_leader, link = arrive(&door, &to_leader);
+	uint32_t to_leader, conn = arrive(&door, &to_leader);
 
-	wait_linked(&door, link, CROWD_ADMISSION_MS - 2000);
+	wait_linked(&door, conn, BACKPRESSURE_ADMISSION_MS - 2000);
 	CHECK_UINT(door.n_dials, dials_to(&door, LEADER));
-	wait_linked(&door, link, 4000);
+	wait_linked(&door, conn, 4000);
 	CHECK(door.n_dials > dials_to(&door, LEADER));
 	door_done(&door);
 }
@@ -90,28 +90,28 @@ static void a_newcomer_relies_on_one_link_for_a_minute(void)
 static void a_dial_keeps_its_place_in_the_leaders_queue(void)
 {
 	struct door door;
-	uint32_t to_leader, link = arrive(&door, &to_leader);
+	uint32_t to_leader, conn = arrive(&door, &to_leader);
 
-	wait_linked(&door, link, CROWD_QUEUE_MS - 1000);
+	wait_linked(&door, conn, BACKPRESSURE_QUEUE_MS - 1000);
 	door_greet(&door, to_leader, door_hello_of(&door, LEADER));
 	REQUIRE(door_sent(&door, to_leader, MESSAGE_COMMAND) != NULL);
 	CHECK_INT(door_sent(&door, to_leader, MESSAGE_HELLO)->message.hello.want,
-		  LINK_WANT_COMMAND);
+		  CONN_WANT_COMMAND);
 	door_done(&door);
 }
 
 static void a_newcomer_sends_no_helper_to_the_leader(void)
 {
 	struct door door;
-	uint32_t to_leader, link = arrive(&door, &to_leader);
+	uint32_t to_leader, conn = arrive(&door, &to_leader);
 
 	door_close(&door, to_leader);
 	for (int i = 0; i < 90; i++) {
 		for (size_t d = 0; d < door.n_dials; d++)
-			door_close(&door, door.dials[d].link);
+			door_close(&door, door.dials[d].conn);
 		REQUIRE(door_count_sent(&door, MESSAGE_HELPER) == 0);
 		door_forget(&door);
-		wait_linked(&door, link, 1000);
+		wait_linked(&door, conn, 1000);
 	}
 	door_done(&door);
 }
@@ -119,13 +119,13 @@ static void a_newcomer_sends_no_helper_to_the_leader(void)
 static void a_join_makes_one_record(void)
 {
 	struct door door;
-	uint32_t to_leader, link = attach(&door, &to_leader);
+	uint32_t to_leader, conn = attach(&door, &to_leader);
 
-	CHECK(!said_of(&door, link, DOOR_SELF));
-	grant(&door, to_leader, link);
-	REQUIRE(said_of(&door, link, DOOR_SELF) != NULL);
-	CHECK_UINT(said_of(&door, link, DOOR_SELF)->version, 1);
-	CHECK(said_of(&door, link, DOOR_SELF)->body.node_ip != 0);
+	CHECK(!said_of(&door, conn, DOOR_SELF));
+	grant(&door, to_leader, conn);
+	REQUIRE(said_of(&door, conn, DOOR_SELF) != NULL);
+	CHECK_UINT(said_of(&door, conn, DOOR_SELF)->version, 1);
+	CHECK(said_of(&door, conn, DOOR_SELF)->body.node_ip != 0);
 	CHECK(door.n_dials > 0);
 	door_done(&door);
 }
@@ -133,23 +133,23 @@ static void a_join_makes_one_record(void)
 static void a_record_comes_without_a_block_too(void)
 {
 	struct door door;
-	uint32_t to_leader, link = attach(&door, &to_leader);
+	uint32_t to_leader, conn = attach(&door, &to_leader);
 
-	wait_linked(&door, link, CROWD_BLOCK_WAIT_MS + 1000);
-	CHECK(said_of(&door, link, DOOR_SELF) != NULL);
+	wait_linked(&door, conn, BACKPRESSURE_BLOCK_WAIT_MS + 1000);
+	CHECK(said_of(&door, conn, DOOR_SELF) != NULL);
 	door_done(&door);
 }
 
 static void a_peer_is_a_member_like_any_other(void)
 {
 	struct door door;
-	uint32_t to_leader, link = attach(&door, &to_leader);
+	uint32_t to_leader, conn = attach(&door, &to_leader);
 
-	grant(&door, to_leader, link);
+	grant(&door, to_leader, conn);
 	door_close(&door, to_leader);
 	for (size_t i = 0; i < door.n_dials; i++)
-		door_reach(&door, door.dials[i].link, door_hello_of(&door, door.dials[i].to.ip[3]));
-	wait_linked(&door, link, 5000);
+		door_reach(&door, door.dials[i].conn, door_hello_of(&door, door.dials[i].to.ip[3]));
+	wait_linked(&door, conn, 5000);
 	CHECK_UINT(dials_to(&door, LEADER), 0);
 	door_done(&door);
 }
@@ -159,7 +159,7 @@ static void a_command_link_carries_only_what_a_command_needs(void)
 	struct message command = { .type = MESSAGE_COMMAND };
 	uint64_t sums[MEMBER_BUCKETS] = { 1 };
 	struct hello hello;
-	uint32_t lasting, link;
+	uint32_t lasting, conn;
 	struct door door;
 
 	door_init_alone(&door);
@@ -169,25 +169,25 @@ static void a_command_link_carries_only_what_a_command_needs(void)
 	lasting = linked(&door, FIRST);
 	ping(&door, lasting);
 	hello = door_hello_of(&door, LAST);
-	hello.want = LINK_WANT_COMMAND;
+	hello.want = CONN_WANT_COMMAND;
 	hello.ledger_version = core_inspect_view(door.core)->version;
-	link = door_accept(&door, hello);
+	conn = door_accept(&door, hello);
 	door_wait(&door, 100);
 	door_forget(&door);
-	door_hear(&door, link,
+	door_hear(&door, conn,
 		  &(struct message){ .type = MESSAGE_DIGEST, .digest = { MEMBER_BUCKETS, sums } });
 	door_tell(&door, lasting, door_member_of(FIRST, 1, 1));
 	(void)door_join(&door, LAST + 1);
 	door_wait(&door, 100);
 	for (size_t i = 0; i < door.n_sent; i++)
-		CHECK(door.sent[i].link != link);
+		CHECK(door.sent[i].conn != conn);
 	command.command = acquire_of(LAST, epoch_of(core_inspect_view(door.core), LAST), 1, 1);
-	door_hear(&door, link, &command);
-	CHECK(door_sent(&door, link, MESSAGE_FEED) != NULL);
+	door_hear(&door, conn, &command);
+	CHECK(door_sent(&door, conn, MESSAGE_FEED) != NULL);
 	door_close(&door, lasting);
 	door_tell(&door, linked(&door, FIRST + 1), door_member_of(FIRST + 1, 1, 1));
 	door_wait(&door, 100);
-	CHECK(said_of(&door, link, FIRST + 1) != NULL);
+	CHECK(said_of(&door, conn, FIRST + 1) != NULL);
 	door_done(&door);
 }
 
@@ -225,7 +225,7 @@ static void a_late_agent_sends_fuller_frames_and_recovers(void)
 	differs.ping.ledger_version = door.ledger.version;
 	door_forget(&door);
 	door_hear(&door, to, &differs);
-	door_wait(&door, LINK_DIFFER_MS);
+	door_wait(&door, CONN_DIFFER_MS);
 	door_hear(&door, to, &differs);
 	CHECK(!door_sent(&door, to, MESSAGE_DIGEST));
 	for (unsigned i = 0; i < 8; i++) { /* the rush goes on */
@@ -265,15 +265,15 @@ static void a_full_peer_is_asked_less_and_less(void)
 	door.settings.n_peers = 1;
 	door_start(&door);
 	for (int i = 0; i < 600; i++, door_wait(&door, 100)) {
-		uint32_t link = door.dials[0].link;
+		uint32_t conn = door.dials[0].conn;
 
 		if (door.n_dials == 0)
 			continue;
 		dials++;
 		door_forget(&door);
-		door_reach(&door, link, door_hello_of(&door, FIRST));
-		door_hear(&door, link, &full);
-		door_close(&door, link);
+		door_reach(&door, conn, door_hello_of(&door, FIRST));
+		door_hear(&door, conn, &full);
+		door_close(&door, conn);
 	}
 	CHECK(dials >= 5 && dials <= 20);
 	door_done(&door);
@@ -292,23 +292,23 @@ static void a_full_leader_is_asked_for_a_command_place_at_once(void)
 {
 	struct endpoint peers[] = { endpoint_of(FIRST), endpoint_of(LEADER) };
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	door_init(&door);
 	door.settings.peers = peers;
 	door.settings.n_peers = 2;
 	door_was_member(&door);
 	door_start(&door);
-	link = door.dials[0].link;
-	refuse(&door, door.dials[1].link);
-	door_reach(&door, link, door_hello_of(&door, FIRST));
-	ping(&door, link);
-	door_attach(&door, link, LEADER, LEADER);
-	door_tell(&door, link, door_member_of(LEADER, 1, 1));
+	conn = door.dials[0].conn;
+	refuse(&door, door.dials[1].conn);
+	door_reach(&door, conn, door_hello_of(&door, FIRST));
+	ping(&door, conn);
+	door_attach(&door, conn, LEADER, LEADER);
+	door_tell(&door, conn, door_member_of(LEADER, 1, 1));
 	REQUIRE(door.n_dials == 1 && dials_to(&door, LEADER) == 1);
-	link = door.dials[0].link;
-	refuse(&door, link);
-	CHECK_INT(door_sent(&door, link, MESSAGE_HELLO)->message.hello.want, LINK_WANT_COMMAND);
+	conn = door.dials[0].conn;
+	refuse(&door, conn);
+	CHECK_INT(door_sent(&door, conn, MESSAGE_HELLO)->message.hello.want, CONN_WANT_COMMAND);
 	/* This refusal counts. */
 	door_wait(&door, DIAL_BACKOFF_FIRST_MS / 2);
 	CHECK_UINT(door.n_dials, 0);

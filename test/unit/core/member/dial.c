@@ -23,7 +23,7 @@ static size_t dials_to(const struct door *door, unsigned number)
 static void refuse_all(struct door *door)
 {
 	for (size_t i = 0; i < door->n_dials; i++)
-		door_close(door, door->dials[i].link);
+		door_close(door, door->dials[i].conn);
 }
 
 static void start_with_peer(struct door *door, unsigned number)
@@ -81,7 +81,7 @@ static void another_underlay_begins_anew(void)
 /* Members and their rows, told over one link that is then lost: from here on only dials help. */
 static void know_members(struct door *door, unsigned from, unsigned to)
 {
-	uint32_t link;
+	uint32_t conn;
 
 	for (unsigned number = from; number <= to; number++) {
 		char name[16];
@@ -91,12 +91,12 @@ static void know_members(struct door *door, unsigned from, unsigned to)
 		snprintf(name, sizeof(name), "node-%u", number);
 		must(&door->ledger, attach_of(number, name, 0, number, number));
 	}
-	link = door_accept(door, door_hello_of(door, from));
-	door_show(door, link, 0);
+	conn = door_accept(door, door_hello_of(door, from));
+	door_show(door, conn, 0);
 	for (unsigned number = from; number <= to; number++)
 		if (number != DOOR_SELF)
-			door_tell(door, link, door_member_of(number, 1, 1));
-	door_close(door, link);
+			door_tell(door, conn, door_member_of(number, 1, 1));
+	door_close(door, conn);
 }
 
 static int after_self(const void *a, const void *b)
@@ -131,15 +131,15 @@ static void the_successor_comes_first(void)
 	door_start(&door);
 	know_members(&door, 10, 29);
 	may_dial_all(&door);
-	CHECK_UINT(door.n_dials, LINK_DIALLED_WANTED);
+	CHECK_UINT(door.n_dials, CONN_DIALLED_WANTED);
 	CHECK_UINT(dials_to(&door, ring[0]), 1);
 	CHECK_UINT(door.dials[0].to.ip[3], ring[0]);
 	/* It is dead: the next one after it that is not being dialled already. */
 	while (dials_to(&door, ring[at]))
 		at++;
-	door_close(&door, door.dials[0].link);
-	CHECK_UINT(door.n_dials, LINK_DIALLED_WANTED + 1);
-	CHECK_UINT(door.dials[LINK_DIALLED_WANTED].to.ip[3], ring[at]);
+	door_close(&door, door.dials[0].conn);
+	CHECK_UINT(door.n_dials, CONN_DIALLED_WANTED + 1);
+	CHECK_UINT(door.dials[CONN_DIALLED_WANTED].to.ip[3], ring[at]);
 	door_done(&door);
 }
 
@@ -148,13 +148,13 @@ static void the_successor_comes_first(void)
 static void strangers_are_not_dialled(void)
 {
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	door_init(&door);
 	door_start(&door);
 	know_members(&door, 10, 11);
-	link = door_accept(&door, door_hello_of(&door, 10));
-	door_tell(&door, link, door_member_of(77, 1, 1));
+	conn = door_accept(&door, door_hello_of(&door, 10));
+	door_tell(&door, conn, door_member_of(77, 1, 1));
 	may_dial_all(&door);
 	door_wait(&door, 20000);
 	CHECK(dials_to(&door, 11) > 0);
@@ -171,11 +171,11 @@ static void few_at_a_time_while_nobody_answers(void)
 	door_start(&door);
 	know_members(&door, 10, 29);
 	may_dial_all(&door);
-	door_wait(&door, LINK_CONNECT_MS - 1);
-	CHECK(door.n_dials >= LINK_DIALLED_WANTED && door.n_dials <= DIAL_IN_FLIGHT_MAX);
+	door_wait(&door, CONN_CONNECT_MS - 1);
+	CHECK(door.n_dials >= CONN_DIALLED_WANTED && door.n_dials <= DIAL_IN_FLIGHT_MAX);
 	CHECK_UINT(door.n_hung_up, 0);
 	door_wait(&door, 2);
-	CHECK(door.n_hung_up >= LINK_DIALLED_WANTED);
+	CHECK(door.n_hung_up >= CONN_DIALLED_WANTED);
 	door_done(&door);
 }
 
@@ -200,12 +200,12 @@ static void all_are_full(struct door *door, unsigned first, size_t n)
 		full.bye.try_instead[i] = offered_as(first + (unsigned)i);
 	door->n_dials = 0;
 	for (size_t i = 0; i < dials; i++) {
-		uint32_t link = door->dials[i].link;
+		uint32_t conn = door->dials[i].conn;
 
-		door_step(door, (struct event){ .type = EVENT_LINK_CONNECTED, .link.link = link });
-		door_step(door, (struct event){ .type = EVENT_LINK_SECURED, .link.link = link });
-		door_hear(door, link, &full);
-		door_close(door, link);
+		door_step(door, (struct event){ .type = EVENT_CONN_CONNECTED, .conn.conn = conn });
+		door_step(door, (struct event){ .type = EVENT_CONN_SECURED, .conn.conn = conn });
+		door_hear(door, conn, &full);
+		door_close(door, conn);
 	}
 }
 
@@ -281,10 +281,10 @@ static void only_links_that_were_opened_are_closed(void)
 	door_forget(&door);
 	door_wait(&door, 2000);
 	REQUIRE(door.n_dials == 1);
-	door_reach(&door, door.dials[0].link, door_hello_of(&door, 1));
+	door_reach(&door, door.dials[0].conn, door_hello_of(&door, 1));
 	CHECK_UINT(count(&door, "links_opened"), 1);
 	CHECK_UINT(count(&door, "links_closed"), 0);
-	door_close(&door, door.dials[0].link);
+	door_close(&door, door.dials[0].conn);
 	CHECK_UINT(count(&door, "links_closed"), 1);
 	door_done(&door);
 }
@@ -293,7 +293,7 @@ static uint32_t last_dial_to(const struct door *door, unsigned number)
 {
 	for (size_t i = door->n_dials; i-- > 0;)
 		if (door->dials[i].to.ip[3] == number)
-			return door->dials[i].link;
+			return door->dials[i].conn;
 	REQUIRE(false);
 	return 0;
 }
@@ -301,29 +301,29 @@ static uint32_t last_dial_to(const struct door *door, unsigned number)
 static void a_command_link_is_used_at_once(void)
 {
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	door_init(&door);
 	door_start(&door);
 	know_members(&door, 1, 1);
 	may_dial_all(&door);
-	link = last_dial_to(&door, 1);
-	door_reach(&door, link, door_hello_of(&door, 1));
-	CHECK(door_sent(&door, link, MESSAGE_COMMAND) != NULL);
+	conn = last_dial_to(&door, 1);
+	door_reach(&door, conn, door_hello_of(&door, 1));
+	CHECK(door_sent(&door, conn, MESSAGE_COMMAND) != NULL);
 	door_done(&door);
 }
 
-static void hear_ping(struct door *door, uint32_t link)
+static void hear_ping(struct door *door, uint32_t conn)
 {
-	door_hear(door, link, &(struct message){ .type = MESSAGE_PING });
+	door_hear(door, conn, &(struct message){ .type = MESSAGE_PING });
 }
 
 /* All links that peers dialled stay alive meanwhile. */
 static void wait_linked(struct door *door, int seconds)
 {
 	for (int i = 0; i < seconds; i++) {
-		for (uint32_t link = 1; link <= door->accepted; link++)
-			hear_ping(door, LINK_ACCEPTED_BIT | link);
+		for (uint32_t conn = 1; conn <= door->accepted; conn++)
+			hear_ping(door, CONN_ACCEPTED_BIT | conn);
 		door_wait(door, 1000);
 	}
 }
@@ -341,26 +341,26 @@ static void set_address(struct door *door, bool have)
 /* We have three links, and our --peer, number 1, closes a fourth. Returns one of the three. */
 static uint32_t start_refused(struct door *door, enum bye_reason reason, bool is_member)
 {
-	uint32_t link = 0, dialled;
+	uint32_t conn = 0, dialled;
 
 	start_with_peer(door, 1);
 	dialled = last_dial_to(door, 1);
 	for (unsigned number = 100; number < 103; number++) {
-		link = door_accept(door, door_hello_of(door, number));
-		hear_ping(door, link);
+		conn = door_accept(door, door_hello_of(door, number));
+		hear_ping(door, conn);
 	}
 	if (is_member) {
 		set_address(door, false);
-		door_attach(door, link, 1, 1);
-		door_attach(door, link, 100, 102);
-		door_tell(door, link, door_member_of(102, 1, 1));
-		door_tell(door, link, door_member_of(1, 1, 1));
+		door_attach(door, conn, 1, 1);
+		door_attach(door, conn, 100, 102);
+		door_tell(door, conn, door_member_of(102, 1, 1));
+		door_tell(door, conn, door_member_of(1, 1, 1));
 	}
 	door_reach(door, dialled, door_hello_of(door, 1));
 	door_hear(door, dialled, &(struct message){ .type = MESSAGE_BYE, .bye.reason = reason });
 	door_close(door, dialled);
 	door_forget(door);
-	return link;
+	return conn;
 }
 
 static void a_full_member_is_skipped_for_a_minute(void)
@@ -381,21 +381,21 @@ static void a_full_member_is_skipped_for_a_minute(void)
 static void an_agent_with_two_links_skips_no_address(void)
 {
 	struct door door;
-	uint32_t link = start_refused(&door, BYE_FULL, true);
+	uint32_t conn = start_refused(&door, BYE_FULL, true);
 
 	wait_linked(&door, 2);
-	door_close(&door, link);
+	door_close(&door, conn);
 	CHECK_UINT(dials_to(&door, 1), 1);
 	door_done(&door);
 }
 
-static enum link_want want_of_dial(struct door *door, unsigned number)
+static enum conn_want want_of_dial(struct door *door, unsigned number)
 {
-	uint32_t link = last_dial_to(door, number);
+	uint32_t conn = last_dial_to(door, number);
 	const struct door_sent *hello;
 
-	door_reach(door, link, door_hello_of(door, number));
-	hello = door_sent(door, link, MESSAGE_HELLO);
+	door_reach(door, conn, door_hello_of(door, number));
+	hello = door_sent(door, conn, MESSAGE_HELLO);
 	REQUIRE(hello != NULL);
 	return hello->message.hello.want;
 }
@@ -406,7 +406,7 @@ static void an_island_keeps_dialling_its_full_peer(void)
 
 	(void)start_refused(&door, BYE_FULL, false);
 	wait_linked(&door, 2);
-	CHECK_INT(want_of_dial(&door, 1), LINK_WANT_HIGH);
+	CHECK_INT(want_of_dial(&door, 1), CONN_WANT_HIGH);
 	door_done(&door);
 }
 
@@ -423,7 +423,7 @@ static void a_full_leader_is_dialled_for_a_command(void)
 
 static bool says_low(const struct door *door, size_t dial)
 {
-	const struct door_sent *ping = door_sent(door, door->dials[dial].link, MESSAGE_PING);
+	const struct door_sent *ping = door_sent(door, door->dials[dial].conn, MESSAGE_PING);
 
 	REQUIRE(ping != NULL);
 	return ping->message.ping.want_low;
@@ -439,11 +439,11 @@ static void with_three_links_only_the_successor_stays_high(void)
 	may_dial_all(&door);
 	REQUIRE(door.n_dials == 3);
 	for (size_t i = 0; i < 3; i++)
-		door_reach(&door, door.dials[i].link, door_hello_of(&door, door.dials[i].to.ip[3]));
+		door_reach(&door, door.dials[i].conn, door_hello_of(&door, door.dials[i].to.ip[3]));
 	for (size_t i = 0; i < 3; i++) {
 		CHECK(!says_low(&door, 1) && !says_low(&door, 2));
-		hear_ping(&door, door.dials[i].link);
-		door_wait(&door, LINK_PING_MS + 400);
+		hear_ping(&door, door.dials[i].conn);
+		door_wait(&door, CONN_PING_MS + 400);
 	}
 	CHECK(!says_low(&door, 0) && says_low(&door, 1) && says_low(&door, 2));
 	door_done(&door);
@@ -453,16 +453,16 @@ static void with_three_links_only_the_successor_stays_high(void)
 static struct hello meet_reinstalled(struct door *door)
 {
 	struct hello hello = door_hello_of(door, 77);
-	uint32_t link;
+	uint32_t conn;
 
 	hello.listen = endpoint_of(10);
 	know_members(door, 10, 10);
 	may_dial_all(door);
-	link = last_dial_to(door, 10);
-	door_reach(door, link, hello);
-	CHECK_STR(door_bye_text(door, link), "the dial was meant for another agent");
-	CHECK(door_sent(door, link, MESSAGE_PING) == NULL);
-	door_close(door, link);
+	conn = last_dial_to(door, 10);
+	door_reach(door, conn, hello);
+	CHECK_STR(door_bye_text(door, conn), "the dial was meant for another agent");
+	CHECK(door_sent(door, conn, MESSAGE_PING) == NULL);
+	door_close(door, conn);
 	door_forget(door);
 	return hello;
 }

@@ -125,20 +125,20 @@ static void a_ban_by_hearsay_changes_only_the_status(void)
 	struct message bye = { .type = MESSAGE_BYE, .bye.reason = BYE_BANNED };
 	struct message ping = { .type = MESSAGE_PING };
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	door_init_alone(&door);
 	door_start(&door);
-	link = linked(&door, 2);
-	door_hear(&door, link, &ping);
+	conn = linked(&door, 2);
+	door_hear(&door, conn, &ping);
 	door_hear(&door, linked(&door, 3), &bye);
 	CHECK(health_agent_state(&door.core->status) == AGENT_IS_READY);
-	door_hear(&door, link, &bye);
+	door_hear(&door, conn, &bye);
 	CHECK(health_agent_state(&door.core->status) == AGENT_IS_BANNED);
 	CHECK(core_ready(door.core));
-	link = linked(&door, 4);
-	door_hear(&door, link, &ping);
-	door_close(&door, link);
+	conn = linked(&door, 4);
+	door_hear(&door, conn, &ping);
+	door_close(&door, conn);
 	CHECK(health_agent_state(&door.core->status) == AGENT_IS_READY);
 	door_done(&door);
 }

@@ -13,7 +13,7 @@ static unsigned n_linked, n_silent; /* both from X on */
 
 static uint32_t link_of(unsigned number)
 {
-	return LINK_ACCEPTED_BIT | (number - X + 1);
+	return CONN_ACCEPTED_BIT | (number - X + 1);
 }
 
 /* The core's dials never end, so they open no doubts. */
@@ -27,19 +27,19 @@ static void wait_s(int seconds)
 	}
 }
 
-static void start_among(unsigned links, unsigned last, int seconds)
+static void start_among(unsigned conns, unsigned last, int seconds)
 {
-	n_linked = links;
+	n_linked = conns;
 	n_silent = 0;
 	door_init(&door);
 	door_start(&door);
-	for (unsigned number = X; number < X + links; number++) {
+	for (unsigned number = X; number < X + conns; number++) {
 		(void)door_accept(&door, door_hello_of(&door, number));
 		if (number == X)
 			door_attach(&door, link_of(X), X, last);
 	}
 	door_attach(&door, link_of(X), DOOR_SELF, DOOR_SELF);
-	for (unsigned number = X; number < X + links; number++)
+	for (unsigned number = X; number < X + conns; number++)
 		door_tell(&door, link_of(X), door_member_of(number, 1, 1));
 	wait_s(seconds);
 	door_forget(&door);
@@ -61,9 +61,9 @@ static size_t n_helper_messages(void)
 	return door_count_sent(&door, MESSAGE_HELPER);
 }
 
-static void hear_helper(uint32_t link, unsigned target, bool answer, bool reachable)
+static void hear_helper(uint32_t conn, unsigned target, bool answer, bool reachable)
 {
-	door_hear(&door, link,
+	door_hear(&door, conn,
 		  &(struct message){ .type = MESSAGE_HELPER,
 				     .helper = { uid_of(target), answer, reachable } });
 }
@@ -94,21 +94,21 @@ static void lose_x(void)
 static void a_member_whose_address_is_taken_goes_down(void)
 {
 	struct endpoint peer = endpoint_of(X);
-	uint32_t link;
+	uint32_t conn;
 
 	start_among(1, X, 5);
 	door_step(&door, (struct event){ .type = EVENT_PEERS,
 					 .peers = { .n = 1, .peers = &peer, .trouble = "" } });
 	door_close(&door, link_of(X));
 	REQUIRE(door.n_dials == 1);
-	door_reach(&door, door.dials[0].link, door_hello_of(&door, FAR));
-	door_close(&door, door.dials[0].link);
+	door_reach(&door, door.dials[0].conn, door_hello_of(&door, FAR));
+	door_close(&door, door.dials[0].conn);
 	while (door.n_dials == 1)
 		door_wait(&door, 100);
-	link = door.dials[1].link;
-	door_reach(&door, link, door_hello_of(&door, FAR));
+	conn = door.dials[1].conn;
+	door_reach(&door, conn, door_hello_of(&door, FAR));
 	for (int i = 0; i < 75; i++) {
-		door_hear(&door, link, &(struct message){ .type = MESSAGE_PING });
+		door_hear(&door, conn, &(struct message){ .type = MESSAGE_PING });
 		door_wait(&door, 1000);
 	}
 	CHECK_STR(liveness_name(shown(X).state), "down");
@@ -127,7 +127,7 @@ static void a_member_at_our_own_address_goes_down(void)
 	for (int i = 0; i < 75; i++) {
 		door_wait(&door, 1000);
 		if (door.n_dials) /* it reaches ourselves */
-			door_reach(&door, door.dials[0].link, door_hello_of(&door, DOOR_SELF));
+			door_reach(&door, door.dials[0].conn, door_hello_of(&door, DOOR_SELF));
 		door_forget(&door);
 	}
 	CHECK_STR(liveness_name(shown(X).state), "down");
@@ -166,7 +166,7 @@ static void one_yes_is_a_path_fault(void)
 	for (int second = 1; second < 30; second++) {
 		wait_s(1);
 		for (size_t i = 0; i < door.n_dials; i++)
-			door_close(&door, door.dials[i].link);
+			door_close(&door, door.dials[i].conn);
 	}
 	CHECK_UINT(n_helper_messages(), 3);
 	CHECK_STR(liveness_name(shown(X).state), "alive");
@@ -272,7 +272,7 @@ static void a_helper_dials_once_in_ten_seconds(void)
 		CHECK_UINT(door.n_dials, second < 10 ? 1 : 2);
 		wait_s(1);
 	}
-	door_reach(&door, door.dials[1].link, door_hello_of(&door, FAR));
+	door_reach(&door, door.dials[1].conn, door_hello_of(&door, FAR));
 	CHECK(door_sent(&door, link_of(X), MESSAGE_HELPER)->message.helper.reachable);
 	door_done(&door);
 }
@@ -448,17 +448,17 @@ static void a_beaten_record_does_not_return(void)
 
 static void links_of_one_address_do_not_mute_us(void)
 {
-	uint32_t links[5];
+	uint32_t conns[5];
 
 	start_among(4, 30, 60);
 	for (unsigned i = 0; i < 5; i++) {
 		struct hello hello = door_hello_of(&door, 20 + i);
 
 		hello.listen = endpoint_of(20);
-		links[i] = door_accept(&door, hello);
+		conns[i] = door_accept(&door, hello);
 	}
 	for (unsigned i = 0; i < 5; i++)
-		door_close(&door, links[i]);
+		door_close(&door, conns[i]);
 	wait_s(20);
 	lose_x();
 	wait_s(20);

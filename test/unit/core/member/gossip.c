@@ -99,14 +99,14 @@ static void a_ledger_of_another_range_leads_nowhere(void)
 	door_done(&door);
 }
 
-static void frame_of(struct door *door, const struct ledger *ledger, uint64_t after, uint32_t link)
+static void frame_of(struct door *door, const struct ledger *ledger, uint64_t after, uint32_t conn)
 {
 	struct message message = { .type = MESSAGE_FEED };
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	ledger_feed_next(ledger, after, after, 1, &arena, &message.feed);
-	door_hear(door, link, &message);
+	door_hear(door, conn, &message);
 	arena_done(&arena);
 }
 

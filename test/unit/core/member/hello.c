@@ -10,14 +10,14 @@ static void start(struct door *door)
 	door_start(door);
 }
 
-static bool is_up(const struct door *door, uint32_t link)
+static bool is_up(const struct door *door, uint32_t conn)
 {
-	return door_sent(door, link, MESSAGE_PING) != NULL;
+	return door_sent(door, conn, MESSAGE_PING) != NULL;
 }
 
-static enum bye_reason bye_on(const struct door *door, uint32_t link)
+static enum bye_reason bye_on(const struct door *door, uint32_t conn)
 {
-	const struct door_sent *bye = door_sent(door, link, MESSAGE_BYE);
+	const struct door_sent *bye = door_sent(door, conn, MESSAGE_BYE);
 
 	return bye ? bye->message.bye.reason : BYE_UNKNOWN;
 }
@@ -26,18 +26,18 @@ static void a_peer_is_welcome(void)
 {
 	const struct door_sent *hello;
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	start(&door);
-	link = door_accept(&door, door_hello_of(&door, 2));
-	hello = door_sent(&door, link, MESSAGE_HELLO);
+	conn = door_accept(&door, door_hello_of(&door, 2));
+	hello = door_sent(&door, conn, MESSAGE_HELLO);
 	REQUIRE(hello != NULL);
 	CHECK(uid_eq(&hello->message.hello.uid, &door.settings.uid));
 	CHECK_UINT(hello->message.hello.incarnation, 3);
 	CHECK_UINT(hello->message.hello.listen.ip[3], DOOR_SELF);
-	CHECK(is_up(&door, link));
+	CHECK(is_up(&door, conn));
 	CHECK(door_said(&door, "link to node-2 up (it dialled)"));
-	CHECK_INT(bye_on(&door, link), BYE_UNKNOWN);
+	CHECK_INT(bye_on(&door, conn), BYE_UNKNOWN);
 	door_done(&door);
 }
 
@@ -45,45 +45,45 @@ static void who_cannot_be_one_of_us_is_told_why(void)
 {
 	struct door door;
 	struct hello other;
-	uint32_t link;
+	uint32_t conn;
 
 	start(&door);
 	other = door_hello_of(&door, 2);
 	other.range = (struct prefix){ 0x0a400000, 12 };
-	link = door_accept(&door, other);
-	CHECK_INT(bye_on(&door, link), BYE_CLUSTER_MISMATCH);
-	CHECK_STR(door_bye_text(&door, link),
+	conn = door_accept(&door, other);
+	CHECK_INT(bye_on(&door, conn), BYE_CLUSTER_MISMATCH);
+	CHECK_STR(door_bye_text(&door, conn),
 		  "its --range is 10.64.0.0/12 in /26 blocks, ours is 10.32.0.0/20 in /26: start "
 		  "both with the same --range");
-	CHECK(!is_up(&door, link));
+	CHECK(!is_up(&door, conn));
 	other = door_hello_of(&door, 3);
 	other.block_len = 25;
 	CHECK_INT(bye_on(&door, door_accept(&door, other)), BYE_CLUSTER_MISMATCH);
 	other = door_hello_of(&door, 7);
 	other.listen.port = 7785;
-	link = door_accept(&door, other);
-	CHECK_STR(door_bye_text(&door, link),
+	conn = door_accept(&door, other);
+	CHECK_STR(door_bye_text(&door, conn),
 		  "its --port is 7785, ours 6785: start both with the same");
-	CHECK(!is_up(&door, link));
+	CHECK(!is_up(&door, conn));
 	other = door_hello_of(&door, 8);
 	other.tunnel_port = 7786;
-	link = door_accept(&door, other);
-	CHECK_STR(door_bye_text(&door, link),
+	conn = door_accept(&door, other);
+	CHECK_STR(door_bye_text(&door, conn),
 		  "its --vxlan-port is 7786, ours 6785: start both with the same");
-	CHECK(!is_up(&door, link));
+	CHECK(!is_up(&door, conn));
 	/* Of a cluster, while we are of none: we join it. */
 	other = door_hello_of(&door, 4);
 	other.cluster.b[0] = 0xc1;
-	link = door_accept(&door, other);
-	CHECK(is_up(&door, link));
+	conn = door_accept(&door, other);
+	CHECK(is_up(&door, conn));
 	must(&door.ledger, attach_of(4, "node-4", 0, 1, 1));
-	door_show(&door, link, 0);
+	door_show(&door, conn, 0);
 	/* Of another than ours now. */
 	other = door_hello_of(&door, 6);
 	other.cluster.b[0] = 0xc2;
-	link = door_accept(&door, other);
-	CHECK_INT(bye_on(&door, link), BYE_CLUSTER_MISMATCH);
-	CHECK(!is_up(&door, link));
+	conn = door_accept(&door, other);
+	CHECK_INT(bye_on(&door, conn), BYE_CLUSTER_MISMATCH);
+	CHECK(!is_up(&door, conn));
 	/* Each is an error in our log: the first one may have been anybody's. */
 	CHECK_UINT(door.n_errors, 5);
 	door_done(&door);
@@ -102,9 +102,9 @@ static void a_dial_that_meets_itself_rests(void)
 	REQUIRE(door.n_dials == 1);
 	self = door_hello_of(&door, DOOR_SELF);
 	self.nonce = door.settings.nonce;
-	door_reach(&door, door.dials[0].link, self);
-	CHECK_INT(bye_on(&door, door.dials[0].link), BYE_SELF);
-	door_close(&door, door.dials[0].link);
+	door_reach(&door, door.dials[0].conn, self);
+	CHECK_INT(bye_on(&door, door.dials[0].conn), BYE_SELF);
+	door_close(&door, door.dials[0].conn);
 	door_forget(&door);
 	door_wait(&door, 299000);
 	CHECK_UINT(door.n_dials, 0);
@@ -139,7 +139,7 @@ static void of_two_links_the_smaller_dialled_stays(unsigned number, bool dial_fi
 	door.settings.peers = &peer;
 	door.settings.n_peers = 1;
 	door_start(&door);
-	dialled = door.dials[0].link;
+	dialled = door.dials[0].conn;
 	if (dial_first)
 		door_reach(&door, dialled, door_hello_of(&door, number));
 	accepted = door_accept(&door, door_hello_of(&door, number));
@@ -205,30 +205,30 @@ static void nothing_is_said_before_the_greeting(void)
 	struct message ping = { .type = MESSAGE_PING };
 	struct message hello = { .type = MESSAGE_HELLO };
 	struct door door;
-	uint32_t link = LINK_ACCEPTED_BIT | 99;
+	uint32_t conn = CONN_ACCEPTED_BIT | 99;
 
 	start(&door);
-	door_step(&door, (struct event){ .type = EVENT_LINK_ACCEPTED,
-					 .link = { .link = link, .from = endpoint_of(2) } });
-	door_step(&door, (struct event){ .type = EVENT_LINK_SECURED, .link.link = link });
-	door_hear(&door, link, &ping);
-	CHECK_INT(bye_on(&door, link), BYE_PROTOCOL);
-	door_close(&door, link);
+	door_step(&door, (struct event){ .type = EVENT_CONN_ACCEPTED,
+					 .conn = { .conn = conn, .from = endpoint_of(2) } });
+	door_step(&door, (struct event){ .type = EVENT_CONN_SECURED, .conn.conn = conn });
+	door_hear(&door, conn, &ping);
+	CHECK_INT(bye_on(&door, conn), BYE_PROTOCOL);
+	door_close(&door, conn);
 	/* Nor a greeting twice. */
-	link = door_accept(&door, door_hello_of(&door, 3));
+	conn = door_accept(&door, door_hello_of(&door, 3));
 	hello.hello = door_hello_of(&door, 3);
-	CHECK(is_up(&door, link));
-	door_hear(&door, link, &hello);
-	CHECK_INT(bye_on(&door, link), BYE_PROTOCOL);
-	door_close(&door, link);
+	CHECK(is_up(&door, conn));
+	door_hear(&door, conn, &hello);
+	CHECK_INT(bye_on(&door, conn), BYE_PROTOCOL);
+	door_close(&door, conn);
 	/* Nor nothing at all, for long. */
-	link = LINK_ACCEPTED_BIT | 100;
-	door_step(&door, (struct event){ .type = EVENT_LINK_ACCEPTED,
-					 .link = { .link = link, .from = endpoint_of(4) } });
+	conn = CONN_ACCEPTED_BIT | 100;
+	door_step(&door, (struct event){ .type = EVENT_CONN_ACCEPTED,
+					 .conn = { .conn = conn, .from = endpoint_of(4) } });
 	door_forget(&door);
-	door_wait(&door, LINK_GREET_MS);
+	door_wait(&door, CONN_GREET_MS);
 	REQUIRE(door.n_hung_up > 0);
-	CHECK_UINT(door.hung_up[0], link);
+	CHECK_UINT(door.hung_up[0], conn);
 	door_done(&door);
 }
 
@@ -237,30 +237,30 @@ static void the_table_is_full_for_some_before_others(void)
 	const struct door_sent *bye;
 	struct door door;
 	struct hello hello;
-	uint32_t link;
+	uint32_t conn;
 	unsigned number = 10;
 
 	start(&door);
-	for (; number < 10 + LINK_ACCEPTED_SOFT; number++)
+	for (; number < 10 + CONN_ACCEPTED_SOFT; number++)
 		CHECK(is_up(&door, door_accept(&door, door_hello_of(&door, number))));
-	door_attach(&door, LINK_ACCEPTED_BIT | 1, 10, 40);
-	door_tell(&door, LINK_ACCEPTED_BIT | 1, door_member_of(10, 1, 1));
-	link = door_accept(&door, door_hello_of(&door, number++));
-	bye = door_sent(&door, link, MESSAGE_BYE);
+	door_attach(&door, CONN_ACCEPTED_BIT | 1, 10, 40);
+	door_tell(&door, CONN_ACCEPTED_BIT | 1, door_member_of(10, 1, 1));
+	conn = door_accept(&door, door_hello_of(&door, number++));
+	bye = door_sent(&door, conn, MESSAGE_BYE);
 	REQUIRE(bye != NULL);
 	CHECK_INT(bye->message.bye.reason, BYE_FULL);
 	/* Whom it may ask instead: other members whose address is known, here number 10. */
 	CHECK_UINT(bye->message.bye.n_try_instead, 1);
 	/* Who has nowhere else to go is taken in, and beyond that in the place of another. */
 	door_forget(&door);
-	for (; number < 11 + LINK_ACCEPTED_HARD; number++) {
+	for (; number < 11 + CONN_ACCEPTED_HARD; number++) {
 		hello = door_hello_of(&door, number);
-		hello.want = LINK_WANT_HIGH;
+		hello.want = CONN_WANT_HIGH;
 		CHECK(is_up(&door, door_accept(&door, hello)));
 		CHECK_UINT(door.n_hung_up, 0);
 	}
 	hello = door_hello_of(&door, number);
-	hello.want = LINK_WANT_HIGH;
+	hello.want = CONN_WANT_HIGH;
 	CHECK(is_up(&door, door_accept(&door, hello)));
 	REQUIRE(door.n_hung_up == 1);
 	CHECK_INT(bye_on(&door, door.hung_up[0]), BYE_REBALANCE);
@@ -285,11 +285,11 @@ static void a_link_goes_when_the_next_has_its_place(void)
 	door.settings.peers = &peer;
 	door.settings.n_peers = 1;
 	door_start(&door);
-	dialled = door.dials[0].link;
+	dialled = door.dials[0].conn;
 	door_reach(&door, dialled, door_hello_of(&door, number));
 	REQUIRE(is_up(&door, dialled));
 	first = door_accept(&door, door_hello_of(&door, 100));
-	for (unsigned i = 1; i < LINK_ACCEPTED_SOFT; i++)
+	for (unsigned i = 1; i < CONN_ACCEPTED_SOFT; i++)
 		CHECK(is_up(&door, door_accept(&door, door_hello_of(&door, 100 + i))));
 	again = door_accept(&door, door_hello_of(&door, number));
 	CHECK_INT(bye_on(&door, again), BYE_FULL);
@@ -316,7 +316,7 @@ static uint32_t dial_to(const struct door *door, const struct endpoint *to)
 {
 	for (size_t i = door->n_dials; i-- > 0;)
 		if (endpoint_eq(&door->dials[i].to, to))
-			return door->dials[i].link;
+			return door->dials[i].conn;
 	return 0;
 }
 
@@ -330,16 +330,16 @@ static void only_who_answers_at_a_peer_speaks_for_it(void)
 
 	start_to_found(&door, 2, peers);
 	for (unsigned i = 0; i < 2; i++) {
-		uint32_t link = LINK_ACCEPTED_BIT | ++door.accepted;
+		uint32_t conn = CONN_ACCEPTED_BIT | ++door.accepted;
 
 		door_close(&door, dial_to(&door, &peers[i]));
 		liar = door_hello_of(&door, 20 + i);
 		liar.listen = peers[i];
 		door_step(&door,
-			  (struct event){ .type = EVENT_LINK_ACCEPTED,
-					  .link = { .link = link, .from = endpoint_of(99) } });
-		door_greet(&door, link, liar);
-		CHECK(is_up(&door, link));
+			  (struct event){ .type = EVENT_CONN_ACCEPTED,
+					  .conn = { .conn = conn, .from = endpoint_of(99) } });
+		door_greet(&door, conn, liar);
+		CHECK(is_up(&door, conn));
 	}
 	door.n_dials = 0;
 	door_wait(&door, 3000);
@@ -372,7 +372,7 @@ static void a_peer_that_dials_us_is_asked_as_well(void)
 }
 
 /* Afterwards the door remembers only the answers to this peer. */
-static uint32_t accept_wanting(struct door *door, unsigned number, enum link_want want)
+static uint32_t accept_wanting(struct door *door, unsigned number, enum conn_want want)
 {
 	struct hello hello = door_hello_of(door, number);
 
@@ -383,9 +383,9 @@ static uint32_t accept_wanting(struct door *door, unsigned number, enum link_wan
 }
 
 /* Peers from number 1000 on. Returns the first link; the others follow it. */
-static uint32_t fill_places(struct door *door, unsigned n, enum link_want want)
+static uint32_t fill_places(struct door *door, unsigned n, enum conn_want want)
 {
-	uint32_t first = LINK_ACCEPTED_BIT | (door->accepted + 1);
+	uint32_t first = CONN_ACCEPTED_BIT | (door->accepted + 1);
 
 	for (unsigned i = 0; i < n; i++)
 		CHECK(is_up(door, accept_wanting(door, 1000 + i, want)));
@@ -399,19 +399,19 @@ static void every_member_is_an_alternative_some_time(void)
 	uint32_t first;
 
 	start(&door);
-	first = fill_places(&door, LINK_ACCEPTED_SOFT, LINK_WANT_LOW);
+	first = fill_places(&door, CONN_ACCEPTED_SOFT, CONN_WANT_LOW);
 	door_attach(&door, first, 10, 30);
-	door_attach(&door, first, 1000, 1000 + LINK_ACCEPTED_SOFT);
+	door_attach(&door, first, 1000, 1000 + CONN_ACCEPTED_SOFT);
 	for (unsigned number = 10; number <= 30; number++)
 		door_tell(&door, first, door_member_of(number, 1, 1));
 	for (int i = 0; i < 50; i++) {
-		uint32_t link = accept_wanting(&door, 30, LINK_WANT_LOW);
-		const struct door_sent *bye = door_sent(&door, link, MESSAGE_BYE);
+		uint32_t conn = accept_wanting(&door, 30, CONN_WANT_LOW);
+		const struct door_sent *bye = door_sent(&door, conn, MESSAGE_BYE);
 
 		REQUIRE(bye && bye->message.bye.n_try_instead == TRY_INSTEAD_MAX);
 		for (size_t k = 0; k < TRY_INSTEAD_MAX; k++)
 			named[bye->message.bye.try_instead[k].ip[3]] = true;
-		door_close(&door, link);
+		door_close(&door, conn);
 	}
 	for (unsigned number = 0; number < 256; number++)
 		CHECK(named[number] == (number >= 10 && number < 30));
@@ -421,65 +421,65 @@ static void every_member_is_an_alternative_some_time(void)
 static void the_command_place_idle_longest_is_reclaimed(void)
 {
 	struct message command = { .type = MESSAGE_COMMAND };
-	struct event event = { .type = EVENT_LINK_MESSAGE, .link.message = &command };
+	struct event event = { .type = EVENT_CONN_MESSAGE, .conn.message = &command };
 	struct door door;
 	uint32_t first;
 
 	door_init_alone(&door);
 	door_start(&door);
-	first = fill_places(&door, 256, LINK_WANT_COMMAND);
-	CHECK_INT(bye_on(&door, accept_wanting(&door, 10, LINK_WANT_COMMAND)), BYE_FULL);
+	first = fill_places(&door, 256, CONN_WANT_COMMAND);
+	CHECK_INT(bye_on(&door, accept_wanting(&door, 10, CONN_WANT_COMMAND)), BYE_FULL);
 	door_wait(&door, 1);
 	command.command = attach_of(1000, "answered", 0, 1, 1);
 	door_hear(&door, first, &command);
 	/* Past the door, so that the leader's disk never finishes. */
 	command.command = attach_of(1001, "unanswered", 0, 2, 2);
 	event.now = door.now;
-	event.link.link = first + 1;
+	event.conn.conn = first + 1;
 	(void)core_step(door.core, &event);
-	door_wait(&door, LINK_COMMAND_GRACE_MS);
+	door_wait(&door, CONN_COMMAND_GRACE_MS);
 	for (unsigned i = 2; i <= 256; i++) {
-		CHECK(is_up(&door, accept_wanting(&door, 2000 + i, LINK_WANT_COMMAND)));
+		CHECK(is_up(&door, accept_wanting(&door, 2000 + i, CONN_WANT_COMMAND)));
 		REQUIRE(bye_on(&door, first + i % 256) == BYE_REBALANCE);
 		door_close(&door, first + i % 256);
 	}
-	CHECK_INT(bye_on(&door, accept_wanting(&door, 11, LINK_WANT_COMMAND)), BYE_FULL);
+	CHECK_INT(bye_on(&door, accept_wanting(&door, 11, CONN_WANT_COMMAND)), BYE_FULL);
 	door_done(&door);
 }
 
 static void a_peer_displaces_one_link_only(void)
 {
 	struct door door;
-	uint32_t link = 0;
+	uint32_t conn = 0;
 
 	start(&door);
-	(void)fill_places(&door, LINK_ACCEPTED_SOFT, LINK_WANT_LOW);
-	for (unsigned number = LINK_ACCEPTED_SOFT; number <= LINK_ACCEPTED_HARD; number++)
-		link = accept_wanting(&door, number, LINK_WANT_HIGH);
-	CHECK(is_up(&door, link) && door.n_hung_up == 1);
-	door_close(&door, link);
-	CHECK(is_up(&door, accept_wanting(&door, 30, LINK_WANT_HIGH)));
-	link = accept_wanting(&door, LINK_ACCEPTED_HARD, LINK_WANT_HIGH);
-	CHECK_INT(bye_on(&door, link), BYE_FULL);
-	CHECK(is_up(&door, accept_wanting(&door, 31, LINK_WANT_HIGH)));
+	(void)fill_places(&door, CONN_ACCEPTED_SOFT, CONN_WANT_LOW);
+	for (unsigned number = CONN_ACCEPTED_SOFT; number <= CONN_ACCEPTED_HARD; number++)
+		conn = accept_wanting(&door, number, CONN_WANT_HIGH);
+	CHECK(is_up(&door, conn) && door.n_hung_up == 1);
+	door_close(&door, conn);
+	CHECK(is_up(&door, accept_wanting(&door, 30, CONN_WANT_HIGH)));
+	conn = accept_wanting(&door, CONN_ACCEPTED_HARD, CONN_WANT_HIGH);
+	CHECK_INT(bye_on(&door, conn), BYE_FULL);
+	CHECK(is_up(&door, accept_wanting(&door, 31, CONN_WANT_HIGH)));
 	door_done(&door);
 }
 
 static void displacers_are_bounded_and_kept_ten_minutes(void)
 {
 	struct uid first = uid_of(0);
-	struct links links;
+	struct conns conns;
 
-	links_init(&links);
-	for (unsigned i = 0; i < 2 * LINK_DISPLACERS_MAX; i++) {
+	conns_init(&conns);
+	for (unsigned i = 0; i < 2 * CONN_DISPLACERS_MAX; i++) {
 		struct uid uid = uid_of(i);
 
-		CHECK(links_add_displacer(&links, &uid, (struct instant){ 0 }) ==
-		      (i < LINK_DISPLACERS_MAX));
+		CHECK(conns_add_displacer(&conns, &uid, (struct instant){ 0 }) ==
+		      (i < CONN_DISPLACERS_MAX));
 	}
-	CHECK(!links_add_displacer(&links, &first, (struct instant){ 599999 }));
-	CHECK(links_add_displacer(&links, &first, (struct instant){ 600000 }));
-	links_done(&links);
+	CHECK(!conns_add_displacer(&conns, &first, (struct instant){ 599999 }));
+	CHECK(conns_add_displacer(&conns, &first, (struct instant){ 600000 }));
+	conns_done(&conns);
 }
 
 static void a_link_that_says_low_may_be_displaced(void)
@@ -489,12 +489,12 @@ static void a_link_that_says_low_may_be_displaced(void)
 	uint32_t first;
 
 	start(&door);
-	first = fill_places(&door, LINK_ACCEPTED_HARD, LINK_WANT_HIGH);
+	first = fill_places(&door, CONN_ACCEPTED_HARD, CONN_WANT_HIGH);
 	/* A command link gets no lasting place in this way. */
-	door_hear(&door, accept_wanting(&door, 11, LINK_WANT_COMMAND), &ping);
-	CHECK_INT(bye_on(&door, accept_wanting(&door, 10, LINK_WANT_HIGH)), BYE_FULL);
+	door_hear(&door, accept_wanting(&door, 11, CONN_WANT_COMMAND), &ping);
+	CHECK_INT(bye_on(&door, accept_wanting(&door, 10, CONN_WANT_HIGH)), BYE_FULL);
 	door_hear(&door, first + 3, &ping);
-	CHECK(is_up(&door, accept_wanting(&door, 10, LINK_WANT_HIGH)));
+	CHECK(is_up(&door, accept_wanting(&door, 10, CONN_WANT_HIGH)));
 	CHECK_INT(bye_on(&door, first + 3), BYE_REBALANCE);
 	door_done(&door);
 }

@@ -162,7 +162,7 @@ static void a_record_goes_with_its_row(void)
 	door_show(&door, a, door.ledger.version - 1);
 	door_forget(&door);
 	door_tell(&door, a, door_member_of(8, 1, 2));
-	door_step(&door, (struct event){ .type = EVENT_LINK_WRITABLE, .link.link = b });
+	door_step(&door, (struct event){ .type = EVENT_CONN_WRITABLE, .conn.conn = b });
 	door_wait(&door, 100);
 	CHECK(said_of(&door, b, 8) == NULL);
 	CHECK(said_of(&door, b, 9) != NULL);
@@ -250,7 +250,7 @@ static void an_origin_speaks_once_a_second(void)
 	}
 	CHECK_UINT(n, 8 + 5);
 	door_tell(&door, a, door_member_of(8, 1, 1));
-	door_wait(&door, LINK_FLUSH_MS);
+	door_wait(&door, CONN_FLUSH_MS);
 	CHECK(said_of(&door, b, 8) != NULL);
 	door_done(&door);
 }
@@ -309,7 +309,7 @@ static void nothing_queues_behind_a_slow_reader(void)
 	door_tell(&door, a, door_member_of(9, 1, 3));
 	door_wait(&door, 1000);
 	CHECK(said_of(&door, b, 9) == NULL);
-	door_step(&door, (struct event){ .type = EVENT_LINK_WRITABLE, .link.link = b });
+	door_step(&door, (struct event){ .type = EVENT_CONN_WRITABLE, .conn.conn = b });
 	REQUIRE(said_of(&door, b, 9) != NULL);
 	CHECK_UINT(said_of(&door, b, 9)->version, 3);
 	door_done(&door);

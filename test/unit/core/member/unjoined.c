@@ -6,7 +6,7 @@
 
 #include "neighbours.h"
 
-static bool gets_in(struct door *door, unsigned number, unsigned address, enum link_want want)
+static bool gets_in(struct door *door, unsigned number, unsigned address, enum conn_want want)
 {
 	struct hello hello = door_hello_of(door, number);
 
@@ -23,21 +23,21 @@ static void an_address_has_one_guest(void)
 	uint32_t a, b;
 
 	between_two(&door, &a, &b);
-	CHECK(gets_in(&door, 100, 2, LINK_WANT_HIGH));
-	CHECK(!gets_in(&door, 101, 2, LINK_WANT_HIGH));
-	CHECK(!gets_in(&door, 102, 2, LINK_WANT_COMMAND));
-	CHECK(gets_in(&door, 9, 2, LINK_WANT_LOW));
+	CHECK(gets_in(&door, 100, 2, CONN_WANT_HIGH));
+	CHECK(!gets_in(&door, 101, 2, CONN_WANT_HIGH));
+	CHECK(!gets_in(&door, 102, 2, CONN_WANT_COMMAND));
+	CHECK(gets_in(&door, 9, 2, CONN_WANT_LOW));
 	door_wait(&door, GUEST_STAY_MS);
-	CHECK(gets_in(&door, 103, 2, LINK_WANT_HIGH));
+	CHECK(gets_in(&door, 103, 2, CONN_WANT_HIGH));
 	CHECK(door.n_hung_up == 1 && door.hung_up[0] == b + 1);
 	door_done(&door);
 }
 
 static void guests_displace_nobody_and_go_first(void)
 {
-	for (enum link_want want = LINK_WANT_LOW; want <= LINK_WANT_COMMAND; want++) {
-		unsigned places = want == LINK_WANT_COMMAND ? 256
-				  : want == LINK_WANT_HIGH  ? 14
+	for (enum conn_want want = CONN_WANT_LOW; want <= CONN_WANT_COMMAND; want++) {
+		unsigned places = want == CONN_WANT_COMMAND ? 256
+				  : want == CONN_WANT_HIGH  ? 14
 							    : 10;
 		struct door door;
 		uint32_t a, b;
@@ -109,12 +109,12 @@ static void a_newcomer_finds_the_leader_by_its_row(void)
 static void claim_address(struct door *door, unsigned liar, unsigned address)
 {
 	struct hello hello = door_hello_of(door, liar);
-	uint32_t link = LINK_ACCEPTED_BIT | ++door->accepted;
+	uint32_t conn = CONN_ACCEPTED_BIT | ++door->accepted;
 
-	door_step(door, (struct event){ .type = EVENT_LINK_ACCEPTED,
-					.link = { .link = link, .from = hello.listen } });
+	door_step(door, (struct event){ .type = EVENT_CONN_ACCEPTED,
+					.conn = { .conn = conn, .from = hello.listen } });
 	hello.listen = endpoint_of(address);
-	door_greet(door, link, hello);
+	door_greet(door, conn, hello);
 }
 
 static void a_claimed_address_does_not_hide_a_peer(void)
@@ -127,7 +127,7 @@ static void a_claimed_address_does_not_hide_a_peer(void)
 	door.settings.n_peers = 1;
 	door_was_member(&door);
 	door_start(&door);
-	door_close(&door, door.dials[0].link);
+	door_close(&door, door.dials[0].conn);
 	claim_address(&door, 100, 1);
 	door_forget(&door);
 	door_wait(&door, 10000);
@@ -146,8 +146,8 @@ static void a_claimed_address_does_not_hide_the_leader(void)
 	lie.body.control = endpoint_of(1);
 	door_tell(&door, a, lie);
 	REQUIRE(door.n_dials == 1);
-	door_reach(&door, door.dials[0].link, door_hello_of(&door, 1));
-	door_close(&door, door.dials[0].link);
+	door_reach(&door, door.dials[0].conn, door_hello_of(&door, 1));
+	door_close(&door, door.dials[0].conn);
 	claim_address(&door, 9, 1);
 	door_forget(&door);
 	door_attach(&door, a, 1, 1);
@@ -182,7 +182,7 @@ static struct cost receive_guests(struct door *door, uint32_t member)
 	attach.command.attach.seen = core_inspect_view(door->core)->version;
 	for (unsigned i = 0; i < ROUND_GUESTS; i++) {
 		struct hello hello = door_hello_of(door, 100 + i % GUEST_ADDRESSES);
-		uint32_t link;
+		uint32_t conn;
 
 		memcpy(hello.uid.b + 1, &door->accepted, sizeof(door->accepted));
 		hello.uid.b[0] = 1;
@@ -192,14 +192,14 @@ static struct cost receive_guests(struct door *door, uint32_t member)
 		attach.command.attach.nonce = door->accepted;
 		door_forget(door);
 		door->now = instant_add_ms(door->now, 1);
-		link = door_accept(door, hello);
-		door_hear(door, link, &attach);
-		REQUIRE(door_sent(door, link, MESSAGE_REPLY) != NULL);
-		door_close(door, link);
+		conn = door_accept(door, hello);
+		door_hear(door, conn, &attach);
+		REQUIRE(door_sent(door, conn, MESSAGE_REPLY) != NULL);
+		door_close(door, conn);
 		for (size_t d = 0; d < door->n_dials; d++)
-			door_close(door, door->dials[d].link);
+			door_close(door, door->dials[d].conn);
 		for (size_t m = 0; m < door->n_sent; m++)
-			++*(door->sent[m].link == member ? &cost.to_member : &cost.to_guests);
+			++*(door->sent[m].conn == member ? &cost.to_member : &cost.to_guests);
 		for (size_t s = 0; s < door->n_stores; s++)
 			++*(door->stores[s] == STORE_PODS ? &cost.marks : &cost.syncs);
 	}

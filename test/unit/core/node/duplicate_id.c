@@ -31,22 +31,22 @@ static void a_living_clone_stops_new_addresses(void)
 {
 	struct member_update clone = door_member_of(DOOR_SELF, 3, 100);
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	door_init_alone(&door);
 	door_start(&door);
-	link = door_join(&door, 2);
+	conn = door_join(&door, 2);
 	clone.body.nonce = door.settings.nonce;
-	door_tell(&door, link, clone);
+	door_tell(&door, conn, clone);
 	door_wait(&door, 100);
 	CHECK_INT(door_ask(&door, REQUEST_ADD, "first").code, ANSWER_OK);
 	clone.version = 200;
-	door_tell(&door, link, clone);
+	door_tell(&door, conn, clone);
 	CHECK(strstr(door_ask(&door, REQUEST_ADD, "second").text, "this node's identity") != NULL);
 	door_wait(&door, 4800);
-	CHECK_UINT(said_of(&door, link, DOOR_SELF)->version, 101);
+	CHECK_UINT(said_of(&door, conn, DOOR_SELF)->version, 101);
 	door_wait(&door, 200);
-	CHECK_UINT(said_of(&door, link, DOOR_SELF)->version, 201);
+	CHECK_UINT(said_of(&door, conn, DOOR_SELF)->version, 201);
 	CHECK_UINT(door.n_unwires, 0);
 	door_wait(&door, 300000);
 	CHECK_INT(door_ask(&door, REQUEST_ADD, "second").code, ANSWER_OK);

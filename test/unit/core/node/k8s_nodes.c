@@ -13,7 +13,7 @@ static const char *detail(struct door *door)
 static void dials_fail(struct door *door, size_t n)
 {
 	for (size_t i = 0; i < n && i < door->n_dials; i++)
-		door_close(door, door->dials[i].link);
+		door_close(door, door->dials[i].conn);
 }
 
 /* It dialled that node, where an agent in no cluster answers, which then goes. */
@@ -24,8 +24,8 @@ static void says_none(struct door *door, unsigned number)
 	while (at < door->n_dials && door->dials[at].to.ip[3] != number)
 		at++;
 	REQUIRE(at < door->n_dials);
-	door_reach(door, door->dials[at].link, door_hello_of(door, number));
-	door_close(door, door->dials[at].link);
+	door_reach(door, door->dials[at].conn, door_hello_of(door, number));
+	door_close(door, door->dials[at].conn);
 }
 
 static void alone_it_founds_at_once(void)
@@ -63,7 +63,7 @@ static void others_are_asked_first(void)
 	CHECK(!founded(&door));
 	/* Nobody is there yet: agents that start may have a cluster on their disks. */
 	dials_fail(&door, SIZE_MAX);
-	wait(&door, PLATFORM_WAIT_MS - 1000);
+	wait(&door, K8S_WAIT_MS - 1000);
 	CHECK(!founded(&door));
 	wait(&door, 1000);
 	CHECK(founded(&door));
@@ -102,19 +102,19 @@ static void joins_the_cluster_that_is_named(void)
 {
 	struct hello old, right;
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	start_among(&door, 2);
 	offer_kept_store(&door, cluster);
 	old = door_hello_of(&door, 11);
 	old.cluster = (struct uuid){ { 0x77 } };
-	link = door_accept(&door, old);
-	CHECK_STR(door_bye_text(&door, link), "it belongs to another cluster than the ConfigMap "
+	conn = door_accept(&door, old);
+	CHECK_STR(door_bye_text(&door, conn), "it belongs to another cluster than the ConfigMap "
 					      "names");
 	right = door_hello_of(&door, 12);
 	right.cluster = cluster;
-	link = door_accept(&door, right);
-	CHECK(!door_sent(&door, link, MESSAGE_BYE));
+	conn = door_accept(&door, right);
+	CHECK(!door_sent(&door, conn, MESSAGE_BYE));
 	door_done(&door);
 }
 
@@ -218,7 +218,7 @@ static void only_the_founder_asks_all(void)
 		for (int i = 0; i < 40; i++, wait(&door, 1))
 			for (; n < door.n_dials; n++) {
 				CHECK(!founded(&door));
-				door_reach(&door, door.dials[n].link,
+				door_reach(&door, door.dials[n].conn,
 					   door_hello_of(&door, door.dials[n].to.ip[3]));
 			}
 		CHECK(holds ? n == 20 : n <= DIAL_IN_FLIGHT_MAX + 1);
@@ -239,7 +239,7 @@ static void who_dialled_us_is_not_dialled_for_ever(void)
 	offer_store(&door);
 	tell_nodes(&door, 5, 11, 1);
 	dials_fail(&door, SIZE_MAX);
-	wait(&door, PLATFORM_WAIT_MS);
+	wait(&door, K8S_WAIT_MS);
 	CHECK(founded(&door));
 	dials_fail(&door, SIZE_MAX);
 	hello = door_hello_of(&door, 11);
@@ -278,7 +278,7 @@ static void who_failed_and_is_listed_no_more_does_not_count(void)
 
 	start_among(&door, 1);
 	dials_fail(&door, SIZE_MAX);
-	wait(&door, PLATFORM_WAIT_MS - 1);
+	wait(&door, K8S_WAIT_MS - 1);
 	dials_fail(&door, SIZE_MAX);
 	door_forget(&door);
 	tell_nodes(&door, 6, 12, 1);
@@ -320,10 +320,10 @@ static void a_node_is_dialled_in_our_family(void)
 	start(&door, 0);
 	tell(&door, &(struct platform_news){
 			    .list = 1, .first = true, .last = true, .n = 3, .nodes = nodes });
-	CHECK_UINT(platform_ip_of(&door.core->node, "node-11").len, 4);
-	CHECK_UINT(platform_ip_of(&door.core->node, "node-12").len, 16);
+	CHECK_UINT(k8s_ip_of(&door.core->node, "node-11").len, 4);
+	CHECK_UINT(k8s_ip_of(&door.core->node, "node-12").len, 16);
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &six });
-	CHECK_UINT(platform_ip_of(&door.core->node, "node-11").len, 16);
+	CHECK_UINT(k8s_ip_of(&door.core->node, "node-11").len, 16);
 	door_done(&door);
 }
 

@@ -95,8 +95,8 @@ static void expect_sent(uint64_t key_id, struct machine_proof secret, bool has_p
 	struct machine_proof expected = { 0 };
 	struct message hello = { .type = MESSAGE_HELLO };
 	struct event event = {
-		.type = EVENT_LINK_ACCEPTED,
-		.link = { .link = LINK_ACCEPTED_BIT | 1, .from = endpoint_of(1), .key_id = key_id }
+		.type = EVENT_CONN_ACCEPTED,
+		.conn = { .conn = CONN_ACCEPTED_BIT | 1, .from = endpoint_of(1), .key_id = key_id }
 	};
 	const struct door_sent *sent;
 	struct door door;
@@ -108,12 +108,12 @@ static void expect_sent(uint64_t key_id, struct machine_proof secret, bool has_p
 	door.settings.keys = (struct key_ids){ 2, { 77, KEY_ID_NONE } };
 	door_start(&door);
 	door_step(&door, event);
-	event.type = EVENT_LINK_SECURED;
+	event.type = EVENT_CONN_SECURED;
 	door_step(&door, event);
 	hello.hello = door_hello_of(&door, 1);
-	door_hear(&door, event.link.link, &hello);
-	door_attach(&door, event.link.link, 1, 1);
-	sent = door_sent(&door, event.link.link, MESSAGE_COMMAND);
+	door_hear(&door, event.conn.conn, &hello);
+	door_attach(&door, event.conn.conn, 1, 1);
+	sent = door_sent(&door, event.conn.conn, MESSAGE_COMMAND);
 	REQUIRE(sent);
 	CHECK_MEM(&sent->message.command.attach.proof, &expected, sizeof(expected));
 	door_done(&door);

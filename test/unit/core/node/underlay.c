@@ -8,7 +8,7 @@ static const struct ip six = { { 0xfd, [15] = 9 }, 16 };
 
 struct scene {
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 	struct member_update peer;
 };
 
@@ -16,7 +16,7 @@ static void begin_scene(struct scene *scene)
 {
 	door_init_alone(&scene->door);
 	door_start(&scene->door);
-	scene->link = door_join(&scene->door, 9);
+	scene->conn = door_join(&scene->door, 9);
 	scene->peer = door_member_of(9, 1, 1);
 }
 
@@ -24,7 +24,7 @@ static uint16_t mtu_after_record(struct scene *scene, uint32_t mtu)
 {
 	scene->peer.version++;
 	scene->peer.body.mtu = mtu;
-	door_tell(&scene->door, scene->link, scene->peer);
+	door_tell(&scene->door, scene->conn, scene->peer);
 	return forward_mtu_to(&scene->door.core->route, &scene->peer.uid);
 }
 
@@ -45,7 +45,7 @@ static void links_end_with_the_address(void)
 	CHECK_UINT(scene.door.n_hung_up, 0);
 	set_underlay(&scene.door, (struct ip){ 0 }, 0);
 	set_underlay(&scene.door, ip_from4(0xc6336401), 1400);
-	CHECK(scene.door.n_hung_up > 0 && scene.door.hung_up[0] == scene.link);
+	CHECK(scene.door.n_hung_up > 0 && scene.door.hung_up[0] == scene.conn);
 	door_done(&scene.door);
 }
 
@@ -114,8 +114,8 @@ static void begin_after_restart(struct scene *scene, uint32_t mtu)
 	door->n_routes = 0;
 	door_wait(door, 100);
 	view = core_inspect_view(door->core);
-	scene->link = door_join(door, 9);
-	door_hear(door, scene->link,
+	scene->conn = door_join(door, 9);
+	door_hear(door, scene->conn,
 		  &(struct message){ .type = MESSAGE_COMMAND,
 				     .command = acquire_of(9, epoch_of(view, 9), 1, 1) });
 	scene->peer = door_member_of(9, 1, 1);

@@ -5,7 +5,7 @@
 #include "enforcers.h"
 
 /* `id` begins with the pod's name, and is also its uid. */
-static struct wire_pod add_to(struct door *door, const char *network, const char *id)
+static struct attach_pod add_to(struct door *door, const char *network, const char *id)
 {
 	struct request request = { REQUEST_ADD, .pod = { .ifname = "eth0" } };
 
@@ -55,7 +55,7 @@ static void gc_removes_only_what_its_list_can_know(void)
 
 static void null_frees_only_records_without_a_host_end(void)
 {
-	struct wire_pod a, b;
+	struct attach_pod a, b;
 	struct door door;
 
 	start_plain(&door);
@@ -117,11 +117,11 @@ static void gc_waits_for_its_own_pods_and_runs_alone(void)
 	struct door door;
 	uint32_t client = begin_slow_gc(&door);
 
-	CHECK_INT(pod_of(&door, "coming")->state, POD_WIRING);
+	CHECK_INT(pod_of(&door, "coming")->state, POD_ATTACHING);
 	CHECK_INT(collect(&door, (struct gc_request){ .has_list = true }), ANSWER_TRY_LATER);
-	finish(&door, EVENT_POD_UNWIRED, "stale");
+	finish(&door, EVENT_POD_DETACHED, "stale");
 	CHECK(door.n_answers == 1 && door.answer.client == client && door.answer.code == ANSWER_OK);
-	finish(&door, EVENT_POD_WIRED, "coming");
+	finish(&door, EVENT_POD_ATTACHED, "coming");
 	door_step(&door, (struct event){ .type = EVENT_STOP });
 	CHECK_INT(collect(&door, (struct gc_request){ .has_list = true }), ANSWER_TRY_LATER);
 	CHECK_INT(pod_of(&door, "coming")->state, POD_UP);
@@ -135,7 +135,7 @@ static void only_the_end_of_its_own_caller_leaves_gc_unanswered(void)
 		uint32_t gone = begin_slow_gc(&door) + other * 1000;
 
 		door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = gone });
-		finish(&door, EVENT_POD_UNWIRED, "stale");
+		finish(&door, EVENT_POD_DETACHED, "stale");
 		CHECK(!pod_of(&door, "stale"));
 		CHECK_UINT(door.n_answers, other);
 		door_done(&door);
@@ -181,7 +181,7 @@ static void the_log_does_not_grow(void)
 }
 
 /* Two audits pass, while weft-kube keeps reporting. */
-static void audit_twice(struct door *door, struct wire_pod a, struct wire_pod b)
+static void audit_twice(struct door *door, struct attach_pod a, struct attach_pod b)
 {
 	find_ends(door, a, b);
 	CHECK(!warns(door, "orphan"));
@@ -193,7 +193,7 @@ static void audit_twice(struct door *door, struct wire_pod a, struct wire_pod b)
 
 static void a_pod_that_kubernetes_does_not_list_is_an_orphan(void)
 {
-	struct wire_pod a, b;
+	struct attach_pod a, b;
 	struct door door;
 
 	start_kube_with(&door, NO_OBJECTS);
@@ -212,7 +212,7 @@ static void a_pod_that_kubernetes_does_not_list_is_an_orphan(void)
 
 static void so_is_the_older_sandbox_of_a_pod(void)
 {
-	struct wire_pod old, young;
+	struct attach_pod old, young;
 	struct door door;
 
 	start_kube_with(&door, NO_OBJECTS);
@@ -228,7 +228,7 @@ static void so_is_the_older_sandbox_of_a_pod(void)
 
 static void suspicion_must_last_and_is_logged_once(void)
 {
-	struct wire_pod a, b;
+	struct attach_pod a, b;
 	struct door door;
 
 	start_kube_with(&door, NO_OBJECTS);
@@ -260,7 +260,7 @@ static void suspicion_must_last_and_is_logged_once(void)
 static void must_be_no_orphans(const char *ifname, const char *name, const char *uid, int seconds)
 {
 	struct request request = { REQUEST_ADD, .pod = { .container_id = "other" } };
-	struct wire_pod a;
+	struct attach_pod a;
 	struct door door;
 
 	start_kube_with(&door, NO_OBJECTS);

@@ -3,7 +3,7 @@
 #include "core/pod/private.h"
 
 #include "doors.h"
-#include "weft/host_end.h"
+#include "weft/host_veth.h"
 
 static const struct host_port web = { .protocol = PROTOCOL_TCP, .port = 80, .pod_port = 8080 };
 
@@ -50,7 +50,7 @@ static size_t wanted_ports(const struct door *door, const char *id)
 {
 	char host_if[IFNAME_LEN_MAX + 1];
 
-	host_end_name(id, "eth0", host_if);
+	host_veth_name(id, "eth0", host_if);
 	for (size_t i = 0; i < door->pods.n_pods; i++)
 		if (strcmp(door->pods.pods[i].host_if, host_if) == 0)
 			return door->pods.pods[i].n_ports;
@@ -60,12 +60,12 @@ static size_t wanted_ports(const struct door *door, const char *id)
 /* Only these pods have a host end; the list ends with NULL. */
 static void find_ends(struct door *door, const char *const *ids)
 {
-	struct host_end ends[4] = { 0 };
+	struct host_veth ends[4] = { 0 };
 	size_t n = 0;
 
 	for (; ids[n]; n++)
-		host_end_name(ids[n], "eth0", ends[n].host_if);
-	door_step(door, (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { n, ends } });
+		host_veth_name(ids[n], "eth0", ends[n].host_if);
+	door_step(door, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { n, ends } });
 }
 
 static void ports_that_overlap_are_refused(void)

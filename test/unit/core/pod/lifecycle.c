@@ -4,24 +4,24 @@
 
 #include "core/ipam/ipam.h"
 #include "doors.h"
-#include "weft/host_end.h"
+#include "weft/host_veth.h"
 
 enum { MANY = 1000 };
 
-static struct host_end end_of(unsigned number, uint32_t ip)
+static struct host_veth end_of(unsigned number, uint32_t ip)
 {
-	struct host_end end = { .ifname = "eth0", .ip = ip, .mtu = 1450 };
+	struct host_veth end = { .ifname = "eth0", .ip = ip, .mtu = 1450 };
 
 	snprintf(end.container_id, sizeof(end.container_id), "pod-%04u", number);
-	host_end_name(end.container_id, end.ifname, end.host_if);
+	host_veth_name(end.container_id, end.ifname, end.host_if);
 	return end;
 }
 
 /* An earlier life recorded many pods; the host ends of the first `n_found` are there. */
-static void start_with(struct door *door, struct host_end *ends, size_t n_found)
+static void start_with(struct door *door, struct host_veth *ends, size_t n_found)
 {
 	struct start start = { .settings = &door->settings,
-			       .host_ends = { .n = n_found, .ends = ends } };
+			       .host_veths = { .n = n_found, .ends = ends } };
 
 	door_init(door);
 	for (unsigned i = 0; i < MANY; i++) {
@@ -38,22 +38,22 @@ static void start_with(struct door *door, struct host_end *ends, size_t n_found)
 	CHECK_UINT(door->pods.n_pods, MANY);
 }
 
-static void start_with_many(struct door *door, struct host_end *ends)
+static void start_with_many(struct door *door, struct host_veth *ends)
 {
 	start_with(door, ends, MANY);
 	door_forget(door);
 }
 
-static void found(struct door *door, size_t n, const struct host_end *ends)
+static void found(struct door *door, size_t n, const struct host_veth *ends)
 {
-	door_step(door,
-		  (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { .n = n, .ends = ends } });
+	door_step(door, (struct event){ .type = EVENT_HOST_VETHS,
+					.host_veths = { .n = n, .ends = ends } });
 }
 
 /* As when the runtime's directory of namespaces was emptied: no list of pods is made */
 static void a_thousand_pods_vanish_at_once(void)
 {
-	static struct host_end ends[MANY];
+	static struct host_veth ends[MANY];
 	struct inspect_pod left;
 	struct door door;
 
@@ -73,7 +73,7 @@ static void a_thousand_pods_vanish_at_once(void)
 /* Detached while no agent ran. */
 static void what_went_before_the_start_is_freed_soon(void)
 {
-	static struct host_end ends[MANY];
+	static struct host_veth ends[MANY];
 	struct inspect_pod left[MANY];
 	struct door door;
 
@@ -89,7 +89,7 @@ static void what_went_before_the_start_is_freed_soon(void)
 /* A minute later most are there again: only the others are given up. */
 static void who_comes_back_stays(void)
 {
-	static struct host_end ends[MANY];
+	static struct host_veth ends[MANY];
 	struct door door;
 
 	start_with_many(&door, ends);
@@ -105,8 +105,8 @@ static void who_comes_back_stays(void)
 /* Both what exists and what is recorded are true. */
 static void host_ends_are_held_against_records(void)
 {
-	static struct host_end ends[MANY];
-	struct host_end seen[4];
+	static struct host_veth ends[MANY];
+	struct host_veth seen[4];
 	struct door door;
 
 	start_with_many(&door, ends);
@@ -127,9 +127,9 @@ static void host_ends_are_held_against_records(void)
 /* Its address is of another range: it goes on as it is until its DEL, and is said once. */
 static void who_is_another_agents_is_left(void)
 {
-	static struct host_end ends[MANY];
-	struct host_end foreign = end_of(5000, 0x0a630002), nowhere = end_of(5001, 0);
-	struct host_end seen[] = { foreign, nowhere };
+	static struct host_veth ends[MANY];
+	struct host_veth foreign = end_of(5000, 0x0a630002), nowhere = end_of(5001, 0);
+	struct host_veth seen[] = { foreign, nowhere };
 	struct door door;
 
 	start_with_many(&door, ends);
@@ -157,7 +157,7 @@ static void who_is_another_agents_is_left(void)
 /* One host end can be found again and again: nothing that is wanted changes. */
 static void what_is_found_again_changes_nothing(void)
 {
-	static struct host_end ends[MANY];
+	static struct host_veth ends[MANY];
 	struct door door;
 
 	start_with_many(&door, ends);
@@ -181,7 +181,7 @@ static uint32_t start_alone_with_a_pod(struct door *door)
 static void an_adopted_address_is_not_given(void)
 {
 	struct door door;
-	struct host_end end = end_of(1, start_alone_with_a_pod(&door) + 1);
+	struct host_veth end = end_of(1, start_alone_with_a_pod(&door) + 1);
 
 	found(&door, 1, &end);
 	CHECK_UINT(door_ask(&door, REQUEST_ADD, "next").ip, end.ip + 1);

@@ -89,7 +89,7 @@ static void an_old_slice_is_answered_with_the_new_one(void)
 	tell(link_a, signed_by(4, &paper, WHOLE), kind_of("job"));
 	heard.n = 0;
 	tell(link_b, old, kind_of("web"));
-	door_wait(&door, LINK_FLUSH_MS);
+	door_wait(&door, CONN_FLUSH_MS);
 	CHECK_STR(app_at(paper.head.block, 2), "job");
 	CHECK_UINT(last_slice(link_b)->head.incarnation, 2);
 	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 0);
@@ -159,7 +159,7 @@ static void an_empty_slice_is_passed_on_as_signed_until_its_boot_ends(void)
 		paper.head.version = versions[i];
 		tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
 		CHECK_UINT(door.core->policy.slices->table.n_whole, versions[i] == UINT32_MAX);
-		door_wait(&door, LINK_FLUSH_MS);
+		door_wait(&door, CONN_FLUSH_MS);
 		slice_statement(&last_slice(link_b)->head, &door.ledger.config.cluster, &got);
 		CHECK(sign_verify(&row_by_number(&door.ledger, 4)->sign_pk, &got,
 				  &last_slice(link_b)->head.signature));

@@ -47,7 +47,7 @@ static void only_pods_from_before_are_pending(void)
 	step();
 	CHECK_UINT(last_slice(link_a)->head.pending, offset_bit(2));
 	slices_own_complete(&door.core->policy);
-	door_wait(&door, LINK_FLUSH_MS);
+	door_wait(&door, CONN_FLUSH_MS);
 	CHECK_UINT(last_slice(link_a)->head.pending, 0);
 	end();
 }
@@ -123,7 +123,7 @@ static void a_slice_from_a_later_disk_is_outbid(void)
 	paper.head.incarnation = 9;
 	write_pod(&paper, 2, "shop/admin", kind_of("admin"));
 	tell(link_a, signed_by(DOOR_SELF, &paper, WHOLE), kind_of("admin"));
-	door_wait(&door, LINK_FLUSH_MS);
+	door_wait(&door, CONN_FLUSH_MS);
 	CHECK(slice_compare(&last_slice(link_a)->head, &paper.head) > 0);
 	CHECK_UINT(last_slice(link_a)->head.used, 0);
 
@@ -168,7 +168,7 @@ static void a_slow_link_gets_all_news_in_one(void)
 		write_pod(&paper, i, "shop/more", kind_of("web"));
 		tell(link_a, signed_by(4, &paper, offset_bit(i)), NO_KIND);
 	}
-	door_step(&door, (struct event){ .type = EVENT_LINK_WRITABLE, .link.link = link_b });
+	door_step(&door, (struct event){ .type = EVENT_CONN_WRITABLE, .conn.conn = link_b });
 	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 2);
 	CHECK_UINT(last_slice(link_b)->given, offset_bit(4) | offset_bit(5));
 	end();
@@ -234,7 +234,7 @@ static void a_withheld_kind_comes_from_another_neighbour(void)
 	tell(link_a, update, NO_KIND);
 	CHECK_UINT(last_heard(link_a, MESSAGE_WANT_SLICES)->want_slices.n_kinds, 1);
 	tell(link_b, update, NO_KIND);
-	door_wait(&door, REPAIR_PATIENCE_MS);
+	door_wait(&door, ANTI_ENTROPY_PATIENCE_MS);
 	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 0);
 	CHECK_UINT(last_heard(link_b, MESSAGE_WANT_SLICES)->want_slices.n_kinds, 1);
 	tell_page_of_kind(link_b, kind_of("db"));
@@ -245,12 +245,12 @@ static void a_withheld_kind_comes_from_another_neighbour(void)
 	end();
 }
 
-static void tell_digest(uint32_t link)
+static void tell_digest(uint32_t conn)
 {
 	uint64_t sums[MEMBER_BUCKETS];
 
 	memset(sums, 1, sizeof(sums));
-	door_hear(&door, link,
+	door_hear(&door, conn,
 		  &(struct message){ .type = MESSAGE_SLICE_DIGEST,
 				     .digest = { MEMBER_BUCKETS, sums } });
 }
@@ -326,7 +326,7 @@ static void digests_that_stay_apart_are_compared(void)
 	(void)with_web();
 	door_hear(&door, link_a, &ping);
 	CHECK_UINT(count_heard(link_a, MESSAGE_SLICE_DIGEST), 0);
-	door_wait(&door, LINK_PING_MS);
+	door_wait(&door, CONN_PING_MS);
 	door_hear(&door, link_a, &ping);
 	CHECK_UINT(count_heard(link_a, MESSAGE_SLICE_DIGEST), 1);
 	end();

@@ -6,7 +6,7 @@
 
 static void old_pods_are_held_until_slices_come(void)
 {
-	struct wire_pod old, new;
+	struct attach_pod old, new;
 	struct door door;
 
 	start_plain(&door);
@@ -26,7 +26,7 @@ static void old_pods_are_held_until_slices_come(void)
 
 static void the_disk_ends_no_hold(void)
 {
-	struct wire_pod known, unknown;
+	struct attach_pod known, unknown;
 	struct door door;
 
 	start_kube_with(&door, OBJECTS(DENY_ALL));
@@ -48,7 +48,7 @@ static void the_disk_ends_no_hold(void)
 
 static void without_policies_nothing_is_held(void)
 {
-	struct wire_pod pod;
+	struct attach_pod pod;
 	struct door door;
 
 	start_plain(&door);
@@ -63,7 +63,7 @@ static void without_policies_nothing_is_held(void)
 
 static void the_first_enforcement_waits_for_all_facts(void)
 {
-	struct wire_pod web, db;
+	struct attach_pod web, db;
 	struct door door;
 
 	start(&door, 0);
@@ -90,7 +90,7 @@ static void the_first_enforcement_waits_for_all_facts(void)
 /* The list of pods does not come, so the node has not begun. */
 static void a_restart_opens_no_new_pod(void)
 {
-	struct wire_pod old, new;
+	struct attach_pod old, new;
 	struct door door;
 
 	start_kube_with(&door, NO_OBJECTS);
@@ -124,7 +124,7 @@ static void a_repeated_add_is_not_held(void)
 
 static void it_can_be_switched_off(void)
 {
-	struct wire_pod pod;
+	struct attach_pod pod;
 	struct door door;
 
 	start_kube_with(&door, OBJECTS(DENY_ALL));

@@ -5,9 +5,9 @@
 #include "base/text.h"
 #include "core/pod/private.h"
 #include "enforcers.h"
-#include "weft/host_end.h"
+#include "weft/host_veth.h"
 
-static struct wire_pod start_with_db(struct door *door)
+static struct attach_pod start_with_db(struct door *door)
 {
 	start_kube_with(door, OBJECTS(ALLOW_WEB));
 	tell_pod(door, POD("db", "0", "db"));
@@ -17,7 +17,7 @@ static struct wire_pod start_with_db(struct door *door)
 static void an_add_waits_for_its_labels(void)
 {
 	struct door door;
-	struct wire_pod db = start_with_db(&door);
+	struct attach_pod db = start_with_db(&door);
 
 	CHECK_UINT(door.n_wires, 1);
 	add(&door, "a", "1", NULL);
@@ -31,7 +31,7 @@ static void an_add_waits_for_its_labels(void)
 static void without_labels_it_starts_closed(void)
 {
 	struct door door;
-	struct wire_pod db = start_with_db(&door);
+	struct attach_pod db = start_with_db(&door);
 
 	door_wait(&door, 10);
 	add(&door, "a", "1", "web"); /* which Kubernetes does not confirm */
@@ -62,7 +62,7 @@ static void a_del_ends_the_wait(void)
 static void labels_last_from_add_to_del(void)
 {
 	struct door door;
-	struct wire_pod db = start_with_db(&door), a;
+	struct attach_pod db = start_with_db(&door), a;
 
 	tell_pod(&door, POD("a", "1", "job"));
 	a = add(&door, "a", "", NULL); /* this runtime names no uid */
@@ -100,13 +100,13 @@ static void a_new_list_ends_old_announcements(void)
 static void an_adopted_pod_is_found_by_its_address(void)
 {
 	struct door door;
-	struct wire_pod db = start_with_db(&door), a = { .ip = db.ip + 1 };
-	struct host_end end = { .container_id = "a", .ifname = "eth0", .ip = a.ip };
+	struct attach_pod db = start_with_db(&door), a = { .ip = db.ip + 1 };
+	struct host_veth end = { .container_id = "a", .ifname = "eth0", .ip = a.ip };
 	char json[256];
 
-	host_end_name("a", "eth0", end.host_if);
+	host_veth_name("a", "eth0", end.host_if);
 	memcpy(a.host_if, end.host_if, sizeof(a.host_if));
-	door_step(&door, (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { 1, &end } });
+	door_step(&door, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 1, &end } });
 	CHECK(refuses(&door, a, db) && !is_open(&door, a));
 	snprintf(json, sizeof(json), POD_AT, "Succeeded", text_ip4(TEXT_BUF(IP4), a.ip));
 	tell_pod(&door, json);
@@ -120,22 +120,22 @@ static void an_adopted_pod_is_found_by_its_address(void)
 static void also_if_its_announcement_came_first(void)
 {
 	struct door door;
-	struct wire_pod db = start_with_db(&door), a = { .ip = db.ip + 1 };
-	struct host_end end = { .container_id = "a", .ifname = "eth0", .ip = a.ip };
+	struct attach_pod db = start_with_db(&door), a = { .ip = db.ip + 1 };
+	struct host_veth end = { .container_id = "a", .ifname = "eth0", .ip = a.ip };
 	char json[256];
 
 	snprintf(json, sizeof(json), POD_AT, "Running", text_ip4(TEXT_BUF(IP4), a.ip));
 	tell_pod(&door, json);
-	host_end_name("a", "eth0", end.host_if);
-	door_step(&door, (struct event){ .type = EVENT_HOST_ENDS, .host_ends = { 1, &end } });
+	host_veth_name("a", "eth0", end.host_if);
+	door_step(&door, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 1, &end } });
 	CHECK(!refuses(&door, a, db));
 	door_done(&door);
 }
 
 static void without_kubernetes_the_add_has_them(void)
 {
-	static char long_value[KIND_BYTES_MAX + 1];
-	struct wire_pod db, web;
+	static char long_value[IDENTITY_BYTES_MAX + 1];
+	struct attach_pod db, web;
 	struct door door;
 
 	start_plain(&door);
@@ -143,7 +143,7 @@ static void without_kubernetes_the_add_has_them(void)
 	db = add(&door, "db", "", NULL);
 	web = add(&door, "web", "", "web");
 	CHECK(!refuses(&door, web, db) && refuses(&door, db, web));
-	memset(long_value, 'x', KIND_BYTES_MAX);
+	memset(long_value, 'x', IDENTITY_BYTES_MAX);
 	add(&door, "big", "", long_value);
 	CHECK_INT(door.answer.code, ANSWER_BAD_CONFIG);
 

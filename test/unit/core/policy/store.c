@@ -70,14 +70,14 @@ static void the_disk_counts_only_while_the_api_server_is_away(void)
 	CHECK(door.n_wires == 1 && !is_open(&door, door.wire));
 	CHECK_UINT(status_of(&door)->enforcing.stale_ms, 5000);
 	door_again(&door);
-	door_wait(&door, PLATFORM_SILENCE_MS); /* weft-kube is dead */
+	door_wait(&door, K8S_SILENCE_MS); /* weft-kube is dead */
 	CHECK(core_ready(door.core));
 	door_done(&door);
 }
 
 static void a_full_disk_delays_nothing_and_is_not_believed(void)
 {
-	struct wire_pod pod;
+	struct attach_pod pod;
 	struct door door;
 
 	start_kube_with(&door, NO_OBJECTS);
@@ -91,7 +91,7 @@ static void a_full_disk_delays_nothing_and_is_not_believed(void)
 	tell_policies(&door, OBJECTS(DENY_ALL));
 	CHECK(door.platform.ready);
 	door.refused_stores = 0;
-	door_wait(&door, CATALOG_RETRY_MS);
+	door_wait(&door, POLICY_STORE_RETRY_MS);
 	CHECK(!warns(&door, "a restart would lose"));
 	restart_kube(&door);
 	tell_away(&door);
@@ -138,7 +138,7 @@ static void a_load_says_what_it_could_not_do(void)
 
 static void a_lost_log_is_not_an_empty_one(void)
 {
-	struct wire_pod pod;
+	struct attach_pod pod;
 	struct door door;
 
 	start_plain(&door);

@@ -45,14 +45,14 @@ static struct feed frame_after(uint64_t after)
 	return feed;
 }
 
-static void hear(uint32_t link, struct feed feed)
+static void hear(uint32_t conn, struct feed feed)
 {
-	door_hear(&door, link, &(struct message){ .type = MESSAGE_FEED, .feed = feed });
+	door_hear(&door, conn, &(struct message){ .type = MESSAGE_FEED, .feed = feed });
 }
 
-static bool is_asked(uint32_t link, uint64_t after)
+static bool is_asked(uint32_t conn, uint64_t after)
 {
-	const struct door_sent *sent = door_sent(&door, link, MESSAGE_FEED);
+	const struct door_sent *sent = door_sent(&door, conn, MESSAGE_FEED);
 
 	return sent && sent->message.feed.want && sent->message.feed.after == after;
 }
@@ -60,17 +60,17 @@ static bool is_asked(uint32_t link, uint64_t after)
 static void a_forger_is_shunned_for_ten_minutes(void)
 {
 	struct feed feed;
-	uint32_t link;
+	uint32_t conn;
 
 	begin(door_init);
-	link = linked(2);
+	conn = linked(2);
 	feed = frame_after(0);
 	feed.signature.b[0]++;
-	hear(link, feed);
+	hear(conn, feed);
 	CHECK_UINT(version_shown(), 0);
-	CHECK_STR(door_bye_text(&door, link), "a forged ledger");
-	door_close(&door, link);
-	door_wait(&door, LINK_SHUN_MS - 1);
+	CHECK_STR(door_bye_text(&door, conn), "a forged ledger");
+	door_close(&door, conn);
+	door_wait(&door, CONN_SHUN_MS - 1);
 	CHECK(door_sent(&door, linked(2), MESSAGE_BYE));
 	CHECK(!door_sent(&door, linked(3), MESSAGE_BYE));
 	door_wait(&door, 1);
@@ -104,17 +104,17 @@ static void copies_are_requested_ever_more_rarely(void)
 {
 	struct message ping = { .type = MESSAGE_PING, .ping.ledger_version = 1 };
 	unsigned n = 0;
-	uint32_t link;
+	uint32_t conn;
 
 	begin(door_init);
-	link = linked(2);
-	hear(link, frame_after(0));
+	conn = linked(2);
+	hear(conn, frame_after(0));
 	for (int second = 0; second < 1200; second++) {
 		door_forget(&door);
-		door_hear(&door, link, &ping);
+		door_hear(&door, conn, &ping);
 		door_wait(&door, 1000);
-		n += is_asked(link, 0);
-		hear(link, frame_after(0));
+		n += is_asked(conn, 0);
+		hear(conn, frame_after(0));
 	}
 	CHECK_UINT(n, 12); /* at 0, 1, 3 ... 511, 811 and 1111 s */
 	end();
@@ -133,7 +133,7 @@ static void a_joiner_asks_one_neighbour_at_a_time(void)
 	first = frame_after(0);
 	hear(slow, first);
 	hear(second, first);
-	door_wait(&door, FEEDS_TURN_MS - 1);
+	door_wait(&door, SYNC_TURN_MS - 1);
 	hear(third, first);
 	CHECK(is_asked(slow, first.cursor));
 	CHECK_UINT(door_count_sent(&door, MESSAGE_FEED), 1);
@@ -169,15 +169,15 @@ static void a_dialled_link_goes_first_and_gets_more_time(void)
 	hear(first = linked(2), frame_after(0));
 	hear(second = linked(3), frame_after(0));
 	door_wait(&door, 100);
-	door_reach(&door, dialled = door.dials[0].link, door_hello_of(&door, 4));
+	door_reach(&door, dialled = door.dials[0].conn, door_hello_of(&door, 4));
 	hear(dialled, frame_after(0));
 	door_close(&door, first);
 	CHECK(is_asked(dialled, 0) && !is_asked(second, 0));
-	door_wait(&door, 2 * FEEDS_TURN_MS); /* each has lost a turn */
+	door_wait(&door, 2 * SYNC_TURN_MS); /* each has lost a turn */
 	door_forget(&door);
 	hear(dialled, frame_after(0));
 	hear(second, frame_after(0));
-	door_wait(&door, 2 * FEEDS_TURN_MS - 1);
+	door_wait(&door, 2 * SYNC_TURN_MS - 1);
 	CHECK(!is_asked(second, 0));
 	door_wait(&door, 1);
 	CHECK(is_asked(second, 0));
@@ -235,7 +235,7 @@ static void a_dialled_liar_costs_one_turn(void)
 
 	begin(init_with_peer);
 	add_rows(10, 200);
-	door_reach(&door, liar = door.dials[0].link, door_hello_of(&door, 4));
+	door_reach(&door, liar = door.dials[0].conn, door_hello_of(&door, 4));
 	hear(liar, frame_after(0));
 	honest = linked(2);
 	for (; seconds < 200 && !is_asked(honest, 0); seconds++) {

@@ -25,7 +25,7 @@ static uint32_t dial_to(const struct door *door, unsigned number)
 	while (i < door->n_dials && !endpoint_eq(&door->dials[i].to, &endpoint))
 		i++;
 	REQUIRE(i < door->n_dials);
-	return door->dials[i].link;
+	return door->dials[i].conn;
 }
 
 static void answer(struct door *door, unsigned source, unsigned number, unsigned key)
@@ -55,7 +55,7 @@ static void two_sources_confirm_even_if_they_are_full(void)
 	door_close(&door, dial_to(&door, 11));
 	CHECK(!accepts_from(&door, 12)); /* not at our dial */
 	answer(&door, 13, 13, TERM_KEY);
-	CHECK(door_sent(&door, LINK_ACCEPTED_BIT | 1, MESSAGE_FEED) != NULL);
+	CHECK(door_sent(&door, CONN_ACCEPTED_BIT | 1, MESSAGE_FEED) != NULL);
 	CHECK(accepts_from(&door, 20));
 	door_done(&door);
 }

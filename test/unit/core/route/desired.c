@@ -84,7 +84,7 @@ static void join(struct door *door, unsigned number, uint32_t blocks)
 /* Number 1 keeps the ledger; A and B own blocks; all have been heard of. Returns the link. */
 static uint32_t start_among(struct door *door)
 {
-	uint32_t link;
+	uint32_t conn;
 
 	door_init(door);
 	must(&door->ledger, attach_of(1, "node-1", 0, 1, 1));
@@ -92,11 +92,11 @@ static uint32_t start_among(struct door *door)
 	join(door, PEER_B, 1);
 	join(door, PEER_GONE, 2);
 	door_start(door);
-	link = door_accept(door, door_hello_of(door, 1));
-	door_show(door, link, 0);
+	conn = door_accept(door, door_hello_of(door, 1));
+	door_show(door, conn, 0);
 	for (unsigned number = PEER_A; number <= PEER_GONE; number++)
-		door_tell(door, link, door_member_of(number, 1, 1));
-	return link;
+		door_tell(door, conn, door_member_of(number, 1, 1));
+	return conn;
 }
 
 static void each_peer_has_its_way(void)
@@ -119,12 +119,12 @@ static void each_peer_has_its_way(void)
 static void who_left_has_no_way(void)
 {
 	struct door door;
-	uint32_t link = start_among(&door), block = first_block_of(&door, PEER_GONE);
+	uint32_t conn = start_among(&door), block = first_block_of(&door, PEER_GONE);
 
 	door_forget(&door);
 	must(&door.ledger,
 	     command_of(PEER_GONE, epoch_of(&door.ledger, PEER_GONE), 2, COMMAND_LEAVE));
-	door_show(&door, link, 0);
+	door_show(&door, conn, 0);
 	CHECK(door.n_forwards > 0);
 	CHECK(fdb_of(&door, PEER_GONE) == NULL);
 	CHECK(!tunnel_takes_from(&door, PEER_GONE));
@@ -134,7 +134,7 @@ static void who_left_has_no_way(void)
 	check_way_to(&door, PEER_A);
 	check_way_to(&door, PEER_B);
 	/* It may say that it lives as often as it likes. */
-	door_tell(&door, link, door_member_of(PEER_GONE, 1, 2));
+	door_tell(&door, conn, door_member_of(PEER_GONE, 1, 2));
 	CHECK(fdb_of(&door, PEER_GONE) == NULL);
 	door_done(&door);
 }
@@ -143,9 +143,9 @@ static void who_left_has_no_way(void)
 static void strangers_have_no_way(void)
 {
 	struct door door;
-	uint32_t link = start_among(&door);
+	uint32_t conn = start_among(&door);
 
-	door_tell(&door, link, door_member_of(77, 1, 1));
+	door_tell(&door, conn, door_member_of(77, 1, 1));
 	CHECK(fdb_of(&door, 77) == NULL);
 	CHECK(!tunnel_takes_from(&door, 77));
 	CHECK_UINT(door.listed.n_fdb, 3);
@@ -167,7 +167,7 @@ static bool keeps_way_to(const struct door *door, unsigned number)
 static void who_is_not_heard_of_yet_keeps_its_way(void)
 {
 	struct door door;
-	uint32_t link, via;
+	uint32_t conn, via;
 
 	door_init(&door);
 	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
@@ -175,9 +175,9 @@ static void who_is_not_heard_of_yet_keeps_its_way(void)
 	join(&door, PEER_B, 4);
 	door_start(&door);
 	CHECK(!door.forward.peers_known);
-	link = door_accept(&door, door_hello_of(&door, 1));
-	door_show(&door, link, 0);
-	door_tell(&door, link, door_member_of(PEER_A, 1, 1));
+	conn = door_accept(&door, door_hello_of(&door, 1));
+	door_show(&door, conn, 0);
+	door_tell(&door, conn, door_member_of(PEER_A, 1, 1));
 	CHECK(door.forward.peers_known);
 	check_way_to(&door, PEER_A);
 	CHECK(!keeps_way_to(&door, PEER_A));
@@ -187,7 +187,7 @@ static void who_is_not_heard_of_yet_keeps_its_way(void)
 	for (size_t i = 1; i < door.listed.n_keep; i++)
 		CHECK(door.listed.keep[i - 1].dst.ip < door.listed.keep[i].dst.ip);
 	via = door.listed.keep[0].via;
-	door_tell(&door, link, door_member_of(PEER_B, 1, 1));
+	door_tell(&door, conn, door_member_of(PEER_B, 1, 1));
 	CHECK_UINT(door.listed.n_keep, 0);
 	check_way_to(&door, PEER_B);
 	CHECK_UINT(route_to(&door, first_block_of(&door, PEER_B))->via, via);
@@ -198,20 +198,20 @@ static void who_is_not_heard_of_yet_keeps_its_way(void)
 static void who_left_unheard_keeps_nothing(void)
 {
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	door_init(&door);
 	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
 	join(&door, PEER_A, 1);
 	join(&door, PEER_GONE, 1);
 	door_start(&door);
-	link = door_accept(&door, door_hello_of(&door, 1));
-	door_show(&door, link, 0);
+	conn = door_accept(&door, door_hello_of(&door, 1));
+	door_show(&door, conn, 0);
 	CHECK(keeps_way_to(&door, PEER_A));
 	CHECK(keeps_way_to(&door, PEER_GONE));
 	must(&door.ledger,
 	     command_of(PEER_GONE, epoch_of(&door.ledger, PEER_GONE), 2, COMMAND_LEAVE));
-	door_show(&door, link, 0);
+	door_show(&door, conn, 0);
 	CHECK_UINT(door.listed.n_keep, 1);
 	CHECK(keeps_way_to(&door, PEER_A));
 	CHECK(door.forward.peers_known);
@@ -221,16 +221,16 @@ static void who_left_unheard_keeps_nothing(void)
 static void news_that_is_none_for_the_kernel_causes_no_pass(void)
 {
 	struct door door;
-	uint32_t link = start_among(&door);
+	uint32_t conn = start_among(&door);
 
 	door_forget(&door);
-	door_tell(&door, link, door_member_of(PEER_A, 2, 1));
+	door_tell(&door, conn, door_member_of(PEER_A, 2, 1));
 	must(&door.ledger, attach_of(20, "node-20", 0, 1, 20));
-	door_show(&door, link, door.ledger.version - 1);
+	door_show(&door, conn, door.ledger.version - 1);
 	CHECK_UINT(core_inspect_view(door.core)->version, door.ledger.version);
 	CHECK_UINT(door.n_forwards, 0);
 	must(&door.ledger, acquire_of(PEER_B, epoch_of(&door.ledger, PEER_B), 2, 1));
-	door_show(&door, link, door.ledger.version - 1);
+	door_show(&door, conn, door.ledger.version - 1);
 	CHECK_UINT(door.n_forwards, 1);
 	CHECK(door.forward.peers_only);
 	door_done(&door);
@@ -252,12 +252,12 @@ static void the_first_ledger_allows_removals(void)
 static void a_name_that_changes_its_uid_leaves_no_way(void)
 {
 	struct door door;
-	uint32_t link = start_among(&door);
+	uint32_t conn = start_among(&door);
 
 	must(&door.ledger,
 	     command_of(PEER_GONE, epoch_of(&door.ledger, PEER_GONE), 2, COMMAND_LEAVE));
 	must(&door.ledger, attach_of(13, "node-12", door.ledger.version, 13, 13));
-	door_show(&door, link, door.ledger.version - 2);
+	door_show(&door, conn, door.ledger.version - 2);
 	CHECK(!fdb_of(&door, PEER_GONE) && !tunnel_takes_from(&door, PEER_GONE));
 	check_way_to(&door, PEER_A);
 	door_done(&door);
@@ -266,12 +266,12 @@ static void a_name_that_changes_its_uid_leaves_no_way(void)
 static void a_peer_that_moves_is_followed(void)
 {
 	struct door door;
-	uint32_t link = start_among(&door);
+	uint32_t conn = start_among(&door);
 	struct member_update moved = door_member_of(PEER_A, 1, 2);
 	uint32_t via = route_to(&door, first_block_of(&door, PEER_A))->via;
 
 	moved.body.vtep_ip = ip_from4(0xc6336401);
-	door_tell(&door, link, moved);
+	door_tell(&door, conn, moved);
 	CHECK(fdb_of(&door, PEER_A) == NULL);
 	CHECK_UINT(door.listed.n_fdb, 3);
 	/* The next hop stands for the peer, not for where it is. */

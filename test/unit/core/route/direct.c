@@ -7,7 +7,7 @@ enum { PEER = 2, OTHER = 3, ROUND = DIRECT_ROUND_MS };
 
 struct scene {
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 	uint64_t version;
 };
 
@@ -16,22 +16,22 @@ static struct mac card_of(unsigned number)
 	return (struct mac){ { 2, 0, 0, 0, 1, (uint8_t)number } };
 }
 
-static struct want_way way_of(const struct scene *scene, unsigned number)
+static struct want_nexthop way_of(const struct scene *scene, unsigned number)
 {
-	const struct want_ways *ways = &scene->door.forward.ways;
+	const struct want_nexthops *nexthops = &scene->door.forward.nexthops;
 	struct uid uid = uid_of(number);
 	struct mac mac = uid_mac(&uid);
-	struct want_way way;
+	struct want_nexthop nexthop;
 
-	CHECK(ways->by_mac(ways->ways, &mac, &way));
-	return way;
+	CHECK(nexthops->by_mac(nexthops->nexthops, &mac, &nexthop));
+	return nexthop;
 }
 
 static bool is_accepted(const struct scene *scene, unsigned number)
 {
-	struct want_way way = way_of(scene, number);
+	struct want_nexthop nexthop = way_of(scene, number);
 
-	return !mac_is_zero(&way.card);
+	return !mac_is_zero(&nexthop.card);
 }
 
 static uint32_t node_ip_of(const struct scene *scene, unsigned number)
@@ -56,7 +56,7 @@ static void tell_card(struct scene *scene, unsigned number, struct mac card, uin
 	update.body.answers_probes = true;
 	arena_init(&arena, ARENA_UNLIMITED);
 	door_sign(&scene->door, &update, &arena);
-	door_tell(&scene->door, scene->link, door_decoded(update));
+	door_tell(&scene->door, scene->conn, door_decoded(update));
 	arena_done(&arena);
 }
 
@@ -71,13 +71,13 @@ static void set_link(struct scene *scene, uint8_t len)
 
 static uint32_t join(struct door *door, unsigned number)
 {
-	uint32_t link = door_join(door, number);
+	uint32_t conn = door_join(door, number);
 	uint64_t epoch = epoch_of(core_inspect_view(door->core), number);
 
-	door_hear(door, link,
+	door_hear(door, conn,
 		  &(struct message){ .type = MESSAGE_COMMAND,
 				     .command = acquire_of(number, epoch, 1, 1) });
-	return link;
+	return conn;
 }
 
 static void begin_scene(struct scene *scene, bool direct)
@@ -90,7 +90,7 @@ static void begin_scene(struct scene *scene, bool direct)
 	door_wait(&scene->door, 100);
 	set_link(scene, 25);
 	join(&scene->door, OTHER);
-	scene->link = join(&scene->door, PEER);
+	scene->conn = join(&scene->door, PEER);
 	tell_card(scene, PEER, card_of(PEER), 0xc0000202);
 }
 

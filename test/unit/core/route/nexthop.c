@@ -17,7 +17,7 @@ struct model {
 
 static const struct prefix range = { RANGE, 16 };
 
-static void change_something(struct model *model, struct ways *ways, struct prng *prng)
+static void change_something(struct model *model, struct nexthops *nexthops, struct prng *prng)
 {
 	uint32_t peer = 1 + (uint32_t)prng_below(prng, prng_below(prng, 4) ? PEERS - 1 : 3);
 	uint64_t what = prng_below(prng, 100);
@@ -25,13 +25,13 @@ static void change_something(struct model *model, struct ways *ways, struct prng
 	if (what < 60) {
 		model->present[peer] = true;
 		model->dst[peer] = peer == 1 ? 0 : (uint32_t)prng_below(prng, 4);
-		ways_set_peer(ways, &model->uid[peer], ip_from4_or_none(model->dst[peer]));
+		nexthops_set_peer(nexthops, &model->uid[peer], ip_from4_or_none(model->dst[peer]));
 	} else if (what < 94) {
 		uint32_t first = (uint32_t)prng_below(prng, BLOCKS);
 
 		for (uint32_t i = (uint32_t)prng_below(prng, 12); i-- > 0;) {
 			model->owner[first ^ i] = model->present[peer] ? peer : 0;
-			ways_set_block(ways, first ^ i, &model->uid[peer]);
+			nexthops_set_block(nexthops, first ^ i, &model->uid[peer]);
 		}
 	} else if (model->present[peer]) {
 		model->present[peer] = false;
@@ -39,39 +39,39 @@ static void change_something(struct model *model, struct ways *ways, struct prng
 		for (uint32_t i = 0; i < BLOCKS; i++)
 			if (model->owner[i] == peer)
 				model->owner[i] = 0;
-		ways_remove_peer(ways, &model->uid[peer]);
+		nexthops_remove_peer(nexthops, &model->uid[peer]);
 	}
 }
 
 /* In order of uid no peer displaces another. */
-static void check_against_scratch(const struct model *model, const struct ways *ways)
+static void check_against_scratch(const struct model *model, const struct nexthops *nexthops)
 {
-	struct ways fresh;
+	struct nexthops fresh;
 
-	ways_init(&fresh, &model->uid[1], range);
+	nexthops_init(&fresh, &model->uid[1], range);
 	for (uint32_t peer = 1; peer < PEERS; peer++)
 		if (model->present[peer])
-			ways_set_peer(&fresh, &model->uid[peer],
-				      ip_from4_or_none(model->dst[peer]));
+			nexthops_set_peer(&fresh, &model->uid[peer],
+					  ip_from4_or_none(model->dst[peer]));
 	for (uint32_t i = 0; i < BLOCKS; i++)
-		ways_set_block(&fresh, i, &model->uid[model->owner[i]]);
-	REQUIRE(ways_equal(ways, &fresh));
-	ways_done(&fresh);
+		nexthops_set_block(&fresh, i, &model->uid[model->owner[i]]);
+	REQUIRE(nexthops_equal(nexthops, &fresh));
+	nexthops_done(&fresh);
 }
 
-static void check_entries(const struct model *model, const struct ways *ways,
+static void check_entries(const struct model *model, const struct nexthops *nexthops,
 			  const struct want_peers *want, uint32_t via[static PEERS])
 {
 	size_t n = 0, at[4] = { 0 };
 
-	for (size_t i = 0; i < ways->n; i++) {
-		const struct way *way = &ways->peers[i];
-		size_t peer = VEC_LOWER_BOUND(PEERS, p, uid_cmp(&model->uid[p], &way->uid) < 0);
-		struct mac mac = uid_mac(&way->uid);
+	for (size_t i = 0; i < nexthops->n; i++) {
+		const struct nexthop *nexthop = &nexthops->peers[i];
+		size_t peer = VEC_LOWER_BOUND(PEERS, p, uid_cmp(&model->uid[p], &nexthop->uid) < 0);
+		struct mac mac = uid_mac(&nexthop->uid);
 		size_t f = VEC_LOWER_BOUND(want->n_fdb, k, memcmp(&want->fdb[k].mac, &mac, 6) < 0);
 
-		REQUIRE(i == 0 || way[-1].hop < way->hop);
-		via[peer] = 0xa9fe0000 | way->hop;
+		REQUIRE(i == 0 || nexthop[-1].hop < nexthop->hop);
+		via[peer] = 0xa9fe0000 | nexthop->hop;
 		if (!model->dst[peer])
 			continue;
 		REQUIRE(n < want->n_neigh && f < want->n_fdb);
@@ -114,22 +114,23 @@ static void check_routes(const struct model *model, const struct want_peers *wan
 	REQUIRE(r == want->n_routes && k == want->n_keep);
 }
 
-static void check_lookups(const struct want_ways *ways)
+static void check_lookups(const struct want_nexthops *nexthops)
 {
-	struct want_way way, found;
+	struct want_nexthop nexthop, found;
 
-	for (size_t cursor = 0; ways->next(ways->ways, &cursor, &way);) {
-		if (way.run.len) {
-			REQUIRE(ways->run_of(ways->ways, prefix_last(way.run), &found));
+	for (size_t cursor = 0; nexthops->next(nexthops->nexthops, &cursor, &nexthop);) {
+		if (nexthop.run.len) {
+			REQUIRE(nexthops->run_of(nexthops->nexthops, prefix_last(nexthop.run),
+						 &found));
 		} else {
-			REQUIRE(ways->by_hop(ways->ways, way.hop, &found));
-			CHECK_UINT(found.number, way.number);
-			REQUIRE(ways->by_mac(ways->ways, &way.mac, &found));
+			REQUIRE(nexthops->by_hop(nexthops->nexthops, nexthop.hop, &found));
+			CHECK_UINT(found.number, nexthop.number);
+			REQUIRE(nexthops->by_mac(nexthops->nexthops, &nexthop.mac, &found));
 		}
-		CHECK_UINT(found.number, way.number);
+		CHECK_UINT(found.number, nexthop.number);
 	}
-	CHECK(!ways->run_of(ways->ways, RANGE - 1, &found));
-	CHECK(!ways->by_hop(ways->ways, way.hop ^ 0x10000, &found));
+	CHECK(!nexthops->run_of(nexthops->nexthops, RANGE - 1, &found));
+	CHECK(!nexthops->by_hop(nexthops->nexthops, nexthop.hop ^ 0x10000, &found));
 }
 
 static void the_order_of_changes_leaves_no_trace(void)
@@ -138,56 +139,56 @@ static void the_order_of_changes_leaves_no_trace(void)
 	struct forward forward = { 0 };
 	struct want_peers want;
 	uint32_t via[PEERS] = { 0 };
-	struct ways ways;
+	struct nexthops nexthops;
 	struct prng prng;
 
 	prng_seed(&prng, 21);
 	for (unsigned i = 0; i < PEERS; i++)
 		model.uid[i] = (struct uid){ { 1, (uint8_t)(i >> 8), (uint8_t)i } };
-	ways_init(&ways, &model.uid[1], range);
+	nexthops_init(&nexthops, &model.uid[1], range);
 	for (int round = 0; round < 50; round++) {
 		for (int i = 0; i < 400; i++)
-			change_something(&model, &ways, &prng);
-		ways_lend(&ways, &forward);
+			change_something(&model, &nexthops, &prng);
+		nexthops_lend(&nexthops, &forward);
 		want = want_peers_of(&forward);
-		check_lookups(&forward.ways);
-		check_against_scratch(&model, &ways);
-		check_entries(&model, &ways, &want, via);
+		check_lookups(&forward.nexthops);
+		check_against_scratch(&model, &nexthops);
+		check_entries(&model, &nexthops, &want, via);
 		check_routes(&model, &want, via);
 		want_peers_done(&want);
 	}
-	ways_done(&ways);
+	nexthops_done(&nexthops);
 }
 
-static bool has_changed(struct ways *ways)
+static bool has_changed(struct nexthops *nexthops)
 {
-	bool changed = ways->changed;
+	bool changed = nexthops->changed;
 
-	ways_lend(ways, &(struct forward){ 0 });
+	nexthops_lend(nexthops, &(struct forward){ 0 });
 	return changed;
 }
 
 static void only_a_new_list_counts_as_a_change(void)
 {
 	struct uid self = uid_of(1), peer = uid_of(2);
-	struct ways ways;
+	struct nexthops nexthops;
 
-	ways_init(&ways, &self, range);
-	ways_set_peer(&ways, &self, ip_from4_or_none(0));
-	ways_set_block(&ways, 0, &self);
-	ways_set_peer(&ways, &peer, ip_from4_or_none(0));
-	CHECK(!has_changed(&ways));
-	ways_set_block(&ways, 1, &peer);
-	CHECK(has_changed(&ways));
-	ways_set_block(&ways, 1, NULL);
-	CHECK(has_changed(&ways));
-	ways_set_peer(&ways, &peer, ip_from4_or_none(7));
-	CHECK(has_changed(&ways));
-	ways_set_peer(&ways, &peer, ip_from4_or_none(7));
-	CHECK(!has_changed(&ways));
-	ways_remove_peer(&ways, &peer);
-	CHECK(has_changed(&ways));
-	ways_done(&ways);
+	nexthops_init(&nexthops, &self, range);
+	nexthops_set_peer(&nexthops, &self, ip_from4_or_none(0));
+	nexthops_set_block(&nexthops, 0, &self);
+	nexthops_set_peer(&nexthops, &peer, ip_from4_or_none(0));
+	CHECK(!has_changed(&nexthops));
+	nexthops_set_block(&nexthops, 1, &peer);
+	CHECK(has_changed(&nexthops));
+	nexthops_set_block(&nexthops, 1, NULL);
+	CHECK(has_changed(&nexthops));
+	nexthops_set_peer(&nexthops, &peer, ip_from4_or_none(7));
+	CHECK(has_changed(&nexthops));
+	nexthops_set_peer(&nexthops, &peer, ip_from4_or_none(7));
+	CHECK(!has_changed(&nexthops));
+	nexthops_remove_peer(&nexthops, &peer);
+	CHECK(has_changed(&nexthops));
+	nexthops_done(&nexthops);
 }
 
 /* An address of the other family, or in the range. Unlike an unheard peer, it keeps nothing. */
@@ -196,41 +197,41 @@ static void a_peer_that_the_tunnel_cannot_reach_has_no_way(void)
 	const struct ip useless[] = { { { 0xfd, [15] = 9 }, 16 }, ip_from4(RANGE + 70) };
 	struct uid self = uid_of(1), peer = uid_of(2);
 	struct forward forward;
-	struct want_way way;
-	struct ways ways;
+	struct want_nexthop nexthop;
+	struct nexthops nexthops;
 
-	ways_init(&ways, &self, range);
+	nexthops_init(&nexthops, &self, range);
 	for (size_t i = 0; i < 2; i++) {
-		ways_set_peer(&ways, &peer, ip_from4(7));
-		ways_set_block(&ways, 1, &peer);
-		CHECK(has_changed(&ways));
-		ways_set_peer(&ways, &peer, useless[i]);
-		ways_lend(&ways, &forward);
+		nexthops_set_peer(&nexthops, &peer, ip_from4(7));
+		nexthops_set_block(&nexthops, 1, &peer);
+		CHECK(has_changed(&nexthops));
+		nexthops_set_peer(&nexthops, &peer, useless[i]);
+		nexthops_lend(&nexthops, &forward);
 		CHECK(forward.n_changes == 2 && forward.changes[1].before);
-		CHECK(!forward.ways.next(&ways, &(size_t){ 0 }, &way));
+		CHECK(!forward.nexthops.next(&nexthops, &(size_t){ 0 }, &nexthop));
 	}
-	ways_done(&ways);
+	nexthops_done(&nexthops);
 }
 
 static void too_many_changes_are_not_listed(void)
 {
 	struct uid self = uid_of(1);
 	struct forward forward;
-	struct ways ways;
+	struct nexthops nexthops;
 
-	ways_init(&ways, &self, range);
-	for (unsigned i = 0; i < WAYS_CHANGES_MAX + 2; i++)
-		ways_set_peer(&ways, &(struct uid){ { 9, (uint8_t)(i >> 8), (uint8_t)i } },
-			      ip_from4(1));
-	CHECK(ways.changed);
-	ways_lend(&ways, &forward);
+	nexthops_init(&nexthops, &self, range);
+	for (unsigned i = 0; i < NEXTHOPS_CHANGES_MAX + 2; i++)
+		nexthops_set_peer(&nexthops, &(struct uid){ { 9, (uint8_t)(i >> 8), (uint8_t)i } },
+				  ip_from4(1));
+	CHECK(nexthops.changed);
+	nexthops_lend(&nexthops, &forward);
 	CHECK(forward.too_many && forward.n_changes == 0);
-	ways_set_peer(&ways, &(struct uid){ { 9 } }, ip_from4(2));
-	ways_lend(&ways, &forward);
+	nexthops_set_peer(&nexthops, &(struct uid){ { 9 } }, ip_from4(2));
+	nexthops_lend(&nexthops, &forward);
 	REQUIRE(!forward.too_many && forward.n_changes == 2);
-	CHECK(forward.changes[0].before && ip_to4(&forward.changes[0].way.dst) == 1);
-	CHECK(!forward.changes[1].before && ip_to4(&forward.changes[1].way.dst) == 2);
-	ways_done(&ways);
+	CHECK(forward.changes[0].before && ip_to4(&forward.changes[0].nexthop.dst) == 1);
+	CHECK(!forward.changes[1].before && ip_to4(&forward.changes[1].nexthop.dst) == 2);
+	nexthops_done(&nexthops);
 }
 
 int main(void)

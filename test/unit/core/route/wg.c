@@ -20,14 +20,14 @@ static struct pair *pair_of(unsigned number)
 	return pair;
 }
 
-static struct want_way way_of(unsigned number)
+static struct want_nexthop way_of(unsigned number)
 {
 	struct uid uid = uid_of(number);
 	struct mac mac = uid_mac(&uid);
-	struct want_way way;
+	struct want_nexthop nexthop;
 
-	CHECK(door.forward.ways.by_mac(door.forward.ways.ways, &mac, &way));
-	return way;
+	CHECK(door.forward.nexthops.by_mac(door.forward.nexthops.nexthops, &mac, &nexthop));
+	return nexthop;
 }
 
 static uint32_t node_ip_of(unsigned number)
@@ -35,7 +35,7 @@ static uint32_t node_ip_of(unsigned number)
 	struct uid uid = uid_of(number);
 
 	return door.settings.range.ip + 1 +
-	       ways_first_of(&door.core->route.forwarding.ways, &uid) * BLOCK_SIZE;
+	       nexthops_first_of(&door.core->route.forwarding.nexthops, &uid) * BLOCK_SIZE;
 }
 
 static void report(enum wg_trouble trouble)
@@ -202,7 +202,8 @@ static void without_a_rule_nothing_is_made(void)
 {
 	begin(ENCRYPT_OFF, 1);
 	pass_with_kernel(1000);
-	CHECK(!door.core->route.transports.pairs && !door.core->route.forwarding.ways.transports);
+	CHECK(!door.core->route.transports.pairs &&
+	      !door.core->route.forwarding.nexthops.transports);
 	CHECK(!door.forward.wg[0].wanted && !door.n_records[STORE_WG]);
 	CHECK(instant_is_never(transports_deadline(&door.core->route.transports)));
 	door_done(&door);
@@ -395,7 +396,7 @@ static void restart_with_route(struct found_route *route, unsigned number)
 	struct uid uid = uid_of(number);
 	struct ledger view;
 
-	route->hop = ways_hop_of(&door.core->route.forwarding.ways, &uid);
+	route->hop = nexthops_hop_of(&door.core->route.forwarding.nexthops, &uid);
 	route->dst = (struct prefix){ node_ip_of(PEER) - 1, BLOCK_LEN };
 	ledger_init(&view);
 	ledger_copy(&view, &door.core->node.view);
@@ -507,7 +508,7 @@ static void what_the_kernel_refused_is_not_claimed(void)
 
 	begin_move();
 	kernel.serial = door.forward.serial;
-	kernel.refused_hops[0] = ways_hop_of(&door.core->route.forwarding.ways, &other);
+	kernel.refused_hops[0] = nexthops_hop_of(&door.core->route.forwarding.nexthops, &other);
 	door_step(&door, event);
 	CHECK_INT(probe(TRANSPORT_WG).type, DATAGRAM_ANSWER);
 	kernel.refused_hops[1] = way_of(PEER).hop;

@@ -49,7 +49,7 @@ static uint32_t acquire_block(struct door *door, unsigned number, uint64_t seq)
 static void each_block_of_another_node_has_its_own_version(void)
 {
 	struct door door;
-	uint32_t link, first, second;
+	uint32_t conn, first, second;
 
 	door_init(&door);
 	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
@@ -57,8 +57,8 @@ static void each_block_of_another_node_has_its_own_version(void)
 	second = acquire_block(&door, 1, 2);
 	door_start(&door);
 	CHECK_STR(address_state_name(who(&door, second + 6).state), "unknown");
-	link = door_accept(&door, door_hello_of(&door, 1));
-	door_show(&door, link, 0);
+	conn = door_accept(&door, door_hello_of(&door, 1));
+	door_show(&door, conn, 0);
 	CHECK_STR(address_state_name(who(&door, second + 6).state), "elsewhere");
 	CHECK_STR(address_state_name(who(&door, second + 1).state), "reserved");
 	CHECK_STR(who(&door, second + 6).owner, "node-1");
@@ -66,7 +66,7 @@ static void each_block_of_another_node_has_its_own_version(void)
 	CHECK_UINT(who(&door, first + 63).since_version, 3);
 	CHECK_UINT(who(&door, second).since_version, 4);
 	must(&door.ledger, release_of(1, 2, 3, (second - RANGE) / BLOCK_SIZE));
-	door_show(&door, link, 4);
+	door_show(&door, conn, 4);
 	CHECK_STR(address_state_name(who(&door, second + 6).state), "cooling");
 	CHECK_STR(who(&door, second + 6).owner, "");
 	door_done(&door);

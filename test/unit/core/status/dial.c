@@ -23,21 +23,21 @@ static void start(struct door *door, size_t n, const struct endpoint *peers, boo
 static void answer(struct door *door, unsigned number, struct hello hello)
 {
 	struct endpoint peer = endpoint_of(number);
-	uint32_t link = 0;
+	uint32_t conn = 0;
 
 	for (size_t i = 0; i < door->n_dials; i++)
 		if (endpoint_eq(&door->dials[i].to, &peer))
-			link = door->dials[i].link;
-	REQUIRE(link != 0);
-	door_reach(door, link, hello);
+			conn = door->dials[i].conn;
+	REQUIRE(conn != 0);
+	door_reach(door, conn, hello);
 }
 
 /* No peer that the core has dialled answers. */
 static void stay_silent(struct door *door)
 {
 	for (size_t i = 0; i < door->n_hung_up; i++)
-		door_step(door, (struct event){ .type = EVENT_LINK_CLOSED,
-						.link = { .link = door->hung_up[i],
+		door_step(door, (struct event){ .type = EVENT_CONN_CLOSED,
+						.conn = { .conn = door->hung_up[i],
 							  .reason = "no answer" } });
 	door->n_hung_up = door->n_dials = 0;
 }
@@ -62,8 +62,8 @@ static void each_is_listed_with_its_reason(void)
 	hello = door_hello_of(&door, 9);
 	hello.range = (struct prefix){ 0x0a400000, 12 };
 	answer(&door, 9, hello);
-	door_close(&door, door.dials[0].link);
-	door_wait(&door, LINK_CONNECT_MS);
+	door_close(&door, door.dials[0].conn);
+	door_wait(&door, CONN_CONNECT_MS);
 	stay_silent(&door);
 	door_wait(&door, 12);
 	report = ask(&door);
@@ -78,7 +78,7 @@ static void each_is_listed_with_its_reason(void)
 	CHECK_STR(report->targets[0].why,
 		  "refuses: its --range is 10.64.0.0/12 in /26 blocks, ours is 10.32.0.0/20 in "
 		  "/26: start both with the same --range");
-	CHECK_UINT(report->targets[0].since_ms, LINK_CONNECT_MS + 12);
+	CHECK_UINT(report->targets[0].since_ms, CONN_CONNECT_MS + 12);
 	CHECK_STR(report->targets[1].target, "n3.example");
 	CHECK_STR(target_state_name(report->targets[1].state), "no address");
 	CHECK_STR(report->targets[2].target, "192.0.2.7");
@@ -111,13 +111,13 @@ static void founds_none_beside_another(bool fits)
 	struct endpoint peer = endpoint_of(7);
 	struct door door;
 	struct hello hello;
-	uint32_t link;
+	uint32_t conn;
 
 	start(&door, 1, &peer, true);
 	hello = door_hello_of(&door, 9);
 	hello.cluster.b[0] = 0xc9;
 	hello.range.ip = fits ? hello.range.ip : 0x0a400000;
-	link = door_accept(&door, hello);
+	conn = door_accept(&door, hello);
 	answer(&door, 7, door_hello_of(&door, 7));
 	CHECK(!door_said(&door, "founding a cluster here"));
 	CHECK_STR(
@@ -127,7 +127,7 @@ static void founds_none_beside_another(bool fits)
 		       "what differs, or remove this node from the --peer of that cluster's nodes");
 	CHECK_UINT(ask(&door)->n_targets, fits ? 0 : 1);
 	/* That was long ago, and nobody has said so since. */
-	door_close(&door, link);
+	door_close(&door, conn);
 	door_wait(&door, DIAL_MISMATCH_MS + DIAL_FORGET_MS + 1000);
 	CHECK(door_said(&door, "founding a cluster here"));
 	door_done(&door);
@@ -151,7 +151,7 @@ static unsigned times_said(const struct door *door, const char *words)
 static void refuse_all(struct door *door)
 {
 	for (size_t i = 0; i < door->n_dials; i++)
-		door_close(door, door->dials[i].link);
+		door_close(door, door->dials[i].conn);
 	door->n_dials = 0;
 }
 
@@ -187,19 +187,19 @@ static void a_peer_with_our_own_address_is_named(void)
 {
 	struct member_update peer = door_member_of(9, 1, 1);
 	struct door door;
-	uint32_t link;
+	uint32_t conn;
 
 	door_init_alone(&door);
 	door_start(&door);
-	link = door_join(&door, 9);
-	door_tell(&door, link, peer);
+	conn = door_join(&door, 9);
+	door_tell(&door, conn, peer);
 	CHECK_UINT(ask(&door)->n_warnings, 0);
 	peer.version++;
 	peer.body.vtep_ip = ip_from4(0xc0000200 + DOOR_SELF);
-	door_tell(&door, link, peer);
+	door_tell(&door, conn, peer);
 	REQUIRE(ask(&door)->n_warnings == 1);
 	CHECK(strstr(ask(&door)->warnings[0].text, "has this node's own address 192.0.2.5"));
-	door_close(&door, link);
+	door_close(&door, conn);
 	CHECK_UINT(ask(&door)->n_warnings, 0);
 	door_done(&door);
 }
@@ -218,9 +218,9 @@ static void a_late_failure_does_not_hide_our_own_address(void)
 	own.nonce = door.settings.nonce;
 	while (door.n_dials < 2) /* the first dial times out, and is not closed yet */
 		door_wait(&door, 100);
-	door_reach(&door, door.dials[1].link, own);
-	door_close(&door, door.dials[1].link);
-	door_close(&door, door.dials[0].link);
+	door_reach(&door, door.dials[1].conn, own);
+	door_close(&door, door.dials[1].conn);
+	door_close(&door, door.dials[0].conn);
 	door_wait(&door, 5000);
 	CHECK(door.n_dials > 2);
 	door_done(&door);

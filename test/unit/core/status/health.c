@@ -7,15 +7,15 @@
 static uint32_t meet_cluster(struct door *door, const char *name, unsigned address)
 {
 	struct command attach = attach_of(1, name, 0, 1, 1);
-	uint32_t link;
+	uint32_t conn;
 
 	door_init(door);
 	door_start(door);
 	attach.observed.endpoint = endpoint_of(address);
 	must(&door->ledger, attach);
-	link = linked(door, 2);
-	door_attach(door, link, 2, 2);
-	return link;
+	conn = linked(door, 2);
+	door_attach(door, conn, 2, 2);
+	return conn;
 }
 
 static void a_reinstalled_leader_says_that_it_is_lost(void)

@@ -53,7 +53,7 @@ static void silence_is_shown_until_it_is_over(void)
 
 	start_ready(&door);
 	tell(&door, &news);
-	door_wait(&door, PLATFORM_SILENCE_MS - 1);
+	door_wait(&door, K8S_SILENCE_MS - 1);
 	CHECK(strstr(warning(&door), "away") != NULL);
 	door_wait(&door, 1);
 	CHECK_STR(warning(&door),
@@ -68,7 +68,7 @@ static void silence_is_shown_until_it_is_over(void)
 
 	start(&door, 0);
 	CHECK_UINT(status(&door)->n_warnings, 0);
-	door_wait(&door, PLATFORM_SILENCE_MS);
+	door_wait(&door, K8S_SILENCE_MS);
 	CHECK(strstr(warning(&door), "has been silent for 15 s") != NULL);
 	door_done(&door);
 }
@@ -79,7 +79,7 @@ static void nodes_without_agent_are_shown(void)
 
 	start_ready(&door);
 	tell_nodes(&door, 6, 11, 2);
-	wait(&door, PLATFORM_NEW_MS - 1);
+	wait(&door, K8S_NEW_MS - 1);
 	CHECK_UINT(status(&door)->n_warnings, 0);
 	tell_nodes(&door, 7, 11, 2); /* makes no node new */
 	wait(&door, 1);
@@ -96,7 +96,7 @@ static void nodes_without_agent_are_shown(void)
 	CHECK_UINT(status(&door)->n_warnings, 0);
 	/* Registered again it has as long as any other. */
 	tell_nodes(&door, 8, 11, 2);
-	wait(&door, PLATFORM_NEW_MS - 1);
+	wait(&door, K8S_NEW_MS - 1);
 	CHECK_UINT(status(&door)->n_warnings, 0);
 	door_done(&door);
 }
@@ -107,7 +107,7 @@ static void few_of_many_nodes_are_named(void)
 
 	start_ready(&door);
 	tell_nodes(&door, 6, 11, 39);
-	wait(&door, PLATFORM_NEW_MS);
+	wait(&door, K8S_NEW_MS);
 	CHECK(strstr(warning(&door),
 		     "lists 40 nodes; no agent is known on: node-11, node-12, node-13, node-14, "
 		     "node-15 and 34 more; pods") != NULL);
@@ -147,11 +147,11 @@ static void a_list_that_is_too_long_is_said(void)
 
 	start_ready(&door);
 	door.said[0] = '\0';
-	tell_many(&door, 6, PLATFORM_NODES_MAX);
+	tell_many(&door, 6, K8S_NODES_MAX);
 	CHECK_UINT(status(&door)->n_warnings, 0);
 	CHECK_STR(door.said, "");
-	tell_many(&door, 7, PLATFORM_NODES_MAX + 3);
-	tell_many(&door, 8, PLATFORM_NODES_MAX + 3);
+	tell_many(&door, 7, K8S_NODES_MAX + 3);
+	tell_many(&door, 8, K8S_NODES_MAX + 3);
 	CHECK_UINT(door.platform.list, 8);
 	CHECK_UINT(times(door.said, "the API server lists more than 16384 other nodes -> the "
 				    "rest is ignored\n"),
@@ -163,7 +163,7 @@ static void a_list_that_is_too_long_is_said(void)
 	tell_gone(&door, 8, "m0");
 	CHECK_UINT(door.platform.list, 0);
 	CHECK_UINT(status(&door)->n_warnings, 1);
-	tell_many(&door, 8, PLATFORM_NODES_MAX - 1);
+	tell_many(&door, 8, K8S_NODES_MAX - 1);
 	CHECK_UINT(door.platform.list, 8);
 	CHECK_UINT(status(&door)->n_warnings, 0);
 	door_done(&door);

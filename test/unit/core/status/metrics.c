@@ -22,7 +22,7 @@ static uint64_t sample(enum metric_id id, const char *label)
 	return value;
 }
 
-static void suspect(uint32_t link, unsigned target, unsigned reporter)
+static void suspect(uint32_t conn, unsigned target, unsigned reporter)
 {
 	struct member_update update = door_member_of(target, 1, 1);
 	struct suspicion suspicion = { .reporter = uid_of(reporter) };
@@ -33,29 +33,29 @@ static void suspect(uint32_t link, unsigned target, unsigned reporter)
 	update.suspicion = &suspicion;
 	suspicions_statement(&update, &door.ledger.config.cluster, &statement);
 	suspicion.signature = sign_statement(&key, &statement);
-	door_tell(&door, link, update);
+	door_tell(&door, conn, update);
 }
 
 static void blocks_are_unreachable_while_their_owner_is_away(void)
 {
-	uint32_t link;
+	uint32_t conn;
 
 	door_init(&door);
 	door_start(&door);
-	link = linked(&door, 2);
-	door_attach(&door, link, 2, 3);
+	conn = linked(&door, 2);
+	door_attach(&door, conn, 2, 3);
 	must(&door.ledger, acquire_of(3, epoch_of(&door.ledger, 3), 1, 2));
-	door_attach(&door, link, 2, 3);
-	door_tell(&door, link, door_member_of(2, 1, 1));
+	door_attach(&door, conn, 2, 3);
+	door_tell(&door, conn, door_member_of(2, 1, 1));
 	CHECK_UINT(sample(METRIC_PEERS, "alive"), 1);
 	CHECK_UINT(sample(METRIC_PEERS, "unheard"), 1);
 	CHECK_UINT(sample(METRIC_BLOCKS, "owned"), 2);
 	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL),
 		   200000000 / door.ledger.n_blocks);
-	door_tell(&door, link, door_member_of(3, 1, 1));
+	door_tell(&door, conn, door_member_of(3, 1, 1));
 	CHECK_UINT(sample(METRIC_PEERS, "unheard"), 0);
 	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL), 0);
-	suspect(link, 3, 2);
+	suspect(conn, 3, 2);
 	CHECK_UINT(sample(METRIC_PEERS, "suspect"), 1);
 	CHECK_UINT(sample(METRIC_PEERS_LONGEST_DOWN_SECONDS, NULL), 0);
 	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL), 0);
@@ -65,7 +65,7 @@ static void blocks_are_unreachable_while_their_owner_is_away(void)
 	CHECK_UINT(sample(METRIC_PEERS_LONGEST_DOWN_SECONDS, NULL), 6);
 	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL),
 		   200000000 / door.ledger.n_blocks);
-	door_tell(&door, link, door_member_of(3, 2, 1));
+	door_tell(&door, conn, door_member_of(3, 2, 1));
 	CHECK_UINT(sample(METRIC_PEERS, "alive"), 2);
 	CHECK_UINT(sample(METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL), 0);
 	door_done(&door);

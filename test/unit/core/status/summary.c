@@ -5,14 +5,14 @@
 #include "neighbours.h"
 
 static struct door door;
-static uint32_t links[2];
+static uint32_t conns[2];
 
 static void wait_s(int seconds)
 {
 	for (int i = 0; i < seconds; i++) {
 		door_wait(&door, 1000);
-		door_hear(&door, links[0], &(struct message){ .type = MESSAGE_PING });
-		door_hear(&door, links[1], &(struct message){ .type = MESSAGE_PING });
+		door_hear(&door, conns[0], &(struct message){ .type = MESSAGE_PING });
+		door_hear(&door, conns[1], &(struct message){ .type = MESSAGE_PING });
 	}
 }
 
@@ -27,8 +27,8 @@ static void start_three(void)
 {
 	start_alone();
 	for (unsigned i = 0; i < 2; i++) {
-		links[i] = door_join(&door, 6 + i);
-		door_tell(&door, links[i], door_member_of(6 + i, 1, 1));
+		conns[i] = door_join(&door, 6 + i);
+		door_tell(&door, conns[i], door_member_of(6 + i, 1, 1));
 	}
 }
 
@@ -108,8 +108,8 @@ static void a_node_that_is_down_is_named_with_its_time(void)
 	suspect(6);
 	wait_s(5);
 	check_verdict("broken", "node-5 reaches none of the 2 other nodes");
-	door_tell(&door, links[0], door_member_of(6, 1, 2));
-	door_tell(&door, links[1], door_member_of(7, 1, 2));
+	door_tell(&door, conns[0], door_member_of(6, 1, 2));
+	door_tell(&door, conns[1], door_member_of(7, 1, 2));
 	CHECK_UINT(status()->n_faults, 0);
 	door_done(&door);
 }
@@ -129,8 +129,8 @@ static void a_node_without_links_is_not_well_though_its_probes_pass(void)
 {
 	start_three();
 	wait_s(60);
-	door_close(&door, links[0]);
-	door_close(&door, links[1]);
+	door_close(&door, conns[0]);
+	door_close(&door, conns[1]);
 	check_verdict("unsure", "node-5 has no link to another node");
 	door_wait(&door, 9000);
 	CHECK_STR(health_state_name(status()->health), "unsure");
@@ -161,10 +161,10 @@ static void a_wrong_secret_has_its_own_code(void)
 	dial_configured(&door.core->member.dial, 1, &peer);
 	door_wait(&door, 1000);
 	REQUIRE(door.n_dials > 0);
-	door_step(&door, (struct event){ .type = EVENT_LINK_CLOSED,
-					 .link = { .link = door.dials[door.n_dials - 1].link,
+	door_step(&door, (struct event){ .type = EVENT_CONN_CLOSED,
+					 .conn = { .conn = door.dials[door.n_dials - 1].conn,
 						   .reason = "any words",
-						   .fault = LINK_FAULT_WRONG_KEY } });
+						   .fault = CONN_FAULT_WRONG_KEY } });
 	REQUIRE(status()->n_targets == 1);
 	CHECK_INT(status()->targets[0].state, TARGET_WRONG_SECRET);
 	CHECK_INT(status()->verdict.kind, FAULT_REFUSED);

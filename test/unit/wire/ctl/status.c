@@ -11,7 +11,7 @@ static const struct status_peer peers[] = {
 	{ .uid = { { 1 } },
 	  .name = "node-2",
 	  .state = LIVENESS_SUSPECT,
-	  .link = PEER_CONN_DIALLED,
+	  .conn = PEER_CONN_DIALLED,
 	  .facts.agent_version = "0.1.0",
 	  .why = "because",
 	  .endpoint = { .ip = { 192, 0, 2, 2 }, .ip_len = 4, .port = 6785 },

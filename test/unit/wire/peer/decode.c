@@ -135,7 +135,7 @@ static void unknown_enums_are_unknown(void)
 	hello_begin(&p);
 	pb_number(&p.w, 12, 77);
 	accepted(&p, MESSAGE_HELLO);
-	CHECK_INT(p.message.hello.want, LINK_WANT_UNKNOWN);
+	CHECK_INT(p.message.hello.want, CONN_WANT_UNKNOWN);
 	arena_done(&p.arena);
 
 	for (uint64_t reason = 13; reason != 0; reason = reason == 13 ? UINT64_MAX : 0) {
@@ -384,7 +384,7 @@ static void slices_are_bounded(void)
 {
 	static const char *const bad =
 		"Slice.names has one that is empty, too long or not printable";
-	static const uint8_t ids[16 * (FRAME_KINDS_MAX + 1)];
+	static const uint8_t ids[16 * (FRAME_IDENTITIES_MAX + 1)];
 	static struct probe p;
 	char name[POD_NAME_MAX + 1];
 

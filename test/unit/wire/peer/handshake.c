@@ -54,7 +54,7 @@ static void another_key_gets_the_preamble_alone(void)
 		ends_begin(ends, pairs[p][0], pairs[p][1]);
 		ends_talk(ends);
 		for (int i = 0; i < 2; i++) {
-			CHECK_INT(wire_conn_fault(&ends[i].conn), LINK_FAULT_WRONG_KEY);
+			CHECK_INT(wire_conn_fault(&ends[i].conn), CONN_FAULT_WRONG_KEY);
 			CHECK_UINT(ends[i].n_sent, WIRE_PREAMBLE_LEN);
 			CHECK_UINT(ends[i].conn.handshake.noise.curve_operations, 0);
 		}
@@ -64,7 +64,7 @@ static void another_key_gets_the_preamble_alone(void)
 
 static void check_refused_for_free(const struct end *listener)
 {
-	CHECK_INT(wire_conn_fault(&listener->conn), LINK_FAULT_HANDSHAKE);
+	CHECK_INT(wire_conn_fault(&listener->conn), CONN_FAULT_HANDSHAKE);
 	CHECK_UINT(listener->conn.handshake.noise.curve_operations, 0);
 	CHECK_UINT(listener->n_sent, WIRE_PREAMBLE_LEN);
 	CHECK(!listener->conn.handshake.trusted);
@@ -137,9 +137,9 @@ static void every_byte_is_protected(void)
 static void frames_count_once_in_order_and_whole(void)
 {
 	enum { TWICE, SKIPPED, REFLECTED, CUT, HUGE, N_WAYS };
-	static const enum link_fault faults[N_WAYS] = {
-		LINK_FAULT_FORGED,    LINK_FAULT_FORGED, LINK_FAULT_FORGED,
-		LINK_FAULT_TRUNCATED, LINK_FAULT_LENGTH,
+	static const enum conn_fault faults[N_WAYS] = {
+		CONN_FAULT_FORGED,    CONN_FAULT_FORGED, CONN_FAULT_FORGED,
+		CONN_FAULT_TRUNCATED, CONN_FAULT_LENGTH,
 	};
 
 	for (int way = 0; way < N_WAYS; way++) {
@@ -176,7 +176,7 @@ static void hello_names_the_proven_uid(void)
 		ends_talk(ends);
 		CHECK_UINT(ends[1].n_messages, !lies);
 		CHECK_INT(wire_conn_fault(&ends[1].conn),
-			  lies ? LINK_FAULT_FORGED : LINK_FAULT_NONE);
+			  lies ? CONN_FAULT_FORGED : CONN_FAULT_NONE);
 		CHECK(!memmem(ends[0].sent, ends[0].n_sent, "planted", 7));
 		ends_done(ends);
 	}
@@ -213,7 +213,7 @@ static void frames_are_small_until_hello(void)
 		end_say(&ends[0], greets ? &hello : &ping);
 		ends_talk(ends);
 		end_hear(&ends[1], (uint8_t[]){ 0, 0, 4096 >> 8, WIRE_SEAL_LEN + 1 }, 4);
-		CHECK_INT(ends[1].conn.fault, greets ? LINK_FAULT_NONE : LINK_FAULT_LENGTH);
+		CHECK_INT(ends[1].conn.fault, greets ? CONN_FAULT_NONE : CONN_FAULT_LENGTH);
 		ends_done(ends);
 	}
 }
@@ -257,7 +257,7 @@ static void a_point_of_low_order_gets_no_answer(void)
 							copy.key);
 	end_hear(&ends[1], message, sizeof(message));
 	CHECK(ends[1].conn.handshake.trusted);
-	CHECK_INT(ends[1].conn.fault, LINK_FAULT_HANDSHAKE);
+	CHECK_INT(ends[1].conn.fault, CONN_FAULT_HANDSHAKE);
 	CHECK_UINT(ends[1].n_sent, WIRE_PREAMBLE_LEN);
 	ends_done(ends);
 }
@@ -301,7 +301,7 @@ static void sealed_frames_are_bounded(void)
 		writer_be32(&w, lengths[i]);
 		end_hear(&ends[1], w.data, w.len);
 		CHECK_INT(ends[1].conn.fault,
-			  i == 1 || i == 2 ? LINK_FAULT_NONE : LINK_FAULT_LENGTH);
+			  i == 1 || i == 2 ? CONN_FAULT_NONE : CONN_FAULT_LENGTH);
 		CHECK(!arena_alloc(&ends[1].conn.arena, (1 << 20) + 1));
 		ends_done(ends);
 	}

@@ -4,9 +4,9 @@
 
 #include <stdbool.h>
 
-/* Removes a pod's host end, and with it the pod's end, from the current network namespace; then
+/* Removes a pod's host veth, and with it the pod's end, from the current network namespace; then
  * its ifb. Returns 0 also if there is none; else -errno. Each takes some 20 ms (an RCU barrier). */
-int host_end_remove(const char *container_id, const char *ifname);
+int host_veth_remove(const char *container_id, const char *ifname);
 
 /* It exists, and both of its ends are up. */
-bool host_end_is_up(const char *container_id, const char *ifname);
+bool host_veth_is_up(const char *container_id, const char *ifname);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The name of a pod's host end follows from container id and interface name, so it can be found
- * without a record. For the agent, which creates the host end, and for the CNI program, which
+/* The name of a pod's host veth follows from container id and interface name, so it can be found
+ * without a record. For the agent, which creates the host veth, and for the CNI program, which
  * removes it when there is no agent. */
 #pragma once
 
@@ -8,12 +8,12 @@
 
 #include "base/siphash.h"
 
-enum { HOST_END_SIZE = sizeof("wf0123456789ab") };
+enum { HOST_VETH_SIZE = sizeof("wf0123456789ab") };
 
 /* wf + 12 hex digits of a hash of both in full: any length fits, no two are alike by being cut
  * (decisions.md 1). */
-static inline void host_end_name(const char *container_id, const char *ifname,
-				 char ret[static HOST_END_SIZE])
+static inline void host_veth_name(const char *container_id, const char *ifname,
+				  char ret[static HOST_VETH_SIZE])
 {
 	static const uint8_t key[16] = "weft host end 1";
 	static const char digits[] = "0123456789abcdef";
@@ -35,8 +35,8 @@ enum { IFB_LETTER = 'b' };
 
 /* wb + the same digits: the link that limits what the pod sends, if it has one
  * (io/dataplane/bandwidth.h). */
-static inline void host_end_ifb_name(const char *host_end, char ret[static HOST_END_SIZE])
+static inline void host_veth_ifb_name(const char *host_veth, char ret[static HOST_VETH_SIZE])
 {
-	memcpy(ret, host_end, HOST_END_SIZE);
+	memcpy(ret, host_veth, HOST_VETH_SIZE);
 	ret[1] = IFB_LETTER;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "host_end.h"
+#include "host_veth.h"
 
 #include <errno.h>
 #include <string.h>
@@ -9,13 +9,13 @@
 #include <linux/if.h>
 #include <linux/rtnetlink.h>
 
-#include "weft/host_end.h"
+#include "weft/host_veth.h"
 
 struct question {
 	struct nlmsghdr header;
 	struct ifinfomsg link;
 	struct rtattr attribute; /* the name */
-	char name[NLMSG_ALIGN(HOST_END_SIZE)];
+	char name[NLMSG_ALIGN(HOST_VETH_SIZE)];
 };
 
 /* Its beginning; the rest is cut off. */
@@ -44,48 +44,48 @@ static int exchange(int fd, const struct question *question, struct answer *ret)
 	return ret->header.nlmsg_type == NLMSG_ERROR ? ret->error.error : 0;
 }
 
-static int ask_kernel(uint16_t type, const char name[static HOST_END_SIZE], struct answer *ret)
+static int ask_kernel(uint16_t type, const char name[static HOST_VETH_SIZE], struct answer *ret)
 {
 	struct question question = {
 		.header = { .nlmsg_len = sizeof(question),
 			    .nlmsg_type = type,
 			    .nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK },
-		.attribute = { .rta_len = RTA_LENGTH(HOST_END_SIZE), .rta_type = IFLA_IFNAME },
+		.attribute = { .rta_len = RTA_LENGTH(HOST_VETH_SIZE), .rta_type = IFLA_IFNAME },
 	};
 	int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE), result;
 
 	if (fd < 0)
 		return -errno;
-	memcpy(question.name, name, HOST_END_SIZE);
+	memcpy(question.name, name, HOST_VETH_SIZE);
 	result = exchange(fd, &question, ret);
 	close(fd);
 	return result;
 }
 
-static int remove_link(const char name[static HOST_END_SIZE])
+static int remove_link(const char name[static HOST_VETH_SIZE])
 {
 	int result = ask_kernel(RTM_DELLINK, name, &(struct answer){ 0 });
 
 	return result == -ENODEV ? 0 : result;
 }
 
-int host_end_remove(const char *container_id, const char *ifname)
+int host_veth_remove(const char *container_id, const char *ifname)
 {
-	char host_end[HOST_END_SIZE], ifb[HOST_END_SIZE];
+	char host_veth[HOST_VETH_SIZE], ifb[HOST_VETH_SIZE];
 	int result;
 
-	host_end_name(container_id, ifname, host_end);
-	host_end_ifb_name(host_end, ifb);
-	result = remove_link(host_end);
+	host_veth_name(container_id, ifname, host_veth);
+	host_veth_ifb_name(host_veth, ifb);
+	result = remove_link(host_veth);
 	return result < 0 ? result : remove_link(ifb);
 }
 
-bool host_end_is_up(const char *container_id, const char *ifname)
+bool host_veth_is_up(const char *container_id, const char *ifname)
 {
 	struct answer answer = { 0 };
-	char name[HOST_END_SIZE];
+	char name[HOST_VETH_SIZE];
 
-	host_end_name(container_id, ifname, name);
+	host_veth_name(container_id, ifname, name);
 	return ask_kernel(RTM_GETLINK, name, &answer) == 0 &&
 	       answer.header.nlmsg_type == RTM_NEWLINK && (answer.link.ifi_flags & IFF_LOWER_UP);
 }

@@ -245,7 +245,7 @@ static bool is_away(const struct call *call)
  *
  * Without an agent this program removes the host veth, so that pods can end while the agent is
  * replaced. A starting agent first listens, and then frees the addresses of pods without a host
- * end. So ask again after the removal: an agent that listens now gets the DEL, and one that does
+ * veth. So ask again after the removal: an agent that listens now gets the DEL, and one that does
  * not listen yet will notice the missing host veth.
  */
 static int run_del(const struct env *env, struct problem *problem)

@@ -291,7 +291,7 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 	if (address->evidence != EVIDENCE_NONE && address->evidence < EVIDENCE_COUNT)
 		show_paragraph("evidence", "%s", reasons[address->evidence]);
 	if (pod)
-		show_paragraph("pod here", "%s on %s, %s for %s (host end %s)",
+		show_paragraph("pod here", "%s on %s, %s for %s (host veth %s)",
 			       *pod->pod ? pod->pod : pod->container_id, pod->ifname,
 			       pod_status_name(pod->state), show_age(age, pod->since_ms),
 			       pod->host_if);

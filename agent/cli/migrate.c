@@ -599,6 +599,10 @@ static enum exit_status run_clean(const struct call *call)
 	char root[256] = "";
 	struct err err = { 0 };
 
+	if (call->json) {
+		fputs("weftctl: migrate clean prints no JSON: use its exit status\n", stderr);
+		return EXIT_USAGE;
+	}
 	if (call->host_root && text_parse_path(call->host_root, root, sizeof(root) - 1, &err) < 0) {
 		fprintf(stderr, "weftctl: --host-root: %s\n", err.text);
 		return EXIT_USAGE;

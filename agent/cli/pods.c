@@ -315,7 +315,7 @@ static enum exit_status run_attach(const struct call *call)
 	if (call->json)
 		json_end(json_of(&answer->pod->base));
 	else
-		show_line("%s has %s%s%s on %s (host end %s)", path, answer->pod->ip,
+		show_line("%s has %s%s%s on %s (host veth %s)", path, answer->pod->ip,
 			  *answer->pod->ip6 ? " and " : "", answer->pod->ip6, answer->pod->ifname,
 			  answer->pod->host_if);
 	return EXIT_OK;

@@ -161,7 +161,7 @@ static void follow_ends(struct agent *agent)
 	uint32_t *ends = kernel_end_numbers(agent->kernel, &n);
 
 	if (shortcuts_follow_ends(agent->fast->shortcuts, n, ends, &err) < 0) {
-		err_wrap(&err, "add weft-fast to a pod's host end");
+		err_wrap(&err, "add weft-fast to a pod's host veth");
 		say_trouble(agent, &err, "that pod works without eBPF");
 	}
 	free(ends);

@@ -67,10 +67,10 @@ ELSEWHERE = [
          "rig/test_kill.py check_kills_during_adds"),
     note("SA6", "The daemon orders the calls for one attachment, and serves different ones side by "
          "side.", "rig/test_away.py check_del_overtakes_add", "rig/test_away.py check_crowd"),
-    note("SA7", "The host end's name follows from container id and interface name, and its alias "
+    note("SA7", "The host veth's name follows from container id and interface name, and its alias "
          "has both.", "cni/test_shim.py no_agent_DEL", "unit/core/core.c founds_and_serves"),
     note("SA8", "A DEL without the daemon is queued in a file. Weft needs no queue: the program "
-         "removes the host end, and the agent notices that.",
+         "removes the host veth, and the agent notices that.",
          "rig/test_kill.py check_pods_end_without_agent"),
     note("SA9", "Program and daemon work together if one is a version ahead.",
          "cni/test_shim.py odd_answer", "unit/wire/ctl/ctl.c newer_clients_are_understood"),

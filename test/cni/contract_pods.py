@@ -381,7 +381,7 @@ def check_finds_host_end_down(lab):
     name = host_end(pod)
     ip(f"link set {name} down")
     must(lab.check(pod).status != 0 or "UP" in ip(f"link show {name}")[0]["flags"],
-         "CHECK succeeds while the host end is down")
+         "CHECK succeeds while the host veth is down")
 
 
 @spec("CHK3 PREV3")

@@ -61,7 +61,7 @@ BRIDGE_FAILS = {
     "namespace_is_not_named": ("has eth0 after DEL", "it finds the veth only from inside the pod"),
     "interface_is_renamed": ("has the interface after DEL", "it finds the veth only by its name"),
     "namespace_is_anothers": ("another container's eth0", "it finds the veth only by its name"),
-    "check_finds_host_end_down": ("succeeds", "it does not look at the state of the host end"),
+    "check_finds_host_end_down": ("succeeds", "it does not look at the state of the host veth"),
     "version_repeats_the_version": ("answered with 1.0.0", "its library prints its newest"),
     "configuration_has_changed": ("not released", "host-local files addresses by network name"),
 }

@@ -447,7 +447,7 @@ HOST_END = "wf1fc3d7ed9821"  # of c0ffee's eth0, for every version of the agent
 
 @case
 def no_agent_DEL():
-    """It removes the pod's host end and no other link, and that there is none is success too."""
+    """It removes the pod's host veth and no other link, and that there is none is success too."""
     node = cases.Netns()
     inside = ("nsenter", f"--net={node.path}")
     powerless = ("setpriv", "--bounding-set=-net_admin")

@@ -243,7 +243,7 @@ def ipam_without_a_ledger(program):
   block      10.32.0.0/26
   owner      n1
   since      ledger version 3 (now 7)
-  pod here   default/web-1 on eth0, up for 2 d 3 h (host end wfba98765432)
+  pod here   default/web-1 on eth0, up for 2 d 3 h (host veth wfba98765432)
 """), ("elsewhere", "10.32.1.9", ("elsewhere", "10.32.1.0/26", "n2", 5), None, """\
 10.32.1.9 is in a block of another node
   block      10.32.1.0/26
@@ -302,7 +302,7 @@ def inode(path_or_fd):
 def attach_asks(program, options, changes):
     with FakeAgent(new_path(), answers(pod=PLAIN)) as agent:
         done = weftctl(program, agent.path, "attach", netns.path, *options)
-        told(done, OK, f"{netns.path} has 10.32.0.2 on eth0 (host end wf0123456789ab)\n", "")
+        told(done, OK, f"{netns.path} has 10.32.0.2 on eth0 (host veth wf0123456789ab)\n", "")
         request = agent.only_request()["cni"]
         equal(request.pop("number") != 0, True, "number is set")
         equal(request, {"command": "ADD", "container_id": f"plain-{os.stat(netns.path).st_ino}",
@@ -339,7 +339,7 @@ def attach_by_name(program):
             for word in ("a", "/run/netns/a", "/run/../run/netns//a"):
                 done = weftctl(program, agent.path, "attach", word, become=become)
                 told(done, OK,
-                     "/run/netns/a has 10.32.0.2 on eth0 (host end wf0123456789ab)\n", "")
+                     "/run/netns/a has 10.32.0.2 on eth0 (host veth wf0123456789ab)\n", "")
                 request = agent.requests[-1]["cni"]
                 equal((request["container_id"], request["netns"]), ("plain-a", "/run/netns/a"),
                       f"request for {word}")

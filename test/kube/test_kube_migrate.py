@@ -81,7 +81,7 @@ def wait_step(cluster, name):
 
 def install_weft(cluster):
     """The manifest as it is has Weave's range; the agents refuse it, and name the hint."""
-    def follow_hint():
+    def hint():
         log = cluster.kubectl("-n", "weft", "logs", "ds/weft", "-c", "weftd", check=False).stdout
         return re.search(r"run '(kubectl [^']*)'", log) or NotYet(log)
     cluster.kubectl("apply", "-f", weft.MANIFEST)

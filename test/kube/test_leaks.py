@@ -70,7 +70,7 @@ def check_leaks(cluster, api):
     for name in ("unlisted", "vanished"):
         api.happens("DELETED", listed(name))
     vanished.remove_netns()
-    wait_said(node, f"host end {vanished.host_end} of", begun, 0, 0)
+    wait_said(node, f"host veth {vanished.host_end} of", begun, 0, 0)
     states = {**dict.fromkeys((sound, unlisted, old, young, plain), "up"), vanished: "no interface"}
     must_show(cluster, states)
 

@@ -74,8 +74,8 @@ RUNS = [
     ("holds", "COPY away_inherits", DUPLICATE),
     ("holds", "hold_own", DUPLICATE),
     ("holds", "no_isolation", DUPLICATE),
-    ("holds", "thaw_in_time", DUPLICATE),
-    ("holds", "thaw_same_cooling", DUPLICATE),
+    ("holds", "expire_in_time", DUPLICATE),
+    ("holds", "expire_same_cooling", DUPLICATE),
 ]
 LONG_RUNS = [
     ("terms", "V=6", SOUND),

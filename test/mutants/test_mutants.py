@@ -33,7 +33,7 @@ SIMULATED = {
     "contboot": "run-outlives-its-kernel",
     "rest_pressed": "the-last-address-rests",
     "answer_before_store": "first-pod",
-    "no_thaw": "the-leader-leaves",
+    "no_expire": "the-leader-leaves",
     "attach_claim": "another-machine-at-its-address",
     "displace_away": "a-copy-of-a-hidden-node",
     "displace_uid": "one-image-elsewhere",

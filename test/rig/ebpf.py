@@ -66,7 +66,7 @@ class Loader:
         self.process.wait()
 
     def wait_attached(self, *devices):
-        """On the underlay's device, and on each host end."""
+        """On the underlay's device, and on each host veth."""
         wanted = [*(devices or ["eth0"]), *(n for n in self.node.weft_links() if n[:2] == "wf")]
 
         def attached():

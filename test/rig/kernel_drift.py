@@ -92,18 +92,18 @@ def check_drift_of_links(kernel):
             ("MAC of weft-vx", "link set weft-vx address 02:00:00:00:00:55"),
             ("state 'up' of weft-vx", "link set weft-vx down"),
             ("tunnel weft-vx deleted", "link del weft-vx"),
-            (f"host end {pod.host_if}: state 'up'", f"link set {pod.host_if} down")):
+            (f"host veth {pod.host_if}: state 'up'", f"link set {pod.host_if} down")):
         kernel.must_mend(what, lambda: node.ip(command))
-    kernel.must_mend(f"host end {pod.host_if}: alias",
+    kernel.must_mend(f"host veth {pod.host_if}: alias",
                      lambda: node.ip(f"link set {pod.host_if} alias other"))
     for what, key, value in (
             ("forwarding of eth1 switched off", "net/ipv4/conf/eth1/forwarding", 0),
             ("forwarding of eth0 switched off", "net/ipv4/conf/eth0/forwarding", 0),
             ("forwarding or source check of weft-vx", "net/ipv4/conf/weft-vx/forwarding", 0),
             ("forwarding or source check of weft-vx", "net/ipv4/conf/weft-vx/rp_filter", 1),
-            (f"host end {pod.host_if}: forwarding, source check or ARP",
+            (f"host veth {pod.host_if}: forwarding, source check or ARP",
              f"net/ipv4/conf/{pod.host_if}/rp_filter", 0),
-            (f"host end {pod.host_if}: forwarding, source check or ARP",
+            (f"host veth {pod.host_if}: forwarding, source check or ARP",
              f"net/ipv4/conf/{pod.host_if}/proxy_arp", 0)):
         kernel.must_mend(what, lambda: node.sysctl(key, value))
 

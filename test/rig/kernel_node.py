@@ -19,7 +19,7 @@ from space import RigError, wait_until
 
 ANSWER_MAX = 65536
 CLONE_NEWNET = 0x40000000
-HOST_MAC = "0e:77:65:66:74:01"  # of every host end
+HOST_MAC = "0e:77:65:66:74:01"  # of every host veth
 MTU = 1450
 METRIC_LAST = 4294967295
 

@@ -239,7 +239,7 @@ class Pod(Netns):
         must(have == [ip["address"] for ip in result["ips"][1:]], f"the pod has {have}")
         self.address6 = have[0].removesuffix("/128") if have else None
         must(inside.get("mac") == link["address"], "another MAC than the pod's")
-        must([i for i in interfaces if not i.get("sandbox")], "no host end among the interfaces")
+        must([i for i in interfaces if not i.get("sandbox")], "no host veth among the interfaces")
         return address
 
     @property
@@ -321,7 +321,7 @@ class Node(Space):
         return self.pods[name]
 
     def weft_links(self):
-        """Names of Weft's links: the tunnel, and the pods' host ends and ifbs."""
+        """Names of Weft's links: the tunnel, and the pods' host veths and ifbs."""
         links = self.json("ip", "-j", "link", "show")
         return sorted(l["ifname"] for l in links if l["ifname"].startswith(("wf", "wb", "weft-")))
 

@@ -166,7 +166,7 @@ def must_take_its_ifb(pod, what):
 
 
 def check_lost_records(node, kept, deleted):
-    """An adopted pod keeps its limits; ifbs without a host end go, and other links stay."""
+    """An adopted pod keeps its limits; ifbs without a host veth go, and other links stay."""
     wanted = buckets(kept)
     node.agent.kill()
     must_take_its_ifb(deleted, "a DEL without the agent")

@@ -13,7 +13,7 @@ import sys
 import check
 import doctors
 from check import must, must_equal, step
-from doctors import CONF, Behind, hint, examine, troubles
+from doctors import CONF, Behind, follow_hint, examine, troubles
 from firewalls import DOCKER, load, wait_ours
 from node import CONFINE, RANGE, SECRET
 from rig import Rig

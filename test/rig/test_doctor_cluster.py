@@ -15,7 +15,7 @@ import doctors
 import mtu
 import verdicts
 from check import must, must_equal, step
-from doctors import Behind, configure, hint, troubles, wait_finding, wait_healthy
+from doctors import Behind, configure, follow_hint, troubles, wait_finding, wait_healthy
 from firewalls import load
 from node import SOCKET, TOOLS
 from rig import HELPERS, Rig

@@ -12,7 +12,7 @@ import sys
 import check
 import doctors
 from check import must, must_equal, step
-from doctors import CONF, FAKES, Behind, configure, hint, troubles, wait_finding, write
+from doctors import CONF, FAKES, Behind, configure, follow_hint, troubles, wait_finding, write
 from firewalls import DOCKER, REJECT, load
 from node import RANGE, TOOLS
 from rig import Rig
@@ -79,7 +79,7 @@ def check_routing(_, node):
                  "to 10.32.0.0/11 unreachable"):
         node.ip(f"rule add pref 100 {rule}")
         follow_hint(node, "routing", f"pref 100 {rule}")
-        must_equal(node.run("ip", "rule"), before, "the rules after the hint")
+        must_equal(node.run("ip", "rule"), before, "the rules after the fix")
     node.ip("rule add pref 50 lookup 7777\nroute add 203.0.113.0/24 dev eth1 table 7777")
     must_equal(troubles(node), [], "findings for a table without pods' addresses")
     node.ip("route add default dev eth1 table 7777")
@@ -89,7 +89,7 @@ def check_routing(_, node):
         must_equal(troubles(node), [], f"findings after {harmless}")
         node.ip(harmless.replace("add", "del"))
     follow_hint(node, "routing", "pref 50 lookup 7777")
-    must(pod.host_end in node.run("ip", "route", "get", pod.address), "the way after the hint")
+    must(pod.host_end in node.run("ip", "route", "get", pod.address), "the way after the fix")
     node.ip("rule del pref 50\nrule del pref 49\nroute flush table 7777")
 
 
@@ -117,7 +117,7 @@ def check_pods(_, node):
                           ("link set eth0 down", "has its link down")):
         pod.ip(damage)
         follow_hint(node, "pods", f"{pod.address} {words}", pod.host_end)
-        must_equal(routes(), before, "the pod's routes after the hint")
+        must_equal(routes(), before, "the pod's routes after the fix")
     node.run("ip", "-6", "rule", "add", "pref", 9, "to", pod.address6, "blackhole")
     follow_hint(node, "routing", f"{pod.address6}/128 blackhole")
     two.ip("route flush table main")

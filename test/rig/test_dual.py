@@ -187,12 +187,12 @@ def check_docker(near, far):
 
 
 def check_ends(node):
-    """The kernel reports each IPv6 object that goes with a host end. None of that is drift."""
+    """The kernel reports each IPv6 object that goes with a host veth. None of that is drift."""
     before = node.agent.count("kernel", "repaired")
     deleted, vanished = node.pod("deleted").attach(), node.pod("vanished").attach()
     deleted.remove()
     vanished.remove_netns()
-    wait_until(lambda: vanished.host_end not in node.weft_links(), 20, "the host end to go")
+    wait_until(lambda: vanished.host_end not in node.weft_links(), 20, "the host veth to go")
     vanished.detach()
     must_equal(node.agent.count("kernel", "repaired"), before, "repairs after pods ended")
 

@@ -71,7 +71,7 @@ class Scene:
                                 ("127.0.0.1", 8081), (self.address, 8081), (self.address6, 8084),
                                 (self.address, 8086), (self.address, 5353)):
             must(is_closed(node, address, number), f"{address} port {number} is mapped")
-        must_equal(node.sysctl(LOCALNET.format(self.near.host_end)), "0", "another host end")
+        must_equal(node.sysctl(LOCALNET.format(self.near.host_end)), "0", "another host veth")
 
     def loopback_stays_closed(self):
         """CVE-2020-8558: the pod sends to 127.0.0.1 through its gateway."""

@@ -149,7 +149,7 @@ def check_guards(r, kernels):
     must_equal(first.node.drop_counters()["vxlan_not_member"], drops["vxlan_not_member"] + 1,
                "VXLAN from an outsider")
 
-    # The table is the second line: without it the filter of the host end holds, and the counters
+    # The table is the second line: without it the filter of the host veth holds, and the counters
     # go on where they were when it comes back.
     first.node.run("nft", "delete", "table", "inet", "weft")
     must(probe.ping(pod, second.pods[0].address, 1, "-I", SPOOFED), "rp_filter lets it through")
@@ -358,7 +358,7 @@ def check_unwiring(kernel):
     kernel.drain()
     must(kernel.driver.call(f"unwire {pod.host_if}").startswith("ok"), "unwire")
     news = kernel.wait_news("pods")
-    must_equal(news["gone"], [index], "host ends heard to be gone")
+    must_equal(news["gone"], [index], "host veths heard to be gone")
     must(not news["drift"], "the end of a pod was taken for drift")
     must(kernel.driver.call(f"unwire {pod.host_if}").startswith("ok"), "unwire of what is gone")
     must(not has_link(pod, "eth0"), "the pod kept its eth0")
@@ -371,17 +371,17 @@ def check_unwiring(kernel):
     kernel.node.ip(f"link set {pod.host_if} down\nlink set {pod.host_if} name other")
     name = next(end[0] for end in kernel.driver.ask("pods") if end[1] == pod.container_id)
     must(kernel.driver.call(f"unwire {name}").startswith("ok"), "unwire of a renamed one")
-    must(not has_link(kernel.node, "other"), "a renamed host end stays behind")
+    must(not has_link(kernel.node, "other"), "a renamed host veth stays behind")
     kernel.pods.remove(pod)
     kernel.want()
     kernel.good_pass()
 
-    # The runtime removes the namespace first: the host end goes by itself.
+    # The runtime removes the namespace first: the host veth goes by itself.
     pod = kernel.attach("d")
     index = index_of(kernel.node, pod.host_if)
     kernel.drain()
     pod.remove_netns()
-    must_equal(kernel.wait_news("pods")["gone"], [index], "host ends heard to be gone")
+    must_equal(kernel.wait_news("pods")["gone"], [index], "host veths heard to be gone")
     kernel.pods.remove(pod)
     kernel.want()
     kernel.good_pass()

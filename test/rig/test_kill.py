@@ -132,7 +132,7 @@ def check_kills_during_adds(cluster, dice):
 
 
 def check_books(node):
-    """The runtime, the agent and the kernel name the same pods with the same addresses. Host ends
+    """The runtime, the agent and the kernel name the same pods with the same addresses. Host veths
     of pods that were detached while the agent was away go after its next look."""
     have = sorted(pod.address for pod in node.pods.values() if pod.address)
 
@@ -145,7 +145,7 @@ def check_books(node):
             return NotYet(f"weftctl pods: {listed}, the runtime: {have}")
         ends = [name for name in node.weft_links() if name != "weft-vx"]
         if len(ends) != len(have):
-            return NotYet(f"host ends {ends} for {have}")
+            return NotYet(f"host veths {ends} for {have}")
         return True
     wait_until(agrees, 90, f"runtime, agent and kernel of {node.name} agree")
 
@@ -204,7 +204,7 @@ def rename(node, link):
 
 def check_pods_end_without_agent(cluster, dice):
     """Most plugins are killed once before they come to an end, and every other namespace goes only
-    after the agent is back. The pods that stay do so under any name of their host ends."""
+    after the agent is back. The pods that stay do so under any name of their host veths."""
     node = cluster.nodes[1]
     stays = next(iter(node.pods.values()))
     renamed = stays.host_end

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=paths time=400 needs=root tier=long
 """UDP is blocked, or large packets are lost: into one node, out of it, and on both ends of a path.
-Or a FORWARD chain drops. Every node names the fault within 30 s, and no longer 30 s after the hint.
+Or a FORWARD chain drops. Every node names the fault within 30 s, and no longer 30 s after the fix.
 Firewalls that pods do not notice, stopped agents and a pod's flood are no fault. Each scene mostly
 waits, so all run at once, in clusters of their own. An argument runs one of them."""
 
@@ -46,7 +46,7 @@ def follow_hint(cluster):
     wait_verdict(cluster.nodes, "", "fixed")
     wait_whole(cluster.nodes)
     must_equal([node.run("weftctl", "status", check=False).returncode for node in cluster.nodes],
-               [0] * len(cluster.nodes), "exit codes after the hint")
+               [0] * len(cluster.nodes), "exit codes after the fix")
 
 
 def check_screen(node, sentence, advice):

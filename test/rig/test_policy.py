@@ -203,7 +203,7 @@ def check_unknown_end(db, web):
     must_judge(both(db.node, web), [*both(db, web), *at_node(web, "tcp/80")], "of an unknown pod")
     db.node.agent.start()
     talk.wait_open(*both(db, web), *at_node(web, "tcp/80"))
-    step("a host end that is in no map is closed, and the next agent repairs that")
+    step("a host veth that is in no map is closed, and the next agent repairs that")
 
 
 def use_direct(cluster, far, web):

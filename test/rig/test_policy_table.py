@@ -90,7 +90,7 @@ class Table(contextlib.AbstractContextManager):
             must_equal(have.get(key), wanted.get(key), f"{key} {what}")
 
     def isolated(self):
-        """The host ends with a chain for ingress."""
+        """The host veths with a chain for ingress."""
         elements = self.listing().get(("map", "ingress_of"), [{}])[0].get("elem", [])
         return [element.split("'")[1] for element in elements if "goto" in element]
 
@@ -210,7 +210,7 @@ def check_restart(table, whole):
     table.do("pass")
     must_equal(table.listing()["map", "ingress_of"][0]["elem"],
                [str([f"wf{n}", {"return": None}]) for n in (2, 3)],
-               "open host ends in a new table before the first filter")
+               "open host veths in a new table before the first filter")
     step("a new process keeps chains and elements until it knows better")
 
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=prometheus time=500 needs=root tier=long
 """Debian's Prometheus scrapes three agents with the files of deploy/monitoring. A firewall rule on
-one node fires PathUnreachable for that node alone within two minutes, and the hint ends it.
+one node fires PathUnreachable for that node alone within two minutes, and the fix ends it.
 promtool accepts each agent's metrics, and each query of the dashboard has data."""
 
 import json
@@ -108,7 +108,7 @@ def test():
                    "alerts since the start")
         rules = prometheus.ask("rules")["groups"][0]["rules"]
         must_equal([rule for rule in rules if rule["health"] != "ok"], [], "rules that fail")
-        step("the hint ends the alert, and no other has fired")
+        step("the fix ends the alert, and no other has fired")
         n1.agent.kill()
         wait_samples(cluster, n3, {"weft_peers{state=down}": 1, "weft_leader{state=missing}": 1,
                                    "weft_peers_longest_down_seconds": lambda s: s >= 5,

@@ -25,7 +25,7 @@ def results_are_new(n1, n3):
     firewall(n3, inbound=f"{TUNNEL} drop")
     must("n3 does not hear n1 and n2\n" in weftctl(n1, "test", code=3), "right after the fault")
     firewall(n3)
-    must(weftctl(n1, "test").endswith("15 passed, 0 failed\n"), "right after the hint")
+    must(weftctl(n1, "test").endswith("15 passed, 0 failed\n"), "right after the fix")
 
 
 def one_is_deaf(n1, n2, n3):

@@ -19,7 +19,7 @@ CONF_DIR, BIN_DIR = "/var/lib/cni/net.d", "/var/lib/cni/bin"
 RUNTIME = ("--cni-conf-dir", CONF_DIR, "--cni-bin-dir", BIN_DIR, "--cni-shim", f"{TOOLS}/weft")
 PLATFORM = {"WEFT_CNI_CONF_DIR": CONF_DIR, "WEFT_CNI_BIN_DIR": BIN_DIR}
 WITHOUT_CAPABILITY = ("setpriv", "--no-new-privs", "--inh-caps=-all", "--bounding-set=-all")
-STRANGER = "wf00000000beef"  # called like a host end, and of nobody known
+STRANGER = "wf00000000beef"  # called like a host veth, and of nobody known
 KILLS = 40
 
 

@@ -45,7 +45,7 @@ for _ in range(1000):
 """
 
 
-# Nodes and what is named after them, bridges, NATs, tunnel and host ends, directories of a run.
+# Nodes and what is named after them, bridges, NATs, tunnel and host veths, directories of a run.
 RIGS_OWN = re.compile(r"(n[0-9]+|nat-n[0-9]+|cut[0-9]+|weft)([-.].*)?$|lan$|beyond$|outside$|"
                       r"wf[0-9a-f]{12}$")
 

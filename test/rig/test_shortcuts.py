@@ -145,9 +145,9 @@ def check_ingress_qdisc(loader, client):
     loader.start().wait_attached()
     with Pair(client, pod) as pair:
         ebpf.wait_carried([client.node], pair.echo, "to a pod with the qdisc ingress")
-    must("host end" not in node.agent.log_text(), "the agent complains of a host end")
+    must("host veth" not in node.agent.log_text(), "the agent complains of a host veth")
     pod.remove()
-    step("a host end with the qdisc ingress works")
+    step("a host veth with the qdisc ingress works")
 
 
 def check_ingress_card(loader):

@@ -10,7 +10,7 @@ import check
 import talk
 from check import must, must_equal, step
 from firewalls import DOCKER, load
-from test_trace import hint, firewall, must_end, trace
+from test_trace import follow_hint, firewall, must_end, trace
 
 # A rule, and its words where they differ.
 NFT_RULES = (

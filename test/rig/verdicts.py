@@ -7,7 +7,7 @@ import time
 from check import must, step
 from space import NotYet, wait_until
 
-NOTICED_S = 30  # a fault or its hint
+NOTICED_S = 30  # a fault or its fix
 POLL_S = 0.5
 TUNNEL = "udp dport 6785"
 PROBE_PORT = 6787

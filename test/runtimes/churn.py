@@ -134,7 +134,7 @@ class Kubelet:
 
 
 def kill_at_link_change(churn, node):
-    """A host end comes or goes in the middle of an ADD or DEL. Those take a millisecond, so a kill
+    """A host veth comes or goes in the middle of an ADD or DEL. Those take a millisecond, so a kill
     at a random time would nearly always miss them."""
     with node.popen("ip", "monitor", "link", stdout=subprocess.PIPE,
                     stderr=subprocess.DEVNULL) as monitor:

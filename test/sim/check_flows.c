@@ -127,7 +127,7 @@ static void check_side(struct world *world, const struct side *side, const char 
 	arena_done(&arena);
 }
 
-/* A pod can send from the moment at which it has a host end. */
+/* A pod can send from the moment at which it has a host veth. */
 static const char *host_end_of(struct world *world, struct tenant_pod *pod)
 {
 	const struct kernel_end *end = kernel_find(&world->nodes[pod->node], pod->name, "eth0");

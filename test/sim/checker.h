@@ -2,7 +2,7 @@
 #pragma once
 /*
  * The judge with global knowledge. It sees what an outsider could: answers, stored records, host
- * ends, messages on the wire, and the read-only look inside of inspect.h. It stops the run at
+ * veths, messages on the wire, and the read-only look inside of inspect.h. It stops the run at
  * the first broken rule, with the rule's name (protocol.md 4.1):
  *
  *   V1   a version of the ledger has one value, built on the version before
@@ -15,8 +15,8 @@
  *   V7   the change feed, split, repeated or resumed in any way, gives the same ledger
  *   V8   epochs rise, rows stay, an epoch is one session, a uid is attached under one name
  *   V9   an owned block has an owner who is attached, any other has none
- *   V10  a pod's record, its block's map, its host end and what its ADD was told agree; no two host
- *        ends of a node have one address
+ *   V10  a pod's record, its block's map, its veth and what its ADD was told agree; no two host
+ *        veths of a node have one address
  *   V11  a block cools before somebody else owns it, an address rests before another pod has it
  *   V12  a reply, feed, greeting or PING names no version that the store lacks
  *   V13  a record that a node keeps was signed by that member, in the session of its row
@@ -43,7 +43,7 @@ const struct chosen *checker_chosen(const struct checker *checker);
 /* After each step of a core. */
 void checker_step(struct world *world, struct node *node);
 void checker_received(struct world *world, struct node *node, const struct message *message);
-/* A host end came or went, or the node's address. */
+/* A host veth came or went, or the node's address. */
 void checker_use_changed(struct world *world, struct node *node);
 
 /* Before the twin carries these out. */

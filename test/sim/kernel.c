@@ -28,7 +28,7 @@ void kernel_done(struct kernel *kernel)
 	sieve_clear(&kernel->sieve);
 }
 
-/* ---- host ends */
+/* ---- host veths */
 
 static struct kernel_end *by_name(struct kernel *kernel, const char *host_if)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * One host's kernel as far as an agent can tell: the pods' host ends, and what the last pass of
+ * One host's kernel as far as an agent can tell: the pods' host veths, and what the last pass of
  * want against have left behind. Survives the agent, not the host.
  */
 #include "core/api/action.h"
@@ -62,10 +62,10 @@ void kernel_pass_later(struct world *world, struct node *node, int64_t delay_ms)
 void kernel_process_died(struct world *world, struct node *node);
 void kernel_host_died(struct node *node);
 struct kernel_end *kernel_find(struct node *node, const char *container_id, const char *ifname);
-/* A host end, if there is one, is removed by another than the agent. */
+/* A host veth, if there is one, is removed by another than the agent. */
 void kernel_end_goes(struct world *world, struct node *node, const char *container_id,
 		     const char *ifname, const char *why);
-/* The host ends as a dump shows them; they are the caller's to free. */
+/* The host veths as a dump shows them; they are the caller's to free. */
 struct host_veths kernel_dump(const struct node *node);
 /* A packet to this pod address goes through the tunnel to that underlay address. */
 bool kernel_leads_to(const struct kernel *kernel, uint32_t ip, uint32_t underlay);

@@ -166,7 +166,7 @@ static void give_up(struct world *world, struct node *node, uint32_t serial)
 static void del_alone(struct world *world, struct node *node, struct shim *shim)
 {
 	kernel_end_goes(world, node, shim->container_id, shim->ifname,
-			"DEL finds no agent and removes the host end itself");
+			"DEL finds no agent and removes the host veth itself");
 	checker_answers(world, node, shim, &(struct answer){ .code = ANSWER_OK });
 	end_shim(world, node, shim);
 }

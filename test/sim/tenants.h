@@ -96,7 +96,7 @@ void tenants_tell(struct world *world, const struct node *node, struct arena *ar
 void tenants_name_pod(const struct tenants *tenants, struct pod_request *request);
 
 /* check_flows.c */
-void flows_check(struct world *world);         /* P1 and P2; a host end or a filter has changed */
+void flows_check(struct world *world);         /* P1 and P2; a host veth or a filter has changed */
 void flows_check_at_rest(struct world *world); /* P3 */
 /* The agent has carried out a whole step, so its kernel must follow all that it has heard. */
 void flows_check_step(struct world *world, const struct node *node);

@@ -240,7 +240,7 @@ static void vanish(struct world *world, struct node *node)
 		return;
 	sandbox->vanished = true;
 	kernel_end_goes(world, node, sandbox->container_id, sandbox->ifname,
-			"a pod's namespace is gone, its host end with it");
+			"a pod's namespace is gone, its host veth with it");
 	sandbox->again = world_chance(world, RNG_WORK, 50);
 	if (world_chance(world, RNG_WORK, 80))
 		start_del(world, node, sandbox);

@@ -30,7 +30,7 @@ def check_list(node):
     fast.wait_listed(node, "with a new pod")
     pod.detach()
     pod.attach()
-    fast.wait_listed(node, "with a new host end of the same name")
+    fast.wait_listed(node, "with a new host veth of the same name")
     must("another program" not in node.agent.log_text(), "the agent blames another program")
     for verb, name, words in (("delete", pod.host_end, "deleted from"),
                               ("add", "eth1", "added to")):
@@ -45,7 +45,7 @@ def check_list(node):
     fast.wait_listed(node, "with a new tunnel")
     node.nft("delete table inet weft")
     fast.wait_listed(node, "in a new table")
-    step("the flowtable lists the tunnel and each host end, whatever happens to them")
+    step("the flowtable lists the tunnel and each host veth, whatever happens to them")
 
 
 def check_changes(cluster, client):

@@ -108,7 +108,7 @@ def check_reuse(nodes, client, near, far):
     fast.wait_listed(n1, "with the successor")
     client.wait_more(25, sent=True)
     must_equal(successor.heard(), 0,
-               "datagrams of old flows at the successor of address and host end")
+               "datagrams of old flows at the successor of address and host veth")
     n1.nft("flush chain inet proxy policy_")
     wait_until(successor.heard, 30, "datagrams at the successor without the policy")
     for sender in (client, far):

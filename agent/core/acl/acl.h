@@ -4,6 +4,13 @@
  * Decides who may talk to whom (policy.md 2). Facts go in one at a time, and the filter follows at
  * the cost of what changed. The result depends on the facts, never on their order. This module
  * knows nothing of the core around it: not where a fact came from, nor whether more will come.
+ *
+ * objects.c keeps the namespaces and policies. Pods with the same namespace, labels and named ports
+ * share one identity, as in Cilium (identities.c), so a selector is matched once for all of them
+ * (match.c). The peers of a rule become a set of addresses (ipsets.c). The rules that apply to a
+ * local pod become its chains (chains.c). budget.c limits the size of each namespace's sets.
+ *
+ * policies_lend() returns the chains and sets, and io/ruleset writes them to nftables.
  */
 #include <sodium/crypto_generichash.h>
 

@@ -178,7 +178,7 @@ static void attach_failed(struct pod_ctx *ctx, struct pod *pod, const char *text
 static void give_up_ipv6(struct pod_ctx *ctx, struct pod *pod)
 {
 	out_log(ctx->out, TRACE_WARN,
-		"the sysctl disable_ipv6 is set in %s or at its host end -> it gets IPv4 alone",
+		"the sysctl disable_ipv6 is set in %s or at its host veth -> it gets IPv4 alone",
 		pod->container_id);
 	pod->prefix6 = (struct prefix48){ 0 };
 	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
@@ -280,8 +280,8 @@ static void watch_no_end(struct pod_ctx *ctx)
 			pod->no_end_until = instant_never();
 		} else if (instant_is_never(pod->no_end_until)) {
 			out_log(ctx->out, TRACE_INFO,
-				"host end %s of %s is gone without a DEL -> if the pod still runs, "
-				"recreate it",
+				"host veth %s of %s is gone without a DEL -> if the pod still "
+				"runs, recreate it",
 				pod->host_if, pod_title(pod));
 			pod_give_up_at(ctx->pods, pod,
 				       instant_add_ms(ctx->out->now, POD_NO_END_MS));

@@ -4,7 +4,7 @@
  * lives, so the kernel shows nothing wrong. But Kubernetes no longer lists such a pod, or the
  * runtime has attached a younger sandbox under its name. They are counted and named, and not freed:
  * a static pod runs without being listed. core.c calls this module after each list of the host
- * ends, which comes at least once a minute.
+ * veths, which comes at least once a minute.
  */
 #include "core/policy/private.h"
 

@@ -224,7 +224,7 @@ static void count_lost(struct route_ctx *ctx, struct path *path, const struct pa
 	path_trials_advance(ctx, path, ends);
 }
 
-/* A fault stays until its hint is seen, unless its node says the same of itself. */
+/* A fault stays until its repair is seen, unless its node says the same of itself. */
 static bool stays_in_sample(const struct route_ctx *ctx, const struct path *path)
 {
 	if (path->wanted)

@@ -136,7 +136,7 @@ struct nft *kernel_nft(struct kernel *kernel);
 /*
  * Removes everything of Weft from the kernel, for `weftd --reset`, while no agent runs. It
  * recognises Weft's objects by the kernel's state alone (names and kinds of links, aliases of host
- * ends, protocol 87, table inet weft). So an interrupted reset can be repeated, and a node without
+ * veths, protocol 87, table inet weft). So an interrupted reset can be repeated, and a node without
  * its files can be reset.
  *
  * Host veths go first, because no pod may send without the table's checks. The table goes last,

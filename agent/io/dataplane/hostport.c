@@ -196,8 +196,8 @@ void kernel_ports_repair_ends(struct kernel_pass *pass)
 		put_localnet(&pass->batch, pod->host_if);
 		if (pass->kernel->audited)
 			kernel_note_repair(pass, DRIFT_SYSCTL,
-					   "host end %s: route_localnet changed by another program "
-					   "-> restored",
+					   "host veth %s: route_localnet changed by another "
+					   "program -> restored",
 					   pod->host_if);
 	}
 }

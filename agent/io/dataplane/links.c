@@ -365,7 +365,7 @@ static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
 	if (pass->kernel->audited)
 		kernel_note_repair(
 			pass, settings && !down ? DRIFT_SYSCTL : DRIFT_HOST_VETH,
-			"host end %s: %s changed by another program -> restored", end->name,
+			"host veth %s: %s changed by another program -> restored", end->name,
 			settings && !down ? "forwarding, source check or ARP" : difference);
 	else /* an earlier version may have created it */
 		pass->changed++;

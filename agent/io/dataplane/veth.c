@@ -271,13 +271,13 @@ static void put_host_settings(struct netlink_batch *batch, const struct wiring *
 {
 	const struct attach_pod *pod = wiring->pod;
 	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, 0, 0,
-						 "settings of the host end");
+						 "settings of the host veth");
 
 	if (pod->alias[0])
 		mnl_attr_put_strz(message, IFLA_IFALIAS, pod->alias);
 	rtnl_put_settings(message, PODS_SETTINGS, pods_settings,
 			  pod->mtu >= IP6_MTU_MIN && host_has_ipv6());
-	rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, IFF_UP, IFF_UP, "the host end");
+	rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, IFF_UP, IFF_UP, "the host veth");
 }
 
 static int make_pair(struct wiring *wiring, struct err *err)
@@ -416,7 +416,7 @@ struct rtnl_address pods_gateway6(uint32_t host_ifindex)
 static void put_host_start(struct netlink_batch *batch, const struct wiring *wiring)
 {
 	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, wiring->host_ifindex, NULL, 0,
-						 0, "the start of the host end");
+						 0, "the start of the host veth");
 
 	mnl_attr_put_u32(message, IFLA_TXQLEN, OTHER_QUEUE_LENGTH);
 }
@@ -603,7 +603,7 @@ static int detach_link(uint32_t ifindex, const char *host_if, struct err *err)
 	result = netlink_batch_finish(&batch, err);
 	netlink_close(&nl);
 	if (result < 0)
-		err_wrap(err, "remove the host end");
+		err_wrap(err, "remove the host veth");
 	return result;
 }
 

@@ -193,12 +193,13 @@ int pod_check(const struct pods_sockets *host, const struct pod_check *check, st
 	int result;
 
 	if (ifindex == 0 || !ask_link(host->route, ifindex, take_link, &link))
-		return err_refuse(err, ENODEV, "the host end %s is missing", pod->host_if);
+		return err_refuse(err, ENODEV, "the host veth %s is missing", pod->host_if);
 	if (!(link.flags & IFF_UP))
-		return err_refuse(err, ENETDOWN, "the host end %s is down", pod->host_if);
+		return err_refuse(err, ENETDOWN, "the host veth %s is down", pod->host_if);
 	if (rtnl_find_route(host->route, ip_from4(pod->ip), &route, NULL) < 0 ||
 	    route.oif != ifindex)
-		return err_refuse(err, ENETUNREACH, "the node does not route %s to the host end %s",
+		return err_refuse(err, ENETUNREACH,
+				  "the node does not route %s to the host veth %s",
 				  text_ip4(TEXT_BUF(IP4), pod->ip), pod->host_if);
 	result = shaping_check(host->route, &want, ifindex, err);
 	if (result < 0 || check->route_fd < 0)

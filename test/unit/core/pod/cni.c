@@ -66,7 +66,7 @@ static void what_rests_is_waited_for(void)
 	door_done(&door);
 }
 
-/* Its DEL found no agent, so the record of it is there still, and the host end is not. */
+/* Its DEL found no agent, so the record of it is there still, and the host veth is not. */
 static void detached_without_an_agent_and_attached_again(void)
 {
 	struct door door;

@@ -57,7 +57,7 @@ static size_t wanted_ports(const struct door *door, const char *id)
 	return 0;
 }
 
-/* Only these pods have a host end; the list ends with NULL. */
+/* Only these pods have a host veth; the list ends with NULL. */
 static void find_ends(struct door *door, const char *const *ids)
 {
 	struct host_veth ends[4] = { 0 };

@@ -17,7 +17,7 @@ static struct host_veth end_of(unsigned number, uint32_t ip)
 	return end;
 }
 
-/* An earlier life recorded many pods; the host ends of the first `n_found` are there. */
+/* An earlier life recorded many pods; the host veths of the first `n_found` are there. */
 static void start_with(struct door *door, struct host_veth *ends, size_t n_found)
 {
 	struct start start = { .settings = &door->settings,
@@ -154,7 +154,7 @@ static void who_is_another_agents_is_left(void)
 	door_done(&door);
 }
 
-/* One host end can be found again and again: nothing that is wanted changes. */
+/* One host veth can be found again and again: nothing that is wanted changes. */
 static void what_is_found_again_changes_nothing(void)
 {
 	static struct host_veth ends[MANY];

@@ -115,7 +115,7 @@ static void a_repeated_add_is_not_held(void)
 	start_plain(&door);
 	load(&door, OBJECTS(DENY_ALL));
 	door_step(&door, event);
-	door_again(&door); /* without its host end */
+	door_again(&door); /* without its host veth */
 	CHECK(filtered(&door, door.wire).held);
 	door_step(&door, event);
 	CHECK(!filtered(&door, door.wire).held && !is_open(&door, door.wire));

@@ -147,7 +147,7 @@ static void without_kubernetes_the_add_has_them(void)
 	add(&door, "big", "", long_value);
 	CHECK_INT(door.answer.code, ANSWER_BAD_CONFIG);
 
-	/* Its host end is gone, so the same name waits until the old pod is removed. */
+	/* Its host veth is gone, so the same name waits until the old pod is removed. */
 	door_again(&door);
 	web = add(&door, "web", "", "web");
 	find_ends(&door, db, web);

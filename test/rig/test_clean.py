@@ -17,6 +17,7 @@ def check_refusals(weave, node):
     pod = weave.attach(node.pod("a"))
     weave.stop()
     installed = [line for line in world(node) if "-A " not in line]
+    clean(node, 2, "prints no JSON", flags=["-o", "json"])
     clean(node, 1, "1 pod is still", weave.host_end(pod), "clean --force")
     weave.start(node)
     clean(node, 1, "Weave Net runs", "delete ds weave-net", flags=["--force"])

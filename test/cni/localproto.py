@@ -110,7 +110,7 @@ DEFAULTS = {"string": "", "bytes": b"", "bool": False, "uint": 0, "int32": 0, "f
 
 def read_codes():
     """enum -> the number of each code, by its identifier and by its name."""
-    text = (pathlib.Path(__file__).parents[2] / "include/weft/codes.h").read_text()
+    text = (pathlib.Path(__file__).resolve().parents[2] / "include/weft/codes.h").read_text()
     codes = {"warning_code": {code: i for i, code in enumerate(re.findall(r"WARNING_\w+", text))}}
     for enum, rows in re.findall(r"#define (\w+)_LIST\(X\)(.*?)\nenum", text, re.S):
         numbers = codes[enum.lower()] = {}

@@ -15,7 +15,7 @@ enum { HOST_VETH_SIZE = sizeof("wf0123456789ab") };
 static inline void host_veth_name(const char *container_id, const char *ifname,
 				  char ret[static HOST_VETH_SIZE])
 {
-	static const uint8_t key[16] = "weft host veth 1";
+	static const uint8_t key[16] = "weft host end 1";
 	static const char digits[] = "0123456789abcdef";
 	struct siphash hash;
 	uint64_t sum;

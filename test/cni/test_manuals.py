@@ -60,7 +60,7 @@ def offers(*words):
     return [line.split("\t")[0] for line in output("weftctl", "--complete", *words).splitlines()]
 
 
-@table([("a verb", ["kee"], ["leader"]),
+@table([("a verb", ["lead"], ["leader"]),
         ("a second word", ["leader", ""], ["move", "take"]),
         ("after help", ["help", "policy", "l"], ["list", "load"]),
         ("no argument after help", ["help", "forget", ""], []),

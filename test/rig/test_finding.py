@@ -96,12 +96,12 @@ def check_other_format(founder):
     founder.agent.stop()
     log = disk(founder, "weft/node.log")
     ours, before = log.read_bytes(), founder.state()
-    older = ours[:7] + b"\1" + ours[8:]
-    log.write_bytes(older)
+    newer = ours[:7] + bytes([ours[7] + 1]) + ours[8:]
+    log.write_bytes(newer)
     founder.agent.start()
     wait_until(lambda: not founder.agent.alive, 40, "a refused start")
     must("run the version that wrote it" in founder.agent.log_text(), founder.agent.log_text())
-    must(log.read_bytes() == older, "the other version's log was changed")
+    must(log.read_bytes() == newer, "the other version's log was changed")
     check.fail_on_difference(before, founder.state(), "a refused start")
 
 

@@ -24,7 +24,7 @@ from space import NotYet, RigError, wait_until  # noqa: E402
 
 PACKETS_AROUND_KILL = 500
 CAP_NET_ADMIN = f"{1 << 12:016x}"
-NOTICE_S = 30  # an agent closes a link after 12 s of silence
+NOTICE_S = 30  # an agent closes a connection after 12 s of silence
 HEAL_S = 60
 SHOWN_S = 5  # the page asks every 2 s
 
@@ -115,13 +115,14 @@ def kill_under_stream(screen, rig, pods):
 
 def links_of(node):
     status = node.agent.status()
-    return status["links_up"] if status else 0
+    return status["connections_up"] if status else 0
 
 
 def wait_links(node, some, seconds, what):
-    """Until the agent has no link to any other, or at least one. Returns the seconds it took."""
+    """Until the agent has no connection to any other, or at least one. Returns the seconds it
+    took."""
     begun = time.monotonic()
-    wait_until(lambda: (links_of(node) > 0) == some or NotYet(f"{links_of(node)} links"),
+    wait_until(lambda: (links_of(node) > 0) == some or NotYet(f"{links_of(node)} connections"),
                seconds, what)
     return time.monotonic() - begun
 
@@ -150,7 +151,7 @@ def partition(screen, rig, pods, pings, watched):
     else:
         screen.failed(f"{lone.name} was cut off and {near.name} still reaches {far.name}")
     notice_s = wait_links(lone, False, NOTICE_S, f"{lone.name} notices that it is cut off")
-    screen.step(f"{lone.name} has closed its links, {notice_s:.1f} s later")
+    screen.step(f"{lone.name} has closed its connections, {notice_s:.1f} s later")
     inside = [(near, p.address, p.name) for p in pods if p.node in rest and p is not near]
     inside += [(far, p.address, p.name) for p in pods if p.node is lone and p is not far]
     pings.run(inside, "inside each side of the partition")
@@ -162,9 +163,9 @@ def partition(screen, rig, pods, pings, watched):
     begun = time.monotonic()
     wait_until(lambda: not probe.ping(near, far.address, 1), HEAL_S, "traffic after healing")
     traffic_s = time.monotonic() - begun
-    screen.step(f"healed: traffic after {traffic_s:.1f} s, before the agents have a link again ...")
-    wait_links(lone, True, HEAL_S, f"{lone.name} has a link again")
-    screen.step(f"links after {time.monotonic() - begun:.1f} s")
+    screen.step(f"healed: traffic after {traffic_s:.1f} s, before the agents have a connection again ...")
+    wait_links(lone, True, HEAL_S, f"{lone.name} has a connection again")
+    screen.step(f"connections after {time.monotonic() - begun:.1f} s")
     pods.append(late)
 
 

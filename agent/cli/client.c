@@ -106,7 +106,7 @@ static bool has_whole_columns(const Weft__Local__Query *query)
 			return false;
 		while (n-- > 0)
 			if (node->path_peer[n] >= query->n_nodes ||
-			    (unsigned)node->path_state[n] > QUERY_PATH_WHOLE)
+			    (unsigned)node->path_state[n] > QUERY_PATH_REACHABLE)
 				return false;
 	}
 	return query->n_nodes > 0;
@@ -233,7 +233,8 @@ Weft__Local__Answer *client_try_status(const struct call *call, unsigned lists, 
 static int peer_order(const void *a, const void *b)
 {
 	const Weft__Local__Peer *const *left = a, *const *right = b;
-	int self = ((*right)->link == PEER_CONN_SELF) - ((*left)->link == PEER_CONN_SELF);
+	int self =
+		((*right)->connection == PEER_CONN_SELF) - ((*left)->connection == PEER_CONN_SELF);
 
 	return self ? self : strverscmp((*left)->name, (*right)->name);
 }

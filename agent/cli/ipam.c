@@ -74,7 +74,7 @@ static const char *plural(size_t n)
 
 static int owner_rank(const Weft__Local__Peer *peer)
 {
-	return peer->link == PEER_CONN_SELF ? 0 : is_down(peer) ? 1 : 2;
+	return peer->connection == PEER_CONN_SELF ? 0 : is_down(peer) ? 1 : 2;
 }
 
 static int owner_cmp(const void *a, const void *b)
@@ -121,8 +121,9 @@ static void print_own(const Weft__Local__Status *status, const struct usage *usa
 {
 	uint32_t n = usage->blocks[KIND_OWN];
 
-	show_paragraph("# here", "%u block%s; addresses: %u in use, %u resting, %u free", n,
-		       plural(n), usage->used, status->addresses_resting, status->addresses_free);
+	show_paragraph("# here", "%u block%s; addresses: %u in use, %u quarantined, %u free", n,
+		       plural(n), usage->used, status->addresses_quarantined,
+		       status->addresses_free);
 	if (usage->unconfirmed)
 		show_paragraph("", "%u block%s unconfirmed: no new addresses from there",
 			       usage->unconfirmed, plural(usage->unconfirmed));
@@ -193,7 +194,7 @@ static void print_blocks_json(const Weft__Local__Status *status)
 	json_u64(json, "blocks_down", usage.down);
 	json_u64(json, "addresses_used", usage.used);
 	json_u64(json, "addresses_free", status->addresses_free);
-	json_u64(json, "addresses_resting", status->addresses_resting);
+	json_u64(json, "addresses_quarantined", status->addresses_quarantined);
 	json_u64(json, "addresses_lost", usage.lost);
 	add_owners(json, status);
 	json_field(json, &status->base, &status->blocks);
@@ -223,8 +224,8 @@ const struct verb verb_ipam = {
 
 static const char *const states[] = {
 	[ADDRESS_IS_USED] = "in use on this node",
-	[ADDRESS_IS_RESTING] =
-		"resting: this node waits a moment before it gives the address again",
+	[ADDRESS_IS_QUARANTINED] =
+		"quarantined: this node waits a moment before it gives the address again",
 	[ADDRESS_IS_UNUSED] = "unused, in a block of this node",
 	[ADDRESS_IS_RESERVED] = "reserved: no pod gets it",
 	[ADDRESS_IS_UNCONFIRMED] = "in a block that this node cannot use now; run 'weftctl status'",
@@ -387,7 +388,7 @@ const struct verb verb_who = {
 	.help = "Run it on any node. POD is namespace/name, a name that only one pod has, what\n"
 		"was given to 'weftctl attach', or a node's name. The answer names the pod, the\n"
 		"node that owns the address's block, since when, and by which evidence.\n\n"
-		"In -o json, \"state\" is used, resting, unused, reserved or unconfirmed in a\n"
+		"In -o json, \"state\" is used, quarantined, unused, reserved or unconfirmed in a\n"
 		"block of this node; node for a node's own address; otherwise elsewhere, cooling,\n"
 		"free, outside or unknown. \"pod\" has details only on the pod's own node.\n",
 	.run = run_who,

@@ -116,7 +116,7 @@ static const struct field_rule {
 	{ FIELD(Keeping, store), .code_name = ledger_store_name },
 	{ FIELD(Kernel, fast_path), .code_name = fast_path_name },
 	{ FIELD(Peer, state), .code_name = liveness_name },
-	{ FIELD(Peer, link), .code_name = peer_conn_name },
+	{ FIELD(Peer, connection), .code_name = peer_conn_name },
 	{ FIELD(Peer, path), .code_name = query_path_state_name },
 	{ FIELD(Peer, encryption), .code_name = pair_state_name },
 	{ FIELD(Peer, tcp_blocked), .omitted = true },

@@ -148,7 +148,7 @@ const struct verb verb_forget = {
 		"shows the node as \"left\". Make sure that no pod runs there: a node that is\n"
 		"only cut off goes on using its addresses. If its agent comes back, it joins\n"
 		"again, and isolates the pods whose blocks another node has got.\n\n"
-		"  --stolen  also ban its identity: no node links with it again\n"
+		"  --stolen  also ban its identity: no node connects with it again\n"
 		"  --yes     do not ask\n",
 	.run = run_forget,
 };

@@ -8,7 +8,7 @@
 static const Weft__Local__Peer *find_self(const Weft__Local__Status *status)
 {
 	for (size_t i = 0; i < status->n_peers; i++)
-		if (status->peers[i]->link == PEER_CONN_SELF)
+		if (status->peers[i]->connection == PEER_CONN_SELF)
 			return status->peers[i];
 	return NULL;
 }
@@ -78,7 +78,7 @@ static void print_peers(const Weft__Local__Status *status)
 
 	table_column(&table, "PEER", 28, TABLE_LEFT);
 	table_column(&table, "STATE", 0, TABLE_LEFT);
-	table_column(&table, "LINK", 0, TABLE_LEFT);
+	table_column(&table, "CONN", 0, TABLE_LEFT);
 	table_column(&table, "FOR", 0, TABLE_LEFT);
 	table_column(&table, "PATH", 0, TABLE_LEFT);
 	table_column(&table, "RTT", 0, TABLE_RIGHT);
@@ -96,7 +96,8 @@ static void print_peers(const Weft__Local__Status *status)
 					   peer->state == LIVENESS_SUSPECT ||
 						   peer->state == LIVENESS_UNHEARD));
 		table_cell(&table, "%s",
-			   peer->link == PEER_CONN_SELF ? "-" : peer_conn_name(peer->link));
+			   peer->connection == PEER_CONN_SELF ? "-"
+							      : peer_conn_name(peer->connection));
 		table_cell(&table, "%s", show_age(age, peer->since_ms));
 		put_path(&table, peer);
 		table_cell(&table, "%s", *peer->endpoint ? peer->endpoint : "-");
@@ -129,21 +130,22 @@ static enum exit_status run_peers(const struct call *call)
 
 const struct verb verb_peers = {
 	.name = "peers",
-	.summary = "the nodes that this one knows, and its links to them",
+	.summary = "the known nodes, and the connections to them",
 	.help = "Every node of the cluster. STATE is \"alive\" until some node cannot reach the\n"
 		"peer's agent, then \"suspect\", and \"down\" if the peer does not object. Routes\n"
 		"to its pods stay. \"left\" follows 'weftctl leave'. \"not heard of\" is in the\n"
 		"ledger, but no agent has reported it since this one started. FOR is how long\n"
 		"this node has known the state; \"down\" counts from \"suspect\". An agent\n"
-		"suspects nobody in its first minute, nor for a minute after it lost most links.\n"
+		"suspects nobody in its first minute, nor for a minute after it lost most\n"
+		"connections.\n"
 		"\n"
-		"LINK is \"dialled\" if this node opened the link, \"accepted\" if the peer did,\n"
-		"and \"none\" if there is no link, which is normal above eight nodes. BLOCKS is\n"
-		"how many address blocks the peer owns. Lines below a peer say what is wrong\n"
-		"or different with it.\n"
+		"CONN is \"dialled\" if this node opened the connection, \"accepted\" if the peer\n"
+		"did, and \"none\" if there is no connection, which is normal above eight nodes.\n"
+		"BLOCKS is how many address blocks the peer owns. Lines below a peer say what\n"
+		"is wrong or different with it.\n"
 		"\n"
 		"PATH is what probes find on the way of pods' packets, and for how long:\n"
-		"\"whole\", \"slow\" (200 ms or more), \"small\" (large packets are lost),\n"
+		"\"reachable\", \"slow\" (200 ms or more), \"small\" (large packets are lost),\n"
 		"\"unreachable in\" (this node does not hear the peer), \"unreachable out\" (the\n"
 		"reverse), \"unreachable\" (both), or \"silent\" (no answer, but its agent may\n"
 		"just be away). RTT is the round trip from agent to agent. Above 100 peers, only\n"

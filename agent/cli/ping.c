@@ -4,7 +4,13 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 
-enum passing { PASSING_UNKNOWN, PASSING_UNREACHABLE, PASSING_SMALL, PASSING_WHOLE, PASSING_SOME };
+enum passing {
+	PASSING_UNKNOWN,
+	PASSING_UNREACHABLE,
+	PASSING_SMALL,
+	PASSING_REACHABLE,
+	PASSING_SOME
+};
 
 /* One direction. Only its sender measures the size. */
 struct direction {
@@ -29,7 +35,7 @@ static struct direction direction_of(const Weft__Local__Query *query, size_t sen
 	if (query_path_is_unreachable(near)) {
 		ret.passing = (unsigned)near & bit ? PASSING_UNREACHABLE : PASSING_SOME;
 	} else if (near > QUERY_PATH_SILENT && sent > QUERY_PATH_SILENT) {
-		ret.passing = sent == QUERY_PATH_SMALL ? PASSING_SMALL : PASSING_WHOLE;
+		ret.passing = sent == QUERY_PATH_SMALL ? PASSING_SMALL : PASSING_REACHABLE;
 		ret.size = from->path_size[0];
 	} else if (near > QUERY_PATH_SILENT) {
 		ret.passing = PASSING_SOME;
@@ -45,7 +51,7 @@ static void put_direction(struct table *table, const struct direction *way)
 		table_cell(table, "nothing");
 	else if (way->passing == PASSING_SMALL)
 		table_cell(table, "only packets of up to %u bytes", way->size);
-	else if (way->passing == PASSING_WHOLE)
+	else if (way->passing == PASSING_REACHABLE)
 		table_cell(table, "the full size, %u bytes", way->size);
 	else if (way->passing == PASSING_SOME)
 		table_cell(table, "small packets; larger ones were not measured");
@@ -61,7 +67,7 @@ static const char *verdict_of(const struct direction ways[static 2])
 		return "unreachable";
 	if (ways[0].passing == PASSING_SMALL || ways[1].passing == PASSING_SMALL)
 		return "small";
-	return ways[0].passing == PASSING_UNKNOWN ? "silent" : "whole";
+	return ways[0].passing == PASSING_UNKNOWN ? "silent" : "reachable";
 }
 
 static void print_verdict(const Weft__Local__Query *query, const struct direction ways[static 2])
@@ -115,7 +121,7 @@ static void print_json(const Weft__Local__Query *query, const struct direction w
 	static const char *const words[] = { [PASSING_UNKNOWN] = "unknown",
 					     [PASSING_UNREACHABLE] = "unreachable",
 					     [PASSING_SMALL] = "small",
-					     [PASSING_WHOLE] = "whole",
+					     [PASSING_REACHABLE] = "reachable",
 					     [PASSING_SOME] = "passes" };
 	cJSON *json = json_with("node", ways[0].from);
 
@@ -147,7 +153,7 @@ static enum exit_status run_ping(const struct call *call)
 	}
 	ways[0] = direction_of(answer->query, 0);
 	ways[1] = direction_of(answer->query, 1);
-	good = ways[0].passing == PASSING_WHOLE && ways[1].passing >= PASSING_WHOLE;
+	good = ways[0].passing == PASSING_REACHABLE && ways[1].passing >= PASSING_REACHABLE;
 	if (call->json)
 		print_json(answer->query, ways);
 	else
@@ -164,7 +170,7 @@ const struct verb verb_ping = {
 		"good path takes a moment, a bad one up to 18 s. Probes end at the nodes, so\n"
 		"forward rules and policies do not see them: 'weftctl trace' follows a real\n"
 		"packet.\n\n"
-		"The exit status is 0 if the path is whole, and 3 if it is unreachable, loses\n"
+		"The exit status is 0 if the path is reachable, and 3 if it is unreachable, loses\n"
 		"large packets or gives no answer.\n",
 	.run = run_ping,
 };

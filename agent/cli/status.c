@@ -125,7 +125,7 @@ enum rank { RANK_BROKEN, RANK_DOWN, RANK_SILENT, RANK_BAD_PATHS, RANK_WARNS, RAN
 struct row {
 	const Weft__Local__QueryNode *node;
 	enum rank rank;
-	size_t n_paths[QUERY_PATH_WHOLE + 1];
+	size_t n_paths[QUERY_PATH_REACHABLE + 1];
 	size_t n_good, n_unreachable, n_measured;
 };
 
@@ -235,7 +235,7 @@ static void put_paths(struct table *table, const struct row *row)
 	if (n_silent)
 		list = show_list_add(list, "%zu silent", n_silent);
 	if (row->n_good)
-		list = show_list_add(list, "%zu whole", row->n_good);
+		list = show_list_add(list, "%zu reachable", row->n_good);
 	table_cell(table, "%s", list ? list : "-");
 	if (row->n_unreachable || n_small)
 		table_tone(table, SHOW_BAD);
@@ -296,7 +296,7 @@ static void print_rows(const struct all *all)
 		put_row(&table, &all->rows[i]);
 	table_end(&table);
 	if (all->query->isolated)
-		show_wrapped("note: ", "", "this node is no member, or has no link to one");
+		show_wrapped("note: ", "", "this node is no member, or has no connection to one");
 	else if (all->ranked[RANK_SILENT].n)
 		show_wrapped("note: ", "",
 			     "a node that does not answer may be well: its agent may be "
@@ -470,7 +470,7 @@ static void print_targets(const Weft__Local__Status *status)
 		const Weft__Local__Target *target = status->targets[i];
 		bool aged = target->since_ms > 0;
 
-		show_paragraph(i ? "" : "no link to", "%-*s  %s%s%s%s", width, target->target,
+		show_paragraph(i ? "" : "dialling", "%-*s  %s%s%s%s", width, target->target,
 			       target->why, aged ? " (for " : "",
 			       aged ? show_age(age, target->since_ms) : "", aged ? ")" : "");
 	}
@@ -569,12 +569,13 @@ static void print_cluster(const Weft__Local__Status *status)
 		show_paragraph("cluster", "none yet");
 	print_keys(status);
 	print_leader(status);
-	show_paragraph("members", "%u, linked to %u of them", status->members, status->links_up);
+	show_paragraph("members", "%u, connected to %u of them", status->members,
+		       status->connections_up);
 	show_paragraph("pods", "%u", status->pods_up);
 	snprintf(blocks, sizeof(blocks), "; %u of %u blocks are free", status->blocks_free,
 		 status->blocks_total);
-	show_paragraph("addresses", "%u free, %u resting, in %u %s of this node%s",
-		       status->addresses_free, status->addresses_resting, status->blocks_own,
+	show_paragraph("addresses", "%u free, %u quarantined, in %u %s of this node%s",
+		       status->addresses_free, status->addresses_quarantined, status->blocks_own,
 		       status->blocks_own == 1 ? "block" : "blocks",
 		       status->blocks_total ? blocks : "");
 }
@@ -650,7 +651,7 @@ static void print_kernel(const Weft__Local__Status *status)
 	print_dropped(kernel->loopback_packets, "from outside to 127.0.0.0/8");
 }
 
-/* "links_opened 3" reads better as "links opened 3". */
+/* "connections_opened 3" reads better as "connections opened 3". */
 static void print_counters(const Weft__Local__Status *status)
 {
 	_cleanup_(freep) char *list = NULL;
@@ -739,8 +740,8 @@ const struct verb verb_status = {
 	.help = "The first line says whether all is well. If not, it says what is broken, on any\n"
 		"node, and since when; \"next\" says what to do, and \"check\" names the commands\n"
 		"that show more. Then a line says whether the agent can serve pods (\"ready\")\n"
-		"and who may join the cluster. \"no link to\" lists nodes that this one should\n"
-		"have a link to, each with the reason why it has none.\n\n"
+		"and who may join the cluster. \"dialling\" lists nodes that this one should\n"
+		"have a connection to, each with the reason why it has none.\n\n"
 		"The exit status is 0 when nothing is known to be broken, 3 when something is,\n"
 		"1 when no agent answers.\n\n"
 		"--wait returns as soon as all is well and the paths are measured. It also waits\n"

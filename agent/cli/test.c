@@ -592,7 +592,7 @@ static bool add_node(struct plan *plan, const Weft__Local__Peer *peer)
 	const char *froms[] = { plan->pod->ip,
 				peer->ipv6 && plan->pod->ip6_routed ? plan->pod->ip6 : "" };
 
-	if (peer->link == PEER_CONN_SELF || peer->state == LIVENESS_LEFT)
+	if (peer->connection == PEER_CONN_SELF || peer->state == LIVENESS_LEFT)
 		return true;
 	if (!*peer->node_ip) {
 		plan->n_unknown++;

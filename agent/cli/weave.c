@@ -26,7 +26,7 @@ static const struct {
 	{ "rmpeer", "'weftctl leave' on the node, or 'weftctl forget NODE'" },
 	{ "status connections", "'weftctl peers'" },
 	{ "status peers", "'weftctl peers'" },
-	{ "status targets", "'weftctl status', under \"no link to\"" },
+	{ "status targets", "'weftctl status', under \"dialling\"" },
 	{ "status ipam", "'weftctl ipam'" },
 	{ "status dns", NO_DNS },
 	{ "report", "'weftctl status -o json'" },

@@ -530,7 +530,7 @@ static int check_whole(struct options *o, const char *hostname, bool has_rule, s
 		return err_refuse(
 			err, EINVAL,
 			"--auth=none and --secret-file: remove one; to accept both kinds of "
-			"links, add the line 'none' to the file");
+			"connections, add the line 'none' to the file");
 	if (!o->auth_none && !o->config.platform && !o->secret_file[0])
 		strcpy(o->secret_file, SECRET_FILE);
 	if (!o->config.name[0] && set_name(o, hostname, NULL) < 0)

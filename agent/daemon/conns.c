@@ -146,7 +146,7 @@ static void log_closing(struct agent *agent, const struct agent_conn *link, cons
 	char from[TEXT_ENDPOINT_MAX];
 
 	text_endpoint(from, link->remote.ip, link->remote.ip_len, link->remote.port);
-	log_limited(agent->log, LOG_OUTSIDER, LOG_PEER, "%s: %s -> link closed", from, why);
+	log_limited(agent->log, LOG_OUTSIDER, LOG_PEER, "%s: %s -> connection closed", from, why);
 }
 
 /* Also on a link that a message has closed: the next call frees that message. */

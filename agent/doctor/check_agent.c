@@ -204,7 +204,7 @@ const char *check_clock(struct doctor_ctx *ctx)
 			worst = peer;
 	}
 	if (known == 0 && status->members > 1)
-		return doctor_unseen(ctx, "no linked node has told its time");
+		return doctor_unseen(ctx, "no connected node has told its time");
 	if (worst)
 		doctor_add(ctx,
 			   (struct finding){
@@ -217,7 +217,7 @@ const char *check_clock(struct doctor_ctx *ctx)
 					    : 2 * apart <= known ? worst->name
 								 : NULL,
 			   });
-	return SAY("no linked node's clock differs by more than %d s", CLOCK_APART_S);
+	return SAY("no connected node's clock differs by more than %d s", CLOCK_APART_S);
 }
 
 /* ---- the ledger */

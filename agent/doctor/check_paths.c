@@ -245,7 +245,7 @@ static void report_link(struct doctor_ctx *ctx, const char *node, const char *wh
 	bool there = state == TARGET_NO_ANSWER;
 
 	doctor_add(ctx, (struct finding){
-				.fact = SAY("no link to %s: %s", node, why),
+				.fact = SAY("no connection to %s: %s", node, why),
 				.effect = "the two agents exchange no news directly",
 				.advice = there ? SAY("if the command finds nothing, allow TCP %u "
 						      "between the machines (security groups)",
@@ -273,7 +273,7 @@ const char *check_tcp(struct doctor_ctx *ctx)
 	const Weft__Local__Status *status = ctx->status;
 	uint16_t port = ctx->options.config.port;
 	bool dropped = check_port(ctx, packet_to(ctx, IPPROTO_TCP, port),
-				  "agents cannot open links in this direction");
+				  "agents cannot open connections in this direction");
 	size_t shown = 0;
 
 	doctor_claim_fault(ctx, FAULT_REFUSED);
@@ -295,7 +295,8 @@ const char *check_tcp(struct doctor_ctx *ctx)
 				    TARGET_NO_ANSWER);
 			shown++;
 		}
-	return end_port_check(ctx, dropped, SAY("port %u is open, and no link is missing", port));
+	return end_port_check(ctx, dropped,
+			      SAY("port %u is open, and no connection is missing", port));
 }
 
 /* ---- the tunnel */
@@ -471,7 +472,7 @@ const char *check_mtu(struct doctor_ctx *ctx)
 		const Weft__Local__Peer *peer = status->peers[i];
 		bool small = peer->path == QUERY_PATH_SMALL;
 
-		if (peer->link == PEER_CONN_SELF)
+		if (peer->connection == PEER_CONN_SELF)
 			own = peer->mtu;
 		else if (peer->mtu > largest)
 			largest = peer->mtu;

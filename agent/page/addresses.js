@@ -18,7 +18,7 @@ function drawPatches(node) {
   const layers = Object.entries({
     free: block => block.used ? ALL : [],
     untold: block => block.used ? [] : ALL,
-    resting: block => block.resting,
+    quarantined: block => block.quarantined,
     used: block => block.used ?? [],
   });
   const item = d3.select(this).attr("class", node.blamed ? "bad" : null)

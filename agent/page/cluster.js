@@ -2,12 +2,12 @@
 // Turns /nodes.json into nodes in order of name, and one path for each direction that was measured.
 
 // From good to bad.
-const STATES = ["unknown", "whole", "slow", "small", "silent", "unreachable"];
+const STATES = ["unknown", "reachable", "slow", "small", "silent", "unreachable"];
 const UNKNOWN = { state: "unknown" };
 
 export const rank = path => STATES.indexOf(path.state);
 export const isFault = path => rank(path) > STATES.indexOf("slow");
-// A whole path of an outline also stands for those that its node has left out.
+// A reachable path of an outline also stands for those that its node has left out.
 export const countOf = paths => Math.round(d3.sum(paths, path => path.weight ?? 1));
 export const pathOf = (from, to) => from.paths.get(to) ?? UNKNOWN;
 
@@ -24,11 +24,11 @@ function unabridged(told) {
 }
 
 function readNode(told, blamed, asked) {
-  const blocks = told.blocks.map(([prefix, used, resting]) =>
-    ({ prefix, used: used === null ? null : bitsOf(used), resting: bitsOf(resting ?? "0") }));
+  const blocks = told.blocks.map(([prefix, used, quarantined]) =>
+    ({ prefix, used: used === null ? null : bitsOf(used), quarantined: bitsOf(quarantined ?? "0") }));
   const away = !["alive", "this node"].includes(told.state);
-  const wholeWeight = 1 + (told.left_out ?? 0) / told.paths.filter(([, , word]) => !word).length;
-  return { ...told, blocks, wholeWeight, away, blamed: away || blamed.has(told.name),
+  const reachableWeight = 1 + (told.left_out ?? 0) / told.paths.filter(([, , word]) => !word).length;
+  return { ...told, blocks, reachableWeight, away, blamed: away || blamed.has(told.name),
            silent: asked && !told.answered, paths: new Map() };
 }
 
@@ -39,18 +39,18 @@ function addPath(from, to, path, bySender) {
     from.paths.set(to, { ...path, from, to });
 }
 
-function addMeasurement(node, peer, [, us, word = "whole", mtu]) {
+function addMeasurement(node, peer, [, us, word = "reachable", mtu]) {
   if (word === "not measured")
     return;
   if (!["unreachable", "unreachable in", "unreachable out"].includes(word)) {
-    const weight = word === "whole" ? node.wholeWeight : 1;
+    const weight = word === "reachable" ? node.reachableWeight : 1;
     addPath(node, peer, { state: word, us, mtu, witness: node, weight }, true);
     return;
   }
   addPath(node, peer,
-    { state: word === "unreachable in" ? "whole" : "unreachable", witness: node }, true);
+    { state: word === "unreachable in" ? "reachable" : "unreachable", witness: node }, true);
   addPath(peer, node,
-    { state: word === "unreachable out" ? "whole" : "unreachable", witness: node }, false);
+    { state: word === "unreachable out" ? "reachable" : "unreachable", witness: node }, false);
 }
 
 // Among equal faults this node's own come first: it can trace them.

@@ -21,7 +21,7 @@ function headline(status, cluster) {
 const QUERY_REMARKS = {
   pending: "The other nodes are being asked for their paths.",
   "too large": "In so large a cluster the page asks no other node: run weftctl status --all.",
-  isolated: "This node has no link, so it cannot ask the others.",
+  isolated: "This node has no connection, so it cannot ask the others.",
 };
 
 function lead({ query }, { nodes }) {
@@ -44,7 +44,7 @@ function showFacts({ query }, { nodes, paths, times }) {
     query === "done" && nodes.length &&
       [`${number(answered)} of ${number(nodes.length)}`, "nodes answer"],
     paths.length && [`${number(whole)} of ${number(measured)}`,
-                     `${sampled ? "measured " : ""}paths are whole`],
+                     `${sampled ? "measured " : ""}paths are reachable`],
     times.length && [millis(d3.quantileSorted(times, 0.5)), "the median round trip"],
   ].filter(Boolean);
   d3.select("#facts").selectAll("div").data(facts).join("div").each(function ([figure, label]) {

@@ -44,7 +44,7 @@ export function threadOf(paths) {
   const worst = d3.greatest(paths, rank), us = d3.median(paths, path => path.us || undefined);
   if (!isFault(worst) || paths.filter(isFault).length > countOf(paths) / 2)
     return { state: worst.state, us };
-  return { state: "whole", us, flaw: worst.state };
+  return { state: "reachable", us, flaw: worst.state };
 }
 
 function describeGroup(paths) {

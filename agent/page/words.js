@@ -29,7 +29,7 @@ export const TONES = { unreachable: "bad", silent: "warn", small: "warn", slow: 
 
 export function describePath({ state, us, mtu }) {
   return {
-    whole: us ? `a round trip takes ${millis(us)}` : "packets arrive, but none come back",
+    reachable: us ? `a round trip takes ${millis(us)}` : "packets arrive, but none come back",
     slow: `slow: a round trip takes ${millis(us)}`,
     small: `packets above ${number(mtu ?? 0)} bytes do not arrive`,
     silent: "no answer; the path or the agent is down",

@@ -206,7 +206,7 @@ CODE_NAMES(target_state_name, TARGET_STATE_LIST)
 	X(QUERY_PATH_SILENT, "silent") \
 	X(QUERY_PATH_SMALL, "small") \
 	X(QUERY_PATH_SLOW, "slow") \
-	X(QUERY_PATH_WHOLE, "whole")
+	X(QUERY_PATH_REACHABLE, "reachable")
 enum __attribute__((packed)) query_path_state {
 	QUERY_PATH_STATE_LIST(CODE_ENUM) QUERY_PATH_STATES
 };
@@ -289,7 +289,7 @@ CODE_NAMES(evidence_name, EVIDENCE_LIST)
 #define ADDRESS_STATE_LIST(X) \
 	X(ADDRESS_IS_UNKNOWN, "unknown") \
 	X(ADDRESS_IS_USED, "used") \
-	X(ADDRESS_IS_RESTING, "resting") \
+	X(ADDRESS_IS_QUARANTINED, "quarantined") \
 	X(ADDRESS_IS_UNUSED, "unused") \
 	X(ADDRESS_IS_RESERVED, "reserved") \
 	X(ADDRESS_IS_UNCONFIRMED, "unconfirmed") \

@@ -20,7 +20,7 @@ static void add_paths(struct stage *stage, uint32_t number, struct query_facts *
 		struct query_path path = { leader->node.view.config.range.ip + block * BLOCK_SIZE +
 						   1,
 					   200 + randombytes_uniform(1200), 1450,
-					   QUERY_PATH_WHOLE };
+					   QUERY_PATH_REACHABLE };
 		struct endpoint deaf = stage_endpoint(DEAF);
 		struct member_body body;
 

@@ -13,31 +13,31 @@ NODE = {
     "underlay": "192.168.50.1", "underlay_dev": "eth0",
     "underlay_reason": "192.168.50.1 on eth0: given as --node-ip",
     "mtu": 1450, "ledger_version": 7, "leader": "n1", "is_leader": True,
-    "leader_path": "this node", "members": 3, "links_up": 2, "pods_up": 2, "blocks_own": 1,
-    "addresses_free": 60, "addresses_resting": 1, "blocks_free": 16381, "blocks_total": 16384,
+    "leader_path": "this node", "members": 3, "connections_up": 2, "pods_up": 2, "blocks_own": 1,
+    "addresses_free": 60, "addresses_quarantined": 1, "blocks_free": 16381, "blocks_total": 16384,
     "counters": [{"name": "pods_attached", "value": 3}, {"name": "pods_detached", "value": 0},
-                 {"name": "links_opened", "value": 2}],
+                 {"name": "connections_opened", "value": 2}],
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "spoofed_packets": 4,
                "repairs": [{"name": "route", "value": 1}],
                "not_node_packets": 1, "fast_path": "no_flowtable"},
 }
 PEERS = [
     {"name": "n1", "uid": UID, "state": "this node", "endpoint": "192.168.50.1:6785",
-     "underlay": "192.168.50.1", "vtep_mac": "02:00:00:00:00:01", "mtu": 1450, "link": "self",
+     "underlay": "192.168.50.1", "vtep_mac": "02:00:00:00:00:01", "mtu": 1450, "connection": "self",
      "since_ms": 185_000, "epoch": 3, "blocks": 2, "incarnation": (1 << 63) + 1,
      "facts": [{"name": "agent_version", "value": "0.1.0"}], "node_ip": "10.32.0.1"},
-    {"name": "n2.eu-central-1.compute.internal", "state": "alive", "link": "dialled",
+    {"name": "n2.eu-central-1.compute.internal", "state": "alive", "connection": "dialled",
      "endpoint": "192.168.50.2:6785", "since_ms": 7_500_000, "blocks": 4,
      "path": "small", "path_since_ms": 9_000, "rtt_us": 1_057, "path_mtu": 1350,
      "facts": [{"name": "agent_version", "value": "0.2.0"}], "node_ip": "10.32.1.1"},
-    {"name": "n3", "state": "down", "link": "none", "since_ms": 9_000,
+    {"name": "n3", "state": "down", "connection": "none", "since_ms": 9_000,
      "facts": [{"name": "agent_version", "value": "0.3.0"}],
-     "why": "no link\x1b[2J: dialled again\u009bK soon\udcc2"},
+     "why": "no connection\x1b[2J: dialled again\u009bK soon\udcc2"},
 ]
 RANGE = ipaddress.ip_network(NODE["range"])
 BLOCKS = [
     {"prefix": "10.32.0.0/26", "state": "owned", "owner": "n1", "own": True, "confirmed": True,
-     "used": 2, "resting": 1, "free": 60, "count": 1},
+     "used": 2, "quarantined": 1, "free": 60, "count": 1},
     {"prefix": "10.32.0.64/26", "state": "owned", "owner": "n1", "own": True, "free": 63,
      "count": 1},
     {"prefix": "10.32.0.128/25", "state": "cooling", "count": 2},
@@ -67,17 +67,17 @@ weft n1: ready   auth=NONE (any host that reaches TCP 6785 can join: for labs on
   range      10.32.0.0/12 in blocks of /26
   cluster    10111213-1415-1617-1819-1a1b1c1d1e1f, epoch 3 of this node
   ledger     version 7, kept by this node alone
-  members    3, linked to 2 of them
+  members    3, connected to 2 of them
   pods       2
-  addresses  60 free, 1 resting, in 1 block of this node; 16381 of 16384 blocks are free
+  addresses  60 free, 1 quarantined, in 1 block of this node; 16381 of 16384 blocks are free
   kernel     31 kernel objects managed, 1 repaired in 12 checks
   fast path  no: the kernel has no flowtable (module nft_flow_offload)
   dropped    4 packets from pods, with a source address not their own
   dropped    1 packet to Weft's ports from pods, other containers or by a Service
-  counters   pods attached 3, links opened 2
+  counters   pods attached 3, connections opened 2
 """
 PEERS_TEXT = """\
-PEER                          STATE      LINK     FOR        PATH           RTT  \
+PEER                          STATE      CONN     FOR        PATH           RTT  \
 ENDPOINT           NODE ADDRESS  BLOCKS
 n1                            this node  -        3 min      -                -  \
 192.168.50.1:6785  10.32.0.1          2
@@ -88,14 +88,14 @@ n2.eu-central-1.compute.in..  alive      dialled  2 h 5 min  small 9 s  1.05 ms 
     agent version 0.2.0, this node 0.1.0
 n3                            down       none     9 s        -                -  \
 -                  -                  0
-    no link?[2J: dialled again??K soon\udcc2
+    no connection?[2J: dialled again??K soon\udcc2
     agent version 0.3.0, this node 0.1.0
 """
 IPAM_TEXT = """\
 10.32.0.0/12 in 16384 blocks of /26, at ledger version 7
 
   [#...............................................................]
-  # here     2 blocks; addresses: 2 in use, 1 resting, 60 free
+  # here     2 blocks; addresses: 2 in use, 1 quarantined, 60 free
              1 block unconfirmed: no new addresses from there
   = others   4 blocks, 0 at nodes that are down
   ~ cooling  2 blocks
@@ -118,13 +118,13 @@ def filled(kinds, values):
     return {key: values.get(key, default) for key, default in kinds.items()}
 
 
-PEER_KEYS = {"name": "", "state": "", "link": "", "since_ms": 0, "endpoint": "", "underlay": "",
+PEER_KEYS = {"name": "", "state": "", "connection": "", "since_ms": 0, "endpoint": "", "underlay": "",
              "vtep_mac": "", "mtu": 0, "node_ip": "", "epoch": 0, "incarnation": 0, "blocks": 0,
              "agent_version": "", "why": "", "ipv6": False, "direct": False,
              "encryption": "", "encryption_rule": "", "encryption_why": "", "wireguard_key": "",
              "path": "not measured", "path_since_ms": 0, "rtt_us": 0, "path_mtu": 0}
 BLOCK_KEYS = {"prefix": "", "count": 0, "state": "", "owner": "", "own": False,
-              "confirmed": False, "used": 0, "resting": 0, "free": 0}
+              "confirmed": False, "used": 0, "quarantined": 0, "free": 0}
 POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "host_if": "",
             "ingress_bits_per_s": 0, "egress_bits_per_s": 0, "host_ports": [],
             "netns": "", "pod": "", "state": "", "since_ms": 0, "ip6": "", "ip6_routed": False}
@@ -137,7 +137,7 @@ STATUS_JSON = {
     "policy": {"state": "off", "policies": 0, "unknown_pods": 0, "stale_ms": 0},
     "encryption": {"rule": "off", "pairs": {}, "encrypted_by": {}, "port": 0, "key": "",
                    "rotates": False, "trouble": ""},
-    "counters": {"pods_attached": 3, "pods_detached": 0, "links_opened": 2},
+    "counters": {"pods_attached": 3, "pods_detached": 0, "connections_opened": 2},
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",
                "repairs": {"route": 1}, "fast_path": "no_flowtable",
                "spoofed_packets": 4, "forged_packets": 0, "not_node_packets": 1,

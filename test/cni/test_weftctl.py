@@ -80,7 +80,7 @@ EXPECTED_JSON = {
                         for peer in PEERS[:2]],
              **{key: NODE[key] for key in ("range", "block_len", "blocks_own", "blocks_free",
                                            "blocks_total", "addresses_free",
-                                           "addresses_resting")}},
+                                           "addresses_quarantined")}},
     "pods": {"node": "n1", "pods": [filled(POD_KEYS, pod) for pod in (PLAIN, KUBE)]},
 }
 
@@ -120,7 +120,7 @@ def status_of_a_beginner(program):
         told(weftctl(program, agent.path, "status"), NOT_READY, """\
 weft n2: searching   auth=secret
              no cluster found yet: every --peer is asked again and again, for as long as it takes
-  no link to 192.0.2.11  refuses: its --range is another (for 3 min)
+  dialling   192.0.2.11  refuses: its --range is another (for 3 min)
              n3.example  has no address now
 
   agent      weftd 0.1.0, pid 7, up 0 s
@@ -129,9 +129,9 @@ weft n2: searching   auth=secret
   range      10.32.0.0/12 in blocks of /26
   cluster    none yet
   ledger     not known yet
-  members    0, linked to 0 of them
+  members    0, connected to 0 of them
   pods       0
-  addresses  0 free, 0 resting, in 0 blocks of this node
+  addresses  0 free, 0 quarantined, in 0 blocks of this node
   kernel     0 kernel objects managed, 0 repaired in 0 checks
              2 REFUSED: route 10.32.4.0/24: file exists
   WARNING    a?warning
@@ -163,8 +163,8 @@ def paragraphs_fit_the_terminal(program):
             equal(" ".join(paragraph).split()[1:], words.split(), "words")
 
 
-@table([("another's", dict(is_leader=False, leader="n2", leader_path="linked"),
-         "version 7, kept by n2 (linked)"),
+@table([("another's", dict(is_leader=False, leader="n2", leader_path="connected"),
+         "version 7, kept by n2 (connected)"),
         ("unknown", dict(is_leader=False, leader=""), "not known yet")])
 @each_program
 def status_says_who_keeps_the_ledger(program, changes, words):
@@ -182,7 +182,7 @@ def no_pods(program):
 @case
 @each_program
 def ten_thousand_peers(program):
-    peers = [{**PEERS[1], "name": f"n{i}", "path": "whole"} for i in range(9_999)] + [PEERS[0]]
+    peers = [{**PEERS[1], "name": f"n{i}", "path": "reachable"} for i in range(9_999)] + [PEERS[0]]
     with FakeAgent(new_path(), answers(status={**NODE, "peers": peers})) as agent:
         done = weftctl(program, agent.path, "peers")
         equal((done.returncode, done.stdout.count("\n")), (OK, 20_001), "end and lines")

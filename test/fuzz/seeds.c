@@ -98,7 +98,7 @@ static struct bytes small_message(struct prng *prng, struct arena *arena, enum m
 
 static void query_body(struct arena *arena)
 {
-	struct query_path path = { 0x0a200001, 200, 1450, QUERY_PATH_WHOLE, true };
+	struct query_path path = { 0x0a200001, 200, 1450, QUERY_PATH_REACHABLE, true };
 	struct query_event event = { 5000, 2, EVENT_RING_WARN, "unreachable -> shown" };
 	struct query_facts facts = { AGENT_IS_READY, "deaf", "waits", "full", 1,   2, 3, 4,
 				     .n_paths = 1,   &path,  1,       &event, 6000 };

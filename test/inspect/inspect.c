@@ -51,7 +51,7 @@ bool core_inspect_block(const struct core *core, uint32_t block, struct inspect_
 		.own = true,
 		.confirmed = own->confirmed && !own->leaving,
 		.used = own->used,
-		.resting = own->resting,
+		.quarantined = own->quarantined,
 	};
 	return true;
 }
@@ -110,7 +110,7 @@ bool core_inspect_sound(const struct core *core, char text[256])
 	for (size_t b = 0; b < core->ipam.blocks.n; b++) {
 		if (used[b] != core->ipam.blocks.own[b]->used)
 			return unsound(text, "V10: the map of a block is not what the records say");
-		if (core->ipam.blocks.own[b]->used & core->ipam.blocks.own[b]->resting)
+		if (core->ipam.blocks.own[b]->used & core->ipam.blocks.own[b]->quarantined)
 			return unsound(text, "V10: an address rests and is in use");
 	}
 	return true;

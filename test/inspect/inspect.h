@@ -12,7 +12,7 @@ struct inspect_pod {
 
 struct inspect_block {
 	bool own, confirmed;
-	uint64_t used, resting; /* bit i: address i of the block */
+	uint64_t used, quarantined; /* bit i: address i of the block */
 };
 
 const struct ledger *core_inspect_view(const struct core *core);

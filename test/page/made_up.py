@@ -56,7 +56,7 @@ def cluster(size, mark=""):
         "nodes": {"count": size, "rows": 1, "range": "10.32.0.0/12", "blocks_total": 16384,
                   "blocks_free": 16384 - 2 * size, "nodes": nodes},
         "events": {"events": [{"at_s": now - 130 * k, "times": 1, "warning": k == 0,
-                               "text": f"link to {names[deaf]} closed -> dialling{mark}"}
+                               "text": f"connection to {names[deaf]} closed -> dialling{mark}"}
                               for k in range(20)]},
     }
 

@@ -52,7 +52,7 @@ def must_be_ready(machines, links=None):
     def ready(machine):
         done = machine.run("weftctl", "status", "-o", "json", check=False)
         status = json.loads(done.stdout or "{}")
-        return (status.get("state") == "ready" and status["links_up"] == links
+        return (status.get("state") == "ready" and status["connections_up"] == links
                 or NotYet(f"{done.stdout}{done.stderr}"))
     for machine in machines:
         wait_until(lambda m=machine: ready(m), READY_S, f"{machine.name} ready, with {links} links")

@@ -69,7 +69,7 @@ def words(thing, *without):
 
 def network(place):
     """Without what IPv6 and ARP make by themselves, and without the routes of own blocks: those
-    come and go with the number of resting addresses."""
+    come and go with the number of quarantined addresses."""
     links, addresses, routes, neighbours, rules, settings = map(
         json.loads, place.run("ip", "-j", "-batch", "-", stdin=IP).splitlines())
     lines = [f"link {[link.get(key) for key in LINK]}" for link in links]

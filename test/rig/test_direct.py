@@ -141,7 +141,7 @@ def outlive(a, b):
         a.node.agent.start()
         verdicts.wait_path(a.node, b.node, "silent")
         b.node.agent.start()
-        verdicts.wait_path(b.node, a.node, "whole")
+        verdicts.wait_path(b.node, a.node, "reachable")
         step("restarts: " + traffic.must_be_unharmed())
     must_equal([monitor.end() for monitor in monitors], [[], []], "changes in the kernels")
 
@@ -155,10 +155,10 @@ def outlive_unheard(cluster, a, b):
         if node is not b.node:
             node.agent.start()
     wait_until(lambda: verdicts.path_of(a.node, b.node).get("state") == "not heard of" and
-               verdicts.path_of(a.node, cluster.nodes[3])["path"] == "whole", 60, "n2 unheard")
+               verdicts.path_of(a.node, cluster.nodes[3])["path"] == "reachable", 60, "n2 unheard")
     must_equal(on_card(a.node), before, "objects on the card")
     b.node.agent.start()
-    verdicts.wait_path(a.node, b.node, "whole")
+    verdicts.wait_path(a.node, b.node, "reachable")
     must_equal(on_card(a.node), before, "objects on the card, after its record")
 
 

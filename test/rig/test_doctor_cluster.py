@@ -49,7 +49,7 @@ def check_tcp(rig, n1, n2, n3):
     verdicts.firewall(n1, "tcp dport 6785 reject with tcp reset")
     doctors.stop(n3)
     doctors.restart(n2)
-    finding = wait_finding(n2, "tcp", f"no link to {n1.address}: connection refused")
+    finding = wait_finding(n2, "tcp", f"no connection to {n1.address}: connection refused")
     must_equal((finding["command"], finding["where"]), ("weftctl doctor", n1.address), "the way on")
     follow_hint(n1, "tcp", "drops TCP 6785 from", "tcp dport 6785 accept", but=("status", "tunnel"))
     doctors.restart(n3)
@@ -107,7 +107,7 @@ def check_mtu(rig, n1, n2, n3):
     mtu.set_card(rig, n3, 9000)
     follow_hint(n3, "mtu", "eth0 has MTU 9000", MTUS)
     rig.underlay.nft(HOLE)
-    verdicts.wait_path(n1, n3, "whole")
+    verdicts.wait_path(n1, n3, "reachable")
     wait_finding(n2, "mtu", f"only {LIMIT} bytes to n")
     follow_hint(n1, "mtu", f"only {LIMIT} bytes to n2", MTUS, on=n2)
 

@@ -38,7 +38,7 @@ def restart(node, *flags, **env):
 
 def wait_pair(node, state, why=""):
     def shown():
-        peer, = (p for p in node.agent.status("peers")["peers"] if p["link"] != "self")
+        peer, = (p for p in node.agent.status("peers")["peers"] if p["connection"] != "self")
         return (peer["encryption"], peer["encryption_why"]) == (state, why) or NotYet(str(peer))
     wait_until(shown, 60, f"{node.name} to call its pair {state}", [node.agent.process], 0.1)
     status = node.agent.status()

@@ -93,7 +93,7 @@ def record_peers(cluster):
     cluster.start_agent(node, cluster.flags)
     node.agent.wait_ready()
     node.pod("recorded").attach()
-    wait_until(lambda: node.agent.count("links_up") > 1, 30, "links of n3")
+    wait_until(lambda: node.agent.count("connections_up") > 1, 30, "links of n3")
     heard = helper_result(process, "capture")
     uids = [n.agent.status()["uid"] for n in cluster.nodes]
     cluster.power_off(node)
@@ -171,11 +171,11 @@ def bombard(cluster, place, order, how, sizes, what):
 def check_deaf(cluster, peers):
     """Links that ask without end, and never read an answer."""
     agent = cluster.nodes[0].agent
-    before, opened = agent.rss_kib(), agent.count("counters", "links_opened")
+    before, opened = agent.rss_kib(), agent.count("counters", "connections_opened")
     tally = throw(cluster.outside, {**peers, "deaf": True, "sources": SOURCES[:100]})
     grown = agent.rss_kib("VmHWM") - before
     step(f"deaf links: {tally}, at the peak {grown:+} KiB")
-    must(agent.count("counters", "links_opened") >= opened + 100, "not all of them were links")
+    must(agent.count("counters", "connections_opened") >= opened + 100, "not all of them were links")
     must(grown <= DEAF_KIB, f"RSS grew by {grown} KiB")
 
 
@@ -188,7 +188,7 @@ def check_flood(cluster, peers, connections):
     must(agent.alive, f"the agent ended with {agent.process.returncode}")
     must(tally["connections"] >= connections > 2 * tally["refused"], f"no flood: {tally}")
     step(f"flood: {tally}, {lines.check()}")
-    wait_until(lambda: agent.count("links_up") > 0, 60, "n1's link to n2 after the flood")
+    wait_until(lambda: agent.count("connections_up") > 0, 60, "n1's link to n2 after the flood")
 
 
 def test(sizes):

@@ -47,9 +47,9 @@ def view_of(node):
     status, peers, ipam = (node.agent.status(verb) for verb in ("status", "peers", "ipam"))
     if not (status and peers and ipam):
         return NotYet(f"{node.name} does not answer")
-    if status["state"] != "ready" or status["targets"] or not status["links_up"]:
+    if status["state"] != "ready" or status["targets"] or not status["connections_up"]:
         return NotYet(f"{node.name} is {status['state']} ({status['detail']}), has "
-                      f"{status['links_up']} links and misses {status['targets']}")
+                      f"{status['connections_up']} connections and misses {status['targets']}")
     return {("ledger", status["cluster_uuid"], status["ledger_version"]),
             *(tuple(peer[key] for key in MEMBER_KEYS) for peer in peers["peers"]),
             *(tuple(block[key] for key in BLOCK_KEYS) for block in ipam["blocks"])}
@@ -79,11 +79,11 @@ def wait_links_lost(cluster, cut, stopped):
         if not answer:
             return answer
         gone = {n.name for n in cluster.nodes if n in stopped or (n in cut) != (node in cut)}
-        left = [p["name"] for p in answer["peers"] if p["name"] in gone and p["link"] != "none"]
-        return not left or NotYet(f"still linked to {left}")
+        left = [p["name"] for p in answer["peers"] if p["name"] in gone and p["connection"] != "none"]
+        return not left or NotYet(f"still connected to {left}")
     for node in cluster.nodes:
         if node.agent.alive and node not in stopped:
-            cluster.wait_for(lambda node=node: lost(node), f"{node.name} closes its dead links")
+            cluster.wait_for(lambda node=node: lost(node), f"{node.name} closes its dead connections")
 
 
 def replace_pod(node):
@@ -120,15 +120,15 @@ def run_round(cluster, chance, killed, until_noticed):
 
 def other_descriptors(agent):
     """Descriptors that are no link. A dial or a request under way adds one for a moment."""
-    before = agent.count("links_up")
+    before = agent.count("connections_up")
     n_open = len(os.listdir(f"/proc/{agent.pid}/fd"))
-    return n_open - min(before, agent.count("links_up"))
+    return n_open - min(before, agent.count("connections_up"))
 
 
 def check_descriptors(cluster, usual):
     def as_before(node):
         now = other_descriptors(node.agent)
-        return now <= usual[node] or NotYet(f"{now} beside its links, {usual[node]} at first")
+        return now <= usual[node] or NotYet(f"{now} beside its connections, {usual[node]} at first")
     for node in cluster.nodes:
         cluster.wait_for(lambda node=node: as_before(node), f"descriptors of {node.name}")
 

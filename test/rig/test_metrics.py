@@ -59,7 +59,7 @@ def check_at_rest(cluster, node):
         "weft_blocks{state=free}": 16382, "weave_max_ips": 2**20, "weft_kernel_refused": 0,
         "weave_ipam_unreachable_percentage": 0, "weave_connections{state=established}": 1,
         "weft_ledger_version": lambda n: n > 2, "weft_kernel_wanted": lambda n: n > 10,
-        "weft_paths{state=whole}": 1, "weft_fault{kind=unreachable}": 0,
+        "weft_paths{state=reachable}": 1, "weft_fault{kind=unreachable}": 0,
         "weft_fault{kind=firewall}": 0,
         "weft_path_rtt_seconds_sum": lambda s: s > 0, "process_cpu_seconds_total": lambda s: s > 0,
         "process_resident_memory_bytes": lambda n: 0.5 < n / 1024 / node.agent.rss_kib() < 2})
@@ -86,7 +86,7 @@ def check_pods(cluster, node, before):
         **{f"weft_cni_seconds_count{{command={which}}}": n for which, n in counts.items()},
         "weft_cni_seconds_sum{command=add,result=ok}": lambda s: 0.0001 < s < 60,
         "weft_addresses{state=used}": 1, "weave_ips{state=local-used}": 1,
-        "weft_addresses{state=resting}": 1,
+        "weft_addresses{state=quarantined}": 1,
         "weft_addresses{state=free}": before["weft_addresses{state=free}"] - 2})
     step("pods")
     return pods
@@ -124,7 +124,7 @@ def check_restart(cluster, node, other):
                                   "weave_connections{state=established}": 0})
     node.agent.start(*node.agent.options, "--path-metrics", "--open-forward=never")
     wait_samples(cluster, node, {"weft_dropped_packets_total{reason=spoofed}": 7,
-                                 f"weft_peer_path{{peer={other.name},state=whole}}": 1,
+                                 f"weft_peer_path{{peer={other.name},state=reachable}}": 1,
                                  f"weft_peer_rtt_seconds{{peer={other.name}}}": lambda s: s > 0})
     node.nft("add table inet firewall\nadd chain inet firewall forward "
              "{ type filter hook forward priority 0; policy drop; }")

@@ -104,7 +104,7 @@ def large_on_one_node():
                      "packets above 1350 bytes from n[12] and n[12] do not reach n3" + SINCE,
                      "large packets lost inbound")
         must_equal(path_of(n1, n3)["path_mtu"], 1350, "the size that passes")
-        must_equal(path_of(n3, n1)["path"], "whole", "the other direction")
+        must_equal(path_of(n3, n1)["path"], "reachable", "the other direction")
         check_screen(n1, n1.agent.status()["faults"][0]["what"], "on n3 to 1400")
         follow_hint(cluster)
         firewall(n3, outbound=DROP_LARGE)
@@ -136,7 +136,7 @@ def forward_policy_drop():
     """Probes do not pass that chain: the agent reads it. The tunnel runs over IPv6 here."""
     with Cluster(2, flags=("--open-forward=never",), ipv6_lan=True) as cluster:
         n1, n2 = cluster.nodes
-        must_equal(wait_path(n1, n2, "whole")["path_mtu"], 1430, "the size over IPv6")
+        must_equal(wait_path(n1, n2, "reachable")["path_mtu"], 1430, "the size over IPv6")
         n2.nft("add table inet firewall\nadd chain inet firewall forward "
                "{ type filter hook forward priority 0; policy drop; }")
         sentence = "n2 drops pods' packets in its firewall"
@@ -206,7 +206,7 @@ def input_policy_drop():
         since_ms = path_of(n1, n2)["path_since_ms"]
         wait_until(lambda: path_of(n1, n2)["path_since_ms"] > since_ms + 20000 or NotYet("young"),
                    NOTICED_S, "two more rounds", poll_s=4 * POLL_S)
-        must_equal(path_of(n1, n2)["path"], "whole", "a path that fragments")
+        must_equal(path_of(n1, n2)["path"], "reachable", "a path that fragments")
         must_have_blamed_nobody(cluster.nodes)
 
 

@@ -50,7 +50,7 @@ def wait_all_whole(node):
     def whole():
         answer = node.agent.status("peers")
         rest = answer and [f"{row['name']}: {row['path']}" for row in answer["peers"]
-                           if row["link"] != "self" and row["path"] != "whole"]
+                           if row["connection"] != "self" and row["path"] != "reachable"]
         return NotYet(f"{rest}") if rest else answer
     wait_until(whole, NOTICED_S, f"all paths of {node.name} whole", poll_s=POLL_S)
 
@@ -66,7 +66,7 @@ def test():
         must_have_blamed_nobody(cluster.nodes)
         firewall(last, inbound=f"{TUNNEL} drop")
         wait_verdict(cluster.nodes, f"{last.name} does not hear the others since .*", "deaf")
-        must(path_of(first, last)["path"] != "whole", "a path to the deaf node is whole")
+        must(path_of(first, last)["path"] != "reachable", "a path to the deaf node is whole")
         firewall(last)
         wait_verdict(cluster.nodes, "", "fixed")
 

@@ -78,9 +78,9 @@ def check_queries(cluster, new):
     must_equal((done.returncode, said["failed"], said["nodes_not_tested"]),
                (0, 0, 0), f"the result of {done.stdout}")
     for node, begin in zip(cluster.nodes, logged):
-        must_equal(re.findall(r"link to .*(?:lost|closed).*", node.agent.log_text()[begin:]), [],
-                   f"links that {node.name} has lost")
-    step("the old agent answers queries, and keeps its links")
+        must_equal(re.findall(r"connection to .*(?:lost|closed).*", node.agent.log_text()[begin:]), [],
+                   f"connections that {node.name} has lost")
+    step("the old agent answers queries, and keeps its connections")
 
 
 def check_paths(cluster):
@@ -89,7 +89,7 @@ def check_paths(cluster):
     a, b = (node for node in cluster.nodes if node is not old)
     firewall(b, inbound=f"ip saddr {a.address} {TUNNEL} drop")
     wait_verdict([a, b], f"{b.name} does not hear {a.name} .*", "an unreachable path")
-    must(path_of(a, old)["path"] in ("not measured", "whole"), "the old agent is judged")
+    must(path_of(a, old)["path"] in ("not measured", "reachable"), "the old agent is judged")
     firewall(b)
     wait_verdict([a, b], "", "fixed")
     check_queries(cluster, a)

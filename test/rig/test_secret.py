@@ -87,7 +87,7 @@ def check_listening(cluster):
         socket.inet_aton(status["underlay"]), socket.inet_aton(status["node_ip"]))]
     write_secret(founder, cluster.key, "none")
     wait_status(founder, "auth=NONE")
-    wait_status(node, "planted-n1 accepts links without authentication")
+    wait_status(node, "planted-n1 accepts connections without authentication")
     clear = b"".join(record(cluster, node, "none"))
     must_equal([fact for fact in planted if fact not in clear], [], "not found without a key")
     write_secret(founder, cluster.key)
@@ -171,9 +171,9 @@ def check_rotation(cluster):
     for node in staying:
         write_secret(node, new)
     wait_status(staying[0], f"is on 1 of 6 nodes: not here, but on planted-{stolen.name}")
-    wait_status(stolen, "linked to 0 of them")
+    wait_status(stolen, "connected to 0 of them")
     for node in staying:
-        wait_until(lambda: node.agent.count("links_up") >= 2, WAIT_S, f"links of {node.name}")
+        wait_until(lambda: node.agent.count("connections_up") >= 2, WAIT_S, f"connections of {node.name}")
         must(not any(FILE in text for text in node.agent.status()["warnings"]), "an old warning")
     for node in cluster.nodes:
         said = node.agent.log_text() + json.dumps(node.agent.status())

@@ -50,7 +50,7 @@ def check_choice(cluster):
     must_equal([underlay_of(n) for n in cluster.nodes], [n.address for n in cluster.nodes],
                "the chosen addresses")
     node = cluster.nodes[1]
-    wait_until(lambda: node.agent.count("links_up") == 2 or NotYet("fewer"), 30, "two links")
+    wait_until(lambda: node.agent.count("connections_up") == 2 or NotYet("fewer"), 30, "two links")
     links = node.run("ss", "-Htn", "state", "established").split()
     must_equal({word.rpartition(":")[0] for word in links if ":" in word},
                {f"[{n.address}]" for n in cluster.nodes}, "the addresses of links")

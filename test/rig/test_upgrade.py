@@ -75,7 +75,7 @@ def come_and_go(cluster, traffic):
                 node.agent.start()
             for node in nodes:
                 node.agent.wait_ready()
-                node.agent.wait_log("link to")
+                node.agent.wait_log("connection to")
             traffic.stream.wait_more(200)
 
 

@@ -64,7 +64,7 @@ def wait_whole(nodes):
     for node in nodes:
         for peer in nodes:
             if peer is not node:
-                wait_path(node, peer, "whole")
+                wait_path(node, peer, "reachable")
 
 
 def must_have_blamed_nobody(nodes):

@@ -10,7 +10,7 @@
 
 /* ---- verbs of a plan */
 
-/* On two nodes at once. Low offsets are often reserved, in use or resting. */
+/* On two nodes at once. Low offsets are often reserved, in use or quarantined. */
 void request_one_address(struct world *world, struct node *node, const struct step *step)
 {
 	uint64_t block = world_choose(world, RNG_WORK, 1U << (BLOCK_LEN - world->range.len));

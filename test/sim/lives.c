@@ -317,7 +317,7 @@ static void tell_forgotten_while_stopped(struct world *world)
 }
 
 const struct story lives[] = {
-	{ "a-reboot-in-place", "itself: the link shows it", 4, a_reboot_in_place },
+	{ "a-reboot-in-place", "itself: the connection shows it", 4, a_reboot_in_place },
 	{ "a-reboot-with-another-source", "itself: the dial shows it", 4,
 	  a_reboot_with_another_source },
 	{ "a-reboot-elsewhere", "away: the old block cools", 4, a_reboot_elsewhere },

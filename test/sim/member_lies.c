@@ -79,7 +79,8 @@ static uint32_t send_record(struct world *world, uint32_t to, struct member_upda
 
 static void lie_to(struct world *world, uint32_t to, struct member_update update)
 {
-	expect_that(world, send_record(world, to, update) == 1, "the liar has no link for its lie");
+	expect_that(world, send_record(world, to, update) == 1,
+		    "the liar has no connection for its lie");
 }
 
 static void tell_forged_record(struct world *world)
@@ -88,7 +89,7 @@ static void tell_forged_record(struct world *world)
 	lie_to(world, RELAY, next_record(world, VICTIM, LIAR));
 	pass_unharmed(world, 30000);
 	expect_that(world, send_record(world, RELAY, next_record(world, VICTIM, LIAR)) == 0,
-		    "the forger has a link again");
+		    "the forger has a connection again");
 }
 
 static bool copy_name(struct world *world, struct node *liar, const struct node *to,
@@ -180,7 +181,7 @@ static void tell_false_digests(struct world *world)
 		expect_that(world,
 			    liar_send(world, nth(world, LIAR), nth(world, RELAY),
 				      i % 2 ? &ping : &digest) == 1,
-			    "the liar has no link for its lie");
+			    "the liar has no connection for its lie");
 		pass_unharmed(world, 50);
 	}
 	bytes = world->counters.bytes - bytes;
@@ -189,7 +190,7 @@ static void tell_false_digests(struct world *world)
 }
 
 const struct story member_lies[] = {
-	{ "a-forged-record", "no node keeps it, and the forger loses its link", 4,
+	{ "a-forged-record", "no node keeps it, and the forger loses its connection", 4,
 	  tell_forged_record },
 	{ "a-copied-name-address-and-mac", "their owner keeps its traffic", 4,
 	  tell_copied_identity },

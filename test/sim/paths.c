@@ -317,7 +317,7 @@ static void tell_away(struct world *world)
 	expect(world, state_of(world, 1, OTHER) == PATH_SILENT, "the cut is not noticed");
 	net_mend_all(world);
 	pass_faultless(world, 20000);
-	expect(world, state_of(world, 1, OTHER) == PATH_WHOLE, "the path is not whole");
+	expect(world, state_of(world, 1, OTHER) == PATH_REACHABLE, "the path is not whole");
 }
 
 /* n1 does not hear n2. Returns what n1's first trial makes of it. */
@@ -378,7 +378,7 @@ static void tell_lossy(struct world *world)
 	}
 	world->datagrams->delay_ms = 0;
 	pass_faultless(world, 15000);
-	expect(world, state_of(world, 1, OTHER) == PATH_WHOLE, "the path stays slow");
+	expect(world, state_of(world, 1, OTHER) == PATH_REACHABLE, "the path stays slow");
 }
 
 /* An agent of the previous version, or one whose port is taken. And an interface that is smaller,
@@ -470,7 +470,7 @@ static void tell_lying_record(struct world *world)
 	expect(world, says(nth(world, 1), "packets above 100 bytes from n4 do not reach *"),
 	       "a lie blames paths that are not the liar's");
 	expect_mtu(world, 1, LIAR, 0);
-	expect(world, state_of(world, 1, LIAR) == PATH_WHOLE, "hearsay changes a path");
+	expect(world, state_of(world, 1, LIAR) == PATH_REACHABLE, "hearsay changes a path");
 	limit_pair(world, 1, OTHER, 0);
 	pass(world, DATAGRAMS_NOTICED_MS);
 	expect(world, says(nth(world, 1), "n2 does not hear n1"), "a lie hides our own fault");
@@ -514,13 +514,13 @@ static void tell_lying_crowd(struct world *world)
 const struct story path_stories[] = {
 	{ "unreachable-node", "UDP is blocked into a node, out of it, and both", 3,
 	  tell_unreachable_node },
-	{ "unreachable-node-12", "the same where most nodes have no link with it", 12,
+	{ "unreachable-node-12", "the same where most nodes have no connection with it", 12,
 	  tell_unreachable_node },
 	{ "unreachable-ends", "UDP is blocked on two nodes of three, then on all", 3,
 	  tell_unreachable_ends },
 	{ "unreachable-two", "the only path of a cluster is unreachable", 2,
 	  tell_unreachable_pair },
-	{ "unreachable-pair", "one path is unreachable, between nodes without a link", 16,
+	{ "unreachable-pair", "one path is unreachable, between nodes without a connection", 16,
 	  tell_unreachable_pair },
 	{ "unreachable-sample", "a deaf node among more peers than are probed", 110, tell_sample },
 	{ "small-packets", "large packets are lost, and the size is found", 4, tell_small },

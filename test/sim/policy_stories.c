@@ -183,7 +183,7 @@ static void tell_reuse_in_hold(struct world *world)
 static void tell_foreign_word(struct world *world)
 {
 	begin_shop(world);
-	expect(world, claim_block(world, 2, 1) == 1, "the liar has no link");
+	expect(world, claim_block(world, 2, 1) == 1, "the liar has no connection");
 	rest(world);
 }
 

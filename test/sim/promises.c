@@ -65,8 +65,8 @@ static void tell_silence(struct world *world)
 	start_all(world);
 	nth(world, 2)->frozen_until_ms = world->now_ms + 60000;
 	pass(world, 12500);
-	if (!strstr(world->story, "n1 > link to n2: 12 s of silence"))
-		world_violation(world, "story", "n1 keeps its link with the silent n2");
+	if (!strstr(world->story, "n1 > connection to n2: 12 s of silence"))
+		world_violation(world, "story", "n1 keeps its connection with the silent n2");
 }
 
 static void expect_owned(struct world *world, uint32_t n)

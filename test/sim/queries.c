@@ -34,7 +34,7 @@ static void note_report(const struct answer *answer, void *context)
 			continue;
 		seen->n_answered++;
 		for (size_t p = 0; p < facts->n_paths; p++)
-			seen->n_whole += facts->paths[p].state == QUERY_PATH_WHOLE;
+			seen->n_whole += facts->paths[p].state == QUERY_PATH_REACHABLE;
 		if (i < 2 && facts->n_paths)
 			seen->first[i] = facts->paths[0];
 	}

@@ -218,14 +218,15 @@ static void tell_foreign_block(struct world *world)
 	struct slice_head head;
 
 	begin_story(world);
-	expect(world, claim_block(world, RELAY, VICTIM) == 1, "the liar has no link");
+	expect(world, claim_block(world, RELAY, VICTIM) == 1, "the liar has no connection");
 	pass(world, 1000);
 	expect_app(world, VICTIM, FIRST, "web");
 	head = head_at(world, RELAY, VICTIM);
-	expect(world, send_slice(world, RELAY, head, "admin") == 1, "the liar has no link");
+	expect(world, send_slice(world, RELAY, head, "admin") == 1, "the liar has no connection");
 	pass(world, 30000);
 	expect_app(world, VICTIM, FIRST, "web");
-	expect(world, send_slice(world, RELAY, head, "admin") == 0, "the forger has a link again");
+	expect(world, send_slice(world, RELAY, head, "admin") == 0,
+	       "the forger has a connection again");
 }
 
 static void tell_replay(struct world *world)
@@ -286,7 +287,7 @@ const struct story slice_stories[] = {
 	  4, tell_partition },
 	{ "slices-after-a-kill", "the agent gets each pod and each kind once", 12, tell_restart },
 	{ "withheld-kinds", "another neighbour brings them", 4, tell_withheld_kinds },
-	{ "a-slice-of-a-foreign-block", "no node keeps it, and a forger loses its link", 4,
+	{ "a-slice-of-a-foreign-block", "no node keeps it, and a forger loses its connection", 4,
 	  tell_foreign_block },
 	{ "a-replayed-slice", "a pod that has gone does not return", 4, tell_replay },
 	{ "a-flood-of-slices", "about 20 a second are passed on", 4, tell_flood },

@@ -345,7 +345,7 @@ const struct story snapshots[] = {
 	{ "the-leader-reboots-elsewhere", "its old block cools", 3, tell_leader_moves },
 	{ "a-lone-leader-reboots-elsewhere", "it waits for no member", 1, tell_leader_moves },
 	{ "the-last-node-reboots-elsewhere", "a take ends its wait", 2, tell_last_leader_moves },
-	{ "backups-taken-among-many", "after a power cut few nodes have a link to the taker", 30,
-	  tell_backup_taken_among_many },
+	{ "backups-taken-among-many", "after a power cut few nodes have a connection to the taker",
+	  30, tell_backup_taken_among_many },
 	{ 0 },
 };

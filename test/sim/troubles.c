@@ -96,7 +96,7 @@ static void tell_quiet_cluster(struct world *world)
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
 		if (conns_count(&nth(world, n)->core->member.conns, CONN_UP, true) !=
 		    CONN_DIALLED_WANTED)
-			world_violation(world, "quiet", "n%u has not three dialled links", n);
+			world_violation(world, "quiet", "n%u has not three dialled connections", n);
 }
 
 /* ---- another address */
@@ -261,7 +261,8 @@ const struct story troubles[] = {
 	{ "after-a-power-cut", "90 machines start at once and are back within ten seconds", 90,
 	  tell_power_cut },
 	{ "after-a-large-power-cut", "the same for 200", 200, tell_power_cut },
-	{ "a-quiet-cluster", "24 nodes that have their links do not dial", 24, tell_quiet_cluster },
+	{ "a-quiet-cluster", "24 nodes that have their connections do not dial", 24,
+	  tell_quiet_cluster },
 	{ "a-large-quiet-cluster", "the same for 100", 100, tell_quiet_cluster },
 	{ "a-reboot-with-another-address", "a machine that comes back elsewhere joins again", 3,
 	  tell_reboot_elsewhere },

@@ -19,7 +19,7 @@ struct watch_block { /* a block that one node has had to do with; bit i is its a
 	bool proven; /* confirmed by the rule V4, in this process life */
 	uint64_t use;
 	uint64_t ends;                     /* on host veths */
-	uint64_t resting;                  /* in the core's memory, as it was last seen */
+	uint64_t quarantined;              /* in the core's memory, as it was last seen */
 	uint64_t taken;                    /* given by that memory */
 	int64_t freed_ms[BLOCK_ADDRESSES]; /* when this host last freed it; 0: never */
 };

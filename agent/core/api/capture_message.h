@@ -34,7 +34,7 @@ struct sighting {
 
 enum route_lookup_state {
 	ROUTE_LOOKUP_NONE, /* the address is the node's own, or nothing is known */
-	ROUTE_LOOKUP_WHOLE,
+	ROUTE_LOOKUP_REACHABLE,
 	ROUTE_LOOKUP_NO_ROUTE,
 	ROUTE_LOOKUP_REFUSED, /* there is a route, but not for packets of this sender */
 	ROUTE_LOOKUP_DOWN,

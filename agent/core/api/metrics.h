@@ -79,7 +79,7 @@ struct metric {
 	X(METRIC_POLICY_PACKETS, "weft_policy_packets_total", "counter", \
 	  "Packets that a policy allowed, or that were refused while it isolated a pod.", \
 	  { "namespace", "policy", "verdict" }) \
-	X(METRIC_WEAVE_CONNECTIONS, "weave_connections", "gauge", "Links with other agents.", \
+	X(METRIC_WEAVE_CONNECTIONS, "weave_connections", "gauge", "Connections with other agents.", \
 	  { "state" }) \
 	X(METRIC_WEAVE_IPS, "weave_ips", "gauge", "Addresses that this node's pods have.", \
 	  { "state" }) \
@@ -95,10 +95,10 @@ struct metric {
 	X(METRIC_PODS_DETACHED, .key = "pods_detached") \
 	X(METRIC_REQUESTS_REFUSED, .key = "requests_refused") \
 	X(METRIC_MTU_CHANGES, .key = "mtu_changes") \
-	X(METRIC_CONNS_OPENED, .key = "links_opened") \
+	X(METRIC_CONNS_OPENED, .key = "connections_opened") \
 	X(METRIC_CONNS_CLOSED, "weave_connection_terminations_total", "counter", \
-	  "Links that ended.", .key = "links_closed") \
-	X(METRIC_CONNS_REFUSED, .key = "links_refused") \
+	  "Connections that ended.", .key = "connections_closed") \
+	X(METRIC_CONNS_REFUSED, .key = "connections_refused") \
 	X(METRIC_FOREIGN_CONNECTIONS, .key = "foreign_connections") \
 	X(METRIC_WRONG_SECRETS, .key = "wrong_secrets") \
 	X(METRIC_FALSE_HANDSHAKES, .key = "false_handshakes") \

@@ -16,8 +16,8 @@ enum {
 /* Bit i of a mask is address i of the block. */
 struct overview_block {
 	uint32_t ip;
-	bool known;             /* its slice is here */
-	uint64_t used, resting; /* resting: of this node's blocks only */
+	bool known;                 /* its slice is here */
+	uint64_t used, quarantined; /* quarantined: of this node's blocks only */
 };
 
 struct overview_node {

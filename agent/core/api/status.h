@@ -83,7 +83,7 @@ struct status_block { /* a run of blocks alike */
 	enum block_state state;
 	const char *owner;
 	bool own, confirmed;
-	uint32_t used, resting, free, count;
+	uint32_t used, quarantined, free, count;
 };
 
 struct status_address {
@@ -176,8 +176,8 @@ struct status_report {
 	struct status_leader keeping;
 	struct status_enforcing enforcing;
 	struct status_encryption encryption;
-	uint32_t members, links_up, pods_up, blocks_own, addresses_free, addresses_resting,
-		blocks_free, blocks_total;
+	uint32_t members, connections_up, pods_up, blocks_own, addresses_free,
+		addresses_quarantined, blocks_free, blocks_total;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
 	uint64_t dropped[DROP_REASONS]; /* packets */
 	enum fast_path fast_path;

@@ -16,7 +16,7 @@ static struct overview_block read_block(const struct diag_ctx *ctx, uint32_t ind
 		.used = own     ? own->used
 			: slice ? slice->head.used
 				: 0,
-		.resting = own ? own->resting : 0,
+		.quarantined = own ? own->quarantined : 0,
 	};
 }
 

@@ -138,7 +138,7 @@ static const char *find_hint(struct telling *t, const struct sighting *seen)
 		add_note(t, out_text(t->out,
 				     "the command opens only the tunnel. Afterwards run "
 				     "'weftctl doctor' on %s: the firewall may also "
-				     "drop Weft's links or probes",
+				     "drop Weft's connections or probes",
 				     t->node));
 	if (hint->whole)
 		add_note(t, "the command accepts the pods' whole range, on all ports, before "
@@ -260,7 +260,7 @@ static bool tell_onward(struct telling *t, const struct capture_message *news)
 	const char *next;
 
 	if (diverted || seen->fate == FATE_LOCAL ||
-	    (went_on && news->onward.state != ROUTE_LOOKUP_WHOLE) ||
+	    (went_on && news->onward.state != ROUTE_LOOKUP_REACHABLE) ||
 	    (seen->fate == FATE_LEFT && strcmp(seen->out, news->onward.device) != 0))
 		return true;
 	next = tell_route_lookup(t, true, result);

@@ -100,7 +100,7 @@ static bool gives(const struct own_block *block)
 
 static uint64_t free_map(const struct own_block *block)
 {
-	return ~(block->reserved | block->used | block->resting);
+	return ~(block->reserved | block->used | block->quarantined);
 }
 
 /* The first free offset at or after `next`, wrapping: an address comes back as late as the block
@@ -116,7 +116,7 @@ static uint32_t next_free(const struct own_block *block)
 static uint32_t take_offset(struct own_block *block, uint32_t offset)
 {
 	block->used |= bit(offset);
-	block->resting &= ~bit(offset);
+	block->quarantined &= ~bit(offset);
 	block->next = (uint8_t)((offset + 1) % BLOCK_SIZE);
 	block->empty_since = instant_never();
 	return block->base + offset;
@@ -137,7 +137,7 @@ static bool take_rested(struct blocks *blocks, struct instant now, uint32_t *ret
 	for (size_t i = 0; i < blocks->n; i++) {
 		struct own_block *block = blocks->own[i];
 
-		for (uint64_t map = gives(block) ? block->resting : 0; map; map &= map - 1) {
+		for (uint64_t map = gives(block) ? block->quarantined : 0; map; map &= map - 1) {
 			uint32_t offset = (uint32_t)__builtin_ctzll(map);
 
 			if (!has_least_rest(block, offset, now))
@@ -176,7 +176,7 @@ bool blocks_take_exact(struct blocks *blocks, struct instant now, uint32_t ip)
 	if (!block || !GUARD(exact_confirmed, gives(block)) ||
 	    !GUARD(exact_unused, !((block->reserved | block->used) & bit(offset))))
 		return false;
-	if (block->resting & bit(offset) &&
+	if (block->quarantined & bit(offset) &&
 	    !GUARD(exact_rested, has_least_rest(block, offset, now)))
 		return false;
 	blocks_use(blocks, ip);
@@ -190,7 +190,7 @@ void blocks_use(struct blocks *blocks, uint32_t ip)
 	if (!block)
 		return;
 	block->used |= bit(ip - block->base);
-	block->resting &= ~bit(ip - block->base);
+	block->quarantined &= ~bit(ip - block->base);
 	block->empty_since = instant_never();
 }
 
@@ -203,7 +203,7 @@ void blocks_free(struct blocks *blocks, uint32_t ip, struct instant now)
 		return;
 	offset = ip - block->base;
 	block->used &= ~bit(offset);
-	block->resting |= bit(offset);
+	block->quarantined |= bit(offset);
 	block->freed_at[offset] = now;
 }
 
@@ -220,13 +220,13 @@ void blocks_rested(struct blocks *blocks, struct instant now)
 	for (size_t i = 0; i < blocks->n; i++) {
 		struct own_block *block = blocks->own[i];
 
-		for (uint64_t map = block->resting; map; map &= map - 1) {
+		for (uint64_t map = block->quarantined; map; map &= map - 1) {
 			uint32_t offset = (uint32_t)__builtin_ctzll(map);
 
 			if (instant_reached(now, instant_add_ms(block->freed_at[offset], REST_MS)))
-				block->resting &= ~bit(offset);
+				block->quarantined &= ~bit(offset);
 		}
-		if (!block->used && !block->resting && instant_is_never(block->empty_since))
+		if (!block->used && !block->quarantined && instant_is_never(block->empty_since))
 			block->empty_since = now;
 	}
 }
@@ -243,7 +243,7 @@ struct blocks_counts blocks_count(const struct blocks *blocks)
 		counts.confirmed++;
 		counts.size += BLOCK_SIZE - (uint32_t)__builtin_popcountll(block->reserved);
 		counts.used += (uint32_t)__builtin_popcountll(block->used);
-		counts.resting += (uint32_t)__builtin_popcountll(block->resting);
+		counts.quarantined += (uint32_t)__builtin_popcountll(block->quarantined);
 		counts.free += (uint32_t)__builtin_popcountll(free_map(block));
 	}
 	return counts;
@@ -265,7 +265,7 @@ static bool may_leave(const struct blocks *blocks, const struct own_block *block
 	struct blocks_counts counts = blocks_count(blocks);
 	uint32_t here = BLOCK_SIZE - (uint32_t)__builtin_popcountll(block->reserved);
 
-	return gives(block) && !block->used && !block->resting &&
+	return gives(block) && !block->used && !block->quarantined &&
 	       GUARD(surplus_above_low_water,
 		     counts.free - here >=
 			     (pressed ? 1 : 2) * blocks_low_water(counts.size - here));
@@ -296,7 +296,7 @@ struct instant blocks_rest_deadline(const struct blocks *blocks)
 	for (size_t i = 0; i < blocks->n; i++) {
 		const struct own_block *block = blocks->own[i];
 
-		for (uint64_t map = block->resting; map; map &= map - 1)
+		for (uint64_t map = block->quarantined; map; map &= map - 1)
 			at = instant_min(at, instant_add_ms(block->freed_at[__builtin_ctzll(map)],
 							    REST_MS));
 	}

@@ -101,7 +101,7 @@ static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, 
 	if (*ret_conn)
 		return NULL;
 	return out_text(ctx->out,
-			"no link to the leader %s: new blocks must wait, owned blocks keep "
+			"no connection to the leader %s: new blocks must wait, owned blocks keep "
 			"serving",
 			row ? row->name : "(not known yet)");
 }

@@ -46,7 +46,7 @@ struct own_block {
 	bool leaving;      /* "not mine any more": durable or about to be; nothing new */
 	uint64_t reserved; /* never given: offset 1, first and last of the range */
 	uint64_t used;     /* a record holds it */
-	uint64_t resting;
+	uint64_t quarantined;
 	struct instant freed_at[BLOCK_SIZE];
 	uint8_t next;               /* next-fit starts here */
 	struct instant empty_since; /* no use, nothing rests; never: it has */
@@ -76,7 +76,7 @@ void blocks_untake(struct blocks *blocks, uint32_t ip); /* taken and never used:
 void blocks_rested(struct blocks *blocks, struct instant now);
 
 struct blocks_counts {
-	uint32_t confirmed, size, used, resting,
+	uint32_t confirmed, size, used, quarantined,
 		free; /* addresses, in confirmed blocks that are not leaving */
 };
 struct blocks_counts blocks_count(const struct blocks *blocks);

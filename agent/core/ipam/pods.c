@@ -384,12 +384,12 @@ void pods_log_view(struct ipam_ctx *ctx)
 	record->view_prefix6 = ctx->ipv6.prefix;
 }
 
-static size_t count_resting(const struct ipam_ctx *ctx)
+static size_t count_quarantined(const struct ipam_ctx *ctx)
 {
 	size_t n = ctx->pods.n_freed;
 
 	for (size_t i = 0; i < ctx->blocks.n; i++)
-		n += (size_t)__builtin_popcountll(ctx->blocks.own[i]->resting);
+		n += (size_t)__builtin_popcountll(ctx->blocks.own[i]->quarantined);
 	return n;
 }
 
@@ -399,7 +399,7 @@ static struct record freed_record(uint32_t ip, struct instant at)
 }
 
 /* Resting addresses are written as freed, so that they still rest after a restart. */
-static size_t rewrite_resting(const struct ipam_ctx *ctx, struct record *records)
+static size_t rewrite_quarantined(const struct ipam_ctx *ctx, struct record *records)
 {
 	const struct pods *pods = &ctx->pods;
 	size_t n = 0;
@@ -409,7 +409,7 @@ static size_t rewrite_resting(const struct ipam_ctx *ctx, struct record *records
 	for (size_t i = 0; i < ctx->blocks.n; i++) {
 		const struct own_block *block = ctx->blocks.own[i];
 
-		for (uint64_t map = block->resting; map; map &= map - 1) {
+		for (uint64_t map = block->quarantined; map; map &= map - 1) {
 			uint32_t offset = (uint32_t)__builtin_ctzll(map);
 
 			records[n++] = freed_record(block->base + offset, block->freed_at[offset]);
@@ -421,7 +421,7 @@ static size_t rewrite_resting(const struct ipam_ctx *ctx, struct record *records
 static void rewrite_log(struct ipam_ctx *ctx)
 {
 	struct pods *pods = &ctx->pods;
-	size_t room = 3 + pods->n + count_resting(ctx), n = 0;
+	size_t room = 3 + pods->n + count_quarantined(ctx), n = 0;
 	struct record *records = out_alloc(ctx->out, room * sizeof(*records));
 	struct action *action = out_add(ctx->out, ACTION_STORE);
 
@@ -431,7 +431,7 @@ static void rewrite_log(struct ipam_ctx *ctx)
 	records[n].view_prefix6 = ctx->ipv6.prefix;
 	records[n++].view_version = ctx->trust->least_version;
 	n += ctx->hooks->policy_mark(ctx->top, &records[n]);
-	n += rewrite_resting(ctx, records + n);
+	n += rewrite_quarantined(ctx, records + n);
 	for (size_t i = 0; i < pods->n; i++) {
 		/* A pod's FREE may be on its way to the file that this one replaces: it must not
 		 * come back. */

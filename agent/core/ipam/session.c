@@ -57,14 +57,14 @@ static void adopt_block(struct ipam_ctx *ctx, uint32_t index)
 	blocks_changed(ctx);
 }
 
-/* Its freed addresses go on resting: the block may come back. */
+/* Its freed addresses go on quarantined: the block may come back. */
 static void drop_block(struct ipam_ctx *ctx, uint32_t index)
 {
 	struct own_block block = *blocks_find(&ctx->blocks, index);
 
 	blocks_remove(&ctx->blocks, index);
 	for (uint32_t offset = 0; offset < BLOCK_SIZE; offset++)
-		if (block.resting >> offset & 1)
+		if (block.quarantined >> offset & 1)
 			pods_rest_address(&ctx->pods, &ctx->blocks, block.base + offset,
 					  block.freed_at[offset]);
 	blocks_changed(ctx);

@@ -59,7 +59,8 @@ static void peers_waiting_for(const struct leader_ctx *ctx, char text[static TEX
 				"change what differs, or remove this node from the --peer of "
 				"that cluster's nodes");
 	else if (exists)
-		text_line(text, "a cluster exists already: waiting for a link to one of its nodes");
+		text_line(text,
+			  "a cluster exists already: waiting for a connection to one of its nodes");
 	else if (none < asked)
 		text_line(text, init ? "this node founds a cluster once every --peer has "
 				       "answered that there is none"

@@ -186,7 +186,8 @@ void commands_take(struct leader_ctx *ctx, struct conn *conn, const struct comma
 	conn->n_unanswered++;
 	if (!uid_eq(&command->uid, &conn->uid) || command->op == COMMAND_EXPIRE) {
 		out_log(ctx->out, TRACE_PEER,
-			"%s sent a command in another node's name -> link closed", conn->name);
+			"%s sent a command in another node's name -> connection closed",
+			conn->name);
 		conn_bye(conn, BYE_PROTOCOL, "a command in another node's name", ctx->out);
 		return;
 	}

@@ -461,7 +461,7 @@ const char *k8s_store_warning(struct leader_ctx *ctx)
 				trouble);
 	if (ctx->node->platform.head_read && ctx->node->platform.head.term == 0 &&
 	    ctx->view->version == 0 && node_in_cluster(ctx->node))
-		return "the ConfigMap weft-ledger is gone, and no linked node has the "
+		return "the ConfigMap weft-ledger is gone, and no connected node has the "
 		       "ledger: start the node that kept it last, or restore the "
 		       "ConfigMap; else follow the steps in reset.yaml";
 	if (is_fuller_than(shared, K8S_STORE_WARN_PERCENT))

@@ -38,8 +38,8 @@ const char *readdress_advice(struct leader_ctx *ctx)
 		return NULL;
 	if (by->ip_len == 0)
 		return "the leader has booted at a new address and checks that it is no copy, for "
-		       "15 s with a link to another node; if all others are gone, run 'weftctl "
-		       "leader take' here";
+		       "15 s with a connection to another node; if all others are gone, run "
+		       "'weftctl leader take' here";
 	text_endpoint(at, by->ip, by->ip_len, by->port);
 	return out_text(ctx->out,
 			"%s says that this leader also runs elsewhere. On a copy run 'weftd "

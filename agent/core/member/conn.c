@@ -94,7 +94,7 @@ void conns_remove(struct conns *conns, struct conn *conn)
 		conn_free(conn);
 		return;
 	}
-	assert(false && "a link that is not in the table");
+	assert(false && "a connection that is not in the table");
 }
 
 struct conn *conns_with(const struct conns *conns, const struct uid *uid)
@@ -257,7 +257,7 @@ static void drop(struct conn *conn, const char *reason, struct out *out)
 {
 	conn->lost = conn->state == CONN_UP;
 	if (conn->lost)
-		out_log(out, TRACE_WARN, "link to %s: %s -> closed, dialling again",
+		out_log(out, TRACE_WARN, "connection to %s: %s -> closed, dialling again",
 			conn_label(conn, out), reason);
 	conn_close(conn, reason, out);
 }
@@ -281,8 +281,8 @@ void conns_expire(struct conns *conns, struct out *out)
 		} else if (conn->state != CONN_UP) {
 			continue;
 		} else if (instant_reached(out->now, conn->retire_at)) {
-			conn_bye(conn, BYE_SUPERSEDED, "the link's key was removed from the secret",
-				 out);
+			conn_bye(conn, BYE_SUPERSEDED,
+				 "the connection's key was removed from the secret", out);
 		} else if (instant_reached(out->now, instant_add_ms(conn->heard, CONN_DEAD_MS))) {
 			drop(conn, "12 s of silence", out);
 		} else if (instant_reached(out->now,
@@ -337,7 +337,8 @@ void conn_shun(struct conns *conns, struct conn *conn, const char *what, struct 
 
 	conns->shunned[at].uid = conn->uid;
 	conns->shunned[at].until = instant_add_ms(out->now, CONN_SHUN_MS);
-	out_log(out, TRACE_PEER, "%s sent %s -> no link with it for 10 min", conn->name, what);
+	out_log(out, TRACE_PEER, "%s sent %s -> no connection with it for 10 min", conn->name,
+		what);
 	conn_bye(conn, BYE_PROTOCOL, what, out);
 }
 

@@ -502,7 +502,7 @@ static void close_surplus_conn(struct member_ctx *ctx)
 	if (n <= CONN_DIALLED_WANTED || !least)
 		return;
 	dial_full(ctx, &least->remote);
-	conn_bye(least, BYE_REBALANCE, "it has enough links", ctx->out);
+	conn_bye(least, BYE_REBALANCE, "it has enough connections", ctx->out);
 }
 
 /* An evicted address is due again at once. If all dials fail at once, a large cluster would be

@@ -167,11 +167,12 @@ static void say_full(struct member_ctx *ctx, struct conn *conn)
 
 	message->type = MESSAGE_BYE;
 	bye->reason = BYE_FULL;
-	memcpy(bye->text, "no room for another link", sizeof("no room for another link"));
+	memcpy(bye->text, "no room for another connection",
+	       sizeof("no room for another connection"));
 	draw_alternatives(ctx, conn, bye);
 	conn_send(conn, message, ctx->out);
 	ctx->out->counters[METRIC_CONNS_REFUSED]++;
-	conn_drain(conn, "no room for another link", ctx->out);
+	conn_drain(conn, "no room for another connection", ctx->out);
 }
 
 static struct conn *random_conn(struct member_ctx *ctx, const struct conn *except)
@@ -195,7 +196,7 @@ static bool displace_conn(struct member_ctx *ctx, const struct uid *newcomer,
 
 	if (!displaced || !conns_add_displacer(&ctx->conns, newcomer, ctx->out->now))
 		return false;
-	conn_bye(displaced, BYE_REBALANCE, "it needs the place for a peer with fewer links",
+	conn_bye(displaced, BYE_REBALANCE, "it needs the place for a peer with fewer connections",
 		 ctx->out);
 	return true;
 }
@@ -270,12 +271,12 @@ static bool keep_one(struct member_ctx *ctx, struct conn *conn)
 		reason = BYE_TWIN;
 	if (!newcomer_stays(ctx, old, conn)) {
 		ctx->hooks->refused_twin(ctx->top, conn);
-		conn_bye(conn, reason, "there is another link already", ctx->out);
+		conn_bye(conn, reason, "there is another connection already", ctx->out);
 		return false;
 	}
 	if (!seat(ctx, conn, old))
 		return false;
-	conn_bye(old, reason, "a newer link replaces it", ctx->out);
+	conn_bye(old, reason, "a newer connection replaces it", ctx->out);
 	return true;
 }
 
@@ -314,7 +315,8 @@ static void refuse(struct member_ctx *ctx, struct conn *conn, const struct hello
 	if (conn->dialled || !node_in_cluster(ctx->node))
 		dial_mismatched(ctx, &at, !uuid_is_zero(&hello->cluster), why);
 	conn->refused = true;
-	out_log(ctx->out, TRACE_ERR, "%s: %s -> not linked, retrying in 5 min", hello->name, why);
+	out_log(ctx->out, TRACE_ERR, "%s: %s -> not connected, retrying in 5 min", hello->name,
+		why);
 	conn_bye(conn, ledger_bans(ctx->view, &hello->uid) ? BYE_BANNED : BYE_CLUSTER_MISMATCH, why,
 		 ctx->out);
 }
@@ -333,8 +335,8 @@ static bool keep_if_meant(struct member_ctx *ctx, struct conn *conn)
 	if (uid_is_zero(&conn->meant) || uid_eq(&conn->meant, &conn->uid))
 		return true;
 	dial_taken_over(ctx, &conn->remote);
-	out_log(ctx->out, TRACE_DEBUG, "%s answers at the address of another member -> link closed",
-		conn->name);
+	out_log(ctx->out, TRACE_DEBUG,
+		"%s answers at the address of another member -> connection closed", conn->name);
 	conn_bye(conn, BYE_SUPERSEDED, "the dial was meant for another agent", ctx->out);
 	return false;
 }
@@ -381,7 +383,7 @@ bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello 
 	conn_move(conn, CONN_UP, ctx->out->now);
 	ctx->out->counters[METRIC_CONNS_OPENED]++;
 	(conn->want == CONN_WANT_COMMAND ? out_log : out_event)(
-		ctx->out, TRACE_INFO, "link to %s up (%s)", conn->name,
+		ctx->out, TRACE_INFO, "connection to %s up (%s)", conn->name,
 		conn->dialled ? "we dialled" : "it dialled");
 	return true;
 }
@@ -400,7 +402,7 @@ void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye)
 	if (conn->refused)
 		return;
 	out_log(ctx->out, bye->reason < BYE_REASON_COUNT ? level[bye->reason] : TRACE_DEBUG,
-		"%s closed the link: %s", conn_label(conn, ctx->out),
+		"%s closed the connection: %s", conn_label(conn, ctx->out),
 		bye->text[0] ? bye->text : "no reason given");
 	ctx->conns.called_stolen |= bye->reason == BYE_BANNED;
 	if (bye->reason == BYE_TWIN)
@@ -415,5 +417,5 @@ void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye)
 		dial_offered(ctx, &bye->try_instead[i]);
 	if (conn->state == CONN_DRAIN)
 		return;
-	conn_close(conn, out_text(ctx->out, "it closed the link: %s", bye->text), ctx->out);
+	conn_close(conn, out_text(ctx->out, "it closed the connection: %s", bye->text), ctx->out);
 }

@@ -127,7 +127,7 @@ static const char *no_further_block(const struct pod_ctx *ctx, char text[static 
 	if (!node_in_cluster(ctx->node))
 		return "no cluster found yet";
 	if (ctx->view->version == 0 && !ctx->session->why[0])
-		return "no linked peer has the ledger; is the founder's agent running?";
+		return "no connected peer has the ledger; is the founder's agent running?";
 	return ctx->session->why[0] ? ctx->session->why : "the leader has not granted one yet";
 }
 
@@ -158,9 +158,9 @@ static void say_no_address(const struct pod_ctx *ctx, struct answer *ret)
 	else
 		answer_say(ret, ANSWER_TRY_LATER,
 			   "run 'weftctl ipam' to see which node owns how much",
-			   "no free address: %u in use and %u resting of %u in %u block%s; no "
+			   "no free address: %u in use and %u quarantined of %u in %u block%s; no "
 			   "further block: %s",
-			   counts.used, counts.resting, counts.size, counts.confirmed,
+			   counts.used, counts.quarantined, counts.size, counts.confirmed,
 			   counts.confirmed == 1 ? "" : "s", why);
 }
 
@@ -204,7 +204,7 @@ static bool has_address(const struct pod_ctx *ctx)
 	struct blocks_counts counts = blocks_count(ctx->blocks);
 
 	return !ctx->session->leave_wanted &&
-	       counts.free + counts.resting > ctx->pod_requests.n_hungry;
+	       counts.free + counts.quarantined > ctx->pod_requests.n_hungry;
 }
 
 _Static_assert((int)REST_PRESSED_MS <= (int)POD_WAIT_MS, "what rests can be waited for");
@@ -561,7 +561,7 @@ struct instant pod_requests_deadline(const struct pod_ctx *ctx)
 		if (!instant_reached(ctx->out->now, labels_deadline(hungry)))
 			at = instant_min(at, labels_deadline(hungry));
 	}
-	/* Under pressure a resting address is usable before its rest is over. */
+	/* Under pressure a quarantined address is usable before its rest is over. */
 	if (requests->n_hungry)
 		at = instant_min(at, instant_add_ms(ctx->out->now, 500));
 	return at;

@@ -104,12 +104,12 @@ static void purge_connections(struct pod_ctx *ctx, uint32_t ip)
 }
 
 /* The last process may have ended before it did this. */
-static void purge_resting(struct pod_ctx *ctx)
+static void purge_quarantined(struct pod_ctx *ctx)
 {
 	for (size_t i = 0; i < ctx->blocks->n; i++) {
 		const struct own_block *block = ctx->blocks->own[i];
 
-		for (uint64_t map = block->resting; map; map &= map - 1)
+		for (uint64_t map = block->quarantined; map; map &= map - 1)
 			purge_connections(ctx, block->base + (uint32_t)__builtin_ctzll(map));
 	}
 }
@@ -442,7 +442,7 @@ void lifecycle_start(struct pod_ctx *ctx, const struct host_veths *found)
 {
 	lifecycle_host_veths(ctx, found);
 	ipv6_start(ctx->ipam);
-	purge_resting(ctx);
+	purge_quarantined(ctx);
 	for (size_t i = 0; i < ctx->pods->n; i++)
 		if (!ctx->pods->items[i]->has_end)
 			pod_give_up_at(ctx->pods, ctx->pods->items[i],

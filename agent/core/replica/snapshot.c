@@ -75,7 +75,7 @@ bool snapshot_read(struct replica_ctx *ctx, const struct feed *feed)
 	receiver_restart(&backup->receiver, 0);
 	if (result == RECEIVER_SHOWN)
 		out_log(ctx->out, TRACE_WARN,
-			"no linked node has ledger version %llu -> using this node's backup",
+			"no connected node has ledger version %llu -> using this node's backup",
 			(unsigned long long)ctx->view->version);
 	else if (result != RECEIVER_OLD)
 		out_log(ctx->out, TRACE_WARN, "the backup of the ledger: %s -> ignored",

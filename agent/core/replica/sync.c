@@ -257,7 +257,7 @@ static bool take_feed(struct replica_ctx *ctx, struct conn *conn, const struct f
 		break;
 	case RECEIVER_REFUSED:
 		ctx->out->counters[METRIC_LEDGER_ROWS_REFUSED]++;
-		out_log(ctx->out, TRACE_PEER, "%s sent invalid ledger rows -> link closed",
+		out_log(ctx->out, TRACE_PEER, "%s sent invalid ledger rows -> connection closed",
 			conn->name);
 		conn_bye(conn, BYE_PROTOCOL, "invalid ledger rows", ctx->out);
 		break;

@@ -69,7 +69,7 @@ static enum path_state state_of(const struct path *path)
 		return PATH_UNKNOWN;
 	if (path->mtu)
 		return PATH_SMALL;
-	return path->n_slow == PATH_ROUNDS ? PATH_SLOW : PATH_WHOLE;
+	return path->n_slow == PATH_ROUNDS ? PATH_SLOW : PATH_REACHABLE;
 }
 
 static void log_path(struct route_ctx *ctx, const struct path *path, const struct path *was)

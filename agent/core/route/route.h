@@ -159,7 +159,14 @@ enum {
 	PATHS_MAX = 128,
 };
 
-enum path_state { PATH_UNKNOWN, PATH_WHOLE, PATH_SLOW, PATH_SMALL, PATH_SILENT, PATH_UNREACHABLE };
+enum path_state {
+	PATH_UNKNOWN,
+	PATH_REACHABLE,
+	PATH_SLOW,
+	PATH_SMALL,
+	PATH_SILENT,
+	PATH_UNREACHABLE
+};
 
 struct path_trial {
 	enum { TRIAL_NONE, TRIAL_DIALLING, TRIAL_ASKED } state;
@@ -195,7 +202,7 @@ struct path {
 static inline enum query_path_state path_code(const struct path *path)
 {
 	static const enum query_path_state states[] = {
-		[PATH_UNKNOWN] = QUERY_PATH_UNKNOWN, [PATH_WHOLE] = QUERY_PATH_WHOLE,
+		[PATH_UNKNOWN] = QUERY_PATH_UNKNOWN, [PATH_REACHABLE] = QUERY_PATH_REACHABLE,
 		[PATH_SLOW] = QUERY_PATH_SLOW,       [PATH_SMALL] = QUERY_PATH_SMALL,
 		[PATH_SILENT] = QUERY_PATH_SILENT,   [PATH_UNREACHABLE] = QUERY_PATH_UNREACHABLE,
 	};

@@ -82,7 +82,7 @@ const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 		       "disk and machine-id; this ends 5 min after the copy, or with a restart";
 	}
 	if (seems_banned(ctx))
-		return "a peer says that this node was reported stolen, and no node links with it: "
+		return "a peer says that this node was reported stolen, and no node connects with it: "
 		       "if so, its pods reach no other node; stop weftd and run 'weftd --reset'";
 	if (ctx->node->trouble[0])
 		return ctx->node->trouble;
@@ -96,7 +96,7 @@ const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 	if (force_lacks_log(ctx->leader))
 		return "this node is the leader, but has no usable leader.log: " FORCE_ADVISE_LOG;
 	if (ctx->view->version == 0 && ctx->session->state != SESSION_ATTACHED)
-		return "the cluster's ledger has not arrived yet: no linked peer has it; "
+		return "the cluster's ledger has not arrived yet: no connected peer has it; "
 		       "is the leader's agent running?";
 	if (ctx->session->state == SESSION_ATTACHED && !pod_requests_ready(ctx->pod, &why)) {
 		*ret_code = why.cause;
@@ -118,7 +118,8 @@ static const char *line_of(struct status_ctx *ctx)
 
 	if (n == 0 || (node_in_cluster(ctx->node) && !targets_all_missed(ctx)))
 		return detail;
-	detail = out_text(ctx->out, "%s; no link to %s: %s", detail, targets->target, targets->why);
+	detail = out_text(ctx->out, "%s; no connection to %s: %s", detail, targets->target,
+			  targets->why);
 	return n == 1 ? detail
 		      : out_text(ctx->out, "%s; weftctl status lists %zu more", detail, n - 1);
 }

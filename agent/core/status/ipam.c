@@ -25,8 +25,8 @@ static void fill_own(const struct own_block *own, struct status_block *ret)
 	ret->own = true;
 	ret->confirmed = own->confirmed;
 	ret->used = (uint32_t)__builtin_popcountll(own->used);
-	ret->resting = (uint32_t)__builtin_popcountll(own->resting);
-	ret->free = (uint32_t)__builtin_popcountll(~(own->used | own->resting | own->reserved));
+	ret->quarantined = (uint32_t)__builtin_popcountll(own->quarantined);
+	ret->free = (uint32_t)__builtin_popcountll(~(own->used | own->quarantined | own->reserved));
 }
 
 static void add_block(struct status_ctx *ctx, struct status_report *report,
@@ -100,8 +100,8 @@ static enum address_state state_in_own_block(const struct status_ctx *ctx,
 		return ADDRESS_IS_NODE;
 	if (own->used & bit)
 		return ADDRESS_IS_USED;
-	if (own->resting & bit)
-		return ADDRESS_IS_RESTING;
+	if (own->quarantined & bit)
+		return ADDRESS_IS_QUARANTINED;
 	return own->reserved & bit ? ADDRESS_IS_RESERVED : ADDRESS_IS_UNUSED;
 }
 

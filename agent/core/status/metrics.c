@@ -68,7 +68,7 @@ static void add_connections(const struct status_ctx *ctx, struct scrape *scrape)
 static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	static const char *const words[] = {
-		[PATH_UNKNOWN] = "unknown", [PATH_WHOLE] = "whole",
+		[PATH_UNKNOWN] = "unknown", [PATH_REACHABLE] = "reachable",
 		[PATH_SLOW] = "slow",       [PATH_SMALL] = "small",
 		[PATH_SILENT] = "silent",   [PATH_UNREACHABLE] = "unreachable",
 	};
@@ -122,7 +122,7 @@ static void add_addresses(const struct status_ctx *ctx, struct scrape *scrape)
 	for (size_t i = 0; i < waiting; i++)
 		exact += ctx->pod_requests->hungry[i].request.pod.ip != 0;
 	metrics_add(scrape, METRIC_ADDRESSES, "used", counts.used);
-	metrics_add(scrape, METRIC_ADDRESSES, "resting", counts.resting);
+	metrics_add(scrape, METRIC_ADDRESSES, "quarantined", counts.quarantined);
 	metrics_add(scrape, METRIC_ADDRESSES, "free", counts.free);
 	metrics_add(scrape, METRIC_ORPHANS, NULL, orphans_count(ctx->policy));
 	metrics_add(scrape, METRIC_WEAVE_IPS, "local-used", ctx->pods->n);

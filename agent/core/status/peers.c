@@ -92,7 +92,7 @@ static void show_member(struct status_ctx *ctx, const struct member *member,
 	peer->incarnation = member->incarnation;
 	peer->conn = !up ? PEER_CONN_NONE : up->dialled ? PEER_CONN_DIALLED : PEER_CONN_ACCEPTED;
 	if (!up && conns_count(ctx->conns, CONN_UP, true) < CONN_DIALLED_WANTED)
-		peer->why = "no link: retrying every few seconds; its routes stay";
+		peer->why = "no connection: retrying every few seconds; its routes stay";
 	peer->clock_known = up && up->clock_known;
 	peer->clock_ahead_s = peer->clock_known ? up->clock_ahead_s : 0;
 	show_liveness(ctx, member, peer);

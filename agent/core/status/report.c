@@ -147,15 +147,16 @@ static void warn_of_keys(struct status_ctx *ctx, struct status_report *report)
 		report_warn(report, WARNING_SECRET, ctx->keys->trouble);
 	else if (ctx->keys->ids.n == 0)
 		report_warn(report, WARNING_SECRET,
-			    "weft-kube has not read the Secret weft yet: this node links with no "
-			    "other");
+			    "weft-kube has not read the Secret weft yet: this node connects with "
+			    "no other");
 	for (size_t i = 0; i < report->n_keys; i++)
 		if (report->keys[i].id == KEY_ID_NONE && !report->keys[i].here)
 			report_warn(
 				report, WARNING_NO_AUTH,
 				out_text(ctx->out,
-					 "%s accepts links without authentication, so any host can "
-					 "join there: remove the line 'none' from its secret",
+					 "%s accepts connections without authentication, so any "
+					 "host can join there: remove the line 'none' from its "
+					 "secret",
 					 report->keys[i].differs_on));
 }
 
@@ -219,8 +220,8 @@ static void fill_ledger(struct status_ctx *ctx, struct status_report *report)
 	report->leader_path = report->is_leader    ? "this node"
 			      : view->version == 0 ? "not known yet"
 			      : conns_up_with(ctx->conns, ledger_leader(view))
-				      ? "linked"
-				      : "no link now; dialled when needed";
+				      ? "connected"
+				      : "no connection now; dialled when needed";
 	report->blocks_total = view->version ? ledger_block_count(&view->config) : 0;
 	report->blocks_free = view->n_blocks - view->n_taken;
 }
@@ -264,11 +265,11 @@ static void fill_node(struct status_ctx *ctx, struct status_report *report)
 	report->mtu = transports_pod_mtu(ctx->route);
 	report->members =
 		(uint32_t)ctx->members->n + !members_by_uid(ctx->members, &ctx->settings->uid);
-	report->links_up = (uint32_t)(conns_count(ctx->conns, CONN_UP, true) +
-				      conns_count(ctx->conns, CONN_UP, false));
+	report->connections_up = (uint32_t)(conns_count(ctx->conns, CONN_UP, true) +
+					    conns_count(ctx->conns, CONN_UP, false));
 	report->blocks_own = (uint32_t)ctx->blocks->n;
 	report->addresses_free = counts.free;
-	report->addresses_resting = counts.resting;
+	report->addresses_quarantined = counts.quarantined;
 	report->kernel_passes = ctx->node->kernel_passes;
 	memcpy(report->kernel_repaired, ctx->node->kernel_repaired,
 	       sizeof(report->kernel_repaired));

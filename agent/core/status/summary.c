@@ -286,8 +286,8 @@ static struct status_fault verdict_of_doubt(struct status_ctx *ctx, const struct
 				      typed(doubt.node));
 	} else if (n_others && !instant_is_never(unlinked_since(ctx))) {
 		doubt.kind = FAULT_LATE;
-		doubt.what =
-			out_text(ctx->out, "%s has no link to another node", ctx->settings->name);
+		doubt.what = out_text(ctx->out, "%s has no connection to another node",
+				      ctx->settings->name);
 		doubt.next = out_text(ctx->out,
 				      "agents may be restarting: ask again in a minute. Or a "
 				      "firewall drops TCP %u",

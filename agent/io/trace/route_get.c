@@ -55,7 +55,7 @@ static enum route_lookup_state check_tunnel(struct search *search,
 	if (rtnl_find_route(search->nl, route_lookup->remote, &outer, &err) < 0 ||
 	    outer.type != RTN_UNICAST)
 		return ROUTE_LOOKUP_NO_UNDERLAY;
-	return ROUTE_LOOKUP_WHOLE;
+	return ROUTE_LOOKUP_REACHABLE;
 }
 
 /* Other links than the tunnel ask for a neighbour that they lack. */
@@ -81,7 +81,7 @@ static enum route_lookup_state follow_route(struct netlink *nl, const struct rtn
 	if (search.neighbour.state & NUD_FAILED)
 		return ROUTE_LOOKUP_NO_NEIGHBOUR;
 	return strcmp(search.link.name, WEFT_TUNNEL_NAME) == 0 ? check_tunnel(&search, route_lookup)
-							       : ROUTE_LOOKUP_WHOLE;
+							       : ROUTE_LOOKUP_REACHABLE;
 }
 
 /* The flow is taken to enter by the device that leads back. */

@@ -116,7 +116,7 @@ void page_json_status(struct writer *json, const struct answer *answer)
 
 /* ---- the nodes */
 
-/* [prefix, used, resting]: masks in hex, or null if the block's pods are not known. */
+/* [prefix, used, quarantined]: masks in hex, or null if the block's pods are not known. */
 static void add_blocks(struct writer *json, const struct overview_node *node)
 {
 	add_raw(json, ",\"pods\":%u,\"n_blocks\":%u,\"blocks\":[", node->pods, node->n_blocks);
@@ -127,7 +127,7 @@ static void add_blocks(struct writer *json, const struct overview_node *node)
 			text_prefix(TEXT_BUF(PREFIX), block->ip, BLOCK_LEN));
 		if (block->known)
 			add_raw(json, "\"%" PRIx64 "\",\"%" PRIx64 "\"]", block->used,
-				block->resting);
+				block->quarantined);
 		else
 			add_raw(json, "null]");
 	}
@@ -147,7 +147,7 @@ static struct outline plan_outline(const struct query_report *query)
 		const struct query_facts *facts = query->rows[query->overview->first_row + i].facts;
 
 		for (size_t p = 0; facts && p < facts->n_paths; p++)
-			if (facts->paths[p].state == QUERY_PATH_WHOLE &&
+			if (facts->paths[p].state == QUERY_PATH_REACHABLE &&
 			    (!outline.slowest || facts->paths[p].rtt_us > outline.slowest->rtt_us))
 				outline.slowest = &facts->paths[p];
 	}
@@ -163,11 +163,11 @@ static size_t add_paths(struct writer *json, const struct query_facts *facts, si
 	size_t n_whole = 0, n_added = 0, n_left_out = 0;
 
 	for (size_t i = 0; facts && i < facts->n_paths; i++)
-		n_whole += facts->paths[i].state == QUERY_PATH_WHOLE;
+		n_whole += facts->paths[i].state == QUERY_PATH_REACHABLE;
 	add_raw(json, "[");
 	for (size_t i = 0; facts && i < facts->n_paths && i < QUERY_PATHS_MAX; i++) {
 		const struct query_path *path = &facts->paths[i];
-		bool whole = path->state == QUERY_PATH_WHOLE;
+		bool whole = path->state == QUERY_PATH_REACHABLE;
 
 		if (outline && path->state == QUERY_PATH_UNKNOWN)
 			continue;

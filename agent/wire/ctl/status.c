@@ -94,7 +94,7 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 	to->underlay = encode_any_ip(peer->vtep_ip, arena);
 	to->vtep_mac = encode_mac(&peer->vtep_mac, arena);
 	to->mtu = peer->mtu;
-	to->link = peer->conn;
+	to->connection = peer->conn;
 	to->since_ms = peer->since_ms;
 	to->epoch = peer->epoch;
 	to->blocks = peer->n_blocks;
@@ -130,7 +130,7 @@ static Weft__Local__Block *encode_block(const struct status_block *block, struct
 	to->own = block->own;
 	to->confirmed = block->confirmed;
 	to->used = block->used;
-	to->resting = block->resting;
+	to->quarantined = block->quarantined;
 	to->free = block->free;
 	to->count = block->count;
 	return to;
@@ -362,11 +362,11 @@ static void encode_cluster(const struct status_report *report, Weft__Local__Stat
 	to->is_leader = report->is_leader;
 	to->leader_path = give(report->leader_path);
 	to->members = report->members;
-	to->links_up = report->links_up;
+	to->connections_up = report->connections_up;
 	to->pods_up = report->pods_up;
 	to->blocks_own = report->blocks_own;
 	to->addresses_free = report->addresses_free;
-	to->addresses_resting = report->addresses_resting;
+	to->addresses_quarantined = report->addresses_quarantined;
 	to->blocks_free = report->blocks_free;
 	to->blocks_total = report->blocks_total;
 }

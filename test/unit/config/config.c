@@ -286,8 +286,8 @@ static void no_authentication_must_be_asked_for(void)
 	refused("--secret-file=hunter2", "",
 		"--secret-file: expected an absolute path, like /etc/weft/secret");
 	refused("--secret-file=/s", "WEFT_AUTH=none",
-		"--auth=none and --secret-file: remove one; to accept both kinds of links, add "
-		"the line 'none' to the file");
+		"--auth=none and --secret-file: remove one; to accept both kinds of connections, "
+		"add the line 'none' to the file");
 }
 
 static void too_many_peers(void)

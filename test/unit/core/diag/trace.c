@@ -257,8 +257,8 @@ static void only_a_plain_device_gets_into_a_command(void)
 {
 	CHECK(next_names_device("eth7", ROUTE_LOOKUP_DOWN));
 	CHECK(!next_names_device("e;reboot", ROUTE_LOOKUP_DOWN));
-	CHECK(next_names_device("eth7", ROUTE_LOOKUP_WHOLE));
-	CHECK(!next_names_device("e;reboot", ROUTE_LOOKUP_WHOLE));
+	CHECK(next_names_device("eth7", ROUTE_LOOKUP_REACHABLE));
+	CHECK(!next_names_device("e;reboot", ROUTE_LOOKUP_REACHABLE));
 }
 
 static const char *next_after(struct sighting packet, struct sighting tunnel)
@@ -392,7 +392,7 @@ static const struct trace_report *report_between(struct ip from, struct capture_
 static void the_size_is_called_untested(void)
 {
 	struct capture_message news = { .step = CAPTURE_ENDED,
-					.onward = { ROUTE_LOOKUP_WHOLE, .mtu = 1450 } };
+					.onward = { ROUTE_LOOKUP_REACHABLE, .mtu = 1450 } };
 
 	begin();
 	CHECK(has_note(report_between(underlay_of(2), news),
@@ -439,7 +439,7 @@ static void set_path(unsigned number, uint8_t unreachable)
 	struct path *path = paths_find(&door.core->route.paths, &uid);
 
 	REQUIRE(path);
-	*path = (struct path){ uid, unreachable ? PATH_UNREACHABLE : PATH_WHOLE, door.now,
+	*path = (struct path){ uid, unreachable ? PATH_UNREACHABLE : PATH_REACHABLE, door.now,
 			       .unreachable = unreachable, .due = instant_never() };
 }
 

@@ -67,7 +67,7 @@ static void freed_rests(void)
 	CHECK_UINT(other, ip);
 	blocks_free(&blocks, ip, start);
 	blocks_rested(&blocks, instant_add_ms(later, -1));
-	CHECK_UINT(blocks_count(&blocks).resting, 1);
+	CHECK_UINT(blocks_count(&blocks).quarantined, 1);
 	blocks_rested(&blocks, later);
 	CHECK_UINT(blocks_count(&blocks).free, 1);
 	blocks_done(&blocks);

@@ -286,9 +286,9 @@ static void a_token_that_does_not_match_ends_the_session(void)
 	door_done(door);
 }
 
-static uint32_t addresses_resting(struct door *door)
+static uint32_t addresses_quarantined(struct door *door)
 {
-	return door_ask(door, REQUEST_STATUS, "").status->addresses_resting;
+	return door_ask(door, REQUEST_STATUS, "").status->addresses_quarantined;
 }
 
 static void an_address_rests_once_however_often_the_agent_starts(void)
@@ -301,15 +301,15 @@ static void an_address_rests_once_however_often_the_agent_starts(void)
 	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-a").code, ANSWER_OK);
 	door_wait(door, REST_MS / 2);
 	door_again(door);
-	CHECK_UINT(addresses_resting(door), 1);
+	CHECK_UINT(addresses_quarantined(door), 1);
 	door_wait(door, REST_MS / 2);
-	CHECK_UINT(addresses_resting(door), 0);
+	CHECK_UINT(addresses_quarantined(door), 0);
 	door_again(door);
-	CHECK_UINT(addresses_resting(door), 0);
+	CHECK_UINT(addresses_quarantined(door), 0);
 	door_done(door);
 }
 
-/* A resting address is remembered until the ledger says again who owns its block. One pod is
+/* A quarantined address is remembered until the ledger says again who owns its block. One pod is
  * detached before the agent dies, one before it has a session again. */
 static void an_address_rests_on_in_a_new_session(void)
 {
@@ -328,7 +328,7 @@ static void an_address_rests_on_in_a_new_session(void)
 	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-b").code, ANSWER_OK);
 	meet_leader(&cluster);
 	attaches_anew(&cluster);
-	CHECK_UINT(addresses_resting(door), 2);
+	CHECK_UINT(addresses_quarantined(door), 2);
 	next = door_ask(door, REQUEST_ADD, "pod-c").ip;
 	CHECK(next != 0 && next != a && next != b);
 	door_done(door);
@@ -529,7 +529,7 @@ static void without_the_leader_a_node_stays(void)
 	CHECK_STR(door_ask(door, REQUEST_ADD, "pod-a").text,
 		  "this node is leaving the cluster, and accepts no new pods");
 	door_wait(door, 11000);
-	CHECK(strstr(door->answer.text, "stays in the cluster: no link to the leader"));
+	CHECK(strstr(door->answer.text, "stays in the cluster: no connection to the leader"));
 	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
 	door_again(door);
 	CHECK(own_block(door) != UINT32_MAX);

@@ -282,10 +282,10 @@ static void only_links_that_were_opened_are_closed(void)
 	door_wait(&door, 2000);
 	REQUIRE(door.n_dials == 1);
 	door_reach(&door, door.dials[0].conn, door_hello_of(&door, 1));
-	CHECK_UINT(count(&door, "links_opened"), 1);
-	CHECK_UINT(count(&door, "links_closed"), 0);
+	CHECK_UINT(count(&door, "connections_opened"), 1);
+	CHECK_UINT(count(&door, "connections_closed"), 0);
 	door_close(&door, door.dials[0].conn);
-	CHECK_UINT(count(&door, "links_closed"), 1);
+	CHECK_UINT(count(&door, "connections_closed"), 1);
 	door_done(&door);
 }
 
@@ -495,7 +495,7 @@ static void a_reinstalled_peer_is_linked(void)
 	hello = meet_reinstalled(&door);
 	door_wait(&door, 2000);
 	door_reach(&door, last_dial_to(&door, 10), hello);
-	CHECK(door_said(&door, "link to node-77 up"));
+	CHECK(door_said(&door, "connection to node-77 up"));
 	door_done(&door);
 }
 

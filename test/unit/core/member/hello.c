@@ -36,7 +36,7 @@ static void a_peer_is_welcome(void)
 	CHECK_UINT(hello->message.hello.incarnation, 3);
 	CHECK_UINT(hello->message.hello.listen.ip[3], DOOR_SELF);
 	CHECK(is_up(&door, conn));
-	CHECK(door_said(&door, "link to node-2 up (it dialled)"));
+	CHECK(door_said(&door, "connection to node-2 up (it dialled)"));
 	CHECK_INT(bye_on(&door, conn), BYE_UNKNOWN);
 	door_done(&door);
 }

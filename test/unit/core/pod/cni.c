@@ -38,7 +38,8 @@ static void ask_and_wait(struct door *door, const char *id)
 	CHECK_UINT(door->n_answers, 0);
 }
 
-/* A resting address is given after some seconds: an ADD waits for it, and so the node is ready. */
+/* A quarantined address is given after some seconds: an ADD waits for it, and so the node is
+ * ready. */
 static void what_rests_is_waited_for(void)
 {
 	struct door door;
@@ -49,7 +50,7 @@ static void what_rests_is_waited_for(void)
 	door_wait(&door, 60000);
 	all = fill(&door);
 	ask_in_vain(&door, "early");
-	CHECK(strstr(door.answer.text, " in use and 0 resting of "));
+	CHECK(strstr(door.answer.text, " in use and 0 quarantined of "));
 	(void)door_ask(&door, REQUEST_DEL, "pod-0");
 	(void)door_ask(&door, REQUEST_DEL, "pod-1");
 	ask_and_wait(&door, "first");

@@ -29,7 +29,7 @@ static void an_address_of_this_node(void)
 	CHECK_STR(address_state_name(who(&door, ip - ip % 64 + 1).state), "node");
 	CHECK_STR(address_state_name(who(&door, (ip - ip % 64 + 1) ^ 64).state), "reserved");
 	door_ask(&door, REQUEST_DEL, "pod");
-	CHECK_STR(address_state_name(who(&door, ip).state), "resting");
+	CHECK_STR(address_state_name(who(&door, ip).state), "quarantined");
 	door_wait(&door, 120000);
 	CHECK_STR(address_state_name(who(&door, ip).state), "unused");
 	CHECK_STR(address_state_name(who(&door, RANGE - 1).state), "outside");

@@ -122,7 +122,7 @@ static void founds_none_beside_another(bool fits)
 	CHECK(!door_said(&door, "founding a cluster here"));
 	CHECK_STR(
 		ask(&door)->detail,
-		fits ? "a cluster exists already: waiting for a link to one of its nodes"
+		fits ? "a cluster exists already: waiting for a connection to one of its nodes"
 		     : "a cluster exists already, and this node does not fit into it: change "
 		       "what differs, or remove this node from the --peer of that cluster's nodes");
 	CHECK_UINT(ask(&door)->n_targets, fits ? 0 : 1);
@@ -157,7 +157,7 @@ static void refuse_all(struct door *door)
 
 static void what_lasts_is_said_once(void)
 {
-	static const char words[] = "no link to 192.0.2.7: no answer on TCP 6785";
+	static const char words[] = "no connection to 192.0.2.7: no answer on TCP 6785";
 	struct endpoint peer = endpoint_of(7);
 	struct door door;
 
@@ -177,8 +177,8 @@ static void what_lasts_is_said_once(void)
 		else
 			refuse_all(&door);
 	}
-	CHECK(times_said(&door, "no link to 192.0.2.7") > 3);
-	CHECK(times_said(&door, "no link to 192.0.2.7") <= 1 + 20); /* in ten minutes */
+	CHECK(times_said(&door, "no connection to 192.0.2.7") > 3);
+	CHECK(times_said(&door, "no connection to 192.0.2.7") <= 1 + 20); /* in ten minutes */
 	door_done(&door);
 }
 

@@ -78,7 +78,7 @@ static void all_is_well_only_after_the_paths_are_measured(void)
 {
 	start_three();
 	check_verdict("unsure", "node-5 is ready, and still measures 2 paths");
-	(void)set_path(6, PATH_WHOLE, 0);
+	(void)set_path(6, PATH_REACHABLE, 0);
 	(void)set_path(7, PATH_UNKNOWN, 0);
 	check_verdict("unsure", "node-5 is ready, and still measures 1 path");
 	wait_s(30);
@@ -131,7 +131,7 @@ static void a_node_without_links_is_not_well_though_its_probes_pass(void)
 	wait_s(60);
 	door_close(&door, conns[0]);
 	door_close(&door, conns[1]);
-	check_verdict("unsure", "node-5 has no link to another node");
+	check_verdict("unsure", "node-5 has no connection to another node");
 	door_wait(&door, 9000);
 	CHECK_STR(health_state_name(status()->health), "unsure");
 	door_wait(&door, 1000);

@@ -101,7 +101,7 @@ static void an_outline_keeps_faults_and_the_slowest_path(void)
 
 	w->facts.n_paths = 31;
 	for (uint32_t i = 1; i <= 30; i++)
-		w->paths[i] = (struct query_path){ i, i == 9 ? 900 : 100, 0, QUERY_PATH_WHOLE };
+		w->paths[i] = (struct query_path){ i, i == 9 ? 900 : 100, 0, QUERY_PATH_REACHABLE };
 	w->paths[0] = (struct query_path){ .state = QUERY_PATH_UNREACHABLE };
 	for (size_t i = 0; i < ROWS; i++)
 		w->rows[i] = (struct query_row){ "n", i ? LIVENESS_ALIVE : LIVENESS_DOWN,

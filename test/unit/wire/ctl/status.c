@@ -31,7 +31,7 @@ static const struct status_block blocks[] = { { .prefix = { 0x0a200000, 25 },
 						.own = true,
 						.confirmed = true,
 						.used = 1,
-						.resting = 2,
+						.quarantined = 2,
 						.free = 3,
 						.count = 2 } };
 static const struct status_pod pods[] = { { .container_id = "abc",
@@ -54,7 +54,7 @@ static struct status_report full_report(void)
 		.detail = "fine",
 		.underlay_dev = "eth0",
 		.underlay_reason = "default route",
-		.leader_path = "linked",
+		.leader_path = "connected",
 		.uid = { { 9 } },
 		.auth_none = true,
 		.is_leader = true,
@@ -82,11 +82,11 @@ static struct status_report full_report(void)
 		.n_pods = 1,
 		.pods = pods,
 		.members = 21,
-		.links_up = 22,
+		.connections_up = 22,
 		.pods_up = 23,
 		.blocks_own = 24,
 		.addresses_free = 25,
-		.addresses_resting = 26,
+		.addresses_quarantined = 26,
 		.blocks_free = 27,
 		.blocks_total = 28,
 		.kernel_passes = 31,
@@ -150,7 +150,7 @@ static void the_node_is_told(void)
 	CHECK_UINT(status->ledger_version, 12);
 	CHECK_STR(status->leader, "node-2");
 	CHECK(status->is_leader);
-	CHECK_STR(status->leader_path, "linked");
+	CHECK_STR(status->leader_path, "connected");
 	CHECK_UINT(status->n_warnings, 1);
 	CHECK_STR(status->warnings[0]->text, "a warning");
 	CHECK_UINT(status->warnings[0]->code, WARNING_DISK);
@@ -166,11 +166,11 @@ static void the_sums_are_told(void)
 	Weft__Local__Status *status = over_the_wire(&report, (struct status_asked){ 0 });
 
 	CHECK_UINT(status->members, 21);
-	CHECK_UINT(status->links_up, 22);
+	CHECK_UINT(status->connections_up, 22);
 	CHECK_UINT(status->pods_up, 23);
 	CHECK_UINT(status->blocks_own, 24);
 	CHECK_UINT(status->addresses_free, 25);
-	CHECK_UINT(status->addresses_resting, 26);
+	CHECK_UINT(status->addresses_quarantined, 26);
 	CHECK_UINT(status->blocks_free, 27);
 	CHECK_UINT(status->blocks_total, 28);
 	REQUIRE(status->kernel);
@@ -207,7 +207,7 @@ static void lists_are_told_when_asked(void)
 	CHECK_STR(peer->underlay, "192.0.2.2");
 	CHECK_STR(peer->vtep_mac, "02:00:00:00:00:09");
 	CHECK_UINT(peer->mtu, 1450);
-	CHECK_STR(peer_conn_name(peer->link), "dialled");
+	CHECK_STR(peer_conn_name(peer->connection), "dialled");
 	CHECK_UINT(peer->since_ms, 5000);
 	CHECK_UINT(peer->epoch, 3);
 	CHECK_UINT(peer->blocks, 2);
@@ -222,7 +222,7 @@ static void lists_are_told_when_asked(void)
 	CHECK_STR(block->owner, "node-1");
 	CHECK(block->own && block->confirmed);
 	CHECK_UINT(block->used, 1);
-	CHECK_UINT(block->resting, 2);
+	CHECK_UINT(block->quarantined, 2);
 	CHECK_UINT(block->free, 3);
 	CHECK_UINT(block->count, 2);
 	pod = status->pods[0];

@@ -163,7 +163,7 @@ def partition(screen, rig, pods, pings, watched):
     begun = time.monotonic()
     wait_until(lambda: not probe.ping(near, far.address, 1), HEAL_S, "traffic after healing")
     traffic_s = time.monotonic() - begun
-    screen.step(f"healed: traffic after {traffic_s:.1f} s, before the agents have a connection again ...")
+    screen.step(f"healed: traffic after {traffic_s:.1f} s, before the agents reconnect ...")
     wait_links(lone, True, HEAL_S, f"{lone.name} has a connection again")
     screen.step(f"connections after {time.monotonic() - begun:.1f} s")
     pods.append(late)

@@ -25,9 +25,11 @@ function unabridged(told) {
 
 function readNode(told, blamed, asked) {
   const blocks = told.blocks.map(([prefix, used, quarantined]) =>
-    ({ prefix, used: used === null ? null : bitsOf(used), quarantined: bitsOf(quarantined ?? "0") }));
+    ({ prefix, used: used === null ? null : bitsOf(used),
+       quarantined: bitsOf(quarantined ?? "0") }));
   const away = !["alive", "this node"].includes(told.state);
-  const reachableWeight = 1 + (told.left_out ?? 0) / told.paths.filter(([, , word]) => !word).length;
+  const reachableWeight =
+    1 + (told.left_out ?? 0) / told.paths.filter(([, , word]) => !word).length;
   return { ...told, blocks, reachableWeight, away, blamed: away || blamed.has(told.name),
            silent: asked && !told.answered, paths: new Map() };
 }

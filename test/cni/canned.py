@@ -118,7 +118,8 @@ def filled(kinds, values):
     return {key: values.get(key, default) for key, default in kinds.items()}
 
 
-PEER_KEYS = {"name": "", "state": "", "connection": "", "since_ms": 0, "endpoint": "", "underlay": "",
+PEER_KEYS = {"name": "", "state": "", "connection": "", "since_ms": 0, "endpoint": "",
+             "underlay": "",
              "vtep_mac": "", "mtu": 0, "node_ip": "", "epoch": 0, "incarnation": 0, "blocks": 0,
              "agent_version": "", "why": "", "ipv6": False, "direct": False,
              "encryption": "", "encryption_rule": "", "encryption_why": "", "wireguard_key": "",

@@ -54,8 +54,8 @@ def check_member(founder, node):
     node.agent.wait_ready()
     must_equal(node.agent.status()["targets"], [], "whom a connected node misses")
     founder.agent.kill()
-    words = f"no other node can be reached: pods here and their routes keep working; no connection to " \
-            f"{founder.address}: connection refused on TCP 6785"
+    words = f"no other node can be reached: pods here and their routes keep working; " \
+            f"no connection to {founder.address}: connection refused on TCP 6785"
     wait_until(lambda: words in node.agent.log_text() or NotYet(node.agent.log_text()[-400:]),
                WAIT_S, f"{node.name} to log that it is alone", [node.agent.process])
     text = node.run("weftctl", "status", check=False).stdout  # the founder may be down by now

@@ -120,7 +120,8 @@ def check_refused(node):
     with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):
         found = [f for f in troubles(Behind(node, "", "env", "WEFT_SOCKET=/tmp/canned"))
                  if f["check"] in ("tcp", "status")]
-    must_equal([f["fact"] for f in found], [f"no connection to 192.0.2.1 and 2 more: {why}"], "findings")
+    must_equal([f["fact"] for f in found], [f"no connection to 192.0.2.1 and 2 more: {why}"],
+               "findings")
     must(SECRET in found[0]["advice"], f"the file is not named: {found}")
     step("a secret that differs is one fault, which names the file")
 

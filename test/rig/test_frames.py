@@ -175,7 +175,7 @@ def check_deaf(cluster, peers):
     tally = throw(cluster.outside, {**peers, "deaf": True, "sources": SOURCES[:100]})
     grown = agent.rss_kib("VmHWM") - before
     step(f"deaf links: {tally}, at the peak {grown:+} KiB")
-    must(agent.count("counters", "connections_opened") >= opened + 100, "not all of them were links")
+    must(agent.count("counters", "connections_opened") >= opened + 100, "some were not opened")
     must(grown <= DEAF_KIB, f"RSS grew by {grown} KiB")
 
 

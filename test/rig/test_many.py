@@ -79,11 +79,12 @@ def wait_links_lost(cluster, cut, stopped):
         if not answer:
             return answer
         gone = {n.name for n in cluster.nodes if n in stopped or (n in cut) != (node in cut)}
-        left = [p["name"] for p in answer["peers"] if p["name"] in gone and p["connection"] != "none"]
+        left = [p["name"] for p in answer["peers"]
+                if p["name"] in gone and p["connection"] != "none"]
         return not left or NotYet(f"still connected to {left}")
     for node in cluster.nodes:
         if node.agent.alive and node not in stopped:
-            cluster.wait_for(lambda node=node: lost(node), f"{node.name} closes its dead connections")
+            cluster.wait_for(lambda node=node: lost(node), f"{node.name} closes dead connections")
 
 
 def replace_pod(node):

@@ -78,7 +78,8 @@ def check_queries(cluster, new):
     must_equal((done.returncode, said["failed"], said["nodes_not_tested"]),
                (0, 0, 0), f"the result of {done.stdout}")
     for node, begin in zip(cluster.nodes, logged):
-        must_equal(re.findall(r"connection to .*(?:lost|closed).*", node.agent.log_text()[begin:]), [],
+        must_equal(re.findall(r"connection to .*(?:lost|closed).*",
+                              node.agent.log_text()[begin:]), [],
                    f"connections that {node.name} has lost")
     step("the old agent answers queries, and keeps its connections")
 

@@ -173,7 +173,7 @@ def check_rotation(cluster):
     wait_status(staying[0], f"is on 1 of 6 nodes: not here, but on planted-{stolen.name}")
     wait_status(stolen, "connected to 0 of them")
     for node in staying:
-        wait_until(lambda: node.agent.count("connections_up") >= 2, WAIT_S, f"connections of {node.name}")
+        wait_until(lambda: node.agent.count("connections_up") >= 2, WAIT_S, f"peers of {node.name}")
         must(not any(FILE in text for text in node.agent.status()["warnings"]), "an old warning")
     for node in cluster.nodes:
         said = node.agent.log_text() + json.dumps(node.agent.status())

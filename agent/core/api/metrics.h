@@ -79,7 +79,7 @@ struct metric {
 	X(METRIC_POLICY_PACKETS, "weft_policy_packets_total", "counter", \
 	  "Packets that a policy allowed, or that were refused while it isolated a pod.", \
 	  { "namespace", "policy", "verdict" }) \
-	X(METRIC_WEAVE_CONNECTIONS, "weave_connections", "gauge", "Connections with other agents.", \
+	X(METRIC_WEAVE_CONNECTIONS, "weave_connections", "gauge", "Connections to other agents.", \
 	  { "state" }) \
 	X(METRIC_WEAVE_IPS, "weave_ips", "gauge", "Addresses that this node's pods have.", \
 	  { "state" }) \

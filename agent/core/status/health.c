@@ -82,7 +82,8 @@ const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 		       "disk and machine-id; this ends 5 min after the copy, or with a restart";
 	}
 	if (seems_banned(ctx))
-		return "a peer says that this node was reported stolen, and no node connects with it: "
+		return "a peer says that this node was reported stolen, and no node connects "
+		       "with it: "
 		       "if so, its pods reach no other node; stop weftd and run 'weftd --reset'";
 	if (ctx->node->trouble[0])
 		return ctx->node->trouble;

@@ -121,7 +121,7 @@ static void add_peers(struct doctor_ctx *ctx, bool unreachable)
 		const Weft__Local__Peer *peer = ctx->status->peers[i];
 
 		if (query_path_is_unreachable(peer->path) == unreachable &&
-		    peer->link != PEER_CONN_SELF)
+		    peer->connection != PEER_CONN_SELF)
 			add_node(ctx, peer->underlay, peer);
 	}
 }

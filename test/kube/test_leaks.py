@@ -12,7 +12,7 @@ import probe
 from check import must, must_equal, step
 from fakeapi import FakeApi, node as node_object, thing
 from space import wait_until
-from test_metrics import scrape
+from status.test_metrics import scrape
 from weftkube import CERTIFICATE, PROGRAMS, Kube
 
 ORPHAN_S, FREED_S = (110, 180), 300  # docs/guides/containers.md, "Leaks"

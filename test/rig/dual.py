@@ -7,7 +7,7 @@ import probe
 from check import Cluster, Skip
 from node import UNDERLAY6
 from space import NotYet, wait_until
-from test_path import has_ipv6
+from route.test_path import has_ipv6
 
 FLAGS = ("--families", "v4,v6")
 FORWARDING = "net/ipv6/conf/all/forwarding"

@@ -4,7 +4,7 @@
 import random
 
 from check import must, must_equal, seed, step
-from test_path import has_ipv6
+from route.test_path import has_ipv6
 
 
 def check_random_changes(kernel, rounds=150):

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Lists the tests for test/meson.build, so that no test is registered by hand. A test is
-a C file below test/unit, test/fuzz/fuzz_MODULE.c, or a script in test/*/ with this header in its
-first ten lines:
+a C file below test/unit, test/fuzz/fuzz_MODULE.c, or a script in test/*/ or test/rig/*/ with
+this header in its first ten lines:
 
     # weft-test: name=service time=60 needs=root
 
@@ -11,7 +11,7 @@ first ten lines:
   needs=root      It is skipped for other users.
   tier=long       It is not part of the gate.
   tier=soak       It repeats a random test for ten minutes or more: `test/hunt --only soak` runs it.
-  suite=NAME      The default is the name of its folder.
+  suite=NAME      The default is the name of its folder in test/.
   parallel=no     It runs last, with the machine for itself.
   args=A,B        Its arguments. They make a benchmark small: as a test, it only has to work.
   agents=release  In the long tier, the suite `rig` runs sanitized agents. This test does not.
@@ -35,8 +35,8 @@ def header(path):
         found = HEADER.search("".join(f.readline(500) for _ in range(10)))
     if not found:
         return None
-    fields = {"name": path.stem, "time": "60", "tier": "gate", "suite": path.parent.name,
-              "parallel": "yes"}
+    suite = "rig" if path.parent.parent.name == "rig" else path.parent.name
+    fields = {"name": path.stem, "time": "60", "tier": "gate", "suite": suite, "parallel": "yes"}
     for word in found[1].split():
         key, _, value = word.partition("=")
         if key not in FIELDS or not re.fullmatch(FIELDS[key], value):
@@ -54,7 +54,7 @@ def rows(top):
     names = set()
     for path in sorted(top.glob("unit/**/*.c")):
         yield "unit", str(path.relative_to(top / "unit").with_suffix(""))
-    for path in sorted(filter(pathlib.Path.is_file, top.glob("*/*"))):
+    for path in sorted(filter(pathlib.Path.is_file, [*top.glob("*/*"), *top.glob("rig/*/*")])):
         if path.suffix == ".c":
             if path.name.startswith("fuzz_"):
                 yield path.parent.name, path.stem

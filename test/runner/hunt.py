@@ -30,8 +30,9 @@ KINDS = ("sim", "fuzz", "rig", "soak")
 FUZZ = ("-Db_sanitize=address,undefined", "-Db_lundef=false", "-Dfuzz=true", "-Doptimization=1")
 FUZZ_S = 20
 # The tests that call check.seed().
-SEEDED = ("rig/test_frames.py", "rig/test_kernel.py", "rig/test_kill.py", "rig/test_many.py",
-          "rig/test_policy_table.py", "rig/test_sweep.py", "rig/vandal", "runtimes/test_churn.py")
+SEEDED = ("rig/member/test_frames.py", "rig/dataplane/test_kernel.py", "rig/pod/test_kill.py",
+          "rig/member/test_many.py", "rig/ruleset/test_policy_table.py", "rig/pod/test_sweep.py",
+          "rig/vandal", "runtimes/test_churn.py")
 
 
 def failure(*argv, env=None):

@@ -12,7 +12,7 @@ import check
 import engine
 import probe
 from check import must, must_equal, step
-from test_second import address_of, be_strict, way_to
+from pod.test_second import address_of, be_strict, way_to
 
 STORAGE = {"cniVersion": "1.0.0", "name": "storage", "type": "weft", "defaultRoute": False}
 PTP = {"cniVersion": "1.0.0", "name": "first", "type": "ptp",

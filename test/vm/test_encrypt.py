@@ -17,7 +17,7 @@ from check import must, must_equal, step
 from dual import FLAGS, DualCluster
 from encrypted import WAIT_S, Capture, lossless, restart, wait_sealed
 from space import NotYet, wait_until
-from test_direct import wait_device
+from route.test_direct import wait_device
 
 NODE_PORT, TCP_PORT = 30080, 7200
 SERVICE = "10.96.0.9"

@@ -9,7 +9,7 @@ import encrypted
 import guest
 import probe
 from check import must, must_equal, step
-from test_advertise import Natted, all_answer
+from member.test_advertise import Natted, all_answer
 
 KEEPALIVE = {"n1": "25", "n2": "25", "n3": "off"}
 

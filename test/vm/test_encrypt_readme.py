@@ -17,8 +17,8 @@ from encrypted import WAIT_S
 from policy_objects import policy
 from rig import Rig
 from space import NotYet, wait_until
-from test_metrics import scrape
-from test_trace import firewall, must_end, trace
+from status.test_metrics import scrape
+from diag.test_trace import firewall, must_end, trace
 
 BULK = 1 << 20
 

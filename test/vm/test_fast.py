@@ -17,7 +17,7 @@ from check import Cluster, Skip, must, must_equal, step
 from fast import SERVICE, Flows
 from node import CONFINE
 from space import NotYet, wait_until
-from test_previous import OLD, build_previous
+from member.test_previous import OLD, build_previous
 
 SILENT_S = 40  # a flow leaves the flowtable after 30
 

@@ -13,7 +13,7 @@ from dual import DualCluster
 from fast import SERVICE, Flows
 from node import CONFIG, SECRET
 from space import NotYet, wait_until
-from test_direct import wait_device
+from route.test_direct import wait_device
 
 # The rule that Weft must not have.
 FROM_TUNNEL = ('add rule inet weft forward iifname "weft-vx" oifname "wf*" ct state established '

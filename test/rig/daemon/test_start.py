@@ -1,0 +1,235 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=start time=120 needs=root
+"""The agent refuses wrong settings, and a second agent, in one sentence each. It recognises a
+cloned disk. People who ask a missing agent get a clear answer."""
+
+import os
+import subprocess
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+import probe
+from check import build_directory, fail_on_difference, must, must_equal, step
+from node import CONFINE, RANGE, TOOLS
+from rig import Rig
+from space import RigError, wait_until
+
+REFUSAL_S = 30
+OVERLAP = "10.40.0.0/16"
+OTHER_RANGE = "10.99.0.0/16"
+ELSEWHERE = ("--state=/var/lib/two", "--run=/run/two", "--port=7785", "--vxlan-port=7785",
+             "--metrics-address=127.0.0.1:7786")
+STRANGER = """
+import socket, sys
+taken = socket.socket(socket.AF_UNIX)
+taken.bind("\\0" + sys.argv[1])
+if sys.argv[2] == "1":
+    taken.listen()
+print("ready", flush=True)
+sys.stdin.read()
+"""
+INSIDE = "10.47.255.1"  # of others, and in the range
+
+
+def refusal(node, *options, env=None, confine=CONFINE, lines_told=1):
+    """Start an agent that must not start. Returns its last words."""
+    words = ("--name", node.name, "--init", "--auth=none", "--node-ip", node.address)
+    try:
+        done = node.run(*confine, f"{TOOLS}/weftd", *words, *options, env=env, check=False,
+                        timeout_s=REFUSAL_S)
+    except subprocess.TimeoutExpired:
+        raise RigError(f"weftd {' '.join(options)} {env or ''} started, or says nothing for "
+                       f"{REFUSAL_S} s") from None
+    lines = done.stderr.strip().splitlines()
+    must(done.returncode > 0, f"weftd {' '.join(options)} {env or ''} ended with "
+                              f"{done.returncode}: {done.stderr}")
+    must(lines, f"weftd {' '.join(options)} {env or ''} does not say why it ends")
+    return "\n".join(lines[-lines_told:])
+
+
+def check_values(node):
+    """A wrong value is named, and what was expected instead."""
+    for option, value in (("--range", "10.32.0.0/33"), ("--range", "tomorrow"),
+                          ("--node-ip", "192.168.56"), ("--auth", "maybe"),
+                          ("--peer", "a b"), ("--iface", "eth7")):
+        for words, env in (((f"{option}={value}",), None),
+                           ((), {"WEFT_" + option[2:].replace("-", "_").upper(): value})):
+            if env and option in ("--auth", "--node-ip"):
+                continue  # the command line, which has them already, goes first
+            said = refusal(node, *words, env=env)
+            must(value in said, f"{words or env}: the value is not named: {said}")
+    must("--colour" in refusal(node, "--colour=red"), "an unknown flag is not named")
+
+
+def check_world(node):
+    node.ip(f"route add {OVERLAP} via 192.168.56.1")
+    said = refusal(node)
+    must(OVERLAP in said and RANGE in said, f"overlapping route: {said}")
+    node.ip(f"route del {OVERLAP} via 192.168.56.1")
+    said = refusal(node, confine=("setpriv", "--no-new-privs", "--bounding-set=-all"))
+    must("NET_ADMIN" in said, f"without CAP_NET_ADMIN: {said}")
+    node.run("mkdir", "-p", "/run/weft", "/var/lib/disk")
+    node.run("mount", "--bind", "/var/lib/disk", "/run/weft")
+    said = refusal(node)
+    must("/run/weft" in said, f"/run/weft on a disk: {said}")
+    node.run("umount", "/run/weft")
+
+
+def check_overlap(rig):
+    """Others' network inside the range reaches pods."""
+    node = rig.nodes[0]
+    rig.router.ip(f"addr add {INSIDE}/32 dev lo")
+    node.ip(f"route add {INSIDE} via 192.168.56.1")
+    node.start_agent([], init=True, extra=["--allow-overlap"])
+    node.agent.wait_ready()
+    pod = node.pod("overlapped").attach()
+    rig.router.ip(f"route add {pod.address} via {node.address}")
+    answer = probe.ping(rig.router, pod.address, probe.PING_S, "-I", INSIDE)
+    must(answer is None, f"from {INSIDE}, which is in the range: {answer}")
+    pod.detach()
+    node.agent.stop()
+    node.ip(f"route del {INSIDE}")
+
+
+def check_absence(node):
+    for verb in ("status", "peers", "ipam", "pods"):
+        done = node.run("weftctl", verb, check=False)
+        must(done.returncode != 0 and "not running" in done.stderr and not done.stdout,
+             f"weftctl {verb} without an agent: {done}")
+
+
+def start_alone(rig):
+    node = rig.nodes[0]
+    node.start_agent([], init=True)
+    status = node.agent.wait_ready()
+    peers = node.run("weftctl", "peers")
+    must(f"kernel version {os.uname().release}" in peers, peers)
+    must_equal(status["auth"], "secret", "auth")
+    return status["uid"]
+
+
+def check_plain_pods(node):
+    """weftctl attach and detach: the same for plain Linux, without a runtime."""
+    pods = [node.pod(name) for name in ("p1", "p2")]
+    for pod in pods:
+        node.run("weftctl", "attach", pod.path)
+        pod.address = next(a["local"] for a in pod.link("eth0")["addr_info"]
+                           if a["family"] == "inet")
+    must(probe.ping(pods[0], pods[1].address) is None, "plain pods do not reach each other")
+    must_equal(sorted(p["ip"] for p in node.agent.status("pods")["pods"]),
+               sorted(p.address for p in pods), "weftctl pods")
+    for pod in pods:
+        node.run("weftctl", "detach", pod.path)
+        must(pod.run("ip", "link", "show", "eth0", check=False).returncode,
+             f"{pod.name} still has its eth0")
+    must_equal(node.agent.status("pods")["pods"], [], "weftctl pods after detach")
+
+
+# ---- a second one
+
+def claimed_name(node):
+    """The name by which an agent knows that there is another."""
+    names = [line.partition(" @")[2] for line in node.run("cat", "/proc/net/unix").splitlines()]
+    return next(name for name in names if name.startswith("weftd"))
+
+
+def check_second_agent(node):
+    """It would take the first one's pods for a stranger's: it is refused whatever it has of its
+    own, and leaves nothing; so is a reset."""
+    before = node.state()
+    for options in ((), (f"--range={OTHER_RANGE}",), ("--reset",)):
+        said = refusal(node, *ELSEWHERE, *options)
+        must(f"another weftd (pid {node.agent.pid}) runs in this network -> stop it first" in said,
+             f"a second weftd with {options}: {said}")
+    said = refusal(node, *ELSEWHERE, confine=("unshare", "--pid", "--fork", "--kill-child",
+                                              *CONFINE))
+    must("another weftd (in another container) runs" in said, f"a second in a container: {said}")
+    must(not node.run("ls", "-d", "/var/lib/two", "/run/two", check=False).stdout,
+         "a weftd that was refused left a directory")
+    fail_on_difference(before, node.state(), "a second weftd was refused")
+
+
+def check_taken_name(node):
+    """Anybody may take the name by which agents know each other: that keeps none out."""
+    name = claimed_name(node)
+    node.agent.stop()
+    for listens, said in ((1, "user 65534 (pid "), (0, "another program holds weftd's name")):
+        stranger = node.popen("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups",
+                              "python3", "-c", STRANGER, name, listens, stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE)
+        probe.wait_line(stranger, 30, "the stranger")
+        node.agent.start()
+        node.agent.wait_ready()
+        must(said in node.agent.log_text(True), f"not told: {said}")
+        node.agent.stop()
+        probe.stop(stranger)
+        stranger.stdin.close()
+
+
+def check_other_range(node):
+    """Pods that the agent cannot know go on as they are, until the runtime deletes them."""
+    pod = node.pod("old")
+    node.agent.start()
+    node.agent.wait_ready()
+    address = pod.attach().address
+    node.agent.stop()
+    said = refusal(node, f"--range={OTHER_RANGE}", lines_told=2)
+    must(f"use {RANGE}, or remove Weft from this node first (weftd --reset" in said, said)
+    node.run("rm", "-r", "/var/lib/weft", "/run/weft")
+    node.agent.start(*node.agent.options, f"--range={OTHER_RANGE}")
+    node.agent.wait_ready()
+    said = node.agent.log_text(True)
+    must(f"({address}) belongs to another range or another agent -> left alone" in said, said)
+    answer = probe.ping(node, address)
+    must(answer is None, f"{address} of another range: {answer}")
+    pod.detach()
+    wait_until(lambda: len(node.weft_links()) == 1, 30, "its interface is gone")
+
+
+def check_binding(rig):
+    """One new card is a repair, another machine id and card are another machine: a cloned disk
+    takes a new identity."""
+    node = rig.nodes[0]
+    uid = start_alone(rig)
+    for bit, replace_id, same in ((0x80, False, True), (0x40, True, False)):
+        node.agent.stop()
+        rig.power_off(node)
+        node.macs = [mac[:-2] + f"{int(mac[-2:], 16) ^ bit:02x}" for mac in node.macs]
+        if replace_id:
+            with open(node.machine_id, "w") as f:
+                f.write(f"{0xabcd:032x}\n")
+        rig.power_on(node)
+        node.start_agent([], init=True)
+        node.agent.wait_listening()
+        now = node.agent.status()["uid"]
+        must_equal(now == uid, same, f"same uid after a new card{' and id' * replace_id}")
+
+
+def test():
+    must(os.path.exists(os.path.join(build_directory(), "agent", "weftd")), "no agent was built")
+    with Rig(1, build_directory()) as rig:
+        node = rig.nodes[0]
+        check_absence(node)
+        check_values(node)
+        step("wrong values are refused by name")
+        check_world(node)
+        step("a world that does not fit is refused")
+        start_alone(rig)
+        check_plain_pods(node)
+        check_second_agent(node)
+        step("plain pods; a second agent is refused")
+        check_taken_name(node)
+        check_absence(node)
+        step("a stranger who has the name keeps no agent out; weftctl without an agent")
+        check_overlap(rig)
+        step("a host's route inside the range, allowed")
+        check_other_range(node)
+        step("pods of another range are left as they are")
+    with Rig(1, build_directory()) as rig:
+        check_binding(rig)
+        step("a new card keeps the identity, a new machine does not")
+
+
+if __name__ == "__main__":
+    check.main(test)

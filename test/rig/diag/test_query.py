@@ -1,0 +1,71 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=query time=300 needs=root
+"""status --all, events, ping and test right after an install, and with an agent that hangs."""
+
+import json
+import signal
+import time
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+from check import Cluster, must, must_equal
+
+
+def weftctl(node, *argv, code=0):
+    done = node.run("weftctl", *argv, check=False, timeout_s=120)
+    must_equal(done.returncode, code, f"exit code of {argv}: {done.stdout}{done.stderr}")
+    if "json" in argv:
+        return json.loads(done.stdout)
+    print(f"{node.name}$ weftctl {' '.join(argv)}\n{done.stdout}{done.stderr}", flush=True)
+    must(all(len(line) <= 80 or line.startswith(("  next ", "  check "))  # a pipe gets these whole
+             for line in done.stdout.splitlines()), "a line is too long")
+    return done.stdout + done.stderr
+
+
+def texts(node, *options):
+    return [(event["node"], event["text"])
+            for event in weftctl(node, "events", *options, "-o", "json")["events"]]
+
+
+def all_is_well(n1, n2, n3):
+    said = weftctl(n1, "test")
+    must(said.endswith("15 passed, 0 failed\n"), "3 nodes, and 6 paths in 2 sizes")
+    must("waiting 12 s" in said and "weftctl test --pods" in said, "the notes")
+    n3.pod("n3-a").attach()
+    weftctl(n2, "status", "--all")
+    rows = weftctl(n2, "status", "--all", "-o", "json")["nodes"]
+    must_equal([(row["name"], row["state"], row["pods"], len(row["paths"])) for row in rows],
+               [("n1", "ready", 0, 2), ("n2", "ready", 0, 2), ("n3", "ready", 1, 2)], "rows")
+    must_equal(weftctl(n1, "ping", "n3").count("the full size, 1450 bytes"), 2, "directions")
+    must("no node n9" in weftctl(n1, "ping", "n9", code=1), "an unknown node")
+    must("is this node" in weftctl(n1, "ping", "n1", code=1), "the node itself")
+    must(("n1", "n3 has joined or rebooted -> a member") in texts(n1), "the join is no event")
+
+
+def one_is_silent(n1, n2):
+    n2.agent.process.send_signal(signal.SIGSTOP)
+    try:
+        said = weftctl(n1, "status", "--all")
+        must(said.startswith("n2 did not answer\n"), "silence is neither well nor broken")
+        done = n1.run("weftctl", "test", check=False, timeout_s=120)
+        if "n2 has been down" not in done.stdout:  # as it may be by now, on a slow machine
+            must_equal((done.returncode, done.stdout.splitlines()[-1]),
+                       (1, "6 passed, 0 failed, 1 node not tested"), done.stdout)
+    finally:
+        n2.agent.process.send_signal(signal.SIGCONT)
+
+
+def test():
+    with Cluster(3) as cluster:
+        n1, n2, n3 = cluster.nodes
+        all_is_well(n1, n2, n3)
+        for text in "25:00", "2026-01-31T03:00:00X", "2999-01-01T00:00:00Z":
+            must("expected a time" in weftctl(n1, "events", "--since", text, code=2), text)
+        must(texts(n1, "--since", time.strftime("%H:%M", time.localtime(time.time() + 600))),
+             "a time of day that is still to come means yesterday")
+        one_is_silent(n1, n2)
+
+
+if __name__ == "__main__":
+    check.main(test)

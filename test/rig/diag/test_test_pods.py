@@ -1,0 +1,129 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=test-pods time=600 needs=root tier=long
+"""`weftctl test --pods` reaches nodes and pods from a pod, finds what probes cannot see, and leaves
+no address behind. test/kube/test_kube_dual.py has the part for Kubernetes, and IPv6."""
+
+import json
+import os
+import signal
+import socket
+import subprocess
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+import talk
+from check import must, must_equal, step
+from node import CONFINE
+from policy_objects import policy
+from space import NotYet, wait_until
+from diag.test_trace import firewall
+
+PATIENCE_S = 60
+TEST = ("weftctl", "test", "--pods", "-o", "json")
+
+
+def run(place, *before):
+    done = place.run(*before, *TEST, check=False)
+    said = json.loads(done.stdout)
+    must_equal(done.returncode == 0, said["failed"] == 0, f"the exit status for {said}")
+    return said
+
+
+def count_paths(node):
+    said = node.json("weftctl", "test", "-o", "json")
+    return NotYet(f"{said}") if said["not_tested"] else said["passed"]
+
+
+def wait_counts(node, paths, passed, untested):
+    """Other nodes' pods are known a moment after their ADD."""
+    def are_right():
+        said = run(node)
+        must_equal(said["failed"], 0, f"failures in {said}")
+        counts = said["passed"] - paths, said["not_tested"]
+        return counts == (passed, untested) or NotYet(f"{said}")
+    wait_until(are_right, PATIENCE_S, f"{passed} checks of pods to pass")
+
+
+def failures(said):
+    return sorted(failure["what"] for failure in said["failures"])
+
+
+def addresses(node):
+    return [pod["ip"] for pod in node.json("weftctl", "pods", "-o", "json")["pods"]]
+
+
+def check_service(web, db, paths):
+    """A pod's port stands in for the Service, and a file for the name server."""
+    def in_kubernetes(port, hosts):
+        script = f"echo {hosts} >/tmp/hosts; mount --bind /tmp/hosts /etc/hosts; exec \"$@\""
+        return run(web, "unshare", "--mount", "sh", "-ec", script, "sh", "env",
+                   f"KUBERNETES_SERVICE_HOST={db.address}", f"KUBERNETES_SERVICE_PORT={port}",
+                   "RES_OPTIONS=timeout:1 attempts:1")
+    with talk.new_socket(db, False, socket.SOCK_STREAM) as server:
+        server.bind(("", 443))
+        server.listen()
+        said = in_kubernetes(443, f"{db.address} kubernetes.default.svc")
+        must_equal(said["passed"], paths + 6 + 2, f"checks in {said}")
+        dns, service = failures(in_kubernetes(444, ""))
+    must("cannot resolve" in dns and "does not reach the Service" in service, f"{dns}; {service}")
+    said = run(web.node, "env", "KUBERNETES_SERVICE_HOST=x", *CONFINE)
+    spec = json.loads(said["failures"][0]["next"].split("--overrides='")[1].split("'")[0])["spec"]
+    must_equal(spec["nodeName"], "n1", "the node of the short-lived pod")
+    step("a Service and its name are tried, and the agent's container names a command")
+
+
+def check_ends(n1, n2):
+    before = addresses(n1), n1.weft_links()
+
+    def is_ended_in_the_middle(sig):
+        with n1.popen(*TEST, stdout=subprocess.PIPE,
+                      preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)) as process:
+            wait_until(lambda: addresses(n1) != before[0] or process.poll() is not None,
+                       PATIENCE_S, "the test's pod")
+            if process.returncode is None:
+                os.killpg(process.pid, sig)
+        return process.returncode == -sig
+    with firewall(n2, "forward", "icmp type echo-request drop"):
+        for sig in (signal.SIGINT, signal.SIGKILL):
+            wait_until(lambda sig=sig: is_ended_in_the_middle(sig), PATIENCE_S, sig.name)
+            wait_until(lambda: (addresses(n1), n1.weft_links()) == before, PATIENCE_S,
+                       f"address and link to go after {sig.name}")
+    step("Ctrl-C and kill -9 leave no address and no link")
+
+
+def test():
+    with check.Cluster(3) as cluster:
+        n1, n2, _ = cluster.nodes
+        n1.run("weftctl", "status", "--wait", PATIENCE_S, timeout_s=2 * PATIENCE_S)
+        paths = wait_until(lambda: count_paths(n1), PATIENCE_S, "all paths to be measured")
+        wait_counts(n1, paths, 4, 4)
+        must_equal(addresses(n1), [], "addresses after a test")
+        shut, db = talk.attach(n2, "shut", app="shut"), talk.attach(n2, "db", app="db")
+        talk.load(cluster.nodes, [policy("shut", {"app": "shut"}, [])])
+        wait_counts(n1, paths, 6, 2)
+        step(f"nodes and an open pod are reached, and {shut.name} is left alone")
+        with firewall(n2, "forward", "meta length > 1400 drop"):
+            said = run(n1)
+            must_equal(failures(said), [f"a pod on n2 ({db.address}) does not answer 1450 "
+                                        "bytes from a pod on n1"], "the failures")
+            traced = n1.run("sh", "-c", said["failures"][0]["next"] + "; wait", check=False).stdout
+            must("meta length > 1400 drop" in traced, f"the rule is not named: {traced}")
+        with firewall(n2, "forward", f"ip daddr {db.address} drop"):
+            said = run(n1)
+            must_equal(said["failed"], 2, f"failures in {said}")
+            traced = n1.run("sh", "-c", said["failures"][0]["next"], check=False).stdout
+            must("inet fw gate" in " ".join(traced.split()), f"the rule is not named: {traced}")
+        step("a forward chain that drops large packets, or all, is found")
+        said = run(n1, *CONFINE)
+        must_equal([f["next"] for f in said["failures"]], ["sudo weftctl test --pods"], "advice")
+        web = talk.attach(n1, "web")
+        web.sysctl("net/ipv4/ping_group_range", "0 0")
+        must_equal(run(web, *CONFINE)["passed"], paths + 6, "checks from inside a pod")
+        step("it runs in a pod without CAP_SYS_ADMIN and CAP_NET_RAW")
+        check_service(web, db, paths)
+        check_ends(n1, n2)
+
+
+if __name__ == "__main__":
+    check.main(test)

@@ -1,0 +1,218 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=doctor time=300 needs=root
+"""`weftctl doctor` finds nothing on a healthy node, changes nothing, says what it cannot see, and
+writes a bundle without the secret. The tests test_doctor_*.py break each row of its table."""
+
+import base64
+import json
+import os
+import stat
+import sys
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+import doctors
+from check import must, must_equal, step
+from doctors import CONF, Behind, follow_hint, examine, troubles
+from firewalls import DOCKER, load, wait_ours
+from node import CONFINE, RANGE, SECRET
+from rig import Rig
+
+sys.path.append(os.path.join(check.source_directory(), "test", "cni"))
+
+import fakeagent  # noqa: E402
+
+NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
+# As kube-proxy writes them.
+SERVICES = """*nat
+:KUBE-SERVICES -
+:KUBE-SVC-NPX46M4PTMTKRN6Y -
+:KUBE-MARK-MASQ -
+-A PREROUTING -m comment --comment "kubernetes service portals" -j KUBE-SERVICES
+-A KUBE-SERVICES -d {service}/32 -p tcp -m tcp --dport 443 -j KUBE-SVC-NPX46M4PTMTKRN6Y
+-A KUBE-SVC-NPX46M4PTMTKRN6Y ! -s {cidr} -d {service}/32 -p tcp -m tcp --dport 443 -j KUBE-MARK-MASQ
+-A KUBE-MARK-MASQ -j MARK --set-xmark 0x4000/0x4000
+COMMIT
+"""
+LOCALNET = ("-A INPUT ! -s 127.0.0.0/8 -d 127.0.0.0/8 -m conntrack ! --ctstate "
+            "RELATED,ESTABLISHED,DNAT -j DROP\nCOMMIT")
+
+
+def checks_at(level, findings):
+    return {finding["check"] for finding in findings if finding["level"] == level}
+
+
+def check_healthy(rig, node):
+    node.ip("link add docker0 type bridge\naddr add 172.17.0.1/16 dev docker0\nlink set docker0 up")
+    load(node, "iptables-nft", DOCKER.replace("COMMIT", LOCALNET) +
+         SERVICES.format(service="10.96.0.1", cidr=RANGE))
+    found = troubles(node)
+    must_equal([f["check"] for f in found], ["agent"], "findings before the agent's first start")
+    for each in rig.nodes:
+        doctors.restart(each)
+    node.agent.wait_ready()
+    wait_ours(node, 4)
+    rig.wait_connected()
+    doctors.wait_healthy(node)
+    before = doctors.state(node), node.state()
+    text = node.run("weftctl", "doctor")
+    must(text.startswith("no fault found") and "well" not in text, f"it says:\n{text}")
+    text = node.run("weftctl", "doctor", "-v")
+    must("well    forward" in text and max(map(len, text.splitlines())) <= 80, f"-v says:\n{text}")
+    must_equal((doctors.state(node), node.state()), before, "the node after the examination")
+    must_equal(node.run("cat", "/proc/net/ip_tables_names"), "", "legacy tables")
+    step("no finding beside Docker and kube-proxy, and no change")
+
+
+def check_blind(node):
+    """A fault that cannot be seen is not passed."""
+    node.nft("table inet mine {\nchain in {\ntype filter hook input priority 0\n"
+             "udp dport 6785 drop\n}\n}")
+    user = Behind(node, "", *NOBODY)
+    findings = examine(user, "-v")
+    must_equal(checks_at("fault", findings), set(), "a user's faults")
+    for name in ("agent", "tcp", "tunnel", "forward", "kube-proxy", "networks", "ledger"):
+        must(name in checks_at("unseen", findings) - checks_at("well", findings),
+             f"{name} is not unseen: {findings}")
+    must("unseen: " in user.run("weftctl", "doctor", check=False).stdout, "the text hides it")
+    pod = Behind(node, "mount -t tmpfs etc /etc", *CONFINE, "env", "KUBERNETES_SERVICE_HOST=::1")
+    must("managers" in checks_at("unseen", examine(pod)), "a container sees the host's files")
+    finding = follow_hint(node, "tunnel", "chain inet mine in drops UDP 6785 from",
+                          "dport 6785 accept",
+                   place=pod)
+    must("outside the container" in finding["where"], f"where to run it: {finding}")
+    step("a user and a container say what they cannot see")
+
+
+def check_bogons(node):
+    node.run(*"iptables-nft -t raw -A PREROUTING -s 10.0.0.0/8 -i weft-vx -j DROP".split())
+    follow_hint(node, "tunnel", f"PREROUTING drops packets from {RANGE} that enter by weft-vx",
+         f'("weft-vx" ip saddr {RANGE}|saddr {RANGE} iifname "weft-vx") .*accept')
+    node.nft("delete table ip raw")
+
+
+def check_copied_disk(node):
+    """Faked: the agent's answer. test_doctor_cluster.py copies a member's disk, and hints it."""
+    def finding(is_leader):
+        status = {"state": "denied", "name": "n1", "uid": bytes(range(16)), "is_leader": is_leader,
+                  "agent_version": "9.9.9",
+                  "detail_code": "WARNING_DUPLICATE_IDENTITY",
+                  "detail": "another agent runs with this node's identity"}
+        node.run("rm", "-f", "/tmp/canned")
+        with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):
+            found = troubles(Behind(node, "", "env", "WEFT_SOCKET=/tmp/canned"))
+        return next(f for f in found if f["check"] == "identity")
+    must("weftd --reset" in finding(False)["command"], "a member's copy has no hint")
+    found = finding(True)
+    must(not found["command"] and "--reset=force" in found["advice"], f"for a leader: {found}")
+    step("no command resets a leader, which may be the original")
+
+
+def check_refused(node):
+    """Faked: the agent's answer."""
+    why = "refuses: its secret differs (key 1b58d5a9, here 966c5a1d)"
+    status = {"state": "ready", "name": "n1", "agent_version": "9.9.9",
+              "faults": [{"kind": "FAULT_REFUSED", "node": "n1",
+                          "what": "n1 is refused by 192.0.2.1"}],
+              "targets": [{"target": f"192.0.2.{i}", "state": "TARGET_WRONG_SECRET", "why": why}
+                          for i in (1, 2, 3)]}
+    node.run("rm", "-f", "/tmp/canned")
+    with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):
+        found = [f for f in troubles(Behind(node, "", "env", "WEFT_SOCKET=/tmp/canned"))
+                 if f["check"] in ("tcp", "status")]
+    must_equal([f["fact"] for f in found], [f"no connection to 192.0.2.1 and 2 more: {why}"],
+               "findings")
+    must(SECRET in found[0]["advice"], f"the file is not named: {found}")
+    step("a secret that differs is one fault, which names the file")
+
+
+def check_probes(node):
+    """Faked: the agent's answer, with two peers far apart in the range."""
+    status = {"state": "ready", "name": "n1", "agent_version": "9.9.9", "node_ip": "10.32.0.1",
+              "faults": [{"kind": "deaf", "node": "n1", "what": "n1 does not hear the others"}],
+              "peers": [{"name": f"n{i}", "state": "alive", "underlay": f"192.0.2.{i}",
+                         "node_ip": f"10.{i}.0.1"} for i in (33, 44)]}
+    node.nft("flush chain inet mine in; add rule inet mine in udp dport 6787 drop")
+    node.run("rm", "-f", "/tmp/canned")
+    with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):
+        found = troubles(Behind(node, "", "env", "WEFT_SOCKET=/tmp/canned"))
+    node.nft("delete table inet mine")
+    must_equal([f["command"] for f in found if "6787" in f["fact"]],
+               [f"nft insert rule inet mine in ip saddr {RANGE} udp dport 6787 accept"], "commands")
+    step("a rule that drops the probes of all nodes is one fault")
+
+
+def spellings(secret):
+    for data in (secret.encode(), secret.upper().encode(), bytes.fromhex(secret)):
+        yield data[:12]
+        yield data.hex().encode()[:16]
+        for encode in (base64.b64encode, base64.urlsafe_b64encode):
+            yield from (encode(data[shift:])[:12] for shift in range(3))
+
+
+def make_bundle(node, secret, name, *options):
+    path = f"/tmp/out/{name}"
+    done = node.run("weftctl", "doctor", "--bundle", path, *options, check=False,
+                    env={"WEFT_PASSWORD": secret})
+    with open(node.root(path), "rb") as f:
+        data = f.read()
+    must_equal(stat.S_IMODE(os.stat(node.root(path)).st_mode), 0o600, "the bundle's mode")
+    must_equal([s for s in spellings(secret) if s in data], [], f"the secret in {name}")
+    return data.decode(), done
+
+
+def check_bundle(node):
+    secret = doctors.read(node, SECRET).strip()
+    node.run("sh", "-ec", f"echo WEFT_SECRET={secret} >>{CONF}; mkdir /tmp/out; "
+             "mount -t tmpfs -o size=256k out /tmp/out")
+    doctors.restart(node)
+    node.agent.wait_ready()
+    pod = node.pod("payroll").attach()
+    text, _ = make_bundle(node, secret, "plain")
+    must("payroll" not in text and pod.container_id not in text, "the bundle names a pod")
+    bundle = json.loads(text)
+    must_equal(bundle["status"]["pods"][0]["ip"], pod.address, "the pod's address")
+    must(f"WEFT_NODE_IP={node.address}" in bundle["host"]["settings"], "no settings")
+    must("rig/payroll" in make_bundle(node, secret, "named", "--pod-names")[0], "no pod's name")
+    must(json.loads(node.run("weftctl", "doctor", "--bundle", "-", check=False).stdout)["findings"],
+         "no findings on the standard output")
+    node.agent.kill()
+    node.run("sh", "-c", f"echo WEFT_AUTH={secret} >>{CONF}")
+    text, done = make_bundle(node, secret, "alone")
+    must("WEFT_AUTH is not valid" in text and secret[:16] in done.stdout, f"it says {done.stdout}")
+    node.run("sh", "-c", "ln -s /tmp/victim /tmp/out/link; cat /dev/zero >/tmp/out/full; true")
+    for name in ("new", "link", "plain"):
+        done = node.run("weftctl", "doctor", "--bundle", f"/tmp/out/{name}", check=False)
+        must("cannot write" in done.stderr, f"{name}: {done.stderr}")
+        node.run("rm", "-f", "/tmp/out/full")
+    must_equal(sorted(os.listdir(node.root("/tmp/out"))), ["alone", "link", "named", "plain"],
+               "files after a full disk, a link and an existing file")
+    must(not os.path.exists(node.root("/tmp/victim")), "it has followed the link")
+    step("the bundle has no secret and no pod's name, and replaces nothing")
+
+
+def check_flags(node):
+    """The defaults would name a secret and an address that this agent never used."""
+    os.unlink(node.root(CONF))
+    node.run("ls", "/var/lib/weft/node.log")
+    must_equal([f["fact"] for f in troubles(node)], ["the agent is not running"], "findings")
+    step("no fault is made up for a stopped agent whose flags are not known")
+
+
+def test():
+    with Rig(2, check.build_directory(), default_via="eth0") as rig:
+        for node in rig.nodes:
+            doctors.prepare(rig, node)
+        check_healthy(rig, node)
+        check_blind(node)
+        check_bogons(node)
+        check_copied_disk(node)
+        check_refused(node)
+        check_probes(node)
+        check_bundle(node)
+        check_flags(node)
+
+
+if __name__ == "__main__":
+    check.main(test)

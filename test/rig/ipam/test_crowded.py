@@ -1,0 +1,80 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=crowded time=900 needs=root tier=long agents=release
+"""More than 16 blocks on one node (protocol.md 3.4). The node fills up, and the refusal names the
+hint. The leader gets --max-blocks, and the node goes on to 1,100 pods. They outlive its agent."""
+
+import json
+from types import SimpleNamespace
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+from addresses import reach
+from check import Cluster, must, must_equal, step
+from node import CONFIG, TOOLS
+from space import NotYet, wait_until
+
+NODE_LOG = "/var/lib/weft/node.log"
+ADD_ALL = f"""
+for i in $(seq $1 $2); do
+	[ -e /run/netns/p$i ] || ip netns add p$i
+	echo "$3" | CNI_COMMAND=ADD CNI_CONTAINERID=p$i CNI_NETNS=/run/netns/p$i CNI_IFNAME=eth0 \\
+		CNI_PATH={TOOLS} {TOOLS}/weft || break
+	echo
+done
+"""
+
+
+def add_pods(node, addresses, total):
+    """Appends their addresses. Returns the first refusal, or None."""
+    said = node.run("sh", "-c", ADD_ALL, "sh", len(addresses), total - 1, json.dumps(CONFIG),
+                    timeout_s=800)
+    for result in map(json.loads, filter(None, said.splitlines())):
+        if "code" in result:
+            return result
+        addresses.append(result["ips"][0]["address"].removesuffix("/32"))
+    return None
+
+
+def own_blocks(node):
+    return [block for block in node.agent.status("ipam")["blocks"] if block["owner"] == node.name]
+
+
+def check_pods(node, addresses, witness):
+    must_equal(len(set(addresses)), len(addresses), "different addresses")
+    must_equal(len(node.agent.status("pods")["pods"]), len(addresses), "pods listed")
+    for address in (addresses[0], *addresses[-3:]):
+        reach(witness, SimpleNamespace(address=address, name=address))
+
+
+def test(total=1100):
+    with Cluster(2) as cluster:
+        leader, node = cluster.nodes
+        witness, addresses = leader.pod("witness").attach(), []
+        refusal = add_pods(node, addresses, total)
+        must(refusal and refusal["code"] == 11 and "may own 16; restart the leader with a higher "
+             "--max-blocks" in refusal["msg"], f"after {len(addresses)} pods: {refusal}")
+        step(f"pod {len(addresses) + 1} is refused: {refusal['msg']}")
+
+        leader.agent.stop()
+        leader.agent.start(*leader.agent.options, "--max-blocks", 64)
+        wait_until(lambda: len(own_blocks(node)) > 16 or NotYet("it has 16"), 60, "a 17th block")
+        must_equal(add_pods(node, addresses, total), None, "a refusal")
+        check_pods(node, addresses, witness)
+        step(f"{total} pods in {len(own_blocks(node))} blocks; {node.agent.rss_kib()} KiB")
+
+        for lose_log, words in ((False, "same session"), (True, "attached as")):
+            node.agent.kill()
+            if lose_log:
+                node.run("rm", NODE_LOG)
+            node.agent.start()
+            node.agent.wait_log(words)
+            node.agent.wait_ready()
+            must_equal(add_pods(node, addresses, len(addresses) + 1), None, "a refusal")
+            check_pods(node, addresses, witness)
+            must("isolated" not in node.agent.log_text(), "the agent has isolated a pod")
+            step(f"all pods outlive kill -9{' and the loss of node.log' * lose_log}")
+
+
+if __name__ == "__main__":
+    check.main(test)

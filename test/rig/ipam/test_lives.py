@@ -1,0 +1,108 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=lives time=400 needs=root tier=long
+"""One name through the lives of its machine (protocol.md 3.3, 3.5): the disk is lost under a pod,
+the address changes at a reboot, and the operator gives the name to another machine."""
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+from addresses import must_be_unique, reach
+from check import build_directory, must, must_equal, step
+from node import UNDERLAY
+from rig import Rig
+from space import NotYet, wait_until
+
+
+def lose_disk(node, witness):
+    pod, before = node.pod("old").attach(), node.overlay_address()
+    node.agent.kill()
+    node.forget_disk()
+    node.agent.start()
+    node.agent.wait_ready(90)
+    must_equal(node.overlay_address(), before, "the node address")
+    must(node.pod("new").attach().address != pod.address, "an address was given twice")
+    reach(witness, pod)
+    must_equal(pod.check(), (0, None), "CHECK")
+    step("a new identity on the same machine keeps block and pod")
+
+
+def reboot_elsewhere(rig, node, witness):
+    before = node.overlay_address()
+    rig.power_off(node)
+    node.address = f"{UNDERLAY}.99"
+    rig.power_on(node)
+    rig.start_agent(node)
+    node.agent.wait_ready(90)
+    reach(witness, node.pod("moved").attach())
+    must(node.overlay_address() != before, "the old block serves without cooling")
+    step("after a reboot with another address the node serves from a fresh block")
+
+
+def replace(rig, leader, node, witness):
+    done = node.run("weftctl", "forget", "n2", "--yes", check=False)
+    must(done.returncode == 1 and "'weftctl forget n2' on n1" in done.stderr, done.stderr)
+    node.agent.kill()
+    done = leader.run("weftctl", "forget", "n2", stdin="y\n", check=False)
+    must(done.returncode == 1 and "owns 1 block" in done.stderr, done.stderr)
+    successor = rig.add_node(3)
+    successor.agent.start(*[successor.address if word == node.address else word
+                       for word in node.agent.options])
+    successor.agent.wait_log("weftctl forget n2")
+    said = leader.run("weftctl", "forget", "n2", "--yes")
+    successor.agent.wait_ready(90)
+    reach(witness, successor.pod("successor").attach())
+    step(f"another machine has the name:\n{done.stderr}{said}")
+
+
+def echoes_received(node):
+    names, values = [line.split() for line in node.run("cat", "/proc/net/snmp").splitlines()
+                     if line.startswith("Icmp:")]
+    return values[names.index("InEchos")]
+
+
+def come_back(node):
+    pod = node.pods["moved"]
+    reach(pod, node)
+    node.agent.start()
+    node.agent.wait_log("isolated")
+    wait_until(lambda: not node.run("ip", "route", "show", pod.address).strip()
+               or NotYet("it is there"), 30, "the pod's route to go", [node.agent.process])
+    before = echoes_received(node)
+    pod.run("ping", "-c", "1", "-w", "1", node.address, check=False)
+    must_equal(echoes_received(node), before, "packets from the isolated pod")
+    code, result = pod.check()
+    must(code and "has lost the block" in result["msg"], f"CHECK answers {result}")
+    node.agent.stop()
+    node.agent.start(*node.agent.options, "--on-lost=keep")
+    reach(pod, node)
+    pod.remove()
+    must(pod.check()[0], "CHECK finds a deleted pod")
+    step("the forgotten machine returns and isolates its pod")
+
+
+def steal(leader, node):
+    address = node.overlay_address()
+    leader.run("weftctl", "forget", "n2", "--stolen", "--yes")
+    node.agent.wait_log("reported stolen")
+    wait_until(lambda: node.agent.count("state") == "banned", 60, "status to say so")
+    said = leader.run("weftctl", "who", address)
+    must("UTC" in said and "weftctl forget" in said, said)
+    step(f"a stolen machine loses its links:\n{said}")
+
+
+def test():
+    with Rig(2, build_directory()) as rig:
+        leader, node = rig.nodes
+        rig.start_agents()
+        rig.wait_connected()
+        witness = leader.pod("witness").attach()
+        lose_disk(node, witness)
+        reboot_elsewhere(rig, node, witness)
+        replace(rig, leader, node, witness)
+        come_back(node)
+        steal(leader, rig.nodes[-1])
+        must_be_unique(rig.nodes)
+
+
+if __name__ == "__main__":
+    check.main(test)

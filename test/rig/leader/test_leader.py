@@ -1,0 +1,115 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=leader time=200 needs=root
+"""The leader changes under a stream (protocol.md 3.2): it is moved, its log is put back, and it
+leaves. test_leader_lost.py adds the ten minutes after which it can be taken."""
+
+import subprocess
+from pathlib import Path
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+import probe
+from check import build_directory, must, must_equal, step
+from rig import Rig
+from space import NotYet, wait_until
+
+
+def log_of(node):
+    return Path(node.directory, "var-lib", "weft", "leader.log")
+
+
+def wait_all(nodes, seconds=60, **wanted):
+    def shown():
+        seen = [node.agent.status("leader") or {} for node in nodes]
+        return all(wanted.items() <= one.items() for one in seen) or NotYet(str(seen))
+    wait_until(shown, seconds, f"all to show {wanted}", [node.agent.process for node in nodes])
+
+
+def must_refuse(node, words, *args):
+    done = node.run("weftctl", "leader", *args, check=False)
+    must(done.returncode == 1 and words in done.stderr, f"leader {args}: {done}")
+
+
+def reboot(rig, node):
+    """It gives no address before a leader has attached it."""
+    rig.power_off(node)
+    rig.power_on(node)
+    rig.start_agent(node)
+    node.agent.wait_ready(60)
+
+
+def restart_on_a_full_disk(node):
+    identity = "/var/lib/weft/identity"
+    for name in "ab":
+        node.run("sh", "-c", "cat /dev/zero >>/var/lib/weft/filler", check=False)
+        before = node.run("cksum", identity)
+        node.agent.kill()
+        node.agent.start()
+        node.agent.wait_ready()
+        must(node.run("cksum", identity) != before, "the start is not counted")
+        node.pod(name).attach()
+    step("an agent restarts on a full disk, and gives addresses")
+
+
+def kill_under_a_move(leader, full):
+    with leader.popen("weftctl", "leader", "move", full.name, text=True,
+                      stderr=subprocess.PIPE) as asking:
+        must("not done yet" in asking.stderr.readline(), "the move does not wait for room")
+        leader.agent.kill()
+        must("outcome is unknown" in asking.stderr.read(), "weftctl does not warn")
+    leader.agent.start()
+    wait_all([leader], leader=leader.name, state="alive")
+    step("the ledger does not move to a full disk")
+
+
+def move(rig, old, new):
+    must_refuse(new, "only the leader", "move", new.name)
+    must_refuse(old, "no node 'n9'", "move", "n9")
+    must_refuse(old, "no node ''", "move", "")
+    must_refuse(new, "not been missing", "take", "--yes")
+    said = old.run("weftctl", "leader", "move", new.name)
+    wait_all(rig.nodes, leader=new.name, term=2, state="alive")
+    wait_until(lambda: log_of(old).stat().st_size < 32 or NotYet("it is there"), 30,
+               "the old term key to be erased", [old.agent.process])
+    step(f"the ledger is moved:\n{said}")
+
+
+def put_back(rig, leader, other):
+    old = log_of(leader).read_bytes()
+    reboot(rig, other)
+    epoch = other.agent.status()["epoch"]
+    leader.agent.kill()
+    log_of(leader).write_bytes(old)
+    leader.agent.start()
+    leader.agent.wait_listening()
+    wait_all(rig.nodes, leader=leader.name, term=3)
+    must("rolled back" in leader.agent.log_text(True), "no alarm")
+    must_equal(other.agent.status()["epoch"], epoch, "the session that the old log lacks")
+    step("an old leader.log is replaced by the members' ledger")
+
+
+def test():
+    with Rig(4, build_directory()) as rig:
+        first, second, *others = rig.nodes
+        full = others[0]
+        full.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=256k,mode=700", "weft-small",
+                 "/var/lib/weft")
+        rig.start_agents()
+        rig.wait_connected()
+        pods = [node.pod("web").attach() for node in others]
+        with probe.Stream(*pods) as stream:
+            restart_on_a_full_disk(full)
+            kill_under_a_move(first, full)
+            move(rig, first, second)
+            put_back(rig, second, first)
+            second.run("weftctl", "leave", "--yes")
+            rig.power_off(second)
+            wait_all([first, *others], term=4)
+            reboot(rig, first)
+            must_equal(stream.end()["lost"], 0, "packets lost")
+        step("the leader has left, and its successor attaches a node")
+
+
+if __name__ == "__main__":
+    check.main(test)

@@ -1,0 +1,84 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=alone time=150 needs=root
+"""An agent that reaches nobody says whom it misses and why: the port is closed, the range or the
+cluster's name is another, a name has no address. Nothing that it says leads into a second cluster,
+and with --init it founds none. A member that loses everybody says so in its log, too."""
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+from check import build_directory, must, must_equal, step
+from rig import Rig
+from space import NotYet, wait_until
+
+WAIT_S = 30
+FILTER = """table inet fw {{
+    chain input {{
+        type filter hook input priority filter
+        tcp dport 6785 {verdict}
+    }}
+}}
+"""
+
+
+def must_say(node, target, state, reason):
+    """Of this target, in the status for programs and in the one for people."""
+    def said():
+        status = node.agent.status() or {"targets": []}
+        return next((t for t in status["targets"] if t["state"] == state), NotYet(str(status)))
+    found = wait_until(said, WAIT_S, f"{node.name} to say '{state}'", [node.agent.process])
+    must_equal(found["target"], target, "the target")
+    must(reason in found["why"], f"'{reason}' is not why: {found}")
+    done = node.run("weftctl", "status", check=False)
+    must_equal(done.returncode, 3, "exit code of weftctl status")
+    must(any(target in line and reason in line for line in done.stdout.splitlines()),
+         f"'{target}' and '{reason}' are not in one line:\n{done.stdout}")
+    must("--init" not in done.stdout, f"this leads into a second cluster:\n{done.stdout}")
+    must_equal(node.agent.status()["cluster_uuid"], "", "a cluster beside the first")
+
+
+def check_newcomer(founder, node, state, reason, *extra, target=None, verdict=None):
+    if verdict:
+        founder.nft(FILTER.format(verdict=verdict))
+    for init in (False, True):
+        node.start_agent([] if target else [founder], init, extra)
+        must_say(node, target or founder.address, state, reason)
+        node.agent.kill()
+    if verdict:
+        founder.nft("delete table inet fw")
+    step(f"{verdict or ' '.join(extra)}: {reason}")
+
+
+def check_member(founder, node):
+    """It goes on; a person who reads the log or the status is told."""
+    node.start_agent([founder])
+    node.agent.wait_ready()
+    must_equal(node.agent.status()["targets"], [], "whom a connected node misses")
+    founder.agent.kill()
+    words = f"no other node can be reached: pods here and their routes keep working; " \
+            f"no connection to {founder.address}: connection refused on TCP 6785"
+    wait_until(lambda: words in node.agent.log_text() or NotYet(node.agent.log_text()[-400:]),
+               WAIT_S, f"{node.name} to log that it is alone", [node.agent.process])
+    text = node.run("weftctl", "status", check=False).stdout  # the founder may be down by now
+    must(f"dialling   {founder.address}  connection refused" in text, f"status:\n{text}")
+
+
+def test():
+    with Rig(2, build_directory()) as rig:
+        founder, node = rig.nodes
+        founder.start_agent([], init=True)
+        founder.agent.wait_ready()
+        check_newcomer(founder, node, "no answer", "no answer on TCP 6785", verdict="drop")
+        check_newcomer(founder, node, "no answer", "connection refused on TCP 6785",
+                       verdict="reject")
+        check_newcomer(founder, node, "refuses", "its --range is 10.32.0.0/12",
+                       "--range", "10.64.0.0/12")
+        check_newcomer(founder, node, "refuses", "its --cluster differs", "--cluster", "other")
+        check_newcomer(founder, node, "no address", "has no address now",
+                       "--peer", "n3.example", target="n3.example")
+        check_member(founder, node)
+        step("a member that is alone says so")
+
+
+if __name__ == "__main__":
+    check.main(test)

@@ -1,0 +1,140 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=crowd time=240 needs=root agents=release tier=long
+"""Many agents with --data-plane=off, a secret and the same three --peer agree on members and
+ledger. Such an agent refuses ADD and leaves the kernel alone, even beside another agent's pods.
+
+All run in one network namespace, each at a local address of its own: a namespace for each would
+overflow the ARP table, which the whole host shares."""
+
+import concurrent.futures
+import json
+import os
+import time
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+import probe
+from check import build_directory, must, must_equal, step
+from node import SECRET, SOCKET, Agent
+from rig import Rig
+from space import NotYet, wait_until
+
+AGREE_S = 120
+OFF = "--data-plane=off"
+
+
+def address_of(number):
+    return f"198.18.{number // 250}.{number % 250 + 1}"
+
+
+class Gossiper(Agent):
+    def __init__(self, rig, number):
+        super().__init__(rig.nodes[0], os.path.join(rig.logs, f"g{number}.log"))
+        self.name, self.address = f"g{number}", address_of(number)
+        self.socket = f"/run/{self.name}/{os.path.basename(SOCKET)}"
+        self.start(OFF, "--name", self.name, "--node-ip", self.address, "--port", 7000,
+                   "--peer", ",".join(map(address_of, range(3))), "--secret-file", SECRET,
+                   "--state", f"/var/lib/{self.name}", "--run", f"/run/{self.name}",
+                   "--metrics-address=off", *([] if number else ["--init"]))
+
+    def status(self, verb="status", *options):
+        return super().status(verb, *options, "--socket", self.socket)
+
+
+def ask_all(agents):
+    """Each shell asks many: entering the node costs more than a question. {}: no answer."""
+    script = 'for s; do weftctl status -o json --socket $s; printf "\\0"; done'
+    parts = [[agent.socket for agent in agents[i:i + 50]] for i in range(0, len(agents), 50)]
+    with concurrent.futures.ThreadPoolExecutor(4) as shells:
+        answers = "".join(shells.map(
+            lambda part: agents[0].node.run("sh", "-c", script, "sh", *part), parts))
+    return [json.loads(answer or "{}") for answer in answers.split("\0")[:-1]]
+
+
+def wait_agreed(agents):
+    """An agent that shows the leader's version is asked again only if that version changes."""
+    shown = {}
+
+    def agreed():
+        leader = agents[0].status() or {}
+        version = leader.get("ledger_version")
+        behind = [agent for agent in agents if shown.get(agent, -1) != version]
+        for agent in behind:
+            must(agent.alive, f"{agent.name} ended:\n{agent.log_text()[-1000:]}")
+        if leader.get("members") != len(agents):
+            return NotYet(f"the leader has {leader.get('members')} members")
+        result = True
+        for agent, status in zip(behind, ask_all(behind), strict=True):
+            have = [status.get(key) for key in ("state", "members", "ledger_version")]
+            if have == ["gossiping", len(agents), version]:
+                shown[agent] = version
+            else:
+                result = NotYet(f"{agent.name} has {have}, the leader version {version}:\n"
+                                f"{agent.log_text()[-1000:]}")
+        return result
+    wait_until(agreed, AGREE_S, f"{len(agents)} agents agree", poll_s=len(agents) / 1000)
+
+
+def check_query(agents):
+    """Real relays bring all answers to one agent. A starved one may miss a query."""
+    def all_answer():
+        begun = time.monotonic()
+        rows = agents[-1].status("status", "--all")["nodes"] or []
+        silent = [row["name"] for row in rows if not row["answered"]]
+        if silent or len(rows) != len(agents):
+            return NotYet(f"{len(rows)} rows; no answer from {silent[:10]}")
+        return time.monotonic() - begun
+    seconds = wait_until(all_answer, AGREE_S, "all agents answer a query", poll_s=1)
+    step(f"{len(agents)} agents answer a query in {seconds:.1f} s")
+
+
+def check_crowd(rig, size):
+    node = rig.nodes[0]
+    node.ip("\n".join(f"addr add {address_of(i)}/32 dev eth0" for i in range(size)))
+    before, begun = node.state(), time.monotonic()
+    agents = [Gossiper(rig, number) for number in range(size)]
+    wait_agreed(agents)
+    step(f"{size} agents agree {time.monotonic() - begun:.1f} s after the first start, at a load "
+         f"of {os.getloadavg()[0]:.0f}; the largest has {max(a.rss_kib() for a in agents)} KiB")
+    status = agents[-1].status()
+    must_equal(status["blocks_total"] - status["blocks_free"], size, "owned blocks")
+    check_query(agents)
+    for line in node.run("ss", "-Htn", "state", "established", "dport", "7000").splitlines():
+        source, target = (end.split(":")[0] for end in line.split()[2:4])
+        must(source != target or source in map(address_of, range(3)),
+             f"an agent dials from the address of its peer: {line}")
+    must(len(os.listdir(f"/proc/{agents[0].pid}/task")) < 8, "too many threads for 1,000 agents")
+    check.fail_on_difference(before, node.state(), "the kernel under agents without a data plane")
+    for agent in agents:
+        agent.process.kill()
+    for agent in agents:
+        agent.process.wait()
+
+
+def test(size=100):
+    with Rig(1, build_directory()) as rig:
+        node = rig.nodes[0]
+        node.start_agent([], init=True, extra=[OFF])
+        wait_until(lambda: node.agent.count("state") == "gossiping", 30, "state 'gossiping'")
+        must(OFF in node.agent.status()["detail"], "status does not name the flag")
+        pod = node.pod("a")
+        code, error = pod.cni("ADD")
+        must(code and OFF in error["msg"], f"ADD is answered with {json.dumps(error)}")
+        must_equal((node.weft_links(), node.weft_table()), ([], []), "links and table")
+        node.agent.stop()
+
+        node.start_agent([])
+        node.agent.wait_ready()
+        pod.attach()
+        node.agent.stop()
+        node.start_agent([], extra=[OFF])
+        wait_until(lambda: not node.agent.alive, 30, "an agent with pods refuses the flag")
+        must(f"{OFF} on a node with pods" in node.agent.log_text(), node.agent.log_text())
+
+        check_crowd(rig, size)
+        must_equal(probe.ping(node, pod.address, 1), None, "ping of the other agent's pod")
+
+
+if __name__ == "__main__":
+    check.main(test)

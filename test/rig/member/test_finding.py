@@ -1,0 +1,189 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=finding time=150 needs=root
+"""Agents find each other without --peer: by a file that changes, and after a power cut by their
+caches. A damaged cache stops no agent; another version's log does. A node changes its cluster."""
+
+import shutil
+from pathlib import Path
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+import probe
+from check import build_directory, must, step
+from rig import Rig
+from space import NotYet, wait_until
+from ipam.test_blocks import must_refuse
+
+NOBODY = "192.168.56.1"
+
+
+def disk(node, name):
+    return Path(node.directory, "var-lib", name)
+
+
+def wait(node, what, condition):
+    wait_until(lambda: condition() or NotYet(node.agent.log_text()[-400:]), 40,
+               f"{node.name}: {what}", [node.agent.process])
+
+
+def missed(node):
+    return [target["target"] for target in node.agent.wait_listening()["targets"]]
+
+
+def warnings(node):
+    return " ".join(node.agent.wait_listening()["warnings"])
+
+
+def check_file(founder, node):
+    disk(node, "peers").write_text("")
+    node.start_agent([], init=True, extra=("--peers-file", "/var/lib/peers"))
+    must(missed(node) == ["/var/lib/peers"], "--init does not wait for an empty file")
+    disk(node, "peers").write_text(f"{NOBODY}\n" * 257)
+    wait(node, "a long list", lambda: "more than 256 addresses" in node.agent.log_text())
+    wait(node, "the first list", lambda: missed(node) == [NOBODY])
+    disk(node, "peers").write_text("\nnonsense\n")
+    wait(node, "a warning", lambda: "/var/lib/peers: line 2" in node.agent.log_text())
+    must("/var/lib/peers: line 2" in warnings(node), "status hides the bad file")
+    must(missed(node) == [NOBODY], "a bad file has changed the list")
+    disk(node, "peers").write_text(f"# rack 1\n\n {founder.address} # n1\r\n")
+    node.agent.wait_ready()
+    must(not missed(node), "an address that left the file is still missed")
+    must("/var/lib/peers" not in warnings(node), "status warns of a repaired file")
+    step("a node joins when its file names the founder")
+
+
+def check_cache(rig, founder, node):
+    for one, other in ((founder, node), (node, founder)):
+        cache = disk(one, "weft/cache")
+        wait(one, "a cache", lambda: cache.exists() and other.address in cache.read_text())
+    for one in rig.nodes:
+        rig.power_off(one)
+    disk(founder, "weft/cache").write_bytes(bytes(100))
+    for one in rig.nodes:
+        rig.power_on(one)
+        one.start_agent([])
+    for one in rig.nodes:
+        one.agent.wait_ready()
+    must("the cache of peers: line 1" in founder.agent.log_text(), "the damage is not logged")
+    step("after a power cut one good cache is enough")
+
+
+def check_who(founder, node):
+    pod = node.pod("sought").attach()
+    here = node.agent.status("who", pod.address)
+    must((here["state"], here["pod"]["ip"]) == ("used", pod.address), here)
+    there = founder.agent.status("who", pod.address)
+    must((there["state"], there["owner"]) == ("elsewhere", here["node"]), there)
+    must(there["since_version"] > 0, there)
+    name = wait_until(lambda: founder.agent.status("who", pod.address)["pod_name"], 40,
+                      "the name of another node's pod")
+    text = founder.run("weftctl", "who", name)
+    must(text.startswith(f"{pod.address} is the pod {name} on {here['node']}\n"), text)
+    done = founder.run("weftctl", "who", "nobody", check=False)
+    must(done.returncode == 1 and "no pod or node is called 'nobody'" in done.stderr, done)
+    node_ip = node.agent.status()["node_ip"]
+    wait_until(lambda: founder.agent.status("who", node_ip)["state"] == "node", 40,
+               "the other node's own address")
+    outside = node.agent.status("who", node.address)
+    must((outside["state"], outside["block"]) == ("outside", ""), outside)
+    ipam = node.run("weftctl", "ipam")
+    must("1 in use" in ipam and there["node"] in ipam, ipam)
+    pod.detach()
+    step("each node finds the owner of an address")
+
+
+def check_other_format(founder):
+    founder.agent.stop()
+    log = disk(founder, "weft/node.log")
+    ours, before = log.read_bytes(), founder.state()
+    newer = ours[:7] + bytes([ours[7] + 1]) + ours[8:]
+    log.write_bytes(newer)
+    founder.agent.start()
+    wait_until(lambda: not founder.agent.alive, 40, "a refused start")
+    must("run the version that wrote it" in founder.agent.log_text(), founder.agent.log_text())
+    must(log.read_bytes() == newer, "the other version's log was changed")
+    check.fail_on_difference(before, founder.state(), "a refused start")
+
+
+def check_lost_logs(founder):
+    for name in ("node.log", "leader.log"):
+        disk(founder, f"weft/{name}").write_text("damaged beyond repair")
+    for _ in range(2):
+        founder.start_agent([], init=True)
+        detail = founder.agent.wait_listening()["detail"]
+        must("founds no new one" in detail, f"a founder without its logs says '{detail}'")
+        founder.agent.stop()
+
+
+def check_reinstalled(founder, node):
+    founder.start_agent([], init=True)
+    node.start_agent([founder])
+    node.agent.wait_ready()
+    founder.agent.kill()
+    shutil.rmtree(disk(founder, "weft"))
+    founder.start_agent([node], init=True)
+    wait(founder, "a warning", lambda: founder.agent.wait_listening()["members"] == 3 and
+         "leader is lost" in warnings(founder))
+    step("a founder without its disk says that the leader is lost")
+
+
+def check_adopt(older, younger, member):
+    older.start_agent([], init=True)
+    younger.start_agent([], init=True)
+    member.start_agent([younger])
+    uuid = older.agent.wait_ready()["cluster_uuid"]
+    member.agent.wait_ready()
+    far = older.pod("far").attach()
+    taken = {node.agent.wait_ready()["node_ip"] for node in (older, younger, member)}
+    clash, free = [f"10.32.{n}.9" for n in range(5) if f"10.32.{n}.1" not in taken][:2]
+    for node, name, address in ((older, "first", clash), (younger, "second", clash),
+                                (younger, "kept", free)):
+        node.run("weftctl", "attach", node.pod(name).path, "--id", name, "--ip", address)
+    must_refuse(younger, "no such cluster", "cluster", "adopt", uuid, "--yes")
+    younger.agent.stop()
+    younger.start_agent([older, member], init=True)
+    younger.agent.wait_log(f"'weftctl cluster adopt {uuid}'")
+    must(f"cluster adopt {uuid}" in warnings(younger), warnings(younger))
+    older.agent.wait_log("another cluster")
+    must("cluster adopt" not in warnings(older), "a caller makes a cluster advise its own end")
+    must_refuse(older, "no such cluster", "cluster", "adopt",
+                younger.agent.status()["cluster_uuid"], "--yes")
+    must_refuse(younger, "not a cluster's uuid", "cluster", "adopt", uuid + "00", "--yes")
+    must_refuse(younger, "ledger is deleted", "cluster", "adopt", uuid)
+    said = younger.run("weftctl", "cluster", "adopt", uuid, "--yes")
+    must("restart second" in said and "kept" not in said, said)
+    again = younger.agent.status("cluster", "adopt", uuid, "--yes")
+    must([pod["ip"] for pod in again["must_restart"]] == [clash], again)
+    wait(younger, "a way to the kept pod", lambda: probe.ping(far, free, 1) is None)
+    step(f"a founder moves to another cluster:\n{said}")
+
+    member.agent.kill()  # as if just after the command's write
+    disk(member, "weft/adopting").write_bytes(disk(younger, "weft/adopted").read_bytes())
+    member.start_agent([], init=True)
+    must(member.agent.wait_listening()["cluster_uuid"] in ("", uuid), "it is in another cluster")
+    must("founding" not in member.agent.log_text(), "--init counts after the move")
+    member.agent.kill()
+    member.start_agent([younger])
+    must(member.agent.wait_ready()["cluster_uuid"] == uuid, "a killed move did not go on")
+    step("a move goes on after kill -9")
+
+
+def test():
+    with Rig(3, build_directory()) as rig:
+        check_adopt(*rig.nodes)
+    with Rig(2, build_directory()) as rig:
+        check_reinstalled(*rig.nodes)
+    with Rig(2, build_directory()) as rig:
+        founder, node = rig.nodes
+        founder.start_agent([], init=True)
+        check_file(founder, node)
+        check_cache(rig, founder, node)
+        check_who(founder, node)
+        node.agent.stop()
+        check_other_format(founder)
+        check_lost_logs(founder)
+
+
+if __name__ == "__main__":
+    check.main(test)

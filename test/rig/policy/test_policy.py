@@ -1,0 +1,251 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=policy time=400 needs=root
+"""Packets are judged as policy.md 2 says: both directions and families, on one node, through the
+tunnel and over direct routes. A change ends running flows, and harms no allowed one."""
+
+import select
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+import dual
+import talk
+from check import must, must_equal, step
+from node import OUTSIDE
+from policy_objects import block, namespace, pods, policy, port, rule, select as labels
+from space import NotYet, Patience, wait_until
+from talk import Door, must_judge
+
+SERVICE, SERVICE6 = "10.96.0.7", "fd00:96::7"
+CLOSED = policy("closed", {}, [], [])
+
+
+def both(source, to, *whats):
+    """In both families."""
+    return [Door(source, to, what, address) for what in whats or ["tcp/80"]
+            for address in (to.address, to.address6)]
+
+
+def at_node(pod, what):
+    return [Door(pod, pod.node, what, address)
+            for address in (pod.node.overlay_address(), dual.node_address(pod.node))]
+
+
+def policy_objects(node):
+    return [item for item in node.weft_table() if "judge" in str(item) or "gress" in str(item)]
+
+
+def check_ingress(cluster, db, web, far, other):
+    n1, n2 = cluster.nodes
+    talk.load(cluster.nodes, [policy("db", {"app": "db"}, [
+        rule([pods(app="web")], [port("http"), port(53, "UDP"), port(90, endPort=92)])])])
+    talk.wait_open(*both(far, db))
+    good, bad = ("tcp/80", "udp/53", "tcp/90", "tcp/92"), ("tcp/53", "udp/80", "tcp/93", "icmp")
+    must_judge([*both(web, db, *good), *both(far, db, *good), *both(n1, db, "tcp/7", "udp/7"),
+                *both(db, other, "tcp/7", "udp/7", "icmp"),
+                Door(db, cluster.outside, "udp/7", OUTSIDE)],
+               [*both(web, db, *bad), *both(far, db, *bad), *both(other, db, *good),
+                *both(n2, db)], "at ingress")
+    step("ingress: peers, ports, names and ranges; answers pass; the own node is let in")
+
+
+def check_egress(cluster, db, web, far, other):
+    talk.load(cluster.nodes, [
+        policy("web", {"app": "web"}, None, [
+            rule([pods(app="other"), pods(app="db")], [port("http")]),
+            rule([block("0.0.0.0/0", "10.0.0.0/8")], [port(7, "UDP")])]),
+        policy("db", {"app": "db"}, [])])
+    web.ip("neigh flush dev eth0 nud all")  # now it must ask for its gateway
+    must_judge([*both(web, other, "tcp/81"), Door(web, cluster.outside, "udp/7", OUTSIDE),
+                *both(other, web, "tcp/7", "udp/7", "icmp"),
+                *both(web.node, web, "tcp/7", "udp/7", "icmp")],
+               [*both(web, other, "tcp/80", "udp/7", "icmp"), *both(web, db), *both(far, db),
+                Door(web, cluster.outside, "udp/8", OUTSIDE), *at_node(web, "tcp/80"),
+                Door(web, cluster.outside, "udp/7", dual.OUTSIDE)], "at egress")
+    step("egress: the peer's own port name, blocks by family, the node; ingress is asked too")
+
+
+def check_services(cluster, db, web):
+    db.node.nft(f"""table inet proxy {{
+        chain services {{ type nat hook prerouting priority dstnat
+            ip daddr {SERVICE} dnat ip to {db.address}
+            ip6 daddr {SERVICE6} dnat ip6 to {db.address6}
+        }}
+        chain hairpin {{ type nat hook postrouting priority srcnat
+            ip saddr {db.address} ip daddr {db.address} masquerade
+            ip6 saddr {db.address6} ip6 daddr {db.address6} masquerade
+        }}
+        chain untracked {{ type filter hook prerouting priority raw; udp dport 54-55 notrack; }}
+    }}""")
+    talk.load(cluster.nodes, [
+        CLOSED, policy("db", {"app": "db"}, [rule([pods(app="web")], [port(80)])]),
+        policy("web", {"app": "web"}, None, [rule([pods(app="db")]), rule([], [port(54, "UDP")])])])
+
+    def through(source, *whats):
+        return [Door(source, db, what, address) for what in whats
+                for address in (SERVICE, SERVICE6)]
+    must_judge([*through(db, "tcp/81", "udp/81"), *through(web, "tcp/80"), *at_node(web, "udp/54")],
+               [*through(web, "tcp/81"), *at_node(web, "udp/55")], "through a Service")
+    db.node.run("sh", "-c", "nft list ruleset | nft -c -f -")
+    step("a Service is judged by its pod, a pod reaches itself, untracked packets are judged")
+
+
+def check_errors(cluster, db, web, other):
+    """`evil` may not send, and has no part in the flow."""
+    evil = talk.attach(db.node, "evil", app="evil")
+    talk.load(cluster.nodes, [policy("db", {"app": "db"}, [rule([], [port(53, "UDP")])], []),
+                              policy("evil", {"app": "evil"}, None, [])])
+    for door in (*both(web, db, "udp/53"), *both(other, db, "udp/53")):
+        with door.knock() as sock:
+            must(Patience(5).wait_readable(sock.fileno()), f"no 'port unreachable': {door.name}")
+    door = Door(web, db, "udp/53")
+    with talk.listen(db, False, "udp", 53) as server, door.knock() as client:
+        must(Patience(5).wait_readable(server.fileno()), f"{door.name} is closed")
+        talk.forge_error(evil, web, (*client.getsockname(), db.address, 53))
+        must_judge([Door(web, other)], [], "beside a forged error")
+        must_equal(select.select([client], [], [], 0)[0], [], "sockets with a forged error")
+        talk.forge_error(db, web, (*client.getsockname(), db.address, 53))
+        must(Patience(5).wait_readable(client.fileno()), "the server's own error is dropped")
+    evil.remove()
+    step("ICMP errors pass from the ends of a flow, and not from a closed bystander")
+
+
+def check_webhook(cluster, db, other):
+    control = other.node
+    talk.load(cluster.nodes, [CLOSED, policy("hook", {"app": "db"},
+                                             [rule([block(f"{control.address}/32")])]),
+                              policy("other", {"app": "other"}, None, [rule()])])
+    must_judge([Door(control, db)], both(other, db), "to a webhook")
+    step("an ipBlock with a node's address admits that node, and not its pods")
+
+
+def check_running(cluster, db, web, far, guest):
+    def world(clients=True, trusted="yes", egress=None):
+        rules = [rule([], [port(70, endPort=79), port(70, "UDP", endPort=79)]),
+                 rule([{"namespaceSelector": labels(trusted="yes")}])]
+        return [namespace("guests", trusted=trusted), policy("db", {"app": "db"}, rules),
+                policy("far", {"where": "far"}, None, egress),
+                *([policy("clients", {"app": "db"}, [rule([pods(where="near")])])] * clients),
+                policy("from-far", {"app": "db"}, [rule([pods(where="far")])])]
+
+    def start(flows, source, first):
+        return [flows.open(door) for door in both(source, db, f"tcp/{first}", f"udp/{first}")]
+    talk.load(cluster.nodes, world(egress=[rule()]))
+    with talk.Flows() as flows:
+        staying = start(flows, web, 70) + start(flows, guest, 71)
+        for doors, change in ((start(flows, web, 100), {"clients": False, "egress": [rule()]}),
+                              (start(flows, guest, 101), {"clients": False, "trusted": "no",
+                                                          "egress": [rule()]}),
+                              (start(flows, far, 102), {"clients": False, "trusted": "no",
+                                                        "egress": []})):
+            flows.wait_more(doors)
+            talk.load(cluster.nodes, world(**change))
+            flows.must_end(doors)
+        flows.must_have_lost_none(staying)
+    step("a deleted policy, a relabelled namespace and a closed egress end running flows")
+
+
+def check_fragments(cluster, db, web, other):
+    """Reassembly would give the packet to the pod that sent its last fragment."""
+    talk.load(cluster.nodes, [policy("db", {"app": "db"}, [], [])])
+    for claimed, to in ((web.address, other.address), (web.address6, other.address6)):
+        with talk.listen(other, ":" in to, "udp", 7) as sock:
+            for number, first in ((1, db), (2, web)):
+                talk.send_half(first, claimed, to, number, 0)
+                talk.send_half(web, claimed, to, number, 1)
+            must(Patience(talk.WAIT_S).wait_readable(sock.fileno()), f"no fragments reach {to}")
+            must_equal(talk.NUMBER.unpack_from(sock.recv(64)), (2,), f"the first datagram at {to}")
+    step("fragments pass, but none that a closed pod writes in its neighbour's name")
+
+
+def check_reuse(cluster, db, far):
+    node = far.node
+    talk.load(cluster.nodes, [policy("db", {"app": "db"}, [rule([pods(app="job")])]),
+                              policy("job", {"app": "job"}, [])])
+    job = talk.attach(node, "job", app="job")
+    talk.wait_open(*both(job, db))
+    must_judge(both(job, db), both(db, job), "of a job")
+    address = job.address
+    job.remove()
+    successor = node.pod("successor").attach({**talk.config(app="successor"),
+                                              "runtimeConfig": {"ips": [address]}})
+    wait_until(lambda: address not in str(policy_sets(db.node)) or NotYet("in a set"), 5, address)
+    must_judge(both(db, successor), both(successor, db), "of the next pod with that address")
+    step("the next pod with an address is judged as itself")
+
+
+def check_inherited_flow(db, node):
+    """db may ask anybody, and admits nobody but jobs."""
+    asked = talk.attach(node, "asked", app="asked")
+    address = asked.address
+    with talk.Flows() as flows:
+        flows.wait_more([flows.open(Door(db, asked, what)) for what in ("udp/7", "tcp/7")])
+        flows.sending = False
+
+        def tracked(protocol):
+            return db.node.run("conntrack", "-L", "-p", protocol, "-d", address, "--dport", "7")
+        flows.wait_ticks(2)
+        must(tracked("udp"), "the flow is not tracked")
+        asked.cni("DEL")
+        wait_until(lambda: not tracked("udp") or NotYet("tracked"), 20, "n1 to forget the flow")
+        must(tracked("tcp"), "TCP is forgotten too, which would cut a pod that still lives")
+    step("the next pod with an address inherits no flow on other nodes")
+
+
+def policy_sets(node):
+    return [item["set"].get("elem") for item in node.weft_table()
+            if item.get("set", {}).get("name", "").startswith("peers")]
+
+
+def check_unknown_end(db, web):
+    db.node.agent.kill()
+    db.node.nft("\n".join(f"delete element inet weft {name} {{ {web.host_end} }}"
+                          for name in ("ingress_of", "egress_of")))
+    must_judge(both(db.node, web), [*both(db, web), *at_node(web, "tcp/80")], "of an unknown pod")
+    db.node.agent.start()
+    talk.wait_open(*both(db, web), *at_node(web, "tcp/80"))
+    step("a host veth that is in no map is closed, and the next agent repairs that")
+
+
+def use_direct(cluster, far, web):
+    for node in cluster.nodes:
+        node.agent.stop()
+        node.agent.start(*node.agent.options, "--direct=auto")
+    wait_until(lambda: all((a.node.route_to(b.address) or [0])[0] == "eth0"
+                           for a, b in ((far, web), (web, far))), 90, "direct routes")
+
+
+def test():
+    with dual.DualCluster(2, (*dual.FLAGS, "--direct=never")) as cluster:
+        n1, n2 = cluster.nodes
+        db, web = talk.attach(n1, "db", app="db"), talk.attach(n1, "web", app="web", where="near")
+        far = talk.attach(n2, "far", app="web", where="far")
+        other = talk.attach(n2, "other", app="other", http=81)
+        guest = n2.pod("guest")
+        guest.cni_env = lambda *a, env=guest.cni_env, **k: env(*a, **k, CNI_ARGS="")
+        guest.attach(talk.config(ns="guests"))
+        cluster.wait_connected()
+        talk.wait_open(*both(far, db))
+        must_equal(policy_objects(n1), [], "objects of policy without a policy")
+        check_ingress(cluster, db, web, far, other)
+        check_egress(cluster, db, web, far, other)
+        check_services(cluster, db, web)
+        check_errors(cluster, db, web, other)
+        check_fragments(cluster, db, web, other)
+        check_webhook(cluster, db, other)
+        check_running(cluster, db, web, far, guest)
+        check_reuse(cluster, db, far)
+        check_inherited_flow(db, n2)
+        for node in cluster.nodes:
+            must_equal(node.agent.count("kernel", "repaired"), 0, f"repairs on {node.name}")
+        check_unknown_end(db, web)
+        use_direct(cluster, far, web)
+        step("now over direct routes")
+        check_ingress(cluster, db, web, far, other)
+        check_webhook(cluster, db, other)
+        talk.load(cluster.nodes, [])
+        wait_until(lambda: not policy_objects(n1), 70, "the last policy's objects to go")
+
+
+if __name__ == "__main__":
+    check.main(test)

@@ -1,0 +1,103 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=policy_disk time=200 needs=root
+"""Policies and labels outlive kill -9. A full disk or a damaged policy.log opens no pod.
+--policy=off opens all, and a reset leaves no file."""
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+import talk
+from check import Cluster, must, must_equal, step
+from policy_objects import pods, policy, rule
+from space import RigError, wait_until
+from talk import Door
+
+STATE = "/var/lib/small"
+LOG = f"{STATE}/policy.log"
+
+
+def admit(app):
+    """Several pages long, so that a full disk has no room for it."""
+    return [policy("db", {"app": "db"}, [rule([pods(app=app)])]),
+            *(policy(f"idle-{number}", {"app": "none"}, []) for number in range(100))]
+
+
+def restart(node, *flags):
+    node.agent.kill()
+    node.agent.start(*(word for word in node.agent.options if "--policy" not in word), *flags)
+    node.agent.wait_listening()
+
+
+def wait_state(node, state):
+    wait_until(lambda: node.agent.status()["policy"]["state"] == state, 30, f"the state {state}")
+
+
+def must_wait_for_a_load(node, allowed, refused, why):
+    wait_state(node, "holding")
+    wait_until(lambda: "has lost its network policies" in node.agent.status()["detail"], 30,
+               f"a node that is not ready {why}")
+    talk.must_judge([allowed], [refused], why)
+
+
+def check_full_disk(node, web, job):
+    node.run("sh", "-c", f"cp /dev/zero {STATE}/filler || true")
+    try:
+        talk.load([node], admit("job"))
+        must(False, "a load succeeds on a full disk")
+    except RigError as error:
+        must("a restart would lose them" in str(error), str(error))
+    talk.must_judge([job], [web], "on a full disk")
+    restart(node)
+    must_wait_for_a_load(node, job, web, "with an old policy.log")
+    node.run("rm", f"{STATE}/filler")
+    talk.load([node], admit("web"))
+    talk.must_judge([web], [job], "with room again")
+    step("a full disk delays no policy, and the old file does not come back")
+
+
+def check_damage(node, web, job):
+    with open(node.root(LOG), "r+b") as log:
+        log.seek(100)
+        log.write(b"damage")
+    restart(node)
+    must_wait_for_a_load(node, web, job, "with a damaged policy.log")
+    talk.load([node], admit("web"))
+    node.agent.wait_ready()
+    step("a damaged policy.log leaves the pods' rules as they are")
+
+
+def check_off(node, web, job):
+    restart(node, "--policy=off")
+    talk.wait_open(web, job)
+    restart(node)
+    wait_state(node, "enforcing")
+    talk.must_judge([web], [job], "without --policy=off")
+    step("--policy=off opens the pods, and the next start closes them")
+
+
+class OnSmallDisk(Cluster):
+    def start_agent(self, node, extra=()):
+        node.run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=1m,mode=700", "weft-d", STATE)
+        super().start_agent(node, ("--state", STATE))
+
+
+def test():
+    with OnSmallDisk(1) as cluster:
+        node, = cluster.nodes
+        talk.load([node], admit("web"))
+        db, web, job = (talk.attach(node, app, app=app) for app in ("db", "web", "job"))
+        web, job = Door(web, db), Door(job, db)
+        restart(node)
+        wait_state(node, "enforcing")
+        talk.must_judge([web], [job], "after kill -9")
+        must("101, enforcing" in node.run("weftctl", "status"), "status has no policies")
+        check_full_disk(node, web, job)
+        check_damage(node, web, job)
+        check_off(node, web, job)
+        node.agent.kill()
+        node.run("weftd", "--reset=force", "--state", STATE)
+        must_equal(node.run("ls", STATE), "", "files after a reset")
+
+
+if __name__ == "__main__":
+    check.main(test)

@@ -1,0 +1,103 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=encrypt-cannot time=120 needs=root
+"""On a kernel without WireGuard, status, peers, doctor and /metrics say which pairs are in clear
+or cut off, and why. If this machine's kernel has WireGuard, a virtual machine withholds it."""
+
+import json
+import os
+import sys
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+import doctors
+import probe
+import talk
+from check import Cluster, must, must_equal, step
+from space import NotYet, wait_until
+from status.test_metrics import OPEN, scrape
+
+sys.path.append(os.path.join(check.source_directory(), "test", "vm"))
+
+import guest  # noqa: E402
+
+WHY = "n1 has no WireGuard in its kernel"
+
+
+def said(node, verb, code):
+    done = node.run("weftctl", verb, check=False)
+    must_equal(done.returncode, code, f"the exit status of {done}")
+    return " ".join((done.stdout + done.stderr).split())
+
+
+def restart(node, *flags, **env):
+    node.agent.stop()
+    node.agent.env = env
+    node.agent.start(*(word for word in node.agent.options if "--encrypt" not in word), *flags)
+    node.agent.wait_listening()
+
+
+def wait_pair(node, state, why=""):
+    def shown():
+        peer, = (p for p in node.agent.status("peers")["peers"] if p["connection"] != "self")
+        return (peer["encryption"], peer["encryption_why"]) == (state, why) or NotYet(str(peer))
+    wait_until(shown, 60, f"{node.name} to call its pair {state}", [node.agent.process], 0.1)
+    status = node.agent.status()
+    must_equal({k: n for k, n in status["encryption"]["pairs"].items() if n}, {state: 1}, "pairs")
+    return status
+
+
+def check_off(cluster, node):
+    wait_pair(node, "plain")
+    for text in (said(node, "status", 0), said(node, "peers", 0), str(scrape(cluster, node))):
+        must("ncrypt" not in text and "PAIR" not in text, f"without a rule: {text}")
+    must("encrypt" in said(node, "rotate-key", 1), "rotate-key does not say why it refuses")
+
+
+def check_prefer(cluster, node, pods):
+    restart(node, "--encrypt=prefer")
+    status = wait_pair(node, "fallback", WHY)
+    must_equal((status["faults"], status["warnings"]),
+               ([], [f"n1 and n2 talk in clear: {WHY}; the kernel has no WireGuard: run "
+                     "'modprobe wireguard'"]), "faults and warnings")
+    must_equal(scrape(cluster, node)["weft_ready"], 1, "weft_ready")
+    must("1 in CLEAR" in said(node, "status", 0), "status hides the clear pair")
+    probe.must_all_answer([(pods[0], pods[1].address, pods[1].name)])
+    step("prefer: the pair works in clear, with a warning")
+
+
+def check_cut(cluster, node, pods):
+    restart(node, WEAVE_PASSWORD="the secret's file wins")
+    status = wait_pair(node, "cut", WHY)
+    must_equal((status["encryption"]["rule"], status["health"], status["verdict"]),
+               ("all", "broken", f"n1 and n2 must encrypt, and are cut off: {WHY}"), "the verdict")
+    must("encrypted 0 of 1 pair with this node 1 CUT OFF" in said(node, "status", 3), "status")
+    must(f"cut {WHY}" in said(node, "peers", 0), "peers does not say why")
+    must_equal(scrape(cluster, node)["weft_encryption_pairs{state=cut}"], 1, "/metrics")
+    must_equal(scrape(cluster, node)["weft_ready"], 0, "weft_ready")
+    must(probe.ping(pods[0], pods[1].address, 1), "the pods reach each other")
+    finding, = (f for f in doctors.troubles(node) if "WireGuard" in json.dumps(f)
+                or "wireguard" in f["fact"])
+    must(finding["check"] == "encryption" and (finding["command"] or finding["advice"]),
+         f"doctor: {finding}")
+    said(node, "rotate-key", 1)
+    ports = {"portMappings": [{"hostPort": 6788, "containerPort": 53, "protocol": "udp"}]}
+    refusal = node.pod("port").cni("ADD", {**talk.CONFIG, "runtimeConfig": ports})
+    must("--wireguard-port" in str(refusal), f"a hostPort at WireGuard's: {refusal}")
+    step("Weave's password means all: the pair is cut off, and every tool says why")
+
+
+def test():
+    if guest.host_has("wireguard"):
+        guest.enter(without=["wireguard"])
+    with Cluster(2, flags=(OPEN,)) as cluster:
+        n1, _ = cluster.nodes
+        pods = cluster.attach_pods(1)
+        cluster.wait_connected()
+        check_off(cluster, n1)
+        check_prefer(cluster, n1, pods)
+        check_cut(cluster, n1, pods)
+
+
+if __name__ == "__main__":
+    check.main(test)

@@ -4,7 +4,8 @@
 """test_crowd.py with 1,000 agents. It prints their time: the goal is two minutes when idle.
 
 Each agent verifies a record and a slice of every other. A machine that is too slow for that stalls
-for longer than links wait, and never recovers. It runs fewer agents, and reports a skip."""
+for longer than connections wait, and never recovers. There the test is skipped. If it is the only
+test of the run, it first tries as many agents as fit."""
 
 import ctypes
 import ctypes.util
@@ -38,6 +39,9 @@ def verifying_s():
 def test_most():
     one_s = verifying_s()
     fit = math.isqrt(int(SIGNATURES_S * len(os.sched_getaffinity(0)) / (2 * one_s)))
+    if fit < AGENTS and os.environ.get("WEFT_PACED"):
+        raise check.Skip(f"{AGENTS} agents need more processors; `test/run --only crowd-thousand` "
+                         f"tries {fit}")
     test(min(fit, AGENTS))
     if fit < AGENTS:
         raise check.Skip(f"{fit} agents agree; {AGENTS} need more processors: a signature takes "

@@ -35,14 +35,13 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 		sync_ping(&core->replica, conn, &message->ping);
 		catch_up_ping(&core->leader, conn, &message->ping);
 		clock_ping(&core->ipam, conn, &message->ping);
-		anti_entropy_ping(&core->member, conn, &message->ping);
-		slices_repair_ping(&core->policy, conn, &message->ping);
+		records_sync_ping(&core->member, conn, &message->ping);
+		slices_sync_ping(&core->policy, conn, &message->ping);
 		break;
 	case MESSAGE_DELTA:
 		if (!unjoined_include(&core->member, conn))
-			gossip_delta(&core->member, conn, &message->delta,
-				     anti_entropy_is_bulk(&message->delta));
-		anti_entropy_page(&core->member, conn, &message->delta);
+			gossip_delta(&core->member, conn, &message->delta);
+		records_sync_page(&core->member, conn, &message->delta);
 		break;
 	case MESSAGE_TRIAL:
 		paths_trial(&core->route, conn, &message->trial);
@@ -55,19 +54,19 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 		query_message(&core->diag, conn, message);
 		break;
 	case MESSAGE_DIGEST:
-		anti_entropy_digest(&core->member, conn, &message->digest);
+		records_sync_digest(&core->member, conn, &message->digest);
 		break;
 	case MESSAGE_WANT_MEMBERS:
-		anti_entropy_request(conn, &message->want_members);
+		records_sync_request(conn, &message->want_members);
 		break;
 	case MESSAGE_SLICES:
 		slices_receive(&core->policy, conn, &message->slices);
 		break;
 	case MESSAGE_SLICE_DIGEST:
-		slices_repair_digest(&core->policy, conn, &message->digest);
+		slices_sync_digest(&core->policy, conn, &message->digest);
 		break;
 	case MESSAGE_WANT_SLICES:
-		slices_repair_request(&core->policy, conn, &message->want_slices);
+		slices_sync_request(&core->policy, conn, &message->want_slices);
 		break;
 	case MESSAGE_FEED:
 		if (sync_receive(&core->replica, conn, &message->feed))

@@ -232,6 +232,21 @@ struct bucket_set {
 	uint8_t b[MEMBER_BUCKETS / 8];
 };
 
+static inline bool bucket_set_has(const struct bucket_set *set, size_t bucket)
+{
+	return set->b[bucket / 8] & 1 << bucket % 8;
+}
+
+static inline void bucket_set_add(struct bucket_set *set, size_t bucket)
+{
+	set->b[bucket / 8] |= (uint8_t)(1 << bucket % 8);
+}
+
+static inline bool bucket_set_any(const struct bucket_set *set)
+{
+	return memcmp(set, &(struct bucket_set){ 0 }, sizeof(*set)) != 0;
+}
+
 /* Asks for the records of these buckets with after < uid <= upto whose leaves are not listed. */
 struct want_members {
 	struct bucket_set buckets;

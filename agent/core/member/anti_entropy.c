@@ -1,295 +1,138 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records that the flood did not bring (protocol.md 2.5). Each side of a connection fetches for
+ * Anti-entropy fetches what the flood has missed (protocol.md 2.5, 2.14). Each entry of a table has
+ * a hash, its leaf, and belongs to one of 256 buckets. Each side of a connection fetches for
  * itself:
  *
- *   PING          -->  the digests differ
- *                 <--  DIGEST: 256 sums
- *   WANT_MEMBERS  -->  the buckets that differ, a range of uids, and the leaves that we have there
- *                 <--  DELTA: one page of other records, and a cursor for the next request
+ *   PING     -->  the sum of all our leaves
+ *            <--  a digest, if that sum differs: one sum for each bucket
+ *   request  -->  the parts that differ, with the leaves that we have there
+ *            <--  one page of the entries that we lack
  *
- * A neighbour that lies or stalls gets no more than it asks for, and stops no other connection's
- * repair.
+ * This file decides when each message is sent, and to whom. records_sync.c fills the messages for
+ * the member records, and policy/endpoints_sync.c for the endpoint slices.
  */
 #include "core/member/private.h"
 
 #include <stdlib.h>
 
-#include "base/xalloc.h"
-
-static struct instant later_of(struct instant a, struct instant b)
+static struct exchange *exchange_with(const struct anti_entropy *engine, struct conn *conn)
 {
-	return instant_after(a, b) ? a : b;
+	return &conn->exchanges[engine->ops->table];
 }
 
-/* The first ring position from `at` on whose member is in one of these buckets, or members->n. */
-static size_t next_in_buckets(const struct members *members, const struct bucket_set *set,
-			      size_t at)
-{
-	while (at < members->n) {
-		struct uid last = members->slots[members->ring[at]]->uid;
-
-		if (set->b[last.b[0] / 8] & (1 << last.b[0] % 8))
-			break;
-		memset(last.b + 1, 0xff, sizeof(last.b) - 1);
-		at = members_count_upto(members, &last);
-	}
-	return at;
-}
-
-bool anti_entropy_is_idle(const struct member_ctx *ctx, const struct conn *conn)
+/* Anti-entropy has the lowest priority. Above all it waits for the ledger, because the neighbour
+ * ignores the entries of nodes that its ledger does not list. */
+static bool is_idle(const struct member_ctx *ctx, const struct conn *conn)
 {
 	return conn->state == CONN_UP && instant_is_never(conn->blocked_since) &&
 	       !feeds_pending(ctx, conn) && !conn->feed.paused;
 }
 
-/* ---- digests */
-
-void anti_entropy_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping)
+/* A new neighbour gets a digest at once. Later, a difference usually means that the flood is still
+ * on its way, so it must last for a while. */
+void anti_entropy_ping(const struct anti_entropy *engine, struct conn *conn,
+		       const struct ping *ping, bool differ)
 {
-	struct conn_repair *repair = &conn->repair;
-	bool differ = ping->members_digest != ctx->members.digest;
+	struct exchange *exchange = exchange_with(engine, conn);
+	const struct member_ctx *ctx = engine->member;
 
-	if (!repair->compared) {
-		repair->compared = true;
-		repair->digest_due = differ && ctx->members.n > 0;
+	if (!exchange->compared) {
+		exchange->compared = true;
+		exchange->digest_due = differ;
 	} else if (ping->ledger_version == ctx->view->version &&
-		   conn_differed(&repair->differ_since, differ, ctx->out->now,
+		   conn_differed(&exchange->differ_since, differ, ctx->out->now,
 				 ctx->crowd.slack_ms)) {
-		repair->differ_since = ctx->out->now;
-		repair->digest_due = true;
+		exchange->differ_since = ctx->out->now;
+		exchange->digest_due = true;
 	}
 }
 
-static void send_digest(struct member_ctx *ctx, struct conn *conn)
+void anti_entropy_compare(struct exchange *exchange, const struct digest *theirs,
+			  const uint64_t ours[static MEMBER_BUCKETS])
 {
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
-
-	conn->repair.digest_due = false;
-	message->type = MESSAGE_DIGEST;
-	message->digest = (struct digest){ MEMBER_BUCKETS, ctx->members.buckets };
-	conn_send(conn, message, ctx->out);
+	for (size_t i = 0; i < theirs->n; i++)
+		if (theirs->sums[i] != 0 && theirs->sums[i] != ours[i])
+			bucket_set_add(&exchange->differ, i);
 }
 
-/* Needs no deadline: the PINGs of our connections wake us. */
-static void force_digest(struct member_ctx *ctx)
+/* We ask one neighbour at a time, so that no entry comes twice. A neighbour that does not answer
+ * delays the others only for ANTI_ENTROPY_PATIENCE_MS. Returns NULL if nobody is to be asked. */
+static struct conn *next_to_ask(const struct anti_entropy *engine, struct instant *ret_at)
 {
-	struct repair *repair = &ctx->repair;
-	bool first = repair->forced_at.ms == 0;
-	struct conn *chosen = NULL;
-
-	if (!instant_reached(ctx->out->now, repair->forced_at))
-		return;
-	repair->forced_at = instant_add_ms(
-		ctx->out->now, prng_jitter_ms(&ctx->node->prng, ANTI_ENTROPY_FORCED_MS, 50));
-	if (first)
-		return;
-	ctx->members.digest = members_recompute(&ctx->members, ctx->members.buckets);
-	for (size_t i = 0, n_up = 0; i < ctx->conns.n; i++)
-		if (ctx->conns.items[i]->state == CONN_UP &&
-		    prng_below(&ctx->node->prng, ++n_up) == 0)
-			chosen = ctx->conns.items[i];
-	if (chosen)
-		chosen->repair.digest_due = true;
-}
-
-/* ---- fetching */
-
-static void begin_fetch(struct conn_repair *repair)
-{
-	static const struct bucket_set none;
-
-	repair->fetching = memcmp(&repair->later, &none, sizeof(none)) != 0;
-	repair->buckets = repair->later;
-	repair->later = none;
-	repair->cursor = (struct uid){ 0 };
-}
-
-void anti_entropy_digest(struct member_ctx *ctx, struct conn *conn, const struct digest *digest)
-{
-	struct conn_repair *repair = &conn->repair;
-
-	repair->later = (struct bucket_set){ 0 };
-	for (size_t i = 0; i < digest->n; i++)
-		if (digest->sums[i] != 0 && digest->sums[i] != ctx->members.buckets[i])
-			repair->later.b[i / 8] |= (uint8_t)(1 << i % 8);
-	if (!repair->awaits_page && uid_is_zero(&repair->cursor))
-		begin_fetch(repair);
-}
-
-bool anti_entropy_is_bulk(const struct delta *delta)
-{
-	return delta->page && delta->n_members > ANTI_ENTROPY_FLOOD_MAX;
-}
-
-void anti_entropy_page(struct member_ctx *ctx, struct conn *conn, const struct delta *delta)
-{
-	struct conn_repair *repair = &conn->repair;
-
-	/* A newcomer ignores records until it trusts a ledger, and must fetch them then. */
-	if (ctx->view->version == 0) {
-		memset(&repair->later, 0xff, sizeof(repair->later));
-		begin_fetch(repair);
-	}
-	if (!delta->page || !repair->awaits_page)
-		return;
-	repair->awaits_page = false;
-	if (uid_cmp(&delta->cursor, &repair->cursor) > 0) {
-		repair->cursor = delta->cursor;
-		return;
-	}
-	for (size_t i = 0; repair->got_bulk && i < ctx->conns.n; i++)
-		ctx->conns.items[i]->repair.digest_due |= ctx->conns.items[i] != conn;
-	repair->got_bulk = false;
-	begin_fetch(repair);
-}
-
-/* Neighbours take turns, and each request lists what the others have brought. NULL: none. */
-static struct conn *next_to_ask(const struct member_ctx *ctx, struct instant *ret_at)
-{
-	struct instant patience = { 0 };
+	const struct member_ctx *ctx = engine->member;
+	struct instant patience = { 0 }, at = instant_never();
 	struct conn *next = NULL;
 
-	for (size_t i = 0; i < ctx->conns.n && ctx->view->version > 0; i++) {
-		struct conn *conn = ctx->conns.items[i];
-		const struct conn_repair *repair = &conn->repair;
+	FOR_EACH_CONN (conn, &ctx->conns) {
+		const struct exchange *exchange = exchange_with(engine, conn);
 
-		if (repair->awaits_page)
-			patience = later_of(patience, instant_add_ms(repair->asked_at,
-								     ANTI_ENTROPY_PATIENCE_MS));
-		else if (repair->fetching && anti_entropy_is_idle(ctx, conn) &&
-			 !unjoined_include(ctx, conn) && !backpressure_is_quiet(ctx, conn) &&
-			 (!next || instant_after(next->repair.asked_at, repair->asked_at)))
+		if (exchange->awaits_page) {
+			if (!MUTANT(slices_from_all_at_once))
+				patience = instant_max(patience,
+						       instant_add_ms(exchange->asked_at,
+								      ANTI_ENTROPY_PATIENCE_MS));
+		} else if (exchange->wants_page && ctx->view->version > 0 && is_idle(ctx, conn) &&
+			   !unjoined_include(ctx, conn) && !backpressure_is_quiet(ctx, conn) &&
+			   instant_after(at, exchange->ask_at)) {
 			next = conn;
+			at = exchange->ask_at;
+		}
 	}
-	*ret_at = next ? later_of(patience, instant_add_ms(next->repair.asked_at, CONN_FLUSH_MS))
-		       : instant_never();
+	*ret_at = instant_max(patience, at);
 	return next;
 }
 
-static void ask_for_page(struct member_ctx *ctx, struct conn *conn)
+/* The neighbour that was served longest ago comes first, so that a greedy one starves nobody. */
+static struct conn *next_to_serve(const struct anti_entropy *engine, struct instant *ret_at)
 {
-	const struct members *members = &ctx->members;
-	struct conn_repair *repair = &conn->repair;
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
-	uint64_t *leaves = out_alloc(ctx->out, WANT_LEAVES_MAX * sizeof(*leaves));
-	struct want_members *want = &message->want_members;
-	size_t at = members_count_upto(members, &repair->cursor);
-
-	message->type = MESSAGE_WANT_MEMBERS;
-	*want = (struct want_members){ .buckets = repair->buckets,
-				       .after = repair->cursor,
-				       .leaves = leaves };
-	while ((at = next_in_buckets(members, &want->buckets, at)) < members->n) {
-		const struct member *member = members->slots[members->ring[at++]];
-
-		leaves[want->n_leaves++] = members_leaf(member);
-		if (want->n_leaves == WANT_LEAVES_MAX) {
-			want->upto = member->uid;
-			break;
-		}
-	}
-	repair->awaits_page = true;
-	repair->asked_at = ctx->out->now;
-	conn_send(conn, message, ctx->out);
-}
-
-/* ---- serving */
-
-void anti_entropy_request(struct conn *conn, const struct want_members *request)
-{
-	struct want_members *copy =
-		xcalloc(1, sizeof(*copy) + request->n_leaves * sizeof(uint64_t));
-	uint64_t *leaves = (uint64_t *)(copy + 1);
-
-	for (size_t i = 0; i < request->n_leaves; i++)
-		leaves[i] = request->leaves[i];
-	*copy = *request;
-	copy->leaves = leaves;
-	free(conn->repair.request);
-	conn->repair.request = copy;
-}
-
-static struct conn *next_to_serve(const struct member_ctx *ctx, struct instant *ret_at)
-{
+	struct instant served_at = instant_never();
 	struct conn *next = NULL;
 
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		struct conn *conn = ctx->conns.items[i];
+	FOR_EACH_CONN (conn, &engine->member->conns) {
+		const struct exchange *exchange = exchange_with(engine, conn);
 
-		if (conn->repair.request && anti_entropy_is_idle(ctx, conn) &&
-		    (!next || instant_after(next->repair.served_at, conn->repair.served_at)))
+		if (exchange->request && is_idle(engine->member, conn) &&
+		    instant_after(served_at, exchange->served_at)) {
 			next = conn;
+			served_at = exchange->served_at;
+		}
 	}
-	*ret_at = next ? instant_add_ms(next->repair.served_at, CONN_FLUSH_MS) : instant_never();
-	if (ctx->repair.n_pages == ANTI_ENTROPY_PAGES_PER_TICK)
-		*ret_at = later_of(*ret_at, instant_add_ms(ctx->repair.tick_at, CONN_FLUSH_MS));
+	*ret_at = instant_max(engine->serve_at,
+			      instant_add_ms(served_at, engine->ops->serve_interval_ms));
 	return next;
 }
 
-static bool lists_leaf(const struct want_members *want, uint64_t leaf)
+void anti_entropy_run(struct anti_entropy *engine)
 {
-	for (size_t i = 0; i < want->n_leaves; i++)
-		if (want->leaves[i] == leaf)
-			return true;
-	return false;
-}
+	struct instant now = engine->member->out->now, at;
+	struct conn *next;
 
-static void serve_page(struct member_ctx *ctx, struct conn *conn)
-{
-	const struct members *members = &ctx->members;
-	const struct want_members *want = conn->repair.request;
-	size_t at = members_count_upto(members, &want->after);
-	size_t end = uid_is_zero(&want->upto) ? members->n
-					      : members_count_upto(members, &want->upto);
-	struct gossip_batch batch = { 0 };
-	struct uid cursor = want->upto;
-	struct message *message;
-
-	while ((at = next_in_buckets(members, &want->buckets, at)) < end) {
-		uint32_t slot = members->ring[at++];
-
-		if (!lists_leaf(want, members_leaf(members->slots[slot])) &&
-		    !gossip_batch_add(ctx, &batch, slot)) {
-			cursor = members->slots[slot]->uid;
-			break;
+	FOR_EACH_CONN (conn, &engine->member->conns)
+		if (exchange_with(engine, conn)->digest_due && is_idle(engine->member, conn)) {
+			exchange_with(engine, conn)->digest_due = false;
+			engine->ops->send_digest(engine->owner, conn);
 		}
+	if ((next = next_to_ask(engine, &at)) && instant_reached(now, at)) {
+		exchange_with(engine, next)->awaits_page = true;
+		exchange_with(engine, next)->asked_at = now;
+		engine->ops->send_request(engine->owner, next);
 	}
-	message = gossip_batch_message(ctx, conn, &batch);
-	message->delta.page = true;
-	message->delta.cursor = cursor;
-	conn_send(conn, message, ctx->out);
-	free(conn->repair.request);
-	conn->repair.request = NULL;
-	conn->repair.served_at = ctx->out->now;
-	if (instant_diff_ms(ctx->out->now, ctx->repair.tick_at) >= CONN_FLUSH_MS) {
-		ctx->repair.tick_at = ctx->out->now;
-		ctx->repair.n_pages = 0;
+	while ((next = next_to_serve(engine, &at)) && instant_reached(now, at)) {
+		struct exchange *exchange = exchange_with(engine, next);
+
+		engine->ops->send_page(engine->owner, next, exchange->request);
+		free(exchange->request);
+		exchange->request = NULL;
+		exchange->served_at = now;
 	}
-	ctx->repair.n_pages++;
 }
 
-void anti_entropy_run(struct member_ctx *ctx)
-{
-	struct instant at;
-	struct conn *conn;
-
-	force_digest(ctx);
-	for (size_t i = 0; i < ctx->conns.n; i++)
-		if (ctx->conns.items[i]->repair.digest_due &&
-		    anti_entropy_is_idle(ctx, ctx->conns.items[i]))
-			send_digest(ctx, ctx->conns.items[i]);
-	if ((conn = next_to_ask(ctx, &at)) && instant_reached(ctx->out->now, at))
-		ask_for_page(ctx, conn);
-	while ((conn = next_to_serve(ctx, &at)) && instant_reached(ctx->out->now, at))
-		serve_page(ctx, conn);
-}
-
-struct instant anti_entropy_deadline(const struct member_ctx *ctx)
+struct instant anti_entropy_deadline(const struct anti_entropy *engine)
 {
 	struct instant ask_at, serve_at;
 
-	(void)next_to_ask(ctx, &ask_at);
-	(void)next_to_serve(ctx, &serve_at);
+	(void)next_to_ask(engine, &ask_at);
+	(void)next_to_serve(engine, &serve_at);
 	return instant_min(ask_at, serve_at);
 }

@@ -42,10 +42,10 @@ static void conn_free(struct conn *conn)
 {
 	bitmap_done(&conn->dirty);
 	receiver_done(&conn->feed.receiver);
-	free(conn->repair.request);
 	bitmap_done(&conn->dirty_slices);
 	bitmap_done(&conn->slices.wanted);
-	free(conn->slices.request);
+	for (int table = 0; table < TABLE_COUNT; table++)
+		free(conn->exchanges[table].request);
 	free(conn);
 }
 
@@ -69,7 +69,8 @@ struct conn *conns_add(struct conns *conns, uint32_t id, bool dialled,
 	conn->since = conn->heard = now;
 	conn->deadline = instant_add_ms(now, dialled ? CONN_CONNECT_MS : CONN_GREET_MS);
 	conn->retire_at = conn->ping_at = conn->flush_at = conn->blocked_since = instant_never();
-	conn->repair.differ_since = conn->slices.differ_since = instant_never();
+	for (int table = 0; table < TABLE_COUNT; table++)
+		conn->exchanges[table].differ_since = instant_never();
 	conn->ledger_behind_since = instant_never();
 	bitmap_init(&conn->dirty);
 	receiver_init(&conn->feed.receiver);
@@ -221,6 +222,15 @@ void conn_send(struct conn *conn, const struct message *message, struct out *out
 	action->send.message = message;
 	if (instant_is_never(conn->blocked_since))
 		conn->blocked_since = out->now;
+}
+
+struct message *conn_send_new(struct conn *conn, enum message_type type, struct out *out)
+{
+	struct message *message = out_alloc(out, sizeof(*message));
+
+	message->type = type;
+	conn_send(conn, message, out);
+	return message;
 }
 
 void conn_bye(struct conn *conn, enum bye_reason reason, const char *text, struct out *out)

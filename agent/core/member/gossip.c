@@ -237,7 +237,7 @@ static void receive_record(struct member_ctx *ctx, struct conn *conn,
 		if (uid_eq(&update->uid, &ctx->settings->uid) && node_own_row(ctx->node))
 			outdo(ctx, conn, update);
 		else if (bulk)
-			conn->repair.got_bulk = true;
+			conn->records.got_bulk = true;
 		else
 			spread_paced(ctx, slot, conn);
 	}
@@ -249,8 +249,12 @@ static void receive_record(struct member_ctx *ctx, struct conn *conn,
 		gossip_self_changed(ctx);
 }
 
-void gossip_delta(struct member_ctx *ctx, struct conn *conn, const struct delta *delta, bool bulk)
+void gossip_delta(struct member_ctx *ctx, struct conn *conn, const struct delta *delta)
 {
+	/* Our other neighbours probably have the members of a large page. They get a digest instead
+	 * of a flood. */
+	bool bulk = delta->page && delta->n_members > ANTI_ENTROPY_FLOOD_MAX;
+
 	for (size_t i = 0; i < delta->n_members && conn->state == CONN_UP; i++)
 		receive_record(ctx, conn, &delta->members[i], bulk);
 }

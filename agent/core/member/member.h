@@ -47,31 +47,64 @@ enum {
 	ANTI_ENTROPY_FLOOD_MAX = 16, /* new members in a larger page are announced by a DIGEST */
 };
 
-struct conn_repair {
+/* The tables that every agent holds in full, and that anti-entropy keeps equal. */
+enum gossip_table { TABLE_RECORDS, TABLE_SLICES, TABLE_COUNT };
+
+/* The exchange of one table with one neighbour. */
+struct exchange {
 	bool compared; /* a PING has come */
 	bool digest_due;
 	struct instant differ_since; /* never: the digests agree */
+	struct bucket_set differ;    /* these buckets differ, and are not being fetched yet */
 
-	bool fetching, awaits_page, got_bulk;
-	struct bucket_set buckets, later; /* being fetched; found different in the meantime */
-	struct uid cursor;
-	struct instant asked_at;
+	bool wants_page, awaits_page;
+	struct instant asked_at, ask_at; /* the last request, and the earliest time for the next */
 
-	struct want_members *request; /* the neighbour's, unanswered; owned with its leaves */
+	void *request; /* owned; the neighbour's unanswered request, in the table's own type */
 	struct instant served_at;
 };
 
-/* Repair is the last class of sending: all else has left, the ledger above all. */
-bool anti_entropy_is_idle(const struct member_ctx *ctx, const struct conn *conn);
-void anti_entropy_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping);
-void anti_entropy_digest(struct member_ctx *ctx, struct conn *conn, const struct digest *digest);
-void anti_entropy_request(struct conn *conn, const struct want_members *request);
-/* After gossip_delta(). */
-void anti_entropy_page(struct member_ctx *ctx, struct conn *conn, const struct delta *delta);
-/* The other neighbours probably have these records: they are not flooded. */
-bool anti_entropy_is_bulk(const struct delta *delta);
-void anti_entropy_run(struct member_ctx *ctx);
-struct instant anti_entropy_deadline(const struct member_ctx *ctx);
+/* What differs between the tables. Each function gets the `owner` of struct anti_entropy. */
+struct anti_entropy_ops {
+	enum gossip_table table;
+	int64_t serve_interval_ms; /* between two pages to one neighbour */
+	void (*send_digest)(void *owner, struct conn *conn);
+	void (*send_request)(void *owner, struct conn *conn);
+	void (*send_page)(void *owner, struct conn *conn, const void *request);
+};
+
+struct anti_entropy {
+	const struct anti_entropy_ops *ops;
+	void *owner;
+	const struct member_ctx *member;
+	struct instant serve_at; /* send_page() may set this, to limit the rate of all pages */
+};
+
+/* `differ` says whether the digest in the PING differs from ours. */
+void anti_entropy_ping(const struct anti_entropy *engine, struct conn *conn,
+		       const struct ping *ping, bool differ);
+/* Adds to exchange->differ the buckets in which the neighbour may have something that we lack. */
+void anti_entropy_compare(struct exchange *exchange, const struct digest *theirs,
+			  const uint64_t ours[static MEMBER_BUCKETS]);
+void anti_entropy_run(struct anti_entropy *engine);
+struct instant anti_entropy_deadline(const struct anti_entropy *engine);
+
+/* ---- records_sync.c */
+
+/* Our position in the fetch of a neighbour's member records. */
+struct conn_records {
+	struct bucket_set buckets;
+	struct uid cursor;
+	bool got_bulk; /* new members came that were not flooded */
+};
+
+void records_sync_init(struct member_ctx *ctx);
+void records_sync_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping);
+void records_sync_digest(struct member_ctx *ctx, struct conn *conn, const struct digest *digest);
+void records_sync_request(struct conn *conn, const struct want_members *request);
+/* Call this for each DELTA, after gossip_delta(). */
+void records_sync_page(struct member_ctx *ctx, struct conn *conn, const struct delta *delta);
+void records_sync_run(struct member_ctx *ctx);
 
 /* ---- conn.c */
 
@@ -123,21 +156,11 @@ struct conn_term {
 	bool vouched; /* by the leader of our term */
 };
 
-/* Anti-entropy for the pods of other nodes (policy/endpoints_sync.c). */
+/* Our position in the fetch of a neighbour's endpoint slices (policy/endpoints_sync.c). */
 struct conn_slices {
-	bool compared; /* a PING has come */
-	bool digest_due;
-	struct instant differ_since; /* never: the digests agree */
-
-	bool differs, wants;      /* the next two may have a bit */
-	struct bucket_set differ; /* they become wanted blocks once we have its ledger */
-	struct bitmap wanted;     /* blocks */
-	size_t n_asked;           /* 0: no page is awaited */
-	uint16_t asked[FRAME_SLICES_MAX];
-	struct instant asked_at, rests_until;
-
-	struct slices_request *request; /* the neighbour's, unanswered; owned */
-	struct instant served_at;
+	struct bitmap wanted; /* the blocks that we still have to ask for */
+	size_t n_asked;
+	uint16_t asked[FRAME_SLICES_MAX]; /* the blocks of the unanswered request */
 };
 
 struct conn {
@@ -185,7 +208,8 @@ struct conn {
 	struct instant commanded_at;        /* COMMAND connections: last use */
 	uint32_t n_unanswered;              /* commands received here */
 	uint32_t ping_seq;
-	struct conn_repair repair;
+	struct exchange exchanges[TABLE_COUNT];
+	struct conn_records records;
 	struct bitmap dirty_slices; /* blocks whose newest slice the neighbour may lack */
 	size_t dirty_slices_from;
 	struct conn_slices slices;
@@ -210,6 +234,12 @@ struct conns {
 		struct instant until;
 	} shunned[CONN_SHUNNED_MAX];
 };
+
+/* Declares `conn`, and visits each connection. The body may close one, but must not add one. */
+#define FOR_EACH_CONN(conn, conns)                                                              \
+	for (struct conn **conn##_at = (conns)->items, *conn;                                   \
+	     conn##_at && conn##_at < (conns)->items + (conns)->n && (conn = *conn##_at, true); \
+	     conn##_at++)
 
 void conns_init(struct conns *conns);
 void conns_done(struct conns *conns);
@@ -242,6 +272,8 @@ void conn_shun(struct conns *conns, struct conn *conn, const char *what, struct 
 void conn_close(struct conn *conn, const char *reason, struct out *out);
 /* Send one message; the pointer must live in the step's arena. */
 void conn_send(struct conn *conn, const struct message *message, struct out *out);
+/* Sends an empty message, which the caller fills. Nothing is encoded before the step ends. */
+struct message *conn_send_new(struct conn *conn, enum message_type type, struct out *out);
 /* Something waits to be sent: schedules the next flush. */
 void conn_touch(struct conn *conn, struct instant now);
 /* True once `differ` has lasted long enough; the flood is usually on its way, so repair waits. */
@@ -488,8 +520,7 @@ void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret);
 void gossip_self_changed(struct member_ctx *ctx);
 void gossip_say(struct member_ctx *ctx, bool has_block); /* our own record, if it changed */
 void gossip_conn_up(struct member_ctx *ctx, struct conn *conn);
-/* bulk: new members are not flooded; repair announces them. */
-void gossip_delta(struct member_ctx *ctx, struct conn *conn, const struct delta *delta, bool bulk);
+void gossip_delta(struct member_ctx *ctx, struct conn *conn, const struct delta *delta);
 void gossip_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping);
 void gossip_view_changed(struct member_ctx *ctx); /* removes the records of ended sessions */
 void gossip_flush(struct member_ctx *ctx);        /* what is due on writable connections */

@@ -16,9 +16,10 @@ struct adopt {
 /* NULL, or why a peer in this cluster is refused. */
 const char *adopt_mismatch(struct member_ctx *ctx, const struct uuid *cluster, bool dialled);
 
-/* ---- anti_entropy.c */
+/* ---- records_sync.c */
 
-struct repair {
+struct records_sync {
+	struct anti_entropy engine;
 	struct instant forced_at, tick_at;
 	uint32_t n_pages; /* sent since tick_at */
 };
@@ -258,7 +259,7 @@ struct member_ctx {
 	struct members members;
 	struct crowd crowd;
 	struct gossip gossip;
-	struct repair repair;
+	struct records_sync sync;
 	struct conns conns;
 	struct keys keys;
 	struct dial dial;

@@ -156,5 +156,5 @@ struct instant slices_deadline(const struct policy_ctx *ctx)
 	const struct slices *slices = ctx->slices;
 
 	return instant_min(instant_min(slices->stand_ins_end_at, slices->say_at),
-			   instant_min(slices->release_at, slices_repair_deadline(ctx)));
+			   instant_min(slices->release_at, slices_sync_deadline(ctx)));
 }

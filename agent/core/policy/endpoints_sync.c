@@ -1,15 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Slices and identities that the flood did not bring (protocol.md 2.14). Each side of a connection
- * fetches for itself, from one neighbour at a time, so nothing comes twice:
- *
- *   PING         -->  the digests differ
- *                <--  SLICE_DIGEST: 256 sums
- *   WANT_SLICES  -->  blocks of the buckets that differ, with our leaves; ids of lacking identities
- *                <--  SLICES: one page
- *
- * A change that does not fit our slice, or names an identity that we lack, begins at the third
- * line.
+ * Anti-entropy for the endpoint slices (protocol.md 2.14); member/anti_entropy.c has the engine. A
+ * request (WANT_SLICES) names blocks, and the identities that we lack. We also send one without a
+ * digest, when a flooded change does not fit our slice or names an unknown identity.
  */
 #include "core/policy/private.h"
 
@@ -31,47 +24,26 @@ struct slices_request {
 
 /* ---- digests */
 
-void slices_repair_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping)
+void slices_sync_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping)
 {
-	struct conn_slices *state = &conn->slices;
-	bool differ = ping->slices_digest != ctx->slices->digest;
-
-	if (!state->compared) {
-		state->compared = true;
-		state->digest_due = differ;
-	} else if (ping->ledger_version == ctx->view->version &&
-		   conn_differed(&state->differ_since, differ, ctx->out->now,
-				 ctx->crowd->slack_ms)) {
-		state->differ_since = ctx->out->now;
-		state->digest_due = true;
-	}
-	ctx->slices->repairs |= state->digest_due;
+	anti_entropy_ping(&ctx->slices->engine, conn, ping,
+			  ping->slices_digest != ctx->slices->digest);
+	ctx->slices->sync_pending |= conn->exchanges[TABLE_SLICES].digest_due;
 }
 
-static void send_digest(struct policy_ctx *ctx, struct conn *conn)
+static void send_digest(void *owner, struct conn *conn)
 {
-	struct message *message;
+	struct policy_ctx *ctx = owner;
 
-	conn->slices.digest_due = false;
-	if (ctx->slices->digest == 0 || backpressure_is_quiet(ctx->member, conn))
-		return;
-	message = out_alloc(ctx->out, sizeof(*message));
-	message->type = MESSAGE_SLICE_DIGEST;
-	message->digest = (struct digest){ MEMBER_BUCKETS, ctx->slices->sums };
-	conn_send(conn, message, ctx->out);
+	if (ctx->slices->digest != 0 && !backpressure_is_quiet(ctx->member, conn))
+		conn_send_new(conn, MESSAGE_SLICE_DIGEST, ctx->out)->digest =
+			(struct digest){ MEMBER_BUCKETS, ctx->slices->sums };
 }
 
-static void note_bucket(struct policy_ctx *ctx, struct conn *conn, size_t bucket)
+void slices_sync_digest(struct policy_ctx *ctx, struct conn *conn, const struct digest *digest)
 {
-	conn->slices.differ.b[bucket / 8] |= (uint8_t)(1 << bucket % 8);
-	conn->slices.differs = ctx->slices->repairs = true;
-}
-
-void slices_repair_digest(struct policy_ctx *ctx, struct conn *conn, const struct digest *digest)
-{
-	for (size_t i = 0; i < digest->n; i++)
-		if (digest->sums[i] != 0 && digest->sums[i] != ctx->slices->sums[i])
-			note_bucket(ctx, conn, i);
+	anti_entropy_compare(&conn->exchanges[TABLE_SLICES], digest, ctx->slices->sums);
+	ctx->slices->sync_pending = true;
 }
 
 /* ---- fetching */
@@ -79,55 +51,29 @@ void slices_repair_digest(struct policy_ctx *ctx, struct conn *conn, const struc
 void slices_want(struct policy_ctx *ctx, struct conn *conn, size_t block)
 {
 	bitmap_set(&conn->slices.wanted, block);
-	conn->slices.wants = ctx->slices->repairs = true;
+	conn->exchanges[TABLE_SLICES].wants_page = ctx->slices->sync_pending = true;
 }
 
 void slices_want_later(struct policy_ctx *ctx, struct conn *conn, uint32_t block)
 {
-	note_bucket(ctx, conn, slices_bucket(block));
+	bucket_set_add(&conn->exchanges[TABLE_SLICES].differ, slices_bucket(block));
+	ctx->slices->sync_pending = true;
 }
 
-/* A newcomer has the digest before the ledger that names the blocks. */
+/* Turns the buckets that differ into blocks. This waits for the neighbour's ledger, because a new
+ * node gets the digest before it knows which blocks exist. */
 static void want_differing(struct policy_ctx *ctx, struct conn *conn)
 {
-	struct conn_slices *state = &conn->slices;
+	struct exchange *exchange = &conn->exchanges[TABLE_SLICES];
 
-	if (!state->differs || state->wants || state->n_asked > 0 || ctx->view->version == 0 ||
-	    ctx->view->version < conn->has_version)
+	if (!bucket_set_any(&exchange->differ) || exchange->wants_page || exchange->awaits_page ||
+	    ctx->view->version == 0 || ctx->view->version < conn->has_version)
 		return;
-	for (uint32_t block = 0; block < ctx->view->n_blocks; block++) {
-		uint8_t bucket = slices_bucket(block);
-
+	for (uint32_t block = 0; block < ctx->view->n_blocks; block++)
 		if (ctx->view->blocks[block].state == BLOCK_OWNED &&
-		    (state->differ.b[bucket / 8] & 1 << bucket % 8))
+		    bucket_set_has(&exchange->differ, slices_bucket(block)))
 			slices_want(ctx, conn, block);
-	}
-	state->differ = (struct bucket_set){ 0 };
-	state->differs = false;
-}
-
-/* Neighbours take turns. NULL: none is to be asked. */
-static struct conn *next_to_ask(const struct policy_ctx *ctx, struct instant *ret_at)
-{
-	struct instant patience = { 0 };
-	struct conn *next = NULL;
-
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		struct conn *conn = ctx->conns->items[i];
-		const struct conn_slices *state = &conn->slices;
-
-		if (state->n_asked > 0 && !MUTANT(slices_from_all_at_once))
-			patience = instant_max(patience, instant_add_ms(state->asked_at,
-									ANTI_ENTROPY_PATIENCE_MS));
-		if (state->n_asked == 0 && state->wants &&
-		    anti_entropy_is_idle(ctx->member, conn) &&
-		    !unjoined_include(ctx->member, conn) &&
-		    !backpressure_is_quiet(ctx->member, conn) &&
-		    (!next || instant_after(next->slices.rests_until, state->rests_until)))
-			next = conn;
-	}
-	*ret_at = next ? instant_max(patience, next->slices.rests_until) : instant_never();
-	return next;
+	exchange->differ = (struct bucket_set){ 0 };
 }
 
 /* One that came for another slice is taken when the page is here. */
@@ -164,11 +110,12 @@ static bool list_block(struct policy_ctx *ctx, struct slices_request *request, u
 	return true;
 }
 
-static void ask_for_page(struct policy_ctx *ctx, struct conn *conn)
+static void send_request(void *owner, struct conn *conn)
 {
+	struct policy_ctx *ctx = owner;
 	struct conn_slices *state = &conn->slices;
 	struct slices_request *request = out_alloc(ctx->out, sizeof(*request));
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
+	struct message *message = conn_send_new(conn, MESSAGE_WANT_SLICES, ctx->out);
 	size_t block = 0;
 
 	while ((block = bitmap_next(&state->wanted, block)) != BITMAP_NONE &&
@@ -176,15 +123,12 @@ static void ask_for_page(struct policy_ctx *ctx, struct conn *conn)
 		state->asked[state->n_asked++] = (uint16_t)block;
 		bitmap_clear(&state->wanted, block);
 	}
-	state->wants = block != BITMAP_NONE;
-	state->asked_at = ctx->out->now;
-	message->type = MESSAGE_WANT_SLICES;
+	conn->exchanges[TABLE_SLICES].wants_page = block != BITMAP_NONE;
 	message->want_slices = (struct want_slices){ .n_blocks = request->n_blocks,
 						     .blocks = request->blocks,
 						     .leaves = request->leaves,
 						     .n_kinds = request->n_kinds,
 						     .kinds = request->kinds };
-	conn_send(conn, message, ctx->out);
 }
 
 /* A neighbour that brought nothing is not asked for those identities again until its next
@@ -200,13 +144,15 @@ void slices_paged(struct policy_ctx *ctx, struct conn *conn, uint32_t n_done, bo
 			slices_want(ctx, conn, state->asked[i]);
 	}
 	state->n_asked = 0;
-	state->rests_until = instant_add_ms(ctx->out->now, gained ? 0 : CONN_FLUSH_MS);
+	conn->exchanges[TABLE_SLICES].awaits_page = false;
+	conn->exchanges[TABLE_SLICES].ask_at =
+		instant_add_ms(ctx->out->now, gained ? 0 : CONN_FLUSH_MS);
 }
 
 /* ---- serving */
 
-void slices_repair_request(struct policy_ctx *ctx, struct conn *conn,
-			   const struct want_slices *request)
+void slices_sync_request(struct policy_ctx *ctx, struct conn *conn,
+			 const struct want_slices *request)
 {
 	struct slices_request *copy = xcalloc(1, sizeof(*copy));
 
@@ -216,29 +162,15 @@ void slices_repair_request(struct policy_ctx *ctx, struct conn *conn,
 	}
 	for (; copy->n_kinds < request->n_kinds; copy->n_kinds++)
 		copy->kinds[copy->n_kinds] = request->kinds[copy->n_kinds];
-	free(conn->slices.request);
-	conn->slices.request = copy;
-	ctx->slices->repairs = true;
+	free(conn->exchanges[TABLE_SLICES].request);
+	conn->exchanges[TABLE_SLICES].request = copy;
+	ctx->slices->sync_pending = true;
 }
 
-static struct conn *next_to_serve(const struct policy_ctx *ctx, struct instant *ret_at)
+static void send_page(void *owner, struct conn *conn, const void *asked)
 {
-	struct conn *next = NULL;
-
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		struct conn *conn = ctx->conns->items[i];
-
-		if (conn->slices.request && anti_entropy_is_idle(ctx->member, conn) &&
-		    (!next || instant_after(next->slices.served_at, conn->slices.served_at)))
-			next = conn;
-	}
-	*ret_at = next ? ctx->slices->serve_at : instant_never();
-	return next;
-}
-
-static void serve_page(struct policy_ctx *ctx, struct conn *conn)
-{
-	struct slices_request *request = conn->slices.request;
+	const struct slices_request *request = asked;
+	struct policy_ctx *ctx = owner;
 	struct slice_frame frame;
 	struct message *message;
 	uint32_t n_done = 0;
@@ -266,64 +198,54 @@ static void serve_page(struct policy_ctx *ctx, struct conn *conn)
 	message->slices.page = true;
 	message->slices.n_done = n_done;
 	conn_send(conn, message, ctx->out);
-	free(request);
-	conn->slices.request = NULL;
-	conn->slices.served_at = ctx->out->now;
 	if (!MUTANT(slices_served_unpaced))
-		ctx->slices->serve_at =
+		ctx->slices->engine.serve_at =
 			instant_add_ms(ctx->out->now, (int64_t)frame.bytes / SERVE_BYTES_PER_MS);
 }
 
 /* ---- each step */
 
+/* The slices of large pages are not flooded. When all have come, each neighbour gets a digest. */
 static void announce_bulk(struct policy_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		const struct conn *conn = ctx->conns->items[i];
-
-		if (conn->state == CONN_UP && (conn->slices.wants || conn->slices.n_asked > 0))
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (conn->state == CONN_UP && (conn->exchanges[TABLE_SLICES].wants_page ||
+					       conn->exchanges[TABLE_SLICES].awaits_page))
 			return;
-	}
 	ctx->slices->got_bulk = false;
-	for (size_t i = 0; i < ctx->conns->n; i++)
-		ctx->conns->items[i]->slices.digest_due |= ctx->conns->items[i]->slices.compared;
+	FOR_EACH_CONN (conn, ctx->conns)
+		conn->exchanges[TABLE_SLICES].digest_due |= conn->exchanges[TABLE_SLICES].compared;
 }
 
-void slices_repair_run(struct policy_ctx *ctx)
+void slices_sync_init(struct policy_ctx *ctx)
 {
-	struct instant at;
-	struct conn *conn;
+	static const struct anti_entropy_ops ops = { TABLE_SLICES, 0, send_digest, send_request,
+						     send_page };
 
-	if (!ctx->slices->repairs && !ctx->slices->got_bulk)
+	ctx->slices->engine =
+		(struct anti_entropy){ .ops = &ops, .owner = ctx, .member = ctx->member };
+}
+
+void slices_sync_run(struct policy_ctx *ctx)
+{
+	if (!ctx->slices->sync_pending && !ctx->slices->got_bulk)
 		return;
 	if (ctx->slices->got_bulk)
 		announce_bulk(ctx);
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		conn = ctx->conns->items[i];
-		if (conn->slices.digest_due && anti_entropy_is_idle(ctx->member, conn))
-			send_digest(ctx, conn);
+	FOR_EACH_CONN (conn, ctx->conns)
 		want_differing(ctx, conn);
-	}
-	if ((conn = next_to_ask(ctx, &at)) && instant_reached(ctx->out->now, at))
-		ask_for_page(ctx, conn);
-	while ((conn = next_to_serve(ctx, &at)) && instant_reached(ctx->out->now, at))
-		serve_page(ctx, conn);
-	ctx->slices->repairs = false;
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		const struct conn_slices *state = &ctx->conns->items[i]->slices;
+	anti_entropy_run(&ctx->slices->engine);
+	ctx->slices->sync_pending = false;
+	FOR_EACH_CONN (conn, ctx->conns) {
+		const struct exchange *exchange = &conn->exchanges[TABLE_SLICES];
 
-		ctx->slices->repairs |= state->digest_due || state->differs || state->wants ||
-					state->request;
+		ctx->slices->sync_pending |= exchange->digest_due || exchange->wants_page ||
+					     exchange->request || bucket_set_any(&exchange->differ);
 	}
 }
 
-struct instant slices_repair_deadline(const struct policy_ctx *ctx)
+struct instant slices_sync_deadline(const struct policy_ctx *ctx)
 {
-	struct instant ask_at, serve_at;
-
-	if (!ctx->slices->repairs)
-		return instant_never();
-	(void)next_to_ask(ctx, &ask_at);
-	(void)next_to_serve(ctx, &serve_at);
-	return instant_min(ask_at, serve_at);
+	return ctx->slices->sync_pending ? anti_entropy_deadline(&ctx->slices->engine)
+					 : instant_never();
 }

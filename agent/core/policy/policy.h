@@ -64,11 +64,12 @@ struct slice {
 
 /* ---- endpoints_sync.c */
 
-void slices_repair_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping);
-void slices_repair_digest(struct policy_ctx *ctx, struct conn *conn, const struct digest *digest);
-void slices_repair_request(struct policy_ctx *ctx, struct conn *conn,
-			   const struct want_slices *request);
-void slices_repair_run(struct policy_ctx *ctx);
+void slices_sync_init(struct policy_ctx *ctx);
+void slices_sync_ping(struct policy_ctx *ctx, struct conn *conn, const struct ping *ping);
+void slices_sync_digest(struct policy_ctx *ctx, struct conn *conn, const struct digest *digest);
+void slices_sync_request(struct policy_ctx *ctx, struct conn *conn,
+			 const struct want_slices *request);
+void slices_sync_run(struct policy_ctx *ctx);
 
 /* ---- endpoints.c */
 

@@ -68,7 +68,7 @@ bool slice_scale_add(struct slice_scale *scale, const struct held_identity *kind
 
 /* ---- endpoints_sync.c */
 
-struct instant slices_repair_deadline(const struct policy_ctx *ctx);
+struct instant slices_sync_deadline(const struct policy_ctx *ctx);
 
 /* ---- endpoints.c */
 
@@ -146,9 +146,9 @@ struct slices {
 	struct instant release_at;
 
 	/* endpoints_sync.c */
-	bool repairs; /* some connection may have work: most steps look at none */
+	bool sync_pending; /* some connection may have work: most steps look at none */
 	bool got_bulk;
-	struct instant serve_at;
+	struct anti_entropy engine;
 };
 
 /* One SLICES message in the making. Begin with slice_frame_init(). */

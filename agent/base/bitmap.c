@@ -42,6 +42,11 @@ void bitmap_clear(struct bitmap *bitmap, size_t bit)
 		bitmap->words[bit / WORD_BITS] &= ~bit_mask(bit);
 }
 
+void bitmap_assign(struct bitmap *bitmap, size_t bit, bool value)
+{
+	(value ? bitmap_set : bitmap_clear)(bitmap, bit);
+}
+
 bool bitmap_test(const struct bitmap *bitmap, size_t bit)
 {
 	return bit / WORD_BITS < bitmap->cap &&

@@ -19,6 +19,7 @@ void bitmap_done(struct bitmap *bitmap);
 
 void bitmap_set(struct bitmap *bitmap, size_t bit);
 void bitmap_clear(struct bitmap *bitmap, size_t bit);
+void bitmap_assign(struct bitmap *bitmap, size_t bit, bool value);
 bool bitmap_test(const struct bitmap *bitmap, size_t bit);
 
 bool bitmap_any(const struct bitmap *bitmap);

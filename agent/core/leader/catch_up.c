@@ -66,9 +66,8 @@ static bool is_awaited(const struct leader_ctx *ctx, size_t position)
 
 static bool neighbour_is_ahead(const struct leader_ctx *ctx, uint64_t version)
 {
-	for (size_t i = 0; i < ctx->conns->n; i++)
-		if (ctx->conns->items[i]->state == CONN_UP &&
-		    ctx->conns->items[i]->has_version > version)
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (conn->state == CONN_UP && conn->has_version > version)
 			return true;
 	return false;
 }
@@ -89,9 +88,7 @@ static bool all_have_shown(struct leader_ctx *ctx)
 
 static bool is_linked_for(const struct leader_ctx *ctx, int64_t ms)
 {
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		const struct conn *conn = ctx->conns->items[i];
-
+	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state == CONN_UP && conn->placed &&
 		    instant_diff_ms(ctx->out->now, conn->since) >= ms &&
 		    (!sign_pk_is_zero(&conn->feed.shows) || ledger_member(ctx->view, &conn->uid)))
@@ -132,9 +129,7 @@ static void count_followers(struct leader_ctx *ctx)
 		ctx->witness.n_followers_awaited = 0;
 	if (ctx->witness.n_followers_awaited == 0 || !leader_is_active(ctx->node->leader))
 		return;
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		const struct conn *conn = ctx->conns->items[i];
-
+	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state != CONN_UP || !ledger_member(ctx->view, &conn->uid))
 			continue;
 		n_linked++;

@@ -8,14 +8,12 @@
 
 static void reply_to(struct leader_ctx *ctx, struct conn *conn, const struct reply *reply)
 {
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
+	struct message *message = conn_send_new(conn, MESSAGE_REPLY, ctx->out);
 
-	message->type = MESSAGE_REPLY;
 	message->reply = *reply;
 	conn->n_unanswered--;
 	conn->commanded_at = ctx->out->now;
 	conn->flush_at = ctx->out->now; /* only the ledger confirms a command */
-	conn_send(conn, message, ctx->out);
 }
 
 static uint64_t number_of(const struct command *command)

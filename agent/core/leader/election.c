@@ -136,9 +136,7 @@ static const struct conn *rival_to_outbid(const struct leader_ctx *ctx)
 {
 	const struct conn *rival = NULL;
 
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		const struct conn *conn = ctx->conns->items[i];
-
+	FOR_EACH_CONN (conn, ctx->conns) {
 		if (trust_is_rival(ctx->replica, conn) &&
 		    instant_diff_ms(ctx->out->now, conn->term.since) >= ELECTION_RIVAL_MS &&
 		    GUARD(outbid_bounded,

@@ -75,9 +75,9 @@ static uint64_t highest_claim(const struct leader_ctx *ctx)
 {
 	uint64_t term = ctx->trust->term;
 
-	for (size_t i = 0; i < ctx->conns->n; i++)
-		if (ctx->conns->items[i]->term.number > term)
-			term = ctx->conns->items[i]->term.number;
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (conn->term.number > term)
+			term = conn->term.number;
 	return term;
 }
 
@@ -182,8 +182,8 @@ static bool nobody_knows_more(const struct leader_ctx *ctx)
 {
 	const struct shared *shared = &ctx->shared;
 
-	for (size_t i = 0; i < ctx->conns->n; i++)
-		if (ctx->conns->items[i]->has_version > shared->value.version)
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (conn->has_version > shared->value.version)
 			return false;
 	return !member_is_offered_cluster(ctx->member) &&
 	       (dial_platform_asked(ctx->member) ||
@@ -532,8 +532,8 @@ static int64_t longest_rest_ms(const struct leader_ctx *ctx)
 
 bool k8s_store_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
 {
-	for (size_t i = 0; i < ctx->conns->n; i++)
-		if (ledger_term_of(ctx->conns->items[i]->has_version) > term)
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (ledger_term_of(conn->has_version) > term)
 			return true;
 	return false;
 }

@@ -217,9 +217,7 @@ static const struct peer_row *row_behind(const struct leader_ctx *ctx, const str
 /* A member counts with any boot: all nodes may have come back with new addresses. */
 bool leader_may_be_cut_off(const struct leader_ctx *ctx, const struct uid *sought)
 {
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		const struct conn *conn = ctx->conns->items[i];
-
+	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state == CONN_UP && is_third(ctx, row_behind(ctx, conn), sought) &&
 		    instant_diff_ms(ctx->out->now, conn->heard) <= SESSION_CHECK_WITNESS_MS)
 			return false;

@@ -48,8 +48,8 @@ bool backpressure_is_quiet(const struct member_ctx *ctx, const struct conn *conn
 {
 	if (conn->want != CONN_WANT_COMMAND || !backpressure_is_here(ctx))
 		return false;
-	for (size_t i = 0; i < ctx->conns.n; i++)
-		if (conn_is_lasting(ctx->conns.items[i]))
+	FOR_EACH_CONN (other, &ctx->conns)
+		if (conn_is_lasting(other))
 			return true;
 	return false;
 }
@@ -91,9 +91,7 @@ void backpressure_adapt_tick(struct member_ctx *ctx)
 		*slack_ms = 0;
 		return;
 	}
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		const struct conn *conn = ctx->conns.items[i];
-
+	FOR_EACH_CONN (conn, &ctx->conns) {
 		due = instant_min(due, conn->ping_at);
 		if (instant_is_never(conn->blocked_since))
 			due = instant_min(due, conn->flush_at);

@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Connections between agents, from dial to close. conn.c holds the table and the state machine,
- * dial.c decides whom to dial, hello.c what a HELLO is worth, gossip.c what to say over a
- * connection that is UP. io/os/tcp does the rest.
+ * Connections between agents, from dial to close. This file holds their table and their state
+ * machine. The sockets themselves are in io/os/tcp.c.
  *
  *   CONNECT --connected--> HANDSHAKE --secured--> HELLO --both said--> UP
  *      |                      |                     |                  |
- *      +----------------------+--- any error -------+------------------+--> (closed: freed)
- *                                                   +---- our BYE -----+--> DRAIN --> (closed:
- * freed)
+ *      +----------------------+--- any error -------+------------------+--> closed
+ *                                                   +---- our BYE -----+--> DRAIN --> closed
  *
  * An accepted connection begins in HANDSHAKE. Limits: 2 s for CONNECT, 5 s in all until UP, 2 s of
  * DRAIN, 12 s of silence.
@@ -51,8 +49,8 @@ static void conn_free(struct conn *conn)
 
 void conns_done(struct conns *conns)
 {
-	for (size_t i = 0; i < conns->n; i++)
-		conn_free(conns->items[i]);
+	FOR_EACH_CONN (conn, conns)
+		conn_free(conn);
 	free(conns->items);
 	*conns = (struct conns){ 0 };
 }
@@ -72,7 +70,6 @@ struct conn *conns_add(struct conns *conns, uint32_t id, bool dialled,
 	for (int table = 0; table < TABLE_COUNT; table++)
 		conn->exchanges[table].differ_since = instant_never();
 	conn->ledger_behind_since = instant_never();
-	bitmap_init(&conn->dirty);
 	receiver_init(&conn->feed.receiver);
 	*VEC_PUSH(conns->items, conns->n, conns->cap) = conn;
 	return conn;
@@ -80,9 +77,9 @@ struct conn *conns_add(struct conns *conns, uint32_t id, bool dialled,
 
 struct conn *conns_find(const struct conns *conns, uint32_t id)
 {
-	for (size_t i = 0; i < conns->n; i++)
-		if (conns->items[i]->id == id)
-			return conns->items[i];
+	FOR_EACH_CONN (conn, conns)
+		if (conn->id == id)
+			return conn;
 	return NULL;
 }
 
@@ -100,9 +97,7 @@ void conns_remove(struct conns *conns, struct conn *conn)
 
 struct conn *conns_with(const struct conns *conns, const struct uid *uid)
 {
-	for (size_t i = 0; i < conns->n; i++) {
-		struct conn *conn = conns->items[i];
-
+	FOR_EACH_CONN (conn, conns) {
 		if (conn->greeted && conn->state != CONN_DRAIN && uid_eq(&conn->uid, uid))
 			return conn;
 	}
@@ -111,17 +106,15 @@ struct conn *conns_with(const struct conns *conns, const struct uid *uid)
 
 struct conn *conns_up_with(const struct conns *conns, const struct uid *uid)
 {
-	for (size_t i = 0; i < conns->n; i++)
-		if (conns->items[i]->state == CONN_UP && uid_eq(&conns->items[i]->uid, uid))
-			return conns->items[i];
+	FOR_EACH_CONN (conn, conns)
+		if (conn->state == CONN_UP && uid_eq(&conn->uid, uid))
+			return conn;
 	return NULL;
 }
 
 struct conn *conns_to(const struct conns *conns, const struct endpoint *remote)
 {
-	for (size_t i = 0; i < conns->n; i++) {
-		struct conn *conn = conns->items[i];
-
+	FOR_EACH_CONN (conn, conns) {
 		if (conn->dialled && conn->state != CONN_DRAIN &&
 		    endpoint_eq(&conn->remote, remote))
 			return conn;
@@ -133,8 +126,8 @@ size_t conns_count(const struct conns *conns, enum conn_state state, bool dialle
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < conns->n; i++)
-		n += conns->items[i]->state == state && conns->items[i]->dialled == dialled;
+	FOR_EACH_CONN (conn, conns)
+		n += conn->state == state && conn->dialled == dialled;
 	return n;
 }
 
@@ -147,8 +140,8 @@ size_t conns_count_lasting(const struct conns *conns)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < conns->n; i++)
-		n += conn_is_lasting(conns->items[i]);
+	FOR_EACH_CONN (conn, conns)
+		n += conn_is_lasting(conn);
 	return n;
 }
 
@@ -233,28 +226,22 @@ struct message *conn_send_new(struct conn *conn, enum message_type type, struct 
 	return message;
 }
 
-void conn_bye(struct conn *conn, enum bye_reason reason, const char *text, struct out *out)
+struct bye *conn_bye(struct conn *conn, enum bye_reason reason, const char *text, struct out *out)
 {
+	struct bye *bye = NULL;
+
 	if (conn->state == CONN_DRAIN)
-		return;
+		return NULL;
 	out->counters[METRIC_CONNS_REFUSED] += conn->state != CONN_UP;
 	if (conn->state == CONN_HELLO || conn->state == CONN_UP) {
-		struct message *message = out_alloc(out, sizeof(*message));
-
-		message->type = MESSAGE_BYE;
-		message->bye.reason = reason;
-		text_line(message->bye.text, "%s", text);
-		conn_send(conn, message, out);
+		bye = &conn_send_new(conn, MESSAGE_BYE, out)->bye;
+		bye->reason = reason;
+		text_line(bye->text, "%s", text);
 	}
 	hangup(conn, conn->state == CONN_CONNECT ? 0 : CONN_DRAIN_MS, out_text(out, "%s", text),
 	       out);
 	conn_move(conn, CONN_DRAIN, out->now);
-}
-
-void conn_drain(struct conn *conn, const char *reason, struct out *out)
-{
-	hangup(conn, CONN_DRAIN_MS, reason, out);
-	conn_move(conn, CONN_DRAIN, out->now);
+	return bye;
 }
 
 void conn_close(struct conn *conn, const char *reason, struct out *out)
@@ -274,9 +261,7 @@ static void drop(struct conn *conn, const char *reason, struct out *out)
 
 void conns_expire(struct conns *conns, struct out *out)
 {
-	for (size_t i = 0; i < conns->n; i++) {
-		struct conn *conn = conns->items[i];
-
+	FOR_EACH_CONN (conn, conns) {
 		if (conn->state == CONN_DRAIN) {
 			if (instant_reached(out->now, conn->deadline)) {
 				hangup(conn, 0, "closing took too long", out);
@@ -306,9 +291,7 @@ struct instant conns_deadline(const struct conns *conns)
 {
 	struct instant at = instant_never();
 
-	for (size_t i = 0; i < conns->n; i++) {
-		const struct conn *conn = conns->items[i];
-
+	FOR_EACH_CONN (conn, conns) {
 		at = instant_min(at, conn->deadline);
 		if (conn->state != CONN_UP)
 			continue;
@@ -322,13 +305,11 @@ struct instant conns_deadline(const struct conns *conns)
 	return at;
 }
 
+/* An idle connection sends at once. A busy one waits for its next tick, so that a burst of changes
+ * goes out in one frame. */
 void conn_touch(struct conn *conn, struct instant now)
 {
-	struct instant idle = conn->rests_until;
-
-	/* At once when the connection was idle for a tick, else at the next: bursts travel
-	 * together. */
-	conn->flush_at = instant_min(conn->flush_at, instant_after(idle, now) ? idle : now);
+	conn->flush_at = instant_min(conn->flush_at, instant_max(conn->rests_until, now));
 }
 
 bool conn_differed(struct instant *since, bool differ, struct instant now, int64_t slack_ms)

@@ -8,10 +8,10 @@
  */
 #include "core/member/private.h"
 
-#include "base/text.h"
+#include <stdlib.h>
+
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include <stdlib.h>
 
 enum { PLATFORM_DRAWS = 16 }; /* per step */
 
@@ -20,12 +20,15 @@ static size_t in_flight(const struct conns *conns)
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < conns->n; i++) {
-		const struct conn *conn = conns->items[i];
-
+	FOR_EACH_CONN (conn, conns) {
 		n += conn->dialled && !conn->probe && conn->state < CONN_UP;
 	}
 	return n;
+}
+
+static bool may_dial(const struct member_ctx *ctx)
+{
+	return in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX;
 }
 
 static bool due(const struct member_ctx *ctx, const struct endpoint *endpoint)
@@ -286,7 +289,7 @@ static void dial_peers(struct member_ctx *ctx, enum conn_want want)
 {
 	bool all_full = backpressure_is_here(ctx) && conns_count_lasting(&ctx->conns) > 0;
 
-	for (size_t i = 0; i < ctx->dial.n && in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX; i++) {
+	for (size_t i = 0; i < ctx->dial.n && may_dial(ctx); i++) {
 		struct dial_target target = ctx->dial.targets[i];
 
 		/* Status lists a failed --peer until it has answered. */
@@ -309,9 +312,9 @@ static void dial_cached(struct member_ctx *ctx)
 	    (ctx->view->version > 0 && (ctx->members.n > 1 || ctx->view->n_attached <= 1)))
 		return;
 	/* A new connection brings the members within a moment. */
-	for (size_t i = 0; i < ctx->conns.n; i++)
-		if (ctx->conns.items[i]->state == CONN_UP &&
-		    instant_diff_ms(ctx->out->now, ctx->conns.items[i]->since) < DIAL_REVIEW_MS)
+	FOR_EACH_CONN (conn, &ctx->conns)
+		if (conn->state == CONN_UP &&
+		    instant_diff_ms(ctx->out->now, conn->since) < DIAL_REVIEW_MS)
 			return;
 	for (size_t i = 0; i < state->cache.n && in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX / 2;
 	     i++) {
@@ -351,9 +354,9 @@ bool dial_platform_asked(const struct member_ctx *ctx)
 /* A neighbour has a ledger of the term that the API server names. */
 static bool stored_term_is_shown(const struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->conns.n; i++)
-		if (ctx->conns.items[i]->has_version > 0 &&
-		    sign_pk_eq(&ctx->conns.items[i]->feed.shows, ctx->dial.needs.store_pk))
+	FOR_EACH_CONN (conn, &ctx->conns)
+		if (conn->has_version > 0 &&
+		    sign_pk_eq(&conn->feed.shows, ctx->dial.needs.store_pk))
 			return true;
 	return false;
 }
@@ -371,7 +374,7 @@ static void dial_platform(struct member_ctx *ctx)
 		struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 		const struct dial_target *target;
 
-		if (in_flight(&ctx->conns) >= DIAL_IN_FLIGHT_MAX ||
+		if (!may_dial(ctx) ||
 		    (up >= 2 && (!member_is_offered_cluster(ctx) || stored_term_is_shown(ctx)) &&
 		     (!ctx->dial.needs.searches || up >= K8S_ASK)))
 			return;
@@ -389,8 +392,8 @@ static void dial_named_leader(struct member_ctx *ctx)
 							  : (struct ip){ 0 };
 	struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 
-	if (ip.len && in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX &&
-	    !conns_with(&ctx->conns, &ctx->node->platform.head.leader) && due(ctx, &endpoint))
+	if (ip.len && may_dial(ctx) && !conns_with(&ctx->conns, &ctx->node->platform.head.leader) &&
+	    due(ctx, &endpoint))
 		dial(ctx, &endpoint, CONN_WANT_HIGH);
 }
 
@@ -432,7 +435,7 @@ static void dial_leader(struct member_ctx *ctx)
 	member = members_by_uid(&ctx->members, uid);
 	control = member ? members_control(member) : row->endpoint;
 	backpressure_queue_at_leader(ctx, conns_to(&ctx->conns, &control));
-	if (in_flight(&ctx->conns) >= DIAL_IN_FLIGHT_MAX)
+	if (!may_dial(ctx))
 		return;
 	if (worth_dialling(ctx, &(struct member){ .uid = *uid }, &control) &&
 	    due_for_command(ctx, &control))
@@ -453,9 +456,7 @@ static bool done_commanding(const struct member_ctx *ctx, const struct conn *con
 /* A leader has places for many short connections, none for connections that are kept. */
 static void free_places(struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		struct conn *conn = ctx->conns.items[i];
-
+	FOR_EACH_CONN (conn, &ctx->conns) {
 		if (done_commanding(ctx, conn) &&
 		    instant_reached(ctx->out->now,
 				    instant_add_ms(conn->commanded_at, CONN_COMMAND_IDLE_MS)))
@@ -487,9 +488,7 @@ static void close_surplus_conn(struct member_ctx *ctx)
 	if (ctx->members.n < DIAL_MESH_BELOW || wanted(ctx) <= CONN_DIALLED_WANTED)
 		return;
 	successor = successor_conn(ctx);
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		struct conn *conn = ctx->conns.items[i];
-
+	FOR_EACH_CONN (conn, &ctx->conns) {
 		if (!conn->dialled || conn->state != CONN_UP || conn->want == CONN_WANT_COMMAND ||
 		    instant_diff_ms(ctx->out->now, conn->since) < DIAL_SETTLED_MS ||
 		    !members_by_uid(&ctx->members, &conn->uid))
@@ -525,15 +524,13 @@ static void choose_dials(struct member_ctx *ctx, size_t up)
 	if (backpressure_awaits_admission(ctx))
 		return;
 	dial_cached(ctx);
-	if (members && in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX)
+	if (members && may_dial(ctx))
 		dial_successor(ctx);
 	for (int i = 0; members && i < CONN_DIALLED_WANTED; i++)
-		if (wanted(ctx) < CONN_DIALLED_WANTED &&
-		    in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX)
+		if (wanted(ctx) < CONN_DIALLED_WANTED && may_dial(ctx))
 			dial_random(ctx, want);
 	for (int i = 0; i < CONN_DIALLED_WANTED; i++)
-		if (wanted(ctx) < CONN_DIALLED_WANTED &&
-		    in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX)
+		if (wanted(ctx) < CONN_DIALLED_WANTED && may_dial(ctx))
 			dial_offers(ctx, want);
 	dial_peers(ctx, want);
 	dial_named_leader(ctx);
@@ -548,7 +545,7 @@ static struct instant next_due(const struct member_ctx *ctx)
 {
 	struct instant at = instant_never();
 
-	if (in_flight(&ctx->conns) >= DIAL_IN_FLIGHT_MAX)
+	if (!may_dial(ctx))
 		return at;
 	if (!may_dial_members(ctx))
 		at = ctx->dial.evicted_until;
@@ -599,19 +596,14 @@ struct instant dial_deadline(const struct member_ctx *ctx)
 {
 	struct instant at = ctx->dial.due_at;
 
-	for (size_t i = 0; i < ctx->conns.n; i++)
-		if (done_commanding(ctx, ctx->conns.items[i]))
-			at = instant_min(at, instant_add_ms(ctx->conns.items[i]->commanded_at,
-							    CONN_COMMAND_IDLE_MS));
+	FOR_EACH_CONN (conn, &ctx->conns)
+		if (done_commanding(ctx, conn))
+			at = instant_min(at,
+					 instant_add_ms(conn->commanded_at, CONN_COMMAND_IDLE_MS));
 	return at;
 }
 
-/* The addresses that dial.c knows, and the outcome of the last dial of each. */
-
-void dial_init(struct dial *dial)
-{
-	*dial = (struct dial){ 0 };
-}
+/* ---- the known addresses, and the outcome of the last dial of each */
 
 void dial_done(struct dial *dial)
 {
@@ -636,24 +628,19 @@ static size_t position(const struct dial *dial, const struct endpoint *endpoint)
 struct dial_target *dial_find(const struct dial *dial, const struct endpoint *endpoint)
 {
 	size_t at = position(dial, endpoint);
-	struct dial_target *target;
+	struct dial_target *target = at < dial->n ? &dial->targets[dial->by_endpoint[at]] : NULL;
 
-	if (at == dial->n)
-		return NULL;
-	target = &dial->targets[dial->by_endpoint[at]];
-	return endpoint_eq(&target->endpoint, endpoint) ? target : NULL;
+	return target && endpoint_eq(&target->endpoint, endpoint) ? target : NULL;
 }
 
-static struct dial_target *insert(struct dial *dial, const struct dial_target *target)
+static void remove_target(struct dial *dial, size_t at)
 {
-	size_t at = position(dial, &target->endpoint);
-
-	dial->by_endpoint = vec_open_gap(dial->by_endpoint, &dial->cap_by_endpoint, dial->n, at,
-					 sizeof(*dial->by_endpoint));
-	dial->by_endpoint[at] = (uint32_t)dial->n;
-	VEC_RESERVE(dial->targets, dial->cap, dial->n + 1);
-	dial->targets[dial->n] = *target;
-	return &dial->targets[dial->n++];
+	vec_close_gap(dial->by_endpoint, dial->n, position(dial, &dial->targets[at].endpoint),
+		      sizeof(*dial->by_endpoint));
+	free(dial->targets[at].why);
+	VEC_REMOVE(dial->targets, dial->n, at);
+	for (size_t i = 0; i < dial->n; i++)
+		dial->by_endpoint[i] -= dial->by_endpoint[i] > at;
 }
 
 /* Peers name addresses, and members move: what is learnt is bounded. */
@@ -671,15 +658,7 @@ static void make_room(struct dial *dial)
 	if (n_learnt < DIAL_LEARNT_MAX)
 		return;
 	dial->evicted_until = dial->targets[longest].next_at;
-	dial->n = 0;
-	for (size_t i = 0; i < n; i++) {
-		struct dial_target target = dial->targets[i];
-
-		if (i != longest)
-			(void)insert(dial, &target);
-		else
-			free(target.why);
-	}
+	remove_target(dial, longest);
 }
 
 struct dial_target *dial_target(struct dial *dial, const struct endpoint *endpoint)
@@ -690,12 +669,18 @@ struct dial_target *dial_target(struct dial *dial, const struct endpoint *endpoi
 		.next_at = { .ms = INT64_MIN },
 		.backoff_ms = DIAL_BACKOFF_FIRST_MS,
 	};
+	size_t at;
 
 	dial->changed = true;
 	if (known)
 		return known;
 	make_room(dial);
-	return insert(dial, &target);
+	at = position(dial, &target.endpoint);
+	dial->by_endpoint = vec_open_gap(dial->by_endpoint, &dial->cap_by_endpoint, dial->n, at,
+					 sizeof(*dial->by_endpoint));
+	dial->by_endpoint[at] = (uint32_t)dial->n;
+	*VEC_PUSH(dial->targets, dial->n, dial->cap) = target;
+	return &dial->targets[dial->n - 1];
 }
 
 void dial_configured(struct dial *dial, size_t n, const struct endpoint *peers)
@@ -890,22 +875,9 @@ static bool is_forgotten(const struct member_ctx *ctx, const struct dial_target 
 
 void dial_forget(struct member_ctx *ctx)
 {
-	struct dial *dial = &ctx->dial;
-	size_t n = dial->n, first = 0;
-
-	while (first < n && !is_forgotten(ctx, &dial->targets[first]))
-		first++;
-	if (first == n)
-		return;
-	dial->n = 0;
-	for (size_t i = 0; i < n; i++) {
-		struct dial_target target = dial->targets[i];
-
-		if (!is_forgotten(ctx, &target))
-			(void)insert(dial, &target);
-		else
-			free(target.why);
-	}
+	for (size_t i = ctx->dial.n; i-- > 0;)
+		if (is_forgotten(ctx, &ctx->dial.targets[i]))
+			remove_target(&ctx->dial, i);
 }
 
 bool member_is_offered_cluster(const struct member_ctx *ctx)

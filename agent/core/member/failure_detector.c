@@ -55,9 +55,8 @@ static void review_health(struct member_ctx *ctx)
 		detector->health--;
 		detector->health_at = instant_add_ms(detector->health_at, DETECTOR_HEALTH_MS);
 	}
-	for (size_t i = 0; i < ctx->conns.n; i++)
-		lags |= instant_diff_ms(ctx->out->now, ctx->conns.items[i]->ping_at) >
-			DETECTOR_LAG_MS;
+	FOR_EACH_CONN (conn, &ctx->conns)
+		lags |= instant_diff_ms(ctx->out->now, conn->ping_at) > DETECTOR_LAG_MS;
 	if (lags)
 		worsen_health(ctx);
 }
@@ -301,9 +300,9 @@ void detector_run(struct member_ctx *ctx)
 	if (!uid_is_zero(&ctx->dial.supplanted))
 		open_doubt(ctx, &ctx->dial.supplanted, 0);
 	ctx->dial.supplanted = (struct uid){ 0 };
-	for (size_t i = 0; i < ctx->conns.n; i++)
-		if (instant_reached(ctx->out->now, silent_at(ctx, ctx->conns.items[i])))
-			doubt_conn(ctx, ctx->conns.items[i], 0);
+	FOR_EACH_CONN (conn, &ctx->conns)
+		if (instant_reached(ctx->out->now, silent_at(ctx, conn)))
+			doubt_conn(ctx, conn, 0);
 	for (size_t i = detector->n; i-- > 0;)
 		if (instant_reached(ctx->out->now, detector->doubts[i].until) &&
 		    !advance_doubt(ctx, &detector->doubts[i]))
@@ -315,8 +314,8 @@ struct instant detector_deadline(const struct member_ctx *ctx)
 {
 	struct instant at = indirect_ping_deadline(&ctx->probes);
 
-	for (size_t i = 0; i < ctx->conns.n; i++)
-		at = instant_min(at, silent_at(ctx, ctx->conns.items[i]));
+	FOR_EACH_CONN (conn, &ctx->conns)
+		at = instant_min(at, silent_at(ctx, conn));
 	for (size_t i = 0; i < ctx->detector.n; i++)
 		at = instant_min(at, ctx->detector.doubts[i].until);
 	return at;

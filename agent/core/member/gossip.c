@@ -55,9 +55,7 @@ static void mark(struct member_ctx *ctx, struct conn *conn, uint32_t slot)
 
 void gossip_spread(struct member_ctx *ctx, uint32_t slot, const struct conn *except)
 {
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		struct conn *conn = ctx->conns.items[i];
-
+	FOR_EACH_CONN (conn, &ctx->conns) {
 		if (conn->state == CONN_UP && conn != except && !backpressure_is_quiet(ctx, conn))
 			mark(ctx, conn, slot);
 	}
@@ -151,9 +149,8 @@ void gossip_say(struct member_ctx *ctx, bool has_block)
 
 static void send_ping(struct member_ctx *ctx, struct conn *conn)
 {
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
+	struct message *message = conn_send_new(conn, MESSAGE_PING, ctx->out);
 
-	message->type = MESSAGE_PING;
 	message->ping = (struct ping){
 		.seq = ++conn->ping_seq,
 		.members_digest = ctx->members.digest,
@@ -163,7 +160,6 @@ static void send_ping(struct member_ctx *ctx, struct conn *conn)
 		.want_low = dial_wants_low(ctx, conn),
 		.wall_s = ctx->out->wall_s,
 	};
-	conn_send(conn, message, ctx->out);
 	if (instant_reached(ctx->out->now, ctx->gossip.ping_at))
 		ctx->gossip.ping_at = instant_add_ms(
 			ctx->out->now, prng_jitter_ms(&ctx->node->prng, CONN_PING_MS, 10));
@@ -271,10 +267,7 @@ void gossip_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *p
 
 static void move_mark(struct bitmap *marks, size_t from, size_t to)
 {
-	if (bitmap_test(marks, from))
-		bitmap_set(marks, to);
-	else
-		bitmap_clear(marks, to);
+	bitmap_assign(marks, to, bitmap_test(marks, from));
 	bitmap_clear(marks, from);
 }
 
@@ -288,8 +281,8 @@ static void remove_if_ended(struct member_ctx *ctx, struct uid uid)
 		return;
 	members_remove(&ctx->members, slot);
 	move_mark(&ctx->gossip.held, ctx->members.n, slot);
-	for (size_t i = 0; i < ctx->conns.n; i++)
-		move_mark(&ctx->conns.items[i]->dirty, ctx->members.n, slot);
+	FOR_EACH_CONN (conn, &ctx->conns)
+		move_mark(&conn->dirty, ctx->members.n, slot);
 	ctx->hooks->record_removed(ctx->top, &uid);
 }
 
@@ -384,9 +377,7 @@ static void flush(struct member_ctx *ctx, struct conn *conn)
 void gossip_flush(struct member_ctx *ctx)
 {
 	release_held(ctx);
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		struct conn *conn = ctx->conns.items[i];
-
+	FOR_EACH_CONN (conn, &ctx->conns) {
 		if (conn->state != CONN_UP)
 			continue;
 		if (instant_reached(ctx->out->now, conn->ping_at))

@@ -11,10 +11,9 @@
 void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk,
 		   uint64_t epoch)
 {
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
+	struct message *message = conn_send_new(conn, MESSAGE_HELLO, ctx->out);
 	struct hello *hello = &message->hello;
 
-	message->type = MESSAGE_HELLO;
 	hello->cluster = adopt_is_pending(ctx) ? ctx->settings->adopted : ctx->node->cluster;
 	hello->term_pk = *term_pk;
 	hello->uid = ctx->settings->uid;
@@ -33,7 +32,6 @@ void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_
 	       sizeof(hello->agent_version));
 	hello->ledger_version = ctx->view->version;
 	conn_move(conn, CONN_HELLO, ctx->out->now);
-	conn_send(conn, message, ctx->out);
 }
 
 /* NULL, or which port differs. A node keeps its pods away from others' ports by knowing its own,
@@ -55,9 +53,7 @@ static const char banned[] = "its identity was reported stolen: run 'weftd --res
 
 void hello_view_changed(struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		struct conn *conn = ctx->conns.items[i];
-
+	FOR_EACH_CONN (conn, &ctx->conns) {
 		if (conn->state == CONN_UP &&
 		    !GUARD(link_not_banned, !ledger_bans(ctx->view, &conn->uid)))
 			conn_bye(conn, BYE_BANNED, banned, ctx->out);
@@ -119,9 +115,7 @@ static bool newcomer_stays(const struct member_ctx *ctx, const struct conn *old,
 /* Another connection with the same peer; there is one at most. */
 static struct conn *twin_of(const struct member_ctx *ctx, const struct conn *conn)
 {
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		struct conn *old = ctx->conns.items[i];
-
+	FOR_EACH_CONN (old, &ctx->conns) {
 		if (old != conn && old->greeted && old->state != CONN_DRAIN &&
 		    uid_eq(&old->uid, &conn->uid))
 			return old;
@@ -134,9 +128,7 @@ static size_t accepted(const struct conns *conns, bool for_commands, const struc
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < conns->n; i++) {
-		const struct conn *conn = conns->items[i];
-
+	FOR_EACH_CONN (conn, conns) {
 		n += conn != except && !conn->dialled && conn->state == CONN_UP &&
 		     (conn->want == CONN_WANT_COMMAND) == for_commands;
 	}
@@ -158,21 +150,6 @@ static void draw_alternatives(struct member_ctx *ctx, const struct conn *conn, s
 		    !uid_eq(&member->uid, &conn->uid))
 			bye->try_instead[bye->n_try_instead++] = members_control(member);
 	}
-}
-
-static void say_full(struct member_ctx *ctx, struct conn *conn)
-{
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
-	struct bye *bye = &message->bye;
-
-	message->type = MESSAGE_BYE;
-	bye->reason = BYE_FULL;
-	memcpy(bye->text, "no room for another connection",
-	       sizeof("no room for another connection"));
-	draw_alternatives(ctx, conn, bye);
-	conn_send(conn, message, ctx->out);
-	ctx->out->counters[METRIC_CONNS_REFUSED]++;
-	conn_drain(conn, "no room for another connection", ctx->out);
 }
 
 static struct conn *random_conn(struct member_ctx *ctx, const struct conn *except)
@@ -214,9 +191,7 @@ static bool reclaim_command_place(struct member_ctx *ctx)
 {
 	struct conn *longest = NULL;
 
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		struct conn *conn = ctx->conns.items[i];
-
+	FOR_EACH_CONN (conn, &ctx->conns) {
 		if (is_idle_command_conn(conn, ctx->out->now) &&
 		    (!longest || instant_after(longest->commanded_at, conn->commanded_at)))
 			longest = conn;
@@ -251,7 +226,8 @@ static bool seat(struct member_ctx *ctx, struct conn *conn, const struct conn *o
 {
 	if (conn->dialled || find_place(ctx, conn, old))
 		return true;
-	say_full(ctx, conn);
+	draw_alternatives(ctx, conn,
+			  conn_bye(conn, BYE_FULL, "no room for another connection", ctx->out));
 	return false;
 }
 

@@ -11,11 +11,9 @@
 
 void indirect_ping_send(struct member_ctx *ctx, struct conn *conn, struct helper helper)
 {
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
+	struct message *message = conn_send_new(conn, MESSAGE_HELPER, ctx->out);
 
-	message->type = MESSAGE_HELPER;
 	message->helper = helper;
-	conn_send(conn, message, ctx->out);
 }
 
 static const struct probe *recent_dial(const struct member_ctx *ctx, const struct uid *target)

@@ -27,9 +27,7 @@ static bool log_difference(struct member_ctx *ctx, const struct key_ids *these,
 
 static void retire_conns(struct member_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		struct conn *conn = ctx->conns.items[i];
-
+	FOR_EACH_CONN (conn, &ctx->conns) {
 		if (conn->state != CONN_HELLO && conn->state != CONN_UP)
 			continue;
 		if (key_ids_have(&ctx->keys.ids, conn->key_id))

@@ -235,11 +235,11 @@ struct conns {
 	} shunned[CONN_SHUNNED_MAX];
 };
 
-/* Declares `conn`, and visits each connection. The body may close one, but must not add one. */
-#define FOR_EACH_CONN(conn, conns)                                                              \
-	for (struct conn **conn##_at = (conns)->items, *conn;                                   \
-	     conn##_at && conn##_at < (conns)->items + (conns)->n && (conn = *conn##_at, true); \
-	     conn##_at++)
+/* Declares `item`, and visits each connection. The body may close one, but must not add one. */
+#define FOR_EACH_CONN(item, conns)                                                              \
+	for (struct conn **item##_at = (conns)->items, *item;                                   \
+	     item##_at && item##_at < (conns)->items + (conns)->n && (item = *item##_at, true); \
+	     item##_at++)
 
 void conns_init(struct conns *conns);
 void conns_done(struct conns *conns);
@@ -264,7 +264,7 @@ const char *conn_label(const struct conn *conn,
 
 /* Say BYE (when the other side can understand it) and close. The connection drains; it is freed
  * when EVENT_CONN_CLOSED comes. */
-void conn_bye(struct conn *conn, enum bye_reason reason, const char *text, struct out *out);
+struct bye *conn_bye(struct conn *conn, enum bye_reason reason, const char *text, struct out *out);
 /* The peer sent what no honest relay sends (protocol.md 2.11): BYE, and no connection with its uid
  * for ten minutes. `what` continues "NAME sent ...". */
 void conn_shun(struct conns *conns, struct conn *conn, const char *what, struct out *out);
@@ -333,7 +333,6 @@ struct members {
 
 #define MEMBER_NONE UINT32_MAX
 
-void members_init(struct members *members);
 void members_done(struct members *members);
 
 uint32_t members_find(const struct members *members, const struct uid *uid);
@@ -405,7 +404,6 @@ struct dial {
 	char **missing; /* owned, like each: names among --peer that have no address now */
 };
 
-void dial_init(struct dial *dial);
 void dial_done(struct dial *dial);
 struct dial_target *dial_target(struct dial *dial,
 				const struct endpoint *endpoint); /* found or added */

@@ -33,8 +33,6 @@ size_t conns_count_lasting(const struct conns *conns);
 bool conns_add_displacer(struct conns *conns, const struct uid *uid, struct instant now);
 
 bool conns_shuns(const struct conns *conns, const struct uid *uid, struct instant now);
-/* Close when what was sent is written out: the goodbye was said already. */
-void conn_drain(struct conn *conn, const char *reason, struct out *out);
 
 /* ---- backpressure.c */
 

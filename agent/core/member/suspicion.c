@@ -22,18 +22,11 @@ void suspicions_statement(const struct member_update *suspected, const struct uu
 	statement_add_bytes(ret, suspected->suspicion->reporter.b, sizeof(suspected->uid.b));
 }
 
-static const struct peer_row *attached_row(const struct member_ctx *ctx, const struct uid *uid)
-{
-	const struct peer_row *row = ledger_peer_by_uid(ctx->view, uid);
-
-	return row && row->status == PEER_ATTACHED ? row : NULL;
-}
-
 /* NULL: the suspicion is void. An honest relay with another ledger may know another key. */
 static const struct peer_row *reporter_row(const struct member_ctx *ctx,
 					   const struct suspicion *suspicion)
 {
-	const struct peer_row *row = attached_row(ctx, &suspicion->reporter);
+	const struct peer_row *row = gossip_row(ctx, &suspicion->reporter);
 
 	return row && memcmp(&row->sign_pk, &suspicion->key, sizeof(row->sign_pk)) == 0 ? row
 											: NULL;
@@ -58,7 +51,7 @@ static struct instant *reporter_pace(struct member_ctx *ctx, const struct peer_r
 
 bool suspicions_make(struct member_ctx *ctx, uint32_t slot)
 {
-	const struct peer_row *row = attached_row(ctx, &ctx->settings->uid);
+	const struct peer_row *row = gossip_row(ctx, &ctx->settings->uid);
 	struct suspicion suspicion = { .reporter = ctx->settings->uid };
 	struct member_update suspected;
 	struct statement statement;
@@ -74,7 +67,7 @@ bool suspicions_make(struct member_ctx *ctx, uint32_t slot)
 	ctx->out->counters[METRIC_SUSPICIONS_MADE]++;
 	out_event(ctx->out, TRACE_WARN,
 		  "%s cannot be reached -> reported as suspect; its routes stay",
-		  attached_row(ctx, &suspected.uid)->name);
+		  gossip_row(ctx, &suspected.uid)->name);
 	return true;
 }
 
@@ -117,7 +110,7 @@ enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *co
 static bool review_reporter(struct member_ctx *ctx, size_t at)
 {
 	struct suspicions *all = &ctx->suspicions;
-	const struct peer_row *row = attached_row(ctx, &all->reporters[at].uid);
+	const struct peer_row *row = gossip_row(ctx, &all->reporters[at].uid);
 
 	if (row && row->epoch == all->reporters[at].epoch)
 		return false;

@@ -19,11 +19,6 @@
 /* Not a secret: a digest that anybody may compute, so that two agents can compare. */
 static const uint8_t digest_key[16] = "weft members v1";
 
-void members_init(struct members *members)
-{
-	*members = (struct members){ 0 };
-}
-
 void members_done(struct members *members)
 {
 	for (size_t i = 0; i < members->n; i++) {
@@ -216,14 +211,6 @@ uint32_t members_put(struct members *members, const struct member_update *update
 	return slot;
 }
 
-static void index_suspected(struct members *members, uint32_t slot)
-{
-	if (members->slots[slot]->suspicion)
-		bitmap_set(&members->suspected, slot);
-	else
-		bitmap_clear(&members->suspected, slot);
-}
-
 void members_suspect(struct members *members, uint32_t slot, const struct suspicion *suspicion,
 		     struct instant now)
 {
@@ -234,7 +221,7 @@ void members_suspect(struct members *members, uint32_t slot, const struct suspic
 	member->suspicion = suspicion ? xmemdup(suspicion, sizeof(*suspicion)) : NULL;
 	member->since = now;
 	add_to_sums(members, &member->uid, members_leaf(member) - before);
-	index_suspected(members, slot);
+	bitmap_assign(&members->suspected, slot, suspicion != NULL);
 }
 
 void members_remove(struct members *members, uint32_t slot)
@@ -244,15 +231,10 @@ void members_remove(struct members *members, uint32_t slot)
 
 	members->ring[members_count_upto(members, &last->uid) - 1] = slot;
 	members->slots[slot] = last;
-	index_suspected(members, slot);
+	bitmap_assign(&members->suspected, slot, last->suspicion != NULL);
 	bitmap_clear(&members->suspected, members->n - 1);
 	VEC_REMOVE(members->ring, members->n, at);
 	free_record(members, gone);
-}
-
-static int order_of(uint64_t a, uint64_t b)
-{
-	return a < b ? -1 : a > b;
 }
 
 int members_compare(const struct members *members, const struct member_update *update,
@@ -262,9 +244,9 @@ int members_compare(const struct members *members, const struct member_update *u
 	int order;
 
 	if (update->incarnation != member->incarnation)
-		return order_of(update->incarnation, member->incarnation);
+		return update->incarnation < member->incarnation ? -1 : 1;
 	if (update->version != member->version)
-		return order_of(update->version, member->version);
+		return update->version < member->version ? -1 : 1;
 	order = memcmp(update->signature.b, member->signature.b, sizeof(member->signature.b));
 	if (order != 0)
 		return order;

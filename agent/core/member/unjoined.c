@@ -13,9 +13,7 @@ bool unjoined_include(const struct member_ctx *ctx, const struct conn *conn)
 
 bool unjoined_claim_address(struct member_ctx *ctx, const struct conn *conn)
 {
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		struct conn *other = ctx->conns.items[i];
-
+	FOR_EACH_CONN (other, &ctx->conns) {
 		if (other->state != CONN_UP || !endpoint_eq(&other->listens, &conn->listens) ||
 		    uid_eq(&other->uid, &conn->uid) || !unjoined_include(ctx, other))
 			continue;
@@ -32,9 +30,7 @@ bool unjoined_make_room(struct member_ctx *ctx, const struct conn *conn, size_t 
 	struct conn *oldest = NULL;
 	size_t n = 0;
 
-	for (size_t i = 0; i < ctx->conns.n; i++) {
-		struct conn *other = ctx->conns.items[i];
-
+	FOR_EACH_CONN (other, &ctx->conns) {
 		if (other->state == CONN_UP &&
 		    (other->want == CONN_WANT_COMMAND) == (conn->want == CONN_WANT_COMMAND) &&
 		    unjoined_include(ctx, other) && n++ == 0)

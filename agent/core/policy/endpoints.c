@@ -2,15 +2,14 @@
 /*
  * Tells every agent which pod has which address (protocol.md 2.14). The owner of a block signs one
  * slice for it: the name and the identity of each pod there. This module gives those of other nodes
- * to core/acl/acl, and with them the range, the nodes' addresses, and which blocks are known.
+ * to core/acl, and with them the range, the nodes' addresses, and which blocks are known.
  *
- *   endpoint_slice.c          one slice
- *   endpoints.c   stores them
- *   endpoints.c         follows the ledger, and feeds core/acl/acl
- *   endpoints_send.c   passes changes on
- *   endpoints_local.c     this node's pods and slices
- *   endpoints_sync.c  slices and identities that the flood did not bring
- *   endpoints_receive.c  what neighbours send, and what is due in a step
+ *   endpoint_slice.c     one slice
+ *   endpoints.c          stores the slices, and follows the ledger
+ *   endpoints_local.c    makes this node's slices
+ *   endpoints_send.c     floods changes
+ *   endpoints_receive.c  checks what neighbours send
+ *   endpoints_sync.c     fetches what the flood has missed
  */
 #include "core/policy/private.h"
 
@@ -32,7 +31,10 @@ void slices_free(struct policy_ctx *ctx)
 {
 	struct slices *slices = ctx->slices;
 
-	slices_free_table(ctx);
+	for (size_t i = 0; i < slices->table.n_whole; i++)
+		slice_free(ctx->policies, slices->table.whole[i]);
+	free(slices->table.whole);
+	free(slices->table.blanks);
 	for (size_t i = 0; i < slices->n_pods; i++) {
 		identity_release(ctx->policies, slices->pods[i].kind);
 		free(slices->pods[i].name);
@@ -89,7 +91,7 @@ const struct own_pod *slices_own_pod(const struct policy_ctx *ctx, uint32_t ip)
 	return at < slices->n_pods && slices->pods[at].ip == ip ? &slices->pods[at] : NULL;
 }
 
-/* ---- what core/acl/acl is told */
+/* ---- what core/acl is told */
 
 static bool is_remote(const struct policy_ctx *ctx, const struct slice *slice)
 {
@@ -114,10 +116,7 @@ void slices_set_known(struct policy_ctx *ctx, size_t block, bool known)
 {
 	if (bitmap_test(&ctx->slices->known, block) == known)
 		return;
-	if (known)
-		bitmap_set(&ctx->slices->known, block);
-	else
-		bitmap_clear(&ctx->slices->known, block);
+	bitmap_assign(&ctx->slices->known, block, known);
 	policies_set_known(ctx->policies, slices_base(ctx, block), known);
 }
 
@@ -132,10 +131,8 @@ static void judge_knowledge(struct policy_ctx *ctx, size_t block)
 		      GUARD(known_complete, !slice->head.pending) &&
 		      GUARD(known_with_record, members_by_uid(ctx->members, &owner->uid)));
 
-	if (whole || uid_eq(&owner->uid, &ctx->settings->uid))
-		bitmap_clear(&ctx->slices->missing, block);
-	else
-		bitmap_set(&ctx->slices->missing, block);
+	bitmap_assign(&ctx->slices->missing, block,
+		      !whole && !uid_eq(&owner->uid, &ctx->settings->uid));
 	if (whole)
 		slices_set_known(ctx, block, true);
 }
@@ -147,13 +144,10 @@ static void tell_node(struct policy_ctx *ctx, size_t block, const struct peer_ro
 	struct slices *slices = ctx->slices;
 	struct ip ip = owner ? members_underlay_ip(ctx->members, &owner->uid) : (struct ip){ 0 };
 
-	if (ip.len > 0) {
-		bitmap_set(&slices->with_node, block);
-		policies_set_node(ctx->policies, slices_base(ctx, block) + 1, ip);
-	} else if (bitmap_test(&slices->with_node, block) && !slices_at(ctx, block)) {
-		bitmap_clear(&slices->with_node, block);
-		policies_set_node(ctx->policies, slices_base(ctx, block) + 1, ip);
-	}
+	if (ip.len == 0 && (!bitmap_test(&slices->with_node, block) || slices_at(ctx, block)))
+		return;
+	bitmap_assign(&slices->with_node, block, ip.len > 0);
+	policies_set_node(ctx->policies, slices_base(ctx, block) + 1, ip);
 }
 
 static void tell_range(struct policy_ctx *ctx)
@@ -542,16 +536,6 @@ struct slice *slices_store(struct policy_ctx *ctx, uint32_t block, struct slice 
 	};
 	slice_free(ctx->policies, slice);
 	return old;
-}
-
-void slices_free_table(struct policy_ctx *ctx)
-{
-	struct slice_table *table = &ctx->slices->table;
-
-	for (size_t i = 0; i < table->n_whole; i++)
-		slice_free(ctx->policies, table->whole[i]);
-	free(table->whole);
-	free(table->blanks);
 }
 
 uint32_t slices_base(const struct policy_ctx *ctx, size_t block)

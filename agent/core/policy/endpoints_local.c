@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* This node's endpoint slices: the table of its pods, and the signing of a new slice when one of
+ * them changes. */
 #include "core/policy/private.h"
 
 #include <stdlib.h>
@@ -22,13 +24,10 @@ static char *copy_name(const char *name)
 {
 	char *copy = xstrdup(*name ? name : "?");
 
+	copy[strnlen(copy, POD_NAME_MAX)] = '\0';
 	for (size_t i = 0; copy[i]; i++)
-		if (i == POD_NAME_MAX) {
-			copy[i] = '\0';
-			break;
-		} else if (copy[i] <= ' ' || copy[i] > '~') {
+		if (copy[i] <= ' ' || copy[i] > '~')
 			copy[i] = '?';
-		}
 	return copy;
 }
 

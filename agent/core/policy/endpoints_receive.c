@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks the slices and identities that a neighbour sends, and keeps those that are newer than
+ * ours. */
 #include "core/policy/private.h"
 
 /* ---- receiving */

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Floods changed slices. A frame carries only the entries that have changed, and each owner's
+ * changes are passed on at a limited rate. */
 #include "core/policy/private.h"
 
 #include "base/vec.h"
@@ -127,9 +129,7 @@ void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *exce
 	}
 	*paced = instant_add_ms(*paced, SLICES_PACE_MS + (int64_t)news_bytes(slice) /
 								 SLICES_PACE_BYTES_PER_MS);
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		struct conn *conn = ctx->conns->items[i];
-
+	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state == CONN_UP && conn != except &&
 		    !backpressure_is_quiet(ctx->member, conn))
 			slices_mark(ctx, conn, slice);
@@ -149,9 +149,8 @@ void slices_release(struct policy_ctx *ctx)
 
 static bool has_left(const struct policy_ctx *ctx, const struct slice *slice)
 {
-	for (size_t i = 0; i < ctx->conns->n; i++)
-		if (ctx->conns->items[i]->state == CONN_UP &&
-		    bitmap_test(&ctx->conns->items[i]->dirty_slices, slice->head.block))
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (conn->state == CONN_UP && bitmap_test(&conn->dirty_slices, slice->head.block))
 			return false;
 	return !slice->lacking && !bitmap_test(&ctx->slices->held, slice->head.block);
 }

@@ -119,7 +119,7 @@ struct slices {
 	uint64_t digest;               /* the sum of the leaves of slices that lack no identity */
 	uint64_t sums[MEMBER_BUCKETS]; /* the same by slices_bucket() */
 	uint64_t version, generation;  /* of the view that the table follows */
-	struct prefix range;           /* as core/acl/acl was told, like the next three */
+	struct prefix range;           /* as core/acl was told, like the next three */
 	struct prefix48 prefix6;
 	struct bitmap known, with_node;
 	struct bitmap missing; /* another member's, and its pods are not all known */
@@ -170,7 +170,6 @@ const struct peer_row *slices_owner(const struct policy_ctx *ctx, size_t block);
 size_t slices_next_block(const struct policy_ctx *ctx, size_t from);
 /* Takes `slice`, or NULL, and may free it at once. The caller frees the result: the one before. */
 struct slice *slices_store(struct policy_ctx *ctx, uint32_t block, struct slice *slice);
-void slices_free_table(struct policy_ctx *ctx);
 
 /* The owner's row if a slice with this head counts now; else NULL. */
 const struct peer_row *slices_signer(const struct policy_ctx *ctx, const struct slice_head *head);

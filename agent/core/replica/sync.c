@@ -85,14 +85,12 @@ static void grant_request(struct replica_ctx *ctx, struct conn *conn, const stru
 
 static void send_request(struct replica_ctx *ctx, struct conn *conn)
 {
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
+	struct message *message = conn_send_new(conn, MESSAGE_FEED, ctx->out);
 
-	message->type = MESSAGE_FEED;
 	message->feed = (struct feed){ .after = receiver_wants(&conn->feed.receiver, ctx->view),
 				       .upto = ctx->view->version,
 				       .want = true };
 	conn->feed.ask_at = instant_never();
-	conn_send(conn, message, ctx->out);
 }
 
 static void need_rows(struct replica_ctx *ctx, struct conn *conn)
@@ -148,9 +146,7 @@ void sync_run(struct replica_ctx *ctx)
 {
 	struct conn *source = NULL, *next = NULL;
 
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		struct conn *conn = ctx->conns->items[i];
-
+	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->id == ctx->feeds.source && conn->state != CONN_UP)
 			end_turn(ctx, conn);
 		if (conn->id == ctx->feeds.source)
@@ -189,8 +185,8 @@ struct instant sync_deadline(const struct replica_ctx *ctx)
 
 	if (ctx->feeds.source)
 		at = instant_min(at, if_ahead(ctx, ctx->feeds.turn_until));
-	for (size_t i = 0; i < ctx->conns->n; i++)
-		at = instant_min(at, if_ahead(ctx, ctx->conns->items[i]->feed.ask_at));
+	FOR_EACH_CONN (conn, ctx->conns)
+		at = instant_min(at, if_ahead(ctx, conn->feed.ask_at));
 	return at;
 }
 
@@ -365,9 +361,7 @@ bool sync_receive(struct replica_ctx *ctx, struct conn *conn, const struct feed 
 
 void sync_view_changed(struct replica_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		struct conn *conn = ctx->conns->items[i];
-
+	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state != CONN_UP)
 			continue;
 		if (conn->feed.receiver.full || conn->feed.receiver.upto <= ctx->view->version)

@@ -193,9 +193,7 @@ void trust_view_changed(struct replica_ctx *ctx)
 	trust->term_pk = config->term_pk;
 	trust->term = config->term;
 	trust->agreed_at = ctx->out->now;
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		struct conn *conn = ctx->conns->items[i];
-
+	FOR_EACH_CONN (conn, ctx->conns) {
 		conn->feed.offer |= !newcomer || trust_differs(ctx, conn);
 		check_voucher(ctx, &conn->term);
 	}
@@ -270,9 +268,7 @@ bool trust_outnumbers(const struct replica_ctx *ctx, const struct conn *conn)
 
 bool trust_is_outvoted(const struct replica_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		const struct conn *conn = ctx->conns->items[i];
-
+	FOR_EACH_CONN (conn, ctx->conns) {
 		if (trust_is_rival(ctx, conn) && has_vote(ctx, conn) &&
 		    !trust_outnumbers(ctx, conn))
 			return true;
@@ -296,9 +292,7 @@ static bool is_only_other(const struct replica_ctx *ctx, const struct conn *conn
 /* A restarted neighbour counts here without a ledger: we may be its only way to one. */
 static bool is_seconded(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		const struct conn *other = ctx->conns->items[i];
-
+	FOR_EACH_CONN (other, ctx->conns) {
 		if (other->state == CONN_UP && may_vote(ctx, other) &&
 		    !endpoint_eq(&other->listens, &conn->listens) &&
 		    sign_pk_eq(&other->feed.shows, &conn->feed.shows))
@@ -341,9 +335,7 @@ const struct conn *trust_rival(const struct replica_ctx *ctx)
 {
 	const struct conn *rival = NULL;
 
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		const struct conn *conn = ctx->conns->items[i];
-
+	FOR_EACH_CONN (conn, ctx->conns) {
 		if (trust_is_rival(ctx, conn) && (!rival || conn->term.number > rival->term.number))
 			rival = conn;
 	}
@@ -356,9 +348,8 @@ const struct conn *trust_rival(const struct replica_ctx *ctx)
  * no life. */
 static bool is_isolated(const struct replica_ctx *ctx)
 {
-	for (size_t i = 0; i < ctx->conns->n; i++)
-		if (ctx->conns->items[i]->state == CONN_UP &&
-		    ledger_member(ctx->view, &ctx->conns->items[i]->uid))
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (conn->state == CONN_UP && ledger_member(ctx->view, &conn->uid))
 			return false;
 	return ctx->view->n_attached > DETECTOR_ALONE_MAX;
 }
@@ -411,8 +402,7 @@ struct instant trust_deadline(const struct replica_ctx *ctx)
 {
 	struct instant at = instant_never();
 
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		const struct conn *conn = ctx->conns->items[i];
+	FOR_EACH_CONN (conn, ctx->conns) {
 		struct instant settled = instant_add_ms(conn->term.since, TRUST_SETTLE_MS);
 
 		if (instant_after(settled, ctx->out->now) && trust_is_rival(ctx, conn))

@@ -244,7 +244,7 @@ static void what_peers_name_is_bounded(void)
 	struct dial dial;
 	struct endpoint peer = endpoint_of(1);
 
-	dial_init(&dial);
+	dial = (struct dial){ 0 };
 	dial_configured(&dial, 1, &peer);
 	for (unsigned i = 0; i < 3 * DIAL_LEARNT_MAX; i++) {
 		struct endpoint endpoint = offered_as(i);

@@ -32,7 +32,7 @@ static void order_of_statements(void)
 	struct members members;
 	struct member_update update = said(7, 2, 5);
 
-	members_init(&members);
+	members = (struct members){ 0 };
 	CHECK_INT(merge(&members, &update), 1);
 	CHECK_INT(merge(&members, &update), 0);
 	update = said(7, 2, 4);
@@ -55,7 +55,7 @@ static void both_addresses_are_kept_in_any_combination(void)
 					 { { 0xfd, [15] = 2 }, 16 } };
 	struct members members;
 
-	members_init(&members);
+	members = (struct members){ 0 };
 	for (uint8_t i = 0; i < 25; i++) {
 		struct member_update update = said(i, 1, 1);
 		const struct member *member;
@@ -82,7 +82,7 @@ static void the_greater_signature_wins(void)
 	uint64_t digest;
 
 	greater.signature.b[32] = 1;
-	members_init(&members);
+	members = (struct members){ 0 };
 	merge(&members, &less);
 	digest = members.digest;
 	CHECK_INT(merge(&members, &greater), 1);
@@ -99,8 +99,8 @@ static void order_does_not_matter(void)
 	struct prng prng;
 
 	prng_seed(&prng, 11);
-	members_init(&one);
-	members_init(&two);
+	one = (struct members){ 0 };
+	two = (struct members){ 0 };
 	for (int i = 0; i < 2000; i++) {
 		struct member_update update = said((uint8_t)prng_below(&prng, 200),
 						   prng_below(&prng, 3), prng_below(&prng, 9));
@@ -134,7 +134,7 @@ static void any_body_comes_back_byte_for_byte(void)
 	struct prng prng;
 
 	prng_seed(&prng, 11);
-	members_init(&members);
+	members = (struct members){ 0 };
 	for (size_t round = 0; round < 2 * sizeof(body); round++) {
 		update.raw = (struct bytes){ body, round / 2 + 1 };
 		for (size_t i = 0; i < update.raw.len; i++) /* half or all of them differ */
@@ -151,7 +151,7 @@ static void ring_wraps(void)
 	struct member_update low = said(1, 1, 1), high = said(9, 1, 1);
 	struct uid absent = said(5, 0, 0).uid;
 
-	members_init(&members);
+	members = (struct members){ 0 };
 	CHECK_UINT(members_ring_after(&members, &absent), MEMBER_NONE);
 	merge(&members, &high);
 	merge(&members, &low);
@@ -167,7 +167,7 @@ static void the_control_address_is_kept(void)
 	struct member_update update = said(7, 1, 1);
 	struct members members;
 
-	members_init(&members);
+	members = (struct members){ 0 };
 	for (uint8_t len = 4; len <= 16; len += 12) {
 		struct endpoint control = { .ip_len = len, .port = 6785 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whose slice counts, and what core/acl/acl is told (protocol.md 2.14). */
+/* Whose slice counts, and what core/acl is told (protocol.md 2.14). */
 #include "slices.h"
 
 static void a_slice_names_pods(void)

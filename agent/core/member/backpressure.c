@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rules for a large cluster in which many agents join at once (protocol.md 2.12). Places at the
- * --peer, the leader's time and everybody's CPU are scarce then. dial, gossip, feeds and repair ask
- * here; in a small cluster every answer is no. No wait here needs a deadline: PINGs wake us.
+ * Rules for a large cluster in which many agents join at once (protocol.md 2.12). The connections
+ * of the --peer, the leader's time and everybody's CPU are scarce then. Dialling, flooding and
+ * anti-entropy ask here whether to wait; in a small cluster they never do. These waits need no
+ * timer, because PINGs wake the agent often enough.
  */
 #include "core/member/private.h"
 
@@ -17,8 +18,9 @@ static bool is_newcomer(const struct member_ctx *ctx)
 	return backpressure_is_here(ctx) && ctx->gossip.version == 0;
 }
 
-/* More connections would take places from other newcomers, and would all lead to the members of the
- * first page. The time limit is for a neighbour that shows an old ledger. */
+/* A new node keeps to one connection until it has joined. More would take places from other new
+ * nodes, and all would lead to the few members that it knows so far. The time limit helps if that
+ * one neighbour has an old ledger. */
 bool backpressure_awaits_admission(const struct member_ctx *ctx)
 {
 	for (size_t i = 0; is_newcomer(ctx) && i < ctx->conns.n; i++) {
@@ -31,7 +33,8 @@ bool backpressure_awaits_admission(const struct member_ctx *ctx)
 	return false;
 }
 
-/* The first block brings the node address: one record instead of two for all to verify. */
+/* The first block gives the node its address, which is part of its record. If the record waits for
+ * that, all other agents verify one signature instead of two. */
 bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *row)
 {
 	struct instant *until = &ctx->crowd.block_until;
@@ -43,7 +46,8 @@ bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *ro
 	return !instant_reached(ctx->out->now, *until);
 }
 
-/* The leader has hundreds of command connections. */
+/* A leader may have hundreds of command connections, and flooding over all of them would use up its
+ * CPU. */
 bool backpressure_is_quiet(const struct member_ctx *ctx, const struct conn *conn)
 {
 	if (conn->want != CONN_WANT_COMMAND || !backpressure_is_here(ctx))
@@ -54,7 +58,8 @@ bool backpressure_is_quiet(const struct member_ctx *ctx, const struct conn *conn
 	return false;
 }
 
-/* Many wait for the leader's handshake, and a new dial would go to the end of that queue. */
+/* Many agents wait for the leader's handshake. We wait longer than usual, because a new dial would
+ * start at the end of that queue. */
 void backpressure_queue_at_leader(const struct member_ctx *ctx, struct conn *conn)
 {
 	if (!conn || conn->state != CONN_HANDSHAKE || !backpressure_is_here(ctx))

@@ -145,7 +145,8 @@ size_t conns_count_lasting(const struct conns *conns)
 	return n;
 }
 
-/* No entry is overwritten before its time: invented uids would clear the table. */
+/* An entry is never overwritten before its time, so that an attacker cannot clear the table with
+ * invented uids. */
 bool conns_add_displacer(struct conns *conns, const struct uid *uid, struct instant now)
 {
 	struct displacer *unused = NULL;
@@ -178,8 +179,8 @@ void conn_move(struct conn *conn, enum conn_state next, struct instant now)
 		conn->deadline = instant_never();
 		break;
 	case CONN_DRAIN:
-		/* io closes after CONN_DRAIN_MS and says so; twice that means it was lost, and is
-		 * asked for again. */
+		/* The I/O layer closes the socket after CONN_DRAIN_MS. If it has not reported that
+		 * after twice the time, we ask again. */
 		conn->deadline = instant_add_ms(now, 2 * CONN_DRAIN_MS);
 		conn->flush_at = conn->ping_at = instant_never();
 		break;

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Whom to dial, and when: the next alive peer in ring order and two at random, the acting leader
- * while a command waits, every --peer address that no known member answers at; while connections
- * are wanted also, once, whom a full peer names, and who has next to no connection, some of the
- * platform's nodes. Back-off is per address. An agent with enough connections spares members that
- * are full.
+ * Chooses whom to dial, and when (protocol.md 2.2).
+ *
+ * The members form a ring in the order of their uids. An agent dials its successor, which keeps the
+ * cluster connected, and two random members, which keeps paths short. It also dials the leader
+ * while it has a command for it.
+ *
+ * To find the cluster in the first place it tries the --peer addresses, the peers of its last run,
+ * Kubernetes' nodes, and the addresses that a full peer suggests. Each address has its own back-
+ * off.
  */
 #include "core/member/private.h"
 
@@ -15,7 +19,8 @@
 
 enum { PLATFORM_DRAWS = 16 }; /* per step */
 
-/* Probes do not count: a neighbour could use up our dials with its questions. */
+/* Dials for indirect pings are not counted, so that a neighbour's requests cannot block our own
+ * dials. */
 static size_t in_flight(const struct conns *conns)
 {
 	size_t n = 0;
@@ -61,8 +66,8 @@ static struct conn *dial(struct member_ctx *ctx, const struct endpoint *endpoint
 	target->dialled_since = true;
 	if (want != CONN_WANT_COMMAND)
 		target->full = false;
-	/* Until it is greeted this dial counts as failed: one rule for every way in which it can
-	 * end. */
+	/* The back-off starts now. A dial can fail in many ways, and so none of them needs code of
+	 * its own. */
 	dial_failed(ctx, endpoint);
 	return open_conn(ctx, endpoint, want);
 }
@@ -80,7 +85,8 @@ bool dial_is_candidate(const struct member_ctx *ctx, const struct member *member
 	       !conns_shuns(&ctx->conns, &member->uid, ctx->out->now);
 }
 
-/* As a command connection: every agent has places for these, and it ends by itself. */
+/* This opens a command connection, because every agent has places for those, and they close by
+ * themselves. */
 struct conn *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoint)
 {
 	struct conn *conn;
@@ -109,13 +115,15 @@ const struct uid *dial_missed(const struct member_ctx *ctx, const struct conn *c
 
 	if (!conn->dialled || conn->probe)
 		return NULL;
-	/* Dials of a --peer may use every turn of a member's address. */
+	/* If the member's address is also a --peer, every dial may be made for that reason, and
+	 * name no member. */
 	if (uid_is_zero(uid) && target)
 		uid = &target->uid;
 	return uid_eq(uid, &conn->uid) || conns_with(&ctx->conns, uid) ? NULL : uid;
 }
 
-/* Dials for an old record would use every turn of the address, and lock out the agent there. */
+/* Another agent answers at this member's address now. Dials for the old member would keep the
+ * address in back-off, and we would never connect to the new agent. */
 static bool has_lost_address(const struct member_ctx *ctx, const struct member *member,
 			     const struct endpoint *control)
 {
@@ -133,7 +141,8 @@ static bool worth_dialling(const struct member_ctx *ctx, const struct member *me
 	       !has_lost_address(ctx, member, control);
 }
 
-/* The ring leads to a member. Any other agent may be our only way to the rest of the cluster. */
+/* The ring connects us with every member, so we can do without a direct connection. Any other agent
+ * may be our only contact to the rest of the cluster. */
 static bool is_in_ring(const struct member_ctx *ctx, const struct dial_target *target)
 {
 	const struct member *member = target->known ? members_by_uid(&ctx->members, &target->uid)
@@ -148,8 +157,8 @@ static bool is_spared(const struct member_ctx *ctx, const struct dial_target *ta
 	       is_in_ring(ctx, target);
 }
 
-/* For a lasting connection. The end of a skip needs no deadline: the PINGs of our connections wake
- * us. */
+/* True if we may dial this member for a lasting connection. The pause after a BYE(FULL) needs no
+ * timer, because PINGs wake us. */
 static bool member_is_due(const struct member_ctx *ctx, const struct member *member)
 {
 	struct endpoint control = members_control(member);
@@ -161,7 +170,7 @@ static bool member_is_due(const struct member_ctx *ctx, const struct member *mem
 	return due(ctx, &control) && worth_dialling(ctx, member, &control);
 }
 
-/* The former agent of a reinstalled machine. */
+/* True for the record that this machine had before it was reinstalled. */
 static bool has_our_address(const struct member_ctx *ctx, const struct member *member,
 			    const struct endpoint *control)
 {
@@ -171,7 +180,8 @@ static bool has_our_address(const struct member_ctx *ctx, const struct member *m
 	return member != self && own.ip_len > 0 && endpoint_eq(&own, control);
 }
 
-/* We do not dial such a member, so no dial of it can fail. */
+/* We never dial such a member, so the failure detector would see no failed dial. dial_successor()
+ * reports it instead. */
 static bool another_answers_for(const struct member_ctx *ctx, const struct member *member)
 {
 	struct endpoint control = members_control(member);
@@ -181,8 +191,8 @@ static bool another_answers_for(const struct member_ctx *ctx, const struct membe
 	       has_our_address(ctx, member, &control);
 }
 
-/* The nearest successor we hold no connection to, walking over those whose time has not come: a
- * dead one hides nobody. */
+/* Dials the next member of the ring. Members that are suspect or in back-off are skipped, so that a
+ * dead node does not break the ring. */
 static void dial_successor(struct member_ctx *ctx)
 {
 	const struct members *members = &ctx->members;
@@ -231,7 +241,7 @@ static const struct member *next_suspected(const struct member_ctx *ctx)
 	return first;
 }
 
-/* One dial stays free: a dead rack must not keep us from the living. */
+/* One dial is kept in reserve, so that a dead rack does not delay dials of living nodes. */
 static void dial_suspected(struct member_ctx *ctx)
 {
 	const struct member *member;
@@ -276,15 +286,16 @@ static void dial_random(struct member_ctx *ctx, enum conn_want want)
 	}
 }
 
-/* Before we are of a cluster its own claim is not enough: the word of each --peer counts, so each
- * is asked. */
+/* A node without a cluster dials each --peer itself, even one that has dialled us. It needs a
+ * trusted answer from each before it may start a cluster. */
 bool dial_is_reached(const struct member_ctx *ctx, const struct dial_target *target)
 {
 	return target->known && conns_with(&ctx->conns, &target->uid) &&
 	       (target->answered || node_in_cluster(ctx->node));
 }
 
-/* All agents may have the same --peer, so a full one is spared without a time limit. */
+/* All agents may have the same --peer. So if it is full, we leave it alone for as long as we have
+ * enough other connections. */
 static void dial_peers(struct member_ctx *ctx, enum conn_want want)
 {
 	bool all_full = backpressure_is_here(ctx) && conns_count_lasting(&ctx->conns) > 0;
@@ -302,8 +313,8 @@ static void dial_peers(struct member_ctx *ctx, enum conn_want want)
 	}
 }
 
-/* Until the members are known again. Half of the dials stay for other sources, so that a stale
- * cache delays none of them. */
+/* After a restart, dials the peers of the last run until the members are known. It uses only half
+ * of the dials, so that a stale cache does not delay the other sources. */
 static void dial_cached(struct member_ctx *ctx)
 {
 	struct dial *state = &ctx->dial;
@@ -335,8 +346,8 @@ const struct dial_target *dial_platform_target(const struct member_ctx *ctx, siz
 	return ip.len ? dial_find(&ctx->dial, &endpoint) : NULL;
 }
 
-/* All say that there is no cluster; or those that do not answer had time to. What was heard from
- * nodes that are listed no more says nothing of those that are. */
+/* True if enough nodes have said that they have no cluster, or have had the time to answer. Only
+ * nodes that Kubernetes still lists are counted. */
 bool dial_platform_asked(const struct member_ctx *ctx)
 {
 	size_t n = 0, none = 0, ended = 0, nodes = k8s_nodes(ctx->node);
@@ -361,8 +372,8 @@ static bool stored_term_is_shown(const struct member_ctx *ctx)
 	return false;
 }
 
-/* A few of the platform's nodes, drawn by lot: who has some connections, or found the cluster, has
- * better knowledge of where others are. */
+/* Dials a few random nodes of Kubernetes. This stops once we have connections, because gossip knows
+ * the members better. */
 static void dial_platform(struct member_ctx *ctx)
 {
 	size_t nodes = k8s_nodes(ctx->node);
@@ -384,7 +395,8 @@ static void dial_platform(struct member_ctx *ctx)
 	}
 }
 
-/* New nodes may know only each other, and a new leader none of the old ones. */
+/* Dials the leader that the API server names. Without this, a group of new nodes could connect only
+ * to each other. */
 static void dial_named_leader(struct member_ctx *ctx)
 {
 	const char *node = ctx->dial.needs.leader_node;
@@ -397,7 +409,7 @@ static void dial_named_leader(struct member_ctx *ctx)
 		dial(ctx, &endpoint, CONN_WANT_HIGH);
 }
 
-/* Each once: what a peer names need not be an agent at all. */
+/* A suggested address is dialled only once, because there may be no agent at all. */
 static void dial_offers(struct member_ctx *ctx, enum conn_want want)
 {
 	for (size_t i = 0; i < ctx->dial.n; i++) {
@@ -453,7 +465,8 @@ static bool done_commanding(const struct member_ctx *ctx, const struct conn *con
 	       !ctx->dial.needs.has_command;
 }
 
-/* A leader has places for many short connections, none for connections that are kept. */
+/* Closes idle command connections. The leader has places for many of them only because they are
+ * short. */
 static void free_places(struct member_ctx *ctx)
 {
 	FOR_EACH_CONN (conn, &ctx->conns) {
@@ -464,8 +477,8 @@ static void free_places(struct member_ctx *ctx)
 	}
 }
 
-/* A connection that reaches far around the ring spreads news fastest. A --peer needs its places for
- * newcomers. */
+/* A connection that reaches far around the ring spreads news fastest. One to a --peer is closed
+ * first, because new nodes need its places. */
 static size_t worth_of_conn(const struct member_ctx *ctx, const struct conn *conn)
 {
 	const struct dial_target *target = dial_find(&ctx->dial, &conn->remote);
@@ -478,7 +491,8 @@ static size_t worth_of_conn(const struct member_ctx *ctx, const struct conn *con
 	       members->n;
 }
 
-/* Each --peer and each former successor leaves a connection behind (protocol.md 2.2). */
+/* Connections to --peer addresses and to former successors accumulate, so we close the least useful
+ * one (protocol.md 2.2). */
 static void close_surplus_conn(struct member_ctx *ctx)
 {
 	const struct conn *successor;
@@ -504,8 +518,8 @@ static void close_surplus_conn(struct member_ctx *ctx)
 	conn_bye(least, BYE_REBALANCE, "it has enough connections", ctx->out);
 }
 
-/* An evicted address is due again at once. If all dials fail at once, a large cluster would be
- * dialled in an endless loop: so the evicted back-off holds for all members. */
+/* An address that was evicted from the table has lost its back-off. If all dials fail immediately,
+ * we would dial a large cluster in an endless loop. So the lost back-off applies to all members. */
 static bool may_dial_members(const struct member_ctx *ctx)
 {
 	struct instant until = ctx->dial.evicted_until;
@@ -564,7 +578,8 @@ static struct instant next_due(const struct member_ctx *ctx)
 	return at;
 }
 
-/* Most steps handle a message that changes no input: they read no target and no member. */
+/* The choice reads all targets and members, so it is skipped unless one of its inputs has
+ * changed. */
 void dial_run(struct member_ctx *ctx, const struct dial_needs *needs)
 {
 	struct dial *state = &ctx->dial;
@@ -615,9 +630,7 @@ void dial_done(struct dial *dial)
 	*dial = (struct dial){ 0 };
 }
 
-/* Where this endpoint is or belongs in the index: while connections are wanted every member is
- * looked up.
- */
+/* The position that this endpoint has or would have in the sorted index. */
 static size_t position(const struct dial *dial, const struct endpoint *endpoint)
 {
 	return VEC_LOWER_BOUND(dial->n, i,
@@ -643,7 +656,7 @@ static void remove_target(struct dial *dial, size_t at)
 		dial->by_endpoint[i] -= dial->by_endpoint[i] > at;
 }
 
-/* Peers name addresses, and members move: what is learnt is bounded. */
+/* Peers can suggest any number of addresses, so the table of learnt ones has a limit. */
 static void make_room(struct dial *dial)
 {
 	size_t n_learnt = 0, n = dial->n, longest = 0;
@@ -687,7 +700,8 @@ void dial_configured(struct dial *dial, size_t n, const struct endpoint *peers)
 {
 	for (size_t i = 0; i < dial->n; i++)
 		dial->targets[i].configured = false;
-	/* Known ones first: a new one may displace any target that is not configured. */
+	/* Known addresses are marked first, because adding a new one may evict any that is not
+	 * marked. */
 	for (size_t i = 0; i < n; i++)
 		if (dial_find(dial, &peers[i]))
 			dial_target(dial, &peers[i])->configured = true;
@@ -719,8 +733,8 @@ void dial_failed(struct member_ctx *ctx, const struct endpoint *endpoint)
 		target->backoff_ms = DIAL_BACKOFF_MAX_MS;
 }
 
-/* What keeps us from a connection there. It goes on for as long as no connection comes, whatever
- * the reason. */
+/* Records for status why a dial has failed. `since` stays at the first failure, even if the reason
+ * changes. */
 static void note(struct member_ctx *ctx, struct dial_target *target, enum target_state state,
 		 const char *why)
 {
@@ -751,7 +765,8 @@ void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct 
 	ctx->dial.changed = true;
 	if (conn->listens.ip_len == ctx->node->underlay_len)
 		cache_endpoint(&ctx->dial.cache, &conn->listens);
-	/* Nobody founds a second cluster because the one who knows of the first was not asked. */
+	/* Remember this peer, so that we do not start a second cluster after its connection has
+	 * closed. */
 	if (of_cluster && !node_in_cluster(ctx->node))
 		(void)dial_target(&ctx->dial, &conn->listens);
 	for (size_t i = 0; i < ctx->dial.n; i++) {
@@ -764,7 +779,8 @@ void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct 
 		target->answered |= answers;
 		target->ended |= answers;
 		target->is_self &= !answers;
-		/* HELLO may name any address: a liar would end our dials of the agent there. */
+		/* We trust only the address that we see. By naming another, a liar could stop our
+		 * dials of the agent there. */
 		if (is_there) {
 			target->known = true;
 			target->uid = hello->uid;
@@ -772,11 +788,12 @@ void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct 
 			free(target->why);
 			target->why = NULL;
 		}
-		/* Over another connection it may take its word back, never give it. */
+		/* Only our own dial can show that there is no cluster. Any connection can show that
+		 * there is one. */
 		target->says_none = says_none && (answers || target->says_none);
 		if (!answers)
 			target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
-		/* It has just come up: whoever waits for its word asks now. */
+		/* The agent there has just started, and we wait for its answer. Dial it now. */
 		if (!target->answered && !node_in_cluster(ctx->node) &&
 		    endpoint_eq(&target->endpoint, &conn->listens))
 			target->next_at = ctx->out->now;
@@ -788,13 +805,13 @@ void dial_ended(struct member_ctx *ctx, const struct conn *conn, const char *rea
 	struct dial_target *target = dial_target(&ctx->dial, &conn->remote);
 
 	target->ended = true;
-	/* A greeting is not enough: BYE(FULL) comes after it. */
+	/* Only a PING resets the back-off, because a HELLO may still be followed by BYE(FULL). */
 	if (conn->placed)
 		target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
-	/* Who was greeted has said more: that it is welcome, or why not. */
+	/* The handling of its HELLO has recorded a better reason already. */
 	if (conn->greeted || conn->refused)
 		return;
-	/* An older dial may end late. The long pause must end with the belief that it is for. */
+	/* note() clears `is_self`, so the long pause that came with it must end too. */
 	if (target->is_self)
 		dial_failed(ctx, &conn->remote);
 	if (conn->fault == CONN_FAULT_WRONG_KEY)
@@ -862,7 +879,8 @@ void dial_is_self(struct member_ctx *ctx, const struct endpoint *endpoint)
 	struct dial_target *target = dial_target(&ctx->dial, endpoint);
 
 	target->is_self = true;
-	/* Not for ever: a relay can lead any dial back to our own listener. */
+	/* The pause is limited, because a proxy can lead a dial of any address back to our own
+	 * listener. */
 	target->next_at = instant_add_ms(ctx->out->now, DIAL_MISMATCH_MS);
 }
 

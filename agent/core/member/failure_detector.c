@@ -61,8 +61,8 @@ static void review_health(struct member_ctx *ctx)
 		worsen_health(ctx);
 }
 
-/* Guests do not count: anybody with the secret can open and drop their connections in any
- * number. */
+/* Agents outside the ledger are not counted, because anybody with the secret can open and drop any
+ * number of such connections. */
 static bool is_member_conn(const struct member_ctx *ctx, const struct conn *conn)
 {
 	return (conn->state == CONN_UP || conn->lost) && !conn->doubted &&
@@ -74,7 +74,8 @@ static bool is_lasting_member_conn(const struct member_ctx *ctx, const struct co
 	return is_member_conn(ctx, conn) && conn->want != CONN_WANT_COMMAND;
 }
 
-/* An address counts once: a liar with many names would mute us by dropping their connections. */
+/* Each address counts once. A liar with many names could otherwise mute our detector by dropping
+ * all their connections. */
 static size_t count_neighbours(const struct member_ctx *ctx)
 {
 	struct conn *const *conns = ctx->conns.items;
@@ -91,8 +92,9 @@ static size_t count_neighbours(const struct member_ctx *ctx)
 	return n;
 }
 
-/* The loss of an only connection says nothing about us: in a cluster of two it is the normal
- * sign. */
+/* If we lose most connections at once, the fault is probably ours, and we suspect nobody for a
+ * while. The loss of our only connection is an exception: in a cluster of two it is the only sign
+ * of a dead peer. */
 static void count_loss(struct member_ctx *ctx)
 {
 	struct detector *detector = &ctx->detector;
@@ -111,7 +113,7 @@ static void count_loss(struct member_ctx *ctx)
 
 /* ---- doubts */
 
-/* detector->n: there is none. */
+/* Returns detector->n if there is none. */
 static size_t find_doubt(const struct detector *detector, const struct uid *uid)
 {
 	size_t at = 0;
@@ -208,7 +210,8 @@ static void count_answer(struct member_ctx *ctx, const struct conn *conn,
 		doubt->helpers[i] = 0;
 		if (answer->reachable) {
 			doubt->reached_by = conn->uid;
-			/* Shown for twice as long, so that the next failed dial finds it. */
+			/* The entry stays twice as long as it blocks new pings, so that status
+			 * shows it until the next failed dial. */
 			move_doubt(ctx, doubt, DOUBT_PATH_FAULT, 2 * DETECTOR_PATH_FAULT_MS);
 		} else if (++doubt->n_no == doubt->n_asked) {
 			doubt->until = ctx->out->now;
@@ -224,7 +227,7 @@ static void suspect_member(struct member_ctx *ctx, const struct uid *uid)
 		gossip_spread(ctx, slot, NULL);
 }
 
-/* Its time has come. False: the doubt is over. */
+/* Called when the entry's timer has expired. Returns false if the entry is finished. */
 static bool advance_doubt(struct member_ctx *ctx, struct doubt *doubt)
 {
 	const struct member *member = members_by_uid(&ctx->members, &doubt->uid);

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which records to keep, and what to send to which neighbour (protocol.md 2.5, 2.11). A record is
- * kept while its session stands in an ATTACHED row, and is checked once with that row's key.
- * There are no queues: each connection has a set of dirty marks, and the current value is sent. The
- * flood: changed here -> dirty on all connections; newer received -> keep, dirty on all but the
- * sender's; equal -> clear the mark of that connection; older -> set it.
+ * Decides which member records to keep, and floods them (protocol.md 2.5, 2.11). A record is kept
+ * while the ledger lists its session, and is verified once with the key from the ledger.
+ *
+ * There are no send queues. Each connection has a dirty bit for each member, and sends the record
+ * as it is at that time. A newer record sets the bit on all other connections. An equal record
+ * clears the sender's bit, and an older one sets it.
  */
 #include "core/member/private.h"
 
@@ -25,7 +26,7 @@ void gossip_whole_body(const struct member_ctx *ctx, const struct member *member
 		*ret = (struct member_body){ 0 };
 }
 
-/* Not in the step's arena: status decodes all members. */
+/* This uses an arena of its own, because status decodes all members in one step. */
 void gossip_body(const struct member_ctx *ctx, const struct member *member, struct member_body *ret)
 {
 	struct arena arena;
@@ -61,7 +62,8 @@ void gossip_spread(struct member_ctx *ctx, uint32_t slot, const struct conn *exc
 	}
 }
 
-/* One statement a second of each origin (protocol.md 2.4). A held record is sent as it is then. */
+/* We pass on one record a second of each member (protocol.md 2.4). If more come, only the newest is
+ * sent later. */
 static void spread_paced(struct member_ctx *ctx, uint32_t slot, const struct conn *except)
 {
 	struct member *member = ctx->members.slots[slot];
@@ -175,8 +177,9 @@ void gossip_conn_up(struct member_ctx *ctx, struct conn *conn)
 
 /* ---- records of others */
 
-/* Our key has signed a newer record than we made: an earlier process whose disk was rolled back, or
- * a clone. A still newer one ends it. A living clone answers in kind, and that is an alarm. */
+/* Our key has signed a newer record than this process has made. Either our disk was rolled back, or
+ * there is a clone. We answer with a still newer record. A running clone does the same, which
+ * raises the alarm in duplicate_id.c. */
 static void outdo(struct member_ctx *ctx, const struct conn *conn,
 		  const struct member_update *update)
 {
@@ -190,7 +193,8 @@ static void outdo(struct member_ctx *ctx, const struct conn *conn,
 		conn->name);
 }
 
-/* A session has one key. So an honest relay has checked with this key, whichever ledger it has. */
+/* A session has one key in every version of the ledger. An honest relay has used the same key, so a
+ * bad signature is the sender's fault. */
 static bool verify_record(struct member_ctx *ctx, struct conn *conn, const struct peer_row *row,
 			  const struct member_update *update)
 {

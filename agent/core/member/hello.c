@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a HELLO is worth: the same cluster or none yet, not ourselves, one
- * connection per pair, room at the table. Says ours, judges theirs, founds the cluster when every
- * --peer says that there is none.
+ * Sends our HELLO and checks the peer's (protocol.md 2.2). A connection comes up if the peer is in
+ * our cluster or in none yet, is not this agent itself, has no better connection with us, and we
+ * have a place for it.
  */
 #include "core/member/private.h"
 
@@ -34,8 +34,8 @@ void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_
 	conn_move(conn, CONN_HELLO, ctx->out->now);
 }
 
-/* NULL, or which port differs. A node keeps its pods away from others' ports by knowing its own,
- * and a tunnel sends to the port that it listens at. */
+/* Returns NULL, or which port differs. All nodes need the same ports: a node's rules protect the
+ * others' ports by its own numbers, and VXLAN sends to the port on which it listens. */
 static const char *other_port(struct member_ctx *ctx, const struct hello *hello)
 {
 	const struct config *own = ctx->settings;
@@ -91,17 +91,18 @@ static bool are_two_machines(const struct conn *a, const struct conn *b)
 	return !boot_eq(&a->boot, &b->boot) && !endpoint_eq(&a->listens, &b->listens);
 }
 
-/* Of two connections with one peer the one dialled by the smaller uid stays; both sides
- * decide alike. When both were dialled by the same side, or an older life of the peer holds the
- * first, the newer one stays (protocol.md 2.2). */
+/* Of two connections with one peer, the one that the smaller uid has dialled stays, so both sides
+ * decide alike. The newer one stays if the same side has dialled both, or if the peer has restarted
+ * (protocol.md 2.2). */
 static bool newcomer_stays(const struct member_ctx *ctx, const struct conn *old,
 			   const struct conn *conn)
 {
 	bool ours_is_smaller = uid_cmp(&ctx->settings->uid, &conn->uid) < 0;
 	const struct peer_row *row = gossip_row(ctx, &conn->uid);
 
-	/* Two machines with one uid: a copy must not cut off its original (protocol.md 2.7). But an
-	 * agent whose session has ended gives addresses until it gets the ledger. */
+	/* If two machines have one uid, the copy must not cut off the original (protocol.md 2.7).
+	 * But an agent whose session has ended must get the ledger, because it gives addresses
+	 * until then. */
 	if (are_two_machines(old, conn))
 		return row && (boot_eq(&row->boot, &conn->boot) ||
 			       (conn->epoch && conn->epoch < row->epoch));
@@ -123,7 +124,7 @@ static struct conn *twin_of(const struct member_ctx *ctx, const struct conn *con
 	return NULL;
 }
 
-/* Places at the table that are taken, but for this connection's. */
+/* Counts the accepted connections of one class. */
 static size_t accepted(const struct conns *conns, bool for_commands, const struct conn *except)
 {
 	size_t n = 0;
@@ -135,8 +136,8 @@ static size_t accepted(const struct conns *conns, bool for_commands, const struc
 	return n;
 }
 
-/* Neighbours in the ring, from a random place on. Uids are hashes, so these members have nothing
- * else in common. */
+/* Suggests other members to a peer that we refuse. They are neighbours in the ring from a random
+ * position on. Uids are hashes, so this is a random sample. */
 static void draw_alternatives(struct member_ctx *ctx, const struct conn *conn, struct bye *bye)
 {
 	const struct members *members = &ctx->members;
@@ -178,8 +179,8 @@ static bool displace_conn(struct member_ctx *ctx, const struct uid *newcomer,
 	return true;
 }
 
-/* Without the grace a crowd of agents would close each other's connections before any command
- * came. */
+/* The grace period keeps many joining agents from closing each other's connections before any
+ * command has come. */
 static bool is_idle_command_conn(const struct conn *conn, struct instant now)
 {
 	return !conn->dialled && conn->state == CONN_UP && conn->want == CONN_WANT_COMMAND &&
@@ -202,8 +203,8 @@ static bool reclaim_command_place(struct member_ctx *ctx)
 	return true;
 }
 
-/* Room for this accepted connection at the table, once `old` (may be NULL) is closed? Makes some
- * for a peer that has nowhere else to go. */
+/* True if we have a place for this accepted connection once `old` (may be NULL) is closed. For a
+ * peer with too few connections, it closes another one. */
 static bool find_place(struct member_ctx *ctx, const struct conn *conn, const struct conn *old)
 {
 	size_t taken = accepted(&ctx->conns, conn->want == CONN_WANT_COMMAND, old);
@@ -231,8 +232,8 @@ static bool seat(struct member_ctx *ctx, struct conn *conn, const struct conn *o
 	return false;
 }
 
-/* One connection with each peer. The old one goes when the new one has its place, not before: else
- * both could be lost. Returns false when `conn` itself had to go. */
+/* Keeps one connection with each peer. The old one is closed only after the new one has a place, so
+ * that we cannot lose both. Returns false if `conn` was closed. */
 static bool keep_one(struct member_ctx *ctx, struct conn *conn)
 {
 	struct conn *old = twin_of(ctx, conn);
@@ -256,14 +257,14 @@ static bool keep_one(struct member_ctx *ctx, struct conn *conn)
 	return true;
 }
 
-/* The address as we see it: what the sender believes of itself may be behind a NAT. */
+/* We use the address that we see, because the sender may be behind a NAT. */
 static struct endpoint where_it_listens(const struct member_ctx *ctx, const struct conn *conn,
 					const struct hello *hello)
 {
 	struct endpoint at = conn->remote;
 
-	/* Without an address of its own yet it cannot say; one number is open everywhere
-	 * (decisions.md 1). */
+	/* A peer that has no address yet names no port. All nodes use the same one (decisions.md
+	 * 1). */
 	at.port = hello->listen.port ? hello->listen.port : ctx->settings->port;
 	return at;
 }
@@ -287,7 +288,8 @@ static void refuse(struct member_ctx *ctx, struct conn *conn, const struct hello
 {
 	struct endpoint at = conn->dialled ? conn->remote : where_it_listens(ctx, conn, hello);
 
-	/* Who dialled us is of interest for as long as we might found a cluster beside its own. */
+	/* A peer that has dialled us matters only while we might start a second cluster beside its
+	 * own. */
 	if (conn->dialled || !node_in_cluster(ctx->node))
 		dial_mismatched(ctx, &at, !uuid_is_zero(&hello->cluster), why);
 	conn->refused = true;
@@ -374,7 +376,7 @@ void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye)
 		[BYE_SLOW] = TRACE_WARN,
 	};
 
-	/* Who does not fit is refused by both, and the other's "its" would be ours. */
+	/* Both sides refuse a mismatch, and we have logged our own reason already. */
 	if (conn->refused)
 		return;
 	out_log(ctx->out, bye->reason < BYE_REASON_COUNT ? level[bye->reason] : TRACE_DEBUG,

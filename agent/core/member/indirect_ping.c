@@ -35,7 +35,8 @@ void indirect_ping_asked(struct member_ctx *ctx, struct conn *conn, const struct
 	struct conn *direct = conns_up_with(&ctx->conns, target);
 	const struct probe *recent = recent_dial(ctx, target);
 
-	/* A helper asks for many, so this has no rate. Queued bytes are an answer too. */
+	/* A ping of this agent itself has no rate limit, because one helper may ask for many
+	 * others. Any bytes that are queued already serve as the answer. */
 	if (uid_eq(target, &ctx->settings->uid)) {
 		if (instant_is_never(conn->blocked_since))
 			indirect_ping_send(ctx, conn,

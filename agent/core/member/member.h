@@ -120,19 +120,19 @@ enum {
 	CONN_FLUSH_MS = 20,
 	CONN_DIFFER_MS = 2000,
 	CONN_DIALLED_WANTED = 3, /* one successor, two at random */
-	CONN_ENOUGH = 3,         /* an agent with so many leaves scarce places to others */
+	CONN_ENOUGH = 3,         /* an agent with so many does not redial a full peer */
 	CONN_ACCEPTED_SOFT = 12,
 	CONN_ACCEPTED_HARD = 16,
 	CONN_DISPLACE_MS = 600000, /* between two displacements for one uid */
 	CONN_DISPLACERS_MAX = 64,  /* uids that may displace a connection in that time */
 	CONN_SHUN_MS = 600000,
-	CONN_SHUNNED_MAX = 64,        /* then the oldest is forgiven */
-	CONN_COMMAND_PLACES = 256,    /* a leader's, for short command connections */
+	CONN_SHUNNED_MAX = 64,        /* beyond this, the oldest entry is overwritten */
+	CONN_COMMAND_PLACES = 256,    /* a leader accepts so many connections for commands */
 	CONN_COMMAND_IDLE_MS = 10000, /* then the dialler closes one */
 	CONN_COMMAND_GRACE_MS = 500,  /* the next command may be on its way for so long */
 };
 
-/* The ledger's transfers over one connection (replica/sync.c). */
+/* The state of the ledger's replication over one connection (replica/sync.c). */
 struct conn_feed {
 	uint64_t cursor; /* the neighbour has every row up to here, or was sent it */
 	bool asked;      /* it wants all frames up to our version */
@@ -168,10 +168,10 @@ struct conn {
 	enum conn_state state;
 	bool dialled;
 	bool greeted; /* the other side's HELLO was good: uid and the like are known */
-	bool refused; /* ... or it was not */
+	bool refused; /* we have refused its HELLO */
 	bool was_up;
 	bool placed;         /* a PING came: the other side has a place for this connection */
-	enum conn_want want; /* the dialler's */
+	enum conn_want want; /* how much the side that dialled needs this connection */
 	struct endpoint remote;
 	struct endpoint listens; /* where the other side can be dialled, once greeted */
 	bool from_listener;      /* its HELLO names that endpoint: no NAT is in between */
@@ -189,9 +189,9 @@ struct conn {
 	int32_t clock_ahead_s; /* of our wall clock */
 
 	/* failure detection */
-	bool probe;   /* dialled for a neighbour's question */
+	bool probe;   /* we dialled it for an indirect ping */
 	bool lost;    /* we closed it because the peer was silent or did not read */
-	bool doubted; /* its silence is being looked into */
+	bool doubted; /* the failure detector has noticed its silence */
 	struct instant questions_paced;
 
 	/* spreading */
@@ -215,7 +215,7 @@ struct conn {
 	struct conn_slices slices;
 };
 
-/* A peer for which another's connection was closed. */
+/* A peer for which we have closed another peer's connection. It may not cause that again soon. */
 struct displacer {
 	struct uid uid;
 	struct instant until; /* then the entry is free */
@@ -262,13 +262,13 @@ void conn_move(struct conn *conn, enum conn_state next, struct instant now);
 const char *conn_label(const struct conn *conn,
 		       struct out *out); /* the peer's name, or its address */
 
-/* Say BYE (when the other side can understand it) and close. The connection drains; it is freed
- * when EVENT_CONN_CLOSED comes. */
+/* Sends a BYE if the handshake is done, and closes the connection when all is written. The
+ * connection is freed at EVENT_CONN_CLOSED. Returns the BYE, or NULL if none was sent. */
 struct bye *conn_bye(struct conn *conn, enum bye_reason reason, const char *text, struct out *out);
 /* The peer sent what no honest relay sends (protocol.md 2.11): BYE, and no connection with its uid
  * for ten minutes. `what` continues "NAME sent ...". */
 void conn_shun(struct conns *conns, struct conn *conn, const char *what, struct out *out);
-/* Close without a word: nothing the other side could read is left to say. */
+/* Closes the connection at once, without a BYE. */
 void conn_close(struct conn *conn, const char *reason, struct out *out);
 /* Send one message; the pointer must live in the step's arena. */
 void conn_send(struct conn *conn, const struct message *message, struct out *out);
@@ -279,7 +279,7 @@ void conn_touch(struct conn *conn, struct instant now);
 /* True once `differ` has lasted long enough; the flood is usually on its way, so repair waits. */
 bool conn_differed(struct instant *since, bool differ, struct instant now, int64_t slack_ms);
 
-/* Close what took too long; the earliest time at which something will have. */
+/* Closes the connections whose time limit has passed. */
 void conns_expire(struct conns *conns, struct out *out);
 struct instant conns_deadline(const struct conns *conns);
 
@@ -292,22 +292,23 @@ struct crowd {
 	struct instant block_until; /* our first record waits until then; 0: it has not waited */
 };
 
-/* This connection carries no flood. */
+/* True if nothing should be flooded over this connection. */
 bool backpressure_is_quiet(const struct member_ctx *ctx, const struct conn *conn);
-/* First in each step. */
+/* Call this first in each step. */
 void backpressure_adapt_tick(struct member_ctx *ctx);
 
 /* ---- table.c */
 
 enum { MEMBER_PATTERNS = 64 };
 
-/* Its address and its slot last until the table changes: remember the uid. */
+/* One agent's newest record. Its pointer and its slot are valid only until the table changes, so
+ * keep the uid instead. */
 struct member {
 	struct uid uid;
 	uint64_t incarnation, version;
 	struct signature signature;
 	struct suspicion *suspicion; /* owned; NULL: none */
-	struct instant since;        /* we know this incarnation as suspected, or as not */
+	struct instant since;        /* when it last started, or became or ceased to be suspect */
 	struct instant paced;        /* each statement that we pass on moves this by a second */
 	uint16_t mtu; /* of the body, like the addresses; gossip_body() has the rest */
 	uint16_t raw_len, control_port;
@@ -343,7 +344,8 @@ struct endpoint members_control(const struct member *member);
 struct ip members_vtep(const struct member *member);
 /* The same by uid. None: not known, and the kernel's entries should stay. */
 struct ip members_underlay_ip(const struct members *members, const struct uid *uid);
-/* The same position, but it wraps. MEMBER_NONE: the table is empty. */
+/* The ring position of the next member after this uid; the first follows the last. Returns
+ * MEMBER_NONE if the table is empty. */
 size_t members_ring_after(const struct members *members, const struct uid *uid);
 
 /* ---- dial.c */
@@ -355,7 +357,7 @@ struct dial_target {
 	bool is_self;    /* our last dial there came back to us */
 	bool answered;   /* it greeted over a dial of ours */
 	bool says_none;  /* ... and said: "no cluster here" */
-	bool of_cluster; /* who listens there is of one, it says; heard before this node was */
+	bool of_cluster; /* before we joined, the agent there said that it has a cluster */
 	bool ended;      /* a dial of ours was answered or failed since this agent started */
 	enum target_state state; /* the code of `why` */
 	bool known;              /* an agent answered at this address, or dialled from it: uid */
@@ -370,10 +372,10 @@ struct dial_target {
 	struct instant taken_over_until;
 	int64_t backoff_ms;
 	char *why;            /* owned; why no connection came of it the last time; NULL: one did */
-	struct instant since; /* none came since */
+	struct instant since; /* dials have failed since this time */
 };
 
-/* Numbers of other modules that the choice depends on. */
+/* The choice of peers is repeated when one of these numbers changes. */
 struct dial_inputs {
 	size_t up, lasting, in_flight, members, rows;
 };
@@ -397,7 +399,7 @@ struct dial {
 	size_t n, cap, cap_by_endpoint;
 	struct dial_target *targets; /* owned; in order of coming */
 	uint32_t *by_endpoint;       /* owned; their positions, in order of endpoint */
-	struct uid supplanted;       /* a successor for the detector to doubt; or zero */
+	struct uid supplanted;       /* another agent has this member's address; or zero */
 	struct peer_cache cache;
 	size_t cache_next; /* they are dialled in turn */
 	size_t n_missing;
@@ -416,7 +418,8 @@ void dial_ended(struct member_ctx *ctx, const struct conn *conn, const char *rea
 bool dial_is_reached(const struct member_ctx *ctx, const struct dial_target *target);
 /* Another agent that may be dialled at the address in its record. */
 bool dial_is_candidate(const struct member_ctx *ctx, const struct member *member);
-/* For a neighbour's question, whatever the back-off. False: no new dial is needed or possible. */
+/* Dials the member for an indirect ping, and ignores the back-off. Returns false if no new dial is
+ * needed or possible. */
 bool dial_probe(struct member_ctx *ctx, const struct member *member);
 /* The same for any agent at this endpoint. NULL: no new dial. */
 struct conn *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoint);
@@ -424,7 +427,7 @@ struct conn *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoi
 const struct dial_target *dial_platform_target(const struct member_ctx *ctx, size_t i);
 /* Enough of the platform's nodes were asked, and the dials that began are over. */
 bool dial_platform_asked(const struct member_ctx *ctx);
-/* The world changed: every back-off begins anew. */
+/* Resets every back-off, because a dial that has failed may succeed now. */
 void dial_at_once(struct member_ctx *ctx);
 /* Start what is due. */
 void dial_run(struct member_ctx *ctx, const struct dial_needs *needs);
@@ -509,12 +512,12 @@ void gossip_spread(struct member_ctx *ctx, uint32_t slot, const struct conn *exc
 const struct peer_row *gossip_row(const struct member_ctx *ctx, const struct uid *uid);
 void gossip_whole_body(const struct member_ctx *ctx, const struct member *member,
 		       struct arena *arena, struct member_body *ret);
-/* Without its faults. */
+/* Like gossip_whole_body(), but without the list of faults, which needs an arena. */
 void gossip_body(const struct member_ctx *ctx, const struct member *member,
 		 struct member_body *ret);
 void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret);
 
-/* what our own record says: said at the step's end */
+/* Our record is signed and sent again at the end of this step. */
 void gossip_self_changed(struct member_ctx *ctx);
 void gossip_say(struct member_ctx *ctx, bool has_block); /* our own record, if it changed */
 void gossip_conn_up(struct member_ctx *ctx, struct conn *conn);
@@ -552,12 +555,13 @@ size_t keys_report(struct member_ctx *ctx, const struct status_key **ret);
 
 /* ---- suspicion.c */
 
-/* True: the caller spreads the record. */
+/* Signs a suspicion of this member. If it returns true, the caller floods the record. */
 bool suspicions_make(struct member_ctx *ctx, uint32_t slot);
 enum liveness suspicions_liveness(const struct member_ctx *ctx, const struct member *member,
 				  struct instant now);
 
 /* ---- unjoined.c */
 
-/* False while we have no ledger: we cannot tell then. */
+/* True if the peer has dialled us and is not in the ledger. Without a ledger we cannot tell, and
+ * the result is false. */
 bool unjoined_include(const struct member_ctx *ctx, const struct conn *conn);

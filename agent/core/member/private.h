@@ -53,7 +53,7 @@ enum {
 bool backpressure_is_here(const struct member_ctx *ctx);
 /* This newcomer has the one connection that it needs, and dials only the leader. */
 bool backpressure_awaits_admission(const struct member_ctx *ctx);
-/* Our first record waits. `row` is ours. */
+/* True if our first record should wait for our first block. `row` is ours. */
 bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *row);
 /* `conn` (may be NULL) is our dial of the leader's address, and we have a command for it. */
 void backpressure_queue_at_leader(const struct member_ctx *ctx, struct conn *conn);
@@ -105,11 +105,10 @@ enum {
 struct dial_target *dial_find(const struct dial *dial, const struct endpoint *endpoint);
 /* Removes learnt addresses that were not used for DIAL_FORGET_MS. */
 void dial_forget(struct member_ctx *ctx);
-/* Bookkeeping: the dial to this address failed, succeeded, or met somebody who cannot be of one
- * cluster with us. */
+/* Starts or prolongs the back-off of this address. */
 void dial_failed(struct member_ctx *ctx, const struct endpoint *endpoint);
-/* Somebody answers at the address dialled, and says that it listens at another. Anybody can say
- * that of any address, so only who answers there is taken to say that there is no cluster. */
+/* Notes which agent is at which address. A HELLO may claim any address, so we believe that a --peer
+ * has no cluster only if we have dialled it ourselves. */
 void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct hello *hello,
 		  bool says_none);
 void dial_mismatched(struct member_ctx *ctx, const struct endpoint *endpoint, bool of_cluster,

@@ -22,7 +22,8 @@ void suspicions_statement(const struct member_update *suspected, const struct uu
 	statement_add_bytes(ret, suspected->suspicion->reporter.b, sizeof(suspected->uid.b));
 }
 
-/* NULL: the suspicion is void. An honest relay with another ledger may know another key. */
+/* Returns NULL if our ledger does not have the reporter with this key. That is no forgery: an
+ * honest relay may have another version of the ledger. */
 static const struct peer_row *reporter_row(const struct member_ctx *ctx,
 					   const struct suspicion *suspicion)
 {
@@ -101,12 +102,12 @@ enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *co
 			  row->name);
 		return SUSPICION_OF_US;
 	}
-	*reporter_pace(ctx, row) = paced; /* a forger must not use up its turns */
+	*reporter_pace(ctx, row) = paced; /* only now, so that a forger cannot use up its rate */
 	members_suspect(&ctx->members, slot, suspicion, ctx->out->now);
 	return SUSPICION_KEPT;
 }
 
-/* True: its session has ended. */
+/* Returns true if the reporter's session has ended. */
 static bool review_reporter(struct member_ctx *ctx, size_t at)
 {
 	struct suspicions *all = &ctx->suspicions;

@@ -16,7 +16,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-/* Not a secret: a digest that anybody may compute, so that two agents can compare. */
+/* This key is public, because all agents must compute the same digest. */
 static const uint8_t digest_key[16] = "weft members v1";
 
 void members_done(struct members *members)
@@ -41,7 +41,8 @@ uint64_t members_leaf(const struct member *member)
 	siphash_update(&hash, member->uid.b, sizeof(member->uid.b));
 	siphash_u64(&hash, member->incarnation);
 	siphash_u64(&hash, member->version);
-	/* A signer can repeat the first half for another body, but not the second. */
+	/* We hash the second half of the Ed25519 signature. A signer could repeat the first half
+	 * for another body. */
 	siphash_update(&hash, member->signature.b + 32, 8);
 	siphash_u64(&hash, member->suspicion != NULL);
 	return siphash_final(&hash);

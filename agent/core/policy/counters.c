@@ -50,7 +50,7 @@ static struct counter *find_counter(struct counters *counters, uint64_t policy, 
 	return &counters->items[at];
 }
 
-/* A counter that is lower than before has begun anew. */
+/* A counter that is lower than before belongs to a new chain, and has started at zero. */
 static uint64_t gain_of(const struct counters *counters, const struct filter_count *now)
 {
 	size_t at =

@@ -22,7 +22,7 @@ struct refusals {
 	struct sender senders[DENY_LOG_BURST];
 };
 
-/* Its entry, or else the one whose budget is fullest. */
+/* Returns the sender's entry, or else the least recently used one. */
 static struct sender *find_sender(struct refusals *refusals, const struct ip *ip)
 {
 	struct sender *oldest = refusals->senders;
@@ -36,7 +36,7 @@ static struct sender *find_sender(struct refusals *refusals, const struct ip *ip
 	return oldest;
 }
 
-/* A retransmitted packet is no news, and costs its sender nothing. */
+/* A retransmitted packet is not logged again, and is not charged to its sender. */
 static bool is_repeated(const struct sender *sender, const struct flow *flow, uint64_t chain,
 			struct instant now)
 {

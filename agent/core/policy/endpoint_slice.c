@@ -137,8 +137,9 @@ void slice_resolve(struct policies *policies, struct slice *slice)
 	}
 }
 
-/* A pending pod may have lost its name with the owner's /run. Stand-ins have a scale of their
- * own: else each slice of a liar could add to those of the last. */
+/* While a pod's identity is unknown, its old one stays in use. The name of a pending pod is not
+ * compared, because its owner may have lost it with /run. The old identities have a size limit of
+ * their own, so that a liar cannot pile them up slice by slice. */
 static void find_stand_ins(struct policies *policies, struct slice *slice, const struct slice *old)
 {
 	struct slice_scale scale = { 0 };

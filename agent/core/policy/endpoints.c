@@ -51,9 +51,10 @@ void slices_free(struct policy_ctx *ctx)
 	free(slices);
 }
 
-/* ---- whose word counts */
+/* ---- who may sign a slice */
 
-/* Pods live as long as a boot. A session may end under them. */
+/* A slice is tied to its owner's boot and not to its session, because pods keep running when a
+ * session ends. */
 const struct peer_row *slices_signer(const struct policy_ctx *ctx, const struct slice_head *head)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &head->owner);
@@ -120,8 +121,8 @@ void slices_set_known(struct policy_ctx *ctx, size_t block, bool known)
 	policies_set_known(ctx->policies, slices_base(ctx, block), known);
 }
 
-/* A known block stays so: from then on the kernel has nothing that this process did not want. The
- * owner's record belongs to it, for the node address. */
+/* A block is known once we have its complete slice, and its owner's record for the node address. It
+ * then stays known, because the kernel no longer has entries for it from an earlier process. */
 static void judge_knowledge(struct policy_ctx *ctx, size_t block)
 {
 	const struct peer_row *owner = slices_owner(ctx, block);
@@ -137,8 +138,8 @@ static void judge_knowledge(struct policy_ctx *ctx, size_t block)
 		slices_set_known(ctx, block, true);
 }
 
-/* Address 1 of any block may be its owner's node address, and is never a pod's. It outlasts the
- * record of an ended session while the slice does. */
+/* Address 1 of any block may be its owner's node address, and is never a pod's. We keep it for as
+ * long as the slice, even if the owner's record ends earlier. */
 static void tell_node(struct policy_ctx *ctx, size_t block, const struct peer_row *owner)
 {
 	struct slices *slices = ctx->slices;
@@ -175,7 +176,8 @@ static void add_to_sums(struct slices *slices, uint32_t block, uint64_t amount)
 	slices->sums[slices_bucket(block)] += amount;
 }
 
-/* Else the next pod at such an address could answer in a flow that one of our pods has begun. */
+/* Deletes the conntrack entries of pods that are gone. The next pod at such an address could
+ * otherwise answer in a flow that one of our pods has begun. */
 static void purge_gone(struct policy_ctx *ctx, const struct slice *old, const struct slice *now)
 {
 	if (!is_remote(ctx, old) || policies_count(ctx->policies, OBJECT_POLICY) == 0)

@@ -19,7 +19,7 @@ static void pod_changed(struct policy_ctx *ctx, uint32_t ip)
 		slices_own_changed(ctx, block);
 }
 
-/* Neighbours hang up at any other name. */
+/* Makes the name valid on the wire, because neighbours close the connection at an invalid one. */
 static char *copy_name(const char *name)
 {
 	char *copy = xstrdup(*name ? name : "?");
@@ -127,9 +127,9 @@ static size_t weigh_identities(const struct told_identities *told, uint64_t offs
 	return weight;
 }
 
-/* The heaviest identity of the heaviest namespace; NULL: all fit. An ordinary identity of a
- * namespace with at most half the budget is spared: else a tenant with many small namespaces could
- * displace it. */
+/* Returns the largest identity of the largest namespace, or NULL if all fit. An identity of normal
+ * size is never chosen if its namespace uses at most half the budget, so that a tenant with many
+ * small namespaces cannot displace it. */
 static const struct held_identity *identity_to_leave_out(const struct told_identities *told)
 {
 	uint64_t distinct = distinct_identities(told);
@@ -255,8 +255,9 @@ static void say_block(struct policy_ctx *ctx, uint32_t block)
 		identity_release(ctx->policies, told.at[offset]);
 }
 
-/* A restored disk has an old incarnation. A living clone answers in identity, so this is paced like
- * the same case of a record, which raises the alarm (protocol.md 2.7). */
+/* After a restored disk, peers have newer slices of ours than we do, so we continue above their
+ * version. A running clone would do the same, so the rate is limited. The member records raise the
+ * alarm for it (protocol.md 2.7). */
 void slices_outbid(struct policy_ctx *ctx, const struct conn *conn, const struct slice_head *head)
 {
 	struct slices *slices = ctx->slices;

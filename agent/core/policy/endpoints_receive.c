@@ -25,7 +25,7 @@ static bool verify_head(struct policy_ctx *ctx, struct conn *conn, const struct 
 	return false;
 }
 
-/* NULL: it is not kept. */
+/* Returns the new slice, or NULL if it is not to be kept. */
 static struct slice *receive_newer(struct policy_ctx *ctx, struct conn *conn,
 				   const struct peer_row *signer, const struct slice_update *update)
 {
@@ -101,7 +101,7 @@ static bool lacks_identities(const struct policy_ctx *ctx, uint32_t block)
 	return slice && slice->lacking;
 }
 
-/* An identity stays only if one of these slices names it. True: one did. */
+/* An identity is kept only if one of these slices names it. Returns true if one was kept. */
 static bool receive_identities(struct policy_ctx *ctx, struct conn *conn,
 			       const struct slice_batch *batch)
 {

@@ -74,7 +74,8 @@ void slices_mark(struct policy_ctx *ctx, struct conn *conn, const struct slice *
 		conn->flush_at = instant_min(conn->flush_at, ctx->out->now);
 }
 
-/* An origin whose pace lies in the past is like one that never spoke. */
+/* Returns the rate limit of an owner. Entries whose time has passed hold no information, and are
+ * removed on the way. */
 static struct instant *pace_of(struct policy_ctx *ctx, const struct uid *uid)
 {
 	struct slices *slices = ctx->slices;
@@ -106,7 +107,7 @@ static size_t news_bytes(const struct slice *slice)
 	return bytes;
 }
 
-/* A held slice is sent as it is then. */
+/* If the owner is over its rate, the block is held back, and its newest slice is sent later. */
 void slices_spread(struct policy_ctx *ctx, size_t block, const struct conn *except)
 {
 	struct slices *slices = ctx->slices;
@@ -168,7 +169,7 @@ void slices_replace(struct policy_ctx *ctx, struct slice *slice)
 	slices_keep(ctx, slice);
 }
 
-/* The neighbour asks for identities that find no room. */
+/* Identities that do not fit the frame are left out. The neighbour then asks for them. */
 static void add_news(struct policy_ctx *ctx, struct slice_frame *frame, const struct slice *slice)
 {
 	slice_frame_add(ctx, frame, slice, slice->fresh);

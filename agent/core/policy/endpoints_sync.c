@@ -76,7 +76,8 @@ static void want_differing(struct policy_ctx *ctx, struct conn *conn)
 	exchange->differ = (struct bucket_set){ 0 };
 }
 
-/* One that came for another slice is taken when the page is here. */
+/* We do not ask for an identity that we have from another slice. It is filled in when the page
+ * arrives. */
 static void list_identity(struct policy_ctx *ctx, struct slices_request *request,
 			  const struct identity_id *id)
 {
@@ -176,8 +177,8 @@ static void send_page(void *owner, struct conn *conn, const void *asked)
 	uint32_t n_done = 0;
 
 	slice_frame_init(&frame);
-	/* Half for identities: requests for identities that never count must not stop the
-	 * slices. */
+	/* Identities get only half of the page, so that repeated requests for them cannot keep all
+	 * slices out. */
 	for (size_t i = 0; i < request->n_kinds && frame.bytes < PAGE_BYTES / 2; i++) {
 		const struct held_identity *kind =
 			identity_hold_id(ctx->policies, &request->kinds[i]);

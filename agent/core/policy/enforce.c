@@ -60,7 +60,8 @@ const char *enforce_namespace_in(struct policy_ctx *ctx, const char *name)
 	return slash ? out_text(ctx->out, "%.*s", (int)(slash - name), name) : "";
 }
 
-/* Of a pod from before the start, other nodes may know more than its namespace. */
+/* A pod without labels is announced with its namespace alone. One from before this agent's start
+ * waits for its labels, because other nodes may still know them. */
 static void put_on_slice(struct policy_ctx *ctx, const struct pod *pod, const char *ns)
 {
 	const struct held_identity *unlabelled = NULL;
@@ -92,7 +93,8 @@ void enforce_pod(struct policy_ctx *ctx, struct pod *pod)
 	}
 	enforcing->keeps |= pod->kept;
 	local.open = enforce_is_open(ctx, pod);
-	/* Also an open one: the last process may have given it a chain before it noted that. */
+	/* An open pod is held too, because the last process may have given it a chain and died
+	 * before it recorded that. */
 	local.held = pod->kept && (!local.open || enforce_has_work(ctx));
 	policies_set_local(ctx->policies, &local);
 	put_on_slice(ctx, pod, local.ns);
@@ -121,8 +123,8 @@ void enforce_start(struct policy_ctx *ctx)
 
 /* ---- kept pods */
 
-/* NULL: only slices may be missing. A node that has begun has its pods' identities in /run, so a
- * list of pods that never comes does not keep it from following the policies. */
+/* Returns what is missing besides slices, or NULL. A node that has enforced before has its pods'
+ * identities in /run, and so does not wait for the list of pods. */
 static const char *missing_fact(const struct policy_ctx *ctx)
 {
 	if (!has_begun(ctx) && ctx->view->version == 0)
@@ -167,14 +169,14 @@ static void release_pods(struct policy_ctx *ctx)
 	}
 }
 
-/* Without policies a kept pod is as open as a judged one, so nothing is worth a look. */
+/* Without policies all pods are open anyway, so there is nothing to check. */
 static bool may_release(const struct policy_ctx *ctx)
 {
 	return ctx->enforcing->keeps && !instant_is_never(ctx->enforcing->slices_until) &&
 	       (has_begun(ctx) || has_policies(ctx));
 }
 
-/* Each look reads all blocks, so not each step has one. */
+/* This reads all blocks, so it runs only every ENFORCE_LOOK_MS. */
 static void look_at_kept(struct policy_ctx *ctx)
 {
 	struct enforcing *enforcing = ctx->enforcing;
@@ -200,7 +202,7 @@ static void look_at_kept(struct policy_ctx *ctx)
 
 /* ---- each step */
 
-/* It says whether the next process should hold the pods that it finds. */
+/* Records whether the next process must keep the rules of the pods that it finds. */
 static void note_begun(struct policy_ctx *ctx)
 {
 	const struct enforcing *enforcing = ctx->enforcing;

@@ -108,7 +108,7 @@ struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip)
 	return end;
 }
 
-/* Any node may give its pod any name, so the first one that has it proves nothing. */
+/* Any node may give its pod any name, so we do not choose among pods of one name. */
 static const char *refuse_namesakes(struct policy_ctx *ctx, const char *name, uint32_t ip)
 {
 	bool bare = name[0] == '/';
@@ -125,7 +125,8 @@ static const char *refuse_namesakes(struct policy_ctx *ctx, const char *name, ui
 	return out_text(ctx->out, "%s%s", text, ip ? " and more" : "");
 }
 
-/* 0: there is none. Such a pod has its namespace in its identity, and not in its name. */
+/* Finds a pod of `weftctl attach` by "namespace/name", or returns 0. Such a pod has its namespace
+ * in its identity, and not in its name. */
 static uint32_t find_attached(struct policy_ctx *ctx, const char *word)
 {
 	size_t len = strcspn(word, "/");

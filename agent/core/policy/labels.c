@@ -43,7 +43,7 @@ static const struct held_identity *hold_identity(struct policy_ctx *ctx, const s
 	return bytes.len ? identity_hold(ctx->policies, bytes) : NULL;
 }
 
-/* Its host veth is all that was left of it, so it has no name. */
+/* True for a pod that was recovered from its host veth alone, and so has no name. */
 static bool was_adopted(const struct pod *pod)
 {
 	return pod->number == 0 && pod->made_at_s == 0 && !pod->name[0];
@@ -121,7 +121,8 @@ static size_t announced_position(const struct labelling *all, const char *name)
 	return VEC_LOWER_BOUND(all->n_announced, i, strcmp(all->announced[i].name, name) < 0);
 }
 
-/* A StatefulSet gives the next pod the same name. Some runtimes name no uid. */
+/* The uid is compared because a StatefulSet gives the next pod the same name. Some runtimes pass no
+ * uid. */
 static bool has_uid(const struct announced_pod *announced, const char *uid)
 {
 	return GUARD(labels_by_uid, !*uid || strcmp(announced->uid, uid) == 0);
@@ -179,7 +180,8 @@ static void announce_pod(struct policy_ctx *ctx, const struct object *object)
 	relabel_pods(ctx, &announced);
 }
 
-/* Each pod is a fact of its own, so it acts before its list is whole. */
+/* Unlike policies, pods do not depend on each other. So each takes effect before its list is
+ * complete. */
 static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 {
 	struct labelling *all = ctx->labelling;
@@ -239,7 +241,8 @@ void labels_start(struct policy_ctx *ctx)
 		slices_own_complete(ctx);
 }
 
-/* A further interface must not open a pod that its labels isolate. */
+/* A second interface without labels gets those of the first, so that it does not bypass the pod's
+ * isolation. */
 static struct bytes identity_without_wish(struct policy_ctx *ctx, const struct pod_request *asked)
 {
 	for (size_t i = pods_first_of(ctx->pods, asked->container_id); i < ctx->pods->n; i++) {

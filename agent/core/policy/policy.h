@@ -37,7 +37,7 @@ void counters_free(struct counters *counters); /* or NULL */
 
 /* ---- deny_log.c */
 
-/* core->refusals is one allocation, for free(). */
+/* Logs a packet that a policy has dropped, within the rate limits. */
 void deny_log_log(struct policy_ctx *ctx, const struct event *event);
 /* Names the policies of a chain that has refused a packet. The facts may have changed since. */
 const char *deny_log_cause(struct policy_ctx *ctx, enum direction direction, uint64_t chain);
@@ -111,7 +111,7 @@ struct enforcing {
 void enforce_start(struct policy_ctx *ctx);
 /* False: a new pod cannot be judged yet. */
 bool enforce_admits(const struct policy_ctx *ctx, struct answer *ret_why);
-/* It has no chains, whatever the policies say. */
+/* True if the pod gets no chains, whatever the policies say. */
 bool enforce_is_open(const struct policy_ctx *ctx, const struct pod *pod);
 /* A pod is about to be wired, was found, or has other labels. */
 void enforce_pod(struct policy_ctx *ctx, struct pod *pod);
@@ -152,7 +152,8 @@ struct labelling {
 		const struct held_identity *kind; /* held; or NULL */
 		bool listed;                      /* by the newest list */
 	} * announced;                            /* owned */
-	/* A request that waits cannot keep what it has borrowed. */
+	/* The labels of ADDs that wait. They are copied, because the request's memory lasts for one
+	 * step. */
 	size_t n_wishes, cap_wishes;
 	struct label_wish {
 		uint32_t client;
@@ -184,7 +185,7 @@ const char *orphans_warning(struct policy_ctx *ctx);
 
 struct policy_store_log {
 	bool enforces; /* the kernel may have chains of ours */
-	bool marked;   /* /run has said so, or the opposite; its word beats the disk's */
+	bool marked;   /* `enforces` came from /run, which overrides the disk */
 	bool stale;    /* a write has failed, so policy.log lacks something */
 	bool due;      /* it must be replaced, but not before `retry_at` */
 	struct instant retry_at;

@@ -35,8 +35,8 @@ static inline uint64_t offset_bit(uint64_t offset)
 	return UINT64_C(1) << offset;
 }
 
-/* Takes from `old`, which may be NULL, what the update does not give. False: an entry is in
- * neither, or they do not give the hash. */
+/* Builds the entries from the update and from `old`, which may be NULL. Returns false if an entry
+ * is in neither, or if the signed hash does not match. */
 bool slice_draft_from(const struct slice_update *update, const struct slice *old,
 		      struct slice_draft *ret);
 struct hash slice_hash(uint64_t used, const struct slice_draft *draft);
@@ -54,7 +54,7 @@ void slice_free(struct policies *policies, struct slice *slice); /* or NULL */
 const struct slice_pod *slice_pod_at(const struct slice *slice, uint64_t offset);
 /* Takes the lacking identities that this node holds now, as far as their weight allows. */
 void slice_resolve(struct policies *policies, struct slice *slice);
-/* for lacking identities */
+/* Drops the old identities that were used in place of lacking ones. */
 void slice_end_stand_ins(struct policies *policies, struct slice *slice);
 
 /* Adds up the weight of distinct identities. */
@@ -88,7 +88,7 @@ const char *slices_missing(const struct policy_ctx *ctx);
  * stands for that name in any namespace. Reads all slices. */
 uint32_t slices_find(const struct policy_ctx *ctx, const char *name, uint32_t after);
 
-/* False only if this program is broken. */
+/* Checks the table's invariants, for the simulator. */
 bool slices_are_sound(const struct policy_ctx *ctx);
 
 enum {

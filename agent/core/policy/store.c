@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The catalog: all namespaces and policies, and how far they can be trusted (policy.md 4). They
- * come from weft-kube, from `weftctl policy load`, or from policy.log, and lie in core->policies.
- * A list is collected aside and acts only when it is whole: a policy that isolates must not act
- * before the one that allows. core.c calls this module; store.c is its half on disk.
+ * All namespaces and policies, and how far they can be trusted (policy.md 4). They come from weft-
+ * kube, from `weftctl policy load`, or from policy.log. A list takes effect only when it is
+ * complete, because a policy that isolates must not act before the one that allows.
  */
 #include "core/policy/private.h"
 
@@ -56,7 +55,7 @@ const char *policy_store_trouble(struct policy_ctx *ctx, const struct policies *
 
 /* ---- changes */
 
-/* False: it was so before. */
+/* Returns false if nothing has changed. */
 static bool put_object(struct policy_ctx *ctx, const struct object *object)
 {
 	const struct object *old =
@@ -268,7 +267,8 @@ static struct record *begin_store(struct policy_ctx *ctx, size_t n, bool replace
 	return records;
 }
 
-/* As the catalog has it, which may be shortened. A later part of the request may replace that. */
+/* Copies the object as it is stored, which may be shortened. A pointer would not do, because a
+ * later part of the same request may replace the object. */
 static const struct object *copy_for_log(struct policy_ctx *ctx, const struct object *named)
 {
 	const struct object *kept =
@@ -360,7 +360,8 @@ void policy_store_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, co
 	write_mark(ctx);
 }
 
-/* One replacement at a time: a slow disk must not collect copies of the catalog. */
+/* Only one replacement runs at a time, so that copies of all policies do not queue up for a slow
+ * disk. */
 struct instant policy_store_log_deadline(const struct policy_ctx *ctx)
 {
 	const struct policy_store_log *log = &ctx->catalog->log;

@@ -257,26 +257,17 @@ void commands_reply(struct leader_ctx *ctx, const struct leader_chosen *chosen)
 {
 	for (size_t i = 0; i < chosen->n_replies; i++) {
 		const struct leader_reply *reply = &chosen->replies[i];
-		struct conn *conn;
+		struct conn *conn = conns_find(ctx->conns, reply->conn);
 
-		if (reply->op == COMMAND_RECLAIM) {
+		if (reply->op == COMMAND_RECLAIM)
 			answer_operator(ctx, &ctx->forget_client, &reply->reply);
-			continue;
-		}
-		if (reply->op == COMMAND_LEADER) {
+		else if (reply->op == COMMAND_LEADER)
 			transfer_stored(ctx, &reply->reply);
-			continue;
-		}
-		if (reply->op == COMMAND_RANGE) {
+		else if (reply->op == COMMAND_RANGE)
 			answer_operator(ctx, &ctx->node->range_client, &reply->reply);
-			continue;
-		}
-		if (reply->conn == 0) {
+		else if (reply->conn == 0)
 			client_reply(ctx->ipam, &ctx->settings->uid, &reply->reply);
-			continue;
-		}
-		conn = conns_find(ctx->conns, reply->conn);
-		if (conn && conn->state == CONN_UP && uid_eq(&conn->uid, &reply->uid))
+		else if (conn && conn->state == CONN_UP && uid_eq(&conn->uid, &reply->uid))
 			reply_to(ctx, conn, &reply->reply);
 	}
 }

@@ -134,12 +134,10 @@ static void ask_successor(struct leader_ctx *ctx)
 	handover->ask_at = instant_add_ms(ctx->out->now, TRANSFER_ASK_MS);
 	if (!conn || !catch_up_heard(ctx))
 		return;
-	message = out_alloc(ctx->out, sizeof(*message));
-	message->type = MESSAGE_COMMAND;
+	message = conn_send_new(conn, MESSAGE_COMMAND, ctx->out);
 	message->command = (struct command){ .uid = ctx->settings->uid,
 					     .seq = handover->seq,
 					     .op = COMMAND_LEADER };
-	conn_send(conn, message, ctx->out);
 }
 
 void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struct reply *reply)

@@ -2,8 +2,7 @@
 /*
  * Which FREE blocks a peer gets, from the ledger and one stamped number alone (protocol.md 3.4), so
  * that its blocks stay one or two runs, and a run is one kernel route on every other node.
- */
-/*
+ *
  * In this order, with blocks that were reclaimed on weak evidence only when no other is left:
  *   near   beside an own block: the smallest aligned run around it that holds nobody else's
  *   home   the first aligned super-block, from a slot given by the hash of the uid on, that nobody

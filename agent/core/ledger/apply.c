@@ -142,31 +142,6 @@ static void leave(struct ledger *ledger, const struct uid *uid, struct peer_row 
 	reply->outcome = OUTCOME_OK;
 }
 
-static void act(struct ledger *ledger, const struct command *command, struct peer_row *row,
-		struct reply *reply)
-{
-	switch (command->op) {
-	case COMMAND_ACQUIRE:
-		acquire(ledger, command, reply);
-		break;
-	case COMMAND_RELEASE:
-		release(ledger, command, reply);
-		break;
-	case COMMAND_LEAVE:
-		leave(ledger, &command->uid, row, reply);
-		break;
-	case COMMAND_UNKNOWN:
-	case COMMAND_RANGE:
-	case COMMAND_PREFIX:
-	case COMMAND_LIMIT:
-	case COMMAND_ATTACH:
-	case COMMAND_LEADER:
-	case COMMAND_EXPIRE:
-	case COMMAND_RECLAIM:
-		assert(false && "not a command of a session");
-	}
-}
-
 /* What it was answered then, in words that are true now: a pod may wait for it. */
 static void repeat_reply(const struct stored_reply *stored, struct reply *reply)
 {
@@ -227,7 +202,12 @@ static bool apply_in_session(struct ledger *ledger, const struct command *comman
 		return false;
 	next = *row;
 	next.changed = ++ledger->version;
-	act(ledger, command, &next, reply);
+	if (command->op == COMMAND_ACQUIRE)
+		acquire(ledger, command, reply);
+	else if (command->op == COMMAND_RELEASE)
+		release(ledger, command, reply);
+	else
+		leave(ledger, &command->uid, &next, reply);
 	next.last_seq = command->seq;
 	next.last_reply = (struct stored_reply){
 		.outcome = reply->outcome,
@@ -371,57 +351,6 @@ static void date_blocks(struct ledger *ledger, uint32_t minute)
 	while (ledger_walk_next(ledger, &walk))
 		if (!walk.peer)
 			ledger->blocks[walk.block].minute = minute;
-}
-
-bool ledger_apply(struct ledger *ledger, const struct command *command, struct reply *reply)
-{
-	uint64_t before = ledger->version;
-	bool changed = false;
-
-	assert(ledger->version > 0);
-	*reply = (struct reply){
-		.seq = command->op == COMMAND_ATTACH ? command->attach.nonce : command->seq,
-		.ledger_version = ledger->version,
-	};
-	if (!ledger_term_admits(ledger, command, reply))
-		return false;
-	switch (command->op) {
-	case COMMAND_LEADER:
-		changed = ledger_change_term(ledger, command, reply);
-		break;
-	case COMMAND_ATTACH:
-		changed = ledger_attach(ledger, command, reply);
-		break;
-	case COMMAND_ACQUIRE:
-	case COMMAND_RELEASE:
-	case COMMAND_LEAVE:
-		changed = apply_in_session(ledger, command, reply);
-		break;
-	case COMMAND_RANGE:
-		changed = ledger_grow_range(ledger, command, reply);
-		break;
-	case COMMAND_PREFIX:
-		changed = ledger_set_prefix6(ledger, command, reply);
-		break;
-	case COMMAND_LIMIT:
-		changed = ledger_set_limit(ledger, command, reply);
-		break;
-	case COMMAND_EXPIRE:
-		changed = apply_expire(ledger, command, reply);
-		break;
-	case COMMAND_RECLAIM:
-		changed = apply_reclaim(ledger, command, reply);
-		break;
-	case COMMAND_UNKNOWN:
-		ledger_say(reply, OUTCOME_DENIED, "an unknown command -> rejected");
-		break;
-	}
-	if (changed)
-		date_blocks(ledger, command->observed.minute);
-	ledger_expire_rows(ledger, before, ledger->version);
-	ledger_rehash(ledger);
-	reply->ledger_version = ledger->version;
-	return changed;
 }
 
 void ledger_say(struct reply *reply, enum outcome outcome, const char *format, ...)
@@ -666,4 +595,55 @@ bool ledger_change_term(struct ledger *ledger, const struct command *command, st
 {
 	reply->outcome = OUTCOME_OK;
 	return (command->term.term ? begin_term : end_term)(ledger, command, reply);
+}
+
+bool ledger_apply(struct ledger *ledger, const struct command *command, struct reply *reply)
+{
+	uint64_t before = ledger->version;
+	bool changed = false;
+
+	assert(ledger->version > 0);
+	*reply = (struct reply){
+		.seq = command->op == COMMAND_ATTACH ? command->attach.nonce : command->seq,
+		.ledger_version = ledger->version,
+	};
+	if (!ledger_term_admits(ledger, command, reply))
+		return false;
+	switch (command->op) {
+	case COMMAND_LEADER:
+		changed = ledger_change_term(ledger, command, reply);
+		break;
+	case COMMAND_ATTACH:
+		changed = ledger_attach(ledger, command, reply);
+		break;
+	case COMMAND_ACQUIRE:
+	case COMMAND_RELEASE:
+	case COMMAND_LEAVE:
+		changed = apply_in_session(ledger, command, reply);
+		break;
+	case COMMAND_RANGE:
+		changed = ledger_grow_range(ledger, command, reply);
+		break;
+	case COMMAND_PREFIX:
+		changed = ledger_set_prefix6(ledger, command, reply);
+		break;
+	case COMMAND_LIMIT:
+		changed = ledger_set_limit(ledger, command, reply);
+		break;
+	case COMMAND_EXPIRE:
+		changed = apply_expire(ledger, command, reply);
+		break;
+	case COMMAND_RECLAIM:
+		changed = apply_reclaim(ledger, command, reply);
+		break;
+	case COMMAND_UNKNOWN:
+		ledger_say(reply, OUTCOME_DENIED, "an unknown command -> rejected");
+		break;
+	}
+	if (changed)
+		date_blocks(ledger, command->observed.minute);
+	ledger_expire_rows(ledger, before, ledger->version);
+	ledger_rehash(ledger);
+	reply->ledger_version = ledger->version;
+	return changed;
 }

@@ -18,7 +18,7 @@
 
 /* ---- the law of rows that come from outside */
 
-static bool range_is_lawful(const struct ledger_config *config)
+static bool range_is_valid(const struct ledger_config *config)
 {
 	int bits = config->block_len - config->range.len;
 
@@ -26,26 +26,26 @@ static bool range_is_lawful(const struct ledger_config *config)
 	       (config->range.ip & ~prefix_mask(config->range.len)) == 0;
 }
 
-static bool config_is_lawful(const struct ledger *ledger, const struct ledger_config *config)
+static bool config_is_valid(const struct ledger *ledger, const struct ledger_config *config)
 {
 	const struct ledger_config *ours = &ledger->config;
 
 	if (uid_is_zero(&config->leader) || uuid_is_zero(&config->cluster) ||
-	    !range_is_lawful(config))
+	    !range_is_valid(config))
 		return false;
 	return !ledger->blocks ||
 	       (uuid_eq(&ours->cluster, &config->cluster) && ours->range.ip == config->range.ip &&
 		ours->block_len == config->block_len);
 }
 
-static bool peer_is_lawful(const struct peer_row *row)
+static bool peer_is_valid(const struct peer_row *row)
 {
 	return row->name[0] != '\0' && !uid_is_zero(&row->uid) && row->epoch > 0 &&
 	       row->status > PEER_STATUS_UNKNOWN && row->status <= PEER_FENCED &&
 	       row->last_reply.n_blocks <= GRANT_BLOCKS_MAX && row->endpoint.ip_len <= 16;
 }
 
-static bool block_is_lawful(const struct block_change *change, uint32_t n_blocks)
+static bool block_is_valid(const struct block_change *change, uint32_t n_blocks)
 {
 	bool owned = change->row.state == BLOCK_OWNED || change->row.state == BLOCK_HELD;
 	bool reclaimed = change->row.state == BLOCK_COOLING && change->row.weak;
@@ -63,33 +63,33 @@ static bool rises(uint64_t *last, uint64_t changed)
 }
 
 /* Each row by itself, and the order: after < changed <= upto, ascending. */
-static bool rows_are_lawful(const struct ledger *ledger, const struct rows *rows, uint64_t after,
-			    uint64_t upto)
+static bool rows_are_valid(const struct ledger *ledger, const struct rows *rows, uint64_t after,
+			   uint64_t upto)
 {
 	uint32_t n_blocks = ledger->n_blocks;
 	uint64_t last = after + 1;
 
 	if (rows->config) {
-		if (!config_is_lawful(ledger, rows->config) || rows->config->changed <= after)
+		if (!config_is_valid(ledger, rows->config) || rows->config->changed <= after)
 			return false;
 		n_blocks = ledger_block_count(rows->config);
 	}
 	if (n_blocks == 0)
 		return false;
 	for (size_t i = 0; i < rows->n_peers; i++)
-		if (!peer_is_lawful(&rows->peers[i]) || !rises(&last, rows->peers[i].changed))
+		if (!peer_is_valid(&rows->peers[i]) || !rises(&last, rows->peers[i].changed))
 			return false;
 	if (last > upto && rows->n_peers > 0)
 		return false;
 	last = after + 1;
 	for (size_t i = 0; i < rows->n_blocks; i++)
-		if (!block_is_lawful(&rows->blocks[i], n_blocks) ||
+		if (!block_is_valid(&rows->blocks[i], n_blocks) ||
 		    !rises(&last, rows->blocks[i].row.changed))
 			return false;
 	return last <= upto || rows->n_blocks == 0;
 }
 
-static bool numbers_are_lawful(const struct feed *feed)
+static bool numbers_are_valid(const struct feed *feed)
 {
 	return feed->after <= feed->cursor && feed->cursor <= feed->upto &&
 	       feed->complete == (feed->cursor == feed->upto) &&
@@ -106,76 +106,66 @@ static bool uids_come_once(const struct ledger *ledger, uint64_t after)
 	return true;
 }
 
-/* ---- rows on trial: put in, judged, and taken out again if they are false */
+/* ---- merging rows. A result of false means that a row was stale, and was left out. */
 
-struct trial {
-	struct ledger *ledger;
-	bool stale; /* a row was not newer than the ledger's, and was left out */
-};
-
-static void try_config(struct trial *trial, const struct ledger_config *config)
+static bool merge_config(struct ledger *ledger, const struct ledger_config *config)
 {
-	if (!config || config->changed <= trial->ledger->config.changed)
-		return;
-	if (GUARD(feed_range_grows, ledger_block_count(config) >= trial->ledger->n_blocks))
-		ledger_put_config(trial->ledger, config);
-	else
-		trial->stale = true;
+	if (!config || config->changed <= ledger->config.changed)
+		return true;
+	if (!GUARD(feed_range_grows, ledger_block_count(config) >= ledger->n_blocks))
+		return false;
+	ledger_put_config(ledger, config);
+	return true;
 }
 
-static void try_peer(struct trial *trial, const struct peer_row *row)
+static bool merge_peer(struct ledger *ledger, const struct peer_row *row)
 {
-	const struct peer_row *old = ledger_peer(trial->ledger, row->name);
+	const struct peer_row *old = ledger_peer(ledger, row->name);
 
-	if (old && old->changed >= row->changed) {
-		trial->stale = true;
-		return;
-	}
-	ledger_put_peer(trial->ledger, row);
+	if (old && old->changed >= row->changed)
+		return false;
+	ledger_put_peer(ledger, row);
+	return true;
 }
 
-static void try_block(struct trial *trial, uint32_t block, const struct block_row *row)
+static bool merge_block(struct ledger *ledger, uint32_t block, const struct block_row *row)
 {
-	const struct ledger *ledger = trial->ledger;
-
-	/* The config that made this block lawful may have been left out. */
-	if (block >= ledger->n_blocks || ledger->blocks[block].changed >= row->changed) {
-		trial->stale = true;
-		return;
-	}
-	ledger_put_block(trial->ledger, block, row);
+	/* The config whose range has this block may have been left out. */
+	if (block >= ledger->n_blocks || ledger->blocks[block].changed >= row->changed)
+		return false;
+	ledger_put_block(ledger, block, row);
+	return true;
 }
 
-static void try_rows(struct trial *trial, const struct rows *rows)
+static bool merge_rows(struct ledger *ledger, const struct rows *rows)
 {
-	try_config(trial, rows->config);
+	bool all_new = merge_config(ledger, rows->config);
+
 	for (size_t i = 0; i < rows->n_peers; i++)
-		try_peer(trial, &rows->peers[i]);
+		all_new &= merge_peer(ledger, &rows->peers[i]);
 	for (size_t i = 0; i < rows->n_blocks; i++)
-		try_block(trial, rows->blocks[i].block, &rows->blocks[i].row);
+		all_new &= merge_block(ledger, rows->blocks[i].block, &rows->blocks[i].row);
+	return all_new;
 }
 
-static void try_held(struct trial *trial, const struct ledger *held)
+static void merge_held(struct ledger *ledger, const struct ledger *held)
 {
 	struct ledger_walk walk = ledger_walk_after(held, 0);
 
-	try_config(trial, &held->config);
+	merge_config(ledger, &held->config);
 	while (ledger_walk_next(held, &walk))
 		if (walk.peer)
-			try_peer(trial, walk.peer);
+			merge_peer(ledger, walk.peer);
 		else
-			try_block(trial, walk.block, &held->blocks[walk.block]);
+			merge_block(ledger, walk.block, &held->blocks[walk.block]);
 }
 
-static void trial_end(struct trial *trial, bool keep)
+static void end_transaction(struct ledger *ledger, bool keep)
 {
-	if (keep)
-		ledger_commit(trial->ledger);
-	else
-		ledger_roll_back(trial->ledger);
+	(keep ? ledger_commit : ledger_roll_back)(ledger);
 }
 
-/* ---- in */
+/* ---- from a neighbour */
 
 void receiver_init(struct ledger_receiver *receiver)
 {
@@ -207,10 +197,8 @@ uint64_t receiver_wants(const struct ledger_receiver *receiver, const struct led
 static bool hold_rows(struct ledger_receiver *receiver, const struct ledger *ledger,
 		      const struct feed *feed)
 {
-	struct trial trial = { &receiver->held };
-
-	try_config(&trial, feed->rows.config ? feed->rows.config : &ledger->config);
-	try_rows(&trial, &feed->rows);
+	merge_config(&receiver->held, feed->rows.config ? feed->rows.config : &ledger->config);
+	merge_rows(&receiver->held, &feed->rows);
 	if (feed->cursor > receiver->cursor)
 		receiver->cursor = feed->cursor;
 	if (feed->upto > receiver->upto)
@@ -237,14 +225,13 @@ static enum receiver_result finish_changes(const struct ledger *held, struct led
 					   const struct feed *feed)
 {
 	enum receiver_result result;
-	struct trial trial = { ledger };
 
 	ledger_begin(ledger);
-	try_held(&trial, held);
-	try_rows(&trial, &feed->rows);
+	merge_held(ledger, held);
+	merge_rows(ledger, &feed->rows);
 	ledger_expire_rows(ledger, ledger->version, feed->upto);
 	result = seal_version(ledger, feed);
-	trial_end(&trial, result == RECEIVER_SHOWN);
+	end_transaction(ledger, result == RECEIVER_SHOWN);
 	return result;
 }
 
@@ -280,8 +267,8 @@ static bool is_behind_horizon(const struct ledger_receiver *receiver, const stru
 	return oldest > 0 && !GUARD(feed_in_reach, oldest >= ledger_horizon(feed->upto));
 }
 
-static enum receiver_result take_frame(struct ledger_receiver *receiver, struct ledger *ledger,
-				       const struct feed *feed)
+static enum receiver_result receive_frame(struct ledger_receiver *receiver, struct ledger *ledger,
+					  const struct feed *feed)
 {
 	const struct ledger *known =
 		ledger->version > 0 && !copies_later_term(receiver, ledger, feed) ? ledger
@@ -292,8 +279,8 @@ static enum receiver_result take_frame(struct ledger_receiver *receiver, struct 
 	const struct ledger_config *signer = known->blocks ? &known->config : feed->rows.config;
 
 	/* Another connection may have shown us a ledger since the held config came. */
-	if (!rows_are_lawful(widest, &feed->rows, feed->after, feed->cursor) ||
-	    (receiver->held.blocks && !config_is_lawful(known, &receiver->held.config)))
+	if (!rows_are_valid(widest, &feed->rows, feed->after, feed->cursor) ||
+	    (receiver->held.blocks && !config_is_valid(known, &receiver->held.config)))
 		return RECEIVER_REFUSED;
 	if (!ledger_verify(signer, feed))
 		return RECEIVER_FORGED;
@@ -317,7 +304,7 @@ enum receiver_result receiver_feed(struct ledger_receiver *receiver, struct ledg
 
 	assert(!feed->want);
 	receiver->full |= ledger->version == 0;
-	if (numbers_are_lawful(feed)) {
+	if (numbers_are_valid(feed)) {
 		if (feed->upto < ledger->version ||
 		    (feed->upto == ledger->version &&
 		     (!receiver->full || hash_eq(&feed->root, &ledger->root))))
@@ -325,7 +312,7 @@ enum receiver_result receiver_feed(struct ledger_receiver *receiver, struct ledg
 		receiver->cursor = receiver_wants(receiver, ledger);
 		if (feed->after > receiver->cursor)
 			return RECEIVER_GAP;
-		result = take_frame(receiver, ledger, feed);
+		result = receive_frame(receiver, ledger, feed);
 	}
 	if (result != RECEIVER_MORE)
 		receiver_restart(receiver, result == RECEIVER_FALSE || result == RECEIVER_BEHIND
@@ -339,20 +326,19 @@ enum receiver_result receiver_feed(struct ledger_receiver *receiver, struct ledg
 bool ledger_overlay(struct ledger *ledger, uint64_t after, uint64_t version,
 		    const struct rows *rows)
 {
-	struct trial trial = { ledger };
-	bool lawful;
+	bool valid;
 
 	if (version < after || version < ledger->version ||
-	    !rows_are_lawful(ledger, rows, after, version) ||
+	    !rows_are_valid(ledger, rows, after, version) ||
 	    (rows->config && rows->config->changed > version))
 		return false;
 	ledger_begin(ledger);
-	try_rows(&trial, rows);
+	valid = merge_rows(ledger, rows);
 	ledger_expire_rows(ledger, ledger->version, version);
-	lawful = !trial.stale && ledger->n_peers <= MEMBERS_MAX && uids_come_once(ledger, after);
-	trial_end(&trial, lawful);
+	valid = valid && ledger->n_peers <= MEMBERS_MAX && uids_come_once(ledger, after);
+	end_transaction(ledger, valid);
 	ledger_rehash(ledger);
-	if (lawful)
+	if (valid)
 		ledger->version = version;
-	return lawful;
+	return valid;
 }

@@ -42,11 +42,9 @@ void sync_send(struct replica_ctx *ctx, struct conn *conn)
 
 	if (!feeds_pending(ctx->member, conn))
 		return;
-	message = out_alloc(ctx->out, sizeof(*message));
-	message->type = MESSAGE_FEED;
+	message = conn_send_new(conn, MESSAGE_FEED, ctx->out);
 	ledger_feed_next(ctx->view, offer ? 0 : conn->feed.cursor, 0, FRAME_BYTES, &ctx->out->arena,
 			 &message->feed);
-	conn_send(conn, message, ctx->out);
 	conn->feed.offer = false;
 	if (offer && conn->feed.cursor >= ctx->view->version)
 		return;
@@ -109,8 +107,7 @@ static bool need_copy(struct replica_ctx *ctx, struct conn *conn)
 	    (state->receiver.full && !instant_is_never(state->ask_at)))
 		return false;
 	receiver_restart(&state->receiver, 0);
-	state->ask_at = instant_after(state->copy_at, ctx->out->now) ? state->copy_at
-								     : ctx->out->now;
+	state->ask_at = instant_max(state->copy_at, ctx->out->now);
 	if (wait_ms < SYNC_COPY_MAX_MS)
 		state->n_copies++;
 	else

@@ -201,7 +201,7 @@ void trust_view_changed(struct replica_ctx *ctx)
 
 /* ---- the neighbours' word */
 
-struct counter {
+struct votes {
 	size_t n_for, n_against; /* addresses: one insider has many names */
 };
 
@@ -242,28 +242,28 @@ static bool has_voted(const struct replica_ctx *ctx, size_t at)
 	return false;
 }
 
-static struct counter count_votes(const struct replica_ctx *ctx, const struct sign_pk *key)
+static struct votes count_votes(const struct replica_ctx *ctx, const struct sign_pk *key)
 {
-	struct counter counter = { 0 };
+	struct votes votes = { 0 };
 
 	for (size_t i = 0; i < ctx->conns->n; i++) {
 		const struct conn *conn = ctx->conns->items[i];
 
 		if (!has_vote(ctx, conn) || !GUARD(one_vote_an_address, !has_voted(ctx, i)))
 			continue;
-		counter.n_for += sign_pk_eq(&conn->feed.shows, key);
-		counter.n_against += !trust_differs(ctx, conn);
+		votes.n_for += sign_pk_eq(&conn->feed.shows, key);
+		votes.n_against += !trust_differs(ctx, conn);
 	}
-	return counter;
+	return votes;
 }
 
 bool trust_outnumbers(const struct replica_ctx *ctx, const struct conn *conn)
 {
-	struct counter counter = count_votes(ctx, &conn->feed.shows);
+	struct votes votes = count_votes(ctx, &conn->feed.shows);
 
 	if (trust_obeys_store(ctx) && !MUTANT(store_has_no_vote))
 		return true;
-	return counter.n_against > 0 && counter.n_against >= counter.n_for;
+	return votes.n_against > 0 && votes.n_against >= votes.n_for;
 }
 
 bool trust_is_outvoted(const struct replica_ctx *ctx)
@@ -304,7 +304,7 @@ static bool is_seconded(const struct replica_ctx *ctx, const struct conn *conn)
 bool trust_follows_term(const struct replica_ctx *ctx, const struct conn *conn)
 {
 	int64_t age_ms = instant_diff_ms(ctx->out->now, conn->term.since);
-	struct counter counter;
+	struct votes votes;
 
 	if (!GUARD(follow_later_term, conn->term.number > ctx->trust.term))
 		return false;
@@ -319,8 +319,8 @@ bool trust_follows_term(const struct replica_ctx *ctx, const struct conn *conn)
 		return false;
 	if (GUARD(follow_if_lost, trust_leader_is_lost(ctx)))
 		return true;
-	counter = count_votes(ctx, &conn->feed.shows);
-	return GUARD(term_majority, counter.n_for > counter.n_against) &&
+	votes = count_votes(ctx, &conn->feed.shows);
+	return GUARD(term_majority, votes.n_for > votes.n_against) &&
 	       GUARD(term_two_votes,
 		     is_seconded(ctx, conn) || is_only_other(ctx, conn) || is_left_alone(ctx));
 }

@@ -46,8 +46,8 @@ static void stamp(struct leader_ctx *ctx, const struct conn *conn, struct comman
 		command->attach.proof = (struct machine_proof){ 0 };
 }
 
-/* An insider invents uids at will, but not addresses; except within a /64 of IPv6. That is one
- * source, unless nodes live there: then it is 256. */
+/* Rate limits go by address, because an insider can invent uids. It can also invent addresses
+ * within an IPv6 /64, so a /64 counts as one source, or as 256 if the nodes use IPv6. */
 static struct uid source_of(const struct leader_ctx *ctx, const struct conn *conn)
 {
 	struct uid source = { { conn->remote.ip_len } };
@@ -90,7 +90,7 @@ static int64_t name_wait_ms(struct leader_ctx *ctx, const struct conn *conn,
 		return 0;
 	if (row && row->status == PEER_ATTACHED && command->observed.found != FOUND_ITSELF)
 		return 0; /* the ledger will refuse it */
-	/* With a secret key: two names with one hash would count once. */
+	/* The hash has a secret key, because two names with one hash would be counted once. */
 	siphash_init(&deed, ctx->settings->term_seed);
 	siphash_update(&deed, conn->uid.b, sizeof(conn->uid.b));
 	siphash_update(&deed, name, strlen(name));

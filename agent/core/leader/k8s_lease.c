@@ -7,7 +7,8 @@
  */
 #include "core/leader/private.h"
 
-/* Every member is dialled by its predecessor. With few nodes our own dials may reach them all. */
+/* Every member is dialled by its predecessor, so a node that nobody dials is probably unreachable.
+ * In a small cluster our own dials may have reached all nodes first. */
 static bool is_reachable(const struct leader_ctx *ctx)
 {
 	size_t dialled = conns_count(ctx->conns, CONN_UP, true);
@@ -16,7 +17,8 @@ static bool is_reachable(const struct leader_ctx *ctx)
 	       (dialled > 0 && dialled < CONN_DIALLED_WANTED);
 }
 
-/* Such a leader is still better than none: it may be the last node. */
+/* Such a node lets others take the Lease first. It is not excluded, because it may be the last
+ * node. */
 static bool is_poor_leader(const struct leader_ctx *ctx)
 {
 	return !GUARD(lease_reachable,
@@ -48,8 +50,8 @@ void lease_give_up(struct leader_ctx *ctx, int64_t ms)
 	ctx->lease.not_before = instant_add_ms(ctx->out->now, ms);
 }
 
-/* A watch lasts until one renewal is seen. The rest after it grows with the cluster, so the load
- * on the API server does not. */
+/* A node polls the Lease until it has seen one renewal, and then pauses. The pause grows with the
+ * cluster, so that the load on the API server does not. */
 static int64_t draw_rest_ms(struct leader_ctx *ctx)
 {
 	return LEASE_READ_MS +
@@ -61,7 +63,8 @@ static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer,
 	struct lease *lease = &ctx->lease;
 	bool same = revision_eq(&lease->revision, &answer->revision);
 
-	/* Its holder could not renew it either while the API server was away. */
+	/* Time in which the API server was unreachable does not count, because the holder could not
+	 * renew then. */
 	if (!same || !GUARD(lease_outage_is_no_silence, lease->current))
 		lease->since = ctx->out->now;
 	if (!same && watched && lease->current && !MUTANT(lease_no_rest))
@@ -102,7 +105,7 @@ void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 	struct lease *lease = &ctx->lease;
 	bool watched = lease->rest_ms == LEASE_READ_MS;
 
-	/* A frozen process has heard no member either. */
+	/* Time in which this process was frozen does not count either. */
 	lease->current &= GUARD(lease_sleep_is_no_silence,
 				instant_diff_ms(ctx->out->now, lease->answered_at) <=
 					lease->rest_ms + CALL_PATIENCE_MS);
@@ -117,7 +120,8 @@ void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 	lease->current = answer->result == CALL_DONE;
 }
 
-/* Most listed nodes may be dead, or not allowed to take the Lease. */
+/* A node that misses the leader polls more often. It cannot rely on the others, which may be dead
+ * or not allowed to lead. */
 static bool misses_leader(const struct leader_ctx *ctx)
 {
 	const struct member *leader = members_by_uid(ctx->members, ledger_leader(ctx->view));

@@ -87,7 +87,7 @@ static int64_t retry_ms(const struct shared *shared)
 				   : (K8S_STORE_RETRY_MS << shared->n_tries) - K8S_STORE_RETRY_MS;
 }
 
-/* No node watches the object: each of thousands would hear of every write. */
+/* Members poll the head. With a watch, each write would be sent to thousands of nodes. */
 static int64_t head_pause_ms(const struct leader_ctx *ctx)
 {
 	const struct shared *shared = &ctx->shared;
@@ -116,7 +116,7 @@ static void doubt_store(struct leader_ctx *ctx, const char *why)
 	move_shared(ctx, K8S_STORE_READING);
 }
 
-/* It is never overwritten: a newer agent may have written it. */
+/* We never overwrite a value that we cannot use, because a newer agent may have written it. */
 static void refuse_value(struct leader_ctx *ctx, const char *why)
 {
 	text_line(ctx->shared.unfit, "%s", why);
@@ -238,7 +238,7 @@ static const struct ledger *choose_base(const struct leader_ctx *ctx)
 	return GUARD(restore_a_descendant, !k8s_store_has_forked(ctx)) ? ctx->view : &shared->value;
 }
 
-/* False: not yet. */
+/* Returns false if this node must still wait. */
 static bool start_keeping(struct leader_ctx *ctx)
 {
 	const struct ledger *base = choose_base(ctx);
@@ -256,7 +256,7 @@ static bool start_keeping(struct leader_ctx *ctx)
 			K8S_STORE_HOLDS_MS / 1000);
 		ctx->shared.grants_at = instant_add_ms(ctx->out->now, K8S_STORE_HOLDS_MS);
 	}
-	/* A new term costs each node a full copy. */
+	/* We stay in our term if we can, because a new one costs each node a full copy. */
 	if (leader_is_active(ctx->node->leader) &&
 	    GUARD(resume_unchanged, head_describes(&ctx->node->platform.head, ctx->view)))
 		out_event(ctx->out, TRACE_INFO,
@@ -473,7 +473,7 @@ const char *k8s_store_warning(struct leader_ctx *ctx)
 	return NULL;
 }
 
-/* The questions that other modules ask about the shared store. Nothing changes here. */
+/* ---- queries of other modules */
 
 bool k8s_store_may_keep(const struct leader_ctx *ctx)
 {

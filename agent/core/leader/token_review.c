@@ -145,7 +145,8 @@ bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct
 	return ret->len > 0;
 }
 
-/* The oldest result gives way: its ATTACH has had the most time. */
+/* The oldest result is dropped first, because its sender has had the most time to repeat its
+ * ATTACH. */
 static bool make_room(struct reviews *all)
 {
 	size_t at = 0;
@@ -161,7 +162,7 @@ static bool make_room(struct reviews *all)
 	return true;
 }
 
-/* NULL: too many. */
+/* Finds or starts the review. Returns NULL if there are too many. */
 static const struct review *review_of(struct leader_ctx *ctx, const struct uid *source,
 				      const struct command *command, struct bytes token)
 {
@@ -228,7 +229,8 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 	stamp_ref(command, own ? own->node_ref : "");
 	if (own && GUARD(row_proves_its_name, strcmp(own->name, command->attach.name) == 0))
 		return OUTCOME_OK;
-	/* The ledger may not refuse this: a command that waits can take the row away first. */
+	/* We cannot leave this check to the ledger, because a command that waits may remove the row
+	 * first. */
 	if (own) {
 		*ret_why = out_text(ctx->out,
 				    "this node's identity belongs to the name %.64s -> remove its "

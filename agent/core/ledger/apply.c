@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The law (protocol.md 3.3). One function changes the ledger, and it reads nothing but the ledger
- * and the command with the leader's stamp. test/model/ledger.pml abstracts this file: its
- * ledger() has a branch for each command that moves a block or a session.
+ * The rules by which commands change the ledger (protocol.md 3.3). ledger_apply() is the only
+ * function that does so, and it reads nothing but the ledger and the command, to which the leader
+ * has added what it observes. test/model/ledger.pml is the model of this file.
  *
- * A command acts once, however often it comes and whatever its outcome: its seq and its reply stay
- * in the row, and a smaller seq or another epoch is OLD. The exceptions carry their own guard:
- * ATTACH names the version that it read, RECLAIM an epoch, EXPIRE asks for the leader's
- * own observation.
+ * A command takes effect once, however often it arrives: its seq and its reply stay in the sender's
+ * row, and a smaller seq or another epoch is answered with OLD. Three commands are outside any
+ * session and have their own guard. ATTACH names the version that its sender has read, RECLAIM
+ * names an epoch, and EXPIRE needs the leader's own observation.
  */
 #include "core/ledger/private.h"
 
@@ -39,7 +39,8 @@ static size_t acquire_bound(const struct ledger_chooser *chooser, uint32_t count
 	size_t room = limit > chooser->n_own ? limit - chooser->n_own : 0;
 	uint32_t share = ledger_fair_share(chooser->ledger, chooser->members);
 
-	/* No refusal: after a restart an honest agent may ask before its view shows a grant. */
+	/* This is not refused, because after a restart an honest agent may ask before it has seen
+	 * its last grant. */
 	if (!GUARD(acquire_room, most <= room)) {
 		most = room;
 		ledger_say(reply, OUTCOME_OK, "%u blocks requested -> %zu: one node may own %u",
@@ -76,7 +77,8 @@ static void grant(struct ledger *ledger, const struct uid *uid, uint32_t block, 
 	reply->outcome = OUTCOME_OK;
 }
 
-/* No refusal: the sender's view was old, and this version shows it the reason. */
+/* A block that is taken is no error. The sender's ledger was old, and the new version shows it why
+ * it got nothing. */
 static void acquire_exact(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	uint32_t block = command->acquire.block;
@@ -112,7 +114,8 @@ static void acquire(struct ledger *ledger, const struct command *command, struct
 			   acquire->count, reply->n_blocks);
 }
 
-/* What is not the sender's is passed over: "not mine any more" holds for it already. */
+/* Blocks that the sender does not own are skipped, because for them the command's goal is reached
+ * already. */
 static void release(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	size_t released = 0;
@@ -142,7 +145,8 @@ static void leave(struct ledger *ledger, const struct uid *uid, struct peer_row 
 	reply->outcome = OUTCOME_OK;
 }
 
-/* What it was answered then, in words that are true now: a pod may wait for it. */
+/* Answers a repeated command with its stored outcome. The text is new, because a waiting pod may
+ * show it to the user. */
 static void repeat_reply(const struct stored_reply *stored, struct reply *reply)
 {
 	if (stored->outcome == OUTCOME_OK) {
@@ -160,7 +164,8 @@ static void repeat_reply(const struct stored_reply *stored, struct reply *reply)
 		reply->blocks[i] = stored->blocks[i];
 }
 
-/* Seq 0 is none: last_seq is 0 after ATTACH, whose reply must not answer another command. */
+/* No command has seq 0. last_seq is 0 after ATTACH, and its stored reply must not answer another
+ * command. */
 static bool session_is_current(const struct peer_row *row, const struct command *command,
 			       struct reply *reply)
 {
@@ -253,7 +258,8 @@ static bool apply_expire(struct ledger *ledger, const struct command *command, s
 	return true;
 }
 
-/* Blocks cool for 10 min, so the ledger itself has the count, for any leader. */
+/* Returns how many more nodes may be reclaimed now. Blocks cool for 10 min, so the ledger itself
+ * shows the recent ones, also to a new leader. */
 size_t ledger_reclaim_room(const struct ledger *ledger)
 {
 	struct ledger_walk walk = ledger_walk_after(ledger, 0);
@@ -343,7 +349,7 @@ static bool apply_reclaim(struct ledger *ledger, const struct command *command, 
 	return true;
 }
 
-/* Before the rehash: their leaves are still marked. */
+/* This must run before ledger_rehash(), while the leaves of these rows are still marked. */
 static void date_blocks(struct ledger *ledger, uint32_t minute)
 {
 	struct ledger_walk walk = ledger_walk_after(ledger, ledger->version - 1);
@@ -479,9 +485,8 @@ bool ledger_set_prefix6(struct ledger *ledger, const struct command *command, st
 }
 
 /*
- * LEADER, for ledger_apply(): a term ends, or another begins (protocol.md 3.2). Any node can begin
- * one on its own copy. Whether the members follow it is not the law's question, but
- * replica/trust.c's.
+ * The command LEADER ends a term or begins one (protocol.md 3.2). Any node can begin a term on its
+ * own copy. replica/trust.c decides whether the members follow it.
  */
 
 static void state_claim(const struct uuid *cluster, uint64_t term, const struct sign_pk *term_pk,

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The change feed, receiving side: rows on their way into a copy of the ledger.
- * replica/sync.c receives them, writer.c reads them back from its log. A peer may send anything:
- * rows that break the law are refused, rows that do not give the signed root are not taken.
+ * Puts received rows into a copy of the ledger. They come from a neighbour (replica/sync.c) or from
+ * the leader's log (writer.c). A peer may send anything, so each row is validated, and a version is
+ * accepted only if its rows give the signed Merkle root.
  *
- * Why frames may come in any order, from several senders, again and again: a row's `changed` only
- * rises. Once every frame up to `cursor` has come, each row whose newest change is at or below it
- * is here in that newest form, whatever version it was sent from; and whatever changed later comes
- * later in the order. Only the last frame must come from a version that none of those held here is
- * above: an older one would leave out rows that had already moved on when they were sent.
+ * Frames may come in any order, from several senders, and repeatedly, because a row's `changed`
+ * only rises. Once all frames up to `cursor` have come, we have the newest form of each row that
+ * last changed at or below it. Rows that changed later come later in the order. Only the last frame
+ * must be from the newest version involved: an older sender would leave out rows that had already
+ * changed again when the earlier frames were sent.
  */
 #include "core/ledger/private.h"
 
@@ -16,7 +16,7 @@
 
 #include "core/api/mutants.h"
 
-/* ---- the law of rows that come from outside */
+/* ---- validation */
 
 static bool range_is_valid(const struct ledger_config *config)
 {
@@ -192,8 +192,8 @@ uint64_t receiver_wants(const struct ledger_receiver *receiver, const struct led
 	return receiver->cursor;
 }
 
-/* Each name and each block once, so that a peer cannot make us hold more than a ledger. False: it
- * tries to. */
+/* Keeps the rows of an incomplete transfer. Each name and block is kept once, so that a peer cannot
+ * make us hold more than one ledger. Returns false if it tries to. */
 static bool hold_rows(struct ledger_receiver *receiver, const struct ledger *ledger,
 		      const struct feed *feed)
 {
@@ -208,7 +208,7 @@ static bool hold_rows(struct ledger_receiver *receiver, const struct ledger *led
 	return receiver->held.n_peers <= MEMBERS_MAX;
 }
 
-/* All rows up to feed->upto are in: the root judges them. */
+/* All rows up to feed->upto are merged, so the root must match now. */
 static enum receiver_result seal_version(struct ledger *ledger, const struct feed *feed)
 {
 	ledger_rehash(ledger);
@@ -258,7 +258,8 @@ static bool copies_later_term(const struct ledger_receiver *receiver, const stru
 	return receiver->full && config && config->term > ledger->config.term;
 }
 
-/* A session that we hold as ATTACHED may have ended and lost its row, which no frame says. */
+/* True if we are too far behind for a list of changes. Old rows expire, and no frame reports
+ * that. */
 static bool is_behind_horizon(const struct ledger_receiver *receiver, const struct ledger *ledger,
 			      const struct feed *feed)
 {

@@ -109,7 +109,7 @@ void ledger_feed_next(const struct ledger *ledger, uint64_t after, uint64_t curs
 {
 	uint64_t start = after > cursor ? after : cursor;
 
-	if (start > ledger->version) /* said by a neighbour: not to be believed */
+	if (start > ledger->version) /* a neighbour may name any version */
 		start = ledger->version;
 	*ret = (struct feed){
 		.after = start,

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ledger on its way between neighbours (protocol.md 2.5): which rows a connection still needs,
- * and what received rows are worth. member/gossip.c decides when a connection is flushed.
+ * Replicates the ledger between neighbours (protocol.md 2.5). member/gossip.c decides when a
+ * connection sends.
  *
- * One frame is sent unasked. A transfer of several frames goes on only when the receiver asks, and
- * it gives that turn to one neighbour at a time: rows that no root has judged yet are held once.
+ * The first frame of a change is sent without a request. A longer transfer continues only when the
+ * receiver asks for it. The receiver asks one neighbour at a time, so that it holds only one set of
+ * unverified rows in memory.
  */
 #include "core/replica/private.h"
 
@@ -15,7 +16,7 @@ enum {
 	FRAME_BYTES = 16384,
 	REWINDS_BURST = 4,
 	DOUBLINGS_MAX = 3, /* of a turn */
-	/* of the connections that we dialled: a liar can fill all other places */
+	/* Connections that we dialled come first, because a liar can fill all other places. */
 	HEAD_START_MS = 60000,
 };
 
@@ -56,7 +57,7 @@ void sync_send(struct replica_ctx *ctx, struct conn *conn)
 	}
 }
 
-/* The neighbour's own word: a false one withholds rows from that neighbour alone. */
+/* We believe the neighbour's version. If it lies, only that neighbour misses rows. */
 static void learn_version(struct replica_ctx *ctx, struct conn *conn, uint64_t version)
 {
 	if (version <= conn->has_version)
@@ -97,7 +98,8 @@ static void need_rows(struct replica_ctx *ctx, struct conn *conn)
 		conn->feed.ask_at = ctx->out->now;
 }
 
-/* From the same neighbour, so that a liar pays for it. False: one is requested already. */
+/* Requests a full copy from the same neighbour, so that a liar bears the cost. Returns false if one
+ * is requested already. */
 static bool need_copy(struct replica_ctx *ctx, struct conn *conn)
 {
 	struct conn_feed *state = &conn->feed;
@@ -131,7 +133,7 @@ static void end_turn(struct replica_ctx *ctx, struct conn *conn)
 		ctx->feeds.source = 0;
 }
 
-/* The source comes last: else it could renew its own turn. */
+/* The current source comes last, so that it cannot renew its own turn. */
 static struct instant place_in_line(const struct replica_ctx *ctx, const struct conn *conn)
 {
 	if (conn->id == ctx->feeds.source)
@@ -327,7 +329,8 @@ static bool backs_off(const struct replica_ctx *ctx, const struct conn *conn)
 	return !instant_is_never(if_ahead(ctx, conn->feed.ask_at));
 }
 
-/* A signature never expires: an old version would take a restarted agent's routes back. */
+/* A restarted agent refuses versions below the one that it had. Their signatures are still valid,
+ * but they would bring old routes back. */
 static bool is_before_restart(const struct replica_ctx *ctx, uint64_t version)
 {
 	return node_in_cluster(ctx->node) && ctx->view->version == 0 &&

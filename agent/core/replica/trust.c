@@ -113,7 +113,8 @@ bool trust_obeys_store(const struct replica_ctx *ctx)
 	       sign_pk_is_zero(&ctx->trust.leader_pk);
 }
 
-/* Else a former leader could sign a later term with the key that we still follow. */
+/* Each key belongs to one term. Without this check, a former leader could sign a later term with
+ * the key that we still follow. */
 static bool key_fits_term(const struct replica_ctx *ctx, const struct ledger_config *config)
 {
 	if (sign_pk_eq(&config->term_pk, &ctx->trust.term_pk))
@@ -154,7 +155,8 @@ bool trust_offered(struct replica_ctx *ctx, struct conn *conn, const struct ledg
 	return true;
 }
 
-/* A liar that is followed once vouches for each next term, so a bound on one jump is too little. */
+/* Term numbers may rise only at a limited rate. A limit on each jump would not do, because a liar
+ * that we follow once can authorise each next term itself. */
 static bool can_afford_term(const struct replica_ctx *ctx, const struct conn_term *term)
 {
 	struct instant from = instant_max(ctx->trust.paid_at, term->since);
@@ -181,7 +183,8 @@ void trust_view_changed(struct replica_ctx *ctx)
 		trust->leader = config->leader;
 		trust->missing_since = instant_never();
 	}
-	/* For good: no ledger moves out of the shared store, whatever a former leader signs. */
+	/* This is permanent: a ledger never moves out of the API server, whatever a former leader
+	 * signs. */
 	if (trust_obeys_store(ctx) || (ctx->settings->platform && config->shared))
 		trust->leader_pk = (struct sign_pk){ 0 };
 	else

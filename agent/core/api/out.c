@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "base/xalloc.h"
 
 enum { STEP_ARENA_MAX = 64 << 20, TEXT_MAX = 512 };
 
@@ -90,11 +89,24 @@ void text_line(char buf[static TEXT_LEN_MAX + 1], const char *fmt, ...)
 struct action *out_add(struct out *out, enum action_type type)
 {
 	struct actions *list = &out->actions;
-	struct action *action;
+	struct action *action = VEC_PUSH(list->items, list->n, list->cap);
 
-	action = VEC_PUSH(list->items, list->n, list->cap);
 	*action = (struct action){ .type = type };
 	return action;
+}
+
+struct record *out_store(struct out *out, enum store_file file, uint64_t tag, bool replace,
+			 size_t n)
+{
+	struct record *records = out_alloc(out, n * sizeof(*records));
+	struct action *action = out_add(out, ACTION_STORE);
+
+	action->store.file = file;
+	action->store.tag = tag;
+	action->store.replace = replace;
+	action->store.n = n;
+	action->store.records = records;
+	return records;
 }
 
 void out_log(struct out *out, enum trace_level level, const char *fmt, ...)

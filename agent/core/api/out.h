@@ -33,6 +33,9 @@ void text_line(char buf[static TEXT_LEN_MAX + 1], const char *fmt, ...)
 
 /* Append an action of this type and return it, to be filled in. */
 struct action *out_add(struct out *out, enum action_type type);
+/* Appends an ACTION_STORE, and returns its `n` zeroed records for the caller to fill. */
+struct record *out_store(struct out *out, enum store_file file, uint64_t tag, bool replace,
+			 size_t n);
 
 /* A decision in the grammar "fact -> decision". */
 void out_log(struct out *out, enum trace_level level, const char *fmt, ...)

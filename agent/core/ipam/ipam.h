@@ -318,11 +318,10 @@ void caps_free(struct pod_caps *caps);
 
 /* The log. Each returns or takes the tag under which EVENT_STORED will come. */
 uint64_t pods_log(struct ipam_ctx *ctx, enum record_type type, const struct pod *pod);
-void pods_log_token(struct ipam_ctx *ctx, const struct record_token *token, uint64_t tag);
+/* Appends a record for the caller to fill. Pass the tag 0 if nothing waits for the result. */
+struct record *pods_log_append(struct ipam_ctx *ctx, enum record_type type, uint64_t tag);
 void pods_log_view(struct ipam_ctx *ctx); /* nothing waits for this one */
-void pods_log_mark(struct ipam_ctx *ctx); /* nor for this: the token as it is now */
-void pods_log_other(struct ipam_ctx *ctx, const struct record *record); /* nor for this */
-void pods_run(struct ipam_ctx *ctx); /* write the log anew when it is time */
+void pods_run(struct ipam_ctx *ctx);      /* write the log anew when it is time */
 struct instant pods_deadline(const struct ipam_ctx *ctx);
 
 #define PODS_TAG       (UINT64_C(3) << 56)

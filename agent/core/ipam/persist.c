@@ -62,13 +62,13 @@ static struct record_token token_without_session(const struct ipam_ctx *ctx)
 void persist_note_ended(struct ipam_ctx *ctx)
 {
 	ctx->durable.token = token_without_session(ctx);
-	pods_log_mark(ctx);
+	pods_log_append(ctx, RECORD_TOKEN, 0)->token = ctx->durable.token;
 }
 
 void persist_note_clock(struct ipam_ctx *ctx)
 {
 	ctx->durable.token.wall_offset_ms = ctx->clock.confirmed_offset_ms;
-	pods_log_mark(ctx);
+	pods_log_append(ctx, RECORD_TOKEN, 0)->token = ctx->durable.token;
 }
 
 struct instant persist_deadline(const struct ipam_ctx *ctx)
@@ -80,30 +80,23 @@ struct instant persist_deadline(const struct ipam_ctx *ctx)
 	return instant_add_ms(durable->token.marked_at, PERSIST_MARK_MS);
 }
 
-static void note_term(struct ipam_ctx *ctx)
+/* Each record of node.log also carries the newest term that this node trusts. */
+static void store_node(struct ipam_ctx *ctx, uint64_t tag, bool replace)
 {
 	ctx->durable.node.term_pk = ctx->trust->term_pk;
 	ctx->durable.node.term = ctx->trust->term;
 	ctx->durable.node.leader_pk = ctx->trust->leader_pk;
+	*out_store(ctx->out, STORE_NODE, tag, replace, 1) =
+		(struct record){ .type = RECORD_NODE, .node = ctx->durable.node };
 }
 
 bool persist_rewrite(struct ipam_ctx *ctx, uint64_t tag)
 {
 	struct durable *durable = &ctx->durable;
-	struct record *record;
-	struct action *action;
 
 	if (durable->node.term == 0 || durable->step != PERSIST_IDLE || durable->rewrite)
 		return false;
-	note_term(ctx);
-	record = out_alloc(ctx->out, sizeof(*record));
-	*record = (struct record){ .type = RECORD_NODE, .node = durable->node };
-	action = out_add(ctx->out, ACTION_STORE);
-	action->store.file = STORE_NODE;
-	action->store.tag = tag;
-	action->store.replace = true;
-	action->store.n = 1;
-	action->store.records = record;
+	store_node(ctx, tag, true);
 	return true;
 }
 
@@ -122,7 +115,7 @@ void persist_run(struct ipam_ctx *ctx)
 	if (!instant_reached(ctx->out->now, persist_deadline(ctx)))
 		return;
 	ctx->durable.token.marked_at = ctx->out->now;
-	pods_log_mark(ctx);
+	pods_log_append(ctx, RECORD_TOKEN, 0)->token = ctx->durable.token;
 }
 
 static void write_token(struct ipam_ctx *ctx)
@@ -135,19 +128,7 @@ static void write_token(struct ipam_ctx *ctx)
 		durable->token.seq = ctx->session.seq;
 		durable->token.confirmed_in = durable->node.confirmed_in;
 	}
-	pods_log_token(ctx, &durable->token, durable->tag);
-}
-
-static void note_session(struct ipam_ctx *ctx)
-{
-	struct record_node *node = &ctx->durable.node;
-
-	node->cluster = ctx->node->cluster;
-	note_term(ctx);
-	node->range = ctx->settings->range;
-	node->block_len = ctx->settings->block_len;
-	node->epoch = ctx->session.epoch;
-	node->seq = ctx->session.seq;
+	pods_log_append(ctx, RECORD_TOKEN, durable->tag)->token = durable->token;
 }
 
 /* The blocks that are ours and stay ours. */
@@ -164,24 +145,21 @@ static void note_blocks(struct ipam_ctx *ctx)
 static void write_node(struct ipam_ctx *ctx)
 {
 	struct durable *durable = &ctx->durable;
-	struct action *action = out_add(ctx->out, ACTION_STORE);
-	struct record *record = out_alloc(ctx->out, sizeof(*record));
+	bool replace = durable->rewrite || durable->n_records >= NODE_LOG_REWRITE;
 
-	note_session(ctx);
+	durable->node.cluster = ctx->node->cluster;
+	durable->node.range = ctx->settings->range;
+	durable->node.block_len = ctx->settings->block_len;
+	durable->node.epoch = ctx->session.epoch;
+	durable->node.seq = ctx->session.seq;
 	/* Before an ATTACH they stay as they were: the order in which they were granted outlives
 	 * the session, the node address hangs on it. */
 	if (durable->step != PERSIST_ATTACH)
 		note_blocks(ctx);
 	if (durable->step == PERSIST_BLOCKS)
 		durable->node.confirmed_in = ctx->view->version;
-	record->type = RECORD_NODE;
-	record->node = durable->node;
-	action->store.file = STORE_NODE;
-	action->store.tag = durable->tag;
-	action->store.replace = durable->rewrite || durable->n_records >= NODE_LOG_REWRITE;
-	durable->n_records = action->store.replace ? 1 : durable->n_records + 1;
-	action->store.n = 1;
-	action->store.records = record;
+	durable->n_records = replace ? 1 : durable->n_records + 1;
+	store_node(ctx, durable->tag, replace);
 }
 
 static void write_step(struct ipam_ctx *ctx, enum persist_step step)

@@ -314,16 +314,12 @@ void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, st
 
 /* ---- the log in /run */
 
-static struct record *log_append(struct ipam_ctx *ctx, enum record_type type, uint64_t tag)
+struct record *pods_log_append(struct ipam_ctx *ctx, enum record_type type, uint64_t tag)
 {
-	struct action *action = out_add(ctx->out, ACTION_STORE);
-	struct record *record = out_alloc(ctx->out, sizeof(*record));
+	struct record *record = out_store(ctx->out, STORE_PODS,
+					  tag ? tag : PODS_TAG | ++ctx->pods.next_tag, false, 1);
 
 	record->type = type;
-	action->store.file = STORE_PODS;
-	action->store.tag = tag;
-	action->store.n = 1;
-	action->store.records = record;
 	ctx->pods.log_records++;
 	return record;
 }
@@ -357,28 +353,13 @@ uint64_t pods_log(struct ipam_ctx *ctx, enum record_type type, const struct pod 
 {
 	uint64_t tag = PODS_TAG | ++ctx->pods.next_tag;
 
-	fill_record(ctx, pod, log_append(ctx, type, tag));
+	fill_record(ctx, pod, pods_log_append(ctx, type, tag));
 	return tag;
-}
-
-void pods_log_token(struct ipam_ctx *ctx, const struct record_token *token, uint64_t tag)
-{
-	log_append(ctx, RECORD_TOKEN, tag)->token = *token;
-}
-
-void pods_log_mark(struct ipam_ctx *ctx)
-{
-	pods_log_token(ctx, &ctx->durable.token, PODS_TAG | ++ctx->pods.next_tag);
-}
-
-void pods_log_other(struct ipam_ctx *ctx, const struct record *record)
-{
-	*log_append(ctx, record->type, PODS_TAG | ++ctx->pods.next_tag) = *record;
 }
 
 void pods_log_view(struct ipam_ctx *ctx)
 {
-	struct record *record = log_append(ctx, RECORD_VIEW, PODS_TAG | ++ctx->pods.next_tag);
+	struct record *record = pods_log_append(ctx, RECORD_VIEW, 0);
 
 	record->view_version = ctx->trust->least_version;
 	record->view_prefix6 = ctx->ipv6.prefix;
@@ -421,16 +402,18 @@ static size_t rewrite_quarantined(const struct ipam_ctx *ctx, struct record *rec
 static void rewrite_log(struct ipam_ctx *ctx)
 {
 	struct pods *pods = &ctx->pods;
-	size_t room = 3 + pods->n + count_quarantined(ctx), n = 0;
-	struct record *records = out_alloc(ctx->out, room * sizeof(*records));
-	struct action *action = out_add(ctx->out, ACTION_STORE);
+	struct record mark = { 0 }, *records;
+	size_t n_marks = ctx->hooks->policy_mark(ctx->top, &mark), n = 0;
+	size_t total = 2 + n_marks + count_quarantined(ctx) + pods->n;
 
+	records = out_store(ctx->out, STORE_PODS, PODS_TAG | ++pods->next_tag, true, total);
 	records[n].type = RECORD_TOKEN;
 	records[n++].token = ctx->durable.token;
 	records[n].type = RECORD_VIEW;
 	records[n].view_prefix6 = ctx->ipv6.prefix;
 	records[n++].view_version = ctx->trust->least_version;
-	n += ctx->hooks->policy_mark(ctx->top, &records[n]);
+	if (n_marks > 0)
+		records[n++] = mark;
 	n += rewrite_quarantined(ctx, records + n);
 	for (size_t i = 0; i < pods->n; i++) {
 		/* A pod's FREE may be on its way to the file that this one replaces: it must not
@@ -440,12 +423,7 @@ static void rewrite_log(struct ipam_ctx *ctx)
 		records[n].type = going ? RECORD_FREE : RECORD_ALLOC;
 		fill_record(ctx, pods->items[i], &records[n++]);
 	}
-	action->store.file = STORE_PODS;
 	pods->rewrite_at = instant_never();
-	action->store.tag = PODS_TAG | ++pods->next_tag;
-	action->store.replace = true;
-	action->store.n = n;
-	action->store.records = records;
 	pods->log_records = n;
 }
 

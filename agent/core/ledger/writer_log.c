@@ -205,7 +205,6 @@ void leader_log_write(struct leader_log *log, const struct ledger *next, uint64_
 	};
 	_cleanup_(freep) struct record *records = NULL;
 	struct record *kept;
-	struct action *action;
 	size_t n;
 
 	assert(next->version > log->value->version);
@@ -220,14 +219,8 @@ void leader_log_write(struct leader_log *log, const struct ledger *next, uint64_
 		next = leader_log_preview(log, next);
 	records = value_records(log, &shape, next, out, &n);
 	leader_log_end_preview(log);
-	kept = out_alloc(out, n * sizeof(*kept));
+	kept = out_store(out, STORE_LEADER, tag, shape.whole, n);
 	memcpy(kept, records, n * sizeof(*kept));
-	action = out_add(out, ACTION_STORE);
-	action->store.file = STORE_LEADER;
-	action->store.tag = tag;
-	action->store.replace = shape.whole;
-	action->store.n = n;
-	action->store.records = kept;
 }
 
 void leader_log_written(struct leader_log *log, struct ledger *next)
@@ -249,16 +242,11 @@ void leader_log_not_written(struct leader_log *log)
 
 void leader_log_erase(struct leader_log *log, uint64_t tag, struct out *out)
 {
-	struct action *action;
-
 	if (sign_pk_is_zero(&log->term_pk) || !instant_reached(out->now, log->erase_at))
 		return;
 	log->erase_at = instant_never();
 	ledger_done(&log->own);
-	action = out_add(out, ACTION_STORE);
-	action->store.file = STORE_LEADER;
-	action->store.tag = tag;
-	action->store.replace = true;
+	(void)out_store(out, STORE_LEADER, tag, true, 0);
 }
 
 void leader_log_erased(struct leader_log *log, int error, const char *text, struct out *out)

@@ -246,7 +246,7 @@ static void write_mark(struct policy_ctx *ctx)
 	if (!policy_store_log_mark(&ctx->catalog->log, &mark))
 		return;
 	ctx->catalog->log.marked = true;
-	pods_log_other(ctx->ipam, &mark);
+	*pods_log_append(ctx->ipam, mark.type, 0) = mark;
 }
 
 /* ---- the file */
@@ -254,17 +254,11 @@ static void write_mark(struct policy_ctx *ctx)
 static struct record *begin_store(struct policy_ctx *ctx, size_t n, bool replace)
 {
 	struct policy_store_log *log = &ctx->catalog->log;
-	struct record *records = out_alloc(ctx->out, n * sizeof(*records));
-	struct action *action = out_add(ctx->out, ACTION_STORE);
+	uint64_t tag = POLICY_STORE_TAG | ++log->n_stores;
 
-	action->store.file = STORE_POLICY;
-	action->store.tag = POLICY_STORE_TAG | ++log->n_stores;
-	action->store.replace = replace;
-	action->store.n = n;
-	action->store.records = records;
 	if (replace)
-		log->replace_tag = action->store.tag;
-	return records;
+		log->replace_tag = tag;
+	return out_store(ctx->out, STORE_POLICY, tag, replace, n);
 }
 
 /* Copies the object as it is stored, which may be shortened. A pointer would not do, because a

@@ -75,16 +75,9 @@ static void use_key(struct route_ctx *ctx, size_t index)
 
 static void store_keys(struct route_ctx *ctx, const struct record_wg *keys)
 {
-	struct record *record = out_alloc(ctx->out, sizeof(*record));
-	struct action *action = out_add(ctx->out, ACTION_STORE);
-
 	ctx->transports.storing = *keys;
-	*record = (struct record){ .type = RECORD_WG, .wg = *keys };
-	action->store.file = STORE_WG;
-	action->store.tag = TRANSPORT_KEYS_TAG;
-	action->store.replace = true;
-	action->store.n = 1;
-	action->store.records = record;
+	*out_store(ctx->out, STORE_WG, TRANSPORT_KEYS_TAG, true, 1) =
+		(struct record){ .type = RECORD_WG, .wg = *keys };
 }
 
 static bool seeds_differ(const struct record_wg *a, const struct record_wg *b, size_t index)

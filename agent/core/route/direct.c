@@ -80,16 +80,6 @@ static int64_t period_ms(const struct direct *direct)
 	return direct->n > DIRECT_PERIOD_MS / 100 ? (int64_t)direct->n * 100 : DIRECT_PERIOD_MS;
 }
 
-static void send_probe(struct route_ctx *ctx, const struct path_ends *ends, enum datagram_via via)
-{
-	path_ends_send(ctx, ends,
-		       (struct datagram){ .type = DATAGRAM_PROBE,
-					  .via = via,
-					  .token = path_ends_token(ctx, &ends->member->uid),
-					  .size = via == VIA_LINK ? ends->full
-								  : DATAGRAM_SIZE_MIN });
-}
-
 static void begin_round(struct route_ctx *ctx, struct direct_peer *peer)
 {
 	struct path_ends ends;
@@ -102,9 +92,9 @@ static void begin_round(struct route_ctx *ctx, struct direct_peer *peer)
 				   peer->in_round ? DIRECT_ROUND_MS : period_ms(&ctx->direct));
 	if (!peer->in_round)
 		return;
-	send_probe(ctx, &ends, VIA_LINK);
+	path_send_probe(ctx, &ends, VIA_LINK, ends.full);
 	if (peer->on)
-		send_probe(ctx, &ends, VIA_TUNNEL);
+		path_send_probe(ctx, &ends, VIA_TUNNEL, DATAGRAM_SIZE_MIN);
 }
 
 static void move_peer(struct route_ctx *ctx, struct direct_peer *peer)
@@ -171,20 +161,17 @@ void direct_run(struct route_ctx *ctx)
 }
 
 /* An answer takes the way of its probe, so a round tries both directions. */
-void direct_datagram(struct route_ctx *ctx, const struct datagram *datagram)
+void direct_datagram(struct route_ctx *ctx, const struct path_ends *ends,
+		     const struct datagram *datagram)
 {
 	struct direct_peer *peer = direct_find(&ctx->direct, &datagram->sender);
 	struct datagram answer = *datagram;
-	struct path_ends ends;
 
-	if (!path_ends_of_datagram(ctx, datagram, &ends))
-		return;
 	answer.type = DATAGRAM_ANSWER;
 	answer.transport = TRANSPORT_TUNNEL;
 	if (datagram->type == DATAGRAM_PROBE && (peer || datagram->via == VIA_TUNNEL))
-		path_ends_send(ctx, &ends, answer);
-	else if (datagram->type == DATAGRAM_ANSWER && peer &&
-		 datagram->token == path_ends_token(ctx, &peer->uid))
+		path_ends_send(ctx, ends, answer);
+	else if (datagram->type == DATAGRAM_ANSWER && peer && datagram->token == ends->token)
 		peer->answered[datagram->via] = true;
 }
 

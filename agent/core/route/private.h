@@ -62,15 +62,19 @@ struct path *paths_add(struct paths *paths, const struct uid *uid);
 
 /* ---- probe_packet.c */
 
-/* False: the datagram is not for this process, or not from the node that it names. */
-bool path_ends_of_datagram(const struct route_ctx *ctx, const struct datagram *datagram,
-			   struct path_ends *ret);
-/* The same on both nodes, if each knows the other's process and address. */
-uint64_t path_ends_hash(const struct route_ctx *ctx, const struct path_ends *ends);
-/* Of our probes to this peer. No other node can compute it. */
 uint64_t path_ends_token(const struct route_ctx *ctx, const struct uid *uid);
 /* Fills in addresses, sender and key. */
 void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram datagram);
+void path_send_probe(struct route_ctx *ctx, const struct path_ends *ends, enum datagram_via via,
+		     uint16_t size);
+
+/* The three receivers of route_datagram(). The first returns false to leave it to the others. */
+bool transports_datagram(struct route_ctx *ctx, const struct path_ends *ends,
+			 const struct datagram *datagram);
+void paths_datagram(struct route_ctx *ctx, const struct path_ends *ends,
+		    const struct datagram *datagram);
+void direct_datagram(struct route_ctx *ctx, const struct path_ends *ends,
+		     const struct datagram *datagram);
 
 /* ---- probe_direction.c */
 
@@ -85,13 +89,7 @@ enum {
 /* After each lost round of a silent or unreachable path. Sets path->unreachable. */
 void path_trials_advance(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
 void path_trials_void(struct route_ctx *ctx, struct path *path);
-/* It counts when the round has ended on time: until then beacons may wait in the socket. */
-void path_trials_answered(struct route_ctx *ctx, struct path *path,
-			  const struct trial_message *answer);
 
-/* The other side. */
-void path_trials_asked(struct route_ctx *ctx, struct conn *conn,
-		       const struct trial_message *question);
 void path_trials_probed(struct route_ctx *ctx, const struct datagram *probe);
 void path_trials_watch(struct route_ctx *ctx);
 

@@ -135,14 +135,6 @@ static uint16_t search_step(const struct path *path, unsigned part)
 			  (unsigned)(path->fails - path->passes) * part / SEARCH_PARTS);
 }
 
-static void send_probe(struct route_ctx *ctx, const struct path_ends *ends, uint16_t size)
-{
-	path_ends_send(ctx, ends,
-		       (struct datagram){ .type = DATAGRAM_PROBE,
-					  .token = path_ends_token(ctx, &ends->member->uid),
-					  .size = size });
-}
-
 /* The largest goes first: when the peer answers a small one, it has had the larger ones. */
 static void begin_round(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
@@ -152,19 +144,19 @@ static void begin_round(struct route_ctx *ctx, struct path *path, const struct p
 	if (path->fails > path->full)
 		path->fails = 0;
 	if (path->n_lost < PATH_ROUNDS) {
-		send_probe(ctx, ends, path->full);
+		path_send_probe(ctx, ends, VIA_ROUTE, path->full);
 		for (unsigned part = SEARCH_PARTS - 1; path->fails && part > 0; part--)
 			if (search_step(path, part) > search_step(path, part - 1))
-				send_probe(ctx, ends, search_step(path, part));
+				path_send_probe(ctx, ends, VIA_ROUTE, search_step(path, part));
 		if (!path->fails && path->mtu && path->mtu < path->full) {
-			send_probe(ctx, ends, path->mtu + 1);
-			send_probe(ctx, ends, path->mtu);
+			path_send_probe(ctx, ends, VIA_ROUTE, path->mtu + 1);
+			path_send_probe(ctx, ends, VIA_ROUTE, path->mtu);
 		}
 	}
 	if (path->n_lost || path->n_odd || path->mtu)
-		send_probe(ctx, ends, DATAGRAM_SIZE_MIN);
+		path_send_probe(ctx, ends, VIA_ROUTE, DATAGRAM_SIZE_MIN);
 	if (path->n_lost)
-		send_probe(ctx, ends, DATAGRAM_SIZE_MIN);
+		path_send_probe(ctx, ends, VIA_ROUTE, DATAGRAM_SIZE_MIN);
 }
 
 static void narrow_search(struct path *path)
@@ -394,16 +386,6 @@ void paths_run(struct route_ctx *ctx)
 
 /* ---- what arrives */
 
-static void answer_probe(struct route_ctx *ctx, const struct path_ends *ends,
-			 const struct datagram *probe)
-{
-	struct datagram answer = *probe;
-
-	answer.type = DATAGRAM_ANSWER;
-	path_ends_send(ctx, ends, answer);
-	path_trials_probed(ctx, probe);
-}
-
 /* A late answer counts too, because a round trip may take longer than a round. */
 static void count_answer(struct route_ctx *ctx, struct path *path, const struct path_ends *ends,
 			 const struct datagram *answer)
@@ -421,34 +403,21 @@ static void count_answer(struct route_ctx *ctx, struct path *path, const struct 
 	ctx->paths.due = ctx->out->now;
 }
 
-void paths_datagram(struct route_ctx *ctx, const struct datagram *datagram)
+void paths_datagram(struct route_ctx *ctx, const struct path_ends *ends,
+		    const struct datagram *datagram)
 {
 	struct path *path = paths_find(&ctx->paths, &datagram->sender);
-	struct path_ends ends;
+	struct datagram answer = *datagram;
 
-	if (!path_ends_of_datagram(ctx, datagram, &ends))
-		return;
-	if (datagram->type == DATAGRAM_PROBE)
-		answer_probe(ctx, &ends, datagram);
-	else if (!path || datagram->token != path_ends_token(ctx, &path->uid))
-		return;
-	else if (datagram->type == DATAGRAM_ANSWER)
-		count_answer(ctx, path, &ends, datagram);
-	else
-		path->trial.heard = true;
-}
-
-void paths_trial(struct route_ctx *ctx, struct conn *conn, const struct trial_message *trial)
-{
-	struct path *path = paths_find(&ctx->paths, &conn->uid);
-
-	if (!trial->answer) {
-		path_trials_asked(ctx, conn, trial);
-		/* Its agent is back, so our own trial need not wait. */
-		if (path && path->state == PATH_SILENT && path->trial.state == TRIAL_NONE)
-			path->trial.at = ctx->out->now;
-	} else if (path) {
-		path_trials_answered(ctx, path, trial);
+	if (datagram->type == DATAGRAM_PROBE) {
+		answer.type = DATAGRAM_ANSWER;
+		path_ends_send(ctx, ends, answer);
+		path_trials_probed(ctx, datagram);
+	} else if (path && datagram->token == ends->token) {
+		if (datagram->type == DATAGRAM_ANSWER)
+			count_answer(ctx, path, ends, datagram);
+		else
+			path->trial.heard = true;
 	}
 }
 

@@ -42,8 +42,8 @@ static void ask_peer(struct route_ctx *ctx, struct path *path, const struct path
 					   .at = instant_add_ms(ctx->out->now, TRIAL_PATIENCE_MS) };
 	send_trial(ctx, conn,
 		   (struct trial_message){ .number = path->trial.number,
-					   .token = path_ends_token(ctx, &path->uid),
-					   .ends = path_ends_hash(ctx, ends) });
+					   .token = ends->token,
+					   .ends = ends->hash });
 }
 
 /* In a large cluster, thousands would dial a node whose fault is known already. */
@@ -90,16 +90,6 @@ void path_trials_advance(struct route_ctx *ctx, struct path *path, const struct 
 	}
 }
 
-void path_trials_answered(struct route_ctx *ctx, struct path *path,
-			  const struct trial_message *answer)
-{
-	if (path->trial.state != TRIAL_ASKED || answer->number != path->trial.number)
-		return;
-	path->trial.result = answer->result;
-	if (answer->result == TRIAL_VOID)
-		path_trials_void(ctx, path);
-}
-
 /* ---- the other side */
 
 static struct path_watch *find_watch(const struct paths *paths, const struct uid *uid)
@@ -110,15 +100,14 @@ static struct path_watch *find_watch(const struct paths *paths, const struct uid
 	return NULL;
 }
 
-void path_trials_asked(struct route_ctx *ctx, struct conn *conn,
-		       const struct trial_message *question)
+static void path_trials_asked(struct route_ctx *ctx, struct conn *conn,
+			      const struct trial_message *question)
 {
 	struct paths *paths = &ctx->paths;
 	struct path_ends ends;
 
 	if (find_watch(paths, &conn->uid) || paths->n_watches == PATHS_MAX ||
-	    !path_ends_find(ctx, &conn->uid, &ends) ||
-	    path_ends_hash(ctx, &ends) != question->ends) {
+	    !path_ends_find(ctx, &conn->uid, &ends) || ends.hash != question->ends) {
 		if (instant_is_never(conn->blocked_since))
 			send_trial(ctx, conn,
 				   (struct trial_message){ .number = question->number,
@@ -175,4 +164,23 @@ void path_trials_watch(struct route_ctx *ctx)
 		if (instant_reached(ctx->out->now, paths->watches[i].due) &&
 		    !advance_watch(ctx, &paths->watches[i]))
 			paths->watches[i] = paths->watches[--paths->n_watches];
+}
+
+void paths_trial(struct route_ctx *ctx, struct conn *conn, const struct trial_message *trial)
+{
+	struct path *path = paths_find(&ctx->paths, &conn->uid);
+
+	if (!trial->answer) {
+		path_trials_asked(ctx, conn, trial);
+		/* Its agent is back, so our own trial need not wait. */
+		if (path && path->state == PATH_SILENT && path->trial.state == TRIAL_NONE)
+			path->trial.at = ctx->out->now;
+	} else if (path && path->trial.state == TRIAL_ASKED &&
+		   trial->number == path->trial.number) {
+		/* The result is used only when the round ends, because beacons may still wait in
+		 * the socket. */
+		path->trial.result = trial->result;
+		if (trial->result == TRIAL_VOID)
+			path_trials_void(ctx, path);
+	}
 }

@@ -16,6 +16,11 @@ static uint16_t full_size(const struct route_ctx *ctx, const struct member *peer
 	return size > DATAGRAM_SIZE_MIN ? (uint16_t)size : DATAGRAM_SIZE_MIN;
 }
 
+uint64_t path_ends_token(const struct route_ctx *ctx, const struct uid *uid)
+{
+	return siphash24(ctx->settings->term_seed, uid->b, sizeof(uid->b));
+}
+
 bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret)
 {
 	const struct member *member = members_by_uid(ctx->members, uid);
@@ -33,25 +38,9 @@ bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct p
 				   .peer_ip = body.node_ip,
 				   .peer_key = body.nonce,
 				   .full = full_size(ctx, member) };
+	ret->token = path_ends_token(ctx, uid);
+	ret->hash = (ctx->settings->nonce ^ own_ip) + (body.nonce ^ body.node_ip);
 	return body.answers_probes && node_owns_address(ctx->node, uid, body.node_ip);
-}
-
-bool path_ends_of_datagram(const struct route_ctx *ctx, const struct datagram *datagram,
-			   struct path_ends *ret)
-{
-	return datagram->key == ctx->settings->nonce &&
-	       path_ends_find(ctx, &datagram->sender, ret) && datagram->from_ip == ret->peer_ip &&
-	       datagram->to_ip == ret->own_ip;
-}
-
-uint64_t path_ends_hash(const struct route_ctx *ctx, const struct path_ends *ends)
-{
-	return (ctx->settings->nonce ^ ends->own_ip) + (ends->peer_key ^ ends->peer_ip);
-}
-
-uint64_t path_ends_token(const struct route_ctx *ctx, const struct uid *uid)
-{
-	return siphash24(ctx->settings->term_seed, uid->b, sizeof(uid->b));
 }
 
 void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram datagram)
@@ -70,4 +59,27 @@ void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct 
 			? VIA_TUNNEL
 			: datagram.via;
 	out_add(ctx->out, ACTION_DATAGRAM)->datagram = sent;
+}
+
+void path_send_probe(struct route_ctx *ctx, const struct path_ends *ends, enum datagram_via via,
+		     uint16_t size)
+{
+	struct datagram probe = { DATAGRAM_PROBE, via, .token = ends->token, .size = size };
+
+	path_ends_send(ctx, ends, probe);
+}
+
+void route_datagram(struct route_ctx *ctx, const struct datagram *datagram)
+{
+	struct path_ends ends;
+
+	/* The datagram must be for this process, and come from the node that it names. */
+	if (datagram->key != ctx->settings->nonce ||
+	    !path_ends_find(ctx, &datagram->sender, &ends) || datagram->from_ip != ends.peer_ip ||
+	    datagram->to_ip != ends.own_ip)
+		return;
+	if (datagram->via == VIA_ROUTE)
+		paths_datagram(ctx, &ends, datagram);
+	else if (datagram->via == VIA_LINK || !transports_datagram(ctx, &ends, datagram))
+		direct_datagram(ctx, &ends, datagram);
 }

@@ -131,7 +131,6 @@ struct direct {
 void direct_done(struct direct *direct);
 void direct_start(struct route_ctx *ctx, const struct start *start);
 void direct_underlay_changed(struct route_ctx *ctx);
-void direct_datagram(struct route_ctx *ctx, const struct datagram *datagram);
 void direct_run(struct route_ctx *ctx);
 
 /* The MAC for our record; zero: this node wants no direct routes, or can have none. */
@@ -253,8 +252,6 @@ struct paths {
 void paths_init(struct paths *paths);
 void paths_done(struct paths *paths);
 void paths_start(struct route_ctx *ctx, const struct start *start);
-void paths_datagram(struct route_ctx *ctx, const struct datagram *datagram);
-void paths_trial(struct route_ctx *ctx, struct conn *conn, const struct trial_message *trial);
 /* Probes this peer at once, also outside the sample; `wanted` ends with the result. False: it
  * cannot be probed, or the table is full. */
 bool paths_measure(struct route_ctx *ctx, const struct uid *uid);
@@ -272,11 +269,20 @@ struct path_ends {
 	const struct member *member; /* the peer */
 	uint32_t own_ip, peer_ip;
 	uint64_t peer_key;
-	uint16_t full; /* the size that both nodes' interfaces promise to pods */
+	uint64_t token; /* marks our probes to this peer; no other node can compute it */
+	uint64_t hash;  /* equal on both nodes if each knows the other's process and address */
+	uint16_t full;  /* the size that both nodes' interfaces promise to pods */
 };
 
 /* False: one of the two has no node address or answers no probes, or no transport joins them. */
 bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret);
+
+/* Authenticates a received datagram, and passes it to wg.c, probe.c or direct.c. */
+void route_datagram(struct route_ctx *ctx, const struct datagram *datagram);
+
+/* ---- probe_direction.c */
+
+void paths_trial(struct route_ctx *ctx, struct conn *conn, const struct trial_message *trial);
 
 /* ---- probe_faults.c */
 
@@ -418,8 +424,6 @@ void transports_done(struct transports *transports);
 void transports_start(struct route_ctx *ctx, const struct start *start);
 /* After forward_view_changed(). */
 void transports_view_changed(struct route_ctx *ctx);
-/* False: the datagram is for probe.c or direct.c. */
-bool transports_datagram(struct route_ctx *ctx, const struct datagram *datagram);
 void transports_run(struct route_ctx *ctx);
 struct instant transports_deadline(const struct transports *transports);
 

@@ -192,12 +192,10 @@ static void probe_pair(struct route_ctx *ctx, struct pair *pair)
 		return;
 	if (pair->n_probes < PROBES_EAGER)
 		pair->n_probes++;
-	if (path_ends_find(ctx, &pair->uid, &ends))
-		path_ends_send(ctx, &ends,
-			       (struct datagram){ .type = DATAGRAM_PROBE,
-						  .via = via_of(pair->wanted),
-						  .token = pair->token,
-						  .size = DATAGRAM_SIZE_MIN });
+	if (!path_ends_find(ctx, &pair->uid, &ends))
+		return;
+	ends.token = pair->token;
+	path_send_probe(ctx, &ends, via_of(pair->wanted), DATAGRAM_SIZE_MIN);
 }
 
 static void answer_probe(struct route_ctx *ctx, struct pair *pair, const struct path_ends *ends,
@@ -218,20 +216,17 @@ static void answer_probe(struct route_ctx *ctx, struct pair *pair, const struct 
 		pair_probed(ctx, pair);
 }
 
-bool transports_datagram(struct route_ctx *ctx, const struct datagram *datagram)
+bool transports_datagram(struct route_ctx *ctx, const struct path_ends *ends,
+			 const struct datagram *datagram)
 {
 	struct pair *pair = transports_find(&ctx->transports, &datagram->sender);
-	struct path_ends ends;
 
-	if (datagram->via == VIA_ROUTE || datagram->via == VIA_LINK)
-		return false;
 	if (!pair || (datagram->type == DATAGRAM_ANSWER && datagram->token != pair->token))
 		return datagram->via != VIA_TUNNEL;
-	if (!GUARD(wg_came_by, via_of(datagram->came_by) == datagram->via) ||
-	    !path_ends_of_datagram(ctx, datagram, &ends))
+	if (!GUARD(wg_came_by, via_of(datagram->came_by) == datagram->via))
 		return true;
 	if (datagram->type == DATAGRAM_PROBE)
-		answer_probe(ctx, pair, &ends, datagram);
+		answer_probe(ctx, pair, ends, datagram);
 	else if (datagram->type == DATAGRAM_ANSWER && !pair->stale &&
 		 datagram->via == via_of(pair->wanted))
 		pair_answered(ctx, pair, datagram->transport);

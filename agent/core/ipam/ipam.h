@@ -242,6 +242,11 @@ static inline const char *pod_title(const struct pod *pod)
 	return pod->name[0] ? pod->name : pod->container_id;
 }
 
+static inline bool pod_lost_veth(const struct pod *pod)
+{
+	return pod->state == POD_UP && !pod->has_end;
+}
+
 /* It has an IPv6 address with this prefix. */
 static inline bool pod_is_under(const struct pod *pod, struct prefix48 prefix)
 {
@@ -298,7 +303,6 @@ struct mac pod_mac_of(uint32_t ip); /* unless its runtime names another */
 struct mac pod_mac(const struct pod *pod);
 struct mac pod_host_mac(void);
 enum pod_status pod_status_of(const struct pod *pod);
-bool pod_is_wanted(const struct pod *pod); /* of the kernel: being wired, or up */
 /* The only way into a state; whatever was under way is not any more. */
 void pod_become(struct pods *pods, struct pod *pod, enum pod_state next, struct instant now);
 /* A pod without a host veth is given up then. */

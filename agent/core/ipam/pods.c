@@ -130,14 +130,9 @@ enum pod_status pod_status_of(const struct pod *pod)
 		[POD_FREEING] = POD_IS_DETACHING,
 	};
 
-	if (pod->state == POD_UP && !pod->has_end)
+	if (pod_lost_veth(pod))
 		return POD_IS_UNPLUGGED;
 	return pod->state == POD_UP && pod->orphan ? POD_IS_ORPHAN : shown[pod->state];
-}
-
-bool pod_is_wanted(const struct pod *pod)
-{
-	return pod->state == POD_ATTACHING || pod->state == POD_UP;
 }
 
 void pod_give_up_at(struct pods *pods, struct pod *pod, struct instant at)
@@ -168,8 +163,7 @@ void pod_become(struct pods *pods, struct pod *pod, enum pod_state next, struct 
 	pod->job = 0;
 	pod->tag = 0;
 	pod_give_up_at(pods, pod,
-		       next == POD_UP && !pod->has_end ? instant_add_ms(now, POD_NO_END_MS)
-						       : instant_never());
+		       pod_lost_veth(pod) ? instant_add_ms(now, POD_NO_END_MS) : instant_never());
 }
 
 /* ---- the table */

@@ -36,11 +36,6 @@ static const char *flag_of(const struct pod_ctx *ctx, const struct host_port *po
 	return NULL;
 }
 
-static bool has_lost_end(const struct pod *pod)
-{
-	return pod->state == POD_UP && !pod->has_end;
-}
-
 static void replace_ports(struct pod *pod, size_t n, const struct host_port *ports)
 {
 	struct host_port *copy = n > 0 ? xmemdup(ports, n * sizeof(*ports)) : NULL;
@@ -123,7 +118,7 @@ static const struct host_port *find_overlap(const struct pod_caps *held,
 /* kubelet makes a pod's next sandbox only when it has given up the last one. */
 static bool must_yield(const struct pod *holder, const struct pod_request *asked)
 {
-	return has_lost_end(holder) || holder->state == POD_DETACHING ||
+	return pod_lost_veth(holder) || holder->state == POD_DETACHING ||
 	       holder->state == POD_FREEING ||
 	       (holder->uid[0] && strcmp(holder->uid, asked->uid) == 0 &&
 		strcmp(holder->container_id, asked->container_id) != 0);
@@ -222,7 +217,7 @@ void ports_review(struct pod_ctx *ctx, const struct host_veths *found)
 		if (pod->caps.n_ports == 0)
 			continue;
 		drop_own_ports(ctx, pod);
-		idle |= has_lost_end(pod);
+		idle |= pod_lost_veth(pod);
 	}
 	if (idle || ctx->pods->has_idle_ports)
 		forward_node_changed(ctx->route);

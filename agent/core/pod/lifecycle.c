@@ -276,7 +276,7 @@ static void watch_no_end(struct pod_ctx *ctx)
 	for (size_t i = 0; i < ctx->pods->n; i++) {
 		struct pod *pod = ctx->pods->items[i];
 
-		if (pod->state != POD_UP || pod->has_end) {
+		if (!pod_lost_veth(pod)) {
 			pod->no_end_until = instant_never();
 		} else if (instant_is_never(pod->no_end_until)) {
 			out_log(ctx->out, TRACE_INFO,

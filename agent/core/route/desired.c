@@ -164,15 +164,6 @@ static bool isolates_any(const struct route_ctx *ctx)
 	return any;
 }
 
-static void want_ports(struct route_ctx *ctx, const struct pod *pod, struct want_pod *want)
-{
-	if (pod->caps.n_ports == 0 || (pod->state == POD_UP && !pod->has_end))
-		return;
-	want->n_ports = pod->caps.n_ports;
-	want->ports = arena_memdup(&ctx->out->arena, pod->caps.ports,
-				   want->n_ports * sizeof(*want->ports));
-}
-
 static void add_pods(struct route_ctx *ctx, struct forward *forward)
 {
 	size_t n = ctx->pods->n + ctx->pods->n_left;
@@ -182,7 +173,7 @@ static void add_pods(struct route_ctx *ctx, struct forward *forward)
 		const struct pod *pod = ctx->pods->items[i];
 		struct want_pod *want = &pods[forward->n_pods];
 
-		if (!pod_is_wanted(pod))
+		if (pod->state != POD_ATTACHING && pod->state != POD_UP)
 			continue;
 		memcpy(want->host_if, pod->host_if, sizeof(want->host_if));
 		want->ip = pod->ip;
@@ -193,7 +184,10 @@ static void add_pods(struct route_ctx *ctx, struct forward *forward)
 		pod_alias(pod, want->alias);
 		want->ingress = pod->caps.ingress;
 		want->egress = pod->caps.egress;
-		want_ports(ctx, pod, want);
+		if (pod->caps.n_ports > 0 && !pod_lost_veth(pod)) {
+			want->n_ports = pod->caps.n_ports;
+			want->ports = caps_copy_into(&ctx->out->arena, &pod->caps).ports;
+		}
 		forward->n_pods++;
 	}
 	/* Interfaces that we left alone keep their address, unless a pod of ours has it. */

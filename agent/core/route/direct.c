@@ -30,11 +30,9 @@ void direct_start(struct route_ctx *ctx, const struct start *start)
 {
 	struct direct *direct = &ctx->direct;
 
-	for (size_t i = 0, cap = 0; i < start->n_routes; i++) {
-		if (!start->routes[i].direct)
-			continue;
-		*VEC_PUSH(direct->found, direct->n_found, cap) = start->routes[i].dst.ip;
-	}
+	for (size_t i = 0, cap = 0; i < start->n_routes; i++)
+		if (start->routes[i].direct)
+			*VEC_PUSH(direct->found, direct->n_found, cap) = start->routes[i].dst.ip;
 	direct->accepts = ctx->settings->direct || direct->n_found > 0;
 	direct->closes = direct->accepts && !ctx->settings->direct
 				 ? instant_add_ms(ctx->out->now, DIRECT_CLOSING_MS)
@@ -177,11 +175,6 @@ void direct_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 
 /* The peers that share our link and want direct routes. */
 
-static size_t place_of_peer(const struct direct *direct, const struct uid *uid)
-{
-	return VEC_LOWER_BOUND(direct->n, i, uid_cmp(&direct->peers[i].uid, uid) < 0);
-}
-
 struct direct_peer *direct_find(const struct direct *direct, const struct uid *uid)
 {
 	return VEC_FIND(direct->peers, direct->n, i, uid_cmp(&direct->peers[i].uid, uid));
@@ -230,7 +223,7 @@ void direct_follow_record(struct route_ctx *ctx, const struct uid *uid,
 {
 	struct direct *direct = &ctx->direct;
 	struct direct_peer *peer = direct_find(direct, uid);
-	size_t at = place_of_peer(direct, uid);
+	size_t at = VEC_LOWER_BOUND(direct->n, i, uid_cmp(&direct->peers[i].uid, uid) < 0);
 	bool shares = shares_link(&ctx->node->underlay, body);
 
 	if (!direct->accepts || !ctx->node->underlay.have || uid_eq(uid, &ctx->settings->uid) ||

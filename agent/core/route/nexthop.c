@@ -35,25 +35,16 @@ void nexthops_done(struct nexthops *nexthops)
 
 /* ---- what io/ sees */
 
-static size_t place_of_hop(const struct nexthops *nexthops, uint16_t hop)
-{
-	return VEC_LOWER_BOUND(nexthops->n, i, nexthops->peers[i].hop < hop);
-}
-
 static struct nexthop *holder_of(const struct nexthops *nexthops, uint16_t hop)
 {
-	size_t at = place_of_hop(nexthops, hop);
-
-	return at < nexthops->n && nexthops->peers[at].hop == hop ? &nexthops->peers[at] : NULL;
+	return VEC_FIND(nexthops->peers, nexthops->n, i, nexthops->peers[i].hop - hop);
 }
 
 static uint64_t mac_key(const struct mac *mac, uint16_t hop)
 {
-	uint64_t key = 0;
+	struct reader r = reader_of((struct bytes){ mac->b, sizeof(mac->b) });
 
-	for (size_t i = 0; i < sizeof(mac->b); i++)
-		key = key << 8 | mac->b[i];
-	return key << 16 | hop;
+	return reader_be(&r, sizeof(mac->b)) << 16 | hop;
 }
 
 static size_t place_of_mac(const struct nexthops *nexthops, uint64_t key)
@@ -228,18 +219,14 @@ void nexthops_lend(struct nexthops *nexthops, struct forward *ret)
 	nexthops->changed = false;
 }
 
-static void drop_changes(struct nexthops *nexthops)
-{
-	free(nexthops->changes);
-	nexthops->changes = NULL;
-	nexthops->n_changes = nexthops->cap_changes = 0;
-}
-
 /* False: there are too many to list. */
 static bool add_change(struct nexthops *nexthops, const struct nexthop_change *change)
 {
-	if (!nexthops->changed || nexthops->n_changes == NEXTHOPS_CHANGES_MAX)
-		drop_changes(nexthops);
+	if (!nexthops->changed || nexthops->n_changes == NEXTHOPS_CHANGES_MAX) {
+		free(nexthops->changes);
+		nexthops->changes = NULL;
+		nexthops->n_changes = nexthops->cap_changes = 0;
+	}
 	if (nexthops->changed && nexthops->n_changes == 0)
 		return false;
 	nexthops->changed = true;
@@ -343,7 +330,7 @@ static void insert_nexthop(struct nexthops *nexthops, struct nexthop nexthop)
 	do {
 		uint16_t hop = nexthop.hop = hop_due_to(nexthops, &nexthop.uid);
 		const struct nexthop *holder = holder_of(nexthops, hop);
-		size_t at = place_of_hop(nexthops, hop);
+		size_t at = VEC_LOWER_BOUND(nexthops->n, i, nexthops->peers[i].hop < hop);
 
 		displaced = holder ? extract_nexthop(nexthops, holder) : (struct nexthop){ 0 };
 		insert_mac(nexthops, &nexthop);

@@ -109,7 +109,6 @@ void path_faults_run(struct route_ctx *ctx);
 
 /* NULL: it has no entry. The pointer lasts until the table changes. */
 struct pair *transports_find(const struct transports *transports, const struct uid *uid);
-size_t transports_place_of(const struct transports *transports, const struct uid *uid);
 /* For a move of all pairs: 30 s, and more in a large cluster. */
 int64_t transports_patience_ms(const struct route_ctx *ctx);
 uint32_t transports_device_mtu(const struct route_ctx *ctx);
@@ -118,7 +117,6 @@ void transports_key_statement(const struct uid *uid, struct statement *ret);
 /* Of a pair, or of NULL. */
 struct nexthop_transport pair_nexthop(const struct pair *pair);
 struct instant pair_deadline(const struct pair *pair);
-bool pair_is_encrypted(const struct pair *pair); /* in both directions */
 /* The kernel has all that was decided for it. */
 bool pair_is_installed(const struct route_ctx *ctx, const struct pair *pair);
 /* A bit for each transport that accepts the peer's packets. */

@@ -423,11 +423,6 @@ void paths_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 
 /* The table of paths. It calls no other module, so every module may ask it. */
 
-static size_t place_of_path(const struct paths *paths, const struct uid *uid)
-{
-	return VEC_LOWER_BOUND(paths->n, i, uid_cmp(&paths->items[i].uid, uid) < 0);
-}
-
 struct path *paths_find(const struct paths *paths, const struct uid *uid)
 {
 	return VEC_FIND(paths->items, paths->n, i, uid_cmp(&paths->items[i].uid, uid));
@@ -435,7 +430,7 @@ struct path *paths_find(const struct paths *paths, const struct uid *uid)
 
 struct path *paths_add(struct paths *paths, const struct uid *uid)
 {
-	size_t at = place_of_path(paths, uid);
+	size_t at = VEC_LOWER_BOUND(paths->n, i, uid_cmp(&paths->items[i].uid, uid) < 0);
 
 	*VEC_INSERT(paths->items, paths->n, paths->cap, at) = (struct path){ .uid = *uid };
 	paths->items[at].second =

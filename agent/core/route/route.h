@@ -326,20 +326,6 @@ struct transport_facts {
 	struct wg_pk pk;         /* the peer's, on weft-wg; zero: none */
 };
 
-enum rotation {
-	ROTATION_NONE,
-	ROTATION_LEAVING,   /* the pairs move to the detour */
-	ROTATION_RETURNING, /* weft-wg has its new key */
-};
-
-/* This node, for people. */
-struct transport_self {
-	bool takes_part; /* it wants weft-wg */
-	struct wg_pk pk; /* of weft-wg; zero: its record has none */
-	enum rotation rotation;
-	uint32_t n_awaited; /* peers that the rotation waits for */
-};
-
 /* What a node's record says to the pair rule. */
 struct stance {
 	enum encrypt_rule rule;
@@ -427,10 +413,10 @@ void transports_view_changed(struct route_ctx *ctx);
 void transports_run(struct route_ctx *ctx);
 struct instant transports_deadline(const struct transports *transports);
 
-/* wg.c: questions. None decodes a record; only transports_self() reads all pairs. */
+/* wg.c: questions. None decodes a record; only the count reads all pairs. */
 void transports_facts(const struct route_ctx *ctx, const struct uid *uid,
 		      struct transport_facts *ret);
-void transports_self(const struct route_ctx *ctx, struct transport_self *ret);
+uint32_t transports_count_awaited(const struct transports *transports); /* by a key rotation */
 enum transport transports_transport_to(const struct route_ctx *ctx, const struct uid *uid);
 /* Of a new pod: WireGuard's while this node takes part. */
 uint32_t transports_pod_mtu(const struct route_ctx *ctx);

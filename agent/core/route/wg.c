@@ -288,11 +288,6 @@ struct instant transports_deadline(const struct transports *transports)
 
 enum { PROBES_UNANSWERED = 6 }; /* they outlast one lost handshake, which costs 5 s */
 
-size_t transports_place_of(const struct transports *transports, const struct uid *uid)
-{
-	return VEC_LOWER_BOUND(transports->n, i, uid_cmp(&transports->pairs[i].uid, uid) < 0);
-}
-
 struct pair *transports_find(const struct transports *transports, const struct uid *uid)
 {
 	return VEC_FIND(transports->pairs, transports->n, i,
@@ -309,12 +304,6 @@ enum transport transports_transport_to(const struct route_ctx *ctx, const struct
 unsigned pair_open_transports(const struct pair *pair)
 {
 	return pair->used | transport_bit(pair->transport) | transport_bit(pair->wanted);
-}
-
-bool pair_is_encrypted(const struct pair *pair)
-{
-	return transport_is_wg(pair->transport) &&
-	       !(pair_open_transports(pair) & transport_bit(TRANSPORT_TUNNEL));
 }
 
 bool pair_is_installed(const struct route_ctx *ctx, const struct pair *pair)
@@ -463,15 +452,11 @@ void transports_facts(const struct route_ctx *ctx, const struct uid *uid,
 		ret->hitch = HITCH_OWN_KERNEL;
 }
 
-void transports_self(const struct route_ctx *ctx, struct transport_self *ret)
+uint32_t transports_count_awaited(const struct transports *transports)
 {
-	const struct transports *transports = &ctx->transports;
+	uint32_t n = 0;
 
-	*ret = (struct transport_self){ .takes_part = transports->devices[0].wanted };
-	if (transports->shown)
-		ret->pk = transports->devices[0].pk;
-	if (transports->keys.leaving || transports->keys.returning)
-		ret->rotation = transports->keys.leaving ? ROTATION_LEAVING : ROTATION_RETURNING;
-	for (size_t i = 0; ret->rotation && i < transports->n; i++)
-		ret->n_awaited += transports_rotation_awaits(transports, &transports->pairs[i]);
+	for (size_t i = 0; i < transports->n; i++)
+		n += transports_rotation_awaits(transports, &transports->pairs[i]);
+	return n;
 }

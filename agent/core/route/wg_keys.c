@@ -120,24 +120,18 @@ void transport_keys_start(struct route_ctx *ctx, bool in_use)
 
 /* ---- rotation */
 
-static void name_awaited(const struct route_ctx *ctx, char ret[static TEXT_LEN_MAX + 1])
+static const char *name_awaited(struct route_ctx *ctx)
 {
 	const struct transports *transports = &ctx->transports;
-	char names[TEXT_LEN_MAX + 1] = "";
+	const char *names = "";
 	unsigned n = 0;
 
-	for (size_t i = 0; i < transports->n; i++) {
-		if (!transports_rotation_awaits(transports, &transports->pairs[i]) ||
-		    ++n > NAMES_MAX)
-			continue;
-		text_line(ret, "%s%s%.40s", names, n > 1 ? ", " : "",
-			  node_name_of(ctx->node, &transports->pairs[i].uid));
-		text_line(names, "%s", ret);
-	}
-	if (n > NAMES_MAX)
-		text_line(ret, "%s and %u more", names, n - NAMES_MAX);
-	else
-		text_line(ret, "%s", names);
+	for (size_t i = 0; i < transports->n; i++)
+		if (transports_rotation_awaits(transports, &transports->pairs[i]) &&
+		    ++n <= NAMES_MAX)
+			names = out_text(ctx->out, "%s%s%.40s", names, n > 1 ? ", " : "",
+					 node_name_of(ctx->node, &transports->pairs[i].uid));
+	return n > NAMES_MAX ? out_text(ctx->out, "%s and %u more", names, n - NAMES_MAX) : names;
 }
 
 void transport_keys_rotate(struct route_ctx *ctx, const struct request *request)
@@ -173,12 +167,12 @@ void transport_keys_client_gone(struct route_ctx *ctx, uint32_t client)
 static void answer_rotated(struct route_ctx *ctx)
 {
 	struct transports *transports = &ctx->transports;
-	char names[TEXT_LEN_MAX + 1];
+	const char *names;
 	struct answer *answer;
 
 	if (!transports->client)
 		return;
-	name_awaited(ctx, names);
+	names = name_awaited(ctx);
 	answer = answer_new(ctx->node, transports->client);
 	if (transports->left_behind[0])
 		text_line(answer->text,
@@ -234,7 +228,7 @@ static void advance_rotation(struct route_ctx *ctx)
 		next.leaving = true;
 		next.force = transports->force;
 	} else if (next.leaving && (all_left || is_over)) {
-		name_awaited(ctx, transports->left_behind);
+		text_line(transports->left_behind, "%s", name_awaited(ctx));
 		if (all_left || next.force) {
 			draw_seed(ctx, next.seeds[0]);
 			next.returning = true;

@@ -291,8 +291,10 @@ static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struc
 {
 	enum trace_level level = ctx->view->n_peers > PATHS_ALL_MAX ? TRACE_DEBUG : TRACE_INFO;
 	const char *name = node_name_of(ctx->node, &pair->uid);
+	bool is_encrypted = transport_is_wg(pair->transport) && pair_nexthop(pair).sealed;
+	bool was_encrypted = transport_is_wg(was->transport) && pair_nexthop(was).sealed;
 
-	if (pair_is_encrypted(pair) && !pair_is_encrypted(was) && pair->heard)
+	if (is_encrypted && !was_encrypted && pair->heard)
 		out_log(ctx->out, level, "%s is reached by WireGuard -> readable packets refused",
 			name);
 	else if (pair->transport == TRANSPORT_TUNNEL && transport_is_wg(was->transport) &&
@@ -377,7 +379,7 @@ static struct pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *ui
 {
 	struct transports *transports = &ctx->transports;
 	struct pair *pair = transports_find(transports, uid);
-	size_t at = transports_place_of(transports, uid);
+	size_t at = VEC_LOWER_BOUND(transports->n, i, uid_cmp(&transports->pairs[i].uid, uid) < 0);
 
 	*ret_was = pair ? *pair : plain_pair(uid);
 	if (pair)
@@ -392,33 +394,31 @@ static struct pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *ui
 	return pair;
 }
 
-static void remove_pair(struct route_ctx *ctx, const struct uid *uid)
+static void remove_pair(struct route_ctx *ctx, struct pair *pair)
 {
 	struct transports *transports = &ctx->transports;
-	size_t at = transports_place_of(transports, uid);
+	struct uid uid = pair->uid;
 
-	count_pair(transports, &transports->pairs[at], (uint32_t)-1);
+	count_pair(transports, pair, (uint32_t)-1);
 	for (size_t i = 0; i < WG_DEVICES; i++)
-		forget_key(ctx, &transports->pairs[at], i);
-	VEC_REMOVE(transports->pairs, transports->n, at);
+		forget_key(ctx, pair, i);
+	VEC_REMOVE(transports->pairs, transports->n, (size_t)(pair - transports->pairs));
 	if (transports->n == 0) {
 		free(transports->pairs);
 		transports->pairs = NULL;
 		transports->cap = 0;
 	}
-	forward_member_changed(ctx, uid);
+	forward_member_changed(ctx, &uid);
 }
 
 /* Without an entry, direct.c tells the peer that our routes use the tunnel. */
 static void remove_if_plain(struct route_ctx *ctx, struct pair *pair)
 {
-	struct uid uid = pair->uid;
-
 	if (ctx->transports.stance.rule != ENCRYPT_OFF || pair->has_rule ||
 	    pair_open_transports(pair) != transport_bit(TRANSPORT_TUNNEL))
 		return;
 	if (pair_is_installed(ctx, pair)) {
-		remove_pair(ctx, &uid);
+		remove_pair(ctx, pair);
 		return;
 	}
 	pair->due = instant_add_ms(ctx->out->now, CLOSE_MS);
@@ -470,7 +470,7 @@ void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct mem
 	if (!row || (row->status != PEER_ATTACHED &&
 		     nexthops_first_of(&ctx->forwarding.nexthops, uid) == NEXTHOPS_NO_BLOCK)) {
 		if (pair)
-			remove_pair(ctx, uid);
+			remove_pair(ctx, pair);
 		return;
 	}
 	pair = find_or_add_pair(ctx, uid, &was);

@@ -181,15 +181,13 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 {
 	struct status_encryption *ret = &report->encryption;
 	struct group groups[PAIR_STATES] = { 0 };
-	struct transport_self self;
 
-	transports_self(ctx->route, &self);
 	*ret = (struct status_encryption){
 		.rule = ctx->settings->encrypt,
 		.port = ctx->settings->wg_ports[0],
-		.pk = self.pk,
-		.rotates = self.rotation != ROTATION_NONE,
-		.n_awaited = self.n_awaited,
+		.pk = ctx->transports->shown ? ctx->transports->devices[0].pk : (struct wg_pk){ 0 },
+		.rotates = ctx->transports->keys.leaving || ctx->transports->keys.returning,
+		.n_awaited = transports_count_awaited(ctx->transports),
 		.trouble = ctx->node->kernel.wg_trouble ? ctx->node->kernel.wg_trouble
 							: ctx->transports->trouble,
 		.no_wg = transports_no_wg(ctx->route),

@@ -11,11 +11,6 @@ void quota_done(struct quota *quota)
 	*quota = (struct quota){ 0 };
 }
 
-static size_t find_sender(const struct quota *quota, const struct uid *sender)
-{
-	return VEC_LOWER_BOUND(quota->n, i, uid_cmp(&quota->entries[i].sender, sender) < 0);
-}
-
 static void forget_paid(struct quota *quota, struct instant now)
 {
 	size_t n = 0;
@@ -26,25 +21,7 @@ static void forget_paid(struct quota *quota, struct instant now)
 	quota->n = n;
 }
 
-/* NULL: the table is full. */
-static struct quota_entry *entry_of(struct quota *quota, const struct uid *sender,
-				    struct instant now)
-{
-	size_t at = find_sender(quota, sender);
-
-	if (at < quota->n && uid_eq(&quota->entries[at].sender, sender))
-		return &quota->entries[at];
-	if (quota->n == quota->cap || quota->n == QUOTA_SENDERS_MAX)
-		forget_paid(quota, now);
-	if (quota->n == QUOTA_SENDERS_MAX)
-		return NULL;
-	at = find_sender(quota, sender);
-	*VEC_INSERT(quota->entries, quota->n, quota->cap, at) =
-		(struct quota_entry){ .sender = *sender, .paid_at = now };
-	return &quota->entries[at];
-}
-
-static const struct quota_entry *find_entry(const struct quota *quota, const struct uid *sender)
+static struct quota_entry *find_entry(const struct quota *quota, const struct uid *sender)
 {
 	return VEC_FIND(quota->entries, quota->n, i, uid_cmp(&quota->entries[i].sender, sender));
 }
@@ -69,10 +46,19 @@ int64_t quota_wait_ms(const struct quota *quota, const struct uid *sender, int64
 bool quota_count(struct quota *quota, const struct uid *sender, uint64_t deed, int64_t interval_ms,
 		 struct instant now)
 {
-	struct quota_entry *entry = entry_of(quota, sender, now);
+	struct quota_entry *entry = find_entry(quota, sender);
 
-	if (!entry)
-		return false;
+	if (!entry) {
+		size_t at;
+
+		if (quota->n == quota->cap || quota->n == QUOTA_SENDERS_MAX)
+			forget_paid(quota, now);
+		if (quota->n == QUOTA_SENDERS_MAX)
+			return false;
+		at = VEC_LOWER_BOUND(quota->n, i, uid_cmp(&quota->entries[i].sender, sender) < 0);
+		entry = VEC_INSERT(quota->entries, quota->n, quota->cap, at);
+		*entry = (struct quota_entry){ .sender = *sender, .paid_at = now };
+	}
 	entry->paid_at = instant_add_ms(instant_max(entry->paid_at, now), interval_ms);
 	entry->deed = deed;
 	return true;

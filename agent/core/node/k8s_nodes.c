@@ -13,11 +13,6 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-void k8s_init(struct platform *platform)
-{
-	*platform = (struct platform){ 0 };
-}
-
 static void list_done(struct k8s_list *list)
 {
 	for (size_t i = 0; i < list->n; i++)
@@ -30,7 +25,6 @@ void k8s_done(struct platform *platform)
 {
 	list_done(&platform->whole);
 	list_done(&platform->arriving);
-	k8s_init(platform);
 }
 
 /* The names come from a program of ours, so nobody chooses them to collide. */
@@ -51,74 +45,45 @@ static struct k8s_place *find_place(const struct k8s_list *list, uint64_t key)
 	return NULL;
 }
 
-static void take_out(struct k8s_list *list, struct k8s_place *place)
+/* Returns NULL if the list is full. A node that the previous list had keeps its age. */
+static struct k8s_place *add_place(struct node_ctx *ctx, struct k8s_list *list, const char *name)
 {
-	free(place->name);
-	*place = list->nodes[--list->n];
-}
+	const struct k8s_place *known = find_place(&ctx->platform.whole, key_of(name));
+	struct k8s_place place = { key_of(name), .since = known ? known->since : ctx->out.now };
 
-/* A list that replaces another one makes no node new. */
-static struct instant listed_since(const struct node_ctx *ctx, uint64_t key)
-{
-	const struct k8s_place *place = find_place(&ctx->platform.whole, key);
-
-	return place ? place->since : ctx->out.now;
-}
-
-static void leave_out(struct node_ctx *ctx, struct k8s_list *list)
-{
-	if (!list->overfull && !ctx->platform.whole.overfull)
-		out_log(&ctx->out, TRACE_WARN,
-			"the API server lists more than %d other nodes -> the rest is ignored",
-			K8S_NODES_MAX);
-	list->overfull = true;
-}
-
-static void set_addresses(struct k8s_place *place, const struct platform_node *node)
-{
-	place->ip = node->ip;
-	memcpy(place->ip6, node->ip6, sizeof(place->ip6));
-}
-
-static void add_place(struct node_ctx *ctx, struct k8s_list *list, const struct platform_node *node)
-{
-	uint64_t key = key_of(node->name);
-
-	VEC_RESERVE(list->nodes, list->cap, list->n + 1);
-	list->nodes[list->n] = (struct k8s_place){
-		.key = key,
-		.name = xstrdup(node->name),
-		.since = listed_since(ctx, key),
-	};
-	set_addresses(&list->nodes[list->n++], node);
+	if (list->n == K8S_NODES_MAX) {
+		if (!list->overfull && !ctx->platform.whole.overfull)
+			out_log(&ctx->out, TRACE_WARN,
+				"the API server lists more than %d other nodes -> the rest is "
+				"ignored",
+				K8S_NODES_MAX);
+		list->overfull = true;
+		return NULL;
+	}
+	place.name = xstrdup(name);
+	*VEC_PUSH(list->nodes, list->n, list->cap) = place;
+	return &list->nodes[list->n - 1];
 }
 
 static void put_node(struct node_ctx *ctx, struct k8s_list *list, const struct platform_node *node)
 {
 	struct k8s_place *place = find_place(list, key_of(node->name));
 
-	if (place && node->gone)
-		take_out(list, place);
-	else if (place)
-		set_addresses(place, node);
-	else if (!node->gone && list->n == K8S_NODES_MAX)
-		leave_out(ctx, list);
-	else if (!node->gone)
-		add_place(ctx, list, node);
-}
-
-static bool is_this_node(const struct node_ctx *ctx, const struct platform_node *node)
-{
-	return strcmp(node->name, ctx->settings.name) == 0;
-}
-
-/* This node is not one of the others. */
-static void learn_self(struct node_ctx *ctx, struct k8s_list *list,
-		       const struct platform_node *node)
-{
-	list->has_self = !node->gone;
-	if (!node->gone)
-		memcpy(ctx->platform.own_ref, node->ref, sizeof(node->ref));
+	if (strcmp(node->name, ctx->settings.name) == 0) {
+		list->has_self = !node->gone;
+		if (!node->gone)
+			memcpy(ctx->platform.own_ref, node->ref, sizeof(node->ref));
+		return;
+	}
+	if (!place && !node->gone)
+		place = add_place(ctx, list, node->name);
+	if (place && node->gone) {
+		free(place->name);
+		*place = list->nodes[--list->n];
+	} else if (place) {
+		place->ip = node->ip;
+		memcpy(place->ip6, node->ip6, sizeof(place->ip6));
+	}
 }
 
 static void complete_list(struct node_ctx *ctx)
@@ -150,20 +115,6 @@ static struct k8s_list *list_of(struct platform *platform, const struct platform
 							 : NULL;
 }
 
-static void take_nodes(struct node_ctx *ctx, const struct platform_news *news)
-{
-	struct k8s_list *list = list_of(&ctx->platform, news);
-
-	for (size_t i = 0; list && i < news->n; i++) {
-		if (is_this_node(ctx, &news->nodes[i]))
-			learn_self(ctx, list, &news->nodes[i]);
-		else
-			put_node(ctx, list, &news->nodes[i]);
-	}
-	if (list == &ctx->platform.arriving && news->last)
-		complete_list(ctx);
-}
-
 /* ---- what is told, and what is answered */
 
 static void take_trouble(struct node_ctx *ctx, const char trouble[static TEXT_LEN_MAX + 1])
@@ -184,12 +135,16 @@ void k8s_told(struct node_ctx *ctx, const struct request *request)
 {
 	const struct platform_news *news = request->platform;
 	struct platform *platform = &ctx->platform;
+	struct k8s_list *list = list_of(platform, news);
 
 	platform->told = true;
 	platform->told_at = ctx->out.now;
 	platform->unguarded = news->unguarded;
 	take_trouble(ctx, news->trouble);
-	take_nodes(ctx, news);
+	for (size_t i = 0; list && i < news->n; i++)
+		put_node(ctx, list, &news->nodes[i]);
+	if (list == &platform->arriving && news->last)
+		complete_list(ctx);
 	ctx->platform.has_store |= news->takes_calls;
 }
 

@@ -30,25 +30,18 @@ struct endpoint node_listen(const struct node_ctx *ctx)
 	return endpoint_at(node_underlay_ip(ctx), ctx->settings.port);
 }
 
-uint32_t node_tunnel_mtu(uint32_t underlay_mtu, uint8_t ip_len)
-{
-	/* Around a pod's packet: IP 20 or 40, UDP 8, VXLAN 8, Ethernet 14 (RFC 7348 section 5). */
-	uint32_t headers = ip_len == 16 ? 70 : 50;
-
-	return underlay_mtu > headers ? underlay_mtu - headers : 0;
-}
-
 uint32_t node_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport)
 {
-	uint32_t mtu = node_tunnel_mtu(underlay_mtu, ip_len);
-	uint32_t more = transport_is_wg(transport) ? WEFT_WG_OVERHEAD - WEFT_TUNNEL_OVERHEAD : 0;
+	uint32_t headers = transport_is_wg(transport) ? WEFT_WG_OVERHEAD : WEFT_TUNNEL_OVERHEAD;
 
-	return mtu > more ? mtu - more : 0;
+	if (ip_len == 16)
+		headers += 20; /* the outer header of IPv6 is longer than that of IPv4 */
+	return underlay_mtu > headers ? underlay_mtu - headers : 0;
 }
 
 uint32_t node_pod_mtu(const struct underlay *underlay)
 {
-	return node_tunnel_mtu(underlay->mtu, underlay->ip.len);
+	return node_transport_mtu(underlay->mtu, underlay->ip.len, TRANSPORT_TUNNEL);
 }
 
 const struct peer_row *node_own_row(const struct node_ctx *ctx)

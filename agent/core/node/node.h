@@ -71,7 +71,6 @@ struct platform {
 	struct ledger_head head; /* of that ledger; term 0: there is none */
 };
 
-void k8s_init(struct platform *platform);
 void k8s_done(struct platform *platform);
 
 void k8s_told(struct node_ctx *ctx, const struct request *request);
@@ -145,7 +144,6 @@ struct endpoint node_listen(const struct node_ctx *ctx);
 /* This node's address as other nodes see it; or none. */
 struct ip node_underlay_ip(const struct node_ctx *ctx);
 /* What fits through the tunnel over an underlay with this MTU and family; 0: nothing. */
-uint32_t node_tunnel_mtu(uint32_t underlay_mtu, uint8_t ip_len);
 uint32_t node_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport);
 /* Of the tunnel and of pods; 0 if nothing fits into the underlay's packets. */
 uint32_t node_pod_mtu(const struct underlay *underlay);

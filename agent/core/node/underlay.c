@@ -8,25 +8,11 @@
  */
 #include "core/node/node.h"
 
-static void say_underlay(struct node_ctx *ctx)
-{
-	const struct underlay *underlay = &ctx->underlay;
-
-	if (underlay->have)
-		out_log(&ctx->out, TRACE_INFO, "underlay: %s -> pods get MTU %u", underlay->text,
-			node_pod_mtu(underlay));
-	else
-		out_log(&ctx->out, TRACE_WARN,
-			"no underlay address: %s -> the tunnel stays as it is", underlay->text);
-}
-
 void underlay_start(struct node_ctx *ctx, const struct underlay *underlay)
 {
-	ctx->underlay = *underlay;
-	ctx->underlay_len = underlay->have ? underlay->ip.len : 4;
+	ctx->underlay_len = 4;
 	ctx->last_mtu = node_pod_mtu(underlay);
-	ctx->last_ip = underlay->have ? underlay->ip : (struct ip){ 0 };
-	say_underlay(ctx);
+	(void)underlay_update(ctx, underlay);
 }
 
 struct underlay_change underlay_update(struct node_ctx *ctx, const struct underlay *underlay)
@@ -35,9 +21,12 @@ struct underlay_change underlay_update(struct node_ctx *ctx, const struct underl
 	uint32_t mtu = node_pod_mtu(underlay);
 
 	ctx->underlay = *underlay;
-	say_underlay(ctx);
-	if (!underlay->have)
+	if (!underlay->have) {
+		out_log(&ctx->out, TRACE_WARN,
+			"no underlay address: %s -> the tunnel stays as it is", underlay->text);
 		return change;
+	}
+	out_log(&ctx->out, TRACE_INFO, "underlay: %s -> pods get MTU %u", underlay->text, mtu);
 	change.address = ctx->last_ip.len > 0 && !ip_eq(&ctx->last_ip, &underlay->ip);
 	change.family = underlay->ip.len != ctx->underlay_len;
 	ctx->out.counters[METRIC_MTU_CHANGES] += ctx->last_mtu != 0 && mtu != ctx->last_mtu;

@@ -164,13 +164,6 @@ static void say_no_address(const struct pod_ctx *ctx, struct answer *ret)
 			   counts.confirmed == 1 ? "" : "s", why);
 }
 
-static void say_another_cluster(struct answer *ret)
-{
-	answer_say(ret, ANSWER_TRY_LATER, "run 'weftctl status' on this node for more",
-		   "the ConfigMap names another cluster than this node's, and the same addresses "
-		   "may be in use there");
-}
-
 /* False: refuse at once, as waiting for an address would not help. */
 static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 {
@@ -186,7 +179,9 @@ static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 			   "this node has no address that other nodes can reach: %s",
 			   ctx->node->underlay.text);
 	else if (k8s_is_another(ctx->node))
-		say_another_cluster(ret_why);
+		answer_say(ret_why, ANSWER_TRY_LATER, "run 'weftctl status' on this node for more",
+			   "the ConfigMap names another cluster than this node's, and the same "
+			   "addresses may be in use there");
 	else if (duplicate_id_alarm(ctx->node))
 		say_no_address(ctx, ret_why);
 	else if (ctx->pods->n >= PODS_MAX)
@@ -232,45 +227,35 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 	ret_why->cause = WARNING_OTHER;
 	if (!serves(ctx, ret_why)) {
 		ret_why->cause = ctx->node->underlay.have ? WARNING_OTHER : WARNING_NO_UNDERLAY;
-		return false;
-	}
-	if (ctx->node->runtime_trouble[0]) {
+	} else if (ctx->node->runtime_trouble[0]) {
 		answer_say(ret_why, ANSWER_TRY_LATER,
 			   "the runtime sends no ADD until this is fixed", "%s",
 			   ctx->node->runtime_trouble);
 		ret_why->cause = WARNING_CNI_PROGRAM;
-		return false;
-	}
-	if (ctx->node->kernel.no_table[0]) {
+	} else if (ctx->node->kernel.no_table[0]) {
 		answer_say(ret_why, ANSWER_TRY_LATER,
 			   "Weft needs Linux 5.10 or later; it is tried again by itself",
 			   "nothing guards pods and nodes: %s", ctx->node->kernel.no_table);
-		return false;
-	}
-	if (ctx->node->kernel.no_tunnel) {
+	} else if (ctx->node->kernel.no_tunnel) {
 		answer_say(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "there is no tunnel to other nodes: %s", ctx->node->kernel.text);
 		ret_why->cause = ctx->node->kernel.cause;
-		return false;
-	}
-	/* So a rollout of --encrypt=all stops at the first nodes that it cuts off. */
-	if (transports_cut_off(ctx->transports)) {
+	} else if (transports_cut_off(ctx->transports)) {
+		/* So a rollout of --encrypt=all stops at the first nodes that it cuts off. */
 		answer_say(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "this node must encrypt, and cannot: %s",
 			   ctx->transports->trouble ? transports_no_wg(ctx->route)
 						    : "its device is not up yet");
 		ret_why->cause = WARNING_NO_WIREGUARD;
-		return false;
-	}
-	/* An ADD is tried nevertheless; this is over when a record could be written. */
-	if (ctx->node->trouble[0] && ctx->node->trouble_of == STORE_PODS) {
+	} else if (ctx->node->trouble[0] && ctx->node->trouble_of == STORE_PODS) {
+		/* An ADD is tried nevertheless; this is over when a record could be written. */
 		answer_say(ret_why, ANSWER_IO, "check the agent's --run directory", "%s",
 			   ctx->node->trouble);
-		return false;
-	}
-	if ((has_address(ctx) || awaits_block(ctx)) && !ctx->clock->holds)
+	} else if ((has_address(ctx) || awaits_block(ctx)) && !ctx->clock->holds) {
 		return ctx->hooks->admits(ctx->top, ret_why);
-	say_no_address(ctx, ret_why);
+	} else {
+		say_no_address(ctx, ret_why);
+	}
 	return false;
 }
 
@@ -342,36 +327,29 @@ static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request
 	/* A pod that has yielded its ports must claim them anew. */
 	bool repeated = pod->number == request->pod.number && pod->number != 0 &&
 			(pod->has_end || pod->caps.n_ports == request->pod.caps.n_ports);
-	char ip[TEXT_IP4_MAX];
 
 	if (pod->state != POD_UP) {
 		wait_on(ctx, pod, request);
-		return;
-	}
-	if (!repeated && !pod->has_end) {
+	} else if (!repeated && !pod->has_end) {
 		/* Detached when there was no agent, and now attached anew. */
 		wait_on(ctx, pod, request);
 		lifecycle_detach(ctx, pod);
-		return;
-	}
-	if (!repeated) {
-		text_ip4(ip, pod->ip);
+	} else if (!repeated) {
 		answer_refuse(ctx->node, request->client, ANSWER_DUPLICATE,
 			      "the runtime must send DEL before it sends ADD again",
 			      "%s of this pod has an address already: %s on %s",
-			      request->pod.ifname, ip, pod->host_if);
-		return;
-	}
-	if (!pod->earlier && pod->has_end) {
+			      request->pod.ifname, text_ip4(TEXT_BUF(IP4), pod->ip), pod->host_if);
+	} else if (!pod->earlier && pod->has_end) {
 		answer_pod(ctx, pod, request->client);
-		return;
-	}
-	/* The same request again: the agent that got it died before it answered. How far it came is
+	} else {
+		/* The same request again: the agent that got it died before it answered. How far it
+		 * came is
 	 * unknown, so wire the pod again. */
-	pod->earlier = true;
-	pod->kept &= pod->has_end; /* else it never ran, and is judged like a new one */
-	pod->client = request->client;
-	lifecycle_attach(ctx, pod);
+		pod->earlier = true;
+		pod->kept &= pod->has_end; /* else it never ran, and is judged like a new one */
+		pod->client = request->client;
+		lifecycle_attach(ctx, pod);
+	}
 }
 
 static void add_new(struct pod_ctx *ctx, const struct request *request, uint32_t ip)
@@ -433,14 +411,14 @@ void pod_requests_check(struct pod_ctx *ctx, const struct request *request)
 {
 	const struct pod *pod =
 		pods_find(ctx->pods, request->pod.container_id, request->pod.ifname);
-	char ip[TEXT_IP4_MAX];
 
 	if (!pod || pod->state != POD_UP || !pod->has_end)
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "recreate the pod",
 			      "%s of this pod is not attached", request->pod.ifname);
 	else if (!ipam_may_own(ctx->ipam, pod->ip))
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "recreate the pod",
-			      "this node has lost the block of %s", text_ip4(ip, pod->ip));
+			      "this node has lost the block of %s",
+			      text_ip4(TEXT_BUF(IP4), pod->ip));
 	else
 		answer_checked(ctx, pod, request->client);
 }
@@ -475,9 +453,15 @@ void pod_requests_del(struct pod_ctx *ctx, const struct request *request)
 
 /* ---- clients that leave */
 
-/* A DEL is carried out even if its client left: the pod must go all the same. */
-static void forget_waiting(struct pod_requests *all, uint32_t client)
+void pod_requests_client_gone(struct pod_ctx *ctx, uint32_t client)
 {
+	struct pod_requests *all = &ctx->pod_requests;
+	struct pods *pods = ctx->pods;
+
+	for (struct pod *pod = pods->busy; pod; pod = pod->next_busy)
+		if (pod->client == client)
+			pod->client = 0;
+	/* A DEL is carried out even if its client has left, because the pod must still go. */
 	for (size_t i = 0; i < all->n_waiting; i++) {
 		if (all->waiting[i].client != client)
 			continue;
@@ -487,17 +471,6 @@ static void forget_waiting(struct pod_requests *all, uint32_t client)
 		caps_free(&all->waiting[i].pod.caps);
 		VEC_REMOVE(all->waiting, all->n_waiting, i--);
 	}
-}
-
-void pod_requests_client_gone(struct pod_ctx *ctx, uint32_t client)
-{
-	struct pod_requests *all = &ctx->pod_requests;
-	struct pods *pods = ctx->pods;
-
-	for (struct pod *pod = pods->busy; pod; pod = pod->next_busy)
-		if (pod->client == client)
-			pod->client = 0;
-	forget_waiting(all, client);
 	for (size_t i = 0; i < pods->n_left; i++)
 		if (pods->left[i].client == client)
 			pods->left[i].client = 0;

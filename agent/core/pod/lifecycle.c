@@ -5,7 +5,6 @@
  */
 #include "core/pod/private.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 #include "base/text.h"
@@ -56,33 +55,20 @@ void lifecycle_attach(struct pod_ctx *ctx, struct pod *pod)
 	out_add(ctx->out, ACTION_ATTACH)->wire = wire;
 }
 
-static void detach_host_veth(struct pod_ctx *ctx, uint32_t job, const char *host_if)
+/* Returns the number of the job. */
+static uint32_t detach_host_veth(struct pod_ctx *ctx, const char *host_if)
 {
 	struct action *action = out_add(ctx->out, ACTION_DETACH);
 
-	action->unwire.job = job;
+	action->unwire.job = ctx->pods->next_job++;
 	memcpy(action->unwire.host_if, host_if, sizeof(action->unwire.host_if));
+	return action->unwire.job;
 }
 
 void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod)
 {
 	pod_become(ctx->pods, pod, POD_DETACHING, ctx->out->now);
-	pod->job = ctx->pods->next_job++;
-	detach_host_veth(ctx, pod->job, pod->host_if);
-}
-
-static void detach_stray(struct pod_ctx *ctx, const char *host_if)
-{
-	out_log(ctx->out, TRACE_WARN, "%s has no record and no alias that names its pod -> removed",
-		host_if);
-	detach_host_veth(ctx, ctx->pods->next_job++, host_if);
-}
-
-static void begin_freeing(struct pod_ctx *ctx, struct pod *pod)
-{
-	pod_become(ctx->pods, pod, POD_FREEING, ctx->out->now);
-	ctx->hooks->removed(ctx->top, pod);
-	pod->tag = pods_log(ctx->ipam, RECORD_FREE, pod);
+	pod->job = detach_host_veth(ctx, pod->host_if);
 }
 
 static void rest_address(struct pod_ctx *ctx, uint32_t ip)
@@ -116,9 +102,8 @@ static void purge_quarantined(struct pod_ctx *ctx)
 
 static void address_freed(struct pod_ctx *ctx, struct pod *pod, int error, const char *text)
 {
-	char ip[TEXT_IP4_MAX];
+	const char *ip = text_ip4(TEXT_BUF(IP4), pod->ip);
 
-	text_ip4(ip, pod->ip);
 	/* No reason to keep the address: its next record implies this one. */
 	if (error)
 		out_log(ctx->out, TRACE_WARN, "%s -> %s freed without a record", text, ip);
@@ -189,7 +174,6 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 			bool ipv4_only)
 {
 	struct pod *pod = pods_by_job(ctx->pods, job);
-	char ip[TEXT_IP4_MAX];
 
 	if (!pod || pod->state != POD_ATTACHING)
 		return;
@@ -213,9 +197,9 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	pod_become(ctx->pods, pod, POD_UP, ctx->out->now);
 	pod->earlier = false;
 	ctx->out->counters[METRIC_PODS_ATTACHED]++;
-	text_ip4(ip, pod->ip);
-	out_log(ctx->out, TRACE_INFO, "ipalloc: %s given to %s%s%s on %s", ip, pod->container_id,
-		pod->name[0] ? " " : "", pod->name, pod->host_if);
+	out_log(ctx->out, TRACE_INFO, "ipalloc: %s given to %s%s%s on %s",
+		text_ip4(TEXT_BUF(IP4), pod->ip), pod->container_id, pod->name[0] ? " " : "",
+		pod->name, pod->host_if);
 	if (!MUTANT(answer_first))
 		answer_pod(ctx, pod, pod->client);
 	pod->client = 0;
@@ -255,7 +239,9 @@ void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	if (!pod || pod->state != POD_DETACHING)
 		return;
 	if (!error) {
-		begin_freeing(ctx, pod);
+		pod_become(ctx->pods, pod, POD_FREEING, ctx->out->now);
+		ctx->hooks->removed(ctx->top, pod);
+		pod->tag = pods_log(ctx->ipam, RECORD_FREE, pod);
 		return;
 	}
 	out_log(ctx->out, TRACE_ERR, "%s cannot be removed: %s -> its address stays in use",
@@ -303,7 +289,6 @@ static void adopt(struct pod_ctx *ctx, const struct host_veth *end)
 {
 	struct record_pod record = { .ip = end->ip, .prefix6 = end->prefix6, .mtu = end->mtu };
 	struct pod *pod;
-	char ip[TEXT_IP4_MAX];
 
 	memcpy(record.container_id, end->container_id, sizeof(record.container_id));
 	memcpy(record.ifname, end->ifname, sizeof(record.ifname));
@@ -312,9 +297,8 @@ static void adopt(struct pod_ctx *ctx, const struct host_veth *end)
 	forward_node_changed(ctx->route);
 	blocks_use(ctx->blocks, end->ip);
 	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
-	text_ip4(ip, end->ip);
 	out_log(ctx->out, TRACE_WARN, "pod %s on %s has %s but no record -> adopted",
-		end->container_id, end->host_if, ip);
+		end->container_id, end->host_if, text_ip4(TEXT_BUF(IP4), end->ip));
 }
 
 void lifecycle_adopt_left(struct pod_ctx *ctx)
@@ -332,12 +316,11 @@ void lifecycle_adopt_left(struct pod_ctx *ctx)
 
 static void say_left(struct pod_ctx *ctx, const struct host_veth *end)
 {
-	char ip[TEXT_IP4_MAX];
-
 	out_log(ctx->out, TRACE_WARN,
 		"%s of container %s (%s) belongs to another range or another agent -> left alone "
 		"until its pod is deleted",
-		end->host_if, end->container_id, end->ip ? text_ip4(ip, end->ip) : "no address");
+		end->host_if, end->container_id,
+		end->ip ? text_ip4(TEXT_BUF(IP4), end->ip) : "no address");
 }
 
 /* Takes ownership of `found`, which has room for those that are being removed. Each is logged once,
@@ -391,9 +374,8 @@ bool lifecycle_remove_left(struct pod_ctx *ctx, const struct request *request)
 			      "the runtime will retry", "%s is being removed", host_if);
 		return true;
 	}
-	left->job = ctx->pods->next_job++;
 	left->client = request->client;
-	detach_host_veth(ctx, left->job, host_if);
+	left->job = detach_host_veth(ctx, host_if);
 	return true;
 }
 
@@ -430,7 +412,10 @@ void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found)
 		} else if (end->container_id[0]) {
 			left[n_left++] = (struct left_end){ .end = *end };
 		} else {
-			detach_stray(ctx, end->host_if);
+			out_log(ctx->out, TRACE_WARN,
+				"%s has no record and no alias that names its pod -> removed",
+				end->host_if);
+			(void)detach_host_veth(ctx, end->host_if);
 		}
 	}
 	keep_left(ctx, left, n_left);
@@ -455,8 +440,10 @@ void lifecycle_start(struct pod_ctx *ctx, const struct host_veths *found)
 
 /* ---- what time brings */
 
-static void drop_no_end(struct pod_ctx *ctx)
+void lifecycle_run(struct pod_ctx *ctx)
 {
+	if (!instant_reached(ctx->out->now, ctx->pods->no_end_until))
+		return;
 	ctx->pods->no_end_until = instant_never();
 	for (size_t i = 0; i < ctx->pods->n; i++) {
 		struct pod *pod = ctx->pods->items[i];
@@ -470,17 +457,6 @@ static void drop_no_end(struct pod_ctx *ctx)
 		pod->client = 0;
 		lifecycle_detach(ctx, pod);
 	}
-}
-
-void lifecycle_run(struct pod_ctx *ctx)
-{
-	if (instant_reached(ctx->out->now, ctx->pods->no_end_until))
-		drop_no_end(ctx);
-}
-
-struct instant lifecycle_deadline(const struct pod_ctx *ctx)
-{
-	return ctx->pods->no_end_until;
 }
 
 void answer_pod(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)

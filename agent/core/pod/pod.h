@@ -77,7 +77,6 @@ void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found);
 void lifecycle_adopt_left(struct pod_ctx *ctx);
 
 void lifecycle_run(struct pod_ctx *ctx); /* pods whose DEL never came */
-struct instant lifecycle_deadline(const struct pod_ctx *ctx);
 
 /* ---- static_ip.c */
 

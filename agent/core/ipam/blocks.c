@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/vec.h"
 #include "base/xalloc.h"
 
 _Static_assert(BLOCK_SIZE == 1 << (32 - BLOCK_LEN) && BLOCK_SIZE == 64, "maps are uint64_t");
@@ -86,9 +87,7 @@ void blocks_remove(struct blocks *blocks, uint32_t index)
 		if (blocks->own[i]->index != index)
 			continue;
 		free(blocks->own[i]);
-		blocks->n--;
-		memmove(&blocks->own[i], &blocks->own[i + 1],
-			(blocks->n - i) * sizeof(blocks->own[0]));
+		VEC_REMOVE(blocks->own, blocks->n, i);
 		return;
 	}
 }
@@ -197,11 +196,10 @@ void blocks_use(struct blocks *blocks, uint32_t ip)
 void blocks_free(struct blocks *blocks, uint32_t ip, struct instant now)
 {
 	struct own_block *block = blocks_of_ip(blocks, ip);
-	uint32_t offset;
+	uint32_t offset = ip % BLOCK_SIZE;
 
 	if (!block)
 		return;
-	offset = ip - block->base;
 	block->used &= ~bit(offset);
 	block->quarantined |= bit(offset);
 	block->freed_at[offset] = now;

@@ -196,11 +196,6 @@ static struct surplus next_surplus(const struct ipam_ctx *ctx)
 			      ledger_is_full(ctx->view) && !MUTANT(no_pressure));
 }
 
-struct instant client_surplus_at(const struct ipam_ctx *ctx)
-{
-	return next_surplus(ctx).at;
-}
-
 static struct own_block *surplus(const struct ipam_ctx *ctx)
 {
 	struct surplus next = next_surplus(ctx);
@@ -441,4 +436,19 @@ const struct uid *client_leader_to_reach(const struct ipam_ctx *ctx)
 	    !(ctx->session.leave_wanted && ctx->session.state == SESSION_ATTACHED))
 		return NULL;
 	return orders->has_redirect ? &orders->redirect : ledger_leader(ctx->view);
+}
+
+struct instant client_deadline(const struct ipam_ctx *ctx)
+{
+	if (ctx->node->stopping || ctx->durable.step != PERSIST_IDLE)
+		return instant_never();
+	if (ctx->orders.state == CLIENT_OUT)
+		return ctx->orders.send_at;
+	if (instant_after(ctx->durable.after, ctx->out->now))
+		return ctx->durable.after;
+	if (instant_after(ctx->orders.not_before, ctx->out->now))
+		return ctx->orders.not_before;
+	return ctx->session.state == SESSION_ATTACHED && ctx->view->version > 0
+		       ? next_surplus(ctx).at
+		       : instant_never();
 }

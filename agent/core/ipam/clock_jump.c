@@ -16,7 +16,6 @@ static void clock_jumped(struct ipam_ctx *ctx, int64_t offset_ms)
 		"until another node confirms the ledger",
 		(long long)(offset_ms - clock->offset_ms) / 1000);
 	clock->offset_ms = offset_ms;
-	clock->n_jumps++;
 	clock->holds = true;
 	clock->known_version = ctx->trust->least_version;
 	clock->awaited_version = 0;

@@ -104,10 +104,9 @@ const struct uid *client_leader_to_reach(const struct ipam_ctx *ctx);
 struct clock {
 	int64_t offset_ms;           /* wall clock minus boot clock, since the last jump */
 	int64_t confirmed_offset_ms; /* for the token: a restart must not end the hold */
-	uint64_t n_jumps;
-	bool holds;               /* no new address or block */
-	uint64_t known_version;   /* of the ledger, at the jump */
-	uint64_t awaited_version; /* a neighbour has shown it since; 0: none has */
+	bool holds;                  /* no new address or block */
+	uint64_t known_version;      /* of the ledger, at the jump */
+	uint64_t awaited_version;    /* a neighbour has shown it since; 0: none has */
 };
 
 /* Before each event. */
@@ -326,7 +325,6 @@ uint64_t pods_log(struct ipam_ctx *ctx, enum record_type type, const struct pod 
 struct record *pods_log_append(struct ipam_ctx *ctx, enum record_type type, uint64_t tag);
 void pods_log_view(struct ipam_ctx *ctx); /* nothing waits for this one */
 void pods_run(struct ipam_ctx *ctx);      /* write the log anew when it is time */
-struct instant pods_deadline(const struct ipam_ctx *ctx);
 
 #define PODS_TAG       (UINT64_C(3) << 56)
 #define TAG_OWNER(tag) ((tag) & (UINT64_C(0xff) << 56))

@@ -77,41 +77,32 @@ struct others {
 	const char *name; /* of one of them */
 };
 
-static void count_other(struct others *others, const char *name)
-{
-	if (others->n++ == 0)
-		others->name = name;
-}
+enum ipv6_use { IPV6_UNKNOWN, IPV6_USED, IPV6_UNUSED }; /* unknown: the node has no record */
 
-struct census {
-	struct others with, without, unheard;
-};
-
-static struct census take_census(const struct ipam_ctx *ctx)
+static struct others find_others(const struct ipam_ctx *ctx, enum ipv6_use wanted)
 {
-	struct census census = { 0 };
+	struct others others = { 0 };
 
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {
 		const struct peer_row *row = &ctx->view->peers[i];
 		const struct member *member = members_by_uid(ctx->members, &row->uid);
+		enum ipv6_use use = !member ? IPV6_UNKNOWN : member->ipv6 ? IPV6_USED : IPV6_UNUSED;
 
 		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &ctx->settings->uid))
 			continue;
-		if (!member)
-			count_other(&census.unheard, row->name);
-		else
-			count_other(member->ipv6 ? &census.with : &census.without, row->name);
+		if (use == wanted && others.n++ == 0)
+			others.name = row->name;
 	}
-	return census;
+	return others;
 }
 
 /* A node whose pods may use the ledger's prefix, or NULL. One leader with a wrong flag must not
  * take their addresses away. */
 static const char *find_prefix_user(const struct ipam_ctx *ctx)
 {
-	struct census census = take_census(ctx);
+	const char *user = find_others(ctx, IPV6_USED).name;
 
-	return census.with.n > 0 ? census.with.name : census.unheard.name;
+	return user ? user : find_others(ctx, IPV6_UNKNOWN).name;
 }
 
 /* ---- each step */
@@ -202,9 +193,8 @@ const char *ipv6_trouble(struct ipam_ctx *ctx)
 
 static const char *warn_of_others(struct ipam_ctx *ctx)
 {
-	struct census census = take_census(ctx);
 	bool serves = !prefix48_is_none(ctx->ipv6.prefix);
-	struct others differ = serves ? census.without : census.with;
+	struct others differ = find_others(ctx, serves ? IPV6_UNUSED : IPV6_USED);
 
 	if (differ.n == 0 || serves != ctx->settings->ipv6)
 		return NULL;

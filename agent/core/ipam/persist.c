@@ -100,18 +100,14 @@ bool persist_rewrite(struct ipam_ctx *ctx, uint64_t tag)
 	return true;
 }
 
-/* Also without a session. If it fails, the next chain writes the term. */
-static void write_later_term(struct ipam_ctx *ctx)
+void persist_run(struct ipam_ctx *ctx)
 {
 	const struct record_node *node = &ctx->durable.node;
 
+	/* Store a new term at once, even without a session. If that fails, the next chain stores
+	 * it. */
 	if (node->term != ctx->trust->term || !sign_pk_eq(&node->leader_pk, &ctx->trust->leader_pk))
 		(void)persist_rewrite(ctx, PERSIST_TAG);
-}
-
-void persist_run(struct ipam_ctx *ctx)
-{
-	write_later_term(ctx);
 	if (!instant_reached(ctx->out->now, persist_deadline(ctx)))
 		return;
 	ctx->durable.token.marked_at = ctx->out->now;

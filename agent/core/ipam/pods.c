@@ -18,9 +18,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/err.h"
 #include "base/fsm.h"
-#include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "weft/host_veth.h"
@@ -235,8 +233,10 @@ static const char *put_string(char **at, const char *text)
 	return put;
 }
 
-static struct pod *pod_of(const struct record_pod *record)
+struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum pod_state first,
+			struct instant now)
 {
+	size_t position = pod_position(pods, record->container_id, record->ifname);
 	size_t size = strlen(record->container_id) + strlen(record->ifname) + strlen(record->pod) +
 		      strlen(record->netns) + 4;
 	struct pod *pod = xcalloc(1, sizeof(*pod) + size);
@@ -253,20 +253,12 @@ static struct pod *pod_of(const struct record_pod *record)
 	pod->prefix6 = record->prefix6;
 	pod->mtu = record->mtu;
 	memcpy(pod->uid, record->uid, sizeof(pod->uid));
-	return pod;
-}
-
-struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum pod_state first,
-			struct instant now)
-{
-	size_t at = pod_position(pods, record->container_id, record->ifname);
-	struct pod *pod = pod_of(record);
 
 	host_veth_name(record->container_id, record->ifname, pod->host_if);
 	if (record->kind.len > 0)
 		pod->kind = identity_hold(pods->policies, record->kind);
 	pod_become(pods, pod, first, now);
-	*VEC_INSERT(pods->items, pods->n, pods->cap, at) = pod;
+	*VEC_INSERT(pods->items, pods->n, pods->cap, position) = pod;
 	return pod;
 }
 
@@ -430,11 +422,6 @@ void pods_run(struct ipam_ctx *ctx)
 		rewrite_log(ctx);
 }
 
-struct instant pods_deadline(const struct ipam_ctx *ctx)
-{
-	return ctx->pods.rewrite_at;
-}
-
 /* ---- start */
 
 void pods_saved(struct pods *pods, const struct record *record, struct instant now)
@@ -442,14 +429,12 @@ void pods_saved(struct pods *pods, const struct record *record, struct instant n
 	struct pod *old = pods_find(pods, record->pod.container_id, record->pod.ifname);
 
 	pods->log_records++;
-	if (record->type == RECORD_FREE) {
-		note_freed(pods, record->pod.ip, instant_min(record->pod.freed_at, now));
-		if (old)
-			pods_remove(pods, old);
-		return;
-	}
 	if (old)
 		pods_remove(pods, old);
+	if (record->type == RECORD_FREE) {
+		note_freed(pods, record->pod.ip, instant_min(record->pod.freed_at, now));
+		return;
+	}
 	/* A FREE that could not be written (full /run) is implied by the next owner of the address.
 	 */
 	old = pods_by_ip(pods, record->pod.ip);

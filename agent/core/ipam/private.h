@@ -38,7 +38,7 @@ struct orders {
 
 /* Begin a new command if one is due, or send the one in hand again. */
 void client_run(struct ipam_ctx *ctx);
-struct instant client_surplus_at(const struct ipam_ctx *ctx); /* when the next RELEASE is due */
+struct instant client_deadline(const struct ipam_ctx *ctx);
 /* The command in hand is durable: it may leave. */
 void client_saved(struct ipam_ctx *ctx);
 /* The command in hand could not be stored and was never sent: the next one gets its number. */

@@ -175,15 +175,13 @@ static void say_foreign(struct ipam_ctx *ctx)
 {
 	for (size_t i = 0; i < ctx->pods.n; i++) {
 		const struct pod *pod = ctx->pods.items[i];
-		char ip[TEXT_IP4_MAX];
 
 		if (pod->state != POD_UP || ipam_may_own(ctx, pod->ip))
 			continue;
-		text_ip4(ip, pod->ip);
 		out_log(ctx->out, TRACE_WARN,
 			"pod %s has %s, which is outside this node's blocks -> %s; "
 			"recreate it ('weftctl pods' lists all such pods)",
-			pod->container_id, ip,
+			pod->container_id, text_ip4(TEXT_BUF(IP4), pod->ip),
 			ctx->settings->keep_lost ? "only this node reaches it" : "isolated");
 		return;
 	}
@@ -491,30 +489,15 @@ void session_durable(struct ipam_ctx *ctx, enum persist_step done)
 {
 	struct session *session = &ctx->session;
 
-	switch (done) {
-	case PERSIST_END:
-		session->epoch = 0;
-		session->seq = 0;
-		break;
-	case PERSIST_ATTACH:
+	if (done == PERSIST_END)
+		session->epoch = session->seq = 0;
+	if (done == PERSIST_ATTACH)
 		session_become(session, SESSION_ATTACHING);
+	if (done == PERSIST_ATTACH || done == PERSIST_SEQ_TOKEN)
 		client_saved(ctx);
-		break;
-	case PERSIST_SEQ_TOKEN:
-		client_saved(ctx);
-		break;
-	case PERSIST_BLOCKS:
-		if (session->state == SESSION_ATTACHED &&
-		    ctx->durable.node.epoch == session->epoch &&
-		    !why_ended(ctx, session_my_row(ctx)))
-			confirm_blocks(ctx);
-		break;
-	case PERSIST_IDLE:
-	case PERSIST_SEQ:
-	case PERSIST_BLOCKS_TOKEN:
-	case PERSIST_STEP_COUNT:
-		break;
-	}
+	if (done == PERSIST_BLOCKS && session->state == SESSION_ATTACHED &&
+	    ctx->durable.node.epoch == session->epoch && !why_ended(ctx, session_my_row(ctx)))
+		confirm_blocks(ctx);
 }
 
 void session_not_durable(struct ipam_ctx *ctx)
@@ -526,38 +509,38 @@ void session_not_durable(struct ipam_ctx *ctx)
 		ctx->blocks.own[i]->leaving = false;
 }
 
-static bool may_leave(const struct ipam_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
+/* Returns why this node cannot begin to leave, or NULL. */
+static const char *leave_refusal(struct ipam_ctx *ctx)
 {
 	size_t n_adds = ctx->hooks->waiting_adds(ctx->top);
 
-	text[0] = '\0';
 	if (n_adds)
-		text_line(text, "%zu pod%s being attached here: try again when this is done",
-			  n_adds, n_adds == 1 ? " is" : "s are");
-	else if (ctx->pods.n)
-		text_line(text,
-			  "%zu pod%s still attached here: detach them first (weftctl pods lists "
-			  "them)",
-			  ctx->pods.n, ctx->pods.n == 1 ? " is" : "s are");
-	else if (ctx->session.state != SESSION_ATTACHED)
-		text_line(text,
-			  "not attached to a cluster now: nothing to leave (weftctl status says "
-			  "why)");
-	else if (is_last_node(ctx))
-		text_line(text, "%s", last_node);
-	else if (ctx->session.leave_client)
-		text_line(text, "another 'weftctl leave' is waiting for the leader already");
-	return text[0] == '\0';
+		return out_text(ctx->out,
+				"%zu pod%s being attached here: try again when this is done",
+				n_adds, n_adds == 1 ? " is" : "s are");
+	if (ctx->pods.n)
+		return out_text(
+			ctx->out,
+			"%zu pod%s still attached here: detach them first (weftctl pods lists "
+			"them)",
+			ctx->pods.n, ctx->pods.n == 1 ? " is" : "s are");
+	if (ctx->session.state != SESSION_ATTACHED)
+		return "not attached to a cluster now: nothing to leave (weftctl status says why)";
+	if (is_last_node(ctx))
+		return last_node;
+	if (ctx->session.leave_client)
+		return "another 'weftctl leave' is waiting for the leader already";
+	return NULL;
 }
 
 void session_leave(struct ipam_ctx *ctx, uint32_t client)
 {
 	struct session *session = &ctx->session;
-	char why[TEXT_LEN_MAX + 1];
+	const char *why = leave_refusal(ctx);
 
 	if (session->state == SESSION_LEFT) {
 		answer_done(ctx->node, client);
-	} else if (may_leave(ctx, why)) {
+	} else if (!why) {
 		session->leave_wanted = true;
 		session->leave_client = client;
 		session->leave_until = instant_add_ms(ctx->out->now, SESSION_LEAVE_WAIT_MS);
@@ -574,26 +557,10 @@ void session_client_gone(struct session *session, uint32_t client)
 	session->leave_wanted = session->leave_begun;
 }
 
-static struct instant next_command_at(const struct ipam_ctx *ctx)
-{
-	struct instant surplus = client_surplus_at(ctx);
-
-	if (ctx->node->stopping || ctx->durable.step != PERSIST_IDLE)
-		return instant_never();
-	if (ctx->orders.state == CLIENT_OUT)
-		return ctx->orders.send_at;
-	if (instant_after(ctx->durable.after, ctx->out->now))
-		return ctx->durable.after;
-	if (instant_after(ctx->orders.not_before, ctx->out->now))
-		return ctx->orders.not_before;
-	return ctx->session.state == SESSION_ATTACHED && ctx->view->version > 0 ? surplus
-										: instant_never();
-}
-
 /* The earliest time at which session_run may do something that nothing else wakes it for. */
 struct instant session_deadline(const struct ipam_ctx *ctx)
 {
-	struct instant at = next_command_at(ctx);
+	struct instant at = client_deadline(ctx);
 
 	return ctx->session.leave_client ? instant_min(at, ctx->session.leave_until) : at;
 }

@@ -23,7 +23,8 @@ void policies_free(struct policies *policies)
 	for (size_t i = 0; i < policies->locals.n; i++)
 		local_drop_chains(policies, policies->locals.at[i]);
 	free(policies->chains.at);
-	sets_done(policies);
+	sets_remove_unused(policies); /* all of them, now that no chain is left */
+	free(policies->sets.at);
 	sorted_free(&policies->locals);
 	free(policies->locals_by_ip.at);
 	sorted_free(&policies->remotes);
@@ -56,18 +57,18 @@ static void hand_over_address(struct policies *policies, uint32_t ip, struct hol
 	if (before.kind == after.kind && ip_eq(&before.node, &after.node))
 		return;
 	if (before.kind) {
-		struct space *space = identity_space(before.kind);
+		struct space *space = before.kind->space;
 		size_t i = resident_index(space, before.kind, ip);
 
 		VEC_REMOVE(space->residents, space->n_residents, i);
 		policies->n_inhabited -= space->n_residents == 0;
 	}
 	if (after.kind) {
-		struct space *space = identity_space(after.kind);
+		struct space *space = after.kind->space;
 		size_t i = resident_index(space, after.kind, ip);
 
 		*VEC_INSERT(space->residents, space->n_residents, space->cap_residents, i) =
-			(struct resident){ after.kind, identity_sketch(after.kind), ip };
+			(struct resident){ after.kind, after.kind->sketch, ip };
 		policies->n_inhabited += space->n_residents == 1;
 	}
 	sets_update(policies, ip, before, after);

@@ -31,7 +31,9 @@ void policies_free(struct policies *policies);
 struct held_identity {
 	struct identity_id id;
 	const char *ns;
-	uint16_t len; /* of identity_bytes() */
+	struct space *space; /* private to acl/ */
+	uint64_t sketch;     /* of its labels; private to acl/ */
+	uint16_t len;        /* of identity_bytes() */
 	uint16_t n_labels, n_ports;
 	bool unlabelled; /* only its namespace is known */
 };

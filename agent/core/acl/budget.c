@@ -75,22 +75,18 @@ static void budget_namespace(const struct policies *policies, const struct local
 			feed_chain(local->chains[d], is_affordable(&spent, 0));
 }
 
-static void budget_namespaces(struct policies *policies)
-{
-	locals_group(policies);
-	for (size_t i = 0; i < policies->locals.n; i++) {
-		const struct local *local = policies->locals.at[i];
-
-		if (local->leads)
-			budget_namespace(policies, local);
-	}
-}
-
 void sets_settle(struct policies *policies)
 {
 	sets_remove_unused(policies);
-	if (policies->sets.n > 0)
-		budget_namespaces(policies);
+	if (policies->sets.n > 0) {
+		locals_group(policies);
+		for (size_t i = 0; i < policies->locals.n; i++) {
+			const struct local *local = policies->locals.at[i];
+
+			if (local->leads)
+				budget_namespace(policies, local);
+		}
+	}
 	policies->over_budget = false;
 	for (size_t i = 0; i < policies->sets.n; i++) {
 		struct set *set = policies->sets.at[i];

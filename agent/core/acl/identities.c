@@ -22,9 +22,7 @@ enum { BORROWED = 0x8000 };
 /* One allocation. Its pieces are each label's key and value, then the ports as they travel. */
 struct stored_identity {
 	struct held_identity held;
-	struct space *space;
 	struct stored_identity *pattern; /* or NULL */
-	uint64_t sketch;
 	uint32_t refs;
 	uint32_t users;    /* of this memory: its borrowers, and itself while it has references */
 	uint16_t pieces[]; /* offsets from this struct; with BORROWED, from the pattern */
@@ -102,11 +100,9 @@ struct bytes identity_pack(const struct kind *kind, struct arena *arena)
 	uint8_t buffer[IDENTITY_BYTES_MAX];
 	struct writer w = writer_to(buffer, sizeof(buffer));
 	size_t n = kind->labels.n;
-	_cleanup_(freep) struct label *labels = xcalloc(n + 1, sizeof(*labels));
+	_cleanup_(freep) struct label *labels = xmemdup(kind->labels.items, n * sizeof(*labels));
 	const uint8_t *copy;
 
-	for (size_t i = 0; i < n; i++)
-		labels[i] = kind->labels.items[i];
 	qsort(labels, n, sizeof(*labels), compare_labels);
 	write_text(&w, kind->ns);
 	writer_be16(&w, (uint16_t)n);
@@ -317,11 +313,12 @@ static struct stored_identity *store_identity(struct held_identity held, const s
 	if (pattern && !should_borrow(&held, kind, pattern))
 		pattern = NULL;
 	stored = xmalloc(lay_out_identity(kind, pattern, NULL));
-	*stored = (struct stored_identity){ held, space, pattern, .refs = 1, .users = 1 };
+	*stored = (struct stored_identity){ held, pattern, .refs = 1, .users = 1 };
 	stored->held.ns = space->name;
+	stored->held.space = space;
 	(void)lay_out_identity(kind, pattern, stored);
 	for (size_t i = 0; i < kind->labels.n; i++)
-		stored->sketch |=
+		stored->held.sketch |=
 			label_sketch(kind->labels.items[i].key, kind->labels.items[i].value);
 	if (pattern)
 		pattern->users++;
@@ -405,20 +402,10 @@ void identity_release(struct policies *policies, const struct held_identity *kin
 	if (!stored || --stored->refs > 0)
 		return;
 	sorted_remove(&policies->kinds, identity_index(policies, &kind->id));
-	if (stored->space->pattern == stored)
-		stored->space->pattern = NULL;
-	space_release(policies, stored->space);
+	if (kind->space->pattern == stored)
+		kind->space->pattern = NULL;
+	space_release(policies, kind->space);
 	free_identity(stored);
-}
-
-struct space *identity_space(const struct held_identity *kind)
-{
-	return stored_identity_of(kind)->space;
-}
-
-uint64_t identity_sketch(const struct held_identity *kind)
-{
-	return kind ? stored_identity_of(kind)->sketch : 0;
 }
 
 void identities_done(struct policies *policies)

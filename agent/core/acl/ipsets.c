@@ -130,13 +130,17 @@ static bool set_may_have(const struct set *set, uint64_t sketch)
 	return possible;
 }
 
-static struct set *new_set(struct policies *policies, const struct recipe *recipe, uint64_t id)
+struct set *set_make(struct policies *policies, const struct recipe *recipe)
 {
-	_cleanup_(freep) struct policy_peer *taken = xcalloc(recipe->n_peers, sizeof(*taken));
+	_cleanup_(freep) struct policy_peer *taken = NULL;
 	size_t n = 0, n_home = 0, name_size = strlen(recipe->port.name) + 1;
 	const struct policy_peer *peers;
-	struct set *set;
+	uint64_t id = recipe_id(recipe);
+	struct set *set = set_find(policies, id);
 
+	if (set)
+		return set;
+	taken = xcalloc(recipe->n_peers, sizeof(*taken));
 	for (size_t i = 0; i < recipe->n_peers; i++)
 		if (recipe_takes(recipe, &recipe->peers[i])) {
 			taken[n++] = recipe->peers[i];
@@ -156,27 +160,8 @@ static struct set *new_set(struct policies *policies, const struct recipe *recip
 	for (size_t i = 0; i < set->recipe.n_peers; i++)
 		set->terms += peer_terms(&peers[i]);
 	set->ranges = ranges_make(taken, n, &set->n_ranges);
+	sorted_insert(&policies->sets, set_index(policies, id), set);
 	return set;
-}
-
-struct set *set_make(struct policies *policies, const struct recipe *recipe)
-{
-	uint64_t id = recipe_id(recipe);
-	struct set *set = set_find(policies, id);
-
-	if (!set) {
-		set = new_set(policies, recipe, id);
-		sorted_insert(&policies->sets, set_index(policies, id), set);
-	}
-	return set;
-}
-
-static void free_set(struct policies *policies, struct set *set)
-{
-	space_release(policies, set->recipe.home);
-	free(set->elements);
-	free(set->ranges);
-	free(set);
 }
 
 void sets_remove_unused(struct policies *policies)
@@ -192,16 +177,12 @@ void sets_remove_unused(struct policies *policies)
 			continue;
 		}
 		filter_note(policies, (struct filter_change){ .what = FILTER_SET, .id = set->id });
-		free_set(policies, set);
+		space_release(policies, set->recipe.home);
+		free(set->elements);
+		free(set->ranges);
+		free(set);
 	}
 	sets->n = n;
-}
-
-void sets_done(struct policies *policies)
-{
-	for (size_t i = 0; i < policies->sets.n; i++)
-		free_set(policies, policies->sets.at[i]);
-	free(policies->sets.at);
 }
 
 /* ---- effort */
@@ -229,9 +210,9 @@ static uint64_t pod_effort(const struct set *set, size_t terms, uint64_t sketch)
 static uint64_t holder_effort(const struct policies *policies, const struct set *set,
 			      struct holder holder)
 {
-	size_t terms = holder.kind ? terms_in(policies, set, identity_space(holder.kind)) : 0;
+	size_t terms = holder.kind ? terms_in(policies, set, holder.kind->space) : 0;
 
-	return terms > 0 ? pod_effort(set, terms, identity_sketch(holder.kind)) : 0;
+	return terms > 0 ? pod_effort(set, terms, holder.kind->sketch) : 0;
 }
 
 uint64_t set_effort(const struct policies *policies, const struct set *set)
@@ -261,11 +242,6 @@ void set_weigh(const struct policies *policies, struct set *set)
 
 /* ---- elements */
 
-static bool set_has_node(const struct set *set, const struct ip *outside)
-{
-	return outside->len > 0 && ranges_have(set->ranges, set->n_ranges, outside);
-}
-
 /* The element that this holder of the address should have; its address is 0 if there is none. */
 static struct filter_element wanted_element(const struct policies *policies, const struct set *set,
 					    uint32_t ip, struct holder holder)
@@ -287,7 +263,8 @@ static struct filter_element wanted_element(const struct policies *policies, con
 
 		wanted = ranges_have(set->ranges, set->n_ranges, &own);
 	} else {
-		wanted = set_has_node(set, &holder.node);
+		wanted = holder.node.len > 0 &&
+			 ranges_have(set->ranges, set->n_ranges, &holder.node);
 	}
 	return wanted ? (struct filter_element){ ip, port } : (struct filter_element){ 0 };
 }
@@ -334,9 +311,11 @@ static void replace_element(struct policies *policies, struct set *set, struct f
 
 void sets_update(struct policies *policies, uint32_t ip, struct holder before, struct holder after)
 {
-	const struct space *from = before.kind ? identity_space(before.kind) : NULL;
-	const struct space *to = after.kind ? identity_space(after.kind) : NULL;
-	uint64_t sketch = identity_sketch(before.kind) | identity_sketch(after.kind), effort = 0;
+	const struct space *from = before.kind ? before.kind->space : NULL;
+	const struct space *to = after.kind ? after.kind->space : NULL;
+	uint64_t sketch = (before.kind ? before.kind->sketch : 0) |
+			  (after.kind ? after.kind->sketch : 0);
+	uint64_t effort = 0;
 
 	for (size_t i = 0; i < policies->sets.n; i++) {
 		struct set *set = policies->sets.at[i];
@@ -393,11 +372,8 @@ void sets_outdate(struct policies *policies)
 
 static void add_element(struct element_list *list, struct filter_element element)
 {
-	if (element.ip == 0)
-		return;
-	if (list->n == list->cap)
-		VEC_RESERVE(list->items, list->cap, list->n + 1);
-	list->items[list->n++] = element;
+	if (element.ip != 0)
+		*VEC_PUSH(list->items, list->n, list->cap) = element;
 }
 
 /* Each pod is compared only with the peers that select its namespace. */
@@ -441,7 +417,8 @@ static struct element_list collect_elements(const struct policies *policies, con
 		uint32_t ip;
 
 		for (size_t i = 0; (ip = node_at(policies, i, &outside)) != 0; i++)
-			if (set_has_node(set, &outside) && holder_at(policies, ip).node.len > 0)
+			if (ranges_have(set->ranges, set->n_ranges, &outside) &&
+			    holder_at(policies, ip).node.len > 0)
 				add_element(&list, (struct filter_element){ .ip = ip });
 	} else if (set->recipe.type != FILTER_RANGES) {
 		for (size_t i = 0; i < policies->spaces.n; i++)

@@ -83,7 +83,7 @@ bool peer_has_space(const struct policies *policies, const struct policy_peer *p
 bool peer_has_identity(const struct policies *policies, const struct policy_peer *peer,
 		       const struct space *home, const struct held_identity *kind)
 {
-	return peer_has_space(policies, peer, home, identity_space(kind)) &&
+	return peer_has_space(policies, peer, home, kind->space) &&
 	       selects_identity(&peer->pods, kind);
 }
 
@@ -107,15 +107,13 @@ static enum selected policy_selects(const struct policies *policies,
 				    const struct held_identity *kind)
 {
 	const struct policy *policy = &stored->object.policy;
-	const struct space *space;
 
 	if (!kind)
 		return SELECTED_PERHAPS;
-	space = identity_space(kind);
 	if (policy->tier != TIER_NAMESPACE &&
-	    !peer_has_space(policies, &policy->subject, stored->space, space))
-		return !space->labels && policies->namespaces_expected ? SELECTED_PERHAPS
-								       : SELECTED_NOT;
+	    !peer_has_space(policies, &policy->subject, stored->space, kind->space))
+		return !kind->space->labels && policies->namespaces_expected ? SELECTED_PERHAPS
+									     : SELECTED_NOT;
 	if (selects_identity(&policy->subject.pods, kind))
 		return SELECTED;
 	return kind->unlabelled ? SELECTED_PERHAPS : SELECTED_NOT;
@@ -172,19 +170,15 @@ static int compare_choices(const void *a, const void *b)
 	return order ? order : strcmp(x->name, y->name);
 }
 
-static size_t first_policy_of(const struct sorted *all, const char *ns)
-{
-	return SORTED_INDEX(all, struct object, it, strcmp(it->ns, ns) < 0);
-}
-
 struct choices policies_choose(const struct policies *policies, const struct held_identity *kind,
 			       enum direction direction)
 {
 	const struct sorted *all = &policies->objects[OBJECT_POLICY];
 	const struct stored_object *head = sorted_at(all, 0);
 	size_t n_outer = head && !head->object.ns[0] ? head->space->n_policies : 0;
-	size_t first = kind ? first_policy_of(all, kind->ns) : n_outer;
-	size_t end = kind ? first + identity_space(kind)->n_policies : all->n;
+	size_t first = kind ? SORTED_INDEX(all, struct object, it, strcmp(it->ns, kind->ns) < 0)
+			    : n_outer;
+	size_t end = kind ? first + kind->space->n_policies : all->n;
 	struct choices choices = { 0 };
 
 	choose_among(policies, 0, n_outer, kind, direction, &choices);

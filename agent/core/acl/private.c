@@ -91,7 +91,7 @@ void locals_outdate(struct policies *policies, const struct space *space)
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *local = policies->locals.at[i];
 
-		if (!space || !local->kind || identity_space(local->kind) == space)
+		if (!space || !local->kind || local->kind->space == space)
 			local->outdated = policies->outdated = true;
 	}
 }
@@ -103,11 +103,11 @@ void locals_group(struct policies *policies)
 
 		local->sibling = NULL;
 		if (local->kind)
-			identity_space(local->kind)->last_grouped = NULL;
+			local->kind->space->last_grouped = NULL;
 	}
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *local = policies->locals.at[i];
-		struct space *space = local->kind ? identity_space(local->kind) : NULL;
+		struct space *space = local->kind ? local->kind->space : NULL;
 
 		local->leads = !space || !space->last_grouped;
 		if (space && space->last_grouped)

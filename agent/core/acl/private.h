@@ -246,11 +246,9 @@ void sorted_remove(struct sorted *sorted, size_t i);
 void sorted_free(struct sorted *sorted);
 struct space *space_hold(struct policies *policies, const char *name);
 void space_release(struct policies *policies, struct space *space); /* or NULL */
-struct space *identity_space(const struct held_identity *kind);
 struct named_port identity_port_at(const struct held_identity *kind, size_t i);
 /* A sketch is a Bloom filter of labels: two bits for each. It spares most comparisons of texts. */
 uint64_t label_sketch(const char *key, const char *value);
-uint64_t identity_sketch(const struct held_identity *kind); /* or NULL */
 /* Another reference; NULL stays NULL. */
 const struct held_identity *identity_share(const struct held_identity *kind);
 /* Frees identities and namespaces, whoever holds them. */
@@ -258,7 +256,6 @@ void identities_done(struct policies *policies);
 
 /* ---- objects.c. Each result is one allocation that begins with `head` zeroed bytes. */
 
-void *object_copy(const struct object *object, size_t head, struct object *ret, size_t *ret_size);
 void *peers_copy(const struct policy_peer *peers, size_t n, size_t head,
 		 const struct policy_peer **ret);
 
@@ -317,7 +314,6 @@ void set_measure(const struct policies *policies, struct set *set);
 /* Gives it its elements, or none. */
 void set_feed(struct policies *policies, struct set *set, bool fed);
 void sets_remove_unused(struct policies *policies);
-void sets_done(struct policies *policies);
 
 void sets_settle(struct policies *policies);
 

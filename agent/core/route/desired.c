@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The kernel state we want, from what the core knows: one FDB entry and one neighbour per peer, one
- * route per aligned run of its blocks, unreachable routes under the range and our own blocks, the
- * node address, and what each pod needs. io/dataplane/dataplane compares it with what the kernel
- * has. A module that changes any of it says so here. A change that makes no difference for peers'
- * entries causes no action.
+ * Computes the desired kernel state: one FDB entry and one neighbour for each peer, one route for
+ * each aligned run of its blocks, unreachable routes for the range and our own blocks, the node
+ * address, and what each pod needs. io/dataplane compares this with the kernel.
+ *
+ * Other modules call a forward_*_changed() function when an input changes. If a peer's nexthop
+ * stays the same, no action is emitted.
  */
 #include "core/route/private.h"
 
@@ -12,7 +13,8 @@
 
 /* ---- peers */
 
-/* A member's word counts only for the routes to its own blocks, and only down to the floor. */
+/* A member may lie about its MTU. So the value affects only the routes to that member's blocks, and
+ * cannot go below PATH_MTU_MIN. */
 uint16_t forward_mtu_to(const struct route_ctx *ctx, const struct uid *uid)
 {
 	const struct member *member = members_by_uid(ctx->members, uid);
@@ -55,7 +57,8 @@ void forward_member_changed(struct route_ctx *ctx, const struct uid *uid)
 		follow_row(ctx, &ctx->forwarding.nexthops, row);
 }
 
-/* A name went to another uid. The view does not say which uid had it. */
+/* Removes peers whose ledger row now belongs to another uid with the same node name. The ledger
+ * does not keep the old uid, so we must search for it. */
 static void remove_rowless(struct route_ctx *ctx)
 {
 	struct nexthops *nexthops = &ctx->forwarding.nexthops;
@@ -190,7 +193,7 @@ static void add_pods(struct route_ctx *ctx, struct forward *forward)
 		}
 		forward->n_pods++;
 	}
-	/* Interfaces that we left alone keep their address, unless a pod of ours has it. */
+	/* Foreign veths keep their route, unless one of our pods has the same address. */
 	for (size_t i = 0; i < ctx->pods->n_left; i++) {
 		const struct host_veth *end = &ctx->pods->left[i].end;
 		struct want_pod *want = &pods[forward->n_pods];
@@ -250,7 +253,8 @@ static void want_unreachable(const struct route_ctx *ctx, struct forward *forwar
 			(struct prefix){ ctx->blocks->own[i]->base, BLOCK_LEN };
 }
 
-/* The tunnel may still have an address of a block that another node can get (protocol.md 3.4). */
+/* Whether the node address must be removed from the tunnel, because another node may get its block
+ * (protocol.md 3.4). */
 static bool is_node_ip_lost(const struct route_ctx *ctx)
 {
 	const struct record_node *node = &ctx->durable->node;
@@ -263,7 +267,8 @@ static bool is_node_ip_lost(const struct route_ctx *ctx)
 		return true;
 	if (node->n_blocks > 0)
 		return ipam_lost_block(ctx->ipam, node->blocks[0]);
-	/* Without node.log we do not know the block. It stays while the row is this kernel's. */
+	/* Without node.log we do not know the block. Keep the address while our ledger row still
+	 * has this boot id. */
 	row = ledger_peer(ctx->view, ctx->settings->name);
 	return state == SESSION_DENIED &&
 	       !(row && row->status == PEER_ATTACHED && boot_eq(&row->boot, &ctx->settings->boot));
@@ -285,7 +290,8 @@ uint64_t forward_next_serial(struct route_ctx *ctx)
 	return ctx->forwarding.serial + 1;
 }
 
-/* A further block is one more unreachable route, and mostly nothing else. */
+/* A new block usually adds only an unreachable route. A full update is needed if the node address
+ * changes, or if pods are or were isolated. */
 static bool have_blocks_changed_more(const struct route_ctx *ctx)
 {
 	const struct forwarding *forwarding = &ctx->forwarding;
@@ -294,7 +300,8 @@ static bool have_blocks_changed_more(const struct route_ctx *ctx)
 					      forwarding->isolates || isolates_any(ctx));
 }
 
-/* The action says neither that the pod is isolated, nor that an interface loses its address. */
+/* ACTION_ATTACH cannot express that the pod is isolated, or that a foreign veth loses its route to
+ * this pod. These cases need a full update. */
 void forward_pod_attached(struct route_ctx *ctx, uint32_t ip)
 {
 	bool special = isolates(ctx, ip);

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides which peers get pods' packets over the shared link, without the tunnel (protocol.md
- * 3.12). Many networks drop such packets, so only answers count. A round asks over the link, and
- * while the route is direct also through the tunnel: a peer whose agent is away answers neither.
+ * Decides which peers get pod traffic directly over a shared Ethernet, without the tunnel
+ * (protocol.md 3.12). Many networks drop such packets, so a direct route is used only after probes
+ * were answered on it. While the route is direct, each round also probes the tunnel. That
+ * distinguishes a broken direct path from a stopped agent, which answers neither probe.
  *
  *   TUNNEL --three rounds answered over the link--> DIRECT
  *          <--three rounds answered through the tunnel alone--
- *
- * direct.c follows the records and calls no other module; direct.c runs the rounds.
  */
 #include "core/route/private.h"
 
@@ -17,7 +16,7 @@
 
 enum {
 	ROUNDS_AT_ONCE = 32, /* their answers must fit into the socket */
-	FALLS_MAX = 8,       /* then a try waits 43 min */
+	FALLS_MAX = 8,       /* limits the backoff to 43 minutes */
 };
 
 void direct_done(struct direct *direct)
@@ -158,7 +157,7 @@ void direct_run(struct route_ctx *ctx)
 	}
 }
 
-/* An answer takes the way of its probe, so a round tries both directions. */
+/* An answer returns on the path of its probe, so one round tests both directions. */
 void direct_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 		     const struct datagram *datagram)
 {
@@ -173,7 +172,7 @@ void direct_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 		peer->answered[datagram->via] = true;
 }
 
-/* The peers that share our link and want direct routes. */
+/* ---- the table of peers that share our Ethernet and want direct routes */
 
 struct direct_peer *direct_find(const struct direct *direct, const struct uid *uid)
 {
@@ -192,7 +191,8 @@ static bool shares_link(const struct underlay *underlay, const struct member_bod
 			     &body->vtep_ip);
 }
 
-/* Else a member could name another's MAC, withdraw it, and so close the link to that one. */
+/* Each MAC may belong to one peer only. Without this check, a member could announce another
+ * member's MAC and withdraw it, and we would then drop that member's direct packets. */
 static bool is_nic_taken(const struct route_ctx *ctx, const struct mac *card)
 {
 	for (size_t i = 0; i < ctx->direct.n; i++) {

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The nexthops to all peers (protocol.md 3.10): next hop, address and blocks of each. desired.c
- * sets one peer or one block at a time, and io/ looks them up one at a time. The result depends on
- * what was set, never on the order: a restarted agent wants what the kernel has.
+ * The table of nexthops (protocol.md 3.10). For each peer it holds a nexthop address, the underlay
+ * address and the blocks. desired.c sets one peer or block at a time, and io/ looks them up. The
+ * table never depends on the order of the updates, so a restarted agent computes the routes that
+ * the kernel already has.
  */
 #include "core/route/private.h"
 
@@ -64,8 +65,8 @@ static uint32_t run_around(const struct nexthops *nexthops, uint32_t block)
 	return run;
 }
 
-/* The tunnel has one family. No address of the range may pass for a member's
- * (io/ruleset/rules.c). */
+/* Whether io/ sees this peer. Its underlay address must be of the tunnel's family. It must also be
+ * outside the pod range, or a pod could pose as a member (io/ruleset/rules.c). */
 static bool is_listed(const struct nexthops *nexthops, const struct nexthop *nexthop)
 {
 	if (nexthop && nexthop->dst.len)
@@ -219,7 +220,7 @@ void nexthops_lend(struct nexthops *nexthops, struct forward *ret)
 	nexthops->changed = false;
 }
 
-/* False: there are too many to list. */
+/* Returns false if there are too many changes to list. io/ then compares all nexthops. */
 static bool add_change(struct nexthops *nexthops, const struct nexthop_change *change)
 {
 	if (!nexthops->changed || nexthops->n_changes == NEXTHOPS_CHANGES_MAX) {
@@ -234,7 +235,7 @@ static bool add_change(struct nexthops *nexthops, const struct nexthop_change *c
 	return true;
 }
 
-/* Call it before and after each change of a peer or its blocks. */
+/* Lists the peer and its routes as changed. Call this both before and after each change. */
 static void note_nexthop(struct nexthops *nexthops, const struct nexthop *nexthop, bool before)
 {
 	struct nexthop_change change = { .before = before };
@@ -250,9 +251,9 @@ static void note_nexthop(struct nexthops *nexthops, const struct nexthop *nextho
 
 /* ---- next hops */
 
-/* The next hop stands for a peer inside this node only. It comes from the uid, not from a table:
- * after a restart the same peer has the same next hop, so no route ever points, even for a moment,
- * at another's neighbour entry (protocol.md 3.10). */
+/* A nexthop address has a meaning on this node only. It is a hash of the uid, so a peer keeps it
+ * when we restart, and no route ever points at another peer's neighbour entry (protocol.md
+ * 3.10). */
 static uint16_t next_hop(const struct uid *uid, uint32_t attempt)
 {
 	static const uint8_t key[16] = "weft next hop 1";
@@ -263,15 +264,16 @@ static uint16_t next_hop(const struct uid *uid, uint32_t attempt)
 	siphash_update(&hash, uid->b, sizeof(uid->b));
 	siphash_u64(&hash, attempt);
 	host = (uint32_t)siphash_final(&hash) & 0xffff;
-	/* Not a network or broadcast address of a /24, not the pods' gateway's net, not a cloud's
-	 * metadata service. */
+	/* Avoid the network and broadcast addresses of each /24, the /24 of the pods' gateway, and
+	 * the metadata service of clouds. */
 	if ((host & 0xff) == 0 || (host & 0xff) == 0xff || (host >> 8) == 1 || host == 0xa9fe)
 		return next_hop(uid, attempt + 0x100);
 	return (uint16_t)host;
 }
 
-/* The first choice that no smaller uid holds. All rows of the ledger count, heard of or not: after
- * a restart, the first node heard of must not get the hop that the kernel uses for another. */
+/* Resolves hash collisions: returns the first candidate that no smaller uid holds. Peers without a
+ * member record count too. After a restart, the first peer that we hear from could otherwise get an
+ * address that the kernel still uses for another peer. */
 static uint16_t hop_due_to(const struct nexthops *nexthops, const struct uid *uid)
 {
 	for (uint32_t attempt = 0;; attempt++) {
@@ -341,7 +343,7 @@ static void insert_nexthop(struct nexthops *nexthops, struct nexthop nexthop)
 	} while (displaced.hop);
 }
 
-/* A peer that can have an earlier choice than the hop that it holds. */
+/* Finds a peer for which an earlier candidate address has become available. */
 static const struct nexthop *find_misplaced(const struct nexthops *nexthops)
 {
 	for (size_t i = 0; i < nexthops->n; i++) {
@@ -459,7 +461,7 @@ void nexthops_remove_peer(struct nexthops *nexthops, const struct uid *uid)
 		insert_nexthop(nexthops, extract_nexthop(nexthops, nexthop));
 }
 
-/* Where the block is, or belongs, in the chain of this peer's blocks. */
+/* Returns the link that points, or would point, to this block in the peer's sorted list. */
 static uint16_t *conn_to_block(struct nexthops *nexthops, struct nexthop *nexthop, uint32_t block)
 {
 	uint16_t *conn = &nexthop->first;

@@ -8,39 +8,41 @@
 
 /* ---- nexthop.c */
 
-/* Adds the peer if it is new. io/ sees no peer whose address the tunnel cannot use. */
+/* Sets a peer's underlay address, and adds the peer if it is new. A peer whose address the tunnel
+ * cannot use is hidden from io/. */
 void nexthops_set_peer(struct nexthops *nexthops, const struct uid *uid, struct ip dst);
-/* Of a peer that was added. */
+/* The next three functions need a peer that nexthops_set_peer() has added. */
 void nexthops_set_mtu(struct nexthops *nexthops, const struct uid *uid, uint16_t mtu);
 void nexthops_set_direct(struct nexthops *nexthops, const struct uid *uid, struct mac card,
 			 bool direct);
 void nexthops_set_transport(struct nexthops *nexthops, const struct uid *uid,
 			    const struct nexthop_transport *transport);
 bool nexthop_transport_eq(const struct nexthop_transport *a, const struct nexthop_transport *b);
-/* An address implies it. Only a peer that was routed may stay readable for a while (wg.c). */
+/* Records that the kernel has had routes to this peer, as setting an address does too. Only such a
+ * peer may go on without encryption while it moves to WireGuard (wg_peer.c). */
 void nexthops_note_routed(struct nexthops *nexthops, const struct uid *uid);
 bool nexthops_was_routed(const struct nexthops *nexthops, const struct uid *uid);
-/* Reads all peers: one of them may have wanted the next hop that becomes free. */
+/* This scans all peers, because the freed nexthop address may be the first choice of another. */
 void nexthops_remove_peer(struct nexthops *nexthops, const struct uid *uid);
-/* An owner that is NULL, or no peer, is none. */
+/* The block gets no route if `owner` is NULL or is not in the table. */
 void nexthops_set_block(struct nexthops *nexthops, uint32_t block, const struct uid *owner);
 
-/* As in `struct want_nexthop`; 0: it is no peer. */
+/* Returns the peer's nexthop address, or 0 if the peer is not in the table. */
 uint32_t nexthops_hop_of(const struct nexthops *nexthops, const struct uid *uid);
-/* Of one range: the same peers, with the same addresses, next hops and blocks. */
+/* Compares peers, addresses, nexthops and blocks. Both tables must have the same range. */
 bool nexthops_equal(const struct nexthops *a, const struct nexthops *b);
 /* Sets ret->nexthops, and ret->changes, which are valid until the next change. */
 void nexthops_lend(struct nexthops *nexthops, struct forward *ret);
 
 /* ---- desired.c */
 
-/* The largest packet for this peer, by its record and by our probes; 0: not known. It does not
- * depend on our own MTU, so no way changes with that. */
+/* Returns the MTU of the routes to this peer, from its record and our probes, or 0 if unknown. Our
+ * own MTU is left out, so that a change of it does not change every nexthop. */
 uint16_t forward_mtu_to(const struct route_ctx *ctx, const struct uid *uid);
 
-/* Of the ACTION_FORWARD that now ends this step. */
+/* Makes this step end with an ACTION_FORWARD, and returns the serial that it will have. */
 uint64_t forward_next_serial(struct route_ctx *ctx);
-/* The nexthops equal those built from scratch. False only if this program is broken. */
+/* For the simulator: checks that the table equals one that is built from scratch. */
 bool forward_is_sound(const struct route_ctx *ctx);
 
 /* ---- direct.c */
@@ -55,15 +57,14 @@ enum {
 
 /* ---- probe.c */
 
-/* probe.c. forward_member_changed() is called when a path's state or MTU changes. */
-/* The largest packet that reaches this peer, PATH_MTU_MIN at least. 0: no limit was found. */
+/* Returns the measured path MTU, but at least PATH_MTU_MIN. Returns 0 if no limit was found. */
 uint16_t paths_mtu(const struct route_ctx *ctx, const struct uid *uid);
 struct path *paths_add(struct paths *paths, const struct uid *uid);
 
 /* ---- probe_packet.c */
 
 uint64_t path_ends_token(const struct route_ctx *ctx, const struct uid *uid);
-/* Fills in addresses, sender and key. */
+/* Sends the datagram after filling in its addresses, sender and key. */
 void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct datagram datagram);
 void path_send_probe(struct route_ctx *ctx, const struct path_ends *ends, enum datagram_via via,
 		     uint16_t size);
@@ -80,13 +81,13 @@ void direct_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 
 enum {
 	TRIAL_BEACONS = 3,
-	TRIAL_PATIENCE_MS = 8000, /* for the link, and again for the answer */
+	TRIAL_PATIENCE_MS = 8000, /* for the connection, and again for the answer */
 	TRIAL_DIALS_MAX = 4,
-	TRIAL_AGAIN_MS = 10000,         /* over a link that exists, and after a void trial */
-	TRIAL_AGAIN_DIALLED_MS = 60000, /* else */
+	TRIAL_AGAIN_MS = 10000,         /* with a lasting connection, or after no result */
+	TRIAL_AGAIN_DIALLED_MS = 60000, /* if the next test must dial the peer */
 };
 
-/* After each lost round of a silent or unreachable path. Sets path->unreachable. */
+/* Call this after each lost round of a silent or unreachable path. Sets path->unreachable. */
 void path_trials_advance(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
 void path_trials_void(struct route_ctx *ctx, struct path *path);
 
@@ -96,25 +97,27 @@ void path_trials_watch(struct route_ctx *ctx);
 /* ---- probe_faults.c */
 
 enum {
-	PATH_FAULTS_PAUSE_MS = 3000,   /* between two records */
-	PATH_FAULTS_KERNEL_MS = 3000,  /* a pass that has failed is retried twice by then */
-	PATH_FAULTS_RECORDS_MAX = 256, /* with more, only a suspicion of ourselves is added */
+	PATH_FAULTS_PAUSE_MS = 3000,  /* between two records */
+	PATH_FAULTS_KERNEL_MS = 3000, /* a pass that has failed is retried twice by then */
+	/* If so many members already report faults, we report only that all our paths are
+	 * broken. */
+	PATH_FAULTS_RECORDS_MAX = 256,
 };
 
-/* The path has been measured again, or removed (NULL). */
+/* Call this after a path was measured, or with NULL after one was removed. */
 void path_faults_measured(struct route_ctx *ctx, struct path *path);
 void path_faults_run(struct route_ctx *ctx);
 
 /* ---- wg.c */
 
-/* NULL: it has no entry. The pointer lasts until the table changes. */
+/* Returns NULL if the peer has no entry. The pointer is valid until the table changes. */
 struct pair *transports_find(const struct transports *transports, const struct uid *uid);
-/* For a move of all pairs: 30 s, and more in a large cluster. */
+/* The time that all pairs get to change their transport: 30 s, and more in a large cluster. */
 int64_t transports_patience_ms(const struct route_ctx *ctx);
 uint32_t transports_device_mtu(const struct route_ctx *ctx);
 /* The string that a key signs (protocol.md 3.13). */
 void transports_key_statement(const struct uid *uid, struct statement *ret);
-/* Of a pair, or of NULL. */
+/* Returns what the kernel needs for this pair. NULL stands for a peer in the tunnel. */
 struct nexthop_transport pair_nexthop(const struct pair *pair);
 struct instant pair_deadline(const struct pair *pair);
 /* The kernel has all that was decided for it. */
@@ -144,21 +147,22 @@ bool transport_keys_unsettled(const struct route_ctx *ctx, enum transport transp
 
 /* ---- wg_peer.c */
 
-/* The same on both nodes. */
+/* Returns the stricter of the two nodes' demands, so both nodes compute the same rule. */
 enum pair_rule pair_rule_of(const struct stance *a, const struct stance *b);
 
-/* The last process has left this route into the peer's blocks. */
+/* Restores the pair's state from a route that the previous process left in the kernel. */
 void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route);
-/* A probe has come on the wanted transport, and gets an answer. */
+/* Call this after answering a probe that arrived on the wanted transport. */
 void pair_probed(struct route_ctx *ctx, struct pair *pair);
-/* Ours was answered. `theirs` is the transport of the peer's routes to us; NONE: it does not
- * want the transport of the probe. */
+/* Handles the answer to our probe. `theirs` is the transport of the peer's routes to us, or
+ * TRANSPORT_NONE if the peer does not want the transport that we probed. */
 void pair_answered(struct route_ctx *ctx, struct pair *pair, enum transport theirs);
-/* Only an answer can settle this pair. */
+/* Whether the pair needs an answer to a probe before it can make progress. */
 bool pair_needs_answer(const struct pair *pair);
-/* After a change of this node. The next ticks follow all pairs. */
+/* Marks all pairs as stale after a change of this node. The next ticks evaluate them again. */
 void pairs_review(struct route_ctx *ctx);
-/* weft-wg has a new key: a pair that still uses it is cut off until the peer answers. */
+/* Call this when weft-wg gets a new key. A pair that still uses that device counts as cut off until
+ * the peer answers a probe. */
 void pairs_forsake(struct transports *transports);
 
 struct route_ctx {

@@ -1,18 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the paths to the peers carry (protocol.md 2.13). A path is probed in rounds: datagrams of
- * one size or several, and a second for the answers. Silence proves nothing, because the peer's
- * agent may be away while its kernel forwards. Only a trial finds a path unreachable.
- *
- *   probe.c        the rounds, the search for the size that passes, the choice of peers
- *   probe_direction.c  both sides of a trial
- *   probe_faults.c  which faults our record names
- *   probe_packet.c    where a peer is probed, and the datagrams
- *   probe.c   the table, and what other modules may ask of it
+ * Measures reachability, round-trip time and MTU of the paths to the peers (protocol.md 2.13). A
+ * path is probed in rounds: we send datagrams of one or more sizes, and wait a second for the
+ * answers. Missing answers prove no fault, because the peer's agent may be down while its kernel
+ * forwards. Only a direction test (probe_direction.c) declares a path unreachable.
  *
  * The state follows from the last rounds, so every move is legal:
  *
- *   UNKNOWN --answers--> WHOLE, SLOW or SMALL --three rounds lost--> SILENT --trial--> UNREACHABLE
+ *   UNKNOWN --answers--> REACHABLE, SLOW or SMALL --3 rounds lost--> SILENT --test--> UNREACHABLE
  *                          ^---------------------- an answer -----------+----------------+
  */
 #include "core/route/private.h"
@@ -135,7 +130,8 @@ static uint16_t search_step(const struct path *path, unsigned part)
 			  (unsigned)(path->fails - path->passes) * part / SEARCH_PARTS);
 }
 
-/* The largest goes first: when the peer answers a small one, it has had the larger ones. */
+/* Send the largest probe first. When the peer answers a small one, the larger ones have then either
+ * arrived or been lost. */
 static void begin_round(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
 	path->full = ends->full;
@@ -216,7 +212,8 @@ static void count_lost(struct route_ctx *ctx, struct path *path, const struct pa
 	path_trials_advance(ctx, path, ends);
 }
 
-/* A fault stays until its repair is seen, unless its node says the same of itself. */
+/* A faulty path stays in the sample until it works again, unless the peer already reports the fault
+ * as its own. */
 static bool stays_in_sample(const struct route_ctx *ctx, const struct path *path)
 {
 	if (path->wanted)
@@ -226,7 +223,7 @@ static bool stays_in_sample(const struct route_ctx *ctx, const struct path *path
 	return path->mtu || path_is_in_doubt(path);
 }
 
-/* Paths share their seconds, so that one wake-up serves ten. */
+/* Ten paths are probed in the same second, so that the agent wakes up less often. */
 static struct instant next_round(const struct route_ctx *ctx, const struct path *path)
 {
 	int64_t period_ms = path->unreachable || path->mtu ? PATH_TROUBLED_PERIOD_MS
@@ -258,7 +255,7 @@ static void end_round(struct route_ctx *ctx, struct path *path, const struct pat
 	judge_path(ctx, path, &was);
 }
 
-/* Its time has come. False: it cannot be probed any more. */
+/* Handles the path's timer. Returns false if the peer cannot be probed any more. */
 static bool advance_path(struct route_ctx *ctx, struct path *path)
 {
 	struct path_ends ends;
@@ -275,7 +272,7 @@ static bool advance_path(struct route_ctx *ctx, struct path *path)
 	return true;
 }
 
-/* ---- which peers */
+/* ---- choosing the peers to probe */
 
 static void add_path(struct route_ctx *ctx, size_t ring_at, size_t *n_added)
 {
@@ -294,8 +291,8 @@ static void add_path(struct route_ctx *ctx, size_t ring_at, size_t *n_added)
 	++*n_added;
 }
 
-/* Our successor is always in it, so every node is probed. Uids are hashes: the neighbours of a
- * random place in the ring have nothing else in common. */
+/* The sample always includes our successor in the ring of uids, so every node is probed by some
+ * node. Uids are hashes, so consecutive members from a random position are a random sample. */
 static void draw_sample(struct route_ctx *ctx)
 {
 	const struct members *members = ctx->members;
@@ -309,7 +306,7 @@ static void draw_sample(struct route_ctx *ctx)
 		add_path(ctx, (start + i) % members->n, &n_added);
 }
 
-/* A new peer keeps its first pause: its kernel may lack the route back. */
+/* A new path keeps its initial delay, because the peer's kernel may not have a route to us yet. */
 bool paths_measure(struct route_ctx *ctx, const struct uid *uid)
 {
 	struct paths *paths = &ctx->paths;
@@ -384,7 +381,7 @@ void paths_run(struct route_ctx *ctx)
 		paths->due = instant_min(paths->due, paths->watches[i].due);
 }
 
-/* ---- what arrives */
+/* ---- received datagrams */
 
 /* A late answer counts too, because a round trip may take longer than a round. */
 static void count_answer(struct route_ctx *ctx, struct path *path, const struct path_ends *ends,
@@ -421,7 +418,7 @@ void paths_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 	}
 }
 
-/* The table of paths. It calls no other module, so every module may ask it. */
+/* ---- the table of paths */
 
 struct path *paths_find(const struct paths *paths, const struct uid *uid)
 {
@@ -438,7 +435,7 @@ struct path *paths_add(struct paths *paths, const struct uid *uid)
 	return &paths->items[at];
 }
 
-/* A route may also have had its MTU from the peer's record. That takes no place in the table. */
+/* An MTU that the peer's record explains was not measured, so it needs no entry in the table. */
 void paths_resume(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body)
 {
 	struct paths *paths = &ctx->paths;

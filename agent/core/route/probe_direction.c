@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A trial tells an unreachable path from a silent agent, and finds the direction (protocol.md
- * 2.13). The asker goes on probing. Its peer sends a beacon each second, and after three it answers
- * over the connection whether a probe came. A trial is void if either process stalls, or if the two
- * do not know each other's newest record.
+ * A direction test (the TRIAL message) distinguishes a broken path from a stopped agent, and finds
+ * the direction in which packets are lost (protocol.md 2.13). The requester goes on probing. Its
+ * peer sends beacons for three seconds, and then reports over TCP whether any probe arrived. A test
+ * has no result if either process stalls, or lacks the other's newest record.
  *
  *   NONE --a connection exists------------> ASKED --answer, stall or time-out--> NONE
  *     +--none--> DIALLING --connection up----^
@@ -21,7 +21,7 @@ static void send_trial(struct route_ctx *ctx, struct conn *conn, struct trial_me
 	conn_send(conn, message, ctx->out);
 }
 
-/* ---- the asker */
+/* ---- the requester */
 
 static void end_trial(struct route_ctx *ctx, struct path *path, int64_t pause_ms)
 {
@@ -46,7 +46,8 @@ static void ask_peer(struct route_ctx *ctx, struct path *path, const struct path
 					   .ends = ends->hash });
 }
 
-/* In a large cluster, thousands would dial a node whose fault is known already. */
+/* Dials are limited. In a large cluster, thousands of nodes would otherwise dial one node whose
+ * fault is already known. */
 static bool may_dial(const struct route_ctx *ctx, const struct member *member)
 {
 	const struct paths *paths = &ctx->paths;
@@ -90,7 +91,7 @@ void path_trials_advance(struct route_ctx *ctx, struct path *path, const struct 
 	}
 }
 
-/* ---- the other side */
+/* ---- the responder */
 
 static struct path_watch *find_watch(const struct paths *paths, const struct uid *uid)
 {
@@ -131,7 +132,8 @@ void path_trials_probed(struct route_ctx *ctx, const struct datagram *probe)
 		watch->heard = true;
 }
 
-/* Its time has come. False: it is over. A beacon also opens our own stateful firewall. */
+/* Sends the next beacons, or the result. Returns false when the test is over. The beacons also open
+ * a stateful firewall on this node for the peer's probes. */
 static bool advance_watch(struct route_ctx *ctx, struct path_watch *watch)
 {
 	struct trial_message answer = { .number = watch->number, .answer = true };
@@ -172,7 +174,7 @@ void paths_trial(struct route_ctx *ctx, struct conn *conn, const struct trial_me
 
 	if (!trial->answer) {
 		path_trials_asked(ctx, conn, trial);
-		/* Its agent is back, so our own trial need not wait. */
+		/* The request shows that the peer's agent runs, so our own test need not wait. */
 		if (path && path->state == PATH_SILENT && path->trial.state == TRIAL_NONE)
 			path->trial.at = ctx->out->now;
 	} else if (path && path->trial.state == TRIAL_ASKED &&

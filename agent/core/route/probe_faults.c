@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The faults in our record (protocol.md 2.13). Each new record is flooded, so a fault is left out
- * when one of its two nodes blames itself, or when many records have faults already.
+ * Chooses the faults that this node announces in its member record (protocol.md 2.13). Each new
+ * record is flooded to the whole cluster. So a path's fault is left out if one of its two nodes
+ * already reports it as its own, or if many records list faults.
  */
 #include "core/route/private.h"
 
@@ -17,8 +18,9 @@ uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *
 	return (uint8_t)(path->unreachable & ~known);
 }
 
-/* One unreachable path has two suspects. A silent peer is no witness for either side. A path that
- * was just drawn may be whole, so it delays the suspicion, but does not end it. */
+/* One broken path may be the fault of either end, so we blame this node only if at least two paths
+ * are broken and none works. Silent peers are ignored. A path that is not measured yet may work, so
+ * it delays this verdict, but does not withdraw it. */
 static bool is_unreachable_from_all(const struct paths *paths, enum unreachable direction)
 {
 	bool stands = paths->unreachable_from_all & direction;
@@ -105,7 +107,7 @@ void path_faults_kernel_reported(struct route_ctx *ctx)
 	plan_record(ctx, ctx->out->now);
 }
 
-/* Only a trouble that lasts is worth a flood. */
+/* A kernel error is announced only if it persists, because each new record is flooded. */
 static bool tells_kernel(struct route_ctx *ctx)
 {
 	struct paths *paths = &ctx->paths;
@@ -140,7 +142,7 @@ static bool faults_equal(const struct path_fault *a, const struct path_fault *b)
 	       a->kernel == b->kernel;
 }
 
-/* True: the record had another fault in this place. */
+/* Returns true if this changes the record. */
 static bool put_fault(struct paths *paths, size_t at, struct path_fault fault)
 {
 	bool differs = at >= paths->n_told || !faults_equal(&paths->told[at], &fault);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two ends of a path, as the records name them, and the datagrams between them. */
+/* Sends and receives the UDP probes of probe.c, direct.c and wg.c. The addresses and keys of a
+ * path's two ends come from the member records. */
 #include "core/route/private.h"
 
 #include "base/siphash.h"
@@ -52,7 +53,8 @@ void path_ends_send(struct route_ctx *ctx, const struct path_ends *ends, struct 
 	sent->to_ip = ends->peer_ip;
 	sent->sender = ctx->settings->uid;
 	sent->key = ends->peer_key;
-	/* A direct route has its own probes. Pods' IPv6 and the way back still need the tunnel. */
+	/* direct.c probes the direct route itself. Other probes for such a peer test the tunnel,
+	 * which IPv6 and the return traffic may still need. */
 	sent->leaves_by =
 		datagram.via == VIA_ROUTE && direct_find(&ctx->direct, &ends->member->uid) &&
 				transports_transport_to(ctx, &ends->member->uid) == TRANSPORT_TUNNEL

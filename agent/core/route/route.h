@@ -42,18 +42,18 @@ struct nexthop {
 	bool routed : 1;        /* the kernel has, or had, routes to it */
 	struct mac card;
 	uint16_t hop;   /* the last 16 bits of its next hop, never 0 */
-	uint16_t first; /* of its blocks, the lowest */
+	uint16_t first; /* its lowest block */
 	uint16_t mtu;   /* as in want_nexthop */
 };
 
 struct nexthops {
 	struct uid self;
 	struct prefix range;
-	uint8_t dst_len; /* of the tunnel's family, 4 at first. Its change is not listed. */
-	bool keepalive;  /* for all WireGuard peers. Its change is not listed either. */
+	uint8_t dst_len; /* address length of the underlay; `changes` omits this */
+	bool keepalive;  /* for all WireGuard peers; `changes` omits this too */
 	size_t n, cap, cap_macs;
 	struct nexthop *peers; /* owned; in order of hop */
-	uint64_t *macs;        /* owned; ascending: of each peer its MAC, then 16 bits of hop */
+	uint64_t *macs;        /* owned; a sorted index: each peer's MAC << 16 | hop */
 	size_t n_transports, cap_transports;
 	struct nexthops_transport {
 		struct uid uid;
@@ -62,17 +62,17 @@ struct nexthops {
 	uint32_t n_blocks;
 	struct nexthops_block {
 		uint16_t hop;           /* of its owner; 0: none */
-		uint16_t next;          /* block of that owner */
+		uint16_t next;          /* the next block of the same owner */
 	} * blocks;                     /* owned */
 	bool changed;                   /* since nexthops_lend() */
-	size_t n_changes, cap_changes;  /* 0 though changed: there were too many */
+	size_t n_changes, cap_changes;  /* 0 while `changed` is set: too many to list */
 	struct nexthop_change *changes; /* owned */
 };
 
 void nexthops_init(struct nexthops *nexthops, const struct uid *self, struct prefix range);
 void nexthops_done(struct nexthops *nexthops);
 
-/* Its lowest block, or NEXTHOPS_NO_BLOCK; blocks[].next leads to the others. */
+/* Returns the peer's lowest block, or NEXTHOPS_NO_BLOCK. blocks[].next links the others. */
 uint32_t nexthops_first_of(const struct nexthops *nexthops, const struct uid *uid);
 
 /* ---- desired.c */
@@ -83,27 +83,27 @@ struct forwarding {
 	uint64_t serial;                   /* of the last ACTION_FORWARD */
 	uint64_t n_rowless;                /* nexthops that were removed with their rows */
 	bool node_changed, blocks_changed; /* since the last ACTION_FORWARD */
-	bool serial_awaited;               /* the next one is due even if io/ sees no change */
-	bool begun;                        /* there was one: it had everything */
-	uint32_t node_ip;                  /* as it said */
+	bool serial_awaited;               /* emit the action even if nothing has changed */
+	bool begun;                        /* the first ACTION_FORWARD was emitted */
+	uint32_t node_ip;                  /* as in the last ACTION_FORWARD */
 	bool node_ip_lost;
 	bool isolates; /* the last list of pods had an isolated one */
 };
 
-/* After a change of our underlay, or of pods other than by WIRE and UNWIRE. It costs a list of all
- * pods, and an audit of the kernel. */
+/* Call this when the underlay changes, or when pods change other than by ACTION_ATTACH and
+ * ACTION_DETACH. It is expensive: all pods are listed, and io/ checks all its kernel objects. */
 void forward_node_changed(struct route_ctx *ctx);
 void forward_blocks_changed(struct route_ctx *ctx);
-/* With each ACTION_ATTACH. */
+/* Call this with each ACTION_ATTACH. */
 void forward_pod_attached(struct route_ctx *ctx, uint32_t ip);
-/* After the record of this member came, changed or went. */
+/* Call this after the member's record was added, changed or removed. */
 void forward_member_changed(struct route_ctx *ctx, const struct uid *uid);
-/* After the view got a new version or was replaced. */
+/* Call this after our copy of the ledger got a new version or was replaced. */
 void forward_view_changed(struct route_ctx *ctx);
 void forward_range_changed(struct route_ctx *ctx);
-/* After the underlay went from IPv4 to IPv6, or back. */
+/* Call this after the underlay has changed from IPv4 to IPv6, or back. */
 void forward_family_changed(struct route_ctx *ctx);
-/* At the end of a step and never earlier: the action lends the nexthops as they are then. */
+/* Call this only at the end of a step, because the action points into the table of nexthops. */
 void forward_emit(struct route_ctx *ctx);
 
 /* ---- direct.c */
@@ -113,8 +113,8 @@ struct direct_peer {
 	struct mac card;
 	bool on;
 	bool in_round, answered[DATAGRAM_VIAS];
-	uint8_t n_against; /* rounds in a row that speak for the other state */
-	uint8_t n_falls;   /* back to the tunnel; each doubles the wait for the next try */
+	uint8_t n_against; /* consecutive rounds whose result contradicts `on` */
+	uint8_t n_falls;   /* fallbacks to the tunnel; each doubles the wait for the next try */
 	struct instant due;
 };
 
@@ -123,7 +123,9 @@ struct direct {
 	struct direct_peer *peers; /* owned; in order of uid */
 	struct instant due;        /* the earliest of all */
 	bool accepts;              /* peers may send over the link */
-	struct instant closes;     /* --direct=never found direct routes: it accepts until then */
+	/* After a restart with --direct=never, direct packets are still accepted until this
+	 * time. */
+	struct instant closes;
 	size_t n_found;
 	uint32_t *found; /* owned; addresses that had a direct route at the start */
 };
@@ -135,7 +137,7 @@ void direct_run(struct route_ctx *ctx);
 
 /* The MAC for our record; zero: this node wants no direct routes, or can have none. */
 struct mac direct_own_nic(const struct route_ctx *ctx);
-/* Before forward_member_changed(). */
+/* Call this before forward_member_changed(), which reads the result. */
 void direct_follow_record(struct route_ctx *ctx, const struct uid *uid,
 			  const struct member_body *body);
 /* The pointer lasts until the table changes. */
@@ -153,7 +155,7 @@ enum {
 	PATH_SLOW_US = 200000,
 	PATH_MTU_MIN = 576, /* RFC 791 section 3.1 */
 	PATHS_PER_SECOND = 10,
-	PATHS_ALL_MAX = 100, /* peers; of more, a sample is probed */
+	PATHS_ALL_MAX = 100, /* with more peers, only a sample is probed */
 	PATHS_SAMPLE = 30,
 	PATHS_MAX = 128,
 };
@@ -171,8 +173,8 @@ struct path_trial {
 	enum { TRIAL_NONE, TRIAL_DIALLING, TRIAL_ASKED } state;
 	uint32_t number;
 	enum trial_result result; /* VOID until the answer */
-	bool heard;               /* a beacon, since the question */
-	struct instant at;        /* NONE: no trial begins before; else it is given up then */
+	bool heard;               /* a beacon has arrived since our request */
+	struct instant at;        /* NONE: the earliest start of a test; otherwise its timeout */
 };
 
 struct path {
@@ -185,15 +187,15 @@ struct path {
 	uint8_t unreachable; /* enum unreachable */
 	bool measured;       /* the full size has passed, or `mtu` was found */
 	bool wanted;         /* somebody waits for the result of a new round */
-	bool told;           /* its fault belongs into our record */
+	bool told;           /* its fault should be announced in our record */
 
 	struct instant due; /* the round ends, or the next one begins */
-	uint8_t second;     /* of the period, in which it is probed */
+	uint8_t second;     /* the second of each period in which it is probed */
 	bool in_round;
 	uint16_t full, best; /* of this round: the size that should pass, the largest that did */
 	uint32_t best_rtt_us;
 	uint8_t n_lost, n_odd, n_slow; /* rounds in a row; odd: `best` is not the known size */
-	uint16_t passes, fails;        /* the search is between them; fails 0: there is none */
+	uint16_t passes, fails;        /* bounds of the MTU search; fails 0: no search runs */
 	struct path_trial trial;
 };
 
@@ -209,13 +211,14 @@ static inline enum query_path_state path_code(const struct path *path)
 	return path->unreachable ? (enum query_path_state)path->unreachable : states[path->state];
 }
 
-/* The last rounds disagree with its state, or a trial runs: the next round follows at once. */
+/* Whether the last rounds contradict the path's state, or a direction test is running. The next
+ * round then begins at once. */
 static inline bool path_is_in_doubt(const struct path *path)
 {
 	return path->n_odd || path->n_lost % PATH_ROUNDS || path->trial.state != TRIAL_NONE;
 }
 
-/* A peer's trial. */
+/* Our side of a direction test that a peer has requested. */
 struct path_watch {
 	struct uid uid;
 	uint32_t conn, number;
@@ -252,14 +255,15 @@ struct paths {
 void paths_init(struct paths *paths);
 void paths_done(struct paths *paths);
 void paths_start(struct route_ctx *ctx, const struct start *start);
-/* Probes this peer at once, also outside the sample; `wanted` ends with the result. False: it
- * cannot be probed, or the table is full. */
+/* Probes this peer at once, even if it is outside the sample. The result clears path->wanted.
+ * Returns false if the peer cannot be probed, or if the table is full. */
 bool paths_measure(struct route_ctx *ctx, const struct uid *uid);
 void paths_run(struct route_ctx *ctx);
 
 /* NULL: this peer is not probed now. The pointer lasts until the table changes. */
 struct path *paths_find(const struct paths *paths, const struct uid *uid);
-/* A record has come: the size that the last process found holds until it is measured again. */
+/* Call this when a peer's record arrives. The path MTU that the previous process found stays in use
+ * until it is measured again. */
 void paths_resume(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body);
 bool paths_are_sampled(const struct route_ctx *ctx);
 
@@ -274,7 +278,8 @@ struct path_ends {
 	uint16_t full;  /* the size that both nodes' interfaces promise to pods */
 };
 
-/* False: one of the two has no node address or answers no probes, or no transport joins them. */
+/* Returns false if the path cannot be probed: one of the two nodes has no node address or answers
+ * no probes, or no transport connects them. */
 bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct path_ends *ret);
 
 /* Authenticates a received datagram, and passes it to wg.c, probe.c or direct.c. */
@@ -286,9 +291,10 @@ void paths_trial(struct route_ctx *ctx, struct conn *conn, const struct trial_me
 
 /* ---- probe_faults.c */
 
-/* The directions of this path that no node's suspicion of itself explains. */
+/* Returns the broken directions of this path, except those in which one of its two nodes reports
+ * that all its paths are broken. */
 uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *path);
-/* The agent's sentence about this trouble, or "" if its kernel has none of the kind. */
+/* Returns the message for this class of kernel error, or "" if there is no such error. */
 const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_trouble trouble);
 void path_faults_kernel_reported(struct route_ctx *ctx);
 
@@ -300,36 +306,37 @@ enum pair_rule {
 	PAIR_MUST, /* encrypted, or without a route */
 };
 
-/* Why a pair is not where its rule wants it. */
+/* Why a pair does not use the transport that its rule demands. */
 enum transport_hitch {
 	HITCH_NONE,
 	HITCH_MOVING,       /* for a few seconds */
 	HITCH_NO_ANSWER,    /* on `wanted`: its agent is away, or that UDP port is blocked */
 	HITCH_UNHEARD,      /* no record of the peer; its routes stay as they are */
-	HITCH_OWN_TROUBLE,  /* transports_no_wg() has the words */
-	HITCH_OWN_KERNEL,   /* it refuses what was decided for the pair */
+	HITCH_OWN_TROUBLE,  /* transports_no_wg() has the message */
+	HITCH_OWN_KERNEL,   /* our kernel rejects the pair's configuration */
 	HITCH_PEER_TROUBLE, /* see `trouble` */
 	HITCH_NO_KEY,       /* its agent is away, or too old for encryption */
 	HITCH_FALSE_KEY,    /* it has not proved that the key is its own */
 };
 
-/* One pair, for people. */
+/* The state of one pair, as the status shows it. */
 struct transport_facts {
 	enum transport transport, wanted;
-	bool sealed; /* only then is the pair encrypted in both directions, or cut */
+	bool sealed; /* unencrypted packets are neither sent nor accepted */
 	enum pair_rule rule;
 	enum encrypt_rule by; /* the --encrypt that decides; OFF for a plain pair */
-	bool by_peer;         /* it is the peer's, and ours asks for less */
-	bool forsaken;        /* it has not shown that it knows our key */
+	bool by_peer;         /* `by` is the peer's setting, and ours demands less */
+	bool forsaken;        /* the peer has not shown that it knows our new key */
 	enum transport_hitch hitch;
 	enum wg_trouble trouble; /* the peer's */
 	struct wg_pk pk;         /* the peer's, on weft-wg; zero: none */
 };
 
-/* What a node's record says to the pair rule. */
+/* A node's encryption settings, from which the rule of each of its pairs follows. */
 struct stance {
 	enum encrypt_rule rule;
-	struct ip_prefix trusted; /* around its whole address; that alone if it trusts nobody */
+	/* The node's address, with the length of the widest trusted network around it. */
+	struct ip_prefix trusted;
 };
 
 struct pair_key {
@@ -357,16 +364,16 @@ struct pair {
 	uint64_t nonce;                 /* of the peer's process */
 	uint64_t token;        /* of our probes; a new one with each wanted transport and key */
 	uint64_t serial;       /* of the `struct forward` with its last change */
-	uint64_t seal_serial;  /* of the one that sealed it; 0: it was found so */
+	uint64_t seal_serial;  /* of the one that sealed it; 0: sealed before our start */
 	struct instant due;    /* of the next probe */
 	struct instant closes; /* the peer has left the other transports: they close then */
-	struct instant seals;  /* of a MUST pair that is still readable */
+	struct instant seals;  /* a MUST pair stops using the tunnel then at the latest */
 };
 
 struct transport_device {
 	bool wanted;
 	uint32_t n_open;      /* pairs */
-	struct instant until; /* unneeded, it stays until then; or it went then */
+	struct instant until; /* when an unneeded device is, or was, removed */
 	uint32_t linger_ms;
 	uint64_t serial; /* of the `struct forward` with its last change */
 	uint8_t secret_key[32];
@@ -388,7 +395,7 @@ struct transports {
 	size_t n_found;
 	struct found_route *found; /* owned; until the first view */
 	struct stance stance;      /* ours; its address stays while there is no underlay */
-	bool deaf;                 /* to the rules of peers */
+	bool deaf;                 /* the peers' --encrypt settings have no effect here */
 
 	struct record_wg keys;    /* as in wg.log; uid zero: none yet */
 	struct record_wg storing; /* uid zero: no write is under way */
@@ -403,28 +410,28 @@ struct transports {
 	uint32_t client; /* waits for the rotation; 0: none */
 	bool asked, force, has_patience;
 	struct instant patience;
-	char left_behind[TEXT_LEN_MAX + 1]; /* by --force: names */
+	char left_behind[TEXT_LEN_MAX + 1]; /* the peers that did not follow the rotation */
 };
 
 void transports_done(struct transports *transports);
 void transports_start(struct route_ctx *ctx, const struct start *start);
-/* After forward_view_changed(). */
+/* Call this after forward_view_changed(), because it reads the nexthops. */
 void transports_view_changed(struct route_ctx *ctx);
 void transports_run(struct route_ctx *ctx);
 struct instant transports_deadline(const struct transports *transports);
 
-/* wg.c: questions. None decodes a record; only the count reads all pairs. */
+/* These functions change nothing and decode no record. Only the count scans all pairs. */
 void transports_facts(const struct route_ctx *ctx, const struct uid *uid,
 		      struct transport_facts *ret);
 uint32_t transports_count_awaited(const struct transports *transports); /* by a key rotation */
 enum transport transports_transport_to(const struct route_ctx *ctx, const struct uid *uid);
-/* Of a new pod: WireGuard's while this node takes part. */
+/* The MTU for a new pod. It allows for WireGuard's headers while this node wants that device. */
 uint32_t transports_pod_mtu(const struct route_ctx *ctx);
-/* Why this node has no device, with the hint; or empty. */
+/* Returns why this node has no WireGuard device, and how to fix that, or an empty string. */
 const char *transports_no_wg(const struct route_ctx *ctx);
 /* This node must encrypt with every peer, and has no device, or none yet. */
 bool transports_cut_off(const struct transports *transports);
-/* For our record. */
+/* Returns the WireGuard part of our member record. */
 struct member_wg transports_own_part(const struct transports *transports);
 
 /* ---- wg_keys.c */
@@ -437,6 +444,6 @@ void transport_keys_client_gone(struct route_ctx *ctx, uint32_t client);
 
 /* ---- wg_peer.c */
 
-/* Before forward_member_changed(). `body` is NULL if the peer has no record. The peer gets an
- * entry if it needs one, and loses it if not. */
+/* Evaluates the pair again, and adds or removes its entry as needed. `body` is NULL if the peer has
+ * no record. Call this before forward_member_changed(). */
 void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body);

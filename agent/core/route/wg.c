@@ -7,10 +7,8 @@
  *
  *   on M --wants L--> opens L --an answer--> routes by L --an answer that names L--> closes M
  *
- *   wg.c  the table of pairs, and what other modules may ask; it calls none of these
- *   wg_peer.c  the rule, the peer's keys and the moves of one pair
- *   wg_keys.c   our own keys, their log, their rotation, and the devices
- *   wg.c       the start, the ledger's rows, the probes
+ * This file follows the ledger, and sends and answers the probes. wg_peer.c has the state machine
+ * of one pair, and wg_keys.c has this node's keys and devices.
  *
  * A pair in which neither node has a rule, and which uses only the tunnel, has no entry.
  */
@@ -37,7 +35,7 @@ void transports_done(struct transports *transports)
 
 /* ---- this node */
 
-/* Prefixes around one address nest, so the widest says all. */
+/* All prefixes that contain one address are nested, so the widest one covers the others. */
 static struct ip_prefix trusted_around(const struct config *settings, struct ip address)
 {
 	struct ip_prefix widest = ip_prefix_of_host(address);
@@ -49,7 +47,8 @@ static struct ip_prefix trusted_around(const struct config *settings, struct ip 
 	return widest;
 }
 
-/* Without authentication any host could switch encryption on, with keys of its choice. */
+/* Without authentication we ignore the peers' --encrypt settings. Any host could otherwise switch
+ * encryption on, with keys of its choice. */
 static void follow_self(struct route_ctx *ctx)
 {
 	bool deaf = ctx->settings->gossip_only || key_ids_have(&ctx->keys->ids, KEY_ID_NONE);
@@ -111,7 +110,8 @@ static int owned_route_cmp(const void *a, const void *b)
 	return order ? order : (left->route > right->route) - (left->route < right->route);
 }
 
-/* A block may have changed hands meanwhile. Its old route says nothing about the new owner. */
+/* Restores the pairs from the routes that were found at the start. A route is ignored if its block
+ * has had a new owner since, which shows in a different nexthop address. */
 static void resume_routes(struct route_ctx *ctx)
 {
 	const struct ledger *view = ctx->view;
@@ -138,7 +138,7 @@ static void resume_routes(struct route_ctx *ctx)
 	transports->n_found = 0;
 }
 
-/* A whole ledger is followed in order of uid, so that the tables grow at their ends. */
+/* A new ledger is read in order of uid, so that each insert appends to the sorted tables. */
 void transports_view_changed(struct route_ctx *ctx)
 {
 	const struct ledger *view = ctx->view;
@@ -155,7 +155,8 @@ void transports_view_changed(struct route_ctx *ctx)
 			if (walk.peer)
 				follow_peer(ctx, walk.peer->uid);
 	}
-	/* A name went to another uid. The view does not say which uid had it, but the ways knew. */
+	/* desired.c has removed peers whose node name went to another uid. Remove their pairs
+	 * too. */
 	if (transports->n_rowless != ctx->forwarding.n_rowless)
 		for (size_t i = transports->n; i-- > 0;)
 			if (!ledger_peer_by_uid(ctx->view, &transports->pairs[i].uid))
@@ -174,7 +175,7 @@ static enum datagram_via via_of(enum transport transport)
 					       : VIA_TUNNEL;
 }
 
-/* The kernel has the pair as the entry says, so that an answer can speak for it. */
+/* Probes and answers are meaningful only after the kernel has the pair's current configuration. */
 static bool is_in_kernel(const struct route_ctx *ctx, const struct pair *pair)
 {
 	return GUARD(wg_kernel_first, pair_is_installed(ctx, pair)) &&
@@ -243,7 +244,8 @@ static void visit_pair(struct route_ctx *ctx, struct uid uid)
 		probe_pair(ctx, pair);
 }
 
-/* A tick compares one time for each pair, and does more for a few. A settled table has no tick. */
+/* A tick checks each pair's deadline, and handles at most PAIRS_PER_TICK pairs. No tick is
+ * scheduled while all pairs are stable. */
 static void run_tick(struct route_ctx *ctx)
 {
 	struct transports *transports = &ctx->transports;
@@ -284,9 +286,9 @@ struct instant transports_deadline(const struct transports *transports)
 			   instant_max(transports->due, transports->rests_until));
 }
 
-/* The table of pairs. It changes nothing, so every module may ask it. */
+/* ---- lookups, which change nothing */
 
-enum { PROBES_UNANSWERED = 6 }; /* they outlast one lost handshake, which costs 5 s */
+enum { PROBES_UNANSWERED = 6 }; /* take longer than a lost handshake, which costs 5 s */
 
 struct pair *transports_find(const struct transports *transports, const struct uid *uid)
 {
@@ -347,7 +349,8 @@ uint32_t transports_device_mtu(const struct route_ctx *ctx)
 	uint32_t mtu = node_transport_mtu(underlay->mtu, underlay->ip.len, TRANSPORT_WG);
 	bool has_ipv6 = ctx->settings->ipv6 && node_pod_mtu(underlay) >= IP6_MTU_MIN;
 
-	/* Below its minimum a connection loses IPv6. Rather the outer packets are fragmented. */
+	/* The kernel disables IPv6 on a device with a smaller MTU. It is better to let the outer
+	 * packets be fragmented. */
 	return has_ipv6 && mtu < IP6_MTU_MIN ? IP6_MTU_MIN : mtu;
 }
 
@@ -382,7 +385,7 @@ struct member_wg transports_own_part(const struct transports *transports)
 	return part;
 }
 
-/* It names no cluster: a newcomer has its keys before it has one. */
+/* The statement names no cluster, because a new node has its keys before it joins one. */
 void transports_key_statement(const struct uid *uid, struct statement *ret)
 {
 	statement_begin(ret, "weft wireguard 1", &(struct uuid){ 0 });
@@ -397,7 +400,7 @@ bool transports_rotation_awaits(const struct transports *transports, const struc
 	       pair_open_transports(pair) & transport_bit(TRANSPORT_DETOUR);
 }
 
-/* ---- for people */
+/* ---- status */
 
 static enum transport_hitch hitch_of(const struct transports *transports, const struct pair *pair)
 {
@@ -443,7 +446,7 @@ void transports_facts(const struct route_ctx *ctx, const struct uid *uid,
 	*ret = pair ? facts_of(&ctx->transports, pair) : (struct transport_facts){ 0 };
 	if (!pair || pair_is_installed(ctx, pair))
 		return;
-	/* The seal is in the table. */
+	/* Our nftables table is what drops unencrypted packets, and its update has failed. */
 	if (ctx->node->kernel.no_table[0] && ctx->node->kernel.serial < pair->seal_serial)
 		ret->sealed = false;
 	if ((ctx->node->kernel.no_table[0] || ctx->node->kernel.failed) &&

@@ -5,7 +5,7 @@
  * `weftctl rotate-key` replaces each key while no pair uses it:
  *
  *   NONE --asked--> LEAVING --no pair on weft-wg, or --force: new first key--> RETURNING
- *     ^----patience is over--+                                                     |
+ *     ^-------timeout--------+                                                     |
  *     ^-----------------------------------no pair on the detour: new second key----+
  */
 #include "core/route/private.h"
@@ -29,7 +29,7 @@ static bool has_keys(const struct record_wg *record)
 	return !uid_is_zero(&record->uid);
 }
 
-/* Our record and all pairs depend on it. */
+/* Call this when our keys or devices change: our record and all pairs depend on them. */
 static void self_changed(struct route_ctx *ctx)
 {
 	gossip_self_changed(ctx->member);
@@ -44,7 +44,8 @@ static void device_changed(struct route_ctx *ctx, struct transport_device *devic
 
 /* ---- keys */
 
-/* Who has read this process once must not know the keys of a later rotation. */
+/* Each rotation mixes in new randomness, so an attacker who has once read our memory cannot predict
+ * later keys. */
 static void draw_seed(struct route_ctx *ctx, uint8_t ret[static 32])
 {
 	struct statement input;
@@ -65,7 +66,7 @@ static void use_key(struct route_ctx *ctx, size_t index)
 	transports_key_statement(&ctx->settings->uid, &statement);
 	device->claim = (struct wg_claim){ key.pk, sign_statement(&key, &statement),
 					   ctx->settings->wg_ports[index] };
-	/* They refuse only points that no seed gives. */
+	/* These conversions cannot fail for a key that was made from a seed. */
 	if (crypto_sign_ed25519_sk_to_curve25519(device->secret_key, (const uint8_t *)&key) != 0 ||
 	    crypto_sign_ed25519_pk_to_curve25519(device->pk.b, key.pk.b) != 0)
 		abort();
@@ -302,8 +303,8 @@ void transport_keys_stored(struct route_ctx *ctx, int error, const char *text)
 
 /* ---- devices */
 
-/* A member can change its rule every second. A device that is needed again soon therefore stays
- * twice as long the next time, and with it the keys in our record. */
+/* Damps flapping: a member can change its rule every second. If a device is needed again soon after
+ * its removal, it lingers twice as long the next time, and so do the keys in our record. */
 static void keep_device(struct route_ctx *ctx, struct transport_device *device, bool needed)
 {
 	struct instant now = ctx->out->now;
@@ -371,7 +372,7 @@ void transport_keys_run(struct route_ctx *ctx)
 {
 	struct transports *transports = &ctx->transports;
 	struct transport_device *devices = transports->devices;
-	/* Before the first view nobody knows which pairs use which key. */
+	/* Until the ledger has arrived, we do not know which pairs use which key. */
 	bool knows_pairs = transports->view_version > 0;
 	bool rotates =
 		(transports->asked || transports->keys.leaving || transports->keys.returning) &&

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One pair (wg.c): its rule, the peer's keys, and its moves. Every change of an entry is made
- * here, and reaches the nexthops at once. member/gossip.c calls it for each record, wg.c for the
- * rest.
+ * The state machine of one pair, which is this node and one peer (see wg.c). It derives the pair's
+ * encryption rule, verifies the peer's keys, and changes the transport. Each change reaches the
+ * nexthops at once. core/hooks.c calls it for each member record, and wg.c for timers and probes.
  */
 #include "core/route/private.h"
 
@@ -17,7 +17,7 @@ enum {
 	 * one at the same moment: either mistake costs 5 s. */
 	FIRST_PROBE_MS = 500,
 	SECOND_PROBER_MS = 1000,
-	NEXT_STEP_MS = 100,  /* for a pass of the kernel */
+	NEXT_STEP_MS = 100,  /* time for io/ to update the kernel */
 	CLOSE_MS = 1000,     /* for packets that are under way */
 	PROBES_IN_VAIN = 15, /* 30 s */
 };
@@ -53,7 +53,8 @@ static void judge_rule(const struct route_ctx *ctx, struct pair *pair,
 	pair->trouble = body->wg.trouble;
 }
 
-/* Without a record the rule only gets stricter. The row has the address of the peer's agent. */
+/* While the peer has no member record, the rule may only become stricter. The peer's address then
+ * comes from its ledger row. */
 static void judge_unheard(const struct route_ctx *ctx, struct pair *pair,
 			  const struct peer_row *row)
 {
@@ -114,7 +115,7 @@ static bool is_key_proven(const struct uid *uid, const struct wg_claim *claim)
 	return sign_verify(&claim->pk, &statement, &claim->proof);
 }
 
-/* A key is checked when it is first needed, and once. False: the peer has no valid one. */
+/* Returns whether the peer's key is valid. The result is cached, so each key is verified once. */
 static bool check_key(struct route_ctx *ctx, struct pair *pair, size_t device,
 		      const struct wg_claim *claim)
 {
@@ -139,7 +140,7 @@ static bool check_key(struct route_ctx *ctx, struct pair *pair, size_t device,
 	return key->peer.port != 0;
 }
 
-/* Returns the transports for which both nodes have a key, of those that the pair wants or has. */
+/* Returns those transports among `asked` for which both nodes have a valid key. */
 static unsigned check_keys(struct route_ctx *ctx, struct pair *pair, const struct member_body *body,
 			   unsigned asked)
 {
@@ -183,9 +184,9 @@ static void choose_transport(struct route_ctx *ctx, struct pair *pair,
 
 /* ---- moves that need no answer */
 
-/* No probe can pass between the two. The record that says so may be an old one, so the way back to
- * the tunnel waits for a newer one, or for an answer. Without its device a transport has no
- * standby. */
+/* Whether the pair must move without an answer, because no probe can pass between the nodes. A
+ * record that says so may be an old one, so a return to the unencrypted tunnel is first probed for
+ * 30 s. The same holds if our WireGuard device is down, because there is then no standby route. */
 static bool is_blind(const struct route_ctx *ctx, const struct pair *pair,
 		     const struct member_body *body)
 {
@@ -201,8 +202,9 @@ static bool is_blind(const struct route_ctx *ctx, const struct pair *pair,
 	       nexthops_first_of(nexthops, &ctx->settings->uid) == NEXTHOPS_NO_BLOCK;
 }
 
-/* A MAY pair leaves the tunnel only after an answer: a firewall must not cut it. A pair returns to
- * the tunnel only after one, too: a liar can show us an old record without a rule. */
+/* A MAY pair leaves the tunnel only after an answer, because a firewall may block WireGuard. A
+ * return to the tunnel also needs an answer, because a malicious member could replay an old record
+ * from before encryption was enabled. */
 static void move_unasked(const struct route_ctx *ctx, struct pair *pair,
 			 const struct member_body *body)
 {
@@ -226,8 +228,9 @@ static void move_unasked(const struct route_ctx *ctx, struct pair *pair,
 	}
 }
 
-/* A key changes under a pair only if the peer has lost its own, or gave up waiting. After a reboot
- * it begins in the tunnel, and a firewall may keep it there. Only silence shows that. */
+/* A key that is in use changes only if the peer has lost it, or has forced a rotation. A rebooted
+ * peer begins in the tunnel, and stays there if a firewall blocks WireGuard. So a MAY pair falls
+ * back to the tunnel if probes with the new key get no answer. */
 static void follow_new_keys(const struct route_ctx *ctx, struct pair *pair)
 {
 	for (size_t i = 0; i < WG_DEVICES; i++) {
@@ -270,7 +273,7 @@ static void seal_when_due(struct route_ctx *ctx, struct pair *pair)
 	pair->seals = instant_never();
 }
 
-/* ---- a change becomes known */
+/* ---- applying a change */
 
 bool pair_needs_answer(const struct pair *pair)
 {
@@ -346,7 +349,8 @@ static void probe_within(const struct route_ctx *ctx, struct pair *pair, int64_t
 		pair->due = instant_min(pair->due, instant_add_ms(ctx->out->now, wait_ms));
 }
 
-/* Earlier answers count no more. One record can make all nodes probe its origin, so they spread. */
+/* A new token invalidates the answers to earlier probes. The delay is random, because one record
+ * can make all nodes probe its sender. */
 static void begin_attempt(struct route_ctx *ctx, struct pair *pair)
 {
 	struct transports *transports = &ctx->transports;
@@ -373,7 +377,7 @@ static struct pair plain_pair(const struct uid *uid)
 			      .seals = instant_never() };
 }
 
-/* *ret_was is the pair as the nexthops have it. */
+/* *ret_was receives the previous state of the pair, which the nexthops still have. */
 static struct pair *find_or_add_pair(struct route_ctx *ctx, const struct uid *uid,
 				     struct pair *ret_was)
 {
@@ -411,7 +415,8 @@ static void remove_pair(struct route_ctx *ctx, struct pair *pair)
 	forward_member_changed(ctx, &uid);
 }
 
-/* Without an entry, direct.c tells the peer that our routes use the tunnel. */
+/* Once the entry is gone, direct.c answers the peer's probes, and states that our routes use the
+ * tunnel. So the entry stays until that is true in the kernel. */
 static void remove_if_plain(struct route_ctx *ctx, struct pair *pair)
 {
 	if (ctx->transports.stance.rule != ENCRYPT_OFF || pair->has_rule ||
@@ -452,7 +457,8 @@ static void follow_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	if (!pair_needs_answer(pair))
 		pair->due = instant_never();
 	probe_within(ctx, pair, transports_patience_ms(ctx));
-	/* No row changes when the last block of a node that has gone is freed. */
+	/* Poll a node that has left, because its row does not change when its last block is
+	 * freed. */
 	if (row->status != PEER_ATTACHED)
 		pair->due = instant_add_ms(ctx->out->now, transports_patience_ms(ctx));
 }
@@ -475,7 +481,7 @@ void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct mem
 	}
 	pair = find_or_add_pair(ctx, uid, &was);
 	follow_pair(ctx, pair, &was, row, body);
-	/* Its agent is back: the pause between probes may have grown long. */
+	/* The peer's agent has restarted. Probe soon, because the backoff may have grown long. */
 	if (pair->heard && pair->nonce != body->nonce) {
 		pair->nonce = body->nonce;
 		probe_within(ctx, pair,
@@ -485,8 +491,8 @@ void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct mem
 	remove_if_plain(ctx, pair);
 }
 
-/* A kill within a pass can leave routes on two transports. Both are open, so the safer one
- * counts. */
+/* An agent that was killed during an update can leave routes on two transports. Both are open then,
+ * so we continue with the encrypted one. */
 void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route)
 {
 	unsigned open = route->sealed ? 0 : transport_bit(TRANSPORT_TUNNEL);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Holds who has which address: pods of this node, pods of others, and nodes. If several claim one
- * address, they count in this order. Each change of a holder goes to the sets at once.
+ * Tracks the owner of each address: a local pod, a remote pod or a node. If several claim one
+ * address, they take precedence in that order. A change of owner updates the sets at once.
  */
 #include "core/acl/private.h"
 
@@ -38,7 +38,8 @@ void policies_free(struct policies *policies)
 	free(policies);
 }
 
-/* The order of identities is that of their places in memory: the sets sort what they read here. */
+/* Identities are ordered by their pointers. The filter is still deterministic, because each set
+ * sorts its elements. */
 static size_t resident_index(const struct space *space, const struct held_identity *kind,
 			     uint32_t ip)
 {
@@ -49,7 +50,7 @@ static size_t resident_index(const struct space *space, const struct held_identi
 						  : at[i].ip < ip);
 }
 
-/* Call it after a change, while the former holder still exists. */
+/* Call this after the owner of an address has changed, and before the old identity is released. */
 static void hand_over_address(struct policies *policies, uint32_t ip, struct holder before)
 {
 	struct holder after = holder_at(policies, ip);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Decides who may talk to whom (policy.md 2). Facts go in one at a time, and the filter follows at
- * the cost of what changed. The result depends on the facts, never on their order. This module
- * knows nothing of the core around it: not where a fact came from, nor whether more will come.
+ * Compiles network policies into the filter for this node's pods (policy.md 2). The caller supplies
+ * policies, namespaces, pods and nodes one at a time, and only the affected chains and sets are
+ * updated. The result does not depend on the order of the inputs. This folder does not know where
+ * an input came from, or whether more will follow.
  *
  * objects.c keeps the namespaces and policies. Pods with the same namespace, labels and named ports
  * share one identity, as in Cilium (identities.c), so a selector is matched once for all of them
@@ -26,7 +27,7 @@
 struct policies *policies_new(void);
 void policies_free(struct policies *policies);
 
-/* ---- identities, each held once */
+/* ---- identities, which are shared and reference-counted */
 
 struct held_identity {
 	struct identity_id id;
@@ -38,57 +39,61 @@ struct held_identity {
 	bool unlabelled; /* only its namespace is known */
 };
 
-/* Empty: it would be larger than IDENTITY_BYTES_MAX. */
+/* Encodes an identity. The result is empty if it would exceed IDENTITY_BYTES_MAX. */
 struct bytes identity_pack(const struct kind *kind, struct arena *arena);
-/* As it travels and is stored: one identity has one form. */
+/* Returns the canonical encoding, which is sent to peers and stored in /run. */
 struct bytes identity_bytes(const struct held_identity *kind, struct arena *arena);
-/* Its texts last as long as the identity. */
+/* The strings of the result are valid as long as the identity is held. */
 const struct kind *identity_unpack(const struct held_identity *kind, struct arena *arena);
-/* NULL: it has none */
+/* Returns the label's value, or NULL if the identity has no such label. */
 const char *identity_label(const struct held_identity *kind, const char *key);
-/* What it costs in a slice (protocol.md 2.14). Every agent must count alike. */
+/* The identity's cost in an endpoint slice (protocol.md 2.14). All agents must compute the same. */
 size_t identity_weight(const struct held_identity *kind);
-/* Takes a reference. The bytes are untrusted; NULL: identity_pack() has not made them. */
+/* Decodes untrusted bytes, and takes a reference. Returns NULL unless the encoding is canonical. */
 const struct held_identity *identity_hold(struct policies *policies, struct bytes bytes);
-/* Takes a reference. NULL: nobody holds it. */
+/* Takes a reference to a known identity. Returns NULL if the id is unknown. */
 const struct held_identity *identity_hold_id(struct policies *policies,
 					     const struct identity_id *id);
-/* Takes a reference to the identity of a pod whose labels are not known. NULL: `ns` is no name. */
+/* Takes a reference to the identity of a pod whose labels are not known. Returns NULL if `ns` is
+ * not a valid name. */
 const struct held_identity *identity_hold_unlabelled(struct policies *policies, const char *ns);
 void identity_release(struct policies *policies, const struct held_identity *kind); /* or NULL */
 
-/* ---- facts. Everything is copied; an identity gets a reference of its own. */
+/* ---- inputs. These functions copy their arguments, and take their own reference to an
+ * identity. */
 
 /* Adds, replaces or removes a namespace or a policy. False: there are too many. A policy for which
  * there is no room leaves a stub that isolates its namespace (policy.md 2.1). */
 bool policies_put(struct policies *policies, const struct object *object);
 const struct object *policies_find(const struct policies *policies, enum object_type type,
 				   const char *ns, const char *name);
-/* In order of namespace and name; NULL behind the last. */
+/* Returns object `i` in order of namespace and name, or NULL after the last one. */
 const struct object *policies_at(const struct policies *policies, enum object_type type, size_t i);
 size_t policies_count(const struct policies *policies, enum object_type type);
-/* False: it is beyond a bound of policy.md 2.1 even without other policies. */
+/* Returns false if this policy alone exceeds a limit of policy.md 2.1. */
 bool policy_can_fit(const struct object *policy);
-/* As in struct filter_rule. */
+/* The id by which struct filter_rule refers to this policy. */
 uint64_t policy_id(const struct object *policy);
 
-/* True: each namespace has an object, so the labels of one without are not known yet. */
+/* If `expected`, every namespace will get an object. The labels of a namespace without an object
+ * then count as unknown, not as empty. */
 void policies_expect_namespaces(struct policies *policies, bool expected);
 void policies_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6);
-/* Another node's pod. NULL: there is none, or its labels are not known. */
+/* Sets the identity of another node's pod. Pass NULL if the pod is gone, or its labels are
+ * unknown. */
 void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_identity *kind);
-/* The pods of this block are known, or there can be none. At first no block is. */
+/* Marks a block whose pods are all known, or which can have none. All blocks begin as unknown. */
 void policies_set_known(struct policies *policies, uint32_t block_base, bool known);
-/* A node address, and that node's address outside the range. None: it is no node's any more. */
+/* Maps a node address to that node's underlay address. An empty `outside` removes the mapping. */
 void policies_set_node(struct policies *policies, uint32_t ip, struct ip outside);
 
 struct local_pod {
 	const char *host_if;
 	uint32_t ip;
-	const char *ns;                   /* empty: not known either */
+	const char *ns;                   /* empty: not known */
 	const struct held_identity *kind; /* NULL: not known */
 	bool held;                        /* as in struct filter_pod */
-	bool open;                        /* it has no chains, though it is a peer of others */
+	bool open;                        /* not filtered, but other pods' rules can select it */
 };
 
 void policies_set_local(struct policies *policies, const struct local_pod *pod);
@@ -98,16 +103,18 @@ void policies_remove_local(struct policies *policies, const char *host_if);
 
 /* The pods of this address's block are known. */
 bool policies_know(const struct policies *policies, uint32_t ip);
-/* Of the pod at this address, on any node; or NULL. */
+/* Returns the identity of the pod at this address, on any node, or NULL. */
 const struct held_identity *policies_identity_at(const struct policies *policies, uint32_t ip);
-/* One sentence if the filter that was last lent allows less than the policies say, because they are
- * beyond a bound (policy.md 2.1); or NULL. */
+/* Returns a warning if the current filter allows less than the policies do, because they exceed a
+ * limit (policy.md 2.1). Returns NULL otherwise. */
 const char *policies_excess(const struct policies *policies, struct arena *arena);
 
-bool policies_changed(const struct policies *policies); /* perhaps, since the last lending */
+/* Whether the filter may have changed since the last policies_lend(). */
+bool policies_changed(const struct policies *policies);
 void policies_lend(struct policies *policies, struct arena *arena, struct filter *ret);
-/* The wanted chain of this side's pod refuses it; as `refuses` in struct filter. Unlike
- * policies_judge(), this knows the budgets that a namespace has on one node. */
+/* Whether the local pod's chain for this direction denies the flow (see `refuses` in struct
+ * filter). Unlike policies_judge(), this includes the effect of a namespace's budgets on this
+ * node. */
 bool policies_refuse(const struct policies *policies, const struct flow *flow,
 		     enum direction direction);
 /* The policies that isolate the pods of this chain, in the arena; 0 for an unknown chain. */
@@ -118,7 +125,7 @@ struct ruling {
 	bool allowed;
 	enum ruling_reason reason;
 	const struct object *by; /* RULE */
-	size_t rule;             /* its index there */
+	size_t rule;             /* the index of the rule in that policy */
 	size_t n_isolating;
 	const struct object *const *isolating;
 	const struct object *excess; /* one of these is beyond the bounds, and allows nothing */
@@ -129,15 +136,15 @@ struct judgement {
 	struct ruling sides[DIRECTIONS]; /* EGRESS of the sender, INGRESS of the receiver */
 };
 
-/* For any two ends, on this node or not, straight from the facts: it does not read the filter.
- * `same_node`: the sender is the node on which the receiver runs. */
+/* Evaluates a flow between any two addresses, local or remote, from the policies and without the
+ * filter. `same_node` means that the sender is the node on which the receiver runs. */
 void policies_judge(const struct policies *policies, const struct flow *flow, bool same_node,
 		    struct arena *arena, struct judgement *ret);
 
 /* ---- format.c */
 
 const char *acl_format_labels(struct out *out, const struct labels *labels);
-/* As kubectl takes it after -l; empty if it selects all. */
+/* Uses the syntax of `kubectl -l`. The result is empty if the selector matches everything. */
 const char *acl_format_selector(struct out *out, const struct selector *selector);
 /* "app=web or 192.0.2.0/24 on tcp/80" */
 const char *acl_format_rule(struct out *out, const struct policy_rule *rule);

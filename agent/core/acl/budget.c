@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides which sets get their elements. The sets of one namespace's pods share a budget of
- * elements, and one of the effort to find them (policy.md 2.1). A set starves if all namespaces
- * that use it are beyond a budget. The sums are made set by set, and end with the budget: the other
- * sets are never looked at, so the budget also bounds the work of noticing that it is spent.
+ * Limits the memory and CPU time that one namespace's address sets can use (policy.md 2.1). The
+ * sets of its pods share one budget for their elements, and one for the effort of computing them. A
+ * set is emptied if every namespace that uses it is over a budget. No further set is computed once
+ * a budget is spent, so the check itself has a bounded cost.
  */
 #include "core/acl/private.h"
 
@@ -47,7 +47,8 @@ static void pay_for_chain(const struct policies *policies, struct chain *chain,
 	}
 }
 
-/* Clears `counted`. An empty set must only ever allow less. */
+/* Clears `counted`. Only sets of ALLOW rules may be emptied, because an empty set in another rule
+ * could allow more traffic. */
 static void feed_chain(struct chain *chain, bool affordable)
 {
 	if (!chain || !chain->counted)

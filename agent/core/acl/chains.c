@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Compiles the policies of each local pod into one chain for each direction, and knows beforehand
- * what that will cost. Pods with the same policies and port numbers share their chains.
+ * Compiles the policies of each local pod into one chain for each direction, and estimates a
+ * policy's cost before it is compiled. Pods with the same policies and port numbers share their
+ * chains.
  */
 #include "core/acl/private.h"
 
 #include "base/xalloc.h"
 #include "core/api/mutants.h"
 
-/* The sets of a rule, or of one of its ports. Naming a set hashes all its peers, so
- * chains_settle() does that once, however many pods have the rule. */
+/* Caches the sets of a rule, or of one of its ports, during chains_settle(). A set's id is a hash
+ * of all the rule's peers, which is too expensive to compute again for each pod. */
 struct rule_sets {
 	const void *of;
-	size_t n; /* without peers 1, and the set is NULL: everybody */
+	size_t n; /* a rule without peers has one NULL set, which matches any address */
 	struct set *at[RECIPES_MAX];
 };
 
@@ -24,13 +25,14 @@ struct draft {
 	size_t cap_rules, cap_sets;
 };
 
-/* The sender's chain needs a set of what the receivers call so. */
+/* In an egress rule, each destination pod may give another number to a named port. Such a rule
+ * needs a set of addresses with ports. */
 static bool is_named_by_peers(const struct policy_port *port, enum direction direction)
 {
 	return direction == EGRESS && port->name[0];
 }
 
-/* The sets that together are a rule's peers. `port`: one that is named by peers, or NULL. */
+/* Lists the sets whose union is the rule's peers. `port` is a named egress port, or NULL. */
 static size_t list_recipes(const struct policy_rule *rule, enum direction direction,
 			   const struct policy_port *port, struct recipe ret[static RECIPES_MAX])
 {
@@ -213,7 +215,7 @@ static void compile_policy(struct draft *draft, const struct choice *choice)
 	}
 }
 
-/* It covers the policies too: a refusal names those of its chain. */
+/* The id also covers the policies, because the log of a denied packet finds them by the chain. */
 static uint64_t chain_id(const struct chain *chain, const struct choices *choices)
 {
 	crypto_generichash_state state;
@@ -234,7 +236,7 @@ static uint64_t chain_id(const struct chain *chain, const struct choices *choice
 	return id_end(&state, 1 + chain->direction);
 }
 
-/* ---- a chain's life */
+/* ---- the table of chains */
 
 static size_t chain_index(const struct policies *policies, uint64_t id)
 {
@@ -275,7 +277,7 @@ void local_drop_chains(struct policies *policies, struct local *local)
 	}
 }
 
-/* Takes a reference. NULL: all is allowed. */
+/* Compiles the pod's chain, and takes a reference. Returns NULL if all traffic is allowed. */
 static struct chain *hold_chain(struct policies *policies, struct sorted *known,
 				const struct local *local, enum direction direction)
 {
@@ -392,7 +394,8 @@ static bool add_pod_demands(struct demand_sum *sum, const struct local *first,
 	return true;
 }
 
-/* Pods that have their rules come first, so a new pod closes only itself. */
+/* Pods that fitted the budget before are served first, so a new pod cannot cut off a running
+ * one. */
 static void share_budget(struct local *first)
 {
 	struct demand_sum sum = { 0 };
@@ -425,7 +428,8 @@ static void settle_namespaces(struct policies *policies, struct sorted *known)
 	}
 }
 
-/* True: only pods without chains have come or gone, so no budget has changed. */
+/* The fast path of ADD and DEL. Returns true if only pods without chains have come or gone, so that
+ * no budget has changed. */
 static bool settle_newcomer(struct policies *policies, struct sorted *known)
 {
 	struct local *local = policies->newcomer;

@@ -30,7 +30,7 @@ static struct filter_range range_of(struct ip_prefix prefix)
 	return range;
 }
 
-/* step: 1 or -1. It wraps at the ends. */
+/* Returns the next (step 1) or previous (step -1) address, and wraps around at the ends. */
 static struct ip ip_beside(struct ip ip, int step)
 {
 	for (size_t i = ip.len; i-- > 0;) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Parts of policies in words, for explanations and the log. Tenants write policies of any size, so
- * a text that would exceed ACL_FORMAT_MAX ends in "...". Results lie in the step's arena.
+ * Formats parts of policies for `weftctl policy` and the log. Tenants write policies of any size,
+ * so a text that would exceed ACL_FORMAT_MAX ends in "...". Results are in the step's arena.
  */
 #include "core/acl/private.h"
 
@@ -11,7 +11,7 @@
 #include "base/text.h"
 
 struct phrase {
-	size_t len; /* above ACL_FORMAT_MAX: it is cut, and takes no more */
+	size_t len; /* above ACL_FORMAT_MAX: the text is truncated */
 	char text[ACL_FORMAT_MAX + 1];
 };
 

@@ -15,16 +15,17 @@
 #include "base/text.h"
 #include "base/xalloc.h"
 
-enum { UNLABELLED = 0xffff }; /* as n; nothing follows */
+enum { UNLABELLED = 0xffff }; /* in place of n; the encoding ends there */
 
 enum { BORROWED = 0x8000 };
 
-/* One allocation. Its pieces are each label's key and value, then the ports as they travel. */
+/* An identity and its strings in one allocation. The pieces are the key and the value of each
+ * label, and then the encoded ports. */
 struct stored_identity {
 	struct held_identity held;
 	struct stored_identity *pattern; /* or NULL */
 	uint32_t refs;
-	uint32_t users;    /* of this memory: its borrowers, and itself while it has references */
+	uint32_t users;    /* identities that borrow from this one, plus 1 while refs > 0 */
 	uint16_t pieces[]; /* offsets from this struct; with BORROWED, from the pattern */
 };
 
@@ -117,7 +118,7 @@ struct bytes identity_pack(const struct kind *kind, struct arena *arena)
 	return (struct bytes){ copy, copy ? w.len : 0 };
 }
 
-/* Printable ASCII, since it may reach a terminal. */
+/* Accepts only printable ASCII, because the text may be shown on a terminal. */
 static const char *read_text(struct reader *r, size_t min, size_t max)
 {
 	size_t left = r->left;
@@ -130,7 +131,7 @@ static const char *read_text(struct reader *r, size_t min, size_t max)
 	return good ? (const char *)text.data : "";
 }
 
-/* Without arrays it only checks and counts. */
+/* If `labels` and `ports` are NULL, this only validates the bytes and counts the items. */
 static bool read_identity(struct bytes bytes, struct label *labels, struct named_port *ports,
 			  struct kind *ret, bool *ret_unlabelled)
 {
@@ -185,7 +186,7 @@ static const char *piece_at(const struct stored_identity *stored, size_t i)
 	return (const char *)(at & BORROWED ? stored->pattern : stored) + at % BORROWED;
 }
 
-/* The piece that is this key; SIZE_MAX: none. */
+/* Returns the index of the piece with this key, or SIZE_MAX. */
 static size_t find_key(const struct stored_identity *stored, const char *key)
 {
 	size_t n = stored->held.n_labels;
@@ -248,9 +249,9 @@ size_t identity_weight(const struct held_identity *kind)
 	return kind->len + ITEM_WEIGHT * ((size_t)kind->n_labels + kind->n_ports);
 }
 
-/* An identity in the making. */
+/* An identity is laid out twice: first to measure its size, then to fill the allocation. */
 struct identity_layout {
-	struct stored_identity *stored; /* NULL while it measures */
+	struct stored_identity *stored; /* NULL in the first pass */
 	const struct stored_identity *pattern;
 	size_t n_pieces, size;
 };
@@ -295,8 +296,9 @@ static size_t lay_out_identity(const struct kind *kind, const struct stored_iden
 	return layout.size;
 }
 
-/* A borrower may be the last to keep its pattern in memory. So the two together must not exceed
- * the borrower's weight, which bounds what a liar costs. */
+/* A borrower can keep its pattern in memory after all other users have gone. So the two together
+ * must not exceed the borrower's weight, which limits the memory that a malicious peer can
+ * occupy. */
 static bool should_borrow(const struct held_identity *held, const struct kind *kind,
 			  const struct stored_identity *pattern)
 {

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Holds the sets that local pods' chains use. A set is the union of one rule's peers, so a rule
- * costs its peers plus its ports, not their product. A changed address asks each set once; a new
- * set asks each identity of the namespaces that it selects once.
+ * Holds the address sets that the chains of local pods use. A set is the union of one rule's peers,
+ * so the cost of a rule is the sum of its peers and ports, not their product. A changed address is
+ * tested once against each set. A new set is tested once against each identity in the namespaces
+ * that it selects.
  */
 #include "core/acl/private.h"
 
@@ -95,7 +96,7 @@ static uint64_t recipe_id(const struct recipe *recipe)
 	return id_end(&state, 1 + recipe->type * 3 + (recipe->family + 4U) / 8);
 }
 
-/* ---- a set's life */
+/* ---- the table of sets */
 
 static size_t set_index(const struct policies *policies, uint64_t id)
 {
@@ -109,7 +110,7 @@ struct set *set_find(const struct policies *policies, uint64_t id)
 	return set && set->id == id ? set : NULL;
 }
 
-/* The bits that every pod has which this selects. */
+/* Returns the Bloom filter bits that a pod must have to match this selector. */
 static uint64_t selector_sketch(const struct selector *selector)
 {
 	uint64_t sketch = 0;
@@ -368,7 +369,7 @@ void sets_outdate(struct policies *policies)
 	policies->outdated = true;
 }
 
-/* ---- a set made anew */
+/* ---- rebuilding a set */
 
 static void add_element(struct element_list *list, struct filter_element element)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Says what the facts mean (policy.md 2): whom a selector selects, which policies have a say about
- * a pod, and whether a flow is allowed. Sets and chains are made with the same functions. Where a
- * fact is missing, only what holds for every value of it allows.
+ * The semantics of network policy (policy.md 2): what a selector matches, which policies apply to a
+ * pod, and whether a flow is allowed. Sets and chains are built with the same functions. If labels
+ * are unknown, traffic is allowed only if it would be allowed with any labels.
  */
 #include "core/acl/private.h"
 
@@ -18,7 +18,7 @@ static const char *label_value(const struct labels *labels, const char *key)
 	return label ? label->value : NULL;
 }
 
-/* value: NULL without the key. */
+/* `value` is NULL if the object has no label with the requirement's key. */
 static bool requirement_holds(const struct requirement *requirement, const char *value)
 {
 	bool listed = false;
@@ -271,7 +271,7 @@ static bool rule_matches(const struct question *q, const struct policy_rule *rul
 	return peer && port;
 }
 
-/* False: none of its rules matches. */
+/* Finds the policy's first rule that matches the flow. Returns false if there is none. */
 static bool ask_policy(const struct question *q, const struct choice *choice,
 		       enum direction direction, size_t *ret_rule, enum rule_action *ret_action)
 {

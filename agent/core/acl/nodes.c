@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Holds each node address with its node's address outside the range. There is one for every owned
- * block, so each family has a flat table: an entry is the node address, then 4 or 16 bytes.
+ * Maps node addresses to underlay addresses, so that an ipBlock can match traffic from a node.
+ * Every owned block has an entry. To save memory, each family has a packed table whose entries are
+ * the node address and then 4 or 16 bytes.
  */
 #include "core/acl/private.h"
 
@@ -25,7 +26,7 @@ static struct ip entry_outside(const uint32_t *entry, size_t table)
 	return outside;
 }
 
-/* Gives the place that the address has, or would have. */
+/* *ret receives the index at which the address is, or would be inserted. */
 static bool find_entry(const struct policies *policies, size_t table, uint32_t ip, size_t *ret)
 {
 	size_t n = policies->nodes[table].n;

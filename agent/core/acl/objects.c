@@ -17,7 +17,7 @@
  */
 
 struct room {
-	uint8_t *base; /* NULL while it measures */
+	uint8_t *base; /* NULL in the first pass */
 	size_t used;
 };
 
@@ -189,7 +189,7 @@ static struct stored_object *make_stored(const struct object *object)
 	return stored;
 }
 
-/* Its source is what wire/k8s/objects makes of a policy that is too large. */
+/* The stub gets the same JSON that wire/k8s/objects.c produces for a policy that is too large. */
 static struct stored_object *make_stub(const char *ns, const char *name, const char *trouble)
 {
 	struct object stub = { .type = OBJECT_POLICY, .ns = ns, .name = name, .trouble = trouble };
@@ -279,7 +279,8 @@ static bool put_namespace(struct policies *policies, struct space *space,
 		stored->space = space_hold(policies, space->name);
 		sorted_insert(objects, i, stored);
 	}
-	/* With a part of its labels, a namespace would match more than it should. */
+	/* Incomplete labels count as unknown, because they could match more selectors than they
+	 * should. */
 	sets_relabel(policies, space,
 		     stored && !object->trouble[0] ? &stored->object.labels : NULL);
 	if (old)

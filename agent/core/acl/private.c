@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What all files of core/acl/acl need: finds who has an address, and notes what has changed. */
+/* Helpers for all files of acl/: looks up pods and addresses, and lists the filter's changes. */
 #include "core/acl/private.h"
 
 enum { CHANGES_MAX = 4096 };

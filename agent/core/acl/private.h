@@ -8,24 +8,10 @@
 enum { ACL_FORMAT_MAX = 200 };
 
 /*
- * The inside of core/acl/acl, for its own files. Each calls only those below it:
+ * A changed address updates the sets at once. All other inputs only mark pods and sets as outdated,
+ * and policies_lend() rebuilds these. So a list of 1,000 policies is compiled only once.
  *
- *	policy          changes who has which address
- *	policy_objects  policies and namespaces' labels
- *	policy_filter   lends the filter
- *	policy_chains   the filter's chains
- *	policy_budgets  which sets get their elements
- *	policy_sets     the filter's sets
- *	policy_judge    what the facts mean: selectors, the policies of a pod, policies_judge()
- *	policy_state    finds addresses, and lists changes
- *	policy_nodes    node addresses
- *	policy_kinds    identities and namespaces, each held once
- *	policy_copy     copies objects
- *	policy_ranges   merges ipBlocks
- *
- * A changed address updates the sets at once. All other facts only mark pods and sets as outdated,
- * and policies_lend() makes these anew: a list of 1,000 policies is compiled once. Tables are
- * sorted arrays, because strangers choose the keys.
+ * The tables are sorted arrays and not hash tables, because untrusted tenants choose the keys.
  */
 
 enum { /* policy.md 2.1 */
@@ -36,7 +22,7 @@ enum { /* policy.md 2.1 */
        SPACE_TERMS_MAX = 16384,
        SPACE_NETWORKS_MAX = 32768,
        SPACE_ELEMENTS_MAX = 1 << 18, /* Kubernetes allows 150,000 pods */
-       SPACE_EFFORT_MAX = 1 << 24,   /* a look at a pod's sketch is 1 */
+       SPACE_EFFORT_MAX = 1 << 24,   /* one test of a pod's Bloom filter costs 1 */
        TERM_EFFORT = 8,
        SPACE_POLICIES_MAX = 4096,
        SPACE_POLICIES_MIN = 16, /* if all namespaces together have POLICIES_MAX */
@@ -68,7 +54,7 @@ struct space {
 	size_t refs;
 	struct stored_identity *pattern; /* its newest identity that borrows no text, or NULL */
 	const struct labels *labels;     /* its object's, or NULL */
-	/* its pods on all nodes; those of one identity stand together */
+	/* its pods on all nodes, sorted by identity and then by address */
 	struct resident *residents;
 	size_t n_residents, cap_residents;
 	size_t n_policies, policy_bytes;
@@ -76,7 +62,7 @@ struct space {
 	char name[];
 };
 
-/* What a policy's sets and rules would take, at most. */
+/* Upper bounds for the size of a policy's sets and rules. A term is one comparison of labels. */
 struct policy_cost {
 	size_t subject_terms, terms, networks;
 	size_t rules[DIRECTIONS];
@@ -109,10 +95,10 @@ struct local {
 	const struct held_identity *kind; /* NULL: not even its namespace is known */
 	struct chain *chains[DIRECTIONS];
 	bool open;
-	bool outdated;     /* its chains */
-	bool lent;         /* it has had its chains made: only then is it in the filter */
+	bool outdated;     /* its chains must be compiled again */
+	bool lent;         /* its chains were compiled, so it appears in the filter */
 	bool muted;        /* beyond SPACE_RULES_MAX or SPACE_SETS_MAX: its chains allow nothing */
-	bool fits, senior; /* share_budget(): now, and the time before */
+	bool fits, senior; /* it fits its namespace's budget now; it did before */
 	struct demand {
 		uint64_t chain;
 		size_t n_rules;
@@ -122,14 +108,15 @@ struct local {
 	struct local *sibling;  /* the next one, or NULL */
 };
 
-/* Who has an address. At most one is set. */
+/* The owner of an address: a pod or a node. At most one member is set. */
 struct holder {
 	const struct held_identity *kind;
 	struct ip node; /* its address outside the range */
 };
 
-/* Which set a rule needs. Sets without a family are made of its selectors, the others of its
- * ipBlocks: FILTER_ADDRESSES then has the nodes that these name. */
+/* Defines a set that a rule needs. With family 0, the set comes from the rule's selectors, and
+ * otherwise from its ipBlocks. A FILTER_ADDRESSES set with a family holds the node addresses of the
+ * nodes whose underlay address is in those ipBlocks. */
 struct recipe {
 	enum filter_set_type type;
 	uint8_t family;
@@ -148,11 +135,12 @@ struct element_list {
 	size_t n, cap;
 };
 
-/* Each step costs more than the one before. A starved set may stay at any of them. */
+/* How much of a set is up to date. Each level costs more to compute than the one before, so a set
+ * that is over the budget may stay at any level. */
 enum set_knowledge {
 	SET_OUTDATED,
-	SET_WEIGHED,  /* `effort` follows the facts */
-	SET_MEASURED, /* `size` does too, and the elements unless it is starved */
+	SET_WEIGHED,  /* `effort` is up to date */
+	SET_MEASURED, /* so is `size`, and so are the elements unless the set is emptied */
 };
 
 struct set {
@@ -162,12 +150,13 @@ struct set {
 	bool at_home;         /* only pods of recipe.home can be in it */
 	enum set_knowledge knowledge;
 	bool lent;
-	uint64_t needs[NEEDS_MAX]; /* a pod in it has all bits of one of these in its sketch */
-	size_t terms;              /* comparisons for one pod, at most; 0: it holds no pods */
-	uint64_t effort;           /* of finding its pods in the namespaces that it selects */
-	size_t size;               /* the elements that it should have */
-	bool starved;              /* beyond the budgets: it is empty, whatever its size */
-	bool fed, counted;         /* scratch of sets_settle(), like the next two */
+	/* A pod can be in the set only if its Bloom filter has all bits of one of these. */
+	uint64_t needs[NEEDS_MAX];
+	size_t terms;      /* comparisons for one pod, at most; 0: it holds no pods */
+	uint64_t effort;   /* of finding its pods in the namespaces that it selects */
+	size_t size;       /* the elements that it should have */
+	bool starved;      /* over the budget: it has no elements, whatever `size` is */
+	bool fed, counted; /* scratch of sets_settle(), like the next two */
 	bool has_fresh;
 	struct element_list fresh;
 	struct filter_element *elements; /* by address */
@@ -204,9 +193,11 @@ struct policies {
 
 	struct sorted sets, chains; /* by id */
 	size_t n_inhabited;         /* namespaces with pods */
-	bool over_budget;           /* some set is starved */
-	bool outdated;              /* some pod or set, or a fact that filter.knows tells */
-	struct local *newcomer;     /* a pod that is outdated, and has not set `outdated` */
+	bool over_budget;           /* some set is emptied */
+	bool outdated;              /* a pod, a set or the map `known` has changed */
+	/* One new pod that has not set `outdated`. It is compiled alone if possible, which keeps
+	 * ADD fast. */
+	struct local *newcomer;
 	struct filter_change *changes;
 	size_t n_changes, cap_changes;
 	bool too_many;
@@ -217,27 +208,28 @@ static inline void *sorted_at(const struct sorted *sorted, size_t i)
 	return i < sorted->n ? sorted->at[i] : NULL;
 }
 
-/* Where it is in its table, or would be. */
+/* These three return the index at which the key is, or would be inserted. */
 size_t local_index(const struct policies *policies, const char *host_if);
 size_t local_index_by_ip(const struct policies *policies, uint32_t ip, const char *host_if);
 size_t remote_index(const struct policies *policies, uint32_t base);
 struct local *local_named(const struct policies *policies, const char *host_if);
 struct local *local_at(const struct policies *policies, uint32_t ip);
 struct holder holder_at(const struct policies *policies, uint32_t ip);
-/* An IPv4 address itself, or the one whose IPv6 twin this is; else 0. */
+/* Returns the IPv4 address itself, or the one from which this IPv6 address is derived, or 0. */
 uint32_t policies_ip4(const struct policies *policies, const struct ip *ip);
-/* Those of one namespace and those without any; NULL: all. */
+/* Marks as outdated the local pods of this namespace, and those whose namespace is unknown. NULL
+ * marks all local pods. */
 void locals_outdate(struct policies *policies, const struct space *space);
 /* Sets `leads` and `sibling`. A pod without a namespace is a group of its own. */
 void locals_group(struct policies *policies);
 void filter_note(struct policies *policies, struct filter_change change);
 void filter_note_pod(struct policies *policies, const struct local *local);
 
-/* None: this is no node address. */
+/* Returns the underlay address for a node address, or an empty address. */
 struct ip node_outside(const struct policies *policies, uint32_t ip);
-/* Node addresses, in no order; 0 behind the last. */
+/* Returns node address `i`, in no particular order, or 0 after the last one. */
 uint32_t node_at(const struct policies *policies, size_t i, struct ip *ret_outside);
-/* Adds or replaces it; removes it if `outside` is none. */
+/* Adds or replaces the entry. An empty `outside` removes it. */
 void node_put(struct policies *policies, uint32_t ip, struct ip outside);
 
 void sorted_insert(struct sorted *sorted, size_t i, void *item);
@@ -247,24 +239,24 @@ void sorted_free(struct sorted *sorted);
 struct space *space_hold(struct policies *policies, const char *name);
 void space_release(struct policies *policies, struct space *space); /* or NULL */
 struct named_port identity_port_at(const struct held_identity *kind, size_t i);
-/* A sketch is a Bloom filter of labels: two bits for each. It spares most comparisons of texts. */
+/* Returns the label's two bits in a 64-bit Bloom filter, which avoids most string comparisons. */
 uint64_t label_sketch(const char *key, const char *value);
-/* Another reference; NULL stays NULL. */
+/* Takes another reference. NULL is allowed. */
 const struct held_identity *identity_share(const struct held_identity *kind);
-/* Frees identities and namespaces, whoever holds them. */
+/* Frees all identities and namespaces, even those that still have references. */
 void identities_done(struct policies *policies);
 
-/* ---- objects.c. Each result is one allocation that begins with `head` zeroed bytes. */
+/* Makes a deep copy in one allocation, which begins with `head` zeroed bytes for the caller. */
 
 void *peers_copy(const struct policy_peer *peers, size_t n, size_t head,
 		 const struct policy_peer **ret);
 
-/* The policies that have a say about one pod and direction, in the order in which they have it. */
+/* The policies that apply to one pod and direction, in the order of evaluation. */
 struct choices {
 	struct choice {
 		const struct stored_object *stored;
-		bool excess; /* it is beyond the bounds */
-		bool mute;   /* so, or it may not select the pod: it allows nothing */
+		bool excess; /* the policy exceeds a limit */
+		bool mute;   /* it allows nothing: `excess`, or it may not select the pod */
 	} * items;
 	size_t n, cap;
 	bool isolated;
@@ -279,7 +271,7 @@ enum rule_effect choice_effect(const struct choice *choice, const struct policy_
 size_t choices_isolating(const struct choices *choices, struct arena *arena,
 			 const struct object *const **ret);
 size_t selector_terms(const struct selector *selector);
-/* The peer itself, and the values of its selectors. */
+/* Counts one term for the peer, and one for each value of its selectors. */
 size_t peer_terms(const struct policy_peer *peer);
 bool peer_has_space(const struct policies *policies, const struct policy_peer *peer,
 		    const struct space *home, const struct space *space);
@@ -288,30 +280,31 @@ bool peer_has_identity(const struct policies *policies, const struct policy_peer
 /* The number that this pod gives to the port's name; 0: none. */
 uint16_t identity_port(const struct held_identity *kind, const struct policy_port *port);
 
-/* Of the peers' ipBlocks; the caller frees them. */
+/* Merges the peers' ipBlocks into sorted ranges. The caller frees the result. */
 struct filter_range *ranges_make(const struct policy_peer *peers, size_t n, size_t *ret_n);
 bool ranges_have(const struct filter_range *ranges, size_t n, const struct ip *ip);
 
 void id_begin(crypto_generichash_state *state);
 void id_add_number(crypto_generichash_state *state, uint64_t number);
 void id_add_text(crypto_generichash_state *state, const char *text);
-/* `sort` is 1 to 15: two sorts never share an id, even if a tenant finds a collision. */
+/* `sort` (1 to 15) becomes the low bits of the id. So objects of different types never share an id,
+ * even if a tenant finds a hash collision. */
 uint64_t id_end(crypto_generichash_state *state, unsigned sort);
 
 bool recipe_takes(const struct recipe *recipe, const struct policy_peer *peer);
 struct set *set_find(const struct policies *policies, uint64_t id);
-/* Or finds it. A set that no rule refers to lives until sets_settle(). */
+/* Finds or creates the set. sets_settle() frees it if no rule refers to it by then. */
 struct set *set_make(struct policies *policies, const struct recipe *recipe);
 bool set_has(const struct set *set, struct filter_element element);
 void sets_update(struct policies *policies, uint32_t ip, struct holder before, struct holder after);
 void sets_relabel(struct policies *policies, struct space *space, const struct labels *labels);
 void sets_outdate(struct policies *policies);
-/* What set_measure() takes; a lower bound while the set is outdated. */
+/* Returns the cost of set_measure(). For an outdated set, this is only a lower bound. */
 uint64_t set_effort(const struct policies *policies, const struct set *set);
 void set_weigh(const struct policies *policies, struct set *set);
-/* Finds its elements, and puts them into `fresh`. */
+/* Computes the set's elements into `fresh`. */
 void set_measure(const struct policies *policies, struct set *set);
-/* Gives it its elements, or none. */
+/* Installs the set's elements if the budget allows them, and empties the set if not. */
 void set_feed(struct policies *policies, struct set *set, bool fed);
 void sets_remove_unused(struct policies *policies);
 

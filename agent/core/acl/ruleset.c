@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows the sets and chains as a struct filter, and lists what changed since it was last lent. */
+/* Presents the compiled sets and chains to io/ as a struct filter, with the changes since the last
+ * time. It also explains which limit a namespace has exceeded. */
 #include "core/acl/private.h"
 
 #include "core/api/mutants.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Our own blocks, and which addresses in them are free. A block serves new addresses only while it
- * is confirmed (session.c says when). Inside a block: one 64-bit map, next-fit, a freed address
- * rests. Pure arithmetic: no messages.
+ * Allocates addresses from this node's blocks. A block gives new addresses only while it is
+ * confirmed, which session.c decides. Each block has 64-bit maps, and is searched by next-fit. A
+ * freed address is quarantined, so that packets for the old pod do not reach a new one.
  */
 #include "core/ipam/private.h"
 
@@ -102,8 +102,8 @@ static uint64_t free_map(const struct own_block *block)
 	return ~(block->reserved | block->used | block->quarantined);
 }
 
-/* The first free offset at or after `next`, wrapping: an address comes back as late as the block
- * allows. */
+/* Returns the first free offset at or after `next`, and wraps around. So an address is reused as
+ * late as possible. */
 static uint32_t next_free(const struct own_block *block)
 {
 	uint64_t map = free_map(block);
@@ -126,8 +126,8 @@ static bool has_least_rest(const struct own_block *block, uint32_t offset, struc
 	return instant_reached(now, instant_add_ms(block->freed_at[offset], REST_PRESSED_MS));
 }
 
-/* Under pressure the address that has rested longest goes first, but never before REST_PRESSED_MS.
- */
+/* If no address is free, use the one that has been quarantined longest, but never before
+ * REST_PRESSED_MS. */
 static bool take_rested(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
 {
 	struct own_block *best = NULL;
@@ -269,7 +269,7 @@ static bool may_leave(const struct blocks *blocks, const struct own_block *block
 			     (pressed ? 1 : 2) * blocks_low_water(counts.size - here));
 }
 
-/* Never own[0]: the node's own address is in it. */
+/* own[0] is never released, because it contains the node address. */
 struct surplus blocks_surplus(const struct blocks *blocks, uint32_t first_grant, bool pressed)
 {
 	struct surplus next = { .at = instant_never() };

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Our commands to the ledger, one at a time: ATTACH, ACQUIRE at low water, RELEASE of surplus,
- * LEAVE. session.c says whether we may send one. This module chooses it and sends it to the acting
- * leader until the view shows its effect: a reply alone confirms nothing.
+ * Sends this node's commands to the leader, one at a time: ATTACH, ACQUIRE when few addresses are
+ * free, RELEASE of unused blocks, and LEAVE. A command is repeated until our copy of the signed
+ * ledger shows its effect. A reply alone confirms nothing.
  *
  *   NONE ---begin---> SAVING ---its seq is durable---> OUT ---+
  *    ^                  |  not stored                   |     | sent again: no reply, redirected,
@@ -83,7 +83,8 @@ void client_settle(struct ipam_ctx *ctx)
 		ctx->session.why[0] = '\0';
 }
 
-/* NULL, or why a command cannot go to this leader now. No connection: the leader is this agent. */
+/* Returns why a command cannot be sent to this leader now, or NULL if it can. In that case,
+ * *ret_conn is NULL if this agent is the leader. */
 static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, enum command_op op,
 				struct conn **ret_conn)
 {
@@ -113,7 +114,7 @@ const char *client_leave_obstacle(struct ipam_ctx *ctx)
 	return reach_leader(ctx, ledger_leader(ctx->view), COMMAND_LEAVE, &conn);
 }
 
-/* ---- to begin one */
+/* ---- beginning a command */
 
 static void begin_command(struct ipam_ctx *ctx, const struct command *command)
 {
@@ -127,7 +128,8 @@ static void begin_command(struct ipam_ctx *ctx, const struct command *command)
 	persist_begin(ctx, PERSIST_SEQ);
 }
 
-/* The signed view says so, not a reply. Our uid has no row, so it loses nothing. */
+/* Another node has our tunnel MAC, which is derived from the uid. We trust only the signed ledger
+ * for this. Our uid has no row yet, so nothing is lost by replacing it. */
 static void renew_identity(struct ipam_ctx *ctx, const struct peer_row *rival)
 {
 	(void)out_add(ctx->out, ACTION_NEW_IDENTITY);
@@ -205,8 +207,8 @@ static struct own_block *surplus(const struct ipam_ctx *ctx)
 	return instant_reached(ctx->out->now, next.at) ? next.block : NULL;
 }
 
-/* The last process may have ended before its RELEASE left. That block serves no node until the
- * view shows this session again. */
+/* The previous process may have stored a RELEASE without sending it. No node can use that block
+ * until a later command of this session reaches the ledger. */
 static bool has_open_command(const struct ipam_ctx *ctx)
 {
 	const struct peer_row *row = session_my_row(ctx);
@@ -214,9 +216,9 @@ static bool has_open_command(const struct ipam_ctx *ctx)
 	return row && row->epoch == ctx->session.epoch && row->last_seq < ctx->session.seq;
 }
 
-/* The leader has said so, and the view still shows it. Another request would only make a new
- * version of the ledger, for the leader to sync and for everybody to receive, with the same answer.
- * But only a new command overtakes one that the last process left open. */
+/* Whether the leader has answered NO_SPACE, and the range is still full. Another request would get
+ * the same answer, but would cost a new ledger version that every node must receive. This is false
+ * while the previous process has left a command open, because only a new command replaces it. */
 static bool nothing_is_free(const struct ipam_ctx *ctx)
 {
 	const struct peer_row *row = session_my_row(ctx);
@@ -235,7 +237,8 @@ static void begin_due(struct ipam_ctx *ctx)
 
 	if (ctx->session.leave_wanted && ctx->pods.n)
 		session_stay(ctx, "a pod was attached in the meantime");
-	/* Only the leader can return the blocks that a LEAVE takes off our disk. */
+	/* A LEAVE removes our blocks from node.log, and only the leader can give them back. So
+	 * begin it only while the leader is reachable. */
 	if (ctx->session.leave_wanted && GUARD(leave_in_reach, !client_leave_obstacle(ctx))) {
 		ctx->session.leave_begun = true;
 		command.op = COMMAND_LEAVE;
@@ -276,7 +279,7 @@ void client_overtake_leave(struct ipam_ctx *ctx)
 	begin_command(ctx, &(struct command){ .op = COMMAND_RELEASE }); /* of nothing */
 }
 
-/* ---- to send it */
+/* ---- sending the command */
 
 static void send_command(struct ipam_ctx *ctx)
 {
@@ -310,7 +313,7 @@ static void send_command(struct ipam_ctx *ctx)
 	message = out_alloc(ctx->out, sizeof(*message));
 	message->type = MESSAGE_COMMAND;
 	message->command = orders->command;
-	/* Any host could repeat the proof there, under our uid. */
+	/* On an unauthenticated connection, any host could replay the proof under our uid. */
 	if (orders->command.op == COMMAND_ATTACH && conn->key_id == KEY_ID_NONE)
 		message->command.attach.proof = (struct machine_proof){ 0 };
 	if (orders->command.op == COMMAND_ATTACH &&
@@ -343,10 +346,11 @@ static bool may_begin(const struct ipam_ctx *ctx)
 
 static bool may_attach(const struct ipam_ctx *ctx)
 {
-	/* `holds` needs a view that shows our blocks. */
+	/* The ATTACH lists the blocks of our pods, so it needs a ledger version that has them. */
 	if (ctx->pods.n && ctx->view->version < ctx->durable.node.confirmed_in)
 		return false;
-	/* A copy with our memory has our boot: the leader would accept both in turn, for ever. */
+	/* A clone of this running machine has our boot id. The leader would attach the clone and us
+	 * in turn, for ever. */
 	if (!GUARD(attach_without_twin, !duplicate_id_alarm(ctx->node) || !node_own_row(ctx->node)))
 		return false;
 	/* Our row must say where we listen, and a machine that boots may not know that yet. */

@@ -43,13 +43,13 @@ struct own_block {
 	uint32_t index;
 	uint32_t base; /* first address */
 	bool confirmed;
-	bool leaving;      /* "not mine any more": durable or about to be; nothing new */
+	bool leaving;      /* it is being released, and gives no new addresses */
 	uint64_t reserved; /* never given: offset 1, first and last of the range */
-	uint64_t used;     /* a record holds it */
+	uint64_t used;     /* by pods; in each map, bit i is address i */
 	uint64_t quarantined;
 	struct instant freed_at[BLOCK_SIZE];
 	uint8_t next;               /* next-fit starts here */
-	struct instant empty_since; /* no use, nothing rests; never: it has */
+	struct instant empty_since; /* never: some address is used or quarantined */
 };
 
 struct blocks {
@@ -66,24 +66,26 @@ bool blocks_is_reserved(struct prefix range, uint32_t ip);
 struct own_block *blocks_find(const struct blocks *blocks, uint32_t index);
 struct own_block *blocks_of_ip(const struct blocks *blocks, uint32_t ip);
 
-/* A free address of a confirmed block, marked used. False: none (then blocks_counts says why). */
+/* Allocates an address from a confirmed block. Returns false if none is available. */
 bool blocks_take(struct blocks *blocks, struct instant now, uint32_t *ret_ip);
 bool blocks_take_exact(struct blocks *blocks, struct instant now, uint32_t ip);
-void blocks_use(struct blocks *blocks,
-		uint32_t ip); /* a record says so; an address outside our blocks is ignored */
-void blocks_free(struct blocks *blocks, uint32_t ip, struct instant now); /* begins to rest */
-void blocks_untake(struct blocks *blocks, uint32_t ip); /* taken and never used: need not rest */
+/* Marks a recorded address as used. An address outside our blocks is ignored. */
+void blocks_use(struct blocks *blocks, uint32_t ip);
+/* Frees the address, and begins its quarantine. */
+void blocks_free(struct blocks *blocks, uint32_t ip, struct instant now);
+/* Returns an address that no pod has used, without a quarantine. */
+void blocks_untake(struct blocks *blocks, uint32_t ip);
 void blocks_rested(struct blocks *blocks, struct instant now);
 
 struct blocks_counts {
-	uint32_t confirmed, size, used, quarantined,
-		free; /* addresses, in confirmed blocks that are not leaving */
+	/* The number of confirmed blocks that are not being released, and of their addresses. */
+	uint32_t confirmed, size, used, quarantined, free;
 };
 struct blocks_counts blocks_count(const struct blocks *blocks);
 
-uint32_t blocks_node_ip(
-	const struct blocks *blocks); /* offset 1 of the block granted earliest; 0: no block */
-/* When the next address has rested. */
+/* Returns the node address, which is offset 1 of our oldest block, or 0 without a block. */
+uint32_t blocks_node_ip(const struct blocks *blocks);
+/* When the next quarantine ends. */
 struct instant blocks_rest_deadline(const struct blocks *blocks);
 
 /* ---- client.c */
@@ -92,8 +94,8 @@ enum client_state { CLIENT_NONE, CLIENT_SAVING, CLIENT_OUT, CLIENT_STATE_COUNT }
 
 void client_init(struct orders *orders);
 void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply);
-/* A connection that was dialled for a command carries it at once: the leader reclaims idle
- * places. */
+/* Sends the command at once if the connection was dialled for it, because the leader closes idle
+ * connections. */
 void client_conn_up(struct ipam_ctx *ctx, const struct conn *conn);
 void client_leader_changed(struct ipam_ctx *ctx);
 /* NULL while no command waits for a leader. */
@@ -117,30 +119,30 @@ void clock_run(struct ipam_ctx *ctx);
 /* ---- ipv6.c */
 
 enum {
-	IPV6_LOOK_MS = 2000, /* of a leader that waits to change the prefix */
+	IPV6_LOOK_MS = 2000, /* a leader retries a change of the prefix so often */
 	IPV6_WARNINGS_MAX = 3,
 };
 
 struct ipv6 {
 	struct prefix48 prefix; /* that this node serves; or none */
 	struct instant look_at;
-	unsigned logged; /* a bit for each trouble */
+	unsigned logged; /* a bit for each error that was logged */
 };
 
-/* Until there is a view, the prefix is that of pods.log, or of an adopted pod. */
+/* Until the ledger arrives, the prefix comes from pods.log, or from an adopted pod. */
 void ipv6_start(struct ipam_ctx *ctx);
 /* True: this node serves another prefix now, or none. */
 bool ipv6_view_changed(struct ipam_ctx *ctx);
-/* Logs new trouble. The leader writes its --v6-prefix into the ledger. */
+/* Logs new errors. On the leader, this also writes --v6-prefix into the ledger. */
 void ipv6_run(struct ipam_ctx *ctx);
 struct instant ipv6_deadline(const struct ipam_ctx *ctx);
 
-/* None: it gets IPv4 alone. */
+/* Returns an empty prefix if a new pod gets only IPv4. */
 struct prefix48 ipv6_for_new_pod(const struct ipam_ctx *ctx);
 /* The address that the pod was given, or none. */
 struct ip ipv6_of_pod(const struct ipam_ctx *ctx, const struct pod *pod);
-/* Why new pods get no IPv6 address despite --families, and what to do; else NULL. Lives until the
- * next step, like the warnings. */
+/* Returns why new pods get no IPv6 address despite --families, and what to do, or NULL. This text
+ * and the warnings are valid until the next step. */
 const char *ipv6_trouble(struct ipam_ctx *ctx);
 size_t ipv6_warnings(struct ipam_ctx *ctx, const char *ret[static IPV6_WARNINGS_MAX]);
 /* The tunnel is too small for IPv6, so running pods are cut off, too. */
@@ -160,25 +162,26 @@ enum persist_step {
 };
 
 struct durable {
-	enum persist_step step; /* whose store is under way */
-	uint64_t tag;           /* of that store */
+	enum persist_step step; /* the write that is in progress */
+	uint64_t tag;           /* of that write */
 	uint64_t n_stores;
 	size_t n_records;        /* in node.log */
 	bool rewrite;            /* node.log met an error: the next store replaces it */
-	struct instant after;    /* a store failed: none before this */
+	struct instant after;    /* after a failed write, the time of the retry */
 	struct record_node node; /* the newest content of node.log */
 	struct record_token token;
 };
 
 void persist_init(struct durable *durable);
-/* A store has finished, perhaps not one of ours. */
+/* Handles the result of a write. A tag that no sequence waits for is ignored. */
 void persist_stored(struct ipam_ctx *ctx, uint64_t tag, int error, const char *text);
-/* Replaces node.log outside the chains; a failure leaves it as it was. False: not now. */
+/* Replaces node.log outside the sequences of persist.c. A failed write leaves the old file. Returns
+ * false if the write cannot begin now. */
 bool persist_rewrite(struct ipam_ctx *ctx, uint64_t tag);
-/* These three write the token outside a chain, and nothing waits for them. */
+/* These three write the continuity token outside a sequence, and nothing waits for the result. */
 void persist_note_ended(struct ipam_ctx *ctx);
 void persist_note_clock(struct ipam_ctx *ctx);
-void persist_run(struct ipam_ctx *ctx); /* renews its mark */
+void persist_run(struct ipam_ctx *ctx); /* renews the token's timestamp */
 struct instant persist_deadline(const struct ipam_ctx *ctx);
 
 #define PERSIST_TAG (UINT64_C(2) << 56)
@@ -197,14 +200,15 @@ enum pod_state {
 
 enum {
 	POD_REWRITE_MS = 5000,
-	POD_NO_END_MS = 300000, /* without a host veth it waits this long for its DEL */
-	/* The same for a host veth that went while no agent ran: the CNI program then removed it
-	 * itself and does not repeat its DEL (cni-shim/main.c). This is long enough for an ADD that
-	 * had got no further than its record to be repeated, and to keep its address. */
+	POD_NO_END_MS = 300000, /* a pod without a host veth waits so long for its DEL */
+	/* The same, if the host veth disappeared while no agent ran. The CNI program has then
+	 * removed it, and no DEL will follow (cni-shim/main.c). The short wait lets an interrupted
+	 * ADD be retried with the same address. */
 	POD_NO_END_EARLIER_MS = 500,
 };
 
-/* Small: a node holds one for every pod, and its strings are as long as they are. */
+/* One interface of a local pod. Its strings follow the struct at their real length, to save
+ * memory. */
 struct pod {
 	const char *container_id, *ifname; /* the key; these four are in `strings` */
 	const char *name;                  /* "namespace/name", or empty */
@@ -217,25 +221,24 @@ struct pod {
 	struct prefix48 prefix6; /* of its IPv6 address, or none */
 	enum pod_state state;
 	bool has_end; /* its host veth exists, as far as we know */
-	bool earlier; /* the record is from an earlier life of the agent: that ADD may never have
-			    been answered */
-	bool kept; /* as it was, until all facts of network policy are known (policy/enforce.c) */
-	bool collected;       /* by the last GC */
+	bool earlier; /* an earlier process recorded it, and may not have answered the ADD */
+	bool kept;    /* it keeps its old rules until all policy data is known (policy/enforce.c) */
+	bool collected;       /* the last GC chose it for removal */
 	bool suspect, orphan; /* policy/orphans.c */
-	uint32_t client;      /* whose ADD this is, 0: nobody waits */
-	uint32_t job;         /* of the wiring or unwiring under way, 0: none */
+	uint32_t client;      /* waits for the ADD or DEL; 0: none */
+	uint32_t job;         /* of the running ATTACH or DETACH; 0: none */
 	uint64_t tag;         /* of the store under way, 0: none */
 	struct instant since; /* in this state */
 	struct instant suspect_since;
-	struct instant no_end_until; /* UP without a host veth: given up then */
-	char *failure;               /* owned; being rolled back: what the ADD is told */
+	struct instant no_end_until; /* when a pod that has lost its host veth is freed */
+	char *failure;               /* owned; the error for an ADD that is being rolled back */
 	struct pod *next_busy;
 	char host_if[IFNAME_LEN_MAX + 1];
 	char uid[POD_UID_MAX + 1]; /* in Kubernetes; or empty */
 	char strings[];
 };
 
-/* For people. */
+/* The name of the pod in messages. */
 static inline const char *pod_title(const struct pod *pod)
 {
 	return pod->name[0] ? pod->name : pod->container_id;
@@ -246,7 +249,7 @@ static inline bool pod_lost_veth(const struct pod *pod)
 	return pod->state == POD_UP && !pod->has_end;
 }
 
-/* It has an IPv6 address with this prefix. */
+/* Whether the pod has an IPv6 address with this prefix. */
 static inline bool pod_is_under(const struct pod *pod, struct prefix48 prefix)
 {
 	return !prefix48_is_none(prefix) && prefix48_eq(pod->prefix6, prefix);
@@ -257,27 +260,27 @@ struct freed_address {
 	struct instant at;
 };
 
-/* A host veth that says whose it is, of a pod that cannot be in the table: its address is of
- * another range, or it is another agent's. It stays until its DEL. */
+/* A foreign veth. Its alias names a pod that cannot be in our table, because the address is in
+ * another range, or the pod belongs to another agent. The veth stays until its DEL. */
 struct left_end {
 	struct host_veth end;
 	uint32_t job;    /* of its removal; 0: nobody has asked for that */
-	uint32_t client; /* who has */
+	uint32_t client; /* waits for the removal */
 };
 
 struct pods {
-	struct policies *policies; /* the core's, which has the pods' kinds */
+	struct policies *policies; /* borrowed; holds the pods' identities */
 	size_t n, cap;
 	struct pod **items; /* owned; in order of (container id, interface) */
 	struct pod *busy;   /* those that are not UP: only they have a client, a job or a tag */
-	struct instant no_end_until; /* no pod's is earlier */
+	struct instant no_end_until; /* no pod's timeout is earlier */
 	uint32_t next_job;
 	uint64_t next_tag;
-	struct instant rewrite_at; /* a record could not be written: the whole log then */
+	struct instant rewrite_at; /* when to rewrite pods.log after a failed write */
 	uint64_t log_records;      /* in pods.log since it was last rewritten */
 	bool has_idle_ports;       /* a pod with hostPorts had no host veth at the last look */
 	size_t n_freed, cap_freed;
-	struct freed_address *freed; /* owned; they rest, in blocks not known to be ours (yet) */
+	struct freed_address *freed; /* owned; quarantined addresses outside our known blocks */
 	size_t n_left;
 	struct left_end *left; /* owned */
 };
@@ -302,16 +305,15 @@ struct mac pod_mac_of(uint32_t ip); /* unless its runtime names another */
 struct mac pod_mac(const struct pod *pod);
 struct mac pod_host_mac(void);
 enum pod_status pod_status_of(const struct pod *pod);
-/* The only way into a state; whatever was under way is not any more. */
+/* Every change of state goes through here. It clears the pod's job and tag. */
 void pod_become(struct pods *pods, struct pod *pod, enum pod_state next, struct instant now);
-/* A pod without a host veth is given up then. */
+/* Sets the time at which a pod without a host veth is freed. */
 void pod_give_up_at(struct pods *pods, struct pod *pod, struct instant at);
 
-/* At start: records read back, oldest first; then, for each block that is known to be ours, what
- * they say of the addresses in it. */
+/* Replays one record of pods.log at the start. Records arrive oldest first. */
 void pods_saved(struct pods *pods, const struct record *record, struct instant now);
 
-/* A freed address begins to rest, whether or not its block is known to be ours. */
+/* Begins the quarantine of a freed address, even if its block is not known to be ours. */
 void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, struct instant at);
 
 /* A request borrows its capabilities, and a pod owns a copy on the heap. caps_free empties them. */
@@ -319,12 +321,12 @@ struct pod_caps caps_copy(const struct pod_caps *caps);
 struct pod_caps caps_copy_into(struct arena *arena, const struct pod_caps *caps);
 void caps_free(struct pod_caps *caps);
 
-/* The log. Each returns or takes the tag under which EVENT_STORED will come. */
+/* Appends the pod's ALLOC or FREE to pods.log. Returns the tag that EVENT_STORED will carry. */
 uint64_t pods_log(struct ipam_ctx *ctx, enum record_type type, const struct pod *pod);
 /* Appends a record for the caller to fill. Pass the tag 0 if nothing waits for the result. */
 struct record *pods_log_append(struct ipam_ctx *ctx, enum record_type type, uint64_t tag);
-void pods_log_view(struct ipam_ctx *ctx); /* nothing waits for this one */
-void pods_run(struct ipam_ctx *ctx);      /* write the log anew when it is time */
+void pods_log_view(struct ipam_ctx *ctx); /* records the ledger version and the IPv6 prefix */
+void pods_run(struct ipam_ctx *ctx);      /* rewrites the log if it is too long or damaged */
 
 #define PODS_TAG       (UINT64_C(3) << 56)
 #define TAG_OWNER(tag) ((tag) & (UINT64_C(0xff) << 56))
@@ -334,9 +336,9 @@ void pods_purge_address(struct ipam_ctx *ctx, uint32_t ip, bool remote);
 
 /* ---- range.c */
 
-/* NULL, or why this agent cannot run on its disk. */
+/* Returns an error message if node.log contradicts the flags, and NULL otherwise. */
 const char *range_start(struct ipam_ctx *ctx);
-/* True: the range is another one now. */
+/* Returns true if the range has changed. */
 bool range_view_changed(struct ipam_ctx *ctx);
 /* `weftctl range`; leader/commands.c brings the leader's reply to the client. */
 void range_request(struct ipam_ctx *ctx, uint32_t client, struct prefix range);
@@ -359,13 +361,12 @@ enum session_state {
 struct session {
 	enum session_state state;
 	uint64_t epoch;
-	uint64_t seq;       /* the last one sent, or about to be and durable */
+	uint64_t seq;       /* of the last command that was sent, or is being stored */
 	uint64_t shown_seq; /* the highest that a view has shown in this session */
 	uint64_t nonce;     /* of the ATTACH under way or the one that began this session */
-	bool continued; /* began by continuity in this process: the row's nonce is an earlier life's
-			 */
-	bool look_again; /* the view changed while a store was under way */
-	bool displaced;  /* another machine took our row, or it was fenced; until we are attached */
+	bool continued;     /* taken over from the previous process, whose nonce the row has */
+	bool look_again;    /* the view changed while a store was under way */
+	bool displaced; /* another machine took our row, or it was fenced; until we are attached */
 	bool leave_wanted;
 	bool leave_begun;      /* a LEAVE may be on its way */
 	uint32_t leave_client; /* waits until the view shows LEFT; 0: none */
@@ -379,7 +380,7 @@ struct ipam_hooks {
 	void (*blocks_changed)(struct core *top);
 	/* ipam_may_own() may give another answer now. */
 	void (*ownership_changed)(struct core *top);
-	/* Steps through our blocks in the ledger by the routes' index. Begin with UINT32_MAX. */
+	/* Iterates over our blocks in the ledger, using route/'s index. Begin with UINT32_MAX. */
 	bool (*next_own_block)(const struct core *top, uint32_t *block);
 	size_t (*waiting_adds)(const struct core *top);
 	/* A waiting ADD names an address in this free block. */
@@ -398,16 +399,17 @@ struct ipam_hooks {
 
 /* Decide from the records that were read back whether the last session continues. */
 void session_start(struct ipam_ctx *ctx);
-void session_run(struct ipam_ctx *ctx); /* what is due: attach, ask for blocks, give back */
+void session_run(struct ipam_ctx *ctx); /* attaches, and acquires or releases blocks */
 void session_view_changed(struct ipam_ctx *ctx);
 /* Leave the cluster for good. The client is answered when the view shows it, or told why not. */
 void session_leave(struct ipam_ctx *ctx, uint32_t client);
 void session_client_gone(struct session *session, uint32_t client);
 struct instant session_deadline(const struct ipam_ctx *ctx);
 
-/* The view shows this session, with every command that we sent. */
+/* Whether our copy of the ledger shows this session, with every command that we have sent. */
 bool session_is_shown(const struct ipam_ctx *ctx);
-/* It does not, and is not older than our blocks: a liar can show any old version. */
+/* Whether the ledger shows that we have lost this block. A version from before the block was
+ * confirmed does not count, because a malicious peer can replay any old version. */
 bool ipam_lost_block(const struct ipam_ctx *ctx, uint32_t index);
 /* False: the block of this address is lost, and a pod there is isolated (protocol.md 3.5). */
 bool ipam_may_own(const struct ipam_ctx *ctx, uint32_t ip);

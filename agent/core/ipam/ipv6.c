@@ -96,8 +96,8 @@ static struct others find_others(const struct ipam_ctx *ctx, enum ipv6_use wante
 	return others;
 }
 
-/* A node whose pods may use the ledger's prefix, or NULL. One leader with a wrong flag must not
- * take their addresses away. */
+/* Returns a node whose pods may use the ledger's prefix, or NULL. The prefix stays while there is
+ * such a node, so that a wrong flag on the leader cannot break running pods. */
 static const char *find_prefix_user(const struct ipam_ctx *ctx)
 {
 	const char *user = find_others(ctx, IPV6_USED).name;
@@ -142,7 +142,7 @@ void ipv6_run(struct ipam_ctx *ctx)
 	command = (struct command){ .uid = ctx->settings->uid,
 				    .op = COMMAND_PREFIX,
 				    .prefix6 = ctx->settings->v6_prefix };
-	(void)leader_submit(ctx->node->leader, 0, &command, ctx->out); /* the next look retries */
+	(void)leader_submit(ctx->node->leader, 0, &command, ctx->out); /* retried at look_at */
 }
 
 /* ---- pods */

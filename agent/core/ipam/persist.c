@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * State that must be on disk, or in /run, before this process acts on it (protocol.md 3.6):
- * node.log (own session and blocks, synced) and the continuity token (in /run). One store at a
- * time, in one of three chains:
+ * Writes the state that must be stored before this process acts on it (protocol.md 3.6). node.log,
+ * on disk, has our session and blocks. The continuity token, in /run, lets the next process of the
+ * same boot continue the session. One write runs at a time, in one of three sequences:
  *
- *              +-> END ---------> ATTACH -------> (ATTACH may leave) ----------+
+ *              +-> END ---------> ATTACH -------> (ATTACH is sent) ------------+
  *              |   token gone     node.log without a session                   |
- *   IDLE ------+-> SEQ ---------> SEQ_TOKEN ----> (the command may leave) -----+--> IDLE
+ *   IDLE ------+-> SEQ ---------> SEQ_TOKEN ----> (the command is sent) -------+--> IDLE
  *              |   node.log       token with its seq                            |
- *              +-> BLOCKS ------> BLOCKS_TOKEN -> (the next life may go on) ---+
+ *              +-> BLOCKS ------> BLOCKS_TOKEN -> (a restart may continue) ----+
  *                  node.log; stored: what it names is confirmed
  *
  *   from everywhere: IDLE when a store fails; session.c and client.c then begin again, not before
  *   DURABLE_RETRY_MS.
  *
- * A process that dies within a chain leaves no token, or one that does not match node.log: the next
- * process attaches again. session.c and client.c begin the chains and are called back after each
- * step.
+ * A process that dies within a sequence leaves no token, or one that does not match node.log, so
+ * the next process attaches again. session.c and client.c begin the sequences, and are called back
+ * after each step.
  */
 #include "core/ipam/private.h"
 
@@ -25,7 +25,7 @@
 enum { NODE_LOG_REWRITE = 256, DURABLE_RETRY_MS = 5000 };
 
 static const struct {
-	bool to_token; /* else to node.log */
+	bool to_token; /* false: the step writes node.log */
 	enum persist_step next;
 } chain[PERSIST_STEP_COUNT] = {
 	[PERSIST_IDLE] = { .next = PERSIST_IDLE },
@@ -104,8 +104,8 @@ void persist_run(struct ipam_ctx *ctx)
 {
 	const struct record_node *node = &ctx->durable.node;
 
-	/* Store a new term at once, even without a session. If that fails, the next chain stores
-	 * it. */
+	/* Store a new term at once, even without a session. If that fails, the next write of
+	 * node.log includes it. */
 	if (node->term != ctx->trust->term || !sign_pk_eq(&node->leader_pk, &ctx->trust->leader_pk))
 		(void)persist_rewrite(ctx, PERSIST_TAG);
 	if (!instant_reached(ctx->out->now, persist_deadline(ctx)))
@@ -127,7 +127,7 @@ static void write_token(struct ipam_ctx *ctx)
 	pods_log_append(ctx, RECORD_TOKEN, durable->tag)->token = durable->token;
 }
 
-/* The blocks that are ours and stay ours. */
+/* Lists our blocks in the record, except those that are being released. */
 static void note_blocks(struct ipam_ctx *ctx)
 {
 	struct record_node *node = &ctx->durable.node;
@@ -148,8 +148,8 @@ static void write_node(struct ipam_ctx *ctx)
 	durable->node.block_len = ctx->settings->block_len;
 	durable->node.epoch = ctx->session.epoch;
 	durable->node.seq = ctx->session.seq;
-	/* Before an ATTACH they stay as they were: the order in which they were granted outlives
-	 * the session, the node address hangs on it. */
+	/* Keep the old list of blocks for an ATTACH. Their order must survive the session, because
+	 * the node address is in the first one. */
 	if (durable->step != PERSIST_ATTACH)
 		note_blocks(ctx);
 	if (durable->step == PERSIST_BLOCKS)
@@ -189,7 +189,7 @@ static void store_failed(struct ipam_ctx *ctx, const char *text)
 	durable->step = PERSIST_IDLE;
 	durable->after = instant_add_ms(ctx->out->now, DURABLE_RETRY_MS);
 	durable->rewrite = true;
-	durable->token.epoch = 0; /* whatever it says in /run, this life has not proven it */
+	durable->token.epoch = 0; /* the token in /run may be stale, so write it again later */
 	client_not_saved(ctx);
 	session_not_durable(ctx);
 }

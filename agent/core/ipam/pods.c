@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Pods: which pod has which address, and how far attaching or detaching has come. This is the table
- * and its log in /run; pod/lifecycle.c moves a pod from state to state, pod/cni.c handles the
- * requests for it. The record in /run is written before a pod is wired, the pod is wired before ADD
- * is answered. One job at a time per pod.
+ * The table of local pods, with their addresses and states, and its log in /run. pod/lifecycle.c
+ * moves a pod from state to state, one operation at a time. The record is written before the pod
+ * gets its veth, and the ADD is answered after that.
  *
- *   (ADD) -> RECORDING -> WIRING -> UP -(DEL)-> UNWIRING -> FREEING -> (gone)
- *               |           |        ^             ^  |
- *               |           +--------|-- refused --+  |
- *               +-> (gone:           +-- not removed -+
- *                   not stored)      UP -> WIRING: the same ADD after a crash
+ *   (ADD) -> RECORDING -> ATTACHING -> UP -(DEL)-> DETACHING -> FREEING -> (gone)
+ *               |           |           ^             ^  |
+ *               |           +-----------|-- refused --+  |
+ *               +-> (gone:              +-- not removed -+
+ *                   not stored)         UP -> ATTACHING: the same ADD after a crash
  *
- *   (recorded by an earlier life, or its host veth found) -> UP
+ *   (recorded by an earlier process, or adopted from its host veth) -> UP
  */
 #include "core/ipam/private.h"
 
@@ -100,7 +99,7 @@ void pod_alias(const struct pod *pod, char ret[static 256])
 	memcpy(ret + id + 1, pod->ifname, name + 1);
 }
 
-/* From the address, so that both ends of a conversation can be told apart in a capture. */
+/* The MAC contains the IPv4 address, so that pods are easy to recognise in a packet capture. */
 struct mac pod_mac_of(uint32_t ip)
 {
 	return (struct mac){ .b = { WEFT_MAC_BEGIN, (uint8_t)(ip >> 24), (uint8_t)(ip >> 16),
@@ -272,9 +271,9 @@ void pods_remove(struct pods *pods, struct pod *pod)
 	pod_free(pods, pod);
 }
 
-/* ---- addresses that rest */
+/* ---- quarantined addresses */
 
-/* And whatever has rested. */
+/* Removes this address from the list, and also every address whose quarantine has ended. */
 static void forget_freed(struct pods *pods, uint32_t ip, struct instant now)
 {
 	for (size_t i = pods->n_freed; i-- > 0;)
@@ -310,7 +309,7 @@ struct record *pods_log_append(struct ipam_ctx *ctx, enum record_type type, uint
 	return record;
 }
 
-/* A record of the step's arena is zeroed. */
+/* The record is already zeroed, so the strings need no terminator. */
 static void fill_record(struct ipam_ctx *ctx, const struct pod *pod, struct record *record)
 {
 	struct record_pod *ret = &record->pod;
@@ -331,7 +330,7 @@ static void fill_record(struct ipam_ctx *ctx, const struct pod *pod, struct reco
 	memcpy(ret->uid, pod->uid, sizeof(ret->uid));
 	if (pod->caps.network) /* An adopted pod has none: its ports are read from the kernel. */
 		ret->caps = caps_copy_into(&ctx->out->arena, &pod->caps);
-	if (pod->kind) /* which the same step may replace */
+	if (pod->kind) /* copied, because this step may still replace the identity */
 		ret->kind = identity_bytes(pod->kind, &ctx->out->arena);
 }
 
@@ -365,7 +364,8 @@ static struct record freed_record(uint32_t ip, struct instant at)
 	return (struct record){ .type = RECORD_FREE, .pod = { .ip = ip, .freed_at = at } };
 }
 
-/* Resting addresses are written as freed, so that they still rest after a restart. */
+/* Quarantined addresses are written as FREE records, so that their quarantine survives a
+ * restart. */
 static size_t rewrite_quarantined(const struct ipam_ctx *ctx, struct record *records)
 {
 	const struct pods *pods = &ctx->pods;
@@ -402,8 +402,8 @@ static void rewrite_log(struct ipam_ctx *ctx)
 		records[n++] = mark;
 	n += rewrite_quarantined(ctx, records + n);
 	for (size_t i = 0; i < pods->n; i++) {
-		/* A pod's FREE may be on its way to the file that this one replaces: it must not
-		 * come back. */
+		/* This pod's FREE may have gone to the file that we replace. Repeat it, or the pod
+		 * would come back at the next start. */
 		bool going = pods->items[i]->state == POD_FREEING;
 
 		records[n].type = going ? RECORD_FREE : RECORD_ALLOC;
@@ -435,8 +435,7 @@ void pods_saved(struct pods *pods, const struct record *record, struct instant n
 		note_freed(pods, record->pod.ip, instant_min(record->pod.freed_at, now));
 		return;
 	}
-	/* A FREE that could not be written (full /run) is implied by the next owner of the address.
-	 */
+	/* A new owner of the address implies a FREE that was lost, for example on a full /run. */
 	old = pods_by_ip(pods, record->pod.ip);
 	if (old)
 		pods_remove(pods, old);

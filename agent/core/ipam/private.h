@@ -14,10 +14,10 @@ struct own_block *blocks_add(struct blocks *blocks, uint32_t index, struct prng 
 			     struct instant now);
 void blocks_remove(struct blocks *blocks, uint32_t index);
 
-/* With fewer free of so many, another block is asked for. */
+/* The low-water mark: with fewer free addresses out of `size`, the node requests another block. */
 uint32_t blocks_low_water(uint32_t size);
 
-/* The wholly free block beyond the first grant that is to be released next. */
+/* The next unused block to release, and when. A node keeps as many blocks as its first grant. */
 struct surplus {
 	struct own_block *block;
 	struct instant at; /* never: there is none */
@@ -28,30 +28,31 @@ struct surplus blocks_surplus(const struct blocks *blocks, uint32_t first_grant,
 
 struct orders {
 	enum client_state state;
-	struct command command;    /* in hand, unless NONE */
-	struct instant send_at;    /* OUT: the next time */
+	struct command command;    /* the pending command, unless the state is NONE */
+	struct instant send_at;    /* OUT: when to send it again */
 	struct instant not_before; /* no new command before this */
 	struct uid asked;          /* the leader that the command went to last */
-	struct uid redirect;       /* somebody other than the view's leader was named */
+	struct uid redirect;       /* the leader that a REDIRECT reply has named */
 	bool has_redirect;
 };
 
-/* Begin a new command if one is due, or send the one in hand again. */
+/* Begins a new command if one is due, or sends the pending command again. */
 void client_run(struct ipam_ctx *ctx);
 struct instant client_deadline(const struct ipam_ctx *ctx);
-/* The command in hand is durable: it may leave. */
+/* The pending command's sequence number is on disk, so the command may be sent. */
 void client_saved(struct ipam_ctx *ctx);
-/* The command in hand could not be stored and was never sent: the next one gets its number. */
+/* The pending command could not be stored, and was never sent. The next one reuses its number. */
 void client_not_saved(struct ipam_ctx *ctx);
-/* Look whether the view shows the effect of the command in hand. */
+/* Completes the pending command if the ledger shows its effect. */
 void client_settle(struct ipam_ctx *ctx);
-/* Drop it, if there is one. */
+/* Drops the pending command, if there is one. */
 void client_end(struct ipam_ctx *ctx);
-/* The same, and the next ATTACH does not wait out a refusal of that session. */
+/* Also cancels the backoff of the old session, so that the next ATTACH need not wait. */
 void client_session_ended(struct ipam_ctx *ctx);
 /* NULL, or why no leader could receive a LEAVE now. */
 const char *client_leave_obstacle(struct ipam_ctx *ctx);
-/* Replaces a LEAVE in hand with a later command without effect. Needs persist_may_begin(). */
+/* Cancels a pending LEAVE by sending an empty command with a higher sequence number. Call this only
+ * if persist_may_begin(). */
 void client_overtake_leave(struct ipam_ctx *ctx);
 
 /* ---- clock_jump.c */
@@ -68,11 +69,11 @@ static inline bool clock_differs(const struct clock *clock, int64_t offset_ms)
 
 enum {
 	PERSIST_MARK_MS = 60000,
-	PERSIST_MARK_VALID_MS = 480000, /* less than a reclaimed block cools */
+	PERSIST_MARK_VALID_MS = 480000, /* shorter than the hold-down of a reclaimed block */
 };
 
 bool persist_may_begin(const struct ipam_ctx *ctx);
-/* END, SEQ or BLOCKS: begin its chain, with what the session and the blocks are now. */
+/* Begins the sequence of writes that starts at `first`, which is END, SEQ or BLOCKS. */
 void persist_begin(struct ipam_ctx *ctx, enum persist_step first);
 
 /* ---- pods.c */
@@ -92,7 +93,8 @@ void session_become(struct session *session, enum session_state next);
 const struct peer_row *session_my_row(const struct ipam_ctx *ctx);
 /* Fills in `holds`. */
 void session_prepare_attach(struct ipam_ctx *ctx, struct attach *attach);
-/* Without a session: the view shows that no other machine has got this block since we had it. */
+/* For a node without a session: whether the ledger shows that no other machine has had this block
+ * since we confirmed it. */
 bool ipam_kept_block(const struct ipam_ctx *ctx, uint32_t index);
 
 struct ipam_ctx {

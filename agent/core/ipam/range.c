@@ -49,7 +49,8 @@ bool range_view_changed(struct ipam_ctx *ctx)
 
 	if (range.len == ctx->settings->range.len)
 		return false;
-	/* The view is old, or its store went back. Pods beyond its end must count as lost. */
+	/* A smaller range means that this ledger is old, or was restored from a backup. Keep our
+	 * range, so that pods outside the smaller one count as lost. */
 	if (range.len > ctx->settings->range.len &&
 	    !GUARD(range_stays, ctx->durable.node.confirmed_in == 0))
 		return false;
@@ -60,7 +61,8 @@ bool range_view_changed(struct ipam_ctx *ctx)
 	return true;
 }
 
-/* Each node drops the connections and tunnel packets of an address in the range. */
+/* Finds a node whose underlay address is inside `range`. That node would be cut off, because all
+ * nodes drop peer connections and tunnel packets that come from the pod range. */
 static const char *find_covered_node(const struct ipam_ctx *ctx, struct prefix range)
 {
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {

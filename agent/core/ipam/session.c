@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Our right to command: the session (uid, epoch) that the ledger issues at ATTACH, and what the
- * view says of us: attached, lost, left, which blocks are ours and when each is confirmed. client.c
- * sends the commands, persist.c stores what must be on disk first. Promises: the last seq is
- * durable before its command is sent; the continuity token is gone before an ATTACH is sent; a
- * reply alone confirms nothing.
+ * Tracks this node's session: the uid and epoch that the ledger issues at ATTACH, and that every
+ * later command needs. Each new ledger version shows whether the session still holds, and which
+ * blocks are ours. client.c sends the commands, and persist.c writes the state.
+ *
+ * Three rules make a crash safe. A command's sequence number is on disk before the command is sent.
+ * The continuity token is invalidated before an ATTACH is sent. Only the ledger confirms a command,
+ * never a reply.
  *
  *   NONE ------> PREPARING ------> ATTACHING ------> ATTACHED ------> LEFT
  *    |  view       |  token gone,     |   |  row shows   |  LEAVE shown
@@ -57,7 +59,7 @@ static void adopt_block(struct ipam_ctx *ctx, uint32_t index)
 	blocks_changed(ctx);
 }
 
-/* Its freed addresses go on quarantined: the block may come back. */
+/* The block's freed addresses stay quarantined, because we may get the block again. */
 static void drop_block(struct ipam_ctx *ctx, uint32_t index)
 {
 	struct own_block block = *blocks_find(&ctx->blocks, index);
@@ -79,7 +81,8 @@ static bool continues(const struct ipam_ctx *ctx)
 		return false;
 	if (!uid_eq(&token->uid, &ctx->settings->uid))
 		return false;
-	/* A damaged last record reads as a partial tail, and the one before lacks a block. */
+	/* A damaged last record of node.log looks like an interrupted write, and is skipped. The
+	 * record before it may lack a block. */
 	if (!GUARD(continuity_log_whole, node->confirmed_in >= token->confirmed_in))
 		return false;
 	if (!GUARD(continuity_clock, !clock_differs(&ctx->clock, token->wall_offset_ms)))
@@ -119,9 +122,9 @@ void session_start(struct ipam_ctx *ctx)
 
 /* ---- what the view says about us */
 
-/* Confirmed means: seen in a chosen version in which owner = me, the row's epoch = mine, its last
- * seq = the last I sent, and in a new session its nonce = mine. Anything less may be overtaken by a
- * command still in flight (protocol.md 3.4). */
+/* Blocks are confirmed only by a ledger version in which our row has our epoch, the last sequence
+ * number that we sent, and, in a new session, our nonce. In any other version, a command that is
+ * still in flight could change their owner (protocol.md 3.4). */
 bool session_is_shown(const struct ipam_ctx *ctx)
 {
 	const struct session *session = &ctx->session;
@@ -146,8 +149,9 @@ static void add_hold(const struct ipam_ctx *ctx, struct attach *attach, uint32_t
 
 	if (index >= ctx->view->n_blocks)
 		return;
-	/* A copy that displaced us has our uid, and may have pods in its blocks. But a row with our
-	 * boot is from an ATTACH of our last process. */
+	/* Do not claim the blocks of a clone that has displaced us: it has our uid, and may have
+	 * pods in them. A row with our boot id is no clone's, but comes from our previous
+	 * process. */
 	if (ctx->view->blocks[index].state == BLOCK_OWNED &&
 	    ((ctx->session.displaced && !node_own_row(ctx->node)) || !ipam_kept_block(ctx, index)))
 		return;
@@ -162,7 +166,8 @@ void session_prepare_attach(struct ipam_ctx *ctx, struct attach *attach)
 {
 	const struct peer_row *row = session_my_row(ctx);
 
-	/* We may inherit blocks without a disk that names them. */
+	/* After a reboot we may get our old blocks even without node.log. Start at a random offset,
+	 * to avoid the addresses that were just in use. */
 	if (row && row->status == PEER_ATTACHED && !boot_eq(&row->boot, &ctx->settings->boot))
 		ctx->blocks.start_random = true;
 	for (size_t i = 0; i < ctx->pods.n; i++)
@@ -197,8 +202,8 @@ static bool drop_unowned_blocks(struct ipam_ctx *ctx)
 	return ctx->blocks.n != before;
 }
 
-/* Take over what the view says is ours: known order first (the node address is in the earliest),
- * then by index. */
+/* Adopts the blocks that the ledger gives us. Those in node.log come first and keep their order,
+ * because the node address is in the first block. Returns true if anything has changed. */
 static bool adopt_blocks(struct ipam_ctx *ctx)
 {
 	bool lost = drop_unowned_blocks(ctx);
@@ -258,7 +263,8 @@ static const struct own_block *find_lacking_block(const struct ipam_ctx *ctx)
 	return NULL;
 }
 
-/* NULL, or how the view contradicts our session; continues "the ledger ..." (protocol.md 3.4). */
+/* Returns how the ledger contradicts our session, or NULL (protocol.md 3.4). The text continues the
+ * sentence "the ledger ...". */
 static const char *why_ended(struct ipam_ctx *ctx, const struct peer_row *row)
 {
 	static const char *const now[] = {
@@ -295,7 +301,8 @@ static void judge_session(struct ipam_ctx *ctx, const struct peer_row *row)
 	out_log(ctx->out, TRACE_WARN,
 		"the ledger %s, this agent has session %llu -> attaching again", why,
 		(unsigned long long)ctx->session.epoch);
-	/* An older session in our row has displaced nobody: the store has lost our ATTACH. */
+	/* If our row has an older session, no other machine has displaced us. The ledger's store
+	 * has only lost our ATTACH. */
 	if (row && row->epoch >= ctx->session.epoch &&
 	    (row->status != PEER_ATTACHED || !uid_eq(&row->uid, &ctx->settings->uid) ||
 	     !boot_eq(&row->boot, &ctx->settings->boot)))
@@ -351,7 +358,8 @@ static void look_at_view(struct ipam_ctx *ctx)
 	session->look_again = false;
 	if (session->state != SESSION_ATTACHED && (ctx->pods.n || ctx->pods.n_left))
 		judge_old_blocks(ctx);
-	/* A restored machine draws the same nonces again. */
+	/* Check the epoch too, because a machine that is restored from a snapshot repeats its
+	 * nonces. */
 	if (session->state == SESSION_ATTACHING && mine &&
 	    GUARD(confirm_nonce, row->nonce == session->nonce) &&
 	    row->epoch > ctx->orders.command.attach.seen && row->status == PEER_ATTACHED)
@@ -393,7 +401,8 @@ static void look_at_view(struct ipam_ctx *ctx)
 void session_view_changed(struct ipam_ctx *ctx)
 {
 	ctx->session.look_again = true;
-	/* This cannot wait for a disk that is full or hangs. */
+	/* If the session has ended, stop giving addresses at once. look_at_view() waits for the
+	 * disk, which may be full or may hang. */
 	if (ctx->session.state == SESSION_ATTACHED && why_ended(ctx, session_my_row(ctx)))
 		for (size_t i = 0; i < ctx->blocks.n; i++)
 			ctx->blocks.own[i]->confirmed = false;
@@ -466,7 +475,7 @@ void session_run(struct ipam_ctx *ctx)
 		answer_leave(ctx);
 }
 
-/* ---- what became durable */
+/* ---- results of persist.c */
 
 static void confirm_blocks(struct ipam_ctx *ctx)
 {
@@ -575,7 +584,7 @@ bool ipam_kept_block(const struct ipam_ctx *ctx, uint32_t index)
 	block = &ctx->view->blocks[index];
 	if (block->state != BLOCK_OWNED || !uid_eq(&block->owner, &row->uid))
 		return false;
-	/* The owner alone says too little: a copy has our uid. */
+	/* The owner's uid is not enough, because a clone of this machine has the same uid. */
 	return block->changed <= ctx->durable.node.confirmed_in ||
 	       (uid_eq(&row->uid, &ctx->settings->uid) &&
 		boot_eq(&row->boot, &ctx->settings->boot));

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ADD and DEL from local clients: when they must wait, and what the answer is. Every request gets
- * one answer, soon: an ADD without an address waits only while a block is on its way or an address
- * rests, and at most POD_WAIT_MS. It waits in the same way for the facts of network policy.
+ * Handles CNI's ADD, CHECK and DEL: decides whether a request must wait, and what the answer is.
+ * Every request gets exactly one answer. An ADD waits at most POD_WAIT_MS, and only for a new
+ * block, for the end of an address's quarantine, or for the data of network policy.
  */
 #include "core/pod/private.h"
 
@@ -31,7 +31,7 @@ static struct request hold_request(const struct request *request)
 	return held;
 }
 
-/* The result lasts for this step. */
+/* Moves the request's capabilities into the step's arena, so the caller need not free them. */
 static struct request release_request(struct pod_ctx *ctx, struct request *held)
 {
 	struct request request = *held;
@@ -164,7 +164,7 @@ static void say_no_address(const struct pod_ctx *ctx, struct answer *ret)
 			   counts.confirmed == 1 ? "" : "s", why);
 }
 
-/* False: refuse at once, as waiting for an address would not help. */
+/* Returns false if an ADD must fail at once, because waiting for an address would not help. */
 static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 {
 	if (ctx->node->stopping)
@@ -192,8 +192,8 @@ static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 	return false;
 }
 
-/* Is there an address for one more, at once or within the wait? Under pressure none rests longer
- * than that. */
+/* Whether one more ADD can get an address within POD_WAIT_MS. Quarantined addresses count, because
+ * their quarantine is shortened when no other address is free. */
 static bool has_address(const struct pod_ctx *ctx)
 {
 	struct blocks_counts counts = blocks_count(ctx->blocks);
@@ -241,14 +241,15 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 			   "there is no tunnel to other nodes: %s", ctx->node->kernel.text);
 		ret_why->cause = ctx->node->kernel.cause;
 	} else if (transports_cut_off(ctx->transports)) {
-		/* So a rollout of --encrypt=all stops at the first nodes that it cuts off. */
+		/* Reporting "not ready" stops a rollout of --encrypt=all at the first nodes that it
+		 * cuts off. */
 		answer_say(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "this node must encrypt, and cannot: %s",
 			   ctx->transports->trouble ? transports_no_wg(ctx->route)
 						    : "its device is not up yet");
 		ret_why->cause = WARNING_NO_WIREGUARD;
 	} else if (ctx->node->trouble[0] && ctx->node->trouble_of == STORE_PODS) {
-		/* An ADD is tried nevertheless; this is over when a record could be written. */
+		/* ADDs are still attempted, and the first successful write clears this error. */
 		answer_say(ret_why, ANSWER_IO, "check the agent's --run directory", "%s",
 			   ctx->node->trouble);
 	} else if ((has_address(ctx) || awaits_block(ctx)) && !ctx->clock->holds) {
@@ -286,7 +287,8 @@ static void refuse_no_address(struct pod_ctx *ctx, const struct request *request
 	answer_refuse_as(ctx->node, request->client, &why);
 }
 
-/* A pod must not start before the facts that judge it. Its own labels are not waited for long. */
+/* A pod must not start before the policies are known. It waits for its own labels only briefly,
+ * while `patient` is true. */
 static bool lacks_facts(const struct pod_ctx *ctx, const struct request *request, bool patient)
 {
 	struct answer why;
@@ -331,7 +333,8 @@ static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request
 	if (pod->state != POD_UP) {
 		wait_on(ctx, pod, request);
 	} else if (!repeated && !pod->has_end) {
-		/* Detached when there was no agent, and now attached anew. */
+		/* The veth was removed while no agent ran. Free the old record, then handle this
+		 * ADD. */
 		wait_on(ctx, pod, request);
 		lifecycle_detach(ctx, pod);
 	} else if (!repeated) {
@@ -342,11 +345,11 @@ static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request
 	} else if (!pod->earlier && pod->has_end) {
 		answer_pod(ctx, pod, request->client);
 	} else {
-		/* The same request again: the agent that got it died before it answered. How far it
-		 * came is
-	 * unknown, so wire the pod again. */
+		/* This ADD is a retry: the previous agent died before it answered. We do not know
+		 * how far that agent came, so attach the pod again. */
 		pod->earlier = true;
-		pod->kept &= pod->has_end; /* else it never ran, and is judged like a new one */
+		/* A pod without a veth has never run, so network policy treats it as new. */
+		pod->kept &= pod->has_end;
 		pod->client = request->client;
 		lifecycle_attach(ctx, pod);
 	}
@@ -430,7 +433,7 @@ void pod_requests_del(struct pod_ctx *ctx, const struct request *request)
 	struct pod_requests *all = &ctx->pod_requests;
 	struct pod *pod = pods_find(ctx->pods, request->pod.container_id, request->pod.ifname);
 
-	/* DEL overtakes an ADD that waits: that one must not come true later. */
+	/* A DEL cancels a waiting ADD, which would otherwise attach the pod afterwards. */
 	for (size_t i = 0; i < all->n_hungry; i++) {
 		const struct pod_request *waiting = &all->hungry[i].request.pod;
 
@@ -479,7 +482,7 @@ void pod_requests_client_gone(struct pod_ctx *ctx, uint32_t client)
 			(void)remove_hungry(ctx, i--);
 }
 
-/* ---- what time brings */
+/* ---- timers */
 
 static void feed_hungry(struct pod_ctx *ctx)
 {
@@ -534,7 +537,7 @@ struct instant pod_requests_deadline(const struct pod_ctx *ctx)
 		if (!instant_reached(ctx->out->now, labels_deadline(hungry)))
 			at = instant_min(at, labels_deadline(hungry));
 	}
-	/* Under pressure a quarantined address is usable before its rest is over. */
+	/* Poll, because a waiting ADD may use an address before its full quarantine has ended. */
 	if (requests->n_hungry)
 		at = instant_min(at, instant_add_ms(ctx->out->now, 500));
 	return at;

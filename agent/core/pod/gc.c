@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * CNI's GC: removes the pods of one network that the runtime no longer has. They are chosen once,
- * go the way of a DEL, and the answer follows the last one. Only pods whose network is recorded can
- * be chosen, so those of `weftctl attach` and adopted ones stay. core.c calls this module.
+ * Handles CNI's GC, which removes the pods of one network that the runtime no longer has. The pods
+ * are chosen once and removed as by a DEL, and the answer is sent after the last one. Adopted pods
+ * and those of `weftctl attach` are never chosen, because no network is recorded for them.
  */
 #include "core/pod/private.h"
 
@@ -51,7 +51,7 @@ void pod_gc_client_gone(struct pod_ctx *ctx, uint32_t client)
 		ctx->pod_gc.client = 0;
 }
 
-/* A chosen pod that is up again could not be removed. */
+/* Answers when all removals have ended. A chosen pod that is still in the table has failed. */
 void pod_gc_run(struct pod_ctx *ctx)
 {
 	const struct pod *failed = NULL;

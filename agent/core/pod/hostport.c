@@ -18,7 +18,7 @@ static const char *word_port(struct pod_ctx *ctx, const struct host_port *port)
 	return out_text(ctx->out, "hostPort %u/%s", port->port, protocol_name(port->protocol));
 }
 
-/* The flag that has made this port Weft's own; or NULL. */
+/* If weftd uses this port itself, returns the flag that configures it. Returns NULL otherwise. */
 static const char *flag_of(const struct pod_ctx *ctx, const struct host_port *port)
 {
 	const struct config *settings = ctx->settings;
@@ -115,7 +115,8 @@ static const struct host_port *find_overlap(const struct pod_caps *held,
 	return NULL;
 }
 
-/* kubelet makes a pod's next sandbox only when it has given up the last one. */
+/* A pod that has ended gives up its ports. That includes an older sandbox of the same pod, because
+ * kubelet creates a new sandbox only after it has abandoned the old one. */
 static bool must_yield(const struct pod *holder, const struct pod_request *asked)
 {
 	return pod_lost_veth(holder) || holder->state == POD_DETACHING ||
@@ -171,7 +172,8 @@ bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct an
 
 /* ---- pods that exist */
 
-/* They are not recorded again, because the network's name stays unknown. */
+/* Restores an adopted pod's hostPorts from the kernel. They cannot be written to pods.log, because
+ * a record of them needs the network's name, which is unknown. */
 static void recover_ports(struct pod_ctx *ctx, const struct host_veth *end)
 {
 	struct pod *pod = pods_by_host_if(ctx->pods, end->host_if);
@@ -184,7 +186,7 @@ static void recover_ports(struct pod_ctx *ctx, const struct host_veth *end)
 		pod_title(pod));
 }
 
-/* An earlier agent may have run with other flags. */
+/* Drops the hostPorts that weftd now uses itself. The previous agent may have had other flags. */
 static void drop_own_ports(struct pod_ctx *ctx, struct pod *pod)
 {
 	struct host_port *kept = out_alloc(ctx->out, pod->caps.n_ports * sizeof(*kept));

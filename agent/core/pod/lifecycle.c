@@ -89,7 +89,8 @@ static void purge_connections(struct pod_ctx *ctx, uint32_t ip)
 		pods_purge_address(ctx->ipam, ip, false);
 }
 
-/* The last process may have ended before it did this. */
+/* The previous process may have ended before it deleted the conntrack entries of freed
+ * addresses. */
 static void purge_quarantined(struct pod_ctx *ctx)
 {
 	for (size_t i = 0; i < ctx->blocks->n; i++) {
@@ -104,7 +105,8 @@ static void address_freed(struct pod_ctx *ctx, struct pod *pod, int error, const
 {
 	const char *ip = text_ip4(TEXT_BUF(IP4), pod->ip);
 
-	/* No reason to keep the address: its next record implies this one. */
+	/* Free the address even if the write failed. Its next ALLOC record implies the missing
+	 * FREE. */
 	if (error)
 		out_log(ctx->out, TRACE_WARN, "%s -> %s freed without a record", text, ip);
 	rest_address(ctx, pod->ip);
@@ -132,8 +134,7 @@ static void unrecorded(struct pod_ctx *ctx, struct pod *pod, const char *text)
 
 void lifecycle_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *text)
 {
-	/* A record, a FREE, an adoption, the whole log: whatever failed, the log is wrong now and
-	 * must be written again. */
+	/* After any failed write, pods.log no longer matches the table, and must be rewritten. */
 	if (error)
 		ctx->pods->rewrite_at = instant_add_ms(ctx->out->now, POD_REWRITE_MS);
 	else
@@ -155,8 +156,8 @@ void lifecycle_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *
 static void attach_failed(struct pod_ctx *ctx, struct pod *pod, const char *text)
 {
 	pod->failure = xstrdup(out_text(ctx->out, "cannot attach %s: %s", pod->ifname, text));
-	/* Remove it in any case: io/ may have failed to clean up, or an earlier process may have
-	 * made it. */
+	/* Always remove the veth: io/ may have failed to clean up, or an earlier process may have
+	 * created it. */
 	lifecycle_detach(ctx, pod);
 }
 
@@ -187,7 +188,7 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 		attach_failed(ctx, pod, "a hostIP is IPv6, and the sysctl disable_ipv6 is set");
 		return;
 	}
-	if (!pod->client) { /* the asker left: nobody would ever use it */
+	if (!pod->client) { /* the client has gone, so nobody would use the pod */
 		lifecycle_detach(ctx, pod);
 		return;
 	}
@@ -253,7 +254,7 @@ void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	pod->failure = NULL;
 	forward_node_changed(ctx->route);
 	pod_become(ctx->pods, pod, POD_UP, ctx->out->now);
-	/* They are not woken: an ADD would begin the same removal again, and again. */
+	/* Fail the waiting requests. A waiting ADD would otherwise retry this removal for ever. */
 	pod_requests_refuse_waiting(ctx, pod, why);
 }
 
@@ -323,8 +324,8 @@ static void say_left(struct pod_ctx *ctx, const struct host_veth *end)
 		end->ip ? text_ip4(TEXT_BUF(IP4), end->ip) : "no address");
 }
 
-/* Takes ownership of `found`, which has room for those that are being removed. Each is logged once,
- * and keeps an address that it had before. */
+/* Replaces the list of foreign veths with `found`, and takes ownership of it. The array must have
+ * spare space for the old entries. A new veth is logged, and a known one keeps its last address. */
 static void keep_left(struct pod_ctx *ctx, struct left_end *found, size_t n)
 {
 	struct pods *pods = ctx->pods;
@@ -343,7 +344,8 @@ static void keep_left(struct pod_ctx *ctx, struct left_end *found, size_t n)
 		found[i] = *known;
 		found[i].end.ip = ip ? ip : known->end.ip;
 	}
-	/* Already removed, but not reported yet: a client waits for the answer. */
+	/* Keep a veth that is gone while its removal is still unreported: a client waits for
+	 * that. */
 	for (size_t i = 0; i < pods->n_left; i++) {
 		bool listed = false;
 
@@ -379,8 +381,8 @@ bool lifecycle_remove_left(struct pod_ctx *ctx, const struct request *request)
 	return true;
 }
 
-/* The interface's name counts, which is a hash: the alias may be lost, the pod must not. The alias
- * only spares the search through all pods. */
+/* The interface's name decides, because a pod must be found even if its alias was lost. The alias
+ * only avoids a search through all pods. */
 static struct pod *pod_of_end(const struct pods *pods, const struct host_veth *end)
 {
 	struct pod *pod = pods_find(pods, end->container_id, end->ifname);
@@ -389,9 +391,9 @@ static struct pod *pod_of_end(const struct pods *pods, const struct host_veth *e
 							      : pods_by_host_if(pods, end->host_if);
 }
 
-/* Records and host veths are both right. A record without a host veth waits for its DEL. A host
- * veth without a record is adopted if its alias names a pod that can be ours, left alone if it
- * names another, and removed if it has no alias. */
+/* Neither the records nor the kernel overrule the other. A record without a host veth waits for its
+ * DEL. A host veth without a record is adopted if its alias names a pod that can be ours. It stays
+ * as a foreign veth if the alias names another pod, and is removed if it has no alias. */
 void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found)
 {
 	struct left_end *left = xcalloc(found->n + ctx->pods->n_left + 1, sizeof(*left));
@@ -438,7 +440,7 @@ void lifecycle_start(struct pod_ctx *ctx, const struct host_veths *found)
 			ctx->pods->n == 1 ? "" : "s");
 }
 
-/* ---- what time brings */
+/* ---- timers */
 
 void lifecycle_run(struct pod_ctx *ctx)
 {

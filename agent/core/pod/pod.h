@@ -23,17 +23,17 @@ struct pod_ctx;
 struct pod_requests {
 	size_t n_waiting, cap_waiting;
 	struct request *waiting;     /* owned; came while their pod was busy, in order */
-	size_t n_hungry, cap_hungry; /* ADDs that wait for an address or facts, in order */
+	size_t n_hungry, cap_hungry; /* ADDs that wait for an address or for policy data */
 	struct hungry {
 		struct request request;
 		struct instant until;
 	} * hungry; /* owned */
 
-	uint32_t short_with; /* so many blocks have no address for one more pod; else 0 */
+	uint32_t short_with; /* the number of our blocks if all are full; otherwise 0 */
 	struct instant short_since;
 };
 
-/* Network policy takes part in a pod's life through these. See core/hooks.c. */
+/* These hooks let network policy delay an ADD, and follow the pods. See core/hooks.c. */
 struct pod_hooks {
 	bool (*admits)(const struct core *top, struct answer *ret_why);
 	bool (*labels_may_come)(const struct core *top, const struct pod_request *asked);
@@ -52,7 +52,7 @@ void pod_requests_add(struct pod_ctx *ctx, const struct request *request);
 void pod_requests_check(struct pod_ctx *ctx, const struct request *request);
 void pod_requests_del(struct pod_ctx *ctx, const struct request *request);
 void pod_requests_client_gone(struct pod_ctx *ctx, uint32_t client);
-void pod_requests_run(struct pod_ctx *ctx); /* blocks may have come; waits may be over */
+void pod_requests_run(struct pod_ctx *ctx); /* retries the waiting ADDs, or times them out */
 struct instant pod_requests_deadline(const struct pod_ctx *ctx);
 
 /* ---- gc.c */
@@ -71,14 +71,14 @@ void lifecycle_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *
 void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char *text,
 			bool ipv4_only);
 void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char *text);
-/* The host veths that exist now: adopt, complain, leave or remove. */
+/* Reconciles the table of pods with the host veths that exist now. */
 void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found);
-/* The range has grown: it may contain pods that were left alone. */
+/* Call this after the range has grown: it may now contain the addresses of foreign veths. */
 void lifecycle_adopt_left(struct pod_ctx *ctx);
 
-void lifecycle_run(struct pod_ctx *ctx); /* pods whose DEL never came */
+void lifecycle_run(struct pod_ctx *ctx); /* frees pods whose DEL never came */
 
 /* ---- static_ip.c */
 
-/* A FREE block for which an ADD waits. */
+/* Finds a free block that contains the address that a waiting ADD has requested. */
 bool static_ip_wanted_block(const struct pod_ctx *ctx, uint32_t *ret);

@@ -10,58 +10,61 @@
 
 enum {
 	POD_WAIT_MS = 5000,
-	LABELS_WAIT_MS = 1000, /* of an ADD, for its pod's announcement */
+	LABELS_WAIT_MS = 1000, /* an ADD waits so long for its pod's labels */
 	POD_WAITERS_MAX = 8,   /* for one pod */
 };
 
 /* Refuses the requests that wait for this pod. */
 void pod_requests_refuse_waiting(struct pod_ctx *ctx, const struct pod *pod, const char *why);
 
-/* Nothing is under way for this pod any more; `gone`: it is removed here. Requests that waited for
- * it are handled again. */
+/* Call this when the pod's current operation has ended. Removes the pod from the table if `gone`,
+ * and then handles the requests that waited for it. */
 void pod_requests_wake(struct pod_ctx *ctx, struct pod *pod, bool gone);
 
 /* ---- gc.c */
 
 struct pod_gc {
 	bool runs;
-	uint32_t client; /* 0: it has left */
+	uint32_t client; /* 0: the client has disconnected */
 };
 
 /* ---- hostport.c */
 
-/* After this node has left portmap. A runtime has read the new configuration by then. */
+/* The time that a runtime gets to read its configuration after we have removed portmap from it. */
 enum { PORTS_SWITCH_MS = 30000 };
 enum { PORTS_MAX = 16384 }; /* of all pods here: each change sorts them all */
 
-/* False: this ADD may come from a configuration with portmap, and its DEL would not. */
+/* Returns false if this ADD may still use the old configuration with portmap. Its DEL would use the
+ * new one, and portmap's rules would stay behind. */
 bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *asked,
 		       struct answer *ret_why);
-/* Call it right before the pod is recorded. It takes the ports from pods that must yield. */
+/* Checks the requested hostPorts, and takes them away from pods that have ended. Call this directly
+ * before the pod is recorded. */
 bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why);
 /* The first port that names an IPv6 address; or NULL. */
 const struct host_port *ports_find_ipv6(const struct pod_caps *caps);
-/* Call it after the pods were compared with these host veths. */
+/* Recovers unrecorded hostPorts from the kernel, and drops those that Weft now needs itself. Call
+ * this after the pods were reconciled with these host veths. */
 void ports_review(struct pod_ctx *ctx, const struct host_veths *found);
 
 /* ---- lifecycle.c */
 
-/* What the kernel should have of this pod; in the step's arena. */
+/* Returns the pod's desired kernel state, in the step's arena. */
 struct attach_pod *lifecycle_describe(struct pod_ctx *ctx, const struct pod *pod);
 
-/* Begin: RECORDING, WIRING, UNWIRING. */
+/* These enter the states RECORDING, ATTACHING and DETACHING. */
 void lifecycle_record(struct pod_ctx *ctx, const struct record_pod *record, uint32_t client);
 void lifecycle_attach(struct pod_ctx *ctx, struct pod *pod);
 void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod);
 
-/* DEL of a pod that was left alone: remove its host veth, then answer. False: there is none. */
+/* Handles a DEL for a foreign veth: removes it, then answers. Returns false if there is none. */
 bool lifecycle_remove_left(struct pod_ctx *ctx, const struct request *request);
 
 void answer_pod(struct pod_ctx *ctx, const struct pod *pod, uint32_t client);
 
 /* ---- static_ip.c */
 
-/* False: *ret_why has the refusal. */
+/* Whether waiting for this address can succeed. If not, *ret_why receives the error. */
 bool static_ip_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *ret_why);
 /* False: the ADD names an IPv6 address that does not follow from its IPv4 address. */
 bool static_ip_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *asked,

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An ADD may name its address (protocol.md 3.4). Routes lead to whole blocks, so this node must own
- * the block, or get it. pod/cni.c asks whether waiting can help, client.c for the block.
+ * Handles an ADD that requests a specific address (protocol.md 3.4). Routes lead to whole blocks,
+ * so this node must own the address's block, or acquire it. cni.c asks here whether waiting can
+ * help, and ipam/client.c asks which block to acquire.
  */
 #include "core/pod/private.h"
 
@@ -42,7 +43,7 @@ bool static_ip_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *r
 	char text[TEXT_IP4_MAX];
 
 	text_ip4(text, ip);
-	if (pod) /* in Kubernetes a tenant reads this, who may not know other tenants' pods */
+	if (pod) /* in Kubernetes, a tenant must not learn the names of other tenants' pods */
 		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s is in use by %s", text,
 			   ctx->settings->platform ? "another pod" : pod_title(pod));
 	else if (ctx->view->version == 0)

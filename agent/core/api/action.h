@@ -15,13 +15,13 @@ enum action_type {
 	ACTION_DATAGRAM, /* from the probe socket; no event follows, also if it fails */
 	ACTION_HANGUP,   /* flush what is queued for at most `drain_ms`, then close */
 	ACTION_STORE,
-	ACTION_CALL,   /* of the shared store or its Lease */
-	ACTION_ATTACH, /* the pod is wanted from now on */
-	ACTION_DETACH, /* and no more */
+	ACTION_CALL,   /* a request for the ledger or the Lease in the API server */
+	ACTION_ATTACH, /* create a pod's veth, and maintain it from now on */
+	ACTION_DETACH, /* remove a pod's veth */
 	ACTION_PURGE,  /* the conntrack entries of a freed address; no event follows */
 	ACTION_ANSWER,
 	ACTION_FORWARD,
-	ACTION_FILTER,  /* comes before the WIRE of a pod that it names; no event follows */
+	ACTION_FILTER,  /* precedes the ATTACH of a pod that it names; no event follows */
 	ACTION_CAPTURE, /* replaces the last one; EVENT_CAPTURED follows, in a later turn */
 	ACTION_TRACE,
 	ACTION_DIE,          /* cannot go on: print, exit non-zero; the data plane stays */
@@ -33,18 +33,18 @@ enum action_type {
 /* ---- the shared store and its Lease (protocol.md 3.2) */
 
 enum {
-	CALL_PATIENCE_MS = 5000, /* then the core takes a call as unanswered */
+	CALL_PATIENCE_MS = 5000, /* then a call counts as unanswered */
 	LEASE_RENEW_MS = 5000,
 	LEASE_DURATION_MS = 15000,
 	SHARED_BYTES_MAX = 1 << 20, /* of the value, as the store counts them */
 };
 
-/* The store's own name for one state of an object. Only equality means anything. */
+/* The API server's resourceVersion of an object. It may only be compared for equality. */
 struct revision {
 	char text[64]; /* empty: the object does not exist */
 };
 
-/* Stands beside the value, so that a member need not read the rows. */
+/* A summary that is stored beside the ledger, so that a member need not read the rows. */
 struct ledger_head {
 	struct uuid cluster;
 	struct uid leader;
@@ -62,8 +62,8 @@ enum call_type {
 	CALL_WRITE_LEASE, /* takes or renews it for this node; always makes a new revision */
 };
 
-/* One request, never retried. One call for the ledger and one for the Lease are open at most: the
- * next one replaces it. */
+/* One request to the API server, which is never retried. At most one is open for the ledger, and
+ * one for the Lease. A new request replaces the open one. */
 struct store_call {
 	uint64_t id; /* differs between processes, too */
 	enum call_type type;
@@ -72,11 +72,11 @@ struct store_call {
 	struct rows rows;         /* WRITE_LEDGER: all, in order of `changed` */
 };
 
-/* ---- wiring of pods */
+/* ---- attaching pods */
 
 struct attach_pod {
 	uint32_t job;
-	uint32_t client; /* whose descriptors to use */
+	uint32_t client; /* the client that passed the pod's file descriptors */
 	char host_if[IFNAME_LEN_MAX + 1];
 	char pod_if[IFNAME_LEN_MAX + 1];
 	char alias[256]; /* "container id/ifname" in full */
@@ -86,7 +86,7 @@ struct attach_pod {
 	struct mac host_mac, pod_mac;
 	struct ip ip6, node_ip6; /* or none */
 	struct ip_prefix range6; /* with ip6: of all pods */
-	bool replace; /* the same request may have left a half-made one: remove it first */
+	bool replace;            /* an interrupted ADD may have left a veth: remove it first */
 	struct pod_caps caps;
 };
 
@@ -110,11 +110,12 @@ enum answer_code {
 	ANSWER_DUPLICATE = 101,
 };
 
-/* For the API server. It is given out once; without a finding (event.h) the core asks anew. */
+/* A question that weft-kube passes to the API server. It is sent once, and the core asks a new one
+ * if no result arrives. */
 struct platform_question {
 	uint64_t id;
 	struct bytes token; /* secret. Not empty: on which node does this token's pod run? */
-	const char *node;   /* else: does this Node exist, in a consistent read that begins now? */
+	const char *node;   /* without a token: does this Node exist, by a new consistent read? */
 };
 
 /* The answer to weft-kube. */
@@ -122,7 +123,7 @@ struct platform_answer {
 	struct uid uid;
 	char name[NAME_LEN_MAX + 1];
 	struct uuid cluster;                 /* zero: none yet */
-	uint64_t list;                       /* held whole; 0: none */
+	uint64_t list;                       /* the last complete list of Nodes; 0: none */
 	uint64_t object_lists[OBJECT_TYPES]; /* the same, of each type */
 	bool ready;
 	char detail[TEXT_LEN_MAX + 1]; /* why not ready */
@@ -137,14 +138,14 @@ struct answer {
 	enum warning_code cause;        /* of a refusal, for the status */
 	char text[TEXT_LEN_MAX + 1];    /* what and where */
 	char details[TEXT_LEN_MAX + 1]; /* what to do */
-	/* ADD that went well */
+	/* The result of a successful ADD. */
 	char host_if[IFNAME_LEN_MAX + 1];
 	struct ip ip6; /* or none */
 	uint32_t ip;
 	uint32_t mtu;
 	struct mac host_mac, pod_mac;
-	struct ip_prefix range,
-		range6; /* without a default route: all that the pod has a route to */
+	/* The only destinations of a pod that gets no default route. */
+	struct ip_prefix range, range6;
 	/* CHECK: the record is good, and the kernel must have this */
 	const struct attach_pod *check;
 	const struct status_report *status;     /* STATUS */
@@ -161,28 +162,28 @@ enum { NEXTHOP_METRIC_STEP = 32 }; /* a run's metric is a multiple of this, plus
 
 /* A peer, or one aligned run of its blocks. */
 struct want_nexthop {
-	uint32_t number; /* small, and no other's until the nexthops change */
-	uint32_t hop;    /* stands for the peer on the tunnel */
+	uint32_t number; /* a small index, unique until the nexthops change */
+	uint32_t hop;    /* the gateway address of the peer's routes */
 	struct mac mac;  /* of its tunnel */
-	/* Its underlay address. None: it was not heard of since we started, and the kernel may know
-	 * more. Routes inside its runs over its hop then stay, with the entries that they need. */
+	/* The peer's underlay address. It is empty if we have had no record of the peer since our
+	 * start. The kernel's routes to its blocks then stay, with the entries that they need. */
 	struct ip dst;
 	uint16_t mtu;             /* no larger packet reaches it; 0: not known */
-	struct mac card;          /* of its device on our link; zero: it has only the tunnel */
-	bool direct;              /* its packets go there; else that route serves probes only */
+	struct mac card;          /* of its NIC on our Ethernet; zero: only the tunnel reaches it */
+	bool direct;              /* pod traffic goes to that NIC; false: only probes do */
 	struct prefix run;        /* length 0: this is the peer itself */
 	uint32_t metric;          /* of the run's route */
 	enum transport transport; /* of its routes */
-	bool sealed;              /* nothing readable may go to it, or come in its name */
-	bool standby;   /* beside another transport, routes into the tunnel serve probes */
-	bool keepalive; /* one of the two is behind NAT */
+	bool sealed;              /* no unencrypted packet may go to it, or come from it */
+	bool standby;             /* keep extra routes into the tunnel, for probes */
+	bool keepalive;           /* one of the two is behind NAT */
 	/* A nexthop without `dst` keeps the entries that the kernel has for its runs. */
 	struct want_wg_peer wg[WG_DEVICES];
 };
 
-/* The core's nexthops, lent: a copy for 10,000 peers would take half a megabyte. They change only
- * in a step that ends with ACTION_FORWARD. Each function returns false if there is no such
- * nexthop. */
+/* Read access to the core's nexthops, because a copy for 10,000 peers would take half a megabyte.
+ * They change only in a step that ends with ACTION_FORWARD. Each function returns false if there is
+ * no such nexthop. */
 struct want_nexthops {
 	const void *nexthops;
 	/* All peers, then all runs in order of address. *cursor begins at 0. */
@@ -193,7 +194,8 @@ struct want_nexthops {
 	bool (*run_of)(const void *nexthops, uint32_t ip, struct want_nexthop *ret);
 	/* Reads all peers. An index would cost more than it saves: peers seldom leave or move. */
 	bool (*has_dst)(const void *nexthops, const struct ip *dst);
-	/* Likewise: some peer has this address, and all that have it are sealed. */
+	/* Whether some peer has this address, and all such peers are sealed. This reads all peers
+	 * too. */
 	bool (*is_muted)(const void *nexthops, const struct ip *dst);
 };
 
@@ -247,31 +249,31 @@ struct forward {
 	bool peers_known; /* false (no ledger yet): remove nothing of what peers need */
 	bool have_tunnel; /* false: no underlay yet, leave the tunnel as it is */
 	struct want_tunnel tunnel;
-	/* Rises with each of these; kernel_report repeats it. */
+	/* Increases with each ACTION_FORWARD. The kernel_report repeats it. */
 	uint64_t serial;
 	/* Before `peers_known`, a device that is not wanted stays. */
 	struct want_wg_device wg[WG_DEVICES];
 	uint32_t node_ip;  /* /32 on the tunnel; 0: not known yet, leave what is there */
 	bool node_ip_lost; /* there is none: remove what is there */
 	struct prefix range;
-	struct prefix48 prefix6;     /* every address and route has an IPv6 twin; or none */
-	const struct config *config; /* lent for good; of its members only `range` ever changes */
+	struct prefix48 prefix6;           /* every address and route has an IPv6 twin; or none */
+	const struct config *config;       /* stays valid; only its `range` ever changes */
 	bool accepts_direct, sends_direct; /* over the underlay's device */
-	uint16_t port;                     /* TCP of peers; the tunnel's is its own */
+	uint16_t port;                     /* the TCP port for peer connections */
 	size_t n_unreachable;
 	struct prefix unreachable[OWN_BLOCKS_MAX + 1];
 	size_t n_pods;
-	const struct want_pod
-		*pods; /* each: route, neighbour, sysctls, source rule, if its host veth exists */
+	/* Each pod whose host veth exists gets a route, a neighbour, sysctls and a source check. */
+	const struct want_pod *pods;
 	struct want_nexthops nexthops;
 	size_t n_changes; /* since the last ACTION_FORWARD */
 	const struct nexthop_change *changes;
-	bool too_many; /* to list: any nexthop may have changed */
+	bool too_many; /* the changes are not listed: any nexthop may have changed */
 };
 
 /* The packets that the kernel should report on. */
 struct want_capture {
-	uint32_t number;  /* another number is another watch; 0: none */
+	uint32_t number;  /* a new number begins a new capture; 0: none */
 	struct flow flow; /* protocol 0: any */
 	uint16_t tunnel_port;
 	bool send; /* one packet of the flow, as soon as the rules are in place */
@@ -335,8 +337,8 @@ struct action {
 	};
 };
 
-/* Links that others dialled to us are numbered by the agent with this bit set; ours by the core
- * without it. */
+/* The daemon numbers accepted connections with this bit set. The core numbers the connections that
+ * it dials without the bit, so the two never collide. */
 #define CONN_ACCEPTED_BIT UINT32_C(0x80000000)
 
 struct actions {

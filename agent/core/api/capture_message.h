@@ -15,7 +15,8 @@ enum fate {
 	FATE_COUNT,
 };
 
-/* What one kernel did with one packet. Other programs and other nodes choose the texts. */
+/* What one kernel did with one packet. The strings are untrusted: other programs and nodes set
+ * them. */
 struct sighting {
 	enum fate fate;
 	struct flow first, last;     /* its header at these hooks; NAT makes them differ */
@@ -26,7 +27,7 @@ struct sighting {
 	uint64_t handle;                    /* of the rule; 0: the chain's policy */
 	char comment[CAPTURE_TEXT_MAX + 1]; /* the rule's; or the policies, if `by_policy` */
 	bool by_policy;
-	/* for people; "..." stands for parts that are not worded */
+	/* The rule as text. "..." stands for expressions that Weft cannot print. */
 	char rule[CAPTURE_RULE_MAX + 1];
 	char base_chain[CAPTURE_NAME_MAX + 1]; /* the chain with a hook that has led to `chain` */
 	bool met_ufw;                          /* ... by way of ufw's rules */
@@ -44,7 +45,7 @@ enum route_lookup_state {
 	ROUTE_LOOKUP_STATE_COUNT,
 };
 
-/* How one kernel's tables lead to an address, as far as they do. */
+/* The result of looking up an address in one kernel's route, neighbour and FDB tables. */
 struct route_lookup {
 	enum route_lookup_state state;
 	char device[IFNAME_LEN_MAX + 1];
@@ -56,7 +57,7 @@ enum capture_step {
 	CAPTURE_UNKNOWN,
 	CAPTURE_ASK,
 	CAPTURE_STOP,
-	CAPTURE_RUNS,  /* the rules are in place; sent again for each new fate */
+	CAPTURE_RUNS,  /* the rules are installed; sent again for each new verdict */
 	CAPTURE_ENDED, /* the answer to STOP */
 	CAPTURE_REFUSED,
 	CAPTURE_STEP_COUNT,
@@ -71,5 +72,5 @@ struct capture_message {
 	bool lossy;                      /* some of the kernel's reports were lost */
 	char text[CAPTURE_TEXT_MAX + 1]; /* REFUSED: one clause */
 	struct route_lookup onward, back; /* to the flow's receiver, to its sender */
-	bool yields;                      /* ASK: no operator waits for this watch */
+	bool yields;                      /* ASK: no operator waits for this capture */
 };

@@ -13,7 +13,7 @@
 struct config {
 	/* The operator chooses these. */
 	char name[NAME_LEN_MAX + 1];
-	char cluster_name[64]; /* for people; links are greeted by it (wire/peer/framing.h) */
+	char cluster_name[64]; /* peers must have the same (wire/peer/framing.h) */
 	char node_ref[NODE_REF_MAX + 1];
 	struct prefix range;
 	bool direct;               /* --direct=auto */
@@ -25,7 +25,7 @@ struct config {
 	uint32_t first_blocks; /* blocks of the first grant */
 	uint32_t max_blocks;   /* for the ledger's config, if this agent is the leader */
 	bool init, init_alone;
-	bool platform;       /* Kubernetes says who founds and where nodes are, through weft-kube */
+	bool platform;       /* the agent runs in Kubernetes, with weft-kube */
 	bool gossip_only;    /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
 	bool keep_lost;      /* --on-lost=keep: pods in a lost block keep their routes */
 	bool plain_nodes;    /* hosts that Kubernetes does not list may join */
@@ -37,16 +37,16 @@ struct config {
 	uint16_t wg_ports[WG_DEVICES]; /* UDP */
 	size_t n_trusted;
 	struct ip_prefix trusted[TRUSTED_NETWORKS_MAX];
-	bool policy_off;    /* --policy=off */
-	bool allow_overlap; /* the host has routes inside the range: unreachable routes per own
-			       block only */
+	bool policy_off; /* --policy=off */
+	/* The host has routes inside the range, so only our own blocks get unreachable routes. */
+	bool allow_overlap;
 
 	/* The agent finds or draws these when it starts. Lists are borrowed for one step. */
 	struct uid uid;
 	const struct member_codec *member_codec; /* static */
 	const struct query_codec *query_codec;   /* the same */
-	const struct event_ring
-		*event_ring; /* lent for good, or NULL; quoted in answers, and decides nothing */
+	/* Stays valid, or is NULL. The core only quotes it in answers. */
+	const struct event_ring *event_ring;
 	struct sign_key sign_key;
 	uint64_t incarnation;
 	uint64_t nonce;          /* random per start */
@@ -54,7 +54,7 @@ struct config {
 	struct uuid new_cluster; /* random; used if this agent founds a cluster */
 	struct uuid adopted;     /* the only cluster that this node may join; zero: any */
 	uint8_t term_seed[32];   /* random, secret: the source of term keys */
-	uint8_t wg_seed[32];     /* the same of WireGuard's keys; unlike that, never on a disk */
+	uint8_t wg_seed[32];     /* the source of WireGuard keys; never written to disk */
 	struct machine_proof machine_proof;
 	struct boot_id boot;
 	struct mac vtep_mac;
@@ -65,7 +65,7 @@ struct config {
 	uint16_t metrics_port; /* TCP; 0: none */
 	struct key_ids keys;   /* at start; none: weft-kube has not brought the secret yet */
 	bool probe_port_refused;
-	bool left_portmap; /* this start has removed it from the runtime's configuration */
+	bool left_portmap; /* this start has removed portmap from the CNI configuration */
 	size_t n_peers, n_missing;
 	const struct endpoint *peers; /* --peer, as far as known at start */
 	const char *const *missing;   /* names among them without address yet */

@@ -13,7 +13,7 @@
 
 enum event_type {
 	EVENT_SAVED,          /* one record read back from a log, before START */
-	EVENT_START,          /* the world as found; after it the core acts */
+	EVENT_START,          /* the machine's initial state; the core acts only after it */
 	EVENT_TIME,           /* the deadline has come, or nothing but time passed */
 	EVENT_CONN_ACCEPTED,  /* a peer dialled us */
 	EVENT_CONN_CONNECTED, /* our dial succeeded at TCP */
@@ -26,17 +26,17 @@ enum event_type {
 	EVENT_CALLED,        /* a CALL was answered: perhaps late, twice or never */
 	EVENT_REQUEST,       /* a local client asks */
 	EVENT_REQUEST_GONE,  /* ... and left before it was answered */
-	EVENT_POD_ATTACHED,  /* a WIRE finished */
-	EVENT_POD_DETACHED,  /* an UNWIRE finished: the name is free again */
+	EVENT_POD_ATTACHED,  /* an ACTION_ATTACH finished */
+	EVENT_POD_DETACHED,  /* an ACTION_DETACH finished: the name is free again */
 	EVENT_PEERS,         /* addresses of --peer became known */
 	EVENT_KEYS,          /* the secret has other keys, or cannot be read */
 	EVENT_RUNTIME,       /* what may keep a container runtime from calling us */
 	EVENT_UNDERLAY,      /* the underlay's address, device or MTU changed */
-	EVENT_KERNEL,        /* a pass of want against have finished */
+	EVENT_KERNEL,        /* io/ has reconciled the kernel with the desired state */
 	EVENT_HOST_VETHS,    /* host veths that exist now (after a dump) */
 	EVENT_DATAGRAM,      /* came to the probe socket */
 	EVENT_REFUSED,       /* the filter dropped a packet; only some are reported */
-	EVENT_CAPTURED,      /* a watch has begun, failed, seen more or ended */
+	EVENT_CAPTURED,      /* a capture has begun, failed, seen more or ended */
 	EVENT_STOP,          /* SIGTERM: say goodbye, leave the data plane */
 	EVENT_TYPE_COUNT,
 };
@@ -68,7 +68,7 @@ struct underlay {
 	struct mac card;             /* of the device; zero: it has no Ethernet, or there is NAT */
 	bool ethernet;               /* also behind NAT */
 	uint8_t link_len;            /* of the prefix that `ip` has on it */
-	char text[TEXT_LEN_MAX + 1]; /* why this one */
+	char text[TEXT_LEN_MAX + 1]; /* why this address was chosen */
 };
 
 /* A route to a peer that the last process left: a direct one in use, or one with an MTU. */
@@ -78,7 +78,7 @@ struct found_route {
 	uint16_t mtu; /* or 0 */
 	bool direct;
 	enum transport transport;
-	bool sealed;         /* our table refuses readable packets from `dst` */
+	bool sealed;         /* our table drops unencrypted packets from `dst` */
 	bool wg[WG_DEVICES]; /* a peer of this device may send from `dst` */
 };
 
@@ -89,8 +89,7 @@ struct start {
 	struct underlay underlay;
 	size_t n_routes;
 	const struct found_route *routes;
-	bool store_lost[STORE_FILE_COUNT]; /* unusable, not merely absent: treated as lost, and
-					      logged as an error */
+	bool store_lost[STORE_FILE_COUNT]; /* the log exists, but cannot be read */
 };
 
 enum request_type {
@@ -105,7 +104,7 @@ enum request_type {
 	REQUEST_FORGET,
 	REQUEST_ADOPT,
 	REQUEST_READY,    /* would an ADD succeed? Answered with its refusal if not */
-	REQUEST_PLATFORM, /* news from weft-kube; the answer says how this node is */
+	REQUEST_PLATFORM, /* an update from weft-kube; the answer has this node's state */
 	REQUEST_LOAD,     /* replaces all namespaces and policies */
 	REQUEST_POLICIES, /* lists them */
 	REQUEST_EXPLAIN,
@@ -119,8 +118,8 @@ struct pod_request {
 	char ifname[IFNAME_LEN_MAX + 1];
 	char netns[NETNS_PATH_MAX + 1];
 	char pod[POD_NAME_MAX + 1]; /* "namespace/name", or empty */
-	uint64_t number;            /* the same number again is the same request again */
-	uint32_t ip;                /* of an ADD: this address or none; 0: any */
+	uint64_t number;            /* a retry of a request has the same number */
+	uint32_t ip;                /* of an ADD: the required address; 0: any */
 	struct ip ip6;              /* of an ADD: ends in `ip`; or none */
 	uint64_t wall_s;            /* for people */
 	char uid[POD_UID_MAX + 1];  /* K8S_POD_UID, or empty */
@@ -169,7 +168,7 @@ struct call_answer {
 	char text[TEXT_LEN_MAX + 1];   /* FAILED, UNREADABLE: one clause */
 };
 
-/* A part of the list of one type, or changes to it; as with nodes. */
+/* A part of the list of one type of object, or changes to it. Nodes are listed in the same way. */
 struct object_list {
 	enum object_type type;
 	uint64_t list;
@@ -181,17 +180,17 @@ struct object_list {
 struct platform_news {
 	bool takes_calls; /* weft-kube carries out ACTION_CALL */
 	uint64_t list;    /* the nodes are of this list; 0: nothing about nodes */
-	bool first, last; /* it begins with them, it is whole with them; else they changed */
+	bool first, last; /* these nodes begin or complete the list; neither: changes */
 	size_t n;
 	const struct platform_node *nodes;
-	char trouble[TEXT_LEN_MAX + 1]; /* what keeps the news away; or empty */
+	char trouble[TEXT_LEN_MAX + 1]; /* why weft-kube gets no updates; or empty */
 	bool unguarded;                 /* nodes without the Lease may write the ledger */
 	struct bytes token;             /* secret: this pod's; empty: not read yet */
 	size_t n_findings;              /* at most QUESTIONS_MAX */
 	const struct platform_finding *findings;
 	size_t n_lists;
 	const struct object_list *lists;
-	uint64_t stale_ms; /* for so long the objects could not be followed; 0: they are current */
+	uint64_t stale_ms; /* how long the watches have been broken; 0: they work */
 };
 
 enum { LEADER_WITHOUT_MAX = 128 };
@@ -235,11 +234,12 @@ struct query_request;
 
 struct request {
 	enum request_type type;
-	uint32_t
-		client; /* names the connection; every request gets exactly one ANSWER or is GONE */
+	/* Identifies the connection. Each request gets exactly one answer, unless its client
+	 * leaves. */
+	uint32_t client;
 	struct pod_request pod; /* ADD, DEL, CHECK */
 	uint32_t address;       /* STATUS: the one to explain */
-	struct ip address6;     /* STATUS: it was named so; or none */
+	struct ip address6;     /* STATUS: the same, if it was given as IPv6 */
 	bool brief;             /* STATUS: without the lists of peers and blocks */
 	bool force;             /* ROTATE: also if some peers cannot follow */
 	uint8_t random[32];     /* ROTATE: secret, and drawn for this request */
@@ -273,17 +273,17 @@ struct kernel_report {
 	char text[TEXT_LEN_MAX + 1];     /* the first failure, or empty */
 	enum warning_code cause;         /* of that failure */
 	char no_table[TEXT_LEN_MAX + 1]; /* why the nftables table is not as wanted, or empty */
-	char no_ipv6[TEXT_LEN_MAX + 1];  /* it is wanted: why it cannot work, and the hint */
+	char no_ipv6[TEXT_LEN_MAX + 1];  /* why the wanted IPv6 cannot work, and a hint */
 	char firewall[TEXT_LEN_MAX + 1]; /* which chain drops pods' packets, and the hint */
 	char lacks[TEXT_LEN_MAX + 1];    /* which modules the kernel lacks, and the hint */
 	uint32_t table_reads;            /* of our nftables table, since the start */
-	bool no_tunnel;                  /* it is wanted, and `text` says why none is up */
+	bool no_tunnel;                  /* the tunnel is not up, and `text` says why */
 	bool ipvs;                       /* kube-proxy's device kube-ipvs0 exists */
 	uint64_t serial;                 /* of the last `struct forward` that the kernel has, */
-	uint32_t refused_hops[REFUSED_HOPS_MAX]; /* but for these peers; the rest is 0 */
+	uint32_t refused_hops[REFUSED_HOPS_MAX]; /* except for these peers; padded with 0 */
 	bool wg_up[WG_DEVICES];                  /* as wanted, with its key */
 	enum wg_trouble wg_trouble;
-	char no_wg[TEXT_LEN_MAX + 1]; /* the same in words, with the hint */
+	char no_wg[TEXT_LEN_MAX + 1]; /* the same as a message, with a hint */
 };
 
 struct event {
@@ -316,11 +316,10 @@ struct event {
 		const struct request *request;
 		uint32_t client; /* REQUEST_GONE */
 		struct {
-			uint32_t job;     /* of the WIRE or UNWIRE */
-			bool ipv4_only;   /* WIRED: IPv6 is disabled at one end */
+			uint32_t job;     /* of the ACTION_ATTACH or ACTION_DETACH */
+			bool ipv4_only;   /* ATTACHED: IPv6 is disabled at one end */
 			int error;        /* 0 or errno */
-			const char *text; /* on error: what the kernel refused, for the person who
-					     reads the pod's event */
+			const char *text; /* on error: what the kernel refused */
 		} pod;
 		struct {
 			size_t n, n_missing;

@@ -11,7 +11,7 @@ enum {
 	NAMESPACE_LEN_MAX = 63,
 	POD_UID_MAX = 64,
 	PORT_NAME_MAX = 15,
-	IDENTITY_BYTES_MAX = 4096, /* a pod with a larger kind counts as one with unknown labels */
+	IDENTITY_BYTES_MAX = 4096,    /* above this, a pod's labels count as unknown */
 	OBJECT_BYTES_MAX = 256 << 10, /* as JSON, without annotations and managed fields */
 	POLICIES_MAX = 16384,
 	NAMESPACES_MAX = 16384,
@@ -19,7 +19,7 @@ enum {
 
 enum { PROTOCOL_ICMP = 1, PROTOCOL_TCP = 6, PROTOCOL_UDP = 17, PROTOCOL_SCTP = 132 }; /* IANA's */
 
-/* NULL: it has no ports. */
+/* Returns NULL for a protocol without ports. */
 static inline const char *protocol_name(uint8_t protocol)
 {
 	return protocol == PROTOCOL_TCP    ? "tcp"
@@ -46,7 +46,7 @@ struct named_port {
 	uint16_t number;
 };
 
-/* All that a policy can ask of a pod, except for its address. Pods that are alike share a kind. */
+/* A pod's identity: all that a policy can match, except for the address. Similar pods share one. */
 struct kind {
 	const char *ns;
 	struct labels labels;
@@ -115,7 +115,7 @@ struct object {
 	const char *name;
 	bool gone;           /* deleted: nothing below is set, except for a pod's uid */
 	struct bytes source; /* the JSON that gives this object; the core stores it unread */
-	const char *trouble; /* one clause if a part was not understood, and is closed; or empty */
+	const char *trouble; /* names a part that was not understood and allows nothing; or empty */
 	union {
 		struct labels labels; /* of a namespace */
 		struct policy policy;

@@ -34,7 +34,7 @@ enum message_type {
 	MESSAGE_QUERY_ANSWERS = 18,
 };
 
-/* ---- link */
+/* ---- connections */
 
 enum conn_want { CONN_WANT_UNKNOWN, CONN_WANT_LOW, CONN_WANT_HIGH, CONN_WANT_COMMAND };
 
@@ -69,7 +69,7 @@ enum bye_reason {
 	BYE_PROTOCOL,
 	BYE_SLOW,
 	BYE_SUPERSEDED,
-	BYE_TWIN,   /* another machine with the receiver's uid has the link */
+	BYE_TWIN,   /* another machine with the receiver's uid is connected */
 	BYE_BANNED, /* the receiver's identity was reported stolen */
 	BYE_REASON_COUNT,
 };
@@ -86,7 +86,7 @@ struct ping {
 	uint64_t members_digest, slices_digest;
 	uint64_t ledger_version;
 	uint64_t ledger_digest;
-	bool want_low;   /* from the dialler: this link may be displaced */
+	bool want_low;   /* from the dialler: this connection may be displaced */
 	uint32_t wall_s; /* the sender's Unix time, for people only; 0: it does not say */
 };
 
@@ -115,16 +115,16 @@ enum { DATAGRAM_SIZE_MIN = 72 }; /* with the headers of IPv4 and UDP */
 
 enum datagram_type { DATAGRAM_PROBE = 1, DATAGRAM_ANSWER = 2, DATAGRAM_BEACON = 3 };
 
-/* ROUTE: as pods' packets go. The others name the device (route/direct.c). The protocol's
- * numbers. */
+/* VIA_ROUTE follows the routes of pod traffic. The other values choose a device. The numbers are
+ * part of the protocol. */
 enum datagram_via { VIA_ROUTE, VIA_LINK, VIA_TUNNEL, VIA_WG, VIA_DETOUR, DATAGRAM_VIAS };
 
-/* Travels by UDP between node addresses, not over a link. */
+/* A probe, an answer or a beacon. It travels by UDP between node addresses. */
 struct datagram {
 	enum datagram_type type;
 	enum datagram_via via;
-	enum datagram_via leaves_by; /* for our agent; not sent */
-	enum transport came_by;      /* by our agent; TRANSPORT_TUNNEL for any readable way */
+	enum datagram_via leaves_by; /* tells the daemon which device to use; not sent */
+	enum transport came_by;      /* set by the daemon; TRANSPORT_TUNNEL if unencrypted */
 	enum transport transport;    /* in an answer on a transport: of the sender's routes to us */
 	uint32_t from_ip, to_ip;
 	struct uid sender;
@@ -135,7 +135,8 @@ struct datagram {
 	uint32_t rtt_us;   /* of a received answer */
 };
 
-/* The same on all nodes. The port in between is kept for encryption (decisions.md 1). */
+/* All nodes derive the probe port in this way. The port in between is for WireGuard (decisions.md
+ * 1). */
 static inline uint16_t probe_port_beside(uint16_t vxlan_port)
 {
 	return vxlan_port < UINT16_MAX - 1 ? vxlan_port + 2 : vxlan_port - 2;
@@ -154,7 +155,7 @@ enum kernel_trouble {
 	KERNEL_TROUBLE_COUNT,
 };
 
-/* As the origin of a record has measured it. */
+/* A fault that a member has measured, and announces in its record. */
 struct path_fault {
 	struct uid peer; /* zero: all peers */
 	uint32_t minute; /* of its beginning, since 1970; for people only */
@@ -165,7 +166,8 @@ struct path_fault {
 
 /* ---- members */
 
-/* Of the very record that it travels with. */
+/* A signed report that a member seems to be down. It applies only to the record that it is sent
+ * with. */
 struct suspicion {
 	struct uid reporter;
 	struct sign_pk key; /* counts only if the reporter's row has it */
@@ -188,7 +190,7 @@ struct member_body {
 	uint32_t node_ip;        /* its node address in the range; 0: none yet */
 	uint32_t mtu;            /* of its underlay; 0: none yet */
 	struct key_ids keys;     /* of its secret */
-	bool takes;              /* the ledger of a lost leader (protocol.md 3.8) */
+	bool takes;              /* it is forcing a change of leader (protocol.md 3.8) */
 	struct mac card;         /* it wants direct routes to this MAC; zero: none */
 	bool ipv6;               /* it serves the ledger's IPv6 prefix */
 	bool answers_probes;
@@ -286,12 +288,12 @@ struct slice_update {
 struct slice_batch {
 	size_t n_slices, n_kinds;
 	const struct slice_update *slices;
-	const struct bytes *kinds; /* not checked yet */
+	const struct bytes *kinds; /* encoded identities, not validated yet */
 	bool page;                 /* the answer to WANT_SLICES */
 	uint32_t n_done;           /* so many of the blocks in that request are answered */
 };
 
-/* Asks for these kinds, and for the slice of each block unless it has this leaf. */
+/* Requests these identities, and the slice of each block whose hash differs from the given leaf. */
 struct want_slices {
 	size_t n_blocks, n_kinds;
 	const uint32_t *blocks;
@@ -309,7 +311,8 @@ struct term_proof {
 	struct signature mandate; /* by a term key that handed over, of its successor; or zero */
 };
 
-/* The root covers all of it, so an agent that drops a field cannot hold the ledger. */
+/* The ledger's root hash covers every field, so an agent that drops one cannot verify the
+ * ledger. */
 struct ledger_config {
 	uint32_t number; /* for people */
 	struct uuid cluster;
@@ -343,7 +346,7 @@ enum outcome {
 	OUTCOME_COUNT,
 };
 
-/* The part of a reply that the ledger keeps, to say it again when the command comes again. */
+/* The part of a reply that the ledger keeps, so that a repeated command gets the same reply. */
 struct stored_reply {
 	enum outcome outcome;
 	uint8_t n_blocks;
@@ -371,7 +374,7 @@ struct peer_row {
 struct __attribute__((packed)) block_row {
 	struct uid owner; /* zero unless OWNED, or COOLING and weak */
 	enum block_state state;
-	bool weak : 1; /* reclaimed without its owner's word: cools long, granted last */
+	bool weak : 1; /* reclaimed without its owner's consent: long hold-down, granted last */
 	enum evidence evidence : 7;
 	uint32_t minute;  /* of the change, since 1970 by the leader's clock; for people only */
 	uint64_t changed; /* ledger version that last changed it; 0: never touched */
@@ -389,8 +392,8 @@ struct rows {
 	const struct block_change *blocks;
 };
 
-/* The change feed: rows with changed > after, in ascending order of `changed`. `want` asks for it.
- */
+/* A delta of the ledger: the rows with changed > after, in ascending order of `changed`. With
+ * `want`, the message requests such a delta. */
 struct feed {
 	uint64_t after;
 	uint64_t upto;   /* the version that the sender shows */
@@ -411,7 +414,7 @@ enum command_op {
 	COMMAND_RELEASE,
 	COMMAND_LEAVE,
 	COMMAND_EXPIRE,
-	COMMAND_LEADER,  /* on the wire only a question: would you keep the ledger? */
+	COMMAND_LEADER,  /* on the wire only a question: can you become the leader? */
 	COMMAND_RANGE,   /* never on the wire */
 	COMMAND_LIMIT,   /* the same */
 	COMMAND_RECLAIM, /* the same */
@@ -441,7 +444,7 @@ struct acquire {
 struct reclaim {
 	char name[NAME_LEN_MAX + 1];
 	uint64_t epoch; /* this session is dead, and so are all earlier ones */
-	bool node_gone; /* the evidence; else the operator's word */
+	bool node_gone; /* the Node was deleted; false: the operator has asked */
 	bool stolen;    /* ban its uid */
 };
 
@@ -468,11 +471,11 @@ enum found {
 	FOUND_RIVALLED, /* silent, but it once ran beside an agent that claimed its row */
 };
 
-/* Stamped by the leader; what a sender put here is discarded. apply reads the ledger and
- * this, nothing else. */
+/* What the leader has observed about a command. It overwrites what the sender put here. The effect
+ * of a command depends on nothing but the command, the ledger and this. */
 struct observed {
 	enum found found;
-	bool name_proven; /* the platform says that the sender runs on the node of this name */
+	bool name_proven; /* Kubernetes confirms that the sender runs on the node of this name */
 	struct endpoint endpoint; /* the sender's address as seen, the port of its HELLO */
 	uint32_t members;
 	uint64_t cooled; /* EXPIRE: the version in which the leader saw these blocks cooled */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Expands the list in metrics.h into a table, and collects the samples of a scrape. */
 #include "core/api/metrics.h"
 
 #include "base/vec.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Collects the actions of one step, and counts some of them for the metrics. */
 #include "core/api/out.h"
 
 #include <assert.h>
@@ -26,7 +27,7 @@ void out_done(struct out *out)
 static void count_action(struct out *out, const struct action *action)
 {
 	if (action->type == ACTION_SEND)
-		/* A timer sends PINGs and digests, so they are no news. */
+		/* PINGs and digests are periodic, so they do not count as updates. */
 		out->counters[METRIC_NEWS_SENT] += action->send.message->type != MESSAGE_PING &&
 						   action->send.message->type != MESSAGE_DIGEST &&
 						   action->send.message->type !=

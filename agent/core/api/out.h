@@ -22,12 +22,12 @@ void out_init(struct out *out);
 void out_done(struct out *out);
 void out_begin(struct out *out, struct instant now); /* forget the last step's actions */
 
-/* Zeroed room in the step's arena; never NULL (more than the arena may hold is a broken program).
- */
+/* Allocates zeroed memory in the step's arena. A full arena is a bug, so this never returns
+ * NULL. */
 void *out_alloc(struct out *out, size_t size);
 char *out_text(struct out *out, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
-/* A sentence into a caller's buffer of TEXT_LEN_MAX + 1, cut if it must be. */
+/* Formats into the caller's buffer, and truncates what does not fit. */
 void text_line(char buf[static TEXT_LEN_MAX + 1], const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
 
@@ -37,10 +37,11 @@ struct action *out_add(struct out *out, enum action_type type);
 struct record *out_store(struct out *out, enum store_file file, uint64_t tag, bool replace,
 			 size_t n);
 
-/* A decision in the grammar "fact -> decision". */
+/* Logs a line, which should read "fact -> decision". */
 void out_log(struct out *out, enum trace_level level, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
-/* As out_log(), for a line that names nodes but no pod and no rule. The event ring keeps it at
- * every level, and the page may show it. At TRACE_DEBUG it is news that all nodes have. */
+/* Like out_log(), but the event ring keeps the line at every level, and the status page may show
+ * it. So the line may name nodes, but no pod or rule. Use TRACE_DEBUG for events that all nodes
+ * see. */
 void out_event(struct out *out, enum trace_level level, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));

@@ -17,7 +17,7 @@ struct query_id {
 struct query_question {
 	struct query_id id;
 	uint64_t epoch; /* of the asker's row */
-	uint32_t topic; /* enum query_topic; one from the future is passed on, too */
+	uint32_t topic; /* enum query_topic; an unknown topic is relayed too */
 	bool routine;   /* no person waits for it */
 	bool direct;    /* for the receiver alone */
 	bool begin;     /* PATH: measure it anew */

@@ -19,7 +19,7 @@ _Static_assert((int)QUERY_PATH_UNREACHABLE_IN == UNREACHABLE_IN &&
 
 struct query_path {
 	uint32_t peer;   /* between agents its node address; in a report the index of its row */
-	uint32_t rtt_us; /* 0 unless the path is small, slow or whole */
+	uint32_t rtt_us; /* 0 unless the path is small, slow or reachable */
 	uint16_t size;   /* the largest packet that reaches the peer; 0 likewise */
 	enum query_path_state state;
 	bool unsettled; /* the node is probing it again, and the state may change in seconds */
@@ -28,7 +28,7 @@ struct query_path {
 /* What one node says of itself. Texts are never NULL. */
 struct query_facts {
 	enum agent_state state;
-	const char *fault;   /* the first of its status that blames itself; or "" */
+	const char *fault;   /* its first fault that lies with the node itself; or "" */
 	const char *detail;  /* why it is not ready; or "". May name a pod */
 	const char *warning; /* its first; or "". May name a pod */
 	uint32_t n_warnings, pods, blocks, addresses_free;
@@ -41,7 +41,7 @@ struct query_facts {
 };
 
 struct query_event {
-	uint64_t age_ms; /* of its last time */
+	uint64_t age_ms; /* since its last occurrence */
 	uint32_t count;
 	enum event_ring_level level;
 	const char *text;
@@ -71,7 +71,8 @@ struct query_request {
 	enum query_topic topic;
 	enum query_scope scope;
 	const char *node; /* PATH: its other end */
-	/* CACHED: other peers' rows have only a name. 0 rows: all are whole. */
+	/* CACHED: rows outside this window have only a name. With n_rows 0, all rows are
+	 * complete. */
 	size_t first_row, n_rows;
 };
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/* A rate of one a second, and `burst` at once after silence. The state is one instant. */
+/* A rate limiter: one event a second, or `burst` at once after silence. Its state is one
+ * instant. */
 #include "base/instant.h"
 
 enum { PACE_MS = 1000 };

@@ -11,8 +11,7 @@
 #include "core/api/message.h"
 
 enum store_file {
-	STORE_NODE,   /* disk, synced before the command or its use: own blocks, epoch, seq, "not
-			 mine" */
+	STORE_NODE,   /* disk, synced before use: our session and blocks */
 	STORE_LEADER, /* disk, synced before the answer: the ledger */
 	STORE_PODS,   /* /run, never synced: pod records and the continuity token */
 	STORE_POLICY, /* disk; only `policy load` waits for it: namespaces and policies */
@@ -66,7 +65,7 @@ struct record_node {
 };
 
 struct record_leader {
-	uint64_t write; /* rises with each value; tells the parts of a partial one from the next */
+	uint64_t write;        /* numbers the writes, so that an interrupted one is recognised */
 	uint8_t term_seed[32]; /* secret; with a whole value only */
 	bool whole;            /* rows are the whole value, not a change to the one before */
 	bool last;             /* a value may span records; nothing counts before its last */
@@ -96,13 +95,13 @@ struct record_token {
 	uint64_t epoch;
 	uint64_t seq;
 	uint64_t confirmed_in;    /* of node.log */
-	struct instant marked_at; /* an agent ran then */
+	struct instant marked_at; /* the last time at which an agent is known to have run */
 	int64_t wall_offset_ms;   /* as in struct event */
 	bool displaced;           /* as in struct session */
 };
 
 struct record_policy {
-	bool enforces; /* this node has begun to */
+	bool enforces; /* this node has begun to enforce policies */
 	bool complete; /* the log has all namespaces and policies */
 };
 

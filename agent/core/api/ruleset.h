@@ -56,10 +56,11 @@ struct filter_pod {
 	char host_if[IFNAME_LEN_MAX + 1];
 	uint32_t ip;
 	uint64_t chains[DIRECTIONS]; /* 0: all is allowed */
-	bool held; /* chains that the kernel has for it stay instead (policy.md 5) */
+	bool held; /* keep the pod's chains that are in the kernel (policy.md 5) */
 };
 
-/* Names what may differ now; the filter says how it is. One name may be listed often. */
+/* Names an object that may have changed, perhaps more than once. struct filter has its new
+ * state. */
 struct filter_change {
 	enum { FILTER_SET, FILTER_ELEMENT, FILTER_CHAIN, FILTER_POD } what;
 	uint64_t id; /* of the set or chain. A new set has its elements without further changes */
@@ -67,8 +68,8 @@ struct filter_change {
 	char host_if[IFNAME_LEN_MAX + 1];
 };
 
-/* It changes only in a step that has an ACTION_FILTER; results are valid until the next step. Each
- * function returns false if there is no such object. A cursor begins at 0. */
+/* The filter changes only in a step that has an ACTION_FILTER. Results are valid until the next
+ * step. Each function returns false if there is no such object. A cursor begins at 0. */
 struct filter {
 	const void *state;
 	bool needed; /* some pod has a chain or is held. Then a host veth without a pod is closed */
@@ -83,10 +84,11 @@ struct filter {
 			     struct filter_element *ret);
 	/* False: the pods of this address's block are not known. The kernel's elements stay. */
 	bool (*knows)(const void *state, uint32_t ip);
-	/* The wanted chains refuse it. False if that rests on a held pod or an unknown block. */
+	/* Whether the chains deny the flow. False if that depends on a held pod or an unknown
+	 * block. */
 	bool (*refuses)(const void *state, const struct flow *flow);
 
 	size_t n_changes; /* since the last ACTION_FILTER */
 	const struct filter_change *changes;
-	bool too_many; /* to list: anything may have changed */
+	bool too_many; /* the changes are not listed: anything may have changed */
 };

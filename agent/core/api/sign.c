@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds, signs and verifies the statements of sign.h with libsodium. */
 #include "core/api/sign.h"
 
 #include <assert.h>

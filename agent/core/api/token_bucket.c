@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A token bucket for each sender, stored as the time at which the bucket is full again. */
 #include "core/api/token_bucket.h"
 
 #include <stdlib.h>

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The nouns of encryption between nodes (protocol.md 3.13), for all rooms. A transport is the
- * device by which pods' packets go to a peer. All zeros mean a cluster without encryption.
+ * The types for encryption between nodes (protocol.md 3.13), which all layers share. A transport is
+ * the device through which pod traffic goes to a peer. Zeroed values mean no encryption.
  */
 #include "core/api/types.h"
 
 /* The protocol's numbers. */
 enum transport {
-	TRANSPORT_TUNNEL, /* or a direct route; readable */
+	TRANSPORT_TUNNEL, /* or a direct route; unencrypted */
 	TRANSPORT_WG,
 	/* a second WireGuard device, while one of the two nodes changes its key */
 	TRANSPORT_DETOUR,
@@ -32,7 +32,7 @@ struct wg_claim {
 	uint16_t port;          /* 0: there is no key */
 };
 
-/* The part of a record. All zero: the node takes no part. */
+/* The WireGuard part of a member record. It is all zero if the node does not encrypt. */
 struct member_wg {
 	enum encrypt_rule rule;
 	uint8_t trusted_len; /* UNTRUSTED: of the widest trusted network around its address */
@@ -48,9 +48,9 @@ struct want_wg_device {
 	uint32_t mtu;
 };
 
-/* Its allowed addresses are the runs of its way, and their IPv6 twins. */
+/* A WireGuard peer. Its allowed IPs are the blocks of its nexthop, in IPv4 and IPv6. */
 struct want_wg_peer {
-	uint16_t port; /* at the way's address; 0: it is no peer of this device */
+	uint16_t port; /* at the nexthop's underlay address; 0: no peer of this device */
 	struct wg_pk pk;
 };
 

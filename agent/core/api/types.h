@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The nouns that every room shares: identities, addresses, limits. Plain values, no behaviour
- * beyond comparing them; the room that decides, the one that translates and the one that does all
- * use these.
+ * The basic types that core/, wire/ and io/ share: identities, addresses and limits. They are plain
+ * values, with small functions to compare and convert them.
  */
 #include <stdbool.h>
 #include <stddef.h>
@@ -70,10 +69,9 @@ struct hash {
 	uint8_t b[32]; /* BLAKE2b-256 */
 };
 
+/* BLAKE2b-128 of an encoded pod identity (acl/acl.h). Zero: the labels are not known. */
 struct identity_id {
-	uint8_t b
-		/* BLAKE2b-128 of a kind's bytes (acl/acl.h); zero: the labels are not known */
-		[16];
+	uint8_t b[16];
 };
 
 struct mac {
@@ -116,7 +114,8 @@ struct endpoint {
 	uint16_t port;
 };
 
-/* Where the agents of our last links listen, the newest first. A hint only (protocol.md 2.8). */
+/* The addresses of recently connected peers, newest first. They are only hints (protocol.md
+ * 2.8). */
 struct peer_cache {
 	size_t n;
 	struct endpoint at[PEER_CACHE_MAX];
@@ -169,7 +168,7 @@ struct key_ids {
 	uint64_t id[KEY_IDS_MAX];
 };
 
-#define KEY_ID_NONE UINT64_C(0) /* links without authentication */
+#define KEY_ID_NONE UINT64_C(0) /* connections without authentication */
 
 /* Why a connection was refused or cut; status counts each. */
 enum conn_fault {
@@ -268,7 +267,7 @@ static inline struct ip ip_from4_or_none(uint32_t ip)
 	return ip != 0 ? ip_from4(ip) : (struct ip){ 0 };
 }
 
-/* 0 unless it is IPv4. */
+/* Returns 0 unless the address is IPv4. */
 static inline uint32_t ip_to4(const struct ip *ip)
 {
 	const uint8_t *b = ip->b;
@@ -278,7 +277,7 @@ static inline uint32_t ip_to4(const struct ip *ip)
 		       : (uint32_t)b[0] << 24 | (uint32_t)b[1] << 16 | (uint32_t)b[2] << 8 | b[3];
 }
 
-/* None, then IPv4, then IPv6; each by number. */
+/* The empty address sorts first, then IPv4, then IPv6. */
 static inline int ip_cmp(const struct ip *a, const struct ip *b)
 {
 	return a->len != b->len ? a->len - b->len : memcmp(a->b, b->b, sizeof(a->b));
@@ -318,8 +317,8 @@ static inline bool ip_is_loopback4(const struct ip *ip)
 	return ip->len == 4 && ip->b[0] == 127;
 }
 
-/* Other hosts can send to it: no loopback, multicast or IPv6 link-local address, no IPv4 in
- * IPv6. */
+/* Whether other hosts can send to this address. That excludes loopback, multicast, IPv6 link-local
+ * and IPv4-mapped addresses. */
 static inline bool ip_is_host(const struct ip *ip)
 {
 	const uint8_t *b = ip->b;
@@ -329,7 +328,7 @@ static inline bool ip_is_host(const struct ip *ip)
 	return (b[0] != 0 || b[1] != 0) && b[0] != 0xff && (b[0] != 0xfe || (b[1] & 0xc0) != 0x80);
 }
 
-/* len: that of an address. */
+/* `len` is the length of an address in bytes. */
 static inline const char *ip_family_name(uint8_t len)
 {
 	return len == 16 ? "IPv6" : "IPv4";
@@ -365,7 +364,7 @@ static inline bool endpoint_eq(const struct endpoint *a, const struct endpoint *
 	return a->ip_len == b->ip_len && a->port == b->port && memcmp(a->ip, b->ip, a->ip_len) == 0;
 }
 
-/* ids->n if the id is not among them. */
+/* Returns the index of the id, or ids->n if it is missing. */
 static inline size_t key_ids_find(const struct key_ids *ids, uint64_t id)
 {
 	size_t i = 0;
@@ -415,7 +414,8 @@ static inline struct ip_prefix prefix48_whole(struct prefix48 prefix)
 	return whole;
 }
 
-/* Whole blocks of the range. Block i is the /64 number i. */
+/* Returns the IPv6 prefix for a run of blocks. Block i of the range is /64 number i of the
+ * prefix. */
 static inline struct ip_prefix ip6_of_blocks(struct prefix48 prefix, struct prefix range,
 					     struct prefix blocks)
 {
@@ -436,7 +436,7 @@ static inline struct ip ip6_ending_in(struct ip ip6, uint32_t ip)
 	return ip6;
 }
 
-/* None without a prefix, and for an address outside the range. */
+/* Derives a pod's IPv6 address. The result is empty without a prefix, or outside the range. */
 static inline struct ip ip6_of(struct prefix48 prefix, struct prefix range, uint32_t ip)
 {
 	if (prefix48_is_none(prefix) || !prefix_has(range, ip))
@@ -444,7 +444,7 @@ static inline struct ip ip6_of(struct prefix48 prefix, struct prefix range, uint
 	return ip6_ending_in(ip6_of_blocks(prefix, range, (struct prefix){ ip, BLOCK_LEN }).ip, ip);
 }
 
-/* Of a pod, of its gateway, or of a next hop on the tunnel. */
+/* Derives the link-local address of a pod, of its gateway, or of a nexthop. */
 static inline struct ip ip6_link_local(uint32_t ip)
 {
 	return ip6_ending_in((struct ip){ { 0xfe, 0x80 }, 16 }, ip);

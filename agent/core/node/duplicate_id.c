@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Detects another agent with our uid, as after a disk was copied (protocol.md 2.7). One such HELLO
+ * proves nothing: it may come from our previous process, or be a replay. The same foreign nonce
+ * twice within a minute shows a running agent. This node then keeps its pods, but gives no new
+ * addresses, because the other agent could give the same ones.
+ */
 #include "core/node/node.h"
 
-/*
- * Another agent with our uid: a disk that was copied. One meeting proves nothing (an earlier
- * process of ours, a recorded greeting played again); the same foreign nonce twice within a minute
- * is a live agent. This node then warns, keeps its pods, and gives no new address: the other
- * agent may give the same one (protocol.md 2.7).
- */
 enum { CLONE_TWICE_MS = 60000, CLONE_ALARM_MS = 300000 };
 
 bool duplicate_id_alarm(const struct node_ctx *ctx)

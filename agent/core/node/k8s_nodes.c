@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * News from the platform (Kubernetes, through weft-kube): where other agents may be, and what it
- * calls this node. These are hints: a node's address is one more address to dial. A node that has
- * its blocks needs none of them, so a problem here is only a warning.
+ * Keeps the list of Kubernetes Nodes that weft-kube reports. The list mainly supplies addresses at
+ * which to dial other agents. A node that has its blocks works without it, so an error here is only
+ * a warning.
  */
 #include "core/node/node.h"
 
@@ -27,7 +27,7 @@ void k8s_done(struct platform *platform)
 	list_done(&platform->arriving);
 }
 
-/* The names come from a program of ours, so nobody chooses them to collide. */
+/* The hash needs no secret key, because the names come from weft-kube, which we trust. */
 static uint64_t key_of(const char *name)
 {
 	static const uint8_t no_secret[16];
@@ -102,7 +102,8 @@ static void complete_list(struct node_ctx *ctx)
 			node_in_cluster(ctx) ? "" : " -> asking them for a cluster");
 }
 
-/* NULL: an earlier process of ours got the beginning of this list. */
+/* Returns the list that this update belongs to. Returns NULL if the update has no nodes, or if its
+ * list began before this process started. */
 static struct k8s_list *list_of(struct platform *platform, const struct platform_news *news)
 {
 	if (news->list && news->first) {
@@ -115,7 +116,7 @@ static struct k8s_list *list_of(struct platform *platform, const struct platform
 							 : NULL;
 }
 
-/* ---- what is told, and what is answered */
+/* ---- updates from weft-kube, and lookups */
 
 static void take_trouble(struct node_ctx *ctx, const char trouble[static TEXT_LEN_MAX + 1])
 {
@@ -155,7 +156,7 @@ int64_t k8s_silent_ms(const struct node_ctx *ctx)
 	return instant_diff_ms(ctx->out.now, platform->told ? platform->told_at : ctx->started_at);
 }
 
-/* weft-kube may bring a finding for our last process. */
+/* The ids differ between processes, because weft-kube may still answer our previous process. */
 uint64_t k8s_question_id(struct node_ctx *ctx)
 {
 	return (ctx->settings.nonce >> 1) + ++ctx->platform.n_questions;
@@ -188,7 +189,7 @@ size_t k8s_nodes(const struct node_ctx *ctx)
 	return ctx->platform.whole.n;
 }
 
-/* Of our underlay's family, if the node has one. */
+/* Prefers the node's address of the same family as our underlay. */
 static struct ip address_of(const struct node_ctx *ctx, const struct k8s_place *place)
 {
 	struct ip six = { .len = 16 };

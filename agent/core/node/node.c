@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Answers the questions about this node that several subsystems ask. */
 #include "core/node/node.h"
 
 #include "weft/net.h"
@@ -25,7 +26,7 @@ struct ip node_underlay_ip(const struct node_ctx *ctx)
 
 struct endpoint node_listen(const struct node_ctx *ctx)
 {
-	if (!ctx->underlay.have) /* no codec carries a port alone */
+	if (!ctx->underlay.have) /* a port without an address cannot be encoded */
 		return (struct endpoint){ 0 };
 	return endpoint_at(node_underlay_ip(ctx), ctx->settings.port);
 }

@@ -26,33 +26,32 @@ struct node_ctx;
 
 enum {
 	K8S_NODES_MAX = 16384,
-	K8S_ASK = 64, /* so many of the nodes are asked for a cluster before one is founded */
-	/* ... and so long it is waited for those that do not answer: their agents may be starting,
-	 * with a cluster on their disks. */
+	K8S_ASK = 64, /* nodes to ask for an existing cluster before we bootstrap one */
+	/* How long to wait for those that do not answer. Their agents may be starting, with a
+	 * cluster on their disks. */
 	K8S_WAIT_MS = 30000,
-	/* weft-kube speaks once a second (its KUBE_TICK_MS) and waits a second for an answer
-	 * (TELL_PATIENCE_MS), whatever the API server does. It may also have ended: a kubelet
-	 * starts it again at once, and ten seconds later when it ends again. */
+	/* weft-kube reports once a second, even if the API server is down. This timeout also covers
+	 * a crash: kubelet restarts weft-kube at once, and after ten seconds the next time. */
 	K8S_SILENCE_MS = 15000,
-	/* A node is listed before its agent's image is there, and an agent that starts is told of
-	 * the others within seconds. */
+	/* The grace period for a new Node, which is listed before its agent's image has been
+	 * pulled. */
 	K8S_NEW_MS = 30000,
 	K8S_NAMED = 5,           /* nodes in one warning */
-	K8S_QUESTION_MS = 10000, /* a later finding is ignored */
+	K8S_QUESTION_MS = 10000, /* a later answer is ignored */
 };
 
-/* The other nodes, as one list of the API server's told them. */
+/* The other nodes, from one LIST of the API server and the changes since. */
 struct k8s_list {
 	uint64_t number; /* 0: none */
 	bool has_self;   /* this node is in it, too */
-	bool overfull;   /* it was longer than can be kept */
+	bool overfull;   /* nodes beyond K8S_NODES_MAX were dropped */
 	size_t n, cap;
 	struct k8s_place {
-		uint64_t key;         /* of the node's name */
+		uint64_t key;         /* a hash of the node's name */
 		char *name;           /* owned */
 		uint32_t ip;          /* 0: none yet */
 		uint8_t ip6[16];      /* all zero: none */
-		struct instant since; /* listed, by this list and those before it */
+		struct instant since; /* when the node first appeared in any list */
 	} * nodes;                    /* owned */
 };
 
@@ -60,8 +59,8 @@ struct platform {
 	struct k8s_list whole, arriving;
 	uint64_t n_questions;
 	bool told;
-	struct instant told_at;         /* last */
-	struct instant asking_since;    /* the first whole list */
+	struct instant told_at;         /* the last update from weft-kube */
+	struct instant asking_since;    /* when the first list was complete */
 	char own_ref[NODE_REF_MAX + 1]; /* this node's; empty: not known */
 	char trouble[TEXT_LEN_MAX + 1]; /* between weft-kube and the API server */
 	bool unguarded;                 /* as in the last news */
@@ -75,24 +74,25 @@ void k8s_done(struct platform *platform);
 
 void k8s_told(struct node_ctx *ctx, const struct request *request);
 uint64_t k8s_question_id(struct node_ctx *ctx);
-/* For our ledger row: tells machines of one name apart. */
+/* The value in our ledger row that distinguishes machines of one name, usually the Node's UID. */
 const char *k8s_node_ref(const struct node_ctx *ctx);
-/* The platform lists this other node. */
+/* Whether Kubernetes lists another node of this name. */
 bool k8s_lists(const struct node_ctx *ctx, const char *node);
-/* Since weft-kube last spoke, or since the start. */
+/* The time since the last update from weft-kube, or since the start. */
 int64_t k8s_silent_ms(const struct node_ctx *ctx);
-/* The list that we hold whole. */
+/* Returns the number of the last complete list, or 0 to request a new list. */
 uint64_t k8s_list_held(const struct node_ctx *ctx);
 /* Until then we wait for nodes that do not answer. */
 struct instant k8s_patience(const struct node_ctx *ctx);
-/* How many other nodes there are, and where an agent of one may be; none: not known, or here. */
+/* The number of other nodes, and their addresses. An unknown address is empty, and k8s_node_ip()
+ * also hides our own. */
 size_t k8s_nodes(const struct node_ctx *ctx);
 struct ip k8s_node_ip(const struct node_ctx *ctx, size_t i);
 struct ip k8s_ip_of(const struct node_ctx *ctx, const char *node);
 /* The cluster whose ledger the API server has; or NULL. */
 const struct uuid *k8s_cluster(const struct node_ctx *ctx);
-/* The platform names another cluster than the one that this node is in: two clusters share the
- * range, and an address that is given in one may be in use in the other. */
+/* Whether the ledger in Kubernetes belongs to another cluster than this node does. Two clusters
+ * then share the range, and may give out the same addresses. */
 bool k8s_is_another(const struct node_ctx *ctx);
 
 /* ---- node.c */
@@ -102,7 +102,8 @@ struct node_ctx {
 	struct out out;
 	bool started, stopping;
 	struct instant started_at;
-	struct config settings; /* as START told them; range: see ipam/range.c; peers: not kept */
+	/* from EVENT_START, without the peers; ipam/range.c sets the range */
+	struct config settings;
 	struct prng prng;
 	struct underlay underlay;
 	struct ip last_ip;    /* of the underlay; stays while there is none */
@@ -111,18 +112,18 @@ struct node_ctx {
 
 	struct platform platform;
 
-	struct ledger view;  /* what we show and act on */
+	struct ledger view;  /* our current copy of the ledger */
 	struct uuid cluster; /* from disk or the view; zero: none yet */
 	bool founding;
-	bool logs_lost; /* of a cluster that was here: none is founded on such a disk */
+	bool logs_lost; /* a log was unreadable, so this node must not bootstrap a cluster */
 	struct leader *leader;
 	uint32_t range_client; /* waits for its RANGE; 0: none */
 
 	struct kernel_report kernel;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
 	struct {                /* another agent that runs with our identity (duplicate_id.c) */
-		uint64_t nonce; /* the one met last */
-		struct instant seen;  /* when */
+		uint64_t nonce; /* of its last HELLO */
+		struct instant seen;  /* the time of that HELLO */
 		struct instant until; /* the end of the alarm; never: there is none */
 	} clone;
 	enum store_file trouble_of;
@@ -130,28 +131,30 @@ struct node_ctx {
 	char runtime_trouble[TEXT_LEN_MAX + 1]; /* no ADD can come; or empty */
 	char runtime_warning[TEXT_LEN_MAX + 1]; /* the runtime may not ask us; or empty */
 	enum warning_code runtime_warning_code;
-	char trouble[TEXT_LEN_MAX + 1];   /* of the stores: said in status until it is over */
+	char trouble[TEXT_LEN_MAX + 1]; /* a failed write; the status shows it until one succeeds */
 	uint32_t weave_stage, weave_pods; /* for queries */
 };
 
 void duplicate_id_met(struct node_ctx *ctx, uint64_t nonce);
 bool duplicate_id_alarm(const struct node_ctx *ctx); /* no new address or block until it ends */
 
-/* node.c: questions about the whole state that several modules ask */
+/* Clears the error of this log after a successful write. */
 void node_trouble_over(struct node_ctx *ctx, enum store_file file);
 bool node_in_cluster(const struct node_ctx *ctx);
 struct endpoint node_listen(const struct node_ctx *ctx);
 /* This node's address as other nodes see it; or none. */
 struct ip node_underlay_ip(const struct node_ctx *ctx);
-/* What fits through the tunnel over an underlay with this MTU and family; 0: nothing. */
+/* The largest packet that the transport carries over an underlay with this MTU and family, or 0. */
 uint32_t node_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport);
-/* Of the tunnel and of pods; 0 if nothing fits into the underlay's packets. */
+/* The MTU of the tunnel and of pods, or 0 if the underlay's MTU is too small. */
 uint32_t node_pod_mtu(const struct underlay *underlay);
-/* NULL unless it has our boot: only one of two agents with a uid speaks (protocol.md 2.7). */
+/* Returns our ledger row, or NULL unless it has our boot id. So of two agents with one uid, only
+ * one acts as the member (protocol.md 2.7). */
 const struct peer_row *node_own_row(const struct node_ctx *ctx);
-/* Of any row, ATTACHED or not. */
+/* Returns the node's name, even if the node is no longer attached. */
 const char *node_name_of(const struct node_ctx *ctx, const struct uid *uid);
-/* A node address counts only in a block of that node (protocol.md 2.7). */
+/* Whether the address is in one of that node's blocks. An announced node address is trusted only
+ * then (protocol.md 2.7). */
 bool node_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip);
 
 /* ---- machine_id.c */
@@ -163,14 +166,14 @@ bool machine_verify(const struct uuid *cluster, const struct command *command);
 
 /* ---- reply.c */
 
-/* Success; the caller adds what was asked for. */
+/* Emits a successful answer, to which the caller adds the results. */
 struct answer *answer_new(struct node_ctx *ctx, uint32_t client);
 /* Client 0 means that nobody waits: these then do nothing. */
 void answer_done(struct node_ctx *ctx, uint32_t client);
 void answer_refuse_as(struct node_ctx *ctx, uint32_t client, const struct answer *why);
 void answer_refuse(struct node_ctx *ctx, uint32_t client, enum answer_code code,
 		   const char *details, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
-/* Fill *ret: the code, the text and what to do. */
+/* Fills *ret with an error without sending it. `details` tells the user what to do. */
 void answer_say(struct answer *ret, enum answer_code code, const char *details, const char *fmt,
 		...) __attribute__((format(printf, 4, 5)));
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Answers to local clients. The module that decides a request calls one of these, once. */
+/* Builds the answers to weftctl and the CNI program. Each request gets exactly one. */
 #include "core/node/node.h"
 
 #include <stdarg.h>

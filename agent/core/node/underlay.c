@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Follows the underlay that io/netlink/host chose.
+ * Tracks the address and the MTU of the underlay interface, which io/netlink/host.c chooses.
  *
- * A running pod keeps the MTU of its interface. CAP_NET_ADMIN reaches into its namespace only to
- * read and to delete (decisions.md 2), and a veth whose ends differ drops packets silently. So the
- * tunnel and the routes get the MTU, and the kernel tells the pod by ICMP and by the MSS clamp.
+ * A running pod keeps its MTU. With CAP_NET_ADMIN alone we cannot change an interface inside the
+ * pod's namespace (decisions.md 2), and a veth whose ends have different MTUs drops packets
+ * silently. So only the tunnel and the routes get a new MTU. The pod learns it through ICMP and MSS
+ * clamping.
  */
 #include "core/node/node.h"
 

@@ -30,7 +30,7 @@ static void on_complete_record(const struct core *core, struct member_body *body
 	body->card = direct_own_nic(&core->route);
 	body->wg = transports_own_part(&core->route.transports);
 	body->n_faults = core->route.paths.n_told;
-	body->faults = core->route.paths.told;
+	body->faults = core->route.paths.announced;
 }
 
 static void on_send_ledger(struct core *core, struct conn *conn)

@@ -40,37 +40,37 @@ void policies_free(struct policies *policies)
 
 /* Identities are ordered by their pointers. The filter is still deterministic, because each set
  * sorts its elements. */
-static size_t resident_index(const struct space *space, const struct held_identity *kind,
-			     uint32_t ip)
+static size_t ns_pod_index(const struct ns_state *space, const struct held_identity *kind,
+			   uint32_t ip)
 {
-	const struct resident *at = space->residents;
+	const struct ns_pod *at = space->ns_pods;
 
-	return VEC_LOWER_BOUND(space->n_residents, i,
+	return VEC_LOWER_BOUND(space->n_ns_pods, i,
 			       at[i].kind != kind ? (uintptr_t)at[i].kind < (uintptr_t)kind
 						  : at[i].ip < ip);
 }
 
 /* Call this after the owner of an address has changed, and before the old identity is released. */
-static void hand_over_address(struct policies *policies, uint32_t ip, struct holder before)
+static void owner_changed(struct policies *policies, uint32_t ip, struct holder before)
 {
 	struct holder after = holder_at(policies, ip);
 
 	if (before.kind == after.kind && ip_eq(&before.node, &after.node))
 		return;
 	if (before.kind) {
-		struct space *space = before.kind->space;
-		size_t i = resident_index(space, before.kind, ip);
+		struct ns_state *space = before.kind->space;
+		size_t i = ns_pod_index(space, before.kind, ip);
 
-		VEC_REMOVE(space->residents, space->n_residents, i);
-		policies->n_inhabited -= space->n_residents == 0;
+		VEC_REMOVE(space->ns_pods, space->n_ns_pods, i);
+		policies->n_populated -= space->n_ns_pods == 0;
 	}
 	if (after.kind) {
-		struct space *space = after.kind->space;
-		size_t i = resident_index(space, after.kind, ip);
+		struct ns_state *space = after.kind->space;
+		size_t i = ns_pod_index(space, after.kind, ip);
 
-		*VEC_INSERT(space->residents, space->n_residents, space->cap_residents, i) =
-			(struct resident){ after.kind, after.kind->sketch, ip };
-		policies->n_inhabited += space->n_residents == 1;
+		*VEC_INSERT(space->ns_pods, space->n_ns_pods, space->cap_ns_pods, i) =
+			(struct ns_pod){ after.kind, after.kind->bloom, ip };
+		policies->n_populated += space->n_ns_pods == 1;
 	}
 	sets_update(policies, ip, before, after);
 }
@@ -100,10 +100,10 @@ void policies_set_remote(struct policies *policies, uint32_t ip, const struct he
 		block->base = base;
 		sorted_insert(&policies->remotes, i, block);
 	}
-	old = block->kinds[offset];
-	block->kinds[offset] = identity_share(kind);
+	old = block->identities[offset];
+	block->identities[offset] = identity_share(kind);
 	block->n_pods = block->n_pods + (kind != NULL) - (old != NULL);
-	hand_over_address(policies, ip, before);
+	owner_changed(policies, ip, before);
 	identity_release(policies, old);
 	if (block->n_pods == 0) {
 		sorted_remove(&policies->remotes, i);
@@ -118,7 +118,7 @@ void policies_set_node(struct policies *policies, uint32_t ip, struct ip outside
 	if (outside.len > 0 && ip_eq(&before.node, &outside))
 		return;
 	node_put(policies, ip, outside);
-	hand_over_address(policies, ip, before);
+	owner_changed(policies, ip, before);
 }
 
 static struct local *add_local(struct policies *policies, const char *host_if, uint32_t ip)
@@ -129,8 +129,8 @@ static struct local *add_local(struct policies *policies, const char *host_if, u
 	memcpy(local->pod.host_if, host_if, strlen(host_if));
 	local->pod.ip = ip;
 	local->outdated = true;
-	if (!policies->newcomer)
-		policies->newcomer = local;
+	if (!policies->new_local)
+		policies->new_local = local;
 	sorted_insert(&policies->locals, local_index(policies, host_if), local);
 	sorted_insert(&policies->locals_by_ip, local_index_by_ip(policies, ip, host_if), local);
 	return local;
@@ -155,11 +155,11 @@ void policies_set_local(struct policies *policies, const struct local_pod *pod)
 		filter_note_pod(policies, local);
 	old = local->kind;
 	local->outdated |= old != kind || local->open != pod->open;
-	policies->outdated |= local->outdated && local != policies->newcomer;
+	policies->outdated |= local->outdated && local != policies->new_local;
 	local->kind = kind;
 	local->open = pod->open;
 	local->pod.held = pod->held;
-	hand_over_address(policies, pod->ip, before);
+	owner_changed(policies, pod->ip, before);
 	identity_release(policies, old);
 }
 
@@ -176,9 +176,9 @@ void policies_remove_local(struct policies *policies, const char *host_if)
 	filter_note_pod(policies, local);
 	policies->outdated |= local->chains[INGRESS] || local->chains[EGRESS]; /* frees budget */
 	local_drop_chains(policies, local);
-	hand_over_address(policies, local->pod.ip, before);
+	owner_changed(policies, local->pod.ip, before);
 	identity_release(policies, local->kind);
-	if (policies->newcomer == local)
-		policies->newcomer = NULL;
+	if (policies->new_local == local)
+		policies->new_local = NULL;
 	free(local);
 }

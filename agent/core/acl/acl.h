@@ -32,9 +32,9 @@ void policies_free(struct policies *policies);
 struct held_identity {
 	struct identity_id id;
 	const char *ns;
-	struct space *space; /* private to acl/ */
-	uint64_t sketch;     /* of its labels; private to acl/ */
-	uint16_t len;        /* of identity_bytes() */
+	struct ns_state *space; /* private to acl/ */
+	uint64_t bloom;         /* of its labels; private to acl/ */
+	uint16_t len;           /* of identity_bytes() */
 	uint16_t n_labels, n_ports;
 	bool unlabelled; /* only its namespace is known */
 };

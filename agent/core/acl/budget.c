@@ -16,14 +16,14 @@ struct spending {
 
 static bool is_affordable(const struct spending *spent, uint64_t effort)
 {
-	return GUARD(policy_effort, spent->effort + effort <= SPACE_EFFORT_MAX) &&
-	       GUARD(policy_elements, spent->elements <= SPACE_ELEMENTS_MAX);
+	return GUARD(policy_effort, spent->effort + effort <= NS_EFFORT_MAX) &&
+	       GUARD(policy_elements, spent->elements <= NS_ELEMENTS_MAX);
 }
 
 static void pay_for_set(const struct policies *policies, struct set *set, struct spending *spent)
 {
 	if (is_affordable(spent, set_effort(policies, set)))
-		set_weigh(policies, set);
+		set_estimate(policies, set);
 	spent->effort += set_effort(policies, set);
 	if (is_affordable(spent, 0) && set->knowledge != SET_MEASURED)
 		set_measure(policies, set);
@@ -49,7 +49,7 @@ static void pay_for_chain(const struct policies *policies, struct chain *chain,
 
 /* Clears `counted`. Only sets of ALLOW rules may be emptied, because an empty set in another rule
  * could allow more traffic. */
-static void feed_chain(struct chain *chain, bool affordable)
+static void approve_sets(struct chain *chain, bool affordable)
 {
 	if (!chain || !chain->counted)
 		return;
@@ -60,7 +60,7 @@ static void feed_chain(struct chain *chain, bool affordable)
 		if (!set)
 			continue;
 		set->counted = false;
-		set->fed |= affordable || chain->rules[i].action != RULE_ALLOW;
+		set->in_budget |= affordable || chain->rules[i].action != RULE_ALLOW;
 	}
 }
 
@@ -73,7 +73,7 @@ static void budget_namespace(const struct policies *policies, const struct local
 			pay_for_chain(policies, local->chains[d], &spent);
 	for (const struct local *local = first; local; local = local->sibling)
 		for (size_t d = 0; d < DIRECTIONS; d++)
-			feed_chain(local->chains[d], is_affordable(&spent, 0));
+			approve_sets(local->chains[d], is_affordable(&spent, 0));
 }
 
 void sets_settle(struct policies *policies)
@@ -92,8 +92,8 @@ void sets_settle(struct policies *policies)
 	for (size_t i = 0; i < policies->sets.n; i++) {
 		struct set *set = policies->sets.at[i];
 
-		set_feed(policies, set, set->fed);
-		set->fed = false;
-		policies->over_budget |= set->starved;
+		set_commit(policies, set, set->in_budget);
+		set->in_budget = false;
+		policies->over_budget |= set->emptied;
 	}
 }

@@ -14,7 +14,7 @@
 struct rule_sets {
 	const void *of;
 	size_t n; /* a rule without peers has one NULL set, which matches any address */
-	struct set *at[RECIPES_MAX];
+	struct set *at[RULE_SETS_MAX];
 };
 
 struct draft {
@@ -33,18 +33,19 @@ static bool is_named_by_peers(const struct policy_port *port, enum direction dir
 }
 
 /* Lists the sets whose union is the rule's peers. `port` is a named egress port, or NULL. */
-static size_t list_recipes(const struct policy_rule *rule, enum direction direction,
-			   const struct policy_port *port, struct recipe ret[static RECIPES_MAX])
+static size_t list_set_specs(const struct policy_rule *rule, enum direction direction,
+			     const struct policy_port *port,
+			     struct set_spec ret[static RULE_SETS_MAX])
 {
 	static const struct policy_peer all_pods = { .type = PEER_PODS };
-	static const struct recipe sorts[] = {
+	static const struct set_spec sorts[] = {
 		{ FILTER_ADDRESSES, 0 }, { FILTER_RANGES, 4 },     { FILTER_RANGES, 16 },
 		{ FILTER_ADDRESSES, 4 }, { FILTER_ADDRESSES, 16 }, /* nodes, as senders */
 	};
 	size_t n = 0;
 
-	for (size_t i = 0; i < (direction == INGRESS ? RECIPES_MAX : 3); i++) {
-		struct recipe recipe = { .type = port ? FILTER_NAMED_PORT : sorts[i].type,
+	for (size_t i = 0; i < (direction == INGRESS ? RULE_SETS_MAX : 3); i++) {
+		struct set_spec spec = { .type = port ? FILTER_NAMED_PORT : sorts[i].type,
 					 .family = sorts[i].family,
 					 .n_peers = rule->n_peers,
 					 .peers = rule->peers,
@@ -53,13 +54,13 @@ static size_t list_recipes(const struct policy_rule *rule, enum direction direct
 		bool used = false;
 
 		if (port && rule->n_peers == 0) {
-			recipe.n_peers = 1;
-			recipe.peers = &all_pods;
+			spec.n_peers = 1;
+			spec.peers = &all_pods;
 		}
-		for (size_t p = 0; !used && p < recipe.n_peers; p++)
-			used = recipe_takes(&recipe, &recipe.peers[p]);
+		for (size_t p = 0; !used && p < spec.n_peers; p++)
+			used = spec_includes(&spec, &spec.peers[p]);
 		if (used)
-			ret[n++] = recipe;
+			ret[n++] = spec;
 	}
 	return n;
 }
@@ -70,19 +71,19 @@ static size_t list_recipes(const struct policy_rule *rule, enum direction direct
 static size_t add_sets_cost(struct policy_cost *cost, const struct policy_rule *rule,
 			    enum direction direction, const struct policy_port *port, size_t times)
 {
-	struct recipe recipes[RECIPES_MAX];
-	size_t n = list_recipes(rule, direction, port, recipes);
+	struct set_spec specs[RULE_SETS_MAX];
+	size_t n = list_set_specs(rule, direction, port, specs);
 
 	for (size_t i = 0; i < n; i++) {
 		cost->terms += times;
-		for (size_t p = 0; p < recipes[i].n_peers; p++) {
-			const struct policy_peer *peer = &recipes[i].peers[p];
+		for (size_t p = 0; p < specs[i].n_peers; p++) {
+			const struct policy_peer *peer = &specs[i].peers[p];
 
-			if (!recipe_takes(&recipes[i], peer))
+			if (!spec_includes(&specs[i], peer))
 				continue;
 			if (peer->type == PEER_PODS)
 				cost->terms += times * peer_terms(peer);
-			else if (recipes[i].type != FILTER_ADDRESSES)
+			else if (specs[i].type != FILTER_ADDRESSES)
 				cost->networks += times * (1 + peer->n_except);
 		}
 	}
@@ -144,17 +145,17 @@ static const struct rule_sets *make_sets(struct draft *draft, const struct store
 	size_t place =
 		SORTED_INDEX(draft->known, struct rule_sets, it, (uintptr_t)it->of < (uintptr_t)of);
 	struct rule_sets *sets = sorted_at(draft->known, place);
-	struct recipe recipes[RECIPES_MAX];
+	struct set_spec specs[RULE_SETS_MAX];
 	size_t n;
 
 	if (sets && sets->of == of)
 		return sets;
-	n = list_recipes(rule, draft->chain.direction, port, recipes);
+	n = list_set_specs(rule, draft->chain.direction, port, specs);
 	sets = xmalloc(sizeof(*sets));
 	*sets = (struct rule_sets){ .of = of, .n = rule->n_peers == 0 ? 1 : n };
 	for (size_t i = 0; i < n; i++) {
-		recipes[i].home = stored->space;
-		sets->at[i] = set_make(draft->policies, &recipes[i]);
+		specs[i].home = stored->space;
+		sets->at[i] = set_make(draft->policies, &specs[i]);
 	}
 	sorted_insert(draft->known, place, sets);
 	return sets;
@@ -286,7 +287,7 @@ static struct chain *hold_chain(struct policies *policies, struct sorted *known,
 	struct chain *chain;
 
 	for (size_t i = 0; i < choices.n; i++)
-		choices.items[i].mute |= local->muted;
+		choices.items[i].disabled |= local->closed;
 	for (size_t i = 0; i < choices.n; i++)
 		if (!choices.isolated ||
 		    choices.items[i].stored->object.policy.tier != TIER_BASELINE)
@@ -325,11 +326,11 @@ static void note_demand(struct demand *demand, const struct chain *chain)
 }
 
 static void make_chains(struct policies *policies, struct sorted *known, struct local *local,
-			bool muted)
+			bool closed)
 {
 	bool changed = !local->lent;
 
-	local->muted = muted;
+	local->closed = closed;
 	for (enum direction d = 0; d < DIRECTIONS; d++) {
 		struct chain *chain = local->open ? NULL : hold_chain(policies, known, local, d);
 
@@ -337,7 +338,7 @@ static void make_chains(struct policies *policies, struct sorted *known, struct 
 		release_chain(policies, local->chains[d]);
 		local->chains[d] = chain;
 		local->pod.chains[d] = chain ? chain->id : 0;
-		if (!muted)
+		if (!closed)
 			note_demand(&local->demands[d], chain);
 	}
 	if (changed)
@@ -348,13 +349,13 @@ static void make_chains(struct policies *policies, struct sorted *known, struct 
 
 struct demand_sum {
 	size_t n_rules, n_sets;
-	uint64_t sets[SPACE_SETS_MAX + 1]; /* ascending */
+	uint64_t sets[NS_SETS_MAX + 1]; /* ascending */
 };
 
 /* False: the sum is beyond the budget. */
 static bool add_demand(struct demand_sum *sum, const struct demand *demand)
 {
-	for (size_t r = 0; r < demand->n_rules && sum->n_sets <= SPACE_SETS_MAX; r++) {
+	for (size_t r = 0; r < demand->n_rules && sum->n_sets <= NS_SETS_MAX; r++) {
 		uint64_t id = demand->sets[r];
 		size_t at = VEC_LOWER_BOUND(sum->n_sets, i, sum->sets[i] < id);
 
@@ -364,8 +365,8 @@ static bool add_demand(struct demand_sum *sum, const struct demand *demand)
 		sum->sets[at] = id;
 	}
 	sum->n_rules += demand->n_rules;
-	return GUARD(policy_space_rules, sum->n_rules <= SPACE_RULES_MAX) &&
-	       GUARD(policy_space_sets, sum->n_sets <= SPACE_SETS_MAX);
+	return GUARD(policy_space_rules, sum->n_rules <= NS_RULES_MAX) &&
+	       GUARD(policy_space_sets, sum->n_sets <= NS_SETS_MAX);
 }
 
 static bool is_counted(const struct local *first, const struct local *local, size_t direction)
@@ -401,12 +402,12 @@ static void share_budget(struct local *first)
 	struct demand_sum sum = { 0 };
 
 	for (struct local *local = first; local; local = local->sibling) {
-		local->senior = local->fits;
+		local->did_fit = local->fits;
 		local->fits = false;
 	}
-	for (int senior = 1; senior >= 0; senior--)
+	for (int did_fit = 1; did_fit >= 0; did_fit--)
 		for (struct local *local = first; local; local = local->sibling)
-			if (local->senior == senior)
+			if (local->did_fit == did_fit)
 				local->fits = add_pod_demands(&sum, first, local);
 }
 
@@ -423,16 +424,16 @@ static void settle_namespaces(struct policies *policies, struct sorted *known)
 				make_chains(policies, known, local, false);
 		share_budget(first);
 		for (struct local *local = first; local; local = local->sibling)
-			if (local->muted == local->fits)
+			if (local->closed == local->fits)
 				make_chains(policies, known, local, !local->fits);
 	}
 }
 
 /* The fast path of ADD and DEL. Returns true if only pods without chains have come or gone, so that
  * no budget has changed. */
-static bool settle_newcomer(struct policies *policies, struct sorted *known)
+static bool settle_new_local(struct policies *policies, struct sorted *known)
 {
-	struct local *local = policies->newcomer;
+	struct local *local = policies->new_local;
 
 	if (policies->outdated || policies->too_many)
 		return false;
@@ -447,8 +448,8 @@ void chains_settle(struct policies *policies)
 {
 	struct sorted known = { 0 };
 
-	if (!settle_newcomer(policies, &known))
+	if (!settle_new_local(policies, &known))
 		settle_namespaces(policies, &known);
-	policies->newcomer = NULL;
+	policies->new_local = NULL;
 	sorted_free(&known);
 }

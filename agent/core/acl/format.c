@@ -15,17 +15,17 @@ struct phrase {
 	char text[ACL_FORMAT_MAX + 1];
 };
 
-static bool has_room(const struct phrase *phrase)
+static bool has_space(const struct phrase *phrase)
 {
 	return phrase->len <= ACL_FORMAT_MAX;
 }
 
-__attribute__((format(printf, 2, 3))) static void add_words(struct phrase *phrase, const char *fmt,
-							    ...)
+__attribute__((format(printf, 2, 3))) static void add_text(struct phrase *phrase, const char *fmt,
+							   ...)
 {
 	va_list args;
 
-	if (!has_room(phrase))
+	if (!has_space(phrase))
 		return;
 	va_start(args, fmt);
 	phrase->len += (size_t)vsnprintf(phrase->text + phrase->len,
@@ -35,57 +35,57 @@ __attribute__((format(printf, 2, 3))) static void add_words(struct phrase *phras
 
 static const char *end_phrase(struct out *out, const struct phrase *phrase)
 {
-	return has_room(phrase) ? out_text(out, "%s", phrase->text)
-				: out_text(out, "%.*s...", ACL_FORMAT_MAX - 3, phrase->text);
+	return has_space(phrase) ? out_text(out, "%s", phrase->text)
+				 : out_text(out, "%.*s...", ACL_FORMAT_MAX - 3, phrase->text);
 }
 
 static void add_requirement(struct phrase *phrase, const struct requirement *item)
 {
 	bool in = item->op == SELECT_IN;
 
-	add_words(phrase, "%s%s", item->op == SELECT_DOES_NOT_EXIST ? "!" : "", item->key);
+	add_text(phrase, "%s%s", item->op == SELECT_DOES_NOT_EXIST ? "!" : "", item->key);
 	if (item->n_values == 1)
-		add_words(phrase, "%s%s", in ? "=" : "!=", item->values[0]);
+		add_text(phrase, "%s%s", in ? "=" : "!=", item->values[0]);
 	if (item->n_values <= 1)
 		return;
-	add_words(phrase, " %s (", in ? "in" : "notin");
-	for (size_t i = 0; i < item->n_values && has_room(phrase); i++)
-		add_words(phrase, "%s%s", i ? "," : "", item->values[i]);
-	add_words(phrase, ")");
+	add_text(phrase, " %s (", in ? "in" : "notin");
+	for (size_t i = 0; i < item->n_values && has_space(phrase); i++)
+		add_text(phrase, "%s%s", i ? "," : "", item->values[i]);
+	add_text(phrase, ")");
 }
 
 static void add_selector(struct phrase *phrase, const struct selector *selector)
 {
-	for (size_t i = 0; i < selector->n && has_room(phrase); i++) {
-		add_words(phrase, "%s", i ? "," : "");
+	for (size_t i = 0; i < selector->n && has_space(phrase); i++) {
+		add_text(phrase, "%s", i ? "," : "");
 		add_requirement(phrase, &selector->items[i]);
 	}
 }
 
 static void add_network(struct phrase *phrase, const char *before, const struct ip_prefix *prefix)
 {
-	add_words(phrase, "%s%s/%u", before, text_ip(TEXT_BUF(IP), prefix->ip.b, prefix->ip.len),
-		  prefix->len);
+	add_text(phrase, "%s%s/%u", before, text_ip(TEXT_BUF(IP), prefix->ip.b, prefix->ip.len),
+		 prefix->len);
 }
 
 static void add_peer(struct phrase *phrase, const struct policy_peer *peer)
 {
 	switch (peer->type) {
 	case PEER_NOBODY:
-		add_words(phrase, "nobody (not understood)");
+		add_text(phrase, "nobody (not understood)");
 		break;
 	case PEER_BLOCK:
 		add_network(phrase, "", &peer->block);
-		for (size_t i = 0; i < peer->n_except && has_room(phrase); i++)
+		for (size_t i = 0; i < peer->n_except && has_space(phrase); i++)
 			add_network(phrase, i ? "," : " except ", &peer->except[i]);
 		break;
 	case PEER_PODS:
-		add_words(phrase, "%s", peer->pods.n ? "" : "all pods");
+		add_text(phrase, "%s", peer->pods.n ? "" : "all pods");
 		add_selector(phrase, &peer->pods);
-		add_words(phrase, "%s",
-			  peer->own_namespace  ? " in its namespace"
-			  : peer->namespaces.n ? " in namespaces with "
-					       : " in all namespaces");
+		add_text(phrase, "%s",
+			 peer->own_namespace  ? " in its namespace"
+			 : peer->namespaces.n ? " in namespaces with "
+					      : " in all namespaces");
 		add_selector(phrase, &peer->namespaces);
 		break;
 	}
@@ -95,25 +95,25 @@ static void add_port(struct phrase *phrase, const struct policy_port *port)
 {
 	const char *protocol = protocol_name(port->protocol);
 
-	add_words(phrase, "%s", protocol ? protocol : "?");
+	add_text(phrase, "%s", protocol ? protocol : "?");
 	if (*port->name)
-		add_words(phrase, "/%s", port->name);
+		add_text(phrase, "/%s", port->name);
 	else if (port->first == port->last)
-		add_words(phrase, "/%u", port->first);
+		add_text(phrase, "/%u", port->first);
 	else if (port->first > 0)
-		add_words(phrase, "/%u-%u", port->first, port->last);
+		add_text(phrase, "/%u-%u", port->first, port->last);
 }
 
 static void add_rule(struct phrase *phrase, const struct policy_rule *rule)
 {
 	if (rule->n_peers == 0)
-		add_words(phrase, "%s", rule->n_ports ? "anybody" : "everything");
-	for (size_t i = 0; i < rule->n_peers && has_room(phrase); i++) {
-		add_words(phrase, "%s", i ? " or " : "");
+		add_text(phrase, "%s", rule->n_ports ? "anybody" : "everything");
+	for (size_t i = 0; i < rule->n_peers && has_space(phrase); i++) {
+		add_text(phrase, "%s", i ? " or " : "");
 		add_peer(phrase, &rule->peers[i]);
 	}
-	for (size_t i = 0; i < rule->n_ports && has_room(phrase); i++) {
-		add_words(phrase, "%s", i ? "," : " on ");
+	for (size_t i = 0; i < rule->n_ports && has_space(phrase); i++) {
+		add_text(phrase, "%s", i ? "," : " on ");
 		add_port(phrase, &rule->ports[i]);
 	}
 }
@@ -123,8 +123,8 @@ const char *acl_format_labels(struct out *out, const struct labels *labels)
 	struct phrase phrase = { 0 };
 
 	for (size_t i = 0; i < labels->n; i++)
-		add_words(&phrase, "%s%s=%s", i ? "," : "", labels->items[i].key,
-			  labels->items[i].value);
+		add_text(&phrase, "%s%s=%s", i ? "," : "", labels->items[i].key,
+			 labels->items[i].value);
 	return end_phrase(out, &phrase);
 }
 
@@ -148,8 +148,8 @@ const char *acl_format_side(struct out *out, const struct policy_side *side)
 {
 	struct phrase phrase = { 0 };
 
-	for (size_t i = 0; i < side->n_rules && has_room(&phrase); i++) {
-		add_words(&phrase, "%s", i ? "; " : "");
+	for (size_t i = 0; i < side->n_rules && has_space(&phrase); i++) {
+		add_text(&phrase, "%s", i ? "; " : "");
 		add_rule(&phrase, &side->rules[i]);
 	}
 	return side->n_rules ? end_phrase(out, &phrase) : "nothing";

@@ -46,15 +46,15 @@ void sorted_free(struct sorted *sorted)
 	free(sorted->at);
 }
 
-static size_t space_index(const struct policies *policies, const char *name)
+static size_t namespace_index(const struct policies *policies, const char *name)
 {
-	return SORTED_INDEX(&policies->spaces, struct space, it, strcmp(it->name, name) < 0);
+	return SORTED_INDEX(&policies->spaces, struct ns_state, it, strcmp(it->name, name) < 0);
 }
 
-struct space *space_hold(struct policies *policies, const char *name)
+struct ns_state *namespace_hold(struct policies *policies, const char *name)
 {
-	size_t i = space_index(policies, name), size = strlen(name) + 1;
-	struct space *space = sorted_at(&policies->spaces, i);
+	size_t i = namespace_index(policies, name), size = strlen(name) + 1;
+	struct ns_state *space = sorted_at(&policies->spaces, i);
 
 	if (!space || strcmp(space->name, name) != 0) {
 		space = xcalloc(1, sizeof(*space) + size);
@@ -65,18 +65,18 @@ struct space *space_hold(struct policies *policies, const char *name)
 	return space;
 }
 
-static void space_free(struct space *space)
+static void namespace_free(struct ns_state *space)
 {
-	free(space->residents);
+	free(space->ns_pods);
 	free(space);
 }
 
-void space_release(struct policies *policies, struct space *space)
+void namespace_release(struct policies *policies, struct ns_state *space)
 {
 	if (!space || --space->refs > 0)
 		return;
-	sorted_remove(&policies->spaces, space_index(policies, space->name));
-	space_free(space);
+	sorted_remove(&policies->spaces, namespace_index(policies, space->name));
+	namespace_free(space);
 }
 
 static void write_text(struct writer *w, const char *text)
@@ -165,7 +165,7 @@ static bool read_identity(struct bytes bytes, struct label *labels, struct named
 	return reader_done(&r) && text_is_name(ret->ns, NAMESPACE_LEN_MAX);
 }
 
-uint64_t label_sketch(const char *key, const char *value)
+uint64_t label_bloom(const char *key, const char *value)
 {
 	uint32_t sum = crc32c(crc32c(0, key, strlen(key) + 1), value, strlen(value));
 
@@ -227,10 +227,10 @@ const struct kind *identity_unpack(const struct held_identity *kind, struct aren
 
 struct bytes identity_bytes(const struct held_identity *kind, struct arena *arena)
 {
-	uint8_t *room = arena_alloc(arena, kind->len);
-	struct writer w = writer_to(room, kind->len);
+	uint8_t *buffer = arena_alloc(arena, kind->len);
+	struct writer w = writer_to(buffer, kind->len);
 
-	assert(room);
+	assert(buffer);
 	write_text(&w, kind->ns);
 	writer_be16(&w, kind->unlabelled ? UNLABELLED : kind->n_labels);
 	for (size_t i = 0; i < 2 * (size_t)kind->n_labels; i++)
@@ -308,7 +308,7 @@ static bool should_borrow(const struct held_identity *held, const struct kind *k
 }
 
 static struct stored_identity *store_identity(struct held_identity held, const struct kind *kind,
-					      struct space *space)
+					      struct ns_state *space)
 {
 	struct stored_identity *pattern = space->pattern, *stored;
 
@@ -320,8 +320,8 @@ static struct stored_identity *store_identity(struct held_identity held, const s
 	stored->held.space = space;
 	(void)lay_out_identity(kind, pattern, stored);
 	for (size_t i = 0; i < kind->labels.n; i++)
-		stored->held.sketch |=
-			label_sketch(kind->labels.items[i].key, kind->labels.items[i].value);
+		stored->held.bloom |=
+			label_bloom(kind->labels.items[i].key, kind->labels.items[i].value);
 	if (pattern)
 		pattern->users++;
 	else
@@ -341,7 +341,7 @@ static void free_identity(struct stored_identity *stored)
 
 static size_t identity_index(const struct policies *policies, const struct identity_id *id)
 {
-	return SORTED_INDEX(&policies->kinds, struct held_identity, it,
+	return SORTED_INDEX(&policies->identities, struct held_identity, it,
 			    memcmp(&it->id, id, sizeof(*id)) < 0);
 }
 
@@ -356,7 +356,7 @@ const struct held_identity *identity_hold_id(struct policies *policies,
 					     const struct identity_id *id)
 {
 	const struct held_identity *kind =
-		sorted_at(&policies->kinds, identity_index(policies, id));
+		sorted_at(&policies->identities, identity_index(policies, id));
 
 	return kind && memcmp(&kind->id, id, sizeof(*id)) == 0 ? identity_share(kind) : NULL;
 }
@@ -382,8 +382,8 @@ const struct held_identity *identity_hold(struct policies *policies, struct byte
 	labels = xcalloc(kind.labels.n + 1, sizeof(*labels));
 	ports = xcalloc(kind.n_ports + 1, sizeof(*ports));
 	(void)read_identity(bytes, labels, ports, &kind, &held.unlabelled);
-	stored = store_identity(held, &kind, space_hold(policies, kind.ns));
-	sorted_insert(&policies->kinds, identity_index(policies, &held.id), stored);
+	stored = store_identity(held, &kind, namespace_hold(policies, kind.ns));
+	sorted_insert(&policies->identities, identity_index(policies, &held.id), stored);
 	return &stored->held;
 }
 
@@ -403,19 +403,19 @@ void identity_release(struct policies *policies, const struct held_identity *kin
 
 	if (!stored || --stored->refs > 0)
 		return;
-	sorted_remove(&policies->kinds, identity_index(policies, &kind->id));
+	sorted_remove(&policies->identities, identity_index(policies, &kind->id));
 	if (kind->space->pattern == stored)
 		kind->space->pattern = NULL;
-	space_release(policies, kind->space);
+	namespace_release(policies, kind->space);
 	free_identity(stored);
 }
 
 void identities_done(struct policies *policies)
 {
-	for (size_t i = 0; i < policies->kinds.n; i++)
-		free_identity(policies->kinds.at[i]);
-	free(policies->kinds.at);
+	for (size_t i = 0; i < policies->identities.n; i++)
+		free_identity(policies->identities.at[i]);
+	free(policies->identities.at);
 	for (size_t i = 0; i < policies->spaces.n; i++)
-		space_free(policies->spaces.at[i]);
+		namespace_free(policies->spaces.at[i]);
 	free(policies->spaces.at);
 }

@@ -59,25 +59,25 @@ static void id_add_network(crypto_generichash_state *state, const struct ip_pref
 	(void)crypto_generichash_update(state, prefix->ip.b, prefix->ip.len);
 }
 
-bool recipe_takes(const struct recipe *recipe, const struct policy_peer *peer)
+bool spec_includes(const struct set_spec *spec, const struct policy_peer *peer)
 {
-	if (recipe->family == 0)
+	if (spec->family == 0)
 		return peer->type == PEER_PODS;
 	return peer->type == PEER_BLOCK &&
-	       (recipe->type == FILTER_ADDRESSES || peer->block.ip.len == recipe->family);
+	       (spec->type == FILTER_ADDRESSES || peer->block.ip.len == spec->family);
 }
 
-static uint64_t recipe_id(const struct recipe *recipe)
+static uint64_t spec_id(const struct set_spec *spec)
 {
 	crypto_generichash_state state;
 
 	id_begin(&state);
-	id_add_number(&state, recipe->port.protocol);
-	id_add_text(&state, recipe->port.name);
-	for (size_t i = 0; i < recipe->n_peers; i++) {
-		const struct policy_peer *peer = &recipe->peers[i];
+	id_add_number(&state, spec->port.protocol);
+	id_add_text(&state, spec->port.name);
+	for (size_t i = 0; i < spec->n_peers; i++) {
+		const struct policy_peer *peer = &spec->peers[i];
 
-		if (!recipe_takes(recipe, peer))
+		if (!spec_includes(spec, peer))
 			continue;
 		if (peer->type == PEER_BLOCK) {
 			id_add_network(&state, &peer->block);
@@ -90,10 +90,10 @@ static uint64_t recipe_id(const struct recipe *recipe)
 		if (!peer->own_namespace)
 			id_add_selector(&state, &peer->namespaces);
 		else if (!MUTANT(policy_set_without_home))
-			id_add_text(&state, recipe->home->name);
+			id_add_text(&state, spec->home->name);
 		id_add_selector(&state, &peer->pods);
 	}
-	return id_end(&state, 1 + recipe->type * 3 + (recipe->family + 4U) / 8);
+	return id_end(&state, 1 + spec->type * 3 + (spec->family + 4U) / 8);
 }
 
 /* ---- the table of sets */
@@ -111,54 +111,52 @@ struct set *set_find(const struct policies *policies, uint64_t id)
 }
 
 /* Returns the Bloom filter bits that a pod must have to match this selector. */
-static uint64_t selector_sketch(const struct selector *selector)
+static uint64_t selector_bloom(const struct selector *selector)
 {
-	uint64_t sketch = 0;
+	uint64_t bloom = 0;
 
 	for (size_t i = 0; i < selector->n; i++)
 		if (selector->items[i].op == SELECT_IN && selector->items[i].n_values == 1)
-			sketch |=
-				label_sketch(selector->items[i].key, selector->items[i].values[0]);
-	return sketch;
+			bloom |= label_bloom(selector->items[i].key, selector->items[i].values[0]);
+	return bloom;
 }
 
-static bool set_may_have(const struct set *set, uint64_t sketch)
+static bool set_may_have(const struct set *set, uint64_t bloom)
 {
 	bool possible = false;
 
 	for (size_t i = 0; i < NEEDS_MAX; i++)
-		possible |= (set->needs[i] & ~sketch) == 0;
+		possible |= (set->needs[i] & ~bloom) == 0;
 	return possible;
 }
 
-struct set *set_make(struct policies *policies, const struct recipe *recipe)
+struct set *set_make(struct policies *policies, const struct set_spec *spec)
 {
 	_cleanup_(freep) struct policy_peer *taken = NULL;
-	size_t n = 0, n_home = 0, name_size = strlen(recipe->port.name) + 1;
+	size_t n = 0, n_home = 0, name_size = strlen(spec->port.name) + 1;
 	const struct policy_peer *peers;
-	uint64_t id = recipe_id(recipe);
+	uint64_t id = spec_id(spec);
 	struct set *set = set_find(policies, id);
 
 	if (set)
 		return set;
-	taken = xcalloc(recipe->n_peers, sizeof(*taken));
-	for (size_t i = 0; i < recipe->n_peers; i++)
-		if (recipe_takes(recipe, &recipe->peers[i])) {
-			taken[n++] = recipe->peers[i];
-			n_home += recipe->peers[i].type == PEER_PODS &&
-				  recipe->peers[i].own_namespace;
+	taken = xcalloc(spec->n_peers, sizeof(*taken));
+	for (size_t i = 0; i < spec->n_peers; i++)
+		if (spec_includes(spec, &spec->peers[i])) {
+			taken[n++] = spec->peers[i];
+			n_home += spec->peers[i].type == PEER_PODS && spec->peers[i].own_namespace;
 		}
-	set = peers_copy(taken, recipe->family ? 0 : n, sizeof(*set) + name_size, &peers);
-	*set = (struct set){ .id = id, .recipe = *recipe, .at_home = n_home == n };
-	set->recipe.peers = peers;
-	set->recipe.n_peers = recipe->family ? 0 : n;
-	set->recipe.home = n_home > 0 ? space_hold(policies, recipe->home->name) : NULL;
-	set->recipe.port.name = memcpy(set + 1, recipe->port.name, name_size);
-	memset(set->needs, recipe->family ? 0 : 0xff, sizeof(set->needs));
+	set = peers_copy(taken, spec->family ? 0 : n, sizeof(*set) + name_size, &peers);
+	*set = (struct set){ .id = id, .spec = *spec, .at_home = n_home == n };
+	set->spec.peers = peers;
+	set->spec.n_peers = spec->family ? 0 : n;
+	set->spec.home = n_home > 0 ? namespace_hold(policies, spec->home->name) : NULL;
+	set->spec.port.name = memcpy(set + 1, spec->port.name, name_size);
+	memset(set->needs, spec->family ? 0 : 0xff, sizeof(set->needs));
 	for (size_t i = 0; i < n; i++)
-		set->needs[i % NEEDS_MAX] &= selector_sketch(&taken[i].pods);
-	set->terms = recipe->type == FILTER_NAMED_PORT;
-	for (size_t i = 0; i < set->recipe.n_peers; i++)
+		set->needs[i % NEEDS_MAX] &= selector_bloom(&taken[i].pods);
+	set->terms = spec->type == FILTER_NAMED_PORT;
+	for (size_t i = 0; i < set->spec.n_peers; i++)
 		set->terms += peer_terms(&peers[i]);
 	set->ranges = ranges_make(taken, n, &set->n_ranges);
 	sorted_insert(&policies->sets, set_index(policies, id), set);
@@ -178,7 +176,7 @@ void sets_remove_unused(struct policies *policies)
 			continue;
 		}
 		filter_note(policies, (struct filter_change){ .what = FILTER_SET, .id = set->id });
-		space_release(policies, set->recipe.home);
+		namespace_release(policies, set->spec.home);
 		free(set->elements);
 		free(set->ranges);
 		free(set);
@@ -190,22 +188,22 @@ void sets_remove_unused(struct policies *policies)
 
 /* The comparisons for one pod of this namespace, at most; 0: none of its pods can be in the set. */
 static size_t terms_in(const struct policies *policies, const struct set *set,
-		       const struct space *space)
+		       const struct ns_state *space)
 {
-	const struct recipe *recipe = &set->recipe;
-	size_t terms = 0, named = recipe->type == FILTER_NAMED_PORT;
+	const struct set_spec *spec = &set->spec;
+	size_t terms = 0, named = spec->type == FILTER_NAMED_PORT;
 
 	if (set->at_home)
-		return space == recipe->home ? set->terms : 0;
-	for (size_t i = 0; i < recipe->n_peers; i++)
-		if (peer_has_space(policies, &recipe->peers[i], recipe->home, space))
-			terms += peer_terms(&recipe->peers[i]);
-	return terms > 0 || recipe->family != 0 ? terms + named : 0;
+		return space == spec->home ? set->terms : 0;
+	for (size_t i = 0; i < spec->n_peers; i++)
+		if (peer_has_ns(policies, &spec->peers[i], spec->home, space))
+			terms += peer_terms(&spec->peers[i]);
+	return terms > 0 || spec->family != 0 ? terms + named : 0;
 }
 
-static uint64_t pod_effort(const struct set *set, size_t terms, uint64_t sketch)
+static uint64_t pod_effort(const struct set *set, size_t terms, uint64_t bloom)
 {
-	return 1 + (set_may_have(set, sketch) ? terms * TERM_EFFORT : 0);
+	return 1 + (set_may_have(set, bloom) ? terms * TERM_EFFORT : 0);
 }
 
 static uint64_t holder_effort(const struct policies *policies, const struct set *set,
@@ -213,16 +211,16 @@ static uint64_t holder_effort(const struct policies *policies, const struct set 
 {
 	size_t terms = holder.kind ? terms_in(policies, set, holder.kind->space) : 0;
 
-	return terms > 0 ? pod_effort(set, terms, holder.kind->sketch) : 0;
+	return terms > 0 ? pod_effort(set, terms, holder.kind->bloom) : 0;
 }
 
 uint64_t set_effort(const struct policies *policies, const struct set *set)
 {
 	return (set->knowledge == SET_OUTDATED ? 0 : set->effort) +
-	       (set->at_home ? 0 : (uint64_t)policies->n_inhabited * set->terms * TERM_EFFORT);
+	       (set->at_home ? 0 : (uint64_t)policies->n_populated * set->terms * TERM_EFFORT);
 }
 
-void set_weigh(const struct policies *policies, struct set *set)
+void set_estimate(const struct policies *policies, struct set *set)
 {
 	size_t n = set->at_home ? 1 : policies->spaces.n;
 	uint64_t effort = 0;
@@ -230,15 +228,15 @@ void set_weigh(const struct policies *policies, struct set *set)
 	if (set->knowledge != SET_OUTDATED)
 		return;
 	for (size_t s = 0; set->terms > 0 && s < n; s++) {
-		const struct space *space = set->at_home ? set->recipe.home
-							 : policies->spaces.at[s];
-		size_t terms = space->n_residents > 0 ? terms_in(policies, set, space) : 0;
+		const struct ns_state *space = set->at_home ? set->spec.home
+							    : policies->spaces.at[s];
+		size_t terms = space->n_ns_pods > 0 ? terms_in(policies, set, space) : 0;
 
-		for (size_t i = 0; terms > 0 && i < space->n_residents; i++)
-			effort += pod_effort(set, terms, space->residents[i].sketch);
+		for (size_t i = 0; terms > 0 && i < space->n_ns_pods; i++)
+			effort += pod_effort(set, terms, space->ns_pods[i].bloom);
 	}
 	set->effort = effort;
-	set->knowledge = SET_WEIGHED;
+	set->knowledge = SET_ESTIMATED;
 }
 
 /* ---- elements */
@@ -247,20 +245,19 @@ void set_weigh(const struct policies *policies, struct set *set)
 static struct filter_element wanted_element(const struct policies *policies, const struct set *set,
 					    uint32_t ip, struct holder holder)
 {
-	const struct recipe *recipe = &set->recipe;
-	bool named = recipe->type == FILTER_NAMED_PORT, wanted = false;
-	uint16_t port = named ? identity_port(holder.kind, &recipe->port) : 0;
+	const struct set_spec *spec = &set->spec;
+	bool named = spec->type == FILTER_NAMED_PORT, wanted = false;
+	uint16_t port = named ? identity_port(holder.kind, &spec->port) : 0;
 
-	if (recipe->type == FILTER_RANGES || (named && port == 0))
+	if (spec->type == FILTER_RANGES || (named && port == 0))
 		return (struct filter_element){ 0 };
-	if (recipe->family == 0) {
-		for (size_t i = 0; holder.kind && !wanted && i < recipe->n_peers; i++)
-			wanted = peer_has_identity(policies, &recipe->peers[i], recipe->home,
+	if (spec->family == 0) {
+		for (size_t i = 0; holder.kind && !wanted && i < spec->n_peers; i++)
+			wanted = peer_has_identity(policies, &spec->peers[i], spec->home,
 						   holder.kind);
 	} else if (named) {
-		struct ip own = recipe->family == 4
-					? ip_from4(ip)
-					: ip6_of(policies->prefix6, policies->range, ip);
+		struct ip own = spec->family == 4 ? ip_from4(ip)
+						  : ip6_of(policies->prefix6, policies->range, ip);
 
 		wanted = ranges_have(set->ranges, set->n_ranges, &own);
 	} else {
@@ -297,7 +294,7 @@ static void replace_element(struct policies *policies, struct set *set, struct f
 
 	set->size = set->size + (new.ip != 0) - (old.ip != 0);
 	policies->outdated = true;
-	if (set->starved)
+	if (set->emptied)
 		return;
 	if (old.ip) {
 		VEC_REMOVE(set->elements, set->n_elements, i);
@@ -312,47 +309,46 @@ static void replace_element(struct policies *policies, struct set *set, struct f
 
 void sets_update(struct policies *policies, uint32_t ip, struct holder before, struct holder after)
 {
-	const struct space *from = before.kind ? before.kind->space : NULL;
-	const struct space *to = after.kind ? after.kind->space : NULL;
-	uint64_t sketch = (before.kind ? before.kind->sketch : 0) |
-			  (after.kind ? after.kind->sketch : 0);
+	const struct ns_state *from = before.kind ? before.kind->space : NULL;
+	const struct ns_state *to = after.kind ? after.kind->space : NULL;
+	uint64_t bloom = (before.kind ? before.kind->bloom : 0) |
+			 (after.kind ? after.kind->bloom : 0);
 	uint64_t effort = 0;
 
 	for (size_t i = 0; i < policies->sets.n; i++) {
 		struct set *set = policies->sets.at[i];
 		struct filter_element old, new;
-		bool concerned = !set->at_home || set->recipe.home == from ||
-				 set->recipe.home == to;
+		bool concerned = !set->at_home || set->spec.home == from || set->spec.home == to;
 
 		if (concerned && set->knowledge != SET_OUTDATED)
 			set->effort = set->effort + holder_effort(policies, set, after) -
 				      holder_effort(policies, set, before);
 		effort += set_effort(policies, set);
-		if (!concerned || set->knowledge != SET_MEASURED || !set_may_have(set, sketch))
+		if (!concerned || set->knowledge != SET_MEASURED || !set_may_have(set, bloom))
 			continue;
 		old = wanted_element(policies, set, ip, before);
 		new = wanted_element(policies, set, ip, after);
 		if (old.ip != new.ip || old.port != new.port)
 			replace_element(policies, set, old, new);
 	}
-	policies->outdated |= policies->over_budget || effort > SPACE_EFFORT_MAX;
+	policies->outdated |= policies->over_budget || effort > NS_EFFORT_MAX;
 }
 
-void sets_relabel(struct policies *policies, struct space *space, const struct labels *labels)
+void sets_relabel(struct policies *policies, struct ns_state *space, const struct labels *labels)
 {
 	const struct labels *old = space->labels;
 
-	for (size_t i = 0; space->n_residents > 0 && i < policies->sets.n; i++) {
+	for (size_t i = 0; space->n_ns_pods > 0 && i < policies->sets.n; i++) {
 		struct set *set = policies->sets.at[i];
 
-		for (size_t p = 0; set->knowledge != SET_OUTDATED && p < set->recipe.n_peers; p++) {
-			const struct policy_peer *peer = &set->recipe.peers[p];
+		for (size_t p = 0; set->knowledge != SET_OUTDATED && p < set->spec.n_peers; p++) {
+			const struct policy_peer *peer = &set->spec.peers[p];
 			bool had;
 
 			space->labels = old;
-			had = peer_has_space(policies, peer, set->recipe.home, space);
+			had = peer_has_ns(policies, peer, set->spec.home, space);
 			space->labels = labels;
-			if (had != peer_has_space(policies, peer, set->recipe.home, space) &&
+			if (had != peer_has_ns(policies, peer, set->spec.home, space) &&
 			    !MUTANT(policy_relabel_ignored)) {
 				set->knowledge = SET_OUTDATED;
 				policies->outdated = true;
@@ -378,27 +374,27 @@ static void add_element(struct element_list *list, struct filter_element element
 }
 
 /* Each pod is compared only with the peers that select its namespace. */
-static void collect_residents(const struct policies *policies, const struct set *set,
-			      const struct space *space, struct element_list *list)
+static void collect_ns_pods(const struct policies *policies, const struct set *set,
+			    const struct ns_state *space, struct element_list *list)
 {
-	const struct recipe *recipe = &set->recipe;
-	const struct resident *at = space->residents;
+	const struct set_spec *spec = &set->spec;
+	const struct ns_pod *at = space->ns_pods;
 	_cleanup_(freep) struct policy_peer *peers = NULL;
 	struct filter_element element = { 0 };
 	struct set narrow;
 
-	if (space->n_residents == 0 || terms_in(policies, set, space) == 0)
+	if (space->n_ns_pods == 0 || terms_in(policies, set, space) == 0)
 		return;
 	narrow = *set;
-	narrow.recipe.peers = peers = xcalloc(recipe->n_peers, sizeof(*peers));
-	narrow.recipe.n_peers = 0;
-	for (size_t i = 0; i < recipe->n_peers; i++)
-		if (peer_has_space(policies, &recipe->peers[i], recipe->home, space))
-			peers[narrow.recipe.n_peers++] = recipe->peers[i];
-	for (size_t i = 0; i < space->n_residents; i++) {
-		if (!set_may_have(set, at[i].sketch))
+	narrow.spec.peers = peers = xcalloc(spec->n_peers, sizeof(*peers));
+	narrow.spec.n_peers = 0;
+	for (size_t i = 0; i < spec->n_peers; i++)
+		if (peer_has_ns(policies, &spec->peers[i], spec->home, space))
+			peers[narrow.spec.n_peers++] = spec->peers[i];
+	for (size_t i = 0; i < space->n_ns_pods; i++) {
+		if (!set_may_have(set, at[i].bloom))
 			continue;
-		if (i == 0 || at[i].kind != at[i - 1].kind || recipe->family != 0)
+		if (i == 0 || at[i].kind != at[i - 1].kind || spec->family != 0)
 			element = wanted_element(policies, &narrow, at[i].ip,
 						 (struct holder){ .kind = at[i].kind });
 		else if (element.ip)
@@ -412,8 +408,8 @@ static struct element_list collect_elements(const struct policies *policies, con
 	struct element_list list = { 0 };
 
 	if (set->at_home) {
-		collect_residents(policies, set, set->recipe.home, &list);
-	} else if (set->recipe.type == FILTER_ADDRESSES && set->recipe.family != 0) {
+		collect_ns_pods(policies, set, set->spec.home, &list);
+	} else if (set->spec.type == FILTER_ADDRESSES && set->spec.family != 0) {
 		struct ip outside;
 		uint32_t ip;
 
@@ -421,9 +417,9 @@ static struct element_list collect_elements(const struct policies *policies, con
 			if (ranges_have(set->ranges, set->n_ranges, &outside) &&
 			    holder_at(policies, ip).node.len > 0)
 				add_element(&list, (struct filter_element){ .ip = ip });
-	} else if (set->recipe.type != FILTER_RANGES) {
+	} else if (set->spec.type != FILTER_RANGES) {
 		for (size_t i = 0; i < policies->spaces.n; i++)
-			collect_residents(policies, set, policies->spaces.at[i], &list);
+			collect_ns_pods(policies, set, policies->spaces.at[i], &list);
 	}
 	return list;
 }
@@ -464,23 +460,23 @@ static void store_elements(struct policies *policies, struct set *set, struct el
 
 void set_measure(const struct policies *policies, struct set *set)
 {
-	set_weigh(policies, set);
+	set_estimate(policies, set);
 	set->fresh = collect_elements(policies, set);
 	set->has_fresh = true;
 	set->size = set->fresh.n;
 	set->knowledge = SET_MEASURED;
 }
 
-void set_feed(struct policies *policies, struct set *set, bool fed)
+void set_commit(struct policies *policies, struct set *set, bool in_budget)
 {
-	if (fed && !set->has_fresh && (set->starved || set->knowledge != SET_MEASURED))
+	if (in_budget && !set->has_fresh && (set->emptied || set->knowledge != SET_MEASURED))
 		set_measure(policies, set);
-	if (fed && set->has_fresh)
+	if (in_budget && set->has_fresh)
 		store_elements(policies, set, set->fresh);
 	else if (set->has_fresh)
 		free(set->fresh.items);
-	if (!fed && !set->starved)
+	if (!in_budget && !set->emptied)
 		store_elements(policies, set, (struct element_list){ 0 });
 	set->has_fresh = false;
-	set->starved = !fed;
+	set->emptied = !in_budget;
 }

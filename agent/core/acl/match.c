@@ -57,8 +57,8 @@ size_t peer_terms(const struct policy_peer *peer)
 	return 1 + selector_terms(&peer->namespaces) + selector_terms(&peer->pods);
 }
 
-bool peer_has_space(const struct policies *policies, const struct policy_peer *peer,
-		    const struct space *home, const struct space *space)
+bool peer_has_ns(const struct policies *policies, const struct policy_peer *peer,
+		 const struct ns_state *home, const struct ns_state *space)
 {
 	if (peer->type != PEER_PODS)
 		return false;
@@ -81,9 +81,9 @@ bool peer_has_space(const struct policies *policies, const struct policy_peer *p
 }
 
 bool peer_has_identity(const struct policies *policies, const struct policy_peer *peer,
-		       const struct space *home, const struct held_identity *kind)
+		       const struct ns_state *home, const struct held_identity *kind)
 {
-	return peer_has_space(policies, peer, home, kind->space) &&
+	return peer_has_ns(policies, peer, home, kind->space) &&
 	       selects_identity(&peer->pods, kind);
 }
 
@@ -111,7 +111,7 @@ static enum selected policy_selects(const struct policies *policies,
 	if (!kind)
 		return SELECTED_PERHAPS;
 	if (policy->tier != TIER_NAMESPACE &&
-	    !peer_has_space(policies, &policy->subject, stored->space, kind->space))
+	    !peer_has_ns(policies, &policy->subject, stored->space, kind->space))
 		return !kind->space->labels && policies->namespaces_expected ? SELECTED_PERHAPS
 									     : SELECTED_NOT;
 	if (selects_identity(&policy->subject.pods, kind))
@@ -132,9 +132,9 @@ static void choose_among(const struct policies *policies, size_t first, size_t e
 		const struct policy *policy = &stored->object.policy;
 		const struct policy_cost *cost = &stored->cost;
 		bool asked = GUARD(policy_subject_terms,
-				   subject_terms + cost->subject_terms <= SPACE_SUBJECT_TERMS_MAX);
-		bool fits = asked && GUARD(policy_terms, terms + cost->terms <= SPACE_TERMS_MAX) &&
-			    GUARD(policy_networks, networks + cost->networks <= SPACE_NETWORKS_MAX);
+				   subject_terms + cost->subject_terms <= NS_SUBJECT_TERMS_MAX);
+		bool fits = asked && GUARD(policy_terms, terms + cost->terms <= NS_TERMS_MAX) &&
+			    GUARD(policy_networks, networks + cost->networks <= NS_NETWORKS_MAX);
 		enum selected selected;
 
 		subject_terms += asked ? cost->subject_terms : 0;
@@ -152,7 +152,7 @@ static void choose_among(const struct policies *policies, size_t first, size_t e
 		}
 		*VEC_PUSH(ret->items, ret->n, ret->cap) =
 			(struct choice){ stored, .excess = selected == SELECTED && !fits,
-					 .mute = selected != SELECTED || !fits };
+					 .disabled = selected != SELECTED || !fits };
 		ret->isolated |= policy->tier == TIER_NAMESPACE;
 	}
 }
@@ -191,11 +191,11 @@ struct choices policies_choose(const struct policies *policies, const struct hel
 enum rule_effect choice_effect(const struct choice *choice, const struct policy_rule *rule)
 {
 	if (rule->action == RULE_ALLOW)
-		return choice->mute ? EFFECT_NONE : EFFECT_AS_WRITTEN;
+		return choice->disabled ? EFFECT_NONE : EFFECT_AS_WRITTEN;
 	for (size_t i = 0; i < rule->n_peers; i++)
 		if (rule->peers[i].type == PEER_NOBODY)
 			return EFFECT_DENY_ALL;
-	return choice->mute ? EFFECT_DENY_ALL : EFFECT_AS_WRITTEN;
+	return choice->disabled ? EFFECT_DENY_ALL : EFFECT_AS_WRITTEN;
 }
 
 size_t choices_isolating(const struct choices *choices, struct arena *arena,
@@ -235,7 +235,7 @@ static bool block_has(const struct policy_peer *peer, const struct ip *ip)
 }
 
 static bool peer_matches(const struct question *q, const struct policy_peer *peer,
-			 const struct space *home, enum direction direction)
+			 const struct ns_state *home, enum direction direction)
 {
 	const struct end *other = &q->ends[direction == INGRESS ? EGRESS : INGRESS];
 	const struct ip *node = &other->holder.node;
@@ -260,7 +260,7 @@ static bool port_matches(const struct question *q, const struct policy_port *por
 }
 
 static bool rule_matches(const struct question *q, const struct policy_rule *rule,
-			 const struct space *home, enum direction direction)
+			 const struct ns_state *home, enum direction direction)
 {
 	bool peer = rule->n_peers == 0, port = rule->n_ports == 0;
 
@@ -292,8 +292,8 @@ static bool ask_policy(const struct question *q, const struct choice *choice,
 	return false;
 }
 
-static struct ruling judge_side(const struct question *q, enum direction direction,
-				struct arena *arena)
+static struct ruling evaluate_side(const struct question *q, enum direction direction,
+				   struct arena *arena)
 {
 	const struct end *end = &q->ends[direction];
 	struct ruling ruling = { .allowed = true, .reason = RULING_NOT_ISOLATED };
@@ -347,8 +347,8 @@ void policies_judge(const struct policies *policies, const struct flow *flow, bo
 			      { [INGRESS] = end_at(policies, &flow->to),
 				[EGRESS] = end_at(policies, &flow->from) } };
 
-	ret->sides[EGRESS] = judge_side(&q, EGRESS, arena);
-	ret->sides[INGRESS] = judge_side(&q, INGRESS, arena);
+	ret->sides[EGRESS] = evaluate_side(&q, EGRESS, arena);
+	ret->sides[INGRESS] = evaluate_side(&q, INGRESS, arena);
 	if (ret->sides[INGRESS].reason != RULING_NO_POD) {
 		if (q.ends[INGRESS].ip4 == q.ends[EGRESS].ip4)
 			ret->sides[INGRESS] = ret->sides[EGRESS] =

@@ -16,97 +16,97 @@
  * runs twice: first without memory, to measure.
  */
 
-struct room {
+struct copy_buffer {
 	uint8_t *base; /* NULL in the first pass */
 	size_t used;
 };
 
-static void *copy_bytes(struct room *room, const void *data, size_t size, size_t align)
+static void *copy_bytes(struct copy_buffer *buffer, const void *data, size_t size, size_t align)
 {
-	size_t at = (room->used + align - 1) / align * align;
+	size_t at = (buffer->used + align - 1) / align * align;
 
-	room->used = at + size;
-	return room->base && size > 0 ? memcpy(room->base + at, data, size) : NULL;
+	buffer->used = at + size;
+	return buffer->base && size > 0 ? memcpy(buffer->base + at, data, size) : NULL;
 }
 
 /* `copy_item` copies what one item points to, and returns the item with the new pointers. */
-#define COPY_ARRAY(room, type, items, n, copy_item)                                        \
-	({                                                                                 \
-		type *array = copy_bytes(room, items, (n) * sizeof(type), sizeof(void *)); \
-                                                                                           \
-		for (size_t i = 0; i < (n); i++) {                                         \
-			type item = copy_item(room, (items)[i]);                           \
-                                                                                           \
-			if (array)                                                         \
-				array[i] = item;                                           \
-		}                                                                          \
-		array;                                                                     \
+#define COPY_ARRAY(buffer, type, items, n, copy_item)                                        \
+	({                                                                                   \
+		type *array = copy_bytes(buffer, items, (n) * sizeof(type), sizeof(void *)); \
+                                                                                             \
+		for (size_t i = 0; i < (n); i++) {                                           \
+			type item = copy_item(buffer, (items)[i]);                           \
+                                                                                             \
+			if (array)                                                           \
+				array[i] = item;                                             \
+		}                                                                            \
+		array;                                                                       \
 	})
 
-static const char *copy_text(struct room *room, const char *text)
+static const char *copy_text(struct copy_buffer *buffer, const char *text)
 {
-	return text ? copy_bytes(room, text, strlen(text) + 1, 1) : "";
+	return text ? copy_bytes(buffer, text, strlen(text) + 1, 1) : "";
 }
 
-static struct label copy_label(struct room *room, struct label label)
+static struct label copy_label(struct copy_buffer *buffer, struct label label)
 {
-	label.key = copy_text(room, label.key);
-	label.value = copy_text(room, label.value);
+	label.key = copy_text(buffer, label.key);
+	label.value = copy_text(buffer, label.value);
 	return label;
 }
 
-static struct requirement copy_requirement(struct room *room, struct requirement it)
+static struct requirement copy_requirement(struct copy_buffer *buffer, struct requirement it)
 {
-	it.key = copy_text(room, it.key);
-	it.values = COPY_ARRAY(room, const char *, it.values, it.n_values, copy_text);
+	it.key = copy_text(buffer, it.key);
+	it.values = COPY_ARRAY(buffer, const char *, it.values, it.n_values, copy_text);
 	return it;
 }
 
-static struct selector copy_selector(struct room *room, struct selector it)
+static struct selector copy_selector(struct copy_buffer *buffer, struct selector it)
 {
-	it.items = COPY_ARRAY(room, struct requirement, it.items, it.n, copy_requirement);
+	it.items = COPY_ARRAY(buffer, struct requirement, it.items, it.n, copy_requirement);
 	return it;
 }
 
-static struct policy_peer copy_peer(struct room *room, struct policy_peer it)
+static struct policy_peer copy_peer(struct copy_buffer *buffer, struct policy_peer it)
 {
-	it.namespaces = copy_selector(room, it.namespaces);
-	it.pods = copy_selector(room, it.pods);
-	it.except = copy_bytes(room, it.except, it.n_except * sizeof(*it.except), 1);
+	it.namespaces = copy_selector(buffer, it.namespaces);
+	it.pods = copy_selector(buffer, it.pods);
+	it.except = copy_bytes(buffer, it.except, it.n_except * sizeof(*it.except), 1);
 	return it;
 }
 
-static struct policy_port copy_port(struct room *room, struct policy_port it)
+static struct policy_port copy_port(struct copy_buffer *buffer, struct policy_port it)
 {
-	it.name = copy_text(room, it.name);
+	it.name = copy_text(buffer, it.name);
 	return it;
 }
 
-static struct policy_rule copy_rule(struct room *room, struct policy_rule it)
+static struct policy_rule copy_rule(struct copy_buffer *buffer, struct policy_rule it)
 {
-	it.peers = COPY_ARRAY(room, struct policy_peer, it.peers, it.n_peers, copy_peer);
-	it.ports = COPY_ARRAY(room, struct policy_port, it.ports, it.n_ports, copy_port);
+	it.peers = COPY_ARRAY(buffer, struct policy_peer, it.peers, it.n_peers, copy_peer);
+	it.ports = COPY_ARRAY(buffer, struct policy_port, it.ports, it.n_ports, copy_port);
 	return it;
 }
 
-static struct object copy_object(struct room *room, struct object it)
+static struct object copy_object(struct copy_buffer *buffer, struct object it)
 {
-	it.ns = copy_text(room, it.ns);
-	it.name = copy_text(room, it.name);
-	it.trouble = copy_text(room, it.trouble);
+	it.ns = copy_text(buffer, it.ns);
+	it.name = copy_text(buffer, it.name);
+	it.trouble = copy_text(buffer, it.trouble);
 	if (it.type == OBJECT_NAMESPACE) {
 		it.labels.items =
-			COPY_ARRAY(room, struct label, it.labels.items, it.labels.n, copy_label);
+			COPY_ARRAY(buffer, struct label, it.labels.items, it.labels.n, copy_label);
 	} else {
-		it.policy.subject = copy_peer(room, it.policy.subject);
+		it.policy.subject = copy_peer(buffer, it.policy.subject);
 		for (size_t d = 0; d < DIRECTIONS; d++) {
 			struct policy_side *side = &it.policy.sides[d];
 
-			side->rules = COPY_ARRAY(room, struct policy_rule, side->rules,
+			side->rules = COPY_ARRAY(buffer, struct policy_rule, side->rules,
 						 side->n_rules, copy_rule);
 		}
 	}
-	it.source.data = copy_bytes(room, it.source.data, it.source.len, 1);
+	it.source.data = copy_bytes(buffer, it.source.data, it.source.len, 1);
 	return it;
 }
 
@@ -114,12 +114,12 @@ void *peers_copy(const struct policy_peer *peers, size_t n, size_t head,
 		 const struct policy_peer **ret)
 {
 	struct policy_rule rule = { .n_peers = n, .peers = peers };
-	struct room room = { .used = head };
+	struct copy_buffer buffer = { .used = head };
 
-	(void)copy_rule(&room, rule);
-	room = (struct room){ xcalloc(1, room.used), head };
-	*ret = copy_rule(&room, rule).peers;
-	return room.base;
+	(void)copy_rule(&buffer, rule);
+	buffer = (struct copy_buffer){ xcalloc(1, buffer.used), head };
+	*ret = copy_rule(&buffer, rule).peers;
+	return buffer.base;
 }
 
 /* ---- the tables */
@@ -174,14 +174,14 @@ uint64_t policy_id(const struct object *policy)
 
 static struct stored_object *make_stored(const struct object *object)
 {
-	struct room room = { .used = sizeof(struct stored_object) };
+	struct copy_buffer buffer = { .used = sizeof(struct stored_object) };
 	struct stored_object *stored;
 
-	(void)copy_object(&room, *object);
-	stored = xcalloc(1, room.used);
-	room = (struct room){ (uint8_t *)stored, sizeof(*stored) };
-	stored->object = copy_object(&room, *object);
-	stored->size = room.used;
+	(void)copy_object(&buffer, *object);
+	stored = xcalloc(1, buffer.used);
+	buffer = (struct copy_buffer){ (uint8_t *)stored, sizeof(*stored) };
+	stored->object = copy_object(&buffer, *object);
+	stored->size = buffer.used;
 	if (object->type == OBJECT_POLICY) {
 		stored->id = policy_id(&stored->object);
 		stored->cost = policy_cost_of(&stored->object.policy);
@@ -220,7 +220,7 @@ static void remove_policy(struct policies *policies, const char *ns, const char 
 	old->space->n_policies--;
 	old->space->policy_bytes -= old->size;
 	policies->policy_bytes -= old->size;
-	space_release(policies, old->space);
+	namespace_release(policies, old->space);
 	free(old);
 }
 
@@ -231,18 +231,18 @@ static void add_policy(struct policies *policies, struct stored_object *stored)
 
 	remove_policy(policies, object->ns, object->name);
 	sorted_insert(objects, object_index(objects, object->ns, object->name), stored);
-	stored->space = space_hold(policies, object->ns);
+	stored->space = namespace_hold(policies, object->ns);
 	stored->space->n_policies++;
 	stored->space->policy_bytes += stored->size;
 	policies->policy_bytes += stored->size;
 }
 
-static bool put_policy(struct policies *policies, const struct space *space,
+static bool put_policy(struct policies *policies, const struct ns_state *space,
 		       const struct object *object)
 {
 	const struct sorted *objects = &policies->objects[OBJECT_POLICY];
 	const struct stored_object *old = find_stored(objects, object->ns, object->name);
-	size_t most = objects->n < POLICIES_MAX ? SPACE_POLICIES_MAX : SPACE_POLICIES_MIN;
+	size_t most = objects->n < POLICIES_MAX ? NS_POLICIES_MAX : NS_POLICIES_MIN;
 	size_t freed = old ? old->size : 0;
 	struct stored_object *stored;
 
@@ -252,8 +252,8 @@ static bool put_policy(struct policies *policies, const struct space *space,
 		return strcmp(object->name, TOO_MANY) == 0;
 	}
 	stored = make_stored(object);
-	most = policies->policy_bytes - freed + stored->size <= POLICY_BYTES_MAX ? SPACE_BYTES_MAX
-										 : SPACE_BYTES_MIN;
+	most = policies->policy_bytes - freed + stored->size <= POLICY_BYTES_MAX ? NS_BYTES_MAX
+										 : NS_BYTES_MIN;
 	if (!GUARD(policy_bytes, space->policy_bytes - freed + stored->size <= most)) {
 		free(stored);
 		stored = make_stub(space->name, object->name,
@@ -263,7 +263,7 @@ static bool put_policy(struct policies *policies, const struct space *space,
 	return true;
 }
 
-static bool put_namespace(struct policies *policies, struct space *space,
+static bool put_namespace(struct policies *policies, struct ns_state *space,
 			  const struct object *object)
 {
 	struct sorted *objects = &policies->objects[OBJECT_NAMESPACE];
@@ -276,7 +276,7 @@ static bool put_namespace(struct policies *policies, struct space *space,
 		sorted_remove(objects, i);
 	if (!object->gone) {
 		stored = make_stored(object);
-		stored->space = space_hold(policies, space->name);
+		stored->space = namespace_hold(policies, space->name);
 		sorted_insert(objects, i, stored);
 	}
 	/* Incomplete labels count as unknown, because they could match more selectors than they
@@ -284,7 +284,7 @@ static bool put_namespace(struct policies *policies, struct space *space,
 	sets_relabel(policies, space,
 		     stored && !object->trouble[0] ? &stored->object.labels : NULL);
 	if (old)
-		space_release(policies, space);
+		namespace_release(policies, space);
 	free(old);
 	return true;
 }
@@ -292,7 +292,7 @@ static bool put_namespace(struct policies *policies, struct space *space,
 bool policies_put(struct policies *policies, const struct object *object)
 {
 	bool is_policy = object->type == OBJECT_POLICY, done = true;
-	struct space *space = space_hold(policies, is_policy ? object->ns : object->name);
+	struct ns_state *space = namespace_hold(policies, is_policy ? object->ns : object->name);
 
 	assert(object->type != OBJECT_POD);
 	if (!is_policy)
@@ -302,7 +302,7 @@ bool policies_put(struct policies *policies, const struct object *object)
 	else
 		done = put_policy(policies, space, object);
 	locals_outdate(policies, space->name[0] ? space : NULL);
-	space_release(policies, space);
+	namespace_release(policies, space);
 	return done;
 }
 
@@ -319,7 +319,7 @@ bool policy_can_fit(const struct object *policy)
 {
 	struct policy_cost cost = policy_cost_of(&policy->policy);
 
-	return cost.subject_terms <= SPACE_SUBJECT_TERMS_MAX && cost.terms <= SPACE_TERMS_MAX &&
-	       cost.networks <= SPACE_NETWORKS_MAX && cost.rules[INGRESS] <= CHAIN_RULES_MAX &&
+	return cost.subject_terms <= NS_SUBJECT_TERMS_MAX && cost.terms <= NS_TERMS_MAX &&
+	       cost.networks <= NS_NETWORKS_MAX && cost.rules[INGRESS] <= CHAIN_RULES_MAX &&
 	       cost.rules[EGRESS] <= CHAIN_RULES_MAX;
 }

@@ -46,8 +46,8 @@ struct holder holder_at(const struct policies *policies, uint32_t ip)
 
 	if (local)
 		return (struct holder){ .kind = local->kind };
-	if (block && block->base == base && block->kinds[offset])
-		return (struct holder){ .kind = block->kinds[offset] };
+	if (block && block->base == base && block->identities[offset])
+		return (struct holder){ .kind = block->identities[offset] };
 	return (struct holder){ .node = node_outside(policies, ip) };
 }
 
@@ -86,7 +86,7 @@ bool policies_know(const struct policies *policies, uint32_t ip)
 	return !prefix_has(policies->range, ip) || bitmap_test(&policies->known, block_number(ip));
 }
 
-void locals_outdate(struct policies *policies, const struct space *space)
+void locals_outdate(struct policies *policies, const struct ns_state *space)
 {
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *local = policies->locals.at[i];
@@ -107,7 +107,7 @@ void locals_group(struct policies *policies)
 	}
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *local = policies->locals.at[i];
-		struct space *space = local->kind ? local->kind->space : NULL;
+		struct ns_state *space = local->kind ? local->kind->space : NULL;
 
 		local->leads = !space || !space->last_grouped;
 		if (space && space->last_grouped)

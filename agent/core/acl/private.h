@@ -16,18 +16,18 @@ enum { ACL_FORMAT_MAX = 200 };
 
 enum { /* policy.md 2.1 */
        CHAIN_RULES_MAX = 1024,
-       SPACE_RULES_MAX = 4096,
-       SPACE_SETS_MAX = 512, /* the kernel finds a set by comparing the names of all */
-       SPACE_SUBJECT_TERMS_MAX = 16384,
-       SPACE_TERMS_MAX = 16384,
-       SPACE_NETWORKS_MAX = 32768,
-       SPACE_ELEMENTS_MAX = 1 << 18, /* Kubernetes allows 150,000 pods */
-       SPACE_EFFORT_MAX = 1 << 24,   /* one test of a pod's Bloom filter costs 1 */
+       NS_RULES_MAX = 4096,
+       NS_SETS_MAX = 512, /* the kernel finds a set by comparing the names of all */
+       NS_SUBJECT_TERMS_MAX = 16384,
+       NS_TERMS_MAX = 16384,
+       NS_NETWORKS_MAX = 32768,
+       NS_ELEMENTS_MAX = 1 << 18, /* Kubernetes allows 150,000 pods */
+       NS_EFFORT_MAX = 1 << 24,   /* one test of a pod's Bloom filter costs 1 */
        TERM_EFFORT = 8,
-       SPACE_POLICIES_MAX = 4096,
-       SPACE_POLICIES_MIN = 16, /* if all namespaces together have POLICIES_MAX */
-       SPACE_BYTES_MAX = 4 << 20,
-       SPACE_BYTES_MIN = 64 << 10, /* if all together have POLICY_BYTES_MAX */
+       NS_POLICIES_MAX = 4096,
+       NS_POLICIES_MIN = 16, /* if all namespaces together have POLICIES_MAX */
+       NS_BYTES_MAX = 4 << 20,
+       NS_BYTES_MIN = 64 << 10, /* if all together have POLICY_BYTES_MAX */
        POLICY_BYTES_MAX = 24 << 20,
 };
 
@@ -43,20 +43,20 @@ struct sorted {
 				is_before;                                 \
 			}))
 
-struct resident {
+struct ns_pod {
 	const struct held_identity *kind;
-	uint64_t sketch; /* the identity's */
+	uint64_t bloom; /* the identity's */
 	uint32_t ip;
 };
 
 /* A namespace that an object, an identity or a set names. */
-struct space {
+struct ns_state {
 	size_t refs;
 	struct stored_identity *pattern; /* its newest identity that borrows no text, or NULL */
 	const struct labels *labels;     /* its object's, or NULL */
 	/* its pods on all nodes, sorted by identity and then by address */
-	struct resident *residents;
-	size_t n_residents, cap_residents;
+	struct ns_pod *ns_pods;
+	size_t n_ns_pods, cap_ns_pods;
 	size_t n_policies, policy_bytes;
 	struct local *last_grouped; /* scratch of locals_group() */
 	char name[];
@@ -71,7 +71,7 @@ struct policy_cost {
 /* One allocation, with all that the object points to. */
 struct stored_object {
 	struct object object;
-	struct space *space;
+	struct ns_state *space;
 	size_t size;
 	uint64_t id;
 	struct policy_cost cost;
@@ -80,7 +80,7 @@ struct stored_object {
 struct remote_block {
 	uint32_t base;
 	size_t n_pods;
-	const struct held_identity *kinds[BLOCK_SIZE];
+	const struct held_identity *identities[BLOCK_SIZE];
 };
 
 enum { NODE_TABLES = 2 }; /* by the family of the address outside the range */
@@ -95,10 +95,10 @@ struct local {
 	const struct held_identity *kind; /* NULL: not even its namespace is known */
 	struct chain *chains[DIRECTIONS];
 	bool open;
-	bool outdated;     /* its chains must be compiled again */
-	bool lent;         /* its chains were compiled, so it appears in the filter */
-	bool muted;        /* beyond SPACE_RULES_MAX or SPACE_SETS_MAX: its chains allow nothing */
-	bool fits, senior; /* it fits its namespace's budget now; it did before */
+	bool outdated;      /* its chains must be compiled again */
+	bool lent;          /* its chains were compiled, so it appears in the filter */
+	bool closed;        /* beyond NS_RULES_MAX or NS_SETS_MAX: its chains allow nothing */
+	bool fits, did_fit; /* it fits its namespace's budget now; it did before */
 	struct demand {
 		uint64_t chain;
 		size_t n_rules;
@@ -117,16 +117,16 @@ struct holder {
 /* Defines a set that a rule needs. With family 0, the set comes from the rule's selectors, and
  * otherwise from its ipBlocks. A FILTER_ADDRESSES set with a family holds the node addresses of the
  * nodes whose underlay address is in those ipBlocks. */
-struct recipe {
+struct set_spec {
 	enum filter_set_type type;
 	uint8_t family;
 	size_t n_peers;
 	const struct policy_peer *peers;
-	struct space *home;      /* for own_namespace */
+	struct ns_state *home;   /* for own_namespace */
 	struct policy_port port; /* FILTER_NAMED_PORT */
 };
 
-enum { RECIPES_MAX = 5 }; /* of one rule and port: pods, and for each family ranges and nodes */
+enum { RULE_SETS_MAX = 5 }; /* of one rule and port: pods, and for each family ranges and nodes */
 
 enum { NEEDS_MAX = 4 };
 
@@ -139,24 +139,24 @@ struct element_list {
  * that is over the budget may stay at any level. */
 enum set_knowledge {
 	SET_OUTDATED,
-	SET_WEIGHED,  /* `effort` is up to date */
-	SET_MEASURED, /* so is `size`, and so are the elements unless the set is emptied */
+	SET_ESTIMATED, /* `effort` is up to date */
+	SET_MEASURED,  /* so is `size`, and so are the elements unless the set is emptied */
 };
 
 struct set {
 	uint64_t id;
 	size_t refs;
-	struct recipe recipe; /* with a copy of its selectors, behind this struct */
-	bool at_home;         /* only pods of recipe.home can be in it */
+	struct set_spec spec; /* with a copy of its selectors, behind this struct */
+	bool at_home;         /* only pods of spec.home can be in it */
 	enum set_knowledge knowledge;
 	bool lent;
 	/* A pod can be in the set only if its Bloom filter has all bits of one of these. */
 	uint64_t needs[NEEDS_MAX];
-	size_t terms;      /* comparisons for one pod, at most; 0: it holds no pods */
-	uint64_t effort;   /* of finding its pods in the namespaces that it selects */
-	size_t size;       /* the elements that it should have */
-	bool starved;      /* over the budget: it has no elements, whatever `size` is */
-	bool fed, counted; /* scratch of sets_settle(), like the next two */
+	size_t terms;            /* comparisons for one pod, at most; 0: it holds no pods */
+	uint64_t effort;         /* of finding its pods in the namespaces that it selects */
+	size_t size;             /* the elements that it should have */
+	bool emptied;            /* over the budget: it has no elements, whatever `size` is */
+	bool in_budget, counted; /* scratch of sets_settle(), like the next two */
 	bool has_fresh;
 	struct element_list fresh;
 	struct filter_element *elements; /* by address */
@@ -177,7 +177,7 @@ struct chain {
 };
 
 struct policies {
-	struct sorted kinds;                 /* by id */
+	struct sorted identities;            /* by id */
 	struct sorted spaces;                /* by name */
 	struct sorted objects[OBJECT_TYPES]; /* by namespace and name; no pods */
 	size_t policy_bytes;
@@ -192,12 +192,12 @@ struct policies {
 	struct node_table nodes[NODE_TABLES];
 
 	struct sorted sets, chains; /* by id */
-	size_t n_inhabited;         /* namespaces with pods */
+	size_t n_populated;         /* namespaces with pods */
 	bool over_budget;           /* some set is emptied */
 	bool outdated;              /* a pod, a set or the map `known` has changed */
 	/* One new pod that has not set `outdated`. It is compiled alone if possible, which keeps
 	 * ADD fast. */
-	struct local *newcomer;
+	struct local *new_local;
 	struct filter_change *changes;
 	size_t n_changes, cap_changes;
 	bool too_many;
@@ -219,7 +219,7 @@ struct holder holder_at(const struct policies *policies, uint32_t ip);
 uint32_t policies_ip4(const struct policies *policies, const struct ip *ip);
 /* Marks as outdated the local pods of this namespace, and those whose namespace is unknown. NULL
  * marks all local pods. */
-void locals_outdate(struct policies *policies, const struct space *space);
+void locals_outdate(struct policies *policies, const struct ns_state *space);
 /* Sets `leads` and `sibling`. A pod without a namespace is a group of its own. */
 void locals_group(struct policies *policies);
 void filter_note(struct policies *policies, struct filter_change change);
@@ -236,11 +236,11 @@ void sorted_insert(struct sorted *sorted, size_t i, void *item);
 void sorted_remove(struct sorted *sorted, size_t i);
 /* Calls free() for each item. */
 void sorted_free(struct sorted *sorted);
-struct space *space_hold(struct policies *policies, const char *name);
-void space_release(struct policies *policies, struct space *space); /* or NULL */
+struct ns_state *namespace_hold(struct policies *policies, const char *name);
+void namespace_release(struct policies *policies, struct ns_state *space); /* or NULL */
 struct named_port identity_port_at(const struct held_identity *kind, size_t i);
 /* Returns the label's two bits in a 64-bit Bloom filter, which avoids most string comparisons. */
-uint64_t label_sketch(const char *key, const char *value);
+uint64_t label_bloom(const char *key, const char *value);
 /* Takes another reference. NULL is allowed. */
 const struct held_identity *identity_share(const struct held_identity *kind);
 /* Frees all identities and namespaces, even those that still have references. */
@@ -255,8 +255,8 @@ void *peers_copy(const struct policy_peer *peers, size_t n, size_t head,
 struct choices {
 	struct choice {
 		const struct stored_object *stored;
-		bool excess; /* the policy exceeds a limit */
-		bool mute;   /* it allows nothing: `excess`, or it may not select the pod */
+		bool excess;   /* the policy exceeds a limit */
+		bool disabled; /* it allows nothing: `excess`, or it may not select the pod */
 	} * items;
 	size_t n, cap;
 	bool isolated;
@@ -273,10 +273,10 @@ size_t choices_isolating(const struct choices *choices, struct arena *arena,
 size_t selector_terms(const struct selector *selector);
 /* Counts one term for the peer, and one for each value of its selectors. */
 size_t peer_terms(const struct policy_peer *peer);
-bool peer_has_space(const struct policies *policies, const struct policy_peer *peer,
-		    const struct space *home, const struct space *space);
+bool peer_has_ns(const struct policies *policies, const struct policy_peer *peer,
+		 const struct ns_state *home, const struct ns_state *space);
 bool peer_has_identity(const struct policies *policies, const struct policy_peer *peer,
-		       const struct space *home, const struct held_identity *kind);
+		       const struct ns_state *home, const struct held_identity *kind);
 /* The number that this pod gives to the port's name; 0: none. */
 uint16_t identity_port(const struct held_identity *kind, const struct policy_port *port);
 
@@ -291,21 +291,21 @@ void id_add_text(crypto_generichash_state *state, const char *text);
  * even if a tenant finds a hash collision. */
 uint64_t id_end(crypto_generichash_state *state, unsigned sort);
 
-bool recipe_takes(const struct recipe *recipe, const struct policy_peer *peer);
+bool spec_includes(const struct set_spec *spec, const struct policy_peer *peer);
 struct set *set_find(const struct policies *policies, uint64_t id);
 /* Finds or creates the set. sets_settle() frees it if no rule refers to it by then. */
-struct set *set_make(struct policies *policies, const struct recipe *recipe);
+struct set *set_make(struct policies *policies, const struct set_spec *spec);
 bool set_has(const struct set *set, struct filter_element element);
 void sets_update(struct policies *policies, uint32_t ip, struct holder before, struct holder after);
-void sets_relabel(struct policies *policies, struct space *space, const struct labels *labels);
+void sets_relabel(struct policies *policies, struct ns_state *space, const struct labels *labels);
 void sets_outdate(struct policies *policies);
 /* Returns the cost of set_measure(). For an outdated set, this is only a lower bound. */
 uint64_t set_effort(const struct policies *policies, const struct set *set);
-void set_weigh(const struct policies *policies, struct set *set);
+void set_estimate(const struct policies *policies, struct set *set);
 /* Computes the set's elements into `fresh`. */
 void set_measure(const struct policies *policies, struct set *set);
 /* Installs the set's elements if the budget allows them, and empties the set if not. */
-void set_feed(struct policies *policies, struct set *set, bool fed);
+void set_commit(struct policies *policies, struct set *set, bool in_budget);
 void sets_remove_unused(struct policies *policies);
 
 void sets_settle(struct policies *policies);

@@ -10,8 +10,8 @@ static bool show_set(const struct set *set, struct filter_set *ret)
 	if (!set)
 		return false;
 	*ret = (struct filter_set){ .id = set->id,
-				    .type = set->recipe.type,
-				    .family = set->recipe.family };
+				    .type = set->spec.type,
+				    .family = set->spec.family };
 	if (ret->type == FILTER_RANGES) {
 		ret->n_ranges = set->n_ranges;
 		ret->ranges = set->ranges;
@@ -98,11 +98,11 @@ static enum match match_set(const struct policies *policies, const struct set *s
 			    const struct ip *ip, uint16_t port)
 {
 	struct filter_element element = { policies_ip4(policies, ip),
-					  set->recipe.type == FILTER_NAMED_PORT ? port : 0 };
+					  set->spec.type == FILTER_NAMED_PORT ? port : 0 };
 
-	if (set->recipe.family != 0 && set->recipe.family != ip->len)
+	if (set->spec.family != 0 && set->spec.family != ip->len)
 		return MATCH_NOT;
-	if (set->recipe.type == FILTER_RANGES)
+	if (set->spec.type == FILTER_RANGES)
 		return ranges_have(set->ranges, set->n_ranges, ip) ? MATCH : MATCH_NOT;
 	if (set_has(set, element))
 		return MATCH;
@@ -148,7 +148,7 @@ static bool refuses_flow(const void *state, const struct flow *flow)
 
 bool policies_changed(const struct policies *policies)
 {
-	return policies->outdated || policies->newcomer || policies->too_many ||
+	return policies->outdated || policies->new_local || policies->too_many ||
 	       policies->n_changes > 0;
 }
 
@@ -207,12 +207,12 @@ static const char *describe_excess(const struct policies *policies, const struct
 	struct choices choices = { 0 };
 	const struct object *excess = NULL;
 
-	if (local->muted)
+	if (local->closed)
 		return arena_printf(
 			arena,
 			"namespace %s needs more than %d rules or %d sets on this node, and "
 			"some of its pods are closed: use fewer rules or ports",
-			local->kind->ns, SPACE_RULES_MAX, SPACE_SETS_MAX);
+			local->kind->ns, NS_RULES_MAX, NS_SETS_MAX);
 	if (chain->excess)
 		choices = policies_choose(policies, local->kind, chain->direction);
 	for (size_t i = 0; i < choices.n && !excess; i++)
@@ -225,7 +225,7 @@ static const char *describe_excess(const struct policies *policies, const struct
 				    "allows nothing: shorten it or other policies of its namespace",
 				    excess->ns, excess->name);
 	for (size_t i = 0; i < chain->n_rules; i++)
-		if (chain->sets[i] && chain->sets[i]->starved)
+		if (chain->sets[i] && chain->sets[i]->emptied)
 			return arena_printf(
 				arena,
 				"the rules of namespace %s select or search too many pods, "

@@ -121,14 +121,14 @@ static uint32_t take_offset(struct own_block *block, uint32_t offset)
 	return block->base + offset;
 }
 
-static bool has_least_rest(const struct own_block *block, uint32_t offset, struct instant now)
+static bool min_quarantine_over(const struct own_block *block, uint32_t offset, struct instant now)
 {
 	return instant_reached(now, instant_add_ms(block->freed_at[offset], REST_PRESSED_MS));
 }
 
 /* If no address is free, use the one that has been quarantined longest, but never before
  * REST_PRESSED_MS. */
-static bool take_rested(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
+static bool take_quarantined(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
 {
 	struct own_block *best = NULL;
 	uint32_t best_offset = 0;
@@ -139,7 +139,7 @@ static bool take_rested(struct blocks *blocks, struct instant now, uint32_t *ret
 		for (uint64_t map = gives(block) ? block->quarantined : 0; map; map &= map - 1) {
 			uint32_t offset = (uint32_t)__builtin_ctzll(map);
 
-			if (!has_least_rest(block, offset, now))
+			if (!min_quarantine_over(block, offset, now))
 				continue;
 			if (best &&
 			    !instant_after(best->freed_at[best_offset], block->freed_at[offset]))
@@ -164,7 +164,7 @@ bool blocks_take(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
 		*ret_ip = take_offset(block, next_free(block));
 		return true;
 	}
-	return take_rested(blocks, now, ret_ip);
+	return take_quarantined(blocks, now, ret_ip);
 }
 
 bool blocks_take_exact(struct blocks *blocks, struct instant now, uint32_t ip)
@@ -176,7 +176,7 @@ bool blocks_take_exact(struct blocks *blocks, struct instant now, uint32_t ip)
 	    !GUARD(exact_unused, !((block->reserved | block->used) & bit(offset))))
 		return false;
 	if (block->quarantined & bit(offset) &&
-	    !GUARD(exact_rested, has_least_rest(block, offset, now)))
+	    !GUARD(exact_rested, min_quarantine_over(block, offset, now)))
 		return false;
 	blocks_use(blocks, ip);
 	return true;
@@ -221,7 +221,8 @@ void blocks_rested(struct blocks *blocks, struct instant now)
 		for (uint64_t map = block->quarantined; map; map &= map - 1) {
 			uint32_t offset = (uint32_t)__builtin_ctzll(map);
 
-			if (instant_reached(now, instant_add_ms(block->freed_at[offset], REST_MS)))
+			if (instant_reached(now,
+					    instant_add_ms(block->freed_at[offset], QUARANTINE_MS)))
 				block->quarantined &= ~bit(offset);
 		}
 		if (!block->used && !block->quarantined && instant_is_never(block->empty_since))
@@ -287,7 +288,7 @@ struct surplus blocks_surplus(const struct blocks *blocks, uint32_t first_grant,
 	return next;
 }
 
-struct instant blocks_rest_deadline(const struct blocks *blocks)
+struct instant blocks_quarantine_deadline(const struct blocks *blocks)
 {
 	struct instant at = instant_never();
 
@@ -296,7 +297,7 @@ struct instant blocks_rest_deadline(const struct blocks *blocks)
 
 		for (uint64_t map = block->quarantined; map; map &= map - 1)
 			at = instant_min(at, instant_add_ms(block->freed_at[__builtin_ctzll(map)],
-							    REST_MS));
+							    QUARANTINE_MS));
 	}
 	return at;
 }

@@ -28,7 +28,7 @@ static const unsigned may_become[CLIENT_STATE_COUNT] = {
 	[CLIENT_OUT] = MAY(CLIENT_NONE),
 };
 
-static void orders_become(struct orders *orders, enum client_state next)
+static void client_become(struct orders *orders, enum client_state next)
 {
 	STATE_MOVE(may_become, orders->state, next);
 }
@@ -41,7 +41,7 @@ void client_init(struct orders *orders)
 void client_end(struct ipam_ctx *ctx)
 {
 	if (ctx->orders.state != CLIENT_NONE)
-		orders_become(&ctx->orders, CLIENT_NONE);
+		client_become(&ctx->orders, CLIENT_NONE);
 	ctx->orders.has_redirect = false;
 }
 
@@ -54,7 +54,7 @@ void client_session_ended(struct ipam_ctx *ctx)
 
 void client_saved(struct ipam_ctx *ctx)
 {
-	orders_become(&ctx->orders, CLIENT_OUT);
+	client_become(&ctx->orders, CLIENT_OUT);
 	ctx->orders.send_at = ctx->out->now;
 }
 
@@ -124,7 +124,7 @@ static void begin_command(struct ipam_ctx *ctx, const struct command *command)
 	orders->command.uid = ctx->settings->uid;
 	orders->command.epoch = ctx->session.epoch;
 	orders->command.seq = ++ctx->session.seq;
-	orders_become(orders, CLIENT_SAVING);
+	client_become(orders, CLIENT_SAVING);
 	persist_begin(ctx, PERSIST_SEQ);
 }
 
@@ -163,7 +163,7 @@ static void begin_attach(struct ipam_ctx *ctx)
 	memcpy(attach->node_ref, k8s_node_ref(ctx->node), sizeof(attach->node_ref));
 	machine_prove(&ctx->settings->machine_proof, &ctx->node->cluster, &orders->command);
 	session_prepare_attach(ctx, attach);
-	orders_become(orders, CLIENT_SAVING);
+	client_become(orders, CLIENT_SAVING);
 	persist_begin(ctx, PERSIST_END);
 }
 
@@ -177,7 +177,7 @@ static uint32_t first_grant(const struct ipam_ctx *ctx)
 }
 
 /* How many blocks to ask for now: the first grant, or one more at low water. */
-static uint32_t hunger(const struct ipam_ctx *ctx, bool exact)
+static uint32_t blocks_needed(const struct ipam_ctx *ctx, bool exact)
 {
 	struct blocks_counts counts = blocks_count(&ctx->blocks);
 
@@ -233,7 +233,7 @@ static void begin_due(struct ipam_ctx *ctx)
 	struct own_block *back;
 	uint32_t block = 0;
 	bool exact = ctx->hooks->wanted_block(ctx->top, &block);
-	uint32_t count = hunger(ctx, exact);
+	uint32_t count = blocks_needed(ctx, exact);
 
 	if (ctx->session.leave_wanted && ctx->pods.n)
 		session_stay(ctx, "a pod was attached in the meantime");

@@ -34,7 +34,7 @@ struct pod;
 /* ---- blocks.c */
 
 enum {
-	REST_MS = 60000,
+	QUARANTINE_MS = 60000,
 	REST_PRESSED_MS = 5000,
 	SURPLUS_MS = 600000,
 };
@@ -86,7 +86,7 @@ struct blocks_counts blocks_count(const struct blocks *blocks);
 /* Returns the node address, which is offset 1 of our oldest block, or 0 without a block. */
 uint32_t blocks_node_ip(const struct blocks *blocks);
 /* When the next quarantine ends. */
-struct instant blocks_rest_deadline(const struct blocks *blocks);
+struct instant blocks_quarantine_deadline(const struct blocks *blocks);
 
 /* ---- client.c */
 
@@ -262,7 +262,7 @@ struct freed_address {
 
 /* A foreign veth. Its alias names a pod that cannot be in our table, because the address is in
  * another range, or the pod belongs to another agent. The veth stays until its DEL. */
-struct left_end {
+struct foreign_veth {
 	struct host_veth end;
 	uint32_t job;    /* of its removal; 0: nobody has asked for that */
 	uint32_t client; /* waits for the removal */
@@ -282,7 +282,7 @@ struct pods {
 	size_t n_freed, cap_freed;
 	struct freed_address *freed; /* owned; quarantined addresses outside our known blocks */
 	size_t n_left;
-	struct left_end *left; /* owned */
+	struct foreign_veth *left; /* owned */
 };
 
 void pods_init(struct pods *pods);
@@ -298,7 +298,7 @@ size_t pods_first_of(const struct pods *pods, const char *container_id);
 struct pod *pods_by_ip(const struct pods *pods, uint32_t ip);
 struct pod *pods_by_job(const struct pods *pods, uint32_t job);
 struct pod *pods_by_host_if(const struct pods *pods, const char *host_if);
-struct left_end *pods_find_left(const struct pods *pods, const char *host_if);
+struct foreign_veth *pods_find_foreign(const struct pods *pods, const char *host_if);
 
 void pod_alias(const struct pod *pod, char ret[static 256]);
 struct mac pod_mac_of(uint32_t ip); /* unless its runtime names another */
@@ -314,7 +314,7 @@ void pod_give_up_at(struct pods *pods, struct pod *pod, struct instant at);
 void pods_saved(struct pods *pods, const struct record *record, struct instant now);
 
 /* Begins the quarantine of a freed address, even if its block is not known to be ours. */
-void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, struct instant at);
+void pods_quarantine(struct pods *pods, struct blocks *blocks, uint32_t ip, struct instant at);
 
 /* A request borrows its capabilities, and a pod owns a copy on the heap. caps_free empties them. */
 struct pod_caps caps_copy(const struct pod_caps *caps);

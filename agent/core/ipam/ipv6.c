@@ -107,15 +107,15 @@ static const char *find_prefix_user(const struct ipam_ctx *ctx)
 
 /* ---- each step */
 
-static void log_trouble(struct ipam_ctx *ctx)
+static void log_errors(struct ipam_ctx *ctx)
 {
-	unsigned troubles = (flag_differs(ctx) ? 1U : 0) | (ctx->node->kernel.no_ipv6[0] ? 2U : 0) |
-			    (ipv6_exceeds_mtu(ctx) ? 4U : 0);
+	unsigned errors = (flag_differs(ctx) ? 1U : 0) | (ctx->node->kernel.no_ipv6[0] ? 2U : 0) |
+			  (ipv6_exceeds_mtu(ctx) ? 4U : 0);
 
-	if (!ctx->settings->ipv6 || troubles == ctx->ipv6.logged)
+	if (!ctx->settings->ipv6 || errors == ctx->ipv6.logged)
 		return;
-	ctx->ipv6.logged = troubles;
-	if (troubles)
+	ctx->ipv6.logged = errors;
+	if (errors)
 		out_log(ctx->out, TRACE_WARN,
 			"no IPv6 on this node: %s -> new pods get IPv4 alone%s", ipv6_trouble(ctx),
 			ipv6_exceeds_mtu(ctx) ? ", and running pods lose IPv6 to other nodes" : "");
@@ -133,7 +133,7 @@ void ipv6_run(struct ipam_ctx *ctx)
 {
 	struct command command;
 
-	log_trouble(ctx);
+	log_errors(ctx);
 	if (!instant_reached(ctx->out->now, ipv6_deadline(ctx)))
 		return;
 	ctx->ipv6.look_at = instant_add_ms(ctx->out->now, IPV6_LOOK_MS);
@@ -160,7 +160,7 @@ struct ip ipv6_of_pod(const struct ipam_ctx *ctx, const struct pod *pod)
 
 /* ---- status */
 
-static const char *say_flag_differs(struct ipam_ctx *ctx)
+static const char *format_prefix_mismatch(struct ipam_ctx *ctx)
 {
 	const char *user = find_prefix_user(ctx);
 
@@ -179,7 +179,7 @@ const char *ipv6_trouble(struct ipam_ctx *ctx)
 	if (!ctx->settings->ipv6)
 		return NULL;
 	if (flag_differs(ctx))
-		return say_flag_differs(ctx);
+		return format_prefix_mismatch(ctx);
 	if (ipv6_exceeds_mtu(ctx))
 		return out_text(ctx->out,
 				"pods have MTU %u, and IPv6 needs %u: raise the MTU of %s by %u",

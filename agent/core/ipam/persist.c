@@ -181,7 +181,7 @@ static void store_failed(struct ipam_ctx *ctx, const char *text)
 {
 	struct durable *durable = &ctx->durable;
 
-	ctx->node->trouble_of = STORE_NODE;
+	ctx->node->failed_store = STORE_NODE;
 	text_line(ctx->node->trouble, "%s", text);
 	out_log(ctx->out, TRACE_ERR,
 		"%s -> no new blocks until it can be written; retrying in %d s", text,
@@ -205,7 +205,7 @@ void persist_stored(struct ipam_ctx *ctx, uint64_t tag, int error, const char *t
 		store_failed(ctx, text);
 		return;
 	}
-	node_trouble_over(ctx->node, STORE_NODE);
+	node_clear_store_error(ctx->node, STORE_NODE);
 	durable->rewrite = false;
 	durable->step = PERSIST_IDLE;
 	session_durable(ctx, done);

@@ -214,7 +214,7 @@ struct pod *pods_by_host_if(const struct pods *pods, const char *host_if)
 	return NULL;
 }
 
-struct left_end *pods_find_left(const struct pods *pods, const char *host_if)
+struct foreign_veth *pods_find_foreign(const struct pods *pods, const char *host_if)
 {
 	for (size_t i = 0; i < pods->n_left; i++)
 		if (strcmp(pods->left[i].end.host_if, host_if) == 0)
@@ -278,7 +278,7 @@ static void forget_freed(struct pods *pods, uint32_t ip, struct instant now)
 {
 	for (size_t i = pods->n_freed; i-- > 0;)
 		if (pods->freed[i].ip == ip ||
-		    instant_reached(now, instant_add_ms(pods->freed[i].at, REST_MS)))
+		    instant_reached(now, instant_add_ms(pods->freed[i].at, QUARANTINE_MS)))
 			pods->freed[i] = pods->freed[--pods->n_freed];
 }
 
@@ -289,7 +289,7 @@ static void note_freed(struct pods *pods, uint32_t ip, struct instant at)
 		(struct freed_address){ .ip = ip, .at = at };
 }
 
-void pods_rest_address(struct pods *pods, struct blocks *blocks, uint32_t ip, struct instant at)
+void pods_quarantine(struct pods *pods, struct blocks *blocks, uint32_t ip, struct instant at)
 {
 	if (blocks_of_ip(blocks, ip))
 		blocks_free(blocks, ip, at);

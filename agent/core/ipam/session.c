@@ -67,8 +67,8 @@ static void drop_block(struct ipam_ctx *ctx, uint32_t index)
 	blocks_remove(&ctx->blocks, index);
 	for (uint32_t offset = 0; offset < BLOCK_SIZE; offset++)
 		if (block.quarantined >> offset & 1)
-			pods_rest_address(&ctx->pods, &ctx->blocks, block.base + offset,
-					  block.freed_at[offset]);
+			pods_quarantine(&ctx->pods, &ctx->blocks, block.base + offset,
+					block.freed_at[offset]);
 	blocks_changed(ctx);
 }
 
@@ -176,7 +176,7 @@ void session_prepare_attach(struct ipam_ctx *ctx, struct attach *attach)
 		add_hold(ctx, attach, ctx->pods.left[i].end.ip);
 }
 
-static void say_foreign(struct ipam_ctx *ctx)
+static void log_isolated_pod(struct ipam_ctx *ctx)
 {
 	for (size_t i = 0; i < ctx->pods.n; i++) {
 		const struct pod *pod = ctx->pods.items[i];
@@ -234,11 +234,11 @@ static void become_displaced(struct ipam_ctx *ctx)
 	persist_note_ended(ctx);
 	while (ctx->blocks.n)
 		drop_block(ctx, ctx->blocks.own[0]->index);
-	say_foreign(ctx);
+	log_isolated_pod(ctx);
 }
 
 /* Without a session the view decides which pods are isolated. */
-static void judge_old_blocks(struct ipam_ctx *ctx)
+static void check_old_blocks(struct ipam_ctx *ctx)
 {
 	const struct record_node *node = &ctx->durable.node;
 
@@ -292,7 +292,7 @@ static const char *why_ended(struct ipam_ctx *ctx, const struct peer_row *row)
 		       : NULL;
 }
 
-static void judge_session(struct ipam_ctx *ctx, const struct peer_row *row)
+static void check_session(struct ipam_ctx *ctx, const struct peer_row *row)
 {
 	const char *why = why_ended(ctx, row);
 
@@ -310,7 +310,7 @@ static void judge_session(struct ipam_ctx *ctx, const struct peer_row *row)
 	else
 		persist_note_ended(ctx);
 	if (drop_unowned_blocks(ctx))
-		say_foreign(ctx);
+		log_isolated_pod(ctx);
 	client_session_ended(ctx);
 	ctx->session.epoch = 0;
 	ctx->session.continued = false;
@@ -357,7 +357,7 @@ static void look_at_view(struct ipam_ctx *ctx)
 
 	session->look_again = false;
 	if (session->state != SESSION_ATTACHED && (ctx->pods.n || ctx->pods.n_left))
-		judge_old_blocks(ctx);
+		check_old_blocks(ctx);
 	/* Check the epoch too, because a machine that is restored from a snapshot repeats its
 	 * nonces. */
 	if (session->state == SESSION_ATTACHING && mine &&
@@ -377,7 +377,7 @@ static void look_at_view(struct ipam_ctx *ctx)
 		return;
 	}
 	if (session->state == SESSION_ATTACHED)
-		judge_session(ctx, row);
+		check_session(ctx, row);
 	if (session->state == SESSION_ATTACHING &&
 	    ledger_attach_is_old(ctx->view, &ctx->orders.command)) {
 		session_become(session, SESSION_NONE);
@@ -389,7 +389,7 @@ static void look_at_view(struct ipam_ctx *ctx)
 	session->shown_seq = session->seq;
 	changed = adopt_blocks(ctx);
 	if (changed)
-		say_foreign(ctx);
+		log_isolated_pod(ctx);
 	if (!changed && all_confirmed(ctx) &&
 	    ctx->durable.node.range.len == ctx->settings->range.len &&
 	    ctx->durable.node.epoch == session->epoch &&

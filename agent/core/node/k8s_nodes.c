@@ -37,7 +37,7 @@ static uint64_t key_of(const char *name)
 
 /* ---- the list of nodes */
 
-static struct k8s_place *find_place(const struct k8s_list *list, uint64_t key)
+static struct k8s_place *find_listed(const struct k8s_list *list, uint64_t key)
 {
 	for (size_t i = 0; i < list->n; i++)
 		if (list->nodes[i].key == key)
@@ -46,9 +46,9 @@ static struct k8s_place *find_place(const struct k8s_list *list, uint64_t key)
 }
 
 /* Returns NULL if the list is full. A node that the previous list had keeps its age. */
-static struct k8s_place *add_place(struct node_ctx *ctx, struct k8s_list *list, const char *name)
+static struct k8s_place *add_listed(struct node_ctx *ctx, struct k8s_list *list, const char *name)
 {
-	const struct k8s_place *known = find_place(&ctx->platform.whole, key_of(name));
+	const struct k8s_place *known = find_listed(&ctx->platform.whole, key_of(name));
 	struct k8s_place place = { key_of(name), .since = known ? known->since : ctx->out.now };
 
 	if (list->n == K8S_NODES_MAX) {
@@ -67,7 +67,7 @@ static struct k8s_place *add_place(struct node_ctx *ctx, struct k8s_list *list, 
 
 static void put_node(struct node_ctx *ctx, struct k8s_list *list, const struct platform_node *node)
 {
-	struct k8s_place *place = find_place(list, key_of(node->name));
+	struct k8s_place *place = find_listed(list, key_of(node->name));
 
 	if (strcmp(node->name, ctx->settings.name) == 0) {
 		list->has_self = !node->gone;
@@ -76,7 +76,7 @@ static void put_node(struct node_ctx *ctx, struct k8s_list *list, const struct p
 		return;
 	}
 	if (!place && !node->gone)
-		place = add_place(ctx, list, node->name);
+		place = add_listed(ctx, list, node->name);
 	if (place && node->gone) {
 		free(place->name);
 		*place = list->nodes[--list->n];
@@ -118,7 +118,7 @@ static struct k8s_list *list_of(struct platform *platform, const struct platform
 
 /* ---- updates from weft-kube, and lookups */
 
-static void take_trouble(struct node_ctx *ctx, const char trouble[static TEXT_LEN_MAX + 1])
+static void update_error(struct node_ctx *ctx, const char trouble[static TEXT_LEN_MAX + 1])
 {
 	char *before = ctx->platform.trouble;
 
@@ -141,7 +141,7 @@ void k8s_told(struct node_ctx *ctx, const struct request *request)
 	platform->told = true;
 	platform->told_at = ctx->out.now;
 	platform->unguarded = news->unguarded;
-	take_trouble(ctx, news->trouble);
+	update_error(ctx, news->trouble);
 	for (size_t i = 0; list && i < news->n; i++)
 		put_node(ctx, list, &news->nodes[i]);
 	if (list == &platform->arriving && news->last)
@@ -209,12 +209,12 @@ struct ip k8s_node_ip(const struct node_ctx *ctx, size_t i)
 
 bool k8s_lists(const struct node_ctx *ctx, const char *node)
 {
-	return find_place(&ctx->platform.whole, key_of(node)) != NULL;
+	return find_listed(&ctx->platform.whole, key_of(node)) != NULL;
 }
 
 struct ip k8s_ip_of(const struct node_ctx *ctx, const char *node)
 {
-	const struct k8s_place *place = find_place(&ctx->platform.whole, key_of(node));
+	const struct k8s_place *place = find_listed(&ctx->platform.whole, key_of(node));
 
 	return place ? address_of(ctx, place) : (struct ip){ 0 };
 }

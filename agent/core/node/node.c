@@ -9,9 +9,9 @@ bool node_in_cluster(const struct node_ctx *ctx)
 	return !uuid_is_zero(&ctx->cluster);
 }
 
-void node_trouble_over(struct node_ctx *ctx, enum store_file file)
+void node_clear_store_error(struct node_ctx *ctx, enum store_file file)
 {
-	if (ctx->trouble_of == file)
+	if (ctx->failed_store == file)
 		ctx->trouble[0] = '\0';
 }
 

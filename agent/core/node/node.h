@@ -126,7 +126,7 @@ struct node_ctx {
 		struct instant seen;  /* the time of that HELLO */
 		struct instant until; /* the end of the alarm; never: there is none */
 	} clone;
-	enum store_file trouble_of;
+	enum store_file failed_store;
 	char peers_trouble[TEXT_LEN_MAX + 1];   /* of a reload or --peers-file; or empty */
 	char runtime_trouble[TEXT_LEN_MAX + 1]; /* no ADD can come; or empty */
 	char runtime_warning[TEXT_LEN_MAX + 1]; /* the runtime may not ask us; or empty */
@@ -139,7 +139,7 @@ void duplicate_id_met(struct node_ctx *ctx, uint64_t nonce);
 bool duplicate_id_alarm(const struct node_ctx *ctx); /* no new address or block until it ends */
 
 /* Clears the error of this log after a successful write. */
-void node_trouble_over(struct node_ctx *ctx, enum store_file file);
+void node_clear_store_error(struct node_ctx *ctx, enum store_file file);
 bool node_in_cluster(const struct node_ctx *ctx);
 struct endpoint node_listen(const struct node_ctx *ctx);
 /* This node's address as other nodes see it; or none. */
@@ -178,7 +178,7 @@ void answer_say(struct answer *ret, enum answer_code code, const char *details, 
 		...) __attribute__((format(printf, 4, 5)));
 
 /* For a node that owns as many blocks as it may: the limit and its hint. Returns `text`. */
-const char *answer_limit_words(const struct node_ctx *ctx, char text[static TEXT_LEN_MAX + 1]);
+const char *format_block_limit(const struct node_ctx *ctx, char text[static TEXT_LEN_MAX + 1]);
 
 /* ---- underlay.c */
 

@@ -41,7 +41,7 @@ static struct request release_request(struct pod_ctx *ctx, struct request *held)
 	return request;
 }
 
-static struct request remove_hungry(struct pod_ctx *ctx, size_t at)
+static struct request remove_pending_add(struct pod_ctx *ctx, size_t at)
 {
 	struct pod_requests *all = &ctx->pod_requests;
 	struct request request = release_request(ctx, &all->hungry[at].request);
@@ -120,7 +120,7 @@ void pod_requests_wake(struct pod_ctx *ctx, struct pod *pod, bool gone)
 static const char *no_further_block(const struct pod_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
 {
 	if (ctx->blocks->n >= ledger_max_blocks(ctx->view))
-		return answer_limit_words(ctx->node, text);
+		return format_block_limit(ctx->node, text);
 	if (ledger_is_full(ctx->view) && ctx->session->state == SESSION_ATTACHED)
 		return "the range is full; unused blocks come back within 2 minutes, or see "
 		       "'weftctl range --help'";
@@ -131,7 +131,7 @@ static const char *no_further_block(const struct pod_ctx *ctx, char text[static 
 	return ctx->session->why[0] ? ctx->session->why : "the leader has not granted one yet";
 }
 
-static void say_no_address(const struct pod_ctx *ctx, struct answer *ret)
+static void explain_no_address(const struct pod_ctx *ctx, struct answer *ret)
 {
 	struct blocks_counts counts = blocks_count(ctx->blocks);
 	char text[TEXT_LEN_MAX + 1];
@@ -183,7 +183,7 @@ static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 			   "the ConfigMap names another cluster than this node's, and the same "
 			   "addresses may be in use there");
 	else if (duplicate_id_alarm(ctx->node))
-		say_no_address(ctx, ret_why);
+		explain_no_address(ctx, ret_why);
 	else if (ctx->pods->n >= PODS_MAX)
 		answer_say(ret_why, ANSWER_TRY_LATER, "delete some of them",
 			   "%d pods are attached here, which is the limit", PODS_MAX);
@@ -248,14 +248,14 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 			   ctx->transports->trouble ? transports_no_wg(ctx->route)
 						    : "its device is not up yet");
 		ret_why->cause = WARNING_NO_WIREGUARD;
-	} else if (ctx->node->trouble[0] && ctx->node->trouble_of == STORE_PODS) {
+	} else if (ctx->node->trouble[0] && ctx->node->failed_store == STORE_PODS) {
 		/* ADDs are still attempted, and the first successful write clears this error. */
 		answer_say(ret_why, ANSWER_IO, "check the agent's --run directory", "%s",
 			   ctx->node->trouble);
 	} else if ((has_address(ctx) || awaits_block(ctx)) && !ctx->clock->holds) {
 		return ctx->hooks->admits(ctx->top, ret_why);
 	} else {
-		say_no_address(ctx, ret_why);
+		explain_no_address(ctx, ret_why);
 	}
 	return false;
 }
@@ -278,7 +278,7 @@ static void refuse_no_address(struct pod_ctx *ctx, const struct request *request
 		return;
 	}
 	if (!ip || ctx->clock->holds)
-		say_no_address(ctx, &why);
+		explain_no_address(ctx, &why);
 	else if (serves(ctx, &why) && static_ip_may_come(ctx, ip, &why))
 		answer_say(&why, ANSWER_TRY_LATER, "run 'weftctl status' on this node",
 			   "this node cannot give %s yet: %s", text_ip4(TEXT_BUF(IP4), ip),
@@ -289,7 +289,8 @@ static void refuse_no_address(struct pod_ctx *ctx, const struct request *request
 
 /* A pod must not start before the policies are known. It waits for its own labels only briefly,
  * while `patient` is true. */
-static bool lacks_facts(const struct pod_ctx *ctx, const struct request *request, bool patient)
+static bool lacks_policy_data(const struct pod_ctx *ctx, const struct request *request,
+			      bool patient)
 {
 	struct answer why;
 
@@ -319,7 +320,7 @@ static void wait_for_address(struct pod_ctx *ctx, const struct request *request)
 		refuse_no_address(ctx, request);
 		return;
 	}
-	*VEC_PUSH(all->hungry, all->n_hungry, all->cap_hungry) =
+	*VEC_PUSH(all->hungry, all->n_hungry, all->cap_pending_adds) =
 		(struct hungry){ .request = hold_request(request),
 				 .until = instant_add_ms(ctx->out->now, POD_WAIT_MS) };
 }
@@ -393,7 +394,7 @@ void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
 		 !ports_are_settled(ctx, &request->pod, &why))
 		answer_refuse_as(ctx->node, request->client, &why);
 	else if (ctx->session->leave_wanted || ctx->pod_requests.n_hungry || ctx->clock->holds ||
-		 lacks_facts(ctx, request, true) || !take_address(ctx, request, &ip))
+		 lacks_policy_data(ctx, request, true) || !take_address(ctx, request, &ip))
 		wait_for_address(ctx, request);
 	else
 		add_new(ctx, request, ip);
@@ -403,11 +404,11 @@ void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
 
 static void answer_checked(struct pod_ctx *ctx, const struct pod *pod, uint32_t client)
 {
-	struct attach_pod *wire = lifecycle_describe(ctx, pod);
+	struct attach_pod *attach = lifecycle_describe(ctx, pod);
 
 	if (!pod_is_under(pod, ctx->ipv6->prefix))
-		wire->ip6 = (struct ip){ 0 }; /* the node no longer serves it */
-	answer_new(ctx->node, client)->check = wire;
+		attach->ip6 = (struct ip){ 0 }; /* the node no longer serves it */
+	answer_new(ctx->node, client)->check = attach;
 }
 
 void pod_requests_check(struct pod_ctx *ctx, const struct request *request)
@@ -440,11 +441,11 @@ void pod_requests_del(struct pod_ctx *ctx, const struct request *request)
 		if (strcmp(waiting->container_id, request->pod.container_id) != 0 ||
 		    strcmp(waiting->ifname, request->pod.ifname) != 0)
 			continue;
-		answer_refuse(ctx->node, remove_hungry(ctx, i--).client, ANSWER_TRY_LATER, "",
+		answer_refuse(ctx->node, remove_pending_add(ctx, i--).client, ANSWER_TRY_LATER, "",
 			      "DEL came in the meantime");
 	}
 	if (!pod) {
-		if (!lifecycle_remove_left(ctx, request))
+		if (!lifecycle_remove_foreign(ctx, request))
 			answer_done(ctx->node, request->client);
 	} else if (pod->state != POD_UP) {
 		wait_on(ctx, pod, request);
@@ -479,12 +480,12 @@ void pod_requests_client_gone(struct pod_ctx *ctx, uint32_t client)
 			pods->left[i].client = 0;
 	for (size_t i = 0; i < all->n_hungry; i++)
 		if (all->hungry[i].request.client == client)
-			(void)remove_hungry(ctx, i--);
+			(void)remove_pending_add(ctx, i--);
 }
 
 /* ---- timers */
 
-static void feed_hungry(struct pod_ctx *ctx)
+static void retry_pending_adds(struct pod_ctx *ctx)
 {
 	struct pod_requests *all = &ctx->pod_requests;
 
@@ -498,11 +499,12 @@ static void feed_hungry(struct pod_ctx *ctx)
 		uint32_t ip;
 		bool has = !known && !ctx->session->leave_wanted && ctx->node->underlay.have &&
 			   !duplicate_id_alarm(ctx->node) && !ctx->clock->holds &&
-			   !lacks_facts(ctx, &request, patient) && take_address(ctx, &request, &ip);
+			   !lacks_policy_data(ctx, &request, patient) &&
+			   take_address(ctx, &request, &ip);
 
 		if (!known && !has && !late && !is_hopeless(ctx, &request))
 			continue;
-		request = remove_hungry(ctx, i--);
+		request = remove_pending_add(ctx, i--);
 		if (known)
 			pod_requests_add(ctx, &request);
 		else if (has)
@@ -518,7 +520,7 @@ void pod_requests_run(struct pod_ctx *ctx)
 	uint32_t short_with;
 
 	blocks_rested(ctx->blocks, ctx->out->now);
-	feed_hungry(ctx);
+	retry_pending_adds(ctx);
 	short_with = has_address(ctx) ? 0 : blocks_count(ctx->blocks).confirmed;
 	if (short_with != all->short_with)
 		all->short_since = ctx->out->now;
@@ -528,7 +530,7 @@ void pod_requests_run(struct pod_ctx *ctx)
 struct instant pod_requests_deadline(const struct pod_ctx *ctx)
 {
 	const struct pod_requests *requests = &ctx->pod_requests;
-	struct instant at = blocks_rest_deadline(ctx->blocks);
+	struct instant at = blocks_quarantine_deadline(ctx->blocks);
 
 	for (size_t i = 0; i < requests->n_hungry; i++) {
 		const struct hungry *hungry = &requests->hungry[i];

@@ -13,7 +13,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-static const char *word_port(struct pod_ctx *ctx, const struct host_port *port)
+static const char *format_port(struct pod_ctx *ctx, const struct host_port *port)
 {
 	return out_text(ctx->out, "hostPort %u/%s", port->port, protocol_name(port->protocol));
 }
@@ -76,18 +76,18 @@ static bool can_serve(struct pod_ctx *ctx, const struct pod_caps *caps, struct a
 		if (!flag)
 			continue;
 		answer_say(ret_why, ANSWER_BAD_CONFIG, "choose another hostPort",
-			   "%s is Weft's own (weftd %s)", word_port(ctx, &caps->ports[i]), flag);
+			   "%s is Weft's own (weftd %s)", format_port(ctx, &caps->ports[i]), flag);
 		return false;
 	}
 	if (six && prefix48_is_none(ipv6_for_new_pod(ctx->ipam)))
 		answer_say(ret_why, ANSWER_BAD_CONFIG,
 			   "remove that hostIP, or start weftd with --families v4,v6",
 			   "%s has the hostIP %s, and pods on this node get no IPv6",
-			   word_port(ctx, six), text_ip(TEXT_BUF(IP), six->host_ip.b, 16));
+			   format_port(ctx, six), text_ip(TEXT_BUF(IP), six->host_ip.b, 16));
 	else if (caps->no_default_route)
 		answer_say(ret_why, ANSWER_BAD_CONFIG, "map the port on the pod's first network",
 			   "%s needs the default route for its answers, and defaultRoute is false",
-			   word_port(ctx, caps->ports));
+			   format_port(ctx, caps->ports));
 	else
 		return true;
 	return false;
@@ -129,7 +129,7 @@ static void yield_ports(struct pod_ctx *ctx, struct pod *holder, const struct ho
 {
 	out_log(ctx->out, TRACE_INFO,
 		"a new pod asks for %s of %s, which has ended -> that pod loses its hostPorts",
-		word_port(ctx, port), pod_title(holder));
+		format_port(ctx, port), pod_title(holder));
 	replace_ports(holder, 0, NULL);
 	if (ipam_may_own(ctx->ipam, holder->ip))
 		pods_purge_address(ctx->ipam, holder->ip, false);
@@ -156,7 +156,7 @@ bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct an
 		if (!port || must_yield(holder, asked))
 			continue;
 		answer_say(ret_why, ANSWER_TRY_LATER, "delete that pod, or choose another hostPort",
-			   "%s is in use by %s", word_port(ctx, port), pod_title(holder));
+			   "%s is in use by %s", format_port(ctx, port), pod_title(holder));
 		return false;
 	}
 	if (n_ports > PORTS_MAX) {
@@ -199,7 +199,7 @@ static void drop_own_ports(struct pod_ctx *ctx, struct pod *pod)
 		if (flag)
 			out_log(ctx->out, TRACE_WARN,
 				"%s of %s is now Weft's own (%s) -> no longer mapped",
-				word_port(ctx, port), pod_title(pod), flag);
+				format_port(ctx, port), pod_title(pod), flag);
 		else
 			kept[n++] = *port;
 	}

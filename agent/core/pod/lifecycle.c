@@ -24,35 +24,35 @@ void lifecycle_record(struct pod_ctx *ctx, const struct record_pod *record, uint
 
 struct attach_pod *lifecycle_describe(struct pod_ctx *ctx, const struct pod *pod)
 {
-	struct attach_pod *wire = out_alloc(ctx->out, sizeof(*wire));
+	struct attach_pod *attach = out_alloc(ctx->out, sizeof(*attach));
 	struct prefix range = ctx->settings->range;
 
-	memcpy(wire->host_if, pod->host_if, sizeof(wire->host_if));
-	memcpy(wire->pod_if, pod->ifname, strlen(pod->ifname)); /* the rest is zero */
-	pod_alias(pod, wire->alias);
-	wire->ip = pod->ip;
-	wire->node_ip = blocks_node_ip(ctx->blocks);
-	wire->ip6 = ipv6_of_pod(ctx->ipam, pod);
-	wire->node_ip6 = ip6_of(pod->prefix6, range, wire->node_ip);
-	wire->range6 = ip6_of_blocks(pod->prefix6, range, range);
-	wire->mtu = pod->mtu;
-	wire->host_mac = pod_host_mac();
-	wire->pod_mac = pod_mac(pod);
-	wire->caps = caps_copy_into(&ctx->out->arena, &pod->caps);
-	return wire;
+	memcpy(attach->host_if, pod->host_if, sizeof(attach->host_if));
+	memcpy(attach->pod_if, pod->ifname, strlen(pod->ifname)); /* the rest is zero */
+	pod_alias(pod, attach->alias);
+	attach->ip = pod->ip;
+	attach->node_ip = blocks_node_ip(ctx->blocks);
+	attach->ip6 = ipv6_of_pod(ctx->ipam, pod);
+	attach->node_ip6 = ip6_of(pod->prefix6, range, attach->node_ip);
+	attach->range6 = ip6_of_blocks(pod->prefix6, range, range);
+	attach->mtu = pod->mtu;
+	attach->host_mac = pod_host_mac();
+	attach->pod_mac = pod_mac(pod);
+	attach->caps = caps_copy_into(&ctx->out->arena, &pod->caps);
+	return attach;
 }
 
 void lifecycle_attach(struct pod_ctx *ctx, struct pod *pod)
 {
-	struct attach_pod *wire = lifecycle_describe(ctx, pod);
+	struct attach_pod *attach = lifecycle_describe(ctx, pod);
 
 	pod_become(ctx->pods, pod, POD_ATTACHING, ctx->out->now);
-	pod->job = wire->job = ctx->pods->next_job++;
-	wire->client = pod->client;
-	wire->replace = pod->earlier;
+	pod->job = attach->job = ctx->pods->next_job++;
+	attach->client = pod->client;
+	attach->replace = pod->earlier;
 	ctx->hooks->added(ctx->top, pod);
 	forward_pod_attached(ctx->route, pod->ip);
-	out_add(ctx->out, ACTION_ATTACH)->wire = wire;
+	out_add(ctx->out, ACTION_ATTACH)->wire = attach;
 }
 
 /* Returns the number of the job. */
@@ -71,15 +71,15 @@ void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod)
 	pod->job = detach_host_veth(ctx, pod->host_if);
 }
 
-static void rest_address(struct pod_ctx *ctx, uint32_t ip)
+static void quarantine_address(struct pod_ctx *ctx, uint32_t ip)
 {
 	struct instant from = ctx->out->now;
 
 	if (MUTANT(no_rest))
-		from = instant_add_ms(from, -REST_MS);
+		from = instant_add_ms(from, -QUARANTINE_MS);
 	if (MUTANT(rest_pressed))
 		from = instant_add_ms(from, -REST_PRESSED_MS);
-	pods_rest_address(ctx->pods, ctx->blocks, ip, from);
+	pods_quarantine(ctx->pods, ctx->blocks, ip, from);
 }
 
 /* In a lost block the address may be another node's by now, and so may its connections. */
@@ -109,11 +109,11 @@ static void address_freed(struct pod_ctx *ctx, struct pod *pod, int error, const
 	 * FREE. */
 	if (error)
 		out_log(ctx->out, TRACE_WARN, "%s -> %s freed without a record", text, ip);
-	rest_address(ctx, pod->ip);
+	quarantine_address(ctx, pod->ip);
 	purge_connections(ctx, pod->ip);
 	ctx->out->counters[METRIC_PODS_DETACHED]++;
 	out_log(ctx->out, TRACE_INFO, "ipalloc: %s of %s freed -> rests %d s", ip,
-		pod->container_id, REST_MS / 1000);
+		pod->container_id, QUARANTINE_MS / 1000);
 	if (pod->failure)
 		answer_refuse(ctx->node, pod->client, ANSWER_FAILED, "", "%s", pod->failure);
 	else
@@ -123,7 +123,7 @@ static void address_freed(struct pod_ctx *ctx, struct pod *pod, int error, const
 
 static void unrecorded(struct pod_ctx *ctx, struct pod *pod, const char *text)
 {
-	ctx->node->trouble_of = STORE_PODS;
+	ctx->node->failed_store = STORE_PODS;
 	text_line(ctx->node->trouble, "%s", text);
 	blocks_untake(ctx->blocks, pod->ip);
 	answer_refuse(ctx->node, pod->client, ANSWER_IO,
@@ -138,7 +138,7 @@ void lifecycle_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *
 	if (error)
 		ctx->pods->rewrite_at = instant_add_ms(ctx->out->now, POD_REWRITE_MS);
 	else
-		node_trouble_over(ctx->node, STORE_PODS);
+		node_clear_store_error(ctx->node, STORE_PODS);
 	for (struct pod *pod = ctx->pods->busy; pod; pod = pod->next_busy) {
 		if (pod->tag != tag)
 			continue;
@@ -207,12 +207,12 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	pod_requests_wake(ctx, pod, false);
 }
 
-static void left_detached(struct pod_ctx *ctx, uint32_t job, int error, const char *text)
+static void foreign_detached(struct pod_ctx *ctx, uint32_t job, int error, const char *text)
 {
 	struct pods *pods = ctx->pods;
 
 	for (size_t i = 0; i < pods->n_left; i++) {
-		struct left_end left = pods->left[i];
+		struct foreign_veth left = pods->left[i];
 
 		if (left.job != job)
 			continue;
@@ -236,7 +236,7 @@ void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	const char *why;
 
 	if (!pod)
-		left_detached(ctx, job, error, text);
+		foreign_detached(ctx, job, error, text);
 	if (!pod || pod->state != POD_DETACHING)
 		return;
 	if (!error) {
@@ -258,7 +258,7 @@ void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	pod_requests_refuse_waiting(ctx, pod, why);
 }
 
-static void watch_no_end(struct pod_ctx *ctx)
+static void check_lost_veths(struct pod_ctx *ctx)
 {
 	for (size_t i = 0; i < ctx->pods->n; i++) {
 		struct pod *pod = ctx->pods->items[i];
@@ -312,10 +312,10 @@ void lifecycle_adopt_left(struct pod_ctx *ctx)
 		adopt(ctx, &pods->left[i].end);
 		VEC_REMOVE(pods->left, pods->n_left, i);
 	}
-	watch_no_end(ctx);
+	check_lost_veths(ctx);
 }
 
-static void say_left(struct pod_ctx *ctx, const struct host_veth *end)
+static void log_foreign_veth(struct pod_ctx *ctx, const struct host_veth *end)
 {
 	out_log(ctx->out, TRACE_WARN,
 		"%s of container %s (%s) belongs to another range or another agent -> left alone "
@@ -326,19 +326,19 @@ static void say_left(struct pod_ctx *ctx, const struct host_veth *end)
 
 /* Replaces the list of foreign veths with `found`, and takes ownership of it. The array must have
  * spare space for the old entries. A new veth is logged, and a known one keeps its last address. */
-static void keep_left(struct pod_ctx *ctx, struct left_end *found, size_t n)
+static void keep_foreign(struct pod_ctx *ctx, struct foreign_veth *found, size_t n)
 {
 	struct pods *pods = ctx->pods;
 	size_t n_found = n;
 	bool same = true;
 
 	for (size_t i = 0; i < n_found; i++) {
-		const struct left_end *known = pods_find_left(pods, found[i].end.host_if);
+		const struct foreign_veth *known = pods_find_foreign(pods, found[i].end.host_if);
 		uint32_t ip = found[i].end.ip;
 
 		same = same && known && (ip == 0 || ip == known->end.ip);
 		if (!known) {
-			say_left(ctx, &found[i].end);
+			log_foreign_veth(ctx, &found[i].end);
 			continue;
 		}
 		found[i] = *known;
@@ -362,13 +362,13 @@ static void keep_left(struct pod_ctx *ctx, struct left_end *found, size_t n)
 		forward_node_changed(ctx->route);
 }
 
-bool lifecycle_remove_left(struct pod_ctx *ctx, const struct request *request)
+bool lifecycle_remove_foreign(struct pod_ctx *ctx, const struct request *request)
 {
 	char host_if[IFNAME_LEN_MAX + 1];
-	struct left_end *left;
+	struct foreign_veth *left;
 
 	host_veth_name(request->pod.container_id, request->pod.ifname, host_if);
-	left = pods_find_left(ctx->pods, host_if);
+	left = pods_find_foreign(ctx->pods, host_if);
 	if (!left)
 		return false;
 	if (left->job) {
@@ -383,7 +383,7 @@ bool lifecycle_remove_left(struct pod_ctx *ctx, const struct request *request)
 
 /* The interface's name decides, because a pod must be found even if its alias was lost. The alias
  * only avoids a search through all pods. */
-static struct pod *pod_of_end(const struct pods *pods, const struct host_veth *end)
+static struct pod *pod_of_veth(const struct pods *pods, const struct host_veth *end)
 {
 	struct pod *pod = pods_find(pods, end->container_id, end->ifname);
 
@@ -396,7 +396,7 @@ static struct pod *pod_of_end(const struct pods *pods, const struct host_veth *e
  * as a foreign veth if the alias names another pod, and is removed if it has no alias. */
 void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found)
 {
-	struct left_end *left = xcalloc(found->n + ctx->pods->n_left + 1, sizeof(*left));
+	struct foreign_veth *left = xcalloc(found->n + ctx->pods->n_left + 1, sizeof(*left));
 	size_t n_left = 0;
 
 	for (size_t i = 0; i < ctx->pods->n; i++)
@@ -404,7 +404,7 @@ void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found)
 			ctx->pods->items[i]->has_end = false;
 	for (size_t i = 0; i < found->n; i++) {
 		const struct host_veth *end = &found->ends[i];
-		struct pod *pod = pod_of_end(ctx->pods, end);
+		struct pod *pod = pod_of_veth(ctx->pods, end);
 
 		if (pod) {
 			if (pod->state == POD_UP)
@@ -412,7 +412,7 @@ void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found)
 		} else if (adoptable(ctx, end)) {
 			adopt(ctx, end);
 		} else if (end->container_id[0]) {
-			left[n_left++] = (struct left_end){ .end = *end };
+			left[n_left++] = (struct foreign_veth){ .end = *end };
 		} else {
 			out_log(ctx->out, TRACE_WARN,
 				"%s has no record and no alias that names its pod -> removed",
@@ -420,9 +420,9 @@ void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found)
 			(void)detach_host_veth(ctx, end->host_if);
 		}
 	}
-	keep_left(ctx, left, n_left);
+	keep_foreign(ctx, left, n_left);
 	ports_review(ctx, found);
-	watch_no_end(ctx);
+	check_lost_veths(ctx);
 }
 
 void lifecycle_start(struct pod_ctx *ctx, const struct host_veths *found)

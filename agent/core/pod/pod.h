@@ -22,8 +22,8 @@ struct pod_ctx;
 
 struct pod_requests {
 	size_t n_waiting, cap_waiting;
-	struct request *waiting;     /* owned; came while their pod was busy, in order */
-	size_t n_hungry, cap_hungry; /* ADDs that wait for an address or for policy data */
+	struct request *waiting;           /* owned; came while their pod was busy, in order */
+	size_t n_hungry, cap_pending_adds; /* ADDs that wait for an address or for policy data */
 	struct hungry {
 		struct request request;
 		struct instant until;

@@ -58,7 +58,7 @@ void lifecycle_attach(struct pod_ctx *ctx, struct pod *pod);
 void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod);
 
 /* Handles a DEL for a foreign veth: removes it, then answers. Returns false if there is none. */
-bool lifecycle_remove_left(struct pod_ctx *ctx, const struct request *request);
+bool lifecycle_remove_foreign(struct pod_ctx *ctx, const struct request *request);
 
 void answer_pod(struct pod_ctx *ctx, const struct pod *pod, uint32_t client);
 

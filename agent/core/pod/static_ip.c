@@ -30,7 +30,7 @@ static bool block_may_be_ours(const struct pod_ctx *ctx, uint32_t block, const c
 			   owner->name);
 	else if (!owner && ctx->blocks->n >= ledger_max_blocks(ctx->view))
 		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s needs another block, but %s", ip,
-			   answer_limit_words(ctx->node, limit));
+			   format_block_limit(ctx->node, limit));
 	else
 		return true;
 	return false;

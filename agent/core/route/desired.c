@@ -18,15 +18,15 @@
 uint16_t forward_mtu_to(const struct route_ctx *ctx, const struct uid *uid)
 {
 	const struct member *member = members_by_uid(ctx->members, uid);
-	uint16_t learnt = paths_mtu(ctx, uid), told;
+	uint16_t learnt = paths_mtu(ctx, uid), announced;
 
 	if (!member || member->mtu == 0)
 		return learnt;
-	told = (uint16_t)node_transport_mtu(member->mtu, member->vtep_len,
-					    transports_transport_to(ctx, uid));
-	if (told < PATH_MTU_MIN)
-		told = PATH_MTU_MIN;
-	return learnt != 0 && learnt < told ? learnt : told;
+	announced = (uint16_t)node_transport_mtu(member->mtu, member->vtep_len,
+						 transports_transport_to(ctx, uid));
+	if (announced < PATH_MTU_MIN)
+		announced = PATH_MTU_MIN;
+	return learnt != 0 && learnt < announced ? learnt : announced;
 }
 
 /* Only attached nodes get an address: gossip from a stranger must not open the tunnel. */

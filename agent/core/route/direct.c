@@ -16,7 +16,7 @@
 
 enum {
 	ROUNDS_AT_ONCE = 32, /* their answers must fit into the socket */
-	FALLS_MAX = 8,       /* limits the backoff to 43 minutes */
+	FALLBACKS_MAX = 8,   /* limits the backoff to 43 minutes */
 };
 
 void direct_done(struct direct *direct)
@@ -61,7 +61,7 @@ static void remove_peer(struct route_ctx *ctx, size_t at)
 }
 
 /* By now the peers have our record, and send through the tunnel. */
-static void close_conn(struct route_ctx *ctx)
+static void stop_accepting(struct route_ctx *ctx)
 {
 	while (ctx->direct.n > 0)
 		remove_peer(ctx, ctx->direct.n - 1);
@@ -106,9 +106,9 @@ static void move_peer(struct route_ctx *ctx, struct direct_peer *peer)
 			name, ctx->node->underlay.dev);
 		return;
 	}
-	if (peer->n_falls < FALLS_MAX)
-		peer->n_falls++;
-	peer->due = instant_add_ms(ctx->out->now, DIRECT_PERIOD_MS << peer->n_falls);
+	if (peer->n_fallbacks < FALLBACKS_MAX)
+		peer->n_fallbacks++;
+	peer->due = instant_add_ms(ctx->out->now, DIRECT_PERIOD_MS << peer->n_fallbacks);
 	out_log(ctx->out, TRACE_WARN,
 		"%s answers through the tunnel, but no longer directly on %s -> back to the tunnel",
 		name, ctx->node->underlay.dev);
@@ -135,7 +135,7 @@ void direct_run(struct route_ctx *ctx)
 	if (!instant_reached(ctx->out->now, direct->due))
 		return;
 	if (instant_reached(ctx->out->now, direct->closes))
-		close_conn(ctx);
+		stop_accepting(ctx);
 	direct->due = direct->closes;
 	for (size_t i = direct->n; i-- > 0;) {
 		struct direct_peer *peer = &direct->peers[i];

@@ -48,7 +48,7 @@ static uint64_t mac_key(const struct mac *mac, uint16_t hop)
 	return reader_be(&r, sizeof(mac->b)) << 16 | hop;
 }
 
-static size_t place_of_mac(const struct nexthops *nexthops, uint64_t key)
+static size_t index_of_mac(const struct nexthops *nexthops, uint64_t key)
 {
 	return VEC_LOWER_BOUND(nexthops->n, i, nexthops->macs[i] < key);
 }
@@ -76,7 +76,7 @@ static bool is_listed(const struct nexthops *nexthops, const struct nexthop *nex
 	       !uid_eq(&nexthop->uid, &nexthops->self);
 }
 
-static size_t place_of_transport(const struct nexthops *nexthops, const struct uid *uid)
+static size_t index_of_transport(const struct nexthops *nexthops, const struct uid *uid)
 {
 	return VEC_LOWER_BOUND(nexthops->n_transports, i,
 			       uid_cmp(&nexthops->transports[i].uid, uid) < 0);
@@ -88,7 +88,7 @@ static const struct nexthop_transport *transport_of_nexthop(const struct nexthop
 	static const struct nexthop_transport tunnel;
 
 	return nexthop->has_transport
-		       ? &nexthops->transports[place_of_transport(nexthops, &nexthop->uid)]
+		       ? &nexthops->transports[index_of_transport(nexthops, &nexthop->uid)]
 				  .transport
 		       : &tunnel;
 }
@@ -168,7 +168,7 @@ static bool find_by_mac(const void *arg, const struct mac *mac, struct want_next
 	uint64_t key = mac_key(mac, 0);
 	bool found = false;
 
-	for (size_t i = place_of_mac(nexthops, key);
+	for (size_t i = index_of_mac(nexthops, key);
 	     i < nexthops->n && nexthops->macs[i] >> 16 == key >> 16 && !(found && ret->dst.len);
 	     i++)
 		found |= describe_nexthop(nexthops,
@@ -308,7 +308,7 @@ static struct nexthop extract_nexthop(struct nexthops *nexthops, const struct ne
 	note_nexthop(nexthops, nexthop, true);
 	label_blocks(nexthops, nexthop, 0);
 	vec_close_gap(nexthops->macs, nexthops->n,
-		      place_of_mac(nexthops, mac_key(&mac, nexthop->hop)), sizeof(*nexthops->macs));
+		      index_of_mac(nexthops, mac_key(&mac, nexthop->hop)), sizeof(*nexthops->macs));
 	VEC_REMOVE(nexthops->peers, nexthops->n, (size_t)(nexthop - nexthops->peers));
 	return copy;
 }
@@ -317,7 +317,7 @@ static void insert_mac(struct nexthops *nexthops, const struct nexthop *nexthop)
 {
 	struct mac mac = uid_mac(&nexthop->uid);
 	uint64_t key = mac_key(&mac, nexthop->hop);
-	size_t at = place_of_mac(nexthops, key);
+	size_t at = index_of_mac(nexthops, key);
 
 	nexthops->macs =
 		vec_open_gap(nexthops->macs, &nexthops->cap_macs, nexthops->n, at, sizeof(key));
@@ -411,7 +411,7 @@ void nexthops_set_transport(struct nexthops *nexthops, const struct uid *uid,
 			    const struct nexthop_transport *transport)
 {
 	struct nexthop *nexthop = find_nexthop(nexthops, uid);
-	size_t at = place_of_transport(nexthops, uid);
+	size_t at = index_of_transport(nexthops, uid);
 
 	assert(nexthop);
 	if (nexthop_transport_eq(transport_of_nexthop(nexthops, nexthop), transport))
@@ -452,7 +452,7 @@ uint32_t nexthops_hop_of(const struct nexthops *nexthops, const struct uid *uid)
 void nexthops_remove_peer(struct nexthops *nexthops, const struct uid *uid)
 {
 	const struct nexthop *nexthop = find_nexthop(nexthops, uid);
-	size_t at = place_of_transport(nexthops, uid);
+	size_t at = index_of_transport(nexthops, uid);
 
 	assert(nexthop);
 	if (extract_nexthop(nexthops, nexthop).has_transport)
@@ -462,13 +462,13 @@ void nexthops_remove_peer(struct nexthops *nexthops, const struct uid *uid)
 }
 
 /* Returns the link that points, or would point, to this block in the peer's sorted list. */
-static uint16_t *conn_to_block(struct nexthops *nexthops, struct nexthop *nexthop, uint32_t block)
+static uint16_t *link_to_block(struct nexthops *nexthops, struct nexthop *nexthop, uint32_t block)
 {
-	uint16_t *conn = &nexthop->first;
+	uint16_t *link = &nexthop->first;
 
-	while (*conn < block)
-		conn = &nexthops->blocks[*conn].next;
-	return conn;
+	while (*link < block)
+		link = &nexthops->blocks[*link].next;
+	return link;
 }
 
 void nexthops_set_block(struct nexthops *nexthops, uint32_t block, const struct uid *owner)
@@ -482,13 +482,13 @@ void nexthops_set_block(struct nexthops *nexthops, uint32_t block, const struct 
 	note_nexthop(nexthops, was, true);
 	note_nexthop(nexthops, is, true);
 	if (was)
-		*conn_to_block(nexthops, was, block) = nexthops->blocks[block].next;
+		*link_to_block(nexthops, was, block) = nexthops->blocks[block].next;
 	nexthops->blocks[block].hop = is ? is->hop : 0;
 	if (is) {
-		uint16_t *conn = conn_to_block(nexthops, is, block);
+		uint16_t *link = link_to_block(nexthops, is, block);
 
-		nexthops->blocks[block].next = *conn;
-		*conn = (uint16_t)block;
+		nexthops->blocks[block].next = *link;
+		*link = (uint16_t)block;
 	}
 	note_nexthop(nexthops, was, false);
 	note_nexthop(nexthops, is, false);

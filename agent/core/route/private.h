@@ -81,18 +81,18 @@ void direct_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 
 enum {
 	TRIAL_BEACONS = 3,
-	TRIAL_PATIENCE_MS = 8000, /* for the connection, and again for the answer */
+	TRIAL_TIMEOUT_MS = 8000, /* for the connection, and again for the answer */
 	TRIAL_DIALS_MAX = 4,
 	TRIAL_AGAIN_MS = 10000,         /* with a lasting connection, or after no result */
 	TRIAL_AGAIN_DIALLED_MS = 60000, /* if the next test must dial the peer */
 };
 
 /* Call this after each lost round of a silent or unreachable path. Sets path->unreachable. */
-void path_trials_advance(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
-void path_trials_void(struct route_ctx *ctx, struct path *path);
+void direction_test_advance(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
+void direction_test_abort(struct route_ctx *ctx, struct path *path);
 
-void path_trials_probed(struct route_ctx *ctx, const struct datagram *probe);
-void path_trials_watch(struct route_ctx *ctx);
+void direction_test_probed(struct route_ctx *ctx, const struct datagram *probe);
+void direction_test_respond(struct route_ctx *ctx);
 
 /* ---- probe_faults.c */
 
@@ -113,7 +113,7 @@ void path_faults_run(struct route_ctx *ctx);
 /* Returns NULL if the peer has no entry. The pointer is valid until the table changes. */
 struct pair *transports_find(const struct transports *transports, const struct uid *uid);
 /* The time that all pairs get to change their transport: 30 s, and more in a large cluster. */
-int64_t transports_patience_ms(const struct route_ctx *ctx);
+int64_t transports_timeout_ms(const struct route_ctx *ctx);
 uint32_t transports_device_mtu(const struct route_ctx *ctx);
 /* The string that a key signs (protocol.md 3.13). */
 void transports_key_statement(const struct uid *uid, struct statement *ret);
@@ -163,7 +163,7 @@ bool pair_needs_answer(const struct pair *pair);
 void pairs_review(struct route_ctx *ctx);
 /* Call this when weft-wg gets a new key. A pair that still uses that device counts as cut off until
  * the peer answers a probe. */
-void pairs_forsake(struct transports *transports);
+void pairs_key_replaced(struct transports *transports);
 
 struct route_ctx {
 	/* These belong to the folders below. core_connect() sets them. */

@@ -21,13 +21,13 @@ enum { SEARCH_PARTS = 8 }; /* four rounds find one size among 4,096 */
 
 void paths_init(struct paths *paths)
 {
-	paths->due = paths->review_at = paths->tell_at = instant_never();
+	paths->due = paths->review_at = paths->announce_at = instant_never();
 }
 
 void paths_done(struct paths *paths)
 {
 	free(paths->items);
-	free(paths->watches);
+	free(paths->responders);
 	free(paths->found);
 }
 
@@ -97,7 +97,7 @@ static void log_path(struct route_ctx *ctx, const struct path *path, const struc
 			  name);
 }
 
-static void judge_path(struct route_ctx *ctx, struct path *path, const struct path *was)
+static void evaluate_path(struct route_ctx *ctx, struct path *path, const struct path *was)
 {
 	path->state = state_of(path);
 	if (path->state != was->state) {
@@ -181,7 +181,7 @@ static uint8_t count_round(uint8_t n)
 static void count_answered(struct path *path)
 {
 	path->n_lost = path->unreachable = 0;
-	path->trial = (struct path_trial){ 0 };
+	path->trial = (struct direction_test){ 0 };
 	path->rtt_us = path->best_rtt_us;
 	path->n_slow = path->rtt_us >= PATH_SLOW_US ? count_round(path->n_slow) : 0;
 	if (path->best >= path->full) {
@@ -209,7 +209,7 @@ static void count_lost(struct route_ctx *ctx, struct path *path, const struct pa
 	path->n_odd = path->n_slow = 0;
 	if (ends->member->suspicion)
 		path->unreachable = 0;
-	path_trials_advance(ctx, path, ends);
+	direction_test_advance(ctx, path, ends);
 }
 
 /* A faulty path stays in the sample until it works again, unless the peer already reports the fault
@@ -226,8 +226,7 @@ static bool stays_in_sample(const struct route_ctx *ctx, const struct path *path
 /* Ten paths are probed in the same second, so that the agent wakes up less often. */
 static struct instant next_round(const struct route_ctx *ctx, const struct path *path)
 {
-	int64_t period_ms = path->unreachable || path->mtu ? PATH_TROUBLED_PERIOD_MS
-							   : PATH_PERIOD_MS;
+	int64_t period_ms = path->unreachable || path->mtu ? PATH_FAULTY_PERIOD_MS : PATH_PERIOD_MS;
 	int64_t at_ms = instant_diff_ms(ctx->out->now, ctx->node->started_at) + PATH_PERIOD_MS -
 			path->second * 1000;
 
@@ -252,7 +251,7 @@ static void end_round(struct route_ctx *ctx, struct path *path, const struct pat
 	path->best = 0;
 	path->wanted = path->wanted && path_is_in_doubt(path);
 	path->due = next_round(ctx, path);
-	judge_path(ctx, path, &was);
+	evaluate_path(ctx, path, &was);
 }
 
 /* Handles the path's timer. Returns false if the peer cannot be probed any more. */
@@ -264,7 +263,7 @@ static bool advance_path(struct route_ctx *ctx, struct path *path)
 		return false;
 	/* After our own stall the answers may still wait in the socket: the round is repeated. */
 	if (instant_diff_ms(ctx->out->now, path->due) > PATH_LATE_MS)
-		path_trials_void(ctx, path);
+		direction_test_abort(ctx, path);
 	else if (path->in_round)
 		end_round(ctx, path, &ends);
 	if (instant_reached(ctx->out->now, path->due))
@@ -372,13 +371,13 @@ void paths_run(struct route_ctx *ctx)
 		if (instant_reached(ctx->out->now, paths->items[i].due) &&
 		    !advance_path(ctx, &paths->items[i]))
 			remove_path(ctx, i);
-	path_trials_watch(ctx);
+	direction_test_respond(ctx);
 	path_faults_run(ctx);
-	paths->due = instant_min(paths->review_at, paths->tell_at);
+	paths->due = instant_min(paths->review_at, paths->announce_at);
 	for (size_t i = 0; i < paths->n; i++)
 		paths->due = instant_min(paths->due, paths->items[i].due);
-	for (size_t i = 0; i < paths->n_watches; i++)
-		paths->due = instant_min(paths->due, paths->watches[i].due);
+	for (size_t i = 0; i < paths->n_responders; i++)
+		paths->due = instant_min(paths->due, paths->responders[i].due);
 }
 
 /* ---- received datagrams */
@@ -409,7 +408,7 @@ void paths_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 	if (datagram->type == DATAGRAM_PROBE) {
 		answer.type = DATAGRAM_ANSWER;
 		path_ends_send(ctx, ends, answer);
-		path_trials_probed(ctx, datagram);
+		direction_test_probed(ctx, datagram);
 	} else if (path && datagram->token == ends->token) {
 		if (datagram->type == DATAGRAM_ANSWER)
 			count_answer(ctx, path, ends, datagram);

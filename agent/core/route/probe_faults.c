@@ -37,7 +37,7 @@ static bool is_unreachable_from_all(const struct paths *paths, enum unreachable 
 	return n >= 2;
 }
 
-static void judge_self(struct route_ctx *ctx)
+static void evaluate_self(struct route_ctx *ctx)
 {
 	static const char *const facts[] = {
 		[UNREACHABLE_IN] = "this node hears no other node",
@@ -68,8 +68,8 @@ static void plan_record(struct route_ctx *ctx, struct instant at)
 {
 	struct paths *paths = &ctx->paths;
 
-	at = instant_max(at, instant_add_ms(paths->told_at, PATH_FAULTS_PAUSE_MS));
-	paths->tell_at = instant_min(paths->tell_at, at);
+	at = instant_max(at, instant_add_ms(paths->announced_at, PATH_FAULTS_PAUSE_MS));
+	paths->announce_at = instant_min(paths->announce_at, at);
 	paths->due = instant_min(paths->due, at);
 }
 
@@ -101,14 +101,14 @@ void path_faults_kernel_reported(struct route_ctx *ctx)
 	if (paths->kernel == KERNEL_FINE) {
 		paths->kernel_since = ctx->out->now;
 		paths->kernel_minute = ctx->out->minute;
-		paths->kernel_told = false;
+		paths->kernel_announced = false;
 	}
 	paths->kernel = worst;
 	plan_record(ctx, ctx->out->now);
 }
 
 /* A kernel error is announced only if it persists, because each new record is flooded. */
-static bool tells_kernel(struct route_ctx *ctx)
+static bool announces_kernel_error(struct route_ctx *ctx)
 {
 	struct paths *paths = &ctx->paths;
 	struct instant lasted = instant_add_ms(paths->kernel_since, PATH_FAULTS_KERNEL_MS);
@@ -116,10 +116,10 @@ static bool tells_kernel(struct route_ctx *ctx)
 	if (paths->kernel == KERNEL_FINE)
 		return false;
 	if (instant_reached(ctx->out->now, lasted))
-		paths->kernel_told |= ctx->members->n_with_faults < PATH_FAULTS_RECORDS_MAX;
+		paths->kernel_announced |= ctx->members->n_with_faults < PATH_FAULTS_RECORDS_MAX;
 	else
 		plan_record(ctx, lasted);
-	return paths->kernel_told;
+	return paths->kernel_announced;
 }
 
 void path_faults_measured(struct route_ctx *ctx, struct path *path)
@@ -127,12 +127,12 @@ void path_faults_measured(struct route_ctx *ctx, struct path *path)
 	struct paths *paths = &ctx->paths;
 
 	if (path || paths->unreachable_from_all)
-		judge_self(ctx);
+		evaluate_self(ctx);
 	if (path && path->state != PATH_UNREACHABLE && path->state != PATH_SMALL)
-		path->told = false;
+		path->announced = false;
 	else if (path && ctx->members->n_with_faults < PATH_FAULTS_RECORDS_MAX)
-		path->told |= path->state == PATH_SMALL || path_faults_unexplained(ctx, path);
-	if (paths->n_told || paths->unreachable_from_all || (path && path->told))
+		path->announced |= path->state == PATH_SMALL || path_faults_unexplained(ctx, path);
+	if (paths->n_told || paths->unreachable_from_all || (path && path->announced))
 		plan_record(ctx, ctx->out->now);
 }
 
@@ -145,9 +145,9 @@ static bool faults_equal(const struct path_fault *a, const struct path_fault *b)
 /* Returns true if this changes the record. */
 static bool put_fault(struct paths *paths, size_t at, struct path_fault fault)
 {
-	bool differs = at >= paths->n_told || !faults_equal(&paths->told[at], &fault);
+	bool differs = at >= paths->n_told || !faults_equal(&paths->announced[at], &fault);
 
-	paths->told[at] = fault;
+	paths->announced[at] = fault;
 	return differs;
 }
 
@@ -157,10 +157,10 @@ void path_faults_run(struct route_ctx *ctx)
 	bool changed = false;
 	size_t n = 0;
 
-	if (!instant_reached(ctx->out->now, paths->tell_at))
+	if (!instant_reached(ctx->out->now, paths->announce_at))
 		return;
-	paths->tell_at = instant_never();
-	if (tells_kernel(ctx))
+	paths->announce_at = instant_never();
+	if (announces_kernel_error(ctx))
 		changed = put_fault(paths, n++,
 				    (struct path_fault){ .kernel = (uint8_t)paths->kernel,
 							 .minute = paths->kernel_minute });
@@ -178,12 +178,12 @@ void path_faults_run(struct route_ctx *ctx)
 			.unreachable = (uint8_t)(path->unreachable & ~paths->unreachable_from_all)
 		};
 
-		if (path->told && (fault.unreachable || fault.mtu))
+		if (path->announced && (fault.unreachable || fault.mtu))
 			changed |= put_fault(paths, n++, fault);
 	}
 	if (!changed && n == paths->n_told)
 		return;
 	paths->n_told = n;
-	paths->told_at = ctx->out->now;
+	paths->announced_at = ctx->out->now;
 	gossip_self_changed(ctx->member);
 }

@@ -113,8 +113,8 @@ struct direct_peer {
 	struct mac card;
 	bool on;
 	bool in_round, answered[DATAGRAM_VIAS];
-	uint8_t n_against; /* consecutive rounds whose result contradicts `on` */
-	uint8_t n_falls;   /* fallbacks to the tunnel; each doubles the wait for the next try */
+	uint8_t n_against;   /* consecutive rounds whose result contradicts `on` */
+	uint8_t n_fallbacks; /* fallbacks to the tunnel; each doubles the wait for the next try */
 	struct instant due;
 };
 
@@ -147,7 +147,7 @@ struct direct_peer *direct_find(const struct direct *direct, const struct uid *u
 
 enum {
 	PATH_PERIOD_MS = 10000,
-	PATH_TROUBLED_PERIOD_MS = 5000,
+	PATH_FAULTY_PERIOD_MS = 5000,
 	PATH_ROUND_MS = 1000,
 	PATH_FIRST_MS = 2000, /* by then both kernels have their routes */
 	PATH_LATE_MS = 500,   /* a timer that is later shows that this process has stalled */
@@ -169,7 +169,7 @@ enum path_state {
 	PATH_UNREACHABLE
 };
 
-struct path_trial {
+struct direction_test {
 	enum { TRIAL_NONE, TRIAL_DIALLING, TRIAL_ASKED } state;
 	uint32_t number;
 	enum trial_result result; /* VOID until the answer */
@@ -187,7 +187,7 @@ struct path {
 	uint8_t unreachable; /* enum unreachable */
 	bool measured;       /* the full size has passed, or `mtu` was found */
 	bool wanted;         /* somebody waits for the result of a new round */
-	bool told;           /* its fault should be announced in our record */
+	bool announced;      /* its fault should be announced in our record */
 
 	struct instant due; /* the round ends, or the next one begins */
 	uint8_t second;     /* the second of each period in which it is probed */
@@ -196,7 +196,7 @@ struct path {
 	uint32_t best_rtt_us;
 	uint8_t n_lost, n_odd, n_slow; /* rounds in a row; odd: `best` is not the known size */
 	uint16_t passes, fails;        /* bounds of the MTU search; fails 0: no search runs */
-	struct path_trial trial;
+	struct direction_test trial;
 };
 
 /* The state as it is reported, which includes the direction of a fault. */
@@ -219,7 +219,7 @@ static inline bool path_is_in_doubt(const struct path *path)
 }
 
 /* Our side of a direction test that a peer has requested. */
-struct path_watch {
+struct test_responder {
 	struct uid uid;
 	uint32_t conn, number;
 	uint64_t token;
@@ -231,10 +231,10 @@ struct path_watch {
 struct paths {
 	size_t n, cap;
 	struct path *items; /* owned; in order of uid */
-	size_t n_watches, cap_watches;
-	struct path_watch *watches; /* owned */
-	struct instant due;         /* the earliest of all */
-	uint32_t n_trials;
+	size_t n_responders, cap_responders;
+	struct test_responder *responders; /* owned */
+	struct instant due;                /* the earliest of all */
+	uint32_t n_tests;
 	uint32_t n_found;
 	uint16_t *found; /* owned; by block: the MTU of its route at the start, or 0 */
 
@@ -246,10 +246,10 @@ struct paths {
 	enum kernel_trouble kernel; /* the worst in the last pass */
 	struct instant kernel_since;
 	uint32_t kernel_minute;
-	bool kernel_told;
+	bool kernel_announced;
 	size_t n_told;
-	struct path_fault told[PATH_FAULTS_MAX]; /* in our record */
-	struct instant tell_at, told_at;
+	struct path_fault announced[PATH_FAULTS_MAX]; /* in our record */
+	struct instant announce_at, announced_at;
 };
 
 void paths_init(struct paths *paths);
@@ -386,7 +386,7 @@ struct transports {
 	struct pair *pairs; /* owned; in order of uid */
 	size_t cursor;      /* the next tick begins here */
 	struct instant due; /* the earliest of all pairs */
-	struct instant rests_until;
+	struct instant next_tick;
 	uint32_t n_asking; /* pairs that are not PLAIN */
 	size_t n_keys, cap_keys;
 	uint64_t *key_sums; /* owned; ascending: a secret hash of each valid key of a peer */
@@ -395,21 +395,21 @@ struct transports {
 	size_t n_found;
 	struct found_route *found; /* owned; until the first view */
 	struct stance stance;      /* ours; its address stays while there is no underlay */
-	bool deaf;                 /* the peers' --encrypt settings have no effect here */
+	bool ignores_rules;        /* the peers' --encrypt settings have no effect here */
 
 	struct record_wg keys;    /* as in wg.log; uid zero: none yet */
 	struct record_wg storing; /* uid zero: no write is under way */
 	bool store_failed;
 	uint64_t n_seeds;
-	uint8_t stirred[32]; /* the randomness of the last request for a rotation */
+	uint8_t entropy[32]; /* the randomness of the last request for a rotation */
 	struct transport_device devices[WG_DEVICES];
 	bool shown;              /* our record has the keys */
 	enum wg_trouble trouble; /* in our record */
-	struct instant troubled_until, store_at, keys_due;
+	struct instant grace_until, store_at, keys_due;
 
 	uint32_t client; /* waits for the rotation; 0: none */
-	bool asked, force, has_patience;
-	struct instant patience;
+	bool asked, force, has_timeout;
+	struct instant timeout_at;
 	char left_behind[TEXT_LEN_MAX + 1]; /* the peers that did not follow the rotation */
 };
 

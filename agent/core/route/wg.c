@@ -51,7 +51,8 @@ static struct ip_prefix trusted_around(const struct config *settings, struct ip 
  * encryption on, with keys of its choice. */
 static void follow_self(struct route_ctx *ctx)
 {
-	bool deaf = ctx->settings->gossip_only || key_ids_have(&ctx->keys->ids, KEY_ID_NONE);
+	bool ignores_rules = ctx->settings->gossip_only ||
+			     key_ids_have(&ctx->keys->ids, KEY_ID_NONE);
 	struct transports *transports = &ctx->transports;
 	struct ip address = node_underlay_ip(ctx->node);
 
@@ -59,9 +60,9 @@ static void follow_self(struct route_ctx *ctx)
 		transports->stance.trusted = trusted_around(ctx->settings, address);
 		pairs_review(ctx);
 	}
-	if (deaf != transports->deaf)
+	if (ignores_rules != transports->ignores_rules)
 		pairs_review(ctx);
-	transports->deaf = deaf;
+	transports->ignores_rules = ignores_rules;
 }
 
 void transports_start(struct route_ctx *ctx, const struct start *start)
@@ -185,7 +186,7 @@ static bool is_in_kernel(const struct route_ctx *ctx, const struct pair *pair)
 static void probe_pair(struct route_ctx *ctx, struct pair *pair)
 {
 	int64_t wait_ms = pair->n_probes < PROBES_EAGER ? PROBE_AGAIN_MS * (1 + pair->n_probes / 2)
-							: transports_patience_ms(ctx);
+							: transports_timeout_ms(ctx);
 	struct path_ends ends;
 
 	pair->due = instant_add_ms(ctx->out->now, wait_ms);
@@ -253,7 +254,7 @@ static void run_tick(struct route_ctx *ctx)
 	size_t n_due = 0, first = transports->cursor;
 
 	transports->due = instant_never();
-	transports->rests_until = instant_add_ms(ctx->out->now, TICK_MS);
+	transports->next_tick = instant_add_ms(ctx->out->now, TICK_MS);
 	for (size_t i = 0; i < transports->n && n_due < PAIRS_PER_TICK; i++) {
 		size_t at = (first + i) % transports->n;
 		const struct pair *pair = &transports->pairs[at];
@@ -275,7 +276,7 @@ void transports_run(struct route_ctx *ctx)
 	struct transports *transports = &ctx->transports;
 
 	follow_self(ctx);
-	if (instant_reached(ctx->out->now, instant_max(transports->due, transports->rests_until)))
+	if (instant_reached(ctx->out->now, instant_max(transports->due, transports->next_tick)))
 		run_tick(ctx);
 	transport_keys_run(ctx);
 }
@@ -283,7 +284,7 @@ void transports_run(struct route_ctx *ctx)
 struct instant transports_deadline(const struct transports *transports)
 {
 	return instant_min(transports->keys_due,
-			   instant_max(transports->due, transports->rests_until));
+			   instant_max(transports->due, transports->next_tick));
 }
 
 /* ---- lookups, which change nothing */
@@ -338,7 +339,7 @@ struct instant pair_deadline(const struct pair *pair)
 	return instant_min(pair->due, instant_min(pair->closes, pair->seals));
 }
 
-int64_t transports_patience_ms(const struct route_ctx *ctx)
+int64_t transports_timeout_ms(const struct route_ctx *ctx)
 {
 	return 30000 + 10 * (int64_t)ctx->view->n_peers;
 }
@@ -402,7 +403,7 @@ bool transports_rotation_awaits(const struct transports *transports, const struc
 
 /* ---- status */
 
-static enum transport_hitch hitch_of(const struct transports *transports, const struct pair *pair)
+static enum transport_hitch blocker_of(const struct transports *transports, const struct pair *pair)
 {
 	if (!pair->heard)
 		return HITCH_UNHEARD;
@@ -432,7 +433,7 @@ static struct transport_facts facts_of(const struct transports *transports, cons
 		.by = pair->by,
 		.by_peer = pair->by_peer,
 		.forsaken = pair->forsaken,
-		.hitch = hitch_of(transports, pair),
+		.hitch = blocker_of(transports, pair),
 		.trouble = pair->trouble,
 		.pk = pair->keys[0].peer.pk,
 	};

@@ -18,7 +18,7 @@
 
 enum {
 	STORE_AGAIN_MS = 5000,
-	TROUBLE_MS = 30000, /* a device that worked gets this long to come back */
+	DEVICE_GRACE_MS = 30000, /* a device that worked gets this long to come back */
 	LINGER_MIN_MS = 1000,
 	LINGER_MAX_MS = 600000,
 	NAMES_MAX = 3,
@@ -52,7 +52,7 @@ static void draw_seed(struct route_ctx *ctx, uint8_t ret[static 32])
 
 	statement_begin(&input, "weft wireguard seed", &(struct uuid){ 0 });
 	statement_add_u64(&input, ++ctx->transports.n_seeds);
-	statement_add_bytes(&input, ctx->transports.stirred, sizeof(ctx->transports.stirred));
+	statement_add_bytes(&input, ctx->transports.entropy, sizeof(ctx->transports.entropy));
 	(void)crypto_generichash(ret, 32, input.b, input.len, ctx->settings->wg_seed,
 				 sizeof(ctx->settings->wg_seed));
 }
@@ -101,7 +101,7 @@ void transport_keys_start(struct route_ctx *ctx, bool in_use)
 {
 	struct transports *transports = &ctx->transports;
 
-	transports->troubled_until = transports->keys_due = instant_never();
+	transports->grace_until = transports->keys_due = instant_never();
 	transports->store_at = ctx->out->now;
 	if (!uid_eq(&transports->keys.uid, &ctx->settings->uid) ||
 	    !boot_eq(&transports->keys.boot, &ctx->settings->boot)) {
@@ -155,7 +155,7 @@ void transport_keys_rotate(struct route_ctx *ctx, const struct request *request)
 		transports->client = request->client;
 		transports->asked = true;
 		transports->force = request->force;
-		memcpy(transports->stirred, request->random, sizeof(transports->stirred));
+		memcpy(transports->entropy, request->random, sizeof(transports->entropy));
 	}
 }
 
@@ -221,10 +221,10 @@ static void advance_rotation(struct route_ctx *ctx)
 	struct record_wg next = transports->keys;
 	bool is_over, all_left = GUARD(wg_all_have_left, transports->devices[0].n_open == 0);
 
-	if (!transports->has_patience)
-		transports->patience = instant_add_ms(ctx->out->now, transports_patience_ms(ctx));
-	transports->has_patience = true;
-	is_over = instant_reached(ctx->out->now, transports->patience);
+	if (!transports->has_timeout)
+		transports->timeout_at = instant_add_ms(ctx->out->now, transports_timeout_ms(ctx));
+	transports->has_timeout = true;
+	is_over = instant_reached(ctx->out->now, transports->timeout_at);
 	if (transports->asked) {
 		next.leaving = true;
 		next.force = transports->force;
@@ -243,7 +243,7 @@ static void advance_rotation(struct route_ctx *ctx)
 			answer_rotated(ctx);
 		else
 			transports->keys_due =
-				instant_min(transports->keys_due, transports->patience);
+				instant_min(transports->keys_due, transports->timeout_at);
 		return;
 	}
 	store_keys(ctx, &next);
@@ -275,14 +275,14 @@ void transport_keys_stored(struct route_ctx *ctx, int error, const char *text)
 	if (error)
 		return;
 	transports->keys = is;
-	transports->has_patience = false;
+	transports->has_timeout = false;
 	for (size_t i = 0; i < WG_DEVICES; i++)
 		if (seeds_differ(&was, &is, i))
 			use_key(ctx, i);
 	if (!has_keys(&was))
 		return;
 	if (seeds_differ(&was, &is, 0))
-		pairs_forsake(transports);
+		pairs_key_replaced(transports);
 	self_changed(ctx);
 	if (is.leaving)
 		out_event(
@@ -337,7 +337,7 @@ static void show_keys(struct route_ctx *ctx, bool shown, enum wg_trouble trouble
 {
 	struct transports *transports = &ctx->transports;
 
-	transports->troubled_until = instant_never();
+	transports->grace_until = instant_never();
 	if (shown == transports->shown && trouble == transports->trouble)
 		return;
 	transports->shown = shown;
@@ -358,13 +358,11 @@ static void follow_kernel(struct route_ctx *ctx)
 	} else if (kernel->wg_up[0]) {
 		show_keys(ctx, true, WG_NO_TROUBLE);
 	} else if (kernel->wg_trouble) {
-		if (instant_is_never(transports->troubled_until))
-			transports->troubled_until = instant_add_ms(ctx->out->now, TROUBLE_MS);
-		if (!transports->shown ||
-		    instant_reached(ctx->out->now, transports->troubled_until))
+		if (instant_is_never(transports->grace_until))
+			transports->grace_until = instant_add_ms(ctx->out->now, DEVICE_GRACE_MS);
+		if (!transports->shown || instant_reached(ctx->out->now, transports->grace_until))
 			show_keys(ctx, false, kernel->wg_trouble);
-		transports->keys_due =
-			instant_min(transports->keys_due, transports->troubled_until);
+		transports->keys_due = instant_min(transports->keys_due, transports->grace_until);
 	}
 }
 

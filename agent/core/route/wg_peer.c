@@ -19,7 +19,7 @@ enum {
 	SECOND_PROBER_MS = 1000,
 	NEXT_STEP_MS = 100,  /* time for io/ to update the kernel */
 	CLOSE_MS = 1000,     /* for packets that are under way */
-	PROBES_IN_VAIN = 15, /* 30 s */
+	PROBES_GIVE_UP = 15, /* 30 s */
 };
 
 /* ---- the rule */
@@ -39,11 +39,11 @@ enum pair_rule pair_rule_of(const struct stance *a, const struct stance *b)
 	return by_a > by_b ? by_a : by_b;
 }
 
-static void judge_rule(const struct route_ctx *ctx, struct pair *pair,
-		       const struct member_body *body)
+static void evaluate_rule(const struct route_ctx *ctx, struct pair *pair,
+			  const struct member_body *body)
 {
 	const struct stance *own = &ctx->transports.stance;
-	struct stance peer = { ctx->transports.deaf ? ENCRYPT_OFF : body->wg.rule,
+	struct stance peer = { ctx->transports.ignores_rules ? ENCRYPT_OFF : body->wg.rule,
 			       { body->vtep_ip, body->wg.trusted_len } };
 
 	pair->rule = pair_rule_of(own, &peer);
@@ -55,8 +55,8 @@ static void judge_rule(const struct route_ctx *ctx, struct pair *pair,
 
 /* While the peer has no member record, the rule may only become stricter. The peer's address then
  * comes from its ledger row. */
-static void judge_unheard(const struct route_ctx *ctx, struct pair *pair,
-			  const struct peer_row *row)
+static void evaluate_without_record(const struct route_ctx *ctx, struct pair *pair,
+				    const struct peer_row *row)
 {
 	const struct stance *own = &ctx->transports.stance;
 	struct stance peer = { .trusted.ip = endpoint_ip(&row->endpoint) };
@@ -75,7 +75,7 @@ static uint64_t sum_of_key(const struct route_ctx *ctx, size_t device, const str
 	return siphash24(ctx->settings->term_seed, pk, sizeof(*pk)) + device;
 }
 
-static size_t place_of_key(const struct transports *transports, uint64_t sum)
+static size_t index_of_key(const struct transports *transports, uint64_t sum)
 {
 	return VEC_LOWER_BOUND(transports->n_keys, i, transports->key_sums[i] < sum);
 }
@@ -86,7 +86,7 @@ static bool reserve_key(struct route_ctx *ctx, size_t device, const struct wg_pk
 {
 	struct transports *transports = &ctx->transports;
 	uint64_t sum = sum_of_key(ctx, device, pk);
-	size_t at = place_of_key(transports, sum);
+	size_t at = index_of_key(transports, sum);
 
 	if (!GUARD(wg_key_unique, at == transports->n_keys || transports->key_sums[at] != sum))
 		return false;
@@ -100,7 +100,7 @@ static void forget_key(struct route_ctx *ctx, struct pair *pair, size_t device)
 	struct transports *transports = &ctx->transports;
 
 	if (key->peer.port) {
-		size_t at = place_of_key(transports, sum_of_key(ctx, device, &key->peer.pk));
+		size_t at = index_of_key(transports, sum_of_key(ctx, device, &key->peer.pk));
 
 		VEC_REMOVE(transports->key_sums, transports->n_keys, at);
 	}
@@ -187,8 +187,8 @@ static void choose_transport(struct route_ctx *ctx, struct pair *pair,
 /* Whether the pair must move without an answer, because no probe can pass between the nodes. A
  * record that says so may be an old one, so a return to the unencrypted tunnel is first probed for
  * 30 s. The same holds if our WireGuard device is down, because there is then no standby route. */
-static bool is_blind(const struct route_ctx *ctx, const struct pair *pair,
-		     const struct member_body *body)
+static bool cannot_probe(const struct route_ctx *ctx, const struct pair *pair,
+			 const struct member_body *body)
 {
 	const struct nexthops *nexthops = &ctx->forwarding.nexthops;
 	bool returns = pair->was_on_wg && pair->wanted == TRANSPORT_TUNNEL;
@@ -196,8 +196,8 @@ static bool is_blind(const struct route_ctx *ctx, const struct pair *pair,
 		       !ctx->node->kernel.wg_up[pair->transport - TRANSPORT_WG];
 
 	return !ctx->settings->probe_port ||
-	       (returns && is_down && pair->n_probes >= PROBES_IN_VAIN) ||
-	       (!body->answers_probes && (!returns || pair->n_probes >= PROBES_IN_VAIN)) ||
+	       (returns && is_down && pair->n_probes >= PROBES_GIVE_UP) ||
+	       (!body->answers_probes && (!returns || pair->n_probes >= PROBES_GIVE_UP)) ||
 	       nexthops_first_of(nexthops, &pair->uid) == NEXTHOPS_NO_BLOCK ||
 	       nexthops_first_of(nexthops, &ctx->settings->uid) == NEXTHOPS_NO_BLOCK;
 }
@@ -205,8 +205,8 @@ static bool is_blind(const struct route_ctx *ctx, const struct pair *pair,
 /* A MAY pair leaves the tunnel only after an answer, because a firewall may block WireGuard. A
  * return to the tunnel also needs an answer, because a malicious member could replay an old record
  * from before encryption was enabled. */
-static void move_unasked(const struct route_ctx *ctx, struct pair *pair,
-			 const struct member_body *body)
+static void move_without_answer(const struct route_ctx *ctx, struct pair *pair,
+				const struct member_body *body)
 {
 	bool readable = pair->transport == TRANSPORT_TUNNEL;
 
@@ -221,7 +221,7 @@ static void move_unasked(const struct route_ctx *ctx, struct pair *pair,
 	} else if (!readable && pair->wanted == TRANSPORT_NONE) {
 		pair->transport = TRANSPORT_NONE;
 	} else if (!(readable && pair->rule == PAIR_MAY) &&
-		   (is_blind(ctx, pair, body) || MUTANT(wg_move_without_answer))) {
+		   (cannot_probe(ctx, pair, body) || MUTANT(wg_move_without_answer))) {
 		pair->transport = pair->wanted;
 		pair->used = 0;
 		pair->forsaken = false;
@@ -247,7 +247,7 @@ static void follow_new_keys(const struct route_ctx *ctx, struct pair *pair)
 		pair->last_keys[i] = sum;
 	}
 	pair->rekeyed &= pair->rule == PAIR_MAY && transport_is_wg(pair->wanted);
-	if (pair->rekeyed && pair->n_probes >= PROBES_IN_VAIN) {
+	if (pair->rekeyed && pair->n_probes >= PROBES_GIVE_UP) {
 		pair->rekeyed = false;
 		pair->transport = TRANSPORT_TUNNEL;
 	}
@@ -261,7 +261,7 @@ static void seal_when_due(struct route_ctx *ctx, struct pair *pair)
 		return;
 	}
 	if (instant_is_never(pair->seals))
-		pair->seals = instant_add_ms(ctx->out->now, transports_patience_ms(ctx));
+		pair->seals = instant_add_ms(ctx->out->now, transports_timeout_ms(ctx));
 	if (MUTANT(wg_no_deadline) || (!instant_reached(ctx->out->now, pair->seals) &&
 				       !pair->trouble && !ctx->transports.trouble))
 		return;
@@ -436,11 +436,11 @@ static void follow_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	pair->stale = false;
 	pair->heard = body && body->vtep_ip.len > 0;
 	if (pair->heard) {
-		judge_rule(ctx, pair, body);
+		evaluate_rule(ctx, pair, body);
 		choose_transport(ctx, pair, body);
 		follow_new_keys(ctx, pair);
 	} else {
-		judge_unheard(ctx, pair, row);
+		evaluate_without_record(ctx, pair, row);
 		pair->wanted = pair->transport;
 	}
 	if (pair->wanted != was->wanted || pair->heard != was->heard ||
@@ -452,15 +452,15 @@ static void follow_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 		pair->used = 0;
 	}
 	if (pair->heard)
-		move_unasked(ctx, pair, body);
+		move_without_answer(ctx, pair, body);
 	seal_when_due(ctx, pair);
 	if (!pair_needs_answer(pair))
 		pair->due = instant_never();
-	probe_within(ctx, pair, transports_patience_ms(ctx));
+	probe_within(ctx, pair, transports_timeout_ms(ctx));
 	/* Poll a node that has left, because its row does not change when its last block is
 	 * freed. */
 	if (row->status != PEER_ATTACHED)
-		pair->due = instant_add_ms(ctx->out->now, transports_patience_ms(ctx));
+		pair->due = instant_add_ms(ctx->out->now, transports_timeout_ms(ctx));
 }
 
 void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body)
@@ -525,7 +525,7 @@ void pairs_review(struct route_ctx *ctx)
 		ctx->transports.due = ctx->out->now;
 }
 
-void pairs_forsake(struct transports *transports)
+void pairs_key_replaced(struct transports *transports)
 {
 	for (size_t i = 0; i < transports->n; i++)
 		transports->pairs[i].forsaken = transports->pairs[i].transport == TRANSPORT_WG;

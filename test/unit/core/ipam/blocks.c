@@ -52,7 +52,7 @@ static void reserved_are_never_given(void)
 static void freed_rests(void)
 {
 	struct blocks blocks;
-	struct instant later = instant_add_ms(start, REST_MS);
+	struct instant later = instant_add_ms(start, QUARANTINE_MS);
 	uint32_t ip, other;
 
 	with_block(&blocks, 1, false);
@@ -85,7 +85,7 @@ static void comes_back_late(void)
 	REQUIRE(blocks_take(&blocks, now, &first));
 	blocks_free(&blocks, first, now);
 	do {
-		now = instant_add_ms(now, REST_MS);
+		now = instant_add_ms(now, QUARANTINE_MS);
 		blocks_rested(&blocks, now);
 		REQUIRE(blocks_take(&blocks, now, &ip));
 		blocks_free(&blocks, ip, now);

@@ -154,7 +154,7 @@ static void a_command_that_never_left_leaves_no_trace(void)
 	ask_for_many(door, REQUEST_ADD);
 	CHECK(door_said(door, "no space left -> no new blocks until it can be written"));
 	ask_for_many(door, REQUEST_DEL);
-	door_wait(door, 2 * REST_MS);
+	door_wait(door, 2 * QUARANTINE_MS);
 	door->refused_stores = 0;
 	door_wait(door, 10000);
 	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
@@ -299,10 +299,10 @@ static void an_address_rests_once_however_often_the_agent_starts(void)
 	ready(&cluster);
 	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
 	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-a").code, ANSWER_OK);
-	door_wait(door, REST_MS / 2);
+	door_wait(door, QUARANTINE_MS / 2);
 	door_again(door);
 	CHECK_UINT(addresses_quarantined(door), 1);
-	door_wait(door, REST_MS / 2);
+	door_wait(door, QUARANTINE_MS / 2);
 	CHECK_UINT(addresses_quarantined(door), 0);
 	door_again(door);
 	CHECK_UINT(addresses_quarantined(door), 0);

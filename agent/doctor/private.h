@@ -144,7 +144,7 @@ int others_read(struct netlink *nl, struct others *others, struct err *err);
 
 /*
  * The checks, which doctor.c runs. Each adds its findings, and returns what is so if it added none.
- * The test of each is a function of the same name in test/rig/doctor/*.py.
+ * The test of each is a function of the same name in test/rig/doctor.
  */
 
 /* check_agent.c */

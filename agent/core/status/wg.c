@@ -185,7 +185,8 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 	*ret = (struct status_encryption){
 		.rule = ctx->settings->encrypt,
 		.port = ctx->settings->wg_ports[0],
-		.pk = ctx->transports->shown ? ctx->transports->devices[0].pk : (struct wg_pk){ 0 },
+		.pk = ctx->transports->shown ? ctx->transports->devices[0].pk
+					     : (struct wg_pk){ { 0 } },
 		.rotates = ctx->transports->keys.leaving || ctx->transports->keys.returning,
 		.n_awaited = transports_count_awaited(ctx->transports),
 		.trouble = ctx->node->kernel.wg_trouble ? ctx->node->kernel.wg_trouble

@@ -110,6 +110,7 @@ static void tell_query(struct world *world)
 
 static void tell_ping(struct world *world)
 {
+	const struct path *path;
 	struct seen seen;
 
 	start_probing(world, 15000);
@@ -130,7 +131,17 @@ static void tell_ping(struct world *world)
 	datagrams_mend_all(world);
 	seen = ping(world, 2, 3);
 	expect(world, seen.first[0].size == FULL && seen.first[1].size == FULL,
-	       "the hint is unseen");
+	       "the repair is not seen");
+
+	/* The repair comes during a round, whose large probe is lost already. */
+	datagrams_limit(world, 2, 1, 1300);
+	(void)ping(world, 2, 3);
+	while ((path = paths_find(&nth(world, 3)->core->route.paths, &nth(world, 2)->uid)) &&
+	       !path->in_round)
+		pass(world, 100);
+	pass(world, 100);
+	datagrams_mend_all(world);
+	expect(world, ping(world, 2, 3).first[1].size == FULL, "the result is older than the ping");
 }
 
 /* Prints the cost, with what the cluster sends anyway. */

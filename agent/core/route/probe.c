@@ -249,8 +249,9 @@ static void end_round(struct route_ctx *ctx, struct path *path, const struct pat
 		count_lost(ctx, path, ends);
 	path->in_round = false;
 	path->best = 0;
-	path->wanted = path->wanted && path_is_in_doubt(path);
-	path->due = next_round(ctx, path);
+	path->wanted = path->wanted && (path->round_is_old || path_is_in_doubt(path));
+	path->due = path->round_is_old ? ctx->out->now : next_round(ctx, path);
+	path->round_is_old = false;
 	evaluate_path(ctx, path, &was);
 }
 
@@ -322,6 +323,9 @@ bool paths_measure(struct route_ctx *ctx, const struct uid *uid)
 	}
 	if (path->trial.state == TRIAL_NONE)
 		path->trial.at = ctx->out->now;
+	/* A round that is under way may have lost its probes before a repair. Requests that overlap
+	 * share one result, so that a stream of them cannot delay it for ever. */
+	path->round_is_old |= path->in_round && !path->wanted;
 	path->wanted = true;
 	paths->due = instant_min(paths->due, path->due);
 	return true;

@@ -187,6 +187,7 @@ struct path {
 	uint8_t unreachable; /* enum unreachable */
 	bool measured;       /* the full size has passed, or `mtu` was found */
 	bool wanted;         /* somebody waits for the result of a new round */
+	bool round_is_old;   /* the current round began before that request */
 	bool announced;      /* its fault should be announced in our record */
 
 	struct instant due; /* the round ends, or the next one begins */

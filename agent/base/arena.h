@@ -22,6 +22,10 @@ struct arena {
 void arena_init(struct arena *arena, size_t limit);
 void arena_done(struct arena *arena);
 
+/* Declares an arena without a limit, which is freed at the end of the enclosing block. */
+#define SCOPED_ARENA(name) \
+	__attribute__((cleanup(arena_done))) struct arena name = { .limit = ARENA_UNLIMITED }
+
 /* Forget everything that was handed out. Keeps the first chunk, so that a steady step allocates
  * nothing. */
 void arena_reset(struct arena *arena);

@@ -14,8 +14,6 @@ enum {
 	HEAD_LEN = 5, /* length and type */
 	CRC_LEN = 4,
 	FRAME_LEN = HEAD_LEN + CRC_LEN,
-	LEADER_WHOLE = 1,
-	LEADER_LAST = 2,
 	ARENA_MAX = 1 << 20,
 	/* Limit of the search for a good record after a bad one, in bytes under a CRC. Garbage that
 	 * needs more is no partial tail. */
@@ -27,385 +25,273 @@ static const char file_letters[STORE_FILE_COUNT] = {
 	[STORE_POLICY] = 'o', [STORE_WG] = 'w',
 };
 
+/* `type` is a byte from a file, so it may have any value. */
 static bool belongs(enum store_file file, uint8_t type)
 {
-	switch (type) {
-	case RECORD_NODE:
-		return file == STORE_NODE;
-	case RECORD_LEADER:
-		return file == STORE_LEADER;
-	case RECORD_ALLOC:
-	case RECORD_FREE:
-	case RECORD_VIEW:
-	case RECORD_TOKEN:
-	case RECORD_POLICY_MARK:
-		return file == STORE_PODS;
-	case RECORD_OBJECT:
-	case RECORD_POLICY:
-		return file == STORE_POLICY;
-	case RECORD_WG:
-		return file == STORE_WG;
-	default: /* a byte of a file, not yet our enum */
-		return false;
-	}
+	static const enum store_file files[] = {
+		[RECORD_NODE] = STORE_NODE,        [RECORD_LEADER] = STORE_LEADER,
+		[RECORD_ALLOC] = STORE_PODS,       [RECORD_FREE] = STORE_PODS,
+		[RECORD_TOKEN] = STORE_PODS,       [RECORD_VIEW] = STORE_PODS,
+		[RECORD_OBJECT] = STORE_POLICY,    [RECORD_POLICY] = STORE_POLICY,
+		[RECORD_POLICY_MARK] = STORE_PODS, [RECORD_WG] = STORE_WG,
+	};
+
+	return type >= RECORD_NODE && type < sizeof(files) / sizeof(files[0]) &&
+	       files[type] == file;
 }
 
-/* ---- bodies, numbers big-endian */
+/* ---- fields */
 
-static void put_string(struct writer *w, const char *text)
+/* As with XDR's filters (xdr(3)), one function lists the fields of a record for both directions,
+ * so the encoder and the decoder cannot disagree. Numbers are big-endian. */
+struct codec {
+	struct writer *w; /* set only for encoding */
+	struct reader *r; /* set only for decoding */
+	struct arena *arena;
+	struct err *err;
+};
+
+/* Rejects the record that is being decoded, unless `valid`. Returns false once it is rejected. */
+static bool require(struct codec *c, bool valid)
 {
-	size_t len = strlen(text);
-
-	writer_be16(w, (uint16_t)len);
-	writer_put(w, text, len);
+	if (c->r && !valid)
+		c->r->broken = true;
+	return !c->r || !c->r->broken;
 }
 
-/* Shorter than the room, and nothing in it that would end it early. */
-static void get_string(struct reader *r, char *ret, size_t room)
+/* Returns the number that was read or written. */
+static uint64_t code_number(struct codec *c, uint64_t value, size_t width)
 {
-	size_t len = reader_be16(r);
-	struct bytes text = reader_bytes(r, len);
-
-	if (text.len >= room || (text.len > 0 && memchr(text.data, '\0', text.len))) {
-		r->broken = true;
-		return;
-	}
-	if (text.len > 0)
-		memcpy(ret, text.data, text.len);
-	ret[text.len] = '\0';
+	if (c->r)
+		return reader_be(c->r, width);
+	writer_be(c->w, value, width);
+	return value;
 }
 
-static void put_node(struct writer *w, const struct record_node *node)
+static void code_bytes(struct codec *c, void *data, size_t len)
+{
+	if (c->r)
+		reader_copy(c->r, data, len);
+	else
+		writer_put(c->w, data, len);
+}
+
+#define NUMBER(c, field, width) \
+	((field) = (__typeof__(field))code_number(c, (uint64_t)(field), width))
+#define BYTES(c, array) code_bytes(c, array, sizeof(array))
+
+/* The flags share one byte, and the first one is its lowest bit. */
+static void code_flags(struct codec *c, size_t n, bool *const flags[])
+{
+	unsigned bits = 0;
+
+	for (size_t i = 0; i < n; i++)
+		bits |= (unsigned)*flags[i] << i;
+	NUMBER(c, bits, 1);
+	require(c, bits >> n == 0);
+	for (size_t i = 0; i < n; i++)
+		*flags[i] = bits >> i & 1;
+}
+
+/* A length of 16 bits precedes the bytes. A decoded blob points into the file. */
+static struct bytes code_blob(struct codec *c, struct bytes blob)
+{
+	NUMBER(c, blob.len, 2);
+	if (c->r)
+		return reader_bytes(c->r, blob.len);
+	writer_put(c->w, blob.data, blob.len);
+	return blob;
+}
+
+/* For decoding, the buffer must be zeroed. */
+static void code_string(struct codec *c, char *buf, size_t size)
+{
+	struct bytes text = code_blob(c, bytes_of(buf));
+
+	if (c->r && text.len > 0 && require(c, text.len < size && !memchr(text.data, 0, text.len)))
+		memcpy(buf, text.data, text.len);
+}
+
+/* Codes a string that the record only points to. A decoded one is in the arena. */
+static const char *code_name(struct codec *c, const char *name, size_t max)
+{
+	char *buf = c->r ? encode_room(c->arena, max + 1, 1) : give_string(name ? name : "");
+
+	code_string(c, buf, max + 1);
+	return buf;
+}
+
+/* ---- the bodies of records */
+
+static void code_node(struct codec *c, struct record_node *node)
 {
 	assert(node->n_blocks <= OWN_BLOCKS_MAX);
-	writer_put(w, node->cluster.b, sizeof(node->cluster.b));
-	writer_put(w, node->term_pk.b, sizeof(node->term_pk.b));
-	writer_be64(w, node->term);
-	writer_put(w, node->leader_pk.b, sizeof(node->leader_pk.b));
-	writer_be32(w, node->range.ip);
-	writer_u8(w, node->range.len);
-	writer_u8(w, node->block_len);
-	writer_be64(w, node->epoch);
-	writer_be64(w, node->seq);
-	writer_be64(w, node->confirmed_in);
-	writer_be16(w, (uint16_t)node->n_blocks);
-	for (size_t i = 0; i < node->n_blocks; i++)
-		writer_be32(w, node->blocks[i]);
-}
-
-static bool get_node(struct reader *r, struct record_node *ret)
-{
-	reader_copy(r, ret->cluster.b, sizeof(ret->cluster.b));
-	reader_copy(r, ret->term_pk.b, sizeof(ret->term_pk.b));
-	ret->term = reader_be64(r);
-	reader_copy(r, ret->leader_pk.b, sizeof(ret->leader_pk.b));
-	ret->range.ip = reader_be32(r);
-	ret->range.len = reader_u8(r);
-	ret->block_len = reader_u8(r);
-	ret->epoch = reader_be64(r);
-	ret->seq = reader_be64(r);
-	ret->confirmed_in = reader_be64(r);
-	ret->n_blocks = reader_be16(r);
-	if (ret->n_blocks > OWN_BLOCKS_MAX || ret->range.len > 32 || ret->block_len > 32 ||
-	    (ret->range.ip & ~prefix_mask(ret->range.len)) != 0)
-		return false;
-	for (size_t i = 0; i < ret->n_blocks; i++) {
-		ret->blocks[i] = reader_be32(r);
-		if (ret->blocks[i] >= BLOCKS_MAX)
-			return false;
+	BYTES(c, node->cluster.b);
+	BYTES(c, node->term_pk.b);
+	NUMBER(c, node->term, 8);
+	BYTES(c, node->leader_pk.b);
+	NUMBER(c, node->range.ip, 4);
+	NUMBER(c, node->range.len, 1);
+	require(c, node->range.len <= 32 && (node->range.ip & ~prefix_mask(node->range.len)) == 0);
+	NUMBER(c, node->block_len, 1);
+	NUMBER(c, node->epoch, 8);
+	NUMBER(c, node->seq, 8);
+	NUMBER(c, node->confirmed_in, 8);
+	NUMBER(c, node->n_blocks, 2);
+	if (!require(c, node->block_len <= 32 && node->n_blocks <= OWN_BLOCKS_MAX))
+		return;
+	for (size_t i = 0; i < node->n_blocks; i++) {
+		NUMBER(c, node->blocks[i], 4);
+		require(c, node->blocks[i] < BLOCKS_MAX);
 	}
-	return true;
 }
 
-static void put_leader(struct writer *w, const struct record_leader *leader)
+static void code_leader(struct codec *c, struct record_leader *leader)
 {
-	struct arena arena;
 	struct bytes rows;
 
-	writer_be64(w, leader->write);
-	writer_u8(w,
-		  (uint8_t)((leader->whole ? LEADER_WHOLE : 0) | (leader->last ? LEADER_LAST : 0)));
-	writer_be64(w, leader->base_version);
-	writer_be64(w, leader->version);
-	writer_put(w, leader->term_seed, sizeof(leader->term_seed));
-	arena_init(&arena, ARENA_UNLIMITED);
-	rows = pb_encode(&rows_table, &leader->rows, &arena);
-	writer_put(w, rows.data, rows.len);
-	arena_done(&arena);
+	NUMBER(c, leader->write, 8);
+	code_flags(c, 2, (bool *[]){ &leader->whole, &leader->last });
+	NUMBER(c, leader->base_version, 8);
+	NUMBER(c, leader->version, 8);
+	BYTES(c, leader->term_seed);
+	if (!c->r) {
+		rows = pb_encode(&rows_table, &leader->rows, c->arena);
+		writer_put(c->w, rows.data, rows.len);
+	} else if (!c->r->broken) {
+		rows = reader_bytes(c->r, c->r->left);
+		require(c, pb_decode(&rows_table, rows, c->arena, &leader->rows, c->err));
+	}
 }
 
-static bool get_leader(struct reader *r, struct arena *arena, struct record_leader *ret,
-		       struct err *err)
+static struct host_port code_port(struct codec *c, struct host_port port)
 {
-	uint8_t flags;
-
-	ret->write = reader_be64(r);
-	flags = reader_u8(r);
-	ret->whole = flags & LEADER_WHOLE;
-	ret->last = flags & LEADER_LAST;
-	ret->base_version = reader_be64(r);
-	ret->version = reader_be64(r);
-	reader_copy(r, ret->term_seed, sizeof(ret->term_seed));
-	if (r->broken || flags > (LEADER_WHOLE | LEADER_LAST))
-		return false;
-	return pb_decode(&rows_table, reader_bytes(r, r->left), arena, &ret->rows, err);
+	NUMBER(c, port.protocol, 1);
+	NUMBER(c, port.port, 2);
+	NUMBER(c, port.pod_port, 2);
+	NUMBER(c, port.host_ip.len, 1);
+	if (require(c, port.host_ip.len == 0 || port.host_ip.len == 4 || port.host_ip.len == 16))
+		code_bytes(c, port.host_ip.b, port.host_ip.len);
+	require(c, port.port != 0 && port.pod_port != 0 && protocol_name(port.protocol));
+	return port;
 }
 
-static void put_rate(struct writer *w, const struct rate_limit *rate)
+static void code_caps(struct codec *c, struct pod_caps *caps)
 {
-	writer_be64(w, rate->bits_per_s);
-	writer_be64(w, rate->burst_bits);
-}
-
-static void get_rate(struct reader *r, struct rate_limit *ret)
-{
-	ret->bits_per_s = reader_be64(r);
-	ret->burst_bits = reader_be64(r);
-}
-
-static void put_port(struct writer *w, const struct host_port *port)
-{
-	writer_u8(w, port->protocol);
-	writer_be16(w, port->port);
-	writer_be16(w, port->pod_port);
-	writer_u8(w, port->host_ip.len);
-	writer_put(w, port->host_ip.b, port->host_ip.len);
-}
-
-static bool get_port(struct reader *r, struct host_port *ret)
-{
-	ret->protocol = reader_u8(r);
-	ret->port = reader_be16(r);
-	ret->pod_port = reader_be16(r);
-	ret->host_ip.len = reader_u8(r);
-	if (ret->host_ip.len != 0 && ret->host_ip.len != 4 && ret->host_ip.len != 16)
-		return false;
-	reader_copy(r, ret->host_ip.b, ret->host_ip.len);
-	return ret->port != 0 && ret->pod_port != 0 && protocol_name(ret->protocol);
-}
-
-static void put_caps(struct writer *w, const struct pod_caps *caps)
-{
-	put_string(w, caps->network ? caps->network : "");
-	writer_put(w, caps->mac.b, sizeof(caps->mac.b));
-	writer_u8(w, caps->no_default_route);
-	put_rate(w, &caps->ingress);
-	put_rate(w, &caps->egress);
-	writer_be16(w, (uint16_t)caps->n_ports);
-	for (size_t i = 0; i < caps->n_ports; i++)
-		put_port(w, &caps->ports[i]);
-}
-
-static bool get_caps(struct reader *r, struct arena *arena, struct pod_caps *ret)
-{
+	const char *network = code_name(c, caps->network, NAME_LEN_MAX);
 	struct host_port *ports;
-	char *network = encode_room(arena, NAME_LEN_MAX + 1, 1);
 
-	get_string(r, network, NAME_LEN_MAX + 1);
-	ret->network = network[0] ? network : NULL;
-	reader_copy(r, ret->mac.b, sizeof(ret->mac.b));
-	ret->no_default_route = reader_u8(r) != 0;
-	get_rate(r, &ret->ingress);
-	get_rate(r, &ret->egress);
-	ret->n_ports = reader_be16(r);
-	if (ret->n_ports > POD_PORTS_MAX)
-		return false;
-	ret->ports = ports = encode_room(arena, ret->n_ports, sizeof(*ports));
-	for (size_t i = 0; i < ret->n_ports; i++)
-		if (!get_port(r, &ports[i]))
-			return false;
-	return true;
+	caps->network = *network ? network : NULL;
+	BYTES(c, caps->mac.b);
+	NUMBER(c, caps->no_default_route, 1);
+	NUMBER(c, caps->ingress.bits_per_s, 8);
+	NUMBER(c, caps->ingress.burst_bits, 8);
+	NUMBER(c, caps->egress.bits_per_s, 8);
+	NUMBER(c, caps->egress.burst_bits, 8);
+	NUMBER(c, caps->n_ports, 2);
+	if (!require(c, caps->n_ports <= POD_PORTS_MAX))
+		return;
+	ports = encode_room(c->arena, caps->n_ports, sizeof(*ports));
+	for (size_t i = 0; i < caps->n_ports; i++)
+		ports[i] = code_port(c, c->r ? (struct host_port){ 0 } : caps->ports[i]);
+	caps->ports = ports;
 }
 
-static void put_pod(struct writer *w, const struct record_pod *pod, bool whole)
+static void code_pod(struct codec *c, struct record_pod *pod, enum record_type type)
 {
-	put_string(w, pod->container_id);
-	put_string(w, pod->ifname);
-	writer_be32(w, pod->ip);
-	if (!whole) {
-		writer_be64(w, (uint64_t)pod->freed_at.ms);
+	code_string(c, pod->container_id, sizeof(pod->container_id));
+	code_string(c, pod->ifname, sizeof(pod->ifname));
+	NUMBER(c, pod->ip, 4);
+	if (type == RECORD_FREE) {
+		NUMBER(c, pod->freed_at.ms, 8);
 		return;
 	}
-	writer_be64(w, pod->number);
-	put_string(w, pod->pod);
-	put_string(w, pod->netns);
-	writer_be32(w, pod->mtu);
-	writer_be64(w, pod->made_at_s);
-	put_string(w, pod->uid);
-	writer_be16(w, (uint16_t)pod->kind.len);
-	writer_put(w, pod->kind.data, pod->kind.len);
-	writer_put(w, pod->prefix6.b, sizeof(pod->prefix6.b));
-	put_caps(w, &pod->caps);
+	NUMBER(c, pod->number, 8);
+	code_string(c, pod->pod, sizeof(pod->pod));
+	code_string(c, pod->netns, sizeof(pod->netns));
+	NUMBER(c, pod->mtu, 4);
+	NUMBER(c, pod->made_at_s, 8);
+	code_string(c, pod->uid, sizeof(pod->uid));
+	pod->kind = code_blob(c, pod->kind);
+	BYTES(c, pod->prefix6.b);
+	code_caps(c, &pod->caps);
 }
 
-static void get_pod(struct reader *r, struct record_pod *ret, bool whole)
+static void code_token(struct codec *c, struct record_token *token)
 {
-	get_string(r, ret->container_id, sizeof(ret->container_id));
-	get_string(r, ret->ifname, sizeof(ret->ifname));
-	ret->ip = reader_be32(r);
-	if (!whole) {
-		ret->freed_at.ms = (int64_t)reader_be64(r);
-		return;
-	}
-	ret->number = reader_be64(r);
-	get_string(r, ret->pod, sizeof(ret->pod));
-	get_string(r, ret->netns, sizeof(ret->netns));
-	ret->mtu = reader_be32(r);
-	ret->made_at_s = reader_be64(r);
-	get_string(r, ret->uid, sizeof(ret->uid));
-	ret->kind = reader_bytes(r, reader_be16(r));
-	reader_copy(r, ret->prefix6.b, sizeof(ret->prefix6.b));
+	BYTES(c, token->boot.b);
+	BYTES(c, token->uid.b);
+	NUMBER(c, token->epoch, 8);
+	NUMBER(c, token->seq, 8);
+	NUMBER(c, token->confirmed_in, 8);
+	NUMBER(c, token->marked_at.ms, 8);
+	NUMBER(c, token->wall_offset_ms, 8);
+	NUMBER(c, token->displaced, 1);
 }
 
-static void put_token(struct writer *w, const struct record_token *token)
+static void code_wg(struct codec *c, struct record_wg *wg)
 {
-	writer_put(w, token->boot.b, sizeof(token->boot.b));
-	writer_put(w, token->uid.b, sizeof(token->uid.b));
-	writer_be64(w, token->epoch);
-	writer_be64(w, token->seq);
-	writer_be64(w, token->confirmed_in);
-	writer_be64(w, (uint64_t)token->marked_at.ms);
-	writer_be64(w, (uint64_t)token->wall_offset_ms);
-	writer_u8(w, token->displaced);
-}
-
-static void get_token(struct reader *r, struct record_token *ret)
-{
-	reader_copy(r, ret->boot.b, sizeof(ret->boot.b));
-	reader_copy(r, ret->uid.b, sizeof(ret->uid.b));
-	ret->epoch = reader_be64(r);
-	ret->seq = reader_be64(r);
-	ret->confirmed_in = reader_be64(r);
-	ret->marked_at.ms = (int64_t)reader_be64(r);
-	ret->wall_offset_ms = (int64_t)reader_be64(r);
-	ret->displaced = reader_u8(r) != 0;
-}
-
-enum { LOG_LEAVING = 1, LOG_FORCE = 2, LOG_RETURNING = 4, LOG_FLAGS = 7 };
-
-static void put_wg(struct writer *w, const struct record_wg *record)
-{
-	writer_put(w, record->boot.b, sizeof(record->boot.b));
-	writer_put(w, record->uid.b, sizeof(record->uid.b));
-	writer_put(w, record->seeds, sizeof(record->seeds));
-	writer_u8(w,
-		  (uint8_t)((record->leaving ? LOG_LEAVING : 0) | (record->force ? LOG_FORCE : 0) |
-			    (record->returning ? LOG_RETURNING : 0)));
-}
-
-static bool get_wg(struct reader *r, struct record_wg *ret)
-{
-	uint8_t flags;
-
-	reader_copy(r, ret->boot.b, sizeof(ret->boot.b));
-	reader_copy(r, ret->uid.b, sizeof(ret->uid.b));
-	reader_copy(r, ret->seeds, sizeof(ret->seeds));
-	flags = reader_u8(r);
-	ret->leaving = flags & LOG_LEAVING;
-	ret->force = flags & LOG_FORCE;
-	ret->returning = flags & LOG_RETURNING;
-	return flags <= LOG_FLAGS;
+	BYTES(c, wg->boot.b);
+	BYTES(c, wg->uid.b);
+	BYTES(c, wg->seeds);
+	code_flags(c, 3, (bool *[]){ &wg->leaving, &wg->force, &wg->returning });
 }
 
 _Static_assert(OBJECT_BYTES_MAX + 4096 <= WIRE_RECORD_MAX, "each object fits into a record");
 
-/* The names, then the JSON, of which an object that is gone has none. */
-static void put_object(struct writer *w, const struct object *object)
+/* The JSON fills the rest of the record. A deleted object has none. */
+static void code_object(struct codec *c, const struct object **field)
 {
-	writer_u8(w, (uint8_t)object->type);
-	put_string(w, object->ns);
-	put_string(w, object->name);
-	if (!object->gone)
-		writer_put(w, object->source.data, object->source.len);
+	struct object *object = encode_room(c->arena, 1, sizeof(*object));
+	enum object_type type;
+
+	*object = c->r ? (struct object){ .gone = true, .trouble = "" } : **field;
+	*field = object;
+	type = NUMBER(c, object->type, 1);
+	object->ns = code_name(c, object->ns, NAMESPACE_LEN_MAX);
+	object->name = code_name(c, object->name, NAME_LEN_MAX);
+	if (!c->r) {
+		writer_put(c->w, object->source.data, object->gone ? 0 : object->source.len);
+	} else if (require(c, type <= OBJECT_POLICY) && c->r->left > 0) {
+		struct bytes json = reader_bytes(c->r, c->r->left);
+
+		require(c, objects_decode(json, false, c->arena, object, c->err));
+		require(c, object->type == type);
+	}
 }
 
-static bool get_object(struct reader *r, struct arena *arena, const struct object **ret,
-		       struct err *err)
-{
-	struct object *object = encode_room(arena, 1, sizeof(*object));
-	char *ns = encode_room(arena, NAMESPACE_LEN_MAX + 1, 1);
-	char *name = encode_room(arena, NAME_LEN_MAX + 1, 1);
-	uint8_t type = reader_u8(r);
-
-	get_string(r, ns, NAMESPACE_LEN_MAX + 1);
-	get_string(r, name, NAME_LEN_MAX + 1);
-	if (r->broken || type > OBJECT_POLICY)
-		return false;
-	*object = (struct object){ (enum object_type)type, ns, name, .gone = true, .trouble = "" };
-	*ret = object;
-	return r->left == 0 ||
-	       (objects_decode(reader_bytes(r, r->left), false, arena, object, err) &&
-		object->type == type);
-}
-
-static void put_body(struct writer *w, const struct record *record)
+static void code_body(struct codec *c, struct record *record)
 {
 	switch (record->type) {
 	case RECORD_NODE:
-		put_node(w, &record->node);
+		code_node(c, &record->node);
 		break;
 	case RECORD_LEADER:
-		put_leader(w, &record->leader);
+		code_leader(c, &record->leader);
 		break;
 	case RECORD_ALLOC:
-		put_pod(w, &record->pod, true);
-		break;
 	case RECORD_FREE:
-		put_pod(w, &record->pod, false);
+		code_pod(c, &record->pod, record->type);
 		break;
 	case RECORD_VIEW:
-		writer_be64(w, record->view_version);
-		writer_put(w, record->view_prefix6.b, sizeof(record->view_prefix6.b));
+		NUMBER(c, record->view_version, 8);
+		BYTES(c, record->view_prefix6.b);
 		break;
 	case RECORD_TOKEN:
-		put_token(w, &record->token);
+		code_token(c, &record->token);
 		break;
 	case RECORD_WG:
-		put_wg(w, &record->wg);
+		code_wg(c, &record->wg);
 		break;
 	case RECORD_OBJECT:
-		put_object(w, record->object);
+		code_object(c, &record->object);
 		break;
 	case RECORD_POLICY:
 	case RECORD_POLICY_MARK:
-		writer_u8(w, record->policy.enforces);
-		writer_u8(w, record->policy.complete);
+		NUMBER(c, record->policy.enforces, 1);
+		NUMBER(c, record->policy.complete, 1);
 		break;
 	}
-}
-
-/* `r` holds the body, whose CRC was good. False: its content is invalid, err may say why. */
-static bool get_body(struct reader *r, struct arena *arena, struct record *ret, struct err *err)
-{
-	switch (ret->type) {
-	case RECORD_NODE:
-		return get_node(r, &ret->node);
-	case RECORD_LEADER:
-		return get_leader(r, arena, &ret->leader, err);
-	case RECORD_ALLOC:
-		get_pod(r, &ret->pod, true);
-		return get_caps(r, arena, &ret->pod.caps);
-	case RECORD_FREE:
-		get_pod(r, &ret->pod, false);
-		return true;
-	case RECORD_VIEW:
-		ret->view_version = reader_be64(r);
-		reader_copy(r, ret->view_prefix6.b, sizeof(ret->view_prefix6.b));
-		return true;
-	case RECORD_TOKEN:
-		get_token(r, &ret->token);
-		return true;
-	case RECORD_WG:
-		return get_wg(r, &ret->wg);
-	case RECORD_OBJECT:
-		return get_object(r, arena, &ret->object, err);
-	case RECORD_POLICY:
-	case RECORD_POLICY_MARK:
-		ret->policy.enforces = reader_u8(r) != 0;
-		ret->policy.complete = reader_u8(r) != 0;
-		return true;
-	}
-	return false;
 }
 
 /* ---- writing */
@@ -425,9 +311,11 @@ size_t wire_records_header(enum store_file file, uint8_t *buf, size_t cap)
 size_t wire_record_encode(const struct record *record, uint8_t *buf, size_t cap)
 {
 	struct writer w = writer_to(buf, cap), head = writer_to(buf, HEAD_LEN);
+	struct record copy = *record; /* The codec assigns to the fields in both directions. */
+	SCOPED_ARENA(arena);
 
 	writer_reserve(&w, HEAD_LEN);
-	put_body(&w, record);
+	code_body(&(struct codec){ .w = &w, .arena = &arena }, &copy);
 	assert(!w.broken);
 	writer_be32(&head, (uint32_t)(w.len - HEAD_LEN));
 	writer_u8(&head, (uint8_t)record->type);
@@ -449,13 +337,6 @@ void wire_records_done(struct wire_records *reader)
 	arena_done(&reader->arena);
 }
 
-static enum wire_records_result lose_file(struct wire_records *reader)
-{
-	assert(reader->err.code);
-	reader->rest.len = 0;
-	return WIRE_RECORDS_LOST;
-}
-
 static void advance(struct wire_records *reader, size_t len)
 {
 	reader->good_len += len;
@@ -469,9 +350,8 @@ static bool read_header(struct wire_records *reader)
 	uint8_t header[WIRE_RECORDS_HEADER_LEN];
 	size_t len = wire_records_header(reader->file, header, sizeof(header));
 	size_t same = reader->rest.len < len ? reader->rest.len : len;
-	bool is_ours;
+	bool is_ours = same == 0 || memcmp(reader->rest.data, header, same) == 0;
 
-	is_ours = same == 0 || memcmp(reader->rest.data, header, same) == 0;
 	if (is_ours && same < len) {
 		reader->rest.len = 0;
 		return false;
@@ -528,7 +408,7 @@ static enum wire_records_result end_file(struct wire_records *reader)
 		err_refuse(&reader->err, EBADMSG,
 			   "%s is damaged at byte %zu, with records after it",
 			   store_name(reader->file), reader->good_len);
-		return lose_file(reader);
+		return WIRE_RECORDS_LOST;
 	}
 	reader->rest.len = 0;
 	return WIRE_RECORDS_END;
@@ -546,14 +426,15 @@ static enum wire_records_result read_record(struct wire_records *reader, size_t 
 	if (!belongs(reader->file, type)) {
 		err_refuse(&reader->err, EBADMSG, "%s has a record of type %u at byte %zu",
 			   store_name(reader->file), type, reader->good_len);
-		return lose_file(reader);
+		return WIRE_RECORDS_LOST;
 	}
 	ret->type = (enum record_type)type;
-	if (!get_body(&r, &reader->arena, ret, &why) || !reader_done(&r)) {
+	code_body(&(struct codec){ .r = &r, .arena = &reader->arena, .err = &why }, ret);
+	if (!reader_done(&r)) {
 		err_refuse(&reader->err, EBADMSG, "%s has an invalid record at byte %zu%s%s",
 			   store_name(reader->file), reader->good_len, why.code ? ": " : "",
 			   why.text);
-		return lose_file(reader);
+		return WIRE_RECORDS_LOST;
 	}
 	advance(reader, len);
 	return WIRE_RECORDS_ONE;
@@ -567,7 +448,7 @@ enum wire_records_result wire_records_next(struct wire_records *reader, struct r
 		return WIRE_RECORDS_LOST;
 	arena_reset(&reader->arena);
 	if (reader->good_len == 0 && !read_header(reader))
-		return reader->err.code ? lose_file(reader) : WIRE_RECORDS_END;
+		return reader->err.code ? WIRE_RECORDS_LOST : WIRE_RECORDS_END;
 	len = whole_record(reader->rest);
 	return len > 0 ? read_record(reader, len, ret) : end_file(reader);
 }

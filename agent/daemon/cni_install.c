@@ -95,7 +95,7 @@ static int write_conflist(struct agent *agent, const char *name, const char *net
 	struct cni_conflist list = { .network = network,
 				     .newest = agent->options->cni_status,
 				     .portmap = portmap };
-	struct arena arena;
+	SCOPED_ARENA(arena);
 	const char *text;
 	int result;
 
@@ -107,11 +107,9 @@ static int write_conflist(struct agent *agent, const char *name, const char *net
 		cni_conflist_declare(&list, CNI_ANNOTATIONS);
 	if (!portmap)
 		cni_conflist_declare(&list, "portMappings");
-	arena_init(&arena, ARENA_UNLIMITED);
 	text = cni_conflist(&list, &arena);
 	result = cni_host_configure(agent->options->cni_conf_dir, name,
 				    (struct bytes){ (const uint8_t *)text, strlen(text) }, err);
-	arena_done(&arena);
 	return result;
 }
 

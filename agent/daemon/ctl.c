@@ -125,14 +125,12 @@ void agent_call(struct agent *agent, const struct store_call *call)
 {
 	bool of_lease = call->type == CALL_READ_LEASE || call->type == CALL_WRITE_LEASE;
 	struct agent_call *kept = &agent->ctl->calls[!of_lease];
-	struct arena arena;
+	SCOPED_ARENA(arena);
 
 	bytes_free(kept->framed);
-	arena_init(&arena, ARENA_UNLIMITED);
 	kept->framed = local_call_encode(call, &arena);
 	kept->framed.data = xmemdup(kept->framed.data, kept->framed.len);
 	kept->until = instant_add_ms(loop_now(), CALL_PATIENCE_MS);
-	arena_done(&arena);
 	hand_out_call(agent);
 }
 
@@ -302,12 +300,11 @@ static const struct filter_counts *read_counts(struct agent *agent, struct agent
 static void ask_core(struct agent *agent, struct agent_client *client)
 {
 	struct event event = { .type = EVENT_REQUEST, .request = &client->request.request };
-	struct arena arena;
+	SCOPED_ARENA(arena);
 
 	client->asked_ns = uv_hrtime();
 	if (!may_be_served(agent, client))
 		return;
-	arena_init(&arena, ARENA_UNLIMITED);
 	client->request.request.client = client->id;
 	client->request.request.pod.wall_s = (uint64_t)time(NULL);
 	add_client(agent, client);
@@ -322,7 +319,6 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 		client->request.request.counts =
 			read_counts(agent, door_of(agent, client->id), &arena);
 	agent_event(agent, &event);
-	arena_done(&arena);
 }
 
 static enum local_door local_door_of(const struct agent_door *door)

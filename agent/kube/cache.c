@@ -135,7 +135,7 @@ enum items_change items_put(struct items *items, const struct kube_item *from)
 bool items_leave_out(struct items *items, enum kube_resource resource, const char *name)
 {
 	struct kube_item closing;
-	struct arena arena;
+	SCOPED_ARENA(arena);
 	size_t at;
 
 	items->crowded = true;
@@ -143,13 +143,11 @@ bool items_leave_out(struct items *items, enum kube_resource resource, const cha
 		return true;
 	if (items->n == 2 * (size_t)KUBE_LIST_MAX)
 		return false;
-	arena_init(&arena, ARENA_UNLIMITED);
 	kube_closing_policy(name, &arena, &closing);
 	at = place_of(items, closing.name);
 	if (!is_at(items, at, closing.name))
 		insert_item(items, at, closing.name);
 	fill_item(items, &items->all[at], &closing);
-	arena_done(&arena);
 	return true;
 }
 

@@ -253,16 +253,14 @@ static bool read_page(struct follow *follow, struct bytes body, struct arena *ar
 /* If a page cannot be read, we begin again with the first. */
 static void page_came(struct follow *follow, struct instant now, struct bytes body)
 {
-	struct arena arena;
+	SCOPED_ARENA(arena);
 
-	arena_init(&arena, ARENA_UNLIMITED);
 	if (read_page(follow, body, &arena)) {
 		follow_answered(follow);
 	} else {
 		list_anew(follow);
 		pause_before_next(follow, now);
 	}
-	arena_done(&arena);
 }
 
 static void list_ended(struct follow *follow, struct instant now, const struct reply *reply)
@@ -368,14 +366,12 @@ static void take_line(struct follow *follow, struct bytes line)
 {
 	struct kube_event event;
 	struct err err = { 0 };
-	struct arena arena;
+	SCOPED_ARENA(arena);
 
-	arena_init(&arena, ARENA_UNLIMITED);
 	if (kube_event_decode(follow->resource, line, &arena, &event, &err) < 0)
 		lose_trust(follow, &err);
 	else
 		apply_event(follow, &event);
-	arena_done(&arena);
 	if (follow->verdict == FOLLOW_GOOD && follow->trouble_stays) {
 		follow->trouble_stays = false;
 		follow_answered(follow);

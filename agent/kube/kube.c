@@ -179,28 +179,24 @@ static void start_calling(void *arg, const Weft__Local__Call *call)
 	struct kube_calling *calling = &kube->callings[call_is_of_lease(call->type)];
 	struct request request;
 	struct timespec wall;
-	struct arena arena;
+	SCOPED_ARENA(arena);
 
 	if (calling->http.running)
 		api_stop(&calling->http);
 	clock_gettime(CLOCK_REALTIME, &wall);
-	arena_init(&arena, ARENA_UNLIMITED);
 	if (call_request(&calling->call, call, &kube->place, wall, &arena, &request))
 		api_start(&calling->http, &request);
-	arena_done(&arena);
 }
 
 static void calling_ended(void *arg, const struct reply *reply)
 {
 	struct kube_calling *calling = arg;
 	struct kube *kube = calling->kube;
-	struct arena arena;
+	SCOPED_ARENA(arena);
 
 	if (calling->call.type == WEFT__LOCAL__CALL__TYPE__WRITE_LEASE && reply_succeeded(reply))
 		kube->audit.renewed_at = now();
-	arena_init(&arena, ARENA_UNLIMITED);
 	tell_called(&kube->tell, call_ended(&calling->call, reply, &kube->place, &arena));
-	arena_done(&arena);
 }
 
 /* Without a free place the question is dropped, and the agent asks again. */
@@ -209,15 +205,13 @@ static void start_asking(void *arg, const Weft__Local__Question *question)
 	struct kube *kube = arg;
 	struct kube_asking *asking = kube->askings;
 	struct request request;
-	struct arena arena;
+	SCOPED_ARENA(arena);
 
 	while (asking->question.state != QUESTION_NONE)
 		if (++asking == kube->askings + WEFT_QUESTIONS_MAX)
 			return;
-	arena_init(&arena, ARENA_UNLIMITED);
 	if (question_request(&asking->question, question, &arena, &request))
 		api_start(&asking->http, &request);
-	arena_done(&arena);
 }
 
 /* A failure waits for the tick: the agent may ask again at once. */
@@ -387,10 +381,9 @@ static void run_due_tasks(struct kube *kube, struct arena *arena)
 
 bool kube_run(struct kube *kube)
 {
-	struct arena arena;
+	SCOPED_ARENA(arena);
 	bool over;
 
-	arena_init(&arena, ARENA_UNLIMITED);
 	do {
 		api_run(&kube->api);
 		for (enum kube_task task = 0; task < KUBE_TASK_COUNT; task++)
@@ -401,7 +394,6 @@ bool kube_run(struct kube *kube)
 		if (!over)
 			api_wait(&kube->api, kube->signal_fd, kube->tell.wait_fd, wait_ms(kube));
 	} while (!over && !told_to_end(kube));
-	arena_done(&arena);
 	return over;
 }
 

@@ -113,12 +113,11 @@ struct bytes shared_value_encode(const struct rows *rows, struct arena *arena)
 	uint8_t *data = vec_reserve(NULL, &cap, len, 1);
 	struct writer w = writer_to(data, len);
 	struct rows rest = *rows;
-	struct arena scratch;
+	SCOPED_ARENA(scratch);
 	struct bytes value;
 
 	writer_be32(&w, (uint32_t)rows->n_peers);
 	writer_be32(&w, (uint32_t)rows->n_blocks);
-	arena_init(&scratch, ARENA_UNLIMITED);
 	while (rest.config || rest.n_peers + rest.n_blocks > 0) {
 		struct rows piece = cut_piece(&rest);
 		struct bytes packed = pb_encode(&rows_table, &piece, &scratch);
@@ -130,7 +129,6 @@ struct bytes shared_value_encode(const struct rows *rows, struct arena *arena)
 		len += w.len;
 		arena_reset(&scratch);
 	}
-	arena_done(&scratch);
 	value = (struct bytes){ arena_memdup(arena, data, len), len };
 	free(data);
 	return value;

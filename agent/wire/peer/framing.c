@@ -268,11 +268,10 @@ size_t wire_conn_encode(struct wire_conn *conn, const struct message *message, u
 			size_t cap)
 {
 	struct writer w = writer_to(buf, cap), frame;
-	struct arena arena;
+	SCOPED_ARENA(arena);
 	struct bytes body;
 
 	assert(conn->state == WIRE_OPEN);
-	arena_init(&arena, ARENA_UNLIMITED);
 	body = peer_encode(message, &arena);
 	assert(body.len <= WIRE_FRAME_MAX - FRAME_HEAD_LEN);
 	frame = writer_to(arena_alloc(&arena, FRAME_HEAD_LEN + body.len),
@@ -286,6 +285,5 @@ size_t wire_conn_encode(struct wire_conn *conn, const struct message *message, u
 	else
 		writer_put(&w, frame.data, frame.len);
 	assert(!w.broken);
-	arena_done(&arena);
 	return w.len;
 }

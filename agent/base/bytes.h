@@ -106,16 +106,6 @@ static inline uint64_t reader_be(struct reader *r, size_t width)
 	return value;
 }
 
-static inline uint64_t reader_le(struct reader *r, size_t width)
-{
-	struct bytes raw = reader_bytes(r, width);
-	uint64_t value = 0;
-
-	for (size_t i = raw.len; i-- > 0;)
-		value = value << 8 | raw.data[i];
-	return value;
-}
-
 static inline uint8_t reader_u8(struct reader *r)
 {
 	return (uint8_t)reader_be(r, 1);
@@ -134,21 +124,6 @@ static inline uint32_t reader_be32(struct reader *r)
 static inline uint64_t reader_be64(struct reader *r)
 {
 	return reader_be(r, 8);
-}
-
-static inline uint16_t reader_le16(struct reader *r)
-{
-	return (uint16_t)reader_le(r, 2);
-}
-
-static inline uint32_t reader_le32(struct reader *r)
-{
-	return (uint32_t)reader_le(r, 4);
-}
-
-static inline uint64_t reader_le64(struct reader *r)
-{
-	return reader_le(r, 8);
 }
 
 /* Copy exactly len bytes out; zeroes once broken, so that `out` is never left undefined. */
@@ -239,11 +214,6 @@ static inline void writer_be32(struct writer *w, uint32_t value)
 static inline void writer_be64(struct writer *w, uint64_t value)
 {
 	writer_be(w, value, 8);
-}
-
-static inline void writer_le16(struct writer *w, uint16_t value)
-{
-	writer_le(w, value, 2);
 }
 
 static inline void writer_le32(struct writer *w, uint32_t value)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/crc32c.h"
+#include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 
@@ -26,8 +27,7 @@ static struct event_ring_line *new_line(const char *text)
 	size_t len = strnlen(text, EVENT_RING_TEXT_MAX);
 	struct event_ring_line *line = xcalloc(1, sizeof(*line) + len + 1);
 
-	for (size_t i = 0; i < len; i++)
-		line->text[i] = text[i] >= ' ' && text[i] <= '~' ? text[i] : '?';
+	text_copy_printable(line->text, text, len);
 	line->decision = hash_decision(text);
 	line->count = 1;
 	return line;

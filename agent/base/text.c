@@ -191,6 +191,13 @@ bool text_is_name(const char *text, size_t max)
 	return len > 0 && text[len] == '\0';
 }
 
+void text_copy_printable(char *to, const char *from, size_t len)
+{
+	for (size_t i = 0; i < len; i++)
+		to[i] = from[i] >= ' ' && from[i] <= '~' ? from[i] : '?';
+	to[len] = '\0';
+}
+
 int text_refuse(struct err *err, const char *expected, const char *text)
 {
 	return err_refuse(err, EINVAL, "expected %s, got '%.80s'", expected, text);
@@ -273,7 +280,7 @@ static bool take_port(const char **at, uint16_t *ret)
 	return true;
 }
 
-static bool take_group(const char **at, uint8_t ret[static 2])
+static void take_group(const char **at, uint8_t ret[static 2])
 {
 	unsigned value = 0;
 	int digits = 0;
@@ -284,7 +291,6 @@ static bool take_group(const char **at, uint8_t ret[static 2])
 	}
 	ret[0] = (uint8_t)(value >> 8);
 	ret[1] = (uint8_t)value;
-	return digits > 0;
 }
 
 /* Groups are gathered from the left; at the end those after "::" move to the right edge. */
@@ -319,8 +325,6 @@ static bool take_ip6(const char **at, uint8_t ret[static 16])
 	memset(ret, 0, 16);
 	memcpy(ret, ip, 2 * gap);
 	memcpy(ret + 16 - 2 * (n - gap), ip + 2 * gap, 2 * (n - gap));
-	if (!have_gap)
-		memcpy(ret, ip, 16);
 	return true;
 }
 
@@ -346,28 +350,38 @@ int text_parse_ip6(const char *text, uint8_t ret[static 16], struct err *err)
 	return 0;
 }
 
+/* Returns the length of the address in bytes, or 0 if there is none. */
+static uint8_t take_ip(const char **at, uint8_t ret[static 16])
+{
+	const char *start = *at;
+	uint32_t four;
+
+	memset(ret, 0, 16);
+	if (!take_ip4(at, &four)) {
+		*at = start;
+		return take_ip6(at, ret) ? 16 : 0;
+	}
+	for (size_t i = 0; i < 4; i++)
+		ret[i] = (uint8_t)(four >> (24 - 8 * i));
+	return 4;
+}
+
+bool text_parse_ip(const char *text, uint8_t ret[static 16], uint8_t *ret_len)
+{
+	*ret_len = take_ip(&text, ret);
+	return *ret_len && *text == '\0';
+}
+
 bool text_parse_network(const char *text, uint8_t ret_ip[static 16], uint8_t *ret_ip_len,
 			uint8_t *ret_len)
 {
-	const char *slash = strchr(text, '/');
-	char address[64] = "";
-	uint32_t four;
 	uint64_t len;
 
-	if (!slash || (size_t)(slash - text) >= sizeof(address))
-		return false;
-	memcpy(address, text, (size_t)(slash - text));
-	memset(ret_ip, 0, 16);
-	*ret_ip_len = text_parse_ip4(address, &four, NULL) == 0 ? 4 : 16;
-	if (*ret_ip_len == 4)
-		for (size_t i = 0; i < 4; i++)
-			ret_ip[i] = (uint8_t)(four >> (24 - 8 * i));
-	else if (text_parse_ip6(address, ret_ip, NULL) < 0)
-		return false;
-	if (text_parse_number(slash + 1, 0, 8U * *ret_ip_len, &len, NULL) < 0)
+	*ret_ip_len = take_ip(&text, ret_ip);
+	if (!*ret_ip_len || !take_char(&text, '/') || !take_decimal(&text, 8U * *ret_ip_len, &len))
 		return false;
 	*ret_len = (uint8_t)len;
-	return true;
+	return *text == '\0';
 }
 
 int text_parse_prefix(const char *text, uint32_t *ret_ip, uint8_t *ret_len, struct err *err)
@@ -389,45 +403,24 @@ int text_parse_prefix(const char *text, uint32_t *ret_ip, uint8_t *ret_len, stru
 	return 0;
 }
 
-static bool parse_endpoint4(const char *text, uint8_t ip[static 16], uint16_t *port)
-{
-	const char *at = text;
-	uint32_t ip4;
-
-	if (!take_ip4(&at, &ip4) || (take_char(&at, ':') && !take_port(&at, port)))
-		return false;
-	for (size_t i = 0; i < 4; i++)
-		ip[i] = (uint8_t)(ip4 >> (24 - 8 * i));
-	return *at == '\0';
-}
-
-static bool parse_endpoint6(const char *text, uint8_t ip[static 16], uint16_t *port)
-{
-	const char *at = text;
-
-	if (!take_char(&at, '['))
-		return take_ip6(&at, ip) && *at == '\0';
-	return take_ip6(&at, ip) && take_char(&at, ']') &&
-	       (!take_char(&at, ':') || take_port(&at, port)) && *at == '\0';
-}
-
 int text_parse_endpoint(const char *text, uint16_t default_port, uint8_t ret_ip[static 16],
 			uint8_t *ret_ip_len, uint16_t *ret_port, struct err *err)
 {
-	uint8_t ip[16] = { 0 };
+	const char *at = text;
+	bool bracket = take_char(&at, '[');
+	uint8_t ip[16], len = take_ip(&at, ip);
+	bool good = bracket ? len == 16 && take_char(&at, ']') : len > 0;
 	uint16_t port = default_port;
-	bool is_4 = parse_endpoint4(text, ip, &port);
 
-	if (!is_4) {
-		port = default_port;
-		if (!parse_endpoint6(text, ip, &port))
-			return text_refuse(err,
-					   "an address with or without a port, like 192.0.2.7, "
-					   "192.0.2.7:6785 or [2001:db8::7]:6785",
-					   text);
-	}
+	if (good && (bracket || len == 4) && take_char(&at, ':'))
+		good = take_port(&at, &port);
+	if (!good || *at != '\0')
+		return text_refuse(err,
+				   "an address with or without a port, like 192.0.2.7, "
+				   "192.0.2.7:6785 or [2001:db8::7]:6785",
+				   text);
 	memcpy(ret_ip, ip, sizeof(ip));
-	*ret_ip_len = is_4 ? 4 : 16;
+	*ret_ip_len = len;
 	*ret_port = port;
 	return 0;
 }

@@ -45,6 +45,8 @@ const char *text_hex(char *buf, const void *data, size_t len);
 
 /* Fit to be a key and to stand in a log line: 1..max printable ASCII characters, no blank. */
 bool text_is_name(const char *text, size_t max);
+/* Copies len bytes and appends a 0. Each byte that is not printable ASCII becomes '?'. */
+void text_copy_printable(char *to, const char *from, size_t len);
 
 /* The error of all parsers here: "expected an address, got 'x'". Returns -EINVAL. */
 int text_refuse(struct err *err, const char *expected, const char *text);
@@ -57,6 +59,8 @@ int text_parse_prefix(const char *text, uint32_t *ret_ip, uint8_t *ret_len, stru
 int text_parse_endpoint(const char *text, uint16_t default_port, uint8_t ret_ip[static 16],
 			uint8_t *ret_ip_len, uint16_t *ret_port, struct err *err);
 int text_parse_ip6(const char *text, uint8_t ret[static 16], struct err *err);
+/* Parses an address of either family, in network order. *ret_len becomes 4 or 16. */
+bool text_parse_ip(const char *text, uint8_t ret[static 16], uint8_t *ret_len);
 /* ADDRESS/LENGTH of either family; host bits stay. ret_ip_len: 4 or 16. */
 bool text_parse_network(const char *text, uint8_t ret_ip[static 16], uint8_t *ret_ip_len,
 			uint8_t *ret_len);

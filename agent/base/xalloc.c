@@ -10,35 +10,30 @@ static size_t at_least_one(size_t size)
 	return size > 0 ? size : 1;
 }
 
-void *xmalloc(size_t size)
+static void *or_abort(void *memory)
 {
-	void *memory = malloc(at_least_one(size));
-
 	if (!memory)
 		abort();
 	return memory;
 }
 
+void *xmalloc(size_t size)
+{
+	return or_abort(malloc(at_least_one(size)));
+}
+
 void *xcalloc(size_t count, size_t size)
 {
-	void *memory = calloc(at_least_one(count), at_least_one(size));
-
-	if (!memory)
-		abort();
-	return memory;
+	return or_abort(calloc(at_least_one(count), at_least_one(size)));
 }
 
 void *xrealloc(void *old, size_t count, size_t size)
 {
 	size_t total;
-	void *memory;
 
 	if (__builtin_mul_overflow(count, size, &total))
 		abort();
-	memory = realloc(old, at_least_one(total));
-	if (!memory)
-		abort();
-	return memory;
+	return or_abort(realloc(old, at_least_one(total)));
 }
 
 void *xmemdup(const void *data, size_t size)

@@ -77,13 +77,11 @@ static int set_families(struct options *o, const char *text, struct err *err)
 
 static int set_v6_prefix(struct options *o, const char *text, struct err *err)
 {
-	size_t len = strcspn(text, "/");
-	struct ip ip = { .len = 16 };
 	struct ip_prefix whole;
-	char address[64];
+	struct ip ip;
+	uint8_t len;
 
-	snprintf(address, sizeof(address), "%.*s", (int)len, text);
-	if (strcmp(text + len, "/48") != 0 || text_parse_ip6(address, ip.b, NULL) < 0)
+	if (!text_parse_network(text, ip.b, &ip.len, &len) || len != 48)
 		return text_refuse(err, "an IPv6 /48 like fd12:3456:789a::/48", text);
 	memcpy(o->config.v6_prefix.b, ip.b, sizeof(o->config.v6_prefix.b));
 	whole = prefix48_whole(o->config.v6_prefix);
@@ -96,12 +94,9 @@ static int set_v6_prefix(struct options *o, const char *text, struct err *err)
 
 static int parse_host_ip(const char *text, struct ip *ret, struct err *err)
 {
-	struct ip ip = { .len = 16 };
-	uint32_t four;
+	struct ip ip;
 
-	if (text_parse_ip4(text, &four, NULL) == 0)
-		ip = ip_from4(four);
-	else if (text_parse_ip6(text, ip.b, NULL) < 0)
+	if (!text_parse_ip(text, ip.b, &ip.len))
 		return text_refuse(err, "an address like 192.0.2.7 or 2001:db8::7", text);
 	if (!ip_is_host(&ip))
 		return text_refuse(err, "an address that other hosts can send to", text);

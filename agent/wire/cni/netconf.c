@@ -75,11 +75,10 @@ static bool is_address(const char *text)
 {
 	char bare[TEXT_IP_MAX + 1] = "";
 	size_t len = strcspn(text, "%"); /* a zone may follow */
-	uint8_t ip6[16];
-	uint32_t ip;
+	struct ip ip;
 
 	memcpy(bare, text, len < sizeof(bare) ? len : 0);
-	return text_parse_ip4(bare, &ip, NULL) == 0 || text_parse_ip6(bare, ip6, NULL) == 0;
+	return text_parse_ip(bare, ip.b, &ip.len);
 }
 
 static bool copy_list(const cJSON *list, const char *name, cJSON *to, struct cni_problem *problem)
@@ -260,12 +259,8 @@ static bool decode_protocol(const char *text, uint8_t *ret, struct cni_problem *
 /* Linux routes no IPv6 packet from the loopback address or from another link to a pod. */
 static bool decode_host_ip(const char *text, struct ip *ret, struct cni_problem *problem)
 {
-	uint32_t four;
-
-	*ret = (struct ip){ .len = *text ? 16 : 0 };
-	if (text_parse_ip4(text, &four, NULL) == 0)
-		*ret = ip_from4(four);
-	else if (*text && text_parse_ip6(text, ret->b, NULL) < 0)
+	*ret = (struct ip){ 0 };
+	if (*text && !text_parse_ip(text, ret->b, &ret->len))
 		return cni_fail(problem, CNI_BAD_CONFIG, ADVICE,
 				"portMappings: hostIP '%.60s' is not an address", text);
 	return ip_is_any(ret) || ip_is_host(ret) || ip_is_loopback4(ret) ||

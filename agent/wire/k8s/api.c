@@ -62,11 +62,8 @@ static void take_text(struct bytes value, char *ret, size_t max)
 {
 	cJSON *json = parse(value);
 	const char *text = string_of(json);
-	size_t len = strnlen(text, max);
 
-	for (size_t i = 0; i < len; i++)
-		ret[i] = text[i] >= ' ' && text[i] <= '~' ? text[i] : '?';
-	ret[len] = '\0';
+	text_copy_printable(ret, text, strnlen(text, max));
 	cJSON_Delete(json);
 }
 

@@ -31,9 +31,7 @@ static const char *printable(struct arena *arena, const char *text)
 	char *copy = arena_printf(arena, "%.*s%s", QUOTED_MAX, text,
 				  strlen(text) > QUOTED_MAX ? "..." : "");
 
-	for (char *c = copy; *c; c++)
-		if (*c < ' ' || *c > '~')
-			*c = '?';
+	text_copy_printable(copy, copy, strlen(copy));
 	return copy;
 }
 

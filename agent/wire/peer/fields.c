@@ -173,7 +173,7 @@ static bool decode_text(struct pb_decoder *d, const struct pb_field *field, stru
 	if (field->at.pointer)
 		ret = store_pointer(ret, pb_alloc(d, text.len + 1, 1));
 	if (ret)
-		copy_printable(ret, (const char *)text.data, text.len);
+		text_copy_printable(ret, (const char *)text.data, text.len);
 	return ret != NULL;
 }
 

@@ -299,13 +299,6 @@ bool take_name(const char *from, const char *field, char ret[static NAME_LEN_MAX
 	return true;
 }
 
-void copy_printable(char *to, const char *from, size_t len)
-{
-	for (size_t i = 0; i < len; i++)
-		to[i] = from[i] >= ' ' && from[i] <= '~' ? from[i] : '?';
-	to[len] = '\0';
-}
-
 bool take_text(const char *from, const char *field, char *ret, size_t max, struct err *err)
 {
 	size_t len = strlen(from);
@@ -315,7 +308,7 @@ bool take_text(const char *from, const char *field, char *ret, size_t max, struc
 			   len, max);
 		return false;
 	}
-	copy_printable(ret, from, len);
+	text_copy_printable(ret, from, len);
 	return true;
 }
 
@@ -341,7 +334,7 @@ char *encode_text(const char *text, struct arena *arena)
 	size_t len = strnlen(text, WIRE_STRING_MAX);
 	char *copy = encode_room(arena, len + 1, 1);
 
-	copy_printable(copy, text, len);
+	text_copy_printable(copy, text, len);
 	return copy;
 }
 

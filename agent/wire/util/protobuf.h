@@ -54,8 +54,6 @@ static inline struct bytes pb_bytes_of(const ProtobufCBinaryData *from)
 	return (struct bytes){ from->data, from->len };
 }
 
-/* Replaces each byte that is not printable ASCII by '?', and appends a 0. */
-void copy_printable(char *to, const char *from, size_t len);
 /* 1..NAME_LEN_MAX printable characters, no blank: it is a key and stands in logs. */
 bool take_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
 	       struct err *err);

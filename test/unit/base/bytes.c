@@ -16,15 +16,15 @@ static void reads_both_orders(void)
 	CHECK_UINT(reader_be64(&r), 0x0102030405060708);
 	CHECK(reader_done(&r));
 	r = read_first(8);
-	CHECK_UINT(reader_le64(&r), 0x0807060504030201);
+	CHECK_UINT(reader_be64(&r), 0x0102030405060708);
 	r = read_first(7);
 	CHECK_UINT(reader_u8(&r), 1);
 	CHECK_UINT(reader_be16(&r), 0x0203);
 	CHECK_UINT(reader_be32(&r), 0x04050607);
 	CHECK(reader_done(&r));
 	r = read_first(6);
-	CHECK_UINT(reader_le16(&r), 0x0201);
-	CHECK_UINT(reader_le32(&r), 0x06050403);
+	CHECK_UINT(reader_be16(&r), 0x0102);
+	CHECK_UINT(reader_be32(&r), 0x03040506);
 	CHECK(reader_done(&r));
 }
 
@@ -78,7 +78,7 @@ static void writes_what_is_read(void)
 	writer_be16(&w, 0x2233);
 	writer_be32(&w, 0x44556677);
 	writer_be64(&w, 0x8899aabbccddeeff);
-	writer_le16(&w, 0x2233);
+	writer_le(&w, 0x2233, 2);
 	writer_le32(&w, 0x44556677);
 	writer_le64(&w, 0x8899aabbccddeeff);
 	writer_put(&w, "abc", 3);
@@ -91,9 +91,9 @@ static void writes_what_is_read(void)
 	CHECK_UINT(reader_be16(&r), 0x2233);
 	CHECK_UINT(reader_be32(&r), 0x44556677);
 	CHECK_UINT(reader_be64(&r), 0x8899aabbccddeeff);
-	CHECK_UINT(reader_le16(&r), 0x2233);
-	CHECK_UINT(reader_le32(&r), 0x44556677);
-	CHECK_UINT(reader_le64(&r), 0x8899aabbccddeeff);
+	CHECK_UINT(reader_be16(&r), 0x3322);
+	CHECK_UINT(reader_be32(&r), 0x77665544);
+	CHECK_UINT(reader_be64(&r), 0xffeeddccbbaa9988);
 	CHECK_MEM(reader_bytes(&r, 3).data, "abc", 3);
 	CHECK(reader_done(&r));
 }

@@ -19,7 +19,6 @@ void agent_adopt(struct agent *agent, uint32_t client, const struct uuid *cluste
 {
 	struct bytes content = { cluster->b, sizeof(cluster->b) };
 	struct answer answer = { .client = client };
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
 	if (file_replace(&agent->claim.state, DECIDED, content, &err) == 0) {
@@ -28,8 +27,7 @@ void agent_adopt(struct agent *agent, uint32_t client, const struct uuid *cluste
 	} else {
 		unlinkat(agent->claim.state.fd, DECIDED, 0);
 		answer.code = ANSWER_IO;
-		snprintf(answer.text, sizeof(answer.text), "%.*s", TEXT_LEN_MAX,
-			 log_words(words, &err));
+		snprintf(answer.text, sizeof(answer.text), "%.*s", TEXT_LEN_MAX, ERR_TEXT(&err));
 		strcpy(answer.details, "fix this and run the command again");
 	}
 	agent_answer(agent, &answer);

@@ -46,7 +46,6 @@ static void remove_watch(struct agent_watch *w)
 static void begin_capture(struct agent *agent)
 {
 	struct agent_watch *w = agent->watch;
-	char words[LOG_WORDS_MAX];
 	struct nft_capture kernel;
 	struct err err = { 0 };
 
@@ -61,7 +60,7 @@ static void begin_capture(struct agent *agent)
 	if (!w->kernel) {
 		w->news.step = CAPTURE_REFUSED;
 		snprintf(w->news.text, sizeof(w->news.text), "%.*s", CAPTURE_TEXT_MAX,
-			 log_words(words, &err));
+			 ERR_TEXT(&err));
 	}
 	agent_event(agent, &(struct event){ .type = EVENT_CAPTURED, .watched.news = &w->news });
 }

@@ -49,7 +49,7 @@ static int copy_program(struct agent *agent, const char *dir, struct err *err)
 static void install_program(struct agent *agent)
 {
 	const struct options *options = agent->options;
-	char words[LOG_WORDS_MAX], trouble[TEXT_LEN_MAX + 1] = "";
+	char trouble[TEXT_LEN_MAX + 1] = "";
 	struct err err = { 0 }, second = { 0 };
 	int result = copy_program(agent, options->cni_bin_dir, &err);
 
@@ -57,10 +57,10 @@ static void install_program(struct agent *agent)
 	    copy_program(agent, options->cni_bin_also, &second) < 0 && !agent->cni->told)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> a container runtime that looks there cannot use Weft",
-			 log_words(words, &second));
+			 ERR_TEXT(&second));
 	if (result < 0)
 		snprintf(trouble, sizeof(trouble), "the CNI program cannot be installed (%s)",
-			 log_words(words, &err));
+			 ERR_TEXT(&err));
 	note_problem(agent, agent->cni->trouble, trouble, LOG_ERR,
 		     "not ready, retrying every minute");
 }
@@ -142,7 +142,7 @@ static void tell_runtime(struct agent *agent)
 	const struct options *options = agent->options;
 	const char *lacking = cni_host_lacking(options->cni_bin_dir, options->cni_bin_also,
 					       "portmap", options->config.platform);
-	char words[LOG_WORDS_MAX], warning[TEXT_LEN_MAX + 1];
+	char warning[TEXT_LEN_MAX + 1];
 	struct err err = { 0 };
 	int result = write_conflists(agent, wants_portmap(agent) && !lacking, &err);
 
@@ -151,7 +151,7 @@ static void tell_runtime(struct agent *agent)
 			warning, sizeof(warning),
 			"the CNI configuration cannot be written (%s): the container runtime gives "
 			"Weft no new pods",
-			log_words(words, &err));
+			ERR_TEXT(&err));
 		agent->cni->warning_code = WARNING_CNI_CONFIG;
 		note_problem(agent, agent->cni->warning, warning, LOG_ERR, "retrying every minute");
 		return;

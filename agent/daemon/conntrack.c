@@ -61,13 +61,12 @@ static void purge_done(void *arg)
 {
 	struct agent *agent = arg;
 	struct agent_purge *purge = agent->purge;
-	char words[LOG_WORDS_MAX];
 
 	if (purge->err.code && !purge->failing)
 		log_line(agent->log, LOG_WARN,
 			 "stale conntrack entries cannot be removed: %s -> they stay "
 			 "until they expire; try 'modprobe nf_conntrack_netlink'",
-			 log_words(words, &purge->err));
+			 ERR_TEXT(&purge->err));
 	purge->took_ms = instant_diff_ms(loop_now(), purge->began_at);
 	purge->failing = purge->err.code != 0;
 	port_mappings_done(&purge->ports);

@@ -503,23 +503,21 @@ static int open_socket(struct agent *agent, enum agent_door_type type, const cha
 static int open_http(struct agent *agent, struct err *err)
 {
 	struct local_place http = { .http = agent->options->metrics };
-	char words[LOG_WORDS_MAX];
 	struct err why = { 0 };
 	int result = open_door(agent, DOOR_HTTP, &http, &why);
 
 	if (result == 0)
 		return 0;
-	(void)log_words(words, &why);
 	if (agent->settings.platform)
 		return err_refuse(
 			err, EINVAL,
 			"%s, and the probes would reach another program: set WEFT_METRICS_ADDRESS "
 			"and both probes to another port",
-			words);
+			ERR_TEXT(&why));
 	log_line(agent->log, LOG_WARN,
 		 "%s -> started without /healthz and /readyz; set --metrics-address to another "
 		 "address, or to 'off'",
-		 words);
+		 ERR_TEXT(&why));
 	return 0;
 }
 

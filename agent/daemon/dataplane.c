@@ -208,13 +208,12 @@ void agent_kernel_look_at_underlay(struct agent *agent)
 static void look_at_pods(struct agent *agent)
 {
 	struct event event = { .type = EVENT_HOST_VETHS };
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
 	if (kernel_pods(agent->kernel, &event.host_veths, &err) < 0)
 		log_line(agent->log, LOG_WARN,
 			 "the pods' interfaces cannot be read: %s -> retrying at the next change",
-			 log_words(words, &err));
+			 ERR_TEXT(&err));
 	else
 		agent_event(agent, &event);
 }
@@ -288,12 +287,11 @@ int agent_kernel_watch(struct agent *agent, struct err *err)
 static void wired(struct agent *agent, uint32_t job, bool ipv4_only, const struct err *err)
 {
 	struct event event = { .type = EVENT_POD_ATTACHED };
-	char words[LOG_WORDS_MAX];
 
 	event.pod.job = job;
 	event.pod.ipv4_only = ipv4_only;
 	event.pod.error = err->code;
-	event.pod.text = log_words(words, err);
+	event.pod.text = ERR_TEXT(err);
 	agent_event(agent, &event);
 }
 
@@ -387,14 +385,13 @@ static void detach_run(void *arg)
 static void unwired(struct unwiring *unwiring)
 {
 	struct event event = { .type = EVENT_POD_DETACHED };
-	char words[LOG_WORDS_MAX];
 
 	if (unwiring->told)
 		return;
 	unwiring->told = true;
 	event.pod.job = unwiring->job;
 	event.pod.error = unwiring->err.code;
-	event.pod.text = log_words(words, &unwiring->err);
+	event.pod.text = ERR_TEXT(&unwiring->err);
 	agent_event(unwiring->agent, &event);
 }
 

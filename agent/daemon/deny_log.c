@@ -61,7 +61,6 @@ static void on_refusals(void *arg)
 static void listen_to_refusals(struct agent *agent)
 {
 	struct agent_filter *f = agent->filter;
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
 	f->listens =
@@ -72,7 +71,7 @@ static void listen_to_refusals(struct agent *agent)
 	if (err.code == EPERM && !f->failed)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> refused flows are not logged while another program has this group",
-			 log_words(words, &err));
+			 ERR_TEXT(&err));
 	f->failed = !f->listens;
 }
 

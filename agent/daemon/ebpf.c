@@ -38,10 +38,9 @@ struct agent_fast {
 static void say_trouble(struct agent *agent, const struct err *err, const char *decision)
 {
 	struct agent_fast *fast = agent->fast;
-	char words[LOG_WORDS_MAX];
 
 	if (strcmp(fast->said.text, err->text) != 0)
-		log_line(agent->log, LOG_WARN, "%s -> %s", log_words(words, err), decision);
+		log_line(agent->log, LOG_WARN, "%s -> %s", ERR_TEXT(err), decision);
 	fast->said = *err;
 }
 

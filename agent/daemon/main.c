@@ -89,12 +89,11 @@ static enum log_style style_of(const struct options *options)
 /* `systemctl start` returns as soon as weftctl gets an answer. */
 static void tell_ready(struct log *log)
 {
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
 	if (notify_send(getenv("NOTIFY_SOCKET"), "READY=1", NULL, &err) < 0)
 		log_line(log, LOG_WARN, "%s -> the service manager may think that weftd hangs",
-			 log_words(words, &err));
+			 ERR_TEXT(&err));
 }
 
 /* `systemctl status` shows it. */
@@ -137,7 +136,6 @@ static int stay_unset(const struct setup *setup, struct log *log)
 static int run_agent(struct setup *setup)
 {
 	const struct options *options = &setup->options;
-	char words[LOG_WORDS_MAX];
 	struct agent agent;
 	struct err err = { 0 };
 	struct event_ring event_ring = { 0 };
@@ -158,10 +156,10 @@ static int run_agent(struct setup *setup)
 			tell_ready(&log);
 			code = agent_run(&agent);
 		} else {
-			log_line(&log, LOG_ERR, "%s -> %snot started", log_words(words, &err),
+			log_line(&log, LOG_ERR, "%s -> %snot started", ERR_TEXT(&err),
 				 err.code == EWOULDBLOCK ? "stop it first; " : "");
 			if (agent.end != AGENT_DIED) /* else it has sent a better reason */
-				tell_failure(words);
+				tell_failure(ERR_TEXT(&err));
 		}
 		agent_done(&agent);
 	} while (agent.starts_again);
@@ -171,7 +169,7 @@ static int run_agent(struct setup *setup)
 
 int main(int argc, char **argv)
 {
-	char hostname[NAME_LEN_MAX + 1] = "", words[LOG_WORDS_MAX];
+	char hostname[NAME_LEN_MAX + 1] = "";
 	struct options_sources sources = { argv, environ, hostname };
 	struct setup setup;
 	struct err err = { 0 };
@@ -181,8 +179,8 @@ int main(int argc, char **argv)
 	agent_reload_hold_signal();
 	(void)gethostname(hostname, sizeof(hostname) - 1);
 	if (setup_read(&setup, &sources, &err) < 0) {
-		fprintf(stderr, "weftd: %s\n", log_words(words, &err));
-		tell_failure(words);
+		fprintf(stderr, "weftd: %s\n", ERR_TEXT(&err));
+		tell_failure(ERR_TEXT(&err));
 		setup_done(&setup);
 		return EXIT_USAGE;
 	}

@@ -27,7 +27,6 @@ static void on_datagram(void *arg, const struct udp_datagram *received)
 void agent_probes_open(struct agent *agent)
 {
 	struct config *settings = &agent->settings;
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
 	if (settings->gossip_only)
@@ -39,7 +38,7 @@ void agent_probes_open(struct agent *agent)
 				       0;
 	if (settings->probe_port_refused)
 		log_line(agent->log, LOG_WARN, "%s -> this node's paths are not measured",
-			 log_words(words, &err));
+			 ERR_TEXT(&err));
 	else
 		settings->probe_port = agent->udp.port;
 }

@@ -101,7 +101,7 @@ static const char *first_warning(const struct options *options)
 
 static void reload_setup(struct agent *agent, struct answer *ret)
 {
-	char words[LOG_WORDS_MAX], refusal[TEXT_LEN_MAX + 1] = "";
+	char refusal[TEXT_LEN_MAX + 1] = "";
 	struct err err = { 0 };
 	struct setup fresh;
 
@@ -109,12 +109,13 @@ static void reload_setup(struct agent *agent, struct answer *ret)
 	if (setup_read(&fresh, &agent->setup->sources, &err) < 0 ||
 	    apply_setup(agent, &fresh, &err) < 0) {
 		ret->code = ANSWER_FAILED;
-		snprintf(ret->text, sizeof(ret->text), "%.*s", TEXT_LEN_MAX,
-			 log_words(words, &err));
+		snprintf(ret->text, sizeof(ret->text), "%.*s", TEXT_LEN_MAX, ERR_TEXT(&err));
 		strcpy(ret->details, "nothing was changed");
-		log_line(agent->log, LOG_ERR, "%s -> reload refused, the old settings stay", words);
+		log_line(agent->log, LOG_ERR, "%s -> reload refused, the old settings stay",
+			 ERR_TEXT(&err));
 		snprintf(refusal, sizeof(refusal),
-			 "the last reload was refused, and the old settings stay: %.190s", words);
+			 "the last reload was refused, and the old settings stay: %.190s",
+			 ERR_TEXT(&err));
 	} else {
 		snprintf(ret->text, sizeof(ret->text), "%s", first_warning(agent->options));
 	}

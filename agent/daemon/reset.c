@@ -131,7 +131,6 @@ static void say_membership(const struct reset *reset)
 static void sweep_files(struct reset *reset, const struct directory *dir, size_t n,
 			const char *const names[], const char *then)
 {
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 	uint32_t removed = 0;
 	int result = sweep_directory(dir, n, names, &removed, &err);
@@ -143,7 +142,7 @@ static void sweep_files(struct reset *reset, const struct directory *dir, size_t
 			 removed == 1 ? "" : "s", dir->path, then);
 	if (result < 0)
 		log_line(reset->log, LOG_ERR, "%s -> fix this and run the reset again",
-			 log_words(words, &err));
+			 ERR_TEXT(&err));
 	reset->found = reset->found || removed > 0;
 	reset->failed = reset->failed || result < 0;
 }
@@ -185,7 +184,6 @@ static void give_up(struct directory *dir)
 /* An agent that was killed has left them on the underlay's device. */
 static void reset_shortcuts(struct reset *reset)
 {
-	char words[LOG_WORDS_MAX];
 	struct netlink route = NETLINK_CLOSED;
 	struct err err = { 0 };
 	int result = netlink_open(&route, NETLINK_ROUTE, &err);
@@ -198,7 +196,7 @@ static void reset_shortcuts(struct reset *reset)
 			 "the tc filters of weft-fast -> removed; the qdisc clsact stays on the "
 			 "underlay, since other programs may use it");
 	if (result < 0)
-		log_line(reset->log, LOG_ERR, "%s -> run the reset again", log_words(words, &err));
+		log_line(reset->log, LOG_ERR, "%s -> run the reset again", ERR_TEXT(&err));
 	reset->found = reset->found || result > 0;
 	reset->failed = reset->failed || result < 0;
 }
@@ -277,14 +275,13 @@ static int watch_identity(const struct options *options, struct log *log)
 int agent_reset(const struct options *options, struct log *log)
 {
 	struct reset reset = { .options = options, .log = log, .claim = CLAIM_NONE };
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 	int code = EXIT_FAILURE;
 
 	if (options->reset == RESET_WATCH)
 		return watch_identity(options, log);
 	if (claim_take(&reset.claim, options, log, &err) < 0) {
-		log_line(reset.log, LOG_ERR, "%s -> %s", log_words(words, &err),
+		log_line(reset.log, LOG_ERR, "%s -> %s", ERR_TEXT(&err),
 			 err.code == EWOULDBLOCK ? "stop it first; nothing was removed"
 						 : "nothing was removed");
 	} else if (!is_needed(&reset)) {

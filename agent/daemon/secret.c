@@ -66,10 +66,10 @@ static int use_secret(struct agent *agent, struct bytes file, const char *name, 
 
 static void report_keys(struct agent *agent, const struct err *err, const char *decision)
 {
-	char words[LOG_WORDS_MAX], trouble[2 * LOG_WORDS_MAX] = "";
+	char trouble[2 * LOG_WORDS_MAX] = "";
 
 	if (err->code)
-		snprintf(trouble, sizeof(trouble), "%s -> %s", log_words(words, err), decision);
+		snprintf(trouble, sizeof(trouble), "%s -> %s", ERR_TEXT(err), decision);
 	agent_event(agent, &(struct event){ .type = EVENT_KEYS,
 					    .keys = { &agent->keyring.ids, trouble } });
 }
@@ -126,13 +126,12 @@ static int load_secret(struct agent *agent, const struct options *options, const
 
 static void load_saved_secret(struct agent *agent)
 {
-	char path[OPTIONS_PATH_MAX + sizeof("/" SAVED)], words[LOG_WORDS_MAX];
+	char path[OPTIONS_PATH_MAX + sizeof("/" SAVED)];
 	struct err err = { 0 };
 
 	snprintf(path, sizeof(path), "%s/" SAVED, agent->options->state);
 	if (load_secret(agent, agent->options, path, &err) < 0 && err.code != ENOENT)
-		log_line(agent->log, LOG_WARN, "%s -> waiting for weft-kube",
-			 log_words(words, &err));
+		log_line(agent->log, LOG_WARN, "%s -> waiting for weft-kube", ERR_TEXT(&err));
 }
 
 int agent_secret_read(struct agent *agent, struct err *err)

@@ -189,7 +189,6 @@ static int read_file(struct agent *agent, bool at_start, struct err *err)
 static void look_at_file(void *arg)
 {
 	struct agent *agent = arg;
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 	int result;
 
@@ -199,7 +198,7 @@ static void look_at_file(void *arg)
 	if (result < 0) {
 		snprintf(agent->seeds->file.trouble, sizeof(agent->seeds->file.trouble),
 			 "%s -> the old list stays in use, but weftd would not start again",
-			 log_words(words, &err));
+			 ERR_TEXT(&err));
 		log_line(agent->log, LOG_WARN, "%s", agent->seeds->file.trouble);
 	} else if (result > 0) {
 		agent->seeds->file.trouble[0] = '\0';
@@ -376,7 +375,6 @@ static void save_cache(void *arg)
 
 void agent_cache_read(struct agent *agent, struct peer_cache *ret)
 {
-	char words[LOG_WORDS_MAX];
 	struct bytes content = { 0 };
 	struct err err = { 0 };
 	int n = file_read(&agent->claim.state, CACHE, CACHE_BYTES, &content, &err);
@@ -384,8 +382,7 @@ void agent_cache_read(struct agent *agent, struct peer_cache *ret)
 	if (n == 0)
 		n = endpoints_decode(content, agent->settings.port, ret->at, PEER_CACHE_MAX, &err);
 	if (n < 0 && n != -ENOENT)
-		log_line(agent->log, LOG_INFO, "the cache of peers: %s -> ignored",
-			 log_words(words, &err));
+		log_line(agent->log, LOG_INFO, "the cache of peers: %s -> ignored", ERR_TEXT(&err));
 	ret->n = n < 0 ? 0 : (size_t)n;
 	agent->cache_ip_len = ret->n > 0 ? ret->at[0].ip_len : 0;
 	bytes_free(content);

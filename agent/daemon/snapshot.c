@@ -132,7 +132,6 @@ static void frame_written(void *arg)
 	struct agent *agent = arg;
 	struct agent_backup *backup = agent->backup;
 	const struct ledger *view = core_backup(agent->core);
-	char words[LOG_WORDS_MAX];
 
 	arena_done(&backup->arena);
 	if (agent->end != AGENT_GOES_ON)
@@ -144,7 +143,7 @@ static void frame_written(void *arg)
 	}
 	if (backup->err.code && !backup->failing)
 		log_line(agent->log, LOG_WARN, "%s -> the older backup stays; retrying",
-			 log_words(words, &backup->err));
+			 ERR_TEXT(&backup->err));
 	backup->failing = backup->err.code != 0;
 	if (backup->failing || !backup->last)
 		backup->version = 0;

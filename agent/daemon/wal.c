@@ -70,10 +70,9 @@ static int lose_file(struct agent *agent, enum store_file file, const struct err
 		     struct err *err)
 {
 	uint64_t number = agent->settings.incarnation;
-	char words[LOG_WORDS_MAX];
 
 	log_line(agent->log, LOG_ERR, "%s -> renamed to %s.lost-%llu, started without it",
-		 log_words(words, why), store_name(file), (unsigned long long)number);
+		 ERR_TEXT(why), store_name(file), (unsigned long long)number);
 	return store_lose(&agent->wal->store, file, number, err);
 }
 

@@ -55,7 +55,6 @@ static int find_namespace(struct options *options, struct err *err)
 static int run_kube(const struct options *options)
 {
 	const char *journal = getenv("JOURNAL_STREAM");
-	char words[LOG_WORDS_MAX];
 	struct err err = { 0 };
 	struct kube kube;
 	struct log log;
@@ -65,7 +64,7 @@ static int run_kube(const struct options *options)
 	log_line(&log, LOG_INFO, "weft-kube " WEFT_VERSION " on %s -> asking %s", options->node,
 		 options->url);
 	if (kube_init(&kube, options, &log, &err) < 0) {
-		log_line(&log, LOG_ERR, "%s -> not started", log_words(words, &err));
+		log_line(&log, LOG_ERR, "%s -> not started", ERR_TEXT(&err));
 		return EXIT_FAILURE;
 	}
 	over = kube_run(&kube);

@@ -29,11 +29,11 @@ static const struct {
 	[LOG_PEER] = { "peer", '5' }, [LOG_INFO] = { "info", '6' }, [LOG_DEBUG] = { "debug", '7' },
 };
 
-static int64_t now_ms(void)
+static int64_t now_ms(clockid_t clock)
 {
 	struct timespec now;
 
-	clock_gettime(CLOCK_MONOTONIC, &now);
+	clock_gettime(clock, &now);
 	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
@@ -41,7 +41,7 @@ void log_init(struct log *log, int fd, enum log_level level, enum log_style styl
 {
 	*log = (struct log){ .fd = fd, .level = level, .style = style };
 	for (int source = 0; source < LOG_SOURCE_COUNT; source++) {
-		log->buckets[source].at_ms = now_ms();
+		log->buckets[source].at_ms = now_ms(CLOCK_MONOTONIC);
 		log->buckets[source].tokens = limits[source].burst * LINE;
 	}
 }
@@ -84,26 +84,14 @@ static size_t put_prefix(const struct log *log, enum log_level level, char *line
 	return n < 0 ? 0 : (size_t)n;
 }
 
-/* Names come from outside: no character may move the cursor or start a new line. */
-static void disarm(char *text, size_t len)
-{
-	for (size_t i = 0; i < len; i++)
-		if ((unsigned char)text[i] < 0x20 || text[i] == 0x7f)
-			text[i] = '?';
-}
-
-static void print_line(struct log *log, enum log_level level, const char *format, va_list args)
-	__attribute__((format(printf, 3, 0)));
-
-static void print_line(struct log *log, enum log_level level, const char *format, va_list args)
+static void print_line(struct log *log, enum log_level level, const char *text)
 {
 	char line[LINE_MAX_BYTES];
-	size_t len = put_prefix(log, level, line, sizeof(line) / 2), room = sizeof(line) - 1 - len;
-	int n = vsnprintf(line + len, room, format, args);
+	size_t len = put_prefix(log, level, line, sizeof(line) / 2);
 
-	if (n > 0)
-		len += (size_t)n < room ? (size_t)n : room - 1;
-	disarm(line, len);
+	/* Names come from outside, so no character may move the cursor or start a new line. */
+	for (; *text && len < sizeof(line) - 2; text++)
+		line[len++] = (unsigned char)*text < 0x20 || *text == 0x7f ? '?' : *text;
 	line[len++] = '\n';
 	log->lines[level]++;
 	/* One write per line keeps lines of threads and processes apart. A failure cannot be
@@ -114,45 +102,14 @@ static void print_line(struct log *log, enum log_level level, const char *format
 
 static void keep_line(struct log *log, enum log_level level, bool of_nodes, const char *text)
 {
-	struct timespec now;
-
 	if (!log->event_ring)
 		return;
-	clock_gettime(CLOCK_BOOTTIME, &now);
-	event_ring_add(log->event_ring,
-		       (struct instant){ (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000 },
+	event_ring_add(log->event_ring, (struct instant){ now_ms(CLOCK_BOOTTIME) },
 		       level < LOG_WARN     ? EVENT_RING_ERR
 		       : level == LOG_WARN  ? EVENT_RING_WARN
 		       : level == LOG_DEBUG ? EVENT_RING_NEWS
 					    : EVENT_RING_INFO,
 		       of_nodes, text);
-}
-
-static void keep_trouble(struct log *log, enum log_level level, const char *format, va_list args)
-	__attribute__((format(printf, 3, 0)));
-
-static void keep_trouble(struct log *log, enum log_level level, const char *format, va_list args)
-{
-	char text[LINE_MAX_BYTES];
-
-	if (level > LOG_WARN)
-		return;
-	(void)vsnprintf(text, sizeof(text), format, args);
-	keep_line(log, level, false, text);
-}
-
-void log_line(struct log *log, enum log_level level, const char *format, ...)
-{
-	va_list args;
-
-	va_start(args, format);
-	keep_trouble(log, level, format, args);
-	va_end(args);
-	if (level > log->level)
-		return;
-	va_start(args, format);
-	print_line(log, level, format, args);
-	va_end(args);
 }
 
 void log_notice(struct log *log, const char *format, ...)
@@ -169,7 +126,7 @@ void log_notice(struct log *log, const char *format, ...)
 
 static void refill(struct log_bucket *bucket, enum log_source source)
 {
-	int64_t at_ms = now_ms();
+	int64_t at_ms = now_ms(CLOCK_MONOTONIC);
 
 	bucket->tokens += (at_ms - bucket->at_ms) * limits[source].per_second;
 	if (bucket->tokens > limits[source].burst * LINE)
@@ -211,26 +168,25 @@ static bool may_print(struct log *log, enum log_source source)
 void log_limited(struct log *log, enum log_source source, enum log_level level, const char *format,
 		 ...)
 {
+	char text[LINE_MAX_BYTES];
 	va_list args;
 
-	va_start(args, format);
-	keep_trouble(log, level, format, args);
-	va_end(args);
-	if (level > log->level || !may_print(log, source))
+	if (level > LOG_WARN && level > log->level)
 		return;
 	va_start(args, format);
-	print_line(log, level, format, args);
+	(void)vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
+	if (level <= LOG_WARN)
+		keep_line(log, level, false, text);
+	if (level <= log->level && may_print(log, source))
+		print_line(log, level, text);
 }
 
 void log_of_nodes(struct log *log, enum log_source source, enum log_level level, const char *text)
 {
-	struct event_ring *event_ring = log->event_ring;
-
 	keep_line(log, level, true, text);
-	log->event_ring = NULL; /* it has the line */
-	log_limited(log, source, level, "%s", text);
-	log->event_ring = event_ring;
+	if (level <= log->level && may_print(log, source))
+		print_line(log, level, text);
 }
 
 void log_flush(struct log *log)

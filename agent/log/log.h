@@ -57,10 +57,10 @@ void log_init(struct log *log, int fd, enum log_level level, enum log_style styl
 /* LOG_JOURNAL if fd is journald's, which it says in $JOURNAL_STREAM (device:inode, may be NULL). */
 enum log_style log_style_for(int fd, const char *journal_stream);
 
-void log_line(struct log *log, enum log_level level, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
 void log_limited(struct log *log, enum log_source source, enum log_level level, const char *format,
 		 ...) __attribute__((format(printf, 4, 5)));
+/* Logs a line without a rate limit. */
+#define log_line(log, level, ...) log_limited(log, LOG_OURS, level, __VA_ARGS__)
 
 /* A start or a recovery: printed as LOG_INFO, and kept in the event ring. */
 void log_notice(struct log *log, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -78,3 +78,5 @@ int log_parse_level(const char *text, enum log_level *ret, struct err *err);
 /* Appends the errno's own words to the error's text if they add something. Returns buf. */
 enum { LOG_WORDS_MAX = sizeof(((struct err *)0)->text) + 64 };
 const char *log_words(char buf[static LOG_WORDS_MAX], const struct err *err);
+/* The result is valid until the end of the enclosing block. */
+#define ERR_TEXT(err) log_words((char[LOG_WORDS_MAX]){ 0 }, err)

@@ -94,23 +94,13 @@ static int write_conflist(struct agent *agent, const char *name, const char *net
 {
 	struct cni_conflist list = { .network = network,
 				     .newest = agent->options->cni_status,
-				     .portmap = portmap };
+				     .portmap = portmap,
+				     .bandwidth = agent->options->bandwidth,
+				     .annotations = agent->options->pod_annotations };
 	SCOPED_ARENA(arena);
-	const char *text;
-	int result;
 
-	if (agent->options->bandwidth)
-		cni_conflist_declare(&list, "bandwidth");
-	cni_conflist_declare(&list, "ips");
-	cni_conflist_declare(&list, "mac");
-	if (agent->options->pod_annotations)
-		cni_conflist_declare(&list, CNI_ANNOTATIONS);
-	if (!portmap)
-		cni_conflist_declare(&list, "portMappings");
-	text = cni_conflist(&list, &arena);
-	result = cni_host_configure(agent->options->cni_conf_dir, name,
-				    (struct bytes){ (const uint8_t *)text, strlen(text) }, err);
-	return result;
+	return cni_host_configure(agent->options->cni_conf_dir, name,
+				  bytes_of(cni_conflist(&list, &arena)), err);
 }
 
 /* `weftctl migrate` makes and removes the second file; we only keep it up to date. */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "wire/cni/cni.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 
@@ -199,14 +198,6 @@ static void decode_wishes(const cJSON *config, struct cni_config *ret)
 	note_wish(json_member(annotations, "weft/mac"), ret->annotated.mac);
 }
 
-static bool decode_caps(const cJSON *config, struct arena *arena, struct cni_config *ret,
-			struct cni_problem *problem)
-{
-	ret->caps.network = arena_strdup(arena, ret->name);
-	return check_add(config, problem) && cni_rates_decode(config, &ret->caps, problem) &&
-	       cni_ports_decode(config, arena, &ret->caps, problem);
-}
-
 static bool decode_for_verb(const cJSON *config, enum cni_verb verb, const char *ifname,
 			    struct arena *arena, struct cni_config *ret,
 			    struct cni_problem *problem)
@@ -216,7 +207,10 @@ static bool decode_for_verb(const cJSON *config, enum cni_verb verb, const char 
 		decode_wishes(config, ret);
 		ret->declares_ports = cJSON_IsTrue(
 			json_member(json_member(config, "capabilities"), "portMappings"));
-		return decode_caps(config, arena, ret, problem) &&
+		ret->caps.network = arena_strdup(arena, ret->name);
+		return check_add(config, problem) &&
+		       cni_rates_decode(config, &ret->caps, problem) &&
+		       cni_ports_decode(config, arena, &ret->caps, problem) &&
 		       cni_take_network(config, ret, problem);
 	case CNI_CHECK:
 		return cni_take_previous(config, ifname, &ret->previous, problem);
@@ -374,107 +368,64 @@ bool cni_read_wishes(const struct cni_config *config, const char *args, struct p
 
 /* ---- result and error */
 
-static void add_member(cJSON *object, const char *name, cJSON *value)
+static void add_interface(cJSON *list, const struct cni_result *result, const char *name,
+			  const struct mac *mac, const char *sandbox)
 {
-	bool added = cJSON_AddItemToObject(object, name, value);
+	cJSON *json = json_add_object(list, NULL);
 
-	assert(added); /* out of memory otherwise */
-}
-
-static void append(cJSON *array, cJSON *value)
-{
-	bool added = cJSON_AddItemToArray(array, value);
-
-	assert(added);
-}
-
-static void add_string(cJSON *object, const char *name, const char *text)
-{
-	add_member(object, name, cJSON_CreateString(text));
-}
-
-static cJSON *interface(const struct cni_result *result, const char *name, const struct mac *mac,
-			const char *sandbox)
-{
-	cJSON *json = cJSON_CreateObject();
-
-	add_string(json, "name", name);
-	add_string(json, "mac", text_mac(TEXT_BUF(MAC), mac->b));
+	json_add_string(json, "name", name);
+	json_add_string(json, "mac", text_mac(TEXT_BUF(MAC), mac->b));
 	if (strcmp(result->version, "1.1.0") == 0)
-		add_member(json, "mtu", cJSON_CreateNumber(result->mtu));
+		json_add(json, "mtu", cJSON_CreateNumber(result->mtu));
 	if (sandbox)
-		add_string(json, "sandbox", sandbox);
-	return json;
+		json_add_string(json, "sandbox", sandbox);
 }
 
 enum { POD_INTERFACE = 1 }; /* its place below; one that is not there ends containerd */
 
-static cJSON *interfaces(const struct cni_result *result)
-{
-	cJSON *list = cJSON_CreateArray();
-
-	append(list, interface(result, result->host_if, &result->host_mac, NULL));
-	append(list, interface(result, result->pod_if, &result->pod_mac, result->netns));
-	return list;
-}
-
 static void add_ip(cJSON *list, const struct cni_result *result, struct ip ip, struct ip gateway)
 {
-	cJSON *json = cJSON_CreateObject();
+	cJSON *json = json_add_object(list, NULL);
 	char address[TEXT_IP_MAX + sizeof("/128")];
 
 	(void)snprintf(address, sizeof(address), "%s/%s", text_ip(TEXT_BUF(IP), ip.b, ip.len),
 		       ip.len == 4 ? "32" : "128");
 	if (*result->version == '0') /* from 1.0.0 on the address itself says so */
-		add_string(json, "version", ip.len == 4 ? "4" : "6");
-	add_string(json, "address", address);
-	add_string(json, "gateway", text_ip(TEXT_BUF(IP), gateway.b, gateway.len));
-	add_member(json, "interface", cJSON_CreateNumber(POD_INTERFACE));
-	append(list, json);
-}
-
-/* IPv4 comes first: runtimes take the first address as the pod's primary one. */
-static cJSON *ips(const struct cni_result *result)
-{
-	cJSON *list = cJSON_CreateArray();
-
-	add_ip(list, result, ip_from4(result->ip), ip_from4(result->gateway));
-	if (result->ip6.len)
-		add_ip(list, result, result->ip6, ip6_link_local(result->gateway));
-	return list;
+		json_add_string(json, "version", ip.len == 4 ? "4" : "6");
+	json_add_string(json, "address", address);
+	json_add_string(json, "gateway", text_ip(TEXT_BUF(IP), gateway.b, gateway.len));
+	json_add(json, "interface", cJSON_CreateNumber(POD_INTERFACE));
 }
 
 static void add_route(cJSON *list, struct ip_prefix to, struct ip gateway)
 {
-	cJSON *route = cJSON_CreateObject();
+	cJSON *route = json_add_object(list, NULL);
 	char dst[TEXT_IP_MAX + sizeof("/128")];
 
 	(void)snprintf(dst, sizeof(dst), "%s/%u", text_ip(TEXT_BUF(IP), to.ip.b, gateway.len),
 		       to.len);
-	add_string(route, "dst", dst);
-	add_string(route, "gw", text_ip(TEXT_BUF(IP), gateway.b, gateway.len));
-	append(list, route);
-}
-
-static cJSON *routes(const struct cni_result *result)
-{
-	cJSON *list = cJSON_CreateArray();
-
-	add_route(list, result->range, ip_from4(result->gateway));
-	if (result->ip6.len)
-		add_route(list, result->range6, ip6_link_local(result->gateway));
-	return list;
+	json_add_string(route, "dst", dst);
+	json_add_string(route, "gw", text_ip(TEXT_BUF(IP), gateway.b, gateway.len));
 }
 
 const char *cni_result_encode(const struct cni_result *result, struct arena *arena)
 {
-	cJSON *json = cJSON_CreateObject();
+	cJSON *json = cJSON_CreateObject(), *interfaces, *ips, *routes;
 
-	add_string(json, "cniVersion", result->version);
-	add_member(json, "interfaces", interfaces(result));
-	add_member(json, "ips", ips(result));
-	add_member(json, "routes", routes(result));
-	add_member(json, "dns", cJSON_CreateRaw(result->dns && *result->dns ? result->dns : "{}"));
+	json_add_string(json, "cniVersion", result->version);
+	interfaces = json_add(json, "interfaces", cJSON_CreateArray());
+	ips = json_add(json, "ips", cJSON_CreateArray());
+	routes = json_add(json, "routes", cJSON_CreateArray());
+	add_interface(interfaces, result, result->host_if, &result->host_mac, NULL);
+	add_interface(interfaces, result, result->pod_if, &result->pod_mac, result->netns);
+	/* IPv4 comes first, because runtimes use the first address as the pod's primary one. */
+	add_ip(ips, result, ip_from4(result->ip), ip_from4(result->gateway));
+	add_route(routes, result->range, ip_from4(result->gateway));
+	if (result->ip6.len) {
+		add_ip(ips, result, result->ip6, ip6_link_local(result->gateway));
+		add_route(routes, result->range6, ip6_link_local(result->gateway));
+	}
+	json_add(json, "dns", cJSON_CreateRaw(result->dns && *result->dns ? result->dns : "{}"));
 	return json_print(json, arena);
 }
 
@@ -483,11 +434,11 @@ const char *cni_error_encode(const char *version, unsigned code, const char *tex
 {
 	cJSON *json = cJSON_CreateObject();
 
-	add_string(json, "cniVersion", *version ? version : CNI_VERSION_NEWEST);
-	add_member(json, "code", cJSON_CreateNumber(code));
-	add_string(json, "msg", text);
+	json_add_string(json, "cniVersion", *version ? version : CNI_VERSION_NEWEST);
+	json_add(json, "code", cJSON_CreateNumber(code));
+	json_add_string(json, "msg", text);
 	if (*details)
-		add_string(json, "details", details);
+		json_add_string(json, "details", details);
 	return json_print(json, arena);
 }
 
@@ -513,32 +464,19 @@ void cni_avoid_swallowed_words(char *text)
 
 /* ---- the configuration file that we install */
 
-void cni_conflist_declare(struct cni_conflist *list, const char *capability)
-{
-	assert(list->n_capabilities < CNI_CAPABILITIES_MAX);
-	list->capabilities[list->n_capabilities++] = capability;
-}
-
-static const char *plugin_entry(const char *type, size_t n, const char *const *capabilities,
-				struct arena *arena)
-{
-	const char *text = arena_printf(arena, "    { \"type\": \"%s\"", type);
-
-	for (size_t i = 0; i < n; i++)
-		text = arena_printf(arena, "%s,%s \"%s\": true", text,
-				    i == 0 ? "\n      \"capabilities\": {" : "", capabilities[i]);
-	return arena_printf(arena, "%s%s }", text, n > 0 ? " }" : "");
-}
-
 const char *cni_conflist(const struct cni_conflist *list, struct arena *arena)
 {
-	static const char *const of_portmap[] = { "portMappings" };
-	const char *plugins = plugin_entry("weft", list->n_capabilities, list->capabilities, arena);
-	bool newest = list->newest && !list->portmap; /* before 1.6 it refuses CNI 1.1.0 */
+	static const char portmap[] = ",\n    { \"type\": \"portmap\",\n"
+				      "      \"capabilities\": { \"portMappings\": true } }";
+	const char *plugins = arena_printf(
+		arena,
+		"    { \"type\": \"weft\",\n"
+		"      \"capabilities\": { %s\"ips\": true, \"mac\": true%s%s } }%s",
+		list->bandwidth ? "\"bandwidth\": true, " : "",
+		list->annotations ? ", \"" CNI_ANNOTATIONS "\": true" : "",
+		list->portmap ? "" : ", \"portMappings\": true", list->portmap ? portmap : "");
+	bool newest = list->newest && !list->portmap; /* portmap before 1.6 rejects CNI 1.1.0 */
 
-	if (list->portmap)
-		plugins = arena_printf(arena, "%s,\n%s", plugins,
-				       plugin_entry("portmap", 1, of_portmap, arena));
 	/* Every runtime that is still maintained speaks 1.0.0. portmap's CHECK looks for IPv6 rules
 	 * of a pod without IPv6 (containernetworking/plugins, issue 819). */
 	return arena_printf(arena,

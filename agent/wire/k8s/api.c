@@ -57,6 +57,12 @@ static int decode_word(struct bytes value, const char *field, char *ret, size_t 
 				 max);
 }
 
+static int decode_version(struct bytes metadata, char *ret, struct err *err)
+{
+	return decode_word(json_cut_field(metadata, "resourceVersion"), "metadata.resourceVersion",
+			   ret, KUBE_VERSION_MAX, err);
+}
+
 /* For people to read; what is too long is cut. */
 static void take_text(struct bytes value, char *ret, size_t max)
 {
@@ -111,13 +117,11 @@ static void find_addresses(struct bytes addresses, struct kube_item *ret)
 	if (!json_cut_begin(&cut, addresses, '['))
 		return;
 	while (json_cut_element(&cut, &one)) {
-		struct json_field fields[] = { { .name = "type" }, { .name = "address" } };
 		cJSON *address;
 
-		if (!json_cut_fields(one, fields, 2) ||
-		    !bytes_are(fields[0].value, "\"InternalIP\""))
+		if (!bytes_are(json_cut_field(one, "type"), "\"InternalIP\""))
 			continue;
-		address = parse(fields[1].value);
+		address = parse(json_cut_field(one, "address"));
 		if (ret->address == 0)
 			(void)text_parse_ip4(string_of(address), &ret->address, NULL);
 		has_six = has_six || text_parse_ip6(string_of(address), ret->address6, NULL) == 0;
@@ -130,19 +134,14 @@ static void find_network(struct bytes conditions, struct kube_item *ret)
 	struct bytes one;
 	struct json_cut cut;
 
-	ret->network_up = ret->network_ours = false;
 	if (!json_cut_begin(&cut, conditions, '['))
 		return;
 	while (json_cut_element(&cut, &one)) {
-		struct json_field fields[] = { { .name = "type" },
-					       { .name = "status" },
-					       { .name = "reason" } };
-
-		if (!json_cut_fields(one, fields, 3) ||
-		    !bytes_are(fields[0].value, "\"" NETWORK_TYPE "\""))
+		if (!bytes_are(json_cut_field(one, "type"), "\"" NETWORK_TYPE "\""))
 			continue;
-		ret->network_up = bytes_are(fields[1].value, "\"False\"");
-		ret->network_ours = bytes_are(fields[2].value, "\"" NETWORK_REASON "\"");
+		ret->network_up = bytes_are(json_cut_field(one, "status"), "\"False\"");
+		ret->network_ours =
+			bytes_are(json_cut_field(one, "reason"), "\"" NETWORK_REASON "\"");
 	}
 }
 
@@ -216,16 +215,14 @@ int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err)
 
 static int decode_page_metadata(struct bytes json, struct kube_page *ret, struct err *err)
 {
-	struct json_field metadata[] = { { .name = "resourceVersion" }, { .name = "continue" } };
-	struct bytes next;
-	int result = cut_object(json, "metadata", metadata, 2, err);
+	struct json_field next = { .name = "continue" };
+	int result = cut_object(json, "metadata", &next, 1, err);
 
 	if (result == 0)
-		result = decode_word(metadata[0].value, "metadata.resourceVersion", ret->version,
-				     KUBE_VERSION_MAX, err);
-	next = metadata[1].value;
-	if (result == 0 && next.len > 0 && !bytes_are(next, "\"\""))
-		result = decode_word(next, "metadata.continue", ret->next, KUBE_NEXT_MAX, err);
+		result = decode_version(json, ret->version, err);
+	if (result == 0 && next.value.len > 0 && !bytes_are(next.value, "\"\""))
+		result =
+			decode_word(next.value, "metadata.continue", ret->next, KUBE_NEXT_MAX, err);
 	return result;
 }
 
@@ -313,16 +310,6 @@ int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *e
 
 /* ---- a watch */
 
-static int decode_bookmark(struct bytes metadata, struct kube_event *ret, struct err *err)
-{
-	struct json_field version = { .name = "resourceVersion" };
-
-	ret->type = KUBE_EVENT_BOOKMARK;
-	(void)json_cut_fields(metadata, &version, 1);
-	return decode_word(version.value, "metadata.resourceVersion", ret->item.version,
-			   KUBE_VERSION_MAX, err);
-}
-
 static int decode_event(enum kube_resource resource, struct bytes type, struct bytes json,
 			struct arena *arena, struct kube_event *ret, struct err *err)
 {
@@ -335,8 +322,10 @@ static int decode_event(enum kube_resource resource, struct bytes type, struct b
 	(void)json_cut_fields(json, object, 2);
 	if (expect_kind(object[0].value, "object.kind", resource, "", err) < 0)
 		return -EBADMSG;
-	if (bytes_are(type, "\"BOOKMARK\""))
-		return decode_bookmark(object[1].value, ret, err);
+	if (bytes_are(type, "\"BOOKMARK\"")) {
+		ret->type = KUBE_EVENT_BOOKMARK;
+		return decode_version(object[1].value, ret->item.version, err);
+	}
 	if (bytes_are(type, "\"DELETED\""))
 		ret->type = KUBE_EVENT_DELETED;
 	else if (!bytes_are(type, "\"ADDED\"") && !bytes_are(type, "\"MODIFIED\""))
@@ -384,8 +373,7 @@ int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_store
 		  ret->head, KUBE_HEAD_MAX);
 	ret->value = decode_base64(json_cut_field(object[1].value, "ledger"), arena);
 	take_text(json_cut_field(object[2].value, "holderIdentity"), ret->holder, KUBE_NAME_MAX);
-	return decode_word(json_cut_field(object[0].value, "resourceVersion"),
-			   "metadata.resourceVersion", ret->version, KUBE_VERSION_MAX, err);
+	return decode_version(object[0].value, ret->version, err);
 }
 
 /* ---- a TokenReview */
@@ -443,39 +431,24 @@ int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *e
 
 /* ---- what is written */
 
-static cJSON *add_object(cJSON *to, const char *name)
-{
-	cJSON *object = cJSON_AddObjectToObject(to, name);
-
-	assert(object); /* out of memory otherwise */
-	return object;
-}
-
-static void add_string(cJSON *to, const char *name, const char *text)
-{
-	cJSON *added = cJSON_AddStringToObject(to, name, text);
-
-	assert(added);
-}
-
 static cJSON *begin_object(const char *api, const char *kind)
 {
 	cJSON *json = cJSON_CreateObject();
 
-	add_string(json, "apiVersion", api);
-	add_string(json, "kind", kind);
+	json_add_string(json, "apiVersion", api);
+	json_add_string(json, "kind", kind);
 	return json;
 }
 
 static cJSON *add_metadata(cJSON *to, const char *namespace, const char *name, const char *replaces)
 {
-	cJSON *metadata = add_object(to, "metadata");
+	cJSON *metadata = json_add_object(to, "metadata");
 
-	add_string(metadata, "name", name);
-	add_string(metadata, "namespace", namespace);
+	json_add_string(metadata, "name", name);
+	json_add_string(metadata, "namespace", namespace);
 	if (*replaces)
-		add_string(metadata, "resourceVersion", replaces);
-	add_string(add_object(metadata, "labels"), "app.kubernetes.io/name", "weft");
+		json_add_string(metadata, "resourceVersion", replaces);
+	json_add_string(json_add_object(metadata, "labels"), "app.kubernetes.io/name", "weft");
 	return metadata;
 }
 
@@ -487,9 +460,9 @@ const char *kube_ledger_encode(const char *namespace, const char *replaces, cons
 	size_t size = sodium_base64_encoded_len(value.len, BASE64);
 	char *text = arena_alloc(arena, size);
 
-	add_string(add_object(metadata, "annotations"), HEAD_ANNOTATION, head);
+	json_add_string(json_add_object(metadata, "annotations"), HEAD_ANNOTATION, head);
 	sodium_bin2base64(text, size, value.data, value.len, BASE64);
-	add_string(add_object(json, "binaryData"), "ledger", text);
+	json_add_string(json_add_object(json, "binaryData"), "ledger", text);
 	return json_print(json, arena);
 }
 
@@ -497,25 +470,22 @@ const char *kube_lease_encode(const char *namespace, const char *replaces, const
 			      const char *now, struct arena *arena)
 {
 	cJSON *json = begin_object("coordination.k8s.io/v1", "Lease");
-	cJSON *spec = add_object(json, "spec");
-	cJSON *added = cJSON_AddNumberToObject(spec, "leaseDurationSeconds",
-					       (double)LEASE_DURATION_MS / 1e3);
+	cJSON *spec = json_add_object(json, "spec");
 
-	assert(added);
+	json_add(spec, "leaseDurationSeconds", cJSON_CreateNumber((double)LEASE_DURATION_MS / 1e3));
 	add_metadata(json, namespace, KUBE_LEASE, replaces);
-	add_string(spec, "holderIdentity", holder);
-	add_string(spec, "renewTime", now);
+	json_add_string(spec, "holderIdentity", holder);
+	json_add_string(spec, "renewTime", now);
 	return json_print(json, arena);
 }
 
 const char *kube_review_encode(const char *token, struct arena *arena)
 {
 	cJSON *json = begin_object("authentication.k8s.io/v1", "TokenReview");
-	cJSON *spec = add_object(json, "spec");
-	cJSON *added = cJSON_AddRawToObject(spec, "audiences", "[\"" AUDIENCE "\"]");
+	cJSON *spec = json_add_object(json, "spec");
 
-	assert(added);
-	add_string(spec, "token", token);
+	json_add_string(json_add(spec, "audiences", cJSON_CreateArray()), NULL, AUDIENCE);
+	json_add_string(spec, "token", token);
 	return json_print(json, arena);
 }
 
@@ -527,8 +497,8 @@ const char *kube_secret_encode(const char *namespace, const char *name,
 
 	sodium_bin2base64(text, sizeof(text), secret->data, secret->len, BASE64);
 	add_metadata(json, namespace, name, "");
-	add_string(json, "type", "Opaque");
-	add_string(add_object(json, "data"), "secret", text);
+	json_add_string(json, "type", "Opaque");
+	json_add_string(json_add_object(json, "data"), "secret", text);
 	return json_print(json, arena);
 }
 
@@ -545,30 +515,28 @@ const char *kube_time_encode(int64_t wall_s, char buf[static 32])
 const char *kube_notice_encode(const char *name, const char *node, const char *uid,
 			       const char *text, const char *now, struct arena *arena)
 {
-	cJSON *json = begin_object("v1", "Event"), *about = add_object(json, "involvedObject");
+	cJSON *json = begin_object("v1", "Event"), *about = json_add_object(json, "involvedObject");
 
 	add_metadata(json, "default", name, "");
-	add_string(about, "apiVersion", "v1");
-	add_string(about, "kind", "Node");
-	add_string(about, "name", node);
-	add_string(about, "uid", uid);
-	add_string(add_object(json, "source"), "component", "weft");
-	add_string(json, "type", "Warning");
-	add_string(json, "reason", "PodAddressLost");
-	add_string(json, "message", text);
-	add_string(json, "firstTimestamp", now);
-	add_string(json, "lastTimestamp", now);
+	json_add_string(about, "apiVersion", "v1");
+	json_add_string(about, "kind", "Node");
+	json_add_string(about, "name", node);
+	json_add_string(about, "uid", uid);
+	json_add_string(json_add_object(json, "source"), "component", "weft");
+	json_add_string(json, "type", "Warning");
+	json_add_string(json, "reason", "PodAddressLost");
+	json_add_string(json, "message", text);
+	json_add_string(json, "firstTimestamp", now);
+	json_add_string(json, "lastTimestamp", now);
 	return json_print(json, arena);
 }
 
 static cJSON *add_condition(cJSON *patch)
 {
-	cJSON *conditions = cJSON_AddArrayToObject(add_object(patch, "status"), "conditions"),
-	      *condition = cJSON_CreateObject();
-	bool added = cJSON_AddItemToArray(conditions, condition);
+	cJSON *list = json_add(json_add_object(patch, "status"), "conditions", cJSON_CreateArray());
+	cJSON *condition = json_add_object(list, NULL);
 
-	assert(added);
-	add_string(condition, "type", NETWORK_TYPE);
+	json_add_string(condition, "type", NETWORK_TYPE);
 	return condition;
 }
 
@@ -576,11 +544,11 @@ const char *kube_network_up_encode(const char *now, struct arena *arena)
 {
 	cJSON *json = cJSON_CreateObject(), *condition = add_condition(json);
 
-	add_string(condition, "status", "False");
-	add_string(condition, "reason", NETWORK_REASON);
-	add_string(condition, "message", "Weft gives pods of this node their addresses");
-	add_string(condition, "lastHeartbeatTime", now);
-	add_string(condition, "lastTransitionTime", now);
+	json_add_string(condition, "status", "False");
+	json_add_string(condition, "reason", NETWORK_REASON);
+	json_add_string(condition, "message", "Weft gives pods of this node their addresses");
+	json_add_string(condition, "lastHeartbeatTime", now);
+	json_add_string(condition, "lastTransitionTime", now);
 	return json_print(json, arena);
 }
 
@@ -588,8 +556,8 @@ const char *kube_network_gone_encode(const char *version, struct arena *arena)
 {
 	cJSON *json = cJSON_CreateObject();
 
-	add_string(add_object(json, "metadata"), "resourceVersion", version);
-	add_string(add_condition(json), "$patch", "delete");
+	json_add_string(json_add_object(json, "metadata"), "resourceVersion", version);
+	json_add_string(add_condition(json), "$patch", "delete");
 	return json_print(json, arena);
 }
 

@@ -255,14 +255,11 @@ enum { PART_BYTES_MAX = 16 << 10 };
 static void copy_members(struct bytes object, const char *const *names, cJSON *to)
 {
 	for (; *names; names++) {
-		struct json_field field = { .name = *names };
-		cJSON *value = NULL;
+		struct bytes text = json_cut_field(object, *names);
+		cJSON *value = text.len <= PART_BYTES_MAX ? json_parse(text, NULL) : NULL;
 
-		if (!json_cut_fields(object, &field, 1) || field.value.len == 0)
-			continue;
-		if (field.value.len <= PART_BYTES_MAX)
-			value = json_parse(field.value, NULL);
-		cJSON_AddItemToObject(to, *names, value ? value : cJSON_CreateFalse());
+		if (text.len > 0)
+			cJSON_AddItemToObject(to, *names, value ? value : cJSON_CreateFalse());
 	}
 }
 

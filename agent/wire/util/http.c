@@ -4,16 +4,6 @@
 #include <assert.h>
 #include <strings.h>
 
-static bool decode_word(struct bytes *from, const char *word)
-{
-	size_t len = strlen(word);
-
-	if (from->len < len || memcmp(from->data, word, len) != 0)
-		return false;
-	*from = (struct bytes){ from->data + len, from->len - len };
-	return true;
-}
-
 /* The first line without its end; empty if it has a character that no request line may have. */
 static struct bytes first_line(struct bytes head)
 {
@@ -26,39 +16,18 @@ static struct bytes first_line(struct bytes head)
 	return line;
 }
 
-/* The path, without a query. False: this is no request line. */
-static bool split_path(struct bytes *line, struct bytes *ret_path)
-{
-	const uint8_t *end = memchr(line->data, ' ', line->len), *query;
-	struct bytes path = { line->data, end ? (size_t)(end - line->data) : 0 };
-
-	if (!end || path.len == 0 || path.data[0] != '/')
-		return false;
-	*line = (struct bytes){ end, line->len - path.len };
-	query = memchr(path.data, '?', path.len);
-	if (query)
-		path.len = (size_t)(query - path.data);
-	*ret_path = path;
-	return true;
-}
-
 enum http_asked http_decode(struct bytes head, bool *ret_body)
 {
-	struct bytes line = first_line(head), path;
-	bool get = decode_word(&line, "GET "), only_head = !get && decode_word(&line, "HEAD ");
-	const uint8_t *method_end;
+	struct reader line = reader_of(first_line(head));
+	struct bytes method = reader_until(&line, ' ');
+	struct reader target = reader_of(reader_until(&line, ' '));
+	struct bytes path = reader_until(&target, '?');
 
-	*ret_body = !only_head;
-	if (!get && !only_head) {
-		method_end = line.len ? memchr(line.data, ' ', line.len) : NULL;
-		if (!method_end || method_end == line.data)
-			return HTTP_GARBAGE;
-		line = (struct bytes){ method_end + 1,
-				       line.len - (size_t)(method_end + 1 - line.data) };
-	}
-	if (!split_path(&line, &path) || !decode_word(&line, " HTTP/1.") || line.len != 1)
+	*ret_body = !bytes_are(method, "HEAD") || head.data[method.len] != ' ';
+	if (method.len == 0 || path.len == 0 || path.data[0] != '/' ||
+	    !bytes_are(reader_bytes(&line, strlen("HTTP/1.")), "HTTP/1.") || line.left != 1)
 		return HTTP_GARBAGE;
-	if (!get && !only_head)
+	if (!bytes_are(method, "GET") && !bytes_are(method, "HEAD"))
 		return HTTP_NOT_GET;
 	return bytes_are(path, "/readyz")    ? HTTP_READYZ
 	       : bytes_are(path, "/healthz") ? HTTP_HEALTHZ

@@ -1,11 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "wire/util/json.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <strings.h>
 
+static void skip_bytes(struct bytes *text, size_t len)
+{
+	text->data += len;
+	text->len -= len;
+}
+
+/* -1 at the end. */
+static int peek(const struct bytes *text)
+{
+	return text->len > 0 ? *text->data : -1;
+}
+
+static void skip_space(struct bytes *text)
+{
+	while (peek(text) == ' ' || peek(text) == '\t' || peek(text) == '\n' || peek(text) == '\r')
+		skip_bytes(text, 1);
+}
+
+static bool accept_byte(struct bytes *text, char expected)
+{
+	if (peek(text) != expected)
+		return false;
+	skip_bytes(text, 1);
+	return true;
+}
+
 struct check {
-	const uint8_t *begin, *at, *end;
+	struct bytes rest;
+	size_t len; /* of the whole text */
 	size_t n_values;
 	struct err *err;
 };
@@ -14,45 +42,15 @@ static bool check_value(struct check *c, unsigned depth);
 
 static bool refuse_json(struct check *c, const char *what)
 {
-	err_refuse(c->err, EBADMSG, "%s at byte %zu", what, (size_t)(c->at - c->begin));
+	err_refuse(c->err, EBADMSG, "%s at byte %zu", what, c->len - c->rest.len);
 	return false;
 }
 
 /* It may well be JSON. */
 static bool refuse_beyond_limits(struct check *c, const char *what)
 {
-	err_refuse(c->err, E2BIG, "%s at byte %zu", what, (size_t)(c->at - c->begin));
+	err_refuse(c->err, E2BIG, "%s at byte %zu", what, c->len - c->rest.len);
 	return false;
-}
-
-/* -1 at the end. */
-static int peek(const struct check *c)
-{
-	return c->at < c->end ? *c->at : -1;
-}
-
-static bool take_byte(struct check *c, char expected)
-{
-	if (peek(c) != expected)
-		return false;
-	c->at++;
-	return true;
-}
-
-static void skip_space(struct check *c)
-{
-	while (peek(c) == ' ' || peek(c) == '\t' || peek(c) == '\n' || peek(c) == '\r')
-		c->at++;
-}
-
-static bool is_digit(int byte)
-{
-	return byte >= '0' && byte <= '9';
-}
-
-static bool is_hex(int byte)
-{
-	return is_digit(byte) || (byte >= 'a' && byte <= 'f') || (byte >= 'A' && byte <= 'F');
 }
 
 /* \u0000 is JSON, but no C string holds it. */
@@ -61,10 +59,10 @@ static bool check_unicode_escape(struct check *c)
 	bool zero = true;
 
 	for (int i = 0; i < 4; i++) {
-		if (!is_hex(peek(c)))
+		if (!isxdigit(peek(&c->rest)))
 			return refuse_json(c, "an invalid escape");
-		zero = zero && *c->at == '0';
-		c->at++;
+		zero = zero && peek(&c->rest) == '0';
+		skip_bytes(&c->rest, 1);
 	}
 	return !zero || refuse_beyond_limits(c, "a \\u0000");
 }
@@ -72,28 +70,27 @@ static bool check_unicode_escape(struct check *c)
 static bool check_escape(struct check *c)
 {
 	static const char letters[] = "\"\\/bfnrt";
-	int letter = peek(c);
+	int letter = peek(&c->rest);
 
-	if (letter == 'u') {
-		c->at++;
+	if (accept_byte(&c->rest, 'u'))
 		return check_unicode_escape(c);
-	}
 	if (letter <= 0 || !strchr(letters, letter))
 		return refuse_json(c, "an invalid escape");
-	c->at++;
+	skip_bytes(&c->rest, 1);
 	return true;
 }
 
 static bool check_string(struct check *c)
 {
-	if (!take_byte(c, '"'))
+	if (!accept_byte(&c->rest, '"'))
 		return refuse_json(c, "expected a string");
-	while (!take_byte(c, '"')) {
-		if (peek(c) < 0x20)
-			return refuse_json(c, peek(c) < 0 ? "a string without an end"
-							  : "a control character in a string");
-		if (!take_byte(c, '\\'))
-			c->at++;
+	while (!accept_byte(&c->rest, '"')) {
+		if (peek(&c->rest) < 0x20)
+			return refuse_json(c, peek(&c->rest) < 0
+						      ? "a string without an end"
+						      : "a control character in a string");
+		if (!accept_byte(&c->rest, '\\'))
+			skip_bytes(&c->rest, 1);
 		else if (!check_escape(c))
 			return false;
 	}
@@ -102,23 +99,23 @@ static bool check_string(struct check *c)
 
 static bool skip_digits(struct check *c)
 {
-	const uint8_t *from = c->at;
+	size_t before = c->rest.len;
 
-	while (is_digit(peek(c)))
-		c->at++;
-	return c->at > from;
+	while (isdigit(peek(&c->rest)))
+		skip_bytes(&c->rest, 1);
+	return c->rest.len < before;
 }
 
 static bool check_number(struct check *c)
 {
-	(void)take_byte(c, '-');
-	if (!take_byte(c, '0') && !skip_digits(c))
+	(void)accept_byte(&c->rest, '-');
+	if (!accept_byte(&c->rest, '0') && !skip_digits(c))
 		return refuse_json(c, "expected a value");
-	if (take_byte(c, '.') && !skip_digits(c))
+	if (accept_byte(&c->rest, '.') && !skip_digits(c))
 		return refuse_json(c, "a number without digits");
-	if (take_byte(c, 'e') || take_byte(c, 'E')) {
-		if (!take_byte(c, '+'))
-			(void)take_byte(c, '-');
+	if (accept_byte(&c->rest, 'e') || accept_byte(&c->rest, 'E')) {
+		if (!accept_byte(&c->rest, '+'))
+			(void)accept_byte(&c->rest, '-');
 		if (!skip_digits(c))
 			return refuse_json(c, "a number without digits");
 	}
@@ -128,50 +125,42 @@ static bool check_number(struct check *c)
 static bool check_word(struct check *c, const char *word)
 {
 	while (*word)
-		if (!take_byte(c, *word++))
+		if (!accept_byte(&c->rest, *word++))
 			return refuse_json(c, "expected a value");
 	return true;
 }
 
-static bool check_array(struct check *c, unsigned depth)
+static bool check_key(struct check *c)
 {
-	c->at++;
-	skip_space(c);
-	if (take_byte(c, ']'))
-		return true;
-	do
-		if (!check_value(c, depth))
-			return false;
-	while (take_byte(c, ','));
-	return take_byte(c, ']') || refuse_json(c, "expected ',' or ']'");
+	skip_space(&c->rest);
+	if (!check_string(c))
+		return false;
+	skip_space(&c->rest);
+	return accept_byte(&c->rest, ':') || refuse_json(c, "expected ':'");
 }
 
-static bool check_object(struct check *c, unsigned depth)
+/* Checks an object or an array. `end` is its closing bracket. */
+static bool check_items(struct check *c, char end, unsigned depth)
 {
-	c->at++;
-	skip_space(c);
-	if (take_byte(c, '}'))
+	skip_bytes(&c->rest, 1);
+	skip_space(&c->rest);
+	if (accept_byte(&c->rest, end))
 		return true;
-	do {
-		skip_space(c);
-		if (!check_string(c))
+	do
+		if ((end == '}' && !check_key(c)) || !check_value(c, depth))
 			return false;
-		skip_space(c);
-		if (!take_byte(c, ':'))
-			return refuse_json(c, "expected ':'");
-		if (!check_value(c, depth))
-			return false;
-	} while (take_byte(c, ','));
-	return take_byte(c, '}') || refuse_json(c, "expected ',' or '}'");
+	while (accept_byte(&c->rest, ','));
+	return accept_byte(&c->rest, end) ||
+	       refuse_json(c, end == '}' ? "expected ',' or '}'" : "expected ',' or ']'");
 }
 
 static bool check_some_value(struct check *c, unsigned depth)
 {
-	switch (peek(c)) {
+	switch (peek(&c->rest)) {
 	case '{':
-		return check_object(c, depth + 1);
+		return check_items(c, '}', depth + 1);
 	case '[':
-		return check_array(c, depth + 1);
+		return check_items(c, ']', depth + 1);
 	case '"':
 		return check_string(c);
 	case 't':
@@ -192,26 +181,25 @@ static bool check_value(struct check *c, unsigned depth)
 		return refuse_beyond_limits(c, "too many levels");
 	if (++c->n_values > JSON_VALUES_MAX)
 		return refuse_beyond_limits(c, "too many values");
-	skip_space(c);
+	skip_space(&c->rest);
 	if (!check_some_value(c, depth))
 		return false;
-	skip_space(c);
+	skip_space(&c->rest);
 	return true;
 }
 
 cJSON *json_parse(struct bytes text, struct err *err)
 {
-	struct check c = { .begin = text.data, .at = text.data, .err = err };
+	struct check c = { .rest = text, .len = text.len, .err = err };
 	cJSON *tree;
 
 	if (text.len == 0) {
 		err_refuse(err, EBADMSG, "it is empty");
 		return NULL;
 	}
-	c.end = text.data + text.len;
 	if (!check_value(&c, 0))
 		return NULL;
-	if (c.at != c.end) {
+	if (c.rest.len > 0) {
 		refuse_json(&c, "text after the end");
 		return NULL;
 	}
@@ -244,6 +232,25 @@ const cJSON *json_member_in_any_case(const cJSON *object, const char *name)
 	return find_member(object, name, strcasecmp);
 }
 
+cJSON *json_add(cJSON *to, const char *name, cJSON *value)
+{
+	bool added = name ? cJSON_AddItemToObject(to, name, value)
+			  : cJSON_AddItemToArray(to, value);
+
+	assert(added); /* Only a lack of memory can fail. */
+	return value;
+}
+
+void json_add_string(cJSON *object, const char *name, const char *text)
+{
+	json_add(object, name, cJSON_CreateString(text));
+}
+
+cJSON *json_add_object(cJSON *to, const char *name)
+{
+	return json_add(to, name, cJSON_CreateObject());
+}
+
 const char *json_print(cJSON *json, struct arena *arena)
 {
 	char *printed = cJSON_PrintUnformatted(json), *text;
@@ -257,33 +264,6 @@ const char *json_print(cJSON *json, struct arena *arena)
 }
 
 /* ---- splitting a large text */
-
-static void skip_bytes(struct bytes *text, size_t len)
-{
-	text->data += len;
-	text->len -= len;
-}
-
-/* -1 at the end. */
-static int first_byte(const struct bytes *text)
-{
-	return text->len > 0 ? *text->data : -1;
-}
-
-static void cut_space(struct bytes *text)
-{
-	while (first_byte(text) == ' ' || first_byte(text) == '\t' || first_byte(text) == '\n' ||
-	       first_byte(text) == '\r')
-		skip_bytes(text, 1);
-}
-
-static bool cut_byte(struct bytes *text, char expected)
-{
-	if (first_byte(text) != expected)
-		return false;
-	skip_bytes(text, 1);
-	return true;
-}
 
 /* The length of the string that begins here, with its quotes; 0: it has no end. */
 static size_t string_len(struct bytes text)
@@ -331,24 +311,11 @@ static size_t scalar_len(struct bytes text)
 	return len;
 }
 
-static size_t value_len(struct bytes text)
-{
-	switch (first_byte(&text)) {
-	case '{':
-	case '[':
-		return nested_len(text);
-	case '"':
-		return string_len(text);
-	default: /* a byte, no enum */
-		return scalar_len(text);
-	}
-}
-
 bool json_cut_begin(struct json_cut *cut, struct bytes text, char open)
 {
 	*cut = (struct json_cut){ .rest = text, .end = open == '{' ? '}' : ']', .first = true };
-	cut_space(&cut->rest);
-	return cut_byte(&cut->rest, open);
+	skip_space(&cut->rest);
+	return accept_byte(&cut->rest, open);
 }
 
 /* Is there another part, and does the text stand at its beginning? */
@@ -357,21 +324,23 @@ static bool go_on(struct json_cut *cut)
 	bool first = cut->first;
 
 	cut->first = false;
-	cut_space(&cut->rest);
-	if (cut_byte(&cut->rest, cut->end)) {
-		cut_space(&cut->rest);
+	skip_space(&cut->rest);
+	if (accept_byte(&cut->rest, cut->end)) {
+		skip_space(&cut->rest);
 		cut->whole = cut->rest.len == 0;
 		return false;
 	}
-	if (!first && !cut_byte(&cut->rest, ','))
+	if (!first && !accept_byte(&cut->rest, ','))
 		return false;
-	cut_space(&cut->rest);
+	skip_space(&cut->rest);
 	return true;
 }
 
 static bool decode_value(struct json_cut *cut, struct bytes *ret)
 {
-	size_t len = value_len(cut->rest);
+	int first = peek(&cut->rest);
+	size_t len = first == '{' || first == '[' || first == '"' ? nested_len(cut->rest)
+								  : scalar_len(cut->rest);
 
 	*ret = (struct bytes){ cut->rest.data, len };
 	skip_bytes(&cut->rest, len);
@@ -382,17 +351,17 @@ bool json_cut_member(struct json_cut *cut, struct bytes *ret_key, struct bytes *
 {
 	size_t len;
 
-	if (!go_on(cut) || first_byte(&cut->rest) != '"')
+	if (!go_on(cut) || peek(&cut->rest) != '"')
 		return false;
 	len = string_len(cut->rest);
 	if (len == 0)
 		return false;
 	*ret_key = (struct bytes){ cut->rest.data + 1, len - 2 };
 	skip_bytes(&cut->rest, len);
-	cut_space(&cut->rest);
-	if (!cut_byte(&cut->rest, ':'))
+	skip_space(&cut->rest);
+	if (!accept_byte(&cut->rest, ':'))
 		return false;
-	cut_space(&cut->rest);
+	skip_space(&cut->rest);
 	return decode_value(cut, ret_value);
 }
 

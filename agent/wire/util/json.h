@@ -22,6 +22,12 @@ cJSON *json_parse(struct bytes text, struct err *err);
 const cJSON *json_member(const cJSON *object, const char *name);
 /* The same without regard to case, as Go does: its programs write one name in several ways. */
 const cJSON *json_member_in_any_case(const cJSON *object, const char *name);
+/* These add a member to an object, or with the name NULL an item to an array. They return the new
+ * value, and abort if memory runs out. */
+cJSON *json_add(cJSON *to, const char *name, cJSON *value);
+cJSON *json_add_object(cJSON *to, const char *name);
+void json_add_string(cJSON *object, const char *name, const char *text);
+
 /* The text of a tree that we built, in the arena. Deletes the tree. */
 const char *json_print(cJSON *json, struct arena *arena);
 

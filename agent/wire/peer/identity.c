@@ -2,6 +2,7 @@
 #include "wire/peer/identity.h"
 
 #include <assert.h>
+#include <endian.h>
 #include <errno.h>
 #include <sodium.h>
 
@@ -14,34 +15,20 @@ static const uint8_t magic[7] = { 'w', 'e', 'f', 't', '-', 'i', 'd' };
 
 /* BLAKE2b over a label and parts, each with its length in front: no two inputs run into each other,
  * and hashes of one purpose never stand for another. */
-struct hasher {
+static void hash_parts(uint8_t *ret, size_t len, const char *label, size_t n,
+		       const struct bytes *parts)
+{
 	crypto_generichash_state state;
-	size_t len;
-};
+	int failed = crypto_generichash_init(&state, NULL, 0, len);
 
-static void hash_part(struct hasher *hasher, const void *data, size_t len)
-{
-	uint8_t prefix[8];
-	struct writer w = writer_to(prefix, sizeof(prefix));
+	for (size_t i = 0; i <= n; i++) {
+		struct bytes part = i == 0 ? bytes_of(label) : parts[i - 1];
+		uint64_t prefix = htobe64(part.len);
 
-	writer_be64(&w, len);
-	(void)crypto_generichash_update(&hasher->state, prefix, sizeof(prefix));
-	(void)crypto_generichash_update(&hasher->state, data, len);
-}
-
-static void hash_begin(struct hasher *hasher, const char *label, size_t len)
-{
-	int failed = crypto_generichash_init(&hasher->state, NULL, 0, len);
-
-	assert(!failed);
-	hasher->len = len;
-	hash_part(hasher, label, strlen(label));
-}
-
-static void hash_end(struct hasher *hasher, uint8_t *ret)
-{
-	int failed = crypto_generichash_final(&hasher->state, ret, hasher->len);
-
+		(void)crypto_generichash_update(&state, (const uint8_t *)&prefix, sizeof(prefix));
+		(void)crypto_generichash_update(&state, part.data, part.len);
+	}
+	failed |= crypto_generichash_final(&state, ret, len);
 	assert(!failed);
 }
 
@@ -61,12 +48,10 @@ void identity_make(struct identity *ret, const uint8_t random[32], const struct 
 
 struct sign_key identity_sign_key(const struct identity *identity)
 {
-	struct hasher hasher;
+	struct bytes secret = { identity->secret_key, sizeof(identity->secret_key) };
 	uint8_t seed[32];
 
-	hash_begin(&hasher, "weft signing key", sizeof(seed));
-	hash_part(&hasher, identity->secret_key, sizeof(identity->secret_key));
-	hash_end(&hasher, seed);
+	hash_parts(seed, sizeof(seed), "weft signing key", 1, &secret);
 	return sign_key_from_seed(seed);
 }
 
@@ -82,13 +67,8 @@ struct uid identity_uid(const uint8_t public_key[32])
 
 static void bind_part(struct binding *binding, size_t i, const char *label, struct bytes fact)
 {
-	struct hasher hasher;
-
-	if (fact.len == 0)
-		return;
-	hash_begin(&hasher, label, sizeof(binding->part[i]));
-	hash_part(&hasher, fact.data, fact.len);
-	hash_end(&hasher, binding->part[i]);
+	if (fact.len > 0)
+		hash_parts(binding->part[i], sizeof(binding->part[i]), label, 1, &fact);
 }
 
 struct binding identity_binding(struct bytes machine_id, struct bytes product_uuid,
@@ -120,32 +100,25 @@ bool identity_is_clone(const struct binding *was, const struct binding *is)
 struct machine_proof identity_machine_proof(const char *machine_id, const char *product_uuid)
 {
 	struct machine_proof proof = { 0 };
-	struct hasher hasher;
+	struct bytes parts[] = { bytes_of(machine_id), bytes_of(product_uuid) };
 
 	/* machine-id(5): 32 hex digits, not all zero. An image may say "uninitialized". */
 	if (strlen(machine_id) != 32 || strspn(machine_id, "0") == 32)
 		return proof;
-	hash_begin(&hasher, "weft machine", sizeof(proof.b));
-	hash_part(&hasher, machine_id, strlen(machine_id));
-	hash_part(&hasher, product_uuid, strlen(product_uuid));
-	hash_end(&hasher, proof.b);
+	hash_parts(proof.b, sizeof(proof.b), "weft machine", 2, parts);
 	return proof;
 }
 
 struct boot_id identity_boot(struct bytes kernel_boot_id, uint64_t netns_cookie,
 			     const uint8_t run_random[16])
 {
-	uint8_t cookie[8];
-	struct writer w = writer_to(cookie, sizeof(cookie));
-	struct hasher hasher;
+	uint64_t cookie = htobe64(netns_cookie);
+	struct bytes parts[] = { kernel_boot_id,
+				 { (const uint8_t *)&cookie, sizeof(cookie) },
+				 { run_random, 16 } };
 	struct boot_id boot;
 
-	writer_be64(&w, netns_cookie);
-	hash_begin(&hasher, "weft boot", sizeof(boot.b));
-	hash_part(&hasher, kernel_boot_id.data, kernel_boot_id.len);
-	hash_part(&hasher, cookie, sizeof(cookie));
-	hash_part(&hasher, run_random, 16);
-	hash_end(&hasher, boot.b);
+	hash_parts(boot.b, sizeof(boot.b), "weft boot", 3, parts);
 	return boot;
 }
 
@@ -166,8 +139,12 @@ size_t identity_encode(const struct identity *identity, uint8_t buf[static IDENT
 	return w.len;
 }
 
-static int check_head(struct bytes file, struct err *err)
+int identity_decode(struct bytes file, struct identity *ret, struct err *err)
 {
+	struct reader r = reader_of(file);
+	struct identity identity;
+	uint8_t public_key[32];
+
 	if (file.len < sizeof(magic) + 1 || memcmp(file.data, magic, sizeof(magic)) != 0)
 		return err_refuse(err, EBADMSG, "this is not an identity file");
 	if (file.data[sizeof(magic)] != FORMAT)
@@ -176,18 +153,6 @@ static int check_head(struct bytes file, struct err *err)
 	if (file.len != FILE_LEN)
 		return err_refuse(err, EBADMSG, "it has %zu bytes, expected %d", file.len,
 				  FILE_LEN);
-	return 0;
-}
-
-int identity_decode(struct bytes file, struct identity *ret, struct err *err)
-{
-	struct reader r = reader_of(file);
-	struct identity identity;
-	uint8_t public_key[32];
-	int error = check_head(file, err);
-
-	if (error < 0)
-		return error;
 	reader_bytes(&r, sizeof(magic) + 1);
 	reader_copy(&r, identity.secret_key, sizeof(identity.secret_key));
 	reader_copy(&r, identity.public_key, sizeof(identity.public_key));

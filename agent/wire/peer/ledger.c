@@ -332,11 +332,15 @@ static bool decode_block(struct pb_decoder *d, const Weft__Peer__BlockRows *from
 	       pb_refuse(d, "BlockRows.block is %u, expected below %d", ret->block, BLOCKS_MAX);
 }
 
-static bool decode_block_rows(struct pb_decoder *d, const Weft__Peer__BlockRows *from,
-			      struct rows *ret)
+static bool decode_rows(struct pb_decoder *d, const void *pb, void *ours)
 {
-	struct block_change *blocks = pb_alloc(d, from->n_block, sizeof(*blocks));
+	const Weft__Peer__BlockRows *from = ((const Weft__Peer__Rows *)pb)->blocks;
+	struct rows *ret = ours;
+	struct block_change *blocks;
 
+	if (!from)
+		return true;
+	blocks = pb_alloc(d, from->n_block, sizeof(*blocks));
 	if (!blocks)
 		return false;
 	if (!columns_agree(from))
@@ -415,14 +419,6 @@ static const struct pb_field rows_fields[] = {
 	{ POINTER(ROWS, config, config), PB_MESSAGE, .table = &config_table },
 	{ LIST(ROWS, peers, peers, n_peers), PB_MESSAGE, .table = &peer_row_table },
 };
-
-static bool decode_rows(struct pb_decoder *d, const void *pb, void *ours)
-{
-	const Weft__Peer__Rows *from = pb;
-	struct rows *ret = ours;
-
-	return !from->blocks || decode_block_rows(d, from->blocks, ret);
-}
 
 static void encode_rows(const void *ours, void *pb, struct arena *arena)
 {

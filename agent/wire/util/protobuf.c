@@ -84,26 +84,19 @@ static enum wire_type type_on_wire(ProtobufCType type)
 	return DELIMITED;
 }
 
-static bool scan_varint(const struct scan *scan, const ProtobufCFieldDescriptor *field,
-			struct reader *r)
-{
-	uint64_t value;
-
-	if (!read_varint(r, &value))
-		return refuse_field(scan, field, "ends inside a number");
-	/* protobuf-c would drop the upper half, and 2^32 would pass for 0. */
-	if (field && field->type == PROTOBUF_C_TYPE_UINT32 && value > UINT32_MAX)
-		return refuse_above_limit(scan, field, "is above", UINT32_MAX);
-	return true;
-}
-
 static bool scan_scalar(const struct scan *scan, const ProtobufCFieldDescriptor *field,
 			enum wire_type type, struct reader *r)
 {
-	if (type == VARINT)
-		return scan_varint(scan, field, r);
-	reader_bytes(r, type == FIXED64 ? 8 : 4);
-	return !r->broken || refuse_field(scan, field, "ends inside a number");
+	uint64_t value = 0;
+
+	if (type != VARINT)
+		reader_bytes(r, type == FIXED64 ? 8 : 4);
+	if (r->broken || (type == VARINT && !read_varint(r, &value)))
+		return refuse_field(scan, field, "ends inside a number");
+	/* protobuf-c would drop the upper half, and so read 2^32 as 0. */
+	if (field && field->type == PROTOBUF_C_TYPE_UINT32 && value > UINT32_MAX)
+		return refuse_above_limit(scan, field, "is above", UINT32_MAX);
+	return true;
 }
 
 static bool scan_packed(const struct scan *scan, const ProtobufCFieldDescriptor *field,

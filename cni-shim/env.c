@@ -42,47 +42,26 @@ static void note_missing(char *missing, bool needed, const char *value, const ch
 }
 
 /* All that are missing in one sentence: a runtime's author should not find them one by one. */
-static bool check_present(const struct env *env, unsigned needs, struct problem *ret_problem)
+bool env_check(const struct env *env, unsigned needs, struct problem *ret_problem)
 {
 	char missing[MISSING_SIZE] = "";
 
 	note_missing(missing, needs & ENV_CONTAINER_ID, env->container_id, "CNI_CONTAINERID");
 	note_missing(missing, needs & ENV_NETNS, env->netns, "CNI_NETNS");
 	note_missing(missing, needs & ENV_IFNAME, env->ifname, "CNI_IFNAME");
-	if (!*missing)
-		return true;
-	problem_set(ret_problem, CNI_BAD_ENVIRONMENT, "required env variables [%s] missing",
-		    missing);
-	return false;
-}
-
-/* The agent knows how long it may be. */
-static bool check_container_id(const char *id, struct problem *ret_problem)
-{
-	if (cni_is_name(id))
-		return true;
-	problem_set(ret_problem, CNI_BAD_ENVIRONMENT,
-		    "CNI_CONTAINERID '%.200s' must begin with a letter or digit and go on with "
-		    "letters, digits, '_', '.' or '-'",
-		    id);
-	return false;
-}
-
-static bool check_ifname(const char *name, struct problem *ret_problem)
-{
-	const char *fault = cni_ifname_fault(name);
-
-	if (!fault)
-		return true;
-	problem_set(ret_problem, CNI_BAD_ENVIRONMENT,
-		    "CNI_IFNAME '%.200s' cannot be an interface's name: it %s", name, fault);
-	return false;
-}
-
-bool env_check(const struct env *env, unsigned needs, struct problem *ret_problem)
-{
-	return check_present(env, needs, ret_problem) &&
-	       (!(needs & ENV_CONTAINER_ID) ||
-		check_container_id(env->container_id, ret_problem)) &&
-	       (!(needs & ENV_IFNAME) || check_ifname(env->ifname, ret_problem));
+	if (*missing)
+		return problem_set(ret_problem, CNI_BAD_ENVIRONMENT,
+				   "required env variables [%s] missing", missing);
+	/* The agent checks the length of the id. */
+	if ((needs & ENV_CONTAINER_ID) && !cni_is_name(env->container_id))
+		return problem_set(
+			ret_problem, CNI_BAD_ENVIRONMENT,
+			"CNI_CONTAINERID '%.200s' must begin with a letter or digit and go on with "
+			"letters, digits, '_', '.' or '-'",
+			env->container_id);
+	if ((needs & ENV_IFNAME) && cni_ifname_fault(env->ifname))
+		return problem_set(ret_problem, CNI_BAD_ENVIRONMENT,
+				   "CNI_IFNAME '%.200s' cannot be an interface's name: it %s",
+				   env->ifname, cni_ifname_fault(env->ifname));
+	return true;
 }

@@ -69,30 +69,22 @@ static int run_version(const struct env *env, struct problem *problem)
 static bool read_config(ProtobufCBinaryData *ret, struct problem *ret_problem)
 {
 	uint8_t *data = malloc(WEFT_CONFIG_MAX + 1); /* only pages that are used cost anything */
-	size_t len = 0;
+	size_t len;
 
 	if (!data)
 		abort();
-	while (len <= WEFT_CONFIG_MAX) {
-		ssize_t n = read(STDIN_FILENO, data + len, WEFT_CONFIG_MAX + 1 - len);
-
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n < 0) {
-			problem_set(ret_problem, CNI_IO,
-				    "cannot read the configuration on stdin: %s", strerror(errno));
-			free(data);
-			return false;
-		}
-		if (n == 0) {
-			*ret = (ProtobufCBinaryData){ .len = len, .data = data };
-			return true;
-		}
-		len += (size_t)n;
+	len = fread(data, 1, WEFT_CONFIG_MAX + 1, stdin);
+	if (!ferror(stdin) && len <= WEFT_CONFIG_MAX) {
+		*ret = (ProtobufCBinaryData){ .len = len, .data = data };
+		return true;
 	}
+	if (ferror(stdin))
+		problem_set(ret_problem, CNI_IO, "cannot read the configuration on stdin: %s",
+			    strerror(errno));
+	else
+		problem_set(ret_problem, CNI_BAD_CONFIG,
+			    "the configuration on stdin is longer than %d bytes", WEFT_CONFIG_MAX);
 	free(data);
-	problem_set(ret_problem, CNI_BAD_CONFIG,
-		    "the configuration on stdin is longer than %d bytes", WEFT_CONFIG_MAX);
 	return false;
 }
 
@@ -124,14 +116,6 @@ static void tell_end(enum talk_end end, const struct talk *talk, int error, enum
 	problem_advise(ret, "look at the log of this node's weft pod, or at 'journalctl -u weftd'");
 }
 
-/* exit(256) would mean success. */
-static int exit_status(int32_t agents_code)
-{
-	if (agents_code == 0)
-		return EXIT_SUCCESS;
-	return agents_code > 0 && agents_code < 256 ? agents_code : EXIT_FAILURE;
-}
-
 /* Prints the agent's bytes and nothing else. For a failure without a text, or an ADD without a
  * result, the runtime would report "unexpected end of JSON input". */
 static int print_answer(const Weft__Local__Answer *answer, const char *command,
@@ -148,7 +132,8 @@ static int print_answer(const Weft__Local__Answer *answer, const char *command,
 	}
 	if (!reply_write(answer->output.data, answer->output.len))
 		return EXIT_FAILURE; /* the runtime is gone: it will send DEL */
-	return exit_status(answer->exit_code);
+				     /* exit(256) would mean success. */
+	return answer->exit_code >= 0 && answer->exit_code < 256 ? answer->exit_code : EXIT_FAILURE;
 }
 
 /* One request and its answer. */
@@ -214,8 +199,7 @@ static bool enter_pod(const struct env *env, int ret_fds[static TALK_FDS_MAX],
 	if (netns_open(env->netns, &ret_fds[0], why) == 0 &&
 	    netns_route_socket(ret_fds[0], &ret_fds[1], why) == 0)
 		return true;
-	problem_set(ret_problem, CNI_BAD_NETNS, "CNI_NETNS: %s", why);
-	return false;
+	return problem_set(ret_problem, CNI_BAD_NETNS, "CNI_NETNS: %s", why);
 }
 
 static int run_add(const struct env *env, struct problem *problem)
@@ -391,26 +375,15 @@ static const struct command {
 	{ "VERSION", 0, run_version },
 };
 
-static const struct command *command_find(const char *name)
-{
-	for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++)
-		if (strcmp(commands[i].name, name) == 0)
-			return &commands[i];
-	return NULL;
-}
-
 static int run_command(const struct env *env, struct problem *problem)
 {
-	const struct command *command = command_find(env->command);
-
-	if (!command) {
-		problem_set(problem, CNI_BAD_ENVIRONMENT, "unknown CNI_COMMAND: %.100s",
-			    env->command);
-		return EXIT_FAILURE;
-	}
-	if (!env_check(env, command->needs, problem))
-		return EXIT_FAILURE;
-	return command->run(env, problem);
+	for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++)
+		if (strcmp(commands[i].name, env->command) == 0)
+			return env_check(env, commands[i].needs, problem)
+				       ? commands[i].run(env, problem)
+				       : EXIT_FAILURE;
+	problem_set(problem, CNI_BAD_ENVIRONMENT, "unknown CNI_COMMAND: %.100s", env->command);
+	return EXIT_FAILURE;
 }
 
 /* If descriptor 1 is closed, the next one that we open would get our answer instead of the

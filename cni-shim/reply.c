@@ -1,22 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "reply.h"
 
-#include <errno.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
-#include <string.h>
-#include <unistd.h>
 
-/* Each byte of a text becomes six at most (\u001f). */
-enum { REPLY_MAX = 6 * sizeof(struct problem) + 128 };
-
-struct json {
-	char data[REPLY_MAX];
-	size_t len;
-};
-
-void problem_set(struct problem *ret, enum cni_code code, const char *format, ...)
+bool problem_set(struct problem *ret, enum cni_code code, const char *format, ...)
 {
 	va_list args;
 
@@ -24,6 +13,7 @@ void problem_set(struct problem *ret, enum cni_code code, const char *format, ..
 	va_start(args, format);
 	vsnprintf(ret->message, sizeof(ret->message), format, args);
 	va_end(args);
+	return false;
 }
 
 void problem_advise(struct problem *problem, const char *format, ...)
@@ -37,30 +27,7 @@ void problem_advise(struct problem *problem, const char *format, ...)
 
 bool reply_write(const void *data, size_t size)
 {
-	const char *at = data;
-
-	while (size > 0) {
-		ssize_t n = write(STDOUT_FILENO, at, size);
-
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n <= 0)
-			return false;
-		at += n;
-		size -= (size_t)n;
-	}
-	return true;
-}
-
-static void add_bytes(struct json *json, const char *data, size_t len)
-{
-	memcpy(json->data + json->len, data, len);
-	json->len += len;
-}
-
-static void add_text(struct json *json, const char *text)
-{
-	add_bytes(json, text, strlen(text));
+	return (size == 0 || fwrite(data, size, 1, stdout) == 1) && fflush(stdout) == 0;
 }
 
 /* The length of the UTF-8 character at `at`; 0 if it is invalid (RFC 3629, table 3-7 of Unicode).
@@ -95,47 +62,33 @@ static size_t character_len(const uint8_t *at)
 
 /* Replaces invalid UTF-8 (from the environment, or cut in the middle) by U+FFFD: some readers of
  * JSON reject the whole object otherwise. */
-static void add_string(struct json *json, const char *text)
+static void print_string(const char *text)
 {
-	const uint8_t *at = (const uint8_t *)text;
-
-	add_text(json, "\"");
-	while (*at) {
+	putchar('"');
+	for (const uint8_t *at = (const uint8_t *)text; *at;) {
 		size_t len = character_len(at);
-		char escaped[8];
 
-		if (len == 0) {
-			add_text(json, "\\ufffd");
-			at++;
-		} else if (*at == '"' || *at == '\\') {
-			add_text(json, "\\");
-			add_bytes(json, (const char *)at++, 1);
-		} else if (*at < 0x20 || *at == 0x7f) {
-			snprintf(escaped, sizeof(escaped), "\\u%04x", *at);
-			add_text(json, escaped);
-			at++;
-		} else {
-			add_bytes(json, (const char *)at, len);
-			at += len;
-		}
+		if (len == 0)
+			printf("\\ufffd");
+		else if (*at == '"' || *at == '\\')
+			printf("\\%c", *at);
+		else if (*at < 0x20 || *at == 0x7f)
+			printf("\\u%04x", *at);
+		else
+			printf("%.*s", (int)len, (const char *)at);
+		at += len ? len : 1;
 	}
-	add_text(json, "\"");
+	putchar('"');
 }
 
 bool reply_problem(const struct problem *problem)
 {
-	struct json json = { .len = 0 };
-	char code[16];
-
-	snprintf(code, sizeof(code), "%u", (unsigned)problem->code);
-	add_text(&json, "{\"cniVersion\":\"" CNI_VERSION_NEWEST "\",\"code\":");
-	add_text(&json, code);
-	add_text(&json, ",\"msg\":");
-	add_string(&json, problem->message);
+	printf("{\"cniVersion\":\"" CNI_VERSION_NEWEST "\",\"code\":%u,\"msg\":",
+	       (unsigned)problem->code);
+	print_string(problem->message);
 	if (*problem->details) {
-		add_text(&json, ",\"details\":");
-		add_string(&json, problem->details);
+		printf(",\"details\":");
+		print_string(problem->details);
 	}
-	add_text(&json, "}\n");
-	return reply_write(json.data, json.len);
+	return reply_write("}\n", 2);
 }

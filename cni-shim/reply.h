@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Prints a CNI plugin's answer: JSON on stdout and nothing else, written once. */
+/* Prints a CNI plugin's answer: JSON on stdout and nothing else. */
 #pragma once
 
 #include <stdbool.h>
@@ -15,7 +15,8 @@ struct problem {
 	char details[384]; /* what to do, or empty */
 };
 
-void problem_set(struct problem *ret, enum cni_code code, const char *format, ...)
+/* Returns false, so that a failed check can return its result. */
+bool problem_set(struct problem *ret, enum cni_code code, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 void problem_advise(struct problem *problem, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));

@@ -238,7 +238,6 @@ static enum talk_end receive_bytes(int fd, uint8_t *data, size_t size, struct pa
 static enum talk_end receive_answer(int fd, struct patience *patience, Weft__Local__Answer **ret)
 {
 	uint8_t length[LENGTH_SIZE];
-	Weft__Local__Answer *answer;
 	enum talk_end end;
 	uint8_t *data;
 	size_t size;
@@ -255,22 +254,12 @@ static enum talk_end receive_answer(int fd, struct patience *patience, Weft__Loc
 		abort();
 	end = receive_bytes(fd, data, size, patience);
 	if (end == TALK_ANSWERED) {
-		answer = weft__local__answer__unpack(NULL, size, data);
-		if (answer)
-			*ret = answer;
-		else
+		*ret = weft__local__answer__unpack(NULL, size, data);
+		if (!*ret)
 			end = TALK_GARBLED;
 	}
 	free(data);
 	return end;
-}
-
-static enum talk_end converse(int fd, const struct frame *frame, const int *fds, size_t n_fds,
-			      struct patience *patience, Weft__Local__Answer **ret)
-{
-	enum talk_end end = send_frame(fd, frame, fds, n_fds, patience);
-
-	return end == TALK_ANSWERED ? receive_answer(fd, patience, ret) : end;
 }
 
 static struct patience patience_of(const struct talk *talk)
@@ -324,7 +313,9 @@ enum talk_end talk_ask(const struct talk *talk, const Weft__Local__Request *requ
 		}
 		if (talk->reached)
 			*talk->reached = true;
-		end = converse(fd, &frame, fds, n_fds, &patience, ret);
+		end = send_frame(fd, &frame, fds, n_fds, &patience);
+		if (end == TALK_ANSWERED)
+			end = receive_answer(fd, &patience, ret);
 		close(fd);
 		if (end != TALK_HUNG_UP || tries == TALK_TRIES)
 			break;

@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/arena.h"
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
@@ -31,17 +32,13 @@ enum {
 
 /* ---- all calls */
 
-void api_init(struct api *api, const struct place *place)
+void api_init(struct api *api, const struct place *place, size_t n_slots,
+	      const struct api_owner *owner, void *arg)
 {
-	*api = (struct api){ .multi = curl_multi_init(), .place = place };
+	*api = (struct api){ curl_multi_init(), place, owner, arg, n_slots };
+	api->calls = xcalloc(n_slots, sizeof(*api->calls));
 	if (!api->multi)
 		abort();
-}
-
-void api_done(struct api *api)
-{
-	curl_multi_cleanup(api->multi);
-	api->multi = NULL;
 }
 
 void api_wait(struct api *api, int fd, int other_fd, int64_t timeout_ms)
@@ -87,7 +84,7 @@ static size_t on_body(char *data, size_t size, size_t n, void *arg)
 
 	if (!call->stream || code_of(call) != 200)
 		return take_more(call, more);
-	if (call->owner->piece(call->arg, more))
+	if (call->api->owner->piece(call->api->arg, call->slot, more))
 		return more.len;
 	call->stopped = true;
 	return more.len + 1; /* a wrong length makes curl end the request */
@@ -100,7 +97,7 @@ static size_t on_header(char *data, size_t size, size_t n, void *arg)
 	bool end = size * n == 2 && memcmp(data, "\r\n", 2) == 0;
 
 	if (end && call->stream && code_of(call) == 200)
-		call->owner->began(call->arg);
+		call->api->owner->began(call->api->arg, call->slot);
 	return size * n;
 }
 
@@ -145,12 +142,20 @@ static void explain_failure(struct api_call *call, CURLcode result, char *ret, s
 static void forget_request(struct api_call *call)
 {
 	curl_easy_cleanup(call->easy); /* the connection stays */
-	call->easy = NULL;
 	curl_slist_free_all(call->headers);
-	call->headers = NULL;
 	free(call->body);
-	call->body = NULL;
-	call->len = call->cap = 0;
+	*call = (struct api_call){ 0 };
+}
+
+void api_done(struct api *api)
+{
+	for (size_t i = 0; i < api->n_slots; i++) {
+		if (api->calls[i].running)
+			curl_multi_remove_handle(api->multi, api->calls[i].easy);
+		forget_request(&api->calls[i]);
+	}
+	free(api->calls);
+	curl_multi_cleanup(api->multi);
 }
 
 static void finish_call(struct api_call *call, CURLcode result)
@@ -166,7 +171,7 @@ static void finish_call(struct api_call *call, CURLcode result)
 	reply.body = (struct bytes){ call->body, call->len };
 	curl_multi_remove_handle(call->api->multi, call->easy);
 	call->running = false;
-	call->owner->ended(call->arg, &reply);
+	call->api->owner->ended(call->api->arg, call->slot, &reply);
 	forget_request(call);
 }
 
@@ -189,20 +194,7 @@ void api_run(struct api *api)
 
 /* ---- one request */
 
-void api_call_init(struct api_call *call, struct api *api, const struct api_owner *owner, void *arg)
-{
-	*call = (struct api_call){ .api = api, .owner = owner, .arg = arg };
-}
-
-void api_call_done(struct api_call *call)
-{
-	if (call->running)
-		curl_multi_remove_handle(call->api->multi, call->easy);
-	forget_request(call);
-	*call = (struct api_call){ 0 };
-}
-
-static ssize_t read_file(const char *path, char *buf, size_t size)
+ssize_t api_read_file(const char *path, char *buf, size_t size)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	ssize_t n = fd < 0 ? -1 : read(fd, buf, size);
@@ -216,7 +208,7 @@ static ssize_t read_file(const char *path, char *buf, size_t size)
 /* The token must be printable, so that it cannot add a second header. */
 int api_read_token(const char *path, char *ret, size_t size, struct err *err)
 {
-	ssize_t n = read_file(path, ret, size);
+	ssize_t n = api_read_file(path, ret, size);
 
 	if (n < 0)
 		return err_refuse(err, (int)-n, "%s: %s", path, strerror((int)-n));
@@ -288,16 +280,11 @@ static void set_connection(struct api_call *call, const struct request *request)
 
 static void set_request(struct api_call *call, const struct request *request)
 {
-	size_t len = strlen(call->api->place->url) + strlen(request->path) + 1;
-	_cleanup_(freep) char *url = xmalloc(len);
+	SCOPED_ARENA(arena); /* libcurl copies these strings. */
 
-	snprintf(url, len, "%s%s", call->api->place->url, request->path);
-	SET(call, CURLOPT_URL, url);
+	SET(call, CURLOPT_URL, arena_printf(&arena, "%s%s", call->api->place->url, request->path));
 	if (request->body) {
-		char type[100];
-
-		snprintf(type, sizeof(type), "Content-Type: %s", request->type);
-		add_header(call, type);
+		add_header(call, arena_printf(&arena, "Content-Type: %s", request->type));
 		add_header(call, "Expect:"); /* no round trip before a long body */
 		SET(call, CURLOPT_COPYPOSTFIELDS, request->body);
 	}
@@ -317,32 +304,26 @@ static void set_answer(struct api_call *call)
 	SET(call, CURLOPT_ERRORBUFFER, call->error);
 }
 
-static void end_unasked(struct api_call *call, const struct err *err)
+void api_start(struct api *api, size_t slot, const struct request *request)
 {
-	struct reply reply = { .end = REPLY_NO_TOKEN };
-
-	snprintf(reply.text, sizeof(reply.text), "%.*s", KUBE_TEXT_MAX, err->text);
-	call->owner->ended(call->arg, &reply);
-}
-
-void api_start(struct api_call *call, const struct request *request)
-{
+	struct api_call *call = &api->calls[slot];
 	char header[TOKEN_MAX] = "Authorization: Bearer ";
 	size_t skip = strlen(header);
 	struct err err = { 0 };
 
 	assert(!call->running);
-	if (api_read_token(call->api->place->token_file, header + skip, TOKEN_MAX - skip, &err) <
-	    0) {
-		end_unasked(call, &err);
+	if (api_read_token(api->place->token_file, header + skip, TOKEN_MAX - skip, &err) < 0) {
+		struct reply reply = { .end = REPLY_NO_TOKEN };
+
+		snprintf(reply.text, sizeof(reply.text), "%.*s", KUBE_TEXT_MAX, err.text);
+		api->owner->ended(api->arg, slot, &reply);
 		return;
 	}
+	*call = (struct api_call){ .api = api, .slot = slot };
 	add_header(call, header);
 	explicit_bzero(header, sizeof(header));
 	call->stream = request->stream;
 	call->max = request->answer_max;
-	call->too_long = call->stopped = false;
-	call->error[0] = '\0';
 	call->easy = curl_easy_init();
 	if (!call->easy)
 		abort();
@@ -354,9 +335,12 @@ void api_start(struct api_call *call, const struct request *request)
 		abort();
 }
 
-void api_stop(struct api_call *call)
+void api_stop(struct api *api, size_t slot)
 {
-	assert(call->running);
+	struct api_call *call = &api->calls[slot];
+
+	if (!call->running)
+		return;
 	call->stopped = true;
 	finish_call(call, CURLE_WRITE_ERROR);
 }

@@ -10,25 +10,18 @@
 #include "base/instant.h"
 #include "kube/request.h"
 
-struct api {
-	CURLM *multi;
-	const struct place *place;
-};
-
 struct api_owner {
 	/* For a stream: the server accepted it; a piece came, return false to stop the stream.
 	 * These functions must not call this module. */
-	void (*began)(void *arg);
-	bool (*piece)(void *arg, struct bytes piece);
+	void (*began)(void *arg, size_t slot);
+	bool (*piece)(void *arg, size_t slot, struct bytes piece);
 	/* Once for each request that was started. */
-	void (*ended)(void *arg, const struct reply *reply);
+	void (*ended)(void *arg, size_t slot, const struct reply *reply);
 };
 
-/* One request at a time. The struct must not move. */
 struct api_call {
 	struct api *api;
-	const struct api_owner *owner;
-	void *arg;
+	size_t slot;
 	CURL *easy;
 	struct curl_slist *headers; /* of the request that runs */
 	bool running, stream;
@@ -38,22 +31,32 @@ struct api_call {
 	char error[CURL_ERROR_SIZE];
 };
 
-/* The place is borrowed. curl_global_init must have been called. */
-void api_init(struct api *api, const struct place *place);
-/* All calls must be done. */
+/* The owner numbers its requests. Each of these slots runs one request at a time. */
+struct api {
+	CURLM *multi;
+	const struct place *place;
+	const struct api_owner *owner;
+	void *arg;
+	size_t n_slots;
+	struct api_call *calls; /* owned; one for each slot */
+};
+
+/* Call curl_global_init() first. The struct must not move, and borrows its arguments. */
+void api_init(struct api *api, const struct place *place, size_t n_slots,
+	      const struct api_owner *owner, void *arg);
+/* Drops the running requests without calling ended(). */
 void api_done(struct api *api);
 /* Returns when data came, after timeout_ms, or when a descriptor (if >= 0) can be read. */
 void api_wait(struct api *api, int fd, int other_fd, int64_t timeout_ms);
 /* Moves bytes, and calls ended() for finished requests. */
 void api_run(struct api *api);
 
-void api_call_init(struct api_call *call, struct api *api, const struct api_owner *owner,
-		   void *arg);
-void api_call_done(struct api_call *call);
 /* The request is borrowed for the call. It may end within. */
-void api_start(struct api_call *call, const struct request *request);
+void api_start(struct api *api, size_t slot, const struct request *request);
 /* It ends within, with REPLY_STOPPED. */
-void api_stop(struct api_call *call);
+void api_stop(struct api *api, size_t slot);
 
 /* A token of at most size - 1 printable characters, from its file. */
 int api_read_token(const char *path, char *ret, size_t size, struct err *err);
+/* Reads at most `size` bytes of a small file. Returns their number, or a negative errno. */
+ssize_t api_read_file(const char *path, char *buf, size_t size);

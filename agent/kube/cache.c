@@ -7,11 +7,6 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-void items_init(struct items *items)
-{
-	*items = (struct items){ 0 };
-}
-
 static void free_item(struct items *items, struct item *item)
 {
 	items->bytes -= item->json.len;
@@ -24,7 +19,7 @@ void items_done(struct items *items)
 	for (size_t i = 0; i < items->n; i++)
 		free_item(items, &items->all[i]);
 	free(items->all);
-	items_init(items);
+	*items = (struct items){ 0 };
 }
 
 /* The place of this name, or where it would be. */

@@ -37,7 +37,6 @@ struct items {
 
 enum items_change { ITEMS_SAME, ITEMS_NEW, ITEMS_CHANGED, ITEMS_TOO_MANY };
 
-void items_init(struct items *items);
 void items_done(struct items *items);
 
 /* SAME: nothing changed that matters to the agent. TOO_MANY: the item was not added. An ignored

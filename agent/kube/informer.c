@@ -6,8 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/prng.h"
 #include "base/text.h"
 #include "base/vec.h"
+#include "log/log.h"
 
 enum {
 	REQUEST_MS = 15 * 1000,
@@ -18,14 +20,9 @@ enum {
 	ESCAPED = 3, /* bytes in a URL for one byte of a token */
 };
 
-void follow_init(struct follow *follow, enum kube_resource resource, const struct place *place,
-		 struct prng *prng, struct log *log)
+void follow_init(struct follow *follow, enum kube_resource resource, const struct place *place)
 {
-	*follow = (struct follow){
-		.resource = resource, .page = FOLLOW_PAGE, .place = place, .prng = prng, .log = log
-	};
-	items_init(&follow->held);
-	items_init(&follow->arriving);
+	*follow = (struct follow){ .resource = resource, .page = FOLLOW_PAGE, .place = place };
 	lines_init(&follow->lines, KUBE_ANSWER_MAX);
 }
 
@@ -61,8 +58,7 @@ static void list_anew(struct follow *follow)
 
 static struct instant follow_due(const struct follow *follow)
 {
-	return instant_after(follow->away.due, follow->unsound.due) ? follow->away.due
-								    : follow->unsound.due;
+	return instant_max(follow->away.due, follow->unsound.due);
 }
 
 struct instant follow_deadline(const struct follow *follow)
@@ -79,20 +75,11 @@ static char *escape(const char *text, struct arena *arena)
 {
 	char *escaped = arena_alloc(arena, ESCAPED * strlen(text) + 1), *at = escaped;
 
-	assert(escaped);
-	for (; *text; text++) {
-		bool plain = (*text >= '0' && *text <= '9') || (*text >= 'a' && *text <= 'z') ||
-			     (*text >= 'A' && *text <= 'Z');
-
-		if (plain) {
+	for (; *text; text++)
+		if (strchr(TEXT_ALNUM, *text))
 			*at++ = *text;
-			continue;
-		}
-		*at++ = '%';
-		text_hex(at, text, 1);
-		at += 2;
-	}
-	*at = '\0';
+		else
+			at += snprintf(at, ESCAPED + 1, "%%%02x", (unsigned char)*text);
 	return escaped;
 }
 
@@ -112,7 +99,6 @@ static void request_page(const struct follow *follow, struct arena *arena, struc
 	char *path = arena_printf(arena, "%slimit=%u%s%s", path_of(follow, arena), follow->page,
 				  *follow->next ? "&continue=" : "", escape(follow->next, arena));
 
-	assert(path);
 	*ret = (struct request){
 		.method = "GET",
 		.path = path,
@@ -124,14 +110,13 @@ static void request_page(const struct follow *follow, struct arena *arena, struc
 /* A random duration: all nodes' watches began together, and should not end together. */
 static void request_watch(const struct follow *follow, struct arena *arena, struct request *ret)
 {
-	int64_t watch_ms = prng_jitter_ms(follow->prng, FOLLOW_WATCH_S * 1000, 10);
+	int64_t watch_ms = prng_jitter_ms(follow->place->prng, FOLLOW_WATCH_S * 1000, 10);
 	char *path = arena_printf(arena,
 				  "%swatch=1&allowWatchBookmarks=true"
 				  "&timeoutSeconds=%d&resourceVersion=%s",
 				  path_of(follow, arena), (int)(watch_ms / 1000),
 				  escape(follow->version, arena));
 
-	assert(path);
 	*ret = (struct request){
 		.method = "GET",
 		.path = path,
@@ -175,7 +160,7 @@ static void follow_answered(struct follow *follow)
 static void follow_refused(struct follow *follow, struct instant now, const struct reply *reply)
 {
 	reply_explain(reply, follow->place, PURPOSE(follow), &follow->trouble);
-	backoff_fail(&follow->away, follow->prng, now, reply->retry_after_ms);
+	backoff_fail(&follow->away, follow->place->prng, now, reply->retry_after_ms);
 }
 
 /* A list is large. An API server that sends nonsense after it, or ends each watch at once, must not
@@ -183,7 +168,7 @@ static void follow_refused(struct follow *follow, struct instant now, const stru
  * only away may be asked at once when it is back. */
 static void pause_before_next(struct follow *follow, struct instant now)
 {
-	backoff_fail(&follow->unsound, follow->prng, now, 0);
+	backoff_fail(&follow->unsound, follow->place->prng, now, 0);
 }
 
 /* ---- the list */
@@ -194,14 +179,13 @@ static void finish_list(struct follow *follow, const struct kube_page *page)
 
 	items_done(&follow->held);
 	follow->held = follow->arriving;
-	items_init(&follow->arriving);
+	follow->arriving = (struct items){ 0 };
 	do
-		follow->list = prng_u64(follow->prng);
+		follow->list = prng_u64(follow->place->prng);
 	while (follow->list == 0);
 	strcpy(follow->version, page->version);
-	follow->next[0] = '\0';
 	follow->state = FOLLOW_WATCHING;
-	log_line(follow->log, LOG_INFO,
+	log_line(follow->place->log, LOG_INFO,
 		 "%zu %s in the API server's list -> sent to the agent, watching from "
 		 "version %s",
 		 n, n == 1 ? kube_names[follow->resource].one : plural_of(follow), follow->version);
@@ -217,7 +201,7 @@ static bool leave_out(struct follow *follow, struct items *items, const char *na
 		return false;
 	}
 	if (!logged)
-		log_line(follow->log, LOG_WARN,
+		log_line(follow->place->log, LOG_WARN,
 			 "no room for the %s %s: Weft takes %d in a namespace and %d in all -> %s; "
 			 "delete some, and set a ResourceQuota",
 			 kube_names[follow->resource].one, name, ITEMS_NAMESPACE_MAX, KUBE_LIST_MAX,
@@ -226,41 +210,26 @@ static bool leave_out(struct follow *follow, struct items *items, const char *na
 	return true;
 }
 
-static bool take_page(struct follow *follow, const struct kube_page *page)
+/* Returns false if the page cannot be used. The list must then begin again. */
+static bool read_page(struct follow *follow, struct bytes body)
 {
-	for (size_t i = 0; i < page->n; i++)
-		if (items_put(&follow->arriving, &page->items[i]) == ITEMS_TOO_MANY &&
-		    !leave_out(follow, &follow->arriving, page->items[i].name))
-			return false;
-	strcpy(follow->next, page->next);
-	if (!*page->next)
-		finish_list(follow, page);
-	return true;
-}
-
-static bool read_page(struct follow *follow, struct bytes body, struct arena *arena)
-{
-	struct kube_page *page = arena_alloc(arena, sizeof(*page));
+	struct kube_page page;
 	struct err err = { 0 };
-
-	assert(page);
-	if (kube_page_decode(follow->resource, body, arena, page, &err) == 0)
-		return take_page(follow, page);
-	reply_explain_content(&err, follow->place, PURPOSE(follow), &follow->trouble);
-	return false;
-}
-
-/* If a page cannot be read, we begin again with the first. */
-static void page_came(struct follow *follow, struct instant now, struct bytes body)
-{
 	SCOPED_ARENA(arena);
 
-	if (read_page(follow, body, &arena)) {
-		follow_answered(follow);
-	} else {
-		list_anew(follow);
-		pause_before_next(follow, now);
+	if (kube_page_decode(follow->resource, body, &arena, &page, &err) < 0) {
+		reply_explain_content(&err, follow->place, PURPOSE(follow), &follow->trouble);
+		return false;
 	}
+	for (size_t i = 0; i < page.n; i++)
+		if (items_put(&follow->arriving, &page.items[i]) == ITEMS_TOO_MANY &&
+		    !leave_out(follow, &follow->arriving, page.items[i].name))
+			return false;
+	strcpy(follow->next, page.next);
+	if (!*page.next)
+		finish_list(follow, &page);
+	follow_answered(follow);
+	return true;
 }
 
 static void list_ended(struct follow *follow, struct instant now, const struct reply *reply)
@@ -268,17 +237,20 @@ static void list_ended(struct follow *follow, struct instant now, const struct r
 	bool whole = reply->end == REPLY_ANSWERED;
 
 	if (whole && reply->code == 200) {
-		page_came(follow, now, reply->body);
+		if (!read_page(follow, reply->body)) {
+			list_anew(follow);
+			pause_before_next(follow, now);
+		}
 	} else if (whole && reply->code == 410 && *follow->next) {
 		/* All pages show one moment, which the API server keeps for five minutes. */
-		log_line(follow->log, LOG_INFO,
+		log_line(follow->place->log, LOG_INFO,
 			 "the API server's list expired halfway (410) -> listing %s again",
 			 plural_of(follow));
 		list_anew(follow);
 		pause_before_next(follow, now);
 	} else if (reply->end == REPLY_TOO_LONG && follow->page > 1) {
 		follow->page /= 2;
-		log_line(follow->log, LOG_INFO,
+		log_line(follow->place->log, LOG_INFO,
 			 "a page of %s has more than %d MB -> requesting %u at a time",
 			 plural_of(follow), KUBE_ANSWER_MAX >> 20, follow->page);
 	} else {
@@ -307,10 +279,10 @@ static void lose_trust(struct follow *follow, const struct err *err)
 static void log_change(struct follow *follow, const struct kube_item *item, const char *what)
 {
 	if (follow->resource == KUBE_NODES)
-		log_limited(follow->log, LOG_OUTSIDER, LOG_INFO, "node %s %s -> sent to the agent",
-			    item->name, what);
+		log_limited(follow->place->log, LOG_OUTSIDER, LOG_INFO,
+			    "node %s %s -> sent to the agent", item->name, what);
 	else
-		log_line(follow->log, LOG_DEBUG, "%s %s %s -> sent to the agent",
+		log_line(follow->place->log, LOG_DEBUG, "%s %s %s -> sent to the agent",
 			 kube_names[follow->resource].one, item->name, what);
 }
 
@@ -403,7 +375,7 @@ static void watch_ended(struct follow *follow, struct instant now, const struct 
 		       (reply->end == REPLY_ANSWERED && reply->code == 410);
 
 	if (expired)
-		log_line(follow->log, LOG_INFO,
+		log_line(follow->place->log, LOG_INFO,
 			 "the API server no longer has the changes since version %s (410) -> "
 			 "listing %s again",
 			 follow->version, plural_of(follow));

@@ -18,10 +18,8 @@
  * brings 17 of them a second: 0.1 to 0.8 MB/s for each node that runs weft-kube.
  */
 #include "base/bytes.h"
-#include "base/prng.h"
 #include "kube/cache.h"
 #include "kube/request.h"
-#include "log/log.h"
 
 /* Splits a stream, which comes in pieces, into lines. Keeps the beginning of an incomplete line, up
  * to the allowed length of one. */
@@ -73,13 +71,10 @@ struct follow {
 	struct trouble trouble; /* now */
 	bool trouble_stays;     /* until a watch brings an event that can be read */
 	const struct place *place;
-	struct prng *prng;
-	struct log *log;
 };
 
 /* The last three are borrowed for good. */
-void follow_init(struct follow *follow, enum kube_resource resource, const struct place *place,
-		 struct prng *prng, struct log *log);
+void follow_init(struct follow *follow, enum kube_resource resource, const struct place *place);
 void follow_done(struct follow *follow);
 
 /* When to call follow_request, or follow_is_silent, next. */

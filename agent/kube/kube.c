@@ -11,11 +11,7 @@
 
 static struct instant now(void)
 {
-	struct timespec at;
-
-	if (clock_gettime(CLOCK_MONOTONIC, &at) < 0)
-		abort();
-	return (struct instant){ (int64_t)at.tv_sec * 1000 + at.tv_nsec / 1000000 };
+	return (struct instant){ talk_now_ms() };
 }
 
 /* Short reads do not happen below 256 bytes (getrandom(2)). */
@@ -25,76 +21,7 @@ static void randomize(void *to, size_t len)
 		abort();
 }
 
-/* ---- what the API server answers */
-
-static void follow_call_began(void *arg)
-{
-	struct kube_following *following = arg;
-
-	follow_began(&following->follow, now());
-}
-
-static bool follow_call_piece(void *arg, struct bytes piece)
-{
-	struct kube_following *following = arg;
-	bool good = follow_piece(&following->follow, now(), piece);
-
-	if (following->follow.held.n_untold > 0)
-		following->kube->news = true;
-	return good;
-}
-
-static void follow_call_ended(void *arg, const struct reply *reply)
-{
-	struct kube_following *following = arg;
-
-	follow_ended(&following->follow, now(), reply);
-	following->kube->news = true;
-}
-
-static void secret_call_ended(void *arg, const struct reply *reply)
-{
-	struct kube *kube = arg;
-
-	secret_ended(&kube->secret, now(), reply);
-	kube->news = true;
-}
-
-static void condition_call_ended(void *arg, const struct reply *reply)
-{
-	struct kube *kube = arg;
-
-	condition_ended(&kube->condition, now(), reply);
-}
-
-static void reset_call_ended(void *arg, const struct reply *reply)
-{
-	struct kube *kube = arg;
-
-	reset_ended(&kube->reset, now(), reply);
-}
-
-static void audit_call_ended(void *arg, const struct reply *reply)
-{
-	audit_ended(arg, reply);
-}
-
-static void notice_call_ended(void *arg, const struct reply *reply)
-{
-	notice_ended(arg, reply);
-}
-
-static const struct api_owner notice_owner = { .ended = notice_call_ended };
-static const struct api_owner audit_owner = { .ended = audit_call_ended };
-static const struct api_owner follow_owner = { follow_call_began, follow_call_piece,
-					       follow_call_ended };
-static const struct api_owner owners[KUBE_TASK_COUNT] = {
-	[KUBE_SECRET] = { .ended = secret_call_ended },
-	[KUBE_CONDITION] = { .ended = condition_call_ended },
-	[KUBE_RESET] = { .ended = reset_call_ended },
-};
-
-/* ---- trouble */
+/* ---- errors */
 
 /* A task's trouble, and when its request is retried. */
 struct ailing {
@@ -102,28 +29,20 @@ struct ailing {
 	struct backoff *backoff;
 };
 
-static struct ailing ailing_of(struct kube *kube, enum kube_task task)
+static struct ailing ailing_of(struct kube *kube, size_t task)
 {
-	if (task < KUBE_SECRET) {
-		struct follow *follow = &kube->followings[task].follow;
-
-		return (struct ailing){ &follow->trouble, &follow->away };
-	}
-	switch (task) {
-	case KUBE_SECRET:
+	if (task == SLOT_SECRET)
 		return (struct ailing){ &kube->secret.trouble, &kube->secret.backoff };
-	case KUBE_RESET:
+	if (task == SLOT_CONDITION)
+		return (struct ailing){ &kube->condition.trouble, &kube->condition.backoff };
+	if (task == SLOT_RESET)
 		return (struct ailing){ &kube->reset.trouble, &kube->reset.backoff };
-	case KUBE_CONDITION:
-	case KUBE_TASK_COUNT:
-		break;
-	}
-	return (struct ailing){ &kube->condition.trouble, &kube->condition.backoff };
+	return (struct ailing){ &kube->informers[task].trouble, &kube->informers[task].away };
 }
 
 static const char *first_trouble(struct kube *kube)
 {
-	for (enum kube_task task = 0; task < KUBE_TASK_COUNT; task++) {
+	for (size_t task = 0; task < KUBE_TASK_COUNT; task++) {
 		const struct trouble *trouble = ailing_of(kube, task).trouble;
 
 		if (trouble->kind != TROUBLE_NONE)
@@ -144,7 +63,7 @@ static bool is_shown(const struct kube *kube, enum trouble_kind kind)
  * at once, unless the API server told them to wait. */
 static void ask_others_again(struct kube *kube)
 {
-	for (enum kube_task task = 0; task < KUBE_TASK_COUNT; task++) {
+	for (size_t task = 0; task < KUBE_TASK_COUNT; task++) {
 		struct ailing ailing = ailing_of(kube, task);
 
 		if (ailing.trouble->kind != TROUBLE_BUSY)
@@ -153,7 +72,7 @@ static void ask_others_again(struct kube *kube)
 }
 
 /* One line when a kind of trouble begins, however many tasks it hits, and one when it is over. */
-static void show_trouble(struct kube *kube, enum kube_task task)
+static void show_trouble(struct kube *kube, size_t task)
 {
 	const struct trouble *trouble = ailing_of(kube, task).trouble;
 	enum trouble_kind before = kube->shown[task], kind = trouble->kind;
@@ -176,52 +95,49 @@ static void show_trouble(struct kube *kube, enum kube_task task)
 static void start_calling(void *arg, const Weft__Local__Call *call)
 {
 	struct kube *kube = arg;
-	struct kube_calling *calling = &kube->callings[call_is_of_lease(call->type)];
+	size_t slot = call_is_of_lease(call->type) ? SLOT_LEASE : SLOT_LEDGER;
 	struct request request;
 	struct timespec wall;
 	SCOPED_ARENA(arena);
 
-	if (calling->http.running)
-		api_stop(&calling->http);
+	api_stop(&kube->api, slot);
 	clock_gettime(CLOCK_REALTIME, &wall);
-	if (call_request(&calling->call, call, &kube->place, wall, &arena, &request))
-		api_start(&calling->http, &request);
+	if (call_request(&kube->calls[slot - SLOT_LEDGER], call, &kube->place, wall, &arena,
+			 &request))
+		api_start(&kube->api, slot, &request);
 }
 
-static void calling_ended(void *arg, const struct reply *reply)
+static void calling_ended(struct kube *kube, const struct kube_call *call,
+			  const struct reply *reply)
 {
-	struct kube_calling *calling = arg;
-	struct kube *kube = calling->kube;
 	SCOPED_ARENA(arena);
 
-	if (calling->call.type == WEFT__LOCAL__CALL__TYPE__WRITE_LEASE && reply_succeeded(reply))
+	if (call->type == WEFT__LOCAL__CALL__TYPE__WRITE_LEASE && reply_succeeded(reply))
 		kube->audit.renewed_at = now();
-	tell_called(&kube->tell, call_ended(&calling->call, reply, &kube->place, &arena));
+	tell_called(&kube->tell, call_ended(call, reply, &kube->place, &arena));
 }
 
 /* Without a free place the question is dropped, and the agent asks again. */
 static void start_asking(void *arg, const Weft__Local__Question *question)
 {
 	struct kube *kube = arg;
-	struct kube_asking *asking = kube->askings;
+	size_t i = 0;
 	struct request request;
 	SCOPED_ARENA(arena);
 
-	while (asking->question.state != QUESTION_NONE)
-		if (++asking == kube->askings + WEFT_QUESTIONS_MAX)
+	while (kube->questions[i].state != QUESTION_NONE)
+		if (++i == WEFT_QUESTIONS_MAX)
 			return;
-	if (question_request(&asking->question, question, &arena, &request))
-		api_start(&asking->http, &request);
+	if (question_request(&kube->questions[i], question, &arena, &request))
+		api_start(&kube->api, SLOT_QUESTIONS + i, &request);
 }
 
 /* A failure waits for the tick: the agent may ask again at once. */
-static void asking_ended(void *arg, const struct reply *reply)
+static void asking_ended(struct kube *kube, struct question *question, const struct reply *reply)
 {
-	struct kube_asking *asking = arg;
-	struct kube *kube = asking->kube;
 	struct trouble trouble;
 
-	question_ended(&asking->question, reply, &kube->place, &trouble);
+	question_ended(question, reply, &kube->place, &trouble);
 	if (trouble.kind == TROUBLE_NONE)
 		kube->news = true;
 	else if (trouble.kind != kube->asking_trouble)
@@ -230,8 +146,47 @@ static void asking_ended(void *arg, const struct reply *reply)
 }
 
 static const struct tell_owner tell_owner = { .question = start_asking, .call = start_calling };
-static const struct api_owner calling_owner = { .ended = calling_ended };
-static const struct api_owner asking_owner = { .ended = asking_ended };
+
+/* ---- answers of the API server */
+
+static void on_watch_began(void *arg, size_t slot)
+{
+	follow_began(&((struct kube *)arg)->informers[slot], now());
+}
+
+static bool on_watch_data(void *arg, size_t slot, struct bytes piece)
+{
+	struct kube *kube = arg;
+	bool good = follow_piece(&kube->informers[slot], now(), piece);
+
+	kube->news |= kube->informers[slot].held.n_untold > 0;
+	return good;
+}
+
+static void on_reply(void *arg, size_t slot, const struct reply *reply)
+{
+	struct kube *kube = arg;
+
+	if (slot < KUBE_RESOURCES)
+		follow_ended(&kube->informers[slot], now(), reply);
+	else if (slot == SLOT_SECRET)
+		secret_ended(&kube->secret, now(), reply);
+	else if (slot == SLOT_CONDITION)
+		condition_ended(&kube->condition, now(), reply);
+	else if (slot == SLOT_RESET)
+		reset_ended(&kube->reset, now(), reply);
+	else if (slot == SLOT_AUDIT)
+		audit_ended(&kube->audit, reply);
+	else if (slot == SLOT_NOTICE)
+		notice_ended(&kube->notice, reply);
+	else if (slot == SLOT_LEDGER || slot == SLOT_LEASE)
+		calling_ended(kube, &kube->calls[slot - SLOT_LEDGER], reply);
+	else
+		asking_ended(kube, &kube->questions[slot - SLOT_QUESTIONS], reply);
+	kube->news |= slot < KUBE_RESOURCES || slot == SLOT_SECRET;
+}
+
+static const struct api_owner api_owner = { on_watch_began, on_watch_data, on_reply };
 
 /* ---- updates of the agent */
 
@@ -241,7 +196,7 @@ static size_t collect_findings(struct kube *kube, Weft__Local__Finding **ret)
 	size_t n = 0;
 
 	for (size_t i = 0; i < WEFT_QUESTIONS_MAX; i++) {
-		struct question *question = &kube->askings[i].question;
+		struct question *question = &kube->questions[i];
 
 		if (question->state != QUESTION_ANSWERED)
 			continue;
@@ -275,7 +230,7 @@ static uint64_t measure_stale_ms(struct kube *kube)
 	bool stale = false;
 
 	for (size_t i = KUBE_NAMESPACES; i < KUBE_RESOURCES; i++)
-		stale = stale || kube->followings[i].follow.trouble.kind != TROUBLE_NONE;
+		stale = stale || kube->informers[i].trouble.kind != TROUBLE_NONE;
 	if (!stale || kube->stale_at.ms == 0)
 		kube->stale_at = stale ? now() : (struct instant){ 0 };
 	return stale ? 1 + (uint64_t)instant_diff_ms(now(), kube->stale_at) : 0;
@@ -296,7 +251,7 @@ static void update_agent(struct kube *kube)
 	};
 
 	for (size_t i = 0; i < KUBE_RESOURCES; i++) {
-		struct follow *follow = &kube->followings[i].follow;
+		struct follow *follow = &kube->informers[i];
 
 		news.lists[i] = (struct tell_list){ &follow->held, follow->list };
 	}
@@ -307,47 +262,31 @@ static void update_agent(struct kube *kube)
 
 /* ---- the loop */
 
-static void start_due_follows(struct kube *kube, struct arena *arena)
-{
-	struct request request;
-
-	for (size_t i = 0; i < KUBE_RESOURCES; i++) {
-		if (follow_is_silent(&kube->followings[i].follow, now()))
-			api_stop(&kube->calls[i]);
-		if (follow_request(&kube->followings[i].follow, now(), arena, &request))
-			api_start(&kube->calls[i], &request);
-	}
-}
-
 static void start_due(struct kube *kube, struct arena *arena)
 {
-	const struct items *nodes = &kube->followings[KUBE_NODES].follow.held;
+	const struct items *nodes = &kube->informers[KUBE_NODES].held;
 	struct request request;
 	uint8_t key[SECRET_RANDOM_BYTES];
 
-	start_due_follows(kube, arena);
+	for (size_t i = 0; i < KUBE_RESOURCES; i++) {
+		if (follow_is_silent(&kube->informers[i], now()))
+			api_stop(&kube->api, i);
+		if (follow_request(&kube->informers[i], now(), arena, &request))
+			api_start(&kube->api, i, &request);
+	}
 	randomize(key, sizeof(key));
 	if (secret_request(&kube->secret, now(), key, arena, &request))
-		api_start(&kube->calls[KUBE_SECRET], &request);
+		api_start(&kube->api, SLOT_SECRET, &request);
 	if (condition_request(&kube->condition, now(), time(NULL), agent_is_ready(kube), nodes,
 			      arena, &request))
-		api_start(&kube->calls[KUBE_CONDITION], &request);
-	if (!kube->audit_call.running &&
+		api_start(&kube->api, SLOT_CONDITION, &request);
+	if (!kube->api.calls[SLOT_AUDIT].running &&
 	    audit_request(&kube->audit, now(), &kube->place, arena, &request))
-		api_start(&kube->audit_call, &request);
-	if (!kube->notice_call.running && kube->tell.state == TELL_ANSWERS &&
+		api_start(&kube->api, SLOT_AUDIT, &request);
+	if (!kube->api.calls[SLOT_NOTICE].running && kube->tell.state == TELL_ANSWERS &&
 	    notice_request(&kube->notice, now(), time(NULL), kube->tell.agent.lost,
 			   items_find(nodes, kube->place.node), arena, &request))
-		api_start(&kube->notice_call, &request);
-}
-
-static void start_due_reset(struct kube *kube, struct arena *arena)
-{
-	struct request request;
-
-	if (reset_request(&kube->reset, now(), arena, &request))
-		api_start(&kube->calls[KUBE_RESET], &request);
-	kube->tick = instant_add_ms(now(), KUBE_TICK_SOON_MS);
+		api_start(&kube->api, SLOT_NOTICE, &request);
 }
 
 /* Only informer.h has a deadline of its own; the others wait for the tick. */
@@ -356,7 +295,7 @@ static int64_t wait_ms(const struct kube *kube)
 	struct instant next = kube->tick;
 
 	for (size_t i = 0; i < KUBE_RESOURCES && !kube->options->reset; i++)
-		next = instant_min(next, follow_deadline(&kube->followings[i].follow));
+		next = instant_min(next, follow_deadline(&kube->informers[i]));
 	return kube->news ? 0 : instant_diff_ms(next, now());
 }
 
@@ -370,7 +309,11 @@ static bool told_to_end(const struct kube *kube)
 static void run_due_tasks(struct kube *kube, struct arena *arena)
 {
 	if (kube->options->reset) {
-		start_due_reset(kube, arena);
+		struct request request;
+
+		if (reset_request(&kube->reset, now(), arena, &request))
+			api_start(&kube->api, SLOT_RESET, &request);
+		kube->tick = instant_add_ms(now(), KUBE_TICK_SOON_MS);
 		return;
 	}
 	tell_fetch_call(&kube->tell);
@@ -386,7 +329,7 @@ bool kube_run(struct kube *kube)
 
 	do {
 		api_run(&kube->api);
-		for (enum kube_task task = 0; task < KUBE_TASK_COUNT; task++)
+		for (size_t task = 0; task < KUBE_TASK_COUNT; task++)
 			show_trouble(kube, task);
 		run_due_tasks(kube, &arena);
 		arena_reset(&arena);
@@ -419,9 +362,13 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	*kube = (struct kube){
 		.options = options,
 		.log = log,
-		.notice = { .place = &kube->place, .log = log },
+		.secret.place = &kube->place,
+		.condition.place = &kube->place,
+		.notice.place = &kube->place,
+		.reset.place = &kube->place,
+		.tell = { options->socket, log, &tell_owner, kube, .wait_fd = -1 },
 		.place = { options->url, options->token_file, options->ca_file, options->namespace,
-			   options->node },
+			   options->node, &kube->prng, log },
 	};
 	result = watch_signals(kube, err);
 	if (result < 0)
@@ -432,46 +379,18 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	}
 	randomize(&seed, sizeof(seed));
 	prng_seed(&kube->prng, seed);
-	api_init(&kube->api, &kube->place);
-	for (enum kube_resource i = 0; i < KUBE_RESOURCES; i++) {
-		kube->followings[i].kube = kube;
-		follow_init(&kube->followings[i].follow, i, &kube->place, &kube->prng, log);
-		api_call_init(&kube->calls[i], &kube->api, &follow_owner, &kube->followings[i]);
-	}
-	for (size_t i = KUBE_SECRET; i < KUBE_TASK_COUNT; i++)
-		api_call_init(&kube->calls[i], &kube->api, &owners[i], kube);
-	for (size_t i = 0; i < 2; i++) {
-		kube->callings[i].kube = kube;
-		api_call_init(&kube->callings[i].http, &kube->api, &calling_owner,
-			      &kube->callings[i]);
-	}
-	for (size_t i = 0; i < WEFT_QUESTIONS_MAX; i++) {
-		kube->askings[i].kube = kube;
-		api_call_init(&kube->askings[i].http, &kube->api, &asking_owner, &kube->askings[i]);
-	}
-	api_call_init(&kube->audit_call, &kube->api, &audit_owner, &kube->audit);
-	api_call_init(&kube->notice_call, &kube->api, &notice_owner, &kube->notice);
-	secret_init(&kube->secret, &kube->place, &kube->prng, log);
-	condition_init(&kube->condition, options->node, &kube->place, &kube->prng, log);
-	reset_init(&kube->reset, options->namespace, options->node, &kube->place, &kube->prng, log);
-	tell_init(&kube->tell, options->socket, &tell_owner, kube, log);
+	api_init(&kube->api, &kube->place, SLOT_QUESTIONS + WEFT_QUESTIONS_MAX, &api_owner, kube);
+	for (enum kube_resource i = 0; i < KUBE_RESOURCES; i++)
+		follow_init(&kube->informers[i], i, &kube->place);
 	return 0;
 }
 
 void kube_done(struct kube *kube)
 {
-	for (size_t i = 0; i < KUBE_TASK_COUNT; i++)
-		api_call_done(&kube->calls[i]);
-	for (size_t i = 0; i < 2; i++)
-		api_call_done(&kube->callings[i].http);
-	for (size_t i = 0; i < WEFT_QUESTIONS_MAX; i++)
-		api_call_done(&kube->askings[i].http);
-	api_call_done(&kube->audit_call);
-	api_call_done(&kube->notice_call);
 	tell_done(&kube->tell);
 	api_done(&kube->api);
 	for (size_t i = 0; i < KUBE_RESOURCES; i++)
-		follow_done(&kube->followings[i].follow);
+		follow_done(&kube->informers[i]);
 	curl_global_cleanup();
 	close(kube->signal_fd);
 }

@@ -25,8 +25,19 @@
 
 enum { KUBE_TICK_MS = 1000, KUBE_TICK_SOON_MS = 200 };
 
-/* The first tasks follow one resource each, and have its number. */
-enum kube_task { KUBE_SECRET = KUBE_RESOURCES, KUBE_CONDITION, KUBE_RESET, KUBE_TASK_COUNT };
+/* The slots of api.h. The first ones belong to the informers, and have their resources' numbers.
+ * Only the errors of the first KUBE_TASK_COUNT slots are reported in the agent's status. */
+enum {
+	SLOT_SECRET = KUBE_RESOURCES,
+	SLOT_CONDITION,
+	SLOT_RESET,
+	KUBE_TASK_COUNT,
+	SLOT_AUDIT = KUBE_TASK_COUNT,
+	SLOT_NOTICE,
+	SLOT_LEDGER,
+	SLOT_LEASE,
+	SLOT_QUESTIONS, /* the first of WEFT_QUESTIONS_MAX */
+};
 
 struct kube {
 	const struct options *options;
@@ -34,29 +45,16 @@ struct kube {
 	struct place place;
 	struct prng prng;
 	struct api api;
-	struct api_call calls[KUBE_TASK_COUNT];
-	struct kube_following {
-		struct kube *kube;
-		struct follow follow;
-	} followings[KUBE_RESOURCES];
+	struct follow informers[KUBE_RESOURCES];
 	struct instant stale_at; /* since then an object of network policy may be missed; or 0 */
 	struct secret secret;
-	struct kube_calling {
-		struct kube *kube;
-		struct kube_call call;
-		struct api_call http;
-	} callings[2]; /* of the ledger, of the Lease */
-	struct kube_asking {
-		struct kube *kube;
-		struct question question;
-		struct api_call http;
-	} askings[WEFT_QUESTIONS_MAX];
+	struct kube_call calls[2]; /* for SLOT_LEDGER and SLOT_LEASE */
+	struct question questions[WEFT_QUESTIONS_MAX];
 	enum trouble_kind asking_trouble; /* of the last question */
 	bool lacks_proof;                 /* and this was logged */
 	struct condition condition;
 	struct audit audit;
 	struct notice notice;
-	struct api_call audit_call, notice_call; /* their failures are no trouble */
 	struct reset reset;
 	struct tell tell;
 	struct instant tick;                      /* when to update the agent */

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* weft-kube: reports to the agent of this node what Kubernetes' API server says. */
-#include <errno.h>
-#include <fcntl.h>
 #include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,17 +32,13 @@ static int find_namespace(struct options *options, struct err *err)
 {
 	char text[OPTIONS_NAMESPACE_MAX + 2];
 	static const char path[] = OPTIONS_ACCOUNT "/namespace";
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof(text) - 1);
-	int error = errno;
+	ssize_t n = api_read_file(path, text, sizeof(text) - 1);
 
-	if (fd >= 0)
-		close(fd);
 	if (n < 0)
 		return err_refuse(
-			err, error,
+			err, (int)-n,
 			"--namespace: expected one, here or in WEFT_NAMESPACE or in %s (%s)", path,
-			strerror(error));
+			strerror((int)-n));
 	text[n] = '\0';
 	text[strcspn(text, "\n")] = '\0';
 	if (options_set_namespace(options, text, err) < 0)

@@ -7,14 +7,6 @@
 #include "base/text.h"
 #include "weft/limits.h"
 
-static void *room(struct arena *arena, size_t count, size_t size)
-{
-	void *memory = arena_array(arena, count, size);
-
-	assert(memory);
-	return memory;
-}
-
 /* Generated structs have no const; packing does not write. */
 static char *give_string(const char *text)
 {
@@ -28,7 +20,7 @@ static ProtobufCBinaryData give_bytes(const uint8_t *data, size_t len)
 
 static Weft__Local__KubeNode *give_node(const struct item *node, struct arena *arena)
 {
-	Weft__Local__KubeNode *to = room(arena, 1, sizeof(*to));
+	Weft__Local__KubeNode *to = arena_alloc(arena, sizeof(*to));
 
 	weft__local__kube_node__init(to);
 	to->name = node->name;
@@ -47,14 +39,14 @@ static void give_nodes(const struct message *message, struct arena *arena, Weft_
 	to->first = message->first;
 	to->last = message->last;
 	to->n_nodes = message->n;
-	to->nodes = room(arena, message->n, sizeof(struct Weft__Local__KubeNode *));
+	to->nodes = arena_array(arena, message->n, sizeof(struct Weft__Local__KubeNode *));
 	for (size_t i = 0; i < message->n; i++)
 		to->nodes[i] = give_node(message->items[i], arena);
 }
 
 static Weft__Local__Object *give_object(const struct item *item, struct arena *arena)
 {
-	Weft__Local__Object *to = room(arena, 1, sizeof(*to));
+	Weft__Local__Object *to = arena_alloc(arena, sizeof(*to));
 
 	weft__local__object__init(to);
 	to->json = give_bytes(item->json.data, item->json.len);
@@ -69,7 +61,7 @@ static void give_objects(const struct message *message, struct arena *arena, Wef
 		[KUBE_POLICIES] = WEFT__LOCAL__OBJECT_LIST__TYPE__POLICIES,
 		[KUBE_PODS] = WEFT__LOCAL__OBJECT_LIST__TYPE__PODS,
 	};
-	Weft__Local__ObjectList *list = room(arena, 1, sizeof(*list));
+	Weft__Local__ObjectList *list = arena_alloc(arena, sizeof(*list));
 
 	weft__local__object_list__init(list);
 	list->type = types[message->resource];
@@ -77,18 +69,18 @@ static void give_objects(const struct message *message, struct arena *arena, Wef
 	list->first = message->first;
 	list->last = message->last;
 	list->n_objects = message->n;
-	list->objects = room(arena, message->n, sizeof(struct Weft__Local__Object *));
+	list->objects = arena_array(arena, message->n, sizeof(struct Weft__Local__Object *));
 	for (size_t i = 0; i < message->n; i++)
 		list->objects[i] = give_object(message->items[i], arena);
 	to->n_objects = 1;
-	to->objects = room(arena, 1, sizeof(struct Weft__Local__ObjectList *));
+	to->objects = arena_alloc(arena, sizeof(struct Weft__Local__ObjectList *));
 	to->objects[0] = list;
 }
 
 Weft__Local__Request *message_encode(const struct message *message, struct arena *arena)
 {
-	Weft__Local__Request *request = room(arena, 1, sizeof(*request));
-	Weft__Local__Kube *kube = room(arena, 1, sizeof(*kube));
+	Weft__Local__Request *request = arena_alloc(arena, sizeof(*request));
+	Weft__Local__Kube *kube = arena_alloc(arena, sizeof(*kube));
 
 	assert(message->n <= MESSAGE_ITEMS_MAX);
 	weft__local__request__init(request);

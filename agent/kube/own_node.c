@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "kube/own_node.h"
+#include "log/log.h"
 
 #include <assert.h>
 #include <string.h>
@@ -7,16 +8,10 @@
 
 enum { REQUEST_MS = 15 * 1000 };
 
-void condition_init(struct condition *condition, const char *node, const struct place *place,
-		    struct prng *prng, struct log *log)
-{
-	*condition = (struct condition){ .node = node, .place = place, .prng = prng, .log = log };
-}
-
 /* Does the API server's Node lack the condition? */
 static bool is_missing(struct condition *condition, const struct items *nodes)
 {
-	const struct item *node = items_find(nodes, condition->node);
+	const struct item *node = items_find(nodes, condition->place->node);
 
 	if (!node)
 		return false;
@@ -46,13 +41,12 @@ bool condition_request(struct condition *condition, struct instant now, int64_t 
 	condition->asking = true;
 	*ret = (struct request){
 		.method = "PATCH",
-		.path = arena_printf(arena, "/api/v1/nodes/%s/status", condition->node),
+		.path = arena_printf(arena, "/api/v1/nodes/%s/status", condition->place->node),
 		.body = kube_network_up_encode(kube_time_encode(wall_s, at), arena),
 		.type = KUBE_PATCH_TYPE,
 		.answer_max = KUBE_ANSWER_MAX, /* the Node */
 		.limit_ms = REQUEST_MS,
 	};
-	assert(ret->path);
 	return true;
 }
 
@@ -62,16 +56,16 @@ void condition_ended(struct condition *condition, struct instant now, const stru
 	condition->asking = false;
 	/* Count a success as a failure until the watch shows the condition: retry, but less
 	 * often. */
-	backoff_fail(&condition->backoff, condition->prng, now, reply->retry_after_ms);
+	backoff_fail(&condition->backoff, condition->place->prng, now, reply->retry_after_ms);
 	if (reply->end != REPLY_ANSWERED || reply->code != 200) {
 		reply_explain(reply, condition->place, "set this node's condition",
 			      &condition->trouble);
 		return;
 	}
 	condition->trouble = (struct trouble){ 0 };
-	log_line(condition->log, LOG_INFO,
+	log_line(condition->place->log, LOG_INFO,
 		 "node %s had no condition NetworkUnavailable=False -> set, the agent is ready",
-		 condition->node);
+		 condition->place->node);
 }
 
 /* ---- the Event about lost pods */
@@ -109,7 +103,7 @@ void notice_ended(struct notice *notice, const struct reply *reply)
 
 	if (!reply_succeeded(reply) && !notice->failed) {
 		reply_explain(reply, notice->place, "write an Event", &trouble);
-		log_line(notice->log, LOG_WARN, "%s", trouble.text);
+		log_line(notice->place->log, LOG_WARN, "%s", trouble.text);
 	}
 	notice->failed = !reply_succeeded(reply);
 }
@@ -118,37 +112,6 @@ void notice_ended(struct notice *notice, const struct reply *reply)
 
 enum { NOT_FOUND = 404, CONFLICT = 409 };
 
-void reset_init(struct reset *reset, const char *namespace, const char *node,
-		const struct place *place, struct prng *prng, struct log *log)
-{
-	*reset = (struct reset){
-		.namespace = namespace, .node = node, .place = place, .prng = prng, .log = log
-	};
-}
-
-static void request_namespace(const struct reset *reset, struct arena *arena, struct request *ret)
-{
-	ret->method = "GET";
-	ret->path = arena_printf(arena, "/api/v1/namespaces/%s", reset->namespace);
-	assert(ret->path);
-}
-
-static void request_node(const struct reset *reset, struct arena *arena, struct request *ret)
-{
-	ret->method = "GET";
-	ret->path = arena_printf(arena, "/api/v1/nodes/%s", reset->node);
-	assert(ret->path);
-}
-
-static void request_removal(const struct reset *reset, struct arena *arena, struct request *ret)
-{
-	ret->method = "PATCH";
-	ret->path = arena_printf(arena, "/api/v1/nodes/%s/status", reset->node);
-	ret->body = kube_network_gone_encode(reset->version, arena);
-	ret->type = KUBE_PATCH_TYPE;
-	assert(ret->path);
-}
-
 bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
 		   struct request *ret)
 {
@@ -156,13 +119,19 @@ bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
 	    !instant_reached(now, reset->again))
 		return false;
 	reset->asking = true;
-	*ret = (struct request){ .answer_max = KUBE_ANSWER_MAX, .limit_ms = REQUEST_MS };
-	if (reset->state == RESET_WAITING)
-		request_namespace(reset, arena, ret);
-	else if (reset->state == RESET_READING)
-		request_node(reset, arena, ret);
-	else
-		request_removal(reset, arena, ret);
+	*ret = (struct request){ .method = "GET",
+				 .answer_max = KUBE_ANSWER_MAX,
+				 .limit_ms = REQUEST_MS };
+	if (reset->state == RESET_WAITING) {
+		ret->path = arena_printf(arena, "/api/v1/namespaces/%s", reset->place->namespace);
+	} else if (reset->state == RESET_READING) {
+		ret->path = arena_printf(arena, "/api/v1/nodes/%s", reset->place->node);
+	} else {
+		ret->method = "PATCH";
+		ret->path = arena_printf(arena, "/api/v1/nodes/%s/status", reset->place->node);
+		ret->body = kube_network_gone_encode(reset->version, arena);
+		ret->type = KUBE_PATCH_TYPE;
+	}
 	return true;
 }
 
@@ -176,7 +145,7 @@ static const char *reset_purpose(const struct reset *reset)
 static void finish_reset(struct reset *reset, const char *sentence)
 {
 	reset->state = RESET_OVER;
-	log_line(reset->log, LOG_INFO, "node %s %s", reset->node, sentence);
+	log_line(reset->place->log, LOG_INFO, "node %s %s", reset->place->node, sentence);
 }
 
 static void check_node(struct reset *reset, struct bytes body)
@@ -199,19 +168,11 @@ static void keep_waiting(struct reset *reset, struct instant now)
 {
 	reset->again = instant_add_ms(now, RESET_LOOK_MS);
 	if (!reset->told)
-		log_line(reset->log, LOG_WARN,
+		log_line(reset->place->log, LOG_WARN,
 			 "namespace %s still exists, and Weft with it -> nothing is removed, "
 			 "waiting for kubectl delete -f weft.yaml",
-			 reset->namespace);
+			 reset->place->namespace);
 	reset->told = true;
-}
-
-static void namespace_answered(struct reset *reset, struct instant now, unsigned code)
-{
-	if (code == 200)
-		keep_waiting(reset, now);
-	else
-		reset->state = RESET_READING;
 }
 
 static void reset_answered(struct reset *reset, struct instant now, unsigned code,
@@ -219,12 +180,12 @@ static void reset_answered(struct reset *reset, struct instant now, unsigned cod
 {
 	backoff_reset(&reset->backoff);
 	reset->trouble = (struct trouble){ 0 };
-	if (reset->state == RESET_WAITING)
-		namespace_answered(reset, now, code);
+	if (reset->state == RESET_WAITING && code == 200)
+		keep_waiting(reset, now);
+	else if (reset->state == RESET_WAITING || code == CONFLICT)
+		reset->state = RESET_READING;
 	else if (code == NOT_FOUND)
 		finish_reset(reset, "is not known to the API server -> nothing to remove");
-	else if (code == CONFLICT)
-		reset->state = RESET_READING;
 	else if (reset->state == RESET_READING)
 		check_node(reset, body);
 	else
@@ -249,5 +210,5 @@ void reset_ended(struct reset *reset, struct instant now, const struct reply *re
 	else
 		reply_explain(reply, reset->place, reset_purpose(reset), &reset->trouble);
 	if (reset->state < before || reset->trouble.kind != TROUBLE_NONE)
-		backoff_fail(&reset->backoff, reset->prng, now, reply->retry_after_ms);
+		backoff_fail(&reset->backoff, reset->place->prng, now, reply->retry_after_ms);
 }

@@ -7,26 +7,17 @@
  * and the watch of nodes (informer.h) show whether it worked.
  */
 #include "base/instant.h"
-#include "base/prng.h"
 #include "kube/cache.h"
 #include "kube/request.h"
-#include "log/log.h"
 
 struct condition {
-	const char *node; /* this node's name */
 	bool asking;
 	bool set;                   /* the Node had it when we last looked */
 	char uid[KUBE_UID_MAX + 1]; /* of that Node */
 	struct backoff backoff;
 	struct trouble trouble;
 	const struct place *place;
-	struct prng *prng;
-	struct log *log;
 };
-
-/* All are borrowed for good. */
-void condition_init(struct condition *condition, const char *node, const struct place *place,
-		    struct prng *prng, struct log *log);
 
 /* `wall_s`: seconds since 1970. True: send *ret now; it is in the arena. */
 bool condition_request(struct condition *condition, struct instant now, int64_t wall_s,
@@ -46,8 +37,7 @@ enum {
 };
 
 struct notice {
-	const struct place *place; /* both are borrowed for good */
-	struct log *log;
+	const struct place *place;    /* both are borrowed for good */
 	char text[KUBE_TEXT_MAX + 1]; /* of the last write */
 	struct instant written_at;    /* 0: never */
 	bool failed;
@@ -80,8 +70,6 @@ enum reset_state { RESET_WAITING, RESET_READING, RESET_REMOVING, RESET_OVER };
 
 struct reset {
 	enum reset_state state;
-	const char *namespace;              /* Weft's */
-	const char *node;                   /* this node's name */
 	bool told;                          /* that we wait is logged */
 	struct instant again;               /* while waiting: the next look */
 	char version[KUBE_VERSION_MAX + 1]; /* of the Node as it was read */
@@ -89,13 +77,8 @@ struct reset {
 	struct backoff backoff;
 	struct trouble trouble;
 	const struct place *place;
-	struct prng *prng;
-	struct log *log;
 };
 
-/* All are borrowed for good. */
-void reset_init(struct reset *reset, const char *namespace, const char *node,
-		const struct place *place, struct prng *prng, struct log *log);
 /* True: send *ret now; it is in the arena. */
 bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
 		   struct request *ret);

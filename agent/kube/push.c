@@ -8,14 +8,6 @@
 
 #include "base/text.h"
 
-void tell_init(struct tell *tell, const char *socket, const struct tell_owner *owner, void *arg,
-	       struct log *log)
-{
-	*tell = (struct tell){
-		.socket = socket, .log = log, .owner = owner, .arg = arg, .wait_fd = -1
-	};
-}
-
 void tell_done(struct tell *tell)
 {
 	if (tell->wait_fd >= 0)

@@ -43,9 +43,6 @@ struct tell_news {
 	struct message rest; /* for each request; its findings only for the first */
 };
 
-/* All are borrowed for good. */
-void tell_init(struct tell *tell, const char *socket, const struct tell_owner *owner, void *arg,
-	       struct log *log);
 void tell_done(struct tell *tell);
 /* Sends at least one request. */
 void tell_agent(struct tell *tell, const struct tell_news *news);

@@ -7,10 +7,8 @@
 
 enum { URL_MAX = 100, WORDS_MAX = 100 };
 
-static void set_trouble(struct trouble *ret, enum trouble_kind kind, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
-
-static void set_trouble(struct trouble *ret, enum trouble_kind kind, const char *format, ...)
+__attribute__((format(printf, 3, 4))) static void
+set_trouble(struct trouble *ret, enum trouble_kind kind, const char *format, ...)
 {
 	va_list args;
 
@@ -83,28 +81,20 @@ void reply_explain_status(const struct kube_status *status, const struct place *
 					     : "is it an API server?");
 }
 
-static void explain_answer(const struct reply *reply, const struct place *place, const char *what,
-			   struct trouble *ret)
-{
-	struct kube_status status;
-	struct err unread = { 0 };
-
-	/* A proxy or a web server refuses in its own words. */
-	if (kube_status_decode(reply->body, &status, &unread) < 0)
-		status = (struct kube_status){ 0 };
-	status.code = reply->code;
-	reply_explain_status(&status, place, what, ret);
-}
-
 void reply_explain(const struct reply *reply, const struct place *place, const char *what,
 		   struct trouble *ret)
 {
+	struct kube_status status;
 	char url[URL_MAX];
 
 	name_place(place, url);
 	switch (reply->end) {
 	case REPLY_ANSWERED:
-		explain_answer(reply, place, what, ret);
+		/* The body may be no Status, because a proxy or a web server has answered. */
+		if (kube_status_decode(reply->body, &status, NULL) < 0)
+			status = (struct kube_status){ 0 };
+		status.code = reply->code;
+		reply_explain_status(&status, place, what, ret);
 		return;
 	case REPLY_UNREACHABLE:
 		set_trouble(ret, TROUBLE_AWAY,

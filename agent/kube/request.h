@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/instant.h"
 #include "base/prng.h"
+#include "log/log.h"
 #include "wire/k8s/api.h"
 
 struct request {
@@ -56,9 +57,12 @@ struct trouble {
 	char text[KUBE_TEXT_MAX + 1];
 };
 
+/* All tasks borrow this: where the API server is, who we are, and the process's services. */
 struct place {
 	const char *url, *token_file, *ca_file;
-	const char *namespace, *node; /* Weft's, and this one */
+	const char *namespace, *node; /* Weft's namespace, and the name of this node */
+	struct prng *prng;
+	struct log *log;
 };
 
 /* The API server itself has refused, for this reason and about the object of this name. A code

@@ -4,7 +4,9 @@
 #include <stdio.h>
 
 #include "base/fsm.h"
+#include "base/prng.h"
 #include "base/text.h"
+#include "log/log.h"
 
 #define NAME "weft"
 
@@ -15,12 +17,6 @@ static const unsigned may_become[] = {
 	[SECRET_ABSENT] = MAY(SECRET_ABSENT) | MAY(SECRET_KNOWN) | MAY(SECRET_UNKNOWN),
 	[SECRET_KNOWN] = MAY(SECRET_ABSENT) | MAY(SECRET_KNOWN),
 };
-
-void secret_init(struct secret *secret, const struct place *place, struct prng *prng,
-		 struct log *log)
-{
-	*secret = (struct secret){ .place = place, .prng = prng, .log = log };
-}
 
 struct bytes secret_file(const struct secret *secret)
 {
@@ -66,7 +62,8 @@ static void secret_move(struct secret *secret, struct instant now, enum secret_s
 	secret->trouble = (struct trouble){ 0 };
 	if (!secret->fruitless)
 		backoff_reset(&secret->backoff);
-	secret->again = instant_add_ms(now, prng_jitter_ms(secret->prng, SECRET_AGAIN_MS, 10));
+	secret->again =
+		instant_add_ms(now, prng_jitter_ms(secret->place->prng, SECRET_AGAIN_MS, 10));
 }
 
 static void secret_read(struct secret *secret, struct instant now, struct bytes body)
@@ -87,7 +84,7 @@ static void secret_read(struct secret *secret, struct instant now, struct bytes 
 	}
 	if (bytes_equal((struct bytes){ file.data, file.len }, secret_file(secret)))
 		return;
-	log_line(secret->log, LOG_INFO, "Secret %s/" NAME " %s -> sent to the agent",
+	log_line(secret->place->log, LOG_INFO, "Secret %s/" NAME " %s -> sent to the agent",
 		 place->namespace, secret->file.len > 0 ? "has changed" : "was read");
 	secret->file = file;
 }
@@ -95,19 +92,19 @@ static void secret_read(struct secret *secret, struct instant now, struct bytes 
 static void secret_missed(struct secret *secret, struct instant now)
 {
 	if (secret->state == SECRET_KNOWN)
-		log_line(secret->log, LOG_WARN,
+		log_line(secret->place->log, LOG_WARN,
 			 "Secret %s/" NAME " was deleted -> created again with a new key; hosts "
 			 "outside Kubernetes need that key, too",
 			 secret->place->namespace);
 	secret_move(secret, now, SECRET_ABSENT);
 	/* Somebody deletes it at once: pause before we create it again. */
 	if (secret->fruitless)
-		backoff_fail(&secret->backoff, secret->prng, now, 0);
+		backoff_fail(&secret->backoff, secret->place->prng, now, 0);
 }
 
 static void secret_created(struct secret *secret, struct instant now, bool by_us)
 {
-	log_line(secret->log, LOG_INFO, "Secret %s/" NAME " %s", secret->place->namespace,
+	log_line(secret->place->log, LOG_INFO, "Secret %s/" NAME " %s", secret->place->namespace,
 		 by_us ? "created -> read back" : "was created by another node first -> read");
 	secret_move(secret, now, SECRET_UNKNOWN);
 	secret->fruitless = true;
@@ -130,6 +127,6 @@ void secret_ended(struct secret *secret, struct instant now, const struct reply 
 				       secret->creating ? "create the Secret " NAME
 							: "read the Secret " NAME,
 				       &secret->trouble);
-		backoff_fail(&secret->backoff, secret->prng, now, reply->retry_after_ms);
+		backoff_fail(&secret->backoff, secret->place->prng, now, reply->retry_after_ms);
 	}
 }

@@ -11,9 +11,7 @@
  * request changes no state, and is retried after a pause. The last good file stays while the Secret
  * is absent or cannot be read.
  */
-#include "base/prng.h"
 #include "kube/request.h"
-#include "log/log.h"
 
 enum { SECRET_RANDOM_BYTES = 32, SECRET_AGAIN_MS = 60 * 1000 };
 
@@ -27,13 +25,7 @@ struct secret {
 	struct backoff backoff;
 	struct trouble trouble;
 	const struct place *place;
-	struct prng *prng;
-	struct log *log;
 };
-
-/* All are borrowed for good. */
-void secret_init(struct secret *secret, const struct place *place, struct prng *prng,
-		 struct log *log);
 
 /* `fresh`: from getrandom and used for nothing else; the key, if this request creates the Secret.
  * True: send *ret now; it is in the arena. */

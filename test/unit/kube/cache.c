@@ -43,7 +43,7 @@ static void tells_what_changes(void)
 {
 	struct items nodes;
 
-	items_init(&nodes);
+	nodes = (struct items){ 0 };
 	CHECK_INT(put(&nodes, "b", "ub", 2), ITEMS_NEW);
 	CHECK_INT(put(&nodes, "a", "ua", 1), ITEMS_NEW);
 	CHECK_INT(put(&nodes, "c", "uc", 3), ITEMS_NEW);
@@ -70,7 +70,7 @@ static void removes_only_whom_it_knows(void)
 {
 	struct items nodes;
 
-	items_init(&nodes);
+	nodes = (struct items){ 0 };
 	CHECK(!items_remove(&nodes, "a", "ua"));
 	put(&nodes, "a", "ua", 1);
 	CHECK(!items_remove(&nodes, "a", "another"));
@@ -86,7 +86,7 @@ static void another_machine_under_the_same_name(void)
 {
 	struct items nodes;
 
-	items_init(&nodes);
+	nodes = (struct items){ 0 };
 	put(&nodes, "a", "first", 1);
 	items_told(&nodes, nodes.n);
 	CHECK_INT(put(&nodes, "a", "second", 1), ITEMS_NEW);
@@ -107,7 +107,7 @@ static void keeps_the_condition_to_itself(void)
 	struct kube_item node = made("a", "ua", 1);
 	struct items nodes;
 
-	items_init(&nodes);
+	nodes = (struct items){ 0 };
 	items_put(&nodes, &node);
 	items_told(&nodes, nodes.n);
 	node.network_up = true;
@@ -122,7 +122,7 @@ static void tells_page_by_page(void)
 	struct items nodes;
 	size_t at = 0;
 
-	items_init(&nodes);
+	nodes = (struct items){ 0 };
 	for (char name[] = "a"; *name < 'f'; name[0]++)
 		put(&nodes, name, "u", 1);
 	items_remove(&nodes, "b", "u");
@@ -139,7 +139,7 @@ static void takes_no_more_than_it_may(void)
 	struct items nodes;
 	char name[16];
 
-	items_init(&nodes);
+	nodes = (struct items){ 0 };
 	for (unsigned i = 0; i < KUBE_LIST_MAX; i++) {
 		snprintf(name, sizeof(name), "n%u", i);
 		put(&nodes, name, "u", i);
@@ -160,7 +160,7 @@ static void does_what_a_simple_table_does(void)
 	struct items nodes;
 	struct prng prng;
 
-	items_init(&nodes);
+	nodes = (struct items){ 0 };
 	prng_seed(&prng, 11);
 	for (int step = 0; step < 20000; step++) {
 		uint32_t i = (uint32_t)prng_below(&prng, 20);
@@ -192,7 +192,7 @@ static void leaves_out_what_is_no_linux(void)
 	struct kube_item node = { .name = "w", .uid = "u", .ignored = true };
 	struct items nodes;
 
-	items_init(&nodes);
+	nodes = (struct items){ 0 };
 	CHECK_INT(items_put(&nodes, &node), ITEMS_SAME);
 	CHECK_UINT(nodes.n, 0);
 	node.ignored = false; /* its label comes later */
@@ -228,7 +228,7 @@ static void bounds_the_bytes(void)
 	struct items items;
 	size_t at = 0;
 
-	items_init(&items);
+	items = (struct items){ 0 };
 	for (size_t i = 0; i <= FIT; i++)
 		CHECK_INT(put_json(&items, "hog", i, LARGE), ITEMS_NEW);
 	CHECK_UINT(items.bytes, ITEMS_NAMESPACE_BYTES_MAX + 100);
@@ -249,7 +249,7 @@ static void four_hogs_leave_room_for_others(void)
 	static const char *const hogs[] = { "a", "b", "c", "d" };
 	struct items items;
 
-	items_init(&items);
+	items = (struct items){ 0 };
 	for (size_t i = 0; i < KUBE_LIST_MAX; i++)
 		put_json(&items, hogs[i / ITEMS_NAMESPACE_MAX], i, EACH);
 	CHECK_UINT(items.bytes, ITEMS_BYTES_MAX);
@@ -266,7 +266,7 @@ static void bounds_each_namespace(void)
 {
 	struct items items;
 
-	items_init(&items);
+	items = (struct items){ 0 };
 	for (size_t i = 0; i < ITEMS_NAMESPACE_MAX; i++)
 		CHECK_INT(put_json(&items, "hog", i, 10), ITEMS_NEW);
 	CHECK_INT(put_json(&items, "hog", ITEMS_NAMESPACE_MAX, 10), ITEMS_TOO_MANY);

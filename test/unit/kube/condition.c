@@ -20,8 +20,8 @@ static void put(const char *uid, bool network_up)
 static void begin(void)
 {
 	world_init(&world, 3);
-	items_init(&nodes);
-	condition_init(&condition, "n1", &world_place, &world.prng, &world.log);
+	nodes = (struct items){ 0 };
+	condition = (struct condition){ .place = &world_place };
 	ready = true;
 }
 

@@ -12,7 +12,7 @@ static struct follow follow;
 static void begin(void)
 {
 	world_init(&world, 5);
-	follow_init(&follow, KUBE_NODES, &world_place, &world.prng, &world.log);
+	follow_init(&follow, KUBE_NODES, &world_place);
 }
 
 static void end(void)

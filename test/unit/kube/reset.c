@@ -17,7 +17,7 @@ static struct reset reset;
 static void begin(void)
 {
 	world_init(&world, 7);
-	reset_init(&reset, "weft", "n1", &world_place, &world.prng, &world.log);
+	reset = (struct reset){ .place = &world_place };
 }
 
 static bool asks(void)

@@ -35,7 +35,7 @@ static bool holds(const char *file)
 static void begin(void)
 {
 	world_init(&world, 3);
-	secret_init(&secret, &world_place, &world.prng, &world.log);
+	secret = (struct secret){ .place = &world_place };
 	CHECK(holds(""));
 	exchange("GET", 200, ONE);
 	CHECK(holds("one\n"));

@@ -49,7 +49,7 @@ static int remove_old_cluster(const struct directory *dir, struct err *err)
 int agent_adopt_start(struct agent *agent, struct err *err)
 {
 	const struct directory *dir = &agent->claim.state;
-	struct uuid *adopted = &agent->settings.adopted;
+	struct uuid *adopted = &agent->config.adopted;
 	struct bytes content = { 0 };
 	int result = faccessat(dir->fd, DECIDED, F_OK, 0) == 0 ? remove_old_cluster(dir, err) : 0;
 

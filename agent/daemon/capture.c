@@ -51,7 +51,7 @@ static void begin_capture(struct agent *agent)
 
 	w->news = (struct capture_message){ w->want.number, CAPTURE_RUNS };
 	w->flow = w->want.flow;
-	if (agent->settings.gossip_only)
+	if (agent->config.gossip_only)
 		err_refuse(&err, EOPNOTSUPP, "it runs with --data-plane=off");
 	else if (nft_capture_open(&kernel, &w->want, &err) == 0)
 		w->kernel = xmemdup(&kernel, sizeof(kernel));
@@ -116,7 +116,7 @@ void agent_watch_open(struct agent *agent)
 
 	agent->watch = arena_alloc(&agent->parts, sizeof(*agent->watch));
 	loop_timer_init(&agent->loop, &agent->watch->timer, on_watch_timer, agent);
-	if (agent->settings.gossip_only ||
+	if (agent->config.gossip_only ||
 	    netlink_open(&nl, NETLINK_NETFILTER, &(struct err){ 0 }) < 0)
 		return;
 	nft_capture_sweep(&nl);

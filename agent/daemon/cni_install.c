@@ -131,7 +131,7 @@ static void tell_runtime(struct agent *agent)
 {
 	const struct options *options = agent->options;
 	const char *lacking = cni_host_lacking(options->cni_bin_dir, options->cni_bin_also,
-					       "portmap", options->config.platform);
+					       "portmap", agent->config.platform);
 	char warning[TEXT_LEN_MAX + 1];
 	struct err err = { 0 };
 	int result = write_conflists(agent, wants_portmap(agent) && !lacking, &err);
@@ -164,7 +164,7 @@ static bool read_migration(struct agent *agent)
 	uint32_t stage = agent->cni->weave_stage, pods = agent->cni->weave_pods;
 	struct migration now = { MIGRATION_NONE };
 
-	if (!agent->settings.gossip_only &&
+	if (!agent->config.gossip_only &&
 	    migration_read(kernel_route_socket(agent->kernel), agent->options->cni_conf_dir, &now,
 			   &(struct err){ 0 }) < 0)
 		now = (struct migration){ MIGRATION_UNKNOWN };
@@ -214,7 +214,7 @@ void agent_cni_start(struct agent *agent, size_t n_pods)
 			 "agent starts without pods, as at a boot");
 		return;
 	}
-	agent->settings.left_portmap = true;
+	agent->config.left_portmap = true;
 	log_line(agent->log, LOG_INFO, "no pod has rules of portmap -> Weft maps hostPorts itself");
 }
 

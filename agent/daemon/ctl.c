@@ -236,7 +236,7 @@ static bool range_fits_host(struct agent *agent, const struct agent_client *clie
 	struct answer no = { .code = ANSWER_FAILED, .details = "choose a smaller range" };
 	struct err overlap = { 0 };
 
-	if (agent->settings.allow_overlap ||
+	if (agent->config.allow_overlap ||
 	    host_range_overlap(kernel_route_socket(agent->kernel),
 			       ip_prefix_from4(client->request.request.range), &overlap) == 0)
 		return true;
@@ -284,7 +284,7 @@ static const struct filter_counts *read_counts(struct agent *agent, struct agent
 	struct filter_counts counts = { 0 };
 	struct filter_count *items;
 
-	if (agent->settings.gossip_only ||
+	if (agent->config.gossip_only ||
 	    (door->type == DOOR_HTTP && !instant_reached(loop_now(), door->count_at)))
 		return NULL;
 	door->count_at = instant_add_ms(loop_now(), METRICS_FRESH_MS);
@@ -325,7 +325,7 @@ static enum local_door local_door_of(const struct agent_door *door)
 {
 	if (door->type == DOOR_KUBE)
 		return LOCAL_DOOR_KUBE;
-	return door->agent->settings.platform ? LOCAL_DOOR_ROOT_IN_KUBE : LOCAL_DOOR_ROOT;
+	return door->agent->config.platform ? LOCAL_DOOR_ROOT_IN_KUBE : LOCAL_DOOR_ROOT;
 }
 
 static void on_asked(void *arg, uint32_t id, struct bytes question)
@@ -508,7 +508,7 @@ static int open_http(struct agent *agent, struct err *err)
 
 	if (result == 0)
 		return 0;
-	if (agent->settings.platform)
+	if (agent->config.platform)
 		return err_refuse(
 			err, EINVAL,
 			"%s, and the probes would reach another program: set WEFT_METRICS_ADDRESS "
@@ -528,9 +528,9 @@ int agent_local_open(struct agent *agent, struct err *err)
 
 	agent->ctl = arena_alloc(&agent->parts, sizeof(*agent->ctl));
 	result = open_socket(agent, DOOR_ROOT, "weft.sock", 0, err);
-	if (result == 0 && options->config.platform && options->kube_group)
+	if (result == 0 && agent->config.platform && options->kube_group)
 		result = directory_let_pass(&agent->claim.run, err);
-	if (result == 0 && options->config.platform)
+	if (result == 0 && agent->config.platform)
 		result = open_socket(agent, DOOR_KUBE, "kube.sock", options->kube_group, err);
 	if (result == 0 && options->metrics.ip_len)
 		result = open_http(agent, err);

@@ -163,7 +163,7 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 	struct found_route *routes = NULL;
 	int result;
 
-	start->settings = &agent->settings;
+	start->settings = &agent->config;
 	start->underlay = agent->underlay;
 	/* Listen before our first dial, because the peer may dial back. Connections are accepted
 	 * only when the loop runs. */
@@ -174,11 +174,11 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 		result = agent_local_open(agent, err);
 	if (result < 0)
 		return result;
-	if (!agent->settings.gossip_only)
+	if (!agent->config.gossip_only)
 		result = kernel_pods(agent->kernel, &start->host_veths, err);
 	if (result < 0)
 		return err_wrap(err, "find the pods that run here");
-	if (!agent->settings.gossip_only)
+	if (!agent->config.gossip_only)
 		result = kernel_found_routes(agent->kernel, &routes, &start->n_routes, err);
 	if (result < 0)
 		return result;
@@ -200,8 +200,7 @@ static void on_another(void *arg)
 
 static int open_parts(struct agent *agent, struct err *err)
 {
-	struct ip only_ip = agent->settings.gossip_only ? agent->options->node_ip
-							: (struct ip){ 0 };
+	struct ip only_ip = agent->config.gossip_only ? agent->options->node_ip : (struct ip){ 0 };
 	int result = loop_init(&agent->loop, &loop_owner, agent, err);
 
 	if (result < 0)
@@ -222,8 +221,8 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_metrics_open(agent);
 	agent_backup_open(agent);
 	agent_notify_open(agent);
-	result = tcp_init(&agent->tcp, &agent->loop, only_ip, agent->settings.port,
-			  &agent_tcp_owner, agent, err);
+	result = tcp_init(&agent->tcp, &agent->loop, only_ip, agent->config.port, &agent_tcp_owner,
+			  agent, err);
 	if (result < 0)
 		return result;
 	agent_conns_open(agent);
@@ -244,7 +243,7 @@ int agent_start(struct agent *agent, struct setup *setup, struct log *log, struc
 	*agent = (struct agent){
 		.setup = setup, .options = &setup->options, .log = log, .claim = CLAIM_NONE
 	};
-	agent->settings = setup->options.config;
+	agent->config = setup->options.config;
 	arena_init(&agent->parts, ARENA_UNLIMITED);
 	agent_events_open(agent, carry_out);
 	result = agent_secret_read(agent, err);
@@ -289,7 +288,7 @@ void agent_done(struct agent *agent)
 	agent_local_done(agent);
 	if (agent->conns)
 		tcp_done(&agent->tcp);
-	if (agent->settings.probe_port)
+	if (agent->config.probe_port)
 		udp_close(&agent->udp);
 	agent_fast_close(agent);
 	agent_watch_close(agent);

@@ -99,7 +99,7 @@ struct agent {
 	struct claim claim;
 	struct identity identity;
 	struct keyring keyring; /* empty until weft-kube brings one */
-	struct config settings;
+	struct config config;
 	struct underlay underlay;
 	struct prefix range; /* --range, then the core's */
 	size_t n_peers;
@@ -121,7 +121,7 @@ struct agent {
 	struct loop_timer stop_timer;
 	struct loop_watch claim_watch;
 	struct tcp tcp; /* open if `conns` is set */
-	struct udp udp; /* open if settings.probe_port is set */
+	struct udp udp; /* open if config.probe_port is set */
 
 	/* The state of each part is private to its file. It is NULL until the part is opened, and
 	 * then lives in this arena until the loop has closed its timers. */
@@ -278,7 +278,7 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 void agent_purge_cancel(struct agent *agent, uint32_t ip);
 
 /* probes.c */
-/* Sets settings.probe_port. Without that port the agent still serves its pods. */
+/* Sets config.probe_port. Without that port the agent still serves its pods. */
 void agent_probes_open(struct agent *agent);
 void agent_datagram(struct agent *agent, const struct datagram *datagram);
 

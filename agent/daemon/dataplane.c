@@ -93,7 +93,7 @@ static void run_pass(struct agent *agent)
 	agent_fast_resume(agent);
 	if (report.fast_path == FAST_PATH_FLOWTABLE)
 		report.fast_path = agent_fast_path(agent);
-	report.ipvs = agent->settings.platform &&
+	report.ipvs = agent->config.platform &&
 		      pods_link_number(kernel_route_socket(agent->kernel), "kube-ipvs0") != 0;
 	k->passed_at = loop_now();
 	agent_filter_written(agent);
@@ -121,7 +121,7 @@ static void on_audit_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	if (!agent->settings.gossip_only && agent->end == AGENT_GOES_ON)
+	if (!agent->config.gossip_only && agent->end == AGENT_GOES_ON)
 		look_at_pods(agent);
 	agent->passes->timed_at = loop_now();
 	kernel_audit(agent->kernel);
@@ -142,7 +142,7 @@ void agent_kernel_turn(struct agent *agent)
 
 void agent_kernel_refresh(struct agent *agent)
 {
-	if (!agent->settings.gossip_only &&
+	if (!agent->config.gossip_only &&
 	    instant_diff_ms(loop_now(), agent->passes->passed_at) >= FRESH_MS)
 		run_pass(agent);
 }
@@ -164,7 +164,7 @@ static void follow_range(struct agent *agent, struct prefix range)
 
 void agent_forward(struct agent *agent, const struct forward *forward)
 {
-	if (agent->settings.gossip_only)
+	if (agent->config.gossip_only)
 		return; /* without a want, a pass does nothing */
 	if (forward->range.len != agent->range.len)
 		follow_range(agent, forward->range);
@@ -232,7 +232,7 @@ static void on_news_timer(void *arg)
 		return;
 	if (news.underlay)
 		agent_kernel_look_at_underlay(agent);
-	if (news.pods && !agent->settings.gossip_only)
+	if (news.pods && !agent->config.gossip_only)
 		look_at_pods(agent);
 	kernel_list_new_ends(agent->kernel);
 	plan_pass(agent);

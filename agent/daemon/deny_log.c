@@ -146,7 +146,7 @@ void agent_filter(struct agent *agent, const struct filter *filter)
 {
 	struct agent_filter *f = agent->filter;
 
-	if (agent->settings.gossip_only)
+	if (agent->config.gossip_only)
 		return;
 	f->lent = *filter;
 	if (filter->needed && !f->listens && !f->failed)

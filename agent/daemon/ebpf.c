@@ -257,7 +257,7 @@ int agent_fast_open(struct agent *agent, struct err *err)
 			return -err->code;
 		(void)unlinkat(run->fd, WEFT_FAST_SOCKET_NAME, 0);
 	}
-	if (!agent->options->ebpf || agent->settings.gossip_only)
+	if (!agent->options->ebpf || agent->config.gossip_only)
 		return 0;
 	if (snprintf(path, sizeof(path), "%s/" WEFT_FAST_SOCKET_NAME, run->path) >=
 	    (int)sizeof(path))

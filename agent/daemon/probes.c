@@ -26,21 +26,20 @@ static void on_datagram(void *arg, const struct udp_datagram *received)
 
 void agent_probes_open(struct agent *agent)
 {
-	struct config *settings = &agent->settings;
+	struct config *config = &agent->config;
 	struct err err = { 0 };
 
-	if (settings->gossip_only)
+	if (config->gossip_only)
 		return;
-	agent->udp = (struct udp){ .port = probe_port_beside(settings->vxlan_port),
+	agent->udp = (struct udp){ .port = probe_port_beside(config->vxlan_port),
 				   .received = on_datagram,
 				   .arg = agent };
-	settings->probe_port_refused = udp_open(&agent->udp, &agent->loop, settings->nonce, &err) <
-				       0;
-	if (settings->probe_port_refused)
+	config->probe_port_refused = udp_open(&agent->udp, &agent->loop, config->nonce, &err) < 0;
+	if (config->probe_port_refused)
 		log_line(agent->log, LOG_WARN, "%s -> this node's paths are not measured",
 			 ERR_TEXT(&err));
 	else
-		settings->probe_port = agent->udp.port;
+		config->probe_port = agent->udp.port;
 }
 
 static uint32_t find_device(const struct agent *agent, enum datagram_via via)

@@ -64,7 +64,7 @@ static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err
 	struct setup old = *agent->setup;
 	int result;
 
-	if (fresh->options.config.range.ip != agent->settings.range.ip)
+	if (fresh->options.config.range.ip != agent->config.range.ip)
 		return err_refuse(
 			err, EINVAL,
 			"WEFT_RANGE cannot move in a cluster: restore it, and see "

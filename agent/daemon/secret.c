@@ -53,7 +53,7 @@ static bool is_news(struct agent_secret *secret)
 /* name NULL: the file is Weave's password. Any other secret retires the password for good. */
 static int use_secret(struct agent *agent, struct bytes file, const char *name, struct err *err)
 {
-	if (keyring_decode(file, agent->settings.cluster_name, &agent->keyring, err) == 0) {
+	if (keyring_decode(file, agent->config.cluster_name, &agent->keyring, err) == 0) {
 		if (name)
 			agent->setup->options.weave_password = NULL;
 		return 0;

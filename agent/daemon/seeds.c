@@ -49,7 +49,7 @@ struct agent_seeds {
 
 static struct endpoint endpoint_of(const struct agent *agent, struct ip ip, uint16_t port)
 {
-	return endpoint_at(ip, port ? port : agent->settings.port);
+	return endpoint_at(ip, port ? port : agent->config.port);
 }
 
 /* Returns true if the address is new. */
@@ -149,7 +149,7 @@ void agent_peers_report(struct agent *agent, const char *refusal)
 static int use_file(struct agent *agent, struct bytes content, struct err *err)
 {
 	struct endpoint peers[OPTIONS_PEERS_MAX + 1];
-	int n = endpoints_decode(content, agent->settings.port, peers, OPTIONS_PEERS_MAX + 1, err);
+	int n = endpoints_decode(content, agent->config.port, peers, OPTIONS_PEERS_MAX + 1, err);
 
 	if (n < 0)
 		return err_wrap(err, "%s", agent->options->peers_file);
@@ -293,10 +293,10 @@ int agent_peers_read(struct agent *agent, struct err *err)
 	take_given_peers(agent);
 	if (agent->options->peers_file[0] && read_file(agent, true, err) < 0)
 		return -err->code;
-	agent->settings.n_peers = agent->n_peers;
-	agent->settings.peers = agent->peers;
-	agent->settings.n_missing = count_missing(agent);
-	agent->settings.missing = agent->seeds->missing;
+	agent->config.n_peers = agent->n_peers;
+	agent->config.peers = agent->peers;
+	agent->config.n_missing = count_missing(agent);
+	agent->config.missing = agent->seeds->missing;
 	return 0;
 }
 
@@ -380,7 +380,7 @@ void agent_cache_read(struct agent *agent, struct peer_cache *ret)
 	int n = file_read(&agent->claim.state, CACHE, CACHE_BYTES, &content, &err);
 
 	if (n == 0)
-		n = endpoints_decode(content, agent->settings.port, ret->at, PEER_CACHE_MAX, &err);
+		n = endpoints_decode(content, agent->config.port, ret->at, PEER_CACHE_MAX, &err);
 	if (n < 0 && n != -ENOENT)
 		log_line(agent->log, LOG_INFO, "the cache of peers: %s -> ignored", ERR_TEXT(&err));
 	ret->n = n < 0 ? 0 : (size_t)n;

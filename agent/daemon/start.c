@@ -12,10 +12,8 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "base/xalloc.h"
 #include "io/netlink/host.h"
 #include "io/os/instance_lock.h"
-#include "io/os/sockaddr.h"
 #include "io/weave/weave.h"
 #include "weft/version.h"
 #include "wire/peer/codec.h"
@@ -78,26 +76,18 @@ void claim_release(struct claim *claim)
 
 /* ---- directories */
 
-static int check_run(const struct agent *agent, struct err *err)
-{
-	const char *run = agent->options->run;
-	bool in_memory;
-	int result = host_is_memory(run, &in_memory, err);
-
-	if (result < 0 || in_memory)
-		return result;
-	return err_refuse(
-		err, EINVAL,
-		"%s is on a disk, but its files must not survive a reboot: mount a tmpfs, or name "
-		"another directory with --run",
-		run);
-}
-
 /* Check first: a refused start must leave no files. */
 int agent_claim(struct agent *agent, struct err *err)
 {
-	int result = check_run(agent, err);
+	bool in_memory;
+	int result = host_is_memory(agent->options->run, &in_memory, err);
 
+	if (result >= 0 && !in_memory)
+		return err_refuse(
+			err, EINVAL,
+			"%s is on a disk, but its files must not survive a reboot: mount a tmpfs, "
+			"or name another directory with --run",
+			agent->options->run);
 	return result < 0 ? result : claim_take(&agent->claim, agent->options, agent->log, err);
 }
 
@@ -124,7 +114,8 @@ static int check_weave(struct agent *agent, struct err *err)
 	if (result < 0 || has_joined(o) || (!weave.range.len && weave.stage != MIGRATION_WEAVE))
 		return result;
 	theirs = weave.range.len ? weave.range : MIGRATION_WEAVE_RANGE;
-	if (!prefix_has(theirs, o->config.range.ip) && !prefix_has(o->config.range, theirs.ip))
+	if (!prefix_has(theirs, agent->config.range.ip) &&
+	    !prefix_has(agent->config.range, theirs.ip))
 		return 0;
 	beside = migration_range_beside(nl, theirs);
 	return err_refuse(
@@ -133,22 +124,22 @@ static int check_weave(struct agent *agent, struct err *err)
 		"deleted, %s",
 		weave.range.len ? "has" : "may have",
 		text_prefix(TEXT_BUF(PREFIX), theirs.ip, theirs.len),
-		o->config.platform ? "run 'kubectl -n weft set env daemonset/weft -c weftd "
-				   : "set ",
+		agent->config.platform ? "run 'kubectl -n weft set env daemonset/weft -c weftd "
+				       : "set ",
 		beside.len ? text_prefix(TEXT_BUF(PREFIX), beside.ip, beside.len) : "A_FREE_RANGE",
-		o->config.platform ? "'" : " on all nodes",
-		o->config.platform ? "apply clean-weave.yaml" : "run 'weftctl migrate clean'");
+		agent->config.platform ? "'" : " on all nodes",
+		agent->config.platform ? "apply clean-weave.yaml" : "run 'weftctl migrate clean'");
 }
 
 static int check_overlap(struct agent *agent, struct err *err)
 {
 	struct err overlap = { 0 };
 	int result = host_range_overlap(kernel_route_socket(agent->kernel),
-					ip_prefix_from4(agent->settings.range), &overlap);
+					ip_prefix_from4(agent->config.range), &overlap);
 
 	if (result == 0)
 		return 0;
-	if (result == -EEXIST && !agent->settings.allow_overlap)
+	if (result == -EEXIST && !agent->config.allow_overlap)
 		return err_refuse(err, EEXIST,
 				  "%s: choose another --range, the same on all nodes, or share it "
 				  "with --allow-overlap",
@@ -164,12 +155,12 @@ static int check_overlap(struct agent *agent, struct err *err)
 /* Our table would take the hosts of that network for pods, and close Weft's ports to them. */
 static int check_overlap6(struct agent *agent, struct err *err)
 {
-	const struct options *o = agent->options;
 	struct err overlap = { 0 };
 
-	if (prefix48_is_none(o->config.v6_prefix) ||
+	if (prefix48_is_none(agent->config.v6_prefix) ||
 	    host_range_overlap(kernel_route_socket(agent->kernel),
-			       ip6_of_blocks(o->config.v6_prefix, o->config.range, o->config.range),
+			       ip6_of_blocks(agent->config.v6_prefix, agent->config.range,
+					     agent->config.range),
 			       &overlap) != -EEXIST)
 		return 0;
 	return err_refuse(err, EEXIST,
@@ -182,7 +173,7 @@ int agent_look(struct agent *agent, struct err *err)
 	struct host_wish wish;
 	int result;
 
-	agent->range = agent->settings.range;
+	agent->range = agent->config.range;
 	result = agent_peers_read(agent, err);
 	if (result == 0)
 		result = check_weave(agent, err);
@@ -280,57 +271,55 @@ enum { BOOT_RANDOM = 16 };
 /* Random bytes that live as long as this /run; created if missing. */
 static int read_boot(struct agent *agent, uint8_t ret[BOOT_RANDOM], struct err *err)
 {
-	struct bytes file;
+	struct bytes file = { 0 };
+	bool found = file_read(&agent->claim.run, "boot", BOOT_RANDOM, &file, NULL) == 0 &&
+		     file.len == BOOT_RANDOM;
 
-	if (file_read(&agent->claim.run, "boot", BOOT_RANDOM, &file, NULL) == 0) {
-		bool whole = file.len == BOOT_RANDOM;
-
-		if (whole)
-			memcpy(ret, file.data, BOOT_RANDOM);
-		bytes_free(file);
-		if (whole)
-			return 0;
-	}
+	if (found)
+		memcpy(ret, file.data, BOOT_RANDOM);
+	bytes_free(file);
+	if (found)
+		return 0;
 	randombytes_buf(ret, BOOT_RANDOM);
 	return file_swap(&agent->claim.run, "boot",
 			 (struct bytes){ .data = ret, .len = BOOT_RANDOM }, false, err);
 }
 
-static void draw_secrets(struct config *settings)
+static void draw_secrets(struct config *config)
 {
-	randombytes_buf(&settings->nonce, sizeof(settings->nonce));
-	randombytes_buf(&settings->seed, sizeof(settings->seed));
-	randombytes_buf(settings->new_cluster.b, sizeof(settings->new_cluster.b));
-	randombytes_buf(settings->term_seed, sizeof(settings->term_seed));
-	randombytes_buf(settings->wg_seed, sizeof(settings->wg_seed));
+	randombytes_buf(&config->nonce, sizeof(config->nonce));
+	randombytes_buf(&config->seed, sizeof(config->seed));
+	randombytes_buf(config->new_cluster.b, sizeof(config->new_cluster.b));
+	randombytes_buf(config->term_seed, sizeof(config->term_seed));
+	randombytes_buf(config->wg_seed, sizeof(config->wg_seed));
 	/* 0 means none in both; a random uuid says so itself (RFC 9562 section 5.4). */
-	settings->nonce |= settings->nonce == 0;
-	settings->new_cluster.b[6] = (settings->new_cluster.b[6] & 0x0f) | 0x40;
-	settings->new_cluster.b[8] = (settings->new_cluster.b[8] & 0x3f) | 0x80;
+	config->nonce |= config->nonce == 0;
+	config->new_cluster.b[6] = (config->new_cluster.b[6] & 0x0f) | 0x40;
+	config->new_cluster.b[8] = (config->new_cluster.b[8] & 0x3f) | 0x80;
 }
 
 static void fill_settings(struct agent *agent)
 {
 	const struct options *options = agent->options;
-	struct config *settings = &agent->settings;
+	struct config *config = &agent->config;
 	struct utsname host;
 
-	settings->uid = identity_uid(agent->identity.public_key);
-	settings->member_codec = &member_codec;
-	settings->query_codec = &query_codec;
-	settings->event_ring = agent->log->event_ring;
-	settings->sign_key = identity_sign_key(&agent->identity);
-	settings->incarnation = agent->identity.incarnation;
-	settings->vtep_mac = uid_mac(&settings->uid);
-	strcpy(settings->facts.agent_version, WEFT_VERSION);
+	config->uid = identity_uid(agent->identity.public_key);
+	config->member_codec = &member_codec;
+	config->query_codec = &query_codec;
+	config->event_ring = agent->log->event_ring;
+	config->sign_key = identity_sign_key(&agent->identity);
+	config->incarnation = agent->identity.incarnation;
+	config->vtep_mac = uid_mac(&config->uid);
+	strcpy(config->facts.agent_version, WEFT_VERSION);
 	if (uname(&host) == 0)
-		strcpy(settings->facts.kernel_version, host.release);
-	settings->block_len = BLOCK_LEN;
-	settings->direct &= !settings->gossip_only;
-	settings->pid = (uint32_t)getpid();
-	settings->metrics_port = options->metrics.ip_len ? options->metrics.port : 0;
-	settings->keys = agent->keyring.ids;
-	draw_secrets(settings);
+		strcpy(config->facts.kernel_version, host.release);
+	config->block_len = BLOCK_LEN;
+	config->direct &= !config->gossip_only;
+	config->pid = (uint32_t)getpid();
+	config->metrics_port = options->metrics.ip_len ? options->metrics.port : 0;
+	config->keys = agent->keyring.ids;
+	draw_secrets(config);
 }
 
 int agent_identify(struct agent *agent, struct err *err)
@@ -352,10 +341,9 @@ int agent_identify(struct agent *agent, struct err *err)
 		return result;
 	fill_settings(agent);
 	/* A container's machine id is not its node's. */
-	if (!agent->settings.platform)
-		agent->settings.machine_proof =
+	if (!agent->config.platform)
+		agent->config.machine_proof =
 			identity_machine_proof(facts.machine_id, facts.product_uuid);
-	agent->settings.boot =
-		identity_boot(bytes_of(facts.boot_id), facts.netns_cookie, run_random);
+	agent->config.boot = identity_boot(bytes_of(facts.boot_id), facts.netns_cookie, run_random);
 	return 0;
 }

@@ -69,7 +69,7 @@ static bool read_through(struct agent *tell, enum store_file file, struct bytes 
 static int lose_file(struct agent *agent, enum store_file file, const struct err *why,
 		     struct err *err)
 {
-	uint64_t number = agent->settings.incarnation;
+	uint64_t number = agent->config.incarnation;
 
 	log_line(agent->log, LOG_ERR, "%s -> renamed to %s.lost-%llu, started without it",
 		 ERR_TEXT(why), store_name(file), (unsigned long long)number);

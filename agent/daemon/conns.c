@@ -49,12 +49,6 @@ static struct agent_conn *add_conn(struct agent *agent, uint32_t id, const struc
 	return link;
 }
 
-static void conn_free(struct agent_conn *link)
-{
-	wire_conn_done(&link->wire);
-	free(link);
-}
-
 static void drop_conn(struct agent *agent, struct agent_conn *link)
 {
 	size_t i = 0;
@@ -62,7 +56,8 @@ static void drop_conn(struct agent *agent, struct agent_conn *link)
 	while (agent->conns->links[i] != link)
 		i++;
 	VEC_REMOVE(agent->conns->links, agent->conns->n_links, i);
-	conn_free(link);
+	wire_conn_done(&link->wire);
+	free(link);
 }
 
 void agent_conns_open(struct agent *agent)
@@ -80,8 +75,8 @@ void agent_conns_free(struct agent *agent)
 {
 	if (!agent->conns)
 		return;
-	for (size_t i = 0; i < agent->conns->n_links; i++)
-		conn_free(agent->conns->links[i]);
+	while (agent->conns->n_links > 0)
+		drop_conn(agent, agent->conns->links[0]);
 	free(agent->conns->links);
 	free(agent->conns->frame);
 }

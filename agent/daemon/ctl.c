@@ -56,13 +56,6 @@ static size_t client_index(const struct agent *agent, uint32_t id)
 	return i;
 }
 
-static void add_client(struct agent *agent, const struct agent_client *asked)
-{
-	struct agent_client *client = xmemdup(asked, sizeof(*asked));
-
-	*VEC_PUSH(agent->ctl->clients, agent->ctl->n_clients, agent->ctl->cap_clients) = client;
-}
-
 static void drop_client(struct agent *agent, size_t i)
 {
 	free(agent->ctl->clients[i]);
@@ -134,14 +127,6 @@ void agent_call(struct agent *agent, const struct store_call *call)
 	hand_out_call(agent);
 }
 
-static void keep_waiter(struct agent *agent, uint32_t number)
-{
-	if (agent->ctl->kube_waiter)
-		send_reply(agent, agent->ctl->kube_waiter, (struct bytes){ 0 });
-	agent->ctl->kube_waiter = number;
-	hand_out_call(agent);
-}
-
 /* ---- the page */
 
 /*
@@ -162,8 +147,7 @@ static bool admit_document(struct agent_door *door)
 
 	if (instant_diff_ms(door->page_paced, now) >= (int64_t)DOCUMENTS_BURST * DOCUMENT_MS)
 		return false;
-	door->page_paced = instant_add_ms(
-		instant_after(door->page_paced, now) ? door->page_paced : now, DOCUMENT_MS);
+	door->page_paced = instant_add_ms(instant_max(door->page_paced, now), DOCUMENT_MS);
 	return true;
 }
 
@@ -250,7 +234,11 @@ static bool range_fits_host(struct agent *agent, const struct agent_client *clie
  */
 static bool may_be_served(struct agent *agent, const struct agent_client *client)
 {
-	struct answer no = { .code = ANSWER_BAD_ENV };
+	struct answer no = {
+		.code = ANSWER_BAD_ENV,
+		.text = "the request came without the pod's network namespace and its route socket",
+		.details = "use the CNI program and the agent of the same version",
+	};
 	struct agent_caller caller = agent_caller(agent, client->id);
 	int fds[LOCAL_FDS_MAX];
 	size_t n;
@@ -268,10 +256,6 @@ static bool may_be_served(struct agent *agent, const struct agent_client *client
 	/* Answer before the core allocates an address for a pod that cannot be wired. */
 	if (!client->request.wants_fds || (n == LOCAL_FDS_MAX && netlink_is_route(fds[1])))
 		return true;
-	snprintf(no.text, sizeof(no.text),
-		 "the request came without the pod's network namespace and its route socket");
-	snprintf(no.details, sizeof(no.details),
-		 "use the CNI program and the agent of the same version");
 	answer_client(agent, client, &no);
 	return false;
 }
@@ -299,26 +283,26 @@ static const struct filter_counts *read_counts(struct agent *agent, struct agent
 
 static void ask_core(struct agent *agent, struct agent_client *client)
 {
-	struct event event = { .type = EVENT_REQUEST, .request = &client->request.request };
+	struct request *request = &client->request.request;
+	struct agent_ctl *ctl = agent->ctl;
 	SCOPED_ARENA(arena);
 
 	client->asked_ns = uv_hrtime();
 	if (!may_be_served(agent, client))
 		return;
-	client->request.request.client = client->id;
-	client->request.request.pod.wall_s = (uint64_t)time(NULL);
-	add_client(agent, client);
-	if (client->request.request.type == REQUEST_STATUS)
+	request->client = client->id;
+	request->pod.wall_s = (uint64_t)time(NULL);
+	*VEC_PUSH(ctl->clients, ctl->n_clients, ctl->cap_clients) =
+		xmemdup(client, sizeof(*client));
+	if (request->type == REQUEST_STATUS)
 		agent_kernel_refresh(agent);
-	if (client->request.request.type == REQUEST_QUERY &&
-	    client->request.request.query->scope != QUERY_CACHED)
+	if (request->type == REQUEST_QUERY && request->query->scope != QUERY_CACHED)
 		agent_cni_refresh(agent, 0);
-	if (client->request.request.type == REQUEST_ROTATE)
-		randombytes_buf(client->request.request.random, sizeof(event.request->random));
-	if (client->request.request.type == REQUEST_POLICIES)
-		client->request.request.counts =
-			read_counts(agent, door_of(agent, client->id), &arena);
-	agent_event(agent, &event);
+	if (request->type == REQUEST_ROTATE)
+		randombytes_buf(request->random, sizeof(request->random));
+	if (request->type == REQUEST_POLICIES)
+		request->counts = read_counts(agent, door_of(agent, client->id), &arena);
+	agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = request });
 }
 
 static enum local_door local_door_of(const struct agent_door *door)
@@ -346,7 +330,10 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 				    "local client: %s -> rejected", err.text);
 		send_reply(agent, client->id, answer);
 	} else if (client->request.waits) {
-		keep_waiter(agent, client->id);
+		if (agent->ctl->kube_waiter)
+			send_reply(agent, agent->ctl->kube_waiter, (struct bytes){ 0 });
+		agent->ctl->kube_waiter = client->id;
+		hand_out_call(agent);
 	} else if (client->request.reloads) {
 		struct answer outcome = { 0 };
 

@@ -22,13 +22,6 @@ static void end_run(struct agent *agent, enum agent_end how)
 		loop_stop(&agent->loop);
 }
 
-static void end_by_error(struct agent *agent, const char *text)
-{
-	log_line(agent->log, LOG_ERR, "%s -> the agent stops, pods keep their network", text);
-	agent_notify_stopping(agent, text);
-	end_run(agent, AGENT_DIED);
-}
-
 static void carry_out(struct agent *agent, const struct action *action)
 {
 	switch (action->type) {
@@ -84,7 +77,10 @@ static void carry_out(struct agent *agent, const struct action *action)
 		agent_adopt(agent, action->adopt.client, &action->adopt.cluster);
 		break;
 	case ACTION_DIE:
-		end_by_error(agent, action->die);
+		log_line(agent->log, LOG_ERR, "%s -> the agent stops, pods keep their network",
+			 action->die);
+		agent_notify_stopping(agent, action->die);
+		end_run(agent, AGENT_DIED);
 		break;
 	case ACTION_TYPE_COUNT:
 		assert(false && "not an action");
@@ -92,11 +88,6 @@ static void carry_out(struct agent *agent, const struct action *action)
 }
 
 /* ---- the loop */
-
-static bool all_said(const struct agent *agent)
-{
-	return agent_conns_count(agent) == 0 && loop_working(&agent->loop) == 0;
-}
 
 static void begin_stop(struct agent *agent)
 {
@@ -120,7 +111,8 @@ static void on_turn(void *arg)
 	agent_kernel_turn(agent);
 	agent_cni_turn(agent);
 	log_flush(agent->log);
-	if (agent->end == AGENT_STOPS && all_said(agent))
+	if (agent->end == AGENT_STOPS && agent_conns_count(agent) == 0 &&
+	    loop_working(&agent->loop) == 0)
 		end_run(agent, AGENT_STOPPED);
 	loop_wake_at(&agent->loop, core_deadline(agent->core));
 }

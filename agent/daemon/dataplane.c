@@ -284,17 +284,6 @@ int agent_kernel_watch(struct agent *agent, struct err *err)
 
 /* ---- pods */
 
-static void wired(struct agent *agent, uint32_t job, bool ipv4_only, const struct err *err)
-{
-	struct event event = { .type = EVENT_POD_ATTACHED };
-
-	event.pod.job = job;
-	event.pod.ipv4_only = ipv4_only;
-	event.pod.error = err->code;
-	event.pod.text = ERR_TEXT(err);
-	agent_event(agent, &event);
-}
-
 static struct pods_sockets sockets_of(struct agent *agent)
 {
 	return (struct pods_sockets){
@@ -339,6 +328,7 @@ int agent_check_pod(struct agent *agent, struct agent_caller caller,
 void agent_attach(struct agent *agent, struct agent_caller caller, const struct attach_pod *pod)
 {
 	struct pods_sockets sockets = sockets_of(agent);
+	struct event event = { .type = EVENT_POD_ATTACHED, .pod.job = pod->job };
 	struct err err = { 0 };
 	int fds[LOCAL_FDS_MAX];
 	int result = 0;
@@ -356,7 +346,10 @@ void agent_attach(struct agent *agent, struct agent_caller caller, const struct 
 	if (!loop_timer_runs(&agent->passes->news_timer))
 		loop_timer_start(&agent->passes->news_timer, NEWS_MS); /* for the fast path */
 	agent_filter_written(agent);
-	wired(agent, pod->job, result == PODS_IPV4_ONLY, &err);
+	event.pod.ipv4_only = result == PODS_IPV4_ONLY;
+	event.pod.error = err.code;
+	event.pod.text = ERR_TEXT(&err);
+	agent_event(agent, &event);
 }
 
 struct unwiring {

@@ -75,14 +75,8 @@ static void prepare_process(const struct options *options)
 
 static enum log_style style_of(const struct options *options)
 {
-	switch (options->log_time) {
-	case LOG_TIME_ON:
-		return LOG_STAMPED;
-	case LOG_TIME_OFF:
-		return LOG_PLAIN;
-	case LOG_TIME_AUTO:
-		break;
-	}
+	if (options->log_time != LOG_TIME_AUTO)
+		return options->log_time == LOG_TIME_ON ? LOG_STAMPED : LOG_PLAIN;
 	return log_style_for(STDERR_FILENO, getenv("JOURNAL_STREAM"));
 }
 

@@ -39,10 +39,6 @@ static const char *const state_files[] = { "identity",      "node.log", "leader.
 					   "ledger-backup", "adopting", "adopted" };
 static const char *const run_files[] = { "weft.sock", "kube.sock", "pods.log",
 					 "wg.log",    "boot",      WEFT_FAST_SOCKET_NAME };
-static const char *const conf_files[] = { CNI_CONF_NAME };
-static const char *const switch_files[] = { MIGRATION_CONF_NAME };
-static const char *const bin_files[] = { "weft" };
-static const char *const lock_files[] = { "lock" };
 
 struct reset {
 	const struct options *options;
@@ -148,8 +144,7 @@ static void sweep_files(struct reset *reset, const struct directory *dir, size_t
 }
 
 /* In a directory that others share. It may be missing. */
-static void sweep_runtime(struct reset *reset, const char *path, size_t n,
-			  const char *const names[], const char *then)
+static void sweep_runtime(struct reset *reset, const char *path, const char *name, const char *then)
 {
 	struct directory dir = DIRECTORY_CLOSED;
 
@@ -166,7 +161,7 @@ static void sweep_runtime(struct reset *reset, const char *path, size_t n,
 		return;
 	}
 	strcpy(dir.path, path);
-	sweep_files(reset, &dir, n, names, then);
+	sweep_files(reset, &dir, 1, &name, then);
 	directory_close(&dir);
 }
 
@@ -176,7 +171,7 @@ static void give_up(struct directory *dir)
 {
 	uint32_t removed;
 
-	(void)sweep_directory(dir, COUNT(lock_files), lock_files, &removed, NULL);
+	(void)sweep_directory(dir, 1, (const char *[]){ "lock" }, &removed, NULL);
 	directory_close(dir);
 	(void)rmdir(dir->path);
 }
@@ -224,12 +219,11 @@ static void remove_all(struct reset *reset)
 {
 	const struct options *options = reset->options;
 
-	sweep_runtime(reset, options->cni_conf_dir, COUNT(switch_files), switch_files, "");
-	sweep_runtime(reset, options->cni_conf_dir, COUNT(conf_files), conf_files,
-		      ": no new pods in this network");
+	sweep_runtime(reset, options->cni_conf_dir, MIGRATION_CONF_NAME, "");
+	sweep_runtime(reset, options->cni_conf_dir, CNI_CONF_NAME, ": no new pods in this network");
 	reset_kernel(reset);
-	sweep_runtime(reset, options->cni_bin_dir, COUNT(bin_files), bin_files, "");
-	sweep_runtime(reset, options->cni_bin_also, COUNT(bin_files), bin_files, "");
+	sweep_runtime(reset, options->cni_bin_dir, "weft", "");
+	sweep_runtime(reset, options->cni_bin_also, "weft", "");
 	sweep_files(reset, &reset->claim.state, COUNT(state_files), state_files, "");
 	sweep_files(reset, &reset->claim.run, COUNT(run_files), run_files, "");
 }

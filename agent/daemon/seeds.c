@@ -34,14 +34,14 @@ struct agent_seeds {
 		struct loop_timer timer;
 	} file;
 	size_t n_names;
-	struct agent_name *names;   /* owned; those of --peer that are names */
-	struct names_asked **asked; /* owned; the same, for a worker */
-	const char **missing;       /* owned; room for all of them */
+	struct agent_name *names;                     /* owned; those of --peer that are names */
+	struct names_asked *asked[OPTIONS_PEERS_MAX]; /* read by the worker while `resolving` */
+	const char
+		*missing[OPTIONS_PEERS_MAX + 1]; /* unresolved names, then an empty --peers-file */
 	size_t n_missing;
 	struct loop_timer names_timer;
 	bool resolving;
-	struct agent_name *old_names; /* owned; replaced while the worker has them; or NULL */
-	struct names_asked **old_asked;
+	struct agent_name *old_names;   /* owned; replaced while the worker has them; or NULL */
 	char refusal[TEXT_LEN_MAX + 1]; /* of the last reload; or empty */
 	struct loop_timer cache_timer;
 	uint32_t cache_sum; /* of the content written last */
@@ -208,14 +208,6 @@ static void look_at_file(void *arg)
 	loop_timer_start(&agent->seeds->file.timer, FILE_AGAIN_MS);
 }
 
-static void free_old_names(struct agent *agent)
-{
-	free(agent->seeds->old_names);
-	free(agent->seeds->old_asked);
-	agent->seeds->old_names = NULL;
-	agent->seeds->old_asked = NULL;
-}
-
 static void on_told(void *arg)
 {
 	struct agent *agent = arg;
@@ -225,7 +217,8 @@ static void on_told(void *arg)
 	if (agent->end != AGENT_GOES_ON)
 		return;
 	if (agent->seeds->old_names) {
-		free_old_names(agent);
+		free(agent->seeds->old_names);
+		agent->seeds->old_names = NULL;
 		loop_timer_start(&agent->seeds->names_timer, 0);
 		return;
 	}
@@ -239,8 +232,9 @@ static void on_told(void *arg)
 	report_peers(agent, news);
 }
 
-static void resolve_names(struct agent *agent)
+static void resolve_names(void *arg)
 {
+	struct agent *agent = arg;
 	struct host_wish wish = agent_wish(agent);
 
 	if (agent->seeds->resolving || agent->seeds->n_names == 0)
@@ -254,19 +248,12 @@ static void resolve_names(struct agent *agent)
 	names_resolve(&agent->loop, agent->seeds->asked, agent->seeds->n_names, on_told, agent);
 }
 
-static void on_timer(void *arg)
-{
-	resolve_names(arg);
-}
-
 static void take_given_peers(struct agent *agent)
 {
 	const struct options *options = agent->options;
 
 	agent->n_peers = agent->seeds->n_names = 0;
 	agent->seeds->names = xcalloc(options->n_peers + 1, sizeof(*agent->seeds->names));
-	agent->seeds->asked = xcalloc(options->n_peers + 1, sizeof(struct names_asked *));
-	agent->seeds->missing = xcalloc(options->n_peers + 1, sizeof(const char *));
 	for (size_t i = 0; i < options->n_peers; i++) {
 		const struct peer_name *given = &options->peers[i];
 		struct agent_name *name = &agent->seeds->names[agent->seeds->n_names];
@@ -332,14 +319,10 @@ void agent_peers_reload(struct agent *agent, const struct options *old)
 
 	/* Otherwise names keep their addresses, also while DNS is away. */
 	if (!have_same_peers(agent->options, old)) {
-		if (agent->seeds->resolving && !agent->seeds->old_names) {
+		if (agent->seeds->resolving && !agent->seeds->old_names)
 			agent->seeds->old_names = agent->seeds->names;
-			agent->seeds->old_asked = agent->seeds->asked;
-		} else {
+		else
 			free(agent->seeds->names);
-			free(agent->seeds->asked);
-		}
-		free(agent->seeds->missing);
 		take_given_peers(agent);
 	}
 	file->n = 0;
@@ -394,7 +377,7 @@ void agent_peers_open(struct agent *agent)
 {
 	loop_timer_init(&agent->loop, &agent->seeds->cache_timer, save_cache, agent);
 	loop_timer_start(&agent->seeds->cache_timer, LOOK_MS);
-	loop_timer_init(&agent->loop, &agent->seeds->names_timer, on_timer, agent);
+	loop_timer_init(&agent->loop, &agent->seeds->names_timer, resolve_names, agent);
 	loop_timer_init(&agent->loop, &agent->seeds->file.timer, look_at_file, agent);
 }
 
@@ -409,9 +392,7 @@ void agent_peers_free(struct agent *agent)
 {
 	if (!agent->seeds)
 		return;
-	free_old_names(agent);
+	free(agent->seeds->old_names);
 	free(agent->peers);
 	free(agent->seeds->names);
-	free(agent->seeds->asked);
-	free(agent->seeds->missing);
 }

@@ -6,6 +6,7 @@
  */
 #include "daemon/daemon.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -33,14 +34,13 @@ struct agent_backup {
 
 static bool read_frame(int fd, struct arena *arena, struct message *ret)
 {
-	uint8_t head[4] = { 0 }, *body;
-	struct reader r = reader_of((struct bytes){ head, sizeof(head) });
 	struct err err = { 0 };
+	uint8_t *body;
 	uint32_t len;
 
-	if (read(fd, head, sizeof(head)) != sizeof(head))
+	if (read(fd, &len, sizeof(len)) != sizeof(len))
 		return false;
-	len = reader_be32(&r);
+	len = be32toh(len);
 	body = arena_alloc(arena, len);
 	return body && read(fd, body, len) == (ssize_t)len &&
 	       peer_decode(MESSAGE_FEED, (struct bytes){ body, len }, arena, ret, &err);
@@ -74,13 +74,11 @@ static int append_frame(int dir_fd, const struct agent_backup *backup)
 {
 	int how = backup->first ? O_CREAT | O_TRUNC : O_APPEND;
 	int fd = openat(dir_fd, FRESH, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | how, 0600), result;
-	uint8_t head[4] = { 0 };
-	struct writer w = writer_to(head, sizeof(head));
+	uint32_t len = htobe32((uint32_t)backup->frame.len);
 
 	if (fd < 0)
 		return -errno;
-	writer_be32(&w, (uint32_t)backup->frame.len);
-	result = fd_write_all(fd, (struct bytes){ head, sizeof(head) });
+	result = fd_write_all(fd, (struct bytes){ (const uint8_t *)&len, sizeof(len) });
 	if (result == 0)
 		result = fd_write_all(fd, backup->frame);
 	if (result == 0 && backup->last && fdatasync(fd) < 0)

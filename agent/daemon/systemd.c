@@ -25,11 +25,6 @@ struct agent_notify {
 	char status[NOTIFY_STATUS_MAX + 1];
 };
 
-static void tell_manager(const struct agent *agent, const char *state, const char *status)
-{
-	(void)notify_send(agent->notify->socket, state, status, NULL);
-}
-
 void agent_notify_verdict(struct agent *agent, const struct status_report *report)
 {
 	const struct status_fault *verdict = &report->verdict;
@@ -77,17 +72,17 @@ void agent_notify_reloading(struct agent *agent)
 
 	snprintf(state, sizeof(state), "RELOADING=1\nMONOTONIC_USEC=%llu",
 		 (unsigned long long)uv_hrtime() / 1000);
-	tell_manager(agent, state, NULL);
+	(void)notify_send(agent->notify->socket, state, NULL, NULL);
 }
 
 void agent_notify_reloaded(struct agent *agent)
 {
-	tell_manager(agent, "READY=1", NULL);
+	(void)notify_send(agent->notify->socket, "READY=1", NULL, NULL);
 	if (agent->notify->socket)
 		loop_timer_start(&agent->notify->timer, 0);
 }
 
 void agent_notify_stopping(struct agent *agent, const char *why)
 {
-	tell_manager(agent, "STOPPING=1", why);
+	(void)notify_send(agent->notify->socket, "STOPPING=1", why, NULL);
 }

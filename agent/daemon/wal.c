@@ -119,44 +119,28 @@ int agent_recall(struct agent *agent, struct start *ret, struct err *err)
 
 /* ---- later */
 
-static struct bytes encode_all(struct agent *agent, const struct record *records, size_t n)
-{
-	struct bytes all = { .data = agent->wal->record };
-	size_t cap = 0;
-	uint8_t *many = NULL;
-
-	for (size_t i = 0; i < n; i++) {
-		size_t len = wire_record_encode(&records[i], agent->wal->record, WIRE_RECORD_MAX);
-
-		if (n > 1) {
-			VEC_RESERVE(many, cap, all.len + len);
-			memcpy(many + all.len, agent->wal->record, len);
-			all.data = many;
-		}
-		all.len += len;
-	}
-	return all;
-}
-
-static void replace_file(struct agent *agent, const struct action *action, struct bytes records)
-{
-	uint8_t header[STORE_HEADER_MAX];
-	size_t len = wire_records_header(action->store.file, header, sizeof(header));
-
-	store_replace(&agent->wal->store, action->store.file, action->store.tag,
-		      (struct bytes){ .data = header, .len = len }, records);
-}
-
 void agent_store(struct agent *agent, const struct action *action)
 {
-	struct bytes all = encode_all(agent, action->store.records, action->store.n);
+	struct agent_wal *wal = agent->wal;
+	enum store_file file = action->store.file;
+	uint8_t buf[STORE_HEADER_MAX], *records = xmalloc(0);
+	struct bytes header = { buf, wire_records_header(file, buf, sizeof(buf)) };
+	size_t len = 0, cap = 0;
 
+	for (size_t i = 0; i < action->store.n; i++) {
+		size_t n =
+			wire_record_encode(&action->store.records[i], wal->record, WIRE_RECORD_MAX);
+
+		VEC_RESERVE(records, cap, len + n);
+		memcpy(records + len, wal->record, n);
+		len += n;
+	}
 	if (action->store.replace)
-		replace_file(agent, action, all);
+		store_replace(&wal->store, file, action->store.tag, header,
+			      (struct bytes){ records, len });
 	else
-		store_append(&agent->wal->store, action->store.file, action->store.tag, all);
-	if (all.data != agent->wal->record)
-		bytes_free(all);
+		store_append(&wal->store, file, action->store.tag, (struct bytes){ records, len });
+	free(records);
 }
 
 void agent_store_close(struct agent *agent)

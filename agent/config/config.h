@@ -85,7 +85,7 @@ struct options {
 	/* What all this was read from, for `weftctl doctor`; only under Weft's names. */
 	size_t n_arguments, n_variables;
 	const char *const *arguments;
-	const char *variables[FLAGS_MAX];
+	const char *variables[FLAGS_MAX + 1]; /* ends with NULL */
 };
 
 /* hostname: the default for the name. On failure the caller has nothing to free. */

@@ -209,25 +209,15 @@ int options_gather(struct options *ret, const struct options_sources *sources, s
 
 static bool is_live(const char *flag, const struct options *running, const struct options *fresh)
 {
-	static const char *const live[] = { "peer", "peers-file", "log-level", "path-metrics" };
-
 	if (strcmp(flag, "secret-file") == 0)
 		return running->secret_file[0] && fresh->secret_file[0];
-	for (size_t i = 0; i < sizeof(live) / sizeof(live[0]); i++)
-		if (strcmp(flag, live[i]) == 0)
-			return true;
-	return false;
+	return strcmp(flag, "peer") == 0 || strcmp(flag, "peers-file") == 0 ||
+	       strcmp(flag, "log-level") == 0 || strcmp(flag, "path-metrics") == 0;
 }
 
 static const char *value_of(const struct options *options, const char *variable)
 {
-	size_t len = strlen(variable);
-
-	for (size_t i = 0; i < options->n_variables; i++)
-		if (strncmp(options->variables[i], variable, len) == 0 &&
-		    options->variables[i][len] == '=')
-			return options->variables[i] + len + 1;
-	return "";
+	return flags_look_up((char *const *)options->variables, variable);
 }
 
 /* "on" means the same as "yes", and a line may state the default. */

@@ -310,28 +310,15 @@ static int add_trusted(struct options *o, const char *text, struct err *err)
 	return result;
 }
 
-static int set_wireguard_port(struct options *o, const char *text, struct err *err)
-{
-	uint64_t port;
-	int result = text_parse_number(text, 1, UINT16_MAX - 2, &port, err);
-
-	if (result == 0) {
-		o->config.wg_ports[0] = (uint16_t)port;
-		o->config.wg_ports[1] = (uint16_t)(port + 2);
-	}
-	return result;
-}
-
 /* The default follows the tunnel's port, so a cluster that has moved that one has no clash. */
 static int check_ports(struct options *o, struct err *err)
 {
 	uint16_t tunnel = o->config.vxlan_port, probes = probe_port_beside(tunnel);
 
-	if (!o->config.wg_ports[0]) {
+	if (!o->config.wg_ports[0])
 		o->config.wg_ports[0] =
 			(uint16_t)(tunnel <= UINT16_MAX - 3 ? tunnel + 1 : tunnel - 3);
-		o->config.wg_ports[1] = (uint16_t)(o->config.wg_ports[0] + 2);
-	}
+	o->config.wg_ports[1] = (uint16_t)(o->config.wg_ports[0] + 2);
 	for (size_t i = 0; i < WG_DEVICES; i++)
 		if (o->config.wg_ports[i] == tunnel || o->config.wg_ports[i] == probes)
 			return err_refuse(
@@ -402,7 +389,8 @@ static const struct flag all_flags[] = {
 	{ "port", "PORT", FLAG_PORT(config.port), "TCP port of peers (6785)" },
 	{ "vxlan-port", "PORT", FLAG_PORT(config.vxlan_port),
 	  "UDP port of the tunnel (6785); probes: + 2" },
-	{ "wireguard-port", "PORT", set_wireguard_port,
+	{ "wireguard-port", "PORT",
+	  FLAG_FIELD(FIELD_PORT, uint16_t, config.wg_ports[0], 1, UINT16_MAX - 2),
 	  "UDP port of WireGuard; while keys change: + 2" NEXT_LINE
 	  "(the tunnel's + 1, which is 6786)" },
 	{ "vni", "N", FLAG_NUMBER(config.vni, 1, (1U << 24) - 1),
@@ -537,12 +525,6 @@ static int check_whole(struct options *o, const char *hostname, bool has_rule, s
 	return result < 0 ? result : check_advertise(o, err);
 }
 
-static bool has_encrypt_rule(char *const *argv, char *const *environment)
-{
-	return flags_argument(&options_flags, argv, "encrypt") ||
-	       *flags_look_up(environment, "WEFT_ENCRYPT");
-}
-
 int options_parse(struct options *ret, char *const *argv, char *const *environment,
 		  const char *hostname, struct err *err)
 {
@@ -565,9 +547,11 @@ int options_parse(struct options *ret, char *const *argv, char *const *environme
 		.cni_shim = SHIM_PATH,
 	};
 	int result = flags_parse(&options_flags, &o, argv, environment, err);
+	bool has_rule = flags_argument(&options_flags, argv, "encrypt") ||
+			*flags_look_up(environment, "WEFT_ENCRYPT");
 
 	if (result == 0)
-		result = check_whole(&o, hostname, has_encrypt_rule(argv, environment), err);
+		result = check_whole(&o, hostname, has_rule, err);
 	if (result < 0) {
 		free(o.peers);
 		return result;

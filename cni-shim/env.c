@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and checks the CNI_ variables of the environment (env.h). */
 #include "env.h"
 
 #include <stdio.h>
@@ -41,7 +42,7 @@ static void note_missing(char *missing, bool needed, const char *value, const ch
 	strcat(missing, name);
 }
 
-/* All that are missing in one sentence: a runtime's author should not find them one by one. */
+/* One error names all missing variables, so the user can fix them in one attempt. */
 bool env_check(const struct env *env, unsigned needs, struct problem *ret_problem)
 {
 	char missing[MISSING_SIZE] = "";

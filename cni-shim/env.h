@@ -7,13 +7,13 @@
 
 struct problem;
 
-struct env { /* unset and empty are the same: NULL. Borrowed from the process */
+struct env { /* An unset or empty variable is NULL. */
 	const char *command;
 	const char *container_id;
 	const char *netns;
 	const char *ifname;
 	const char *args;
-	bool netns_override; /* the runtime's word that its own namespace is meant */
+	bool netns_override; /* CNI_NETNS may be this process's own namespace */
 };
 
 enum env_needs {
@@ -24,5 +24,5 @@ enum env_needs {
 
 void env_read(struct env *ret);
 
-/* Is all there that `needs` names, and fit to be used? False with *ret_problem filled. */
+/* Checks the variables that `needs` names. On failure, fills *ret_problem and returns false. */
 bool env_check(const struct env *env, unsigned needs, struct problem *ret_problem);

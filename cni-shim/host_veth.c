@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks and deletes a host veth with raw netlink, for when no agent runs (host_veth.h). */
 #include "host_veth.h"
 
 #include <errno.h>
@@ -18,7 +19,7 @@ struct question {
 	char name[NLMSG_ALIGN(HOST_VETH_SIZE)];
 };
 
-/* Its beginning; the rest is cut off. */
+/* The beginning of the kernel's reply. recv() discards the rest. */
 struct answer {
 	struct nlmsghdr header;
 	union {

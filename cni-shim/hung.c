@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Distinguishes a hung agent from a busy one, for STATUS (hung.h). */
 #include "hung.h"
 
 #include <fcntl.h>
@@ -16,7 +17,7 @@
 
 enum { LOOKS = 4 };
 
-/* R: it runs, or waits for a processor. D: it waits for a lock of the kernel (proc(5)). */
+/* A busy process is in state R (runnable) or D (waiting inside the kernel); see proc(5). */
 static bool is_working(int socket_fd)
 {
 	struct ucred agent;
@@ -46,7 +47,7 @@ bool hung_agent(int fd, int wait_ms)
 	for (int look = 0; look < LOOKS; look++)
 		if (poll(&answer, 1, wait_ms / LOOKS) != 0 || is_working(fd))
 			return false;
-	return poll(&answer, 1, 0) == 0; /* it may have answered, and gone to sleep since */
+	return poll(&answer, 1, 0) == 0; /* The agent may be asleep because it has just answered. */
 }
 
 bool hung_agent_serves_others(const char *socket_path)

@@ -132,7 +132,7 @@ static int print_answer(const Weft__Local__Answer *answer, const char *command,
 	}
 	if (!reply_write(answer->output.data, answer->output.len))
 		return EXIT_FAILURE; /* the runtime is gone: it will send DEL */
-				     /* exit(256) would mean success. */
+	/* exit(256) would mean success. */
 	return answer->exit_code >= 0 && answer->exit_code < 256 ? answer->exit_code : EXIT_FAILURE;
 }
 
@@ -188,7 +188,8 @@ static bool refuse_own_netns(const struct env *env, struct problem *ret_problem)
 	return true;
 }
 
-/* The namespace and the route socket; exit closes them. */
+/* Opens the pod's namespace and a route socket inside it. Both stay open until the process
+ * exits. */
 static bool enter_pod(const struct env *env, int ret_fds[static TALK_FDS_MAX],
 		      struct problem *ret_problem)
 {
@@ -216,8 +217,8 @@ static int run_add(const struct env *env, struct problem *problem)
 	return finish_call(&call, env, problem);
 }
 
-/* No agent listens. A stopped or busy one still does, and may be working on this very pod: then we
- * wait. */
+/* Returns true if no agent listens. A stopped or busy agent does not count as away, because it may
+ * be working on this very pod. */
 static bool is_away(const struct call *call)
 {
 	return call->end == TALK_UNREACHABLE &&
@@ -281,7 +282,8 @@ static enum talk_end ask_status(struct talk *talk, const Weft__Local__Request *r
 }
 
 /* Can the agent attach pods? Quick and without side effects, because runtimes ask every few
- * seconds. A missing agent gives 50 and not 51: the kernel still forwards for existing pods. */
+ * seconds. A missing agent gives CNI's error 50 (no new pods) and not 51 (existing pods are
+ * affected too): the kernel still forwards for existing pods. */
 static int run_status(const struct env *env, struct problem *problem)
 {
 	struct talk talk = { .socket = talk_socket(),
@@ -300,7 +302,7 @@ static int run_status(const struct env *env, struct problem *problem)
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
 	request.status = &ask;
 	end = ask_status(&talk, &request, &answer, &error);
-	/* The question waits behind a burst. That must not make the node NotReady. */
+	/* The request is queued behind many ADDs or DELs. That must not make the node NotReady. */
 	if (end == TALK_SILENT && talk.total_ms == STATUS_TOTAL_MS &&
 	    hung_agent_serves_others(talk.socket))
 		return EXIT_SUCCESS;
@@ -327,7 +329,8 @@ static int run_status(const struct env *env, struct problem *problem)
 static int run_check(const struct env *env, struct problem *problem)
 {
 	struct call call = { .talk = { .socket = talk_socket(), .total_ms = CHECK_TOTAL_MS } };
-	bool is_up = host_veth_is_up(env->container_id, env->ifname); /* while we are outside */
+	/* Check this before entering the pod's namespace. */
+	bool is_up = host_veth_is_up(env->container_id, env->ifname);
 	int fds[TALK_FDS_MAX];
 
 	if (!enter_pod(env, fds, problem) || !read_config(&call.config, problem))
@@ -344,7 +347,7 @@ static int run_check(const struct env *env, struct problem *problem)
 	return EXIT_FAILURE;
 }
 
-/* It does not wait for an agent: the list gets old. */
+/* GC does not wait for a missing agent, because the runtime's list of pods would become stale. */
 static int run_gc(const struct env *env, struct problem *problem)
 {
 	struct call call = {
@@ -364,7 +367,7 @@ static int run_gc(const struct env *env, struct problem *problem)
 static const struct command {
 	const char *name;
 	unsigned needs;
-	/* The exit status. A problem that is filled (code not 0) is printed by the caller. */
+	/* Returns the exit status. The caller prints the problem if its code is set. */
 	int (*run)(const struct env *env, struct problem *problem);
 } commands[] = {
 	{ "ADD", ENV_CONTAINER_ID | ENV_NETNS | ENV_IFNAME, run_add },

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens and enters a pod's network namespace (netns.h). */
 #include "netns.h"
 
 #include <errno.h>
@@ -15,7 +16,7 @@
 #include <linux/magic.h>
 #include <linux/netlink.h>
 
-/* From linux/nsfs.h, whose own includes musl's sys/ioctl.h does not bear. */
+/* Copied from linux/nsfs.h, whose includes conflict with musl's sys/ioctl.h. */
 enum { GET_NSTYPE = _IO(0xb7, 0x3) };
 
 /* Check the file system first: the ioctl's number may mean something else for other kinds of

@@ -20,8 +20,8 @@ int netns_open(const char *path, int *ret_fd, char *why);
  * link to /run). False if the path does not exist. */
 bool netns_is_own(const char *path);
 
-/* Enters the namespace for good, and opens a route netlink socket there. */
+/* Enters the namespace permanently, and opens a route netlink socket there. */
 int netns_route_socket(int netns_fd, int *ret_fd, char *why);
 
-/* In the namespace that this process is in. gVisor serves its guest through one. */
+/* Returns true if the current namespace has a packet socket, as the sandbox of gVisor does. */
 bool netns_has_packet_socket(void);

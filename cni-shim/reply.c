@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Prints results and CNI error objects, without a JSON library (reply.h). */
 #include "reply.h"
 
 #include <stdarg.h>

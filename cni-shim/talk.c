@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The client of the agent's Unix socket, with retries and deadlines (talk.h). */
 #include "talk.h"
 
 #include <assert.h>
@@ -101,7 +102,7 @@ struct patience {
 	int64_t slow_at_ms, deadline_ms;
 };
 
-/* The same for the agent's next bytes; calls slow() once if they are late. */
+/* Like wait_for(), but calls slow() once if the agent is late. */
 static bool wait_for_agent(int fd, short events, struct patience *patience)
 {
 	if (patience->slow_at_ms < patience->deadline_ms) {
@@ -195,8 +196,8 @@ static ssize_t send_some(int fd, const uint8_t *data, size_t size, const int *fd
 	return sendmsg(fd, &message, MSG_NOSIGNAL);
 }
 
-/* TALK_ANSWERED means sent, here. An agent that closes early may have answered first (a frame that
- * it rejects), so receive() decides. */
+/* Returns TALK_SILENT after a timeout, and otherwise TALK_ANSWERED, even after a write error. An
+ * agent that rejects a frame answers and closes early, so the caller must still try to read. */
 static enum talk_end send_frame(int fd, const struct frame *frame, const int *fds, size_t n_fds,
 				struct patience *patience)
 {

@@ -30,7 +30,7 @@ struct talk {
 	const char *socket; /* path, not NULL */
 	int reach_ms;       /* keep dialling for so long while there is no agent; 0: dial once */
 	int queue_ms;       /* the same while the agent runs and has too many clients */
-	int total_ms;       /* for everything */
+	int total_ms;       /* the limit for the whole request */
 	/* Called once if the agent has accepted the request and not answered slow_ms after the
 	 * start; the wait goes on. May be NULL. */
 	void (*slow)(const struct talk *talk);
@@ -48,7 +48,7 @@ const char *talk_socket(void);
 enum talk_end talk_ask(const struct talk *talk, const Weft__Local__Request *request, const int *fds,
 		       size_t n_fds, Weft__Local__Answer **ret, int *ret_error);
 
-/* The same in two halves, for an answer that may take for ever; each has total_ms. talk_begin
+/* These split talk_ask() for an answer that may take any time; each may take total_ms. talk_begin
  * returns a socket or -errno. When that can be read, talk_finish gets the answer and closes it. */
 int talk_begin(const struct talk *talk, const Weft__Local__Request *request);
 enum talk_end talk_finish(const struct talk *talk, int fd, Weft__Local__Answer **ret);
@@ -56,10 +56,10 @@ enum talk_end talk_finish(const struct talk *talk, int fd, Weft__Local__Answer *
 /* The monotonic clock, by which all waits are counted. */
 int64_t talk_now_ms(void);
 
-/* Random, for Request's number. */
+/* Returns a random number, by which the agent recognises a repeated request. */
 uint64_t talk_number(void);
 
-/* Explains errno for a socket that cannot be reached, as a clause for people. Never "not found" and
- * never "no such file or directory": containerd treats a failed DEL with such a text as done, and
- * the address would leak. */
+/* Explains errno for a socket that cannot be reached, as a clause for people. The text never
+ * contains "not found" or "no such file or directory": containerd treats a failed DEL with such a
+ * text as done, and the address would leak. */
 const char *talk_reason(int error);

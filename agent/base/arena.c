@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* An arena is a list of chunks, and allocates from the newest one (arena.h). */
 #include "arena.h"
 
 #include <assert.h>
@@ -53,7 +54,7 @@ void arena_reset(struct arena *arena)
 	first->used = 0;
 }
 
-/* Chunks double, so that a big step costs few of them. */
+/* Each chunk is twice as large as the last, so a large arena needs few calls of malloc. */
 static struct arena_chunk *add_chunk(struct arena *arena, size_t size)
 {
 	struct arena_chunk *chunk;
@@ -76,7 +77,7 @@ void *arena_alloc(struct arena *arena, size_t size)
 	size_t padded;
 	void *memory;
 
-	/* Nobody has that much, and below it no sum wraps. */
+	/* No real request is this large, and the sums below cannot overflow for a smaller one. */
 	if (size > SIZE_MAX / 4)
 		return NULL;
 	padded = (size + align - 1) / align * align;

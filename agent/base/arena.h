@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Memory for one step: allocate many small things, forget them all at once.
+/* An arena allocates many small objects, and frees them all at once.
  *
- * The arena owns every byte it hands out; what it gave dies with arena_reset or arena_done. The
- * limit exists for data from outside: a decoder allocates in an arena and refuses the input when
- * the arena is full. Code that knows its own sizes uses ARENA_UNLIMITED and need not check. */
+ * The arena owns every byte that it returns, until arena_reset or arena_done. The limit exists for
+ * data from outside: a decoder allocates in an arena and refuses the input when the arena is full.
+ * Code that knows its own sizes uses ARENA_UNLIMITED and need not check. */
 #pragma once
 
 #include <stddef.h>
@@ -26,14 +26,14 @@ void arena_done(struct arena *arena);
 #define SCOPED_ARENA(name) \
 	__attribute__((cleanup(arena_done))) struct arena name = { .limit = ARENA_UNLIMITED }
 
-/* Forget everything that was handed out. Keeps the first chunk, so that a steady step allocates
- * nothing. */
+/* Frees all allocations. The first chunk is kept, so an arena that is reused for small jobs does
+ * not call malloc again. */
 void arena_reset(struct arena *arena);
 
-/* Zeroed and aligned for any type. NULL only past the limit; never NULL for size 0. */
+/* Returns zeroed memory that is aligned for any type, or NULL if the limit would be exceeded. */
 void *arena_alloc(struct arena *arena, size_t size) __attribute__((alloc_size(2)));
 
-/* The same for count * size, with the product checked. */
+/* Allocates count * size bytes. Also returns NULL if that product overflows. */
 void *arena_array(struct arena *arena, size_t count, size_t size) __attribute__((alloc_size(2, 3)));
 
 void *arena_memdup(struct arena *arena, const void *data, size_t size);

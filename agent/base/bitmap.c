@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A growable set of small numbers, with one bit for each (bitmap.h). */
 #include "bitmap.h"
 
 #include <assert.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A set of small numbers. Grows when a bit beyond its end is set; a bit that was never set is
- * clear, however far out. Embedded in its owner; bitmap_done frees what it holds. */
+/* A set of small numbers. It grows when a bit beyond its end is set, and all bits beyond its end
+ * read as clear. The owner embeds the struct, and calls bitmap_done to free it. */
 #pragma once
 
 #include <stdbool.h>

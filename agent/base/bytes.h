@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Borrowed bytes, and how to read and write them without a bare pointer.
+/* A slice of bytes, and a reader and a writer that check its bounds.
  *
  * A reader that runs past the end stays broken: it returns zeroes from then on, and the caller
- * checks once, at the end (reader_done). A writer without room is broken likewise and writes
- * nothing more. So callers have one check, and cannot forget the fifth of six. */
+ * checks once, at the end (reader_done). A writer whose buffer is full breaks in the same way, and
+ * writes nothing more. So a caller needs one check for a whole message, not one for each field. */
 #pragma once
 
 #include <assert.h>
@@ -33,7 +33,7 @@ static inline bool bytes_are(struct bytes bytes, const char *text)
 	return bytes_equal(bytes, bytes_of(text));
 }
 
-/* For bytes that are ours after all: whoever hands them over says so. */
+/* Use this only where a function says that its caller owns the returned bytes. */
 static inline void bytes_free(struct bytes bytes)
 {
 	free((void *)(uintptr_t)bytes.data);
@@ -50,13 +50,13 @@ static inline struct reader reader_of(struct bytes bytes)
 	return (struct reader){ .at = bytes.data, .left = bytes.len };
 }
 
-/* Everything was there, and nothing is left over. */
+/* Returns true if all reads have succeeded and no byte is left. */
 static inline bool reader_done(const struct reader *r)
 {
 	return !r->broken && r->left == 0;
 }
 
-/* The next len bytes, borrowed from what is read; empty once broken. */
+/* Returns the next len bytes without copying them, or none if the reader is broken. */
 static inline struct bytes reader_bytes(struct reader *r, size_t len)
 {
 	struct bytes taken;
@@ -73,7 +73,8 @@ static inline struct bytes reader_bytes(struct reader *r, size_t len)
 	return taken;
 }
 
-/* Up to the next `end`, which is skipped; without one, all that is left. */
+/* Returns the bytes before the next `end` and skips that, or all remaining bytes if there is
+ * none. */
 static inline struct bytes reader_until(struct reader *r, char end)
 {
 	const uint8_t *found = r->left ? memchr(r->at, end, r->left) : NULL;
@@ -83,7 +84,7 @@ static inline struct bytes reader_until(struct reader *r, char end)
 	return taken;
 }
 
-/* The same without the blanks at both ends: a line of a file that people edit, or a part of it. */
+/* Like reader_until(), but removes blanks at both ends. This suits files that people edit. */
 static inline struct bytes reader_trimmed(struct reader *r, char end)
 {
 	static const char blanks[] = { ' ', '\t', '\r' };
@@ -126,7 +127,7 @@ static inline uint64_t reader_be64(struct reader *r)
 	return reader_be(r, 8);
 }
 
-/* Copy exactly len bytes out; zeroes once broken, so that `out` is never left undefined. */
+/* Copies exactly len bytes. A broken reader writes zeroes, so `out` is always defined. */
 static inline void reader_copy(struct reader *r, void *out, size_t len)
 {
 	struct bytes raw = reader_bytes(r, len);
@@ -137,8 +138,8 @@ static inline void reader_copy(struct reader *r, void *out, size_t len)
 		memset(out, 0, len);
 }
 
-/* Writes into the caller's buffer. `len` is what was written so far; it stays when the writer
- * breaks, but then the result is not to be used. */
+/* Writes into the caller's buffer. `len` counts the bytes so far. The output of a broken writer is
+ * incomplete, and must not be used. */
 struct writer {
 	uint8_t *data;
 	size_t len;
@@ -163,7 +164,7 @@ static inline bool writer_has(struct writer *w, size_t len)
 	return !w->broken;
 }
 
-/* Room for the next len bytes, to be filled by the caller at once; NULL once broken. */
+/* Reserves the next len bytes for the caller to fill. Returns NULL if the writer is broken. */
 static inline uint8_t *writer_reserve(struct writer *w, size_t len)
 {
 	if (!writer_has(w, len))

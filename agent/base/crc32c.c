@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* CRC-32C in software (crc32c.h). */
 #include "base/crc32c.h"
 
 /* The remainders of the sixteen half bytes: two steps a byte are fast enough for logs that are read

@@ -6,5 +6,5 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Of the concatenation, piece by piece: begin with 0, pass on what came back. */
+/* Pass 0 with the first piece of data, and the previous result with each further piece. */
 uint32_t crc32c(uint32_t crc, const void *data, size_t len);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses a file of variables, with systemd's rules for quotes and escapes (envfile.h). */
 #include "base/envfile.h"
 
 #include <errno.h>
@@ -20,7 +21,7 @@ static bool at_one_of(const struct scan *scan, const char *set)
 	return *scan->at && strchr(set, *scan->at);
 }
 
-/* Stays at the end of the text. */
+/* At the end of the text, this returns 0 and does not advance. */
 static char next_char(struct scan *scan)
 {
 	scan->line += *scan->at == '\n';
@@ -35,8 +36,8 @@ static void skip_all(struct scan *scan, const char *set)
 		(void)next_char(scan);
 }
 
-/* False if the quote is left open. An apostrophe in a later comment may seem to close it, but no
- * value has a '=' behind its first line. */
+/* Returns false if the quote is not closed. An apostrophe in a later comment could seem to close
+ * it. To detect that, a '=' after the first line of a value counts as the next setting. */
 static bool copy_quoted(struct scan *scan)
 {
 	unsigned first_line = scan->line;

@@ -14,8 +14,9 @@ enum { ENVFILE_MAX = 256 << 10 };
 
 struct envfile {
 	size_t n;
-	char **variables;  /* "NAME=value", the last line first; NULL follows */
-	unsigned odd_line; /* the first that systemd would ignore, and no comment; or 0 */
+	char **variables; /* "NAME=value", the last line first; NULL follows */
+	/* the number of the first line that systemd would ignore as invalid; or 0 */
+	unsigned odd_line;
 };
 
 /* The result is in the arena, which has no limit. Stricter than systemd in one case: a quote that

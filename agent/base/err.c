@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds error messages (err.h). */
 #include "err.h"
 
 #include <assert.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the recent important lines of the log in memory (event_ring.h). */
 #include "base/event_ring.h"
 
 #include <stdlib.h>
@@ -9,7 +10,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-/* Without digits: they tell the lines of a flood apart. */
+/* Digits are ignored, because the lines of a flood often differ only in an address or a count. */
 static uint32_t hash_decision(const char *text)
 {
 	const char *arrow = strstr(text, " -> ");

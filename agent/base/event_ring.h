@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The last lines of the log that are worth reading later: what `weftctl events` shows.
  *
- * log/ writes it, queries and the page read it. Lines with one decision ("... -> restored") share a
- * quarter of the places, so a flood of them leaves the others alone. */
+ * log/ writes it, queries and the page read it. Lines with one decision ("... -> restored") may
+ * fill only a quarter of the ring, so a flood of them cannot push out all others. */
 #pragma once
 
 #include <stdbool.h>
@@ -13,25 +13,25 @@
 
 enum { EVENT_RING_LINES = 256, EVENT_RING_ALIKE_MAX = 64, EVENT_RING_TEXT_MAX = 250 };
 
-/* The protocol's numbers. */
+/* These numbers are sent to peers, and must not change. */
 enum event_ring_level {
 	EVENT_RING_INFO,
 	EVENT_RING_WARN,
 	EVENT_RING_ERR,
-	EVENT_RING_NEWS, /* of the cluster: every node has this line, so no query asks for it */
+	EVENT_RING_NEWS, /* a change in the cluster; queries skip it, because every node logs it */
 	EVENT_RING_LEVELS,
 };
 
 struct event_ring_line {
-	struct instant at; /* by the boot clock; its last time */
-	uint32_t count;    /* in a row */
-	uint32_t decision; /* a hash */
+	struct instant at; /* the last occurrence, by CLOCK_BOOTTIME */
+	uint32_t count;    /* consecutive occurrences */
+	uint32_t decision; /* a hash of the text after " -> " */
 	enum event_ring_level level;
-	bool of_nodes; /* it names no pod and no rule */
+	bool of_nodes; /* the text names only nodes, and no pod or rule */
 	char text[];   /* plain ASCII */
 };
 
-/* Begins as { 0 }. */
+/* A zeroed struct is an empty ring. */
 struct event_ring {
 	size_t n;
 	struct event_ring_line *lines[EVENT_RING_LINES]; /* owned; the oldest first */

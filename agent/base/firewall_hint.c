@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes commands for nft, iptables, ufw and firewalld (firewall_hint.h). */
 #include "base/firewall_hint.h"
 
 #include <stdarg.h>
@@ -8,14 +9,14 @@
 #include "base/text.h"
 
 enum {
-	NAME_LEN_MAX = 63, /* a longer one may have been cut on its way here */
+	NAME_LEN_MAX = 63, /* a longer name may have been truncated before it got here */
 	WIDEST_4 = 16,
 	WIDEST_6 = 48,
 };
 
 struct command {
 	char *text;
-	size_t len; /* HINT_MAX or more: it does not fit */
+	size_t len; /* HINT_MAX or more if the command is too long */
 	const struct hint_chain *chain;
 	const char *six; /* "6" or "", as in ip6tables */
 	char net[HINT_MAX];
@@ -122,7 +123,7 @@ static bool begin_command(struct command *command, char *text, const struct hint
 	return can_name_chain(chain, net->ip_len == 16);
 }
 
-/* All that comes before a rule's conditions. */
+/* Writes the part of a rule that precedes its conditions. */
 static void begin_rule(struct command *command)
 {
 	const struct hint_chain *chain = command->chain;
@@ -193,7 +194,7 @@ bool hint_open_port(char ret[static HINT_MAX], const struct hint_chain *chain,
 	return end_command(&command);
 }
 
-/* ufw and firewalld let answers pass by themselves. */
+/* ufw and firewalld accept replies by default, so they need only one rule. */
 bool hint_open_range(char ret[static HINT_MAX], const struct hint_chain *chain,
 		     const struct hint_net *range)
 {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Words the command that lets Weft's traffic pass another program's firewall, for `weftctl status`,
- * `trace` and `doctor`. Root pastes it into any shell, so it is made of numbers, addresses and
- * plain names only. It comes before the firewall's other rules. Rules of nft and iptables last
- * until the next boot; ufw and firewalld save theirs.
+ * Builds the command that lets Weft's traffic pass another program's firewall, for `weftctl
+ * status`, `trace` and `doctor`. Root pastes it into any shell, so it is made of numbers, addresses
+ * and plain names only. The new rule precedes the firewall's other rules. Rules of nft and iptables
+ * last until the next boot; ufw and firewalld save theirs.
  */
 #include <stdbool.h>
 #include <stddef.h>
@@ -42,14 +42,15 @@ struct hint_port {
 	struct hint_net peers; /* the senders; the receivers if outbound */
 };
 
-/* For a chain of nftables. `met_ufw`: it jumps to a chain whose name begins with "ufw". */
+/* Guesses which program manages a chain of nftables. `met_ufw` says that the chain jumps to one
+ * whose name begins with "ufw". */
 enum hint_tool hint_tool_of(const char *family, const char *table, const char *name, bool met_ufw);
 
-/* May this name of a table, chain or device stand in a command? */
+/* Returns true if this name of a table, chain or device is safe in a shell command. */
 bool hint_is_plain(const char *name);
 
-/* Widens the net just enough to hold this address, too; a zeroed net becomes the address. False,
- * and no change: the family differs, or the net would exceed a /16 (IPv6: a /48). */
+/* Widens the net just enough to hold this address, too; a zeroed net becomes the address. Returns
+ * false and changes nothing if the family differs, or the net would exceed a /16 (IPv6: a /48). */
 bool hint_net_widen(struct hint_net *net, const uint8_t *ip, size_t ip_len);
 
 /* These three return false, and leave "", if no safe command is known. */

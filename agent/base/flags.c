@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses flags and their environment variables by a table, and formats --help (flags.h). */
 #include "base/flags.h"
 
 #include <assert.h>
@@ -12,7 +13,7 @@
 
 enum { USAGE_SIZE = 64, SHOWN_MAX = 80 };
 
-/* This room links with vsnprintf alone. A text that does not fit is a mistake of the program. */
+/* Replaces snprintf, which base/ may not link (test/checks/purity). Truncation is a bug. */
 __attribute__((format(printf, 3, 4))) static const char *put_text(char *buf, size_t size,
 								  const char *format, ...)
 {
@@ -70,7 +71,7 @@ static size_t find_flag(const struct flags *flags, const char *name, size_t len)
 	return i;
 }
 
-/* The flag at *at, and its value; *at is then the last argument that it used. */
+/* Finds the flag at *at and its value. If the value is a separate argument, *at advances to it. */
 static int split_argument(const struct flags *flags, char *const **at, size_t *ret_i,
 			  const char **ret_value, struct err *err)
 {

@@ -2,8 +2,8 @@
 /*
  * The command line of a background program: flags, and for each an environment variable; the flag
  * wins. A program has a table of flags. A row names a typed member of its options, or a setter for
- * an unusual value. An unknown flag or a rejected text gives an error that names the flag. Pure: no
- * output, no input but its arguments.
+ * an unusual value. An unknown flag or a rejected text gives an error that names the flag. This
+ * module does no I/O.
  */
 #pragma once
 
@@ -13,7 +13,7 @@
 
 #include "base/err.h"
 
-/* Each program's own; handed to its setters. */
+/* Each program defines this struct itself. The parser only passes it to the setters. */
 struct options;
 
 /* Where the value of a flag goes in struct options, and how its text is read. */
@@ -32,7 +32,8 @@ struct flag_field {
 	const char *words[2]; /* for false and for true */
 };
 
-/* A member of another type does not compile. The row of the table goes on behind `set`. */
+/* _Generic rejects a member of the wrong type at compile time. The macro ends with `.set`, so the
+ * next value in the row initialises `help`. */
 #define FLAG_MEMBER(member) (((struct options *)0)->member)
 #define FLAG_FIELD(kind, type, member, ...)                      \
 	.field = { kind,                                         \
@@ -41,8 +42,8 @@ struct flag_field {
 		   __VA_ARGS__ },                                \
 	.set = NULL
 
-/* In a row, one of these may stand in place of a setter. FLAG_INVERTED sets its member for "off".
- * After a FLAG_FINAL, such as --version, nothing else is looked at. */
+/* A row may use one of these in place of a setter. FLAG_INVERTED stores true for "off". Parsing
+ * stops after a FLAG_FINAL, such as --version. */
 #define FLAG_SWITCH(member)           FLAG_FIELD(FIELD_SWITCH, bool, member)
 #define FLAG_INVERTED(member)         FLAG_FIELD(FIELD_INVERTED, bool, member)
 #define FLAG_FINAL(member)            FLAG_FIELD(FIELD_FINAL, bool, member)
@@ -54,11 +55,12 @@ struct flag_field {
 
 struct flag {
 	const char *name;
-	const char *value; /* as --help shows it; in brackets: may be left out, then it is "yes" */
-	/* Returns 1 for a flag like --help: then nothing else is looked at. */
+	/* as --help shows it; a value in brackets is optional, and defaults to "yes" */
+	const char *value;
+	/* Returns 0, a negative errno, or 1 to stop parsing, as --help does. */
 	int (*set)(struct options *options, const char *text, struct err *err);
-	const char *help;     /* further lines begin with the blanks that their column asks for */
-	const char *variable; /* NULL: --node-ip's is WEFT_NODE_IP; "": it has none */
+	const char *help;     /* each further line must bring its own indentation */
+	const char *variable; /* NULL: derived from the name, as in WEFT_NODE_IP; "": no variable */
 	struct flag_field field; /* used if there is no setter */
 };
 
@@ -69,10 +71,11 @@ struct flags {
 	const struct flag *all;
 	size_t n;           /* at most FLAGS_MAX */
 	int usage_width;    /* of --help's first column */
-	int variable_width; /* of its second; 0: without one */
+	int variable_width; /* of the column of variables; 0: there is none */
 };
 
-/* argv and environment end with NULL; argv[0] is the program. Returns 1 when a setter did. */
+/* argv and environment end with NULL; argv[0] is the program. Returns 1 if a flag such as --help
+ * has stopped the parsing. */
 int flags_parse(const struct flags *flags, struct options *options, char *const *argv,
 		char *const *environment, struct err *err);
 

@@ -21,7 +21,7 @@ static inline bool instant_is_never(struct instant at)
 	return at.ms == INT64_MAX;
 }
 
-/* Never stays never, and a sum beyond it is never: a deadline must not wrap into the past. */
+/* The sum saturates at instant_never(), because a deadline must not wrap into the past. */
 static inline struct instant instant_add_ms(struct instant at, int64_t delta_ms)
 {
 	struct instant sum;
@@ -39,7 +39,7 @@ static inline bool instant_after(struct instant a, struct instant b)
 	return a.ms > b.ms;
 }
 
-/* Has the deadline come? True at the very instant, so that a timer armed for it is not early. */
+/* Also true exactly at the deadline, so a timer that fires on time finds its work due. */
 static inline bool instant_reached(struct instant now, struct instant deadline)
 {
 	return now.ms >= deadline.ms && !instant_is_never(deadline);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A seeded pseudo-random generator (prng.h). */
 #include "prng.h"
 
 #include <assert.h>
@@ -44,8 +45,8 @@ uint64_t prng_below(struct prng *prng, uint64_t n)
 	uint64_t value, unfair;
 
 	assert(n > 0);
-	/* 2^64 is seldom a multiple of n: the first 2^64 mod n values would make the small
-	 * results likelier, so they are thrown again. */
+	/* 2^64 is seldom a multiple of n: the first 2^64 mod n values would make the small results
+	 * likelier, so they are drawn again. */
 	unfair = -n % n;
 	do
 		value = prng_u64(prng);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Predictable choices: jitter, sampling, tie-breaks. Never for secrets: a few outputs reveal all
- * the others. The generator is xoshiro256** of Blackman and Vigna (2018, prng.di.unimi.it), seeded
- * with splitmix64 as its authors advise; equal seeds give equal runs on every machine. */
+/* Pseudo-random numbers for jitter, sampling and tie-breaks. Never use them for secrets: a few
+ * outputs reveal all the others. The generator is xoshiro256** of Blackman and Vigna (2018,
+ * prng.di.unimi.it), seeded with splitmix64 as its authors advise; equal seeds give equal runs on
+ * every machine. */
 #pragma once
 
 #include <stdint.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* SipHash-2-4, as in the paper of Aumasson and Bernstein (siphash.h). */
 #include "siphash.h"
 
 #include <string.h>
@@ -8,7 +9,7 @@ static uint64_t rotate_left(uint64_t value, unsigned bits)
 	return value << bits | value >> (64 - bits);
 }
 
-/* Spelt out, so that the compiler makes one load of it. */
+/* This is not a loop, so that the compiler turns it into a single load. */
 static inline uint64_t word_from(const uint8_t *b)
 {
 	return b[0] | (uint64_t)b[1] << 8 | (uint64_t)b[2] << 16 | (uint64_t)b[3] << 24 |

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SipHash-2-4 (Aumasson and Bernstein, 2012): a keyed 64-bit hash for digests and for tables
- * whose keys a stranger may choose. The incremental form hashes the concatenation: how the input
- * is cut into updates does not matter. */
+/* SipHash-2-4 (Aumasson and Bernstein, 2012): a keyed 64-bit hash for digests and for tables whose
+ * keys an attacker may choose. The incremental form hashes the concatenation: how the input is cut
+ * into updates does not matter. */
 #pragma once
 
 #include <stddef.h>

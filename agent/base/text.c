@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Addresses and small numbers as text: no locale, no stdio, no resolver, so that the core may use
- * it too. Parsers walk a cursor; a piece that does not fit makes the whole text wrong. */
+/* Formats and parses addresses and numbers. The core uses this module too, so it must not depend on
+ * the locale, stdio or the resolver. */
 #include "base/text.h"
 
 #include <assert.h>
@@ -63,7 +63,7 @@ static unsigned group_of(const uint8_t *ip, size_t i)
 	return (unsigned)(ip[2 * i] << 8 | ip[2 * i + 1]);
 }
 
-/* The first of the longest runs of zero groups; a single one is not worth leaving out. */
+/* Finds the first longest run of zero groups. A single one is not shortened (RFC 5952 4.2.2). */
 static size_t longest_zero_run(const uint8_t *ip, size_t *ret_first)
 {
 	size_t best = 1;
@@ -203,7 +203,7 @@ int text_refuse(struct err *err, const char *expected, const char *text)
 	return err_refuse(err, EINVAL, "expected %s, got '%.80s'", expected, text);
 }
 
-/* ---- parsing: each take_ moves *at beyond what it took, or returns false */
+/* ---- parsing: each scan_ function advances *at past the text that it accepts */
 
 static bool take_char(const char **at, char c)
 {
@@ -213,7 +213,7 @@ static bool take_char(const char **at, char c)
 	return true;
 }
 
-/* No leading zeroes: 010 is eight to some and ten to others. */
+/* Leading zeroes are rejected, because some programs read 010 as octal. */
 static bool take_decimal(const char **at, uint64_t max, uint64_t *ret)
 {
 	const char *from = *at;
@@ -497,9 +497,9 @@ int text_parse_path(const char *text, char *ret, size_t max, struct err *err)
 /* ---- suggestions for a misspelt name */
 
 enum {
-	WORD_MAX = 31,      /* longer words are nobody's typing error */
-	BEGINNING_MIN = 2,  /* letters that may stand for the whole name */
-	LETTERS_A_FAULT = 3 /* of so many, one may be wrong */
+	WORD_MAX = 31,      /* longer words get no suggestion */
+	BEGINNING_MIN = 2,  /* the shortest prefix that suggests a name */
+	LETTERS_A_FAULT = 3 /* one typing error is allowed per this many letters */
 };
 
 static size_t least(size_t a, size_t b)
@@ -507,7 +507,8 @@ static size_t least(size_t a, size_t b)
 	return a < b ? a : b;
 }
 
-/* Damerau's distance, without overlapping swaps. Row i is the way from the first i letters of a. */
+/* The Damerau-Levenshtein distance, without overlapping swaps. d[i][j] is the distance between the
+ * first i letters of a and the first j letters of b. */
 static size_t distance(const char *a, size_t a_len, const char *b, size_t b_len)
 {
 	size_t d[WORD_MAX + 1][WORD_MAX + 1];
@@ -536,7 +537,7 @@ static size_t guess_beginning(const char *typed, size_t len, const void *table, 
 		if (strncmp(typed, name(table, i), len) != 0)
 			continue;
 		if (found != n)
-			return n; /* it may be either */
+			return n; /* the prefix is ambiguous */
 		found = i;
 	}
 	return found;

@@ -2,8 +2,9 @@
 /* Addresses and small numbers <-> the text that people read and type.
  *
  * Formatters write into the caller's buffer, which is always large enough, and return it. Parsers
- * are strict: the whole text must be the thing, in its one usual spelling; on failure they say what
- * was expected and leave *ret alone. IPv4 is in host order, as everywhere outside wire/ and io/. */
+ * are strict: the whole text must be one value in its usual spelling. On failure, those with an
+ * `err` say what was expected, and do not change *ret. IPv4 is in host order, as everywhere outside
+ * wire/ and io/. */
 #pragma once
 
 #include <stdbool.h>
@@ -28,11 +29,10 @@ enum { /* with the final 0 */
 #define TEXT_BUF(what) ((char[TEXT_##what##_MAX]){ 0 })
 
 const char *text_ip4(char buf[static TEXT_IP4_MAX], uint32_t ip);
-/* ip_len: 4 or 16 bytes; else "-". */
+/* Returns "-" unless ip_len is 4 or 16. */
 const char *text_ip(char buf[static TEXT_IP_MAX], const uint8_t *ip, size_t ip_len);
 const char *text_prefix(char buf[static TEXT_PREFIX_MAX], uint32_t ip, unsigned len);
-/* ip_len 4 or 16 (RFC 5952: lower case, the longest run of zero groups left out); anything else is
- * "-", an endpoint that is not known. */
+/* IPv6 is written as in RFC 5952. Returns "-" unless ip_len is 4 or 16. */
 const char *text_endpoint(char buf[static TEXT_ENDPOINT_MAX], const uint8_t *ip, size_t ip_len,
 			  uint16_t port);
 const char *text_mac(char buf[static TEXT_MAC_MAX], const uint8_t mac[static 6]);
@@ -43,7 +43,8 @@ const char *text_key_id(char buf[static TEXT_KEY_ID_MAX], uint64_t id);
 /* Two digits per byte; buf has room for 2 * len + 1. */
 const char *text_hex(char *buf, const void *data, size_t len);
 
-/* Fit to be a key and to stand in a log line: 1..max printable ASCII characters, no blank. */
+/* Returns true for 1 to max printable ASCII characters without a blank. Such a text is safe as a
+ * key and in a log line. */
 bool text_is_name(const char *text, size_t max);
 /* Copies len bytes and appends a 0. Each byte that is not printable ASCII becomes '?'. */
 void text_copy_printable(char *to, const char *from, size_t len);
@@ -61,7 +62,7 @@ int text_parse_endpoint(const char *text, uint16_t default_port, uint8_t ret_ip[
 int text_parse_ip6(const char *text, uint8_t ret[static 16], struct err *err);
 /* Parses an address of either family, in network order. *ret_len becomes 4 or 16. */
 bool text_parse_ip(const char *text, uint8_t ret[static 16], uint8_t *ret_len);
-/* ADDRESS/LENGTH of either family; host bits stay. ret_ip_len: 4 or 16. */
+/* Parses ADDRESS/LENGTH of either family, and keeps host bits. *ret_ip_len becomes 4 or 16. */
 bool text_parse_network(const char *text, uint8_t ret_ip[static 16], uint8_t *ret_ip_len,
 			uint8_t *ret_len);
 /* Exactly len bytes as hex digits of either case. */
@@ -74,18 +75,18 @@ int text_parse_switch(const char *text, bool *ret, struct err *err);
 #define TEXT_SMALL "abcdefghijklmnopqrstuvwxyz0123456789"
 #define TEXT_ALNUM TEXT_SMALL "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
-/* These two copy to ret, which has room for max bytes and the final 0.
- * 1..max bytes, all of them among `letters`; `expected` says so to people. */
+/* Accepts 1 to max bytes out of `letters`, and copies them to ret, which holds max + 1 bytes.
+ * `expected` describes the syntax in the error. */
 int text_parse_word(const char *text, char *ret, size_t max, const char *letters,
 		    const char *expected, struct err *err);
-/* From the root, at most max bytes; slashes at its end are left away. */
+/* Accepts an absolute path of at most max bytes, and copies it without trailing slashes. */
 int text_parse_path(const char *text, char *ret, size_t max, struct err *err);
 
-/* Guesses the name behind a typing error, for "did you mean" after an unknown flag or verb. Makes
- * no guess rather than a far one, which would mislead. */
+/* ---- "did you mean" for an unknown flag or verb */
 
 /* Finds the name among a table's 0..n-1 that is near to the `len` bytes at `typed`: the only one
  * that begins with them, or one that differs in at most a third of the longer one's letters (added,
- * missing, replaced, or swapped with a neighbour). Returns n if there is none. */
+ * missing, replaced, or swapped with a neighbour). Returns n if there is none, because a distant
+ * guess would mislead. */
 size_t guess_name(const char *typed, size_t len, const void *table, size_t n,
 		  const char *(*name)(const void *table, size_t i));

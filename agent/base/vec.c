@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The functions behind the macros for growable arrays (vec.h). */
 #include "vec.h"
 
 #include <assert.h>

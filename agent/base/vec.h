@@ -13,16 +13,16 @@
 
 #include <stddef.h>
 
-/* At least `need` items, growing by half so that n appends copy O(n). Returns the array, moved or
- * not, NULL only for need == 0 on an empty array; aborts on overflow and when memory is out. New
- * items are not initialised. */
+/* Ensures a capacity of `need` items. It grows by half, so n appends copy O(n) items. Returns the
+ * array, moved or not, NULL only for need == 0 on an empty array; aborts on overflow and when
+ * memory is out. New items are not initialised. */
 void *vec_reserve(void *items, size_t *cap, size_t need, size_t item_size);
 
 /* Open a gap of one item at `index` of `count` and return the array; the caller fills the gap and
  * counts it. */
 void *vec_open_gap(void *items, size_t *cap, size_t count, size_t index, size_t item_size);
 
-/* Close the gap that taking out item `index` of `count` leaves. The caller counts down. */
+/* Removes item `index` of `count` by moving the later ones. The caller decrements its count. */
 void vec_close_gap(void *items, size_t count, size_t index, size_t item_size);
 
 /* These evaluate `items`, `n` and `cap` more than once. A new item is not initialised: PUSH and
@@ -46,7 +46,8 @@ void vec_close_gap(void *items, size_t count, size_t index, size_t item_size);
 /* ---- sorted arrays. To keep one sorted, INSERT at the LOWER_BOUND. */
 
 /* Binary search: the first index of 0..n for which `is_before` is false, n if there is none. The
- * condition names the index itself, and is true for the array's beginning alone:
+ * condition uses the variable `index`, and must be true for all items before the result and no
+ * others:
  *
  *	at = VEC_LOWER_BOUND(list->count, i, list->items[i].key < key); */
 #define VEC_LOWER_BOUND(n, index, is_before)                               \

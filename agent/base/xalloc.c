@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Allocation that aborts when memory runs out (xalloc.h). */
 #include "xalloc.h"
 
 #include <stdlib.h>

@@ -36,10 +36,10 @@ enum {
 
 #define SECRET_FILE "/etc/weft/secret"
 
-/* As given: an address or a name still to be resolved. */
+/* One --peer: an address, or a name that is not resolved yet. */
 struct peer_name {
 	char host[NAME_LEN_MAX + 1];
-	uint16_t port; /* 0: the same as ours */
+	uint16_t port; /* 0: this node's own --port */
 };
 
 /* A line for the log about a variable of Weave's, or a line of the file that sets nothing. */
@@ -52,7 +52,7 @@ struct options_note {
 struct options {
 	struct config config;
 
-	/* The core and the data plane never see the rest. */
+	/* Only the daemon uses the members below. It copies `config` once, to agent->config. */
 	char conf[OPTIONS_PATH_MAX + 1]; /* empty: none */
 	bool auth_none;
 	char secret_file[OPTIONS_PATH_MAX + 1]; /* empty: --auth=none, or weft-kube brings it */
@@ -82,7 +82,8 @@ struct options {
 	const struct options_note *notes;
 	const char *weave_password; /* the secret while secret_file does not exist; or NULL */
 	bool weave_password_in_conf;
-	/* What all this was read from, for `weftctl doctor`; only under Weft's names. */
+	/* The arguments and variables that gave these settings, for `weftctl doctor`. Weave's
+	 * variables appear under Weft's names. */
 	size_t n_arguments, n_variables;
 	const char *const *arguments;
 	const char *variables[FLAGS_MAX + 1]; /* ends with NULL */
@@ -93,7 +94,7 @@ int options_parse(struct options *ret, char *const *argv, char *const *environme
 		  const char *hostname, struct err *err);
 void options_done(struct options *options);
 
-/* What a process has from its start. The lists end with NULL. */
+/* The inputs that are fixed when the process starts. The lists end with NULL. */
 struct options_sources {
 	char *const *argv, *const *environment;
 	const char *hostname;
@@ -110,7 +111,7 @@ struct options_changes {
 	const char *live, *for_restart;
 };
 
-/* Both were gathered from the same sources. */
+/* Finds what a reload would change. Both arguments must come from the same options_sources. */
 struct options_changes options_compare(const struct options *running, const struct options *fresh,
 				       struct arena *arena);
 

@@ -7,10 +7,10 @@
 #define WEAVE_PASSWORD "WEAVE_PASSWORD"
 #define NAME_LETTERS   TEXT_ALNUM "-_."
 
-/* During options_gather(). */
+/* The working state of options_gather(). */
 struct gathering {
 	char *const *argv;
-	char **variables; /* with FLAGS_MAX free places in front */
+	char **variables; /* preceded by FLAGS_MAX free entries for translated variables */
 	struct arena *arena;
 	const struct options_note *notes, **last_note;
 	const char *password;
@@ -27,6 +27,6 @@ static inline void add_note(struct gathering *g, enum log_level level, const cha
 
 #define NOTE(g, level, ...) add_note(g, level, arena_printf((g)->arena, __VA_ARGS__))
 
-/* Adds Weft's variable for each of Weave's that stands for one. */
+/* Translates each of Weave's variables that has an equivalent in Weft. */
 int options_weave_translate(struct gathering *g, struct err *err);
 bool options_weave_knows(const char *name);

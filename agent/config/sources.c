@@ -14,14 +14,14 @@
 
 enum { STRAYS_NAMED = 5 };
 
-/* Wrong settings must not hide the help. */
+/* --help and --version must work even if the settings are invalid. */
 static bool only_prints(const struct options_sources *sources)
 {
 	return flags_argument(&options_flags, sources->argv, "help") ||
 	       flags_argument(&options_flags, sources->argv, "version");
 }
 
-/* What the command line or the environment says of a flag, unchecked; or NULL. */
+/* Returns the unchecked value of a flag from the command line or the environment, or NULL. */
 static const char *value_given(const struct options_sources *sources, const char *flag)
 {
 	char buf[FLAGS_VARIABLE_SIZE];
@@ -42,8 +42,8 @@ static bool is_reset(const struct options_sources *sources)
 	return value && (text_parse_switch(value, &yes, NULL) < 0 || yes);
 }
 
-/* People type a bare `weftd --reset`, and it must find the service's directories. With --state it
- * is meant for another agent. */
+/* A plain `weftd --reset` reads the service's file, to find the service's directories. With --state
+ * the reset is meant for another agent, so that file is not read. */
 const char *options_conf_path(const struct options_sources *sources)
 {
 	const char *path = value_given(sources, "conf");
@@ -60,8 +60,8 @@ static bool begins_with(const char *text, const char *head)
 	return strncmp(text, head, strlen(head)) == 0;
 }
 
-/* A reset needs only the directories: a wrong value of another setting must not stop it. And no
- * file can order a reset, which would be repeated at each start. */
+/* A reset needs only the directories: a wrong value of another setting must not stop it. A file may
+ * not request a reset, because the reset would be repeated at each start. */
 static bool is_used(const char *variable, bool reset)
 {
 	if (reset)
@@ -100,7 +100,7 @@ static void list_names(struct names *ret, struct arena *arena)
 	}
 }
 
-/* The name in "NAME=value"; NULL if it is a setting's. */
+/* Returns NAME of "NAME=value", or NULL if that is a known setting. */
 static const char *stray_name(const struct names *known, const char *variable, struct arena *arena)
 {
 	const char *name = arena_printf(arena, "%.*s", (int)strcspn(variable, "="), variable);
@@ -111,7 +111,8 @@ static const char *stray_name(const struct names *known, const char *variable, s
 	return options_weave_knows(name) ? NULL : name;
 }
 
-/* Other programs have variables that begin like ours, so only a near miss is named. */
+/* Other programs also use variables that begin with WEFT_, so only likely typing errors are
+ * logged. */
 static void note_typing_errors(struct gathering *g, const struct names *known,
 			       char *const *environment)
 {
@@ -131,7 +132,7 @@ static void note_typing_errors(struct gathering *g, const struct names *known,
 	}
 }
 
-/* A name that nothing reads is a warning, no error: the file may be meant for a later version. */
+/* An unknown name is only a warning, because the file may be meant for a later version. */
 static void note_strays(struct gathering *g, const struct names *known, const struct envfile *file,
 			const char *path)
 {
@@ -154,7 +155,8 @@ static void note_strays(struct gathering *g, const struct names *known, const st
 		NOTE(g, LOG_WARN, "%s: line %u is not NAME=value -> ignored", path, file->odd_line);
 }
 
-/* The first entry of a name counts. The places in front are for the aliases. */
+/* The first entry of a name wins, so the file precedes the environment. The free entries in front
+ * are for the translations of Weave's variables. */
 static char **join_variables(const struct envfile *file, const struct options_sources *sources,
 			     struct arena *arena)
 {
@@ -220,7 +222,8 @@ static const char *value_of(const struct options *options, const char *variable)
 	return flags_look_up((char *const *)options->variables, variable);
 }
 
-/* "on" means the same as "yes", and a line may state the default. */
+/* Compares the effect of a value and not its text: "on" equals "yes", and a new line may only state
+ * the default. */
 static bool changes_nothing(const struct options *options, const struct flag *flag,
 			    const char *value)
 {
@@ -258,7 +261,8 @@ struct options_changes options_compare(const struct options *running, const stru
 		list = is_live(flag->name, running, fresh) ? &changes.live : &changes.for_restart;
 		*list = arena_printf(arena, "%s%s%s", *list, **list ? ", " : "", name);
 	}
-	/* A new key at once would end all links. A secret file may take over, with both keys. */
+	/* Replacing the password while running would end all connections. To rotate without that,
+	 * move to a secret file that has both keys. */
 	if (running->weave_password && fresh->weave_password &&
 	    strcmp(running->weave_password, fresh->weave_password) != 0)
 		changes.for_restart = arena_printf(arena, "%s%s" WEAVE_PASSWORD,

@@ -62,7 +62,8 @@ static int set_range(struct options *o, const char *text, struct err *err)
 		return text_refuse(err, "a range between a /12 and a /24", text);
 	if (range.ip >> 24 == 0 || range.ip >> 24 == 127 || range.ip >> 28 >= 14)
 		return text_refuse(err, "addresses that pods can have", text);
-	o->config.range.ip = range.ip; /* without padding, which options_compare() would see */
+	/* Copy the members only: options_compare() would also see the padding. */
+	o->config.range.ip = range.ip;
 	o->config.range.len = range.len;
 	return 0;
 }
@@ -208,7 +209,8 @@ static bool split_name(char *text, struct peer_name *ret)
 	return text_parse_word(text, ret->host, NAME_LEN_MAX, NAME_LETTERS, "", NULL) == 0;
 }
 
-/* Returns false if the text is no address. ret->host stays empty for one of no use. */
+/* Returns false if the text is no address. ret->host stays empty for an address that cannot be
+ * dialled. */
 static bool split_address(const char *text, struct peer_name *ret)
 {
 	struct ip ip;
@@ -344,7 +346,8 @@ static int check_encrypt(struct options *o, bool has_rule, struct err *err)
 		return err_refuse(err, EINVAL,
 				  "--encrypt=untrusted without a trusted network: add "
 				  "--trusted-network PREFIX, or use --encrypt=all");
-	/* With a rule, the networks may stay while people change it. */
+	/* An explicit --encrypt accepts unused networks, so operators can switch rules without
+	 * removing them. */
 	if (!has_rule && o->config.n_trusted > 0)
 		return err_refuse(err, EINVAL,
 				  "--trusted-network has no effect with --encrypt=%s: use "

@@ -14,13 +14,15 @@
 
 struct alias {
 	const char *name;
-	enum log_level level; /* a warning: the loss of Weave's behaviour can do harm */
-	const char *here;     /* for --help=weave; without `take` also for the log */
+	enum log_level level; /* LOG_WARN if losing Weave's behaviour can do harm */
+	/* the meaning in Weft, for --help=weave; also logged if there is no function */
+	const char *here;
 	int (*take)(struct gathering *g, const struct alias *alias, const char *value,
 		    struct err *err);
 };
 
-/* The text that Weft's own name gives to the flag, and that name. "": there is none. */
+/* Returns the value that the operator gave under Weft's own name, or "". *ret_name becomes the name
+ * of that flag or variable. */
 static const char *own_value(struct gathering *g, const char *flag, const char **ret_name)
 {
 	const char *value = flags_argument(&options_flags, g->argv, flag);
@@ -40,7 +42,7 @@ static bool is_in_kubernetes(struct gathering *g)
 	return kube;
 }
 
-/* A remark makes the line a warning. */
+/* Sets `flag` from Weave's variable, unless it is set already. A remark is logged as a warning. */
 static int stand_for(struct gathering *g, const struct alias *alias, const char *flag,
 		     const char *value, const char *remark, struct err *err)
 {
@@ -111,7 +113,7 @@ static int take_metrics(struct gathering *g, const struct alias *alias, const ch
 	return stand_for(g, alias, "metrics-address", value, NULL, err);
 }
 
-/* Weave's two switches are off with exactly "0". */
+/* Weave treats its two switches as on, unless the value is exactly "0". */
 static bool is_on(struct gathering *g, const struct alias *alias, const char *value)
 {
 	if (strcmp(value, "0") == 0)
@@ -170,7 +172,7 @@ static const char *keep_encryption(struct gathering *g)
 			    *g->variables);
 }
 
-/* daemon/secret.c uses it, and refuses one that is too short. */
+/* daemon/secret.c turns the password into a key, and rejects one that is too short. */
 static int take_password(struct gathering *g, const struct alias *alias, const char *value,
 			 struct err *err)
 {
@@ -192,7 +194,7 @@ static int take_password(struct gathering *g, const struct alias *alias, const c
 	return 0;
 }
 
-/* Of the router's flags only a password counts, and only as the wish for encryption. */
+/* All flags of Weave's router are ignored, except that a password turns encryption on. */
 static int take_extra_args(struct gathering *g, const struct alias *alias, const char *value,
 			   struct err *err)
 {

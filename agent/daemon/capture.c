@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Brings the kernel's watch to what the core wants, and reports its news. All this happens in a
- * timer: an action may not cause such an event, and the kernel's reports can be read in bounded
- * portions, however many another program's trace causes.
+ * Starts and stops the packet capture of `weftctl trace` as the core requests, and reports the
+ * results. A timer does this work, for two reasons. EVENT_CAPTURED cannot be queued during an
+ * action. And the timer reads a bounded number of reports at a time, even if another program's
+ * nftables trace causes a flood.
  */
 #include "daemon/daemon.h"
 
@@ -18,8 +19,8 @@ enum { READ_MS = 20 };
 
 struct agent_watch {
 	struct want_capture want;
-	struct capture_message news; /* of the watch that was begun last */
-	struct flow flow;            /* ... and its flow */
+	struct capture_message news; /* the results of the latest capture */
+	struct flow flow;            /* the flow of that capture */
 	struct nft_capture *kernel;  /* owned; NULL: no rules are in place */
 	struct loop_timer timer;
 };
@@ -109,7 +110,7 @@ void agent_watch(struct agent *agent, const struct want_capture *want)
 	loop_timer_start(&agent->watch->timer, 0);
 }
 
-/* Before Linux 5.12, an agent that was killed during a watch has left its table. */
+/* Before Linux 5.12, an agent that was killed during a capture has left its table. */
 void agent_watch_open(struct agent *agent)
 {
 	struct netlink nl;

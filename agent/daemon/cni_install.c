@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Installs the CNI program and the network's configuration for the container runtime, and checks
+ * both every minute. It reports problems with them to the core, together with the progress of a
+ * migration from Weave Net.
+ */
 #include "daemon/daemon.h"
 
 #include <stdio.h>
@@ -17,8 +22,8 @@ struct agent_cni {
 	char trouble[TEXT_LEN_MAX + 1]; /* the CNI program cannot be installed */
 	char warning[TEXT_LEN_MAX + 1]; /* the runtime does not use our configuration */
 	enum warning_code warning_code;
-	bool keeps_portmap;               /* pods may have its rules */
-	bool news;                        /* the core has not heard of one of them yet */
+	bool keeps_portmap;               /* existing pods may have rules of the portmap plugin */
+	bool news;                        /* the core needs a new EVENT_RUNTIME */
 	uint32_t weave_stage, weave_pods; /* as last read (io/weave/weave.h) */
 	struct instant weave_read_at;
 };
@@ -45,7 +50,8 @@ static int copy_program(struct agent *agent, const char *dir, struct err *err)
 	return result;
 }
 
-/* The second directory is a guess, so a read-only /opt must not keep the node from being ready. */
+/* --cni-bin-also is only a guess at where the runtime looks. A failure there, such as a read-only
+ * /opt, must not keep the node from being ready. */
 static void install_program(struct agent *agent)
 {
 	const struct options *options = agent->options;
@@ -65,7 +71,7 @@ static void install_program(struct agent *agent)
 		     "not ready, retrying every minute");
 }
 
-/* Warn of surprises: another network that comes first. */
+/* Runtimes use the first configuration by name, so warn if that is another network's. */
 static void look_at_others(struct agent *agent)
 {
 	const char *dir = agent->options->cni_conf_dir;
@@ -103,7 +109,7 @@ static int write_conflist(struct agent *agent, const char *name, const char *net
 				  bytes_of(cni_conflist(&list, &arena)), err);
 }
 
-/* `weftctl migrate` makes and removes the second file; we only keep it up to date. */
+/* `weftctl migrate` makes and removes the file MIGRATION_CONF_NAME; we only keep it up to date. */
 static int write_conflists(struct agent *agent, bool portmap, struct err *err)
 {
 	char path[OPTIONS_PATH_MAX + sizeof("/" MIGRATION_CONF_NAME)];
@@ -116,8 +122,9 @@ static int write_conflists(struct agent *agent, bool portmap, struct err *err)
 	return result < 0 ? result : write_conflist(agent, CNI_CONF_NAME, "weft", portmap, err);
 }
 
-/* containerd deletes a pod with the configuration of that moment. Without portmap in it, the pod's
- * rules would stay, and win against Weft's. That also goes for the pods of Weave Net. */
+/* containerd deletes a pod with the current configuration, not the one that created it. If portmap
+ * were gone from there, the pod's portmap rules would stay and override Weft's. The same is true
+ * for pods of Weave Net. */
 static bool wants_portmap(struct agent *agent)
 {
 	agent->cni->keeps_portmap |= agent->options->portmap || agent->cni->weave_pods > 0 ||
@@ -158,7 +165,8 @@ static void tell_runtime(struct agent *agent)
 	agent->cni->told = true;
 }
 
-/* Returns true if the stage has changed. A node that cannot count its pods must not look done. */
+/* Returns true if the stage has changed. A node that cannot count its pods reports
+ * MIGRATION_UNKNOWN, so that it does not seem to have finished. */
 static bool read_migration(struct agent *agent)
 {
 	uint32_t stage = agent->cni->weave_stage, pods = agent->cni->weave_pods;
@@ -197,7 +205,8 @@ void agent_cni_open(struct agent *agent)
 		loop_timer_start(&agent->cni->timer, LOOK_AGAIN_MS);
 }
 
-/* The file is replaced before the agent is ready, because by then pods may wait already. */
+/* portmap is removed from the file before the agent is ready, because waiting pods would otherwise
+ * be created with it. */
 void agent_cni_start(struct agent *agent, size_t n_pods)
 {
 	const char *dir = agent->options->cni_conf_dir;

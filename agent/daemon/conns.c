@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Joins each TCP connection to another agent (io/os/tcp.h) with its codec (wire/peer/framing.h).
+ * Received bytes become events, and the core's messages become bytes. The core knows a connection
+ * only by its id.
+ */
 #include "daemon/conns.h"
 
 #include <assert.h>
@@ -19,7 +24,7 @@ static struct agent_conn *find_conn(const struct agent *agent, uint32_t id)
 	return NULL;
 }
 
-/* Strangers can make the counter wrap while an old link lives. */
+/* Any host can connect often enough to wrap the counter, so skip ids that are still in use. */
 static uint32_t unused_accepted_id(struct agent *agent)
 {
 	uint32_t id;
@@ -102,7 +107,7 @@ static void on_accepted(void *arg, struct tcp_conn *conn, const struct endpoint 
 		tcp_hangup(conn, 0, "this node has no secret yet");
 		return;
 	}
-	/* Such a host's firewall may have rules for IPv4 alone. */
+	/* The firewall of a node with an IPv4 underlay may have no rules for IPv6. */
 	if (from->ip_len == 16 && agent->underlay.ip.len == 4) {
 		tcp_hangup(conn, 0, "this node's underlay is IPv4");
 		return;
@@ -130,7 +135,7 @@ static void on_message(struct agent *agent, struct agent_conn *link, const struc
 	if (message->type == MESSAGE_HELLO)
 		tcp_greeted(link->conn);
 	if (message->type == MESSAGE_QUERY)
-		agent_cni_refresh(agent, 100); /* a peer may send any number */
+		agent_cni_refresh(agent, 100); /* rate-limited: a peer may flood us with queries */
 	event.conn.conn = link->id;
 	event.conn.message = message;
 	agent_event(agent, &event);
@@ -144,7 +149,8 @@ static void log_closing(struct agent *agent, const struct agent_conn *link, cons
 	log_limited(agent->log, LOG_OUTSIDER, LOG_PEER, "%s: %s -> connection closed", from, why);
 }
 
-/* Also on a link that a message has closed: the next call frees that message. */
+/* The loop continues even if a message has closed the connection, because only the next call of
+ * wire_conn_next() frees that message. */
 static void take_messages(struct agent *agent, struct agent_conn *link)
 {
 	struct message message;
@@ -239,7 +245,7 @@ void agent_send(struct agent *agent, uint32_t id, const struct message *message)
 	size_t len;
 
 	if (!link || !tcp_is_open(link->conn))
-		return; /* it is closed; the core gets that event next */
+		return; /* The core gets EVENT_CONN_CLOSED next. */
 	len = wire_conn_encode(&link->wire, message, agent->conns->frame, WIRE_ENCODED_MAX);
 	tcp_send(link->conn, (struct bytes){ .data = agent->conns->frame, .len = len });
 }

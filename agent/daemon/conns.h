@@ -7,7 +7,7 @@
 /* One connection with another agent, by the number that the core knows it by. */
 struct agent_conn {
 	uint32_t id;
-	struct tcp_conn *conn; /* io/os/tcp's */
+	struct tcp_conn *conn; /* owned by io/os/tcp.c */
 	struct wire_conn wire;
 	struct endpoint remote;
 	bool displaced;
@@ -17,5 +17,5 @@ struct agent_conns {
 	size_t n_links, cap_conns;
 	struct agent_conn **links; /* owned */
 	uint32_t next_conn;
-	uint8_t *frame; /* owned; what is being sent */
+	uint8_t *frame; /* owned; the buffer for encoding one frame */
 };

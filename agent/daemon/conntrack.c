@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Removes stale conntrack entries: those of freed pod addresses, of flows that bypass a new
+ * hostPort, and of flows whose path has moved to WireGuard. Dumping the table is slow, so requests
+ * are collected for a while, and a worker handles them together.
+ */
 #include "daemon/daemon.h"
 
 #include <stdlib.h>
@@ -6,24 +11,25 @@
 #include "base/vec.h"
 #include "io/netlink/conntrack.h"
 
-/* One reading of conntrack's table serves all addresses of this time. Each rests much longer. Pods
- * of other nodes end all the time, so for them a large table is read less often. */
+/* One dump serves all addresses that are freed within GATHER_MS. The delay is safe, because their
+ * quarantine is much longer. Pods on other nodes end all the time, so for their addresses the delay
+ * grows with the duration of the last dump. */
 enum { GATHER_MS = 1000, GATHER_MAX_MS = 4000, GATHER_PER_READING = 30 };
 
 struct agent_purge {
 	struct agent_freed {
 		size_t n, cap;
 		struct conntrack_address *items; /* owned */
-		struct prefix48 prefix6;         /* of the last one that had any */
+		struct prefix48 prefix6;         /* of the latest address that had an IPv6 prefix */
 		bool has_own, has_moves;
 	} waiting, running;
-	struct port_mappings ports;   /* of the running reading */
-	struct conntrack_moves moves; /* likewise */
+	struct port_mappings ports;   /* for the running dump */
+	struct conntrack_moves moves; /* for the running dump */
 	struct loop_timer timer;
-	struct instant began_at; /* the last reading */
+	struct instant began_at; /* of the last dump */
 	int64_t took_ms;
-	struct err err; /* the worker's */
-	bool failing;   /* and this was logged */
+	struct err err; /* written by the worker */
+	bool failing;   /* the last dump failed, which is logged only once */
 };
 
 static void start_gathering(struct agent_purge *purge)
@@ -38,7 +44,7 @@ static size_t place_of_address(const struct agent_freed *freed, uint32_t ip)
 	return VEC_LOWER_BOUND(freed->n, i, freed->items[i].ip < ip);
 }
 
-/* False: the address is not listed. */
+/* Returns false if the address is not listed. */
 static bool set_reused(struct agent_freed *freed, uint32_t ip, bool reused)
 {
 	size_t at = place_of_address(freed, ip);

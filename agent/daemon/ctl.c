@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Serves local clients on three listeners: weft.sock for weftctl and the CNI program, kube.sock for
+ * weft-kube, and HTTP for probes, metrics and the page. Most requests become an event. Their client
+ * then waits in a table until the core answers or the client hangs up.
+ */
 #include "daemon/daemon.h"
 
 #include <errno.h>
@@ -19,7 +24,8 @@
 #include "io/ruleset/ruleset.h"
 #include "wire/ctl/page_json.h"
 
-/* Anybody who reaches the port may ask for /metrics, and the kernel's counters are many. */
+/* Reading the kernel's counters is expensive and /metrics needs no login, so the rate is
+ * limited. */
 enum { METRICS_FRESH_MS = 500 };
 
 /* The sockets for local clients. */
@@ -28,9 +34,9 @@ enum agent_door_type { DOOR_ROOT, DOOR_KUBE, DOOR_HTTP, DOOR_COUNT };
 struct agent_door {
 	struct agent *agent;
 	enum agent_door_type type;
-	bool open; /* the server is there */
+	bool open; /* `server` is initialised */
 	struct local_server server;
-	struct instant count_at;   /* over HTTP the kernel's counters are not read again before */
+	struct instant count_at;   /* HTTP clients get cached counters until then */
 	struct instant page_paced; /* limits the rate of the page's documents */
 };
 
@@ -38,11 +44,11 @@ struct agent_ctl {
 	struct agent_door doors[DOOR_COUNT];
 	size_t n_clients, cap_clients;
 	struct agent_client **clients; /* owned */
-	uint32_t kube_waiter;          /* the client that waits for a call; 0: none */
+	uint32_t kube_waiter;          /* weft-kube's open request for the next API call; 0: none */
 	struct agent_call {
 		struct bytes framed; /* owned; empty: none */
 		struct instant until;
-	} calls[2]; /* not fetched yet: of the Lease, of the ledger */
+	} calls[2]; /* waiting for weft-kube: [0] about the Lease, [1] about the ledger */
 };
 
 /* ---- the table */
@@ -73,7 +79,7 @@ void agent_clients_free(struct agent *agent)
 	bytes_free(agent->ctl->calls[1].framed);
 }
 
-/* ---- doors */
+/* ---- listeners */
 
 /* Each server has its own client numbers; the core needs one number for all. */
 static uint32_t number_of(const struct agent_door *door, uint32_t id)
@@ -96,7 +102,7 @@ static void send_reply(struct agent *agent, uint32_t number, struct bytes answer
 	local_server_answer(&door_of(agent, number)->server, number / DOOR_COUNT, answer);
 }
 
-/* ---- calls of the shared store */
+/* ---- requests to the API server, which weft-kube sends for us */
 
 /* A call that the core has given up is dropped: a late write of the Lease would name a node that
  * no longer wants it. */
@@ -130,9 +136,9 @@ void agent_call(struct agent *agent, const struct store_call *call)
 /* ---- the page */
 
 /*
- * Serves the page at the HTTP door. Each answer is made at once and nothing is
- * kept. Any local user may ask, so the page is refused before it could hold much memory, much of
- * the loop's time, or the places that the kubelet's probes need.
+ * Serves the page on the HTTP listener. Each answer is made at once and nothing is kept. Any local
+ * user may ask, so the page is refused before it could hold much memory, much of the loop's time,
+ * or the connections that the kubelet's probes need.
  */
 
 enum {
@@ -165,7 +171,7 @@ static struct page_request agent_page_admit(struct agent_door *door, uint32_t id
 	return request;
 }
 
-/* For PAGE_STATUS and PAGE_NODES `what` answers QUERY_CACHED. */
+/* For PAGE_STATUS and PAGE_NODES, `what` is the core's answer to QUERY_CACHED. */
 static struct bytes agent_page_answer(struct agent *agent, const struct agent_client *client,
 				      const struct answer *what, struct arena *arena)
 {
@@ -184,7 +190,7 @@ static struct bytes agent_page_answer(struct agent *agent, const struct agent_cl
 	return page_http_encode(&request, writer_bytes(&json), client->http_body, arena);
 }
 
-/* ---- questions */
+/* ---- requests */
 
 static struct bytes http_answer(struct agent *agent, const struct agent_client *client,
 				const struct answer *what, struct arena *arena)
@@ -206,13 +212,13 @@ static void answer_client(struct agent *agent, const struct agent_client *client
 	struct arena arena;
 
 	agent_metrics_count(agent, client, what->code == ANSWER_OK);
-	arena_init(&arena, ARENA_UNLIMITED); /* we make this data ourselves */
+	arena_init(&arena, ARENA_UNLIMITED); /* The size of our own answer needs no limit. */
 	send_reply(agent, client->id,
 		   http ? http_answer(agent, client, what, &arena)
 			: local_answer_encode(&client->request, what, &arena));
 	arena_done(&arena);
 	if (what->query && !http)
-		malloc_trim(0); /* the answers of 1,000 nodes leave a megabyte of holes */
+		malloc_trim(0); /* The answers of 1,000 nodes leave a megabyte of free heap. */
 }
 
 static bool range_fits_host(struct agent *agent, const struct agent_client *client)
@@ -230,8 +236,7 @@ static bool range_fits_host(struct agent *agent, const struct agent_client *clie
 }
 
 /* Checks what the core cannot see: is the client still there, and did it send the descriptors that
- * wiring needs?
- */
+ * are needed to attach a pod? */
 static bool may_be_served(struct agent *agent, const struct agent_client *client)
 {
 	struct answer no = {
@@ -247,20 +252,20 @@ static bool may_be_served(struct agent *agent, const struct agent_client *client
 	if (client->request.request.type == REQUEST_DEL)
 		return true;
 	if (!local_server_fds(caller.server, caller.id, fds, &n)) {
-		/* The client has hung up: free its place. */
+		/* The client has hung up. An empty reply frees its slot in the server. */
 		send_reply(agent, client->id, (struct bytes){ 0 });
 		return false;
 	}
 	if (client->request.request.type == REQUEST_RANGE)
 		return range_fits_host(agent, client);
-	/* Answer before the core allocates an address for a pod that cannot be wired. */
+	/* Answer before the core allocates an address for a pod that cannot be attached. */
 	if (!client->request.wants_fds || (n == LOCAL_FDS_MAX && netlink_is_route(fds[1])))
 		return true;
 	answer_client(agent, client, &no);
 	return false;
 }
 
-/* In the arena. NULL: the core answers with what it has counted before. */
+/* Reads the policy counters into the arena. With NULL, the core uses the previous values. */
 static const struct filter_counts *read_counts(struct agent *agent, struct agent_door *door,
 					       struct arena *arena)
 {
@@ -325,7 +330,7 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 	arena_init(&arena, door->server.question_max * LOCAL_DECODED_FACTOR);
 	if (local_request_decode(local_door_of(door), question, &arena, &client->request, &answer,
 				 &err) < 0) {
-		if (err.code) /* 0: the answer is known without the core */
+		if (err.code) /* Without an error, the decoder has answered by itself. */
 			log_limited(agent->log, LOG_OUTSIDER, LOG_PEER,
 				    "local client: %s -> rejected", err.text);
 		send_reply(agent, client->id, answer);
@@ -454,7 +459,7 @@ void agent_answer(struct agent *agent, const struct answer *what)
 	drop_client(agent, i);
 }
 
-/* ---- all doors together */
+/* ---- opening and closing */
 
 static int open_door(struct agent *agent, enum agent_door_type type,
 		     const struct local_place *place, struct err *err)

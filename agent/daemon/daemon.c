@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Starts and stops the parts of the agent, runs its event loop, and passes each action of the core
+ * to the part that executes it.
+ */
 #include "daemon/daemon.h"
 
 #include <assert.h>
@@ -9,11 +13,11 @@
 
 #include "io/os/instance_lock.h"
 
-/* Long enough for peers to read our last message, short enough for the agent that replaces this
- * one. */
+/* A stop takes at most this long. Peers need time to read our last message, but the next agent
+ * waits for our locks. */
 enum { STOP_MS = 900 };
 
-/* ---- what comes out of a step */
+/* ---- the core's actions */
 
 static void end_run(struct agent *agent, enum agent_end how)
 {
@@ -134,7 +138,7 @@ static void on_stop(void *arg, const char *signal)
 	agent->starts_again = false;
 	agent_notify_stopping(agent, "the agent is stopped; pods keep their network");
 	if (agent->end != AGENT_GOES_ON) {
-		end_run(agent, AGENT_STOPPED); /* asked twice: at once */
+		end_run(agent, AGENT_STOPPED); /* A second signal ends the agent at once. */
 		return;
 	}
 	log_line(agent->log, LOG_INFO, "%s -> the agent stops, pods keep their network", signal);
@@ -147,7 +151,7 @@ static const struct loop_owner loop_owner = {
 	.stop = on_stop,
 };
 
-/* ---- the whole */
+/* ---- start and stop */
 
 /* Read the state of the host, take the core's first step, and carry out its actions. */
 static int start_core(struct agent *agent, struct start *start, struct err *err)
@@ -264,7 +268,7 @@ int agent_run(struct agent *agent)
 {
 	loop_run(&agent->loop);
 	if (loop_working(&agent->loop) > 0) {
-		/* Waiting for a worker that hangs in a disk would keep the next agent out. */
+		/* Do not wait for a worker that is stuck in I/O: the next agent needs our locks. */
 		if (agent->end == AGENT_STOPPED)
 			log_line(agent->log, LOG_WARN,
 				 "work on the disk, in the kernel or in DNS does not finish -> "

@@ -59,20 +59,20 @@ struct claim {
 #define CLAIM_NONE \
 	((struct claim){ .network = -1, .state = DIRECTORY_CLOSED, .run = DIRECTORY_CLOSED })
 
-/* -EWOULDBLOCK: another weftd has one of them; err names it and its pid. On failure the caller must
- * still call claim_release(). */
+/* Takes all three locks. Returns -EWOULDBLOCK if another weftd holds one, and `err` names it. On
+ * failure the caller must still call claim_release(). */
 int claim_take(struct claim *claim, const struct options *options, struct log *log,
 	       struct err *err);
 void claim_release(struct claim *claim);
 
-/* A request without an answer so far, by the number that the core knows it by. */
+/* A client that waits for its answer. The core knows it by `id`. */
 struct agent_client {
 	uint32_t id;
 	uint64_t asked_ns; /* by uv_hrtime(); 0: not meant for the core */
 	struct local_request request;
-	enum http_asked http; /* at DOOR_HTTP */
+	enum http_asked http; /* only for HTTP clients */
 	bool http_body;
-	struct page_request page; /* of HTTP_UNKNOWN */
+	struct page_request page; /* only if `http` is HTTP_UNKNOWN */
 };
 
 /* A client's connection, which holds the descriptors that came with its request. */
@@ -81,7 +81,7 @@ struct agent_caller {
 	uint32_t id;
 };
 
-enum { AGENT_OWN_CLIENT = 0 /* no server gives this number */ };
+enum { AGENT_OWN_CLIENT = 0 /* for the agent's own requests; no real client has this id */ };
 
 /* The settings, and all that they point to. */
 struct setup {
@@ -91,8 +91,9 @@ struct setup {
 };
 
 struct agent {
-	struct setup *setup; /* the caller's, like the log; a reload replaces its content */
-	const struct options *options; /* the setup's */
+	struct setup *setup; /* borrowed, like the log; a reload replaces its content */
+	/* points into `setup`; read `config` below, not its copy there */
+	const struct options *options;
 	struct log *log;
 
 	/* All parts may read these facts about the node. */
@@ -101,17 +102,19 @@ struct agent {
 	struct keyring keyring; /* empty until weft-kube brings one */
 	struct config config;
 	struct underlay underlay;
-	struct prefix range; /* --range, then the core's */
+	struct prefix range; /* --range at first, later the cluster's range */
 	size_t n_peers;
-	struct endpoint *peers; /* owned; of --peer as far as known, then of --peers-file */
-	uint8_t cache_ip_len;   /* of the newest cached address, the cluster's family; 0: none */
+	/* owned; the known addresses of --peer, then those of --peers-file */
+	struct endpoint *peers;
+	/* the cluster's address family, by the newest cached peer; 0: unknown */
+	uint8_t cache_ip_len;
 	enum agent_end {
 		AGENT_GOES_ON,
-		AGENT_STOPS,   /* closing its links */
+		AGENT_STOPS,   /* closing its connections */
 		AGENT_STOPPED, /* the loop ends, and no action is carried out any more */
 		AGENT_DIED,    /* the same, because the core cannot go on */
 	} end;
-	bool starts_again; /* after this end, in the same process */
+	bool starts_again; /* main.c starts a new agent in this process after the stop */
 
 	/* daemon.c closes these. */
 	struct core *core;
@@ -148,13 +151,14 @@ struct agent {
 int setup_read(struct setup *ret, const struct options_sources *sources, struct err *err);
 void setup_log_notes(const struct setup *setup, struct log *log);
 void setup_done(struct setup *setup);
-/* Before the first thread starts. From then on a SIGHUP waits for an agent that can reload. */
+/* Blocks SIGHUP, so that it stays pending until the agent can reload. Call this before the first
+ * thread starts, because threads inherit the mask. */
 void agent_reload_hold_signal(void);
 
 /* Starts everything, up to serving clients and peers. On failure the caller must still call
  * agent_done(). */
 int agent_start(struct agent *agent, struct setup *setup, struct log *log, struct err *err);
-/* Until SIGTERM, SIGINT or the core's end. Returns the exit code. */
+/* Runs until SIGTERM, SIGINT or a fatal error of the core. Returns the exit code. */
 int agent_run(struct agent *agent);
 /* Leaves the data plane as it is. */
 void agent_done(struct agent *agent);
@@ -174,7 +178,7 @@ void agent_event(struct agent *agent, const struct event *event);
 /* reload.c */
 int agent_reload_open(struct agent *agent, struct err *err);
 void agent_reload_close(struct agent *agent);
-/* *ret is zeroed by the caller, and gets a refusal. */
+/* The caller zeroes *ret. It receives the error, or after a success the first warning. */
 void agent_reload(struct agent *agent, struct answer *ret);
 
 /* systemd.c */
@@ -185,20 +189,20 @@ void agent_notify_reloaded(struct agent *agent);
 void agent_notify_stopping(struct agent *agent, const char *why);
 
 /* wal.c */
-int agent_recall(struct agent *agent, struct start *ret, struct err *err); /* the logs */
+int agent_recall(struct agent *agent, struct start *ret, struct err *err);
 void agent_store_close(struct agent *agent);
 void agent_store(struct agent *agent, const struct action *action);
 
-int agent_claim(struct agent *agent, struct err *err);    /* for this one alone */
+int agent_claim(struct agent *agent, struct err *err);    /* takes the locks */
 int agent_look(struct agent *agent, struct err *err);     /* peers, underlay, overlap */
 int agent_identify(struct agent *agent, struct err *err); /* identity, boot, settings */
 void agent_renew_identity(struct agent *agent);           /* for the next start */
 
-/* seeds.c: addresses of --peer at once, names whenever the resolver knows them */
+/* seeds.c */
 int agent_peers_read(struct agent *agent, struct err *err);
 void agent_peers_open(struct agent *agent);
 void agent_peers_start(struct agent *agent);
-/* Would a start with these settings accept their --peers-file? */
+/* Checks that the --peers-file of these settings is valid, without using it. */
 int agent_peers_check(const struct options *options, struct err *err);
 void agent_peers_reload(struct agent *agent, const struct options *old);
 /* Tells the core of the peers, and why the reload was refused; "" if it was not. */
@@ -215,7 +219,7 @@ void agent_backup_open(struct agent *agent);
 
 /* secret.c */
 int agent_secret_read(struct agent *agent, struct err *err);
-/* Uses the secret of these settings, or changes nothing. */
+/* Switches to the secret of these settings. On failure the old one stays in use. */
 int agent_secret_reload(struct agent *agent, const struct options *options, struct err *err);
 void agent_secret_watch(struct agent *agent);
 /* The value of the Secret, from weft-kube. */
@@ -235,14 +239,14 @@ int agent_local_open(struct agent *agent, struct err *err);
 void agent_local_close_listeners(struct agent *agent);
 void agent_local_done(struct agent *agent);
 void agent_answer(struct agent *agent, const struct answer *answer);
-/* For weft-kube, as soon as it waits. */
+/* Keeps a request to the API server until weft-kube fetches it. */
 void agent_call(struct agent *agent, const struct store_call *call);
 struct agent_caller agent_caller(struct agent *agent, uint32_t client);
 void agent_clients_free(struct agent *agent);
 
 /* metrics.c */
 void agent_metrics_open(struct agent *agent);
-/* The client has its answer, or has left without one. */
+/* Counts a request when its client has got the answer or has hung up. */
 void agent_metrics_count(struct agent *agent, const struct agent_client *client, bool succeeded);
 /* `policies` answers a brief REQUEST_POLICIES. */
 const char *agent_metrics_text(struct agent *agent, const struct answer *policies,
@@ -250,7 +254,7 @@ const char *agent_metrics_text(struct agent *agent, const struct answer *policie
 
 /* cni_install.c: the CNI program and configuration on the host, if we are to install them */
 void agent_cni_open(struct agent *agent);
-/* Before the core starts: decides whether this node leaves portmap. */
+/* Before the core starts: decides whether this node stops using the portmap plugin. */
 void agent_cni_start(struct agent *agent, size_t n_pods);
 /* Writes the network's configuration as soon as an ADD would succeed. */
 void agent_cni_turn(struct agent *agent);
@@ -262,7 +266,7 @@ void agent_cni_refresh(struct agent *agent, int64_t fresh_ms);
 void agent_filter_open(struct agent *agent);
 void agent_filter_close(struct agent *agent);
 void agent_filter(struct agent *agent, const struct filter *filter);
-/* Call it after each transaction. */
+/* Call this after each nftables transaction. */
 void agent_filter_written(struct agent *agent);
 /* Call it every few seconds. */
 void agent_filter_tick(struct agent *agent);
@@ -270,11 +274,11 @@ void agent_filter_tick(struct agent *agent);
 /* conntrack.c */
 void agent_purge_open(struct agent *agent);
 void agent_purge_close(struct agent *agent);
-/* Plans the purge of flows that miss a new hostPort, or that a move to WireGuard has stranded.
- * Cheap if there is neither. */
+/* Schedules the removal of conntrack entries that a new hostPort or a move to WireGuard has made
+ * stale. This is cheap if there are none. */
 void agent_purge_after_pass(struct agent *agent);
 void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote);
-/* A new pod has the address: a late purge would cut its connections. */
+/* Call this when a new pod gets the address, because a late purge would cut its connections. */
 void agent_purge_cancel(struct agent *agent, uint32_t ip);
 
 /* probes.c */
@@ -302,9 +306,9 @@ void agent_watch(struct agent *agent, const struct want_capture *want);
 int agent_kernel_open(struct agent *agent, struct err *err);
 int agent_kernel_watch(struct agent *agent, struct err *err);
 void agent_kernel_turn(struct agent *agent);
-/* The address that carries the tunnel may have changed. */
+/* Reads the underlay's address and device again, and tells the core if they have changed. */
 void agent_kernel_look_at_underlay(struct agent *agent);
-/* For a person who asks for the status: read the counters, unless they are fresh. */
+/* Updates the kernel's counters before a status request, at most once a second. */
 void agent_kernel_refresh(struct agent *agent);
 void agent_forward(struct agent *agent, const struct forward *forward);
 int agent_check_pod(struct agent *agent, struct agent_caller caller,

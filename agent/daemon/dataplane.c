@@ -1,4 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Decides when io/dataplane updates the kernel. A pass writes the pending changes. An audit is a
+ * pass that also reads the kernel's state, to repair drift: changes that other programs have made.
+ * Audits run every minute, after a failure, and when netlink reports drift.
+ *
+ * This file also attaches, checks and detaches the interfaces of pods.
+ */
 #include "daemon/daemon.h"
 
 #include <errno.h>
@@ -13,12 +20,14 @@
 #include "io/ruleset/ruleset.h"
 
 enum {
-	NEWS_MS = 50, /* one change is seldom alone: read once for all of them */
+	NEWS_MS = 50, /* Netlink events come in bursts, so wait and handle them together. */
 	AUDIT_MS = 60000,
 	RETRY_FIRST_MS = 1000,
-	RETRY_TUNNEL_MS = 4000, /* at most: nothing reports that a program has freed the port */
-	FRESH_MS = 1000, /* a loop of status requests reads the table's counters once a second */
-	/* Drift makes audits take about a tenth of the time, and is repaired within a second. */
+	/* The longest delay while a UDP port is in use, since no event says that it is free. */
+	RETRY_TUNNEL_MS = 4000,
+	FRESH_MS = 1000, /* Status requests read the counters at most once in this time. */
+	/* After an audit, pause nine times as long as it took. Constant drift then costs about a
+	 * tenth of the time, and is still repaired within a second. */
 	REST_PER_AUDIT = 9,
 	REST_MAX_MS = 300,
 };
@@ -26,13 +35,13 @@ enum {
 struct agent_passes {
 	struct loop_watch watch;
 	struct loop_timer news_timer, rest_timer, audit_timer, tick_timer;
-	struct kernel_news news; /* since the last look */
-	bool pass_due;           /* in this turn */
+	struct kernel_news news; /* netlink events that are not handled yet */
+	bool pass_due;           /* in this iteration of the loop */
 	struct instant passed_at;
 	struct instant timed_at;        /* the last audit that the timer began */
-	struct instant rests_until;     /* drift causes no audit before */
+	struct instant rests_until;     /* an audit for drift must wait until then */
 	struct unwiring *unwirings;     /* owned until their worker is done */
-	uint64_t retry_ms;              /* after a pass that failed; else 0 */
+	uint64_t retry_ms;              /* the current backoff; 0: the last pass succeeded */
 	char failure[TEXT_LEN_MAX + 1]; /* the last one that was logged */
 };
 
@@ -65,7 +74,7 @@ static void plan_audit(struct agent_passes *k, const struct kernel_report *repor
 				   ? RETRY_TUNNEL_MS
 				   : AUDIT_MS;
 	bool fine = report->failed == 0 && report->wg_trouble == WG_NO_TROUBLE;
-	/* A timed audit does more than one for drift, which therefore must not postpone it. */
+	/* The periodic audit checks more than an audit for drift, so drift must not postpone it. */
 	int64_t left_ms = AUDIT_MS - instant_diff_ms(loop_now(), k->timed_at);
 
 	k->retry_ms = fine ? 0 : k->retry_ms ? k->retry_ms * 2 : RETRY_FIRST_MS;
@@ -82,11 +91,13 @@ static void run_pass(struct agent *agent)
 	struct instant begin = loop_now();
 	bool audited;
 
-	/* A tunnel that went with its device was not deleted by another program. */
+	/* The kernel deletes the tunnel together with its underlay device. Notice that first, or it
+	 * would be reported as drift. */
 	if (k->news.underlay && agent->end == AGENT_GOES_ON)
 		agent_kernel_look_at_underlay(agent);
 	if (agent->end >= AGENT_STOPPED)
-		return; /* the last want was not delivered: the ways may be ahead of it */
+		/* The last ACTION_FORWARD was dropped, so the core's nexthops may not match it. */
+		return;
 	k->pass_due = false;
 	agent_fast_hold(agent);
 	audited = kernel_pass(agent->kernel, &report);
@@ -102,7 +113,7 @@ static void run_pass(struct agent *agent)
 
 		k->rests_until =
 			instant_add_ms(k->passed_at, rest_ms < REST_MAX_MS ? rest_ms : REST_MAX_MS);
-		malloc_trim(0); /* its arrays leave holes between the members' records */
+		malloc_trim(0); /* The audit's freed arrays leave holes in the heap. */
 	}
 	if (audited || (report.failed > 0 && k->retry_ms == 0))
 		plan_audit(k, &report);
@@ -128,7 +139,8 @@ static void on_audit_timer(void *arg)
 	run_pass(agent);
 }
 
-/* One pass a turn, however often the core changed its mind. An ADD may have made it needless. */
+/* Runs at most one pass per iteration of the loop, however many actions the core has sent. An ADD
+ * may have written the changes already. */
 void agent_kernel_turn(struct agent *agent)
 {
 	struct agent_passes *k = agent->passes;
@@ -147,7 +159,7 @@ void agent_kernel_refresh(struct agent *agent)
 		run_pass(agent);
 }
 
-/* The cluster has decided, so an overlap no longer stops this agent. */
+/* The cluster's range has changed. This node cannot refuse that, so an overlap is only logged. */
 static void follow_range(struct agent *agent, struct prefix range)
 {
 	struct err overlap = { 0 };
@@ -165,7 +177,7 @@ static void follow_range(struct agent *agent, struct prefix range)
 void agent_forward(struct agent *agent, const struct forward *forward)
 {
 	if (agent->config.gossip_only)
-		return; /* without a want, a pass does nothing */
+		return; /* Without a desired state, a pass does nothing. */
 	if (forward->range.len != agent->range.len)
 		follow_range(agent, forward->range);
 	kernel_want(agent->kernel, forward);
@@ -174,7 +186,7 @@ void agent_forward(struct agent *agent, const struct forward *forward)
 
 static bool tell_gone(struct agent *agent, uint32_t ifindex);
 
-/* ---- what others did */
+/* ---- netlink events */
 
 struct host_wish agent_wish(const struct agent *agent)
 {
@@ -225,7 +237,7 @@ static void on_news_timer(void *arg)
 	struct agent *agent = arg;
 	struct kernel_news news;
 
-	on_kernel_events(agent); /* the number of a host veth that was made in this turn */
+	on_kernel_events(agent); /* Learn the ifindex of a host veth that was just created. */
 	news = agent->passes->news;
 	agent->passes->news = (struct kernel_news){ 0 };
 	if (agent->end != AGENT_GOES_ON)
@@ -324,7 +336,8 @@ int agent_check_pod(struct agent *agent, struct agent_caller caller,
 	return pod_check(&sockets, &check, err);
 }
 
-/* Not on a worker: handing it over would take longer than the work. */
+/* This runs on the loop's thread, because passing it to a worker would take longer than the
+ * work. */
 void agent_attach(struct agent *agent, struct agent_caller caller, const struct attach_pod *pod)
 {
 	struct pods_sockets sockets = sockets_of(agent);
@@ -339,8 +352,7 @@ void agent_attach(struct agent *agent, struct agent_caller caller, const struct 
 		err_set(&err, ECANCELED, "the runtime closed the connection");
 	else if ((result = pods_attach(&sockets, pod, fds[0], fds[1], &err)) >= 0 &&
 		 !local_server_fds(caller.server, caller.id, fds, &n))
-		err_set(&err, ECANCELED,
-			"the runtime closed the connection too early"); /* nobody would use it */
+		err_set(&err, ECANCELED, "the runtime closed the connection too early");
 	if (err.code == 0 && pod->caps.n_ports > 0)
 		(void)kernel_open_ports(agent->kernel, pod, &err);
 	if (!loop_timer_runs(&agent->passes->news_timer))
@@ -356,13 +368,13 @@ struct unwiring {
 	struct unwiring *next;
 	struct agent *agent;
 	uint32_t job;
-	/* The host veth's number at the time of the request; 0: there was none. By the time a
+	/* The host veth's ifindex at the time of the request; 0: there was none. By the time a
 	 * worker runs, the name may belong to another link. */
 	uint32_t ifindex;
-	uint32_t ifb; /* the same of its ifb */
+	uint32_t ifb; /* the ifindex of the pod's ifb device, or 0 */
 	char host_if[IFNAME_LEN_MAX + 1];
 	bool told;      /* the core knows that the host veth is gone */
-	struct err err; /* the worker's */
+	struct err err; /* written by the worker */
 };
 
 static void detach_run(void *arg)
@@ -388,10 +400,10 @@ static void unwired(struct unwiring *unwiring)
 	agent_event(unwiring->agent, &event);
 }
 
-/* The kernel reports a deleted host veth, whose name is then free, some 20 ms before the deleting
- * call returns (it waits for RCU). The runtime need not wait that long: the address is not reused
- * for far longer. It does wait for an ifb, which the next ADD of this name would use again. False:
- * we did not remove this one. */
+/* Netlink reports a deleted host veth about 20 ms before the deleting call returns, because that
+ * call waits for RCU. The name is free by then and the address is quarantined, so DEL is answered
+ * early. A pod with an ifb must wait, since the next ADD would reuse that device. Returns false if
+ * this agent did not delete the interface. */
 static bool tell_gone(struct agent *agent, uint32_t ifindex)
 {
 	bool ours = false;
@@ -409,7 +421,8 @@ static void detach_done(void *arg)
 {
 	struct unwiring *unwiring = arg, **at = &unwiring->agent->passes->unwirings;
 
-	on_kernel_events(unwiring->agent); /* while its notification is still known as ours */
+	/* Read the deletion's event now, or it would look like drift. */
+	on_kernel_events(unwiring->agent);
 	while (*at != unwiring)
 		at = &(*at)->next;
 	*at = unwiring->next;

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The rules judge every packet, except for those of flows in the flowtable. If a change refuses one
- * of these, the flowtable is replaced, and the rules see all its flows again. Deleting the flow's
- * conntrack entry would not end it: the server's next packet would begin a flow in the other
- * direction, which may be allowed (policy.md 3).
+ * Passes the core's network policy to nftables, and reports denied packets (NFLOG) to the core.
+ *
+ * Flows in the flowtable bypass the rules. If a new policy denies one of them, the flowtable is
+ * replaced, so that the rules see all its flows again. Deleting the flow's conntrack entry would
+ * not end it: the server's next packet would begin a flow in the other direction, which may be
+ * allowed (policy.md 3).
  */
 #include "daemon/daemon.h"
 
@@ -16,21 +18,21 @@
 
 enum {
 	REFUSALS_PER_SECOND = 200, /* of all chains together */
-	GATHER_MS = 300, /* one reading of conntrack's table serves the changes of this time */
+	GATHER_MS = 300,           /* One dump of conntrack serves all changes within this time. */
 };
 
 struct agent_filter {
-	struct filter lent; /* only its functions are valid */
-	struct netlink log; /* of refused packets */
+	struct filter lent; /* the core's last filter; its arrays are no longer valid */
+	struct netlink log; /* the NFLOG socket */
 	struct loop_watch watch;
-	bool listens, failed;  /* to the log */
-	struct instant second; /* the end of the one that `refusals` counts */
+	bool listens, failed;  /* the result of opening that socket */
+	struct instant second; /* the end of the second in which `refusals` were counted */
 	uint32_t refusals;
 	struct loop_timer timer;
-	bool reading;                 /* a worker reads conntrack's table */
-	bool unsure;                  /* a flow was spared, because one end's block was not known */
-	struct conntrack_flows flows; /* the worker's */
-	struct err err;               /* likewise */
+	bool reading; /* a worker reads conntrack's table */
+	bool unsure;  /* check again: the block of a flow's address was not known yet */
+	struct conntrack_flows flows; /* written by the worker */
+	struct err err;               /* written by the worker */
 };
 
 /* ---- refused packets */
@@ -57,7 +59,7 @@ static void on_refusals(void *arg)
 	nflog_receive(&((struct agent *)arg)->filter->log, tell_refusal, arg);
 }
 
-/* A missing module is reported with the table's (io/ruleset/schema.h). */
+/* A missing kernel module is not logged here, because io/ruleset reports it. */
 static void listen_to_refusals(struct agent *agent)
 {
 	struct agent_filter *f = agent->filter;
@@ -98,7 +100,7 @@ static bool is_unknown(const struct agent *agent, const struct ip *end)
 	return prefix_has(agent->range, ip_last4(end)) && !lent->knows(lent->state, ip_last4(end));
 }
 
-/* If conntrack's table cannot be read, any flow may be refused. */
+/* If conntrack cannot be read, assume that a flow is denied, and replace the flowtable. */
 static void judge_flows(void *arg)
 {
 	struct agent *agent = arg;

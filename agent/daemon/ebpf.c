@@ -34,7 +34,7 @@ struct agent_fast {
 	struct err said;
 };
 
-/* Logs a trouble when it begins or changes. */
+/* Logs an error when it begins or changes. */
 static void say_trouble(struct agent *agent, const struct err *err, const char *decision)
 {
 	struct agent_fast *fast = agent->fast;
@@ -203,7 +203,7 @@ void agent_fast_hold(struct agent *agent)
 		shortcuts_hold(agent->fast->shortcuts);
 }
 
-/* A watch sees only packets that take the kernel's path. */
+/* A capture sees only packets that take the kernel's path. */
 void agent_fast_resume(struct agent *agent)
 {
 	if (agent->fast->state == FAST_PATH_EBPF && !agent->fast->suspended)

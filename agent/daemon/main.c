@@ -62,7 +62,7 @@ static void prepare_process(const struct options *options)
 		abort();
 	/* Our files are for root only. */
 	umask(077);
-	/* Workers allocate little, and heaps of their own would keep pages for nothing. */
+	/* Workers allocate little, so a heap for each thread would only waste memory. */
 	mallopt(M_ARENA_MAX, 1);
 	/* Return large arrays to the system. A pod's netlink batch, 96 KiB, stays in the heap. */
 	mallopt(M_MMAP_THRESHOLD, 100 << 10);
@@ -80,7 +80,7 @@ static enum log_style style_of(const struct options *options)
 	return log_style_for(STDERR_FILENO, getenv("JOURNAL_STREAM"));
 }
 
-/* `systemctl start` returns as soon as weftctl gets an answer. */
+/* Ends the wait of `systemctl start`. weftctl can reach the agent from this moment on. */
 static void tell_ready(struct log *log)
 {
 	struct err err = { 0 };
@@ -90,7 +90,7 @@ static void tell_ready(struct log *log)
 			 ERR_TEXT(&err));
 }
 
-/* `systemctl status` shows it. */
+/* `systemctl status` shows this text. */
 static void tell_failure(const char *words)
 {
 	(void)notify_send(getenv("NOTIFY_SOCKET"), "", words, NULL);
@@ -101,8 +101,8 @@ static bool is_missing(const char *path)
 	return access(path, F_OK) < 0 && errno == ENOENT;
 }
 
-/* As the package leaves it. With a peer, or on a node that has run before, a missing secret is a
- * fault, and systemd retries. */
+/* Returns true if the package was installed but never configured. With a peer, or on a node that
+ * has run before, a missing secret is an error instead, and systemd retries. */
 static bool is_unset(const struct options *options)
 {
 	char node_log[OPTIONS_PATH_MAX + sizeof("/node.log")];
@@ -113,7 +113,7 @@ static bool is_unset(const struct options *options)
 	       !options->weave_password && is_missing(node_log);
 }
 
-/* Reports "ready" first: else systemd counts the start, and with it the boot, as failed. */
+/* Reports "ready" before exiting, or systemd would count the unit and the whole boot as failed. */
 static int stay_unset(const struct setup *setup, struct log *log)
 {
 	setup_log_notes(setup, log);
@@ -152,7 +152,8 @@ static int run_agent(struct setup *setup)
 		} else {
 			log_line(&log, LOG_ERR, "%s -> %snot started", ERR_TEXT(&err),
 				 err.code == EWOULDBLOCK ? "stop it first; " : "");
-			if (agent.end != AGENT_DIED) /* else it has sent a better reason */
+			/* ACTION_DIE has already sent a better reason. */
+			if (agent.end != AGENT_DIED)
 				tell_failure(ERR_TEXT(&err));
 		}
 		agent_done(&agent);

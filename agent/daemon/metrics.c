@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Gathers the numbers of /metrics: the core's, the tunnel's, the log's and those of this process.
- * Anybody who reaches the port may ask, so a scrape causes no pass: the table's drop counters are
- * those of the last one, at most a minute ago.
+ * Gathers the numbers of /metrics: the core's, the tunnel's, the log's and those of this process. A
+ * scrape needs no login, so it must not cause a pass over the kernel. The drop counters of nftables
+ * come from the last pass, at most a minute ago.
  */
 #include "daemon/daemon.h"
 

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends and receives the UDP datagrams with which the core tests the paths to other nodes. */
 #include "daemon/daemon.h"
 
 #include "wire/peer/codec.h"
 
-/* The core counts milliseconds, and a round trip is shorter. Only differences matter. */
+/* The core's clock has milliseconds, which is too coarse for a round trip. This stamp may wrap,
+ * because only differences are used. */
 static uint32_t stamp_now_us(void)
 {
 	return (uint32_t)(uv_hrtime() / 1000);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads the settings: at the start, and again for `weftctl reload` and SIGHUP. A reload applies all
- * changes or none. Settings depend on each other: new peers with an old --init could found a second
- * cluster. So the agent always runs with one whole version of the file.
+ * changes or none. Settings depend on each other: new peers with an old --init could bootstrap a
+ * second cluster. So the agent always runs with one whole version of the file.
  */
 #include "daemon/daemon.h"
 
@@ -20,7 +20,7 @@ struct agent_reload {
 	struct loop_watch watch;
 };
 
-/* Only the usual file may be missing, and not as a link whose target is not visible to us. */
+/* Only the default file may be missing. A symbolic link without a target is an error even there. */
 static int read_conf(const char *path, struct bytes *ret, struct err *err)
 {
 	struct stat link;
@@ -75,11 +75,10 @@ static int apply_setup(struct agent *agent, struct setup *fresh, struct err *err
 				  changes.for_restart);
 	result = agent_peers_check(&fresh->options, err);
 	if (result == 0)
-		result = agent_secret_reload(agent, &fresh->options,
-					     err); /* the last that may fail */
+		result = agent_secret_reload(agent, &fresh->options, err);
 	if (result < 0)
 		return result;
-	if (!agent->options->weave_password) /* it stays retired */
+	if (!agent->options->weave_password) /* A secret file has replaced it permanently. */
 		fresh->options.weave_password = NULL;
 	*agent->setup = *fresh;
 	*fresh = old;

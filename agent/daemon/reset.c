@@ -44,13 +44,13 @@ struct reset {
 	const struct options *options;
 	struct log *log;
 	struct claim claim;
-	size_t n_blocks;  /* that the ledger may still reserve for this node */
+	size_t n_blocks;  /* blocks that the ledger may still reserve for this node */
 	size_t n_orphans; /* other nodes that need the ledger, if only this node keeps it */
 	bool kept_ledger;
 	bool found, failed;
 };
 
-/* ---- what this node is to the others */
+/* ---- this node's role in its cluster */
 
 static size_t count_others(const struct ledger *ledger)
 {
@@ -88,7 +88,8 @@ static void read_log(struct reset *reset, enum store_file file)
 	bytes_free(content);
 }
 
-/* Do other nodes need this one, without --reset=force? */
+/* Returns true, and logs why, if other nodes need this node's ledger and the reset is not
+ * forced. */
 static bool is_needed(struct reset *reset)
 {
 	read_log(reset, STORE_NODE);
@@ -143,7 +144,7 @@ static void sweep_files(struct reset *reset, const struct directory *dir, size_t
 	reset->failed = reset->failed || result < 0;
 }
 
-/* In a directory that others share. It may be missing. */
+/* Removes our file from a directory of the container runtime, which may be missing. */
 static void sweep_runtime(struct reset *reset, const char *path, const char *name, const char *then)
 {
 	struct directory dir = DIRECTORY_CLOSED;
@@ -165,8 +166,8 @@ static void sweep_runtime(struct reset *reset, const char *path, const char *nam
 	directory_close(&dir);
 }
 
-/* Not counted as removed: each run of weftd creates the lock. The directory itself stays if it is a
- * mount or holds other files. */
+/* Removes the lock and the directory. The lock is not reported, because the reset has created it.
+ * The directory itself stays if it is a mount or holds other files. */
 static void give_up(struct directory *dir)
 {
 	uint32_t removed;
@@ -176,7 +177,7 @@ static void give_up(struct directory *dir)
 	(void)rmdir(dir->path);
 }
 
-/* An agent that was killed has left them on the underlay's device. */
+/* An agent that was killed has left its tc filters on the underlay's device. */
 static void reset_shortcuts(struct reset *reset)
 {
 	struct netlink route = NETLINK_CLOSED;
@@ -213,7 +214,7 @@ static void reset_kernel(struct reset *reset)
 			 kernel.pods == 1 ? "it" : "them", kernel.pods == 1 ? "it" : "them");
 }
 
-/* ---- the whole */
+/* ---- the reset */
 
 static void remove_all(struct reset *reset)
 {
@@ -240,7 +241,7 @@ static void conclude(struct reset *reset)
 		log_line(reset->log, LOG_INFO, "nothing of Weft was found -> nothing removed");
 }
 
-/* Others rely on this node being clean, so report when it no longer is. */
+/* Implements --reset=watch: waits, and fails when an agent has started on this node again. */
 static int watch_identity(const struct options *options, struct log *log)
 {
 	struct timespec pause = { .tv_sec = WATCH_S };

@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Loads the cluster's secret into agent->keyring, and follows its changes. The secret comes from a
+ * file, from weft-kube, or from Weave's password. If a new secret is invalid, the old keys stay in
+ * use.
+ */
 #include "daemon/daemon.h"
 
 #include <errno.h>
@@ -11,16 +16,17 @@
 /* Polling sees every way to replace a file: an editor, a rename, a new link, a mount. */
 enum { LOOK_MS = 1000 };
 
-/* In the state directory: what weft-kube brought last, for a start without the API server. */
+/* The last secret from weft-kube is saved here, so the agent can start without the API server. */
 #define SAVED      "kube-secret"
 
 #define PASSWORD   "WEAVE_PASSWORD"
 #define REPLACE_IT "give all nodes a secret file instead, see 'weftctl help secret'"
 
 struct agent_secret {
-	/* Hashes of the secret, or of the error: seen last, and acted on last. */
+	/* Hashes of the content, or of the read error: the one read last, and the one processed
+	 * last. */
 	uint8_t seen[32], handled[32];
-	bool unsaved; /* weft-kube's is in use, but not on our disk */
+	bool unsaved; /* the secret from weft-kube is in use, but could not be saved */
 	struct loop_timer timer;
 };
 
@@ -31,7 +37,7 @@ static void wipe_file(struct bytes file)
 	bytes_free(file);
 }
 
-/* Returns true if the last look saw the same. */
+/* Records the content, and returns true if it equals the previous one. */
 static bool see_secret(struct agent_secret *secret, struct bytes content)
 {
 	uint8_t before[sizeof(secret->seen)];
@@ -41,7 +47,8 @@ static bool see_secret(struct agent_secret *secret, struct bytes content)
 	return memcmp(before, secret->seen, sizeof(before)) == 0;
 }
 
-/* Returns true once for what was seen last: a password is costly, and an error is logged once. */
+/* Returns true only once for each change, because hashing a password is slow, and an error should
+ * be logged once. */
 static bool is_news(struct agent_secret *secret)
 {
 	bool news = memcmp(secret->handled, secret->seen, sizeof(secret->seen)) != 0;
@@ -50,7 +57,8 @@ static bool is_news(struct agent_secret *secret)
 	return news;
 }
 
-/* name NULL: the file is Weave's password. Any other secret retires the password for good. */
+/* `name` is NULL for Weave's password. Once another secret is used, that password never is
+ * again. */
 static int use_secret(struct agent *agent, struct bytes file, const char *name, struct err *err)
 {
 	if (keyring_decode(file, agent->config.cluster_name, &agent->keyring, err) == 0) {
@@ -74,7 +82,8 @@ static void report_keys(struct agent *agent, const struct err *err, const char *
 					    .keys = { &agent->keyring.ids, trouble } });
 }
 
-/* As the one line of a secret file. The file of settings is then as private as that one. */
+/* Formats Weave's password as a secret file. If the password is in the file of settings, that file
+ * must have the strict permissions of a secret file. */
 static int read_password(const struct options *options, struct bytes *ret, struct err *err)
 {
 	static const char mark[] = "password:";
@@ -197,7 +206,7 @@ static void look_at_file(void *arg)
 	struct err err = { 0 };
 	int result = read_secret(agent, agent->options, &path, &file, &err);
 
-	/* Two equal looks: a file that is half written would lose a key. */
+	/* Wait until two reads agree, because a half-written file could lack a key. */
 	if (see_secret(agent->secret, result < 0 ? bytes_of(err.text) : file) &&
 	    is_news(agent->secret)) {
 		if (result == 0)

@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Collects the addresses that the core dials to find its cluster: those of --peer, those of
+ * --peers-file, and the cached ones of the last run. A worker resolves names again periodically,
+ * and the file is polled. Changes reach the core as EVENT_PEERS.
+ */
 #include "daemon/daemon.h"
 
 #include <errno.h>
@@ -21,11 +26,11 @@ enum { AGENT_PEERS_MAX = 1024 };
 struct agent_name {
 	struct names_asked asked;
 	struct peer_name given; /* a copy: a worker may outlive the settings */
-	bool missing;           /* and this was logged */
+	bool missing;           /* the name does not resolve, which is logged only once */
 };
 
 struct agent_seeds {
-	size_t n_given; /* so many of agent->peers are from --peer */
+	size_t n_given; /* the first n_given of agent->peers come from --peer */
 	struct agent_peers_file {
 		size_t n;
 		struct endpoint peers[OPTIONS_PEERS_MAX];
@@ -37,12 +42,14 @@ struct agent_seeds {
 	struct agent_name *names;                     /* owned; those of --peer that are names */
 	struct names_asked *asked[OPTIONS_PEERS_MAX]; /* read by the worker while `resolving` */
 	const char
-		*missing[OPTIONS_PEERS_MAX + 1]; /* unresolved names, then an empty --peers-file */
+		/* The unresolved names, followed by --peers-file if that file is empty. */
+		*missing[OPTIONS_PEERS_MAX + 1];
 	size_t n_missing;
 	struct loop_timer names_timer;
 	bool resolving;
-	struct agent_name *old_names;   /* owned; replaced while the worker has them; or NULL */
-	char refusal[TEXT_LEN_MAX + 1]; /* of the last reload; or empty */
+	/* owned; replaced by a reload, but still used by the worker */
+	struct agent_name *old_names;
+	char refusal[TEXT_LEN_MAX + 1]; /* why the last reload failed; or empty */
 	struct loop_timer cache_timer;
 	uint32_t cache_sum; /* of the content written last */
 };
@@ -57,7 +64,8 @@ static bool add_address(struct agent *agent, const struct endpoint *peer)
 {
 	struct endpoint outer = endpoint_of(agent, agent->options->advertise, 0);
 
-	/* Many NATs send nothing back inside, and --init would wait for this node's own answer. */
+	/* Skip our own outer address. Many NATs have no hairpinning, so --init would wait for ever
+	 * for its answer. */
 	if (endpoint_eq(peer, &outer))
 		return false;
 	for (size_t i = 0; i < agent->n_peers; i++)
@@ -165,8 +173,8 @@ static int use_file(struct agent *agent, struct bytes content, struct err *err)
 	return 0;
 }
 
-/* Returns 1 for a new list, 0 for no news. A change counts after two equal looks: with a file that
- * is half written, --init would ask too few agents. */
+/* Returns 1 for a new list, and 0 for no change. A change counts only when two reads agree: with a
+ * half-written file, --init would ask too few agents. */
 static int read_file(struct agent *agent, bool at_start, struct err *err)
 {
 	struct agent_peers_file *file = &agent->seeds->file;
@@ -193,7 +201,7 @@ static void look_at_file(void *arg)
 	int result;
 
 	if (!agent->options->peers_file[0])
-		return; /* since a reload */
+		return; /* A reload has removed the setting. */
 	result = read_file(agent, false, &err);
 	if (result < 0) {
 		snprintf(agent->seeds->file.trouble, sizeof(agent->seeds->file.trouble),
@@ -240,7 +248,7 @@ static void resolve_names(void *arg)
 	if (agent->seeds->resolving || agent->seeds->n_names == 0)
 		return;
 	agent->seeds->resolving = true;
-	wish.n_peers = 0; /* the names' own addresses are among them */
+	wish.n_peers = 0; /* Earlier results of DNS must not choose the address family. */
 	for (size_t i = 0; i < agent->seeds->n_names; i++) {
 		agent->seeds->asked[i] = &agent->seeds->names[i].asked;
 		agent->seeds->asked[i]->prefer_ipv6 = host_family(&wish) == 16;
@@ -317,7 +325,7 @@ void agent_peers_reload(struct agent *agent, const struct options *old)
 	struct agent_peers_file *file = &agent->seeds->file;
 	struct err err = { 0 };
 
-	/* Otherwise names keep their addresses, also while DNS is away. */
+	/* An unchanged list keeps its resolved addresses, because DNS may be down now. */
 	if (!have_same_peers(agent->options, old)) {
 		if (agent->seeds->resolving && !agent->seeds->old_names)
 			agent->seeds->old_names = agent->seeds->names;
@@ -328,7 +336,8 @@ void agent_peers_reload(struct agent *agent, const struct options *old)
 	file->n = 0;
 	file->trouble[0] = '\0';
 	if (agent->options->peers_file[0] && read_file(agent, true, &err) < 0)
-		file->handled = ~file->seen; /* it broke after the check: a later look says so */
+		/* The file became invalid after the check. The next poll reports that. */
+		file->handled = ~file->seen;
 	append_file_peers(agent);
 	agent_peers_start(agent);
 }
@@ -339,7 +348,7 @@ void agent_peers_reload(struct agent *agent, const struct options *old)
 
 enum { LOOK_MS = 1000, REST_MS = 10000, CACHE_BYTES = PEER_CACHE_MAX * TEXT_ENDPOINT_MAX };
 
-/* Never synced, and a failure is only retried: the agent works without the file. */
+/* The cache is not synced, and errors are not logged, because the agent works without it. */
 static void save_cache(void *arg)
 {
 	struct agent *agent = arg;

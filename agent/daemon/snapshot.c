@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The file holds the frames of one full copy of the ledger, each after its length. It needs no CRC:
- * the core checks signature and root. One frame is in memory at a time, and a worker writes it. The
- * view may move on between two frames, as it may on a link.
+ * Keeps a backup of the ledger on each member's disk, and reads it when the core asks for it.
+ *
+ * The file holds the frames of one full copy, each preceded by its length. It needs no CRC, because
+ * the core checks the signature and the root hash. Only one frame is in memory at a time, and a
+ * worker writes it. The ledger may change between two frames, just as during a transfer to a peer.
  */
 #include "daemon/daemon.h"
 
@@ -21,13 +23,13 @@ enum { FRAME_BYTES = 32 << 10, DECODED_MAX = 1 << 20 };
 
 struct agent_backup {
 	struct loop_timer timer;
-	uint64_t version, generation; /* of the view when the file was begun */
+	uint64_t version, generation; /* of the ledger when the file was begun */
 	uint64_t cursor;
 	struct arena arena; /* holds the frame while a worker writes it */
 	struct bytes frame;
 	bool first, last;
-	struct err err; /* the worker's */
-	bool failing;   /* and this was logged */
+	struct err err; /* written by the worker */
+	bool failing;   /* the last write failed, which is logged only once */
 };
 
 /* ---- reading */
@@ -87,7 +89,7 @@ static int append_frame(int dir_fd, const struct agent_backup *backup)
 	return result;
 }
 
-/* On a worker. */
+/* Runs on a worker thread. */
 static void write_frame(void *arg)
 {
 	struct agent *agent = arg;
@@ -97,7 +99,7 @@ static void write_frame(void *arg)
 
 	if (result < 0) {
 		err_set(&backup->err, -result, "write '%s/" FRESH "'", dir->path);
-		unlinkat(dir->fd, FRESH, 0); /* node.log needs the room more */
+		unlinkat(dir->fd, FRESH, 0); /* The disk may be full, and node.log matters more. */
 	} else if (backup->last && file_rename(dir, FRESH, BACKUP, &backup->err) == 0) {
 		(void)directory_sync(dir, &backup->err);
 	}

@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Prepares the start of the core: takes the locks, checks that the pods' range is free on this
+ * host, finds the underlay, and loads or creates the node's identity. The results complete
+ * agent->config.
+ */
 #include "daemon/daemon.h"
 
 #include <errno.h>
@@ -18,9 +23,10 @@
 #include "weft/version.h"
 #include "wire/peer/codec.h"
 
-/* ---- what only one weftd may have */
+/* ---- locks */
 
-/* Another user may hold the name. This must not keep the agent from starting. */
+/* The lock is the name of an abstract socket, which any user can bind. An unprivileged user must
+ * not be able to block the agent in this way. */
 static int claim_network(struct claim *claim, struct log *log, struct err *err)
 {
 	struct ucred holder;
@@ -101,8 +107,9 @@ static bool has_joined(const struct options *options)
 	return access(path, F_OK) == 0;
 }
 
-/* Both would give the same addresses, and a cluster keeps its range: so --allow-overlap does not
- * count. After a boot Weave's bridge may come later than we do; its configuration is there. */
+/* Refuses a first start in Weave Net's range, even with --allow-overlap: both would assign the same
+ * addresses, and a cluster cannot move its range later. After a boot Weave's bridge may not exist
+ * yet, so its CNI configuration counts too. */
 static int check_weave(struct agent *agent, struct err *err)
 {
 	struct netlink *nl = kernel_route_socket(agent->kernel);
@@ -152,7 +159,8 @@ static int check_overlap(struct agent *agent, struct err *err)
 	return 0;
 }
 
-/* Our table would take the hosts of that network for pods, and close Weft's ports to them. */
+/* With an overlap, our nftables rules would treat the hosts of that network as pods, and close
+ * Weft's ports to them. */
 static int check_overlap6(struct agent *agent, struct err *err)
 {
 	struct err overlap = { 0 };
@@ -195,7 +203,7 @@ int agent_look(struct agent *agent, struct err *err)
 
 /* ---- identity */
 
-/* -ENOENT: no agent ever ran on this node. */
+/* Returns -ENOENT if no agent has ever run on this node. */
 static int read_identity(struct agent *agent, struct err *err)
 {
 	struct bytes file;
@@ -268,7 +276,7 @@ static int take_identity(struct agent *agent, const struct binding *binding, str
 
 enum { BOOT_RANDOM = 16 };
 
-/* Random bytes that live as long as this /run; created if missing. */
+/* Reads or creates random bytes in /run. They change whenever the content of /run is lost. */
 static int read_boot(struct agent *agent, uint8_t ret[BOOT_RANDOM], struct err *err)
 {
 	struct bytes file = { 0 };
@@ -292,7 +300,8 @@ static void draw_secrets(struct config *config)
 	randombytes_buf(config->new_cluster.b, sizeof(config->new_cluster.b));
 	randombytes_buf(config->term_seed, sizeof(config->term_seed));
 	randombytes_buf(config->wg_seed, sizeof(config->wg_seed));
-	/* 0 means none in both; a random uuid says so itself (RFC 9562 section 5.4). */
+	/* Zero means "none" for both the nonce and the UUID. The version bits of a random UUID make
+	 * it nonzero (RFC 9562 section 5.4). */
 	config->nonce |= config->nonce == 0;
 	config->new_cluster.b[6] = (config->new_cluster.b[6] & 0x0f) | 0x40;
 	config->new_cluster.b[8] = (config->new_cluster.b[8] & 0x3f) | 0x80;

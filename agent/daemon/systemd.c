@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What systemd hears while the agent runs: the verdict for `systemctl status`, and that the loop
- * still turns. The watchdog asks for nothing more. An agent without peers, or one whose worker
- * waits for a slow disk, gains nothing by a restart. Both sides count with a clock that stands
- * still while the machine sleeps.
+ * Sends systemd the line for `systemctl status`, and the keep-alive for its watchdog. The
+ * keep-alive only proves that the event loop runs, because a restart does not help an agent that
+ * lacks peers or waits for a slow disk. A suspend cannot trigger the watchdog: the clocks of both
+ * sides stop during it.
  */
 #include "daemon/daemon.h"
 
@@ -14,7 +14,7 @@
 #include "core/api/status.h"
 #include "io/os/sd_notify.h"
 
-/* The verdict changes most while something is wrong. */
+/* The status changes more often while something is wrong, so it is then sent more often. */
 enum { TICK_WELL_MS = 5000, TICK_UNWELL_MS = 1000, FEEDS_PER_PERIOD = 4 };
 
 struct agent_notify {

@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Joins the log files (io/os/wal.h) with their codec (wire/disk/records.h). At the start, it
+ * replays each record to the core as EVENT_SAVED. Later it encodes and writes the records of
+ * ACTION_STORE. A damaged log is renamed, and the agent starts without it.
+ */
 #include "daemon/daemon.h"
 
 #include <errno.h>
@@ -12,7 +17,7 @@
 
 struct agent_wal {
 	struct store store;
-	uint8_t *record; /* owned; what is being stored */
+	uint8_t *record; /* owned; the buffer for encoding one record */
 };
 
 /* ---- the files */
@@ -46,8 +51,8 @@ static void open_store(struct agent *agent)
 
 /* ---- start */
 
-/* Reads a whole log and returns the length of its valid part. Passes the records to `tell`'s core
- * unless it is NULL. Returns false if the file cannot be trusted. */
+/* Decodes a whole log, and stores the length of its valid part. The records go to the core unless
+ * `agent` is NULL. Returns false if the file cannot be trusted. */
 static bool read_through(struct agent *tell, enum store_file file, struct bytes content,
 			 uint64_t *ret_good_len, struct err *err)
 {
@@ -98,7 +103,8 @@ static int recall_file(struct agent *agent, enum store_file file, bool *ret_lost
 				  "'weftd --reset' on all nodes",
 				  why.text);
 	result = *ret_lost ? lose_file(agent, file, &why, err) : 0;
-	/* Else the next start would take this disk for a new one, and found a second cluster. */
+	/* A log that an earlier start has renamed still counts as lost. Without this, the node
+	 * would look new, and could bootstrap a second cluster. */
 	if (!store_is_in_run(file) && good_len <= WIRE_RECORDS_HEADER_LEN)
 		*ret_lost |= store_was_lost(&agent->wal->store, file);
 	return result < 0 ? result
@@ -117,7 +123,7 @@ int agent_recall(struct agent *agent, struct start *ret, struct err *err)
 	return result;
 }
 
-/* ---- later */
+/* ---- writing */
 
 void agent_store(struct agent *agent, const struct action *action)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends HTTPS requests to the API server with libcurl's multi interface (api.h). */
 #include "kube/api.h"
 
 #include <assert.h>
@@ -25,7 +26,8 @@ enum {
 	ASK_AGAIN_S = 5,
 	ASK_TIMES = 3,
 	UNANSWERED_MS = 30 * 1000,
-	CONNECTION_LIFE_S = 600, /* then verify again: the CA may have changed */
+	/* A new connection verifies again, since the CA may have changed. */
+	CONNECTION_LIFE_S = 600,
 };
 
 #define AS_METADATA ";as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
@@ -76,7 +78,7 @@ static unsigned code_of(struct api_call *call)
 	return (unsigned)code;
 }
 
-/* A refused stream has an ordinary answer as its body. */
+/* If the server rejects a watch, its body is an ordinary error, and is collected as a whole. */
 static size_t on_body(char *data, size_t size, size_t n, void *arg)
 {
 	struct api_call *call = arg;
@@ -141,7 +143,7 @@ static void explain_failure(struct api_call *call, CURLcode result, char *ret, s
 
 static void forget_request(struct api_call *call)
 {
-	curl_easy_cleanup(call->easy); /* the connection stays */
+	curl_easy_cleanup(call->easy); /* libcurl keeps the connection for reuse. */
 	curl_slist_free_all(call->headers);
 	free(call->body);
 	*call = (struct api_call){ 0 };
@@ -261,13 +263,13 @@ static void set_connection(struct api_call *call, const struct request *request)
 	SET(call, CURLOPT_QUICK_EXIT, 1L); /* never wait for a resolver's thread */
 	SET(call, CURLOPT_PROTOCOLS_STR, "https");
 	SET(call, CURLOPT_FOLLOWLOCATION, 0L);
-	SET(call, CURLOPT_PROXY, ""); /* ignore the environment's */
+	SET(call, CURLOPT_PROXY, ""); /* Ignore a proxy in the environment. */
 	SET(call, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
 	SET(call, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
 	SET(call, CURLOPT_SSL_VERIFYPEER, 1L);
 	SET(call, CURLOPT_SSL_VERIFYHOST, 2L);
 	SET(call, CURLOPT_CAINFO, call->api->place->ca_file);
-	SET(call, CURLOPT_CAPATH, NULL); /* no others */
+	SET(call, CURLOPT_CAPATH, NULL); /* Do not trust the system's CAs. */
 	/* Read the CA file each time, not once a day. GnuTLS has no such cache. */
 	(void)curl_easy_setopt(call->easy, CURLOPT_CA_CACHE_TIMEOUT, 0L);
 	SET(call, CURLOPT_SSL_SESSIONID_CACHE, 0L);

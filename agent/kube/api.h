@@ -11,11 +11,12 @@
 #include "kube/request.h"
 
 struct api_owner {
-	/* For a stream: the server accepted it; a piece came, return false to stop the stream.
-	 * These functions must not call this module. */
+	/* These two are only for streams. began() says that the server has accepted the request.
+	 * piece() gets each part of the body, and returns false to stop. Neither may call this
+	 * module. */
 	void (*began)(void *arg, size_t slot);
 	bool (*piece)(void *arg, size_t slot, struct bytes piece);
-	/* Once for each request that was started. */
+	/* Called exactly once for each request. It must not start a request in the same slot. */
 	void (*ended)(void *arg, size_t slot, const struct reply *reply);
 };
 
@@ -51,9 +52,9 @@ void api_wait(struct api *api, int fd, int other_fd, int64_t timeout_ms);
 /* Moves bytes, and calls ended() for finished requests. */
 void api_run(struct api *api);
 
-/* The request is borrowed for the call. It may end within. */
+/* The slot must be idle. The request is copied. Without a token, ended() is called at once. */
 void api_start(struct api *api, size_t slot, const struct request *request);
-/* It ends within, with REPLY_STOPPED. */
+/* If the slot has a running request, this aborts it and calls ended() with REPLY_STOPPED. */
 void api_stop(struct api *api, size_t slot);
 
 /* A token of at most size - 1 printable characters, from its file. */

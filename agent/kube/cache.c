@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The sorted cache of one resource, with quotas for each namespace (cache.h). */
 #include "kube/cache.h"
 
 #include <stdlib.h>
@@ -22,7 +23,7 @@ void items_done(struct items *items)
 	*items = (struct items){ 0 };
 }
 
-/* The place of this name, or where it would be. */
+/* Returns the index of this name, or the index at which to insert it. */
 static size_t place_of(const struct items *items, const char *name)
 {
 	return VEC_LOWER_BOUND(items->n, i, strcmp(items->all[i].name, name) < 0);
@@ -51,7 +52,7 @@ struct span {
 	size_t first, end;
 };
 
-/* False: items of this resource have no namespace. */
+/* Finds the items in the namespace of `name`. Returns false if the resource has no namespaces. */
 static bool find_namespace(const struct items *items, const char *name, struct span *ret)
 {
 	size_t len = strcspn(name, "/") + 1;

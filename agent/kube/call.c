@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the API requests that the agent asks for, and translates their answers (call.h). */
 #include "base/text.h"
 #include "kube/call.h"
 
@@ -9,7 +10,7 @@
 #define TYPE(name) WEFT__LOCAL__CALL__TYPE__##name
 
 enum {
-	REQUEST_MS = 4500, /* the agent waits 5 s, and should learn the reason */
+	REQUEST_MS = 4500, /* below the agent's 5 s, so that the agent learns the reason */
 	GZIP = MAX_WBITS + 16,
 };
 
@@ -53,7 +54,7 @@ static struct bytes compress_value(ProtobufCBinaryData value, struct arena *aren
 	return (struct bytes){ data, z.total_out };
 }
 
-/* Empty: damaged, or too long. */
+/* Returns an empty value if the data is damaged or too long. */
 static ProtobufCBinaryData expand_value(struct bytes stored, struct arena *arena)
 {
 	ProtobufCBinaryData value = { .data = arena_alloc(arena, WEFT_LEDGER_MAX) };
@@ -95,7 +96,7 @@ static const char *encode_object(struct kube_call *call, const Weft__Local__Call
 bool call_request(struct kube_call *call, const Weft__Local__Call *from, const struct place *place,
 		  struct timespec wall, struct arena *arena, struct request *ret)
 {
-	/* A value that could not be read back is not written. */
+	/* Do not write a value that is too large to be read back. */
 	if (from->type < TYPE(READ_HEAD) || from->type > TYPE(WRITE_LEASE) ||
 	    from->value.len > WEFT_LEDGER_MAX)
 		return false;
@@ -215,7 +216,7 @@ bool question_request(struct question *question, const Weft__Local__Question *fr
 	if (from->token.len > 0 ? request_review(from->token, arena, ret)
 				: request_node(question, from->node, arena, ret))
 		return true;
-	answer_question(question, false); /* no token and no Node looks like this */
+	answer_question(question, false); /* The token or the name is malformed. */
 	return false;
 }
 
@@ -278,7 +279,7 @@ bool audit_request(struct audit *audit, struct instant now, const struct place *
 	return true;
 }
 
-/* The policies speak before the API server looks for an object of that name. */
+/* Admission runs before the check for an existing object, so AlreadyExists means "admitted". */
 void audit_ended(struct audit *audit, const struct reply *reply)
 {
 	if (reply_succeeded(reply) || reply_refuses(reply, "AlreadyExists", KUBE_LEDGER))
@@ -287,7 +288,8 @@ void audit_ended(struct audit *audit, const struct reply *reply)
 		audit->admitted = false;
 }
 
-/* A former holder would not learn of the repair. */
+/* Only the current holder of the Lease warns. A former one no longer tests, so it would keep
+ * warning after the policy is repaired. */
 bool audit_warns(const struct audit *audit, struct instant now)
 {
 	return audit->admitted && instant_diff_ms(now, audit->renewed_at) < AUDIT_PAUSE_MS;

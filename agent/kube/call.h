@@ -18,7 +18,7 @@ struct kube_call {
 };
 
 bool call_is_of_lease(Weft__Local__Call__Type type);
-/* True: send *ret now; it is in the arena. False: the call is invalid, and gets no answer. */
+/* Builds the request in the arena. Returns false for an invalid call, which gets no answer. */
 bool call_request(struct kube_call *call, const Weft__Local__Call *from, const struct place *place,
 		  struct timespec wall, struct arena *arena, struct request *ret);
 /* The answer for the agent, in the arena. */
@@ -33,12 +33,12 @@ Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply
 
 struct question {
 	enum { QUESTION_NONE, QUESTION_OPEN, QUESTION_ANSWERED } state;
-	char node[KUBE_NAME_MAX + 1]; /* the one to read; empty: a review */
+	char node[KUBE_NAME_MAX + 1]; /* the Node to read; empty for a TokenReview */
 	struct kube_review review;
 	Weft__Local__Finding finding; /* points into `review`, so the struct must not move */
 };
 
-/* True: send *ret now; it is in the arena. False: it is answered already. */
+/* Builds the request in the arena. Returns false if the question is answered without a request. */
 bool question_request(struct question *question, const Weft__Local__Question *from,
 		      struct arena *arena, struct request *ret);
 /* *ret_trouble says why the finding is FAILED. */
@@ -46,24 +46,24 @@ void question_ended(struct question *question, const struct reply *reply, const 
 		    struct trouble *ret_trouble);
 
 /*
- * Finds out whether the API server holds writers of the ledger to the Lease (decisions.md 6). The
- * policy takes a dry run for a stranger's write. So the holder of the Lease tries one, shortly
- * after a renewal, and must be refused. kube.h passes the result to the agent, for its status.
+ * Tests the admission policy that lets only the holder of the Lease write the ledger (decisions.md
+ * 6). The policy treats a dry run like a write by another node. So the holder sends one shortly
+ * after a renewal, and expects a rejection. The agent shows the result in its status.
  */
 
 enum {
-	AUDIT_EARLIEST_MS = 1000, /* after a renewal: the policy has seen it ... */
-	AUDIT_LATEST_MS = 5000,   /* ... and it still counts */
+	AUDIT_EARLIEST_MS = 1000, /* The policy has seen the renewal after this time. */
+	AUDIT_LATEST_MS = 5000,   /* The renewal is still valid at this time. */
 	AUDIT_PAUSE_MS = 60000,
 };
 
 struct audit {
 	struct instant renewed_at; /* this node wrote the Lease; 0: never */
 	struct instant due;
-	bool admitted; /* the last dry run that got a verdict */
+	bool admitted; /* the last conclusive dry run was not rejected */
 };
 
-/* True: send *ret now; it is in the arena. */
+/* Returns true if *ret, which is in the arena, must be sent now. */
 bool audit_request(struct audit *audit, struct instant now, const struct place *place,
 		   struct arena *arena, struct request *ret);
 void audit_ended(struct audit *audit, const struct reply *reply);

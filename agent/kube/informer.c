@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lists and watches one resource, like an informer of client-go (informer.h). */
 #include "kube/informer.h"
 
 #include <assert.h>
@@ -13,8 +14,8 @@
 
 enum {
 	REQUEST_MS = 15 * 1000,
-	WATCH_LATE_MS = 30 * 1000, /* after it should have ended by itself */
-	GOOD_WATCH_MS = 10 * 1000, /* a watch that lived so long was good */
+	WATCH_LATE_MS = 30 * 1000, /* our timeout for a watch exceeds the server's by this */
+	GOOD_WATCH_MS = 10 * 1000, /* a watch that lasts this long resets the backoff */
 	REFUSAL_MAX = 64 << 10,    /* bytes of a Status */
 	PURPOSE_MAX = 32,
 	ESCAPED = 3, /* bytes in a URL for one byte of a token */
@@ -54,7 +55,7 @@ static void list_anew(struct follow *follow)
 	items_done(&follow->arriving);
 }
 
-/* ---- what to ask */
+/* ---- requests */
 
 static struct instant follow_due(const struct follow *follow)
 {
@@ -83,7 +84,7 @@ static char *escape(const char *text, struct arena *arena)
 	return escaped;
 }
 
-/* Ends where the next parameter begins. The API server has an index of pods by their node. */
+/* The result ends with '?' or '&'. Selecting pods by node is cheap: the API server has an index. */
 static const char *path_of(const struct follow *follow, struct arena *arena)
 {
 	const char *path = kube_names[follow->resource].path;
@@ -163,9 +164,8 @@ static void follow_refused(struct follow *follow, struct instant now, const stru
 	backoff_fail(&follow->away, follow->place->prng, now, reply->retry_after_ms);
 }
 
-/* A list is large. An API server that sends nonsense after it, or ends each watch at once, must not
- * be asked for it again without a pause. This has its own backoff, because an API server that was
- * only away may be asked at once when it is back. */
+/* Lists are expensive, so pause if the server sends invalid data or ends each watch at once. This
+ * backoff is separate, because the other one is reset as soon as the server answers. */
 static void pause_before_next(struct follow *follow, struct instant now)
 {
 	backoff_fail(&follow->unsound, follow->place->prng, now, 0);
@@ -191,7 +191,8 @@ static void finish_list(struct follow *follow, const struct kube_page *page)
 		 n, n == 1 ? kube_names[follow->resource].one : plural_of(follow), follow->version);
 }
 
-/* False: the list cannot do without this item, and `trouble` says so. */
+/* Handles an item that does not fit into the cache. Returns false, and sets the error, if the list
+ * is unusable without it. */
 static bool leave_out(struct follow *follow, struct items *items, const char *name)
 {
 	bool logged = items->crowded;
@@ -242,7 +243,7 @@ static void list_ended(struct follow *follow, struct instant now, const struct r
 			pause_before_next(follow, now);
 		}
 	} else if (whole && reply->code == 410 && *follow->next) {
-		/* All pages show one moment, which the API server keeps for five minutes. */
+		/* All pages come from one snapshot, which expires after five minutes. */
 		log_line(follow->place->log, LOG_INFO,
 			 "the API server's list expired halfway (410) -> listing %s again",
 			 plural_of(follow));
@@ -406,7 +407,7 @@ void follow_ended(struct follow *follow, struct instant now, const struct reply 
 
 /* ---- splitting the stream of a watch into lines */
 
-enum { KEPT_MAX = 64 << 10 }; /* of room for the next line */
+enum { KEPT_MAX = 64 << 10 }; /* a larger buffer is freed after its line */
 
 void lines_init(struct lines *lines, size_t max)
 {

@@ -37,12 +37,13 @@ void lines_init(struct lines *lines, size_t max);
 /* The struct can then be used for a new stream. */
 void lines_done(struct lines *lines);
 
-/* Takes from *piece. The line, without its end, is valid until the next call; NO_MORE when the
- * piece is used up. */
+/* Consumes the next line of *piece. The line has no newline, and is valid until the next call.
+ * Returns LINES_NO_MORE when the piece is used up. */
 enum lines_found lines_next(struct lines *lines, struct bytes *piece, struct bytes *ret);
 
 enum {
-	FOLLOW_PAGE = 100, /* items: 5 MB of the largest Nodes that are common; fewer when larger */
+	/* 100 large Nodes take 5 MB. The size is halved if a page is too large. */
+	FOLLOW_PAGE = 100,
 	FOLLOW_WATCH_S = 300,
 	/* After its first event, a watch brings at least a bookmark every minute (the API server's
 	 * cacher.go and cache_watcher.go), so it is dead when two are missing. Before that, a good
@@ -55,7 +56,7 @@ enum follow_state { FOLLOW_LISTING, FOLLOW_WATCHING };
 struct follow {
 	enum kube_resource resource;
 	enum follow_state state;
-	struct items held;     /* in force */
+	struct items held;     /* the last complete list, with all later changes */
 	uint64_t list;         /* random number of the list in `held`; 0: there is none yet */
 	unsigned page;         /* items per request */
 	struct items arriving; /* pages so far */
@@ -63,30 +64,30 @@ struct follow {
 	char version[KUBE_VERSION_MAX + 1]; /* the watch continues from here */
 	struct lines lines;
 	bool asking;
-	struct instant began_at, heard_at;                             /* this watch */
-	bool bookmarks;                                                /* it has brought some */
-	enum { FOLLOW_GOOD, FOLLOW_EXPIRED, FOLLOW_NONSENSE } verdict; /* on it */
+	struct instant began_at, heard_at; /* of the current watch */
+	bool bookmarks;                    /* the watch has sent a bookmark */
+	enum { FOLLOW_GOOD, FOLLOW_EXPIRED, FOLLOW_NONSENSE } verdict;
 	struct backoff away;    /* the API server does not answer, or refuses */
-	struct backoff unsound; /* it answers, but its content is bad or its watches end at once */
-	struct trouble trouble; /* now */
-	bool trouble_stays;     /* until a watch brings an event that can be read */
+	struct backoff unsound; /* the server sends invalid data, or ends watches at once */
+	struct trouble trouble;
+	bool trouble_stays; /* keep the error until a watch brings a valid event */
 	const struct place *place;
 };
 
-/* The last three are borrowed for good. */
+/* The context must outlive the informer. */
 void follow_init(struct follow *follow, enum kube_resource resource, const struct place *place);
 void follow_done(struct follow *follow);
 
 /* When to call follow_request, or follow_is_silent, next. */
 struct instant follow_deadline(const struct follow *follow);
-/* True: send *ret now; it is in the arena. */
+/* Returns true if *ret, which is in the arena, must be sent now. */
 bool follow_request(struct follow *follow, struct instant now, struct arena *arena,
 		    struct request *ret);
-/* True: the watch hangs. Stop it, then call follow_ended. */
+/* Returns true if the watch hangs. The caller then stops it, and calls follow_ended(). */
 bool follow_is_silent(const struct follow *follow, struct instant now);
 
-/* The API server accepted the watch: all is well, even if no event ever comes. */
+/* Call this when the server accepts the watch. That clears the error, even if no event follows. */
 void follow_began(struct follow *follow, struct instant now);
-/* A piece of the watch. False: stop the watch. */
+/* Processes the next bytes of the watch. Returns false if the caller must stop the watch. */
 bool follow_piece(struct follow *follow, struct instant now, struct bytes piece);
 void follow_ended(struct follow *follow, struct instant now, const struct reply *reply);

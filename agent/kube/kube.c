@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The event loop of weft-kube. It starts the requests that are due, passes each answer to its task,
+ * and updates the agent (kube.h).
+ */
 #include "kube/kube.h"
 
 #include <errno.h>
@@ -23,7 +27,7 @@ static void randomize(void *to, size_t len)
 
 /* ---- errors */
 
-/* A task's trouble, and when its request is retried. */
+/* A task's current error, and the time of its next retry. */
 struct ailing {
 	const struct trouble *trouble;
 	struct backoff *backoff;
@@ -59,8 +63,8 @@ static bool is_shown(const struct kube *kube, enum trouble_kind kind)
 	return false;
 }
 
-/* Trouble with the API server hits all tasks. When one request succeeds again, the others may retry
- * at once, unless the API server told them to wait. */
+/* An outage of the API server affects all tasks. When one request succeeds again, the others may
+ * retry at once, unless the API server told them to wait. */
 static void ask_others_again(struct kube *kube)
 {
 	for (size_t task = 0; task < KUBE_TASK_COUNT; task++) {
@@ -71,7 +75,7 @@ static void ask_others_again(struct kube *kube)
 	}
 }
 
-/* One line when a kind of trouble begins, however many tasks it hits, and one when it is over. */
+/* Logs one line when a kind of error begins, however many tasks have it, and one when it ends. */
 static void show_trouble(struct kube *kube, size_t task)
 {
 	const struct trouble *trouble = ailing_of(kube, task).trouble;
@@ -117,7 +121,7 @@ static void calling_ended(struct kube *kube, const struct kube_call *call,
 	tell_called(&kube->tell, call_ended(call, reply, &kube->place, &arena));
 }
 
-/* Without a free place the question is dropped, and the agent asks again. */
+/* Without a free slot the question is dropped, and the agent asks again. */
 static void start_asking(void *arg, const Weft__Local__Question *question)
 {
 	struct kube *kube = arg;
@@ -132,7 +136,8 @@ static void start_asking(void *arg, const Weft__Local__Question *question)
 		api_start(&kube->api, SLOT_QUESTIONS + i, &request);
 }
 
-/* A failure waits for the tick: the agent may ask again at once. */
+/* A failure is reported only with the next tick. The agent may ask again at once, so an immediate
+ * report could cause a busy loop. */
 static void asking_ended(struct kube *kube, struct question *question, const struct reply *reply)
 {
 	struct trouble trouble;
@@ -190,7 +195,8 @@ static const struct api_owner api_owner = { on_watch_began, on_watch_data, on_re
 
 /* ---- updates of the agent */
 
-/* Frees their places; the findings are valid until the next question. */
+/* Collects the answered questions and frees their slots. The results are valid until the next
+ * question starts. */
 static size_t collect_findings(struct kube *kube, Weft__Local__Finding **ret)
 {
 	size_t n = 0;
@@ -206,7 +212,7 @@ static size_t collect_findings(struct kube *kube, Weft__Local__Finding **ret)
 	return n;
 }
 
-/* Read each time, because kubelet replaces it every few minutes. */
+/* The token is read each time, because the kubelet replaces it every few minutes. */
 static const char *read_proof(struct kube *kube, char buf[static WEFT_TOKEN_MAX + 1])
 {
 	struct err err = { 0 };

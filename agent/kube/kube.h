@@ -46,25 +46,25 @@ struct kube {
 	struct prng prng;
 	struct api api;
 	struct follow informers[KUBE_RESOURCES];
-	struct instant stale_at; /* since then an object of network policy may be missed; or 0 */
+	struct instant stale_at; /* when an informer for network policy began to fail; or 0 */
 	struct secret secret;
 	struct kube_call calls[2]; /* for SLOT_LEDGER and SLOT_LEASE */
 	struct question questions[WEFT_QUESTIONS_MAX];
 	enum trouble_kind asking_trouble; /* of the last question */
-	bool lacks_proof;                 /* and this was logged */
+	bool lacks_proof;                 /* the token cannot be read, which is logged only once */
 	struct condition condition;
 	struct audit audit;
 	struct notice notice;
 	struct reset reset;
 	struct tell tell;
 	struct instant tick;                      /* when to update the agent */
-	bool news;                                /* update it now */
-	enum trouble_kind shown[KUBE_TASK_COUNT]; /* already logged */
-	int signal_fd;                            /* readable: exit */
+	bool news;                                /* update the agent before the next tick */
+	enum trouble_kind shown[KUBE_TASK_COUNT]; /* each task's error as last logged */
+	int signal_fd;                            /* becomes readable on SIGTERM or SIGINT */
 };
 
-/* Options and log are borrowed for good. The struct must not move. */
+/* Options and log must outlive the struct. The struct must not move. */
 int kube_init(struct kube *kube, const struct options *options, struct log *log, struct err *err);
-/* Runs until SIGTERM or SIGINT, or until the reset is over. True: it is over. */
+/* Runs until SIGTERM or SIGINT, or until the reset is over. Returns true in the second case. */
 bool kube_run(struct kube *kube);
 void kube_done(struct kube *kube);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes the updates for the agent, and decodes its answers (message.h). */
 #include "kube/message.h"
 
 #include <assert.h>
@@ -7,7 +8,7 @@
 #include "base/text.h"
 #include "weft/limits.h"
 
-/* Generated structs have no const; packing does not write. */
+/* Casts const away for a generated struct. This is safe, because packing only reads. */
 static char *give_string(const char *text)
 {
 	return (char *)(uintptr_t)text;

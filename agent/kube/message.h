@@ -11,14 +11,14 @@ enum { MESSAGE_ITEMS_MAX = 256 };
 /* One update for the agent. All is borrowed. */
 struct message {
 	enum kube_resource resource;
-	uint64_t list; /* 0: nothing about any resource */
+	uint64_t list; /* the id of the list; 0: this update has no items */
 	bool first, last;
 	size_t n;
 	const struct item **items;
 	struct bytes secret; /* the key file; empty: not known */
 	const char *trouble, *token;
-	uint64_t stale_ms; /* for so long the objects of network policy were not followed */
-	bool unguarded;    /* call.h */
+	uint64_t stale_ms; /* how long the informers for network policy have been failing */
+	bool unguarded;    /* the admission policy does not protect the ledger (call.h) */
 	size_t n_findings;
 	Weft__Local__Finding **findings;
 };
@@ -26,15 +26,15 @@ struct message {
 /* The agent's last answer. */
 struct agent_view {
 	uint8_t uid[16];
-	char name[KUBE_NAME_MAX + 1]; /* its node's, from --name */
+	char name[KUBE_NAME_MAX + 1]; /* the agent's --name */
 	bool has_cluster;
 	uint8_t cluster[16];
-	uint64_t lists[KUBE_RESOURCES]; /* those that it has completely; 0: none */
+	uint64_t lists[KUBE_RESOURCES]; /* the ids of the lists that the agent has; 0: none */
 	bool ready;
 	char lost[KUBE_TEXT_MAX + 1]; /* names its pods in lost blocks; or empty */
 };
 
 /* Borrows from the message and the arena. */
 Weft__Local__Request *message_encode(const struct message *message, struct arena *arena);
-/* False: the answer is invalid, and *ret is unchanged. */
+/* Returns false for an invalid answer, and leaves *ret unchanged. */
 bool message_decode(const Weft__Local__Answer *answer, struct agent_view *ret);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The table of weft-kube's flags, with their defaults and checks (options.h). */
 #include "kube/options.h"
 
 #include <errno.h>
@@ -46,7 +47,7 @@ static int set_log_level(struct options *o, const char *text, struct err *err)
 
 /* ---- the flags */
 
-/* To the column where the first line of a flag's help begins. */
+/* Continues a help text in the last column of --help. */
 #define NEXT_LINE "\n                                         "
 
 static const struct flag all_flags[] = {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sets and removes this Node's condition, and writes its Event (own_node.h). */
 #include "kube/own_node.h"
 #include "log/log.h"
 
@@ -54,8 +55,8 @@ void condition_ended(struct condition *condition, struct instant now, const stru
 {
 	assert(condition->asking);
 	condition->asking = false;
-	/* Count a success as a failure until the watch shows the condition: retry, but less
-	 * often. */
+	/* Back off after a success too. The patch is repeated until the watch shows the
+	 * condition. */
 	backoff_fail(&condition->backoff, condition->place->prng, now, reply->retry_after_ms);
 	if (reply->end != REPLY_ANSWERED || reply->code != 200) {
 		reply_explain(reply, condition->place, "set this node's condition",

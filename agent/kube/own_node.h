@@ -12,14 +12,14 @@
 
 struct condition {
 	bool asking;
-	bool set;                   /* the Node had it when we last looked */
+	bool set;                   /* the Node had the condition at the last check */
 	char uid[KUBE_UID_MAX + 1]; /* of that Node */
 	struct backoff backoff;
 	struct trouble trouble;
 	const struct place *place;
 };
 
-/* `wall_s`: seconds since 1970. True: send *ret now; it is in the arena. */
+/* `wall_s` is Unix time. Returns true if *ret, which is in the arena, must be sent now. */
 bool condition_request(struct condition *condition, struct instant now, int64_t wall_s,
 		       bool agent_ready, const struct items *nodes, struct arena *arena,
 		       struct request *ret);
@@ -37,14 +37,14 @@ enum {
 };
 
 struct notice {
-	const struct place *place;    /* both are borrowed for good */
+	const struct place *place;
 	char text[KUBE_TEXT_MAX + 1]; /* of the last write */
 	struct instant written_at;    /* 0: never */
 	bool failed;
 };
 
-/* `text` is empty if all is well; `node` is NULL if this one is not listed. `wall_s`: seconds since
- * 1970. True: send *ret now; it is in the arena. */
+/* `text` is empty if all is well; `node` is NULL if this one is not listed. The rest is as in
+ * condition_request(). */
 bool notice_request(struct notice *notice, struct instant now, int64_t wall_s, const char *text,
 		    const struct item *node, struct arena *arena, struct request *ret);
 void notice_ended(struct notice *notice, const struct reply *reply);
@@ -64,14 +64,14 @@ void notice_ended(struct notice *notice, const struct reply *reply);
  * another network has set the condition, we read it again.
  */
 
-enum { RESET_LOOK_MS = 2000 }; /* while waiting */
+enum { RESET_LOOK_MS = 2000 }; /* between two checks of the namespace */
 
 enum reset_state { RESET_WAITING, RESET_READING, RESET_REMOVING, RESET_OVER };
 
 struct reset {
 	enum reset_state state;
-	bool told;                          /* that we wait is logged */
-	struct instant again;               /* while waiting: the next look */
+	bool told;                          /* the wait has been logged */
+	struct instant again;               /* the next check of the namespace */
 	char version[KUBE_VERSION_MAX + 1]; /* of the Node as it was read */
 	bool asking;
 	struct backoff backoff;
@@ -79,7 +79,7 @@ struct reset {
 	const struct place *place;
 };
 
-/* True: send *ret now; it is in the arena. */
+/* Returns true if *ret, which is in the arena, must be sent now. */
 bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
 		   struct request *ret);
 void reset_ended(struct reset *reset, struct instant now, const struct reply *reply);

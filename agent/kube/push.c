@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends updates to the agent over its Unix socket, and fetches its API calls (push.h). */
 #include "kube/push.h"
 
 #include <errno.h>
@@ -27,7 +28,7 @@ static void wait_for_call(struct tell *tell)
 	tell->wait_fd = talk_begin(&talk, &request);
 }
 
-/* After anything but a call we wait again with the next update, so this never spins. */
+/* After a failure, only the next update opens a new waiting request. This avoids a busy loop. */
 void tell_fetch_call(struct tell *tell)
 {
 	struct talk talk = { .total_ms = TELL_CALL_PATIENCE_MS };
@@ -60,9 +61,9 @@ void tell_called(struct tell *tell, Weft__Local__Called *called)
 		weft__local__answer__free_unpacked(answer, NULL);
 }
 
-/* ---- one question */
+/* ---- one update */
 
-/* One line when the state changes, and none while it stays. */
+/* Returns true if the state has changed, so that the caller logs each state once. */
 static bool set_state(struct tell *tell, enum tell_state state)
 {
 	bool differs = tell->state != state;
@@ -113,7 +114,7 @@ static void answer_came(struct tell *tell, const Weft__Local__Answer *answer)
 		wait_for_call(tell);
 }
 
-/* False: stop for now. */
+/* Returns false if the agent did not accept the update. */
 static bool send_message(struct tell *tell, struct message *message)
 {
 	struct talk talk = { .socket = tell->socket, .total_ms = TELL_PATIENCE_MS };
@@ -136,7 +137,7 @@ static bool send_message(struct tell *tell, struct message *message)
 	return tell->state == TELL_ANSWERS;
 }
 
-/* ---- all there is to tell */
+/* ---- lists and their changes */
 
 static bool any_left(const struct items *items, size_t at)
 {

@@ -12,9 +12,10 @@
 #include "kube/message.h"
 #include "log/log.h"
 
-enum { TELL_PATIENCE_MS = 1000, TELL_CALL_PATIENCE_MS = 4000 /* megabytes, to a busy leader */ };
+enum { TELL_PATIENCE_MS = 1000, TELL_CALL_PATIENCE_MS = 4000 /* a ledger has megabytes */ };
 
-/* Gets what the agent wants from the API server; borrowed for the call. */
+/* These callbacks get the agent's requests for the API server. Arguments are valid only during the
+ * call. */
 struct tell_owner {
 	void (*question)(void *arg, const Weft__Local__Question *question);
 	void (*call)(void *arg, const Weft__Local__Call *call);
@@ -25,7 +26,7 @@ struct tell {
 	struct log *log;
 	const struct tell_owner *owner;
 	void *arg;
-	int wait_fd; /* readable: call tell_fetch_call; negative: none */
+	int wait_fd; /* when readable, call tell_fetch_call(); negative: none */
 	enum tell_state {
 		TELL_UNTRIED,
 		TELL_ANSWERS,
@@ -37,10 +38,10 @@ struct tell {
 
 struct tell_news {
 	struct tell_list {
-		struct items *items; /* marks which the agent knows */
+		struct items *items; /* sent items are marked here */
 		uint64_t number;     /* 0: there is no list yet */
 	} lists[KUBE_RESOURCES];
-	struct message rest; /* for each request; its findings only for the first */
+	struct message rest; /* the common part of all updates; findings go only into the first */
 };
 
 void tell_done(struct tell *tell);

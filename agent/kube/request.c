@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Explains failed requests to the operator, and computes the backoff (request.h). */
 #include "kube/request.h"
 
 #include <stdarg.h>
@@ -32,7 +33,7 @@ bool reply_succeeded(const struct reply *reply)
 	return reply->end == REPLY_ANSWERED && (reply->code == 200 || reply->code == 201);
 }
 
-/* An admission policy's own words come after a long introduction. */
+/* Skips the long introduction that the API server puts before an admission policy's message. */
 static const char *gist_of(const char *message)
 {
 	static const char mark[] = "denied request: ";

@@ -3,7 +3,7 @@
 /*
  * A request to the API server, and its result. Explains a failure to people in one sentence: where,
  * what happened, what to do. The sentence has no numbers that change from try to try, so the same
- * trouble always reads the same.
+ * error always reads the same.
  */
 #include "base/bytes.h"
 #include "base/instant.h"
@@ -15,22 +15,22 @@ struct request {
 	const char *method;
 	const char *path;        /* and query; begins with a slash */
 	const char *body, *type; /* NULL: none */
-	size_t answer_max;       /* bytes; for a stream, only if it is refused */
+	size_t answer_max;       /* in bytes; for a stream, this limits only an error's body */
 	int64_t limit_ms;        /* for the whole request */
-	bool metadata_only;      /* of the object in the answer */
+	bool metadata_only;      /* ask only for the object's metadata */
 	bool stream;             /* pieces are handed on as they come */
 };
 
 enum reply_end {
 	REPLY_ANSWERED,    /* `code` and, unless it was streamed, `body` */
-	REPLY_UNREACHABLE, /* nothing there speaks TLS; `text` is a clause */
+	REPLY_UNREACHABLE, /* TCP or TLS failed; `text` says why */
 	REPLY_UNTRUSTED,   /* the CA does not verify the certificate; `text` */
-	REPLY_NO_TOKEN,    /* not sent: `text` */
-	REPLY_NO_CA,       /* not sent */
+	REPLY_NO_TOKEN,    /* the request was not sent; `text` says why */
+	REPLY_NO_CA,       /* the request was not sent */
 	REPLY_SILENT,      /* no whole answer in time */
 	REPLY_CUT,         /* the answer began and was cut off; `code` has come */
 	REPLY_TOO_LONG,
-	REPLY_STOPPED, /* by us: the stream was bad, or silent for too long */
+	REPLY_STOPPED, /* we aborted the request */
 };
 
 struct reply {
@@ -45,8 +45,8 @@ enum trouble_kind {
 	TROUBLE_NONE,
 	TROUBLE_AWAY,     /* unreachable, silent, cut */
 	TROUBLE_BUSY,     /* 429, 5xx */
-	TROUBLE_IDENTITY, /* the server's: TLS */
-	TROUBLE_TOKEN,    /* ours: none, or 401 */
+	TROUBLE_IDENTITY, /* the server's certificate cannot be verified */
+	TROUBLE_TOKEN,    /* our token is missing or rejected (401) */
 	TROUBLE_RIGHTS,   /* 403 */
 	TROUBLE_STRANGE,  /* no API server would answer this */
 	TROUBLE_CONTENT,  /* the content of the Secret cannot be read */
@@ -65,16 +65,17 @@ struct place {
 	struct log *log;
 };
 
-/* The API server itself has refused, for this reason and about the object of this name. A code
- * alone proves nothing: a proxy answers 404, too, and a full quota is a 409. */
+/* Returns true if the API server itself has refused, for this reason and about the object of this
+ * name. A code alone proves nothing: a proxy answers 404, too, and a full quota is a 409. */
 bool reply_refuses(const struct reply *reply, const char *reason, const char *name);
 /* 200 or 201. */
 bool reply_succeeded(const struct reply *reply);
 
-/* For every failed request. `what` it was for, as in "list nodes". */
+/* Explains a failed request. `what` is its purpose, such as "list nodes". */
 void reply_explain(const struct reply *reply, const struct place *place, const char *what,
 		   struct trouble *ret);
-/* The same without a byte of the body: a webhook's refusal may quote the secret that we sent. */
+/* Like reply_explain(), but never quotes the body: a webhook's refusal may quote the secret that we
+ * sent. */
 void reply_explain_unquoted(const struct reply *reply, const struct place *place, const char *what,
 			    struct trouble *ret);
 /* For a complete answer with 200 whose content is invalid. */
@@ -83,9 +84,9 @@ void reply_explain_content(const struct err *err, const struct place *place, con
 /* For an error that came in a watch. */
 void reply_explain_status(const struct kube_status *status, const struct place *place,
 			  const char *what, struct trouble *ret);
-/* More than KUBE_LIST_MAX. */
+/* For a resource with more than KUBE_LIST_MAX objects. */
 void reply_explain_size(const struct place *place, const char *plural, struct trouble *ret);
-/* True: it will pass by itself. False: the operator must act. */
+/* Returns true if such an error usually ends by itself, and false if the operator must act. */
 bool trouble_passes(enum trouble_kind kind);
 
 /* Decides when to retry: after half a second, doubled at each failure, at most half a minute. A

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the Secret with the cluster's keys, and creates it if it is missing (secret.h). */
 #include "kube/secret.h"
 
 #include <stdio.h>
@@ -97,7 +98,7 @@ static void secret_missed(struct secret *secret, struct instant now)
 			 "outside Kubernetes need that key, too",
 			 secret->place->namespace);
 	secret_move(secret, now, SECRET_ABSENT);
-	/* Somebody deletes it at once: pause before we create it again. */
+	/* The Secret was deleted right after its creation, so pause before creating it again. */
 	if (secret->fruitless)
 		backoff_fail(&secret->backoff, secret->place->prng, now, 0);
 }

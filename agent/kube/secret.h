@@ -3,13 +3,13 @@
 /*
  * The Secret `weft` holds the cluster's key file (protocol.md 2.3). Any node that finds none
  * creates it with one random key, and the first one wins. This module holds the file for kube.h,
- * and does not interpret it. The file never appears in a log line or a trouble.
+ * and does not interpret it. The file never appears in a log line or an error.
  *
  *   UNKNOWN --404--> ABSENT --201 or 409--> UNKNOWN --200--> KNOWN
  *
- * and every minute from the beginning. Even the winner reads the Secret after creating it. A failed
- * request changes no state, and is retried after a pause. The last good file stays while the Secret
- * is absent or cannot be read.
+ * The Secret is read again every minute. Even the winner reads the Secret after creating it. A
+ * failed request changes no state, and is retried after a pause. The last good file stays while the
+ * Secret is absent or cannot be read.
  */
 #include "kube/request.h"
 
@@ -18,20 +18,20 @@ enum { SECRET_RANDOM_BYTES = 32, SECRET_AGAIN_MS = 60 * 1000 };
 struct secret {
 	enum secret_state { SECRET_UNKNOWN, SECRET_ABSENT, SECRET_KNOWN } state;
 	bool asking;
-	bool fruitless;          /* it was created, by any node, but never read since */
+	bool fruitless;          /* the Secret was created, but we have not read it since */
 	struct instant again;    /* when to read it again */
-	bool creating;           /* the last request */
+	bool creating;           /* the last request was a POST */
 	struct kube_secret file; /* empty: not read yet */
 	struct backoff backoff;
 	struct trouble trouble;
 	const struct place *place;
 };
 
-/* `fresh`: from getrandom and used for nothing else; the key, if this request creates the Secret.
- * True: send *ret now; it is in the arena. */
+/* `fresh` must be unused bytes from getrandom. They become the key if this request creates the
+ * Secret. Returns true if *ret, which is in the arena, must be sent now. */
 bool secret_request(struct secret *secret, struct instant now,
 		    const uint8_t fresh[static SECRET_RANDOM_BYTES], struct arena *arena,
 		    struct request *ret);
 void secret_ended(struct secret *secret, struct instant now, const struct reply *reply);
-/* For the agent; borrowed until the next secret_ended. Empty: not read yet. */
+/* Returns the key file, or nothing before the first read. It is valid until secret_ended(). */
 struct bytes secret_file(const struct secret *secret);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Formats log lines, and limits their rate with one token bucket for each source (log.h). */
 #include "log/log.h"
 
 #include <errno.h>
@@ -9,10 +10,10 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { LINE_MAX_BYTES = 1024, LINE = 1000 /* one line in a bucket's thousandths */ };
+enum { LINE_MAX_BYTES = 1024, LINE = 1000 /* the tokens that one line costs */ };
 
-/* An outsider can cause at most ten lines in any second, alarms included: saved-up lines, new ones,
- * and those that report omitted lines. */
+/* Together, these limits let outsiders cause at most ten lines in any second. That includes bursts,
+ * alarms, and the lines that report omitted ones. */
 static const struct {
 	int64_t per_second, burst;
 } limits[LOG_SOURCE_COUNT] = {

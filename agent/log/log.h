@@ -5,7 +5,7 @@
  * must act. Lines read "fact -> decision". Outsiders, such as peers and local clients, can cause
  * lines again and again: these are limited, and a line reports how many were omitted.
  *
- * io/, agent*.c and main.c log; core, wire and base return their messages.
+ * io/, daemon/ and kube/ log; core, wire and base return their messages.
  */
 #include <stdarg.h>
 #include <stdint.h>
@@ -14,11 +14,11 @@
 #include "base/event_ring.h"
 
 enum log_level {
-	LOG_BUG,  /* us, now */
-	LOG_ERR,  /* the operator */
-	LOG_WARN, /* nobody: the agent copes, and the line says how */
-	LOG_PEER, /* the other side */
-	LOG_INFO, /* what an operator wants to read on a quiet day */
+	LOG_BUG,  /* Weft's developers must act */
+	LOG_ERR,  /* the operator must act */
+	LOG_WARN, /* the agent handles the problem, and the line says how */
+	LOG_PEER, /* a peer or a client has done something wrong */
+	LOG_INFO, /* normal operation */
 	LOG_DEBUG,
 	LOG_LEVEL_COUNT,
 };
@@ -32,8 +32,8 @@ enum log_style {
 /* The side that caused a line. */
 enum log_source {
 	LOG_OURS,     /* never limited */
-	LOG_OUTSIDER, /* whoever can reach the TCP port or open the local socket */
-	LOG_ALARM,    /* errors caused by outsiders, which their other lines must not crowd out */
+	LOG_OUTSIDER, /* any program that can reach the TCP port or the local socket */
+	LOG_ALARM,    /* errors that outsiders cause; a flood of other lines must not hide them */
 	LOG_PODS,     /* pods that come and go: many at once when a node starts */
 	LOG_SOURCE_COUNT,
 };
@@ -46,7 +46,7 @@ struct log {
 	/* borrowed, or NULL; gets LOG_WARN and above, also if not printed */
 	struct event_ring *event_ring;
 	struct log_bucket {
-		int64_t at_ms;    /* when `tokens` was right */
+		int64_t at_ms;    /* the time of the last refill */
 		int64_t tokens;   /* in thousandths of a line */
 		uint64_t skipped; /* lines left out since the last that was printed */
 	} buckets[LOG_SOURCE_COUNT];
@@ -54,7 +54,7 @@ struct log {
 
 void log_init(struct log *log, int fd, enum log_level level, enum log_style style);
 
-/* LOG_JOURNAL if fd is journald's, which it says in $JOURNAL_STREAM (device:inode, may be NULL). */
+/* Returns LOG_JOURNAL if fd is the stream that $JOURNAL_STREAM names (device:inode, or NULL). */
 enum log_style log_style_for(int fd, const char *journal_stream);
 
 void log_limited(struct log *log, enum log_source source, enum log_level level, const char *format,
@@ -72,10 +72,11 @@ void log_of_nodes(struct log *log, enum log_source source, enum log_level level,
 void log_flush(struct log *log);
 
 const char *log_level_name(enum log_level level);
-/* "err", "warn", "info" or "debug" -> *ret; -EINVAL and what was expected. */
+/* Accepts "err", "warn", "info" and "debug". */
 int log_parse_level(const char *text, enum log_level *ret, struct err *err);
 
-/* Appends the errno's own words to the error's text if they add something. Returns buf. */
+/* Formats an error for people: its text, and strerror() unless the text is complete. Returns
+ * buf. */
 enum { LOG_WORDS_MAX = sizeof(((struct err *)0)->text) + 64 };
 const char *log_words(char buf[static LOG_WORDS_MAX], const struct err *err);
 /* The result is valid until the end of the enclosing block. */

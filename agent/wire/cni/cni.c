@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks a CNI request, and writes results, errors and the network's configuration (cni.h). */
 #include "wire/cni/cni.h"
 
 #include <errno.h>
@@ -39,7 +40,7 @@ static void add_missing(char *missing, size_t cap, const char *value, const char
 		(void)snprintf(missing + len, cap - len, "%s%s", len ? "," : "", label);
 }
 
-/* Name all that are missing at once, so that nobody finds them one by one. */
+/* One error names all missing variables, so the user can fix them in one attempt. */
 static bool check_present(const struct cni_env *env, bool add, struct cni_problem *problem)
 {
 	const struct wording *wording = wording_of(env);
@@ -79,7 +80,8 @@ bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem)
 		return cni_fail(ret_problem, CNI_BAD_ENVIRONMENT,
 				"choose another name for the interface", "%s '%.100s' %s",
 				wording->ifname, env->ifname, fault);
-	/* ADD only: for names that ADD always refuses, DEL succeeds at once (ctl/ctl.c). */
+	/* DEL skips the length checks. No pod can have such a name, so wire/ctl answers it with
+	 * success. */
 	if (add && strlen(env->container_id) > CONTAINER_ID_MAX)
 		return cni_fail(ret_problem, CNI_BAD_ENVIRONMENT, "",
 				"%s has %zu characters, at most %d are allowed",
@@ -93,11 +95,11 @@ bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem)
 
 /* ---- configuration */
 
-/* Exactly one of ours: "1.0" is not "1.0.0". */
+/* The version must match a supported one exactly: "1.0" is not "1.0.0". */
 static bool decode_version(const cJSON *config, struct cni_config *ret, struct cni_problem *problem)
 {
 	const cJSON *member = json_member(config, "cniVersion");
-	const char *said = "0.1.0"; /* what absent and empty mean */
+	const char *said = "0.1.0"; /* the default of the specification */
 	char details[TEXT_LEN_MAX + 1];
 
 	if (member && !cJSON_IsString(member))
@@ -134,7 +136,7 @@ static bool take_name(const cJSON *config, struct cni_config *ret, struct cni_pr
 	return true;
 }
 
-/* Refuse what we cannot do, rather than ignore it: its author relies on it. */
+/* Unsupported settings are rejected and not ignored, because their author relies on them. */
 static bool check_add(const cJSON *config, struct cni_problem *problem)
 {
 	const cJSON *ipam = json_member(json_member(config, "ipam"), "type");
@@ -163,7 +165,8 @@ static bool lists_wish(const char *list, const char *text)
 	return false;
 }
 
-/* 'podman network reload' names one address twice. */
+/* Joins the requested values with commas. Duplicates are dropped, because 'podman network reload'
+ * names one address twice. */
 static void note_wish(const cJSON *asked, char ret[static CNI_WISH_MAX + 1])
 {
 	bool is_list = cJSON_IsArray(asked);
@@ -186,7 +189,8 @@ static void note_wishes(const cJSON *object, struct cni_wishes *ret)
 	note_wish(json_member_in_any_case(object, "mac"), ret->mac);
 }
 
-/* The keys are exact, as an admission policy would name them. */
+/* Annotations must match in case too, or a pod could bypass an admission policy that forbids
+ * them. */
 static void decode_wishes(const cJSON *config, struct cni_config *ret)
 {
 	const cJSON *runtime = json_member(config, "runtimeConfig");
@@ -266,7 +270,7 @@ static void copy_printable(char *to, size_t cap, const char *from, size_t len)
 	to[n] = '\0';
 }
 
-/* Of several the last counts. */
+/* If the key occurs more than once, the last value wins. */
 static void find_arg(const char *args, const char *key, char *ret, size_t cap)
 {
 	size_t key_len = strlen(key);
@@ -295,7 +299,8 @@ void cni_args_uid(const char *args, char *ret, size_t cap)
 	find_arg(args, "K8S_POD_UID", ret, cap);
 }
 
-/* "ADDRESS[/LENGTH]", which it changes. The length means nothing: a pod has one address. */
+/* Parses "ADDRESS[/LENGTH]", and modifies the text. The length is checked but not used, because a
+ * pod always gets a single address. */
 static bool parse_wished_ip(char *wish, uint32_t *ret, struct ip *ret_ip6)
 {
 	char *slash = strchr(wish, '/');
@@ -316,7 +321,7 @@ static bool parse_wished_ip(char *wish, uint32_t *ret, struct ip *ret_ip6)
 	return *ret >> 24 != 0; /* no range has such addresses */
 }
 
-/* All of them must name one IPv4 address. */
+/* All entries must mean the same IPv4 address. An IPv6 address means the one that it ends in. */
 static bool parse_wished_ips(const char *list, uint32_t *ret, struct ip *ret_ip6)
 {
 	for (const char *at = list; at; at = strchr(at, ',')) {
@@ -381,7 +386,8 @@ static void add_interface(cJSON *list, const struct cni_result *result, const ch
 		json_add_string(json, "sandbox", sandbox);
 }
 
-enum { POD_INTERFACE = 1 }; /* its place below; one that is not there ends containerd */
+/* The index in the list of interfaces. An index outside that list crashes containerd. */
+enum { POD_INTERFACE = 1 };
 
 static void add_ip(cJSON *list, const struct cni_result *result, struct ip ip, struct ip gateway)
 {
@@ -390,7 +396,7 @@ static void add_ip(cJSON *list, const struct cni_result *result, struct ip ip, s
 
 	(void)snprintf(address, sizeof(address), "%s/%s", text_ip(TEXT_BUF(IP), ip.b, ip.len),
 		       ip.len == 4 ? "32" : "128");
-	if (*result->version == '0') /* from 1.0.0 on the address itself says so */
+	if (*result->version == '0') /* CNI 1.0.0 has removed this member. */
 		json_add_string(json, "version", ip.len == 4 ? "4" : "6");
 	json_add_string(json, "address", address);
 	json_add_string(json, "gateway", text_ip(TEXT_BUF(IP), gateway.b, gateway.len));

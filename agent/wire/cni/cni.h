@@ -32,7 +32,7 @@ enum cni_verb { CNI_ADD, CNI_DEL, CNI_CHECK, CNI_GC, CNI_STATUS };
 
 enum { CNI_VERSION_MAX = 15, CNI_WISH_MAX = 127, CNI_DNS_MAX = 3072, CNI_PREVIOUS_IPS_MAX = 8 };
 
-/* Commas separate different values; "": nothing. */
+/* The address and MAC that a pod requests. Commas separate different values, and "" means none. */
 struct cni_wishes {
 	char ip[CNI_WISH_MAX + 1], mac[CNI_WISH_MAX + 1];
 };
@@ -45,12 +45,12 @@ struct cni_previous {
 };
 
 struct cni_config {
-	char version[CNI_VERSION_MAX + 1]; /* one of ours */
+	char version[CNI_VERSION_MAX + 1]; /* always a supported version */
 	char name[NAME_LEN_MAX + 1];
 	struct cni_wishes wishes, annotated;
 	struct pod_caps caps; /* of an ADD, in its arena */
 	bool declares_ports;
-	char dns[CNI_DNS_MAX];        /* of an ADD: the result's, as JSON; or "" */
+	char dns[CNI_DNS_MAX];        /* for the result of an ADD, as JSON; or "" */
 	struct cni_previous previous; /* of a CHECK */
 	struct gc_request gc;         /* of a GC, in its arena */
 };
@@ -66,31 +66,31 @@ struct cni_result {
 	struct mac host_mac, pod_mac;
 	uint32_t ip, gateway, mtu;
 	struct ip ip6;                  /* or none */
-	struct ip_prefix range, range6; /* instead of the default routes; length 0: those */
+	struct ip_prefix range, range6; /* the routes' destinations; length 0: the default route */
 	const char *dns;                /* JSON, "" or NULL */
 };
 
-/* True: this is a GC, a DEL, or an ADD or CHECK, which need the same; and all of that is valid. */
+/* Returns true if the command is known, and all variables that it needs are valid. */
 bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem);
 /* Reads the network's configuration, as far as the verb needs it. On failure ret->version is the
- * version for the error. DEL accepts a text that is beyond our limits: else a tenant's annotation
- * could make a pod that cannot be deleted. */
+ * version for the error. DEL accepts a text that is beyond our limits, because otherwise a tenant's
+ * annotation could make a pod that cannot be deleted. */
 bool cni_config_decode(struct bytes json, enum cni_verb verb, const char *ifname,
 		       struct arena *arena, struct cni_config *ret,
 		       struct cni_problem *ret_problem);
 /* Fills in the addresses and the capabilities of an ADD. Address and MAC come from its
  * configuration, else from CNI_ARGS, else from the pod's annotations. An IPv6 address also names
- * the IPv4 address that it ends in. False: it requests what Weft cannot give, and must not
- * ignore. */
+ * the IPv4 address that it ends in. Returns false if Weft cannot provide the requested address or
+ * MAC. */
 bool cni_read_wishes(const struct cni_config *config, const char *args, struct pod_request *ret,
 		     struct cni_problem *ret_problem);
 /* Six pairs of digits with ':' or '-' between them. */
 bool cni_parse_mac(const char *text, struct mac *ret);
-/* "K8S_POD_NAMESPACE=..;K8S_POD_NAME=.." -> "namespace/name", or what there is of it; cut to fit,
- * unknown keys are ignored, of equal ones the last counts. */
+/* Extracts "namespace/name" from K8S_POD_NAMESPACE and K8S_POD_NAME in CNI_ARGS. Either part may be
+ * missing. The result is truncated to fit. */
 void cni_args_pod(const char *args, char *ret, size_t cap);
 void cni_args_uid(const char *args, char *ret, size_t cap); /* K8S_POD_UID */
-/* JSON in the arena. */
+/* The result is JSON in the arena. */
 const char *cni_result_encode(const struct cni_result *result, struct arena *arena);
 const char *cni_error_encode(const char *version, unsigned code, const char *text,
 			     const char *details, struct arena *arena);
@@ -110,5 +110,5 @@ struct cni_conflist {
 	bool bandwidth, annotations; /* the optional capabilities of Weft's entry */
 };
 
-/* JSON in the arena. */
+/* The result is JSON in the arena. */
 const char *cni_conflist(const struct cni_conflist *list, struct arena *arena);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decodes DNS, bandwidth, port mappings and the lists of CHECK and GC (netconf.h). */
 #include "wire/cni/netconf.h"
 
 #include <stdlib.h>
@@ -14,7 +15,7 @@
 #define ONE_RANGE "a cluster has one range (weftd --range), and several are not supported yet"
 #define NO_ROUTES "remove it; \"defaultRoute\": false leaves out the default route"
 
-/* Aliases are a list, or with podman a map of lists. */
+/* Recurses, because podman sends aliases as a map of lists, which may all be empty. */
 static bool is_empty(const cJSON *value)
 {
 	const cJSON *child;
@@ -101,8 +102,8 @@ static bool copy_list(const cJSON *list, const char *name, cJSON *to, struct cni
 	return true;
 }
 
-/* The configuration's wins, as with the reference plugins. A runtime has other names for two of
- * the lists. */
+/* The network's own "dns" wins over runtimeConfig, as in the reference plugins. runtimeConfig uses
+ * other names for two of the lists. */
 static bool decode_dns(const cJSON *config, char ret[static CNI_DNS_MAX],
 		       struct cni_problem *problem)
 {
@@ -147,7 +148,7 @@ bool cni_take_network(const cJSON *config, struct cni_config *ret, struct cni_pr
 
 /* ---- the capability bandwidth */
 
-/* cJSON reads numbers as doubles. From here on, several integers give the same one. */
+/* cJSON reads numbers as doubles. From 2^53 on, a double cannot hold every integer. */
 #define INEXACT 0x1p53
 
 /* Kubernetes has no bursts, so runtimes send a large number: kubelet 2^31-1, containerd 2^32-1,
@@ -379,7 +380,7 @@ static void decode_previous_ips(const cJSON *ips, int interface, struct cni_prev
 	}
 }
 
-/* It is the result of the whole chain, so it may list other plugins' interfaces. */
+/* prevResult is the result of the whole chain, so it may list other plugins' interfaces. */
 bool cni_take_previous(const cJSON *config, const char *ifname, struct cni_previous *ret,
 		       struct cni_problem *ret_problem)
 {

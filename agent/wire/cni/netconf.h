@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * What an ADD's configuration says of the network: its routes and its DNS, and the keys that Weft
- * cannot honour. Those are refused by name, because their author relies on them. cni.c calls this
- * module.
+ * Decodes the larger parts of a CNI configuration. The first function reads the routes and the DNS
+ * of an ADD. It rejects each unsupported key by name, because its author relies on it. cni.c calls
+ * this module.
  */
 #include "wire/cni/cni.h"
 #include "wire/util/json.h"
@@ -29,10 +29,10 @@ bool cni_ports_decode(const cJSON *config, struct arena *arena, struct pod_caps 
 
 /*
  * The parts of a configuration that only CHECK and GC have. cni.c calls this module. GC deletes
- * what its list does not name, so one odd entry refuses the whole list.
+ * what its list does not name, so one invalid entry makes the whole request fail.
  */
 
-/* False: the configuration's version is older than the verb. */
+/* Returns false if the configuration's version is older than the verb. */
 bool cni_version_allows(const char *version, enum cni_verb verb, struct cni_problem *ret_problem);
 bool cni_take_previous(const cJSON *config, const char *ifname, struct cni_previous *ret,
 		       struct cni_problem *ret_problem);

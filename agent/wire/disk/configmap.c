@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes the ledger for its ConfigMap in Kubernetes (configmap.h). */
 #include "wire/disk/configmap.h"
 
 #include <errno.h>
@@ -11,8 +12,8 @@
 
 enum {
 	FORMAT = 1,
-	/* A piece fits into the window of weft-kube's compression, which then stores the uid of a
-	 * row and of its blocks once. */
+	/* A piece must fit into the window of gzip in weft-kube. A uid that occurs in a peer's row
+	 * and in its blocks is then stored only once. */
 	PIECE_PEERS_MAX = 64,
 };
 
@@ -83,7 +84,7 @@ int shared_head_decode(const char *text, struct ledger_head *ret, struct err *er
 
 /* ---- the value */
 
-/* Cuts off the rows that changed first. */
+/* Removes the next piece from `rest`, beginning with the rows whose last change is oldest. */
 static struct rows cut_piece(struct rows *rest)
 {
 	struct rows piece = { .config = rest->config,

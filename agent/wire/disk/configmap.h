@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The ledger as the shared store holds it (protocol.md 3.2). wire/ctl/ctl calls this.
+ * The ledger as a ConfigMap of Kubernetes holds it (protocol.md 3.2). wire/ctl/ctl calls this.
  *
  *   head    one line of NAME=VALUE words. A later version may append words, or raise `format`.
  *   value   u32 peers | u32 blocks | pieces, each u32 length | Rows of peer.proto

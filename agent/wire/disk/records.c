@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes the records of the logs, and detects damaged files (records.h). */
 #include "wire/disk/records.h"
 
 #include <assert.h>
@@ -10,13 +11,13 @@
 #include "wire/peer/fields.h"
 
 enum {
-	FORMAT = 1,   /* the next one must still read this one (protocol.md 2.9) */
+	FORMAT = 1,   /* a build with the next format must still read this one (protocol.md 2.9) */
 	HEAD_LEN = 5, /* length and type */
 	CRC_LEN = 4,
 	FRAME_LEN = HEAD_LEN + CRC_LEN,
 	ARENA_MAX = 1 << 20,
-	/* Limit of the search for a good record after a bad one, in bytes under a CRC. Garbage that
-	 * needs more is no partial tail. */
+	/* The search for a good record after a bad one checksums at most this many bytes. If it
+	 * would need more, the file counts as damaged, not as an interrupted write. */
 	SEARCH_MAX = 64 << 20,
 };
 
@@ -344,7 +345,7 @@ static void advance(struct wire_records *reader, size_t len)
 	reader->rest.len -= len;
 }
 
-/* False with err, or with nothing left when even the header is partial. */
+/* Returns false if the header is wrong or incomplete. Only a wrong header sets reader->err. */
 static bool read_header(struct wire_records *reader)
 {
 	uint8_t header[WIRE_RECORDS_HEADER_LEN];
@@ -369,7 +370,7 @@ static bool read_header(struct wire_records *reader)
 	return false;
 }
 
-/* The length of the record that these bytes begin with, if it is whole and its CRC good; else 0. */
+/* Returns the length of the first record, or 0 if it is incomplete or its CRC is wrong. */
 static size_t whole_record(struct bytes bytes)
 {
 	struct reader r = reader_of(bytes);

@@ -28,8 +28,8 @@ enum wire_records_result { WIRE_RECORDS_ONE, WIRE_RECORDS_END, WIRE_RECORDS_LOST
 struct wire_records {
 	enum store_file file;
 	struct bytes rest;
-	/* Cut the file to this length before appending: all records before it are good. 0: not even
-	 * the header is complete, write a new one. */
+	/* Cut the file to this length before appending: all records before it are good. If it is 0,
+	 * the header is incomplete and must be written again. */
 	size_t good_len;
 	struct arena arena; /* of the record last returned */
 	struct err err;
@@ -40,5 +40,5 @@ void wire_records_done(struct wire_records *reader);
 
 /* The next record, valid until the next call. LOST: the file cannot be trusted, and neither can the
  * records returned so far; err says where. An empty file is END. Calls after END or LOST return the
- * same. The code EPROTONOSUPPORT means another version's file, which may be whole. */
+ * same. The code EPROTONOSUPPORT means another version's file, which may be undamaged. */
 enum wire_records_result wire_records_next(struct wire_records *reader, struct record *ret);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decodes the API server's answers and encodes the objects that weft-kube writes (api.h). */
 #include "wire/k8s/api.h"
 
 #include <assert.h>
@@ -29,7 +30,7 @@ static int refuse_field(struct err *err, const char *field, const char *expected
 	return err_refuse(err, EBADMSG, "%s: expected %s", field, expected);
 }
 
-/* NULL: it is not there, or cannot be read. */
+/* Returns NULL if the value is missing or invalid. */
 static cJSON *parse(struct bytes value)
 {
 	return value.len > 0 ? json_parse(value, NULL) : NULL;
@@ -40,8 +41,8 @@ static const char *string_of(const cJSON *json)
 	return cJSON_IsString(json) ? json->valuestring : "";
 }
 
-/* 1..max printable characters without a blank: it becomes a key, a part of a URL, a word in a log
- * line. */
+/* Accepts only 1 to max printable characters without a blank, because the value is used as a key,
+ * in URLs and in log lines. */
 static int decode_word(struct bytes value, const char *field, char *ret, size_t max,
 		       struct err *err)
 {
@@ -63,7 +64,7 @@ static int decode_version(struct bytes metadata, char *ret, struct err *err)
 			   ret, KUBE_VERSION_MAX, err);
 }
 
-/* For people to read; what is too long is cut. */
+/* Copies a string for display. A long one is truncated, and a missing one becomes "". */
 static void take_text(struct bytes value, char *ret, size_t max)
 {
 	cJSON *json = parse(value);
@@ -73,7 +74,7 @@ static void take_text(struct bytes value, char *ret, size_t max)
 	cJSON_Delete(json);
 }
 
-/* Parts of 'what' as text, which is an object of an allowed size. */
+/* Checks the size of a JSON object, and finds its fields. `what` names the object in an error. */
 static int cut_object(struct bytes json, const char *what, struct json_field *fields, size_t n,
 		      struct err *err)
 {
@@ -95,7 +96,7 @@ static int expect_kind(struct bytes value, const char *field, enum kube_resource
 						   kube_names[resource].kind, suffix);
 }
 
-/* Empty if there is none. */
+/* Returns the first element of an array, or nothing. */
 static struct bytes first_of(struct bytes array)
 {
 	struct json_cut cut;
@@ -429,7 +430,7 @@ int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *e
 	return 0;
 }
 
-/* ---- what is written */
+/* ---- encoding */
 
 static cJSON *begin_object(const char *api, const char *kind)
 {
@@ -566,7 +567,7 @@ const char *kube_network_gone_encode(const char *version, struct arena *arena)
 #define MIRROR "kubernetes.io/config.mirror"
 
 enum {
-	FRAME_BYTES = 256, /* what we add to the parts */
+	FRAME_BYTES = 256, /* an upper bound for the keys and brackets that we add */
 	/* Beside the selector, a brief form has a name, policy types and two shorter words. */
 	WORD_BYTES = 2 + KUBE_NAME_MAX,
 	SELECTOR_BYTES = KUBE_BRIEF_MAX - FRAME_BYTES - 3 * WORD_BYTES,
@@ -588,7 +589,7 @@ static void put_text(struct writer *w, const char *text)
 	writer_put(w, text, strlen(text));
 }
 
-/* With a comma, unless it is the first of its object or array. */
+/* Writes a comma first, unless the text is the first member or element. */
 static void put_next(struct writer *w, struct bytes text)
 {
 	if (!w->broken && !strchr("{[", w->data[w->len - 1]))
@@ -629,7 +630,7 @@ static void put_container(struct writer *w, struct bytes container)
 			continue;
 		if (n++ == 0) {
 			put_next(w, bytes_of("{"));
-			put_field(w, container, "restartPolicy", WORD_BYTES); /* a sidecar's */
+			put_field(w, container, "restartPolicy", WORD_BYTES); /* marks a sidecar */
 			put_key(w, "ports", "[");
 		}
 		put_next(w, port);
@@ -702,7 +703,7 @@ static void put_address(struct writer *w, struct bytes status)
 	put_text(w, "}");
 }
 
-/* Empty: it does not fit. */
+/* Returns nothing if the object is too large. */
 static struct bytes write_object(enum kube_resource resource, const struct kube_parts *parts,
 				 bool brief, struct arena *arena)
 {

@@ -9,8 +9,8 @@
  * writes. Bounded in bytes and number.
  *
  * Reads only the fields that Weft needs, and skips all others unread. Otherwise anybody who may
- * annotate one Node could blind every node of the cluster, with text that Kubernetes accepts and
- * our parser does not.
+ * annotate one Node could stop the updates on every node of the cluster, with text that Kubernetes
+ * accepts and our parser does not.
  *
  * If a needed field cannot be read, the whole answer is refused. Leaving out just that Node would
  * look as if it had been deleted.
@@ -22,10 +22,10 @@
 
 enum {
 	KUBE_NAME_MAX = 253,   /* a DNS subdomain */
-	KUBE_UID_MAX = 64,     /* 36 of them are used */
+	KUBE_UID_MAX = 64,     /* Kubernetes uses 36 */
 	KUBE_VERSION_MAX = 63, /* a resourceVersion: opaque, 20 digits today */
 	KUBE_NEXT_MAX = 4095,  /* the token of a list's next page */
-	KUBE_TEXT_MAX = 255,   /* a sentence of the API server's */
+	KUBE_TEXT_MAX = 255,   /* an error message of the API server */
 	/* Bytes of an answer, and of a watch's line. etcd takes objects of 1.5 MiB, and a control
 	 * character is one byte there and six here. */
 	KUBE_ANSWER_MAX = 16 << 20,
@@ -47,14 +47,14 @@ struct kube_item {
 	char uid[KUBE_UID_MAX + 1];
 	char version[KUBE_VERSION_MAX + 1];
 	bool ignored; /* a Node that does not run Linux; a pod on the host's network */
-	/* Of all but a Node, in the arena (wire/k8s/api.h). `brief` has at most KUBE_BRIEF_MAX
-	 * bytes: it lacks rules, labels and ports if it must. */
+	/* The trimmed object, in the arena; empty for a Node. `brief` has at most KUBE_BRIEF_MAX
+	 * bytes, and omits rules, labels and ports if they do not fit. */
 	struct bytes json, brief;
-	/* Of a Node. */
+	/* Only a Node has the members below. */
 	uint32_t address;     /* its first InternalIP that is IPv4; 0: none */
 	uint8_t address6[16]; /* the same of IPv6; all zero: none */
 	bool network_up;      /* its condition NetworkUnavailable is False */
-	bool network_ours;    /* ... and Weft's */
+	bool network_ours;    /* Weft has set that condition */
 };
 
 /* One page of a list. */
@@ -67,7 +67,7 @@ struct kube_page {
 
 /* An error of the API server. */
 struct kube_status {
-	unsigned code; /* as in HTTP; 0: it did not say */
+	unsigned code; /* the HTTP status; 0: none was given */
 	char reason[KUBE_TEXT_MAX + 1], message[KUBE_TEXT_MAX + 1]; /* printable */
 	char name[KUBE_TEXT_MAX + 1]; /* of the object that it is about; or empty */
 };
@@ -88,8 +88,8 @@ struct kube_event {
 #define KUBE_LEDGER "weft-ledger" /* the ConfigMap */
 #define KUBE_LEASE  "weft-leader"
 
-/* Either of them, or its metadata. All but `version` is empty if it is missing or damaged: the
- * agent judges the content. */
+/* The ConfigMap or the Lease. A missing or damaged field other than `version` stays empty, because
+ * the agent validates the content. */
 struct kube_stored {
 	char version[KUBE_VERSION_MAX + 1];
 	char head[KUBE_HEAD_MAX + 1];
@@ -97,7 +97,7 @@ struct kube_stored {
 	char holder[KUBE_NAME_MAX + 1];
 };
 
-/* The verdict on a pod's token. All is empty unless it is valid for the audience weft. */
+/* The result of a TokenReview. All is empty unless the token is valid for the audience weft. */
 struct kube_review {
 	char user[KUBE_TEXT_MAX + 1];
 	char node[KUBE_NAME_MAX + 1], node_uid[KUBE_UID_MAX + 1];
@@ -114,7 +114,7 @@ struct kube_secret {
 int kube_page_decode(enum kube_resource resource, struct bytes json, struct arena *arena,
 		     struct kube_page *ret, struct err *err);
 int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err);
-/* One line of a watch, with or without its end. */
+/* One line of a watch, with or without its newline. */
 int kube_event_decode(enum kube_resource resource, struct bytes line, struct arena *arena,
 		      struct kube_event *ret, struct err *err);
 /* The value is in the arena. */
@@ -125,8 +125,9 @@ int kube_review_decode(struct bytes json, struct kube_review *ret, struct err *e
 int kube_secret_decode(struct bytes json, struct kube_secret *ret, struct err *err);
 int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *err);
 
-/* Stands for the policies that were left out of the namespace of `name`, which is NAMESPACE/NAME.
- * It isolates all pods there, so nothing is more open than the real policies would leave it. */
+/* Builds a policy that replaces those that did not fit into the cache, in the namespace of `name`,
+ * which is NAMESPACE/NAME. It isolates all pods there, so nothing is more open than the real
+ * policies would leave it. */
 #define KUBE_CLOSING "too-many-policies.weft"
 void kube_closing_policy(const char *name, struct arena *arena, struct kube_item *ret);
 
@@ -154,8 +155,8 @@ const char *kube_network_gone_encode(const char *version, struct arena *arena);
 
 /*
  * Cuts a namespace, a policy or a pod down to what network policy needs (policy.md 4), for
- * wire/k8s/api. The parts are copied unread: only the agent judges them (wire/k8s/objects.h). An
- * object that does not fit is marked as shortened, and the agent closes it.
+ * wire/k8s/api. The parts are copied unread: only the agent validates them (wire/k8s/objects.h). An
+ * object that does not fit is marked as shortened, and the agent lets it allow no traffic.
  */
 
 /* These fields of an object, each empty if it is missing. */

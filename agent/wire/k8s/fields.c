@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Validates single fields of a Kubernetes object, and names their path in errors (fields.h). */
 #include "wire/k8s/fields.h"
 
 #include <stdarg.h>
@@ -25,7 +26,7 @@ void field_next(struct field *item)
 	item->index++;
 }
 
-/* A stranger's text, fit for one line of a log. */
+/* Shortens untrusted text and replaces unprintable bytes, so that it is safe in a log line. */
 static const char *printable(struct arena *arena, const char *text)
 {
 	char *copy = arena_printf(arena, "%.*s%s", QUOTED_MAX, text,
@@ -84,7 +85,7 @@ bool field_expected(const struct field *field, const char *what)
 			    describe(field->json, field->reading->arena));
 }
 
-/* The index of the final NULL if it is none of them. */
+/* Returns the index of the text among the words, or that of the final NULL. */
 static size_t find_word(const char *const *words, const char *text)
 {
 	size_t i = 0;
@@ -148,7 +149,7 @@ static bool is_label_key(const char *text)
 	       is_word(name, strlen(name), LABEL_PART_MAX, TEXT_ALNUM "-_.");
 }
 
-/* As k8s.io/apimachinery/pkg/util/validation has them, but for some rules on dots and dashes. */
+/* Follows k8s.io/apimachinery/pkg/util/validation, except for some rules on dots and dashes. */
 static bool has_syntax(const char *text, enum field_syntax syntax)
 {
 	size_t len = strlen(text);

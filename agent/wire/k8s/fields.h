@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Reads the fields of a Kubernetes object for wire/k8s/objects. A field knows its way from the
- * root, so a complaint names its place: "spec.ingress[0].ports[1].port: expected ...". Each reader
- * returns false after a complaint. Only the first complaint is kept; the caller decides what it
- * closes.
+ * Reads the fields of a Kubernetes object for objects.c. A field points to its parent, so an error
+ * can name the whole path: "spec.ingress[0].ports[1].port: expected ...". Each function returns
+ * false after an error, and only the first error is kept. The caller decides which part of a policy
+ * then allows nothing.
  */
 #include "core/api/k8s_objects.h"
 #include "wire/util/json.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decodes a NetworkPolicy, a Namespace or a Pod from JSON (objects.h). */
 #include "wire/k8s/objects.h"
 
 #include <errno.h>
@@ -158,8 +159,9 @@ static bool read_port(const struct field *field, struct policy_port *ret)
 	return ret->first <= ret->last || field_refuse(&end, "is lower than 'port'");
 }
 
-/* An empty list of peers or ports means all. So a bad peer stays as nobody, and a rule that has
- * lost all its ports fails. */
+/* An empty list of peers or ports matches everything, so dropping invalid entries could open the
+ * pod. An invalid peer therefore becomes PEER_NOBODY, and a rule whose ports are all invalid
+ * fails. */
 static bool read_rule(const struct field *field, const char *peers_name, struct policy_rule *ret)
 {
 	struct field peer_list = field_member(field, peers_name);
@@ -181,7 +183,7 @@ static bool read_rule(const struct field *field, const char *peers_name, struct 
 	return ret->n_ports > 0 || n_ports == 0;
 }
 
-/* A bad rule keeps its place, because people are told the numbers of rules. */
+/* An invalid rule stays as one that matches nothing, because messages name rules by their index. */
 static void read_side(const struct field *list, const char *peers_name, struct policy_side *ret)
 {
 	static const struct policy_peer nobody = { .type = PEER_NOBODY };
@@ -217,7 +219,7 @@ static bool read_types(const struct field *spec, struct policy_side sides[static
 	return true;
 }
 
-/* This always gives a policy: the smallest part with a complaint allows nothing (policy.md 1). */
+/* This never fails. The smallest part that contains an error allows nothing (policy.md 1). */
 static void object_policy_read(const struct field *spec, struct policy *ret)
 {
 	struct field subject = field_member(spec, "podSelector");
@@ -337,7 +339,7 @@ static bool read_names(const struct field *metadata, struct object *ret)
 	       (!ns.json || field_text(&ns, SYNTAX_NAMESPACE, &ret->ns));
 }
 
-/* The API server sets the label with the name, whatever was written there. */
+/* Like the API server, this always sets NAME_LABEL to the namespace's name. Labels stay sorted. */
 static void read_namespace(const struct field *root, const struct field *metadata,
 			   struct object *ret)
 {
@@ -360,7 +362,7 @@ static void read_namespace(const struct field *root, const struct field *metadat
 	ret->labels = (struct labels){ n, labels };
 }
 
-/* No kind of IDENTITY_BYTES_MAX has more. */
+/* More ports cannot fit into a packed identity. */
 enum { NAMED_PORTS_MAX = IDENTITY_BYTES_MAX / 4 };
 
 struct named_ports {
@@ -448,7 +450,7 @@ static void read_pod(const struct field *root, const struct field *metadata, str
 	ret->pod.kind = arena_memdup(arena, &kind, sizeof(kind));
 }
 
-/* False: not even its type and name are known. */
+/* Returns false only if the object's type or name cannot be read. */
 static bool read_object(const struct field *root, struct object *ret)
 {
 	struct field metadata = field_member(root, "metadata"), spec = field_member(root, "spec");

@@ -10,9 +10,9 @@
 #include "core/api/k8s_objects.h"
 
 /* The result lies in the arena, which must have no limit; only `source` may point into `json`.
- * Strict, for what a person wrote: a pod, an unknown field or a bad value is refused with its
- * place. Otherwise only a text without kind or name is refused. Of any other object, a part that is
- * not understood allows nothing, and `trouble` names the first such part. An object above
- * OBJECT_BYTES_MAX gets a short `source` that means the same. */
+ * `strict` is for files that people write: it rejects a pod, an unknown field or a bad value, and
+ * names the path. Otherwise only a text without kind or name is refused. Of any other object, a
+ * part that is not understood allows nothing, and `trouble` names the first such part. An object
+ * above OBJECT_BYTES_MAX gets a short `source` that means the same. */
 bool objects_decode(struct bytes json, bool strict, struct arena *arena, struct object *ret,
 		    struct err *err);

@@ -163,7 +163,7 @@ size_t wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_PART_M
 	return w.len;
 }
 
-/* A rule of a later version counts as the strictest. */
+/* An unknown encryption rule of a later version counts as the strictest. */
 struct member_wg wg_part_decode(struct bytes bytes)
 {
 	struct reader r = reader_of(bytes);
@@ -297,8 +297,8 @@ static const struct pb_field member_fields[] = {
 	{ POINTER(MEMBER, suspicion, suspicion), PB_MESSAGE, .table = &suspicion_table },
 };
 
-/* A relay of another version may have found a bad body good, so its connection stays. The core
- * ignores the record, because no session has epoch 0. */
+/* An invalid body does not close the connection, because the peer only relays it, and its version
+ * may accept it. The body is zeroed, and the core ignores a record with epoch 0. */
 static bool decode_member(struct pb_decoder *d, const void *pb, void *ours)
 {
 	struct member_update *ret = ours;

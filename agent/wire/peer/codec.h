@@ -19,12 +19,14 @@
 #include "core/api/message.h"
 #include "core/api/query_result.h"
 
-/* A type that this agent understands. */
+/* Returns true if this agent understands the type. */
 bool peer_knows(uint8_t type);
-/* True: send it with the critical flag, because a peer that does not understand it must hang up. */
+/* Returns true if the type is sent with the critical flag, which makes a peer hang up if it does
+ * not understand the type. */
 bool peer_is_critical(enum message_type type);
 
-/* `type` is known. False with err when the body breaks a rule. *ret borrows from the arena. */
+/* `type` must be known. Returns false and sets err for an invalid body. *ret points into the
+ * arena. */
 bool peer_decode(enum message_type type, struct bytes body, struct arena *arena,
 		 struct message *ret, struct err *err);
 /* The packed body in the arena. */
@@ -35,7 +37,8 @@ struct bytes peer_encode(const struct message *message, struct arena *arena);
 extern const struct member_codec member_codec;
 extern const struct query_codec query_codec;
 
-/* ledger.c. The files on disk use the rows too; at most FEED_PEERS_MAX and FEED_BLOCKS_MAX. */
+/* These are in ledger.c. wire/disk uses rows_table too. One message holds at most FEED_PEERS_MAX
+ * peers and FEED_BLOCKS_MAX blocks. */
 extern const struct pb_table rows_table, feed_table, command_table, reply_table;
 
 /* One field of struct facts. It has the same name in MemberBody and in weftctl's JSON. */

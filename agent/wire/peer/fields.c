@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Interprets the tables of codec.c and ledger.c, in both directions (fields.h). */
 #include "wire/peer/fields.h"
 
 #include <assert.h>
@@ -10,7 +11,7 @@
 #include "base/text.h"
 #include "core/api/query_result.h"
 
-/* Fields that this agent does not use yet are bounded all the same. */
+/* The maximum count of each repeated field, including fields that this agent does not use yet. */
 static const struct unpack_count counts[] = {
 	{ &weft__peer__member_body__descriptor, 20, KEY_IDS_MAX },
 	{ &weft__peer__member_body__descriptor, 31, PATH_FAULTS_MAX },
@@ -297,7 +298,7 @@ static Weft__Peer__Endpoint *encode_endpoint(const struct endpoint *endpoint, st
 	return endpoint->ip_len ? arena_memdup(arena, &to, sizeof(to)) : NULL;
 }
 
-/* False: the value is left out. */
+/* Returns false if the value is left out. */
 static bool encode_value(const struct pb_field *field, const void *from, void *to,
 			 struct arena *arena)
 {

@@ -62,7 +62,7 @@ struct pb_table {
 	const ProtobufCMessageDescriptor *descriptor;
 	const struct pb_field *fields;
 	size_t n_fields;
-	/* These two run after the rows, for all that a row cannot say. */
+	/* These two run after the rows, for fields and checks that a row cannot describe. */
 	bool (*decode)(struct pb_decoder *d, const void *pb, void *ours);
 	void (*encode)(const void *ours, void *pb, struct arena *arena);
 	/* Inside another message, an empty one is not sent, and an unknown one is not read. */
@@ -103,7 +103,8 @@ struct bytes pb_encode(const struct pb_table *table, const void *ours, struct ar
 
 /* ---- for the functions of a table */
 
-/* The same two without unpacking and packing. The generated struct borrows from ours. */
+/* Like pb_decode() and pb_encode(), but for a generated struct in place of bytes. The result of
+ * pb_build() points into `ours`. */
 bool pb_read(struct pb_decoder *d, const struct pb_table *table, const void *pb, void *ret);
 void *pb_build(const struct pb_table *table, const void *ours, struct arena *arena);
 /* Sets the error, and returns false. */

@@ -15,7 +15,7 @@ enum {
 	LENGTH_LEN = 4,
 	FRAME_HEAD_LEN = 2, /* type and flags */
 	FLAG_CRITICAL = 1,
-	IN_KEPT = 8192, /* memory worth keeping from one frame to the next */
+	IN_KEPT = 8192, /* a larger input buffer is freed after its frame */
 };
 
 static_assert((int)NOISE_OVERHEAD_MAX <= (int)WIRE_PREAMBLE_LEN, "`out` holds one step");
@@ -75,7 +75,8 @@ static bool frame_len_is_good(const struct wire_conn *conn)
 	       frame_len(conn) <= frame_len_max(conn);
 }
 
-/* Up to which length `in` may fill: a step of the handshake, or a frame as far as it is known. */
+/* Returns how many bytes `in` needs for the next step: a message of the handshake, the length of a
+ * frame, or the whole frame. */
 static size_t in_wanted(const struct wire_conn *conn)
 {
 	if (conn->state == WIRE_HANDSHAKE)
@@ -97,7 +98,7 @@ size_t wire_conn_feed(struct wire_conn *conn, struct bytes bytes)
 
 		if (n == 0)
 			break;
-		/* Memory follows what has arrived, never what a length promises. */
+		/* Allocate only for bytes that have arrived, so a false length costs no memory. */
 		VEC_RESERVE(conn->in, conn->in_cap, conn->in_len + n);
 		memcpy(conn->in + conn->in_len, bytes.data + taken, n);
 		conn->in_len += n;
@@ -251,7 +252,7 @@ enum wire_conn_result wire_conn_next(struct wire_conn *conn, struct message *ret
 
 /* ---- bytes out */
 
-/* `w` holds the frame's length. */
+/* `w` already holds the frame's length, which is authenticated as associated data. */
 static void seal_frame(struct wire_conn *conn, struct bytes frame, struct writer *w)
 {
 	uint8_t *sealed = writer_reserve(w, frame.len + WIRE_SEAL_LEN);

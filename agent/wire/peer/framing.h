@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * One connection between two agents as bytes: the handshake, then frames, sealed unless both sides
- * chose `none`. Pure: bytes go in, messages and bytes to send come out. The agent feeds it from a
- * socket, the simulator from its network, the fuzzers from random data.
+ * One connection between two agents as bytes: the handshake, then frames, which are encrypted
+ * unless both sides chose `none`. This module does no I/O: bytes go in, messages and bytes to send
+ * come out. The agent feeds it from a socket, the simulator from its network, the fuzzers from
+ * random data.
  *
  * Life: wire_conn_init -> (feed, next)* -> wire_conn_done. After an error every further next()
  * returns it again.
@@ -17,19 +18,20 @@
 
 enum {
 	WIRE_FRAME_MAX = 65536,
-	WIRE_GREETING_MAX = 4096, /* of a frame until HELLO: one address may fill the backlog */
+	/* The limit before HELLO is low, because one host may open many connections. */
+	WIRE_GREETING_MAX = 4096,
 	WIRE_SEAL_LEN = crypto_secretstream_xchacha20poly1305_ABYTES,
 	WIRE_ENCODED_MAX = 4 + WIRE_FRAME_MAX + WIRE_SEAL_LEN,
 	WIRE_FRAME_ARENA_MAX = 1 << 20, /* a frame's decoded form never takes more */
-	/* At most 64 MiB, and with a PING every 3 s less than an hour. */
+	/* A key then encrypts at most 64 MiB. With a PING every 3 s, it lasts less than an hour. */
 	WIRE_REKEY_FRAMES = 1024,
 };
 
 enum wire_conn_result {
-	WIRE_CONN_MORE,    /* feed me */
+	WIRE_CONN_MORE,    /* more input is needed */
 	WIRE_CONN_SECURED, /* once: the handshake is done; messages may be sent */
 	WIRE_CONN_MESSAGE,
-	WIRE_CONN_BROKEN, /* the other side broke a rule: fault and err say which; hang up */
+	WIRE_CONN_BROKEN, /* a protocol error, described by `fault` and `err`; hang up */
 };
 
 struct wire_conn {
@@ -38,11 +40,11 @@ struct wire_conn {
 	uint8_t out[WIRE_PREAMBLE_LEN]; /* of the handshake, to be sent */
 	size_t out_len;
 	uint64_t key_id;   /* from SECURED on */
-	struct uid proven; /* the other side's, if there is a key */
-	bool greeted;      /* its HELLO has come */
+	struct uid proven; /* the peer's authenticated uid; not set without a key */
+	bool greeted;      /* the peer's HELLO has arrived */
 	crypto_secretstream_xchacha20poly1305_state send, receive;
 	uint32_t n_sent;
-	uint8_t *in; /* owned: a frame on its way at most; grows as its bytes arrive */
+	uint8_t *in; /* owned; holds at most one frame, and grows as its bytes arrive */
 	size_t in_len, in_cap;
 	struct arena arena; /* of the message last returned */
 	enum conn_fault fault;
@@ -52,11 +54,12 @@ struct wire_conn {
 void wire_conn_init(struct wire_conn *conn, const struct handshake_settings *settings);
 void wire_conn_done(struct wire_conn *conn);
 
-/* Bytes of the handshake, often none. The caller must fetch and send them as soon as TCP is there,
- * and after each next() before it acts on the result. Valid until the next call of next(). */
+/* Bytes of the handshake, often none. The caller must fetch and send them as soon as TCP is
+ * connected, and after each next() before it acts on the result. Valid until the next call of
+ * next(). */
 struct bytes wire_conn_output(struct wire_conn *conn);
 
-/* What was wrong with the connection, if it ends now. */
+/* Returns the fault to report if the connection closes now. */
 enum conn_fault wire_conn_fault(const struct wire_conn *conn);
 
 /* Takes as many of these bytes as fit, at most one frame, and returns how many. Call next() until
@@ -70,8 +73,8 @@ void wire_conn_drop_input(struct wire_conn *conn);
  * clause for a log line. */
 enum wire_conn_result wire_conn_next(struct wire_conn *conn, struct message *ret);
 
-/* Encode one message as one frame into buf (WIRE_ENCODED_MAX bytes are always enough). Returns
- * its length. The core keeps messages below the frame limit; a larger one is a broken program
- * (assert). */
+/* Encode one message as one frame into buf (WIRE_ENCODED_MAX bytes are always enough). Returns its
+ * length. The core keeps messages below the frame limit; a larger one is a bug, and fails an
+ * assertion. */
 size_t wire_conn_encode(struct wire_conn *conn, const struct message *message, uint8_t *buf,
 			size_t cap);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The preamble, numbers big-endian:
+/* Runs the handshake of a connection (handshake.h). Each side first sends this preamble, with
+ * big-endian numbers:
  *
  *	magic 8 | lowest version 4 | highest version 4 | 4 x (key id 8 | cluster tag 8) | random 16
  *
@@ -66,7 +67,8 @@ static int check_protocol(struct reader *r, struct err *err)
 		lowest, highest, WIRE_PROTOCOL_MIN, WIRE_PROTOCOL_MAX);
 }
 
-/* Both sides choose alike. They go without a key only if they share none. */
+/* Both sides pick the dialler's first key that the listener has too. They use `none` only if they
+ * share no real key, and both allow it. */
 static bool choose_key(const struct key_ids *dialler, const struct key_ids *listener, uint64_t *ret)
 {
 	for (size_t i = 0; i < dialler->n; i++) {

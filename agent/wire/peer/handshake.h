@@ -14,7 +14,7 @@ enum { WIRE_PREAMBLE_LEN = 96, WIRE_PROTOCOL_MIN = 2, WIRE_PROTOCOL_MAX = 2 };
 /* Borrowed for the call. */
 struct handshake_settings {
 	bool dialled;
-	const struct keyring *keyring; /* has a key */
+	const struct keyring *keyring; /* must not be empty */
 	const struct identity *identity;
 	struct {
 		uint8_t preamble[16], ephemeral[NOISE_KEY_LEN];
@@ -23,8 +23,8 @@ struct handshake_settings {
 
 struct handshake {
 	bool dialled;
-	bool agreed;  /* on key_id */
-	bool trusted; /* the other side has shown that key */
+	bool agreed;  /* both sides have chosen key_id */
+	bool trusted; /* the peer has proved that it has that key */
 	bool done;
 	uint64_t key_id;
 	struct keyring keyring; /* a copy: the secret may change meanwhile */
@@ -38,6 +38,7 @@ void handshake_begin(struct handshake *handshake, const struct handshake_setting
 		     struct writer *to);
 /* The length of what the other side must send next. */
 size_t handshake_wanted(const struct handshake *handshake);
-/* Checks what has arrived of it. If that is all, takes the step and writes our answer. */
+/* Checks the bytes that have arrived so far. Once handshake_wanted() bytes are there, this advances
+ * the handshake and writes our answer. */
 enum conn_fault handshake_read(struct handshake *handshake, struct bytes arrived, struct writer *to,
 			       struct err *err);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Derives the keys and ids of an agent, and encodes its identity file (identity.h). */
 #include "wire/peer/identity.h"
 
 #include <assert.h>
@@ -13,8 +14,8 @@ enum { FORMAT = 1, FILE_LEN = 8 + 32 + 32 + 24 + 8 + 4 };
 
 static const uint8_t magic[7] = { 'w', 'e', 'f', 't', '-', 'i', 'd' };
 
-/* BLAKE2b over a label and parts, each with its length in front: no two inputs run into each other,
- * and hashes of one purpose never stand for another. */
+/* Hashes a label and n parts with BLAKE2b. Each is preceded by its length, so different lists never
+ * give the same input. The label separates hashes with different purposes. */
 static void hash_parts(uint8_t *ret, size_t len, const char *label, size_t n,
 		       const struct bytes *parts)
 {

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the secret file, and derives each key and its public id (keyring.h). */
 #include "wire/peer/keyring.h"
 
 #include <errno.h>
 #include <sodium.h>
 
 enum {
-	RANDOM_LEN = 32, /* exactly: two keys without a line end between them are no third */
+	/* The length is exact, so two keys on one line are an error and not a new key. */
+	RANDOM_LEN = 32,
 	PASSWORD_MIN = 12,
 	ARGON_PASSES = 2,
 	ARGON_BYTES = 64 << 20,
@@ -81,7 +83,7 @@ static int add_key(struct keyring *ring, struct bytes line, const char *cluster_
 		id += id == KEY_ID_NONE;
 	}
 	key->cluster_tag = hash_under_key(key, cluster_name);
-	/* A script that appends a key may run twice. */
+	/* Ignore a duplicate, because a script that appends a key may run twice. */
 	if (!key_ids_have(&ring->ids, id))
 		ring->ids.id[ring->ids.n++] = id;
 	return 0;

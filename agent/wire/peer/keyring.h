@@ -18,7 +18,7 @@ struct keyring {
 	struct key_ids ids;
 	struct keyring_key {
 		uint8_t psk[32];
-		uint64_t cluster_tag; /* equal where key and cluster name are */
+		uint64_t cluster_tag; /* a keyed hash of the cluster's name */
 	} keys[KEY_IDS_MAX];          /* in the order of the ids */
 };
 

@@ -110,7 +110,7 @@ static bool decode_command(struct pb_decoder *d, const void *pb, void *ours)
 	case WEFT__PEER__COMMAND__OP_LEAVE:
 		ret->op = from->leave ? COMMAND_LEAVE : COMMAND_UNKNOWN;
 		return true;
-	default: /* generated enum: operations that are not ours yet, and none */
+	default: /* no operation, or one that this agent does not implement */
 		ret->op = COMMAND_UNKNOWN;
 		return true;
 	}
@@ -357,13 +357,14 @@ static bool decode_rows(struct pb_decoder *d, const void *pb, void *ours)
 	return true;
 }
 
-struct owners { /* who is named so far, found by hash: uids are hashes themselves */
+struct owners { /* A hash table of the owners so far. A uid is a hash already. */
 	uint32_t slots[2 * FEED_BLOCKS_MAX]; /* 0: free, else the reference */
 	size_t n;
 	ProtobufCBinaryData *list;
 };
 
-/* The reference of this owner: its place in the list, counted from 1; 0 for nobody. */
+/* Returns the owner's position in the list, counted from 1, and adds it if needed. 0 is no
+ * owner. */
 static uint32_t owner_ref(struct owners *owners, const struct uid *uid)
 {
 	size_t n_slots = sizeof(owners->slots) / sizeof(owners->slots[0]), at;
@@ -412,7 +413,7 @@ static Weft__Peer__BlockRows *encode_block_rows(const struct rows *rows, struct 
 	return to;
 }
 
-/* ---- together */
+/* ---- sets of rows */
 
 #define ROWS Weft__Peer__Rows, struct rows
 static const struct pb_field rows_fields[] = {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Section numbers are those of the Noise specification. */
+/* The Noise handshake (noise.h). Section numbers are those of the Noise specification. */
 #include "wire/peer/noise.h"
 
 #include <sodium.h>

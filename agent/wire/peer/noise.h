@@ -36,9 +36,9 @@ void noise_init(struct noise *noise, bool initiator, const struct noise_keys *ow
 		struct bytes prologue);
 /* The length of the next message without its payload. */
 size_t noise_overhead(const struct noise *noise);
-/* `to` must have room. False: the other side's key is a point of low order. */
+/* `to` must be large enough. Returns false if the peer's key is a point of low order. */
 bool noise_write(struct noise *noise, struct bytes payload, struct writer *to);
-/* False: the message is not authentic, or its payload does not fit. */
+/* Returns false if the message is not authentic, or its payload does not fit. */
 bool noise_read(struct noise *noise, struct bytes message, struct writer *payload);
 /* After the last message: one key for each direction. */
 void noise_split(const struct noise *noise, uint8_t ret_send[static NOISE_KEY_LEN],

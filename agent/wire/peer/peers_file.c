@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and writes a list of peers' addresses (peers_file.h). */
 #include "wire/peer/peers_file.h"
 
 #include <errno.h>

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the head of an HTTP request, and writes plain-text responses (http.h). */
 #include "wire/util/http.h"
 
 #include <assert.h>
 #include <strings.h>
 
-/* The first line without its end; empty if it has a character that no request line may have. */
+/* The first line without CRLF; empty if it has a character that no request line may have. */
 static struct bytes first_line(struct bytes head)
 {
 	const uint8_t *end = memmem(head.data, head.len, "\r\n", 2);

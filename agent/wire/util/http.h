@@ -18,13 +18,15 @@ enum http_asked {
 	HTTP_GARBAGE, /* 400 */
 };
 
-/* A request's head, up to and with the empty line. `ret_body`: HEAD wants none. */
+/* `head` includes the empty line. *ret_body becomes false for HEAD, whose response has no body. */
 enum http_asked http_decode(struct bytes head, bool *ret_body);
-/* These two point into a head that http_decode() did not call garbage. The target is the path with
- * its query. A header's value has no blanks around it, and is empty if there is no such header. */
+/* These two point into a head that http_decode() did not reject as HTTP_GARBAGE. The target is the
+ * path with its query. A header's value has no blanks around it, and is empty if there is no such
+ * header. */
 struct bytes http_target(struct bytes head);
 struct bytes http_header(struct bytes head, const char *name);
 /* The whole answer, in the arena. `text` is the body, without its last newline; this module has its
- * own text for a request that it refuses. `good`: 200, else 503. */
+ * own text for a request that it refuses. The status is 200 if `good` is true, and 503
+ * otherwise. */
 struct bytes http_encode(enum http_asked asked, bool good, const char *text, bool body,
 			 struct arena *arena);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Validates JSON before cJSON parses it, and splits large texts without parsing them (json.h). */
 #include "wire/util/json.h"
 
 #include <ctype.h>
@@ -11,7 +12,7 @@ static void skip_bytes(struct bytes *text, size_t len)
 	text->len -= len;
 }
 
-/* -1 at the end. */
+/* Returns the next byte, or -1 at the end. */
 static int peek(const struct bytes *text)
 {
 	return text->len > 0 ? *text->data : -1;
@@ -46,7 +47,7 @@ static bool refuse_json(struct check *c, const char *what)
 	return false;
 }
 
-/* It may well be JSON. */
+/* E2BIG tells the caller that the text may be valid JSON, but exceeds our limits. */
 static bool refuse_beyond_limits(struct check *c, const char *what)
 {
 	err_refuse(c->err, E2BIG, "%s at byte %zu", what, c->len - c->rest.len);
@@ -169,12 +170,12 @@ static bool check_some_value(struct check *c, unsigned depth)
 		return check_word(c, "false");
 	case 'n':
 		return check_word(c, "null");
-	default: /* a byte, no enum */
+	default:
 		return check_number(c);
 	}
 }
 
-/* Blanks around it included. `depth` objects and arrays are open. */
+/* Checks one value and the blanks around it. `depth` counts the enclosing objects and arrays. */
 static bool check_value(struct check *c, unsigned depth)
 {
 	if (depth > JSON_DEPTH_MAX)
@@ -265,7 +266,7 @@ const char *json_print(cJSON *json, struct arena *arena)
 
 /* ---- splitting a large text */
 
-/* The length of the string that begins here, with its quotes; 0: it has no end. */
+/* Returns the length of the string that begins here, with its quotes, or 0 if it is not closed. */
 static size_t string_len(struct bytes text)
 {
 	for (size_t i = 1; i < text.len; i++) {
@@ -277,8 +278,8 @@ static size_t string_len(struct bytes text)
 	return 0;
 }
 
-/* The length of what begins with a bracket, to the bracket that ends it. Which kind a bracket is
- * does not matter here: the parser will look. */
+/* Returns the length of the string, object or array that begins here, or 0 if it is not closed.
+ * Brackets are only counted; json_parse() later checks that they match. */
 static size_t nested_len(struct bytes text)
 {
 	size_t depth = 0, len = 0;
@@ -318,7 +319,7 @@ bool json_cut_begin(struct json_cut *cut, struct bytes text, char open)
 	return accept_byte(&cut->rest, open);
 }
 
-/* Is there another part, and does the text stand at its beginning? */
+/* Advances to the next member or element. Returns false if there is none. */
 static bool go_on(struct json_cut *cut)
 {
 	bool first = cut->first;

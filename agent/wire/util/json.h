@@ -13,12 +13,12 @@
 
 enum { JSON_DEPTH_MAX = 64, JSON_VALUES_MAX = 32768 };
 
-/* The tree, for cJSON_Delete. NULL: err says where the text stops being JSON, or which limit it
- * exceeds (E2BIG). */
+/* The caller frees the result with cJSON_Delete. After NULL, err says where the text is invalid, or
+ * which limit it exceeds (E2BIG). */
 cJSON *json_parse(struct bytes text, struct err *err);
 
-/* The member of this name, of several the last as everywhere in Go; NULL when there is none or it
- * is null. `object` may be NULL or no object. */
+/* Returns the member, or NULL if it is missing or null. Among duplicates the last one wins, as in
+ * Go. `object` may be NULL, or of another type. */
 const cJSON *json_member(const cJSON *object, const char *name);
 /* The same without regard to case, as Go does: its programs write one name in several ways. */
 const cJSON *json_member_in_any_case(const cJSON *object, const char *name);
@@ -33,9 +33,9 @@ const char *json_print(cJSON *json, struct arena *arena);
 
 /*
  * Cuts a large JSON text into the parts of its outermost object or array. The caller parses each
- * part on its own (wire/util/json.h) or skips it, so a list of 16 MiB never becomes one tree, which
- * would take ten times as much memory. This module only counts brackets; the parser checks what is
- * inside. It uses no recursion and allocates nothing.
+ * part with json_parse() or skips it, so a list of 16 MiB never becomes one tree, which would take
+ * ten times as much memory. This module only counts brackets; the parser checks what is inside. It
+ * uses no recursion and allocates nothing.
  */
 
 struct json_cut {
@@ -45,7 +45,7 @@ struct json_cut {
 	bool whole; /* the end was reached, and only blanks follow it */
 };
 
-/* False: the text does not begin with `open`, '{' or '['. */
+/* Returns false if the text does not begin with `open`, '{' or '['. */
 bool json_cut_begin(struct json_cut *cut, struct bytes text, char open);
 /* The next part, borrowed from the text, without blanks around it. False at the end, or where the
  * text stops being JSON; `whole` says which. A key is the text between its quotes, with escapes. */
@@ -57,8 +57,8 @@ struct json_field {
 	struct bytes value; /* still as text; empty: it is not there */
 };
 
-/* Fills the values of an object's fields; of several of a name the last counts, as everywhere in
- * Go. False, with all of them empty: it is no whole object. */
+/* Finds the named fields of an object. Among duplicates the last one wins, as in Go. If the text is
+ * not a complete object, this returns false and leaves all values empty. */
 bool json_cut_fields(struct bytes object, struct json_field *fields, size_t n);
 /* The value of one field; empty if there is none, or no whole object. */
 struct bytes json_cut_field(struct bytes object, const char *name);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks untrusted protobuf against limits before protobuf-c unpacks it (protobuf.h). */
 #include "base/text.h"
 #include "wire/util/protobuf.h"
 
@@ -168,7 +169,7 @@ static bool scan_delimited(struct scan *scan, const ProtobufCFieldDescriptor *fi
 	return true;
 }
 
-/* Empty content when the length leads beyond the end: then r is broken. */
+/* If the length exceeds the input, this returns nothing and the reader is broken. */
 static struct bytes read_delimited(struct reader *r)
 {
 	uint64_t len;
@@ -278,7 +279,7 @@ static bool is_zero(const uint8_t *data, size_t len)
 	return true;
 }
 
-/* ---- from the other side */
+/* ---- decoding */
 
 bool take_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
 	       struct err *err)
@@ -305,7 +306,7 @@ bool take_text(const char *from, const char *field, char *ret, size_t max, struc
 	return true;
 }
 
-/* ---- to the other side */
+/* ---- encoding */
 
 ProtobufCBinaryData give_bytes(const void *data, size_t len)
 {

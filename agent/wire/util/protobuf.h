@@ -6,8 +6,8 @@
  *
  * Untrusted protobuf -> generated struct. Before protobuf-c sees a byte, this module checks all
  * tags and lengths against limits: how often a field repeats, how deep messages nest, how long a
- * string is and which characters it has. So the limits bound the allocated memory, not the sender.
- * Every decoder in wire/ begins here; nothing else may call protobuf_c_message_unpack.
+ * string is and which characters it has. So the sender cannot make us allocate more than the limits
+ * allow. Every decoder in wire/ begins here; nothing else may call protobuf_c_message_unpack.
  */
 #include <protobuf-c/protobuf-c.h>
 
@@ -40,12 +40,12 @@ void *unpack(const ProtobufCMessageDescriptor *message, const struct unpack_limi
 	     struct bytes body, struct arena *arena, struct err *err);
 
 /*
- * Single protobuf fields <-> the core's types, shared by the codecs. take_ reads a field from
- * the other side; false: it is out of bounds, and err names it. give_ borrows: its result lives as
- * long as its argument.
+ * The codecs share these functions for single fields. A decoder returns false if the field is out
+ * of bounds, and err names it. An encoder without an arena does not copy, so its result is valid
+ * only as long as its argument.
  */
 
-/* For each number that core and protocol share. */
+/* Asserts that an enum of the core has the same value as its counterpart in the protocol. */
 #define SAME_NUMBER(ours, theirs) \
 	_Static_assert((int)(ours) == (int)(theirs), "numbers are the protocol")
 
@@ -54,20 +54,21 @@ static inline struct bytes pb_bytes_of(const ProtobufCBinaryData *from)
 	return (struct bytes){ from->data, from->len };
 }
 
-/* 1..NAME_LEN_MAX printable characters, no blank: it is a key and stands in logs. */
+/* Accepts 1 to NAME_LEN_MAX printable characters without a blank, which are safe as a key and in
+ * logs. */
 bool take_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
 	       struct err *err);
 /* At most max characters for people to read; what is not plain ASCII becomes '?'. */
 bool take_text(const char *from, const char *field, char *ret, size_t max, struct err *err);
 
 ProtobufCBinaryData give_bytes(const void *data, size_t len);
-/* Nothing when all is zero. */
+/* Returns an empty field if all bytes are zero. */
 ProtobufCBinaryData encode_bytes_or_none(const void *data, size_t len);
-/* Generated structs have no const; packing does not write. */
+/* Casts const away for a generated struct. This is safe, because packing only reads. */
 char *give_string(const char *text);
 /* A sentence, cut to the length that a frame may carry; '?' replaces all but plain ASCII. */
 char *encode_text(const char *text, struct arena *arena);
-/* Arena memory whose size the caller has bounded: never NULL. */
+/* Allocates from the arena, and asserts success. The caller must have bounded the size. */
 void *encode_room(struct arena *arena, size_t count, size_t size);
 
 enum { WIRE_STRING_MAX = 253 };

@@ -15,7 +15,7 @@
 
 #include "weft/paths.h"
 
-enum { LOOKS = 4 };
+enum { CHECKS = 4 };
 
 /* A busy process is in state R (runnable) or D (waiting inside the kernel); see proc(5). */
 static bool is_working(int socket_fd)
@@ -44,8 +44,8 @@ bool hung_agent(int fd, int wait_ms)
 {
 	struct pollfd answer = { .fd = fd, .events = POLLIN };
 
-	for (int look = 0; look < LOOKS; look++)
-		if (poll(&answer, 1, wait_ms / LOOKS) != 0 || is_working(fd))
+	for (int check = 0; check < CHECKS; check++)
+		if (poll(&answer, 1, wait_ms / CHECKS) != 0 || is_working(fd))
 			return false;
 	return poll(&answer, 1, 0) == 0; /* The agent may be asleep because it has just answered. */
 }

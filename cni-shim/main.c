@@ -89,8 +89,8 @@ static bool read_config(ProtobufCBinaryData *ret, struct problem *ret_problem)
 }
 
 /* Describes why there is no answer. `code` is for an agent that is missing or slow. */
-static void tell_end(enum talk_end end, const struct talk *talk, int error, enum cni_code code,
-		     struct problem *ret)
+static void explain_failure(enum talk_end end, const struct talk *talk, int error,
+			    enum cni_code code, struct problem *ret)
 {
 	switch (end) {
 	case TALK_ANSWERED:
@@ -173,7 +173,7 @@ static int finish_call(const struct call *call, const struct env *env, struct pr
 {
 	if (call->end == TALK_ANSWERED)
 		return print_answer(call->answer, env->command, problem);
-	tell_end(call->end, &call->talk, call->error, CNI_TRY_LATER, problem);
+	explain_failure(call->end, &call->talk, call->error, CNI_TRY_LATER, problem);
 	return EXIT_FAILURE;
 }
 
@@ -307,7 +307,7 @@ static int run_status(const struct env *env, struct problem *problem)
 	    hung_agent_serves_others(talk.socket))
 		return EXIT_SUCCESS;
 	if (end != TALK_ANSWERED) {
-		tell_end(end, &talk, error, CNI_NOT_READY, problem);
+		explain_failure(end, &talk, error, CNI_NOT_READY, problem);
 		return EXIT_FAILURE;
 	}
 	if (answer->output.len > 0) /* an error in the configuration */

@@ -97,21 +97,21 @@ static void pause_until(int64_t deadline_ms)
 	(void)wait_for(-1, 0, deadline_ms);
 }
 
-struct patience {
+struct deadlines {
 	const struct talk *talk;
 	int64_t slow_at_ms, deadline_ms;
 };
 
 /* Like wait_for(), but calls slow() once if the agent is late. */
-static bool wait_for_agent(int fd, short events, struct patience *patience)
+static bool wait_for_agent(int fd, short events, struct deadlines *deadlines)
 {
-	if (patience->slow_at_ms < patience->deadline_ms) {
-		if (wait_for(fd, events, patience->slow_at_ms))
+	if (deadlines->slow_at_ms < deadlines->deadline_ms) {
+		if (wait_for(fd, events, deadlines->slow_at_ms))
 			return true;
-		patience->slow_at_ms = patience->deadline_ms;
-		patience->talk->slow(patience->talk);
+		deadlines->slow_at_ms = deadlines->deadline_ms;
+		deadlines->talk->slow(deadlines->talk);
 	}
-	return wait_for(fd, events, patience->deadline_ms);
+	return wait_for(fd, events, deadlines->deadline_ms);
 }
 
 /* Connecting to a Unix socket does not wait: it works, or errno says why not (EAGAIN: the agent's
@@ -135,7 +135,7 @@ static int dial_agent(const char *path)
 }
 
 /* How long to go on dialling after this error. */
-static int patience_with(const struct talk *talk, int error)
+static int retry_limit_ms(const struct talk *talk, int error)
 {
 	if (error == ENOENT || error == ECONNREFUSED)
 		return talk->reach_ms;
@@ -149,7 +149,7 @@ static int reach_agent(const struct talk *talk, int64_t deadline_ms)
 
 	for (;;) {
 		int fd = dial_agent(talk->socket);
-		int64_t at_ms = talk_now_ms(), until_ms = begun_ms + patience_with(talk, -fd);
+		int64_t at_ms = talk_now_ms(), until_ms = begun_ms + retry_limit_ms(talk, -fd);
 
 		if (until_ms > deadline_ms)
 			until_ms = deadline_ms;
@@ -199,7 +199,7 @@ static ssize_t send_some(int fd, const uint8_t *data, size_t size, const int *fd
 /* Returns TALK_SILENT after a timeout, and otherwise TALK_ANSWERED, even after a write error. An
  * agent that rejects a frame answers and closes early, so the caller must still try to read. */
 static enum talk_end send_frame(int fd, const struct frame *frame, const int *fds, size_t n_fds,
-				struct patience *patience)
+				struct deadlines *deadlines)
 {
 	size_t sent = 0;
 
@@ -211,19 +211,19 @@ static enum talk_end send_frame(int fd, const struct frame *frame, const int *fd
 			sent += (size_t)n;
 		else if (errno != EAGAIN && errno != EINTR)
 			break;
-		else if (!wait_for_agent(fd, POLLOUT, patience))
+		else if (!wait_for_agent(fd, POLLOUT, deadlines))
 			return TALK_SILENT;
 	}
 	return TALK_ANSWERED;
 }
 
 /* Receives exactly `size` bytes. A closed connection ends the stream, with or without an error. */
-static enum talk_end receive_bytes(int fd, uint8_t *data, size_t size, struct patience *patience)
+static enum talk_end receive_bytes(int fd, uint8_t *data, size_t size, struct deadlines *deadlines)
 {
 	while (size > 0) {
 		ssize_t n;
 
-		if (!wait_for_agent(fd, POLLIN, patience))
+		if (!wait_for_agent(fd, POLLIN, deadlines))
 			return TALK_SILENT;
 		n = recv(fd, data, size, 0);
 		if (n < 0 && (errno == EAGAIN || errno == EINTR))
@@ -236,14 +236,14 @@ static enum talk_end receive_bytes(int fd, uint8_t *data, size_t size, struct pa
 	return TALK_ANSWERED;
 }
 
-static enum talk_end receive_answer(int fd, struct patience *patience, Weft__Local__Answer **ret)
+static enum talk_end receive_answer(int fd, struct deadlines *deadlines, Weft__Local__Answer **ret)
 {
 	uint8_t length[LENGTH_SIZE];
 	enum talk_end end;
 	uint8_t *data;
 	size_t size;
 
-	end = receive_bytes(fd, length, sizeof(length), patience);
+	end = receive_bytes(fd, length, sizeof(length), deadlines);
 	if (end != TALK_ANSWERED)
 		return end;
 	size = (size_t)length[0] << 24 | (size_t)length[1] << 16 | (size_t)length[2] << 8 |
@@ -253,7 +253,7 @@ static enum talk_end receive_answer(int fd, struct patience *patience, Weft__Loc
 	data = malloc(size ? size : 1);
 	if (!data)
 		abort();
-	end = receive_bytes(fd, data, size, patience);
+	end = receive_bytes(fd, data, size, deadlines);
 	if (end == TALK_ANSWERED) {
 		*ret = weft__local__answer__unpack(NULL, size, data);
 		if (!*ret)
@@ -263,11 +263,11 @@ static enum talk_end receive_answer(int fd, struct patience *patience, Weft__Loc
 	return end;
 }
 
-static struct patience patience_of(const struct talk *talk)
+static struct deadlines deadlines_of(const struct talk *talk)
 {
 	int64_t begun_ms = talk_now_ms(), deadline_ms = begun_ms + talk->total_ms;
 
-	return (struct patience){
+	return (struct deadlines){
 		.talk = talk,
 		.slow_at_ms = talk->slow ? begun_ms + talk->slow_ms : deadline_ms,
 		.deadline_ms = deadline_ms,
@@ -276,21 +276,21 @@ static struct patience patience_of(const struct talk *talk)
 
 int talk_begin(const struct talk *talk, const Weft__Local__Request *request)
 {
-	struct patience patience = patience_of(talk);
+	struct deadlines deadlines = deadlines_of(talk);
 	struct frame frame = pack_frame(request);
-	int fd = reach_agent(talk, patience.deadline_ms);
+	int fd = reach_agent(talk, deadlines.deadline_ms);
 
 	/* The agent hangs up on half a request, and talk_finish reports that. */
 	if (fd >= 0)
-		(void)send_frame(fd, &frame, NULL, 0, &patience);
+		(void)send_frame(fd, &frame, NULL, 0, &deadlines);
 	free(frame.data);
 	return fd;
 }
 
 enum talk_end talk_finish(const struct talk *talk, int fd, Weft__Local__Answer **ret)
 {
-	struct patience patience = patience_of(talk);
-	enum talk_end end = receive_answer(fd, &patience, ret);
+	struct deadlines deadlines = deadlines_of(talk);
+	enum talk_end end = receive_answer(fd, &deadlines, ret);
 
 	close(fd);
 	return end;
@@ -299,13 +299,13 @@ enum talk_end talk_finish(const struct talk *talk, int fd, Weft__Local__Answer *
 enum talk_end talk_ask(const struct talk *talk, const Weft__Local__Request *request, const int *fds,
 		       size_t n_fds, Weft__Local__Answer **ret, int *ret_error)
 {
-	struct patience patience = patience_of(talk);
+	struct deadlines deadlines = deadlines_of(talk);
 	struct frame frame = pack_frame(request);
 	enum talk_end end;
 
 	assert(n_fds <= TALK_FDS_MAX);
 	for (int tries = 1;; tries++) {
-		int fd = reach_agent(talk, patience.deadline_ms);
+		int fd = reach_agent(talk, deadlines.deadline_ms);
 
 		if (fd < 0) {
 			*ret_error = -fd;
@@ -314,9 +314,9 @@ enum talk_end talk_ask(const struct talk *talk, const Weft__Local__Request *requ
 		}
 		if (talk->reached)
 			*talk->reached = true;
-		end = send_frame(fd, &frame, fds, n_fds, &patience);
+		end = send_frame(fd, &frame, fds, n_fds, &deadlines);
 		if (end == TALK_ANSWERED)
-			end = receive_answer(fd, &patience, ret);
+			end = receive_answer(fd, &deadlines, ret);
 		close(fd);
 		if (end != TALK_HUNG_UP || tries == TALK_TRIES)
 			break;

@@ -58,14 +58,14 @@ void arena_reset(struct arena *arena)
 static struct arena_chunk *add_chunk(struct arena *arena, size_t size)
 {
 	struct arena_chunk *chunk;
-	size_t room = arena->chunks ? arena->chunks->size * 2 : CHUNK_SIZE;
+	size_t capacity = arena->chunks ? arena->chunks->size * 2 : CHUNK_SIZE;
 
-	if (room < size)
-		room = size;
-	chunk = xmalloc(sizeof(*chunk) + room);
+	if (capacity < size)
+		capacity = size;
+	chunk = xmalloc(sizeof(*chunk) + capacity);
 	chunk->next = arena->chunks;
 	chunk->used = 0;
-	chunk->size = room;
+	chunk->size = capacity;
 	arena->chunks = chunk;
 	return chunk;
 }

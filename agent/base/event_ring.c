@@ -34,7 +34,7 @@ static struct event_ring_line *new_line(const char *text)
 	return line;
 }
 
-static void make_room(struct event_ring *event_ring, uint32_t decision)
+static void evict_line(struct event_ring *event_ring, uint32_t decision)
 {
 	size_t n_alike = 0, oldest = 0;
 
@@ -62,7 +62,7 @@ void event_ring_add(struct event_ring *event_ring, struct instant at, enum event
 	line->at = at;
 	line->level = level;
 	line->of_nodes = of_nodes;
-	make_room(event_ring, line->decision);
+	evict_line(event_ring, line->decision);
 	event_ring->lines[event_ring->n++] = line;
 }
 

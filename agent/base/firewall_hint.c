@@ -80,8 +80,8 @@ bool hint_net_widen(struct hint_net *net, const uint8_t *ip, size_t ip_len)
 
 /* ---- commands */
 
-__attribute__((format(printf, 2, 3))) static void add_words(struct command *command,
-							    const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void append_text(struct command *command,
+							      const char *format, ...)
 {
 	va_list args;
 
@@ -119,7 +119,7 @@ static bool begin_command(struct command *command, char *text, const struct hint
 		return false;
 	for (unsigned bit = 0; bit < net->bits; bit++)
 		first[bit / 8] |= (uint8_t)(bit_at(net->ip, bit) << (7 - bit % 8));
-	add_words(&spelt, "%s/%u", text_ip(TEXT_BUF(IP), first, net->ip_len), net->bits);
+	append_text(&spelt, "%s/%u", text_ip(TEXT_BUF(IP), first, net->ip_len), net->bits);
 	return can_name_chain(chain, net->ip_len == 16);
 }
 
@@ -128,27 +128,27 @@ static void begin_rule(struct command *command)
 {
 	const struct hint_chain *chain = command->chain;
 
-	add_words(command, "%s", command->len ? " && " : "");
+	append_text(command, "%s", command->len ? " && " : "");
 	if (chain->tool == HINT_UFW) {
-		add_words(command, "ufw");
+		append_text(command, "ufw");
 	} else if (chain->tool == HINT_FIREWALLD) {
-		add_words(command, "firewall-cmd --permanent");
+		append_text(command, "firewall-cmd --permanent");
 	} else if (chain->tool == HINT_NFT) {
-		add_words(command, "nft insert rule %s %s %s ip%s", chain->family, chain->table,
-			  chain->name, command->six);
+		append_text(command, "nft insert rule %s %s %s ip%s", chain->family, chain->table,
+			    chain->name, command->six);
 	} else {
-		add_words(command, "ip%stables-%s", command->six,
-			  chain->tool == HINT_IPTABLES ? "nft" : "legacy");
+		append_text(command, "ip%stables-%s", command->six,
+			    chain->tool == HINT_IPTABLES ? "nft" : "legacy");
 		if (strcmp(chain->table, "filter") != 0)
-			add_words(command, " -t %s", chain->table);
-		add_words(command, " -I %s", chain->name);
+			append_text(command, " -t %s", chain->table);
+		append_text(command, " -I %s", chain->name);
 	}
 }
 
 static bool end_command(struct command *command)
 {
 	if (command->len > 0 && command->chain->tool == HINT_FIREWALLD)
-		add_words(command, " && firewall-cmd --reload");
+		append_text(command, " && firewall-cmd --reload");
 	if (command->len >= HINT_MAX)
 		command->text[0] = '\0';
 	return command->text[0] != '\0';
@@ -162,20 +162,20 @@ static void add_port_rule(struct command *command, const struct hint_port *port,
 
 	begin_rule(command);
 	if (tool == HINT_UFW)
-		add_words(command, " prepend allow %s proto %s from %s to %s port %u",
-			  port->outbound ? "out" : "in", protocol, port->outbound ? "any" : net,
-			  port->outbound ? net : "any", port->number);
+		append_text(command, " prepend allow %s proto %s from %s to %s port %u",
+			    port->outbound ? "out" : "in", protocol, port->outbound ? "any" : net,
+			    port->outbound ? net : "any", port->number);
 	else if (tool == HINT_FIREWALLD) /* these quotes let the line be continued inside them */
-		add_words(command,
-			  " --add-rich-rule=\"rule family=ipv%s source address=%s port port=%u "
-			  "protocol=%s accept\"",
-			  *command->six ? "6" : "4", net, port->number, protocol);
+		append_text(command,
+			    " --add-rich-rule=\"rule family=ipv%s source address=%s port port=%u "
+			    "protocol=%s accept\"",
+			    *command->six ? "6" : "4", net, port->number, protocol);
 	else if (tool == HINT_NFT)
-		add_words(command, " %s %s %s dport %u accept", port->outbound ? "daddr" : "saddr",
-			  net, protocol, port->number);
+		append_text(command, " %s %s %s dport %u accept",
+			    port->outbound ? "daddr" : "saddr", net, protocol, port->number);
 	else
-		add_words(command, " -%c %s -p %s --dport %u -j ACCEPT", port->outbound ? 'd' : 's',
-			  net, protocol, port->number);
+		append_text(command, " -%c %s -p %s --dport %u -j ACCEPT",
+			    port->outbound ? 'd' : 's', net, protocol, port->number);
 }
 
 bool hint_open_port(char ret[static HINT_MAX], const struct hint_chain *chain,
@@ -204,19 +204,19 @@ bool hint_open_range(char ret[static HINT_MAX], const struct hint_chain *chain,
 		return false;
 	begin_rule(&command);
 	if (chain->tool == HINT_UFW) {
-		add_words(&command, " route prepend allow from %s", command.net);
+		append_text(&command, " route prepend allow from %s", command.net);
 	} else if (chain->tool == HINT_FIREWALLD) {
-		add_words(&command, " --zone=trusted --add-source=%s", command.net);
+		append_text(&command, " --zone=trusted --add-source=%s", command.net);
 	} else if (chain->tool == HINT_NFT) {
-		add_words(&command, " saddr %s accept", command.net);
+		append_text(&command, " saddr %s accept", command.net);
 		begin_rule(&command);
-		add_words(&command, " daddr %s ct status confirmed,dnat accept", command.net);
+		append_text(&command, " daddr %s ct status confirmed,dnat accept", command.net);
 	} else {
-		add_words(&command, " -s %s -j ACCEPT", command.net);
+		append_text(&command, " -s %s -j ACCEPT", command.net);
 		begin_rule(&command);
-		add_words(&command,
-			  " -d %s -m conntrack --ctstate RELATED,ESTABLISHED,DNAT -j ACCEPT",
-			  command.net);
+		append_text(&command,
+			    " -d %s -m conntrack --ctstate RELATED,ESTABLISHED,DNAT -j ACCEPT",
+			    command.net);
 	}
 	return end_command(&command);
 }
@@ -232,8 +232,8 @@ bool hint_open_device(char ret[static HINT_MAX], const struct hint_chain *chain,
 		return false;
 	begin_rule(&command);
 	if (chain->tool == HINT_NFT)
-		add_words(&command, " saddr %s iifname %s accept", command.net, device);
+		append_text(&command, " saddr %s iifname %s accept", command.net, device);
 	else
-		add_words(&command, " -i %s -s %s -j ACCEPT", device, command.net);
+		append_text(&command, " -i %s -s %s -j ACCEPT", device, command.net);
 	return end_command(&command);
 }

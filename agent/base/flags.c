@@ -139,8 +139,8 @@ int flags_set(const struct flag *flag, struct options *options, const char *text
 	return result;
 }
 
-static int take_argument(const struct flags *flags, struct options *options, char *const **at,
-			 bool given[FLAGS_MAX], struct err *err)
+static int parse_argument(const struct flags *flags, struct options *options, char *const **at,
+			  bool given[FLAGS_MAX], struct err *err)
 {
 	const char *value = NULL;
 	size_t i = 0;
@@ -153,8 +153,8 @@ static int take_argument(const struct flags *flags, struct options *options, cha
 	return result < 0 ? err_wrap(err, "--%s", flags->all[i].name) : result;
 }
 
-static int take_variable(const struct flag *flag, struct options *options, char *const *environment,
-			 struct err *err)
+static int parse_variable(const struct flag *flag, struct options *options,
+			  char *const *environment, struct err *err)
 {
 	char buf[FLAGS_VARIABLE_SIZE];
 	const char *name = flags_variable(flag, buf), *value = flags_look_up(environment, name);
@@ -172,10 +172,10 @@ int flags_parse(const struct flags *flags, struct options *options, char *const 
 
 	assert(flags->n <= FLAGS_MAX);
 	for (argv++; *argv && result == 0; argv++)
-		result = take_argument(flags, options, &argv, given, err);
+		result = parse_argument(flags, options, &argv, given, err);
 	for (size_t i = 0; i < flags->n && result == 0; i++)
 		if (!given[i])
-			result = take_variable(&flags->all[i], options, environment, err);
+			result = parse_variable(&flags->all[i], options, environment, err);
 	return result;
 }
 

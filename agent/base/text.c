@@ -205,7 +205,7 @@ int text_refuse(struct err *err, const char *expected, const char *text)
 
 /* ---- parsing: each scan_ function advances *at past the text that it accepts */
 
-static bool take_char(const char **at, char c)
+static bool scan_char(const char **at, char c)
 {
 	if (**at != c)
 		return false;
@@ -214,7 +214,7 @@ static bool take_char(const char **at, char c)
 }
 
 /* Leading zeroes are rejected, because some programs read 010 as octal. */
-static bool take_decimal(const char **at, uint64_t max, uint64_t *ret)
+static bool scan_decimal(const char **at, uint64_t max, uint64_t *ret)
 {
 	const char *from = *at;
 	uint64_t value = 0;
@@ -241,7 +241,7 @@ static int hex_value(char c)
 	return -1;
 }
 
-static bool take_byte(const char **at, uint8_t *ret)
+static bool scan_byte(const char **at, uint8_t *ret)
 {
 	int high = hex_value((*at)[0]);
 	int low = high < 0 ? -1 : hex_value((*at)[1]);
@@ -253,16 +253,16 @@ static bool take_byte(const char **at, uint8_t *ret)
 	return true;
 }
 
-static bool take_ip4(const char **at, uint32_t *ret)
+static bool scan_ip4(const char **at, uint32_t *ret)
 {
 	uint32_t ip = 0;
 
 	for (int i = 0; i < 4; i++) {
 		uint64_t part;
 
-		if (i > 0 && !take_char(at, '.'))
+		if (i > 0 && !scan_char(at, '.'))
 			return false;
-		if (!take_decimal(at, 255, &part))
+		if (!scan_decimal(at, 255, &part))
 			return false;
 		ip = ip << 8 | (uint32_t)part;
 	}
@@ -270,17 +270,17 @@ static bool take_ip4(const char **at, uint32_t *ret)
 	return true;
 }
 
-static bool take_port(const char **at, uint16_t *ret)
+static bool scan_port(const char **at, uint16_t *ret)
 {
 	uint64_t port;
 
-	if (!take_decimal(at, UINT16_MAX, &port) || port == 0)
+	if (!scan_decimal(at, UINT16_MAX, &port) || port == 0)
 		return false;
 	*ret = (uint16_t)port;
 	return true;
 }
 
-static void take_group(const char **at, uint8_t ret[static 2])
+static void scan_group(const char **at, uint8_t ret[static 2])
 {
 	unsigned value = 0;
 	int digits = 0;
@@ -294,7 +294,7 @@ static void take_group(const char **at, uint8_t ret[static 2])
 }
 
 /* Groups are gathered from the left; at the end those after "::" move to the right edge. */
-static bool take_ip6(const char **at, uint8_t ret[static 16])
+static bool scan_ip6(const char **at, uint8_t ret[static 16])
 {
 	uint8_t ip[16] = { 0 };
 	size_t n = 0, gap = 0;
@@ -305,7 +305,7 @@ static bool take_ip6(const char **at, uint8_t ret[static 16])
 		have_gap = true;
 	}
 	while (n < 8 && hex_value(**at) >= 0) {
-		take_group(at, ip + 2 * n++);
+		scan_group(at, ip + 2 * n++);
 		if ((*at)[0] != ':')
 			break;
 		if ((*at)[1] != ':') {
@@ -333,7 +333,7 @@ int text_parse_ip4(const char *text, uint32_t *ret, struct err *err)
 	const char *at = text;
 	uint32_t ip;
 
-	if (!take_ip4(&at, &ip) || *at != '\0')
+	if (!scan_ip4(&at, &ip) || *at != '\0')
 		return text_refuse(err, "an IPv4 address like 192.0.2.7", text);
 	*ret = ip;
 	return 0;
@@ -344,22 +344,22 @@ int text_parse_ip6(const char *text, uint8_t ret[static 16], struct err *err)
 	const char *at = text;
 	uint8_t ip[16];
 
-	if (!take_ip6(&at, ip) || *at != '\0')
+	if (!scan_ip6(&at, ip) || *at != '\0')
 		return text_refuse(err, "an IPv6 address like 2001:db8::7", text);
 	memcpy(ret, ip, sizeof(ip));
 	return 0;
 }
 
 /* Returns the length of the address in bytes, or 0 if there is none. */
-static uint8_t take_ip(const char **at, uint8_t ret[static 16])
+static uint8_t scan_ip(const char **at, uint8_t ret[static 16])
 {
 	const char *start = *at;
 	uint32_t four;
 
 	memset(ret, 0, 16);
-	if (!take_ip4(at, &four)) {
+	if (!scan_ip4(at, &four)) {
 		*at = start;
-		return take_ip6(at, ret) ? 16 : 0;
+		return scan_ip6(at, ret) ? 16 : 0;
 	}
 	for (size_t i = 0; i < 4; i++)
 		ret[i] = (uint8_t)(four >> (24 - 8 * i));
@@ -368,7 +368,7 @@ static uint8_t take_ip(const char **at, uint8_t ret[static 16])
 
 bool text_parse_ip(const char *text, uint8_t ret[static 16], uint8_t *ret_len)
 {
-	*ret_len = take_ip(&text, ret);
+	*ret_len = scan_ip(&text, ret);
 	return *ret_len && *text == '\0';
 }
 
@@ -377,8 +377,8 @@ bool text_parse_network(const char *text, uint8_t ret_ip[static 16], uint8_t *re
 {
 	uint64_t len;
 
-	*ret_ip_len = take_ip(&text, ret_ip);
-	if (!*ret_ip_len || !take_char(&text, '/') || !take_decimal(&text, 8U * *ret_ip_len, &len))
+	*ret_ip_len = scan_ip(&text, ret_ip);
+	if (!*ret_ip_len || !scan_char(&text, '/') || !scan_decimal(&text, 8U * *ret_ip_len, &len))
 		return false;
 	*ret_len = (uint8_t)len;
 	return *text == '\0';
@@ -390,7 +390,7 @@ int text_parse_prefix(const char *text, uint32_t *ret_ip, uint8_t *ret_len, stru
 	uint64_t len;
 	uint32_t ip, mask;
 
-	if (!take_ip4(&at, &ip) || !take_char(&at, '/') || !take_decimal(&at, 32, &len) ||
+	if (!scan_ip4(&at, &ip) || !scan_char(&at, '/') || !scan_decimal(&at, 32, &len) ||
 	    *at != '\0')
 		return text_refuse(err, "a range like 10.32.0.0/12", text);
 	mask = len == 0 ? 0 : ~UINT32_C(0) << (32 - len);
@@ -407,13 +407,13 @@ int text_parse_endpoint(const char *text, uint16_t default_port, uint8_t ret_ip[
 			uint8_t *ret_ip_len, uint16_t *ret_port, struct err *err)
 {
 	const char *at = text;
-	bool bracket = take_char(&at, '[');
-	uint8_t ip[16], len = take_ip(&at, ip);
-	bool good = bracket ? len == 16 && take_char(&at, ']') : len > 0;
+	bool bracket = scan_char(&at, '[');
+	uint8_t ip[16], len = scan_ip(&at, ip);
+	bool good = bracket ? len == 16 && scan_char(&at, ']') : len > 0;
 	uint16_t port = default_port;
 
-	if (good && (bracket || len == 4) && take_char(&at, ':'))
-		good = take_port(&at, &port);
+	if (good && (bracket || len == 4) && scan_char(&at, ':'))
+		good = scan_port(&at, &port);
 	if (!good || *at != '\0')
 		return text_refuse(err,
 				   "an address with or without a port, like 192.0.2.7, "
@@ -431,14 +431,14 @@ int text_parse_hex(const char *text, void *ret, size_t len, struct err *err)
 	uint8_t byte, *to = ret;
 	size_t n = 0;
 
-	while (take_byte(&at, &byte))
+	while (scan_byte(&at, &byte))
 		n++;
 	if (n != len || *at != '\0')
 		return err_refuse(err, EINVAL, "expected %zu hex digits, got '%.80s'", 2 * len,
 				  text);
 	at = text;
 	for (size_t i = 0; i < len; i++)
-		take_byte(&at, &to[i]);
+		scan_byte(&at, &to[i]);
 	return 0;
 }
 
@@ -447,7 +447,7 @@ int text_parse_number(const char *text, uint64_t min, uint64_t max, uint64_t *re
 	const char *at = text;
 	uint64_t value;
 
-	if (!take_decimal(&at, max, &value) || *at != '\0' || value < min)
+	if (!scan_decimal(&at, max, &value) || *at != '\0' || value < min)
 		return err_refuse(err, EINVAL, "expected a number from %llu to %llu, got '%.80s'",
 				  (unsigned long long)min, (unsigned long long)max, text);
 	*ret = value;

@@ -12,7 +12,7 @@
 
 #define HEAD "WEFT_"
 
-enum { STRAYS_NAMED = 5 };
+enum { UNKNOWN_LOGGED_MAX = 5 };
 
 /* --help and --version must work even if the settings are invalid. */
 static bool only_prints(const struct options_sources *sources)
@@ -101,7 +101,8 @@ static void list_names(struct names *ret, struct arena *arena)
 }
 
 /* Returns NAME of "NAME=value", or NULL if that is a known setting. */
-static const char *stray_name(const struct names *known, const char *variable, struct arena *arena)
+static const char *unknown_name(const struct names *known, const char *variable,
+				struct arena *arena)
 {
 	const char *name = arena_printf(arena, "%.*s", (int)strcspn(variable, "="), variable);
 
@@ -116,9 +117,9 @@ static const char *stray_name(const struct names *known, const char *variable, s
 static void note_typing_errors(struct gathering *g, const struct names *known,
 			       char *const *environment)
 {
-	for (size_t named = 0; *environment && named < STRAYS_NAMED; environment++) {
+	for (size_t named = 0; *environment && named < UNKNOWN_LOGGED_MAX; environment++) {
 		const char *name = begins_with(*environment, HEAD)
-					   ? stray_name(known, *environment, g->arena)
+					   ? unknown_name(known, *environment, g->arena)
 					   : NULL;
 		size_t near = name ? guess_name(name + strlen(HEAD), strlen(name) - strlen(HEAD),
 						known->all, known->n, name_after_head)
@@ -133,11 +134,11 @@ static void note_typing_errors(struct gathering *g, const struct names *known,
 }
 
 /* An unknown name is only a warning, because the file may be meant for a later version. */
-static void note_strays(struct gathering *g, const struct names *known, const struct envfile *file,
-			const char *path)
+static void warn_of_unknown(struct gathering *g, const struct names *known,
+			    const struct envfile *file, const char *path)
 {
-	for (size_t i = file->n, named = 0; i-- > 0 && named < STRAYS_NAMED;) {
-		const char *name = stray_name(known, file->variables[i], g->arena);
+	for (size_t i = file->n, named = 0; i-- > 0 && named < UNKNOWN_LOGGED_MAX;) {
+		const char *name = unknown_name(known, file->variables[i], g->arena);
 		size_t near;
 
 		if (!name)
@@ -190,7 +191,7 @@ int options_gather(struct options *ret, const struct options_sources *sources, s
 	g.variables = join_variables(&file, sources, arena);
 	g.last_note = &g.notes;
 	list_names(&known, arena);
-	note_strays(&g, &known, &file, path);
+	warn_of_unknown(&g, &known, &file, path);
 	note_typing_errors(&g, &known, sources->environment);
 	result = only_prints(sources) ? 0 : options_weave_translate(&g, err);
 	if (result == 0)

@@ -16,9 +16,9 @@ struct alias {
 	const char *name;
 	enum log_level level; /* LOG_WARN if losing Weave's behaviour can do harm */
 	/* the meaning in Weft, for --help=weave; also logged if there is no function */
-	const char *here;
-	int (*take)(struct gathering *g, const struct alias *alias, const char *value,
-		    struct err *err);
+	const char *meaning;
+	int (*translate)(struct gathering *g, const struct alias *alias, const char *value,
+			 struct err *err);
 };
 
 /* Returns the value that the operator gave under Weft's own name, or "". *ret_name becomes the name
@@ -43,10 +43,10 @@ static bool is_in_kubernetes(struct gathering *g)
 }
 
 /* Sets `flag` from Weave's variable, unless it is set already. A remark is logged as a warning. */
-static int stand_for(struct gathering *g, const struct alias *alias, const char *flag,
+static int set_alias(struct gathering *g, const struct alias *alias, const char *flag,
 		     const char *value, const char *remark, struct err *err)
 {
-	struct options trial = { 0 };
+	struct options scratch = { 0 };
 	const char *own;
 	int result;
 
@@ -55,8 +55,8 @@ static int stand_for(struct gathering *g, const struct alias *alias, const char 
 		     alias->name, own, own);
 		return 0;
 	}
-	result = flags_set(flags_find(&options_flags, flag), &trial, value, err);
-	options_done(&trial);
+	result = flags_set(flags_find(&options_flags, flag), &scratch, value, err);
+	options_done(&scratch);
 	if (result < 0)
 		return err_refuse(err, EINVAL, "%s: %s; set %s instead", alias->name,
 				  arena_strdup(g->arena, err->text), own);
@@ -66,15 +66,15 @@ static int stand_for(struct gathering *g, const struct alias *alias, const char 
 	return 0;
 }
 
-static int take_range(struct gathering *g, const struct alias *alias, const char *value,
-		      struct err *err)
+static int translate_range(struct gathering *g, const struct alias *alias, const char *value,
+			   struct err *err)
 {
-	return stand_for(g, alias, "range", value, NULL, err);
+	return set_alias(g, alias, "range", value, NULL, err);
 }
 
 /* Weave separates peers by blanks. A port there is that of a Weave router, never of an agent. */
-static int take_peers(struct gathering *g, const struct alias *alias, const char *value,
-		      struct err *err)
+static int translate_peers(struct gathering *g, const struct alias *alias, const char *value,
+			   struct err *err)
 {
 	char *list = arena_alloc(g->arena, strlen(value) + 1), *end = list;
 	const char *remark = NULL;
@@ -93,11 +93,11 @@ static int take_peers(struct gathering *g, const struct alias *alias, const char
 		end = mempcpy(end, value, host);
 		value += len;
 	}
-	return stand_for(g, alias, "peer", list, remark, err);
+	return set_alias(g, alias, "peer", list, remark, err);
 }
 
-static int take_metrics(struct gathering *g, const struct alias *alias, const char *value,
-			struct err *err)
+static int translate_metrics(struct gathering *g, const struct alias *alias, const char *value,
+			     struct err *err)
 {
 	if (is_in_kubernetes(g)) {
 		NOTE(g, LOG_WARN,
@@ -110,7 +110,7 @@ static int take_metrics(struct gathering *g, const struct alias *alias, const ch
 		value = arena_printf(g->arena, "0.0.0.0%s", value);
 	else if (strncmp(value, "localhost:", strlen("localhost:")) == 0)
 		value = arena_printf(g->arena, "127.0.0.1%s", strchr(value, ':'));
-	return stand_for(g, alias, "metrics-address", value, NULL, err);
+	return set_alias(g, alias, "metrics-address", value, NULL, err);
 }
 
 /* Weave treats its two switches as on, unless the value is exactly "0". */
@@ -122,15 +122,15 @@ static bool is_on(struct gathering *g, const struct alias *alias, const char *va
 	return true;
 }
 
-static int take_npc(struct gathering *g, const struct alias *alias, const char *value,
-		    struct err *err)
+static int translate_npc(struct gathering *g, const struct alias *alias, const char *value,
+			 struct err *err)
 {
 	const char *own;
 
 	if (is_on(g, alias, value))
 		return 0;
 	if (strcmp(own_value(g, "policy", &own), "on") != 0)
-		return stand_for(g, alias, "policy", "off",
+		return set_alias(g, alias, "policy", "off",
 				 "network policies are ignored, and all pods of this node are open",
 				 err);
 	NOTE(g, LOG_WARN,
@@ -140,12 +140,12 @@ static int take_npc(struct gathering *g, const struct alias *alias, const char *
 	return 0;
 }
 
-static int take_no_masq_local(struct gathering *g, const struct alias *alias, const char *value,
-			      struct err *err)
+static int translate_no_masq_local(struct gathering *g, const struct alias *alias,
+				   const char *value, struct err *err)
 {
 	(void)err;
 	if (!is_on(g, alias, value))
-		NOTE(g, LOG_WARN, "Weave's %s=0 -> %s", alias->name, alias->here);
+		NOTE(g, LOG_WARN, "Weave's %s=0 -> %s", alias->name, alias->meaning);
 	return 0;
 }
 
@@ -173,8 +173,8 @@ static const char *keep_encryption(struct gathering *g)
 }
 
 /* daemon/secret.c turns the password into a key, and rejects one that is too short. */
-static int take_password(struct gathering *g, const struct alias *alias, const char *value,
-			 struct err *err)
+static int translate_password(struct gathering *g, const struct alias *alias, const char *value,
+			      struct err *err)
 {
 	const char *winner = NULL, *own, *encryption = keep_encryption(g);
 
@@ -195,8 +195,8 @@ static int take_password(struct gathering *g, const struct alias *alias, const c
 }
 
 /* All flags of Weave's router are ignored, except that a password turns encryption on. */
-static int take_extra_args(struct gathering *g, const struct alias *alias, const char *value,
-			   struct err *err)
+static int translate_extra_args(struct gathering *g, const struct alias *alias, const char *value,
+				struct err *err)
 {
 	bool asks = strstr(value, "-password") && !*flags_look_up(g->variables, WEAVE_PASSWORD);
 
@@ -215,21 +215,21 @@ static int take_extra_args(struct gathering *g, const struct alias *alias, const
 #define NO_PROGRAM "not needed: Weft has no Docker container of its own"
 
 static const struct alias aliases[] = {
-	{ "IPALLOC_RANGE", LOG_INFO, "WEFT_RANGE", take_range },
+	{ "IPALLOC_RANGE", LOG_INFO, "WEFT_RANGE", translate_range },
 	{ "KUBE_PEERS", LOG_INFO, "WEFT_PEER; blanks separate, and ports are left out",
-	  take_peers },
+	  translate_peers },
 	{ WEAVE_PASSWORD, LOG_WARN,
 	  "the agents' secret, if there is no other (Kubernetes has one), and it has 12 characters "
 	  "or more. Also WEFT_ENCRYPT=all, or =untrusted with WEFT_TRUSTED_NETWORK",
-	  take_password },
+	  translate_password },
 	{ "WEAVE_METRICS_ADDR", LOG_INFO,
 	  "WEFT_METRICS_ADDRESS; ignored in Kubernetes, where the probes need their port",
-	  take_metrics },
-	{ "EXPECT_NPC", LOG_WARN, "0 is WEFT_POLICY=off", take_npc },
+	  translate_metrics },
+	{ "EXPECT_NPC", LOG_WARN, "0 is WEFT_POLICY=off", translate_npc },
 	{ "NO_MASQ_LOCAL", LOG_WARN,
 	  "ignored: with externalTrafficPolicy Local, pods see the client's address, not the "
 	  "node's. Network policies and pods' own lists must allow that address",
-	  take_no_masq_local },
+	  translate_no_masq_local },
 	{ "WEAVE_MTU", LOG_WARN,
 	  "ignored: Weft takes the MTU from the node's interface, and lowers it where probes are "
 	  "lost. For a fixed lower one, set that interface's MTU" },
@@ -244,7 +244,7 @@ static const struct alias aliases[] = {
 	{ "EXTRA_ARGS", LOG_WARN,
 	  "ignored: these are flags of Weave's router; 'weftd --help' lists Weft's. But a "
 	  "--password there turns encryption on. --trusted-subnets is WEFT_TRUSTED_NETWORK",
-	  take_extra_args },
+	  translate_extra_args },
 	{ "WEAVE_HTTP_ADDR", LOG_INFO, "not needed: weftctl asks the agent on a local socket" },
 	{ "CONN_LIMIT", LOG_INFO,
 	  "not needed: an agent holds few connections in a cluster of any size" },
@@ -277,10 +277,10 @@ int options_weave_translate(struct gathering *g, struct err *err)
 	for (const struct alias *a = aliases; a != aliases + N_ALIASES && result == 0; a++) {
 		const char *value = flags_look_up(g->variables, a->name);
 
-		if (*value && a->take)
-			result = a->take(g, a, value, err);
+		if (*value && a->translate)
+			result = a->translate(g, a, value, err);
 		else if (*value)
-			NOTE(g, a->level, "Weave's %s -> %s", a->name, a->here);
+			NOTE(g, a->level, "Weave's %s -> %s", a->name, a->meaning);
 	}
 	return result;
 }
@@ -297,6 +297,6 @@ const char *options_weave_help(size_t i, const char **ret_text)
 {
 	if (i >= N_ALIASES)
 		return NULL;
-	*ret_text = aliases[i].here;
+	*ret_text = aliases[i].meaning;
 	return aliases[i].name;
 }

@@ -22,7 +22,7 @@ void agent_adopt(struct agent *agent, uint32_t client, const struct uuid *cluste
 	struct err err = { 0 };
 
 	if (file_replace(&agent->claim.state, DECIDED, content, &err) == 0) {
-		agent->starts_again = agent->end == AGENT_GOES_ON;
+		agent->starts_again = agent->end == AGENT_RUNNING;
 		loop_soon(&agent->loop);
 	} else {
 		unlinkat(agent->claim.state.fd, DECIDED, 0);

@@ -17,7 +17,7 @@
 
 enum { READ_MS = 20 };
 
-struct agent_watch {
+struct agent_capture {
 	struct want_capture want;
 	struct capture_message news; /* the results of the latest capture */
 	struct flow flow;            /* the flow of that capture */
@@ -36,7 +36,7 @@ static struct sighting sighting_of(const struct nft_followed *followed)
 	return seen;
 }
 
-static void remove_watch(struct agent_watch *w)
+static void remove_capture(struct agent_capture *w)
 {
 	if (w->kernel)
 		nft_capture_close(w->kernel);
@@ -46,7 +46,7 @@ static void remove_watch(struct agent_watch *w)
 
 static void begin_capture(struct agent *agent)
 {
-	struct agent_watch *w = agent->watch;
+	struct agent_capture *w = agent->capture;
 	struct nft_capture kernel;
 	struct err err = { 0 };
 
@@ -57,7 +57,7 @@ static void begin_capture(struct agent *agent)
 	else if (nft_capture_open(&kernel, &w->want, &err) == 0)
 		w->kernel = xmemdup(&kernel, sizeof(kernel));
 	if (w->kernel && w->want.send && send_probe(&w->want.flow, &err) < 0)
-		remove_watch(w);
+		remove_capture(w);
 	if (!w->kernel) {
 		w->news.step = CAPTURE_REFUSED;
 		snprintf(w->news.text, sizeof(w->news.text), "%.*s", CAPTURE_TEXT_MAX,
@@ -66,9 +66,9 @@ static void begin_capture(struct agent *agent)
 	agent_event(agent, &(struct event){ .type = EVENT_CAPTURED, .watched.news = &w->news });
 }
 
-static void read_watch(struct agent *agent, bool ends)
+static void read_capture(struct agent *agent, bool ends)
 {
-	struct agent_watch *w = agent->watch;
+	struct agent_capture *w = agent->capture;
 	struct nft_capture *kernel = w->kernel;
 	bool emptied = nft_capture_read(kernel);
 	struct event event = { .type = EVENT_CAPTURED,
@@ -85,38 +85,38 @@ static void read_watch(struct agent *agent, bool ends)
 	w->news.lossy = kernel->lossy || (ends && !emptied);
 	if (ends) {
 		route_lookup_check(&w->flow, &w->news.onward, &w->news.back);
-		remove_watch(w);
+		remove_capture(w);
 	}
 	agent_event(agent, &event);
 }
 
-static void on_watch_timer(void *arg)
+static void on_capture_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_watch *w = agent->watch;
+	struct agent_capture *w = agent->capture;
 
 	if (w->kernel)
-		read_watch(agent, w->want.number != w->news.number);
+		read_capture(agent, w->want.number != w->news.number);
 	if (!w->kernel && w->want.number != 0 && w->want.number != w->news.number)
 		begin_capture(agent);
 	if (w->kernel)
 		loop_timer_start(&w->timer, READ_MS);
 }
 
-void agent_watch(struct agent *agent, const struct want_capture *want)
+void agent_capture(struct agent *agent, const struct want_capture *want)
 {
-	agent->watch->want = *want;
+	agent->capture->want = *want;
 	agent_fast_suspend(agent, want->number != 0);
-	loop_timer_start(&agent->watch->timer, 0);
+	loop_timer_start(&agent->capture->timer, 0);
 }
 
 /* Before Linux 5.12, an agent that was killed during a capture has left its table. */
-void agent_watch_open(struct agent *agent)
+void agent_capture_open(struct agent *agent)
 {
 	struct netlink nl;
 
-	agent->watch = arena_alloc(&agent->parts, sizeof(*agent->watch));
-	loop_timer_init(&agent->loop, &agent->watch->timer, on_watch_timer, agent);
+	agent->capture = arena_alloc(&agent->parts, sizeof(*agent->capture));
+	loop_timer_init(&agent->loop, &agent->capture->timer, on_capture_timer, agent);
 	if (agent->config.gossip_only ||
 	    netlink_open(&nl, NETLINK_NETFILTER, &(struct err){ 0 }) < 0)
 		return;
@@ -124,8 +124,8 @@ void agent_watch_open(struct agent *agent)
 	netlink_close(&nl);
 }
 
-void agent_watch_close(struct agent *agent)
+void agent_capture_close(struct agent *agent)
 {
-	if (agent->watch)
-		remove_watch(agent->watch);
+	if (agent->capture)
+		remove_capture(agent->capture);
 }

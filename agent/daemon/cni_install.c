@@ -14,16 +14,16 @@
 #include "io/weave/weave.h"
 #include "wire/cni/cni.h"
 
-enum { LOOK_AGAIN_MS = 60000 };
+enum { POLL_MS = 60000 };
 
 struct agent_cni {
 	struct loop_timer timer;
-	bool told;                      /* the runtime has our network's configuration */
+	bool configured;                /* the runtime has our network's configuration */
 	char trouble[TEXT_LEN_MAX + 1]; /* the CNI program cannot be installed */
 	char warning[TEXT_LEN_MAX + 1]; /* the runtime does not use our configuration */
 	enum warning_code warning_code;
 	bool keeps_portmap;               /* existing pods may have rules of the portmap plugin */
-	bool news;                        /* the core needs a new EVENT_RUNTIME */
+	bool changed;                     /* the core needs a new EVENT_RUNTIME */
 	uint32_t weave_stage, weave_pods; /* as last read (io/weave/weave.h) */
 	struct instant weave_read_at;
 };
@@ -35,7 +35,7 @@ static void note_problem(struct agent *agent, char text[static TEXT_LEN_MAX + 1]
 	if (strcmp(text, now) == 0)
 		return;
 	snprintf(text, TEXT_LEN_MAX + 1, "%s", now);
-	agent->cni->news = true;
+	agent->cni->changed = true;
 	if (now[0])
 		log_line(agent->log, level, "%s -> %s", now, decision);
 }
@@ -60,7 +60,7 @@ static void install_program(struct agent *agent)
 	int result = copy_program(agent, options->cni_bin_dir, &err);
 
 	if (access(options->cni_bin_also, F_OK) == 0 &&
-	    copy_program(agent, options->cni_bin_also, &second) < 0 && !agent->cni->told)
+	    copy_program(agent, options->cni_bin_also, &second) < 0 && !agent->cni->configured)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> a container runtime that looks there cannot use Weft",
 			 ERR_TEXT(&second));
@@ -72,7 +72,7 @@ static void install_program(struct agent *agent)
 }
 
 /* Runtimes use the first configuration by name, so warn if that is another network's. */
-static void look_at_others(struct agent *agent)
+static void check_other_networks(struct agent *agent)
 {
 	const char *dir = agent->options->cni_conf_dir;
 	char other[CNI_NAME_MAX + 1], warning[TEXT_LEN_MAX + 1] = "";
@@ -134,7 +134,7 @@ static bool wants_portmap(struct agent *agent)
 
 /* Write the configuration, also when another program removed it. An agent that cannot serve pods
  * does not write it. */
-static void tell_runtime(struct agent *agent)
+static void configure_runtime(struct agent *agent)
 {
 	const struct options *options = agent->options;
 	const char *lacking = cni_host_lacking(options->cni_bin_dir, options->cni_bin_also,
@@ -157,12 +157,12 @@ static void tell_runtime(struct agent *agent)
 		log_line(agent->log, LOG_INFO,
 			 "pods can be attached -> %s/" CNI_CONF_NAME " written",
 			 options->cni_conf_dir);
-	look_at_others(agent);
-	if (lacking && agent->cni->keeps_portmap && (result > 0 || !agent->cni->told))
+	check_other_networks(agent);
+	if (lacking && agent->cni->keeps_portmap && (result > 0 || !agent->cni->configured))
 		log_line(agent->log, LOG_WARN,
 			 "the CNI plugin 'portmap' is missing in %s -> Weft maps hostPorts itself",
 			 lacking);
-	agent->cni->told = true;
+	agent->cni->configured = true;
 }
 
 /* Returns true if the stage has changed. A node that cannot count its pods reports
@@ -179,11 +179,11 @@ static bool read_migration(struct agent *agent)
 	agent->cni->weave_stage = now.stage;
 	agent->cni->weave_pods = now.pods;
 	agent->cni->weave_read_at = loop_now();
-	agent->cni->news = agent->cni->news || stage != now.stage || pods != now.pods;
+	agent->cni->changed = agent->cni->changed || stage != now.stage || pods != now.pods;
 	return stage != now.stage;
 }
 
-static void on_look(void *arg)
+static void on_poll_timer(void *arg)
 {
 	struct agent *agent = arg;
 
@@ -191,18 +191,18 @@ static void on_look(void *arg)
 	if (agent->options->cni_bin_dir[0])
 		install_program(agent);
 	if (agent->options->cni_conf_dir[0] && core_ready(agent->core))
-		tell_runtime(agent);
-	loop_timer_start(&agent->cni->timer, LOOK_AGAIN_MS);
+		configure_runtime(agent);
+	loop_timer_start(&agent->cni->timer, POLL_MS);
 }
 
 void agent_cni_open(struct agent *agent)
 {
 	agent->cni = arena_alloc(&agent->parts, sizeof(*agent->cni));
-	loop_timer_init(&agent->loop, &agent->cni->timer, on_look, agent);
+	loop_timer_init(&agent->loop, &agent->cni->timer, on_poll_timer, agent);
 	if (agent->options->cni_bin_dir[0])
 		install_program(agent);
 	if (agent->options->cni_bin_dir[0] || agent->options->cni_conf_dir[0])
-		loop_timer_start(&agent->cni->timer, LOOK_AGAIN_MS);
+		loop_timer_start(&agent->cni->timer, POLL_MS);
 }
 
 /* portmap is removed from the file before the agent is ready, because waiting pods would otherwise
@@ -227,11 +227,11 @@ void agent_cni_start(struct agent *agent, size_t n_pods)
 	log_line(agent->log, LOG_INFO, "no pod has rules of portmap -> Weft maps hostPorts itself");
 }
 
-static void tell_core(struct agent *agent)
+static void notify_core(struct agent *agent)
 {
-	if (!agent->cni->news)
+	if (!agent->cni->changed)
 		return;
-	agent->cni->news = false;
+	agent->cni->changed = false;
 	agent_event(agent, &(struct event){ .type = EVENT_RUNTIME,
 					    .runtime = { .trouble = agent->cni->trouble,
 							 .warning = agent->cni->warning,
@@ -242,19 +242,19 @@ static void tell_core(struct agent *agent)
 
 void agent_cni_turn(struct agent *agent)
 {
-	if (agent->options->cni_conf_dir[0] && !agent->cni->told && !agent->cni->warning[0] &&
+	if (agent->options->cni_conf_dir[0] && !agent->cni->configured && !agent->cni->warning[0] &&
 	    core_ready(agent->core)) {
 		read_migration(agent);
-		tell_runtime(agent);
+		configure_runtime(agent);
 	}
-	tell_core(agent);
+	notify_core(agent);
 }
 
 void agent_cni_refresh(struct agent *agent, int64_t fresh_ms)
 {
 	if (instant_diff_ms(loop_now(), agent->cni->weave_read_at) < fresh_ms)
 		return;
-	if (read_migration(agent) && agent->cni->told)
-		tell_runtime(agent);
-	tell_core(agent);
+	if (read_migration(agent) && agent->cni->configured)
+		configure_runtime(agent);
+	notify_core(agent);
 }

@@ -18,9 +18,9 @@
 
 static struct agent_conn *find_conn(const struct agent *agent, uint32_t id)
 {
-	for (size_t i = 0; i < agent->conns->n_links; i++)
-		if (agent->conns->links[i]->id == id)
-			return agent->conns->links[i];
+	for (size_t i = 0; i < agent->conns->n; i++)
+		if (agent->conns->items[i]->id == id)
+			return agent->conns->items[i];
 	return NULL;
 }
 
@@ -37,7 +37,7 @@ static uint32_t unused_accepted_id(struct agent *agent)
 
 static struct agent_conn *add_conn(struct agent *agent, uint32_t id, const struct endpoint *remote)
 {
-	struct agent_conn *link = xcalloc(1, sizeof(*link));
+	struct agent_conn *conn = xcalloc(1, sizeof(*conn));
 	struct handshake_settings settings = {
 		.dialled = !(id & CONN_ACCEPTED_BIT),
 		.keyring = &agent->keyring,
@@ -45,24 +45,24 @@ static struct agent_conn *add_conn(struct agent *agent, uint32_t id, const struc
 	};
 
 	assert(!find_conn(agent, id));
-	link->id = id;
-	link->remote = *remote;
+	conn->id = id;
+	conn->remote = *remote;
 	randombytes_buf(&settings.random, sizeof(settings.random));
-	wire_conn_init(&link->wire, &settings);
+	wire_conn_init(&conn->wire, &settings);
 	sodium_memzero(&settings, sizeof(settings));
-	*VEC_PUSH(agent->conns->links, agent->conns->n_links, agent->conns->cap_conns) = link;
-	return link;
+	*VEC_PUSH(agent->conns->items, agent->conns->n, agent->conns->cap) = conn;
+	return conn;
 }
 
-static void drop_conn(struct agent *agent, struct agent_conn *link)
+static void drop_conn(struct agent *agent, struct agent_conn *conn)
 {
 	size_t i = 0;
 
-	while (agent->conns->links[i] != link)
+	while (agent->conns->items[i] != conn)
 		i++;
-	VEC_REMOVE(agent->conns->links, agent->conns->n_links, i);
-	wire_conn_done(&link->wire);
-	free(link);
+	VEC_REMOVE(agent->conns->items, agent->conns->n, i);
+	wire_conn_done(&conn->wire);
+	free(conn);
 }
 
 void agent_conns_open(struct agent *agent)
@@ -73,152 +73,152 @@ void agent_conns_open(struct agent *agent)
 
 size_t agent_conns_count(const struct agent *agent)
 {
-	return agent->conns->n_links;
+	return agent->conns->n;
 }
 
 void agent_conns_free(struct agent *agent)
 {
 	if (!agent->conns)
 		return;
-	while (agent->conns->n_links > 0)
-		drop_conn(agent, agent->conns->links[0]);
-	free(agent->conns->links);
+	while (agent->conns->n > 0)
+		drop_conn(agent, agent->conns->items[0]);
+	free(agent->conns->items);
 	free(agent->conns->frame);
 }
 
 /* ---- what happens to connections */
 
-static void conn_event(struct agent *agent, const struct agent_conn *link, enum event_type type)
+static void conn_event(struct agent *agent, const struct agent_conn *conn, enum event_type type)
 {
 	struct event event = { .type = type };
 
-	event.conn.conn = link->id;
-	event.conn.from = link->remote;
-	event.conn.key_id = link->wire.key_id;
+	event.conn.conn = conn->id;
+	event.conn.from = conn->remote;
+	event.conn.key_id = conn->wire.key_id;
 	agent_event(agent, &event);
 }
 
-static void on_accepted(void *arg, struct tcp_conn *conn, const struct endpoint *from)
+static void on_accepted(void *arg, struct tcp_conn *tcp, const struct endpoint *from)
 {
 	struct agent *agent = arg;
-	struct agent_conn *link;
+	struct agent_conn *conn;
 
 	if (agent->keyring.ids.n == 0) {
-		tcp_hangup(conn, 0, "this node has no secret yet");
+		tcp_hangup(tcp, 0, "this node has no secret yet");
 		return;
 	}
 	/* The firewall of a node with an IPv4 underlay may have no rules for IPv6. */
 	if (from->ip_len == 16 && agent->underlay.ip.len == 4) {
-		tcp_hangup(conn, 0, "this node's underlay is IPv4");
+		tcp_hangup(tcp, 0, "this node's underlay is IPv4");
 		return;
 	}
-	link = add_conn(agent, unused_accepted_id(agent), from);
-	link->conn = conn;
-	tcp_set_user(conn, link);
-	tcp_send(conn, wire_conn_output(&link->wire));
-	conn_event(agent, link, EVENT_CONN_ACCEPTED);
+	conn = add_conn(agent, unused_accepted_id(agent), from);
+	conn->tcp = tcp;
+	tcp_set_user(tcp, conn);
+	tcp_send(tcp, wire_conn_output(&conn->wire));
+	conn_event(agent, conn, EVENT_CONN_ACCEPTED);
 }
 
-static void on_connected(void *arg, struct tcp_conn *conn)
+static void on_connected(void *arg, struct tcp_conn *tcp)
 {
 	struct agent *agent = arg;
-	struct agent_conn *link = tcp_user(conn);
+	struct agent_conn *conn = tcp_user(tcp);
 
-	tcp_send(conn, wire_conn_output(&link->wire));
-	conn_event(agent, link, EVENT_CONN_CONNECTED);
+	tcp_send(tcp, wire_conn_output(&conn->wire));
+	conn_event(agent, conn, EVENT_CONN_CONNECTED);
 }
 
-static void on_message(struct agent *agent, struct agent_conn *link, const struct message *message)
+static void on_message(struct agent *agent, struct agent_conn *conn, const struct message *message)
 {
 	struct event event = { .type = EVENT_CONN_MESSAGE };
 
 	if (message->type == MESSAGE_HELLO)
-		tcp_greeted(link->conn);
+		tcp_greeted(conn->tcp);
 	if (message->type == MESSAGE_QUERY)
 		agent_cni_refresh(agent, 100); /* rate-limited: a peer may flood us with queries */
-	event.conn.conn = link->id;
+	event.conn.conn = conn->id;
 	event.conn.message = message;
 	agent_event(agent, &event);
 }
 
-static void log_closing(struct agent *agent, const struct agent_conn *link, const char *why)
+static void log_closing(struct agent *agent, const struct agent_conn *conn, const char *why)
 {
 	char from[TEXT_ENDPOINT_MAX];
 
-	text_endpoint(from, link->remote.ip, link->remote.ip_len, link->remote.port);
+	text_endpoint(from, conn->remote.ip, conn->remote.ip_len, conn->remote.port);
 	log_limited(agent->log, LOG_OUTSIDER, LOG_PEER, "%s: %s -> connection closed", from, why);
 }
 
 /* The loop continues even if a message has closed the connection, because only the next call of
  * wire_conn_next() frees that message. */
-static void take_messages(struct agent *agent, struct agent_conn *link)
+static void receive_messages(struct agent *agent, struct agent_conn *conn)
 {
 	struct message message;
 
 	for (;;) {
-		enum wire_conn_result result = wire_conn_next(&link->wire, &message);
+		enum wire_conn_result result = wire_conn_next(&conn->wire, &message);
 
-		tcp_send(link->conn, wire_conn_output(&link->wire));
-		if (link->wire.handshake.trusted)
-			tcp_trust(link->conn);
+		tcp_send(conn->tcp, wire_conn_output(&conn->wire));
+		if (conn->wire.handshake.trusted)
+			tcp_trust(conn->tcp);
 		switch (result) {
 		case WIRE_CONN_MORE:
 			return;
 		case WIRE_CONN_SECURED:
-			conn_event(agent, link, EVENT_CONN_SECURED);
+			conn_event(agent, conn, EVENT_CONN_SECURED);
 			break;
 		case WIRE_CONN_MESSAGE:
-			on_message(agent, link, &message);
+			on_message(agent, conn, &message);
 			break;
 		case WIRE_CONN_BROKEN:
-			log_closing(agent, link, link->wire.err.text);
-			tcp_hangup(link->conn, 0, link->wire.err.text);
+			log_closing(agent, conn, conn->wire.err.text);
+			tcp_hangup(conn->tcp, 0, conn->wire.err.text);
 			return;
 		}
 	}
 }
 
-static void on_received(void *arg, struct tcp_conn *conn, struct bytes bytes)
+static void on_received(void *arg, struct tcp_conn *tcp, struct bytes bytes)
 {
 	struct agent *agent = arg;
-	struct agent_conn *link = tcp_user(conn);
+	struct agent_conn *conn = tcp_user(tcp);
 
-	while (bytes.len > 0 && tcp_is_open(conn)) {
-		size_t taken = wire_conn_feed(&link->wire, bytes);
+	while (bytes.len > 0 && tcp_is_open(tcp)) {
+		size_t taken = wire_conn_feed(&conn->wire, bytes);
 
 		bytes.data += taken;
 		bytes.len -= taken;
-		take_messages(agent, link);
+		receive_messages(agent, conn);
 	}
 }
 
-static void on_writable(void *arg, struct tcp_conn *conn)
+static void on_writable(void *arg, struct tcp_conn *tcp)
 {
-	conn_event(arg, tcp_user(conn), EVENT_CONN_WRITABLE);
+	conn_event(arg, tcp_user(tcp), EVENT_CONN_WRITABLE);
 }
 
-static void on_closed(void *arg, struct tcp_conn *conn, const char *reason)
+static void on_closed(void *arg, struct tcp_conn *tcp, const char *reason)
 {
 	struct agent *agent = arg;
-	struct agent_conn *link = tcp_user(conn);
+	struct agent_conn *conn = tcp_user(tcp);
 	struct event event = { .type = EVENT_CONN_CLOSED };
 
-	if (!link)
+	if (!conn)
 		return;
-	event.conn.conn = link->id;
+	event.conn.conn = conn->id;
 	event.conn.reason = reason;
-	event.conn.fault = link->displaced ? CONN_FAULT_DISPLACED : wire_conn_fault(&link->wire);
-	event.conn.curve_operations = link->wire.handshake.noise.curve_operations;
-	drop_conn(agent, link);
+	event.conn.fault = conn->displaced ? CONN_FAULT_DISPLACED : wire_conn_fault(&conn->wire);
+	event.conn.curve_operations = conn->wire.handshake.noise.curve_operations;
+	drop_conn(agent, conn);
 	agent_event(agent, &event);
 }
 
-static void on_displaced(void *arg, struct tcp_conn *conn)
+static void on_displaced(void *arg, struct tcp_conn *tcp)
 {
-	struct agent_conn *link = tcp_user(conn);
+	struct agent_conn *conn = tcp_user(tcp);
 
-	link->displaced = true;
-	log_closing(arg, link, "too many unidentified connections");
+	conn->displaced = true;
+	log_closing(arg, conn, "too many unidentified connections");
 }
 
 const struct tcp_owner agent_tcp_owner = {
@@ -234,28 +234,28 @@ const struct tcp_owner agent_tcp_owner = {
 
 void agent_dial(struct agent *agent, uint32_t id, const struct endpoint *to)
 {
-	struct agent_conn *link = add_conn(agent, id, to);
+	struct agent_conn *conn = add_conn(agent, id, to);
 
-	link->conn = tcp_dial(&agent->tcp, to, link);
+	conn->tcp = tcp_dial(&agent->tcp, to, conn);
 }
 
 void agent_send(struct agent *agent, uint32_t id, const struct message *message)
 {
-	struct agent_conn *link = find_conn(agent, id);
+	struct agent_conn *conn = find_conn(agent, id);
 	size_t len;
 
-	if (!link || !tcp_is_open(link->conn))
+	if (!conn || !tcp_is_open(conn->tcp))
 		return; /* The core gets EVENT_CONN_CLOSED next. */
-	len = wire_conn_encode(&link->wire, message, agent->conns->frame, WIRE_ENCODED_MAX);
-	tcp_send(link->conn, (struct bytes){ .data = agent->conns->frame, .len = len });
+	len = wire_conn_encode(&conn->wire, message, agent->conns->frame, WIRE_ENCODED_MAX);
+	tcp_send(conn->tcp, (struct bytes){ .data = agent->conns->frame, .len = len });
 }
 
 void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason)
 {
-	struct agent_conn *link = find_conn(agent, id);
+	struct agent_conn *conn = find_conn(agent, id);
 
-	if (!link)
+	if (!conn)
 		return;
-	wire_conn_drop_input(&link->wire);
-	tcp_hangup(link->conn, drain_ms, reason);
+	wire_conn_drop_input(&conn->wire);
+	tcp_hangup(conn->tcp, drain_ms, reason);
 }

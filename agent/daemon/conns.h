@@ -7,15 +7,15 @@
 /* One connection with another agent, by the number that the core knows it by. */
 struct agent_conn {
 	uint32_t id;
-	struct tcp_conn *conn; /* owned by io/os/tcp.c */
+	struct tcp_conn *tcp; /* owned by io/os/tcp.c */
 	struct wire_conn wire;
 	struct endpoint remote;
 	bool displaced;
 };
 
 struct agent_conns {
-	size_t n_links, cap_conns;
-	struct agent_conn **links; /* owned */
+	size_t n, cap;
+	struct agent_conn **items; /* owned */
 	uint32_t next_conn;
 	uint8_t *frame; /* owned; the buffer for encoding one frame */
 };

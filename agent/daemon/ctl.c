@@ -29,11 +29,11 @@
 enum { METRICS_FRESH_MS = 500 };
 
 /* The sockets for local clients. */
-enum agent_door_type { DOOR_ROOT, DOOR_KUBE, DOOR_HTTP, DOOR_COUNT };
+enum listener_type { LISTENER_ROOT, LISTENER_KUBE, LISTENER_HTTP, LISTENER_COUNT };
 
-struct agent_door {
+struct agent_listener {
 	struct agent *agent;
-	enum agent_door_type type;
+	enum listener_type type;
 	bool open; /* `server` is initialised */
 	struct local_server server;
 	struct instant count_at;   /* HTTP clients get cached counters until then */
@@ -41,7 +41,7 @@ struct agent_door {
 };
 
 struct agent_ctl {
-	struct agent_door doors[DOOR_COUNT];
+	struct agent_listener listeners[LISTENER_COUNT];
 	size_t n_clients, cap_clients;
 	struct agent_client **clients; /* owned */
 	uint32_t kube_waiter;          /* weft-kube's open request for the next API call; 0: none */
@@ -82,24 +82,25 @@ void agent_clients_free(struct agent *agent)
 /* ---- listeners */
 
 /* Each server has its own client numbers; the core needs one number for all. */
-static uint32_t number_of(const struct agent_door *door, uint32_t id)
+static uint32_t number_of(const struct agent_listener *listener, uint32_t id)
 {
-	return id * DOOR_COUNT + door->type;
+	return id * LISTENER_COUNT + listener->type;
 }
 
-static struct agent_door *door_of(struct agent *agent, uint32_t number)
+static struct agent_listener *listener_of(struct agent *agent, uint32_t number)
 {
-	return &agent->ctl->doors[number % DOOR_COUNT];
+	return &agent->ctl->listeners[number % LISTENER_COUNT];
 }
 
 struct agent_caller agent_caller(struct agent *agent, uint32_t client)
 {
-	return (struct agent_caller){ &door_of(agent, client)->server, client / DOOR_COUNT };
+	return (struct agent_caller){ &listener_of(agent, client)->server,
+				      client / LISTENER_COUNT };
 }
 
 static void send_reply(struct agent *agent, uint32_t number, struct bytes answer)
 {
-	local_server_answer(&door_of(agent, number)->server, number / DOOR_COUNT, answer);
+	local_server_answer(&listener_of(agent, number)->server, number / LISTENER_COUNT, answer);
 }
 
 /* ---- requests to the API server, which weft-kube sends for us */
@@ -147,26 +148,27 @@ enum {
 	DOCUMENTS_BURST = 40,
 };
 
-static bool admit_document(struct agent_door *door)
+static bool admit_document(struct agent_listener *listener)
 {
 	struct instant now = loop_now();
 
-	if (instant_diff_ms(door->page_paced, now) >= (int64_t)DOCUMENTS_BURST * DOCUMENT_MS)
+	if (instant_diff_ms(listener->page_paced, now) >= (int64_t)DOCUMENTS_BURST * DOCUMENT_MS)
 		return false;
-	door->page_paced = instant_add_ms(instant_max(door->page_paced, now), DOCUMENT_MS);
+	listener->page_paced = instant_add_ms(instant_max(listener->page_paced, now), DOCUMENT_MS);
 	return true;
 }
 
 /* `id` is the server's number of the client. The result may be a refusal. */
-static struct page_request agent_page_admit(struct agent_door *door, uint32_t id, struct bytes head)
+static struct page_request agent_page_admit(struct agent_listener *listener, uint32_t id,
+					    struct bytes head)
 {
 	struct page_request request =
-		page_http_decode(head, local_server_is_loopback(&door->server, id), page_files);
+		page_http_decode(head, local_server_is_loopback(&listener->server, id), page_files);
 
 	if (request.asked == PAGE_NOTHING || request.asked >= PAGE_FOREIGN)
 		return request;
-	if (local_server_answering(&door->server) >= SLOW_READERS_MAX ||
-	    (request.asked != PAGE_FILE && !admit_document(door)))
+	if (local_server_answering(&listener->server) >= SLOW_READERS_MAX ||
+	    (request.asked != PAGE_FILE && !admit_document(listener)))
 		request.asked = PAGE_BUSY;
 	return request;
 }
@@ -208,7 +210,7 @@ static struct bytes http_answer(struct agent *agent, const struct agent_client *
 static void answer_client(struct agent *agent, const struct agent_client *client,
 			  const struct answer *what)
 {
-	bool http = door_of(agent, client->id)->type == DOOR_HTTP;
+	bool http = listener_of(agent, client->id)->type == LISTENER_HTTP;
 	struct arena arena;
 
 	agent_metrics_count(agent, client, what->code == ANSWER_OK);
@@ -266,7 +268,7 @@ static bool may_be_served(struct agent *agent, const struct agent_client *client
 }
 
 /* Reads the policy counters into the arena. With NULL, the core uses the previous values. */
-static const struct filter_counts *read_counts(struct agent *agent, struct agent_door *door,
+static const struct filter_counts *read_counts(struct agent *agent, struct agent_listener *listener,
 					       struct arena *arena)
 {
 	_cleanup_(freep) struct nft_policy_counter *counters = NULL;
@@ -274,9 +276,9 @@ static const struct filter_counts *read_counts(struct agent *agent, struct agent
 	struct filter_count *items;
 
 	if (agent->config.gossip_only ||
-	    (door->type == DOOR_HTTP && !instant_reached(loop_now(), door->count_at)))
+	    (listener->type == LISTENER_HTTP && !instant_reached(loop_now(), listener->count_at)))
 		return NULL;
-	door->count_at = instant_add_ms(loop_now(), METRICS_FRESH_MS);
+	listener->count_at = instant_add_ms(loop_now(), METRICS_FRESH_MS);
 	if (nft_policy_counters(kernel_nft(agent->kernel), &counters, &counts.n, NULL) < 0)
 		return NULL;
 	counts.items = items = arena_array(arena, counts.n, sizeof(*items));
@@ -306,29 +308,29 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 	if (request->type == REQUEST_ROTATE)
 		randombytes_buf(request->random, sizeof(request->random));
 	if (request->type == REQUEST_POLICIES)
-		request->counts = read_counts(agent, door_of(agent, client->id), &arena);
+		request->counts = read_counts(agent, listener_of(agent, client->id), &arena);
 	agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = request });
 }
 
-static enum local_door local_door_of(const struct agent_door *door)
+static enum local_door socket_role(const struct agent_listener *listener)
 {
-	if (door->type == DOOR_KUBE)
+	if (listener->type == LISTENER_KUBE)
 		return LOCAL_DOOR_KUBE;
-	return door->agent->config.platform ? LOCAL_DOOR_ROOT_IN_KUBE : LOCAL_DOOR_ROOT;
+	return listener->agent->config.platform ? LOCAL_DOOR_ROOT_IN_KUBE : LOCAL_DOOR_ROOT;
 }
 
 static void on_asked(void *arg, uint32_t id, struct bytes question)
 {
-	struct agent_door *door = arg;
-	struct agent *agent = door->agent;
+	struct agent_listener *listener = arg;
+	struct agent *agent = listener->agent;
 	struct agent_client *client = xcalloc(1, sizeof(*client));
 	struct bytes answer = { 0 };
 	struct err err = { 0 };
 	struct arena arena;
 
-	client->id = number_of(door, id);
-	arena_init(&arena, door->server.question_max * LOCAL_DECODED_FACTOR);
-	if (local_request_decode(local_door_of(door), question, &arena, &client->request, &answer,
+	client->id = number_of(listener, id);
+	arena_init(&arena, listener->server.question_max * LOCAL_DECODED_FACTOR);
+	if (local_request_decode(socket_role(listener), question, &arena, &client->request, &answer,
 				 &err) < 0) {
 		if (err.code) /* Without an error, the decoder has answered by itself. */
 			log_limited(agent->log, LOG_OUTSIDER, LOG_PEER,
@@ -355,7 +357,7 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 			client->request.asked.start =
 				(struct status_start){ o->n_arguments, o->n_variables, o->arguments,
 						       o->variables };
-		agent_secret_told(agent, client->request.secret);
+		agent_secret_received(agent, client->request.secret);
 		ask_core(agent, client);
 	}
 	arena_done(&arena);
@@ -376,43 +378,44 @@ static void ask_for_page(struct agent *agent, struct agent_client *client)
 
 static void on_http_asked(void *arg, uint32_t id, struct bytes head)
 {
-	struct agent_door *door = arg;
-	struct agent_client client = { .id = number_of(door, id) };
+	struct agent_listener *listener = arg;
+	struct agent_client client = { .id = number_of(listener, id) };
 
 	client.http = http_decode(head, &client.http_body);
 	client.request.request.type = client.http == HTTP_METRICS ? REQUEST_POLICIES
 								  : REQUEST_READY;
 	client.request.request.brief = true;
 	if (client.http == HTTP_UNKNOWN)
-		client.page = agent_page_admit(door, id, head);
+		client.page = agent_page_admit(listener, id, head);
 	if (client.page.asked == PAGE_STATUS || client.page.asked == PAGE_NODES)
-		ask_for_page(door->agent, &client);
+		ask_for_page(listener->agent, &client);
 	else if (client.http == HTTP_READYZ || client.http == HTTP_METRICS)
-		ask_core(door->agent, &client);
+		ask_core(listener->agent, &client);
 	else
-		answer_client(door->agent, &client, &(struct answer){ .code = ANSWER_OK });
+		answer_client(listener->agent, &client, &(struct answer){ .code = ANSWER_OK });
 }
 
 static void on_gone(void *arg, uint32_t id)
 {
-	struct agent_door *door = arg;
-	uint32_t number = number_of(door, id);
-	size_t i = client_index(door->agent, number);
+	struct agent_listener *listener = arg;
+	uint32_t number = number_of(listener, id);
+	size_t i = client_index(listener->agent, number);
 
-	if (number == door->agent->ctl->kube_waiter)
-		door->agent->ctl->kube_waiter = 0;
-	if (i == door->agent->ctl->n_clients)
+	if (number == listener->agent->ctl->kube_waiter)
+		listener->agent->ctl->kube_waiter = 0;
+	if (i == listener->agent->ctl->n_clients)
 		return;
-	agent_metrics_count(door->agent, door->agent->ctl->clients[i], false);
-	drop_client(door->agent, i);
-	agent_event(door->agent, &(struct event){ .type = EVENT_REQUEST_GONE, .client = number });
+	agent_metrics_count(listener->agent, listener->agent->ctl->clients[i], false);
+	drop_client(listener->agent, i);
+	agent_event(listener->agent,
+		    &(struct event){ .type = EVENT_REQUEST_GONE, .client = number });
 }
 
 static void on_refused(void *arg, const char *why)
 {
-	struct agent_door *door = arg;
+	struct agent_listener *listener = arg;
 
-	log_limited(door->agent->log, LOG_OUTSIDER, LOG_PEER,
+	log_limited(listener->agent->log, LOG_OUTSIDER, LOG_PEER,
 		    "local client: %s -> connection closed", why);
 }
 
@@ -461,32 +464,33 @@ void agent_answer(struct agent *agent, const struct answer *what)
 
 /* ---- opening and closing */
 
-static int open_door(struct agent *agent, enum agent_door_type type,
-		     const struct local_place *place, struct err *err)
+static int open_listener(struct agent *agent, enum listener_type type,
+			 const struct local_place *place, struct err *err)
 {
-	static const size_t question_max[DOOR_COUNT] = {
-		[DOOR_ROOT] = LOCAL_REQUEST_MAX,
-		[DOOR_KUBE] = LOCAL_KUBE_MAX,
-		[DOOR_HTTP] = HTTP_HEAD_MAX,
+	static const size_t question_max[LISTENER_COUNT] = {
+		[LISTENER_ROOT] = LOCAL_REQUEST_MAX,
+		[LISTENER_KUBE] = LOCAL_KUBE_MAX,
+		[LISTENER_HTTP] = HTTP_HEAD_MAX,
 	};
-	struct agent_door *door = &agent->ctl->doors[type];
-	bool http = type == DOOR_HTTP;
+	struct agent_listener *listener = &agent->ctl->listeners[type];
+	bool http = type == LISTENER_HTTP;
 	int result;
 
-	*door = (struct agent_door){ .agent = agent, .type = type };
-	result = local_server_open(&door->server, &agent->loop, place, question_max[type],
-				   http ? &asked_over_http : &asked_framed, door, err);
-	door->open = result == 0;
+	*listener = (struct agent_listener){ .agent = agent, .type = type };
+	result = local_server_open(&listener->server, &agent->loop, place, question_max[type],
+				   http ? &asked_over_http : &asked_framed, listener, err);
+	listener->open = result == 0;
 	return result;
 }
 
-static int open_socket(struct agent *agent, enum agent_door_type type, const char *name,
+static int open_socket(struct agent *agent, enum listener_type type, const char *name,
 		       uint32_t group, struct err *err)
 {
 	char path[FILES_PATH_MAX + FILES_NAME_MAX];
 
 	snprintf(path, sizeof(path), "%s/%s", agent->claim.run.path, name);
-	return open_door(agent, type, &(struct local_place){ .path = path, .group = group }, err);
+	return open_listener(agent, type, &(struct local_place){ .path = path, .group = group },
+			     err);
 }
 
 /* Pods work without the probes, so a port in use must not stop the agent. In Kubernetes, however,
@@ -496,7 +500,7 @@ static int open_http(struct agent *agent, struct err *err)
 {
 	struct local_place http = { .http = agent->options->metrics };
 	struct err why = { 0 };
-	int result = open_door(agent, DOOR_HTTP, &http, &why);
+	int result = open_listener(agent, LISTENER_HTTP, &http, &why);
 
 	if (result == 0)
 		return 0;
@@ -519,11 +523,11 @@ int agent_local_open(struct agent *agent, struct err *err)
 	int result;
 
 	agent->ctl = arena_alloc(&agent->parts, sizeof(*agent->ctl));
-	result = open_socket(agent, DOOR_ROOT, "weft.sock", 0, err);
+	result = open_socket(agent, LISTENER_ROOT, "weft.sock", 0, err);
 	if (result == 0 && agent->config.platform && options->kube_group)
 		result = directory_let_pass(&agent->claim.run, err);
 	if (result == 0 && agent->config.platform)
-		result = open_socket(agent, DOOR_KUBE, "kube.sock", options->kube_group, err);
+		result = open_socket(agent, LISTENER_KUBE, "kube.sock", options->kube_group, err);
 	if (result == 0 && options->metrics.ip_len)
 		result = open_http(agent, err);
 	return result;
@@ -531,14 +535,14 @@ int agent_local_open(struct agent *agent, struct err *err)
 
 void agent_local_close_listeners(struct agent *agent)
 {
-	for (int i = 0; i < DOOR_COUNT; i++)
-		if (agent->ctl->doors[i].open)
-			local_server_close_listener(&agent->ctl->doors[i].server);
+	for (int i = 0; i < LISTENER_COUNT; i++)
+		if (agent->ctl->listeners[i].open)
+			local_server_close_listener(&agent->ctl->listeners[i].server);
 }
 
 void agent_local_done(struct agent *agent)
 {
-	for (int i = 0; agent->ctl && i < DOOR_COUNT; i++)
-		if (agent->ctl->doors[i].open)
-			local_server_done(&agent->ctl->doors[i].server);
+	for (int i = 0; agent->ctl && i < LISTENER_COUNT; i++)
+		if (agent->ctl->listeners[i].open)
+			local_server_done(&agent->ctl->listeners[i].server);
 }

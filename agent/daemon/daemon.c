@@ -26,7 +26,7 @@ static void end_run(struct agent *agent, enum agent_end how)
 		loop_stop(&agent->loop);
 }
 
-static void carry_out(struct agent *agent, const struct action *action)
+static void execute(struct agent *agent, const struct action *action)
 {
 	switch (action->type) {
 	case ACTION_DIAL:
@@ -68,7 +68,7 @@ static void carry_out(struct agent *agent, const struct action *action)
 		agent_filter(agent, action->filter);
 		break;
 	case ACTION_CAPTURE:
-		agent_watch(agent, &action->watch);
+		agent_capture(agent, &action->watch);
 		break;
 	case ACTION_TRACE:
 		agent_log_decision(agent, action->trace.level, action->trace.of_nodes,
@@ -95,7 +95,7 @@ static void carry_out(struct agent *agent, const struct action *action)
 
 static void begin_stop(struct agent *agent)
 {
-	agent->end = AGENT_STOPS;
+	agent->end = AGENT_STOPPING;
 	tcp_close_listener(&agent->tcp);
 	agent_local_close_listeners(agent);
 	agent_event(agent, &(struct event){ .type = EVENT_STOP });
@@ -107,7 +107,7 @@ static void on_turn(void *arg)
 {
 	struct agent *agent = arg;
 
-	if (agent->starts_again && agent->end == AGENT_GOES_ON) {
+	if (agent->starts_again && agent->end == AGENT_RUNNING) {
 		log_line(agent->log, LOG_WARN, "another cluster was adopted -> starting anew");
 		begin_stop(agent);
 	}
@@ -115,7 +115,7 @@ static void on_turn(void *arg)
 	agent_kernel_turn(agent);
 	agent_cni_turn(agent);
 	log_flush(agent->log);
-	if (agent->end == AGENT_STOPS && agent_conns_count(agent) == 0 &&
+	if (agent->end == AGENT_STOPPING && agent_conns_count(agent) == 0 &&
 	    loop_working(&agent->loop) == 0)
 		end_run(agent, AGENT_STOPPED);
 	loop_wake_at(&agent->loop, core_deadline(agent->core));
@@ -137,7 +137,7 @@ static void on_stop(void *arg, const char *signal)
 
 	agent->starts_again = false;
 	agent_notify_stopping(agent, "the agent is stopped; pods keep their network");
-	if (agent->end != AGENT_GOES_ON) {
+	if (agent->end != AGENT_RUNNING) {
 		end_run(agent, AGENT_STOPPED); /* A second signal ends the agent at once. */
 		return;
 	}
@@ -211,7 +211,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_cni_open(agent);
 	agent_purge_open(agent);
 	agent_filter_open(agent);
-	agent_watch_open(agent);
+	agent_capture_open(agent);
 	agent_secret_watch(agent);
 	agent_peers_open(agent);
 	agent_metrics_open(agent);
@@ -241,7 +241,7 @@ int agent_start(struct agent *agent, struct setup *setup, struct log *log, struc
 	};
 	agent->config = setup->options.config;
 	arena_init(&agent->parts, ARENA_UNLIMITED);
-	agent_events_open(agent, carry_out);
+	agent_events_open(agent, execute);
 	result = agent_secret_read(agent, err);
 	if (result == 0)
 		result = agent_claim(agent, err);
@@ -249,7 +249,7 @@ int agent_start(struct agent *agent, struct setup *setup, struct log *log, struc
 		result = agent_kernel_open(agent, err);
 	if (result == 0) {
 		agent_cache_read(agent, &start.cache);
-		result = agent_look(agent, err);
+		result = agent_inspect_host(agent, err);
 	}
 	if (result == 0)
 		result = open_parts(agent, err);
@@ -258,7 +258,7 @@ int agent_start(struct agent *agent, struct setup *setup, struct log *log, struc
 	if (result == 0)
 		result = agent_adopt_start(agent, err);
 	if (result == 0)
-		result = agent_recall(agent, &start, err);
+		result = agent_replay_logs(agent, &start, err);
 	if (result == 0)
 		result = start_core(agent, &start, err);
 	return result;
@@ -287,7 +287,7 @@ void agent_done(struct agent *agent)
 	if (agent->config.probe_port)
 		udp_close(&agent->udp);
 	agent_fast_close(agent);
-	agent_watch_close(agent);
+	agent_capture_close(agent);
 	if (agent->has_loop)
 		loop_done(&agent->loop); /* nothing is called back from here on */
 	if (agent->conns)

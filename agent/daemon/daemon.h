@@ -61,8 +61,8 @@ struct claim {
 
 /* Takes all three locks. Returns -EWOULDBLOCK if another weftd holds one, and `err` names it. On
  * failure the caller must still call claim_release(). */
-int claim_take(struct claim *claim, const struct options *options, struct log *log,
-	       struct err *err);
+int claim_acquire(struct claim *claim, const struct options *options, struct log *log,
+		  struct err *err);
 void claim_release(struct claim *claim);
 
 /* A client that waits for its answer. The core knows it by `id`. */
@@ -109,10 +109,10 @@ struct agent {
 	/* the cluster's address family, by the newest cached peer; 0: unknown */
 	uint8_t cache_ip_len;
 	enum agent_end {
-		AGENT_GOES_ON,
-		AGENT_STOPS,   /* closing its connections */
-		AGENT_STOPPED, /* the loop ends, and no action is carried out any more */
-		AGENT_DIED,    /* the same, because the core cannot go on */
+		AGENT_RUNNING,
+		AGENT_STOPPING, /* closing its connections */
+		AGENT_STOPPED,  /* the loop ends, and no action is carried out any more */
+		AGENT_DIED,     /* the same, because the core cannot go on */
 	} end;
 	bool starts_again; /* main.c starts a new agent in this process after the stop */
 
@@ -138,7 +138,7 @@ struct agent {
 	struct agent_purge *purge;
 	struct agent_filter *filter;
 	struct agent_fast *fast;
-	struct agent_watch *watch;
+	struct agent_capture *capture;
 	struct agent_cni *cni;
 	struct agent_wal *wal;
 	struct agent_backup *backup;
@@ -166,8 +166,8 @@ void agent_done(struct agent *agent);
 /* ---- between the files of the agent */
 
 /* events.c */
-typedef void (*agent_carry_out)(struct agent *agent, const struct action *action);
-void agent_events_open(struct agent *agent, agent_carry_out carry_out);
+typedef void (*agent_executor)(struct agent *agent, const struct action *action);
+void agent_events_open(struct agent *agent, agent_executor execute);
 void agent_events_close(struct agent *agent);
 void agent_log_decision(struct agent *agent, enum trace_level level, bool of_nodes,
 			const char *text);
@@ -189,14 +189,14 @@ void agent_notify_reloaded(struct agent *agent);
 void agent_notify_stopping(struct agent *agent, const char *why);
 
 /* wal.c */
-int agent_recall(struct agent *agent, struct start *ret, struct err *err);
+int agent_replay_logs(struct agent *agent, struct start *ret, struct err *err);
 void agent_store_close(struct agent *agent);
 void agent_store(struct agent *agent, const struct action *action);
 
-int agent_claim(struct agent *agent, struct err *err);    /* takes the locks */
-int agent_look(struct agent *agent, struct err *err);     /* peers, underlay, overlap */
-int agent_identify(struct agent *agent, struct err *err); /* identity, boot, settings */
-void agent_renew_identity(struct agent *agent);           /* for the next start */
+int agent_claim(struct agent *agent, struct err *err);        /* takes the locks */
+int agent_inspect_host(struct agent *agent, struct err *err); /* peers, underlay, overlap */
+int agent_identify(struct agent *agent, struct err *err);     /* identity, boot, settings */
+void agent_renew_identity(struct agent *agent);               /* for the next start */
 
 /* seeds.c */
 int agent_peers_read(struct agent *agent, struct err *err);
@@ -223,7 +223,7 @@ int agent_secret_read(struct agent *agent, struct err *err);
 int agent_secret_reload(struct agent *agent, const struct options *options, struct err *err);
 void agent_secret_watch(struct agent *agent);
 /* The value of the Secret, from weft-kube. */
-void agent_secret_told(struct agent *agent, struct bytes file);
+void agent_secret_received(struct agent *agent, struct bytes file);
 
 /* conns.c */
 extern const struct tcp_owner agent_tcp_owner;
@@ -298,16 +298,16 @@ enum fast_path agent_fast_path(const struct agent *agent);
 struct shortcut_counts agent_fast_counts(const struct agent *agent);
 
 /* capture.c */
-void agent_watch_open(struct agent *agent);
-void agent_watch_close(struct agent *agent);
-void agent_watch(struct agent *agent, const struct want_capture *want);
+void agent_capture_open(struct agent *agent);
+void agent_capture_close(struct agent *agent);
+void agent_capture(struct agent *agent, const struct want_capture *want);
 
 /* dataplane.c */
 int agent_kernel_open(struct agent *agent, struct err *err);
 int agent_kernel_watch(struct agent *agent, struct err *err);
 void agent_kernel_turn(struct agent *agent);
 /* Reads the underlay's address and device again, and tells the core if they have changed. */
-void agent_kernel_look_at_underlay(struct agent *agent);
+void agent_check_underlay(struct agent *agent);
 /* Updates the kernel's counters before a status request, at most once a second. */
 void agent_kernel_refresh(struct agent *agent);
 void agent_forward(struct agent *agent, const struct forward *forward);
@@ -317,7 +317,7 @@ int agent_check_pod(struct agent *agent, struct agent_caller caller,
 void agent_attach(struct agent *agent, struct agent_caller caller, const struct attach_pod *pod);
 void agent_detach(struct agent *agent, uint32_t job, const char *host_if);
 struct host_wish;
-struct host_wish agent_wish(const struct agent *agent);
+struct host_wish agent_underlay_hints(const struct agent *agent);
 
 /* ---- weftd --reset */
 

@@ -20,7 +20,7 @@
 #include "io/ruleset/ruleset.h"
 
 enum {
-	NEWS_MS = 50, /* Netlink events come in bursts, so wait and handle them together. */
+	DEBOUNCE_MS = 50, /* Netlink events come in bursts, so wait and handle them together. */
 	AUDIT_MS = 60000,
 	RETRY_FIRST_MS = 1000,
 	/* The longest delay while a UDP port is in use, since no event says that it is free. */
@@ -28,19 +28,19 @@ enum {
 	FRESH_MS = 1000, /* Status requests read the counters at most once in this time. */
 	/* After an audit, pause nine times as long as it took. Constant drift then costs about a
 	 * tenth of the time, and is still repaired within a second. */
-	REST_PER_AUDIT = 9,
-	REST_MAX_MS = 300,
+	PAUSE_PER_AUDIT = 9,
+	PAUSE_MAX_MS = 300,
 };
 
 struct agent_passes {
 	struct loop_watch watch;
-	struct loop_timer news_timer, rest_timer, audit_timer, tick_timer;
+	struct loop_timer debounce_timer, pause_timer, audit_timer, tick_timer;
 	struct kernel_news news; /* netlink events that are not handled yet */
 	bool pass_due;           /* in this iteration of the loop */
 	struct instant passed_at;
 	struct instant timed_at;        /* the last audit that the timer began */
-	struct instant rests_until;     /* an audit for drift must wait until then */
-	struct unwiring *unwirings;     /* owned until their worker is done */
+	struct instant paused_until;    /* an audit for drift must wait until then */
+	struct removal *removals;       /* owned until their worker is done */
 	uint64_t retry_ms;              /* the current backoff; 0: the last pass succeeded */
 	char failure[TEXT_LEN_MAX + 1]; /* the last one that was logged */
 };
@@ -58,10 +58,10 @@ static void plan_pass(struct agent *agent)
 {
 	struct agent_passes *k = agent->passes;
 	enum kernel_due due = kernel_due(agent->kernel);
-	int64_t wait_ms = instant_diff_ms(k->rests_until, loop_now());
+	int64_t wait_ms = instant_diff_ms(k->paused_until, loop_now());
 
 	if (due == KERNEL_DUE_AUDIT && wait_ms > 0) {
-		loop_timer_start(&k->rest_timer, (uint64_t)wait_ms);
+		loop_timer_start(&k->pause_timer, (uint64_t)wait_ms);
 	} else if (due != KERNEL_DUE_NOTHING) {
 		k->pass_due = true;
 		loop_soon(&agent->loop);
@@ -93,8 +93,8 @@ static void run_pass(struct agent *agent)
 
 	/* The kernel deletes the tunnel together with its underlay device. Notice that first, or it
 	 * would be reported as drift. */
-	if (k->news.underlay && agent->end == AGENT_GOES_ON)
-		agent_kernel_look_at_underlay(agent);
+	if (k->news.underlay && agent->end == AGENT_RUNNING)
+		agent_check_underlay(agent);
 	if (agent->end >= AGENT_STOPPED)
 		/* The last ACTION_FORWARD was dropped, so the core's nexthops may not match it. */
 		return;
@@ -109,10 +109,10 @@ static void run_pass(struct agent *agent)
 	k->passed_at = loop_now();
 	agent_filter_written(agent);
 	if (audited) {
-		int64_t rest_ms = instant_diff_ms(k->passed_at, begin) * REST_PER_AUDIT;
+		int64_t pause_ms = instant_diff_ms(k->passed_at, begin) * PAUSE_PER_AUDIT;
 
-		k->rests_until =
-			instant_add_ms(k->passed_at, rest_ms < REST_MAX_MS ? rest_ms : REST_MAX_MS);
+		k->paused_until = instant_add_ms(k->passed_at,
+						 pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
 		malloc_trim(0); /* The audit's freed arrays leave holes in the heap. */
 	}
 	if (audited || (report.failed > 0 && k->retry_ms == 0))
@@ -121,19 +121,19 @@ static void run_pass(struct agent *agent)
 	agent_event(agent, &(struct event){ .type = EVENT_KERNEL, .kernel = &report });
 }
 
-static void on_rest_timer(void *arg)
+static void on_pause_timer(void *arg)
 {
 	plan_pass(arg);
 }
 
-static void look_at_pods(struct agent *agent);
+static void scan_host_veths(struct agent *agent);
 
 static void on_audit_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	if (!agent->config.gossip_only && agent->end == AGENT_GOES_ON)
-		look_at_pods(agent);
+	if (!agent->config.gossip_only && agent->end == AGENT_RUNNING)
+		scan_host_veths(agent);
 	agent->passes->timed_at = loop_now();
 	kernel_audit(agent->kernel);
 	run_pass(agent);
@@ -146,9 +146,9 @@ void agent_kernel_turn(struct agent *agent)
 	struct agent_passes *k = agent->passes;
 
 	if ((k->pass_due || nft_filter_is_due(kernel_nft(agent->kernel))) &&
-	    kernel_due(agent->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_GOES_ON)
+	    kernel_due(agent->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_RUNNING)
 		run_pass(agent);
-	if (agent->end == AGENT_GOES_ON)
+	if (agent->end == AGENT_RUNNING)
 		agent_purge_after_pass(agent);
 }
 
@@ -171,7 +171,7 @@ static void follow_range(struct agent *agent, struct prefix range)
 			 "%s -> pods and hosts with such addresses may be unreachable from here",
 			 overlap.text);
 	agent->passes->news.underlay = true;
-	loop_timer_start(&agent->passes->news_timer, NEWS_MS);
+	loop_timer_start(&agent->passes->debounce_timer, DEBOUNCE_MS);
 }
 
 void agent_forward(struct agent *agent, const struct forward *forward)
@@ -184,11 +184,11 @@ void agent_forward(struct agent *agent, const struct forward *forward)
 	plan_pass(agent);
 }
 
-static bool tell_gone(struct agent *agent, uint32_t ifindex);
+static bool report_deleted_veth(struct agent *agent, uint32_t ifindex);
 
 /* ---- netlink events */
 
-struct host_wish agent_wish(const struct agent *agent)
+struct host_wish agent_underlay_hints(const struct agent *agent)
 {
 	return (struct host_wish){
 		.node_ip = agent->options->node_ip,
@@ -202,10 +202,10 @@ struct host_wish agent_wish(const struct agent *agent)
 	};
 }
 
-void agent_kernel_look_at_underlay(struct agent *agent)
+void agent_check_underlay(struct agent *agent)
 {
 	struct underlay *was = &agent->underlay, is;
-	struct host_wish wish = agent_wish(agent);
+	struct host_wish wish = agent_underlay_hints(agent);
 
 	agent->passes->news.underlay = false;
 	host_underlay(kernel_route_socket(agent->kernel), &wish, &is);
@@ -217,7 +217,7 @@ void agent_kernel_look_at_underlay(struct agent *agent)
 	agent_event(agent, &(struct event){ .type = EVENT_UNDERLAY, .underlay = was });
 }
 
-static void look_at_pods(struct agent *agent)
+static void scan_host_veths(struct agent *agent)
 {
 	struct event event = { .type = EVENT_HOST_VETHS };
 	struct err err = { 0 };
@@ -232,7 +232,7 @@ static void look_at_pods(struct agent *agent)
 
 static void on_kernel_events(void *arg);
 
-static void on_news_timer(void *arg)
+static void on_debounce_timer(void *arg)
 {
 	struct agent *agent = arg;
 	struct kernel_news news;
@@ -240,12 +240,12 @@ static void on_news_timer(void *arg)
 	on_kernel_events(agent); /* Learn the ifindex of a host veth that was just created. */
 	news = agent->passes->news;
 	agent->passes->news = (struct kernel_news){ 0 };
-	if (agent->end != AGENT_GOES_ON)
+	if (agent->end != AGENT_RUNNING)
 		return;
 	if (news.underlay)
-		agent_kernel_look_at_underlay(agent);
+		agent_check_underlay(agent);
 	if (news.pods && !agent->config.gossip_only)
-		look_at_pods(agent);
+		scan_host_veths(agent);
 	kernel_list_new_ends(agent->kernel);
 	plan_pass(agent);
 }
@@ -259,13 +259,13 @@ static void on_kernel_events(void *arg)
 		return;
 	kernel_events(agent->kernel, &news);
 	for (size_t i = 0; i < news.n_gone; i++)
-		news.pods |= !tell_gone(agent, news.gone[i]);
+		news.pods |= !report_deleted_veth(agent, news.gone[i]);
 	all->drift = all->drift || news.drift;
 	all->underlay = all->underlay || news.underlay;
 	all->pods = all->pods || news.pods;
 	if ((all->drift || all->underlay || all->pods) &&
-	    !loop_timer_runs(&agent->passes->news_timer))
-		loop_timer_start(&agent->passes->news_timer, NEWS_MS);
+	    !loop_timer_runs(&agent->passes->debounce_timer))
+		loop_timer_start(&agent->passes->debounce_timer, DEBOUNCE_MS);
 }
 
 static void on_tick_timer(void *arg)
@@ -274,7 +274,7 @@ static void on_tick_timer(void *arg)
 
 	loop_timer_start(&agent->passes->tick_timer, NFT_TICK_MS);
 	agent_filter_tick(agent);
-	if (agent->end == AGENT_GOES_ON && nft_tick(kernel_nft(agent->kernel)))
+	if (agent->end == AGENT_RUNNING && nft_tick(kernel_nft(agent->kernel)))
 		run_pass(agent);
 }
 
@@ -286,8 +286,8 @@ int agent_kernel_watch(struct agent *agent, struct err *err)
 
 	if (result < 0)
 		return result;
-	loop_timer_init(&agent->loop, &k->news_timer, on_news_timer, agent);
-	loop_timer_init(&agent->loop, &k->rest_timer, on_rest_timer, agent);
+	loop_timer_init(&agent->loop, &k->debounce_timer, on_debounce_timer, agent);
+	loop_timer_init(&agent->loop, &k->pause_timer, on_pause_timer, agent);
 	loop_timer_init(&agent->loop, &k->audit_timer, on_audit_timer, agent);
 	loop_timer_init(&agent->loop, &k->tick_timer, on_tick_timer, agent);
 	loop_timer_start(&k->tick_timer, NFT_TICK_MS);
@@ -355,8 +355,9 @@ void agent_attach(struct agent *agent, struct agent_caller caller, const struct 
 		err_set(&err, ECANCELED, "the runtime closed the connection too early");
 	if (err.code == 0 && pod->caps.n_ports > 0)
 		(void)kernel_open_ports(agent->kernel, pod, &err);
-	if (!loop_timer_runs(&agent->passes->news_timer))
-		loop_timer_start(&agent->passes->news_timer, NEWS_MS); /* for the fast path */
+	if (!loop_timer_runs(&agent->passes->debounce_timer))
+		/* for the fast path */
+		loop_timer_start(&agent->passes->debounce_timer, DEBOUNCE_MS);
 	agent_filter_written(agent);
 	event.pod.ipv4_only = result == PODS_IPV4_ONLY;
 	event.pod.error = err.code;
@@ -364,8 +365,8 @@ void agent_attach(struct agent *agent, struct agent_caller caller, const struct 
 	agent_event(agent, &event);
 }
 
-struct unwiring {
-	struct unwiring *next;
+struct removal {
+	struct removal *next;
 	struct agent *agent;
 	uint32_t job;
 	/* The host veth's ifindex at the time of the request; 0: there was none. By the time a
@@ -373,45 +374,45 @@ struct unwiring {
 	uint32_t ifindex;
 	uint32_t ifb; /* the ifindex of the pod's ifb device, or 0 */
 	char host_if[IFNAME_LEN_MAX + 1];
-	bool told;      /* the core knows that the host veth is gone */
+	bool reported;  /* the core knows that the host veth is gone */
 	struct err err; /* written by the worker */
 };
 
 static void detach_run(void *arg)
 {
-	struct unwiring *unwiring = arg;
+	struct removal *removal = arg;
 
-	if (unwiring->ifindex != 0)
-		(void)pods_detach_link(unwiring->ifindex, unwiring->host_if, &unwiring->err);
-	if (unwiring->ifb != 0 && unwiring->err.code == 0)
-		(void)pods_detach_link(unwiring->ifb, "its ifb", &unwiring->err);
+	if (removal->ifindex != 0)
+		(void)pods_detach_link(removal->ifindex, removal->host_if, &removal->err);
+	if (removal->ifb != 0 && removal->err.code == 0)
+		(void)pods_detach_link(removal->ifb, "its ifb", &removal->err);
 }
 
-static void unwired(struct unwiring *unwiring)
+static void report_detached(struct removal *removal)
 {
 	struct event event = { .type = EVENT_POD_DETACHED };
 
-	if (unwiring->told)
+	if (removal->reported)
 		return;
-	unwiring->told = true;
-	event.pod.job = unwiring->job;
-	event.pod.error = unwiring->err.code;
-	event.pod.text = ERR_TEXT(&unwiring->err);
-	agent_event(unwiring->agent, &event);
+	removal->reported = true;
+	event.pod.job = removal->job;
+	event.pod.error = removal->err.code;
+	event.pod.text = ERR_TEXT(&removal->err);
+	agent_event(removal->agent, &event);
 }
 
 /* Netlink reports a deleted host veth about 20 ms before the deleting call returns, because that
  * call waits for RCU. The name is free by then and the address is quarantined, so DEL is answered
  * early. A pod with an ifb must wait, since the next ADD would reuse that device. Returns false if
  * this agent did not delete the interface. */
-static bool tell_gone(struct agent *agent, uint32_t ifindex)
+static bool report_deleted_veth(struct agent *agent, uint32_t ifindex)
 {
 	bool ours = false;
 
-	for (struct unwiring *u = agent->passes->unwirings; u; u = u->next)
+	for (struct removal *u = agent->passes->removals; u; u = u->next)
 		if (u->ifindex == ifindex) {
 			if (u->ifb == 0)
-				unwired(u);
+				report_detached(u);
 			ours = true;
 		}
 	return ours;
@@ -419,30 +420,31 @@ static bool tell_gone(struct agent *agent, uint32_t ifindex)
 
 static void detach_done(void *arg)
 {
-	struct unwiring *unwiring = arg, **at = &unwiring->agent->passes->unwirings;
+	struct removal *removal = arg, **at = &removal->agent->passes->removals;
 
 	/* Read the deletion's event now, or it would look like drift. */
-	on_kernel_events(unwiring->agent);
-	while (*at != unwiring)
+	on_kernel_events(removal->agent);
+	while (*at != removal)
 		at = &(*at)->next;
-	*at = unwiring->next;
-	unwired(unwiring);
-	free(unwiring);
+	*at = removal->next;
+	report_detached(removal);
+	free(removal);
 }
 
 void agent_detach(struct agent *agent, uint32_t job, const char *host_if)
 {
-	struct unwiring *unwiring = xcalloc(1, sizeof(*unwiring));
+	struct removal *removal = xcalloc(1, sizeof(*removal));
 
-	unwiring->ifindex = kernel_end_of(agent->kernel, host_if);
-	unwiring->ifb = kernel_ifb_of(agent->kernel, host_if);
+	removal->ifindex = kernel_end_of(agent->kernel, host_if);
+	removal->ifb = kernel_ifb_of(agent->kernel, host_if);
 	kernel_forget_pod(agent->kernel, host_if);
-	if (!loop_timer_runs(&agent->passes->news_timer))
-		loop_timer_start(&agent->passes->news_timer, NEWS_MS); /* one pass for many DELs */
-	unwiring->agent = agent;
-	unwiring->next = agent->passes->unwirings;
-	agent->passes->unwirings = unwiring;
-	unwiring->job = job;
-	memcpy(unwiring->host_if, host_if, sizeof(unwiring->host_if));
-	loop_work(&agent->loop, detach_run, detach_done, unwiring);
+	if (!loop_timer_runs(&agent->passes->debounce_timer))
+		/* one pass for many DELs */
+		loop_timer_start(&agent->passes->debounce_timer, DEBOUNCE_MS);
+	removal->agent = agent;
+	removal->next = agent->passes->removals;
+	agent->passes->removals = removal;
+	removal->job = job;
+	memcpy(removal->host_if, host_if, sizeof(removal->host_if));
+	loop_work(&agent->loop, detach_run, detach_done, removal);
 }

@@ -37,7 +37,7 @@ struct agent_filter {
 
 /* ---- refused packets */
 
-static void tell_refusal(void *arg, const struct nflog_refusal *refusal)
+static void report_denial(void *arg, const struct nflog_refusal *refusal)
 {
 	struct agent *agent = arg;
 	struct agent_filter *f = agent->filter;
@@ -49,14 +49,14 @@ static void tell_refusal(void *arg, const struct nflog_refusal *refusal)
 	}
 	event.refused.direction = refusal->direction;
 	event.refused.chain = refusal->chain;
-	if (agent->end == AGENT_GOES_ON && f->refusals++ < REFUSALS_PER_SECOND &&
+	if (agent->end == AGENT_RUNNING && f->refusals++ < REFUSALS_PER_SECOND &&
 	    packet_flow(refusal->packet, refusal->answer, &event.refused.flow))
 		agent_event(agent, &event);
 }
 
 static void on_refusals(void *arg)
 {
-	nflog_receive(&((struct agent *)arg)->filter->log, tell_refusal, arg);
+	nflog_receive(&((struct agent *)arg)->filter->log, report_denial, arg);
 }
 
 /* A missing kernel module is not logged here, because io/ruleset reports it. */
@@ -101,14 +101,14 @@ static bool is_unknown(const struct agent *agent, const struct ip *end)
 }
 
 /* If conntrack cannot be read, assume that a flow is denied, and replace the flowtable. */
-static void judge_flows(void *arg)
+static void evaluate_flows(void *arg)
 {
 	struct agent *agent = arg;
 	struct agent_filter *f = agent->filter;
 	bool refused = f->err.code != 0;
 
 	f->unsure = false;
-	for (size_t i = 0; i < f->flows.n && !refused && agent->end == AGENT_GOES_ON; i++) {
+	for (size_t i = 0; i < f->flows.n && !refused && agent->end == AGENT_RUNNING; i++) {
 		const struct flow *flow = &f->flows.items[i];
 
 		refused = f->lent.refuses(f->lent.state, flow);
@@ -132,7 +132,7 @@ static void on_gather_timer(void *arg)
 		return;
 	}
 	agent->filter->reading = true;
-	loop_work(&agent->loop, read_flows, judge_flows, agent);
+	loop_work(&agent->loop, read_flows, evaluate_flows, agent);
 }
 
 void agent_filter_written(struct agent *agent)

@@ -31,23 +31,23 @@ struct agent_fast {
 	bool suspended;              /* during a packet capture */
 	struct shortcuts *shortcuts; /* owned; or NULL */
 	struct loop_timer timer;
-	struct err said;
+	struct err logged;
 };
 
 /* Logs an error when it begins or changes. */
-static void say_trouble(struct agent *agent, const struct err *err, const char *decision)
+static void log_error_once(struct agent *agent, const struct err *err, const char *decision)
 {
 	struct agent_fast *fast = agent->fast;
 
-	if (strcmp(fast->said.text, err->text) != 0)
+	if (strcmp(fast->logged.text, err->text) != 0)
 		log_line(agent->log, LOG_WARN, "%s -> %s", ERR_TEXT(err), decision);
-	fast->said = *err;
+	fast->logged = *err;
 }
 
 static void refuse_programs(struct agent *agent, enum fast_path state, const struct err *err)
 {
 	agent->fast->state = state;
-	say_trouble(agent, err, "pods work without eBPF");
+	log_error_once(agent, err, "pods work without eBPF");
 }
 
 /* ---- the connection */
@@ -67,7 +67,7 @@ static void drop_connection(struct agent_fast *fast)
 }
 
 /* Takes the descriptors. False: a new offer may fare better. */
-static bool take_offer(struct agent *agent, struct shortcut_offer offer, size_t n, const int *fds)
+static bool accept_offer(struct agent *agent, struct shortcut_offer offer, size_t n, const int *fds)
 {
 	bool understood = offer.version == SHORTCUT_VERSION &&
 			  n == (offer.error ? 0 : SHORTCUT_FDS);
@@ -119,11 +119,11 @@ static bool read_connection(struct agent *agent)
 		while (n > 0)
 			close(fds[--n]);
 		err_set(&err, EMFILE, "take the programs of weft-fast");
-		say_trouble(agent, &err, "trying again");
+		log_error_once(agent, &err, "trying again");
 		return false;
 	}
-	return take_offer(agent, len == sizeof(offer) ? offer : (struct shortcut_offer){ 0 }, n,
-			  fds);
+	return accept_offer(agent, len == sizeof(offer) ? offer : (struct shortcut_offer){ 0 }, n,
+			    fds);
 }
 
 /* Its programs would see and steer all packets of the node. */
@@ -161,7 +161,7 @@ static void follow_ends(struct agent *agent)
 
 	if (shortcuts_follow_ends(agent->fast->shortcuts, n, ends, &err) < 0) {
 		err_wrap(&err, "add weft-fast to a pod's host veth");
-		say_trouble(agent, &err, "that pod works without eBPF");
+		log_error_once(agent, &err, "that pod works without eBPF");
 	}
 	free(ends);
 }
@@ -190,7 +190,7 @@ static void follow_links(struct agent *agent)
 			log_line(agent->log, LOG_INFO,
 				 "weft-fast has loaded its programs -> added to %s",
 				 agent->underlay.dev);
-			fast->said = (struct err){ 0 };
+			fast->logged = (struct err){ 0 };
 		}
 		fast->state = FAST_PATH_EBPF;
 		follow_ends(agent);

@@ -18,7 +18,7 @@ struct agent_waiting {
 };
 
 struct agent_events {
-	agent_carry_out carry_out;
+	agent_executor execute;
 	bool stepping; /* the core's actions are being carried out */
 	size_t n_waiting, cap_waiting;
 	struct agent_waiting *waiting; /* owned; in order */
@@ -92,12 +92,12 @@ static void step_core(struct agent *agent, const struct event *event)
 	agent->events->stepping = true;
 	actions = core_step(agent->core, &timed);
 	for (size_t i = 0; i < actions->n && agent->end < AGENT_STOPPED; i++)
-		agent->events->carry_out(agent, &actions->items[i]);
+		agent->events->execute(agent, &actions->items[i]);
 	agent->events->stepping = false;
 }
 
 /* Only events that actions cause are queued, and of these only two types have a text. */
-static void wait_in_line(struct agent *agent, const struct event *event)
+static void enqueue_event(struct agent *agent, const struct event *event)
 {
 	struct agent_waiting waiting = { .event = *event };
 
@@ -116,7 +116,7 @@ void agent_event(struct agent *agent, const struct event *event)
 	if (agent->end >= AGENT_STOPPED)
 		return;
 	if (agent->events->stepping) {
-		wait_in_line(agent, event);
+		enqueue_event(agent, event);
 		return;
 	}
 	step_core(agent, event);
@@ -130,10 +130,10 @@ void agent_event(struct agent *agent, const struct event *event)
 	agent->events->n_waiting = 0;
 }
 
-void agent_events_open(struct agent *agent, agent_carry_out carry_out)
+void agent_events_open(struct agent *agent, agent_executor execute)
 {
 	agent->events = arena_alloc(&agent->parts, sizeof(*agent->events));
-	agent->events->carry_out = carry_out;
+	agent->events->execute = execute;
 }
 
 void agent_events_close(struct agent *agent)

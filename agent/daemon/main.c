@@ -81,7 +81,7 @@ static enum log_style style_of(const struct options *options)
 }
 
 /* Ends the wait of `systemctl start`. weftctl can reach the agent from this moment on. */
-static void tell_ready(struct log *log)
+static void notify_ready(struct log *log)
 {
 	struct err err = { 0 };
 
@@ -91,7 +91,7 @@ static void tell_ready(struct log *log)
 }
 
 /* `systemctl status` shows this text. */
-static void tell_failure(const char *words)
+static void notify_failure(const char *words)
 {
 	(void)notify_send(getenv("NOTIFY_SOCKET"), "", words, NULL);
 }
@@ -121,9 +121,9 @@ static int stay_unset(const struct setup *setup, struct log *log)
 		 "no peer is set, and the cluster's secret " SECRET_FILE " does not exist "
 		 "-> not started; set WEFT_PEER in /etc/weft/weftd.conf, and see 'weftctl help "
 		 "secret'");
-	tell_failure("not started: set WEFT_PEER in " OPTIONS_CONF
-		     ", and see 'weftctl help secret'");
-	tell_ready(log);
+	notify_failure("not started: set WEFT_PEER in " OPTIONS_CONF
+		       ", and see 'weftctl help secret'");
+	notify_ready(log);
 	return EXIT_UNSET;
 }
 
@@ -147,14 +147,14 @@ static int run_agent(struct setup *setup)
 	do {
 		code = EXIT_FAILURE;
 		if (agent_start(&agent, setup, &log, &err) == 0) {
-			tell_ready(&log);
+			notify_ready(&log);
 			code = agent_run(&agent);
 		} else {
 			log_line(&log, LOG_ERR, "%s -> %snot started", ERR_TEXT(&err),
 				 err.code == EWOULDBLOCK ? "stop it first; " : "");
 			/* ACTION_DIE has already sent a better reason. */
 			if (agent.end != AGENT_DIED)
-				tell_failure(ERR_TEXT(&err));
+				notify_failure(ERR_TEXT(&err));
 		}
 		agent_done(&agent);
 	} while (agent.starts_again);
@@ -175,7 +175,7 @@ int main(int argc, char **argv)
 	(void)gethostname(hostname, sizeof(hostname) - 1);
 	if (setup_read(&setup, &sources, &err) < 0) {
 		fprintf(stderr, "weftd: %s\n", ERR_TEXT(&err));
-		tell_failure(ERR_TEXT(&err));
+		notify_failure(ERR_TEXT(&err));
 		setup_done(&setup);
 		return EXIT_USAGE;
 	}

@@ -16,7 +16,7 @@ static void on_datagram(void *arg, const struct udp_datagram *received)
 	struct agent *agent = arg;
 	struct datagram datagram;
 
-	if (agent->end != AGENT_GOES_ON ||
+	if (agent->end != AGENT_RUNNING ||
 	    !datagram_decode(received->head, received->len, &datagram))
 		return;
 	datagram.from_ip = received->from_ip;

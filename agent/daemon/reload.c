@@ -125,13 +125,13 @@ static void reload_setup(struct agent *agent, struct answer *ret)
 
 void agent_reload(struct agent *agent, struct answer *ret)
 {
-	if (agent->options->conf[0] && agent->end == AGENT_GOES_ON) {
+	if (agent->options->conf[0] && agent->end == AGENT_RUNNING) {
 		reload_setup(agent, ret);
 		return;
 	}
 	ret->code = ANSWER_FAILED;
 	strcpy(ret->text,
-	       agent->end == AGENT_GOES_ON
+	       agent->end == AGENT_RUNNING
 		       ? "weftd was started without --conf, and has no file to read again"
 		       : "the agent is stopping");
 	strcpy(ret->details, "restart it with the new settings");

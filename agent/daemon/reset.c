@@ -109,7 +109,7 @@ static bool is_needed(struct reset *reset)
 	return true;
 }
 
-static void say_membership(const struct reset *reset)
+static void log_membership(const struct reset *reset)
 {
 	if (reset->n_orphans > 0)
 		log_line(reset->log, LOG_WARN,
@@ -168,7 +168,7 @@ static void sweep_runtime(struct reset *reset, const char *path, const char *nam
 
 /* Removes the lock and the directory. The lock is not reported, because the reset has created it.
  * The directory itself stays if it is a mount or holds other files. */
-static void give_up(struct directory *dir)
+static void remove_directory(struct directory *dir)
 {
 	uint32_t removed;
 
@@ -231,9 +231,9 @@ static void remove_all(struct reset *reset)
 
 static void conclude(struct reset *reset)
 {
-	give_up(&reset->claim.run);
-	give_up(&reset->claim.state);
-	say_membership(reset);
+	remove_directory(&reset->claim.run);
+	remove_directory(&reset->claim.state);
+	log_membership(reset);
 	if (reset->failed)
 		log_line(reset->log, LOG_ERR,
 			 "some parts of Weft could not be removed -> see above");
@@ -253,8 +253,8 @@ static int watch_identity(const struct options *options, struct log *log)
 	sigaddset(&ends, SIGTERM);
 	sigaddset(&ends, SIGINT);
 	sigprocmask(SIG_BLOCK, &ends, NULL);
-	for (bool told = false; access(path, F_OK) < 0; told = true) {
-		if (!told)
+	for (bool reported = false; access(path, F_OK) < 0; reported = true) {
+		if (!reported)
 			log_line(log, LOG_INFO, "%s does not exist -> watching for it to appear",
 				 path);
 		if (sigtimedwait(&ends, NULL, &pause) > 0)
@@ -275,7 +275,7 @@ int agent_reset(const struct options *options, struct log *log)
 
 	if (options->reset == RESET_WATCH)
 		return watch_identity(options, log);
-	if (claim_take(&reset.claim, options, log, &err) < 0) {
+	if (claim_acquire(&reset.claim, options, log, &err) < 0) {
 		log_line(reset.log, LOG_ERR, "%s -> %s", ERR_TEXT(&err),
 			 err.code == EWOULDBLOCK ? "stop it first; nothing was removed"
 						 : "nothing was removed");

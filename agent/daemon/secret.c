@@ -14,7 +14,7 @@
 #include "weft/limits.h"
 
 /* Polling sees every way to replace a file: an editor, a rename, a new link, a mount. */
-enum { LOOK_MS = 1000 };
+enum { POLL_MS = 1000 };
 
 /* The last secret from weft-kube is saved here, so the agent can start without the API server. */
 #define SAVED      "kube-secret"
@@ -49,12 +49,12 @@ static bool see_secret(struct agent_secret *secret, struct bytes content)
 
 /* Returns true only once for each change, because hashing a password is slow, and an error should
  * be logged once. */
-static bool is_news(struct agent_secret *secret)
+static bool consume_change(struct agent_secret *secret)
 {
-	bool news = memcmp(secret->handled, secret->seen, sizeof(secret->seen)) != 0;
+	bool changed = memcmp(secret->handled, secret->seen, sizeof(secret->seen)) != 0;
 
 	memcpy(secret->handled, secret->seen, sizeof(secret->seen));
-	return news;
+	return changed;
 }
 
 /* `name` is NULL for Weave's password. Once another secret is used, that password never is
@@ -127,7 +127,7 @@ static int load_secret(struct agent *agent, const struct options *options, const
 		result = use_secret(agent, file, path, err);
 	if (result == 0) {
 		(void)see_secret(agent->secret, file);
-		(void)is_news(agent->secret);
+		(void)consume_change(agent->secret);
 	}
 	wipe_file(file);
 	return result;
@@ -177,28 +177,28 @@ int agent_secret_reload(struct agent *agent, const struct options *options, stru
 	return result;
 }
 
-void agent_secret_told(struct agent *agent, struct bytes file)
+void agent_secret_received(struct agent *agent, struct bytes file)
 {
 	struct agent_secret *secret = agent->secret;
 	struct err err = { 0 };
-	bool news;
+	bool changed;
 
 	if (file.len == 0 || agent->options->auth_none || agent->options->secret_file[0])
 		return;
 	(void)see_secret(secret, file);
-	news = is_news(secret);
-	if (news && use_secret(agent, file, "the Secret weft", &err) < 0) {
+	changed = consume_change(secret);
+	if (changed && use_secret(agent, file, "the Secret weft", &err) < 0) {
 		secret->unsaved = false;
 		report_keys(agent, &err, "ignored; repair it with 'kubectl edit secret'");
-	} else if (news || secret->unsaved) {
+	} else if (changed || secret->unsaved) {
 		secret->unsaved = file_replace(&agent->claim.state, SAVED, file, &err) < 0;
-		if (news || !secret->unsaved)
+		if (changed || !secret->unsaved)
 			report_keys(agent, &err,
 				    "retrying; until then a restart needs the API server");
 	}
 }
 
-static void look_at_file(void *arg)
+static void poll_file(void *arg)
 {
 	struct agent *agent = arg;
 	const char *path = agent->options->secret_file;
@@ -208,19 +208,19 @@ static void look_at_file(void *arg)
 
 	/* Wait until two reads agree, because a half-written file could lack a key. */
 	if (see_secret(agent->secret, result < 0 ? bytes_of(err.text) : file) &&
-	    is_news(agent->secret)) {
+	    consume_change(agent->secret)) {
 		if (result == 0)
 			(void)use_secret(agent, file, path, &err);
 		report_keys(agent, &err,
 			    "the old keys stay in use, but weftd would not start again with them");
 	}
 	wipe_file(file);
-	loop_timer_start(&agent->secret->timer, LOOK_MS);
+	loop_timer_start(&agent->secret->timer, POLL_MS);
 }
 
 void agent_secret_watch(struct agent *agent)
 {
-	loop_timer_init(&agent->loop, &agent->secret->timer, look_at_file, agent);
+	loop_timer_init(&agent->loop, &agent->secret->timer, poll_file, agent);
 	if (agent->options->secret_file[0])
-		loop_timer_start(&agent->secret->timer, LOOK_MS);
+		loop_timer_start(&agent->secret->timer, POLL_MS);
 }

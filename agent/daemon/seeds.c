@@ -93,7 +93,7 @@ static void log_name(struct agent *agent, struct agent_name *name, bool is_new)
 	name->missing = asked->n == 0;
 }
 
-static bool take_addresses(struct agent *agent, struct agent_name *name)
+static bool add_resolved(struct agent *agent, struct agent_name *name)
 {
 	bool any = false;
 
@@ -133,7 +133,7 @@ static void append_file_peers(struct agent *agent)
 		(void)add_address(agent, &agent->seeds->file.peers[i]);
 }
 
-static void report_peers(struct agent *agent, bool news)
+static void report_peers(struct agent *agent, bool changed)
 {
 	struct event event = { .type = EVENT_PEERS };
 
@@ -144,8 +144,8 @@ static void report_peers(struct agent *agent, bool news)
 	event.peers.trouble = agent->seeds->refusal[0] ? agent->seeds->refusal
 						       : agent->seeds->file.trouble;
 	agent_event(agent, &event);
-	if (news)
-		agent_kernel_look_at_underlay(agent);
+	if (changed)
+		agent_check_underlay(agent);
 }
 
 void agent_peers_report(struct agent *agent, const char *refusal)
@@ -182,19 +182,19 @@ static int read_file(struct agent *agent, bool at_start, struct err *err)
 	int result =
 		file_read_public(agent->options->peers_file, ENDPOINTS_FILE_MAX, &content, err);
 	uint32_t sum = result < 0 ? (uint32_t)result : crc32c(0, content.data, content.len);
-	bool news = at_start || (sum == file->seen && sum != file->handled);
+	bool changed = at_start || (sum == file->seen && sum != file->handled);
 
 	file->seen = sum;
-	if (news && result == 0)
+	if (changed && result == 0)
 		result = use_file(agent, content, err);
 	bytes_free(content);
-	if (!news)
+	if (!changed)
 		return 0;
 	file->handled = sum;
 	return result < 0 ? err_wrap(err, "--peers-file") : 1;
 }
 
-static void look_at_file(void *arg)
+static void poll_file(void *arg)
 {
 	struct agent *agent = arg;
 	struct err err = { 0 };
@@ -216,13 +216,13 @@ static void look_at_file(void *arg)
 	loop_timer_start(&agent->seeds->file.timer, FILE_AGAIN_MS);
 }
 
-static void on_told(void *arg)
+static void on_resolved(void *arg)
 {
 	struct agent *agent = arg;
-	bool news = false;
+	bool changed = false;
 
 	agent->seeds->resolving = false;
-	if (agent->end != AGENT_GOES_ON)
+	if (agent->end != AGENT_RUNNING)
 		return;
 	if (agent->seeds->old_names) {
 		free(agent->seeds->old_names);
@@ -232,18 +232,18 @@ static void on_told(void *arg)
 	}
 	agent->n_peers = agent->seeds->n_given;
 	for (size_t i = 0; i < agent->seeds->n_names; i++)
-		news = take_addresses(agent, &agent->seeds->names[i]) || news;
+		changed = add_resolved(agent, &agent->seeds->names[i]) || changed;
 	agent->seeds->n_given = agent->n_peers;
 	append_file_peers(agent);
 	loop_timer_start(&agent->seeds->names_timer,
 			 list_missing_names(agent) ? MISSING_AGAIN_MS : NAMES_AGAIN_MS);
-	report_peers(agent, news);
+	report_peers(agent, changed);
 }
 
 static void resolve_names(void *arg)
 {
 	struct agent *agent = arg;
-	struct host_wish wish = agent_wish(agent);
+	struct host_wish wish = agent_underlay_hints(agent);
 
 	if (agent->seeds->resolving || agent->seeds->n_names == 0)
 		return;
@@ -253,10 +253,10 @@ static void resolve_names(void *arg)
 		agent->seeds->asked[i] = &agent->seeds->names[i].asked;
 		agent->seeds->asked[i]->prefer_ipv6 = host_family(&wish) == 16;
 	}
-	names_resolve(&agent->loop, agent->seeds->asked, agent->seeds->n_names, on_told, agent);
+	names_resolve(&agent->loop, agent->seeds->asked, agent->seeds->n_names, on_resolved, agent);
 }
 
-static void take_given_peers(struct agent *agent)
+static void load_given_peers(struct agent *agent)
 {
 	const struct options *options = agent->options;
 
@@ -285,7 +285,7 @@ int agent_peers_read(struct agent *agent, struct err *err)
 {
 	agent->seeds = arena_alloc(&agent->parts, sizeof(*agent->seeds));
 	agent->peers = xcalloc(AGENT_PEERS_MAX, sizeof(*agent->peers));
-	take_given_peers(agent);
+	load_given_peers(agent);
 	if (agent->options->peers_file[0] && read_file(agent, true, err) < 0)
 		return -err->code;
 	agent->config.n_peers = agent->n_peers;
@@ -331,7 +331,7 @@ void agent_peers_reload(struct agent *agent, const struct options *old)
 			agent->seeds->old_names = agent->seeds->names;
 		else
 			free(agent->seeds->names);
-		take_given_peers(agent);
+		load_given_peers(agent);
 	}
 	file->n = 0;
 	file->trouble[0] = '\0';
@@ -346,7 +346,7 @@ void agent_peers_reload(struct agent *agent, const struct options *old)
 
 #define CACHE "cache"
 
-enum { LOOK_MS = 1000, REST_MS = 10000, CACHE_BYTES = PEER_CACHE_MAX * TEXT_ENDPOINT_MAX };
+enum { POLL_MS = 1000, SAVE_MS = 10000, CACHE_BYTES = PEER_CACHE_MAX * TEXT_ENDPOINT_MAX };
 
 /* The cache is not synced, and errors are not logged, because the agent works without it. */
 static void save_cache(void *arg)
@@ -362,7 +362,7 @@ static void save_cache(void *arg)
 	if (changed && file_swap(&agent->claim.state, CACHE, content, false, &err) == 0)
 		agent->seeds->cache_sum = sum;
 	agent->cache_ip_len = cache->n > 0 ? cache->at[0].ip_len : 0;
-	loop_timer_start(&agent->seeds->cache_timer, cache->n > 0 ? REST_MS : LOOK_MS);
+	loop_timer_start(&agent->seeds->cache_timer, cache->n > 0 ? SAVE_MS : POLL_MS);
 }
 
 void agent_cache_read(struct agent *agent, struct peer_cache *ret)
@@ -385,9 +385,9 @@ void agent_cache_read(struct agent *agent, struct peer_cache *ret)
 void agent_peers_open(struct agent *agent)
 {
 	loop_timer_init(&agent->loop, &agent->seeds->cache_timer, save_cache, agent);
-	loop_timer_start(&agent->seeds->cache_timer, LOOK_MS);
+	loop_timer_start(&agent->seeds->cache_timer, POLL_MS);
 	loop_timer_init(&agent->loop, &agent->seeds->names_timer, resolve_names, agent);
-	loop_timer_init(&agent->loop, &agent->seeds->file.timer, look_at_file, agent);
+	loop_timer_init(&agent->loop, &agent->seeds->file.timer, poll_file, agent);
 }
 
 void agent_peers_start(struct agent *agent)

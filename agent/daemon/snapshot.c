@@ -105,20 +105,20 @@ static void write_frame(void *arg)
 	}
 }
 
-static void rest_backup(struct agent *agent)
+static void schedule_backup(struct agent *agent)
 {
 	loop_timer_start(&agent->backup->timer, (uint64_t)core_backup_rest_ms(agent->core));
 }
 
 static void frame_written(void *arg);
 
-static void begin_frame(struct agent *agent, const struct ledger *view, uint64_t after)
+static void begin_frame(struct agent *agent, const struct ledger *ledger, uint64_t after)
 {
 	struct agent_backup *backup = agent->backup;
 	struct message message = { .type = MESSAGE_FEED };
 
 	arena_init(&backup->arena, ARENA_UNLIMITED);
-	ledger_feed_next(view, after, 0, FRAME_BYTES, &backup->arena, &message.feed);
+	ledger_feed_next(ledger, after, 0, FRAME_BYTES, &backup->arena, &message.feed);
 	backup->frame = peer_encode(&message, &backup->arena);
 	backup->cursor = message.feed.cursor;
 	backup->first = after == 0;
@@ -131,14 +131,15 @@ static void frame_written(void *arg)
 {
 	struct agent *agent = arg;
 	struct agent_backup *backup = agent->backup;
-	const struct ledger *view = core_backup(agent->core);
+	const struct ledger *ledger = core_backup(agent->core);
 
 	arena_done(&backup->arena);
-	if (agent->end != AGENT_GOES_ON)
+	if (agent->end != AGENT_RUNNING)
 		return;
-	if (!backup->err.code && !backup->last && view && view->generation == backup->generation &&
-	    ledger_horizon(view->version) <= backup->version) {
-		begin_frame(agent, view, backup->cursor);
+	if (!backup->err.code && !backup->last && ledger &&
+	    ledger->generation == backup->generation &&
+	    ledger_horizon(ledger->version) <= backup->version) {
+		begin_frame(agent, ledger, backup->cursor);
 		return;
 	}
 	if (backup->err.code && !backup->failing)
@@ -147,29 +148,30 @@ static void frame_written(void *arg)
 	backup->failing = backup->err.code != 0;
 	if (backup->failing || !backup->last)
 		backup->version = 0;
-	rest_backup(agent);
+	schedule_backup(agent);
 }
 
-static void on_rested(void *arg)
+static void on_backup_timer(void *arg)
 {
 	struct agent *agent = arg;
 	struct agent_backup *backup = agent->backup;
-	const struct ledger *view = core_backup(agent->core);
+	const struct ledger *ledger = core_backup(agent->core);
 
-	if (view && (view->version != backup->version || view->generation != backup->generation)) {
-		backup->version = view->version;
-		backup->generation = view->generation;
-		begin_frame(agent, view, 0);
+	if (ledger &&
+	    (ledger->version != backup->version || ledger->generation != backup->generation)) {
+		backup->version = ledger->version;
+		backup->generation = ledger->generation;
+		begin_frame(agent, ledger, 0);
 		return;
 	}
 	if (core_wants_backup(agent->core, loop_now()))
 		read_backup(agent);
-	rest_backup(agent);
+	schedule_backup(agent);
 }
 
 void agent_backup_open(struct agent *agent)
 {
 	agent->backup = arena_alloc(&agent->parts, sizeof(*agent->backup));
-	loop_timer_init(&agent->loop, &agent->backup->timer, on_rested, agent);
+	loop_timer_init(&agent->loop, &agent->backup->timer, on_backup_timer, agent);
 	loop_timer_start(&agent->backup->timer, 0);
 }

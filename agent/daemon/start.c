@@ -59,7 +59,8 @@ static int claim_directory(struct directory *dir, const char *path, struct err *
 }
 
 /* Claim the network first: a refused start must leave no directories. */
-int claim_take(struct claim *claim, const struct options *options, struct log *log, struct err *err)
+int claim_acquire(struct claim *claim, const struct options *options, struct log *log,
+		  struct err *err)
 {
 	int result =
 		options->config.gossip_only && !options->reset ? 0 : claim_network(claim, log, err);
@@ -94,7 +95,7 @@ int agent_claim(struct agent *agent, struct err *err)
 			"%s is on a disk, but its files must not survive a reboot: mount a tmpfs, "
 			"or name another directory with --run",
 			agent->options->run);
-	return result < 0 ? result : claim_take(&agent->claim, agent->options, agent->log, err);
+	return result < 0 ? result : claim_acquire(&agent->claim, agent->options, agent->log, err);
 }
 
 /* ---- the underlay, the range */
@@ -176,7 +177,7 @@ static int check_overlap6(struct agent *agent, struct err *err)
 			  overlap.text);
 }
 
-int agent_look(struct agent *agent, struct err *err)
+int agent_inspect_host(struct agent *agent, struct err *err)
 {
 	struct host_wish wish;
 	int result;
@@ -196,7 +197,7 @@ int agent_look(struct agent *agent, struct err *err)
 	if (agent->options->iface[0] && if_nametoindex(agent->options->iface) == 0)
 		return err_refuse(err, EINVAL, "--iface: there is no network interface '%s'",
 				  agent->options->iface);
-	wish = agent_wish(agent);
+	wish = agent_underlay_hints(agent);
 	host_underlay(kernel_route_socket(agent->kernel), &wish, &agent->underlay);
 	return 0;
 }
@@ -252,7 +253,7 @@ void agent_renew_identity(struct agent *agent)
 
 /* Reads or creates our identity and saves it with a higher start count, by which peers tell our
  * restarts apart. */
-static int take_identity(struct agent *agent, const struct binding *binding, struct err *err)
+static int load_identity(struct agent *agent, const struct binding *binding, struct err *err)
 {
 	struct err absent = { 0 };
 	int result = read_identity(agent, &absent);
@@ -343,7 +344,7 @@ int agent_identify(struct agent *agent, struct err *err)
 		identity_binding(bytes_of(facts.machine_id), bytes_of(facts.product_uuid),
 				 (struct bytes){ .data = facts.mac.b,
 						 .len = facts.have_mac ? sizeof(facts.mac.b) : 0 });
-	result = take_identity(agent, &binding, err);
+	result = load_identity(agent, &binding, err);
 	if (result == 0)
 		result = read_boot(agent, run_random, err);
 	if (result < 0)

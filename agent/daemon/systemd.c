@@ -15,7 +15,7 @@
 #include "io/os/sd_notify.h"
 
 /* The status changes more often while something is wrong, so it is then sent more often. */
-enum { TICK_WELL_MS = 5000, TICK_UNWELL_MS = 1000, FEEDS_PER_PERIOD = 4 };
+enum { TICK_WELL_MS = 5000, TICK_UNWELL_MS = 1000, KEEPALIVES_PER_PERIOD = 4 };
 
 struct agent_notify {
 	const char *socket;   /* NULL: no service manager listens */
@@ -40,16 +40,17 @@ static void on_tick(void *arg)
 	struct agent *agent = arg;
 	struct agent_notify *notify = agent->notify;
 	struct request request = { .type = REQUEST_STATUS, .client = AGENT_OWN_CLIENT };
-	uint64_t tick_ms, feed_ms = notify->watchdog_ms / FEEDS_PER_PERIOD;
+	uint64_t tick_ms, keepalive_ms = notify->watchdog_ms / KEEPALIVES_PER_PERIOD;
 
-	if (agent->end != AGENT_GOES_ON)
+	if (agent->end != AGENT_RUNNING)
 		return;
 	request.brief = true;
 	agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = &request });
 	notify_offer(notify->socket, notify->watchdog_ms ? "WATCHDOG=1" : "", notify->status);
 	tick_ms = notify->well ? TICK_WELL_MS : TICK_UNWELL_MS;
-	loop_timer_start(&notify->timer,
-			 notify->watchdog_ms && feed_ms < tick_ms ? feed_ms + 1 : tick_ms);
+	loop_timer_start(&notify->timer, notify->watchdog_ms && keepalive_ms < tick_ms
+						 ? keepalive_ms + 1
+						 : tick_ms);
 }
 
 void agent_notify_open(struct agent *agent)

@@ -53,7 +53,7 @@ static void open_store(struct agent *agent)
 
 /* Decodes a whole log, and stores the length of its valid part. The records go to the core unless
  * `agent` is NULL. Returns false if the file cannot be trusted. */
-static bool read_through(struct agent *tell, enum store_file file, struct bytes content,
+static bool read_through(struct agent *agent, enum store_file file, struct bytes content,
 			 uint64_t *ret_good_len, struct err *err)
 {
 	enum wire_records_result result;
@@ -62,8 +62,9 @@ static bool read_through(struct agent *tell, enum store_file file, struct bytes 
 
 	wire_records_init(&reader, file, content);
 	while ((result = wire_records_next(&reader, &record)) == WIRE_RECORDS_ONE)
-		if (tell)
-			agent_event(tell, &(struct event){ .type = EVENT_SAVED, .saved = &record });
+		if (agent)
+			agent_event(agent,
+				    &(struct event){ .type = EVENT_SAVED, .saved = &record });
 	*ret_good_len = reader.good_len;
 	if (result == WIRE_RECORDS_LOST)
 		*err = reader.err;
@@ -81,7 +82,7 @@ static int lose_file(struct agent *agent, enum store_file file, const struct err
 	return store_lose(&agent->wal->store, file, number, err);
 }
 
-static int recall_file(struct agent *agent, enum store_file file, bool *ret_lost, struct err *err)
+static int replay_file(struct agent *agent, enum store_file file, bool *ret_lost, struct err *err)
 {
 	struct bytes content = { 0 };
 	struct err why = { 0 };
@@ -111,13 +112,13 @@ static int recall_file(struct agent *agent, enum store_file file, bool *ret_lost
 			  : store_begin(&agent->wal->store, file, *ret_lost ? 0 : good_len, err);
 }
 
-int agent_recall(struct agent *agent, struct start *ret, struct err *err)
+int agent_replay_logs(struct agent *agent, struct start *ret, struct err *err)
 {
 	int result = 0;
 
 	open_store(agent);
 	for (int file = 0; file < STORE_FILE_COUNT && result == 0; file++)
-		result = recall_file(agent, (enum store_file)file, &ret->store_lost[file], err);
+		result = replay_file(agent, (enum store_file)file, &ret->store_lost[file], err);
 	if (result == 0 && agent->end == AGENT_DIED)
 		return err_refuse(err, EINVAL, "cannot start");
 	return result;

@@ -34,10 +34,10 @@ enum {
 
 /* ---- all calls */
 
-void api_init(struct api *api, const struct place *place, size_t n_slots,
+void api_init(struct api *api, const struct context *context, size_t n_slots,
 	      const struct api_owner *owner, void *arg)
 {
-	*api = (struct api){ curl_multi_init(), place, owner, arg, n_slots };
+	*api = (struct api){ curl_multi_init(), context, owner, arg, n_slots };
 	api->calls = xcalloc(n_slots, sizeof(*api->calls));
 	if (!api->multi)
 		abort();
@@ -56,7 +56,7 @@ void api_wait(struct api *api, int fd, int other_fd, int64_t timeout_ms)
 
 /* ---- one answer */
 
-static size_t take_more(struct api_call *call, struct bytes more)
+static size_t append_body(struct api_call *call, struct bytes more)
 {
 	if (more.len > call->max - call->len) {
 		call->too_long = true;
@@ -85,7 +85,7 @@ static size_t on_body(char *data, size_t size, size_t n, void *arg)
 	struct bytes more = { (const uint8_t *)data, size * n };
 
 	if (!call->stream || code_of(call) != 200)
-		return take_more(call, more);
+		return append_body(call, more);
 	if (call->api->owner->piece(call->api->arg, call->slot, more))
 		return more.len;
 	call->stopped = true;
@@ -268,7 +268,7 @@ static void set_connection(struct api_call *call, const struct request *request)
 	SET(call, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
 	SET(call, CURLOPT_SSL_VERIFYPEER, 1L);
 	SET(call, CURLOPT_SSL_VERIFYHOST, 2L);
-	SET(call, CURLOPT_CAINFO, call->api->place->ca_file);
+	SET(call, CURLOPT_CAINFO, call->api->context->ca_file);
 	SET(call, CURLOPT_CAPATH, NULL); /* Do not trust the system's CAs. */
 	/* Read the CA file each time, not once a day. GnuTLS has no such cache. */
 	(void)curl_easy_setopt(call->easy, CURLOPT_CA_CACHE_TIMEOUT, 0L);
@@ -284,7 +284,8 @@ static void set_request(struct api_call *call, const struct request *request)
 {
 	SCOPED_ARENA(arena); /* libcurl copies these strings. */
 
-	SET(call, CURLOPT_URL, arena_printf(&arena, "%s%s", call->api->place->url, request->path));
+	SET(call, CURLOPT_URL,
+	    arena_printf(&arena, "%s%s", call->api->context->url, request->path));
 	if (request->body) {
 		add_header(call, arena_printf(&arena, "Content-Type: %s", request->type));
 		add_header(call, "Expect:"); /* no round trip before a long body */
@@ -314,7 +315,7 @@ void api_start(struct api *api, size_t slot, const struct request *request)
 	struct err err = { 0 };
 
 	assert(!call->running);
-	if (api_read_token(api->place->token_file, header + skip, TOKEN_MAX - skip, &err) < 0) {
+	if (api_read_token(api->context->token_file, header + skip, TOKEN_MAX - skip, &err) < 0) {
 		struct reply reply = { .end = REPLY_NO_TOKEN };
 
 		snprintf(reply.text, sizeof(reply.text), "%.*s", KUBE_TEXT_MAX, err.text);

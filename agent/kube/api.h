@@ -35,7 +35,7 @@ struct api_call {
 /* The owner numbers its requests. Each of these slots runs one request at a time. */
 struct api {
 	CURLM *multi;
-	const struct place *place;
+	const struct context *context;
 	const struct api_owner *owner;
 	void *arg;
 	size_t n_slots;
@@ -43,7 +43,7 @@ struct api {
 };
 
 /* Call curl_global_init() first. The struct must not move, and borrows its arguments. */
-void api_init(struct api *api, const struct place *place, size_t n_slots,
+void api_init(struct api *api, const struct context *context, size_t n_slots,
 	      const struct api_owner *owner, void *arg);
 /* Drops the running requests without calling ended(). */
 void api_done(struct api *api);

@@ -24,7 +24,7 @@ void items_done(struct items *items)
 }
 
 /* Returns the index of this name, or the index at which to insert it. */
-static size_t place_of(const struct items *items, const char *name)
+static size_t index_of(const struct items *items, const char *name)
 {
 	return VEC_LOWER_BOUND(items->n, i, strcmp(items->all[i].name, name) < 0);
 }
@@ -34,10 +34,10 @@ static bool is_at(const struct items *items, size_t at, const char *name)
 	return at < items->n && strcmp(items->all[at].name, name) == 0;
 }
 
-static void mark_untold(struct items *items, struct item *item)
+static void mark_unsent(struct items *items, struct item *item)
 {
-	items->n_untold += !item->untold;
-	item->untold = true;
+	items->n_unsent += !item->unsent;
+	item->unsent = true;
 }
 
 /* The item counts as deleted until it is filled. */
@@ -97,11 +97,11 @@ static enum items_change fill_item(struct items *items, struct item *item,
 	item->address = from->address;
 	memcpy(item->address6, from->address6, sizeof(item->address6));
 	strcpy(item->uid, from->uid);
-	mark_untold(items, item);
+	mark_unsent(items, item);
 	return is_new ? ITEMS_NEW : ITEMS_CHANGED;
 }
 
-static bool has_room(const struct items *items, const char *name)
+static bool has_quota(const struct items *items, const char *name)
 {
 	struct span span;
 
@@ -114,14 +114,14 @@ static bool has_room(const struct items *items, const char *name)
 
 enum items_change items_put(struct items *items, const struct kube_item *from)
 {
-	size_t at = place_of(items, from->name);
+	size_t at = index_of(items, from->name);
 
 	if (from->ignored) {
 		items_remove(items, from->name, from->uid);
 		return ITEMS_SAME;
 	}
 	if (!is_at(items, at, from->name)) {
-		if (!has_room(items, from->name))
+		if (!has_quota(items, from->name))
 			return ITEMS_TOO_MANY;
 		insert_item(items, at, from->name);
 	}
@@ -134,13 +134,13 @@ bool items_leave_out(struct items *items, enum kube_resource resource, const cha
 	SCOPED_ARENA(arena);
 	size_t at;
 
-	items->crowded = true;
+	items->overflowed = true;
 	if (resource != KUBE_POLICIES)
 		return true;
 	if (items->n == 2 * (size_t)KUBE_LIST_MAX)
 		return false;
 	kube_closing_policy(name, &arena, &closing);
-	at = place_of(items, closing.name);
+	at = index_of(items, closing.name);
 	if (!is_at(items, at, closing.name))
 		insert_item(items, at, closing.name);
 	fill_item(items, &items->all[at], &closing);
@@ -149,7 +149,7 @@ bool items_leave_out(struct items *items, enum kube_resource resource, const cha
 
 bool items_remove(struct items *items, const char *name, const char *uid)
 {
-	size_t at = place_of(items, name);
+	size_t at = index_of(items, name);
 	struct item *item;
 
 	if (!is_at(items, at, name))
@@ -159,13 +159,13 @@ bool items_remove(struct items *items, const char *name, const char *uid)
 		return false;
 	item->gone = true;
 	items->n_gone++;
-	mark_untold(items, item);
+	mark_unsent(items, item);
 	return true;
 }
 
 const struct item *items_find(const struct items *items, const char *name)
 {
-	size_t at = place_of(items, name);
+	size_t at = index_of(items, name);
 
 	return is_at(items, at, name) && !items->all[at].gone ? &items->all[at] : NULL;
 }
@@ -175,7 +175,7 @@ size_t items_count(const struct items *items)
 	return items->n - items->n_gone;
 }
 
-size_t items_next(const struct items *items, bool untold, size_t *at, const struct item **ret,
+size_t items_next(const struct items *items, bool unsent, size_t *at, const struct item **ret,
 		  size_t max)
 {
 	size_t n = 0, bytes = 0;
@@ -183,7 +183,7 @@ size_t items_next(const struct items *items, bool untold, size_t *at, const stru
 	for (; *at < items->n && n < max; ++*at) {
 		const struct item *item = &items->all[*at];
 
-		if (untold ? !item->untold : item->gone)
+		if (unsent ? !item->unsent : item->gone)
 			continue;
 		bytes += item->json.len;
 		if (bytes > WEFT_OBJECTS_BYTES_MAX)
@@ -193,7 +193,7 @@ size_t items_next(const struct items *items, bool untold, size_t *at, const stru
 	return n;
 }
 
-void items_told(struct items *items, size_t at)
+void items_mark_sent(struct items *items, size_t at)
 {
 	size_t kept = 0;
 
@@ -201,10 +201,10 @@ void items_told(struct items *items, size_t at)
 		struct item *item = &items->all[i];
 
 		if (i < at) {
-			items->n_untold -= item->untold;
-			item->untold = false;
+			items->n_unsent -= item->unsent;
+			item->unsent = false;
 		}
-		if (item->gone && !item->untold) {
+		if (item->gone && !item->unsent) {
 			items->n_gone--;
 			free_item(items, item);
 			continue;

@@ -21,7 +21,7 @@ struct item {
 	char *name; /* owned */
 	char uid[KUBE_UID_MAX + 1];
 	bool gone;
-	bool untold;
+	bool unsent;
 	struct bytes json;    /* owned; empty for a Node, which uses the members below */
 	uint32_t address;     /* 0: none yet */
 	uint8_t address6[16]; /* all zero: none */
@@ -31,9 +31,9 @@ struct item {
 struct items {
 	struct item *all; /* owned */
 	size_t n, cap;
-	size_t n_untold, n_gone;
-	size_t bytes; /* of all JSON */
-	bool crowded; /* an item of a namespace was left out */
+	size_t n_unsent, n_gone;
+	size_t bytes;    /* of all JSON */
+	bool overflowed; /* an item of a namespace was left out */
 };
 
 enum items_change { ITEMS_SAME, ITEMS_NEW, ITEMS_CHANGED, ITEMS_TOO_MANY };
@@ -56,7 +56,7 @@ size_t items_count(const struct items *items);
 /* Returns at most `max` items from *at on, with at most WEFT_OBJECTS_BYTES_MAX of JSON, and moves
  * *at behind them. With `unsent` it selects the changed and deleted items, and otherwise all that
  * exist. They are valid until the next change. */
-size_t items_next(const struct items *items, bool untold, size_t *at, const struct item **ret,
+size_t items_next(const struct items *items, bool unsent, size_t *at, const struct item **ret,
 		  size_t max);
 /* Marks all items before `at` as sent, and removes the deleted ones among them. */
-void items_told(struct items *items, size_t at);
+void items_mark_sent(struct items *items, size_t at);

@@ -74,7 +74,7 @@ static ProtobufCBinaryData expand_value(struct bytes stored, struct arena *arena
 /* ---- the request */
 
 static const char *encode_object(struct kube_call *call, const Weft__Local__Call *from,
-				 const struct place *place, struct timespec wall,
+				 const struct context *context, struct timespec wall,
 				 struct arena *arena)
 {
 	char second[32];
@@ -84,17 +84,18 @@ static const char *encode_object(struct kube_call *call, const Weft__Local__Call
 		struct bytes value = compress_value(from->value, arena);
 
 		call->stored_bytes = (uint32_t)value.len;
-		return kube_ledger_encode(place->namespace, from->replaces, from->head, value,
+		return kube_ledger_encode(context->namespace, from->replaces, from->head, value,
 					  arena);
 	}
 	strftime(second, sizeof(second), "%Y-%m-%dT%H:%M:%S", gmtime_r(&wall.tv_sec, &utc));
-	return kube_lease_encode(place->namespace, from->replaces, place->node,
+	return kube_lease_encode(context->namespace, from->replaces, context->node,
 				 arena_printf(arena, "%s.%06ldZ", second, wall.tv_nsec / 1000),
 				 arena);
 }
 
-bool call_request(struct kube_call *call, const Weft__Local__Call *from, const struct place *place,
-		  struct timespec wall, struct arena *arena, struct request *ret)
+bool call_request(struct kube_call *call, const Weft__Local__Call *from,
+		  const struct context *context, struct timespec wall, struct arena *arena,
+		  struct request *ret)
 {
 	/* Do not write a value that is too large to be read back. */
 	if (from->type < TYPE(READ_HEAD) || from->type > TYPE(WRITE_LEASE) ||
@@ -107,7 +108,7 @@ bool call_request(struct kube_call *call, const Weft__Local__Call *from, const s
 				     call_is_of_lease(call->type)
 					     ? "/apis/coordination.k8s.io/v1/namespaces/%s/leases"
 					     : "/api/v1/namespaces/%s/configmaps",
-				     place->namespace),
+				     context->namespace),
 		.metadata_only = call_writes(call) || call->type == TYPE(READ_HEAD),
 		.answer_max = KUBE_ANSWER_MAX,
 		.limit_ms = REQUEST_MS,
@@ -116,7 +117,7 @@ bool call_request(struct kube_call *call, const Weft__Local__Call *from, const s
 		/* A PUT without a resourceVersion would replace any value. */
 		ret->method = *from->replaces ? "PUT" : "POST";
 		ret->type = "application/json";
-		ret->body = encode_object(call, from, place, wall, arena);
+		ret->body = encode_object(call, from, context, wall, arena);
 	}
 	if (!call_writes(call) || *from->replaces)
 		ret->path = arena_printf(arena, "%s/%s%s", ret->path, object_name(call),
@@ -134,10 +135,10 @@ static bool has_changed(const struct kube_call *call, const struct reply *reply)
 }
 
 Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply *reply,
-				const struct place *place, struct arena *arena)
+				const struct context *context, struct arena *arena)
 {
 	struct kube_stored *stored = arena_alloc(arena, sizeof(*stored));
-	struct trouble *trouble = arena_alloc(arena, sizeof(*trouble));
+	struct failure *failure = arena_alloc(arena, sizeof(*failure));
 	Weft__Local__Called *to = arena_alloc(arena, sizeof(*to));
 	struct err err = { 0 };
 	char *advice;
@@ -146,15 +147,15 @@ Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply
 	to->id = call->id;
 	to->type = call->type;
 	to->stored_bytes = call->stored_bytes;
-	to->text = trouble->text;
+	to->text = failure->text;
 	if (call_writes(call) && has_changed(call, reply)) {
 		to->result = WEFT__LOCAL__CALLED__RESULT__CHANGED;
 	} else if (reply_refuses(reply, "NotFound", object_name(call))) {
 		to->result = WEFT__LOCAL__CALLED__RESULT__DONE;
 	} else if (!reply_succeeded(reply)) {
-		reply_explain(reply, place, purposes[call->type], trouble);
+		reply_explain(reply, context, purposes[call->type], failure);
 	} else if (kube_stored_decode(reply->body, arena, stored, &err) < 0) {
-		reply_explain_content(&err, place, purposes[call->type], trouble);
+		reply_explain_content(&err, context, purposes[call->type], failure);
 	} else {
 		to->result = WEFT__LOCAL__CALLED__RESULT__DONE;
 		to->revision = stored->version;
@@ -221,13 +222,13 @@ bool question_request(struct question *question, const Weft__Local__Question *fr
 }
 
 /* Any pod can get a token for our audience, so the account must be Weft's own. */
-static void judge_review(struct question *question, const struct place *place)
+static void check_review(struct question *question, const struct context *context)
 {
 	struct kube_review *review = &question->review;
 	char account[KUBE_TEXT_MAX + 1];
 	bool ours;
 
-	snprintf(account, sizeof(account), "system:serviceaccount:%s:weft", place->namespace);
+	snprintf(account, sizeof(account), "system:serviceaccount:%s:weft", context->namespace);
 	ours = strcmp(review->user, account) == 0 && *review->node;
 	answer_question(question, ours);
 	if (!ours)
@@ -236,29 +237,29 @@ static void judge_review(struct question *question, const struct place *place)
 	question->finding.node_uid = review->node_uid;
 }
 
-void question_ended(struct question *question, const struct reply *reply, const struct place *place,
-		    struct trouble *ret_trouble)
+void question_ended(struct question *question, const struct reply *reply,
+		    const struct context *context, struct failure *ret_failure)
 {
 	bool succeeded = reply_succeeded(reply);
 	struct err err = { 0 };
 
-	*ret_trouble = (struct trouble){ 0 };
+	*ret_failure = (struct failure){ 0 };
 	question->state = QUESTION_ANSWERED;
 	if (*question->node && (succeeded || reply_refuses(reply, "NotFound", question->node)))
 		answer_question(question, succeeded);
 	else if (*question->node)
-		reply_explain(reply, place, "read a Node", ret_trouble);
+		reply_explain(reply, context, "read a Node", ret_failure);
 	else if (!succeeded)
-		reply_explain_unquoted(reply, place, "review a token", ret_trouble);
+		reply_explain_unquoted(reply, context, "review a token", ret_failure);
 	else if (kube_review_decode(reply->body, &question->review, &err) < 0)
-		reply_explain_content(&err, place, "review a token", ret_trouble);
+		reply_explain_content(&err, context, "review a token", ret_failure);
 	else
-		judge_review(question, place);
+		check_review(question, context);
 }
 
 /* ---- the check of the admission policy */
 
-bool audit_request(struct audit *audit, struct instant now, const struct place *place,
+bool audit_request(struct audit *audit, struct instant now, const struct context *context,
 		   struct arena *arena, struct request *ret)
 {
 	int64_t age_ms = instant_diff_ms(now, audit->renewed_at);
@@ -270,8 +271,8 @@ bool audit_request(struct audit *audit, struct instant now, const struct place *
 	*ret = (struct request){
 		.method = "POST",
 		.path = arena_printf(arena, "/api/v1/namespaces/%s/configmaps?dryRun=All",
-				     place->namespace),
-		.body = kube_ledger_encode(place->namespace, "", "", bytes_of("audit"), arena),
+				     context->namespace),
+		.body = kube_ledger_encode(context->namespace, "", "", bytes_of("audit"), arena),
 		.type = "application/json",
 		.answer_max = KUBE_ANSWER_MAX,
 		.limit_ms = REQUEST_MS,

@@ -19,11 +19,12 @@ struct kube_call {
 
 bool call_is_of_lease(Weft__Local__Call__Type type);
 /* Builds the request in the arena. Returns false for an invalid call, which gets no answer. */
-bool call_request(struct kube_call *call, const Weft__Local__Call *from, const struct place *place,
-		  struct timespec wall, struct arena *arena, struct request *ret);
+bool call_request(struct kube_call *call, const Weft__Local__Call *from,
+		  const struct context *context, struct timespec wall, struct arena *arena,
+		  struct request *ret);
 /* The answer for the agent, in the arena. */
 Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply *reply,
-				const struct place *place, struct arena *arena);
+				const struct context *context, struct arena *arena);
 
 /*
  * One question of the leader is one request: the review of a pod's token (protocol.md 2.1), or a
@@ -41,9 +42,9 @@ struct question {
 /* Builds the request in the arena. Returns false if the question is answered without a request. */
 bool question_request(struct question *question, const Weft__Local__Question *from,
 		      struct arena *arena, struct request *ret);
-/* *ret_trouble says why the finding is FAILED. */
-void question_ended(struct question *question, const struct reply *reply, const struct place *place,
-		    struct trouble *ret_trouble);
+/* *ret_failure says why the finding is FAILED. */
+void question_ended(struct question *question, const struct reply *reply,
+		    const struct context *context, struct failure *ret_failure);
 
 /*
  * Tests the admission policy that lets only the holder of the Lease write the ledger (decisions.md
@@ -64,7 +65,7 @@ struct audit {
 };
 
 /* Returns true if *ret, which is in the arena, must be sent now. */
-bool audit_request(struct audit *audit, struct instant now, const struct place *place,
+bool audit_request(struct audit *audit, struct instant now, const struct context *context,
 		   struct arena *arena, struct request *ret);
 void audit_ended(struct audit *audit, const struct reply *reply);
 bool audit_warns(const struct audit *audit, struct instant now);

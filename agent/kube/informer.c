@@ -21,53 +21,56 @@ enum {
 	ESCAPED = 3, /* bytes in a URL for one byte of a token */
 };
 
-void follow_init(struct follow *follow, enum kube_resource resource, const struct place *place)
+void informer_init(struct informer *informer, enum kube_resource resource,
+		   const struct context *context)
 {
-	*follow = (struct follow){ .resource = resource, .page = FOLLOW_PAGE, .place = place };
-	lines_init(&follow->lines, KUBE_ANSWER_MAX);
+	*informer = (struct informer){ .resource = resource,
+				       .page = INFORMER_PAGE,
+				       .context = context };
+	lines_init(&informer->lines, KUBE_ANSWER_MAX);
 }
 
-void follow_done(struct follow *follow)
+void informer_done(struct informer *informer)
 {
-	items_done(&follow->held);
-	items_done(&follow->arriving);
-	lines_done(&follow->lines);
+	items_done(&informer->held);
+	items_done(&informer->arriving);
+	lines_done(&informer->lines);
 }
 
-static const char *plural_of(const struct follow *follow)
+static const char *plural_of(const struct informer *informer)
 {
-	return kube_names[follow->resource].many;
+	return kube_names[informer->resource].many;
 }
 
-static const char *write_purpose(const struct follow *follow, char buf[static PURPOSE_MAX])
+static const char *write_purpose(const struct informer *informer, char buf[static PURPOSE_MAX])
 {
-	snprintf(buf, PURPOSE_MAX, "%s %s", follow->state == FOLLOW_LISTING ? "list" : "watch",
-		 plural_of(follow));
+	snprintf(buf, PURPOSE_MAX, "%s %s", informer->state == INFORMER_LISTING ? "list" : "watch",
+		 plural_of(informer));
 	return buf;
 }
 
-#define PURPOSE(follow) write_purpose(follow, (char[PURPOSE_MAX]){ 0 })
+#define PURPOSE(informer) write_purpose(informer, (char[PURPOSE_MAX]){ 0 })
 
-static void list_anew(struct follow *follow)
+static void restart_list(struct informer *informer)
 {
-	follow->state = FOLLOW_LISTING;
-	follow->next[0] = '\0';
-	items_done(&follow->arriving);
+	informer->state = INFORMER_LISTING;
+	informer->next[0] = '\0';
+	items_done(&informer->arriving);
 }
 
 /* ---- requests */
 
-static struct instant follow_due(const struct follow *follow)
+static struct instant informer_due(const struct informer *informer)
 {
-	return instant_max(follow->away.due, follow->unsound.due);
+	return instant_max(informer->unavailable.due, informer->bad_data.due);
 }
 
-struct instant follow_deadline(const struct follow *follow)
+struct instant informer_deadline(const struct informer *informer)
 {
-	if (!follow->asking)
-		return follow_due(follow);
-	if (follow->state == FOLLOW_WATCHING && follow->bookmarks)
-		return instant_add_ms(follow->heard_at, FOLLOW_SILENCE_MS);
+	if (!informer->in_flight)
+		return informer_due(informer);
+	if (informer->state == INFORMER_WATCHING && informer->bookmarks)
+		return instant_add_ms(informer->heard_at, INFORMER_SILENCE_MS);
 	return instant_never();
 }
 
@@ -85,20 +88,21 @@ static char *escape(const char *text, struct arena *arena)
 }
 
 /* The result ends with '?' or '&'. Selecting pods by node is cheap: the API server has an index. */
-static const char *path_of(const struct follow *follow, struct arena *arena)
+static const char *path_of(const struct informer *informer, struct arena *arena)
 {
-	const char *path = kube_names[follow->resource].path;
+	const char *path = kube_names[informer->resource].path;
 
-	if (follow->resource != KUBE_PODS)
+	if (informer->resource != KUBE_PODS)
 		return arena_printf(arena, "%s?", path);
 	return arena_printf(arena, "%s?fieldSelector=spec.nodeName%%3D%s&", path,
-			    escape(follow->place->node, arena));
+			    escape(informer->context->node, arena));
 }
 
-static void request_page(const struct follow *follow, struct arena *arena, struct request *ret)
+static void request_page(const struct informer *informer, struct arena *arena, struct request *ret)
 {
-	char *path = arena_printf(arena, "%slimit=%u%s%s", path_of(follow, arena), follow->page,
-				  *follow->next ? "&continue=" : "", escape(follow->next, arena));
+	char *path = arena_printf(arena, "%slimit=%u%s%s", path_of(informer, arena), informer->page,
+				  *informer->next ? "&continue=" : "",
+				  escape(informer->next, arena));
 
 	*ret = (struct request){
 		.method = "GET",
@@ -109,14 +113,14 @@ static void request_page(const struct follow *follow, struct arena *arena, struc
 }
 
 /* A random duration: all nodes' watches began together, and should not end together. */
-static void request_watch(const struct follow *follow, struct arena *arena, struct request *ret)
+static void request_watch(const struct informer *informer, struct arena *arena, struct request *ret)
 {
-	int64_t watch_ms = prng_jitter_ms(follow->place->prng, FOLLOW_WATCH_S * 1000, 10);
+	int64_t watch_ms = prng_jitter_ms(informer->context->prng, INFORMER_WATCH_S * 1000, 10);
 	char *path = arena_printf(arena,
 				  "%swatch=1&allowWatchBookmarks=true"
 				  "&timeoutSeconds=%d&resourceVersion=%s",
-				  path_of(follow, arena), (int)(watch_ms / 1000),
-				  escape(follow->version, arena));
+				  path_of(informer, arena), (int)(watch_ms / 1000),
+				  escape(informer->version, arena));
 
 	*ret = (struct request){
 		.method = "GET",
@@ -127,282 +131,288 @@ static void request_watch(const struct follow *follow, struct arena *arena, stru
 	};
 }
 
-bool follow_request(struct follow *follow, struct instant now, struct arena *arena,
-		    struct request *ret)
+bool informer_request(struct informer *informer, struct instant now, struct arena *arena,
+		      struct request *ret)
 {
-	if (follow->asking || !instant_reached(now, follow_due(follow)))
+	if (informer->in_flight || !instant_reached(now, informer_due(informer)))
 		return false;
-	follow->asking = true;
-	follow->began_at = follow->heard_at = now;
-	follow->bookmarks = false;
-	follow->verdict = FOLLOW_GOOD;
-	lines_done(&follow->lines);
-	if (follow->state == FOLLOW_LISTING)
-		request_page(follow, arena, ret);
+	informer->in_flight = true;
+	informer->began_at = informer->heard_at = now;
+	informer->bookmarks = false;
+	informer->verdict = INFORMER_GOOD;
+	lines_done(&informer->lines);
+	if (informer->state == INFORMER_LISTING)
+		request_page(informer, arena, ret);
 	else
-		request_watch(follow, arena, ret);
+		request_watch(informer, arena, ret);
 	return true;
 }
 
-bool follow_is_silent(const struct follow *follow, struct instant now)
+bool informer_is_silent(const struct informer *informer, struct instant now)
 {
-	return follow->asking && follow->state == FOLLOW_WATCHING &&
-	       instant_reached(now, follow_deadline(follow));
+	return informer->in_flight && informer->state == INFORMER_WATCHING &&
+	       instant_reached(now, informer_deadline(informer));
 }
 
 /* The API server gave a proper answer. */
-static void follow_answered(struct follow *follow)
+static void informer_answered(struct informer *informer)
 {
-	backoff_reset(&follow->away);
-	if (!follow->trouble_stays)
-		follow->trouble = (struct trouble){ 0 };
+	backoff_reset(&informer->unavailable);
+	if (!informer->failure_stays)
+		informer->failure = (struct failure){ 0 };
 }
 
-static void follow_refused(struct follow *follow, struct instant now, const struct reply *reply)
+static void informer_refused(struct informer *informer, struct instant now,
+			     const struct reply *reply)
 {
-	reply_explain(reply, follow->place, PURPOSE(follow), &follow->trouble);
-	backoff_fail(&follow->away, follow->place->prng, now, reply->retry_after_ms);
+	reply_explain(reply, informer->context, PURPOSE(informer), &informer->failure);
+	backoff_fail(&informer->unavailable, informer->context->prng, now, reply->retry_after_ms);
 }
 
 /* Lists are expensive, so pause if the server sends invalid data or ends each watch at once. This
  * backoff is separate, because the other one is reset as soon as the server answers. */
-static void pause_before_next(struct follow *follow, struct instant now)
+static void pause_before_next(struct informer *informer, struct instant now)
 {
-	backoff_fail(&follow->unsound, follow->place->prng, now, 0);
+	backoff_fail(&informer->bad_data, informer->context->prng, now, 0);
 }
 
 /* ---- the list */
 
-static void finish_list(struct follow *follow, const struct kube_page *page)
+static void finish_list(struct informer *informer, const struct kube_page *page)
 {
-	size_t n = items_count(&follow->arriving);
+	size_t n = items_count(&informer->arriving);
 
-	items_done(&follow->held);
-	follow->held = follow->arriving;
-	follow->arriving = (struct items){ 0 };
+	items_done(&informer->held);
+	informer->held = informer->arriving;
+	informer->arriving = (struct items){ 0 };
 	do
-		follow->list = prng_u64(follow->place->prng);
-	while (follow->list == 0);
-	strcpy(follow->version, page->version);
-	follow->state = FOLLOW_WATCHING;
-	log_line(follow->place->log, LOG_INFO,
+		informer->list = prng_u64(informer->context->prng);
+	while (informer->list == 0);
+	strcpy(informer->version, page->version);
+	informer->state = INFORMER_WATCHING;
+	log_line(informer->context->log, LOG_INFO,
 		 "%zu %s in the API server's list -> sent to the agent, watching from "
 		 "version %s",
-		 n, n == 1 ? kube_names[follow->resource].one : plural_of(follow), follow->version);
+		 n, n == 1 ? kube_names[informer->resource].one : plural_of(informer),
+		 informer->version);
 }
 
 /* Handles an item that does not fit into the cache. Returns false, and sets the error, if the list
  * is unusable without it. */
-static bool leave_out(struct follow *follow, struct items *items, const char *name)
+static bool leave_out(struct informer *informer, struct items *items, const char *name)
 {
-	bool logged = items->crowded;
+	bool logged = items->overflowed;
 
-	if (!strchr(name, '/') || !items_leave_out(items, follow->resource, name)) {
-		reply_explain_size(follow->place, plural_of(follow), &follow->trouble);
+	if (!strchr(name, '/') || !items_leave_out(items, informer->resource, name)) {
+		reply_explain_size(informer->context, plural_of(informer), &informer->failure);
 		return false;
 	}
 	if (!logged)
-		log_line(follow->place->log, LOG_WARN,
+		log_line(informer->context->log, LOG_WARN,
 			 "no room for the %s %s: Weft takes %d in a namespace and %d in all -> %s; "
 			 "delete some, and set a ResourceQuota",
-			 kube_names[follow->resource].one, name, ITEMS_NAMESPACE_MAX, KUBE_LIST_MAX,
-			 follow->resource == KUBE_PODS ? "its labels count as unknown"
-						       : "all pods of its namespace are isolated");
+			 kube_names[informer->resource].one, name, ITEMS_NAMESPACE_MAX,
+			 KUBE_LIST_MAX,
+			 informer->resource == KUBE_PODS
+				 ? "its labels count as unknown"
+				 : "all pods of its namespace are isolated");
 	return true;
 }
 
 /* Returns false if the page cannot be used. The list must then begin again. */
-static bool read_page(struct follow *follow, struct bytes body)
+static bool read_page(struct informer *informer, struct bytes body)
 {
 	struct kube_page page;
 	struct err err = { 0 };
 	SCOPED_ARENA(arena);
 
-	if (kube_page_decode(follow->resource, body, &arena, &page, &err) < 0) {
-		reply_explain_content(&err, follow->place, PURPOSE(follow), &follow->trouble);
+	if (kube_page_decode(informer->resource, body, &arena, &page, &err) < 0) {
+		reply_explain_content(&err, informer->context, PURPOSE(informer),
+				      &informer->failure);
 		return false;
 	}
 	for (size_t i = 0; i < page.n; i++)
-		if (items_put(&follow->arriving, &page.items[i]) == ITEMS_TOO_MANY &&
-		    !leave_out(follow, &follow->arriving, page.items[i].name))
+		if (items_put(&informer->arriving, &page.items[i]) == ITEMS_TOO_MANY &&
+		    !leave_out(informer, &informer->arriving, page.items[i].name))
 			return false;
-	strcpy(follow->next, page.next);
+	strcpy(informer->next, page.next);
 	if (!*page.next)
-		finish_list(follow, &page);
-	follow_answered(follow);
+		finish_list(informer, &page);
+	informer_answered(informer);
 	return true;
 }
 
-static void list_ended(struct follow *follow, struct instant now, const struct reply *reply)
+static void list_ended(struct informer *informer, struct instant now, const struct reply *reply)
 {
 	bool whole = reply->end == REPLY_ANSWERED;
 
 	if (whole && reply->code == 200) {
-		if (!read_page(follow, reply->body)) {
-			list_anew(follow);
-			pause_before_next(follow, now);
+		if (!read_page(informer, reply->body)) {
+			restart_list(informer);
+			pause_before_next(informer, now);
 		}
-	} else if (whole && reply->code == 410 && *follow->next) {
+	} else if (whole && reply->code == 410 && *informer->next) {
 		/* All pages come from one snapshot, which expires after five minutes. */
-		log_line(follow->place->log, LOG_INFO,
+		log_line(informer->context->log, LOG_INFO,
 			 "the API server's list expired halfway (410) -> listing %s again",
-			 plural_of(follow));
-		list_anew(follow);
-		pause_before_next(follow, now);
-	} else if (reply->end == REPLY_TOO_LONG && follow->page > 1) {
-		follow->page /= 2;
-		log_line(follow->place->log, LOG_INFO,
+			 plural_of(informer));
+		restart_list(informer);
+		pause_before_next(informer, now);
+	} else if (reply->end == REPLY_TOO_LONG && informer->page > 1) {
+		informer->page /= 2;
+		log_line(informer->context->log, LOG_INFO,
 			 "a page of %s has more than %d MB -> requesting %u at a time",
-			 plural_of(follow), KUBE_ANSWER_MAX >> 20, follow->page);
+			 plural_of(informer), KUBE_ANSWER_MAX >> 20, informer->page);
 	} else {
-		follow_refused(follow, now, reply);
+		informer_refused(informer, now, reply);
 	}
 }
 
 /* ---- the watch */
 
-void follow_began(struct follow *follow, struct instant now)
+void informer_began(struct informer *informer, struct instant now)
 {
-	follow->heard_at = now;
-	follow_answered(follow);
+	informer->heard_at = now;
+	informer_answered(informer);
 }
 
 /* Ignore the rest of this watch, and read the list again before the next. */
-static void lose_trust(struct follow *follow, const struct err *err)
+static void require_relist(struct informer *informer, const struct err *err)
 {
 	if (err)
-		reply_explain_content(err, follow->place, PURPOSE(follow), &follow->trouble);
-	follow->trouble_stays = true;
-	follow->verdict = FOLLOW_NONSENSE;
+		reply_explain_content(err, informer->context, PURPOSE(informer),
+				      &informer->failure);
+	informer->failure_stays = true;
+	informer->verdict = INFORMER_BAD_DATA;
 }
 
 /* The agent logs the other resources, because it can say what their changes mean. */
-static void log_change(struct follow *follow, const struct kube_item *item, const char *what)
+static void log_change(struct informer *informer, const struct kube_item *item, const char *what)
 {
-	if (follow->resource == KUBE_NODES)
-		log_limited(follow->place->log, LOG_OUTSIDER, LOG_INFO,
+	if (informer->resource == KUBE_NODES)
+		log_limited(informer->context->log, LOG_OUTSIDER, LOG_INFO,
 			    "node %s %s -> sent to the agent", item->name, what);
 	else
-		log_line(follow->place->log, LOG_DEBUG, "%s %s %s -> sent to the agent",
-			 kube_names[follow->resource].one, item->name, what);
+		log_line(informer->context->log, LOG_DEBUG, "%s %s %s -> sent to the agent",
+			 kube_names[informer->resource].one, item->name, what);
 }
 
-static void item_there(struct follow *follow, const struct kube_item *item)
+static void upsert_item(struct informer *informer, const struct kube_item *item)
 {
-	enum items_change change = items_put(&follow->held, item);
+	enum items_change change = items_put(&informer->held, item);
 	char what[64];
 
 	if (change == ITEMS_TOO_MANY) {
-		if (!leave_out(follow, &follow->held, item->name))
-			lose_trust(follow, NULL);
-	} else if (change != ITEMS_SAME && follow->resource == KUBE_NODES) {
+		if (!leave_out(informer, &informer->held, item->name))
+			require_relist(informer, NULL);
+	} else if (change != ITEMS_SAME && informer->resource == KUBE_NODES) {
 		snprintf(what, sizeof(what), "%s (%s)",
 			 change == ITEMS_NEW ? "is new" : "has another address",
 			 item->address ? text_ip4(TEXT_BUF(IP4), item->address) : "no address yet");
-		log_change(follow, item, what);
+		log_change(informer, item, what);
 	} else if (change != ITEMS_SAME) {
-		log_change(follow, item, change == ITEMS_NEW ? "is new" : "has changed");
+		log_change(informer, item, change == ITEMS_NEW ? "is new" : "has changed");
 	}
 }
 
-static void watch_refused(struct follow *follow, const struct kube_status *status)
+static void watch_refused(struct informer *informer, const struct kube_status *status)
 {
 	if (status->code == 410) {
-		follow->verdict = FOLLOW_EXPIRED;
+		informer->verdict = INFORMER_EXPIRED;
 		return;
 	}
-	reply_explain_status(status, follow->place, PURPOSE(follow), &follow->trouble);
-	lose_trust(follow, NULL);
+	reply_explain_status(status, informer->context, PURPOSE(informer), &informer->failure);
+	require_relist(informer, NULL);
 }
 
-static void apply_event(struct follow *follow, const struct kube_event *event)
+static void apply_event(struct informer *informer, const struct kube_event *event)
 {
 	switch (event->type) {
 	case KUBE_EVENT_ERROR:
-		watch_refused(follow, &event->status);
+		watch_refused(informer, &event->status);
 		return;
 	case KUBE_EVENT_THERE:
-		item_there(follow, &event->item);
+		upsert_item(informer, &event->item);
 		break;
 	case KUBE_EVENT_DELETED:
-		if (items_remove(&follow->held, event->item.name, event->item.uid))
-			log_change(follow, &event->item, "was deleted");
+		if (items_remove(&informer->held, event->item.name, event->item.uid))
+			log_change(informer, &event->item, "was deleted");
 		break;
 	case KUBE_EVENT_BOOKMARK:
-		follow->bookmarks = true;
+		informer->bookmarks = true;
 		break;
 	}
-	strcpy(follow->version, event->item.version);
+	strcpy(informer->version, event->item.version);
 }
 
-static void take_line(struct follow *follow, struct bytes line)
+static void handle_line(struct informer *informer, struct bytes line)
 {
 	struct kube_event event;
 	struct err err = { 0 };
 	SCOPED_ARENA(arena);
 
-	if (kube_event_decode(follow->resource, line, &arena, &event, &err) < 0)
-		lose_trust(follow, &err);
+	if (kube_event_decode(informer->resource, line, &arena, &event, &err) < 0)
+		require_relist(informer, &err);
 	else
-		apply_event(follow, &event);
-	if (follow->verdict == FOLLOW_GOOD && follow->trouble_stays) {
-		follow->trouble_stays = false;
-		follow_answered(follow);
+		apply_event(informer, &event);
+	if (informer->verdict == INFORMER_GOOD && informer->failure_stays) {
+		informer->failure_stays = false;
+		informer_answered(informer);
 	}
 }
 
-bool follow_piece(struct follow *follow, struct instant now, struct bytes piece)
+bool informer_piece(struct informer *informer, struct instant now, struct bytes piece)
 {
 	enum lines_found found = LINES_LINE;
 	struct err err = { 0 };
 	struct bytes line;
 
-	follow->heard_at = now;
-	while (follow->verdict == FOLLOW_GOOD && found == LINES_LINE) {
-		found = lines_next(&follow->lines, &piece, &line);
+	informer->heard_at = now;
+	while (informer->verdict == INFORMER_GOOD && found == LINES_LINE) {
+		found = lines_next(&informer->lines, &piece, &line);
 		if (found == LINES_LINE && line.len > 0)
-			take_line(follow, line);
+			handle_line(informer, line);
 	}
 	if (found == LINES_TOO_LONG) {
 		err_refuse(&err, EBADMSG, "a line of more than %d bytes", KUBE_ANSWER_MAX);
-		lose_trust(follow, &err);
+		require_relist(informer, &err);
 	}
-	return follow->verdict == FOLLOW_GOOD;
+	return informer->verdict == INFORMER_GOOD;
 }
 
-static void watch_ended(struct follow *follow, struct instant now, const struct reply *reply)
+static void watch_ended(struct informer *informer, struct instant now, const struct reply *reply)
 {
-	bool expired = follow->verdict == FOLLOW_EXPIRED ||
+	bool expired = informer->verdict == INFORMER_EXPIRED ||
 		       (reply->end == REPLY_ANSWERED && reply->code == 410);
 
 	if (expired)
-		log_line(follow->place->log, LOG_INFO,
+		log_line(informer->context->log, LOG_INFO,
 			 "the API server no longer has the changes since version %s (410) -> "
 			 "listing %s again",
-			 follow->version, plural_of(follow));
-	else if (follow->verdict == FOLLOW_GOOD && reply->code != 200)
-		follow_refused(follow, now, reply);
+			 informer->version, plural_of(informer));
+	else if (informer->verdict == INFORMER_GOOD && reply->code != 200)
+		informer_refused(informer, now, reply);
 	/* Only a list brings back the items that were left out. */
-	if (expired || follow->verdict == FOLLOW_NONSENSE || follow->held.crowded ||
-	    follow->trouble.kind == TROUBLE_STRANGE)
-		list_anew(follow);
+	if (expired || informer->verdict == INFORMER_BAD_DATA || informer->held.overflowed ||
+	    informer->failure.kind == FAILURE_UNEXPECTED)
+		restart_list(informer);
 	if (expired || reply->code == 200) {
-		follow_answered(follow);
+		informer_answered(informer);
 		/* Complete lines count even if the watch was cut off; half a line comes again. */
-		if (instant_diff_ms(now, follow->began_at) >= GOOD_WATCH_MS)
-			backoff_reset(&follow->unsound);
-		pause_before_next(follow, now);
+		if (instant_diff_ms(now, informer->began_at) >= GOOD_WATCH_MS)
+			backoff_reset(&informer->bad_data);
+		pause_before_next(informer, now);
 	}
 }
 
-void follow_ended(struct follow *follow, struct instant now, const struct reply *reply)
+void informer_ended(struct informer *informer, struct instant now, const struct reply *reply)
 {
-	assert(follow->asking);
-	follow->asking = false;
-	if (follow->state == FOLLOW_LISTING)
-		list_ended(follow, now, reply);
+	assert(informer->in_flight);
+	informer->in_flight = false;
+	if (informer->state == INFORMER_LISTING)
+		list_ended(informer, now, reply);
 	else
-		watch_ended(follow, now, reply);
+		watch_ended(informer, now, reply);
 }
 
 /* ---- splitting the stream of a watch into lines */

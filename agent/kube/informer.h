@@ -5,8 +5,8 @@
  * reads the answers. Of pods, it requests only those of this node.
  *
  *   LISTING --last page--> WATCHING --ended, cut, silent--> WATCHING, from where it was
- *      ^  |410, nonsense:     |
- *      +--+ from page one     | 410, nonsense
+ *      ^  |410, bad data:     |
+ *      +--+ from page one     | 410, bad data
  *      +----------------------+
  *
  * While a new list arrives, the last complete list stays in force, with the changes from the watch.
@@ -43,19 +43,19 @@ enum lines_found lines_next(struct lines *lines, struct bytes *piece, struct byt
 
 enum {
 	/* 100 large Nodes take 5 MB. The size is halved if a page is too large. */
-	FOLLOW_PAGE = 100,
-	FOLLOW_WATCH_S = 300,
+	INFORMER_PAGE = 100,
+	INFORMER_WATCH_S = 300,
 	/* After its first event, a watch brings at least a bookmark every minute (the API server's
 	 * cacher.go and cache_watcher.go), so it is dead when two are missing. Before that, a good
 	 * watch may be silent until it ends; there TCP notices a machine that is gone. */
-	FOLLOW_SILENCE_MS = 150 * 1000,
+	INFORMER_SILENCE_MS = 150 * 1000,
 };
 
-enum follow_state { FOLLOW_LISTING, FOLLOW_WATCHING };
+enum informer_state { INFORMER_LISTING, INFORMER_WATCHING };
 
-struct follow {
+struct informer {
 	enum kube_resource resource;
-	enum follow_state state;
+	enum informer_state state;
 	struct items held;     /* the last complete list, with all later changes */
 	uint64_t list;         /* random number of the list in `held`; 0: there is none yet */
 	unsigned page;         /* items per request */
@@ -63,31 +63,32 @@ struct follow {
 	char next[KUBE_NEXT_MAX + 1];
 	char version[KUBE_VERSION_MAX + 1]; /* the watch continues from here */
 	struct lines lines;
-	bool asking;
+	bool in_flight;
 	struct instant began_at, heard_at; /* of the current watch */
 	bool bookmarks;                    /* the watch has sent a bookmark */
-	enum { FOLLOW_GOOD, FOLLOW_EXPIRED, FOLLOW_NONSENSE } verdict;
-	struct backoff away;    /* the API server does not answer, or refuses */
-	struct backoff unsound; /* the server sends invalid data, or ends watches at once */
-	struct trouble trouble;
-	bool trouble_stays; /* keep the error until a watch brings a valid event */
-	const struct place *place;
+	enum { INFORMER_GOOD, INFORMER_EXPIRED, INFORMER_BAD_DATA } verdict;
+	struct backoff unavailable; /* the API server does not answer, or refuses */
+	struct backoff bad_data;    /* the server sends invalid data, or ends watches at once */
+	struct failure failure;
+	bool failure_stays; /* keep the error until a watch brings a valid event */
+	const struct context *context;
 };
 
 /* The context must outlive the informer. */
-void follow_init(struct follow *follow, enum kube_resource resource, const struct place *place);
-void follow_done(struct follow *follow);
+void informer_init(struct informer *informer, enum kube_resource resource,
+		   const struct context *context);
+void informer_done(struct informer *informer);
 
-/* When to call follow_request, or follow_is_silent, next. */
-struct instant follow_deadline(const struct follow *follow);
+/* When to call informer_request, or informer_is_silent, next. */
+struct instant informer_deadline(const struct informer *informer);
 /* Returns true if *ret, which is in the arena, must be sent now. */
-bool follow_request(struct follow *follow, struct instant now, struct arena *arena,
-		    struct request *ret);
-/* Returns true if the watch hangs. The caller then stops it, and calls follow_ended(). */
-bool follow_is_silent(const struct follow *follow, struct instant now);
+bool informer_request(struct informer *informer, struct instant now, struct arena *arena,
+		      struct request *ret);
+/* Returns true if the watch hangs. The caller then stops it, and calls informer_ended(). */
+bool informer_is_silent(const struct informer *informer, struct instant now);
 
 /* Call this when the server accepts the watch. That clears the error, even if no event follows. */
-void follow_began(struct follow *follow, struct instant now);
+void informer_began(struct informer *informer, struct instant now);
 /* Processes the next bytes of the watch. Returns false if the caller must stop the watch. */
-bool follow_piece(struct follow *follow, struct instant now, struct bytes piece);
-void follow_ended(struct follow *follow, struct instant now, const struct reply *reply);
+bool informer_piece(struct informer *informer, struct instant now, struct bytes piece);
+void informer_ended(struct informer *informer, struct instant now, const struct reply *reply);

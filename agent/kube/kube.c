@@ -28,34 +28,35 @@ static void randomize(void *to, size_t len)
 /* ---- errors */
 
 /* A task's current error, and the time of its next retry. */
-struct ailing {
-	const struct trouble *trouble;
+struct task_state {
+	const struct failure *failure;
 	struct backoff *backoff;
 };
 
-static struct ailing ailing_of(struct kube *kube, size_t task)
+static struct task_state state_of_task(struct kube *kube, size_t task)
 {
 	if (task == SLOT_SECRET)
-		return (struct ailing){ &kube->secret.trouble, &kube->secret.backoff };
+		return (struct task_state){ &kube->secret.failure, &kube->secret.backoff };
 	if (task == SLOT_CONDITION)
-		return (struct ailing){ &kube->condition.trouble, &kube->condition.backoff };
+		return (struct task_state){ &kube->condition.failure, &kube->condition.backoff };
 	if (task == SLOT_RESET)
-		return (struct ailing){ &kube->reset.trouble, &kube->reset.backoff };
-	return (struct ailing){ &kube->informers[task].trouble, &kube->informers[task].away };
+		return (struct task_state){ &kube->reset.failure, &kube->reset.backoff };
+	return (struct task_state){ &kube->informers[task].failure,
+				    &kube->informers[task].unavailable };
 }
 
-static const char *first_trouble(struct kube *kube)
+static const char *first_failure(struct kube *kube)
 {
 	for (size_t task = 0; task < KUBE_TASK_COUNT; task++) {
-		const struct trouble *trouble = ailing_of(kube, task).trouble;
+		const struct failure *failure = state_of_task(kube, task).failure;
 
-		if (trouble->kind != TROUBLE_NONE)
-			return trouble->text;
+		if (failure->kind != FAILURE_NONE)
+			return failure->text;
 	}
 	return "";
 }
 
-static bool is_shown(const struct kube *kube, enum trouble_kind kind)
+static bool is_shown(const struct kube *kube, enum failure_kind kind)
 {
 	for (size_t i = 0; i < KUBE_TASK_COUNT; i++)
 		if (kube->shown[i] == kind)
@@ -68,35 +69,36 @@ static bool is_shown(const struct kube *kube, enum trouble_kind kind)
 static void ask_others_again(struct kube *kube)
 {
 	for (size_t task = 0; task < KUBE_TASK_COUNT; task++) {
-		struct ailing ailing = ailing_of(kube, task);
+		struct task_state task_state = state_of_task(kube, task);
 
-		if (ailing.trouble->kind != TROUBLE_BUSY)
-			backoff_reset(ailing.backoff);
+		if (task_state.failure->kind != FAILURE_BUSY)
+			backoff_reset(task_state.backoff);
 	}
 }
 
 /* Logs one line when a kind of error begins, however many tasks have it, and one when it ends. */
-static void show_trouble(struct kube *kube, size_t task)
+static void log_failure(struct kube *kube, size_t task)
 {
-	const struct trouble *trouble = ailing_of(kube, task).trouble;
-	enum trouble_kind before = kube->shown[task], kind = trouble->kind;
-	bool new = kind != TROUBLE_NONE && !is_shown(kube, kind);
+	const struct failure *failure = state_of_task(kube, task).failure;
+	enum failure_kind before = kube->shown[task], kind = failure->kind;
+	bool new = kind != FAILURE_NONE && !is_shown(kube, kind);
 
 	if (kind == before)
 		return;
 	kube->shown[task] = kind;
-	if (kind == TROUBLE_NONE)
+	if (kind == FAILURE_NONE)
 		ask_others_again(kube);
 	if (new)
-		log_line(kube->log, trouble_passes(kind) ? LOG_WARN : LOG_ERR, "%s", trouble->text);
-	if (kind == TROUBLE_NONE && !is_shown(kube, before))
+		log_line(kube->log, failure_is_transient(kind) ? LOG_WARN : LOG_ERR, "%s",
+			 failure->text);
+	if (kind == FAILURE_NONE && !is_shown(kube, before))
 		log_line(kube->log, LOG_INFO, "the API server at %s works again -> continuing",
-			 kube->place.url);
+			 kube->context.url);
 }
 
 /* ---- the agent's calls and questions */
 
-static void start_calling(void *arg, const Weft__Local__Call *call)
+static void start_call(void *arg, const Weft__Local__Call *call)
 {
 	struct kube *kube = arg;
 	size_t slot = call_is_of_lease(call->type) ? SLOT_LEASE : SLOT_LEDGER;
@@ -106,23 +108,22 @@ static void start_calling(void *arg, const Weft__Local__Call *call)
 
 	api_stop(&kube->api, slot);
 	clock_gettime(CLOCK_REALTIME, &wall);
-	if (call_request(&kube->calls[slot - SLOT_LEDGER], call, &kube->place, wall, &arena,
+	if (call_request(&kube->calls[slot - SLOT_LEDGER], call, &kube->context, wall, &arena,
 			 &request))
 		api_start(&kube->api, slot, &request);
 }
 
-static void calling_ended(struct kube *kube, const struct kube_call *call,
-			  const struct reply *reply)
+static void finish_call(struct kube *kube, const struct kube_call *call, const struct reply *reply)
 {
 	SCOPED_ARENA(arena);
 
 	if (call->type == WEFT__LOCAL__CALL__TYPE__WRITE_LEASE && reply_succeeded(reply))
 		kube->audit.renewed_at = now();
-	tell_called(&kube->tell, call_ended(call, reply, &kube->place, &arena));
+	push_result(&kube->push, call_ended(call, reply, &kube->context, &arena));
 }
 
 /* Without a free slot the question is dropped, and the agent asks again. */
-static void start_asking(void *arg, const Weft__Local__Question *question)
+static void start_question(void *arg, const Weft__Local__Question *question)
 {
 	struct kube *kube = arg;
 	size_t i = 0;
@@ -138,33 +139,33 @@ static void start_asking(void *arg, const Weft__Local__Question *question)
 
 /* A failure is reported only with the next tick. The agent may ask again at once, so an immediate
  * report could cause a busy loop. */
-static void asking_ended(struct kube *kube, struct question *question, const struct reply *reply)
+static void finish_question(struct kube *kube, struct question *question, const struct reply *reply)
 {
-	struct trouble trouble;
+	struct failure failure;
 
-	question_ended(question, reply, &kube->place, &trouble);
-	if (trouble.kind == TROUBLE_NONE)
+	question_ended(question, reply, &kube->context, &failure);
+	if (failure.kind == FAILURE_NONE)
 		kube->news = true;
-	else if (trouble.kind != kube->asking_trouble)
-		log_line(kube->log, LOG_WARN, "%s", trouble.text);
-	kube->asking_trouble = trouble.kind;
+	else if (failure.kind != kube->question_failure)
+		log_line(kube->log, LOG_WARN, "%s", failure.text);
+	kube->question_failure = failure.kind;
 }
 
-static const struct tell_owner tell_owner = { .question = start_asking, .call = start_calling };
+static const struct push_owner push_owner = { .question = start_question, .call = start_call };
 
 /* ---- answers of the API server */
 
 static void on_watch_began(void *arg, size_t slot)
 {
-	follow_began(&((struct kube *)arg)->informers[slot], now());
+	informer_began(&((struct kube *)arg)->informers[slot], now());
 }
 
 static bool on_watch_data(void *arg, size_t slot, struct bytes piece)
 {
 	struct kube *kube = arg;
-	bool good = follow_piece(&kube->informers[slot], now(), piece);
+	bool good = informer_piece(&kube->informers[slot], now(), piece);
 
-	kube->news |= kube->informers[slot].held.n_untold > 0;
+	kube->news |= kube->informers[slot].held.n_unsent > 0;
 	return good;
 }
 
@@ -173,7 +174,7 @@ static void on_reply(void *arg, size_t slot, const struct reply *reply)
 	struct kube *kube = arg;
 
 	if (slot < KUBE_RESOURCES)
-		follow_ended(&kube->informers[slot], now(), reply);
+		informer_ended(&kube->informers[slot], now(), reply);
 	else if (slot == SLOT_SECRET)
 		secret_ended(&kube->secret, now(), reply);
 	else if (slot == SLOT_CONDITION)
@@ -185,9 +186,9 @@ static void on_reply(void *arg, size_t slot, const struct reply *reply)
 	else if (slot == SLOT_NOTICE)
 		notice_ended(&kube->notice, reply);
 	else if (slot == SLOT_LEDGER || slot == SLOT_LEASE)
-		calling_ended(kube, &kube->calls[slot - SLOT_LEDGER], reply);
+		finish_call(kube, &kube->calls[slot - SLOT_LEDGER], reply);
 	else
-		asking_ended(kube, &kube->questions[slot - SLOT_QUESTIONS], reply);
+		finish_question(kube, &kube->questions[slot - SLOT_QUESTIONS], reply);
 	kube->news |= slot < KUBE_RESOURCES || slot == SLOT_SECRET;
 }
 
@@ -228,7 +229,7 @@ static const char *read_proof(struct kube *kube, char buf[static WEFT_TOKEN_MAX 
 
 static bool agent_is_ready(const struct kube *kube)
 {
-	return kube->tell.state == TELL_ANSWERS && kube->tell.agent.ready;
+	return kube->push.state == PUSH_ANSWERS && kube->push.agent.ready;
 }
 
 static uint64_t measure_stale_ms(struct kube *kube)
@@ -236,7 +237,7 @@ static uint64_t measure_stale_ms(struct kube *kube)
 	bool stale = false;
 
 	for (size_t i = KUBE_NAMESPACES; i < KUBE_RESOURCES; i++)
-		stale = stale || kube->informers[i].trouble.kind != TROUBLE_NONE;
+		stale = stale || kube->informers[i].failure.kind != FAILURE_NONE;
 	if (!stale || kube->stale_at.ms == 0)
 		kube->stale_at = stale ? now() : (struct instant){ 0 };
 	return stale ? 1 + (uint64_t)instant_diff_ms(now(), kube->stale_at) : 0;
@@ -246,22 +247,22 @@ static void update_agent(struct kube *kube)
 {
 	Weft__Local__Finding *findings[WEFT_QUESTIONS_MAX];
 	char token[WEFT_TOKEN_MAX + 1];
-	struct tell_news news = {
-		.rest = { .secret = secret_file(&kube->secret),
-			  .trouble = first_trouble(kube),
-			  .stale_ms = measure_stale_ms(kube),
-			  .unguarded = audit_warns(&kube->audit, now()),
-			  .token = read_proof(kube, token),
-			  .n_findings = collect_findings(kube, findings),
-			  .findings = findings },
+	struct push_input news = {
+		.common = { .secret = secret_file(&kube->secret),
+			    .failure = first_failure(kube),
+			    .stale_ms = measure_stale_ms(kube),
+			    .unguarded = audit_warns(&kube->audit, now()),
+			    .token = read_proof(kube, token),
+			    .n_findings = collect_findings(kube, findings),
+			    .findings = findings },
 	};
 
 	for (size_t i = 0; i < KUBE_RESOURCES; i++) {
-		struct follow *follow = &kube->informers[i];
+		struct informer *informer = &kube->informers[i];
 
-		news.lists[i] = (struct tell_list){ &follow->held, follow->list };
+		news.lists[i] = (struct push_list){ &informer->held, informer->list };
 	}
-	tell_agent(&kube->tell, &news);
+	push_update(&kube->push, &news);
 	kube->news = false;
 	kube->tick = instant_add_ms(now(), agent_is_ready(kube) ? KUBE_TICK_MS : KUBE_TICK_SOON_MS);
 }
@@ -275,9 +276,9 @@ static void start_due(struct kube *kube, struct arena *arena)
 	uint8_t key[SECRET_RANDOM_BYTES];
 
 	for (size_t i = 0; i < KUBE_RESOURCES; i++) {
-		if (follow_is_silent(&kube->informers[i], now()))
+		if (informer_is_silent(&kube->informers[i], now()))
 			api_stop(&kube->api, i);
-		if (follow_request(&kube->informers[i], now(), arena, &request))
+		if (informer_request(&kube->informers[i], now(), arena, &request))
 			api_start(&kube->api, i, &request);
 	}
 	randomize(key, sizeof(key));
@@ -287,11 +288,11 @@ static void start_due(struct kube *kube, struct arena *arena)
 			      arena, &request))
 		api_start(&kube->api, SLOT_CONDITION, &request);
 	if (!kube->api.calls[SLOT_AUDIT].running &&
-	    audit_request(&kube->audit, now(), &kube->place, arena, &request))
+	    audit_request(&kube->audit, now(), &kube->context, arena, &request))
 		api_start(&kube->api, SLOT_AUDIT, &request);
-	if (!kube->api.calls[SLOT_NOTICE].running && kube->tell.state == TELL_ANSWERS &&
-	    notice_request(&kube->notice, now(), time(NULL), kube->tell.agent.lost,
-			   items_find(nodes, kube->place.node), arena, &request))
+	if (!kube->api.calls[SLOT_NOTICE].running && kube->push.state == PUSH_ANSWERS &&
+	    notice_request(&kube->notice, now(), time(NULL), kube->push.agent.lost,
+			   items_find(nodes, kube->context.node), arena, &request))
 		api_start(&kube->api, SLOT_NOTICE, &request);
 }
 
@@ -301,11 +302,11 @@ static int64_t wait_ms(const struct kube *kube)
 	struct instant next = kube->tick;
 
 	for (size_t i = 0; i < KUBE_RESOURCES && !kube->options->reset; i++)
-		next = instant_min(next, follow_deadline(&kube->informers[i]));
+		next = instant_min(next, informer_deadline(&kube->informers[i]));
 	return kube->news ? 0 : instant_diff_ms(next, now());
 }
 
-static bool told_to_end(const struct kube *kube)
+static bool got_signal(const struct kube *kube)
 {
 	struct signalfd_siginfo info;
 
@@ -322,7 +323,7 @@ static void run_due_tasks(struct kube *kube, struct arena *arena)
 		kube->tick = instant_add_ms(now(), KUBE_TICK_SOON_MS);
 		return;
 	}
-	tell_fetch_call(&kube->tell);
+	push_fetch_call(&kube->push);
 	if (kube->news || instant_reached(now(), kube->tick))
 		update_agent(kube);
 	start_due(kube, arena);
@@ -336,13 +337,13 @@ bool kube_run(struct kube *kube)
 	do {
 		api_run(&kube->api);
 		for (size_t task = 0; task < KUBE_TASK_COUNT; task++)
-			show_trouble(kube, task);
+			log_failure(kube, task);
 		run_due_tasks(kube, &arena);
 		arena_reset(&arena);
 		over = kube->reset.state == RESET_OVER;
 		if (!over)
-			api_wait(&kube->api, kube->signal_fd, kube->tell.wait_fd, wait_ms(kube));
-	} while (!over && !told_to_end(kube));
+			api_wait(&kube->api, kube->signal_fd, kube->push.wait_fd, wait_ms(kube));
+	} while (!over && !got_signal(kube));
 	return over;
 }
 
@@ -368,13 +369,13 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	*kube = (struct kube){
 		.options = options,
 		.log = log,
-		.secret.place = &kube->place,
-		.condition.place = &kube->place,
-		.notice.place = &kube->place,
-		.reset.place = &kube->place,
-		.tell = { options->socket, log, &tell_owner, kube, .wait_fd = -1 },
-		.place = { options->url, options->token_file, options->ca_file, options->namespace,
-			   options->node, &kube->prng, log },
+		.secret.context = &kube->context,
+		.condition.context = &kube->context,
+		.notice.context = &kube->context,
+		.reset.context = &kube->context,
+		.push = { options->socket, log, &push_owner, kube, .wait_fd = -1 },
+		.context = { options->url, options->token_file, options->ca_file,
+			     options->namespace, options->node, &kube->prng, log },
 	};
 	result = watch_signals(kube, err);
 	if (result < 0)
@@ -385,18 +386,18 @@ int kube_init(struct kube *kube, const struct options *options, struct log *log,
 	}
 	randomize(&seed, sizeof(seed));
 	prng_seed(&kube->prng, seed);
-	api_init(&kube->api, &kube->place, SLOT_QUESTIONS + WEFT_QUESTIONS_MAX, &api_owner, kube);
+	api_init(&kube->api, &kube->context, SLOT_QUESTIONS + WEFT_QUESTIONS_MAX, &api_owner, kube);
 	for (enum kube_resource i = 0; i < KUBE_RESOURCES; i++)
-		follow_init(&kube->informers[i], i, &kube->place);
+		informer_init(&kube->informers[i], i, &kube->context);
 	return 0;
 }
 
 void kube_done(struct kube *kube)
 {
-	tell_done(&kube->tell);
+	push_done(&kube->push);
 	api_done(&kube->api);
 	for (size_t i = 0; i < KUBE_RESOURCES; i++)
-		follow_done(&kube->informers[i]);
+		informer_done(&kube->informers[i]);
 	curl_global_cleanup();
 	close(kube->signal_fd);
 }

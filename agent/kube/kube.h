@@ -42,24 +42,24 @@ enum {
 struct kube {
 	const struct options *options;
 	struct log *log;
-	struct place place;
+	struct context context;
 	struct prng prng;
 	struct api api;
-	struct follow informers[KUBE_RESOURCES];
+	struct informer informers[KUBE_RESOURCES];
 	struct instant stale_at; /* when an informer for network policy began to fail; or 0 */
 	struct secret secret;
 	struct kube_call calls[2]; /* for SLOT_LEDGER and SLOT_LEASE */
 	struct question questions[WEFT_QUESTIONS_MAX];
-	enum trouble_kind asking_trouble; /* of the last question */
-	bool lacks_proof;                 /* the token cannot be read, which is logged only once */
+	enum failure_kind question_failure; /* of the last question */
+	bool lacks_proof; /* the token cannot be read, which is logged only once */
 	struct condition condition;
 	struct audit audit;
 	struct notice notice;
 	struct reset reset;
-	struct tell tell;
+	struct push push;
 	struct instant tick;                      /* when to update the agent */
 	bool news;                                /* update the agent before the next tick */
-	enum trouble_kind shown[KUBE_TASK_COUNT]; /* each task's error as last logged */
+	enum failure_kind shown[KUBE_TASK_COUNT]; /* each task's error as last logged */
 	int signal_fd;                            /* becomes readable on SIGTERM or SIGINT */
 };
 

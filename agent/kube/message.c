@@ -19,7 +19,7 @@ static ProtobufCBinaryData give_bytes(const uint8_t *data, size_t len)
 	return (ProtobufCBinaryData){ .data = (uint8_t *)(uintptr_t)data, .len = len };
 }
 
-static Weft__Local__KubeNode *give_node(const struct item *node, struct arena *arena)
+static Weft__Local__KubeNode *encode_node(const struct item *node, struct arena *arena)
 {
 	Weft__Local__KubeNode *to = arena_alloc(arena, sizeof(*to));
 
@@ -34,7 +34,7 @@ static Weft__Local__KubeNode *give_node(const struct item *node, struct arena *a
 	return to;
 }
 
-static void give_nodes(const struct message *message, struct arena *arena, Weft__Local__Kube *to)
+static void encode_nodes(const struct message *message, struct arena *arena, Weft__Local__Kube *to)
 {
 	to->list = message->list;
 	to->first = message->first;
@@ -42,10 +42,10 @@ static void give_nodes(const struct message *message, struct arena *arena, Weft_
 	to->n_nodes = message->n;
 	to->nodes = arena_array(arena, message->n, sizeof(struct Weft__Local__KubeNode *));
 	for (size_t i = 0; i < message->n; i++)
-		to->nodes[i] = give_node(message->items[i], arena);
+		to->nodes[i] = encode_node(message->items[i], arena);
 }
 
-static Weft__Local__Object *give_object(const struct item *item, struct arena *arena)
+static Weft__Local__Object *encode_object(const struct item *item, struct arena *arena)
 {
 	Weft__Local__Object *to = arena_alloc(arena, sizeof(*to));
 
@@ -55,7 +55,8 @@ static Weft__Local__Object *give_object(const struct item *item, struct arena *a
 	return to;
 }
 
-static void give_objects(const struct message *message, struct arena *arena, Weft__Local__Kube *to)
+static void encode_objects(const struct message *message, struct arena *arena,
+			   Weft__Local__Kube *to)
 {
 	static const Weft__Local__ObjectList__Type types[KUBE_RESOURCES] = {
 		[KUBE_NAMESPACES] = WEFT__LOCAL__OBJECT_LIST__TYPE__NAMESPACES,
@@ -72,7 +73,7 @@ static void give_objects(const struct message *message, struct arena *arena, Wef
 	list->n_objects = message->n;
 	list->objects = arena_array(arena, message->n, sizeof(struct Weft__Local__Object *));
 	for (size_t i = 0; i < message->n; i++)
-		list->objects[i] = give_object(message->items[i], arena);
+		list->objects[i] = encode_object(message->items[i], arena);
 	to->n_objects = 1;
 	to->objects = arena_alloc(arena, sizeof(struct Weft__Local__ObjectList *));
 	to->objects[0] = list;
@@ -90,38 +91,38 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 	request->what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
 	request->kube = kube;
 	if (message->resource == KUBE_NODES)
-		give_nodes(message, arena, kube);
+		encode_nodes(message, arena, kube);
 	else
-		give_objects(message, arena, kube);
+		encode_objects(message, arena, kube);
 	kube->stale_ms = message->stale_ms;
 	kube->token = give_string(message->token);
 	kube->n_findings = message->n_findings;
 	kube->findings = message->findings;
 	kube->secret = give_bytes(message->secret.data, message->secret.len);
-	kube->trouble = give_string(message->trouble);
+	kube->trouble = give_string(message->failure);
 	kube->unguarded = message->unguarded;
 	return request;
 }
 
-bool message_decode(const Weft__Local__Answer *answer, struct agent_view *ret)
+bool message_decode(const Weft__Local__Answer *answer, struct agent_info *ret)
 {
 	const Weft__Local__KubeAnswer *kube = answer->kube;
-	struct agent_view view = { 0 };
+	struct agent_info info = { 0 };
 
-	if (!kube || kube->uid.len != sizeof(view.uid) || strlen(kube->name) > KUBE_NAME_MAX ||
-	    (kube->cluster.len != 0 && kube->cluster.len != sizeof(view.cluster)))
+	if (!kube || kube->uid.len != sizeof(info.uid) || strlen(kube->name) > KUBE_NAME_MAX ||
+	    (kube->cluster.len != 0 && kube->cluster.len != sizeof(info.cluster)))
 		return false;
-	memcpy(view.uid, kube->uid.data, sizeof(view.uid));
-	strcpy(view.name, kube->name);
-	view.has_cluster = kube->cluster.len > 0;
-	if (view.has_cluster)
-		memcpy(view.cluster, kube->cluster.data, sizeof(view.cluster));
-	view.lists[KUBE_NODES] = kube->list;
-	view.lists[KUBE_NAMESPACES] = kube->namespaces;
-	view.lists[KUBE_POLICIES] = kube->policies;
-	view.lists[KUBE_PODS] = kube->pods;
-	view.ready = kube->ready;
-	snprintf(view.lost, sizeof(view.lost), "%s", kube->lost);
-	*ret = view;
+	memcpy(info.uid, kube->uid.data, sizeof(info.uid));
+	strcpy(info.name, kube->name);
+	info.has_cluster = kube->cluster.len > 0;
+	if (info.has_cluster)
+		memcpy(info.cluster, kube->cluster.data, sizeof(info.cluster));
+	info.lists[KUBE_NODES] = kube->list;
+	info.lists[KUBE_NAMESPACES] = kube->namespaces;
+	info.lists[KUBE_POLICIES] = kube->policies;
+	info.lists[KUBE_PODS] = kube->pods;
+	info.ready = kube->ready;
+	snprintf(info.lost, sizeof(info.lost), "%s", kube->lost);
+	*ret = info;
 	return true;
 }

@@ -16,7 +16,7 @@ struct message {
 	size_t n;
 	const struct item **items;
 	struct bytes secret; /* the key file; empty: not known */
-	const char *trouble, *token;
+	const char *failure, *token;
 	uint64_t stale_ms; /* how long the informers for network policy have been failing */
 	bool unguarded;    /* the admission policy does not protect the ledger (call.h) */
 	size_t n_findings;
@@ -24,7 +24,7 @@ struct message {
 };
 
 /* The agent's last answer. */
-struct agent_view {
+struct agent_info {
 	uint8_t uid[16];
 	char name[KUBE_NAME_MAX + 1]; /* the agent's --name */
 	bool has_cluster;
@@ -37,4 +37,4 @@ struct agent_view {
 /* Borrows from the message and the arena. */
 Weft__Local__Request *message_encode(const struct message *message, struct arena *arena);
 /* Returns false for an invalid answer, and leaves *ret unchanged. */
-bool message_decode(const Weft__Local__Answer *answer, struct agent_view *ret);
+bool message_decode(const Weft__Local__Answer *answer, struct agent_info *ret);

@@ -82,7 +82,7 @@ const struct flags options_flags = {
 };
 
 /* The API server's address as Kubernetes gives it to every pod; IPv6 comes without brackets. */
-static int take_service(struct options *o, char *const *environment, struct err *err)
+static int use_service_address(struct options *o, char *const *environment, struct err *err)
 {
 	const char *host = flags_look_up(environment, "KUBERNETES_SERVICE_HOST");
 	const char *port = flags_look_up(environment, "KUBERNETES_SERVICE_PORT");
@@ -118,7 +118,7 @@ static int check_whole(struct options *o, char *const *environment, struct err *
 		return err_refuse(
 			err, EINVAL,
 			"--namespace: expected the one that Weft was applied in, with --reset");
-	return *o->url ? 0 : take_service(o, environment, err);
+	return *o->url ? 0 : use_service_address(o, environment, err);
 }
 
 int options_parse(struct options *ret, char *const *argv, char *const *environment, struct err *err)

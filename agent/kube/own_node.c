@@ -12,7 +12,7 @@ enum { REQUEST_MS = 15 * 1000 };
 /* Does the API server's Node lack the condition? */
 static bool is_missing(struct condition *condition, const struct items *nodes)
 {
-	const struct item *node = items_find(nodes, condition->place->node);
+	const struct item *node = items_find(nodes, condition->context->node);
 
 	if (!node)
 		return false;
@@ -35,14 +35,14 @@ bool condition_request(struct condition *condition, struct instant now, int64_t 
 	char at[32];
 
 	if (!missing)
-		condition->trouble = (struct trouble){ 0 };
-	if (!missing || !agent_ready || condition->asking ||
+		condition->failure = (struct failure){ 0 };
+	if (!missing || !agent_ready || condition->in_flight ||
 	    !backoff_over(&condition->backoff, now))
 		return false;
-	condition->asking = true;
+	condition->in_flight = true;
 	*ret = (struct request){
 		.method = "PATCH",
-		.path = arena_printf(arena, "/api/v1/nodes/%s/status", condition->place->node),
+		.path = arena_printf(arena, "/api/v1/nodes/%s/status", condition->context->node),
 		.body = kube_network_up_encode(kube_time_encode(wall_s, at), arena),
 		.type = KUBE_PATCH_TYPE,
 		.answer_max = KUBE_ANSWER_MAX, /* the Node */
@@ -53,20 +53,20 @@ bool condition_request(struct condition *condition, struct instant now, int64_t 
 
 void condition_ended(struct condition *condition, struct instant now, const struct reply *reply)
 {
-	assert(condition->asking);
-	condition->asking = false;
+	assert(condition->in_flight);
+	condition->in_flight = false;
 	/* Back off after a success too. The patch is repeated until the watch shows the
 	 * condition. */
-	backoff_fail(&condition->backoff, condition->place->prng, now, reply->retry_after_ms);
+	backoff_fail(&condition->backoff, condition->context->prng, now, reply->retry_after_ms);
 	if (reply->end != REPLY_ANSWERED || reply->code != 200) {
-		reply_explain(reply, condition->place, "set this node's condition",
-			      &condition->trouble);
+		reply_explain(reply, condition->context, "set this node's condition",
+			      &condition->failure);
 		return;
 	}
-	condition->trouble = (struct trouble){ 0 };
-	log_line(condition->place->log, LOG_INFO,
+	condition->failure = (struct failure){ 0 };
+	log_line(condition->context->log, LOG_INFO,
 		 "node %s had no condition NetworkUnavailable=False -> set, the agent is ready",
-		 condition->place->node);
+		 condition->context->node);
 }
 
 /* ---- the Event about lost pods */
@@ -100,11 +100,11 @@ bool notice_request(struct notice *notice, struct instant now, int64_t wall_s, c
 
 void notice_ended(struct notice *notice, const struct reply *reply)
 {
-	struct trouble trouble;
+	struct failure failure;
 
 	if (!reply_succeeded(reply) && !notice->failed) {
-		reply_explain(reply, notice->place, "write an Event", &trouble);
-		log_line(notice->place->log, LOG_WARN, "%s", trouble.text);
+		reply_explain(reply, notice->context, "write an Event", &failure);
+		log_line(notice->context->log, LOG_WARN, "%s", failure.text);
 	}
 	notice->failed = !reply_succeeded(reply);
 }
@@ -116,20 +116,20 @@ enum { NOT_FOUND = 404, CONFLICT = 409 };
 bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
 		   struct request *ret)
 {
-	if (reset->state == RESET_OVER || reset->asking || !backoff_over(&reset->backoff, now) ||
+	if (reset->state == RESET_OVER || reset->in_flight || !backoff_over(&reset->backoff, now) ||
 	    !instant_reached(now, reset->again))
 		return false;
-	reset->asking = true;
+	reset->in_flight = true;
 	*ret = (struct request){ .method = "GET",
 				 .answer_max = KUBE_ANSWER_MAX,
 				 .limit_ms = REQUEST_MS };
 	if (reset->state == RESET_WAITING) {
-		ret->path = arena_printf(arena, "/api/v1/namespaces/%s", reset->place->namespace);
+		ret->path = arena_printf(arena, "/api/v1/namespaces/%s", reset->context->namespace);
 	} else if (reset->state == RESET_READING) {
-		ret->path = arena_printf(arena, "/api/v1/nodes/%s", reset->place->node);
+		ret->path = arena_printf(arena, "/api/v1/nodes/%s", reset->context->node);
 	} else {
 		ret->method = "PATCH";
-		ret->path = arena_printf(arena, "/api/v1/nodes/%s/status", reset->place->node);
+		ret->path = arena_printf(arena, "/api/v1/nodes/%s/status", reset->context->node);
 		ret->body = kube_network_gone_encode(reset->version, arena);
 		ret->type = KUBE_PATCH_TYPE;
 	}
@@ -146,7 +146,7 @@ static const char *reset_purpose(const struct reset *reset)
 static void finish_reset(struct reset *reset, const char *sentence)
 {
 	reset->state = RESET_OVER;
-	log_line(reset->place->log, LOG_INFO, "node %s %s", reset->place->node, sentence);
+	log_line(reset->context->log, LOG_INFO, "node %s %s", reset->context->node, sentence);
 }
 
 static void check_node(struct reset *reset, struct bytes body)
@@ -155,7 +155,7 @@ static void check_node(struct reset *reset, struct bytes body)
 	struct err err = { 0 };
 
 	if (kube_node_decode(body, &node, &err) < 0) {
-		reply_explain_content(&err, reset->place, reset_purpose(reset), &reset->trouble);
+		reply_explain_content(&err, reset->context, reset_purpose(reset), &reset->failure);
 		return;
 	}
 	strcpy(reset->version, node.version);
@@ -167,20 +167,20 @@ static void check_node(struct reset *reset, struct bytes body)
 
 static void keep_waiting(struct reset *reset, struct instant now)
 {
-	reset->again = instant_add_ms(now, RESET_LOOK_MS);
-	if (!reset->told)
-		log_line(reset->place->log, LOG_WARN,
+	reset->again = instant_add_ms(now, RESET_POLL_MS);
+	if (!reset->logged)
+		log_line(reset->context->log, LOG_WARN,
 			 "namespace %s still exists, and Weft with it -> nothing is removed, "
 			 "waiting for kubectl delete -f weft.yaml",
-			 reset->place->namespace);
-	reset->told = true;
+			 reset->context->namespace);
+	reset->logged = true;
 }
 
 static void reset_answered(struct reset *reset, struct instant now, unsigned code,
 			   struct bytes body)
 {
 	backoff_reset(&reset->backoff);
-	reset->trouble = (struct trouble){ 0 };
+	reset->failure = (struct failure){ 0 };
 	if (reset->state == RESET_WAITING && code == 200)
 		keep_waiting(reset, now);
 	else if (reset->state == RESET_WAITING || code == CONFLICT)
@@ -204,12 +204,12 @@ void reset_ended(struct reset *reset, struct instant now, const struct reply *re
 {
 	enum reset_state before = reset->state;
 
-	assert(reset->asking);
-	reset->asking = false;
+	assert(reset->in_flight);
+	reset->in_flight = false;
 	if (is_answer(reset, reply))
 		reset_answered(reset, now, reply->code, reply->body);
 	else
-		reply_explain(reply, reset->place, reset_purpose(reset), &reset->trouble);
-	if (reset->state < before || reset->trouble.kind != TROUBLE_NONE)
-		backoff_fail(&reset->backoff, reset->place->prng, now, reply->retry_after_ms);
+		reply_explain(reply, reset->context, reset_purpose(reset), &reset->failure);
+	if (reset->state < before || reset->failure.kind != FAILURE_NONE)
+		backoff_fail(&reset->backoff, reset->context->prng, now, reply->retry_after_ms);
 }

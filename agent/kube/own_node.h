@@ -11,12 +11,12 @@
 #include "kube/request.h"
 
 struct condition {
-	bool asking;
+	bool in_flight;
 	bool set;                   /* the Node had the condition at the last check */
 	char uid[KUBE_UID_MAX + 1]; /* of that Node */
 	struct backoff backoff;
-	struct trouble trouble;
-	const struct place *place;
+	struct failure failure;
+	const struct context *context;
 };
 
 /* `wall_s` is Unix time. Returns true if *ret, which is in the arena, must be sent now. */
@@ -37,7 +37,7 @@ enum {
 };
 
 struct notice {
-	const struct place *place;
+	const struct context *context;
 	char text[KUBE_TEXT_MAX + 1]; /* of the last write */
 	struct instant written_at;    /* 0: never */
 	bool failed;
@@ -64,19 +64,19 @@ void notice_ended(struct notice *notice, const struct reply *reply);
  * another network has set the condition, we read it again.
  */
 
-enum { RESET_LOOK_MS = 2000 }; /* between two checks of the namespace */
+enum { RESET_POLL_MS = 2000 }; /* between two checks of the namespace */
 
 enum reset_state { RESET_WAITING, RESET_READING, RESET_REMOVING, RESET_OVER };
 
 struct reset {
 	enum reset_state state;
-	bool told;                          /* the wait has been logged */
+	bool logged;                        /* the wait has been logged */
 	struct instant again;               /* the next check of the namespace */
 	char version[KUBE_VERSION_MAX + 1]; /* of the Node as it was read */
-	bool asking;
+	bool in_flight;
 	struct backoff backoff;
-	struct trouble trouble;
-	const struct place *place;
+	struct failure failure;
+	const struct context *context;
 };
 
 /* Returns true if *ret, which is in the arena, must be sent now. */

@@ -12,42 +12,42 @@
 #include "kube/message.h"
 #include "log/log.h"
 
-enum { TELL_PATIENCE_MS = 1000, TELL_CALL_PATIENCE_MS = 4000 /* a ledger has megabytes */ };
+enum { PUSH_TIMEOUT_MS = 1000, PUSH_CALL_TIMEOUT_MS = 4000 /* a ledger has megabytes */ };
 
 /* These callbacks get the agent's requests for the API server. Arguments are valid only during the
  * call. */
-struct tell_owner {
+struct push_owner {
 	void (*question)(void *arg, const Weft__Local__Question *question);
 	void (*call)(void *arg, const Weft__Local__Call *call);
 };
 
-struct tell {
+struct push {
 	const char *socket;
 	struct log *log;
-	const struct tell_owner *owner;
+	const struct push_owner *owner;
 	void *arg;
-	int wait_fd; /* when readable, call tell_fetch_call(); negative: none */
-	enum tell_state {
-		TELL_UNTRIED,
-		TELL_ANSWERS,
-		TELL_AWAY,   /* no answer */
-		TELL_REFUSED /* it refused, or its answer cannot be read */
+	int wait_fd; /* when readable, call push_fetch_call(); negative: none */
+	enum push_state {
+		PUSH_UNTRIED,
+		PUSH_ANSWERS,
+		PUSH_AWAY,   /* no answer */
+		PUSH_REFUSED /* it refused, or its answer cannot be read */
 	} state;
-	struct agent_view agent; /* its last answer */
+	struct agent_info agent; /* its last answer */
 };
 
-struct tell_news {
-	struct tell_list {
+struct push_input {
+	struct push_list {
 		struct items *items; /* sent items are marked here */
 		uint64_t number;     /* 0: there is no list yet */
 	} lists[KUBE_RESOURCES];
-	struct message rest; /* the common part of all updates; findings go only into the first */
+	struct message common; /* the common part of all updates; findings go only into the first */
 };
 
-void tell_done(struct tell *tell);
+void push_done(struct push *push);
 /* Sends at least one request. */
-void tell_agent(struct tell *tell, const struct tell_news *news);
+void push_update(struct push *push, const struct push_input *news);
 /* Passes the agent's call to the owner, if there is one. */
-void tell_fetch_call(struct tell *tell);
+void push_fetch_call(struct push *push);
 /* The answer is lost if the agent is away. */
-void tell_called(struct tell *tell, Weft__Local__Called *called);
+void push_result(struct push *push, Weft__Local__Called *called);

@@ -6,10 +6,10 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { URL_MAX = 100, WORDS_MAX = 100 };
+enum { URL_MAX = 100, DETAIL_MAX = 100 };
 
 __attribute__((format(printf, 3, 4))) static void
-set_trouble(struct trouble *ret, enum trouble_kind kind, const char *format, ...)
+set_failure(struct failure *ret, enum failure_kind kind, const char *format, ...)
 {
 	va_list args;
 
@@ -42,139 +42,139 @@ static const char *gist_of(const char *message)
 	return at ? at + strlen(mark) : message;
 }
 
-static void name_place(const struct place *place, char ret[static URL_MAX])
+static void name_server(const struct context *context, char ret[static URL_MAX])
 {
-	snprintf(ret, URL_MAX, "the API server at %.80s", place->url);
+	snprintf(ret, URL_MAX, "the API server at %.80s", context->url);
 }
 
-void reply_explain_status(const struct kube_status *status, const struct place *place,
-			  const char *what, struct trouble *ret)
+void reply_explain_status(const struct kube_status *status, const struct context *context,
+			  const char *what, struct failure *ret)
 {
 	const char *gist = gist_of(status->message), *sep = *gist ? ": " : "";
-	char url[URL_MAX], words[WORDS_MAX];
+	char url[URL_MAX], detail[DETAIL_MAX];
 
-	name_place(place, url);
+	name_server(context, url);
 	/* Leave room for the advice at the end. */
-	snprintf(words, sizeof(words), "%u%s%.80s%s", status->code, sep, gist,
+	snprintf(detail, sizeof(detail), "%u%s%.80s%s", status->code, sep, gist,
 		 strlen(gist) > 80 ? ".." : "");
 	if (status->code == 401)
-		set_trouble(ret, TROUBLE_TOKEN,
+		set_failure(ret, FAILURE_TOKEN,
 			    "%s does not accept the token in %.70s (401) -> "
 			    "is the service account still there?",
-			    url, place->token_file);
+			    url, context->token_file);
 	else if (status->code == 403)
-		set_trouble(
-			ret, TROUBLE_RIGHTS,
+		set_failure(
+			ret, FAILURE_FORBIDDEN,
 			"%s forbids us to %s (%s) -> if this persists, apply the manifest of this "
 			"version of Weft",
-			url, what, words);
+			url, what, detail);
 	else if (status->code == 429 || status->code >= 500)
-		set_trouble(ret, TROUBLE_BUSY, "%s cannot %s now (%s) -> its log says why", url,
-			    what, words);
+		set_failure(ret, FAILURE_BUSY, "%s cannot %s now (%s) -> its log says why", url,
+			    what, detail);
 	else if (status->code >= 300 && status->code < 400)
-		set_trouble(ret, TROUBLE_STRANGE,
+		set_failure(ret, FAILURE_UNEXPECTED,
 			    "%s answers with a redirect (%u), which weft-kube does not follow -> "
 			    "--api-server must name the API server itself",
 			    url, status->code);
 	else
-		set_trouble(ret, TROUBLE_STRANGE, "%s does not %s (%s) -> %s", url, what, words,
+		set_failure(ret, FAILURE_UNEXPECTED, "%s does not %s (%s) -> %s", url, what, detail,
 			    *status->message ? "is all of Weft's manifest applied?"
 					     : "is it an API server?");
 }
 
-void reply_explain(const struct reply *reply, const struct place *place, const char *what,
-		   struct trouble *ret)
+void reply_explain(const struct reply *reply, const struct context *context, const char *what,
+		   struct failure *ret)
 {
 	struct kube_status status;
 	char url[URL_MAX];
 
-	name_place(place, url);
+	name_server(context, url);
 	switch (reply->end) {
 	case REPLY_ANSWERED:
 		/* The body may be no Status, because a proxy or a web server has answered. */
 		if (kube_status_decode(reply->body, &status, NULL) < 0)
 			status = (struct kube_status){ 0 };
 		status.code = reply->code;
-		reply_explain_status(&status, place, what, ret);
+		reply_explain_status(&status, context, what, ret);
 		return;
 	case REPLY_UNREACHABLE:
-		set_trouble(ret, TROUBLE_AWAY,
+		set_failure(ret, FAILURE_UNAVAILABLE,
 			    "%s cannot be reached (%.60s) -> does it run, and does "
 			    "kube-proxy run on this node?",
 			    url, reply->text);
 		return;
 	case REPLY_UNTRUSTED:
-		set_trouble(
-			ret, TROUBLE_IDENTITY,
+		set_failure(
+			ret, FAILURE_IDENTITY,
 			"%s has a certificate that %.60s does not verify (%.80s) -> is it the API "
 			"server of this cluster?",
-			url, place->ca_file, reply->text);
+			url, context->ca_file, reply->text);
 		return;
 	case REPLY_NO_TOKEN:
-		set_trouble(ret, TROUBLE_TOKEN,
+		set_failure(ret, FAILURE_TOKEN,
 			    "there is no token for %s: %.90s -> mount the service account's", url,
 			    reply->text);
 		return;
 	case REPLY_NO_CA:
-		set_trouble(
-			ret, TROUBLE_IDENTITY,
+		set_failure(
+			ret, FAILURE_IDENTITY,
 			"%.90s has no certificate to check %s with -> mount the service account's",
-			place->ca_file, url);
+			context->ca_file, url);
 		return;
 	case REPLY_SILENT:
-		set_trouble(ret, TROUBLE_AWAY,
+		set_failure(ret, FAILURE_UNAVAILABLE,
 			    "%s does not answer in time when asked to %s -> does it run, and does "
 			    "kube-proxy run on this node?",
 			    url, what);
 		return;
 	case REPLY_CUT:
 	case REPLY_STOPPED:
-		set_trouble(ret, TROUBLE_AWAY,
+		set_failure(ret, FAILURE_UNAVAILABLE,
 			    "%s breaks off its answer when asked to %s -> does it keep "
 			    "restarting?",
 			    url, what);
 		return;
 	case REPLY_TOO_LONG:
-		set_trouble(ret, TROUBLE_STRANGE,
+		set_failure(ret, FAILURE_UNEXPECTED,
 			    "%s answers more than %d MB when asked to %s -> is it an API server?",
 			    url, KUBE_ANSWER_MAX >> 20, what);
 		return;
 	}
 }
 
-void reply_explain_unquoted(const struct reply *reply, const struct place *place, const char *what,
-			    struct trouble *ret)
+void reply_explain_unquoted(const struct reply *reply, const struct context *context,
+			    const char *what, struct failure *ret)
 {
 	struct kube_status status = { .code = reply->code,
 				      .message = "text hidden, it may quote the secret" };
 
 	if (reply->end == REPLY_ANSWERED)
-		reply_explain_status(&status, place, what, ret);
+		reply_explain_status(&status, context, what, ret);
 	else
-		reply_explain(reply, place, what, ret);
+		reply_explain(reply, context, what, ret);
 }
 
-void reply_explain_content(const struct err *err, const struct place *place, const char *what,
-			   struct trouble *ret)
+void reply_explain_content(const struct err *err, const struct context *context, const char *what,
+			   struct failure *ret)
 {
-	set_trouble(
-		ret, TROUBLE_STRANGE,
+	set_failure(
+		ret, FAILURE_UNEXPECTED,
 		"the API server at %.80s, asked to %s, gives an answer that cannot be read: %.70s"
 		" -> is it an API server?",
-		place->url, what, err->text);
+		context->url, what, err->text);
 }
 
-void reply_explain_size(const struct place *place, const char *plural, struct trouble *ret)
+void reply_explain_size(const struct context *context, const char *plural, struct failure *ret)
 {
-	set_trouble(ret, TROUBLE_STRANGE,
+	set_failure(ret, FAILURE_UNEXPECTED,
 		    "the API server at %.80s has more than %d %s, which is more than Weft can serve"
 		    " -> their updates are ignored",
-		    place->url, KUBE_LIST_MAX, plural);
+		    context->url, KUBE_LIST_MAX, plural);
 }
 
-bool trouble_passes(enum trouble_kind kind)
+bool failure_is_transient(enum failure_kind kind)
 {
-	return kind == TROUBLE_NONE || kind == TROUBLE_AWAY || kind == TROUBLE_BUSY;
+	return kind == FAILURE_NONE || kind == FAILURE_UNAVAILABLE || kind == FAILURE_BUSY;
 }
 
 /* ---- when to retry */

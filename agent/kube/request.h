@@ -41,24 +41,24 @@ struct reply {
 	char text[KUBE_TEXT_MAX + 1];
 };
 
-enum trouble_kind {
-	TROUBLE_NONE,
-	TROUBLE_AWAY,     /* unreachable, silent, cut */
-	TROUBLE_BUSY,     /* 429, 5xx */
-	TROUBLE_IDENTITY, /* the server's certificate cannot be verified */
-	TROUBLE_TOKEN,    /* our token is missing or rejected (401) */
-	TROUBLE_RIGHTS,   /* 403 */
-	TROUBLE_STRANGE,  /* no API server would answer this */
-	TROUBLE_CONTENT,  /* the content of the Secret cannot be read */
+enum failure_kind {
+	FAILURE_NONE,
+	FAILURE_UNAVAILABLE, /* unreachable, silent, cut */
+	FAILURE_BUSY,        /* 429, 5xx */
+	FAILURE_IDENTITY,    /* the server's certificate cannot be verified */
+	FAILURE_TOKEN,       /* our token is missing or rejected (401) */
+	FAILURE_FORBIDDEN,   /* 403 */
+	FAILURE_UNEXPECTED,  /* no API server would answer this */
+	FAILURE_CONTENT,     /* the content of the Secret cannot be read */
 };
 
-struct trouble {
-	enum trouble_kind kind;
+struct failure {
+	enum failure_kind kind;
 	char text[KUBE_TEXT_MAX + 1];
 };
 
 /* All tasks borrow this: where the API server is, who we are, and the process's services. */
-struct place {
+struct context {
 	const char *url, *token_file, *ca_file;
 	const char *namespace, *node; /* Weft's namespace, and the name of this node */
 	struct prng *prng;
@@ -72,22 +72,22 @@ bool reply_refuses(const struct reply *reply, const char *reason, const char *na
 bool reply_succeeded(const struct reply *reply);
 
 /* Explains a failed request. `what` is its purpose, such as "list nodes". */
-void reply_explain(const struct reply *reply, const struct place *place, const char *what,
-		   struct trouble *ret);
+void reply_explain(const struct reply *reply, const struct context *context, const char *what,
+		   struct failure *ret);
 /* Like reply_explain(), but never quotes the body: a webhook's refusal may quote the secret that we
  * sent. */
-void reply_explain_unquoted(const struct reply *reply, const struct place *place, const char *what,
-			    struct trouble *ret);
+void reply_explain_unquoted(const struct reply *reply, const struct context *context,
+			    const char *what, struct failure *ret);
 /* For a complete answer with 200 whose content is invalid. */
-void reply_explain_content(const struct err *err, const struct place *place, const char *what,
-			   struct trouble *ret);
+void reply_explain_content(const struct err *err, const struct context *context, const char *what,
+			   struct failure *ret);
 /* For an error that came in a watch. */
-void reply_explain_status(const struct kube_status *status, const struct place *place,
-			  const char *what, struct trouble *ret);
+void reply_explain_status(const struct kube_status *status, const struct context *context,
+			  const char *what, struct failure *ret);
 /* For a resource with more than KUBE_LIST_MAX objects. */
-void reply_explain_size(const struct place *place, const char *plural, struct trouble *ret);
+void reply_explain_size(const struct context *context, const char *plural, struct failure *ret);
 /* Returns true if such an error usually ends by itself, and false if the operator must act. */
-bool trouble_passes(enum trouble_kind kind);
+bool failure_is_transient(enum failure_kind kind);
 
 /* Decides when to retry: after half a second, doubled at each failure, at most half a minute. A
  * random part is subtracted, because all nodes of a cluster fail together. */

@@ -40,16 +40,16 @@ bool secret_request(struct secret *secret, struct instant now,
 {
 	bool reads = secret->state == SECRET_UNKNOWN || instant_reached(now, secret->again);
 
-	if (secret->asking || !backoff_over(&secret->backoff, now) ||
+	if (secret->in_flight || !backoff_over(&secret->backoff, now) ||
 	    (!reads && secret->state != SECRET_ABSENT))
 		return false;
-	secret->asking = true;
+	secret->in_flight = true;
 	secret->creating = !reads;
 	*ret = (struct request){
 		.method = reads ? "GET" : "POST",
 		.path = arena_printf(arena, "/api/v1/namespaces/%s/secrets%s",
-				     secret->place->namespace, reads ? "/" NAME : ""),
-		.body = reads ? NULL : encode_secret(secret->place->namespace, fresh, arena),
+				     secret->context->namespace, reads ? "/" NAME : ""),
+		.body = reads ? NULL : encode_secret(secret->context->namespace, fresh, arena),
 		.type = "application/json",
 		.answer_max = KUBE_ANSWER_MAX,
 		.limit_ms = REQUEST_MS,
@@ -60,63 +60,64 @@ bool secret_request(struct secret *secret, struct instant now,
 static void secret_move(struct secret *secret, struct instant now, enum secret_state state)
 {
 	STATE_MOVE(may_become, secret->state, state);
-	secret->trouble = (struct trouble){ 0 };
-	if (!secret->fruitless)
+	secret->failure = (struct failure){ 0 };
+	if (!secret->unconfirmed)
 		backoff_reset(&secret->backoff);
 	secret->again =
-		instant_add_ms(now, prng_jitter_ms(secret->place->prng, SECRET_AGAIN_MS, 10));
+		instant_add_ms(now, prng_jitter_ms(secret->context->prng, SECRET_AGAIN_MS, 10));
 }
 
 static void secret_read(struct secret *secret, struct instant now, struct bytes body)
 {
-	const struct place *place = secret->place;
+	const struct context *context = secret->context;
 	struct kube_secret file;
 	struct err err = { 0 };
 
-	secret->fruitless = false;
+	secret->unconfirmed = false;
 	secret_move(secret, now, SECRET_KNOWN);
 	if (kube_secret_decode(body, &file, &err) < 0) {
-		secret->trouble.kind = TROUBLE_CONTENT;
-		snprintf(secret->trouble.text, sizeof(secret->trouble.text),
+		secret->failure.kind = FAILURE_CONTENT;
+		snprintf(secret->failure.text, sizeof(secret->failure.text),
 			 "Secret %s/" NAME " at %.60s: %.80s -> repair it with 'kubectl -n %s edit "
 			 "secret " NAME "', or delete it to get a new key",
-			 place->namespace, place->url, err.text, place->namespace);
+			 context->namespace, context->url, err.text, context->namespace);
 		return;
 	}
 	if (bytes_equal((struct bytes){ file.data, file.len }, secret_file(secret)))
 		return;
-	log_line(secret->place->log, LOG_INFO, "Secret %s/" NAME " %s -> sent to the agent",
-		 place->namespace, secret->file.len > 0 ? "has changed" : "was read");
+	log_line(secret->context->log, LOG_INFO, "Secret %s/" NAME " %s -> sent to the agent",
+		 context->namespace, secret->file.len > 0 ? "has changed" : "was read");
 	secret->file = file;
 }
 
 static void secret_missed(struct secret *secret, struct instant now)
 {
 	if (secret->state == SECRET_KNOWN)
-		log_line(secret->place->log, LOG_WARN,
+		log_line(secret->context->log, LOG_WARN,
 			 "Secret %s/" NAME " was deleted -> created again with a new key; hosts "
 			 "outside Kubernetes need that key, too",
-			 secret->place->namespace);
+			 secret->context->namespace);
 	secret_move(secret, now, SECRET_ABSENT);
 	/* The Secret was deleted right after its creation, so pause before creating it again. */
-	if (secret->fruitless)
-		backoff_fail(&secret->backoff, secret->place->prng, now, 0);
+	if (secret->unconfirmed)
+		backoff_fail(&secret->backoff, secret->context->prng, now, 0);
 }
 
 static void secret_created(struct secret *secret, struct instant now, bool by_us)
 {
-	log_line(secret->place->log, LOG_INFO, "Secret %s/" NAME " %s", secret->place->namespace,
+	log_line(secret->context->log, LOG_INFO, "Secret %s/" NAME " %s",
+		 secret->context->namespace,
 		 by_us ? "created -> read back" : "was created by another node first -> read");
 	secret_move(secret, now, SECRET_UNKNOWN);
-	secret->fruitless = true;
+	secret->unconfirmed = true;
 }
 
 void secret_ended(struct secret *secret, struct instant now, const struct reply *reply)
 {
 	bool succeeded = reply_succeeded(reply);
 
-	assert(secret->asking);
-	secret->asking = false;
+	assert(secret->in_flight);
+	secret->in_flight = false;
 	if (secret->creating && (succeeded || reply_refuses(reply, "AlreadyExists", NAME))) {
 		secret_created(secret, now, succeeded);
 	} else if (succeeded) {
@@ -124,10 +125,10 @@ void secret_ended(struct secret *secret, struct instant now, const struct reply 
 	} else if (!secret->creating && reply->end == REPLY_ANSWERED && reply->code == 404) {
 		secret_missed(secret, now);
 	} else {
-		reply_explain_unquoted(reply, secret->place,
+		reply_explain_unquoted(reply, secret->context,
 				       secret->creating ? "create the Secret " NAME
 							: "read the Secret " NAME,
-				       &secret->trouble);
-		backoff_fail(&secret->backoff, secret->place->prng, now, reply->retry_after_ms);
+				       &secret->failure);
+		backoff_fail(&secret->backoff, secret->context->prng, now, reply->retry_after_ms);
 	}
 }

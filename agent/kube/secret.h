@@ -17,14 +17,14 @@ enum { SECRET_RANDOM_BYTES = 32, SECRET_AGAIN_MS = 60 * 1000 };
 
 struct secret {
 	enum secret_state { SECRET_UNKNOWN, SECRET_ABSENT, SECRET_KNOWN } state;
-	bool asking;
-	bool fruitless;          /* the Secret was created, but we have not read it since */
+	bool in_flight;
+	bool unconfirmed;        /* the Secret was created, but we have not read it since */
 	struct instant again;    /* when to read it again */
 	bool creating;           /* the last request was a POST */
 	struct kube_secret file; /* empty: not read yet */
 	struct backoff backoff;
-	struct trouble trouble;
-	const struct place *place;
+	struct failure failure;
+	const struct context *context;
 };
 
 /* `fresh` must be unused bytes from getrandom. They become the key if this request creates the

@@ -137,7 +137,7 @@ static void refill(struct log_bucket *bucket, enum log_source source)
 
 /* Wait for a full second's worth of tokens: otherwise every second line would report omitted
  * ones. */
-static void tell_skipped(struct log *log, enum log_source source)
+static void report_skipped(struct log *log, enum log_source source)
 {
 	struct log_bucket *bucket = &log->buckets[source];
 	uint64_t skipped = bucket->skipped;
@@ -156,7 +156,7 @@ static bool may_print(struct log *log, enum log_source source)
 	if (source == LOG_OURS || log->level == LOG_DEBUG)
 		return true;
 	refill(bucket, source);
-	tell_skipped(log, source);
+	report_skipped(log, source);
 	/* Print nothing else before the omitted lines are reported: the log would seem complete. */
 	if (bucket->skipped > 0 || bucket->tokens < LINE) {
 		bucket->skipped++;
@@ -195,7 +195,7 @@ void log_flush(struct log *log)
 	for (enum log_source source = LOG_OUTSIDER; source < LOG_SOURCE_COUNT; source++)
 		if (log->buckets[source].skipped > 0) {
 			refill(&log->buckets[source], source);
-			tell_skipped(log, source);
+			report_skipped(log, source);
 		}
 }
 

@@ -22,19 +22,19 @@ struct world {
 	struct instant now;
 };
 
-static struct place world_place = { .url = "https://10.96.0.1:443",
-				    .token_file = "/token",
-				    .ca_file = "/ca.crt",
-				    .namespace = "weft",
-				    .node = "n1" };
+static struct context world_context = { .url = "https://10.96.0.1:443",
+					.token_file = "/token",
+					.ca_file = "/ca.crt",
+					.namespace = "weft",
+					.node = "n1" };
 
 static inline void world_init(struct world *world, uint64_t seed)
 {
 	*world = (struct world){ .now = { 1000000 } };
 	prng_seed(&world->prng, seed);
 	log_init(&world->log, -1, LOG_DEBUG, LOG_PLAIN); /* nobody reads it */
-	world_place.prng = &world->prng;
-	world_place.log = &world->log;
+	world_context.prng = &world->prng;
+	world_context.log = &world->log;
 	arena_init(&world->arena, ARENA_UNLIMITED);
 }
 

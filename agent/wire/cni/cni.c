@@ -99,25 +99,25 @@ bool cni_check_env(const struct cni_env *env, struct cni_problem *ret_problem)
 static bool decode_version(const cJSON *config, struct cni_config *ret, struct cni_problem *problem)
 {
 	const cJSON *member = json_member(config, "cniVersion");
-	const char *said = "0.1.0"; /* the default of the specification */
+	const char *version = "0.1.0"; /* the default of the specification */
 	char details[TEXT_LEN_MAX + 1];
 
 	if (member && !cJSON_IsString(member))
 		return cni_fail(problem, CNI_BAD_JSON, "", "cniVersion is not a string");
 	if (member && *member->valuestring)
-		said = member->valuestring;
+		version = member->valuestring;
 	for (size_t i = 0; i < N_VERSIONS; i++)
-		if (strcmp(said, versions[i]) == 0) {
-			(void)snprintf(ret->version, sizeof(ret->version), "%s", said);
+		if (strcmp(version, versions[i]) == 0) {
+			(void)snprintf(ret->version, sizeof(ret->version), "%s", version);
 			return true;
 		}
 	(void)snprintf(details, sizeof(details),
 		       "config is \"%.32s\", plugin supports [\"" CNI_VERSIONS("\" \"") "\"]",
-		       said);
+		       version);
 	return cni_fail(problem, CNI_INCOMPATIBLE, details, "incompatible CNI versions");
 }
 
-static bool take_name(const cJSON *config, struct cni_config *ret, struct cni_problem *problem)
+static bool decode_name(const cJSON *config, struct cni_config *ret, struct cni_problem *problem)
 {
 	const cJSON *name = json_member(config, "name");
 
@@ -153,7 +153,7 @@ static bool check_add(const cJSON *config, struct cni_problem *problem)
 			cJSON_IsString(ipam) ? ipam->valuestring : "ipam.type");
 }
 
-static bool lists_wish(const char *list, const char *text)
+static bool list_contains(const char *list, const char *text)
 {
 	size_t len = strlen(text);
 
@@ -167,7 +167,7 @@ static bool lists_wish(const char *list, const char *text)
 
 /* Joins the requested values with commas. Duplicates are dropped, because 'podman network reload'
  * names one address twice. */
-static void note_wish(const cJSON *asked, char ret[static CNI_WISH_MAX + 1])
+static void join_values(const cJSON *asked, char ret[static CNI_REQUESTED_MAX + 1])
 {
 	bool is_list = cJSON_IsArray(asked);
 	size_t len = 0;
@@ -176,30 +176,31 @@ static void note_wish(const cJSON *asked, char ret[static CNI_WISH_MAX + 1])
 	     value = is_list ? value->next : NULL) {
 		const char *text = cJSON_IsString(value) ? value->valuestring : "(not a string)";
 
-		if (!*text || (len > 0 && lists_wish(ret, text)))
+		if (!*text || (len > 0 && list_contains(ret, text)))
 			continue;
-		(void)snprintf(ret + len, CNI_WISH_MAX + 1 - len, "%s%s", len > 0 ? "," : "", text);
+		(void)snprintf(ret + len, CNI_REQUESTED_MAX + 1 - len, "%s%s", len > 0 ? "," : "",
+			       text);
 		len = strlen(ret);
 	}
 }
 
-static void note_wishes(const cJSON *object, struct cni_wishes *ret)
+static void read_ips_and_mac(const cJSON *object, struct cni_requested *ret)
 {
-	note_wish(json_member_in_any_case(object, "ips"), ret->ip);
-	note_wish(json_member_in_any_case(object, "mac"), ret->mac);
+	join_values(json_member_in_any_case(object, "ips"), ret->ip);
+	join_values(json_member_in_any_case(object, "mac"), ret->mac);
 }
 
 /* Annotations must match in case too, or a pod could bypass an admission policy that forbids
  * them. */
-static void decode_wishes(const cJSON *config, struct cni_config *ret)
+static void decode_requested(const cJSON *config, struct cni_config *ret)
 {
 	const cJSON *runtime = json_member(config, "runtimeConfig");
 	const cJSON *annotations = json_member(runtime, CNI_ANNOTATIONS);
 
-	note_wishes(json_member(json_member(config, "args"), "cni"), &ret->wishes);
-	note_wishes(runtime, &ret->wishes);
-	note_wish(json_member(annotations, "weft/ip"), ret->annotated.ip);
-	note_wish(json_member(annotations, "weft/mac"), ret->annotated.mac);
+	read_ips_and_mac(json_member(json_member(config, "args"), "cni"), &ret->requested);
+	read_ips_and_mac(runtime, &ret->requested);
+	join_values(json_member(annotations, "weft/ip"), ret->annotated.ip);
+	join_values(json_member(annotations, "weft/mac"), ret->annotated.mac);
 }
 
 static bool decode_for_verb(const cJSON *config, enum cni_verb verb, const char *ifname,
@@ -208,19 +209,19 @@ static bool decode_for_verb(const cJSON *config, enum cni_verb verb, const char 
 {
 	switch (verb) {
 	case CNI_ADD:
-		decode_wishes(config, ret);
+		decode_requested(config, ret);
 		ret->declares_ports = cJSON_IsTrue(
 			json_member(json_member(config, "capabilities"), "portMappings"));
 		ret->caps.network = arena_strdup(arena, ret->name);
 		return check_add(config, problem) &&
 		       cni_rates_decode(config, &ret->caps, problem) &&
 		       cni_ports_decode(config, arena, &ret->caps, problem) &&
-		       cni_take_network(config, ret, problem);
+		       cni_network_decode(config, ret, problem);
 	case CNI_CHECK:
-		return cni_take_previous(config, ifname, &ret->previous, problem);
+		return cni_previous_decode(config, ifname, &ret->previous, problem);
 	case CNI_GC:
 		ret->gc.network = arena_strdup(arena, ret->name);
-		return cni_take_attachments(config, arena, &ret->gc, problem);
+		return cni_attachments_decode(config, arena, &ret->gc, problem);
 	case CNI_DEL:
 	case CNI_STATUS:
 		break;
@@ -248,7 +249,7 @@ bool cni_config_decode(struct bytes json, enum cni_verb verb, const char *ifname
 		return cni_fail(ret_problem, CNI_BAD_JSON, "",
 				"error parsing the configuration on stdin: %.150s", why.text);
 	if (cJSON_IsObject(config))
-		good = take_name(config, ret, ret_problem) &&
+		good = decode_name(config, ret, ret_problem) &&
 		       decode_version(config, ret, ret_problem) &&
 		       cni_version_allows(ret->version, verb, ret_problem) &&
 		       decode_for_verb(config, verb, ifname, arena, ret, ret_problem);
@@ -301,10 +302,10 @@ void cni_args_uid(const char *args, char *ret, size_t cap)
 
 /* Parses "ADDRESS[/LENGTH]", and modifies the text. The length is checked but not used, because a
  * pod always gets a single address. */
-static bool parse_wished_ip(char *wish, uint32_t *ret, struct ip *ret_ip6)
+static bool parse_requested_ip(char *value, uint32_t *ret, struct ip *ret_ip6)
 {
-	char *slash = strchr(wish, '/');
-	bool is_6 = strchr(wish, ':');
+	char *slash = strchr(value, '/');
+	bool is_6 = strchr(value, ':');
 	uint64_t length;
 
 	if (slash) {
@@ -313,8 +314,8 @@ static bool parse_wished_ip(char *wish, uint32_t *ret, struct ip *ret_ip6)
 			return false;
 	}
 	if (!is_6)
-		return text_parse_ip4(wish, ret, NULL) == 0;
-	if (ret_ip6->len > 0 || text_parse_ip6(wish, ret_ip6->b, NULL) < 0)
+		return text_parse_ip4(value, ret, NULL) == 0;
+	if (ret_ip6->len > 0 || text_parse_ip6(value, ret_ip6->b, NULL) < 0)
 		return false;
 	ret_ip6->len = 16;
 	*ret = ip_last4(ret_ip6);
@@ -322,53 +323,54 @@ static bool parse_wished_ip(char *wish, uint32_t *ret, struct ip *ret_ip6)
 }
 
 /* All entries must mean the same IPv4 address. An IPv6 address means the one that it ends in. */
-static bool parse_wished_ips(const char *list, uint32_t *ret, struct ip *ret_ip6)
+static bool parse_requested_ips(const char *list, uint32_t *ret, struct ip *ret_ip6)
 {
 	for (const char *at = list; at; at = strchr(at, ',')) {
-		char wish[CNI_WISH_MAX + 1];
+		char value[CNI_REQUESTED_MAX + 1];
 		uint32_t ip = 0;
 
 		at += *at == ',';
-		copy_printable(wish, sizeof(wish), at, strcspn(at, ","));
-		if (!parse_wished_ip(wish, &ip, ret_ip6) || ip == 0 || (*ret && ip != *ret))
+		copy_printable(value, sizeof(value), at, strcspn(at, ","));
+		if (!parse_requested_ip(value, &ip, ret_ip6) || ip == 0 || (*ret && ip != *ret))
 			return false;
 		*ret = ip;
 	}
 	return true;
 }
 
-static bool parse_wished_mac(const char *text, struct mac *ret)
+static bool parse_requested_mac(const char *text, struct mac *ret)
 {
 	return cni_parse_mac(text, ret) && !(ret->b[0] & 1) && !mac_is_zero(ret) &&
 	       !mac_eq(ret, &(struct mac){ { WEFT_HOST_MAC } });
 }
 
-static void choose_wish(char wish[static CNI_WISH_MAX + 1], const char *args, const char *key,
-			const char *annotated)
+static void choose_requested(char value[static CNI_REQUESTED_MAX + 1], const char *args,
+			     const char *key, const char *annotated)
 {
-	if (!*wish)
-		find_arg(args, key, wish, CNI_WISH_MAX + 1);
-	if (!*wish)
-		copy_printable(wish, CNI_WISH_MAX + 1, annotated, strlen(annotated));
+	if (!*value)
+		find_arg(args, key, value, CNI_REQUESTED_MAX + 1);
+	if (!*value)
+		copy_printable(value, CNI_REQUESTED_MAX + 1, annotated, strlen(annotated));
 }
 
 bool cni_read_wishes(const struct cni_config *config, const char *args, struct pod_request *ret,
 		     struct cni_problem *ret_problem)
 {
-	struct cni_wishes wish = config->wishes;
+	struct cni_requested value = config->requested;
 
 	ret->caps = config->caps;
 	ret->declares_ports = config->declares_ports;
-	choose_wish(wish.ip, args, "IP", config->annotated.ip);
-	choose_wish(wish.mac, args, "MAC", config->annotated.mac);
-	if (*wish.ip && !parse_wished_ips(wish.ip, &ret->ip, &ret->ip6))
+	choose_requested(value.ip, args, "IP", config->annotated.ip);
+	choose_requested(value.mac, args, "MAC", config->annotated.mac);
+	if (*value.ip && !parse_requested_ips(value.ip, &ret->ip, &ret->ip6))
 		return cni_fail(ret_problem, CNI_UNSUPPORTED_FIELD,
 				"request one IPv4 address, or none",
-				"the address %s cannot be served", wish.ip);
-	return !*wish.mac || (ret->caps.network && parse_wished_mac(wish.mac, &ret->caps.mac)) ||
+				"the address %s cannot be served", value.ip);
+	return !*value.mac ||
+	       (ret->caps.network && parse_requested_mac(value.mac, &ret->caps.mac)) ||
 	       cni_fail(ret_problem, CNI_UNSUPPORTED_FIELD,
 			"request one unicast MAC such as 02:00:00:00:00:01, or none",
-			"the MAC %s cannot be served", wish.mac);
+			"the MAC %s cannot be served", value.mac);
 }
 
 /* ---- result and error */
@@ -451,17 +453,17 @@ const char *cni_error_encode(const char *version, unsigned code, const char *tex
 void cni_avoid_swallowed_words(char *text)
 {
 	static const struct {
-		const char *say, *instead;
+		const char *phrase, *instead;
 	} words[] = {
 		{ "not found", "missing" },
 		{ "no such file or directory", "the path is missing" },
 	};
 
 	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
-		size_t len = strlen(words[i].say), new_len = strlen(words[i].instead);
+		size_t len = strlen(words[i].phrase), new_len = strlen(words[i].instead);
 		char *at;
 
-		while ((at = strcasestr(text, words[i].say))) {
+		while ((at = strcasestr(text, words[i].phrase))) {
 			memcpy(at, words[i].instead, new_len);
 			memmove(at + new_len, at + len, strlen(at + len) + 1);
 		}

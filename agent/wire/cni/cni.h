@@ -30,11 +30,16 @@ bool cni_fail(struct cni_problem *problem, enum cni_code code, const char *detai
 
 enum cni_verb { CNI_ADD, CNI_DEL, CNI_CHECK, CNI_GC, CNI_STATUS };
 
-enum { CNI_VERSION_MAX = 15, CNI_WISH_MAX = 127, CNI_DNS_MAX = 3072, CNI_PREVIOUS_IPS_MAX = 8 };
+enum {
+	CNI_VERSION_MAX = 15,
+	CNI_REQUESTED_MAX = 127,
+	CNI_DNS_MAX = 3072,
+	CNI_PREVIOUS_IPS_MAX = 8
+};
 
 /* The address and MAC that a pod requests. Commas separate different values, and "" means none. */
-struct cni_wishes {
-	char ip[CNI_WISH_MAX + 1], mac[CNI_WISH_MAX + 1];
+struct cni_requested {
+	char ip[CNI_REQUESTED_MAX + 1], mac[CNI_REQUESTED_MAX + 1];
 };
 
 /* What the runtime has recorded of an interface: CHECK's prevResult. */
@@ -47,7 +52,7 @@ struct cni_previous {
 struct cni_config {
 	char version[CNI_VERSION_MAX + 1]; /* always a supported version */
 	char name[NAME_LEN_MAX + 1];
-	struct cni_wishes wishes, annotated;
+	struct cni_requested requested, annotated;
 	struct pod_caps caps; /* of an ADD, in its arena */
 	bool declares_ports;
 	char dns[CNI_DNS_MAX];        /* for the result of an ADD, as JSON; or "" */

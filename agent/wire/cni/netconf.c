@@ -135,7 +135,8 @@ static bool decode_dns(const cJSON *config, char ret[static CNI_DNS_MAX],
 }
 
 /* Only the top level counts: under Multus, tenants write args.cni. */
-bool cni_take_network(const cJSON *config, struct cni_config *ret, struct cni_problem *ret_problem)
+bool cni_network_decode(const cJSON *config, struct cni_config *ret,
+			struct cni_problem *ret_problem)
 {
 	const cJSON *default_route = json_member(config, "defaultRoute");
 
@@ -381,8 +382,8 @@ static void decode_previous_ips(const cJSON *ips, int interface, struct cni_prev
 }
 
 /* prevResult is the result of the whole chain, so it may list other plugins' interfaces. */
-bool cni_take_previous(const cJSON *config, const char *ifname, struct cni_previous *ret,
-		       struct cni_problem *ret_problem)
+bool cni_previous_decode(const cJSON *config, const char *ifname, struct cni_previous *ret,
+			 struct cni_problem *ret_problem)
 {
 	const cJSON *previous = json_member(config, "prevResult"), *interface;
 	int index = 0;
@@ -407,8 +408,8 @@ bool cni_take_previous(const cJSON *config, const char *ifname, struct cni_previ
 
 /* ---- GC */
 
-bool cni_take_attachments(const cJSON *config, struct arena *arena, struct gc_request *ret,
-			  struct cni_problem *ret_problem)
+bool cni_attachments_decode(const cJSON *config, struct arena *arena, struct gc_request *ret,
+			    struct cni_problem *ret_problem)
 {
 	/* libcni 1.2.0 to 1.2.2 knew only the second name. */
 	const char *key = cJSON_GetObjectItemCaseSensitive(config, ATTACHMENTS)

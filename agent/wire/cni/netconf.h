@@ -8,7 +8,8 @@
 #include "wire/cni/cni.h"
 #include "wire/util/json.h"
 
-bool cni_take_network(const cJSON *config, struct cni_config *ret, struct cni_problem *ret_problem);
+bool cni_network_decode(const cJSON *config, struct cni_config *ret,
+			struct cni_problem *ret_problem);
 
 /*
  * Reads the capability `bandwidth` of an ADD, for cni.c. Only runtimeConfig counts: under Multus a
@@ -34,8 +35,8 @@ bool cni_ports_decode(const cJSON *config, struct arena *arena, struct pod_caps 
 
 /* Returns false if the configuration's version is older than the verb. */
 bool cni_version_allows(const char *version, enum cni_verb verb, struct cni_problem *ret_problem);
-bool cni_take_previous(const cJSON *config, const char *ifname, struct cni_previous *ret,
-		       struct cni_problem *ret_problem);
+bool cni_previous_decode(const cJSON *config, const char *ifname, struct cni_previous *ret,
+			 struct cni_problem *ret_problem);
 /* The list is in the arena. */
-bool cni_take_attachments(const cJSON *config, struct arena *arena, struct gc_request *ret,
-			  struct cni_problem *ret_problem);
+bool cni_attachments_decode(const cJSON *config, struct arena *arena, struct gc_request *ret,
+			    struct cni_problem *ret_problem);

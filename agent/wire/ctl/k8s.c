@@ -153,7 +153,7 @@ bool local_take_kind(struct bytes config, const char *pod, struct arena *arena,
 	good = read_identity(&(struct field){ .reading = &reading, .json = tree }, pod, ret);
 	cJSON_Delete(tree);
 	if (!good)
-		err_refuse(err, EINVAL, "%s", reading.complaint);
+		err_refuse(err, EINVAL, "%s", reading.error);
 	return good;
 }
 

@@ -65,7 +65,7 @@ static int decode_version(struct bytes metadata, char *ret, struct err *err)
 }
 
 /* Copies a string for display. A long one is truncated, and a missing one becomes "". */
-static void take_text(struct bytes value, char *ret, size_t max)
+static void decode_text(struct bytes value, char *ret, size_t max)
 {
 	cJSON *json = parse(value);
 	const char *text = string_of(json);
@@ -157,8 +157,8 @@ static void decode_node(struct bytes metadata, struct bytes status, struct kube_
 	find_network(fields[1].value, ret);
 }
 
-static int take_identity(enum kube_resource resource, struct bytes metadata, struct kube_item *ret,
-			 struct err *err)
+static int decode_metadata(enum kube_resource resource, struct bytes metadata,
+			   struct kube_item *ret, struct err *err)
 {
 	struct json_field fields[] = { { .name = "namespace" },
 				       { .name = "name" },
@@ -184,8 +184,8 @@ static int take_identity(enum kube_resource resource, struct bytes metadata, str
 	return result;
 }
 
-static int take_item(enum kube_resource resource, struct bytes json, struct arena *arena,
-		     struct kube_item *ret, struct err *err)
+static int decode_item(enum kube_resource resource, struct bytes json, struct arena *arena,
+		       struct kube_item *ret, struct err *err)
 {
 	struct json_field fields[] = { { .name = "metadata" },
 				       { .name = "spec" },
@@ -199,7 +199,7 @@ static int take_item(enum kube_resource resource, struct bytes json, struct aren
 	result = cut_object(json, what, fields, 3, err);
 	parts = (struct kube_parts){ fields[0].value, fields[1].value, fields[2].value };
 	if (result == 0)
-		result = take_identity(resource, parts.metadata, ret, err);
+		result = decode_metadata(resource, parts.metadata, ret, err);
 	if (result == 0 && resource == KUBE_NODES)
 		decode_node(parts.metadata, parts.status, ret);
 	else if (result == 0)
@@ -209,7 +209,7 @@ static int take_item(enum kube_resource resource, struct bytes json, struct aren
 
 int kube_node_decode(struct bytes json, struct kube_item *ret, struct err *err)
 {
-	return take_item(KUBE_NODES, json, NULL, ret, err);
+	return decode_item(KUBE_NODES, json, NULL, ret, err);
 }
 
 /* ---- a page of a list */
@@ -257,7 +257,7 @@ static int decode_items(enum kube_resource resource, struct bytes items, struct 
 	(void)json_cut_begin(&cut, items, '[');
 	for (size_t i = 0; i < ret->n && result == 0; i++) {
 		(void)json_cut_element(&cut, &item);
-		result = take_item(resource, item, arena, &ret->items[i], err);
+		result = decode_item(resource, item, arena, &ret->items[i], err);
 		if (result < 0)
 			err_wrap(err, "item %zu", i + 1);
 	}
@@ -302,10 +302,10 @@ int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *e
 	if (cJSON_IsNumber(code) && code->valueint >= 100 && code->valueint < 600)
 		ret->code = (unsigned)code->valueint;
 	cJSON_Delete(code);
-	take_text(status[2].value, ret->reason, KUBE_TEXT_MAX);
-	take_text(status[3].value, ret->message, KUBE_TEXT_MAX);
-	take_text(json_cut_field(json_cut_field(json, "details"), "name"), ret->name,
-		  KUBE_TEXT_MAX);
+	decode_text(status[2].value, ret->reason, KUBE_TEXT_MAX);
+	decode_text(status[3].value, ret->message, KUBE_TEXT_MAX);
+	decode_text(json_cut_field(json_cut_field(json, "details"), "name"), ret->name,
+		    KUBE_TEXT_MAX);
 	return 0;
 }
 
@@ -331,7 +331,7 @@ static int decode_event(enum kube_resource resource, struct bytes type, struct b
 		ret->type = KUBE_EVENT_DELETED;
 	else if (!bytes_are(type, "\"ADDED\"") && !bytes_are(type, "\"MODIFIED\""))
 		return refuse_field(err, "type", "ADDED, MODIFIED, DELETED, BOOKMARK or ERROR");
-	return take_item(resource, json, arena, &ret->item, err);
+	return decode_item(resource, json, arena, &ret->item, err);
 }
 
 int kube_event_decode(enum kube_resource resource, struct bytes line, struct arena *arena,
@@ -370,10 +370,10 @@ int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_store
 
 	if (result < 0)
 		return result;
-	take_text(json_cut_field(json_cut_field(object[0].value, "annotations"), HEAD_ANNOTATION),
-		  ret->head, KUBE_HEAD_MAX);
+	decode_text(json_cut_field(json_cut_field(object[0].value, "annotations"), HEAD_ANNOTATION),
+		    ret->head, KUBE_HEAD_MAX);
 	ret->value = decode_base64(json_cut_field(object[1].value, "ledger"), arena);
-	take_text(json_cut_field(object[2].value, "holderIdentity"), ret->holder, KUBE_NAME_MAX);
+	decode_text(json_cut_field(object[2].value, "holderIdentity"), ret->holder, KUBE_NAME_MAX);
 	return decode_version(object[0].value, ret->version, err);
 }
 
@@ -708,11 +708,11 @@ static struct bytes write_object(enum kube_resource resource, const struct kube_
 				 bool brief, struct arena *arena)
 {
 	size_t enough = FRAME_BYTES + parts->metadata.len + parts->spec.len + parts->status.len;
-	size_t room = brief                       ? KUBE_BRIEF_MAX
+	size_t size = brief                       ? KUBE_BRIEF_MAX
 		      : enough < OBJECT_BYTES_MAX ? enough
 						  : OBJECT_BYTES_MAX;
-	_cleanup_(freep) void *buffer = xmalloc(room);
-	struct writer w = writer_to(buffer, room);
+	_cleanup_(freep) void *buffer = xmalloc(size);
+	struct writer w = writer_to(buffer, size);
 
 	put_text(&w, "{\"apiVersion\":\"");
 	put_text(&w, kube_names[resource].api);

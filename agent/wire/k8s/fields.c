@@ -36,14 +36,14 @@ static const char *printable(struct arena *arena, const char *text)
 	return copy;
 }
 
-static const char *place_of(const struct field *field)
+static const char *path_of(const struct field *field)
 {
 	struct arena *arena = field->reading->arena;
 	const char *above;
 
 	if (!field->parent)
 		return "";
-	above = place_of(field->parent);
+	above = path_of(field->parent);
 	if (!field->name)
 		return arena_printf(arena, "%s[%zu]", above, field->index);
 	return arena_printf(arena, "%s%s%s", above, *above ? "." : "",
@@ -56,13 +56,13 @@ bool field_refuse(const struct field *field, const char *format, ...)
 	char text[TEXT_LEN_MAX + 1];
 	va_list args;
 
-	if (reading->complaint)
+	if (reading->error)
 		return false;
 	va_start(args, format);
 	(void)vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	reading->complaint = arena_printf(reading->arena, "%s%s%s", place_of(field),
-					  field->parent ? ": " : "", text);
+	reading->error = arena_printf(reading->arena, "%s%s%s", path_of(field),
+				      field->parent ? ": " : "", text);
 	return false;
 }
 
@@ -79,7 +79,7 @@ static const char *describe(const cJSON *json, struct arena *arena)
 
 bool field_expected(const struct field *field, const char *what)
 {
-	if (field->reading->complaint)
+	if (field->reading->error)
 		return false;
 	return field_refuse(field, "expected %s, got %s", what,
 			    describe(field->json, field->reading->arena));

@@ -12,7 +12,7 @@
 struct reading {
 	struct arena *arena;
 	bool strict;
-	const char *complaint; /* in the arena; NULL: none yet */
+	const char *error; /* in the arena; NULL: none yet */
 };
 
 struct field {

@@ -442,7 +442,7 @@ static void read_pod(const struct field *root, const struct field *metadata, str
 	read_address(json_member(root->json, "status"), &ret->pod.ip);
 	if (mirror.json || uid.json)
 		(void)field_text(mirror.json ? &mirror : &uid, SYNTAX_UID, &ret->pod.uid);
-	if (root->reading->complaint || !field_labels(&labels, &kind.labels) ||
+	if (root->reading->error || !field_labels(&labels, &kind.labels) ||
 	    !read_containers(&containers, false, &ports) || !read_containers(&init, true, &ports))
 		return;
 	kind.n_ports = ports.n;
@@ -491,12 +491,12 @@ bool objects_decode(struct bytes json, bool strict, struct arena *arena, struct 
 		return false;
 	named = read_object(&(struct field){ .reading = &reading, .json = tree }, &object);
 	cJSON_Delete(tree);
-	if (!named || (strict && reading.complaint)) {
-		err_refuse(err, EBADMSG, "%s", reading.complaint);
+	if (!named || (strict && reading.error)) {
+		err_refuse(err, EBADMSG, "%s", reading.error);
 		return false;
 	}
 	object.source = json;
-	object.trouble = reading.complaint ? reading.complaint : "";
+	object.trouble = reading.error ? reading.error : "";
 	*ret = object;
 	return true;
 }

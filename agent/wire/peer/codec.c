@@ -525,22 +525,22 @@ static const struct pb_table route_lookup_table = { &weft__peer__route_lookup__d
 						    .is_empty = is_empty_route_lookup,
 						    .is_unknown = is_unknown_route_lookup };
 
-#define WATCH Weft__Peer__Watch, struct capture_message
-static const struct pb_field watch_fields[] = {
-	{ FIELD(WATCH, number, number), PB_NUMBER },
-	{ FIELD(WATCH, step, step), PB_LENIENT, .max = CAPTURE_STEP_COUNT - 1 },
-	{ FIELD(WATCH, flow, flow), PB_MESSAGE, .table = &flow_table },
-	{ FIELD(WATCH, packet, packet), PB_MESSAGE, .table = &sighting_table },
-	{ FIELD(WATCH, tunnel, tunnel), PB_MESSAGE, .table = &sighting_table },
-	{ FIELD(WATCH, legacy, legacy), PB_BOOL },
-	{ FIELD(WATCH, lossy, lossy), PB_BOOL },
-	{ FIELD(WATCH, text, text), PB_TEXT },
-	{ FIELD(WATCH, onward, onward), PB_MESSAGE, .table = &route_lookup_table },
-	{ FIELD(WATCH, back, back), PB_MESSAGE, .table = &route_lookup_table },
-	{ FIELD(WATCH, yields, yields), PB_BOOL },
+#define CAPTURE Weft__Peer__Watch, struct capture_message
+static const struct pb_field capture_fields[] = {
+	{ FIELD(CAPTURE, number, number), PB_NUMBER },
+	{ FIELD(CAPTURE, step, step), PB_LENIENT, .max = CAPTURE_STEP_COUNT - 1 },
+	{ FIELD(CAPTURE, flow, flow), PB_MESSAGE, .table = &flow_table },
+	{ FIELD(CAPTURE, packet, packet), PB_MESSAGE, .table = &sighting_table },
+	{ FIELD(CAPTURE, tunnel, tunnel), PB_MESSAGE, .table = &sighting_table },
+	{ FIELD(CAPTURE, legacy, legacy), PB_BOOL },
+	{ FIELD(CAPTURE, lossy, lossy), PB_BOOL },
+	{ FIELD(CAPTURE, text, text), PB_TEXT },
+	{ FIELD(CAPTURE, onward, onward), PB_MESSAGE, .table = &route_lookup_table },
+	{ FIELD(CAPTURE, back, back), PB_MESSAGE, .table = &route_lookup_table },
+	{ FIELD(CAPTURE, yields, yields), PB_BOOL },
 };
 
-static bool decode_watch(struct pb_decoder *d, const void *pb, void *ours)
+static bool decode_capture(struct pb_decoder *d, const void *pb, void *ours)
 {
 	const Weft__Peer__Watch *from = pb;
 	struct capture_message *ret = ours;
@@ -548,8 +548,8 @@ static bool decode_watch(struct pb_decoder *d, const void *pb, void *ours)
 	return ret->step != CAPTURE_ASK || from->flow || pb_refuse(d, "Watch asks without a flow");
 }
 
-static const struct pb_table watch_table = { &weft__peer__watch__descriptor, FIELDS(watch_fields),
-					     decode_watch };
+static const struct pb_table capture_table = { &weft__peer__watch__descriptor,
+					       FIELDS(capture_fields), decode_capture };
 
 /* ---- queries (protocol.md 2.16) */
 
@@ -708,7 +708,7 @@ static const struct {
 	[MESSAGE_SLICES] = { &slices_table },
 	[MESSAGE_SLICE_DIGEST] = { &digest_table },
 	[MESSAGE_WANT_SLICES] = { &want_slices_table },
-	[MESSAGE_CAPTURE] = { &watch_table },
+	[MESSAGE_CAPTURE] = { &capture_table },
 	[MESSAGE_QUERY] = { &query_table },
 	[MESSAGE_QUERY_ANSWERS] = { &query_answers_table },
 };

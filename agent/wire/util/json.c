@@ -320,7 +320,7 @@ bool json_cut_begin(struct json_cut *cut, struct bytes text, char open)
 }
 
 /* Advances to the next member or element. Returns false if there is none. */
-static bool go_on(struct json_cut *cut)
+static bool next_part(struct json_cut *cut)
 {
 	bool first = cut->first;
 
@@ -352,7 +352,7 @@ bool json_cut_member(struct json_cut *cut, struct bytes *ret_key, struct bytes *
 {
 	size_t len;
 
-	if (!go_on(cut) || peek(&cut->rest) != '"')
+	if (!next_part(cut) || peek(&cut->rest) != '"')
 		return false;
 	len = string_len(cut->rest);
 	if (len == 0)
@@ -368,7 +368,7 @@ bool json_cut_member(struct json_cut *cut, struct bytes *ret_key, struct bytes *
 
 bool json_cut_element(struct json_cut *cut, struct bytes *ret_value)
 {
-	return go_on(cut) && decode_value(cut, ret_value);
+	return next_part(cut) && decode_value(cut, ret_value);
 }
 
 bool json_cut_fields(struct bytes object, struct json_field *fields, size_t n)

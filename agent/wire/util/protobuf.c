@@ -239,12 +239,12 @@ static bool scan_message(const struct unpack_limits *limits,
 	return true;
 }
 
-static void *arena_give(void *arena, size_t size)
+static void *allocate(void *arena, size_t size)
 {
 	return arena_alloc(arena, size);
 }
 
-static void arena_keep(void *arena, void *memory)
+static void free_nothing(void *arena, void *memory)
 {
 	(void)arena;
 	(void)memory;
@@ -254,8 +254,8 @@ void *unpack(const ProtobufCMessageDescriptor *message, const struct unpack_limi
 	     struct bytes body, struct arena *arena, struct err *err)
 {
 	ProtobufCAllocator allocator = {
-		.alloc = arena_give,
-		.free = arena_keep,
+		.alloc = allocate,
+		.free = free_nothing,
 		.allocator_data = arena,
 	};
 	void *unpacked;

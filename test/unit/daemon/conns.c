@@ -74,7 +74,7 @@ static struct agent_conn *dial_self(struct agent *agent, uint32_t id)
 
 	agent_dial(agent, id, &to);
 	await_event(EVENT_CONN_SECURED);
-	return agent->conns->links[agent->conns->n_links - 1];
+	return agent->conns->items[agent->conns->n - 1];
 }
 
 static void the_number_of_a_living_link_is_not_used_again(void)
@@ -115,18 +115,18 @@ static void the_backlog_learns_of_secret_and_greeting(void)
 static void a_link_that_we_close_holds_no_input(void)
 {
 	struct agent *agent = world_init();
-	struct agent_conn *link = dial_self(agent, 1);
-	size_t len = wire_conn_encode(&agent->conns->links[0]->wire,
+	struct agent_conn *conn = dial_self(agent, 1);
+	size_t len = wire_conn_encode(&agent->conns->items[0]->wire,
 				      &(struct message){ .type = MESSAGE_BYE }, world.frame,
 				      sizeof(world.frame));
 
-	agent_tcp_owner.received(agent, link->conn, (struct bytes){ world.frame, len });
-	CHECK(!tcp_is_open(link->conn));
-	CHECK_UINT(link->wire.arena.used, 0);
-	link = dial_self(agent, 2);
-	agent_tcp_owner.received(agent, link->conn, (struct bytes){ world.frame, len - 1 });
-	agent_hangup(agent, link->id, PATIENCE_MS, "replaced");
-	CHECK_INT(wire_conn_fault(&link->wire), CONN_FAULT_NONE);
+	agent_tcp_owner.received(agent, conn->tcp, (struct bytes){ world.frame, len });
+	CHECK(!tcp_is_open(conn->tcp));
+	CHECK_UINT(conn->wire.arena.used, 0);
+	conn = dial_self(agent, 2);
+	agent_tcp_owner.received(agent, conn->tcp, (struct bytes){ world.frame, len - 1 });
+	agent_hangup(agent, conn->id, PATIENCE_MS, "replaced");
+	CHECK_INT(wire_conn_fault(&conn->wire), CONN_FAULT_NONE);
 	world_done();
 }
 

@@ -24,14 +24,14 @@ static enum items_change put(struct items *nodes, const char *name, const char *
 }
 
 /* All of one kind as text: "a1 b2-": name and address, a minus for what is gone. */
-static const char *list(const struct items *nodes, bool untold)
+static const char *list(const struct items *nodes, bool unsent)
 {
 	static char text[200];
 	const struct item *page[2];
 	size_t at = 0, n;
 
 	text[0] = '\0';
-	while ((n = items_next(nodes, untold, &at, page, 2)) > 0)
+	while ((n = items_next(nodes, unsent, &at, page, 2)) > 0)
 		for (size_t i = 0; i < n; i++)
 			snprintf(text + strlen(text), sizeof(text) - strlen(text), "%s%s%u%s",
 				 *text ? " " : "", page[i]->name, page[i]->address,
@@ -49,18 +49,18 @@ static void tells_what_changes(void)
 	CHECK_INT(put(&nodes, "c", "uc", 3), ITEMS_NEW);
 	CHECK_STR(list(&nodes, false), "a1 b2 c3");
 	CHECK_STR(list(&nodes, true), "a1 b2 c3");
-	items_told(&nodes, nodes.n);
+	items_mark_sent(&nodes, nodes.n);
 	CHECK_STR(list(&nodes, true), "");
 	CHECK_INT(put(&nodes, "b", "ub", 2), ITEMS_SAME);
 	CHECK_STR(list(&nodes, true), "");
 	CHECK_INT(put(&nodes, "b", "ub", 22), ITEMS_CHANGED);
 	CHECK_STR(list(&nodes, true), "b22");
-	CHECK_UINT(nodes.n_untold, 1);
+	CHECK_UINT(nodes.n_unsent, 1);
 	CHECK(items_remove(&nodes, "a", "ua"));
 	CHECK_STR(list(&nodes, true), "a1- b22");
 	CHECK_STR(list(&nodes, false), "b22 c3");
 	CHECK_UINT(items_count(&nodes), 2);
-	items_told(&nodes, nodes.n);
+	items_mark_sent(&nodes, nodes.n);
 	CHECK_UINT(nodes.n, 2);
 	CHECK_UINT(nodes.n_gone, 0);
 	items_done(&nodes);
@@ -88,16 +88,16 @@ static void another_machine_under_the_same_name(void)
 
 	nodes = (struct items){ 0 };
 	put(&nodes, "a", "first", 1);
-	items_told(&nodes, nodes.n);
+	items_mark_sent(&nodes, nodes.n);
 	CHECK_INT(put(&nodes, "a", "second", 1), ITEMS_NEW);
 	CHECK_STR(list(&nodes, true), "a1");
 	CHECK_STR(items_find(&nodes, "a")->uid, "second");
-	items_told(&nodes, nodes.n);
+	items_mark_sent(&nodes, nodes.n);
 	/* deleted and back before anybody was told */
 	CHECK(items_remove(&nodes, "a", "second"));
 	CHECK_INT(put(&nodes, "a", "second", 1), ITEMS_NEW);
 	CHECK_STR(list(&nodes, true), "a1");
-	CHECK_UINT(nodes.n_untold, 1);
+	CHECK_UINT(nodes.n_unsent, 1);
 	CHECK_UINT(nodes.n_gone, 0);
 	items_done(&nodes);
 }
@@ -109,7 +109,7 @@ static void keeps_the_condition_to_itself(void)
 
 	nodes = (struct items){ 0 };
 	items_put(&nodes, &node);
-	items_told(&nodes, nodes.n);
+	items_mark_sent(&nodes, nodes.n);
 	node.network_up = true;
 	CHECK_INT(items_put(&nodes, &node), ITEMS_SAME);
 	CHECK(items_find(&nodes, "a")->network_up);
@@ -127,7 +127,7 @@ static void tells_page_by_page(void)
 		put(&nodes, name, "u", 1);
 	items_remove(&nodes, "b", "u");
 	CHECK_UINT(items_next(&nodes, true, &at, page, 3), 3);
-	items_told(&nodes, at);
+	items_mark_sent(&nodes, at);
 	CHECK_STR(list(&nodes, true), "d1 e1");
 	CHECK_STR(list(&nodes, false), "a1 c1 d1 e1");
 	CHECK_UINT(nodes.n, 4);
@@ -175,7 +175,7 @@ static void does_what_a_simple_table_does(void)
 			model[i].address = 0;
 			break;
 		case 1:
-			items_told(&nodes, prng_below(&prng, nodes.n + 1));
+			items_mark_sent(&nodes, prng_below(&prng, nodes.n + 1));
 			break;
 		default:
 			CHECK(put(&nodes, name, "u", address) != ITEMS_TOO_MANY);
@@ -197,11 +197,11 @@ static void leaves_out_what_is_no_linux(void)
 	CHECK_UINT(nodes.n, 0);
 	node.ignored = false; /* its label comes later */
 	CHECK_INT(items_put(&nodes, &node), ITEMS_NEW);
-	items_told(&nodes, nodes.n);
+	items_mark_sent(&nodes, nodes.n);
 	node.ignored = true;
 	CHECK_INT(items_put(&nodes, &node), ITEMS_SAME);
 	CHECK_UINT(items_count(&nodes), 0);
-	CHECK_UINT(nodes.n_untold, 1);
+	CHECK_UINT(nodes.n_unsent, 1);
 	items_done(&nodes);
 }
 
@@ -238,7 +238,7 @@ static void bounds_the_bytes(void)
 	CHECK_UINT(items_next(&items, false, &at, page, 10), 2);
 	CHECK_UINT(at, 2);
 	CHECK(items_remove(&items, "hog/00000", "u") && items_remove(&items, "hog/00001", "u"));
-	items_told(&items, items.n);
+	items_mark_sent(&items, items.n);
 	CHECK_INT(put_json(&items, "hog", FIT, LARGE), ITEMS_CHANGED);
 	items_done(&items);
 }
@@ -273,7 +273,7 @@ static void bounds_each_namespace(void)
 	CHECK_INT(put_json(&items, "hog", 0, 11), ITEMS_CHANGED);
 	CHECK_INT(put_json(&items, "ho", 0, 10), ITEMS_NEW);
 	CHECK_INT(put_json(&items, "hogs", 0, 10), ITEMS_NEW);
-	CHECK(items_leave_out(&items, KUBE_PODS, "hog/more") && items.crowded);
+	CHECK(items_leave_out(&items, KUBE_PODS, "hog/more") && items.overflowed);
 	CHECK(!items_find(&items, "hog/" KUBE_CLOSING));
 	CHECK(items_leave_out(&items, KUBE_POLICIES, "hog/more"));
 	CHECK(items_find(&items, "hog/" KUBE_CLOSING));

@@ -23,8 +23,8 @@ static const char *ask(Weft__Local__Call__Type type, const char *replaces)
 				   .head = (char *)"a=b",
 				   .value = { 4, (uint8_t *)"rows" } };
 
-	REQUIRE(call_request(&call, &from, &world_place, (struct timespec){ 1, 2000 }, &world.arena,
-			     &world.request));
+	REQUIRE(call_request(&call, &from, &world_context, (struct timespec){ 1, 2000 },
+			     &world.arena, &world.request));
 	return arena_printf(&world.arena, "%s %s", world.request.method, world.request.path);
 }
 
@@ -34,7 +34,7 @@ static const Weft__Local__Called *answer(Weft__Local__Call__Type type, unsigned 
 	struct reply reply = world_answer(code, body);
 
 	ask(type, "7");
-	return call_ended(&call, &reply, &world_place, &world.arena);
+	return call_ended(&call, &reply, &world_context, &world.arena);
 }
 
 static void only_the_head_may_come_from_a_cache(void)

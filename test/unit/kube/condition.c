@@ -21,7 +21,7 @@ static void begin(void)
 {
 	world_init(&world, 3);
 	nodes = (struct items){ 0 };
-	condition = (struct condition){ .place = &world_place };
+	condition = (struct condition){ .context = &world_context };
 	ready = true;
 }
 
@@ -99,7 +99,7 @@ static void sets_it_for_another_node_of_the_name(void)
 	CHECK(!asks());
 	items_remove(&nodes, "n1", "u");
 	CHECK(!asks());
-	CHECK_INT(condition.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(condition.failure.kind, FAILURE_NONE);
 	sets_it("u2", 200);
 	end();
 }
@@ -117,13 +117,13 @@ static void waits_longer_each_time(unsigned code)
 			world_wait(&world, 50);
 		}
 		answer(code);
-		CHECK_INT(condition.trouble.kind, code == 200 ? TROUBLE_NONE : TROUBLE_RIGHTS);
+		CHECK_INT(condition.failure.kind, code == 200 ? FAILURE_NONE : FAILURE_FORBIDDEN);
 	}
 	CHECK(ms >= BACKOFF_MAX_MS / 2 && ms <= BACKOFF_MAX_MS + 50);
 	/* once seen, all is forgotten */
 	put("u", true);
 	CHECK(!asks());
-	CHECK_INT(condition.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(condition.failure.kind, FAILURE_NONE);
 	sets_it("u", 200);
 	end();
 }

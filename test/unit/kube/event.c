@@ -5,7 +5,7 @@
 #include "kube_world.h"
 
 static struct world world;
-static struct notice notice = { .place = &world_place };
+static struct notice notice = { .context = &world_context };
 
 static bool writes_after(int64_t ms, const char *text, unsigned code)
 {

@@ -7,30 +7,30 @@
 #include "kube_world.h"
 
 static struct world world;
-static struct follow follow;
+static struct informer informer;
 
 static void begin(void)
 {
 	world_init(&world, 5);
-	follow_init(&follow, KUBE_NODES, &world_place);
+	informer_init(&informer, KUBE_NODES, &world_context);
 }
 
 static void end(void)
 {
-	follow_done(&follow);
+	informer_done(&informer);
 	world_done(&world);
 }
 
 /* Something to ask now? */
 static bool asks(void)
 {
-	return follow_request(&follow, world.now, &world.arena, &world.request);
+	return informer_request(&informer, world.now, &world.arena, &world.request);
 }
 
 /* Waits for the next request, which *world.request then has. Returns how long that took. */
 static int64_t wait_for_request(void)
 {
-	struct instant from = world.now, due = follow_deadline(&follow);
+	struct instant from = world.now, due = informer_deadline(&informer);
 
 	REQUIRE(!instant_is_never(due));
 	if (instant_after(due, world.now)) {
@@ -56,14 +56,14 @@ static void answer(unsigned code, const char *body)
 {
 	struct reply reply = world_answer(code, body);
 
-	follow_ended(&follow, world.now, &reply);
+	informer_ended(&informer, world.now, &reply);
 }
 
 static void ends(enum reply_end how, unsigned code)
 {
 	struct reply reply = { .end = how, .code = code };
 
-	follow_ended(&follow, world.now, &reply);
+	informer_ended(&informer, world.now, &reply);
 }
 
 #define NODE(name, uid, version, ip)                                                    \
@@ -80,8 +80,8 @@ static void ends(enum reply_end how, unsigned code)
 
 static bool piece(const char *text)
 {
-	return follow_piece(&follow, world.now,
-			    (struct bytes){ (const uint8_t *)text, strlen(text) });
+	return informer_piece(&informer, world.now,
+			      (struct bytes){ (const uint8_t *)text, strlen(text) });
 }
 
 /* n1 and n2 are listed, and the watch on what changes has begun. */
@@ -93,7 +93,7 @@ static void begin_watching(void)
 	       PAGE("100", "", NODE("n1", "u1", "1", "10.0.0.1") "," NODE("n2", "u2", "2", "")));
 	CHECK_INT(wait_for_request(), 0);
 	asks_for("watch=1");
-	follow_began(&follow, world.now);
+	informer_began(&informer, world.now);
 }
 
 static void lists_page_by_page(void)
@@ -103,15 +103,15 @@ static void lists_page_by_page(void)
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100");
 	CHECK(!world.request.stream);
 	CHECK(!asks()); /* one at a time */
-	CHECK(instant_is_never(follow_deadline(&follow)));
+	CHECK(instant_is_never(informer_deadline(&informer)));
 	answer(200, PAGE("100", "a/b=&c", NODE("n1", "u1", "1", "10.0.0.1")));
-	CHECK_UINT(follow.list, 0);
+	CHECK_UINT(informer.list, 0);
 	CHECK_INT(wait_for_request(), 0);
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100&continue=a%2fb%3d%26c");
 	answer(200, PAGE("100", "", NODE("n2", "u2", "2", "10.0.0.2")));
-	CHECK(follow.list != 0);
-	CHECK_UINT(items_count(&follow.held), 2);
-	CHECK_UINT(items_find(&follow.held, "n2")->address, 0x0a000002);
+	CHECK(informer.list != 0);
+	CHECK_UINT(items_count(&informer.held), 2);
+	CHECK_UINT(items_find(&informer.held, "n2")->address, 0x0a000002);
 	end();
 }
 
@@ -135,19 +135,19 @@ static void watches_from_the_list_on(void)
 static void takes_what_changes(void)
 {
 	begin_watching();
-	items_told(&follow.held, follow.held.n);
+	items_mark_sent(&informer.held, informer.held.n);
 	CHECK(piece(EVENT("ADDED", NODE("n3", "u3", "101", "10.0.0.3"))
 			    EVENT("MODIFIED", NODE("n1", "u1", "102", "10.0.0.11"))));
-	CHECK_UINT(items_count(&follow.held), 3);
-	CHECK_UINT(items_find(&follow.held, "n1")->address, 0x0a00000b);
-	CHECK_STR(follow.version, "102");
+	CHECK_UINT(items_count(&informer.held), 3);
+	CHECK_UINT(items_find(&informer.held, "n1")->address, 0x0a00000b);
+	CHECK_STR(informer.version, "102");
 	CHECK(piece(EVENT("DELETED", NODE("n2", "u2", "103", ""))));
-	CHECK(!items_find(&follow.held, "n2"));
-	CHECK_UINT(follow.held.n_untold, 3);
+	CHECK(!items_find(&informer.held, "n2"));
+	CHECK_UINT(informer.held.n_unsent, 3);
 	CHECK(piece(BOOKMARK("150") "\n"));
-	CHECK_STR(follow.version, "150");
+	CHECK_STR(informer.version, "150");
 	CHECK(piece("{\"type\":\"BOOKM"));
-	CHECK_STR(follow.version, "150");
+	CHECK_STR(informer.version, "150");
 	end();
 }
 
@@ -171,8 +171,8 @@ static void goes_on_where_a_watch_ended(void)
 		ends(ways[i].end, 200);
 		CHECK(wait_for_request() <= 500);
 		asks_for(i % 2 ? "resourceVersion=201" : "resourceVersion=200");
-		CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
-		follow_began(&follow, world.now);
+		CHECK_INT(informer.failure.kind, FAILURE_NONE);
+		informer_began(&informer, world.now);
 	}
 	end();
 }
@@ -181,19 +181,19 @@ static void notices_silence(void)
 {
 	begin_watching();
 	/* nothing has happened yet, so there is nothing to say */
-	CHECK(instant_is_never(follow_deadline(&follow)));
-	world_wait(&world, FOLLOW_SILENCE_MS + 1);
-	CHECK(!follow_is_silent(&follow, world.now));
+	CHECK(instant_is_never(informer_deadline(&informer)));
+	world_wait(&world, INFORMER_SILENCE_MS + 1);
+	CHECK(!informer_is_silent(&informer, world.now));
 	CHECK(piece(BOOKMARK("150")));
-	world_wait(&world, FOLLOW_SILENCE_MS - 1);
-	CHECK(!follow_is_silent(&follow, world.now));
-	CHECK_INT(instant_diff_ms(follow_deadline(&follow), world.now), 1);
+	world_wait(&world, INFORMER_SILENCE_MS - 1);
+	CHECK(!informer_is_silent(&informer, world.now));
+	CHECK_INT(instant_diff_ms(informer_deadline(&informer), world.now), 1);
 	world_wait(&world, 1);
-	CHECK(follow_is_silent(&follow, world.now));
+	CHECK(informer_is_silent(&informer, world.now));
 	ends(REPLY_STOPPED, 200);
 	/* of the next one nothing is known */
 	wait_for_request();
-	CHECK(instant_is_never(follow_deadline(&follow)));
+	CHECK(instant_is_never(informer_deadline(&informer)));
 	end();
 }
 
@@ -207,10 +207,10 @@ static void begins_anew_when_a_list_is_forgotten(void)
 	answer(410, GONE);
 	CHECK(wait_for_request() <= 500);
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100");
-	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	answer(200, PAGE("120", "", NODE("n2", "u2", "2", "")));
-	CHECK(!items_find(&follow.held, "n1"));
-	CHECK_UINT(items_count(&follow.held), 1);
+	CHECK(!items_find(&informer.held, "n1"));
+	CHECK_UINT(items_count(&informer.held), 1);
 	end();
 }
 
@@ -221,12 +221,12 @@ static void asks_for_the_same_page_again(void)
 	answer(200, PAGE("100", "next", NODE("n1", "u1", "1", "")));
 	wait_for_request();
 	answer(500, "{}");
-	CHECK_INT(follow.trouble.kind, TROUBLE_BUSY);
+	CHECK_INT(informer.failure.kind, FAILURE_BUSY);
 	CHECK(wait_for_request() > 0);
 	asks_for("continue=next");
 	answer(200, PAGE("100", "", ""));
-	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
-	CHECK_UINT(items_count(&follow.held), 1);
+	CHECK_INT(informer.failure.kind, FAILURE_NONE);
+	CHECK_UINT(items_count(&informer.held), 1);
 	end();
 }
 
@@ -236,7 +236,7 @@ static void lists_anew_when_the_past_is_forgotten(bool as_event)
 	uint64_t before;
 
 	begin_watching();
-	before = follow.list;
+	before = informer.list;
 	if (as_event) {
 		CHECK(!piece(BOOKMARK("150") EVENT("ERROR", GONE) BOOKMARK("160")));
 		ends(REPLY_STOPPED, 200);
@@ -246,13 +246,13 @@ static void lists_anew_when_the_past_is_forgotten(bool as_event)
 	CHECK(wait_for_request() <= 500);
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100");
 	answer(200, PAGE("200", "next", NODE("n3", "u3", "3", "")));
-	CHECK_UINT(follow.list, before);
-	CHECK_UINT(items_count(&follow.held), 2);
+	CHECK_UINT(informer.list, before);
+	CHECK_UINT(items_count(&informer.held), 2);
 	wait_for_request();
 	answer(200, PAGE("200", "", ""));
-	CHECK(follow.list != before);
-	CHECK_UINT(items_count(&follow.held), 1);
-	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
+	CHECK(informer.list != before);
+	CHECK_UINT(items_count(&informer.held), 1);
+	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	wait_for_request();
 	asks_for("resourceVersion=200");
 	end();
@@ -272,8 +272,8 @@ static void waits_as_asked(void)
 	begin();
 	wait_for_request();
 	reply.retry_after_ms = 40000;
-	follow_ended(&follow, world.now, &reply);
-	CHECK_INT(follow.trouble.kind, TROUBLE_BUSY);
+	informer_ended(&informer, world.now, &reply);
+	CHECK_INT(informer.failure.kind, FAILURE_BUSY);
 	ms = wait_for_request();
 	CHECK(ms >= 40000 && ms <= 50000);
 	end();
@@ -294,7 +294,7 @@ static void does_not_list_without_end(const char *answered)
 			answer(410, GONE);
 			continue;
 		}
-		follow_began(&follow, world.now);
+		informer_began(&informer, world.now);
 		CHECK(!piece(BOOKMARK("101")) || !piece(answered));
 		ends(REPLY_STOPPED, 200);
 	}
@@ -320,7 +320,7 @@ static void does_not_watch_without_a_pause(void)
 		ends(REPLY_ANSWERED, 200);
 		ms = wait_for_request();
 		asks_for("watch=1");
-		follow_began(&follow, world.now);
+		informer_began(&informer, world.now);
 	}
 	CHECK(ms >= BACKOFF_MAX_MS / 2);
 	/* one that lives makes up for it */
@@ -330,22 +330,22 @@ static void does_not_watch_without_a_pause(void)
 	end();
 }
 
-static void nonsense(const char *text, const char *words)
+static void nonsense(const char *text, const char *detail)
 {
 	begin_watching();
 	CHECK(!piece(text));
 	ends(REPLY_STOPPED, 200);
-	CHECK(strstr(follow.trouble.text, words));
+	CHECK(strstr(informer.failure.text, detail));
 	wait_for_request();
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100");
 	answer(200, PAGE("200", "", NODE("n1", "u1", "1", "")));
 	/* a list is no proof that watches work */
-	CHECK(strstr(follow.trouble.text, words));
+	CHECK(strstr(informer.failure.text, detail));
 	wait_for_request();
-	follow_began(&follow, world.now);
-	CHECK(strstr(follow.trouble.text, words));
+	informer_began(&informer, world.now);
+	CHECK(strstr(informer.failure.text, detail));
 	CHECK(piece(BOOKMARK("201")));
-	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	end();
 }
 
@@ -368,12 +368,12 @@ static void a_watch_that_is_refused(void)
 	ends(REPLY_ANSWERED, 200);
 	wait_for_request();
 	answer(403, "{\"kind\":\"Status\",\"message\":\"no watch\"}");
-	CHECK_INT(follow.trouble.kind, TROUBLE_RIGHTS);
-	CHECK(strstr(follow.trouble.text, "forbids us to watch nodes (403: no watch)"));
+	CHECK_INT(informer.failure.kind, FAILURE_FORBIDDEN);
+	CHECK(strstr(informer.failure.text, "forbids us to watch nodes (403: no watch)"));
 	wait_for_request();
 	asks_for("resourceVersion=100");
-	follow_began(&follow, world.now);
-	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
+	informer_began(&informer, world.now);
+	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	/* what no API server says of a watch: begin with a list */
 	world_wait(&world, 300000);
 	ends(REPLY_ANSWERED, 200);
@@ -384,7 +384,7 @@ static void a_watch_that_is_refused(void)
 	end();
 }
 
-static void away(enum reply_end how, enum trouble_kind kind)
+static void unavailable(enum reply_end how, enum failure_kind kind)
 {
 	int64_t ms = 0;
 
@@ -394,23 +394,23 @@ static void away(enum reply_end how, enum trouble_kind kind)
 		ms = wait_for_request();
 		asks_for("resourceVersion=100");
 		ends(how, 0);
-		CHECK_INT(follow.trouble.kind, kind);
+		CHECK_INT(informer.failure.kind, kind);
 	}
 	CHECK(ms >= BACKOFF_MAX_MS / 2 && ms <= BACKOFF_MAX_MS);
 	wait_for_request();
-	follow_began(&follow, world.now);
-	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
-	CHECK_UINT(items_count(&follow.held), 2);
+	informer_began(&informer, world.now);
+	CHECK_INT(informer.failure.kind, FAILURE_NONE);
+	CHECK_UINT(items_count(&informer.held), 2);
 	end();
 }
 
 static void goes_on_when_the_api_server_was_away(void)
 {
-	away(REPLY_UNREACHABLE, TROUBLE_AWAY);
-	away(REPLY_SILENT, TROUBLE_AWAY);
-	away(REPLY_UNTRUSTED, TROUBLE_IDENTITY);
-	away(REPLY_NO_TOKEN, TROUBLE_TOKEN);
-	away(REPLY_NO_CA, TROUBLE_IDENTITY);
+	unavailable(REPLY_UNREACHABLE, FAILURE_UNAVAILABLE);
+	unavailable(REPLY_SILENT, FAILURE_UNAVAILABLE);
+	unavailable(REPLY_UNTRUSTED, FAILURE_IDENTITY);
+	unavailable(REPLY_NO_TOKEN, FAILURE_TOKEN);
+	unavailable(REPLY_NO_CA, FAILURE_IDENTITY);
 }
 
 /* The API server has often forgotten the changes meanwhile: then we list at once. */
@@ -425,13 +425,13 @@ static void lists_at_once_when_it_was_away_for_long(void)
 	}
 	wait_for_request();
 	answer(410, GONE);
-	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	CHECK(wait_for_request() <= 1000);
 	CHECK_STR(world.request.path, "/api/v1/nodes?limit=100");
 	end();
 }
 
-static void list_fails(enum reply_end how, unsigned code, const char *body, enum trouble_kind kind)
+static void list_fails(enum reply_end how, unsigned code, const char *body, enum failure_kind kind)
 {
 	struct reply reply = world_answer(code, body);
 
@@ -440,29 +440,29 @@ static void list_fails(enum reply_end how, unsigned code, const char *body, enum
 	answer(200, PAGE("100", "next", NODE("n1", "u1", "1", "")));
 	wait_for_request();
 	reply.end = how;
-	follow_ended(&follow, world.now, &reply);
-	CHECK_INT(follow.trouble.kind, kind);
+	informer_ended(&informer, world.now, &reply);
+	CHECK_INT(informer.failure.kind, kind);
 	CHECK(wait_for_request() >= 250);
 	/* nonsense: with the page, all before it */
 	if (code == 200 && how == REPLY_ANSWERED)
 		CHECK_STR(world.request.path, "/api/v1/nodes?limit=100");
 	else
 		asks_for("continue=next");
-	CHECK_UINT(follow.list, 0);
+	CHECK_UINT(informer.list, 0);
 	end();
 }
 
 static void each_way_a_list_fails(void)
 {
-	list_fails(REPLY_ANSWERED, 200, "{}", TROUBLE_STRANGE);
-	list_fails(REPLY_ANSWERED, 200, PAGE("1", "", "{}"), TROUBLE_STRANGE);
-	list_fails(REPLY_ANSWERED, 401, "{}", TROUBLE_TOKEN);
-	list_fails(REPLY_ANSWERED, 403, "{}", TROUBLE_RIGHTS);
-	list_fails(REPLY_ANSWERED, 503, "{}", TROUBLE_BUSY);
-	list_fails(REPLY_ANSWERED, 302, "", TROUBLE_STRANGE);
-	list_fails(REPLY_CUT, 200, "", TROUBLE_AWAY);
-	list_fails(REPLY_SILENT, 200, "", TROUBLE_AWAY);
-	list_fails(REPLY_UNREACHABLE, 0, "", TROUBLE_AWAY);
+	list_fails(REPLY_ANSWERED, 200, "{}", FAILURE_UNEXPECTED);
+	list_fails(REPLY_ANSWERED, 200, PAGE("1", "", "{}"), FAILURE_UNEXPECTED);
+	list_fails(REPLY_ANSWERED, 401, "{}", FAILURE_TOKEN);
+	list_fails(REPLY_ANSWERED, 403, "{}", FAILURE_FORBIDDEN);
+	list_fails(REPLY_ANSWERED, 503, "{}", FAILURE_BUSY);
+	list_fails(REPLY_ANSWERED, 302, "", FAILURE_UNEXPECTED);
+	list_fails(REPLY_CUT, 200, "", FAILURE_UNAVAILABLE);
+	list_fails(REPLY_SILENT, 200, "", FAILURE_UNAVAILABLE);
+	list_fails(REPLY_UNREACHABLE, 0, "", FAILURE_UNAVAILABLE);
 }
 
 /* Nodes so large that a page of the usual number is too much: not one of them is left out. */
@@ -479,14 +479,14 @@ static void asks_for_fewer_when_they_are_large(void)
 		wait_for_request();
 		asks_for(limits[i]);
 		asks_for("continue=second");
-		CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
+		CHECK_INT(informer.failure.kind, FAILURE_NONE);
 		ends(REPLY_TOO_LONG, 200);
 	}
-	CHECK_INT(follow.trouble.kind, TROUBLE_STRANGE);
+	CHECK_INT(informer.failure.kind, FAILURE_UNEXPECTED);
 	wait_for_request();
 	answer(200, PAGE("1", "", NODE("n2", "u2", "2", "")));
-	CHECK_UINT(items_count(&follow.held), 2);
-	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
+	CHECK_UINT(items_count(&informer.held), 2);
+	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	end();
 }
 
@@ -508,12 +508,12 @@ static void takes_no_more_nodes_than_it_may(void)
 				       i);
 	sprintf(body + len - 1, "]}");
 	answer(200, body);
-	CHECK_INT(follow.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(informer.failure.kind, FAILURE_NONE);
 	wait_for_request();
 	answer(200, PAGE("1", "", NODE("more", "u", "1", "")));
-	CHECK_INT(follow.trouble.kind, TROUBLE_STRANGE);
-	CHECK(strstr(follow.trouble.text, "has more than 16384 nodes"));
-	CHECK_UINT(follow.list, 0);
+	CHECK_INT(informer.failure.kind, FAILURE_UNEXPECTED);
+	CHECK(strstr(informer.failure.text, "has more than 16384 nodes"));
+	CHECK_UINT(informer.list, 0);
 	end();
 	free(body);
 }

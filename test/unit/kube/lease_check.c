@@ -10,7 +10,7 @@ static struct audit audit;
 static bool asks_after(int64_t ms)
 {
 	world_wait(&world, ms);
-	return audit_request(&audit, world.now, &world_place, &world.arena, &world.request);
+	return audit_request(&audit, world.now, &world_context, &world.arena, &world.request);
 }
 
 static bool warns_after(unsigned code, const char *body)

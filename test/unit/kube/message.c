@@ -36,7 +36,7 @@ static void tells_nodes(void)
 	};
 	const struct item *page[2] = { &nodes[0], &nodes[1] };
 	struct message message = {
-		.list = 7, .first = true, .n = 2, .items = page, .trouble = "a"
+		.list = 7, .first = true, .n = 2, .items = page, .failure = "a"
 	};
 	Weft__Local__Request *request = through_the_wire(&message);
 	const Weft__Local__Kube *kube = request->kube;
@@ -58,7 +58,7 @@ static void tells_nodes(void)
 
 static void tells_nothing(void)
 {
-	Weft__Local__Request *request = through_the_wire(&(struct message){ .trouble = "" });
+	Weft__Local__Request *request = through_the_wire(&(struct message){ .failure = "" });
 
 	CHECK_UINT(request->kube->list, 0);
 	CHECK_UINT(request->kube->n_nodes, 0);
@@ -81,7 +81,7 @@ static void the_largest_message(void)
 	for (size_t i = 0; i < MESSAGE_ITEMS_MAX; i++)
 		page[i] = &node;
 	request = through_the_wire(
-		&(struct message){ .n = MESSAGE_ITEMS_MAX, .items = page, .trouble = "" });
+		&(struct message){ .n = MESSAGE_ITEMS_MAX, .items = page, .failure = "" });
 	len = weft__local__request__get_packed_size(request);
 	CHECK(len > 80000 && len < 100000);
 	weft__local__request__free_unpacked(request, NULL);
@@ -93,7 +93,7 @@ static void understands_answers(void)
 	static char name[] = "n1";
 	Weft__Local__Answer answer = WEFT__LOCAL__ANSWER__INIT;
 	Weft__Local__KubeAnswer kube = WEFT__LOCAL__KUBE_ANSWER__INIT;
-	struct agent_view view = { 0 };
+	struct agent_info info = { 0 };
 
 	answer.kube = &kube;
 	kube.uid = (ProtobufCBinaryData){ 16, uid };
@@ -101,15 +101,15 @@ static void understands_answers(void)
 	kube.name = name;
 	kube.list = 9;
 	kube.ready = true;
-	REQUIRE(message_decode(&answer, &view));
-	CHECK_MEM(view.uid, uid, 16);
-	CHECK_MEM(view.cluster, cluster, 16);
-	CHECK(view.has_cluster && view.ready);
-	CHECK_STR(view.name, "n1");
-	CHECK_UINT(view.lists[KUBE_NODES], 9);
+	REQUIRE(message_decode(&answer, &info));
+	CHECK_MEM(info.uid, uid, 16);
+	CHECK_MEM(info.cluster, cluster, 16);
+	CHECK(info.has_cluster && info.ready);
+	CHECK_STR(info.name, "n1");
+	CHECK_UINT(info.lists[KUBE_NODES], 9);
 	kube.cluster.len = 0;
-	REQUIRE(message_decode(&answer, &view));
-	CHECK(!view.has_cluster);
+	REQUIRE(message_decode(&answer, &info));
+	CHECK(!info.has_cluster);
 }
 
 static void refuses_answers(void)
@@ -117,25 +117,25 @@ static void refuses_answers(void)
 	static uint8_t bytes[17];
 	Weft__Local__Answer answer = WEFT__LOCAL__ANSWER__INIT;
 	Weft__Local__KubeAnswer kube = WEFT__LOCAL__KUBE_ANSWER__INIT;
-	struct agent_view view = { .lists = { 5 } };
+	struct agent_info info = { .lists = { 5 } };
 	char name[KUBE_NAME_MAX + 2];
 
-	CHECK(!message_decode(&answer, &view));
+	CHECK(!message_decode(&answer, &info));
 	answer.kube = &kube;
-	CHECK(!message_decode(&answer, &view));
+	CHECK(!message_decode(&answer, &info));
 	kube.uid = (ProtobufCBinaryData){ 17, bytes };
-	CHECK(!message_decode(&answer, &view));
+	CHECK(!message_decode(&answer, &info));
 	kube.uid.len = 16;
 	kube.cluster = (ProtobufCBinaryData){ 15, bytes };
-	CHECK(!message_decode(&answer, &view));
+	CHECK(!message_decode(&answer, &info));
 	kube.cluster.len = 16;
 	memset(name, 'n', sizeof(name) - 1);
 	name[sizeof(name) - 1] = '\0';
 	kube.name = name;
-	CHECK(!message_decode(&answer, &view));
-	CHECK_UINT(view.lists[KUBE_NODES], 5);
+	CHECK(!message_decode(&answer, &info));
+	CHECK_UINT(info.lists[KUBE_NODES], 5);
 	name[1] = '\0';
-	CHECK(message_decode(&answer, &view));
+	CHECK(message_decode(&answer, &info));
 }
 
 int main(void)

@@ -17,7 +17,7 @@ static struct reset reset;
 static void begin(void)
 {
 	world_init(&world, 7);
-	reset = (struct reset){ .place = &world_place };
+	reset = (struct reset){ .context = &world_context };
 }
 
 static bool asks(void)
@@ -107,17 +107,17 @@ static void tries_until_it_may(void)
 {
 	begin_reading();
 	answer(403, "{\"kind\":\"Status\",\"code\":403,\"message\":\"nodes n1 is forbidden\"}");
-	CHECK_INT(reset.trouble.kind, TROUBLE_RIGHTS);
-	CHECK(strstr(reset.trouble.text, "forbids us to read this node (403: nodes n1 is"));
+	CHECK_INT(reset.failure.kind, FAILURE_FORBIDDEN);
+	CHECK(strstr(reset.failure.text, "forbids us to read this node (403: nodes n1 is"));
 	must_ask("GET");
 	answer(200, "no Node");
-	CHECK_INT(reset.trouble.kind, TROUBLE_STRANGE);
+	CHECK_INT(reset.failure.kind, FAILURE_UNEXPECTED);
 	must_ask("GET");
 	answer(200, NODE(NETWORK("False", "WeftIsUp")));
-	CHECK_INT(reset.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(reset.failure.kind, FAILURE_NONE);
 	must_ask("PATCH");
 	answer(503, "{}");
-	CHECK_INT(reset.trouble.kind, TROUBLE_BUSY);
+	CHECK_INT(reset.failure.kind, FAILURE_BUSY);
 	must_ask("PATCH");
 	answer(404, "{}");
 	must_be_over();
@@ -130,17 +130,17 @@ static void waits_until_weft_is_gone(void)
 		REQUIRE(asks());
 		CHECK_STR(world.request.path, "/api/v1/namespaces/weft");
 		answer(200, "{\"kind\":\"Namespace\"}");
-		CHECK_INT(reset.trouble.kind, TROUBLE_NONE);
+		CHECK_INT(reset.failure.kind, FAILURE_NONE);
 		CHECK(!asks());
-		world_wait(&world, RESET_LOOK_MS);
+		world_wait(&world, RESET_POLL_MS);
 	}
 	REQUIRE(asks());
 	answer(403, "{\"kind\":\"Status\",\"code\":403,\"message\":\"no\"}");
-	CHECK_INT(reset.trouble.kind, TROUBLE_RIGHTS);
+	CHECK_INT(reset.failure.kind, FAILURE_FORBIDDEN);
 	CHECK_INT(reset.state, RESET_WAITING);
 	must_ask("GET");
 	answer(404, "{}");
-	CHECK_INT(reset.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(reset.failure.kind, FAILURE_NONE);
 	CHECK_INT(reset.state, RESET_READING);
 	world_done(&world);
 }

@@ -8,7 +8,7 @@
 
 static struct world world;
 static struct question question;
-static struct trouble trouble;
+static struct failure failure;
 
 static bool asks(const char *token, const char *node)
 {
@@ -23,7 +23,7 @@ static Weft__Local__Finding__Result finding(const char *token, unsigned code, co
 	struct reply reply = world_answer(code, body);
 
 	REQUIRE(asks(token, "n2"));
-	question_ended(&question, &reply, &world_place, &trouble);
+	question_ended(&question, &reply, &world_context, &failure);
 	CHECK_INT(question.state, QUESTION_ANSWERED);
 	return question.finding.result;
 }
@@ -55,7 +55,7 @@ static void only_an_agents_pod_proves_its_node(void)
 	CHECK_INT(finding("a.b.c", 200, "{}"), RESULT(FAILED));
 	CHECK_INT(finding("a.b.c", 500, "{\"kind\":\"Status\",\"message\":\"a.b.c\"}"),
 		  RESULT(FAILED));
-	CHECK(*trouble.text && !strstr(trouble.text, "a.b.c"));
+	CHECK(*failure.text && !strstr(failure.text, "a.b.c"));
 }
 
 static void only_the_api_server_says_gone(void)

@@ -35,7 +35,7 @@ static bool holds(const char *file)
 static void begin(void)
 {
 	world_init(&world, 3);
-	secret = (struct secret){ .place = &world_place };
+	secret = (struct secret){ .context = &world_context };
 	CHECK(holds(""));
 	exchange("GET", 200, ONE);
 	CHECK(holds("one\n"));
@@ -71,16 +71,16 @@ static void keeps_the_last_good_file(void)
 {
 	begin();
 	next_minute(200, SECRET("dHdv!"));
-	CHECK_STR(secret.trouble.text,
+	CHECK_STR(secret.failure.text,
 		  "Secret weft/weft at https://10.96.0.1:443: data.secret: expected base64 of at "
 		  "most 4096 bytes -> repair it with 'kubectl -n weft edit secret weft', or "
 		  "delete it to get a new key");
 	CHECK(holds("one\n"));
 	next_minute(403, "{}");
-	CHECK_INT(secret.trouble.kind, TROUBLE_RIGHTS);
+	CHECK_INT(secret.failure.kind, FAILURE_FORBIDDEN);
 	CHECK(holds("one\n"));
 	next_minute(200, ONE);
-	CHECK_INT(secret.trouble.kind, TROUBLE_NONE);
+	CHECK_INT(secret.failure.kind, FAILURE_NONE);
 	world_done(&world);
 }
 
@@ -92,13 +92,13 @@ static void does_not_create_without_a_pause(void)
 	begin();
 	next_minute(404, "{}");
 	exchange("POST", 409, REFUSAL("Conflict", "quota"));
-	CHECK(secret.trouble.kind != TROUBLE_NONE);
+	CHECK(secret.failure.kind != FAILURE_NONE);
 	began = world.now;
 	for (unsigned i = 0; i < 20; i++) {
 		CHECK(!asks());
 		world.now = secret.backoff.due;
 		exchange("POST", i % 2 ? 201 : 409, REFUSAL("AlreadyExists", "weft"));
-		CHECK_INT(secret.trouble.kind, TROUBLE_NONE);
+		CHECK_INT(secret.failure.kind, FAILURE_NONE);
 		exchange("GET", 404, "{}");
 	}
 	CHECK(instant_diff_ms(world.now, began) > 15 * 10000);

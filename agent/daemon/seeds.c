@@ -41,9 +41,8 @@ struct agent_seeds {
 	size_t n_names;
 	struct agent_name *names;                     /* owned; those of --peer that are names */
 	struct names_asked *asked[OPTIONS_PEERS_MAX]; /* read by the worker while `resolving` */
-	const char
-		/* The unresolved names, followed by --peers-file if that file is empty. */
-		*missing[OPTIONS_PEERS_MAX + 1];
+	/* The unresolved names, followed by --peers-file if that file is empty. */
+	const char *missing[OPTIONS_PEERS_MAX + 1];
 	size_t n_missing;
 	struct loop_timer names_timer;
 	bool resolving;

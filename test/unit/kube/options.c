@@ -12,16 +12,15 @@ enum { ARGUMENTS_MAX = 12 };
 static int parse(const char *arguments, const char *environment, struct options *ret,
 		 struct err *err)
 {
-	char text[600], *argv[ARGUMENTS_MAX + 1] = { text }, *env[ARGUMENTS_MAX + 1] = { 0 },
-					      *common;
+	char text[600], *argv[ARGUMENTS_MAX + 1] = { text }, *env[ARGUMENTS_MAX + 1] = { 0 }, *rest;
 	char more[600];
 	int argc = 1, n_env = 0;
 
 	strcpy(text, arguments);
 	strcpy(more, environment);
-	for (char *at = strtok_r(text, " ", &common); at; at = strtok_r(NULL, " ", &common))
+	for (char *at = strtok_r(text, " ", &rest); at; at = strtok_r(NULL, " ", &rest))
 		argv[argc++] = at;
-	for (char *at = strtok_r(more, " ", &common); at; at = strtok_r(NULL, " ", &common))
+	for (char *at = strtok_r(more, " ", &rest); at; at = strtok_r(NULL, " ", &rest))
 		env[n_env++] = at;
 	return options_parse(ret, argv, env, err);
 }

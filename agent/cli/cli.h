@@ -7,9 +7,11 @@
  * verb sends a request to the agent of this node through client.c, in the protocol of
  * proto/local.proto. Then it prints the answer as text (print.c) or as JSON (json.c).
  *
- * The agent finds and words all faults. weftctl only arranges them, and decides by the codes of
+ * The agent finds and describes all faults. weftctl only arranges them, and decides by the codes of
  * weft/codes.h. Texts may come from other nodes, so they are printed through print.h, which removes
  * control characters.
+ *
+ * A verb that cannot go on calls die(), as do most requests that fail.
  *
  * Verbs with one subject share a file. A new verb needs a `struct verb` there, its declaration
  * below, and a row in the table of main.c. Help, the manual and completion are made from that.
@@ -19,6 +21,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/arena.h"
 #include "base/xalloc.h"
 #include "doctor/doctor.h"
 #include "proto/local.pb-c.h"
@@ -62,11 +65,20 @@ struct values {
 	const char *items[128];
 };
 
-/* The command line, read. Borrowed from argv and the environment. */
+struct answers {
+	size_t n, cap;
+	Weft__Local__Answer **items;
+};
+
+/* The parsed command line. Its strings point into argv and the environment. */
 struct call {
+	/* main() frees these two when the verb has returned, so a verb may borrow from them. */
+	struct arena *arena;
+	struct answers *answers;
+
 	const char *socket;
-	const char *arg;       /* NULL: the verb takes none */
-	char *const *args;     /* all of them, if it takes several; then NULL */
+	const char *arg;       /* the first argument, or NULL */
+	char *const *args;     /* all arguments, ending with NULL */
 	const char *ns;        /* NULL: not given */
 	const char *ip;        /* NULL: not given */
 	const char *id;        /* NULL: not given */
@@ -82,11 +94,11 @@ struct call {
 
 struct verb {
 	const char *name;
-	const char *arg;     /* a word for each argument, [so] if optional; NULL: none */
+	const char *arg;     /* argument names, optional ones in [brackets]; or NULL */
 	const char *summary; /* one line for the list of verbs; NULL: it is not listed */
 	const char *help;    /* some lines that end with a newline */
 	unsigned options;    /* enum verb_option, or-ed; all verbs have -o and --socket */
-	/* Prints the result, or one error on stderr. */
+	/* Prints the result. On an error it may exit instead of returning. */
 	enum exit_status (*run)(const struct call *call);
 };
 
@@ -109,17 +121,20 @@ extern const struct verb verb_secret, verb_rotate_key, verb_weave;
 extern const struct verb verb_cluster_adopt;
 extern const struct verb verb_migrate, verb_migrate_switch, verb_migrate_back, verb_migrate_clean;
 
+/* Ends the process at once, after a failure that has been printed. */
+_Noreturn void cli_exit(enum exit_status status);
+/* Prints "weftctl: " and the message on stderr, and ends the process with this status. */
+_Noreturn void die(enum exit_status status, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
 /* ---- client.c */
 
-/* Sends weftctl's requests to the agent. When no answer comes, this module prints why, and what to
- * do next. */
-
 enum {
-	CLIENT_SLOW_MS = 1000,     /* without an answer, before we say why we wait */
-	CLIENT_SHOW_MS = 5000,     /* for a question */
-	CLIENT_TRACE_MS = 20000,   /* for a trace, which is slow by nature */
-	CLIENT_CHANGE_MS = 30000,  /* for a change, as for a CNI call */
-	CLIENT_QUERY_MS = 100000,  /* for one of 10,000 nodes, behind another */
+	CLIENT_SLOW_MS = 1000,     /* after this time, tell the user that we still wait */
+	CLIENT_SHOW_MS = 5000,     /* timeout for reading the status */
+	CLIENT_TRACE_MS = 20000,   /* a trace waits for a real packet */
+	CLIENT_CHANGE_MS = 30000,  /* a change gets as long as a CNI call */
+	CLIENT_QUERY_MS = 100000,  /* enough for two queries of 10,000 nodes in a row */
 	CLIENT_ROTATE_MS = 300000, /* the agent gives up sooner, also with 10,000 peers */
 };
 
@@ -132,73 +147,70 @@ enum { WITH_PEERS = 1 << 0, WITH_BLOCKS = 1 << 1, WITH_PODS = 1 << 2 };
 				  .version = WEFT_LOCAL_VERSION,                              \
 				  .what_case = WEFT__LOCAL__REQUEST__WHAT_##what, member })
 
-/* These return the agent's answer, for client_answer_freep. It has the part that was asked for.
- * They return NULL if there was no answer or the agent refused, and have then printed why. */
+/* These return the agent's answer, which has the requested part and belongs to call->answers.
+ * If the agent refuses or does not answer, they print why and exit with EXIT_FAILED. */
 Weft__Local__Answer *client_ask(const struct call *call, const Weft__Local__Request *request,
 				int total_ms);
-Weft__Local__Answer *client_ask_status(const struct call *call, unsigned lists);
-/* An ADD with the two descriptors of a namespace, or a DEL with NULL. */
+Weft__Local__Status *client_ask_status(const struct call *call, unsigned lists);
+/* The same, with peers and pods in the order in which tables show them. */
+Weft__Local__Status *client_ask_sorted(const struct call *call, unsigned lists);
+
+/* The same for a caller that goes on after a failure: these print why and return NULL. */
+Weft__Local__Answer *client_try(const struct call *call, const Weft__Local__Request *request,
+				int total_ms);
+Weft__Local__Status *client_try_status(const struct call *call, unsigned lists);
+/* Sends ADD with the two descriptors of a namespace, or DEL if `fds` is NULL. */
 Weft__Local__Answer *client_ask_cni(const struct call *call, Weft__Local__Cni *cni, const int *fds);
-/* For a change whose answer has no content. Returns true if it was made. */
-bool client_change(const struct call *call, const Weft__Local__Request *request);
 
-/* Like client_ask_status(), but it prints nothing. *ret says how the attempt ended. */
-Weft__Local__Answer *client_try_status(const struct call *call, unsigned lists, int total_ms,
-				       struct doctor_agent *ret);
+/* Asks for the status without printing anything. *ret says how the attempt ended. The caller frees
+ * the answer with client_answer_freep(), so it may poll for any length of time. */
+Weft__Local__Answer *client_poll_status(const struct call *call, unsigned lists, int total_ms,
+					struct doctor_agent *ret);
 
-/* For a verb that only shows: asks the agent and prints the answer as text or JSON. */
-enum exit_status client_show_status(const struct call *call, unsigned lists,
-				    void (*print_text)(const Weft__Local__Status *status),
-				    void (*print_json)(const Weft__Local__Status *status));
-
-/* Asks the operator, after the verb has said what will happen. Without a terminal: no. */
-bool client_agrees(const char *question);
+/* Asks for confirmation, and exits unless the operator types "y". Without a terminal it exits. */
+void client_confirm(const char *question);
 
 void client_answer_freep(Weft__Local__Answer **answer);
 
-/* What the verbs that ask all nodes share: status --all, events, ping and test. */
+/* The rest serves the verbs that query other nodes: status --all, events, ping and test. */
 
-enum { QUERY_NAMES_SIZE = 1024, QUERY_RTT_SIZE = 24 };
+enum { TEXT_NAMES_MAX = 1024, TEXT_RTT_MAX = 24 }; /* for TEXT_BUF() */
 
-/* The first of many names, n2 before n10. Begins as { 0 }. */
+/* Counts names and keeps the first three in natural order (n2 before n10). Starts as { 0 }. */
 struct query_names {
 	size_t n;
 	const char *first[3]; /* borrowed */
 };
 
-/* As client_ask(); a non-NULL answer has its query, with whole columns and this node first.
- * `node` is the other end of a PATH, or NULL. */
-Weft__Local__Answer *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
-			       bool here, const char *node);
+/* Runs a query, or exits as client_ask() does. This node is the first in the result. With `here`,
+ * no other node is asked. `node` is the peer for the topic PATH, and otherwise NULL. */
+Weft__Local__Query *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
+			      bool here, const char *node);
 
 bool query_is_down(const Weft__Local__QueryNode *node);
-/* It has answered, and is not ready or names a fault of its own. */
+/* True if the node has answered, but is not ready or reports a fault of its own. */
 bool query_is_broken(const Weft__Local__QueryNode *node);
-/* The nodes that have not answered, and are not known to be down. */
-struct query_names query_silent(const Weft__Local__Query *query);
-/* "0.21 ms", "38 ms". Returns text. */
-const char *query_rtt(char text[static QUERY_RTT_SIZE], uint32_t rtt_us);
+/* Formats a round-trip time as "0.21 ms" or "38 ms". */
+const char *query_rtt(char text[static TEXT_RTT_MAX], uint32_t rtt_us);
 
 void query_names_add(struct query_names *names, const char *name);
-/* "n1, n2 and n3", "n1, n2, n3 and 40 more". Returns text. */
-const char *query_names_text(char text[static QUERY_NAMES_SIZE], const struct query_names *names);
+/* Formats names as "n1, n2 and n3" or "n1, n2, n3 and 40 more". */
+const char *query_names_text(char text[static TEXT_NAMES_MAX], const struct query_names *names);
 
 /* ---- policy.c */
 
 struct port {
-	uint8_t protocol;          /* IANA's number; 0: a name came without one */
+	uint8_t protocol;          /* IANA number; 0 for a port name without a protocol */
 	const char *protocol_name; /* as Kubernetes writes it */
-	uint16_t number;           /* 0: a name, or ICMP */
+	uint16_t number;           /* 0 for a named port and for ICMP */
 	char name[16];
 };
 
-/* 80, udp/53 or 53/udp, icmp, http, udp/dns. */
+/* Accepts the forms 80, udp/53, 53/udp, icmp, http and udp/dns. */
 bool policy_parse_port(const char *text, struct port *ret);
 
 /* ---- weave.c */
 
-/* The commands of Weave Net that its users will try, and what replaces them. None of them runs
- * anything: the effects differ too much for a script to rely on. */
-
-/* True: the words begin with such a command, and the advice is printed. They end with NULL. */
-bool weave_advise(char *const *words);
+/* If the arguments begin with a command of Weave Net, prints its replacement and exits. `words` has
+ * at least one entry, and ends with NULL. */
+void weave_advise(char *const *words);

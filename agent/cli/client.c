@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends weftctl's requests to the agent. If no answer comes, it prints why and what to do next. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/vec.h"
 #include "cli/cli.h"
 #include "cni-shim/talk.h"
 #include "weft/limits.h"
@@ -33,14 +35,14 @@ static void explain_unreachable(const char *socket, int error)
 			"kubectl get pods -A -o wide | grep weft\n");
 }
 
-static void say_slow(const struct talk *talk)
+static void report_slow(const struct talk *talk)
 {
 	fprintf(stderr, "weftctl: the agent at %s does not answer -> waiting up to %d s\n",
 		talk->socket, talk->total_ms / 1000);
 }
 
 /* A change may take the agent some time: it may have to wait for a block of addresses. */
-static void say_busy(const struct talk *talk)
+static void report_busy(const struct talk *talk)
 {
 	fprintf(stderr,
 		"weftctl: not done yet -> waiting up to %d s; 'weftctl status' shows what this "
@@ -78,7 +80,7 @@ static void explain_no_answer(enum talk_end end, const struct talk *talk, int er
 	}
 }
 
-static void say_outcome_unknown(const Weft__Local__Request *request)
+static void report_unknown_outcome(const Weft__Local__Request *request)
 {
 	const char *verb = request->what_case == WEFT__LOCAL__REQUEST__WHAT_LEADER   ? "leader"
 			   : request->what_case == WEFT__LOCAL__REQUEST__WHAT_FORGET ? "peers"
@@ -95,7 +97,7 @@ void client_answer_freep(Weft__Local__Answer **answer)
 	weft__local__answer__free_unpacked(*answer, NULL);
 }
 
-static bool has_whole_columns(const Weft__Local__Query *query)
+static bool has_valid_columns(const Weft__Local__Query *query)
 {
 	for (size_t i = 0; i < query->n_nodes; i++) {
 		const Weft__Local__QueryNode *node = query->nodes[i];
@@ -127,7 +129,7 @@ static bool is_complete(const Weft__Local__Request *request, const Weft__Local__
 	case WEFT__LOCAL__REQUEST__WHAT_TRACE:
 		return answer->trace && answer->trace->from && answer->trace->to;
 	case WEFT__LOCAL__REQUEST__WHAT_QUERY:
-		return answer->query && has_whole_columns(answer->query);
+		return answer->query && has_valid_columns(answer->query);
 	default:
 		return true;
 	}
@@ -139,12 +141,13 @@ static Weft__Local__Answer *send_request(const struct call *call,
 {
 	bool is_long = total_ms == CLIENT_TRACE_MS || total_ms >= CLIENT_QUERY_MS;
 	bool reached = false;
-	/* People can see that the agent is away, and decide how long to wait. */
+	/* Unlike the CNI program, we normally do not wait for a stopped agent: the user can
+	 * retry. */
 	struct talk talk = {
 		.socket = call->socket,
 		.reach_ms = call->reach_ms,
 		.total_ms = total_ms,
-		.slow = total_ms == CLIENT_CHANGE_MS ? say_busy : say_slow,
+		.slow = total_ms == CLIENT_CHANGE_MS ? report_busy : report_slow,
 		.slow_ms = is_long ? total_ms : CLIENT_SLOW_MS,
 		.reached = &reached,
 	};
@@ -156,11 +159,13 @@ static Weft__Local__Answer *send_request(const struct call *call,
 	if (end != TALK_ANSWERED) {
 		explain_no_answer(end, &talk, error);
 		if (reached && (total_ms == CLIENT_CHANGE_MS || total_ms == CLIENT_ROTATE_MS))
-			say_outcome_unknown(request);
+			report_unknown_outcome(request);
 		return NULL;
 	}
-	if (answer->exit_code == 0 && is_complete(request, answer))
+	if (answer->exit_code == 0 && is_complete(request, answer)) {
+		*VEC_PUSH(call->answers->items, call->answers->n, call->answers->cap) = answer;
 		return answer;
+	}
 	if (answer->exit_code == 0)
 		explain_no_answer(TALK_GARBLED, &talk, 0);
 	else
@@ -170,18 +175,20 @@ static Weft__Local__Answer *send_request(const struct call *call,
 	return NULL;
 }
 
-Weft__Local__Answer *client_ask(const struct call *call, const Weft__Local__Request *request,
+Weft__Local__Answer *client_try(const struct call *call, const Weft__Local__Request *request,
 				int total_ms)
 {
 	return send_request(call, request, NULL, 0, total_ms);
 }
 
-bool client_change(const struct call *call, const Weft__Local__Request *request)
+Weft__Local__Answer *client_ask(const struct call *call, const Weft__Local__Request *request,
+				int total_ms)
 {
-	_cleanup_(client_answer_freep)
-		Weft__Local__Answer *answer = client_ask(call, request, CLIENT_CHANGE_MS);
+	Weft__Local__Answer *answer = client_try(call, request, total_ms);
 
-	return answer != NULL;
+	if (!answer)
+		cli_exit(EXIT_FAILED);
+	return answer;
 }
 
 Weft__Local__Answer *client_ask_cni(const struct call *call, Weft__Local__Cni *cni, const int *fds)
@@ -203,15 +210,24 @@ static Weft__Local__StatusAsk status_ask_for(unsigned lists)
 	return ask;
 }
 
-Weft__Local__Answer *client_ask_status(const struct call *call, unsigned lists)
+Weft__Local__Status *client_try_status(const struct call *call, unsigned lists)
+{
+	Weft__Local__StatusAsk ask = status_ask_for(lists);
+	Weft__Local__Answer *answer =
+		client_try(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS);
+
+	return answer ? answer->status : NULL;
+}
+
+Weft__Local__Status *client_ask_status(const struct call *call, unsigned lists)
 {
 	Weft__Local__StatusAsk ask = status_ask_for(lists);
 
-	return client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS);
+	return client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS)->status;
 }
 
-Weft__Local__Answer *client_try_status(const struct call *call, unsigned lists, int total_ms,
-				       struct doctor_agent *ret)
+Weft__Local__Answer *client_poll_status(const struct call *call, unsigned lists, int total_ms,
+					struct doctor_agent *ret)
 {
 	struct talk talk = { .socket = call->socket, .total_ms = total_ms };
 	Weft__Local__StatusAsk ask = status_ask_for(lists);
@@ -229,7 +245,7 @@ Weft__Local__Answer *client_try_status(const struct call *call, unsigned lists, 
 	return NULL;
 }
 
-/* This node first, n2 before n10. */
+/* Sorts this node first, then the others in natural order (n2 before n10). */
 static int peer_order(const void *a, const void *b)
 {
 	const Weft__Local__Peer *const *left = a, *const *right = b;
@@ -246,61 +262,43 @@ static int pod_order(const void *a, const void *b)
 	return strverscmp((*left)->ip, (*right)->ip);
 }
 
-/* The agent sorts them for itself, not for people. */
-static void sort_status(Weft__Local__Status *status)
+Weft__Local__Status *client_ask_sorted(const struct call *call, unsigned lists)
 {
+	Weft__Local__Status *status = client_ask_status(call, lists);
+
 	if (status->n_peers > 1)
 		qsort(status->peers, status->n_peers, sizeof(status->peers[0]), peer_order);
 	if (status->n_pods > 1)
 		qsort(status->pods, status->n_pods, sizeof(status->pods[0]), pod_order);
+	return status;
 }
 
-enum exit_status client_show_status(const struct call *call, unsigned lists,
-				    void (*print_text)(const Weft__Local__Status *status),
-				    void (*print_json)(const Weft__Local__Status *status))
-{
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, lists);
-
-	if (!answer)
-		return EXIT_FAILED;
-	sort_status(answer->status);
-	if (call->json)
-		print_json(answer->status);
-	else
-		print_text(answer->status);
-	return EXIT_OK;
-}
-
-bool client_agrees(const char *question)
+void client_confirm(const char *question)
 {
 	char line[8];
 
-	if (!isatty(STDIN_FILENO)) {
-		fprintf(stderr,
-			"weftctl: no terminal to ask on\n  next: run it again with --yes\n");
-		return false;
-	}
+	if (!isatty(STDIN_FILENO))
+		die(EXIT_FAILED, "no terminal to ask on\n  next: run it again with --yes");
 	fprintf(stderr, "%s [y/N] ", question);
-	return fgets(line, sizeof(line), stdin) &&
-	       (strcmp(line, "y\n") == 0 || strcmp(line, "yes\n") == 0);
+	if (!fgets(line, sizeof(line), stdin) ||
+	    (strcmp(line, "y\n") != 0 && strcmp(line, "yes\n") != 0))
+		cli_exit(EXIT_FAILED);
 }
 
 /* ---- asking all nodes */
 
-Weft__Local__Answer *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
-			       bool here, const char *node)
+Weft__Local__Query *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
+			      bool here, const char *node)
 {
 	Weft__Local__QueryAsk ask = WEFT__LOCAL__QUERY_ASK__INIT;
-	/* A query is slow by nature, so a quick question shows first whether the agent hangs. */
-	_cleanup_(client_answer_freep) Weft__Local__Answer *alive = client_ask_status(call, 0);
 
-	if (!alive)
-		return NULL;
+	/* A query has a long timeout. Ask for the status first, to notice a hung agent quickly. */
+	client_ask_status(call, 0);
 	ask.topic = topic;
 	ask.here = here;
 	if (node)
 		ask.node = (char *)(uintptr_t)node;
-	return client_ask(call, REQUEST(QUERY, .query = &ask), CLIENT_QUERY_MS);
+	return client_ask(call, REQUEST(QUERY, .query = &ask), CLIENT_QUERY_MS)->query;
 }
 
 bool query_is_down(const Weft__Local__QueryNode *node)
@@ -313,22 +311,12 @@ bool query_is_broken(const Weft__Local__QueryNode *node)
 	return node->answered && (*node->fault || node->state != AGENT_IS_READY);
 }
 
-struct query_names query_silent(const Weft__Local__Query *query)
-{
-	struct query_names names = { 0 };
-
-	for (size_t i = 0; i < query->n_nodes; i++)
-		if (!query->nodes[i]->answered && !query_is_down(query->nodes[i]))
-			query_names_add(&names, query->nodes[i]->name);
-	return names;
-}
-
-const char *query_rtt(char text[static QUERY_RTT_SIZE], uint32_t rtt_us)
+const char *query_rtt(char text[static TEXT_RTT_MAX], uint32_t rtt_us)
 {
 	if (rtt_us < 10000)
-		snprintf(text, QUERY_RTT_SIZE, "%u.%02u ms", rtt_us / 1000, rtt_us % 1000 / 10);
+		snprintf(text, TEXT_RTT_MAX, "%u.%02u ms", rtt_us / 1000, rtt_us % 1000 / 10);
 	else
-		snprintf(text, QUERY_RTT_SIZE, "%u ms", rtt_us / 1000);
+		snprintf(text, TEXT_RTT_MAX, "%u ms", rtt_us / 1000);
 	return text;
 }
 
@@ -344,18 +332,18 @@ void query_names_add(struct query_names *names, const char *name)
 	names->n++;
 }
 
-const char *query_names_text(char text[static QUERY_NAMES_SIZE], const struct query_names *names)
+const char *query_names_text(char text[static TEXT_NAMES_MAX], const struct query_names *names)
 {
 	const char *const *first = names->first;
 
 	if (names->n <= 1)
-		snprintf(text, QUERY_NAMES_SIZE, "%s", names->n ? first[0] : "no node");
+		snprintf(text, TEXT_NAMES_MAX, "%s", names->n ? first[0] : "no node");
 	else if (names->n == 2)
-		snprintf(text, QUERY_NAMES_SIZE, "%s and %s", first[0], first[1]);
+		snprintf(text, TEXT_NAMES_MAX, "%s and %s", first[0], first[1]);
 	else if (names->n == 3)
-		snprintf(text, QUERY_NAMES_SIZE, "%s, %s and %s", first[0], first[1], first[2]);
+		snprintf(text, TEXT_NAMES_MAX, "%s, %s and %s", first[0], first[1], first[2]);
 	else
-		snprintf(text, QUERY_NAMES_SIZE, "%s, %s, %s and %zu more", first[0], first[1],
+		snprintf(text, TEXT_NAMES_MAX, "%s, %s, %s and %zu more", first[0], first[1],
 			 first[2], names->n - 3);
 	return text;
 }

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* `weftctl doctor` prints what agent/doctor finds, and writes the bundle for a bug report. */
+/*
+ * `weftctl doctor` prints what agent/doctor finds, and writes the bundle for a bug report. The
+ * bundle is built only from the agent's status and the doctor's report. Neither contains the secret
+ * or a token.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -8,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "cli/cli.h"
 #include "cli/print.h"
@@ -15,26 +20,22 @@
 #include "weft/limits.h"
 #include "weft/version.h"
 
-/* The file for a bug report. It is made of the agent's status and the doctor's report alone, and
- * neither has ever held the secret or a token. */
-
 /* ---- pods' names */
 
-/* As a whole word: a pod may be called "a". */
+/* Matches whole words only, because a pod may have a name as short as "a". */
 static bool has_name(const char *text, const char *name)
 {
-	static const char letters[] = "abcdefghijklmnopqrstuvwxyz0123456789";
-
 	for (const char *at = text; *name && (at = strstr(at, name)); at++) {
 		char after = at[strlen(name)];
 
-		if ((at == text || !strchr(letters, at[-1])) && (!after || !strchr(letters, after)))
+		if ((at == text || !strchr(TEXT_SMALL, at[-1])) &&
+		    (!after || !strchr(TEXT_SMALL, after)))
 			return true;
 	}
 	return false;
 }
 
-/* The agent's sentences may name a pod, too. */
+/* Searches every string, because the agent's messages may also name a pod. */
 static void hide_pods(cJSON *json, const Weft__Local__Status *status)
 {
 	for (size_t i = 0; cJSON_IsString(json) && i < status->n_pods; i++) {
@@ -51,15 +52,12 @@ static void hide_pods(cJSON *json, const Weft__Local__Status *status)
 
 /* ---- the file */
 
-/* The name appears when the content is complete, and replaces nothing: no file and no link. */
-static int write_new_file(const char *path, const char *text)
+/* Creates the file atomically, and never replaces an existing file or symlink. Returns an errno. */
+static int write_new_file(struct arena *arena, const char *path, const char *text)
 {
-	_cleanup_(freep) char *fresh = NULL;
-	int fd, error = 0;
+	char *fresh = arena_printf(arena, "%s.XXXXXX", path);
+	int fd = mkostemp(fresh, O_CLOEXEC), error = 0; /* the file gets mode 0600 */
 
-	if (asprintf(&fresh, "%s.XXXXXX", path) < 0)
-		abort();
-	fd = mkostemp(fresh, O_CLOEXEC); /* with mode 0600 */
 	if (fd < 0)
 		return errno;
 	if (dprintf(fd, "%s\n", text) < 0 || fsync(fd) < 0)
@@ -86,9 +84,9 @@ static void add_host(cJSON *json, const struct doctor_report *report)
 	}
 }
 
-/* Takes `json`, which has the findings, adds the rest, and writes call->bundle. `status` may be
- * NULL. Returns false after printing why. */
-static bool bundle_write(const struct call *call, cJSON *json, const struct doctor_report *report,
+/* Adds the host and the status to the findings in `json`, writes call->bundle, and frees `json`.
+ * `status` may be NULL. */
+static void bundle_write(const struct call *call, cJSON *json, const struct doctor_report *report,
 			 const Weft__Local__Status *status)
 {
 	_cleanup_(freep) char *text = NULL;
@@ -103,24 +101,23 @@ static bool bundle_write(const struct call *call, cJSON *json, const struct doct
 		hide_pods(json, status);
 	if (strcmp(call->bundle, "-") == 0) {
 		json_end(json);
-		return true;
+		return;
 	}
 	text = cJSON_Print(json);
 	cJSON_Delete(json);
-	error = text ? write_new_file(call->bundle, text) : ENOMEM;
+	error = text ? write_new_file(call->arena, call->bundle, text) : ENOMEM;
 	if (error)
-		fprintf(stderr,
-			"weftctl: cannot write %s (%s)\n  next: name a new file in a writable "
-			"directory, or use --bundle - for the standard output\n",
-			call->bundle, strerror(error));
-	return error == 0;
+		die(EXIT_FAILED,
+		    "cannot write %s (%s)\n  next: name a new file in a writable "
+		    "directory, or use --bundle - for the standard output",
+		    call->bundle, strerror(error));
 }
 
 /* ---- the findings */
 
 static const struct {
 	const char *word;
-	enum show_tone tone;
+	enum show_colour colour;
 } levels[] = {
 	[FINDING_FAULT] = { "fault", SHOW_BAD },
 	[FINDING_NOTE] = { "note", SHOW_WARN },
@@ -148,17 +145,14 @@ static const char *verdict_of(struct doctor_report *report)
 						   : "no fault found";
 }
 
-/* A command stays on one line, which the terminal wraps: so it can be pasted. */
-static void print_finding(const struct finding *finding)
+/* A command is not wrapped, so that the user can paste it. */
+static void print_finding(struct arena *arena, const struct finding *finding)
 {
-	char head[32];
-
 	puts("");
-	snprintf(head, sizeof(head), "%s: ", finding->check);
-	show_tone(levels[finding->level].tone);
-	show_wrapped(head, "", "%s%s", finding->level == FINDING_NOTE ? "(a note) " : "",
-		     finding->fact);
-	show_tone(SHOW_PLAIN);
+	show_colour(levels[finding->level].colour);
+	show_wrapped(arena_printf(arena, "%s: ", finding->check), "", "%s%s",
+		     finding->level == FINDING_NOTE ? "(a note) " : "", finding->fact);
+	show_colour(SHOW_PLAIN);
 	if (finding->quote)
 		show_wrapped("           ", "", "%s", finding->quote);
 	if (finding->effect)
@@ -176,19 +170,20 @@ static bool is_unseen_for(const struct finding *finding, const char *why)
 	return finding->level == FINDING_UNSEEN && strcmp(finding->fact, why) == 0;
 }
 
-/* One paragraph for each reason. */
-static void print_unseen(const struct doctor_report *report)
+/* Lists the checks that could not run, grouped by the reason. */
+static void print_unseen(struct doctor_report *report)
 {
 	for (size_t i = 0; i < report->n_findings; i++) {
 		const char *why = report->findings[i].fact;
-		_cleanup_(freep) char *checks = NULL;
+		char *checks = NULL;
 		size_t first = 0;
 
 		while (first <= i && !is_unseen_for(&report->findings[first], why))
 			first++;
 		for (size_t j = i; first == i && j < report->n_findings; j++)
 			if (is_unseen_for(&report->findings[j], why))
-				checks = show_list_add(checks, "%s", report->findings[j].check);
+				checks = show_list_add(&report->arena, checks, "%s",
+						       report->findings[j].check);
 		if (checks)
 			show_wrapped("unseen: ", "", "%s (%s)", checks, why);
 	}
@@ -197,25 +192,22 @@ static void print_unseen(const struct doctor_report *report)
 static void print_report(struct doctor_report *report, bool verbose)
 {
 	const struct finding *end = report->findings + report->n_findings;
-	char head[32];
 
-	show_tone(count_level(report, FINDING_FAULT)    ? SHOW_BAD
-		  : count_level(report, FINDING_UNSEEN) ? SHOW_WARN
-							: SHOW_GOOD);
+	show_colour(count_level(report, FINDING_FAULT)    ? SHOW_BAD
+		    : count_level(report, FINDING_UNSEEN) ? SHOW_WARN
+							  : SHOW_GOOD);
 	show_line("%s", verdict_of(report));
-	show_tone(SHOW_PLAIN);
+	show_colour(SHOW_PLAIN);
 	for (enum finding_level level = FINDING_FAULT; level <= FINDING_NOTE; level++)
 		for (const struct finding *finding = report->findings; finding < end; finding++)
 			if (finding->level == level)
-				print_finding(finding);
+				print_finding(&report->arena, finding);
 	if (verbose || count_level(report, FINDING_UNSEEN))
 		puts("");
-	for (const struct finding *finding = report->findings; verbose && finding < end;
-	     finding++) {
-		snprintf(head, sizeof(head), "well    %-11s", finding->check);
+	for (const struct finding *finding = report->findings; verbose && finding < end; finding++)
 		if (finding->level == FINDING_WELL)
-			show_wrapped(head, "", "%s", finding->fact);
-	}
+			show_wrapped(arena_printf(&report->arena, "well    %-11s", finding->check),
+				     "", "%s", finding->fact);
 	print_unseen(report);
 	if (!count_level(report, FINDING_FAULT))
 		show_line("next: 'weftctl test --pods', or for one connection "
@@ -251,21 +243,19 @@ static enum exit_status run_doctor(const struct call *call)
 {
 	struct doctor_agent agent;
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-		client_try_status(call, WITH_PEERS | WITH_PODS | (call->bundle ? WITH_BLOCKS : 0),
-				  CLIENT_SHOW_MS, &agent);
+		client_poll_status(call, WITH_PEERS | WITH_PODS | (call->bundle ? WITH_BLOCKS : 0),
+				   CLIENT_SHOW_MS, &agent);
 	_cleanup_(doctor_report_done) struct doctor_report report = { 0 };
 	bool to_output = call->bundle && strcmp(call->bundle, "-") == 0;
 
-	doctor_examine(&agent, call->bundle != NULL, &report);
+	doctor_run(&agent, call->bundle != NULL, &report);
 	if (call->json && !to_output)
 		json_end(json_of_report(&report, call->verbose, true));
 	else if (!to_output)
 		print_report(&report, call->verbose);
 	if (call->bundle) {
 		fflush(stdout);
-		if (!bundle_write(call, json_of_report(&report, true, false), &report,
-				  agent.status))
-			return EXIT_FAILED;
+		bundle_write(call, json_of_report(&report, true, false), &report, agent.status);
 		if (!to_output)
 			fprintf(stderr,
 				"%s is written. It has no secret, but names and addresses of "
@@ -280,7 +270,7 @@ static enum exit_status run_doctor(const struct call *call)
 const struct verb verb_doctor = {
 	.name = "doctor",
 	.options = VERB_VERBOSE | VERB_BUNDLE | VERB_POD_NAMES,
-	.summary = "what is wrong with this machine, and the command that repairs it",
+	.summary = "what is wrong with this machine, and how to repair it",
 	.help = "Checks firewall, kernel, network, disk, container runtime and what the agent\n"
 		"knows. Each fault comes with its effect and a command for root. It changes\n"
 		"nothing. Without an agent it takes the settings from /etc/weft/weftd.conf.\n"

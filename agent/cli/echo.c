@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends and matches ICMP echoes, over a ping socket if possible and otherwise over a raw socket. */
 #include "cli/echo.h"
 
 #include <errno.h>
@@ -14,7 +15,7 @@
 
 enum { ROUND_MS = 500 };
 
-/* The same for both families, and then our own part. A ping socket overwrites `id`. */
+/* The echo header of ICMP and ICMPv6, followed by our payload. A ping socket overwrites `id`. */
 struct head {
 	uint8_t type, code;
 	uint16_t checksum, id, sequence;
@@ -53,7 +54,7 @@ static size_t icmp_len(const struct echo *echo)
 	return echo->size - (echo->six ? 40u : 20u);
 }
 
-/* A failure is a lost packet. The kernel sets the checksum of ICMPv6. */
+/* A failed send counts as a lost packet. For ICMPv6 the kernel sets the checksum. */
 static void send_echo(struct run *run, size_t index)
 {
 	const struct echo *echo = &run->echoes[index];
@@ -77,7 +78,7 @@ static void send_echo(struct run *run, size_t index)
 		     sizeof(to));
 }
 
-/* False: nothing is queued. */
+/* Returns false if no packet is queued. */
 static bool receive_answer(struct run *run, bool six)
 {
 	union address from = { 0 };
@@ -103,7 +104,7 @@ static bool receive_answer(struct run *run, bool six)
 	return true;
 }
 
-/* Bounded, because anybody may flood a raw socket. */
+/* Reads a limited number of packets, because any host can flood a raw socket. */
 static void receive_answers(struct run *run, int wait_ms)
 {
 	if (poll(run->sockets, 2, wait_ms) <= 0)

@@ -16,6 +16,7 @@ struct echo {
 	bool answered;
 };
 
-/* Repeats each until its answer comes, for ECHO_SECONDS. Like TCP's packets they have DF, until a
- * router names a smaller MTU. Returns 0, or the negative errno for which there is no socket. */
+/* Repeats each echo until it is answered, for at most ECHO_SECONDS. Like TCP segments, the packets
+ * have DF set until a router reports a smaller MTU. Returns 0, or a negative errno if no socket can
+ * be opened. */
 int echo_all(struct echo *echoes, size_t n);

@@ -1,25 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `weftctl events` merges the events of one or all nodes by time. Nodes report the age of each
+ * event, so their clocks need not agree.
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/vec.h"
 #include "cli/cli.h"
 #include "cli/print.h"
 
-enum { NODE_COLUMNS_MAX = 24, TIME_SIZE = 40 };
+enum { TIME_SIZE = 40 };
 
 struct line {
 	const char *node;
 	const Weft__Local__Event *event;
-	size_t order; /* as received: the newest of a node first */
+	size_t order; /* position as received; each node sends its newest first */
 };
 
 struct lines {
 	size_t n, cap;
 	struct line *items; /* owned; the oldest first */
-	int64_t now_ms;     /* by this machine's clock: nodes send ages, so theirs do not matter */
+	int64_t now_ms;     /* this machine's wall clock */
 	struct query_names cut, absent;
 };
 
@@ -47,12 +52,10 @@ static struct lines merge_events(const Weft__Local__Query *query, uint64_t max_a
 		if (node->more_events_age_ms && node->more_events_age_ms <= max_age_ms)
 			query_names_add(&lines.cut, node->name);
 		for (size_t e = 0; e < node->n_events; e++) {
-			if (node->events[e]->age_ms > max_age_ms)
-				continue;
-			VEC_RESERVE(lines.items, lines.cap, lines.n + 1);
-			lines.items[lines.n] =
-				(struct line){ node->name, node->events[e], lines.n };
-			lines.n++;
+			struct line line = { node->name, node->events[e], lines.n };
+
+			if (line.event->age_ms <= max_age_ms)
+				*VEC_PUSH(lines.items, lines.n, lines.cap) = line;
 		}
 	}
 	if (lines.n)
@@ -74,14 +77,13 @@ static struct tm local_time_of(int64_t time_ms)
 	return local;
 }
 
-/* `day` is that of the line before. */
-static void print_event(const struct lines *lines, const struct line *line, int width,
-			struct tm *day)
+/* `day` is the date of the previous line. A date is printed only when it changes. */
+static void print_event(struct arena *arena, const struct lines *lines, const struct line *line,
+			int width, struct tm *day)
 {
 	struct tm local = local_time_of(time_ms_of(lines, line));
 	const Weft__Local__Event *event = line->event;
-	char clock[TIME_SIZE], head[2 * TIME_SIZE + NODE_COLUMNS_MAX], times[TIME_SIZE] = "";
-	size_t len = strlen(line->node);
+	char clock[TIME_SIZE];
 
 	if (local.tm_yday != day->tm_yday || local.tm_year != day->tm_year) {
 		strftime(clock, sizeof(clock), "%Y-%m-%d", &local);
@@ -89,40 +91,34 @@ static void print_event(const struct lines *lines, const struct line *line, int 
 		*day = local;
 	}
 	strftime(clock, sizeof(clock), "%H:%M:%S", &local);
-	if (width && len > NODE_COLUMNS_MAX)
-		snprintf(head, sizeof(head), "%s %.11s..%.11s %-4.4s ", clock, line->node,
-			 line->node + len - 11, event_level_name(event->level));
-	else
-		snprintf(head, sizeof(head), "%s %-*.*s%-4.4s ", clock, width, width, line->node,
-			 event_level_name(event->level));
-	if (event->count > 1)
-		snprintf(times, sizeof(times), " (%u times)", event->count);
 	if (event->level != SEVERITY_INFO)
-		show_tone(event->level == SEVERITY_ERR ? SHOW_BAD : SHOW_WARN);
-	show_wrapped(head, "", "%s%s", event->text, times);
-	show_tone(SHOW_PLAIN);
+		show_colour(event->level == SEVERITY_ERR ? SHOW_BAD : SHOW_WARN);
+	show_wrapped(arena_printf(arena, "%s %-*s%-4.4s ", clock, width,
+				  width ? show_node(TEXT_BUF(NODE), line->node) : "",
+				  event_level_name(event->level)),
+		     "", "%s%s", event->text,
+		     event->count > 1 ? arena_printf(arena, " (%u times)", event->count) : "");
+	show_colour(SHOW_PLAIN);
 }
 
-static void print_events(const struct lines *lines, bool all)
+static void print_events(struct arena *arena, const struct lines *lines, bool all)
 {
 	struct tm day = local_time_of(lines->now_ms);
-	char names[QUERY_NAMES_SIZE];
 	size_t width = 0;
 
 	for (size_t i = 0; all && i < lines->n; i++)
-		if (strnlen(lines->items[i].node, NODE_COLUMNS_MAX) >= width)
-			width = strnlen(lines->items[i].node, NODE_COLUMNS_MAX) + 1;
+		width = MAX(width, strlen(show_node(TEXT_BUF(NODE), lines->items[i].node)) + 1);
 	for (size_t i = 0; i < lines->n; i++)
-		print_event(lines, &lines->items[i], (int)width, &day);
+		print_event(arena, lines, &lines->items[i], (int)width, &day);
 	if (lines->n == 0)
 		show_line("no events in that time");
 	if (lines->cut.n)
 		show_wrapped("note: ", "",
 			     "%s sent only the newest events: run 'weftctl events' there",
-			     query_names_text(names, &lines->cut));
+			     query_names_text(TEXT_BUF(NAMES), &lines->cut));
 	if (lines->absent.n)
 		show_wrapped("note: ", "", "%s did not answer",
-			     query_names_text(names, &lines->absent));
+			     query_names_text(TEXT_BUF(NAMES), &lines->absent));
 }
 
 static void print_json(const struct lines *lines, const Weft__Local__Query *query,
@@ -154,19 +150,16 @@ static void print_json(const struct lines *lines, const Weft__Local__Query *quer
 
 static enum exit_status run_events(const struct call *call)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
+	const Weft__Local__Query *query =
 		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS, !call->all, NULL);
 	uint64_t max_age_ms = call->given & VERB_SINCE ? call->since_s * UINT64_C(1000)
 						       : UINT64_MAX;
-	struct lines lines;
+	struct lines lines = merge_events(query, max_age_ms);
 
-	if (!answer)
-		return EXIT_FAILED;
-	lines = merge_events(answer->query, max_age_ms);
 	if (call->json)
-		print_json(&lines, answer->query, max_age_ms);
+		print_json(&lines, query, max_age_ms);
 	else
-		print_events(&lines, call->all);
+		print_events(call->arena, &lines, call->all);
 	free(lines.items);
 	return EXIT_OK;
 }

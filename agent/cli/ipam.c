@@ -13,7 +13,7 @@
 
 enum { BAR_CELLS = 64, OWNERS_SHOWN = 10 };
 
-/* A cell of the bar stands for many blocks, and shows the last of these kinds among them. */
+/* One cell of the bar covers many blocks. If they differ, the highest of these values is shown. */
 enum kind { KIND_FREE, KIND_OTHERS, KIND_COOLING, KIND_OWN, KIND_COUNT };
 
 static const char marks[KIND_COUNT] = { '.', '=', '~', '#' };
@@ -22,7 +22,7 @@ struct usage {
 	uint32_t blocks[KIND_COUNT];
 	enum kind cells[BAR_CELLS];
 	uint32_t used, unconfirmed; /* addresses and blocks of this node */
-	uint32_t down;              /* blocks */
+	uint32_t down;              /* blocks of nodes that are down */
 	uint32_t lost;              /* addresses of pods here, in blocks that this node has lost */
 };
 
@@ -88,25 +88,22 @@ static int owner_cmp(const void *a, const void *b)
 	return strcmp(left->name, right->name);
 }
 
-static void print_owners(const Weft__Local__Status *status)
+static void print_owners(struct arena *arena, const Weft__Local__Status *status)
 {
 	Weft__Local__Peer *owners = xcalloc(status->n_peers + 1, sizeof(*owners));
-	struct table table = { 0 };
+	struct table table = { arena };
 	size_t n = 0, rest = 0;
 
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (status->peers[i]->blocks)
 			owners[n++] = *status->peers[i];
 	qsort(owners, n, sizeof(*owners), owner_cmp);
-	table_column(&table, "OWNER", 48, TABLE_LEFT);
-	table_column(&table, "STATE", 0, TABLE_LEFT);
-	table_column(&table, "BLOCKS", 0, TABLE_RIGHT);
-	table_column(&table, "SHARE", 0, TABLE_RIGHT);
 	for (size_t i = 0; i < n && i < OWNERS_SHOWN; i++) {
-		table_cell(&table, "%s", owners[i].name);
-		table_cell(&table, "%s", liveness_name(owners[i].state));
-		table_cell(&table, "%u", owners[i].blocks);
-		table_cell(&table, "%.2f%%", 100.0 * owners[i].blocks / status->blocks_total);
+		table_cell(&table, "OWNER", "%s", owners[i].name)->width_max = 48;
+		table_cell(&table, "STATE", "%s", liveness_name(owners[i].state));
+		table_cell(&table, ">BLOCKS", "%u", owners[i].blocks);
+		table_cell(&table, ">SHARE", "%.2f%%",
+			   100.0 * owners[i].blocks / status->blocks_total);
 	}
 	table_end(&table);
 	for (size_t i = OWNERS_SHOWN; i < n; i++)
@@ -133,7 +130,7 @@ static void print_own(const Weft__Local__Status *status, const struct usage *usa
 			       usage->lost, plural(usage->lost));
 }
 
-static void print_blocks(const Weft__Local__Status *status)
+static void print_blocks(struct arena *arena, const Weft__Local__Status *status)
 {
 	struct usage usage = count_usage(status);
 	const uint32_t *n = usage.blocks;
@@ -159,7 +156,7 @@ static void print_blocks(const Weft__Local__Status *status)
 		show_paragraph("",
 			       "nodes return unused blocks at once; see 'weftctl range --help'");
 	puts("");
-	print_owners(status);
+	print_owners(arena, status);
 }
 
 static void add_owners(cJSON *json, const Weft__Local__Status *status)
@@ -203,8 +200,14 @@ static void print_blocks_json(const Weft__Local__Status *status)
 
 static enum exit_status run_ipam(const struct call *call)
 {
-	return client_show_status(call, WITH_BLOCKS | WITH_PEERS | WITH_PODS, print_blocks,
-				  print_blocks_json);
+	const Weft__Local__Status *status =
+		client_ask_sorted(call, WITH_BLOCKS | WITH_PEERS | WITH_PODS);
+
+	if (call->json)
+		print_blocks_json(status);
+	else
+		print_blocks(call->arena, status);
+	return EXIT_OK;
 }
 
 const struct verb verb_ipam = {
@@ -266,7 +269,7 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 	const Weft__Local__Address *address = status->address;
 	const Weft__Local__Pod *pod = pod_with(status, ip);
 	time_t since = (time_t)address->since_s;
-	char age[SHOW_AGE_SIZE], date[64] = "";
+	char date[64] = "";
 	struct tm parts;
 
 	if (since && gmtime_r(&since, &parts))
@@ -294,7 +297,7 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 	if (pod)
 		show_paragraph("pod here", "%s on %s, %s for %s (host veth %s)",
 			       *pod->pod ? pod->pod : pod->container_id, pod->ifname,
-			       pod_status_name(pod->state), show_age(age, pod->since_ms),
+			       pod_status_name(pod->state), show_age(TEXT_BUF(AGE), pod->since_ms),
 			       pod->host_if);
 	if (address->state == ADDRESS_IS_ELSEWHERE && !*address->pod)
 		show_paragraph(
@@ -331,48 +334,37 @@ static int parse_address(const char *text, uint8_t ip6[static 16], Weft__Local__
 }
 
 /* No pod's name has a colon, and hardly any has only digits and dots. */
-static bool is_meant_as_address(const char *word)
+static bool looks_like_address(const char *word)
 {
 	return strchr(word, ':') || word[strspn(word, "0123456789./")] == '\0';
 }
 
-/* The agent finds the ends of a flow by their names, so we ask about a flow from `name` to itself.
- * False: the reason has been printed. */
-static bool find_address(const struct call *call, char *name, char ret[static TEXT_IP_MAX])
+/* Resolves the name of a pod or node. The agent does this for both ends of a flow, so we ask it to
+ * explain a flow from `name` to itself. */
+static const char *find_address(const struct call *call, char *name)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
 	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
 
 	flow.from = flow.to = name;
 	flow.protocol = IPPROTO_ICMP;
-	answer = client_ask(call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS);
-	if (!answer)
-		return false;
-	snprintf(ret, TEXT_IP_MAX, "%s", answer->explanation->from->address);
-	return true;
+	return client_ask(call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS)
+		->explanation->from->address;
 }
 
 static enum exit_status run_who(const struct call *call)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	Weft__Local__Answer *answer;
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
-	const char *ip = call->arg;
-	char found[TEXT_IP_MAX];
+	const char *ip = looks_like_address(call->arg) ? call->arg
+						       : find_address(call, call->args[0]);
 	struct err err = { 0 };
 	uint8_t ip6[16] = { 0 };
 
-	if (!is_meant_as_address(ip)) {
-		if (!find_address(call, call->args[0], found))
-			return EXIT_FAILED;
-		ip = found;
-	}
-	if (parse_address(ip, ip6, &ask, &err) < 0) {
-		fprintf(stderr, "weftctl: %s\n", err.text);
-		return EXIT_USAGE;
-	}
+	if (parse_address(ip, ip6, &ask, &err) < 0)
+		die(EXIT_USAGE, "%s", err.text);
 	ask.pods = true;
 	answer = client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS);
-	if (!answer || !answer->status->address)
+	if (!answer->status->address)
 		return EXIT_FAILED;
 	if (call->json)
 		print_address_json(answer->status, ip);
@@ -406,32 +398,26 @@ static bool is_larger(const char *range, const char *old)
 	       len < old_len;
 }
 
-static bool may_grow(const struct call *call, const Weft__Local__Status *status)
+static void confirm_range(const struct call *call, const Weft__Local__Status *status)
 {
-	if (!status->is_leader) {
-		fprintf(stderr,
-			"weftctl: only the leader can change the range\n  next: run 'weftctl "
-			"range %s' on %s\n",
-			call->arg, *status->leader ? status->leader : "the leader");
-		return false;
-	}
+	if (!status->is_leader)
+		die(EXIT_FAILED,
+		    "only the leader can change the range\n  next: run 'weftctl "
+		    "range %s' on %s",
+		    call->arg, *status->leader ? status->leader : "the leader");
 	if (call->yes || !is_larger(call->arg, status->range))
-		return true; /* the agent explains what is wrong with it */
+		return; /* the agent rejects a range that is not larger, and says why */
 	fprintf(stderr,
 		"The range grows from %s to %s. It can never shrink.\n"
 		"No Service, and no host that nodes or pods talk to, may be in it.\n",
 		status->range, call->arg);
-	return client_agrees("Enlarge the range?");
+	client_confirm("Enlarge the range?");
 }
 
 static enum exit_status run_range(const struct call *call)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *before = client_ask_status(call, 0);
-
-	if (!before || !may_grow(call, before->status))
-		return EXIT_FAILED;
-	if (!client_change(call, REQUEST(RANGE, .range = (char *)(uintptr_t)call->arg)))
-		return EXIT_FAILED;
+	confirm_range(call, client_ask_status(call, 0));
+	client_ask(call, REQUEST(RANGE, .range = (char *)(uintptr_t)call->arg), CLIENT_CHANGE_MS);
 	if (call->json)
 		json_end(json_with("range", call->arg));
 	else

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Prints `-o json`. Messages of local.proto are converted through their protobuf descriptors, so a
+ * new field appears without any code here.
+ */
 #include "cli/print.h"
 
 #include <inttypes.h>
@@ -6,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "base/xalloc.h"
 #include "proto/local.pb-c.h"
 #include "weft/codes.h"
@@ -43,13 +48,10 @@ static void json_hex(cJSON *object, const char *key, const uint8_t *data, size_t
 {
 	_cleanup_(freep) char *digits = xcalloc(len + 1, 2);
 
-	for (size_t i = 0; i < len; i++)
-		snprintf(digits + 2 * i, 3, "%02x", data[i]);
-	cJSON_AddStringToObject(object, key, digits);
+	json_text(object, key, text_hex(digits, data, len));
 }
 
-/* cJSON escapes what JSON must not hold. U+007F to U+009F it may hold, and terminals obey some of
- * them. */
+/* JSON allows U+007F to U+009F unescaped, but terminals execute some of them. So we escape them. */
 static void print_escaped(const char *text)
 {
 	for (const unsigned char *at = (const unsigned char *)text; *at; at++) {
@@ -89,7 +91,7 @@ static const struct field_rule {
 	size_t offset;
 	const char *(*code_name)(uint32_t code);
 	const char *key;
-	bool omitted; /* from its message; a verb may still print it */
+	bool omitted; /* json_of() skips it; json_field() can still add it */
 } rules[] = {
 	{ FIELD(Address, state), .code_name = address_state_name },
 	{ FIELD(Address, evidence), .code_name = evidence_name },
@@ -259,9 +261,10 @@ cJSON *json_of_all_fields(const ProtobufCMessage *message)
 	return add_fields(cJSON_CreateObject(), message, true);
 }
 
-void json_field(cJSON *json, const ProtobufCMessage *message, const void *member)
+cJSON *json_field(cJSON *json, const ProtobufCMessage *message, const void *member)
 {
 	for (unsigned i = 0; i < message->descriptor->n_fields; i++)
 		if ((const char *)message + message->descriptor->fields[i].offset == member)
 			add_field(json, message, &message->descriptor->fields[i], false);
+	return json;
 }

@@ -1,29 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The verbs that show and change the ledger's leader: leader, leader move and leader take. */
 #include <stdio.h>
 
 #include "cli/cli.h"
 #include "cli/print.h"
 
-/* Protobuf lets this part be absent. */
-static const Weft__Local__Keeping *keeping_of(const Weft__Local__Status *status)
+static void print_text(const Weft__Local__Status *status, const Weft__Local__Keeping *keeping)
 {
-	static const Weft__Local__Keeping none = WEFT__LOCAL__KEEPING__INIT;
-
-	return status->keeping ? status->keeping : &none;
-}
-
-static void print_text(const Weft__Local__Status *status)
-{
-	const Weft__Local__Keeping *keeping = keeping_of(status);
-	char age[SHOW_AGE_SIZE];
-
 	if (status->ledger_version == 0) {
 		show_paragraph("leader", "not known: the ledger has not arrived here");
 	} else {
 		show_paragraph("leader", "%s (%s)", status->leader, status->leader_path);
 		show_paragraph("state", "%s%s%s", leader_state_name(keeping->state),
 			       keeping->missing_ms ? " for " : "",
-			       keeping->missing_ms ? show_age(age, keeping->missing_ms) : "");
+			       keeping->missing_ms ? show_age(TEXT_BUF(AGE), keeping->missing_ms)
+						   : "");
 		show_paragraph("ledger", "term %ju, version %ju, store: %s",
 			       (uintmax_t)keeping->term, (uintmax_t)status->ledger_version,
 			       ledger_store_name(keeping->store));
@@ -32,25 +23,23 @@ static void print_text(const Weft__Local__Status *status)
 		show_paragraph("warning", "%s", keeping->advice);
 }
 
-static void print_json(const Weft__Local__Status *status)
-{
-	const Weft__Local__Keeping *keeping = keeping_of(status);
-	cJSON *json = json_of(&keeping->base);
-
-	json_text(json, "leader", status->leader);
-	cJSON_AddBoolToObject(json, "is_leader", status->is_leader);
-	json_u64(json, "ledger_version", status->ledger_version);
-	json_end(json);
-}
-
 static enum exit_status run_leader(const struct call *call)
 {
-	return client_show_status(call, 0, print_text, print_json);
-}
+	static const Weft__Local__Keeping absent = WEFT__LOCAL__KEEPING__INIT;
+	const Weft__Local__Status *status = client_ask_status(call, 0);
+	const Weft__Local__Keeping *keeping = status->keeping ? status->keeping : &absent;
 
-static bool ask_change(const struct call *call, Weft__Local__LeaderChange *change)
-{
-	return client_change(call, REQUEST(LEADER, .leader = change));
+	if (call->json) {
+		cJSON *json = json_of(&keeping->base);
+
+		json_text(json, "leader", status->leader);
+		cJSON_AddBoolToObject(json, "is_leader", status->is_leader);
+		json_u64(json, "ledger_version", status->ledger_version);
+		json_end(json);
+	} else {
+		print_text(status, keeping);
+	}
+	return EXIT_OK;
 }
 
 static enum exit_status run_move(const struct call *call)
@@ -58,21 +47,19 @@ static enum exit_status run_move(const struct call *call)
 	Weft__Local__LeaderChange change = WEFT__LOCAL__LEADER_CHANGE__INIT;
 
 	change.successor = (char *)(uintptr_t)call->arg;
-	return ask_change(call, &change) ? run_leader(call) : EXIT_FAILED;
+	client_ask(call, REQUEST(LEADER, .leader = &change), CLIENT_CHANGE_MS);
+	return run_leader(call);
 }
 
-static bool operator_agrees(const struct call *call)
+static void confirm_takeover(const struct call *call)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, 0);
-
-	if (!answer)
-		return false;
-	if (answer->status->is_leader) {
+	if (client_ask_status(call, 0)->is_leader) {
 		fputs("This node is the leader already. Go on only if 'weftctl status' says so.\n"
 		      "In 10 s it begins a new term, and gives up versions that no node shows.\n"
 		      "If it is a copy of a machine that runs, addresses can be given twice.\n",
 		      stderr);
-		return client_agrees("Begin a new term?");
+		client_confirm("Begin a new term?");
+		return;
 	}
 	fprintf(stderr,
 		"In 10 s this node becomes the leader, with the newest ledger that it can get.\n"
@@ -81,7 +68,7 @@ static bool operator_agrees(const struct call *call)
 		"When both sides meet, the smaller one loses its new blocks, and their pods\n"
 		"may lose their network.\n",
 		call->without.n ? ", and each node of --without," : "");
-	return client_agrees("Take the ledger?");
+	client_confirm("Take the ledger?");
 }
 
 static enum exit_status run_take(const struct call *call)
@@ -91,10 +78,13 @@ static enum exit_status run_take(const struct call *call)
 	change.take = change.dry_run = true;
 	change.n_without = call->without.n;
 	change.without = (char **)(uintptr_t)call->without.items;
-	if (!call->yes && !(ask_change(call, &change) && operator_agrees(call)))
-		return EXIT_FAILED;
+	if (!call->yes) {
+		client_ask(call, REQUEST(LEADER, .leader = &change), CLIENT_CHANGE_MS);
+		confirm_takeover(call);
+	}
 	change.dry_run = false;
-	return ask_change(call, &change) ? run_leader(call) : EXIT_FAILED;
+	client_ask(call, REQUEST(LEADER, .leader = &change), CLIENT_CHANGE_MS);
+	return run_leader(call);
 }
 
 const struct verb verb_leader = {

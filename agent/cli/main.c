@@ -3,10 +3,12 @@
 #include <cJSON.h>
 #include <dirent.h>
 #include <getopt.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/text.h"
 #include "base/xalloc.h"
@@ -15,6 +17,64 @@
 #include "cni-shim/talk.h"
 #include "weft/paths.h"
 #include "weft/version.h"
+
+/* --help lists the verbs in this order. */
+/* clang-format off */
+static const struct verb *const verbs[] = {
+	&verb_status,
+	&verb_events,
+	&verb_test,
+	&verb_ping,
+	&verb_peers,
+	&verb_ipam,
+	&verb_who,
+	&verb_trace,
+	&verb_doctor,
+	&verb_pods,
+	&verb_attach,
+	&verb_detach,
+	&verb_policy,
+	&verb_policy_list,
+	&verb_policy_load,
+	&verb_policy_explain,
+	&verb_leave,
+	&verb_forget,
+	&verb_leader,
+	&verb_leader_move,
+	&verb_leader_take,
+	&verb_range,
+	&verb_secret,
+	&verb_rotate_key,
+	&verb_reload,
+	&verb_cluster_adopt,
+	&verb_migrate,
+	&verb_migrate_switch,
+	&verb_migrate_back,
+	&verb_migrate_clean,
+	&verb_weave,
+};
+/* clang-format on */
+
+enum { N_VERBS = sizeof(verbs) / sizeof(verbs[0]), COLUMNS = 80 };
+
+/* The callers free nothing, so this uses _exit(), which skips a sanitizer's search for leaks. */
+void cli_exit(enum exit_status status)
+{
+	fflush(stdout);
+	_exit((int)status);
+}
+
+void die(enum exit_status status, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	fputs("weftctl: ", stderr);
+	vfprintf(stderr, format, args);
+	fputc('\n', stderr);
+	va_end(args);
+	cli_exit(status);
+}
 
 /* ---- options */
 
@@ -33,14 +93,12 @@ enum option_kind {
 struct cli_option {
 	const char *name;
 	char letter;       /* 0: it has no short form */
-	const char *value; /* its word in --help; NULL: it takes none */
+	const char *value; /* the value's name in --help; NULL for a flag */
 	unsigned bit;      /* enum verb_option; 0: every verb has it */
 	enum option_kind kind;
 	size_t field; /* offset in struct call */
 	const char *help;
 };
-
-enum { OPTION_USAGE_SIZE = 40 };
 
 #define STORED(kind, field) OPTION_##kind, offsetof(struct call, field)
 
@@ -91,17 +149,14 @@ enum {
 	SECONDS_MAX = 365 * 86400,
 };
 
-/* "--wait SECONDS", "-o json". Returns text. */
-static const char *options_usage(char text[static OPTION_USAGE_SIZE],
-				 const struct cli_option *option)
+/* Formats an option for --help, as "--wait SECONDS" or "-o json". */
+static const char *options_usage(struct arena *arena, const struct cli_option *option)
 {
 	const char *blank = option->value ? " " : "", *value = option->value ? option->value : "";
 
 	if (option->letter && (option->bit || option->value))
-		snprintf(text, OPTION_USAGE_SIZE, "-%c%s%s", option->letter, blank, value);
-	else
-		snprintf(text, OPTION_USAGE_SIZE, "--%s%s%s", option->name, blank, value);
-	return text;
+		return arena_printf(arena, "-%c%s%s", option->letter, blank, value);
+	return arena_printf(arena, "--%s%s%s", option->name, blank, value);
 }
 
 static const char *option_name(const void *table, size_t i)
@@ -111,65 +166,27 @@ static const char *option_name(const void *table, size_t i)
 	return all[i].name;
 }
 
-static void say_unknown(const char *name)
-{
-	size_t len = strcspn(name, "=");
-	size_t nearest = guess_name(name, len, options, N_OPTIONS, option_name);
-
-	if (nearest < N_OPTIONS)
-		fprintf(stderr, "weftctl: there is no --%.*s; did you mean --%s?\n", (int)len, name,
-			options[nearest].name);
-	else
-		fprintf(stderr, "weftctl: there is no --%.*s; run 'weftctl help' for a list\n",
-			(int)len, name);
-}
-
-/* For the option `word`, which getopt_long rejected. `known` is its letter or code; 0: none. */
-static enum exit_status refuse_option(const char *word, int known, bool lacks_value)
+/* Explains why getopt_long() rejected `word`. `known` is the value of optopt. */
+static _Noreturn void refuse_option(struct arena *arena, const char *word, int known,
+				    bool lacks_value)
 {
 	bool is_long = strncmp(word, "--", 2) == 0;
+	const char *name = is_long ? arena_printf(arena, "%.*s", (int)strcspn(word, "="), word)
+				   : arena_printf(arena, "-%c", known);
+	size_t nearest =
+		is_long ? guess_name(name + 2, strlen(name + 2), options, N_OPTIONS, option_name)
+			: N_OPTIONS;
 
-	if (lacks_value && is_long)
-		fprintf(stderr, "weftctl: %s: expected a value after it\n", word);
-	else if (lacks_value)
-		fprintf(stderr, "weftctl: -%c: expected a value after it\n", known);
-	else if (is_long && known != 0)
-		fprintf(stderr, "weftctl: --%.*s takes no value\n", (int)strcspn(word + 2, "="),
-			word + 2);
-	else if (is_long)
-		say_unknown(word + 2);
-	else
-		fprintf(stderr, "weftctl: there is no -%c; run 'weftctl help' for a list\n", known);
-	return EXIT_USAGE;
+	if (lacks_value)
+		die(EXIT_USAGE, "%s: expected a value after it", name);
+	if (is_long && known != 0)
+		die(EXIT_USAGE, "%s takes no value", name);
+	if (nearest < N_OPTIONS)
+		die(EXIT_USAGE, "there is no %s; did you mean --%s?", name, options[nearest].name);
+	die(EXIT_USAGE, "there is no %s; run 'weftctl help' for a list", name);
 }
 
-static enum exit_status read_form(const char *text, bool *ret_json)
-{
-	*ret_json = strcmp(text, "json") == 0;
-	if (*ret_json || strcmp(text, "text") == 0)
-		return EXIT_OK;
-	fprintf(stderr, "weftctl: -o %s: expected json or text\n", text);
-	return EXIT_USAGE;
-}
-
-static enum exit_status read_text(const char *name, const char *text, const char **ret)
-{
-	*ret = text;
-	if (*text)
-		return EXIT_OK;
-	fprintf(stderr, "weftctl: --%s: expected a value that is not empty\n", name);
-	return EXIT_USAGE;
-}
-
-static enum exit_status read_texts(const char *name, const char *text, struct values *values)
-{
-	if (values->n < sizeof(values->items) / sizeof(values->items[0]))
-		return read_text(name, text, &values->items[values->n++]);
-	fprintf(stderr, "weftctl: --%s: at most %zu times\n", name, values->n);
-	return EXIT_USAGE;
-}
-
-static enum exit_status read_seconds(const char *name, const char *text, unsigned *ret)
+static unsigned read_seconds(const char *name, const char *text)
 {
 	static const struct {
 		const char *suffix;
@@ -178,20 +195,16 @@ static enum exit_status read_seconds(const char *name, const char *text, unsigne
 	size_t digits = strspn(text, "0123456789");
 	unsigned long count = strtoul(text, NULL, 10);
 
-	for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-		if (digits == 0 || strcmp(text + digits, units[i].suffix) != 0 ||
-		    count > SECONDS_MAX / units[i].seconds)
-			continue;
-		*ret = (unsigned)count * units[i].seconds;
-		return EXIT_OK;
-	}
-	fprintf(stderr, "weftctl: --%s %.40s: expected a time like 90, 90s, 5m, 2h or 1d\n", name,
-		text);
-	return EXIT_USAGE;
+	for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++)
+		if (digits > 0 && strcmp(text + digits, units[i].suffix) == 0 &&
+		    count <= SECONDS_MAX / units[i].seconds)
+			return (unsigned)count * units[i].seconds;
+	die(EXIT_USAGE, "--%s %.40s: expected a time like 90, 90s, 5m, 2h or 1d", name, text);
 }
 
-/* "03:00", "03:00:15" or RFC 3339; local time unless it names a zone. -1: none of these. */
-static time_t parse_moment(const char *text, time_t now)
+/* Parses "03:00", "03:00:15" or RFC 3339, in local time unless a zone is given. Returns -1 for any
+ * other text. */
+static time_t parse_timestamp(const char *text, time_t now)
 {
 	struct tm tm;
 	const char *rest = localtime_r(&now, &tm) ? text : "";
@@ -222,44 +235,50 @@ static time_t parse_moment(const char *text, time_t now)
 	return mktime(&tm);
 }
 
-/* As an age, rounded up. */
-static enum exit_status read_moment(const char *name, const char *text, unsigned *ret)
+/* Returns the age of the timestamp in seconds, rounded up. */
+static unsigned read_timestamp(const char *name, const char *text)
 {
-	time_t now = time(NULL), at = parse_moment(text, now);
+	time_t now = time(NULL), at = parse_timestamp(text, now);
 
-	if (at >= 0 && at <= now) {
-		*ret = (unsigned)(now - at) + 1;
-		return EXIT_OK;
-	}
-	fprintf(stderr,
-		"weftctl: --%s %.40s: expected a time in the past, like 10m, 03:00 or "
-		"2026-01-31T03:00:00Z\n",
-		name, text);
-	return EXIT_USAGE;
+	if (at >= 0 && at <= now)
+		return (unsigned)(now - at) + 1;
+	die(EXIT_USAGE,
+	    "--%s %.40s: expected a time in the past, like 10m, 03:00 or "
+	    "2026-01-31T03:00:00Z",
+	    name, text);
 }
 
-static enum exit_status read_option(const struct cli_option *option, const char *text,
-				    struct call *call)
+static void read_option(const struct cli_option *option, const char *text, struct call *call)
 {
 	void *field = (char *)call + option->field;
+	struct values *values;
 
 	call->given |= option->bit;
+	if ((option->kind == OPTION_TEXT || option->kind == OPTION_TEXTS) && !*text)
+		die(EXIT_USAGE, "--%s: expected a value that is not empty", option->name);
 	switch (option->kind) {
 	case OPTION_FLAG:
 		*(bool *)field = true;
-		return EXIT_OK;
+		break;
 	case OPTION_TEXT:
-		return read_text(option->name, text, field);
+		*(const char **)field = text;
+		break;
 	case OPTION_TEXTS:
-		return read_texts(option->name, text, field);
+		values = field;
+		if (values->n == sizeof(values->items) / sizeof(values->items[0]))
+			die(EXIT_USAGE, "--%s: at most %zu times", option->name, values->n);
+		values->items[values->n++] = text;
+		break;
 	case OPTION_SECONDS:
-		if (option->bit == VERB_SINCE && strchr(text, ':'))
-			return read_moment(option->name, text, field);
-		return read_seconds(option->name, text, field);
+		*(unsigned *)field = option->bit == VERB_SINCE && strchr(text, ':')
+					     ? read_timestamp(option->name, text)
+					     : read_seconds(option->name, text);
+		break;
 	case OPTION_FORM:
-		return read_form(text, field);
+		if (strcmp(text, "json") != 0 && strcmp(text, "text") != 0)
+			die(EXIT_USAGE, "-o %s: expected json or text", text);
+		*(bool *)field = strcmp(text, "json") == 0;
 	}
-	abort();
 }
 
 static int option_code(size_t i)
@@ -267,13 +286,11 @@ static int option_code(size_t i)
 	return options[i].letter ? options[i].letter : FIRST_CODE + (int)i;
 }
 
-/* Stores the options in `call`, and moves all other words to the end of argv, from *ret_first on.
- * An error has been printed. */
-static enum exit_status options_read(int argc, char **argv, struct call *call, int *ret_first)
+/* Stores the options in `call`. Returns the other arguments, which end with NULL. */
+static char **options_read(int argc, char **argv, struct call *call)
 {
 	struct option longs[N_OPTIONS + 1] = { 0 };
 	char shorts[2 * N_OPTIONS + 2] = ":", *end = shorts + 1;
-	enum exit_status status = EXIT_OK;
 	int code;
 
 	for (size_t i = 0; i < N_OPTIONS; i++) {
@@ -285,17 +302,17 @@ static enum exit_status options_read(int argc, char **argv, struct call *call, i
 		if (options[i].letter && options[i].value)
 			*end++ = ':';
 	}
-	opterr = 0; /* getopt's own messages say less, and begin with our path */
-	while (status == EXIT_OK && (code = getopt_long(argc, argv, shorts, longs, NULL)) != -1) {
+	opterr = 0; /* we print more helpful messages than getopt does */
+	while ((code = getopt_long(argc, argv, shorts, longs, NULL)) != -1) {
 		size_t i = 0;
 
 		while (i < N_OPTIONS && option_code(i) != code)
 			i++;
-		status = i < N_OPTIONS ? read_option(&options[i], optarg, call)
-				       : refuse_option(argv[optind - 1], optopt, code == ':');
+		if (i == N_OPTIONS)
+			refuse_option(call->arena, argv[optind - 1], optopt, code == ':');
+		read_option(&options[i], optarg, call);
 	}
-	*ret_first = optind;
-	return status;
+	return argv + optind;
 }
 
 /* ---- completion */
@@ -305,21 +322,21 @@ static enum exit_status options_read(int argc, char **argv, struct call *call, i
  * answer is a word that could stand there, perhaps with a tab and a description. The line ":files"
  * leaves the rest to the shell. No error is ever printed. */
 
-enum { ASK_MS = 2000, WORD_SIZE = 64 };
+enum { ASK_MS = 2000 };
 
-/* What the finished words say. */
+/* The command line that is being completed. */
 struct line {
-	const struct verb *const *verbs;
-	size_t n_verbs;
+	struct arena *arena;
 	const char *typed; /* the beginning of the last word */
 	const char *socket;
-	const struct cli_option *pending; /* the last word is its value */
+	const struct cli_option *pending; /* an option that still needs its value */
 	bool help;
 	size_t n_plain;       /* words that are neither options nor their values */
-	const char *plain[2]; /* the first of them */
+	const char *plain[2]; /* the first two such words */
 };
 
-/* Peers and pods choose their names, and bash inserts a word without quotes. */
+/* bash inserts a completion without quotes, and peers and pods choose their own names. So only
+ * words without special characters are offered. */
 static void offer(const struct line *line, const char *word, const char *description)
 {
 	if (*word && word[strspn(word, TEXT_ALNUM "._/-")] == '\0' &&
@@ -328,7 +345,7 @@ static void offer(const struct line *line, const char *word, const char *descrip
 		printf("%s%s%s\n", word, description ? "\t" : "", description ? description : "");
 }
 
-/* NULL: the word is no option that takes the next word. */
+/* Returns the option that `word` names if it takes a value, and otherwise NULL. */
 static const struct cli_option *option_with_value(const char *word)
 {
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
@@ -355,7 +372,7 @@ static void read_word(struct line *line, const char *word)
 	}
 }
 
-/* NULL: the name does not begin with this word. Else the rest: its second word, or "". */
+/* If a verb's name begins with the word `first`, returns its second word or "". Otherwise NULL. */
 static const char *name_after(const char *name, const char *first)
 {
 	size_t len = strcspn(name, " ");
@@ -365,18 +382,18 @@ static const char *name_after(const char *name, const char *first)
 	return name + len + (name[len] == ' ');
 }
 
-/* NULL: there is none yet. A verb of two words beats one of the first word alone. */
-static const struct verb *find_verb(const struct line *line)
+/* Prefers a verb of two words ("policy load") to one of a single word. Both words may be NULL. */
+static const struct verb *find_verb(const char *first, const char *next)
 {
 	const struct verb *found = NULL;
 
-	for (size_t i = 0; i < line->n_verbs && line->n_plain > 0; i++) {
-		const char *second = name_after(line->verbs[i]->name, line->plain[0]);
+	for (size_t i = 0; i < N_VERBS && first; i++) {
+		const char *second = name_after(verbs[i]->name, first);
 
-		if (second && !*second)
-			found = line->verbs[i];
-		else if (second && line->n_plain > 1 && strcmp(second, line->plain[1]) == 0)
-			return line->verbs[i];
+		if (strcmp(verbs[i]->name, first) == 0)
+			found = verbs[i];
+		else if (second && next && strcmp(second, next) == 0)
+			return verbs[i];
 	}
 	return found;
 }
@@ -384,17 +401,18 @@ static const struct verb *find_verb(const struct line *line)
 /* Verbs with the same first word are neighbours in the table. */
 static void offer_verbs(const struct line *line)
 {
-	char first[WORD_SIZE] = "";
+	const char *first = "";
 
-	for (size_t i = 0; i < line->n_verbs; i++) {
-		const struct verb *verb = line->verbs[i];
+	for (size_t i = 0; i < N_VERBS; i++) {
+		const struct verb *verb = verbs[i];
 		const char *second = line->n_plain ? name_after(verb->name, line->plain[0]) : NULL;
 
 		if (second)
 			offer(line, second, verb->summary);
 		if (line->n_plain || name_after(verb->name, first))
 			continue;
-		snprintf(first, sizeof(first), "%.*s", (int)strcspn(verb->name, " "), verb->name);
+		first = arena_printf(line->arena, "%.*s", (int)strcspn(verb->name, " "),
+				     verb->name);
 		offer(line, first, verb->summary);
 	}
 	if (!line->n_plain && !line->help)
@@ -403,13 +421,9 @@ static void offer_verbs(const struct line *line)
 
 static void offer_options(const struct line *line, const struct verb *verb)
 {
-	char word[WORD_SIZE];
-
-	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++) {
-		snprintf(word, sizeof(word), "--%s", option->name);
+	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
 		if (!option->bit || (verb && verb->options & option->bit))
-			offer(line, word, option->help);
-	}
+			offer(line, arena_printf(line->arena, "--%s", option->name), option->help);
 }
 
 /* The agent lists the nodes of the cluster, and the pods of its own node. */
@@ -418,7 +432,7 @@ static void offer_names(const struct line *line, bool nodes, bool pods)
 	unsigned lists = (nodes ? WITH_PEERS : 0) | (pods ? WITH_PODS : 0);
 	struct doctor_agent agent;
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-		client_try_status(&(struct call){ .socket = line->socket }, lists, ASK_MS, &agent);
+		client_poll_status(&(struct call){ .socket = line->socket }, lists, ASK_MS, &agent);
 
 	for (size_t i = 0; answer && nodes && i < answer->status->n_peers; i++)
 		if (answer->status->peers[i]->state != LIVENESS_LEFT)
@@ -461,28 +475,25 @@ static void offer_values(const struct line *line, const char *usage)
 
 static void offer_argument(const struct line *line, const struct verb *verb)
 {
-	size_t place = line->n_plain - (strchr(verb->name, ' ') ? 2 : 1);
+	size_t place = line->n_plain - (strcmp(verb->name, line->plain[0]) == 0 ? 1 : 2);
 	const char *at = verb->arg;
-	char usage[WORD_SIZE];
 
 	for (; at && place > 0; place--)
 		at = strchr(at + 1, ' ');
 	if (!at)
 		return;
 	at += *at == ' ';
-	snprintf(usage, sizeof(usage), "%.*s", (int)strcspn(at, " "), at);
-	offer_values(line, usage);
+	offer_values(line, arena_printf(line->arena, "%.*s", (int)strcspn(at, " "), at));
 }
 
-static void complete_print(const struct verb *const *verbs, size_t n_verbs, char *const *words,
-			   size_t n_words)
+static void complete_print(struct arena *arena, char *const *words, size_t n_words)
 {
-	struct line line = { verbs, n_verbs, n_words ? words[n_words - 1] : "", talk_socket() };
+	struct line line = { arena, n_words ? words[n_words - 1] : "", talk_socket() };
 	const struct verb *verb;
 
 	for (size_t i = 0; i + 1 < n_words; i++)
 		read_word(&line, words[i]);
-	verb = find_verb(&line);
+	verb = find_verb(line.plain[0], line.plain[1]);
 	if (line.pending) {
 		offer_values(&line, line.pending->value);
 	} else if (line.typed[0] == '-') {
@@ -497,51 +508,6 @@ static void complete_print(const struct verb *const *verbs, size_t n_verbs, char
 
 /* ---- verbs */
 
-/* In the order of --help. */
-/* clang-format off */
-static const struct verb *const verbs[] = {
-	&verb_status,
-	&verb_events,
-	&verb_test,
-	&verb_ping,
-	&verb_peers,
-	&verb_ipam,
-	&verb_who,
-	&verb_trace,
-	&verb_doctor,
-	&verb_pods,
-	&verb_attach,
-	&verb_detach,
-	&verb_policy,
-	&verb_policy_list,
-	&verb_policy_load,
-	&verb_policy_explain,
-	&verb_leave,
-	&verb_forget,
-	&verb_leader,
-	&verb_leader_move,
-	&verb_leader_take,
-	&verb_range,
-	&verb_secret,
-	&verb_rotate_key,
-	&verb_reload,
-	&verb_cluster_adopt,
-	&verb_migrate,
-	&verb_migrate_switch,
-	&verb_migrate_back,
-	&verb_migrate_clean,
-	&verb_weave,
-};
-/* clang-format on */
-
-enum { N_VERBS = sizeof(verbs) / sizeof(verbs[0]), COLUMNS = 80 };
-
-struct command_line {
-	struct call call;
-	int n_words; /* what is left: the verb and its arguments */
-	char **words;
-};
-
 static void list_verb(FILE *to, const char *name, const char *arg, const char *summary)
 {
 	int len = fprintf(to, "  %-13s %-8s", name, arg ? arg : "");
@@ -549,10 +515,8 @@ static void list_verb(FILE *to, const char *name, const char *arg, const char *s
 	fprintf(to, "%s %s\n", len > 24 ? "\n                        " : "", summary);
 }
 
-static void print_usage(FILE *to)
+static void print_usage(struct arena *arena, FILE *to)
 {
-	char usage[OPTION_USAGE_SIZE];
-
 	fprintf(to, "weftctl shows and controls weftd, the agent of this node.\n\n"
 		    "usage: weftctl VERB [-o json] [--socket PATH]\n\n");
 	for (size_t i = 0; i < N_VERBS; i++)
@@ -562,12 +526,12 @@ static void print_usage(FILE *to)
 	fputc('\n', to);
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
 		if (!option->bit)
-			fprintf(to, "  %-14s %s\n", options_usage(usage, option), option->help);
+			fprintf(to, "  %-14s %s\n", options_usage(arena, option), option->help);
 	fprintf(to, "\nexit status: 0 success, 1 failure, 2 wrong command line, 3 something is\n"
 		    "broken, or the packet is refused (policy explain) or dropped (trace)\n");
 }
 
-/* Returns the column behind it. */
+/* Returns the new output column. */
 static int print_option(int column, const char *usage)
 {
 	if (column + (int)strlen(usage) + 3 > COLUMNS)
@@ -575,35 +539,33 @@ static int print_option(int column, const char *usage)
 	return column + printf(" [%s]", usage);
 }
 
-/* Those of which the verb's own text does not speak. */
-static void explain_options(const struct verb *verb)
+/* Describes the options that the verb's help text does not mention. */
+static void explain_options(struct arena *arena, const struct verb *verb)
 {
-	char usage[OPTION_USAGE_SIZE], head[OPTION_USAGE_SIZE + 4];
 	bool first = true;
 
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++) {
-		snprintf(head, sizeof(head), "--%s", option->name);
-		if (!(verb->options & option->bit) || strstr(verb->help, head))
+		if (!(verb->options & option->bit) ||
+		    strstr(verb->help, arena_printf(arena, "--%s", option->name)))
 			continue;
 		if (first)
 			putchar('\n');
 		first = false;
-		snprintf(head, sizeof(head), "  %s  ", options_usage(usage, option));
-		show_wrapped(head, "", "%s", option->help);
+		show_wrapped(arena_printf(arena, "  %s  ", options_usage(arena, option)), "", "%s",
+			     option->help);
 	}
 }
 
-static void print_help(const struct verb *verb)
+static void print_help(struct arena *arena, const struct verb *verb)
 {
 	int column = printf("usage: weftctl %s%s%s", verb->name, verb->arg ? " " : "",
 			    verb->arg ? verb->arg : "");
-	char usage[OPTION_USAGE_SIZE];
 
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
 		if (option->bit ? (verb->options & option->bit) != 0 : option->value != NULL)
-			column = print_option(column, options_usage(usage, option));
+			column = print_option(column, options_usage(arena, option));
 	printf("\n\n%s", verb->help);
-	explain_options(verb);
+	explain_options(arena, verb);
 }
 
 static const char *verb_name(const void *table, size_t i)
@@ -613,133 +575,89 @@ static const char *verb_name(const void *table, size_t i)
 	return all[i]->name;
 }
 
-/* NULL: there is none, and that has been printed. */
-static const struct verb *verb_find(const char *word)
+static _Noreturn void refuse_verb(const char *word)
 {
-	size_t nearest;
+	size_t nearest = guess_name(word, strlen(word), verbs, N_VERBS, verb_name);
 
-	for (size_t i = 0; i < N_VERBS; i++)
-		if (strcmp(verbs[i]->name, word) == 0)
-			return verbs[i];
-	nearest = guess_name(word, strlen(word), verbs, N_VERBS, verb_name);
 	if (nearest < N_VERBS)
-		fprintf(stderr, "weftctl: there is no '%.80s'; did you mean 'weftctl %s'?\n", word,
-			verbs[nearest]->name);
-	else
-		fprintf(stderr, "weftctl: there is no '%.80s'; run 'weftctl help' for a list\n",
-			word);
-	return NULL;
+		die(EXIT_USAGE, "there is no '%.80s'; did you mean 'weftctl %s'?", word,
+		    verbs[nearest]->name);
+	die(EXIT_USAGE, "there is no '%.80s'; run 'weftctl help' for a list", word);
 }
 
-static enum exit_status read_command_line(int argc, char **argv, struct command_line *ret)
+/* Exits unless the options and the number of arguments fit the verb. */
+static void check_call(const struct verb *verb, const struct call *call, ptrdiff_t n_args)
 {
-	int first;
-
-	*ret = (struct command_line){ .call.socket = talk_socket() };
-	if (options_read(argc, argv, &ret->call, &first) != EXIT_OK)
-		return EXIT_USAGE;
-	ret->n_words = argc - first;
-	ret->words = argv + first;
-	if (ret->n_words > 0 && strcmp(ret->words[0], "help") == 0) {
-		ret->call.help = true;
-		ret->n_words--;
-		ret->words++;
-	}
-	return EXIT_OK;
-}
-
-/* Do the words and options fit the verb? */
-static enum exit_status check_call(const struct verb *verb, struct command_line *line)
-{
-	int n_args = line->n_words - 1, n_wanted = verb->arg != NULL, n_optional = 0;
+	int n_wanted = verb->arg != NULL, n_optional = 0;
 
 	for (const char *c = verb->arg; c && *c; c++) {
 		n_wanted += *c == ' ';
 		n_optional += *c == '[';
 	}
-	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++) {
-		if (!(line->call.given & ~verb->options & option->bit))
-			continue;
-		fprintf(stderr, "weftctl: '%s' has no --%s\n", verb->name, option->name);
-		return EXIT_USAGE;
-	}
-	if (n_args < n_wanted - n_optional) {
-		fprintf(stderr, "weftctl: '%s' needs %s; usage: weftctl %s %s\n", verb->name,
-			n_args ? "more" : "an argument", verb->name, verb->arg);
-		return EXIT_USAGE;
-	}
-	if (n_args > n_wanted) {
-		fprintf(stderr, "weftctl: '%s' is one word too many for 'weftctl %s'\n",
-			line->words[n_wanted + 1], verb->name);
-		if (verb == &verb_policy)
-			fprintf(stderr, "  next: weftctl policy load FILE, or "
-					"weftctl policy explain FROM TO PORT\n");
-		return EXIT_USAGE;
-	}
-	line->call.arg = verb->arg ? line->words[1] : NULL;
-	line->call.args = line->words + 1;
-	return EXIT_OK;
+	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
+		if (call->given & ~verb->options & option->bit)
+			die(EXIT_USAGE, "'%s' has no --%s", verb->name, option->name);
+	if (verb->arg && n_args < n_wanted - n_optional)
+		die(EXIT_USAGE, "'%s' needs %s; usage: weftctl %s %s", verb->name,
+		    n_args ? "more" : "an argument", verb->name, verb->arg);
+	if (n_args > n_wanted)
+		die(EXIT_USAGE, "'%s' is one word too many for 'weftctl %s'%s",
+		    call->args[n_wanted], verb->name,
+		    verb == &verb_policy ? "\n  next: weftctl policy load FILE, or "
+					   "weftctl policy explain FROM TO PORT"
+					 : "");
 }
 
-/* A verb of two words counts as one. */
-static const struct verb *read_verb(struct command_line *line)
+static enum exit_status run_command_line(int argc, char **argv, struct call call)
 {
-	char both[32] = "";
-
-	if (weave_advise(line->words))
-		return NULL;
-	if (line->n_words > 1)
-		snprintf(both, sizeof(both), "%.15s %.15s", line->words[0], line->words[1]);
-	for (size_t i = 0; i < N_VERBS; i++) {
-		if (strcmp(verbs[i]->name, both) != 0)
-			continue;
-		line->n_words--;
-		line->words++;
-		return verbs[i];
-	}
-	return verb_find(line->words[0]);
-}
-
-static enum exit_status run_command_line(struct command_line *line)
-{
+	char **words = options_read(argc, argv, &call);
 	const struct verb *verb;
-	enum exit_status status;
 
-	if (line->call.version) {
+	if (call.version) {
 		printf("weftctl %s\n", weft_version_text);
 		return EXIT_OK;
 	}
-	if (line->n_words == 0) {
-		print_usage(line->call.help ? stdout : stderr);
-		return line->call.help ? EXIT_OK : EXIT_USAGE;
+	if (words[0] && strcmp(words[0], "help") == 0) {
+		call.help = true;
+		words++;
 	}
-	verb = read_verb(line);
+	if (!words[0]) {
+		print_usage(call.arena, call.help ? stdout : stderr);
+		return call.help ? EXIT_OK : EXIT_USAGE;
+	}
+	weave_advise(words);
+	verb = find_verb(words[0], words[1]);
 	if (!verb)
-		return EXIT_USAGE;
-	if (line->call.help) {
-		print_help(verb);
+		refuse_verb(words[0]);
+	if (call.help) {
+		print_help(call.arena, verb);
 		return EXIT_OK;
 	}
-	status = check_call(verb, line);
-	return status == EXIT_OK ? verb->run(&line->call) : status;
+	call.args = words + (strcmp(verb->name, words[0]) == 0 ? 1 : 2);
+	call.arg = call.args[0];
+	check_call(verb, &call, argv + argc - call.args);
+	return verb->run(&call);
 }
 
 int main(int argc, char **argv)
 {
-	struct command_line line;
 	enum exit_status status;
+	struct answers answers = { 0 };
+	_cleanup_(arena_done) struct arena arena;
 
+	arena_init(&arena, ARENA_UNLIMITED);
 	cJSON_InitHooks(&(cJSON_Hooks){ .malloc_fn = xmalloc, .free_fn = free });
 	if (argc > 1 && strcmp(argv[1], "--complete") == 0) {
-		complete_print(verbs, N_VERBS, argv + 2, (size_t)argc - 2);
+		complete_print(&arena, argv + 2, (size_t)argc - 2);
 		return EXIT_OK;
 	}
-	/* Before the options are read: they would be Weave's. */
-	if (argc > 1 && weave_advise(argv + 1))
-		return EXIT_USAGE;
-	status = read_command_line(argc, argv, &line);
-	if (status == EXIT_OK)
-		status = run_command_line(&line);
+	/* Check for a command of Weave Net first, because we would reject its options. */
+	if (argc > 1)
+		weave_advise(argv + 1);
+	status = run_command_line(argc, argv, (struct call){ &arena, &answers, talk_socket() });
+	for (size_t i = 0; i < answers.n; i++)
+		client_answer_freep(&answers.items[i]);
+	free(answers.items);
 	if (fflush(stdout) != 0 || ferror(stdout)) {
 		perror("weftctl: cannot write the answer");
 		return EXIT_FAILED;

@@ -8,18 +8,11 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 
-static bool confirm_leave(const struct call *call)
+static void confirm_leave(const Weft__Local__Status *status)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, 0);
-	const Weft__Local__Status *status = answer ? answer->status : NULL;
-
-	if (!status)
-		return false;
-	if (status->pods_up) {
-		fprintf(stderr, "weftctl: a node with pods cannot leave\n"
-				"  next: detach them first ('weftctl pods' lists them)\n");
-		return false;
-	}
+	if (status->pods_up)
+		die(EXIT_FAILED, "a node with pods cannot leave\n"
+				 "  next: detach them first ('weftctl pods' lists them)");
 	fprintf(stderr,
 		"%s owns %u block%s of addresses.\n"
 		"Its name becomes free at once, its blocks after half a minute.\n"
@@ -27,18 +20,17 @@ static bool confirm_leave(const struct call *call)
 		status->name, status->blocks_own, status->blocks_own == 1 ? "" : "s");
 	if (status->is_leader)
 		fprintf(stderr, "It is the leader: another node must take over the ledger.\n");
-	return client_agrees("Leave the cluster?");
+	client_confirm("Leave the cluster?");
 }
 
 static enum exit_status run_leave(const struct call *call)
 {
 	Weft__Local__Leave leave = WEFT__LOCAL__LEAVE__INIT;
 
-	if (!call->yes && !confirm_leave(call))
-		return EXIT_FAILED;
+	if (!call->yes)
+		confirm_leave(client_ask_status(call, 0));
 	leave.confirmed = true;
-	if (!client_change(call, REQUEST(LEAVE, .leave = &leave)))
-		return EXIT_FAILED;
+	client_ask(call, REQUEST(LEAVE, .leave = &leave), CLIENT_CHANGE_MS);
 	if (call->json) {
 		cJSON *object = cJSON_CreateObject();
 
@@ -65,39 +57,33 @@ const struct verb verb_leave = {
 
 /* ---- forget */
 
-/* NULL: this node cannot be forgotten here, and the reason has been printed. */
+/* Returns the peer to forget. Exits with advice if this node cannot forget it. */
 static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
 					  const Weft__Local__Status *status)
 {
-	if (strcmp(name, status->leader) == 0) {
-		bool shared = status->keeping && status->keeping->store == LEDGER_IN_KUBERNETES;
+	bool in_k8s = status->keeping && status->keeping->store == LEDGER_IN_KUBERNETES;
 
-		fprintf(stderr,
-			"weftctl: %s is the leader, which cannot be forgotten\n  next: %s\n", name,
-			shared ? "stop its agent, and wait until 'weftctl leader' names another"
-			       : "run 'weftctl leader move' there; if it is gone for good, run\n"
-				 "        'weftctl leader take' on another node");
-		return NULL;
-	}
-	if (!status->is_leader) {
-		fprintf(stderr,
-			"weftctl: only the leader can forget a node\n  next: run 'weftctl "
-			"forget %s%s' on %s\n",
-			name, stolen ? " --stolen" : "",
-			*status->leader ? status->leader : "the leader");
-		return NULL;
-	}
+	if (strcmp(name, status->leader) == 0)
+		die(EXIT_FAILED, "%s is the leader, which cannot be forgotten\n  next: %s", name,
+		    in_k8s ? "stop its agent, and wait until 'weftctl leader' names another"
+			   : "run 'weftctl leader move' there; if it is gone for good, run\n"
+			     "        'weftctl leader take' on another node");
+	if (!status->is_leader)
+		die(EXIT_FAILED,
+		    "only the leader can forget a node\n  next: run 'weftctl "
+		    "forget %s%s' on %s",
+		    name, stolen ? " --stolen" : "",
+		    *status->leader ? status->leader : "the leader");
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (strcmp(status->peers[i]->name, name) == 0)
 			return status->peers[i];
-	fprintf(stderr, "weftctl: there is no node '%s'\n  next: weftctl peers\n", name);
-	if (text_parse_ip4(name, &(uint32_t){ 0 }, NULL) == 0)
-		fprintf(stderr,
-			"  note: this is not Weave's 'forget'; run 'weftctl weave' for that\n");
-	return NULL;
+	die(EXIT_FAILED, "there is no node '%s'\n  next: weftctl peers%s", name,
+	    text_parse_ip4(name, &(uint32_t){ 0 }, NULL) == 0
+		    ? "\n  note: this is not Weave's 'forget'; run 'weftctl weave' for that"
+		    : "");
 }
 
-static bool confirm_forget(const Weft__Local__Peer *peer, bool stolen)
+static void confirm_forget(const Weft__Local__Peer *peer, bool stolen)
 {
 	fprintf(stderr,
 		"%s (%s) owns %u block%s of addresses.\n"
@@ -107,24 +93,21 @@ static bool confirm_forget(const Weft__Local__Peer *peer, bool stolen)
 		peer->name, liveness_name(peer->state), peer->blocks, peer->blocks == 1 ? "" : "s");
 	if (stolen)
 		fprintf(stderr, "Its present identity is banned for ever.\n");
-	return client_agrees("Forget this node?");
+	client_confirm("Forget this node?");
 }
 
 static enum exit_status run_forget(const struct call *call)
 {
 	Weft__Local__Forget forget = WEFT__LOCAL__FORGET__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *peers = NULL;
-	const Weft__Local__Peer *peer;
+	const Weft__Local__Peer *peer =
+		find_peer(call->arg, call->stolen, client_ask_status(call, WITH_PEERS));
 
-	peers = client_ask_status(call, WITH_PEERS);
-	peer = peers ? find_peer(call->arg, call->stolen, peers->status) : NULL;
-	if (!peer || !(call->yes || confirm_forget(peer, call->stolen)))
-		return EXIT_FAILED;
+	if (!call->yes)
+		confirm_forget(peer, call->stolen);
 	forget.name = peer->name;
 	forget.epoch = peer->epoch;
 	forget.stolen = call->stolen;
-	if (!client_change(call, REQUEST(FORGET, .forget = &forget)))
-		return EXIT_FAILED;
+	client_ask(call, REQUEST(FORGET, .forget = &forget), CLIENT_CHANGE_MS);
 	if (call->json)
 		json_end(json_with("forgotten", peer->name));
 	else
@@ -157,7 +140,7 @@ const struct verb verb_forget = {
 
 enum { POLL_MS = 200 };
 
-static bool confirm_adopt(const Weft__Local__Status *status)
+static void confirm_adopt(const Weft__Local__Status *status)
 {
 	fprintf(stderr,
 		"%s forgets its cluster and joins the other one. It has %zu pod%s.\n"
@@ -167,7 +150,7 @@ static bool confirm_adopt(const Weft__Local__Status *status)
 		status->name, status->n_pods, status->n_pods == 1 ? "" : "s");
 	if (status->is_leader)
 		fprintf(stderr, "This node is the leader: the old cluster's ledger is deleted.\n");
-	return client_agrees("Move this node?");
+	client_confirm("Move this node?");
 }
 
 static void print_lost_pods(const struct call *call, const Weft__Local__Status *status)
@@ -198,36 +181,31 @@ static enum exit_status await_session(struct call call)
 {
 	call.reach_ms = CLIENT_SHOW_MS;
 	for (int waited_ms = 0;; waited_ms += POLL_MS) {
-		_cleanup_(client_answer_freep) Weft__Local__Answer *now = NULL;
+		const Weft__Local__Status *now;
 
 		usleep(POLL_MS * 1000); /* weft-tidy: the restarting agent sends no event */
 		now = client_ask_status(&call, WITH_PODS);
-		if (!now)
-			return EXIT_FAILED;
-		if (now->status->epoch > 0 && now->status->state != AGENT_IS_STOPPING) {
-			print_lost_pods(&call, now->status);
+		if (now->epoch > 0 && now->state != AGENT_IS_STOPPING) {
+			print_lost_pods(&call, now);
 			return EXIT_OK;
 		}
-		if (waited_ms < CLIENT_CHANGE_MS)
-			continue;
-		fprintf(stderr,
-			"weftctl: this node has left its cluster, but has not joined yet: %s\n"
-			"  next: weftd keeps trying; run this command again for the list of pods\n",
-			now->status->detail);
-		return EXIT_NOT_READY;
+		if (waited_ms >= CLIENT_CHANGE_MS)
+			die(EXIT_NOT_READY,
+			    "this node has left its cluster, but has not joined yet: %s\n"
+			    "  next: weftd keeps trying; run this command again for the list of "
+			    "pods",
+			    now->detail);
 	}
 }
 
 static enum exit_status run_adopt(const struct call *call)
 {
-	_cleanup_(client_answer_freep)
-		Weft__Local__Answer *before = client_ask_status(call, WITH_PODS);
+	const Weft__Local__Status *status = client_ask_status(call, WITH_PODS);
 
-	if (!before || !(call->yes || confirm_adopt(before->status)))
-		return EXIT_FAILED;
-	return client_change(call, REQUEST(ADOPT, .adopt = (char *)(uintptr_t)call->arg))
-		       ? await_session(*call)
-		       : EXIT_FAILED;
+	if (!call->yes)
+		confirm_adopt(status);
+	client_ask(call, REQUEST(ADOPT, .adopt = (char *)(uintptr_t)call->arg), CLIENT_CHANGE_MS);
+	return await_session(*call);
 }
 
 const struct verb verb_cluster_adopt = {

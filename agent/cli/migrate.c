@@ -35,24 +35,24 @@ enum plan_step { PLAN_REPAIR, PLAN_ACCEPT, PLAN_PROXY, PLAN_MOVE, PLAN_REMOVE, P
 struct plan {
 	enum plan_step step;
 	size_t n_moved;
-	const char *node;  /* of PLAN_MOVE; else NULL */
+	const char *node;  /* the node to move, for PLAN_MOVE */
 	const char *what;  /* one sentence */
-	const char *where; /* to run the commands */
+	const char *where; /* where to run the commands */
 	const char *then;  /* what is left to do by hand; or NULL */
 	size_t n_cautions, n_commands;
 	const char *cautions[PLAN_ITEMS_MAX];
-	const char *commands[PLAN_ITEMS_MAX]; /* each only if the one before has succeeded */
+	const char *commands[PLAN_ITEMS_MAX]; /* to run in order, until one fails */
 };
 
-#define SAY(...) arena_printf(arena, __VA_ARGS__)
+#define FMT(...) arena_printf(arena, __VA_ARGS__)
 
 #define KUBECTL  "a machine with kubectl"
 
-/* The nodes that have answered, by what they are. */
-struct census {
-	struct query_names unfit; /* also those that have not */
-	struct query_names due, without_weave, blocked;
-	size_t n_begun, n_with_weave;
+/* The nodes, counted by their stage of the migration. */
+struct counts {
+	struct query_names unhealthy; /* broken, or without an answer */
+	struct query_names pending, without_weave, blocked;
+	size_t n_moved, n_begun, n_with_weave;
 	const Weft__Local__QueryNode *next;
 };
 
@@ -62,14 +62,14 @@ static bool migrate_is_known(const Weft__Local__QueryNode *node)
 	       node->weave_stage < MIGRATION_STAGES;
 }
 
-/* Weave has pods there, or may get the new ones. */
-static bool migrate_is_due(const Weft__Local__QueryNode *node)
+/* True if Weave Net still has pods on the node, or may get its new ones. */
+static bool migrate_is_pending(const Weft__Local__QueryNode *node)
 {
 	return node->weave_stage == MIGRATION_WEAVE || node->weave_stage == MIGRATION_BLOCKED ||
 	       node->weave_pods > 0;
 }
 
-/* A node that is half moved comes first. Every node must name the same one. */
+/* A half-migrated node comes first. The order is total, so all nodes propose the same next node. */
 static bool comes_before(const Weft__Local__QueryNode *a, const Weft__Local__QueryNode *b)
 {
 	if (a->weave_stage != b->weave_stage)
@@ -77,30 +77,31 @@ static bool comes_before(const Weft__Local__QueryNode *a, const Weft__Local__Que
 	return strverscmp(a->name, b->name) < 0;
 }
 
-static struct census count_nodes(const Weft__Local__Query *query)
+static struct counts count_nodes(const Weft__Local__Query *query)
 {
-	struct census census = { 0 };
+	struct counts counts = { 0 };
 
 	for (size_t i = 0; i < query->n_nodes; i++) {
 		const Weft__Local__QueryNode *node = query->nodes[i];
 
 		if (!migrate_is_known(node) || query_is_broken(node))
-			query_names_add(&census.unfit, node->name);
+			query_names_add(&counts.unhealthy, node->name);
 		if (!migrate_is_known(node))
 			continue;
-		census.n_begun += node->weave_stage == MIGRATION_SWITCHED;
-		census.n_with_weave += node->weave_stage != MIGRATION_NONE;
+		counts.n_moved += !migrate_is_pending(node);
+		counts.n_begun += node->weave_stage == MIGRATION_SWITCHED;
+		counts.n_with_weave += node->weave_stage != MIGRATION_NONE;
 		if (node->weave_stage == MIGRATION_NONE)
-			query_names_add(&census.without_weave, node->name);
+			query_names_add(&counts.without_weave, node->name);
 		if (node->weave_stage == MIGRATION_BLOCKED)
-			query_names_add(&census.blocked, node->name);
-		if (!migrate_is_due(node))
+			query_names_add(&counts.blocked, node->name);
+		if (!migrate_is_pending(node))
 			continue;
-		query_names_add(&census.due, node->name);
-		if (!census.next || comes_before(node, census.next))
-			census.next = node;
+		query_names_add(&counts.pending, node->name);
+		if (!counts.next || comes_before(node, counts.next))
+			counts.next = node;
 	}
-	return census;
+	return counts;
 }
 
 static void add_command(struct plan *plan, const char *command)
@@ -108,16 +109,15 @@ static void add_command(struct plan *plan, const char *command)
 	plan->commands[plan->n_commands++] = command;
 }
 
-static void add_cautions(const struct migrate_facts *facts, const struct census *census,
-			 struct plan *plan, struct arena *arena)
+static void add_cautions(struct arena *arena, const struct migrate_facts *facts,
+			 const struct counts *counts, struct plan *plan)
 {
 	const Weft__Local__Enforcing *enforcing = facts->status->enforcing;
 	uint32_t policies = enforcing ? enforcing->policies : 0;
 	uint32_t rule = facts->status->encryption ? facts->status->encryption->rule : ENCRYPT_OFF;
-	char names[QUERY_NAMES_SIZE];
 
 	if (policies)
-		plan->cautions[plan->n_cautions++] = SAY(
+		plan->cautions[plan->n_cautions++] = FMT(
 			"there %s %u network %s. Until all nodes have moved, an isolated pod "
 			"loses its allowed connections with pods of the other network, also DNS. "
 			"docs/migrate/weave.md shows how to keep them",
@@ -127,23 +127,23 @@ static void add_cautions(const struct migrate_facts *facts, const struct census 
 		plan->cautions[plan->n_cautions++] =
 			"Weave Net encrypts pods' traffic between nodes. To keep that, first set "
 			"WEFT_ENCRYPT=all on all nodes: see docs/guides/encryption.md";
-	if (census->without_weave.n)
+	if (counts->without_weave.n)
 		plan->cautions[plan->n_cautions++] =
-			SAY("Weave Net is missing on %s: pods there do not reach Weave's pods",
-			    query_names_text(names, &census->without_weave));
+			FMT("Weave Net is missing on %s: pods there do not reach Weave's pods",
+			    query_names_text(TEXT_BUF(NAMES), &counts->without_weave));
 }
 
-/* Why no node may move now; or NULL. Pods cross between the networks on their own node, so every
- * node needs both. A silent node may have any number of Weave's pods. */
-static const char *find_obstacle(const struct migrate_facts *facts, const struct census *census,
-				 struct arena *arena)
+/* Returns why no node may migrate now, or NULL. Packets cross between the two networks on the pod's
+ * own node, so every node needs both. A node that did not answer may still have pods in Weave
+ * Net. */
+static const char *find_obstacle(struct arena *arena, const struct migrate_facts *facts,
+				 const struct counts *counts)
 {
 	const Weft__Local__Status *status = facts->status;
-	char names[QUERY_NAMES_SIZE];
 
-	if (census->unfit.n)
-		return SAY("Weft is silent, not ready or broken on %s",
-			   query_names_text(names, &census->unfit));
+	if (counts->unhealthy.n)
+		return FMT("Weft is silent, not ready or broken on %s",
+			   query_names_text(TEXT_BUF(NAMES), &counts->unhealthy));
 	if (status->n_faults)
 		return status->faults[0]->what;
 	for (size_t i = 0; i < status->n_warnings; i++)
@@ -152,45 +152,45 @@ static const char *find_obstacle(const struct migrate_facts *facts, const struct
 	return NULL;
 }
 
-/* Why this node's new pods do not go to Weft. */
-static const char *migrate_why_not_weft(const struct doctor_migration *here, struct arena *arena)
+/* Returns the reason why this node's new pods do not go to Weft. */
+static const char *migrate_why_not_weft(struct arena *arena, const struct doctor_migration *here)
 {
 	if (!here->conf_dir[0])
 		return "the agent has no WEFT_CNI_CONF_DIR, so it cannot see or choose the "
 		       "network of new pods: set it, and restart the agent";
 	if (here->first)
-		return SAY("%s chooses the network of new pods, and Weft cannot switch it",
+		return FMT("%s chooses the network of new pods, and Weft cannot switch it",
 			   here->first);
-	return SAY("Weft's CNI configuration is missing in %s, or is not the first there",
+	return FMT("Weft's CNI configuration is missing in %s, or is not the first there",
 		   here->conf_dir);
 }
 
-static bool plan_repair(const struct migrate_facts *facts, const struct census *census,
-			struct plan *plan, struct arena *arena)
+static bool plan_repair(struct arena *arena, const struct migrate_facts *facts,
+			const struct counts *counts, struct plan *plan)
 {
 	const struct doctor_migration *here = &facts->here;
-	char names[QUERY_NAMES_SIZE];
 
 	plan->step = PLAN_REPAIR;
 	plan->where = "this node";
-	plan->what = find_obstacle(facts, census, arena);
+	plan->what = find_obstacle(arena, facts, counts);
 	if (plan->what) {
 		add_command(plan, "weftctl status --all");
 	} else if (facts->query->nodes[0]->weave_stage == MIGRATION_BLOCKED ||
-		   (census->next && here->first)) {
-		plan->what = migrate_why_not_weft(here, arena);
-	} else if (census->blocked.n) {
-		plan->where = SAY("%s", query_names_text(names, &census->blocked));
-		plan->what = SAY(
+		   (counts->next && here->first)) {
+		plan->what = migrate_why_not_weft(arena, here);
+	} else if (counts->blocked.n) {
+		plan->where =
+			arena_strdup(arena, query_names_text(TEXT_BUF(NAMES), &counts->blocked));
+		plan->what = FMT(
 			"Weft cannot choose the network of new pods on %s; the command says why",
 			plan->where);
 		add_command(plan, "weftctl migrate");
-	} else if (!here->kube && here->weave_peers > census->n_with_weave) {
-		plan->what = SAY("Weave Net has %zu hosts, and Weft runs on only %zu of them",
-				 here->weave_peers, census->n_with_weave);
+	} else if (!here->kube && here->weave_peers > counts->n_with_weave) {
+		plan->what = FMT("Weave Net has %zu hosts, and Weft runs on only %zu of them",
+				 here->weave_peers, counts->n_with_weave);
 		plan->then = "install Weft on the others, or stop Weave there";
 		add_command(plan, "weave status peers");
-	} else if (census->next && here->weave_runs && !here->weave_has_address) {
+	} else if (counts->next && here->weave_runs && !here->weave_has_address) {
 		plan->what = "Weave's bridge has no address, so Weft's pods cannot reach Weave's";
 		plan->where = "every node";
 		if (here->kube)
@@ -201,21 +201,21 @@ static bool plan_repair(const struct migrate_facts *facts, const struct census *
 	return plan->what != NULL;
 }
 
-/* A node chooses its name, and root pastes our commands. */
-static void plan_move(const struct migrate_facts *facts, const struct census *census,
-		      struct plan *plan, struct arena *arena)
+/* Root pastes these commands into a shell, so an unsafe node name is replaced by "NODE". */
+static void plan_move(struct arena *arena, const struct migrate_facts *facts,
+		      const struct counts *counts, struct plan *plan)
 {
-	const char *name = hint_is_plain(census->next->name) ? census->next->name : "NODE";
+	const char *name = hint_is_plain(counts->next->name) ? counts->next->name : "NODE";
 	const char *verb = facts->accepted ? "weftctl migrate switch --yes"
 					   : "weftctl migrate switch";
-	bool switched = census->next->weave_stage == MIGRATION_SWITCHED;
+	bool switched = counts->next->weave_stage == MIGRATION_SWITCHED;
 
 	plan->step = PLAN_MOVE;
-	plan->node = census->next->name;
-	plan->what = SAY(switched ? "recreate Weave's last pods on %s" : "move %s", plan->node);
+	plan->node = counts->next->name;
+	plan->what = FMT(switched ? "recreate Weave's last pods on %s" : "move %s", plan->node);
 	if (!facts->here.kube) {
 		plan->where = plan->node;
-		plan->then = SAY("recreate the pods of %s, one after the other", plan->node);
+		plan->then = FMT("recreate the pods of %s, one after the other", plan->node);
 		if (!switched)
 			add_command(plan, verb);
 		return;
@@ -227,15 +227,15 @@ static void plan_move(const struct migrate_facts *facts, const struct census *ce
 			"the node";
 	else
 		add_command(plan, "kubectl -n weft rollout status daemonset/weft");
-	add_command(plan, SAY("kubectl drain %s --ignore-daemonsets", name));
+	add_command(plan, FMT("kubectl drain %s --ignore-daemonsets", name));
 	if (!switched)
-		add_command(plan, SAY("kubectl -n weft exec -c weftd $(kubectl -n weft get pod -o "
+		add_command(plan, FMT("kubectl -n weft exec -c weftd $(kubectl -n weft get pod -o "
 				      "name --field-selector spec.nodeName=%s) -- %s",
 				      name, verb));
-	add_command(plan, SAY("kubectl delete pod -A --field-selector "
+	add_command(plan, FMT("kubectl delete pod -A --field-selector "
 			      "spec.nodeName=%s,spec.hostNetwork=false",
 			      name));
-	add_command(plan, SAY("kubectl uncordon %s", name));
+	add_command(plan, FMT("kubectl uncordon %s", name));
 }
 
 static void plan_remove(const struct migrate_facts *facts, struct plan *plan)
@@ -262,34 +262,31 @@ static void plan_remove(const struct migrate_facts *facts, struct plan *plan)
 	add_command(plan, "kubectl delete -f clean-weave.yaml");
 }
 
-/* Its texts are in the arena, or borrowed from the facts. */
-static struct plan migrate_plan(const struct migrate_facts *facts, struct arena *arena)
+/* The texts of the plan are in the arena, or borrowed from the facts. */
+static struct plan migrate_plan(struct arena *arena, const struct migrate_facts *facts)
 {
-	struct census census = count_nodes(facts->query);
+	struct counts counts = count_nodes(facts->query);
 	const struct finding *proxy = &facts->here.proxy;
-	struct plan plan = { 0 };
+	struct plan plan = { .n_moved = counts.n_moved };
 
-	for (size_t i = 0; i < facts->query->n_nodes; i++)
-		plan.n_moved += migrate_is_known(facts->query->nodes[i]) &&
-				!migrate_is_due(facts->query->nodes[i]);
-	if (census.next)
-		add_cautions(facts, &census, &plan, arena);
-	if (plan_repair(facts, &census, &plan, arena))
+	if (counts.next)
+		add_cautions(arena, facts, &counts, &plan);
+	if (plan_repair(arena, facts, &counts, &plan))
 		return plan;
-	if (census.next && proxy->command && !facts->accepted) {
+	if (counts.next && proxy->command && !facts->accepted) {
 		plan.step = PLAN_PROXY;
-		plan.what = SAY("%s: %s", proxy->fact, proxy->effect);
+		plan.what = FMT("%s: %s", proxy->fact, proxy->effect);
 		plan.where = KUBECTL;
 		plan.then = "the command is for kubeadm. To go on without it, run 'weftctl migrate "
 			    "--yes'";
 		add_command(&plan, proxy->command);
-	} else if (plan.n_cautions && !census.n_begun && !facts->accepted) {
+	} else if (plan.n_cautions && !counts.n_begun && !facts->accepted) {
 		plan.step = PLAN_ACCEPT;
 		plan.what = "read the cautions; if you accept them, ask again with --yes";
 		add_command(&plan, "weftctl migrate --yes");
-	} else if (census.next) {
-		plan_move(facts, &census, &plan, arena);
-	} else if (census.n_with_weave) {
+	} else if (counts.next) {
+		plan_move(arena, facts, &counts, &plan);
+	} else if (counts.n_with_weave) {
 		plan_remove(facts, &plan);
 	} else {
 		plan.step = PLAN_DONE;
@@ -303,40 +300,22 @@ static struct plan migrate_plan(const struct migrate_facts *facts, struct arena 
 
 enum { ROWS_MAX = 10 };
 
-struct move {
-	Weft__Local__Answer *status, *query; /* owned */
-	struct doctor_report report;         /* its arena has all texts */
-	struct migrate_facts facts;
-	struct plan plan;
-};
-
-static void move_done(struct move *move)
+/* The facts borrow from `report`. With `here`, no other node is asked. */
+static struct migrate_facts read_facts(const struct call *call, bool here,
+				       struct doctor_report *report)
 {
-	client_answer_freep(&move->status);
-	client_answer_freep(&move->query);
-	if (move->facts.status)
-		doctor_report_done(&move->report);
-}
+	const Weft__Local__Query *query =
+		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, here, NULL);
+	struct doctor_agent agent = { TALK_ANSWERED,
+				      .status = client_ask_status(call, WITH_PEERS) };
 
-/* False: the reason has been printed. */
-static bool read_move(const struct call *call, bool here, struct move *ret)
-{
-	struct doctor_agent agent = { .end = TALK_ANSWERED };
-
-	ret->query = query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, here, NULL);
-	ret->status = ret->query ? client_ask_status(call, WITH_PEERS) : NULL;
-	if (!ret->status)
-		return false;
-	agent.status = ret->status->status;
-	ret->facts = (struct migrate_facts){ agent.status, ret->query->query,
-					     doctor_migration(&agent, &ret->report), call->yes };
-	ret->plan = migrate_plan(&ret->facts, &ret->report.arena);
-	return true;
+	return (struct migrate_facts){ agent.status, query, doctor_migration(&agent, report),
+				       call->yes };
 }
 
 /* ---- weftctl migrate */
 
-static const char *stage_word(const Weft__Local__QueryNode *node)
+static const char *stage_name(const Weft__Local__QueryNode *node)
 {
 	if (!migrate_is_known(node))
 		return "unknown";
@@ -349,30 +328,26 @@ static const char *stage_word(const Weft__Local__QueryNode *node)
 
 static void add_row(struct table *table, const Weft__Local__QueryNode *node)
 {
-	table_cell(table, "%s", node->name);
-	table_cell(table, "%s", stage_word(node));
-	table_tone(table, !migrate_is_known(node) ? SHOW_BAD
-			  : migrate_is_due(node)  ? SHOW_PLAIN
-						  : SHOW_GOOD);
-	table_cell(table, migrate_is_known(node) ? "%u" : "-", node->weave_pods);
-	table_cell(table, migrate_is_known(node) ? "%u" : "-", node->pods);
+	table_cell(table, "NODE", "%s", node->name)->width_max = 40;
+	table_cell(table, "STAGE", "%s", stage_name(node))->colour =
+		!migrate_is_known(node)    ? SHOW_BAD
+		: migrate_is_pending(node) ? SHOW_PLAIN
+					   : SHOW_GOOD;
+	table_cell(table, ">WEAVE'S PODS", migrate_is_known(node) ? "%u" : "-", node->weave_pods);
+	table_cell(table, ">WEFT'S PODS", migrate_is_known(node) ? "%u" : "-", node->pods);
 }
 
-/* Of many nodes: this one, and the first of those that still need something. */
-static void print_nodes(const Weft__Local__Query *query)
+/* In a large cluster, shows only this node and the first nodes that have not moved yet. */
+static void print_nodes(struct arena *arena, const Weft__Local__Query *query)
 {
-	struct table table = { 0 };
+	struct table table = { arena };
 	size_t n = 0;
 
-	table_column(&table, "NODE", 40, TABLE_LEFT);
-	table_column(&table, "STAGE", 0, TABLE_LEFT);
-	table_column(&table, "WEAVE'S PODS", 0, TABLE_RIGHT);
-	table_column(&table, "WEFT'S PODS", 0, TABLE_RIGHT);
 	for (size_t i = 0; i < query->n_nodes && n < ROWS_MAX; i++) {
 		const Weft__Local__QueryNode *node = query->nodes[i];
 
 		if (i > 0 && query->n_nodes > ROWS_MAX && migrate_is_known(node) &&
-		    !migrate_is_due(node))
+		    !migrate_is_pending(node))
 			continue;
 		add_row(&table, node);
 		n++;
@@ -382,15 +357,15 @@ static void print_nodes(const Weft__Local__Query *query)
 		show_line("and %zu more; '-o json' lists all", query->n_nodes - n);
 }
 
-/* The commands are one for the shell: pasted together, a failed drain stops the rest. */
+/* The commands are joined by "&&", so that a failed drain stops the rest. */
 static void print_step(const struct plan *plan)
 {
 	for (size_t i = 0; i < plan->n_cautions; i++)
 		show_wrapped("caution: ", "", "%s", plan->cautions[i]);
-	show_tone(SHOW_STRONG);
+	show_colour(SHOW_STRONG);
 	show_wrapped(plan->step == PLAN_REPAIR || plan->step == PLAN_PROXY ? "first: " : "next: ",
 		     "", "%s", plan->what);
-	show_tone(SHOW_PLAIN);
+	show_colour(SHOW_PLAIN);
 	if (plan->n_commands)
 		show_wrapped("", "", "run on %s:", plan->where);
 	for (size_t i = 0; i < plan->n_commands; i++)
@@ -403,12 +378,11 @@ static void print_step(const struct plan *plan)
 		show_wrapped("then: ", "", "%s", plan->then);
 }
 
-static void print_json(const struct move *move)
+static void print_json(const struct plan *plan, const Weft__Local__Query *query)
 {
 	static const char *const steps[] = {
 		"repair", "accept", "proxy", "move", "remove", "done"
 	};
-	const struct plan *plan = &move->plan;
 	cJSON *json = cJSON_CreateObject(), *nodes;
 
 	json_text(json, "step", steps[plan->step]);
@@ -419,11 +393,11 @@ static void print_json(const struct move *move)
 	json_text(json, "then", plan->then);
 	json_texts(json, "cautions", (char *const *)(uintptr_t)plan->cautions, plan->n_cautions);
 	nodes = cJSON_AddArrayToObject(json, "nodes");
-	for (size_t i = 0; i < move->facts.query->n_nodes; i++) {
-		const Weft__Local__QueryNode *node = move->facts.query->nodes[i];
+	for (size_t i = 0; i < query->n_nodes; i++) {
+		const Weft__Local__QueryNode *node = query->nodes[i];
 		cJSON *item = json_with("name", node->name);
 
-		json_text(item, "stage", stage_word(node));
+		json_text(item, "stage", stage_name(node));
 		json_u64(item, "weave_pods", node->weave_pods);
 		json_u64(item, "weft_pods", node->pods);
 		cJSON_AddItemToArray(nodes, item);
@@ -433,42 +407,41 @@ static void print_json(const struct move *move)
 
 static enum exit_status run_migrate(const struct call *call)
 {
-	_cleanup_(move_done) struct move move = { 0 };
+	_cleanup_(doctor_report_done) struct doctor_report report = { 0 };
+	struct migrate_facts facts = read_facts(call, false, &report);
+	struct plan plan = migrate_plan(call->arena, &facts);
 
-	if (!read_move(call, false, &move))
-		return EXIT_FAILED;
 	if (call->json) {
-		print_json(&move);
+		print_json(&plan, facts.query);
 	} else {
-		show_line("%zu of %zu nodes have moved from Weave Net", move.plan.n_moved,
-			  move.facts.query->n_nodes);
+		show_line("%zu of %zu nodes have moved from Weave Net", plan.n_moved,
+			  facts.query->n_nodes);
 		puts("");
-		print_nodes(move.facts.query);
+		print_nodes(call->arena, facts.query);
 		puts("");
-		print_step(&move.plan);
+		print_step(&plan);
 	}
-	return move.plan.step == PLAN_REPAIR ? EXIT_NOT_READY : EXIT_OK;
+	return plan.step == PLAN_REPAIR ? EXIT_NOT_READY : EXIT_OK;
 }
 
 /* ---- weftctl migrate switch, weftctl migrate back */
 
-static enum exit_status refuse(const char *why, const char *next)
+static _Noreturn void refuse(const char *why, const char *next)
 {
 	char *text = xstrdup(why);
 
-	for (char *c = text; *c; c++) /* it may quote a peer */
+	for (char *c = text; *c; c++) /* the text may come from a peer */
 		if (*c < ' ' || *c > '~')
 			*c = '?';
-	fprintf(stderr, "weftctl: nothing is changed: %s\n  next: %s\n", text, next);
-	free(text);
-	return EXIT_FAILED;
+	die(EXIT_FAILED, "nothing is changed: %s\n  next: %s", text, next);
 }
 
-/* By rename: a runtime never reads half a file, and containerd ignores one that is only made. */
-static bool write_switch(const char *path, const char *conflist, const char *name_at,
-			 struct arena *arena)
+/* Writes a temporary file and renames it. So a runtime never reads half a file. Also, containerd
+ * ignores the mere creation of a file. */
+static bool write_switch(struct arena *arena, const char *path, const char *conflist,
+			 const char *name_at)
 {
-	char *made = arena_printf(arena, "%s.XXXXXX", path);
+	char *made = FMT("%s.XXXXXX", path);
 	int fd = mkostemp(made, O_CLOEXEC), error;
 	bool done;
 
@@ -485,80 +458,70 @@ static bool write_switch(const char *path, const char *conflist, const char *nam
 	return done;
 }
 
-/* A query makes the agent read the directory, so that its status agrees at once. */
-static enum exit_status conclude(const struct call *call, const char *network)
+/* The query makes the agent read the CNI directory again, so its status is up to date at once. */
+static enum exit_status print_switched(const struct call *call, const char *network)
 {
-	_cleanup_(move_done) struct move move = { 0 };
+	const Weft__Local__QueryNode *self =
+		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, true, NULL)->nodes[0];
 
-	if (!read_move(call, true, &move))
-		return EXIT_FAILED;
 	if (call->json) {
-		cJSON *json = json_with("node", move.facts.status->name);
+		cJSON *json = json_with("node", self->name);
 
-		json_text(json, "stage", stage_word(move.facts.query->nodes[0]));
+		json_text(json, "stage", stage_name(self));
 		json_end(json);
 	} else {
 		show_wrapped("", "", "new pods on %s go to %s; running pods stay where they are",
-			     move.facts.status->name, network);
+			     self->name, network);
 	}
 	return EXIT_OK;
 }
 
-static const char *switch_path(struct move *move)
+static _Noreturn void refuse_path(struct arena *arena, const char *verb, const char *path)
 {
-	return arena_printf(&move->report.arena, "%s/" MIGRATION_CONF_NAME,
-			    move->facts.here.conf_dir);
-}
-
-static enum exit_status refuse_path(struct move *move, const char *verb)
-{
-	const char *why = strerror(errno);
-
-	return refuse(arena_printf(&move->report.arena, "cannot %s %s: %s", verb, switch_path(move),
-				   why),
-		      "fix this, and run the command again as root");
+	refuse(FMT("cannot %s %s: %s", verb, path, strerror(errno)),
+	       "fix this, and run the command again as root");
 }
 
 static enum exit_status run_switch(const struct call *call)
 {
-	_cleanup_(move_done) struct move move = { 0 };
-	const struct doctor_migration *here = &move.facts.here;
+	_cleanup_(doctor_report_done) struct doctor_report report = { 0 };
+	struct migrate_facts facts = read_facts(call, false, &report);
+	struct plan plan = migrate_plan(call->arena, &facts);
+	const char *path =
+		arena_printf(call->arena, "%s/" MIGRATION_CONF_NAME, facts.here.conf_dir);
+	const struct doctor_migration *here = &facts.here;
 	const char *name_at;
 
-	if (!read_move(call, false, &move))
-		return EXIT_FAILED;
 	if (here->to_weft)
-		return conclude(call, "Weft");
+		return print_switched(call, "Weft");
 	if (here->first || !here->conf_dir[0])
-		return refuse(migrate_why_not_weft(here, &move.report.arena),
-			      "run 'weftctl migrate'");
+		refuse(migrate_why_not_weft(call->arena, here), "run 'weftctl migrate'");
 	name_at = here->conflist ? strstr(here->conflist, "\"weft\"") : NULL;
 	if (!name_at)
-		return refuse("Weft's own CNI configuration is missing", "run 'weftctl doctor'");
-	if (move.plan.step != PLAN_MOVE)
-		return refuse(move.plan.step == PLAN_ACCEPT ? move.plan.cautions[0]
-							    : move.plan.what,
-			      "run 'weftctl migrate'");
-	if (!write_switch(switch_path(&move), here->conflist, name_at, &move.report.arena))
-		return refuse_path(&move, "write");
-	return conclude(call, "Weft");
+		refuse("Weft's own CNI configuration is missing", "run 'weftctl doctor'");
+	if (plan.step != PLAN_MOVE)
+		refuse(plan.step == PLAN_ACCEPT ? plan.cautions[0] : plan.what,
+		       "run 'weftctl migrate'");
+	if (!write_switch(call->arena, path, here->conflist, name_at))
+		refuse_path(call->arena, "write", path);
+	return print_switched(call, "Weft");
 }
 
 static enum exit_status run_back(const struct call *call)
 {
-	_cleanup_(move_done) struct move move = { 0 };
+	_cleanup_(doctor_report_done) struct doctor_report report = { 0 };
+	struct migrate_facts facts = read_facts(call, true, &report);
+	const char *path =
+		arena_printf(call->arena, "%s/" MIGRATION_CONF_NAME, facts.here.conf_dir);
 
-	if (!read_move(call, true, &move))
-		return EXIT_FAILED;
-	if (!move.facts.here.weave_runs || !move.facts.here.weave_has_conflist)
-		return refuse("Weave Net does not run here, or has no CNI configuration",
-			      "start it on all nodes first");
-	if (move.facts.here.first)
-		return refuse(migrate_why_not_weft(&move.facts.here, &move.report.arena),
-			      "run 'weftctl migrate'");
-	if (unlink(switch_path(&move)) < 0 && errno != ENOENT)
-		return refuse_path(&move, "remove");
-	return conclude(call, "Weave Net");
+	if (!facts.here.weave_runs || !facts.here.weave_has_conflist)
+		refuse("Weave Net does not run here, or has no CNI configuration",
+		       "start it on all nodes first");
+	if (facts.here.first)
+		refuse(migrate_why_not_weft(call->arena, &facts.here), "run 'weftctl migrate'");
+	if (unlink(path) < 0 && errno != ENOENT)
+		refuse_path(call->arena, "remove", path);
+	return print_switched(call, "Weave Net");
 }
 
 const struct verb verb_migrate = {
@@ -599,14 +562,10 @@ static enum exit_status run_clean(const struct call *call)
 	char root[256] = "";
 	struct err err = { 0 };
 
-	if (call->json) {
-		fputs("weftctl: migrate clean prints no JSON: use its exit status\n", stderr);
-		return EXIT_USAGE;
-	}
-	if (call->host_root && text_parse_path(call->host_root, root, sizeof(root) - 1, &err) < 0) {
-		fprintf(stderr, "weftctl: --host-root: %s\n", err.text);
-		return EXIT_USAGE;
-	}
+	if (call->json)
+		die(EXIT_USAGE, "migrate clean prints no JSON: use its exit status");
+	if (call->host_root && text_parse_path(call->host_root, root, sizeof(root) - 1, &err) < 0)
+		die(EXIT_USAGE, "--host-root: %s", err.text);
 	if (call->watch)
 		return weave_stays_away() ? EXIT_OK : EXIT_FAILED;
 	return weave_clean(root, call->force) ? EXIT_OK : EXIT_FAILED;

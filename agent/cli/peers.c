@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* `weftctl peers` prints a row for each node: its liveness, connection, path and encryption. */
 #include <stdio.h>
 #include <string.h>
 
@@ -13,15 +14,14 @@ static const Weft__Local__Peer *find_self(const Weft__Local__Status *status)
 	return NULL;
 }
 
-/* All facts of this node, and of a peer those that differ. */
+/* Shows all facts for this node. For a peer, it shows only those that differ from ours. */
 static void note_facts(struct table *table, const Weft__Local__Peer *peer,
 		       const Weft__Local__Peer *self)
 {
 	for (size_t i = 0; self && i < peer->n_facts && i < self->n_facts; i++) {
 		const char *value = peer->facts[i]->value, *own = self->facts[i]->value;
-		char name[64];
+		char *name = arena_printf(table->arena, "%.63s", peer->facts[i]->name);
 
-		snprintf(name, sizeof(name), "%s", peer->facts[i]->name);
 		for (char *at = name; (at = strchr(at, '_'));)
 			*at = ' ';
 		if (*value && peer == self)
@@ -31,24 +31,24 @@ static void note_facts(struct table *table, const Weft__Local__Peer *peer,
 	}
 }
 
-static enum show_tone tone_of(bool bad, bool doubtful)
+static enum show_colour colour_of(bool bad, bool doubtful)
 {
 	return bad ? SHOW_BAD : doubtful ? SHOW_WARN : SHOW_PLAIN;
 }
 
-static void put_path(struct table *table, const Weft__Local__Peer *peer)
+static void add_path(struct table *table, const Weft__Local__Peer *peer)
 {
-	char age[SHOW_AGE_SIZE], rtt[QUERY_RTT_SIZE];
+	const char *text = "-";
 
-	if (peer->path == QUERY_PATH_UNKNOWN)
-		table_cell(table, "-");
-	else
-		table_cell(table, "%s %s%s", query_path_state_name(peer->path),
-			   show_age(age, peer->path_since_ms), peer->direct ? ", direct" : "");
-	table_tone(table,
-		   tone_of(query_path_is_unreachable(peer->path) || peer->path == QUERY_PATH_SMALL,
-			   peer->path == QUERY_PATH_SILENT || peer->path == QUERY_PATH_SLOW));
-	table_cell(table, "%s", peer->rtt_us ? query_rtt(rtt, peer->rtt_us) : "-");
+	if (peer->path != QUERY_PATH_UNKNOWN)
+		text = arena_printf(table->arena, "%s %s%s", query_path_state_name(peer->path),
+				    show_age(TEXT_BUF(AGE), peer->path_since_ms),
+				    peer->direct ? ", direct" : "");
+	table_cell(table, "PATH", "%s", text)->colour =
+		colour_of(query_path_is_unreachable(peer->path) || peer->path == QUERY_PATH_SMALL,
+			  peer->path == QUERY_PATH_SILENT || peer->path == QUERY_PATH_SLOW);
+	table_cell(table, ">RTT", "%s",
+		   peer->rtt_us ? query_rtt(TEXT_BUF(RTT), peer->rtt_us) : "-");
 }
 
 static bool has_encryption(const Weft__Local__Status *status)
@@ -59,52 +59,39 @@ static bool has_encryption(const Weft__Local__Status *status)
 	return false;
 }
 
-static void put_encryption(struct table *table, const Weft__Local__Peer *peer)
+static void add_encryption(struct table *table, const Weft__Local__Peer *peer)
 {
-	table_cell(table, "%s", peer->encryption ? pair_state_name(peer->encryption) : "-");
-	table_tone(table,
-		   tone_of(peer->encryption == PAIR_IS_CUT || peer->encryption == PAIR_IS_EXPOSED,
-			   peer->encryption == PAIR_IS_FALLBACK));
+	table_cell(table, "PAIR", "%s", peer->encryption ? pair_state_name(peer->encryption) : "-")
+		->colour =
+		colour_of(peer->encryption == PAIR_IS_CUT || peer->encryption == PAIR_IS_EXPOSED,
+			  peer->encryption == PAIR_IS_FALLBACK);
 	if (*peer->encryption_why)
 		table_note(table, "%s", peer->encryption_why);
 }
 
-static void print_peers(const Weft__Local__Status *status)
+static void print_peers(struct arena *arena, const Weft__Local__Status *status)
 {
 	const Weft__Local__Peer *self = find_self(status);
 	bool encrypts = has_encryption(status);
-	struct table table = { 0 };
-	char age[SHOW_AGE_SIZE];
+	struct table table = { arena };
 
-	table_column(&table, "PEER", 28, TABLE_LEFT);
-	table_column(&table, "STATE", 0, TABLE_LEFT);
-	table_column(&table, "CONN", 0, TABLE_LEFT);
-	table_column(&table, "FOR", 0, TABLE_LEFT);
-	table_column(&table, "PATH", 0, TABLE_LEFT);
-	table_column(&table, "RTT", 0, TABLE_RIGHT);
-	table_column(&table, "ENDPOINT", 0, TABLE_LEFT);
-	table_column(&table, "NODE ADDRESS", 0, TABLE_LEFT);
-	table_column(&table, "BLOCKS", 0, TABLE_RIGHT);
-	if (encrypts)
-		table_column(&table, "PAIR", 0, TABLE_LEFT);
 	for (size_t i = 0; i < status->n_peers; i++) {
 		const Weft__Local__Peer *peer = status->peers[i];
 
-		table_cell(&table, "%s", peer->name);
-		table_cell(&table, "%s", liveness_name(peer->state));
-		table_tone(&table, tone_of(peer->state == LIVENESS_DOWN,
-					   peer->state == LIVENESS_SUSPECT ||
-						   peer->state == LIVENESS_UNHEARD));
-		table_cell(&table, "%s",
+		table_cell(&table, "PEER", "%s", peer->name)->width_max = 28;
+		table_cell(&table, "STATE", "%s", liveness_name(peer->state))->colour = colour_of(
+			peer->state == LIVENESS_DOWN,
+			peer->state == LIVENESS_SUSPECT || peer->state == LIVENESS_UNHEARD);
+		table_cell(&table, "CONN", "%s",
 			   peer->connection == PEER_CONN_SELF ? "-"
 							      : peer_conn_name(peer->connection));
-		table_cell(&table, "%s", show_age(age, peer->since_ms));
-		put_path(&table, peer);
-		table_cell(&table, "%s", *peer->endpoint ? peer->endpoint : "-");
-		table_cell(&table, "%s", *peer->node_ip ? peer->node_ip : "-");
-		table_cell(&table, "%u", peer->blocks);
+		table_cell(&table, "FOR", "%s", show_age(TEXT_BUF(AGE), peer->since_ms));
+		add_path(&table, peer);
+		table_cell(&table, "ENDPOINT", "%s", *peer->endpoint ? peer->endpoint : "-");
+		table_cell(&table, "NODE ADDRESS", "%s", *peer->node_ip ? peer->node_ip : "-");
+		table_cell(&table, ">BLOCKS", "%u", peer->blocks);
 		if (encrypts)
-			put_encryption(&table, peer);
+			add_encryption(&table, peer);
 		if (*peer->why)
 			table_note(&table, "%s", peer->why);
 		if (peer->path == QUERY_PATH_SMALL)
@@ -115,17 +102,16 @@ static void print_peers(const Weft__Local__Status *status)
 	table_end(&table);
 }
 
-static void print_peers_json(const Weft__Local__Status *status)
-{
-	cJSON *json = json_with("node", status->name);
-
-	json_field(json, &status->base, &status->peers);
-	json_end(json);
-}
-
 static enum exit_status run_peers(const struct call *call)
 {
-	return client_show_status(call, WITH_PEERS, print_peers, print_peers_json);
+	const Weft__Local__Status *status = client_ask_sorted(call, WITH_PEERS);
+
+	if (call->json)
+		json_end(
+			json_field(json_with("node", status->name), &status->base, &status->peers));
+	else
+		print_peers(call->arena, status);
+	return EXIT_OK;
 }
 
 const struct verb verb_peers = {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* `weftctl ping` has both ends measure one path, and prints the result for each direction. */
 #include <stdio.h>
 
 #include "cli/cli.h"
@@ -12,7 +13,7 @@ enum passing {
 	PASSING_SOME
 };
 
-/* One direction. Only its sender measures the size. */
+/* One direction of the path. Only the sender measures the largest packet size. */
 struct direction {
 	const char *from, *to;
 	enum passing passing;
@@ -24,7 +25,7 @@ static uint32_t state_at(const Weft__Local__QueryNode *node)
 	return node->n_path_state ? node->path_state[0] : QUERY_PATH_UNKNOWN;
 }
 
-/* This node's own word goes first: the peer may lie. */
+/* This node's own measurement takes priority, because the peer may lie. */
 static struct direction direction_of(const Weft__Local__Query *query, size_t sender)
 {
 	const Weft__Local__QueryNode *from = query->nodes[sender], *to = query->nodes[!sender];
@@ -43,72 +44,69 @@ static struct direction direction_of(const Weft__Local__Query *query, size_t sen
 	return ret;
 }
 
-static void put_direction(struct table *table, const struct direction *way)
+static void add_direction(struct table *table, const struct direction *dir)
 {
-	table_cell(table, "%s", way->from);
-	table_cell(table, "%s", way->to);
-	if (way->passing == PASSING_UNREACHABLE)
-		table_cell(table, "nothing");
-	else if (way->passing == PASSING_SMALL)
-		table_cell(table, "only packets of up to %u bytes", way->size);
-	else if (way->passing == PASSING_REACHABLE)
-		table_cell(table, "the full size, %u bytes", way->size);
-	else if (way->passing == PASSING_SOME)
-		table_cell(table, "small packets; larger ones were not measured");
-	else
-		table_cell(table, "not known");
-	if (way->passing == PASSING_UNREACHABLE || way->passing == PASSING_SMALL)
-		table_tone(table, SHOW_BAD);
+	const char *const texts[] = {
+		[PASSING_UNKNOWN] = "not known",
+		[PASSING_UNREACHABLE] = "nothing",
+		[PASSING_SMALL] =
+			arena_printf(table->arena, "only packets of up to %u bytes", dir->size),
+		[PASSING_REACHABLE] =
+			arena_printf(table->arena, "the full size, %u bytes", dir->size),
+		[PASSING_SOME] = "small packets; larger ones were not measured",
+	};
+	bool bad = dir->passing == PASSING_UNREACHABLE || dir->passing == PASSING_SMALL;
+
+	table_cell(table, "FROM", "%s", dir->from)->width_max = 16;
+	table_cell(table, "TO", "%s", dir->to)->width_max = 16;
+	table_cell(table, "WHAT PASSES", "%s", texts[dir->passing])->colour = bad ? SHOW_BAD
+										  : SHOW_PLAIN;
 }
 
-static const char *verdict_of(const struct direction ways[static 2])
+static const char *verdict_of(const struct direction dirs[static 2])
 {
-	if (ways[0].passing == PASSING_UNREACHABLE || ways[1].passing == PASSING_UNREACHABLE)
+	if (dirs[0].passing == PASSING_UNREACHABLE || dirs[1].passing == PASSING_UNREACHABLE)
 		return "unreachable";
-	if (ways[0].passing == PASSING_SMALL || ways[1].passing == PASSING_SMALL)
+	if (dirs[0].passing == PASSING_SMALL || dirs[1].passing == PASSING_SMALL)
 		return "small";
-	return ways[0].passing == PASSING_UNKNOWN ? "silent" : "reachable";
+	return dirs[0].passing == PASSING_UNKNOWN ? "silent" : "reachable";
 }
 
-static void print_verdict(const Weft__Local__Query *query, const struct direction ways[static 2])
+static void print_verdict(const Weft__Local__Query *query, const struct direction dirs[static 2])
 {
 	const Weft__Local__QueryNode *peer = query->nodes[1];
-	const struct direction *unreachable = &ways[ways[0].passing != PASSING_UNREACHABLE];
-	char rtt[QUERY_RTT_SIZE], age[SHOW_AGE_SIZE];
+	const struct direction *unreachable = &dirs[dirs[0].passing != PASSING_UNREACHABLE];
 
-	if (ways[0].passing == PASSING_UNREACHABLE && ways[1].passing == PASSING_UNREACHABLE)
+	if (dirs[0].passing == PASSING_UNREACHABLE && dirs[1].passing == PASSING_UNREACHABLE)
 		show_wrapped("", "", "%s and %s do not hear each other", unreachable->from,
 			     unreachable->to);
 	else if (unreachable->passing == PASSING_UNREACHABLE)
 		show_wrapped("", "", "%s does not hear %s", unreachable->to, unreachable->from);
-	else if (ways[0].passing != PASSING_UNKNOWN)
+	else if (dirs[0].passing != PASSING_UNKNOWN)
 		show_wrapped("", "", "%s answers in %s%s", peer->name,
-			     query_rtt(rtt, query->nodes[0]->path_rtt_us[0]),
-			     ways[0].passing == PASSING_SMALL || ways[1].passing == PASSING_SMALL
+			     query_rtt(TEXT_BUF(RTT), query->nodes[0]->path_rtt_us[0]),
+			     dirs[0].passing == PASSING_SMALL || dirs[1].passing == PASSING_SMALL
 				     ? ", but large packets are lost"
 				     : "");
 	else if (query_is_down(peer))
 		show_wrapped("", "", "%s does not answer: it has been down for %s", peer->name,
-			     show_age(age, peer->liveness_ms));
+			     show_age(TEXT_BUF(AGE), peer->liveness_ms));
 	else
 		show_wrapped("", "", "%s answers no probe%s", peer->name,
 			     peer->answered ? ", but its agent runs"
 					    : ", and its agent cannot be reached");
 }
 
-static void print_ping(const Weft__Local__Query *query, const struct direction ways[static 2],
-		       bool good)
+static void print_ping(struct arena *arena, const Weft__Local__Query *query,
+		       const struct direction dirs[static 2], bool good)
 {
-	struct table table = { 0 };
+	struct table table = { arena };
 
-	show_tone(good ? SHOW_GOOD : SHOW_BAD);
-	print_verdict(query, ways);
-	show_tone(SHOW_PLAIN);
-	table_column(&table, "FROM", 16, TABLE_LEFT);
-	table_column(&table, "TO", 16, TABLE_LEFT);
-	table_column(&table, "WHAT PASSES", 0, TABLE_LEFT);
-	put_direction(&table, &ways[0]);
-	put_direction(&table, &ways[1]);
+	show_colour(good ? SHOW_GOOD : SHOW_BAD);
+	print_verdict(query, dirs);
+	show_colour(SHOW_PLAIN);
+	add_direction(&table, &dirs[0]);
+	add_direction(&table, &dirs[1]);
 	table_end(&table);
 	if (!good && query->nodes[1]->answered)
 		show_wrapped("next: ", "", "run 'weftctl doctor' on both nodes");
@@ -116,48 +114,44 @@ static void print_ping(const Weft__Local__Query *query, const struct direction w
 		show_wrapped("next: ", "", "check that the machine and its weftd run");
 }
 
-static void print_json(const Weft__Local__Query *query, const struct direction ways[static 2])
+static void print_json(const Weft__Local__Query *query, const struct direction dirs[static 2])
 {
-	static const char *const words[] = { [PASSING_UNKNOWN] = "unknown",
+	static const char *const texts[] = { [PASSING_UNKNOWN] = "unknown",
 					     [PASSING_UNREACHABLE] = "unreachable",
 					     [PASSING_SMALL] = "small",
 					     [PASSING_REACHABLE] = "reachable",
 					     [PASSING_SOME] = "passes" };
-	cJSON *json = json_with("node", ways[0].from);
+	cJSON *json = json_with("node", dirs[0].from);
 
-	json_text(json, "peer", ways[0].to);
-	json_text(json, "verdict", verdict_of(ways));
+	json_text(json, "peer", dirs[0].to);
+	json_text(json, "verdict", verdict_of(dirs));
 	json_u64(json, "rtt_us", query->nodes[0]->path_rtt_us[0]);
 	cJSON_AddBoolToObject(json, "agent_answered", query->nodes[1]->answered);
 	for (size_t i = 0; i < 2; i++) {
-		cJSON *way = cJSON_AddObjectToObject(json, i ? "in" : "out");
+		cJSON *dir = cJSON_AddObjectToObject(json, i ? "in" : "out");
 
-		json_text(way, "state", words[ways[i].passing]);
-		json_u64(way, "size", ways[i].size);
+		json_text(dir, "state", texts[dirs[i].passing]);
+		json_u64(dir, "size", dirs[i].size);
 	}
 	json_end(json);
 }
 
 static enum exit_status run_ping(const struct call *call)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
+	const Weft__Local__Query *query =
 		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__PATH, false, call->arg);
-	struct direction ways[2];
+	struct direction dirs[2];
 	bool good;
 
-	if (!answer)
-		return EXIT_FAILED;
-	if (answer->query->n_nodes != 2 || answer->query->nodes[0]->n_path_peer != 1) {
-		fprintf(stderr, "weftctl: the agent's answer lacks the path\n");
-		return EXIT_FAILED;
-	}
-	ways[0] = direction_of(answer->query, 0);
-	ways[1] = direction_of(answer->query, 1);
-	good = ways[0].passing == PASSING_REACHABLE && ways[1].passing >= PASSING_REACHABLE;
+	if (query->n_nodes != 2 || query->nodes[0]->n_path_peer != 1)
+		die(EXIT_FAILED, "the agent's answer lacks the path");
+	dirs[0] = direction_of(query, 0);
+	dirs[1] = direction_of(query, 1);
+	good = dirs[0].passing == PASSING_REACHABLE && dirs[1].passing >= PASSING_REACHABLE;
 	if (call->json)
-		print_json(answer->query, ways);
+		print_json(query, dirs);
 	else
-		print_ping(answer->query, ways, good);
+		print_ping(call->arena, query, dirs, good);
 	return good ? EXIT_OK : EXIT_NOT_READY;
 }
 

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "base/arena.h"
 #include "base/firewall_hint.h"
@@ -62,14 +63,13 @@ bool policy_parse_port(const char *text, struct port *ret)
 	return ret->protocol || parse_protocol("TCP", ret);
 }
 
-/* Asks the agent whether its kernel follows the policies. Adds "enforcement" to the object and
- * prints it. Without an object, prints a note unless all is well. */
+/* Ends the output with whether this node enforces its policies. With `json`, it adds the key
+ * "enforcement" and prints the object. Without, it prints a note only if something is wrong. */
 static void policy_end_output(const struct call *call, cJSON *json)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = client_ask_status(call, 0);
-	const Weft__Local__Enforcing *enforcing = answer ? answer->status->enforcing : NULL;
+	const Weft__Local__Status *status = client_try_status(call, 0);
+	const Weft__Local__Enforcing *enforcing = status ? status->enforcing : NULL;
 	const char *state = enforcing ? policy_state_name(enforcing->state) : "unknown";
-	char age[SHOW_AGE_SIZE];
 
 	if (json) {
 		json_text(json, "enforcement", state);
@@ -84,51 +84,51 @@ static void policy_end_output(const struct call *call, cJSON *json)
 		show_paragraph("note", "policies are not enforced here; run 'weftctl status'");
 	if (enforcing->stale_ms)
 		show_paragraph("note", "the API server has been away for %s",
-			       show_age(age, enforcing->stale_ms));
+			       show_age(TEXT_BUF(AGE), enforcing->stale_ms));
 }
 
-/* Six columns at most. */
-static void cell_packets(struct table *table, uint64_t packets)
+/* The result has at most six characters. */
+static const char *format_packets(struct arena *arena, uint64_t packets)
 {
 	static const char *const units[] = { "", "k", "M", "G", "T", "P" };
 	size_t unit = 0;
 
 	for (; packets >= 100000; packets /= 1000)
 		unit++;
-	table_cell(table, "%ju%s", (uintmax_t)packets, units[unit]);
+	return arena_printf(arena, "%ju%s", (uintmax_t)packets, units[unit]);
 }
 
-static void cell_rules(struct table *table, bool isolates, uint32_t n_rules)
+static const char *format_rules(struct arena *arena, bool isolates, uint32_t n_rules)
 {
 	if (isolates && n_rules > 0)
-		table_cell(table, "%u rule%s", n_rules, n_rules == 1 ? "" : "s");
-	else
-		table_cell(table, "%s", isolates ? "closed" : "-");
+		return arena_printf(arena, "%u rule%s", n_rules, n_rules == 1 ? "" : "s");
+	return isolates ? "closed" : "-";
 }
 
-static void print_policies(const Weft__Local__Policies *all)
+static void print_policies(struct arena *arena, const Weft__Local__Policies *all)
 {
-	struct table table = { 0 };
+	struct table table = { arena };
 
 	if (all->n_policies == 0) {
 		show_line("there are no policies, so every pod may talk to every other");
 		return;
 	}
-	table_column(&table, "POLICY", 26, TABLE_LEFT);
-	table_column(&table, "SELECTS", 14, TABLE_LEFT);
-	table_column(&table, "INGRESS", 8, TABLE_LEFT);
-	table_column(&table, "EGRESS", 8, TABLE_LEFT);
-	table_column(&table, "ALLOWED", 0, TABLE_RIGHT);
-	table_column(&table, "REFUSED", 0, TABLE_RIGHT);
 	for (size_t i = 0; i < all->n_policies; i++) {
 		const Weft__Local__Policy *policy = all->policies[i];
 
-		table_cell(&table, "%s/%s", policy->ns, policy->name);
-		table_cell(&table, "%s", *policy->selects ? policy->selects : "all pods");
-		cell_rules(&table, policy->ingress, policy->ingress_rules);
-		cell_rules(&table, policy->egress, policy->egress_rules);
-		cell_packets(&table, policy->allowed_packets);
-		cell_packets(&table, policy->refused_packets);
+		table_cell(&table, "POLICY", "%s/%s", policy->ns, policy->name)->width_max = 26;
+		table_cell(&table, "SELECTS", "%s", *policy->selects ? policy->selects : "all pods")
+			->width_max = 14;
+		table_cell(&table, "INGRESS", "%s",
+			   format_rules(arena, policy->ingress, policy->ingress_rules))
+			->width_max = 8;
+		table_cell(&table, "EGRESS", "%s",
+			   format_rules(arena, policy->egress, policy->egress_rules))
+			->width_max = 8;
+		table_cell(&table, ">ALLOWED", "%s",
+			   format_packets(arena, policy->allowed_packets));
+		table_cell(&table, ">REFUSED", "%s",
+			   format_packets(arena, policy->refused_packets));
 		if (strlen(policy->ns) + 1 + strlen(policy->name) > 26)
 			table_note(&table, "is %s/%s", policy->ns, policy->name);
 	}
@@ -142,13 +142,11 @@ static void print_policies(const Weft__Local__Policies *all)
 
 static enum exit_status run_list(const struct call *call)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	Weft__Local__Answer *answer =
+		client_ask(call, REQUEST(POLICIES, .policies = true), CLIENT_SHOW_MS);
 
-	answer = client_ask(call, REQUEST(POLICIES, .policies = true), CLIENT_SHOW_MS);
-	if (!answer)
-		return EXIT_FAILED;
 	if (!call->json)
-		print_policies(answer->policies);
+		print_policies(call->arena, answer->policies);
 	policy_end_output(call, call->json ? json_of(&answer->policies->base) : NULL);
 	return EXIT_OK;
 }
@@ -172,38 +170,34 @@ const struct verb verb_policy_list = { .name = "policy list", .help = list_help,
 
 /* ---- policy load */
 
-/* `weftctl policy load`: cuts a file into objects. The agent decodes them, and finds the mistakes
- * inside them. */
+/* weftctl only splits the file into objects. The agent decodes and validates them. */
 
 enum { FILE_BYTES_MAX = 16 << 20 };
 
 struct loading {
-	const char *file; /* for people */
-	struct arena arena;
+	struct arena *arena;
+	const char *file;       /* the name in error messages */
 	Weft__Local__Load load; /* `objects` is owned */
 	size_t cap, n_policies;
 };
 
-static void loading_done(struct loading *loading)
+static cJSON *read_documents(const char *path, const char *name)
 {
-	free(loading->load.objects);
-	arena_done(&loading->arena);
-}
-
-static bool read_file(const char *path, struct loading *loading, struct bytes *ret)
-{
+	_cleanup_(freep) uint8_t *data = xmalloc(FILE_BYTES_MAX + 1);
 	FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-	uint8_t *data = xmalloc(FILE_BYTES_MAX + 1);
 	size_t len = file ? fread(data, 1, FILE_BYTES_MAX + 1, file) : 0;
 	int error = !file || ferror(file) ? errno : len > FILE_BYTES_MAX ? EFBIG : 0;
+	struct err err = { 0 };
+	cJSON *documents;
 
-	*ret = (struct bytes){ arena_memdup(&loading->arena, data, len), len };
-	free(data);
 	if (file && file != stdin)
 		fclose(file);
 	if (error)
-		fprintf(stderr, "weftctl: cannot read %s: %s\n", loading->file, strerror(error));
-	return !error;
+		die(EXIT_FAILED, "cannot read %s: %s", name, strerror(error));
+	documents = yaml_read((struct bytes){ data, len }, &err);
+	if (!documents)
+		die(EXIT_FAILED, "%s:%s", name, err.text);
+	return documents;
 }
 
 static bool has_kind(const cJSON *object, const char *kind)
@@ -213,11 +207,11 @@ static bool has_kind(const cJSON *object, const char *kind)
 	return text && strcmp(text, kind) == 0;
 }
 
-/* kubectl's notes are most of an object that it printed, and mean nothing here. */
+/* Annotations and managed fields are dropped: they are large, and policies do not use them. */
 static void add_object(struct loading *loading, cJSON *json)
 {
 	cJSON *metadata = cJSON_GetObjectItemCaseSensitive(json, "metadata");
-	Weft__Local__Object *object = arena_alloc(&loading->arena, sizeof(*object));
+	Weft__Local__Object *object = arena_alloc(loading->arena, sizeof(*object));
 	Weft__Local__Load *load = &loading->load;
 	_cleanup_(freep) char *text = NULL;
 
@@ -226,83 +220,55 @@ static void add_object(struct loading *loading, cJSON *json)
 	text = cJSON_PrintUnformatted(json);
 	weft__local__object__init(object);
 	object->json.len = strlen(text);
-	object->json.data = arena_memdup(&loading->arena, text, object->json.len);
-	object->place = arena_printf(&loading->arena, "%s:%d", loading->file, yaml_line(json));
+	object->json.data = arena_memdup(loading->arena, text, object->json.len);
+	object->place = arena_printf(loading->arena, "%s:%d", loading->file, yaml_line(json));
 	*VEC_PUSH(load->objects, load->n_objects, loading->cap) = object;
 	loading->n_policies += has_kind(json, "NetworkPolicy");
 }
 
-static bool add_document(struct loading *loading, cJSON *document)
+static void add_document(struct loading *loading, cJSON *document)
 {
 	const cJSON *items = cJSON_GetObjectItemCaseSensitive(document, "items");
 	bool good = cJSON_IsArray(items);
 
 	if (!has_kind(document, "List")) {
 		add_object(loading, document);
-		return true;
+		return;
 	}
 	for (cJSON *item = good ? items->child : NULL; item && good; item = item->next) {
 		good = cJSON_IsObject(item);
 		add_object(loading, item);
 	}
 	if (!good)
-		fprintf(stderr, "weftctl: %s:%d: expected a list of objects in 'items'\n",
-			loading->file, yaml_line(document));
-	return good;
-}
-
-static bool read_objects(const char *path, struct loading *loading)
-{
-	struct err err = { 0 };
-	struct bytes text;
-	cJSON *documents;
-	bool good = true;
-
-	if (!read_file(path, loading, &text))
-		return false;
-	documents = yaml_read(text, &err);
-	if (!documents) {
-		fprintf(stderr, "weftctl: %s:%s\n", loading->file, err.text);
-		return false;
-	}
-	for (cJSON *document = documents->child; document && good; document = document->next)
-		good = add_document(loading, document);
-	cJSON_Delete(documents);
-	return good;
-}
-
-/* A file that a failed command left empty must not open every pod. */
-static bool may_be_sent(const struct call *call, const struct loading *loading)
-{
-	size_t len = weft__local__load__get_packed_size(&loading->load);
-
-	if (loading->load.n_objects == 0 && !call->yes)
-		fprintf(stderr,
-			"weftctl: %s holds no objects, so it would remove all policies\n"
-			"  next: if you mean that, run it again with --yes\n",
-			loading->file);
-	else if (len > WEFT_CONFIG_MAX)
-		fprintf(stderr, "weftctl: %s has %zu KiB of objects, and the limit is %d KiB\n",
-			loading->file, (len + 1023) >> 10, WEFT_CONFIG_MAX >> 10);
-	else
-		return true;
-	return false;
+		die(EXIT_FAILED, "%s:%d: expected a list of objects in 'items'", loading->file,
+		    yaml_line(document));
 }
 
 static enum exit_status run_load(const struct call *call)
 {
-	_cleanup_(loading_done) struct loading loading = {
+	struct loading loading = {
+		.arena = call->arena,
 		.file = strcmp(call->arg, "-") == 0 ? "stdin" : call->arg,
 		.load = WEFT__LOCAL__LOAD__INIT,
 	};
-	size_t n_namespaces;
-	cJSON *json = NULL;
+	cJSON *documents = read_documents(call->arg, loading.file), *json = NULL;
+	size_t n_namespaces, len;
 
-	arena_init(&loading.arena, ARENA_UNLIMITED);
-	if (!read_objects(call->arg, &loading) || !may_be_sent(call, &loading))
-		return EXIT_FAILED;
-	if (!client_change(call, REQUEST(LOAD, .load = &loading.load)))
-		return EXIT_FAILED;
+	for (cJSON *document = documents->child; document; document = document->next)
+		add_document(&loading, document);
+	cJSON_Delete(documents);
+	/* A failed command may have left the file empty. That must not remove all protection. */
+	if (loading.load.n_objects == 0 && !call->yes)
+		die(EXIT_FAILED,
+		    "%s holds no objects, so it would remove all policies\n"
+		    "  next: if you mean that, run it again with --yes",
+		    loading.file);
+	len = weft__local__load__get_packed_size(&loading.load);
+	if (len > WEFT_CONFIG_MAX)
+		die(EXIT_FAILED, "%s has %zu KiB of objects, and the limit is %d KiB", loading.file,
+		    (len + 1023) >> 10, WEFT_CONFIG_MAX >> 10);
+	client_ask(call, REQUEST(LOAD, .load = &loading.load), CLIENT_CHANGE_MS);
+	free(loading.load.objects);
 	n_namespaces = loading.load.n_objects - loading.n_policies;
 	if (call->json) {
 		json = cJSON_CreateObject();
@@ -366,7 +332,8 @@ static void print_ruling(const char *label, const Weft__Local__Ruling *ruling)
 		show_paragraph("", "%s", ruling->details[i]);
 }
 
-/* `end`: the pod that this ruling is about. Its node has chosen the name of its namespace. */
+/* `end` is the pod that the ruling is about. Its namespace may come from another node, so it is
+ * checked before it goes into a command. */
 static void print_next(const Weft__Local__Explanation *all, const char *direction,
 		       const Weft__Local__Ruling *ruling, const Weft__Local__FlowEnd *end)
 {
@@ -397,38 +364,30 @@ static void print_explanation(const Weft__Local__Explanation *all)
 	print_next(all, "ingress", all->ingress, all->to);
 }
 
-/* Reads FROM TO [PORT]. *ret borrows from the call and *port. A mistake is printed. */
-static bool policy_read_flow(const struct call *call, struct port *port, Weft__Local__Explain *ret)
+/* Parses the arguments FROM TO [PORT]. */
+static Weft__Local__Explain parse_flow(const struct call *call)
 {
-	*port = (struct port){ 0 };
-	if (call->args[2] && !policy_parse_port(call->args[2], port)) {
-		fprintf(stderr,
-			"weftctl: expected a port like 80, udp/53, icmp or http, got '%s'\n",
-			call->args[2]);
-		return false;
-	}
-	weft__local__explain__init(ret);
-	ret->from = call->args[0];
-	ret->to = call->args[1];
-	ret->protocol = port->protocol;
-	ret->port = port->number;
-	ret->port_name = port->name;
-	return true;
+	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
+	struct port port = { 0 };
+
+	if (call->args[2] && !policy_parse_port(call->args[2], &port))
+		die(EXIT_USAGE, "expected a port like 80, udp/53, icmp or http, got '%s'",
+		    call->args[2]);
+	flow.from = call->args[0];
+	flow.to = call->args[1];
+	flow.protocol = port.protocol;
+	flow.port = port.number;
+	flow.port_name = arena_strdup(call->arena, port.name);
+	flow.send = call->send;
+	return flow;
 }
 
 static enum exit_status run_explain(const struct call *call)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
-	Weft__Local__Explain explain;
-	const Weft__Local__Explanation *all;
-	struct port port;
+	Weft__Local__Explain flow = parse_flow(call);
+	const Weft__Local__Explanation *all =
+		client_ask(call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS)->explanation;
 
-	if (!policy_read_flow(call, &port, &explain))
-		return EXIT_USAGE;
-	answer = client_ask(call, REQUEST(EXPLAIN, .explain = &explain), CLIENT_SHOW_MS);
-	if (!answer)
-		return EXIT_FAILED;
-	all = answer->explanation;
 	if (!call->json)
 		print_explanation(all);
 	policy_end_output(call, call->json ? json_of(&all->base) : NULL);
@@ -453,28 +412,18 @@ const struct verb verb_policy_explain = {
 
 /* ---- trace */
 
-enum { NODE_COLUMNS_MAX = 24 };
-
-static void print_hops(const Weft__Local__Trace *trace)
+static void print_hops(struct arena *arena, const Weft__Local__Trace *trace)
 {
-	char head[NODE_COLUMNS_MAX + 16];
 	size_t width = 0;
 
 	for (size_t i = 0; i < trace->n_hops; i++)
-		if (strlen(trace->hops[i]->node) > width)
-			width = strnlen(trace->hops[i]->node, NODE_COLUMNS_MAX);
+		width = MAX(width, strlen(show_node(TEXT_BUF(NODE), trace->hops[i]->node)));
 	for (size_t i = 0; i < trace->n_hops; i++) {
 		const Weft__Local__Hop *hop = trace->hops[i];
-		size_t len = strlen(hop->node);
+		char *head = arena_printf(
+			arena, "  %-*s  %-7.7s  ", (int)width, show_node(TEXT_BUF(NODE), hop->node),
+			hop->result == HOP_DROPPED ? "DROPPED" : hop_result_name(hop->result));
 
-		/* Long names of nodes differ at their beginning or their end. */
-		if (len > width)
-			snprintf(head, sizeof(head), "  %.11s..%.11s", hop->node,
-				 hop->node + len - 11);
-		else
-			snprintf(head, sizeof(head), "  %-*s", (int)width, hop->node);
-		snprintf(head + 2 + width, sizeof(head) - 2 - width, "  %-7.7s  ",
-			 hop->result == HOP_DROPPED ? "DROPPED" : hop_result_name(hop->result));
 		show_wrapped(head, "", "%s", hop->text);
 		memset(head, ' ', strlen(head));
 		if (*hop->detail)
@@ -482,11 +431,11 @@ static void print_hops(const Weft__Local__Trace *trace)
 	}
 }
 
-static void print_trace(const Weft__Local__Trace *trace)
+static void print_trace(struct arena *arena, const Weft__Local__Trace *trace)
 {
 	show_wrapped("", "", "%s to %s, %s: %s", policy_end_name(trace->from),
 		     policy_end_name(trace->to), trace->port, trace->summary);
-	print_hops(trace);
+	print_hops(arena, trace);
 	for (size_t i = 0; i < trace->n_notes; i++)
 		show_wrapped("note: ", "", "%s", trace->notes[i]);
 	if (!*trace->next)
@@ -497,22 +446,14 @@ static void print_trace(const Weft__Local__Trace *trace)
 
 static enum exit_status run_trace(const struct call *call)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
-	const Weft__Local__Trace *trace;
-	Weft__Local__Explain flow;
-	struct port port;
+	Weft__Local__Explain flow = parse_flow(call);
+	const Weft__Local__Trace *trace =
+		client_ask(call, REQUEST(TRACE, .trace = &flow), CLIENT_TRACE_MS)->trace;
 
-	if (!policy_read_flow(call, &port, &flow))
-		return EXIT_USAGE;
-	flow.send = call->send;
-	answer = client_ask(call, REQUEST(TRACE, .trace = &flow), CLIENT_TRACE_MS);
-	if (!answer)
-		return EXIT_FAILED;
-	trace = answer->trace;
 	if (call->json)
 		json_end(json_of(&trace->base));
 	else
-		print_trace(trace);
+		print_trace(call->arena, trace);
 	if (trace->verdict == HOP_OK)
 		return EXIT_OK;
 	return trace->verdict == HOP_DROPPED ? EXIT_REFUSED : EXIT_FAILED;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Prints lines, wrapped paragraphs and tables, without control characters. */
 #include "cli/print.h"
 
 #include <assert.h>
@@ -9,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/vec.h"
@@ -17,6 +19,7 @@
 enum {
 	INDENT = 13,
 	GAP = 2,
+	TABLE_COLUMNS_MAX = 10,
 	COLUMNS = 80,
 	TEXT_MIN = 20, /* columns of a paragraph's text on the narrowest terminal */
 };
@@ -29,7 +32,7 @@ static bool is_control(const char *at)
 	return c < 0x20 || c == 0x7f || (c == 0xc2 && ((unsigned char)at[1] & 0xe0) == 0x80);
 }
 
-/* Formatted, malloc'ed, without control characters. */
+/* Formats a text and replaces each control character by '?'. The caller frees the result. */
 __attribute__((format(printf, 1, 0))) static char *clean_text(const char *format, va_list args)
 {
 	char *text;
@@ -46,22 +49,15 @@ __attribute__((format(printf, 1, 0))) static char *clean_text(const char *format
 	return text;
 }
 
-/* 0: the output does not go to a terminal that knows its size. */
-static size_t terminal_columns(void)
+/* Returns `fallback` unless the output goes to a terminal that knows its size. */
+static size_t terminal_columns(size_t fallback)
 {
 	struct winsize size = { 0 };
 
-	return ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) < 0 ? 0 : size.ws_col;
+	return ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col ? size.ws_col : fallback;
 }
 
-size_t show_columns(void)
-{
-	size_t columns = terminal_columns();
-
-	return columns ? columns : COLUMNS;
-}
-
-void show_tone(enum show_tone tone)
+void show_colour(enum show_colour colour)
 {
 	static const char *const codes[] = {
 		[SHOW_PLAIN] = "0",  [SHOW_GOOD] = "32",  [SHOW_WARN] = "33",
@@ -70,21 +66,29 @@ void show_tone(enum show_tone tone)
 	const char *refused = getenv("NO_COLOR"), *term = getenv("TERM");
 
 	if (isatty(STDOUT_FILENO) && !(refused && *refused) && term && strcmp(term, "dumb") != 0)
-		printf("\033[%sm", codes[tone]);
+		printf("\033[%sm", codes[colour]);
 }
 
-const char *show_age(char *text, uint64_t age_ms)
+const char *show_age(char text[static TEXT_AGE_MAX], uint64_t age_ms)
 {
-	uint64_t s = age_ms / 1000, min = s / 60, h = min / 60, d = h / 24;
+	uintmax_t s = age_ms / 1000, min = s / 60, h = min / 60, d = h / 24;
 
 	if (s < 120)
-		snprintf(text, SHOW_AGE_SIZE, "%ju s", (uintmax_t)s);
+		snprintf(text, TEXT_AGE_MAX, "%ju s", s);
 	else if (min < 120)
-		snprintf(text, SHOW_AGE_SIZE, "%ju min", (uintmax_t)min);
+		snprintf(text, TEXT_AGE_MAX, "%ju min", min);
 	else if (h < 48)
-		snprintf(text, SHOW_AGE_SIZE, "%ju h %ju min", (uintmax_t)h, (uintmax_t)(min % 60));
+		snprintf(text, TEXT_AGE_MAX, "%ju h %ju min", h, min % 60);
 	else
-		snprintf(text, SHOW_AGE_SIZE, "%ju d %ju h", (uintmax_t)d, (uintmax_t)(h % 24));
+		snprintf(text, TEXT_AGE_MAX, "%ju d %ju h", d, h % 24);
+	return text;
+}
+
+const char *show_node(char text[static TEXT_NODE_MAX], const char *name)
+{
+	if (strlen(name) < TEXT_NODE_MAX)
+		return name;
+	snprintf(text, TEXT_NODE_MAX, "%.11s..%.11s", name, name + strlen(name) - 11);
 	return text;
 }
 
@@ -99,35 +103,18 @@ void show_line(const char *format, ...)
 	puts(text);
 }
 
-char *show_list_add(char *list, const char *format, ...)
+char *show_list_add(struct arena *arena, const char *list, const char *format, ...)
 {
-	_cleanup_(freep) char *item = NULL;
+	_cleanup_(freep) char *text = NULL;
 	va_list args;
-	char *longer;
 
 	va_start(args, format);
-	item = clean_text(format, args);
+	text = clean_text(format, args);
 	va_end(args);
-	if (asprintf(&longer, "%s%s%s", list ? list : "", list ? ", " : "", item) < 0)
-		abort();
-	free(list);
-	return longer;
+	return arena_printf(arena, "%s%s%s", list ? list : "", list ? ", " : "", text);
 }
 
-static size_t columns_left(size_t columns, size_t used)
-{
-	return columns > used + TEXT_MIN ? columns - used : TEXT_MIN;
-}
-
-/* Without a terminal each paragraph is one line, for programs and grep. */
-static size_t text_width(void)
-{
-	size_t columns = terminal_columns();
-
-	return columns ? columns_left(columns, INDENT) : SIZE_MAX;
-}
-
-/* How much of the text goes into one line, at a space if there is one. */
+/* Returns how many bytes fit on one line. The line ends at a space if possible. */
 static size_t line_len(const char *text, size_t width)
 {
 	size_t len = strlen(text), cut = width;
@@ -139,165 +126,130 @@ static size_t line_len(const char *text, size_t width)
 	return cut > 0 ? cut : width;
 }
 
+__attribute__((format(printf, 4, 0))) static void
+print_wrapped(const char *head, const char *tail, size_t columns, const char *format, va_list args)
+{
+	_cleanup_(freep) char *all = clean_text(format, args);
+	const char *text = all;
+	size_t indent = strlen(head), used = indent + strlen(tail);
+	size_t width = columns > used + TEXT_MIN ? columns - used : TEXT_MIN;
+
+	do {
+		size_t len = line_len(text, width);
+		const char *next;
+
+		if (*tail)
+			len += strcspn(text + len, " ");
+		next = text + len + strspn(text + len, " ");
+		show_line("%-*s%.*s%s", (int)indent, head, (int)len, text, *next ? tail : "");
+		text = next;
+		head = "";
+	} while (*text);
+}
+
+/* Without a terminal each paragraph is one line, for programs and grep. */
 void show_paragraph(const char *label, const char *format, ...)
 {
-	_cleanup_(freep) char *text = NULL;
-	size_t width = text_width();
-	const char *rest;
+	char head[2 * INDENT];
 	va_list args;
 
+	snprintf(head, sizeof(head), "  %-*s", INDENT - 2, label);
 	va_start(args, format);
-	rest = text = clean_text(format, args);
+	print_wrapped(head, "", terminal_columns(SIZE_MAX), format, args);
 	va_end(args);
-	do {
-		size_t len = line_len(rest, width);
-
-		printf("  %-*s%.*s\n", INDENT - 2, label, (int)len, rest);
-		rest += len;
-		rest += strspn(rest, " ");
-		label = "";
-	} while (*rest);
 }
 
 void show_wrapped(const char *head, const char *tail, const char *format, ...)
 {
-	_cleanup_(freep) char *text = NULL;
-	size_t indent = strlen(head), width = columns_left(show_columns(), indent + strlen(tail));
-	const char *rest;
 	va_list args;
 
 	va_start(args, format);
-	rest = text = clean_text(format, args);
+	print_wrapped(head, tail, terminal_columns(COLUMNS), format, args);
 	va_end(args);
-	do {
-		size_t len = line_len(rest, width);
-		const char *next;
-
-		if (*tail)
-			len += strcspn(rest + len, " ");
-		next = rest + len + strspn(rest + len, " ");
-		show_line("%-*s%.*s%s", (int)indent, head, (int)len, rest, *next ? tail : "");
-		rest = next;
-		head = "";
-	} while (*rest);
 }
 
-void table_column(struct table *table, const char *heading, size_t width_max,
-		  enum table_align align)
+struct cell *table_cell(struct table *table, const char *heading, const char *format, ...)
 {
-	assert(table->n_columns < TABLE_COLUMNS_MAX && table->n_cells == 0);
-	table->columns[table->n_columns++] = (struct column){ heading, width_max, align };
-}
-
-void table_cell(struct table *table, const char *format, ...)
-{
+	struct cell *cell = VEC_PUSH(table->cells, table->n_cells, table->cap_cells);
+	bool right = heading[0] == '>';
+	_cleanup_(freep) char *text = NULL;
 	va_list args;
-	char *text;
 
 	va_start(args, format);
 	text = clean_text(format, args);
 	va_end(args);
-	if (table->n_cells % table->n_columns == 0) {
-		*VEC_PUSH(table->notes, table->n_notes, table->cap_notes) = NULL;
-	}
-	*VEC_PUSH(table->cells, table->n_cells, table->cap_cells) =
-		(struct cell){ text, SHOW_PLAIN };
-}
-
-void table_tone(struct table *table, enum show_tone tone)
-{
-	assert(table->n_cells > 0);
-	table->cells[table->n_cells - 1].tone = tone;
+	*cell = (struct cell){ heading + right, arena_strdup(table->arena, text), .notes = "",
+			       .align_right = right };
+	return cell;
 }
 
 void table_note(struct table *table, const char *format, ...)
 {
-	_cleanup_(freep) char *before = NULL, *text = NULL;
+	struct cell *last;
+	_cleanup_(freep) char *text = NULL;
 	va_list args;
 
-	assert(table->n_notes > 0);
-	before = table->notes[table->n_notes - 1];
 	va_start(args, format);
 	text = clean_text(format, args);
 	va_end(args);
-	if (asprintf(&table->notes[table->n_notes - 1], "%s    %s\n", before ? before : "", text) <
-	    0)
-		abort();
-}
-
-static size_t column_width(const struct table *table, size_t column)
-{
-	size_t width = strlen(table->columns[column].heading);
-
-	for (size_t i = column; i < table->n_cells; i += table->n_columns) {
-		size_t len = strlen(table->cells[i].text);
-
-		width = len > width ? len : width;
-	}
-	return width;
+	assert(table->n_cells > 0);
+	last = &table->cells[table->n_cells - 1];
+	last->notes = arena_printf(table->arena, "%s    %s\n", last->notes, text);
 }
 
 /* Columns that are wider than their width_max share what the terminal has to spare. */
-static void fit_columns(const struct table *table, size_t *widths)
+static void fit_columns(const struct table *table, size_t n, size_t *widths)
 {
-	size_t used = GAP * (table->n_columns - 1), columns = terminal_columns();
+	size_t used = GAP * (n - 1), available = terminal_columns(0);
+	size_t longest[TABLE_COLUMNS_MAX] = { 0 };
 
-	for (size_t column = 0; column < table->n_columns; column++) {
-		size_t width = column_width(table, column), max = table->columns[column].width_max;
-		size_t heading = strlen(table->columns[column].heading);
+	for (size_t i = 0; i < table->n_cells; i++)
+		longest[i % n] = MAX(longest[i % n], strlen(table->cells[i].text));
+	for (size_t i = 0; i < n; i++) {
+		size_t limit = table->cells[i].width_max ? table->cells[i].width_max : SIZE_MAX;
 
-		widths[column] = max && width > max ? (max > heading ? max : heading) : width;
-		used += widths[column];
+		widths[i] = MAX(MIN(longest[i], limit), strlen(table->cells[i].heading));
+		used += widths[i];
 	}
-	for (size_t column = 0; column < table->n_columns && used < columns; column++) {
-		size_t more = column_width(table, column) - widths[column];
-
-		more = more < columns - used ? more : columns - used;
-		widths[column] += more;
-		used += more;
-	}
+	for (size_t i = 0; i < n; i++)
+		for (; widths[i] < longest[i] && used < available; used++)
+			widths[i]++;
 }
 
 /* Nothing is padded at the end of a line. */
-static void print_cell(const struct table *table, size_t width, size_t column, const char *text,
-		       enum show_tone tone)
+static void print_row(const struct cell *row, size_t n, const size_t *widths, bool headings)
 {
-	bool last = column == table->n_columns - 1, cut = strlen(text) > width;
-	bool right = table->columns[column].align == TABLE_RIGHT;
-	int padding = cut ? 0 : (int)(width - strlen(text));
+	for (size_t i = 0; i < n; i++) {
+		const char *text = headings ? row[i].heading : row[i].text;
+		bool cut = strlen(text) > widths[i], coloured = !headings && row[i].colour;
+		int padding = cut ? 0 : (int)(widths[i] - strlen(text));
 
-	printf("%*s", right ? padding : 0, "");
-	if (tone != SHOW_PLAIN)
-		show_tone(tone);
-	printf("%.*s%s", (int)(cut ? width - 2 : width), text, cut ? ".." : "");
-	if (tone != SHOW_PLAIN)
-		show_tone(SHOW_PLAIN);
-	if (last)
-		putchar('\n');
-	else
-		printf("%*s", GAP + (right ? 0 : padding), "");
+		printf("%*s", row[i].align_right ? padding : 0, "");
+		if (coloured)
+			show_colour(row[i].colour);
+		printf("%.*s%s", (int)(cut ? widths[i] - 2 : widths[i]), text, cut ? ".." : "");
+		if (coloured)
+			show_colour(SHOW_PLAIN);
+		if (i + 1 < n)
+			printf("%*s", GAP + (row[i].align_right ? 0 : padding), "");
+	}
+	putchar('\n');
+	for (size_t i = 0; i < n && !headings; i++)
+		fputs(row[i].notes, stdout);
 }
 
 void table_end(struct table *table)
 {
-	size_t widths[TABLE_COLUMNS_MAX] = { 0 };
+	size_t widths[TABLE_COLUMNS_MAX], n = 1;
 
-	assert(table->n_cells % table->n_columns == 0);
-	fit_columns(table, widths);
-	for (size_t i = 0; i < table->n_columns; i++)
-		print_cell(table, widths[i], i, table->columns[i].heading, SHOW_PLAIN);
-	for (size_t i = 0; i < table->n_cells; i++) {
-		size_t row = i / table->n_columns, column = i % table->n_columns;
-
-		print_cell(table, widths[column], column, table->cells[i].text,
-			   table->cells[i].tone);
-		free(table->cells[i].text);
-		if (column == table->n_columns - 1 && table->notes[row])
-			fputs(table->notes[row], stdout);
-	}
-	for (size_t row = 0; row < table->n_notes; row++)
-		free(table->notes[row]);
+	if (table->n_cells == 0)
+		return;
+	while (n < table->n_cells && strcmp(table->cells[n].heading, table->cells[0].heading) != 0)
+		n++;
+	assert(n <= TABLE_COLUMNS_MAX && table->n_cells % n == 0);
+	fit_columns(table, n, widths);
+	print_row(table->cells, n, widths, true);
+	for (size_t i = 0; i < table->n_cells; i += n)
+		print_row(&table->cells[i], n, widths, false);
 	free(table->cells);
-	free(table->notes);
-	*table = (struct table){ 0 };
 }

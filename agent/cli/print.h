@@ -1,78 +1,70 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
+/*
+ * Output for people: ages, paragraphs and tables. Names and messages may come from other nodes. So
+ * everything is printed through this module, which replaces control characters: no peer can send
+ * escape sequences to a terminal.
+ */
 #include <cJSON.h>
 #include <protobuf-c/protobuf-c.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-/* Output for people: ages, paragraphs, tables.
- *
- * Names and sentences may come from other nodes. Everything is printed through this module, which
- * replaces control characters, so that no peer can send commands to a terminal. */
+#include "base/arena.h"
+#include "base/text.h"
 
-enum { SHOW_AGE_SIZE = 32 };
+enum { TEXT_AGE_MAX = 32, TEXT_NODE_MAX = 25 }; /* for TEXT_BUF() */
 
-enum show_tone { SHOW_PLAIN, SHOW_GOOD, SHOW_WARN, SHOW_BAD, SHOW_STRONG };
+enum show_colour { SHOW_PLAIN, SHOW_GOOD, SHOW_WARN, SHOW_BAD, SHOW_STRONG };
 
-/* Colours all that follows, until SHOW_PLAIN. Only a terminal gets colours, and none with NO_COLOR
- * (no-color.org) or TERM=dumb: the words must say the same without them. */
-void show_tone(enum show_tone tone);
+/* Colours the following output, until SHOW_PLAIN. There are no colours without a terminal, with
+ * NO_COLOR (no-color.org) or with TERM=dumb. So the text must be clear without them. */
+void show_colour(enum show_colour colour);
 
-/* The terminal's width; 80 without a terminal. */
-size_t show_columns(void);
-
-/* "3 min", "2 h 5 min", "4 d 3 h". Returns text, which has room for SHOW_AGE_SIZE. */
-const char *show_age(char *text, uint64_t age_ms);
+/* Formats an age as "3 min", "2 h 5 min" or "4 d 3 h". */
+const char *show_age(char text[static TEXT_AGE_MAX], uint64_t age_ms);
+/* Shortens a node name to 24 columns. Long names differ at their ends, so the middle is cut. */
+const char *show_node(char text[static TEXT_NODE_MAX], const char *name);
 
 /* "label     text": further lines begin below the text, not below the label. */
 void show_paragraph(const char *label, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
-/* Within show_columns(). Further lines begin below the text, and `tail` ends all but the last. A
- * text with a tail is a command: none of its words is split. */
+/* Prints `head` and the text, wrapped to the terminal or to 80 columns. `tail` is appended to each
+ * line but the last. A text with a tail is a shell command, so no word of it is split. */
 void show_wrapped(const char *head, const char *tail, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-/* Frees `list` and returns a copy with one more item after a comma. NULL is the empty list. For
- * free(). */
-char *show_list_add(char *list, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Returns `list` with a comma and one more item appended. NULL is the empty list. */
+char *show_list_add(struct arena *arena, const char *list, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
 
-/* One line as it is. */
+/* Prints one line without wrapping it. */
 void show_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-enum table_align { TABLE_LEFT, TABLE_RIGHT };
-
-struct column {
-	const char *heading;
-	size_t width_max;
-	enum table_align align;
-};
-
+/* The cells of the first row also define the columns. */
 struct cell {
-	char *text; /* owned */
-	enum show_tone tone;
+	const char *heading, *text;
+	const char *notes; /* lines to print below the row */
+	/* A longer text is cut, unless the terminal is wide enough. 0 means no limit. */
+	size_t width_max;
+	bool align_right;
+	enum show_colour colour;
 };
 
-enum { TABLE_COLUMNS_MAX = 10 };
-
-/* Columns first, then cells from left to right, row by row. Begins as { 0 }; table_end prints. */
+/* Set `arena`, add the cells from left to right, row by row, and print with table_end(). */
 struct table {
-	struct column columns[TABLE_COLUMNS_MAX];
-	size_t n_columns;
-	struct cell *cells; /* owned */
+	struct arena *arena; /* holds the texts */
+	struct cell *cells;
 	size_t n_cells, cap_cells;
-	char **notes; /* owned, the lines of each row that has begun, NULL: none */
-	size_t n_notes, cap_notes;
 };
 
-/* Cells that are longer than width_max are cut and end in "..", unless the terminal has room for
- * them; 0: never cut. */
-void table_column(struct table *table, const char *heading, size_t width_max,
-		  enum table_align align);
-void table_cell(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* For the last cell. */
-void table_tone(struct table *table, enum show_tone tone);
-/* One more line under the last row. */
+/* A new row begins when the first heading repeats. A heading that starts with ">" aligns its
+ * column to the right. The result is valid until the next call. */
+struct cell *table_cell(struct table *table, const char *heading, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+/* Adds a line below the current row. */
 void table_note(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Prints the table and frees it. Every row must be complete. */
 void table_end(struct table *table);
@@ -81,7 +73,7 @@ void table_end(struct table *table);
 
 /* Output for programs (-o json): keys are stable, in snake_case, and never missing. */
 
-/* Exact; cJSON's own numbers are doubles. */
+/* Keeps all 64 bits. cJSON's own numbers are doubles, which would round. */
 void json_u64(cJSON *object, const char *key, uint64_t value);
 
 /* Strings that are NULL become "". */
@@ -94,8 +86,8 @@ cJSON *json_with(const char *key, const char *text);
 /* A message of local.proto as an object. The table in json.c omits or renames some fields. */
 cJSON *json_of(const ProtobufCMessage *message);
 cJSON *json_of_all_fields(const ProtobufCMessage *message);
-/* Adds one field. `member` points to it, inside the message. */
-void json_field(cJSON *json, const ProtobufCMessage *message, const void *member);
+/* Adds one field and returns `json`. `member` points to the field inside the message. */
+cJSON *json_field(cJSON *json, const ProtobufCMessage *message, const void *member);
 
-/* Print and free. */
+/* Prints the object and frees it. */
 void json_end(cJSON *json);

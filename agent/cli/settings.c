@@ -9,11 +9,9 @@
 
 static enum exit_status run_reload(const struct call *call)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	Weft__Local__Answer *answer =
+		client_ask(call, REQUEST(RELOAD, .reload = true), CLIENT_CHANGE_MS);
 
-	answer = client_ask(call, REQUEST(RELOAD, .reload = true), CLIENT_CHANGE_MS);
-	if (!answer)
-		return EXIT_FAILED;
 	if (call->json) {
 		cJSON *object = cJSON_CreateObject();
 
@@ -45,10 +43,8 @@ static enum exit_status run_secret(const struct call *call)
 	uint8_t random[32];
 	char key[2 * sizeof(random) + 1];
 
-	if (getrandom(random, sizeof(random), 0) != (ssize_t)sizeof(random)) {
-		perror("weftctl: cannot get random bytes from the kernel");
-		return EXIT_FAILED;
-	}
+	if (getrandom(random, sizeof(random), 0) != (ssize_t)sizeof(random))
+		die(EXIT_FAILED, "cannot get random bytes from the kernel: %m");
 	text_hex(key, random, sizeof(random));
 	if (call->json)
 		json_end(json_with("key", key));
@@ -73,12 +69,10 @@ const struct verb verb_secret = {
 static enum exit_status run_rotate_key(const struct call *call)
 {
 	Weft__Local__RotateKey rotate = WEFT__LOCAL__ROTATE_KEY__INIT;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
+	Weft__Local__Answer *answer;
 
 	rotate.force = call->force;
 	answer = client_ask(call, REQUEST(ROTATE_KEY, .rotate_key = &rotate), CLIENT_ROTATE_MS);
-	if (!answer)
-		return EXIT_FAILED;
 	if (call->json) {
 		cJSON *object = cJSON_CreateObject();
 

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/text.h"
@@ -17,10 +18,11 @@
 
 /* ---- the verdict, which comes first */
 
-enum { SENTENCE_SIZE = 2048, TODAY_S = 20 * 3600 };
+enum { TEXT_SENTENCE_MAX = 2048, TODAY_S = 20 * 3600 };
 
 /* "n17 does not hear the others since 03:12", in local time. */
-static const char *sentence_of(char text[static SENTENCE_SIZE], const Weft__Local__Fault *fault)
+static const char *format_fault(char text[static TEXT_SENTENCE_MAX],
+				const Weft__Local__Fault *fault)
 {
 	time_t since_s = (time_t)fault->since_s;
 	char since[64] = "";
@@ -32,7 +34,7 @@ static const char *sentence_of(char text[static SENTENCE_SIZE], const Weft__Loca
 		else
 			strftime(since, sizeof(since), " since %Y-%m-%d %H:%M", &local);
 	}
-	snprintf(text, SENTENCE_SIZE, "%s%s%s%s", fault->what, since,
+	snprintf(text, TEXT_SENTENCE_MAX, "%s%s%s%s", fault->what, since,
 		 *fault->witness ? ", says " : "", fault->witness);
 	return text;
 }
@@ -55,16 +57,15 @@ static enum health_state faults_health(const Weft__Local__Status *status)
 static void print_verdict(const Weft__Local__Status *status, const Weft__Local__Fault *verdict)
 {
 	enum health_state health = faults_health(status);
-	char text[SENTENCE_SIZE];
 
 	if (health == HEALTH_BROKEN)
-		show_tone(SHOW_BAD);
+		show_colour(SHOW_BAD);
 	else
-		show_tone(health == HEALTH_UNSURE || status->n_warnings || status->auth_none
-				  ? SHOW_WARN
-				  : SHOW_GOOD);
-	show_line("%s", sentence_of(text, verdict));
-	show_tone(SHOW_PLAIN);
+		show_colour(health == HEALTH_UNSURE || status->n_warnings || status->auth_none
+				    ? SHOW_WARN
+				    : SHOW_GOOD);
+	show_line("%s", format_fault(TEXT_BUF(SENTENCE), verdict));
+	show_colour(SHOW_PLAIN);
 	if (*verdict->next)
 		show_paragraph(verdict->kind == FAULT_NOT_READY ? "why" : "next", "%s",
 			       verdict->next);
@@ -72,18 +73,17 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 		show_paragraph("check", "%s", verdict->check);
 }
 
-/* Faults of paths mostly share their hint with the first one. */
+/* Path faults usually have the same hint as the first fault, so it is not repeated for them. */
 static bool has_own_hint(const Weft__Local__Fault *fault)
 {
 	return fault_is_of_kernel(fault->kind) || fault->kind == FAULT_DOWN ||
 	       fault->kind == FAULT_NO_ENCRYPTION;
 }
 
-/* `if_well`: a line below a verdict that is well; or NULL. */
+/* `if_well` is an extra line that is printed if all is well. It may be NULL. */
 static void faults_print(const Weft__Local__Status *status, const char *if_well)
 {
 	const Weft__Local__Fault *verdict = first_fault(status);
-	char text[SENTENCE_SIZE];
 
 	if (!verdict)
 		return;
@@ -95,7 +95,7 @@ static void faults_print(const Weft__Local__Status *status, const char *if_well)
 
 		if (i == 0 && fault->kind == verdict->kind)
 			continue;
-		show_paragraph("also", "%s", sentence_of(text, fault));
+		show_paragraph("also", "%s", format_fault(TEXT_BUF(SENTENCE), fault));
 		if (*fault->next && (i == 0 || has_own_hint(fault)))
 			show_paragraph("next", "%s", fault->next);
 	}
@@ -107,9 +107,8 @@ static void faults_print(const Weft__Local__Status *status, const char *if_well)
 static void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 {
 	const Weft__Local__Fault *verdict = first_fault(status);
-	char text[SENTENCE_SIZE];
 
-	json_text(json, "verdict", verdict ? sentence_of(text, verdict) : "");
+	json_text(json, "verdict", verdict ? format_fault(TEXT_BUF(SENTENCE), verdict) : "");
 	json_text(json, "health", health_state_name(faults_health(status)));
 	json_field(json, &status->base, &status->faults);
 	cJSON_AddBoolToObject(json, "more_faults", status->more_faults);
@@ -117,7 +116,7 @@ static void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 
 /* ---- a row for every node, the worst first */
 
-enum { SUMMARY_SIZE = QUERY_NAMES_SIZE + 100, SCREEN_ROWS = 20 };
+enum { SCREEN_ROWS = 20 };
 
 /* The worst first. */
 enum rank { RANK_BROKEN, RANK_DOWN, RANK_SILENT, RANK_BAD_PATHS, RANK_WARNS, RANK_WELL, RANKS };
@@ -126,7 +125,7 @@ struct row {
 	const Weft__Local__QueryNode *node;
 	enum rank rank;
 	size_t n_paths[QUERY_PATH_REACHABLE + 1];
-	size_t n_good, n_unreachable, n_measured;
+	size_t n_good, n_unreachable;
 };
 
 struct all {
@@ -145,7 +144,6 @@ static struct row row_of(const Weft__Local__QueryNode *node)
 		row.n_paths[state]++;
 		row.n_good += state >= QUERY_PATH_SLOW;
 		row.n_unreachable += query_path_is_unreachable(state);
-		row.n_measured += state != QUERY_PATH_UNKNOWN;
 	}
 	if (!node->answered)
 		row.rank = query_is_down(node) ? RANK_DOWN : RANK_SILENT;
@@ -179,8 +177,10 @@ static struct all rank_nodes(const Weft__Local__Query *query)
 	return all;
 }
 
-/* For a cluster in which this node knows of no fault. Silence is neither good nor bad news. */
-static enum health_state judge_rows(const struct all *all, char text[static SUMMARY_SIZE])
+/* Sums up the worst rows, when this node knows of no fault but some row is not well. A missing
+ * answer alone does not count as broken. */
+static enum health_state evaluate_rows(struct arena *arena, const struct all *all,
+				       const char **ret_verdict)
 {
 	static const struct {
 		const char *one, *many;
@@ -193,70 +193,58 @@ static enum health_state judge_rows(const struct all *all, char text[static SUMM
 		[RANK_WARNS] = { "has warnings", "have warnings", HEALTH_UNSURE },
 	};
 	enum rank rank = all->rows[0].rank;
-	char names[QUERY_NAMES_SIZE];
 
 	if (rank == RANK_SILENT && all->ranked[RANK_BAD_PATHS].n)
 		rank = RANK_BAD_PATHS;
-	if (rank == RANK_WELL)
-		return HEALTH_WELL;
-	snprintf(text, SUMMARY_SIZE, "%s %s", query_names_text(names, &all->ranked[rank]),
-		 all->ranked[rank].n == 1 ? sentences[rank].one : sentences[rank].many);
+	*ret_verdict =
+		arena_printf(arena, "%s %s", query_names_text(TEXT_BUF(NAMES), &all->ranked[rank]),
+			     all->ranked[rank].n == 1 ? sentences[rank].one : sentences[rank].many);
 	return sentences[rank].health;
 }
 
-static void put_state(struct table *table, const struct row *row)
+static const char *format_state(struct arena *arena, const Weft__Local__QueryNode *node)
 {
-	const Weft__Local__QueryNode *node = row->node;
-	char age[SHOW_AGE_SIZE];
-
 	if (node->answered)
-		table_cell(table, "%s", *node->fault ? "broken" : agent_state_name(node->state));
-	else if (node->liveness == LIVENESS_ALIVE)
-		table_cell(table, "no answer");
-	else if (node->liveness == LIVENESS_UNHEARD)
-		table_cell(table, "%s", liveness_name(node->liveness));
-	else
-		table_cell(table, "%s %s", liveness_name(node->liveness),
-			   show_age(age, node->liveness_ms));
-	if (row->rank <= RANK_SILENT)
-		table_tone(table, row->rank == RANK_SILENT ? SHOW_WARN : SHOW_BAD);
+		return *node->fault ? "broken" : agent_state_name(node->state);
+	if (node->liveness == LIVENESS_ALIVE)
+		return "no answer";
+	if (node->liveness == LIVENESS_UNHEARD)
+		return liveness_name(node->liveness);
+	return arena_printf(arena, "%s %s", liveness_name(node->liveness),
+			    show_age(TEXT_BUF(AGE), node->liveness_ms));
 }
 
-static void put_paths(struct table *table, const struct row *row)
+static void add_paths(struct table *table, const struct row *row)
 {
-	_cleanup_(freep) char *list = NULL;
+	char *list = NULL;
 	size_t n_small = row->n_paths[QUERY_PATH_SMALL];
 	size_t n_silent = row->n_paths[QUERY_PATH_SILENT];
 
 	if (row->n_unreachable)
-		list = show_list_add(list, "%zu unreachable", row->n_unreachable);
+		list = show_list_add(table->arena, list, "%zu unreachable", row->n_unreachable);
 	if (n_small)
-		list = show_list_add(list, "%zu small", n_small);
+		list = show_list_add(table->arena, list, "%zu small", n_small);
 	if (n_silent)
-		list = show_list_add(list, "%zu silent", n_silent);
+		list = show_list_add(table->arena, list, "%zu silent", n_silent);
 	if (row->n_good)
-		list = show_list_add(list, "%zu reachable", row->n_good);
-	table_cell(table, "%s", list ? list : "-");
-	if (row->n_unreachable || n_small)
-		table_tone(table, SHOW_BAD);
+		list = show_list_add(table->arena, list, "%zu reachable", row->n_good);
+	table_cell(table, "PATHS", "%s", list ? list : "-")->colour =
+		row->n_unreachable || n_small ? SHOW_BAD : SHOW_PLAIN;
 }
 
-static void put_row(struct table *table, const struct row *row)
+static void add_row(struct table *table, const struct row *row)
 {
+	static const enum show_colour colours[RANKS] = { SHOW_BAD, SHOW_BAD, SHOW_WARN };
 	const Weft__Local__QueryNode *node = row->node;
 
-	table_cell(table, "%s", node->name);
-	put_state(table, row);
-	put_paths(table, row);
-	if (node->answered) {
-		table_cell(table, "%u", node->pods);
-		table_cell(table, "%u", node->addresses_free);
-	} else {
-		table_cell(table, "-");
-		table_cell(table, "-");
-	}
-	table_cell(table, "%s", *node->version ? node->version : "-");
-	table_cell(table, "%s", *node->underlay ? node->underlay : "-");
+	table_cell(table, "NODE", "%s", node->name)->width_max = 24;
+	table_cell(table, "STATE", "%s", format_state(table->arena, node))->colour =
+		colours[row->rank];
+	add_paths(table, row);
+	table_cell(table, ">PODS", node->answered ? "%u" : "-", node->pods);
+	table_cell(table, ">FREE", node->answered ? "%u" : "-", node->addresses_free);
+	table_cell(table, "VERSION", "%s", *node->version ? node->version : "-")->width_max = 12;
+	table_cell(table, "ADDRESS", "%s", *node->underlay ? node->underlay : "-");
 	if (*node->fault)
 		table_note(table, "%s", node->fault);
 	if (*node->detail)
@@ -266,34 +254,26 @@ static void put_row(struct table *table, const struct row *row)
 			   node->warning);
 }
 
-/* Below a long table, whose head has left the screen. */
+/* Repeats the worst nodes below a long table, whose first rows have scrolled away. */
 static void print_summary(const struct all *all)
 {
 	static const char *const labels[RANK_WELL] = { "not well", "down", "no answer", "bad paths",
 						       "warnings" };
-	char names[QUERY_NAMES_SIZE];
 
 	puts("");
 	for (size_t rank = 0; rank < RANK_WELL; rank++)
 		if (all->ranked[rank].n)
 			show_paragraph(labels[rank], "%s",
-				       query_names_text(names, &all->ranked[rank]));
+				       query_names_text(TEXT_BUF(NAMES), &all->ranked[rank]));
 	show_paragraph("well", "%zu of %zu nodes", all->ranked[RANK_WELL].n, all->query->n_nodes);
 }
 
-static void print_rows(const struct all *all)
+static void print_rows(struct arena *arena, const struct all *all)
 {
-	struct table table = { 0 };
+	struct table table = { arena };
 
-	table_column(&table, "NODE", 24, TABLE_LEFT);
-	table_column(&table, "STATE", 0, TABLE_LEFT);
-	table_column(&table, "PATHS", 0, TABLE_LEFT);
-	table_column(&table, "PODS", 0, TABLE_RIGHT);
-	table_column(&table, "FREE", 0, TABLE_RIGHT);
-	table_column(&table, "VERSION", 12, TABLE_LEFT);
-	table_column(&table, "ADDRESS", 0, TABLE_LEFT);
 	for (size_t i = 0; i < all->query->n_nodes; i++)
-		put_row(&table, &all->rows[i]);
+		add_row(&table, &all->rows[i]);
 	table_end(&table);
 	if (all->query->isolated)
 		show_wrapped("note: ", "", "this node is no member, or has no connection to one");
@@ -324,7 +304,7 @@ static cJSON *json_of_row(const struct all *all, const struct row *row)
 	return json;
 }
 
-/* `verdict`: NULL if it is that of the status. */
+/* If `verdict` is not NULL, it and `health` replace those of this node's status. */
 static void print_all_json(const struct all *all, const Weft__Local__Status *status,
 			   const char *verdict, enum health_state health)
 {
@@ -334,8 +314,7 @@ static void print_all_json(const struct all *all, const Weft__Local__Status *sta
 	if (verdict) {
 		cJSON_ReplaceItemInObject(json, "verdict", cJSON_CreateString(verdict));
 		cJSON_ReplaceItemInObject(json, "health",
-					  cJSON_CreateString(health == HEALTH_BROKEN ? "broken"
-										     : "unsure"));
+					  cJSON_CreateString(health_state_name(health)));
 	}
 	json_text(json, "node", status->name);
 	cJSON_AddBoolToObject(json, "sampled", all->query->sampled);
@@ -347,32 +326,25 @@ static void print_all_json(const struct all *all, const Weft__Local__Status *sta
 
 static enum exit_status status_all_run(const struct call *call, const Weft__Local__Status *status)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL);
-	enum health_state health = faults_health(status), of_rows;
-	char verdict[SUMMARY_SIZE];
-	bool rows_decide;
-	struct all all;
+	struct all all =
+		rank_nodes(query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL));
+	enum health_state health = faults_health(status);
+	const char *verdict = NULL;
 
-	if (!answer)
-		return EXIT_FAILED;
-	all = rank_nodes(answer->query);
-	of_rows = judge_rows(&all, verdict);
-	rows_decide = health != HEALTH_BROKEN && of_rows != HEALTH_WELL;
-	if (rows_decide)
-		health = of_rows;
+	if (health != HEALTH_BROKEN && all.rows[0].rank != RANK_WELL)
+		health = evaluate_rows(call->arena, &all, &verdict);
 	if (call->json) {
-		print_all_json(&all, status, rows_decide ? verdict : NULL, health);
-	} else if (rows_decide) {
-		show_tone(health == HEALTH_BROKEN ? SHOW_BAD : SHOW_WARN);
+		print_all_json(&all, status, verdict, health);
+	} else if (verdict) {
+		show_colour(health == HEALTH_BROKEN ? SHOW_BAD : SHOW_WARN);
 		show_wrapped("", "", "%s", verdict);
-		show_tone(SHOW_PLAIN);
+		show_colour(SHOW_PLAIN);
 		show_paragraph("next", "run 'weftctl status' there");
 		puts("");
-		print_rows(&all);
+		print_rows(call->arena, &all);
 	} else {
 		faults_print(status, NULL);
-		print_rows(&all);
+		print_rows(call->arena, &all);
 	}
 	free(all.rows);
 	return health == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
@@ -393,27 +365,27 @@ static uint64_t count_of(const Weft__Local__Encryption *encryption, enum pair_st
 
 static void print_others(const Weft__Local__Encryption *encryption)
 {
-	static const char *const words[PAIR_STATES] = {
+	static const char *const texts[PAIR_STATES] = {
 		[PAIR_IS_PLAIN] = "in clear, as both nodes allow",
 		[PAIR_IS_CHANGING] = "changing",
 		[PAIR_IS_FALLBACK] = "in CLEAR, because 'prefer' failed",
 		[PAIR_IS_EXPOSED] = "in CLEAR against the rule",
 		[PAIR_IS_CUT] = "CUT OFF",
 	};
-	bool troubled = false;
+	bool has_problem = false;
 
 	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++) {
-		uint64_t n = words[i] ? count_of(encryption, i) : 0;
+		uint64_t n = texts[i] ? count_of(encryption, i) : 0;
 
 		if (n)
-			show_paragraph("", "%ju %s", (uintmax_t)n, words[i]);
-		troubled = troubled || (n && i != PAIR_IS_PLAIN);
+			show_paragraph("", "%ju %s", (uintmax_t)n, texts[i]);
+		has_problem = has_problem || (n && i != PAIR_IS_PLAIN);
 	}
-	if (troubled)
+	if (has_problem)
 		show_paragraph("", "'weftctl peers' names these nodes");
 }
 
-/* Some node asks this one for encryption. Else nothing is printed. */
+/* True if this node or one of its peers asks for encryption. */
 static bool encryption_is_on(const Weft__Local__Encryption *encryption)
 {
 	return encryption &&
@@ -421,16 +393,16 @@ static bool encryption_is_on(const Weft__Local__Encryption *encryption)
 		count_of(encryption, PAIR_IS_PLAIN) != count_of(encryption, PAIR_STATES));
 }
 
-static void encryption_print(const Weft__Local__Encryption *encryption)
+static void encryption_print(struct arena *arena, const Weft__Local__Encryption *encryption)
 {
-	_cleanup_(freep) char *rules = NULL;
+	char *rules = NULL;
 	uint64_t all = encryption ? count_of(encryption, PAIR_STATES) : 0;
 
 	if (!encryption_is_on(encryption))
 		return;
 	for (size_t i = 0; i < encryption->n_encrypted_by; i++)
 		if (encryption->encrypted_by[i]->value)
-			rules = show_list_add(rules, "%ju by '%s'",
+			rules = show_list_add(arena, rules, "%ju by '%s'",
 					      (uintmax_t)encryption->encrypted_by[i]->value,
 					      encryption->encrypted_by[i]->name);
 	show_paragraph("encrypted", "%ju of %ju %s with this node%s%s",
@@ -448,39 +420,37 @@ static void encryption_print(const Weft__Local__Encryption *encryption)
 
 enum { UUID_LEN = 16, TARGETS_SHOWN = 5, WAIT_POLL_MS = 250 };
 
-/* With its dashes; "" when there is none. */
+/* Returns "" if the node has no cluster yet. */
 static const char *uuid_text(char *text, const ProtobufCBinaryData *uuid)
 {
 	return uuid->len == UUID_LEN ? text_uuid(text, uuid->data) : "";
 }
 
 /* The agent has sorted them, the most useful first. */
-static void print_targets(const Weft__Local__Status *status)
+static void print_targets(struct arena *arena, const Weft__Local__Status *status)
 {
 	size_t shown = status->n_targets < TARGETS_SHOWN ? status->n_targets : TARGETS_SHOWN;
-	char age[SHOW_AGE_SIZE];
 	int width = 0;
 
-	for (size_t i = 0; i < shown; i++) {
-		int len = (int)strlen(status->targets[i]->target);
-
-		width = len > width ? len : width;
-	}
+	for (size_t i = 0; i < shown; i++)
+		width = MAX(width, (int)strlen(status->targets[i]->target));
 	for (size_t i = 0; i < shown; i++) {
 		const Weft__Local__Target *target = status->targets[i];
-		bool aged = target->since_ms > 0;
 
-		show_paragraph(i ? "" : "dialling", "%-*s  %s%s%s%s", width, target->target,
-			       target->why, aged ? " (for " : "",
-			       aged ? show_age(age, target->since_ms) : "", aged ? ")" : "");
+		show_paragraph(i ? "" : "dialling", "%-*s  %s%s", width, target->target,
+			       target->why,
+			       target->since_ms
+				       ? arena_printf(arena, " (for %s)",
+						      show_age(TEXT_BUF(AGE), target->since_ms))
+				       : "");
 	}
 	if (shown < status->n_targets)
 		show_paragraph("", "and %zu more: weftctl status -o json lists them",
 			       status->n_targets - shown);
 }
 
-/* This line says who may join: only the verdict matters more. */
-static void print_head(const Weft__Local__Status *status)
+/* The authentication mode is printed near the top, because it decides who may join. */
+static void print_head(struct arena *arena, const Weft__Local__Status *status)
 {
 	if (status->auth_none)
 		show_line("weft %s: %s   auth=NONE (any host that reaches TCP %u can join: for "
@@ -492,15 +462,13 @@ static void print_head(const Weft__Local__Status *status)
 	if (*status->detail &&
 	    !(status->verdict && strcmp(status->verdict->next, status->detail) == 0))
 		show_paragraph("", "%s", status->detail);
-	print_targets(status);
+	print_targets(arena, status);
 }
 
 static void print_node(const Weft__Local__Status *status)
 {
-	char age[SHOW_AGE_SIZE];
-
 	show_paragraph("agent", "weftd %s, pid %u, up %s", status->agent_version, status->pid,
-		       show_age(age, status->uptime_ms));
+		       show_age(TEXT_BUF(AGE), status->uptime_ms));
 	if (*status->node_ip)
 		show_paragraph("node", "%s is this node's own address in the range",
 			       status->node_ip);
@@ -582,21 +550,18 @@ static void print_cluster(const Weft__Local__Status *status)
 
 static void print_policies(const Weft__Local__Enforcing *enforcing)
 {
-	char age[SHOW_AGE_SIZE];
-
 	if (!enforcing || (enforcing->policies == 0 && enforcing->stale_ms == 0))
 		return;
 	show_paragraph("policies", "%u, %s", enforcing->policies,
 		       policy_state_name(enforcing->state));
 	if (enforcing->stale_ms)
 		show_paragraph("", "as last heard: the API server has been away for %s",
-			       show_age(age, enforcing->stale_ms));
+			       show_age(TEXT_BUF(AGE), enforcing->stale_ms));
 	if (enforcing->unknown_pods)
 		show_paragraph("", "%u %s here with unknown labels", enforcing->unknown_pods,
 			       enforcing->unknown_pods == 1 ? "pod" : "pods");
 }
 
-/* A zero needs no line. */
 static void print_dropped(uint64_t packets, const char *whose)
 {
 	if (packets)
@@ -606,7 +571,7 @@ static void print_dropped(uint64_t packets, const char *whose)
 
 static void print_fast_path(uint32_t state)
 {
-	static const char *const words[] = {
+	static const char *const texts[] = {
 		[FAST_PATH_FLOWTABLE] = "yes: the kernel's flowtable",
 		[FAST_PATH_OFF] = "no: --fast-path=off",
 		[FAST_PATH_NO_FLOWTABLE] =
@@ -624,8 +589,8 @@ static void print_fast_path(uint32_t state)
 					  "net.ipv4.ip_forward_update_priority=1",
 	};
 
-	if (state != FAST_PATH_UNKNOWN && state < sizeof(words) / sizeof(words[0]))
-		show_paragraph("fast path", "%s", words[state]);
+	if (state != FAST_PATH_UNKNOWN && state < sizeof(texts) / sizeof(texts[0]))
+		show_paragraph("fast path", "%s", texts[state]);
 }
 
 static void print_kernel(const Weft__Local__Status *status)
@@ -652,13 +617,13 @@ static void print_kernel(const Weft__Local__Status *status)
 }
 
 /* "connections_opened 3" reads better as "connections opened 3". */
-static void print_counters(const Weft__Local__Status *status)
+static void print_counters(struct arena *arena, const Weft__Local__Status *status)
 {
-	_cleanup_(freep) char *list = NULL;
+	char *list = NULL;
 
 	for (size_t i = 0; i < status->n_counters; i++)
 		if (status->counters[i]->value)
-			list = show_list_add(list, "%s %ju", status->counters[i]->name,
+			list = show_list_add(arena, list, "%s %ju", status->counters[i]->name,
 					     (uintmax_t)status->counters[i]->value);
 	for (char *at = list; at && *at; at++)
 		if (*at == '_')
@@ -667,22 +632,22 @@ static void print_counters(const Weft__Local__Status *status)
 		show_paragraph("counters", "%s", list);
 }
 
-static void print_status(const Weft__Local__Status *status)
+static void print_status(struct arena *arena, const Weft__Local__Status *status)
 {
 	faults_print(status, "paths are probed every 10 s; if a connection fails: "
 			     "weftctl trace FROM TO PORT");
-	print_head(status);
+	print_head(arena, status);
 	puts("");
 	print_node(status);
 	print_cluster(status);
-	encryption_print(status->encryption);
+	encryption_print(arena, status->encryption);
 	print_policies(status->enforcing);
 	print_kernel(status);
-	print_counters(status);
+	print_counters(arena, status);
 	for (size_t i = 0; i < status->n_warnings; i++) {
-		show_tone(SHOW_WARN);
+		show_colour(SHOW_WARN);
 		show_paragraph("WARNING", "%s", status->warnings[i]->text);
-		show_tone(SHOW_PLAIN);
+		show_colour(SHOW_PLAIN);
 	}
 }
 
@@ -697,18 +662,19 @@ static void print_status_json(const Weft__Local__Status *status)
 	json_end(json);
 }
 
-/* Returns the first answer that is well. NULL: the time is over, or waiting is of no use. */
+/* Polls until the status is well, and returns that answer. Returns NULL after the timeout, or if we
+ * may not use the socket. */
 static Weft__Local__Answer *wait_until_well(const struct call *call)
 {
 	int64_t end_ms = talk_now_ms() + (int64_t)call->wait_s * 1000, left_ms;
 
 	while ((left_ms = end_ms - talk_now_ms()) > 0) {
 		struct doctor_agent agent;
-		Weft__Local__Answer *answer = client_try_status(
+		Weft__Local__Answer *answer = client_poll_status(
 			call, 0, (int)(left_ms < CLIENT_SHOW_MS ? left_ms : CLIENT_SHOW_MS),
 			&agent);
 
-		if (doctor_agent_is_closed(&agent) ||
+		if (doctor_access_denied(&agent) ||
 		    (answer && faults_health(answer->status) == HEALTH_WELL))
 			return answer;
 		client_answer_freep(&answer);
@@ -720,18 +686,15 @@ static Weft__Local__Answer *wait_until_well(const struct call *call)
 static enum exit_status run_status(const struct call *call)
 {
 	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = wait_until_well(call);
+	const Weft__Local__Status *status = answer ? answer->status : client_ask_status(call, 0);
 
-	if (!answer)
-		answer = client_ask_status(call, 0);
-	if (!answer)
-		return EXIT_FAILED;
 	if (call->all)
-		return status_all_run(call, answer->status);
+		return status_all_run(call, status);
 	if (call->json)
-		print_status_json(answer->status);
+		print_status_json(status);
 	else
-		print_status(answer->status);
-	return faults_health(answer->status) == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
+		print_status(call->arena, status);
+	return faults_health(status) == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
 }
 
 const struct verb verb_status = {

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/time.h>
 #include <sys/types.h>
 #include <sys/wait.h>
@@ -31,9 +32,9 @@
 
 /* ---- the score */
 
-/* The score of `weftctl test`, which its parts add to. Each line is printed at once. */
+/* Each part of the test adds to one score, and prints its lines at once. */
 
-enum { SMALL, FULL, SIZES }; /* of packets */
+enum { SMALL, FULL, SIZES }; /* packet sizes */
 
 struct test_score {
 	size_t passed, failed, untested;
@@ -43,7 +44,7 @@ struct test_score {
 
 enum { SENTENCE_SIZE = 2048 };
 
-/* One sentence for n failed checks. `next` is a command for that node, or NULL. */
+/* Reports n failed checks in one message. `next` is a command to run on `node`, or NULL. */
 __attribute__((format(printf, 5, 6))) static void test_fail(struct test_score *score, size_t n,
 							    const char *node, const char *next,
 							    const char *format, ...)
@@ -57,9 +58,9 @@ __attribute__((format(printf, 5, 6))) static void test_fail(struct test_score *s
 	va_end(args);
 	score->failed += n;
 	if (!score->failures) {
-		show_tone(SHOW_BAD);
+		show_colour(SHOW_BAD);
 		show_wrapped("FAILED      ", "", "%s", text);
-		show_tone(SHOW_PLAIN);
+		show_colour(SHOW_PLAIN);
 		if (next)
 			show_wrapped("            ", " \\", "next, on %s: %s", node, next);
 		return;
@@ -71,7 +72,7 @@ __attribute__((format(printf, 5, 6))) static void test_fail(struct test_score *s
 	cJSON_AddItemToArray(score->failures, item);
 }
 
-/* Why n checks were not made. */
+/* Reports why n checks were skipped. */
 __attribute__((format(printf, 3, 4))) static void test_skip(struct test_score *score, size_t n,
 							    const char *format, ...)
 {
@@ -99,62 +100,61 @@ static void test_note(const struct test_score *score, const char *text)
 
 /* ---- nodes and paths */
 
-/* The part of `weftctl test` that a query answers: all nodes, and the paths between them. */
+/* This part needs only a query: each node reports its state and the results of its probes. */
 
 enum {
-	FRESH_S = 12, /* protocol.md 2.13: a period and a round, and a second to spare */
-	PATIENCE_S = 20,
+	FRESH_S = 12, /* one probe period, one round, and 1 s of margin (protocol.md 2.13) */
+	SETTLE_S = 20,
 	GROUPS_MAX = 12,
 };
 
-/* As the node of a group sees it. Each pair stands for the same fault at its two ends. */
-enum trouble {
-	TROUBLE_DEAF,
-	TROUBLE_UNHEARD,
-	TROUBLE_SMALL_IN,
-	TROUBLE_SMALL_OUT,
-	TROUBLE_BOTH,
-	TROUBLE_SILENT,
-	TROUBLES,
+/* Which packets are lost, as seen from one end of a path. Each IN value is even and is followed by
+ * its OUT value, so `^ 1` gives the view from the other end. */
+enum loss {
+	LOSS_IN,
+	LOSS_OUT,
+	LOSS_LARGE_IN,
+	LOSS_LARGE_OUT,
+	LOSS_BOTH,
+	LOSS_SILENT,
+	LOSS_TYPES,
 };
 
 struct failure {
-	size_t ends[2];       /* the node that has measured it, and its peer */
-	enum trouble trouble; /* at the first end */
+	size_t ends[2]; /* the node that has measured it, and its peer */
+	enum loss loss; /* as seen from ends[0] */
 	uint32_t size;
 	bool shown;
 };
 
 struct results {
 	const Weft__Local__Query *query;
-	size_t passed, measured; /* checks of paths; paths */
-	bool unsettled;          /* waiting may change them */
+	size_t passed, measured; /* passed checks; measured paths */
+	bool unsettled;          /* a later query may give other results */
 	size_t n, cap;
 	struct failure *failures; /* owned */
 };
 
-/* ---- judging */
+/* ---- evaluation */
 
 static void add_failure(struct results *results, size_t from, size_t i)
 {
-	static const enum trouble troubles[] = {
-		[QUERY_PATH_UNREACHABLE_IN] = TROUBLE_DEAF,
-		[QUERY_PATH_UNREACHABLE_OUT] = TROUBLE_UNHEARD,
-		[QUERY_PATH_UNREACHABLE] = TROUBLE_BOTH,
-		[QUERY_PATH_SILENT] = TROUBLE_SILENT,
-		[QUERY_PATH_SMALL] = TROUBLE_SMALL_OUT,
+	static const enum loss losses[] = {
+		[QUERY_PATH_UNREACHABLE_IN] = LOSS_IN, [QUERY_PATH_UNREACHABLE_OUT] = LOSS_OUT,
+		[QUERY_PATH_UNREACHABLE] = LOSS_BOTH,  [QUERY_PATH_SILENT] = LOSS_SILENT,
+		[QUERY_PATH_SMALL] = LOSS_LARGE_OUT,
 	};
 	const Weft__Local__QueryNode *node = results->query->nodes[from];
 
 	*VEC_PUSH(results->failures, results->n, results->cap) = (struct failure){
 		.ends = { from, node->path_peer[i] },
-		.trouble = troubles[node->path_state[i]],
+		.loss = losses[node->path_state[i]],
 		.size = node->path_size[i],
 	};
 }
 
 /* Silence is a failure only if the peer's agent is known to run. */
-static void judge_paths(struct results *results, size_t from, size_t n_answered)
+static void evaluate_paths(struct results *results, size_t from, size_t n_answered)
 {
 	const Weft__Local__Query *query = results->query;
 	const Weft__Local__QueryNode *node = query->nodes[from];
@@ -164,14 +164,14 @@ static void judge_paths(struct results *results, size_t from, size_t n_answered)
 		uint32_t state = node->path_state[i];
 		bool runs = query->nodes[node->path_peer[i]]->answered;
 		bool silent = state == QUERY_PATH_SILENT;
-		bool in_doubt = !query_path_is_unreachable(state) &&
-				(silent || node->path_unsettled[i]);
+		bool pending = !query_path_is_unreachable(state) &&
+			       (silent || node->path_unsettled[i]);
 
-		if (state == QUERY_PATH_UNKNOWN || (in_doubt && !runs))
+		if (state == QUERY_PATH_UNKNOWN || (pending && !runs))
 			continue;
 		results->measured++;
 		n_known += runs;
-		results->unsettled |= in_doubt && !query->sampled;
+		results->unsettled |= pending && !query->sampled;
 		if (state >= QUERY_PATH_SLOW)
 			results->passed += SIZES;
 		else
@@ -181,7 +181,7 @@ static void judge_paths(struct results *results, size_t from, size_t n_answered)
 	results->unsettled |= !query->sampled && n_known + 1 < n_answered;
 }
 
-static struct results judge_query(const Weft__Local__Query *query)
+static struct results evaluate_query(const Weft__Local__Query *query)
 {
 	struct results results = { .query = query };
 	size_t n_answered = 0;
@@ -191,7 +191,7 @@ static struct results judge_query(const Weft__Local__Query *query)
 	for (size_t i = 0; i < query->n_nodes; i++) {
 		if (!query->nodes[i]->answered)
 			continue;
-		judge_paths(&results, i, n_answered);
+		evaluate_paths(&results, i, n_answered);
 		results.unsettled |= query->nodes[i]->state != AGENT_IS_READY;
 	}
 	results.unsettled |= n_answered > 1 && results.measured == 0;
@@ -202,7 +202,7 @@ static struct results judge_query(const Weft__Local__Query *query)
 
 static size_t checks_of(const struct failure *failure)
 {
-	return failure->trouble == TROUBLE_SMALL_OUT ? 1 : SIZES;
+	return failure->loss == LOSS_LARGE_OUT ? 1 : SIZES;
 }
 
 static bool fails_itself(const Weft__Local__QueryNode *node)
@@ -210,8 +210,8 @@ static bool fails_itself(const Weft__Local__QueryNode *node)
 	return query_is_broken(node) || query_is_down(node);
 }
 
-/* The node with the most failures that are not shown yet; n_nodes: there is none. Of the two ends
- * of one unreachable path, the one that does not hear is the likelier. */
+/* Returns the node with the most failures that are not shown yet, or n_nodes if none is left. On a
+ * path that fails in one direction, the receiver is the more likely cause and weighs more. */
 static size_t worst_node(const struct results *results, const bool *shown)
 {
 	const Weft__Local__Query *query = results->query;
@@ -223,8 +223,8 @@ static size_t worst_node(const struct results *results, const bool *shown)
 
 		if (failure->shown)
 			continue;
-		weights[failure->ends[0]] += failure->trouble == TROUBLE_DEAF ? 3 : 2;
-		weights[failure->ends[1]] += failure->trouble == TROUBLE_UNHEARD ? 3 : 2;
+		weights[failure->ends[0]] += failure->loss == LOSS_IN ? 3 : 2;
+		weights[failure->ends[1]] += failure->loss == LOSS_OUT ? 3 : 2;
 	}
 	for (size_t i = 0; i < query->n_nodes; i++) {
 		weights[i] += !shown[i] && fails_itself(query->nodes[i]);
@@ -235,16 +235,16 @@ static size_t worst_node(const struct results *results, const bool *shown)
 }
 
 /* The failures of one kind at one node. */
-struct bundle {
+struct group {
 	struct query_names peers;
 	size_t checks;
-	uint32_t size; /* the smallest that passes */
+	uint32_t size; /* the smallest path MTU among them */
 };
 
-static struct bundle take_bundle(struct results *results, size_t node, enum trouble trouble)
+static struct group collect_group(struct results *results, size_t node, enum loss loss)
 {
 	_cleanup_(freep) bool *named = xcalloc(results->query->n_nodes, sizeof(*named));
-	struct bundle bundle = { .size = UINT32_MAX };
+	struct group group = { .size = UINT32_MAX };
 
 	for (size_t i = 0; i < results->n; i++) {
 		struct failure *failure = &results->failures[i];
@@ -252,55 +252,52 @@ static struct bundle take_bundle(struct results *results, size_t node, enum trou
 		size_t peer = failure->ends[!far];
 
 		if (failure->shown || failure->ends[far] != node ||
-		    (failure->trouble ^ (far && failure->trouble < TROUBLE_BOTH)) != trouble)
+		    (failure->loss ^ (far && failure->loss < LOSS_BOTH)) != loss)
 			continue;
 		failure->shown = true;
-		bundle.checks += checks_of(failure);
-		bundle.size = failure->size < bundle.size ? failure->size : bundle.size;
+		group.checks += checks_of(failure);
+		group.size = failure->size < group.size ? failure->size : group.size;
 		if (!named[peer])
-			query_names_add(&bundle.peers, results->query->nodes[peer]->name);
+			query_names_add(&group.peers, results->query->nodes[peer]->name);
 		named[peer] = true;
 	}
-	return bundle;
+	return group;
 }
 
-static void show_bundle(struct test_score *score, const char *node, enum trouble trouble,
-			const struct bundle *bundle, const char *next)
+static void show_group(struct test_score *score, const char *node, enum loss loss,
+		       const struct group *group, const char *next)
 {
-	static const char *const verbs[TROUBLES] = {
-		[TROUBLE_DEAF] = "does not hear",
-		[TROUBLE_UNHEARD] = "is not heard by",
-		[TROUBLE_BOTH] = "neither hears nor is heard by",
-		[TROUBLE_SILENT] = "has no working path, of unknown direction, with",
+	static const char *const verbs[LOSS_TYPES] = {
+		[LOSS_IN] = "does not hear",
+		[LOSS_OUT] = "is not heard by",
+		[LOSS_BOTH] = "neither hears nor is heard by",
+		[LOSS_SILENT] = "has no working path, of unknown direction, with",
 	};
-	bool in = trouble == TROUBLE_SMALL_IN;
-	char peers[QUERY_NAMES_SIZE];
+	bool in = loss == LOSS_LARGE_IN;
+	const char *peers = query_names_text(TEXT_BUF(NAMES), &group->peers);
 
-	(void)query_names_text(peers, &bundle->peers);
-	if (verbs[trouble])
-		test_fail(score, bundle->checks, node, next, "%s %s %s", node, verbs[trouble],
-			  peers);
+	if (verbs[loss])
+		test_fail(score, group->checks, node, next, "%s %s %s", node, verbs[loss], peers);
 	else
-		test_fail(score, bundle->checks, node, next,
-			  "packets above %u bytes from %s do not reach %s", bundle->size,
+		test_fail(score, group->checks, node, next,
+			  "packets above %u bytes from %s do not reach %s", group->size,
 			  in ? peers : node, in ? node : peers);
 }
 
-static void show_group(struct results *results, size_t at, struct test_score *score)
+static void show_node_failures(struct results *results, size_t at, struct test_score *score)
 {
 	const Weft__Local__QueryNode *node = results->query->nodes[at];
 	const char *next = query_is_down(node) ? "systemctl status weftd" : "weftctl doctor";
-	struct bundle bundles[TROUBLES];
-	char age[SHOW_AGE_SIZE];
+	struct group groups[LOSS_TYPES];
 	size_t n_left = 0;
 
-	for (enum trouble trouble = 0; trouble < TROUBLES; trouble++) {
-		bundles[trouble] = take_bundle(results, at, trouble);
-		n_left += bundles[trouble].checks > 0;
+	for (enum loss loss = 0; loss < LOSS_TYPES; loss++) {
+		groups[loss] = collect_group(results, at, loss);
+		n_left += groups[loss].checks > 0;
 	}
 	if (query_is_down(node))
 		test_fail(score, 1, node->name, n_left ? NULL : next, "%s has been down for %s",
-			  node->name, show_age(age, node->liveness_ms));
+			  node->name, show_age(TEXT_BUF(AGE), node->liveness_ms));
 	else if (*node->fault)
 		test_fail(score, 1, node->name, n_left ? NULL : next, "%s says: %s", node->name,
 			  node->fault);
@@ -308,10 +305,9 @@ static void show_group(struct results *results, size_t at, struct test_score *sc
 		test_fail(score, 1, node->name, n_left ? NULL : next, "%s is not ready (%s)%s%s",
 			  node->name, agent_state_name(node->state), *node->detail ? ": " : "",
 			  node->detail);
-	for (enum trouble trouble = 0; trouble < TROUBLES; trouble++)
-		if (bundles[trouble].checks)
-			show_bundle(score, node->name, trouble, &bundles[trouble],
-				    --n_left ? NULL : next);
+	for (enum loss loss = 0; loss < LOSS_TYPES; loss++)
+		if (groups[loss].checks)
+			show_group(score, node->name, loss, &groups[loss], --n_left ? NULL : next);
 }
 
 static void show_failures(struct results *results, struct test_score *score)
@@ -325,7 +321,7 @@ static void show_failures(struct results *results, struct test_score *score)
 
 		if (worst == query->n_nodes)
 			break;
-		show_group(results, worst, score);
+		show_node_failures(results, worst, score);
 		shown[worst] = true;
 	}
 	for (size_t i = 0; i < results->n; i++)
@@ -343,13 +339,16 @@ static void show_gaps(const struct results *results, struct test_score *score)
 {
 	const Weft__Local__Query *query = results->query;
 	size_t all = query->n_nodes * (query->n_nodes - 1), gaps = all - results->measured;
-	struct query_names silent = query_silent(query);
+	struct query_names silent = { 0 };
 	const char *why = "their nodes are away or not ready";
-	char names[QUERY_NAMES_SIZE];
 
+	for (size_t i = 0; i < query->n_nodes; i++)
+		if (!query->nodes[i]->answered && !query_is_down(query->nodes[i]))
+			query_names_add(&silent, query->nodes[i]->name);
 	score->silent_nodes = silent.n;
 	if (silent.n)
-		test_skip(score, silent.n, "%s did not answer", query_names_text(names, &silent));
+		test_skip(score, silent.n, "%s did not answer",
+			  query_names_text(TEXT_BUF(NAMES), &silent));
 	if (query->sampled)
 		why = "with so many nodes, each probes a sample; 'weftctl ping' measures any path";
 	if (gaps)
@@ -358,52 +357,34 @@ static void show_gaps(const struct results *results, struct test_score *score)
 		test_skip(score, 0, "paths: this node knows no other");
 }
 
-/* Afterwards each path has a new result, or is in doubt. False: the agent gives no query. */
-static bool await_new_probes(const struct call *call, const struct test_score *score)
+static void test_paths(const struct call *call, struct test_score *score)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL);
-	char text[64];
-
-	if (!answer || answer->query->n_nodes == 1)
-		return answer != NULL;
-	snprintf(text, sizeof(text), "waiting %d s, until each path has been probed anew", FRESH_S);
-	test_note(score, text);
-	sleep(FRESH_S); /* weft-tidy: other nodes send no word when they have measured */
-	return true;
-}
-
-/* False: the agent gave no query, and that has been printed. */
-static bool test_paths(const struct call *call, struct test_score *score)
-{
+	const Weft__Local__QueryAsk__Topic topic = WEFT__LOCAL__QUERY_ASK__TOPIC__STATE;
+	struct results results;
 	int64_t until_ms;
 
-	if (!await_new_probes(call, score))
-		return false;
-	until_ms = talk_now_ms() + PATIENCE_S * 1000;
+	/* After this wait, each path has a fresh result or is marked as unsettled. */
+	if (query_ask(call, topic, false, NULL)->n_nodes > 1) {
+		test_note(score, arena_printf(call->arena,
+					      "waiting %d s, until each path has been probed anew",
+					      FRESH_S));
+		sleep(FRESH_S); /* weft-tidy: other nodes send no event when they have measured */
+	}
+	until_ms = talk_now_ms() + SETTLE_S * 1000;
 	for (unsigned round = 0;; round++) {
-		_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-			query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL);
-		struct results results;
-		bool is_last;
-
-		if (!answer)
-			return false;
-		results = judge_query(answer->query);
-		is_last = !results.unsettled || talk_now_ms() >= until_ms;
-		if (is_last) {
-			score->passed += results.passed;
-			show_failures(&results, score);
-			show_gaps(&results, score);
-		}
+		results = evaluate_query(query_ask(call, topic, false, NULL));
+		if (!results.unsettled || talk_now_ms() >= until_ms)
+			break;
 		free(results.failures);
-		if (is_last)
-			return true;
 		if (round == 1 && isatty(STDERR_FILENO))
 			fprintf(stderr, "weftctl: not all is measured yet -> waiting up to %d s\n",
-				PATIENCE_S);
-		sleep(1); /* weft-tidy: other nodes send no word when they have measured */
+				SETTLE_S);
+		sleep(1); /* weft-tidy: other nodes send no event when they have measured */
 	}
+	score->passed += results.passed;
+	show_failures(&results, score);
+	show_gaps(&results, score);
+	free(results.failures);
 }
 
 /* ---- a temporary pod */
@@ -414,28 +395,25 @@ static bool test_paths(const struct call *call, struct test_score *score)
  * keep the address for five more minutes. So a child in another process group waits for the end
  * of this process, by Ctrl-C and kill -9 too, and then sends the DEL. */
 
-struct test_place {
+struct temp_pod {
 	pid_t child; /* 0: none */
 	int pipe;    /* the child waits until this is closed */
-	char id[48];
-	Weft__Local__Answer *answer; /* to the ADD */
+	char *id;
+	Weft__Local__Answer *answer; /* the agent's answer to ADD */
 };
 
-static Weft__Local__Answer *ask_cni(struct test_place *place, const struct call *call,
-				    const int *fds)
+static Weft__Local__Answer *ask_cni(struct temp_pod *temp, const struct call *call, const int *fds)
 {
 	Weft__Local__Cni cni = WEFT__LOCAL__CNI__INIT;
-	char netns[32];
 
-	snprintf(netns, sizeof(netns), "/proc/%d/ns/net", (int)getpid());
-	cni.container_id = place->id;
+	cni.container_id = temp->id;
 	cni.ifname = (char *)(uintptr_t) "eth0";
 	if (fds)
-		cni.netns = netns;
+		cni.netns = arena_printf(call->arena, "/proc/%d/ns/net", (int)getpid());
 	return client_ask_cni(call, &cni, fds);
 }
 
-static int start_child(struct test_place *place, const struct call *call)
+static int start_child(struct temp_pod *temp, const struct call *call)
 {
 	int ends[2], error;
 	pid_t child;
@@ -452,54 +430,51 @@ static int start_child(struct test_place *place, const struct call *call)
 		close(ends[1]);
 		while (read(ends[0], &byte, 1) < 0 && errno == EINTR)
 			continue;
-		_exit(ask_cni(place, call, NULL) ? EXIT_OK : EXIT_FAILED);
+		_exit(ask_cni(temp, call, NULL) ? EXIT_OK : EXIT_FAILED);
 	}
 	close(ends[0]);
 	if (child < 0) {
 		close(ends[1]);
 		return -error;
 	}
-	(void)setpgid(child, child); /* here, so that it holds before the ADD */
-	place->child = child;
-	place->pipe = ends[1];
+	(void)setpgid(child, child); /* in the parent, so that it is done before the ADD */
+	temp->child = child;
+	temp->pipe = ends[1];
 	return 0;
 }
 
-/* Returns 0 and sets place->answer->pod; -EIO if the agent has not attached the namespace, which
- * has been printed; or the negative errno for which there is no namespace. */
-static int test_place_enter(struct test_place *place, const struct call *call)
+/* Returns 0 and sets temp->answer->pod. Returns -EIO if the agent did not attach the namespace, and
+ * another negative errno if the namespace could not be created. */
+static int temp_pod_enter(struct temp_pod *temp, const struct call *call)
 {
 	char why[NETNS_WHY_SIZE];
 	int fds[TALK_FDS_MAX], result;
 
-	*place = (struct test_place){ 0 };
-	snprintf(place->id, sizeof(place->id), "plain-" WEFT_TEST_NAME "-%016" PRIx64,
-		 talk_number());
+	temp->id = arena_printf(call->arena, "plain-" WEFT_TEST_NAME "-%016" PRIx64, talk_number());
 	if (unshare(CLONE_NEWNET) < 0)
 		return -errno;
-	result = start_child(place, call);
+	result = start_child(temp, call);
 	if (result == 0)
 		result = netns_open("/proc/self/ns/net", &fds[0], why);
 	if (result < 0)
 		return result;
 	result = netns_route_socket(fds[0], &fds[1], why);
 	if (result == 0) {
-		place->answer = ask_cni(place, call, fds);
-		result = place->answer && place->answer->pod ? 0 : -EIO;
+		temp->answer = ask_cni(temp, call, fds);
+		result = temp->answer && temp->answer->pod ? 0 : -EIO;
 		close(fds[1]);
 	}
 	close(fds[0]);
 	return result;
 }
 
-/* Returns when the address is free. Also after a failure, and for a zeroed place. */
-static void test_place_leave(struct test_place *place)
+/* Waits until the child has sent DEL. It is safe after a failure, and for a zeroed struct. */
+static void temp_pod_leave(struct temp_pod *temp)
 {
-	client_answer_freep(&place->answer);
-	if (place->child == 0)
+	if (temp->child == 0)
 		return;
-	close(place->pipe);
-	while (waitpid(place->child, NULL, 0) < 0 && errno == EINTR)
+	close(temp->pipe);
+	while (waitpid(temp->child, NULL, 0) < 0 && errno == EINTR)
 		continue;
 }
 
@@ -516,8 +491,9 @@ static void test_place_leave(struct test_place *place)
 
 #define AWAIT_KUBECTL "WEFT_AWAIT_KUBECTL"
 
-/* No blank stands inside quotes, so a line may end at any. The agent's container may make no
- * namespace, and this pod needs no privilege but the agent's socket. */
+/* The agent's container may not create a namespace, so this command runs the test in a real pod,
+ * which needs only the agent's socket. No quoted part has a space, so the line may wrap at any
+ * space. */
 #define POD_COMMAND                                                                              \
 	"kubectl -n weft run " WEFT_TEST_NAME " --rm -i --restart=Never --image=$(kubectl -n "   \
 	"weft get ds weft -o 'jsonpath={.spec.template.spec.containers[0].image}') "             \
@@ -526,13 +502,13 @@ static void test_place_leave(struct test_place *place)
 	"\"/run/weft\"}]}],\"volumes\":[{\"name\":\"run\",\"hostPath\":{\"path\":\"/run/weft\"}" \
 	"}]}}' --env=" AWAIT_KUBECTL "=1 --command -- weftctl test --pods </dev/null"
 
-enum { KUBECTL_MS = 30000, TRACE_SIZE = 256, PING_HEADERS = 28, PING6_HEADERS = 48 };
+enum { KUBECTL_MS = 30000, PING_HEADERS = 28, PING6_HEADERS = 48 };
 
 struct target {
 	const Weft__Local__Peer *peer;
-	const char *from; /* our pod's address in its family */
+	const char *from; /* our pod's address in the same family */
 	bool is_pod;
-	char address[TEXT_IP_MAX];
+	const char *address;
 };
 
 struct plan {
@@ -549,7 +525,7 @@ struct plan {
 
 /* ---- the targets */
 
-/* NULL: the agent has not answered, and that has been printed. */
+/* Returns NULL if the agent did not answer. The reason has then been printed. */
 static Weft__Local__Answer *ask_target(const struct plan *plan, const struct target *target)
 {
 	Weft__Local__Explain flow = WEFT__LOCAL__EXPLAIN__INIT;
@@ -558,29 +534,28 @@ static Weft__Local__Answer *ask_target(const struct plan *plan, const struct tar
 	flow.to = target->peer->node_ip;
 	flow.protocol = strchr(target->from, ':') ? (int)IPPROTO_ICMPV6 : IPPROTO_ICMP;
 	flow.any_pod = target->is_pod;
-	return client_ask(plan->call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS);
+	return client_try(plan->call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS);
 }
 
 static bool add_target(struct plan *plan, struct target target)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = ask_target(plan, &target);
-	const Weft__Local__Explanation *said = answer ? answer->explanation : NULL;
+	Weft__Local__Answer *answer = ask_target(plan, &target);
+	const Weft__Local__Explanation *result = answer ? answer->explanation : NULL;
 	struct echo echo = { .six = strchr(target.from, ':'), .size = ECHO_SMALL };
 	int family = echo.six ? AF_INET6 : AF_INET;
 
-	if (!said || inet_pton(family, said->to->address, echo.ip) != 1)
+	if (!result || inet_pton(family, result->to->address, echo.ip) != 1)
 		return false;
-	plan->kubernetes = said->kubernetes;
-	if (target.is_pod && said->to->type != END_POD) {
+	plan->kubernetes = result->kubernetes;
+	if (target.is_pod && result->to->type != END_POD) {
 		plan->n_empty++;
-	} else if (said->verdict != VERDICT_ALLOWED) {
+	} else if (result->verdict != VERDICT_ALLOWED) {
 		plan->n_refused++;
 	} else {
-		snprintf(target.address, sizeof(target.address), "%s", said->to->address);
+		target.address = result->to->address;
 		plan->echoes[plan->n * SIZES + SMALL] = echo;
 		if (plan->pod->mtu > ECHO_SMALL)
-			echo.size = plan->pod->mtu < UINT16_MAX ? (uint16_t)plan->pod->mtu
-								: UINT16_MAX;
+			echo.size = (uint16_t)MIN(plan->pod->mtu, UINT16_MAX);
 		plan->echoes[plan->n * SIZES + FULL] = echo;
 		plan->targets[plan->n++] = target;
 	}
@@ -609,34 +584,34 @@ static bool add_node(struct plan *plan, const Weft__Local__Peer *peer)
 
 static bool has_vanished(const struct plan *plan, const struct target *target)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = ask_target(plan, target);
+	Weft__Local__Answer *answer = ask_target(plan, target);
 
 	return answer && strcmp(answer->explanation->to->address, target->address) != 0;
 }
 
-/* The test's pod is gone by then, so the node sends. --send has no large packet. */
-static void word_trace(char ret[static TRACE_SIZE], const struct plan *plan, size_t index)
+/* The temporary pod is gone when the user runs this command, so the node sends instead. --send has
+ * only small packets, so ping sends the large ones. */
+static const char *trace_command(const struct plan *plan, size_t index)
 {
 	const struct echo *echoes = &plan->echoes[index * SIZES];
 	const char *from = echoes->six ? plan->status->node_ip6 : plan->status->node_ip;
 	const char *to = plan->targets[index].address;
 
 	if (echoes[SMALL].answered)
-		snprintf(ret, TRACE_SIZE,
-			 "ping -w 5 -s %d -I %s %s >/dev/null & weftctl trace %s %s icmp",
-			 echoes[FULL].size - (echoes->six ? PING6_HEADERS : PING_HEADERS), from, to,
-			 from, to);
-	else
-		snprintf(ret, TRACE_SIZE, "weftctl trace %s %s --send", from, to);
+		return arena_printf(
+			plan->call->arena,
+			"ping -w 5 -s %d -I %s %s >/dev/null & weftctl trace %s %s icmp",
+			echoes[FULL].size - (echoes->six ? PING6_HEADERS : PING_HEADERS), from, to,
+			from, to);
+	return arena_printf(plan->call->arena, "weftctl trace %s %s --send", from, to);
 }
 
 /* If nothing answers, the cause is most likely on this node. */
-static void judge_target(struct plan *plan, size_t index, bool all_silent)
+static void evaluate_target(struct plan *plan, size_t index, bool all_silent)
 {
 	const struct target *target = &plan->targets[index];
 	const struct echo *echoes = &plan->echoes[index * SIZES];
 	const char *what = target->is_pod ? "a pod on " : "";
-	char trace[TRACE_SIZE];
 
 	if (!(echoes[SMALL].answered && echoes[FULL].answered) && target->is_pod &&
 	    has_vanished(plan, target)) {
@@ -644,19 +619,18 @@ static void judge_target(struct plan *plan, size_t index, bool all_silent)
 			  target->address);
 		return;
 	}
-	word_trace(trace, plan, index);
 	for (size_t size = 0; size < SIZES; size++)
 		if (echoes[size].answered)
 			plan->score->passed++;
 		else
 			test_fail(plan->score, 1, plan->status->name,
-				  all_silent ? "weftctl doctor" : trace,
+				  all_silent ? "weftctl doctor" : trace_command(plan, index),
 				  "%s%s (%s) does not answer %u bytes from a pod on %s", what,
 				  target->peer->name, target->address, echoes[size].size,
 				  plan->status->name);
 }
 
-static void judge_targets(struct plan *plan)
+static void evaluate_targets(struct plan *plan)
 {
 	struct test_score *score = plan->score;
 	size_t failed_before = score->failed;
@@ -665,7 +639,7 @@ static void judge_targets(struct plan *plan)
 	for (size_t i = 0; i < plan->n * SIZES; i++)
 		all_silent = all_silent && !plan->echoes[i].answered;
 	for (size_t i = 0; i < plan->n; i++)
-		judge_target(plan, i, all_silent);
+		evaluate_target(plan, i, all_silent);
 	if (score->failed > failed_before && !all_silent)
 		test_note(score,
 			  "in these traces the node sends, past its own forward rules. If the "
@@ -682,13 +656,11 @@ static void judge_targets(struct plan *plan)
 static void reach_nodes(struct plan *plan)
 {
 	const Weft__Local__Status *status = plan->status;
-	size_t room = 4 * status->n_peers + 1; /* a node and a pod, in two families */
-	_cleanup_(freep) void *targets = xcalloc(room, sizeof(*plan->targets));
-	_cleanup_(freep) void *echoes = xcalloc(room * SIZES, sizeof(*plan->echoes));
+	size_t capacity = 4 * status->n_peers + 1; /* a node and a pod, in two families */
 	int result;
 
-	plan->targets = targets;
-	plan->echoes = echoes;
+	plan->targets = arena_array(plan->call->arena, capacity, sizeof(*plan->targets));
+	plan->echoes = arena_array(plan->call->arena, capacity * SIZES, sizeof(*plan->echoes));
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (!add_node(plan, status->peers[i])) {
 			test_fail(plan->score, 1, status->name, "weftctl status",
@@ -703,27 +675,27 @@ static void reach_nodes(struct plan *plan)
 			  "sysctl net.ipv4.ping_group_range",
 			  strerror(-result));
 	else
-		judge_targets(plan);
+		evaluate_targets(plan);
 }
 
 /* ---- Kubernetes */
 
-/* 0, or an errno. */
+/* Returns 0 or an errno. */
 static int connect_to(const struct addrinfo *to)
 {
 	int fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0), error = 0;
-	struct timeval patience = { ECHO_SECONDS };
+	struct timeval timeout = { ECHO_SECONDS };
 
 	if (fd < 0)
 		return errno;
-	if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience)) < 0 ||
+	if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) < 0 ||
 	    connect(fd, to->ai_addr, to->ai_addrlen) < 0)
 		error = errno == EINPROGRESS ? ETIMEDOUT : errno;
 	close(fd);
 	return error;
 }
 
-/* The API server's is the one Service that every cluster has. */
+/* Tests the Service of the API server, because every cluster has that one. */
 static void reach_service(struct plan *plan, const char *host, const char *port)
 {
 	struct addrinfo hints = { .ai_flags = AI_NUMERICHOST, .ai_socktype = SOCK_STREAM }, *found;
@@ -756,7 +728,7 @@ static void reach_service(struct plan *plan, const char *host, const char *port)
 
 /* ---- the pod */
 
-/* NULL: this process is in none of the agent's pods. */
+/* Finds the pod in which this process runs, by its source address. Returns NULL outside a pod. */
 static const Weft__Local__Pod *find_own_pod(const Weft__Local__Status *status)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET, .sin_port = htons(9) };
@@ -776,13 +748,12 @@ static const Weft__Local__Pod *find_own_pod(const Weft__Local__Status *status)
 	return NULL;
 }
 
-static void fail_without_place(struct plan *plan, int error)
+static void fail_without_pod(struct plan *plan, int error)
 {
 	const char *node = plan->status->name;
-	char command[sizeof(POD_COMMAND) + 256];
+	const char *command = arena_printf(plan->call->arena, POD_COMMAND,
+					   node[strspn(node, TEXT_SMALL "-.")] ? "NODE" : node);
 
-	snprintf(command, sizeof(command), POD_COMMAND,
-		 node[strspn(node, TEXT_SMALL "-.")] ? "NODE" : node);
 	if (error == EIO)
 		test_fail(plan->score, 1, node, "weftctl status", "no pod can be attached on %s",
 			  node);
@@ -795,40 +766,29 @@ static void fail_without_place(struct plan *plan, int error)
 			  strerror(error));
 }
 
-/* Before any output. It waits only in the pod whose command test_pods() prints.
- * kubectl misses what a pod prints before it has attached. Then it closes our input. */
-static void test_pods_await_kubectl(void)
-{
-	if (getenv(AWAIT_KUBECTL))
-		(void)poll(&(struct pollfd){ STDIN_FILENO, POLLIN }, 1, KUBECTL_MS);
-}
-
-/* It may leave this process in another network namespace. */
+/* This function may leave the process in another network namespace. */
 static void test_pods(const struct call *call, struct test_score *score)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = NULL;
-	_cleanup_(test_place_leave) struct test_place place = { 0 };
+	_cleanup_(temp_pod_leave) struct temp_pod temp = { 0 };
 	const char *host = getenv(SERVICE_HOST), *port = getenv(SERVICE_PORT);
-	struct plan plan = { call, score };
+	struct plan plan = { call, score, client_try_status(call, WITH_PEERS | WITH_PODS) };
 	int result = 0;
 
-	answer = client_ask_status(call, WITH_PEERS | WITH_PODS);
-	if (!answer) {
+	if (!plan.status) {
 		test_fail(score, 1, "", NULL, "pods were not tested: the agent does not answer");
 		return;
 	}
-	plan.status = answer->status;
 	plan.pod = find_own_pod(plan.status);
 	if (!plan.pod)
-		result = test_place_enter(&place, call);
+		result = temp_pod_enter(&temp, call);
 	if (result < 0) {
-		fail_without_place(&plan, -result);
+		fail_without_pod(&plan, -result);
 		return;
 	}
-	if (place.answer)
-		plan.pod = place.answer->pod;
+	if (temp.answer)
+		plan.pod = temp.answer->pod;
 	reach_nodes(&plan);
-	if (host && port && !place.answer)
+	if (host && port && !temp.answer)
 		reach_service(&plan, host, port);
 	else if (plan.kubernetes)
 		test_skip(
@@ -849,13 +809,13 @@ static void print_score(const struct test_score *score, cJSON *json)
 		json_end(json);
 		return;
 	}
-	show_tone(score->failed ? SHOW_BAD : score->untested ? SHOW_WARN : SHOW_GOOD);
+	show_colour(score->failed ? SHOW_BAD : score->untested ? SHOW_WARN : SHOW_GOOD);
 	if (score->silent_nodes)
 		show_line("%zu passed, %zu failed, %zu node%s not tested", score->passed,
 			  score->failed, score->silent_nodes, score->silent_nodes == 1 ? "" : "s");
 	else
 		show_line("%zu passed, %zu failed", score->passed, score->failed);
-	show_tone(SHOW_PLAIN);
+	show_colour(SHOW_PLAIN);
 }
 
 static enum exit_status run_test(const struct call *call)
@@ -867,11 +827,11 @@ static enum exit_status run_test(const struct call *call)
 		score.failures = cJSON_AddArrayToObject(json, "failures");
 		score.notes = cJSON_AddArrayToObject(json, "notes");
 	}
-	test_pods_await_kubectl();
-	if (!test_paths(call, &score)) {
-		cJSON_Delete(json);
-		return EXIT_FAILED;
-	}
+	/* Only the pod of POD_COMMAND waits here. kubectl misses all output from before it has
+	 * attached, and closes our input once it has. */
+	if (getenv(AWAIT_KUBECTL))
+		(void)poll(&(struct pollfd){ STDIN_FILENO, POLLIN }, 1, KUBECTL_MS);
+	test_paths(call, &score);
 	if (call->pods)
 		test_pods(call, &score);
 	else if (!score.failed && !score.silent_nodes)
@@ -884,7 +844,7 @@ static enum exit_status run_test(const struct call *call)
 
 const struct verb verb_test = {
 	.name = "test",
-	.summary = "check all nodes, and all paths with small and large packets",
+	.summary = "check all nodes and paths with small and large packets",
 	.help = "Asks every node whether it is well, and what its probes find on the path to each\n"
 		"other node. A node is one check, and a path from it two: small packets, and the\n"
 		"full size. The test waits 12 s, in which each path is probed anew, and up to\n"

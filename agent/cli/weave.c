@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The commands of Weave Net that its users will try, and what replaces each. weftctl only prints
+ * the advice: the effects differ too much for a script to rely on an alias.
+ */
 #include <stdio.h>
 #include <string.h>
 
@@ -48,27 +52,20 @@ static const struct {
 
 enum { N_COMMANDS = sizeof(commands) / sizeof(commands[0]) };
 
-bool weave_advise(char *const *words)
+void weave_advise(char *const *words)
 {
 	char both[64] = "";
 
-	if (!words[0])
-		return false;
 	if (words[1] && strcmp(words[0], "weave") == 0)
 		words++;
 	if (words[1])
 		snprintf(both, sizeof(both), "%.30s %.30s", words[0], words[1]);
 	for (size_t i = 0; i < N_COMMANDS; i++) {
-		const char *command = commands[i].command;
+		const char *name = commands[i].command;
 
-		if (commands[i].ours ||
-		    (strcmp(command, words[0]) != 0 && strcmp(command, both) != 0))
-			continue;
-		fprintf(stderr, "weftctl: instead of Weave's '%s': %s\n", command,
-			commands[i].here);
-		return true;
+		if (!commands[i].ours && (strcmp(name, words[0]) == 0 || strcmp(name, both) == 0))
+			die(EXIT_USAGE, "instead of Weave's '%s': %s", name, commands[i].here);
 	}
-	return false;
 }
 
 static enum exit_status run_weave(const struct call *call)
@@ -76,13 +73,11 @@ static enum exit_status run_weave(const struct call *call)
 	cJSON *json = call->json ? cJSON_CreateObject() : NULL;
 
 	for (size_t i = 0; i < N_COMMANDS; i++) {
-		char head[32];
-
-		snprintf(head, sizeof(head), "%-20.30s", commands[i].command);
 		if (json)
 			json_text(json, commands[i].command, commands[i].here);
 		else
-			show_wrapped(head, "", "%s", commands[i].here);
+			show_wrapped(arena_printf(call->arena, "%-20s", commands[i].command), "",
+				     "%s", commands[i].here);
 	}
 	if (json)
 		json_end(json);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds cJSON trees from the events of libyaml's parser. */
 #include "cli/yaml.h"
 
 #include <errno.h>
@@ -8,13 +9,13 @@
 
 #include "base/xalloc.h"
 
-/* Each key is compared with those before it. */
+/* The search for duplicate keys takes quadratic time, so their number is limited. */
 enum { DEPTH_MAX = 32, KEYS_MAX = 1024 };
 
 struct reading {
 	struct bytes text;
 	yaml_parser_t parser;
-	yaml_event_t event; /* the last one */
+	yaml_event_t event; /* the current event */
 	struct err *err;
 };
 
@@ -34,7 +35,7 @@ static bool next_event(struct reading *r)
 	yaml_event_delete(&r->event);
 	if (yaml_parser_parse(&r->parser, &r->event))
 		return true;
-	/* For bytes that are no text libyaml gives an offset, and else a line. */
+	/* libyaml reports a byte offset for an encoding error, and a line for other errors. */
 	for (size_t i = 0; i < r->parser.problem_offset && i < r->text.len; i++)
 		line += r->text.data[i] == '\n';
 	err_refuse(r->err, EBADMSG, "%zu: %s%s%s", line + r->parser.problem_mark.line,
@@ -152,7 +153,7 @@ static cJSON *read_collection(struct reading *r, unsigned depth)
 	return NULL;
 }
 
-/* The node that begins with the last event. */
+/* Reads the YAML node that begins with the current event. */
 static cJSON *read_node(struct reading *r, unsigned depth)
 {
 	if (r->event.type == YAML_SCALAR_EVENT)

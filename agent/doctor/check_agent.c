@@ -24,25 +24,22 @@ static void check_start(struct doctor_ctx *ctx)
 	const char *error = ctx->options_error.text, *secret = options->secret_file;
 
 	if (ctx->options_error.code)
-		doctor_add(ctx,
-			   (struct finding){
-				   .fact = SAY("the %s %.*s is not valid",
-					       *error == '/' ? "file" : "setting",
-					       (int)strcspn(error, ":"), error),
-				   .quote = SAY("%s", error),
-				   .effect = "weftd does not start",
-				   .advice = "correct it in " DOCTOR_CONF " or in the DaemonSet",
-			   });
-	else if (!ctx->options_blind && *secret && !options->weave_password &&
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("the %s %.*s is not valid", *error == '/' ? "file" : "setting",
+				    (int)strcspn(error, ":"), error),
+			.quote = FMT("%s", error),
+			.effect = "weftd does not start",
+			.advice = "correct it in " DOCTOR_CONF " or in the DaemonSet",
+		};
+	else if (!ctx->why_no_options && *secret && !options->weave_password &&
 		 access(secret, F_OK) < 0 && errno == ENOENT)
-		doctor_add(ctx,
-			   (struct finding){
-				   .fact = "the file with the cluster's secret does not exist",
-				   .quote = SAY("%s", secret),
-				   .effect = "weftd does not start",
-				   .advice = "copy it from another node, or make the first one: "
-					     "see 'weftctl help secret'",
-			   });
+		*doctor_add(ctx) = (struct finding){
+			.fact = "the file with the cluster's secret does not exist",
+			.quote = FMT("%s", secret),
+			.effect = "weftd does not start",
+			.advice = "copy it from another node, or make the first one: "
+				  "see 'weftctl help secret'",
+		};
 }
 
 const char *check_agent(struct doctor_ctx *ctx)
@@ -51,20 +48,20 @@ const char *check_agent(struct doctor_ctx *ctx)
 	const char *fact = "the agent's answer cannot be read";
 
 	if (ctx->status)
-		return SAY("weftd %s answers", ctx->status->agent_version);
-	if (doctor_agent_is_closed(ctx->agent))
+		return FMT("weftd %s answers", ctx->status->agent_version);
+	if (doctor_access_denied(ctx->agent))
 		return doctor_unseen(ctx, "only root may ask the agent: use sudo");
 	if (agent->end == TALK_UNREACHABLE && agent->error != EAGAIN)
 		fact = "the agent is not running";
 	else if (agent->end != TALK_GARBLED)
 		fact = "the agent runs, but does not answer";
 	check_start(ctx);
-	doctor_add(ctx, (struct finding){
-				.fact = fact,
-				.effect = "no pod can start or stop here, and new nodes get no "
-					  "routes; running pods keep their traffic",
-				.command = doctor_restart_command(ctx),
-			});
+	*doctor_add(ctx) = (struct finding){
+		.fact = fact,
+		.effect = "no pod can start or stop here, and new nodes get no "
+			  "routes; running pods keep their traffic",
+		.command = doctor_restart_command(ctx),
+	};
 	return NULL;
 }
 
@@ -91,7 +88,7 @@ static bool is_far_behind(const char *old, const char *now)
 static const char *version_of(const Weft__Local__Peer *peer)
 {
 	for (size_t i = 0; i < peer->n_facts; i++)
-		if (is_word(peer->facts[i]->name, "agent_version"))
+		if (streq(peer->facts[i]->name, "agent_version"))
 			return peer->facts[i]->value;
 	return "";
 }
@@ -102,14 +99,12 @@ const char *check_versions(struct doctor_ctx *ctx)
 	const char *own = status->agent_version;
 
 	if (strverscmp(own, WEFT_VERSION) < 0) {
-		doctor_add(ctx,
-			   (struct finding){
-				   .fact = SAY("the agent is weftd %s, but Weft " WEFT_VERSION
-					       " is installed",
-					       own),
-				   .effect = "the upgrade has no effect until the agent restarts",
-				   .command = doctor_restart_command(ctx),
-			   });
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("the agent is weftd %s, but Weft " WEFT_VERSION " is installed",
+				    own),
+			.effect = "the upgrade has no effect until the agent restarts",
+			.command = doctor_restart_command(ctx),
+		};
 		return NULL;
 	}
 	for (size_t i = 0; i < status->n_peers; i++) {
@@ -118,20 +113,16 @@ const char *check_versions(struct doctor_ctx *ctx)
 
 		if (!behind && !is_far_behind(theirs, own))
 			continue;
-		doctor_add(
-			ctx,
-			(struct finding){
-				.fact = SAY("%s runs weftd %s, and this node %s", name, theirs,
-					    own),
-				.effect = "only neighbouring versions are tested with each other",
-				.advice = SAY("install the newer Weft on %s first",
-					      behind ? "this node" : name),
-				.command =
-					ctx->options.config.platform
-						? "kubectl -n weft rollout restart daemonset/weft"
-						: "systemctl restart weftd",
-				.where = behind ? NULL : name,
-			});
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("%s runs weftd %s, and this node %s", name, theirs, own),
+			.effect = "only neighbouring versions are tested with each other",
+			.advice = FMT("install the newer Weft on %s first",
+				      behind ? "this node" : name),
+			.command = ctx->options.config.platform
+					   ? "kubectl -n weft rollout restart daemonset/weft"
+					   : "systemctl restart weftd",
+			.where = behind ? NULL : name,
+		};
 		break;
 	}
 	return "no node is more than one version apart";
@@ -139,7 +130,7 @@ const char *check_versions(struct doctor_ctx *ctx)
 
 /* ---- identity */
 
-/* A twin of the tunnel's MAC needs no check: the agent renews its identity by itself. */
+/* A duplicate tunnel MAC needs no check, because the agent then renews its identity by itself. */
 const char *check_identity(struct doctor_ctx *ctx)
 {
 	static const char renew[] = "systemctl stop weftd && weftd --reset && rm -f "
@@ -154,39 +145,34 @@ const char *check_identity(struct doctor_ctx *ctx)
 
 	if (plain && status->uid.len >= 2 && hint_is_plain(status->name))
 		rename = doctor_set_command(ctx, "name",
-					    SAY("%.50s-%02x%02x", status->name, status->uid.data[0],
+					    FMT("%.50s-%02x%02x", status->name, status->uid.data[0],
 						status->uid.data[1]));
 	if ((fact = doctor_claim_warning(ctx, WARNING_DUPLICATE_IDENTITY)))
-		doctor_add(
-			ctx,
-			(struct finding){
-				.fact = fact,
-				.effect = "neither machine gives addresses to new pods",
-				.advice =
-					plain ? reset
-					      : "remove the copy's Node, and make it anew from an "
-						"image without /var/lib/weft",
-				/* On the wrong one of two leaders it would destroy the ledger. */
-				.command = rename && !status->is_leader
-						   ? SAY("%s && %s", renew, rename)
-						   : NULL,
-				.where = "the copy, not the original",
-			});
+		*doctor_add(ctx) = (struct finding){
+			.fact = fact,
+			.effect = "neither machine gives addresses to new pods",
+			.advice = plain ? reset
+					: "remove the copy's Node, and make it anew from an "
+					  "image without /var/lib/weft",
+			/* A leader gets no command: on the original it would destroy the ledger. */
+			.command = rename && !status->is_leader ? FMT("%s && %s", renew, rename)
+								: NULL,
+			.where = "the copy, not the original",
+		};
 	else if ((fact = doctor_claim_warning(ctx, WARNING_NAME_IN_USE)))
-		doctor_add(ctx,
-			   (struct finding){
-				   .fact = SAY("another machine has this node's name %s",
-					       status->name),
-				   .effect = "this node cannot join, and its pods get no addresses",
-				   .advice = SAY("the leader says: %s", fact),
-				   .command = rename,
-			   });
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("another machine has this node's name %s", status->name),
+			.effect = "this node cannot join, and its pods get no addresses",
+			.advice = FMT("the leader says: %s", fact),
+			.command = rename,
+		};
 	return "no other agent has this node's name or identity";
 }
 
 /* ---- clocks */
 
-/* Each node sees its neighbours' clocks only. A wrong clock differs from most of them. */
+/* A node knows only the clocks of connected peers. If most of them differ, its own clock is
+ * wrong. */
 const char *check_clock(struct doctor_ctx *ctx)
 {
 	const Weft__Local__Status *status = ctx->status;
@@ -206,18 +192,17 @@ const char *check_clock(struct doctor_ctx *ctx)
 	if (known == 0 && status->members > 1)
 		return doctor_unseen(ctx, "no connected node has told its time");
 	if (worst)
-		doctor_add(ctx,
-			   (struct finding){
-				   .fact = SAY("the clock of %s is %lld s %s this node's",
-					       worst->name, llabs(worst->clock_ahead_s),
-					       worst->clock_ahead_s > 0 ? "ahead of" : "behind"),
-				   .effect = "the times in the nodes' logs do not match",
-				   .command = "timedatectl set-ntp true",
-				   .where = known == 1 ? SAY("this node and %s", worst->name)
-					    : 2 * apart <= known ? worst->name
-								 : NULL,
-			   });
-	return SAY("no connected node's clock differs by more than %d s", CLOCK_APART_S);
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("the clock of %s is %lld s %s this node's", worst->name,
+				    llabs(worst->clock_ahead_s),
+				    worst->clock_ahead_s > 0 ? "ahead of" : "behind"),
+			.effect = "the times in the nodes' logs do not match",
+			.command = "timedatectl set-ntp true",
+			.where = known == 1           ? FMT("this node and %s", worst->name)
+				 : 2 * apart <= known ? worst->name
+						      : NULL,
+		};
+	return FMT("no connected node's clock differs by more than %d s", CLOCK_APART_S);
 }
 
 /* ---- the ledger */
@@ -231,13 +216,13 @@ static void check_leader(struct doctor_ctx *ctx)
 	if (!keeping || (keeping->state != LEADER_IS_MISSING && keeping->state != LEADER_IS_LOST))
 		return;
 	doctor_claim_warning(ctx, WARNING_LEADER_MISSING);
-	finding.fact = SAY("the leader %s is %s", leader, leader_state_name(keeping->state));
+	finding.fact = FMT("the leader %s is %s", leader, leader_state_name(keeping->state));
 	if (keeping->store == LEDGER_IN_KUBERNETES) {
 		finding.advice = "another node takes over as soon as it reaches the API server";
 		finding.command = "kubectl -n weft get lease,pods -o wide";
 	} else if (keeping->state == LEADER_IS_LOST) {
 		finding.advice =
-			SAY("start %s if you can; the command is for a leader that is gone "
+			FMT("start %s if you can; the command is for a leader that is gone "
 			    "for good",
 			    leader);
 		finding.command = "weftctl leader take";
@@ -247,7 +232,7 @@ static void check_leader(struct doctor_ctx *ctx)
 		finding.command = "systemctl restart weftd";
 		finding.where = leader;
 	}
-	doctor_add(ctx, finding);
+	*doctor_add(ctx) = finding;
 }
 
 static void check_absent(struct doctor_ctx *ctx)
@@ -260,26 +245,23 @@ static void check_absent(struct doctor_ctx *ctx)
 
 		if ((peer->state != LIVENESS_DOWN && peer->state != LIVENESS_UNHEARD) ||
 		    peer->since_ms < DOWN_LONG_MS || peer->blocks == 0 ||
-		    is_word(peer->name, status->leader))
+		    streq(peer->name, status->leader))
 			continue;
 		shown++;
-		doctor_add(
-			ctx,
-			(struct finding){
-				.fact = SAY("%s has been down for %ju h, and owns %u block%s",
-					    peer->name, (uintmax_t)(peer->since_ms / DOWN_LONG_MS),
-					    peer->blocks, peer->blocks == 1 ? "" : "s"),
-				.effect = "no other node can use these addresses",
-				.advice = "forget it only if it is gone for good, and runs no pods",
-				.command = hint_is_plain(peer->name)
-						   ? SAY("weftctl forget %s", peer->name)
-						   : NULL,
-				.where = SAY("the leader, %s", status->leader),
-			});
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("%s has been down for %ju h, and owns %u block%s", peer->name,
+				    (uintmax_t)(peer->since_ms / DOWN_LONG_MS), peer->blocks,
+				    peer->blocks == 1 ? "" : "s"),
+			.effect = "no other node can use these addresses",
+			.advice = "forget it only if it is gone for good, and runs no pods",
+			.command = hint_is_plain(peer->name) ? FMT("weftctl forget %s", peer->name)
+							     : NULL,
+			.where = FMT("the leader, %s", status->leader),
+		};
 	}
 }
 
-static void check_room(struct doctor_ctx *ctx)
+static void check_free_blocks(struct doctor_ctx *ctx)
 {
 	const Weft__Local__Status *status = ctx->status;
 	struct prefix larger = { ctx->range.ip, (uint8_t)(ctx->range.len - 1) };
@@ -290,16 +272,16 @@ static void check_room(struct doctor_ctx *ctx)
 
 	if (status->blocks_free * 100ULL >= (uint64_t)status->blocks_total * FREE_PERCENT_MIN)
 		return;
-	finding.fact = SAY("%u of the %u blocks of %s are free", status->blocks_free,
+	finding.fact = FMT("%u of the %u blocks of %s are free", status->blocks_free,
 			   status->blocks_total, status->range);
 	if (larger.len >= RANGE_LEN_MIN && !(larger.ip & ~prefix_mask(larger.len)) &&
-	    !ctx->links_blind &&
+	    !ctx->why_no_links &&
 	    host_range_overlap(&ctx->route, ip_prefix_from4(larger), &(struct err){ 0 }) == 0) {
 		finding.advice = "make sure that no other network uses the larger range";
-		finding.command = SAY("weftctl range %s", doctor_prefix(ctx, larger));
-		finding.where = SAY("the leader, %s", status->leader);
+		finding.command = FMT("weftctl range %s", doctor_prefix(ctx, larger));
+		finding.where = FMT("the leader, %s", status->leader);
 	}
-	doctor_add(ctx, finding);
+	*doctor_add(ctx) = finding;
 }
 
 const char *check_ledger(struct doctor_ctx *ctx)
@@ -310,43 +292,42 @@ const char *check_ledger(struct doctor_ctx *ctx)
 		return doctor_unseen(ctx, "the agent has no ledger yet");
 	check_leader(ctx);
 	check_absent(ctx);
-	check_room(ctx);
-	return SAY("%s keeps it; %u of %u blocks are free", status->leader, status->blocks_free,
+	check_free_blocks(ctx);
+	return FMT("%s keeps it; %u of %u blocks are free", status->leader, status->blocks_free,
 		   status->blocks_total);
 }
 
-/* ---- all else that the agent complains of, so that doctor is never content when status is not */
+/* ---- all faults and warnings of the agent that no other check has claimed */
 
 const char *check_status(struct doctor_ctx *ctx)
 {
 	const Weft__Local__Status *status = ctx->status;
 
 	if (status->state != AGENT_IS_READY && !doctor_is_claimed(ctx, status->detail))
-		doctor_add(ctx, (struct finding){
-					.fact = SAY("the agent is not ready, but %s",
-						    agent_state_name(status->state)),
-					.effect = "new pods get no network on this node",
-					.advice = *status->detail ? status->detail : NULL,
-				});
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("the agent is not ready, but %s",
+				    agent_state_name(status->state)),
+			.effect = "new pods get no network on this node",
+			.advice = *status->detail ? status->detail : NULL,
+		};
 	for (size_t i = 0; i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
-		bool far = *fault->node && !is_word(fault->node, status->name);
+		bool far = *fault->node && !streq(fault->node, status->name);
 
 		if (!doctor_is_claimed(ctx, fault))
-			doctor_add(ctx,
-				   (struct finding){
-					   .fact = fault->what,
-					   .effect = fault->kind == FAULT_NO_POLICY
-							     ? "its policies protect no pod yet"
-							     : "pods there may lack their network",
-					   .advice = fault->next,
-					   .command = far ? "weftctl doctor" : NULL,
-					   .where = far ? fault->node : NULL,
-				   });
+			*doctor_add(ctx) = (struct finding){
+				.fact = fault->what,
+				.effect = fault->kind == FAULT_NO_POLICY
+						  ? "its policies protect no pod yet"
+						  : "pods there may lack their network",
+				.advice = fault->next,
+				.command = far ? "weftctl doctor" : NULL,
+				.where = far ? fault->node : NULL,
+			};
 	}
 	for (size_t i = 0; i < status->n_warnings; i++)
 		if (!doctor_is_claimed(ctx, status->warnings[i]->text))
-			doctor_add(ctx, (struct finding){ .level = FINDING_NOTE,
-							  .fact = status->warnings[i]->text });
+			*doctor_add(ctx) = (struct finding){ .level = FINDING_NOTE,
+							     .fact = status->warnings[i]->text };
 	return "the agent complains of nothing else";
 }

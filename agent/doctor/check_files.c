@@ -13,11 +13,11 @@ enum { DISK_FREE_MIN = 8 << 20, PROGRAM_MAX = 16 << 20, REPAIRS_MANY = 50 };
 
 /* ---- network managers */
 
-/* The lines are those of deploy/managers, by meson.build. */
+/* meson.build generates the *_LINES macros from the files in deploy/managers. */
 static const struct manager {
 	const char *name;
-	const char *states, *managed; /* a file for each link's number, and words in it */
-	bool watches;                 /* it says so also of links that it leaves as they are */
+	const char *states, *managed; /* a directory with a file per ifindex; the text to find */
+	bool watches;                 /* "managed" also appears for links that it never changes */
 	const char *dir, *file, *lines, *reload;
 } managers[] = {
 	{ "NetworkManager", "/run/NetworkManager/devices", "managed=true", true,
@@ -35,7 +35,7 @@ static const char *find_managed_link(struct doctor_ctx *ctx, const struct manage
 
 		if (!doctor_link_is_ours(link))
 			continue;
-		state = doctor_read(ctx, SAY("%s/%u", manager->states, link->ifindex));
+		state = doctor_read(ctx, FMT("%s/%u", manager->states, link->ifindex));
 		if (state && strstr(state, manager->managed))
 			return link->name;
 	}
@@ -50,7 +50,7 @@ const char *check_managers(struct doctor_ctx *ctx)
 
 	for (size_t i = 0; i < sizeof(managers) / sizeof(managers[0]); i++) {
 		const struct manager *manager = &managers[i];
-		const char *path = SAY("%s/%s", manager->dir, manager->file);
+		const char *path = FMT("%s/%s", manager->dir, manager->file);
 		const char *link = find_managed_link(ctx, manager);
 
 		if (!link || access(path, F_OK) == 0)
@@ -60,29 +60,25 @@ const char *check_managers(struct doctor_ctx *ctx)
 		if (manager->watches && repairs == 0)
 			continue;
 		found = true;
-		doctor_add(
-			ctx,
-			(struct finding){
-				.fact = SAY("%s manages Weft's link %s%s", manager->name, link,
-					    repairs ? SAY("; the agent has repaired %ju links, "
-							  "addresses or routes",
-							  repairs)
-						    : ""),
-				.effect = "pods lose packets when it removes an address or route",
-				.command = SAY("mkdir -p %s && printf '%%s\\n' %s >%s && %s",
-					       manager->dir, manager->lines, path, manager->reload),
-			});
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("%s manages Weft's link %s%s", manager->name, link,
+				    repairs ? FMT("; the agent has repaired %ju links, "
+						  "addresses or routes",
+						  repairs)
+					    : ""),
+			.effect = "pods lose packets when it removes an address or route",
+			.command = FMT("mkdir -p %s && printf '%%s\\n' %s >%s && %s", manager->dir,
+				       manager->lines, path, manager->reload),
+		};
 	}
 	if (!found && repairs >= REPAIRS_MANY + ctx->n_links)
-		doctor_add(ctx,
-			   (struct finding){
-				   .level = FINDING_NOTE,
-				   .fact = SAY("the agent has repaired %ju links, addresses or "
-					       "routes since it started",
-					       repairs),
-				   .advice =
-					   "its log says which; 'ip monitor' shows the next change",
-			   });
+		*doctor_add(ctx) = (struct finding){
+			.level = FINDING_NOTE,
+			.fact = FMT("the agent has repaired %ju links, addresses or "
+				    "routes since it started",
+				    repairs),
+			.advice = "its log says which; 'ip monitor' shows the next change",
+		};
 	return "neither NetworkManager nor networkd disturbs Weft's links";
 }
 
@@ -97,40 +93,40 @@ static bool holds_the_logs(const char *dir)
 
 const char *check_disk(struct doctor_ctx *ctx)
 {
-	char *dir = SAY("%s", ctx->options.state), *slash;
+	char *dir = FMT("%s", ctx->options.state), *slash;
 	struct finding finding = { .effect = "the agent cannot start, join or take new blocks" };
 	struct statvfs disk;
-	uintmax_t room;
+	uintmax_t free_bytes;
 
 	while (statvfs(*dir ? dir : "/", &disk) < 0) {
 		if (errno != ENOENT || ctx->in_container || !(slash = strrchr(dir, '/')))
 			return doctor_unseen(ctx,
-					     SAY("%s cannot be seen (%s)", dir, strerror(errno)));
+					     FMT("%s cannot be seen (%s)", dir, strerror(errno)));
 		*slash = '\0';
 	}
-	dir = *dir ? dir : SAY("/");
-	room = (uintmax_t)(disk.f_bavail ? disk.f_bavail : disk.f_bfree) * disk.f_frsize;
+	dir = *dir ? dir : FMT("/");
+	free_bytes = (uintmax_t)(disk.f_bavail ? disk.f_bavail : disk.f_bfree) * disk.f_frsize;
 	if (disk.f_flag & ST_RDONLY) {
-		finding.fact = SAY("%s is on a read-only file system", dir);
+		finding.fact = FMT("%s is on a read-only file system", dir);
 		finding.advice =
 			"read 'dmesg' first: the kernel does this after errors of the disk";
 		if (doctor_is_plain_path(dir))
-			finding.command = SAY("findmnt -n -f -o TARGET -T %s | xargs mount -o "
+			finding.command = FMT("findmnt -n -f -o TARGET -T %s | xargs mount -o "
 					      "remount,rw",
 					      dir);
-	} else if ((disk.f_blocks > 0 && room < DISK_FREE_MIN) ||
+	} else if ((disk.f_blocks > 0 && free_bytes < DISK_FREE_MIN) ||
 		   (disk.f_files > 0 && disk.f_ffree == 0)) {
-		finding.fact = SAY("the file system of %s is full: %ju KiB and %ju inodes are free",
-				   dir, room >> 10, (uintmax_t)disk.f_ffree);
+		finding.fact = FMT("the file system of %s is full: %ju KiB and %ju inodes are free",
+				   dir, free_bytes >> 10, (uintmax_t)disk.f_ffree);
 		finding.advice = "make room there";
 		if (holds_the_logs(dir)) {
 			finding.advice = "the command deletes old logs, which often suffices";
 			finding.command = "journalctl --vacuum-size=100M";
 		}
 	} else {
-		return SAY("%s is writable, and has %ju MiB free", dir, room >> 20);
+		return FMT("%s is writable, and has %ju MiB free", dir, free_bytes >> 20);
 	}
-	doctor_add(ctx, finding);
+	*doctor_add(ctx) = finding;
 	return NULL;
 }
 
@@ -145,20 +141,20 @@ static void check_program(struct doctor_ctx *ctx, const char *path)
 	const char *fact = NULL;
 
 	if (result == -ENOENT)
-		fact = SAY("the CNI program %s is missing", path);
+		fact = FMT("the CNI program %s is missing", path);
 	else if (result < 0 ||
 		 file_read_public(ctx->options.cni_shim, PROGRAM_MAX, &ours, &err) < 0)
-		doctor_unseen(ctx, SAY("the CNI program cannot be compared: %s", err.text));
+		doctor_unseen(ctx, FMT("the CNI program cannot be compared: %s", err.text));
 	else if (!bytes_equal(ours, theirs))
-		fact = SAY("the CNI program %s is of another version than %s", path,
+		fact = FMT("the CNI program %s is of another version than %s", path,
 			   ctx->options.cni_shim);
 	if (fact)
-		doctor_add(ctx, (struct finding){
-					.fact = fact,
-					.effect = "new pods may fail to start",
-					.advice = doctor_claim_warning(ctx, WARNING_CNI_PROGRAM),
-					.command = doctor_restart_command(ctx),
-				});
+		*doctor_add(ctx) = (struct finding){
+			.fact = fact,
+			.effect = "new pods may fail to start",
+			.advice = doctor_claim_warning(ctx, WARNING_CNI_PROGRAM),
+			.command = doctor_restart_command(ctx),
+		};
 	bytes_free(ours);
 	bytes_free(theirs);
 }
@@ -168,7 +164,7 @@ static void report_portmap(struct doctor_ctx *ctx, const char *dir)
 	static const char *const places[] = { "/usr/lib/cni", "/usr/libexec/cni", "/opt/cni/bin" };
 	struct finding finding = {
 		.level = FINDING_NOTE,
-		.fact = SAY("the CNI plugin portmap is missing in %s", dir),
+		.fact = FMT("the CNI plugin portmap is missing in %s", dir),
 		.effect = "Weft maps hostPorts itself, in spite of --host-ports=portmap",
 		.advice = "put it there from the package containernetworking-plugins; the agent "
 			  "uses it within a minute",
@@ -177,33 +173,33 @@ static void report_portmap(struct doctor_ctx *ctx, const char *dir)
 	for (size_t i = 0; i < sizeof(places) / sizeof(places[0]) && !finding.command; i++)
 		if (cni_host_has_plugin(places[i], "portmap", false) && doctor_is_plain_path(dir)) {
 			finding.advice = "the agent uses the copy within a minute";
-			finding.command = SAY("cp %s/portmap %s", places[i], dir);
+			finding.command = FMT("cp %s/portmap %s", places[i], dir);
 		}
-	doctor_add(ctx, finding);
+	*doctor_add(ctx) = finding;
 }
 
 const char *check_cni(struct doctor_ctx *ctx)
 {
 	const char *bin = ctx->options.cni_bin_dir, *conf = ctx->options.cni_conf_dir;
-	const char *list = SAY("%s/" CNI_CONF_NAME, conf), *also = ctx->options.cni_bin_also;
+	const char *list = FMT("%s/" CNI_CONF_NAME, conf), *also = ctx->options.cni_bin_also;
 	const char *lacking = cni_host_lacking(bin, also, "portmap", ctx->in_container);
 
 	if (!*bin && !*conf)
 		return "the agent is to install nothing (--cni-bin-dir, --cni-conf-dir)";
 	if (*bin && access(bin, R_OK | X_OK) < 0 && errno != ENOENT)
-		return doctor_unseen(ctx, SAY("%s cannot be read (%s)", bin, strerror(errno)));
+		return doctor_unseen(ctx, FMT("%s cannot be read (%s)", bin, strerror(errno)));
 	if (*bin)
-		check_program(ctx, SAY("%s/weft", bin));
+		check_program(ctx, FMT("%s/weft", bin));
 	if (*bin && access(also, R_OK | W_OK | X_OK) == 0)
-		check_program(ctx, SAY("%s/weft", also));
+		check_program(ctx, FMT("%s/weft", also));
 	if (*bin && lacking && ctx->options.portmap)
 		report_portmap(ctx, lacking);
 	if (*conf && ctx->status && ctx->status->state == AGENT_IS_READY && access(list, F_OK) < 0)
-		doctor_add(ctx, (struct finding){
-					.fact = SAY("%s is missing", list),
-					.effect = "the container runtime gives Weft no new pods",
-					.advice = doctor_claim_warning(ctx, WARNING_CNI_CONFIG),
-					.command = doctor_restart_command(ctx),
-				});
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("%s is missing", list),
+			.effect = "the container runtime gives Weft no new pods",
+			.advice = doctor_claim_warning(ctx, WARNING_CNI_CONFIG),
+			.command = doctor_restart_command(ctx),
+		};
 	return "the container runtime has Weft's program";
 }

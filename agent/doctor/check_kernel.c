@@ -7,7 +7,6 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <stdlib.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "base/firewall_hint.h"
@@ -16,7 +15,7 @@
 #include "io/netlink/host.h"
 #include "weft/net.h"
 
-/* Finds the line of a file that gives a kernel setting its value at boot (sysctl.d(5)). */
+/* The line of a file that sets a sysctl at boot (sysctl.d(5)). */
 
 struct sysctl_line {
 	const char *path; /* NULL: no file sets it */
@@ -37,13 +36,13 @@ static void search_file(struct doctor_ctx *ctx, const char *path, const char *co
 
 		if (!value)
 			continue;
-		line += *line == '-'; /* "ignore errors" */
+		line += *line == '-'; /* a leading '-' means "ignore errors" */
 		line[strcspn(line, " \t=")] = '\0';
 		for (char *c = line; *c; c++)
 			*c = *c == '/' ? '.' : *c;
 		for (const char *const *key = keys; *key; key++)
 			if (fnmatch(line, *key, 0) == 0)
-				*found = (struct sysctl_line){ SAY("%s", path), number, *key,
+				*found = (struct sysctl_line){ FMT("%s", path), number, *key,
 							       strtol(value + 1, NULL, 10) };
 	}
 }
@@ -53,11 +52,11 @@ static int compare_names(const void *a, const void *b)
 	const char *left = *(char *const *)a, *right = *(char *const *)b;
 	int order = strcmp(strrchr(left, '/'), strrchr(right, '/'));
 
-	/* Of equal names the one in /etc counts, then the one in /run. */
+	/* Among files with the same name, /etc wins over /run, and /run over /usr. */
 	return order ? order : strcmp(left, right);
 }
 
-/* Of the lines that set one of these keys, the one that is applied last. They end with NULL. */
+/* Returns the last applied line that sets one of these keys. `keys` ends with NULL. */
 static struct sysctl_line sysctls_find(struct doctor_ctx *ctx, const char *const *keys)
 {
 	struct sysctl_line found = { 0 };
@@ -71,7 +70,7 @@ static struct sysctl_line sysctls_find(struct doctor_ctx *ctx, const char *const
 	for (size_t i = 0; i < files.gl_pathc; i++) {
 		const char *name = strrchr(files.gl_pathv[i], '/');
 
-		if (name && !is_word(name, previous))
+		if (name && !streq(name, previous))
 			search_file(ctx, files.gl_pathv[i], keys, &found);
 		previous = name ? name : "";
 	}
@@ -80,10 +79,10 @@ static struct sysctl_line sysctls_find(struct doctor_ctx *ctx, const char *const
 	return found;
 }
 
-/* Sets a value now and at each boot. */
+/* Returns a command that sets the value now and at each boot. */
 static const char *sysctls_set_command(struct doctor_ctx *ctx, const char *setting)
 {
-	return SAY("sysctl -w %s && echo %s >>" OWN_FILE, setting, setting);
+	return FMT("sysctl -w %s && echo %s >>" OWN_FILE, setting, setting);
 }
 
 enum { FULL_PERCENT = 80, GROWTH_MS = 500, REPAIRS_MANY = 10 };
@@ -97,190 +96,185 @@ const char *check_forward(struct doctor_ctx *ctx)
 	struct firewall_want want = { .open = options->config.open_forward,
 				      .tunnel = WEFT_TUNNEL_NAME,
 				      .ranges = { ip_prefix_from4(ctx->range) } };
-	const char *said = doctor_claim_fault(ctx, FAULT_FIREWALL);
+	const char *reported = doctor_claim_fault(ctx, FAULT_FIREWALL);
 	char text[TEXT_LEN_MAX + 1] = "";
 	struct err err = { 0 };
 
 	if (!prefix48_is_none(options->config.v6_prefix))
 		want.ranges[FIREWALL_V6] =
 			ip6_of_blocks(options->config.v6_prefix, ctx->range, ctx->range);
-	if (!ctx->status && ctx->rules_blind)
-		return doctor_unseen(ctx, ctx->rules_blind);
+	if (!ctx->status && ctx->why_no_rules)
+		return doctor_unseen(ctx, ctx->why_no_rules);
 	if (!ctx->status && firewall_inspect(&ctx->netfilter, &want, text, &err) < 0)
-		return doctor_unseen(ctx, SAY_ERR(&err));
-	if (said || *text)
-		doctor_add_sentence(ctx, said ? said : text, effect);
+		return doctor_unseen(ctx, FMT_ERR(&err));
+	if (reported || *text)
+		doctor_add_hint(ctx, reported ? reported : text, effect);
 	return "no chain of nftables or iptables-legacy drops all packets of pods; rules with "
 	       "conditions are not judged: use 'weftctl trace'";
 }
 
 /* ---- settings */
 
-/* The agent switches forwarding on again, so its repairs are the only trace. */
+/* A running agent turns forwarding back on, so only its repair counter shows the problem. */
 static void check_forwarding(struct doctor_ctx *ctx)
 {
 	const char *keys[] = { "net.ipv4.ip_forward", "net.ipv4.conf.all.forwarding",
-			       SAY("net.ipv4.conf.%s.forwarding", ctx->underlay.dev), NULL };
-	const struct rtnl_link *card = doctor_link_named(ctx, ctx->underlay.dev);
+			       FMT("net.ipv4.conf.%s.forwarding", ctx->underlay.dev), NULL };
+	const struct rtnl_link *nic = doctor_link_named(ctx, ctx->underlay.dev);
 	uintmax_t repairs = doctor_repairs(ctx, DRIFT_SYSCTL);
 	struct sysctl_line line = sysctls_find(ctx, keys);
 
-	if (!ctx->status && card && doctor_link_named(ctx, WEFT_TUNNEL_NAME) &&
-	    !card->inet[IPV4_DEVCONF_FORWARDING])
-		doctor_add(ctx, (struct finding){
-					.fact = SAY("forwarding is off on %s", card->name),
-					.effect = "pods get no answers from outside the cluster",
-					.advice = "a running agent switches it on",
-					.command = doctor_restart_command(ctx),
-				});
+	if (!ctx->status && nic && doctor_link_named(ctx, WEFT_TUNNEL_NAME) &&
+	    !nic->inet[IPV4_DEVCONF_FORWARDING])
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("forwarding is off on %s", nic->name),
+			.effect = "pods get no answers from outside the cluster",
+			.advice = "a running agent switches it on",
+			.command = doctor_restart_command(ctx),
+		};
 	if (repairs > 0 && ctx->in_container)
 		doctor_unseen(ctx, DOCTOR_NO_FILES);
 	if (repairs > 0 && line.path && line.value == 0)
-		doctor_add(
-			ctx,
-			(struct finding){
-				.fact = SAY(
-					"line %u of %s sets %s to 0; the agent has repaired %ju "
-					"settings",
-					line.number, line.path, line.key, repairs),
-				.effect = "pods lose packets whenever a program applies that file",
-				.command = doctor_is_plain_path(line.path)
-						   ? SAY("sed -i --follow-symlinks '%us/^/#/' %s",
-							 line.number, line.path)
-						   : NULL,
-			});
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("line %u of %s sets %s to 0; the agent has repaired %ju "
+				    "settings",
+				    line.number, line.path, line.key, repairs),
+			.effect = "pods lose packets whenever a program applies that file",
+			.command = doctor_is_plain_path(line.path)
+					   ? FMT("sed -i --follow-symlinks '%us/^/#/' %s",
+						 line.number, line.path)
+					   : NULL,
+		};
 	else if (repairs >= REPAIRS_MANY + ctx->n_links)
-		doctor_add(
-			ctx,
-			(struct finding){
-				.level = FINDING_NOTE,
-				.fact = SAY("the agent has repaired %ju settings of forwarding or "
-					    "rp_filter since it started",
-					    repairs),
-				.advice = "its log has the times; compare them with those of your "
-					  "configuration management",
-			});
+		*doctor_add(ctx) = (struct finding){
+			.level = FINDING_NOTE,
+			.fact = FMT("the agent has repaired %ju settings of forwarding or "
+				    "rp_filter since it started",
+				    repairs),
+			.advice = "its log has the times; compare them with those of your "
+				  "configuration management",
+		};
 }
 
-/* The larger value of `all` and the device counts. A device without a cable gets no packets. */
+/* The kernel uses the larger rp_filter value of `all` and the device. Loopback and dummy devices
+ * are skipped, because no packets from peers arrive on them. */
 static void check_rp_filter(struct doctor_ctx *ctx)
 {
-	const struct rtnl_link *card = doctor_link_named(ctx, ctx->underlay.dev);
+	const struct rtnl_link *nic = doctor_link_named(ctx, ctx->underlay.dev);
 	long long all = doctor_read_number(ctx, "/proc/sys/net/ipv4/conf/all/rp_filter");
 	struct rtnl_route route;
 
-	if (!card || (card->flags & (IFF_LOOPBACK | IFF_NOARP)) || !hint_is_plain(card->name) ||
-	    (all > card->inet[IPV4_DEVCONF_RP_FILTER] ? all : card->inet[IPV4_DEVCONF_RP_FILTER]) !=
+	if (!nic || (nic->flags & (IFF_LOOPBACK | IFF_NOARP)) || !hint_is_plain(nic->name) ||
+	    (all > nic->inet[IPV4_DEVCONF_RP_FILTER] ? all : nic->inet[IPV4_DEVCONF_RP_FILTER]) !=
 		    1)
 		return;
 	for (const struct doctor_node *node = ctx->nodes; node < ctx->nodes + ctx->n_nodes;
 	     node++) {
 		const char *keys[] = { "net.ipv4.conf.all.rp_filter",
-				       SAY("net.ipv4.conf.%s.rp_filter", card->name), NULL };
+				       FMT("net.ipv4.conf.%s.rp_filter", nic->name), NULL };
 		struct sysctl_line line;
 
-		/* A path that works has a routing rule for our address, which we do not follow. */
+		/* Skip a working path: it must use a source rule that our lookup ignores. */
 		if (node->ip.len != 4 || (node->peer && node->peer->path_mtu > 0) ||
 		    rtnl_find_route(&ctx->route, node->ip, &route, NULL) < 0 ||
-		    route.oif == card->ifindex)
+		    route.oif == nic->ifindex)
 			continue;
 		line = sysctls_find(ctx, keys);
-		doctor_add(ctx,
-			   (struct finding){
-				   .fact = SAY("rp_filter is 1 on %s%s, but the route to %s leaves "
-					       "by another device",
-					       card->name,
-					       line.path && line.value == 1
-						       ? SAY(" (line %u of %s)", line.number,
-							     line.path)
-						       : "",
-					       SAY_IP(node->ip)),
-				   .effect = "the kernel drops that node's packets",
-				   .command = sysctls_set_command(
-					   ctx, SAY("net/ipv4/conf/%s/rp_filter=2", card->name)),
-			   });
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("rp_filter is 1 on %s%s, but the route to %s leaves "
+				    "by another device",
+				    nic->name,
+				    line.path && line.value == 1
+					    ? FMT(" (line %u of %s)", line.number, line.path)
+					    : "",
+				    FMT_IP(node->ip)),
+			.effect = "the kernel drops that node's packets",
+			.command = sysctls_set_command(ctx, FMT("net/ipv4/conf/%s/rp_filter=2",
+								nic->name)),
+		};
 		return;
 	}
 }
 
 const char *check_sysctl(struct doctor_ctx *ctx)
 {
-	const char *said = doctor_claim_fault(ctx, FAULT_NO_IPV6);
+	const char *reported = doctor_claim_fault(ctx, FAULT_NO_IPV6);
 	char text[TEXT_LEN_MAX + 1] = "";
 
 	check_forwarding(ctx);
 	check_rp_filter(ctx);
 	if (!ctx->status && ctx->options.config.ipv6)
 		ipv6_find_trouble(&ctx->route, "", text);
-	if (said || *text)
-		doctor_add_sentence(ctx, said ? said : SAY("IPv6: %s", text), "pods get no IPv6");
+	if (reported || *text)
+		doctor_add_hint(ctx, reported ? reported : FMT("IPv6: %s", text),
+				"pods get no IPv6");
 	return "forwarding and rp_filter let pods' packets pass";
 }
 
 /* ---- modules */
 
-static const char *install_modules_command(struct doctor_ctx *ctx, const char *release)
+static const char *install_modules_command(struct doctor_ctx *ctx)
 {
 	const char *system = doctor_read(ctx, "/etc/os-release");
 
-	if (!system || !hint_is_plain(release))
+	if (!system || !hint_is_plain(ctx->host.release))
 		return NULL;
 	if (strstr(system, "ubuntu"))
-		return SAY("apt-get install linux-modules-extra-%s", release);
+		return FMT("apt-get install linux-modules-extra-%s", ctx->host.release);
 	if (strstr(system, "debian"))
-		return SAY("apt-get install --reinstall linux-image-%s", release);
-	return strstr(system, "fedora") ? SAY("dnf install kernel-modules-%s", release) : NULL;
+		return FMT("apt-get install --reinstall linux-image-%s", ctx->host.release);
+	return strstr(system, "fedora") ? FMT("dnf install kernel-modules-%s", ctx->host.release)
+					: NULL;
 }
 
-/* Each name has a blank before it. NULL: the kernel's lists cannot be read. `extra` may be NULL. */
-static const char *find_missing_modules(struct doctor_ctx *ctx, const char *release,
-					const char *extra)
+/* Returns the missing modules, each after a space, or NULL if the host's module lists cannot be
+ * read. `extra` is one more module to look for, or NULL. */
+static const char *find_missing_modules(struct doctor_ctx *ctx, const char *extra)
 {
 	const char *const needed[] = { "vxlan", "nf_tables", "nf_conntrack", extra, NULL };
-	const char *loadable = doctor_read(ctx, SAY("/lib/modules/%s/modules.dep", release));
-	const char *built_in = doctor_read(ctx, SAY("/lib/modules/%s/modules.builtin", release));
+	const char *loadable =
+		doctor_read(ctx, FMT("/lib/modules/%s/modules.dep", ctx->host.release));
+	const char *built_in =
+		doctor_read(ctx, FMT("/lib/modules/%s/modules.builtin", ctx->host.release));
 	const char *missing = "";
 
-	if (!loadable || !built_in)
+	if (ctx->in_container || !loadable || !built_in)
 		return NULL;
 	for (size_t i = 0; needed[i]; i++) {
-		const char *file = SAY("/%s.ko", needed[i]);
+		const char *file = FMT("/%s.ko", needed[i]);
 
 		if (!strstr(loadable, file) && !strstr(built_in, file) &&
 		    !strstr(missing, needed[i]) &&
-		    access(SAY("/sys/module/%s", needed[i]), F_OK) < 0)
-			missing = SAY("%s %s", missing, needed[i]);
+		    access(FMT("/sys/module/%s", needed[i]), F_OK) < 0)
+			missing = FMT("%s %s", missing, needed[i]);
 	}
 	return missing;
 }
 
-static void add_missing_modules(struct doctor_ctx *ctx, const char *release, const char *missing,
-				const char *effect)
+static void add_missing_modules(struct doctor_ctx *ctx, const char *missing, const char *effect)
 {
-	const char *install = install_modules_command(ctx, release);
+	const char *install = install_modules_command(ctx);
 
-	doctor_add(ctx, (struct finding){
-				.fact = SAY("Linux %s lacks%s", release, missing),
-				.effect = effect,
-				.advice = install ? NULL : "install this kernel's modules",
-				.command = install,
-			});
+	*doctor_add(ctx) = (struct finding){
+		.fact = FMT("Linux %s lacks%s", ctx->host.release, missing),
+		.effect = effect,
+		.advice = install ? NULL : "install this kernel's modules",
+		.command = install,
+	};
 }
 
 /* The kernel loads a module when the agent needs it, so it only has to exist. */
 static const char *check_module_files(struct doctor_ctx *ctx)
 {
-	const char *missing;
-	struct utsname host;
+	const char *missing = find_missing_modules(ctx, NULL);
 
-	if (ctx->in_container || uname(&host) < 0)
+	if (ctx->in_container)
 		return doctor_unseen(ctx, DOCTOR_NO_FILES);
-	missing = find_missing_modules(ctx, host.release, NULL);
 	if (!missing)
-		return doctor_unseen(ctx, SAY("/lib/modules/%s lists no modules", host.release));
+		return doctor_unseen(ctx,
+				     FMT("/lib/modules/%s lists no modules", ctx->host.release));
 	if (*missing)
-		add_missing_modules(ctx, host.release, missing,
-				    "the agent cannot set up the pods' network");
+		add_missing_modules(ctx, missing, "the agent cannot set up the pods' network");
 	return "vxlan, nf_tables and nf_conntrack exist";
 }
 
@@ -289,13 +283,13 @@ static bool forbids_module(struct doctor_ctx *ctx, const char *path, const char 
 	char *rest = doctor_read(ctx, path), *line, verb[16], module[16];
 
 	while ((line = doctor_next_line(&rest)))
-		if (sscanf(line, "%15s %15s", verb, module) == 2 && is_word(module, name) &&
-		    (is_word(verb, "blacklist") || is_word(verb, "install")))
+		if (sscanf(line, "%15s %15s", verb, module) == 2 && streq(module, name) &&
+		    (streq(verb, "blacklist") || streq(verb, "install")))
 			return true;
 	return false;
 }
 
-/* Each path has a blank before it. */
+/* Returns the files in modprobe.d that forbid the module, each after a space. */
 static const char *find_files_against(struct doctor_ctx *ctx, const char *module)
 {
 	const char *found = "";
@@ -306,59 +300,46 @@ static const char *find_files_against(struct doctor_ctx *ctx, const char *module
 	for (size_t i = 0; i < files.gl_pathc; i++)
 		if (doctor_is_plain_path(files.gl_pathv[i]) &&
 		    forbids_module(ctx, files.gl_pathv[i], module))
-			found = SAY("%s %s", found, files.gl_pathv[i]);
+			found = FMT("%s %s", found, files.gl_pathv[i]);
 	globfree(&files);
 	return found;
 }
 
-/* False also if the kernel's lists cannot be read. */
-static bool check_lacks_module(struct doctor_ctx *ctx, const char *module)
+/* The kernel has already tried to load the module. A plain `modprobe` would fail too, or override a
+ * blacklist only until the next boot. So look for the cause first. */
+static void check_report_module(struct doctor_ctx *ctx, const char *module, const char *fact,
+				const char *effect)
 {
-	struct utsname host;
-	const char *missing = ctx->in_container || uname(&host) < 0
-				      ? NULL
-				      : find_missing_modules(ctx, host.release, module);
+	struct finding finding = { .fact = fact,
+				   .effect = effect,
+				   .command = FMT("modprobe %s", module) };
+	const char *missing = find_missing_modules(ctx, module);
+	const char *files = ctx->in_container ? "" : find_files_against(ctx, module);
 
-	return missing && strstr(missing, module);
-}
-
-/* The kernel has already run modprobe in vain. So a bare `modprobe` fails too, or, against a
- * blacklist, helps only until the next boot. */
-static void check_report_module(struct doctor_ctx *ctx, const char *module, struct finding finding)
-{
-	const char *missing = NULL, *files = "";
-	struct utsname host;
-
-	finding.command = SAY("modprobe %s", module);
-	if (!ctx->in_container && uname(&host) == 0) {
-		missing = find_missing_modules(ctx, host.release, module);
-		files = find_files_against(ctx, module);
-	}
 	if (missing && *missing) {
-		add_missing_modules(ctx, host.release, missing, finding.effect);
+		add_missing_modules(ctx, missing, finding.effect);
 		return;
 	}
 	if (*files) {
-		finding.fact = SAY("%s: the module is forbidden in%s", finding.fact, files);
+		finding.fact = FMT("%s: the module is forbidden in%s", finding.fact, files);
 		finding.command =
-			SAY("sed -i -E 's/^\\s*(blacklist|install)\\s+%s(\\s|$)/#&/'%s && %s",
+			FMT("sed -i -E 's/^\\s*(blacklist|install)\\s+%s(\\s|$)/#&/'%s && %s",
 			    module, files, finding.command);
 	}
-	doctor_add(ctx, finding);
+	*doctor_add(ctx) = finding;
 }
 
 const char *check_modules(struct doctor_ctx *ctx)
 {
 	const Weft__Local__Kernel *kernel = ctx->status ? ctx->status->kernel : NULL;
-	const char *said = doctor_claim_fault(ctx, FAULT_NO_MODULE);
+	const char *reported = doctor_claim_fault(ctx, FAULT_NO_MODULE);
 
-	if (said)
-		doctor_add_sentence(ctx, said, "pods work without that function or protection");
+	if (reported)
+		doctor_add_hint(ctx, reported, "pods work without that function or protection");
 	if (kernel && doctor_claim_warning(ctx, WARNING_NO_VXLAN)) {
 		doctor_claim_fault(ctx, FAULT_NO_TUNNEL);
-		check_report_module(ctx, "vxlan",
-				    (struct finding){ .fact = "the kernel has no VXLAN",
-						      .effect = "pods here reach no other node" });
+		check_report_module(ctx, "vxlan", "the kernel has no VXLAN",
+				    "pods here reach no other node");
 	} else if (!kernel || kernel->wanted == 0 || kernel->failed > 0) {
 		return check_module_files(ctx);
 	}
@@ -372,13 +353,12 @@ const char *check_modules(struct doctor_ctx *ctx)
 static long long read_statistic(struct doctor_ctx *ctx, const char *file, const char *name,
 				bool summed)
 {
-	char *rest = doctor_read(ctx, SAY("/proc/net/stat/%s", file));
+	char *rest = doctor_read(ctx, FMT("/proc/net/stat/%s", file));
 	char *line = doctor_next_line(&rest), *word, *state;
 	long long sum = -1;
 	size_t column = 0;
 
-	for (word = line ? strtok_r(line, " ", &state) : NULL; word && !is_word(word, name);
-	     column++)
+	for (word = line ? strtok_r(line, " ", &state) : NULL; word && !streq(word, name); column++)
 		word = strtok_r(NULL, " ", &state);
 	while (word && (summed || sum < 0) && (line = doctor_next_line(&rest)) && *line) {
 		unsigned long value = 0;
@@ -404,29 +384,26 @@ const char *check_conntrack(struct doctor_ctx *ctx)
 	if (used < 0 || max < 0)
 		return doctor_unseen(ctx, "the kernel tracks no connections yet");
 	if (is_nearly_full(used, max))
-		doctor_add(
-			ctx,
-			(struct finding){
-				.fact = SAY("conntrack holds %lld of %lld connections", used, max),
-				.effect = "when it is full, the kernel drops new connections",
-				.advice = ctx->options.config.platform
-						  ? "raise kube-proxy's conntrack.min too: "
-						    "it sets this value when it starts"
-						  : NULL,
-				.command = sysctls_set_command(
-					ctx, SAY("net.netfilter.nf_conntrack_max=%lld", 2 * max)),
-			});
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("conntrack holds %lld of %lld connections", used, max),
+			.effect = "when it is full, the kernel drops new connections",
+			.advice = ctx->options.config.platform
+					  ? "raise kube-proxy's conntrack.min too: "
+					    "it sets this value when it starts"
+					  : NULL,
+			.command = sysctls_set_command(
+				ctx, FMT("net.netfilter.nf_conntrack_max=%lld", 2 * max)),
+		};
 	if (failed > 0 && poll(NULL, 0, GROWTH_MS) == 0 &&
 	    read_statistic(ctx, "nf_conntrack", "insert_failed", true) > failed)
-		doctor_add(ctx,
-			   (struct finding){
-				   .level = FINDING_NOTE,
-				   .fact = "conntrack's counter insert_failed is growing",
-				   .effect = "some first packets are lost: DNS may take 5 s",
-				   .advice = "pods race for the same ports of a NAT; a DNS cache "
-					     "on each node or reused connections help",
-			   });
-	return SAY("it holds %lld of %lld connections", used, max);
+		*doctor_add(ctx) = (struct finding){
+			.level = FINDING_NOTE,
+			.fact = "conntrack's counter insert_failed is growing",
+			.effect = "some first packets are lost: DNS may take 5 s",
+			.advice = "pods race for the same ports of a NAT; a DNS cache "
+				  "on each node or reused connections help",
+		};
+	return FMT("it holds %lld of %lld connections", used, max);
 }
 
 static void count_permanent(void *arg, const struct nlmsghdr *message)
@@ -436,7 +413,7 @@ static void count_permanent(void *arg, const struct nlmsghdr *message)
 	*(long long *)arg += rtnl_read_neigh(message, &neigh) && (neigh.state & NUD_PERMANENT);
 }
 
-static void forget_count(void *arg)
+static void reset_count(void *arg)
 {
 	*(long long *)arg = 0;
 }
@@ -447,26 +424,22 @@ static bool check_table(struct doctor_ctx *ctx, uint8_t family, const char *file
 {
 	long long used = read_statistic(ctx, file, "entries", false), permanent = 0;
 	long long max =
-		doctor_read_number(ctx, SAY("/proc/sys/net/%s/neigh/default/gc_thresh3", ip));
+		doctor_read_number(ctx, FMT("/proc/sys/net/%s/neigh/default/gc_thresh3", ip));
 
 	if (used < 0 || max < 0 ||
-	    rtnl_dump_neighs(&ctx->route, family, 0, count_permanent, forget_count, &permanent,
+	    rtnl_dump_neighs(&ctx->route, family, 0, count_permanent, reset_count, &permanent,
 			     &(struct err){ 0 }) < 0)
 		return false;
 	for (size_t i = 0; i < ctx->n_links; i++)
 		permanent += rtnl_is_host_veth(ctx->links[i].name);
 	if (is_nearly_full(used - permanent, max))
-		doctor_add(
-			ctx,
-			(struct finding){
-				.fact = SAY("the table of %s neighbours holds %lld of %lld",
-					    family == AF_INET ? "IPv4" : "IPv6", used - permanent,
-					    max),
-				.effect = "when it is full, packets to further hosts are dropped",
-				.command = sysctls_set_command(
-					ctx,
-					SAY("net.%s.neigh.default.gc_thresh3=%lld", ip, 4 * max)),
-			});
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("the table of %s neighbours holds %lld of %lld",
+				    family == AF_INET ? "IPv4" : "IPv6", used - permanent, max),
+			.effect = "when it is full, packets to further hosts are dropped",
+			.command = sysctls_set_command(
+				ctx, FMT("net.%s.neigh.default.gc_thresh3=%lld", ip, 4 * max)),
+		};
 	return true;
 }
 
@@ -480,31 +453,25 @@ const char *check_neighbours(struct doctor_ctx *ctx)
 
 /* ---- encryption */
 
-/* Checks that pairs which should be encrypted are. The check `tunnel` judges WireGuard's ports. */
-
-static bool is_of_pairs(const Weft__Local__Fault *fault)
-{
-	return fault->kind == FAULT_NO_ENCRYPTION || fault->kind == FAULT_IN_CLEAR;
-}
+/* This checks the state of the pairs. The check `tunnel` covers WireGuard's ports. */
 
 static void report_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
 {
-	bool far = !is_word(fault->node, ctx->status->name);
+	bool far = !streq(fault->node, ctx->status->name);
 
-	doctor_add(ctx,
-		   (struct finding){
-			   .fact = fault->what,
-			   .effect = fault->kind == FAULT_IN_CLEAR
-					     ? "the network between them can read pods' packets"
-					     : "pods of these nodes do not reach each other",
-			   .advice = fault->no_hint ? NULL : fault->next,
-			   .command = far ? "weftctl doctor" : NULL,
-			   .where = far ? fault->node : NULL,
-		   });
+	*doctor_add(ctx) = (struct finding){
+		.fact = fault->what,
+		.effect = fault->kind == FAULT_IN_CLEAR
+				  ? "the network between them can read pods' packets"
+				  : "pods of these nodes do not reach each other",
+		.advice = fault->no_hint ? NULL : fault->next,
+		.command = far ? "weftctl doctor" : NULL,
+		.where = far ? fault->node : NULL,
+	};
 }
 
-/* False: the agent has its devices, or needs none. */
-static bool report_own_trouble(struct doctor_ctx *ctx, const Weft__Local__Encryption *encryption)
+/* Returns false if the agent has its WireGuard devices, or needs none. */
+static bool report_own_error(struct doctor_ctx *ctx, const Weft__Local__Encryption *encryption)
 {
 	static const char effect[] = "pairs that must encrypt are cut off; with 'prefer' they talk "
 				     "in clear";
@@ -513,11 +480,9 @@ static bool report_own_trouble(struct doctor_ctx *ctx, const Weft__Local__Encryp
 		return false;
 	doctor_claim_warning(ctx, WARNING_NO_WIREGUARD);
 	if (encryption->trouble == WG_NO_MODULE)
-		check_report_module(ctx, "wireguard",
-				    (struct finding){ .fact = "the kernel has no WireGuard",
-						      .effect = effect });
+		check_report_module(ctx, "wireguard", "the kernel has no WireGuard", effect);
 	else
-		doctor_add_sentence(ctx, encryption->trouble_text, effect);
+		doctor_add_hint(ctx, encryption->trouble_text, effect);
 	return true;
 }
 
@@ -529,21 +494,20 @@ const char *check_encryption(struct doctor_ctx *ctx)
 	if (!doctor_encrypts(ctx))
 		return "no node asks this one for it";
 	if (!status) {
-		if (check_lacks_module(ctx, "wireguard"))
-			check_report_module(ctx, "wireguard",
-					    (struct finding){ .fact = "the kernel has no WireGuard",
-							      .effect =
-								      "this node cannot encrypt" });
+		const char *missing = find_missing_modules(ctx, "wireguard");
+
+		if (missing && strstr(missing, "wireguard"))
+			add_missing_modules(ctx, missing, "this node cannot encrypt");
 		return doctor_unseen(ctx, DOCTOR_NO_AGENT);
 	}
-	own = status->encryption && report_own_trouble(ctx, status->encryption);
+	own = status->encryption && report_own_error(ctx, status->encryption);
 	for (size_t i = 0; i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
 
-		if (!is_of_pairs(fault))
+		if (fault->kind != FAULT_NO_ENCRYPTION && fault->kind != FAULT_IN_CLEAR)
 			continue;
 		doctor_claim(ctx, fault);
-		if (!own || !is_word(fault->node, status->name))
+		if (!own || !streq(fault->node, status->name))
 			report_fault(ctx, fault);
 	}
 	return "no pair that must encrypt is cut off or in clear";

@@ -12,21 +12,22 @@
 #include "io/os/cni_install.h"
 #include "io/weave/weave.h"
 
-/* Several checks ask, and a table may have 100,000 rules. NULL: the check is reported as unseen. */
-static const struct others *find_others(struct doctor_ctx *ctx)
+/* Reads kube-proxy's rules only once, because a table may have 100,000. If they cannot be read, it
+ * reports the check as unseen and returns NULL. */
+static const struct proxy_rules *find_proxy_rules(struct doctor_ctx *ctx)
 {
 	struct err err = { 0 };
 
-	if (!ctx->others) {
-		ctx->others = arena_alloc(&ctx->report->arena, sizeof(*ctx->others));
-		ctx->others->range = ctx->range;
-		ctx->others->blind = ctx->rules_blind;
-		if (!ctx->rules_blind && others_read(&ctx->netfilter, ctx->others, &err) < 0)
-			ctx->others->blind = SAY_ERR(&err);
+	if (!ctx->proxy) {
+		ctx->proxy = arena_alloc(&ctx->report->arena, sizeof(*ctx->proxy));
+		ctx->proxy->range = ctx->range;
+		ctx->proxy->error = ctx->why_no_rules;
+		if (!ctx->why_no_rules && proxy_rules_read(&ctx->netfilter, ctx->proxy, &err) < 0)
+			ctx->proxy->error = FMT_ERR(&err);
 	}
-	if (!ctx->others->blind)
-		return ctx->others;
-	doctor_unseen(ctx, ctx->others->blind);
+	if (!ctx->proxy->error)
+		return ctx->proxy;
+	doctor_unseen(ctx, ctx->proxy->error);
 	return NULL;
 }
 
@@ -38,7 +39,7 @@ static const struct {
 	{ "cni0", "the plugin bridge or flannel" },
 	{ "flannel.1", "flannel" },
 	{ "vxlan.calico", "Calico" },
-	{ "cilium_host", "Cilium" }, /* cilium_net goes with it */
+	{ "cilium_host", "Cilium" }, /* deleting it also deletes cilium_net */
 	{ "cilium_vxlan", "Cilium" },
 };
 
@@ -48,16 +49,16 @@ static void report_link(struct doctor_ctx *ctx, const struct rtnl_link *link, co
 
 	for (size_t i = 0; i < ctx->n_links; i++)
 		ports += ctx->links[i].master == link->ifindex;
-	doctor_add(ctx, (struct finding){
-				.level = ports ? FINDING_NOTE : FINDING_FAULT,
-				.fact = SAY("the link %s of %s exists", link->name, owner),
-				.effect = "its routes can take pods' packets",
-				.advice = ports ? SAY("%zu links hang on it: unless you want that "
-						      "network, recreate their pods and ask again",
-						      ports)
-						: "remove that network first, if it still runs",
-				.command = ports ? NULL : SAY("ip link del %s", link->name),
-			});
+	*doctor_add(ctx) = (struct finding){
+		.level = ports ? FINDING_NOTE : FINDING_FAULT,
+		.fact = FMT("the link %s of %s exists", link->name, owner),
+		.effect = "its routes can take pods' packets",
+		.advice = ports ? FMT("%zu links hang on it: unless you want that "
+				      "network, recreate their pods and ask again",
+				      ports)
+				: "remove that network first, if it still runs",
+		.command = ports ? NULL : FMT("ip link del %s", link->name),
+	};
 }
 
 static void report_weave(struct doctor_ctx *ctx)
@@ -74,15 +75,15 @@ static void report_weave(struct doctor_ctx *ctx)
 
 	weave_count(&DOCTOR_WEAVE_PLACES, &census);
 	if (census.unseen.code != 0)
-		doctor_unseen(ctx, ctx->rules_blind ? ctx->rules_blind : SAY_ERR(&census.unseen));
+		doctor_unseen(ctx, ctx->why_no_rules ? ctx->why_no_rules : FMT_ERR(&census.unseen));
 	for (size_t i = 0; i < WEAVE_PARTS; i++)
 		if (census.n[i] > 0)
-			finding.fact = finding.fact ? SAY("%s, %s", finding.fact, parts[i])
-						    : SAY("Weave Net has left %s", parts[i]);
+			finding.fact = finding.fact ? FMT("%s, %s", finding.fact, parts[i])
+						    : FMT("Weave Net has left %s", parts[i]);
 	if (census.pods > 0) {
 		finding.level = FINDING_NOTE;
 		finding.advice =
-			SAY("%u pods are still in its network: recreate them and ask again",
+			FMT("%u pods are still in its network: recreate them and ask again",
 			    census.pods);
 	} else {
 		finding.command = ctx->options.config.platform ? "kubectl apply -f clean-weave.yaml"
@@ -93,7 +94,7 @@ static void report_weave(struct doctor_ctx *ctx)
 		finding.effect = "they only take space";
 	}
 	if (finding.fact)
-		doctor_add(ctx, finding);
+		*doctor_add(ctx) = finding;
 }
 
 /* Multus comes first on purpose, and calls our network. */
@@ -105,24 +106,22 @@ static void check_conflists(struct doctor_ctx *ctx)
 	if (!*dir)
 		return;
 	if (access(dir, R_OK) < 0 && errno != ENOENT) {
-		doctor_unseen(ctx, SAY("%s cannot be read (%s)", dir, strerror(errno)));
+		doctor_unseen(ctx, FMT("%s cannot be read (%s)", dir, strerror(errno)));
 		return;
 	}
-	doctor_claim_warning(ctx, WARNING_CNI_NOT_FIRST); /* it may be a minute old */
+	doctor_claim_warning(ctx, WARNING_CNI_NOT_FIRST); /* the agent's warning may be stale */
 	if (!cni_host_outsorted(dir, CNI_CONF_NAME, other) || strstr(other, "multus"))
 		return;
-	if (is_word(other, MIGRATION_CONF_NAME) ||
+	if (streq(other, MIGRATION_CONF_NAME) ||
 	    ((ctx->weave_runs || ctx->weave_range.len) && strstr(other, "weave")))
 		return;
-	path = SAY("%s/%s", dir, other);
-	doctor_add(ctx,
-		   (struct finding){
-			   .fact = SAY("%s sorts before Weft's " CNI_CONF_NAME, path),
-			   .effect = "the container runtime gives new pods to that network",
-			   .advice = doctor_is_plain_path(path) ? NULL : "remove that file",
-			   .command = doctor_is_plain_path(path) ? SAY("mv %s %s.off", path, path)
-								 : NULL,
-		   });
+	path = FMT("%s/%s", dir, other);
+	*doctor_add(ctx) = (struct finding){
+		.fact = FMT("%s sorts before Weft's " CNI_CONF_NAME, path),
+		.effect = "the container runtime gives new pods to that network",
+		.advice = doctor_is_plain_path(path) ? NULL : "remove that file",
+		.command = doctor_is_plain_path(path) ? FMT("mv %s %s.off", path, path) : NULL,
+	};
 }
 
 const char *check_networks(struct doctor_ctx *ctx)
@@ -141,7 +140,7 @@ const char *check_networks(struct doctor_ctx *ctx)
 
 /* ---- ranges */
 
-/* Not 10.96.0.0/12 and 10.240.0.0/12, where Kubernetes usually has Services and pods. */
+/* Avoids 10.96.0.0/12 and 10.240.0.0/12, where Kubernetes usually has Services and pods. */
 static const char *find_free_range(struct doctor_ctx *ctx)
 {
 	static const uint32_t firsts[] = { 0x0a400000, 0x0a500000, 0x0a700000, 0x0a900000,
@@ -161,63 +160,54 @@ static const char *find_free_range(struct doctor_ctx *ctx)
 	return NULL;
 }
 
-/* A cluster keeps the range that it was founded with. */
-static void propose_range(struct doctor_ctx *ctx, struct finding finding, bool may_share)
+/* An existing cluster cannot move to another range, so a member gets other advice than a new
+ * node. */
+static void propose_range(struct doctor_ctx *ctx, const char *fact, const char *effect,
+			  bool may_share)
 {
+	struct finding finding = { .fact = fact, .effect = effect };
 	const char *range = find_free_range(ctx);
 	bool member = ctx->status ? ctx->status->ledger_version > 0
-				  : access(SAY("%s/node.log", ctx->options.state), F_OK) == 0 ||
+				  : access(FMT("%s/node.log", ctx->options.state), F_OK) == 0 ||
 					    errno != ENOENT;
 
 	if (!range) {
 		finding.advice = "choose a --range that no host and no Service uses";
 	} else if (member && may_share && !ctx->options.config.direct) {
-		finding.advice = SAY(
+		finding.advice = FMT(
 			"remove that route if it is not needed, or accept it with the "
 			"command: then hosts can forge pods' addresses. A new cluster could use %s",
 			range);
 		finding.command = doctor_set_command(ctx, "allow-overlap", "yes");
 	} else if (member) {
 		finding.advice =
-			SAY("a cluster cannot change its range: remove Weft from all nodes "
+			FMT("a cluster cannot change its range: remove Weft from all nodes "
 			    "(weftd --reset, or reset.yaml), and install it with --range %s",
 			    range);
 	} else {
 		finding.command = doctor_set_command(ctx, "range", range);
 		finding.where = "every node";
 	}
-	doctor_add(ctx, finding);
+	*doctor_add(ctx) = finding;
 }
 
-/* Every pod is told the address of the first Service. */
+/* Kubernetes puts one Service address into every pod's environment. The others are in kube-proxy's
+ * rules. */
 static uint32_t find_service_in_range(struct doctor_ctx *ctx)
 {
-	const char *told = getenv("KUBERNETES_SERVICE_HOST");
-	const struct others *others;
+	const char *variable = getenv("KUBERNETES_SERVICE_HOST");
+	const struct proxy_rules *proxy;
 	uint32_t ip;
 
-	if (told && text_parse_ip4(told, &ip, NULL) == 0 && prefix_has(ctx->range, ip))
+	if (variable && text_parse_ip4(variable, &ip, NULL) == 0 && prefix_has(ctx->range, ip))
 		return ip;
-	others = ctx->options.config.platform ? find_others(ctx) : NULL;
-	return others ? others->service_in_range : 0;
-}
-
-/* The agent has found a route that takes packets from one of its own. --allow-overlap would leave
- * it there. */
-static bool report_route_in_the_way(struct doctor_ctx *ctx)
-{
-	const char *said = doctor_claim_warning(ctx, WARNING_ROUTE_CONFLICT);
-
-	if (said) {
-		doctor_claim_fault(ctx, FAULT_KERNEL);
-		doctor_add_sentence(ctx, said, "packets for those pods go elsewhere");
-	}
-	return said;
+	proxy = ctx->options.config.platform ? find_proxy_rules(ctx) : NULL;
+	return proxy ? proxy->service_in_range : 0;
 }
 
 const char *check_overlap(struct doctor_ctx *ctx)
 {
-	const char *range = doctor_prefix(ctx, ctx->range);
+	const char *range = doctor_prefix(ctx, ctx->range), *conflict;
 	uint32_t service = find_service_in_range(ctx);
 	struct err err = { 0 };
 	const struct rtnl_link *bridge = doctor_link_named(ctx, "weave");
@@ -226,33 +216,30 @@ const char *check_overlap(struct doctor_ctx *ctx)
 		host_range_overlap_on(&ctx->route, ip_prefix_from4(ctx->range), &ifindex, &err);
 
 	if (service)
-		propose_range(
-			ctx,
-			(struct finding){
-				.fact = SAY("the Service address %s is in the pods' range %s",
-					    SAY_IP(ip_from4(service)), range),
-				.effect = "a pod that gets a Service's address cannot be reached",
-			},
-			false);
-	if (!ctx->options.config.allow_overlap && report_route_in_the_way(ctx))
+		propose_range(ctx,
+			      FMT("the Service address %s is in the pods' range %s",
+				  FMT_IP(ip_from4(service)), range),
+			      "a pod that gets a Service's address cannot be reached", false);
+	/* A foreign route takes packets from one of the agent's. --allow-overlap would not help. */
+	if (!ctx->options.config.allow_overlap &&
+	    (conflict = doctor_claim_warning(ctx, WARNING_ROUTE_CONFLICT))) {
+		doctor_claim_fault(ctx, FAULT_KERNEL);
+		doctor_add_hint(ctx, conflict, "packets for those pods go elsewhere");
 		return NULL;
+	}
 	if (result < 0 && result != -EEXIST)
-		return doctor_unseen(ctx, SAY_ERR(&err));
+		return doctor_unseen(ctx, FMT_ERR(&err));
 	if (result < 0 && ctx->options.config.allow_overlap)
-		return SAY("%s, which --allow-overlap accepts", err.text);
-	/* The check `networks` removes the bridge of a Weave Net that has ended. */
+		return FMT("%s, which --allow-overlap accepts", err.text);
+	/* If the overlap is the bridge of a stopped Weave Net, the check `networks` reports it. */
 	if (result < 0 && !ctx->weave_runs && bridge && ifindex == bridge->ifindex)
-		return SAY("%s, which goes with that link", err.text);
+		return FMT("%s, which goes with that link", err.text);
 	if (result < 0)
-		propose_range(
-			ctx,
-			(struct finding){
-				.fact = SAY("%s", err.text),
-				.effect = "weftd refuses to start, and pods and those hosts may "
-					  "get the same addresses",
-			},
-			!ctx->weave_runs);
-	return SAY("no route and no Service is in %s", range);
+		propose_range(ctx, FMT("%s", err.text),
+			      "weftd refuses to start, and pods and those hosts may "
+			      "get the same addresses",
+			      !ctx->weave_runs);
+	return FMT("no route and no Service is in %s", range);
 }
 
 /* ---- kube-proxy */
@@ -262,7 +249,8 @@ static bool holds(struct prefix cidr, struct prefix range)
 	return !cidr.len || !range.len || (cidr.len <= range.len && prefix_has(cidr, range.ip));
 }
 
-/* kube-proxy takes one prefix. Two ranges that are not its halves leave only none at all. */
+/* kube-proxy accepts only one prefix. During a migration it must cover both ranges. If doubling our
+ * range does not achieve that, we propose an empty clusterCIDR. */
 static const char *wanted_cidr(struct doctor_ctx *ctx)
 {
 	struct prefix both = ctx->range;
@@ -276,59 +264,56 @@ static const char *wanted_cidr(struct doctor_ctx *ctx)
 
 const char *check_kube_proxy(struct doctor_ctx *ctx)
 {
-	const struct others *others = find_others(ctx);
+	const struct proxy_rules *proxy = find_proxy_rules(ctx);
 	const char *theirs, *ours = doctor_prefix(ctx, ctx->range);
 	struct prefix cidr;
 
-	if (!others)
+	if (!proxy)
 		return NULL;
-	if (!others->has_services && !ctx->options.config.platform)
+	if (!proxy->has_services && !ctx->options.config.platform)
 		return "this is no node of Kubernetes";
-	if (!others->has_services)
-		doctor_add(ctx, (struct finding){
-					.fact = "this node has no rules of kube-proxy",
-					.effect = "pods here reach no Service, and so no DNS",
-					.advice = "the command shows whether kube-proxy runs here",
-					.command = "kubectl -n kube-system get pods -o wide "
-						   "-l k8s-app=kube-proxy",
-				});
-	cidr = others->cluster_cidr;
+	if (!proxy->has_services)
+		*doctor_add(ctx) = (struct finding){
+			.fact = "this node has no rules of kube-proxy",
+			.effect = "pods here reach no Service, and so no DNS",
+			.advice = "the command shows whether kube-proxy runs here",
+			.command = "kubectl -n kube-system get pods -o wide "
+				   "-l k8s-app=kube-proxy",
+		};
+	cidr = proxy->cluster_cidr;
 	theirs = doctor_prefix(ctx, cidr);
 	if (ctx->weave_range.len)
-		ours = SAY("%s and, with Weave Net, in %s", ours,
+		ours = FMT("%s and, with Weave Net, in %s", ours,
 			   doctor_prefix(ctx, ctx->weave_range));
 	ctx->wrong_cluster_cidr = !holds(cidr, ctx->range) || !holds(cidr, ctx->weave_range);
 	if (ctx->wrong_cluster_cidr)
-		doctor_add(
-			ctx,
-			(struct finding){
-				.fact = SAY("kube-proxy's clusterCIDR is %s, but pods are in %s",
-					    theirs, ours),
-				.effect = "it masquerades pods that use a Service: servers and "
-					  "network policies see the node's address",
-				.advice = "the command is for kubeadm; k3s has --cluster-cidr",
-				.command = SAY(
-					"kubectl -n kube-system get configmap kube-proxy -o "
-					"yaml | sed 's,%s,%s,' | kubectl replace -f - && kubectl "
-					"-n kube-system rollout restart daemonset/kube-proxy",
-					theirs, wanted_cidr(ctx)),
-			});
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("kube-proxy's clusterCIDR is %s, but pods are in %s", theirs,
+				    ours),
+			.effect = "it masquerades pods that use a Service: servers and "
+				  "network policies see the node's address",
+			.advice = "the command is for kubeadm; k3s has --cluster-cidr",
+			.command = FMT("kubectl -n kube-system get configmap kube-proxy -o "
+				       "yaml | sed 's,%s,%s,' | kubectl replace -f - && kubectl "
+				       "-n kube-system rollout restart daemonset/kube-proxy",
+				       theirs, wanted_cidr(ctx)),
+		};
 	return "it has rules here, and leaves pods their addresses";
 }
 
 /* ---- Weave Net */
 
-/* A Weave Net that is in use. That is no fault: `weftctl migrate` leads away from it. */
+/* A running Weave Net is not a fault. `weftctl migrate` guides the move away from it. */
 
 struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
 {
 	const char *dir = ctx->options.cni_conf_dir;
-	struct doctor_migration found = { .conf_dir = SAY("%s", dir),
+	struct doctor_migration found = { .conf_dir = FMT("%s", dir),
 					  .kube = ctx->options.config.platform };
 	char first[CNI_NAME_MAX + 1];
 	struct migration weave = { 0 };
 
-	if (!ctx->links_blind)
+	if (!ctx->why_no_links)
 		(void)migration_read(&ctx->route, dir, &weave, &(struct err){ 0 });
 	found.weave_runs = ctx->weave_runs = weave_runs(&DOCTOR_WEAVE_PLACES);
 	found.weave_encrypts = found.weave_runs && weave_may_encrypt();
@@ -340,27 +325,25 @@ struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
 	found.to_weft = cni_host_first(dir, first) && migration_is_wefts(first);
 	if (first[0] && !found.to_weft &&
 	    (!strstr(first, "weave") || strcmp(first, MIGRATION_CONF_NAME) < 0))
-		found.first = SAY("%s/%s", dir, first);
+		found.first = FMT("%s/%s", dir, first);
 	if (*dir)
-		found.conflist = doctor_read(ctx, SAY("%s/" CNI_CONF_NAME, dir));
+		found.conflist = doctor_read(ctx, FMT("%s/" CNI_CONF_NAME, dir));
 	return found;
 }
 
 const char *check_weave(struct doctor_ctx *ctx)
 {
 	check_weave_describe(ctx);
-	doctor_claim_warning(ctx, WARNING_WEAVE_FIRST); /* else `networks` names the file */
+	doctor_claim_warning(ctx, WARNING_WEAVE_FIRST); /* `networks` reports a leftover file */
 	if (ctx->weave_runs)
-		doctor_add(
-			ctx,
-			(struct finding){
-				.level = FINDING_NOTE,
-				.fact = "Weave Net runs here",
-				.effect = "pods are in two networks until all nodes have moved",
-				.advice = "leave it on all nodes until then; the command shows the "
-					  "next step",
-				.command = "weftctl migrate",
-				.where = ctx->in_container ? "this container" : NULL,
-			});
+		*doctor_add(ctx) = (struct finding){
+			.level = FINDING_NOTE,
+			.fact = "Weave Net runs here",
+			.effect = "pods are in two networks until all nodes have moved",
+			.advice = "leave it on all nodes until then; the command shows the "
+				  "next step",
+			.command = "weftctl migrate",
+			.where = ctx->in_container ? "this container" : NULL,
+		};
 	return "Weave Net does not run here";
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks of the ways between this node and the others. */
-#include <netinet/in.h> /* before the kernel's own */
+/* Checks the paths to other nodes: the underlay, this host's firewall, the tunnel and the MTU. */
+#include <netinet/in.h> /* must precede the linux/ headers */
 
 #include <linux/if.h>
 #include <linux/netfilter.h>
@@ -13,7 +13,7 @@ enum {
 	TARGETS_SHOWN = 3,
 	ETHERNET_MTU = 1500,
 	VAGRANT_ADDRESS = 0x0a00020f, /* 10.0.2.15: QEMU and VirtualBox give it to every guest */
-	OTHER_VXLAN_PORT = 8472,      /* Linux's own, which flannel and Cilium have made usual */
+	OTHER_VXLAN_PORT = 8472,      /* the Linux default, used by flannel and Cilium */
 };
 
 static bool is_unreachable(const Weft__Local__Fault *fault)
@@ -23,7 +23,7 @@ static bool is_unreachable(const Weft__Local__Fault *fault)
 
 /* ---- the underlay */
 
-/* An address on another card than the underlay's; or none. */
+/* Returns an IPv4 address on another NIC than the underlay's, or an empty address. */
 static struct ip find_other_address(const struct doctor_ctx *ctx)
 {
 	for (size_t l = 0; l < ctx->n_links; l++) {
@@ -31,7 +31,7 @@ static struct ip find_other_address(const struct doctor_ctx *ctx)
 
 		if (link->ifindex == ctx->underlay.ifindex || doctor_link_is_ours(link) ||
 		    (link->flags & (IFF_UP | IFF_LOOPBACK | IFF_NOARP)) != IFF_UP ||
-		    is_word(link->kind, "bridge") || is_word(link->kind, "vxlan"))
+		    streq(link->kind, "bridge") || streq(link->kind, "vxlan"))
 			continue;
 		for (size_t i = 0; i < ctx->n_addresses; i++) {
 			const struct rtnl_address *address = &ctx->addresses[i];
@@ -45,72 +45,73 @@ static struct ip find_other_address(const struct doctor_ctx *ctx)
 	return (struct ip){ 0 };
 }
 
-/* In Kubernetes the address is the kubelet's. */
-static void propose_address(struct doctor_ctx *ctx, struct finding finding, struct ip ip)
+/* In Kubernetes the kubelet chooses the node's address, so it must be changed there. */
+static void propose_address(struct doctor_ctx *ctx, const char *fact, struct ip ip)
 {
+	struct finding finding = { .fact = fact,
+				   .effect = "the other nodes cannot reach this node's pods" };
+
 	if (ip.len == 0)
 		finding.advice = "give this host an address at which the other nodes reach it";
 	else if (ctx->options.config.platform)
-		finding.advice = SAY("start this node's kubelet with --node-ip=%s", SAY_IP(ip));
+		finding.advice = FMT("start this node's kubelet with --node-ip=%s", FMT_IP(ip));
 	else
-		finding.command = doctor_set_command(ctx, "node-ip", SAY_IP(ip));
-	doctor_add(ctx, finding);
+		finding.command = doctor_set_command(ctx, "node-ip", FMT_IP(ip));
+	*doctor_add(ctx) = finding;
 }
 
-/* The agent has compared the address that a peer names with the one that its link comes from. */
-static void check_translation(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
+/* Reports a peer whose connection comes from another address than the one that it announces. */
+static void check_nat(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
 {
 	struct ip ip;
 
 	if (!fault->nat || !doctor_parse_ip(fault->nat->seen, &ip))
 		return;
 	doctor_claim(ctx, fault);
-	doctor_add(ctx,
-		   (struct finding){
-			   .fact = fault->nat->text,
-			   .effect = "a NAT or a second card is in between: its tunnel packets "
-				     "are dropped as a stranger's",
-			   .command = ctx->options.config.platform
-					      ? NULL
-					      : doctor_set_command(ctx, "advertise", SAY_IP(ip)),
-			   .advice = ctx->options.config.platform ? fault->next : NULL,
-			   .where = fault->nat->node,
-		   });
+	*doctor_add(ctx) = (struct finding){
+		.fact = fault->nat->text,
+		.effect = "a NAT or a second card is in between: its tunnel packets "
+			  "are dropped as a stranger's",
+		.command = ctx->options.config.platform
+				   ? NULL
+				   : doctor_set_command(ctx, "advertise", FMT_IP(ip)),
+		.advice = ctx->options.config.platform ? fault->next : NULL,
+		.where = fault->nat->node,
+	};
 }
 
 const char *check_underlay(struct doctor_ctx *ctx)
 {
 	const struct underlay *underlay = &ctx->underlay;
 	struct ip other = find_other_address(ctx);
-	const char *twin = doctor_claim_warning(ctx, WARNING_SAME_ADDRESS);
-	struct finding finding = { .effect = "the other nodes cannot reach this node's pods" };
+	const char *duplicate = doctor_claim_warning(ctx, WARNING_SAME_ADDRESS);
 
 	if (!underlay->have) {
 		struct underlay free_choice = collect_underlay(ctx, (struct ip){ 0 }, NULL);
 
 		doctor_claim_warning(ctx, WARNING_NO_UNDERLAY);
-		finding.fact = SAY("%s", underlay->text);
-		propose_address(ctx, finding, free_choice.ip);
-	} else if (twin) {
-		finding.fact = twin;
-		propose_address(ctx, finding, other);
+		propose_address(ctx, FMT("%s", underlay->text), free_choice.ip);
+	} else if (duplicate) {
+		propose_address(ctx, duplicate, other);
 	} else if (ip_to4(&underlay->ip) == VAGRANT_ADDRESS && !underlay->advertised.len &&
 		   other.len) {
-		finding.fact = SAY("the tunnel uses 10.0.2.15 on %s, which all machines of Vagrant "
-				   "have",
-				   underlay->dev);
-		propose_address(ctx, finding, other);
+		propose_address(
+			ctx,
+			FMT("the tunnel uses 10.0.2.15 on %s, which all machines of Vagrant "
+			    "have",
+			    underlay->dev),
+			other);
 	}
 	for (size_t i = 0; ctx->status && i < ctx->status->n_faults; i++)
-		check_translation(ctx, ctx->status->faults[i]);
-	return SAY("%s", ctx->status ? ctx->status->underlay_reason : underlay->text);
+		check_nat(ctx, ctx->status->faults[i]);
+	return FMT("%s", ctx->status ? ctx->status->underlay_reason : underlay->text);
 }
 
 /* ---- this host's firewall */
 
 static bool is_inner(const struct firewall_packet *packet)
 {
-	return is_word(packet->dev, WEFT_TUNNEL_NAME) || is_word(packet->dev, WEFT_WG_NAME);
+	return streq(packet->dev, WEFT_TUNNEL_NAME) || streq(packet->dev, WEFT_WG_NAME);
 }
 
 /* An encrypted pair does not need the tunnel, and a plain one does not need WireGuard. */
@@ -121,7 +122,7 @@ static bool is_needed(const struct doctor_ctx *ctx, const struct firewall_packet
 
 	if (packet->protocol != IPPROTO_UDP)
 		return true;
-	if (is_word(packet->dev, WEFT_WG_NAME) || packet->port == ctx->options.config.wg_ports[0] ||
+	if (streq(packet->dev, WEFT_WG_NAME) || packet->port == ctx->options.config.wg_ports[0] ||
 	    packet->port == ctx->options.config.wg_ports[1])
 		return pair != PAIR_IS_PLAIN;
 	return pair != PAIR_IS_ENCRYPTED && ctx->options.config.encrypt != ENCRYPT_ALL;
@@ -134,11 +135,11 @@ static const char *name_firewall(struct doctor_ctx *ctx, const struct firewall_p
 	if (packet->tool == HINT_UFW || packet->tool == HINT_FIREWALLD)
 		return packet->tool == HINT_UFW ? "ufw" : "firewalld";
 	if (packet->tool == HINT_IPTABLES_LEGACY)
-		return SAY("chain %s of iptables-legacy", packet->chain.name);
-	return SAY("chain %s", firewall_chain_title(title, &packet->chain));
+		return FMT("chain %s of iptables-legacy", packet->chain.name);
+	return FMT("chain %s", firewall_chain_title(title, &packet->chain));
 }
 
-/* Reports the first packet together with those that the same rule can let pass. */
+/* Reports the first dropped packet, together with all others that one new rule would let pass. */
 static void report_drop(struct doctor_ctx *ctx, struct firewall_packet *packets, size_t n,
 			const char *effect)
 {
@@ -156,27 +157,27 @@ static void report_drop(struct doctor_ctx *ctx, struct firewall_packet *packets,
 
 	for (struct firewall_packet *packet = packets; packet < packets + n; packet++)
 		if (packet->tool == first.tool && packet->outbound == first.outbound &&
-		    is_word(name_firewall(ctx, packet), firewall) &&
+		    streq(name_firewall(ctx, packet), firewall) &&
 		    (hint_net_widen(&port.peers, packet->there.b, packet->there.len) || inner)) {
 			packet->tool = HINT_UNKNOWN;
 			nodes++;
 		}
-	/* A node's address in the range changes with its first block. */
+	/* Allow the whole range, because a node's address in it can change. */
 	if (inner)
 		port.peers.bits = ctx->range.len;
 	hint_open_port(command, &chain, &port);
-	doctor_add(ctx,
-		   (struct finding){
-			   .fact = SAY("%s drops %s %u %s %s%s", firewall, port.tcp ? "TCP" : "UDP",
-				       port.number, port.outbound ? "to" : "from",
-				       SAY_IP(first.there), nodes > 1 ? " and other nodes" : ""),
-			   .effect = effect,
-			   .advice = *command ? NULL : "allow this port there for all nodes",
-			   .command = *command ? SAY("%s", command) : NULL,
-		   });
+	*doctor_add(ctx) = (struct finding){
+		.fact = FMT("%s drops %s %u %s %s%s", firewall, port.tcp ? "TCP" : "UDP",
+			    port.number, port.outbound ? "to" : "from", FMT_IP(first.there),
+			    nodes > 1 ? " and other nodes" : ""),
+		.effect = effect,
+		.advice = *command ? NULL : "allow this port there for all nodes",
+		.command = *command ? FMT("%s", command) : NULL,
+	};
 }
 
-/* Judges `model` to and from each node. Returns true if some are dropped. */
+/* Evaluates the firewall for a packet like `model`, to and from each node. Returns true if any of
+ * them is dropped. */
 static bool check_port(struct doctor_ctx *ctx, struct firewall_packet model, const char *effect)
 {
 	struct firewall_packet *packets =
@@ -195,10 +196,10 @@ static bool check_port(struct doctor_ctx *ctx, struct firewall_packet model, con
 		if (model.there.len == model.here.len && is_needed(ctx, &model, node))
 			packets[n++] = model;
 	}
-	if (ctx->rules_blind)
-		doctor_unseen(ctx, ctx->rules_blind);
+	if (ctx->why_no_rules)
+		doctor_unseen(ctx, ctx->why_no_rules);
 	else if (firewall_ports_judge(&ctx->netfilter, packets, n, &err) < 0)
-		doctor_unseen(ctx, SAY_ERR(&err));
+		doctor_unseen(ctx, FMT_ERR(&err));
 	for (size_t i = 0; i < n; i++)
 		if (packets[i].tool != HINT_UNKNOWN) {
 			report_drop(ctx, packets + i, n - i, effect);
@@ -220,22 +221,22 @@ static struct firewall_packet packet_to(const struct doctor_ctx *ctx, uint8_t pr
 	return packet;
 }
 
-/* Without an agent, a walk that finds nothing proves half of it. */
+/* Without an agent we know only that this host's firewall is open, and not that the network is. */
 static const char *end_port_check(struct doctor_ctx *ctx, bool dropped, const char *well)
 {
-	if (!ctx->status && !dropped && !ctx->rules_blind)
+	if (!ctx->status && !dropped && !ctx->why_no_rules)
 		return doctor_unseen(ctx, "only the agent knows what passes beyond this host");
 	return ctx->n_nodes ? well : "no other node is known";
 }
 
 /* ---- TCP */
 
-/* NULL: the secret is not the reason, or comes from no file. */
+/* Returns NULL if the secret is not the cause, or does not come from a file. */
 static const char *advise_on_secret(struct doctor_ctx *ctx, uint32_t state)
 {
 	if (state != TARGET_WRONG_SECRET || !*ctx->options.secret_file)
 		return NULL;
-	return SAY("this node's secret is in %s. Copy the right file to the nodes that lack it; "
+	return FMT("this node's secret is in %s. Copy the right file to the nodes that lack it; "
 		   "weftd reads it again by itself",
 		   ctx->options.secret_file);
 }
@@ -244,19 +245,19 @@ static void report_link(struct doctor_ctx *ctx, const char *node, const char *wh
 {
 	bool there = state == TARGET_NO_ANSWER;
 
-	doctor_add(ctx, (struct finding){
-				.fact = SAY("no connection to %s: %s", node, why),
-				.effect = "the two agents exchange no news directly",
-				.advice = there ? SAY("if the command finds nothing, allow TCP %u "
-						      "between the machines (security groups)",
-						      ctx->options.config.port)
-						: advise_on_secret(ctx, state),
-				.command = there ? "weftctl doctor" : NULL,
-				.where = there ? node : NULL,
-			});
+	*doctor_add(ctx) = (struct finding){
+		.fact = FMT("no connection to %s: %s", node, why),
+		.effect = "the two agents exchange no news directly",
+		.advice = there ? FMT("if the command finds nothing, allow TCP %u "
+				      "between the machines (security groups)",
+				      ctx->options.config.port)
+				: advise_on_secret(ctx, state),
+		.command = there ? "weftctl doctor" : NULL,
+		.where = there ? node : NULL,
+	};
 }
 
-/* Of the targets from `first` up to before `end`. */
+/* Counts the targets in [first, end) that refuse us for this reason. */
 static size_t count_refusals(const Weft__Local__Status *status, size_t first, size_t end,
 			     const char *why)
 {
@@ -264,7 +265,7 @@ static size_t count_refusals(const Weft__Local__Status *status, size_t first, si
 
 	for (size_t i = first; i < end; i++)
 		n += status->targets[i]->state >= TARGET_REFUSES &&
-		     is_word(status->targets[i]->why, why);
+		     streq(status->targets[i]->why, why);
 	return n;
 }
 
@@ -285,7 +286,7 @@ const char *check_tcp(struct doctor_ctx *ctx)
 		if ((silent && dropped) || count_refusals(status, 0, i, target->why) > 0)
 			continue;
 		report_link(ctx,
-			    alike ? SAY("%s and %zu more", target->target, alike) : target->target,
+			    alike ? FMT("%s and %zu more", target->target, alike) : target->target,
 			    target->why, target->state);
 		shown++;
 	}
@@ -296,13 +297,13 @@ const char *check_tcp(struct doctor_ctx *ctx)
 			shown++;
 		}
 	return end_port_check(ctx, dropped,
-			      SAY("port %u is open, and no connection is missing", port));
+			      FMT("port %u is open, and no connection is missing", port));
 }
 
 /* ---- the tunnel */
 
-/* A filter of bogons drops all that leaves the tunnel, before any forward chain. The two pods are
- * those of firewall_walk_init(). */
+/* A bogon filter can drop all packets that come out of the tunnel, before any forward chain. The
+ * test packet uses the same two pod addresses as firewall_walk_init(). */
 static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 {
 	const struct rtnl_link *tunnel = doctor_link_named(ctx, device);
@@ -320,25 +321,25 @@ static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 
 	strcpy(packet.dev, device);
 	/* check_port() has reported why the rules cannot be read. */
-	if (ctx->rules_blind || firewall_ports_judge(&ctx->netfilter, &packet, 1, &err) < 0 ||
+	if (ctx->why_no_rules || firewall_ports_judge(&ctx->netfilter, &packet, 1, &err) < 0 ||
 	    packet.tool == HINT_UNKNOWN)
 		return false;
 	chain = (struct hint_chain){ packet.tool, firewall_chain_family(&packet.chain),
 				     packet.chain.table, packet.chain.name };
 	memcpy(range.ip, packet.there.b, range.ip_len);
 	hint_open_device(command, &chain, &range, device);
-	doctor_add(ctx, (struct finding){
-				.fact = SAY("%s drops packets from %s that enter by %s",
-					    name_firewall(ctx, &packet),
-					    doctor_prefix(ctx, ctx->range), device),
-				.effect = "pods of other nodes do not reach pods here",
-				.advice = *command ? NULL : "accept these packets there",
-				.command = *command ? SAY("%s", command) : NULL,
-			});
+	*doctor_add(ctx) = (struct finding){
+		.fact = FMT("%s drops packets from %s that enter by %s",
+			    name_firewall(ctx, &packet), doctor_prefix(ctx, ctx->range), device),
+		.effect = "pods of other nodes do not reach pods here",
+		.advice = *command ? NULL : "accept these packets there",
+		.command = *command ? FMT("%s", command) : NULL,
+	};
 	return true;
 }
 
-/* Connection tracking lets probes through many firewalls, so this is asked only after a fault. */
+/* Many firewalls pass probes through connection tracking, although no rule allows them. To avoid
+ * false alarms, this check runs only after a fault. */
 static bool check_probes(struct doctor_ctx *ctx, const char *device)
 {
 	const struct rtnl_link *tunnel = doctor_link_named(ctx, device);
@@ -347,7 +348,7 @@ static bool check_probes(struct doctor_ctx *ctx, const char *device)
 					  .ifindex = tunnel ? tunnel->ifindex : 0 };
 
 	strcpy(packet.dev, device);
-	return !ctx->rules_blind && doctor_parse_ip(ctx->status->node_ip, &packet.here) &&
+	return !ctx->why_no_rules && doctor_parse_ip(ctx->status->node_ip, &packet.here) &&
 	       check_port(ctx, packet,
 			  "Weft's probes are lost, so paths seem unreachable; pods may still get "
 			  "through");
@@ -364,7 +365,7 @@ static bool check_wireguard(struct doctor_ctx *ctx)
 	return check_arrivals(ctx, WEFT_WG_NAME) || dropped;
 }
 
-/* The agent has chosen the two ends. Only the first can send the packet. */
+/* The agent has chosen the two ends. The command must run on the sender. */
 static void propose_trace(struct doctor_ctx *ctx, const Weft__Local__Fault *fault,
 			  struct finding *finding)
 {
@@ -373,8 +374,8 @@ static void propose_trace(struct doctor_ctx *ctx, const Weft__Local__Fault *faul
 	finding->command = finding->where = NULL;
 	if (!hint_is_plain(from) || !hint_is_plain(to))
 		return;
-	finding->command = SAY("weftctl trace %s %s --send", from, to);
-	finding->where = is_word(from, ctx->status->name) ? NULL : from;
+	finding->command = FMT("weftctl trace %s %s --send", from, to);
+	finding->where = streq(from, ctx->status->name) ? NULL : from;
 }
 
 static void report_unreachable(struct doctor_ctx *ctx, const Weft__Local__Fault *fault, bool ours)
@@ -385,25 +386,26 @@ static void report_unreachable(struct doctor_ctx *ctx, const Weft__Local__Fault 
 				   .where = fault->node };
 	unsigned port = ctx->options.config.vxlan_port;
 
-	/* Agents with different ports refuse each other: that would cost the paths that work. */
+	/* Propose another VXLAN port only if no path works. Agents with different ports refuse each
+	 * other, so a change would break the working paths. */
 	if (ours ? fault->kind != FAULT_ALL_UNREACHABLE : fault->kind == FAULT_UNREACHABLE) {
-		finding.advice = SAY(
+		finding.advice = FMT(
 			"no firewall of this host is certain to drop them. The trace shows where "
 			"they stop. If that is between the machines: %s",
 			fault->next);
 		propose_trace(ctx, fault, &finding);
 	} else if (ours) {
-		finding.advice = SAY(
+		finding.advice = FMT(
 			"no firewall of this host is certain to drop them: run 'weftctl doctor' at "
 			"the other end. If it finds none, they are lost between the machines: "
 			"%s. Where you cannot (VMware NSX), the command chooses another port",
 			fault->next);
 		finding.command = doctor_set_command(
 			ctx, "vxlan-port",
-			SAY("%u", port == OTHER_VXLAN_PORT ? port + 10 : OTHER_VXLAN_PORT));
+			FMT("%u", port == OTHER_VXLAN_PORT ? port + 10 : OTHER_VXLAN_PORT));
 		finding.where = "every node";
 	}
-	doctor_add(ctx, finding);
+	*doctor_add(ctx) = finding;
 }
 
 const char *check_tunnel(struct doctor_ctx *ctx)
@@ -418,7 +420,7 @@ const char *check_tunnel(struct doctor_ctx *ctx)
 	dropped = (encrypts && check_wireguard(ctx)) || dropped;
 	for (size_t i = 0; status && i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
-		bool ours = !*fault->node || is_word(fault->node, status->name);
+		bool ours = !*fault->node || streq(fault->node, status->name);
 
 		if (!is_unreachable(fault) || doctor_is_claimed(ctx, fault))
 			continue;
@@ -437,15 +439,17 @@ const char *check_tunnel(struct doctor_ctx *ctx)
 	return end_port_check(
 		ctx, dropped,
 		encrypts ? "the UDP ports that the pairs need are open, and no path is unreachable"
-			 : SAY("UDP %u is open, and no path is unreachable", port));
+			 : FMT("UDP %u is open, and no path is unreachable", port));
 }
 
 /* ---- sizes */
 
-/* A path has the smaller MTU of its two ends, so either may change. `far` NULL: this one. */
-static void propose_mtu(struct doctor_ctx *ctx, struct finding finding, uint32_t mtu,
+/* A path uses the smaller MTU of its two ends, so lowering either is enough. `far` is the node to
+ * change, or NULL for this one. */
+static void propose_mtu(struct doctor_ctx *ctx, const char *fact, const char *effect, uint32_t mtu,
 			const char *far)
 {
+	struct finding finding = { .fact = fact, .effect = effect };
 	const char *dev = ctx->status->underlay_dev;
 	struct ip own;
 
@@ -454,19 +458,19 @@ static void propose_mtu(struct doctor_ctx *ctx, struct finding finding, uint32_t
 	finding.where = far;
 	if (far && doctor_parse_ip(ctx->status->underlay, &own))
 		finding.command =
-			SAY("sh -c 'ip link set $(ip route get %s | grep -o \"dev [^ ]*\") "
+			FMT("sh -c 'ip link set $(ip route get %s | grep -o \"dev [^ ]*\") "
 			    "mtu %u'",
-			    SAY_IP(own), mtu);
+			    FMT_IP(own), mtu);
 	else if (!far && hint_is_plain(dev))
-		finding.command = SAY("ip link set dev %s mtu %u", dev, mtu);
-	doctor_add(ctx, finding);
+		finding.command = FMT("ip link set dev %s mtu %u", dev, mtu);
+	*doctor_add(ctx) = finding;
 }
 
 const char *check_mtu(struct doctor_ctx *ctx)
 {
 	const Weft__Local__Status *status = ctx->status;
 	const Weft__Local__Peer *worst = NULL;
-	uint32_t own = 0, largest = 0, n_small = 0, n_whole = 0;
+	uint32_t own = 0, largest = 0, n_small = 0, n_reachable = 0;
 
 	for (size_t i = 0; i < status->n_peers; i++) {
 		const Weft__Local__Peer *peer = status->peers[i];
@@ -477,39 +481,33 @@ const char *check_mtu(struct doctor_ctx *ctx)
 		else if (peer->mtu > largest)
 			largest = peer->mtu;
 		n_small += small;
-		n_whole += !small && peer->path_mtu > 0;
+		n_reachable += !small && peer->path_mtu > 0;
 		if (small && (!worst || peer->path_mtu < worst->path_mtu))
 			worst = peer;
 	}
 	if (worst) {
 		uint32_t carried = worst->path_mtu + own - status->mtu;
 
-		/* Pods have WireGuard's MTU, but this pair may use the tunnel. */
+		/* The pods' MTU allows for WireGuard, but this pair has only VXLAN's overhead. */
 		if (status->encryption && *status->encryption->key &&
 		    worst->encryption != PAIR_IS_ENCRYPTED)
 			carried -= WEFT_WG_OVERHEAD - WEFT_TUNNEL_OVERHEAD;
 		for (size_t i = 0; i < status->n_faults; i++)
 			if (status->faults[i]->kind == FAULT_SMALL_PACKETS)
 				doctor_claim(ctx, status->faults[i]);
-		propose_mtu(
-			ctx,
-			(struct finding){
-				.fact = SAY("the network carries only %u bytes to %s%s, but the "
-					    "interfaces claim more",
-					    carried, worst->name, n_small > 1 ? " and others" : ""),
-				.effect = "pods that ignore ICMP lose their large packets",
-			},
-			carried, n_small == 1 && n_whole > 0 ? worst->name : NULL);
+		propose_mtu(ctx,
+			    FMT("the network carries only %u bytes to %s%s, but the "
+				"interfaces claim more",
+				carried, worst->name, n_small > 1 ? " and others" : ""),
+			    "pods that ignore ICMP lose their large packets", carried,
+			    n_small == 1 && n_reachable > 0 ? worst->name : NULL);
 	} else if (own > ETHERNET_MTU && largest > 0 && largest < own) {
 		propose_mtu(ctx,
-			    (struct finding){
-				    .fact = SAY("%s has MTU %u, and no other node more than %u",
-						status->underlay_dev, own, largest),
-				    .effect = "pods here that ignore ICMP lose their large packets",
-			    },
-			    largest, NULL);
-	} else if (n_whole == 0 && status->members > 1) {
+			    FMT("%s has MTU %u, and no other node more than %u",
+				status->underlay_dev, own, largest),
+			    "pods here that ignore ICMP lose their large packets", largest, NULL);
+	} else if (n_reachable == 0 && status->members > 1) {
 		return doctor_unseen(ctx, "no path is measured yet");
 	}
-	return SAY("pods have MTU %u, and no path carries less than it claims", status->mtu);
+	return FMT("pods have MTU %u, and no path carries less than it claims", status->mtu);
 }

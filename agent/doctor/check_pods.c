@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Looks into the pods' network namespaces, which the agent may not enter. */
-#include <netinet/in.h> /* before the kernel's own */
+#include <netinet/in.h> /* must precede the linux/ headers */
 
 #include <errno.h>
 #include <fcntl.h>
@@ -24,10 +24,11 @@ struct visit {
 	struct pod_view view;
 };
 
-/* ---- the way in */
+/* ---- entering the namespace */
 
-/* Only where root alone makes names: elsewhere a link or a hung file system may be on the way. A
- * path that passes may stand in a command. Returns a descriptor that has opened nothing, or -1. */
+/* Accepts only directories that root alone can write. Any other path could lead through a symlink
+ * or a hung file system. An accepted path is also safe in a command. Returns an O_PATH descriptor,
+ * or -1. */
 static int find_path(const char *path)
 {
 	static const char *const homes[] = { "/run/netns/", "/var/run/netns/", "/run/docker/netns/",
@@ -64,86 +65,80 @@ static int enter(struct doctor_ctx *ctx, struct visit *visit)
 
 /* ---- inside */
 
-static bool read_inside(struct visit *visit)
-{
-	doctor_parse_ip(visit->pod->ip, &visit->view.ips[0]);
-	if (visit->pod->ip6_routed)
-		doctor_parse_ip(visit->pod->ip6, &visit->view.ips[1]);
-	return pod_check_read(&visit->view);
-}
-
-/* With several networks, the order of the routes is not ours to guess. */
+/* True if we can offer a repair command. With several networks in a pod, we cannot know the
+ * intended order of its routes. */
 static bool is_simple(const struct doctor_ctx *ctx, struct visit *visit)
 {
 	const Weft__Local__Pod *pod = visit->pod;
 	struct pod_routes there;
 
 	for (size_t i = 0; i < ctx->status->n_pods; i++)
-		if (ctx->status->pods[i] != pod && is_word(ctx->status->pods[i]->netns, pod->netns))
+		if (ctx->status->pods[i] != pod && streq(ctx->status->pods[i]->netns, pod->netns))
 			return false;
 	return !pod->no_default_route && hint_is_plain(pod->ifname) &&
-	       is_word(pod->ifname, visit->view.link.name) &&
+	       streq(pod->ifname, visit->view.link.name) &&
 	       pod_routes_read(&visit->view.inside, AF_INET, &there, &(struct err){ 0 }) >= 0 &&
 	       (!there.any || (there.ours && there.worst == 0));
 }
 
-/* What io/dataplane/veth.c has set up. All of it, since routes go with the address and with the
- * link. */
-static const char *rewire_command(struct doctor_ctx *ctx, const struct visit *visit)
+/* Returns a command that repeats the whole setup of io/dataplane/veth.c. All of it is needed,
+ * because the kernel removes routes together with their address or link. */
+static const char *repair_command(struct doctor_ctx *ctx, const struct visit *visit)
 {
-	const char *dev = visit->pod->ifname, *steps = SAY("ip link set dev %s up", dev);
+	const char *dev = visit->pod->ifname, *steps = FMT("ip link set dev %s up", dev);
 
 	for (size_t i = 0; i < 2 && visit->view.ips[i].len > 0; i++) {
 		struct ip gateway = i ? ip6_link_local(WEFT_POD_GATEWAY)
 				      : ip_from4(WEFT_POD_GATEWAY);
 		struct ip local = ip6_link_local(WEFT_POD_LINK_LOCAL);
-		const char *via = SAY_IP(gateway);
+		const char *via = FMT_IP(gateway);
 
-		steps = SAY("%s; ip addr replace %s dev %s%s; ip neigh replace %s lladdr %s dev %s",
-			    steps, SAY_IP(visit->view.ips[i]), dev, i ? " nodad" : "", via,
+		steps = FMT("%s; ip addr replace %s dev %s%s; ip neigh replace %s lladdr %s dev %s",
+			    steps, FMT_IP(visit->view.ips[i]), dev, i ? " nodad" : "", via,
 			    text_mac(TEXT_BUF(MAC), visit->host_veth->mac.b), dev);
-		steps = i ? SAY("%s; ip addr replace %s/64 dev %s nodad", steps, SAY_IP(local), dev)
-			  : SAY("%s; ip route replace %s dev %s proto %d", steps, via, dev,
+		steps = i ? FMT("%s; ip addr replace %s/64 dev %s nodad", steps, FMT_IP(local), dev)
+			  : FMT("%s; ip route replace %s dev %s proto %d", steps, via, dev,
 				RTNL_PROTOCOL_WEFT);
-		steps = SAY("%s; ip route replace default via %s dev %s proto %d%s", steps, via,
+		steps = FMT("%s; ip route replace default via %s dev %s proto %d%s", steps, via,
 			    dev, RTNL_PROTOCOL_WEFT, i ? "" : " onlink");
 	}
-	return SAY("nsenter --net=%s sh -ec '%s'", visit->pod->netns, steps);
+	return FMT("nsenter --net=%s sh -ec '%s'", visit->pod->netns, steps);
 }
 
-static void report_pod(struct doctor_ctx *ctx, struct visit *visit, const char *trouble)
+static void report_pod(struct doctor_ctx *ctx, struct visit *visit, const char *error)
 {
 	const Weft__Local__Pod *pod = visit->pod;
 	bool simple = is_simple(ctx, visit);
 
-	doctor_add(ctx,
-		   (struct finding){
-			   .fact = SAY("the pod %s %s", pod->ip, trouble),
-			   .quote = SAY("%s of %s", pod->ifname, *pod->pod ? pod->pod : pod->netns),
-			   .effect = "it neither reaches other pods nor answers them",
-			   .advice = simple ? NULL
-					    : "recreate the pod, or detach and attach it again",
-			   .command = simple ? rewire_command(ctx, visit) : NULL,
-		   });
+	*doctor_add(ctx) = (struct finding){
+		.fact = FMT("the pod %s %s", pod->ip, error),
+		.quote = FMT("%s of %s", pod->ifname, *pod->pod ? pod->pod : pod->netns),
+		.effect = "it neither reaches other pods nor answers them",
+		.advice = simple ? NULL : "recreate the pod, or detach and attach it again",
+		.command = simple ? repair_command(ctx, visit) : NULL,
+	};
 }
 
-/* False: it cannot be seen. */
+/* Returns false if the pod could not be checked. */
 static bool visit_pod(struct doctor_ctx *ctx, const Weft__Local__Pod *pod, size_t *n_broken)
 {
 	struct visit visit = { .pod = pod, .host_veth = doctor_link_named(ctx, pod->host_if) };
 	int fd = visit.host_veth ? enter(ctx, &visit) : -1;
-	const char *trouble;
+	const char *error;
 	bool seen;
 
 	if (fd < 0)
 		return false;
+	doctor_parse_ip(pod->ip, &visit.view.ips[0]);
+	if (pod->ip6_routed)
+		doctor_parse_ip(pod->ip6, &visit.view.ips[1]);
 	seen = netlink_borrow(&visit.view.inside, fd, &(struct err){ 0 }) == 0 &&
-	       read_inside(&visit);
-	trouble = seen ? pod_check_trouble(&visit.view) : NULL;
-	if (trouble && pod_check_serves_guest(&visit.view, netns_has_packet_socket()))
+	       pod_check_read(&visit.view);
+	error = seen ? pod_check_trouble(&visit.view) : NULL;
+	if (error && pod_check_serves_guest(&visit.view, netns_has_packet_socket()))
 		seen = false;
-	else if (trouble && ++*n_broken <= PODS_SHOWN)
-		report_pod(ctx, &visit, trouble);
+	else if (error && ++*n_broken <= PODS_SHOWN)
+		report_pod(ctx, &visit, error);
 	netlink_close(&visit.view.inside);
 	close(fd);
 	return seen;
@@ -171,17 +166,17 @@ const char *check_pods(struct doctor_ctx *ctx)
 			first_unseen = pod->ip;
 	}
 	if (setns(home, CLONE_NEWNET) < 0)
-		abort(); /* later checks would take a pod for the host */
+		abort(); /* later checks would run inside a pod */
 	close(home);
 	if (n_broken > PODS_SHOWN)
-		doctor_add(ctx, (struct finding){
-					.fact = SAY("%zu pods in all are broken inside", n_broken),
-					.effect = "they do not reach other pods",
-					.advice = "repair those above, and ask again",
-				});
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("%zu pods in all are broken inside", n_broken),
+			.effect = "they do not reach other pods",
+			.advice = "repair those above, and ask again",
+		};
 	if (first_unseen)
-		doctor_unseen(ctx, SAY("%s%s: its namespace is not found, or serves a guest",
+		doctor_unseen(ctx, FMT("%s%s: its namespace is not found, or serves a guest",
 				       first_unseen,
-				       n_unseen > 1 ? SAY(" and %zu more", n_unseen - 1) : ""));
+				       n_unseen > 1 ? FMT(" and %zu more", n_unseen - 1) : ""));
 	return "each has its link up, its address and a route";
 }

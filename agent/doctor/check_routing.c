@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks the rules of policy routing (ip rule). */
-#include <netinet/in.h> /* before the kernel's own */
+#include <netinet/in.h> /* must precede the linux/ headers */
 
 #include <linux/fib_rules.h>
 #include <stdlib.h>
@@ -9,17 +9,17 @@
 #include "doctor/private.h"
 #include "io/netlink/netlink.h"
 
-enum { RULES_SHOWN = 5, ATTRIBUTES = 64 /* also those of later kernels */ };
+enum { RULES_SHOWN = 5, ATTRIBUTES = 64 /* leaves space for those of later kernels */ };
 
-/* One that asks for nothing but addresses, and decides about packets between pods. */
+/* A rule that matches only on addresses, and applies to packets between pods. */
 struct rule {
 	struct ip_prefix from, to;
 	uint32_t pref;
-	const char *refusal; /* in the words of ip; or NULL */
-	uint32_t table;      /* another than the main one; or 0 */
+	const char *refusal; /* the rejecting action as `ip rule` prints it; or NULL */
+	uint32_t table;      /* 0 unless it looks up another table than main */
 };
 
-/* What a rule's table has for the rule's part of the range. The lengths are -1 for no route. */
+/* The longest routes in a rule's table for its part of the range. A length of -1 means no route. */
 struct diversion {
 	const struct doctor_ctx *ctx;
 	uint32_t table;
@@ -48,7 +48,8 @@ static struct ip_prefix part_in(struct ip_prefix range, struct ip_prefix prefix)
 	return covers(prefix, range) ? range : prefix;
 }
 
-/* VPN clients put "lookup main suppress_prefixlength 0" first, which lets Weft's routes count. */
+/* "lookup main suppress_prefixlength 0" counts as unconditional. VPN clients put it first, and it
+ * lets Weft's routes apply. */
 static bool has_condition(const struct fib_rule_hdr *header, const struct nlattr *const *at)
 {
 	uint32_t suppressed = attr_u32(at[FRA_SUPPRESS_PREFIXLEN], UINT32_MAX);
@@ -61,7 +62,7 @@ static bool has_condition(const struct fib_rule_hdr *header, const struct nlattr
 	       (suppressed != UINT32_MAX && (suppressed != 0 || header->table != RT_TABLE_MAIN));
 }
 
-static void take_rule(void *arg, const struct nlmsghdr *message)
+static void parse_rule(void *arg, const struct nlmsghdr *message)
 {
 	const struct fib_rule_hdr *header = mnl_nlmsg_get_payload(message);
 	const struct nlattr *at[ATTRIBUTES];
@@ -90,12 +91,13 @@ static void take_rule(void *arg, const struct nlmsghdr *message)
 	*VEC_PUSH(rules->items, rules->n, rules->cap) = rule;
 }
 
-static void forget_rules(void *arg)
+static void reset_rules(void *arg)
 {
 	((struct rules *)arg)->n = 0;
 }
 
-/* The main table has a route for the whole range, so no later rule sees what is sent there. */
+/* The main table has a route for the whole range. So a rule is never reached if an earlier rule
+ * sends the same packets to that table. */
 static bool is_reached(const struct rules *rules, const struct rule *rule)
 {
 	struct ip_prefix from = part_in(rules->range, rule->from);
@@ -108,7 +110,7 @@ static bool is_reached(const struct rules *rules, const struct rule *rule)
 	return true;
 }
 
-static void take_diversion(void *arg, const struct nlmsghdr *message)
+static void parse_route(void *arg, const struct nlmsghdr *message)
 {
 	struct diversion *found = arg;
 	struct rtnl_route route;
@@ -125,7 +127,7 @@ static void take_diversion(void *arg, const struct nlmsghdr *message)
 	*len = route.dst.len > *len ? route.dst.len : *len;
 }
 
-static void forget_diversion(void *arg)
+static void reset_diversion(void *arg)
 {
 	struct diversion *found = arg;
 
@@ -136,40 +138,42 @@ static bool diverts(struct doctor_ctx *ctx, const struct rule *rule, struct ip_p
 {
 	struct diversion found = { ctx, rule->table, part_in(range, rule->to), -1, -1 };
 
-	if (rtnl_dump_routes(&ctx->route, range.ip.len == 4 ? AF_INET : AF_INET6, 0, take_diversion,
-			     forget_diversion, &found, NULL) == 0)
+	if (rtnl_dump_routes(&ctx->route, range.ip.len == 4 ? AF_INET : AF_INET6, 0, parse_route,
+			     reset_diversion, &found, NULL) == 0)
 		return found.route_len > found.throw_len;
-	doctor_unseen(ctx, SAY("the routing table %u cannot be read", rule->table));
+	doctor_unseen(ctx, FMT("the routing table %u cannot be read", rule->table));
 	return false;
 }
 
-static const char *say_selector(struct doctor_ctx *ctx, const char *word, struct ip_prefix prefix)
+static const char *format_selector(struct doctor_ctx *ctx, const char *word,
+				   struct ip_prefix prefix)
 {
-	return prefix.len ? SAY(" %s %s/%u", word, SAY_IP(prefix.ip), prefix.len) : "";
+	return prefix.len ? FMT(" %s %s/%u", word, FMT_IP(prefix.ip), prefix.len) : "";
 }
 
-/* A removal has the whole rule: several may have one preference. A rule with a table of its own
- * serves other traffic, too, and so it stays. */
+/* The delete command spells out the rule, because several may share a preference. A rule with its
+ * own table also serves other traffic, so we propose an exception before it instead. */
 static void report_rule(struct doctor_ctx *ctx, const struct rule *rule, struct ip_prefix range)
 {
 	const char *ip = range.ip.len == 4 ? "ip" : "ip -6";
-	const char *words = SAY("pref %u%s%s %s", rule->pref, say_selector(ctx, "from", rule->from),
-				say_selector(ctx, "to", rule->to),
-				rule->refusal ? rule->refusal : SAY("lookup %u", rule->table));
+	const char *args = FMT("pref %u%s%s %s", rule->pref,
+			       format_selector(ctx, "from", rule->from),
+			       format_selector(ctx, "to", rule->to),
+			       rule->refusal ? rule->refusal : FMT("lookup %u", rule->table));
 	struct finding finding = {
-		.fact = SAY("the routing rule '%s' covers pods' addresses", words),
+		.fact = FMT("the routing rule '%s' covers pods' addresses", args),
 		.effect = rule->refusal ? "this node does not route these pods' packets"
 					: "that table sends pods' packets elsewhere",
-		.command = SAY("%s rule del %s", ip, words),
+		.command = FMT("%s rule del %s", ip, args),
 	};
 
 	if (!rule->refusal && rule->pref > 0) {
-		finding.command = SAY("%s rule add pref %u%s lookup main", ip, rule->pref - 1,
-				      say_selector(ctx, "to", range));
+		finding.command = FMT("%s rule add pref %u%s lookup main", ip, rule->pref - 1,
+				      format_selector(ctx, "to", range));
 		finding.advice = "the command lasts until a reboot: exclude the range in the "
 				 "program that makes the rule, such as a VPN client";
 	}
-	doctor_add(ctx, finding);
+	*doctor_add(ctx) = finding;
 }
 
 static void check_family(struct doctor_ctx *ctx, struct ip_prefix range)
@@ -183,8 +187,8 @@ static void check_family(struct doctor_ctx *ctx, struct ip_prefix range)
 	size_t shown = 0;
 
 	header->family = range.ip.len == 4 ? AF_INET : AF_INET6;
-	if (netlink_dump(&ctx->route, request, take_rule, forget_rules, &rules, &err) < 0)
-		doctor_unseen(ctx, SAY("the routing rules cannot be read: %s", SAY_ERR(&err)));
+	if (netlink_dump(&ctx->route, request, parse_rule, reset_rules, &rules, &err) < 0)
+		doctor_unseen(ctx, FMT("the routing rules cannot be read: %s", FMT_ERR(&err)));
 	for (size_t i = 0; i < rules.n && shown < RULES_SHOWN; i++) {
 		const struct rule *rule = &rules.items[i];
 

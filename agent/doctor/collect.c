@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include <netinet/in.h> /* before the kernel's own */
+/*
+ * Gathers what many checks need: the settings, links, addresses and other nodes. If a part cannot
+ * be read, the reason is recorded. This file also describes the host for a bug report.
+ */
+#include <netinet/in.h> /* must precede the linux/ headers */
 
 #include <errno.h>
 #include <linux/if.h>
@@ -16,17 +20,17 @@
 
 /* ---- settings */
 
-static char **copy_words(struct doctor_ctx *ctx, char *const *words, size_t n)
+static char **copy_argv(struct doctor_ctx *ctx, char *const *args, size_t n)
 {
 	char **copy = arena_array(&ctx->report->arena, n + 1, sizeof(*copy));
 
 	for (size_t i = 0; i < n; i++)
-		copy[i] = words[i];
+		copy[i] = args[i];
 	return copy;
 }
 
-static bool take_options(struct doctor_ctx *ctx, char *const *arguments, char *const *variables,
-			 const char *conf, struct err *err)
+static bool parse_options(struct doctor_ctx *ctx, char *const *arguments, char *const *variables,
+			  const char *conf, struct err *err)
 {
 	char hostname[NAME_LEN_MAX + 1] = "";
 	struct options_sources sources = { arguments, variables, hostname };
@@ -36,44 +40,46 @@ static bool take_options(struct doctor_ctx *ctx, char *const *arguments, char *c
 			      &ctx->report->arena, err) == 0;
 }
 
-/* Without a file and without a container, an agent that has run here was started with flags. */
+/* Called if there is no configuration file. Outside a container, an agent that has run here must
+ * then have been started with flags. */
 static bool had_flags(const struct doctor_ctx *ctx)
 {
-	return doctor_agent_is_closed(ctx->agent) ||
+	return doctor_access_denied(ctx->agent) ||
 	       (!ctx->in_container &&
 		(ctx->status || access("/var/lib/weft/node.log", F_OK) == 0 || errno == EACCES));
 }
 
-/* Without a file, our environment is the agent's: `kubectl exec` passes it on. */
+/* Prefers the settings of the running agent, then the configuration file. Without either it uses
+ * our environment, which `kubectl exec` copies from the agent's container. */
 static void gather_options(struct doctor_ctx *ctx)
 {
 	const Weft__Local__Status *status = ctx->status;
-	char **bare = copy_words(ctx, (char *[]){ SAY("weftd") }, 1);
-	char **of_unit = copy_words(ctx, (char *[]){ SAY("WEFT_CONF=" DOCTOR_CONF) }, 1);
+	char **bare = copy_argv(ctx, (char *[]){ FMT("weftd") }, 1);
+	char **of_unit = copy_argv(ctx, (char *[]){ FMT("WEFT_CONF=" DOCTOR_CONF) }, 1);
 	struct err ignored = { 0 };
 	char *conf;
 
 	if (status && status->n_arguments > 0 &&
-	    take_options(ctx, copy_words(ctx, status->arguments, status->n_arguments),
-			 copy_words(ctx, status->variables, status->n_variables), NULL, &ignored))
+	    parse_options(ctx, copy_argv(ctx, status->arguments, status->n_arguments),
+			  copy_argv(ctx, status->variables, status->n_variables), NULL, &ignored))
 		return;
 	conf = doctor_read(ctx, DOCTOR_CONF);
 	if (!conf && errno != ENOENT)
-		ctx->options_blind = SAY(DOCTOR_CONF " cannot be read (%s)", strerror(errno));
+		ctx->why_no_options = FMT(DOCTOR_CONF " cannot be read (%s)", strerror(errno));
 	else if (!conf && had_flags(ctx))
-		ctx->options_blind = "the agent's flags are not known";
-	else if (take_options(ctx, bare, conf ? of_unit : environ, conf, &ctx->options_error))
+		ctx->why_no_options = "the agent's flags are not known";
+	else if (parse_options(ctx, bare, conf ? of_unit : environ, conf, &ctx->options_error))
 		return;
 	else
-		ctx->options_blind = "the settings are not valid";
-	take_options(ctx, bare, copy_words(ctx, (char *[]){ SAY("WEFT_NAME=node") }, 1), NULL,
-		     &ignored);
+		ctx->why_no_options = "the settings are not valid";
+	parse_options(ctx, bare, copy_argv(ctx, (char *[]){ FMT("WEFT_NAME=node") }, 1), NULL,
+		      &ignored);
 	ctx->options.n_variables = 0;
 }
 
 /* ---- links, addresses and other nodes */
 
-static void take_link(void *arg, const struct nlmsghdr *message)
+static void parse_link(void *arg, const struct nlmsghdr *message)
 {
 	struct doctor_ctx *ctx = arg;
 
@@ -81,12 +87,12 @@ static void take_link(void *arg, const struct nlmsghdr *message)
 	ctx->n_links += rtnl_read_link(message, &ctx->links[ctx->n_links]);
 }
 
-static void forget_links(void *arg)
+static void reset_links(void *arg)
 {
 	((struct doctor_ctx *)arg)->n_links = 0;
 }
 
-static void take_address(void *arg, const struct nlmsghdr *message)
+static void parse_address(void *arg, const struct nlmsghdr *message)
 {
 	struct doctor_ctx *ctx = arg;
 
@@ -94,7 +100,7 @@ static void take_address(void *arg, const struct nlmsghdr *message)
 	ctx->n_addresses += rtnl_read_address(message, &ctx->addresses[ctx->n_addresses]);
 }
 
-static void forget_addresses(void *arg)
+static void reset_addresses(void *arg)
 {
 	((struct doctor_ctx *)arg)->n_addresses = 0;
 }
@@ -139,20 +145,20 @@ static void gather_nodes(struct doctor_ctx *ctx)
 struct underlay collect_underlay(struct doctor_ctx *ctx, struct ip node_ip, const char *iface)
 {
 	struct endpoint peers[DOCTOR_NODES_MAX];
-	struct host_wish wish = { .node_ip = node_ip,
-				  .advertise = ctx->options.advertise,
-				  .iface = iface,
-				  .n_peers = ctx->n_nodes,
-				  .peers = peers,
-				  .range = ctx->range };
+	struct host_wish wanted = { .node_ip = node_ip,
+				    .advertise = ctx->options.advertise,
+				    .iface = iface,
+				    .n_peers = ctx->n_nodes,
+				    .peers = peers,
+				    .range = ctx->range };
 	struct underlay underlay;
 
 	for (size_t i = 0; i < ctx->n_nodes; i++)
 		peers[i] = endpoint_at(ctx->nodes[i].ip, ctx->options.config.port);
 	if (ctx->status)
-		doctor_parse_ip(ctx->status->underlay, &wish.present);
-	wish.last_ip_len = wish.present.len;
-	host_underlay(&ctx->route, &wish, &underlay);
+		doctor_parse_ip(ctx->status->underlay, &wanted.present);
+	wanted.last_ip_len = wanted.present.len;
+	host_underlay(&ctx->route, &wanted, &underlay);
 	return underlay;
 }
 
@@ -162,10 +168,10 @@ static void gather_links(struct doctor_ctx *ctx)
 	struct err err = { 0 };
 
 	if (netlink_open(&ctx->route, NETLINK_ROUTE, &err) < 0 ||
-	    rtnl_dump_links(&ctx->route, take_link, forget_links, ctx, &err) < 0 ||
-	    rtnl_dump_addresses(&ctx->route, AF_UNSPEC, take_address, forget_addresses, ctx, &err) <
+	    rtnl_dump_links(&ctx->route, parse_link, reset_links, ctx, &err) < 0 ||
+	    rtnl_dump_addresses(&ctx->route, AF_UNSPEC, parse_address, reset_addresses, ctx, &err) <
 		    0) {
-		ctx->links_blind = SAY("the links cannot be read: %s", SAY_ERR(&err));
+		ctx->why_no_links = FMT("the links cannot be read: %s", FMT_ERR(&err));
 		return;
 	}
 	gather_nodes(ctx);
@@ -182,18 +188,23 @@ static void open_rules(struct doctor_ctx *ctx)
 	if (netlink_open(&ctx->netfilter, NETLINK_NETFILTER, &err) == 0 &&
 	    nft_read_generation(&ctx->netfilter, &generation, &err) == 0)
 		return;
-	ctx->rules_blind = err.code == EPERM
-				   ? "only root may read the firewall: use sudo"
-				   : SAY("the firewall cannot be read: %s", SAY_ERR(&err));
+	ctx->why_no_rules = err.code == EPERM
+				    ? "only root may read the firewall: use sudo"
+				    : FMT("the firewall cannot be read: %s", FMT_ERR(&err));
 }
 
-void collect_gather(struct doctor_ctx *ctx)
+void collect_gather(struct doctor_ctx *ctx, const struct doctor_agent *agent,
+		    struct doctor_report *report)
 {
+	*ctx = (struct doctor_ctx){ .report = report, .agent = agent, .status = agent->status };
+	*report = (struct doctor_report){ 0 };
+	arena_init(&report->arena, ARENA_UNLIMITED);
 	ctx->route = ctx->netfilter = NETLINK_CLOSED;
-	/* Not by /.dockerenv: a node of kind has it. Weft's image has no os-release. */
+	/* Weft's image has no os-release. /.dockerenv would mislead: nodes of kind have it too. */
 	ctx->in_container =
 		getenv("KUBERNETES_SERVICE_HOST") ||
 		(access("/etc/os-release", F_OK) < 0 && access("/usr/lib/os-release", F_OK) < 0);
+	(void)uname(&ctx->host); /* fails only for an invalid pointer */
 	gather_options(ctx);
 	ctx->range = ctx->options.config.range;
 	if (ctx->status)
@@ -236,8 +247,8 @@ static void describe_route(void *arg, const struct nlmsghdr *message)
 
 	if (rtnl_read_route(message, &route))
 		add_line(ctx, "routes",
-			 SAY("%s/%u via %s dev %s table %u type %u proto %u metric %u mtu %u",
-			     SAY_IP(route.dst.ip), route.dst.len, SAY_IP(route.via),
+			 FMT("%s/%u via %s dev %s table %u type %u proto %u metric %u mtu %u",
+			     FMT_IP(route.dst.ip), route.dst.len, FMT_IP(route.via),
 			     name_of_link(ctx, route.oif), route.table, route.type, route.protocol,
 			     route.metric, route.mtu));
 }
@@ -248,19 +259,19 @@ static void describe_network(struct doctor_ctx *ctx)
 
 	for (const struct rtnl_link *l = ctx->links; l != ctx->links + ctx->n_links; l++)
 		add_line(ctx, "links",
-			 SAY("%s kind %s %s mtu %u master %s forwarding %u rp_filter %u", l->name,
+			 FMT("%s kind %s %s mtu %u master %s forwarding %u rp_filter %u", l->name,
 			     *l->kind ? l->kind : "-", l->flags & IFF_UP ? "up" : "down", l->mtu,
 			     name_of_link(ctx, l->master), l->inet[IPV4_DEVCONF_FORWARDING],
 			     l->inet[IPV4_DEVCONF_RP_FILTER]));
 	for (size_t i = 0; i < ctx->n_addresses; i++)
 		add_line(ctx, "addresses",
-			 SAY("%s/%u dev %s", SAY_IP(ctx->addresses[i].ip), ctx->addresses[i].len,
+			 FMT("%s/%u dev %s", FMT_IP(ctx->addresses[i].ip), ctx->addresses[i].len,
 			     name_of_link(ctx, ctx->addresses[i].ifindex)));
 	rtnl_dump_routes(&ctx->route, AF_INET, 0, describe_route, NULL, ctx, &err);
 	rtnl_dump_routes(&ctx->route, AF_INET6, 0, describe_route, NULL, ctx, &err);
 }
 
-/* Only chains with a hook: kube-proxy names its others after Services. */
+/* Lists only base chains, because kube-proxy's other chains would reveal the names of Services. */
 static void describe_chains(struct doctor_ctx *ctx)
 {
 	static const char *const hooks[NF_INET_NUMHOOKS] = { "prerouting", "input", "forward",
@@ -273,7 +284,7 @@ static void describe_chains(struct doctor_ctx *ctx)
 		firewall_chains_read(&ctx->netfilter, &chains, &err);
 		for (size_t i = 0; i < chains.n; i++)
 			add_line(ctx, "other_chains",
-				 SAY("%s hook %s policy %s",
+				 FMT("%s hook %s policy %s",
 				     firewall_chain_title(title, &chains.items[i]),
 				     hooks[chains.hook],
 				     chains.items[i].drops ? "drop" : "accept"));
@@ -284,19 +295,17 @@ static void describe_chains(struct doctor_ctx *ctx)
 void collect_describe(struct doctor_ctx *ctx)
 {
 	char *release = doctor_read(ctx, "/etc/os-release"), *line;
-	struct utsname host;
 
-	if (uname(&host) == 0)
-		add_line(ctx, "system", SAY("Linux %s %s", host.release, host.machine));
+	add_line(ctx, "system", FMT("Linux %s %s", ctx->host.release, ctx->host.machine));
 	while ((line = doctor_next_line(&release)))
 		if (begins_with(line, "PRETTY_NAME="))
 			add_line(ctx, "system", line);
 	if (ctx->in_container)
 		add_line(ctx, "system", "seen from a container");
 	for (size_t i = 0; i < ctx->options.n_variables; i++)
-		add_line(ctx, "settings", SAY("%s", ctx->options.variables[i]));
-	if (!ctx->links_blind)
+		add_line(ctx, "settings", FMT("%s", ctx->options.variables[i]));
+	if (!ctx->why_no_links)
 		describe_network(ctx);
-	if (!ctx->rules_blind)
+	if (!ctx->why_no_rules)
 		describe_chains(ctx);
 }

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Helpers for all checks: adding findings, claiming the agent's faults, building commands and
+ * reading files.
+ */
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -17,47 +21,34 @@ enum { FILE_MAX = 4 << 20, READ_STEP = 4096 };
 
 /* ---- findings */
 
-void doctor_add(struct doctor_ctx *ctx, struct finding finding)
+struct finding *doctor_add(struct doctor_ctx *ctx)
 {
-	struct doctor_report *report = ctx->report;
-
-	finding.check = ctx->check;
-	if (finding.command && !finding.where && ctx->in_container)
-		finding.where = "this node, outside the container";
-	if (finding.command && begins_with(finding.command, "kubectl "))
-		finding.where = "a machine with kubectl";
-	if (finding.command && strstr(finding.command, DOCTOR_CONF) && ctx->status &&
-	    ctx->status->n_arguments > 1)
-		finding.advice = SAY("%s%sweftd has flags here, which win over that file: remove "
-				     "the one for this setting",
-				     finding.advice ? finding.advice : "",
-				     finding.advice ? "; " : "");
-	*VEC_PUSH(report->findings, report->n_findings, report->cap_findings) = finding;
+	return VEC_PUSH(ctx->report->findings, ctx->report->n_findings, ctx->report->cap_findings);
 }
 
 const char *doctor_unseen(struct doctor_ctx *ctx, const char *why)
 {
-	doctor_add(ctx, (struct finding){ .level = FINDING_UNSEEN, .fact = why });
+	*doctor_add(ctx) = (struct finding){ .level = FINDING_UNSEEN, .fact = why };
 	return NULL;
 }
 
-void doctor_add_sentence(struct doctor_ctx *ctx, const char *sentence, const char *effect)
+void doctor_add_hint(struct doctor_ctx *ctx, const char *sentence, const char *effect)
 {
 	static const char mark[] = HINT_RUN;
-	struct finding finding = { .fact = SAY("%s", sentence), .effect = effect };
+	struct finding finding = { .fact = FMT("%s", sentence), .effect = effect };
 	const char *at = strstr(sentence, mark), *end = strrchr(sentence, '\'');
 
 	if (at && end >= at + strlen(mark)) {
-		finding.fact = SAY("%.*s", (int)(at - sentence), sentence);
+		finding.fact = FMT("%.*s", (int)(at - sentence), sentence);
 		at += strlen(mark);
-		finding.command = SAY("%.*s", (int)(end - at), at);
+		finding.command = FMT("%.*s", (int)(end - at), at);
 	}
-	doctor_add(ctx, finding);
+	*doctor_add(ctx) = finding;
 }
 
 /* ---- the agent's status */
 
-bool doctor_agent_is_closed(const struct doctor_agent *agent)
+bool doctor_access_denied(const struct doctor_agent *agent)
 {
 	return agent->end == TALK_UNREACHABLE && (agent->error == EACCES || agent->error == EPERM);
 }
@@ -98,7 +89,7 @@ const char *doctor_claim_fault(struct doctor_ctx *ctx, enum fault_code code)
 	for (size_t i = 0; ctx->status && i < ctx->status->n_faults; i++) {
 		const Weft__Local__Fault *fault = ctx->status->faults[i];
 
-		if (is_word(fault->node, ctx->status->name) && fault->kind == code) {
+		if (streq(fault->node, ctx->status->name) && fault->kind == code) {
 			doctor_claim(ctx, fault);
 			return fault->next;
 		}
@@ -134,21 +125,21 @@ const char *doctor_restart_command(struct doctor_ctx *ctx)
 		return "systemctl restart weftd";
 	if (!hint_is_plain(ctx->options.config.name))
 		return "kubectl -n weft rollout restart daemonset/weft";
-	return SAY("kubectl -n weft delete pod --field-selector spec.nodeName=%s",
+	return FMT("kubectl -n weft delete pod --field-selector spec.nodeName=%s",
 		   ctx->options.config.name);
 }
 
-/* Of two lines for one variable the later counts. */
+/* Appending to the file is enough, because the last line for a variable wins. */
 const char *doctor_set_command(struct doctor_ctx *ctx, const char *flag, const char *value)
 {
-	char *variable = SAY("WEFT_%s", flag);
+	char *variable = FMT("WEFT_%s", flag);
 
 	for (char *c = variable; *c; c++)
 		*c = *c == '-' ? '_' : (char)toupper((unsigned char)*c);
 	if (ctx->options.config.platform)
-		return SAY("kubectl -n weft set env daemonset/weft -c weftd %s=%s", variable,
+		return FMT("kubectl -n weft set env daemonset/weft -c weftd %s=%s", variable,
 			   value);
-	return SAY("echo %s=%s >>" DOCTOR_CONF " && systemctl restart weftd", variable, value);
+	return FMT("echo %s=%s >>" DOCTOR_CONF " && systemctl restart weftd", variable, value);
 }
 
 /* ---- the host */
@@ -156,15 +147,15 @@ const char *doctor_set_command(struct doctor_ctx *ctx, const char *flag, const c
 const struct rtnl_link *doctor_link_named(const struct doctor_ctx *ctx, const char *name)
 {
 	for (size_t i = 0; i < ctx->n_links; i++)
-		if (is_word(ctx->links[i].name, name))
+		if (streq(ctx->links[i].name, name))
 			return &ctx->links[i];
 	return NULL;
 }
 
 bool doctor_link_is_ours(const struct rtnl_link *link)
 {
-	return is_word(link->name, WEFT_TUNNEL_NAME) || is_word(link->name, WEFT_WG_NAME) ||
-	       is_word(link->name, WEFT_DETOUR_NAME) || rtnl_is_host_veth(link->name) ||
+	return streq(link->name, WEFT_TUNNEL_NAME) || streq(link->name, WEFT_WG_NAME) ||
+	       streq(link->name, WEFT_DETOUR_NAME) || rtnl_is_host_veth(link->name) ||
 	       shaping_is_ifb(link, (char[IFNAME_LEN_MAX + 1]){ 0 });
 }
 
@@ -183,7 +174,7 @@ bool doctor_parse_ip(const char *text, struct ip *ret)
 
 const char *doctor_prefix(struct doctor_ctx *ctx, struct prefix prefix)
 {
-	return SAY("%s", text_prefix(TEXT_BUF(PREFIX), prefix.ip, prefix.len));
+	return FMT("%s", text_prefix(TEXT_BUF(PREFIX), prefix.ip, prefix.len));
 }
 
 char *doctor_read(struct doctor_ctx *ctx, const char *path)
@@ -202,7 +193,7 @@ char *doctor_read(struct doctor_ctx *ctx, const char *path)
 	} while (got > 0 && len < FILE_MAX);
 	error = errno;
 	if (got >= 0)
-		text = SAY("%.*s", (int)len, data);
+		text = FMT("%.*s", (int)len, data);
 	free(data);
 	close(fd);
 	errno = error;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The table of checks, and the loop that runs them. */
 #include "doctor/doctor.h"
 
 #include <stdlib.h>
@@ -47,34 +48,49 @@ static const struct check {
 	{ "status", check_status, AGENT },
 };
 
-static const char *find_lack(const struct doctor_ctx *ctx, unsigned needs)
+static const char *find_missing_input(const struct doctor_ctx *ctx, unsigned needs)
 {
 	if ((needs & AGENT) && !ctx->status)
 		return DOCTOR_NO_AGENT;
-	if ((needs & SETTINGS) && ctx->options_blind)
-		return ctx->options_blind;
-	if ((needs & LINKS) && ctx->links_blind)
-		return ctx->links_blind;
+	if ((needs & SETTINGS) && ctx->why_no_options)
+		return ctx->why_no_options;
+	if ((needs & LINKS) && ctx->why_no_links)
+		return ctx->why_no_links;
 	if ((needs & HOST_FILES) && ctx->in_container)
 		return DOCTOR_NO_FILES;
-	return needs & RULES ? ctx->rules_blind : NULL;
+	return needs & RULES ? ctx->why_no_rules : NULL;
 }
 
-void doctor_examine(const struct doctor_agent *agent, bool with_lines, struct doctor_report *ret)
+/* Adds what is the same for all checks: where to run a command, and what would defeat it. */
+static void complete_finding(struct doctor_ctx *ctx, const char *check, struct finding *finding)
 {
-	struct doctor_ctx ctx = { .report = ret, .agent = agent, .status = agent->status };
+	finding->check = check;
+	if (finding->command && !finding->where && ctx->in_container)
+		finding->where = "this node, outside the container";
+	if (finding->command && begins_with(finding->command, "kubectl "))
+		finding->where = "a machine with kubectl";
+	if (finding->command && strstr(finding->command, DOCTOR_CONF) && ctx->status &&
+	    ctx->status->n_arguments > 1)
+		finding->advice = FMT("%s%sweftd has flags here, which win over that file: remove "
+				      "the one for this setting",
+				      finding->advice ? finding->advice : "",
+				      finding->advice ? "; " : "");
+}
 
-	*ret = (struct doctor_report){ 0 };
-	arena_init(&ret->arena, ARENA_UNLIMITED);
-	collect_gather(&ctx);
+void doctor_run(const struct doctor_agent *agent, bool with_lines, struct doctor_report *ret)
+{
+	struct doctor_ctx ctx;
+
+	collect_gather(&ctx, agent, ret);
 	for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]); i++) {
-		const char *lack = find_lack(&ctx, checks[i].needs), *well;
+		const char *lack = find_missing_input(&ctx, checks[i].needs), *well;
 		size_t before = ret->n_findings;
 
-		ctx.check = checks[i].name;
 		well = lack ? doctor_unseen(&ctx, lack) : checks[i].run(&ctx);
 		if (ret->n_findings == before)
-			doctor_add(&ctx, (struct finding){ .level = FINDING_WELL, .fact = well });
+			*doctor_add(&ctx) = (struct finding){ .level = FINDING_WELL, .fact = well };
+		for (size_t k = before; k < ret->n_findings; k++)
+			complete_finding(&ctx, checks[i].name, &ret->findings[k]);
 	}
 	if (with_lines)
 		collect_describe(&ctx);
@@ -84,12 +100,10 @@ void doctor_examine(const struct doctor_agent *agent, bool with_lines, struct do
 struct doctor_migration doctor_migration(const struct doctor_agent *agent,
 					 struct doctor_report *report)
 {
-	struct doctor_ctx ctx = { .report = report, .agent = agent, .status = agent->status };
+	struct doctor_ctx ctx;
 	struct doctor_migration found;
 
-	*report = (struct doctor_report){ 0 };
-	arena_init(&report->arena, ARENA_UNLIMITED);
-	collect_gather(&ctx);
+	collect_gather(&ctx, agent, report);
 	found = check_weave_describe(&ctx);
 	check_kube_proxy(&ctx);
 	if (ctx.wrong_cluster_cidr)

@@ -29,23 +29,24 @@ struct finding {
 	enum finding_level level;
 	const char *check;
 	const char *fact, *effect;
-	const char *quote;   /* of the settings, where anything may stand: not for a bundle */
+	const char *quote;   /* may quote any setting, so a bundle omits it */
 	const char *advice;  /* to read before running the command */
 	const char *command; /* for root, in any shell; made of numbers and plain names only */
-	const char *where;   /* to run it; NULL: here */
+	const char *where;   /* where to run the command; NULL: here */
 };
 
-/* How asking the agent ended. */
+/* The result of asking the agent for its status. */
 struct doctor_agent {
 	enum talk_end end;
-	int error;                         /* of TALK_UNREACHABLE */
-	const Weft__Local__Status *status; /* with peers; NULL: there is none */
+	int error;                         /* the errno, for TALK_UNREACHABLE */
+	const Weft__Local__Status *status; /* includes the peers; or NULL */
 };
 
-/* The agent may well run, but only root can ask it. */
-bool doctor_agent_is_closed(const struct doctor_agent *agent);
+/* True if we may not open the socket. The agent may still be running. */
+bool doctor_access_denied(const struct doctor_agent *agent);
 
-/* One line about this host, for a bug report: no secret, no rule's comment, no link's alias. */
+/* One line about this host for a bug report. It never has a secret, a rule comment or a link
+ * alias. */
 struct doctor_line {
 	const char *topic, *text; /* lines of one topic follow each other */
 };
@@ -58,23 +59,23 @@ struct doctor_report {
 	struct doctor_line *lines;
 };
 
-void doctor_examine(const struct doctor_agent *agent, bool with_lines, struct doctor_report *ret);
+void doctor_run(const struct doctor_agent *agent, bool with_lines, struct doctor_report *ret);
 void doctor_report_done(struct doctor_report *report);
 
 /* What `weftctl migrate` needs to know of this node, beside the query. */
 struct doctor_migration {
-	const char *conf_dir; /* the container runtime's; or "" */
-	const char *first;    /* the first file there, if no switch may replace it; or NULL */
+	const char *conf_dir; /* the CNI configuration directory, or "" */
+	const char *first;    /* a foreign first file that prevents the switch; or NULL */
 	const char *conflist; /* the content of Weft's own file; or NULL */
 	bool to_weft;         /* the first file is one of Weft's */
 	bool kube;
 	bool weave_runs, weave_encrypts;
-	size_t weave_peers; /* hosts, with this one; 0: unknown */
+	size_t weave_peers; /* including this host; 0: unknown */
 	bool weave_has_conflist;
-	bool weave_has_address; /* on its bridge: the node routes between the two networks */
-	struct finding proxy;   /* without a command if kube-proxy's clusterCIDR holds both */
+	bool weave_has_address; /* on its bridge, so the node can route between both */
+	struct finding proxy;   /* has a command only if clusterCIDR misses a range */
 };
 
-/* `report` only holds the texts. */
+/* Initialises `report`, which owns the texts of the result. */
 struct doctor_migration doctor_migration(const struct doctor_agent *agent,
 					 struct doctor_report *report);

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include <netinet/in.h> /* before the kernel's own */
+/*
+ * Reads kube-proxy's IPv4 rules from nftables and iptables-legacy. They reveal its clusterCIDR and
+ * the addresses of Services.
+ */
+#include <netinet/in.h> /* must precede the linux/ headers */
 
 #include <errno.h>
-#include <net/if.h> /* before the kernel's own */
+#include <net/if.h> /* must precede the linux/ headers */
 #include <linux/netfilter_ipv4/ip_tables.h>
 #include <stdlib.h>
 
@@ -13,26 +17,28 @@
 
 enum { SOURCE_AT = 12, DESTINATION_AT = 16 }; /* in the IPv4 header */
 
-/* In the modes iptables and ipvs, then nftables. */
+/* kube-proxy uses the upper-case names in its modes iptables and ipvs, and the others in
+ * nftables. */
 static bool is_of_services(const char *chain)
 {
-	return is_word(chain, "KUBE-SERVICES") || begins_with(chain, "KUBE-SVC-") ||
-	       is_word(chain, "services") || begins_with(chain, "service-");
+	return streq(chain, "KUBE-SERVICES") || begins_with(chain, "KUBE-SVC-") ||
+	       streq(chain, "services") || begins_with(chain, "service-");
 }
 
-/* For a comparison with an address in such a chain. */
-static void note_address(struct others *others, bool source, bool inverted, uint32_t ip,
+/* Records one address match of a Service chain. A negated source is the clusterCIDR, and an exact
+ * destination is a Service. */
+static void note_address(struct proxy_rules *proxy, bool source, bool inverted, uint32_t ip,
 			 uint32_t mask)
 {
 	if (source && inverted && ip >> 24 != IN_LOOPBACKNET)
-		others->cluster_cidr = (struct prefix){ ip, (uint8_t)__builtin_popcount(mask) };
-	if (!source && !inverted && mask == UINT32_MAX && prefix_has(others->range, ip))
-		others->service_in_range = ip;
+		proxy->cluster_cidr = (struct prefix){ ip, (uint8_t)__builtin_popcount(mask) };
+	if (!source && !inverted && mask == UINT32_MAX && prefix_has(proxy->range, ip))
+		proxy->service_in_range = ip;
 }
 
 /* ---- nftables */
 
-/* The first bytes of an address, filled up with zeros. */
+/* Reads a constant of up to four bytes as an address, padded with zeros. */
 static uint32_t constant_of(const struct nlattr *nest)
 {
 	const struct nlattr *at[NFTA_DATA_VALUE + 1];
@@ -46,22 +52,22 @@ static uint32_t constant_of(const struct nlattr *nest)
 	return ntohl(value);
 }
 
-/* An address is loaded, perhaps masked, and compared. */
-static void take_rule(void *arg, const struct nlmsghdr *message)
+/* An address match consists of the expressions payload, an optional bitwise, and cmp. */
+static void parse_rule(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *at[NFTA_RULE_EXPRESSIONS + 1];
 	struct firewall_expr expr = { 0 };
 	uint32_t offset = 0, mask = 0;
-	struct others *others = arg;
+	struct proxy_rules *proxy = arg;
 	char chain[32];
 
 	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_EXPRESSIONS + 1);
 	attr_text(at[NFTA_RULE_CHAIN], chain, sizeof(chain));
 	if (!is_of_services(chain))
 		return;
-	others->has_services = true;
+	proxy->has_services = true;
 	while (firewall_expr_next(at[NFTA_RULE_EXPRESSIONS], &expr)) {
-		if (is_word(expr.name, "payload")) {
+		if (streq(expr.name, "payload")) {
 			uint32_t len = attr_be32(expr.at[NFTA_PAYLOAD_LEN], 0);
 			bool fits = len <= 4 && attr_be32(expr.at[NFTA_PAYLOAD_BASE], 0) ==
 							NFT_PAYLOAD_NETWORK_HEADER;
@@ -70,20 +76,20 @@ static void take_rule(void *arg, const struct nlmsghdr *message)
 			mask = fits ? prefix_mask((uint8_t)(8 * len)) : 0;
 			continue;
 		}
-		if (is_word(expr.name, "bitwise")) {
+		if (streq(expr.name, "bitwise")) {
 			mask &= constant_of(expr.at[NFTA_BITWISE_MASK]);
 			continue;
 		}
-		if (is_word(expr.name, "cmp") && (offset == SOURCE_AT || offset == DESTINATION_AT))
-			note_address(others, offset == SOURCE_AT,
+		if (streq(expr.name, "cmp") && (offset == SOURCE_AT || offset == DESTINATION_AT))
+			note_address(proxy, offset == SOURCE_AT,
 				     attr_be32(expr.at[NFTA_CMP_OP], 0) == NFT_CMP_NEQ,
 				     constant_of(expr.at[NFTA_CMP_DATA]), mask);
 		offset = 0;
 	}
 }
 
-/* In the mode nftables no rule need name a Service's address. */
-static void take_addresses(void *arg, const struct nlmsghdr *message)
+/* In the mode nftables, a Service's address may appear only in a set. */
+static void parse_addresses(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *at[NFTA_SET_ELEM_LIST_ELEMENTS + 1], *element[NFTA_SET_ELEM_KEY + 1];
 	const struct nlattr *list, *item = NULL;
@@ -97,17 +103,17 @@ static void take_addresses(void *arg, const struct nlmsghdr *message)
 	}
 }
 
-static int read_addresses(struct netlink *nl, struct others *others, struct err *err)
+static int read_addresses(struct netlink *nl, struct proxy_rules *proxy, struct err *err)
 {
 	char buffer[128];
 	struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETSETELEM, NFPROTO_IPV4);
 
 	mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_TABLE, "kube-proxy");
 	mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_SET, "cluster-ips");
-	return nft_dump(nl, request, take_addresses, NULL, others, err);
+	return nft_dump(nl, request, parse_addresses, NULL, proxy, err);
 }
 
-static int read_nft(struct netlink *nl, struct others *others, struct err *err)
+static int read_nft(struct netlink *nl, struct proxy_rules *proxy, struct err *err)
 {
 	static const char *const tables[] = { "nat", "kube-proxy" };
 	char buffer[128];
@@ -117,15 +123,15 @@ static int read_nft(struct netlink *nl, struct others *others, struct err *err)
 		struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETRULE, NFPROTO_IPV4);
 
 		mnl_attr_put_strz(request, NFTA_RULE_TABLE, tables[i]);
-		result = nft_dump(nl, request, take_rule, NULL, others, err);
+		result = nft_dump(nl, request, parse_rule, NULL, proxy, err);
 	}
-	return result < 0 ? result : read_addresses(nl, others, err);
+	return result < 0 ? result : read_addresses(nl, proxy, err);
 }
 
 /* ---- iptables-legacy */
 
 /* A chain begins with an entry whose target ERROR holds its name. */
-static void search_entries(const struct firewall_legacy *table, struct others *others)
+static void search_entries(const struct firewall_legacy *table, struct proxy_rules *proxy)
 {
 	struct xt_error_target head;
 	struct ipt_entry entry;
@@ -142,33 +148,29 @@ static void search_entries(const struct firewall_legacy *table, struct others *o
 		if (memcmp(head.target.u.user.name, XT_ERROR_TARGET, sizeof(XT_ERROR_TARGET)) ==
 		    0) {
 			inside = is_of_services(head.errorname);
-			others->has_services = others->has_services || inside;
+			proxy->has_services = proxy->has_services || inside;
 		} else if (inside) {
-			note_address(others, true, entry.ip.invflags & IPT_INV_SRCIP,
+			note_address(proxy, true, entry.ip.invflags & IPT_INV_SRCIP,
 				     ntohl(entry.ip.src.s_addr), ntohl(entry.ip.smsk.s_addr));
-			note_address(others, false, entry.ip.invflags & IPT_INV_DSTIP,
+			note_address(proxy, false, entry.ip.invflags & IPT_INV_DSTIP,
 				     ntohl(entry.ip.dst.s_addr), ntohl(entry.ip.dmsk.s_addr));
 		}
 	}
 }
 
-static int read_legacy(struct others *others, struct err *err)
+int proxy_rules_read(struct netlink *nl, struct proxy_rules *proxy, struct err *err)
 {
+	int result = read_nft(nl, proxy, err);
 	struct firewall_legacy table;
 
+	if (result < 0)
+		return result;
 	firewall_legacy_read(FIREWALL_V4, "nat", NF_INET_LOCAL_OUT, &table);
 	if (!table.entries && firewall_legacy_has(FIREWALL_V4, "nat"))
 		return err_refuse(err, EFBIG,
 				  "table nat of iptables-legacy is too large to be read");
 	if (table.entries)
-		search_entries(&table, others);
+		search_entries(&table, proxy);
 	free(table.entries);
 	return 0;
-}
-
-int others_read(struct netlink *nl, struct others *others, struct err *err)
-{
-	int result = read_nft(nl, others, err);
-
-	return result < 0 ? result : read_legacy(others, err);
 }

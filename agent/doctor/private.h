@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
+/*
+ * What all checks share: the agent's status, its settings, the host's links, and the functions that
+ * report findings. A check that needs more reads it itself.
+ */
 #include <stdio.h>
 #include <string.h>
+#include <sys/utsname.h>
 
 #include "base/text.h"
 #include "config/config.h"
@@ -9,11 +14,6 @@
 #include "doctor/doctor.h"
 #include "io/netlink/rtnl.h"
 #include "log/log.h"
-
-/*
- * What all checks share: the agent's status, its settings, the host's links, and ways to report. A
- * check that needs more reads it itself.
- */
 
 #define DOCTOR_CONF OPTIONS_CONF
 
@@ -24,14 +24,14 @@
 /* Where a plain `weftctl migrate clean` looks (io/weave/weave.h). */
 #define DOCTOR_WEAVE_PLACES ((struct weave_places){ "", "", "" })
 
-/* These need a variable `doctor`. The text lives as long as the report. */
-#define SAY(...)     arena_printf(&ctx->report->arena, __VA_ARGS__)
-#define SAY_ERR(err) SAY("%s", log_words((char[LOG_WORDS_MAX]){ 0 }, err))
-#define SAY_IP(ip)   SAY("%s", text_ip(TEXT_BUF(IP), (ip).b, (ip).len))
+/* These need a variable `ctx`. The text lives as long as the report. */
+#define FMT(...)     arena_printf(&ctx->report->arena, __VA_ARGS__)
+#define FMT_ERR(err) FMT("%s", log_words((char[LOG_WORDS_MAX]){ 0 }, err))
+#define FMT_IP(ip)   FMT("%s", text_ip(TEXT_BUF(IP), (ip).b, (ip).len))
 
 enum { DOCTOR_NODES_MAX = 32, DOCTOR_CLAIMS_MAX = 128 };
 
-/* Another node, as an end of packets. */
+/* Another node, used as the source or destination of test packets. */
 struct doctor_node {
 	struct ip ip;
 	const Weft__Local__Peer *peer; /* NULL: only its address is known */
@@ -39,34 +39,34 @@ struct doctor_node {
 
 struct doctor_ctx {
 	struct doctor_report *report;
-	const char *check; /* the one that runs */
 	const struct doctor_agent *agent;
 	const Weft__Local__Status *status; /* NULL: no agent answers */
 	size_t n_claims;
-	const void *claims[DOCTOR_CLAIMS_MAX]; /* faults and sentences that a check has reported */
+	const void *claims[DOCTOR_CLAIMS_MAX]; /* faults and warnings already reported */
 
-	struct options options;    /* the agent's, or those that it would start with */
-	struct err options_error;  /* then they are the defaults */
-	const char *options_blind; /* the same: why they cannot be read; or NULL */
+	struct options options;     /* the agent's, or those that it would start with */
+	struct err options_error;   /* if set, `options` has the defaults */
+	const char *why_no_options; /* if set, `options` has the defaults */
 	struct prefix range;
+	struct utsname host;
 	bool in_container; /* the host's /etc, /run and /lib are not visible */
 
 	struct netlink route, netfilter;
-	const char *links_blind, *rules_blind; /* why they cannot be read; or NULL */
+	const char *why_no_links, *why_no_rules; /* why they cannot be read; or NULL */
 	size_t n_links, cap_links, n_addresses, cap_addresses;
 	struct rtnl_link *links;
 	struct rtnl_address *addresses;
 	struct underlay underlay;
 	size_t n_nodes;
-	struct doctor_node nodes[DOCTOR_NODES_MAX]; /* those in trouble first */
+	struct doctor_node nodes[DOCTOR_NODES_MAX]; /* unreachable ones first */
 
-	struct others *others;     /* NULL until a check has read them */
-	bool wrong_cluster_cidr;   /* then it is the last finding of the check `kube-proxy` */
+	struct proxy_rules *proxy; /* NULL until a check has read them */
+	bool wrong_cluster_cidr;   /* the last finding of `kube-proxy` says so */
 	bool weave_runs;           /* known after the check `weave` */
-	struct prefix weave_range; /* likewise, of a Weave in use; length 0: there is none */
+	struct prefix weave_range; /* also set there; length 0 if Weave is not in use */
 };
 
-static inline bool is_word(const char *text, const char *word)
+static inline bool streq(const char *text, const char *word)
 {
 	return strcmp(text, word) == 0;
 }
@@ -76,11 +76,13 @@ static inline bool begins_with(const char *text, const char *head)
 	return strncmp(text, head, strlen(head)) == 0;
 }
 
-void doctor_add(struct doctor_ctx *ctx, struct finding finding);
+/* Appends a finding. The caller assigns all of it, and doctor.c then sets `check`. */
+struct finding *doctor_add(struct doctor_ctx *ctx);
 /* Returns NULL, so that a check can end with it. */
 const char *doctor_unseen(struct doctor_ctx *ctx, const char *why);
-/* For one of io/'s sentences, which may end in HINT_RUN and a command. Never for a peer's text. */
-void doctor_add_sentence(struct doctor_ctx *ctx, const char *sentence, const char *effect);
+/* Adds a message of io/. A command after HINT_RUN becomes the finding's command, so never pass a
+ * text that comes from a peer. */
+void doctor_add_hint(struct doctor_ctx *ctx, const char *sentence, const char *effect);
 
 /* A check claims the parts of the status that it reports. The last check reports the others. */
 void doctor_claim(struct doctor_ctx *ctx, const void *part);
@@ -90,7 +92,7 @@ const char *doctor_claim_warning(struct doctor_ctx *ctx, enum warning_code code)
 /* Claims the fault of this node with this code. Returns its `next`, or NULL. */
 const char *doctor_claim_fault(struct doctor_ctx *ctx, enum fault_code code);
 
-/* By its own rule, or by that of a peer. */
+/* True if this node's setting, or that of a peer, asks for encryption. */
 bool doctor_encrypts(const struct doctor_ctx *ctx);
 
 /* Commands for systemd or for Kubernetes, whichever runs the agent. */
@@ -99,25 +101,24 @@ const char *doctor_set_command(struct doctor_ctx *ctx, const char *flag, const c
 
 const struct rtnl_link *doctor_link_named(const struct doctor_ctx *ctx, const char *name);
 bool doctor_link_is_ours(const struct rtnl_link *link);
-/* May it stand in a command? */
+/* True if the path is safe in a shell command without quotes. */
 bool doctor_is_plain_path(const char *path);
 bool doctor_parse_ip(const char *text, struct ip *ret);
 const char *doctor_prefix(struct doctor_ctx *ctx, struct prefix prefix);
 uint64_t doctor_repairs(const struct doctor_ctx *ctx, enum drift_kind kind);
 
-/* A text file, also of /proc, up to its first 4 MiB. NULL, and errno: it cannot be read. */
+/* Reads up to 4 MiB of a text file, also in /proc. On failure it returns NULL and sets errno. */
 char *doctor_read(struct doctor_ctx *ctx, const char *path);
-/* The number in such a file; -1: there is none. */
+/* Returns the number in such a file, or -1. */
 long long doctor_read_number(struct doctor_ctx *ctx, const char *path);
 /* Cuts the next line off *rest, without blanks at its ends. NULL after the last. */
 char *doctor_next_line(char **rest);
 
 /* ---- collect.c */
 
-/* Gathers what all checks share. A part that cannot be read is marked as blind. */
-
-/* The caller has set `report`, `agent` and `status`. */
-void collect_gather(struct doctor_ctx *ctx);
+/* Initialises the context and the report. */
+void collect_gather(struct doctor_ctx *ctx, const struct doctor_agent *agent,
+		    struct doctor_report *report);
 void collect_done(struct doctor_ctx *ctx);
 
 /* The underlay that an agent with these flags would choose. */
@@ -128,24 +129,20 @@ void collect_describe(struct doctor_ctx *ctx);
 
 /* ---- kube_proxy.c */
 
-/* Reads what kube-proxy has put into nftables and iptables-legacy, for IPv4. */
-
-struct others {
-	struct prefix range; /* of pods; the caller sets it */
-	const char *blind;   /* the caller's: why they could not be read */
+struct proxy_rules {
+	struct prefix range; /* the pods' range; set by the caller */
+	const char *error;   /* why reading failed; set by the caller */
 	bool has_services;
-	uint32_t service_in_range;  /* a Service's address; 0: none is there */
+	uint32_t service_in_range;  /* a Service address inside the range, or 0 */
 	struct prefix cluster_cidr; /* kube-proxy masquerades all other clients; length 0: none */
 };
 
-int others_read(struct netlink *nl, struct others *others, struct err *err);
+int proxy_rules_read(struct netlink *nl, struct proxy_rules *proxy, struct err *err);
 
 /* ---- the checks */
 
-/*
- * The checks, which doctor.c runs. Each adds its findings, and returns what is so if it added none.
- * The test of each is a function of the same name in test/rig/doctor.
- */
+/* doctor.c runs these checks. Each adds its findings, and returns the text to show if it added
+ * none. Each has a test of the same name in test/rig/doctor. */
 
 /* check_agent.c */
 const char *check_agent(struct doctor_ctx *ctx);
@@ -180,7 +177,8 @@ const char *check_overlap(struct doctor_ctx *ctx);
 const char *check_kube_proxy(struct doctor_ctx *ctx);
 const char *check_networks(struct doctor_ctx *ctx);
 const char *check_weave(struct doctor_ctx *ctx);
-/* All but `proxy`. Like the check, it notes in `doctor` whether Weave runs, and its range. */
+/* Fills in everything but `proxy`. It also records in `ctx` whether Weave Net runs, and its
+ * range. */
 struct doctor_migration check_weave_describe(struct doctor_ctx *ctx);
 
 /* check_files.c */

@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-// A patch of 8 by 8 stitches for each block of 64 addresses, node by node.
-import { count, number, say, shorten } from "./words.js";
+// Shows each node's addresses: a grid of 8 by 8 squares for each block of 64 addresses.
+import { count, number, setText, shorten } from "./format.js";
 
-const NODES_MAX = 42; // of more, the fullest are shown
+const NODES_MAX = 42; // a larger cluster shows only its fullest nodes
 const FEW = 18;
-const PITCH = 9; // a patch and its gap
+const PITCH = 9; // the width of a block, with its gap
 const ALL = d3.range(64);
 
-function stitches(blocks, offsetsOf) {
+function squares(blocks, offsetsOf) {
   return blocks.flatMap((block, k) => offsetsOf(block).map(offset =>
     `M${k * PITCH + offset % 8} ${(offset >> 3) + 0.5}h.82`)).join("");
 }
 
-function drawPatches(node) {
+function drawBlocks(node) {
   const { blocks } = node, hidden = node.n_blocks - blocks.length; // the agent sends the fullest
   const label = `${node.name}: ${count(node.pods, "pod")} in ${count(node.n_blocks, "block")}`;
   const layers = Object.entries({
     free: block => block.used ? ALL : [],
-    untold: block => block.used ? [] : ALL,
+    unreported: block => block.used ? [] : ALL,
     quarantined: block => block.quarantined,
     used: block => block.used ?? [],
   });
@@ -27,17 +27,17 @@ function drawPatches(node) {
   item.select("svg").attr("role", "img").attr("aria-label", label)
     .attr("viewBox", `0 0 ${Math.max(blocks.length, 1) * PITCH - 1} 8`)
     .selectAll("path").data(layers).join("path")
-    .attr("class", ([kind]) => kind).attr("d", ([, offsetsOf]) => stitches(blocks, offsetsOf));
+    .attr("class", ([kind]) => kind).attr("d", ([, offsetsOf]) => squares(blocks, offsetsOf));
   item.select("span").text(shorten(node.name) + (hidden ? ` +${hidden}` : ""));
 }
 
 export function showAddresses({ nodes, range, blocks_total, blocks_free }) {
   const shown = nodes.length <= NODES_MAX ? nodes
     : d3.sort(nodes.filter(node => !node.abridged), node => -node.pods).slice(0, NODES_MAX);
-  say("#range", `${range}: ${number(blocks_free)} of ${count(blocks_total, "block")} are free` +
-                (shown.length < nodes.length ? `; the ${shown.length} fullest nodes` : ""));
-  d3.select("#patches").classed("few", nodes.length <= FEW).selectAll("li").data(shown)
+  setText("#range", `${range}: ${number(blocks_free)} of ${count(blocks_total, "block")} are free` +
+                    (shown.length < nodes.length ? `; the ${shown.length} fullest nodes` : ""));
+  d3.select("#blocks").classed("few", nodes.length <= FEW).selectAll("li").data(shown)
     .join(enter => enter.append("li").call(item => item.append("svg"))
       .call(item => item.append("span").attr("aria-hidden", true)))
-    .each(drawPatches);
+    .each(drawBlocks);
 }

@@ -14,27 +14,27 @@ export const pathOf = (from, to) => from.paths.get(to) ?? UNKNOWN;
 const byName = new Intl.Collator("en", { numeric: true }).compare;
 const bitsOf = hex => d3.range(64).filter(bit => BigInt(`0x${hex}`) >> BigInt(bit) & 1n);
 
-// In an outline most nodes are abridged.
-function unabridged(told) {
-  if (!Array.isArray(told))
-    return told;
-  const [name, pods, paths, left_out] = told;
+// An outline sends most nodes as short arrays. This expands one to the full form.
+function unabridged(json) {
+  if (!Array.isArray(json))
+    return json;
+  const [name, pods, paths, left_out] = json;
   return { name, pods, left_out, paths: paths ?? [], answered: Boolean(paths), state: "alive",
            blocks: [], abridged: true };
 }
 
-function readNode(told, blamed, asked) {
-  const blocks = told.blocks.map(([prefix, used, quarantined]) =>
+function readNode(json, blamed, asked) {
+  const blocks = json.blocks.map(([prefix, used, quarantined]) =>
     ({ prefix, used: used === null ? null : bitsOf(used),
        quarantined: bitsOf(quarantined ?? "0") }));
-  const away = !["alive", "this node"].includes(told.state);
+  const away = !["alive", "this node"].includes(json.state);
   const reachableWeight =
-    1 + (told.left_out ?? 0) / told.paths.filter(([, , word]) => !word).length;
-  return { ...told, blocks, reachableWeight, away, blamed: away || blamed.has(told.name),
-           silent: asked && !told.answered, paths: new Map() };
+    1 + (json.left_out ?? 0) / json.paths.filter(([, , word]) => !word).length;
+  return { ...json, blocks, reachableWeight, away, blamed: away || blamed.has(json.name),
+           silent: asked && !json.answered, paths: new Map() };
 }
 
-// Both ends may speak of one direction. The worse word counts, and else the sender's.
+// Both ends may report on one direction. The worse state wins, and on a tie the sender's.
 function addPath(from, to, path, bySender) {
   const order = rank(path) - rank(pathOf(from, to));
   if (order > 0 || (order === 0 && bySender))
@@ -46,13 +46,13 @@ function addMeasurement(node, peer, [, us, word = "reachable", mtu]) {
     return;
   if (!["unreachable", "unreachable in", "unreachable out"].includes(word)) {
     const weight = word === "reachable" ? node.reachableWeight : 1;
-    addPath(node, peer, { state: word, us, mtu, witness: node, weight }, true);
+    addPath(node, peer, { state: word, us, mtu, reporter: node, weight }, true);
     return;
   }
   addPath(node, peer,
-    { state: word === "unreachable in" ? "reachable" : "unreachable", witness: node }, true);
+    { state: word === "unreachable in" ? "reachable" : "unreachable", reporter: node }, true);
   addPath(peer, node,
-    { state: word === "unreachable out" ? "reachable" : "unreachable", witness: node }, false);
+    { state: word === "unreachable out" ? "reachable" : "unreachable", reporter: node }, false);
 }
 
 // Among equal faults this node's own come first: it can trace them.
@@ -62,9 +62,9 @@ function worstOf(paths, self) {
   return d3.greatest(paths, weight);
 }
 
-export function readCluster(told, status) {
+export function readCluster(json, status) {
   const blamed = new Set([status.verdict, ...status.faults].map(fault => fault.node));
-  const listed = told.nodes.map(unabridged);
+  const listed = json.nodes.map(unabridged);
   const rows = listed.map(node => readNode(node, blamed, status.query === "done"));
   rows.forEach((node, row) => {
     for (const measured of listed[row].paths)
@@ -75,6 +75,6 @@ export function readCluster(told, status) {
   nodes.forEach((node, index) => node.index = index);
   const paths = nodes.flatMap(node => [...node.paths.values()]);
   const self = nodes.find(node => node.name === status.node);
-  return { ...told, nodes, paths, worst: worstOf(paths, self),
+  return { ...json, nodes, paths, worst: worstOf(paths, self),
            times: paths.map(path => path.us).filter(Boolean).sort(d3.ascending) };
 }

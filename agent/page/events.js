@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // This node's latest events about nodes and paths. Each reads "fact -> decision", as in the log.
-import { clock, say, sayParts } from "./words.js";
+import { clock, setText, setParts } from "./format.js";
 
 function fillRow({ at_s, times, warning, text }) {
   const [fact, ...decision] = text.split(" -> ");
-  sayParts(this, [["td", clock(at_s), "soft"], ["td", ""]]);
-  sayParts(this.lastChild, [["span", fact, warning ? "warn" : null],
+  setParts(this, [["td", clock(at_s), "soft"], ["td", ""]]);
+  setParts(this.lastChild, [["span", fact, warning ? "warn" : null],
                             ...decision.map(part => ["span", ` → ${part}`, "soft"]),
                             ["span", times > 1 ? ` (${times} times)` : "", "soft"]]);
 }
 
 export function showEvents(events, status) {
-  say("#events-of", events.length ? `as ${status.node} saw it, newest first` : "nothing so far");
+  setText("#events-of",
+          events.length ? `as ${status.node} saw it, newest first` : "nothing so far");
   d3.select("#events").selectAll("tr").data(events).join("tr").each(fillRow);
 }

@@ -2,15 +2,15 @@
 // Asks the agent every 2 s and hands the answers to the parts of the page. Texts of the agent and
 // of its peers reach the document through d3's text() alone, never as HTML.
 import { showAddresses } from "./addresses.js";
-import { hasOpenGroup, showCloth } from "./cloth.js";
+import { hasOpenGroup, showMatrix } from "./matrix.js";
 import { readCluster } from "./cluster.js";
 import { showEvents } from "./events.js";
 import { showTrace } from "./trace.js";
 import { showVerdict } from "./verdict.js";
-import { clock, say } from "./words.js";
+import { clock, setText } from "./format.js";
 
 const POLL_MS = 2000;
-const PATIENCE_MS = 5000;
+const TIMEOUT_MS = 5000;
 const BUSY_RETRIES = 3;
 const DETAILS_MS = 10000; // nodes and events, while the status stays the same
 const DETAILS_MS_PER_NODE = 10; // a large cluster is read no more often, whatever changes
@@ -19,7 +19,7 @@ const last = { status: "", cluster: null, detailsAt: -Infinity, answeredAt: 0, s
 
 // The browser repeats the ETag, so an unchanged document costs an empty answer.
 async function ask(path, retries = BUSY_RETRIES) {
-  const answer = await fetch(path, { cache: "no-cache", signal: AbortSignal.timeout(PATIENCE_MS) });
+  const answer = await fetch(path, { cache: "no-cache", signal: AbortSignal.timeout(TIMEOUT_MS) });
   if (answer.status === 429 && retries > 0) {
     await new Promise(resume => setTimeout(resume, 1000));
     return ask(path, retries - 1);
@@ -32,14 +32,14 @@ async function ask(path, retries = BUSY_RETRIES) {
 // The nodes come in parts, and a path names its peer by row. Null: the rows changed meanwhile.
 // A large cluster's outline is a fifth of its nodes' bytes, and enough until a group is opened.
 async function askNodes() {
-  const path = hasOpenGroup() ? "nodes.json" : "outline.json", whole = await ask(path);
-  while (whole.nodes.length < whole.count) {
-    const part = await ask(`${path}?from=${whole.nodes.length}`);
-    if (part.rows !== whole.rows || part.nodes.length === 0)
+  const path = hasOpenGroup() ? "nodes.json" : "outline.json", all = await ask(path);
+  while (all.nodes.length < all.count) {
+    const part = await ask(`${path}?from=${all.nodes.length}`);
+    if (part.rows !== all.rows || part.nodes.length === 0)
       return null;
-    whole.nodes.push(...part.nodes);
+    all.nodes.push(...part.nodes);
   }
-  return whole;
+  return all;
 }
 
 function detailsAreDue() {
@@ -56,7 +56,7 @@ async function refreshDetails(status) {
   if (!nodes)
     return;
   Object.assign(last, { cluster: readCluster(nodes, status), stale: false });
-  showCloth(last.cluster);
+  showMatrix(last.cluster);
   showAddresses(last.cluster);
   showEvents(events.events, status);
 }
@@ -75,14 +75,15 @@ async function refresh() {
     showTrace(status, last.cluster);
   }
   Object.assign(last, { status: text, answeredAt: Date.now() / 1000 });
-  say("#where", `${status.cluster} · seen from ${status.node} at ${clock(last.answeredAt)}`);
+  setText("#where", `${status.cluster} · seen from ${status.node} at ${clock(last.answeredAt)}`);
 }
 
 function showLoss(error) {
   const silent = error.name === "TimeoutError" || error.message.match(/fetch|load failed/i);
   const what = silent ? "The agent does not answer. Check weftd, and your port-forward or tunnel."
                       : `This page cannot be updated: ${error.message}.`;
-  say("#lost", what + (last.answeredAt ? ` You see the state of ${clock(last.answeredAt)}.` : ""));
+  setText("#lost",
+          what + (last.answeredAt ? ` You see the state of ${clock(last.answeredAt)}.` : ""));
   document.title = "No answer · Weft";
   last.status = "";
 }
@@ -92,7 +93,7 @@ async function poll() {
   try {
     if (!document.hidden) {
       await refresh();
-      say("#lost", "");
+      setText("#lost", "");
     }
   } catch (error) {
     showLoss(error);

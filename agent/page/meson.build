@@ -11,8 +11,8 @@ foreach name : ['d3-array', 'd3-color', 'd3-interpolate', 'd3-selection']
 endforeach
 has_page = page_feature.allowed()
 
-page_sources = ['index.html', 'mark.svg', 'page.css', 'main.js', 'words.js', 'cluster.js',
-	'verdict.js', 'cloth.js', 'view.js', 'threads.js', 'trace.js', 'addresses.js', 'events.js']
+page_sources = ['index.html', 'mark.svg', 'page.css', 'main.js', 'format.js', 'cluster.js',
+	'verdict.js', 'matrix.js', 'view.js', 'canvas.js', 'trace.js', 'addresses.js', 'events.js']
 page_files = custom_target('page_files',
 	input: has_page ? page_sources + d3_files : [],
 	output: 'page_files.c',

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The worst path: the agent's trace if it has one, else what the probes say of both directions.
+// Shows the worst path: the agent's trace if there is one, and otherwise the probes' results.
 import { isFault, pathOf } from "./cluster.js";
-import { clock, describePath, say, sayParts, shorten } from "./words.js";
+import { clock, describePath, setText, setParts, shorten } from "./format.js";
 
-// A peer chooses its own name, and root pastes this into a shell.
+// A peer chooses its own name, and root pastes this command, so unsafe names are replaced.
 const shellWord = node => /^\w[\w.-]*$/.test(node.name) ? node.name : "NODE";
 
 function ofTrace({ from, to, at_s, hops, next, next_node }) {
@@ -33,15 +33,15 @@ function ofProbes(path, outline) {
   return {
     title: isFault(path) ? `The worst path: ${from.name} to ${to.name}`
                          : `The slowest path: ${from.name} to ${to.name}`,
-    source: `measured by ${path.witness.name}`,
+    source: `measured by ${path.reporter.name}`,
     hops: [hopOf(from, to), ...outline && !to.paths.has(from) ? [] : [hopOf(to, from)]],
   };
 }
 
 function hopParts({ node, text, detail, result }) {
   const element = d3.select(this).attr("class", result);
-  sayParts(this, [["code", shorten(node), "node"], ["div", ""]]);
-  sayParts(element.select("div").node(), [["span", text], ...detail ? [["small", detail]] : []]);
+  setParts(this, [["code", shorten(node), "node"], ["div", ""]]);
+  setParts(element.select("div").node(), [["span", text], ...detail ? [["small", detail]] : []]);
 }
 
 export function showTrace({ trace }, { worst, outline }) {
@@ -50,12 +50,12 @@ export function showTrace({ trace }, { worst, outline }) {
     return;
   const card = trace ? ofTrace(trace) : ofProbes(worst, outline);
   const ends = trace ? [{ name: trace.from }, { name: trace.to }] : [worst.from, worst.to];
-  say("#trace-title", card.title);
-  say("#trace-source", card.source);
+  setText("#trace-title", card.title);
+  setText("#trace-source", card.source);
   d3.select("#hops").selectAll("li").data(card.hops).join("li").each(hopParts);
-  say("#command-for", card.command ? card.commandFor
+  setText("#command-for", card.command ? card.commandFor
     : `To follow a packet through both kernels, run this on ${ends[0].name}:`);
-  say("#command", card.command || `weftctl trace ${ends.map(shellWord).join(" ")} --send`);
+  setText("#command", card.command || `weftctl trace ${ends.map(shellWord).join(" ")} --send`);
 }
 
 // Without the right to write the clipboard, the command is selected for Ctrl-C.

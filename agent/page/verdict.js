@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The agent's verdict, three figures, and the faults with their hints.
 import { countOf, isFault } from "./cluster.js";
-import { clock, count, list, millis, number, say, sayParts } from "./words.js";
+import { clock, count, list, millis, number, setText, setParts } from "./format.js";
 
 const capital = text => text.replace(/^./, letter => letter.toUpperCase());
 
@@ -37,18 +37,18 @@ function lead({ query }, { nodes }) {
 }
 
 function showFacts({ query }, { nodes, paths, times }) {
-  const measured = countOf(paths), whole = measured - paths.filter(isFault).length;
+  const measured = countOf(paths), reachable = measured - paths.filter(isFault).length;
   const sampled = measured < nodes.length * (nodes.length - 1);
   const answered = nodes.filter(node => node.answered).length;
   const facts = [
     query === "done" && nodes.length &&
       [`${number(answered)} of ${number(nodes.length)}`, "nodes answer"],
-    paths.length && [`${number(whole)} of ${number(measured)}`,
+    paths.length && [`${number(reachable)} of ${number(measured)}`,
                      `${sampled ? "measured " : ""}paths are reachable`],
     times.length && [millis(d3.quantileSorted(times, 0.5)), "the median round trip"],
   ].filter(Boolean);
   d3.select("#facts").selectAll("div").data(facts).join("div").each(function ([figure, label]) {
-    sayParts(this, [["dt", label], ["dd", figure]]);
+    setParts(this, [["dt", label], ["dd", figure]]);
   });
 }
 
@@ -73,17 +73,17 @@ function showFaults({ node, health, verdict, faults, more_faults, warnings }) {
     ...warnings ? [[["strong", count(warnings, "warning"), "warn"],
                     ["span", `: run weftctl status on ${node}`]]] : [],
   ];
-  d3.select("#trouble").property("hidden", rows.length === 0);
+  d3.select("#advice").property("hidden", rows.length === 0);
   d3.select("#faults").selectAll("li").data(rows).join("li").each(function (parts) {
-    sayParts(this, parts);
+    setParts(this, parts);
   });
 }
 
 export function showVerdict(status, cluster) {
   document.title = `${status.health === "broken" ? "⚠ " : ""}${status.verdict.what} · Weft`;
-  sayParts("#verdict", headline(status, cluster));
-  say("#lead", cluster.nodes.length ? lead(status, cluster) : "");
-  say("#version", `weftd ${status.version} · read-only, and served to this host only`);
+  setParts("#verdict", headline(status, cluster));
+  setText("#lead", cluster.nodes.length ? lead(status, cluster) : "");
+  setText("#version", `weftd ${status.version} · read-only, and served to this host only`);
   showFacts(status, cluster);
   showFaults(status);
 }

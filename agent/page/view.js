@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The part of the cloth that is on the screen: its rows and columns, and what each cell stands for.
-// A row or a column is a band: one node, or a group of nodes that are neighbours by name.
+// The part of the matrix that is on the screen: its rows and columns, and what each cell stands
+// for. A row or a column is a band: one node, or a group of nodes that are neighbours by name.
 import { countOf, isFault, pathOf, rank } from "./cluster.js";
-import { TONES, count, describePath, millis, number, shorten } from "./words.js";
+import { TONES, count, describePath, millis, number, shorten } from "./format.js";
 
 const BANDS_MAX = 60;
 const GROUPS_MAX = 32;
@@ -20,37 +20,37 @@ function bandsOf(nodes, step) {
 
 // opened: the spans of nodes that send and that hear; or nothing for all nodes.
 export function viewOf(cluster, opened, widthPx) {
-  const [senders, hearers] = (opened ?? [[0], [0]]).map(span => cluster.nodes.slice(...span));
-  const most = Math.max(senders.length, hearers.length);
+  const [senders, receivers] = (opened ?? [[0], [0]]).map(span => cluster.nodes.slice(...span));
+  const most = Math.max(senders.length, receivers.length);
   const fit = Math.max(GROUP_MIN, Math.min(BANDS_MAX, Math.floor(widthPx / CELL_MIN_PX)));
   const step = most <= fit ? 1 : Math.max(GROUP_MIN, Math.ceil(most / Math.min(fit, GROUPS_MAX)));
-  const rows = bandsOf(senders, step), columns = bandsOf(hearers, step);
+  const rows = bandsOf(senders, step), columns = bandsOf(receivers, step);
   const cells = rows.map(() => columns.map(() => []));
   const placeOf = path => [Math.floor((path.from.index - senders[0]?.index) / step),
-                           Math.floor((path.to.index - hearers[0]?.index) / step)];
+                           Math.floor((path.to.index - receivers[0]?.index) / step)];
   for (const path of cluster.paths) {
     const [row, column] = placeOf(path);
-    if (path.from.index <= senders.at(-1)?.index && path.to.index <= hearers.at(-1)?.index)
+    if (path.from.index <= senders.at(-1)?.index && path.to.index <= receivers.at(-1)?.index)
       cells[row]?.[column]?.push(path);
   }
   return { rows, columns, cells, placeOf, grouped: step > 1 };
 }
 
-// One thread for many paths: the median time, and the worst state. If most paths work, the thread
-// stays and `flaw` marks it.
-export function threadOf(paths) {
+// Sums up many paths as one bar, with the median time and the worst state. If most paths work, the
+// bar is drawn as reachable, and `fault` adds a dot.
+export function barOf(paths) {
   if (paths.length <= 1)
     return paths[0] ?? { state: "unknown" };
   const worst = d3.greatest(paths, rank), us = d3.median(paths, path => path.us || undefined);
   if (!isFault(worst) || paths.filter(isFault).length > countOf(paths) / 2)
     return { state: worst.state, us };
-  return { state: "reachable", us, flaw: worst.state };
+  return { state: "reachable", us, fault: worst.state };
 }
 
 function describeGroup(paths) {
   const about = paths.some(path => path.weight > 1) ? "about " : "";
   const states = d3.rollups(paths.filter(isFault), some => some.length, path => path.state);
-  const { us } = threadOf(paths);
+  const { us } = barOf(paths);
   return [["span", about + count(countOf(paths), "measured path")],
           ["span", us ? `, median ${millis(us)}` : ""],
           ...states.map(([state, n]) => ["span", `, ${number(n)} ${state}`, TONES[state]]),
@@ -62,7 +62,7 @@ function describeNode({ address, state, pods, silent }) {
     .filter(Boolean).join(", ");
 }
 
-// The sentence for one cell, as parts for sayParts().
+// The sentence for one cell, as parts for setParts().
 export function describeCell(view, [row, column]) {
   const from = view.rows[row], to = view.columns[column], [a, b] = [from.nodes[0], to.nodes[0]];
   const title = ["b", `${from.name} → ${to.name} `];
@@ -72,5 +72,5 @@ export function describeCell(view, [row, column]) {
     return [["b", `${a.name} `], ["span", describeNode(a)]];
   const path = pathOf(a, b);
   return [title, ["span", describePath(path), TONES[path.state]],
-          ["span", path.witness === b ? `, says ${b.name}` : "", "soft"]];
+          ["span", path.reporter === b ? `, says ${b.name}` : "", "soft"]];
 }

@@ -114,13 +114,13 @@ def check_page(node, growth):
         step(f"the page has taken {first} bytes")
         must(first < WIRE_MAX, "too many bytes")
         must(re.search(r"29,9\d\d of (29,9\d\d|30,0\d\d)", browser.text("#facts")), "the paths")
-        must("unreachable" in browser.text("#says") and DEAF in browser.text("#trace-title"),
+        must("unreachable" in browser.text("#cell-info") and DEAF in browser.text("#trace-title"),
              "the fault")
-        must_equal(browser.value("[...document.querySelectorAll('#patches svg')].map("
+        must_equal(browser.value("[...document.querySelectorAll('#blocks svg')].map("
                                  "svg => +svg.ariaLabel.match(/: (\\d+) pods/)[1]).sort()"),
                    [29] * 9 + [30] * 33, "pods of the fullest nodes")
         browser.press("Tab", "Enter")
-        browser.wait_text("#says", "nothing arrives")
+        browser.wait_text("#cell-info", "nothing arrives")
         browser.wait_text("#hops", " at 198.18.1.145")  # the outline lacks the address
         keep_shot(browser, "group")
         must_have_stayed_at(browser, url)

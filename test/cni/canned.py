@@ -106,7 +106,7 @@ n1                                this node       2  0.01%
 n2.eu-central-1.compute.internal  alive           4  0.02%
 """
 PODS_TEXT = """\
-ADDRESS    INTERFACE  HOST END        STATE  FOR      POD
+ADDRESS    INTERFACE  HOST VETH       STATE  FOR      POD
 10.32.0.2  eth0       wf0123456789ab  up     61 s     plain-a
 10.32.0.3  eth0       wfba98765432    up     2 d 3 h  default/web-1
 """

@@ -92,26 +92,28 @@ def show(browser, server, size, screen, mark=""):
 def check_thousand(browser, server):
     show(browser, server, 1000, DESKTOP)
     browser.wait_text("#facts", "1,000 of 1,000")
-    browser.wait_text("#says", "n1 … n32 → n385 … n416")
+    browser.wait_text("#cell-info", "n1 … n32 → n385 … n416")
     browser.press("Tab", "Enter")
-    first = browser.wait_text("#says", "→ n401 nothing arrives")
+    first = browser.wait_text("#cell-info", "→ n401 nothing arrives")
     browser.press("ArrowRight")
-    browser.wait_text("#says", "→ n402")
+    browser.wait_text("#cell-info", "→ n402")
     browser.press("n")
-    must(browser.wait_text("#says", "→ n401 nothing arrives") != first, "N found the same fault")
+    must(browser.wait_text("#cell-info", "→ n401 nothing arrives") != first,
+         "N found the same fault")
     browser.press("Escape", "ArrowDown")
-    browser.wait_text("#says", "n33 … n64 → n385 … n416")
+    browser.wait_text("#cell-info", "n33 … n64 → n385 … n416")
     browser.click("#cursor")
-    browser.wait_text("#thread", "each thread is a path")
+    browser.wait_text("#caption", "each cell is a path")
     browser.click("#back")
-    browser.wait_text("#thread", "groups of nodes")
+    browser.wait_text("#caption", "groups of nodes")
     must_have_stayed_at(browser, server.url)
     step("1,000 nodes by keyboard and pointer")
 
 
 def check_liars(browser, server):
     show(browser, server, 42, PHONE, made_up.MARKUP)
-    for part in ("where", "verdict", "lead", "faults", "says", "trace-title", "hops", "events"):
+    for part in ("where", "verdict", "lead", "faults", "cell-info", "trace-title", "hops",
+                 "events"):
         browser.wait_text(f"#{part}", made_up.MARKUP)
     must_equal(browser.value("[document.images.length, window.hit]"), [1, None], "images")
     must_equal(browser.text("#command"), "weftctl trace NODE NODE --send", "the command to copy")

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * This node's part in a trace (protocol.md 2.15): its kernel reports on one flow, for this agent or
- * for a member. There is one watch at a time. This node's own goes first, and one that yields goes
- * last. A member can make this node look, but never send. trace.c calls this.
+ * This node's part in a trace (protocol.md 2.15): the kernel reports what it does with one flow,
+ * for this agent or for a member. Only one capture runs at a time. This node's own has the highest
+ * priority, and one for the web page (`yields`) the lowest. A member can make this node capture
+ * packets, but never send any.
  */
 #include "core/diag/private.h"
 
@@ -37,12 +38,12 @@ static void send_refusal(struct diag_ctx *ctx, struct conn *conn, uint32_t numbe
 
 static bool is_for_us(const struct diag_ctx *ctx)
 {
-	return uid_eq(&ctx->watch->asker, &ctx->settings->uid);
+	return uid_eq(&ctx->capture->asker, &ctx->settings->uid);
 }
 
-bool capture_is_lent(const struct diag_ctx *ctx)
+bool capture_is_for_peer(const struct diag_ctx *ctx)
 {
-	return ctx->watch->wanted && !is_for_us(ctx);
+	return ctx->capture->wanted && !is_for_us(ctx);
 }
 
 static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
@@ -63,25 +64,25 @@ static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
 	}
 }
 
-static void begin_capture(struct diag_ctx *ctx, const struct uid *asker,
-			  const struct capture_message *ask, bool send)
+void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct capture_message *ask,
+		   bool send)
 {
-	struct capture *watch = ctx->watch;
+	struct capture *capture = ctx->capture;
 	struct want_capture want;
 
-	if (capture_is_lent(ctx) && !uid_eq(&watch->asker, asker))
-		send_refusal(ctx, conns_up_with(ctx->conns, &watch->asker), watch->number,
+	if (capture_is_for_peer(ctx) && !uid_eq(&capture->asker, asker))
+		send_refusal(ctx, conns_up_with(ctx->conns, &capture->asker), capture->number,
 			     uid_eq(asker, &ctx->settings->uid)
 				     ? "it has begun a trace of its own"
 				     : "an operator has begun a trace there");
-	*watch = (struct capture){ .serial = watch->serial % UINT32_MAX + 1,
-				   .wanted = true,
-				   .yields = ask->yields,
-				   .asker = *asker,
-				   .number = ask->number,
-				   .until = instant_add_ms(ctx->out->now, CAPTURE_MS),
-				   .paced = watch->paced };
-	want = (struct want_capture){ watch->serial, ask->flow, ctx->settings->vxlan_port, send };
+	*capture = (struct capture){ .serial = capture->serial % UINT32_MAX + 1,
+				     .wanted = true,
+				     .yields = ask->yields,
+				     .asker = *asker,
+				     .number = ask->number,
+				     .until = instant_add_ms(ctx->out->now, CAPTURE_MS),
+				     .paced = capture->paced };
+	want = (struct want_capture){ capture->serial, ask->flow, ctx->settings->vxlan_port, send };
 	want_wireguard(ctx, &want);
 	out_add(ctx->out, ACTION_CAPTURE)->watch = want;
 }
@@ -91,17 +92,13 @@ static void remove_rules(struct diag_ctx *ctx)
 	out_add(ctx->out, ACTION_CAPTURE)->watch = (struct want_capture){ 0 };
 }
 
-void capture_begin_own(struct diag_ctx *ctx, const struct capture_message *ask, bool send)
-{
-	begin_capture(ctx, &ctx->settings->uid, ask, send);
-}
-
 static bool is_here(struct diag_ctx *ctx, const struct ip *ip)
 {
 	return strcmp(flow_end_at(ctx->policy, ip).node, ctx->settings->name) == 0;
 }
 
-/* NULL: nothing speaks against it. The search for the ends reads all members, so it comes last. */
+/* Returns why the request is refused, or NULL. Looking up the ends reads all members, so that check
+ * comes after the rate limit. */
 static const char *why_not_capture(struct diag_ctx *ctx, const struct conn *conn,
 				   const struct capture_message *ask)
 {
@@ -110,10 +107,11 @@ static const char *why_not_capture(struct diag_ctx *ctx, const struct conn *conn
 
 	if (!gossip_row(ctx->member, &conn->uid))
 		return "it does not know the asking node as a member";
-	if (ctx->watch->wanted && !uid_eq(&ctx->watch->asker, &conn->uid) &&
-	    (ask->yields || !ctx->watch->yields))
+	if (ctx->capture->wanted && !uid_eq(&ctx->capture->asker, &conn->uid) &&
+	    (ask->yields || !ctx->capture->yields))
 		return "another trace runs there";
-	if (!pace_admit(&ctx->watch->paced, ask->yields ? CAPTURE_BURST / 2 : CAPTURE_BURST, slow))
+	if (!pace_admit(&ctx->capture->paced, ask->yields ? CAPTURE_BURST / 2 : CAPTURE_BURST,
+			slow))
 		return "other nodes have asked it for too many traces";
 	if (!is_here(ctx, &flow->from) && !is_here(ctx, &flow->to))
 		return "it has neither of the two addresses";
@@ -132,32 +130,32 @@ void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture
 	out_log(ctx->out, TRACE_INFO, "%s traces %s to %s -> watching these packets", conn->name,
 		text_ip(TEXT_BUF(IP), flow->from.b, flow->from.len),
 		text_ip(TEXT_BUF(IP), flow->to.b, flow->to.len));
-	begin_capture(ctx, &conn->uid, ask, false);
+	capture_begin(ctx, &conn->uid, ask, false);
 }
 
 void capture_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number)
 {
-	struct capture *watch = ctx->watch;
+	struct capture *capture = ctx->capture;
 
-	if (!watch->wanted || !uid_eq(&watch->asker, asker) || watch->number != number)
+	if (!capture->wanted || !uid_eq(&capture->asker, asker) || capture->number != number)
 		return;
-	watch->wanted = watch->begun; /* until the last news have come */
+	capture->wanted = capture->begun; /* a running capture still sends its final report */
 	remove_rules(ctx);
 }
 
 const struct capture_message *capture_report(struct diag_ctx *ctx, const struct event *event)
 {
-	struct capture *watch = ctx->watch;
+	struct capture *capture = ctx->capture;
 	struct capture_message *news;
 	struct conn *conn;
 
-	if (!watch->wanted || event->watched.news->number != watch->serial)
+	if (!capture->wanted || event->watched.news->number != capture->serial)
 		return NULL;
 	news = out_alloc(ctx->out, sizeof(*news));
 	*news = *event->watched.news;
-	news->number = watch->number;
-	watch->begun = true;
-	watch->wanted = news->step == CAPTURE_RUNS;
+	news->number = capture->number;
+	capture->begun = true;
+	capture->wanted = news->step == CAPTURE_RUNS;
 	if (event->watched.chain) {
 		news->packet.by_policy = true;
 		copy_text(news->packet.comment,
@@ -166,7 +164,7 @@ const struct capture_message *capture_report(struct diag_ctx *ctx, const struct 
 	}
 	if (is_for_us(ctx))
 		return news;
-	conn = conns_up_with(ctx->conns, &watch->asker);
+	conn = conns_up_with(ctx->conns, &capture->asker);
 	if (conn)
 		capture_send(ctx, conn, news);
 	return NULL;
@@ -174,16 +172,16 @@ const struct capture_message *capture_report(struct diag_ctx *ctx, const struct 
 
 void capture_run(struct diag_ctx *ctx)
 {
-	struct capture *watch = ctx->watch;
+	struct capture *capture = ctx->capture;
 
-	if (watch->wanted && (instant_reached(ctx->out->now, watch->until) ||
-			      (!is_for_us(ctx) && !conns_up_with(ctx->conns, &watch->asker)))) {
-		watch->wanted = false;
+	if (capture->wanted && (instant_reached(ctx->out->now, capture->until) ||
+				(!is_for_us(ctx) && !conns_up_with(ctx->conns, &capture->asker)))) {
+		capture->wanted = false;
 		remove_rules(ctx);
 	}
 }
 
 struct instant capture_deadline(const struct diag_ctx *ctx)
 {
-	return ctx->watch->wanted ? ctx->watch->until : instant_never();
+	return ctx->capture->wanted ? ctx->capture->until : instant_never();
 }

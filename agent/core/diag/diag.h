@@ -43,9 +43,9 @@ void queries_free(struct queries *queries);
 
 void query_requested(struct diag_ctx *ctx, const struct request *request);
 void query_client_gone(struct diag_ctx *ctx, uint32_t client);
-/* MESSAGE_QUERY or MESSAGE_QUERY_ANSWERS. */
+/* Handles MESSAGE_QUERY and MESSAGE_QUERY_ANSWERS. */
 void query_message(struct diag_ctx *ctx, struct conn *conn, const struct message *message);
-/* After gossip_flush(): answers use a connection only when gossip has left it free. */
+/* Call this after gossip_flush(), because gossip has priority over answers on a connection. */
 void query_run(struct diag_ctx *ctx);
 struct instant query_deadline(const struct diag_ctx *ctx);
 
@@ -57,8 +57,8 @@ void trace_client_gone(struct diag_ctx *ctx, uint32_t client);
 void trace_message(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *message);
 void trace_captured(struct diag_ctx *ctx, const struct event *event);
 
-/* Somebody looks at the page, which may begin a trace. Returns the trace of a path that is still
- * unreachable, without the text of any rule, in the step's arena; or NULL. */
+/* Called while the page is open, and may start a trace. Returns the last trace of a path that is
+ * still unreachable, or NULL. The report is in the step's arena, and has no rule texts. */
 const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms);
 
 void trace_run(struct diag_ctx *ctx);

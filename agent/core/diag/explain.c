@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Answers `weftctl policy explain` (policy.md 6). core/acl/acl judges the flow; this module finds
- * its ends, puts the rulings into words, and says where this node cannot know.
+ * Answers `weftctl policy explain` (policy.md 6). core/acl evaluates the flow. This file looks up
+ * its ends, formats the result, and says where this node lacks information.
  */
 #include "core/diag/private.h"
 
@@ -22,8 +22,8 @@ static const char *add_policy(struct diag_ctx *ctx, struct explained_side *side,
 		       out_text(ctx->out, "%s/%s", policy->ns, policy->name);
 }
 
-static void word_isolation(struct diag_ctx *ctx, const struct ruling *ruling,
-			   enum direction direction, struct explained_side *side)
+static void format_isolation(struct diag_ctx *ctx, const struct ruling *ruling,
+			     enum direction direction, struct explained_side *side)
 {
 	struct out *out = ctx->out;
 
@@ -45,8 +45,8 @@ static void word_isolation(struct diag_ctx *ctx, const struct ruling *ruling,
 					  ruling->excess->ns, ruling->excess->name));
 }
 
-static void word_ruling(struct diag_ctx *ctx, const struct ruling *ruling, enum direction direction,
-			struct explained_side *side)
+static void format_ruling(struct diag_ctx *ctx, const struct ruling *ruling,
+			  enum direction direction, struct explained_side *side)
 {
 	static const char *const texts[RULING_ISOLATED + 1] = {
 		[RULING_NO_POD] = "policies isolate only pods",
@@ -59,7 +59,7 @@ static void word_ruling(struct diag_ctx *ctx, const struct ruling *ruling, enum 
 	side->reason = ruling->reason;
 	side->text = texts[ruling->reason];
 	if (ruling->reason == RULING_ISOLATED)
-		word_isolation(ctx, ruling, direction, side);
+		format_isolation(ctx, ruling, direction, side);
 	if (ruling->reason != RULING_RULE)
 		return;
 	side->text = out_text(ctx->out, "by %s, spec.%s[%zu]", add_policy(ctx, side, ruling->by),
@@ -69,7 +69,7 @@ static void word_ruling(struct diag_ctx *ctx, const struct ruling *ruling, enum 
 								     .rules[ruling->rule])));
 }
 
-/* The node of `end` enforces this side. This node knows all only of its own pods. */
+/* The node of `end` enforces this direction. We know the full state only for our own pods. */
 static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
 			 enum direction direction, const struct flow_end *end,
 			 struct explained_side *side)
@@ -92,9 +92,9 @@ static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
 		side->text = "policies do not act on this pod";
 		return;
 	}
-	word_ruling(ctx, ruling, direction, side);
+	format_ruling(ctx, ruling, direction, side);
 	if (remote && ruling->reason == RULING_NO_POD)
-		word_ruling(ctx, &(struct ruling){ true, RULING_NOT_ISOLATED }, direction, side);
+		format_ruling(ctx, &(struct ruling){ true, RULING_NOT_ISOLATED }, direction, side);
 	if (own && own->kept && has_policies)
 		add_detail(side, "(the kernel still has the pod's earlier rules)");
 	if (remote && !ctx->settings->platform && *end->node)
@@ -102,8 +102,8 @@ static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
 			   out_text(ctx->out, "(if %s has loaded the same policies)", end->node));
 }
 
-/* The rule allows it, and the filter has no room for that rule's pods or ports. */
-static void word_spent_budget(struct diag_ctx *ctx, struct explained_side *side)
+/* A rule allows the flow, but its pods or ports exceed a limit and are not in the kernel. */
+static void format_over_budget(struct diag_ctx *ctx, struct explained_side *side)
 {
 	add_detail(side, "run 'weftctl status' to see what to shorten");
 	side->verdict = VERDICT_REFUSED;
@@ -113,7 +113,7 @@ static void word_spent_budget(struct diag_ctx *ctx, struct explained_side *side)
 			      side->text);
 }
 
-/* False: the receiver has no port of this name. */
+/* Returns false if the receiver has no port with this name. */
 static bool find_port(const struct kind *kind, const char *name, struct flow *flow)
 {
 	for (size_t i = 0; kind && i < kind->n_ports; i++) {
@@ -186,14 +186,15 @@ static struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow 
 			     &ret->sides[d]);
 		if (judgement.sides[d].allowed && judgement.sides[d].reason == RULING_RULE &&
 		    policies_refuse(ctx->policies, flow, d))
-			word_spent_budget(ctx, &ret->sides[d]);
+			format_over_budget(ctx, &ret->sides[d]);
 		if (ret->sides[d].verdict > ret->verdict)
 			ret->verdict = ret->sides[d].verdict;
 	}
 	return ret;
 }
 
-/* For `weftctl test --pods`. The namespace of another such test is about to vanish. */
+/* Finds a target for `weftctl test --pods`: a pod on the node of flow.to, if possible an allowed
+ * one. Temporary pods of other tests are skipped, because they vanish soon. */
 static struct explanation *explain_any_pod(struct diag_ctx *ctx, struct flow flow)
 {
 	struct explanation *ret = explain_flow(ctx, &flow);

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Puts the cluster's news into the event ring: a node has joined or left, is down or back. Every
- * agent sees them, so they stay out of the log. This module has no timer: each PING brings a step.
+ * Records in the event ring when a node joins, leaves, goes down or comes back. Every agent sees
+ * these events, so they are not logged. No timer is needed, because each PING causes a step.
  */
 #include "core/diag/private.h"
 
 #include "base/vec.h"
 
-enum { LOOK_MS = 1000 };
+enum { CHECK_MS = 1000 };
 
-/* The first view is no news. */
+/* The first ledger after a start causes no events: its nodes joined earlier. */
 static void note_rows(struct diag_ctx *ctx)
 {
 	struct member_events *member_events = &ctx->member_events;
@@ -73,9 +73,9 @@ void member_events_run(struct diag_ctx *ctx)
 
 	if (ctx->member_events.version != ctx->view->version)
 		note_rows(ctx);
-	if (!instant_reached(ctx->out->now, ctx->member_events.look_at))
+	if (!instant_reached(ctx->out->now, ctx->member_events.check_at))
 		return;
-	ctx->member_events.look_at = instant_add_ms(ctx->out->now, LOOK_MS);
+	ctx->member_events.check_at = instant_add_ms(ctx->out->now, CHECK_MS);
 	note_returns(ctx);
 	for (size_t slot = 0; (slot = bitmap_next(suspected, slot)) != BITMAP_NONE; slot++)
 		note_down(ctx, ctx->members->slots[slot]);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Gathers what the web page shows beside a query: each node's fullest blocks, and the last trace.
+ */
 #include "core/diag/private.h"
 
 #include "core/api/page.h"
@@ -47,7 +50,7 @@ static void add_blocks(struct diag_ctx *ctx, const struct query_row *rows,
 		       struct overview *overview)
 {
 	const struct ledger *view = ctx->view;
-	/* By position in the ledger: 1 + the place in the overview, or 0. */
+	/* Maps a peer's index in the ledger to 1 + its index in the overview; 0 if not shown. */
 	uint8_t *places = out_alloc(ctx->out, view->n_peers + 1);
 	uint32_t *pods = out_alloc(ctx->out, (view->n_peers + 1) * sizeof(*pods));
 

@@ -12,84 +12,87 @@
 /* ---- capture.c */
 
 enum {
-	CAPTURE_MS = 15000, /* then it ends without a word; longer than any trace */
-	CAPTURE_BURST = 32, /* for all members together */
-	CAPTURE_PACE_S = 5, /* then one in this time */
+	CAPTURE_MS = 15000, /* a capture ends by itself; longer than any trace */
+	CAPTURE_BURST = 32, /* requests, from all members together */
+	CAPTURE_PACE_S = 5, /* after the burst, one request per interval */
 };
 
 struct capture {
 	uint32_t serial; /* the number of the last ACTION_CAPTURE */
 	bool wanted, begun, yields;
 	struct uid asker;
-	uint32_t number; /* the asker's */
+	uint32_t number; /* the asker's number for its trace */
 	struct instant until;
 	struct instant paced;
 };
 
 void capture_send(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *message);
 
-/* A member's watch runs here. */
-bool capture_is_lent(const struct diag_ctx *ctx);
-void capture_begin_own(struct diag_ctx *ctx, const struct capture_message *ask, bool send);
+/* True while a capture runs here for another node. */
+bool capture_is_for_peer(const struct diag_ctx *ctx);
+void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct capture_message *ask,
+		   bool send);
 void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask);
 void capture_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number);
-/* Passes the kernel's news on to a member. Returns them if they are for this agent; else NULL. */
+/* Handles a report of the kernel. Returns it if the capture is our own. Otherwise it is forwarded
+ * to the asker, and the result is NULL. */
 const struct capture_message *capture_report(struct diag_ctx *ctx, const struct event *event);
 
 /* ---- explain.c */
 
-/* The flow that the request names. False: there is none, and the client has its answer. */
+/* Resolves the flow that the request names. On failure it answers the client and returns false. */
 bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, struct flow *ret);
 
 /* ---- member_events.c */
 
 struct member_events {
-	uint64_t version; /* of the view that was read last */
-	struct instant look_at;
+	uint64_t version; /* the last ledger version that was read */
+	struct instant check_at;
 	size_t n_down, cap_down;
-	struct uid *down; /* owned; in order */
+	struct uid *down; /* owned; sorted */
 };
 
 /* ---- query.c */
 
 enum {
-	QUERY_GRACE_MS = 1000,  /* after the spread, for the last answers */
-	QUERY_DIRECT_MS = 3000, /* for a direct answer, with the dial */
+	QUERY_GRACE_MS = 1000,  /* wait for late answers after query_spread_ms() */
+	QUERY_DIRECT_MS = 3000, /* timeout of a direct query, including the dial */
 	QUERY_DIRECT_MAX = 16,
 	QUERY_ROUTES = 4,
 	QUERY_ROUTINE_ROUTES = 2,
-	QUERY_ROUTE_MS = 5000, /* after the spread */
+	QUERY_ROUTE_MS = 5000, /* a route outlives query_spread_ms() by this */
 	QUERY_ASKER_BURST = 3,
 	QUERY_DIRECT_BURST = 16,
 	QUERY_DIRECT_PER_SECOND = 4,
-	QUERY_QUEUE_BYTES = 64 << 10, /* of one route */
+	QUERY_QUEUE_BYTES = 64 << 10, /* per route */
 	QUERY_BATCH_BYTES = 8 << 10,
 	QUERY_PAGE_PAUSE_MS = 10000,
 	QUERY_PAGE_KEEP_MS = 60000,
 	QUERY_PAGE_ROWS_MAX = 1024,
-	QUERY_PAIRS_MAX = 8,
-	QUERY_PAIR_MS = 18000, /* a search for the size takes 8 s, a trial with its dial 12 s */
+	QUERY_PINGS_MAX = 8,
+	QUERY_PING_MS = 18000, /* an MTU search takes 8 s, a direction test up to 12 s */
 };
 
 const struct overview *overview_gather(struct diag_ctx *ctx, const struct query_request *asked,
 				       const struct query_report *query);
 
-/* Stays while the asker has a row: without it, a recorded question could be flooded again. */
+/* The replay protection and rate limits for one asker. They are kept while it is a member, because
+ * otherwise a recorded query could be flooded again. */
 struct query_asker {
 	struct uid uid;
 	uint64_t nonce, number; /* of its last flood */
 	struct instant floods_paced, directs_paced;
 };
 
-/* The way back to the asker of one flood. */
+/* The reverse path of one flooded query, on which answers travel to the asker. */
 struct query_route {
 	bool live;
 	struct query_question question;
 	uint32_t conn;
-	struct instant answer_at;      /* ours; never: it is queued */
-	struct instant spent_at;       /* the asker waits no longer: the place may be taken */
-	struct instant until, send_at; /* of the route; of the next batch */
-	struct bitmap answered;        /* slots of members */
+	struct instant answer_at;      /* when to queue our own answer; never: done */
+	struct instant spent_at;       /* from then on, another query may reuse this slot */
+	struct instant until, send_at; /* expiry; time of the next batch */
+	struct bitmap answered;        /* by member slot */
 	size_t n, cap, bytes;
 	struct query_answer *queue; /* owned, with the bodies */
 };
@@ -111,11 +114,11 @@ struct query_waiter {
 	enum query_topic topic;
 };
 
-struct query_pair {
+struct path_ping {
 	uint32_t client;
 	struct uid peer;
 	uint64_t number;
-	struct instant until, ask_at, heard_at; /* heard_at: at first the beginning */
+	struct instant until, ask_at, heard_at; /* heard_at starts as the start time */
 	int64_t pause_ms;
 	bool heard, near_done, far_done;
 	struct query_path near, far; /* as this node measures it, and as the peer does */
@@ -126,38 +129,40 @@ enum query_phase { QUERY_IDLE, QUERY_FLOOD, QUERY_DIRECT, QUERY_PHASES };
 struct queries {
 	uint64_t n_asked;
 	enum query_phase phase;
-	struct query_question question; /* ours, unless IDLE */
-	struct instant until;           /* of the phase */
-	struct instant flood_at;        /* no flood of ours before */
-	size_t n_settled;               /* slots of members that need no waiting for */
+	struct query_question question; /* our current query, unless IDLE */
+	struct instant until;           /* the end of the phase */
+	struct instant flood_at;        /* earliest time of our next flood */
+	size_t n_settled;               /* no member below this slot is awaited */
 	size_t n_silent;
-	struct uid silent[QUERY_DIRECT_MAX]; /* to ask as soon as there is a connection */
+	struct uid silent[QUERY_DIRECT_MAX]; /* to ask directly, once connected */
 	size_t n_waiters, cap_waiters;
 	struct query_waiter *waiters; /* owned; in order of arrival */
 	struct query_store states, events;
 
 	bool page_wants, page_served;
-	struct instant page_at;    /* the page causes no flood before */
-	struct instant page_until; /* `states` is kept for it; never: no page is open */
+	struct instant page_at;    /* earliest time of the next flood for the page */
+	struct instant page_until; /* keep `states` until then; never: no page is open */
 
 	size_t n_askers, cap_askers;
 	struct query_asker *askers; /* owned; in order of uid */
 	struct query_route routes[QUERY_ROUTES];
 
-	size_t n_pairs;
-	struct query_pair *pairs; /* owned; QUERY_PAIRS_MAX, or NULL while there is none */
+	size_t n_pings, cap_pings;
+	struct path_ping *pings; /* owned; at most QUERY_PINGS_MAX */
 };
 
-/* Of one answer, and the time over which all are spread. Each node works them out by itself. */
+/* These return the size limit of one answer, and the time over which nodes spread their answers.
+ * Each node computes both from the size of the cluster. */
 size_t query_budget(const struct diag_ctx *ctx);
 int64_t query_spread_ms(const struct diag_ctx *ctx);
 /* Leaves out the paths and events that exceed the budget. */
 void query_trim(struct query_facts *facts, size_t budget);
 struct query_path query_path_to(const struct diag_ctx *ctx, const struct uid *peer);
-/* Whole, in the step's arena. */
+/* These return this node's facts, not yet trimmed, in the step's arena. */
 struct query_facts query_own_state(struct diag_ctx *ctx, const struct status_report *status);
 struct query_facts query_own_events(struct diag_ctx *ctx, bool with_news);
-/* Signed; the body is in the step's arena. False: no row, or the topic is from the future. */
+/* Builds our signed answer in the step's arena. Returns false if this node is not a member, or does
+ * not know the topic. */
 bool query_own_answer(struct diag_ctx *ctx, const struct query_question *question,
 		      struct query_answer *ret);
 void query_question_statement(const struct query_question *question, const struct uuid *cluster,
@@ -168,10 +173,12 @@ struct query_id query_own_id(const struct diag_ctx *ctx, uint64_t number);
 bool query_id_eq(const struct query_id *a, const struct query_id *b);
 void query_send_question(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_question *question);
-/* Over all lasting connections with members but one, which may be NULL. Returns their number. */
+/* Sends the query to all members with a lasting connection, but not to its asker or on `except`,
+ * which may be NULL. Returns the number of messages sent. */
 size_t query_flood(struct diag_ctx *ctx, const struct query_question *question,
 		   const struct conn *except);
-/* False: ignore it. The connection is shunned only for what no honest relay sends. */
+/* Returns false if the answer must be ignored. Only a bad signature also bans the sender for a
+ * while, because no honest relay forwards one. */
 bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct query_id *id,
 			 const struct query_answer *answer);
 
@@ -183,29 +190,19 @@ void query_relay_run(struct diag_ctx *ctx);
 struct instant query_relay_deadline(const struct diag_ctx *ctx);
 void query_relay_done(struct queries *queries);
 
-void query_pair_requested(struct diag_ctx *ctx, uint32_t client, const char *name);
-void query_pair_client_gone(struct queries *queries, uint32_t client);
-void query_pair_answers(struct diag_ctx *ctx, struct conn *conn,
-			const struct query_answers *answers);
-void query_pair_run(struct diag_ctx *ctx);
-struct instant query_pair_deadline(const struct queries *queries);
+void ping_requested(struct diag_ctx *ctx, uint32_t client, const char *name);
+void ping_client_gone(struct queries *queries, uint32_t client);
+void ping_answers(struct diag_ctx *ctx, struct conn *conn, const struct query_answers *answers);
+void ping_run(struct diag_ctx *ctx);
+struct instant ping_deadline(const struct queries *queries);
 
-/* NULL: there is none. */
-struct query_kept *query_store_find(const struct query_store *store, const struct uid *uid);
-void query_store_put(struct query_store *store, struct query_kept kept); /* copies the body */
-void query_store_done(struct query_store *store);
-/* Without facts. */
+/* Returns what gossip knows about a node. The row has no facts yet. */
 struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid);
-/* This node's row, and with a store one for each other member. It shows the answers to question
- * `number`; if that is 0, those of unsuspected members since `since`. */
-struct query_report *query_rows(struct diag_ctx *ctx, const struct query_request *asked,
-				const struct query_facts *own, const struct query_store *store,
-				uint64_t number, struct instant since);
 
 /* ---- trace.c */
 
 enum {
-	TRACE_ASK_MS = 3000,        /* for a node to begin, with the dial; and to end */
+	TRACE_ASK_MS = 3000,        /* for a node to start or stop, including the dial */
 	TRACE_WAIT_MS = 5000,       /* for a packet */
 	TRACE_PROBE_WAIT_MS = 7000, /* for a probe of an unreachable path */
 	TRACE_PAUSE_MS = 300000,    /* between two attempts for the page */
@@ -216,17 +213,18 @@ enum {
 
 struct trace_hint {
 	enum hint_tool tool;
-	bool partial; /* some nodes lie too far from the others to share the rule */
-	bool whole;   /* it accepts the whole range, and not one port */
+	bool partial;     /* some nodes are outside the subnet of the rule */
+	bool opens_range; /* the rule accepts the whole range, not one port */
 	char command[HINT_MAX];
 };
 
-/* Our port for what this outer packet is: the tunnel's, or one of WireGuard's. */
+/* Returns our configured port for this outer packet: that of VXLAN, or one of WireGuard's. */
 uint16_t trace_hint_port(const struct diag_ctx *ctx, const struct sighting *seen);
-/* The name, if it is that of the tunnel or of a WireGuard device; else NULL. */
+/* Returns the name if it is that of the tunnel or of a WireGuard device, and otherwise NULL. */
 const char *trace_hint_device(const char *name);
 
-/* `node` has dropped it, on its way to or from `other`, which may be zero. False: there is none. */
+/* These find the command that lets a dropped packet pass, or return false. `node` dropped the outer
+ * packet on its way to or from `other`, which may be zero. */
 bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct sighting *seen,
 		       const struct uid *node, const struct uid *other, struct trace_hint *ret);
 bool trace_hint_packet(struct diag_ctx *ctx, const struct sighting *seen, struct trace_hint *ret);
@@ -235,24 +233,24 @@ bool trace_hint_packet(struct diag_ctx *ctx, const struct sighting *seen, struct
 
 enum { SENDER, RECEIVER, TRACE_SIDES };
 
-/* The node of one end. */
+/* The node at one end of the traced flow. */
 struct trace_side {
-	struct uid uid; /* zero: the end is on no node, or both are on the other side's */
+	struct uid uid; /* zero if the end has no node, or the same one as the sender */
 	char name[TEXT_LEN_MAX + 1];
 	bool asked;
-	struct capture_message news; /* its last; CAPTURE_UNKNOWN: none came */
+	struct capture_message news; /* the last report; CAPTURE_UNKNOWN if none */
 };
 
 struct trace_facts {
 	struct flow flow;
-	bool sent;     /* by this node, for --send */
-	bool had_time; /* the receiver's node watched before and long after the tunnel packet */
+	bool sent;     /* this node sent the packet (--send) */
+	bool had_time; /* the receiver captured long enough to see the tunnel packet */
 	struct trace_side sides[TRACE_SIDES];
 };
 
-/* The node has no more to say about its packet. */
-bool trace_hops_are_whole(const struct capture_message *news);
-/* In the step's arena; it borrows nothing from the facts. */
+/* True if the node has seen the packet's whole way through its kernel. */
+bool trace_hops_are_complete(const struct capture_message *news);
+/* The report is in the step's arena, and borrows nothing from the facts. */
 const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts);
 
 struct diag_ctx {
@@ -277,7 +275,7 @@ struct diag_ctx {
 
 	struct member_events member_events;
 	struct queries *queries;
-	struct capture *watch;
+	struct capture *capture;
 	struct trace *trace;           /* NULL: none runs */
-	struct trace_kept *trace_kept; /* NULL: the page has caused none of late */
+	struct trace_kept *trace_kept; /* the page's last trace, or NULL */
 };

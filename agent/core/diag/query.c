@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Asks all nodes how they are (protocol.md 2.16), for `weftctl status --all`, `events`, `test` and
- * the page. Silence proves nothing: a relay may be old, busy or a liar.
+ * the page. A missing answer proves nothing about a node: a relay may be busy, or may lie.
  *
- *   query.c        the asker: clients that wait, the flood, direct questions to the silent
- *   query_relay.c  others' questions: budgets, the way back, our own answer
- *   ping.c   `weftctl ping`: both ends measure one path
- *   query_local.c    what this node says; the signed strings
- *   query.c   the report
+ * This file is the asker. It floods a signed query, stores the answers, asks the silent members
+ * directly, and builds the report. query_relay.c is the other nodes' side.
  *
  *   IDLE --> FLOOD --some are silent--> DIRECT --> IDLE
  *              +--all have answered, or only the page asks--^
@@ -21,7 +18,208 @@
 #include "base/xalloc.h"
 #include "core/api/page.h"
 
-enum { PAGE_SPREADS = 4 }; /* between two floods for the page */
+enum { PAGE_SPREADS = 4 }; /* pause between the page's floods, in units of the spread time */
+
+/* ---- stored answers */
+
+enum { DECODED_MAX = 256 << 10, NO_ROW = UINT16_MAX };
+
+static struct query_kept *query_store_find(const struct query_store *store, const struct uid *uid)
+{
+	return VEC_FIND(store->items, store->n, i, uid_cmp(&store->items[i].uid, uid));
+}
+
+static void query_store_put(struct query_store *store, struct query_kept kept)
+{
+	const struct query_kept *old = query_store_find(store, &kept.uid);
+	size_t at = VEC_LOWER_BOUND(store->n, i, uid_cmp(&store->items[i].uid, &kept.uid) < 0);
+
+	if (old)
+		bytes_free(old->body);
+	else
+		(void)VEC_INSERT(store->items, store->n, store->cap, at);
+	kept.body.data = kept.body.len ? xmemdup(kept.body.data, kept.body.len) : NULL;
+	store->items[at] = kept;
+}
+
+static void query_store_done(struct query_store *store)
+{
+	for (size_t i = 0; i < store->n; i++)
+		bytes_free(store->items[i].body);
+	free(store->items);
+	*store = (struct query_store){ 0 };
+}
+
+/* ---- the report */
+
+struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid)
+{
+	const struct member *member = members_by_uid(ctx->members, uid);
+	struct query_row row = {
+		.name = ctx->settings->name,
+		.liveness = LIVENESS_SELF,
+		.liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at),
+		.version = ctx->settings->facts.agent_version,
+		.underlay = node_underlay_ip(ctx->node),
+	};
+	struct member_body body;
+
+	if (uid_eq(uid, &ctx->settings->uid))
+		return row;
+	row.name = node_name_of(ctx->node, uid);
+	row.liveness = LIVENESS_UNHEARD;
+	row.version = "";
+	row.underlay = (struct ip){ 0 };
+	if (!member)
+		return row;
+	gossip_body(ctx->member, member, &body);
+	row.liveness = suspicions_liveness(ctx->member, member, ctx->out->now);
+	row.liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, member->since);
+	row.version = out_text(ctx->out, "%s", body.facts.agent_version);
+	row.underlay = body.vtep_ip;
+	return row;
+}
+
+/* Lookup tables that are needed while a report is built. */
+struct rows_index {
+	uint16_t *row_of_peer; /* by index in the ledger; or NO_ROW */
+	uint16_t *named_by;    /* by row: 1 + the last row that listed a path to it */
+};
+
+static size_t row_of_address(const struct diag_ctx *ctx, const struct rows_index *index,
+			     uint32_t ip)
+{
+	const struct ledger *view = ctx->view;
+	uint32_t block = (ip - view->config.range.ip) / BLOCK_SIZE;
+	const struct peer_row *owner;
+
+	if (block >= view->n_blocks || view->blocks[block].state != BLOCK_OWNED)
+		return NO_ROW;
+	owner = ledger_peer_by_uid(view, &view->blocks[block].owner);
+	return owner ? index->row_of_peer[owner - view->peers] : NO_ROW;
+}
+
+static const char *copy_text(struct diag_ctx *ctx, const char *text)
+{
+	return *text ? out_text(ctx->out, "%s", text) : "";
+}
+
+/* Copies facts into the step's arena, and turns each peer's address into its row. Duplicate paths
+ * and paths to unknown nodes are dropped. */
+static const struct query_facts *copy_facts(struct diag_ctx *ctx, struct rows_index *index,
+					    size_t row, const struct query_facts *from)
+{
+	struct query_facts *to = out_alloc(ctx->out, sizeof(*to));
+
+	*to = *from;
+	to->fault = copy_text(ctx, from->fault);
+	to->detail = copy_text(ctx, from->detail);
+	to->warning = copy_text(ctx, from->warning);
+	to->events = out_alloc(ctx->out, from->n_events * sizeof(*to->events));
+	for (size_t i = 0; i < from->n_events; i++) {
+		to->events[i] = from->events[i];
+		to->events[i].text = copy_text(ctx, from->events[i].text);
+	}
+	to->paths = out_alloc(ctx->out, from->n_paths * sizeof(*to->paths));
+	to->n_paths = 0;
+	for (size_t i = 0; i < from->n_paths; i++) {
+		size_t peer = row_of_address(ctx, index, from->paths[i].peer);
+
+		if (peer == NO_ROW || peer == row || index->named_by[peer] == row + 1)
+			continue;
+		index->named_by[peer] = (uint16_t)(row + 1);
+		to->paths[to->n_paths] = from->paths[i];
+		to->paths[to->n_paths++].peer = (uint32_t)peer;
+	}
+	return to;
+}
+
+/* An answer that cannot be read counts as none. */
+static void add_answer(struct diag_ctx *ctx, struct rows_index *index, struct query_report *report,
+		       size_t row, const struct query_kept *kept)
+{
+	struct query_facts facts;
+	struct arena arena;
+
+	arena_init(&arena, DECODED_MAX);
+	if (ctx->settings->query_codec->decode(kept->body, &arena, &facts, NULL)) {
+		query_trim(&facts, query_budget(ctx));
+		report->rows[row].facts = copy_facts(ctx, index, row, &facts);
+		report->rows[row].age_ms = (uint64_t)instant_diff_ms(ctx->out->now, kept->at);
+	}
+	arena_done(&arena);
+}
+
+static bool is_isolated(const struct diag_ctx *ctx)
+{
+	if (!gossip_row(ctx->member, &ctx->settings->uid))
+		return true;
+	for (size_t i = 0; i < ctx->conns->n; i++)
+		if (ctx->conns->items[i]->state == CONN_UP &&
+		    gossip_row(ctx->member, &ctx->conns->items[i]->uid))
+			return false;
+	return ctx->view->n_attached > 1;
+}
+
+static bool is_asked_for(const struct query_request *asked, size_t row)
+{
+	return asked->n_rows == 0 ||
+	       (row >= asked->first_row && row - asked->first_row < asked->n_rows);
+}
+
+static bool is_shown(const struct diag_ctx *ctx, const struct query_kept *kept, uint64_t number,
+		     struct instant since)
+{
+	const struct member *member = members_by_uid(ctx->members, &kept->uid);
+
+	if (number)
+		return kept->number == number;
+	return member && !member->suspicion && !instant_after(since, kept->at);
+}
+
+/* Builds a report with this node's row and, if `store` is given, a row for each other member. It
+ * uses the answers to query `number`. If that is 0, it uses all answers since `since` from members
+ * that are not suspected. */
+static struct query_report *query_rows(struct diag_ctx *ctx, const struct query_request *asked,
+				       const struct query_facts *own,
+				       const struct query_store *store, uint64_t number,
+				       struct instant since)
+{
+	struct query_report *report = out_alloc(ctx->out, sizeof(*report));
+	const struct ledger *view = ctx->view;
+	size_t most = store ? view->n_peers + 1 : 1;
+	struct rows_index index = { out_alloc(ctx->out, view->n_peers * sizeof(uint16_t)),
+				    out_alloc(ctx->out, most * sizeof(uint16_t)) };
+
+	report->rows = out_alloc(ctx->out, most * sizeof(*report->rows));
+	report->rows[report->n_rows++] = query_row_of(ctx, &ctx->settings->uid);
+	report->sampled = paths_are_sampled(ctx->route);
+	report->isolated = is_isolated(ctx);
+	for (size_t i = 0; i < view->n_peers; i++) {
+		const struct peer_row *peer = &view->peers[view->by_name[i]];
+		uint16_t *row = &index.row_of_peer[view->by_name[i]];
+
+		*row = uid_eq(&peer->uid, &ctx->settings->uid) ? 0 : NO_ROW;
+		if (*row == 0 || !store || peer->status != PEER_ATTACHED)
+			continue;
+		*row = (uint16_t)report->n_rows++;
+		report->rows[*row] = is_asked_for(asked, *row)
+					     ? query_row_of(ctx, &peer->uid)
+					     : (struct query_row){ .name = peer->name };
+	}
+	report->rows[0].facts = copy_facts(ctx, &index, 0, own);
+	for (size_t i = 0; store && i < store->n; i++) {
+		const struct query_kept *kept = &store->items[i];
+		const struct peer_row *peer = gossip_row(ctx->member, &kept->uid);
+		size_t row = peer ? index.row_of_peer[peer - view->peers] : NO_ROW;
+
+		if (peer && is_asked_for(asked, row) && is_shown(ctx, kept, number, since))
+			add_answer(ctx, &index, report, row, kept);
+	}
+	return report;
+}
+
+/* ---- the state of the asker */
 
 struct queries *queries_new(void)
 {
@@ -37,7 +235,7 @@ void queries_free(struct queries *queries)
 	query_store_done(&queries->states);
 	query_store_done(&queries->events);
 	free(queries->waiters);
-	free(queries->pairs);
+	free(queries->pings);
 	free(queries);
 }
 
@@ -86,7 +284,8 @@ static int64_t page_pause_ms(const struct diag_ctx *ctx)
 	return ms > QUERY_PAGE_PAUSE_MS ? ms : QUERY_PAGE_PAUSE_MS;
 }
 
-/* An answer outlasts one flood that misses its node, because relays refuse the page first. */
+/* Serves the page from cached answers. A busy relay drops the page's floods first, so an answer
+ * stays valid long enough to cover one missed flood. */
 static void serve_page(struct diag_ctx *ctx, const struct request *request)
 {
 	struct queries *queries = ctx->queries;
@@ -108,7 +307,7 @@ void query_requested(struct diag_ctx *ctx, const struct request *request)
 	struct queries *queries = ctx->queries;
 
 	if (asked->topic == QUERY_OF_PATH) {
-		query_pair_requested(ctx, request->client, asked->node);
+		ping_requested(ctx, request->client, asked->node);
 	} else if (asked->scope == QUERY_CACHED) {
 		serve_page(ctx, request);
 	} else if (asked->scope == QUERY_HERE) {
@@ -123,13 +322,14 @@ void query_client_gone(struct diag_ctx *ctx, uint32_t client)
 {
 	struct queries *queries = ctx->queries;
 
-	query_pair_client_gone(queries, client);
+	ping_client_gone(queries, client);
 	for (size_t i = queries->n_waiters; i-- > 0;)
 		if (queries->waiters[i].client == client)
 			VEC_REMOVE(queries->waiters, queries->n_waiters, i);
 }
 
-/* One report serves all. Clients do not share the page's flood, which relays may have refused. */
+/* All clients that wait for this topic share one report. They do not use a flood of the page,
+ * because relays may have dropped it. */
 static void answer_waiters(struct diag_ctx *ctx)
 {
 	struct queries *queries = ctx->queries;
@@ -164,7 +364,7 @@ static void begin_flood(struct diag_ctx *ctx)
 	struct query_question *question = &queries->question;
 	int64_t spread_ms = query_spread_ms(ctx), pause_ms = page_pause_ms(ctx);
 	struct statement statement;
-	size_t n_links;
+	size_t n_conns;
 
 	*question = (struct query_question){
 		.id = query_own_id(ctx, ++queries->n_asked),
@@ -174,8 +374,8 @@ static void begin_flood(struct diag_ctx *ctx)
 	};
 	query_question_statement(question, &ctx->node->cluster, &statement);
 	question->signature = sign_statement(&ctx->settings->sign_key, &statement);
-	n_links = row && node_own_row(ctx->node) ? query_flood(ctx, question, NULL) : 0;
-	move_query(ctx, QUERY_FLOOD, n_links ? spread_ms + QUERY_GRACE_MS : 0);
+	n_conns = row && node_own_row(ctx->node) ? query_flood(ctx, question, NULL) : 0;
+	move_query(ctx, QUERY_FLOOD, n_conns ? spread_ms + QUERY_GRACE_MS : 0);
 	queries->flood_at = instant_add_ms(ctx->out->now, spread_ms);
 	queries->n_settled = 0;
 	if (question->topic != QUERY_OF_STATE)
@@ -206,7 +406,8 @@ static size_t find_awaited(struct diag_ctx *ctx, size_t slot)
 	return slot;
 }
 
-/* When a member leaves, the last one moves into its slot, which may have been passed. */
+/* The search resumes where it stopped. At the end it starts over once, because removing a member
+ * moves the last one into a slot that we may have passed. */
 static bool awaits_nobody(struct diag_ctx *ctx)
 {
 	size_t *n = &ctx->queries->n_settled;
@@ -217,7 +418,8 @@ static bool awaits_nobody(struct diag_ctx *ctx)
 	return *n >= ctx->members->n;
 }
 
-/* A second flood would meet the same relay that has lost their answers. */
+/* Asks the silent members directly. A second flood would pass the same relay that lost their
+ * answers. */
 static void dial_silent(struct diag_ctx *ctx)
 {
 	struct queries *queries = ctx->queries;
@@ -292,7 +494,7 @@ void query_message(struct diag_ctx *ctx, struct conn *conn, const struct message
 	else if (queries->phase != QUERY_IDLE && query_id_eq(&answers->id, &queries->question.id))
 		keep_answers(ctx, conn, answers);
 	else
-		query_pair_answers(ctx, conn, answers);
+		ping_answers(ctx, conn, answers);
 }
 
 static void advance_query(struct diag_ctx *ctx)
@@ -321,7 +523,7 @@ void query_run(struct diag_ctx *ctx)
 	struct queries *queries = ctx->queries;
 
 	query_relay_run(ctx);
-	query_pair_run(ctx);
+	ping_run(ctx);
 	if (queries->phase == QUERY_IDLE && is_wanted(queries) &&
 	    instant_reached(ctx->out->now, queries->flood_at))
 		begin_flood(ctx);
@@ -338,209 +540,10 @@ void query_run(struct diag_ctx *ctx)
 struct instant query_deadline(const struct diag_ctx *ctx)
 {
 	const struct queries *queries = ctx->queries;
-	struct instant at = instant_min(query_relay_deadline(ctx), query_pair_deadline(queries));
+	struct instant at = instant_min(query_relay_deadline(ctx), ping_deadline(queries));
 
 	at = instant_min(at, queries->page_until);
 	if (queries->phase != QUERY_IDLE)
 		return instant_min(at, queries->until);
 	return is_wanted(queries) ? instant_min(at, queries->flood_at) : at;
-}
-
-/* The answers that the asker keeps, and the report that it makes of them. */
-
-enum { DECODED_MAX = 256 << 10, NO_ROW = UINT16_MAX };
-
-static size_t place_in_store(const struct query_store *store, const struct uid *uid)
-{
-	return VEC_LOWER_BOUND(store->n, i, uid_cmp(&store->items[i].uid, uid) < 0);
-}
-
-struct query_kept *query_store_find(const struct query_store *store, const struct uid *uid)
-{
-	return VEC_FIND(store->items, store->n, i, uid_cmp(&store->items[i].uid, uid));
-}
-
-void query_store_put(struct query_store *store, struct query_kept kept)
-{
-	const struct query_kept *old = query_store_find(store, &kept.uid);
-	size_t at = place_in_store(store, &kept.uid);
-
-	if (old)
-		bytes_free(old->body);
-	else
-		(void)VEC_INSERT(store->items, store->n, store->cap, at);
-	kept.body.data = kept.body.len ? xmemdup(kept.body.data, kept.body.len) : NULL;
-	store->items[at] = kept;
-}
-
-void query_store_done(struct query_store *store)
-{
-	for (size_t i = 0; i < store->n; i++)
-		bytes_free(store->items[i].body);
-	free(store->items);
-	*store = (struct query_store){ 0 };
-}
-
-/* ---- the report */
-
-struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid)
-{
-	const struct member *member = members_by_uid(ctx->members, uid);
-	struct query_row row = {
-		.name = ctx->settings->name,
-		.liveness = LIVENESS_SELF,
-		.liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at),
-		.version = ctx->settings->facts.agent_version,
-		.underlay = node_underlay_ip(ctx->node),
-	};
-	struct member_body body;
-
-	if (uid_eq(uid, &ctx->settings->uid))
-		return row;
-	row.name = node_name_of(ctx->node, uid);
-	row.liveness = LIVENESS_UNHEARD;
-	row.version = "";
-	row.underlay = (struct ip){ 0 };
-	if (!member)
-		return row;
-	gossip_body(ctx->member, member, &body);
-	row.liveness = suspicions_liveness(ctx->member, member, ctx->out->now);
-	row.liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, member->since);
-	row.version = out_text(ctx->out, "%s", body.facts.agent_version);
-	row.underlay = body.vtep_ip;
-	return row;
-}
-
-/* While a report is made. */
-struct rows_index {
-	uint16_t *row_of_peer; /* by position in the view; NO_ROW: it has none */
-	uint16_t *named_by;    /* by row: one more than the last row that had a path to it */
-};
-
-static size_t row_of_address(const struct diag_ctx *ctx, const struct rows_index *index,
-			     uint32_t ip)
-{
-	const struct ledger *view = ctx->view;
-	uint32_t block = (ip - view->config.range.ip) / BLOCK_SIZE;
-	const struct peer_row *owner;
-
-	if (block >= view->n_blocks || view->blocks[block].state != BLOCK_OWNED)
-		return NO_ROW;
-	owner = ledger_peer_by_uid(view, &view->blocks[block].owner);
-	return owner ? index->row_of_peer[owner - view->peers] : NO_ROW;
-}
-
-static const char *copy_text(struct diag_ctx *ctx, const char *text)
-{
-	return *text ? out_text(ctx->out, "%s", text) : "";
-}
-
-/* A node has one path to each other row, however many it lists. */
-static const struct query_facts *copy_facts(struct diag_ctx *ctx, struct rows_index *index,
-					    size_t row, const struct query_facts *from)
-{
-	struct query_facts *to = out_alloc(ctx->out, sizeof(*to));
-
-	*to = *from;
-	to->fault = copy_text(ctx, from->fault);
-	to->detail = copy_text(ctx, from->detail);
-	to->warning = copy_text(ctx, from->warning);
-	to->events = out_alloc(ctx->out, from->n_events * sizeof(*to->events));
-	for (size_t i = 0; i < from->n_events; i++) {
-		to->events[i] = from->events[i];
-		to->events[i].text = copy_text(ctx, from->events[i].text);
-	}
-	to->paths = out_alloc(ctx->out, from->n_paths * sizeof(*to->paths));
-	to->n_paths = 0;
-	for (size_t i = 0; i < from->n_paths; i++) {
-		size_t peer = row_of_address(ctx, index, from->paths[i].peer);
-
-		if (peer == NO_ROW || peer == row || index->named_by[peer] == row + 1)
-			continue;
-		index->named_by[peer] = (uint16_t)(row + 1);
-		to->paths[to->n_paths] = from->paths[i];
-		to->paths[to->n_paths++].peer = (uint32_t)peer;
-	}
-	return to;
-}
-
-/* An answer that cannot be read counts as none. */
-static void add_answer(struct diag_ctx *ctx, struct rows_index *index, struct query_report *report,
-		       size_t row, const struct query_kept *kept)
-{
-	struct query_facts facts;
-	struct arena arena;
-
-	arena_init(&arena, DECODED_MAX);
-	if (ctx->settings->query_codec->decode(kept->body, &arena, &facts, NULL)) {
-		query_trim(&facts, query_budget(ctx));
-		report->rows[row].facts = copy_facts(ctx, index, row, &facts);
-		report->rows[row].age_ms = (uint64_t)instant_diff_ms(ctx->out->now, kept->at);
-	}
-	arena_done(&arena);
-}
-
-static bool is_isolated(const struct diag_ctx *ctx)
-{
-	if (!gossip_row(ctx->member, &ctx->settings->uid))
-		return true;
-	for (size_t i = 0; i < ctx->conns->n; i++)
-		if (ctx->conns->items[i]->state == CONN_UP &&
-		    gossip_row(ctx->member, &ctx->conns->items[i]->uid))
-			return false;
-	return ctx->view->n_attached > 1;
-}
-
-static bool is_asked_for(const struct query_request *asked, size_t row)
-{
-	return asked->n_rows == 0 ||
-	       (row >= asked->first_row && row - asked->first_row < asked->n_rows);
-}
-
-static bool is_shown(const struct diag_ctx *ctx, const struct query_kept *kept, uint64_t number,
-		     struct instant since)
-{
-	const struct member *member = members_by_uid(ctx->members, &kept->uid);
-
-	if (number)
-		return kept->number == number;
-	return member && !member->suspicion && !instant_after(since, kept->at);
-}
-
-struct query_report *query_rows(struct diag_ctx *ctx, const struct query_request *asked,
-				const struct query_facts *own, const struct query_store *store,
-				uint64_t number, struct instant since)
-{
-	struct query_report *report = out_alloc(ctx->out, sizeof(*report));
-	const struct ledger *view = ctx->view;
-	size_t most = store ? view->n_peers + 1 : 1;
-	struct rows_index index = { out_alloc(ctx->out, view->n_peers * sizeof(uint16_t)),
-				    out_alloc(ctx->out, most * sizeof(uint16_t)) };
-
-	report->rows = out_alloc(ctx->out, most * sizeof(*report->rows));
-	report->rows[report->n_rows++] = query_row_of(ctx, &ctx->settings->uid);
-	report->sampled = paths_are_sampled(ctx->route);
-	report->isolated = is_isolated(ctx);
-	for (size_t i = 0; i < view->n_peers; i++) {
-		const struct peer_row *peer = &view->peers[view->by_name[i]];
-		uint16_t *row = &index.row_of_peer[view->by_name[i]];
-
-		*row = uid_eq(&peer->uid, &ctx->settings->uid) ? 0 : NO_ROW;
-		if (*row == 0 || !store || peer->status != PEER_ATTACHED)
-			continue;
-		*row = (uint16_t)report->n_rows++;
-		report->rows[*row] = is_asked_for(asked, *row)
-					     ? query_row_of(ctx, &peer->uid)
-					     : (struct query_row){ .name = peer->name };
-	}
-	report->rows[0].facts = copy_facts(ctx, &index, 0, own);
-	for (size_t i = 0; store && i < store->n; i++) {
-		const struct query_kept *kept = &store->items[i];
-		const struct peer_row *peer = gossip_row(ctx->member, &kept->uid);
-		size_t row = peer ? index.row_of_peer[peer - view->peers] : NO_ROW;
-
-		if (peer && is_asked_for(asked, row) && is_shown(ctx, kept, number, since))
-			add_answer(ctx, &index, report, row, kept);
-	}
-	return report;
 }

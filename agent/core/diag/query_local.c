@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What this node says in a query, and the rules that askers and relays share. */
+/* This node's answer to a query, and the limits and signatures that askers and relays share. */
 #include "core/diag/private.h"
 
 #include <sodium/crypto_generichash.h>
 
 enum {
-	ALL_BYTES = 192 << 10, /* of all answers, as long as each gets BUDGET_MIN */
+	ALL_BYTES = 192 << 10, /* for all answers together, but each gets BUDGET_MIN */
 	BUDGET_MIN = 1024,
 	BUDGET_MAX = QUERY_BODY_MAX / 8 * 7, /* relays allow an eighth more */
 	BYTES_PER_MS = 256,
 	SPREAD_MIN_MS = 200,
-	/* The most that wire/ needs, without the texts. */
+	/* Upper bounds of the encoded sizes, without the texts. */
 	FACTS_BYTES = 93,
 	PATH_BYTES = 13,
 	EVENT_BYTES = 24,
@@ -34,10 +34,10 @@ void query_trim(struct query_facts *facts, size_t budget)
 {
 	size_t used =
 		FACTS_BYTES + strlen(facts->fault) + strlen(facts->detail) + strlen(facts->warning);
-	size_t room = (budget - used) / PATH_BYTES;
+	size_t max_paths = (budget - used) / PATH_BYTES;
 
-	if (facts->n_paths > room)
-		facts->n_paths = room;
+	if (facts->n_paths > max_paths)
+		facts->n_paths = max_paths;
 	used += facts->n_paths * PATH_BYTES;
 	for (size_t i = 0; i < facts->n_events; i++) {
 		used += EVENT_BYTES + strlen(facts->events[i].text);
@@ -125,7 +125,7 @@ struct query_facts query_own_events(struct diag_ctx *ctx, bool with_news)
 		const struct event_ring_line *line = event_ring->lines[n];
 		int64_t age_ms = instant_diff_ms(ctx->out->now, line->at);
 
-		/* Copied: the lines of this step may displace it before the answer is sent. */
+		/* Copy the text: new events may overwrite it before the answer is sent. */
 		if (with_news || line->level != EVENT_RING_NEWS)
 			facts.events[facts.n_events++] = (struct query_event){
 				.age_ms = age_ms > 0 ? (uint64_t)age_ms : 0,
@@ -203,7 +203,8 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 	return true;
 }
 
-/* A relay with another ledger may know another row, or have a somewhat larger budget. */
+/* A mismatch of epoch or size is not punished: a relay with another ledger version may know another
+ * session of the node, or compute a slightly larger budget. */
 bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct query_id *id,
 			 const struct query_answer *answer)
 {
@@ -240,7 +241,7 @@ void query_send_question(struct diag_ctx *ctx, struct conn *conn,
 	message->type = MESSAGE_QUERY;
 	message->query = *question;
 	if (question->direct)
-		/* a connection that was dialled for this must last */
+		/* Keep open a connection that was dialled only for this query. */
 		conn->commanded_at = ctx->out->now;
 	conn_send(conn, message, ctx->out);
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Other nodes' queries. A flood gets a route: the connection that brought it first, and a queue of
- * verified answers for that connection. Each route has its own queue, so an asker that does not
- * read loses only its own answers.
+ * Relays and answers the queries of other nodes. Each flooded query gets a route: the connection on
+ * which it first arrived, and a queue of verified answers to send back on it. Routes do not share a
+ * queue, so an asker that does not read loses only its own answers.
  */
 #include "core/diag/private.h"
 
@@ -12,7 +12,7 @@
 #include "base/xalloc.h"
 #include "core/api/ratelimit.h"
 
-enum { AROUND_BODY = 104 }; /* uid, epoch, signature and their tags */
+enum { ANSWER_OVERHEAD = 104 }; /* uid, epoch, signature and their tags */
 
 static void send_answers(struct diag_ctx *ctx, struct conn *conn, const struct query_id *id,
 			 const struct query_answer *answers, size_t n)
@@ -25,11 +25,6 @@ static void send_answers(struct diag_ctx *ctx, struct conn *conn, const struct q
 }
 
 /* ---- askers */
-
-static size_t place_of_asker(const struct queries *queries, const struct uid *uid)
-{
-	return VEC_LOWER_BOUND(queries->n_askers, i, uid_cmp(&queries->askers[i].uid, uid) < 0);
-}
 
 static struct query_asker *find_asker(const struct queries *queries, const struct uid *uid)
 {
@@ -49,13 +44,14 @@ static struct query_asker *keep_asker(struct diag_ctx *ctx, const struct uid *ui
 		if (gossip_row(ctx->member, &queries->askers[i].uid))
 			queries->askers[n++] = queries->askers[i];
 	queries->n_askers = n;
-	at = place_of_asker(queries, uid);
+	at = VEC_LOWER_BOUND(n, i, uid_cmp(&queries->askers[i].uid, uid) < 0);
 	*VEC_INSERT(queries->askers, queries->n_askers, queries->cap_askers, at) =
 		(struct query_asker){ .uid = *uid };
 	return &queries->askers[at];
 }
 
-/* The connection proves who asks, and nothing is passed on: such a question has no signature. */
+/* A direct query needs no signature: the connection authenticates the asker, and we do not
+ * relay. */
 static void answer_directly(struct diag_ctx *ctx, struct conn *conn,
 			    const struct query_question *question)
 {
@@ -84,7 +80,8 @@ static void end_route(struct query_route *route)
 	*route = (struct query_route){ 0 };
 }
 
-/* An asker has one route. NULL: all places are taken that such a question may have. */
+/* Each asker has at most one route. Returns NULL if no slot is free. The page's routine queries may
+ * use only some of the slots. */
 static struct query_route *choose_route(struct diag_ctx *ctx, const struct query_question *question)
 {
 	struct query_route *own = NULL, *spare = NULL;
@@ -116,7 +113,8 @@ static bool admit_flood(struct diag_ctx *ctx, struct query_asker *asker)
 	return true;
 }
 
-/* Of the asker's present process, newer than its last, and signed. */
+/* Accepts a query only if it comes from the asker's current process, is newer than its last query,
+ * and has a valid signature. */
 static bool verify_flood(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_question *question)
 {
@@ -175,16 +173,16 @@ void query_relay_question(struct diag_ctx *ctx, struct conn *conn,
 
 /* ---- answers */
 
-static bool has_room(const struct query_route *route, const struct query_answer *answer)
+static bool fits_queue(const struct query_route *route, const struct query_answer *answer)
 {
-	return route->bytes + AROUND_BODY + answer->body.len <= QUERY_QUEUE_BYTES;
+	return route->bytes + ANSWER_OVERHEAD + answer->body.len <= QUERY_QUEUE_BYTES;
 }
 
 static void queue_answer(struct query_route *route, struct query_answer answer)
 {
 	answer.body.data = answer.body.len ? xmemdup(answer.body.data, answer.body.len) : NULL;
 	*VEC_PUSH(route->queue, route->n, route->cap) = answer;
-	route->bytes += AROUND_BODY + answer.body.len;
+	route->bytes += ANSWER_OVERHEAD + answer.body.len;
 }
 
 void query_relay_answers(struct diag_ctx *ctx, struct conn *conn,
@@ -201,7 +199,7 @@ void query_relay_answers(struct diag_ctx *ctx, struct conn *conn,
 		uint32_t slot = members_find(ctx->members, &answer->uid);
 
 		if (slot == MEMBER_NONE || bitmap_test(&route->answered, slot) ||
-		    !has_room(route, answer) ||
+		    !fits_queue(route, answer) ||
 		    !query_verify_answer(ctx, conn, &answers->id, answer))
 			continue;
 		bitmap_set(&route->answered, slot);
@@ -221,7 +219,7 @@ static void send_batch(struct diag_ctx *ctx, struct query_route *route, struct c
 		if (body.len)
 			batch[n].body.data =
 				memcpy(out_alloc(ctx->out, body.len), body.data, body.len);
-		bytes += AROUND_BODY + body.len;
+		bytes += ANSWER_OVERHEAD + body.len;
 		bytes_free(body);
 	}
 	route->n -= n;

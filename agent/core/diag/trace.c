@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * `weftctl trace` (protocol.md 2.15): has the nodes of both ends watch a flow, and answers with
+ * `weftctl trace` (protocol.md 2.15): has the nodes of both ends capture a flow, and answers with
  * what their kernels saw. This node may be one of them, both or neither. One trace runs at a time.
  *
  *   RECEIVER --> SENDER --> WAITING --> CLOSING --> (answered: freed)
@@ -24,16 +24,16 @@ enum { DISCARD_PORT = 9 };
 
 struct trace {
 	uint32_t client, number;
-	bool for_page; /* and for no client */
+	bool for_page; /* no client waits for this trace */
 	enum phase phase;
-	struct instant until;   /* of the phase */
-	struct instant left_at; /* the sender's node has reported its tunnel packet; or never */
-	bool in_flight;         /* ... all that it will see */
-	bool receiver_first;    /* its node has begun before the sender's was asked */
+	struct instant until;   /* the end of the phase */
+	struct instant left_at; /* when the sender reported its tunnel packet; or never */
+	bool in_flight;         /* the sender's report is complete */
+	bool receiver_first;    /* the receiver captured before the sender was asked */
 	struct trace_facts facts;
 };
 
-/* The last attempt for the page. A fault is a path and the time at which it tore. */
+/* The last trace for the page. The peer, time and direction identify the fault that it explains. */
 struct trace_kept {
 	struct instant begun;
 	struct uid peer;
@@ -57,7 +57,7 @@ static void move_trace(struct diag_ctx *ctx, enum phase next, int64_t ms)
 
 /* ---- the two nodes */
 
-static void tell_side(struct diag_ctx *ctx, struct trace_side *side, enum capture_step step)
+static void notify_side(struct diag_ctx *ctx, struct trace_side *side, enum capture_step step)
 {
 	const struct trace *trace = ctx->trace;
 	struct conn *conn = conns_up_with(ctx->conns, &side->uid);
@@ -67,12 +67,12 @@ static void tell_side(struct diag_ctx *ctx, struct trace_side *side, enum captur
 	if (uid_eq(&side->uid, &ctx->settings->uid)) {
 		side->asked = true;
 		if (step == CAPTURE_ASK)
-			capture_begin_own(ctx, &message, trace->facts.sent);
+			capture_begin(ctx, &side->uid, &message, trace->facts.sent);
 		else
 			capture_stop(ctx, &side->uid, trace->number);
 	} else if (conn) {
 		side->asked = true;
-		/* a connection that was dialled for this must last */
+		/* Keep open a connection that was dialled only for this trace. */
 		conn->commanded_at = ctx->out->now;
 		capture_send(ctx, conn, &message);
 	}
@@ -82,7 +82,7 @@ static void stop_sides(struct diag_ctx *ctx)
 {
 	for (size_t i = 0; i < TRACE_SIDES; i++)
 		if (ctx->trace->facts.sides[i].asked)
-			tell_side(ctx, &ctx->trace->facts.sides[i], CAPTURE_STOP);
+			notify_side(ctx, &ctx->trace->facts.sides[i], CAPTURE_STOP);
 }
 
 static void end_trace(struct diag_ctx *ctx)
@@ -103,8 +103,8 @@ void trace_client_gone(struct diag_ctx *ctx, uint32_t client)
 		cancel_trace(ctx);
 }
 
-static void note_news(struct diag_ctx *ctx, const struct uid *from,
-		      const struct capture_message *news)
+static void record_capture(struct diag_ctx *ctx, const struct uid *from,
+			   const struct capture_message *news)
 {
 	struct trace *trace = ctx->trace;
 
@@ -128,7 +128,7 @@ void trace_message(struct diag_ctx *ctx, struct conn *conn, const struct capture
 	else if (message->step == CAPTURE_STOP)
 		capture_stop(ctx, &conn->uid, message->number);
 	else if (message->step != CAPTURE_UNKNOWN)
-		note_news(ctx, &conn->uid, message);
+		record_capture(ctx, &conn->uid, message);
 }
 
 void trace_captured(struct diag_ctx *ctx, const struct event *event)
@@ -136,7 +136,7 @@ void trace_captured(struct diag_ctx *ctx, const struct event *event)
 	const struct capture_message *news = capture_report(ctx, event);
 
 	if (news)
-		note_news(ctx, &ctx->settings->uid, news);
+		record_capture(ctx, &ctx->settings->uid, news);
 }
 
 /* ---- the request */
@@ -153,7 +153,8 @@ static void find_side(struct diag_ctx *ctx, const struct ip *ip, struct trace_si
 		side->uid = row->uid;
 }
 
-/* Without CAP_NET_RAW an agent has only its node's addresses, and TCP and UDP. */
+/* Rewrites the flow for --send. Without CAP_NET_RAW, the agent can send only TCP and UDP, and only
+ * from an address of its node. */
 static bool replace_sender(struct diag_ctx *ctx, const struct request *request, struct flow *flow)
 {
 	struct flow_end from = flow_end_at(ctx->policy, &flow->from);
@@ -184,7 +185,7 @@ static void dial_side(struct diag_ctx *ctx, const struct trace_side *side)
 		(void)dial_probe(ctx->member, member);
 }
 
-/* False: neither end is on a node. */
+/* Returns false if neither end is on a node of the cluster. */
 static bool begin_trace(struct diag_ctx *ctx, struct trace *trace)
 {
 	struct trace_side *sides = trace->facts.sides;
@@ -236,7 +237,7 @@ static bool is_still_unreachable(const struct diag_ctx *ctx, const struct trace_
 	       path->since.ms == kept->unreachable_since.ms;
 }
 
-/* Unreachable both ways before one way, then the oldest. */
+/* Prefers a path that fails in both directions, and among equals the oldest failure. */
 static const struct path *worst_path(const struct paths *paths)
 {
 	const struct path *worst = NULL;
@@ -278,7 +279,7 @@ static void trace_worst_path(struct diag_ctx *ctx)
 			node_name_of(ctx->node, &path->uid));
 }
 
-/* Anybody on the node may read the page, and only root may read rules. */
+/* Removes the rule texts: any local user may read the page, but only root may read the firewall. */
 static void keep_facts(struct trace_kept *kept, const struct trace_facts *facts)
 {
 	kept->facts = *facts;
@@ -296,7 +297,7 @@ static bool has_paused(const struct diag_ctx *ctx, const struct trace_kept *kept
 	return instant_reached(ctx->out->now, instant_add_ms(kept->begun, TRACE_PAUSE_MS));
 }
 
-static void forget_healed(struct diag_ctx *ctx)
+static void drop_stale_trace(struct diag_ctx *ctx)
 {
 	struct trace_kept *kept = ctx->trace_kept;
 
@@ -309,17 +310,12 @@ static void forget_healed(struct diag_ctx *ctx)
 	}
 }
 
-/* A trace may have seen nothing, or a rule that has been removed and had another behind it. */
-static bool may_attempt(const struct diag_ctx *ctx)
-{
-	return !ctx->trace && !ctx->watch->wanted &&
-	       (!ctx->trace_kept || has_paused(ctx, ctx->trace_kept));
-}
-
 const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms)
 {
-	forget_healed(ctx);
-	if (may_attempt(ctx))
+	drop_stale_trace(ctx);
+	/* Repeat after a pause: the last trace may have seen nothing, or the rules have changed. */
+	if (!ctx->trace && !ctx->capture->wanted &&
+	    (!ctx->trace_kept || has_paused(ctx, ctx->trace_kept)))
 		trace_worst_path(ctx);
 	if (!ctx->trace_kept || !ctx->trace_kept->has_facts)
 		return NULL;
@@ -329,15 +325,14 @@ const struct trace_report *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms)
 
 /* ---- the phases */
 
-/* Asks the node as soon as there is a connection. True: the trace need not wait for it any
- * longer. */
+/* Asks the node to capture as soon as it is connected. Returns true when the trace can go on. */
 static bool begin_side(struct diag_ctx *ctx, struct trace_side *side)
 {
 	if (uid_is_zero(&side->uid) || side->news.step != CAPTURE_UNKNOWN ||
 	    instant_reached(ctx->out->now, ctx->trace->until))
 		return true;
 	if (!side->asked)
-		tell_side(ctx, side, CAPTURE_ASK);
+		notify_side(ctx, side, CAPTURE_ASK);
 	return false;
 }
 
@@ -347,13 +342,13 @@ static bool has_seen_enough(struct diag_ctx *ctx)
 	const struct capture_message *sender = &trace->facts.sides[SENDER].news;
 	const struct capture_message *receiver = &trace->facts.sides[RECEIVER].news;
 
-	if (sender->step == CAPTURE_RUNS && !trace_hops_are_whole(sender))
+	if (sender->step == CAPTURE_RUNS && !trace_hops_are_complete(sender))
 		return false;
 	if (sender->step == CAPTURE_RUNS && !trace->in_flight) {
 		trace->in_flight = true;
 		trace->until = instant_add_ms(ctx->out->now, TRACE_FLIGHT_MS);
 	}
-	return receiver->step != CAPTURE_RUNS || trace_hops_are_whole(receiver) ||
+	return receiver->step != CAPTURE_RUNS || trace_hops_are_complete(receiver) ||
 	       sender->packet.fate == FATE_DROPPED || sender->tunnel.fate == FATE_DROPPED;
 }
 
@@ -363,10 +358,10 @@ void trace_run(struct diag_ctx *ctx)
 	struct trace_side *sides = trace ? trace->facts.sides : NULL;
 	struct instant now = ctx->out->now;
 
-	forget_healed(ctx);
+	drop_stale_trace(ctx);
 	if (!trace)
 		return;
-	if (trace->for_page && capture_is_lent(ctx) && !ctx->watch->yields) {
+	if (trace->for_page && capture_is_for_peer(ctx) && !ctx->capture->yields) {
 		cancel_trace(ctx);
 		return;
 	}

@@ -8,7 +8,8 @@
 
 #include "weft/net.h"
 
-/* kube-proxy drops for a reason, such as a Service without pods, and rewrites its chains. */
+/* kube-proxy's chains get no hint. It drops on purpose, for example for a Service without pods, and
+ * it would overwrite our change. */
 static struct hint_chain chain_of(const struct sighting *seen, struct trace_hint *hint)
 {
 	bool proxy = strncmp(seen->chain, "KUBE-", 5) == 0 ||
@@ -58,8 +59,8 @@ bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct sighting *seen,
 	return hint_open_port(ret->command, &chain, &port);
 }
 
-/* A sighting names no hook. But a packet for a pod meets no input chain, and iptables' chains are
- * named after their hooks. */
+/* The report does not name the netfilter hook, so we infer it. A packet for a pod passes no input
+ * chain, and iptables names its chains after their hooks. */
 static bool is_dropped_before_routing(struct diag_ctx *ctx, const struct sighting *seen)
 {
 	return flow_end_at(ctx->policy, &seen->last.to).type != END_NODE ||
@@ -80,15 +81,15 @@ bool trace_hint_packet(struct diag_ctx *ctx, const struct sighting *seen, struct
 		return false;
 	port.peers = (struct hint_net){ .ip_len = range.ip.len, .bits = range.len };
 	memcpy(port.peers.ip, range.ip.b, sizeof(port.peers.ip));
-	/* A rule that keeps pods from an address outside is somebody's will. */
+	/* A rule that blocks pods from an outside address is probably intended: give no hint. */
 	if (*seen->in && *seen->out) {
-		ret->whole = true;
+		ret->opens_range = true;
 		return (seen->handle == 0 || ip_prefix_has(range, &flow->to)) &&
 		       hint_open_range(ret->command, &chain, &port.peers);
 	}
 	if (trace_hint_device(seen->in) && ip_prefix_has(range, &flow->to) &&
 	    is_dropped_before_routing(ctx, seen)) {
-		ret->whole = true;
+		ret->opens_range = true;
 		return hint_open_device(ret->command, &chain, &port.peers,
 					trace_hint_device(seen->in));
 	}

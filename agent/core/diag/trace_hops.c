@@ -8,16 +8,16 @@
 
 #include "base/text.h"
 
-struct telling {
+struct hop_builder {
 	struct diag_ctx *ctx;
 	struct out *out;
 	const struct trace_facts *facts;
 	struct trace_report *report;
-	const char *node;      /* whose hops are being added */
+	const char *node;      /* the node whose hops are being added */
 	bool silent;           /* no node has seen a packet so far */
-	size_t which;          /* the side of that node */
-	uint32_t mtu;          /* the least so far; 0: none */
-	const char *narrowest; /* where it is */
+	size_t which;          /* SENDER or RECEIVER */
+	uint32_t mtu;          /* the smallest so far, or 0 */
+	const char *narrowest; /* the device with that MTU */
 };
 
 static bool is_final(const struct sighting *seen)
@@ -43,39 +43,40 @@ static bool is_translated(const struct sighting *seen)
 		!ip_eq(&seen->first.to, &seen->last.to));
 }
 
-/* The watch finds a tunnel packet by the addresses that were asked for. */
+/* The capture matches a tunnel packet by the original inner addresses, so it misses one after
+ * NAT. */
 static bool awaits_tunnel(const struct sighting *seen)
 {
 	return enters_tunnel(seen) && !is_translated(seen);
 }
 
-bool trace_hops_are_whole(const struct capture_message *news)
+bool trace_hops_are_complete(const struct capture_message *news)
 {
 	if (awaits_tunnel(&news->packet))
 		return is_final(&news->tunnel);
 	return is_final(&news->packet) || news->tunnel.fate == FATE_DROPPED;
 }
 
-/* ---- words */
+/* ---- formatting */
 
-static bool is_wireguard(const struct telling *t, const struct sighting *outer)
+static bool is_wireguard(const struct hop_builder *t, const struct sighting *outer)
 {
 	return trace_hint_port(t->ctx, outer) != t->ctx->settings->vxlan_port;
 }
 
-static const char *address_text(struct telling *t, const struct ip *ip)
+static const char *address_text(struct hop_builder *t, const struct ip *ip)
 {
 	return out_text(t->out, "%s", text_ip(TEXT_BUF(IP), ip->b, ip->len));
 }
 
-static const char *flow_text(struct telling *t, const struct flow *flow)
+static const char *flow_text(struct hop_builder *t, const struct flow *flow)
 {
 	return out_text(t->out, "%s from %s to %s", acl_format_port(t->out, flow),
 			address_text(t, &flow->from), address_text(t, &flow->to));
 }
 
-/* Addresses, because they mean the same on every node and need no quotes. */
-static const char *trace_command(struct telling *t, const struct flow *flow, const char *more)
+/* The command uses addresses, because they mean the same on every node and need no quotes. */
+static const char *trace_command(struct hop_builder *t, const struct flow *flow, const char *more)
 {
 	const char *port = flow->protocol ? acl_format_port(t->out, flow) : "";
 
@@ -85,20 +86,21 @@ static const char *trace_command(struct telling *t, const struct flow *flow, con
 			address_text(t, &flow->to), *port ? " " : "", port, more);
 }
 
-static void add_hop(struct telling *t, enum hop_result result, const char *text, const char *detail)
+static void add_hop(struct hop_builder *t, enum hop_result result, const char *text,
+		    const char *detail)
 {
 	assert(t->report->n_hops < TRACE_HOPS_MAX);
 	t->report->hops[t->report->n_hops++] = (struct hop){ result, t->node, text, detail };
 }
 
-static void add_note(struct telling *t, const char *text)
+static void add_note(struct hop_builder *t, const char *text)
 {
 	assert(t->report->n_notes < TRACE_NOTES_MAX);
 	t->report->notes[t->report->n_notes++] = text;
 }
 
-/* The first doubt stands, until a later hop knows the packet's end. */
-static void conclude(struct telling *t, enum hop_result verdict, const char *summary,
+/* Sets the verdict. An unknown result never replaces an earlier one, but a definite result does. */
+static void conclude(struct hop_builder *t, enum hop_result verdict, const char *summary,
 		     const char *next)
 {
 	if (verdict == HOP_UNKNOWN && t->report->summary)
@@ -111,7 +113,7 @@ static void conclude(struct telling *t, enum hop_result verdict, const char *sum
 
 /* ---- drops */
 
-static void tell_refusal(struct telling *t, const struct sighting *seen)
+static void report_refusal(struct hop_builder *t, const struct sighting *seen)
 {
 	add_hop(t, HOP_DROPPED, "refused by network policy", out_text(t->out, "%s", seen->comment));
 	conclude(t, HOP_DROPPED, out_text(t->out, "refused by a policy on %s", t->node),
@@ -123,8 +125,8 @@ static void tell_refusal(struct telling *t, const struct sighting *seen)
 			 : "weftctl policy");
 }
 
-/* NULL: there is none. */
-static const char *find_hint(struct telling *t, const struct sighting *seen)
+/* Returns the command that lets the packet pass and adds its notes, or returns NULL. */
+static const char *find_hint(struct hop_builder *t, const struct sighting *seen)
 {
 	const struct trace_side *side = &t->facts->sides[t->which];
 	const struct trace_side *other = &t->facts->sides[t->which == SENDER ? RECEIVER : SENDER];
@@ -140,7 +142,7 @@ static const char *find_hint(struct telling *t, const struct sighting *seen)
 				     "'weftctl doctor' on %s: the firewall may also "
 				     "drop Weft's connections or probes",
 				     t->node));
-	if (hint->whole)
+	if (hint->opens_range)
 		add_note(t, "the command accepts the pods' whole range, on all ports, before "
 			    "this firewall's other rules. If somebody meant those for pods, "
 			    "change only the rule that drops. Network policies still act");
@@ -153,7 +155,8 @@ static const char *find_hint(struct telling *t, const struct sighting *seen)
 	return hint->command;
 }
 
-/* A rule that names no port may be all that closes the machine. Other tools own their rules. */
+/* We suggest deleting only a plain nft rule for a specific port. A broader rule may be the
+ * machine's only protection, and other tools manage their own rules. */
 static bool may_be_deleted(const struct sighting *seen)
 {
 	return seen->handle && strstr(seen->rule, "dport") && !strstr(seen->rule, "dport !=") &&
@@ -161,7 +164,7 @@ static bool may_be_deleted(const struct sighting *seen)
 	       hint_tool_of(seen->family, seen->table, seen->base_chain, seen->met_ufw) == HINT_NFT;
 }
 
-static void tell_drop(struct telling *t, const struct sighting *seen)
+static void report_drop(struct hop_builder *t, const struct sighting *seen)
 {
 	const char *chain = out_text(t->out, "%s %s %s", seen->family, seen->table, seen->chain);
 	bool ours = strcmp(seen->family, "inet") == 0 && strcmp(seen->table, "weft") == 0;
@@ -193,29 +196,29 @@ static void tell_drop(struct telling *t, const struct sighting *seen)
 
 /* ---- one kernel's tables */
 
-static const char *route_command(struct telling *t, const struct ip *to)
+static const char *route_command(struct hop_builder *t, const struct ip *to)
 {
 	return out_text(t->out, "ip route get %s", address_text(t, to));
 }
 
-static const char *route_lookup_text(struct telling *t, const struct route_lookup *route_lookup,
+static const char *route_lookup_text(struct hop_builder *t, const struct route_lookup *lookup,
 				     const struct ip *to)
 {
-	const char *text = out_text(t->out, "%s by %s", address_text(t, to), route_lookup->device);
+	const char *text = out_text(t->out, "%s by %s", address_text(t, to), lookup->device);
 
-	if (!*route_lookup->device)
+	if (!*lookup->device)
 		return address_text(t, to);
-	if (route_lookup->neighbour.len > 0 && !ip_eq(&route_lookup->neighbour, to))
+	if (lookup->neighbour.len > 0 && !ip_eq(&lookup->neighbour, to))
 		text = out_text(t->out, "%s, neighbour %s", text,
-				address_text(t, &route_lookup->neighbour));
-	if (route_lookup->remote.len > 0)
-		text = out_text(t->out, "%s, tunnel to %s", text,
-				address_text(t, &route_lookup->remote));
-	return out_text(t->out, "%s, MTU %u", text, route_lookup->mtu);
+				address_text(t, &lookup->neighbour));
+	if (lookup->remote.len > 0)
+		text = out_text(t->out, "%s, tunnel to %s", text, address_text(t, &lookup->remote));
+	return out_text(t->out, "%s, MTU %u", text, lookup->mtu);
 }
 
-/* Returns the command to go on with if the route lookup is broken, and else NULL. */
-static const char *tell_route_lookup(struct telling *t, bool onward, enum hop_result if_broken)
+/* Adds a hop for one route lookup. Returns the next command if the route is broken, or NULL. */
+static const char *report_route_lookup(struct hop_builder *t, bool onward,
+				       enum hop_result if_broken)
 {
 	static const char *const faults[ROUTE_LOOKUP_STATE_COUNT] = {
 		[ROUTE_LOOKUP_NO_ROUTE] = "there is none, or it is a black hole",
@@ -228,30 +231,30 @@ static const char *tell_route_lookup(struct telling *t, bool onward, enum hop_re
 		[ROUTE_LOOKUP_NO_UNDERLAY] = "the tunnel's other end has no route",
 	};
 	const struct capture_message *news = &t->facts->sides[t->which].news;
-	const struct route_lookup *route_lookup = onward ? &news->onward : &news->back;
+	const struct route_lookup *lookup = onward ? &news->onward : &news->back;
 	const struct ip *to = onward ? &t->facts->flow.to : &t->facts->flow.from;
-	const char *fault = faults[route_lookup->state];
+	const char *fault = faults[lookup->state];
 
-	if (route_lookup->state == ROUTE_LOOKUP_NONE)
+	if (lookup->state == ROUTE_LOOKUP_NONE)
 		return NULL;
 	add_hop(t, fault ? if_broken : HOP_OK,
 		out_text(t->out, "route %sto %s", onward ? "" : "back ",
-			 route_lookup_text(t, route_lookup, to)),
+			 route_lookup_text(t, lookup, to)),
 		fault ? fault : "");
-	if (!fault && (onward || t->which == SENDER) && (!t->mtu || route_lookup->mtu < t->mtu)) {
-		t->mtu = route_lookup->mtu;
-		t->narrowest = out_text(t->out, "%s on %s", route_lookup->device, t->node);
+	if (!fault && (onward || t->which == SENDER) && (!t->mtu || lookup->mtu < t->mtu)) {
+		t->mtu = lookup->mtu;
+		t->narrowest = out_text(t->out, "%s on %s", lookup->device, t->node);
 	}
-	if (route_lookup->state == ROUTE_LOOKUP_NO_UNDERLAY && route_lookup->remote.len > 0)
-		return route_command(t, &route_lookup->remote);
-	if (route_lookup->state == ROUTE_LOOKUP_DOWN && hint_is_plain(route_lookup->device))
-		return out_text(t->out, "ip link show dev %s", route_lookup->device);
+	if (lookup->state == ROUTE_LOOKUP_NO_UNDERLAY && lookup->remote.len > 0)
+		return route_command(t, &lookup->remote);
+	if (lookup->state == ROUTE_LOOKUP_DOWN && hint_is_plain(lookup->device))
+		return out_text(t->out, "ip link show dev %s", lookup->device);
 	return fault ? "weftctl doctor" : NULL;
 }
 
-/* The tables were read after the packet, and for the address that was asked for. So they count
- * only if they agree with what was seen. False: they explain the packet's end. */
-static bool tell_onward(struct telling *t, const struct capture_message *news)
+/* The routing tables were read after the packet passed, and for the original destination. So they
+ * count only if they agree with the capture. Returns false if they explain a drop. */
+static bool report_onward(struct hop_builder *t, const struct capture_message *news)
 {
 	const struct sighting *seen = &news->packet;
 	bool diverted = seen->last.to.len > 0 && !ip_eq(&seen->last.to, &t->facts->flow.to);
@@ -263,15 +266,15 @@ static bool tell_onward(struct telling *t, const struct capture_message *news)
 	    (went_on && news->onward.state != ROUTE_LOOKUP_REACHABLE) ||
 	    (seen->fate == FATE_LEFT && strcmp(seen->out, news->onward.device) != 0))
 		return true;
-	next = tell_route_lookup(t, true, result);
+	next = report_route_lookup(t, true, result);
 	if (next)
 		conclude(t, result, out_text(t->out, "%s cannot pass it on", t->node), next);
 	return !next || result == HOP_UNKNOWN;
 }
 
-static void tell_back(struct telling *t)
+static void report_back(struct hop_builder *t)
 {
-	const char *next = tell_route_lookup(t, false, HOP_UNKNOWN);
+	const char *next = report_route_lookup(t, false, HOP_UNKNOWN);
 
 	if (next)
 		add_note(t, out_text(t->out, "%s cannot pass answers on: run '%s' there", t->node,
@@ -280,7 +283,7 @@ static void tell_back(struct telling *t)
 
 /* ---- one packet's hooks */
 
-static void tell_vanishing(struct telling *t, const struct sighting *seen)
+static void report_vanishing(struct hop_builder *t, const struct sighting *seen)
 {
 	bool legacy = t->facts->sides[t->which].news.legacy, plain = hint_is_plain(seen->in);
 
@@ -294,8 +297,8 @@ static void tell_vanishing(struct telling *t, const struct sighting *seen)
 				   plain ? seen->in : ""));
 }
 
-/* False: the packet is dropped. */
-static bool tell_sighting(struct telling *t, const struct sighting *seen)
+/* Returns false if the packet was dropped. */
+static bool report_sighting(struct hop_builder *t, const struct sighting *seen)
 {
 	const struct capture_message *news = &t->facts->sides[t->which].news;
 	bool inner = seen == &news->packet;
@@ -313,13 +316,13 @@ static bool tell_sighting(struct telling *t, const struct sighting *seen)
 			"");
 	}
 	if (seen->fate == FATE_DROPPED) {
-		(seen->by_policy ? tell_refusal : tell_drop)(t, seen);
+		(seen->by_policy ? report_refusal : report_drop)(t, seen);
 		return false;
 	}
-	if (inner && !tell_onward(t, news))
+	if (inner && !report_onward(t, news))
 		return false;
 	if (seen->fate == FATE_SEEN)
-		tell_vanishing(t, seen);
+		report_vanishing(t, seen);
 	else if (seen->fate == FATE_LOCAL)
 		add_hop(t, HOP_OK, "passes all rules, and is handed to the node", as);
 	else if (seen->fate == FATE_LEFT)
@@ -330,7 +333,7 @@ static bool tell_sighting(struct telling *t, const struct sighting *seen)
 
 /* ---- one node */
 
-/* A watch that has not ended properly proves no silence. */
+/* An empty report proves that no packet came only if the capture ended properly. */
 static bool has_captured(const struct trace_side *side)
 {
 	const struct capture_message *news = &side->news;
@@ -340,7 +343,7 @@ static bool has_captured(const struct trace_side *side)
 		(news->packet.fate != FATE_UNSEEN || news->tunnel.fate != FATE_UNSEEN));
 }
 
-static void tell_absence(struct telling *t, const struct trace_side *side)
+static void report_absence(struct hop_builder *t, const struct trace_side *side)
 {
 	const char *why = out_text(t->out,
 				   "its agent %s, or behind a firewall. Run 'weftctl doctor' there",
@@ -354,7 +357,8 @@ static void tell_absence(struct telling *t, const struct trace_side *side)
 		 trace_command(t, &t->facts->flow, ""));
 }
 
-/* Only a tunnel packet passes the hooks whatever the flowtable has, and keeps its inner header. */
+/* Only a missing tunnel packet proves a loss between the nodes. Unlike the inner packet, it passes
+ * the netfilter hooks even if the flowtable has the flow. */
 static bool is_lost_between(const struct trace_facts *facts)
 {
 	const struct capture_message *receiver = &facts->sides[RECEIVER].news;
@@ -363,7 +367,7 @@ static bool is_lost_between(const struct trace_facts *facts)
 	       receiver->tunnel.fate == FATE_UNSEEN && receiver->packet.fate == FATE_UNSEEN;
 }
 
-static void tell_loss(struct telling *t)
+static void report_loss(struct hop_builder *t)
 {
 	const struct trace_side *sender = &t->facts->sides[SENDER];
 	const struct flow *outer = &sender->news.tunnel.last;
@@ -386,7 +390,8 @@ static void tell_loss(struct telling *t)
 			  address_text(t, &outer->from)));
 }
 
-static void tell_no_packet(struct telling *t, const struct capture_message *news, size_t which)
+static void report_no_packet(struct hop_builder *t, const struct capture_message *news,
+			     size_t which)
 {
 	if (news->tunnel.fate == FATE_UNSEEN || is_wireguard(t, &news->tunnel))
 		add_hop(t, HOP_UNKNOWN, "no such packet was seen", "");
@@ -397,15 +402,15 @@ static void tell_no_packet(struct telling *t, const struct capture_message *news
 			"established connections take the fast path; open a new one");
 }
 
-static void tell_no_tunnel_packet(struct telling *t)
+static void report_no_tunnel_packet(struct hop_builder *t)
 {
 	add_hop(t, HOP_UNKNOWN, "no tunnel packet follows",
 		"possible causes: the tunnel lacks the peer, or the underlay a route to it");
 	conclude(t, HOP_UNKNOWN, out_text(t->out, "last seen on %s", t->node), "weftctl peers");
 }
 
-/* The sender's node knows the end only if no other node is to receive the packet. */
-static void tell_end(struct telling *t, const struct sighting *seen, size_t which)
+/* The sender's node decides the verdict only if there is no other node to receive the packet. */
+static void report_end(struct hop_builder *t, const struct sighting *seen, size_t which)
 {
 	bool last = which == RECEIVER || uid_is_zero(&t->facts->sides[RECEIVER].uid);
 	bool diverted = t->report->to.type != END_OUTSIDE && is_translated(seen) &&
@@ -421,8 +426,8 @@ static void tell_end(struct telling *t, const struct sighting *seen, size_t whic
 			 out_text(t->out, "leaves %s, and Weft sees no further", t->node), "");
 }
 
-/* False: the packet's way has ended. */
-static bool tell_side(struct telling *t, size_t which)
+/* Adds the hops of one node. Returns false if the packet was dropped there. */
+static bool report_side(struct hop_builder *t, size_t which)
 {
 	const struct trace_side *side = &t->facts->sides[which];
 	const struct capture_message *news = &side->news;
@@ -430,7 +435,7 @@ static bool tell_side(struct telling *t, size_t which)
 	t->node = out_text(t->out, "%s", side->name);
 	t->which = which;
 	if (!has_captured(side)) {
-		tell_absence(t, side);
+		report_absence(t, side);
 		return true;
 	}
 	if (news->legacy)
@@ -441,29 +446,29 @@ static bool tell_side(struct telling *t, size_t which)
 	if (news->lossy)
 		add_note(t, out_text(t->out, "%s has lost some of its kernel's reports", t->node));
 	if (which == RECEIVER && is_lost_between(t->facts)) {
-		tell_loss(t);
+		report_loss(t);
 		return false;
 	}
-	if (which == RECEIVER && !tell_sighting(t, &news->tunnel))
+	if (which == RECEIVER && !report_sighting(t, &news->tunnel))
 		return false;
 	if (which == SENDER)
-		tell_back(t);
+		report_back(t);
 	if (news->packet.fate == FATE_UNSEEN)
-		tell_no_packet(t, news, which);
-	if (!tell_sighting(t, &news->packet) ||
-	    (which == SENDER && !tell_sighting(t, &news->tunnel)))
+		report_no_packet(t, news, which);
+	if (!report_sighting(t, &news->packet) ||
+	    (which == SENDER && !report_sighting(t, &news->tunnel)))
 		return false;
 	if (which == SENDER && awaits_tunnel(&news->packet) && news->tunnel.fate == FATE_UNSEEN)
-		tell_no_tunnel_packet(t);
+		report_no_tunnel_packet(t);
 	if (which == RECEIVER)
-		tell_back(t);
-	tell_end(t, &news->packet, which);
+		report_back(t);
+	report_end(t, &news->packet, which);
 	return true;
 }
 
-/* ---- the whole */
+/* ---- the complete report */
 
-static void tell_silence(struct telling *t)
+static void report_silence(struct hop_builder *t)
 {
 	const struct trace_facts *facts = t->facts;
 	const struct flow *flow = &facts->flow;
@@ -483,8 +488,9 @@ static void tell_silence(struct telling *t)
 	conclude(t, HOP_UNKNOWN, "no packet was seen", next);
 }
 
-/* A packet that is due for the tunnel misses it by a route or rule of another program. */
-static void tell_stray(struct telling *t)
+/* Reports a packet that should have entered the tunnel, but was diverted by another program's route
+ * or rule. */
+static void report_stray(struct hop_builder *t)
 {
 	const struct trace_side *from = &t->facts->sides[SENDER];
 	const struct sighting *seen = &from->news.packet;
@@ -501,8 +507,9 @@ static void tell_stray(struct telling *t)
 		 "weftctl doctor");
 }
 
-/* The sender holds packets back until its handshake is answered. */
-static void tell_no_session(struct telling *t)
+/* WireGuard queues packets until its handshake is answered, so the receiver sees no inner
+ * packet. */
+static void report_no_session(struct hop_builder *t)
 {
 	const struct trace_side *from = &t->facts->sides[SENDER], *to = &t->facts->sides[RECEIVER];
 
@@ -515,8 +522,8 @@ static void tell_no_session(struct telling *t)
 		 "weftctl doctor");
 }
 
-/* The routes only claim their sizes, and the packet that was seen is mostly a small one. */
-static void tell_size(struct telling *t)
+/* The traced packet is usually small, so it does not prove that the routes' MTU works. */
+static void report_size(struct hop_builder *t)
 {
 	const struct trace_side *from = &t->facts->sides[SENDER], *to = &t->facts->sides[RECEIVER];
 	const char *test = "";
@@ -533,22 +540,22 @@ static void tell_size(struct telling *t)
 const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts)
 {
 	struct trace_report *report = out_alloc(ctx->out, sizeof(*report));
-	struct telling t = { ctx, ctx->out, facts, report, "", true };
+	struct hop_builder t = { ctx, ctx->out, facts, report, "", true };
 
 	report->from = flow_end_at(ctx->policy, &facts->flow.from);
 	report->to = flow_end_at(ctx->policy, &facts->flow.to);
 	report->port = facts->flow.protocol ? acl_format_port(t.out, &facts->flow) : "any port";
 	for (size_t i = 0; i < TRACE_SIDES; i++)
-		if (!uid_is_zero(&facts->sides[i].uid) && !tell_side(&t, i))
+		if (!uid_is_zero(&facts->sides[i].uid) && !report_side(&t, i))
 			break;
 	if (t.silent && !report->summary)
-		tell_silence(&t);
-	tell_stray(&t);
+		report_silence(&t);
+	report_stray(&t);
 	if (!report->summary)
-		tell_no_session(&t);
+		report_no_session(&t);
 	conclude(&t, HOP_UNKNOWN, "its end was not seen", "");
 	if (t.mtu && report->verdict != HOP_DROPPED)
-		tell_size(&t);
+		report_size(&t);
 	if (report->verdict == HOP_OK && report->to.type == END_POD)
 		add_note(&t, out_text(t.out,
 				      "if the pod does not answer, 'weftctl doctor' on %s looks "

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lists the addresses that this node dials without success, each with the reason. */
 #include "core/status/private.h"
 
 #include "base/text.h"
@@ -22,7 +23,7 @@ static bool is_missed(const struct status_ctx *ctx, const struct dial_target *ta
 	return target->configured || !node_in_cluster(ctx->node) || is_alone(ctx);
 }
 
-/* As --peer would name it. */
+/* Formats the address as --peer would take it, without the default port. */
 static const char *target_name(struct status_ctx *ctx, const struct endpoint *endpoint)
 {
 	char text[TEXT_ENDPOINT_MAX];

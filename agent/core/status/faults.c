@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The verdict of `weftctl status`: what is broken, the nearest trouble first. It is worked out
- * from our own kernel and paths, and from the faults in the members' records. A record speaks of
- * its own paths alone, so a sentence about "the others" comes from the node that it blames.
+ * Finds the faults that `weftctl status` shows, those of this node first. The sources are our own
+ * kernel and probes, and the faults in the members' gossip records. A record describes only its own
+ * node's paths. So a claim such as "n3 does not hear the others" always comes from n3 itself.
  */
 #include "core/status/private.h"
 
@@ -10,13 +10,13 @@
 
 #include "base/text.h"
 
-enum { FAULTS_SHOWN = 8, ARROWS_MAX = 256 };
+enum { FAULTS_SHOWN = 8, EDGES_MAX = 256 };
 
-/* One direction of one path. Names are the ledger's, so equal names are equal pointers. */
-struct arrow {
+/* One faulty direction of a path. The names point into the ledger, so `==` compares them. */
+struct edge {
 	const char *from, *to;
-	const char *witness; /* NULL: both ends, or this node */
-	enum { ARROW_UNREACHABLE, ARROW_UNREACHABLE_BOTH, ARROW_SMALL, ARROW_SHOWN } kind;
+	const char *witness; /* the only node that reports it, unless that is us */
+	enum { EDGE_UNREACHABLE, EDGE_UNREACHABLE_BOTH, EDGE_SMALL, EDGE_SHOWN } kind;
 	uint32_t minute;
 	uint16_t mtu;
 	bool ours;
@@ -26,15 +26,16 @@ struct fault_list {
 	struct status_ctx *ctx;
 	struct status_report *report;
 	struct status_fault *faults;
-	size_t n_arrows;
-	struct arrow *arrows;
+	size_t n_edges;
+	struct edge *edges;
 	size_t n_deaf, n_mute;
-	bool said_all_unreachable;
-	bool hearsay;                  /* of the faults that are added now */
-	bool is_hearsay[FAULTS_SHOWN]; /* nothing that this node measures confirms it */
+	bool added_all_unreachable;
+	bool unconfirmed;                  /* applies to the faults that are added next */
+	bool is_unconfirmed[FAULTS_SHOWN]; /* only other nodes report this fault */
 };
 
-/* On a full screen our own measurements displace hearsay, so that no liars can hide them. */
+/* When the list is full, our own measurements replace unconfirmed reports. So lying peers cannot
+ * hide a real fault. */
 static void add_fault(struct fault_list *found, struct status_fault fault)
 {
 	uint64_t now_s = (uint64_t)found->ctx->out->minute * 60;
@@ -46,13 +47,13 @@ static void add_fault(struct fault_list *found, struct status_fault fault)
 		found->report->n_faults++;
 	} else {
 		found->report->more_faults = true;
-		while (at > 0 && !found->is_hearsay[at - 1])
+		while (at > 0 && !found->is_unconfirmed[at - 1])
 			at--;
-		if (found->hearsay || at-- == 0)
+		if (found->unconfirmed || at-- == 0)
 			return;
 	}
 	found->faults[at] = fault;
-	found->is_hearsay[at] = found->hearsay;
+	found->is_unconfirmed[at] = found->unconfirmed;
 }
 
 /* Probes end in the host's INPUT chain, which pods' packets do not pass. */
@@ -66,32 +67,34 @@ static const char *advise_udp(struct status_ctx *ctx, const char *where)
 			probe_port_beside(ctx->settings->vxlan_port));
 }
 
-/* A connection to this node (NULL: any) that ends elsewhere than its tunnel is said to. */
+/* Looks for a peer whose connection comes from another address than the one that it announces for
+ * its tunnel. `name` selects one peer, and NULL means any. */
 static struct status_nat find_nat(struct status_ctx *ctx, const char *name)
 {
 	for (size_t i = 0; i < ctx->conns->n; i++) {
 		const struct conn *conn = ctx->conns->items[i];
-		struct ip seen = endpoint_ip(&conn->remote), told;
+		struct ip seen = endpoint_ip(&conn->remote), announced;
 
 		if (conn->state != CONN_UP || (name && strcmp(conn->name, name) != 0))
 			continue;
-		told = members_underlay_ip(ctx->members, &conn->uid);
-		if (told.len == seen.len && !ip_eq(&told, &seen))
+		announced = members_underlay_ip(ctx->members, &conn->uid);
+		if (announced.len == seen.len && !ip_eq(&announced, &seen))
 			return (struct status_nat){
 				.node = conn->name,
 				.seen = seen,
 				.text = out_text(
 					ctx->out,
 					"%s names the address %s, but this node sees it at %s",
-					conn->name, text_ip(TEXT_BUF(IP), told.b, told.len),
+					conn->name,
+					text_ip(TEXT_BUF(IP), announced.b, announced.len),
 					text_ip(TEXT_BUF(IP), seen.b, seen.len)),
 			};
 	}
 	return (struct status_nat){ 0 };
 }
 
-static const char *doubt_address(struct status_ctx *ctx, const char *name,
-				 struct status_nat *ret_nat)
+static const char *advise_address(struct status_ctx *ctx, const char *name,
+				  struct status_nat *ret_nat)
 {
 	const struct ip *outer = &ctx->node->underlay.advertised;
 
@@ -109,20 +112,20 @@ static const char *doubt_address(struct status_ctx *ctx, const char *name,
 			text_ip(TEXT_BUF(IP), outer->b, outer->len));
 }
 
-/* A node that names a wrong address gets no packets, and peers drop its own as a stranger's. Its
- * connections still work. `doubt` may be NULL. */
-static const char *advise_both_ways(struct status_ctx *ctx, const char *doubt, const char *where)
+/* A node that announces a wrong address gets no tunnel packets, and peers drop those that it sends.
+ * Its TCP connections still work. `advice` is about that address, and may be NULL. */
+static const char *advise_both_ways(struct status_ctx *ctx, const char *advice, const char *where)
 {
 	const char *udp = advise_udp(ctx, where);
 
-	return doubt ? out_text(ctx->out, "%s, %s", doubt, udp)
-		     : out_text(ctx->out, "%s. Behind NAT, check --advertise, too", udp);
+	return advice ? out_text(ctx->out, "%s, %s", advice, udp)
+		      : out_text(ctx->out, "%s. Behind NAT, check --advertise, too", udp);
 }
 
-/* ---- nodes that blame themselves */
+/* ---- faults that a node reports about itself */
 
-static void add_kernel_fault(struct fault_list *found, const char *name,
-			     enum kernel_trouble trouble, uint32_t minute, const char *next)
+static void add_kernel_fault(struct fault_list *found, const char *name, enum kernel_trouble error,
+			     uint32_t minute, const char *next)
 {
 	static const enum fault_code codes[] = {
 		[KERNEL_NO_TUNNEL] = FAULT_NO_TUNNEL,
@@ -140,62 +143,20 @@ static void add_kernel_fault(struct fault_list *found, const char *name,
 
 	add_fault(found,
 		  (struct status_fault){
-			  .kind = codes[trouble],
+			  .kind = codes[error],
 			  .node = name,
-			  .what = out_text(out, "%s %s", name, facts[trouble]),
+			  .what = out_text(out, "%s %s", name, facts[error]),
 			  .next = next ? next : out_text(out, "run 'weftctl status' on %s", name),
 			  .since_s = (uint64_t)minute * 60 });
 }
 
-/* A node that waits for its ledger says so in its state. */
-static void add_ipv6_fault(struct fault_list *found)
+static void add_own_fault(struct fault_list *found, enum fault_code kind, const char *fact,
+			  const char *next)
 {
-	struct status_ctx *ctx = found->ctx;
-	const char *fact = ipv6_exceeds_mtu(ctx->ipam)
-				   ? "has no IPv6 to other nodes, also for running pods"
-				   : "gives new pods no IPv6 address";
+	const char *name = found->ctx->settings->name;
+	const char *what = out_text(found->ctx->out, "%s %s", name, fact);
 
-	if (found->report->ipv6_trouble && ctx->view->version > 0)
-		add_fault(found, (struct status_fault){ .kind = FAULT_NO_IPV6,
-							.node = ctx->settings->name,
-							.what = out_text(ctx->out, "%s %s",
-									 ctx->settings->name, fact),
-							.next = found->report->ipv6_trouble });
-}
-
-static void add_policy_fault(struct fault_list *found)
-{
-	struct status_ctx *ctx = found->ctx;
-	const char *obstacle = found->report->enforcing.obstacle;
-
-	if (obstacle)
-		add_fault(found,
-			  (struct status_fault){
-				  .kind = FAULT_NO_POLICY,
-				  .node = ctx->settings->name,
-				  .what = out_text(ctx->out,
-						   "%s does not enforce its network policies yet",
-						   ctx->settings->name),
-				  .next = out_text(ctx->out,
-						   "it begins by itself when this is over: %s",
-						   obstacle) });
-}
-
-static void add_pair_faults(struct fault_list *found)
-{
-	const struct status_encryption *encryption = &found->report->encryption;
-
-	for (size_t i = 0; i < sizeof(encryption->faults) / sizeof(encryption->faults[0]); i++)
-		if (encryption->faults[i].what)
-			add_fault(found, encryption->faults[i]);
-}
-
-/* The record of an agent that is away may be old. */
-static const struct member *witness_of(const struct status_ctx *ctx, const struct uid *uid)
-{
-	const struct member *member = members_by_uid(ctx->members, uid);
-
-	return member && !member->suspicion ? member : NULL;
+	add_fault(found, (struct status_fault){ kind, .node = name, .what = what, .next = next });
 }
 
 static uint8_t unreachable_from_all(const struct status_ctx *ctx, const struct member *member)
@@ -212,18 +173,19 @@ static void add_node_fault(struct fault_list *found, const char *name, uint8_t u
 	struct status_fault fault = { .node = name, .since_s = (uint64_t)minute * 60 };
 	size_t n = ctx->members->n;
 
-	/* The one healthy node among deaf ones is heard by nobody, too. */
+	/* If all other nodes fail to receive, the one healthy node seems unable to send, and the
+	 * reverse. Do not blame that node. */
 	if (!unreachable || (unreachable == UNREACHABLE_IN && found->n_mute == n - 1) ||
 	    (unreachable == UNREACHABLE_OUT && found->n_deaf == n - 1))
 		return;
 	if (found->n_deaf == n) {
-		if (found->said_all_unreachable)
+		if (found->added_all_unreachable)
 			return;
-		found->said_all_unreachable = true;
+		found->added_all_unreachable = true;
 		fault.kind = FAULT_ALL_UNREACHABLE;
 		fault.node = NULL;
 		fault.what = "no node hears another";
-		fault.next = advise_both_ways(ctx, doubt_address(ctx, NULL, &fault.nat),
+		fault.next = advise_both_ways(ctx, advise_address(ctx, NULL, &fault.nat),
 					      "between all nodes");
 	} else if (unreachable == UNREACHABLE_IN) {
 		fault.kind = FAULT_DEAF;
@@ -239,7 +201,7 @@ static void add_node_fault(struct fault_list *found, const char *name, uint8_t u
 		fault.kind = FAULT_CUT_OFF;
 		fault.to = name;
 		fault.what = out_text(ctx->out, "%s and the others do not hear each other", name);
-		fault.next = advise_both_ways(ctx, doubt_address(ctx, name, &fault.nat),
+		fault.next = advise_both_ways(ctx, advise_address(ctx, name, &fault.nat),
 					      out_text(ctx->out, "into and out of %s", name));
 	}
 	add_fault(found, fault);
@@ -247,22 +209,22 @@ static void add_node_fault(struct fault_list *found, const char *name, uint8_t u
 
 /* ---- single paths */
 
-static void add_arrow(struct fault_list *found, struct arrow arrow)
+static void add_edge(struct fault_list *found, struct edge edge)
 {
-	for (size_t i = 0; i < found->n_arrows; i++) {
-		struct arrow *known = &found->arrows[i];
+	for (size_t i = 0; i < found->n_edges; i++) {
+		struct edge *known = &found->edges[i];
 
-		if (known->kind == ARROW_SMALL || arrow.kind == ARROW_SMALL)
+		if (known->kind == EDGE_SMALL || edge.kind == EDGE_SMALL)
 			continue;
-		if (known->from == arrow.from && known->to == arrow.to) {
-			known->witness = known->witness == arrow.witness ? arrow.witness : NULL;
+		if (known->from == edge.from && known->to == edge.to) {
+			known->witness = known->witness == edge.witness ? edge.witness : NULL;
 			return;
 		}
-		if (known->from == arrow.to && known->to == arrow.from)
-			known->kind = arrow.kind = ARROW_UNREACHABLE_BOTH;
+		if (known->from == edge.to && known->to == edge.from)
+			known->kind = edge.kind = EDGE_UNREACHABLE_BOTH;
 	}
-	if (found->n_arrows < ARROWS_MAX)
-		found->arrows[found->n_arrows++] = arrow;
+	if (found->n_edges < EDGES_MAX)
+		found->edges[found->n_edges++] = edge;
 	else
 		found->report->more_faults = true;
 }
@@ -271,89 +233,90 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 			   const struct path_fault *fault)
 {
 	const struct status_ctx *ctx = found->ctx;
-	const struct member *peer = witness_of(ctx, &fault->peer);
+	const struct member *peer = members_by_uid(ctx->members, &fault->peer);
 	bool ours = uid_eq(&origin->uid, &ctx->settings->uid);
 	const char *name = node_name_of(ctx->node, &origin->uid);
-	struct arrow out = {
+	struct edge out = {
 		.from = name, .witness = ours ? NULL : name, .minute = fault->minute, .ours = ours
 	};
-	struct arrow in = out;
+	struct edge in = out;
 	uint8_t near = unreachable_from_all(ctx, origin), far;
 
-	if (!peer || peer == origin)
+	/* A path to a suspected peer says nothing new: that agent may simply be stopped. */
+	if (!peer || peer->suspicion || peer == origin)
 		return;
 	far = unreachable_from_all(ctx, peer);
 	in.from = out.to = node_name_of(ctx->node, &peer->uid);
 	in.to = name;
 	if (fault->unreachable & UNREACHABLE_IN && !(near & UNREACHABLE_IN) &&
 	    !(far & UNREACHABLE_OUT))
-		add_arrow(found, in);
+		add_edge(found, in);
 	if (!fault->unreachable) {
-		out.kind = ARROW_SMALL;
+		out.kind = EDGE_SMALL;
 		out.mtu = fault->mtu;
 	}
 	if ((fault->unreachable & UNREACHABLE_OUT || out.mtu) && !(near & UNREACHABLE_OUT) &&
 	    !(far & UNREACHABLE_IN))
-		add_arrow(found, out);
+		add_edge(found, out);
 }
 
-/* The arrows of one kind that end at one node, or begin there. */
-struct bundle {
-	const struct arrow *first;
+/* The edges of one kind that end at the same node (`inward`), or begin there. */
+struct group {
+	const struct edge *first;
 	bool inward;
 };
 
-static bool is_in_bundle(struct bundle bundle, const struct arrow *arrow)
+static bool is_in_group(struct group group, const struct edge *edge)
 {
-	return arrow->kind == bundle.first->kind &&
-	       (bundle.inward ? arrow->to == bundle.first->to : arrow->from == bundle.first->from);
+	return edge->kind == group.first->kind &&
+	       (group.inward ? edge->to == group.first->to : edge->from == group.first->from);
 }
 
-/* Our own measurements come first. */
-static struct bundle largest_bundle(const struct fault_list *found)
+/* A group that begins with our own measurement wins over any other. */
+static struct group largest_group(const struct fault_list *found)
 {
-	struct bundle largest = { 0 };
+	struct group largest = { 0 };
 	size_t most = 0;
 
-	for (size_t i = 0; i < 2 * found->n_arrows; i++) {
-		struct bundle bundle = { &found->arrows[i / 2], i % 2 == 0 };
-		size_t n = bundle.first->ours ? ARROWS_MAX : 0;
+	for (size_t i = 0; i < 2 * found->n_edges; i++) {
+		struct group group = { &found->edges[i / 2], i % 2 == 0 };
+		size_t n = group.first->ours ? EDGES_MAX : 0;
 
-		if (bundle.first->kind == ARROW_SHOWN)
+		if (group.first->kind == EDGE_SHOWN)
 			continue;
-		for (size_t j = 0; j < found->n_arrows; j++)
-			n += is_in_bundle(bundle, &found->arrows[j]);
+		for (size_t j = 0; j < found->n_edges; j++)
+			n += is_in_group(group, &found->edges[j]);
 		if (n > most) {
 			most = n;
-			largest = bundle;
+			largest = group;
 		}
 	}
 	return largest;
 }
 
-/* Sums the bundle up as one arrow between its node and a list of names. */
-static struct arrow take_bundle(struct fault_list *found, struct bundle bundle)
+/* Merges the group into one edge between its node and a list of names, and marks it as shown. */
+static struct edge merge_group(struct fault_list *found, struct group group)
 {
 	struct out *out = found->ctx->out;
-	struct arrow first = *bundle.first, sum = first;
-	const char *names[3] = { "", "", "" }, **list = bundle.inward ? &sum.from : &sum.to;
+	struct edge first = *group.first, sum = first;
+	const char *names[3] = { "", "", "" }, **list = group.inward ? &sum.from : &sum.to;
 	size_t n = 0;
 
-	bundle.first = &first;
-	for (size_t i = 0; i < found->n_arrows; i++) {
-		struct arrow *arrow = &found->arrows[i];
+	group.first = &first;
+	for (size_t i = 0; i < found->n_edges; i++) {
+		struct edge *edge = &found->edges[i];
 
-		if (is_in_bundle(bundle, arrow)) {
+		if (is_in_group(group, edge)) {
 			if (n++ < 3)
-				names[n - 1] = bundle.inward ? arrow->from : arrow->to;
-			sum.minute = arrow->minute < sum.minute ? arrow->minute : sum.minute;
-			sum.mtu = arrow->mtu < sum.mtu ? arrow->mtu : sum.mtu;
-			sum.witness = arrow->witness == sum.witness ? sum.witness : NULL;
-			arrow->kind = ARROW_SHOWN;
-		} else if (first.kind == ARROW_UNREACHABLE_BOTH &&
-			   arrow->kind == ARROW_UNREACHABLE_BOTH &&
-			   (bundle.inward ? arrow->from == first.to : arrow->to == first.from)) {
-			arrow->kind = ARROW_SHOWN;
+				names[n - 1] = group.inward ? edge->from : edge->to;
+			sum.minute = edge->minute < sum.minute ? edge->minute : sum.minute;
+			sum.mtu = edge->mtu < sum.mtu ? edge->mtu : sum.mtu;
+			sum.witness = edge->witness == sum.witness ? sum.witness : NULL;
+			edge->kind = EDGE_SHOWN;
+		} else if (first.kind == EDGE_UNREACHABLE_BOTH &&
+			   edge->kind == EDGE_UNREACHABLE_BOTH &&
+			   (group.inward ? edge->from == first.to : edge->to == first.from)) {
+			edge->kind = EDGE_SHOWN;
 		}
 	}
 	if (n == 2)
@@ -365,25 +328,25 @@ static struct arrow take_bundle(struct fault_list *found, struct bundle bundle)
 	return sum;
 }
 
-static void add_bundle(struct fault_list *found, struct bundle bundle)
+static void add_group(struct fault_list *found, struct group group)
 {
 	struct status_ctx *ctx = found->ctx;
 	struct out *out = ctx->out;
-	struct arrow sum = take_bundle(found, bundle);
-	const char *node = bundle.inward ? sum.to : sum.from;
-	const char *others = bundle.inward ? sum.from : sum.to;
+	struct edge sum = merge_group(found, group);
+	const char *node = group.inward ? sum.to : sum.from;
+	const char *others = group.inward ? sum.from : sum.to;
 	struct status_fault fault = { .kind = FAULT_UNREACHABLE,
 				      .node = node,
 				      .witness = sum.witness,
 				      .since_s = (uint64_t)sum.minute * 60 };
 	uint32_t carried = sum.mtu + ctx->node->underlay.mtu - node_pod_mtu(&ctx->node->underlay);
 
-	found->hearsay = !sum.ours;
-	if (sum.kind != ARROW_SMALL) { /* the packet of a trace is small */
-		fault.from = bundle.first->from;
-		fault.to = bundle.first->to;
+	found->unconfirmed = !sum.ours;
+	if (sum.kind != EDGE_SMALL) { /* a trace sends a small packet, which would pass */
+		fault.from = group.first->from;
+		fault.to = group.first->to;
 	}
-	if (sum.kind == ARROW_SMALL) {
+	if (sum.kind == EDGE_SMALL) {
 		fault.kind = FAULT_SMALL_PACKETS;
 		fault.what = out_text(out, "packets above %u bytes from %s do not reach %s",
 				      sum.mtu, sum.from, sum.to);
@@ -392,16 +355,16 @@ static void add_bundle(struct fault_list *found, struct bundle bundle)
 				      "interfaces claim: repair it, or set the MTU of the underlay "
 				      "interface on %s to %u",
 				      carried, node, carried);
-	} else if (sum.kind == ARROW_UNREACHABLE_BOTH) {
-		const char *doubt = doubt_address(ctx, node, &fault.nat);
+	} else if (sum.kind == EDGE_UNREACHABLE_BOTH) {
+		const char *advice = advise_address(ctx, node, &fault.nat);
 
 		fault.what = out_text(out, "%s neither hears nor is heard by %s", node, others);
 		fault.next = advise_both_ways(
-			ctx, doubt ? doubt : doubt_address(ctx, others, &fault.nat),
+			ctx, advice ? advice : advise_address(ctx, others, &fault.nat),
 			out_text(out, "between %s and %s", node, others));
 	} else {
 		fault.what = out_text(out, "%s %s %s", node,
-				      bundle.inward ? "does not hear" : "is not heard by", others);
+				      group.inward ? "does not hear" : "is not heard by", others);
 		fault.next = advise_udp(ctx, out_text(out, "from %s to %s", sum.from, sum.to));
 	}
 	add_fault(found, fault);
@@ -450,9 +413,10 @@ static void add_record(struct fault_list *found, const struct member *member)
 		else
 			add_path_fault(found, member, &body.faults[i]);
 	arena_done(&arena);
-	/* A peer's word about itself stands for our unreachable path to it. */
-	found->hearsay = !path || path->state != PATH_UNREACHABLE;
-	if (found->hearsay && found->report->more_faults && found->report->n_faults == FAULTS_SHOWN)
+	/* The peer's report counts as confirmed if our own path to it is unreachable. */
+	found->unconfirmed = !path || path->state != PATH_UNREACHABLE;
+	if (found->unconfirmed && found->report->more_faults &&
+	    found->report->n_faults == FAULTS_SHOWN)
 		return;
 	if (kernel.kernel)
 		add_kernel_fault(found, name, kernel.kernel, kernel.minute, NULL);
@@ -466,7 +430,7 @@ void report_faults(struct status_ctx *ctx, struct status_report *report)
 		.ctx = ctx,
 		.report = report,
 		.faults = out_alloc(ctx->out, FAULTS_SHOWN * sizeof(struct status_fault)),
-		.arrows = out_alloc(ctx->out, ARROWS_MAX * sizeof(struct arrow)),
+		.edges = out_alloc(ctx->out, EDGES_MAX * sizeof(struct edge)),
 	};
 
 	report->faults = found.faults;
@@ -476,14 +440,25 @@ void report_faults(struct status_ctx *ctx, struct status_report *report)
 		found.n_mute += (unreachable_from_all(ctx, members->slots[i]) & UNREACHABLE_OUT) !=
 				0;
 	}
-	for (enum kernel_trouble trouble = KERNEL_NO_TUNNEL; trouble <= KERNEL_REFUSES; trouble++)
-		if (*path_faults_kernel_text(ctx->route, trouble))
-			add_kernel_fault(&found, ctx->settings->name, trouble,
+	for (enum kernel_trouble error = KERNEL_NO_TUNNEL; error <= KERNEL_REFUSES; error++)
+		if (*path_faults_kernel_text(ctx->route, error))
+			add_kernel_fault(&found, ctx->settings->name, error,
 					 ctx->paths->kernel_minute,
-					 path_faults_kernel_text(ctx->route, trouble));
-	add_pair_faults(&found);
-	add_ipv6_fault(&found);
-	add_policy_fault(&found);
+					 path_faults_kernel_text(ctx->route, error));
+	for (size_t i = 0; i < sizeof(report->encryption.faults) / sizeof(struct status_fault); i++)
+		if (report->encryption.faults[i].what)
+			add_fault(&found, report->encryption.faults[i]);
+	/* A node without a ledger has no IPv6 yet either, but its state already explains that. */
+	if (report->ipv6_trouble && ctx->view->version > 0)
+		add_own_fault(&found, FAULT_NO_IPV6,
+			      ipv6_exceeds_mtu(ctx->ipam)
+				      ? "has no IPv6 to other nodes, also for running pods"
+				      : "gives new pods no IPv6 address",
+			      report->ipv6_trouble);
+	if (report->enforcing.obstacle)
+		add_own_fault(&found, FAULT_NO_POLICY, "does not enforce its network policies yet",
+			      out_text(ctx->out, "it begins by itself when this is over: %s",
+				       report->enforcing.obstacle));
 	add_own_paths(&found);
 	for (size_t i = 0; i < members->n; i++) {
 		const struct member *member = members->slots[members->ring[i]];
@@ -493,10 +468,10 @@ void report_faults(struct status_ctx *ctx, struct status_report *report)
 			add_record(&found, member);
 	}
 	for (size_t i = 0; i <= FAULTS_SHOWN; i++) {
-		struct bundle bundle = largest_bundle(&found);
+		struct group group = largest_group(&found);
 
-		if (!bundle.first)
+		if (!group.first)
 			break;
-		add_bundle(&found, bundle);
+		add_group(&found, group);
 	}
 }

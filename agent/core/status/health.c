@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The health of this node in a word and a sentence: for status, and for the log if trouble lasts
- * longer than a normal start does.
+ * Sums up this node's health as a state and one message. The status shows both. The message is also
+ * logged if the problem lasts longer than a normal start.
  */
 #include "core/status/private.h"
 
 #include "base/siphash.h"
 
-static const uint8_t sentence_key[] = "weft health said";
+static const uint8_t message_key[] = "weft health said";
 
-/* A banned agent gets no ledger, so this is only a peer's word. It changes nothing but status. */
+/* A banned agent gets no ledger, so it cannot verify what the peer claims. For that reason the
+ * claim affects only the status. */
 static bool seems_banned(const struct status_ctx *ctx)
 {
 	for (size_t i = 0; i < ctx->conns->n && ctx->conns->called_stolen; i++)
@@ -42,7 +43,8 @@ enum agent_state health_agent_state(const struct status_ctx *ctx)
 	return states[ctx->session->state];
 }
 
-/* A second machine may have the name of a leader that is only away, so the advice has an "if". */
+/* The advice is conditional, because the real leader may only be offline while a second machine has
+ * its name. */
 const char *health_lost_leader(struct status_ctx *ctx)
 {
 	const struct peer_row *row = gossip_row(ctx->member, ledger_leader(ctx->view));
@@ -110,7 +112,7 @@ const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 	return ctx->session->why;
 }
 
-/* The sentence, with the first reason why others are not connected. */
+/* Returns the message for the log, with the first reason why peers are not connected. */
 static const char *line_of(struct status_ctx *ctx)
 {
 	const char *detail = health_detail(ctx, &(enum warning_code){ 0 });
@@ -134,24 +136,23 @@ void health_say(struct status_ctx *ctx)
 	/* This runs after every step: build the sentence only when it may be logged. */
 	if (node_in_cluster(ctx->node) && !health_detail(ctx, &(enum warning_code){ 0 })[0]) {
 		health->since = instant_never();
-		health->said = 0;
+		health->logged_hash = 0;
 		return;
 	}
 	if (instant_is_never(health->since))
 		health->since = ctx->out->now;
 	if (!instant_reached(ctx->out->now, health_deadline(ctx)))
 		return;
-	health->look_at = instant_add_ms(ctx->out->now, HEALTH_AGAIN_MS);
+	health->check_at = instant_add_ms(ctx->out->now, HEALTH_AGAIN_MS);
 	line = line_of(ctx);
-	hash = siphash24(sentence_key, line, strlen(line));
-	if (line[0] && hash != health->said)
+	hash = siphash24(message_key, line, strlen(line));
+	if (line[0] && hash != health->logged_hash)
 		out_log(ctx->out, TRACE_WARN, "%s", line);
-	health->said = hash;
+	health->logged_hash = hash;
 }
 
 struct instant health_deadline(const struct status_ctx *ctx)
 {
-	struct instant lasts = instant_add_ms(ctx->health.since, HEALTH_LASTS_MS);
-
-	return instant_after(lasts, ctx->health.look_at) ? lasts : ctx->health.look_at;
+	return instant_max(instant_add_ms(ctx->health.since, HEALTH_LASTS_MS),
+			   ctx->health.check_at);
 }

@@ -1,23 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reports the blocks for `weftctl ipam`, and one address for `weftctl who`. */
 #include "core/status/private.h"
-
-/* The rows of `weftctl ipam`. */
 
 static bool same_run(const struct status_ctx *ctx, uint32_t a, uint32_t b)
 {
 	const struct block_row *left = &ctx->view->blocks[a], *right = &ctx->view->blocks[b];
 
 	return left->state == right->state && uid_eq(&left->owner, &right->owner);
-}
-
-/* The largest aligned piece that starts here and does not pass `end`. */
-static uint32_t aligned_piece(uint32_t block, uint32_t end)
-{
-	uint32_t piece = 1;
-
-	while (block % (piece * 2) == 0 && block + piece * 2 <= end)
-		piece *= 2;
-	return piece;
 }
 
 static void fill_own(const struct own_block *own, struct status_block *ret)
@@ -49,17 +38,19 @@ static void add_block(struct status_ctx *ctx, struct status_report *report,
 		fill_own(own, ret);
 }
 
-/* The piece that starts here: a block of ours, or the largest aligned part of a run of blocks
- * alike. */
+/* Returns how many blocks form the row that starts here. Each of our own blocks has its own row.
+ * Other blocks with the same state and owner are merged into the largest aligned prefix. */
 static uint32_t piece_at(const struct status_ctx *ctx, uint32_t block)
 {
-	uint32_t end = block + 1;
+	uint32_t end = block + 1, piece = 1;
 
 	if (blocks_find(ctx->blocks, block))
 		return 1;
 	while (end < ctx->view->n_blocks && same_run(ctx, block, end))
 		end++;
-	return aligned_piece(block, end);
+	while (block % (piece * 2) == 0 && block + piece * 2 <= end)
+		piece *= 2;
+	return piece;
 }
 
 void report_blocks(struct status_ctx *ctx, struct status_report *report)
@@ -77,7 +68,7 @@ void report_blocks(struct status_ctx *ctx, struct status_report *report)
 		block += piece;
 	}
 	for (size_t i = 0; ctx->view->n_blocks == 0 && i < ctx->blocks->n;
-	     i++) { /* continuity: the ledger comes later */
+	     i++) { /* after a restart, we know our blocks before the ledger arrives */
 		struct status_block *ret = &blocks[report->n_blocks++];
 
 		*ret = (struct status_block){ .prefix = { ctx->blocks->own[i]->base, BLOCK_LEN },
@@ -89,7 +80,7 @@ void report_blocks(struct status_ctx *ctx, struct status_report *report)
 	report->blocks = blocks;
 }
 
-/* The answer to `weftctl who`. The ledger names a block's owner; its slice names the pod. */
+/* For `weftctl who`, the ledger gives the block's owner, and the endpoint slice gives the pod. */
 
 static enum address_state state_in_own_block(const struct status_ctx *ctx,
 					     const struct own_block *own, uint32_t ip)
@@ -121,7 +112,8 @@ static const struct status_block *piece_with(const struct status_report *report,
 	return NULL;
 }
 
-uint32_t report_address_asked(const struct status_ctx *ctx, const struct request *request)
+/* Returns the IPv4 address that `weftctl who` means, or 0 for an IPv6 address outside the range. */
+static uint32_t address_asked(const struct status_ctx *ctx, const struct request *request)
 {
 	struct ip twin = ip6_of(ledger_prefix6(ctx->view), ctx->settings->range, request->address);
 
@@ -132,8 +124,9 @@ uint32_t report_address_asked(const struct status_ctx *ctx, const struct request
 }
 
 struct status_address report_address(struct status_ctx *ctx, const struct status_report *report,
-				     uint32_t ip)
+				     const struct request *request)
 {
+	uint32_t ip = address_asked(ctx, request);
 	const struct status_block *piece = piece_with(report, ip);
 	uint32_t block = (ip - report->range.ip) / BLOCK_SIZE;
 	const struct own_block *own = blocks_find(ctx->blocks, block);

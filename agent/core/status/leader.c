@@ -111,7 +111,7 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 			      "block. Make room for leader.log; this warning ends with the next "
 			      "change of the ledger";
 	if (shared)
-		ret->advice = NULL; /* the Lease finds the next leader */
+		ret->advice = NULL; /* the Lease elects a new leader without the operator */
 	if (rival && !trust_follows_term(ctx->replica, rival))
 		report_refused(ctx, rival, ret);
 	report_warn(report, ret->refused_term ? WARNING_LEADER : code, ret->advice);

@@ -7,13 +7,15 @@
 #include "base/vec.h"
 
 /* Peers that are down or not heard of. */
-struct absentees {
+struct absent_peers {
 	size_t n, cap;
-	struct uid *uids; /* owned; in order */
+	struct uid *uids; /* owned; sorted */
 };
 
-/* Walks rows and members side by side: at 10,000 nodes a search for each takes milliseconds. */
-static void add_peers(const struct status_ctx *ctx, struct scrape *scrape, struct absentees *absent)
+/* Merges the sorted ledger rows and members in one pass. At 10,000 nodes, a lookup for each row
+ * would take milliseconds. */
+static void add_peers(const struct status_ctx *ctx, struct scrape *scrape,
+		      struct absent_peers *absent)
 {
 	const struct members *members = ctx->members;
 	uint32_t n[LIVENESS_UNHEARD + 1] = { 0 };
@@ -63,11 +65,11 @@ static void add_connections(const struct status_ctx *ctx, struct scrape *scrape)
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "failed", targets_count_missed(ctx));
 }
 
-/* A broken path is a fault of this node unless the peer takes the blame. So a closed port shows
- * only on the node that has closed it. */
+/* A broken path counts as a fault of this node, unless the peer reports the cause itself. So a
+ * closed port raises the metric only on the node that closed it. */
 static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 {
-	static const char *const words[] = {
+	static const char *const names[] = {
 		[PATH_UNKNOWN] = "unknown", [PATH_REACHABLE] = "reachable",
 		[PATH_SLOW] = "slow",       [PATH_SMALL] = "small",
 		[PATH_SILENT] = "silent",   [PATH_UNREACHABLE] = "unreachable",
@@ -85,12 +87,12 @@ static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 		unreachable |= path_faults_unexplained(ctx->route, path) != 0;
 		metrics_add_sample(
 			scrape, (struct metric_sample){
-					METRIC_PEER_PATH, { row->name, words[path->state] }, 1 });
+					METRIC_PEER_PATH, { row->name, names[path->state] }, 1 });
 		if (path_code(path) > QUERY_PATH_SILENT)
 			metrics_add(scrape, METRIC_PEER_RTT_SECONDS, row->name, path->rtt_us);
 	}
 	for (size_t i = 0; i <= PATH_UNREACHABLE; i++)
-		metrics_add(scrape, METRIC_PATHS, words[i], n[i]);
+		metrics_add(scrape, METRIC_PATHS, names[i], n[i]);
 	metrics_add(scrape, METRIC_FAULT, "unreachable", unreachable);
 	metrics_add(scrape, METRIC_FAULT, "firewall", ctx->node->kernel.firewall[0] != '\0');
 }
@@ -130,15 +132,8 @@ static void add_addresses(const struct status_ctx *ctx, struct scrape *scrape)
 	metrics_add(scrape, METRIC_WEAVE_PENDING_CLAIMS, NULL, exact);
 }
 
-static bool is_absent(const struct absentees *absent, const struct uid *uid)
-{
-	size_t at = VEC_LOWER_BOUND(absent->n, i, uid_cmp(&absent->uids[i], uid) < 0);
-
-	return at < absent->n && uid_eq(&absent->uids[at], uid);
-}
-
 static void add_blocks(const struct status_ctx *ctx, struct scrape *scrape,
-		       const struct absentees *absent)
+		       const struct absent_peers *absent)
 {
 	uint64_t n[BLOCK_HELD + 1] = { 0 }, all = ctx->view->n_blocks, unreachable = 0;
 
@@ -148,12 +143,12 @@ static void add_blocks(const struct status_ctx *ctx, struct scrape *scrape,
 		const struct block_row *row = &ctx->view->blocks[i];
 
 		n[row->state]++;
-		unreachable += row->state == BLOCK_OWNED && is_absent(absent, &row->owner);
+		unreachable += row->state == BLOCK_OWNED &&
+			       VEC_FIND(absent->uids, absent->n, k,
+					uid_cmp(&absent->uids[k], &row->owner));
 	}
-	metrics_add(scrape, METRIC_BLOCKS, "free", n[BLOCK_FREE]);
-	metrics_add(scrape, METRIC_BLOCKS, "owned", n[BLOCK_OWNED]);
-	metrics_add(scrape, METRIC_BLOCKS, "cooling", n[BLOCK_COOLING]);
-	metrics_add(scrape, METRIC_BLOCKS, "held", n[BLOCK_HELD]);
+	for (uint32_t state = 0; state <= BLOCK_HELD; state++)
+		metrics_add(scrape, METRIC_BLOCKS, block_state_name(state), n[state]);
 	metrics_add(scrape, METRIC_WEAVE_MAX_IPS, NULL, all * BLOCK_SIZE);
 	metrics_add(scrape, METRIC_WEAVE_UNREACHABLE_PERCENTAGE, NULL,
 		    unreachable * 100 * 1000000 / all);
@@ -161,7 +156,7 @@ static void add_blocks(const struct status_ctx *ctx, struct scrape *scrape,
 
 void report_metrics(const struct status_ctx *ctx, struct scrape *scrape)
 {
-	struct absentees absent = { 0 };
+	struct absent_peers absent = { 0 };
 	struct status_pairs pairs;
 
 	metrics_add(scrape, METRIC_BUILD_INFO, ctx->settings->facts.agent_version, 1);

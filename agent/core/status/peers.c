@@ -128,7 +128,8 @@ static struct status_peer peer_of(struct status_ctx *ctx, const struct uid *uid,
 	return peer;
 }
 
-/* Owned blocks by row of the ledger; one walk, and neighbours mostly have one owner. */
+/* Counts the owned blocks of each ledger row. Adjacent blocks mostly have the same owner, so the
+ * last lookup is reused. */
 static uint32_t *count_blocks_of_rows(struct status_ctx *ctx)
 {
 	uint32_t *counts = out_alloc(ctx->out, (ctx->view->n_peers + 1) * sizeof(*counts));
@@ -156,7 +157,8 @@ static int underlay_cmp(const void *a, const void *b)
 	return order ? order : uid_cmp(&left->uid, &right->uid);
 }
 
-/* No node can tell which of them is right, so all keep their entries (protocol.md 2.7). */
+/* Marks peers that announce the same underlay address. No node can know which one is right, so all
+ * of them keep their entries (protocol.md 2.7). */
 static void flag_shared_addresses(struct status_ctx *ctx, struct status_peer *peers, size_t n)
 {
 	struct status_peer **sorted = out_alloc(ctx->out, n * sizeof(struct status_peer *));

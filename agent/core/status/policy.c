@@ -2,13 +2,6 @@
 /* What `weftctl status` says of network policy. A cluster without policies gets no warning. */
 #include "core/status/private.h"
 
-static const char *text_of_age(struct status_ctx *ctx, int64_t ms)
-{
-	long long s = ms / 1000;
-
-	return out_text(ctx->out, "%lld %s", s < 120 ? s : s / 60, s < 120 ? "s" : "min");
-}
-
 static const char *warn_of_unknown(struct status_ctx *ctx, struct status_enforcing *ret)
 {
 	const struct pod *first = NULL;
@@ -31,16 +24,10 @@ static const char *warn_of_unknown(struct status_ctx *ctx, struct status_enforci
 			ctx->settings->platform ? "read the log of weft-kube" : "attach it again");
 }
 
-static const char *warn_of_objects(struct status_ctx *ctx)
-{
-	const char *trouble = policy_store_trouble(ctx->policy, ctx->policies);
-
-	return trouble ? out_text(ctx->out, "%s -> that part allows nothing", trouble) : NULL;
-}
-
 static const char *warn_of_state(struct status_ctx *ctx, struct status_enforcing *ret)
 {
 	const struct enforcing *enforcing = ctx->enforcing;
+	long long up_s = instant_diff_ms(ctx->out->now, ctx->node->started_at) / 1000;
 	bool begun = ctx->catalog->log.enforces;
 
 	ret->state = POLICY_IS_ENFORCING;
@@ -53,8 +40,8 @@ static const char *warn_of_state(struct status_ctx *ctx, struct status_enforcing
 		ret->state = POLICY_IS_HOLDING;
 		return out_text(
 			ctx->out,
-			"pods have kept their old rules since this agent started %s ago: %s",
-			text_of_age(ctx, instant_diff_ms(ctx->out->now, ctx->node->started_at)),
+			"pods have kept their old rules since this agent started %lld %s ago: %s",
+			up_s < 120 ? up_s : up_s / 60, up_s < 120 ? "s" : "min",
 			enforce_obstacle(ctx->policy));
 	}
 	if (enforcing->keeps && ret->policies) {
@@ -64,27 +51,25 @@ static const char *warn_of_state(struct status_ctx *ctx, struct status_enforcing
 	return NULL;
 }
 
-static const char *warn_of_log(struct status_ctx *ctx)
-{
-	const char *trouble = ctx->catalog->log.trouble;
-
-	return *trouble ? out_text(ctx->out,
-				   "%s: policies act, but a restart would lose their last changes",
-				   trouble)
-			: NULL;
-}
-
 void report_enforce(struct status_ctx *ctx, struct status_report *report)
 {
 	struct status_enforcing *ret = &report->enforcing;
+	const char *invalid = policy_store_trouble(ctx->policy, ctx->policies);
 
 	ret->policies = (uint32_t)policies_count(ctx->policies, OBJECT_POLICY);
 	ret->stale_ms = (uint64_t)policy_store_away_ms(ctx->policy);
 	report_warn(report, WARNING_POLICY, warn_of_state(ctx, ret));
 	report_warn(report, WARNING_POLICY, warn_of_unknown(ctx, ret));
-	report_warn(report, WARNING_POLICY, warn_of_objects(ctx));
+	if (invalid)
+		report_warn(report, WARNING_POLICY,
+			    out_text(ctx->out, "%s -> that part allows nothing", invalid));
 	report_warn(report, WARNING_POLICY, policies_excess(ctx->policies, &ctx->out->arena));
-	report_warn(report, WARNING_POLICY, warn_of_log(ctx));
+	if (*ctx->catalog->log.trouble)
+		report_warn(
+			report, WARNING_POLICY,
+			out_text(ctx->out,
+				 "%s: policies act, but a restart would lose their last changes",
+				 ctx->catalog->log.trouble));
 	if (ret->policies && key_ids_have(&ctx->keys->ids, KEY_ID_NONE))
 		report_warn(report, WARNING_POLICY,
 			    "with auth=none any host on the underlay can pose as any pod, whatever "

@@ -15,19 +15,19 @@
 
 enum {
 	HEALTH_LASTS_MS = 5000,
-	HEALTH_AGAIN_MS = 30000, /* trouble that comes and goes is logged at most this often */
+	HEALTH_AGAIN_MS = 30000, /* the shortest interval between two log lines */
 };
 
 struct health {
-	struct instant since; /* not well since then, for whatever reason; never: it is well */
-	struct instant look_at;
-	uint64_t said; /* hash of the last line, as long as it is not well */
+	struct instant since; /* when the node became unhealthy; never: it is healthy */
+	struct instant check_at;
+	uint64_t logged_hash; /* avoids logging the same line twice */
 };
 
 enum agent_state health_agent_state(const struct status_ctx *ctx);
-/* Why it is not "ready", or what else to know; empty: nothing. Lives until the next step. */
+/* Returns why the node is not ready, another remark, or "". The text lives until the next step. */
 const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code);
-/* NULL, or a warning: this node seems to be the leader's machine, installed anew. */
+/* Returns a warning if this node seems to be the leader's machine after a reinstall, or NULL. */
 const char *health_lost_leader(struct status_ctx *ctx);
 
 /* ---- report.c */
@@ -43,47 +43,38 @@ static inline void report_warn(struct status_report *report, enum warning_code c
 		report->warnings[report->n_warnings++] = (struct status_warning){ code, text };
 }
 
-/* For report_status(), once the report has its peers and blocks. */
+/* Call this only after report_peers() and report_blocks(). */
 struct status_address report_address(struct status_ctx *ctx, const struct status_report *report,
-				     uint32_t ip);
+				     const struct request *request);
 void report_leader(struct status_ctx *ctx, struct status_report *report);
 enum leader_state report_leader_state(const struct status_ctx *ctx);
 void report_enforce(struct status_ctx *ctx, struct status_report *report);
 void report_k8s(struct status_ctx *ctx, struct status_report *report);
 void report_peers(struct status_ctx *ctx, struct status_report *report);
 void report_blocks(struct status_ctx *ctx, struct status_report *report);
-/* The IPv4 address that `weftctl who` means; 0 for an IPv6 address that is none of ours. */
-uint32_t report_address_asked(const struct status_ctx *ctx, const struct request *request);
-/* faults.c; once the report has this node's facts */
+/* Call this after the node's facts and warnings are filled in. */
 void report_faults(struct status_ctx *ctx, struct status_report *report);
-/* summary.c; once the report has its state, warnings and faults */
+/* Call this after report_faults(). */
 void report_verdict(struct status_ctx *ctx, struct status_report *report);
 
-/*
- * The peers that this node should be connected to and is not, each with the reason, from the
- * records of member/dial.c.
- */
+/* ---- dial.c */
 
-/* The most useful first: peers that refuse, names without address, peers that do not answer. The
- * array and its texts live until the next step. */
+/* Lists the failed dial targets: first peers that refuse, then names that do not resolve, then
+ * peers that do not answer. The array and its texts live until the next step. */
 size_t targets_missed(struct status_ctx *ctx, const struct status_target **ret);
 size_t targets_count_missed(const struct status_ctx *ctx);
-/* While nobody is connected: how many --peer addresses refuse this node, and the first of them. */
+/* Counts the --peer addresses that refuse this node. Returns 0 while any peer is connected. */
 size_t targets_refusing(struct status_ctx *ctx, struct status_target *ret_first);
-/* Some are missed, and nobody at all is connected. */
+/* True if some dial has failed and no peer is connected. */
 bool targets_all_missed(const struct status_ctx *ctx);
 
-/*
- * Words what route/wg.c knows of each pair, for status, peers and /metrics: one state, and if that
- * is not the wanted one, the reason and the hint. A pair counts as encrypted only if neither node
- * can send to the other in clear.
- */
+/* ---- wg.c */
 
-/* Changes nothing. False: no node asks this one for encryption, and all counts are 0. */
+/* Counts the pairs by state. Returns false, with all counts 0, if no pair asks for encryption. */
 bool report_pairs_count(const struct status_ctx *ctx, struct status_pairs *ret);
 void report_pairs(struct status_ctx *ctx, struct status_report *report);
 void report_pair(struct status_ctx *ctx, struct status_peer *peer);
-/* The UDP ports of pods' packets between this node and others, for advice. */
+/* Formats the UDP ports that carry pods' packets to and from this node, for use in a hint. */
 const char *report_pairs_ports(struct status_ctx *ctx);
 
 struct status_ctx {

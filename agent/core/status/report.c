@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Assembles the status report and its warnings, and answers weft-kube and readiness checks. */
 #include "core/status/private.h"
 
 #include <assert.h>
@@ -41,7 +42,7 @@ static const char *underlay_warn_of_family(struct status_ctx *ctx)
 			ip_family_name(ctx->node->underlay_len));
 }
 
-/* A pod is older than this process; its record's wall clock is good enough for people. */
+/* A pod may be older than this process, so its age comes from the wall clock in its record. */
 static uint64_t pod_age_ms(const struct status_ctx *ctx, const struct pod *pod, uint64_t wall_s)
 {
 	uint64_t made_at_s = pod->made_at_s;
@@ -51,13 +52,14 @@ static uint64_t pod_age_ms(const struct status_ctx *ctx, const struct pod *pod, 
 	return (uint64_t)instant_diff_ms(ctx->out->now, pod->since);
 }
 
-/* Kept because it runs, but isolated: the owner of the block may give its address. */
+/* A pod is foreign if this node has lost its block. The pod keeps running but is isolated, because
+ * the new owner may assign its address again. */
 static bool is_foreign(const struct status_ctx *ctx, const struct pod *pod)
 {
 	return pod->state == POD_UP && !ipam_may_own(ctx->ipam, pod->ip);
 }
 
-static void warn_of_foreign(struct status_ctx *ctx, struct status_report *report)
+static const char *warn_of_foreign(struct status_ctx *ctx)
 {
 	const char *them;
 	unsigned n = 0;
@@ -66,17 +68,16 @@ static void warn_of_foreign(struct status_ctx *ctx, struct status_report *report
 		n += is_foreign(ctx, ctx->pods->items[i]);
 	them = n == 1 ? "it" : "them";
 	if (n)
-		report_warn(
-			report, WARNING_FOREIGN_PODS,
-			out_text(
-				ctx->out,
+		return out_text(ctx->out,
 				"%u pod%s here with an address outside this node's blocks: nothing "
 				"can reach %s; recreate %s ('weftctl pods' says which)",
-				n, n == 1 ? "" : "s", them, them));
+				n, n == 1 ? "" : "s", them, them);
+	return NULL;
 }
 
-/* Two machines behind NATs of one kind, say: the kernel would send tunnel packets to itself. */
-static void warn_of_same_address(struct status_ctx *ctx, struct status_report *report)
+/* Two machines behind separate NATs can have the same private address. The kernel would then send
+ * the peer's tunnel packets to itself. */
+static const char *warn_of_same_address(struct status_ctx *ctx)
 {
 	struct ip own = node_underlay_ip(ctx->node);
 
@@ -87,16 +88,13 @@ static void warn_of_same_address(struct status_ctx *ctx, struct status_report *r
 		if (!ctx->node->underlay.have || !ip_eq(&theirs, &own) ||
 		    !conns_up_with(ctx->conns, &member->uid))
 			continue;
-		report_warn(
-			report, WARNING_SAME_ADDRESS,
-			out_text(
-				ctx->out,
+		return out_text(ctx->out,
 				"%s has this node's own address %s, so no packet reaches its pods: "
 				"start both nodes with --node-ip and an address of their own",
 				gossip_row(ctx->member, &member->uid)->name,
-				text_ip(TEXT_BUF(IP), own.b, own.len)));
-		return;
+				text_ip(TEXT_BUF(IP), own.b, own.len));
 	}
+	return NULL;
 }
 
 static void fill_pods(struct status_ctx *ctx, struct status_report *report, uint64_t wall_s)
@@ -132,15 +130,6 @@ static void fill_pods(struct status_ctx *ctx, struct status_report *report, uint
 	report->pods = pods;
 }
 
-static void warn_of_ipv6(struct status_ctx *ctx, struct status_report *report)
-{
-	const char *texts[IPV6_WARNINGS_MAX];
-	size_t n = ipv6_warnings(ctx->ipam, texts);
-
-	for (size_t i = 0; i < n; i++)
-		report_warn(report, WARNING_IPV6, texts[i]);
-}
-
 static void warn_of_keys(struct status_ctx *ctx, struct status_report *report)
 {
 	if (ctx->keys->trouble[0])
@@ -162,6 +151,8 @@ static void warn_of_keys(struct status_ctx *ctx, struct status_report *report)
 
 static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 {
+	const char *ipv6[IPV6_WARNINGS_MAX];
+
 	report->warnings = out_alloc(ctx->out, WARNINGS_MAX * sizeof(*report->warnings));
 	if (duplicate_id_alarm(ctx->node))
 		report_warn(report, WARNING_DUPLICATE_IDENTITY,
@@ -183,10 +174,11 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 	report_warn(report, WARNING_LEADER, health_lost_leader(ctx));
 	report_leader(ctx, report);
 	report_enforce(ctx, report);
-	warn_of_foreign(ctx, report);
+	report_warn(report, WARNING_FOREIGN_PODS, warn_of_foreign(ctx));
 	report_warn(report, WARNING_ORPHANS, orphans_warning(ctx->policy));
-	warn_of_ipv6(ctx, report);
-	warn_of_same_address(ctx, report);
+	for (size_t i = 0, n = ipv6_warnings(ctx->ipam, ipv6); i < n; i++)
+		report_warn(report, WARNING_IPV6, ipv6[i]);
+	report_warn(report, WARNING_SAME_ADDRESS, warn_of_same_address(ctx));
 	report_warn(report, WARNING_UNDERLAY, underlay_warn_of_family(ctx));
 	report_warn(report, WARNING_UNDERLAY, underlay_warn_of_pods(ctx));
 	if (ctx->settings->probe_port_refused)
@@ -295,18 +287,16 @@ const struct status_report *report_gather(struct status_ctx *ctx, const struct r
 		report_peers(ctx, report);
 		report_blocks(ctx, report);
 	}
-	report->address = report_address(ctx, report, report_address_asked(ctx, request));
+	report->address = report_address(ctx, report, request);
 	fill_pods(ctx, report, request->pod.wall_s);
 	return report;
 }
 
 void report_status(struct status_ctx *ctx, const struct request *request)
 {
-	struct answer *answer = out_alloc(ctx->out, sizeof(*answer));
+	const struct status_report *report = report_gather(ctx, request);
 
-	answer->client = request->client;
-	answer->status = report_gather(ctx, request);
-	out_add(ctx->out, ACTION_ANSWER)->answer = answer;
+	answer_new(ctx->node, request->client)->status = report;
 }
 
 static void fill_questions(struct status_ctx *ctx, struct platform_answer *answer)
@@ -341,7 +331,7 @@ static void fill_lost(struct status_ctx *ctx, struct platform_answer *answer)
 void report_platform(struct status_ctx *ctx, uint32_t client)
 {
 	struct platform_answer *platform = out_alloc(ctx->out, sizeof(*platform));
-	struct answer *answer = out_alloc(ctx->out, sizeof(*answer)), why;
+	struct answer why;
 
 	platform->uid = ctx->settings->uid;
 	memcpy(platform->name, ctx->settings->name, sizeof(platform->name));
@@ -353,11 +343,9 @@ void report_platform(struct status_ctx *ctx, uint32_t client)
 	platform->ready = pod_requests_ready(ctx->pod, &why);
 	if (!platform->ready)
 		text_line(platform->detail, "%s", why.text);
-	answer->client = client;
 	fill_questions(ctx, platform);
 	fill_lost(ctx, platform);
-	answer->platform = platform;
-	out_add(ctx->out, ACTION_ANSWER)->answer = answer;
+	answer_new(ctx->node, client)->platform = platform;
 }
 
 void report_ready(struct status_ctx *ctx, uint32_t client)

@@ -25,16 +25,16 @@ struct status_ctx;
 
 /* ---- health.c */
 
-/* At the end of a step. */
+/* Logs a problem that has lasted. The core calls this at the end of each step. */
 void health_say(struct status_ctx *ctx);
 struct instant health_deadline(const struct status_ctx *ctx);
 
 /* ---- report.c */
 
-/* In the step's arena. */
+/* The report is allocated in the step's arena. */
 const struct status_report *report_gather(struct status_ctx *ctx, const struct request *request);
 void report_status(struct status_ctx *ctx, const struct request *request);
-/* Success, or the refusal that an ADD would get. */
+/* Answers with success, or with the error that an ADD would get now. */
 void report_ready(struct status_ctx *ctx, uint32_t client);
 /* Adds the core's samples. It changes nothing, so the daemon calls it between two steps. */
 void report_metrics(const struct status_ctx *ctx, struct scrape *scrape);

@@ -11,10 +11,10 @@
 #include "base/text.h"
 
 enum {
-	SILENT_LASTS_MS = 30000, /* longer than a trial, or an agent's restart */
+	SILENT_LASTS_MS = 30000, /* longer than a direction test or an agent's restart */
 	ALONE_LASTS_MS = 10000,  /* a connection ends after 15 s of silence; README promises 30 s */
 	MEASURING_MS = 30000,    /* a new member without a path by then cannot be probed */
-	FIRST_NEWS_MS = 5000,    /* what we hear so soon after our start is older than we are */
+	STARTUP_MS = 5000,       /* a suspicion that arrives this early has an unknown age */
 	AWAY_FAULTS = 2,
 };
 
@@ -34,8 +34,8 @@ static uint64_t wall_s_of(const struct status_ctx *ctx, struct instant at)
 	return (uint64_t)(at.ms + ctx->clock->offset_ms) / 60000 * 60;
 }
 
-/* A peer chooses its name, and root pastes our commands. */
-static const char *typed(const char *name)
+/* A peer chooses its own name, and root pastes our commands into a shell. */
+static const char *shell_safe_name(const char *name)
 {
 	bool plain = name[0] != '-' && name[strspn(name, TEXT_ALNUM "._-")] == '\0';
 
@@ -54,7 +54,7 @@ static enum absence absence_of(const struct status_ctx *ctx, const struct uid *u
 	if (!member)
 		return UNHEARD;
 	if (member->suspicion) {
-		*ret_since = instant_diff_ms(member->since, ctx->node->started_at) < FIRST_NEWS_MS
+		*ret_since = instant_diff_ms(member->since, ctx->node->started_at) < STARTUP_MS
 				     ? instant_never()
 				     : instant_min(*ret_since, member->since);
 		return suspicions_liveness(ctx->member, member, now) == LIVENESS_DOWN ? DOWN : LATE;
@@ -118,7 +118,7 @@ static struct status_fault fault_of_down(struct status_ctx *ctx, const struct gr
 			      "start the machine or its agent, or allow TCP %u to it. If only the "
 			      "agent is away, its pods keep their traffic. If it is gone for good, "
 			      "run 'weftctl forget %s'",
-			      ctx->settings->port, typed(fault.node));
+			      ctx->settings->port, shell_safe_name(fault.node));
 	return fault;
 }
 
@@ -135,9 +135,10 @@ static struct status_fault fault_of_silent(struct status_ctx *ctx, const struct 
 	return fault;
 }
 
-/* Never, while there is a connection. Without connections a node is slow to suspect others
- * (member/failure_detector.c), and its probes may all pass. */
-static struct instant unlinked_since(const struct status_ctx *ctx)
+/* Returns since when this node has had no connection, or never if it has one. This needs its own
+ * check: an isolated node is slow to suspect others (member/failure_detector.c), and its probes may
+ * all pass. */
+static struct instant disconnected_since(const struct status_ctx *ctx)
 {
 	const struct conns *conns = ctx->conns;
 
@@ -149,20 +150,21 @@ static struct instant unlinked_since(const struct status_ctx *ctx)
 
 static bool is_alone(const struct status_ctx *ctx, const struct group *groups, size_t n_others)
 {
-	struct instant since = unlinked_since(ctx);
+	struct instant since = disconnected_since(ctx);
 
 	return n_others > 1 && (groups[DOWN].n + groups[SILENT].n == n_others ||
 				(!instant_is_never(since) &&
 				 instant_diff_ms(ctx->out->now, since) >= ALONE_LASTS_MS));
 }
 
-/* Several nodes rarely fail at once: the one that misses them all suspects itself. */
+/* Several nodes rarely fail at once. So a node that reaches none of them reports itself as
+ * faulty. */
 static struct status_fault fault_of_alone(struct status_ctx *ctx, const struct group *groups,
 					  size_t n_others)
 {
 	struct instant since =
-		instant_min(groups[DOWN].n ? groups[DOWN].since : unlinked_since(ctx),
-			    groups[SILENT].n ? groups[SILENT].since : unlinked_since(ctx));
+		instant_min(groups[DOWN].n ? groups[DOWN].since : disconnected_since(ctx),
+			    groups[SILENT].n ? groups[SILENT].since : disconnected_since(ctx));
 
 	return (struct status_fault){
 		.kind = FAULT_ALONE,
@@ -177,8 +179,8 @@ static struct status_fault fault_of_alone(struct status_ctx *ctx, const struct g
 	};
 }
 
-/* A node that restarts with a wrong secret keeps its blocks, and so is ready, but meets nobody.
- * `what` is NULL if no peer refuses it. */
+/* A node that restarts with a wrong secret keeps its blocks and is ready, but connects to no peer.
+ * `what` is NULL if no peer refuses this node. */
 static struct status_fault fault_of_refusal(struct status_ctx *ctx)
 {
 	struct status_target first;
@@ -204,8 +206,8 @@ static const char *command_on(struct status_ctx *ctx, const char *node, const ch
 	return out_text(ctx->out, "'%s' on %s", command, node);
 }
 
-/* A fault between one node and all others is traced with any of them, best with this node. That end
- * is filled in here. */
+/* Returns the commands that show more. A fault between one node and all others has only one end.
+ * The other end for the trace is filled in here, and is this node if possible. */
 static const char *check_of(struct status_ctx *ctx, struct status_fault *fault,
 			    const struct group *present)
 {
@@ -222,11 +224,12 @@ static const char *check_of(struct status_ctx *ctx, struct status_fault *fault,
 		return out_text(ctx->out, "run %s", doctor);
 	return out_text(ctx->out, "run %s. To see where a packet stops, run %s", doctor,
 			command_on(ctx, from,
-				   out_text(ctx->out, "weftctl trace %s %s --send", typed(from),
-					    typed(to))));
+				   out_text(ctx->out, "weftctl trace %s %s --send",
+					    shell_safe_name(from), shell_safe_name(to))));
 }
 
-/* They come last: a node that is off for days must not hide a fault of today. */
+/* Absent nodes are listed last, so that a node that has been off for days does not hide a new
+ * fault. */
 static void add_absences(struct status_ctx *ctx, struct status_report *report,
 			 const struct group *groups, size_t n_others)
 {
@@ -263,49 +266,51 @@ static struct status_fault verdict_of_unready(struct status_ctx *ctx,
 	};
 }
 
-/* `what` is NULL if there is no doubt. */
-static struct status_fault verdict_of_doubt(struct status_ctx *ctx, const struct group *groups,
-					    size_t n_others, uint32_t n_changing)
+/* Returns why it is too early to say that all is well. `what` is NULL if there is no such
+ * reason. */
+static struct status_fault verdict_of_unsure(struct status_ctx *ctx, const struct group *groups,
+					     size_t n_others, uint32_t n_changing)
 {
-	struct status_fault doubt = { 0 };
+	struct status_fault verdict = { 0 };
 	size_t n = groups[UNMEASURED].n;
 
 	if (groups[LATE].n) {
-		doubt = fault_of_group(ctx, &groups[LATE], FAULT_LATE, "does not answer",
-				       "do not answer");
-		doubt.next =
+		verdict = fault_of_group(ctx, &groups[LATE], FAULT_LATE, "does not answer",
+					 "do not answer");
+		verdict.next =
 			"its agent may be restarting: ask again in a minute. Or it is stopped, "
 			"or a firewall drops its packets";
-		doubt.check = out_text(ctx->out, "run 'weftctl doctor' here and on %s", doubt.node);
+		verdict.check =
+			out_text(ctx->out, "run 'weftctl doctor' here and on %s", verdict.node);
 	} else if (groups[UNHEARD].n) {
-		doubt = fault_of_group(ctx, &groups[UNHEARD], FAULT_UNHEARD,
-				       "has not been heard of", "have not been heard of");
-		doubt.next = out_text(ctx->out,
-				      "start its agent. If the node is gone for good, run "
-				      "'weftctl forget %s'",
-				      typed(doubt.node));
-	} else if (n_others && !instant_is_never(unlinked_since(ctx))) {
-		doubt.kind = FAULT_LATE;
-		doubt.what = out_text(ctx->out, "%s has no connection to another node",
-				      ctx->settings->name);
-		doubt.next = out_text(ctx->out,
-				      "agents may be restarting: ask again in a minute. Or a "
-				      "firewall drops TCP %u",
-				      ctx->settings->port);
-		doubt.check = "run 'weftctl doctor'";
+		verdict = fault_of_group(ctx, &groups[UNHEARD], FAULT_UNHEARD,
+					 "has not been heard of", "have not been heard of");
+		verdict.next = out_text(ctx->out,
+					"start its agent. If the node is gone for good, run "
+					"'weftctl forget %s'",
+					shell_safe_name(verdict.node));
+	} else if (n_others && !instant_is_never(disconnected_since(ctx))) {
+		verdict.kind = FAULT_LATE;
+		verdict.what = out_text(ctx->out, "%s has no connection to another node",
+					ctx->settings->name);
+		verdict.next = out_text(ctx->out,
+					"agents may be restarting: ask again in a minute. Or a "
+					"firewall drops TCP %u",
+					ctx->settings->port);
+		verdict.check = "run 'weftctl doctor'";
 	} else if (n_changing) {
-		doubt.kind = FAULT_ENCRYPTING;
-		doubt.what = out_text(ctx->out, "%s still changes the encryption of %u %s",
-				      ctx->settings->name, n_changing,
-				      n_changing == 1 ? "pair" : "pairs");
-		doubt.next = "run 'weftctl status --wait 60' for the result";
+		verdict.kind = FAULT_ENCRYPTING;
+		verdict.what = out_text(ctx->out, "%s still changes the encryption of %u %s",
+					ctx->settings->name, n_changing,
+					n_changing == 1 ? "pair" : "pairs");
+		verdict.next = "run 'weftctl status --wait 60' for the result";
 	} else if (n) {
-		doubt.kind = FAULT_MEASURING;
-		doubt.what = out_text(ctx->out, "%s is ready, and still measures %zu %s",
-				      ctx->settings->name, n, n == 1 ? "path" : "paths");
-		doubt.next = "run 'weftctl status --wait 60' for the result";
+		verdict.kind = FAULT_MEASURING;
+		verdict.what = out_text(ctx->out, "%s is ready, and still measures %zu %s",
+					ctx->settings->name, n, n == 1 ? "path" : "paths");
+		verdict.next = "run 'weftctl status --wait 60' for the result";
 	}
-	return doubt;
+	return verdict;
 }
 
 static struct status_fault verdict_of_well(struct status_ctx *ctx,
@@ -328,7 +333,8 @@ static struct status_fault verdict_of_well(struct status_ctx *ctx,
 	return well;
 }
 
-/* This fault is the likely reason why the node is not ready, and says more. */
+/* True if this fault is the likely reason why the node is not ready, and so is the better
+ * verdict. */
 static bool explains_unready(const struct status_ctx *ctx, const struct status_report *report,
 			     const struct status_fault *fault)
 {
@@ -350,7 +356,7 @@ void report_verdict(struct status_ctx *ctx, struct status_report *report)
 	} else if (report->n_faults) {
 		report->verdict = report->faults[0];
 	} else {
-		report->verdict = verdict_of_doubt(
+		report->verdict = verdict_of_unsure(
 			ctx, groups, n_others, report->encryption.pairs.in_state[PAIR_IS_CHANGING]);
 		report->health = report->verdict.what ? HEALTH_UNSURE : HEALTH_WELL;
 		if (!report->verdict.what)

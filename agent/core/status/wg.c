@@ -1,4 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Reports the encryption between this node and each peer: a state and, if that is not the wanted
+ * one, a reason and a hint. A pair counts as encrypted only if neither node can send to the other
+ * in clear.
+ */
 #include "core/status/private.h"
 
 #include "base/text.h"
@@ -63,11 +68,11 @@ static unsigned port_of(const struct status_ctx *ctx, enum transport transport)
 					  : ctx->settings->vxlan_port;
 }
 
-/* NULL: nothing is wrong. */
+/* Returns why the pair has not reached its wanted state, or NULL. */
 static const char *reason_of(struct status_ctx *ctx, const struct transport_facts *facts,
 			     const char *name)
 {
-	static const char *const troubles[] = {
+	static const char *const errors[] = {
 		[WG_NO_TROUBLE] = "cannot set up WireGuard",
 		[WG_NO_MODULE] = "has no WireGuard in its kernel",
 		[WG_PORT_TAKEN] = "cannot open WireGuard's port",
@@ -86,22 +91,17 @@ static const char *reason_of(struct status_ctx *ctx, const struct transport_fact
 		return out_text(out, "%s has not been heard of", name);
 	case HITCH_OWN_TROUBLE:
 		return out_text(out, "%s %s", ctx->settings->name,
-				troubles[ctx->transports->trouble]);
+				errors[ctx->transports->trouble]);
 	case HITCH_OWN_KERNEL:
 		return out_text(out, "the kernel of %s refuses the change", ctx->settings->name);
 	case HITCH_PEER_TROUBLE:
-		return out_text(out, "%s %s", name, troubles[facts->trouble]);
+		return out_text(out, "%s %s", name, errors[facts->trouble]);
 	case HITCH_NO_KEY:
 		return out_text(out, "%s shows no key, and still sends in clear", name);
 	case HITCH_FALSE_KEY:
 		return out_text(out, "%s shows a key that is not its own", name);
 	}
 	return NULL;
-}
-
-static bool is_own(enum transport_hitch hitch)
-{
-	return hitch == HITCH_OWN_TROUBLE || hitch == HITCH_OWN_KERNEL;
 }
 
 /* Returns NULL if only `weftctl doctor` can say more. */
@@ -135,7 +135,7 @@ static struct status_fault fault_of(struct status_ctx *ctx, struct group group,
 	transports_facts(ctx->route, group.first, &facts);
 	name = node_name_of(ctx->node, group.first);
 	more = group.n > 1 ? out_text(ctx->out, " (and %u more)", group.n - 1) : "";
-	node = is_own(facts.hitch) ? self : name;
+	node = facts.hitch == HITCH_OWN_TROUBLE || facts.hitch == HITCH_OWN_KERNEL ? self : name;
 	hint = hint_of(ctx, &facts, name);
 	return (struct status_fault){
 		.kind = kind,
@@ -158,8 +158,9 @@ static void warn_of_pairs(struct status_ctx *ctx, struct status_report *report, 
 			    out_text(ctx->out, "%s; %s", fault.what, fault.next));
 }
 
-/* The verdict speaks of peers that were not heard of. */
-static void group_hitches(const struct status_ctx *ctx, struct group groups[static PAIR_STATES])
+/* Peers that were never heard of are skipped, because summary.c reports them. */
+static void group_stalled_pairs(const struct status_ctx *ctx,
+				struct group groups[static PAIR_STATES])
 {
 	for (size_t i = 0; i < ctx->transports->n; i++) {
 		const struct uid *uid = &ctx->transports->pairs[i].uid;
@@ -195,14 +196,14 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 	};
 	if (!report_pairs_count(ctx, &ret->pairs))
 		ret->pairs.in_state[PAIR_IS_PLAIN] = count_others(ctx);
-	group_hitches(ctx, groups);
+	group_stalled_pairs(ctx, groups);
 	ret->faults[0] = fault_of(ctx, groups[PAIR_IS_EXPOSED], FAULT_IN_CLEAR,
 				  "must encrypt, but still talk in clear");
 	ret->faults[1] = fault_of(ctx, groups[PAIR_IS_CUT], FAULT_NO_ENCRYPTION,
 				  "must encrypt, and are cut off");
 	warn_of_pairs(ctx, report, groups[PAIR_IS_FALLBACK], "talk in clear");
 	warn_of_pairs(ctx, report, groups[PAIR_IS_CHANGING], "cannot finish a change");
-	/* With peers, the sentences above have it. */
+	/* If peers are affected, the messages above already contain this error. */
 	if (!(ctx->transports->trouble && ctx->transports->n_asking))
 		report_warn(report, WARNING_NO_WIREGUARD, ret->no_wg);
 }

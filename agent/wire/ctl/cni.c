@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decodes a call of the CNI program, or of `weftctl attach` and `detach`, into a local request. */
 #include "wire/ctl/private.h"
 
 _Static_assert((int)CNI_ADD == (int)REQUEST_ADD && (int)CNI_DEL == (int)REQUEST_DEL &&
@@ -17,7 +18,8 @@ static enum cni_verb verb_of(const char *command)
 
 static void fill_pod(const Weft__Local__Cni *cni, struct pod_request *ret)
 {
-	/* DEL needs no path, and ADD accepts neither of them if it is too long. */
+	/* A value that is too long stays empty. ADD has already rejected it, and DEL must
+	 * succeed. */
 	if (strlen(cni->container_id) <= CONTAINER_ID_MAX)
 		strcpy(ret->container_id, cni->container_id);
 	if (strlen(cni->netns) <= NETNS_PATH_MAX)
@@ -28,18 +30,8 @@ static void fill_pod(const Weft__Local__Cni *cni, struct pod_request *ret)
 	ret->number = cni->number;
 }
 
-static bool decode_labels(struct bytes config, struct arena *arena, struct pod_request *pod,
-			  struct cni_problem *problem)
-{
-	struct err why = { 0 };
-
-	return local_take_kind(config, pod->pod, arena, &pod->kind, &why) ||
-	       cni_fail(problem, CNI_BAD_CONFIG, "correct the pod's labels or ports", "%s",
-			why.text);
-}
-
-bool local_cni_take(const Weft__Local__Cni *cni, bool labels, struct arena *arena,
-		    struct local_request *ret, struct cni_problem *ret_problem)
+bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *arena,
+		      struct local_request *ret, struct cni_problem *ret_problem)
 {
 	struct cni_env env = { cni->command, cni->container_id, cni->netns, cni->ifname,
 			       cni->plain };
@@ -47,6 +39,7 @@ bool local_cni_take(const Weft__Local__Cni *cni, bool labels, struct arena *aren
 	struct pod_request *pod = &ret->request.pod;
 	enum cni_verb verb = verb_of(cni->command);
 	struct cni_config config = { 0 };
+	struct err why = { 0 };
 	bool good;
 
 	ret->plain = cni->plain;
@@ -70,5 +63,7 @@ bool local_cni_take(const Weft__Local__Cni *cni, bool labels, struct arena *aren
 	ret->wants_fds = true;
 	strcpy(ret->dns, config.dns);
 	return cni_read_wishes(&config, cni->args, pod, ret_problem) &&
-	       (!labels || decode_labels(json, arena, pod, ret_problem));
+	       (!labels || local_decode_identity(json, pod->pod, arena, &pod->kind, &why) ||
+		cni_fail(ret_problem, CNI_BAD_CONFIG, "correct the pod's labels or ports", "%s",
+			 why.text));
 }

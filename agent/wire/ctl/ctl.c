@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decodes each local request, and encodes the answer in the form that its client expects. */
 #include "wire/ctl/ctl.h"
 
 #include <assert.h>
@@ -6,6 +7,8 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "core/api/explanation.h"
+#include "core/api/query_result.h"
 #include "proto/local.pb-c.h"
 #include "weft/net.h"
 #include "wire/ctl/private.h"
@@ -78,26 +81,21 @@ static struct bytes answer_output(const char *json, int exit_code, struct arena 
 static struct bytes refuse_cni(const struct local_request *request, unsigned code, const char *text,
 			       const char *details, struct arena *arena)
 {
-	char *say = arena_strdup(arena, text), *do_what = arena_strdup(arena, details);
+	char *message = arena_strdup(arena, text), *advice = arena_strdup(arena, details);
 
-	assert(say && do_what);
+	assert(message && advice);
 	if (request->request.type == REQUEST_DEL) {
-		cni_avoid_swallowed_words(say);
-		cni_avoid_swallowed_words(do_what);
+		cni_avoid_swallowed_words(message);
+		cni_avoid_swallowed_words(advice);
 	}
-	return answer_output(cni_error_encode(request->cni_version, code, say, do_what, arena), 1,
-			     arena);
-}
-
-static bool is_cni(const struct local_request *request)
-{
-	return !request->plain && request->request.type <= REQUEST_GC;
+	return answer_output(cni_error_encode(request->cni_version, code, message, advice, arena),
+			     1, arena);
 }
 
 static struct bytes refuse_request(const struct local_request *request, unsigned code,
 				   const char *text, const char *details, struct arena *arena)
 {
-	if (is_cni(request))
+	if (!request->plain && request->request.type <= REQUEST_GC)
 		return refuse_cni(request, code, text, details, arena);
 	return refuse_plainly(text, details, arena);
 }
@@ -157,105 +155,56 @@ static struct bytes answer_pod(const struct local_request *request, const struct
 	return frame_answer(&to, arena);
 }
 
-static struct bytes answer_report(const struct local_request *request, const struct answer *from,
-				  struct arena *arena)
-{
-	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
-
-	if (request->request.type == REQUEST_STATUS)
-		to.status = status_give(from->status, &request->asked, arena);
-	if (from->platform)
-		to.kube = local_kube_give_answer(from->platform, arena);
-	if (from->policies)
-		to.policies = explanation_give_policies(from->policies, arena);
-	if (from->explanation)
-		to.explanation = explanation_give(from->explanation, arena);
-	if (from->trace)
-		to.trace = explanation_give_trace(from->trace, arena);
-	if (from->query)
-		to.query = local_query_give(from->query, arena);
-	return frame_answer(&to, arena);
-}
-
 struct bytes local_call_encode(const struct store_call *call, struct arena *arena)
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
 
-	to.call = local_kube_give_call(call, arena);
+	to.call = local_kube_encode_call(call, arena);
 	return frame_answer(&to, arena);
-}
-
-/* The core's advice is for runtimes; people need the weftctl command. */
-static struct bytes refuse_duplicate(const struct local_request *request,
-				     const struct answer *answer, struct arena *arena)
-{
-	const struct pod_request *asked = &request->request.pod;
-	const char *advice = arena_printf(
-		arena, "'weftctl detach %s --ifname %s' removes it, --ifname adds another",
-		asked->container_id, asked->ifname);
-
-	assert(advice);
-	return refuse_plainly(answer->text, advice, arena);
 }
 
 struct bytes local_answer_encode(const struct local_request *request, const struct answer *answer,
 				 struct arena *arena)
 {
+	const struct pod_request *pod = &request->request.pod;
+	enum request_type type = request->request.type;
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+	const char *advice = answer->details;
+
+	/* The core's advice is for container runtimes. A person needs the command of weftctl. */
 	if (answer->code == ANSWER_DUPLICATE && request->plain)
-		return refuse_duplicate(request, answer, arena);
+		advice = arena_printf(
+			arena, "'weftctl detach %s --ifname %s' removes it, --ifname adds another",
+			pod->container_id, pod->ifname);
+	assert(advice);
 	if (answer->code != ANSWER_OK)
-		return refuse_request(request, answer->code, answer->text, answer->details, arena);
-	if (request->reloads)
+		return refuse_request(request, answer->code, answer->text, advice, arena);
+	if (request->reloads || type == REQUEST_ROTATE)
 		return answer_done(answer->text, arena);
-	switch (request->request.type) {
-	case REQUEST_ADD:
+	if (type == REQUEST_ADD)
 		return request->plain ? answer_pod(request, answer, arena)
 				      : answer_result(request, answer, arena);
-	case REQUEST_STATUS:
-	case REQUEST_PLATFORM:
-	case REQUEST_POLICIES:
-	case REQUEST_EXPLAIN:
-	case REQUEST_TRACE:
-	case REQUEST_QUERY:
-		return answer_report(request, answer, arena);
-	case REQUEST_ROTATE:
-		return answer_done(answer->text, arena);
-	case REQUEST_DEL:
-	case REQUEST_RANGE:
-	case REQUEST_CHECK:
-	case REQUEST_GC:
-	case REQUEST_LEAVE:
-	case REQUEST_LEADER:
-	case REQUEST_FORGET:
-	case REQUEST_ADOPT:
-	case REQUEST_READY:
-	case REQUEST_LOAD:
-		break;
-	}
-	return answer_done("", arena);
+	if (type == REQUEST_STATUS)
+		to.status = status_encode(answer->status, &request->asked, arena);
+	if (answer->platform)
+		to.kube = local_kube_encode_answer(answer->platform, arena);
+	encode_diagnosis(answer, &to, arena);
+	return frame_answer(&to, arena);
 }
 
 /* ---- requests */
 
 /* A request being decoded: where its parts go, and where an error goes. */
 struct decoding {
-	enum local_door door;
+	enum local_door listener;
 	struct local_request *ret;
-	struct arena *arena; /* of the answer */
+	struct arena *arena; /* for the answer and the decoded request */
 	struct bytes *ret_answer;
 	struct err *err;
 };
 
-static int reject_request(struct decoding *d, const struct cni_problem *problem)
-{
-	*d->ret_answer =
-		refuse_request(d->ret, problem->code, problem->text, problem->details, d->arena);
-	return err_refuse(d->err, EINVAL, "%s%s%s", problem->text, *problem->details ? "; " : "",
-			  problem->details);
-}
-
-/* For requests whose client is not known yet. */
-static int reject_unknown_client(struct decoding *d, const char *text, const char *details)
+/* Rejects the request with a plain message, not with a CNI error object. */
+static int reject(struct decoding *d, const char *text, const char *details)
 {
 	*d->ret_answer = refuse_plainly(text, details, d->arena);
 	return err_refuse(d->err, EINVAL, "%s; %s", text, details);
@@ -265,8 +214,12 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 {
 	struct cni_problem problem = { 0 };
 
-	if (!local_cni_take(cni, d->door == LOCAL_DOOR_ROOT, d->arena, d->ret, &problem))
-		return reject_request(d, &problem);
+	if (!local_cni_decode(cni, d->listener == LOCAL_DOOR_ROOT, d->arena, d->ret, &problem)) {
+		*d->ret_answer = refuse_request(d->ret, problem.code, problem.text, problem.details,
+						d->arena);
+		return err_refuse(d->err, EINVAL, "%s%s%s", problem.text,
+				  *problem.details ? "; " : "", problem.details);
+	}
 	if (d->ret->request.type != REQUEST_DEL || d->ret->request.pod.container_id[0])
 		return 0;
 	*d->ret_answer = answer_done("", d->arena);
@@ -302,7 +255,7 @@ static int decode_range(struct decoding *d, const char *text)
 	d->ret->request.type = REQUEST_RANGE;
 	if (text_parse_prefix(text, &range->ip, &range->len, &why) == 0)
 		return 0;
-	return reject_unknown_client(d, "this is not a range", why.text);
+	return reject(d, "this is not a range", why.text);
 }
 
 static int decode_adopt(struct decoding *d, const char *text)
@@ -317,20 +270,17 @@ static int decode_adopt(struct decoding *d, const char *text)
 	if (text_parse_hex(digits, cluster->b, sizeof(cluster->b), NULL) == 0 &&
 	    !uuid_is_zero(cluster))
 		return 0;
-	return reject_unknown_client(d, "this is not a cluster's uuid", "run 'weftctl status'");
+	return reject(d, "this is not a cluster's uuid", "run 'weftctl status'");
 }
 
 static bool decode_secret(struct decoding *d, const ProtobufCBinaryData *from, struct err *err)
 {
-	uint8_t *copy;
-
 	if (from->len > WEFT_SECRET_FILE_MAX)
 		return err_refuse(err, EINVAL, "Kube.secret is too long"), false;
-	if (from->len == 0)
-		return true;
-	copy = encode_room(d->arena, from->len, 1);
-	memcpy(copy, from->data, from->len);
-	d->ret->secret = (struct bytes){ copy, from->len };
+	if (from->len > 0)
+		d->ret->secret = (struct bytes){ memcpy(encode_room(d->arena, from->len, 1),
+							from->data, from->len),
+						 from->len };
 	return true;
 }
 
@@ -345,19 +295,18 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_CALLED) {
 		*d->ret_answer = answer_done("", d->arena);
 		d->ret->called = encode_room(d->arena, 1, sizeof(*d->ret->called));
-		good = local_kube_take_called(from->called, d->arena, d->ret->called, &why);
+		good = local_kube_decode_called(from->called, d->arena, d->ret->called, &why);
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_KUBE) {
 		d->ret->request.type = REQUEST_PLATFORM;
 		d->ret->request.platform = news;
-		good = local_kube_take_news(from->kube, d->arena, news, &why) &&
+		good = local_kube_decode_update(from->kube, d->arena, news, &why) &&
 		       decode_secret(d, &from->kube->secret, &why);
 	} else {
-		return reject_unknown_client(d, "this socket serves weft-kube only",
-					     "use weft.sock as root");
+		return reject(d, "this socket serves weft-kube only", "use weft.sock as root");
 	}
 	if (good)
 		return 0;
-	return reject_unknown_client(d, "the update from weft-kube cannot be read", why.text);
+	return reject(d, "the update from weft-kube cannot be read", why.text);
 }
 
 static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
@@ -371,7 +320,7 @@ static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
 	reclaim->stolen = from->stolen;
 	if (take_name(from->name, "Forget.name", reclaim->name, &why))
 		return 0;
-	return reject_unknown_client(d, "this is not the name of a node", why.text);
+	return reject(d, "this is not the name of a node", why.text);
 }
 
 static int decode_load(struct decoding *d, const Weft__Local__Load *from)
@@ -381,12 +330,12 @@ static int decode_load(struct decoding *d, const Weft__Local__Load *from)
 
 	d->ret->request.type = REQUEST_LOAD;
 	d->ret->request.load = load;
-	if (local_take_load(from, d->arena, load, &why))
+	if (local_decode_load(from, d->arena, load, &why))
 		return 0;
-	return reject_unknown_client(d, why.text, "nothing was changed");
+	return reject(d, why.text, "nothing was changed");
 }
 
-/* One that is too long stays too long, so no node has it. */
+/* A name that is too long is cut to one byte above the limit, so it cannot match any node. */
 static const char *copy_name(const char *name, struct arena *arena)
 {
 	size_t len = strnlen(name, NAME_LEN_MAX + 1);
@@ -413,82 +362,59 @@ static int decode_leader(struct decoding *d, const Weft__Local__LeaderChange *fr
 	return 0;
 }
 
-static const struct explain_request *explanation_take_request(const Weft__Local__Explain *from,
-							      struct arena *arena, struct err *err)
+static int decode_explain(struct decoding *d, enum request_type type,
+			  const Weft__Local__Explain *from)
 {
-	struct explain_request *ret = encode_room(arena, 1, sizeof(*ret));
+	struct explain_request *ret = encode_room(d->arena, 1, sizeof(*ret));
+	const char *help = type == REQUEST_TRACE ? "run 'weftctl help trace'"
+						 : "run 'weftctl help policy explain'";
 
-	if (!text_is_name(from->from, POD_NAME_MAX) || !text_is_name(from->to, POD_NAME_MAX)) {
-		err_refuse(err, EINVAL, "each end must be one word: a pod, a node or an address");
-		return NULL;
-	}
+	d->ret->request.type = type;
+	if (!text_is_name(from->from, POD_NAME_MAX) || !text_is_name(from->to, POD_NAME_MAX))
+		return reject(d, "each end must be one word: a pod, a node or an address", help);
 	if (from->protocol > UINT8_MAX || from->port > UINT16_MAX ||
-	    (*from->port_name && !text_is_name(from->port_name, PORT_NAME_MAX))) {
-		err_refuse(err, EINVAL, "the port is not valid");
-		return NULL;
-	}
+	    (*from->port_name && !text_is_name(from->port_name, PORT_NAME_MAX)))
+		return reject(d, "the port is not valid", help);
 	*ret = (struct explain_request){
-		.from = arena_strdup(arena, from->from),
-		.to = arena_strdup(arena, from->to),
+		.from = arena_strdup(d->arena, from->from),
+		.to = arena_strdup(d->arena, from->to),
 		.protocol = (uint8_t)from->protocol,
 		.port = (uint16_t)from->port,
-		.port_name = arena_strdup(arena, from->port_name),
+		.port_name = arena_strdup(d->arena, from->port_name),
 		.send = from->send,
 		.any_pod = from->any_pod,
 	};
 	assert(ret->from && ret->to && ret->port_name);
-	return ret;
-}
-
-static int decode_explain(struct decoding *d, enum request_type type,
-			  const Weft__Local__Explain *from)
-{
-	struct err why = { 0 };
-
-	d->ret->request.type = type;
-	d->ret->request.explain = explanation_take_request(from, d->arena, &why);
-	if (d->ret->request.explain)
-		return 0;
-	return reject_unknown_client(d, why.text,
-				     type == REQUEST_TRACE ? "run 'weftctl help trace'"
-							   : "run 'weftctl help policy explain'");
+	d->ret->request.explain = ret;
+	return 0;
 }
 
 SAME_NUMBER(QUERY_OF_STATE, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE);
 SAME_NUMBER(QUERY_OF_EVENTS, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS);
 SAME_NUMBER(QUERY_OF_PATH, WEFT__LOCAL__QUERY_ASK__TOPIC__PATH);
 
-static const struct query_request *local_query_take(const Weft__Local__QueryAsk *from,
-						    struct arena *arena, struct err *err)
-{
-	struct query_request *request = encode_room(arena, 1, sizeof(*request));
-	char *node = encode_room(arena, NAME_LEN_MAX + 1, 1);
-	unsigned topic = (unsigned)from->topic;
-
-	if (topic < QUERY_OF_STATE || topic > QUERY_OF_PATH) {
-		err_refuse(err, EINVAL, "this agent does not know the topic");
-		return NULL;
-	}
-	if (topic == QUERY_OF_PATH && !take_name(from->node, "the node's name", node, err))
-		return NULL;
-	*request = (struct query_request){ (enum query_topic)topic,
-					   from->here ? QUERY_HERE : QUERY_ALL, node };
-	return request;
-}
-
 static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 {
+	struct query_request *query = encode_room(d->arena, 1, sizeof(*query));
+	char *node = encode_room(d->arena, NAME_LEN_MAX + 1, 1);
+	unsigned topic = (unsigned)from->topic;
 	struct err why = { 0 };
 
 	d->ret->request.type = REQUEST_QUERY;
 	d->ret->request.brief = true;
-	d->ret->request.query = local_query_take(from, d->arena, &why);
-	return d->ret->request.query ? 0 : reject_unknown_client(d, why.text, "run 'weftctl help'");
+	if (topic < QUERY_OF_STATE || topic > QUERY_OF_PATH)
+		return reject(d, "this agent does not know the topic", "run 'weftctl help'");
+	if (topic == QUERY_OF_PATH && !take_name(from->node, "the node's name", node, &why))
+		return reject(d, why.text, "run 'weftctl help'");
+	*query = (struct query_request){ (enum query_topic)topic,
+					 from->here ? QUERY_HERE : QUERY_ALL, node };
+	d->ret->request.query = query;
+	return 0;
 }
 
 static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 {
-	if (d->door == LOCAL_DOOR_KUBE)
+	if (d->listener == LOCAL_DOOR_KUBE)
 		return decode_kube(d, from);
 	switch (from->what_case) {
 	case WEFT__LOCAL__REQUEST__WHAT_CNI:
@@ -526,20 +452,20 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		d->ret->request.type = REQUEST_LEAVE;
 		if (from->leave->confirmed)
 			return 0;
-		return reject_unknown_client(d, "leaving was not confirmed",
-					     "it gives up this node's addresses for good");
-	default: /* generated enum: none, or one from the future */
-		return reject_unknown_client(d, "this agent does not know the request",
-					     "agent and client should have the same version");
+		return reject(d, "leaving was not confirmed",
+			      "it gives up this node's addresses for good");
+	default: /* no request, or one of a newer client */
+		return reject(d, "this agent does not know the request",
+			      "agent and client should have the same version");
 	}
 }
 
-int local_request_decode(enum local_door door, struct bytes frame, struct arena *arena,
+int local_request_decode(enum local_door listener, struct bytes frame, struct arena *arena,
 			 struct local_request *ret, struct bytes *ret_answer, struct err *err)
 {
-	struct decoding d = { door, ret, arena, ret_answer, err };
+	struct decoding d = { listener, ret, arena, ret_answer, err };
 	const Weft__Local__Request *from = NULL;
-	size_t max = door == LOCAL_DOOR_KUBE ? LOCAL_KUBE_MAX : LOCAL_REQUEST_MAX;
+	size_t max = listener == LOCAL_DOOR_KUBE ? LOCAL_KUBE_MAX : LOCAL_REQUEST_MAX;
 	struct arena unpacked;
 	struct err why = { 0 };
 	int result;
@@ -555,7 +481,7 @@ int local_request_decode(enum local_door door, struct bytes frame, struct arena 
 	if (from)
 		result = decode_what(&d, from);
 	else
-		result = reject_unknown_client(&d, "the request cannot be read", why.text);
+		result = reject(&d, "the request cannot be read", why.text);
 	arena_done(&unpacked);
 	return result;
 }

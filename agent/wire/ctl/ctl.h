@@ -26,8 +26,8 @@
 enum {
 	LOCAL_REQUEST_MAX = WEFT_CONFIG_MAX + 65536, /* stdin and the rest */
 	LOCAL_KUBE_MAX = WEFT_LEDGER_MAX + 65536,
-	LOCAL_DECODED_FACTOR = 8, /* of the longest request: the limit of the caller's arena */
-	LOCAL_STRING_MAX = 16384, /* of the rest: CNI_ARGS may be long */
+	LOCAL_DECODED_FACTOR = 8, /* the arena's limit, as a multiple of the longest request */
+	LOCAL_STRING_MAX = 16384, /* for any one string; CNI_ARGS may be long */
 	LOCAL_VERSION = WEFT_LOCAL_VERSION,
 };
 
@@ -45,36 +45,37 @@ struct status_asked {
 /* A client's request. The agent keeps it until it is answered, because the form of the answer
  * depends on it. */
 struct local_request {
-	struct request request; /* what the core gets; client and wall_s are the agent's to fill */
+	struct request request; /* for the core; the daemon sets client and wall_s */
 	bool plain;             /* weftctl attach/detach rather than CNI */
 	bool wants_fds;         /* ADD: a netns and a route socket must have come along */
-	bool reloads;           /* instead of `request` */
+	bool reloads;           /* a reload, which the daemon handles itself */
 	struct status_asked asked;
-	char cni_version[CNI_VERSION_MAX + 1]; /* of the configuration, for the result */
-	char dns[CNI_DNS_MAX];                 /* ADD: the same */
+	char cni_version[CNI_VERSION_MAX + 1]; /* echoed in the result */
+	char dns[CNI_DNS_MAX];                 /* ADD: echoed in the result */
 	struct cni_previous previous;          /* CHECK */
 	bool has_packet_socket;                /* CHECK: the pod has one */
 	/* From weft-kube: the cluster's key file, unchecked and without a final 0; empty: not read
 	 * yet. It is in the arena, and not in `request`: the core never sees secrets. */
 	struct bytes secret;
-	/* From weft-kube, instead of `request`: it waits for a call; it has carried one out. */
+	/* weft-kube sends these instead of `request`. It either waits for the next API call to
+	 * make, or reports the result of one. */
 	bool waits;
-	struct call_answer *called; /* in the arena; *ret_answer is the receipt */
+	struct call_answer *called; /* in the arena; *ret_answer acknowledges it */
 };
 
 /* The socket on which a request came. Updates from weft-kube are accepted only on its own. */
 enum local_door {
 	LOCAL_DOOR_ROOT,
-	LOCAL_DOOR_ROOT_IN_KUBE, /* the same, where an ADD's labels are ignored */
+	LOCAL_DOOR_ROOT_IN_KUBE, /* the same in Kubernetes, where labels in an ADD are ignored */
 	LOCAL_DOOR_KUBE,
 };
 
-/* Decodes one framed request (without its length). 0: pass it to the core. Else send the client
- * *ret_answer, the complete framed answer in its own form (a CNI error object, or a sentence for
- * weftctl). err says in one clause what was wrong. Its code is 0 if nothing was: DEL of a pod that
- * can never have existed succeeds at once. The answer, and the data of `request.platform`, are in
- * the arena. */
-int local_request_decode(enum local_door door, struct bytes frame, struct arena *arena,
+/* Decodes one request, given without its length prefix. If the result is 0, pass the request to the
+ * core. Otherwise send *ret_answer to the client: it is a complete frame with a CNI error object or
+ * a message for weftctl. `err` then says what was wrong. Its code is 0 for the DEL of a pod that
+ * cannot exist, which succeeds at once. The answer and all that the request points to are in the
+ * arena. */
+int local_request_decode(enum local_door listener, struct bytes frame, struct arena *arena,
 			 struct local_request *ret, struct bytes *ret_answer, struct err *err);
 
 /* The framed answer (length included), allocated in the arena. */

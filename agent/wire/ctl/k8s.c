@@ -15,9 +15,9 @@ SAME_NUMBER(OBJECT_NAMESPACE + 1, WEFT__LOCAL__OBJECT_LIST__TYPE__NAMESPACES);
 SAME_NUMBER(OBJECT_POLICY + 1, WEFT__LOCAL__OBJECT_LIST__TYPE__POLICIES);
 SAME_NUMBER(OBJECT_POD + 1, WEFT__LOCAL__OBJECT_LIST__TYPE__PODS);
 
-/* The object outlives the unpacked message. */
-static bool take_object(const Weft__Local__Object *from, bool strict, struct arena *arena,
-			struct object *ret, struct err *err)
+/* Copies the JSON, because the object outlives the unpacked message. */
+static bool decode_object(const Weft__Local__Object *from, bool strict, struct arena *arena,
+			  struct object *ret, struct err *err)
 {
 	size_t len = from->json.len;
 	struct bytes json = { len ? arena_memdup(arena, from->json.data, len) : "", len };
@@ -35,13 +35,15 @@ static struct object_list decode_list(const Weft__Local__ObjectList *from, struc
 				    .objects = objects };
 
 	for (size_t i = 0; i < from->n_objects; i++)
-		if (take_object(from->objects[i], false, arena, &objects[list.n], NULL) &&
+		if (decode_object(from->objects[i], false, arena, &objects[list.n], NULL) &&
 		    objects[list.n].type == list.type)
 			objects[list.n++].gone = from->objects[i]->gone;
 	return list;
 }
 
-void local_take_lists(const Weft__Local__Kube *from, struct arena *arena, struct platform_news *ret)
+/* Skips lists of an unknown type, and objects without a type or a name. */
+static void decode_lists(const Weft__Local__Kube *from, struct arena *arena,
+			 struct platform_news *ret)
 {
 	struct object_list *lists = encode_room(arena, from->n_objects, sizeof(*lists));
 
@@ -53,8 +55,8 @@ void local_take_lists(const Weft__Local__Kube *from, struct arena *arena, struct
 			lists[ret->n_lists++] = decode_list(from->objects[i], arena);
 }
 
-bool local_take_load(const Weft__Local__Load *from, struct arena *arena, struct load_request *ret,
-		     struct err *err)
+bool local_decode_load(const Weft__Local__Load *from, struct arena *arena, struct load_request *ret,
+		       struct err *err)
 {
 	struct object *objects;
 
@@ -64,7 +66,7 @@ bool local_take_load(const Weft__Local__Load *from, struct arena *arena, struct 
 	for (size_t i = 0; i < from->n_objects; i++) {
 		struct err why = { 0 };
 
-		if (take_object(from->objects[i], true, arena, &objects[i], &why))
+		if (decode_object(from->objects[i], true, arena, &objects[i], &why))
 			continue;
 		err_refuse(err, EINVAL, "%.100s: %s", from->objects[i]->place, why.text);
 		return false;
@@ -136,8 +138,8 @@ static bool read_identity(const struct field *root, const char *pod, const struc
 	       read_labels(&labels, &kind->labels) && read_ports(&ports, kind);
 }
 
-bool local_take_kind(struct bytes config, const char *pod, struct arena *arena,
-		     const struct kind **ret, struct err *err)
+bool local_decode_identity(struct bytes config, const char *pod, struct arena *arena,
+			   const struct kind **ret, struct err *err)
 {
 	struct reading reading = { .arena = arena, .strict = true };
 	cJSON *tree;
@@ -166,8 +168,6 @@ SAME_NUMBER(FINDING_NO, WEFT__LOCAL__FINDING__RESULT__NO);
 SAME_NUMBER(CALL_DONE, WEFT__LOCAL__CALLED__RESULT__DONE);
 SAME_NUMBER(CALL_CHANGED, WEFT__LOCAL__CALLED__RESULT__CHANGED);
 
-/* ---- news and their answer */
-
 static bool decode_node(const Weft__Local__KubeNode *from, struct platform_node *ret,
 			struct err *err)
 {
@@ -192,8 +192,8 @@ static bool decode_finding(const Weft__Local__Finding *from, struct platform_fin
 	       take_text(from->node_uid, "Finding.node_uid", ret->ref, NODE_REF_MAX, err);
 }
 
-bool local_kube_take_news(const Weft__Local__Kube *from, struct arena *arena,
-			  struct platform_news *ret, struct err *err)
+bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena,
+			      struct platform_news *ret, struct err *err)
 {
 	struct platform_node *nodes = encode_room(arena, from->n_nodes, sizeof(*nodes));
 	struct platform_finding *findings = encode_room(arena, from->n_findings, sizeof(*findings));
@@ -216,7 +216,7 @@ bool local_kube_take_news(const Weft__Local__Kube *from, struct arena *arena,
 	for (size_t i = 0; i < from->n_findings; i++)
 		if (!decode_finding(from->findings[i], &findings[i], err))
 			return false;
-	local_take_lists(from, arena, ret);
+	decode_lists(from, arena, ret);
 	return take_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err);
 }
 
@@ -232,8 +232,8 @@ static Weft__Local__Question *encode_question(const struct platform_question *fr
 	return to;
 }
 
-Weft__Local__KubeAnswer *local_kube_give_answer(const struct platform_answer *from,
-						struct arena *arena)
+Weft__Local__KubeAnswer *local_kube_encode_answer(const struct platform_answer *from,
+						  struct arena *arena)
 {
 	Weft__Local__KubeAnswer *to = NEW(kube_answer, arena);
 
@@ -251,9 +251,9 @@ Weft__Local__KubeAnswer *local_kube_give_answer(const struct platform_answer *fr
 	return to;
 }
 
-/* ---- calls of the shared store */
+/* ---- API calls for the ledger in Kubernetes */
 
-Weft__Local__Call *local_kube_give_call(const struct store_call *from, struct arena *arena)
+Weft__Local__Call *local_kube_encode_call(const struct store_call *from, struct arena *arena)
 {
 	static const Weft__Local__Call__Type types[] = {
 		[CALL_READ_HEAD] = WEFT__LOCAL__CALL__TYPE__READ_HEAD,
@@ -291,8 +291,8 @@ static void decode_ledger(const Weft__Local__Called *from, struct arena *arena,
 	snprintf(ret->text, sizeof(ret->text), "%.*s", TEXT_LEN_MAX, why.text);
 }
 
-bool local_kube_take_called(const Weft__Local__Called *from, struct arena *arena,
-			    struct call_answer *ret, struct err *err)
+bool local_kube_decode_called(const Weft__Local__Called *from, struct arena *arena,
+			      struct call_answer *ret, struct err *err)
 {
 	*ret = (struct call_answer){ .id = from->id, .bytes = from->stored_bytes };
 	ret->result = (unsigned)from->result <= CALL_CHANGED ? (enum call_result)from->result

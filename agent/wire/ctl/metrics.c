@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Formats samples and histograms in the text format of Prometheus. */
 #include "wire/ctl/metrics.h"
 
 #include <stdarg.h>
@@ -44,7 +45,7 @@ struct body {
 	const char *family; /* of the samples that follow */
 };
 
-/* Up to the first without a key. */
+/* The labels of one sample. The list ends at the first label without a key. */
 struct series {
 	struct label labels[METRIC_LABELS_MAX];
 };
@@ -56,7 +57,7 @@ static void add_bytes(struct body *body, const char *bytes, size_t len)
 	body->len += len;
 }
 
-/* Up to NULL. */
+/* Appends strings. The last argument must be NULL. */
 __attribute__((sentinel)) static void add_texts(struct body *body, ...)
 {
 	va_list args;
@@ -109,7 +110,7 @@ static const char *text_of_millionths(char buf[static DECIMAL_MAX], uint64_t mil
 	return buf;
 }
 
-/* The series leaves room for one more label. */
+/* The series must have a free slot for the label "le". */
 static void add_histogram(struct body *body, struct series series,
 			  const struct metrics_histogram *histogram, const uint64_t *bounds_us)
 {

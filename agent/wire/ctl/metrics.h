@@ -11,11 +11,11 @@
 enum { METRICS_BUCKETS = 10 };
 
 struct metrics_histogram {
-	uint64_t counts[METRICS_BUCKETS + 1]; /* not summed up; the last: above all bounds */
+	uint64_t counts[METRICS_BUCKETS + 1]; /* not cumulative; the last is for +Inf */
 	uint64_t sum_us;
 };
 
-/* Zeroed at first; it lasts from one scrape to the next. */
+/* Starts zeroed, and is kept from one scrape to the next. */
 struct metrics {
 	struct metrics_histogram cni[REQUEST_CHECK + 1][2]; /* by command; failed, succeeded */
 	struct metrics_histogram rtt;
@@ -24,7 +24,7 @@ struct metrics {
 /* Ignores all but ADD, DEL and CHECK. */
 void metrics_count_request(struct metrics *metrics, enum request_type type, bool succeeded,
 			   uint64_t took_us);
-/* Adds the paths' round trips to their histogram. The text lacks the last newline, as http_encode()
- * takes it. The arena must have no limit. */
+/* Formats the scrape, and adds the paths' round-trip times to their histogram. The text has no
+ * final newline, because http_encode() adds one. The arena must be unlimited. */
 const char *metrics_encode(struct metrics *metrics, const struct scrape *scrape, bool per_peer,
 			   struct arena *arena);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the IP header and the ports of a packet that the kernel has logged. */
 #include "wire/ctl/nflog.h"
 
 enum { HOP_BY_HOP = 0, ROUTING = 43, FRAGMENT = 44, OPTIONS = 60 }; /* RFC 8200 section 4 */
@@ -10,7 +11,7 @@ static void read_addresses(struct reader *r, uint8_t len, struct flow *flow)
 	reader_copy(r, flow->to.b, len);
 }
 
-/* Each of these two leaves the reader at the ports, or empty. */
+/* Both parsers leave the reader at the ports. If the packet shows none, they leave it empty. */
 static bool read_ipv4(struct reader *r, struct flow *flow)
 {
 	size_t len = (size_t)(reader_u8(r) & 15) * 4;

@@ -7,6 +7,6 @@
 #include "base/bytes.h"
 #include "core/api/k8s_objects.h"
 
-/* `answer`: the packet goes to the side that began the flow. False: it has no whole IP header. The
- * port is 0 if the protocol has none, or if these bytes do not show it. */
+/* Set `answer` for a reply packet: its addresses are then swapped. Returns false if the IP header
+ * is incomplete. The port is 0 if the protocol has none, or if these bytes do not include it. */
 bool packet_flow(struct bytes packet, bool answer, struct flow *ret);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Routes the web page's HTTP requests, checks their origin, and builds the responses. */
 #include "wire/ctl/page_http.h"
 
 #include <inttypes.h>
@@ -17,7 +18,7 @@ enum { WORD_MAX = 64, ROW_MAX = 1000000 };
 	"img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; "          \
 	"frame-ancestors 'none'; require-trusted-types-for 'script'\r\n"
 
-/* Too long a text, or one with a 0 in it, becomes "". */
+/* A text that is too long, or contains a zero byte, becomes "". */
 static char *copy_word(char word[static WORD_MAX], struct bytes text)
 {
 	word[0] = '\0';
@@ -28,7 +29,7 @@ static char *copy_word(char word[static WORD_MAX], struct bytes text)
 	return word;
 }
 
-/* Any port will do: a port-forward or a tunnel has its own. */
+/* The port is ignored, because a port-forward or an SSH tunnel uses its own. */
 static bool names_loopback(struct bytes header)
 {
 	char word[WORD_MAX], *host = copy_word(word, header), *colon = strrchr(host, ':');
@@ -94,7 +95,7 @@ struct page_request page_http_decode(struct bytes head, bool loopback,
 							  : PAGE_NOTHING;
 	if (request.asked == PAGE_NOTHING)
 		return request;
-	/* A link from another site may lead to the page: only the documents are withheld. */
+	/* Another site may link to the page, but may not fetch the JSON documents. */
 	if (!loopback || !names_loopback(http_header(head, "Host")) ||
 	    (request.asked != PAGE_FILE && is_from_other_site(head)))
 		request.asked = PAGE_FOREIGN;
@@ -105,7 +106,7 @@ struct page_request page_http_decode(struct bytes head, bool loopback,
 	return request;
 }
 
-/* `lines`: the status and any headers, each with its end. */
+/* `lines` holds the status and any extra headers, each ending in CRLF. */
 static struct bytes build_answer(const char *lines, const char *type, struct bytes content,
 				 bool body, struct arena *arena)
 {

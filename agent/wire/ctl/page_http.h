@@ -37,13 +37,14 @@ struct page_request {
 	const struct page_file *file; /* FILE */
 	uint32_t first_row;           /* NODES */
 	bool outline;                 /* NODES */
-	bool has_tag;                 /* the browser holds a version */
+	bool has_tag;                 /* the request has If-None-Match */
 	uint32_t tag;
 };
 
-/* `head` is that of a GET or HEAD. `loopback`: the client is on this host. */
+/* `head` is the header of a GET or HEAD request. `loopback` is true for a client on this host. */
 struct page_request page_http_decode(struct bytes head, bool loopback,
 				     const struct page_file *files);
-/* The whole answer, in the arena. `json` counts for the three documents. HEAD wants no `body`. */
+/* Builds the response in the arena. `json` is the content if a document was requested. `body` is
+ * false for HEAD. */
 struct bytes page_http_encode(const struct page_request *request, struct bytes json, bool body,
 			      struct arena *arena);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes the web page's JSON documents directly into a buffer of fixed size. */
 #include "wire/ctl/page_json.h"
 
 #include <inttypes.h>
@@ -12,9 +13,9 @@
 #include "core/api/query_result.h"
 #include "core/api/status.h"
 
-/* No list's item, and no status, comes near these sizes. */
+/* These limits are far above the size of any real item. */
 enum { PIECE_MAX = 128, STRING_MAX = 600, ITEM_MAX = 12 << 10 };
-enum { OUTLINE_PATHS = 4096 }; /* whole ones: four for each thread of a cloth of 32 by 32 groups */
+enum { OUTLINE_PATHS = 4096 }; /* reachable paths: 4 per cell of a 32 by 32 matrix */
 
 __attribute__((format(printf, 2, 3))) static void add_raw(struct writer *json, const char *format,
 							  ...)
@@ -28,7 +29,7 @@ __attribute__((format(printf, 2, 3))) static void add_raw(struct writer *json, c
 	writer_put(json, piece, strlen(piece));
 }
 
-/* `before` is the JSON that leads to the string. NULL is "". */
+/* Appends the raw JSON `before`, and then `text` as a string. NULL becomes "". */
 static void add_string(struct writer *json, const char *before, const char *text)
 {
 	add_raw(json, "%s\"", before);
@@ -45,7 +46,7 @@ static const char *comma(size_t n_before)
 	return n_before ? "," : "";
 }
 
-static const char *truth(bool value)
+static const char *json_bool(bool value)
 {
 	return value ? "true" : "false";
 }
@@ -102,7 +103,7 @@ void page_json_status(struct writer *json, const struct answer *answer)
 		   : query->pending  ? "pending"
 				     : "done");
 	add_raw(json, ",\"warnings\":%zu,\"more_faults\":%s,\"verdict\":", status->n_warnings,
-		truth(status->more_faults));
+		json_bool(status->more_faults));
 	add_fault(json, &status->verdict);
 	if (query->overview->trace)
 		add_trace(json, query->overview);
@@ -135,8 +136,8 @@ static void add_blocks(struct writer *json, const struct overview_node *node)
 }
 
 struct outline {
-	size_t whole_max;                 /* paths of each node */
-	const struct query_path *slowest; /* of the whole ones in this part; it is added to them */
+	size_t reachable_max;             /* paths of each node */
+	const struct query_path *slowest; /* the slowest reachable path; always included */
 };
 
 static struct outline plan_outline(const struct query_report *query)
@@ -154,30 +155,30 @@ static struct outline plan_outline(const struct query_report *query)
 	return outline;
 }
 
-/* [peer's row, microseconds], and unless the path is whole also its state and size. Returns the
- * number of whole paths that an outline leaves out. All nodes list their peers in one order, so
- * each `row` keeps other ones. */
+/* Writes each path as [peer's row, microseconds], with its state and size added unless it is simply
+ * reachable. Returns how many reachable paths an outline omits. All nodes list their peers in the
+ * same order, so the sample is shifted by `row` to cover all columns. */
 static size_t add_paths(struct writer *json, const struct query_facts *facts, size_t row,
 			const struct outline *outline)
 {
-	size_t n_whole = 0, n_added = 0, n_left_out = 0;
+	size_t n_reachable = 0, n_added = 0, n_left_out = 0;
 
 	for (size_t i = 0; facts && i < facts->n_paths; i++)
-		n_whole += facts->paths[i].state == QUERY_PATH_REACHABLE;
+		n_reachable += facts->paths[i].state == QUERY_PATH_REACHABLE;
 	add_raw(json, "[");
 	for (size_t i = 0; facts && i < facts->n_paths && i < QUERY_PATHS_MAX; i++) {
 		const struct query_path *path = &facts->paths[i];
-		bool whole = path->state == QUERY_PATH_REACHABLE;
+		bool reachable = path->state == QUERY_PATH_REACHABLE;
 
 		if (outline && path->state == QUERY_PATH_UNKNOWN)
 			continue;
-		if (outline && whole && path != outline->slowest &&
-		    (row + i) * outline->whole_max % n_whole >= outline->whole_max) {
+		if (outline && reachable && path != outline->slowest &&
+		    (row + i) * outline->reachable_max % n_reachable >= outline->reachable_max) {
 			n_left_out++;
 			continue;
 		}
 		add_raw(json, "%s[%u,%u", comma(n_added++), path->peer, path->rtt_us);
-		if (!whole)
+		if (!reachable)
 			add_raw(json, ",\"%s\",%u", query_path_state_name(path->state), path->size);
 		add_raw(json, "]");
 	}
@@ -205,11 +206,11 @@ static void add_node(struct writer *json, const struct query_report *query, size
 	add_string(json, ",\"state\":", liveness_name(row->liveness));
 	add_string(json, ",\"address\":", ip->len ? text_ip(TEXT_BUF(IP), ip->b, ip->len) : "");
 	add_blocks(json, node);
-	add_raw(json, ",\"answered\":%s,\"paths\":", truth(row->facts));
+	add_raw(json, ",\"answered\":%s,\"paths\":", json_bool(row->facts));
 	add_raw(json, ",\"left_out\":%zu}", add_paths(json, row->facts, at, outline));
 }
 
-/* Parts with equal sums mean the same nodes by their rows. */
+/* The page loads the nodes in parts. This checksum tells it whether the rows changed in between. */
 static uint32_t sum_of_rows(const struct query_report *query)
 {
 	uint32_t sum = 0;
@@ -230,7 +231,7 @@ void page_json_nodes(struct writer *json, const struct answer *answer, bool outl
 		sum_of_rows(answer->query),
 		text_prefix(TEXT_BUF(PREFIX), status->range.ip, status->range.len));
 	add_raw(json, ",\"blocks_total\":%u,\"blocks_free\":%u,\"outline\":%s,\"nodes\":[",
-		status->blocks_total, status->blocks_free, truth(outline));
+		status->blocks_total, status->blocks_free, json_bool(outline));
 	for (size_t i = 0; i < overview->n_rows && item_fits(json); i++) {
 		add_raw(json, "%s", comma(i));
 		add_node(json, answer->query, overview->first_row + i, outline ? &plan : NULL);
@@ -252,7 +253,7 @@ void page_json_events(struct writer *json, const struct event_ring *event_ring, 
 			continue;
 		add_raw(json, "%s{\"at_s\":%" PRId64 ",\"times\":%u,\"warning\":%s", comma(n++),
 			(line->at.ms + offset_ms) / 1000, line->count,
-			truth(line->level == EVENT_RING_WARN || line->level == EVENT_RING_ERR));
+			json_bool(line->level == EVENT_RING_WARN || line->level == EVENT_RING_ERR));
 		add_string(json, ",\"text\":", line->text);
 		add_raw(json, "}");
 	}

@@ -13,10 +13,10 @@
 
 enum { PAGE_JSON_MAX = 64 << 10, PAGE_EVENTS_MAX = 40 };
 
-/* Of an answer to QUERY_CACHED. */
+/* `answer` must be the answer to a QUERY_CACHED request. */
 void page_json_status(struct writer *json, const struct answer *answer);
-/* The outline of more than OVERVIEW_ROWS nodes has what the page shows until a group is opened: all
- * faults, some of the whole paths, and the blocks of the fullest nodes. */
+/* Above OVERVIEW_ROWS nodes, `outline` selects a short form for the page's top level: all faults, a
+ * sample of the reachable paths, and the blocks of the fullest nodes. */
 void page_json_nodes(struct writer *json, const struct answer *answer, bool outline);
 /* `event_ring` may be NULL. `offset_ms` turns its instants into Unix time. */
 void page_json_events(struct writer *json, const struct event_ring *event_ring, int64_t offset_ms);

@@ -1,56 +1,49 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Encodes the core's reports as messages of local.proto. */
-#include <errno.h>
 #include <sodium.h>
 
 #include "base/text.h"
+#include "core/api/explanation.h"
+#include "core/api/query_result.h"
 #include "wire/ctl/private.h"
 #include "wire/peer/codec.h"
 #include "wire/util/protobuf.h"
 
-/* Addresses as people write them; "" for what is not known. Every text is in the arena. */
+/* These format addresses into the arena. An unknown address becomes "". */
 
-static char *give(const char *text)
+static char *encode_str(const char *text)
 {
 	return give_string(text ? text : "");
 }
 
-static char *room_for(struct arena *arena, size_t size)
-{
-	return encode_room(arena, size, 1);
-}
-
 static char *encode_ip(uint32_t ip, struct arena *arena)
 {
-	return ip ? give(text_ip4(room_for(arena, TEXT_IP4_MAX), ip)) : give("");
+	return ip ? encode_str(text_ip4(encode_room(arena, TEXT_IP4_MAX, 1), ip)) : encode_str("");
 }
 
 static char *encode_any_ip(struct ip ip, struct arena *arena)
 {
-	return ip.len ? give(text_ip(room_for(arena, TEXT_IP_MAX), ip.b, ip.len)) : give("");
+	return ip.len ? encode_str(text_ip(encode_room(arena, TEXT_IP_MAX, 1), ip.b, ip.len))
+		      : encode_str("");
 }
 
 static char *encode_prefix(struct prefix prefix, struct arena *arena)
 {
-	return give(text_prefix(room_for(arena, TEXT_PREFIX_MAX), prefix.ip, prefix.len));
+	return encode_str(
+		text_prefix(encode_room(arena, TEXT_PREFIX_MAX, 1), prefix.ip, prefix.len));
 }
 
 static char *encode_mac(const struct mac *mac, struct arena *arena)
 {
-	return give(text_mac(room_for(arena, TEXT_MAC_MAX), mac->b));
+	return encode_str(text_mac(encode_room(arena, TEXT_MAC_MAX, 1), mac->b));
 }
 
 static char *encode_endpoint_text(const struct endpoint *endpoint, struct arena *arena)
 {
 	if (endpoint->ip_len == 0)
-		return give("");
-	return give(text_endpoint(room_for(arena, TEXT_ENDPOINT_MAX), endpoint->ip,
-				  endpoint->ip_len, endpoint->port));
-}
-
-static ProtobufCBinaryData encode_uid(const struct uid *uid)
-{
-	return give_bytes(uid->b, sizeof(uid->b));
+		return encode_str("");
+	return encode_str(text_endpoint(encode_room(arena, TEXT_ENDPOINT_MAX, 1), endpoint->ip,
+					endpoint->ip_len, endpoint->port));
 }
 
 static char **encode_strings(const char *const *texts, size_t n, struct arena *arena)
@@ -58,7 +51,7 @@ static char **encode_strings(const char *const *texts, size_t n, struct arena *a
 	char **given = encode_room(arena, n, sizeof(char *));
 
 	for (size_t i = 0; i < n; i++)
-		given[i] = give(texts[i]);
+		given[i] = encode_str(texts[i]);
 	return given;
 }
 
@@ -67,8 +60,8 @@ static char *encode_wg_key(const struct wg_pk *pk, struct arena *arena)
 	enum { SIZE = sodium_base64_ENCODED_LEN(sizeof(pk->b), sodium_base64_VARIANT_ORIGINAL) };
 
 	if (sodium_is_zero(pk->b, sizeof(pk->b)))
-		return give("");
-	return sodium_bin2base64(room_for(arena, SIZE), SIZE, pk->b, sizeof(pk->b),
+		return encode_str("");
+	return sodium_bin2base64(encode_room(arena, SIZE, 1), SIZE, pk->b, sizeof(pk->b),
 				 sodium_base64_VARIANT_ORIGINAL);
 }
 
@@ -78,8 +71,8 @@ static void encode_facts(const struct facts *facts, Weft__Local__Peer *to, struc
 	to->facts = encode_room(arena, n_fact_fields, sizeof(Weft__Local__Fact *));
 	for (size_t i = 0; i < n_fact_fields; i++) {
 		to->facts[i] = NEW(fact, arena);
-		to->facts[i]->name = give(fact_fields[i].name);
-		to->facts[i]->value = give((const char *)facts + fact_fields[i].offset);
+		to->facts[i]->name = encode_str(fact_fields[i].name);
+		to->facts[i]->value = encode_str((const char *)facts + fact_fields[i].offset);
 	}
 }
 
@@ -87,8 +80,8 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 {
 	Weft__Local__Peer *to = NEW(peer, arena);
 
-	to->name = give(peer->name);
-	to->uid = encode_uid(&peer->uid);
+	to->name = encode_str(peer->name);
+	to->uid = give_bytes(&peer->uid, sizeof(peer->uid));
 	to->state = peer->state;
 	to->endpoint = encode_endpoint_text(&peer->endpoint, arena);
 	to->underlay = encode_any_ip(peer->vtep_ip, arena);
@@ -104,7 +97,7 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 	to->ipv6 = peer->ipv6;
 	to->direct = peer->direct;
 	to->tcp_blocked = peer->tcp_blocked;
-	to->why = give(peer->why);
+	to->why = encode_str(peer->why);
 	to->path = peer->path;
 	to->path_since_ms = peer->path_since_ms;
 	to->rtt_us = peer->rtt_us;
@@ -114,8 +107,8 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 	if (peer->pair == PAIR_IS_NONE)
 		return to;
 	to->encryption = peer->pair;
-	to->encryption_rule = give(encrypt_rule_name(peer->pair_by));
-	to->encryption_why = give(peer->pair_why);
+	to->encryption_rule = encode_str(encrypt_rule_name(peer->pair_by));
+	to->encryption_why = encode_str(peer->pair_why);
 	to->wireguard_key = encode_wg_key(&peer->wg_pk, arena);
 	return to;
 }
@@ -126,7 +119,7 @@ static Weft__Local__Block *encode_block(const struct status_block *block, struct
 
 	to->prefix = encode_prefix(block->prefix, arena);
 	to->state = block->state;
-	to->owner = give(block->owner);
+	to->owner = encode_str(block->owner);
 	to->own = block->own;
 	to->confirmed = block->confirmed;
 	to->used = block->used;
@@ -141,7 +134,7 @@ static Weft__Local__HostPort *encode_host_port(const struct host_port *from, str
 	Weft__Local__HostPort *to = NEW(host_port, arena);
 
 	to->host_ip = encode_any_ip(from->host_ip, arena);
-	to->protocol = give(protocol_name(from->protocol));
+	to->protocol = encode_str(protocol_name(from->protocol));
 	to->port = from->port;
 	to->pod_port = from->pod_port;
 	return to;
@@ -151,21 +144,21 @@ static Weft__Local__Pod *encode_pod(const struct status_pod *pod, struct arena *
 {
 	Weft__Local__Pod *to = NEW(pod, arena);
 
-	to->container_id = give(pod->container_id);
-	to->ifname = give(pod->ifname);
+	to->container_id = encode_str(pod->container_id);
+	to->ifname = encode_str(pod->ifname);
 	to->ip = encode_ip(pod->ip, arena);
 	to->ip6 = encode_any_ip(pod->ip6, arena);
 	to->ip6_routed = pod->ip6.len && !pod->ip6_dead;
 	to->no_default_route = pod->no_default_route;
 	to->host_if = give_string(pod->host_if);
-	to->pod = give(pod->pod);
+	to->pod = encode_str(pod->pod);
 	to->state = pod->state;
 	to->since_ms = pod->since_ms;
 	to->mac = encode_mac(&pod->mac, arena);
 	to->mtu = pod->mtu;
 	to->ingress_bits_per_s = pod->ingress_bits_per_s;
 	to->egress_bits_per_s = pod->egress_bits_per_s;
-	to->netns = give(pod->netns);
+	to->netns = encode_str(pod->netns);
 	ENCODE_LIST(to, ports, pod->ports, pod->n_ports, encode_host_port, arena);
 	return to;
 }
@@ -174,9 +167,9 @@ static Weft__Local__Target *encode_target(const struct status_target *from, stru
 {
 	Weft__Local__Target *to = NEW(target, arena);
 
-	to->target = give(from->target);
+	to->target = encode_str(from->target);
 	to->state = from->state;
-	to->why = give(from->why);
+	to->why = encode_str(from->why);
 	to->since_ms = from->since_ms;
 	return to;
 }
@@ -185,11 +178,11 @@ static Weft__Local__Key *encode_key(const struct status_key *from, struct arena 
 {
 	Weft__Local__Key *to = NEW(key, arena);
 
-	to->id = give(text_key_id(room_for(arena, TEXT_KEY_ID_MAX), from->id));
+	to->id = encode_str(text_key_id(encode_room(arena, TEXT_KEY_ID_MAX, 1), from->id));
 	to->here = from->here;
 	to->nodes_with = from->nodes_with;
 	to->nodes_without = from->nodes_without;
-	to->differs_on = give(from->differs_on);
+	to->differs_on = encode_str(from->differs_on);
 	return to;
 }
 
@@ -197,7 +190,7 @@ static Weft__Local__Counter *encode_counter(const struct status_counter *from, s
 {
 	Weft__Local__Counter *to = NEW(counter, arena);
 
-	to->name = give(from->name);
+	to->name = encode_str(from->name);
 	to->value = from->value;
 	to->code = from->code;
 	return to;
@@ -208,7 +201,7 @@ static Weft__Local__Warning *encode_warning(const struct status_warning *from, s
 	Weft__Local__Warning *to = NEW(warning, arena);
 
 	to->code = from->code;
-	to->text = give(from->text);
+	to->text = encode_str(from->text);
 	return to;
 }
 
@@ -217,20 +210,20 @@ static Weft__Local__Fault *encode_fault(const struct status_fault *from, struct 
 	Weft__Local__Fault *to = NEW(fault, arena);
 
 	to->kind = from->kind;
-	to->node = give(from->node);
-	to->what = give(from->what);
-	to->next = give(from->next);
-	to->check = give(from->check);
-	to->witness = give(from->witness);
+	to->node = encode_str(from->node);
+	to->what = encode_str(from->what);
+	to->next = encode_str(from->next);
+	to->check = encode_str(from->check);
+	to->witness = encode_str(from->witness);
 	to->since_s = from->since_s;
 	to->no_hint = from->no_hint;
-	to->from = give(from->from);
-	to->to = give(from->to);
+	to->from = encode_str(from->from);
+	to->to = encode_str(from->to);
 	if (from->nat.node) {
 		to->nat = NEW(nat, arena);
-		to->nat->node = give(from->nat.node);
+		to->nat->node = encode_str(from->nat.node);
 		to->nat->seen = encode_any_ip(from->nat.seen, arena);
-		to->nat->text = give(from->nat.text);
+		to->nat->text = encode_str(from->nat.text);
 	}
 	return to;
 }
@@ -250,7 +243,7 @@ static Weft__Local__Kernel *encode_kernel(const struct status_report *report, st
 	}
 	to->wanted = report->kernel_wanted;
 	to->failed = report->kernel_failed;
-	to->last_error = give(report->kernel_text);
+	to->last_error = encode_str(report->kernel_text);
 	to->fast_path = report->fast_path;
 	to->spoofed_packets = report->dropped[DROP_SPOOFED];
 	to->forged_packets = report->dropped[DROP_FORGED];
@@ -260,23 +253,23 @@ static Weft__Local__Kernel *encode_kernel(const struct status_report *report, st
 	return to;
 }
 
-static void give_node(const struct status_report *report, Weft__Local__Status *to,
-		      struct arena *arena)
+static void encode_node(const struct status_report *report, Weft__Local__Status *to,
+			struct arena *arena)
 {
-	to->agent_version = give(report->agent_version);
-	to->name = give(report->name);
-	to->uid = encode_uid(&report->uid);
+	to->agent_version = encode_str(report->agent_version);
+	to->name = encode_str(report->name);
+	to->uid = give_bytes(&report->uid, sizeof(report->uid));
 	to->auth_none = report->auth_none;
 	to->state = report->state;
-	to->detail = give(report->detail);
+	to->detail = encode_str(report->detail);
 	to->detail_code = report->detail_code;
 	to->uptime_ms = report->uptime_ms;
 	to->pid = report->pid;
 	to->port = report->port;
 	to->node_ip = encode_ip(report->node_ip, arena);
 	to->underlay = encode_any_ip(report->underlay_ip, arena);
-	to->underlay_dev = give(report->underlay_dev);
-	to->underlay_reason = give(report->underlay_reason);
+	to->underlay_dev = encode_str(report->underlay_dev);
+	to->underlay_reason = encode_str(report->underlay_reason);
 	to->mtu = report->mtu;
 	to->kernel = encode_kernel(report, arena);
 }
@@ -286,12 +279,12 @@ static void encode_ipv6(const struct status_report *report, Weft__Local__Status 
 {
 	struct ip_prefix range = ip6_of_blocks(report->prefix6, report->range, report->range);
 
-	to->families = give(report->ipv6 ? "v4,v6" : "v4");
-	to->ipv6_trouble = give(report->ipv6_trouble);
+	to->families = encode_str(report->ipv6 ? "v4,v6" : "v4");
+	to->ipv6_trouble = encode_str(report->ipv6_trouble);
 	to->node_ip6 =
 		encode_any_ip(ip6_of(report->prefix6, report->range, report->node_ip), arena);
 	if (!prefix48_is_none(report->prefix6))
-		to->range6 = give(
+		to->range6 = encode_str(
 			arena_printf(arena, "%s/%u", encode_any_ip(range.ip, arena), range.len));
 }
 
@@ -301,9 +294,9 @@ static Weft__Local__Keeping *encode_keeping(const struct status_leader *from, st
 
 	to->state = from->state;
 	to->store = from->store;
-	to->refused_leader = give(from->refused_leader);
-	to->refused_shown_by = give(from->refused_shown_by);
-	to->advice = give(from->advice);
+	to->refused_leader = encode_str(from->refused_leader);
+	to->refused_shown_by = encode_str(from->refused_shown_by);
+	to->advice = encode_str(from->advice);
 	to->term = from->term;
 	to->missing_ms = from->missing_ms;
 	to->refused_term = from->refused_term;
@@ -344,23 +337,23 @@ static Weft__Local__Encryption *encode_encryption(const struct status_encryption
 	to->rotates = from->rotates;
 	to->awaited = from->n_awaited;
 	to->trouble = from->trouble;
-	to->trouble_text = give(from->no_wg);
+	to->trouble_text = encode_str(from->no_wg);
 	return to;
 }
 
 static void encode_cluster(const struct status_report *report, Weft__Local__Status *to,
 			   struct arena *arena)
 {
-	to->cluster_name = give(report->cluster_name);
+	to->cluster_name = encode_str(report->cluster_name);
 	to->cluster_uuid = encode_bytes_or_none(report->cluster.b, sizeof(report->cluster.b));
 	to->range = encode_prefix(report->range, arena);
 	to->block_len = report->block_len;
 	to->epoch = report->epoch;
 	to->ledger_version = report->ledger_version;
-	to->leader = give(report->leader);
+	to->leader = encode_str(report->leader);
 	to->keeping = encode_keeping(&report->keeping, arena);
 	to->is_leader = report->is_leader;
-	to->leader_path = give(report->leader_path);
+	to->leader_path = encode_str(report->leader_path);
 	to->members = report->members;
 	to->connections_up = report->connections_up;
 	to->pods_up = report->pods_up;
@@ -379,20 +372,20 @@ static Weft__Local__Address *encode_address(const struct status_address *address
 	to->state = address->state;
 	if (address->block.len)
 		to->block = encode_prefix(address->block, arena);
-	to->owner = give(address->owner);
+	to->owner = encode_str(address->owner);
 	to->since_version = address->since_version;
 	to->since_s = address->since_s;
 	to->evidence = address->evidence;
-	to->pod = give(address->pod);
+	to->pod = encode_str(address->pod);
 	return to;
 }
 
-Weft__Local__Status *status_give(const struct status_report *report,
-				 const struct status_asked *asked, struct arena *arena)
+Weft__Local__Status *status_encode(const struct status_report *report,
+				   const struct status_asked *asked, struct arena *arena)
 {
 	Weft__Local__Status *to = NEW(status, arena);
 
-	give_node(report, to, arena);
+	encode_node(report, to, arena);
 	encode_cluster(report, to, arena);
 	encode_ipv6(report, to, arena);
 	to->enforcing = encode_enforcing(&report->enforcing, arena);
@@ -491,16 +484,6 @@ static Weft__Local__QueryNode *encode_queried_node(const struct query_row *row, 
 	return to;
 }
 
-Weft__Local__Query *local_query_give(const struct query_report *report, struct arena *arena)
-{
-	Weft__Local__Query *to = NEW(query, arena);
-
-	to->sampled = report->sampled;
-	to->isolated = report->isolated;
-	ENCODE_LIST(to, nodes, report->rows, report->n_rows, encode_queried_node, arena);
-	return to;
-}
-
 /* ---- policies and traces */
 
 static Weft__Local__FlowEnd *encode_end(const struct flow_end *from, struct arena *arena)
@@ -532,7 +515,8 @@ static Weft__Local__Ruling *encode_side(const struct explained_side *from, struc
 	return to;
 }
 
-Weft__Local__Explanation *explanation_give(const struct explanation *from, struct arena *arena)
+static Weft__Local__Explanation *encode_explanation(const struct explanation *from,
+						    struct arena *arena)
 {
 	Weft__Local__Explanation *to = NEW(explanation, arena);
 
@@ -557,7 +541,7 @@ static Weft__Local__Hop *encode_hop(const struct hop *from, struct arena *arena)
 	return to;
 }
 
-Weft__Local__Trace *explanation_give_trace(const struct trace_report *from, struct arena *arena)
+static Weft__Local__Trace *encode_trace(const struct trace_report *from, struct arena *arena)
 {
 	Weft__Local__Trace *to = NEW(trace, arena);
 
@@ -593,12 +577,23 @@ static Weft__Local__Policy *encode_row(const struct policy_row *from, struct are
 	return to;
 }
 
-Weft__Local__Policies *explanation_give_policies(const struct policy_report *from,
-						 struct arena *arena)
+void encode_diagnosis(const struct answer *from, Weft__Local__Answer *to, struct arena *arena)
 {
-	Weft__Local__Policies *to = NEW(policies, arena);
-
-	to->refused_packets = from->refused;
-	ENCODE_LIST(to, policies, from->rows, from->n_rows, encode_row, arena);
-	return to;
+	if (from->policies) {
+		to->policies = NEW(policies, arena);
+		to->policies->refused_packets = from->policies->refused;
+		ENCODE_LIST(to->policies, policies, from->policies->rows, from->policies->n_rows,
+			    encode_row, arena);
+	}
+	if (from->explanation)
+		to->explanation = encode_explanation(from->explanation, arena);
+	if (from->trace)
+		to->trace = encode_trace(from->trace, arena);
+	if (from->query) {
+		to->query = NEW(query, arena);
+		to->query->sampled = from->query->sampled;
+		to->query->isolated = from->query->isolated;
+		ENCODE_LIST(to->query, nodes, from->query->rows, from->query->n_rows,
+			    encode_queried_node, arena);
+	}
 }

@@ -48,7 +48,7 @@ def check_files(node):
                            gzip.decompress(body).decode(), re.M)
         paths += sorted({f"/{name}" for name in named} - set(paths))
         size += len(body)
-    must("/threads.js" in paths and size < 60_000, f"{size} bytes in {paths}")
+    must("/canvas.js" in paths and size < 60_000, f"{size} bytes in {paths}")
     step(f"{len(paths)} files, {size} bytes")
 
 

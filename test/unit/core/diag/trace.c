@@ -191,14 +191,14 @@ static void members_get_few_watches(void)
 	ask.flow.to = node_underlay_ip(&door.core->node);
 	for (int i = 0; i < 2 * CAPTURE_BURST; i++)
 		hear(link_a, ask);
-	CHECK_UINT(door.core->diag.watch->serial, CAPTURE_BURST - 1);
+	CHECK_UINT(door.core->diag.capture->serial, CAPTURE_BURST - 1);
 	hear(link_b, ask);
 	CHECK(strstr(sent(link_b).text, "another trace"));
 	hear(link_b, (struct capture_message){ 1, CAPTURE_STOP });
-	CHECK(door.core->diag.watch->wanted);
+	CHECK(door.core->diag.capture->wanted);
 	request_trace(CLIENT, ask.flow.from, ask.flow.to);
 	CHECK(strstr(sent(link_a).text, "of its own"));
-	CHECK_UINT(door.core->diag.watch->serial, CAPTURE_BURST);
+	CHECK_UINT(door.core->diag.capture->serial, CAPTURE_BURST);
 	door_done(&door);
 }
 
@@ -208,9 +208,9 @@ static void a_watch_ends_with_its_link(void)
 	hear(link_a,
 	     (struct capture_message){
 		     1, CAPTURE_ASK, { underlay_of(2), node_underlay_ip(&door.core->node) } });
-	CHECK(door.core->diag.watch->wanted);
+	CHECK(door.core->diag.capture->wanted);
 	door_close(&door, link_a);
-	CHECK(!door.core->diag.watch->wanted);
+	CHECK(!door.core->diag.capture->wanted);
 	door_done(&door);
 }
 
@@ -542,7 +542,7 @@ static void the_page_yields_to_operators(void)
 	CHECK(look());
 	hear(link_a, ask);
 	CHECK(!door.core->diag.trace && sent(link_b).step == CAPTURE_STOP &&
-	      capture_is_lent(&door.core->diag));
+	      capture_is_for_peer(&door.core->diag));
 	hear(link_a, (struct capture_message){ 1, CAPTURE_STOP });
 	CHECK(!look());
 	door_done(&door);
@@ -564,9 +564,9 @@ static void the_pages_of_members_yield_too(void)
 	ask = (struct capture_message){ 2, CAPTURE_ASK, page.flow };
 	for (int i = 0; i < CAPTURE_BURST; i++)
 		hear(link_a, page);
-	CHECK_UINT(door.core->diag.watch->serial, CAPTURE_BURST / 2);
+	CHECK_UINT(door.core->diag.capture->serial, CAPTURE_BURST / 2);
 	hear(link_b, ask);
-	CHECK(strstr(sent(link_a).text, "an operator") && door.core->diag.watch->number == 2);
+	CHECK(strstr(sent(link_a).text, "an operator") && door.core->diag.capture->number == 2);
 	hear(link_a, page);
 	CHECK(strstr(sent(link_a).text, "another trace"));
 	door_done(&door);

@@ -112,7 +112,7 @@ static Weft__Local__Status *over_the_wire(const struct status_report *report,
 	size_t len;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	given = status_give(report, &asked, &arena);
+	given = status_encode(report, &asked, &arena);
 	packed = malloc(weft__local__status__get_packed_size(given));
 	len = weft__local__status__pack(given, packed);
 	arena_done(&arena);

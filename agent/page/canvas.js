@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Draws a view of the cloth in plain weave: each thread lies over one neighbour and under the next.
+// Draws the matrix of paths. Neighbouring bars are turned by 90 degrees, which gives a woven look.
 import { isFault } from "./cluster.js";
-import { threadOf } from "./view.js";
-import { count, shorten } from "./words.js";
+import { barOf } from "./view.js";
+import { count, shorten } from "./format.js";
 
-export const SWATCH_NODES_MAX = 6; // so few get a swatch of threads for each path
-const THREADS_ACROSS = 36;
+export const TILE_NODES_MAX = 6; // up to this size, each path gets a tile of many bars
+const BARS_ACROSS = 36;
 const CELL_MAX_PX = 190;
 const LETTER_WIDTH = 0.61; // of a monospaced font's size
 
@@ -19,11 +19,12 @@ export function timeRange(times) {
 
 function paletteOf(times) {
   const [low, high] = timeRange(times);
-  const dye = d3.piecewise(d3.interpolateLab, ["--fast", "--middle", "--slow"].map(style));
+  const ramp = d3.piecewise(d3.interpolateLab, ["--fast", "--middle", "--slow"].map(style));
   const share = us => Math.log(us / low) / Math.log(high / low);
-  const names = ["ink", "soft", "line", "bad", "knot", "linen", "mono", "sans"];
+  const names = ["ink", "soft", "line", "bad", "amber", "page", "mono", "sans"];
   return { ...Object.fromEntries(names.map(name => [name, style(`--${name}`)])),
-           dye: us => d3.lab(us ? dye(Math.max(0, Math.min(1, share(us)))) : style("--undyed")) };
+           ramp: us => d3.lab(us ? ramp(Math.max(0, Math.min(1, share(us))))
+                                 : style("--untimed")) };
 }
 
 function fillBar(pen, colour, x, length, thickness) {
@@ -41,45 +42,45 @@ function fillDot(pen, colour, radius) {
   pen.fill();
 }
 
-// Around the origin, from left to right, in a cell of size 1.
-function drawThread(pen, palette, { state, us, flaw = state }) {
+// Draws one horizontal bar around the origin, in a cell of size 1.
+function drawBar(pen, palette, { state, us, fault = state }) {
   if (state === "unknown")
     return fillBar(pen, palette.line, 0, 0.9, 0.16);
   if (state === "unreachable" || state === "silent") {
     for (const end of [-0.4, 0.4])
-      fillBar(pen, state === "unreachable" ? palette.bad : palette.knot, end, 0.24, 0.52);
+      fillBar(pen, state === "unreachable" ? palette.bad : palette.amber, end, 0.24, 0.52);
     return;
   }
-  const colour = palette.dye(us), sheen = pen.createLinearGradient(0, -0.4, 0, 0.4);
-  sheen.addColorStop(0, colour.darker(0.3));
-  sheen.addColorStop(0.4, colour.brighter(0.3));
-  sheen.addColorStop(1, colour.darker(0.45));
-  fillBar(pen, sheen, 0, 1.18, 0.8);
-  if (isFault({ state: flaw })) {
-    fillDot(pen, palette.linen, 0.3);
-    fillDot(pen, flaw === "unreachable" ? palette.bad : palette.knot, 0.23);
+  const colour = palette.ramp(us), gradient = pen.createLinearGradient(0, -0.4, 0, 0.4);
+  gradient.addColorStop(0, colour.darker(0.3));
+  gradient.addColorStop(0.4, colour.brighter(0.3));
+  gradient.addColorStop(1, colour.darker(0.45));
+  fillBar(pen, gradient, 0, 1.18, 0.8);
+  if (isFault({ state: fault })) {
+    fillDot(pen, palette.page, 0.3);
+    fillDot(pen, fault === "unreachable" ? palette.bad : palette.amber, 0.23);
   }
 }
 
-function weave(pen, palette, size, row, column, thread) {
+function placeBar(pen, palette, size, row, column, bar) {
   pen.save();
   pen.translate((column + 0.5) * size, (row + 0.5) * size);
   pen.scale(size, size);
   pen.rotate((row + column) % 2 * Math.PI / 2);
-  if (thread)
-    drawThread(pen, palette, thread);
+  if (bar)
+    drawBar(pen, palette, bar);
   else
     fillDot(pen, palette.line, 0.16);
   pen.restore();
 }
 
-// The past has one column of threads for each reading, and the present all others: half of them
-// at least, and the whole swatch unless the path works.
-function drawSwatch(pen, palette, { cell, threads }, row, column, present, past) {
+// Each past reading gets one column of bars, and the present state gets at least half of the tile.
+// A path that does not work fills the whole tile with its present state.
+function drawTile(pen, palette, { cell, bars }, row, column, present, past) {
   const works = !isFault(present) && present.state !== "unknown";
-  const shown = works ? past.slice(-Math.floor(threads / 2)) : [];
-  for (const [down, across] of d3.cross(d3.range(threads), d3.range(threads)))
-    weave(pen, palette, cell / threads, row * threads + down, column * threads + across,
+  const shown = works ? past.slice(-Math.floor(bars / 2)) : [];
+  for (const [down, across] of d3.cross(d3.range(bars), d3.range(bars)))
+    placeBar(pen, palette, cell / bars, row * bars + down, column * bars + across,
           shown[across] ?? present);
 }
 
@@ -110,19 +111,19 @@ function drawLabels(pen, palette, { cell, font }, view) {
   pen.restore();
 }
 
-// margin: room for the labels, at the left and above; threads: across one cell.
-function measure(view, widthPx, swatches) {
+// `margin` is the space for labels, left and above. `bars` is the number of bars across a tile.
+function measure(view, widthPx, tiled) {
   const bands = Math.max(view.rows.length, view.columns.length, 1);
   const letters = d3.max([...view.rows, ...view.columns], band => band.label.length) ?? 0;
   const font = Math.max(8, Math.min(11.5, widthPx / bands * 0.66));
-  const margin = swatches ? 3 : Math.ceil(letters * font * LETTER_WIDTH) + 9;
-  return { font, margin, swatches, threads: Math.floor(THREADS_ACROSS / bands),
-           cell: Math.min(swatches ? CELL_MAX_PX : 44, (widthPx - margin - 3) / bands) };
+  const margin = tiled ? 3 : Math.ceil(letters * font * LETTER_WIDTH) + 9;
+  return { font, margin, tiled, bars: Math.floor(BARS_ACROSS / bands),
+           cell: Math.min(tiled ? CELL_MAX_PX : 44, (widthPx - margin - 3) / bands) };
 }
 
 // readingsOf(from, to): the path's past, oldest first. Returns the layout.
-export function drawCloth(canvas, widthPx, cluster, view, readingsOf) {
-  const layout = measure(view, widthPx, cluster.nodes.length <= SWATCH_NODES_MAX);
+export function drawMatrix(canvas, widthPx, cluster, view, readingsOf) {
+  const layout = measure(view, widthPx, cluster.nodes.length <= TILE_NODES_MAX);
   const palette = paletteOf(cluster.times), { cell, margin } = layout;
   const [width, height] = [view.columns, view.rows].map(bands => margin + bands.length * cell + 3);
   Object.assign(canvas, { width: width * devicePixelRatio, height: height * devicePixelRatio });
@@ -131,17 +132,17 @@ export function drawCloth(canvas, widthPx, cluster, view, readingsOf) {
   pen.scale(devicePixelRatio, devicePixelRatio);
   pen.translate(margin, margin);
   pen.textBaseline = "middle";
-  if (!layout.swatches)
+  if (!layout.tiled)
     drawLabels(pen, palette, layout, view);
   view.cells.forEach((cells, row) => cells.forEach((paths, column) => {
     const from = view.rows[row].nodes[0], to = view.columns[column].nodes[0];
     const isNode = from === to && !view.grouped;
-    if (!layout.swatches)
-      weave(pen, palette, cell, row, column, isNode ? null : threadOf(paths));
+    if (!layout.tiled)
+      placeBar(pen, palette, cell, row, column, isNode ? null : barOf(paths));
     else if (isNode)
       drawNode(pen, palette, cell, row, from);
     else
-      drawSwatch(pen, palette, layout, row, column, threadOf(paths), readingsOf(from, to));
+      drawTile(pen, palette, layout, row, column, barOf(paths), readingsOf(from, to));
   }));
   return layout;
 }

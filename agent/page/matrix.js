@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// The cloth as a control: a cursor for pointer and keyboard, and groups that open and close.
+// The matrix of paths: its cursor for pointer and keyboard, and groups that open and close.
 import { isFault } from "./cluster.js";
-import { SWATCH_NODES_MAX, drawCloth, timeRange } from "./threads.js";
+import { TILE_NODES_MAX, drawMatrix, timeRange } from "./canvas.js";
 import { describeCell, viewOf } from "./view.js";
-import { millis, say, sayParts } from "./words.js";
+import { millis, setText, setParts } from "./format.js";
 
 const READING_MS = 9000; // an agent probes each path every 10 s
 const READINGS_MAX = 9;
 const MOVES = { ArrowUp: [-1, 0], ArrowDown: [1, 0], ArrowLeft: [0, -1], ArrowRight: [0, 1] };
 
-const loom = document.getElementById("loom"), section = document.getElementById("paths");
+const grid = document.getElementById("grid"), section = document.getElementById("paths");
 const opened = []; // { spans, cursor }: the groups that lead to the view, and where each was
 const past = []; // of a small cluster: readings of all its paths, oldest first
 let cluster, view, layout;
@@ -21,7 +21,7 @@ const keyOf = (from, to) => `${from.name} ${to.name}`;
 function remember({ nodes, paths }) {
   const faults = paths.filter(isFault).length, at = performance.now(), last = past.at(-1);
   const complete = paths.length === nodes.length * (nodes.length - 1);
-  if (nodes.length > SWATCH_NODES_MAX || !(faults || complete))
+  if (nodes.length > TILE_NODES_MAX || !(faults || complete))
     return;
   if (!last || faults > last.faults || at - last.at >= READING_MS)
     past.push({ at, faults, paths: new Map(paths.map(path => [keyOf(path.from, path.to), path])) });
@@ -47,9 +47,9 @@ function cursorPlace() {
 
 function showCursor() {
   const place = cursorPlace(), pixels = index => `${layout.margin + index * layout.cell}px`;
-  const frame = d3.select("#cursor").property("hidden", !place || (layout.swatches && !cursor));
-  sayParts("#says", place ? describeCell(view, place)
-                          : [["span", "Rows send, columns hear. Point at a path.", "soft"]]);
+  const frame = d3.select("#cursor").property("hidden", !place || (layout.tiled && !cursor));
+  setParts("#cell-info", place ? describeCell(view, place)
+                               : [["span", "Rows send, columns hear. Point at a path.", "soft"]]);
   if (place)
     frame.style("top", pixels(place[0])).style("left", pixels(place[1]))
       .style("width", `${layout.cell}px`).style("height", `${layout.cell}px`);
@@ -61,14 +61,15 @@ function draw() {
   while (opened.at(-1)?.spans.some(([first]) => first >= cluster.nodes.length))
     opened.pop();
   view = viewOf(cluster, opened.at(-1)?.spans, section.clientWidth);
-  layout = drawCloth(document.getElementById("cloth"), section.clientWidth, cluster, view,
-                     readingsOf);
-  loom.classList.toggle("grouped", view.grouped);
+  layout = drawMatrix(document.getElementById("matrix"), section.clientWidth, cluster, view,
+                      readingsOf);
+  grid.classList.toggle("grouped", view.grouped);
   d3.select("#back").property("hidden", opened.length === 0);
-  say("#scale", cluster.times.length ? timeRange(cluster.times).map(millis).join(" to ") : "time");
-  say("#thread", view.grouped ? "each thread is the paths between two groups of nodes"
-    : layout.swatches ? "each swatch is a path: its past at the left, the present at the right"
-    : "each thread is a path; rows send, columns hear");
+  setText("#scale",
+          cluster.times.length ? timeRange(cluster.times).map(millis).join(" to ") : "time");
+  setText("#caption", view.grouped ? "each cell is the paths between two groups of nodes"
+    : layout.tiled ? "each tile is a path: its past at the left, the present at the right"
+    : "each cell is a path; rows send, columns hear");
   showCursor();
 }
 
@@ -91,7 +92,7 @@ function openGroup() {
 function closeGroup() {
   cursor = opened.pop()?.cursor ?? null;
   draw();
-  loom.focus();
+  grid.focus();
 }
 
 function moveToNextFault() {
@@ -100,7 +101,7 @@ function moveToNextFault() {
 }
 
 function point(event) {
-  const box = loom.getBoundingClientRect();
+  const box = grid.getBoundingClientRect();
   const place = layout && [event.clientY - box.top, event.clientX - box.left]
     .map(pixels => Math.floor((pixels - layout.margin) / layout.cell));
   moveTo(place);
@@ -120,15 +121,15 @@ function press(event) {
 
 export const hasOpenGroup = () => opened.length > 0;
 
-export function showCloth(latest) {
+export function showMatrix(latest) {
   cluster = latest;
   remember(cluster);
   draw();
 }
 
-loom.addEventListener("pointermove", point);
-loom.addEventListener("click", event => point(event) && openGroup());
-loom.addEventListener("keydown", press);
+grid.addEventListener("pointermove", point);
+grid.addEventListener("click", event => point(event) && openGroup());
+grid.addEventListener("keydown", press);
 document.getElementById("back").addEventListener("click", closeGroup);
 addEventListener("resize", draw);
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", draw);

@@ -37,17 +37,17 @@ export function describePath({ state, us, mtu }) {
   }[state] ?? "not measured";
 }
 
-// These two leave an unchanged text alone: a screen reader would repeat it, and a selection end.
-export function say(target, text) {
-  sayParts(target, text ? [["span", text]] : []);
+// These two skip an unchanged text. A screen reader would repeat it, and a selection would be lost.
+export function setText(target, text) {
+  setParts(target, text ? [["span", text]] : []);
 }
 
 // parts: [element's name, text, class]
-export function sayParts(target, parts) {
+export function setParts(target, parts) {
   const element = d3.select(target), key = JSON.stringify(parts);
-  if (element.property("said") === key)
+  if (element.property("shownParts") === key)
     return;
-  element.property("said", key).text("");
+  element.property("shownParts", key).text("");
   for (const [name, text, kind] of parts)
     element.append(name).attr("class", kind ?? null).text(text);
 }

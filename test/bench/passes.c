@@ -130,11 +130,10 @@ static void start_stage(struct stage *stage, uint32_t n)
 static void take_tunnel_down(void)
 {
 	struct netlink nl;
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = &nl };
 	struct err err = { 0 };
 
 	must_succeed(netlink_open(&nl, NETLINK_ROUTE, &err), err.text);
-	netlink_batch_init(&batch, &nl);
 	rtnl_put_link(&batch, RTM_SETLINK, 0, "weft-vx", 0, IFF_UP, "weft-vx");
 	must_succeed(netlink_batch_run(&batch, &err), err.text);
 	netlink_batch_done(&batch);
@@ -224,13 +223,12 @@ static void time_floor(struct stage *stage)
 {
 	uint32_t tunnel = if_nametoindex("weft-vx");
 	struct want_nexthop nexthop, first = { 0 };
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = &nl };
 	struct err err = { 0 };
 	struct netlink nl;
 
 	kernel_free(stage->kernel);
 	must_succeed(netlink_open(&nl, NETLINK_ROUTE, &err), err.text);
-	netlink_batch_init(&batch, &nl);
 	for (size_t cursor = 0;
 	     stage->forward.nexthops.next(&stage->nexthops, &cursor, &nexthop);) {
 		first = batch.n ? first : nexthop;

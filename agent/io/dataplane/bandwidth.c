@@ -103,14 +103,13 @@ static int make_ifb(struct netlink *route, const char *host_if, uint32_t *ret_if
 {
 	static const uint8_t mac[] = { WEFT_HOST_MAC }; /* udev replaces a random one */
 	char name[HOST_VETH_SIZE];
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = route };
 	struct nlmsghdr *message;
 	struct nlattr *info;
 	int result;
 
 	host_veth_ifb_name(host_if, name);
 	*ret_ifindex = shaping_find_ifb(route, host_if);
-	netlink_batch_init(&batch, route);
 	message = rtnl_put_link(&batch, RTM_NEWLINK, *ret_ifindex, name, IFF_UP, IFF_UP, "ifb");
 	if (*ret_ifindex == 0) {
 		message->nlmsg_flags |= NLM_F_CREATE | NLM_F_EXCL;
@@ -188,9 +187,11 @@ struct filters {
 
 static void take_filter(void *arg, const struct nlmsghdr *message)
 {
+	const struct nlattr *u32 = attr_find(message, sizeof(*header), TCA_OPTIONS);
+	const struct nlattr *actions = attr_in(u32, TCA_U32_ACT);
+	const struct nlattr *action = attr_in(actions, 1);
+	const struct nlattr *options = attr_in(action, TCA_ACT_OPTIONS);
 	const struct tcmsg *header = mnl_nlmsg_get_payload(message);
-	const struct nlattr *at[TCA_OPTIONS + 1], *u32[TCA_U32_ACT + 1], *actions[2],
-		*action[TCA_ACT_OPTIONS + 1], *options[TCA_MIRRED_PARMS + 1];
 	struct filters *filters = arg;
 	struct tc_mirred mirred;
 	struct tc_u32_sel all;
@@ -199,15 +200,11 @@ static void take_filter(void *arg, const struct nlmsghdr *message)
 	    header->tcm_info >> 16 != FILTER_PRIORITY)
 		return;
 	filters->any = true;
-	attr_table(message, sizeof(*header), at, TCA_OPTIONS + 1);
-	attr_nested(at[TCA_OPTIONS], u32, TCA_U32_ACT + 1);
-	attr_nested(u32[TCA_U32_ACT], actions, 2);
-	attr_nested(actions[1], action, TCA_ACT_OPTIONS + 1);
-	attr_nested(action[TCA_ACT_OPTIONS], options, TCA_MIRRED_PARMS + 1);
-	filters->redirects |= header->tcm_info == FILTER_INFO &&
-			      attr_copy(u32[TCA_U32_SEL], &all, sizeof(all)) &&
-			      attr_copy(options[TCA_MIRRED_PARMS], &mirred, sizeof(mirred)) &&
-			      mirred.eaction == TCA_EGRESS_REDIR && mirred.ifindex == filters->ifb;
+	filters->redirects |=
+		header->tcm_info == FILTER_INFO &&
+		attr_copy(attr_in(u32, TCA_U32_SEL), &all, sizeof(all)) &&
+		attr_copy(attr_in(options, TCA_MIRRED_PARMS), &mirred, sizeof(mirred)) &&
+		mirred.eaction == TCA_EGRESS_REDIR && mirred.ifindex == filters->ifb;
 }
 
 static int read_filters(struct netlink *route, uint32_t host_ifindex, struct filters *filters,
@@ -303,9 +300,8 @@ int shaping_check(struct netlink *route, const struct want_pod *pod, uint32_t ho
 static int limit_ingress(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
 			 struct err *err)
 {
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = route };
 
-	netlink_batch_init(&batch, route);
 	put_tbf(&batch, host_ifindex, bucket_of(&pod->ingress, pod->mtu));
 	return run_batch(&batch, err);
 }
@@ -314,14 +310,13 @@ static int limit_egress(struct netlink *route, const struct want_pod *pod, uint3
 			struct err *err)
 {
 	struct filters filters = { 0 };
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = route };
 	int result = make_ifb(route, pod->host_if, &filters.ifb, err);
 
 	if (result == 0)
 		result = read_filters(route, host_ifindex, &filters, err);
 	if (result < 0)
 		return result;
-	netlink_batch_init(&batch, route);
 	put_tbf(&batch, filters.ifb, bucket_of(&pod->egress, pod->mtu));
 	tc_put_clsact(&batch, host_ifindex);
 	if (filters.any && !filters.redirects)

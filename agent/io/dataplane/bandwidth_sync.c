@@ -76,8 +76,8 @@ void kernel_remove_stray_ifbs(struct kernel_pass *pass)
 {
 	size_t removals = 0;
 
-	for (size_t i = 0; i < pass->have.n; i++) {
-		const struct rtnl_link *link = &pass->have.links[i];
+	for (size_t i = 0; i < pass->have.links.n; i++) {
+		const struct rtnl_link *link = &pass->have.links.items[i];
 		char host_if[IFNAME_LEN_MAX + 1];
 		struct kernel_pod *pod;
 

@@ -218,7 +218,7 @@ static int read_kernel(struct kernel_pass *pass, struct err *err)
 
 	if (result < 0)
 		return result;
-	link = kernel_link_indexed(have, have->tunnel);
+	link = rtnl_link_at(&have->links, have->tunnel);
 	up = link && (link->flags & IFF_UP);
 	pass->judging &= have->tunnel == kernel->tunnel && up == kernel->tunnel_is_up &&
 			 have->leads_to_gateway == kernel->leads_to_gateway;
@@ -402,7 +402,7 @@ bool kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 	kernel->sent = 0;
 	if (!kernel->wanting)
 		return false;
-	netlink_batch_init(&pass.batch, &kernel->route);
+	pass.batch.nl = &kernel->route;
 	kernel_sort_changes(kernel);
 	audit = audit || !run_changes(&pass);
 	if (audit)

@@ -24,21 +24,8 @@ static int compare_indices(const void *a, const void *b)
 
 const struct rtnl_link *kernel_link_named(const struct kernel_have *have, const char *name)
 {
-	struct rtnl_link key;
-
-	if (have->n == 0)
-		return NULL;
-	memset(key.name, 0, sizeof(key.name));
-	memcpy(key.name, name, strnlen(name, IFNAME_LEN_MAX));
-	return bsearch(&key, have->links, have->n, sizeof(key), compare_names);
-}
-
-const struct rtnl_link *kernel_link_indexed(const struct kernel_have *have, uint32_t ifindex)
-{
-	for (size_t i = 0; i < have->n; i++)
-		if (have->links[i].ifindex == ifindex)
-			return &have->links[i];
-	return NULL;
+	return VEC_FIND(have->links.items, have->links.n, i,
+			strcmp(have->links.items[i].name, name));
 }
 
 bool kernel_is_ours(const struct kernel_have *have, uint32_t ifindex)
@@ -47,29 +34,19 @@ bool kernel_is_ours(const struct kernel_have *have, uint32_t ifindex)
 	       bsearch(&ifindex, have->ours, have->n_ours, sizeof(ifindex), compare_indices);
 }
 
-static void take_link(void *arg, const struct nlmsghdr *message)
-{
-	struct kernel_have *have = arg;
-
-	VEC_RESERVE(have->links, have->cap, have->n + 1);
-	if (rtnl_read_link(message, &have->links[have->n]))
-		have->n++;
-}
-
 /* A renamed tunnel is still the tunnel, and holds its VNI and port. Its number or MAC tells. */
 static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *kernel)
 {
 	const struct want_tunnel *want = &kernel->want.tunnel;
 	struct rtnl_link *found = NULL;
 
-	for (size_t i = 0; i < have->n; i++) {
-		struct rtnl_link *link = &have->links[i];
+	for (size_t i = 0; i < have->links.n; i++) {
+		struct rtnl_link *link = &have->links.items[i];
 
 		if (strcmp(link->name, want->name) == 0)
 			return;
 		if (strcmp(link->kind, "vxlan") == 0 &&
-		    (link->ifindex == kernel->tunnel ||
-		     memcmp(&link->mac, &want->mac, sizeof(want->mac)) == 0))
+		    (link->ifindex == kernel->tunnel || mac_eq(&link->mac, &want->mac)))
 			found = link;
 	}
 	if (!found)
@@ -81,8 +58,8 @@ static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *k
 /* A host veth that has lost both its name and its alias is known by its number alone. */
 static void find_renamed_ends(struct kernel_have *have, const struct kernel *kernel)
 {
-	for (size_t i = 0; i < have->n; i++) {
-		struct rtnl_link *link = &have->links[i];
+	for (size_t i = 0; i < have->links.n; i++) {
+		struct rtnl_link *link = &have->links.items[i];
 		const struct kernel_pod *pod = kernel_pod_on(&kernel->pods, link->ifindex);
 
 		if (!pod || strcmp(link->name, pod->want.host_if) == 0)
@@ -92,47 +69,39 @@ static void find_renamed_ends(struct kernel_have *have, const struct kernel *ker
 	}
 }
 
-static void forget_links(void *arg)
-{
-	((struct kernel_have *)arg)->n = 0;
-}
-
 int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have *have,
 		      struct err *err)
 {
 	struct rtnl_route out;
-	struct err no_route = { 0 };
 	const struct rtnl_link *link;
-	int result;
+	int result = rtnl_list_links(nl, &have->links, err);
 
-	have->n = have->n_ours = 0;
-	result = rtnl_dump_links(nl, take_link, forget_links, have, err);
+	have->n_ours = 0;
 	if (result < 0)
 		return result;
 	if (have->expected) {
 		find_renamed_tunnel(have, have->expected);
 		find_renamed_ends(have, have->expected);
 	}
-	if (have->n > 0)
-		qsort(have->links, have->n, sizeof(*have->links), compare_names);
-	VEC_RESERVE(have->ours, have->cap_ours, have->n + 1);
+	if (have->links.n > 0)
+		qsort(have->links.items, have->links.n, sizeof(*link), compare_names);
+	VEC_RESERVE(have->ours, have->cap_ours, have->links.n + 1);
 	link = kernel_link_named(have, tunnel);
 	have->tunnel = link && strcmp(link->kind, "vxlan") == 0 ? link->ifindex : 0;
-	for (size_t i = 0; i < have->n; i++)
-		if (have->links[i].ifindex == have->tunnel ||
-		    rtnl_is_host_veth(have->links[i].name) ||
-		    (have->expected && rtnl_transport_of(&have->links[i]) != TRANSPORT_TUNNEL))
-			have->ours[have->n_ours++] = have->links[i].ifindex;
+	for (size_t i = 0; i < have->links.n; i++)
+		if (have->links.items[i].ifindex == have->tunnel ||
+		    rtnl_is_host_veth(have->links.items[i].name) ||
+		    (have->expected &&
+		     rtnl_transport_of(&have->links.items[i]) != TRANSPORT_TUNNEL))
+			have->ours[have->n_ours++] = have->links.items[i].ifindex;
 	if (have->n_ours > 0)
 		qsort(have->ours, have->n_ours, sizeof(*have->ours), compare_indices);
 	/* Asking for one route is cheaper than reading a table of unknown size. */
-	have->way_out = rtnl_find_route(nl, ip_from4(RTNL_SOMEWHERE_OUTSIDE), &out, &no_route) == 0
-				? out.oif
-				: 0;
+	result = rtnl_find_route(nl, ip_from4(RTNL_SOMEWHERE_OUTSIDE), &out, NULL);
+	have->way_out = result == 0 ? out.oif : 0;
 	/* Asked for the address beside it: to the very one there may be a route of ours. */
-	have->leads_to_gateway = rtnl_match_route(nl, ip_from4(WEFT_POD_GATEWAY ^ 1), &out, NULL) ==
-					 0 &&
-				 out.dst.len > 0;
+	result = rtnl_match_route(nl, ip_from4(WEFT_POD_GATEWAY ^ 1), &out, NULL);
+	have->leads_to_gateway = result == 0 && out.dst.len > 0;
 	return 0;
 }
 
@@ -166,13 +135,11 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 		bitmap_set(hops, nexthop.hop & UINT16_MAX);
 		return true;
 	}
-	if (!bitmap_test(hops, nexthop.hop & UINT16_MAX) ||
-	    memcmp(&item->neigh.mac, &nexthop.mac, sizeof(nexthop.mac)) != 0)
+	if (!bitmap_test(hops, nexthop.hop & UINT16_MAX) || !mac_eq(&item->neigh.mac, &nexthop.mac))
 		return false;
-	if (item->kind == KERNEL_FDB && item->neigh.dst.len) {
+	if (item->kind == KERNEL_FDB && item->neigh.dst.len)
 		*VEC_PUSH(have->spared, have->n_spared, have->cap_spared) =
 			(struct kernel_spared){ item->neigh.dst, nexthop.sealed };
-	}
 	return true;
 }
 
@@ -317,7 +284,7 @@ void kernel_have_done(struct kernel_have *have)
 {
 	for (int kind = 0; kind < KERNEL_KINDS; kind++)
 		bitmap_done(&have->as_wanted[kind]);
-	free(have->links);
+	free(have->links.items);
 	free(have->ours);
 	free(have->spared);
 	free(have->cards);

@@ -50,10 +50,9 @@ struct shortcuts {
 static int install_filters(struct shortcuts *shortcuts, struct filtered_link *link,
 			   enum shortcut_fd ingress, struct err *err)
 {
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = shortcuts->route };
 	int result;
 
-	netlink_batch_init(&batch, shortcuts->route);
 	tc_put_clsact(&batch, link->ifindex);
 	for (size_t i = 0; i < 2; i++) {
 		struct nlmsghdr *message =
@@ -99,28 +98,13 @@ static int remove_filters(struct netlink *route, uint32_t ifindex, struct err *e
 	return removed;
 }
 
-struct link_numbers {
-	size_t n, cap;
-	uint32_t *items;
-};
-
-static void take_link_number(void *arg, const struct nlmsghdr *message)
-{
-	struct link_numbers *links = arg;
-	struct rtnl_link link;
-
-	if (!rtnl_read_link(message, &link))
-		return;
-	*VEC_PUSH(links->items, links->n, links->cap) = link.ifindex;
-}
-
 int shortcuts_sweep(struct netlink *route, struct err *err)
 {
-	struct link_numbers links = { 0 };
-	int result = rtnl_dump_links(route, take_link_number, NULL, &links, err);
+	struct rtnl_links links = { 0 };
+	int result = rtnl_list_links(route, &links, err);
 
 	for (size_t i = 0; result >= 0 && i < links.n; i++) {
-		int removed = remove_filters(route, links.items[i], err);
+		int removed = remove_filters(route, links.items[i].ifindex, err);
 
 		result = removed < 0 ? removed : result + removed;
 	}
@@ -138,19 +122,16 @@ static bool is_due(struct filtered_link *link)
  * nothing fails if the kind is another. */
 static int require_clsact(struct netlink *route, uint32_t ifindex, struct err *err)
 {
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = route };
 	struct nlmsghdr *change;
-	int result;
 
-	netlink_batch_init(&batch, route);
 	tc_put_clsact(&batch, ifindex);
 	change = netlink_batch_add(&batch, RTM_NEWQDISC, 0, sizeof(struct tcmsg), netlink_name_text,
 				   "qdisc clsact");
 	tc_address(change, ifindex, TC_H_CLSACT, TC_H_MAKE(TC_H_CLSACT, 0), 0);
 	mnl_attr_put_strz(change, TCA_KIND, "clsact");
 	netlink_batch_explain(&batch, EINVAL, "the qdisc ingress is in its place: replace that");
-	result = netlink_batch_finish(&batch, err);
-	return result;
+	return netlink_batch_finish(&batch, err);
 }
 
 int shortcuts_follow_tunnel(struct shortcuts *shortcuts, const struct want_tunnel *tunnel,

@@ -19,39 +19,22 @@ enum { LOOPBACK = 0x7f000001 };
 
 /* ---- the node's addresses */
 
-struct listing {
-	struct kernel_ports *ports;
-	uint32_t services; /* the device with the addresses of all Services; or 0 */
-};
-
-static void take_address(void *arg, const struct nlmsghdr *message)
-{
-	const struct listing *listing = arg;
-	struct kernel_ports *ports = listing->ports;
-	struct rtnl_address address;
-
-	if (!rtnl_read_address(message, &address) || address.ifindex == listing->services ||
-	    !ip_is_host(&address.ip))
-		return;
-	*VEC_PUSH(ports->ips, ports->n_ips, ports->cap_ips) = address.ip;
-}
-
-static void forget_addresses(void *arg)
-{
-	((struct listing *)arg)->ports->n_ips = 0;
-}
-
 static int read_addresses(struct kernel *kernel, struct err *err)
 {
-	struct listing listing = { &kernel->ports };
-	int result = rtnl_find_link(&kernel->route, "kube-ipvs0", &listing.services, err);
+	uint32_t ipvs; /* this device has the address of every Service */
+	struct kernel_ports *ports = &kernel->ports;
+	struct rtnl_addresses all = { 0 };
+	int result = rtnl_find_link(&kernel->route, "kube-ipvs0", &ipvs, err);
 
-	if (result < 0) /* else a port would take each Service's */
+	if (result < 0)
 		return result;
-	forget_addresses(&listing);
-	result = rtnl_dump_addresses(&kernel->route, AF_UNSPEC, take_address, forget_addresses,
-				     &listing, err);
-	kernel->ports.knows_ips = result == 0;
+	result = rtnl_list_addresses(&kernel->route, &all, err);
+	ports->n_ips = 0;
+	for (size_t i = 0; i < all.n; i++)
+		if (all.items[i].ifindex != ipvs && ip_is_host(&all.items[i].ip))
+			*VEC_PUSH(ports->ips, ports->n_ips, ports->cap_ips) = all.items[i].ip;
+	free(all.items);
+	ports->knows_ips = result == 0;
 	return result < 0 ? err_wrap(err, "read the node's addresses for hostPorts") : 0;
 }
 
@@ -226,7 +209,7 @@ static void warn_of_absent_ip(struct kernel *kernel, const struct want_pod *pod)
 int kernel_open_ports(struct kernel *kernel, const struct attach_pod *pod, struct err *err)
 {
 	struct want_pod want = attach_pod_want(pod);
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = &kernel->route };
 	int result = kernel_ports_follow(kernel, err);
 
 	if (result == 0)
@@ -236,7 +219,6 @@ int kernel_open_ports(struct kernel *kernel, const struct attach_pod *pod, struc
 	warn_of_absent_ip(kernel, &want);
 	if (!serves_loopback(&want))
 		return 0;
-	netlink_batch_init(&batch, &kernel->route);
 	put_localnet(&batch, want.host_if);
 	result = netlink_batch_finish(&batch, err);
 	return result < 0 ? err_wrap(err, "open the pod's hostPorts on 127.0.0.1") : 0;

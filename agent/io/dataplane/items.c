@@ -89,7 +89,7 @@ static bool same_neigh(const struct kernel_item *a, const struct kernel_item *b)
 	const struct rtnl_neigh *x = &a->neigh, *y = &b->neigh;
 
 	return (x->state & NUD_PERMANENT) == (y->state & NUD_PERMANENT) &&
-	       (!(x->state & NUD_PERMANENT) || memcmp(&x->mac, &y->mac, sizeof(x->mac)) == 0) &&
+	       (!(x->state & NUD_PERMANENT) || mac_eq(&x->mac, &y->mac)) &&
 	       ip_eq(&x->dst, &y->dst) && x->more == y->more;
 }
 

@@ -56,7 +56,7 @@ static void put_vxlan(struct nlmsghdr *message, const struct want_tunnel *want, 
 	mnl_attr_put_u32(message, IFLA_VXLAN_LINK, want->dev_ifindex);
 	mnl_attr_put_u8(message, IFLA_VXLAN_LEARNING, 0);
 	if (create)
-		attr_put_be16(message, IFLA_VXLAN_PORT, want->port);
+		mnl_attr_put_u16(message, IFLA_VXLAN_PORT, htobe16(want->port));
 	mnl_attr_nest_end(message, data);
 	mnl_attr_nest_end(message, info);
 }
@@ -94,8 +94,7 @@ static bool is_tunnel_settled(const struct kernel *kernel)
 
 	return strcmp(want->name, settled->name) == 0 && want->vni == settled->vni &&
 	       want->port == settled->port && want->mtu == settled->mtu &&
-	       memcmp(want->mac.b, settled->mac.b, sizeof(want->mac.b)) == 0 &&
-	       ip_eq(&want->local_ip, &settled->local_ip) &&
+	       mac_eq(&want->mac, &settled->mac) && ip_eq(&want->local_ip, &settled->local_ip) &&
 	       want->dev_ifindex == settled->dev_ifindex;
 }
 
@@ -172,7 +171,7 @@ static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have
 	}
 	if (underlay_differs(have, want))
 		put_vxlan(put_change(pass, have, 0, DRIFT_TUNNEL, "underlay"), want, false);
-	if (memcmp(have->mac.b, want->mac.b, sizeof(have->mac.b)) != 0) {
+	if (!mac_eq(&have->mac, &want->mac)) {
 		message = put_change(pass, have, 0, DRIFT_TUNNEL, "MAC");
 		mnl_attr_put(message, IFLA_ADDRESS, sizeof(want->mac.b), want->mac.b);
 		pass->judging = false;
@@ -204,8 +203,7 @@ bool kernel_tunnel_differs(const struct kernel *kernel, const struct rtnl_link *
 
 	return kernel->want.have_tunnel &&
 	       (link->mtu != want->mtu || link->master != 0 ||
-		strcmp(link->name, want->name) != 0 ||
-		memcmp(link->mac.b, want->mac.b, sizeof(link->mac.b)) != 0 ||
+		strcmp(link->name, want->name) != 0 || !mac_eq(&link->mac, &want->mac) ||
 		underlay_differs(link, want) || must_be_another(link, want));
 }
 
@@ -271,10 +269,11 @@ static const struct rtnl_link *find_rival(const struct kernel_have *have, uint16
 {
 	const struct rtnl_link *found = NULL;
 
-	for (size_t i = 0; i < have->n; i++)
-		if (have->links[i].vxlan.port == port && have->links[i].ifindex != have->tunnel &&
-		    (!found || (have->links[i].flags & IFF_UP)))
-			found = &have->links[i];
+	for (size_t i = 0; i < have->links.n; i++)
+		if (have->links.items[i].vxlan.port == port &&
+		    have->links.items[i].ifindex != have->tunnel &&
+		    (!found || (have->links.items[i].flags & IFF_UP)))
+			found = &have->links.items[i];
 	return found;
 }
 
@@ -418,7 +417,7 @@ static void note_opened(struct kernel *kernel, uint32_t ifindex)
 static void repair_device(struct kernel_pass *pass, uint32_t ifindex)
 {
 	struct kernel *kernel = pass->kernel;
-	const struct rtnl_link *link = kernel_link_indexed(&pass->have, ifindex);
+	const struct rtnl_link *link = rtnl_link_at(&pass->have.links, ifindex);
 	static const struct rtnl_setting on = { IPV4_DEVCONF_FORWARDING, 1 };
 	struct nlmsghdr *message;
 

@@ -144,9 +144,8 @@ static void heard_host_veth(struct kernel *kernel, const struct rtnl_link *link,
 {
 	struct kernel_pod *pod = kernel_pod_named(&kernel->pods, link->name);
 
-	if (gone) {
+	if (gone)
 		*VEC_PUSH(kernel->gone, kernel->n_gone, kernel->cap_gone) = link->ifindex;
-	}
 	if (!pod)
 		return;
 	if (gone || pod->ifindex != link->ifindex)
@@ -216,8 +215,7 @@ static void heard_pod_neigh(struct kernel *kernel, const struct nlmsghdr *messag
 		return;
 	if (!failed && !by_program) {
 		learn_mac(kernel, &item->neigh, news);
-	} else if (failed ||
-		   memcmp(&item->neigh.mac, &wanted->neigh.mac, sizeof(struct mac)) != 0) {
+	} else if (failed || !mac_eq(&item->neigh.mac, &wanted->neigh.mac)) {
 		kernel_note_change(kernel,
 				   (struct kernel_change){ .item = *item, .drift = by_program });
 		news->drift = true;
@@ -336,32 +334,19 @@ static void heard_rtnetlink(struct kernel *kernel, const struct nlmsghdr *messag
 		heard_item(kernel, message, news);
 }
 
-static void listen_to_routes(struct kernel *kernel, struct kernel_news *news)
-{
-	for (int i = 0; i < DATAGRAMS_MAX; i++) {
-		const struct nlmsghdr *message = (const void *)kernel->route_monitor.buffer;
-		ssize_t got = netlink_receive(&kernel->route_monitor);
-		int left = (int)got;
-
-		if (got == 0)
-			return;
-		if (got < 0) { /* notifications were lost: anything may have changed */
-			note_drift(kernel, news);
-			news->underlay = news->pods = kernel->has_foreign_routes = true;
-			if (got != -ENOBUFS)
-				return;
-			continue;
-		}
-		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
-			heard_rtnetlink(kernel, message, news);
-	}
-}
-
 void kernel_events(struct kernel *kernel, struct kernel_news *ret)
 {
+	struct netlink_cursor cursor = { &kernel->route_monitor, DATAGRAMS_MAX };
+
 	*ret = (struct kernel_news){ 0 };
 	kernel->n_gone = 0;
-	listen_to_routes(kernel, ret);
+	/* notifications were lost, so anything may have changed */
+	while (netlink_next(&cursor))
+		heard_rtnetlink(kernel, cursor.message, ret);
+	if (cursor.error) {
+		note_drift(kernel, ret);
+		ret->underlay = ret->pods = kernel->has_foreign_routes = true;
+	}
 	if (nft_listen(kernel->nft)) {
 		kernel_owe(kernel, KERNEL_DUE_CHANGES);
 		ret->drift = true;

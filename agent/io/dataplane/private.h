@@ -156,8 +156,7 @@ bool kernel_direct_may_stay(const struct kernel *kernel, const struct kernel_ite
 /* ---- what is there */
 
 struct kernel_have {
-	size_t n, cap;
-	struct rtnl_link *links; /* all, sorted by name */
+	struct rtnl_links links; /* all, sorted by name */
 	size_t n_ours, cap_ours;
 	uint32_t *ours;            /* sorted indices of the transports' devices and of host veths */
 	uint32_t tunnel;           /* index of the tunnel; 0: there is none */
@@ -184,7 +183,6 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *err);
 void kernel_have_done(struct kernel_have *have);
 const struct rtnl_link *kernel_link_named(const struct kernel_have *have, const char *name);
-const struct rtnl_link *kernel_link_indexed(const struct kernel_have *have, uint32_t ifindex);
 bool kernel_is_ours(const struct kernel_have *have, uint32_t ifindex);
 
 /* ---- between passes */

@@ -150,17 +150,17 @@ static struct census take_census(const struct kernel_have *have, struct netlink_
 {
 	struct census census = { 0 };
 
-	for (size_t i = 0; i < have->n; i++) {
-		bool *tunnel = tunnel_of(&census, &have->links[i]);
-		bool pods = is_pods(have, &have->links[i]);
-		bool ifb = shaping_is_ifb(&have->links[i], (char[IFNAME_LEN_MAX + 1]){ 0 });
+	for (size_t i = 0; i < have->links.n; i++) {
+		bool *tunnel = tunnel_of(&census, &have->links.items[i]);
+		bool pods = is_pods(have, &have->links.items[i]);
+		bool ifb = shaping_is_ifb(&have->links.items[i], (char[IFNAME_LEN_MAX + 1]){ 0 });
 
 		if (tunnel)
 			*tunnel = true;
 		census.pods += pods;
 		census.ifbs += ifb;
 		if (batch && (tunnel || pods || ifb))
-			put_link(batch, &have->links[i]);
+			put_link(batch, &have->links.items[i]);
 	}
 	for (size_t i = 0; i < have->state.n; i++) {
 		const struct rtnl_neigh *neigh = &have->state.items[i].neigh;
@@ -189,10 +189,11 @@ static void empty_wireguard(const struct kernel_have *have)
 {
 	struct wg wg = { NETLINK_CLOSED };
 
-	for (size_t i = 0; i < have->n; i++)
-		if (rtnl_transport_of(&have->links[i]) != TRANSPORT_TUNNEL &&
+	for (size_t i = 0; i < have->links.n; i++)
+		if (rtnl_transport_of(&have->links.items[i]) != TRANSPORT_TUNNEL &&
 		    wg_connect(&wg, &(struct err){ 0 }) == 0)
-			(void)wg_remove_peers(&wg, have->links[i].ifindex, &(struct err){ 0 });
+			(void)wg_remove_peers(&wg, have->links.items[i].ifindex,
+					      &(struct err){ 0 });
 	netlink_close(&wg.nl);
 }
 
@@ -200,7 +201,7 @@ static void empty_wireguard(const struct kernel_have *have)
 static void remove_links_and_routes(struct reset *reset, struct census *removed)
 {
 	struct err refused = { 0 }, err = { 0 };
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = &reset->route };
 	struct census left;
 	char list[PARTS_MAX];
 
@@ -209,7 +210,6 @@ static void remove_links_and_routes(struct reset *reset, struct census *removed)
 		return;
 	}
 	empty_wireguard(&reset->have);
-	netlink_batch_init(&batch, &reset->route);
 	*removed = take_census(&reset->have, &batch);
 	reset->ret->found = describe_census(list, removed)[0] != '\0';
 	(void)netlink_batch_finish(&batch, &refused);
@@ -235,8 +235,8 @@ static void say_strangers(const struct reset *reset)
 {
 	char list[PARTS_MAX] = "";
 
-	for (size_t i = 0; i < reset->have.n; i++) {
-		const struct rtnl_link *link = &reset->have.links[i];
+	for (size_t i = 0; i < reset->have.links.n; i++) {
+		const struct rtnl_link *link = &reset->have.links.items[i];
 
 		if (rtnl_is_host_veth(link->name) && !is_pods(&reset->have, link))
 			add_part(list, "%s", link->name);
@@ -250,19 +250,9 @@ static void say_strangers(const struct reset *reset)
 
 /* ---- forwarding */
 
-static void take_forwarding(void *arg, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[NETCONFA_FORWARDING + 1];
-
-	if (message->nlmsg_type != RTM_NEWNETCONF)
-		return;
-	attr_table(message, sizeof(struct netconfmsg), at, NETCONFA_FORWARDING + 1);
-	*(bool *)arg = attr_u32(at[NETCONFA_FORWARDING], 0) != 0;
-}
-
 /* Is net.ipv4.ip_forward on? Weft never changes it, so another program, such as a container engine,
  * needs forwarding. */
-static int host_forwards(struct reset *reset, bool *ret, struct err *err)
+static int host_forwards(struct reset *reset, uint32_t *ret, struct err *err)
 {
 	char buffer[64];
 	struct nlmsghdr *request =
@@ -271,8 +261,8 @@ static int host_forwards(struct reset *reset, bool *ret, struct err *err)
 
 	header->ncm_family = AF_INET;
 	mnl_attr_put_u32(request, NETCONFA_IFINDEX, (uint32_t)NETCONFA_IFINDEX_ALL);
-	*ret = false;
-	return netlink_ask(&reset->route, request, take_forwarding, ret, err);
+	return netlink_ask_attr(&reset->route, request, sizeof(*header), NETCONFA_FORWARDING, ret,
+				sizeof(*ret), err);
 }
 
 static void note_opened(void *arg, const uint8_t *key)
@@ -293,8 +283,8 @@ static int take_opened(struct reset *reset, struct netlink_batch *batch,
 	list[0] = '\0';
 	nft_keys_init(&names, nft_sets[NFT_OPENED].key_len);
 	result = nft_read_elements(&reset->filter, &nft_sets[NFT_OPENED], note_opened, &names, err);
-	for (size_t i = 0; i < reset->have.n; i++) {
-		const struct rtnl_link *link = &reset->have.links[i];
+	for (size_t i = 0; i < reset->have.links.n; i++) {
+		const struct rtnl_link *link = &reset->have.links.items[i];
 
 		if (!nft_keys_get(&names, link->name) || !link->inet[IPV4_DEVCONF_FORWARDING])
 			continue;
@@ -311,13 +301,12 @@ static int take_opened(struct reset *reset, struct netlink_batch *batch,
 /* Returns false if devices remain that only the table lists. */
 static bool switch_forwarding_off(struct reset *reset)
 {
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = &reset->route };
 	char list[PARTS_MAX];
 	struct err err = { 0 };
-	bool wanted = false;
+	uint32_t wanted = 0;
 	int result;
 
-	netlink_batch_init(&batch, &reset->route);
 	result = take_opened(reset, &batch, list, &err);
 	if (result == 0 && list[0])
 		result = host_forwards(reset, &wanted, &err);

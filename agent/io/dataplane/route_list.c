@@ -36,11 +36,6 @@ static void mark_allowed(void *arg, const struct wg_entry *entry)
 		mark_block(arg, entry->allowed.ip.b);
 }
 
-static void keep_marks(void *arg)
-{
-	(void)arg;
-}
-
 static int read_device(struct kernel *kernel, struct listing *listing, size_t which,
 		       struct err *err)
 {
@@ -58,10 +53,9 @@ static int read_device(struct kernel *kernel, struct listing *listing, size_t wh
 	listing->wg[which] = link.ifindex;
 	listing->marking = (uint8_t)(1 << which);
 	result = wg_connect(&kernel->wg.socket, err);
-	return result < 0
-		       ? result
-		       : wg_read(&kernel->wg.socket, listing->wg[which], &(struct wg_device){ 0 },
-				 mark_allowed, keep_marks, listing, err);
+	return result < 0 ? result
+			  : wg_read(&kernel->wg.socket, listing->wg[which],
+				    &(struct wg_device){ 0 }, mark_allowed, NULL, listing, err);
 }
 
 /* A guess would unseal pairs, so a failure ends the start. But a kernel without nftables has no

@@ -12,6 +12,7 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <stdlib.h>
 
 #include "base/crc32c.h"
 #include "base/text.h"
@@ -283,7 +284,7 @@ static void put_host_settings(struct netlink_batch *batch, const struct wiring *
 static int make_pair(struct wiring *wiring, struct err *err)
 {
 	const struct attach_pod *pod = wiring->pod;
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = wiring->host->route };
 	struct err refused = { 0 };
 	int result;
 
@@ -296,7 +297,6 @@ static int make_pair(struct wiring *wiring, struct err *err)
 			return result;
 	}
 	wiring->free_name = true;
-	netlink_batch_init(&batch, wiring->host->route);
 	put_pair(&batch, wiring);
 	put_host_settings(&batch, wiring);
 	result = netlink_batch_finish(&batch, &refused);
@@ -346,7 +346,7 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
 	};
 	/* The pod announces a new MAC to the node. */
 	static const struct rtnl_setting tells = { IPV4_DEVCONF_ARP_NOTIFY, 1 };
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = &wiring->inside };
 	struct pod_routes there;
 	int result;
 
@@ -360,7 +360,6 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
 	if (result < 0)
 		return result;
 	address.ifindex = gateway.ifindex = wiring->pod_ifindex;
-	netlink_batch_init(&batch, &wiring->inside);
 	if (pod->ip6.len > 0) /* before it is up: the kernel's own address would wait for DAD */
 		rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, wiring->pod_ifindex, NULL, 0,
 						0, "the link"),
@@ -394,10 +393,7 @@ struct rtnl_neigh pods_neigh(uint32_t host_ifindex, struct ip ip, const struct m
 void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
 		    const void *object)
 {
-	if (neigh->family == AF_INET)
-		rtnl_put_arp(batch, neigh->ifindex, TRUST_MS, name, object);
-	else
-		rtnl_put_ndisc(batch, neigh->ifindex, name, object);
+	rtnl_put_neigh_parms(batch, neigh->family, neigh->ifindex, TRUST_MS, name, object);
 	netlink_batch_forgive(batch, ENOENT); /* the next message reports the missing link */
 	rtnl_put_neigh(batch, RTM_NEWNEIGH, neigh, name, object);
 }
@@ -426,9 +422,8 @@ static int put_host(const struct wiring *wiring, const struct rtnl_route *route,
 	const struct attach_pod *pod = wiring->pod;
 	struct rtnl_neigh neigh = pods_neigh(wiring->host_ifindex, route->dst.ip, &pod->pod_mac);
 	struct rtnl_address gateway = pods_gateway6(wiring->host_ifindex);
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = wiring->host->route };
 
-	netlink_batch_init(&batch, wiring->host->route);
 	if (neigh.family == AF_INET)
 		put_host_start(&batch, wiring);
 	else
@@ -493,13 +488,12 @@ static int set_up_inside6(struct wiring *wiring, struct err *err)
 					.protocol = RTNL_PROTOCOL_WEFT,
 					.table = RT_TABLE_LOCAL,
 					.oif = ifindex };
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = &wiring->inside };
 	struct pod_routes there;
 	int result = pod_routes_read(&wiring->inside, AF_INET6, &there, err);
 
 	if (result < 0)
 		return result;
-	netlink_batch_init(&batch, &wiring->inside);
 	rtnl_put_address(&batch, RTM_NEWADDR, &own, netlink_name_text, "the address");
 	rtnl_put_address(&batch, RTM_NEWADDR, &local, netlink_name_text, "the link-local address");
 	rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE, &to_itself, netlink_name_text,
@@ -565,39 +559,29 @@ int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod
 	return result;
 }
 
-struct search {
-	const char *host_if;
-	uint32_t ifindex;
-};
-
-static void compare_link(void *arg, const struct nlmsghdr *message)
-{
-	struct search *search = arg;
-	struct rtnl_link link;
-
-	if (rtnl_read_link(message, &link) && strcmp(link.name, search->host_if) == 0)
-		search->ifindex = link.ifindex;
-}
-
 uint32_t pods_ifindex(struct netlink *route, const char *host_if)
 {
-	struct search search = { host_if, pods_link_number(route, host_if) };
+	uint32_t ifindex = pods_link_number(route, host_if);
+	struct rtnl_links links = { 0 };
+	const struct rtnl_link *renamed;
 
-	if (search.ifindex == 0)
-		(void)rtnl_dump_links(route, compare_link, NULL, &search, NULL);
-	return search.ifindex;
+	if (ifindex == 0)
+		(void)rtnl_list_links(route, &links, NULL);
+	if ((renamed = rtnl_link_named(&links, host_if)))
+		ifindex = renamed->ifindex;
+	free(links.items);
+	return ifindex;
 }
 
 /* Finds the link by name if the number is 0. */
 static int detach_link(uint32_t ifindex, const char *host_if, struct err *err)
 {
 	struct netlink nl;
-	struct netlink_batch batch;
+	struct netlink_batch batch = { .nl = &nl };
 	int result = netlink_open(&nl, NETLINK_ROUTE, err);
 
 	if (result < 0)
 		return result;
-	netlink_batch_init(&batch, &nl);
 	rtnl_put_link(&batch, RTM_DELLINK, ifindex, host_if, 0, 0, host_if);
 	netlink_batch_forgive(&batch, ENODEV);
 	result = netlink_batch_finish(&batch, err);

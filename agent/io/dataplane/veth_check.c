@@ -10,59 +10,21 @@
 #include "io/dataplane/bandwidth.h"
 #include "io/netlink/netlink.h"
 
-#define NO_NSID UINT32_MAX
-
-static bool ask_link(struct netlink *nl, uint32_t ifindex, netlink_visit take, void *arg)
-{
-	_Alignas(struct nlmsghdr) char buffer[64];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
-
-	((struct ifinfomsg *)mnl_nlmsg_get_payload(request))->ifi_index = (int)ifindex;
-	return netlink_ask(nl, request, take, arg, &(struct err){ 0 }) >= 0;
-}
-
-static void take_link(void *arg, const struct nlmsghdr *message)
-{
-	rtnl_read_link(message, arg);
-}
-
-/* ---- incoming packets */
-
-struct peer {
-	uint32_t ifindex, nsid;
-};
-
-/* The kernel leaves out a peer's number that equals the link's own. */
-static void take_peer(void *arg, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[IFLA_LINK_NETNSID + 1];
-	struct peer *peer = arg;
-
-	attr_table(message, sizeof(struct ifinfomsg), at, IFLA_LINK_NETNSID + 1);
-	peer->ifindex = attr_u32(at[IFLA_LINK], peer->ifindex);
-	peer->nsid = attr_u32(at[IFLA_LINK_NETNSID], NO_NSID);
-}
-
-static void take_nsid(void *arg, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[NETNSA_NSID + 1];
-
-	attr_table(message, sizeof(struct rtgenmsg), at, NETNSA_NSID + 1);
-	*(uint32_t *)arg = attr_u32(at[NETNSA_NSID], NO_NSID);
-}
+/* ---- the other end of a host veth */
 
 uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_fd)
 {
 	_Alignas(struct nlmsghdr) char buffer[64];
 	struct nlmsghdr *request = netlink_request(buffer, RTM_GETNSID, sizeof(struct rtgenmsg));
-	struct peer peer = { host_ifindex, NO_NSID };
-	uint32_t nsid = NO_NSID;
+	struct rtnl_link link;
+	uint32_t nsid = RTNL_NO_NSID;
 
 	mnl_attr_put_u32(request, NETNSA_FD, (uint32_t)netns_fd);
-	if (!ask_link(host, host_ifindex, take_peer, &peer) ||
-	    netlink_ask(host, request, take_nsid, &nsid, &(struct err){ 0 }) < 0)
+	if (!rtnl_get_link_at(host, host_ifindex, &link) ||
+	    netlink_ask_attr(host, request, sizeof(struct rtgenmsg), NETNSA_NSID, &nsid,
+			     sizeof(nsid), NULL) < 0)
 		return 0;
-	return nsid != NO_NSID && nsid == peer.nsid ? peer.ifindex : 0;
+	return nsid != RTNL_NO_NSID && nsid == link.peer_nsid ? link.peer : 0;
 }
 
 /* ---- inside */
@@ -80,12 +42,11 @@ static void take_address(void *arg, const struct nlmsghdr *message)
 
 bool pod_check_read(struct pod_view *view)
 {
-	if (!ask_link(&view->inside, view->ifindex, take_link, &view->link))
+	if (!rtnl_get_link_at(&view->inside, view->ifindex, &view->link))
 		return false;
 	if (!view->link.ipv6_is_on && (view->link.flags & IFF_UP))
 		view->ips[1] = (struct ip){ 0 };
-	return rtnl_dump_addresses(&view->inside, AF_UNSPEC, take_address, NULL, view,
-				   &(struct err){ 0 }) >= 0;
+	return rtnl_dump_addresses(&view->inside, AF_UNSPEC, take_address, NULL, view, NULL) >= 0;
 }
 
 struct way_out {
@@ -192,7 +153,7 @@ int pod_check(const struct pods_sockets *host, const struct pod_check *check, st
 	struct rtnl_link link;
 	int result;
 
-	if (ifindex == 0 || !ask_link(host->route, ifindex, take_link, &link))
+	if (ifindex == 0 || !rtnl_get_link_at(host->route, ifindex, &link))
 		return err_refuse(err, ENODEV, "the host veth %s is missing", pod->host_if);
 	if (!(link.flags & IFF_UP))
 		return err_refuse(err, ENETDOWN, "the host veth %s is down", pod->host_if);

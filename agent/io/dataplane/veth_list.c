@@ -65,8 +65,8 @@ int kernel_pods(struct kernel *kernel, struct host_veths *ret, struct err *err)
 
 	free(kernel->ends);
 	kernel->ends = listing.ends = xcalloc(have.n_ours + 1, sizeof(*listing.ends));
-	for (size_t i = 0; result == 0 && i < have.n; i++) {
-		const struct rtnl_link *link = &have.links[i];
+	for (size_t i = 0; result == 0 && i < have.links.n; i++) {
+		const struct rtnl_link *link = &have.links.items[i];
 		struct host_veth *end = end_on(&listing, link->ifindex);
 
 		if (!rtnl_is_host_veth(link->name))

@@ -513,16 +513,10 @@ static int send_change(struct repair *r, const char *what)
 	return r->batch.n > 0 ? netlink_batch_run(&r->batch, &r->err) : 0;
 }
 
-static void take_link(void *arg, const struct nlmsghdr *message)
-{
-	(void)rtnl_read_link(message, arg);
-}
-
 /* It is made down: it would listen at a random port, and get an IPv6 address. */
 static int create_link(struct repair *r, struct rtnl_link *ret)
 {
-	const struct rtnl_link *renamed = kernel_link_indexed(&r->pass->have, r->device->lost);
-	uint32_t buffer[16] = { 0 };
+	const struct rtnl_link *renamed = rtnl_link_at(&r->pass->have.links, r->device->lost);
 	struct nlmsghdr *message;
 	struct nlattr *info;
 
@@ -537,9 +531,7 @@ static int create_link(struct repair *r, struct rtnl_link *ret)
 	if (send_change(r, "link") < 0)
 		return -r->err.code;
 	r->device->is_new = true;
-	message = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
-	mnl_attr_put_strz(message, IFLA_IFNAME, r->name);
-	return netlink_ask(r->batch.nl, message, take_link, ret, &r->err);
+	return rtnl_get_link(r->batch.nl, r->name, ret, &r->err);
 }
 
 static int repair_link(struct repair *r, const struct rtnl_link *link)
@@ -645,7 +637,7 @@ bool kernel_wg_repair(struct kernel_pass *pass)
 			      (kernel->want.have_tunnel || r.device->ifindex != 0);
 
 		r.device->is_new = false;
-		netlink_batch_init(&r.batch, &kernel->route);
+		r.batch.nl = &kernel->route;
 		if (wanted && repair_device(&r) < 0)
 			name_trouble(&r);
 		else if (r.changed)

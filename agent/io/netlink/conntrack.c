@@ -33,32 +33,16 @@ static uint32_t ip4_of(struct ip address, struct prefix48 prefix6)
 }
 
 /* `answers`: the address is the server of a flow without a handshake. */
-static bool is_freed(const struct purge *purge, const struct nlattr *attr, bool answers)
+static bool is_freed(const struct purge *purge, struct ip address, bool answers)
 {
-	uint32_t ip = ip4_of(attr_ip(attr), purge->prefix6);
+	uint32_t ip = ip4_of(address, purge->prefix6);
 	size_t at = VEC_LOWER_BOUND(purge->n, i, purge->addresses[i].ip < ip);
 
 	return at < purge->n && purge->addresses[at].ip == ip && !purge->addresses[at].reused &&
 	       (answers || !purge->addresses[at].remote);
 }
 
-static bool tuple_has_freed(const struct purge *purge, const struct nlattr *tuple, bool reply)
-{
-	const struct nlattr *parts[CTA_TUPLE_MAX + 1], *ips[CTA_IP_MAX + 1];
-	const struct nlattr *ports[CTA_PROTO_MAX + 1];
-	bool six = purge->family == AF_INET6;
-	uint8_t protocol;
-
-	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
-	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
-	attr_nested(parts[CTA_TUPLE_PROTO], ports, CTA_PROTO_MAX + 1);
-	protocol = attr_u8(ports[CTA_PROTO_NUM], 0);
-	return is_freed(purge, ips[six ? CTA_IP_V6_SRC : CTA_IP_V4_SRC],
-			reply && protocol != PROTOCOL_TCP && protocol != PROTOCOL_SCTP) ||
-	       is_freed(purge, ips[six ? CTA_IP_V6_DST : CTA_IP_V4_DST], false);
-}
-
-struct sender {
+struct tuple {
 	struct ip ip;
 	uint8_t protocol;
 	uint16_t port;
@@ -66,7 +50,7 @@ struct sender {
 	uint16_t to_port;
 };
 
-static struct sender sender_of(const struct nlattr *tuple)
+static struct tuple decode_tuple(const struct nlattr *tuple)
 {
 	const struct nlattr *parts[CTA_TUPLE_MAX + 1], *ips[CTA_IP_MAX + 1];
 	const struct nlattr *ports[CTA_PROTO_MAX + 1];
@@ -74,35 +58,41 @@ static struct sender sender_of(const struct nlattr *tuple)
 	attr_nested(tuple, parts, CTA_TUPLE_MAX + 1);
 	attr_nested(parts[CTA_TUPLE_IP], ips, CTA_IP_MAX + 1);
 	attr_nested(parts[CTA_TUPLE_PROTO], ports, CTA_PROTO_MAX + 1);
-	return (struct sender){ attr_ip(ips[ips[CTA_IP_V4_SRC] ? CTA_IP_V4_SRC : CTA_IP_V6_SRC]),
-				attr_u8(ports[CTA_PROTO_NUM], 0),
-				attr_be16(ports[CTA_PROTO_SRC_PORT], 0),
-				attr_ip(ips[ips[CTA_IP_V4_DST] ? CTA_IP_V4_DST : CTA_IP_V6_DST]),
-				attr_be16(ports[CTA_PROTO_DST_PORT], 0) };
+	return (struct tuple){ attr_ip(ips[ips[CTA_IP_V4_SRC] ? CTA_IP_V4_SRC : CTA_IP_V6_SRC]),
+			       attr_u8(ports[CTA_PROTO_NUM], 0),
+			       attr_be16(ports[CTA_PROTO_SRC_PORT], 0),
+			       attr_ip(ips[ips[CTA_IP_V4_DST] ? CTA_IP_V4_DST : CTA_IP_V6_DST]),
+			       attr_be16(ports[CTA_PROTO_DST_PORT], 0) };
 }
 
 /* The flow goes to a hostPort, and ends at the node. A translated one may be a Service's; those to
  * the port's last pod go with that pod's address. */
-static bool misses_pod(const struct port_mappings *ports, const struct nlattr *const *attrs)
+static bool misses_pod(const struct port_mappings *ports, struct tuple client, struct tuple server)
 {
-	struct sender client = sender_of(attrs[CTA_TUPLE_ORIG]);
-	struct sender server = sender_of(attrs[CTA_TUPLE_REPLY]);
-	struct port_mapping way = { .ip = client.to_ip,
+	struct port_mapping key = { .ip = client.to_ip,
 				    .protocol = client.protocol,
 				    .port = client.to_port };
 
 	return ip_eq(&server.ip, &client.to_ip) && server.port == client.to_port &&
-	       port_mappings_find(ports, &way);
+	       port_mappings_find(ports, &key);
 }
 
-static bool is_stranded(const struct conntrack_moves *moves, const struct nlattr *reply)
+static bool is_stranded(const struct conntrack_moves *moves, struct tuple server)
 {
-	struct sender server = sender_of(reply);
 	uint32_t pod = ip4_of(server.ip, moves->prefix6);
 	size_t behind = VEC_LOWER_BOUND(moves->n, i, moves->runs[i].ip <= pod);
 
 	return behind > 0 && prefix_has(moves->runs[behind - 1], pod) &&
 	       !prefix_has(moves->range, ip4_of(server.to_ip, moves->prefix6));
+}
+
+static bool is_stale(const struct purge *purge, struct tuple client, struct tuple server)
+{
+	bool handshake = server.protocol == PROTOCOL_TCP || server.protocol == PROTOCOL_SCTP;
+
+	return is_freed(purge, client.ip, false) || is_freed(purge, client.to_ip, false) ||
+	       is_freed(purge, server.ip, !handshake) || is_freed(purge, server.to_ip, false) ||
+	       misses_pod(purge->ports, client, server) || is_stranded(purge->moves, server);
 }
 
 static struct nlmsghdr *set_family(uint8_t family, struct nlmsghdr *message)
@@ -127,10 +117,8 @@ static void visit_entry(void *arg, const struct nlmsghdr *entry)
 	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
 	if (!attrs[CTA_TUPLE_ORIG]) /* a deletion without it empties the table */
 		return;
-	if (!tuple_has_freed(purge, attrs[CTA_TUPLE_ORIG], false) &&
-	    !tuple_has_freed(purge, attrs[CTA_TUPLE_REPLY], true) &&
-	    (purge->ports->n == 0 || !misses_pod(purge->ports, attrs)) &&
-	    (purge->moves->n == 0 || !is_stranded(purge->moves, attrs[CTA_TUPLE_REPLY])))
+	if (!is_stale(purge, decode_tuple(attrs[CTA_TUPLE_ORIG]),
+		      decode_tuple(attrs[CTA_TUPLE_REPLY])))
 		return;
 	message = set_family(purge->family,
 			     netlink_batch_add(&purge->deletions, CTNETLINK | IPCTNL_MSG_CT_DELETE,
@@ -169,7 +157,7 @@ int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct 
 
 	for (size_t i = 0; i < ports->n; i++)
 		ipv6 |= ports->items[i].ip.len == 16;
-	netlink_batch_init(&purge.deletions, &writer);
+	purge.deletions.nl = &writer;
 	if (netlink_open(&reader, NETLINK_NETFILTER, &purge.failure) == 0 &&
 	    netlink_open(&writer, NETLINK_NETFILTER, &purge.failure) == 0 &&
 	    purge_family(&purge, &reader, AF_INET) == 0 && ipv6)
@@ -188,13 +176,13 @@ static void take_offloaded(void *arg, const struct nlmsghdr *entry)
 {
 	struct conntrack_flows *flows = arg;
 	const struct nlattr *attrs[CTA_MAX + 1];
-	struct sender client, server;
+	struct tuple client, server;
 
 	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
 	if (!(attr_be32(attrs[CTA_STATUS], 0) & IPS_OFFLOAD))
 		return;
-	client = sender_of(attrs[CTA_TUPLE_ORIG]);
-	server = sender_of(attrs[CTA_TUPLE_REPLY]);
+	client = decode_tuple(attrs[CTA_TUPLE_ORIG]);
+	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
 	*VEC_PUSH(flows->items, flows->n, flows->cap) =
 		(struct flow){ client.ip, server.ip, server.protocol, server.port };
 }
@@ -207,8 +195,8 @@ int conntrack_offloaded(struct conntrack_flows *flows, struct err *err)
 		netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET, sizeof(struct nfgenmsg));
 	int result = netlink_open(&reader, NETLINK_NETFILTER, err);
 
-	attr_put_be32(request, CTA_STATUS,
-		      IPS_OFFLOAD); /* kernels before 5.15 ignore this filter */
+	/* Kernels before 5.15 ignore this filter. */
+	attr_put_be32(request, CTA_STATUS, IPS_OFFLOAD);
 	if (result == 0)
 		result = netlink_dump(&reader, request, take_offloaded, NULL, flows, err);
 	netlink_close(&reader);

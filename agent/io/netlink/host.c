@@ -28,76 +28,28 @@
 /* ---- links and addresses as they are now */
 
 struct host {
-	size_t n_links, cap_links, n_addresses, cap_addresses;
-	struct rtnl_link *links;
-	struct rtnl_address *addresses;
+	struct rtnl_links links;
+	struct rtnl_addresses addresses;
 };
-
-static void take_link(void *arg, const struct nlmsghdr *message)
-{
-	struct host *host = arg;
-
-	VEC_RESERVE(host->links, host->cap_links, host->n_links + 1);
-	if (rtnl_read_link(message, &host->links[host->n_links]))
-		host->n_links++;
-}
-
-static void forget_links(void *arg)
-{
-	((struct host *)arg)->n_links = 0;
-}
-
-static void take_address(void *arg, const struct nlmsghdr *message)
-{
-	struct host *host = arg;
-
-	VEC_RESERVE(host->addresses, host->cap_addresses, host->n_addresses + 1);
-	if (rtnl_read_address(message, &host->addresses[host->n_addresses]))
-		host->n_addresses++;
-}
-
-static void forget_addresses(void *arg)
-{
-	((struct host *)arg)->n_addresses = 0;
-}
 
 static int host_read(struct netlink *nl, struct host *host, struct err *err)
 {
-	int result = rtnl_dump_links(nl, take_link, forget_links, host, err);
+	int result = rtnl_list_links(nl, &host->links, err);
 
-	if (result == 0)
-		result = rtnl_dump_addresses(nl, AF_UNSPEC, take_address, forget_addresses, host,
-					     err);
-	return result;
+	return result < 0 ? result : rtnl_list_addresses(nl, &host->addresses, err);
 }
 
 static void host_done(struct host *host)
 {
-	free(host->links);
-	free(host->addresses);
-}
-
-static const struct rtnl_link *link_indexed(const struct host *host, uint32_t ifindex)
-{
-	for (size_t i = 0; i < host->n_links; i++)
-		if (host->links[i].ifindex == ifindex)
-			return &host->links[i];
-	return NULL;
-}
-
-static const struct rtnl_link *link_named(const struct host *host, const char *name)
-{
-	for (size_t i = 0; i < host->n_links; i++)
-		if (strcmp(host->links[i].name, name) == 0)
-			return &host->links[i];
-	return NULL;
+	free(host->links.items);
+	free(host->addresses.items);
 }
 
 static const struct rtnl_address *address_of(const struct host *host, const struct ip *ip)
 {
-	for (size_t i = 0; i < host->n_addresses; i++)
-		if (ip_eq(&host->addresses[i].ip, ip))
-			return &host->addresses[i];
+	for (size_t i = 0; i < host->addresses.n; i++)
+		if (ip_eq(&host->addresses.items[i].ip, ip))
+			return &host->addresses.items[i];
 	return NULL;
 }
 
@@ -151,7 +103,7 @@ static bool in_range(const struct choice *choice, const struct ip *ip)
  * that will not last or do not work yet. */
 static bool is_usable(const struct choice *choice, const struct rtnl_address *address)
 {
-	const struct rtnl_link *link = link_indexed(&choice->host, address->ifindex);
+	const struct rtnl_link *link = rtnl_link_at(&choice->host.links, address->ifindex);
 
 	if (address->ip.len == 16 &&
 	    (address->flags & (IFA_F_TEMPORARY | IFA_F_DEPRECATED | IFA_F_TENTATIVE)))
@@ -166,8 +118,8 @@ static const struct rtnl_address *first_usable(const struct choice *choice, uint
 {
 	const struct rtnl_address *first = NULL;
 
-	for (size_t i = 0; i < choice->host.n_addresses; i++) {
-		const struct rtnl_address *address = &choice->host.addresses[i];
+	for (size_t i = 0; i < choice->host.addresses.n; i++) {
+		const struct rtnl_address *address = &choice->host.addresses.items[i];
 
 		if ((ifindex == 0 || address->ifindex == ifindex) && is_usable(choice, address) &&
 		    (!first ||
@@ -186,7 +138,7 @@ static bool choose_address(struct choice *choice, const struct rtnl_address *add
 			   const char *reason)
 {
 	struct underlay *ret = choice->ret;
-	const struct rtnl_link *link = link_indexed(&choice->host, address->ifindex);
+	const struct rtnl_link *link = rtnl_link_at(&choice->host.links, address->ifindex);
 	char outer[sizeof(", advertised as ") + TEXT_IP_MAX] = "";
 
 	if (!link)
@@ -235,7 +187,7 @@ static bool choose_node_ip(struct choice *choice)
 static bool choose_iface(struct choice *choice)
 {
 	const char *name = choice->wish->iface;
-	const struct rtnl_link *link = link_named(&choice->host, name);
+	const struct rtnl_link *link = rtnl_link_named(&choice->host.links, name);
 	const struct rtnl_address *address = link ? first_usable(choice, link->ifindex) : NULL;
 
 	if (!link)
@@ -254,10 +206,9 @@ static bool choose_iface(struct choice *choice)
 static const struct rtnl_address *way_to(struct choice *choice, struct netlink *nl, struct ip to)
 {
 	struct rtnl_route route;
-	struct err err = { 0 };
 	const struct rtnl_address *address, *other;
 
-	if (to.len != choice->ip_len || rtnl_find_route(nl, to, &route, &err) < 0 ||
+	if (to.len != choice->ip_len || rtnl_find_route(nl, to, &route, NULL) < 0 ||
 	    route.type == RTN_LOCAL)
 		return NULL;
 	address = address_of(&choice->host, &route.src);
@@ -275,7 +226,7 @@ static void say_passed_over(struct choice *choice, const struct rtnl_address *ou
 {
 	struct underlay *ret = choice->ret;
 	size_t len = strlen(ret->text);
-	const struct rtnl_link *link = out ? link_indexed(&choice->host, out->ifindex) : NULL;
+	const struct rtnl_link *link = out ? rtnl_link_at(&choice->host.links, out->ifindex) : NULL;
 
 	if (link && !ip_eq(&out->ip, &ret->ip))
 		snprintf(ret->text + len, sizeof(ret->text) - len,
@@ -366,7 +317,7 @@ static void look_for_overlap(void *arg, const struct nlmsghdr *message)
 		    ? !ip_prefix_has(overlap->range, &route.dst.ip)
 		    : route.dst.ip.len == 16 || !ip_prefix_has(route.dst, &overlap->range.ip))
 		return;
-	link = link_indexed(overlap->host, route.oif);
+	link = rtnl_link_at(&overlap->host->links, route.oif);
 	if (link && (is_tunnel(link) || rtnl_is_host_veth(link->name)))
 		return;
 	overlap->found = true;
@@ -391,7 +342,7 @@ int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *
 					  look_for_overlap, forget_overlap, &overlap, err);
 	if (result == 0 && overlap.found) {
 		*ret_ifindex = overlap.route.oif;
-		link = link_indexed(&host, overlap.route.oif);
+		link = rtnl_link_at(&host.links, overlap.route.oif);
 		result = err_refuse(err, EEXIST,
 				    "the range %s/%u overlaps the route %s/%u%s%s of this host",
 				    IP_TEXT(range.ip), range.len, IP_TEXT(overlap.route.dst.ip),
@@ -425,18 +376,16 @@ static void read_line(const char *path, char *out, size_t size)
 
 static bool is_hardware(const struct rtnl_link *link)
 {
-	static const struct mac none;
-
 	return link->hardware == ARPHRD_ETHER && !is_tunnel(link) &&
-	       !rtnl_is_host_veth(link->name) && memcmp(link->mac.b, none.b, sizeof(none.b)) != 0;
+	       !rtnl_is_host_veth(link->name) && !mac_is_zero(&link->mac);
 }
 
 static void find_mac(const struct host *host, uint32_t underlay, struct host_facts *ret)
 {
 	const struct rtnl_link *best = NULL;
 
-	for (size_t i = 0; i < host->n_links; i++) {
-		const struct rtnl_link *link = &host->links[i];
+	for (size_t i = 0; i < host->links.n; i++) {
+		const struct rtnl_link *link = &host->links.items[i];
 
 		if (!is_hardware(link))
 			continue;
@@ -452,11 +401,10 @@ static void find_mac(const struct host *host, uint32_t underlay, struct host_fac
 void host_facts(struct netlink *nl, uint32_t underlay_ifindex, struct host_facts *ret)
 {
 	struct host host = { 0 };
-	struct err err = { 0 };
 	socklen_t size = sizeof(ret->netns_cookie);
 
 	*ret = (struct host_facts){ 0 };
-	if (host_read(nl, &host, &err) == 0)
+	if (host_read(nl, &host, NULL) == 0)
 		find_mac(&host, underlay_ifindex, ret);
 	host_done(&host);
 	if (getsockopt(nl->fd, SOL_SOCKET, SO_NETNS_COOKIE, &ret->netns_cookie, &size) < 0)
@@ -543,24 +491,11 @@ static bool find_learning_nic(struct netlink *nl, char ret[static IF_NAMESIZE])
 	       if_indextoname(route.oif, ret) && read_setting(ret, "accept_ra") == 1;
 }
 
-static void say_no_forwarding(struct netlink *route, char ret[static TEXT_LEN_MAX + 1])
-{
-	char card[IF_NAMESIZE];
-
-	if (find_learning_nic(route, card))
-		snprintf(ret, TEXT_LEN_MAX + 1,
-			 "forwarding is off, and would cost %s the routes that it learnt from its "
-			 "router" HINT_RUN "sysctl -w net/ipv6/conf/%s/accept_ra=2 "
-			 "net.ipv6.conf.all.forwarding=1'",
-			 card, card);
-	else
-		snprintf(ret, TEXT_LEN_MAX + 1,
-			 "forwarding is off" HINT_RUN "sysctl -w net.ipv6.conf.all.forwarding=1'");
-}
-
 void ipv6_find_trouble(struct netlink *route, const char *disabled_on,
 		       char ret[static TEXT_LEN_MAX + 1])
 {
+	char nic[IF_NAMESIZE];
+
 	ret[0] = '\0';
 	if (!host_has_ipv6())
 		snprintf(ret, TEXT_LEN_MAX + 1,
@@ -570,6 +505,15 @@ void ipv6_find_trouble(struct netlink *route, const char *disabled_on,
 			 "it is disabled on %s" HINT_RUN
 			 "sysctl -w net.ipv6.conf.all.disable_ipv6=0'",
 			 disabled_on[0] ? disabled_on : "new links");
-	else if (read_setting("all", "forwarding") == 0)
-		say_no_forwarding(route, ret);
+	else if (read_setting("all", "forwarding") != 0)
+		return;
+	else if (find_learning_nic(route, nic))
+		snprintf(ret, TEXT_LEN_MAX + 1,
+			 "forwarding is off, and would cost %s the routes that it learnt from its "
+			 "router" HINT_RUN "sysctl -w net/ipv6/conf/%s/accept_ra=2 "
+			 "net.ipv6.conf.all.forwarding=1'",
+			 nic, nic);
+	else
+		snprintf(ret, TEXT_LEN_MAX + 1,
+			 "forwarding is off" HINT_RUN "sysctl -w net.ipv6.conf.all.forwarding=1'");
 }

@@ -15,6 +15,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <linux/genetlink.h>
 
 #include "base/vec.h"
 #include "base/xalloc.h"
@@ -45,26 +46,22 @@ static int set_option(struct netlink *nl, int option, const char *what, struct e
 	return 0;
 }
 
-/* Short acknowledgements, texts in refusals, and filters in dump requests. */
-static int set_options(struct netlink *nl, struct err *err)
+static int set_up_socket(struct netlink *nl, struct err *err)
 {
+	struct sockaddr_nl own = { 0 };
+	socklen_t size = sizeof(own);
 	int result = set_option(nl, NETLINK_CAP_ACK, "short acknowledgements", err);
 
 	if (result == 0)
 		result = set_option(nl, NETLINK_EXT_ACK, "error texts", err);
 	if (result == 0)
 		result = set_option(nl, NETLINK_GET_STRICT_CHK, "filters", err);
-	return result;
-}
-
-static int learn_portid(struct netlink *nl, struct err *err)
-{
-	struct sockaddr_nl own = { 0 };
-	socklen_t size = sizeof(own);
-
+	if (result < 0)
+		return result;
 	if (getsockname(nl->fd, (struct sockaddr *)&own, &size) < 0)
 		return err_set(err, errno, "read the address of a netlink socket");
 	nl->portid = own.nl_pid;
+	nl->buffer = xmalloc(RECEIVE_SIZE);
 	return 0;
 }
 
@@ -85,15 +82,10 @@ int netlink_open(struct netlink *nl, int protocol, struct err *err)
 	if (bind(nl->fd, (struct sockaddr *)&any, sizeof(any)) < 0)
 		result = err_set(err, errno, "bind a netlink socket");
 	else
-		result = set_options(nl, err);
-	if (result == 0)
-		result = learn_portid(nl, err);
-	if (result < 0) {
+		result = set_up_socket(nl, err);
+	if (result < 0)
 		netlink_close(nl);
-		return result;
-	}
-	nl->buffer = xmalloc(RECEIVE_SIZE);
-	return 0;
+	return result;
 }
 
 int netlink_subscribe(struct netlink *nl, size_t n, const int *groups, struct err *err)
@@ -146,12 +138,9 @@ int netlink_borrow(struct netlink *nl, int fd, struct err *err)
 	if (!netlink_is_route(fd))
 		return err_refuse(err, EINVAL, "the descriptor is not a route socket");
 	nl->fd = fd;
-	result = set_options(nl, err);
-	if (result == 0)
-		result = learn_portid(nl, err);
+	result = set_up_socket(nl, err);
 	if (result < 0)
 		return result;
-	nl->buffer = xmalloc(RECEIVE_SIZE);
 	/* The CNI program repeats its request with the same socket if an agent dies. The answers to
 	 * that agent have our sequence numbers, and its unfinished dump would block ours. */
 	while (netlink_receive(nl) > 0)
@@ -170,19 +159,16 @@ void netlink_close(struct netlink *nl)
 int netlink_namespace(const struct netlink *nl, uint64_t *ret_inode, struct err *err)
 {
 	struct stat about;
-	int fd = ioctl(nl->fd, SIOCGSKNS);
+	int fd = ioctl(nl->fd, SIOCGSKNS), result = 0;
 
 	if (fd < 0)
 		return err_set(err, errno, "read the network namespace of a socket");
-	if (fstat(fd, &about) < 0) {
-		int code = errno;
-
-		close(fd);
-		return err_set(err, code, "check a network namespace");
-	}
+	if (fstat(fd, &about) < 0)
+		result = err_set(err, errno, "check a network namespace");
+	else
+		*ret_inode = about.st_ino;
 	close(fd);
-	*ret_inode = about.st_ino;
-	return 0;
+	return result;
 }
 
 /* ---- one datagram out, answers in */
@@ -209,21 +195,37 @@ ssize_t netlink_receive(struct netlink *nl)
 	return (size_t)got > RECEIVE_SIZE ? -EMSGSIZE : got;
 }
 
+bool netlink_next(struct netlink_cursor *cursor)
+{
+	if (cursor->message)
+		cursor->message = mnl_nlmsg_next(cursor->message, &cursor->left);
+	while (!cursor->message || !mnl_nlmsg_ok(cursor->message, cursor->left)) {
+		ssize_t got = cursor->budget-- > 0 ? netlink_receive(cursor->nl) : 0;
+
+		if (got < 0)
+			cursor->error = (int)-got;
+		if (got <= 0 && got != -ENOBUFS)
+			return false;
+		cursor->message = got > 0 ? (const void *)cursor->nl->buffer : NULL;
+		cursor->left = (int)got;
+	}
+	return true;
+}
+
 /* The kernel's text in a rejection, or NULL. */
 static const char *added_text(const struct nlmsghdr *message)
 {
 	const struct nlmsgerr *refusal = mnl_nlmsg_get_payload(message);
 	size_t skip = sizeof(*refusal);
-	const struct nlattr *table[NLMSGERR_ATTR_MSG + 1];
+	const struct nlattr *text;
 
 	if (!(message->nlmsg_flags & NLM_F_ACK_TLVS))
 		return NULL;
 	if (!(message->nlmsg_flags & NLM_F_CAPPED))
 		skip += refusal->msg.nlmsg_len - sizeof(refusal->msg);
-	attr_table(message, skip, table, NLMSGERR_ATTR_MSG + 1);
-	if (table[NLMSGERR_ATTR_MSG] &&
-	    mnl_attr_validate(table[NLMSGERR_ATTR_MSG], MNL_TYPE_NUL_STRING) >= 0)
-		return mnl_attr_get_str(table[NLMSGERR_ATTR_MSG]);
+	text = attr_find(message, skip, NLMSGERR_ATTR_MSG);
+	if (text && mnl_attr_validate(text, MNL_TYPE_NUL_STRING) >= 0)
+		return mnl_attr_get_str(text);
 	return NULL;
 }
 
@@ -256,11 +258,6 @@ struct nlmsghdr *netlink_request(void *buffer, uint16_t type, size_t extra)
 void netlink_name_text(const void *object, char *text, size_t size)
 {
 	snprintf(text, size, "%s", (const char *)object);
-}
-
-void netlink_batch_init(struct netlink_batch *batch, struct netlink *nl)
-{
-	*batch = (struct netlink_batch){ .nl = nl };
 }
 
 void netlink_batch_done(struct netlink_batch *batch)
@@ -337,36 +334,14 @@ static void note_failure(struct netlink_batch *batch, size_t index, int code, co
 		err_set(first, code, "%s", name);
 }
 
-/* Read one datagram of answers to messages from..to. True once `last` has been answered. */
-static bool read_answers(struct netlink_batch *batch, size_t got, uint32_t base_seq, size_t last,
-			 struct err *first)
-{
-	const struct nlmsghdr *message = (const void *)batch->nl->buffer;
-	int left = (int)got;
-	bool end = false;
-
-	for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left)) {
-		size_t index = message->nlmsg_seq - base_seq;
-		int code;
-
-		if (message->nlmsg_type != NLMSG_ERROR || index >= batch->n)
-			continue;
-		code = refusal_of(message);
-		if (code != 0)
-			note_failure(batch, index, code, added_text(message), first);
-		/* The kernel answers a rejected transaction at its first message. */
-		end = end || index == last || (batch->whole && index == 0);
-	}
-	return end;
-}
-
 /* Send messages from..to, of which `last` is to be acknowledged. */
 static void run_datagram(struct netlink_batch *batch, size_t from, size_t to, size_t last,
 			 uint32_t base_seq, struct err *first)
 {
 	size_t start = batch->items[from].at;
 	size_t end = to == batch->n ? batch->len : batch->items[to].at;
-	bool complete = false, lost = false;
+	struct netlink_cursor answers = { batch->nl, INT_MAX };
+	bool complete = false;
 	int result;
 
 	message_at(batch, last)->nlmsg_flags |= NLM_F_ACK;
@@ -378,27 +353,19 @@ static void run_datagram(struct netlink_batch *batch, size_t from, size_t to, si
 			batch->items[i].error = -result;
 		return;
 	}
-	while (!complete) {
-		ssize_t got = netlink_receive(batch->nl);
+	while (!complete && netlink_next(&answers)) {
+		const struct nlmsghdr *answer = answers.message;
+		size_t index = answer->nlmsg_seq - base_seq;
 
-		if (got > 0)
-			complete = read_answers(batch, (size_t)got, base_seq, last, first);
-		else if (got == -ENOBUFS && !lost)
-			lost = true;
-		else
-			break;
+		if (answer->nlmsg_type != NLMSG_ERROR || index >= batch->n)
+			continue;
+		if (refusal_of(answer) != 0)
+			note_failure(batch, index, refusal_of(answer), added_text(answer), first);
+		/* The kernel answers a rejected transaction at its first message. */
+		complete = index == last || (batch->whole && index == 0);
 	}
-	if (lost || !complete)
+	if (answers.error || !complete)
 		note_failure(batch, last, ENOBUFS, "some of the kernel's answers were lost", first);
-}
-
-/* A transaction is one datagram, which must fit into the socket's queue. */
-static void make_room(const struct netlink_batch *batch)
-{
-	int size = batch->len < INT_MAX / 2 ? (int)batch->len : INT_MAX / 2;
-
-	if (size > QUEUE_SIZE)
-		(void)setsockopt(batch->nl->fd, SOL_SOCKET, SO_SNDBUFFORCE, &size, sizeof(size));
 }
 
 int netlink_batch_run(struct netlink_batch *batch, struct err *err)
@@ -413,7 +380,12 @@ int netlink_batch_run(struct netlink_batch *batch, struct err *err)
 	for (size_t i = 0; i < batch->n; i++)
 		message_at(batch, i)->nlmsg_seq = base_seq + (uint32_t)i;
 	if (batch->whole) {
-		make_room(batch);
+		int size = batch->len < INT_MAX / 2 ? (int)batch->len : INT_MAX / 2;
+
+		/* A transaction is one datagram, which must fit into the socket's queue. */
+		if (size > QUEUE_SIZE)
+			(void)setsockopt(batch->nl->fd, SOL_SOCKET, SO_SNDBUFFORCE, &size,
+					 sizeof(size));
 		assert(batch->n > 2);
 		run_datagram(batch, 0, batch->n, batch->n - 2, base_seq, &first);
 		from = batch->n;
@@ -489,26 +461,17 @@ static enum reading read_message(struct asking *asking, const struct nlmsghdr *m
 
 static enum reading read_replies(struct netlink *nl, struct asking *asking)
 {
-	for (;;) {
-		const struct nlmsghdr *message = (const void *)nl->buffer;
-		ssize_t got = netlink_receive(nl);
-		int left = (int)got;
+	struct netlink_cursor answers = { nl, INT_MAX };
+	enum reading reading = READ_MORE;
 
-		if (got == -ENOBUFS) { /* some answers were lost, the rest still arrives */
-			asking->changed = true;
-			continue;
-		}
-		if (got <= 0) {
-			asking->code = got < 0 ? (int)-got : ENODATA;
-			return READ_END;
-		}
-		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left)) {
-			enum reading reading = read_message(asking, message);
-
-			if (reading != READ_MORE)
-				return reading;
-		}
+	while (reading == READ_MORE && netlink_next(&answers)) {
+		asking->changed |= answers.error == ENOBUFS;
+		reading = read_message(asking, answers.message);
 	}
+	if (reading != READ_MORE)
+		return reading;
+	asking->code = answers.error && answers.error != ENOBUFS ? answers.error : ENODATA;
+	return READ_END;
 }
 
 static int run_request(struct netlink *nl, struct nlmsghdr *request, struct asking *asking,
@@ -554,4 +517,61 @@ int netlink_ask(struct netlink *nl, struct nlmsghdr *request, netlink_visit visi
 
 	request->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK | (request->nlmsg_flags & NLM_F_ECHO);
 	return run_request(nl, request, &asking, NULL, err);
+}
+
+struct wanted_attr {
+	size_t extra, size;
+	uint16_t type;
+	void *ret;
+};
+
+static void copy_wanted_attr(void *arg, const struct nlmsghdr *message)
+{
+	const struct wanted_attr *want = arg;
+	struct bytes value = attr_bytes(attr_find(message, want->extra, want->type));
+
+	if (value.len > 0)
+		memcpy(want->ret, value.data, value.len < want->size ? value.len : want->size);
+}
+
+int netlink_ask_attr(struct netlink *nl, struct nlmsghdr *request, size_t extra, uint16_t type,
+		     void *ret, size_t size, struct err *err)
+{
+	struct wanted_attr want = { extra, size, type, ret };
+
+	return netlink_ask(nl, request, copy_wanted_attr, &want, err);
+}
+
+int netlink_find_family(struct netlink *nl, const char *name, uint16_t *ret, struct err *err)
+{
+	uint32_t buffer[16] = { 0 };
+	struct nlmsghdr *request = netlink_request(buffer, GENL_ID_CTRL, sizeof(struct genlmsghdr));
+	struct genlmsghdr *header = mnl_nlmsg_get_payload(request);
+
+	*header = (struct genlmsghdr){ .cmd = CTRL_CMD_GETFAMILY, .version = 1 };
+	mnl_attr_put_strz(request, CTRL_ATTR_FAMILY_NAME, name);
+	return netlink_ask_attr(nl, request, sizeof(*header), CTRL_ATTR_FAMILY_ID, ret,
+				sizeof(*ret), err);
+}
+
+/* ---- attributes */
+
+enum { ATTR_TYPES_MAX = 32 };
+
+const struct nlattr *attr_find(const struct nlmsghdr *message, size_t extra, uint16_t type)
+{
+	const struct nlattr *table[ATTR_TYPES_MAX];
+
+	assert(type < ATTR_TYPES_MAX);
+	attr_table(message, extra, table, type + 1u);
+	return table[type];
+}
+
+const struct nlattr *attr_in(const struct nlattr *nest, uint16_t type)
+{
+	const struct nlattr *table[ATTR_TYPES_MAX];
+
+	assert(type < ATTR_TYPES_MAX);
+	attr_nested(nest, table, type + 1u);
+	return table[type];
 }

@@ -19,6 +19,7 @@
 #include <string.h>
 #include <sys/types.h>
 
+#include "base/bytes.h"
 #include "base/err.h"
 #include "core/api/types.h"
 
@@ -45,6 +46,18 @@ void netlink_ignore(struct netlink *nl, uint32_t portid);
  * some were lost. */
 ssize_t netlink_receive(struct netlink *nl);
 
+/* Steps through the messages that wait in a socket. The caller sets the first two fields. */
+struct netlink_cursor {
+	struct netlink *nl;
+	int budget; /* datagrams that may still be read; negative after it has ended the reading */
+	int error;  /* the last errno, which means that messages were lost; or 0 */
+	const struct nlmsghdr *message;
+	int left; /* bytes from `message` to the end of its datagram */
+};
+
+/* Moves to the next message, or returns false. An overflow (ENOBUFS) does not end the reading. */
+bool netlink_next(struct netlink_cursor *cursor);
+
 bool netlink_is_route(int fd);
 /* Uses a socket that another process opened, in any network namespace, and that stays the caller's.
  * Accepts rtnetlink sockets only, and discards what waits in them. */
@@ -66,6 +79,7 @@ void netlink_name_text(const void *object, char *text, size_t size);
 
 struct netlink_item;
 
+/* A new batch has only `nl` set. */
 struct netlink_batch {
 	struct netlink *nl;
 	/* One transaction (nfnetlink): one datagram whatever its size, begun and ended by its first
@@ -78,7 +92,6 @@ struct netlink_batch {
 	uint32_t failed;            /* messages refused in the last run */
 };
 
-void netlink_batch_init(struct netlink_batch *batch, struct netlink *nl);
 void netlink_batch_done(struct netlink_batch *batch);
 size_t netlink_batch_bytes(struct netlink_batch *batch);
 
@@ -122,6 +135,12 @@ int netlink_dump(struct netlink *nl, struct nlmsghdr *request, netlink_visit vis
  * `visit` may be NULL. */
 int netlink_ask(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit, void *arg,
 		struct err *err);
+/* Like netlink_ask(), but copies up to `size` bytes of one attribute of the answer, if it is
+ * present. `extra` is the size of the family header. */
+int netlink_ask_attr(struct netlink *nl, struct nlmsghdr *request, size_t extra, uint16_t type,
+		     void *ret, size_t size, struct err *err);
+/* Looks up the number of a generic netlink family. */
+int netlink_find_family(struct netlink *nl, const char *name, uint16_t *ret, struct err *err);
 
 /* A request header in the caller's buffer, with `extra` zeroed bytes behind it. */
 struct nlmsghdr *netlink_request(void *buffer, uint16_t type, size_t extra);
@@ -132,6 +151,14 @@ struct nlmsghdr *netlink_request(void *buffer, uint16_t type, size_t extra);
  * Reads netlink attributes and checks their lengths. We trust the kernel to be honest, not to be
  * complete: an attribute may be missing, shorter, or newer than these headers.
  */
+
+/* Returns the payload, which is empty for an absent attribute. */
+static inline struct bytes attr_bytes(const struct nlattr *attr)
+{
+	if (!attr)
+		return (struct bytes){ 0 };
+	return (struct bytes){ mnl_attr_get_payload(attr), mnl_attr_get_payload_len(attr) };
+}
 
 /* Attributes by their type in table[0..n), absent ones NULL; the last of a type wins. */
 static inline void attr_table_of(const void *data, size_t len, const struct nlattr *table[],
@@ -165,11 +192,15 @@ static inline void attr_table(const struct nlmsghdr *message, size_t extra,
 /* The attributes inside another one; all absent if that is absent. */
 static inline void attr_nested(const struct nlattr *nest, const struct nlattr *table[], size_t n)
 {
-	if (nest)
-		attr_table_of(mnl_attr_get_payload(nest), mnl_attr_get_payload_len(nest), table, n);
-	else
-		memset(table, 0, n * sizeof(*table));
+	struct bytes payload = attr_bytes(nest);
+
+	attr_table_of(payload.data, payload.len, table, n);
 }
+
+/* These two return one attribute, of a message or of a nest, or NULL. Code that needs many
+ * attributes of many messages fills a table instead. */
+const struct nlattr *attr_find(const struct nlmsghdr *message, size_t extra, uint16_t type);
+const struct nlattr *attr_in(const struct nlattr *nest, uint16_t type);
 
 /* Walk a list: the first inside `nest` when `previous` is NULL, then each next; NULL at the end. */
 static inline const struct nlattr *attr_next(const struct nlattr *nest,
@@ -183,41 +214,38 @@ static inline const struct nlattr *attr_next(const struct nlattr *nest,
 
 static inline uint8_t attr_u8(const struct nlattr *attr, uint8_t absent)
 {
-	return attr && mnl_attr_get_payload_len(attr) >= 1 ? mnl_attr_get_u8(attr) : absent;
+	return attr_bytes(attr).len >= 1 ? mnl_attr_get_u8(attr) : absent;
 }
 
 static inline uint16_t attr_u16(const struct nlattr *attr, uint16_t absent)
 {
-	return attr && mnl_attr_get_payload_len(attr) >= 2 ? mnl_attr_get_u16(attr) : absent;
+	return attr_bytes(attr).len >= 2 ? mnl_attr_get_u16(attr) : absent;
 }
 
 static inline uint32_t attr_u32(const struct nlattr *attr, uint32_t absent)
 {
-	return attr && mnl_attr_get_payload_len(attr) >= 4 ? mnl_attr_get_u32(attr) : absent;
+	return attr_bytes(attr).len >= 4 ? mnl_attr_get_u32(attr) : absent;
 }
 
 static inline uint64_t attr_u64(const struct nlattr *attr, uint64_t absent)
 {
-	return attr && mnl_attr_get_payload_len(attr) >= 8 ? mnl_attr_get_u64(attr) : absent;
+	return attr_bytes(attr).len >= 8 ? mnl_attr_get_u64(attr) : absent;
 }
 
 /* Network order to host order; these are what addresses and ports and all of nftables need. */
 static inline uint16_t attr_be16(const struct nlattr *attr, uint16_t absent)
 {
-	return attr && mnl_attr_get_payload_len(attr) >= 2 ? be16toh(mnl_attr_get_u16(attr))
-							   : absent;
+	return attr_bytes(attr).len >= 2 ? be16toh(mnl_attr_get_u16(attr)) : absent;
 }
 
 static inline uint32_t attr_be32(const struct nlattr *attr, uint32_t absent)
 {
-	return attr && mnl_attr_get_payload_len(attr) >= 4 ? be32toh(mnl_attr_get_u32(attr))
-							   : absent;
+	return attr_bytes(attr).len >= 4 ? be32toh(mnl_attr_get_u32(attr)) : absent;
 }
 
 static inline uint64_t attr_be64(const struct nlattr *attr, uint64_t absent)
 {
-	return attr && mnl_attr_get_payload_len(attr) >= 8 ? be64toh(mnl_attr_get_u64(attr))
-							   : absent;
+	return attr_bytes(attr).len >= 8 ? be64toh(mnl_attr_get_u64(attr)) : absent;
 }
 
 /* Exactly size bytes, or zeroes and false. */
@@ -235,7 +263,7 @@ static inline bool attr_copy(const struct nlattr *attr, void *out, size_t size)
 static inline struct ip attr_ip(const struct nlattr *attr)
 {
 	struct ip ip = { 0 };
-	size_t len = attr ? mnl_attr_get_payload_len(attr) : 0;
+	size_t len = attr_bytes(attr).len;
 
 	if ((len == 4 || len == 16) && attr_copy(attr, ip.b, len))
 		ip.len = (uint8_t)len;
@@ -252,18 +280,13 @@ static inline void attr_put_ip(struct nlmsghdr *message, uint16_t type, const st
 /* A string, ended and cut to fit; "" if absent. */
 static inline void attr_text(const struct nlattr *attr, char *out, size_t size)
 {
-	size_t len = attr ? mnl_attr_get_payload_len(attr) : 0;
+	size_t len = attr_bytes(attr).len;
 
 	if (len > size - 1)
 		len = size - 1;
 	if (len > 0)
 		memcpy(out, mnl_attr_get_payload(attr), len);
 	memset(out + len, 0, size - len);
-}
-
-static inline void attr_put_be16(struct nlmsghdr *message, uint16_t type, uint16_t value)
-{
-	mnl_attr_put_u16(message, type, htobe16(value));
 }
 
 static inline void attr_put_be32(struct nlmsghdr *message, uint16_t type, uint32_t value)

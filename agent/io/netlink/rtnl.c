@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "base/vec.h"
 #include "io/netlink/netlink.h"
 #include "weft/host_veth.h"
 #include "weft/net.h"
@@ -23,12 +24,8 @@
 
 bool rtnl_is_host_veth(const char *name)
 {
-	if (strlen(name) != 14 || strncmp(name, "wf", 2) != 0)
-		return false;
-	for (const char *c = name + 2; *c; c++)
-		if (!isdigit((unsigned char)*c) && (*c < 'a' || *c > 'f'))
-			return false;
-	return true;
+	return strlen(name) == 14 && strncmp(name, "wf", 2) == 0 &&
+	       strspn(name + 2, "0123456789abcdef") == 12;
 }
 
 enum transport rtnl_transport_of(const struct rtnl_link *link)
@@ -54,39 +51,25 @@ static void read_vxlan(const struct nlattr *data, struct rtnl_vxlan *ret)
 		       at[IFLA_VXLAN_GPE] || at[IFLA_VXLAN_GROUP] || at[IFLA_VXLAN_GROUP6];
 }
 
-/* The kernel gives a device's IPv4 settings as an array that starts with number 1. */
-static void read_inet(const struct nlattr *conf, struct rtnl_link *ret)
-{
-	size_t len = sizeof(ret->inet) - sizeof(ret->inet[0]);
-
-	ret->has_inet = conf;
-	if (conf && mnl_attr_get_payload_len(conf) >= len)
-		memcpy(&ret->inet[1], mnl_attr_get_payload(conf), len);
-}
-
-static void read_inet6(const struct nlattr *conf, struct rtnl_link *ret)
-{
-	uint32_t values[DEVCONF_DISABLE_IPV6 + 1];
-
-	if (!conf || mnl_attr_get_payload_len(conf) < sizeof(values))
-		return;
-	memcpy(values, mnl_attr_get_payload(conf), sizeof(values));
-	ret->mtu6 = values[DEVCONF_MTU6];
-	ret->ipv6_is_on = !values[DEVCONF_DISABLE_IPV6];
-}
-
 static void read_settings(const struct nlattr *spec, struct rtnl_link *ret)
 {
-	const struct nlattr *family[AF_INET6 + 1], *inet[IFLA_INET_CONF + 1],
-		*inet6[IFLA_INET6_ADDR_GEN_MODE + 1];
+	const struct nlattr *inet6 = attr_in(spec, AF_INET6);
+	const struct nlattr *mode = attr_in(inet6, IFLA_INET6_ADDR_GEN_MODE);
+	struct bytes conf = attr_bytes(attr_in(attr_in(spec, AF_INET), IFLA_INET_CONF));
+	struct bytes conf6 = attr_bytes(attr_in(inet6, IFLA_INET6_CONF));
+	size_t len = sizeof(ret->inet) - sizeof(ret->inet[0]);
+	uint32_t values[DEVCONF_DISABLE_IPV6 + 1];
 
-	attr_nested(spec, family, AF_INET6 + 1);
-	attr_nested(family[AF_INET], inet, IFLA_INET_CONF + 1);
-	attr_nested(family[AF_INET6], inet6, IFLA_INET6_ADDR_GEN_MODE + 1);
-	read_inet(inet[IFLA_INET_CONF], ret);
-	read_inet6(inet6[IFLA_INET6_CONF], ret);
-	ret->has_inet6 = inet6[IFLA_INET6_ADDR_GEN_MODE];
-	ret->addr_gen_mode = attr_u8(inet6[IFLA_INET6_ADDR_GEN_MODE], 0);
+	ret->has_inet = conf.data;
+	if (conf.len >= len) /* the kernel's array begins with setting number 1 */
+		memcpy(&ret->inet[1], conf.data, len);
+	ret->has_inet6 = mode;
+	ret->addr_gen_mode = attr_u8(mode, 0);
+	if (conf6.len < sizeof(values))
+		return;
+	memcpy(values, conf6.data, sizeof(values));
+	ret->mtu6 = values[DEVCONF_MTU6];
+	ret->ipv6_is_on = !values[DEVCONF_DISABLE_IPV6];
 }
 
 /* A renamed host veth is still a host veth, and its pod lives. Its MAC and its alias ("container
@@ -109,13 +92,13 @@ static void find_right_name(struct rtnl_link *link)
 bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret)
 {
 	const struct ifinfomsg *header = mnl_nlmsg_get_payload(message);
-	const struct nlattr *at[IFLA_EXT_MASK + 1], *info[IFLA_INFO_DATA + 1];
+	const struct nlattr *at[IFLA_LINK_NETNSID + 1], *info[IFLA_INFO_DATA + 1];
 
 	if ((message->nlmsg_type != RTM_NEWLINK && message->nlmsg_type != RTM_DELLINK) ||
 	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) ||
 	    header->ifi_family != AF_UNSPEC) /* a bridge speaks of its ports likewise */
 		return false;
-	attr_table(message, sizeof(*header), at, IFLA_EXT_MASK + 1);
+	attr_table(message, sizeof(*header), at, IFLA_LINK_NETNSID + 1);
 	attr_nested(at[IFLA_LINKINFO], info, IFLA_INFO_DATA + 1);
 	*ret = (struct rtnl_link){
 		.ifindex = (uint32_t)header->ifi_index,
@@ -123,6 +106,9 @@ bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret)
 		.hardware = header->ifi_type,
 		.mtu = attr_u32(at[IFLA_MTU], 0),
 		.master = attr_u32(at[IFLA_MASTER], 0),
+		/* The kernel omits a peer's index that equals the link's own. */
+		.peer = attr_u32(at[IFLA_LINK], (uint32_t)header->ifi_index),
+		.peer_nsid = attr_u32(at[IFLA_LINK_NETNSID], RTNL_NO_NSID),
 	};
 	attr_copy(at[IFLA_ADDRESS], ret->mac.b, sizeof(ret->mac.b));
 	attr_text(at[IFLA_IFNAME], ret->name, sizeof(ret->name));
@@ -170,20 +156,6 @@ void rtnl_put_settings(struct nlmsghdr *message, size_t n, const struct rtnl_set
 	mnl_attr_nest_end(message, spec);
 }
 
-static void take_stats(void *arg, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[IFLA_STATS_LINK_64 + 1], *stats;
-
-	attr_table(message, sizeof(struct if_stats_msg), at, IFLA_STATS_LINK_64 + 1);
-	stats = at[IFLA_STATS_LINK_64];
-	if (stats) { /* the struct grows with the kernel's version */
-		size_t len = mnl_attr_get_payload_len(stats),
-		       room = sizeof(struct rtnl_link_stats64);
-
-		memcpy(arg, mnl_attr_get_payload(stats), len < room ? len : room);
-	}
-}
-
 bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_received,
 		      uint64_t *ret_sent)
 {
@@ -195,7 +167,8 @@ bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_receiv
 
 	header->ifindex = ifindex;
 	header->filter_mask = IFLA_STATS_FILTER_BIT(IFLA_STATS_LINK_64);
-	if (netlink_ask(nl, request, take_stats, &stats, NULL) < 0)
+	if (netlink_ask_attr(nl, request, sizeof(*header), IFLA_STATS_LINK_64, &stats,
+			     sizeof(stats), NULL) < 0)
 		return false;
 	*ret_received = stats.rx_bytes;
 	*ret_sent = stats.tx_bytes;
@@ -217,16 +190,24 @@ int rtnl_get_link(struct netlink *nl, const char *name, struct rtnl_link *ret, s
 	return netlink_ask(nl, request, decode_link, ret, err);
 }
 
+bool rtnl_get_link_at(struct netlink *nl, uint32_t ifindex, struct rtnl_link *ret)
+{
+	_Alignas(struct nlmsghdr) char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+
+	((struct ifinfomsg *)mnl_nlmsg_get_payload(request))->ifi_index = (int)ifindex;
+	return netlink_ask(nl, request, decode_link, ret, NULL) == 0;
+}
+
 int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct err *err)
 {
-	struct err refused = { 0 };
 	struct rtnl_link link;
-	int result = rtnl_get_link(nl, name, &link, &refused);
+	int result = rtnl_get_link(nl, name, &link, NULL);
 
 	*ret = link.ifindex;
 	if (result == 0 || result == -ENODEV)
 		return 0;
-	return err_set(err, refused.code, "look for the link %s", name);
+	return err_set(err, -result, "look for the link %s", name);
 }
 
 int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
@@ -241,6 +222,41 @@ int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(voi
 	if (result < 0)
 		err_wrap(err, "read links");
 	return result;
+}
+
+static void append_link(void *arg, const struct nlmsghdr *message)
+{
+	struct rtnl_links *list = arg;
+
+	VEC_RESERVE(list->items, list->cap, list->n + 1);
+	list->n += rtnl_read_link(message, &list->items[list->n]);
+}
+
+static void clear_links(void *list)
+{
+	((struct rtnl_links *)list)->n = 0;
+}
+
+int rtnl_list_links(struct netlink *nl, struct rtnl_links *list, struct err *err)
+{
+	list->n = 0;
+	return rtnl_dump_links(nl, append_link, clear_links, list, err);
+}
+
+const struct rtnl_link *rtnl_link_at(const struct rtnl_links *list, uint32_t ifindex)
+{
+	for (size_t i = 0; i < list->n; i++)
+		if (list->items[i].ifindex == ifindex)
+			return &list->items[i];
+	return NULL;
+}
+
+const struct rtnl_link *rtnl_link_named(const struct rtnl_links *list, const char *name)
+{
+	for (size_t i = 0; i < list->n; i++)
+		if (strcmp(list->items[i].name, name) == 0)
+			return &list->items[i];
+	return NULL;
 }
 
 /* ---- addresses */
@@ -312,6 +328,25 @@ int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
 	return result;
 }
 
+static void append_address(void *arg, const struct nlmsghdr *message)
+{
+	struct rtnl_addresses *list = arg;
+
+	VEC_RESERVE(list->items, list->cap, list->n + 1);
+	list->n += rtnl_read_address(message, &list->items[list->n]);
+}
+
+static void clear_addresses(void *list)
+{
+	((struct rtnl_addresses *)list)->n = 0;
+}
+
+int rtnl_list_addresses(struct netlink *nl, struct rtnl_addresses *list, struct err *err)
+{
+	list->n = 0;
+	return rtnl_dump_addresses(nl, AF_UNSPEC, append_address, clear_addresses, list, err);
+}
+
 /* ---- routes */
 
 /* Linux 5.10 forwards IPv6 by a route's MTU only if that is locked. With IPv4 a lock would clear
@@ -330,15 +365,6 @@ static void read_metrics(const struct nlattr *metrics, struct rtnl_route *ret)
 	ret->more |= attr_u32(at[RTAX_LOCK], 0) != locks_of(ret);
 	for (size_t i = RTAX_MTU + 1; i <= RTAX_MAX; i++)
 		ret->more |= at[i] != NULL;
-}
-
-static void put_metrics(struct nlmsghdr *message, const struct rtnl_route *route)
-{
-	struct nlattr *metrics = mnl_attr_nest_start(message, RTA_METRICS);
-
-	mnl_attr_put_u32(message, RTAX_MTU, route->mtu);
-	mnl_attr_put_u32(message, RTAX_LOCK, locks_of(route));
-	mnl_attr_nest_end(message, metrics);
 }
 
 bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret)
@@ -398,8 +424,13 @@ void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
 		mnl_attr_put_u32(message, RTA_OIF, route->oif);
 	attr_put_ip(message, RTA_GATEWAY, &route->via);
 	attr_put_ip(message, RTA_PREFSRC, &route->src);
-	if (route->mtu != 0 && type == RTM_NEWROUTE)
-		put_metrics(message, route);
+	if (route->mtu != 0 && type == RTM_NEWROUTE) {
+		struct nlattr *metrics = mnl_attr_nest_start(message, RTA_METRICS);
+
+		mnl_attr_put_u32(message, RTAX_MTU, route->mtu);
+		mnl_attr_put_u32(message, RTAX_LOCK, locks_of(route));
+		mnl_attr_nest_end(message, metrics);
+	}
 }
 
 static void take_route(void *arg, const struct nlmsghdr *message)
@@ -509,44 +540,25 @@ void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtn
 		mnl_attr_put_u8(message, NDA_PROTOCOL, neigh->protocol);
 }
 
-static struct nlmsghdr *put_table(struct netlink_batch *batch, uint8_t family, netlink_name name,
-				  const void *object)
+void rtnl_put_neigh_parms(struct netlink_batch *batch, uint8_t family, uint32_t ifindex,
+			  uint64_t trust_ms, netlink_name name, const void *object)
 {
 	struct nlmsghdr *message =
 		netlink_batch_add(batch, RTM_SETNEIGHTBL, 0, sizeof(struct ndtmsg), name, object);
 	struct ndtmsg *header = mnl_nlmsg_get_payload(message);
+	struct nlattr *parms;
 
+	/* as for a new neighbour */
 	header->ndtm_family = family;
 	mnl_attr_put_strz(message, NDTA_NAME, family == AF_INET ? "arp_cache" : "ndisc_cache");
-	return message;
-}
-
-static struct nlattr *start_parameters(struct nlmsghdr *message, uint32_t ifindex)
-{
-	struct nlattr *parms = mnl_attr_nest_start(message, NDTA_PARMS);
-
+	parms = mnl_attr_nest_start(message, NDTA_PARMS);
 	mnl_attr_put_u32(message, NDTPA_IFINDEX, ifindex);
-	mnl_attr_put_u32(message, NDTPA_MCAST_REPROBES, 3); /* as often as for an unknown one */
-	return parms;
-}
-
-void rtnl_put_arp(struct netlink_batch *batch, uint32_t ifindex, uint64_t trust_ms,
-		  netlink_name name, const void *object)
-{
-	struct nlmsghdr *message = put_table(batch, AF_INET, name, object);
-	struct nlattr *parms = start_parameters(message, ifindex);
-
-	mnl_attr_put_u64(message, NDTPA_BASE_REACHABLE_TIME, trust_ms);
-	mnl_attr_put_u64(message, NDTPA_PROXY_DELAY, 0);
+	mnl_attr_put_u32(message, NDTPA_MCAST_REPROBES, 3);
+	if (family == AF_INET) {
+		mnl_attr_put_u64(message, NDTPA_BASE_REACHABLE_TIME, trust_ms);
+		mnl_attr_put_u64(message, NDTPA_PROXY_DELAY, 0);
+	}
 	mnl_attr_nest_end(message, parms);
-}
-
-void rtnl_put_ndisc(struct netlink_batch *batch, uint32_t ifindex, netlink_name name,
-		    const void *object)
-{
-	struct nlmsghdr *message = put_table(batch, AF_INET6, name, object);
-
-	mnl_attr_nest_end(message, start_parameters(message, ifindex));
 }
 
 int rtnl_dump_neighs(struct netlink *nl, uint8_t family, uint32_t ifindex, netlink_visit visit,

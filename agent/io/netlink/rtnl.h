@@ -25,10 +25,13 @@ struct rtnl_vxlan {
 	bool foreign; /* modes that we never set and cannot change */
 };
 
+#define RTNL_NO_NSID UINT32_MAX
+
 struct rtnl_link {
 	uint32_t ifindex, flags, mtu;
-	uint32_t master;   /* a bridge or the like that has taken it; 0: none */
-	uint16_t hardware; /* ARPHRD_... */
+	uint32_t master;          /* a bridge or the like that has taken it; 0: none */
+	uint32_t peer, peer_nsid; /* a veth's other end, and the id of its namespace */
+	uint16_t hardware;        /* ARPHRD_... */
 	struct mac mac;
 	char name[IFNAME_LEN_MAX + 1]; /* of a link of ours: its right name */
 	bool renamed;                  /* it has another name now */
@@ -92,13 +95,10 @@ void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
 void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtnl_neigh *neigh,
 		    netlink_name name, const void *object);
 
-/* Sets ARP on this link: trust a neighbour for about `trust_ms`, ask all hosts on the link before
- * giving it up, and answer for other addresses at once. */
-void rtnl_put_arp(struct netlink_batch *batch, uint32_t ifindex, uint64_t trust_ms,
-		  netlink_name name, const void *object);
-/* For IPv6 on this link: ask all hosts before giving a neighbour up. */
-void rtnl_put_ndisc(struct netlink_batch *batch, uint32_t ifindex, netlink_name name,
-		    const void *object);
+/* Makes this link probe by multicast before it gives a neighbour up. For ARP, it also sets the
+ * reachable time to `trust_ms` and the proxy delay to 0. */
+void rtnl_put_neigh_parms(struct netlink_batch *batch, uint8_t family, uint32_t ifindex,
+			  uint64_t trust_ms, netlink_name name, const void *object);
 
 /* Changes an existing link; the caller adds attributes. By name if ifindex is 0. change: the flags
  * (IFF_UP) to set as in `flags`. The label is borrowed, and names the message if it fails. */
@@ -127,6 +127,8 @@ int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
 
 /* -ENODEV: no link has this name. After any failure *ret is zero. */
 int rtnl_get_link(struct netlink *nl, const char *name, struct rtnl_link *ret, struct err *err);
+/* Returns false if no link has this index, or if the request fails. */
+bool rtnl_get_link_at(struct netlink *nl, uint32_t ifindex, struct rtnl_link *ret);
 /* *ret is 0 if no link has this name. SIOCGIFINDEX and if_nametoindex() would then make the kernel
  * run modprobe, and wait for it (dev_load). */
 int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct err *err);
@@ -146,6 +148,23 @@ int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netli
  * ifindex. */
 int rtnl_dump_neighs(struct netlink *nl, uint8_t family, uint32_t ifindex, netlink_visit visit,
 		     void (*restart)(void *), void *arg, struct err *err);
+
+struct rtnl_links {
+	size_t n, cap;
+	struct rtnl_link *items;
+};
+
+struct rtnl_addresses {
+	size_t n, cap;
+	struct rtnl_address *items;
+};
+
+/* These two replace the content of a list. The caller frees its items, also after a failure. */
+int rtnl_list_links(struct netlink *nl, struct rtnl_links *list, struct err *err);
+int rtnl_list_addresses(struct netlink *nl, struct rtnl_addresses *list, struct err *err);
+/* These two return NULL if the list has no such link. */
+const struct rtnl_link *rtnl_link_at(const struct rtnl_links *list, uint32_t ifindex);
+const struct rtnl_link *rtnl_link_named(const struct rtnl_links *list, const char *name);
 
 /* ---- traffic control */
 

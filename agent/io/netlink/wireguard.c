@@ -7,6 +7,7 @@
 #include <linux/wireguard.h>
 
 #include "io/netlink/netlink.h"
+#include "io/os/sockaddr.h"
 
 enum {
 	/* Each new peer costs an X25519, 0.1 ms, under the lock that a pod's ADD needs too. */
@@ -38,24 +39,12 @@ static void put_command(struct nlmsghdr *message, uint8_t command)
 		(struct genlmsghdr){ .cmd = command, .version = WG_GENL_VERSION };
 }
 
-static void take_family(void *arg, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[CTRL_ATTR_FAMILY_ID + 1];
-
-	attr_table(message, sizeof(struct genlmsghdr), at, CTRL_ATTR_FAMILY_ID + 1);
-	((struct wg *)arg)->family = attr_u16(at[CTRL_ATTR_FAMILY_ID], 0);
-}
-
 int wg_connect(struct wg *wg, struct err *err)
 {
-	uint32_t buffer[16] = { 0 };
-	struct nlmsghdr *request = netlink_request(buffer, GENL_ID_CTRL, sizeof(struct genlmsghdr));
 	int result = wg->nl.fd < 0 ? netlink_open(&wg->nl, NETLINK_GENERIC, err) : 0;
 
-	put_command(request, CTRL_CMD_GETFAMILY);
-	mnl_attr_put_strz(request, CTRL_ATTR_FAMILY_NAME, WG_GENL_NAME);
 	if (result == 0)
-		result = netlink_ask(&wg->nl, request, take_family, wg, err);
+		result = netlink_find_family(&wg->nl, WG_GENL_NAME, &wg->family, err);
 	return result < 0 ? err_wrap(err, "find WireGuard in generic netlink") : 0;
 }
 
@@ -137,7 +126,7 @@ int wg_read(struct wg *wg, uint32_t ifindex, struct wg_device *ret, wg_visit vis
 	*ret = (struct wg_device){ 0 };
 	put_command(request, WG_CMD_GET_DEVICE);
 	mnl_attr_put_u32(request, WGDEVICE_A_IFINDEX, ifindex);
-	if (netlink_dump(&wg->nl, request, take_device, restart_reading,
+	if (netlink_dump(&wg->nl, request, take_device, restart ? restart_reading : NULL,
 			 &(struct reading){ ret, visit, restart, arg }, err) < 0)
 		return err_wrap(err, "read the peers");
 	return 0;
@@ -166,20 +155,12 @@ static struct nlmsghdr *begin_change(struct wg *wg, struct netlink_batch *batch,
 {
 	struct nlmsghdr *message;
 
-	netlink_batch_init(batch, &wg->nl);
+	*batch = (struct netlink_batch){ .nl = &wg->nl };
 	message = netlink_batch_add(batch, wg->family, 0, sizeof(struct genlmsghdr),
 				    netlink_name_text, what);
 	put_command(message, WG_CMD_SET_DEVICE);
 	mnl_attr_put_u32(message, WGDEVICE_A_IFINDEX, ifindex);
 	return message;
-}
-
-static int run_change(struct netlink_batch *batch, struct err *err)
-{
-	int result = netlink_batch_run(batch, err);
-
-	netlink_batch_done(batch);
-	return result;
 }
 
 int wg_write_device(struct wg *wg, uint32_t ifindex, const struct want_wg_device *want,
@@ -192,7 +173,7 @@ int wg_write_device(struct wg *wg, uint32_t ifindex, const struct want_wg_device
 	clamp_key(key, want->secret_key);
 	mnl_attr_put(message, WGDEVICE_A_PRIVATE_KEY, sizeof(key), key);
 	mnl_attr_put_u16(message, WGDEVICE_A_LISTEN_PORT, want->port);
-	return run_change(&batch, err);
+	return netlink_batch_finish(&batch, err);
 }
 
 /* ---- peers */
@@ -203,20 +184,7 @@ int wg_remove_peers(struct wg *wg, uint32_t ifindex, struct err *err)
 
 	mnl_attr_put_u32(begin_change(wg, &batch, ifindex, "remove the peers"), WGDEVICE_A_FLAGS,
 			 WGDEVICE_F_REPLACE_PEERS);
-	return run_change(&batch, err);
-}
-
-static void put_endpoint(struct nlmsghdr *message, const struct wg_entry *entry)
-{
-	struct sockaddr_in four = { .sin_family = AF_INET, .sin_port = htons(entry->port) };
-	struct sockaddr_in6 six = { .sin6_family = AF_INET6, .sin6_port = htons(entry->port) };
-
-	memcpy(&four.sin_addr, entry->dst.b, sizeof(four.sin_addr));
-	memcpy(&six.sin6_addr, entry->dst.b, sizeof(six.sin6_addr));
-	if (entry->dst.len == 4)
-		mnl_attr_put(message, WGPEER_A_ENDPOINT, sizeof(four), &four);
-	else
-		mnl_attr_put(message, WGPEER_A_ENDPOINT, sizeof(six), &six);
+	return netlink_batch_finish(&batch, err);
 }
 
 static struct nlattr *start_peer(struct nlmsghdr *message, const struct wg_entry *entry)
@@ -234,16 +202,15 @@ static void put_peer(struct nlmsghdr *message, const struct wg_entry *entry, uin
 	if (entry->remove) {
 		mnl_attr_put_u32(message, WGPEER_A_FLAGS, WGPEER_F_REMOVE_ME);
 	} else {
-		put_endpoint(message, entry);
+		struct endpoint to = endpoint_at(entry->dst, entry->port);
+		struct sockaddr_storage address;
+
+		mnl_attr_put(message, WGPEER_A_ENDPOINT, sockaddr_of_endpoint(&to, &address),
+			     &address);
 		mnl_attr_put(message, WGPEER_A_PRESHARED_KEY, sizeof(no_key), no_key);
 		mnl_attr_put_u16(message, WGPEER_A_PERSISTENT_KEEPALIVE_INTERVAL, keepalive_s);
 	}
 	mnl_attr_nest_end(message, peer);
-}
-
-static bool has_same_key(const struct wg_entry *a, const struct wg_entry *b)
-{
-	return memcmp(&a->pk, &b->pk, sizeof(a->pk)) == 0;
 }
 
 /* Puts the prefixes that follow each other with one key, and returns their number. */
@@ -253,7 +220,9 @@ static size_t put_prefixes(struct nlmsghdr *message, size_t n, const struct wg_e
 	struct nlattr *list = mnl_attr_nest_start(message, WGPEER_A_ALLOWEDIPS);
 	size_t i = 0;
 
-	for (; i < n && entries[i].allowed.ip.len && has_same_key(&entries[i], entries); i++) {
+	for (; i < n && entries[i].allowed.ip.len &&
+	       memcmp(&entries[i].pk, &entries->pk, sizeof(entries->pk)) == 0;
+	     i++) {
 		const struct ip_prefix *allowed = &entries[i].allowed;
 		struct nlattr *prefix = mnl_attr_nest_start(message, 0);
 
@@ -294,5 +263,5 @@ int wg_write_peers(struct wg *wg, uint32_t ifindex, size_t n, const struct wg_en
 	}
 	mnl_attr_nest_end(message, list);
 	*ret_n = i;
-	return run_change(&batch, err);
+	return netlink_batch_finish(&batch, err);
 }

@@ -45,7 +45,7 @@ void nft_begin_at(struct netlink_batch *batch, struct netlink *nl, uint32_t gene
 {
 	struct nlmsghdr *message;
 
-	netlink_batch_init(batch, nl);
+	*batch = (struct netlink_batch){ .nl = nl };
 	batch->whole = true;
 	message = put_bracket(batch, NFNL_MSG_BATCH_BEGIN);
 	if (generation != 0)

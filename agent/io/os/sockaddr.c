@@ -28,7 +28,7 @@ struct endpoint endpoint_of_sockaddr(const struct sockaddr *address)
 	return endpoint;
 }
 
-void sockaddr_of_endpoint(const struct endpoint *endpoint, struct sockaddr_storage *ret)
+socklen_t sockaddr_of_endpoint(const struct endpoint *endpoint, struct sockaddr_storage *ret)
 {
 	*ret = (struct sockaddr_storage){ 0 };
 	if (endpoint->ip_len == 4) {
@@ -44,4 +44,5 @@ void sockaddr_of_endpoint(const struct endpoint *endpoint, struct sockaddr_stora
 		in->sin6_port = htons(endpoint->port);
 		memcpy(&in->sin6_addr, endpoint->ip, 16);
 	}
+	return endpoint->ip_len == 4 ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
 }

@@ -61,11 +61,10 @@ static int bind_path(int fd, const struct local_place *place, struct err *err)
 static int bind_http(int fd, const struct endpoint *at, struct err *err)
 {
 	struct sockaddr_storage address;
-	socklen_t len = at->ip_len == 16 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
+	socklen_t len = sockaddr_of_endpoint(at, &address);
 	char text[TEXT_ENDPOINT_MAX];
 	int on = 1;
 
-	sockaddr_of_endpoint(at, &address);
 	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
 	if (bind(fd, (const struct sockaddr *)&address, len) == 0)
 		return 0;

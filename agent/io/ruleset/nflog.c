@@ -51,8 +51,7 @@ static bool read_refusal(const struct nlmsghdr *message, struct nflog_refusal *r
 		.chain = name.id,
 		.direction = (enum direction)((int)name.role % DIRECTIONS),
 		.answer = name.role >= NFT_ROLE_INGRESS_BACK,
-		.packet = { mnl_attr_get_payload(at[NFULA_PAYLOAD]),
-			    mnl_attr_get_payload_len(at[NFULA_PAYLOAD]) },
+		.packet = attr_bytes(at[NFULA_PAYLOAD]),
 	};
 	return true;
 }
@@ -60,16 +59,10 @@ static bool read_refusal(const struct nlmsghdr *message, struct nflog_refusal *r
 void nflog_receive(struct netlink *nl,
 		   void (*visit)(void *arg, const struct nflog_refusal *refusal), void *arg)
 {
-	for (int i = 0; i < DATAGRAMS_MAX; i++) {
-		const struct nlmsghdr *message = (const void *)nl->buffer;
-		ssize_t got = netlink_receive(nl);
-		int left = got > 0 ? (int)got : 0;
-		struct nflog_refusal refusal;
+	struct netlink_cursor cursor = { nl, DATAGRAMS_MAX };
+	struct nflog_refusal refusal;
 
-		if (got <= 0)
-			return;
-		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
-			if (read_refusal(message, &refusal))
-				visit(arg, &refusal);
-	}
+	while (netlink_next(&cursor))
+		if (read_refusal(cursor.message, &refusal))
+			visit(arg, &refusal);
 }

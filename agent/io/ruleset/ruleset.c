@@ -272,23 +272,14 @@ static void doubt_everything(struct nft *nft)
 
 bool nft_listen(struct nft *nft)
 {
-	bool heard = false;
+	struct netlink_cursor cursor = { nft->monitor, DATAGRAMS_MAX };
+	bool due = false;
 
-	for (int i = 0; i < DATAGRAMS_MAX && nft->monitor; i++) {
-		const struct nlmsghdr *message = (const void *)nft->monitor->buffer;
-		ssize_t got = netlink_receive(nft->monitor);
-		int left = got > 0 ? (int)got : 0;
-
-		if (got < 0) { /* notifications were lost */
-			doubt_everything(nft);
-			heard = true;
-		}
-		if (got <= 0 && got != -ENOBUFS)
-			break;
-		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
-			heard = heard_message(nft, message) || heard;
-	}
-	return heard;
+	while (nft->monitor && netlink_next(&cursor))
+		due |= heard_message(nft, cursor.message);
+	if (cursor.error) /* notifications were lost */
+		doubt_everything(nft);
+	return due || cursor.error;
 }
 
 void nft_audit(struct nft *nft)

@@ -239,17 +239,11 @@ static void take_report(struct nft_capture *watch, const struct nlmsghdr *messag
 
 bool nft_capture_read(struct nft_capture *watch)
 {
-	for (int i = 0; i < DATAGRAMS_MAX; i++) {
-		const struct nlmsghdr *message = (const void *)watch->reports.buffer;
-		ssize_t got = netlink_receive(&watch->reports);
-		int left = got > 0 ? (int)got : 0;
+	struct netlink_cursor cursor = { &watch->reports, DATAGRAMS_MAX };
 
-		if (got == 0)
-			return true;
-		watch->lossy |= got < 0;
-		for (; mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left))
-			if (message->nlmsg_type == NFT_TYPE(NFT_MSG_TRACE))
-				take_report(watch, message);
-	}
-	return false;
+	while (netlink_next(&cursor))
+		if (cursor.message->nlmsg_type == NFT_TYPE(NFT_MSG_TRACE))
+			take_report(watch, cursor.message);
+	watch->lossy |= cursor.error != 0;
+	return cursor.budget >= 0;
 }

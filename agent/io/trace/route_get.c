@@ -15,15 +15,6 @@ struct search {
 	struct rtnl_neigh neighbour, entry;
 };
 
-static void take_link(void *arg, const struct nlmsghdr *message)
-{
-	struct search *search = arg;
-	struct rtnl_link link;
-
-	if (rtnl_read_link(message, &link) && link.ifindex == search->link.ifindex)
-		search->link = link;
-}
-
 static void take_neighbour(void *arg, const struct nlmsghdr *message)
 {
 	struct search *search = arg;
@@ -33,8 +24,7 @@ static void take_neighbour(void *arg, const struct nlmsghdr *message)
 		return;
 	if (found.family != AF_BRIDGE && ip_eq(&found.ip, &search->neighbour.ip))
 		search->neighbour = found;
-	if (found.family == AF_BRIDGE &&
-	    memcmp(&found.mac, &search->neighbour.mac, sizeof(found.mac)) == 0)
+	if (found.family == AF_BRIDGE && mac_eq(&found.mac, &search->neighbour.mac))
 		search->entry = found;
 }
 
@@ -42,17 +32,16 @@ static enum route_lookup_state check_tunnel(struct search *search,
 					    struct route_lookup *route_lookup)
 {
 	struct rtnl_route outer;
-	struct err err = { 0 };
 
 	if (mac_is_zero(&search->neighbour.mac))
 		return ROUTE_LOOKUP_NO_NEIGHBOUR;
 	if (rtnl_dump_neighs(search->nl, AF_BRIDGE, search->link.ifindex, take_neighbour, NULL,
-			     search, &err) < 0)
+			     search, NULL) < 0)
 		return ROUTE_LOOKUP_NONE;
 	route_lookup->remote = search->entry.dst;
 	if (route_lookup->remote.len == 0)
 		return ROUTE_LOOKUP_NO_ENTRY;
-	if (rtnl_find_route(search->nl, route_lookup->remote, &outer, &err) < 0 ||
+	if (rtnl_find_route(search->nl, route_lookup->remote, &outer, NULL) < 0 ||
 	    outer.type != RTN_UNICAST)
 		return ROUTE_LOOKUP_NO_UNDERLAY;
 	return ROUTE_LOOKUP_REACHABLE;
@@ -62,15 +51,13 @@ static enum route_lookup_state check_tunnel(struct search *search,
 static enum route_lookup_state follow_route(struct netlink *nl, const struct rtnl_route *route,
 					    const struct ip *to, struct route_lookup *route_lookup)
 {
-	struct search search = { nl, .link.ifindex = route->oif,
-				 .neighbour.ip = route->via.len ? route->via : *to };
-	struct err err = { 0 };
+	struct search search = { nl, .neighbour.ip = route->via.len ? route->via : *to };
 
 	if (route->type != RTN_UNICAST)
 		return route->type == RTN_LOCAL ? ROUTE_LOOKUP_NONE : ROUTE_LOOKUP_NO_ROUTE;
-	if (rtnl_dump_links(nl, take_link, NULL, &search, &err) < 0 || !search.link.name[0] ||
+	if (!rtnl_get_link_at(nl, route->oif, &search.link) ||
 	    rtnl_dump_neighs(nl, to->len == 4 ? AF_INET : AF_INET6, 0, take_neighbour, NULL,
-			     &search, &err) < 0)
+			     &search, NULL) < 0)
 		return ROUTE_LOOKUP_NONE;
 	memcpy(route_lookup->device, search.link.name, sizeof(route_lookup->device));
 	route_lookup->neighbour = search.neighbour.ip;
@@ -89,20 +76,19 @@ void route_lookup_check(const struct flow *flow, struct route_lookup *ret_onward
 			struct route_lookup *ret_back)
 {
 	struct rtnl_route back = { 0 }, onward;
-	struct err err = { 0 };
 	struct netlink nl;
 	bool forwarded;
 
 	*ret_onward = *ret_back = (struct route_lookup){ ROUTE_LOOKUP_NONE };
-	if (netlink_open(&nl, NETLINK_ROUTE, &err) < 0)
+	if (netlink_open(&nl, NETLINK_ROUTE, NULL) < 0)
 		return;
-	ret_back->state = rtnl_find_route(&nl, flow->from, &back, &err) < 0
+	ret_back->state = rtnl_find_route(&nl, flow->from, &back, NULL) < 0
 				  ? ROUTE_LOOKUP_NO_ROUTE
 				  : follow_route(&nl, &back, &flow->from, ret_back);
 	forwarded = back.type == RTN_UNICAST;
-	if (forwarded && rtnl_route_flow(&nl, flow, back.oif, &onward, &err) == 0)
+	if (forwarded && rtnl_route_flow(&nl, flow, back.oif, &onward, NULL) == 0)
 		ret_onward->state = follow_route(&nl, &onward, &flow->to, ret_onward);
-	else if (rtnl_find_route(&nl, flow->to, &onward, &err) < 0)
+	else if (rtnl_find_route(&nl, flow->to, &onward, NULL) < 0)
 		ret_onward->state = ROUTE_LOOKUP_NO_ROUTE;
 	else
 		ret_onward->state = forwarded ? ROUTE_LOOKUP_REFUSED

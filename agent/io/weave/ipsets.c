@@ -57,16 +57,13 @@ static int read_sets(struct netlink *nl, struct sets *sets, struct err *err)
 /* Without NLM_F_EXCL the kernel would not say that another process was faster. */
 static int destroy_set(struct netlink *nl, const char *name)
 {
-	struct netlink_batch batch;
-	int result;
+	struct netlink_batch batch = { .nl = nl };
 
-	netlink_batch_init(&batch, nl);
 	mnl_attr_put_strz(begin_request(netlink_batch_add(&batch, SET_TYPE(IPSET_CMD_DESTROY),
 							  NLM_F_EXCL, sizeof(struct nfgenmsg),
 							  netlink_name_text, name)),
 			  IPSET_ATTR_SETNAME, name);
-	result = netlink_batch_finish(&batch, NULL);
-	return result;
+	return netlink_batch_finish(&batch, NULL);
 }
 
 /* Keeps those that the kernel refuses. Its own error numbers lie beyond errno's. */

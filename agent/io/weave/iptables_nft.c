@@ -53,9 +53,8 @@ static void take_rule(void *arg, const struct nlmsghdr *message)
 	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_HANDLE + 1);
 	rule.handle = attr_be64(at[NFTA_RULE_HANDLE], 0);
 	xt_rule_read_nft(message, &rule.words);
-	if (!weave_list_has_rule(plan->table, plan->home, &rule.words))
-		return;
-	*VEC_PUSH(plan->rules, plan->n_rules, plan->cap_rules) = rule;
+	if (weave_list_has_rule(plan->table, plan->home, &rule.words))
+		*VEC_PUSH(plan->rules, plan->n_rules, plan->cap_rules) = rule;
 }
 
 static void forget_home(void *arg)

@@ -11,59 +11,24 @@
 #include "io/netlink/netlink.h"
 #include "io/weave/private.h"
 
-struct links {
-	size_t n, cap;
-	struct rtnl_link *items;
-};
-
-static void take_link(void *arg, const struct nlmsghdr *message)
-{
-	struct links *links = arg;
-
-	VEC_RESERVE(links->items, links->cap, links->n + 1);
-	links->n += rtnl_read_link(message, &links->items[links->n]);
-}
-
-static void forget_links(void *arg)
-{
-	((struct links *)arg)->n = 0;
-}
-
 /* ---- Open vSwitch */
-
-static void take_family(void *arg, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[CTRL_ATTR_FAMILY_ID + 1];
-
-	attr_table(message, sizeof(struct genlmsghdr), at, CTRL_ATTR_FAMILY_ID + 1);
-	*(uint16_t *)arg = attr_u16(at[CTRL_ATTR_FAMILY_ID], 0);
-}
-
-static struct nlmsghdr *generic_request(void *buffer, uint16_t family, uint8_t command,
-					size_t extra)
-{
-	struct nlmsghdr *request =
-		netlink_request(buffer, family, sizeof(struct genlmsghdr) + extra);
-
-	*(struct genlmsghdr *)mnl_nlmsg_get_payload(request) =
-		(struct genlmsghdr){ .cmd = command, .version = OVS_DATAPATH_VERSION };
-	return request;
-}
 
 /* -ENODEV: no datapath has that name. A bridge of ovs-vswitchd is a port of `ovs-system`. */
 static int ask_datapath(uint8_t command, const char *name, struct err *err)
 {
 	char buffer[128];
 	struct netlink nl;
-	struct nlmsghdr *request = generic_request(buffer, GENL_ID_CTRL, CTRL_CMD_GETFAMILY, 0);
 	uint16_t family = 0;
 	int result = netlink_open(&nl, NETLINK_GENERIC, err);
 
-	mnl_attr_put_strz(request, CTRL_ATTR_FAMILY_NAME, OVS_DATAPATH_FAMILY);
 	if (result == 0)
-		result = netlink_ask(&nl, request, take_family, &family, err);
+		result = netlink_find_family(&nl, OVS_DATAPATH_FAMILY, &family, err);
 	if (result == 0) {
-		request = generic_request(buffer, family, command, sizeof(struct ovs_header));
+		struct genlmsghdr header = { .cmd = command, .version = OVS_DATAPATH_VERSION };
+		struct nlmsghdr *request =
+			netlink_request(buffer, family, sizeof(header) + sizeof(struct ovs_header));
+
+		*(struct genlmsghdr *)mnl_nlmsg_get_payload(request) = header;
 		mnl_attr_put_strz(request, OVS_DP_ATTR_NAME, name);
 		result = netlink_ask(&nl, request, NULL, NULL, err);
 	}
@@ -73,28 +38,21 @@ static int ask_datapath(uint8_t command, const char *name, struct err *err)
 
 /* ---- links */
 
-static int remove_link(struct netlink *nl, const struct rtnl_link *link, struct err *err)
-{
-	struct netlink_batch batch;
-	int result;
-
-	netlink_batch_init(&batch, nl);
-	rtnl_put_link(&batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, "remove");
-	result = netlink_batch_finish(&batch, err);
-	return result;
-}
-
 static void sweep_link(struct weave_sweep *sweep, struct netlink *nl, const struct rtnl_link *link)
 {
 	bool datapath = weave_list_link(link) == WEAVE_LINK_DATAPATH;
 	struct err err = { 0 };
 	int result = 0;
 
-	if (datapath)
+	if (datapath) {
 		result = ask_datapath(sweep->removes ? OVS_DP_CMD_DEL : OVS_DP_CMD_GET, link->name,
 				      &err);
-	else if (sweep->removes)
-		result = remove_link(nl, link, &err);
+	} else if (sweep->removes) {
+		struct netlink_batch batch = { .nl = nl };
+
+		rtnl_put_link(&batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, "remove");
+		result = netlink_batch_finish(&batch, &err);
+	}
 	if (result == 0) {
 		weave_sweep_note(sweep, "%s %s",
 				 datapath                          ? "Open vSwitch datapath"
@@ -107,14 +65,11 @@ static void sweep_link(struct weave_sweep *sweep, struct netlink *nl, const stru
 	}
 }
 
-static void count_pods(const struct links *links, struct weave_census *census)
+static void count_pods(const struct rtnl_links *links, struct weave_census *census)
 {
-	uint32_t bridge = 0;
+	const struct rtnl_link *named = rtnl_link_named(links, WEAVE_BRIDGE);
+	uint32_t bridge = named && strcmp(named->kind, "bridge") == 0 ? named->ifindex : 0;
 
-	for (size_t i = 0; i < links->n; i++)
-		if (strcmp(links->items[i].name, WEAVE_BRIDGE) == 0 &&
-		    strcmp(links->items[i].kind, "bridge") == 0)
-			bridge = links->items[i].ifindex;
 	for (size_t i = 0; i < links->n; i++) {
 		const struct rtnl_link *link = &links->items[i];
 		enum weave_link role = weave_list_link(link);
@@ -131,12 +86,11 @@ void weave_sweep_links(struct weave_sweep *sweep)
 {
 	static const enum weave_link order[] = { WEAVE_LINK_POD, WEAVE_LINK_OWN,
 						 WEAVE_LINK_DATAPATH };
-	struct links links = { 0 };
+	struct rtnl_links links = { 0 };
 	struct err err = { 0 };
 	struct netlink nl;
 
-	if (netlink_open(&nl, NETLINK_ROUTE, &err) < 0 ||
-	    rtnl_dump_links(&nl, take_link, forget_links, &links, &err) < 0) {
+	if (netlink_open(&nl, NETLINK_ROUTE, &err) < 0 || rtnl_list_links(&nl, &links, &err) < 0) {
 		weave_sweep_fail(sweep, &err, NULL);
 		sweep->census->pods_unknown = true;
 		links.n = 0;

@@ -3,49 +3,12 @@
 
 #include <string.h>
 #include <sys/socket.h>
+#include <stdlib.h>
 
 #include "io/netlink/host.h"
 #include "io/netlink/rtnl.h"
 #include "io/os/cni_install.h"
 #include "io/weave/private.h"
-
-struct bridge {
-	uint32_t ifindex;
-	struct migration *found;
-};
-
-/* Weave's own ports lead to its router, or to other nodes. */
-static void count_pod(void *arg, const struct nlmsghdr *message)
-{
-	struct bridge *bridge = arg;
-	struct rtnl_link link;
-
-	if (rtnl_read_link(message, &link) && link.master == bridge->ifindex &&
-	    weave_list_link(&link) != WEAVE_LINK_OWN)
-		bridge->found->pods++;
-}
-
-static void forget_pods(void *arg)
-{
-	((struct bridge *)arg)->found->pods = 0;
-}
-
-static void take_range(void *arg, const struct nlmsghdr *message)
-{
-	struct bridge *bridge = arg;
-	struct rtnl_address address;
-
-	if (rtnl_read_address(message, &address) && address.ifindex == bridge->ifindex &&
-	    !bridge->found->range.len)
-		bridge->found->range =
-			(struct prefix){ ip_to4(&address.ip) & prefix_mask(address.len),
-					 address.len };
-}
-
-static void forget_range(void *arg)
-{
-	((struct bridge *)arg)->found->range = (struct prefix){ 0 };
-}
 
 bool migration_is_wefts(const char *file)
 {
@@ -67,19 +30,34 @@ static enum migration_stage read_stage(const char *conf_dir, bool bridge)
 
 int migration_read(struct netlink *nl, const char *conf_dir, struct migration *ret, struct err *err)
 {
-	struct bridge bridge = { .found = ret };
-	int result = rtnl_find_link(nl, WEAVE_BRIDGE, &bridge.ifindex, err);
+	struct rtnl_addresses addresses = { 0 };
+	struct rtnl_links links = { 0 };
+	uint32_t bridge;
+	int result = rtnl_find_link(nl, WEAVE_BRIDGE, &bridge, err);
 
 	*ret = (struct migration){ MIGRATION_UNKNOWN };
 	if (result < 0)
 		return result;
-	ret->stage = read_stage(conf_dir, bridge.ifindex != 0);
-	if (!bridge.ifindex)
+	ret->stage = read_stage(conf_dir, bridge != 0);
+	if (!bridge)
 		return 0;
-	result = rtnl_dump_links(nl, count_pod, forget_pods, &bridge, err);
-	if (result < 0)
-		return result;
-	return rtnl_dump_addresses(nl, AF_INET, take_range, forget_range, &bridge, err);
+	result = rtnl_list_links(nl, &links, err);
+	if (result == 0)
+		result = rtnl_list_addresses(nl, &addresses, err);
+	/* Weave's own ports lead to its router or to other nodes, not to pods. */
+	for (size_t i = 0; i < links.n; i++)
+		ret->pods += links.items[i].master == bridge &&
+			     weave_list_link(&links.items[i]) != WEAVE_LINK_OWN;
+	for (size_t i = 0; i < addresses.n && !ret->range.len; i++) {
+		const struct rtnl_address *a = &addresses.items[i];
+
+		if (a->ifindex == bridge && a->ip.len == 4)
+			ret->range =
+				(struct prefix){ ip_to4(&a->ip) & prefix_mask(a->len), a->len };
+	}
+	free(links.items);
+	free(addresses.items);
+	return result;
 }
 
 struct prefix migration_range_beside(struct netlink *nl, struct prefix weave)

@@ -330,9 +330,8 @@ static bool switch_forwarding_off(struct reset *reset)
 
 static int delete_table(struct reset *reset, struct err *err)
 {
-	struct netlink_batch batch;
+	struct netlink_batch batch = nft_begin(&reset->filter, NFT_ANY_GENERATION);
 
-	nft_begin(&batch, &reset->filter);
 	nft_put_table(&batch, NFT_MSG_DELTABLE, 0);
 	netlink_batch_forgive(&batch, ENOENT);
 	return nft_commit(&batch, err);

@@ -17,6 +17,7 @@
 #include <linux/netfilter/xt_conntrack.h>
 #include <stdlib.h>
 #include <string.h>
+#include <linux/netfilter/nf_conntrack_tuple_common.h>
 
 #include "base/vec.h"
 #include "base/xalloc.h"
@@ -120,8 +121,7 @@ static void match_as_nft(struct nftnl_rule *rule, enum row row, const struct fir
 		return;
 	}
 	nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, true);
-	nftnl_expr_set_u8(nft_load_ct(rule, source, NFT_REG_1), NFTNL_EXPR_CT_DIR,
-			  1); /* of answers */
+	nftnl_expr_set_u8(nft_load_ct(rule, source, NFT_REG_1), NFTNL_EXPR_CT_DIR, IP_CT_DIR_REPLY);
 	compare_range(rule, range);
 }
 
@@ -153,30 +153,13 @@ static void put_line(struct netlink_batch *batch, const struct opening *opening,
 
 /* ---- the chain */
 
-/* iptables-restore turns a comment into a match. */
-static void read_comment(const struct nlattr *const *rule, char *text, size_t size)
-{
-	struct firewall_expr expr = { 0 };
-
-	nft_read_comment(rule[NFTA_RULE_USERDATA], text, size);
-	while (!text[0] && firewall_expr_next(rule[NFTA_RULE_EXPRESSIONS], &expr)) {
-		char match[16];
-
-		attr_text(expr.at[NFTA_MATCH_NAME], match, sizeof(match));
-		if (strcmp(expr.name, "match") == 0 && strcmp(match, "comment") == 0)
-			attr_text(expr.at[NFTA_MATCH_INFO], text, size);
-	}
-}
-
 static void take_rule(void *arg, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_RULE_USERDATA + 1];
 	struct opening *opening = arg;
 	char comment[NFT_COMMENT_MAX + 1];
 	size_t n = opening->n_handles;
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_USERDATA + 1);
-	read_comment(at, comment, sizeof(comment));
+	firewall_rule_comment(message, comment, sizeof(comment));
 	if (strncmp(comment, MARK, strlen(MARK)) != 0) {
 		opening->differs = opening->differs || n > 0;
 		return;
@@ -184,7 +167,7 @@ static void take_rule(void *arg, const struct nlmsghdr *message)
 	if (n >= opening->n_lines || strcmp(comment, opening->lines[n].comment) != 0)
 		opening->differs = true;
 	VEC_RESERVE(opening->handles, opening->cap_handles, n + 1);
-	opening->handles[opening->n_handles++] = attr_be64(at[NFTA_RULE_HANDLE], 0);
+	opening->handles[opening->n_handles++] = attr_be64(nft_attr(message, NFTA_RULE_HANDLE), 0);
 }
 
 static void forget_rules(void *arg)
@@ -201,8 +184,7 @@ static void put_removal(struct netlink_batch *batch, const struct firewall_chain
 	struct nlmsghdr *message =
 		nft_put_message(batch, NFT_MSG_DELRULE, 0, chain->family, "a rule");
 
-	mnl_attr_put_strz(message, NFTA_RULE_TABLE, chain->table);
-	mnl_attr_put_strz(message, NFTA_RULE_CHAIN, chain->name);
+	nft_put_names(message, chain->table, chain->name);
 	attr_put_be64(message, NFTA_RULE_HANDLE, handle);
 }
 
@@ -210,7 +192,6 @@ int firewall_open(struct netlink *nl, const struct firewall_chain *chain,
 		  const struct firewall_want *want, struct firewall_opening *ret, struct err *err)
 {
 	struct opening opening = { .chain = chain, .want = want };
-	struct netlink_batch batch;
 	int result;
 
 	*ret = (struct firewall_opening){ 0 };
@@ -223,7 +204,8 @@ int firewall_open(struct netlink *nl, const struct firewall_chain *chain,
 	ret->had = (uint32_t)opening.n_handles;
 	ret->wanted = (uint32_t)opening.n_lines;
 	if (result == 0 && (opening.differs || ret->had != ret->wanted)) {
-		nft_begin(&batch, nl);
+		struct netlink_batch batch = nft_begin(nl, NFT_ANY_GENERATION);
+
 		for (size_t i = 0; i < opening.n_handles; i++)
 			put_removal(&batch, chain, opening.handles[i]);
 		for (size_t i = 0; i < opening.n_lines; i++)

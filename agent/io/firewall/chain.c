@@ -6,37 +6,34 @@
 #include <linux/netfilter.h>
 #include <stdio.h>
 #include <string.h>
+#include <linux/netfilter/nf_tables_compat.h>
+#include <linux/netfilter/x_tables.h>
 
 #include "base/firewall_hint.h"
 #include "base/vec.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
-enum {
-	RULES_BYTES_MAX = 512 * 1024, /* of one chain: some 1,500 rules */
-	TABLE_OWNED = 2,              /* NFT_TABLE_F_OWNER, since Linux 5.12 */
-};
+enum { TABLE_OWNED = 2 }; /* NFT_TABLE_F_OWNER, since Linux 5.12 */
 
 bool firewall_chain_parse(const struct nlmsghdr *message, uint32_t hook, struct firewall_chain *ret)
 {
-	const struct nlattr *at[NFTA_CHAIN_TYPE + 1], *place[NFTA_HOOK_HOOKNUM + 1];
+	const struct nlattr *place = nft_attr(message, NFTA_CHAIN_HOOK);
 	uint8_t family = nft_family(message);
 	char type[8];
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_CHAIN_TYPE + 1);
-	attr_nested(at[NFTA_CHAIN_HOOK], place, NFTA_HOOK_HOOKNUM + 1);
-	attr_text(at[NFTA_CHAIN_TYPE], type, sizeof(type));
-	if (attr_be32(place[NFTA_HOOK_HOOKNUM], NF_INET_NUMHOOKS) != hook ||
+	attr_text(nft_attr(message, NFTA_CHAIN_TYPE), type, sizeof(type));
+	if (attr_be32(attr_in(place, NFTA_HOOK_HOOKNUM), NF_INET_NUMHOOKS) != hook ||
 	    strcmp(type, "nat") == 0 ||
 	    (family != NFPROTO_IPV4 && family != NFPROTO_IPV6 && family != NFPROTO_INET) ||
 	    nft_is_ours(message))
 		return false;
 	*ret = (struct firewall_chain){
 		.family = family,
-		.drops = attr_be32(at[NFTA_CHAIN_POLICY], NF_ACCEPT) == NF_DROP,
+		.drops = attr_be32(nft_attr(message, NFTA_CHAIN_POLICY), NF_ACCEPT) == NF_DROP,
 	};
-	attr_text(at[NFTA_CHAIN_TABLE], ret->table, sizeof(ret->table));
-	attr_text(at[NFTA_CHAIN_NAME], ret->name, sizeof(ret->name));
+	attr_text(nft_attr(message, NFTA_CHAIN_TABLE), ret->table, sizeof(ret->table));
+	attr_text(nft_attr(message, NFTA_CHAIN_NAME), ret->name, sizeof(ret->name));
 	return true;
 }
 
@@ -58,14 +55,11 @@ static void forget_chains(void *arg)
 
 static void take_table(void *arg, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_TABLE_FLAGS + 1];
 	struct firewall_chains *chains = arg;
 	char name[FIREWALL_NAME_MAX + 1];
-	uint32_t flags;
+	uint32_t flags = attr_be32(nft_attr(message, NFTA_TABLE_FLAGS), 0);
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_TABLE_FLAGS + 1);
-	attr_text(at[NFTA_TABLE_NAME], name, sizeof(name));
-	flags = attr_be32(at[NFTA_TABLE_FLAGS], 0);
+	attr_text(nft_attr(message, NFTA_TABLE_NAME), name, sizeof(name));
 	for (size_t i = 0; i < chains->n; i++) {
 		struct firewall_chain *chain = &chains->items[i];
 
@@ -123,64 +117,62 @@ const char *firewall_chain_title(char text[static FIREWALL_TITLE_MAX],
 
 /* ---- rules */
 
-static void take_rule(void *arg, const struct nlmsghdr *message)
-{
-	struct firewall_rules *rules = arg;
-	size_t end = rules->len + NLMSG_ALIGN(message->nlmsg_len);
-
-	rules->cut = rules->cut || end > RULES_BYTES_MAX;
-	if (rules->cut)
-		return;
-	VEC_RESERVE(rules->data, rules->cap, end);
-	memcpy(rules->data + rules->len, message, message->nlmsg_len);
-	rules->len = end;
-}
-
-static void forget_rules(void *arg)
-{
-	struct firewall_rules *rules = arg;
-
-	rules->len = 0;
-	rules->cut = false;
-}
-
 int firewall_rules_dump(struct netlink *nl, const struct firewall_chain *base, const char *name,
 			netlink_visit visit, void (*restart)(void *arg), void *arg, struct err *err)
 {
 	char buffer[2 * FIREWALL_NAME_MAX + 128];
-	struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETRULE, base->family);
+	struct nlmsghdr *request =
+		nft_request_in(buffer, NFT_MSG_GETRULE, base->family, base->table, name);
 
-	mnl_attr_put_strz(request, NFTA_RULE_TABLE, base->table);
-	mnl_attr_put_strz(request, NFTA_RULE_CHAIN, name);
 	return nft_dump(nl, request, visit, restart, arg, err);
-}
-
-int firewall_rules_read(struct netlink *nl, const struct firewall_chain *base, const char *name,
-			struct firewall_rules *ret, struct err *err)
-{
-	*ret = (struct firewall_rules){ 0 };
-	return firewall_rules_dump(nl, base, name, take_rule, forget_rules, ret, err);
-}
-
-const struct nlmsghdr *firewall_rules_next(const struct firewall_rules *rules,
-					   const struct nlmsghdr *previous)
-{
-	size_t at = previous ? (size_t)((const uint8_t *)previous - rules->data) +
-				       NLMSG_ALIGN(previous->nlmsg_len)
-			     : 0;
-
-	return at < rules->len ? (const void *)(rules->data + at) : NULL;
 }
 
 /* ---- expressions */
 
 bool firewall_expr_next(const struct nlattr *list, struct firewall_expr *expr)
 {
-	const struct nlattr *at[NFTA_EXPR_DATA + 1];
-
 	expr->item = list ? attr_next(list, expr->item) : NULL;
-	attr_nested(expr->item, at, NFTA_EXPR_DATA + 1);
-	attr_text(at[NFTA_EXPR_NAME], expr->name, sizeof(expr->name));
-	attr_nested(at[NFTA_EXPR_DATA], expr->at, FIREWALL_EXPR_ATTRS);
+	attr_text(attr_in(expr->item, NFTA_EXPR_NAME), expr->name, sizeof(expr->name));
+	attr_nested(attr_in(expr->item, NFTA_EXPR_DATA), expr->at, FIREWALL_EXPR_ATTRS);
 	return expr->item != NULL;
+}
+
+void firewall_rule_comment(const struct nlmsghdr *rule, char *text, size_t size)
+{
+	struct firewall_expr expr = { 0 };
+
+	nft_read_comment(nft_attr(rule, NFTA_RULE_USERDATA), text, size);
+	while (!text[0] && firewall_expr_next(nft_attr(rule, NFTA_RULE_EXPRESSIONS), &expr)) {
+		struct xt_extension match = xt_extension_of(expr.at);
+
+		if (strcmp(expr.name, "match") == 0 && strcmp(match.name, "comment") == 0)
+			attr_text(expr.at[NFTA_MATCH_INFO], text, size);
+	}
+}
+
+/* Matches and targets use the same attribute numbers. */
+struct xt_extension xt_extension_of(const struct nlattr *const *at)
+{
+	struct xt_extension extension = { .revision = attr_be32(at[NFTA_MATCH_REV], 0),
+					  .info = attr_bytes(at[NFTA_MATCH_INFO]) };
+
+	attr_text(at[NFTA_MATCH_NAME], extension.name, sizeof(extension.name));
+	return extension;
+}
+
+size_t xt_extension_at(const void *entries, size_t at, size_t end, struct xt_extension *ret)
+{
+	const uint8_t *bytes = (const uint8_t *)entries + at;
+	struct xt_entry_match head;
+
+	*ret = (struct xt_extension){ .name = "?" };
+	if (at + sizeof(head) > end)
+		return 0;
+	memcpy(&head, bytes, sizeof(head));
+	if (head.u.match_size < sizeof(head) || at + head.u.match_size > end)
+		return 0;
+	memcpy(ret->name, head.u.user.name, sizeof(head.u.user.name) - 1);
+	ret->revision = head.u.user.revision;
+	ret->info = (struct bytes){ bytes + sizeof(head), head.u.match_size - sizeof(head) };
+	return at + head.u.match_size;
 }

@@ -4,6 +4,7 @@
  * Other programs' nftables chains at a hook: finds them, reads their rules, and keeps our rules at
  * the end of those at the forward hook. firewall*.c and the doctor use this.
  */
+#include "base/bytes.h"
 #include "io/firewall/firewall.h"
 
 enum {
@@ -46,20 +47,6 @@ int firewall_rules_dump(struct netlink *nl, const struct firewall_chain *base, c
 			netlink_visit visit, void (*restart)(void *arg), void *arg,
 			struct err *err);
 
-/* The kernel's messages about the rules of one chain. */
-struct firewall_rules {
-	size_t len, cap;
-	uint8_t *data;
-	bool cut; /* there were too many */
-};
-
-/* The caller frees ret->data in any case. */
-int firewall_rules_read(struct netlink *nl, const struct firewall_chain *base, const char *name,
-			struct firewall_rules *ret, struct err *err);
-/* The first rule if `previous` is NULL; NULL after the last. */
-const struct nlmsghdr *firewall_rules_next(const struct firewall_rules *rules,
-					   const struct nlmsghdr *previous);
-
 enum { FIREWALL_EXPR_ATTRS = 8 };
 
 struct firewall_expr {
@@ -70,6 +57,21 @@ struct firewall_expr {
 
 /* Steps through a rule's NFTA_RULE_EXPRESSIONS; false after the last. */
 bool firewall_expr_next(const struct nlattr *list, struct firewall_expr *expr);
+/* Reads a rule's comment, which nft keeps as user data and iptables-nft as a match. */
+void firewall_rule_comment(const struct nlmsghdr *rule, char *text, size_t size);
+
+/* A match or a target of iptables. Its data is borrowed. */
+struct xt_extension {
+	char name[32];
+	uint32_t revision;
+	struct bytes info;
+};
+
+/* Decodes an expression "match" or "target" of iptables-nft. */
+struct xt_extension xt_extension_of(const struct nlattr *const *at);
+/* Decodes the extension at an offset of iptables-legacy's `entries`, and returns the offset behind
+ * it. Returns 0, and names the extension "?", if it does not fit before `end`. */
+size_t xt_extension_at(const void *entries, size_t at, size_t end, struct xt_extension *ret);
 
 /* ---- allow.c */
 

@@ -138,9 +138,11 @@ static enum firewall_truth match_ports(const struct firewall_walk *walk,
 	return truth_of(listed != !!info->invert);
 }
 
-enum firewall_truth firewall_xt_match(const struct firewall_walk *walk, const char *name,
-				      uint32_t revision, const void *info, size_t len)
+enum firewall_truth firewall_xt_match(const struct firewall_walk *walk,
+				      const struct xt_extension *match)
 {
+	const char *name = match->name;
+	size_t len = match->info.len;
 	union {
 		struct xt_conntrack_mtinfo2 conntrack; /* revision 3 only appends to it */
 		struct xt_mark_mtinfo1 mark;
@@ -153,23 +155,23 @@ enum firewall_truth firewall_xt_match(const struct firewall_walk *walk, const ch
 
 	memset(&as, 0, sizeof(as));
 	if (len > 0)
-		memcpy(&as, info, len < sizeof(as) ? len : sizeof(as));
+		memcpy(&as, match->info.data, len < sizeof(as) ? len : sizeof(as));
 	if (strcmp(name, "comment") == 0)
 		return FIREWALL_YES;
-	if (strcmp(name, "conntrack") == 0 && (revision == 2 || revision == 3))
+	if (strcmp(name, "conntrack") == 0 && (match->revision == 2 || match->revision == 3))
 		return match_conntrack(walk, &as.conntrack);
 	if (strcmp(name, "state") == 0)
 		return truth_of(as.states & (walk->untracked ? XT_STATE_UNTRACKED
 							     : NF_CT_STATE_BIT(IP_CT_NEW)));
-	if (strcmp(name, "mark") == 0 && revision == 1)
+	if (strcmp(name, "mark") == 0 && match->revision == 1)
 		return truth_of((as.mark.mark == 0) != !!as.mark.invert);
 	if (strcmp(name, "tcp") == 0)
 		return match_tcp(walk, &as.tcp);
 	if (strcmp(name, "udp") == 0)
 		return match_udp(walk, &as.udp);
-	if (strcmp(name, "addrtype") == 0 && revision == 1)
+	if (strcmp(name, "addrtype") == 0 && match->revision == 1)
 		return match_types(walk, &as.types);
-	if (strcmp(name, "multiport") == 0 && revision == 1)
+	if (strcmp(name, "multiport") == 0 && match->revision == 1)
 		return match_ports(walk, &as.ports);
 	return FIREWALL_MAYBE;
 }

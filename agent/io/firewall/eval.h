@@ -58,8 +58,8 @@ enum firewall_fate { FIREWALL_NEXT, FIREWALL_RETURN, FIREWALL_PASS, FIREWALL_DRO
 enum firewall_fate firewall_weigh(enum firewall_truth truth, enum firewall_fate verdict);
 
 /* iptables' extensions, which both kinds of iptables use. */
-enum firewall_truth firewall_xt_match(const struct firewall_walk *walk, const char *name,
-				      uint32_t revision, const void *info, size_t len);
+enum firewall_truth firewall_xt_match(const struct firewall_walk *walk,
+				      const struct xt_extension *match);
 enum firewall_fate firewall_xt_target(const char *name);
 
 /* ---- eval_nft.c */
@@ -81,6 +81,11 @@ bool firewall_legacy_has(size_t family, const char *prefix);
 /* Neither loads a module nor creates the table. */
 void firewall_legacy_read(size_t family, const char *name, unsigned hook,
 			  struct firewall_legacy *ret);
+/* Reads a table of at most `max` bytes through an IP socket. The caller frees *ret, also after a
+ * failure. -EAGAIN means that another program has replaced the table meanwhile. */
+struct ipt_getinfo;
+int xt_table_read(int fd, int level, const char *name, size_t max, struct ipt_getinfo *info,
+		  uint8_t **ret, struct err *err);
 bool firewall_legacy_drops(const struct firewall_legacy *table, struct firewall_walk *walk);
 
 /* ---- packets between agents (ports.c) */

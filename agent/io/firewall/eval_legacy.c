@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+#include <errno.h>
 
 #include "base/xalloc.h"
 
@@ -34,37 +35,33 @@ bool firewall_legacy_has(size_t family, const char *prefix)
 }
 
 /* Both families have the same numbers and the same heads. */
-static void ask_for_table(int fd, int level, const char *name, unsigned hook,
-			  struct firewall_legacy *ret)
+int xt_table_read(int fd, int level, const char *name, size_t max, struct ipt_getinfo *info,
+		  uint8_t **ret, struct err *err)
 {
-	struct ipt_getinfo info = { 0 };
 	struct ipt_get_entries head = { 0 };
-	socklen_t len = sizeof(info);
-	uint8_t *data;
+	socklen_t len = sizeof(*info);
 
-	snprintf(info.name, sizeof(info.name), "%s", name);
-	memcpy(head.name, info.name, sizeof(head.name));
-	if (getsockopt(fd, level, IPT_SO_GET_INFO, &info, &len) < 0 || info.size > TABLE_BYTES_MAX)
-		return;
-	head.size = info.size;
-	len = (socklen_t)sizeof(head) + info.size;
-	data = memcpy(xcalloc(1, len), &head, sizeof(head));
-	if (getsockopt(fd, level, IPT_SO_GET_ENTRIES, data, &len) < 0) {
-		free(data);
-		return;
-	}
-	*ret = (struct firewall_legacy){
-		.size = info.size,
-		.entries = memmove(data, data + sizeof(head), info.size),
-		.first = info.hook_entry[hook],
-		.policy = info.underflow[hook],
-	};
+	snprintf(info->name, sizeof(info->name), "%s", name);
+	memcpy(head.name, info->name, sizeof(head.name));
+	if (getsockopt(fd, level, IPT_SO_GET_INFO, info, &len) < 0)
+		return err_set(err, errno, "read the table's size");
+	if (info->size > max)
+		return err_set(err, EFBIG, "read the table");
+	head.size = info->size;
+	len = (socklen_t)sizeof(head) + info->size;
+	*ret = memcpy(xcalloc(1, len), &head, sizeof(head));
+	if (getsockopt(fd, level, IPT_SO_GET_ENTRIES, *ret, &len) < 0)
+		return err_set(err, errno, "read the table");
+	memmove(*ret, *ret + sizeof(head), info->size);
+	return 0;
 }
 
 void firewall_legacy_read(size_t family, const char *name, unsigned hook,
 			  struct firewall_legacy *ret)
 {
-	int fd;
+	int fd, level = family == FIREWALL_V4 ? IPPROTO_IP : IPPROTO_IPV6;
+	struct ipt_getinfo info = { 0 };
+	uint8_t *entries = NULL;
 
 	*ret = (struct firewall_legacy){ 0 };
 	if (!firewall_legacy_has(family, name))
@@ -72,7 +69,11 @@ void firewall_legacy_read(size_t family, const char *name, unsigned hook,
 	fd = socket(family == FIREWALL_V4 ? AF_INET : AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return;
-	ask_for_table(fd, family == FIREWALL_V4 ? IPPROTO_IP : IPPROTO_IPV6, name, hook, ret);
+	if (xt_table_read(fd, level, name, TABLE_BYTES_MAX, &info, &entries, NULL) == 0)
+		*ret = (struct firewall_legacy){ info.size, entries, info.hook_entry[hook],
+						 info.underflow[hook] };
+	else
+		free(entries);
 	close(fd);
 }
 
@@ -137,32 +138,19 @@ static bool read_rule(const struct firewall_legacy *table, const struct firewall
 	return ret->matches <= ret->target && ret->target < ret->next && ret->next <= table->size;
 }
 
-/* The head of a match or a target, which ends before `end`; returns its size with data, or 0. */
-static size_t read_extension(const struct firewall_legacy *table, size_t at, size_t end,
-			     struct xt_entry_match *ret)
-{
-	if (!copy_at(table, at, ret, sizeof(*ret)) || ret->u.match_size < sizeof(*ret) ||
-	    at + ret->u.match_size > end)
-		return 0;
-	ret->u.user.name[sizeof(ret->u.user.name) - 1] = '\0';
-	return ret->u.match_size;
-}
-
 static enum firewall_truth match_rule(const struct firewall_legacy *table,
 				      const struct firewall_walk *walk, const struct rule *rule)
 {
 	enum firewall_truth truth = rule->applies ? FIREWALL_YES : FIREWALL_NO;
 
-	for (size_t at = rule->matches, size; at < rule->target && truth != FIREWALL_NO;
-	     at += size) {
-		struct xt_entry_match match;
+	for (size_t at = rule->matches; at < rule->target && truth != FIREWALL_NO;) {
+		struct xt_extension match;
 		enum firewall_truth one;
 
-		size = read_extension(table, at, rule->target, &match);
-		if (size == 0)
+		at = xt_extension_at(table->entries, at, rule->target, &match);
+		if (at == 0)
 			return FIREWALL_MAYBE;
-		one = firewall_xt_match(walk, match.u.user.name, match.u.user.revision,
-					table->entries + at + sizeof(match), size - sizeof(match));
+		one = firewall_xt_match(walk, &match);
 		truth = one < truth ? one : truth;
 	}
 	return truth;
@@ -177,15 +165,16 @@ static enum firewall_fate follow_target(const struct firewall_legacy *table,
 					struct firewall_walk *walk, const struct rule *rule,
 					int depth)
 {
-	struct xt_entry_match target;
+	struct xt_extension target;
 	enum firewall_fate fate;
 	int32_t verdict;
 
-	if (read_extension(table, rule->target, rule->next, &target) == 0)
+	if (xt_extension_at(table->entries, rule->target, rule->next, &target) == 0)
 		return FIREWALL_PASS;
-	if (target.u.user.name[0])
-		return firewall_xt_target(target.u.user.name);
-	if (!copy_at(table, rule->target + sizeof(target), &verdict, sizeof(verdict)))
+	if (target.name[0])
+		return firewall_xt_target(target.name);
+	if (!copy_at(table, rule->target + sizeof(struct xt_entry_target), &verdict,
+		     sizeof(verdict)))
 		return FIREWALL_PASS;
 	if (verdict == XT_RETURN)
 		return FIREWALL_RETURN;

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/vec.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
@@ -81,26 +82,14 @@ static const uint8_t *fetch(const struct run *run, const struct nlattr *reg, siz
 	return run->registers + at;
 }
 
-/* A constant; its length is 0 if there is none. */
-static const uint8_t *constant_of(const struct nlattr *nest, size_t *ret_len)
-{
-	const struct nlattr *at[NFTA_DATA_VALUE + 1];
-
-	attr_nested(nest, at, NFTA_DATA_VALUE + 1);
-	*ret_len = at[NFTA_DATA_VALUE] ? mnl_attr_get_payload_len(at[NFTA_DATA_VALUE]) : 0;
-	return at[NFTA_DATA_VALUE] ? mnl_attr_get_payload(at[NFTA_DATA_VALUE]) : NULL;
-}
-
 static bool take_verdict(struct run *run, const struct nlattr *nest)
 {
-	const struct nlattr *at[NFTA_DATA_VERDICT + 1], *verdict[NFTA_VERDICT_CHAIN + 1];
+	const struct nlattr *verdict = attr_in(nest, NFTA_DATA_VERDICT);
 
-	attr_nested(nest, at, NFTA_DATA_VERDICT + 1);
-	if (!at[NFTA_DATA_VERDICT])
+	if (!verdict)
 		return false;
-	attr_nested(at[NFTA_DATA_VERDICT], verdict, NFTA_VERDICT_CHAIN + 1);
-	run->verdict = (int32_t)attr_be32(verdict[NFTA_VERDICT_CODE], NF_ACCEPT);
-	attr_text(verdict[NFTA_VERDICT_CHAIN], run->target, sizeof(run->target));
+	run->verdict = (int32_t)attr_be32(attr_in(verdict, NFTA_VERDICT_CODE), NF_ACCEPT);
+	attr_text(attr_in(verdict, NFTA_VERDICT_CHAIN), run->target, sizeof(run->target));
 	return true;
 }
 
@@ -164,25 +153,23 @@ static void run_ct(struct run *run, const struct nlattr *const *at)
 
 static void run_immediate(struct run *run, const struct nlattr *const *at)
 {
-	size_t len;
-	const uint8_t *value = constant_of(at[NFTA_IMMEDIATE_DATA], &len);
+	struct bytes value = nft_value(at[NFTA_IMMEDIATE_DATA]);
 
 	if (!take_verdict(run, at[NFTA_IMMEDIATE_DATA]))
-		store(run, at[NFTA_IMMEDIATE_DREG], value, len);
+		store(run, at[NFTA_IMMEDIATE_DREG], value.data, value.len);
 }
 
 static void run_bitwise(struct run *run, const struct nlattr *const *at)
 {
-	size_t len, len_flip;
-	const uint8_t *mask = constant_of(at[NFTA_BITWISE_MASK], &len);
-	const uint8_t *flip = constant_of(at[NFTA_BITWISE_XOR], &len_flip);
-	const uint8_t *value = fetch(run, at[NFTA_BITWISE_SREG], len);
-	bool known = value && mask && flip && len == len_flip;
+	struct bytes mask = nft_value(at[NFTA_BITWISE_MASK]);
+	struct bytes flip = nft_value(at[NFTA_BITWISE_XOR]);
+	const uint8_t *value = fetch(run, at[NFTA_BITWISE_SREG], mask.len);
+	bool known = value && mask.len == flip.len;
 	uint8_t result[REGISTER_BYTES];
 
-	for (size_t i = 0; known && i < len; i++)
-		result[i] = (value[i] & mask[i]) ^ flip[i];
-	store(run, at[NFTA_BITWISE_DREG], known ? result : NULL, len);
+	for (size_t i = 0; known && i < mask.len; i++)
+		result[i] = (value[i] & mask.data[i]) ^ flip.data[i];
+	store(run, at[NFTA_BITWISE_DREG], known ? result : NULL, mask.len);
 }
 
 /* ---- conditions */
@@ -190,14 +177,14 @@ static void run_bitwise(struct run *run, const struct nlattr *const *at)
 /* Compares a register with a constant; false if that is impossible. */
 static bool order_of(struct run *run, const struct nlattr *reg, const struct nlattr *nest, int *ret)
 {
-	size_t len;
-	const uint8_t *constant = constant_of(nest, &len), *value = fetch(run, reg, len);
+	struct bytes constant = nft_value(nest);
+	const uint8_t *value = fetch(run, reg, constant.len);
 
-	if (value && constant)
-		*ret = memcmp(value, constant, len);
+	if (value)
+		*ret = memcmp(value, constant.data, constant.len);
 	else
 		narrow(run, FIREWALL_MAYBE);
-	return value && constant;
+	return value;
 }
 
 static void run_cmp(struct run *run, const struct nlattr *const *at)
@@ -225,57 +212,29 @@ static void run_range(struct run *run, const struct nlattr *const *at)
 				     (attr_be32(at[NFTA_RANGE_OP], NFT_RANGE_EQ) == NFT_RANGE_EQ));
 }
 
-static void take_key_len(void *arg, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[NFTA_SET_KEY_LEN + 1];
-
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_SET_KEY_LEN + 1);
-	*(uint32_t *)arg = attr_be32(at[NFTA_SET_KEY_LEN], 0);
-}
-
 static void take_element(void *arg, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_SET_ELEM_LIST_ELEMENTS + 1], *list[NFTA_LIST_ELEM + 1];
-	const struct nlattr *element[NFTA_SET_ELEM_DATA + 1];
+	const struct nlattr *list = nft_attr(message, NFTA_SET_ELEM_LIST_ELEMENTS);
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_SET_ELEM_LIST_ELEMENTS + 1);
-	attr_nested(at[NFTA_SET_ELEM_LIST_ELEMENTS], list, NFTA_LIST_ELEM + 1);
-	attr_nested(list[NFTA_LIST_ELEM], element, NFTA_SET_ELEM_DATA + 1);
-	take_verdict(arg, element[NFTA_SET_ELEM_DATA]);
-}
-
-/* Requests about a set and about its elements name them by the same attributes. */
-static struct nlmsghdr *request_set(void *buffer, const struct run *run, uint16_t what,
-				    const char *set)
-{
-	struct nlmsghdr *request = nft_request(buffer, what, run->base->family);
-
-	mnl_attr_put_strz(request, NFTA_SET_TABLE, run->base->table);
-	mnl_attr_put_strz(request, NFTA_SET_NAME, set);
-	return request;
+	take_verdict(arg, attr_in(attr_in(list, NFTA_LIST_ELEM), NFTA_SET_ELEM_DATA));
 }
 
 /* The kernel searches, also in intervals. key NULL: asks for the element `*`. */
 static int ask_for_element(struct run *run, const char *set, const uint8_t *key, size_t len)
 {
 	char buffer[2 * FIREWALL_NAME_MAX + 256];
-	struct nlmsghdr *request = request_set(buffer, run, NFT_MSG_GETSETELEM, set);
+	struct nlmsghdr *request = nft_request_in(buffer, NFT_MSG_GETSETELEM, run->base->family,
+						  run->base->table, set);
 	struct nlattr *list = mnl_attr_nest_start(request, NFTA_SET_ELEM_LIST_ELEMENTS);
 	struct nlattr *element = mnl_attr_nest_start(request, NFTA_LIST_ELEM);
-	struct err err = { 0 };
 
-	if (key) {
-		struct nlattr *data = mnl_attr_nest_start(request, NFTA_SET_ELEM_KEY);
-
-		mnl_attr_put(request, NFTA_DATA_VALUE, len, key);
-		mnl_attr_nest_end(request, data);
-	} else {
-		attr_put_be32(request, NFTA_SET_ELEM_FLAGS,
-			      2); /* NFT_SET_ELEM_CATCHALL, Linux 5.13 */
-	}
+	if (key)
+		nft_put_value(request, NFTA_SET_ELEM_KEY, key, len);
+	else /* 2 is NFT_SET_ELEM_CATCHALL, since Linux 5.13 */
+		attr_put_be32(request, NFTA_SET_ELEM_FLAGS, 2);
 	mnl_attr_nest_end(request, element);
 	mnl_attr_nest_end(request, list);
-	return netlink_ask(run->nl, request, take_element, run, &err);
+	return netlink_ask(run->nl, request, take_element, run, NULL);
 }
 
 static void run_lookup(struct run *run, const struct nlattr *const *at)
@@ -283,16 +242,17 @@ static void run_lookup(struct run *run, const struct nlattr *const *at)
 	bool inverted = attr_be32(at[NFTA_LOOKUP_FLAGS], 0) & NFT_LOOKUP_F_INV;
 	char set[FIREWALL_NAME_MAX + 1], buffer[2 * FIREWALL_NAME_MAX + 128];
 	const uint8_t *key = NULL;
-	struct err err = { 0 };
+	struct nlmsghdr *request;
 	uint32_t len = 0;
 	int result;
 
 	attr_text(at[NFTA_LOOKUP_SET], set, sizeof(set));
+	request = nft_request_in(buffer, NFT_MSG_GETSET, run->base->family, run->base->table, set);
 	if (spend(run->walk, QUESTION_COST) &&
-	    netlink_ask(run->nl, request_set(buffer, run, NFT_MSG_GETSET, set), take_key_len, &len,
-			&err) == 0)
-		key = fetch(run, at[NFTA_LOOKUP_SREG], len);
-	result = key ? ask_for_element(run, set, key, len) : -EINVAL;
+	    netlink_ask_attr(run->nl, request, sizeof(struct nfgenmsg), NFTA_SET_KEY_LEN, &len,
+			     sizeof(len), NULL) == 0)
+		key = fetch(run, at[NFTA_LOOKUP_SREG], ntohl(len));
+	result = key ? ask_for_element(run, set, key, ntohl(len)) : -EINVAL;
 	if (result == -ENOENT && ask_for_element(run, set, NULL, 0) == 0)
 		result = 0;
 	if (result == 0 || result == -ENOENT)
@@ -306,24 +266,18 @@ static void run_lookup(struct run *run, const struct nlattr *const *at)
 
 static void run_match(struct run *run, const struct nlattr *const *at)
 {
-	const struct nlattr *info = at[NFTA_MATCH_INFO];
-	char name[32];
+	struct xt_extension match = xt_extension_of(at);
 
-	attr_text(at[NFTA_MATCH_NAME], name, sizeof(name));
-	narrow(run, firewall_xt_match(run->walk, name, attr_be32(at[NFTA_MATCH_REV], 0),
-				      info ? mnl_attr_get_payload(info) : NULL,
-				      info ? mnl_attr_get_payload_len(info) : 0));
+	narrow(run, firewall_xt_match(run->walk, &match));
 }
 
 /* ---- verdicts */
 
 static void run_target(struct run *run, const struct nlattr *const *at)
 {
-	enum firewall_fate fate;
-	char name[32];
+	struct xt_extension target = xt_extension_of(at);
+	enum firewall_fate fate = firewall_xt_target(target.name);
 
-	attr_text(at[NFTA_TARGET_NAME], name, sizeof(name));
-	fate = firewall_xt_target(name);
 	if (fate != FIREWALL_NEXT)
 		run->verdict = fate == FIREWALL_DROP ? NF_DROP : NF_ACCEPT;
 }
@@ -366,18 +320,46 @@ static void run_expression(struct run *run, const struct firewall_expr *expr)
 
 /* ---- chains */
 
+enum { RULES_BYTES_MAX = 512 * 1024 }; /* some 1,500 rules */
+
+/* The rules of a chain are copied first, because running them needs the socket again. */
+struct rules {
+	size_t len, cap;
+	uint8_t *data;
+	bool cut; /* the chain has more rules than fit */
+};
+
+static void copy_rule(void *arg, const struct nlmsghdr *message)
+{
+	struct rules *rules = arg;
+	size_t end = rules->len + NLMSG_ALIGN(message->nlmsg_len);
+
+	rules->cut = rules->cut || end > RULES_BYTES_MAX;
+	if (rules->cut)
+		return;
+	VEC_RESERVE(rules->data, rules->cap, end);
+	memcpy(rules->data + rules->len, message, message->nlmsg_len);
+	rules->len = end;
+}
+
+static void forget_rules(void *arg)
+{
+	struct rules *rules = arg;
+
+	rules->len = 0;
+	rules->cut = false;
+}
+
 static enum firewall_fate walk_chain(struct netlink *nl, const struct firewall_chain *base,
 				     struct firewall_walk *walk, const char *name, int depth);
 
 static enum firewall_fate run_rule(struct run *run, const struct nlmsghdr *rule, int depth)
 {
-	const struct nlattr *at[NFTA_RULE_EXPRESSIONS + 1];
 	struct firewall_expr expr = { 0 };
 	enum firewall_fate fate;
 
-	attr_table(rule, sizeof(struct nfgenmsg), at, NFTA_RULE_EXPRESSIONS + 1);
 	while (run->truth != FIREWALL_NO && run->verdict == NFT_CONTINUE &&
-	       firewall_expr_next(at[NFTA_RULE_EXPRESSIONS], &expr))
+	       firewall_expr_next(nft_attr(rule, NFTA_RULE_EXPRESSIONS), &expr))
 		run_expression(run, &expr);
 	if (run->truth == FIREWALL_NO || run->verdict == NFT_CONTINUE)
 		return FIREWALL_NEXT;
@@ -393,23 +375,19 @@ static enum firewall_fate walk_chain(struct netlink *nl, const struct firewall_c
 				     struct firewall_walk *walk, const char *name, int depth)
 {
 	enum firewall_fate fate = FIREWALL_NEXT;
-	const struct nlmsghdr *rule = NULL;
-	struct firewall_rules rules = { 0 };
-	struct err err = { 0 };
+	struct rules rules = { 0 };
 
 	walk->met_ufw = walk->met_ufw || strncmp(name, "ufw", 3) == 0;
 	if (depth > FIREWALL_DEPTH_MAX || !spend(walk, QUESTION_COST) ||
-	    firewall_rules_read(nl, base, name, &rules, &err) < 0)
+	    firewall_rules_dump(nl, base, name, copy_rule, forget_rules, &rules, NULL) < 0)
 		fate = FIREWALL_PASS;
-	while (fate == FIREWALL_NEXT && (rule = firewall_rules_next(&rules, rule)) != NULL) {
-		struct run run = { .nl = nl,
-				   .base = base,
-				   .walk = walk,
-				   .truth = FIREWALL_YES,
-				   .verdict = NFT_CONTINUE };
+	for (size_t at = 0; fate == FIREWALL_NEXT && at < rules.len;) {
+		const struct nlmsghdr *rule = (const void *)(rules.data + at);
+		struct run run = { nl, base, walk, .truth = FIREWALL_YES, .verdict = NFT_CONTINUE };
 
 		fate = spend(walk, 1) ? run_rule(&run, rule, depth) : FIREWALL_PASS;
 		fate = firewall_weigh(run.truth, fate);
+		at += NLMSG_ALIGN(rule->nlmsg_len);
 	}
 	free(rules.data);
 	if (fate == FIREWALL_NEXT)

@@ -89,20 +89,17 @@ bool firewall_heard(struct firewall *firewall, const struct nlmsghdr *message)
 	bool of_table = what == NFT_MSG_NEWTABLE || what == NFT_MSG_DELTABLE;
 	bool of_chain = what == NFT_MSG_NEWCHAIN || what == NFT_MSG_DELCHAIN;
 	bool of_rule = what == NFT_MSG_NEWRULE || what == NFT_MSG_DELRULE;
-	const struct nlattr *at[NFTA_CHAIN_NAME + 1];
 	struct firewall_chain about;
 
 	if (of_chain && firewall_chain_parse(message, NF_INET_FORWARD, &about))
 		return firewall->chains_changed = true;
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_CHAIN_NAME + 1);
-	attr_text(at[NFTA_TABLE_NAME], about.table, sizeof(about.table));
+	attr_text(nft_attr(message, NFTA_TABLE_NAME), about.table, sizeof(about.table));
 	if (!find_chain(&firewall->chains, nft_family(message), about.table, NULL))
 		return false;
 	firewall->tables_changed = true;
 	if (of_table)
 		return firewall->chains_changed = true;
-	attr_text(of_chain ? at[NFTA_CHAIN_NAME] : at[NFTA_RULE_CHAIN], about.name,
-		  sizeof(about.name));
+	nft_read_name(message, about.name, sizeof(about.name));
 	if (!(of_chain || of_rule) ||
 	    !find_chain(&firewall->chains, nft_family(message), about.table, about.name))
 		return false;

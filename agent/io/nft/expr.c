@@ -65,32 +65,16 @@ static int check_expression(struct nftnl_expr *expr, void *arg)
 	return 0;
 }
 
-/* Does the rule do without the missing parts? */
-static bool nft_parts_suffice(struct nftnl_rule *rule, const bool lacks[NFT_PARTS])
-{
-	return nftnl_expr_foreach(rule, check_expression, &lacks) == 0;
-}
-
-static int hash_expressions(const struct nlattr *attr, void *arg)
-{
-	struct siphash *hash = arg;
-
-	if (mnl_attr_get_type(attr) == NFTA_RULE_EXPRESSIONS)
-		siphash_update(hash, mnl_attr_get_payload(attr), mnl_attr_get_payload_len(attr));
-	return MNL_CB_OK;
-}
-
 static uint32_t hash_rule(struct nftnl_rule *rule)
 {
 	static const uint8_t key[] = "weft nft rules 1";
 	uint8_t buffer[4096] = { 0 }; /* the longest rule takes an eighth */
 	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
-	struct siphash hash;
+	struct bytes expressions;
 
 	nftnl_rule_nlmsg_build_payload(message, rule);
-	siphash_init(&hash, key);
-	mnl_attr_parse(message, 0, hash_expressions, &hash);
-	return (uint32_t)siphash_final(&hash);
+	expressions = attr_bytes(attr_find(message, 0, NFTA_RULE_EXPRESSIONS));
+	return (uint32_t)siphash24(key, expressions.data, expressions.len);
 }
 
 void nft_offer_rule(struct nftnl_rule *rule, const char *words, const bool lacks[NFT_PARTS],
@@ -98,11 +82,11 @@ void nft_offer_rule(struct nftnl_rule *rule, const char *words, const bool lacks
 {
 	char comment[NFT_COMMENT_MAX + 1];
 
-	if (!nft_parts_suffice(rule, lacks))
+	if (nftnl_expr_foreach(rule, check_expression, &lacks) != 0)
 		return;
 	snprintf(comment, sizeof(comment), "%s [%08x]", words, hash_rule(rule));
 	nft_set_comment(rule, comment);
-	visit(arg, nftnl_rule_get_str(rule, NFTNL_RULE_CHAIN), comment, rule);
+	visit(arg, &(struct nft_rule){ nftnl_rule_get_str(rule, NFTNL_RULE_CHAIN), comment, rule });
 }
 
 struct nftnl_expr *nft_add_expr(struct nftnl_rule *rule, const char *name)
@@ -377,9 +361,8 @@ void nft_match_syn(struct nftnl_rule *rule)
 
 void nft_clamp_mss(struct nftnl_rule *rule)
 {
-	struct nftnl_expr *expr;
+	struct nftnl_expr *expr = nft_add_expr(rule, "rt");
 
-	expr = nft_add_expr(rule, "rt");
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_KEY, NFT_RT_TCPMSS);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_RT_DREG, NFT_REG_1);
 	expr = nft_add_expr(rule, "byteorder");

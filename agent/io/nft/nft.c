@@ -26,6 +26,34 @@ struct nlmsghdr *nft_request(void *buffer, uint16_t what, uint8_t family)
 			   0);
 }
 
+/* In all messages the table is attribute 1. The name is attribute 2, except in a chain. */
+static uint16_t name_attr_of(const struct nlmsghdr *message)
+{
+	uint16_t what = NFNL_MSG_TYPE(message->nlmsg_type);
+
+	return what >= NFT_MSG_NEWCHAIN && what <= NFT_MSG_DELCHAIN ? NFTA_CHAIN_NAME
+								    : NFTA_SET_NAME;
+}
+
+struct nlmsghdr *nft_put_names(struct nlmsghdr *message, const char *table, const char *name)
+{
+	mnl_attr_put_strz(message, NFTA_TABLE_NAME, table);
+	if (name)
+		mnl_attr_put_strz(message, name_attr_of(message), name);
+	return message;
+}
+
+struct nlmsghdr *nft_request_in(void *buffer, uint16_t what, uint8_t family, const char *table,
+				const char *name)
+{
+	return nft_put_names(nft_request(buffer, what, family), table, name);
+}
+
+struct nlmsghdr *nft_request_ours(void *buffer, uint16_t what, const char *name)
+{
+	return nft_request_in(buffer, what, NFPROTO_INET, NFT_TABLE, name);
+}
+
 /* ---- transactions */
 
 static struct nlmsghdr *put_bracket(struct netlink_batch *batch, uint16_t type)
@@ -35,21 +63,14 @@ static struct nlmsghdr *put_bracket(struct netlink_batch *batch, uint16_t type)
 			   NFPROTO_UNSPEC, NFNL_SUBSYS_NFTABLES);
 }
 
-void nft_begin(struct netlink_batch *batch, struct netlink *nl)
+struct netlink_batch nft_begin(struct netlink *nl, uint32_t generation)
 {
-	nft_begin_at(batch, nl, 0);
-}
+	struct netlink_batch batch = { .nl = nl, .whole = true };
+	struct nlmsghdr *message = put_bracket(&batch, NFNL_MSG_BATCH_BEGIN);
 
-/* No generation has the number 0. */
-void nft_begin_at(struct netlink_batch *batch, struct netlink *nl, uint32_t generation)
-{
-	struct nlmsghdr *message;
-
-	*batch = (struct netlink_batch){ .nl = nl };
-	batch->whole = true;
-	message = put_bracket(batch, NFNL_MSG_BATCH_BEGIN);
-	if (generation != 0)
+	if (generation != NFT_ANY_GENERATION)
 		attr_put_be32(message, NFNL_BATCH_GENID, generation);
+	return batch;
 }
 
 int nft_commit(struct netlink_batch *batch, struct err *err)
@@ -64,18 +85,6 @@ int nft_commit(struct netlink_batch *batch, struct err *err)
 	return result;
 }
 
-/* The kernel undoes a transaction without an end. A harmless message takes the end's place. */
-int nft_rehearse(struct netlink_batch *batch, struct err *err)
-{
-	int result;
-
-	nft_put_table(batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
-	netlink_batch_forgive(batch, EOPNOTSUPP);
-	result = netlink_batch_run(batch, err);
-	netlink_batch_done(batch);
-	return result;
-}
-
 /* ---- objects */
 
 struct nlmsghdr *nft_put_message(struct netlink_batch *batch, uint16_t what, uint16_t flags,
@@ -84,6 +93,21 @@ struct nlmsghdr *nft_put_message(struct netlink_batch *batch, uint16_t what, uin
 	return fill_header(netlink_batch_add(batch, NFT_TYPE(what), flags, sizeof(struct nfgenmsg),
 					     netlink_name_text, name),
 			   family, 0);
+}
+
+struct nlmsghdr *nft_put_ours(struct netlink_batch *batch, uint16_t what, uint16_t flags,
+			      const char *name)
+{
+	return nft_put_names(nft_put_message(batch, what, flags, NFPROTO_INET, name), NFT_TABLE,
+			     name);
+}
+
+void nft_put_value(struct nlmsghdr *message, uint16_t type, const void *data, size_t len)
+{
+	struct nlattr *nest = mnl_attr_nest_start(message, type);
+
+	mnl_attr_put(message, NFTA_DATA_VALUE, len, data);
+	mnl_attr_nest_end(message, nest);
 }
 
 void nft_put_table(struct netlink_batch *batch, uint16_t what, uint16_t flags)
@@ -116,21 +140,16 @@ int nft_dump(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit,
 	return err_set(err, -result, "read nftables: %s", refused.text);
 }
 
-static void take_generation(void *arg, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[NFTA_GEN_ID + 1];
-
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_GEN_ID + 1);
-	*(uint32_t *)arg = attr_be32(at[NFTA_GEN_ID], 0);
-}
-
 int nft_read_generation(struct netlink *nl, uint32_t *ret, struct err *err)
 {
 	char buffer[64];
-	int result = netlink_ask(nl, nft_request(buffer, NFT_MSG_GETGEN, NFPROTO_UNSPEC),
-				 take_generation, ret, err);
+	uint32_t id = 0;
 
-	return result < 0 ? err_wrap(err, "ask nftables") : 0;
+	if (netlink_ask_attr(nl, nft_request(buffer, NFT_MSG_GETGEN, NFPROTO_UNSPEC),
+			     sizeof(struct nfgenmsg), NFTA_GEN_ID, &id, sizeof(id), err) < 0)
+		return err_wrap(err, "ask nftables");
+	*ret = ntohl(id);
+	return 0;
 }
 
 uint8_t nft_family(const struct nlmsghdr *message)
@@ -144,14 +163,10 @@ uint8_t nft_family(const struct nlmsghdr *message)
 /* The table's name is the first attribute of each kind of object. */
 bool nft_is_ours(const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_TABLE_NAME + 1];
 	char name[16];
 
-	if (nft_family(message) != NFPROTO_INET)
-		return false;
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_TABLE_NAME + 1);
-	attr_text(at[NFTA_TABLE_NAME], name, sizeof(name));
-	return strcmp(name, NFT_TABLE) == 0;
+	attr_text(nft_attr(message, NFTA_TABLE_NAME), name, sizeof(name));
+	return nft_family(message) == NFPROTO_INET && strcmp(name, NFT_TABLE) == 0;
 }
 
 /* Records of type, length and value; the comment has type 0 and comes first. */
@@ -165,10 +180,17 @@ void nft_read_comment(const struct nlattr *userdata, char *out, size_t size)
 		snprintf(out, size, "%.*s", data[1], (const char *)data + 2);
 }
 
-struct nlmsghdr *nft_request_ours(void *buffer, uint16_t what)
+const struct nlattr *nft_attr(const struct nlmsghdr *message, uint16_t type)
 {
-	struct nlmsghdr *request = nft_request(buffer, what, NFPROTO_INET);
+	return attr_find(message, sizeof(struct nfgenmsg), type);
+}
 
-	mnl_attr_put_strz(request, NFTA_TABLE_NAME, NFT_TABLE);
-	return request;
+void nft_read_name(const struct nlmsghdr *message, char *out, size_t size)
+{
+	attr_text(nft_attr(message, name_attr_of(message)), out, size);
+}
+
+struct bytes nft_value(const struct nlattr *nest)
+{
+	return attr_bytes(attr_in(nest, NFTA_DATA_VALUE));
 }

@@ -16,6 +16,7 @@
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 
+#include "base/bytes.h"
 #include "core/api/types.h"
 #include "io/netlink/netlink.h"
 
@@ -26,21 +27,30 @@
 
 /* A request in the caller's buffer, outside a transaction. */
 struct nlmsghdr *nft_request(void *buffer, uint16_t what, uint8_t family);
-/* The same for the objects of table inet weft. */
-struct nlmsghdr *nft_request_ours(void *buffer, uint16_t what);
+/* Begins a request about one object of a table, or about all of them if `name` is NULL. Rules are
+ * named by their chain, and elements by their set. */
+struct nlmsghdr *nft_request_in(void *buffer, uint16_t what, uint8_t family, const char *table,
+				const char *name);
+/* Does the same for table inet weft. */
+struct nlmsghdr *nft_request_ours(void *buffer, uint16_t what, const char *name);
 
-void nft_begin(struct netlink_batch *batch, struct netlink *nl);
-/* The transaction fails with -ERESTART if the ruleset is no longer of this generation. */
-void nft_begin_at(struct netlink_batch *batch, struct netlink *nl, uint32_t generation);
+/* Begins a transaction. With a generation other than NFT_ANY_GENERATION, the commit fails with
+ * -ERESTART if any program has changed the ruleset since then. */
+enum { NFT_ANY_GENERATION = 0 };
+struct netlink_batch nft_begin(struct netlink *nl, uint32_t generation);
 /* Sends the messages, if any, and frees the batch. The kernel takes all of them or none. */
 int nft_commit(struct netlink_batch *batch, struct err *err);
-/* Likewise, but the kernel only checks them. This takes it an RCU grace period, some 10 ms. */
-int nft_rehearse(struct netlink_batch *batch, struct err *err);
 
 /* `name` is borrowed, and names the message if the kernel rejects it. */
 struct nlmsghdr *nft_put_message(struct netlink_batch *batch, uint16_t what, uint16_t flags,
 				 uint8_t family, const char *name);
 
+/* Adds the table and the name of an object to a message, as nft_request_in() does. */
+struct nlmsghdr *nft_put_names(struct nlmsghdr *message, const char *table, const char *name);
+/* Appends a message about an object of table inet weft. */
+struct nlmsghdr *nft_put_ours(struct netlink_batch *batch, uint16_t what, uint16_t flags,
+			      const char *name);
+void nft_put_value(struct nlmsghdr *message, uint16_t type, const void *data, size_t len);
 void nft_put_table(struct netlink_batch *batch, uint16_t what, uint16_t flags);
 /* At the end of the chain that the rule names, in any table. */
 void nft_put_rule(struct netlink_batch *batch, const struct nftnl_rule *rule, const char *name);
@@ -67,6 +77,11 @@ void nft_read_comment(const struct nlattr *userdata, char *out, size_t size);
 bool nft_is_ours(const struct nlmsghdr *message);
 /* NFPROTO_UNSPEC if the message is too short. */
 uint8_t nft_family(const struct nlmsghdr *message);
+const struct nlattr *nft_attr(const struct nlmsghdr *message, uint16_t type);
+/* Reads the name that nft_put_names() writes. */
+void nft_read_name(const struct nlmsghdr *message, char *out, size_t size);
+/* Returns the constant in a nest of NFTA_DATA_..., which is empty if there is none. */
+struct bytes nft_value(const struct nlattr *nest);
 
 /* ---- rules (expr.c) */
 
@@ -96,9 +111,13 @@ enum nft_part {
 /* The caller frees it with nftnl_rule_free(). */
 struct nftnl_rule *nft_new_rule(uint8_t family, const char *table, const char *chain);
 void nft_set_comment(struct nftnl_rule *rule, const char *comment);
-/* The visitor borrows the rule, which is complete with its comment. */
-typedef void (*nft_rule_visit)(void *arg, const char *chain, const char *comment,
-			       const struct nftnl_rule *rule);
+/* A complete rule. A visitor only borrows it. */
+struct nft_rule {
+	const char *chain, *comment;
+	const struct nftnl_rule *body;
+};
+
+typedef void (*nft_rule_visit)(void *arg, const struct nft_rule *rule);
 /* Visits the rule unless it needs a missing part. Its comment is the words and a hash of its
  * expressions. */
 void nft_offer_rule(struct nftnl_rule *rule, const char *words, const bool lacks[NFT_PARTS],

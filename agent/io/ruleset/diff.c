@@ -19,13 +19,13 @@
 
 static const struct {
 	const char *word;
-	uint16_t removal, name_attr; /* the table's name is attribute 1 of each */
+	uint16_t removal;
 } kinds[NFT_ITEM_KINDS] = {
-	[NFT_ITEM_SET] = { "set", NFT_MSG_DELSET, NFTA_SET_NAME },
-	[NFT_ITEM_CHAIN] = { "chain", NFT_MSG_DELCHAIN, NFTA_CHAIN_NAME },
-	[NFT_ITEM_FLOWTABLE] = { "flowtable", NFT_MSG_DELFLOWTABLE, NFTA_FLOWTABLE_NAME },
-	[NFT_ITEM_OBJECT] = { "object", NFT_MSG_DELOBJ, NFTA_OBJ_NAME },
-	[NFT_ITEM_TABLE] = { "table", 0, 0 },
+	[NFT_ITEM_SET] = { "set", NFT_MSG_DELSET },
+	[NFT_ITEM_CHAIN] = { "chain", NFT_MSG_DELCHAIN },
+	[NFT_ITEM_FLOWTABLE] = { "flowtable", NFT_MSG_DELFLOWTABLE },
+	[NFT_ITEM_OBJECT] = { "object", NFT_MSG_DELOBJ },
+	[NFT_ITEM_TABLE] = { "table", 0 },
 };
 
 /* ---- the list */
@@ -36,10 +36,9 @@ static struct nft_item *add_item(struct nft_items *items, enum nft_item_kind kin
 static struct nft_item *add_item(struct nft_items *items, enum nft_item_kind kind, const char *name,
 				 const char *format, ...)
 {
-	struct nft_item *item;
+	struct nft_item *item = VEC_PUSH(items->items, items->n, items->cap);
 	va_list args;
 
-	item = VEC_PUSH(items->items, items->n, items->cap);
 	*item = (struct nft_item){ .kind = kind };
 	memcpy(item->name, name, strnlen(name, sizeof(item->name) - 1));
 	va_start(args, format);
@@ -125,104 +124,74 @@ void nft_items_done(struct nft_items *items)
 struct nft_item *nft_items_find(const struct nft_items *items, enum nft_item_kind kind,
 				const char *name)
 {
-	size_t at = VEC_LOWER_BOUND(items->n, i, compare_name(&items->items[i], kind, name) < 0);
+	struct nft_item *item =
+		VEC_FIND(items->items, items->n, i, compare_name(&items->items[i], kind, name));
 
-	if (at == items->n || compare_name(&items->items[at], kind, name) != 0 ||
-	    items->items[at].place != 0)
-		return NULL;
-	return &items->items[at];
+	return item && item->place == 0 ? item : NULL;
 }
 
 /* ---- reading the kernel's list */
 
-static void take_table(struct nft_items *items, const struct nlmsghdr *message)
+static void take_set(struct nft_items *items, const char *name, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_TABLE_FLAGS + 1];
-
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_TABLE_FLAGS + 1);
-	nft_items_add_table(items, attr_be32(at[NFTA_TABLE_FLAGS], 0));
-}
-
-static void take_object(struct nft_items *items, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[NFTA_OBJ_TYPE + 1];
-	char name[64];
-
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_OBJ_TYPE + 1);
-	attr_text(at[NFTA_OBJ_NAME], name, sizeof(name));
-	nft_items_add_object(items, name, attr_be32(at[NFTA_OBJ_TYPE], 0));
-}
-
-static void take_set(struct nft_items *items, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[NFTA_SET_DESC + 1], *limits[NFTA_SET_DESC_SIZE + 1];
-	char name[64];
+	const struct nlattr *limits = nft_attr(message, NFTA_SET_DESC);
 	struct nft_set_kind set = { .name = name };
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_SET_DESC + 1);
-	attr_nested(at[NFTA_SET_DESC], limits, NFTA_SET_DESC_SIZE + 1);
-	attr_text(at[NFTA_SET_NAME], name, sizeof(name));
-	set.flags = attr_be32(at[NFTA_SET_FLAGS], 0);
-	set.key_type = attr_be32(at[NFTA_SET_KEY_TYPE], 0);
-	set.key_len = attr_be32(at[NFTA_SET_KEY_LEN], 0);
-	if (attr_be32(at[NFTA_SET_DATA_TYPE], 0) != NFT_DATA_VERDICT)
-		set.data_len = attr_be32(at[NFTA_SET_DATA_LEN], 0);
-	set.size = attr_be32(limits[NFTA_SET_DESC_SIZE], 0);
+	set.flags = attr_be32(nft_attr(message, NFTA_SET_FLAGS), 0);
+	set.key_type = attr_be32(nft_attr(message, NFTA_SET_KEY_TYPE), 0);
+	set.key_len = attr_be32(nft_attr(message, NFTA_SET_KEY_LEN), 0);
+	if (attr_be32(nft_attr(message, NFTA_SET_DATA_TYPE), 0) != NFT_DATA_VERDICT)
+		set.data_len = attr_be32(nft_attr(message, NFTA_SET_DATA_LEN), 0);
+	set.size = attr_be32(attr_in(limits, NFTA_SET_DESC_SIZE), 0);
 	if (!(set.flags & NFT_SET_ANONYMOUS)) /* which is part of a rule */
 		nft_items_add_set(items, &set);
 }
 
-static void take_chain(struct nft_items *items, const struct nlmsghdr *message)
+static void take_chain(struct nft_items *items, const char *name, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_CHAIN_TYPE + 1], *hook[NFTA_HOOK_PRIORITY + 1];
-	char name[64], type[16];
+	const struct nlattr *hook = nft_attr(message, NFTA_CHAIN_HOOK);
+	char type[16];
 	struct nft_chain_kind chain = { .name = name };
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_CHAIN_TYPE + 1);
-	attr_nested(at[NFTA_CHAIN_HOOK], hook, NFTA_HOOK_PRIORITY + 1);
-	attr_text(at[NFTA_CHAIN_NAME], name, sizeof(name));
-	attr_text(at[NFTA_CHAIN_TYPE], type, sizeof(type));
-	chain.type = at[NFTA_CHAIN_HOOK] ? type : NULL;
-	chain.hook = attr_be32(hook[NFTA_HOOK_HOOKNUM], 0);
-	chain.priority = (int32_t)attr_be32(hook[NFTA_HOOK_PRIORITY], 0);
-	nft_items_add_chain(items, &chain, attr_be32(at[NFTA_CHAIN_POLICY], 0));
-}
-
-static void take_flowtable(struct nft_items *items, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[NFTA_FLOWTABLE_FLAGS + 1], *hook[NFTA_FLOWTABLE_HOOK_PRIORITY + 1];
-	char name[64];
-
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_FLOWTABLE_FLAGS + 1);
-	attr_nested(at[NFTA_FLOWTABLE_HOOK], hook, NFTA_FLOWTABLE_HOOK_PRIORITY + 1);
-	attr_text(at[NFTA_FLOWTABLE_NAME], name, sizeof(name));
-	nft_items_add_flowtable(items, name, attr_be32(hook[NFTA_FLOWTABLE_HOOK_PRIORITY], 0),
-				attr_be32(at[NFTA_FLOWTABLE_FLAGS], 0));
-}
-
-static void take_rule(struct nft_items *items, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[NFTA_RULE_USERDATA + 1];
-	char chain[64], comment[NFT_COMMENT_MAX + 1];
-
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_USERDATA + 1);
-	attr_text(at[NFTA_RULE_CHAIN], chain, sizeof(chain));
-	nft_read_comment(at[NFTA_RULE_USERDATA], comment, sizeof(comment));
-	nft_items_add_rule(items, chain, comment);
+	attr_text(nft_attr(message, NFTA_CHAIN_TYPE), type, sizeof(type));
+	chain.type = nft_attr(message, NFTA_CHAIN_HOOK) ? type : NULL;
+	chain.hook = attr_be32(attr_in(hook, NFTA_HOOK_HOOKNUM), 0);
+	chain.priority = (int32_t)attr_be32(attr_in(hook, NFTA_HOOK_PRIORITY), 0);
+	nft_items_add_chain(items, &chain, attr_be32(nft_attr(message, NFTA_CHAIN_POLICY), 0));
 }
 
 struct reading_items {
 	struct nft_items *items;
 	size_t before;
-	void (*take)(struct nft_items *items, const struct nlmsghdr *message);
 };
 
 static void visit_item(void *arg, const struct nlmsghdr *message)
 {
-	struct reading_items *reading = arg;
+	struct nft_items *items = ((struct reading_items *)arg)->items;
+	uint16_t what = NFNL_MSG_TYPE(message->nlmsg_type);
+	char name[64], comment[NFT_COMMENT_MAX + 1];
 
-	if (nft_is_ours(message))
-		reading->take(reading->items, message);
+	if (!nft_is_ours(message))
+		return;
+	nft_read_name(message, name, sizeof(name));
+	if (what == NFT_MSG_NEWTABLE) {
+		nft_items_add_table(items, attr_be32(nft_attr(message, NFTA_TABLE_FLAGS), 0));
+	} else if (what == NFT_MSG_NEWOBJ) {
+		nft_items_add_object(items, name, attr_be32(nft_attr(message, NFTA_OBJ_TYPE), 0));
+	} else if (what == NFT_MSG_NEWSET) {
+		take_set(items, name, message);
+	} else if (what == NFT_MSG_NEWCHAIN) {
+		take_chain(items, name, message);
+	} else if (what == NFT_MSG_NEWRULE) {
+		nft_read_comment(nft_attr(message, NFTA_RULE_USERDATA), comment, sizeof(comment));
+		nft_items_add_rule(items, name, comment);
+	} else if (what == NFT_MSG_NEWFLOWTABLE) {
+		const struct nlattr *hook = nft_attr(message, NFTA_FLOWTABLE_HOOK);
+
+		nft_items_add_flowtable(items, name,
+					attr_be32(attr_in(hook, NFTA_FLOWTABLE_HOOK_PRIORITY), 0),
+					attr_be32(nft_attr(message, NFTA_FLOWTABLE_FLAGS), 0));
+	}
 }
 
 static void forget_items(void *arg)
@@ -234,21 +203,15 @@ static void forget_items(void *arg)
 
 int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err)
 {
-	static const struct {
-		uint16_t what;
-		void (*take)(struct nft_items *items, const struct nlmsghdr *message);
-	} dumps[] = {
-		{ NFT_MSG_GETTABLE, take_table }, { NFT_MSG_GETOBJ, take_object },
-		{ NFT_MSG_GETSET, take_set },     { NFT_MSG_GETFLOWTABLE, take_flowtable },
-		{ NFT_MSG_GETCHAIN, take_chain }, { NFT_MSG_GETRULE, take_rule },
-	};
+	static const uint16_t dumps[] = { NFT_MSG_GETTABLE,     NFT_MSG_GETOBJ,   NFT_MSG_GETSET,
+					  NFT_MSG_GETFLOWTABLE, NFT_MSG_GETCHAIN, NFT_MSG_GETRULE };
 	int result = 0;
 
 	for (size_t i = 0; i < sizeof(dumps) / sizeof(dumps[0]); i++) {
-		struct reading_items reading = { items, items->n, dumps[i].take };
+		struct reading_items reading = { items, items->n };
 		char buffer[128];
 
-		result = nft_dump(nl, nft_request_ours(buffer, dumps[i].what), visit_item,
+		result = nft_dump(nl, nft_request_ours(buffer, dumps[i], NULL), visit_item,
 				  forget_items, &reading, err);
 		if (result < 0 || items->n == 0)
 			break;
@@ -266,14 +229,13 @@ struct counter {
 
 static bool read_counter(const struct nlmsghdr *message, struct counter *ret)
 {
-	const struct nlattr *at[NFTA_OBJ_DATA + 1], *data[NFTA_COUNTER_PACKETS + 1];
+	const struct nlattr *data = nft_attr(message, NFTA_OBJ_DATA);
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_OBJ_DATA + 1);
-	attr_nested(at[NFTA_OBJ_DATA], data, NFTA_COUNTER_PACKETS + 1);
-	attr_text(at[NFTA_OBJ_NAME], ret->name, sizeof(ret->name));
-	ret->packets = attr_be64(data[NFTA_COUNTER_PACKETS], 0);
-	ret->bytes = attr_be64(data[NFTA_COUNTER_BYTES], 0);
-	return nft_is_ours(message) && attr_be32(at[NFTA_OBJ_TYPE], 0) == NFT_OBJECT_COUNTER;
+	attr_text(nft_attr(message, NFTA_OBJ_NAME), ret->name, sizeof(ret->name));
+	ret->packets = attr_be64(attr_in(data, NFTA_COUNTER_PACKETS), 0);
+	ret->bytes = attr_be64(attr_in(data, NFTA_COUNTER_BYTES), 0);
+	return nft_is_ours(message) &&
+	       attr_be32(nft_attr(message, NFTA_OBJ_TYPE), 0) == NFT_OBJECT_COUNTER;
 }
 
 static void take_counter(void *arg, const struct nlmsghdr *message)
@@ -296,14 +258,14 @@ int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *co
 	char buffer[128];
 
 	if (!among_many)
-		return nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ), take_counter, NULL,
-				counts, err);
+		return nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ, NULL), take_counter,
+				NULL, counts, err);
 	for (size_t i = 0; i < DROP_REASONS; i++) {
-		struct nlmsghdr *request = nft_request_ours(buffer, NFT_MSG_GETOBJ);
+		struct nlmsghdr *request =
+			nft_request_ours(buffer, NFT_MSG_GETOBJ, nft_counters[i]);
 		struct err refused = { 0 };
 		int result;
 
-		mnl_attr_put_strz(request, NFTA_OBJ_NAME, nft_counters[i]);
 		attr_put_be32(request, NFTA_OBJ_TYPE, NFT_OBJECT_COUNTER);
 		result = netlink_ask(nl, request, take_counter, counts, &refused);
 		if (result < 0 && result != -ENOENT)
@@ -341,8 +303,8 @@ int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret
 {
 	struct counters counters = { 0 };
 	char buffer[128];
-	int result = nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ), add_policy_counter,
-			      forget_counters, &counters, err);
+	int result = nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ, NULL),
+			      add_policy_counter, forget_counters, &counters, err);
 
 	*ret = counters.items;
 	*ret_n = counters.n;
@@ -351,11 +313,9 @@ int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret
 
 /* ---- the want */
 
-static void want_rule(void *arg, const char *chain, const char *comment,
-		      const struct nftnl_rule *rule)
+static void want_rule(void *items, const struct nft_rule *rule)
 {
-	(void)rule;
-	nft_items_add_rule(arg, chain, comment);
+	nft_items_add_rule(items, rule->chain, rule->comment);
 }
 
 void nft_items_want(struct nft_items *items, const struct nft_settings *settings)
@@ -482,30 +442,24 @@ void nft_items_compare(const struct nft_items *was, const struct nft_items *is,
 
 /* ---- messages that add or remove one object */
 
-/* Fails if another program has made the object since we looked. */
-static struct nlmsghdr *put_new(struct netlink_batch *batch, uint16_t what, const char *name)
-{
-	return nft_put_message(batch, what, NLM_F_CREATE | NLM_F_EXCL, NFPROTO_INET, name);
-}
+/* With these flags a message fails if another program has created the object since our dump. */
+enum { CREATE = NLM_F_CREATE | NLM_F_EXCL };
 
-struct nlmsghdr *nft_put_removal(struct netlink_batch *batch, uint16_t what, uint16_t name_attr,
-				 const char *name)
+void nft_put_removal(struct netlink_batch *batch, enum nft_item_kind kind, const char *name,
+		     uint32_t object_type)
 {
-	struct nlmsghdr *message = nft_put_message(batch, what, 0, NFPROTO_INET, name);
+	struct nlmsghdr *message = nft_put_ours(batch, kinds[kind].removal, 0, name);
 
-	mnl_attr_put_strz(message, NFTA_TABLE_NAME, NFT_TABLE);
-	mnl_attr_put_strz(message, name_attr, name);
-	return message;
+	if (kind == NFT_ITEM_OBJECT)
+		attr_put_be32(message, NFTA_OBJ_TYPE, object_type);
 }
 
 void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t packets,
 		     uint64_t bytes)
 {
-	struct nlmsghdr *message = put_new(batch, NFT_MSG_NEWOBJ, name);
+	struct nlmsghdr *message = nft_put_ours(batch, NFT_MSG_NEWOBJ, CREATE, name);
 	struct nlattr *data;
 
-	mnl_attr_put_strz(message, NFTA_OBJ_TABLE, NFT_TABLE);
-	mnl_attr_put_strz(message, NFTA_OBJ_NAME, name);
 	attr_put_be32(message, NFTA_OBJ_TYPE, NFT_OBJECT_COUNTER);
 	data = mnl_attr_nest_start(message, NFTA_OBJ_DATA);
 	attr_put_be64(message, NFTA_COUNTER_BYTES, bytes);
@@ -515,11 +469,9 @@ void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t pac
 
 void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set)
 {
-	struct nlmsghdr *message = put_new(batch, NFT_MSG_NEWSET, set->name);
+	struct nlmsghdr *message = nft_put_ours(batch, NFT_MSG_NEWSET, CREATE, set->name);
 	struct nftnl_udata_buf *order = nftnl_udata_buf_alloc(NFT_USERDATA_MAXLEN);
 
-	mnl_attr_put_strz(message, NFTA_SET_TABLE, NFT_TABLE);
-	mnl_attr_put_strz(message, NFTA_SET_NAME, set->name);
 	attr_put_be32(message, NFTA_SET_FLAGS, set->flags);
 	attr_put_be32(message, NFTA_SET_KEY_TYPE, set->key_type);
 	attr_put_be32(message, NFTA_SET_KEY_LEN, set->key_len);
@@ -542,13 +494,14 @@ void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set)
 	nftnl_udata_buf_free(order);
 }
 
-void nft_put_chain(struct netlink_batch *batch, const struct nft_chain_kind *chain)
+void nft_put_chain(struct netlink_batch *batch, const char *table,
+		   const struct nft_chain_kind *chain)
 {
-	struct nlmsghdr *message = put_new(batch, NFT_MSG_NEWCHAIN, chain->name);
+	struct nlmsghdr *message =
+		nft_put_message(batch, NFT_MSG_NEWCHAIN, CREATE, NFPROTO_INET, chain->name);
 	struct nlattr *hook;
 
-	mnl_attr_put_strz(message, NFTA_CHAIN_TABLE, NFT_TABLE);
-	mnl_attr_put_strz(message, NFTA_CHAIN_NAME, chain->name);
+	nft_put_names(message, table, chain->name);
 	if (!chain->type)
 		return;
 	mnl_attr_put_strz(message, NFTA_CHAIN_TYPE, chain->type);
@@ -561,11 +514,11 @@ void nft_put_chain(struct netlink_batch *batch, const struct nft_chain_kind *cha
 
 void nft_put_flowtable(struct netlink_batch *batch)
 {
-	struct nlmsghdr *message = put_new(batch, NFT_MSG_NEWFLOWTABLE, "flowtable " NFT_FLOWTABLE);
+	struct nlmsghdr *message = nft_put_message(batch, NFT_MSG_NEWFLOWTABLE, CREATE,
+						   NFPROTO_INET, "flowtable " NFT_FLOWTABLE);
 	struct nlattr *hook;
 
-	mnl_attr_put_strz(message, NFTA_FLOWTABLE_TABLE, NFT_TABLE);
-	mnl_attr_put_strz(message, NFTA_FLOWTABLE_NAME, NFT_FLOWTABLE);
+	nft_put_names(message, NFT_TABLE, NFT_FLOWTABLE);
 	/* Offloaded packets count in conntrack's accounting, where a host has switched it on. */
 	attr_put_be32(message, NFTA_FLOWTABLE_FLAGS, NFT_FLOWTABLE_COUNTER);
 	hook = mnl_attr_nest_start(message, NFTA_FLOWTABLE_HOOK);
@@ -606,20 +559,12 @@ static void put_removals(struct change *change)
 	for (size_t i = 0; i < n; i++)
 		if (items[i].kind == NFT_ITEM_CHAIN && items[i].place == 0 &&
 		    !rules_stay(change, items[i].name))
-			nft_put_removal(change->batch, NFT_MSG_DELRULE, NFTA_RULE_CHAIN,
-					items[i].name);
-	for (size_t i = 0; i < n; i++) {
-		enum nft_item_kind kind = items[i].kind;
-		struct nlmsghdr *message;
-
-		if (items[i].place != 0 || kind == NFT_ITEM_TABLE ||
-		    stays(change, kind, items[i].name))
-			continue;
-		message = nft_put_removal(change->batch, kinds[kind].removal, kinds[kind].name_attr,
-					  items[i].name);
-		if (kind == NFT_ITEM_OBJECT)
-			attr_put_be32(message, NFTA_OBJ_TYPE, items[i].object_type);
-	}
+			nft_put_ours(change->batch, NFT_MSG_DELRULE, 0, items[i].name);
+	for (size_t i = 0; i < n; i++)
+		if (items[i].place == 0 && items[i].kind != NFT_ITEM_TABLE &&
+		    !stays(change, items[i].kind, items[i].name))
+			nft_put_removal(change->batch, items[i].kind, items[i].name,
+					items[i].object_type);
 }
 
 static bool is_due(const struct change *change, enum nft_item_kind kind, const char *name)
@@ -627,14 +572,12 @@ static bool is_due(const struct change *change, enum nft_item_kind kind, const c
 	return nft_items_find(change->want, kind, name) && !stays(change, kind, name);
 }
 
-static void put_rule_if_due(void *arg, const char *chain, const char *comment,
-			    const struct nftnl_rule *rule)
+static void put_rule_if_due(void *arg, const struct nft_rule *rule)
 {
 	const struct change *change = arg;
 
-	(void)comment;
-	if (!rules_stay(change, chain))
-		nft_put_rule(change->batch, rule, "a rule");
+	if (!rules_stay(change, rule->chain))
+		nft_put_rule(change->batch, rule->body, "a rule");
 }
 
 void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
@@ -657,6 +600,6 @@ void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
 		nft_put_flowtable(batch);
 	for (const struct nft_chain_kind *chain = nft_chains; chain->name; chain++)
 		if (is_due(&change, NFT_ITEM_CHAIN, chain->name))
-			nft_put_chain(batch, chain);
+			nft_put_chain(batch, NFT_TABLE, chain);
 	nft_rules_each(settings, put_rule_if_due, &change);
 }

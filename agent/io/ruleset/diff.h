@@ -79,12 +79,13 @@ struct nft_policy_counter;
 int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret, size_t *ret_n,
 			     struct err *err);
 
-/* `name_attr` holds the object's name. */
-struct nlmsghdr *nft_put_removal(struct netlink_batch *batch, uint16_t what, uint16_t name_attr,
-				 const char *name);
+/* `object_type` counts only for NFT_ITEM_OBJECT. */
+void nft_put_removal(struct netlink_batch *batch, enum nft_item_kind kind, const char *name,
+		     uint32_t object_type);
 void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t packets,
 		     uint64_t bytes);
 void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set);
-void nft_put_chain(struct netlink_batch *batch, const struct nft_chain_kind *chain);
+void nft_put_chain(struct netlink_batch *batch, const char *table,
+		   const struct nft_chain_kind *chain);
 /* Without devices. */
 void nft_put_flowtable(struct netlink_batch *batch);

@@ -12,6 +12,7 @@
 #include <sys/random.h>
 
 #include "base/siphash.h"
+#include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/netlink/netlink.h"
@@ -215,17 +216,11 @@ void nft_elements_note_added(struct nft_elements *elements, const void *key)
 	change_key(elements, key, nft_keys_get(&elements->keys, key) | NFT_KEY_PRESENT);
 }
 
-static uint8_t want_present(void *arg, const uint8_t *key, uint8_t state)
-{
-	(void)arg;
-	(void)key;
-	return state & NFT_KEY_PRESENT ? state | NFT_KEY_WANTED : state;
-}
-
 void nft_elements_note_empty(struct nft_elements *elements, bool keep)
 {
-	if (keep)
-		nft_keys_map(&elements->keys, want_present, NULL);
+	for (size_t i = 0; keep && i < elements->keys.cap; i++)
+		if (elements->keys.states[i] & NFT_KEY_PRESENT)
+			elements->keys.states[i] |= NFT_KEY_WANTED;
 	clear_in_all(elements, NFT_KEY_PRESENT | NFT_KEY_MARKED);
 }
 
@@ -239,15 +234,12 @@ struct reading_set {
 
 static uint64_t chain_of_verdict(const struct nft_set_kind *map, const struct nlattr *attr)
 {
-	const struct nlattr *data[NFTA_DATA_VERDICT + 1], *verdict[NFTA_VERDICT_CHAIN + 1];
+	const struct nlattr *verdict = attr_in(attr, NFTA_DATA_VERDICT);
 	struct nft_name name;
 	char text[64];
-	int32_t code;
+	int32_t code = (int32_t)attr_be32(attr_in(verdict, NFTA_VERDICT_CODE), 0);
 
-	attr_nested(attr, data, NFTA_DATA_VERDICT + 1);
-	attr_nested(data[NFTA_DATA_VERDICT], verdict, NFTA_VERDICT_CHAIN + 1);
-	attr_text(verdict[NFTA_VERDICT_CHAIN], text, sizeof(text));
-	code = (int32_t)attr_be32(verdict[NFTA_VERDICT_CODE], 0);
+	attr_text(attr_in(verdict, NFTA_VERDICT_CHAIN), text, sizeof(text));
 	if (code == NFT_GOTO && nft_name_parse(text, &name) && name.role == nft_role_of_map(map))
 		return name.id;
 	return code == NFT_RETURN ? NFT_CHAIN_OPEN : NFT_CHAIN_NONE;
@@ -255,36 +247,30 @@ static uint64_t chain_of_verdict(const struct nft_set_kind *map, const struct nl
 
 static void take_element(const struct reading_set *reading, const struct nlattr *item)
 {
-	const struct nlattr *element[NFTA_SET_ELEM_FLAGS + 1], *key[NFTA_DATA_VALUE + 1];
+	const struct nlattr *key = attr_in(attr_in(item, NFTA_SET_ELEM_KEY), NFTA_DATA_VALUE);
+	const struct nlattr *data = attr_in(item, NFTA_SET_ELEM_DATA);
 	const struct nft_set_kind *set = reading->set;
-	const struct nlattr *data[NFTA_DATA_VALUE + 1];
 	uint8_t value[NFT_KEY_MAX] = { 0 };
 	uint64_t chain;
 
-	attr_nested(item, element, NFTA_SET_ELEM_FLAGS + 1);
-	attr_nested(element[NFTA_SET_ELEM_KEY], key, NFTA_DATA_VALUE + 1);
 	if (set->flags & NFT_SET_INTERVAL)
-		value[set->key_len] = attr_be32(element[NFTA_SET_ELEM_FLAGS], 0) &
+		value[set->key_len] = attr_be32(attr_in(item, NFTA_SET_ELEM_FLAGS), 0) &
 				      NFT_SET_ELEM_INTERVAL_END;
 	if (set->data_len > 0) {
-		attr_nested(element[NFTA_SET_ELEM_DATA], data, NFTA_DATA_VALUE + 1);
-		(void)attr_copy(data[NFTA_DATA_VALUE], value + set->key_len, set->data_len);
+		(void)attr_copy(attr_in(data, NFTA_DATA_VALUE), value + set->key_len,
+				set->data_len);
 	} else if (set->flags & NFT_SET_MAP) {
-		chain = chain_of_verdict(set, element[NFTA_SET_ELEM_DATA]);
+		chain = chain_of_verdict(set, data);
 		memcpy(value + set->key_len, &chain, sizeof(chain));
 	}
-	reading->visit(reading->arg,
-		       attr_copy(key[NFTA_DATA_VALUE], value, set->key_len) ? value : NULL);
+	reading->visit(reading->arg, attr_copy(key, value, set->key_len) ? value : NULL);
 }
 
 static void take_elements(void *arg, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_SET_ELEM_LIST_ELEMENTS + 1], *item = NULL;
+	const struct nlattr *list = nft_attr(message, NFTA_SET_ELEM_LIST_ELEMENTS), *item = NULL;
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_SET_ELEM_LIST_ELEMENTS + 1);
-	if (!at[NFTA_SET_ELEM_LIST_ELEMENTS])
-		return;
-	while ((item = attr_next(at[NFTA_SET_ELEM_LIST_ELEMENTS], item)) != NULL)
+	while (list && (item = attr_next(list, item)))
 		take_element(arg, item);
 }
 
@@ -293,9 +279,8 @@ int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_ke
 {
 	struct reading_set reading = { set, visit, arg };
 	char buffer[128];
-	struct nlmsghdr *request = nft_request_ours(buffer, NFT_MSG_GETSETELEM);
+	struct nlmsghdr *request = nft_request_ours(buffer, NFT_MSG_GETSETELEM, set->name);
 
-	mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_SET, set->name);
 	return nft_dump(nl, request, take_elements, NULL, &reading, err);
 }
 
@@ -320,28 +305,22 @@ static void put_verdict(struct nlmsghdr *message, const struct nft_set_kind *map
 void nft_put_element(struct nft_list *list, const uint8_t *key)
 {
 	const struct nft_set_kind *set = list->set;
-	struct nlattr *element, *data;
+	struct nlattr *element;
+	bool adding = list->what == NFT_MSG_NEWSETELEM;
 	uint64_t chain;
 
 	if (!list->message || list->message->nlmsg_len > LIST_BYTES) {
-		list->message = nft_put_message(list->batch, list->what,
-						list->what == NFT_MSG_NEWSETELEM ? NLM_F_CREATE : 0,
-						NFPROTO_INET, set->name);
-		mnl_attr_put_strz(list->message, NFTA_SET_ELEM_LIST_TABLE, NFT_TABLE);
-		mnl_attr_put_strz(list->message, NFTA_SET_ELEM_LIST_SET, set->name);
+		list->message =
+			nft_put_ours(list->batch, list->what, adding ? NLM_F_CREATE : 0, set->name);
 		list->nest = mnl_attr_nest_start(list->message, NFTA_SET_ELEM_LIST_ELEMENTS);
 	}
 	element = mnl_attr_nest_start(list->message, NFTA_LIST_ELEM);
-	data = mnl_attr_nest_start(list->message, NFTA_SET_ELEM_KEY);
-	mnl_attr_put(list->message, NFTA_DATA_VALUE, set->key_len, key);
-	mnl_attr_nest_end(list->message, data);
+	nft_put_value(list->message, NFTA_SET_ELEM_KEY, key, set->key_len);
 	if ((set->flags & NFT_SET_INTERVAL) && key[set->key_len])
 		attr_put_be32(list->message, NFTA_SET_ELEM_FLAGS, NFT_SET_ELEM_INTERVAL_END);
-	if (set->data_len > 0 && list->what == NFT_MSG_NEWSETELEM) {
-		data = mnl_attr_nest_start(list->message, NFTA_SET_ELEM_DATA);
-		mnl_attr_put(list->message, NFTA_DATA_VALUE, set->data_len, key + set->key_len);
-		mnl_attr_nest_end(list->message, data);
-	} else if ((set->flags & NFT_SET_MAP) && list->what == NFT_MSG_NEWSETELEM) {
+	if (set->data_len > 0 && adding) {
+		nft_put_value(list->message, NFTA_SET_ELEM_DATA, key + set->key_len, set->data_len);
+	} else if ((set->flags & NFT_SET_MAP) && adding) {
 		memcpy(&chain, key + set->key_len, sizeof(chain));
 		put_verdict(list->message, set, chain);
 	}
@@ -361,8 +340,7 @@ static size_t name_part(char text[static PART_MAX], uint32_t type, const uint8_t
 	else if (type == TYPE_IFNAME)
 		snprintf(text, PART_MAX, "%.*s", IFNAME_LEN_MAX, (const char *)key);
 	else if (type == TYPE_ETHER)
-		snprintf(text, PART_MAX, "%02x:%02x:%02x:%02x:%02x:%02x", key[0], key[1], key[2],
-			 key[3], key[4], key[5]);
+		text_mac(text, key);
 	else if (type == TYPE_PROTO)
 		snprintf(text, PART_MAX, "%s",
 			 key[0] == IPPROTO_TCP    ? "TCP"
@@ -393,7 +371,6 @@ struct reading {
 	struct nft_elements *elements;
 	nft_elements_report report;
 	void *arg;
-	size_t missing;
 	bool keyless;
 };
 
@@ -420,13 +397,6 @@ static void mark_key(void *arg, const uint8_t *key)
 		reading->keyless = true;
 }
 
-static uint8_t count_missing(void *arg, const uint8_t *key, uint8_t state)
-{
-	(void)key;
-	((struct reading *)arg)->missing += (state & NFT_KEY_PRESENT) && !(state & NFT_KEY_MARKED);
-	return state;
-}
-
 static uint8_t judge_key(void *arg, const uint8_t *key, uint8_t state)
 {
 	const struct reading *reading = arg;
@@ -445,10 +415,12 @@ int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_ele
 {
 	struct reading reading = { .elements = elements, .report = report, .arg = arg };
 	int result = nft_read_elements(nl, elements->set, mark_key, &reading, err);
+	bool missing = false;
 
 	/* A dump skips elements while the kernel resizes the set's hash table. */
-	nft_keys_map(&elements->keys, count_missing, &reading);
-	if (result == 0 && reading.missing > 0)
+	for (size_t i = 0; i < elements->keys.cap; i++)
+		missing |= (elements->keys.states[i] & ~NFT_KEY_WANTED) == NFT_KEY_PRESENT;
+	if (result == 0 && missing)
 		result = nft_read_elements(nl, elements->set, mark_key, &reading, err);
 	if (result < 0) {
 		clear_in_all(elements, NFT_KEY_MARKED);

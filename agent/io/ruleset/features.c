@@ -39,7 +39,7 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 	} else {
 		nft_match_reverse_path(rule, false);
 	}
-	nft_put_chain(batch, &chains[part]);
+	nft_put_chain(batch, NFT_TABLE, &chains[part]);
 	nft_put_rule(batch, rule, "a sample");
 	nftnl_rule_free(rule);
 }
@@ -48,15 +48,17 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
  * False, too, if the kernel rejects the rule for another reason. */
 static bool part_is_missing(struct netlink *nl, enum nft_part part)
 {
-	struct netlink_batch batch;
-	struct err err = { 0 };
+	struct netlink_batch batch = nft_begin(nl, NFT_ANY_GENERATION);
 	int result;
 
-	nft_begin(&batch, nl);
 	nft_put_table(&batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
 	netlink_batch_forgive(&batch, EOPNOTSUPP); /* another program gave it flags */
 	put_sample(&batch, part);
-	result = nft_rehearse(&batch, &err);
+	/* The kernel checks a transaction that has no end, and then undoes it, which takes some 10
+	 * ms. A harmless message stands in place of the end. */
+	nft_put_table(&batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
+	netlink_batch_forgive(&batch, EOPNOTSUPP);
+	result = netlink_batch_finish(&batch, NULL);
 	return result == -ENOENT || result == -EOPNOTSUPP;
 }
 

@@ -31,17 +31,14 @@ void nft_devices_done(struct nft_devices *devices)
 
 static void take_devices(void *arg, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_FLOWTABLE_HOOK + 1], *hook[NFTA_FLOWTABLE_HOOK_DEVS + 1];
-	const struct nlattr *device = NULL;
+	const struct nlattr *hook = nft_attr(message, NFTA_FLOWTABLE_HOOK);
+	const struct nlattr *list = attr_in(hook, NFTA_FLOWTABLE_HOOK_DEVS), *device = NULL;
 	char name[IFNAME_LEN_MAX + 1];
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_FLOWTABLE_HOOK + 1);
-	attr_nested(at[NFTA_FLOWTABLE_HOOK], hook, NFTA_FLOWTABLE_HOOK_DEVS + 1);
-	attr_text(at[NFTA_FLOWTABLE_NAME], name, sizeof(name));
-	if (!nft_is_ours(message) || strcmp(name, NFT_FLOWTABLE) != 0 ||
-	    !hook[NFTA_FLOWTABLE_HOOK_DEVS])
+	nft_read_name(message, name, sizeof(name));
+	if (!nft_is_ours(message) || strcmp(name, NFT_FLOWTABLE) != 0)
 		return;
-	while ((device = attr_next(hook[NFTA_FLOWTABLE_HOOK_DEVS], device)) != NULL) {
+	while (list && (device = attr_next(list, device))) {
 		attr_text(device, name, sizeof(name));
 		nft_devices_add(arg, name);
 	}
@@ -60,11 +57,9 @@ static int compare_names(const void *a, const void *b)
 int nft_flow_read(struct netlink *nl, struct nft_devices *ret, struct err *err)
 {
 	char buffer[128];
-	struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETFLOWTABLE, NFPROTO_INET);
-	int result;
+	struct nlmsghdr *request = nft_request_ours(buffer, NFT_MSG_GETFLOWTABLE, NULL);
+	int result = nft_dump(nl, request, take_devices, forget_devices, ret, err);
 
-	mnl_attr_put_strz(request, NFTA_FLOWTABLE_TABLE, NFT_TABLE);
-	result = nft_dump(nl, request, take_devices, forget_devices, ret, err);
 	if (ret->n > 0)
 		qsort(ret->names, ret->n, sizeof(*ret->names), compare_names);
 	return result;
@@ -79,8 +74,7 @@ static void put_devices(struct netlink_batch *batch, uint16_t what,
 							   "devices of flowtable " NFT_FLOWTABLE);
 		struct nlattr *hook, *list;
 
-		mnl_attr_put_strz(message, NFTA_FLOWTABLE_TABLE, NFT_TABLE);
-		mnl_attr_put_strz(message, NFTA_FLOWTABLE_NAME, NFT_FLOWTABLE);
+		nft_put_names(message, NFT_TABLE, NFT_FLOWTABLE);
 		hook = mnl_attr_nest_start(message, NFTA_FLOWTABLE_HOOK);
 		list = mnl_attr_nest_start(message, NFTA_FLOWTABLE_HOOK_DEVS);
 		do
@@ -94,9 +88,8 @@ static void put_devices(struct netlink_batch *batch, uint16_t what,
 int nft_flow_change(struct netlink *nl, const struct nft_devices *added,
 		    const struct nft_devices *removed, struct err *err)
 {
-	struct netlink_batch batch;
+	struct netlink_batch batch = nft_begin(nl, NFT_ANY_GENERATION);
 
-	nft_begin(&batch, nl);
 	put_devices(&batch, NFT_MSG_DELFLOWTABLE, removed);
 	put_devices(&batch, NFT_MSG_NEWFLOWTABLE, added);
 	return nft_commit(&batch, err);

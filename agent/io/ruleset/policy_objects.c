@@ -41,12 +41,11 @@ static enum form form_of(enum nft_role role)
 static const struct {
 	const char *word;
 	enum nft_item_kind kind;
-	uint16_t removal, name_attr;
 } forms[] = {
-	[CHAIN] = { "chain", NFT_ITEM_CHAIN, NFT_MSG_DELCHAIN, NFTA_CHAIN_NAME },
-	[ELEMENTS] = { "set", NFT_ITEM_SET, NFT_MSG_DELSET, NFTA_SET_NAME },
-	[RANGES] = { "set", NFT_ITEM_SET, NFT_MSG_DELSET, NFTA_SET_NAME },
-	[COUNTER] = { "counter", NFT_ITEM_OBJECT, NFT_MSG_DELOBJ, NFTA_OBJ_NAME },
+	[CHAIN] = { "chain", NFT_ITEM_CHAIN },
+	[ELEMENTS] = { "set", NFT_ITEM_SET },
+	[RANGES] = { "set", NFT_ITEM_SET },
+	[COUNTER] = { "counter", NFT_ITEM_OBJECT },
 };
 
 /* ---- objects and their users */
@@ -446,13 +445,11 @@ struct planning {
 	struct nft_object *chain;
 };
 
-static void plan_rule(void *arg, const char *chain, const char *comment,
-		      const struct nftnl_rule *rule)
+static void plan_rule(void *arg, const struct nft_rule *rule)
 {
 	const struct planning *p = arg;
+	const char *comment = rule->comment;
 
-	(void)chain;
-	(void)rule;
 	p->chain->wanted_digest = mix_digest(p->chain->wanted_digest, comment, strlen(comment));
 	add_uses(p->objects, p->chain, comment);
 }
@@ -504,20 +501,14 @@ void nft_objects_plan(struct nft_objects *objects)
 static void put_removal(struct nft_object *object, struct netlink_batch *batch)
 {
 	enum form form = form_of(object->name.role);
-	struct nlmsghdr *message;
 
-	if (object->users == 0) {
-		message = nft_put_removal(batch, forms[form].removal, forms[form].name_attr,
-					  object->text);
-		if (form == COUNTER)
-			attr_put_be32(message, NFTA_OBJ_TYPE, NFT_OBJECT_COUNTER);
-	} else if (form == ELEMENTS) {
+	if (object->users == 0)
+		nft_put_removal(batch, forms[form].kind, object->text, NFT_OBJECT_COUNTER);
+	else if (form == ELEMENTS)
 		nft_elements_put_removals(&object->elements, batch);
-	} else if (object->rewrite && form == CHAIN) {
-		nft_put_removal(batch, NFT_MSG_DELRULE, NFTA_RULE_CHAIN, object->text);
-	} else if (object->rewrite) {
-		nft_put_removal(batch, NFT_MSG_DELSETELEM, NFTA_SET_ELEM_LIST_SET, object->text);
-	}
+	else if (object->rewrite) /* these messages flush a chain or a set */
+		nft_put_ours(batch, form == CHAIN ? NFT_MSG_DELRULE : NFT_MSG_DELSETELEM, 0,
+			     object->text);
 }
 
 void nft_objects_put_removals(struct nft_objects *objects, struct netlink_batch *batch)
@@ -531,12 +522,9 @@ void nft_objects_put_removals(struct nft_objects *objects, struct netlink_batch 
 		}
 }
 
-static void put_rule(void *arg, const char *chain, const char *comment,
-		     const struct nftnl_rule *rule)
+static void put_rule(void *batch, const struct nft_rule *rule)
 {
-	(void)chain;
-	(void)comment;
-	nft_put_rule(arg, rule, "a rule of a policy");
+	nft_put_rule(batch, rule->body, "a rule of a policy");
 }
 
 static void put_object(struct nft_objects *objects, struct nft_object *object,
@@ -546,7 +534,7 @@ static void put_object(struct nft_objects *objects, struct nft_object *object,
 	struct filter_set set;
 
 	if (!object->present && form == CHAIN)
-		nft_put_chain(batch, &(struct nft_chain_kind){ .name = object->text });
+		nft_put_chain(batch, NFT_TABLE, &(struct nft_chain_kind){ .name = object->text });
 	else if (!object->present && form == COUNTER)
 		nft_put_counter(batch, object->text, 0, 0);
 	else if (!object->present)

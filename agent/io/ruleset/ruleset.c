@@ -36,13 +36,9 @@ enum { LARGE_BYTES = 8192 }; /* 500 members */
 static int await_commits(struct netlink *nl, struct err *err)
 {
 	const char *set = nft_sets[NFT_MEMBERS].name;
-	struct netlink_batch batch;
-	struct nlmsghdr *message;
+	struct netlink_batch batch = nft_begin(nl, NFT_ANY_GENERATION);
+	struct nlmsghdr *message = nft_put_ours(&batch, NFT_MSG_NEWSETELEM, 0, set);
 
-	nft_begin(&batch, nl);
-	message = nft_put_message(&batch, NFT_MSG_NEWSETELEM, 0, NFPROTO_INET, set);
-	mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_TABLE, NFT_TABLE);
-	mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_SET, set);
 	mnl_attr_nest_end(message, mnl_attr_nest_start(message, NFTA_SET_ELEM_LIST_ELEMENTS));
 	netlink_batch_forgive(&batch, ENOENT); /* without a table it waits just the same */
 	return nft_commit(&batch, err);
@@ -237,12 +233,10 @@ void nft_renew_flowtable(struct nft *nft)
 /* A rule that was written with our comment looks like ours in a dump. */
 static void note_touched(struct nft *nft, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_RULE_CHAIN + 1];
 	struct nft_item *chain;
 	char name[sizeof(chain->name)];
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_CHAIN + 1);
-	attr_text(at[NFTA_RULE_CHAIN], name, sizeof(name));
+	attr_text(nft_attr(message, NFTA_RULE_CHAIN), name, sizeof(name));
 	chain = nft_items_find(&nft->have, NFT_ITEM_CHAIN, name);
 	if (chain)
 		chain->touched = true;
@@ -412,11 +406,10 @@ static void put_elements(struct nft *nft, enum nft_set set, bool anew, struct ne
 static int write_table(struct nft *nft, bool anew, struct nft_report *report, struct err *err)
 {
 	static const struct nft_items nothing;
-	struct netlink_batch batch;
+	struct netlink_batch batch = nft_begin(nft->nl, NFT_ANY_GENERATION);
 	int result;
 
 	plan_table(nft, anew);
-	nft_begin(&batch, nft->nl);
 	if (!anew)
 		put_policy_removals(nft, &batch);
 	else if (nft->have.n > 0)
@@ -627,7 +620,7 @@ int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err 
 	if (nft->settings.filtering || nft->filter.objects.filter.needed)
 		return allow_with_filter(nft, host_if, ip, err);
 	nft_key_of_pod(key, host_if, ip_from4(ip));
-	nft_begin(&batch, nft->nl);
+	batch = nft_begin(nft->nl, NFT_ANY_GENERATION);
 	nft_put_element(&list, key);
 	result = nft_commit(&batch, &refused);
 	if (result == 0)

@@ -89,43 +89,30 @@ static bool is_rule(const struct report *report)
 
 static bool is_drop(const struct report *report)
 {
-	const struct nlattr *verdict[NFTA_VERDICT_CODE + 1];
-	uint32_t code;
+	uint32_t code = attr_be32(
+		report->at[NFTA_TRACE_POLICY],
+		attr_be32(attr_in(report->at[NFTA_TRACE_VERDICT], NFTA_VERDICT_CODE), NF_ACCEPT));
 
-	attr_nested(report->at[NFTA_TRACE_VERDICT], verdict, NFTA_VERDICT_CODE + 1);
-	code = attr_be32(report->at[NFTA_TRACE_POLICY],
-			 attr_be32(verdict[NFTA_VERDICT_CODE], NF_ACCEPT));
 	return (code & NF_VERDICT_MASK) == NF_DROP;
 }
 
-/* iptables-nft has its comments in a match. */
 static void take_rule(void *arg, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_RULE_USERDATA + 1];
-	struct firewall_expr expr = { 0 };
 	struct nft_followed *followed = arg;
 	struct sighting *seen = &followed->sighting;
-	char match[16];
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_USERDATA + 1);
-	nft_words_of_rule(seen->rule, at[NFTA_RULE_EXPRESSIONS], followed->last.data[0] >> 4 == 6);
-	nft_read_comment(at[NFTA_RULE_USERDATA], seen->comment, sizeof(seen->comment));
-	while (firewall_expr_next(at[NFTA_RULE_EXPRESSIONS], &expr)) {
-		attr_text(expr.at[NFTA_MATCH_NAME], match, sizeof(match));
-		if (strcmp(expr.name, "match") == 0 && strcmp(match, "comment") == 0)
-			attr_text(expr.at[NFTA_MATCH_INFO], seen->comment, sizeof(seen->comment));
-	}
+	nft_words_of_rule(seen->rule, nft_attr(message, NFTA_RULE_EXPRESSIONS),
+			  followed->last.data[0] >> 4 == 6);
+	firewall_rule_comment(message, seen->comment, sizeof(seen->comment));
 }
 
 static void ask_for_rule(struct netlink *nl, const struct report *report,
 			 struct nft_followed *followed)
 {
 	uint32_t buffer[FIREWALL_NAME_MAX] = { 0 };
-	struct nlmsghdr *request =
-		nft_request(buffer, NFT_MSG_GETRULE, nft_family(report->message));
+	struct nlmsghdr *request = nft_request_in(
+		buffer, NFT_MSG_GETRULE, nft_family(report->message), report->table, report->chain);
 
-	mnl_attr_put_strz(request, NFTA_RULE_TABLE, report->table);
-	mnl_attr_put_strz(request, NFTA_RULE_CHAIN, report->chain);
 	attr_put_be64(request, NFTA_RULE_HANDLE, followed->sighting.handle);
 	(void)netlink_ask(nl, request, take_rule, followed, &(struct err){ 0 });
 }
@@ -161,7 +148,6 @@ static void note_drop(struct nft_capture *watch, const struct report *report,
 /* A disabled ufw leaves its chains behind, but no longer jumps to those of the user. */
 static void note_chain(const struct report *report, struct nft_followed *followed)
 {
-	const struct nlattr *verdict[NFTA_VERDICT_CHAIN + 1];
 	struct sighting *seen = &followed->sighting;
 	char target[sizeof("ufw6-user-")];
 
@@ -171,8 +157,8 @@ static void note_chain(const struct report *report, struct nft_followed *followe
 		followed->out[0] = '\0';
 		read_device(report->at[NFTA_TRACE_OIF], followed->out);
 	}
-	attr_nested(report->at[NFTA_TRACE_VERDICT], verdict, NFTA_VERDICT_CHAIN + 1);
-	attr_text(verdict[NFTA_VERDICT_CHAIN], target, sizeof(target));
+	attr_text(attr_in(report->at[NFTA_TRACE_VERDICT], NFTA_VERDICT_CHAIN), target,
+		  sizeof(target));
 	seen->met_ufw |= strncmp(target, "ufw", 3) == 0 && strstr(target, "-user-");
 }
 

@@ -9,6 +9,7 @@
 
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
+#include "io/ruleset/diff.h"
 
 #define GATE "armed"
 
@@ -111,15 +112,13 @@ static void mark_some(struct nftnl_rule *rule)
 
 /* ---- the table */
 
-/* Every object has its table's name as its first attribute. */
 static struct nlmsghdr *put_object(struct netlink_batch *batch, uint16_t what, const char *name)
 {
 	struct nlmsghdr *message = nft_put_message(
 		batch, what, what == NFT_MSG_DELTABLE ? 0 : NLM_F_CREATE | NLM_F_EXCL, NFPROTO_INET,
 		name);
 
-	mnl_attr_put_strz(message, NFTA_TABLE_NAME, NFT_CAPTURE_TABLE);
-	return message;
+	return nft_put_names(message, NFT_CAPTURE_TABLE, NULL);
 }
 
 static void put_gate(struct netlink_batch *batch)
@@ -139,10 +138,8 @@ static void put_gate(struct netlink_batch *batch)
 	list = mnl_attr_nest_start(message, NFTA_SET_ELEM_LIST_ELEMENTS);
 	for (size_t i = 0; i < sizeof(families); i++) {
 		struct nlattr *element = mnl_attr_nest_start(message, NFTA_LIST_ELEM);
-		struct nlattr *key = mnl_attr_nest_start(message, NFTA_SET_ELEM_KEY);
 
-		mnl_attr_put(message, NFTA_DATA_VALUE, 1, &families[i]);
-		mnl_attr_nest_end(message, key);
+		nft_put_value(message, NFTA_SET_ELEM_KEY, &families[i], 1);
 		mnl_attr_nest_end(message, element);
 	}
 	mnl_attr_nest_end(message, list);
@@ -151,16 +148,10 @@ static void put_gate(struct netlink_batch *batch)
 static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 		      const struct want_capture *want)
 {
-	struct nlmsghdr *message = put_object(batch, NFT_MSG_NEWCHAIN, chain->name);
+	struct nft_chain_kind base = { chain->name, "filter", chain->hook, chain->priority };
 	struct nftnl_rule *rule;
-	struct nlattr *hook;
 
-	mnl_attr_put_strz(message, NFTA_CHAIN_NAME, chain->name);
-	mnl_attr_put_strz(message, NFTA_CHAIN_TYPE, "filter");
-	hook = mnl_attr_nest_start(message, NFTA_CHAIN_HOOK);
-	attr_put_be32(message, NFTA_HOOK_HOOKNUM, chain->hook);
-	attr_put_be32(message, NFTA_HOOK_PRIORITY, (uint32_t)chain->priority);
-	mnl_attr_nest_end(message, hook);
+	nft_put_chain(batch, NFT_CAPTURE_TABLE, &base);
 	/* Both ends probe from that port, so conntrack takes the probes of one for answers. */
 	if (chain->role > NFT_CAPTURE_TUNNEL && want->flow.protocol == PROTOCOL_UDP &&
 	    want->flow.port == probe_port_beside(want->tunnel_port))
@@ -185,9 +176,8 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 static int write_table(struct netlink *nl, const struct want_capture *want, uint32_t flags,
 		       struct err *err)
 {
-	struct netlink_batch batch;
+	struct netlink_batch batch = nft_begin(nl, NFT_ANY_GENERATION);
 
-	nft_begin(&batch, nl);
 	attr_put_be32(put_object(&batch, NFT_MSG_NEWTABLE, "the table"), NFTA_TABLE_FLAGS, flags);
 	put_gate(&batch);
 	for (size_t i = 0; i < N_CHAINS; i++)
@@ -214,7 +204,7 @@ void nft_capture_sweep(struct netlink *nl)
 	mnl_attr_put_strz(request, NFTA_TABLE_NAME, NFT_CAPTURE_TABLE);
 	if (netlink_ask(nl, request, NULL, NULL, &(struct err){ 0 }) < 0)
 		return;
-	nft_begin(&batch, nl);
+	batch = nft_begin(nl, NFT_ANY_GENERATION);
 	put_object(&batch, NFT_MSG_DELTABLE, "the table");
 	(void)nft_commit(&batch, &(struct err){ 0 });
 }

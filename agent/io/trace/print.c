@@ -15,6 +15,7 @@
 #include "base/text.h"
 #include "io/firewall/chain.h"
 #include "io/netlink/netlink.h"
+#include "io/nft/nft.h"
 
 #define UNKNOWN "..."
 
@@ -71,14 +72,11 @@ static void add_unknown(struct wording *w)
 
 static struct value value_of(const struct nlattr *nest)
 {
-	const struct nlattr *at[NFTA_DATA_VALUE + 1];
-	struct value value = { 0 };
-	size_t len;
+	struct bytes constant = nft_value(nest);
+	struct value value = { constant.len < sizeof(value.b) ? constant.len : 0 };
 
-	attr_nested(nest, at, NFTA_DATA_VALUE + 1);
-	len = at[NFTA_DATA_VALUE] ? mnl_attr_get_payload_len(at[NFTA_DATA_VALUE]) : 0;
-	if (len < sizeof(value.b) && attr_copy(at[NFTA_DATA_VALUE], value.b, len))
-		value.len = len;
+	if (value.len > 0)
+		memcpy(value.b, constant.data, value.len);
 	return value;
 }
 
@@ -129,28 +127,6 @@ static void word_payload(struct wording *w, const struct nlattr *const *at)
 		note_load(w, TYPE_PROTOCOL, "meta l4proto");
 	else
 		note_load(w, TYPE_UNKNOWN, "");
-}
-
-static void word_ct(struct wording *w, const struct nlattr *const *at)
-{
-	note_load(w,
-		  attr_be32(at[NFTA_CT_KEY], UINT32_MAX) == NFT_CT_STATE ? TYPE_STATE
-									 : TYPE_UNKNOWN,
-		  "ct state");
-}
-
-static void word_bitwise(struct wording *w, const struct nlattr *const *at)
-{
-	w->mask = value_of(at[NFTA_BITWISE_MASK]);
-	if (w->mask.len == 0 || (w->type != TYPE_IP && w->type != TYPE_STATE))
-		add_unknown(w);
-}
-
-/* It precedes an ordered comparison of a number in the host's order. */
-static void word_byteorder(struct wording *w, const struct nlattr *const *at)
-{
-	(void)at;
-	note_load(w, w->type == TYPE_LENGTH ? TYPE_LENGTH_BE : TYPE_UNKNOWN, w->name);
 }
 
 /* ---- conditions */
@@ -289,17 +265,15 @@ static void add_ports(struct wording *w, const char *name, const uint16_t ports[
 
 static void word_match(struct wording *w, const struct nlattr *const *at)
 {
-	const struct nlattr *info = at[NFTA_MATCH_INFO];
+	struct xt_extension match = xt_extension_of(at);
 	struct xt_udp udp;
-	char name[32];
 
-	attr_text(at[NFTA_MATCH_NAME], name, sizeof(name));
-	if (strcmp(name, "udp") == 0 && info && mnl_attr_get_payload_len(info) >= sizeof(udp)) {
-		memcpy(&udp, mnl_attr_get_payload(info), sizeof(udp));
+	if (strcmp(match.name, "udp") == 0 && match.info.len >= sizeof(udp)) {
+		memcpy(&udp, match.info.data, sizeof(udp));
 		add_ports(w, "sport", udp.spts, udp.invflags & XT_UDP_INV_SRCPT);
 		add_ports(w, "dport", udp.dpts, udp.invflags & XT_UDP_INV_DSTPT);
-	} else if (strcmp(name, "comment") != 0) {
-		add_word(w, "-m %s " UNKNOWN, name);
+	} else if (strcmp(match.name, "comment") != 0) {
+		add_word(w, "-m %s " UNKNOWN, match.name);
 	}
 }
 
@@ -313,46 +287,50 @@ static void add_verdict(struct wording *w, const char *verdict)
 	add_word(w, "%s", verdict);
 }
 
-static void word_immediate(struct wording *w, const struct nlattr *const *at)
+static bool is_drop(const struct nlattr *data)
 {
-	const struct nlattr *data[NFTA_DATA_VERDICT + 1], *verdict[NFTA_VERDICT_CODE + 1];
+	const struct nlattr *verdict = attr_in(data, NFTA_DATA_VERDICT);
 
-	attr_nested(at[NFTA_IMMEDIATE_DATA], data, NFTA_DATA_VERDICT + 1);
-	attr_nested(data[NFTA_DATA_VERDICT], verdict, NFTA_VERDICT_CODE + 1);
-	if (attr_be32(verdict[NFTA_VERDICT_CODE], NF_ACCEPT) == NF_DROP)
+	return attr_be32(attr_in(verdict, NFTA_VERDICT_CODE), NF_ACCEPT) == NF_DROP;
+}
+
+static void word_expression(struct wording *w, const char *name, const struct nlattr *const *at)
+{
+	if (strcmp(name, "meta") == 0) {
+		word_meta(w, at);
+	} else if (strcmp(name, "payload") == 0) {
+		word_payload(w, at);
+	} else if (strcmp(name, "ct") == 0) {
+		bool state = attr_be32(at[NFTA_CT_KEY], UINT32_MAX) == NFT_CT_STATE;
+
+		note_load(w, state ? TYPE_STATE : TYPE_UNKNOWN, "ct state");
+	} else if (strcmp(name, "bitwise") == 0) {
+		w->mask = value_of(at[NFTA_BITWISE_MASK]);
+		if (w->mask.len == 0 || (w->type != TYPE_IP && w->type != TYPE_STATE))
+			add_unknown(w);
+	} else if (strcmp(name, "byteorder") == 0) {
+		/* nft converts a number to network order before it tests for < or >. */
+		note_load(w, w->type == TYPE_LENGTH ? TYPE_LENGTH_BE : TYPE_UNKNOWN, w->name);
+	} else if (strcmp(name, "cmp") == 0) {
+		word_cmp(w, at);
+	} else if (strcmp(name, "range") == 0) {
+		word_range(w, at);
+	} else if (strcmp(name, "lookup") == 0) {
+		word_lookup(w, at);
+	} else if (strcmp(name, "match") == 0) {
+		word_match(w, at);
+	} else if (strcmp(name, "target") == 0) {
+		struct xt_extension target = xt_extension_of(at);
+
+		add_verdict(w, target.name);
+	} else if (strcmp(name, "reject") == 0) {
+		add_verdict(w, "reject");
+	} else if (strcmp(name, "immediate") == 0 && is_drop(at[NFTA_IMMEDIATE_DATA])) {
 		add_verdict(w, "drop");
-	else
+	} else if (strcmp(name, "counter") != 0 && strcmp(name, "log") != 0) {
 		add_unknown(w);
+	}
 }
-
-static void word_reject(struct wording *w, const struct nlattr *const *at)
-{
-	(void)at;
-	add_verdict(w, "reject");
-}
-
-static void word_target(struct wording *w, const struct nlattr *const *at)
-{
-	char name[32];
-
-	attr_text(at[NFTA_TARGET_NAME], name, sizeof(name));
-	add_verdict(w, name);
-}
-
-static const struct {
-	const char *name;
-	void (*word)(struct wording *w, const struct nlattr *const *at); /* NULL: it is left out */
-} kinds[] = {
-	{ "meta", word_meta },     { "payload", word_payload },
-	{ "ct", word_ct },         { "bitwise", word_bitwise },
-	{ "cmp", word_cmp },       { "range", word_range },
-	{ "lookup", word_lookup }, { "match", word_match },
-	{ "reject", word_reject }, { "immediate", word_immediate },
-	{ "target", word_target }, { "counter", NULL },
-	{ "log", NULL },           { "byteorder", word_byteorder },
-};
-
-enum { N_KINDS = sizeof(kinds) / sizeof(kinds[0]) };
 
 void nft_words_of_rule(char ret[static CAPTURE_RULE_MAX + 1], const struct nlattr *expressions,
 		       bool six)
@@ -361,14 +339,6 @@ void nft_words_of_rule(char ret[static CAPTURE_RULE_MAX + 1], const struct nlatt
 	struct firewall_expr expr = { 0 };
 
 	ret[0] = '\0';
-	while (firewall_expr_next(expressions, &expr)) {
-		size_t i = 0;
-
-		while (i < N_KINDS && strcmp(kinds[i].name, expr.name) != 0)
-			i++;
-		if (i == N_KINDS)
-			add_unknown(&wording);
-		else if (kinds[i].word)
-			kinds[i].word(&wording, expr.at);
-	}
+	while (firewall_expr_next(expressions, &expr))
+		word_expression(&wording, expr.name, expr.at);
 }

@@ -10,6 +10,7 @@
 
 #include "base/vec.h"
 #include "io/netlink/netlink.h"
+#include "io/nft/nft.h"
 #include "io/weave/private.h"
 
 struct sets {
@@ -28,12 +29,11 @@ static struct nlmsghdr *begin_request(struct nlmsghdr *request)
 
 static void take_set(void *arg, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[IPSET_ATTR_SETNAME + 1];
 	struct sets *sets = arg;
 
 	VEC_RESERVE(sets->names, sets->cap, sets->n + 1);
-	attr_table(message, sizeof(struct nfgenmsg), at, IPSET_ATTR_SETNAME + 1);
-	attr_text(at[IPSET_ATTR_SETNAME], sets->names[sets->n], sizeof(*sets->names));
+	attr_text(nft_attr(message, IPSET_ATTR_SETNAME), sets->names[sets->n],
+		  sizeof(*sets->names));
 	sets->n += weave_list_has_set(sets->names[sets->n]);
 }
 

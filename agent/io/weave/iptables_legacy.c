@@ -40,7 +40,7 @@ struct entry {
 struct table {
 	int fd;
 	struct ipt_getinfo info;
-	struct ipt_get_entries *row;
+	uint8_t *blob;
 	size_t n, n_going;
 	struct entry *entries;
 };
@@ -84,7 +84,7 @@ static void index_entries(struct table *table)
 	size_t cap = 0;
 
 	for (uint32_t at = 0; at < table->info.size;) {
-		struct ipt_entry *data = (void *)((uint8_t *)table->row->entrytable + at);
+		struct ipt_entry *data = (void *)(table->blob + at);
 		struct xt_entry_target *target = target_of(data);
 		bool is_head = strcmp(target->u.user.name, XT_ERROR_TARGET) == 0;
 
@@ -103,28 +103,9 @@ static void index_entries(struct table *table)
 
 static void forget_table(struct table *table)
 {
-	free(table->row);
+	free(table->blob);
 	free(table->entries);
 	*table = (struct table){ .fd = table->fd };
-}
-
-/* -EAGAIN: the table was replaced between the two questions. */
-static int try_reading(struct table *table, const char *name, struct err *err)
-{
-	socklen_t len = sizeof(table->info);
-
-	forget_table(table);
-	snprintf(table->info.name, sizeof(table->info.name), "%s", name);
-	if (getsockopt(table->fd, IPPROTO_IP, IPT_SO_GET_INFO, &table->info, &len) < 0)
-		return err_set(err, errno, "read the table's size");
-	len = (socklen_t)sizeof(*table->row) + table->info.size;
-	table->row = xcalloc(1, len);
-	memcpy(table->row->name, table->info.name, sizeof(table->row->name));
-	table->row->size = table->info.size;
-	if (getsockopt(table->fd, IPPROTO_IP, IPT_SO_GET_ENTRIES, table->row, &len) < 0)
-		return err_set(err, errno, "read the table");
-	index_entries(table);
-	return 0;
 }
 
 static void read_rule(const struct table *table, const struct entry *entry, struct xt_rule *ret)
@@ -160,11 +141,16 @@ static int read_table(struct table *table, const char *name, struct err *err)
 {
 	int result = -EAGAIN;
 
-	for (int tries = 0; result == -EAGAIN && tries < WEAVE_TRIES; tries++)
-		result = try_reading(table, name, err);
-	if (result == 0)
-		mark_entries(table);
-	return result;
+	for (int tries = 0; result == -EAGAIN && tries < WEAVE_TRIES; tries++) {
+		forget_table(table);
+		result = xt_table_read(table->fd, IPPROTO_IP, name, SIZE_MAX, &table->info,
+				       &table->blob, err);
+	}
+	if (result < 0)
+		return result;
+	index_entries(table);
+	mark_entries(table);
+	return 0;
 }
 
 /* ---- replacing */

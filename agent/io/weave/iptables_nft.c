@@ -29,29 +29,17 @@ struct plan {
 	size_t n_before;  /* and the number of rules before it */
 	size_t n_rules, cap_rules, n_chains, cap_chains;
 	struct rule *rules;
-	char (*chains)[XT_NAME_MAX + 1];
+	const char **chains; /* the names point into weave_chains */
 };
 
 /* ---- reading */
 
-static void take_chain(void *arg, const struct nlmsghdr *message)
-{
-	const struct nlattr *at[NFTA_CHAIN_NAME + 1];
-	struct plan *plan = arg;
-
-	VEC_RESERVE(plan->chains, plan->cap_chains, plan->n_chains + 1);
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_CHAIN_NAME + 1);
-	attr_text(at[NFTA_CHAIN_NAME], plan->chains[plan->n_chains++], sizeof(*plan->chains));
-}
-
 static void take_rule(void *arg, const struct nlmsghdr *message)
 {
-	const struct nlattr *at[NFTA_RULE_HANDLE + 1];
 	struct plan *plan = arg;
 	struct rule rule = { .chain = plan->home };
 
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_HANDLE + 1);
-	rule.handle = attr_be64(at[NFTA_RULE_HANDLE], 0);
+	rule.handle = attr_be64(nft_attr(message, NFTA_RULE_HANDLE), 0);
 	xt_rule_read_nft(message, &rule.words);
 	if (weave_list_has_rule(plan->table, plan->home, &rule.words))
 		*VEC_PUSH(plan->rules, plan->n_rules, plan->cap_rules) = rule;
@@ -71,34 +59,31 @@ static int read_plan(struct netlink *nl, struct plan *plan, struct err *err)
 
 	plan->n_rules = plan->n_chains = 0;
 	for (const char *const *home = weave_homes; *home && result == 0; home++) {
-		struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETRULE, NFPROTO_IPV4);
+		struct nlmsghdr *request =
+			nft_request_in(buffer, NFT_MSG_GETRULE, NFPROTO_IPV4, plan->table, *home);
 
-		mnl_attr_put_strz(request, NFTA_RULE_TABLE, plan->table);
-		mnl_attr_put_strz(request, NFTA_RULE_CHAIN, *home);
 		plan->home = *home;
 		plan->n_before = plan->n_rules;
 		result = nft_dump(nl, request, take_rule, forget_home, plan, err);
 	}
 	for (const char *const *name = weave_chains; *name && (result == 0 || result == -ENOENT);
 	     name++) {
-		struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETCHAIN, NFPROTO_IPV4);
+		struct nlmsghdr *request =
+			nft_request_in(buffer, NFT_MSG_GETCHAIN, NFPROTO_IPV4, plan->table, *name);
 
-		mnl_attr_put_strz(request, NFTA_CHAIN_TABLE, plan->table);
-		mnl_attr_put_strz(request, NFTA_CHAIN_NAME, *name);
-		result = netlink_ask(nl, request, take_chain, plan, err);
+		result = netlink_ask(nl, request, NULL, NULL, err);
+		if (result == 0)
+			*VEC_PUSH(plan->chains, plan->n_chains, plan->cap_chains) = *name;
 	}
 	return result == -ENOENT ? 0 : result;
 }
 
 /* ---- removing */
 
-static struct nlmsghdr *put_flush(struct netlink_batch *batch, const char *table, const char *chain)
+static struct nlmsghdr *put_removal(struct netlink_batch *batch, uint16_t what, const char *table,
+				    const char *chain)
 {
-	struct nlmsghdr *message = nft_put_message(batch, NFT_MSG_DELRULE, 0, NFPROTO_IPV4, chain);
-
-	mnl_attr_put_strz(message, NFTA_RULE_TABLE, table);
-	mnl_attr_put_strz(message, NFTA_RULE_CHAIN, chain);
-	return message;
+	return nft_put_names(nft_put_message(batch, what, 0, NFPROTO_IPV4, chain), table, chain);
 }
 
 /* -ERESTART: a program has changed nftables since `generation`. After iptables-restore the same
@@ -106,20 +91,16 @@ static struct nlmsghdr *put_flush(struct netlink_batch *batch, const char *table
 static int run_plan(struct netlink *nl, const struct plan *plan, uint32_t generation,
 		    struct err *err)
 {
-	struct netlink_batch batch;
+	struct netlink_batch batch = nft_begin(nl, generation);
 
-	nft_begin_at(&batch, nl, generation);
 	for (size_t i = 0; i < plan->n_rules; i++)
-		attr_put_be64(put_flush(&batch, plan->table, plan->rules[i].chain),
+		attr_put_be64(put_removal(&batch, NFT_MSG_DELRULE, plan->table,
+					  plan->rules[i].chain),
 			      NFTA_RULE_HANDLE, plan->rules[i].handle);
 	for (size_t i = 0; i < plan->n_chains; i++)
-		put_flush(&batch, plan->table, plan->chains[i]);
+		put_removal(&batch, NFT_MSG_DELRULE, plan->table, plan->chains[i]);
 	for (size_t i = 0; i < plan->n_chains; i++) {
-		struct nlmsghdr *message =
-			nft_put_message(&batch, NFT_MSG_DELCHAIN, 0, NFPROTO_IPV4, plan->chains[i]);
-
-		mnl_attr_put_strz(message, NFTA_CHAIN_TABLE, plan->table);
-		mnl_attr_put_strz(message, NFTA_CHAIN_NAME, plan->chains[i]);
+		put_removal(&batch, NFT_MSG_DELCHAIN, plan->table, plan->chains[i]);
 		netlink_batch_explain(&batch, EBUSY, "a chain that is not Weave's jumps to it");
 	}
 	return nft_commit(&batch, err);

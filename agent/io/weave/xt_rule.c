@@ -19,7 +19,7 @@
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
-enum { PROTOCOL_AT = 9, DESTINATION_AT = 16, PORT_AT = 2 }; /* in their headers */
+enum { PROTOCOL_AT = 9 }; /* in the IPv4 header */
 
 static bool is_named(const char *name, const char *word)
 {
@@ -92,20 +92,13 @@ const char *xt_rule_text(char text[static XT_RULE_TEXT_MAX], const char *chain,
 
 /* ---- iptables' extensions */
 
-struct extension {
-	char name[XT_EXTENSION_MAXNAMELEN];
-	uint32_t revision;
-	const void *info;
-	size_t len;
-};
-
-static bool unpack(const struct extension *extension, const char *name, uint32_t revision,
+static bool unpack(const struct xt_extension *extension, const char *name, uint32_t revision,
 		   void *out, size_t size)
 {
 	if (!is_named(extension->name, name) || extension->revision != revision ||
-	    extension->len < size)
+	    extension->info.len < size)
 		return false;
-	memcpy(out, extension->info, size);
+	memcpy(out, extension->info.data, size);
 	return true;
 }
 
@@ -131,7 +124,7 @@ static bool say_states(struct xt_rule *rule, const struct xt_conntrack_mtinfo3 *
 	return true;
 }
 
-static void read_match(struct xt_rule *rule, const struct extension *match)
+static void read_match(struct xt_rule *rule, const struct xt_extension *match)
 {
 	struct xt_conntrack_mtinfo3 conntrack;
 	struct xt_policy_info policy;
@@ -168,7 +161,7 @@ static void say_log(struct xt_rule *rule, unsigned group, bool has_prefix)
 	strcpy(rule->target, "NFLOG");
 }
 
-static void read_target(struct xt_rule *rule, const struct extension *target)
+static void read_target(struct xt_rule *rule, const struct xt_extension *target)
 {
 	struct xt_nflog_info log;
 
@@ -201,38 +194,18 @@ static void read_head(struct xt_rule *rule, const struct ipt_ip *ip)
 		say_destination(rule, ip->invflags & IPT_INV_DSTIP, ip->dmsk.s_addr);
 }
 
-/* A match or a target. Returns where the next begins. */
-static size_t read_extension(const struct ipt_entry *entry, size_t at, size_t end,
-			     struct extension *ret)
-{
-	const uint8_t *bytes = (const uint8_t *)entry + at;
-	struct xt_entry_match head;
-
-	*ret = (struct extension){ .name = "?" };
-	if (at + sizeof(head) > end)
-		return end;
-	memcpy(&head, bytes, sizeof(head));
-	if (head.u.match_size < sizeof(head) || at + head.u.match_size > end)
-		return end;
-	memcpy(ret->name, head.u.user.name, sizeof(ret->name) - 1);
-	ret->revision = head.u.user.revision;
-	ret->info = bytes + sizeof(head);
-	ret->len = head.u.match_size - sizeof(head);
-	return at + head.u.match_size;
-}
-
 void xt_rule_read_legacy(const struct ipt_entry *entry, struct xt_rule *ret)
 {
-	struct extension extension;
+	struct xt_extension extension;
 	int32_t verdict;
 
 	*ret = (struct xt_rule){ 0 };
 	read_head(ret, &entry->ip);
-	for (size_t at = sizeof(*entry); at < entry->target_offset;) {
-		at = read_extension(entry, at, entry->target_offset, &extension);
+	for (size_t at = sizeof(*entry); at != 0 && at < entry->target_offset;) {
+		at = xt_extension_at(entry, at, entry->target_offset, &extension);
 		read_match(ret, &extension);
 	}
-	read_extension(entry, entry->target_offset, entry->next_offset, &extension);
+	xt_extension_at(entry, entry->target_offset, entry->next_offset, &extension);
 	if (!unpack(&extension, XT_STANDARD_TARGET, 0, &verdict, sizeof(verdict)))
 		read_target(ret, &extension);
 	else if (verdict < 0)
@@ -241,158 +214,99 @@ void xt_rule_read_legacy(const struct ipt_entry *entry, struct xt_rule *ret)
 
 /* ---- iptables-nft */
 
-enum field {
-	LOADED_OTHER,
-	LOADED_IN,
-	LOADED_OUT,
-	LOADED_PROTOCOL,
-	LOADED_TO,
-	LOADED_PORT,
-	LOADED_MARK
-};
-
-/* What the register holds. */
-struct loaded {
-	enum field what;
-	uint32_t mask;
-};
-
-/* Returns the length. The value ends with a zero byte in any case. */
-static size_t read_constant(const struct nlattr *nest, char value[static IFNAMSIZ + 1])
-{
-	const struct nlattr *at[NFTA_DATA_VALUE + 1];
-
-	attr_nested(nest, at, NFTA_DATA_VALUE + 1);
-	attr_text(at[NFTA_DATA_VALUE], value, IFNAMSIZ + 1);
-	return at[NFTA_DATA_VALUE] ? mnl_attr_get_payload_len(at[NFTA_DATA_VALUE]) : 0;
-}
-
 static uint32_t read_word(const struct nlattr *nest)
 {
-	char value[IFNAMSIZ + 1];
+	char value[sizeof(uint32_t) + 1];
 	uint32_t word;
 
-	read_constant(nest, value);
+	attr_text(attr_in(nest, NFTA_DATA_VALUE), value, sizeof(value));
 	memcpy(&word, value, sizeof(word));
 	return word;
 }
 
-static struct loaded load_meta(const struct firewall_expr *expr)
+static bool loads_meta(const struct firewall_expr *load, uint32_t key)
 {
-	uint32_t key = attr_be32(expr->at[NFTA_META_KEY], 0);
-
-	return (struct loaded){ key == NFT_META_IIFNAME   ? LOADED_IN
-				: key == NFT_META_OIFNAME ? LOADED_OUT
-				: key == NFT_META_L4PROTO ? LOADED_PROTOCOL
-				: key == NFT_META_MARK    ? LOADED_MARK
-							  : LOADED_OTHER,
-				UINT32_MAX };
+	return is_named(load->name, "meta") && attr_be32(load->at[NFTA_META_KEY], 0) == key;
 }
 
-static struct loaded load_payload(const struct firewall_expr *expr)
+static bool loads_field(const struct firewall_expr *load, uint32_t base, uint32_t at, uint32_t len)
 {
-	uint32_t base = attr_be32(expr->at[NFTA_PAYLOAD_BASE], 0);
-	uint32_t at = attr_be32(expr->at[NFTA_PAYLOAD_OFFSET], 0);
-	uint32_t len = attr_be32(expr->at[NFTA_PAYLOAD_LEN], 0);
-	struct loaded loaded = { LOADED_OTHER, UINT32_MAX };
-
-	if (base == NFT_PAYLOAD_NETWORK_HEADER && at == PROTOCOL_AT && len == 1)
-		loaded.what = LOADED_PROTOCOL;
-	if (base == NFT_PAYLOAD_NETWORK_HEADER && at == DESTINATION_AT && len == 4)
-		loaded.what = LOADED_TO;
-	if (base == NFT_PAYLOAD_TRANSPORT_HEADER && at == PORT_AT && len == 2)
-		loaded.what = LOADED_PORT;
-	return loaded;
+	return is_named(load->name, "payload") &&
+	       attr_be32(load->at[NFTA_PAYLOAD_BASE], 0) == base &&
+	       attr_be32(load->at[NFTA_PAYLOAD_OFFSET], 0) == at &&
+	       attr_be32(load->at[NFTA_PAYLOAD_LEN], 0) == len;
 }
 
-static void read_comparison(struct xt_rule *rule, struct loaded loaded,
-			    const struct firewall_expr *expr)
+/* `load` and `mask` are what has filled the register that `cmp` tests. */
+static void read_comparison(struct xt_rule *rule, const struct firewall_expr *load, uint32_t mask,
+			    const struct firewall_expr *cmp)
 {
-	uint32_t op = attr_be32(expr->at[NFTA_CMP_OP], 0);
-	bool inverted = op == NFT_CMP_NEQ;
+	const struct nlattr *data = cmp->at[NFTA_CMP_DATA];
+	bool inverted = attr_be32(cmp->at[NFTA_CMP_OP], 0) == NFT_CMP_NEQ;
 	char value[IFNAMSIZ + 1];
-	size_t len = read_constant(expr->at[NFTA_CMP_DATA], value);
 
-	switch (op == NFT_CMP_EQ || inverted ? loaded.what : LOADED_OTHER) {
-	case LOADED_IN:
-	case LOADED_OUT:
-		say_device(rule, inverted, loaded.what == LOADED_IN ? 'i' : 'o', value,
-			   strlen(value) < len);
-		break;
-	case LOADED_PROTOCOL:
+	attr_text(attr_in(data, NFTA_DATA_VALUE), value, sizeof(value));
+	if (loads_meta(load, NFT_META_IIFNAME))
+		say_device(rule, inverted, 'i', value, strlen(value) < nft_value(data).len);
+	else if (loads_meta(load, NFT_META_OIFNAME))
+		say_device(rule, inverted, 'o', value, strlen(value) < nft_value(data).len);
+	else if (loads_meta(load, NFT_META_L4PROTO) ||
+		 loads_field(load, NFT_PAYLOAD_NETWORK_HEADER, PROTOCOL_AT, 1))
 		say_protocol(rule, inverted, (uint8_t)value[0]);
-		break;
-	case LOADED_TO:
-		say_destination(rule, inverted, loaded.mask);
-		break;
-	case LOADED_PORT:
+	else if (loads_field(load, NFT_PAYLOAD_NETWORK_HEADER, IP_DADDR, 4))
+		say_destination(rule, inverted, mask);
+	else if (loads_field(load, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, 2))
 		say(rule, inverted, "--dport %d", (uint8_t)value[0] << 8 | (uint8_t)value[1]);
-		break;
-	case LOADED_MARK:
-		say(rule, inverted, "--mark 0x%x/0x%x", read_word(expr->at[NFTA_CMP_DATA]),
-		    loaded.mask);
-		break;
-	default:
+	else if (loads_meta(load, NFT_META_MARK))
+		say(rule, inverted, "--mark 0x%x/0x%x", read_word(data), mask);
+	else
 		say_unknown(rule);
-	}
 }
 
 static void read_immediate(struct xt_rule *rule, const struct firewall_expr *expr)
 {
-	const struct nlattr *data[NFTA_DATA_VERDICT + 1], *verdict[NFTA_VERDICT_CHAIN + 1];
+	const struct nlattr *verdict = attr_in(expr->at[NFTA_IMMEDIATE_DATA], NFTA_DATA_VERDICT);
 
-	attr_nested(expr->at[NFTA_IMMEDIATE_DATA], data, NFTA_DATA_VERDICT + 1);
-	attr_nested(data[NFTA_DATA_VERDICT], verdict, NFTA_VERDICT_CHAIN + 1);
-	if (verdict[NFTA_VERDICT_CHAIN])
-		attr_text(verdict[NFTA_VERDICT_CHAIN], rule->target, sizeof(rule->target));
-	else if (verdict[NFTA_VERDICT_CODE])
-		say_verdict(rule, (int)attr_be32(verdict[NFTA_VERDICT_CODE], 0));
+	if (attr_in(verdict, NFTA_VERDICT_CHAIN))
+		attr_text(attr_in(verdict, NFTA_VERDICT_CHAIN), rule->target, sizeof(rule->target));
+	else if (attr_in(verdict, NFTA_VERDICT_CODE))
+		say_verdict(rule, (int)attr_be32(attr_in(verdict, NFTA_VERDICT_CODE), 0));
 	else
 		say_unknown(rule);
 }
 
-/* A match and a target have the same attributes. */
-static void read_compat(struct xt_rule *rule, const struct firewall_expr *expr)
-{
-	const struct nlattr *info = expr->at[NFTA_MATCH_INFO];
-	struct extension extension = { .revision = attr_be32(expr->at[NFTA_MATCH_REV], 0),
-				       .info = info ? mnl_attr_get_payload(info) : NULL,
-				       .len = info ? mnl_attr_get_payload_len(info) : 0 };
-
-	attr_text(expr->at[NFTA_MATCH_NAME], extension.name, sizeof(extension.name));
-	if (is_named(expr->name, "match"))
-		read_match(rule, &extension);
-	else
-		read_target(rule, &extension);
-}
-
 void xt_rule_read_nft(const struct nlmsghdr *message, struct xt_rule *ret)
 {
-	const struct nlattr *at[NFTA_RULE_USERDATA + 1];
-	struct firewall_expr expr = { 0 };
-	struct loaded loaded = { 0 };
+	struct firewall_expr expr = { 0 }, load = { 0 };
+	uint32_t mask = UINT32_MAX;
 
 	*ret = (struct xt_rule){ 0 };
-	attr_table(message, sizeof(struct nfgenmsg), at, NFTA_RULE_USERDATA + 1);
-	nft_read_comment(at[NFTA_RULE_USERDATA], ret->comment, sizeof(ret->comment));
-	while (firewall_expr_next(at[NFTA_RULE_EXPRESSIONS], &expr)) {
-		if (is_named(expr.name, "meta") && expr.at[NFTA_META_DREG])
-			loaded = load_meta(&expr);
-		else if (is_named(expr.name, "payload") && expr.at[NFTA_PAYLOAD_DREG])
-			loaded = load_payload(&expr);
-		else if (is_named(expr.name, "bitwise") &&
-			 (loaded.what == LOADED_TO || loaded.what == LOADED_MARK))
-			loaded.mask = read_word(expr.at[NFTA_BITWISE_MASK]);
-		else if (is_named(expr.name, "cmp"))
-			read_comparison(ret, loaded, &expr);
-		else if (is_named(expr.name, "immediate"))
+	nft_read_comment(nft_attr(message, NFTA_RULE_USERDATA), ret->comment, sizeof(ret->comment));
+	while (firewall_expr_next(nft_attr(message, NFTA_RULE_EXPRESSIONS), &expr)) {
+		struct xt_extension extension = xt_extension_of(expr.at);
+
+		if ((is_named(expr.name, "meta") && expr.at[NFTA_META_DREG]) ||
+		    (is_named(expr.name, "payload") && expr.at[NFTA_PAYLOAD_DREG])) {
+			load = expr;
+			mask = UINT32_MAX;
+		} else if (is_named(expr.name, "bitwise") &&
+			   (loads_meta(&load, NFT_META_MARK) ||
+			    loads_field(&load, NFT_PAYLOAD_NETWORK_HEADER, IP_DADDR, 4))) {
+			mask = read_word(expr.at[NFTA_BITWISE_MASK]);
+		} else if (is_named(expr.name, "cmp") &&
+			   attr_be32(expr.at[NFTA_CMP_OP], 0) <= NFT_CMP_NEQ) {
+			read_comparison(ret, &load, mask, &expr);
+		} else if (is_named(expr.name, "immediate")) {
 			read_immediate(ret, &expr);
-		else if (is_named(expr.name, "match") || is_named(expr.name, "target"))
-			read_compat(ret, &expr);
-		else if (is_named(expr.name, "log") && expr.at[NFTA_LOG_GROUP])
+		} else if (is_named(expr.name, "match")) {
+			read_match(ret, &extension);
+		} else if (is_named(expr.name, "target")) {
+			read_target(ret, &extension);
+		} else if (is_named(expr.name, "log") && expr.at[NFTA_LOG_GROUP]) {
 			say_log(ret, attr_be16(expr.at[NFTA_LOG_GROUP], 0),
 				expr.at[NFTA_LOG_PREFIX]);
-		else if (!is_named(expr.name, "counter"))
+		} else if (!is_named(expr.name, "counter")) {
 			say_unknown(ret);
+		}
 	}
 }

@@ -89,11 +89,10 @@ uint32_t shaping_find_ifb(struct netlink *route, const char *host_if)
 
 static int run_batch(struct netlink_batch *batch, struct err *err)
 {
-	int result = netlink_batch_run(batch, err);
+	int result = netlink_batch_finish(batch, err);
 
 	if (result == -ENOENT || result == -EOPNOTSUPP)
 		err->whole = true; /* it is explained */
-	netlink_batch_done(batch);
 	return result;
 }
 
@@ -112,7 +111,6 @@ static int make_ifb(struct netlink *route, const char *host_if, uint32_t *ret_if
 	*ret_ifindex = shaping_find_ifb(route, host_if);
 	message = rtnl_put_link(&batch, RTM_NEWLINK, *ret_ifindex, name, IFF_UP, IFF_UP, "ifb");
 	if (*ret_ifindex == 0) {
-		message->nlmsg_flags |= NLM_F_CREATE | NLM_F_EXCL;
 		mnl_attr_put(message, IFLA_ADDRESS, sizeof(mac), mac);
 		mnl_attr_put_u32(message, IFLA_MTU, IFB_MTU);
 		info = mnl_attr_nest_start(message, IFLA_LINKINFO);
@@ -187,11 +185,10 @@ struct filters {
 
 static void take_filter(void *arg, const struct nlmsghdr *message)
 {
-	const struct nlattr *u32 = attr_find(message, sizeof(*header), TCA_OPTIONS);
-	const struct nlattr *actions = attr_in(u32, TCA_U32_ACT);
-	const struct nlattr *action = attr_in(actions, 1);
-	const struct nlattr *options = attr_in(action, TCA_ACT_OPTIONS);
 	const struct tcmsg *header = mnl_nlmsg_get_payload(message);
+	const struct nlattr *u32 = attr_find(message, sizeof(*header), TCA_OPTIONS);
+	const struct nlattr *action = attr_in(attr_in(u32, TCA_U32_ACT), 1);
+	const struct nlattr *options = attr_in(action, TCA_ACT_OPTIONS);
 	struct filters *filters = arg;
 	struct tc_mirred mirred;
 	struct tc_u32_sel all;
@@ -297,15 +294,6 @@ int shaping_check(struct netlink *route, const struct want_pod *pod, uint32_t ho
 	return result;
 }
 
-static int limit_ingress(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
-			 struct err *err)
-{
-	struct netlink_batch batch = { .nl = route };
-
-	put_tbf(&batch, host_ifindex, bucket_of(&pod->ingress, pod->mtu));
-	return run_batch(&batch, err);
-}
-
 static int limit_egress(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
 			struct err *err)
 {
@@ -333,8 +321,12 @@ int shaping_install(struct netlink *route, const struct want_pod *pod, uint32_t 
 {
 	int result = 0;
 
-	if (pod->ingress.bits_per_s > 0)
-		result = limit_ingress(route, pod, host_ifindex, err);
+	if (pod->ingress.bits_per_s > 0) {
+		struct netlink_batch batch = { .nl = route };
+
+		put_tbf(&batch, host_ifindex, bucket_of(&pod->ingress, pod->mtu));
+		result = run_batch(&batch, err);
+	}
 	if (result == 0 && pod->egress.bits_per_s > 0)
 		result = limit_egress(route, pod, host_ifindex, err);
 	return result < 0 ? err_wrap(err, "limit the bandwidth of %s", pod->host_if) : 0;

@@ -13,11 +13,6 @@
  */
 #include "io/netlink/rtnl.h"
 
-static inline bool shaping_is_wanted(const struct want_pod *pod)
-{
-	return pod->ingress.bits_per_s > 0 || pod->egress.bits_per_s > 0;
-}
-
 /* Creates what is missing, and replaces what differs. A failure may leave the ifb behind. */
 int shaping_install(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
 		    struct err *err);

@@ -32,20 +32,6 @@ void kernel_heard_ifb(struct kernel *kernel, const struct rtnl_link *link, bool 
 		kernel_pods_suspect(&kernel->pods, pod, true);
 }
 
-static void report_repair(struct kernel_pass *pass, const struct err *difference)
-{
-	if (!pass->kernel->audited) { /* the last agent may have died in this pod's ADD */
-		pass->changed++;
-		return;
-	}
-	pass->repaired[DRIFT_HOST_VETH]++;
-	if (pass->told++ < KERNEL_REPAIRS_LOGGED)
-		log_line(pass->kernel->log, LOG_WARN, "%s -> bandwidth limit restored",
-			 difference->text);
-	else
-		pass->untold++;
-}
-
 static void repair_limits(struct kernel_pass *pass, const struct kernel_pod *pod)
 {
 	struct netlink *route = &pass->kernel->route;
@@ -56,9 +42,12 @@ static void repair_limits(struct kernel_pass *pass, const struct kernel_pod *pod
 		return;
 	result = shaping_install(route, &pod->want, pod->ifindex, &err);
 	pass->kernel->sent++;
-	if (result == 0)
-		report_repair(pass, &difference);
-	else if (result != -ENODEV) /* else its pod has just ended */
+	if (result == 0 && !pass->kernel->audited) /* the last agent may have died in this ADD */
+		pass->changed++;
+	else if (result == 0 && kernel_count_repair(pass, DRIFT_HOST_VETH))
+		log_line(pass->kernel->log, LOG_WARN, "%s -> bandwidth limit restored",
+			 difference.text);
+	else if (result < 0 && result != -ENODEV) /* -ENODEV: the pod has just ended */
 		kernel_fail(pass, &err);
 }
 

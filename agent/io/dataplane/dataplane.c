@@ -98,7 +98,9 @@ void kernel_free(struct kernel *kernel)
 	nft_free(kernel->nft);
 	nft_devices_done(&kernel->fast.new_ends);
 	kernel_pods_replace(&kernel->pods, 0, NULL);
-	kernel_ports_done(&kernel->ports);
+	port_mappings_done(&kernel->ports.mappings);
+	free(kernel->ports.ips);
+	free(kernel->ports.found);
 	kernel_state_done(&kernel->refused);
 	bitmap_done(&kernel->spared);
 	free(kernel->changes);
@@ -142,7 +144,8 @@ void kernel_want_pod(struct kernel *kernel, const struct attach_pod *pod)
 	struct want_pod want = attach_pod_want(pod);
 
 	kernel_pods_set_link(&kernel->pods, kernel_pods_put(&kernel->pods, &want), 0);
-	kernel_fast_note_pod(kernel, pod->host_if);
+	if (kernel_has_flowtable(kernel))
+		nft_devices_add(&kernel->fast.new_ends, pod->host_if);
 	nft_want_pod(kernel->nft, pod->host_if, pod->ip, true);
 }
 
@@ -371,9 +374,9 @@ static void say_result(const struct kernel_pass *pass, const struct kernel_repor
 {
 	struct kernel *kernel = pass->kernel;
 
-	if (pass->untold > 0)
+	if (pass->n_repairs > KERNEL_REPAIRS_LOGGED)
 		log_line(kernel->log, LOG_WARN, "%u more changes like these -> repaired",
-			 pass->untold);
+			 pass->n_repairs - KERNEL_REPAIRS_LOGGED);
 	if (!kernel->is_settled && report->failed == 0)
 		log_line(kernel->log, LOG_INFO,
 			 "%u kernel objects managed -> %u added, %u changed, %u old ones removed",

@@ -145,8 +145,6 @@ struct nft *kernel_nft(struct kernel *kernel);
  * Works in the current network namespace and needs CAP_NET_ADMIN there.
  */
 
-struct log;
-
 struct kernel_reset {
 	bool found;    /* at least one object of Weft existed */
 	bool failed;   /* at least one of them could not be removed */

@@ -52,6 +52,15 @@ static void give_neigh(struct giving *to, struct rtnl_neigh neigh)
 					    .neigh = neigh });
 }
 
+/* Emits nothing while the link or the address does not exist. */
+static void give_address(struct giving *to, uint32_t ifindex, struct ip ip)
+{
+	struct rtnl_address address = { ifindex, ip, ip_prefix_of_host(ip).len };
+
+	if (ifindex != 0 && ip.len > 0)
+		give_item(to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
+}
+
 /* The preferred source of routes. The kernel rejects an address that it does not have. */
 static struct ip source_of(const struct kernel *kernel)
 {
@@ -62,6 +71,17 @@ static struct ip source_of(const struct kernel *kernel)
 static uint32_t route_mtu(const struct kernel *kernel, const struct want_nexthop *nexthop)
 {
 	return nexthop->mtu < kernel->tunnel_mtu ? nexthop->mtu : 0;
+}
+
+static struct rtnl_route route_via(const struct kernel *kernel, const struct want_nexthop *nexthop,
+				   uint32_t oif, uint32_t metric)
+{
+	return (struct rtnl_route){ .dst = ip_prefix_from4(nexthop->run),
+				    .metric = metric,
+				    .oif = oif,
+				    .via = ip_from4(nexthop->hop),
+				    .src = source_of(kernel),
+				    .onlink = true };
 }
 
 /* ---- IPv6: a twin of each item, where the link can have it (protocol.md 3.9) */
@@ -88,17 +108,6 @@ static struct ip_prefix twin_of_blocks(const struct kernel *kernel, struct prefi
 	return ip6_of_blocks(kernel->want.prefix6, kernel->want.range, blocks);
 }
 
-static void give_hop6(struct giving *to, const struct kernel *kernel,
-		      const struct want_nexthop *nexthop)
-{
-	if (tunnel_wants_ipv6(kernel))
-		give_neigh(to, (struct rtnl_neigh){ .family = AF_INET6,
-						    .state = NUD_PERMANENT,
-						    .ifindex = kernel->tunnel,
-						    .ip = ip6_link_local(nexthop->hop),
-						    .mac = nexthop->mac });
-}
-
 static void give_pod6(struct giving *to, const struct kernel *kernel, const struct kernel_pod *pod)
 {
 	struct ip ip = ip6_of(kernel->want.prefix6, kernel->want.range, pod->want.ip);
@@ -120,23 +129,12 @@ static void give_pod6(struct giving *to, const struct kernel *kernel, const stru
 void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void *arg)
 {
 	struct giving to = giving_of(OF_NODE, 0, visit, arg);
-	struct rtnl_address address = { .ifindex = kernel->tunnel,
-					.ip = source_of(kernel),
-					.len = 32 };
 
-	if (address.ip.len)
-		give_item(&to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
-	/* A device without an address has a strict source check, whatever its setting says. */
-	for (enum transport transport = TRANSPORT_WG;
-	     address.ip.len && transport <= TRANSPORT_DETOUR; transport++)
-		if ((address.ifindex = kernel_transport_index(kernel, transport)) != 0)
-			give_item(&to,
-				  (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
-	address = (struct rtnl_address){ .ifindex = kernel->tunnel,
-					 .ip = source6_of(kernel),
-					 .len = 128 };
-	if (address.ip.len)
-		give_item(&to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
+	give_address(&to, kernel->tunnel, source_of(kernel));
+	/* A device without an address has a strict source check, whatever its rp_filter says. */
+	give_address(&to, kernel_transport_index(kernel, TRANSPORT_WG), source_of(kernel));
+	give_address(&to, kernel_transport_index(kernel, TRANSPORT_DETOUR), source_of(kernel));
+	give_address(&to, kernel->tunnel, source6_of(kernel));
 	/* A host veth answers ARP only for addresses whose route leads elsewhere. The pods' gateway
 	 * address exists nowhere, and the host may have no other route to it. If it has one, to a
 	 * device with that address, that route wins. */
@@ -146,17 +144,15 @@ void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void
 						     .scope = RT_SCOPE_LINK,
 						     .oif = kernel->tunnel });
 	for (size_t i = 0; i < kernel->want.n_unreachable; i++) {
+		struct rtnl_route route = { .metric = METRIC_LAST, .type = RTN_UNREACHABLE };
+
 		to = giving_of(OF_UNREACHABLE, i, visit, arg);
-		give_route(&to,
-			   (struct rtnl_route){ .dst = ip_prefix_from4(kernel->want.unreachable[i]),
-						.metric = METRIC_LAST,
-						.type = RTN_UNREACHABLE });
-		if (kernel_wants_ipv6(kernel))
-			give_route(&to, (struct rtnl_route){
-						.dst = twin_of_blocks(kernel,
-								      kernel->want.unreachable[i]),
-						.metric = METRIC_LAST,
-						.type = RTN_UNREACHABLE });
+		route.dst = ip_prefix_from4(kernel->want.unreachable[i]);
+		give_route(&to, route);
+		if (!kernel_wants_ipv6(kernel))
+			continue;
+		route.dst = twin_of_blocks(kernel, kernel->want.unreachable[i]);
+		give_route(&to, route);
 	}
 }
 
@@ -165,25 +161,19 @@ static void give_direct(const struct kernel *kernel, const struct want_nexthop *
 			struct giving *to)
 {
 	uint32_t card = kernel_direct_nic(kernel), mtu = route_mtu(kernel, nexthop);
+	uint32_t metric = nexthop->direct ? nexthop->metric - 1 : nexthop->metric + 1;
+	struct rtnl_route route = route_via(kernel, nexthop, card, metric);
+	struct rtnl_neigh neigh = rtnl_permanent_neigh(card, ip_from4(nexthop->hop), nexthop->card);
 
 	if (card == 0 || mac_is_zero(&nexthop->card) || nexthop->transport != TRANSPORT_TUNNEL ||
 	    nexthop->sealed)
 		return;
+	route.mtu = mtu ? mtu : kernel->tunnel_mtu;
+	neigh.protocol = RTNL_PROTOCOL_WEFT;
 	if (nexthop->run.len)
-		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(nexthop->run),
-						    .metric = kernel_direct_metric(nexthop),
-						    .oif = card,
-						    .via = ip_from4(nexthop->hop),
-						    .src = source_of(kernel),
-						    .mtu = mtu ? mtu : kernel->tunnel_mtu,
-						    .onlink = true });
+		give_route(to, route);
 	else
-		give_neigh(to, (struct rtnl_neigh){ .family = AF_INET,
-						    .state = NUD_PERMANENT,
-						    .protocol = RTNL_PROTOCOL_WEFT,
-						    .ifindex = card,
-						    .ip = ip_from4(nexthop->hop),
-						    .mac = nexthop->card });
+		give_neigh(to, neigh);
 }
 
 /* WireGuard ignores the hop. It tells a restarted agent whose route this is. */
@@ -191,16 +181,12 @@ static void give_run(struct giving *to, const struct kernel *kernel,
 		     const struct want_nexthop *nexthop)
 {
 	const struct kernel_wg_device *wg = kernel_wg_of_transport(kernel, nexthop->transport);
-	struct rtnl_route route = { .dst = ip_prefix_from4(nexthop->run),
-				    .metric = nexthop->metric,
-				    .oif = kernel_transport_index(kernel, nexthop->transport),
-				    .via = ip_from4(nexthop->hop),
-				    .src = source_of(kernel),
-				    .mtu = route_mtu(kernel, nexthop),
-				    .onlink = true };
+	uint32_t oif = kernel_transport_index(kernel, nexthop->transport);
+	struct rtnl_route route = route_via(kernel, nexthop, oif, nexthop->metric);
 
 	if (nexthop->transport == TRANSPORT_NONE || route.oif == 0 || (nexthop->sealed && !wg))
 		return;
+	route.mtu = route_mtu(kernel, nexthop);
 	if (wg) /* it pads packets, but never beyond its device's MTU */
 		route.mtu = nexthop->mtu < kernel->want.wg[nexthop->transport - TRANSPORT_WG].mtu
 				    ? nexthop->mtu / WG_PADDING * WG_PADDING
@@ -225,12 +211,7 @@ static void give_standby(struct giving *to, const struct kernel *kernel,
 	if (nexthop->standby && !nexthop->sealed &&
 	    kernel_wg_of_transport(kernel, nexthop->transport) &&
 	    kernel_transport_index(kernel, nexthop->transport) != 0)
-		give_route(to, (struct rtnl_route){ .dst = ip_prefix_from4(nexthop->run),
-						    .metric = nexthop->metric + 1,
-						    .oif = kernel->tunnel,
-						    .via = ip_from4(nexthop->hop),
-						    .src = source_of(kernel),
-						    .onlink = true });
+		give_route(to, route_via(kernel, nexthop, kernel->tunnel, nexthop->metric + 1));
 }
 
 void kernel_wanted_of_nexthop(const struct kernel *kernel, const struct want_nexthop *nexthop,
@@ -246,18 +227,16 @@ void kernel_wanted_of_nexthop(const struct kernel *kernel, const struct want_nex
 		give_standby(&to, kernel, nexthop);
 		return;
 	}
-	give_hop6(&to, kernel, nexthop);
+	if (tunnel_wants_ipv6(kernel))
+		give_neigh(&to, rtnl_permanent_neigh(kernel->tunnel, ip6_link_local(nexthop->hop),
+						     nexthop->mac));
 	give_neigh(&to, (struct rtnl_neigh){ .family = AF_BRIDGE,
 					     .state = NUD_PERMANENT,
 					     .flags = NTF_SELF,
 					     .ifindex = kernel->tunnel,
 					     .dst = nexthop->dst,
 					     .mac = nexthop->mac });
-	give_neigh(&to, (struct rtnl_neigh){ .family = AF_INET,
-					     .state = NUD_PERMANENT,
-					     .ifindex = kernel->tunnel,
-					     .ip = ip_from4(nexthop->hop),
-					     .mac = nexthop->mac });
+	give_neigh(&to, rtnl_permanent_neigh(kernel->tunnel, ip_from4(nexthop->hop), nexthop->mac));
 }
 
 static void items_of_pod(const struct kernel *kernel, size_t place, kernel_visit visit, void *arg)
@@ -382,11 +361,6 @@ bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *k
 uint32_t kernel_direct_nic(const struct kernel *kernel)
 {
 	return kernel->want.accepts_direct ? kernel->want.tunnel.dev_ifindex : 0;
-}
-
-uint32_t kernel_direct_metric(const struct want_nexthop *nexthop)
-{
-	return nexthop->direct ? nexthop->metric - 1 : nexthop->metric + 1;
 }
 
 bool kernel_direct_is_in_use(const struct rtnl_route *route)

@@ -139,7 +139,7 @@ static bool note_drift(struct kernel_pass *pass, const struct kernel_item *item,
 	change = find_change(pass->kernel, item);
 	if (change && !change->drift)
 		return false;
-	if (pass->told < KERNEL_REPAIRS_LOGGED)
+	if (pass->n_repairs < KERNEL_REPAIRS_LOGGED)
 		kernel_item_name(item, name, sizeof(name));
 	kernel_note_repair(pass, kernel_kinds[item->kind].drift, "%s %s", name, story);
 	return true;
@@ -183,13 +183,6 @@ static void remove_item(struct kernel_pass *pass, const struct kernel_item *item
 
 /* ---- a pass for changes */
 
-static const struct kernel_item *presumed_item(const struct kernel *kernel,
-					       const struct kernel_change *change)
-{
-	return change->had && !kernel_state_find(&kernel->refused, &change->item) ? &change->item
-										  : NULL;
-}
-
 /* Add before removing, in the order of kinds, and remove in the opposite order: new routes stand
  * before old ones go, and no route lacks its neighbour. */
 void kernel_repair_changes(struct kernel_pass *pass)
@@ -199,7 +192,8 @@ void kernel_repair_changes(struct kernel_pass *pass)
 
 	for (size_t i = 0; i < kernel->n_changes; i++) {
 		const struct kernel_change *change = &kernel->changes[i];
-		const struct kernel_item *have = presumed_item(kernel, change);
+		bool present = change->had && !kernel_state_find(&kernel->refused, &change->item);
+		const struct kernel_item *have = present ? &change->item : NULL;
 
 		if (!kernel_wanted_find(kernel, &change->item, &wanted))
 			continue;

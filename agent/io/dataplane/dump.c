@@ -94,8 +94,7 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 		    (have->expected &&
 		     rtnl_transport_of(&have->links.items[i]) != TRANSPORT_TUNNEL))
 			have->ours[have->n_ours++] = have->links.items[i].ifindex;
-	if (have->n_ours > 0)
-		qsort(have->ours, have->n_ours, sizeof(*have->ours), compare_indices);
+	qsort(have->ours, have->n_ours, sizeof(*have->ours), compare_indices);
 	/* Asking for one route is cheaper than reading a table of unknown size. */
 	result = rtnl_find_route(nl, ip_from4(RTNL_SOMEWHERE_OUTSIDE), &out, NULL);
 	have->way_out = result == 0 ? out.oif : 0;
@@ -167,7 +166,7 @@ static void note_item(struct kernel_have *have, const struct kernel_item *item)
 	if (is_wanted && kernel_item_same(&wanted.item, item))
 		bitmap_set(&have->as_wanted[item->kind], wanted.slot);
 	else if (is_wanted || !have->expected || !keep_item(have, item))
-		kernel_state_add(&have->state, item);
+		*VEC_PUSH(have->state.items, have->state.n, have->state.cap) = *item;
 }
 
 /* A longer prefix wins against our route, and so does a metric that is not higher. */

@@ -43,12 +43,6 @@ static int change_list(struct kernel *kernel, struct list_change *change)
 
 /* ---- new pods */
 
-void kernel_fast_note_pod(struct kernel *kernel, const char *host_if)
-{
-	if (kernel->fast.state == FAST_PATH_FLOWTABLE)
-		nft_devices_add(&kernel->fast.new_ends, host_if);
-}
-
 void kernel_list_new_ends(struct kernel *kernel)
 {
 	struct kernel_fast *fast = &kernel->fast;
@@ -80,16 +74,11 @@ struct comparison {
 
 static void report_device(struct comparison *c, const char *name, bool added)
 {
-	if (!c->judging)
-		return;
-	c->pass->repaired[DRIFT_TABLE]++;
-	if (c->pass->told++ < KERNEL_REPAIRS_LOGGED)
+	if (c->judging && kernel_count_repair(c->pass, DRIFT_TABLE))
 		log_line(c->pass->kernel->log, LOG_WARN,
 			 "table inet weft: %s %s flowtable " NFT_FLOWTABLE
 			 " by another program -> %s",
 			 name, added ? "added to" : "deleted from", added ? "removed" : "restored");
-	else
-		c->pass->untold++;
 }
 
 /* `listed`: the number under which we have listed the device before, and from now on. */

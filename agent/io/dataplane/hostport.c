@@ -67,7 +67,7 @@ static void add_nexthop(struct port_mappings *mappings, const struct kernel *ker
 	if (ip.len == 0 || (ip.len == 16 && (!pod->ipv6 || mapping.pod_ip.len == 0)))
 		return;
 	if (named->len == 0 || (named->len == ip.len && (ip_is_any(named) || ip_eq(named, &ip))))
-		port_mappings_add(mappings, &mapping);
+		*VEC_PUSH(mappings->items, mappings->n, mappings->cap) = mapping;
 }
 
 /* An audit gives the tunnel its addresses only after the table. Other addresses of the loopback
@@ -132,13 +132,6 @@ int kernel_ports_follow(struct kernel *kernel, struct err *err)
 	port_mappings_sort(&mappings);
 	replace_nexthops(kernel, mappings);
 	return 0;
-}
-
-void kernel_ports_done(struct kernel_ports *ports)
-{
-	port_mappings_done(&ports->mappings);
-	free(ports->ips);
-	free(ports->found);
 }
 
 /* ---- from the node's loopback */
@@ -272,7 +265,7 @@ void kernel_take_new_ports(struct kernel *kernel, struct port_mappings *ret)
 	ports->has_new = false;
 	for (size_t i = 0; i < ports->mappings.n; i++) {
 		if (ports->mappings.items[i].is_new)
-			port_mappings_add(ret, &ports->mappings.items[i]);
+			*VEC_PUSH(ret->items, ret->n, ret->cap) = ports->mappings.items[i];
 		ports->mappings.items[i].is_new = false;
 	}
 }

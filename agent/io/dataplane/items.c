@@ -247,11 +247,6 @@ void kernel_item_name(const void *item, char *text, size_t size)
 
 /* ---- arrays */
 
-void kernel_state_add(struct kernel_state *state, const struct kernel_item *item)
-{
-	*VEC_PUSH(state->items, state->n, state->cap) = *item;
-}
-
 void kernel_state_sort(struct kernel_state *state)
 {
 	if (state->n > 0)
@@ -309,7 +304,7 @@ void kernel_note_repair(struct kernel_pass *pass, enum drift_kind kind, const ch
 	char text[256];
 	va_list args;
 
-	if (pass->told < KERNEL_REPAIRS_LOGGED) {
+	if (pass->n_repairs < KERNEL_REPAIRS_LOGGED) {
 		va_start(args, format);
 		vsnprintf(text, sizeof(text), format, args);
 		va_end(args);
@@ -318,15 +313,10 @@ void kernel_note_repair(struct kernel_pass *pass, enum drift_kind kind, const ch
 	*VEC_PUSH(pass->notes, pass->n_notes, pass->cap_notes) = note;
 }
 
-static void count_repair(struct kernel_pass *pass, const struct kernel_note *note)
+bool kernel_count_repair(struct kernel_pass *pass, enum drift_kind kind)
 {
-	pass->repaired[note->kind]++;
-	if (pass->told == KERNEL_REPAIRS_LOGGED) {
-		pass->untold++;
-		return;
-	}
-	pass->told++;
-	log_line(pass->kernel->log, LOG_WARN, "%s", note->text);
+	pass->repaired[kind]++;
+	return pass->n_repairs++ < KERNEL_REPAIRS_LOGGED;
 }
 
 void kernel_fail(struct kernel_pass *pass, const struct err *err)
@@ -337,6 +327,7 @@ void kernel_fail(struct kernel_pass *pass, const struct err *err)
 
 void kernel_send(struct kernel_pass *pass)
 {
+	struct kernel_state *refused = &pass->refused;
 	size_t n = pass->batch.n;
 	struct err err = { 0 };
 
@@ -346,13 +337,15 @@ void kernel_send(struct kernel_pass *pass)
 	if (netlink_batch_run(&pass->batch, &err) < 0) {
 		kernel_fail(pass, &err);
 		pass->failed += pass->batch.failed - 1;
-		for (size_t i = 0; i < n && pass->refused.n <= KERNEL_REFUSED_MAX; i++)
+		for (size_t i = 0; i < n && refused->n <= KERNEL_REFUSED_MAX; i++)
 			if (bitmap_test(&pass->has_item, i) && netlink_batch_error(&pass->batch, i))
-				kernel_state_add(&pass->refused, &pass->items[i]);
+				*VEC_PUSH(refused->items, refused->n, refused->cap) =
+					pass->items[i];
 	}
 	for (size_t i = 0; i < pass->n_notes; i++) {
-		if (netlink_batch_error(&pass->batch, pass->notes[i].message) == 0)
-			count_repair(pass, &pass->notes[i]);
+		if (netlink_batch_error(&pass->batch, pass->notes[i].message) == 0 &&
+		    kernel_count_repair(pass, pass->notes[i].kind))
+			log_line(pass->kernel->log, LOG_WARN, "%s", pass->notes[i].text);
 		free(pass->notes[i].text);
 	}
 	pass->n_notes = 0;

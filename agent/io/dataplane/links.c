@@ -67,24 +67,16 @@ static void create_tunnel(struct kernel_pass *pass)
 {
 	const struct want_tunnel *want = &pass->kernel->want.tunnel;
 	struct nlmsghdr *message =
-		netlink_batch_add(&pass->batch, RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL,
-				  sizeof(struct ifinfomsg), netlink_name_text, want->name);
+		rtnl_put_link(&pass->batch, RTM_NEWLINK, 0, want->name, 0, 0, want->name);
 
 	netlink_batch_explain(&pass->batch, EOPNOTSUPP,
 			      "the kernel has no VXLAN; try 'modprobe vxlan'");
-	mnl_attr_put_strz(message, IFLA_IFNAME, want->name);
 	mnl_attr_put(message, IFLA_ADDRESS, sizeof(want->mac.b), want->mac.b);
 	mnl_attr_put_u32(message, IFLA_MTU, want->mtu);
 	put_vxlan(message, want, true);
 	message = rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, 0, 0, want->name);
 	kernel_put_tunnel_settings(message, want->mtu);
 	rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, IFF_UP, IFF_UP, want->name);
-}
-
-static void delete_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
-{
-	rtnl_put_link(&pass->batch, RTM_DELLINK, have->ifindex, NULL, 0, 0,
-		      pass->kernel->want.tunnel.name);
 }
 
 /* An earlier pass left the tunnel exactly so: another program caused any difference. */
@@ -217,7 +209,7 @@ static void renew_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
 			 "tunnel %s has VNI %u and port %u, not VNI %u and port %u, or a family or "
 			 "modes that Weft does not use -> recreated",
 			 want->name, have->vxlan.vni, have->vxlan.port, want->vni, want->port);
-		delete_tunnel(pass, have);
+		rtnl_put_link(&pass->batch, RTM_DELLINK, have->ifindex, NULL, 0, 0, want->name);
 	} else if (!kernel->settled_tunnel.name[0] && kernel->failed == 0) {
 		log_line(kernel->log, LOG_INFO,
 			 "tunnel %s does not exist -> created: VNI %u, UDP port %u, from %s",
@@ -405,13 +397,6 @@ static bool was_opened(struct kernel *kernel, uint32_t ifindex)
 	return false;
 }
 
-static void note_opened(struct kernel *kernel, uint32_t ifindex)
-{
-	if (was_opened(kernel, ifindex))
-		return;
-	*VEC_PUSH(kernel->opened, kernel->n_opened, kernel->cap_opened) = ifindex;
-}
-
 /* Answers to pods from outside arrive on these devices. Linux checks forwarding on the device where
  * a packet arrives, so the host's other devices keep their settings. */
 static void repair_device(struct kernel_pass *pass, uint32_t ifindex)
@@ -443,7 +428,8 @@ static void repair_device(struct kernel_pass *pass, uint32_t ifindex)
 			pass->changed++;
 		}
 	}
-	note_opened(kernel, ifindex);
+	if (!was_opened(kernel, ifindex))
+		*VEC_PUSH(kernel->opened, kernel->n_opened, kernel->cap_opened) = ifindex;
 }
 
 void kernel_repair_devices(struct kernel_pass *pass)

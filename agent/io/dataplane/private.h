@@ -71,7 +71,6 @@ struct kernel_state {
 	struct kernel_item *items; /* owned */
 };
 
-void kernel_state_add(struct kernel_state *state, const struct kernel_item *item);
 void kernel_state_sort(struct kernel_state *state);
 /* Of a sorted state: an item with the same key (whatever else it says), or NULL. */
 const struct kernel_item *kernel_state_find(const struct kernel_state *state,
@@ -148,7 +147,6 @@ bool kernel_in_range(const struct kernel *kernel, const struct rtnl_route *route
 
 /* The underlay's device, if peers may send to it without the tunnel; else 0. */
 uint32_t kernel_direct_nic(const struct kernel *kernel);
-uint32_t kernel_direct_metric(const struct want_nexthop *nexthop);
 bool kernel_direct_is_in_use(const struct rtnl_route *route);
 /* May this item on the card stay while its peer is not heard of? */
 bool kernel_direct_may_stay(const struct kernel *kernel, const struct kernel_item *item);
@@ -337,7 +335,7 @@ struct kernel_pass {
 		char *text; /* owned; NULL: not to be logged */
 	} * notes;
 	uint32_t wanted, failed, repaired[DRIFT_KINDS];
-	uint32_t told, untold;            /* repairs, by whether they were logged */
+	uint32_t n_repairs;               /* those that kernel_count_repair() has counted */
 	uint32_t added, changed, removed; /* that were no repairs */
 	/* Differences are the work of another program; false after a change that removes other
 	 * objects with it. */
@@ -352,6 +350,8 @@ struct kernel_pass {
 /* The last message of the batch repairs a change by another program. */
 void kernel_note_repair(struct kernel_pass *pass, enum drift_kind kind, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
+/* Counts a repair. Returns false if this pass has logged enough of them. */
+bool kernel_count_repair(struct kernel_pass *pass, enum drift_kind kind);
 /* Send what the batch holds; failures are counted in the pass. */
 void kernel_send(struct kernel_pass *pass);
 /* Leaves room for the messages of one object. */
@@ -429,7 +429,6 @@ void kernel_ports_note_pass(const struct kernel_pass *pass);
 void kernel_ports_repair_ends(struct kernel_pass *pass);
 /* Sets the ports of each host veth to those that the table has. */
 void kernel_ports_find(struct kernel *kernel, size_t n, struct host_veth *ends);
-void kernel_ports_done(struct kernel_ports *ports);
 
 /* ---- the monitor's filter (monitor.c) */
 
@@ -446,6 +445,5 @@ void kernel_remove_stray_ifbs(struct kernel_pass *pass);
 
 /* ---- the fast path (flowtable.c) */
 
-void kernel_fast_note_pod(struct kernel *kernel, const char *host_if);
 /* At the end of a pass, when the tunnel has its number. */
 void kernel_fast_pass(struct kernel_pass *pass, bool audited);

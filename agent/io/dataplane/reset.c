@@ -44,10 +44,10 @@ struct reset {
 /* ---- words */
 
 /* Appends an item to a list with commas. */
-static void add_part(char list[static PARTS_MAX], const char *format, ...)
-	__attribute__((format(printf, 2, 3)));
+__attribute__((format(printf, 2, 3)))
 
-static void add_part(char list[static PARTS_MAX], const char *format, ...)
+static void
+add_part(char list[static PARTS_MAX], const char *format, ...)
 {
 	size_t len = strlen(list);
 	va_list args;
@@ -107,19 +107,14 @@ static bool has_route(const struct kernel_have *have, uint32_t ifindex)
 	return false;
 }
 
-/* The alias of a host veth is "container id/interface name". */
-static bool has_mark(const struct rtnl_link *link)
-{
-	const char *slash = strrchr(link->alias, '/');
-
-	return slash && slash > link->alias && slash[1];
-}
-
 /* The name alone is no proof, and the alias may be lost: check for either alias or route. */
 static bool is_pods(const struct kernel_have *have, const struct rtnl_link *link)
 {
+	const char *slash = strrchr(link->alias, '/'); /* "container id/interface name" */
+	bool has_alias = slash && slash > link->alias && slash[1];
+
 	return rtnl_is_host_veth(link->name) && strcmp(link->kind, "veth") == 0 &&
-	       (has_mark(link) || has_route(have, link->ifindex));
+	       (has_alias || has_route(have, link->ifindex));
 }
 
 static bool *tunnel_of(struct census *census, const struct rtnl_link *link)
@@ -131,48 +126,41 @@ static bool *tunnel_of(struct census *census, const struct rtnl_link *link)
 	return NULL;
 }
 
-static void put_link(struct netlink_batch *batch, const struct rtnl_link *link)
-{
-	rtnl_put_link(batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, link->name);
-	/* The pod may end at this moment, and the link with it. */
-	netlink_batch_forgive(batch, ENODEV);
-}
-
-static void put_route(struct netlink_batch *batch, const struct rtnl_route *route)
-{
-	rtnl_put_route(batch, RTM_DELROUTE, 0, route, name_route, route);
-	/* Most routes vanish together with their links. */
-	netlink_batch_forgive(batch, ESRCH);
-}
-
 /* Counts Weft's links and routes, and adds their removal to the batch if there is one. */
 static struct census take_census(const struct kernel_have *have, struct netlink_batch *batch)
 {
 	struct census census = { 0 };
 
 	for (size_t i = 0; i < have->links.n; i++) {
-		bool *tunnel = tunnel_of(&census, &have->links.items[i]);
-		bool pods = is_pods(have, &have->links.items[i]);
-		bool ifb = shaping_is_ifb(&have->links.items[i], (char[IFNAME_LEN_MAX + 1]){ 0 });
+		const struct rtnl_link *link = &have->links.items[i];
+		bool *tunnel = tunnel_of(&census, link);
+		bool pods = is_pods(have, link);
+		bool ifb = shaping_is_ifb(link, (char[IFNAME_LEN_MAX + 1]){ 0 });
 
 		if (tunnel)
 			*tunnel = true;
 		census.pods += pods;
 		census.ifbs += ifb;
 		if (batch && (tunnel || pods || ifb))
-			put_link(batch, &have->links.items[i]);
+		/* the pod may just be ending */
+		{
+			rtnl_put_link(batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, link->name);
+			netlink_batch_forgive(batch, ENODEV);
+		}
 	}
 	for (size_t i = 0; i < have->state.n; i++) {
-		const struct rtnl_neigh *neigh = &have->state.items[i].neigh;
+		const struct kernel_item *item = &have->state.items[i];
 
-		if (batch && have->state.items[i].kind == KERNEL_NEIGHS && neigh->protocol)
-			rtnl_put_neigh(batch, RTM_DELNEIGH, neigh, netlink_name_text,
+		/* most routes go with their links */
+		census.routes += item->kind == KERNEL_ROUTES;
+		if (batch && item->kind == KERNEL_NEIGHS && item->neigh.protocol) {
+			rtnl_put_neigh(batch, RTM_DELNEIGH, &item->neigh, netlink_name_text,
 				       "the neighbour of a direct route");
-		if (have->state.items[i].kind != KERNEL_ROUTES)
-			continue;
-		census.routes++;
-		if (batch)
-			put_route(batch, &have->state.items[i].route);
+		} else if (batch && item->kind == KERNEL_ROUTES) {
+			rtnl_put_route(batch, RTM_DELROUTE, 0, &item->route, name_route,
+				       &item->route);
+			netlink_batch_forgive(batch, ESRCH);
+		}
 	}
 	return census;
 }
@@ -371,13 +359,6 @@ static void close_firewalls(struct reset *reset)
 
 /* ---- the whole */
 
-static int open_sockets(struct reset *reset, struct err *err)
-{
-	int result = netlink_open(&reset->route, NETLINK_ROUTE, err);
-
-	return result < 0 ? result : netlink_open(&reset->filter, NETLINK_NETFILTER, err);
-}
-
 void kernel_reset(struct log *log, struct kernel_reset *ret)
 {
 	struct reset reset = {
@@ -388,7 +369,8 @@ void kernel_reset(struct log *log, struct kernel_reset *ret)
 	char list[PARTS_MAX];
 
 	*ret = (struct kernel_reset){ 0 };
-	if (open_sockets(&reset, &err) < 0) {
+	if (netlink_open(&reset.route, NETLINK_ROUTE, &err) < 0 ||
+	    netlink_open(&reset.filter, NETLINK_NETFILTER, &err) < 0) {
 		log_failure(&reset, "the kernel", &err);
 	} else {
 		remove_links_and_routes(&reset, &removed);

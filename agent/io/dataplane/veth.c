@@ -137,18 +137,13 @@ static void pod_routes_put(struct netlink_batch *batch, const struct pod_routes 
 		.protocol = RTNL_PROTOCOL_WEFT,
 		.oif = ifindex,
 	};
-	struct rtnl_route all = {
-		.dst.ip.len = ip.len,
-		.metric = gateway.metric,
-		.type = RTN_UNICAST,
-		.scope = RT_SCOPE_UNIVERSE,
-		.protocol = RTNL_PROTOCOL_WEFT,
-		.oif = ifindex,
-		.via = gateway.dst.ip,
-		.onlink = is_4,
-	};
-	struct rtnl_route pods = all;
+	struct rtnl_route all = gateway, pods;
 
+	all.dst = (struct ip_prefix){ .ip.len = ip.len };
+	all.scope = RT_SCOPE_UNIVERSE;
+	all.via = gateway.dst.ip;
+	all.onlink = is_4;
+	pods = all;
 	pods.dst = range;
 	if (is_4)
 		put_route(batch, &gateway, "the route to the gateway");
@@ -188,7 +183,6 @@ struct wiring {
 	int netns_fd;
 	struct netlink inside; /* borrowed from the shim: the pod's rtnetlink */
 	uint32_t host_ifindex, pod_ifindex;
-	char ip[TEXT_IP4_MAX];
 	bool free_name; /* from now on a link named pod->host_if is ours */
 };
 
@@ -242,12 +236,10 @@ static void put_queues(struct nlmsghdr *message)
 static void put_pair(struct netlink_batch *batch, const struct wiring *wiring)
 {
 	const struct attach_pod *pod = wiring->pod;
-	struct nlmsghdr *message = netlink_batch_add(batch, RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL,
-						     sizeof(struct ifinfomsg), netlink_name_text,
-						     "the pair of links");
+	struct nlmsghdr *message =
+		rtnl_put_link(batch, RTM_NEWLINK, 0, pod->host_if, 0, 0, "the pair of links");
 	struct nlattr *info, *data, *peer;
 
-	mnl_attr_put_strz(message, IFLA_IFNAME, pod->host_if);
 	mnl_attr_put(message, IFLA_ADDRESS, sizeof(pod->host_mac.b), pod->host_mac.b);
 	mnl_attr_put_u32(message, IFLA_MTU, pod->mtu);
 	put_queues(message);
@@ -314,7 +306,7 @@ static int limit_rates(const struct wiring *wiring, struct err *err)
 	struct want_pod want = attach_pod_want(wiring->pod);
 	struct netlink *route = wiring->host->route;
 
-	if (!shaping_is_wanted(&want))
+	if (want.ingress.bits_per_s == 0 && want.egress.bits_per_s == 0)
 		return 0;
 	return shaping_install(route, &want, ifindex_of(route->fd, want.host_if), err);
 }
@@ -338,16 +330,13 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
 	struct rtnl_address address = { .ip = ip_from4(pod->ip),
 					.len = 32,
 					.scope = RT_SCOPE_UNIVERSE };
-	struct rtnl_neigh gateway = {
-		.family = AF_INET,
-		.state = NUD_PERMANENT,
-		.ip = ip_from4(WEFT_POD_GATEWAY),
-		.mac = pod->host_mac,
-	};
+	struct rtnl_neigh gateway =
+		rtnl_permanent_neigh(0, ip_from4(WEFT_POD_GATEWAY), pod->host_mac);
 	/* The pod announces a new MAC to the node. */
 	static const struct rtnl_setting tells = { IPV4_DEVCONF_ARP_NOTIFY, 1 };
 	struct netlink_batch batch = { .nl = &wiring->inside };
 	struct pod_routes there;
+	char ip[TEXT_IP4_MAX];
 	int result;
 
 	wiring->pod_ifindex = ifindex_of(wiring->inside.fd, pod->pod_if);
@@ -367,7 +356,7 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
 	rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, wiring->pod_ifindex, pod->pod_if,
 					IFF_UP, IFF_UP, "the link"),
 			  1, &tells, false);
-	rtnl_put_address(&batch, RTM_NEWADDR, &address, netlink_name_text, wiring->ip);
+	rtnl_put_address(&batch, RTM_NEWADDR, &address, netlink_name_text, text_ip4(ip, pod->ip));
 	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
 		       "the gateway's neighbour");
 	pod_routes_put(&batch, &there, wiring->pod_ifindex, address.ip,
@@ -382,12 +371,11 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
  * correct it. */
 struct rtnl_neigh pods_neigh(uint32_t host_ifindex, struct ip ip, const struct mac *pod_mac)
 {
-	return (struct rtnl_neigh){ .family = ip.len == 4 ? AF_INET : AF_INET6,
-				    .state = NUD_REACHABLE,
-				    .flags = NTF_EXT_LEARNED,
-				    .ifindex = host_ifindex,
-				    .ip = ip,
-				    .mac = *pod_mac };
+	struct rtnl_neigh neigh = rtnl_permanent_neigh(host_ifindex, ip, *pod_mac);
+
+	neigh.state = NUD_REACHABLE;
+	neigh.flags = NTF_EXT_LEARNED;
+	return neigh;
 }
 
 void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
@@ -460,12 +448,10 @@ static int set_up_host(struct wiring *wiring, struct ip ip, struct ip node_ip, s
 		route.src = (struct ip){ 0 };
 		result = put_host(wiring, &route, &refused);
 	}
-	if (result < 0)
-		err_set(err, -result, "%s", refused.text);
-	if (result < 0)
-		err_wrap(err, "route the node's traffic for %s to %s",
-			 text_ip(TEXT_BUF(IP), ip.b, ip.len), pod->host_if);
-	return result;
+	if (result == 0)
+		return 0;
+	return err_set(err, -result, "route the node's traffic for %s to %s: %s",
+		       text_ip(TEXT_BUF(IP), ip.b, ip.len), pod->host_if, refused.text);
 }
 
 static int set_up_inside6(struct wiring *wiring, struct err *err)
@@ -476,11 +462,8 @@ static int set_up_inside6(struct wiring *wiring, struct err *err)
 	struct rtnl_address local = { .ifindex = ifindex,
 				      .ip = ip6_link_local(WEFT_POD_LINK_LOCAL),
 				      .len = 64 };
-	struct rtnl_neigh gateway = { .family = AF_INET6,
-				      .state = NUD_PERMANENT,
-				      .ifindex = ifindex,
-				      .ip = ip6_link_local(WEFT_POD_GATEWAY),
-				      .mac = pod->host_mac };
+	struct rtnl_neigh gateway =
+		rtnl_permanent_neigh(ifindex, ip6_link_local(WEFT_POD_GATEWAY), pod->host_mac);
 	/* The kernel leaves its own such route to a worker (addrconf_dad_work), even without DAD.
 	 * Until then the pod would receive nothing. */
 	struct rtnl_route to_itself = { .dst = ip_prefix_of_host(pod->ip6),
@@ -552,7 +535,6 @@ int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod
 	struct wiring wiring = { .host = sockets, .pod = pod, .netns_fd = netns_fd };
 	int result = netlink_borrow(&wiring.inside, route_fd, err);
 
-	text_ip4(wiring.ip, pod->ip);
 	if (result == 0)
 		result = attach_ends(&wiring, err);
 	netlink_close(&wiring.inside);

@@ -523,7 +523,6 @@ static int create_link(struct repair *r, struct rtnl_link *ret)
 	if (renamed && strcmp(renamed->kind, "wireguard") == 0) /* it holds our key and port */
 		put_link(r, RTM_DELLINK, renamed->ifindex, 0);
 	message = put_link(r, RTM_NEWLINK, 0, 0);
-	message->nlmsg_flags |= NLM_F_CREATE | NLM_F_EXCL;
 	netlink_batch_explain(&r->batch, EEXIST, "a link of another kind has this name");
 	info = mnl_attr_nest_start(message, IFLA_LINKINFO);
 	mnl_attr_put_strz(message, IFLA_INFO_KIND, "wireguard");

@@ -5,11 +5,6 @@
 
 #include "base/vec.h"
 
-void port_mappings_add(struct port_mappings *mappings, const struct port_mapping *mapping)
-{
-	*VEC_PUSH(mappings->items, mappings->n, mappings->cap) = *mapping;
-}
-
 static int compare_keys(const struct port_mapping *a, const struct port_mapping *b)
 {
 	int order = a->port != b->port ? a->port - b->port : a->protocol - b->protocol;

@@ -17,7 +17,6 @@ struct port_mappings {
 	struct port_mapping *items; /* owned */
 };
 
-void port_mappings_add(struct port_mappings *mappings, const struct port_mapping *mapping);
 /* Keeps one way of each key: address, protocol and port. */
 void port_mappings_sort(struct port_mappings *mappings);
 /* Of sorted ways: the one with this key, or NULL. */

@@ -124,7 +124,8 @@ bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret)
 struct nlmsghdr *rtnl_put_link(struct netlink_batch *batch, uint16_t type, uint32_t ifindex,
 			       const char *name, uint32_t flags, uint32_t change, const char *label)
 {
-	struct nlmsghdr *message = netlink_batch_add(batch, type, 0, sizeof(struct ifinfomsg),
+	uint16_t create = type == RTM_NEWLINK && ifindex == 0 ? NLM_F_CREATE | NLM_F_EXCL : 0;
+	struct nlmsghdr *message = netlink_batch_add(batch, type, create, sizeof(struct ifinfomsg),
 						     netlink_name_text, label);
 	struct ifinfomsg *header = mnl_nlmsg_get_payload(message);
 
@@ -274,12 +275,12 @@ static uint8_t family_of(const struct ip *ip)
 bool rtnl_read_address(const struct nlmsghdr *message, struct rtnl_address *ret)
 {
 	const struct ifaddrmsg *header = mnl_nlmsg_get_payload(message);
-	const struct nlattr *at[IFA_LABEL + 1];
+	const struct nlattr *at[IFA_LOCAL + 1];
 
 	if ((message->nlmsg_type != RTM_NEWADDR && message->nlmsg_type != RTM_DELADDR) ||
 	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) || !is_ip(header->ifa_family))
 		return false;
-	attr_table(message, sizeof(*header), at, IFA_LABEL + 1);
+	attr_table(message, sizeof(*header), at, IFA_LOCAL + 1);
 	*ret = (struct rtnl_address){
 		.ifindex = header->ifa_index,
 		/* IFA_ADDRESS is the other side's address on a point-to-point link. */
@@ -288,7 +289,6 @@ bool rtnl_read_address(const struct nlmsghdr *message, struct rtnl_address *ret)
 		.scope = header->ifa_scope,
 		.flags = header->ifa_flags,
 	};
-	attr_text(at[IFA_LABEL], ret->label, sizeof(ret->label));
 	return true;
 }
 
@@ -514,6 +514,15 @@ bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret)
 	*(header->ndm_family == AF_BRIDGE ? &ret->dst : &ret->ip) = attr_ip(at[NDA_DST]);
 	attr_copy(at[NDA_LLADDR], ret->mac.b, sizeof(ret->mac.b));
 	return true;
+}
+
+struct rtnl_neigh rtnl_permanent_neigh(uint32_t ifindex, struct ip ip, struct mac mac)
+{
+	return (struct rtnl_neigh){ .family = family_of(&ip),
+				    .state = NUD_PERMANENT,
+				    .ifindex = ifindex,
+				    .ip = ip,
+				    .mac = mac };
 }
 
 void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtnl_neigh *neigh,

@@ -50,7 +50,6 @@ struct rtnl_address {
 	struct ip ip;
 	uint8_t len, scope;
 	uint8_t flags; /* IFA_F_... */
-	char label[IFNAME_LEN_MAX + 1];
 };
 
 struct rtnl_route {
@@ -75,6 +74,8 @@ struct rtnl_neigh {
 	struct mac mac;
 	bool more; /* when read: it has attributes that we never set */
 };
+
+struct rtnl_neigh rtnl_permanent_neigh(uint32_t ifindex, struct ip ip, struct mac mac);
 
 /* Each reads one message; false: not of this kind, or of another family than IP. */
 bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret);

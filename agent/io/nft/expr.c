@@ -155,7 +155,7 @@ void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len)
 	nftnl_expr_set(expr, NFTNL_EXPR_BITWISE_XOR, zero, len);
 }
 
-void nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted)
+struct nftnl_expr *nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted)
 {
 	struct nftnl_expr *expr = nft_add_expr(rule, "lookup");
 
@@ -163,15 +163,12 @@ void nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted)
 	nftnl_expr_set_str(expr, NFTNL_EXPR_LOOKUP_SET, set);
 	if (inverted)
 		nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_FLAGS, NFT_LOOKUP_F_INV);
+	return expr;
 }
 
 void nft_map(struct nftnl_rule *rule, const char *map, uint32_t to_reg)
 {
-	struct nftnl_expr *expr = nft_add_expr(rule, "lookup");
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_SREG, NFT_REG_1);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_LOOKUP_DREG, to_reg);
-	nftnl_expr_set_str(expr, NFTNL_EXPR_LOOKUP_SET, map);
+	nftnl_expr_set_u32(nft_look_up(rule, map, false), NFTNL_EXPR_LOOKUP_DREG, to_reg);
 }
 
 struct nftnl_expr *nft_nat(struct nftnl_rule *rule, uint32_t type, bool six)

@@ -134,7 +134,7 @@ struct nftnl_expr *nft_load_ct(struct nftnl_rule *rule, uint32_t key, uint32_t r
 void nft_load_address(struct nftnl_rule *rule, uint32_t field, uint8_t len, uint32_t reg);
 void nft_compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_t len);
 void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len);
-void nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted);
+struct nftnl_expr *nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted);
 void nft_map(struct nftnl_rule *rule, const char *map, uint32_t to_reg);
 /* Translates to the address in register 1. */
 struct nftnl_expr *nft_nat(struct nftnl_rule *rule, uint32_t type, bool six);

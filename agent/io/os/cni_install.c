@@ -17,18 +17,15 @@ enum { PROGRAM_MAX = 16 << 20 };
 static int read_path(const char *path, struct bytes *ret, struct err *err)
 {
 	const char *slash = strrchr(path, '/');
-	char parent[FILES_PATH_MAX];
 	struct directory dir = DIRECTORY_CLOSED;
 	int result;
 
-	if (!slash || slash == path || (size_t)(slash - path) >= sizeof(parent))
+	if (!slash || slash == path || (size_t)(slash - path) >= sizeof(dir.path))
 		return err_refuse(err, EINVAL, "'%s' is not the path of a program", path);
-	memcpy(parent, path, (size_t)(slash - path));
-	parent[slash - path] = '\0';
-	dir.fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	memcpy(dir.path, path, (size_t)(slash - path));
+	dir.fd = open(dir.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (dir.fd < 0)
-		return err_set(err, errno, "open directory '%s'", parent);
-	strcpy(dir.path, parent);
+		return err_set(err, errno, "open directory '%s'", dir.path);
 	result = file_read(&dir, slash + 1, PROGRAM_MAX, ret, err);
 	directory_close(&dir);
 	return result;

@@ -92,13 +92,8 @@ static int say_who_holds_it(const struct directory *dir, struct err *err)
 
 	/* The holder's pid, unless it has not written it yet. */
 	if (file_read(dir, LOCK_NAME, sizeof(pid), &content, NULL) == 0) {
-		size_t len = 0;
-
-		while (len < content.len && len < sizeof(pid) - 1 && content.data[len] >= '0' &&
-		       content.data[len] <= '9')
-			len++;
-		if (len > 0)
-			memcpy(pid, content.data, len);
+		snprintf(pid, sizeof(pid), "%.*s", (int)content.len, (const char *)content.data);
+		pid[strspn(pid, "0123456789")] = '\0';
 		bytes_free(content);
 	}
 	return err_refuse(err, EWOULDBLOCK, "another weftd (pid %s) uses %s",
@@ -125,8 +120,7 @@ static int open_lock(struct directory *dir)
 
 int directory_lock(struct directory *dir, struct err *err)
 {
-	int result = open_lock(dir), len;
-	char pid[16];
+	int result = open_lock(dir);
 
 	if (result < 0) {
 		if (dir->lock_fd >= 0)
@@ -137,9 +131,8 @@ int directory_lock(struct directory *dir, struct err *err)
 			       : err_set(err, -result, "lock '%s/" LOCK_NAME "'", dir->path);
 	}
 	/* The pid is for people only, so a full disk does not matter here. */
-	len = snprintf(pid, sizeof(pid), "%d\n", (int)getpid());
-	if (ftruncate(dir->lock_fd, 0) < 0 || write(dir->lock_fd, pid, (size_t)len) != len)
-		return 0;
+	if (ftruncate(dir->lock_fd, 0) == 0)
+		(void)dprintf(dir->lock_fd, "%d\n", (int)getpid());
 	return 0;
 }
 
@@ -290,8 +283,8 @@ static int write_new(const struct directory *dir, const char *name, struct bytes
 	return result;
 }
 
-static int swap_open(const struct directory *dir, const char *name, struct bytes content,
-		     unsigned mode, bool sync, struct err *err)
+int file_swap_open(const struct directory *dir, const char *name, struct bytes content,
+		   unsigned mode, bool sync, struct err *err)
 {
 	char fresh[FILES_NAME_MAX + sizeof(".new")];
 	int fd, result;
@@ -310,16 +303,10 @@ static int swap_open(const struct directory *dir, const char *name, struct bytes
 	return result;
 }
 
-int file_swap_open(const struct directory *dir, const char *name, struct bytes content, bool sync,
-		   struct err *err)
-{
-	return swap_open(dir, name, content, 0600, sync, err);
-}
-
 static int swap_file(const struct directory *dir, const char *name, struct bytes content,
 		     unsigned mode, bool sync, struct err *err)
 {
-	int fd = swap_open(dir, name, content, mode, sync, err);
+	int fd = file_swap_open(dir, name, content, mode, sync, err);
 
 	if (fd < 0)
 		return fd;
@@ -381,7 +368,7 @@ static bool is_there(const struct directory *dir, const char *name, struct bytes
 	    (stat.st_mode & 07777) != mode || (uint64_t)stat.st_size != content.len ||
 	    file_read(dir, name, content.len, &have, NULL) < 0)
 		return false;
-	same = have.len == content.len && memcmp(have.data, content.data, content.len) == 0;
+	same = bytes_equal(have, content);
 	bytes_free(have);
 	return same;
 }

@@ -52,8 +52,8 @@ int file_swap(const struct directory *dir, const char *name, struct bytes conten
 	      struct err *err);
 /* The same, but returns the new file's descriptor for writing, which the caller closes. Opening the
  * file by name afterwards might fail, when the old one is already replaced. */
-int file_swap_open(const struct directory *dir, const char *name, struct bytes content, bool sync,
-		   struct err *err);
+int file_swap_open(const struct directory *dir, const char *name, struct bytes content,
+		   unsigned mode, bool sync, struct err *err);
 /* Like file_swap(), but everything is on disk when this returns. */
 int file_replace(const struct directory *dir, const char *name, struct bytes content,
 		 struct err *err);

@@ -67,20 +67,6 @@ static void on_signal(uv_signal_t *handle, int number)
 	loop->owner->stop(loop->arg, number == SIGTERM ? "SIGTERM" : "SIGINT");
 }
 
-static int listen_to_signals(struct loop *loop)
-{
-	static const int numbers[] = { SIGTERM, SIGINT };
-
-	signal(SIGPIPE, SIG_IGN);
-	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
-		int result = uv_signal_start(&loop->signals[i], on_signal, numbers[i]);
-
-		if (result < 0)
-			return result;
-	}
-	return 0;
-}
-
 int loop_init(struct loop *loop, const struct loop_owner *owner, void *arg, struct err *err)
 {
 	int result;
@@ -97,7 +83,10 @@ int loop_init(struct loop *loop, const struct loop_owner *owner, void *arg, stru
 	loop->turn.data = loop->soon.data = loop->wake.data = loop;
 	loop->signals[0].data = loop->signals[1].data = loop;
 	uv_prepare_start(&loop->turn, on_turn);
-	result = listen_to_signals(loop);
+	signal(SIGPIPE, SIG_IGN);
+	result = uv_signal_start(&loop->signals[0], on_signal, SIGTERM);
+	if (result == 0)
+		result = uv_signal_start(&loop->signals[1], on_signal, SIGINT);
 	if (result < 0) {
 		loop_done(loop);
 		return err_set(err, -result, "listen to signals");

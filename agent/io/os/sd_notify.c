@@ -13,7 +13,7 @@
 
 enum { MESSAGE_SIZE = 100 + NOTIFY_STATUS_MAX };
 
-/* A line end in the status would begin another word, and systemd ignores broken UTF-8. */
+/* A newline in the status would begin another variable, and systemd ignores broken UTF-8. */
 static void write_message(char message[static MESSAGE_SIZE], const char *state, const char *status)
 {
 	size_t len;

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+#include <stdio.h>
 
 #include "base/fsm.h"
 #include "base/vec.h"
@@ -68,12 +69,6 @@ static int tcp_socket_listener(struct ip only_ip, uint16_t port)
 	return fd;
 }
 
-static int tcp_socket_dialler(struct ip only_ip, const struct endpoint *to)
-{
-	return only_ip.len > 0 ? open_socket(endpoint_at(only_ip, 0), true)
-			       : open_socket(*to, false);
-}
-
 /* ---- connections that have not greeted yet */
 
 static size_t place_of(const struct backlog *backlog, const struct tcp_conn *conn)
@@ -92,30 +87,25 @@ static bool goes_before(const struct backlog_place *younger, const struct backlo
 	return older->trusted && !younger->trusted;
 }
 
-static struct tcp_conn *displace_one(struct backlog *backlog)
-{
-	const struct backlog_place *first = backlog->places;
-	struct tcp_conn *conn;
-
-	for (size_t i = 1; i < backlog->n; i++)
-		if (goes_before(&backlog->places[i], first))
-			first = &backlog->places[i];
-	conn = first->conn;
-	backlog_leave(backlog, conn);
-	return conn;
-}
-
 struct tcp_conn *backlog_enter(struct backlog *backlog, struct tcp_conn *conn,
 			       const struct endpoint *from)
 {
 	struct reader r = reader_of((struct bytes){ from->ip, from->ip_len });
 	struct backlog_place place = { conn, reader_be(&r, from->ip_len == 4 ? 4 : 8) };
+	const struct backlog_place *victim = backlog->places;
 
 	for (size_t i = 0; i < backlog->n; i++)
 		if (backlog->places[i].source == place.source)
 			place.n_alike = ++backlog->places[i].n_alike;
 	backlog->places[backlog->n++] = place;
-	return backlog->n > BACKLOG_PLACES ? displace_one(backlog) : NULL;
+	if (backlog->n <= BACKLOG_PLACES)
+		return NULL;
+	for (size_t i = 1; i < backlog->n; i++)
+		if (goes_before(&backlog->places[i], victim))
+			victim = &backlog->places[i];
+	conn = victim->conn;
+	backlog_leave(backlog, conn);
+	return conn;
 }
 
 void backlog_trust(struct backlog *backlog, const struct tcp_conn *conn)
@@ -160,7 +150,7 @@ struct queue {
 
 struct tcp_conn {
 	struct tcp *tcp;
-	struct tcp_conn *next, **link; /* in tcp->conns */
+	LIST_ENTRY(tcp_conn) list; /* in tcp->conns */
 	void *user;
 	enum conn_state state;
 	bool accepted;
@@ -184,16 +174,6 @@ struct sending {
 	struct queue bytes;
 };
 
-static struct endpoint remote_of(const uv_tcp_t *handle)
-{
-	struct sockaddr_storage address = { 0 };
-	int len = sizeof(address);
-
-	if (uv_tcp_getpeername(handle, (struct sockaddr *)&address, &len) < 0)
-		return (struct endpoint){ 0 };
-	return endpoint_of_sockaddr((struct sockaddr *)&address);
-}
-
 /* The first call in a turn begins the share. */
 static bool share_is_spent(struct tcp_share *share, const struct loop *loop, int64_t length_ms)
 {
@@ -206,20 +186,10 @@ static bool share_is_spent(struct tcp_share *share, const struct loop *loop, int
 
 /* ---- the life of a conn */
 
-static void conn_become(struct tcp_conn *conn, enum conn_state next)
-{
-	STATE_MOVE(may_become, conn->state, next);
-}
-
 static void note_reason(struct tcp_conn *conn, const char *reason)
 {
-	size_t len = strlen(reason);
-
-	if (conn->reason[0])
-		return; /* the first one is the cause */
-	if (len > REASON_MAX - 1)
-		len = REASON_MAX - 1;
-	memcpy(conn->reason, reason, len);
+	if (!conn->reason[0]) /* the first reason is the cause */
+		snprintf(conn->reason, sizeof(conn->reason), "%s", reason);
 }
 
 static void set_flag(struct tcp_conn *conn)
@@ -237,14 +207,6 @@ static void clear_flag(struct tcp_conn *conn)
 	conn->flagged = false;
 }
 
-static void conn_free(struct tcp_conn *conn)
-{
-	*conn->link = conn->next;
-	if (conn->next)
-		conn->next->link = conn->link;
-	free(conn);
-}
-
 static void on_closed(uv_handle_t *handle)
 {
 	struct tcp_conn *conn = handle->data;
@@ -254,7 +216,8 @@ static void on_closed(uv_handle_t *handle)
 		return;
 	if (!tcp->done && conn->reported)
 		tcp->owner->closed(tcp->arg, conn, conn->reason);
-	conn_free(conn);
+	LIST_REMOVE(conn, list);
+	free(conn);
 }
 
 static void conn_close(struct tcp_conn *conn, const char *reason)
@@ -262,7 +225,7 @@ static void conn_close(struct tcp_conn *conn, const char *reason)
 	if (conn->state == CONN_CLOSING)
 		return;
 	note_reason(conn, reason);
-	conn_become(conn, CONN_CLOSING);
+	STATE_MOVE(may_become, conn->state, CONN_CLOSING);
 	clear_flag(conn);
 	tcp_greeted(conn);
 	conn->tcp->queued -= conn->queued;
@@ -281,11 +244,7 @@ static struct tcp_conn *conn_new(struct tcp *tcp, enum conn_state state)
 
 	conn->tcp = tcp;
 	conn->state = state;
-	conn->next = tcp->conns;
-	conn->link = &tcp->conns;
-	if (conn->next)
-		conn->next->link = &conn->next;
-	tcp->conns = conn;
+	LIST_INSERT_HEAD(&tcp->conns, conn, list);
 	uv_tcp_init(&tcp->loop->uv, &conn->tcp_handle);
 	uv_timer_init(&tcp->loop->uv, &conn->drain);
 	conn->tcp_handle.data = conn->drain.data = conn;
@@ -394,9 +353,9 @@ static void write_waiting(struct tcp_conn *conn)
 
 static void close_slowest(struct tcp *tcp)
 {
-	struct tcp_conn *slowest = tcp->conns;
+	struct tcp_conn *slowest = LIST_FIRST(&tcp->conns);
 
-	for (struct tcp_conn *conn = slowest->next; conn; conn = conn->next)
+	for (struct tcp_conn *conn = slowest; conn; conn = LIST_NEXT(conn, list))
 		if (conn->queued > slowest->queued)
 			slowest = conn;
 	conn_close(slowest, "it does not read what we send");
@@ -466,7 +425,7 @@ void tcp_hangup(struct tcp_conn *conn, uint32_t drain_ms, const char *reason)
 	}
 	if (conn->state != CONN_OPEN)
 		return;
-	conn_become(conn, CONN_DRAINING);
+	STATE_MOVE(may_become, conn->state, CONN_DRAINING);
 	uv_update_time(&conn->tcp->loop->uv);
 	uv_timer_start(&conn->drain, on_drained, drain_ms, 0);
 	if (conn->paused)
@@ -490,7 +449,7 @@ static void on_connected(uv_connect_t *request, int status)
 		conn_close(conn, uv_strerror(status));
 		return;
 	}
-	conn_become(conn, CONN_OPEN);
+	STATE_MOVE(may_become, conn->state, CONN_OPEN);
 	set_options(conn);
 	conn_read(conn);
 	if (conn->state == CONN_OPEN)
@@ -501,7 +460,8 @@ struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user
 {
 	struct tcp_conn *conn = conn_new(tcp, CONN_DIALLING);
 	struct sockaddr_storage address;
-	int result = tcp_socket_dialler(tcp->only_ip, to);
+	bool bound = tcp->only_ip.len > 0;
+	int result = open_socket(bound ? endpoint_at(tcp->only_ip, 0) : *to, bound);
 
 	conn->user = user;
 	conn->reported = true;
@@ -523,7 +483,7 @@ static void close_oldest_draining(struct tcp *tcp)
 {
 	struct tcp_conn *oldest = NULL;
 
-	for (struct tcp_conn *conn = tcp->conns; conn; conn = conn->next)
+	for (struct tcp_conn *conn = LIST_FIRST(&tcp->conns); conn; conn = LIST_NEXT(conn, list))
 		if (conn->accepted && conn->state == CONN_DRAINING)
 			oldest = conn;
 	if (oldest)
@@ -533,12 +493,15 @@ static void close_oldest_draining(struct tcp *tcp)
 static void take_newcomer(struct tcp *tcp)
 {
 	struct tcp_conn *conn = conn_new(tcp, CONN_OPEN), *displaced;
+	struct sockaddr_storage address = { 0 };
+	int len = sizeof(address);
 	struct endpoint from = { 0 };
 
 	conn->accepted = true;
 	tcp->n_accepted++;
-	if (uv_accept((uv_stream_t *)&tcp->listener, (uv_stream_t *)&conn->tcp_handle) == 0)
-		from = remote_of(&conn->tcp_handle);
+	if (uv_accept((uv_stream_t *)&tcp->listener, (uv_stream_t *)&conn->tcp_handle) == 0 &&
+	    uv_tcp_getpeername(&conn->tcp_handle, (struct sockaddr *)&address, &len) == 0)
+		from = endpoint_of_sockaddr((struct sockaddr *)&address);
 	if (from.ip_len == 0) {
 		conn_close(conn, "");
 		return;
@@ -622,13 +585,13 @@ void tcp_done(struct tcp *tcp)
 {
 	tcp->done = true;
 	tcp_close_listener(tcp);
-	for (struct tcp_conn *conn = tcp->conns; conn; conn = conn->next)
+	for (struct tcp_conn *conn = LIST_FIRST(&tcp->conns); conn; conn = LIST_NEXT(conn, list))
 		conn_close(conn, "the agent stops");
 }
 
 void tcp_free(struct tcp *tcp)
 {
-	assert(!tcp->conns);
+	assert(LIST_EMPTY(&tcp->conns));
 	free(tcp->buffer);
 	tcp->buffer = NULL;
 }
@@ -658,7 +621,8 @@ void tcp_turn(struct tcp *tcp)
 	}
 	/* The owner may dial and hang up meanwhile: new conns come in front, and none is freed
 	 * before libuv's own turn. */
-	for (struct tcp_conn *conn = tcp->conns; conn && tcp->n_flagged > 0; conn = conn->next)
+	for (struct tcp_conn *conn = LIST_FIRST(&tcp->conns); conn && tcp->n_flagged > 0;
+	     conn = LIST_NEXT(conn, list))
 		if (conn->flagged)
 			settle_conn(conn);
 }

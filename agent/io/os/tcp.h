@@ -14,6 +14,8 @@
  * A conn belongs to this module and lives until owner->closed() has returned. closed() is called
  * exactly once for each, and never from within another call.
  */
+#include <sys/queue.h>
+
 #include "base/bytes.h"
 #include "base/err.h"
 #include "core/api/types.h"
@@ -57,8 +59,6 @@ enum {
 	TCP_READ_MAX = 64 * 23,
 };
 
-struct tcp_conn;
-
 struct tcp_owner {
 	void (*accepted)(void *arg, struct tcp_conn *conn, const struct endpoint *from);
 	void (*connected)(void *arg, struct tcp_conn *conn);
@@ -84,9 +84,9 @@ struct tcp {
 	void *arg;
 	uv_tcp_t listener;
 	struct ip only_ip;
-	struct tcp_conn *conns; /* owned, each until it is closed */
-	uint8_t *buffer;        /* owned; the bytes just read, of any conn */
-	uint32_t n_flagged;     /* conns for which tcp_turn() has something to do */
+	LIST_HEAD(, tcp_conn) conns; /* owned, each until it is closed */
+	uint8_t *buffer;             /* owned; the bytes just read, of any conn */
+	uint32_t n_flagged;          /* conns for which tcp_turn() has something to do */
 	uint32_t n_accepted;
 	size_t queued; /* bytes, of all conns */
 	struct backlog backlog;

@@ -124,11 +124,6 @@ static int64_t now_ms(const struct local_server *server)
 
 /* ---- the life of a client */
 
-static void watch_client(struct local_client *client, int events)
-{
-	uv_poll_start(&client->poll, events, on_client);
-}
-
 static void close_fds(struct local_client *client)
 {
 	for (size_t i = 0; i < client->n_fds; i++)
@@ -249,20 +244,15 @@ static bool may_ask(const struct local_server *server, int fd)
 bool local_server_is_loopback(const struct local_server *server, uint32_t id)
 {
 	const struct local_client *client = find_client(server, id);
-	union {
-		struct sockaddr any;
-		struct sockaddr_in four;
-		struct sockaddr_in6 six;
-	} peer = { .six = { 0 } };
-	const struct in6_addr *six = &peer.six.sin6_addr;
-	socklen_t len = sizeof(peer);
+	struct sockaddr_storage address = { 0 };
+	socklen_t len = sizeof(address);
+	struct endpoint peer;
 
-	if (!client || getpeername(client->fd, &peer.any, &len) < 0)
+	if (!client || getpeername(client->fd, (struct sockaddr *)&address, &len) < 0)
 		return false;
-	if (peer.any.sa_family == AF_INET)
-		return ntohl(peer.four.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
-	return IN6_IS_ADDR_LOOPBACK(six) ||
-	       (IN6_IS_ADDR_V4MAPPED(six) && six->s6_addr[12] == IN_LOOPBACKNET);
+	peer = endpoint_of_sockaddr((struct sockaddr *)&address);
+	return peer.ip_len == 4 ? peer.ip[0] == IN_LOOPBACKNET
+				: memcmp(peer.ip, &in6addr_loopback, sizeof(peer.ip)) == 0;
 }
 
 static uint32_t new_id(struct local_server *server)
@@ -298,7 +288,7 @@ static void accept_client(struct local_server *server, int fd)
 	server->n_clients++;
 	start_sweeping(server);
 	watch_listener(server);
-	watch_client(client, UV_READABLE);
+	uv_poll_start(&client->poll, UV_READABLE, on_client);
 	if (!server->http)
 		read_question(client); /* it is mostly there: this saves a turn of the loop */
 }
@@ -348,34 +338,6 @@ static void on_newcomer(uv_poll_t *handle, int status, int events)
 }
 
 /* ---- the question */
-
-static uint32_t announced(const struct local_client *client)
-{
-	struct reader reader = reader_of((struct bytes){ client->data, LENGTH_SIZE });
-
-	return reader_be32(&reader);
-}
-
-/* The request's length, including the length field; 0: not known yet. */
-static size_t request_length(const struct local_client *client)
-{
-	return client->len < LENGTH_SIZE ? 0 : LENGTH_SIZE + (size_t)announced(client);
-}
-
-static bool ends_with_empty_line(const struct local_client *client)
-{
-	return memmem(client->data, client->len, "\r\n\r\n", 4) != NULL;
-}
-
-/* Makes room for the next bytes only: an announced length takes no memory. */
-static size_t make_room(struct local_client *client)
-{
-	if (client->len == client->cap) {
-		client->cap = client->cap ? 2 * client->cap : FIRST_ROOM;
-		client->data = xrealloc(client->data, client->cap, 1);
-	}
-	return client->cap - client->len;
-}
 
 /* Returns false if the client broke a rule. */
 static bool keep_fds(struct local_client *client, struct msghdr *message)
@@ -432,7 +394,7 @@ static void asked(struct local_client *client)
 	client->len = client->cap = 0;
 	client->state = CLIENT_ASKED;
 	/* From now on, more data or a hang-up means that the client does not wait. */
-	watch_client(client, UV_READABLE | UV_DISCONNECT);
+	uv_poll_start(&client->poll, UV_READABLE | UV_DISCONNECT, on_client);
 	server->owner->asked(server->arg, client->id, question);
 	free(data);
 }
@@ -441,29 +403,35 @@ static void take_head(struct local_client *client)
 {
 	if (client->len > client->server->question_max)
 		client_refuse(client, "an HTTP request of invalid length");
-	else if (ends_with_empty_line(client))
+	else if (memmem(client->data, client->len, "\r\n\r\n", 4))
 		asked(client);
 }
 
 static void take_question(struct local_client *client)
 {
-	size_t len = request_length(client);
+	struct reader body = reader_of((struct bytes){ client->data, client->len });
+	size_t len = reader_be32(&body);
 
-	if (len == 0)
+	if (body.broken) /* the length field is not complete yet */
 		return;
-	if (len == LENGTH_SIZE || announced(client) > client->server->question_max)
+	if (len == 0 || len > client->server->question_max)
 		client_refuse(client, "a request of invalid length");
-	else if (client->len > len)
+	else if (body.left > len)
 		client_refuse(client, "more than one request");
-	else if (client->len == len)
+	else if (body.left == len)
 		asked(client);
 }
 
 static void read_question(struct local_client *client)
 {
-	size_t room = make_room(client);
-	ssize_t n = read_client(client, client->data + client->len, room);
+	ssize_t n;
 
+	/* The buffer grows with the bytes that arrive, so an announced length costs no memory. */
+	if (client->len == client->cap) {
+		client->cap = client->cap ? 2 * client->cap : FIRST_ROOM;
+		client->data = xrealloc(client->data, client->cap, 1);
+	}
+	n = read_client(client, client->data + client->len, client->cap - client->len);
 	if (n == -EAGAIN || n == -EINTR)
 		return;
 	if (n == -E2BIG) {
@@ -506,7 +474,7 @@ static void send_answer(struct local_client *client)
 			continue;
 		if (n < 0 && errno == EAGAIN) {
 			close_fds(client); /* no longer needed, and sending may take long */
-			watch_client(client, UV_WRITABLE);
+			uv_poll_start(&client->poll, UV_WRITABLE, on_client);
 			return;
 		}
 		if (n < 0)
@@ -541,18 +509,13 @@ size_t local_server_answering(const struct local_server *server)
 	return n;
 }
 
-/* Has the client hung up, even if poll has not reported it yet? */
-static bool has_left(const struct local_client *client)
-{
-	return is_ready(client, 0); /* POLLHUP and POLLERR come unasked */
-}
-
 bool local_server_fds(const struct local_server *server, uint32_t id, int fds[LOCAL_FDS_MAX],
 		      size_t *ret_n)
 {
 	const struct local_client *client = find_client(server, id);
 
-	if (!client || has_left(client))
+	/* Without events, poll() reports a hang-up, which the loop may not have seen yet. */
+	if (!client || is_ready(client, 0))
 		return false;
 	memcpy(fds, client->fds, sizeof(client->fds));
 	*ret_n = client->n_fds;
@@ -565,19 +528,12 @@ static void on_client(uv_poll_t *handle, int status, int events)
 
 	(void)status; /* an error shows in the call on the socket */
 	(void)events;
-	switch (client->state) {
-	case CLIENT_READING:
+	if (client->state == CLIENT_READING)
 		read_question(client);
-		break;
-	case CLIENT_ASKED:
+	else if (client->state == CLIENT_ASKED)
 		notice_leaving(client);
-		break;
-	case CLIENT_ANSWERING:
+	else if (client->state == CLIENT_ANSWERING)
 		send_answer(client);
-		break;
-	case CLIENT_CLOSING:
-		break;
-	}
 }
 
 /* ---- the socket */

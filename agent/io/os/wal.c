@@ -128,37 +128,18 @@ static void cut_file(struct store_log *log)
 	log->unclean = ftruncate(log->fd, (off_t)log->size) < 0;
 }
 
-static int write_at(const struct store_log *log, uint64_t at, struct bytes bytes)
-{
-	while (bytes.len > 0) {
-		ssize_t n = pwrite(log->fd, bytes.data, bytes.len, (off_t)at);
-
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n < 0)
-			return -errno;
-		at += (uint64_t)n;
-		bytes.data += n;
-		bytes.len -= (size_t)n;
-	}
-	return 0;
-}
-
 static struct bytes join_jobs(const struct store_job *jobs, struct bytes front)
 {
-	size_t len = front.len, at = front.len;
-	uint8_t *data;
+	size_t len = front.len;
+	struct writer all;
 
 	for (const struct store_job *job = jobs; job; job = job->next)
 		len += job->len;
-	data = xmalloc(len ? len : 1);
-	if (front.len > 0)
-		memcpy(data, front.data, front.len);
-	for (const struct store_job *job = jobs; job; job = job->next) {
-		memcpy(data + at, job->data, job->len);
-		at += job->len;
-	}
-	return (struct bytes){ .data = data, .len = len };
+	all = writer_to(xmalloc(len ? len : 1), len);
+	writer_put(&all, front.data, front.len);
+	for (const struct store_job *job = jobs; job; job = job->next)
+		writer_put(&all, job->data, job->len);
+	return writer_bytes(&all);
 }
 
 static void append_jobs(struct batch *batch)
@@ -176,7 +157,8 @@ static void append_jobs(struct batch *batch)
 		return;
 	}
 	all = join_jobs(batch->jobs, front);
-	result = write_at(log, log->size, all);
+	result = lseek(log->fd, (off_t)log->size, SEEK_SET) < 0 ? -errno
+								: fd_write_all(log->fd, all);
 	if (result == 0 && log->on_disk && fdatasync(log->fd) < 0)
 		result = -errno;
 	if (result < 0) {
@@ -192,7 +174,7 @@ static void replace_file(struct batch *batch)
 {
 	struct store_log *log = batch->log;
 	struct bytes all = { .data = batch->jobs->data, .len = batch->jobs->len };
-	int fd = file_swap_open(log->dir, log->name, all, log->on_disk, &batch->err);
+	int fd = file_swap_open(log->dir, log->name, all, 0600, log->on_disk, &batch->err);
 
 	if (fd >= 0) {
 		close(log->fd);
@@ -282,13 +264,12 @@ static void enqueue_job(struct store *store, enum store_file file, uint64_t tag,
 	struct store_log *log = &store->logs[file];
 	size_t len = header.len + records.len;
 	struct store_job *job = xmalloc(sizeof(*job) + len);
+	struct writer data = writer_to(job->data, len);
 
 	assert(log->busy || log->fd >= 0); /* begun */
 	*job = (struct store_job){ .tag = tag, .replace = replace, .len = len };
-	if (header.len > 0)
-		memcpy(job->data, header.data, header.len);
-	if (records.len > 0)
-		memcpy(job->data + header.len, records.data, records.len);
+	writer_put(&data, header.data, header.len);
+	writer_put(&data, records.data, records.len);
 	*log->last = job;
 	log->last = &job->next;
 	next_batch(log);

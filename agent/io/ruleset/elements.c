@@ -187,20 +187,6 @@ bool nft_elements_want(struct nft_elements *elements, const void *key, bool want
 	return true;
 }
 
-void nft_elements_want_blocks(struct nft_elements *sets, const struct nft_settings *settings,
-			      struct prefix run, bool wanted)
-{
-	for (uint32_t i = 0; i < UINT32_C(1) << (BLOCK_LEN - run.len); i++) {
-		struct ip four = ip_from4(run.ip + i * BLOCK_SIZE);
-		struct ip six = nft_twin(settings, run.ip + i * BLOCK_SIZE);
-
-		nft_elements_want(&sets[0], four.b, wanted);
-		memset(six.b + 8, 0, 8);
-		if (six.len > 0)
-			nft_elements_want(&sets[1], six.b, wanted);
-	}
-}
-
 void nft_elements_want_none(struct nft_elements *elements)
 {
 	clear_in_all(elements, NFT_KEY_WANTED);
@@ -461,16 +447,9 @@ static uint8_t put_key(void *arg, const uint8_t *key, uint8_t state)
 	return state | NFT_KEY_MARKED;
 }
 
-void nft_elements_put_new(struct nft_elements *elements, struct netlink_batch *batch)
+void nft_elements_put(struct nft_elements *elements, struct netlink_batch *batch, uint16_t what)
 {
-	struct nft_list list = { .batch = batch, .what = NFT_MSG_NEWSETELEM, .set = elements->set };
-
-	map_changed(elements, put_key, &list);
-}
-
-void nft_elements_put_removals(struct nft_elements *elements, struct netlink_batch *batch)
-{
-	struct nft_list list = { .batch = batch, .what = NFT_MSG_DELSETELEM, .set = elements->set };
+	struct nft_list list = { .batch = batch, .what = what, .set = elements->set };
 
 	map_changed(elements, put_key, &list);
 }

@@ -60,9 +60,6 @@ void nft_elements_done(struct nft_elements *elements);
 
 /* Returns true if the want has changed. */
 bool nft_elements_want(struct nft_elements *elements, const void *key, bool wanted);
-/* One element for each block. `sets`: one of IPv4, and its twin. */
-void nft_elements_want_blocks(struct nft_elements *sets, const struct nft_settings *settings,
-			      struct prefix run, bool wanted);
 void nft_elements_want_none(struct nft_elements *elements);
 /* Makes the next transaction look at each key, also at those that were kept. */
 void nft_elements_review(struct nft_elements *elements);
@@ -78,9 +75,9 @@ typedef void (*nft_elements_report)(void *arg, const char *fact, const char *dec
 int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_elements_report report,
 		      void *arg, struct err *err);
 
-/* These add the changes to a transaction. Settle after its end. */
-void nft_elements_put_new(struct nft_elements *elements, struct netlink_batch *batch);
-void nft_elements_put_removals(struct nft_elements *elements, struct netlink_batch *batch);
+/* Appends the additions (NFT_MSG_NEWSETELEM) or the removals (NFT_MSG_DELSETELEM) to a transaction.
+ * Call nft_elements_settle() when it has succeeded or failed. */
+void nft_elements_put(struct nft_elements *elements, struct netlink_batch *batch, uint16_t what);
 void nft_elements_settle(struct nft_elements *elements, bool committed);
 
 /* May visit an element twice. key is NULL for one that has none of the set's length, such as `*`.

@@ -12,17 +12,12 @@
 
 static void put_sample(struct netlink_batch *batch, enum nft_part part)
 {
-	static const struct nft_chain_kind chains[NFT_PARTS] = {
-		[NFT_PART_FLOWTABLE] = { "sample", "filter", NF_INET_FORWARD, 0 },
-		[NFT_PART_CONNTRACK] = { "sample", "filter", NF_INET_FORWARD, 0 },
-		[NFT_PART_NAT] = { "sample", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC },
-		[NFT_PART_ADDRESS_NAT] = { "sample", "nat", NF_INET_POST_ROUTING,
-					   NF_IP_PRI_NAT_SRC },
-		[NFT_PART_FIB] = { "sample", "filter", NF_INET_PRE_ROUTING, 0 },
-		[NFT_PART_LOG] = { "sample", "filter", NF_INET_FORWARD, 0 },
-	};
-	struct nftnl_rule *rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, chains[part].name);
+	struct nft_chain_kind chain = { "sample", "filter", NF_INET_FORWARD };
+	struct nftnl_rule *rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, chain.name);
 
+	if (part == NFT_PART_NAT || part == NFT_PART_ADDRESS_NAT)
+		chain = (struct nft_chain_kind){ "sample", "nat", NF_INET_POST_ROUTING,
+						 NF_IP_PRI_NAT_SRC };
 	if (part == NFT_PART_FLOWTABLE) {
 		nft_put_flowtable(batch);
 		netlink_batch_forgive(batch, EEXIST);
@@ -37,9 +32,10 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 	} else if (part == NFT_PART_LOG) {
 		nft_log(rule, "sample");
 	} else {
+		chain.hook = NF_INET_PRE_ROUTING;
 		nft_match_reverse_path(rule, false);
 	}
-	nft_put_chain(batch, NFT_TABLE, &chains[part]);
+	nft_put_chain(batch, NFT_TABLE, &chain);
 	nft_put_rule(batch, rule, "a sample");
 	nftnl_rule_free(rule);
 }

@@ -5,6 +5,8 @@
 
 #include <errno.h>
 
+#include "base/bytes.h"
+#include "base/vec.h"
 #include "io/nft/nft.h"
 
 /* ---- elements: address . protocol . port : address . port, each padded to 4 bytes */
@@ -13,11 +15,6 @@ static void put_port(uint8_t *at, uint16_t port)
 {
 	at[0] = (uint8_t)(port >> 8);
 	at[1] = (uint8_t)port;
-}
-
-static uint16_t get_port(const uint8_t *at)
-{
-	return (uint16_t)(at[0] << 8 | at[1]);
 }
 
 void nft_ports_want(struct nft_elements *maps, const struct port_mappings *mappings)
@@ -64,17 +61,18 @@ struct reading {
 static void take_element(void *arg, const uint8_t *key)
 {
 	const struct reading *reading = arg;
+	struct port_mappings *list = reading->mappings;
 	struct port_mapping mapping = { .ip.len = reading->len, .pod_ip.len = reading->len };
-	size_t len = reading->len;
+	struct reader r = reader_of((struct bytes){ key, NFT_KEY_MAX });
 
 	if (!key)
 		return;
-	memcpy(mapping.ip.b, key, len);
-	mapping.protocol = key[len];
-	mapping.port = get_port(key + len + 4);
-	memcpy(mapping.pod_ip.b, key + len + 8, len);
-	mapping.pod_port = get_port(key + 2 * len + 8);
-	port_mappings_add(reading->mappings, &mapping);
+	reader_copy(&r, mapping.ip.b, mapping.ip.len);
+	mapping.protocol = (uint8_t)(reader_be32(&r) >> 24);
+	mapping.port = (uint16_t)(reader_be32(&r) >> 16);
+	reader_copy(&r, mapping.pod_ip.b, mapping.pod_ip.len);
+	mapping.pod_port = reader_be16(&r);
+	*VEC_PUSH(list->items, list->n, list->cap) = mapping;
 }
 
 int nft_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err)
@@ -87,13 +85,4 @@ int nft_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *er
 					   &(struct reading){ ret, 16 }, err);
 	port_mappings_sort(ret);
 	return result;
-}
-
-int nft_ports_check_parts(const struct nft_settings *settings, struct err *err)
-{
-	if (!settings->lacks[NFT_PART_NAT] && !settings->lacks[NFT_PART_ADDRESS_NAT])
-		return 0;
-	return err_refuse(err, EOPNOTSUPP,
-			  "the pod has a hostPort, and the kernel lacks NAT: run 'modprobe -a "
-			  "nf_conntrack nft_ct nft_chain_nat nft_masq nft_nat'");
 }

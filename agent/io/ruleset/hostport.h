@@ -18,5 +18,3 @@ void nft_ports_want(struct nft_elements *maps, const struct port_mappings *mappi
 void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *settings);
 /* The kernel's elements, sorted. The caller frees them, after a failure too. */
 int nft_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err);
-/* Fails if the kernel lacks a module that the rules need. */
-int nft_ports_check_parts(const struct nft_settings *settings, struct err *err);

@@ -33,11 +33,6 @@ void nft_filter_done(struct nft_filter *filter)
 
 /* ---- host veths */
 
-static size_t place_of(const struct nft_filter *filter, const char *host_if)
-{
-	return VEC_LOWER_BOUND(filter->n_ends, i, strcmp(filter->ends[i].name.text, host_if) < 0);
-}
-
 static struct nft_end *find_end(const struct nft_filter *filter, const char *host_if)
 {
 	return VEC_FIND(filter->ends, filter->n_ends, i,
@@ -48,7 +43,8 @@ static struct nft_end *find_end(const struct nft_filter *filter, const char *hos
 static struct nft_end *get_end(struct nft_filter *filter, const char *host_if)
 {
 	struct nft_end *end = find_end(filter, host_if);
-	size_t at = place_of(filter, host_if);
+	size_t at =
+		VEC_LOWER_BOUND(filter->n_ends, i, strcmp(filter->ends[i].name.text, host_if) < 0);
 
 	if (end)
 		return end;
@@ -173,39 +169,27 @@ bool nft_filter_want(struct nft_filter *filter, const struct filter *want)
 	return filter->review || filter->narrowed || pods || objects->due.n > 0;
 }
 
-struct adopting {
-	struct nft_filter *filter;
-	enum nft_role map;
-};
-
-static uint8_t adopt_element(void *arg, const uint8_t *key, uint8_t state)
+/* Records the chains that an earlier agent has left in one map. With `open`, the keys are those of
+ * NFT_PODS instead. A pod enters that set in the transaction that gives it its chains, so a pod
+ * that is only there needed none. */
+static void adopt_keys(struct nft_filter *filter, size_t map, const struct nft_keys *keys,
+		       bool open)
 {
-	const struct adopting *a = arg;
-	struct end_name name = { 0 };
-	struct nft_end *end;
+	for (size_t slot = 0; slot < keys->cap; slot++) {
+		const uint8_t *key = keys->keys + slot * keys->key_len;
+		struct end_name name = { 0 };
+		struct nft_end *end;
 
-	memcpy(name.text, key, IFNAME_LEN_MAX);
-	end = get_end(a->filter, name.text);
-	memcpy(&end->chains[a->map], key + sizeof(name), sizeof(*end->chains));
-	end->found[a->map] = true;
-	return state;
-}
-
-/* A pod enters this set in the transaction that gives it its chains, so it needed none. */
-static uint8_t adopt_open_pod(void *filter, const uint8_t *key, uint8_t state)
-{
-	struct end_name name = { 0 };
-	struct nft_end *end;
-
-	if (!(state & NFT_KEY_PRESENT))
-		return state;
-	memcpy(name.text, key, IFNAME_LEN_MAX);
-	end = get_end(filter, name.text);
-	for (size_t map = 0; map < NFT_MAPS; map++) {
-		end->chains[map] = NFT_CHAIN_OPEN;
+		if (keys->states[slot] == 0 || (open && !(keys->states[slot] & NFT_KEY_PRESENT)))
+			continue;
+		memcpy(name.text, key, IFNAME_LEN_MAX);
+		end = get_end(filter, name.text);
+		if (open)
+			end->chains[map] = NFT_CHAIN_OPEN;
+		else
+			memcpy(&end->chains[map], key + sizeof(name), sizeof(*end->chains));
 		end->found[map] = true;
 	}
-	return state;
 }
 
 void nft_filter_note_read(struct nft_filter *filter, struct nft_elements *pods)
@@ -214,11 +198,11 @@ void nft_filter_note_read(struct nft_filter *filter, struct nft_elements *pods)
 	if (filter->adopted)
 		return;
 	filter->adopted = true;
-	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++)
-		nft_keys_map(&filter->maps[map].keys, adopt_element,
-			     &(struct adopting){ filter, map });
+	for (size_t map = 0; map < NFT_MAPS; map++)
+		adopt_keys(filter, map, &filter->maps[map].keys, false);
 	if (filter->n_ends == 0)
-		nft_keys_map(&pods->keys, adopt_open_pod, filter);
+		for (size_t map = 0; map < NFT_MAPS; map++)
+			adopt_keys(filter, map, &pods->keys, true);
 	filter->n_closed = 0;
 	for (size_t i = 0; i < filter->n_ends * NFT_MAPS; i++)
 		want_chain(filter, &filter->ends[i / NFT_MAPS], (enum nft_role)(i % NFT_MAPS),

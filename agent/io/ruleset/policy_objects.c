@@ -50,11 +50,6 @@ static const struct {
 
 /* ---- objects and their users */
 
-static void append_object(struct nft_object_list *list, struct nft_object *object)
-{
-	*VEC_PUSH(list->items, list->n, list->cap) = object;
-}
-
 static size_t place_of(const struct nft_objects *objects, struct nft_name name)
 {
 	return VEC_LOWER_BOUND(objects->all.n, i, nft_name_less(objects->all.items[i]->name, name));
@@ -72,7 +67,7 @@ static struct nft_object *find_object(const struct nft_objects *objects, struct 
 static void make_due(struct nft_objects *objects, struct nft_object *object, bool review)
 {
 	if (!object->due)
-		append_object(&objects->due, object);
+		*VEC_PUSH(objects->due.items, objects->due.n, objects->due.cap) = object;
 	object->due = true;
 	object->review |= review;
 }
@@ -126,8 +121,10 @@ static void add_uses(struct nft_objects *objects, struct nft_object *chain, cons
 	while (rest)
 		if (nft_name_parse(strsep(&rest, " "), &name) &&
 		    nft_role_rank(name.role) > nft_role_rank(chain->name.role)) {
-			append_object(&chain->uses, get_object(objects, name));
-			use_object(objects, chain->uses.items[chain->uses.n - 1], true);
+			struct nft_object *used = get_object(objects, name);
+
+			*VEC_PUSH(chain->uses.items, chain->uses.n, chain->uses.cap) = used;
+			use_object(objects, used, true);
 		}
 }
 
@@ -505,7 +502,7 @@ static void put_removal(struct nft_object *object, struct netlink_batch *batch)
 	if (object->users == 0)
 		nft_put_removal(batch, forms[form].kind, object->text, NFT_OBJECT_COUNTER);
 	else if (form == ELEMENTS)
-		nft_elements_put_removals(&object->elements, batch);
+		nft_elements_put(&object->elements, batch, NFT_MSG_DELSETELEM);
 	else if (object->rewrite) /* these messages flush a chain or a set */
 		nft_put_ours(batch, form == CHAIN ? NFT_MSG_DELRULE : NFT_MSG_DELSETELEM, 0,
 			     object->text);
@@ -540,7 +537,7 @@ static void put_object(struct nft_objects *objects, struct nft_object *object,
 	else if (!object->present)
 		nft_put_set(batch, &object->set);
 	if (form == ELEMENTS)
-		nft_elements_put_new(&object->elements, batch);
+		nft_elements_put(&object->elements, batch, NFT_MSG_NEWSETELEM);
 	else if (object->rewrite && form == CHAIN)
 		nft_policy_each(&objects->filter, object->name, objects->settings, put_rule, batch);
 	else if (object->rewrite && find_set(objects, object, &set))

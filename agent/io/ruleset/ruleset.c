@@ -50,17 +50,16 @@ static int nft_quiet_commit(struct netlink_batch *batch, struct netlink *monitor
 {
 	static const int group = NFNLGRP_NFTABLES;
 	struct netlink *nl = batch->nl;
-	struct err ignored = { 0 };
 	uint32_t before, after;
 	int result, listening;
 
 	if (!monitor || netlink_batch_bytes(batch) < LARGE_BYTES ||
-	    nft_read_generation(nl, &before, &ignored) < 0 || await_commits(nl, &ignored) < 0)
+	    nft_read_generation(nl, &before, NULL) < 0 || await_commits(nl, NULL) < 0)
 		return nft_commit(batch, err);
 	(void)setsockopt(monitor->fd, SOL_NETLINK, NETLINK_DROP_MEMBERSHIP, &group, sizeof(group));
 	result = nft_commit(batch, err);
-	listening = netlink_subscribe(monitor, 1, &group, result < 0 ? &ignored : err);
-	*missed |= nft_read_generation(nl, &after, &ignored) < 0 || after != before + (result == 0);
+	listening = netlink_subscribe(monitor, 1, &group, result < 0 ? NULL : err);
+	*missed |= nft_read_generation(nl, &after, NULL) < 0 || after != before + (result == 0);
 	return result < 0 ? result : listening;
 }
 
@@ -167,7 +166,15 @@ void nft_want_nic(struct nft *nft, const struct mac *card, bool wanted)
 
 void nft_want_sealed(struct nft *nft, struct prefix run, bool wanted)
 {
-	nft_elements_want_blocks(&nft->sets[NFT_SEALED], &nft->settings, run, wanted);
+	for (uint32_t i = 0; i < UINT32_C(1) << (BLOCK_LEN - run.len); i++) {
+		struct ip four = ip_from4(run.ip + i * BLOCK_SIZE);
+		struct ip six = nft_twin(&nft->settings, run.ip + i * BLOCK_SIZE);
+
+		nft_elements_want(&nft->sets[NFT_SEALED], four.b, wanted);
+		memset(six.b + 8, 0, 8);
+		if (six.len > 0)
+			nft_elements_want(&nft->sets[NFT_SEALED6], six.b, wanted);
+	}
 }
 
 void nft_forget_members(struct nft *nft)
@@ -322,11 +329,6 @@ static int read_items(struct nft *nft, struct err *err)
 	return result;
 }
 
-static bool set_stays(const struct nft *nft, enum nft_set set)
-{
-	return nft_items_agree(&nft->have, &nft->want, NFT_ITEM_SET, nft_sets[set].name);
-}
-
 /* Returns 1 if only a new table helps. */
 static int read_table(struct nft *nft, struct err *err)
 {
@@ -383,7 +385,7 @@ static void put_policy_removals(struct nft *nft, struct netlink_batch *batch)
 {
 	for (enum nft_set map = NFT_INGRESS; map < NFT_SETS; map++)
 		if (nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[map].name))
-			nft_elements_put_removals(&nft->sets[map], batch);
+			nft_elements_put(&nft->sets[map], batch, NFT_MSG_DELSETELEM);
 	nft_objects_put_removals(&nft->filter.objects, batch);
 }
 
@@ -391,15 +393,16 @@ static void put_elements(struct nft *nft, enum nft_set set, bool anew, struct ne
 {
 	bool keep = nft_sets[set].extra == NFT_EXTRA_WAITS && !nft->settings.peers_known;
 
-	if (nft->differs && (anew || !set_stays(nft, set)))
+	if (nft->differs &&
+	    (anew || !nft_items_agree(&nft->have, &nft->want, NFT_ITEM_SET, nft_sets[set].name)))
 		nft_elements_note_empty(&nft->sets[set], keep);
 	if (!nft_items_find(&nft->want, NFT_ITEM_SET, nft_sets[set].name))
 		return;
 	if (nft_sets[set].data_len > 0) /* a key may come again, with other data */
-		nft_elements_put_removals(&nft->sets[set], batch);
-	nft_elements_put_new(&nft->sets[set], batch);
+		nft_elements_put(&nft->sets[set], batch, NFT_MSG_DELSETELEM);
+	nft_elements_put(&nft->sets[set], batch, NFT_MSG_NEWSETELEM);
 	if (!keep)
-		nft_elements_put_removals(&nft->sets[set], batch);
+		nft_elements_put(&nft->sets[set], batch, NFT_MSG_DELSETELEM);
 }
 
 /* `anew`: replace the whole table. That loses no packet either, but each object's handle. */
@@ -477,16 +480,6 @@ static void tell_lacks(struct nft *nft)
 			   "the kernel has the missing modules now -> all rules are installed");
 }
 
-/* Only with our table in place: our rules in other chains rely on its checks. */
-static void pass_firewall(struct nft *nft, struct nft_report *report)
-{
-	struct firewall_report firewall;
-
-	firewall_pass(nft->firewall, &firewall);
-	report->sent += firewall.sent;
-	report->reopened = firewall.repaired;
-}
-
 /* From the cheapest way to the surest. Only a new table removes foreign objects that hold each
  * other, such as a map and the chain that it jumps to. */
 static int change_table(struct nft *nft, struct nft_report *report, struct err *err)
@@ -516,6 +509,7 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 {
 	struct err refused = { 0 };
 	uint32_t generation = 0, reads = nft->reads;
+	struct firewall_report firewall;
 	int result;
 
 	*ret = (struct nft_report){ 0 };
@@ -548,7 +542,10 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 	nft->repairs = 0;
 	nft->settled = true;
 	tell_lacks(nft);
-	pass_firewall(nft, ret);
+	/* Our rules in other programs' chains rely on our table's checks, so they come last. */
+	firewall_pass(nft->firewall, &firewall);
+	ret->sent += firewall.sent;
+	ret->reopened = firewall.repaired;
 	return 0;
 }
 
@@ -590,7 +587,11 @@ int nft_open_ports(struct nft *nft, const char *host_if, struct err *err)
 {
 	if (change_for_add(nft, "hostPorts", host_if, err) < 0)
 		return -err->code;
-	return nft_ports_check_parts(&nft->settings, err);
+	if (!nft->settings.lacks[NFT_PART_NAT] && !nft->settings.lacks[NFT_PART_ADDRESS_NAT])
+		return 0;
+	return err_refuse(err, EOPNOTSUPP,
+			  "the pod has a hostPort, and the kernel lacks NAT: run 'modprobe -a "
+			  "nf_conntrack nft_ct nft_chain_nat nft_masq nft_nat'");
 }
 
 /* Any failure counts: a host veth that is in no map is closed. */

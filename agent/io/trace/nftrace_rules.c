@@ -88,11 +88,8 @@ static void match_tunnel(struct nftnl_rule *rule, const struct want_capture *wan
 
 static void match_wireguard(struct nftnl_rule *rule, const struct want_capture *want)
 {
-	uint16_t port = htons(want->wg_port);
-
 	nft_match_ip(rule, want->wg_sends ? IP_DADDR : IP_SADDR, &want->wg_peer);
-	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_UDP);
-	match_bytes(rule, want->wg_sends ? SPORT : DPORT, &port, sizeof(port));
+	nft_match_udp_port(rule, want->wg_sends ? SPORT : DPORT, want->wg_port);
 }
 
 static void mark_some(struct nftnl_rule *rule)

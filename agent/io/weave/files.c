@@ -41,17 +41,12 @@ static void sweep_file(struct weave_sweep *sweep, const struct weave_files *file
 	}
 }
 
-/* The runtime's directories are often symbolic links. Weave's own never is. */
-static int open_place(const struct weave_files *files, const char *path)
-{
-	return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC |
-				  (files == &weave_databases ? O_NOFOLLOW : 0));
-}
-
 static void sweep_place(struct weave_sweep *sweep, const struct weave_files *files,
 			const char *path)
 {
-	int fd = open_place(files, path);
+	/* The runtime's directories are often symbolic links. Weave's own never is. */
+	int nofollow = files == &weave_databases ? O_NOFOLLOW : 0;
+	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC | nofollow);
 	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
 	const struct dirent *entry;
 
@@ -63,7 +58,7 @@ static void sweep_place(struct weave_sweep *sweep, const struct weave_files *fil
 		return;
 	}
 	while ((entry = readdir(dir)))
-		if (weave_list_has_file(files, entry->d_name))
+		if (weave_list_has(files->names, entry->d_name))
 			sweep_file(sweep, files, fd, path, entry->d_name);
 	closedir(dir);
 }

@@ -126,8 +126,8 @@ static void mark_entries(struct table *table)
 		struct xt_rule rule;
 
 		if (i == 0 || entry->chain != entry[-1].chain) {
-			in_weaves = weave_list_has_chain(entry->chain);
-			in_home = !entry->is_head && weave_list_has_home(entry->chain);
+			in_weaves = weave_list_has(weave_chains, entry->chain);
+			in_home = !entry->is_head && weave_list_has(weave_homes, entry->chain);
 		}
 		if (in_home)
 			read_rule(table, entry, &rule);
@@ -279,7 +279,7 @@ static void note_entries(struct weave_sweep *sweep, const struct table *table)
 		if (entry->goes && entry->is_head)
 			weave_sweep_note(sweep, "iptables-legacy -t %s, chain %s", table->info.name,
 					 entry->chain);
-		if (!entry->goes || !weave_list_has_home(entry->chain))
+		if (!entry->goes || !weave_list_has(weave_homes, entry->chain))
 			continue;
 		read_rule(table, entry, &rule);
 		weave_sweep_note(sweep, "iptables-legacy -t %s %s", table->info.name,

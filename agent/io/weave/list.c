@@ -18,7 +18,7 @@ static bool fits(const char *pattern, const char *name)
 	return fnmatch(pattern, name, 0) == 0;
 }
 
-static bool is_among(const char *const patterns[], const char *name)
+bool weave_list_has(const char *const patterns[], const char *name)
 {
 	while (*patterns && !fits(*patterns, name))
 		patterns++;
@@ -98,19 +98,9 @@ static const struct {
 	{ "OUTPUT", " ! -p esp --dir out --pol none --mark 0x20000/0x20000", "DROP" },
 };
 
-bool weave_list_has_chain(const char *name)
-{
-	return is_among(weave_chains, name);
-}
-
-bool weave_list_has_home(const char *chain)
-{
-	return is_among(weave_homes, chain);
-}
-
 bool weave_list_has_rule(const char *table, const char *chain, const struct xt_rule *rule)
 {
-	if (weave_list_has_chain(rule->target))
+	if (weave_list_has(weave_chains, rule->target))
 		return true;
 	if (strcmp(table, "filter") != 0)
 		return false;
@@ -141,7 +131,8 @@ bool weave_list_has_set(const char *name)
 	static const char *const named[] = { "weaver-no-masq-local", "weave-local-pods",
 					     "weave-kube-test", NULL };
 
-	return is_among(named, name) || (fits("weave-*", name) && is_hash(name + strlen("weave-")));
+	return weave_list_has(named, name) ||
+	       (fits("weave-*", name) && is_hash(name + strlen("weave-")));
 }
 
 /* ---- files */
@@ -161,8 +152,3 @@ const struct weave_files weave_databases = {
 	.dirs = { WEAVE_STATE_DIR },
 	.names = { "weave-netdata.db", "weavedata.db" },
 };
-
-bool weave_list_has_file(const struct weave_files *files, const char *name)
-{
-	return is_among(files->names, name);
-}

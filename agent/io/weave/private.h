@@ -60,12 +60,10 @@ enum weave_link {
 };
 
 enum weave_link weave_list_link(const struct rtnl_link *link);
-bool weave_list_has_chain(const char *name);
-bool weave_list_has_home(const char *chain);
+bool weave_list_has(const char *const patterns[], const char *name);
 /* For a rule in one of weave_homes. */
 bool weave_list_has_rule(const char *table, const char *chain, const struct xt_rule *rule);
 bool weave_list_has_set(const char *name);
-bool weave_list_has_file(const struct weave_files *files, const char *name);
 
 /* ---- one pass over a node, which counts these objects or removes them (pass.c) */
 

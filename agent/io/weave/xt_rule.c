@@ -28,10 +28,10 @@ static bool is_named(const char *name, const char *word)
 
 /* ---- words */
 
-static void say(struct xt_rule *rule, bool inverted, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
+__attribute__((format(printf, 3, 4)))
 
-static void say(struct xt_rule *rule, bool inverted, const char *format, ...)
+static void
+say(struct xt_rule *rule, bool inverted, const char *format, ...)
 {
 	size_t len = strlen(rule->conditions);
 	char words[64];

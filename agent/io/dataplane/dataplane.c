@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <linux/if.h>
 #include <linux/netfilter/nfnetlink.h>
-#include <linux/netfilter/nfnetlink_compat.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

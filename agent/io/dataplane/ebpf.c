@@ -14,7 +14,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/netlink/rtnl.h"
 

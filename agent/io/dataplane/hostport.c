@@ -7,12 +7,10 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/socket.h>
 
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/dataplane/veth.h"
 #include "io/ruleset/hostport.h"
 
 enum { LOOPBACK = 0x7f000001 };

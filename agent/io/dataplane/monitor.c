@@ -7,7 +7,6 @@
 #include "io/dataplane/private.h"
 
 #include <arpa/inet.h>
-#include <errno.h>
 #include <linux/filter.h>
 #include <linux/if.h>
 #include <linux/netconf.h>
@@ -15,7 +14,6 @@
 #include <sys/socket.h>
 
 #include "base/vec.h"
-#include "io/dataplane/veth.h"
 #include "io/netlink/netlink.h"
 
 /* ---- the socket filter */

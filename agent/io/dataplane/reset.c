@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <linux/netconf.h>
-#include <linux/netfilter.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>

@@ -3,12 +3,10 @@
 #include "io/dataplane/private.h"
 
 #include <errno.h>
-#include <linux/if_link.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 
 #include "base/vec.h"
-#include "io/nft/nft.h"
 #include "io/ruleset/elements.h"
 
 enum { MARK_SEALED = 1 << WG_DEVICES }; /* the bits below: allowed on that device */

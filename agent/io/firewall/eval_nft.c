@@ -7,7 +7,6 @@
 #include <linux/if_ether.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
-#include <linux/netfilter/nf_tables_compat.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -3,7 +3,6 @@
 
 #include "io/firewall/firewall.h"
 
-#include <errno.h>
 #include <linux/netfilter.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -18,7 +18,6 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "base/vec.h"
 #include "io/netlink/rtnl.h"
 
 #ifndef SO_NETNS_COOKIE

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <linux/netfilter.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "io/netlink/netlink.h"

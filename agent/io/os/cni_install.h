@@ -6,7 +6,6 @@
  * stay when the agent stops, because pods are deleted then, too.
  */
 #include <stdbool.h>
-#include <stddef.h>
 
 #include "base/bytes.h"
 #include "base/err.h"

@@ -2,7 +2,6 @@
 #include "io/os/files.h"
 
 #include <assert.h>
-#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -8,7 +8,6 @@
  * Any user can hold the name, so the holder matters. The kernel reports it to each process that
  * connects.
  */
-#include <stdint.h>
 #include <sys/socket.h>
 
 #include "base/err.h"

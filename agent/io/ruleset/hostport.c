@@ -3,11 +3,8 @@
 
 #include "io/ruleset/hostport.h"
 
-#include <errno.h>
-
 #include "base/bytes.h"
 #include "base/vec.h"
-#include "io/nft/nft.h"
 
 /* ---- elements: address . protocol . port : address . port, each padded to 4 bytes */
 

@@ -4,7 +4,6 @@
 #include "io/ruleset/ruleset.h"
 
 #include <errno.h>
-#include <linux/netfilter.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>

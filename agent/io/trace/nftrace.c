@@ -4,7 +4,6 @@
 #include "io/trace/trace.h"
 
 #include <linux/netfilter.h>
-#include <linux/netfilter/nf_tables_compat.h>
 #include <net/if.h>
 #include <stdio.h>
 

@@ -3,7 +3,6 @@
 
 #include "io/trace/trace.h"
 
-#include <errno.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 

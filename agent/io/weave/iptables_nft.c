@@ -8,7 +8,6 @@
 
 #include <errno.h>
 #include <linux/netfilter.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/vec.h"

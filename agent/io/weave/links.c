@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/vec.h"
 #include "io/netlink/netlink.h"
 #include "io/weave/private.h"
 

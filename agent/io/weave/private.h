@@ -2,8 +2,6 @@
 #pragma once
 /* The files of this folder share this header. Other folders use weave.h. */
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 
 #include "io/netlink/rtnl.h"
 #include "io/weave/weave.h"

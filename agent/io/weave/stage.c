@@ -2,7 +2,6 @@
 #include "io/weave/weave.h"
 
 #include <string.h>
-#include <sys/socket.h>
 #include <stdlib.h>
 
 #include "io/netlink/host.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Installs and checks the qdiscs that limit one pod's bandwidth. bandwidth.h has a picture. */
 #include "io/dataplane/bandwidth.h"
 
 #include <errno.h>
@@ -16,15 +17,15 @@
 
 enum {
 	BURST_MS = 100,   /* unless the runtime names a burst */
-	BURST_FRAMES = 4, /* at least: tbf drops a frame that is larger than its bucket */
+	BURST_FRAMES = 4, /* the minimum: tbf drops a frame larger than its bucket */
 	BURST_MAX = 1 << 28,
 	QUEUE_MS = 25,
-	QUEUE_GSO = 80 << 10, /* and one GSO packet of 64 KiB, with the headers of its segments */
+	QUEUE_GSO = 80 << 10, /* space for one GSO packet of 64 KiB and its segments' headers */
 	QUEUE_MAX = 32 << 20,
 	TICK_NS = 64, /* PSCHED_SHIFT */
 	/* An ifb passes packets of any size. With this MTU the kernel gives it no IPv6 address. */
 	IFB_MTU = IP6_MTU_MIN - 1,
-	FILTER_PRIORITY = 1, /* the first: no other filter can let a packet pass before it */
+	FILTER_PRIORITY = 1, /* our filter runs first, so no other can let a packet pass */
 };
 
 #define TBF_HANDLE     TC_H_MAKE(1u << 16, 0)
@@ -69,7 +70,7 @@ bool shaping_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNAME
 	return rtnl_is_host_veth(ret_host_if);
 }
 
-/* Its number is 0 if there is none. */
+/* Returns a link with index 0 if the pod has no ifb. */
 static struct rtnl_link read_ifb(struct netlink *route, const char *host_if)
 {
 	char name[HOST_VETH_SIZE];
@@ -92,15 +93,15 @@ static int run_batch(struct netlink_batch *batch, struct err *err)
 	int result = netlink_batch_finish(batch, err);
 
 	if (result == -ENOENT || result == -EOPNOTSUPP)
-		err->whole = true; /* it is explained */
+		err->whole = true; /* the text already names the missing module */
 	return result;
 }
 
-/* An ifb that exists is used again, and set up. */
+/* Creates the pod's ifb, or reuses an existing one, and sets it up. */
 static int make_ifb(struct netlink *route, const char *host_if, uint32_t *ret_ifindex,
 		    struct err *err)
 {
-	static const uint8_t mac[] = { WEFT_HOST_MAC }; /* udev replaces a random one */
+	static const uint8_t mac[] = { WEFT_HOST_MAC }; /* udev would replace a random MAC */
 	char name[HOST_VETH_SIZE];
 	struct netlink_batch batch = { .nl = route };
 	struct nlmsghdr *message;
@@ -179,7 +180,7 @@ static void put_redirect(struct netlink_batch *batch, uint32_t host_ifindex, uin
 
 struct filters {
 	uint32_t ifb;
-	bool any; /* at our priority */
+	bool any; /* some filter exists at our priority */
 	bool redirects;
 };
 
@@ -253,10 +254,10 @@ static int check_tbf(struct netlink *route, uint32_t ifindex, const char *name,
 	struct comparison c = { .wanted = wanted };
 	int result;
 
-	request->nlmsg_flags |= NLM_F_ECHO; /* else the kernel answers only its listeners */
+	request->nlmsg_flags |= NLM_F_ECHO; /* without it, the answer is only multicast */
 	result = netlink_ask(route, tc_address(request, ifindex, TC_H_ROOT, 0, 0), compare_tbf, &c,
 			     NULL);
-	if (result < 0 && result != -ENOENT && result != -EINVAL) /* these: there is none */
+	if (result < 0 && result != -ENOENT && result != -EINVAL) /* both mean: no qdisc */
 		return err_set(err, -result, "read the qdisc of %s", name);
 	return c.same ? 0 : err_refuse(err, ESTALE, "qdisc tbf of %s is missing or changed", name);
 }

@@ -16,12 +16,12 @@
 /* Creates what is missing, and replaces what differs. A failure may leave the ifb behind. */
 int shaping_install(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
 		    struct err *err);
-/* Returns 0 if the kernel limits the pod as wanted. Else err is a sentence; -ESTALE means that it
- * names a difference, and -ENODEV that a link has just vanished. */
+/* Returns 0 if the kernel limits the pod as wanted. With -ESTALE, err names the difference. -ENODEV
+ * means that a link has just vanished. */
 int shaping_check(struct netlink *route, const struct want_pod *pod, uint32_t host_ifindex,
 		  struct err *err);
 
-/* True: the link is a pod's ifb, and ret_host_if is the name of that pod's host veth. */
+/* Returns true if the link is a pod's ifb, and then writes the name of that pod's host veth. */
 bool shaping_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNAME_LEN_MAX + 1]);
-/* The number of the ifb that belongs to this host veth; 0: there is none. */
+/* Returns the index of the ifb that belongs to this host veth, or 0. */
 uint32_t shaping_find_ifb(struct netlink *route, const char *host_if);

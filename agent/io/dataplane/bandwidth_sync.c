@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The audit's part of bandwidth.h: restores the limits of pods, and removes ifbs that belong to no
- * pod. Limits that the want does not name stay: their record may be lost, or they may be another
- * plugin's.
+ * During an audit, restores the bandwidth limits of pods and removes ifbs that belong to no pod. A
+ * limit that the core has not asked for stays: its record may have been lost, or another CNI plugin
+ * may have set it.
  */
 #include "io/dataplane/private.h"
 
@@ -60,7 +60,8 @@ void kernel_repair_limits(struct kernel_pass *pass)
 			repair_limits(pass, pods->by[KERNEL_BY_NAME].items[i]);
 }
 
-/* A worker removes the ifb of a known pod, at its DEL or when its record expires. */
+/* Leaves the ifbs of known pods alone. A worker removes those, at the pod's DEL or when its record
+ * expires. */
 void kernel_remove_stray_ifbs(struct kernel_pass *pass)
 {
 	size_t removals = 0;

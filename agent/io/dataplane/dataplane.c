@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Owns the netlink sockets and runs a pass. kernel_pass() is the place to start reading. */
 #include "io/dataplane/dataplane.h"
 
 #include <errno.h>
@@ -14,7 +15,7 @@
 #include "io/dataplane/private.h"
 #include "io/netlink/host.h"
 
-/* ---- making and ending */
+/* ---- opening and closing */
 
 static int open_monitors(struct kernel *kernel, struct err *err)
 {
@@ -109,7 +110,7 @@ void kernel_free(struct kernel *kernel)
 	free(kernel);
 }
 
-/* ---- the want */
+/* ---- the desired state */
 
 void kernel_want(struct kernel *kernel, const struct forward *forward)
 {
@@ -137,7 +138,7 @@ void kernel_want(struct kernel *kernel, const struct forward *forward)
 	kernel_owe(kernel, KERNEL_DUE_NODE);
 }
 
-/* A notification brings the number of its host veth. */
+/* The index of the host veth stays 0 until the kernel announces the new link. */
 void kernel_want_pod(struct kernel *kernel, const struct attach_pod *pod)
 {
 	struct want_pod want = attach_pod_want(pod);
@@ -148,7 +149,8 @@ void kernel_want_pod(struct kernel *kernel, const struct attach_pod *pod)
 	nft_want_pod(kernel->nft, pod->host_if, pod->ip, true);
 }
 
-/* Its route and neighbour go with the host veth, and its element with the next pass. */
+/* The kernel removes the pod's route and neighbour with the host veth. The next pass removes the
+ * pod from the nftables sets. */
 void kernel_forget_pod(struct kernel *kernel, const char *host_if)
 {
 	struct kernel_pod *pod = kernel_pod_named(&kernel->pods, host_if);
@@ -209,7 +211,7 @@ static void read_ipv6(struct kernel_pass *pass, const struct rtnl_link *tunnel)
 	note_ipv6_disabled(kernel, tunnel);
 }
 
-/* Links come first, because the want of everything else needs their numbers. */
+/* Links are read first, because all other desired objects refer to their indices. */
 static int read_kernel(struct kernel_pass *pass, struct err *err)
 {
 	struct kernel *kernel = pass->kernel;
@@ -269,7 +271,7 @@ static bool repair_links(struct kernel_pass *pass)
 	return kernel_wg_repair(pass) || changed;
 }
 
-/* Wiring changes the number of pods' objects without a pass, so they are counted apart. */
+/* ADD and DEL change the number of pods' objects without a pass, so we count those separately. */
 static uint32_t count_of_pods(const struct kernel *kernel)
 {
 	return (uint32_t)kernel->pods.n * (prefix48_is_none(kernel->want.prefix6) ? 3 : 6);
@@ -313,7 +315,8 @@ static void run_audit(struct kernel_pass *pass)
 
 /* ---- a pass */
 
-/* False: the kernel has refused something, so it does not have what we thought. */
+/* Returns false if the kernel has rejected a message. Our idea of its state is then wrong, and an
+ * audit must follow. */
 static bool run_changes(struct kernel_pass *pass)
 {
 	bool accepted;

@@ -5,12 +5,12 @@
  *
  * That is the tunnel, its FDB, neighbours and routes, the node's address, pods' host veths with
  * routes and neighbours, forwarding per device, and the nftables table (ruleset/ruleset.h). A pass
- * sends the difference between the want and what the kernel has. For changes of peers, it takes the
- * want before them as what the kernel has, and costs what changed. An audit is a pass that reads
- * everything: start, repair, restart and upgrade all use it. A pass adds and replaces before it
- * removes, and never deletes an object to add it again. It touches only Weft's objects: routes of
- * protocol 87, everything on weft-vx, weft-wg and weft-wg1 and on wf* and wb* links, and table inet
- * weft. A pass without differences sends nothing.
+ * sends the difference between the desired state (`want`) and the kernel's (`have`). When only
+ * peers have changed, it assumes that the kernel has the previous desired state, and reads nothing.
+ * An audit is a pass that reads everything: start, repair, restart and upgrade all use it. A pass
+ * adds and replaces before it removes, and never deletes an object to add it again. It touches only
+ * Weft's objects: routes of protocol 87, everything on weft-vx, weft-wg and weft-wg1 and on wf* and
+ * wb* links, and table inet weft. A pass without differences sends nothing.
  *
  *   desired.c    says which routes, neighbours and addresses the node, a peer and a pod need
  *   items.c      reads, compares and writes each kind of these objects
@@ -45,11 +45,11 @@ void kernel_free(struct kernel *kernel);
 /* Sets the wanted state. Copies the pods and borrows the nexthops, which passes and kernel_events()
  * read. */
 void kernel_want(struct kernel *kernel, const struct forward *forward);
-/* Call these before a pod is wired or unwired. Only the second makes a pass due, which may
- * wait until the runtime has its answer. */
+/* Call these before a pod is attached or detached. Only the second makes a pass due, and that pass
+ * may wait until the runtime has its answer. */
 void kernel_want_pod(struct kernel *kernel, const struct attach_pod *pod);
 void kernel_forget_pod(struct kernel *kernel, const char *host_if);
-/* Puts the host veths of pods that were wired since the last call on the fast path, in one
+/* Puts the host veths of pods that were attached since the last call on the fast path, in one
  * transaction. Pods work without it, so call this when their runtimes have their answers. */
 void kernel_list_new_ends(struct kernel *kernel);
 
@@ -57,7 +57,7 @@ enum kernel_due {
 	KERNEL_DUE_NOTHING,
 	KERNEL_DUE_CHANGES,
 	KERNEL_DUE_AUDIT, /* after drift or many changes; the caller may let it wait for more */
-	KERNEL_DUE_NODE,  /* an audit, for a want that is not `peers_only` */
+	KERNEL_DUE_NODE,  /* an audit, because more than the peers has changed */
 };
 
 /* What the next pass will do. Ask after kernel_want(), after `drift`, and after a pass. */
@@ -73,14 +73,14 @@ uint32_t kernel_sent(const struct kernel *kernel);
 
 /* ---- what others did */
 
-/* Readable when the kernel reports something (an epoll descriptor over the monitors). */
+/* Returns a descriptor that becomes readable when the kernel has sent a notification. */
 int kernel_events_fd(const struct kernel *kernel);
 
 struct kernel_news {
-	bool drift;    /* another program changed an object of ours: kernel_due() */
-	bool underlay; /* an address, link or route changed that may move it: host_underlay() */
+	bool drift;    /* another program has changed one of our objects; call kernel_due() */
+	bool underlay; /* the underlay may have moved; call host_underlay() */
 	bool pods;     /* notifications were lost, so any host veth may have vanished */
-	/* The numbers of host veths that vanished; their names may be used again from now on. Valid
+	/* The indices of host veths that vanished; their names may be used again from now on. Valid
 	 * until the next call. */
 	size_t n_gone;
 	const uint32_t *gone;
@@ -94,37 +94,37 @@ void kernel_events(struct kernel *kernel, struct kernel_news *ret);
 /* Lists each wf* link with its alias, route and MTU. The arrays are valid until the next call. */
 int kernel_pods(struct kernel *kernel, struct host_veths *ret, struct err *err);
 
-/* The number of a host veth, or 0. Ask before kernel_forget_pod(): a question to the kernel would
- * wait for the removal of the last pod, which holds the lock of all links (RTNL). */
+/* Returns the index of a host veth, or 0. Before kernel_forget_pod() the answer comes from memory.
+ * Later it needs a request, which waits while the removal of another pod holds the RTNL lock. */
 uint32_t kernel_end_of(struct kernel *kernel, const char *host_if);
-/* The number of the pod's ifb (bandwidth.h), or 0. Ask before kernel_forget_pod(): that saves a pod
- * without limits the system call. */
+/* Returns the index of the pod's ifb (bandwidth.h), or 0. Call it before kernel_forget_pod(), so
+ * that a pod without limits costs no system call. */
 uint32_t kernel_ifb_of(struct kernel *kernel, const char *host_if);
 
-/* Installs the hostPorts of a pod that was just wired. */
+/* Installs the hostPorts of a pod that was just attached. */
 int kernel_open_ports(struct kernel *kernel, const struct attach_pod *pod, struct err *err);
 /* For CHECK: fails if the kernel's maps lack a hostPort of this pod. */
 int kernel_check_ports(struct kernel *kernel, const char *host_if, struct err *err);
-/* Ports of UDP and SCTP that were installed since they were last taken. Conntrack may still send
- * their flows elsewhere. The second function adds them to *ret, sorted. */
+/* Conntrack may still send the flows of a new UDP or SCTP hostPort elsewhere, so the caller must
+ * purge them. The second function moves these ports into *ret, in sorted order. */
 bool kernel_has_new_ports(const struct kernel *kernel);
 void kernel_take_new_ports(struct kernel *kernel, struct port_mappings *ret);
-/* The same for routes that have gone to WireGuard. The caller owns *ret. */
+/* These two do the same for routes that have moved to WireGuard. The caller owns *ret. */
 bool kernel_has_moves(const struct kernel *kernel);
 void kernel_take_moves(struct kernel *kernel, struct conntrack_moves *ret);
 
-/* The caller frees the array. */
+/* Lists the routes to peers that an earlier agent has left. The caller frees the array. */
 int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
 			struct err *err);
-/* The transport's device as of the last audit; 0: there is none. */
+/* Returns the index of the transport's device as of the last audit, or 0. */
 uint32_t kernel_transport_index(const struct kernel *kernel, enum transport transport);
 /* TRANSPORT_TUNNEL for any link but the WireGuard devices. */
 enum transport kernel_transport_of(const struct kernel *kernel, uint32_t ifindex);
 
 bool kernel_has_flowtable(const struct kernel *kernel);
-/* NULL: there is no underlay yet. */
+/* Returns NULL while there is no underlay. */
 const struct want_tunnel *kernel_wanted_tunnel(const struct kernel *kernel);
-/* Of the wanted pods' host veths, ascending. The caller frees the array. */
+/* Returns the indices of all pods' host veths in ascending order. The caller frees the array. */
 uint32_t *kernel_end_numbers(const struct kernel *kernel, size_t *ret_n);
 
 /* The socket for requests by netlink/host.h and veth.h on the loop's thread. */
@@ -148,7 +148,7 @@ struct nft *kernel_nft(struct kernel *kernel);
 struct kernel_reset {
 	bool found;    /* at least one object of Weft existed */
 	bool failed;   /* at least one of them could not be removed */
-	uint32_t pods; /* that lost their interface */
+	uint32_t pods; /* the pods that have lost their interface */
 };
 
 /* Logs what it removed, and what it could not remove. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Says which items the node, a nexthop and a pod should have. A difference, an audit and the
- * judging of a notification all ask here. Nothing is stored: the items of 10,000 peers would take
- * 2.5 MB.
+ * Computes the addresses, routes and neighbours (the items) that the node, a nexthop and a pod
+ * should have. Passes and the monitor compute them again whenever they need them, because storing
+ * the items of 10,000 peers would take 2.5 MB.
  */
 #include "io/dataplane/private.h"
 
@@ -13,10 +13,10 @@
 #include "weft/net.h"
 
 #define METRIC_LAST   UINT32_MAX
-#define METRIC_USUAL6 1024 /* IPv6 makes this of 0 */
+#define METRIC_USUAL6 1024 /* the kernel gives an IPv6 route this metric in place of 0 */
 
 enum source { OF_NODE, OF_UNREACHABLE, OF_NEXTHOP, OF_POD, SOURCES };
-enum { ITEMS_MAX = 5 }; /* of one source, or of one kind */
+enum { ITEMS_MAX = 5 }; /* slots for the items of one source */
 enum { WG_PADDING = 16 };
 
 struct giving {
@@ -67,7 +67,8 @@ static struct ip source_of(const struct kernel *kernel)
 	return ip_from4_or_none(kernel->tunnel ? kernel->want.node_ip : 0);
 }
 
-/* A route's MTU must never be above its device's: the kernel would believe it. */
+/* Returns 0 to use the tunnel's MTU. The kernel would obey a route's MTU even if it is too large
+ * for the device. */
 static uint32_t route_mtu(const struct kernel *kernel, const struct want_nexthop *nexthop)
 {
 	return nexthop->mtu < kernel->tunnel_mtu ? nexthop->mtu : 0;
@@ -84,7 +85,7 @@ static struct rtnl_route route_via(const struct kernel *kernel, const struct wan
 				    .onlink = true };
 }
 
-/* ---- IPv6: a twin of each item, where the link can have it (protocol.md 3.9) */
+/* ---- IPv6: each item exists a second time, if its link has IPv6 (protocol.md 3.9) */
 
 bool kernel_wants_ipv6(const struct kernel *kernel)
 {
@@ -156,7 +157,8 @@ void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void
 	}
 }
 
-/* Like the tunnel's, with the peer's card in place of its tunnel. Pods keep the tunnel's MTU. */
+/* A direct route is like a tunnel route, but uses the underlay's NIC and the MAC of the peer's NIC.
+ * It keeps the tunnel's MTU, which the pods have too. */
 static void give_direct(const struct kernel *kernel, const struct want_nexthop *nexthop,
 			struct giving *to)
 {
@@ -176,7 +178,8 @@ static void give_direct(const struct kernel *kernel, const struct want_nexthop *
 		give_neigh(to, neigh);
 }
 
-/* WireGuard ignores the hop. It tells a restarted agent whose route this is. */
+/* Emits the routes to a run of blocks. WireGuard ignores the gateway, but a restarted agent learns
+ * from it which peer the route belongs to. */
 static void give_run(struct giving *to, const struct kernel *kernel,
 		     const struct want_nexthop *nexthop)
 {
@@ -187,7 +190,7 @@ static void give_run(struct giving *to, const struct kernel *kernel,
 	if (nexthop->transport == TRANSPORT_NONE || route.oif == 0 || (nexthop->sealed && !wg))
 		return;
 	route.mtu = route_mtu(kernel, nexthop);
-	if (wg) /* it pads packets, but never beyond its device's MTU */
+	if (wg) /* WireGuard pads packets, but never beyond its device's MTU */
 		route.mtu = nexthop->mtu < kernel->want.wg[nexthop->transport - TRANSPORT_WG].mtu
 				    ? nexthop->mtu / WG_PADDING * WG_PADDING
 				    : 0;
@@ -195,7 +198,7 @@ static void give_run(struct giving *to, const struct kernel *kernel,
 	if (!tunnel_wants_ipv6(kernel) || (wg && !wg->has_ipv6))
 		return;
 	if (route.mtu > 0 && route.mtu < IP6_MTU_MIN)
-		route.mtu = IP6_MTU_MIN; /* no sender goes lower; outer packets are fragmented */
+		route.mtu = IP6_MTU_MIN; /* IPv6 needs this; outer packets get fragmented */
 	route.dst = twin_of_blocks(kernel, nexthop->run);
 	route.via = ip6_link_local(nexthop->hop);
 	route.src = source6_of(kernel);
@@ -203,8 +206,9 @@ static void give_run(struct giving *to, const struct kernel *kernel,
 	give_route(to, route);
 }
 
-/* Behind the transport's route, where only a probe that names the tunnel finds it. Without the
- * transport's device it would be the only route, and carry pods' packets. */
+/* A standby route lets probes test the tunnel while pods use WireGuard. Its metric is higher, so
+ * only a packet that is bound to the tunnel finds it. We omit it while the WireGuard device is
+ * missing, because pods' packets would then use it. */
 static void give_standby(struct giving *to, const struct kernel *kernel,
 			 const struct want_nexthop *nexthop)
 {
@@ -283,7 +287,7 @@ struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *
 				(uint8_t)(len + BLOCK_LEN - 64) };
 }
 
-/* The place of the pod that an item with this key may belong to. */
+/* Returns the position of the pod that an item with this key may belong to, or pods.n. */
 static size_t place_of_pod(const struct kernel *kernel, const struct kernel_item *key)
 {
 	const struct kernel_pod *pod;
@@ -354,8 +358,9 @@ bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *k
 /* ---- direct routes */
 
 /*
- * Tells direct routes from others. One stands beside the tunnel's route to the same run: just
- * before it while in use, else just behind it, where only a probe that names the device finds it.
+ * A direct route exists beside the tunnel's route to the same blocks. While it is in use, its
+ * metric is lower by one. Otherwise its metric is higher by one, and only probes that are bound to
+ * the NIC find it.
  */
 
 uint32_t kernel_direct_nic(const struct kernel *kernel)

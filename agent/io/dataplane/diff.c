@@ -11,7 +11,7 @@
 #include "base/vec.h"
 #include "io/dataplane/veth.h"
 
-/* ---- changes of the want */
+/* ---- changes of the desired state */
 
 void kernel_note_change(struct kernel *kernel, struct kernel_change change)
 {
@@ -51,7 +51,8 @@ void kernel_note_mac(struct kernel *kernel, const struct kernel_pod *pod)
 	kernel_note_change(kernel, (struct kernel_change){ .item = twin });
 }
 
-/* Only a dump shows what the kernel has of a peer that is not heard of. */
+/* We keep the routes of a peer whose record has not arrived yet, but do not remember them. A change
+ * to such a peer therefore needs a dump. */
 static bool needs_dump(const struct kernel *kernel, const struct nexthop_change *change)
 {
 	const struct want_nexthops *nexthops = &kernel->want.nexthops;
@@ -148,7 +149,8 @@ static bool note_drift(struct kernel_pass *pass, const struct kernel_item *item,
 static void install_item(struct kernel_pass *pass, const struct kernel_item *want,
 			 const struct kernel_item *have)
 {
-	/* The kernel gives no destination to an entry that names a group of next hops. */
+	/* An FDB entry that points to a nexthop group cannot be replaced by one with a
+	 * destination. */
 	if (have && have->kind == KERNEL_FDB && !have->neigh.dst.len)
 		put_item(pass, PUT_REMOVE, have);
 	put_item(pass, have ? PUT_REPLACE : PUT_ADD, want);
@@ -157,7 +159,7 @@ static void install_item(struct kernel_pass *pass, const struct kernel_item *wan
 	if (!have && !note_drift(pass, want, "deleted by another program -> restored"))
 		pass->added++;
 	if (want->kind == KERNEL_ADDRESSES)
-		pass->judging = false; /* the routes that prefer it went with it */
+		pass->judging = false; /* the kernel has removed the routes with this source, too */
 }
 
 static bool is_on_host_veth(const struct kernel_pass *pass, const struct kernel_item *item)
@@ -171,7 +173,8 @@ static bool is_on_host_veth(const struct kernel_pass *pass, const struct kernel_
 
 static void remove_item(struct kernel_pass *pass, const struct kernel_item *item)
 {
-	/* What is on a host veth comes and goes with the pod. But it never has an IPv4 address. */
+	/* Items on a host veth come and go with the pod, and are not drift. An IPv4 address is
+	 * drift, because we never put one there. */
 	bool of_pod = (item->kind != KERNEL_ADDRESSES || item->address.ip.len == 16) &&
 		      is_on_host_veth(pass, item);
 
@@ -183,8 +186,8 @@ static void remove_item(struct kernel_pass *pass, const struct kernel_item *item
 
 /* ---- a pass for changes */
 
-/* Add before removing, in the order of kinds, and remove in the opposite order: new routes stand
- * before old ones go, and no route lacks its neighbour. */
+/* Adds in the order of the kinds, and then removes in the opposite order. So new routes exist
+ * before old ones go, and no route is ever without its neighbour. */
 void kernel_repair_changes(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
@@ -198,7 +201,8 @@ void kernel_repair_changes(struct kernel_pass *pass)
 		if (!kernel_wanted_find(kernel, &change->item, &wanted))
 			continue;
 		pass->wanted += !change->had && !kernel_item_returns(&wanted.item);
-		/* Two peers may have one MAC, and the kernel the other one's entry. */
+		/* FDB entries are always written: two peers may have the same MAC, and the kernel
+		 * may hold the other peer's entry. */
 		if (!have || have->kind == KERNEL_FDB || !kernel_item_same(&wanted.item, have))
 			install_item(pass, &wanted.item, have);
 	}
@@ -247,7 +251,7 @@ static void repair_wanted(void *arg, const struct kernel_item *want, size_t slot
 	pass->wanted++;
 	if (bitmap_test(&pass->have.as_wanted[want->kind], slot))
 		return;
-	/* Two peers may have one MAC. */
+	/* If two peers have the same MAC, only one of them gets the FDB entry. */
 	if (want->kind == KERNEL_FDB && kernel_wanted_find(pass->kernel, want, &first) &&
 	    first.slot != slot)
 		return;
@@ -256,7 +260,8 @@ static void repair_wanted(void *arg, const struct kernel_item *want, size_t slot
 		install_item(pass, want, have);
 }
 
-/* Old addresses go last, because routes that still prefer them go too. */
+/* Old addresses are removed last, because the kernel also removes each route that still has them as
+ * its preferred source. */
 void kernel_repair_all(struct kernel_pass *pass)
 {
 	const struct kernel_state *have = &pass->have.state;
@@ -271,7 +276,8 @@ void kernel_repair_all(struct kernel_pass *pass)
 		} else if (item->kind != KERNEL_ROUTES) {
 			continue;
 		} else if (bitmap_test(&pass->have.as_wanted[item->kind], wanted.slot)) {
-			/* A second route with our key. The kernel may delete the wrong one. */
+			/* This is a second route with our key. The kernel may delete the wrong one
+			 * of the two, so another audit must check. */
 			remove_item(pass, item);
 			pass->again = true;
 		} else if (i > 0 && kernel_item_cmp(item, item - 1) == 0) {

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the kernel's links and items for an audit. Each item is compared as it arrives, and only
+ * those that must change are stored. */
 #include "io/dataplane/private.h"
 
 #include <errno.h>
@@ -33,7 +35,8 @@ bool kernel_is_ours(const struct kernel_have *have, uint32_t ifindex)
 	       bsearch(&ifindex, have->ours, have->n_ours, sizeof(ifindex), compare_indices);
 }
 
-/* A renamed tunnel is still the tunnel, and holds its VNI and port. Its number or MAC tells. */
+/* A tunnel that another program has renamed still holds its VNI and port, so we must repair it and
+ * cannot create a new one. We recognise it by its index or its MAC. */
 static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *kernel)
 {
 	const struct want_tunnel *want = &kernel->want.tunnel;
@@ -54,7 +57,7 @@ static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *k
 	found->renamed = true;
 }
 
-/* A host veth that has lost both its name and its alias is known by its number alone. */
+/* A host veth that has lost both its name and its alias is known by its index alone. */
 static void find_renamed_ends(struct kernel_have *have, const struct kernel *kernel)
 {
 	for (size_t i = 0; i < have->links.n; i++) {
@@ -97,7 +100,8 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	/* Asking for one route is cheaper than reading a table of unknown size. */
 	result = rtnl_find_route(nl, ip_from4(RTNL_SOMEWHERE_OUTSIDE), &out, NULL);
 	have->way_out = result == 0 ? out.oif : 0;
-	/* Asked for the address beside it: to the very one there may be a route of ours. */
+	/* We look up the address next to the gateway, because a lookup of the gateway itself might
+	 * find our own route. */
 	result = rtnl_match_route(nl, ip_from4(WEFT_POD_GATEWAY ^ 1), &out, NULL);
 	have->leads_to_gateway = result == 0 && out.dst.len > 0;
 	return 0;
@@ -105,8 +109,9 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 
 /* ---- items */
 
-/* Spares the routes of peers that we have not heard of yet, with their neighbours and forwarding
- * entries. Routes are read first. */
+/* Returns true for an item of a peer whose record has not arrived yet. Such routes stay, so that a
+ * restart interrupts no traffic. Their neighbours and FDB entries stay with them, which is why
+ * routes are dumped first. */
 static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 {
 	struct bitmap *hops = &have->expected->spared;
@@ -142,7 +147,7 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 }
 
 /* Keeps the node's address while we do not know it, and the peers' objects while we have no ledger
- * or the tunnel is down. A WireGuard device that is not in order keeps its address. */
+ * or the tunnel is down. A WireGuard device that is not working keeps its address. */
 static bool keep_item(struct kernel_have *have, const struct kernel_item *item)
 {
 	const struct kernel *kernel = have->expected;
@@ -168,7 +173,8 @@ static void note_item(struct kernel_have *have, const struct kernel_item *item)
 		*VEC_PUSH(have->state.items, have->state.n, have->state.cap) = *item;
 }
 
-/* A longer prefix wins against our route, and so does a metric that is not higher. */
+/* Reports another program's route that wins against ours: by a longer prefix, or by a metric that
+ * is not higher. */
 static void note_foreign_route(struct kernel_have *have, const struct kernel_item *item)
 {
 	struct kernel *kernel = have->expected;
@@ -198,7 +204,7 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 	kernel_item_name(&wanted.item, name, sizeof(name));
 	snprintf(theirs, sizeof(theirs), "%s/%u",
 		 text_ip(TEXT_BUF(IP), route->dst.ip.b, route->dst.ip.len), route->dst.len);
-	/* The kernel's own route serves a link that the machine may need. */
+	/* The machine may need a connected route, so we do not advise deleting it. */
 	if (route->protocol == RTPROT_KERNEL)
 		err_refuse(&have->shadowing, EEXIST,
 			   "%s: a link of this host is in %s: give it a network outside the range",
@@ -230,7 +236,7 @@ static void take_item(void *arg, const struct nlmsghdr *message)
 	}
 }
 
-/* Kinds are read one after the other. */
+/* Restarts the dump of one kind. The items of that kind are at the end of the array. */
 static void forget_kind(void *arg)
 {
 	struct kernel_have *have = arg;
@@ -248,7 +254,8 @@ static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_k
 		     struct err *err)
 {
 	struct kernel *kernel = have->expected;
-	/* The host may have a million routes, so the kernel filters them if that is enough. */
+	/* The host may have a million routes. We dump only our own, unless another program may have
+	 * one inside the range. */
 	uint8_t protocol = kernel && kernel->has_foreign_routes ? 0 : RTNL_PROTOCOL_WEFT;
 	struct kernel_dump dump = { take_item, forget_kind, have, have->tunnel, protocol };
 	int result;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Attaches the eBPF programs of weft-fast as tc filters. */
 #include "io/dataplane/ebpf.h"
 
 #include <errno.h>
@@ -89,7 +90,7 @@ static int remove_filters(struct netlink *route, uint32_t ifindex, struct err *e
 		tc_address(request, ifindex, filter_parents[i], FILTER_HANDLE, FILTER_INFO);
 		mnl_attr_put_strz(request, TCA_KIND, "bpf");
 		result = netlink_ask(route, request, NULL, NULL, NULL);
-		/* The others say in many nexthops that there is no such filter. */
+		/* All other errors mean that there is no such filter. */
 		if (result == -EPERM || result == -ENOMEM || result == -ENOBUFS)
 			return err_set(err, -result, "remove a tc filter of weft-fast");
 		removed += result == 0;
@@ -184,7 +185,7 @@ int shortcuts_follow_ends(struct shortcuts *shortcuts, size_t n, const uint32_t 
 		if (!is_due(&ends[i]) || installed++ >= ENDS_PER_S)
 			continue;
 		if (install_filters(shortcuts, &ends[i], SHORTCUT_FD_FROM_POD, &failure) < 0 &&
-		    failure.code != ENODEV) { /* else the pod has just gone */
+		    failure.code != ENODEV) { /* ENODEV: the pod has just gone */
 			*err = failure;
 			result = -failure.code;
 		}

@@ -34,7 +34,7 @@ void shortcuts_hold(struct shortcuts *shortcuts);
 
 void shortcuts_add_counts(const struct shortcuts *shortcuts, struct shortcut_counts *sum);
 
-/* False: the programs could not tell the flowtable's packets from others. */
+/* Returns false if the programs could not tell the flowtable's packets from others. */
 bool shortcuts_host_fits(void);
 
 /* Removes the filters of any agent from all links. Returns their number, or a negative errno. */

@@ -19,20 +19,21 @@ struct list_change {
 	struct nft_devices added, removed;
 };
 
-/* An isolated pod is left out: a flow does not notice that the route back to its sender is gone. */
+/* An isolated pod is left out, because an offloaded flow would not notice that the route back to
+ * its sender is gone. */
 static bool belongs_in_list(const struct kernel_pod *pod)
 {
 	return pod && pod->ifindex != 0 && !pod->want.isolated;
 }
 
-/* Frees the change. */
+/* Sends the change to the kernel, and frees it. */
 static int change_list(struct kernel *kernel, struct list_change *change)
 {
 	struct err err = { 0 };
 	char words[LOG_WORDS_MAX];
 	int result = nft_flow_change(&kernel->filter, &change->added, &change->removed, &err);
 
-	if (result < 0 && result != -ENOENT) /* else a pod has just gone */
+	if (result < 0 && result != -ENOENT) /* -ENOENT: a pod has just gone */
 		log_line(kernel->log, LOG_WARN, "%s -> some pods take the slow path",
 			 log_words(words, &err));
 	kernel->fast.refused |= result < 0;
@@ -67,7 +68,7 @@ void kernel_list_new_ends(struct kernel *kernel)
 struct comparison {
 	struct kernel_pass *pass;
 	struct nft_devices have;
-	struct bitmap wanted; /* by place in `have` */
+	struct bitmap wanted; /* indexed like `have` */
 	struct list_change change;
 	bool judging; /* a difference is the work of another program */
 };
@@ -81,7 +82,7 @@ static void report_device(struct comparison *c, const char *name, bool added)
 			 name, added ? "added to" : "deleted from", added ? "removed" : "restored");
 }
 
-/* `listed`: the number under which we have listed the device before, and from now on. */
+/* *listed holds the ifindex that the device had when we last added it, and is updated. */
 static void want_device(struct comparison *c, const char *name, uint32_t ifindex, uint32_t *listed)
 {
 	struct kernel_fast *fast = &c->pass->kernel->fast;
@@ -136,7 +137,8 @@ static void repair_list(struct kernel_pass *pass)
 	struct err err = { 0 };
 
 	if (nft_flow_read(&kernel->filter, &c.have, &err) == 0) {
-		/* An empty flowtable is a new one. */
+		/* An empty flowtable has just been created, so its missing devices are not
+		 * drift. */
 		c.judging = kernel->is_settled && !kernel->fast.refused && c.have.n > 0;
 		kernel->fast.refused = false;
 		compare_list(&c);

@@ -46,7 +46,7 @@ bool kernel_ports_heard(struct kernel *kernel, const struct rtnl_address *addres
 	return kernel->pods.n_with_ports > 0;
 }
 
-/* ---- the want */
+/* ---- the desired state */
 
 static void add_nexthop(struct port_mappings *mappings, const struct kernel *kernel,
 			const struct want_pod *pod, const struct host_port *port, struct ip ip)
@@ -68,8 +68,10 @@ static void add_nexthop(struct port_mappings *mappings, const struct kernel *ker
 		*VEC_PUSH(mappings->items, mappings->n, mappings->cap) = mapping;
 }
 
-/* An audit gives the tunnel its addresses only after the table. Other addresses of the loopback
- * belong to programs such as systemd-resolved, unless a port names one. */
+/* Maps one hostPort at each address of the node. The tunnel's addresses are added explicitly,
+ * because an audit assigns them only after it has written the table. Of 127.0.0.0/8 we use only
+ * 127.0.0.1, or the address that the port names: programs such as systemd-resolved use the
+ * others. */
 static void add_nexthops(struct port_mappings *mappings, const struct kernel *kernel,
 			 const struct want_pod *pod, const struct host_port *port)
 {
@@ -83,7 +85,7 @@ static void add_nexthops(struct port_mappings *mappings, const struct kernel *ke
 		    ip_is_loopback4(&port->host_ip) ? port->host_ip : ip_from4(LOOPBACK));
 }
 
-/* The client of a TCP connection begins a new one by itself. */
+/* Marks a mapping for the conntrack purge. TCP needs none, because its clients reconnect. */
 static void note_new(struct kernel_ports *ports, struct port_mapping *mapping)
 {
 	mapping->is_new = mapping->protocol != PROTOCOL_TCP;
@@ -178,7 +180,7 @@ void kernel_ports_repair_ends(struct kernel_pass *pass)
 
 /* ---- ADD and CHECK */
 
-/* A virtual address may come to this node later. */
+/* This is only a warning, because a virtual address may move to this node later. */
 static void warn_of_absent_ip(struct kernel *kernel, const struct want_pod *pod)
 {
 	for (size_t i = 0; i < pod->n_ports; i++) {
@@ -275,7 +277,7 @@ void kernel_ports_find(struct kernel *kernel, size_t n, struct host_veth *ends)
 	struct port_mappings have = { 0 };
 	struct host_port *next, *last;
 
-	/* The first pass reports a fault of nftables. */
+	/* A failure is ignored here, because the first pass will report it. */
 	(void)nft_ports_read(&kernel->filter, &have, &(struct err){ 0 });
 	next = xcalloc(have.n + 1, sizeof(*next));
 	last = next + have.n;

@@ -83,7 +83,7 @@ static int compare_neighs(const struct kernel_item *a, const struct kernel_item 
 }
 
 /* Entries on the tunnel are permanent and must match exactly. ARP may correct a pod's neighbour, so
- * that one must only not be permanent. */
+ * any MAC is accepted there, as long as the entry is not permanent. */
 static bool same_neigh(const struct kernel_item *a, const struct kernel_item *b)
 {
 	const struct rtnl_neigh *x = &a->neigh, *y = &b->neigh;

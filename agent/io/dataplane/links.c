@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates and repairs links during an audit: the VXLAN tunnel, the pods' host veths, and the
+ * forwarding setting of the host's NICs. */
 #include "io/dataplane/private.h"
 
 #include <errno.h>
@@ -79,7 +81,8 @@ static void create_tunnel(struct kernel_pass *pass)
 	rtnl_put_link(&pass->batch, RTM_SETLINK, 0, want->name, IFF_UP, IFF_UP, want->name);
 }
 
-/* An earlier pass left the tunnel exactly so: another program caused any difference. */
+/* Returns true if an earlier pass has installed this very tunnel. Any difference is then another
+ * program's work. */
 static bool is_tunnel_settled(const struct kernel *kernel)
 {
 	const struct want_tunnel *want = &kernel->want.tunnel, *settled = &kernel->settled_tunnel;
@@ -99,7 +102,7 @@ static bool has_underlay_moved(const struct kernel *kernel)
 				    want->dev_ifindex != settled->dev_ifindex);
 }
 
-/* One thing about an existing link differs: change it in place. */
+/* Begins a message that changes one property of the tunnel, and counts the change. */
 static struct nlmsghdr *put_change(struct kernel_pass *pass, const struct rtnl_link *have,
 				   uint32_t flags, enum drift_kind kind, const char *what)
 {
@@ -134,7 +137,8 @@ static bool underlay_differs(const struct rtnl_link *have, const struct want_tun
 	       have->vxlan.link != want->dev_ifindex || have->vxlan.learning;
 }
 
-/* From 1280 on the kernel gives a link IPv6 again, with the host's default settings. */
+/* When the MTU rises to 1280, the kernel enables IPv6 on the link with the host's default settings.
+ * We must then apply ours again. */
 static void change_mtu(struct kernel_pass *pass, const struct rtnl_link *have)
 {
 	const struct want_tunnel *want = &pass->kernel->want.tunnel;
@@ -146,15 +150,15 @@ static void change_mtu(struct kernel_pass *pass, const struct rtnl_link *have)
 				  TUNNEL_SETTINGS, tunnel_settings, true);
 }
 
-/* The device comes before the MTU, which it limits. With a new name or MAC, the tunnel loses its
- * neighbours. */
+/* The underlay device is changed before the MTU, because it limits the MTU. A new name or MAC makes
+ * the kernel flush the tunnel's neighbours, which must not count as drift. */
 static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have)
 {
 	const struct want_tunnel *want = &pass->kernel->want.tunnel;
 	struct nlmsghdr *message;
 
 	if (have->renamed) {
-		/* Kernels before 6.2 give no name to a link that is up. */
+		/* Kernels before 6.2 cannot rename a link that is up. */
 		rtnl_put_link(&pass->batch, RTM_SETLINK, have->ifindex, NULL, 0, IFF_UP,
 			      want->name);
 		message = put_change(pass, have, 0, DRIFT_TUNNEL, "name");
@@ -269,8 +273,10 @@ static const struct rtnl_link *find_rival(const struct kernel_have *have, uint16
 	return found;
 }
 
-/* The kernel creates no second VXLAN with the same VNI, and sets none up on a port that a socket or
- * a VXLAN with other modes has. With another VNI both work, but our table guards the port. */
+/* Explains a conflict over the tunnel's UDP port. The kernel refuses a second VXLAN device with the
+ * same VNI. It also refuses a port that is held by a socket, or by a VXLAN device with other modes.
+ * A device with another VNI can share the port, but our table then drops its packets from hosts
+ * that are not members. */
 void kernel_check_port(struct kernel_pass *pass)
 {
 	const struct want_tunnel *want = &pass->kernel->want.tunnel;
@@ -304,7 +310,8 @@ void kernel_check_port(struct kernel_pass *pass)
 
 static const struct mac host_mac = { { WEFT_HOST_MAC } };
 
-/* A pod sends to this MAC alone. An interface without an alias may be no pod's. */
+/* A pod sends only to host_mac, so the host veth must keep it. A link without an alias may not
+ * belong to a pod, and is left alone. */
 static bool has_other_mac(const struct want_pod *pod, const struct rtnl_link *end)
 {
 	return pod->alias[0] && !mac_eq(&end->mac, &host_mac);
@@ -344,7 +351,8 @@ static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
 		return;
 	kernel_send_if_full(pass);
 	if (end->renamed) {
-		/* Kernels before 6.2 give no name to a link that is up. Its routes go with that. */
+		/* Kernels before 6.2 cannot rename a link that is up. Setting it down removes its
+		 * routes. */
 		rtnl_put_link(&pass->batch, RTM_SETLINK, end->ifindex, NULL, 0, IFF_UP,
 			      pod->host_if);
 		netlink_batch_forgive(&pass->batch, ENODEV);

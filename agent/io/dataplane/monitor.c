@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Judges notifications against the want. The kernel removes routes and neighbours silently, when
- * their link goes down or their source address goes. So drift is repaired by an audit, also if a
- * later notification looks right. A pod's neighbour is restored alone, without an audit.
+ * Compares rtnetlink notifications with the desired state, to notice changes by other programs
+ * (drift). The kernel removes routes and neighbours without a notification when their link goes
+ * down or their source address is removed. So drift leads to a full audit, even if a later
+ * notification looks right. Only a pod's neighbour is restored without an audit.
  */
 #include "io/dataplane/private.h"
 
@@ -19,10 +20,10 @@
 /* ---- the socket filter */
 
 /*
- * Has the kernel drop notifications that would only cost time: those of our own changes, and those
- * of a pod that floods ARP or neighbour discovery. Each such packet can change a neighbour. We need
- * a pod's MAC only to repair its own neighbours, so a pod that is ignored harms no other. If the
- * kernel refuses the filter, we ignore the same notifications.
+ * This filter makes the kernel drop notifications that would only cost time: those of our own
+ * changes, and those of a pod that floods ARP or neighbour discovery. Each such packet can change a
+ * neighbour. We need a pod's MAC only to repair its own neighbours, so a pod that is ignored harms
+ * no other. If the kernel refuses the filter, we ignore the same notifications.
  */
 
 enum {
@@ -73,7 +74,8 @@ void kernel_filter_install(struct kernel *kernel)
 			 sizeof(filter));
 }
 
-/* Counts a notification that no program caused. True: it is part of a pod's flood. */
+/* Counts a neighbour change that a packet has caused. Returns true if the pod has caused too many,
+ * and the notification should be ignored. */
 static bool kernel_filter_drops(struct kernel *kernel, const struct rtnl_neigh *neigh)
 {
 	struct kernel_pod *pod = kernel_pod_on(&kernel->pods, neigh->ifindex);
@@ -137,7 +139,8 @@ static bool is_nic(const struct kernel *kernel, uint32_t ifindex)
 
 /* ---- links */
 
-/* A host veth that ends goes down first, so it is only a suspect until the next pass. */
+/* A host veth also goes down just before it is deleted. So a difference only marks the pod as
+ * suspect, and the deletion clears that mark. */
 static void heard_host_veth(struct kernel *kernel, const struct rtnl_link *link, bool gone)
 {
 	struct kernel_pod *pod = kernel_pod_named(&kernel->pods, link->name);
@@ -160,7 +163,7 @@ static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 	struct rtnl_link link;
 
 	if (!rtnl_read_link(message, &link)) {
-		/* IPv6 has such a message of its own when it is enabled on a link. */
+		/* The kernel sends a link message of family AF_INET6 when IPv6 is enabled. */
 		if (kernel->ipv6_disabled_on[0] && !prefix48_is_none(kernel->want.prefix6))
 			note_drift(kernel, news);
 		return;
@@ -184,7 +187,8 @@ static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 
 /* ---- addresses, routes, neighbours */
 
-/* A pod announces a new MAC by ARP alone: ndisc_notify cannot be set by netlink. */
+/* Copies a pod's new MAC to its IPv6 neighbour entry. The pod announces the MAC only by ARP,
+ * because netlink cannot set ndisc_notify. */
 static void learn_mac(struct kernel *kernel, const struct rtnl_neigh *neigh,
 		      struct kernel_news *news)
 {
@@ -201,8 +205,9 @@ static void learn_mac(struct kernel *kernel, const struct rtnl_neigh *neigh,
 	news->drift = true;
 }
 
-/* ARP changes a pod's neighbour, and the kernel drops it with the pod's carrier: all that is right.
- * It is restored if the pod does not answer, or if a program deletes or changes it. */
+/* ARP may change a pod's neighbour entry, and the kernel removes it when the carrier is lost.
+ * Neither is drift. We restore the entry if the pod does not answer, or if a program deletes or
+ * changes it. */
 static void heard_pod_neigh(struct kernel *kernel, const struct nlmsghdr *message,
 			    const struct kernel_item *item, const struct kernel_item *wanted,
 			    struct kernel_news *news)
@@ -255,18 +260,18 @@ static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 		news->underlay = true;
 	if (type == RTM_DELADDR && item.address.ip.len == 4 &&
 	    item.address.ifindex == kernel_direct_nic(kernel)) {
-		kernel->is_known = false; /* with its last one, the card loses our direct routes */
+		kernel->is_known = false; /* a NIC loses our direct routes with its last address */
 		note_drift(kernel, news);
 	}
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0) {
-		drift = item.route.dst.ip.len == 4; /* its card needs forwarding */
+		drift = item.route.dst.ip.len == 4; /* the default route's NIC needs forwarding */
 	} else if (!kernel_wanted_find(kernel, &item, &wanted)) {
 		drift = is_drift(kernel, &item, gone);
 	} else if (kernel_item_returns(&wanted.item) && kernel_item_returns(&item)) {
 		heard_pod_neigh(kernel, message, &item, &wanted.item, news);
 		return;
 	} else if (gone && (pod = kernel_pod_on(&kernel->pods, kernel_item_link(&item)))) {
-		/* IPv6 tells when a host veth goes */
+		/* IPv6 also announces the removals that the deletion of a host veth causes. */
 		kernel_pods_suspect(&kernel->pods, pod, true);
 		return;
 	} else {
@@ -295,7 +300,7 @@ static void heard_setting(struct kernel *kernel, const struct nlmsghdr *message,
 		return;
 	}
 	if (at[NETCONFA_FORWARDING] && at[NETCONFA_RP_FILTER])
-		return; /* all settings at once: the device is new */
+		return; /* only a new device announces all its settings at once */
 	ifindex = attr_u32(at[NETCONFA_IFINDEX], 0);
 	if (attr_u32(at[NETCONFA_FORWARDING], 1) == 0 &&
 	    (is_our_link(kernel, ifindex) || is_nic(kernel, ifindex)))

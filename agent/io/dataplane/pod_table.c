@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The wanted pods, sorted three nexthops: the core names a pod's host veth, a route names its
- * address, and other notifications name its link's number.
+ * Holds the pods that should exist, with three sorted indexes. The core names a pod by its host
+ * veth, a route names it by its address, and other notifications name it by its ifindex.
  */
 #include "io/dataplane/private.h"
 
@@ -25,14 +25,14 @@ static bool is_before(const struct kernel_pod *pod, enum kernel_pods_order order
 	return own != number ? own < number : strcmp(pod->want.host_if, host_if) < 0;
 }
 
-/* Among the first n. */
+/* Searches the first n entries of an index. */
 static size_t place_in(const struct kernel_pods *pods, size_t n, enum kernel_pods_order order,
 		       uint32_t number, const char *host_if)
 {
 	return VEC_LOWER_BOUND(n, i, is_before(pods->by[order].items[i], order, number, host_if));
 }
 
-/* pods->n includes the pod, for both of these. */
+/* This function and the next expect that pods->n counts the pod. */
 static void enter_pod(struct kernel_pods *pods, enum kernel_pods_order order,
 		      struct kernel_pod *pod)
 {

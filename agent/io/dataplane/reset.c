@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Removes all of Weft's objects from the kernel, for `weftd --reset`. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/dataplane/dataplane.h"
@@ -21,7 +22,7 @@
 #include "log/log.h"
 #include "weft/net.h"
 
-/* No agent makes the second one yet, but a later version may have. */
+/* No agent creates weft-vx6 yet, but a later version may have run on this node. */
 static const char *const tunnels[] = { "weft-vx", "weft-vx6", WEFT_WG_NAME, WEFT_DETOUR_NAME };
 
 enum { TUNNELS = sizeof(tunnels) / sizeof(tunnels[0]), PARTS_MAX = 600 };
@@ -40,7 +41,7 @@ struct reset {
 	struct kernel_have have;
 };
 
-/* ---- words */
+/* ---- messages */
 
 /* Appends an item to a list with commas. */
 __attribute__((format(printf, 2, 3)))
@@ -106,7 +107,8 @@ static bool has_route(const struct kernel_have *have, uint32_t ifindex)
 	return false;
 }
 
-/* The name alone is no proof, and the alias may be lost: check for either alias or route. */
+/* The name alone does not prove that a link is ours, and the alias may be lost. So we require the
+ * name, and either the alias or our route. */
 static bool is_pods(const struct kernel_have *have, const struct rtnl_link *link)
 {
 	const char *slash = strrchr(link->alias, '/'); /* "container id/interface name" */
@@ -171,7 +173,8 @@ static int read_kernel(struct reset *reset, struct err *err)
 	return result < 0 ? result : kernel_dump_state(&reset->route, &reset->have, err);
 }
 
-/* This only saves time, so a failure does not matter. */
+/* A WireGuard device without peers is deleted much faster. This only saves time, so a failure does
+ * not matter. */
 static void empty_wireguard(const struct kernel_have *have)
 {
 	struct wg wg = { NETLINK_CLOSED };
@@ -184,7 +187,8 @@ static void empty_wireguard(const struct kernel_have *have)
 	netlink_close(&wg.nl);
 }
 
-/* Success means that nothing is left afterwards, whatever single answers said. */
+/* A second dump decides whether the removal has succeeded, not the answers to the single
+ * messages. */
 static void remove_links_and_routes(struct reset *reset, struct census *removed)
 {
 	struct err refused = { 0 }, err = { 0 };
@@ -237,8 +241,8 @@ static void say_strangers(const struct reset *reset)
 
 /* ---- forwarding */
 
-/* Is net.ipv4.ip_forward on? Weft never changes it, so another program, such as a container engine,
- * needs forwarding. */
+/* Reads net.ipv4.ip_forward. Weft never sets it. If it is on, another program needs forwarding,
+ * such as a container engine. */
 static int host_forwards(struct reset *reset, uint32_t *ret, struct err *err)
 {
 	char buffer[64];
@@ -258,8 +262,8 @@ static void note_opened(void *arg, const uint8_t *key)
 		nft_keys_set(arg, key, NFT_KEY_PRESENT);
 }
 
-/* Adds to the batch the devices on which forwarding is still on since Weft switched it on; their
- * names go to `list`. */
+/* Adds messages that switch forwarding off on the devices where Weft has switched it on, and writes
+ * their names to `list`. */
 static int take_opened(struct reset *reset, struct netlink_batch *batch,
 		       char list[static PARTS_MAX], struct err *err)
 {
@@ -356,7 +360,7 @@ static void close_firewalls(struct reset *reset)
 	reset->ret->found = reset->ret->found || result > 0;
 }
 
-/* ---- the whole */
+/* ---- the reset */
 
 void kernel_reset(struct log *log, struct kernel_reset *ret)
 {

@@ -9,12 +9,13 @@
 #include "base/vec.h"
 #include "io/ruleset/elements.h"
 
-enum { MARK_SEALED = 1 << WG_DEVICES }; /* the bits below: allowed on that device */
+/* each lower bit means: an allowed IP of that WireGuard device */
+enum { MARK_SEALED = 1 << WG_DEVICES };
 
 struct listing {
 	size_t n, cap;
 	struct found_route *routes;
-	uint32_t wg[WG_DEVICES]; /* their numbers */
+	uint32_t wg[WG_DEVICES]; /* the ifindex of each device */
 	struct nft_keys marks;   /* by the first address of a block */
 	uint8_t marking;
 };
@@ -56,8 +57,9 @@ static int read_device(struct kernel *kernel, struct listing *listing, size_t wh
 				    &(struct wg_device){ 0 }, mark_allowed, NULL, listing, err);
 }
 
-/* A guess would unseal pairs, so a failure ends the start. But a kernel without nftables has no
- * seals, and its agent must live to say what is missing. */
+/* A guess could turn encryption off between two nodes, so a failure stops the agent's start.
+ * Without a WireGuard device we ignore a failure of nftables: the kernel may lack it, and the agent
+ * must run to report that. */
 static int read_marks(struct kernel *kernel, struct listing *listing, struct err *err)
 {
 	bool has_device = false;
@@ -130,7 +132,8 @@ int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t 
 		free(listing.routes);
 		return result;
 	}
-	/* The last agent may have ended between a move and its purge. */
+	/* The last agent may have stopped after it moved a route to WireGuard, but before it purged
+	 * conntrack. */
 	for (size_t i = 0; i < listing.n; i++)
 		if (listing.routes[i].transport != TRANSPORT_TUNNEL)
 			kernel_wg_note_move(kernel, listing.routes[i].dst);

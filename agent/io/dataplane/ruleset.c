@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps the elements that ruleset/ruleset.h wants in step with nexthops and pods, and runs its part
- * of a pass. */
+/* Fills the nftables sets (ruleset/ruleset.h) from the nexthops and pods, and runs the nftables
+ * part of a pass. */
 #include "io/dataplane/private.h"
 
-/* Two peers may have one address, and only a dump shows that of a spared peer. */
+/* Removes a peer's old address from the members, unless another peer has it too. A peer without a
+ * record might have it, which only an audit can find out. */
 static void note_left(struct kernel *kernel, const struct want_nexthop *was)
 {
 	const struct want_nexthops *nexthops = &kernel->want.nexthops;
@@ -26,7 +27,7 @@ static void note_muted(struct kernel *kernel, const struct nexthop_change *chang
 
 	if (change->before && nexthops->by_hop(nexthops->nexthops, nexthop->hop, &now) &&
 	    ip_eq(&now.dst, &nexthop->dst))
-		return; /* a later change has it */
+		return; /* a later change in the list handles this address */
 	nft_want_member(kernel->nft, NFT_MUTED, nexthop->dst,
 			(change->before || nexthop->sealed) &&
 				nexthops->is_muted(nexthops->nexthops, &nexthop->dst));
@@ -71,7 +72,8 @@ static void want_settings(struct kernel *kernel)
 	nft_want(kernel->nft, &want);
 }
 
-/* The sealed peers come first: another one may have the same address, and need the tunnel. */
+/* Call this first for the peers that require encryption, and then for the others. If two peers
+ * share an address, the one that needs the plain tunnel wins. */
 static void want_muted(struct kernel_pass *pass, bool sealed)
 {
 	const struct want_nexthops *nexthops = &pass->kernel->want.nexthops;

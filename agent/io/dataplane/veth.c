@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates and removes a pod's veth pair, with the addresses and routes at both ends. */
 #include "io/dataplane/veth.h"
 
 #include <assert.h>
@@ -27,8 +28,8 @@
 
 enum {
 	RULE_PRIORITY = 8700,
-	/* The table of the interface whose routes have metric 1 is the one behind this. Far from
-	 * the kernel's own, 253 to 255, whatever the metric. */
+	/* An interface's routing table is TABLES + metric % N_TABLES. This avoids the kernel's own
+	 * tables, 253 to 255. */
 	TABLES = 8700,
 	N_TABLES = 1000000,
 };
@@ -72,7 +73,7 @@ static void put_route(struct netlink_batch *batch, const struct rtnl_route *rout
 		       name);
 }
 
-/* A deletion takes the table's rule of whatever address. */
+/* A deletion names no source, so it removes this table's rule for any address. */
 static void put_rule(struct netlink_batch *batch, uint16_t type, struct ip ip, uint32_t table)
 {
 	struct nlmsghdr *message = netlink_batch_add(
@@ -101,9 +102,10 @@ static void put_way_back(struct netlink_batch *batch, struct ip ip, struct rtnl_
 	put_rule(batch, RTM_NEWRULE, ip, all.table);
 }
 
-/* Each metric is one interface's. The last there is leads to a refusal. Without a default route
- * the next interface would not see the metric, so it comes from the name: then the same name
- * replaces its old rule, too. */
+/* Each interface gets its own metric, above those of all default routes. If the highest possible
+ * one is in use, the kernel rejects our route. An interface without a default route is invisible to
+ * the next one, so its metric is a hash of its name. A later interface of the same name then
+ * replaces its old rule. */
 static uint32_t choose_metric(const struct pod_routes *there, const struct attach_pod *pod)
 {
 	if (pod->caps.no_default_route)
@@ -111,7 +113,8 @@ static uint32_t choose_metric(const struct pod_routes *there, const struct attac
 	return there->any ? there->worst + (there->worst < UINT32_MAX) : 0;
 }
 
-/* Our first interface has no rule for its address, so its answers must not meet a longer route. */
+/* Weft's first interface has no rule for its source address, so its answers would follow the new
+ * interface's more specific route. We give it the same route with a better metric. */
 static void keep_first_nexthop(struct netlink_batch *batch, const struct pod_routes *there,
 			       struct rtnl_route pods)
 {
@@ -121,8 +124,8 @@ static void keep_first_nexthop(struct netlink_batch *batch, const struct pod_rou
 	netlink_batch_forgive(batch, EEXIST);
 }
 
-/* range: of all pods; length 0: not known. The interface must be up and have its address when the
- * batch reaches these messages. */
+/* `range` covers all pods, and has length 0 if it is not known. The interface must be up and have
+ * its address when the batch reaches these messages. */
 static void pod_routes_put(struct netlink_batch *batch, const struct pod_routes *there,
 			   uint32_t ifindex, struct ip ip, struct ip_prefix range,
 			   const struct attach_pod *pod)
@@ -163,7 +166,7 @@ static void pod_routes_put(struct netlink_batch *batch, const struct pod_routes 
 /* How long an unconfirmed neighbour is trusted. */
 enum { TRUST_MS = 24 * 60 * 60 * 1000 };
 
-/* Links are created with 1000. */
+/* Any value works that differs from the default of 1000; see put_host_start(). */
 enum { OTHER_QUEUE_LENGTH = 1001 };
 
 /* Forwarding is on. The source check is strict: packets need a route back through this very link.
@@ -176,7 +179,7 @@ const struct rtnl_setting pods_settings[PODS_SETTINGS] = {
 	{ IPV4_DEVCONF_PROXY_ARP, 1 },
 };
 
-/* The state of one wiring. */
+/* The state of one call of pods_attach(). */
 struct wiring {
 	const struct pods_sockets *host;
 	const struct attach_pod *pod;
@@ -186,7 +189,7 @@ struct wiring {
 	bool free_name; /* from now on a link named pod->host_if is ours */
 };
 
-/* For a link that should exist; see pods_link_number. */
+/* Use this only for a link that should exist. For a missing one, the ioctl runs modprobe. */
 static uint32_t ifindex_of(int fd, const char *name)
 {
 	struct ifreq request = { 0 };
@@ -258,8 +261,9 @@ static void put_pair(struct netlink_batch *batch, const struct wiring *wiring)
 	mnl_attr_nest_end(message, info);
 }
 
-/* Settings that the kernel ignores in the message that creates the link. They come first: on a link
- * that is up without a carrier they make it read all IPv6 routes, one for each pod. */
+/* The kernel ignores these settings in the message that creates the link. We apply them while the
+ * link is down. On a link that is up without a carrier, they make the kernel walk all IPv6 routes,
+ * and each pod has one. */
 static void put_host_settings(struct netlink_batch *batch, const struct wiring *wiring)
 {
 	const struct attach_pod *pod = wiring->pod;
@@ -311,7 +315,8 @@ static int limit_rates(const struct wiring *wiring, struct err *err)
 	return shaping_install(route, &want, ifindex_of(route->fd, want.host_if), err);
 }
 
-/* A server that is bound to no address answers with that of the default route's interface. */
+/* An unbound UDP server answers from the address of the interface that has the default route. So a
+ * UDP hostPort cannot work on a later interface. */
 static int refuse_udp_ports(const struct attach_pod *pod, struct err *err)
 {
 	for (size_t i = 0; i < pod->caps.n_ports; i++)
@@ -349,7 +354,7 @@ static int set_up_inside(struct wiring *wiring, struct err *err)
 	if (result < 0)
 		return result;
 	address.ifindex = gateway.ifindex = wiring->pod_ifindex;
-	if (pod->ip6.len > 0) /* before it is up: the kernel's own address would wait for DAD */
+	if (pod->ip6.len > 0) /* while it is down, so that no automatic address waits for DAD */
 		rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, wiring->pod_ifindex, NULL, 0,
 						0, "the link"),
 				  1, &tells, true);
@@ -464,8 +469,8 @@ static int set_up_inside6(struct wiring *wiring, struct err *err)
 				      .len = 64 };
 	struct rtnl_neigh gateway =
 		rtnl_permanent_neigh(ifindex, ip6_link_local(WEFT_POD_GATEWAY), pod->host_mac);
-	/* The kernel leaves its own such route to a worker (addrconf_dad_work), even without DAD.
-	 * Until then the pod would receive nothing. */
+	/* The kernel adds its local route later, in a worker (addrconf_dad_work), even without DAD.
+	 * We add one now, so that the pod can receive at once. */
 	struct rtnl_route to_itself = { .dst = ip_prefix_of_host(pod->ip6),
 					.type = RTN_LOCAL,
 					.protocol = RTNL_PROTOCOL_WEFT,
@@ -490,7 +495,8 @@ static int set_up_inside6(struct wiring *wiring, struct err *err)
 	return result;
 }
 
-/* The host comes first: the next pass removes what is left there, and cannot reach the pod. */
+/* The host's side comes first. After a failure the next pass can clean up there, but not inside the
+ * pod. */
 static int add_ipv6(struct wiring *wiring, struct err *err)
 {
 	struct err refused = { 0 };
@@ -555,7 +561,7 @@ uint32_t pods_ifindex(struct netlink *route, const char *host_if)
 	return ifindex;
 }
 
-/* Finds the link by name if the number is 0. */
+/* Finds the link by name if the index is 0. */
 static int detach_link(uint32_t ifindex, const char *host_if, struct err *err)
 {
 	struct netlink nl;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Wires a pod: creates a veth whose far end is created inside the pod's network namespace.
+ * Attaches a pod: creates a veth whose far end is created inside the pod's network namespace.
  *
  * The agent never enters that namespace (setns needs CAP_SYS_ADMIN). It uses a route socket that
  * the CNI program opened there, and closes it after the request. Creating the peer in place takes
@@ -12,7 +12,7 @@
 #include "io/netlink/netlink.h"
 #include "io/netlink/rtnl.h"
 
-/* Settings of each host veth, from the start, and restored when another program changes them. */
+/* Each host veth is created with these settings, and a pass restores them after drift. */
 enum { PODS_SETTINGS = 3 };
 extern const struct rtnl_setting pods_settings[PODS_SETTINGS];
 
@@ -24,8 +24,8 @@ extern const struct rtnl_setting pods_settings[PODS_SETTINGS];
 struct rtnl_neigh pods_neigh(uint32_t host_ifindex, struct ip ip, const struct mac *pod_mac);
 void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh, netlink_name name,
 		    const void *object);
-/* Of a host veth whose pod has IPv6. Without it the node could neither ask for the pod's MAC nor
- * answer for the gateway: proxy_ndp cannot be set by netlink. */
+/* Returns the IPv6 gateway address of a host veth. Without it, the node could neither ask for the
+ * pod's MAC nor answer for the gateway, because netlink cannot set proxy_ndp. */
 struct rtnl_address pods_gateway6(uint32_t host_ifindex);
 
 enum { PODS_IPV4_ONLY = 1 };
@@ -45,10 +45,10 @@ struct pods_sockets {
 int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod, int netns_fd,
 		int route_fd, struct err *err);
 
-/* 0: rtnl_find_link finds none, or fails. */
+/* Returns the index of the link with this name, or 0 if there is none or the request fails. */
 uint32_t pods_link_number(struct netlink *route, const char *name);
-/* The number of a host veth, also after another program renamed it; 0: there is none. The kernel
- * does not reuse numbers, unlike names. */
+/* Returns the index of a host veth, even if another program has renamed it, or 0. The kernel reuses
+ * names, but not indices. */
 uint32_t pods_ifindex(struct netlink *route, const char *host_if);
 
 /* Removes a host veth, and with it the pod's end; a missing one is success. Blocks for 15 to 30 ms
@@ -56,7 +56,7 @@ uint32_t pods_ifindex(struct netlink *route, const char *host_if);
  * (UV_THREADPOOL_SIZE=32; libuv's default of 4 is slow). Opens its own socket. The link is gone,
  * and its name free, before this returns: see kernel_news.gone. */
 int pods_detach(const char *host_if, struct err *err);
-/* The same, but only for the link with this number: a newer link with the same name stays. host_if
+/* The same, but only for the link with this index: a newer link with the same name stays. host_if
  * is for messages only. */
 int pods_detach_link(uint32_t ifindex, const char *host_if, struct err *err);
 
@@ -64,30 +64,29 @@ int pods_detach_link(uint32_t ifindex, const char *host_if, struct err *err);
 
 /*
  * Sets the routes for one interface inside a pod's network namespace. veth.c uses this while it
- * wires the interface.
+ * attaches the interface.
  *
  * The first interface brings a default route. If the namespace already has one, of Weft or of
  * another network, that one stays in use: people who add a second network expect it (multus: "eth0
  * has the default route"). The later interface gets
  *
- *   - the same routes behind all that are there (metric), so that they count when the others go;
- *   - the route to all pods, unless the default route that counts is Weft's and leads there
- *   already;
+ *   - the same routes with a higher metric, so that they take over when the others go;
+ *   - the route to all pods, unless the default route in use is already Weft's;
  *   - a rule that what is sent from its address leaves by it: the node accepts each address from
  *     one interface only, so an answer that left by the default route would be dropped as spoofed.
  *
  * An interface that asks for no default route gets the route to all pods and the rule. Its metric
  * is high, so an interface of Weft with a default route still carries what goes to pods.
  *
- * With the interface the kernel removes its routes, not its rule, whose table is then empty and
- * lets pass. DEL has no way into the namespace, so the rule stays until another interface takes its
- * place.
+ * The kernel removes an interface's routes with it, but not its rule. That rule is harmless,
+ * because its table is empty. DEL cannot enter the namespace, so the rule stays until another
+ * interface takes its place.
  */
 
 /* The default routes of one family that exist already. */
 struct pod_routes {
 	bool any;
-	bool ours;            /* the one that counts is Weft's */
+	bool ours;            /* the default route in use is Weft's */
 	uint32_t best, worst; /* metrics */
 	uint32_t best_oif;
 	bool to_pods; /* there is also a route of Weft's to all pods */
@@ -109,27 +108,27 @@ struct pod_view {
 	struct netlink inside; /* the caller's */
 	uint32_t ifindex;
 	struct rtnl_link link;
-	struct ip ips[2]; /* that it should have: IPv4, and IPv6 or none */
+	struct ip ips[2]; /* the expected addresses: IPv4, and IPv6 or none */
 	bool has[2];
 };
 
-/* The number of the host veth's peer, if that is in this namespace; else 0. Paths and process ids
- * are used again, but the kernel knows where a host veth leads. */
+/* Returns the index of the host veth's other end if that end is in this namespace, or 0. We ask the
+ * kernel, because the paths and process ids of namespaces are reused. */
 uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_fd);
 /* Fills in `link` and `has`, and forgets an IPv6 address that the pod has disabled. */
 bool pod_check_read(struct pod_view *view);
-/* A clause that follows "the pod", or NULL. */
+/* Returns what is wrong, as a clause that can follow "the pod", or NULL. */
 const char *pod_check_trouble(struct pod_view *view);
-/* KubeVirt gives the address to a guest behind a bridge, and gVisor to one behind a packet
- * socket. Nothing can be said of such a pod's inside. */
+/* KubeVirt passes the address to a VM behind a bridge, and gVisor to a sandbox behind a packet
+ * socket. We cannot check the inside of such a pod. */
 bool pod_check_serves_guest(const struct pod_view *view, bool has_packet_socket);
 
 struct pod_check {
 	const struct attach_pod *pod;
 	int netns_fd, route_fd; /* -1: the client sent none; only the host veth counts */
-	struct mac mac;         /* that the runtime has recorded; zero: any */
+	struct mac mac;         /* the MAC that the runtime has recorded; zero: any */
 	bool has_packet_socket;
 };
 
-/* Negative: err says what is wrong. */
+/* Returns a negative errno if the pod is cut off; err says why. */
 int pod_check(const struct pods_sockets *host, const struct pod_check *check, struct err *err);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks the link, addresses and routes of an attached pod, for CNI CHECK and the doctor. */
 #include "io/dataplane/veth.h"
 
 #include <errno.h>
@@ -63,8 +64,9 @@ static void take_way_out(void *arg, const struct nlmsghdr *message)
 		way->found = true;
 }
 
-/* Any route to another pod will do, except that of another interface of Weft: the node drops this
- * address there. The plugins sbr and vrf move ours into another table. */
+/* Any route to another pod is fine, unless it uses another interface of Weft, where the node would
+ * drop this source address. We search all tables, because the plugins sbr and vrf move our
+ * routes. */
 static bool has_way_out(struct pod_view *view, struct ip other)
 {
 	struct way_out way = { view->ifindex };

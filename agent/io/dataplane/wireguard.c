@@ -17,22 +17,22 @@
 /*
  * Keeps the peers of the WireGuard devices, and their allowed prefixes, as the nexthops want them.
  *
- * A mention names an entry that may differ. It comes from a change of a nexthop; in an audit, from
- * the dump and from every nexthop. The first mention of an entry says what the kernel has, and the
- * nexthops say what it should have. The differences wait in a queue, and each pass sends one
- * message of it: 10,000 new peers take a second, and pods are added meanwhile. A route may so come
- * before its peer. The device drops such packets.
+ * A candidate is a peer or a prefix that may differ. Candidates come from changed nexthops, and in
+ * an audit from the dump and from every nexthop. The first candidate for an entry says what the
+ * kernel has, and the nexthops say what it should have. The differences wait in a queue, and each
+ * pass sends one message of it: 10,000 new peers take a second, and pods are added meanwhile. A
+ * route may therefore exist before its peer. The device drops such packets.
  */
 
-enum { KEEPALIVE_S = 25 }; /* shorter than the memory of common NATs */
+enum { KEEPALIVE_S = 25 }; /* shorter than the UDP timeout of common NATs */
 
-/* Before Linux 6.16 a prefix goes only with all others of its peer, which loses packets. So it is
- * moved to this peer, which is removed. */
+/* Before Linux 6.16, a prefix can only be removed together with all others of its peer, which loses
+ * packets. So we move the prefix to this dummy peer, and remove that peer. */
 static const struct wg_pk bin = { "weft: prefixes on their way out" };
 
 struct kernel_mention {
 	struct wg_entry entry;
-	uint32_t hop; /* of its nexthop; 0: it comes from the dump */
+	uint32_t hop; /* identifies its nexthop; 0: it comes from the dump */
 	uint32_t order;
 	bool had;
 };
@@ -161,7 +161,8 @@ static void add_removal(struct comparison *c, struct wg_entry entry)
 
 enum claim { UNCLAIMED, CLAIMED, CLAIMED_BY_OTHER, SPARED };
 
-/* A prefix of a peer that is not heard of stays as long as that peer's routes do. */
+/* Finds out who wants an allowed prefix. If its peer's record has not arrived yet, the prefix stays
+ * as long as that peer's routes do. */
 static enum claim claim_on(const struct comparison *c, const struct wg_entry *entry)
 {
 	const struct kernel *kernel = c->pass->kernel;
@@ -212,7 +213,7 @@ static bool compare_peer(struct comparison *c, const struct kernel_mention *firs
 	return differs;
 }
 
-/* All mentions of one key. Returns true if the kernel differs. */
+/* Compares all candidates with one public key. Returns true if the kernel differs. */
 static bool compare_key(struct comparison *c, size_t n, const struct kernel_mention *of_key)
 {
 	bool may_remove = c->pass->kernel->want.peers_known, differs = false, spared = false;
@@ -314,8 +315,8 @@ void kernel_wg_audit_peers(struct kernel_pass *pass)
 	}
 }
 
-/* Queues the removal of all peers of a device that must go (see wg_remove_peers()). False: it has
- * none. An audit follows the last of them. */
+/* Queues the removal of all peers of an unwanted device; wg_remove_peers() explains why. Returns
+ * false if the device has no peers. After the last one, an audit deletes the device. */
 static bool kernel_wg_drain(struct kernel_pass *pass, size_t which)
 {
 	struct kernel *kernel = pass->kernel;
@@ -359,7 +360,7 @@ void kernel_wg_send_peers(struct kernel_pass *pass)
 		if (device->n_sent < device->n_queued && err.code == 0)
 			continue;
 		forget_queue(device);
-		pass->again |= !device->up; /* it is drained */
+		pass->again |= !device->up; /* an unwanted device is now empty, and can go */
 	}
 }
 
@@ -390,7 +391,7 @@ void kernel_wg_find(struct kernel_pass *pass)
 		const struct rtnl_link *link = find_device(&pass->have, which);
 		bool has_ipv6 = link && link->ipv6_is_on;
 
-		/* Its routes went with it. */
+		/* The kernel has removed the device's routes, which is no further drift. */
 		if (device->up &&
 		    (!link || !(link->flags & IFF_UP) || has_ipv6 != device->has_ipv6))
 			pass->judging = false;
@@ -459,7 +460,7 @@ void kernel_take_moves(struct kernel *kernel, struct conntrack_moves *ret)
 	ret->range = kernel->want.range;
 	ret->prefix6 = kernel->want.prefix6;
 	qsort(ret->runs, ret->n, sizeof(*ret->runs), compare_runs);
-	/* A run of one pass may lie within that of another. */
+	/* The prefixes come from several passes, so one may lie within another. */
 	for (size_t i = 1; i < ret->n; i++)
 		if (!prefix_has(ret->runs[kept], ret->runs[i].ip))
 			ret->runs[++kept] = ret->runs[i];
@@ -513,7 +514,8 @@ static int send_change(struct repair *r, const char *what)
 	return r->batch.n > 0 ? netlink_batch_run(&r->batch, &r->err) : 0;
 }
 
-/* It is made down: it would listen at a random port, and get an IPv6 address. */
+/* The link is created down. If it were up, it would listen at a random port and get an IPv6
+ * address. */
 static int create_link(struct repair *r, struct rtnl_link *ret)
 {
 	const struct rtnl_link *renamed = rtnl_link_at(&r->pass->have.links, r->device->lost);
@@ -629,7 +631,8 @@ bool kernel_wg_repair(struct kernel_pass *pass)
 	memcpy(was, kernel->wg.no_wg, sizeof(was));
 	kernel->wg.trouble = WG_NO_TROUBLE;
 	kernel->wg.no_wg[0] = '\0';
-	for (size_t which = WG_DEVICES; which-- > 0;) { /* the first one's trouble is told */
+	/* backwards, so that the error of device 0 wins */
+	for (size_t which = WG_DEVICES; which-- > 0;) {
 		struct repair r = { pass, which, kernel_wg_name(which), &kernel->want.wg[which],
 				    &kernel->wg.devices[which] };
 		bool wanted = r.want->wanted &&
@@ -674,11 +677,12 @@ void kernel_wg_remove_unwanted(struct kernel_pass *pass)
 		netlink_batch_forgive(&pass->batch, ENODEV);
 		device->ifindex = 0;
 		pass->removed++;
-		pass->again = true; /* for the table */
+		pass->again = true; /* the nftables rules for the device must go too */
 	}
 }
 
-/* The peers of which the kernel has refused a route or an entry. False: there are too many. */
+/* Lists the peers for which the kernel has rejected an item. Returns false if there are too
+ * many. */
 static bool list_refused(const struct kernel *kernel, uint32_t ret[static REFUSED_HOPS_MAX])
 {
 	struct want_nexthop nexthop;
@@ -697,7 +701,8 @@ static bool list_refused(const struct kernel *kernel, uint32_t ret[static REFUSE
 	return true;
 }
 
-/* The table and a message of peers fail as a whole, so they hold up all pairs. */
+/* A failure of nftables or of a WireGuard message cannot be assigned to one peer, so it delays the
+ * confirmation for all peers. */
 void kernel_wg_confirm(const struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;

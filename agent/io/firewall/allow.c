@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Our rules in another program's chain. They stand at its end, so they overrule its policy and none
- * of its rules. One rule would need a bit of the packet's mark, and no bit is free on every host.
- * The range alone would not do either: it would open pods to a network that the policy kept out.
+ * Appends rules that accept pods' packets to another program's chain. At its end, they overrule its
+ * policy but none of its rules. We need several rules: a single one would need a bit of the
+ * packet's mark, and no bit is free on every host. The range alone would not do either: it would
+ * open pods to a network that the policy kept out.
  *
- * A comment marks them and says all that they depend on, so they are compared by their comments.
+ * Each rule has a comment that marks it as ours and names all its parameters, so comparing the
+ * comments is enough.
  */
 #include <netinet/in.h> /* before the kernel's own */
 
@@ -30,7 +32,7 @@ enum row { FROM_PODS, BETWEEN_PODS, ANSWERS, SERVICES, ROWS };
 
 static const char *const row_words[ROWS] = {
 	[FROM_PODS] = "from pods", /* their sources are checked in our table */
-	[BETWEEN_PODS] = "inside", /* our table drops such packets from strangers */
+	[BETWEEN_PODS] = "inside", /* our table drops forged packets of this kind */
 	[ANSWERS] = "answers to",
 	[SERVICES] = "DNAT to", /* both directions */
 };
@@ -46,7 +48,7 @@ struct opening {
 	const struct firewall_want *want;
 	size_t n_lines;
 	struct line lines[ROWS * FIREWALL_FAMILIES];
-	/* Ours in the chain. */
+	/* The handles of our rules that the chain has now. */
 	size_t n_handles, cap_handles;
 	uint64_t *handles;
 	bool differs;
@@ -89,12 +91,12 @@ static void match_range(struct nftnl_rule *rule, const struct firewall_range *ra
 	compare_range(rule, range);
 }
 
-/* As `iptables -m conntrack` writes it. */
+/* Writes the match as `iptables -m conntrack` does, so that iptables can still list the chain. */
 static void match_as_iptables(struct nftnl_rule *rule, enum row row,
 			      const struct firewall_range *range)
 {
 	uint32_t size = XT_ALIGN(sizeof(struct xt_conntrack_mtinfo3));
-	struct xt_conntrack_mtinfo3 *info = xcalloc(1, size); /* the expression's */
+	struct xt_conntrack_mtinfo3 *info = xcalloc(1, size); /* the expression owns it */
 	struct nftnl_expr *expr = nft_add_expr(rule, "match");
 
 	info->match_flags = XT_CONNTRACK_STATE;

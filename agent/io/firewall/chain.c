@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds other programs' base chains, and decodes the expressions of their rules. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/firewall/chain.h"
@@ -111,7 +112,7 @@ const char *firewall_chain_title(char text[static FIREWALL_TITLE_MAX],
 		 chain->table, chain->name);
 	for (char *c = text; *c; c++)
 		if (*c < ' ' || *c > '~' || strchr("'\"`$;&|<>()\\", *c))
-			*c = '?'; /* it stands beside a command for root */
+			*c = '?'; /* root may copy this text into a shell */
 	return text;
 }
 

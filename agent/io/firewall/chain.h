@@ -15,9 +15,9 @@ enum {
 struct firewall_chain {
 	uint8_t family; /* NFPROTO_IPV4, NFPROTO_IPV6 or NFPROTO_INET */
 	char table[FIREWALL_NAME_MAX + 1], name[FIREWALL_NAME_MAX + 1];
-	bool drops;   /* by its policy */
+	bool drops;   /* its policy is drop */
 	bool dormant; /* its table sees no packets */
-	bool owned;   /* only the program that made its table is to change it */
+	bool owned;   /* only the program that created its table may change it */
 };
 
 struct firewall_chains {
@@ -28,14 +28,15 @@ struct firewall_chains {
 
 /* Replaces the list. Reads the name of every chain, of which kube-proxy may have many thousands. */
 int firewall_chains_read(struct netlink *nl, struct firewall_chains *chains, struct err *err);
-/* False if the message, which is about a chain, is not about one that filters at this hook. */
+/* Decodes a message about a chain. Returns false unless the chain is another program's, and filters
+ * at this hook. */
 bool firewall_chain_parse(const struct nlmsghdr *message, uint32_t hook,
 			  struct firewall_chain *ret);
 
 bool firewall_chain_sees(const struct firewall_chain *chain, size_t family);
 /* "ip", "ip6" or "inet" */
 const char *firewall_chain_family(const struct firewall_chain *chain);
-/* iptables-nft reads this chain, and rejects its whole table for one rule that it cannot print. */
+/* Does iptables-nft manage this chain? It rejects the whole table if it cannot print one rule. */
 bool firewall_chain_is_iptables(const struct firewall_chain *chain);
 /* "ip filter FORWARD" */
 enum { FIREWALL_TITLE_MAX = 64 };

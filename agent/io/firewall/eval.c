@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the simulated packet, and evaluates the iptables extensions that eval_nft.c and
+ * eval_legacy.c both need. */
 #include "io/firewall/eval.h"
 
 #include <arpa/inet.h>
@@ -38,14 +40,16 @@ void firewall_range_text(char text[static FIREWALL_RANGE_MAX], const struct fire
 	snprintf(text, FIREWALL_RANGE_MAX, "%s/%u", first, want->ranges[family].len);
 }
 
-/* The last addresses of the range: a rule for part of it, or against one pod, is not about all. */
+/* The test packet uses two of the last addresses of the range. They are unlikely to match a rule
+ * that is only about one pod or a part of the range. */
 void firewall_walk_init(struct firewall_walk *walk, const struct firewall_want *want, size_t family,
 			bool leaving)
 {
 	const struct firewall_range *range = &walk->range;
 
 	*walk = (struct firewall_walk){ .range = firewall_range_of(want, family),
-					.in_index = INT32_MAX, /* no rule can know a new pod's */
+					/* no rule can name the ifindex of a new pod */
+					.in_index = INT32_MAX,
 					.out_index = INT32_MAX,
 					.protocol = IPPROTO_TCP,
 					.port = FIREWALL_PORT,
@@ -180,7 +184,8 @@ enum firewall_fate firewall_xt_target(const char *name)
 {
 	if (strcmp(name, "REJECT") == 0)
 		return FIREWALL_DROP;
-	/* After these we cannot tell. Others, such as LOG, let the packet go on. */
+	/* We cannot predict what follows NFQUEUE or MARK, and assume that the packet passes. Other
+	 * targets, such as LOG, continue with the next rule. */
 	return strcmp(name, "NFQUEUE") == 0 || strcmp(name, "MARK") == 0 ? FIREWALL_PASS
 									 : FIREWALL_NEXT;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Follows an imagined packet through another program's rules: the first of a TCP connection between
- * pods of two nodes, or one to a port of Weft (eval.h). Counters would need traffic to
+ * Follows a simulated packet through another program's rules: the first of a TCP connection between
+ * pods of two nodes, or one to a port of Weft (ports.c). Counters would need traffic to
  * show a fault and its hint, and would cost every packet some time.
  *
  * We understand what Docker, ufw, firewalld and kube-proxy write, and not everything. A condition
@@ -27,22 +27,23 @@ struct firewall_range firewall_range_of(const struct firewall_want *want, size_t
 void firewall_range_text(char text[static FIREWALL_RANGE_MAX], const struct firewall_want *want,
 			 size_t family);
 
-enum { FIREWALL_PORT = 47111 }; /* of a sender or a pod; no service is known for it */
+enum { FIREWALL_PORT = 47111 }; /* an arbitrary port that no known service uses */
 
 struct firewall_walk {
 	struct firewall_range range;
 	char in[IFNAME_LEN_MAX + 1], out[IFNAME_LEN_MAX + 1];
 	uint32_t in_index, out_index;
 	uint8_t protocol;
-	bool untracked;                         /* by conntrack; else it is new */
-	uint16_t port;                          /* at the receiver */
+	bool untracked; /* conntrack ignores the packet; otherwise its state is new */
+	uint16_t port;  /* the destination port */
 	uint16_t source_type, destination_type; /* XT_ADDRTYPE_...; 0: not known */
 	uint8_t addresses[32];                  /* source, then destination */
-	uint32_t rules_left;                    /* then the walk gives up */
+	uint32_t rules_left;                    /* the evaluation gives up at 0 */
 	bool met_ufw;
 };
 
-/* `leaving`: from a pod into the tunnel; else the other way. */
+/* With `leaving`, the packet goes from a pod into the tunnel; otherwise from the tunnel to a
+ * pod. */
 void firewall_walk_init(struct firewall_walk *walk, const struct firewall_want *want, size_t family,
 			bool leaving);
 
@@ -54,10 +55,10 @@ enum {
 enum firewall_truth { FIREWALL_NO, FIREWALL_MAYBE, FIREWALL_YES };
 enum firewall_fate { FIREWALL_NEXT, FIREWALL_RETURN, FIREWALL_PASS, FIREWALL_DROP };
 
-/* The fate after a rule that has this verdict, and whose conditions are so true. */
+/* Returns the effect of a rule. If the rule only may match, it never drops the packet. */
 enum firewall_fate firewall_weigh(enum firewall_truth truth, enum firewall_fate verdict);
 
-/* iptables' extensions, which both kinds of iptables use. */
+/* These evaluate the extensions that iptables-legacy and iptables-nft share. */
 enum firewall_truth firewall_xt_match(const struct firewall_walk *walk,
 				      const struct xt_extension *match);
 enum firewall_fate firewall_xt_target(const char *name);
@@ -76,7 +77,7 @@ struct firewall_legacy {
 	uint32_t first, policy; /* offsets of the chain at one hook */
 };
 
-/* Is a table in use whose name begins so? */
+/* Does a table exist whose name begins with `prefix`? */
 bool firewall_legacy_has(size_t family, const char *prefix);
 /* Neither loads a module nor creates the table. */
 void firewall_legacy_read(size_t family, const char *name, unsigned hook,
@@ -92,21 +93,21 @@ bool firewall_legacy_drops(const struct firewall_legacy *table, struct firewall_
 
 /*
  * Finds the chain of another program that drops packets between agents, for `weftctl doctor`. It
- * reads the rules (eval.h), so it needs neither traffic nor an agent.
+ * reads the rules, so it needs neither traffic nor an agent.
  */
 
 /* The first packet of a connection between this host and another. */
 struct firewall_packet {
 	bool outbound;
-	bool forwarded;   /* inbound, and `here` is a pod: only chains before routing judge it */
+	bool forwarded;   /* inbound to the pod `here`; only prerouting is evaluated */
 	bool untracked;   /* our table hides the tunnel's packets from conntrack */
 	uint8_t protocol; /* IPPROTO_TCP or IPPROTO_UDP */
-	uint16_t port;    /* at the receiver */
+	uint16_t port;    /* the destination port */
 	struct ip here, there;
 	uint32_t ifindex;
 	char dev[IFNAME_LEN_MAX + 1];
 
-	/* The answer: a chain that is certain to drop it. */
+	/* The result is a chain that is certain to drop the packet. */
 	enum hint_tool tool; /* HINT_UNKNOWN: there is none */
 	struct firewall_chain chain;
 };

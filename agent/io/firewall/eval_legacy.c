@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads a table of iptables-legacy, and evaluates it for a simulated packet. */
 #include "io/firewall/eval.h"
 
 #include <net/if.h> /* before the kernel's own */
@@ -17,7 +18,7 @@ enum { TABLE_BYTES_MAX = 4 * 1024 * 1024 };
 
 /* ---- reading */
 
-/* A request for a table that does not exist would create it. */
+/* We look in /proc, because a request for a missing table would create it. */
 bool firewall_legacy_has(size_t family, const char *prefix)
 {
 	FILE *names = fopen(family == FIREWALL_V4 ? "/proc/self/net/ip_tables_names"
@@ -34,7 +35,7 @@ bool firewall_legacy_has(size_t family, const char *prefix)
 	return found;
 }
 
-/* Both families have the same numbers and the same heads. */
+/* IPv4 and IPv6 use the same option numbers and header structs. */
 int xt_table_read(int fd, int level, const char *name, size_t max, struct ipt_getinfo *info,
 		  uint8_t **ret, struct err *err)
 {
@@ -80,7 +81,7 @@ void firewall_legacy_read(size_t family, const char *name, unsigned hook,
 /* ---- one rule */
 
 struct rule {
-	bool applies; /* by its addresses, devices and protocol */
+	bool applies; /* its addresses, devices and protocol match */
 	bool is_goto;
 	size_t matches, target, next; /* offsets in the table */
 };
@@ -104,7 +105,7 @@ static bool fits(const void *value, const void *pattern, const void *mask, size_
 	return (difference == 0) != inverted;
 }
 
-/* Both families' heads have these fields, and the same flags. */
+/* This is a macro because ipt_ip and ip6t_ip6 are two types with the same fields and flags. */
 #define HEAD_FITS(walk, ip)                                                                  \
 	(fits((walk)->addresses, &(ip).src, &(ip).smsk, sizeof((ip).src),                    \
 	      (ip).invflags & IPT_INV_SRCIP) &&                                              \

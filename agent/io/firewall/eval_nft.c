@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A small copy of the kernel's machine for nftables rules (net/netfilter/nf_tables_core.c), in
- * which a register's value may be unknown. */
+/* Evaluates nftables rules for a simulated packet. This is a small copy of the kernel's interpreter
+ * (net/netfilter/nf_tables_core.c), in which a register's value may be unknown. */
 #include "io/firewall/eval.h"
 
 #include <errno.h>
@@ -14,7 +14,7 @@
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
-enum { REGISTER_BYTES = 80, QUESTION_COST = 20 }; /* a request to the kernel, counted in rules */
+enum { REGISTER_BYTES = 80, QUESTION_COST = 20 }; /* a request costs as much as 20 rules */
 
 /* One rule while it runs. */
 struct run {
@@ -57,7 +57,7 @@ static size_t register_at(const struct nlattr *attr)
 		       : REGISTER_BYTES;
 }
 
-/* value NULL: unknown, and so is its length. */
+/* A NULL value is unknown. Its length is unknown too, so all later registers become unknown. */
 static void store(struct run *run, const struct nlattr *reg, const void *value, size_t len)
 {
 	size_t at = register_at(reg), padded = (len + 3) / 4 * 4;
@@ -71,7 +71,7 @@ static void store(struct run *run, const struct nlattr *reg, const void *value, 
 	memset(run->known + at, true, padded);
 }
 
-/* NULL: unknown. */
+/* Returns NULL if the value is unknown. */
 static const uint8_t *fetch(const struct run *run, const struct nlattr *reg, size_t len)
 {
 	size_t at = register_at(reg);
@@ -101,7 +101,7 @@ static void run_meta(struct run *run, const struct nlattr *const *at)
 	uint32_t key = attr_be32(at[NFTA_META_KEY], UINT32_MAX);
 	uint16_t protocol = htons(walk->range.len == 4 ? ETH_P_IP : ETH_P_IPV6);
 
-	if (!reg && key == NFT_META_MARK) /* set: we cannot tell what follows */
+	if (!reg && key == NFT_META_MARK) /* it sets a mark, whose effect we cannot predict */
 		run->verdict = NF_ACCEPT;
 	else if (key == NFT_META_IIFNAME || key == NFT_META_OIFNAME)
 		store(run, reg, key == NFT_META_IIFNAME ? walk->in : walk->out, sizeof(walk->in));
@@ -218,7 +218,8 @@ static void take_element(void *arg, const struct nlmsghdr *message)
 	take_verdict(arg, attr_in(attr_in(list, NFTA_LIST_ELEM), NFTA_SET_ELEM_DATA));
 }
 
-/* The kernel searches, also in intervals. key NULL: asks for the element `*`. */
+/* Lets the kernel search the set, which also works for intervals. A NULL key asks for the catch-all
+ * element `*`. */
 static int ask_for_element(struct run *run, const char *set, const uint8_t *key, size_t len)
 {
 	char buffer[2 * FIREWALL_NAME_MAX + 256];

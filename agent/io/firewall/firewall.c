@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decides when other programs' forward chains must be read again, and logs what they do to pods. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/firewall/firewall.h"
@@ -17,7 +18,8 @@
 #include "log/log.h"
 #include "weft/net.h"
 
-/* Between two ticks. Another program may insist on its chain as we do on our rules. */
+/* Limits our writes between two ticks. Another program may restore its chain as eagerly as we
+ * restore our rules, and the two would never stop. */
 enum { WRITES_MAX = 16 };
 
 struct firewall {
@@ -25,11 +27,12 @@ struct firewall {
 	struct netlink *nl;
 	struct firewall_want want;
 	struct firewall_chains chains;
-	struct firewall_chains opened; /* by us, for this want; remembered while a chain is gone */
-	bool chains_changed;           /* read their list */
-	bool rules_changed;            /* in one of them: check our rules */
-	bool tables_changed;           /* anywhere in their tables: walk at the next tick */
-	bool postponed;                /* read their list after the next tick */
+	/* the chains that got our rules, even if they are gone now */
+	struct firewall_chains opened;
+	bool chains_changed; /* the list of chains must be read again */
+	bool rules_changed;  /* our rules must be checked */
+	bool tables_changed; /* the next tick must evaluate the chains again */
+	bool postponed;      /* the next tick sets chains_changed */
 	int writes_left;
 	int failure; /* the one that was logged last */
 	char nft_trouble[TEXT_LEN_MAX + 1], legacy_trouble[TEXT_LEN_MAX + 1];
@@ -68,7 +71,7 @@ void firewall_want(struct firewall *firewall, const struct firewall_want *want)
 
 /* ---- notifications */
 
-/* name NULL: any chain of the table. */
+/* A NULL name finds any chain of the table. */
 static struct firewall_chain *find_chain(const struct firewall_chains *chains, uint8_t family,
 					 const char *table, const char *name)
 {
@@ -108,7 +111,8 @@ bool firewall_heard(struct firewall *firewall, const struct nlmsghdr *message)
 
 void firewall_doubt(struct firewall *firewall)
 {
-	/* The list of chains is costly, and kube-proxy may overrun the monitor with each commit. */
+	/* The list of chains waits for the next tick. Reading it is slow, and each commit of
+	 * kube-proxy may overflow the monitor. */
 	firewall->rules_changed = firewall->postponed = true;
 }
 
@@ -131,7 +135,8 @@ static bool find_hint(char command[static HINT_MAX], const struct ip_prefix *ran
 	return hint_open_range(command, &named, &net);
 }
 
-/* chain NULL: of iptables-legacy. A command is never cut: it names the chain, too. */
+/* `chain` is NULL for iptables-legacy. If the text is too long, we omit the chain's name and keep
+ * the command whole, because the command names the chain too. */
 static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firewall *firewall,
 			  const struct firewall_chain *chain, size_t family, bool ufw)
 {
@@ -154,7 +159,8 @@ static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 		 title, range);
 }
 
-/* Walks both ways through a chain, or else a legacy table. Leaves an earlier text as it is. */
+/* Tests both directions in `chain`, or in `legacy` if that is NULL. Does nothing if `text` already
+ * describes a drop. */
 static void look_for_drop(char text[static TEXT_LEN_MAX + 1], const struct firewall *firewall,
 			  const struct firewall_chain *chain, const struct firewall_legacy *legacy,
 			  size_t family)
@@ -208,7 +214,7 @@ bool firewall_tick(struct firewall *firewall)
 	firewall->writes_left = WRITES_MAX;
 	firewall->chains_changed = firewall->chains_changed || firewall->postponed;
 	firewall->postponed = false;
-	/* The kernel removes an owned table with its owner, and says nothing. */
+	/* The kernel removes an owned table when its owner exits, without a notification. */
 	for (size_t i = 0; i < firewall->chains.n && firewall->nft_trouble[0]; i++)
 		firewall->chains_changed = firewall->chains_changed ||
 					   firewall->chains.items[i].owned;

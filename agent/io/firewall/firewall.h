@@ -18,7 +18,7 @@ enum { FIREWALL_V4, FIREWALL_V6, FIREWALL_FAMILIES };
 
 struct firewall_want {
 	bool open;      /* false: remove our rules */
-	bool conntrack; /* the kernel has it */
+	bool conntrack; /* the kernel has conntrack */
 	char tunnel[IFNAME_LEN_MAX + 1];
 	bool transports;                            /* pods' packets take weft-wg too */
 	struct ip_prefix ranges[FIREWALL_FAMILIES]; /* of pods; length 0: not this family */
@@ -26,29 +26,31 @@ struct firewall_want {
 
 struct firewall_report {
 	uint32_t sent;     /* messages that changed something */
-	uint32_t repaired; /* chains in which another program removed or passed our rules */
+	uint32_t repaired; /* chains in which our rules were missing or no longer last */
 };
 
-/* Borrows both. */
+/* Borrows the log and the socket. */
 struct firewall *firewall_new(struct log *log, struct netlink *nl);
 void firewall_free(struct firewall *firewall);
 
 void firewall_want(struct firewall *firewall, const struct firewall_want *want);
 
-/* Takes a notification about another program's table. True: a pass is needed. */
+/* Handles a notification about another program's table. Returns true if a pass is needed. */
 bool firewall_heard(struct firewall *firewall, const struct nlmsghdr *message);
-/* Notifications may have been lost. */
+/* Call it when notifications may have been lost. */
 void firewall_doubt(struct firewall *firewall);
-/* Looks at what comes without notifications, or with too many. True: a pass is needed. */
+/* Checks iptables-legacy, which sends no notifications, and tables that send too many to check
+ * after each. Returns true if a pass is needed. */
 bool firewall_tick(struct firewall *firewall);
 
-/* Costs nothing if nothing was heard. A failure is logged, and retried after the next tick. */
+/* Costs nothing if nothing has changed. A failure is logged, and retried after the next tick. */
 void firewall_pass(struct firewall *firewall, struct firewall_report *ret);
 
-/* Which chain drops pods' packets and how to open it, or "". */
+/* Returns a sentence that names the chain that drops pods' packets and how to open it, or "". */
 const char *firewall_trouble(const struct firewall *firewall);
 
-/* The same without an agent; it only reads. A policy that the agent would open is no trouble. */
+/* Finds that sentence without an agent, and changes nothing. It ignores a drop policy that the
+ * agent would overrule with its own rules. */
 int firewall_inspect(struct netlink *nl, const struct firewall_want *want,
 		     char ret[static TEXT_LEN_MAX + 1], struct err *err);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the firewall chain that drops packets between agents, for `weftctl doctor`. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/firewall/eval.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Dumps the conntrack table, to delete stale flows or to list the offloaded ones. */
 #include "io/netlink/conntrack.h"
 
 #include <errno.h>
@@ -23,7 +24,8 @@ struct purge {
 	struct err failure;
 };
 
-/* The IPv4 address, or that of which it is the twin; else 0. */
+/* Returns an IPv4 address as it is, and converts a pod's IPv6 address to its IPv4 address. Returns
+ * 0 for any other. */
 static uint32_t ip4_of(struct ip address, struct prefix48 prefix6)
 {
 	if (address.len == 16 &&
@@ -32,7 +34,7 @@ static uint32_t ip4_of(struct ip address, struct prefix48 prefix6)
 	return address.len ? ip_last4(&address) : 0;
 }
 
-/* `answers`: the address is the server of a flow without a handshake. */
+/* `answers` says that the address is the server of a flow without a handshake, such as UDP. */
 static bool is_freed(const struct purge *purge, struct ip address, bool answers)
 {
 	uint32_t ip = ip4_of(address, purge->prefix6);
@@ -65,8 +67,9 @@ static struct tuple decode_tuple(const struct nlattr *tuple)
 			       attr_be16(ports[CTA_PROTO_DST_PORT], 0) };
 }
 
-/* The flow goes to a hostPort, and ends at the node. A translated one may be a Service's; those to
- * the port's last pod go with that pod's address. */
+/* Returns true if a flow goes to a hostPort but was not translated, and so ends at the node.
+ * Translated flows stay, because they may belong to a Service. Those to the port's previous pod are
+ * deleted with that pod's address. */
 static bool misses_pod(const struct port_mappings *ports, struct tuple client, struct tuple server)
 {
 	struct port_mapping key = { .ip = client.to_ip,
@@ -171,7 +174,7 @@ int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct 
 
 /* ---- flows in a flowtable */
 
-/* The two senders have the addresses that the rules see: after DNAT and before SNAT. */
+/* The sources of the two tuples are the addresses that the rules see: after DNAT, before SNAT. */
 static void take_offloaded(void *arg, const struct nlmsghdr *entry)
 {
 	struct conntrack_flows *flows = arg;

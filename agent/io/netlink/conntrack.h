@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Deletes the connections that conntrack remembers of freed addresses. Else the next pod with such
- * an address gets the packets of the last one's NAT mappings, and passes firewalls as
- * "established". daemon/conntrack.c calls this on a worker: the kernel's whole table must be read.
+ * Deletes the connections that conntrack remembers of freed addresses. Without that, the next pod
+ * with such an address would inherit the NAT mappings of the previous pod, and would pass firewalls
+ * as "established". daemon/conntrack.c calls this on a worker: the kernel's whole table must be
+ * read.
  */
 #include <stdatomic.h>
 #include <stddef.h>
@@ -15,14 +16,16 @@
 
 struct conntrack_address {
 	uint32_t ip;
-	/* Of another node's pod, which may still live. Only flows go that it could answer
-	 * unasked: not TCP or SCTP. The client's next packet begins them anew. */
+	/* The address belongs to another node's pod, which may still run. We delete only the flows
+	 * that it serves without a handshake, so not TCP or SCTP. The client's next packet creates
+	 * them again. */
 	bool remote;
-	atomic_bool reused; /* by a new pod, whose connections stay; another thread may set it */
+	/* a new pod has the address, so its flows stay; set by another thread */
+	atomic_bool reused;
 };
 
-/* Runs of other nodes' blocks whose routes have gone to WireGuard. The peer drops a source outside
- * the range there, and only a new connection can be translated: an older one would hang. */
+/* The blocks of other nodes whose routes have moved to WireGuard. WireGuard drops sources outside
+ * the range, so they need SNAT. Only a new connection can get that, and an older one would hang. */
 struct conntrack_moves {
 	size_t n, cap;
 	struct prefix *runs; /* owned; ascending and disjoint */
@@ -30,9 +33,9 @@ struct conntrack_moves {
 	struct prefix48 prefix6;
 };
 
-/* The addresses are in ascending order. With a prefix, their IPv6 twins go too. So do flows to
- * one of the sorted `ports` that end at the node, and those that `moves` has stranded. Returns 0 or
- * a negative errno. */
+/* Deletes the flows of `addresses`, which must be sorted, and of their IPv6 counterparts if there
+ * is a prefix. Also deletes untranslated flows to the sorted `ports`, and the flows that `moves`
+ * describes. Returns 0 or a negative errno. */
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
 		    const struct port_mappings *ports, const struct conntrack_moves *moves,
 		    struct err *err);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Chooses the underlay's address, and reads other facts about the host. */
 #include "io/netlink/host.h"
 
 #include <errno.h>
@@ -112,7 +113,8 @@ static bool is_usable(const struct choice *choice, const struct rtnl_address *ad
 	       !is_tunnel(link) && !in_range(choice, &address->ip);
 }
 
-/* ifindex 0: of any device. The kernel lists a new IPv6 address first, so the present one stays. */
+/* Searches one device, or all if ifindex is 0. The IPv6 address in use is preferred, because the
+ * kernel lists each new address first, and the underlay should not follow that. */
 static const struct rtnl_address *first_usable(const struct choice *choice, uint32_t ifindex)
 {
 	const struct rtnl_address *first = NULL;
@@ -200,8 +202,9 @@ static bool choose_iface(struct choice *choice)
 			       family_sought(choice));
 }
 
-/* Our address from which the kernel would send to `to`, or NULL. With IPv6 it may prefer a
- * temporary or new one (RFC 6724 section 5), and then another of that device counts. */
+/* Returns the source address that the kernel would use towards `to`, or NULL. With IPv6 the kernel
+ * may prefer a temporary or new address (RFC 6724 section 5). We then choose a stable one of the
+ * same device. */
 static const struct rtnl_address *way_to(struct choice *choice, struct netlink *nl, struct ip to)
 {
 	struct rtnl_route route;
@@ -219,8 +222,8 @@ static const struct rtnl_address *way_to(struct choice *choice, struct netlink *
 	return address;
 }
 
-/* All nodes may share one address, as Vagrant's machines do on their first device. If the peers are
- * not behind that device, mention it, so that the choice can be understood. */
+/* Explains that the default route's address was not chosen. This happens with Vagrant, for example,
+ * where all machines have the same address on their first device. */
 static void say_passed_over(struct choice *choice, const struct rtnl_address *out)
 {
 	struct underlay *ret = choice->ret;
@@ -235,7 +238,7 @@ static void say_passed_over(struct choice *choice, const struct rtnl_address *ou
 
 static bool choose_by_routes(struct choice *choice, struct netlink *nl)
 {
-	/* For documentation, like RTNL_SOMEWHERE_OUTSIDE (RFC 9637). */
+	/* An address for documentation (RFC 9637), which only the default route matches. */
 	static const struct ip outside6 = { { 0x3f, 0xff, [15] = 1 }, 16 };
 	const struct rtnl_address *out = way_to(
 		choice, nl, choice->ip_len == 16 ? outside6 : ip_from4(RTNL_SOMEWHERE_OUTSIDE));
@@ -292,7 +295,7 @@ void host_underlay(struct netlink *nl, const struct host_wish *wish, struct unde
 	host_done(&choice.host);
 }
 
-/* ---- routes in the way */
+/* ---- routes that overlap the range */
 
 struct overlap {
 	struct ip_prefix range;
@@ -311,7 +314,8 @@ static void look_for_overlap(void *arg, const struct nlmsghdr *message)
 	    route.protocol == RTNL_PROTOCOL_WEFT || route.type == RTN_BROADCAST ||
 	    route.type == RTN_MULTICAST || route.type == RTN_ANYCAST || route.type == RTN_THROW)
 		return;
-	/* With IPv6 a wider route is usual: fc00::/7, or the prefix that was delegated. */
+	/* A wider IPv6 route is no conflict. Hosts often have one for fc00::/7, or for a delegated
+	 * prefix. */
 	if (route.dst.len >= overlap->range.len
 		    ? !ip_prefix_has(overlap->range, &route.dst.ip)
 		    : route.dst.ip.len == 16 || !ip_prefix_has(route.dst, &overlap->range.ip))
@@ -357,7 +361,7 @@ int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *e
 	return host_range_overlap_on(nl, range, &(uint32_t){ 0 }, err);
 }
 
-/* ---- who it is */
+/* ---- the host's identity and resources */
 
 /* The first line of a small file, or "" */
 static void read_line(const char *path, char *out, size_t size)
@@ -469,7 +473,7 @@ bool host_has_ipv6(void)
 
 /* ---- IPv6 on the host */
 
-/* Its first digit; -1: there is no such setting. */
+/* Returns the first digit of an IPv6 sysctl, or -1 if it does not exist. */
 static int read_setting(const char *link, const char *name)
 {
 	char path[96], digit[2];
@@ -479,7 +483,8 @@ static int read_setting(const char *link, const char *name)
 	return digit[0] ? digit[0] - '0' : -1;
 }
 
-/* Forwarding would remove such a default route (the kernel's rt6_purge_dflt_routers). */
+/* Finds a NIC whose default route comes from router advertisements. Switching forwarding on would
+ * remove that route (rt6_purge_dflt_routers in the kernel). */
 static bool find_learning_nic(struct netlink *nl, char ret[static IF_NAMESIZE])
 {
 	/* An address for documentation (RFC 3849). */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Reads facts about the host: which address and device carry the tunnel, whether its routes leave
- * room for the range, and the host's identity. Called at start, and when addresses or links change.
- * It only reads. Any fact may be missing, and the caller decides what that means.
+ * Reads facts about the host: which address and device carry the tunnel, whether its routes overlap
+ * the range, and the host's identity. Called at start, and when addresses or links change. It only
+ * reads. Any fact may be missing, and the caller decides what that means.
  */
 #include "base/err.h"
 #include "core/api/event.h"
@@ -15,22 +15,22 @@ struct host_wish {
 	const char *iface;            /* --iface; NULL or "": not given */
 	size_t n_peers;
 	const struct endpoint *peers; /* as far as known */
-	uint8_t last_ip_len;          /* of the addresses of the last links; 0: there were none */
+	uint8_t last_ip_len;          /* the address length of the last peer connections, or 0 */
 	struct ip present;            /* the underlay's address until now; or none */
-	struct prefix range; /* no address inside carries the tunnel; length 0: not known yet */
+	struct prefix range;          /* the underlay must be outside it; length 0: not known yet */
 };
 
-/* The length of the underlay's addresses: by the flags, else by the peers (IPv4 if any has it),
- * else by the last links. So a node waits for a lost address instead of changing its family. 0:
- * open. */
+/* Returns the length of the underlay's addresses, or 0 if either family will do. The flags decide
+ * first, then the peers (IPv4 if any has it), then the last connections. So a node waits for a lost
+ * address instead of changing its family. */
 uint8_t host_family(const struct host_wish *wish);
 
 /* Chooses the underlay and always fills *ret. `text` explains the choice and names the address that
  * was not used; without a usable address `have` is false and `text` says why. */
 void host_underlay(struct netlink *nl, const struct host_wish *wish, struct underlay *ret);
 
-/* -EEXIST and a complete sentence with advice if a route of the host overlaps the range and is
- * neither a default route nor ours. */
+/* Returns -EEXIST and a complete sentence with advice if a route of the host overlaps the range and
+ * is neither a default route nor ours. */
 int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err);
 /* The same. With -EEXIST it also gives the device of that route. */
 int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *ret_ifindex,
@@ -50,7 +50,7 @@ struct host_facts {
 
 void host_facts(struct netlink *nl, uint32_t underlay_ifindex, struct host_facts *ret);
 
-/* Of this process. */
+/* The resources that this process uses. */
 struct host_usage {
 	uint64_t cpu_us;
 	uint64_t resident_bytes; /* 0: /proc cannot be read */
@@ -75,7 +75,7 @@ bool host_has_ipv6(void);
  * makes the kernel drop the default routes that it has learnt from routers.
  */
 
-/* Why pods' IPv6 cannot work, and the hint; or an empty text. disabled_on: one of Weft's links that
- * has disable_ipv6 set, or empty. */
+/* Writes why pods cannot use IPv6, with a hint, or an empty text. `disabled_on` names one of Weft's
+ * links that has disable_ipv6 set, or is empty. */
 void ipv6_find_trouble(struct netlink *route, const char *disabled_on,
 		       char ret[static TEXT_LEN_MAX + 1]);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sorts and searches lists of hostPort mappings. */
 #include "io/netlink/hostport.h"
 
 #include <stdlib.h>

@@ -8,7 +8,7 @@ struct port_mapping {
 	uint8_t protocol;
 	uint16_t port, pod_port;
 	/* For dataplane/hostport.c. */
-	uint8_t rank; /* of several ways with one key, the lowest counts */
+	uint8_t rank; /* among mappings with the same key, the lowest rank wins */
 	bool is_new;  /* conntrack may still send its flows elsewhere */
 };
 
@@ -17,12 +17,12 @@ struct port_mappings {
 	struct port_mapping *items; /* owned */
 };
 
-/* Keeps one way of each key: address, protocol and port. */
+/* Sorts the list, and keeps one mapping for each key: address, protocol and port. */
 void port_mappings_sort(struct port_mappings *mappings);
-/* Of sorted ways: the one with this key, or NULL. */
+/* Returns the mapping with this key from a sorted list, or NULL. */
 const struct port_mapping *port_mappings_find(const struct port_mappings *mappings,
 					      const struct port_mapping *key);
-/* The same, if it also leads to the same place. */
+/* Returns that mapping only if it also leads to the same address and port of a pod. */
 const struct port_mapping *port_mappings_find_same(const struct port_mappings *mappings,
 						   const struct port_mapping *mapping);
 void port_mappings_done(struct port_mappings *mappings);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends netlink requests and batches, and matches the kernel's answers to them. */
 #include "io/netlink/netlink.h"
 
 #include <arpa/inet.h>
@@ -34,7 +35,7 @@ struct netlink_item {
 	const void *object;
 	int forgive, error;
 	int explained;
-	const char *words; /* for `explained` */
+	const char *words; /* the text for the errno `explained` */
 };
 
 static int set_option(struct netlink *nl, int option, const char *what, struct err *err)
@@ -141,8 +142,9 @@ int netlink_borrow(struct netlink *nl, int fd, struct err *err)
 	result = set_up_socket(nl, err);
 	if (result < 0)
 		return result;
-	/* The CNI program repeats its request with the same socket if an agent dies. The answers to
-	 * that agent have our sequence numbers, and its unfinished dump would block ours. */
+	/* Discard old answers. If an agent dies, the CNI program repeats its request with the same
+	 * socket. The answers to that agent would match our sequence numbers, and its unfinished
+	 * dump would block ours. */
 	while (netlink_receive(nl) > 0)
 		continue;
 	return 0;
@@ -419,7 +421,7 @@ int netlink_batch_error(const struct netlink_batch *batch, size_t index)
 	return batch->items[index].error;
 }
 
-/* ---- asking */
+/* ---- requests and dumps */
 
 enum reading { READ_MORE, READ_END, READ_AGAIN };
 

@@ -39,7 +39,8 @@ int netlink_open(struct netlink *nl, int protocol, struct err *err);
 /* Listen to these multicast groups. */
 int netlink_subscribe(struct netlink *nl, size_t n, const int *groups, struct err *err);
 
-/* Asks the kernel to drop notifications about what this socket number has caused. It may refuse. */
+/* Asks the kernel to drop the notifications that the socket `portid` has caused. The kernel may
+ * refuse, so the reader must still skip them. */
 void netlink_ignore(struct netlink *nl, uint32_t portid);
 
 /* Receives one datagram into nl->buffer without waiting; returns 0 if none is queued, -ENOBUFS if
@@ -74,7 +75,7 @@ int netlink_namespace(const struct netlink *nl, uint64_t *ret_inode, struct err 
  * kernel rejects the message; object must live until the batch has run. */
 typedef void (*netlink_name)(const void *object, char *text, size_t size);
 
-/* For an object that is its own name, a string. */
+/* Use this if the object is a string that holds the name. */
 void netlink_name_text(const void *object, char *text, size_t size);
 
 struct netlink_item;
@@ -82,8 +83,8 @@ struct netlink_item;
 /* A new batch has only `nl` set. */
 struct netlink_batch {
 	struct netlink *nl;
-	/* One transaction (nfnetlink): one datagram whatever its size, begun and ended by its first
-	 * and last message. */
+	/* The batch is an nfnetlink transaction. It is sent as one datagram of any size, and its
+	 * first and last messages mark the beginning and the end. */
 	bool whole;
 	uint8_t *data;
 	size_t len, cap;
@@ -105,7 +106,7 @@ struct nlmsghdr *netlink_batch_add(struct netlink_batch *batch, uint16_t type, u
 /* For the last message, treat this errno as success: the object to delete does not exist, for
  * example. */
 void netlink_batch_forgive(struct netlink_batch *batch, int error);
-/* Explains an errno of the last message in words, which are borrowed. */
+/* If the last message fails with this errno, the borrowed text replaces the kernel's. */
 void netlink_batch_explain(struct netlink_batch *batch, int error, const char *words);
 
 /* Sends all messages in datagrams of at most 64 KiB, with one acknowledgement each unless `whole`,
@@ -116,11 +117,11 @@ int netlink_batch_run(struct netlink_batch *batch, struct err *err);
 
 /* Runs the batch and frees it. */
 int netlink_batch_finish(struct netlink_batch *batch, struct err *err);
-/* After a run and before the next message: the errno of the message at this place, forgiven or not;
- * 0 if the kernel accepted it. */
+/* Returns the errno of one message of the last run, even a tolerated one, or 0. Call it before the
+ * next message is added. */
 int netlink_batch_error(const struct netlink_batch *batch, size_t index);
 
-/* ---- asking */
+/* ---- requests and dumps */
 
 typedef void (*netlink_visit)(void *arg, const struct nlmsghdr *message);
 
@@ -160,7 +161,8 @@ static inline struct bytes attr_bytes(const struct nlattr *attr)
 	return (struct bytes){ mnl_attr_get_payload(attr), mnl_attr_get_payload_len(attr) };
 }
 
-/* Attributes by their type in table[0..n), absent ones NULL; the last of a type wins. */
+/* Fills table[0..n) with the attributes by their type, and with NULL for absent ones. If a type
+ * repeats, the last one wins. */
 static inline void attr_table_of(const void *data, size_t len, const struct nlattr *table[],
 				 size_t n)
 {
@@ -232,7 +234,7 @@ static inline uint64_t attr_u64(const struct nlattr *attr, uint64_t absent)
 	return attr_bytes(attr).len >= 8 ? mnl_attr_get_u64(attr) : absent;
 }
 
-/* Network order to host order; these are what addresses and ports and all of nftables need. */
+/* These convert from network order, which ports, addresses and all of nftables use. */
 static inline uint16_t attr_be16(const struct nlattr *attr, uint16_t absent)
 {
 	return attr_bytes(attr).len >= 2 ? be16toh(mnl_attr_get_u16(attr)) : absent;
@@ -248,7 +250,7 @@ static inline uint64_t attr_be64(const struct nlattr *attr, uint64_t absent)
 	return attr_bytes(attr).len >= 8 ? be64toh(mnl_attr_get_u64(attr)) : absent;
 }
 
-/* Exactly size bytes, or zeroes and false. */
+/* Copies an attribute of exactly `size` bytes. For any other, writes zeroes and returns false. */
 static inline bool attr_copy(const struct nlattr *attr, void *out, size_t size)
 {
 	if (!attr || mnl_attr_get_payload_len(attr) != size) {
@@ -259,7 +261,7 @@ static inline bool attr_copy(const struct nlattr *attr, void *out, size_t size)
 	return true;
 }
 
-/* Its length gives the family; none if absent. */
+/* The attribute's length decides the family. An absent attribute gives length 0. */
 static inline struct ip attr_ip(const struct nlattr *attr)
 {
 	struct ip ip = { 0 };
@@ -270,14 +272,14 @@ static inline struct ip attr_ip(const struct nlattr *attr)
 	return ip;
 }
 
-/* Puts nothing for none. */
+/* Adds nothing if the address has length 0. */
 static inline void attr_put_ip(struct nlmsghdr *message, uint16_t type, const struct ip *ip)
 {
 	if (ip->len > 0)
 		mnl_attr_put(message, type, ip->len, ip->b);
 }
 
-/* A string, ended and cut to fit; "" if absent. */
+/* Copies a string, cuts it to fit and terminates it. An absent attribute gives "". */
 static inline void attr_text(const struct nlattr *attr, char *out, size_t size)
 {
 	size_t len = attr_bytes(attr).len;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes rtnetlink messages. */
 #include "io/netlink/rtnl.h"
 
 #include <errno.h>
@@ -69,8 +70,8 @@ static void read_settings(const struct nlattr *spec, struct rtnl_link *ret)
 	ret->ipv6_is_on = !values[DEVCONF_DISABLE_IPV6];
 }
 
-/* A renamed host veth is still a host veth, and its pod lives. Its MAC and its alias ("container
- * id/ifname") give its right name. */
+/* Another program may rename the host veth of a running pod. We recognise the link by its MAC, and
+ * compute its original name from its alias ("container id/ifname"). */
 static void find_right_name(struct rtnl_link *link)
 {
 	static const uint8_t mac[] = { WEFT_HOST_MAC };
@@ -93,7 +94,7 @@ bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret)
 
 	if ((message->nlmsg_type != RTM_NEWLINK && message->nlmsg_type != RTM_DELLINK) ||
 	    mnl_nlmsg_get_payload_len(message) < sizeof(*header) ||
-	    header->ifi_family != AF_UNSPEC) /* a bridge speaks of its ports likewise */
+	    header->ifi_family != AF_UNSPEC) /* AF_BRIDGE messages describe bridge ports */
 		return false;
 	attr_table(message, sizeof(*header), at, IFLA_LINK_NETNSID + 1);
 	attr_nested(at[IFLA_LINKINFO], info, IFLA_INFO_DATA + 1);
@@ -305,7 +306,7 @@ void rtnl_put_address(struct netlink_batch *batch, uint16_t type,
 	};
 	attr_put_ip(message, IFA_LOCAL, &address->ip);
 	attr_put_ip(message, IFA_ADDRESS, &address->ip);
-	/* No duplicate can exist, so it is usable at once. Routes are made one by one. */
+	/* Our addresses are unique, so DAD would only delay them. We add all routes ourselves. */
 	if (address->ip.len == 16)
 		mnl_attr_put_u32(message, IFA_FLAGS, IFA_F_NODAD | IFA_F_NOPREFIXROUTE);
 }
@@ -435,7 +436,7 @@ static void take_route(void *arg, const struct nlmsghdr *message)
 	(void)rtnl_read_route(message, arg);
 }
 
-/* iif 0: of the host's own packet, and flow->from does not count. */
+/* With iif 0, looks up the route of a packet from the host itself, and ignores flow->from. */
 static int ask_route(struct netlink *nl, const struct flow *flow, uint32_t iif, uint32_t flags,
 		     struct rtnl_route *ret, struct err *err)
 {
@@ -537,7 +538,7 @@ void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtn
 		.ndm_state = neigh->state,
 		.ndm_flags = neigh->flags,
 	};
-	/* A forwarding entry that is removed without a destination goes with all that it has. */
+	/* The deletion of an FDB entry names no destination, so that it removes all of them. */
 	if (!bridge || type == RTM_NEWNEIGH)
 		attr_put_ip(message, NDA_DST, bridge ? &neigh->dst : &neigh->ip);
 	if (bridge || type == RTM_NEWNEIGH)

@@ -12,7 +12,8 @@
 #include "io/netlink/netlink.h"
 
 #define RTNL_PROTOCOL_WEFT 87 /* routes with it are ours */
-/* The kernel replaces any program's route, so a route of ours is added with NLM_F_EXCL. */
+/* NLM_F_REPLACE would also replace another program's route. So we add routes with NLM_F_EXCL, and
+ * explain EEXIST with this text. */
 #define RTNL_ROUTE_IN_THE_WAY "another program's route to the same destination is in the way"
 /* An address for documentation (RFC 5737): its route is the default route. */
 #define RTNL_SOMEWHERE_OUTSIDE 0xc6336401u /* 198.51.100.1 */
@@ -22,23 +23,23 @@ struct rtnl_vxlan {
 	struct ip local;
 	uint16_t port;
 	bool learning;
-	bool foreign; /* modes that we never set and cannot change */
+	bool foreign; /* it has modes that we never set and cannot change */
 };
 
 #define RTNL_NO_NSID UINT32_MAX
 
 struct rtnl_link {
 	uint32_t ifindex, flags, mtu;
-	uint32_t master;          /* a bridge or the like that has taken it; 0: none */
+	uint32_t master;          /* the bridge or bond that it is a port of; 0: none */
 	uint32_t peer, peer_nsid; /* a veth's other end, and the id of its namespace */
 	uint16_t hardware;        /* ARPHRD_... */
 	struct mac mac;
-	char name[IFNAME_LEN_MAX + 1]; /* of a link of ours: its right name */
+	char name[IFNAME_LEN_MAX + 1]; /* for our links, the name that we gave them */
 	bool renamed;                  /* it has another name now */
 	char kind[IFNAME_LEN_MAX + 1]; /* "vxlan", "veth"; "" for hardware */
 	char alias[256];
 	bool has_inet;
-	uint32_t inet[IPV4_DEVCONF_ROUTE_LOCALNET + 1]; /* the first of its settings, by number */
+	uint32_t inet[IPV4_DEVCONF_ROUTE_LOCALNET + 1]; /* indexed by IPV4_DEVCONF_... */
 	bool has_inet6, ipv6_is_on;                     /* on: it can have addresses and routes */
 	uint8_t addr_gen_mode;
 	uint32_t mtu6; /* a router's advertisement may set it below `mtu`; 0: no IPv6 */
@@ -56,7 +57,7 @@ struct rtnl_route {
 	struct ip_prefix dst; /* its address has a family, also in a default route */
 	uint32_t metric;
 	uint8_t type, scope, protocol, tos;
-	uint32_t table; /* written: 0 is the main one */
+	uint32_t table; /* when writing, 0 means the main table */
 	uint32_t oif;
 	struct ip via, src; /* or none */
 	uint32_t mtu;       /* 0: its device's */
@@ -67,7 +68,7 @@ struct rtnl_route {
 /* A neighbour (family AF_INET or AF_INET6: ip) or a forwarding entry (AF_BRIDGE: dst). */
 struct rtnl_neigh {
 	uint8_t family, flags;
-	uint8_t protocol; /* marks ours on a link that is not ours; else 0 */
+	uint8_t protocol; /* marks our entries on the host's NIC; otherwise 0 */
 	uint16_t state;
 	uint32_t ifindex;
 	struct ip ip, dst;
@@ -77,7 +78,7 @@ struct rtnl_neigh {
 
 struct rtnl_neigh rtnl_permanent_neigh(uint32_t ifindex, struct ip ip, struct mac mac);
 
-/* Each reads one message; false: not of this kind, or of another family than IP. */
+/* Each decodes one message. It returns false for another type of message or another family. */
 bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret);
 bool rtnl_read_address(const struct nlmsghdr *message, struct rtnl_address *ret);
 bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret);
@@ -101,28 +102,30 @@ void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtn
 void rtnl_put_neigh_parms(struct netlink_batch *batch, uint8_t family, uint32_t ifindex,
 			  uint64_t trust_ms, netlink_name name, const void *object);
 
-/* Changes an existing link; the caller adds attributes. By name if ifindex is 0. change: the flags
- * (IFF_UP) to set as in `flags`. The label is borrowed, and names the message if it fails. */
+/* Appends a message about a link, to which the caller may add attributes. If ifindex is 0, the link
+ * is addressed by name, and RTM_NEWLINK creates it. `change` selects the bits of `flags` to apply.
+ * The borrowed label names the message if it fails. */
 struct nlmsghdr *rtnl_put_link(struct netlink_batch *batch, uint16_t type, uint32_t ifindex,
 			       const char *name, uint32_t flags, uint32_t change,
 			       const char *label);
 
-/* IPv4's of one device. */
+/* One IPv4 sysctl of a device. */
 struct rtnl_setting {
 	uint32_t number; /* IPV4_DEVCONF_... */
 	uint32_t value;
 };
 
-/* Over netlink, because /proc/sys is read-only in a container. quiet: the kernel creates no IPv6
- * address on the link. */
+/* Sets sysctls over netlink, because /proc/sys is read-only in a container. With `quiet`, the
+ * kernel generates no IPv6 address on the link. */
 void rtnl_put_settings(struct nlmsghdr *message, size_t n, const struct rtnl_setting *settings,
 		       bool quiet);
 
-/* The host's route to ip. -ENETUNREACH, -EHOSTUNREACH: there is none. */
+/* Works like `ip route get`. Returns -ENETUNREACH or -EHOSTUNREACH if there is no route. */
 int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
-/* The route that this is by, as it is in its table. */
+/* Works like `ip route get fibmatch`: returns the matching route as its table has it. */
 int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
-/* The route of a packet of this flow that has entered by `iif`. It fails as the packet would. */
+/* Looks up the route of a packet that arrives on `iif`. Fails if the kernel would not forward
+ * it. */
 int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
 		    struct rtnl_route *ret, struct err *err);
 
@@ -130,10 +133,10 @@ int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
 int rtnl_get_link(struct netlink *nl, const char *name, struct rtnl_link *ret, struct err *err);
 /* Returns false if no link has this index, or if the request fails. */
 bool rtnl_get_link_at(struct netlink *nl, uint32_t ifindex, struct rtnl_link *ret);
-/* *ret is 0 if no link has this name. SIOCGIFINDEX and if_nametoindex() would then make the kernel
- * run modprobe, and wait for it (dev_load). */
+/* Sets *ret to the link's index, or to 0 if no link has this name. For a missing link, SIOCGIFINDEX
+ * and if_nametoindex() would run modprobe and wait for it (dev_load). */
 int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct err *err);
-/* False: there is no such link. */
+/* Returns false if there is no such link. */
 bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_received,
 		      uint64_t *ret_sent);
 
@@ -142,7 +145,7 @@ int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(voi
 /* family: AF_INET, AF_INET6, or AF_UNSPEC for both. */
 int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
 			void (*restart)(void *), void *arg, struct err *err);
-/* protocol 0: of all. */
+/* Protocol 0 dumps the routes of all protocols. */
 int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netlink_visit visit,
 		     void (*restart)(void *), void *arg, struct err *err);
 /* family AF_INET, AF_INET6, AF_UNSPEC: all neighbours; AF_BRIDGE: the forwarding entries of
@@ -173,6 +176,6 @@ const struct rtnl_link *rtnl_link_named(const struct rtnl_links *list, const cha
 struct nlmsghdr *tc_address(struct nlmsghdr *message, uint32_t ifindex, uint32_t parent,
 			    uint32_t handle, uint32_t info);
 
-/* Unlike the qdisc `ingress`, clsact has room for other programs' filters in both directions. One
- * of the two that exists stays. */
+/* Adds the qdisc clsact, which unlike `ingress` can hold other programs' filters in both
+ * directions. If the link has either qdisc already, that one stays. */
 void tc_put_clsact(struct netlink_batch *batch, uint32_t ifindex);

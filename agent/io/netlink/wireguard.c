@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes WireGuard's generic netlink messages. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/netlink/wireguard.h"
@@ -17,7 +18,8 @@ enum {
 
 #define ATTR_BYTES(payload) (sizeof(struct nlattr) + ((payload) + 3) / 4 * 4)
 
-/* At most. A prefix may be the only one of its key, and a peer that is greeted is put twice. */
+/* These are upper bounds. Each prefix may need its own key, and a peer that starts a handshake is
+ * written twice. */
 enum {
 	HEAD_BYTES = NLMSG_HDRLEN + GENL_HDRLEN + ATTR_BYTES(4) + ATTR_BYTES(0),
 	KEY_BYTES = ATTR_BYTES(0) + ATTR_BYTES(WG_KEY_LEN),
@@ -72,7 +74,8 @@ static void read_endpoint(const struct nlattr *attr, struct wg_entry *ret)
 	}
 }
 
-/* A peer whose prefixes go on in the next message has only these and its key there. */
+/* A peer may continue in the next message. There it has only its key and more prefixes, and must
+ * not be visited again. */
 static void read_peer(const struct reading *reading, const struct nlattr *nest)
 {
 	const struct nlattr *at[WGPEER_A_ALLOWEDIPS + 1], *in[WGALLOWEDIP_A_CIDR_MASK + 1];
@@ -134,7 +137,7 @@ int wg_read(struct wg *wg, uint32_t ifindex, struct wg_device *ret, wg_visit vis
 
 /* ---- the device */
 
-/* As the kernel stores a key (RFC 7748 section 5). */
+/* Clamps a private key as the kernel does when it stores one (RFC 7748 section 5). */
 static void clamp_key(uint8_t ret[static WG_KEY_LEN], const uint8_t *key)
 {
 	memcpy(ret, key, WG_KEY_LEN);
@@ -255,7 +258,7 @@ int wg_write_peers(struct wg *wg, uint32_t ifindex, size_t n, const struct wg_en
 		}
 		if (peers++ == PEERS_PER_MESSAGE)
 			break;
-		/* The kernel sends a keepalive when they are switched on. */
+		/* Switching keepalives on makes the kernel send one, which starts a handshake. */
 		if (entry->greet)
 			put_peer(message, entry, 1);
 		put_peer(message, entry, entry->keepalive_s);

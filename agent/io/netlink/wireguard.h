@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Reads and changes WireGuard devices by generic netlink (linux/wireguard.h), for
- * dataplane/wireguard.c and dataplane/wireguard.c. The link itself is rtnetlink's. No error text
- * holds a key.
+ * Reads and changes WireGuard devices by generic netlink (linux/wireguard.h), for dataplane/. The
+ * links themselves are created through rtnl.h. No error text contains a key.
  */
 #include "core/api/transport.h"
 #include "io/netlink/netlink.h"
@@ -22,7 +21,7 @@ struct wg_entry {
 	uint16_t keepalive_s;
 	bool preshared; /* when read: it has such a key, which we never set */
 	bool greet;     /* when written: begin a handshake now */
-	bool remove;    /* when written: the peer, with its prefixes */
+	bool remove;    /* when written: remove the peer and its prefixes */
 };
 
 struct wg_device {
@@ -40,15 +39,16 @@ typedef void (*wg_visit)(void *arg, const struct wg_entry *entry);
 int wg_read(struct wg *wg, uint32_t ifindex, struct wg_device *ret, wg_visit visit,
 	    void (*restart)(void *), void *arg, struct err *err);
 bool wg_device_is(const struct wg_device *have, const struct want_wg_device *want);
-/* The kernel keeps its sessions if the key is the one that it has. */
+/* The kernel keeps its sessions if the key does not change. */
 int wg_write_device(struct wg *wg, uint32_t ifindex, const struct want_wg_device *want,
 		    struct err *err);
 
-/* Deleting a device waits for an RCU grace period for each of its peers: minutes for 10,000. The
- * removal of peers holds the RTNL lock, under which these waits are short. */
+/* Call this before deleting a device. The deletion waits for one RCU grace period for each peer,
+ * which takes minutes for 10,000. Removing peers holds the RTNL lock, under which these waits are
+ * short. */
 int wg_remove_peers(struct wg *wg, uint32_t ifindex, struct err *err);
 
-/* Sends the first entries in one message, and says how many that were, after a failure too. A
- * prefix is taken from the peer that had it. */
+/* Sends as many entries as fit into one message, and sets *ret_n to their number, also after a
+ * failure. If another peer has one of the prefixes, the kernel moves it. */
 int wg_write_peers(struct wg *wg, uint32_t ifindex, size_t n, const struct wg_entry *entries,
 		   size_t *ret_n, struct err *err);

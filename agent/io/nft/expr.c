@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the expressions of nftables rules with libnftnl. */
 #include "io/nft/nft.h"
 
 #include <netinet/in.h> /* before the kernel's own */
@@ -67,7 +68,7 @@ static int check_expression(struct nftnl_expr *expr, void *arg)
 static uint32_t hash_rule(struct nftnl_rule *rule)
 {
 	static const uint8_t key[] = "weft nft rules 1";
-	uint8_t buffer[4096] = { 0 }; /* the longest rule takes an eighth */
+	uint8_t buffer[4096] = { 0 }; /* the longest rule needs about 512 bytes */
 	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
 	struct bytes expressions;
 
@@ -217,7 +218,7 @@ void nft_log(struct nftnl_rule *rule, const char *prefix)
 	nftnl_expr_set_str(expr, NFTNL_EXPR_LOG_PREFIX, prefix);
 	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_GROUP, NFT_LOG_GROUP);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_LOG_SNAPLEN, LOGGED_BYTES);
-	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_QTHRESHOLD, 1); /* else it waits for a second */
+	nftnl_expr_set_u16(expr, NFTNL_EXPR_LOG_QTHRESHOLD, 1); /* deliver at once, not after 1 s */
 }
 
 /* ---- matches */
@@ -338,7 +339,7 @@ void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint
 
 void nft_match_marked(struct nftnl_rule *rule)
 {
-	uint32_t bit = 0x4000; /* in all its modes */
+	uint32_t bit = 0x4000; /* kube-proxy uses this mark in all its modes */
 
 	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
 	nft_mask(rule, &bit, sizeof(bit));

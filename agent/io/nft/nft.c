@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Frames nftables requests and transactions, and decodes what all their messages share. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include <errno.h>
@@ -168,7 +169,7 @@ bool nft_is_ours(const struct nlmsghdr *message)
 	return nft_family(message) == NFPROTO_INET && strcmp(name, NFT_TABLE) == 0;
 }
 
-/* Records of type, length and value; the comment has type 0 and comes first. */
+/* User data is a list of type, length and value. The comment has type 0, and comes first. */
 void nft_read_comment(const struct nlattr *userdata, char *out, size_t size)
 {
 	const uint8_t *data = userdata ? mnl_attr_get_payload(userdata) : NULL;

@@ -52,15 +52,15 @@ struct nlmsghdr *nft_put_ours(struct netlink_batch *batch, uint16_t what, uint16
 			      const char *name);
 void nft_put_value(struct nlmsghdr *message, uint16_t type, const void *data, size_t len);
 void nft_put_table(struct netlink_batch *batch, uint16_t what, uint16_t flags);
-/* At the end of the chain that the rule names, in any table. */
+/* Appends the rule to the chain and table that it names. */
 void nft_put_rule(struct netlink_batch *batch, const struct nftnl_rule *rule, const char *name);
 
 /* ---- reading */
 
 /*
- * Reads nftables. A reading is not bound to one generation of the ruleset: beside a busy kube-proxy
- * it would never end. If another program changes our table meanwhile, a notification says so, and
- * ruleset/ruleset.c reads again.
+ * Reads nftables. We do not require that all dumps show one generation of the ruleset, because
+ * beside a busy kube-proxy we would retry for ever. If another program changes our table meanwhile,
+ * a notification says so, and ruleset/ruleset.c reads again.
  */
 
 /* netlink_dump() that accepts the last try, even if another program committed during it. */
@@ -86,15 +86,15 @@ struct bytes nft_value(const struct nlattr *nest);
 /* ---- rules (expr.c) */
 
 /*
- * The words that nftables rules are made of. Each function appends to a rule, which then owns the
+ * These functions build rules. Each function appends to a rule, which then owns the
  * expressions; running out of memory aborts. Comparisons and lookups read register 1.
  */
 
 enum { IP6_SADDR = 8, IP6_DADDR = 24 };
-enum { IP_SADDR = 12, IP_DADDR = 16, DPORT = 2, TCP_FLAGS = 13 }; /* DPORT: TCP's and UDP's */
+enum { IP_SADDR = 12, IP_DADDR = 16, DPORT = 2, TCP_FLAGS = 13 }; /* offsets in their headers */
 
 enum { ETHER_SADDR = 6, SPORT = 0 };
-enum { NFT_COMMENT_MAX = 127 }; /* as nft itself has it */
+enum { NFT_COMMENT_MAX = 127 }; /* the limit of the nft program */
 enum { NFT_LOG_GROUP = 6785 };
 
 /* Parts that a kernel may lack. A rule that uses a missing part is left out. */
@@ -118,8 +118,8 @@ struct nft_rule {
 };
 
 typedef void (*nft_rule_visit)(void *arg, const struct nft_rule *rule);
-/* Visits the rule unless it needs a missing part. Its comment is the words and a hash of its
- * expressions. */
+/* Visits the rule, unless it needs a part that the kernel lacks. The rule's comment becomes the
+ * given text and a hash of its expressions. */
 void nft_offer_rule(struct nftnl_rule *rule, const char *words, const bool lacks[NFT_PARTS],
 		    nft_rule_visit visit, void *arg);
 
@@ -140,9 +140,9 @@ void nft_map(struct nftnl_rule *rule, const char *map, uint32_t to_reg);
 struct nftnl_expr *nft_nat(struct nftnl_rule *rule, uint32_t type, bool six);
 void nft_verdict(struct nftnl_rule *rule, int code, const char *chain);
 void nft_count(struct nftnl_rule *rule, const char *counter);
-/* Beyond this rate of packets the rule ends here. */
+/* Packets above this rate do not match. */
 void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst);
-/* Sends the packet's head to NFT_LOG_GROUP. Beyond a rate the rule ends here instead. */
+/* Sends the packet's first bytes to NFT_LOG_GROUP. Packets above a fixed rate do not match. */
 void nft_log(struct nftnl_rule *rule, const char *prefix);
 
 /* ---- matches */
@@ -155,7 +155,7 @@ void nft_match_link(struct nftnl_rule *rule, uint32_t key, uint32_t op, const ch
  * prerouting: kernels before 5.19 reject it in other hooks, and with it the whole table (their
  * commit be8be04e5ddb). */
 void nft_match_reverse_path(struct nftnl_rule *rule, bool exists);
-/* Of one of these types. */
+/* Matches the ICMPv6 types from `first` to `last`. */
 void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last);
 /* Is any of these bits of the connection set? With `any` false: is none of them set? */
 void nft_match_ct_bits(struct nftnl_rule *rule, uint32_t key, uint32_t bits, bool any);
@@ -166,10 +166,11 @@ void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,
 /* Matches the family of this length, and loads the address. field: IP_SADDR or IP_DADDR. */
 void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
 void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip);
-/* No fragment. An earlier match must have found the family, whose addresses have `len` bytes. */
+/* Matches packets that are not fragments. An earlier match must have checked the family, whose
+ * addresses have `len` bytes. */
 void nft_match_whole(struct nftnl_rule *rule, uint8_t len);
 void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint32_t value);
-/* kube-proxy will masquerade the packet. */
+/* Matches packets that kube-proxy has marked for masquerading. */
 void nft_match_marked(struct nftnl_rule *rule);
 void nft_match_syn(struct nftnl_rule *rule);
 /* Lowers the segment size of a SYN to what its route carries. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes and inspects the container runtime's CNI directories. */
 #include "io/os/cni_install.h"
 
 #include <dirent.h>

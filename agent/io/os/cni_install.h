@@ -20,14 +20,15 @@ int cni_host_install(const char *from, const char *bin_dir, struct err *err);
 /* Is that plugin in the runtime's directory? `in_container`: a symbolic link counts, because only
  * the host can follow it. The plugins of k3s and MicroK8s are such links. */
 bool cni_host_has_plugin(const char *bin_dir, const char *name, bool in_container);
-/* A runtime searches one of the two directories, and we do not know which. Returns one that lacks
- * the plugin; or NULL. One with no plugin but ours is no runtime's: we may have made it. */
+/* The runtime searches one of the two directories, and we do not know which. Returns a directory
+ * that lacks the plugin, or NULL. A directory with no plugin but ours does not count, because we
+ * may have created it. */
 const char *cni_host_lacking(const char *bin_dir, const char *bin_also, const char *name,
 			     bool in_container);
 /* Writes the configuration under that name. Returns 1 if it was written, 0 if it was the same
  * already. */
 int cni_host_configure(const char *conf_dir, const char *name, struct bytes text, struct err *err);
-/* Has the configuration of that name this word in it? */
+/* Does the named configuration file contain this word? */
 bool cni_host_mentions(const char *conf_dir, const char *name, const char *word);
 /* Runtimes use the network whose file sorts first; "" if there is none, or no directory. Returns
  * false if the directory cannot be read. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads, locks and atomically replaces small files. */
 #include "io/os/files.h"
 
 #include <assert.h>
@@ -36,7 +37,7 @@ static int make_with_parents(const char *path, mode_t mode)
 	return 0;
 }
 
-/* Only we may write here: another user could replace our files. A platform's volumes often come
+/* Only we may write here: another user could replace our files. Kubernetes volumes often come
  * with mode 0777. */
 static int keep_others_out(const struct directory *dir, struct err *err)
 {
@@ -351,7 +352,8 @@ int file_replace_sector(const struct directory *dir, const char *name, struct by
 	result = file_swap(dir, name, content, true, &refused);
 	if ((result == -ENOSPC || result == -EDQUOT) && overwrite_sector(dir, name, content))
 		result = 0;
-	/* Also in place: the last process may have died between its rename and its sync. */
+	/* Sync the directory after an overwrite too: the last process may have died between its
+	 * rename and its sync. */
 	return result < 0 ? err_set(err, refused.code, "%s", refused.text)
 			  : directory_sync(dir, err);
 }
@@ -397,7 +399,7 @@ int file_rename(const struct directory *dir, const char *from, const char *to, s
 struct sweeping {
 	const struct directory *dir;
 	uint32_t removed;
-	struct err first; /* failure */
+	struct err first; /* the first failure */
 };
 
 static void sweep_failed(struct sweeping *sweeping, const char *what, const char *name)
@@ -423,7 +425,7 @@ static void remove_file(struct sweeping *sweeping, const char *name)
 		sweep_failed(sweeping, "remove", name);
 }
 
-/* "node.log.lost-7", of "node.log" */
+/* Recognises "node.log.lost-7" for the name "node.log". */
 static bool was_put_aside(const char *file, const char *name)
 {
 	static const char mark[] = ".lost-";

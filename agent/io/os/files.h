@@ -25,12 +25,12 @@ struct directory {
  * us; other users lose write permission. On failure the caller must still call
  * directory_close(). */
 int directory_open(struct directory *dir, const char *path, struct err *err);
-/* A directory that others use, too: created with mode 0755 if missing, else left unchanged. */
+/* Opens a directory that other programs use too. A missing one is created with mode 0755. */
 int directory_share(struct directory *dir, const char *path, struct err *err);
 /* Locks the directory until it is closed. -EWOULDBLOCK and "another weftd (pid N) uses PATH" if it
  * is locked. */
 int directory_lock(struct directory *dir, struct err *err);
-/* Other users may open files in it that are open to them, but not list it. */
+/* Lets other users enter the directory, but not list it. */
 int directory_let_pass(const struct directory *dir, struct err *err);
 void directory_close(struct directory *dir);
 /* Makes renames, new files and removals in it durable. */
@@ -61,8 +61,8 @@ int file_replace(const struct directory *dir, const char *name, struct bytes con
  * place. A disk writes one sector whole or not at all; PostgreSQL's pg_control relies on that. */
 int file_replace_sector(const struct directory *dir, const char *name, struct bytes content,
 			struct err *err);
-/* A file for other users, with that mode. Returns 1 if it was written and is on disk, 0 if it was
- * the same already. */
+/* Writes a file for other users, with the given mode. Returns 1 if it was written and is on disk, 0
+ * if it was the same already. */
 int file_publish(const struct directory *dir, const char *name, struct bytes content, unsigned mode,
 		 struct err *err);
 int file_rename(const struct directory *dir, const char *from, const char *to, struct err *err);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Holds an abstract socket name, so that a network namespace has only one agent. */
 #include "io/os/instance_lock.h"
 
 #include <errno.h>

@@ -18,6 +18,6 @@
  * *ret_holder, has it: its pid is 0 if it is not visible from here, its uid ALONE_NOBODY if it does
  * not accept connections. */
 int alone_take(int *ret_fd, struct ucred *ret_holder, struct err *err);
-/* Another process has connected and read our credentials: make room for the next. Call this when fd
- * is readable. */
+/* Call this when fd is readable. It closes the connection of a process that has read our
+ * credentials, so that the listen queue does not fill up. */
 void alone_answer(int fd);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Wraps libuv's loop, timers, polling and worker threads. */
 #include "io/os/loop.h"
 
 #include <assert.h>
@@ -21,7 +22,7 @@ struct instant loop_now(void)
 	return (struct instant){ .ms = read_clock_ms(CLOCK_BOOTTIME) };
 }
 
-/* A pause between the two readings must not look like a jump. */
+/* Retries if the process was paused between the two clocks, which would look like a clock jump. */
 int64_t loop_wall_offset_ms(void)
 {
 	enum { PAUSE_MS = 100 };
@@ -34,7 +35,8 @@ int64_t loop_wall_offset_ms(void)
 	return wall_ms - boot_ms;
 }
 
-/* libuv asks how long it may wait after these callbacks, so a timer set here counts. */
+/* libuv computes its poll timeout after this callback, so a timer that is set here fires in
+ * time. */
 static void on_turn(uv_prepare_t *handle)
 {
 	struct loop *loop = handle->data;
@@ -46,7 +48,7 @@ static void on_turn(uv_prepare_t *handle)
 		uv_idle_stop(&loop->soon);
 }
 
-/* Its only purpose is to keep libuv from waiting. */
+/* An active idle handle keeps libuv from blocking in poll. It has nothing else to do. */
 static void on_idle(uv_idle_t *handle)
 {
 	(void)handle;
@@ -124,7 +126,7 @@ void loop_done(struct loop *loop)
 	while (uv_run(&loop->uv, UV_RUN_DEFAULT) != 0)
 		;
 	result = uv_loop_close(&loop->uv);
-	assert(result == 0); /* else a handle was forgotten */
+	assert(result == 0); /* fails if a module has not closed its handle */
 }
 
 void loop_wake_at(struct loop *loop, struct instant at)
@@ -139,8 +141,8 @@ void loop_wake_at(struct loop *loop, struct instant at)
 		return;
 	}
 	in_ms = instant_diff_ms(at, loop_now());
-	/* libuv counts from the start of this turn. A millisecond more: both clocks are cut to
-	 * whole ones, and a wake that is early is a turn for nothing. */
+	/* libuv counts from the start of this turn, unless we update its time. We add 1 ms because
+	 * both clocks are rounded down, and an early wake-up would waste a turn. */
 	uv_update_time(&loop->uv);
 	uv_timer_start(&loop->wake, on_wake, in_ms > 0 ? (uint64_t)in_ms + 1 : 0, 0);
 }

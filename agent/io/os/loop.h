@@ -40,10 +40,11 @@ struct loop {
 	uint32_t working;
 };
 
-/* CLOCK_BOOTTIME also counts while the machine sleeps, so that leases and silences are as long here
+/* CLOCK_BOOTTIME also counts while the machine sleeps, so that leases and timeouts are as long here
  * as for other nodes. */
 struct instant loop_now(void);
-/* CLOCK_REALTIME minus that. It changes only when the wall clock is set: NTP slews both alike. */
+/* Returns CLOCK_REALTIME minus CLOCK_BOOTTIME. It changes only when the wall clock is set: NTP
+ * slews both alike. */
 int64_t loop_wall_offset_ms(void);
 
 /* Also ignores SIGPIPE, for the whole process. */
@@ -56,7 +57,7 @@ void loop_done(struct loop *loop);
 
 /* Sets the one deadline; instant_never() clears it. */
 void loop_wake_at(struct loop *loop, struct instant at);
-/* Another turn without waiting. */
+/* Makes the loop run another turn without waiting. */
 void loop_soon(struct loop *loop);
 
 /* ---- parts to embed */
@@ -79,13 +80,13 @@ struct loop_watch {
 	void *arg;
 };
 
-/* Called whenever fd is readable; fd stays the caller's, and open until after loop_watch_close().
- */
+/* Calls ready() whenever fd is readable. The caller keeps fd open until after
+ * loop_watch_close(). */
 int loop_watch_init(struct loop *loop, struct loop_watch *watch, int fd, void (*ready)(void *arg),
 		    void *arg, struct err *err);
 void loop_watch_close(struct loop_watch *watch);
 
-/* run() on a worker, then done() here, with the same arg. */
+/* Calls run() on a worker thread, and then done() on the loop's thread. */
 void loop_work(struct loop *loop, void (*run)(void *arg), void (*done)(void *arg), void *arg);
 /* The number of workers that have not finished. */
 uint32_t loop_working(const struct loop *loop);

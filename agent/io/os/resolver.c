@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs getaddrinfo() on a worker thread. */
 #include "io/os/resolver.h"
 
 #include <arpa/inet.h>

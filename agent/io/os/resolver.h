@@ -7,17 +7,17 @@
 #include "core/api/types.h"
 #include "io/os/loop.h"
 
-enum { NAMES_ADDRESSES_MAX = 16 }; /* of one name that are used */
+enum { NAMES_ADDRESSES_MAX = 16 }; /* further addresses of a name are ignored */
 
 struct names_asked {
-	const char *host; /* the caller's, until told() is called */
+	const char *host; /* the caller's, until done() is called */
 	bool prefer_ipv6; /* if the name has addresses of both families */
 	size_t n;
 	struct ip ip[NAMES_ADDRESSES_MAX];
-	const char *why; /* n == 0: the reason, static */
+	const char *why; /* a static text that says why n is 0 */
 };
 
-/* Resolves all names, then calls told() on the loop's thread. Array and entries stay the
+/* Resolves all names, then calls done() on the loop's thread. Array and entries stay the
  * caller's. */
 void names_resolve(struct loop *loop, struct names_asked **asked, size_t n, void (*told)(void *arg),
 		   void *arg);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the client's side of sd_notify(3). */
 #include "io/os/sd_notify.h"
 
 #include <errno.h>

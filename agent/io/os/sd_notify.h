@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Words to the service manager that started us, systemd or one that speaks its protocol
- * (sd_notify(3)). By hand: libsystemd would bring its compression libraries along.
+ * Sends notifications to the service manager that has started us (sd_notify(3)). We do not use
+ * libsystemd, because it would bring its compression libraries along.
  */
 #include <stdint.h>
 
@@ -10,11 +10,11 @@
 
 enum { NOTIFY_STATUS_MAX = 400 }; /* the rest is cut */
 
-/* `socket` is what NOTIFY_SOCKET says; NULL: nobody waits for a word. `state` is like "READY=1", or
+/* `socket` is the value of NOTIFY_SOCKET; with NULL nothing is sent. `state` is like "READY=1", or
  * empty. `status` is a sentence for `systemctl status`, or NULL; it may come from outside. */
 int notify_send(const char *socket, const char *state, const char *status, struct err *err);
-/* For words that are repeated: they are lost if the manager is too busy to take them. */
+/* Never blocks, and loses the message if the manager is busy. Use it for messages that repeat. */
 void notify_offer(const char *socket, const char *state, const char *status);
 
-/* From the texts of WATCHDOG_USEC and WATCHDOG_PID, which may be NULL. 0: no watchdog for us. */
+/* Parses WATCHDOG_USEC and WATCHDOG_PID, which may be NULL. Returns 0 if we have no watchdog. */
 uint64_t notify_watchdog_ms(const char *usec, const char *pid, int own_pid);

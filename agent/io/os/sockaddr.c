@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts between struct endpoint and struct sockaddr. */
 #include "io/os/sockaddr.h"
 
 #include <netinet/in.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Carries the TCP connections between agents. tcp.h shows their states. */
 #include "io/os/tcp.h"
 
 #include <assert.h>
@@ -26,8 +27,8 @@
  * be none.
  */
 
-/* Fits into 1280 bytes, also with IPv6. Links must pass a network that silently drops large
- * packets, or the agents behind it could not name that fault. */
+/* A segment of this size fits into 1280 bytes, also with IPv6. Connections must work in a network
+ * that silently drops large packets, so that the agents can report that fault. */
 static const int segment_max = 1220;
 
 /* Binds to `at`, unless `do_bind` is false. */
@@ -45,7 +46,7 @@ static int open_socket(struct endpoint at, bool do_bind)
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &segment_max, sizeof(segment_max));
 	if (six) {
 		(void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &no, sizeof(no));
-		/* Peers remember where we dial from: no temporary address (RFC 5014). */
+		/* Peers remember our source address, so it must not be temporary (RFC 5014). */
 		(void)setsockopt(fd, IPPROTO_IPV6, IPV6_ADDR_PREFERENCES, &stable, sizeof(stable));
 	}
 	sockaddr_of_endpoint(&at, &address);
@@ -56,7 +57,7 @@ static int open_socket(struct endpoint at, bool do_bind)
 	return result;
 }
 
-/* Without `only_ip`: at all addresses, of both families where there is IPv6. */
+/* Without `only_ip`, binds to all addresses, of both families if the host has IPv6. */
 static int tcp_socket_listener(struct ip only_ip, uint16_t port)
 {
 	int fd;
@@ -69,7 +70,7 @@ static int tcp_socket_listener(struct ip only_ip, uint16_t port)
 	return fd;
 }
 
-/* ---- connections that have not greeted yet */
+/* ---- connections that have not sent HELLO yet */
 
 static size_t place_of(const struct backlog *backlog, const struct tcp_conn *conn)
 {
@@ -157,11 +158,11 @@ struct tcp_conn {
 	bool reported;      /* the owner knows it, and must get closed() */
 	bool owes_writable; /* a send is not yet answered by owner->writable() */
 	bool paused;        /* it used up its share of this turn */
-	bool flagged;       /* either of the two may be settled by tcp_turn() */
+	bool flagged;       /* tcp_turn() must look at the two flags above */
 	struct tcp_share reading;
-	struct queue waiting; /* until libuv has written what it has */
-	size_t queued;        /* bytes there and with libuv */
-	uint8_t handles;      /* not closed yet */
+	struct queue waiting; /* bytes that wait until libuv has finished its write */
+	size_t queued;        /* bytes in `waiting` and in libuv */
+	uint8_t handles;      /* libuv handles that are not closed yet */
 	uv_tcp_t tcp_handle;
 	uv_timer_t drain;
 	uv_connect_t connect;
@@ -174,7 +175,7 @@ struct sending {
 	struct queue bytes;
 };
 
-/* The first call in a turn begins the share. */
+/* Returns true when a time slice is used up. The first call in each turn starts the slice. */
 static bool share_is_spent(struct tcp_share *share, const struct loop *loop, int64_t length_ms)
 {
 	struct instant now = loop_now();
@@ -260,10 +261,11 @@ static void set_options(struct tcp_conn *conn)
 	uv_tcp_nodelay(&conn->tcp_handle, 1);
 	if (uv_fileno((uv_handle_t *)&conn->tcp_handle, &fd) != 0)
 		return;
-	/* The core judges silence; this timeout is for data of ours that is never acknowledged. A
-	 * kernel without the option only notices later. */
+	/* The core detects a silent peer; this timeout is for data of ours that is never
+	 * acknowledged. A kernel without the option only notices later. */
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
-	/* Else the kernel keeps megabytes for a peer that does not read, on our account. */
+	/* Without this limit, the kernel buffers megabytes for a peer that does not read, and
+	 * charges them to our memory. */
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof(unsent));
 }
 
@@ -331,7 +333,8 @@ static void on_written(uv_write_t *request, int status)
 	write_waiting(conn);
 }
 
-/* One request for all that waits: a request takes more memory than a small message. */
+/* Writes all waiting bytes with one request, because a request needs more memory than a small
+ * message. */
 static void write_waiting(struct tcp_conn *conn)
 {
 	uv_buf_t buf = uv_buf_init((char *)conn->waiting.data, (unsigned)conn->waiting.len);
@@ -529,8 +532,8 @@ static void on_connection(uv_stream_t *stream, int status)
 
 	if (status < 0)
 		return; /* closed before we accepted it */
-	/* libuv accepts as long as connections arrive, and would do nothing else. It stops when we
-	 * leave one with it. */
+	/* libuv accepts for as long as connections arrive, which would starve all other work. It
+	 * pauses if we do not call uv_accept(). */
 	if (share_is_spent(&tcp->accepting, tcp->loop, TCP_ACCEPT_MS)) {
 		tcp->newcomer_waits = true;
 		loop_soon(tcp->loop);
@@ -552,7 +555,7 @@ int tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, uint16_t por
 	tcp->listener.data = tcp;
 	tcp->listening = true;
 	if (uv_tcp_open(&tcp->listener, fd) < 0)
-		abort(); /* a fresh socket, and a handle without one */
+		abort(); /* cannot fail with a new socket and a new handle */
 	return 0;
 }
 
@@ -619,15 +622,15 @@ void tcp_turn(struct tcp *tcp)
 		tcp->newcomer_waits = false;
 		take_newcomer(tcp);
 	}
-	/* The owner may dial and hang up meanwhile: new conns come in front, and none is freed
-	 * before libuv's own turn. */
+	/* The owner may dial and hang up during this loop. That is safe: new conns are inserted at
+	 * the head, and conns are freed only in libuv's callbacks. */
 	for (struct tcp_conn *conn = LIST_FIRST(&tcp->conns); conn && tcp->n_flagged > 0;
 	     conn = LIST_NEXT(conn, list))
 		if (conn->flagged)
 			settle_conn(conn);
 }
 
-/* ---- what the owner asks */
+/* ---- accessors */
 
 void tcp_set_user(struct tcp_conn *conn, void *user)
 {

@@ -22,9 +22,9 @@
 #include "io/os/loop.h"
 
 /*
- * The accepted connections that have not greeted yet (protocol.md 2.3); struct tcp has one. When it
- * is full, the address that holds most places loses one, so a flood displaces only itself. Among
- * equals a connection that has shown the secret stays, and then the younger one.
+ * Holds the accepted connections that have not sent HELLO yet (protocol.md 2.3). When it is full,
+ * we close a connection of the address that has the most, so a flood only hurts its sender. If that
+ * is a tie, we keep connections that have proved the secret, and then the younger ones.
  */
 
 enum { BACKLOG_PLACES = 256 };
@@ -36,26 +36,28 @@ struct backlog {
 	struct backlog_place {
 		struct tcp_conn *conn;
 		uint64_t source;  /* an IPv4 address, or the /64 of an IPv6 address */
-		uint16_t n_alike; /* other places of that source */
+		uint16_t n_alike; /* the number of other entries with this source */
 		bool trusted;
 	} places[BACKLOG_PLACES + 1]; /* the oldest first */
 };
 
-/* Returns the conn that lost its place, which may be the new one; NULL if there was room. */
+/* Returns the conn that must be closed, which may be the new one, or NULL. */
 struct tcp_conn *backlog_enter(struct backlog *backlog, struct tcp_conn *conn,
 			       const struct endpoint *from);
-/* These two ignore a conn that has no place. */
+/* These two ignore a conn that is not in the backlog. */
 void backlog_trust(struct backlog *backlog, const struct tcp_conn *conn);
 void backlog_leave(struct backlog *backlog, const struct tcp_conn *conn);
 
 enum {
-	TCP_ACCEPTED_MAX = BACKLOG_PLACES + 320, /* the core's places, and some that drain */
+	/* 320: the core's connections, and some that drain */
+	TCP_ACCEPTED_MAX = BACKLOG_PLACES + 320,
 	TCP_USER_TIMEOUT_MS = 10000,
 	TCP_UNSENT_MAX = 64 << 10,  /* in the kernel, for one conn; the rest is queued here */
-	TCP_QUEUES_MAX = 640 << 10, /* of all conns; then the one with most is closed */
-	TCP_TURN_MS = 5,            /* of work for one conn before the others' turn */
-	TCP_ACCEPT_MS = 2,          /* of accepting in one turn */
-	/* The clock is asked after each read: 64 of the shortest sealed frames. */
+	TCP_QUEUES_MAX = 640 << 10, /* for all conns; above it, the fullest one is closed */
+	TCP_TURN_MS = 5,            /* the time slice for one conn in each turn */
+	TCP_ACCEPT_MS = 2,          /* the time slice for accepting */
+	/* Reads are small, because the time slice is only checked between them. This size holds 64
+	 * of the shortest encrypted frames. */
 	TCP_READ_MAX = 64 * 23,
 };
 
@@ -64,15 +66,15 @@ struct tcp_owner {
 	void (*connected)(void *arg, struct tcp_conn *conn);
 	/* Valid during the call. */
 	void (*received)(void *arg, struct tcp_conn *conn, struct bytes bytes);
-	/* Once after one or more tcp_send(), when the kernel has taken all bytes. */
+	/* Called once after one or more tcp_send(), when the kernel has taken all bytes. */
 	void (*writable)(void *arg, struct tcp_conn *conn);
 	/* reason: one clause, never NULL. */
 	void (*closed)(void *arg, struct tcp_conn *conn, const char *reason);
-	/* An accepted conn loses its place; closed() follows. */
+	/* An accepted conn is evicted because there are too many; closed() follows. */
 	void (*displaced)(void *arg, struct tcp_conn *conn);
 };
 
-/* A part of one turn of the loop. */
+/* A time slice within one turn of the loop. */
 struct tcp_share {
 	uint32_t turn;
 	struct instant until;
@@ -91,7 +93,7 @@ struct tcp {
 	size_t queued; /* bytes, of all conns */
 	struct backlog backlog;
 	struct tcp_share accepting;
-	bool newcomer_waits; /* libuv holds one that tcp_turn() will take */
+	bool newcomer_waits; /* libuv holds a connection that tcp_turn() will accept */
 	bool listening;      /* the listener's handle is not closed */
 	bool done;
 };
@@ -116,10 +118,10 @@ void tcp_turn(struct tcp *tcp);
 /* Never returns NULL: an immediate failure calls closed(), like a later one. */
 struct tcp_conn *tcp_dial(struct tcp *tcp, const struct endpoint *to, void *user);
 
-/* The owner's, untouched. */
+/* A pointer for the owner's use. */
 void tcp_set_user(struct tcp_conn *conn, void *user);
 void *tcp_user(const struct tcp_conn *conn);
-/* The peer has shown the secret: strangers lose their places in the backlog first. */
+/* The peer has proved the secret, so the backlog prefers to evict other conns. */
 void tcp_trust(struct tcp_conn *conn);
 /* The peer is identified: the conn leaves the backlog. */
 void tcp_greeted(struct tcp_conn *conn);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends and receives the datagrams that probe the paths between nodes. */
 #include "io/os/udp.h"
 
 #include <errno.h>
@@ -10,7 +11,8 @@
 enum {
 	READS_PER_TURN = 256,
 	UDP_HEADER = 8,
-	/* Only a limit. Datagrams for a dead host wait 3 s for ARP, and count against it. */
+	/* This is a limit, not an allocation. Datagrams for a dead host wait 3 s for ARP, and count
+	 * against it. */
 	QUEUE_BYTES = 4 << 20,
 	ZEROS = 1024,
 };

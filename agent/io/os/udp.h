@@ -3,7 +3,7 @@
 /*
  * The probe socket: IPv4 datagrams between equal ports, with both addresses chosen for each. Pods
  * can send to it. So the kernel drops every datagram that does not begin with our key, before it
- * takes room in the queue or wakes the agent.
+ * takes space in the queue or wakes the agent.
  */
 #include "base/bytes.h"
 #include "io/os/loop.h"
@@ -27,6 +27,6 @@ struct udp {
 
 /* The caller has set `port`, `received` and `arg`. After a failure there is nothing to close. */
 int udp_open(struct udp *udp, struct loop *loop, uint64_t key, struct err *err);
-/* Never fragmented here, whatever the route's MTU says. A failure is a loss like any other. */
+/* Never fragments, whatever the route's MTU is. A failure to send counts as packet loss. */
 void udp_send(struct udp *udp, const struct udp_datagram *datagram);
 void udp_close(struct udp *udp);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Serves local clients on a unix socket or over HTTP. unix_server.h shows their states. */
 #include "io/os/unix_server.h"
 
 #include <assert.h>
@@ -93,7 +94,7 @@ int local_socket_listen(const struct local_place *place, struct err *err)
 
 enum {
 	LENGTH_SIZE = 4,
-	FIRST_ROOM = 2048, /* most requests fit; a longer one only claims its length so far */
+	FIRST_ROOM = 2048, /* most requests fit into this buffer */
 	SWEEP_MS = 1000,
 };
 
@@ -106,10 +107,10 @@ struct local_client {
 	enum client_state state;
 	int fd;
 	uv_poll_t poll;
-	int64_t until_ms; /* of READING and ANSWERING */
+	int64_t until_ms; /* the deadline in READING and ANSWERING */
 	int fds[LOCAL_FDS_MAX];
 	size_t n_fds;
-	uint8_t *data; /* owned; the question with its length, then the answer */
+	uint8_t *data; /* owned; the request with its length, then the answer */
 	size_t len, cap;
 	size_t sent; /* of the answer */
 };
@@ -142,8 +143,9 @@ static void on_closed(uv_handle_t *handle)
 	free(client);
 }
 
-/* The client that has been connected longest without a complete request. NULL: there is none, or
- * this is a unix socket: only root reaches that, and a busy CNI program may pause in between. */
+/* Returns the client that has been connected longest without a complete request, or NULL. Clients
+ * of a unix socket are never evicted: they are trusted, and a busy CNI program may pause before it
+ * sends. */
 static struct local_client *slowest(const struct local_server *server)
 {
 	struct local_client *found = NULL;
@@ -226,7 +228,7 @@ static bool is_ready(const struct local_client *client, short events)
 	return poll(&pollfd, 1, 0) == 1;
 }
 
-/* ---- newcomers */
+/* ---- accepting */
 
 static bool may_ask(const struct local_server *server, int fd)
 {
@@ -290,11 +292,11 @@ static void accept_client(struct local_server *server, int fd)
 	watch_listener(server);
 	uv_poll_start(&client->poll, UV_READABLE, on_client);
 	if (!server->http)
-		read_question(client); /* it is mostly there: this saves a turn of the loop */
+		read_question(client); /* the request is usually there, which saves a turn */
 }
 
-/* Frees a place for a new client: a serious client asks at once, so an idle one loses its place.
- * Returns false if no place can be freed in this turn. */
+/* Evicts an idle client if the server is full; a real client sends its request at once. Returns
+ * false if none can be evicted in this turn. */
 static bool make_place(struct local_server *server)
 {
 	struct local_client *client;
@@ -322,7 +324,7 @@ static void on_newcomer(uv_poll_t *handle, int status, int events)
 	fd = accept4(server->fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
 	if (fd < 0 && (errno == EAGAIN || errno == EINTR || errno == ECONNABORTED))
 		return;
-	if (fd < 0) { /* no descriptors left: tried again */
+	if (fd < 0) { /* out of descriptors; the timer retries */
 		uv_poll_stop(&server->listener);
 		server->watching = false;
 		start_sweeping(server);
@@ -337,7 +339,7 @@ static void on_newcomer(uv_poll_t *handle, int status, int events)
 							  : "not root");
 }
 
-/* ---- the question */
+/* ---- the request */
 
 /* Returns false if the client broke a rule. */
 static bool keep_fds(struct local_client *client, struct msghdr *message)

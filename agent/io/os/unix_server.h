@@ -5,11 +5,11 @@
  * start with their length (proto/local.proto). Over HTTP, for probes, a request ends with an empty
  * line. This module moves bytes and descriptors; their meaning is the owner's business.
  *
- *   READING --whole question--> ASKED --answer--> ANSWERING --> (closed)
+ *   READING --whole request---> ASKED --answer--> ANSWERING --> (closed)
  *      |                          |
- *      +-- 5 s, too long, ... ----+-- the asker leaves --> (closed)
+ *      +-- 5 s, too long, ... ----+-- the client leaves --> (closed)
  *
- * When all places are taken, the next client over HTTP gets that of the one that has been silent
+ * When the server is full, a new HTTP client evicts the one that has been silent
  * for longest; on a unix socket it waits.
  *
  * On a unix socket only root may ask, or root and one group. The socket's mode and the peer's
@@ -26,16 +26,16 @@
 #include "io/os/loop.h"
 
 enum {
-	LOCAL_CLIENTS_MAX = 128, /* more wait in the socket's queue while all have asked */
+	LOCAL_CLIENTS_MAX = 128, /* further clients wait in the listen queue */
 	LOCAL_FDS_MAX = 2,
 	LOCAL_IDS = 1 << 30,      /* clients' numbers are below this; 0 is none */
-	LOCAL_PATIENCE_MS = 5000, /* to ask, and again to take the answer */
+	LOCAL_PATIENCE_MS = 5000, /* to send the request, and again to read the answer */
 };
 
 /* Where to listen: at a path, or for HTTP at an address. */
 struct local_place {
 	const char *path; /* NULL: over HTTP */
-	uint32_t group;   /* may ask, too; 0: root alone */
+	uint32_t group;   /* this group may connect too; 0: only root */
 	struct endpoint http;
 };
 
@@ -57,13 +57,13 @@ struct local_server {
 	const struct local_owner *owner;
 	void *arg;
 	size_t question_max;
-	uint32_t group; /* of the place */
+	uint32_t group; /* as in struct local_place */
 	bool http;
 	uint32_t patience_ms; /* LOCAL_PATIENCE_MS */
 	int fd;               /* -1: not open */
 	uv_poll_t listener;
 	bool listening;     /* the handle is not closed */
-	bool watching;      /* there is room for another client */
+	bool watching;      /* we poll the listener, because another client fits */
 	uv_timer_t sweeper; /* runs while there are clients */
 	uint32_t next_id, n_clients;
 	struct local_client *clients; /* owned, each until its handle is closed */

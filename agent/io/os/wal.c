@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes the agent's write-ahead logs in order, and syncs them on a worker thread. */
 #include "io/os/wal.h"
 
 #include <assert.h>
@@ -266,7 +267,7 @@ static void enqueue_job(struct store *store, enum store_file file, uint64_t tag,
 	struct store_job *job = xmalloc(sizeof(*job) + len);
 	struct writer data = writer_to(job->data, len);
 
-	assert(log->busy || log->fd >= 0); /* begun */
+	assert(log->busy || log->fd >= 0); /* store_begin() was called */
 	*job = (struct store_job){ .tag = tag, .replace = replace, .len = len };
 	writer_put(&data, header.data, header.len);
 	writer_put(&data, records.data, records.len);

@@ -35,10 +35,10 @@ struct store_log {
 	bool on_disk;
 	uint8_t header[STORE_HEADER_MAX]; /* what a file begins with */
 	size_t header_len;
-	int fd;                          /* the worker's while `busy`, like the next two */
-	uint64_t size;                   /* everything before it is whole */
-	bool unclean;                    /* the damaged end after `size` could not be removed */
-	bool busy;                       /* a worker has a batch */
+	int fd;        /* while `busy`, only the worker uses fd, size and unclean */
+	uint64_t size; /* the length of the valid part */
+	bool unclean;  /* the damaged end after `size` could not be removed */
+	bool busy;     /* a worker has a batch */
 	struct store_job *first, **last; /* owned; waiting, in order */
 };
 
@@ -64,7 +64,7 @@ struct store_settings {
 
 void store_init(struct store *store, struct loop *loop, const struct store_settings *settings,
 		const struct store_owner *owner, void *arg);
-void store_done(struct store *store); /* nothing may be under way */
+void store_done(struct store *store); /* no write may be pending */
 
 /* Reads the whole file; the caller frees *ret. A missing file is an empty one. -EFBIG: more than
  * STORE_FILE_BYTES_MAX. */

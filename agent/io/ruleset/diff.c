@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the chains, sets and counters of table inet weft, and writes those that differ. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/ruleset/diff.h"
@@ -143,7 +144,7 @@ static void take_set(struct nft_items *items, const char *name, const struct nlm
 	if (attr_be32(nft_attr(message, NFTA_SET_DATA_TYPE), 0) != NFT_DATA_VERDICT)
 		set.data_len = attr_be32(nft_attr(message, NFTA_SET_DATA_LEN), 0);
 	set.size = attr_be32(attr_in(limits, NFTA_SET_DESC_SIZE), 0);
-	if (!(set.flags & NFT_SET_ANONYMOUS)) /* which is part of a rule */
+	if (!(set.flags & NFT_SET_ANONYMOUS)) /* an anonymous set is part of its rule */
 		nft_items_add_set(items, &set);
 }
 
@@ -311,7 +312,7 @@ int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret
 	return result;
 }
 
-/* ---- the want */
+/* ---- the desired state */
 
 static void want_rule(void *items, const struct nft_rule *rule)
 {
@@ -358,7 +359,7 @@ static const struct nft_item *next_rule(const struct nft_items *items, const str
 		       : NULL;
 }
 
-/* Have both lists this chain, with one shape and the same rules? */
+/* Do both lists have this chain, with the same definition and the same rules? */
 static bool chains_agree(const struct nft_items *a, const struct nft_items *b, const char *name)
 {
 	const struct nft_item *x = nft_items_find(a, NFT_ITEM_CHAIN, name);
@@ -532,7 +533,7 @@ void nft_put_flowtable(struct netlink_batch *batch)
 struct change {
 	struct netlink_batch *batch;
 	const struct nft_items *have, *want;
-	bool all_rules; /* an object that rules may name is made anew */
+	bool all_rules; /* an object is recreated, so all rules that may use it must be too */
 };
 
 static bool stays(const struct change *change, enum nft_item_kind kind, const char *name)
@@ -545,7 +546,7 @@ static bool rules_stay(const struct change *change, const char *chain)
 	return !change->all_rules && chains_agree(change->have, change->want, chain);
 }
 
-/* Rules go first, because they hold what they name. */
+/* Rules are removed first, because the kernel cannot delete an object that a rule uses. */
 static void put_removals(struct change *change)
 {
 	const struct nft_item *items = change->have->items;

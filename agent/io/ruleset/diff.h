@@ -23,11 +23,12 @@ enum nft_item_kind {
 
 struct nft_item {
 	enum nft_item_kind kind;
-	uint32_t place; /* a rule's, which follows its chain and has its kind and name; else 0 */
+	/* 0, except for a rule, which has its chain's kind and name and is sorted by this */
+	uint32_t place;
 	uint32_t object_type; /* NFT_OBJECT_COUNTER, for example */
-	bool touched; /* of a chain: another program wrote a rule, whatever its comment says */
+	bool touched;         /* another program has written a rule in this chain */
 	char name[64];
-	char shape[NFT_COMMENT_MAX + 1]; /* its definition in words; a rule's comment */
+	char shape[NFT_COMMENT_MAX + 1]; /* its definition as text, or a rule's comment */
 };
 
 struct nft_items {
@@ -50,18 +51,18 @@ void nft_items_done(struct nft_items *items);
 
 struct nft_item *nft_items_find(const struct nft_items *items, enum nft_item_kind kind,
 				const char *name);
-/* Do both lists have this item, with one shape? A chain's rules do not count. */
+/* Do both lists have this item, with the same definition? A chain's rules do not count. */
 bool nft_items_agree(const struct nft_items *a, const struct nft_items *b, enum nft_item_kind kind,
 		     const char *name);
 
-/* Reports how `is` differs from `was`, once for each chain, set and so on, unless `want` is served
- * by it: "chain mine added", "removed". */
+/* Reports each chain, set or other object in which `is` differs from `was`, unless it now matches
+ * `want`. An example is the fact "chain mine added" with the decision "removed". */
 typedef void (*nft_items_report)(void *arg, const char *fact, const char *decision);
 void nft_items_compare(const struct nft_items *was, const struct nft_items *is,
 		       const struct nft_items *want, nft_items_report report, void *arg);
 
-/* The messages that make `want`, which is of these settings, from `have`. New sets are empty, and
- * new counters begin with `counts`. Both lists must live until the batch has run. */
+/* Appends the messages that turn `have` into `want`, which must come from these settings. New sets
+ * are empty, and new counters begin with `counts`. Both lists must live until the batch has run. */
 void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
 		   const struct nft_items *want, const struct nft_settings *settings,
 		   const struct nft_counts *counts);
@@ -71,7 +72,8 @@ void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
 /* Adds table inet weft to an empty list, and sorts it. The caller frees it after a failure, too. */
 int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err);
 
-/* Leaves the values of missing counters as they are. `among_many`: asks for each by its name. */
+/* Leaves the values of missing counters as they are. With `among_many` it asks for each counter by
+ * name, because a dump would include those of all policies. */
 int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *counts,
 		      struct err *err);
 /* The counters of policies and their chains. The caller frees the array. */
@@ -87,5 +89,5 @@ void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t pac
 void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set);
 void nft_put_chain(struct netlink_batch *batch, const char *table,
 		   const struct nft_chain_kind *chain);
-/* Without devices. */
+/* Creates the flowtable without devices. */
 void nft_put_flowtable(struct netlink_batch *batch);

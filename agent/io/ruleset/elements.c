@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks the elements of an nftables set, so that a transaction sends only the changes. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/ruleset/elements.h"
@@ -127,7 +128,7 @@ void nft_keys_map(struct nft_keys *keys,
 
 /* ---- wanted elements */
 
-enum { CHANGES_LISTED = 64 }; /* and an eighth of the set: then a look at all is as cheap */
+enum { CHANGES_LISTED = 64 }; /* beyond this plus an eighth of the set, a full scan is as cheap */
 
 void nft_elements_init(struct nft_elements *elements, const struct nft_set_kind *set)
 {
@@ -471,7 +472,8 @@ void nft_elements_settle(struct nft_elements *elements, bool committed)
 
 /* ---- interval sets */
 
-/* The kernel has a range as its first address and the one behind its last, if there is one. */
+/* The kernel stores a range as two elements: its first address, and the address after its last. The
+ * second is omitted at the end of the address space. */
 static void each_bound(const struct filter_set *set, nft_key_visit visit, void *arg)
 {
 	for (size_t i = 0; i < set->n_ranges; i++) {
@@ -494,7 +496,7 @@ static void put_bound(void *arg, const uint8_t *key)
 	nft_put_element(arg, key);
 }
 
-/* nft adds an end at address 0, which means nothing. */
+/* The nft program adds an interval end at address 0, which has no effect and is skipped. */
 static void collect_bound(void *arg, const uint8_t *key)
 {
 	static const uint8_t zero[NFT_KEY_MAX];
@@ -505,7 +507,7 @@ static void collect_bound(void *arg, const uint8_t *key)
 		nft_keys_set(bounds, key, NFT_KEY_PRESENT);
 }
 
-/* In any order. Frees the bounds. */
+/* The digest does not depend on the order of the bounds. Frees the bounds. */
 static uint64_t digest_bounds(struct nft_keys *bounds)
 {
 	static const uint8_t seed[16];

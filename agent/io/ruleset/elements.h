@@ -15,8 +15,8 @@
 /* ---- the hash table */
 
 /*
- * The elements of one nftables set, wanted and present in one hash table: a member costs its key
- * and one byte.
+ * One hash table holds both the wanted and the present elements of a set, so each costs only its
+ * key and one byte.
  */
 
 /* An element's state. An element in state 0 does not exist. */
@@ -31,7 +31,7 @@ struct nft_keys {
 	size_t n, cap;
 	uint8_t *keys;
 	uint8_t *states;  /* by slot */
-	uint8_t seed[16]; /* members choose their addresses */
+	uint8_t seed[16]; /* random, because peers could choose addresses that collide */
 };
 
 void nft_keys_init(struct nft_keys *keys, size_t key_len);
@@ -49,7 +49,7 @@ void nft_keys_map(struct nft_keys *keys,
 struct nft_elements {
 	const struct nft_set_kind *set; /* borrowed */
 	struct nft_keys keys;
-	/* The keys that may need a message. `all`: too many to list. */
+	/* The keys that may need a message. `all` is set instead if there are too many to list. */
 	size_t n_changed, cap_changed;
 	uint8_t *changed;
 	bool all;
@@ -58,7 +58,7 @@ struct nft_elements {
 void nft_elements_init(struct nft_elements *elements, const struct nft_set_kind *set);
 void nft_elements_done(struct nft_elements *elements);
 
-/* Returns true if the want has changed. */
+/* Returns true if this changes whether the key is wanted. */
 bool nft_elements_want(struct nft_elements *elements, const void *key, bool wanted);
 void nft_elements_want_none(struct nft_elements *elements);
 /* Makes the next transaction look at each key, also at those that were kept. */
@@ -66,11 +66,12 @@ void nft_elements_review(struct nft_elements *elements);
 
 /* The caller has added the key to the kernel's set. */
 void nft_elements_note_added(struct nft_elements *elements, const void *key);
-/* The kernel's set is gone, or will be made anew. With `keep`, all that it had is wanted. */
+/* Call it when the kernel's set is gone or will be recreated. With `keep`, all its elements become
+ * wanted. */
 void nft_elements_note_empty(struct nft_elements *elements, bool keep);
 
 /* Reads the kernel's set, and reports what another program did to it: "10.1.2.3 deleted from set
- * members", "restored". Returns 1 if the set must be made anew, for an element without a key. */
+ * members", "restored". Returns 1 if the set must be recreated, for an element without a key. */
 typedef void (*nft_elements_report)(void *arg, const char *fact, const char *decision);
 int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_elements_report report,
 		      void *arg, struct err *err);
@@ -86,7 +87,7 @@ typedef void (*nft_key_visit)(void *arg, const uint8_t *key);
 int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_key_visit visit,
 		      void *arg, struct err *err);
 
-/* Elements on their way into a batch, with no other message in between. */
+/* Collects elements into messages. No other message may be added to the batch meanwhile. */
 struct nft_list {
 	struct netlink_batch *batch;
 	uint16_t what; /* NFT_MSG_NEWSETELEM or NFT_MSG_DELSETELEM */
@@ -108,6 +109,6 @@ void nft_put_element(struct nft_list *list, const uint8_t *key);
 uint64_t nft_ranges_digest(const struct nft_set_kind *kind, const struct filter_set *set);
 int nft_ranges_read(struct netlink *nl, const struct nft_set_kind *kind, uint64_t *ret_digest,
 		    struct err *err);
-/* Into an empty set. */
+/* The kernel's set must be empty. */
 void nft_ranges_put(struct netlink_batch *batch, const struct nft_set_kind *kind,
 		    const struct filter_set *set);

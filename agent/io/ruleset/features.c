@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tests which optional nftables modules the kernel has. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/ruleset/schema.h"
@@ -40,8 +41,8 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 	nftnl_rule_free(rule);
 }
 
-/* Rehearses a rule that uses the part: the kernel loads its modules if it can, and keeps nothing.
- * False, too, if the kernel rejects the rule for another reason. */
+/* Tests a rule that uses the part. The kernel loads the modules if it can, and keeps no object. A
+ * rejection for another reason does not count as a missing part. */
 static bool part_is_missing(struct netlink *nl, enum nft_part part)
 {
 	struct netlink_batch batch = nft_begin(nl, NFT_ANY_GENERATION);
@@ -58,8 +59,9 @@ static bool part_is_missing(struct netlink *nl, enum nft_part part)
 	return result == -ENOENT || result == -EOPNOTSUPP;
 }
 
-/* Most often the flowtable is the only one. Without conntrack's
- * rules, masquerading would let pods pass for their node, so it is given up with them. */
+/* Stops after a missing flowtable, because that is usually the only missing part. NAT is disabled
+ * along with conntrack: without the rules that need conntrack, a masqueraded pod could pose as its
+ * node. */
 bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings)
 {
 	bool *lacks = settings->lacks, found = false;
@@ -79,8 +81,8 @@ bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings)
 	return found;
 }
 
-/* Loading a module causes no notification. Nothing is broken without a flowtable, so that one is
- * not worth the rehearsals. */
+/* We must poll, because loading a module causes no notification. The flowtable is not tested again,
+ * since everything works without it. */
 bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings)
 {
 	bool *lacks = settings->lacks, found = false;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and changes the list of devices in the flowtable. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/ruleset/ruleset.h"
@@ -12,8 +13,8 @@
 #include "io/nft/nft.h"
 #include "io/ruleset/schema.h"
 
-/* The kernel takes 255 in a message. But its notification must fit into a page, or each listener
- * is told that it has lost notifications. */
+/* The kernel accepts 255 devices in a message. But the notification about them must fit into a
+ * page, or every listener gets an overflow error. */
 enum { DEVICES_PER_MESSAGE = 128 };
 
 void nft_devices_add(struct nft_devices *devices, const char *name)
@@ -65,7 +66,7 @@ int nft_flow_read(struct netlink *nl, struct nft_devices *ret, struct err *err)
 	return result;
 }
 
-/* Without the hook's number and priority, so that this cannot make a flowtable. */
+/* The message omits the hook's number and priority, so it cannot create a flowtable by accident. */
 static void put_devices(struct netlink_batch *batch, uint16_t what,
 			const struct nft_devices *devices)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts between hostPort mappings and the elements of their nftables maps. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/ruleset/hostport.h"

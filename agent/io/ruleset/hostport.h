@@ -12,9 +12,9 @@
 #include "io/netlink/netlink.h"
 #include "io/ruleset/elements.h"
 
-/* `maps`: NFT_HOST_PORTS and the set behind it. */
+/* `maps` points to NFT_HOST_PORTS, which NFT_HOST_PORTS6 follows. */
 void nft_ports_want(struct nft_elements *maps, const struct port_mappings *mappings);
-/* For NFT_PORTS, which always exists: the ports of agents and tunnels. */
+/* Fills NFT_PORTS with the ports of agents and tunnels. That set always exists. */
 void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *settings);
 /* The kernel's elements, sorted. The caller frees them, after a failure too. */
 int nft_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err);

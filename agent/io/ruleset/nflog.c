@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Receives the packets that network policies refuse, through NFLOG. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/ruleset/ruleset.h"
@@ -26,7 +27,7 @@ int nflog_open(struct netlink *nl, struct err *err)
 	mnl_attr_put(request, NFULA_CFG_CMD, sizeof(bind), &bind);
 	if (result == 0)
 		result = netlink_ask(nl, request, NULL, NULL, err);
-	/* An overflow would be an error of the socket, which ends libuv's watch. */
+	/* An overflow would set an error on the socket, and libuv would stop polling it. */
 	if (result == 0 && setsockopt(nl->fd, SOL_NETLINK, NETLINK_NO_ENOBUFS, &on, sizeof(on)) < 0)
 		result = err_set(err, errno, "set NETLINK_NO_ENOBUFS");
 	if (result == 0)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the maps that lead from each pod's host veth to its policy chains. */
 #include "io/ruleset/policy.h"
 
 #include <stdlib.h>
@@ -6,7 +7,7 @@
 
 #include "base/vec.h"
 
-/* It is also the beginning of a map's key. */
+/* The name of a host veth, padded with zeroes as in the key of a map. */
 struct end_name {
 	char text[IFNAME_LEN_MAX + 1];
 };
@@ -39,7 +40,7 @@ static struct nft_end *find_end(const struct nft_filter *filter, const char *hos
 			strcmp(filter->ends[i].name.text, host_if));
 }
 
-/* A new one is in no map. */
+/* Finds or adds a host veth. A new one is not in any map yet. */
 static struct nft_end *get_end(struct nft_filter *filter, const char *host_if)
 {
 	struct nft_end *end = find_end(filter, host_if);
@@ -94,7 +95,8 @@ static bool keeps_chain(const struct nft_filter *filter, const struct nft_end *e
 	       (chain.id == NFT_CHAIN_OPEN || nft_objects_intact(&filter->objects, chain));
 }
 
-/* Before the first filter. A host veth whose chain is lost is closed. */
+/* Until the core sends its first filter, a host veth keeps the chains that we have found. If one of
+ * them is lost or damaged, the pod's traffic is dropped. */
 static void keep_end(struct nft_filter *filter, struct nft_end *end)
 {
 	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++) {
@@ -111,7 +113,8 @@ static void follow_pod(struct nft_filter *filter, const char *host_if)
 	bool exists = want->pod(want->state, host_if, &pod);
 	struct nft_end *end = get_end(filter, host_if);
 
-	filter->narrowed |= end->held && exists && !pod.held; /* `refuses` has spared it so far */
+	/* its offloaded flows were not checked while it was held */
+	filter->narrowed |= end->held && exists && !pod.held;
 	end->held = exists && pod.held;
 	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++) {
 		end->found[map] = end->held && keeps_chain(filter, end, map);
@@ -142,7 +145,7 @@ bool nft_filter_holds(const struct nft_filter *filter)
 	return false;
 }
 
-/* ---- the want */
+/* ---- the desired state */
 
 bool nft_filter_want(struct nft_filter *filter, const struct filter *want)
 {
@@ -154,7 +157,7 @@ bool nft_filter_want(struct nft_filter *filter, const struct filter *want)
 	objects->filter.changes = NULL;
 	objects->filter.n_changes = 0;
 	filter->review |= nft_objects_learnt(objects);
-	filter->narrowed |= filter->review; /* `refuses` may know more than before */
+	filter->narrowed |= filter->review; /* the new filter may refuse more flows */
 	for (size_t i = 0; i < want->n_changes && !filter->review; i++) {
 		const struct filter_change *change = &want->changes[i];
 
@@ -236,7 +239,8 @@ void nft_filter_note_add(struct nft_filter *filter, const char *host_if)
 		filter->new_ip = pod.ip;
 }
 
-/* Elements may have stayed for a former pod at the new pod's address. */
+/* Sets may still hold the new pod's address from an earlier pod. The new pod must not inherit those
+ * permissions. */
 static void forget_former_pod(struct nft_filter *filter)
 {
 	const struct filter *want = &filter->objects.filter;

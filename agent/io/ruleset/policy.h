@@ -5,8 +5,9 @@
  * each host veth has in the four maps; policy_objects.c provides these chains and all that they
  * use.
  *
- * The first reading adopts what a former agent has left. Until a filter comes, every host veth
- * keeps its chains; after that only those of held pods do. An open one stays open in the same way.
+ * The first dump adopts the chains that an earlier agent has left. Every host veth keeps them until
+ * the core sends a filter. After that, only pods that the filter marks as `held` keep them. In the
+ * same way, a pod without chains stays open.
  */
 #include "core/api/ruleset.h"
 #include "io/ruleset/diff.h"
@@ -23,7 +24,7 @@
  * chain needs, also if the chain is a former agent's.
  */
 
-/* False, without a visit: the filter has no such chain. */
+/* Visits the rules of a chain. Returns false if the filter has no such chain. */
 bool nft_policy_each(const struct filter *filter, struct nft_name chain,
 		     const struct nft_settings *settings, nft_rule_visit visit, void *arg);
 
@@ -50,11 +51,11 @@ struct nft_object_list {
 
 struct nft_objects {
 	const struct nft_settings *settings; /* borrowed */
-	struct filter filter;                /* without changes; no state: none has come yet */
+	struct filter filter;                /* its `state` is NULL until the core has sent one */
 	struct nft_object_list all;          /* owned; by role and id */
 	struct nft_object_list due;          /* these may need a message */
-	struct nft_keys unknown;             /* blocks whose elements stay for lack of knowledge */
-	bool shrunk;                         /* a set has lost an element; the caller clears this */
+	struct nft_keys unknown; /* blocks whose pods are not known yet, so their elements stay */
+	bool shrunk;             /* a set has lost an element; the caller clears this */
 };
 
 void nft_objects_init(struct nft_objects *objects, const struct nft_settings *settings);
@@ -66,7 +67,7 @@ bool nft_objects_intact(const struct nft_objects *objects, struct nft_name chain
 
 /* Follows a change of a set or an element. */
 void nft_objects_follow(struct nft_objects *objects, const struct filter_change *change);
-/* Has a block become known whose elements have stayed? */
+/* Returns true if the pods of a block in `unknown` have become known. */
 bool nft_objects_learnt(struct nft_objects *objects);
 /* Removes the unwanted elements of this address, also from the sets of a held pod. */
 void nft_objects_forget(struct nft_objects *objects, uint32_t ip);
@@ -75,18 +76,18 @@ void nft_objects_review(struct nft_objects *objects);
 
 /* Another program has written a rule of this chain. */
 void nft_objects_note_touched(struct nft_objects *objects, const char *chain);
-/* The table will be made anew. */
+/* Call it before the table is recreated. */
 void nft_objects_note_empty(struct nft_objects *objects);
 
 struct nft_reading {
 	struct netlink *nl;
-	bool first; /* what the kernel has is a former agent's */
+	bool first; /* the kernel's objects come from an earlier agent */
 	nft_items_report report;
 	void *arg;
 };
 
-/* Takes our objects out of `items`, and reads their elements. Returns 1 if only a new table helps.
- */
+/* Moves the objects of policies out of `items`, and reads their elements. Returns 1 if the table
+ * must be recreated. */
 int nft_objects_read(struct nft_objects *objects, struct nft_items *items,
 		     const struct nft_reading *reading, struct err *err);
 
@@ -105,7 +106,7 @@ struct nft_filter {
 	struct nft_elements *maps; /* NFT_MAPS of them; borrowed */
 	size_t n_ends, cap_ends;
 	struct nft_end *ends; /* owned; by name */
-	size_t n_closed;      /* places in the maps that do not allow everything */
+	size_t n_closed;      /* map entries that do not allow everything */
 	uint32_t new_ip;      /* of the pod that the next transaction adds; or 0 */
 	bool adopted;         /* the first reading is over */
 	bool review;          /* anything may differ from the filter */

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts the users of each policy chain, set and counter, and keeps the object in the kernel while
+ * it has one. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/ruleset/policy.h"
@@ -13,7 +15,7 @@
 #include "io/nft/nft.h"
 #include "io/ruleset/elements.h"
 
-/* The content of a chain or of ranges is fixed, and is compared by a digest. */
+/* Chains and interval sets are always written as a whole, and are compared by a digest. */
 enum form { CHAIN, ELEMENTS, RANGES, COUNTER };
 
 struct nft_object {
@@ -21,12 +23,12 @@ struct nft_object {
 	char text[NFT_NAME_SIZE];
 	uint32_t users;
 	bool present, due;
-	bool seen;    /* by the running reading */
+	bool seen;    /* the running dump has found it */
 	bool review;  /* its content may differ from the filter's */
 	bool damaged; /* another program has changed its fixed content */
 	bool rewrite; /* the running transaction replaces its fixed content */
 	uint64_t digest, wanted_digest;
-	struct nft_object_list uses; /* of a chain */
+	struct nft_object_list uses; /* the objects that this chain refers to */
 	struct nft_set_kind set;
 	struct nft_elements elements;
 };
@@ -111,7 +113,7 @@ static void drop_uses(struct nft_objects *objects, struct nft_object_list *uses)
 	*uses = (struct nft_object_list){ 0 };
 }
 
-/* A rule's comment names them (policy.h). */
+/* Records the objects that a rule uses. The rule's comment lists their names (policy.h). */
 static void add_uses(struct nft_objects *objects, struct nft_object *chain, const char *comment)
 {
 	char words[NFT_COMMENT_MAX + 1], *rest = words;
@@ -203,7 +205,7 @@ static size_t address_len(const struct nft_object *set)
 	return set->set.key_len < 16 ? 4 : 16;
 }
 
-/* False: the element has no key in this set's family. */
+/* Returns false if the element has no key in this set's family. */
 static bool make_key(const struct nft_objects *objects, const struct nft_object *set,
 		     struct filter_element element, uint8_t key[static NFT_KEY_MAX])
 {
@@ -217,7 +219,8 @@ static bool make_key(const struct nft_objects *objects, const struct nft_object 
 	return ip.len > 0;
 }
 
-/* If so, notes the block for nft_objects_learnt(). */
+/* An element stays while the pods of its block are not known. The block is then noted for
+ * nft_objects_learnt(). */
 static bool must_stay(struct nft_objects *objects, uint32_t ip)
 {
 	uint32_t block = ip & prefix_mask(BLOCK_LEN);
@@ -280,7 +283,7 @@ bool nft_objects_learnt(struct nft_objects *objects)
 struct reviewing {
 	struct nft_objects *objects;
 	const struct nft_object *set;
-	uint32_t only; /* 0: all addresses; else this one, which has no reason to stay */
+	uint32_t only; /* if not 0, review only this address, and ignore must_stay() */
 };
 
 static uint8_t review_key(void *arg, const uint8_t *key, uint8_t state)
@@ -426,7 +429,7 @@ int nft_objects_read(struct nft_objects *objects, struct nft_items *items,
 		struct nft_object *object = objects->all.items[i];
 
 		if (object->present && !object->seen && result >= 0) {
-			if (left > 0 && object->users > 0) /* else the caller reports the table */
+			if (left > 0 && object->users > 0) /* left == 0: the table is gone */
 				report_object(reading, object, "deleted");
 			note_absent(object);
 		}
@@ -451,7 +454,7 @@ static void plan_rule(void *arg, const struct nft_rule *rule)
 	add_uses(p->objects, p->chain, comment);
 }
 
-/* False: the filter does not have it. */
+/* Computes the wanted content. Returns true if it has set a digest to compare. */
 static bool plan_content(struct nft_objects *objects, struct nft_object *object)
 {
 	enum form form = form_of(object->name.role);

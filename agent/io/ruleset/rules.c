@@ -78,8 +78,8 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 		name, TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_REMOVED, POLICY, 0, NFT_SET_MAP \
 	}
 
-/* The kernel fills a set of fixed size without rehashing it again and again. It takes 256 KiB.
- * Each member may have an old address and a new one. */
+/* The kernel fills a set of fixed size without rehashing it again and again. Such a set needs 256
+ * KiB. Each member may have an old address and a new one. */
 enum { MEMBERS_ROOM = 2 * MEMBERS_MAX };
 
 const struct nft_set_kind nft_sets[NFT_SETS] = {
@@ -125,14 +125,14 @@ const char *const nft_counters[DROP_REASONS] = {
  *   filter (0)     behind everybody's DNAT
  *   filter + 1000  behind everybody's verdict (firewalld has filter + 10)
  *   srcnat - 10    before kube-proxy
- *   srcnat + 10    after kube-proxy and whoever else has a reason of his own: the first to
+ *   srcnat + 10    after kube-proxy and the SNAT rules of other programs: the first to
  *                  decide about a connection's source wins
  *   srcnat + 20    when the source is decided
  *
  * A packet pays for each chain with a hook that it passes, and for each rule up to the first test
  * that fails. In instructions of Linux 6.12: a chain 220, a number 80, an address or conntrack's
- * status 160, a device's name 210, a set 300 to 600, the way back 630. So a rule begins with the
- * test that most packets fail, and rare packets go to a chain of their own.
+ * status 160, a device's name 210, a set 300 to 600, a reverse path lookup 630. So a rule begins
+ * with the test that most packets fail, and rare packets go to a chain of their own.
  */
 const struct nft_chain_kind nft_chains[] = {
 	{ "from_pods", NULL, 0, 0, ALWAYS },
@@ -172,7 +172,7 @@ enum keyword {
 	/* Matches of addresses and devices. The first six may be negated, and so may CT_STATUS. */
 	SADDR, /* enum network */
 	DADDR,
-	SADDR_IN, /* enum nft_set; an IPV6 rule uses the set behind that one */
+	SADDR_IN, /* enum nft_set; an IPV6 rule uses the next set in that enum */
 	DADDR_IN,
 	IIF, /* enum device */
 	OIF,
@@ -191,8 +191,8 @@ enum keyword {
 	TO_WEFT_PORT, /* this match is slow, so it comes last */
 	TCP_SYN,
 	NEIGHBOUR_DISCOVERY,
-	ANY_DISCOVERY, /* of routers too, and redirects */
-	UNFRAGMENTED,  /* behind a match of UNDERLAY_IP */
+	ANY_DISCOVERY, /* also router discovery and redirects */
+	UNFRAGMENTED,  /* must follow a match of UNDERLAY_IP */
 	KUBE_MARK,     /* kube-proxy will masquerade the packet */
 	CT_STATUS,
 	CT_STATE,
@@ -233,12 +233,13 @@ static const struct row {
 	  { { SENDER_OWNS, IP_SADDR }, { ACCEPT } } },
 	{ "from_pods", "not the pod's own address", ALWAYS,
 	  { { FAMILY, NFPROTO_IPV4 }, { COUNT_DROP, DROP_SPOOFED } } },
-	/* Only a pod's own address has a route into its link, and none has while it is isolated. */
+	/* The reverse path is enough here: only a pod's own address is routed into its link, and an
+	 * isolated pod has no route. */
 	{ "from_pods", "a pod's own address", IPV6,
 	  { { SADDR, RANGE }, { REVERSE_PATH }, { ACCEPT } } },
-	/* Nothing else passes from a link-local address, and the kernel takes router advertisements
-	 * and redirects from no other (RFC 4861 sections 6.1.2, 8.1). One address makes one
-	 * neighbour. */
+	/* Nothing else passes from a link-local address. That blocks router advertisements and
+	 * redirects, which need such a source (RFC 4861 sections 6.1.2, 8.1). Only one address is
+	 * allowed, so a pod can create only one neighbour entry. */
 	{ "from_pods", "a pod and its gateway find each other", IPV6,
 	  { { SADDR, POD_LINK_LOCAL }, { NEIGHBOUR_DISCOVERY }, { ACCEPT } } },
 	{ "from_pods", "not the pod's own address", IPV6,
@@ -247,7 +248,7 @@ static const struct row {
 	{ "from_pods", "no other IPv6", ALWAYS,
 	  { { DROP } } },
 
-	/* This repeats the rule after the next, because a device's number is cheaper than its name.
+	/* This repeats the rule after the next, because a device's index is cheaper than its name.
 	 * Fragments stay tracked: an untracked first fragment would never meet the others. */
 	{ "prerouting", "tunnel packets need no conntrack", ALWAYS,
 	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { DADDR, UNDERLAY_IP }, { UNFRAGMENTED },
@@ -267,8 +268,8 @@ static const struct row {
 	{ "prerouting", "WireGuard's packets need no conntrack", ALWAYS,
 	  { { UDP_DPORT, WG1 }, { DADDR, UNDERLAY_IP }, { UNFRAGMENTED }, { NOTRACK },
 	    { ACCEPT } } },
-	/* By the inner source: anybody can forge a member's outer one, and a member any inner
-	 * one. */
+	/* We test the inner source, because anybody can forge a member's outer source, and a member
+	 * can forge any inner one. */
 	{ "prerouting", "this source must come encrypted", ENCRYPTION | DUAL,
 	  { { IIF, WIREGUARD, NOT }, { SADDR_IN, NFT_SEALED }, { COUNT_DROP, DROP_STRANGER } } },
 	{ "prerouting", "127.0.0.0/8 never comes from outside", ALWAYS,
@@ -277,15 +278,15 @@ static const struct row {
 	{ "arriving", "members send directly", DIRECT,
 	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE }, { MAC_IN, NFT_NICS },
 	    { ACCEPT } } },
-	/* With a direct route the way back uses that device, so the next rule would let any host
-	 * there pass. */
+	/* With a direct route the reverse path uses the NIC, so the next rule would accept any host
+	 * on that LAN. */
 	{ "arriving", "only members send directly", DIRECT,
 	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
 	    { CT_STATUS, IPS_DST_NAT, NOT, .when = NODES_SEE_PODS },
 	    { COUNT_DROP, DROP_FORGED } } },
-	/* A packet that claims to go from pod to pod. A foreign network inside the range
-	 * (--allow-overlap) uses the device of its own route. Without masquerading, pods also reach
-	 * other nodes' Services this way, and there nothing tells the two apart. */
+	/* This drops an outside packet that claims to go from pod to pod. A foreign network inside
+	 * the range (--allow-overlap) uses the device of its own route. Without masquerading, pods
+	 * also reach other nodes' Services this way, and there nothing tells the two apart. */
 	{ "arriving", "only pods use pods' addresses", DUAL,
 	  { { SADDR, RANGE }, { IIF, VETH, NOT }, { IIF, OVERLAY, NOT }, { DADDR, RANGE },
 	    { NO_REVERSE_PATH }, { CT_STATUS, IPS_DST_NAT, NOT, .when = NODES_SEE_PODS },
@@ -298,12 +299,12 @@ static const struct row {
 	{ "output", "WireGuard's packets need no conntrack", HAS_UNDERLAY,
 	  { { UDP_SPORT, WG1 }, { NOTRACK }, { ACCEPT } } },
 
-	/* Redirected by a NodePort, for example: the sender may be a pod that another node
-	 * masquerades. */
+	/* A NodePort, for example, could redirect a packet to these ports. Its sender may be a pod
+	 * that another node masquerades. */
 	{ "input", "Weft's ports are closed to DNAT", ALWAYS,
 	  { { CT_STATUS, IPS_DST_NAT }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
-	/* By the outer source too: the inner one may be outside the range, and so in no sealed
-	 * block. */
+	/* We test the outer source too, because the inner one may be outside the range, where
+	 * NFT_SEALED does not cover it. */
 	{ "input", "this node must send encrypted", ENCRYPTION,
 	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MUTED }, { COUNT_DROP, DROP_STRANGER } } },
 	/* A shortcut past rules that cannot match: that device is not the tunnel, and no member has
@@ -324,13 +325,13 @@ static const struct row {
 
 	{ "input6", "this node must send encrypted", ENCRYPTION,
 	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MUTED6 }, { COUNT_DROP, DROP_STRANGER } } },
-	/* Also on an IPv4 underlay, where the set is empty: the tunnel may outlive our knowledge of
-	 * it. */
+	/* This rule also exists on an IPv4 underlay, where the set is empty. An earlier tunnel over
+	 * IPv6 may still be there. */
 	{ "input6", "only members send through the tunnel", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MEMBERS6, NOT },
 	    { COUNT_DROP, DROP_STRANGER } } },
-	/* Also without pods' IPv6: the tunnel has the host's accept_ra, which netlink cannot
-	 * change. */
+	/* This rule also exists if pods have no IPv6. The tunnel inherits the host's accept_ra,
+	 * which netlink cannot change. */
 	{ "input6", "members are no routers of this host", ALWAYS,
 	  { { IIF, OVERLAY }, { ANY_DISCOVERY }, { DROP } } },
 	{ "input6", "Weft's ports are closed to pods", IPV6,
@@ -352,13 +353,13 @@ static const struct row {
 	{ "direct", "Services come from the node's address", ALWAYS,
 	  { { KUBE_MARK }, { OIF, UNDERLAY }, { DADDR, RANGE }, { SNAT_TO_NODE } } },
 	/* Docker, podman and libvirt masquerade what comes from their bridges, and set no mark. The
-	 * card itself may be a bridge. */
+	 * NIC itself may be a bridge. */
 	{ "direct", "containers come from the node's address", ALWAYS,
 	  { { SADDR, RANGE, NOT }, { IIF, BRIDGE }, { IIF, UNDERLAY, NOT }, { OIF, UNDERLAY },
 	    { DADDR, RANGE }, { SNAT_TO_NODE } } },
 
-	/* The kernel ends a masqueraded connection when its output device changes, and keeps this
-	 * one. */
+	/* We use SNAT, because the kernel ends a masqueraded connection when its output device
+	 * changes, as it does between the tunnel and WireGuard. */
 	{ "transports", "Services come from the node's address", DUAL,
 	  { { KUBE_MARK }, { OIF, OVERLAY }, { DADDR, RANGE }, { SNAT_TO_NODE } } },
 	/* The peer's WireGuard drops sources outside our blocks. Packets that the node merely
@@ -406,7 +407,7 @@ static const struct row {
 	 * takes the place of one that is gone. */
 	{ "leaving", "this destination must go encrypted", ENCRYPTION | DUAL,
 	  { { OIF, WIREGUARD, NOT }, { DADDR_IN, NFT_SEALED }, { DROP } } },
-	/* Only towards a peer: the sending node has clamped packets that come from one. */
+	/* We clamp only towards a peer. The peer clamps the packets that it sends to us. */
 	{ "leaving", "TCP segments fit the tunnel", ALWAYS,
 	  { { TCP_SYN }, { OIF, OVERLAY }, { CLAMP_MSS } } },
 	{ "leaving", "TCP segments fit the direct route", DIRECT,
@@ -609,7 +610,7 @@ static void add_address_match(struct builder *b, const struct step *step)
 	}
 }
 
-/* Each of the two takes a register of 4 bytes. */
+/* The protocol and the port each fill a register of 4 bytes. */
 static void load_protocol_and_port(struct nftnl_rule *rule, uint32_t reg)
 {
 	nft_load_meta(rule, NFT_META_L4PROTO, reg);
@@ -675,7 +676,7 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 
 static void translate_host_port(struct nftnl_rule *rule, bool six)
 {
-	uint32_t behind = six ? NFT_REG32_04 : NFT_REG32_01; /* the address in register 1 */
+	uint32_t behind = six ? NFT_REG32_04 : NFT_REG32_01; /* the register after the address */
 
 	nft_load_ip(rule, IP_DADDR, six ? 16 : 4);
 	load_protocol_and_port(rule, behind);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Turns a chain of the core's compiled policy into nftables rules. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/ruleset/policy.h"
@@ -11,8 +12,8 @@ struct making {
 	const struct nft_settings *settings;
 	nft_rule_visit visit;
 	void *arg;
-	struct nft_name chain;          /* the one in a map, also for the rules behind a Pass */
-	char chain_text[NFT_NAME_SIZE]; /* the one that gets the rules */
+	struct nft_name chain; /* the pod's main chain, even while we build the one after a Pass */
+	char chain_text[NFT_NAME_SIZE]; /* the chain that gets the rules */
 	bool back;
 	const struct filter_rule *rule;
 	char set[NFT_NAME_SIZE]; /* empty: any address */
@@ -64,7 +65,7 @@ static void end_rule(const struct making *m, struct nftnl_rule *rule, const char
 	nftnl_rule_free(rule);
 }
 
-/* It returns, because `accept` would skip the receiver's chain. */
+/* The verdict is `return`, because `accept` would skip the receiver's chain. */
 static void make_allowing(const struct making *m)
 {
 	struct nftnl_rule *rule = begin_rule(m);
@@ -77,7 +78,8 @@ static void make_allowing(const struct making *m)
 	end_rule(m, rule, counter);
 }
 
-/* The log has a rule of its own: a kernel may lack it, and its limit ends the rule. */
+/* Logging needs its own rule. The kernel may lack it, and packets above its rate limit must still
+ * be dropped. */
 static void make_refusing(const struct making *m)
 {
 	struct nftnl_rule *rule = begin_rule(m);
@@ -94,8 +96,8 @@ static void make_refusing(const struct making *m)
 	end_rule(m, rule, counter);
 }
 
-/* No rule can skip others, so the later tiers stand in a chain of their own once more. Behind the
- * last tier all is allowed. */
+/* A rule cannot skip other rules, so a Pass goes to a second chain that repeats the later tiers. A
+ * Pass in the last tier allows the packet. */
 static void make_passing(const struct making *m)
 {
 	struct nftnl_rule *rule = begin_rule(m);

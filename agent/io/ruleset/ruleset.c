@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs a pass over table inet weft. change_table() is the place to start reading. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/ruleset/ruleset.h"
@@ -28,10 +29,10 @@
  * meanwhile.
  */
 
-enum { LARGE_BYTES = 8192 }; /* 500 members */
+enum { LARGE_BYTES = 8192 }; /* about 500 elements of the set of members */
 
-/* A commit raises the generation before it sends its notifications. This transaction changes
- * nothing, but waits for the kernel's lock until they are out. */
+/* Waits until other programs' commits have sent their notifications, which happens after they raise
+ * the generation. An empty transaction does that, because it needs the same lock. */
 static int await_commits(struct netlink *nl, struct err *err)
 {
 	const char *set = nft_sets[NFT_MEMBERS].name;
@@ -80,18 +81,19 @@ struct nft {
 	struct nft_elements sets[NFT_SETS];
 	struct nft_filter filter;
 	struct nft_counts counts;
-	bool filter_due, renew, narrowed; /* see the functions of these names */
-	bool read;                        /* as in the report */
-	bool settled;        /* a pass has succeeded: from then on, others cause all surprises */
+	/* see nft_filter_is_due(), nft_renew_flowtable() and nft_has_narrowed() */
+	bool filter_due, renew, narrowed;
+	bool read;           /* as in struct nft_report */
+	bool settled;        /* a pass has succeeded, so any later difference is drift */
 	bool differs;        /* `want` may differ from `have` */
 	bool doubted;        /* `have` may differ from the kernel */
-	bool missed;         /* notifications, during our own commit */
+	bool missed;         /* notifications may have been lost during our commit */
 	bool audit;          /* the caller asks for a reading */
 	uint32_t generation; /* of the ruleset, before the last reading */
 	uint32_t reads;
 	uint32_t found;               /* changes by others, in the last reading */
-	uint32_t repairs;             /* likewise, since the last good pass */
-	char lacks[TEXT_LEN_MAX + 1]; /* as of the last good pass */
+	uint32_t repairs;             /* changes by others, since the last good pass */
+	char lacks[TEXT_LEN_MAX + 1]; /* the missing modules, as last logged */
 };
 
 struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor)
@@ -122,7 +124,7 @@ void nft_free(struct nft *nft)
 	free(nft);
 }
 
-/* ---- the want */
+/* ---- the desired state */
 
 static void follow_settings(struct nft *nft)
 {
@@ -236,7 +238,8 @@ void nft_renew_flowtable(struct nft *nft)
 
 /* ---- what others did */
 
-/* A rule that was written with our comment looks like ours in a dump. */
+/* A rule that another program writes with our comment looks like ours in a dump. Only the
+ * notification reveals it, so we mark the chain for rewriting. */
 static void note_touched(struct nft *nft, const struct nlmsghdr *message)
 {
 	struct nft_item *chain;
@@ -249,7 +252,7 @@ static void note_touched(struct nft *nft, const struct nlmsghdr *message)
 	nft_objects_note_touched(&nft->filter.objects, name);
 }
 
-/* True: a pass is needed. */
+/* Returns true if a pass is needed. */
 static bool heard_message(struct nft *nft, const struct nlmsghdr *message)
 {
 	if (message->nlmsg_pid == nft->nl->portid ||
@@ -296,7 +299,7 @@ static void report_change(void *arg, const char *fact, const char *decision)
 			 decision);
 }
 
-/* Replaces `have` by the kernel's items. Returns 1 if only a new table helps. */
+/* Replaces `have` by the kernel's items. Returns 1 if the table must be recreated. */
 static int read_items(struct nft *nft, struct err *err)
 {
 	struct nft_items is = { 0 };
@@ -328,7 +331,7 @@ static int read_items(struct nft *nft, struct err *err)
 	return result;
 }
 
-/* Returns 1 if only a new table helps. */
+/* Returns 1 if the table must be recreated. */
 static int read_table(struct nft *nft, struct err *err)
 {
 	int result = nft_read_generation(nft->nl, &nft->generation, err);
@@ -361,7 +364,7 @@ static int read_table(struct nft *nft, struct err *err)
 
 /* ---- the pass */
 
-/* Completes the want. */
+/* Adds the policies to the desired state, and marks a flowtable that must be replaced. */
 static void plan_table(struct nft *nft, bool anew)
 {
 	struct nft_item *flowtable = nft_items_find(&nft->have, NFT_ITEM_FLOWTABLE, NFT_FLOWTABLE);
@@ -379,7 +382,8 @@ static void plan_table(struct nft *nft, bool anew)
 	}
 }
 
-/* A map's elements hold chains, and these hold sets and chain `exempt`. */
+/* The order matters: a map's elements refer to chains, and those refer to sets and to chain
+ * `exempt`. */
 static void put_policy_removals(struct nft *nft, struct netlink_batch *batch)
 {
 	for (enum nft_set map = NFT_INGRESS; map < NFT_SETS; map++)
@@ -404,7 +408,7 @@ static void put_elements(struct nft *nft, enum nft_set set, bool anew, struct ne
 		nft_elements_put(&nft->sets[set], batch, NFT_MSG_DELSETELEM);
 }
 
-/* `anew`: replace the whole table. That loses no packet either, but each object's handle. */
+/* With `anew`, the whole table is replaced. That is atomic too, but all objects get new handles. */
 static int write_table(struct nft *nft, bool anew, struct nft_report *report, struct err *err)
 {
 	static const struct nft_items nothing;
@@ -479,8 +483,9 @@ static void tell_lacks(struct nft *nft)
 			   "the kernel has the missing modules now -> all rules are installed");
 }
 
-/* From the cheapest way to the surest. Only a new table removes foreign objects that hold each
- * other, such as a map and the chain that it jumps to. */
+/* Tries three ways, the cheapest first: write the known difference, read the table and then write,
+ * or recreate the table. Only the last removes foreign objects that refer to each other, such as a
+ * map and the chain that it jumps to. */
 static int change_table(struct nft *nft, struct nft_report *report, struct err *err)
 {
 	int result;
@@ -593,7 +598,8 @@ int nft_open_ports(struct nft *nft, const char *host_if, struct err *err)
 			  "nf_conntrack nft_ct nft_chain_nat nft_masq nft_nat'");
 }
 
-/* Any failure counts: a host veth that is in no map is closed. */
+/* Any failure fails the ADD, because the rules drop all packets of a host veth that is in no
+ * map. */
 static int allow_with_filter(struct nft *nft, const char *host_if, uint32_t ip, struct err *err)
 {
 	nft_want_pod(nft, host_if, ip, true);

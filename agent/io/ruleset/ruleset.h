@@ -5,9 +5,10 @@
  * and runs the passes; dataplane/veth.c allows a new pod's address.
  *
  * This module remembers what it wants and what it wrote. A pass sends the difference as one
- * transaction, so no packet meets half of it, and costs what changed. The table is read only at the
- * start, after a notification about it, after lost notifications or a rejected transaction, and for
- * an audit. Other programs' commits to their own tables cost no reading.
+ * transaction, so no packet meets half of it, and its cost depends only on what has changed. The
+ * table is read only at the start, after a notification about it, after lost notifications or a
+ * rejected transaction, and for an audit. Other programs' commits to their own tables cost no
+ * reading.
  *
  *   rules.c           the fixed sets, chains and rules, as data; begin here
  *   schema.c          the settings that they depend on; names and keys
@@ -36,7 +37,7 @@ struct port_mappings;
 
 struct nft_report {
 	uint32_t wanted;   /* chains, rules, sets, counters and elements */
-	uint32_t added;    /* of them, when the table is new */
+	uint32_t added;    /* equals `wanted` if the table is new, and is 0 otherwise */
 	uint32_t sent;     /* messages that changed something */
 	uint32_t repaired; /* changes by other programs, all logged */
 	uint32_t reopened; /* other programs' chains in which our rules were restored */
@@ -49,9 +50,9 @@ struct nft_report {
 struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor);
 void nft_free(struct nft *nft);
 
-/* ---- the want, for the next pass */
+/* ---- the desired state, for the next pass */
 
-/* Takes the settings; neither pods nor peers. Cheap if they are as before. */
+/* Copies the settings, but not the pods or peers. This is cheap if nothing has changed. */
 void nft_want(struct nft *nft, const struct forward *forward);
 
 /* An address for NFT_MEMBERS or NFT_MUTED. While the peers are not known, none is removed. */
@@ -60,13 +61,13 @@ void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wante
 void nft_want_nic(struct nft *nft, const struct mac *card, bool wanted);
 /* Likewise blocks that only WireGuard may carry. */
 void nft_want_sealed(struct nft *nft, struct prefix run, bool wanted);
-void nft_forget_members(struct nft *nft); /* and cards, and sealed blocks */
+void nft_forget_members(struct nft *nft); /* clears what the three functions above have set */
 
 /* A host veth and the address that it may send from. */
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted);
 void nft_forget_pods(struct nft *nft);
 
-/* All hostPorts. This makes nft_filter_is_due(), too. */
+/* Replaces all hostPorts. nft_filter_is_due() is true afterwards. */
 void nft_want_ports(struct nft *nft, const struct port_mappings *ways);
 
 /* Notes a device whose forwarding we switch on, in the table's set `opened`, where a later reset
@@ -78,28 +79,30 @@ void nft_want_filter(struct nft *nft, const struct filter *filter);
 /* True until a transaction has tried to bring these changes into the kernel. */
 bool nft_filter_is_due(const struct nft *nft);
 
-/* Makes the next pass replace the flowtable, so that the rules judge its flows again. */
+/* Makes the next pass replace the flowtable, so that the rules evaluate its flows again. */
 void nft_renew_flowtable(struct nft *nft);
 
 /* ---- the kernel */
 
-/* Reads pending notifications without waiting. True: a pass is needed. */
+/* Reads pending notifications without waiting. Returns true if a pass is needed. */
 bool nft_listen(struct nft *nft);
 
 /* Makes the next pass read the table, if any program has committed since the last reading. */
 void nft_audit(struct nft *nft);
 
-/* Call every NFT_TICK_MS: looks for new modules, and at firewalls. True: a pass is needed. */
+/* Call every NFT_TICK_MS: looks for new modules, and at firewalls. Returns true if a pass is
+ * needed. */
 enum { NFT_TICK_MS = 10000 };
 bool nft_tick(struct nft *nft);
 
 /* On failure, and before the first nft_want(), the table stays as it is. */
 int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err);
 
-/* True once after the rules have changed so that they may refuse a flow in the flowtable. */
+/* Returns true once after each change of the rules that may refuse an offloaded flow. */
 bool nft_has_narrowed(struct nft *nft);
 
-/* Packets that the rules have judged, while some chain uses the counter. */
+/* Counts the packets that a policy has allowed or a chain has refused. The counter exists only
+ * while a chain uses it. */
 struct nft_policy_counter {
 	bool refused;
 	uint64_t id; /* of the chain that has refused, or of the policy that has allowed */
@@ -114,8 +117,8 @@ int nft_policy_counters(struct nft *nft, struct nft_policy_counter **ret, size_t
 void nft_troubles(const struct nft *nft, struct kernel_report *report);
 
 /* Allows a pod's address at once; the next pass removes it unless it is wanted by then. While the
- * filter is needed, the same transaction has all pending changes. Else this succeeds without a
- * table, too: then nothing is blocked, and the next pass restores everything. */
+ * filter is needed, the same transaction has all pending changes. Without a filter, this succeeds
+ * without a table, too: then nothing is blocked, and the next pass restores everything. */
 int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err *err);
 /* Brings all pending changes into the kernel, for the ADD of a pod with hostPorts. */
 int nft_open_ports(struct nft *nft, const char *host_if, struct err *err);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Derives the table's settings from the desired state, and formats its names and keys. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/ruleset/schema.h"
@@ -9,8 +10,9 @@
 #include <string.h>
 #include <sys/utsname.h>
 
-/* Linux 5.10 keeps a flow's first route for as long as the flow sends: after a block has moved,
- * for ever. Later kernels call dst_check(); 5.14 is the oldest of them that a distribution has. */
+/* Linux 5.10 keeps a flow's first route for as long as the flow sends, even after the block has
+ * moved to another node. Later kernels call dst_check(); 5.14 is the oldest of them that a
+ * distribution has. */
 bool nft_offload_is_safe(void)
 {
 	struct utsname system = { 0 };

@@ -13,8 +13,8 @@
 
 enum nft_set {
 	NFT_MEMBERS,  /* underlay addresses that may send VXLAN */
-	NFT_MEMBERS6, /* the same of IPv6 */
-	NFT_MUTED,    /* those of them that only sealed peers have: they may not */
+	NFT_MEMBERS6, /* the same for IPv6 */
+	NFT_MUTED,    /* members that require encryption, and so must not send VXLAN */
 	NFT_MUTED6,
 	NFT_NICS,   /* MACs that may send pods' packets without the tunnel */
 	NFT_SEALED, /* blocks that only WireGuard may carry */
@@ -69,11 +69,11 @@ struct nft_settings {
 	bool peers_known;
 	uint32_t card;   /* index of the device with direct routes; 0: none */
 	bool transports; /* there are WireGuard devices beside the tunnel, or should be */
-	uint16_t wg_ports[WG_DEVICES]; /* 0 without them */
+	uint16_t wg_ports[WG_DEVICES]; /* 0 without WireGuard */
 	bool flowtable;                /* make NFT_FLOWTABLE, without devices */
 	bool filtering;                /* some pod has a chain; ruleset.c finds this out */
-	bool host_ports;               /* some pod has one; likewise */
-	bool lacks[NFT_PARTS];         /* likewise */
+	bool host_ports;               /* some pod has a hostPort; ruleset.c sets this */
+	bool lacks[NFT_PARTS];         /* features.c sets this */
 };
 
 /* What happens to an element that the kernel has and nobody wants. */
@@ -99,7 +99,7 @@ struct nft_chain_kind {
 	const char *type; /* NULL: only jumped to */
 	uint32_t hook;
 	int32_t priority;
-	unsigned when; /* likewise; the rules of an unwanted chain are left out */
+	unsigned when; /* see nft_holds(); a chain's rules are left out with it */
 };
 
 extern const struct nft_set_kind nft_sets[NFT_SETS];
@@ -134,9 +134,9 @@ enum nft_role {
 	NFT_ROLE_EGRESS,
 	NFT_ROLE_INGRESS_BACK,
 	NFT_ROLE_EGRESS_BACK,
-	/* The same four with the rules behind the Admin tier alone: where its Pass goes on. */
+	/* The same four without the rules of the Admin tier. A Pass in that tier continues here. */
 	NFT_ROLE_PASSED,
-	/* Sets, each followed by its IPv6 twin. */
+	/* Sets, each followed by its IPv6 version. */
 	NFT_ROLE_PEERS = 2 * NFT_ROLE_PASSED,
 	NFT_ROLE_PEERS6,
 	NFT_ROLE_NAMED,
@@ -161,12 +161,13 @@ const char *nft_name_text(char text[static NFT_NAME_SIZE], struct nft_name name)
 bool nft_name_parse(const char *text, struct nft_name *ret);
 bool nft_name_less(struct nft_name a, struct nft_name b);
 
-/* An object uses only those of a higher rank: chains of maps, chains behind a Pass, all others. */
+/* An object refers only to objects of a higher rank. A pod's chains have rank 0, the chains after a
+ * Pass have rank 1, and sets and counters have rank 2. */
 enum { NFT_RANKS = 3 };
 unsigned nft_role_rank(enum nft_role role);
 
 enum nft_role nft_role_of_map(const struct nft_set_kind *map);
-/* Without a name. */
+/* Returns the definition of a set with this role. The caller adds the name. */
 struct nft_set_kind nft_set_of_role(enum nft_role role);
 
 /* A key in our memory is the kernel's key and a tail. A map's tail is the chain's id, in 8 bytes.
@@ -189,5 +190,6 @@ void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct
 bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings);
 bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings);
 
-/* One sentence about what does not work and what to do, or "". A flowtable is not missed. */
+/* Writes one sentence about what does not work and what to do, or "". A missing flowtable is not
+ * reported. */
 void nft_parts_describe(const bool lacks[NFT_PARTS], char *text, size_t size);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Follows a marked packet through the kernel's nftrace reports. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/trace/trace.h"
@@ -163,8 +164,8 @@ static void note_chain(const struct report *report, struct nft_followed *followe
 
 /* ---- packets */
 
-/* A packet without an end so far gives way to the next one. A packet may keep its id inside the
- * tunnel packet. */
+/* Starts to follow a marked packet, unless an earlier one has already reached a verdict. The kernel
+ * may use the same trace id for a packet and for the tunnel packet that carries it. */
 static void note_mark(const struct report *report, uint32_t id, struct nft_followed *followed,
 		      struct nft_followed *other)
 {
@@ -178,8 +179,9 @@ static void note_mark(const struct report *report, uint32_t id, struct nft_follo
 	followed->last = followed->first;
 }
 
-/* The only rule of a last chain matches answers, which say nothing about a new connection. A packet
- * that leaves by lo has prerouting and input before it. */
+/* The only rule of these chains matches replies. We forget those, because they say nothing about a
+ * new connection. A packet that leaves by lo is not finished: it still passes prerouting and
+ * input. */
 static void note_last_chain(const struct report *report, enum nft_capture_role role,
 			    struct nft_followed *followed)
 {

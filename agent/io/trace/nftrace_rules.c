@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Installs the temporary table that marks the packets of one flow for tracing. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/trace/trace.h"
@@ -14,10 +15,10 @@
 
 enum {
 	TABLE_OWNED = 2, /* NFT_TABLE_F_OWNER */
-	GATE_MS = 20000, /* longer than any watch */
+	GATE_MS = 20000, /* longer than any capture */
 	MARKS_PER_SECOND = 5,
 	FIRST = -500,         /* before table inet weft */
-	BEHIND_DNAT = -99,    /* a Service has become its pod */
+	BEHIND_DNAT = -99,    /* DNAT has replaced a Service's address by a pod's */
 	LAST = INT32_MAX - 1, /* only conntrack's confirmation follows */
 	INNER_AT = 30,        /* behind the headers of UDP, VXLAN and Ethernet */
 	TYPE_NFPROTO = 2,
@@ -69,7 +70,8 @@ static void match_packet(struct nftnl_rule *rule, const struct flow *flow)
 		match_bytes(rule, DPORT, &port, sizeof(port));
 }
 
-/* The mark does not survive the tunnel. The inner header is taken to have no options. */
+/* The trace mark does not cross the tunnel, so we match the inner header. We assume that it has no
+ * IP options. */
 static void match_tunnel(struct nftnl_rule *rule, const struct want_capture *want)
 {
 	const struct flow *flow = &want->flow;
@@ -148,7 +150,8 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 	struct nftnl_rule *rule;
 
 	nft_put_chain(batch, NFT_CAPTURE_TABLE, &base);
-	/* Both ends probe from that port, so conntrack takes the probes of one for answers. */
+	/* Both nodes send probes from that port, so conntrack sees those of one node as replies. We
+	 * must not ignore them. */
 	if (chain->role > NFT_CAPTURE_TUNNEL && want->flow.protocol == PROTOCOL_UDP &&
 	    want->flow.port == probe_port_beside(want->tunnel_port))
 		return;
@@ -190,7 +193,7 @@ int nft_capture_install(struct netlink *nl, const struct want_capture *want, str
 	return err_wrap(err, "make table inet " NFT_CAPTURE_TABLE);
 }
 
-/* Ask first: the kernel takes a grace period to undo a rejected transaction. */
+/* Checks first that the table exists, because a rejected transaction costs an RCU grace period. */
 void nft_capture_sweep(struct netlink *nl)
 {
 	uint32_t buffer[16] = { 0 };

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* nft and iptables-nft write each condition as a load, perhaps a mask, and a comparison. So one
- * loaded value is remembered, whatever its register. */
+/* Formats an nftables rule as text for `weftctl trace`. nft and iptables-nft write each condition
+ * as a load, perhaps a mask, and a comparison. So it is enough to remember the last load, and to
+ * ignore registers. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/trace/trace.h"
@@ -42,8 +43,8 @@ struct wording {
 	enum type type;
 	const char *name;
 	struct value mask;
-	const char *protocol; /* that the rule has required, or NULL */
-	bool protocol_due;    /* no word has said so yet */
+	const char *protocol; /* the protocol that the rule matches, or NULL */
+	bool protocol_due;    /* the text does not name the protocol yet */
 };
 
 __attribute__((format(printf, 2, 3))) static void add_word(struct wording *w, const char *format,
@@ -139,7 +140,7 @@ static void add_subject(struct wording *w)
 	add_word(w, "%s", w->name);
 }
 
-/* A prefix of whole bytes is a shorter load. */
+/* For a prefix of whole bytes, nft loads fewer bytes and uses no mask. */
 static void add_address(struct wording *w, const struct value *value)
 {
 	size_t ip_len = w->six ? 16 : 4, bits = w->mask.len ? 0 : value->len * 8;

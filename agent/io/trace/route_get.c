@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Looks up the route, link and neighbour that a flow would use. */
 #include "io/trace/trace.h"
 
 #include <linux/if.h>
@@ -8,7 +9,7 @@
 #include "io/netlink/rtnl.h"
 #include "weft/net.h"
 
-/* Each part has what to look for, and is replaced by what is found. */
+/* `neighbour` begins with only the address to look for. The dumps fill in the rest. */
 struct search {
 	struct netlink *nl;
 	struct rtnl_link link;
@@ -47,7 +48,7 @@ static enum route_lookup_state check_tunnel(struct search *search,
 	return ROUTE_LOOKUP_REACHABLE;
 }
 
-/* Other links than the tunnel ask for a neighbour that they lack. */
+/* A missing neighbour is an error only on the tunnel. Other links resolve it by ARP or NDP. */
 static enum route_lookup_state follow_route(struct netlink *nl, const struct rtnl_route *route,
 					    const struct ip *to, struct route_lookup *route_lookup)
 {
@@ -71,7 +72,7 @@ static enum route_lookup_state follow_route(struct netlink *nl, const struct rtn
 							       : ROUTE_LOOKUP_REACHABLE;
 }
 
-/* The flow is taken to enter by the device that leads back. */
+/* We assume that the flow arrives on the device that has the route back to its source. */
 void route_lookup_check(const struct flow *flow, struct route_lookup *ret_onward,
 			struct route_lookup *ret_back)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends one test packet for `weftctl trace --send`. */
 #include "io/trace/trace.h"
 
 #include <errno.h>

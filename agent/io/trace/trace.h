@@ -18,7 +18,7 @@
 /*
  * Follows one packet of a flow, and one tunnel packet that carries such a packet, through all
  * nftables chains of this node, for daemon/capture.c. The kernel reports each rule that a marked
- * packet matches (trace.h). Packets that other programs have marked are ignored.
+ * packet matches. Packets that other programs have marked are ignored.
  */
 
 struct nft_capture_header {
@@ -27,11 +27,11 @@ struct nft_capture_header {
 };
 
 struct nft_followed {
-	uint32_t id;              /* the kernel's, for this packet; 0: none */
-	struct sighting sighting; /* without its flows, which are in these: */
+	uint32_t id;              /* the kernel's trace id; 0: none */
+	struct sighting sighting; /* the caller fills its flows from `first` and `last` */
 	struct nft_capture_header first, last;
-	char out[IFNAME_LEN_MAX + 1]; /* at the last hook so far */
-	uint64_t chain;               /* of the filter, if one has dropped it; else 0 */
+	char out[IFNAME_LEN_MAX + 1]; /* the output device at the latest hook */
+	uint64_t chain;               /* the id of the policy chain that has dropped it, or 0 */
 	enum direction direction;
 };
 
@@ -43,7 +43,7 @@ struct nft_capture {
 
 /* After a failure there is nothing to close. */
 int nft_capture_open(struct nft_capture *watch, const struct want_capture *want, struct err *err);
-/* Reads without waiting. False: more reports are left. */
+/* Reads without waiting. Returns false if more reports are left. */
 bool nft_capture_read(struct nft_capture *watch);
 void nft_capture_close(struct nft_capture *watch);
 
@@ -59,7 +59,8 @@ void nft_capture_close(struct nft_capture *watch);
 
 #define NFT_CAPTURE_TABLE "weft_trace"
 
-/* A rule of the first two kinds of chains marks a packet. The others are empty, and come last. */
+/* Chains of the first two roles mark packets. The other two run last in their hooks, and show that
+ * a packet has passed. */
 enum nft_capture_role {
 	NFT_CAPTURE_PACKET,
 	NFT_CAPTURE_TUNNEL,
@@ -77,7 +78,7 @@ void nft_capture_sweep(struct netlink *nl);
 /* ---- a rule as text (print.c) */
 
 /*
- * Words another program's rule much as nft would, for nftrace.c. libnftables is too large for the
+ * Formats another program's rule much as nft would, for nftrace.c. libnftables is too large for the
  * agent, so this knows what firewalls commonly test: devices, addresses, protocols, ports and
  * states. "..." stands for all else. The text is for people; no command may contain it.
  */
@@ -93,7 +94,8 @@ void nft_words_of_rule(char ret[static CAPTURE_RULE_MAX + 1], const struct nlatt
  * the tunnel, the forwarding entry and the route of the tunnel packet. It sends nothing.
  */
 
-/* Towards flow->to and towards flow->from. Whatever cannot be read stays ROUTE_LOOKUP_NONE. */
+/* Checks the paths towards flow->to and towards flow->from. Whatever cannot be read stays
+ * ROUTE_LOOKUP_NONE. */
 void route_lookup_check(const struct flow *flow, struct route_lookup *ret_onward,
 			struct route_lookup *ret_back);
 
@@ -101,5 +103,5 @@ void route_lookup_check(const struct flow *flow, struct route_lookup *ret_onward
 
 /* Sends one packet from an address of this node, for `weftctl trace --send`. */
 
-/* A SYN or an empty datagram; no answer is awaited. A rule that drops it is no error. */
+/* Sends a SYN or an empty datagram, and waits for no answer. A drop by a rule is not an error. */
 int send_probe(const struct flow *flow, struct err *err);

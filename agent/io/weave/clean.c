@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs `weftctl migrate clean`, after checking that no pod still needs Weave Net. */
 #include "io/weave/clean.h"
 
 #include <errno.h>
@@ -28,7 +29,7 @@ static bool refuses(const struct weave_places *places, bool force, struct log *l
 			 path);
 		return true;
 	}
-	/* It would restore its rules within 10 s. */
+	/* A running Weave Net would restore its rules within 10 s. */
 	if (weave_runs(places)) {
 		log_line(log, LOG_ERR,
 			 "Weave Net runs here -> nothing was removed; when 'weftctl migrate' shows "
@@ -102,7 +103,7 @@ bool weave_clean(const char *host_root, bool force)
 	return census.unseen.code == 0;
 }
 
-/* A DaemonSet's pod must not end, and its being Ready says that the node is clean. */
+/* A DaemonSet's pod must not exit, so we wait here. While the pod is Ready, the node is clean. */
 bool weave_stays_away(void)
 {
 	struct timespec pause = { .tv_sec = WATCH_S };

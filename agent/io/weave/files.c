@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Weave's files. A symbolic link is removed, or left, but never followed. */
+/* Finds and removes Weave Net's files. A symbolic link is removed, or left, but never followed. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -95,7 +95,7 @@ static void remove_state_dir(struct weave_sweep *sweep)
 	char path[PATH_MAX];
 
 	snprintf(path, sizeof(path), "%s" WEAVE_STATE_DIR, sweep->places->root);
-	if (access(path, F_OK) < 0) /* rmdir() says EROFS before it looks */
+	if (access(path, F_OK) < 0) /* rmdir() may fail with EROFS for a missing path */
 		return;
 	if (rmdir(path) == 0)
 		weave_sweep_note(sweep, "%s", path);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Weave's ipsets. A set is never flushed: if another program's rule uses it, it stays whole. */
+/* Removes Weave Net's ipsets. A set is never flushed: if another program's rule uses it, it stays
+ * whole. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include <errno.h>
@@ -54,7 +55,7 @@ static int read_sets(struct netlink *nl, struct sets *sets, struct err *err)
 	return result == -EINVAL ? 0 : result; /* this kernel has no ipsets */
 }
 
-/* Without NLM_F_EXCL the kernel would not say that another process was faster. */
+/* NLM_F_EXCL makes the kernel report ENOENT if another process has removed the set first. */
 static int destroy_set(struct netlink *nl, const char *name)
 {
 	struct netlink_batch batch = { .nl = nl };
@@ -66,7 +67,8 @@ static int destroy_set(struct netlink *nl, const char *name)
 	return netlink_batch_finish(&batch, NULL);
 }
 
-/* Keeps those that the kernel refuses. Its own error numbers lie beyond errno's. */
+/* Leaves the sets that the kernel refuses in the list. We do not print the error, because ipset has
+ * its own error numbers. */
 static void destroy_sets(struct weave_sweep *sweep, struct netlink *nl, struct sets *sets)
 {
 	size_t n_left = 0;
@@ -82,7 +84,8 @@ static void destroy_sets(struct weave_sweep *sweep, struct netlink *nl, struct s
 	sets->n = n_left;
 }
 
-/* A removed rule, or list of sets, lets go of its sets after an RCU grace period. */
+/* Retries for a while, because a removed rule or list releases its sets only after an RCU grace
+ * period. */
 void weave_sweep_sets(struct weave_sweep *sweep)
 {
 	struct sets sets = { 0 };

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Weave's rules and chains in iptables-legacy, without its programs, which Weft's image lacks.
+ * Removes Weave Net's rules and chains from iptables-legacy, without its programs, which Weft's
+ * image lacks.
  *
- * The kernel takes a table only as a whole: a row of entries, in which a jump is an offset. We do
- * what iptables does. Under its lock we read the row, leave Weave's entries out, correct the
+ * The kernel takes a table only as a whole: an array of entries, in which a jump is an offset. We
+ * do what iptables does. Under its lock we read the array, leave Weave's entries out, correct the
  * offsets, replace the table, and add the old counters to the new entries. Other entries are copied
- * unread. A chain begins with an entry whose target ERROR holds its name; another ends the row.
+ * unread. A chain begins with an entry whose target ERROR holds its name; another ends the array.
  */
 #include <netinet/in.h> /* before the kernel's own */
 
@@ -32,7 +33,7 @@ enum { LOCK_TRIES = 6 * WEAVE_TRIES }; /* kube-proxy may hold it for many second
 
 struct entry {
 	struct ipt_entry *data;
-	uint32_t at, new_at; /* of one that goes: where the next one will be */
+	uint32_t at, new_at; /* offsets; a removed entry gets the new offset of the next one */
 	const char *chain;
 	bool is_head, goes;
 };
@@ -53,7 +54,8 @@ static struct xt_entry_target *target_of(struct ipt_entry *entry)
 	return (void *)((uint8_t *)entry + entry->target_offset);
 }
 
-/* NULL: the entry has no offset. One without a target names the next entry. */
+/* Returns a pointer to the entry's jump offset, or NULL. A rule without a target jumps to the next
+ * entry. */
 static int *offset_of(struct ipt_entry *entry)
 {
 	struct xt_standard_target *target = (void *)target_of(entry);
@@ -233,8 +235,9 @@ static int replace_table(struct table *table, struct err *err)
 	return result;
 }
 
-/* Without the lock we could undo a change of kube-proxy's. The file is never created here: the host
- * has it since Weave's first rule, and a container's own would keep nobody out. */
+/* Without the lock we could undo a change of kube-proxy's. The file is never created here: Weave's
+ * first rule has created it on the host, and a file inside a container would lock out no other
+ * program. */
 static int take_lock(const char *root, struct err *err)
 {
 	char path[PATH_MAX];
@@ -267,7 +270,7 @@ static int clean_table(struct table *table, const char *name, const char *root, 
 	return result;
 }
 
-/* ---- the whole */
+/* ---- all tables */
 
 static void note_entries(struct weave_sweep *sweep, const struct table *table)
 {
@@ -295,7 +298,7 @@ static const char *hint_for(int code)
 	return code == EBUSY ? "find that rule with iptables-legacy-save, remove it" : NULL;
 }
 
-/* firewall_legacy_has() takes a list that it cannot read for an empty one. */
+/* Reports a list of tables that cannot be read. firewall_legacy_has() would treat it as empty. */
 static void check_visibility(struct weave_sweep *sweep)
 {
 	static const char list[] = "/proc/self/net/ip_tables_names";

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Weave's rules and chains in iptables-nft: one transaction for each table, which names single
- * rules and leaves all others with their counters. It asks for chains by name, since kube-proxy
- * may have many thousands.
+ * Removes Weave Net's rules and chains from iptables-nft. It sends one transaction for each table,
+ * which names single rules and leaves all others with their counters. It asks for chains by name,
+ * since kube-proxy may have many thousands.
  */
 #include <netinet/in.h> /* before the kernel's own */
 
@@ -21,7 +21,7 @@ struct rule {
 	struct xt_rule words;
 };
 
-/* What is to go from one table. */
+/* The rules and chains to remove from one table. */
 struct plan {
 	const char *table;
 	const char *home; /* the chain that is being read, */
@@ -85,8 +85,8 @@ static struct nlmsghdr *put_removal(struct netlink_batch *batch, uint16_t what, 
 	return nft_put_names(nft_put_message(batch, what, 0, NFPROTO_IPV4, chain), table, chain);
 }
 
-/* -ERESTART: a program has changed nftables since `generation`. After iptables-restore the same
- * handles name other rules. */
+/* Fails with -ERESTART if a program has changed nftables since `generation`. This check is needed,
+ * because after iptables-restore the same handles name other rules. */
 static int run_plan(struct netlink *nl, const struct plan *plan, uint32_t generation,
 		    struct err *err)
 {

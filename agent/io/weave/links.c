@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Weave's links. Addresses, routes and neighbours go with them. The link of an Open vSwitch
- * datapath refuses RTM_DELLINK: generic netlink removes the datapath, and its VXLAN port too. */
+/* Finds and removes Weave Net's links. Addresses, routes and neighbours go with them. The link of
+ * an Open vSwitch datapath refuses RTM_DELLINK: generic netlink removes the datapath, and its VXLAN
+ * port too. */
 #include <errno.h>
 #include <linux/genetlink.h>
 #include <linux/openvswitch.h>
@@ -58,7 +59,7 @@ static void sweep_link(struct weave_sweep *sweep, struct netlink *nl, const stru
 				 : strcmp(link->kind, "veth") == 0 ? "veth pair of"
 								   : "link",
 				 link->name);
-	} else if (result != -ENODEV) { /* the other end of a pair, for example */
+	} else if (result != -ENODEV) { /* -ENODEV: it went with its veth peer, for example */
 		err_wrap(&err, "link %s", link->name);
 		weave_sweep_fail(sweep, &err, NULL);
 	}

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The facts are those of Weave Net 2.8.1: net/bridge.go, net/ipsec, npc/, prog/weave-npc and the
- * script `weave`. */
+/* Lists the objects that Weave Net creates on a node. The names come from Weave Net 2.8.1:
+ * net/bridge.go, net/ipsec, npc/, prog/weave-npc and the script `weave`. */
 #include "io/weave/private.h"
 
 /* Weave Net's rule has no other mark than this comment. */
@@ -78,11 +78,12 @@ const char *const weave_chains[] = {
 	NULL,
 };
 
-/* Not CNI-HOSTPORT-DNAT: after a move, its rules for the network "weave" serve Weft's pods. */
+/* CNI-HOSTPORT-DNAT is left alone. After a migration, its rules for the network "weave" serve
+ * Weft's pods. */
 const char *const weave_homes[] = { "INPUT", "FORWARD", "OUTPUT", "POSTROUTING", NULL };
 
-/* In table filter, and as private.h words them. `weave launch` also accepts port 53 from docker0;
- * many operators have the same two rules, so they stay. */
+/* Weave's rules in table filter, as xt_rule.c formats them. `weave launch` also accepts port 53
+ * from docker0; many operators have the same two rules, so they stay. */
 static const struct {
 	const char *chain, *conditions, *target;
 } rules[] = {
@@ -104,7 +105,7 @@ bool weave_list_has_rule(const char *table, const char *chain, const struct xt_r
 		return true;
 	if (strcmp(table, "filter") != 0)
 		return false;
-	/* Its port is that of WEAVE_HTTP_ADDR. */
+	/* We match this rule by its comment, because its port depends on WEAVE_HTTP_ADDR. */
 	if (strcmp(rule->comment, CONTROL_PORT_COMMENT) == 0)
 		return strcmp(chain, "INPUT") == 0 && strcmp(rule->target, "DROP") == 0;
 	for (size_t i = 0; i < COUNT(rules) && !rule->comment[0]; i++)

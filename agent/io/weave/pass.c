@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts and logs the objects and failures of a sweep. */
 #include "io/weave/private.h"
 
 #include <stdarg.h>

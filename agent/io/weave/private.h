@@ -9,7 +9,7 @@
 /* ---- rules of iptables as text (xt_rule.c) */
 
 /*
- * Puts a rule of iptables for IPv4 into words, the same ones for iptables-legacy and for each
+ * Formats an IPv4 rule of iptables. The text is the same for iptables-legacy and for each
  * version of iptables-nft, so that a rule can be compared with a known one. It knows the few
  * conditions that list.c needs. Any other reads " ...", and so equals no known rule.
  */
@@ -36,7 +36,7 @@ const char *xt_rule_text(char text[static XT_RULE_TEXT_MAX], const char *chain,
 
 /* ---- the names and shapes of Weave Net's objects (list.c) */
 
-#define WEAVE_XFRM_MARK 0x20000u /* and its mask */
+#define WEAVE_XFRM_MARK 0x20000u /* both the value and the mask */
 
 /* Each list ends with NULL. */
 extern const char *const weave_tables[];
@@ -68,18 +68,18 @@ bool weave_list_has_set(const char *name);
 struct weave_sweep {
 	const struct weave_places *places;
 	bool removes;
-	bool force;      /* also the links of pods */
-	struct log *log; /* if it removes */
+	bool force;      /* remove the links of pods too */
+	struct log *log; /* needed only with `removes` */
 	enum weave_part part;
 	struct weave_census *census;
 };
 
-/* For an object that was found, or removed if the sweep removes. */
+/* Counts an object, and logs it if the sweep has removed it. */
 void weave_sweep_note(struct weave_sweep *sweep, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* hint: what to do before the next run; NULL: nothing is known. */
+/* `hint` says what to do before the next run, and may be NULL. */
 void weave_sweep_fail(struct weave_sweep *sweep, const struct err *err, const char *hint);
-/* Between two tries, of which a step has WEAVE_TRIES. */
+/* A step is tried up to WEAVE_TRIES times, with this pause in between. */
 enum { WEAVE_TRIES = 100 };
 void weave_sweep_pause(void);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds out how far this node has migrated from Weave Net. */
 #include "io/weave/weave.h"
 
 #include <string.h>

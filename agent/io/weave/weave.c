@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Queries Weave Net's router, and runs the steps that count or remove its objects. */
 #include "io/weave/weave.h"
 
 #include <errno.h>
@@ -65,9 +66,11 @@ size_t weave_peers(void)
 	return line ? strtoul(line + strlen(" Peers: "), NULL, 10) : 0;
 }
 
-/* ---- the whole */
+/* ---- counting and removing */
 
-/* The runtime starts no new pod there; no pod outlives its policies; rules hold on to sets. */
+/* The order matters. The CNI configuration goes first, so that no new pod joins Weave. Links go
+ * before rules, so that no pod runs without its policies. Rules go before the ipsets that they
+ * use. */
 static void (*const sweeps[WEAVE_PARTS])(struct weave_sweep *) = {
 	[WEAVE_CONF] = weave_sweep_conflists, [WEAVE_LINKS] = weave_sweep_links,
 	[WEAVE_XFRM] = weave_sweep_xfrm,      [WEAVE_NFT] = weave_sweep_nft,
@@ -94,7 +97,8 @@ void weave_remove(const struct weave_places *places, bool force, struct log *log
 
 	*ret = (struct weave_census){ 0 };
 	for (; sweep.part < WEAVE_PARTS; sweep.part++) {
-		/* The rules that use the sets may be what has failed. */
+		/* After a failure, rules may still use the sets. The files stay too, so that the
+		 * node does not look clean. */
 		if (sweep.part >= WEAVE_SETS && ret->unseen.code != 0)
 			return;
 		if (!force && (ret->pods || ret->pods_unknown))

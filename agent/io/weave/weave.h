@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * What Weave Net leaves on a node. list.c is the one list of it: `weftctl doctor` and
- * `weftctl migrate` count by that list, and `weftctl migrate clean` removes by it.
+ * This folder finds and removes what Weave Net leaves on a node. list.c is the one list of it:
+ * `weftctl doctor` and `weftctl migrate` count by that list, and `weftctl migrate clean` removes by
+ * it.
  *
  * Each step looks for what is left to do, and takes an object that another process has just removed
  * as done. So a cleaning may be killed and repeated, or run twice at once. Nothing here touches an
@@ -26,7 +27,7 @@ struct log;
 
 /* Borrowed, and none is NULL. */
 struct weave_places {
-	const char *root; /* stands before Weave's usual paths; "" on the host itself */
+	const char *root; /* a prefix for Weave's usual paths; "" on the host itself */
 	/* Searched besides the usual ones; "": none. */
 	const char *cni_conf_dir, *cni_bin_dir;
 };
@@ -53,9 +54,9 @@ struct weave_census {
 
 /* Does a weaver answer on 127.0.0.1:6784, hang there, or hold its database? Takes 2 s at most. */
 bool weave_runs(const struct weave_places *places);
-/* Does that weaver have a password, or hang? Takes as long. */
+/* Returns true if Weave's router has a password, or does not answer within 2 s. */
 bool weave_may_encrypt(void);
-/* The hosts in its network, with this one; 0: it does not say. Takes as long. */
+/* Returns the number of hosts in Weave's network, or 0 if it is not known. Takes 2 s at most. */
 size_t weave_peers(void);
 
 /* Changes nothing. Leaves out WEAVE_XFRM and WEAVE_SETS: asking for them would load kernel modules,

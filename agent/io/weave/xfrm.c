@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The IPsec policies and states of an encrypted Weave. A policy carries Weave's mark. A state
- * carries nothing of the kind: it is Weave's if it has the shape of Weave's, and joins two hosts
- * that such a policy joins. So the states go first.
+ * Removes the IPsec policies and states of an encrypted Weave. A policy carries Weave's mark. A
+ * state carries nothing of the kind: it is Weave's if it has the shape of Weave's, and joins two
+ * hosts that such a policy joins. So we remove the states first, while the policies still identify
+ * them.
  */
 #include <netinet/in.h> /* before the kernel's own */
 
@@ -65,7 +66,7 @@ static bool has_policy(const struct ipsec *ipsec, uint32_t from, uint32_t to)
 	return false;
 }
 
-/* IKE daemons and Docker give their states a reqid. */
+/* Weave's states have no reqid, unlike those of IKE daemons and Docker. */
 static void read_state(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *at[XFRMA_MARK + 1];

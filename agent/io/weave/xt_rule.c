@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Formats iptables rules as text, so that list.c can recognise those of Weave Net. */
 #include <netinet/in.h> /* before the kernel's own */
 
 #include "io/weave/private.h"
@@ -24,7 +25,7 @@ static bool is_named(const char *name, const char *word)
 	return strcmp(name, word) == 0;
 }
 
-/* ---- words */
+/* ---- formatting */
 
 __attribute__((format(printf, 3, 4)))
 
@@ -66,7 +67,8 @@ static void say_protocol(struct xt_rule *rule, bool inverted, unsigned protocol)
 	say(rule, inverted, "-p %s", name);
 }
 
-/* It always comes first, because the versions of iptables-nft compare it at different places. */
+/* Puts the destination at the front of the text, because the versions of iptables-nft test it at
+ * different positions in the rule. */
 static void say_destination(struct xt_rule *rule, bool inverted, uint32_t mask)
 {
 	char others[sizeof(rule->conditions)];
@@ -108,7 +110,7 @@ static bool say_port(struct xt_rule *rule, const uint16_t from[2], const uint16_
 	return true;
 }
 
-/* `-m state` is another name for it. */
+/* `-m state` is an alias of `-m conntrack`, so this handles both. */
 static bool say_states(struct xt_rule *rule, const struct xt_conntrack_mtinfo3 *info)
 {
 	const char *states = info->state_mask == XT_CONNTRACK_STATE_BIT(IP_CT_NEW) ? "NEW" : NULL;

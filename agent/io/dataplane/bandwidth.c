@@ -184,7 +184,7 @@ struct filters {
 	bool redirects;
 };
 
-static void take_filter(void *arg, const struct nlmsghdr *message)
+static void decode_filter(void *arg, const struct nlmsghdr *message)
 {
 	const struct tcmsg *header = mnl_nlmsg_get_payload(message);
 	const struct nlattr *u32 = attr_find(message, sizeof(*header), TCA_OPTIONS);
@@ -212,7 +212,7 @@ static int read_filters(struct netlink *route, uint32_t host_ifindex, struct fil
 	struct nlmsghdr *request = netlink_request(buffer, RTM_GETTFILTER, sizeof(struct tcmsg));
 
 	tc_address(request, host_ifindex, FILTER_PARENT, 0, 0);
-	return netlink_dump(route, request, take_filter, NULL, filters, err);
+	return netlink_dump(route, request, decode_filter, NULL, filters, err);
 }
 
 struct comparison {

@@ -22,7 +22,7 @@ uint32_t kernel_ifb_of(struct kernel *kernel, const char *host_if)
 	return shaping_find_ifb(&kernel->route, host_if);
 }
 
-void kernel_heard_ifb(struct kernel *kernel, const struct rtnl_link *link, bool gone)
+void kernel_notify_ifb(struct kernel *kernel, const struct rtnl_link *link, bool gone)
 {
 	char host_if[IFNAME_LEN_MAX + 1];
 	struct kernel_pod *pod;
@@ -82,7 +82,7 @@ void kernel_remove_stray_ifbs(struct kernel_pass *pass)
 			 link->name);
 		kernel_send_if_full(pass);
 		rtnl_put_link(&pass->batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, link->name);
-		netlink_batch_forgive(&pass->batch, ENODEV);
+		netlink_batch_tolerate(&pass->batch, ENODEV);
 		pass->removed++;
 	}
 	pass->again |= removals > REMOVALS_MAX;

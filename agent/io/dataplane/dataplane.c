@@ -96,13 +96,13 @@ void kernel_free(struct kernel *kernel)
 		kernel_wg_forget_peers(&kernel->wg.devices[which]);
 	free(kernel->wg.moves.runs);
 	nft_free(kernel->nft);
-	nft_devices_done(&kernel->fast.new_ends);
+	nft_devices_done(&kernel->fast.new_veths);
 	kernel_pods_replace(&kernel->pods, 0, NULL);
 	port_mappings_done(&kernel->ports.mappings);
 	free(kernel->ports.ips);
 	free(kernel->ports.found);
 	kernel_state_done(&kernel->refused);
-	bitmap_done(&kernel->spared);
+	bitmap_done(&kernel->retained);
 	free(kernel->changes);
 	free(kernel->opened);
 	free(kernel->ends);
@@ -135,7 +135,7 @@ void kernel_want(struct kernel *kernel, const struct forward *forward)
 	}
 	kernel_pods_replace(&kernel->pods, forward->n_pods, forward->pods);
 	kernel->is_known = false;
-	kernel_owe(kernel, KERNEL_DUE_NODE);
+	kernel_schedule(kernel, KERNEL_DUE_NODE);
 }
 
 /* The index of the host veth stays 0 until the kernel announces the new link. */
@@ -145,7 +145,7 @@ void kernel_want_pod(struct kernel *kernel, const struct attach_pod *pod)
 
 	kernel_pods_set_link(&kernel->pods, kernel_pods_put(&kernel->pods, &want), 0);
 	if (kernel_has_flowtable(kernel))
-		nft_devices_add(&kernel->fast.new_ends, pod->host_if);
+		nft_devices_add(&kernel->fast.new_veths, pod->host_if);
 	nft_want_pod(kernel->nft, pod->host_if, pod->ip, true);
 }
 
@@ -158,7 +158,7 @@ void kernel_forget_pod(struct kernel *kernel, const char *host_if)
 	if (!pod)
 		return;
 	nft_want_pod(kernel->nft, host_if, pod->want.ip, false);
-	kernel_owe(kernel, KERNEL_DUE_CHANGES);
+	kernel_schedule(kernel, KERNEL_DUE_CHANGES);
 	kernel_pods_remove(&kernel->pods, pod);
 }
 
@@ -176,8 +176,8 @@ enum kernel_due kernel_due(const struct kernel *kernel)
 
 void kernel_audit(struct kernel *kernel)
 {
-	kernel_doubt(kernel);
-	kernel_filter_relent(kernel);
+	kernel_schedule_audit(kernel);
+	kernel_filter_reset(kernel);
 	nft_audit(kernel->nft);
 }
 
@@ -196,17 +196,18 @@ static void read_ipv6(struct kernel_pass *pass, const struct rtnl_link *tunnel)
 	struct kernel *kernel = pass->kernel;
 	bool on = tunnel && tunnel->ipv6_is_on;
 
-	pass->judging &= on == kernel->tunnel_has_ipv6 || prefix48_is_none(kernel->want.prefix6);
+	pass->reports_drift &= on == kernel->tunnel_has_ipv6 ||
+			       prefix48_is_none(kernel->want.prefix6);
 	kernel->tunnel_has_ipv6 = on;
 	kernel->host_has_ipv6 = on || host_has_ipv6();
 	kernel->ipv6_disabled_on[0] = '\0';
 	for (size_t i = 0; i < kernel->pods.n; i++) {
 		struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_NAME].items[i];
-		const struct rtnl_link *end =
+		const struct rtnl_link *veth =
 			pod->want.ipv6 ? kernel_link_named(&pass->have, pod->want.host_if) : NULL;
 
-		pod->lacks_ipv6 = end && !end->ipv6_is_on;
-		note_ipv6_disabled(kernel, end);
+		pod->lacks_ipv6 = veth && !veth->ipv6_is_on;
+		note_ipv6_disabled(kernel, veth);
 	}
 	note_ipv6_disabled(kernel, tunnel);
 }
@@ -224,13 +225,13 @@ static int read_kernel(struct kernel_pass *pass, struct err *err)
 		return result;
 	link = rtnl_link_at(&have->links, have->tunnel);
 	up = link && (link->flags & IFF_UP);
-	pass->judging &= have->tunnel == kernel->tunnel && up == kernel->tunnel_is_up &&
-			 have->leads_to_gateway == kernel->leads_to_gateway;
+	pass->reports_drift &= have->tunnel == kernel->tunnel && up == kernel->tunnel_is_up &&
+			       have->leads_to_gateway == kernel->leads_to_gateway;
 	kernel->tunnel = have->tunnel;
 	kernel->tunnel_is_up = up;
 	kernel->tunnel_mtu = link && !kernel->want.have_tunnel ? link->mtu
 							       : kernel->want.tunnel.mtu;
-	kernel->way_out = have->way_out;
+	kernel->default_oif = have->default_oif;
 	read_ipv6(pass, link);
 	kernel_wg_find(pass);
 	kernel->leads_to_gateway = have->leads_to_gateway;
@@ -262,9 +263,9 @@ static bool repair_links(struct kernel_pass *pass)
 	if (pass->failed == 0 && kernel->want.have_tunnel)
 		kernel->settled_tunnel = kernel->want.tunnel;
 	kernel_check_port(pass);
-	kernel_repair_ends(pass);
+	kernel_repair_veths(pass);
 	kernel_remove_stray_ifbs(pass);
-	kernel_ports_repair_ends(pass);
+	kernel_ports_repair_veths(pass);
 	kernel_remove_last_addresses(pass);
 	kernel_send(pass);
 	changed = kernel->sent != sent;
@@ -336,15 +337,15 @@ static void forget_changes(struct kernel *kernel)
 {
 	free(kernel->changes);
 	kernel->changes = NULL;
-	kernel->spared_changed = false;
+	kernel->retained_changed = false;
 	kernel->n_changes = kernel->cap_changes = 0;
 }
 
-static void put_words(char text[TEXT_LEN_MAX + 1], const struct err *err)
+static void format_error(char text[TEXT_LEN_MAX + 1], const struct err *err)
 {
-	char words[LOG_WORDS_MAX];
+	char reason[LOG_WORDS_MAX];
 
-	snprintf(text, TEXT_LEN_MAX + 1, "%.*s", TEXT_LEN_MAX, log_words(words, err));
+	snprintf(text, TEXT_LEN_MAX + 1, "%.*s", TEXT_LEN_MAX, log_words(reason, err));
 }
 
 static void fill_report(const struct kernel_pass *pass, struct kernel_report *ret)
@@ -355,10 +356,10 @@ static void fill_report(const struct kernel_pass *pass, struct kernel_report *re
 	ret->failed = kernel->failed + (pass->table.code != 0);
 	ret->no_tunnel = kernel->failed > 0 && kernel->want.have_tunnel && !kernel->tunnel_is_up;
 	if (pass->table.code != 0)
-		put_words(ret->no_table, &pass->table);
+		format_error(ret->no_table, &pass->table);
 	if (ret->failed > 0)
-		put_words(ret->text, pass->table.code == 0 || ret->no_tunnel ? &kernel->failure
-									     : &pass->table);
+		format_error(ret->text, pass->table.code == 0 || ret->no_tunnel ? &kernel->failure
+										: &pass->table);
 	ret->cause = WARNING_KERNEL;
 	if (ret->no_tunnel && kernel->failure.code == EOPNOTSUPP)
 		ret->cause = WARNING_NO_VXLAN;
@@ -367,12 +368,12 @@ static void fill_report(const struct kernel_pass *pass, struct kernel_report *re
 	kernel_wg_report(kernel, ret);
 	ret->fast_path = kernel->fast.state;
 	memcpy(ret->repaired, pass->repaired, sizeof(ret->repaired));
-	nft_troubles(kernel->nft, ret);
+	nft_report_errors(kernel->nft, ret);
 	memcpy(ret->dropped, pass->nft.dropped, sizeof(ret->dropped));
 }
 
 /* Logs a failure when it begins, when it changes and when it is over, not at each pass. */
-static void say_result(const struct kernel_pass *pass, const struct kernel_report *report)
+static void log_result(const struct kernel_pass *pass, const struct kernel_report *report)
 {
 	struct kernel *kernel = pass->kernel;
 
@@ -384,9 +385,9 @@ static void say_result(const struct kernel_pass *pass, const struct kernel_repor
 			 "%u kernel objects managed -> %u added, %u changed, %u old ones removed",
 			 report->wanted, pass->added, pass->changed, pass->removed);
 	kernel->is_settled |= report->failed == 0;
-	if (strcmp(report->text, kernel->trouble) == 0)
+	if (strcmp(report->text, kernel->error) == 0)
 		return;
-	memcpy(kernel->trouble, report->text, sizeof(kernel->trouble));
+	memcpy(kernel->error, report->text, sizeof(kernel->error));
 	if (report->failed > 0)
 		log_line(kernel->log, LOG_ERR,
 			 "%u of %u kernel objects failed: %s -> retrying at each check",
@@ -400,7 +401,7 @@ static void say_result(const struct kernel_pass *pass, const struct kernel_repor
 
 bool kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 {
-	struct kernel_pass pass = { .kernel = kernel, .judging = kernel->is_known };
+	struct kernel_pass pass = { .kernel = kernel, .reports_drift = kernel->is_known };
 	bool audit = kernel_due(kernel) >= KERNEL_DUE_AUDIT;
 
 	*ret = (struct kernel_report){ 0 };
@@ -421,7 +422,7 @@ bool kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 	fill_report(&pass, ret);
 	if (!prefix48_is_none(kernel->want.prefix6))
 		ipv6_find_trouble(&kernel->route, kernel->ipv6_disabled_on, ret->no_ipv6);
-	say_result(&pass, ret);
+	log_result(&pass, ret);
 	return audit;
 }
 

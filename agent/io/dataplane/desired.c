@@ -19,46 +19,46 @@ enum source { OF_NODE, OF_UNREACHABLE, OF_NEXTHOP, OF_POD, SOURCES };
 enum { ITEMS_MAX = 5 }; /* slots for the items of one source */
 enum { WG_PADDING = 16 };
 
-struct giving {
+struct emitter {
 	kernel_visit visit;
 	void *arg;
 	size_t slot, end;
 };
 
-static struct giving giving_of(enum source source, size_t number, kernel_visit visit, void *arg)
+static struct emitter emitter_of(enum source source, size_t number, kernel_visit visit, void *arg)
 {
 	size_t slot = (number * SOURCES + source) * ITEMS_MAX;
 
-	return (struct giving){ visit, arg, slot, slot + ITEMS_MAX };
+	return (struct emitter){ visit, arg, slot, slot + ITEMS_MAX };
 }
 
-static void give_item(struct giving *to, struct kernel_item item)
+static void emit_item(struct emitter *to, struct kernel_item item)
 {
 	assert(to->slot < to->end);
 	to->visit(to->arg, &item, to->slot++);
 }
 
-static void give_route(struct giving *to, struct rtnl_route route)
+static void emit_route(struct emitter *to, struct rtnl_route route)
 {
 	route.type = route.type ? route.type : RTN_UNICAST;
 	route.protocol = RTNL_PROTOCOL_WEFT;
 	route.table = RT_TABLE_MAIN;
-	give_item(to, (struct kernel_item){ KERNEL_ROUTES, .route = route });
+	emit_item(to, (struct kernel_item){ KERNEL_ROUTES, .route = route });
 }
 
-static void give_neigh(struct giving *to, struct rtnl_neigh neigh)
+static void emit_neigh(struct emitter *to, struct rtnl_neigh neigh)
 {
-	give_item(to, (struct kernel_item){ neigh.family == AF_BRIDGE ? KERNEL_FDB : KERNEL_NEIGHS,
+	emit_item(to, (struct kernel_item){ neigh.family == AF_BRIDGE ? KERNEL_FDB : KERNEL_NEIGHS,
 					    .neigh = neigh });
 }
 
 /* Emits nothing while the link or the address does not exist. */
-static void give_address(struct giving *to, uint32_t ifindex, struct ip ip)
+static void emit_address(struct emitter *to, uint32_t ifindex, struct ip ip)
 {
 	struct rtnl_address address = { ifindex, ip, ip_prefix_of_host(ip).len };
 
 	if (ifindex != 0 && ip.len > 0)
-		give_item(to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
+		emit_item(to, (struct kernel_item){ KERNEL_ADDRESSES, .address = address });
 }
 
 /* The preferred source of routes. The kernel rejects an address that it does not have. */
@@ -104,22 +104,22 @@ static struct ip source6_of(const struct kernel *kernel)
 	return ip6_of(want->prefix6, want->range, tunnel_wants_ipv6(kernel) ? want->node_ip : 0);
 }
 
-static struct ip_prefix twin_of_blocks(const struct kernel *kernel, struct prefix blocks)
+static struct ip_prefix blocks_to_ip6(const struct kernel *kernel, struct prefix blocks)
 {
 	return ip6_of_blocks(kernel->want.prefix6, kernel->want.range, blocks);
 }
 
-static void give_pod6(struct giving *to, const struct kernel *kernel, const struct kernel_pod *pod)
+static void emit_pod6(struct emitter *to, const struct kernel *kernel, const struct kernel_pod *pod)
 {
 	struct ip ip = ip6_of(kernel->want.prefix6, kernel->want.range, pod->want.ip);
-	struct giving addresses = *to;
+	struct emitter addresses = *to;
 
 	if (!pod->want.ipv6 || pod->lacks_ipv6 || ip.len == 0)
 		return;
-	give_item(&addresses,
+	emit_item(&addresses,
 		  (struct kernel_item){ KERNEL_ADDRESSES, .address = pods_gateway6(pod->ifindex) });
-	give_neigh(to, pods_neigh(pod->ifindex, ip, &pod->mac));
-	give_route(to, (struct rtnl_route){ .dst = ip_prefix_of_host(ip),
+	emit_neigh(to, pods_neigh(pod->ifindex, ip, &pod->mac));
+	emit_route(to, (struct rtnl_route){ .dst = ip_prefix_of_host(ip),
 					    .metric = METRIC_USUAL6,
 					    .oif = pod->ifindex,
 					    .src = source6_of(kernel) });
@@ -129,58 +129,58 @@ static void give_pod6(struct giving *to, const struct kernel *kernel, const stru
 
 void kernel_wanted_of_node(const struct kernel *kernel, kernel_visit visit, void *arg)
 {
-	struct giving to = giving_of(OF_NODE, 0, visit, arg);
+	struct emitter to = emitter_of(OF_NODE, 0, visit, arg);
 
-	give_address(&to, kernel->tunnel, source_of(kernel));
+	emit_address(&to, kernel->tunnel, source_of(kernel));
 	/* A device without an address has a strict source check, whatever its rp_filter says. */
-	give_address(&to, kernel_transport_index(kernel, TRANSPORT_WG), source_of(kernel));
-	give_address(&to, kernel_transport_index(kernel, TRANSPORT_DETOUR), source_of(kernel));
-	give_address(&to, kernel->tunnel, source6_of(kernel));
+	emit_address(&to, kernel_transport_index(kernel, TRANSPORT_WG), source_of(kernel));
+	emit_address(&to, kernel_transport_index(kernel, TRANSPORT_DETOUR), source_of(kernel));
+	emit_address(&to, kernel->tunnel, source6_of(kernel));
 	/* A host veth answers ARP only for addresses whose route leads elsewhere. The pods' gateway
 	 * address exists nowhere, and the host may have no other route to it. If it has one, to a
 	 * device with that address, that route wins. */
 	if (kernel->tunnel_is_up && !kernel->leads_to_gateway)
-		give_route(&to, (struct rtnl_route){ .dst = { ip_from4(WEFT_POD_GATEWAY), 32 },
+		emit_route(&to, (struct rtnl_route){ .dst = { ip_from4(WEFT_POD_GATEWAY), 32 },
 						     .metric = METRIC_LAST,
 						     .scope = RT_SCOPE_LINK,
 						     .oif = kernel->tunnel });
 	for (size_t i = 0; i < kernel->want.n_unreachable; i++) {
 		struct rtnl_route route = { .metric = METRIC_LAST, .type = RTN_UNREACHABLE };
 
-		to = giving_of(OF_UNREACHABLE, i, visit, arg);
+		to = emitter_of(OF_UNREACHABLE, i, visit, arg);
 		route.dst = ip_prefix_from4(kernel->want.unreachable[i]);
-		give_route(&to, route);
+		emit_route(&to, route);
 		if (!kernel_wants_ipv6(kernel))
 			continue;
-		route.dst = twin_of_blocks(kernel, kernel->want.unreachable[i]);
-		give_route(&to, route);
+		route.dst = blocks_to_ip6(kernel, kernel->want.unreachable[i]);
+		emit_route(&to, route);
 	}
 }
 
 /* A direct route is like a tunnel route, but uses the underlay's NIC and the MAC of the peer's NIC.
  * It keeps the tunnel's MTU, which the pods have too. */
-static void give_direct(const struct kernel *kernel, const struct want_nexthop *nexthop,
-			struct giving *to)
+static void emit_direct(const struct kernel *kernel, const struct want_nexthop *nexthop,
+			struct emitter *to)
 {
-	uint32_t card = kernel_direct_nic(kernel), mtu = route_mtu(kernel, nexthop);
+	uint32_t nic = kernel_direct_nic(kernel), mtu = route_mtu(kernel, nexthop);
 	uint32_t metric = nexthop->direct ? nexthop->metric - 1 : nexthop->metric + 1;
-	struct rtnl_route route = route_via(kernel, nexthop, card, metric);
-	struct rtnl_neigh neigh = rtnl_permanent_neigh(card, ip_from4(nexthop->hop), nexthop->card);
+	struct rtnl_route route = route_via(kernel, nexthop, nic, metric);
+	struct rtnl_neigh neigh = rtnl_permanent_neigh(nic, ip_from4(nexthop->hop), nexthop->card);
 
-	if (card == 0 || mac_is_zero(&nexthop->card) || nexthop->transport != TRANSPORT_TUNNEL ||
+	if (nic == 0 || mac_is_zero(&nexthop->card) || nexthop->transport != TRANSPORT_TUNNEL ||
 	    nexthop->sealed)
 		return;
 	route.mtu = mtu ? mtu : kernel->tunnel_mtu;
 	neigh.protocol = RTNL_PROTOCOL_WEFT;
 	if (nexthop->run.len)
-		give_route(to, route);
+		emit_route(to, route);
 	else
-		give_neigh(to, neigh);
+		emit_neigh(to, neigh);
 }
 
 /* Emits the routes to a run of blocks. WireGuard ignores the gateway, but a restarted agent learns
  * from it which peer the route belongs to. */
-static void give_run(struct giving *to, const struct kernel *kernel,
+static void emit_run(struct emitter *to, const struct kernel *kernel,
 		     const struct want_nexthop *nexthop)
 {
 	const struct kernel_wg_device *wg = kernel_wg_of_transport(kernel, nexthop->transport);
@@ -194,68 +194,68 @@ static void give_run(struct giving *to, const struct kernel *kernel,
 		route.mtu = nexthop->mtu < kernel->want.wg[nexthop->transport - TRANSPORT_WG].mtu
 				    ? nexthop->mtu / WG_PADDING * WG_PADDING
 				    : 0;
-	give_route(to, route);
+	emit_route(to, route);
 	if (!tunnel_wants_ipv6(kernel) || (wg && !wg->has_ipv6))
 		return;
 	if (route.mtu > 0 && route.mtu < IP6_MTU_MIN)
 		route.mtu = IP6_MTU_MIN; /* IPv6 needs this; outer packets get fragmented */
-	route.dst = twin_of_blocks(kernel, nexthop->run);
+	route.dst = blocks_to_ip6(kernel, nexthop->run);
 	route.via = ip6_link_local(nexthop->hop);
 	route.src = source6_of(kernel);
 	route.onlink = false;
-	give_route(to, route);
+	emit_route(to, route);
 }
 
 /* A standby route lets probes test the tunnel while pods use WireGuard. Its metric is higher, so
  * only a packet that is bound to the tunnel finds it. We omit it while the WireGuard device is
  * missing, because pods' packets would then use it. */
-static void give_standby(struct giving *to, const struct kernel *kernel,
+static void emit_standby(struct emitter *to, const struct kernel *kernel,
 			 const struct want_nexthop *nexthop)
 {
 	if (nexthop->standby && !nexthop->sealed &&
 	    kernel_wg_of_transport(kernel, nexthop->transport) &&
 	    kernel_transport_index(kernel, nexthop->transport) != 0)
-		give_route(to, route_via(kernel, nexthop, kernel->tunnel, nexthop->metric + 1));
+		emit_route(to, route_via(kernel, nexthop, kernel->tunnel, nexthop->metric + 1));
 }
 
 void kernel_wanted_of_nexthop(const struct kernel *kernel, const struct want_nexthop *nexthop,
 			      kernel_visit visit, void *arg)
 {
-	struct giving to = giving_of(OF_NEXTHOP, nexthop->number, visit, arg);
+	struct emitter to = emitter_of(OF_NEXTHOP, nexthop->number, visit, arg);
 
 	if (!nexthop->dst.len || !kernel->tunnel_is_up)
 		return;
-	give_direct(kernel, nexthop, &to);
+	emit_direct(kernel, nexthop, &to);
 	if (nexthop->run.len) {
-		give_run(&to, kernel, nexthop);
-		give_standby(&to, kernel, nexthop);
+		emit_run(&to, kernel, nexthop);
+		emit_standby(&to, kernel, nexthop);
 		return;
 	}
 	if (tunnel_wants_ipv6(kernel))
-		give_neigh(&to, rtnl_permanent_neigh(kernel->tunnel, ip6_link_local(nexthop->hop),
+		emit_neigh(&to, rtnl_permanent_neigh(kernel->tunnel, ip6_link_local(nexthop->hop),
 						     nexthop->mac));
-	give_neigh(&to, (struct rtnl_neigh){ .family = AF_BRIDGE,
+	emit_neigh(&to, (struct rtnl_neigh){ .family = AF_BRIDGE,
 					     .state = NUD_PERMANENT,
 					     .flags = NTF_SELF,
 					     .ifindex = kernel->tunnel,
 					     .dst = nexthop->dst,
 					     .mac = nexthop->mac });
-	give_neigh(&to, rtnl_permanent_neigh(kernel->tunnel, ip_from4(nexthop->hop), nexthop->mac));
+	emit_neigh(&to, rtnl_permanent_neigh(kernel->tunnel, ip_from4(nexthop->hop), nexthop->mac));
 }
 
 static void items_of_pod(const struct kernel *kernel, size_t place, kernel_visit visit, void *arg)
 {
 	const struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_IP].items[place];
-	struct giving to = giving_of(OF_POD, place, visit, arg);
+	struct emitter to = emitter_of(OF_POD, place, visit, arg);
 
 	if (pod->ifindex == 0 || pod->want.isolated)
 		return;
-	give_neigh(&to, pods_neigh(pod->ifindex, ip_from4(pod->want.ip), &pod->mac));
-	give_route(&to, (struct rtnl_route){ .dst = { ip_from4(pod->want.ip), 32 },
+	emit_neigh(&to, pods_neigh(pod->ifindex, ip_from4(pod->want.ip), &pod->mac));
+	emit_route(&to, (struct rtnl_route){ .dst = { ip_from4(pod->want.ip), 32 },
 					     .scope = RT_SCOPE_LINK,
 					     .oif = pod->ifindex,
 					     .src = source_of(kernel) });
-	give_pod6(&to, kernel, pod);
+	emit_pod6(&to, kernel, pod);
 }
 
 void kernel_wanted_each(const struct kernel *kernel, kernel_visit visit, void *arg)
@@ -288,16 +288,16 @@ struct prefix kernel_dst4(const struct kernel *kernel, const struct rtnl_route *
 }
 
 /* Returns the position of the pod that an item with this key may belong to, or pods.n. */
-static size_t place_of_pod(const struct kernel *kernel, const struct kernel_item *key)
+static size_t position_of_pod(const struct kernel *kernel, const struct kernel_item *key)
 {
 	const struct kernel_pod *pod;
 
 	if (key->kind != KERNEL_ADDRESSES)
-		return kernel_pod_place(&kernel->pods,
-					ip_last4(key->kind == KERNEL_ROUTES ? &key->route.dst.ip
-									    : &key->neigh.ip));
+		return kernel_pod_position(&kernel->pods,
+					   ip_last4(key->kind == KERNEL_ROUTES ? &key->route.dst.ip
+									       : &key->neigh.ip));
 	pod = kernel_pod_on(&kernel->pods, key->address.ifindex);
-	return pod ? kernel_pod_place(&kernel->pods, pod->want.ip) : kernel->pods.n;
+	return pod ? kernel_pod_position(&kernel->pods, pod->want.ip) : kernel->pods.n;
 }
 
 bool kernel_nexthop_of(const struct kernel *kernel, const struct kernel_item *key,
@@ -347,7 +347,7 @@ bool kernel_wanted_find(const struct kernel *kernel, const struct kernel_item *k
 		kernel_wanted_of_nexthop(kernel, &nexthop, match_item, &search);
 	if (search.found)
 		return true;
-	place = place_of_pod(kernel, key);
+	place = position_of_pod(kernel, key);
 	if (place < kernel->pods.n)
 		items_of_pod(kernel, place, match_item, &search);
 	if (!search.found && (key->kind == KERNEL_ROUTES || key->kind == KERNEL_ADDRESSES))
@@ -375,9 +375,9 @@ bool kernel_direct_is_in_use(const struct rtnl_route *route)
 
 bool kernel_direct_may_stay(const struct kernel *kernel, const struct kernel_item *item)
 {
-	uint32_t card = kernel_direct_nic(kernel);
+	uint32_t nic = kernel_direct_nic(kernel);
 
-	if (card == 0 || kernel_item_link(item) != card)
+	if (nic == 0 || kernel_item_link(item) != nic)
 		return false;
 	return item->kind != KERNEL_ROUTES || kernel->want.sends_direct ||
 	       !kernel_direct_is_in_use(&item->route);

@@ -17,12 +17,12 @@ void kernel_note_change(struct kernel *kernel, struct kernel_change change)
 {
 	if (kernel->n_changes == KERNEL_CHANGES_MAX) {
 		kernel->is_known = false;
-		kernel_doubt(kernel);
+		kernel_schedule_audit(kernel);
 		return;
 	}
 	change.order = (uint32_t)kernel->n_changes;
 	*VEC_PUSH(kernel->changes, kernel->n_changes, kernel->cap_changes) = change;
-	kernel_owe(kernel, KERNEL_DUE_CHANGES);
+	kernel_schedule(kernel, KERNEL_DUE_CHANGES);
 }
 
 static void note_before(void *kernel, const struct kernel_item *item, size_t slot)
@@ -45,10 +45,10 @@ void kernel_note_node(struct kernel *kernel, bool before)
 void kernel_note_mac(struct kernel *kernel, const struct kernel_pod *pod)
 {
 	struct ip ip = ip6_of(kernel->want.prefix6, kernel->want.range, pod->want.ip);
-	struct kernel_item twin = { KERNEL_NEIGHS,
-				    .neigh = pods_neigh(pod->ifindex, ip, &pod->mac) };
+	struct kernel_item neigh6 = { KERNEL_NEIGHS,
+				      .neigh = pods_neigh(pod->ifindex, ip, &pod->mac) };
 
-	kernel_note_change(kernel, (struct kernel_change){ .item = twin });
+	kernel_note_change(kernel, (struct kernel_change){ .item = neigh6 });
 }
 
 /* We keep the routes of a peer whose record has not arrived yet, but do not remember them. A change
@@ -58,7 +58,7 @@ static bool needs_dump(const struct kernel *kernel, const struct nexthop_change 
 	const struct want_nexthops *nexthops = &kernel->want.nexthops;
 	struct want_nexthop now;
 
-	return bitmap_test(&kernel->spared, change->nexthop.hop & UINT16_MAX) ||
+	return bitmap_test(&kernel->retained, change->nexthop.hop & UINT16_MAX) ||
 	       (change->nexthop.dst.len &&
 		nexthops->by_hop(nexthops->nexthops, change->nexthop.hop, &now) && !now.dst.len);
 }
@@ -68,13 +68,13 @@ void kernel_note_nexthops(struct kernel *kernel, const struct forward *forward)
 	const struct nexthop_change *changes = forward->changes;
 
 	for (size_t i = 0; i < forward->n_changes; i++) {
-		kernel->spared_changed |= needs_dump(kernel, &changes[i]);
+		kernel->retained_changed |= needs_dump(kernel, &changes[i]);
 		kernel_wanted_of_nexthop(kernel, &changes[i].nexthop,
 					 changes[i].before ? note_before : note_after, kernel);
 	}
 	kernel->is_known &= !forward->too_many;
-	if (!kernel->is_known || kernel->spared_changed)
-		kernel_doubt(kernel);
+	if (!kernel->is_known || kernel->retained_changed)
+		kernel_schedule_audit(kernel);
 	kernel_wg_note_nexthops(kernel, forward->n_changes, changes);
 	kernel_table_note_nexthops(kernel, forward->n_changes, changes);
 }
@@ -124,25 +124,25 @@ static void put_item(struct kernel_pass *pass, enum put how, const struct kernel
 		kernel_wg_note_route(pass->kernel, &item->route);
 	kernel_kinds[item->kind].put(batch, how, item);
 	if (how == PUT_REMOVE)
-		netlink_batch_forgive(batch, kernel_kinds[item->kind].gone);
+		netlink_batch_tolerate(batch, kernel_kinds[item->kind].gone);
 	else if (kernel_pod_on(&pass->kernel->pods, kernel_item_link(item)))
-		netlink_batch_forgive(batch, ENODEV); /* the pod may have ended meanwhile */
+		netlink_batch_tolerate(batch, ENODEV); /* the pod may have ended meanwhile */
 }
 
 /* Counts the last message as a repair if another program caused the difference. */
-static bool note_drift(struct kernel_pass *pass, const struct kernel_item *item, const char *story)
+static bool note_drift(struct kernel_pass *pass, const struct kernel_item *item, const char *event)
 {
 	const struct kernel_change *change;
 	char name[128] = "";
 
-	if (!pass->judging || kernel_state_find(&pass->kernel->refused, item))
+	if (!pass->reports_drift || kernel_state_find(&pass->kernel->refused, item))
 		return false;
 	change = find_change(pass->kernel, item);
 	if (change && !change->drift)
 		return false;
 	if (pass->n_repairs < KERNEL_REPAIRS_LOGGED)
 		kernel_item_name(item, name, sizeof(name));
-	kernel_note_repair(pass, kernel_kinds[item->kind].drift, "%s %s", name, story);
+	kernel_note_repair(pass, kernel_kinds[item->kind].drift, "%s %s", name, event);
 	return true;
 }
 
@@ -159,7 +159,8 @@ static void install_item(struct kernel_pass *pass, const struct kernel_item *wan
 	if (!have && !note_drift(pass, want, "deleted by another program -> restored"))
 		pass->added++;
 	if (want->kind == KERNEL_ADDRESSES)
-		pass->judging = false; /* the kernel has removed the routes with this source, too */
+		/* the kernel has removed the routes with this source, too */
+		pass->reports_drift = false;
 }
 
 static bool is_on_host_veth(const struct kernel_pass *pass, const struct kernel_item *item)
@@ -179,7 +180,7 @@ static void remove_item(struct kernel_pass *pass, const struct kernel_item *item
 		      is_on_host_veth(pass, item);
 
 	put_item(pass, PUT_REMOVE, item);
-	if (of_pod || pass->kernel->spared_changed ||
+	if (of_pod || pass->kernel->retained_changed ||
 	    !note_drift(pass, item, "added by another program -> removed"))
 		pass->removed++;
 }
@@ -200,7 +201,7 @@ void kernel_repair_changes(struct kernel_pass *pass)
 
 		if (!kernel_wanted_find(kernel, &change->item, &wanted))
 			continue;
-		pass->wanted += !change->had && !kernel_item_returns(&wanted.item);
+		pass->wanted += !change->had && !kernel_item_is_dynamic(&wanted.item);
 		/* FDB entries are always written: two peers may have the same MAC, and the kernel
 		 * may hold the other peer's entry. */
 		if (!have || have->kind == KERNEL_FDB || !kernel_item_same(&wanted.item, have))
@@ -239,7 +240,7 @@ void kernel_remove_last_addresses(struct kernel_pass *pass)
 		remove_item(pass, item);
 		any = true;
 	}
-	pass->judging &= !any;
+	pass->reports_drift &= !any;
 }
 
 static void repair_wanted(void *arg, const struct kernel_item *want, size_t slot)
@@ -256,7 +257,7 @@ static void repair_wanted(void *arg, const struct kernel_item *want, size_t slot
 	    first.slot != slot)
 		return;
 	have = kernel_state_find(&pass->have.state, want);
-	if (have || !kernel_item_returns(want) || find_change(pass->kernel, want))
+	if (have || !kernel_item_is_dynamic(want) || find_change(pass->kernel, want))
 		install_item(pass, want, have);
 }
 

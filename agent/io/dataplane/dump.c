@@ -58,7 +58,7 @@ static void find_renamed_tunnel(struct kernel_have *have, const struct kernel *k
 }
 
 /* A host veth that has lost both its name and its alias is known by its index alone. */
-static void find_renamed_ends(struct kernel_have *have, const struct kernel *kernel)
+static void find_renamed_veths(struct kernel_have *have, const struct kernel *kernel)
 {
 	for (size_t i = 0; i < have->links.n; i++) {
 		struct rtnl_link *link = &have->links.items[i];
@@ -83,7 +83,7 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 		return result;
 	if (have->expected) {
 		find_renamed_tunnel(have, have->expected);
-		find_renamed_ends(have, have->expected);
+		find_renamed_veths(have, have->expected);
 	}
 	if (have->links.n > 0)
 		qsort(have->links.items, have->links.n, sizeof(*link), compare_names);
@@ -99,7 +99,7 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 	qsort(have->ours, have->n_ours, sizeof(*have->ours), compare_indices);
 	/* Asking for one route is cheaper than reading a table of unknown size. */
 	result = rtnl_find_route(nl, ip_from4(RTNL_SOMEWHERE_OUTSIDE), &out, NULL);
-	have->way_out = result == 0 ? out.oif : 0;
+	have->default_oif = result == 0 ? out.oif : 0;
 	/* We look up the address next to the gateway, because a lookup of the gateway itself might
 	 * find our own route. */
 	result = rtnl_match_route(nl, ip_from4(WEFT_POD_GATEWAY ^ 1), &out, NULL);
@@ -112,9 +112,9 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 /* Returns true for an item of a peer whose record has not arrived yet. Such routes stay, so that a
  * restart interrupts no traffic. Their neighbours and FDB entries stay with them, which is why
  * routes are dumped first. */
-static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
+static bool retain_item(struct kernel_have *have, const struct kernel_item *item)
 {
-	struct bitmap *hops = &have->expected->spared;
+	struct bitmap *hops = &have->expected->retained;
 	struct want_nexthop nexthop;
 
 	if (!kernel_nexthop_of(have->expected, item, &nexthop) || nexthop.dst.len)
@@ -127,22 +127,22 @@ static bool spare_item(struct kernel_have *have, const struct kernel_item *item)
 		    kernel_dst4(have->expected, &item->route).len < nexthop.run.len)
 			return false;
 		if (transport != TRANSPORT_TUNNEL)
-			have->spares_wg[transport - TRANSPORT_WG] = true;
+			have->retains_wg[transport - TRANSPORT_WG] = true;
 		bitmap_set(hops, nexthop.hop & UINT16_MAX);
 		return true;
 	}
 	if (item->kind != KERNEL_NEIGHS && item->kind != KERNEL_FDB)
 		return bitmap_test(hops, nexthop.hop & UINT16_MAX);
 	if (item->neigh.protocol == RTNL_PROTOCOL_WEFT) {
-		*VEC_PUSH(have->cards, have->n_nics, have->cap_nics) = item->neigh.mac;
+		*VEC_PUSH(have->nics, have->n_nics, have->cap_nics) = item->neigh.mac;
 		bitmap_set(hops, nexthop.hop & UINT16_MAX);
 		return true;
 	}
 	if (!bitmap_test(hops, nexthop.hop & UINT16_MAX) || !mac_eq(&item->neigh.mac, &nexthop.mac))
 		return false;
 	if (item->kind == KERNEL_FDB && item->neigh.dst.len)
-		*VEC_PUSH(have->spared, have->n_spared, have->cap_spared) =
-			(struct kernel_spared){ item->neigh.dst, nexthop.sealed };
+		*VEC_PUSH(have->retained, have->n_retained, have->cap_retained) =
+			(struct kernel_retained){ item->neigh.dst, nexthop.sealed };
 	return true;
 }
 
@@ -159,7 +159,7 @@ static bool keep_item(struct kernel_have *have, const struct kernel_item *item)
 		return false;
 	if (item->kind == KERNEL_ADDRESSES)
 		return (kernel->want.node_ip == 0 || (wg && !wg->up)) && !kernel->want.node_ip_lost;
-	return !kernel->want.peers_known || !kernel->tunnel_is_up || spare_item(have, item);
+	return !kernel->want.peers_known || !kernel->tunnel_is_up || retain_item(have, item);
 }
 
 static void note_item(struct kernel_have *have, const struct kernel_item *item)
@@ -217,7 +217,7 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 			   name, theirs, theirs, route->protocol);
 }
 
-static void take_item(void *arg, const struct nlmsghdr *message)
+static void decode_item(void *arg, const struct nlmsghdr *message)
 {
 	struct kernel_have *have = arg;
 	struct kernel_item item;
@@ -226,7 +226,7 @@ static void take_item(void *arg, const struct nlmsghdr *message)
 		return;
 	if (item.kind == KERNEL_ROUTES && item.route.protocol != RTNL_PROTOCOL_WEFT) {
 		note_foreign_route(have, &item);
-	} else if (kernel_item_returns(&item)) {
+	} else if (kernel_item_is_dynamic(&item)) {
 		/* The kernel creates these by itself: a wanted entry simply replaces them. */
 		if (have->expected)
 			kernel_pods_learn(&have->expected->pods, &item.neigh);
@@ -245,7 +245,7 @@ static void forget_kind(void *arg)
 		have->state.n--;
 	bitmap_done(&have->as_wanted[have->reading]);
 	if (have->reading == KERNEL_FDB)
-		have->n_spared = 0;
+		have->n_retained = 0;
 	if (have->reading == KERNEL_NEIGHS)
 		have->n_nics = 0;
 }
@@ -257,7 +257,7 @@ static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_k
 	/* The host may have a million routes. We dump only our own, unless another program may have
 	 * one inside the range. */
 	uint8_t protocol = kernel && kernel->has_foreign_routes ? 0 : RTNL_PROTOCOL_WEFT;
-	struct kernel_dump dump = { take_item, forget_kind, have, have->tunnel, protocol };
+	struct kernel_dump dump = { decode_item, forget_kind, have, have->tunnel, protocol };
 	int result;
 
 	have->reading = kind;
@@ -276,9 +276,9 @@ int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *
 
 	have->state.n = 0;
 	have->shadowing.code = 0;
-	memset(have->spares_wg, 0, sizeof(have->spares_wg));
+	memset(have->retains_wg, 0, sizeof(have->retains_wg));
 	if (have->expected)
-		bitmap_done(&have->expected->spared);
+		bitmap_done(&have->expected->retained);
 	for (int kind = KERNEL_KINDS; result == 0 && kind-- > 0;)
 		result = dump_kind(nl, have, (enum kernel_kind)kind, err);
 	kernel_state_sort(&have->state);
@@ -291,8 +291,8 @@ void kernel_have_done(struct kernel_have *have)
 		bitmap_done(&have->as_wanted[kind]);
 	free(have->links.items);
 	free(have->ours);
-	free(have->spared);
-	free(have->cards);
+	free(have->retained);
+	free(have->nics);
 	kernel_state_done(&have->state);
 	*have = (struct kernel_have){ 0 };
 }

@@ -68,7 +68,7 @@ static int install_filters(struct shortcuts *shortcuts, struct filtered_link *li
 		mnl_attr_put_u32(message, TCA_BPF_FLAGS, TCA_BPF_FLAG_ACT_DIRECT);
 		mnl_attr_put_u32(message, TCA_BPF_FLAGS_GEN, TCA_CLS_FLAGS_SKIP_HW);
 		mnl_attr_nest_end(message, options);
-		netlink_batch_forgive(&batch, EEXIST);
+		netlink_batch_tolerate(&batch, EEXIST);
 		netlink_batch_explain(&batch, ENOENT,
 				      "the kernel lacks it: run 'modprobe cls_bpf' on this node");
 	}

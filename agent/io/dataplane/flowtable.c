@@ -30,12 +30,12 @@ static bool belongs_in_list(const struct kernel_pod *pod)
 static int change_list(struct kernel *kernel, struct list_change *change)
 {
 	struct err err = { 0 };
-	char words[LOG_WORDS_MAX];
+	char reason[LOG_WORDS_MAX];
 	int result = nft_flow_change(&kernel->filter, &change->added, &change->removed, &err);
 
 	if (result < 0 && result != -ENOENT) /* -ENOENT: a pod has just gone */
 		log_line(kernel->log, LOG_WARN, "%s -> some pods take the slow path",
-			 log_words(words, &err));
+			 log_words(reason, &err));
 	kernel->fast.refused |= result < 0;
 	nft_devices_done(&change->added);
 	nft_devices_done(&change->removed);
@@ -49,8 +49,8 @@ void kernel_list_new_ends(struct kernel *kernel)
 	struct kernel_fast *fast = &kernel->fast;
 	struct list_change change = { 0 };
 
-	for (size_t i = 0; i < fast->new_ends.n && fast->n_listed < NFT_FLOW_DEVICES_MAX; i++) {
-		struct kernel_pod *pod = kernel_pod_named(&kernel->pods, fast->new_ends.names[i]);
+	for (size_t i = 0; i < fast->new_veths.n && fast->n_listed < NFT_FLOW_DEVICES_MAX; i++) {
+		struct kernel_pod *pod = kernel_pod_named(&kernel->pods, fast->new_veths.names[i]);
 
 		if (!belongs_in_list(pod) || pod->listed == pod->ifindex)
 			continue;
@@ -58,9 +58,9 @@ void kernel_list_new_ends(struct kernel *kernel)
 		pod->listed = pod->ifindex;
 		fast->n_listed++;
 	}
-	nft_devices_done(&fast->new_ends);
+	nft_devices_done(&fast->new_veths);
 	if (change_list(kernel, &change) == -ENOENT)
-		kernel_doubt(kernel);
+		kernel_schedule_audit(kernel);
 }
 
 /* ---- comparing the list */
@@ -70,12 +70,12 @@ struct comparison {
 	struct nft_devices have;
 	struct bitmap wanted; /* indexed like `have` */
 	struct list_change change;
-	bool judging; /* a difference is the work of another program */
+	bool reports_drift; /* a difference is the work of another program */
 };
 
 static void report_device(struct comparison *c, const char *name, bool added)
 {
-	if (c->judging && kernel_count_repair(c->pass, DRIFT_TABLE))
+	if (c->reports_drift && kernel_count_repair(c->pass, DRIFT_TABLE))
 		log_line(c->pass->kernel->log, LOG_WARN,
 			 "table inet weft: %s %s flowtable " NFT_FLOWTABLE
 			 " by another program -> %s",
@@ -139,7 +139,7 @@ static void repair_list(struct kernel_pass *pass)
 	if (nft_flow_read(&kernel->filter, &c.have, &err) == 0) {
 		/* An empty flowtable has just been created, so its missing devices are not
 		 * drift. */
-		c.judging = kernel->is_settled && !kernel->fast.refused && c.have.n > 0;
+		c.reports_drift = kernel->is_settled && !kernel->fast.refused && c.have.n > 0;
 		kernel->fast.refused = false;
 		compare_list(&c);
 		kernel->sent += c.change.added.n + c.change.removed.n > 0;

@@ -36,19 +36,19 @@ static int read_addresses(struct kernel *kernel, struct err *err)
 	return result < 0 ? err_wrap(err, "read the node's addresses for hostPorts") : 0;
 }
 
-bool kernel_ports_heard(struct kernel *kernel, const struct rtnl_address *address)
+bool kernel_ports_notify(struct kernel *kernel, const struct rtnl_address *address)
 {
 	if (!ip_is_host(&address->ip))
 		return false;
 	kernel->ports.knows_ips = false;
 	if (kernel->pods.n_with_ports > 0)
-		kernel_owe(kernel, KERNEL_DUE_CHANGES);
+		kernel_schedule(kernel, KERNEL_DUE_CHANGES);
 	return kernel->pods.n_with_ports > 0;
 }
 
 /* ---- the desired state */
 
-static void add_nexthop(struct port_mappings *mappings, const struct kernel *kernel,
+static void add_mapping(struct port_mappings *mappings, const struct kernel *kernel,
 			const struct want_pod *pod, const struct host_port *port, struct ip ip)
 {
 	const struct ip *named = &port->host_ip;
@@ -72,16 +72,16 @@ static void add_nexthop(struct port_mappings *mappings, const struct kernel *ker
  * because an audit assigns them only after it has written the table. Of 127.0.0.0/8 we use only
  * 127.0.0.1, or the address that the port names: programs such as systemd-resolved use the
  * others. */
-static void add_nexthops(struct port_mappings *mappings, const struct kernel *kernel,
+static void add_mappings(struct port_mappings *mappings, const struct kernel *kernel,
 			 const struct want_pod *pod, const struct host_port *port)
 {
 	const struct forward *want = &kernel->want;
 
 	for (size_t i = 0; i < kernel->ports.n_ips; i++)
-		add_nexthop(mappings, kernel, pod, port, kernel->ports.ips[i]);
-	add_nexthop(mappings, kernel, pod, port, ip_from4_or_none(want->node_ip));
-	add_nexthop(mappings, kernel, pod, port, ip6_of(want->prefix6, want->range, want->node_ip));
-	add_nexthop(mappings, kernel, pod, port,
+		add_mapping(mappings, kernel, pod, port, kernel->ports.ips[i]);
+	add_mapping(mappings, kernel, pod, port, ip_from4_or_none(want->node_ip));
+	add_mapping(mappings, kernel, pod, port, ip6_of(want->prefix6, want->range, want->node_ip));
+	add_mapping(mappings, kernel, pod, port,
 		    ip_is_loopback4(&port->host_ip) ? port->host_ip : ip_from4(LOOPBACK));
 }
 
@@ -92,7 +92,7 @@ static void note_new(struct kernel_ports *ports, struct port_mapping *mapping)
 	ports->has_new |= mapping->is_new;
 }
 
-static void replace_nexthops(struct kernel *kernel, struct port_mappings mappings)
+static void replace_mappings(struct kernel *kernel, struct port_mappings mappings)
 {
 	struct kernel_ports *ports = &kernel->ports;
 	bool changed = mappings.n != ports->mappings.n;
@@ -127,10 +127,10 @@ int kernel_ports_follow(struct kernel *kernel, struct err *err)
 
 		/* The address of an isolated pod may be another node's by now. */
 		for (size_t k = 0; k < pod->n_ports && !pod->isolated; k++)
-			add_nexthops(&mappings, kernel, pod, &pod->ports[k]);
+			add_mappings(&mappings, kernel, pod, &pod->ports[k]);
 	}
 	port_mappings_sort(&mappings);
-	replace_nexthops(kernel, mappings);
+	replace_mappings(kernel, mappings);
 	return 0;
 }
 
@@ -155,18 +155,18 @@ static void put_localnet(struct netlink_batch *batch, const char *host_if)
 
 	rtnl_put_settings(rtnl_put_link(batch, RTM_SETLINK, 0, host_if, 0, 0, host_if), 1, &on,
 			  false);
-	netlink_batch_forgive(batch, ENODEV); /* its pod may have ended */
+	netlink_batch_tolerate(batch, ENODEV); /* its pod may have ended */
 }
 
-void kernel_ports_repair_ends(struct kernel_pass *pass)
+void kernel_ports_repair_veths(struct kernel_pass *pass)
 {
 	const struct kernel_pods *pods = &pass->kernel->pods;
 
 	for (size_t i = 0; pods->n_with_ports > 0 && pass->table.code == 0 && i < pods->n; i++) {
 		const struct want_pod *pod = &pods->by[KERNEL_BY_NAME].items[i]->want;
-		const struct rtnl_link *end = kernel_link_named(&pass->have, pod->host_if);
+		const struct rtnl_link *veth = kernel_link_named(&pass->have, pod->host_if);
 
-		if (!end || end->inet[IPV4_DEVCONF_ROUTE_LOCALNET] || !serves_loopback(pod))
+		if (!veth || veth->inet[IPV4_DEVCONF_ROUTE_LOCALNET] || !serves_loopback(pod))
 			continue;
 		kernel_send_if_full(pass);
 		put_localnet(&pass->batch, pod->host_if);
@@ -283,17 +283,17 @@ void kernel_ports_find(struct kernel *kernel, size_t n, struct host_veth *ends)
 	last = next + have.n;
 	free(kernel->ports.found);
 	kernel->ports.found = next;
-	for (struct host_veth *end = ends; end < ends + n; end++) {
-		end->ports = next;
+	for (struct host_veth *veth = ends; veth < ends + n; veth++) {
+		veth->ports = next;
 		for (size_t i = 0; i < have.n && next < last; i++) {
 			const struct port_mapping *mapping = &have.items[i];
 
-			if (ip_last4(&mapping->pod_ip) == end->ip &&
+			if (ip_last4(&mapping->pod_ip) == veth->ip &&
 			    protocol_name(mapping->protocol))
 				*next++ = (struct host_port){ mapping->ip, mapping->protocol,
 							      mapping->port, mapping->pod_port };
 		}
-		end->n_ports = (size_t)(next - end->ports);
+		veth->n_ports = (size_t)(next - veth->ports);
 	}
 	port_mappings_done(&have);
 }

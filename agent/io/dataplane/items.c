@@ -104,14 +104,14 @@ static void name_neigh(const struct kernel_item *item, char *text, size_t size)
 		snprintf(text, size, "neighbour %s at %s", IP_TEXT(item->neigh.ip), mac);
 }
 
-bool kernel_item_returns(const struct kernel_item *item)
+bool kernel_item_is_dynamic(const struct kernel_item *item)
 {
 	return item->kind == KERNEL_NEIGHS && !(item->neigh.state & NUD_PERMANENT);
 }
 
 static void put_neigh(struct netlink_batch *batch, enum put how, const struct kernel_item *item)
 {
-	if (how && kernel_item_returns(item))
+	if (how && kernel_item_is_dynamic(item))
 		pods_put_neigh(batch, &item->neigh, kernel_item_name, item);
 	else
 		rtnl_put_neigh(batch, how ? RTM_NEWNEIGH : RTM_DELNEIGH, &item->neigh,

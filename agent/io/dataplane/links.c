@@ -163,14 +163,14 @@ static void change_tunnel(struct kernel_pass *pass, const struct rtnl_link *have
 			      want->name);
 		message = put_change(pass, have, 0, DRIFT_TUNNEL, "name");
 		mnl_attr_put_strz(message, IFLA_IFNAME, want->name);
-		pass->judging = false;
+		pass->reports_drift = false;
 	}
 	if (underlay_differs(have, want))
 		put_vxlan(put_change(pass, have, 0, DRIFT_TUNNEL, "underlay"), want, false);
 	if (!mac_eq(&have->mac, &want->mac)) {
 		message = put_change(pass, have, 0, DRIFT_TUNNEL, "MAC");
 		mnl_attr_put(message, IFLA_ADDRESS, sizeof(want->mac.b), want->mac.b);
-		pass->judging = false;
+		pass->reports_drift = false;
 	}
 	if (have->master != 0)
 		mnl_attr_put_u32(put_change(pass, have, 0, DRIFT_TUNNEL, "master"), IFLA_MASTER, 0);
@@ -261,7 +261,7 @@ void kernel_repair_tunnel(struct kernel_pass *pass)
 				   text_ip(TEXT_BUF(IP), want->local_ip.b, want->local_ip.len));
 }
 
-static const struct rtnl_link *find_rival(const struct kernel_have *have, uint16_t port)
+static const struct rtnl_link *find_other_vxlan(const struct kernel_have *have, uint16_t port)
 {
 	const struct rtnl_link *found = NULL;
 
@@ -280,18 +280,18 @@ static const struct rtnl_link *find_rival(const struct kernel_have *have, uint16
 void kernel_check_port(struct kernel_pass *pass)
 {
 	const struct want_tunnel *want = &pass->kernel->want.tunnel;
-	const struct rtnl_link *rival = find_rival(&pass->have, want->port);
+	const struct rtnl_link *other = find_other_vxlan(&pass->have, want->port);
 	int code = pass->failed > 0 ? pass->first.code : 0;
-	bool up = rival && (rival->flags & IFF_UP);
+	bool up = other && (other->flags & IFF_UP);
 
 	if (!pass->kernel->want.have_tunnel)
 		return;
-	if ((rival && code == EEXIST) || (up && code == EADDRINUSE))
+	if ((other && code == EEXIST) || (up && code == EADDRINUSE))
 		err_refuse(
 			&pass->first, code,
 			"tunnel %s cannot use UDP port %u, which the VXLAN device %s has: remove "
 			"that device, or give all nodes another --vxlan-port",
-			want->name, want->port, rival->name);
+			want->name, want->port, other->name);
 	else if (code == EADDRINUSE)
 		err_refuse(&pass->first, code,
 			   "tunnel %s cannot use UDP port %u, which another program has: stop the "
@@ -303,7 +303,7 @@ void kernel_check_port(struct kernel_pass *pass)
 			   "the VXLAN device %s shares UDP port %u with %s, so it receives from "
 			   "Weft's nodes only: give it another port, or all nodes another "
 			   "--vxlan-port",
-			   rival->name, want->port, want->name);
+			   other->name, want->port, want->name);
 }
 
 /* ---- host veths */
@@ -312,86 +312,86 @@ static const struct mac host_mac = { { WEFT_HOST_MAC } };
 
 /* A pod sends only to host_mac, so the host veth must keep it. A link without an alias may not
  * belong to a pod, and is left alone. */
-static bool has_other_mac(const struct want_pod *pod, const struct rtnl_link *end)
+static bool has_other_mac(const struct want_pod *pod, const struct rtnl_link *veth)
 {
-	return pod->alias[0] && !mac_eq(&end->mac, &host_mac);
+	return pod->alias[0] && !mac_eq(&veth->mac, &host_mac);
 }
 
-static bool has_other_alias(const struct want_pod *pod, const struct rtnl_link *end)
+static bool has_other_alias(const struct want_pod *pod, const struct rtnl_link *veth)
 {
-	return pod->alias[0] && strcmp(pod->alias, end->alias) != 0;
+	return pod->alias[0] && strcmp(pod->alias, veth->alias) != 0;
 }
 
-static bool has_other_mtu(const struct want_pod *pod, const struct rtnl_link *end)
+static bool has_other_mtu(const struct want_pod *pod, const struct rtnl_link *veth)
 {
-	return pod->mtu != 0 && pod->mtu != end->mtu;
+	return pod->mtu != 0 && pod->mtu != veth->mtu;
 }
 
-const char *kernel_end_difference(const struct want_pod *pod, const struct rtnl_link *end)
+const char *kernel_veth_difference(const struct want_pod *pod, const struct rtnl_link *veth)
 {
-	return end->renamed                ? "name"
-	       : !(end->flags & IFF_UP)    ? "state 'up'"
-	       : has_other_mac(pod, end)   ? "MAC"
-	       : has_other_mtu(pod, end)   ? "MTU"
-	       : end->master != 0          ? "master"
-	       : has_other_alias(pod, end) ? "alias"
-					   : NULL;
+	return veth->renamed                ? "name"
+	       : !(veth->flags & IFF_UP)    ? "state 'up'"
+	       : has_other_mac(pod, veth)   ? "MAC"
+	       : has_other_mtu(pod, veth)   ? "MTU"
+	       : veth->master != 0          ? "master"
+	       : has_other_alias(pod, veth) ? "alias"
+					    : NULL;
 }
 
-static void repair_end(struct kernel_pass *pass, const struct want_pod *pod,
-		       const struct rtnl_link *end)
+static void repair_veth(struct kernel_pass *pass, const struct want_pod *pod,
+			const struct rtnl_link *veth)
 {
-	const char *difference = kernel_end_difference(pod, end);
-	bool settings = settings_differ(end, PODS_SETTINGS, pods_settings);
-	bool down = end->renamed || !(end->flags & IFF_UP);
+	const char *difference = kernel_veth_difference(pod, veth);
+	bool settings = settings_differ(veth, PODS_SETTINGS, pods_settings);
+	bool down = veth->renamed || !(veth->flags & IFF_UP);
 	struct nlmsghdr *message;
 
 	pass->wanted++;
 	if (!difference && !settings)
 		return;
 	kernel_send_if_full(pass);
-	if (end->renamed) {
+	if (veth->renamed) {
 		/* Kernels before 6.2 cannot rename a link that is up. Setting it down removes its
 		 * routes. */
-		rtnl_put_link(&pass->batch, RTM_SETLINK, end->ifindex, NULL, 0, IFF_UP,
+		rtnl_put_link(&pass->batch, RTM_SETLINK, veth->ifindex, NULL, 0, IFF_UP,
 			      pod->host_if);
-		netlink_batch_forgive(&pass->batch, ENODEV);
-		pass->judging = false;
+		netlink_batch_tolerate(&pass->batch, ENODEV);
+		pass->reports_drift = false;
 	}
-	message = rtnl_put_link(&pass->batch, RTM_SETLINK, end->ifindex, NULL, down ? IFF_UP : 0,
+	message = rtnl_put_link(&pass->batch, RTM_SETLINK, veth->ifindex, NULL, down ? IFF_UP : 0,
 				down ? IFF_UP : 0, pod->host_if);
-	netlink_batch_forgive(&pass->batch, ENODEV); /* its pod may have ended */
+	netlink_batch_tolerate(&pass->batch, ENODEV); /* its pod may have ended */
 	if (pass->kernel->audited)
 		kernel_note_repair(
 			pass, settings && !down ? DRIFT_SYSCTL : DRIFT_HOST_VETH,
-			"host veth %s: %s changed by another program -> restored", end->name,
+			"host veth %s: %s changed by another program -> restored", veth->name,
 			settings && !down ? "forwarding, source check or ARP" : difference);
 	else /* an earlier version may have created it */
 		pass->changed++;
-	if (end->renamed)
-		mnl_attr_put_strz(message, IFLA_IFNAME, end->name);
-	if (has_other_mac(pod, end))
+	if (veth->renamed)
+		mnl_attr_put_strz(message, IFLA_IFNAME, veth->name);
+	if (has_other_mac(pod, veth))
 		mnl_attr_put(message, IFLA_ADDRESS, sizeof(host_mac.b), host_mac.b);
-	if (has_other_mtu(pod, end))
+	if (has_other_mtu(pod, veth))
 		mnl_attr_put_u32(message, IFLA_MTU, pod->mtu);
-	if (end->master != 0)
+	if (veth->master != 0)
 		mnl_attr_put_u32(message, IFLA_MASTER, 0);
-	if (has_other_alias(pod, end))
+	if (has_other_alias(pod, veth))
 		mnl_attr_put_strz(message, IFLA_IFALIAS, pod->alias);
 	if (settings)
-		rtnl_put_settings(message, PODS_SETTINGS, pods_settings, end->has_inet6);
+		rtnl_put_settings(message, PODS_SETTINGS, pods_settings, veth->has_inet6);
 }
 
-void kernel_repair_ends(struct kernel_pass *pass)
+void kernel_repair_veths(struct kernel_pass *pass)
 {
 	const struct kernel_pods *pods = &pass->kernel->pods;
 
 	for (size_t i = 0; i < pods->n; i++) {
 		const struct want_pod *pod = &pods->by[KERNEL_BY_NAME].items[i]->want;
-		const struct rtnl_link *end = kernel_link_named(&pass->have, pod->host_if);
+		const struct rtnl_link *veth = kernel_link_named(&pass->have, pod->host_if);
 
-		if (end && strcmp(end->kind, "veth") == 0)
-			repair_end(pass, pod, end);
+		if (veth && strcmp(veth->kind, "veth") == 0)
+			repair_veth(pass, pod, veth);
 	}
 }
 
@@ -444,10 +444,10 @@ void kernel_repair_devices(struct kernel_pass *pass)
 {
 	const struct kernel *kernel = pass->kernel;
 	uint32_t underlay = kernel->want.have_tunnel ? kernel->want.tunnel.dev_ifindex : 0;
-	uint32_t way_out = pass->have.way_out;
+	uint32_t default_oif = pass->have.default_oif;
 
 	if (underlay != 0)
 		repair_device(pass, underlay);
-	if (way_out != 0 && way_out != underlay)
-		repair_device(pass, way_out);
+	if (default_oif != 0 && default_oif != underlay)
+		repair_device(pass, default_oif);
 }

@@ -95,7 +95,7 @@ static bool kernel_filter_drops(struct kernel *kernel, const struct rtnl_neigh *
 	return true;
 }
 
-void kernel_filter_relent(struct kernel *kernel)
+void kernel_filter_reset(struct kernel *kernel)
 {
 	for (size_t i = 0; i < kernel->pods.n; i++) {
 		struct kernel_pod *pod = kernel->pods.by[KERNEL_BY_LINK].items[i];
@@ -119,7 +119,7 @@ int kernel_events_fd(const struct kernel *kernel)
 
 static void note_drift(struct kernel *kernel, struct kernel_news *news)
 {
-	kernel_doubt(kernel);
+	kernel_schedule_audit(kernel);
 	news->drift = true;
 }
 
@@ -133,7 +133,7 @@ static bool is_our_link(const struct kernel *kernel, uint32_t ifindex)
 /* The underlay's device, or the default route's. */
 static bool is_nic(const struct kernel *kernel, uint32_t ifindex)
 {
-	return ifindex == kernel->way_out ||
+	return ifindex == kernel->default_oif ||
 	       (kernel->want.have_tunnel && ifindex == kernel->want.tunnel.dev_ifindex);
 }
 
@@ -141,7 +141,7 @@ static bool is_nic(const struct kernel *kernel, uint32_t ifindex)
 
 /* A host veth also goes down just before it is deleted. So a difference only marks the pod as
  * suspect, and the deletion clears that mark. */
-static void heard_host_veth(struct kernel *kernel, const struct rtnl_link *link, bool gone)
+static void on_host_veth(struct kernel *kernel, const struct rtnl_link *link, bool gone)
 {
 	struct kernel_pod *pod = kernel_pod_named(&kernel->pods, link->name);
 
@@ -151,12 +151,11 @@ static void heard_host_veth(struct kernel *kernel, const struct rtnl_link *link,
 		return;
 	if (gone || pod->ifindex != link->ifindex)
 		kernel_pods_set_link(&kernel->pods, pod, gone ? 0 : link->ifindex);
-	else if (kernel_end_difference(&pod->want, link))
+	else if (kernel_veth_difference(&pod->want, link))
 		kernel_pods_suspect(&kernel->pods, pod, true);
 }
 
-static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
-		       struct kernel_news *news)
+static void on_link(struct kernel *kernel, const struct nlmsghdr *message, struct kernel_news *news)
 {
 	const struct want_tunnel *tunnel = &kernel->want.tunnel;
 	bool gone = message->nlmsg_type == RTM_DELLINK;
@@ -169,7 +168,7 @@ static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 		return;
 	}
 	if (rtnl_is_host_veth(link.name)) {
-		heard_host_veth(kernel, &link, gone);
+		on_host_veth(kernel, &link, gone);
 	} else if (link.ifindex == kernel->tunnel) {
 		if (gone || !(link.flags & IFF_UP) == kernel->tunnel_is_up ||
 		    kernel_tunnel_differs(kernel, &link))
@@ -177,7 +176,7 @@ static void heard_link(struct kernel *kernel, const struct nlmsghdr *message,
 	} else if (kernel_wg_is_drift(kernel, &link, gone)) {
 		note_drift(kernel, news);
 	} else {
-		kernel_heard_ifb(kernel, &link, gone);
+		kernel_notify_ifb(kernel, &link, gone);
 		news->underlay |= !kernel->want.have_tunnel || is_nic(kernel, link.ifindex);
 		if (is_nic(kernel, link.ifindex) || strcmp(link.name, tunnel->name) == 0 ||
 		    link.vxlan.port == tunnel->port)
@@ -208,9 +207,9 @@ static void learn_mac(struct kernel *kernel, const struct rtnl_neigh *neigh,
 /* ARP may change a pod's neighbour entry, and the kernel removes it when the carrier is lost.
  * Neither is drift. We restore the entry if the pod does not answer, or if a program deletes or
  * changes it. */
-static void heard_pod_neigh(struct kernel *kernel, const struct nlmsghdr *message,
-			    const struct kernel_item *item, const struct kernel_item *wanted,
-			    struct kernel_news *news)
+static void on_pod_neigh(struct kernel *kernel, const struct nlmsghdr *message,
+			 const struct kernel_item *item, const struct kernel_item *wanted,
+			 struct kernel_news *news)
 {
 	bool by_program = message->nlmsg_pid != 0, failed = item->neigh.state & NUD_FAILED;
 
@@ -231,13 +230,12 @@ static bool is_drift(struct kernel *kernel, const struct kernel_item *item, bool
 		kernel->has_foreign_routes |= kernel_in_range(kernel, &item->route);
 		return kernel_in_range(kernel, &item->route);
 	}
-	if (gone || kernel_item_returns(item))
+	if (gone || kernel_item_is_dynamic(item))
 		return false; /* the kernel adds and removes such neighbours by itself */
 	return item->kind == KERNEL_ROUTES || is_our_link(kernel, kernel_item_link(item));
 }
 
-static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
-		       struct kernel_news *news)
+static void on_item(struct kernel *kernel, const struct nlmsghdr *message, struct kernel_news *news)
 {
 	uint16_t type = message->nlmsg_type;
 	bool gone, drift;
@@ -255,7 +253,7 @@ static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 	    item.address.scope == RT_SCOPE_UNIVERSE)
 		news->underlay = true;
 	if (item.kind == KERNEL_ADDRESSES)
-		news->drift |= kernel_ports_heard(kernel, &item.address);
+		news->drift |= kernel_ports_notify(kernel, &item.address);
 	if (item.kind == KERNEL_ROUTES && item.route.dst.len == 0)
 		news->underlay = true;
 	if (type == RTM_DELADDR && item.address.ip.len == 4 &&
@@ -267,8 +265,8 @@ static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 		drift = item.route.dst.ip.len == 4; /* the default route's NIC needs forwarding */
 	} else if (!kernel_wanted_find(kernel, &item, &wanted)) {
 		drift = is_drift(kernel, &item, gone);
-	} else if (kernel_item_returns(&wanted.item) && kernel_item_returns(&item)) {
-		heard_pod_neigh(kernel, message, &item, &wanted.item, news);
+	} else if (kernel_item_is_dynamic(&wanted.item) && kernel_item_is_dynamic(&item)) {
+		on_pod_neigh(kernel, message, &item, &wanted.item, news);
 		return;
 	} else if (gone && (pod = kernel_pod_on(&kernel->pods, kernel_item_link(&item)))) {
 		/* IPv6 also announces the removals that the deletion of a host veth causes. */
@@ -284,8 +282,8 @@ static void heard_item(struct kernel *kernel, const struct nlmsghdr *message,
 
 /* ---- settings of devices */
 
-static void heard_setting(struct kernel *kernel, const struct nlmsghdr *message,
-			  struct kernel_news *news)
+static void on_setting(struct kernel *kernel, const struct nlmsghdr *message,
+		       struct kernel_news *news)
 {
 	const struct nlattr *at[NETCONFA_PROXY_NEIGH + 1];
 	uint32_t ifindex;
@@ -320,21 +318,21 @@ static void heard_setting(struct kernel *kernel, const struct nlmsghdr *message,
 
 /* ---- the monitor */
 
-static void heard_rtnetlink(struct kernel *kernel, const struct nlmsghdr *message,
-			    struct kernel_news *news)
+static void on_rtnetlink(struct kernel *kernel, const struct nlmsghdr *message,
+			 struct kernel_news *news)
 {
 	uint16_t type = message->nlmsg_type;
 
 	if (type == RTM_NEWLINK || type == RTM_DELLINK)
-		heard_link(kernel, message, news);
+		on_link(kernel, message, news);
 	else if (message->nlmsg_pid == kernel->route.portid)
 		return;
 	else if (!kernel->wanting)
 		news->underlay = true;
 	else if (type == RTM_NEWNETCONF)
-		heard_setting(kernel, message, news);
+		on_setting(kernel, message, news);
 	else
-		heard_item(kernel, message, news);
+		on_item(kernel, message, news);
 }
 
 void kernel_events(struct kernel *kernel, struct kernel_news *ret)
@@ -345,13 +343,13 @@ void kernel_events(struct kernel *kernel, struct kernel_news *ret)
 	kernel->n_gone = 0;
 	/* notifications were lost, so anything may have changed */
 	while (netlink_next(&cursor))
-		heard_rtnetlink(kernel, cursor.message, ret);
+		on_rtnetlink(kernel, cursor.message, ret);
 	if (cursor.error) {
 		note_drift(kernel, ret);
 		ret->underlay = ret->pods = kernel->has_foreign_routes = true;
 	}
 	if (nft_listen(kernel->nft)) {
-		kernel_owe(kernel, KERNEL_DUE_CHANGES);
+		kernel_schedule(kernel, KERNEL_DUE_CHANGES);
 		ret->drift = true;
 	}
 	ret->drift |= kernel->pods.n_suspects > 0;

@@ -26,8 +26,8 @@ static bool is_before(const struct kernel_pod *pod, enum kernel_pods_order order
 }
 
 /* Searches the first n entries of an index. */
-static size_t place_in(const struct kernel_pods *pods, size_t n, enum kernel_pods_order order,
-		       uint32_t number, const char *host_if)
+static size_t position_in(const struct kernel_pods *pods, size_t n, enum kernel_pods_order order,
+			  uint32_t number, const char *host_if)
 {
 	return VEC_LOWER_BOUND(n, i, is_before(pods->by[order].items[i], order, number, host_if));
 }
@@ -37,7 +37,7 @@ static void enter_pod(struct kernel_pods *pods, enum kernel_pods_order order,
 		      struct kernel_pod *pod)
 {
 	struct kernel_pods_index *index = &pods->by[order];
-	size_t at = place_in(pods, pods->n - 1, order, number_of(pod, order), pod->want.host_if);
+	size_t at = position_in(pods, pods->n - 1, order, number_of(pod, order), pod->want.host_if);
 
 	index->items = vec_open_gap(index->items, &index->cap, pods->n - 1, at,
 				    sizeof(struct kernel_pod *));
@@ -47,7 +47,7 @@ static void enter_pod(struct kernel_pods *pods, enum kernel_pods_order order,
 static void withdraw_pod(struct kernel_pods *pods, enum kernel_pods_order order,
 			 const struct kernel_pod *pod)
 {
-	size_t at = place_in(pods, pods->n, order, number_of(pod, order), pod->want.host_if);
+	size_t at = position_in(pods, pods->n, order, number_of(pod, order), pod->want.host_if);
 
 	assert(at < pods->n && pods->by[order].items[at] == pod);
 	vec_close_gap(pods->by[order].items, pods->n, at, sizeof(struct kernel_pod *));
@@ -56,14 +56,14 @@ static void withdraw_pod(struct kernel_pods *pods, enum kernel_pods_order order,
 static size_t find_number(const struct kernel_pods *pods, enum kernel_pods_order order,
 			  uint32_t number)
 {
-	size_t at = place_in(pods, pods->n, order, number, "");
+	size_t at = position_in(pods, pods->n, order, number, "");
 
 	return number && at < pods->n && number_of(pods->by[order].items[at], order) == number
 		       ? at
 		       : pods->n;
 }
 
-size_t kernel_pod_place(const struct kernel_pods *pods, uint32_t ip)
+size_t kernel_pod_position(const struct kernel_pods *pods, uint32_t ip)
 {
 	return find_number(pods, KERNEL_BY_IP, ip);
 }
@@ -78,7 +78,7 @@ struct kernel_pod *kernel_pod_on(const struct kernel_pods *pods, uint32_t ifinde
 struct kernel_pod *kernel_pod_named(const struct kernel_pods *pods, const char *host_if)
 {
 	struct kernel_pod **items = pods->by[KERNEL_BY_NAME].items;
-	size_t at = place_in(pods, pods->n, KERNEL_BY_NAME, 0, host_if);
+	size_t at = position_in(pods, pods->n, KERNEL_BY_NAME, 0, host_if);
 
 	return at < pods->n && strcmp(items[at]->want.host_if, host_if) == 0 ? items[at] : NULL;
 }

@@ -65,7 +65,7 @@ uint32_t kernel_item_link(const struct kernel_item *item);
 void kernel_item_name(const void *item, char *text, size_t size);
 /* Returns true for a neighbour that is not permanent, such as a pod's. ARP restores it by itself,
  * as long as the pod answers. */
-bool kernel_item_returns(const struct kernel_item *item);
+bool kernel_item_is_dynamic(const struct kernel_item *item);
 
 struct kernel_state {
 	size_t n, cap;
@@ -113,7 +113,7 @@ void kernel_pods_suspect(struct kernel_pods *pods, struct kernel_pod *pod, bool 
 struct kernel_pod *kernel_pod_named(const struct kernel_pods *pods, const char *host_if);
 struct kernel_pod *kernel_pod_on(const struct kernel_pods *pods, uint32_t ifindex);
 /* Returns the pod's position in by[KERNEL_BY_IP], or pods->n. */
-size_t kernel_pod_place(const struct kernel_pods *pods, uint32_t ip);
+size_t kernel_pod_position(const struct kernel_pods *pods, uint32_t ip);
 /* If this is a pod's neighbour as ARP has left it, remembers the MAC. */
 void kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh);
 
@@ -161,7 +161,7 @@ struct kernel_have {
 	size_t n_ours, cap_ours;
 	uint32_t *ours;        /* sorted indices of the transports' devices and of host veths */
 	uint32_t tunnel;       /* index of the tunnel; 0: there is none */
-	uint32_t way_out;      /* index of the device of the default route; 0: there is none */
+	uint32_t default_oif;  /* index of the device of the default route; 0: there is none */
 	bool leads_to_gateway; /* a host route other than the default covers the pods' gateway */
 	struct kernel_state state; /* Weft's own items */
 	/* If this is set, `state` holds only the items that must change. An item that is already
@@ -169,15 +169,15 @@ struct kernel_have {
 	struct kernel *expected;
 	struct bitmap as_wanted[KERNEL_KINDS];
 	enum kernel_kind reading;
-	size_t n_spared, cap_spared;
-	struct kernel_spared {
+	size_t n_retained, cap_retained;
+	struct kernel_retained {
 		struct ip dst;
 		bool sealed;
-	} * spared; /* peers without a record yet, whose FDB entries stay */
+	} * retained; /* peers without a record yet, whose FDB entries stay */
 	size_t n_nics, cap_nics;
-	struct mac *cards;          /* the MACs of such peers with direct routes */
-	bool spares_wg[WG_DEVICES]; /* such a peer has routes into this device */
-	struct err shadowing;       /* names a foreign route that wins against ours; or code 0 */
+	struct mac *nics;            /* the MACs of such peers with direct routes */
+	bool retains_wg[WG_DEVICES]; /* such a peer has routes into this device */
+	struct err shadowing;        /* names a foreign route that wins against ours; or code 0 */
 };
 
 int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have *have,
@@ -204,9 +204,9 @@ enum {
 
 struct kernel_fast {
 	enum fast_path state;
-	struct nft_devices new_ends; /* newly attached host veths that wait to be added */
-	size_t n_listed;             /* an upper bound for the devices in the flowtable */
-	uint32_t tunnel;             /* these two work like kernel_pod.listed */
+	struct nft_devices new_veths; /* newly attached host veths that wait to be added */
+	size_t n_listed;              /* an upper bound for the devices in the flowtable */
+	uint32_t tunnel;              /* these two work like kernel_pod.listed */
 	uint32_t wg[WG_DEVICES];
 	bool refused; /* the kernel has rejected a change since the last comparison */
 };
@@ -226,12 +226,12 @@ struct kernel_wg_device {
 	uint32_t lost;    /* its last ifindex, by which we find it after a rename */
 	bool up;          /* it is up, and has the wanted settings and key */
 	bool has_ipv6;
-	bool is_rewanted;   /* its wanted settings have changed since the last audit */
+	bool want_changed;  /* its wanted settings have changed since the last audit */
 	bool is_new;        /* the last audit made it */
 	bool refused_peers; /* a change of peers has failed since the last dump */
 	bool was_settled;   /* before that audit, we believed that its peers were right */
-	size_t n_mentions, cap_mentions;
-	struct kernel_mention *mentions; /* owned */
+	size_t n_candidates, cap_candidates;
+	struct kernel_wg_candidate *candidates; /* owned */
 	size_t n_queued, cap_queued, n_sent;
 	struct wg_entry *queue; /* owned */
 };
@@ -242,7 +242,7 @@ struct kernel_wg {
 	bool in_use;     /* a device is wanted or exists, or a peer requires encryption */
 	uint64_t serial; /* these four fields are copied into kernel_report */
 	uint32_t refused_hops[REFUSED_HOPS_MAX];
-	enum wg_trouble trouble;
+	enum wg_trouble error;
 	char no_wg[TEXT_LEN_MAX + 1];
 	struct conntrack_moves moves; /* only `runs` is filled, and it is not sorted */
 };
@@ -267,17 +267,18 @@ struct kernel {
 	 * caused any other difference. */
 	bool is_known;
 	struct kernel_state refused;
-	bool spared_changed; /* a peer in `spared` has changed, so unwanted items may be our own */
+	/* a peer in `retained` has changed, so unwanted items may be our own */
+	bool retained_changed;
 
 	/* As of the last audit. */
-	uint32_t tunnel, way_out; /* as in kernel_have */
+	uint32_t tunnel, default_oif; /* as in kernel_have */
 	uint32_t tunnel_mtu;
 	bool tunnel_is_up, leads_to_gateway;
 	bool host_has_ipv6, tunnel_has_ipv6;
 	char ipv6_disabled_on[IFNAME_LEN_MAX + 1]; /* one of our links that needs it; or empty */
 	bool has_foreign_routes; /* another program may have a route inside the range */
 	/* the gateways (last 16 bits) of kept routes to peers without a record */
-	struct bitmap spared;
+	struct bitmap retained;
 	bool audited, is_settled;          /* an audit has run; a pass has succeeded */
 	struct want_tunnel settled_tunnel; /* as a pass has installed it; no name: not yet */
 	size_t n_opened, cap_opened;
@@ -286,7 +287,7 @@ struct kernel {
 	uint32_t failed;    /* the number of rtnetlink failures */
 	struct err failure; /* the first of them */
 	uint32_t n_wanted, sent;
-	char trouble[TEXT_LEN_MAX + 1]; /* the failure that was logged last */
+	char error[TEXT_LEN_MAX + 1]; /* the failure that was logged last */
 
 	/* These arrays are lent to callers until their next call. */
 	struct host_veth *ends;
@@ -300,15 +301,15 @@ const char *kernel_wg_name(size_t which);
 const struct kernel_wg_device *kernel_wg_of_transport(const struct kernel *kernel,
 						      enum transport transport);
 
-static inline void kernel_owe(struct kernel *kernel, enum kernel_due due)
+static inline void kernel_schedule(struct kernel *kernel, enum kernel_due due)
 {
 	kernel->due = due > kernel->due ? due : kernel->due;
 }
 
 /* Schedules an audit, because the kernel may differ from what the last pass has left. */
-static inline void kernel_doubt(struct kernel *kernel)
+static inline void kernel_schedule_audit(struct kernel *kernel)
 {
-	kernel_owe(kernel, KERNEL_DUE_AUDIT);
+	kernel_schedule(kernel, KERNEL_DUE_AUDIT);
 }
 
 void kernel_note_change(struct kernel *kernel, struct kernel_change change);
@@ -344,7 +345,7 @@ struct kernel_pass {
 	uint32_t added, changed, removed; /* changes that were not repairs */
 	/* While this is set, a difference counts as another program's work. We clear it after a
 	 * change that makes the kernel remove other objects too. */
-	bool judging;
+	bool reports_drift;
 	bool again; /* another audit must check the result */
 	struct kernel_state refused;
 	struct err first; /* the first failure */
@@ -365,7 +366,7 @@ void kernel_fail(struct kernel_pass *pass, const struct err *err);
 
 /* Each adds changes of links to the batch. */
 void kernel_repair_tunnel(struct kernel_pass *pass);
-void kernel_repair_ends(struct kernel_pass *pass);
+void kernel_repair_veths(struct kernel_pass *pass);
 void kernel_repair_devices(struct kernel_pass *pass);
 /* Call it after the tunnel's batch was sent. It names any other user of the tunnel's port. */
 void kernel_check_port(struct kernel_pass *pass);
@@ -378,7 +379,7 @@ bool kernel_setting_differs(const struct kernel *kernel, uint32_t ifindex, uint3
 /* Compares all that a notification shows of the tunnel, except whether it is up. */
 bool kernel_tunnel_differs(const struct kernel *kernel, const struct rtnl_link *link);
 /* Returns the name of the first property in which a host veth differs, or NULL. */
-const char *kernel_end_difference(const struct want_pod *pod, const struct rtnl_link *end);
+const char *kernel_veth_difference(const struct want_pod *pod, const struct rtnl_link *veth);
 
 /* Removes unwanted addresses early, if the kernel will remove routes and neighbours with them. */
 void kernel_remove_last_addresses(struct kernel_pass *pass);
@@ -431,10 +432,10 @@ void kernel_table_pass(struct kernel_pass *pass);
 /* Tells ruleset/ruleset.h what has changed in the pods' ports and the node's addresses. */
 int kernel_ports_follow(struct kernel *kernel, struct err *err);
 /* Call it when an address was added or removed. Returns true if a pass is needed. */
-bool kernel_ports_heard(struct kernel *kernel, const struct rtnl_address *address);
+bool kernel_ports_notify(struct kernel *kernel, const struct rtnl_address *address);
 /* Call both after the table's pass; the second in an audit. */
 void kernel_ports_note_pass(const struct kernel_pass *pass);
-void kernel_ports_repair_ends(struct kernel_pass *pass);
+void kernel_ports_repair_veths(struct kernel_pass *pass);
 /* Sets the ports of each host veth to those that the table has. */
 void kernel_ports_find(struct kernel *kernel, size_t n, struct host_veth *ends);
 
@@ -442,11 +443,11 @@ void kernel_ports_find(struct kernel *kernel, size_t n, struct host_veth *ends);
 
 void kernel_filter_install(struct kernel *kernel);
 /* Stops ignoring the pods that have flooded ARP. An audit must follow. */
-void kernel_filter_relent(struct kernel *kernel);
+void kernel_filter_reset(struct kernel *kernel);
 
 /* ---- limits of pods' rates (bandwidth_sync.c) */
 
-void kernel_heard_ifb(struct kernel *kernel, const struct rtnl_link *link, bool gone);
+void kernel_notify_ifb(struct kernel *kernel, const struct rtnl_link *link, bool gone);
 /* Sends its changes at once. */
 void kernel_repair_limits(struct kernel_pass *pass);
 void kernel_remove_stray_ifbs(struct kernel_pass *pass);

@@ -28,7 +28,7 @@ static const char *const tunnels[] = { "weft-vx", "weft-vx6", WEFT_WG_NAME, WEFT
 enum { TUNNELS = sizeof(tunnels) / sizeof(tunnels[0]), PARTS_MAX = 600 };
 
 /* Counts of Weft's objects. */
-struct census {
+struct counts {
 	uint32_t pods, ifbs, routes;
 	bool tunnel[TUNNELS];
 	bool table;
@@ -59,31 +59,31 @@ add_part(char list[static PARTS_MAX], const char *format, ...)
 	va_end(args);
 }
 
-static const char *describe_census(char list[static PARTS_MAX], const struct census *census)
+static const char *describe_counts(char list[static PARTS_MAX], const struct counts *counts)
 {
 	list[0] = '\0';
-	if (census->pods > 0)
-		add_part(list, "%u pod%s", census->pods,
-			 census->pods == 1 ? "'s interface" : "s' interfaces");
-	if (census->ifbs > 0)
-		add_part(list, "%u ifb link%s", census->ifbs, census->ifbs == 1 ? "" : "s");
+	if (counts->pods > 0)
+		add_part(list, "%u pod%s", counts->pods,
+			 counts->pods == 1 ? "'s interface" : "s' interfaces");
+	if (counts->ifbs > 0)
+		add_part(list, "%u ifb link%s", counts->ifbs, counts->ifbs == 1 ? "" : "s");
 	for (size_t i = 0; i < TUNNELS; i++)
-		if (census->tunnel[i])
+		if (counts->tunnel[i])
 			add_part(list, "tunnel %s", tunnels[i]);
-	if (census->routes > 0)
-		add_part(list, "%u route%s", census->routes, census->routes == 1 ? "" : "s");
-	if (census->table)
+	if (counts->routes > 0)
+		add_part(list, "%u route%s", counts->routes, counts->routes == 1 ? "" : "s");
+	if (counts->table)
 		add_part(list, "nftables table inet weft");
 	return list;
 }
 
 static void log_failure(struct reset *reset, const char *what, const struct err *err)
 {
-	char words[LOG_WORDS_MAX];
+	char reason[LOG_WORDS_MAX];
 	bool not_allowed = err->code == EPERM || err->code == EACCES;
 
 	reset->ret->failed = true;
-	log_line(reset->log, LOG_ERR, "%s: %s -> %s", what, log_words(words, err),
+	log_line(reset->log, LOG_ERR, "%s: %s -> %s", what, log_words(reason, err),
 		 not_allowed ? "run the reset again with CAP_NET_ADMIN in the host's network"
 			     : "run the reset again");
 }
@@ -118,52 +118,52 @@ static bool is_pods(const struct kernel_have *have, const struct rtnl_link *link
 	       (has_alias || has_route(have, link->ifindex));
 }
 
-static bool *tunnel_of(struct census *census, const struct rtnl_link *link)
+static bool *tunnel_of(struct counts *counts, const struct rtnl_link *link)
 {
 	for (size_t i = 0; i < TUNNELS; i++)
 		if (strcmp(link->name, tunnels[i]) == 0 &&
 		    strcmp(link->kind, strstr(link->name, "-vx") ? "vxlan" : "wireguard") == 0)
-			return &census->tunnel[i];
+			return &counts->tunnel[i];
 	return NULL;
 }
 
 /* Counts Weft's links and routes, and adds their removal to the batch if there is one. */
-static struct census take_census(const struct kernel_have *have, struct netlink_batch *batch)
+static struct counts count_objects(const struct kernel_have *have, struct netlink_batch *batch)
 {
-	struct census census = { 0 };
+	struct counts counts = { 0 };
 
 	for (size_t i = 0; i < have->links.n; i++) {
 		const struct rtnl_link *link = &have->links.items[i];
-		bool *tunnel = tunnel_of(&census, link);
+		bool *tunnel = tunnel_of(&counts, link);
 		bool pods = is_pods(have, link);
 		bool ifb = shaping_is_ifb(link, (char[IFNAME_LEN_MAX + 1]){ 0 });
 
 		if (tunnel)
 			*tunnel = true;
-		census.pods += pods;
-		census.ifbs += ifb;
+		counts.pods += pods;
+		counts.ifbs += ifb;
 		if (batch && (tunnel || pods || ifb))
 		/* the pod may just be ending */
 		{
 			rtnl_put_link(batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, link->name);
-			netlink_batch_forgive(batch, ENODEV);
+			netlink_batch_tolerate(batch, ENODEV);
 		}
 	}
 	for (size_t i = 0; i < have->state.n; i++) {
 		const struct kernel_item *item = &have->state.items[i];
 
 		/* most routes go with their links */
-		census.routes += item->kind == KERNEL_ROUTES;
+		counts.routes += item->kind == KERNEL_ROUTES;
 		if (batch && item->kind == KERNEL_NEIGHS && item->neigh.protocol) {
 			rtnl_put_neigh(batch, RTM_DELNEIGH, &item->neigh, netlink_name_text,
 				       "the neighbour of a direct route");
 		} else if (batch && item->kind == KERNEL_ROUTES) {
 			rtnl_put_route(batch, RTM_DELROUTE, 0, &item->route, name_route,
 				       &item->route);
-			netlink_batch_forgive(batch, ESRCH);
+			netlink_batch_tolerate(batch, ESRCH);
 		}
 	}
-	return census;
+	return counts;
 }
 
 static int read_kernel(struct reset *reset, struct err *err)
@@ -189,11 +189,11 @@ static void empty_wireguard(const struct kernel_have *have)
 
 /* A second dump decides whether the removal has succeeded, not the answers to the single
  * messages. */
-static void remove_links_and_routes(struct reset *reset, struct census *removed)
+static void remove_links_and_routes(struct reset *reset, struct counts *removed)
 {
 	struct err refused = { 0 }, err = { 0 };
 	struct netlink_batch batch = { .nl = &reset->route };
-	struct census left;
+	struct counts left;
 	char list[PARTS_MAX];
 
 	if (read_kernel(reset, &err) < 0) {
@@ -201,20 +201,20 @@ static void remove_links_and_routes(struct reset *reset, struct census *removed)
 		return;
 	}
 	empty_wireguard(&reset->have);
-	*removed = take_census(&reset->have, &batch);
-	reset->ret->found = describe_census(list, removed)[0] != '\0';
+	*removed = count_objects(&reset->have, &batch);
+	reset->ret->found = describe_counts(list, removed)[0] != '\0';
 	(void)netlink_batch_finish(&batch, &refused);
 	if (read_kernel(reset, &err) < 0) {
 		log_failure(reset, "the host's links and routes after the removal", &err);
 		return;
 	}
-	left = take_census(&reset->have, NULL);
+	left = count_objects(&reset->have, NULL);
 	for (size_t i = 0; i < TUNNELS; i++)
 		removed->tunnel[i] = removed->tunnel[i] && !left.tunnel[i];
 	removed->pods -= left.pods < removed->pods ? left.pods : removed->pods;
 	removed->ifbs -= left.ifbs < removed->ifbs ? left.ifbs : removed->ifbs;
 	removed->routes -= left.routes < removed->routes ? left.routes : removed->routes;
-	if (!describe_census(list, &left)[0])
+	if (!describe_counts(list, &left)[0])
 		return;
 	if (refused.code == 0)
 		err_set(&refused, EBUSY, "they came back after their removal");
@@ -222,7 +222,7 @@ static void remove_links_and_routes(struct reset *reset, struct census *removed)
 }
 
 /* Links that only look like Weft's are reported, not removed. */
-static void say_strangers(const struct reset *reset)
+static void log_foreign_links(const struct reset *reset)
 {
 	char list[PARTS_MAX] = "";
 
@@ -264,8 +264,8 @@ static void note_opened(void *arg, const uint8_t *key)
 
 /* Adds messages that switch forwarding off on the devices where Weft has switched it on, and writes
  * their names to `list`. */
-static int take_opened(struct reset *reset, struct netlink_batch *batch,
-		       char list[static PARTS_MAX], struct err *err)
+static int put_forwarding_off(struct reset *reset, struct netlink_batch *batch,
+			      char list[static PARTS_MAX], struct err *err)
 {
 	static const struct rtnl_setting off = { IPV4_DEVCONF_FORWARDING, 0 };
 	struct nft_keys names;
@@ -282,7 +282,7 @@ static int take_opened(struct reset *reset, struct netlink_batch *batch,
 		rtnl_put_settings(rtnl_put_link(batch, RTM_SETLINK, link->ifindex, NULL, 0, 0,
 						link->name),
 				  1, &off, false);
-		netlink_batch_forgive(batch, ENODEV);
+		netlink_batch_tolerate(batch, ENODEV);
 		add_part(list, "%s", link->name);
 	}
 	nft_keys_done(&names);
@@ -298,7 +298,7 @@ static bool switch_forwarding_off(struct reset *reset)
 	uint32_t wanted = 0;
 	int result;
 
-	result = take_opened(reset, &batch, list, &err);
+	result = put_forwarding_off(reset, &batch, list, &err);
 	if (result == 0 && list[0])
 		result = host_forwards(reset, &wanted, &err);
 	if (result == 0 && !wanted)
@@ -324,11 +324,11 @@ static int delete_table(struct reset *reset, struct err *err)
 	struct netlink_batch batch = nft_begin(&reset->filter, NFT_ANY_GENERATION);
 
 	nft_put_table(&batch, NFT_MSG_DELTABLE, 0);
-	netlink_batch_forgive(&batch, ENOENT);
+	netlink_batch_tolerate(&batch, ENOENT);
 	return nft_commit(&batch, err);
 }
 
-static void remove_table(struct reset *reset, struct census *removed)
+static void remove_table(struct reset *reset, struct counts *removed)
 {
 	struct nft_items items = { 0 };
 	struct err err = { 0 };
@@ -367,7 +367,7 @@ void kernel_reset(struct log *log, struct kernel_reset *ret)
 	struct reset reset = {
 		.log = log, .ret = ret, .route = NETLINK_CLOSED, .filter = NETLINK_CLOSED
 	};
-	struct census removed = { 0 };
+	struct counts removed = { 0 };
 	struct err err = { 0 };
 	char list[PARTS_MAX];
 
@@ -377,13 +377,13 @@ void kernel_reset(struct log *log, struct kernel_reset *ret)
 		log_failure(&reset, "the kernel", &err);
 	} else {
 		remove_links_and_routes(&reset, &removed);
-		say_strangers(&reset);
+		log_foreign_links(&reset);
 		close_firewalls(&reset);
 		nft_capture_sweep(&reset.filter);
 		remove_table(&reset, &removed);
 	}
 	ret->pods = removed.pods;
-	if (describe_census(list, &removed)[0])
+	if (describe_counts(list, &removed)[0])
 		log_line(log, LOG_INFO, "%s -> removed", list);
 	kernel_have_done(&reset.have);
 	netlink_close(&reset.route);

@@ -10,7 +10,7 @@
 #include "io/ruleset/elements.h"
 
 /* each lower bit means: an allowed IP of that WireGuard device */
-enum { MARK_SEALED = 1 << WG_DEVICES };
+enum { MARK_ENCRYPTED = 1 << WG_DEVICES };
 
 struct listing {
 	size_t n, cap;
@@ -70,8 +70,8 @@ static int read_marks(struct kernel *kernel, struct listing *listing, struct err
 			return err_wrap(err, "find what %s carries", kernel_wg_name(which));
 		has_device |= listing->wg[which] != 0;
 	}
-	listing->marking = MARK_SEALED;
-	result = nft_read_elements(&kernel->filter, &nft_sets[NFT_SEALED], mark_block, listing,
+	listing->marking = MARK_ENCRYPTED;
+	result = nft_read_elements(&kernel->filter, &nft_sets[NFT_ENCRYPTED], mark_block, listing,
 				   has_device ? err : &(struct err){ 0 });
 	return has_device ? result : 0;
 }
@@ -94,7 +94,7 @@ static bool is_standby(const struct rtnl_route *route)
 	return route->mtu == 0 && route->metric % NEXTHOP_METRIC_STEP > route->dst.len;
 }
 
-static void take_route(void *arg, const struct nlmsghdr *message)
+static void decode_route(void *arg, const struct nlmsghdr *message)
 {
 	struct listing *listing = arg;
 	struct found_route found;
@@ -110,7 +110,7 @@ static void take_route(void *arg, const struct nlmsghdr *message)
 				      .mtu = (uint16_t)route.mtu,
 				      .direct = kernel_direct_is_in_use(&route),
 				      .transport = find_transport(listing, &route),
-				      .sealed = marks & MARK_SEALED };
+				      .sealed = marks & MARK_ENCRYPTED };
 	for (size_t which = 0; which < WG_DEVICES; which++)
 		found.wg[which] = marks >> which & 1;
 	*VEC_PUSH(listing->routes, listing->n, listing->cap) = found;
@@ -122,10 +122,10 @@ int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t 
 	struct listing listing = { 0 };
 	int result;
 
-	nft_keys_init(&listing.marks, nft_sets[NFT_SEALED].key_len);
+	nft_keys_init(&listing.marks, nft_sets[NFT_ENCRYPTED].key_len);
 	result = read_marks(kernel, &listing, err);
 	if (result == 0)
-		result = rtnl_dump_routes(&kernel->route, AF_INET, RTNL_PROTOCOL_WEFT, take_route,
+		result = rtnl_dump_routes(&kernel->route, AF_INET, RTNL_PROTOCOL_WEFT, decode_route,
 					  NULL, &listing, err);
 	nft_keys_done(&listing.marks);
 	if (result < 0) {

@@ -13,13 +13,13 @@ static void note_left(struct kernel *kernel, const struct want_nexthop *was)
 	if ((nexthops->by_hop(nexthops->nexthops, was->hop, &now) && ip_eq(&now.dst, &was->dst)) ||
 	    nexthops->has_dst(nexthops->nexthops, &was->dst))
 		return;
-	if (bitmap_any(&kernel->spared))
-		kernel_doubt(kernel);
+	if (bitmap_any(&kernel->retained))
+		kernel_schedule_audit(kernel);
 	else
 		nft_want_member(kernel->nft, NFT_MEMBERS, was->dst, false);
 }
 
-static void note_muted(struct kernel *kernel, const struct nexthop_change *change)
+static void note_no_vxlan(struct kernel *kernel, const struct nexthop_change *change)
 {
 	const struct want_nexthops *nexthops = &kernel->want.nexthops;
 	const struct want_nexthop *nexthop = &change->nexthop;
@@ -28,7 +28,7 @@ static void note_muted(struct kernel *kernel, const struct nexthop_change *chang
 	if (change->before && nexthops->by_hop(nexthops->nexthops, nexthop->hop, &now) &&
 	    ip_eq(&now.dst, &nexthop->dst))
 		return; /* a later change in the list handles this address */
-	nft_want_member(kernel->nft, NFT_MUTED, nexthop->dst,
+	nft_want_member(kernel->nft, NFT_NO_VXLAN, nexthop->dst,
 			(change->before || nexthop->sealed) &&
 				nexthops->is_muted(nexthops->nexthops, &nexthop->dst));
 }
@@ -40,14 +40,14 @@ void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
 		const struct want_nexthop *nexthop = &changes[i].nexthop;
 
 		if (nexthop->sealed && !kernel->wg.in_use)
-			kernel_doubt(kernel);
+			kernel_schedule_audit(kernel);
 		if (nexthop->sealed && nexthop->run.len)
-			nft_want_sealed(kernel->nft, nexthop->run, !changes[i].before);
+			nft_want_encrypted(kernel->nft, nexthop->run, !changes[i].before);
 		if (nexthop->run.len || !nexthop->dst.len)
 			continue;
 		nft_want_nic(kernel->nft, &nexthop->card, !changes[i].before);
 		if (kernel->wg.in_use)
-			note_muted(kernel, &changes[i]);
+			note_no_vxlan(kernel, &changes[i]);
 		if (changes[i].before)
 			note_left(kernel, nexthop);
 		else
@@ -74,7 +74,7 @@ static void want_settings(struct kernel *kernel)
 
 /* Call this first for the peers that require encryption, and then for the others. If two peers
  * share an address, the one that needs the plain tunnel wins. */
-static void want_muted(struct kernel_pass *pass, bool sealed)
+static void want_no_vxlan(struct kernel_pass *pass, bool sealed)
 {
 	const struct want_nexthops *nexthops = &pass->kernel->want.nexthops;
 	struct nft *nft = pass->kernel->nft;
@@ -83,10 +83,10 @@ static void want_muted(struct kernel_pass *pass, bool sealed)
 	for (size_t cursor = 0;
 	     nexthops->next(nexthops->nexthops, &cursor, &nexthop) && !nexthop.run.len;)
 		if (nexthop.dst.len && nexthop.sealed == sealed)
-			nft_want_member(nft, NFT_MUTED, nexthop.dst, sealed);
-	for (size_t i = 0; i < pass->have.n_spared; i++)
-		if (pass->have.spared[i].sealed == sealed)
-			nft_want_member(nft, NFT_MUTED, pass->have.spared[i].dst, sealed);
+			nft_want_member(nft, NFT_NO_VXLAN, nexthop.dst, sealed);
+	for (size_t i = 0; i < pass->have.n_retained; i++)
+		if (pass->have.retained[i].sealed == sealed)
+			nft_want_member(nft, NFT_NO_VXLAN, pass->have.retained[i].dst, sealed);
 }
 
 void kernel_table_want_all(struct kernel_pass *pass)
@@ -106,14 +106,14 @@ void kernel_table_want_all(struct kernel_pass *pass)
 	for (size_t cursor = 0;
 	     kernel->wg.in_use && nexthops->next(nexthops->nexthops, &cursor, &nexthop);)
 		if (nexthop.sealed && nexthop.run.len)
-			nft_want_sealed(kernel->nft, nexthop.run, true);
+			nft_want_encrypted(kernel->nft, nexthop.run, true);
 	for (size_t i = 0; i < pass->have.n_nics; i++)
-		nft_want_nic(kernel->nft, &pass->have.cards[i], true);
-	for (size_t i = 0; i < pass->have.n_spared; i++)
-		nft_want_member(kernel->nft, NFT_MEMBERS, pass->have.spared[i].dst, true);
+		nft_want_nic(kernel->nft, &pass->have.nics[i], true);
+	for (size_t i = 0; i < pass->have.n_retained; i++)
+		nft_want_member(kernel->nft, NFT_MEMBERS, pass->have.retained[i].dst, true);
 	if (kernel->wg.in_use) {
-		want_muted(pass, true);
-		want_muted(pass, false);
+		want_no_vxlan(pass, true);
+		want_no_vxlan(pass, false);
 	}
 	kernel->ports.knows_ips = false;
 	nft_forget_pods(kernel->nft);

@@ -34,7 +34,7 @@ enum {
 	N_TABLES = 1000000,
 };
 
-static void take_route(void *arg, const struct nlmsghdr *message)
+static void decode_route(void *arg, const struct nlmsghdr *message)
 {
 	struct pod_routes *there = arg;
 	struct rtnl_route route;
@@ -64,7 +64,7 @@ static void forget_routes(void *arg)
 int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *ret, struct err *err)
 {
 	*ret = (struct pod_routes){ 0 };
-	return rtnl_dump_routes(inside, family, 0, take_route, forget_routes, ret, err);
+	return rtnl_dump_routes(inside, family, 0, decode_route, forget_routes, ret, err);
 }
 
 static void put_route(struct netlink_batch *batch, const struct rtnl_route *route, const char *name)
@@ -93,12 +93,12 @@ static void put_rule(struct netlink_batch *batch, uint16_t type, struct ip ip, u
 }
 
 /* Packets from ip use the route `all`, in a table of its own. */
-static void put_way_back(struct netlink_batch *batch, struct ip ip, struct rtnl_route all)
+static void put_source_routing(struct netlink_batch *batch, struct ip ip, struct rtnl_route all)
 {
 	all.table = TABLES + all.metric % N_TABLES;
 	put_route(batch, &all, "the default route of its address");
 	put_rule(batch, RTM_DELRULE, ip, all.table);
-	netlink_batch_forgive(batch, ENOENT);
+	netlink_batch_tolerate(batch, ENOENT);
 	put_rule(batch, RTM_NEWRULE, ip, all.table);
 }
 
@@ -115,13 +115,13 @@ static uint32_t choose_metric(const struct pod_routes *there, const struct attac
 
 /* Weft's first interface has no rule for its source address, so its answers would follow the new
  * interface's more specific route. We give it the same route with a better metric. */
-static void keep_first_nexthop(struct netlink_batch *batch, const struct pod_routes *there,
-			       struct rtnl_route pods)
+static void keep_first_route(struct netlink_batch *batch, const struct pod_routes *there,
+			     struct rtnl_route pods)
 {
 	pods.oif = there->best_oif;
 	pods.metric = there->best;
 	put_route(batch, &pods, "the first interface's route to all pods");
-	netlink_batch_forgive(batch, EEXIST);
+	netlink_batch_tolerate(batch, EEXIST);
 }
 
 /* `range` covers all pods, and has length 0 if it is not known. The interface must be up and have
@@ -155,10 +155,10 @@ static void pod_routes_put(struct netlink_batch *batch, const struct pod_routes 
 	if (default_route && !there->any && !there->to_pods)
 		return;
 	if (!default_route && there->ours && range.len > 0)
-		keep_first_nexthop(batch, there, pods);
+		keep_first_route(batch, there, pods);
 	if ((!default_route || !there->ours) && range.len > 0)
 		put_route(batch, &pods, "the route to all pods");
-	put_way_back(batch, ip, all);
+	put_source_routing(batch, ip, all);
 }
 
 /* ---- the veth pair */
@@ -180,7 +180,7 @@ const struct rtnl_setting pods_settings[PODS_SETTINGS] = {
 };
 
 /* The state of one call of pods_attach(). */
-struct wiring {
+struct attachment {
 	const struct pods_sockets *host;
 	const struct attach_pod *pod;
 	int netns_fd;
@@ -208,17 +208,17 @@ uint32_t pods_link_number(struct netlink *route, const char *name)
 
 /* Checks that the descriptors are a namespace and a route socket in it, and that it is not the
  * node's own: a pod's default route must not become the node's. */
-static int check_descriptors(struct wiring *wiring, struct err *err)
+static int check_descriptors(struct attachment *attachment, struct err *err)
 {
 	uint64_t ours, theirs;
 	struct stat netns;
-	int result = netlink_namespace(wiring->host->route, &ours, err);
+	int result = netlink_namespace(attachment->host->route, &ours, err);
 
 	if (result == 0)
-		result = netlink_namespace(&wiring->inside, &theirs, err);
+		result = netlink_namespace(&attachment->inside, &theirs, err);
 	if (result < 0)
 		return result;
-	if (fstat(wiring->netns_fd, &netns) < 0)
+	if (fstat(attachment->netns_fd, &netns) < 0)
 		return err_set(err, errno, "check the pod's network namespace");
 	if (netns.st_ino != theirs)
 		return err_refuse(err, EINVAL,
@@ -236,9 +236,9 @@ static void put_queues(struct nlmsghdr *message)
 }
 
 /* Creates both ends at once, both down. */
-static void put_pair(struct netlink_batch *batch, const struct wiring *wiring)
+static void put_pair(struct netlink_batch *batch, const struct attachment *attachment)
 {
-	const struct attach_pod *pod = wiring->pod;
+	const struct attach_pod *pod = attachment->pod;
 	struct nlmsghdr *message =
 		rtnl_put_link(batch, RTM_NEWLINK, 0, pod->host_if, 0, 0, "the pair of links");
 	struct nlattr *info, *data, *peer;
@@ -254,7 +254,7 @@ static void put_pair(struct netlink_batch *batch, const struct wiring *wiring)
 	mnl_attr_put_strz(message, IFLA_IFNAME, pod->pod_if);
 	mnl_attr_put(message, IFLA_ADDRESS, sizeof(pod->pod_mac.b), pod->pod_mac.b);
 	mnl_attr_put_u32(message, IFLA_MTU, pod->mtu);
-	mnl_attr_put_u32(message, IFLA_NET_NS_FD, (uint32_t)wiring->netns_fd);
+	mnl_attr_put_u32(message, IFLA_NET_NS_FD, (uint32_t)attachment->netns_fd);
 	put_queues(message);
 	mnl_attr_nest_end(message, peer);
 	mnl_attr_nest_end(message, data);
@@ -264,9 +264,9 @@ static void put_pair(struct netlink_batch *batch, const struct wiring *wiring)
 /* The kernel ignores these settings in the message that creates the link. We apply them while the
  * link is down. On a link that is up without a carrier, they make the kernel walk all IPv6 routes,
  * and each pod has one. */
-static void put_host_settings(struct netlink_batch *batch, const struct wiring *wiring)
+static void put_host_settings(struct netlink_batch *batch, const struct attachment *attachment)
 {
-	const struct attach_pod *pod = wiring->pod;
+	const struct attach_pod *pod = attachment->pod;
 	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, 0, 0,
 						 "settings of the host veth");
 
@@ -277,14 +277,14 @@ static void put_host_settings(struct netlink_batch *batch, const struct wiring *
 	rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, IFF_UP, IFF_UP, "the host veth");
 }
 
-static int make_pair(struct wiring *wiring, struct err *err)
+static int make_pair(struct attachment *attachment, struct err *err)
 {
-	const struct attach_pod *pod = wiring->pod;
-	struct netlink_batch batch = { .nl = wiring->host->route };
+	const struct attach_pod *pod = attachment->pod;
+	struct netlink_batch batch = { .nl = attachment->host->route };
 	struct err refused = { 0 };
 	int result;
 
-	if (pods_link_number(wiring->host->route, pod->host_if) != 0) {
+	if (pods_link_number(attachment->host->route, pod->host_if) != 0) {
 		if (!pod->replace)
 			return err_refuse(err, EEXIST, "%s already exists on the node",
 					  pod->host_if);
@@ -292,9 +292,9 @@ static int make_pair(struct wiring *wiring, struct err *err)
 		if (result < 0)
 			return result;
 	}
-	wiring->free_name = true;
-	put_pair(&batch, wiring);
-	put_host_settings(&batch, wiring);
+	attachment->free_name = true;
+	put_pair(&batch, attachment);
+	put_host_settings(&batch, attachment);
 	result = netlink_batch_finish(&batch, &refused);
 	if (result == -EEXIST)
 		return err_refuse(err, EEXIST, "%s already exists in the pod's network namespace",
@@ -305,10 +305,10 @@ static int make_pair(struct wiring *wiring, struct err *err)
 	return 0;
 }
 
-static int limit_rates(const struct wiring *wiring, struct err *err)
+static int limit_rates(const struct attachment *attachment, struct err *err)
 {
-	struct want_pod want = attach_pod_want(wiring->pod);
-	struct netlink *route = wiring->host->route;
+	struct want_pod want = attach_pod_want(attachment->pod);
+	struct netlink *route = attachment->host->route;
 
 	if (want.ingress.bits_per_s == 0 && want.egress.bits_per_s == 0)
 		return 0;
@@ -329,43 +329,43 @@ static int refuse_udp_ports(const struct attach_pod *pod, struct err *err)
 	return 0;
 }
 
-static int set_up_inside(struct wiring *wiring, struct err *err)
+static int set_up_inside(struct attachment *attachment, struct err *err)
 {
-	const struct attach_pod *pod = wiring->pod;
+	const struct attach_pod *pod = attachment->pod;
 	struct rtnl_address address = { .ip = ip_from4(pod->ip),
 					.len = 32,
 					.scope = RT_SCOPE_UNIVERSE };
 	struct rtnl_neigh gateway =
 		rtnl_permanent_neigh(0, ip_from4(WEFT_POD_GATEWAY), pod->host_mac);
 	/* The pod announces a new MAC to the node. */
-	static const struct rtnl_setting tells = { IPV4_DEVCONF_ARP_NOTIFY, 1 };
-	struct netlink_batch batch = { .nl = &wiring->inside };
+	static const struct rtnl_setting arp_notify = { IPV4_DEVCONF_ARP_NOTIFY, 1 };
+	struct netlink_batch batch = { .nl = &attachment->inside };
 	struct pod_routes there;
 	char ip[TEXT_IP4_MAX];
 	int result;
 
-	wiring->pod_ifindex = ifindex_of(wiring->inside.fd, pod->pod_if);
-	if (wiring->pod_ifindex == 0)
+	attachment->pod_ifindex = ifindex_of(attachment->inside.fd, pod->pod_if);
+	if (attachment->pod_ifindex == 0)
 		return err_set(err, ENODEV, "%s vanished from the pod's network namespace",
 			       pod->pod_if);
-	result = pod_routes_read(&wiring->inside, AF_INET, &there, err);
+	result = pod_routes_read(&attachment->inside, AF_INET, &there, err);
 	if (result == 0 && there.any)
 		result = refuse_udp_ports(pod, err);
 	if (result < 0)
 		return result;
-	address.ifindex = gateway.ifindex = wiring->pod_ifindex;
+	address.ifindex = gateway.ifindex = attachment->pod_ifindex;
 	if (pod->ip6.len > 0) /* while it is down, so that no automatic address waits for DAD */
-		rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, wiring->pod_ifindex, NULL, 0,
-						0, "the link"),
-				  1, &tells, true);
-	rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, wiring->pod_ifindex, pod->pod_if,
+		rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, attachment->pod_ifindex, NULL,
+						0, 0, "the link"),
+				  1, &arp_notify, true);
+	rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, attachment->pod_ifindex, pod->pod_if,
 					IFF_UP, IFF_UP, "the link"),
-			  1, &tells, false);
+			  1, &arp_notify, false);
 	rtnl_put_address(&batch, RTM_NEWADDR, &address, netlink_name_text, text_ip4(ip, pod->ip));
 	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
 		       "the gateway's neighbour");
-	pod_routes_put(&batch, &there, wiring->pod_ifindex, address.ip,
-		       ip_prefix_from4(wiring->host->range), pod);
+	pod_routes_put(&batch, &there, attachment->pod_ifindex, address.ip,
+		       ip_prefix_from4(attachment->host->range), pod);
 	result = netlink_batch_finish(&batch, err);
 	if (result < 0)
 		err_wrap(err, "set up %s in the pod's network namespace", pod->pod_if);
@@ -387,7 +387,7 @@ void pods_put_neigh(struct netlink_batch *batch, const struct rtnl_neigh *neigh,
 		    const void *object)
 {
 	rtnl_put_neigh_parms(batch, neigh->family, neigh->ifindex, TRUST_MS, name, object);
-	netlink_batch_forgive(batch, ENOENT); /* the next message reports the missing link */
+	netlink_batch_tolerate(batch, ENOENT); /* the next message reports the missing link */
 	rtnl_put_neigh(batch, RTM_NEWNEIGH, neigh, name, object);
 }
 
@@ -402,23 +402,25 @@ struct rtnl_address pods_gateway6(uint32_t host_ifindex)
 /* Lets the host veth send at once. It came up before its peer, so the kernel silently drops what it
  * sends until a worker (linkwatch) has seen the new carrier: late on a busy machine. A new queue
  * length makes the kernel look now (dev_qdisc_change_tx_queue_len); a veth does not use it. */
-static void put_host_start(struct netlink_batch *batch, const struct wiring *wiring)
+static void put_host_start(struct netlink_batch *batch, const struct attachment *attachment)
 {
-	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, wiring->host_ifindex, NULL, 0,
-						 0, "the start of the host veth");
+	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, attachment->host_ifindex, NULL,
+						 0, 0, "the start of the host veth");
 
 	mnl_attr_put_u32(message, IFLA_TXQLEN, OTHER_QUEUE_LENGTH);
 }
 
-static int put_host(const struct wiring *wiring, const struct rtnl_route *route, struct err *err)
+static int put_host(const struct attachment *attachment, const struct rtnl_route *route,
+		    struct err *err)
 {
-	const struct attach_pod *pod = wiring->pod;
-	struct rtnl_neigh neigh = pods_neigh(wiring->host_ifindex, route->dst.ip, &pod->pod_mac);
-	struct rtnl_address gateway = pods_gateway6(wiring->host_ifindex);
-	struct netlink_batch batch = { .nl = wiring->host->route };
+	const struct attach_pod *pod = attachment->pod;
+	struct rtnl_neigh neigh =
+		pods_neigh(attachment->host_ifindex, route->dst.ip, &pod->pod_mac);
+	struct rtnl_address gateway = pods_gateway6(attachment->host_ifindex);
+	struct netlink_batch batch = { .nl = attachment->host->route };
 
 	if (neigh.family == AF_INET)
-		put_host_start(&batch, wiring);
+		put_host_start(&batch, attachment);
 	else
 		rtnl_put_address(&batch, RTM_NEWADDR, &gateway, netlink_name_text, "the gateway");
 	pods_put_neigh(&batch, &neigh, netlink_name_text, "the pod's neighbour");
@@ -430,9 +432,10 @@ static int put_host(const struct wiring *wiring, const struct rtnl_route *route,
 
 /* The host veth must never have an IPv4 address. Without one, both strict and loose source checks
  * drop packets that have no route back through this very link. */
-static int set_up_host(struct wiring *wiring, struct ip ip, struct ip node_ip, struct err *err)
+static int set_up_host(struct attachment *attachment, struct ip ip, struct ip node_ip,
+		       struct err *err)
 {
-	const struct attach_pod *pod = wiring->pod;
+	const struct attach_pod *pod = attachment->pod;
 	struct rtnl_route route = {
 		.dst = ip_prefix_of_host(ip),
 		.type = RTN_UNICAST,
@@ -443,15 +446,15 @@ static int set_up_host(struct wiring *wiring, struct ip ip, struct ip node_ip, s
 	struct err refused = { 0 };
 	int result;
 
-	wiring->host_ifindex = ifindex_of(wiring->host->route->fd, pod->host_if);
-	if (wiring->host_ifindex == 0)
+	attachment->host_ifindex = ifindex_of(attachment->host->route->fd, pod->host_if);
+	if (attachment->host_ifindex == 0)
 		return err_set(err, ENODEV, "%s vanished from the node", pod->host_if);
-	route.oif = wiring->host_ifindex;
-	result = put_host(wiring, &route, &refused);
+	route.oif = attachment->host_ifindex;
+	result = put_host(attachment, &route, &refused);
 	if (result == -EINVAL && route.src.len > 0) {
 		/* The node's address is about to change: the next pass sets it. */
 		route.src = (struct ip){ 0 };
-		result = put_host(wiring, &route, &refused);
+		result = put_host(attachment, &route, &refused);
 	}
 	if (result == 0)
 		return 0;
@@ -459,10 +462,10 @@ static int set_up_host(struct wiring *wiring, struct ip ip, struct ip node_ip, s
 		       text_ip(TEXT_BUF(IP), ip.b, ip.len), pod->host_if, refused.text);
 }
 
-static int set_up_inside6(struct wiring *wiring, struct err *err)
+static int set_up_inside6(struct attachment *attachment, struct err *err)
 {
-	const struct attach_pod *pod = wiring->pod;
-	uint32_t ifindex = wiring->pod_ifindex;
+	const struct attach_pod *pod = attachment->pod;
+	uint32_t ifindex = attachment->pod_ifindex;
 	struct rtnl_address own = { .ifindex = ifindex, .ip = pod->ip6, .len = 128 };
 	struct rtnl_address local = { .ifindex = ifindex,
 				      .ip = ip6_link_local(WEFT_POD_LINK_LOCAL),
@@ -476,9 +479,9 @@ static int set_up_inside6(struct wiring *wiring, struct err *err)
 					.protocol = RTNL_PROTOCOL_WEFT,
 					.table = RT_TABLE_LOCAL,
 					.oif = ifindex };
-	struct netlink_batch batch = { .nl = &wiring->inside };
+	struct netlink_batch batch = { .nl = &attachment->inside };
 	struct pod_routes there;
-	int result = pod_routes_read(&wiring->inside, AF_INET6, &there, err);
+	int result = pod_routes_read(&attachment->inside, AF_INET6, &there, err);
 
 	if (result < 0)
 		return result;
@@ -497,13 +500,14 @@ static int set_up_inside6(struct wiring *wiring, struct err *err)
 
 /* The host's side comes first. After a failure the next pass can clean up there, but not inside the
  * pod. */
-static int add_ipv6(struct wiring *wiring, struct err *err)
+static int add_ipv6(struct attachment *attachment, struct err *err)
 {
 	struct err refused = { 0 };
-	int result = set_up_host(wiring, wiring->pod->ip6, wiring->pod->node_ip6, &refused);
+	int result =
+		set_up_host(attachment, attachment->pod->ip6, attachment->pod->node_ip6, &refused);
 
 	if (result == 0)
-		result = set_up_inside6(wiring, &refused);
+		result = set_up_inside6(attachment, &refused);
 	if (result == -EACCES)
 		return PODS_IPV4_ONLY;
 	if (result < 0)
@@ -511,26 +515,26 @@ static int add_ipv6(struct wiring *wiring, struct err *err)
 	return result;
 }
 
-static int attach_ends(struct wiring *wiring, struct err *err)
+static int attach_ends(struct attachment *attachment, struct err *err)
 {
-	const struct attach_pod *pod = wiring->pod;
+	const struct attach_pod *pod = attachment->pod;
 	struct err ignored = { 0 };
-	int result = check_descriptors(wiring, err);
+	int result = check_descriptors(attachment, err);
 
 	if (result == 0)
-		result = make_pair(wiring, err);
+		result = make_pair(attachment, err);
 	if (result == 0) /* before the pod can send */
-		result = limit_rates(wiring, err);
+		result = limit_rates(attachment, err);
 	if (result == 0)
-		result = set_up_inside(wiring, err);
+		result = set_up_inside(attachment, err);
 	if (result == 0) /* before the route: no packet may reach a pod without its chains */
-		result = nft_allow_pod(wiring->host->nft, pod->host_if, pod->ip, err);
+		result = nft_allow_pod(attachment->host->nft, pod->host_if, pod->ip, err);
 	if (result == 0)
-		result =
-			set_up_host(wiring, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip), err);
+		result = set_up_host(attachment, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip),
+				     err);
 	if (result == 0 && pod->ip6.len > 0)
-		result = add_ipv6(wiring, err);
-	if (result < 0 && wiring->free_name && pods_detach(pod->host_if, &ignored) < 0)
+		result = add_ipv6(attachment, err);
+	if (result < 0 && attachment->free_name && pods_detach(pod->host_if, &ignored) < 0)
 		err_wrap(err, "%s could not be removed (%s)", pod->host_if, ignored.text);
 	return result;
 }
@@ -538,12 +542,12 @@ static int attach_ends(struct wiring *wiring, struct err *err)
 int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod, int netns_fd,
 		int route_fd, struct err *err)
 {
-	struct wiring wiring = { .host = sockets, .pod = pod, .netns_fd = netns_fd };
-	int result = netlink_borrow(&wiring.inside, route_fd, err);
+	struct attachment attachment = { .host = sockets, .pod = pod, .netns_fd = netns_fd };
+	int result = netlink_borrow(&attachment.inside, route_fd, err);
 
 	if (result == 0)
-		result = attach_ends(&wiring, err);
-	netlink_close(&wiring.inside);
+		result = attach_ends(&attachment, err);
+	netlink_close(&attachment.inside);
 	return result;
 }
 
@@ -571,7 +575,7 @@ static int detach_link(uint32_t ifindex, const char *host_if, struct err *err)
 	if (result < 0)
 		return result;
 	rtnl_put_link(&batch, RTM_DELLINK, ifindex, host_if, 0, 0, host_if);
-	netlink_batch_forgive(&batch, ENODEV);
+	netlink_batch_tolerate(&batch, ENODEV);
 	result = netlink_batch_finish(&batch, err);
 	netlink_close(&nl);
 	if (result < 0)

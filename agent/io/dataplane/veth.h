@@ -116,12 +116,12 @@ struct pod_view {
  * kernel, because the paths and process ids of namespaces are reused. */
 uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_fd);
 /* Fills in `link` and `has`, and forgets an IPv6 address that the pod has disabled. */
-bool pod_check_read(struct pod_view *view);
+bool pod_check_read(struct pod_view *iface);
 /* Returns what is wrong, as a clause that can follow "the pod", or NULL. */
-const char *pod_check_trouble(struct pod_view *view);
+const char *pod_check_trouble(struct pod_view *iface);
 /* KubeVirt passes the address to a VM behind a bridge, and gVisor to a sandbox behind a packet
  * socket. We cannot check the inside of such a pod. */
-bool pod_check_serves_guest(const struct pod_view *view, bool has_packet_socket);
+bool pod_check_serves_guest(const struct pod_view *iface, bool has_packet_socket);
 
 struct pod_check {
 	const struct attach_pod *pod;

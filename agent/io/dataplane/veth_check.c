@@ -30,100 +30,101 @@ uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_f
 
 /* ---- inside */
 
-static void take_address(void *arg, const struct nlmsghdr *message)
+static void decode_address(void *arg, const struct nlmsghdr *message)
 {
-	struct pod_view *view = arg;
+	struct pod_view *iface = arg;
 	struct rtnl_address address;
 
-	if (!rtnl_read_address(message, &address) || address.ifindex != view->ifindex)
+	if (!rtnl_read_address(message, &address) || address.ifindex != iface->ifindex)
 		return;
 	for (size_t i = 0; i < 2; i++)
-		view->has[i] = view->has[i] || ip_eq(&address.ip, &view->ips[i]);
+		iface->has[i] = iface->has[i] || ip_eq(&address.ip, &iface->ips[i]);
 }
 
-bool pod_check_read(struct pod_view *view)
+bool pod_check_read(struct pod_view *iface)
 {
-	if (!rtnl_get_link_at(&view->inside, view->ifindex, &view->link))
+	if (!rtnl_get_link_at(&iface->inside, iface->ifindex, &iface->link))
 		return false;
-	if (!view->link.ipv6_is_on && (view->link.flags & IFF_UP))
-		view->ips[1] = (struct ip){ 0 };
-	return rtnl_dump_addresses(&view->inside, AF_UNSPEC, take_address, NULL, view, NULL) >= 0;
+	if (!iface->link.ipv6_is_on && (iface->link.flags & IFF_UP))
+		iface->ips[1] = (struct ip){ 0 };
+	return rtnl_dump_addresses(&iface->inside, AF_UNSPEC, decode_address, NULL, iface, NULL) >=
+	       0;
 }
 
-struct way_out {
+struct route_search {
 	uint32_t ifindex;
 	bool found;
 };
 
-static void take_way_out(void *arg, const struct nlmsghdr *message)
+static void find_route_out(void *arg, const struct nlmsghdr *message)
 {
-	struct way_out *way = arg;
+	struct route_search *search = arg;
 	struct rtnl_route route;
 
-	if (rtnl_read_route(message, &route) && route.oif == way->ifindex && route.via.len > 0)
-		way->found = true;
+	if (rtnl_read_route(message, &route) && route.oif == search->ifindex && route.via.len > 0)
+		search->found = true;
 }
 
 /* Any route to another pod is fine, unless it uses another interface of Weft, where the node would
  * drop this source address. We search all tables, because the plugins sbr and vrf move our
  * routes. */
-static bool has_way_out(struct pod_view *view, struct ip other)
+static bool has_route_out(struct pod_view *iface, struct ip other)
 {
-	struct way_out way = { view->ifindex };
+	struct route_search search = { iface->ifindex };
 	struct rtnl_route route;
 	int result;
 
 	other.b[other.len - 1] ^= 1;
-	result = rtnl_match_route(&view->inside, other, &route, NULL);
+	result = rtnl_match_route(&iface->inside, other, &route, NULL);
 	if (result < 0 ? result != -ENETUNREACH
 		       : route.type != RTN_LOCAL && (route.protocol != RTNL_PROTOCOL_WEFT ||
-						     route.oif == view->ifindex))
+						     route.oif == iface->ifindex))
 		return true;
-	return rtnl_dump_routes(&view->inside, other.len == 4 ? AF_INET : AF_INET6, 0, take_way_out,
-				NULL, &way, NULL) < 0 ||
-	       way.found;
+	return rtnl_dump_routes(&iface->inside, other.len == 4 ? AF_INET : AF_INET6, 0,
+				find_route_out, NULL, &search, NULL) < 0 ||
+	       search.found;
 }
 
-const char *pod_check_trouble(struct pod_view *view)
+const char *pod_check_trouble(struct pod_view *iface)
 {
-	if (!(view->link.flags & IFF_UP))
+	if (!(iface->link.flags & IFF_UP))
 		return "has its link down";
-	for (size_t i = 0; i < 2 && view->ips[i].len > 0; i++) {
-		if (!view->has[i])
+	for (size_t i = 0; i < 2 && iface->ips[i].len > 0; i++) {
+		if (!iface->has[i])
 			return i ? "has lost its IPv6 address" : "has lost its IPv4 address";
-		if (!has_way_out(view, view->ips[i]))
+		if (!has_route_out(iface, iface->ips[i]))
 			return i ? "has no IPv6 route to other pods"
 				 : "has no IPv4 route to other pods";
 	}
 	return NULL;
 }
 
-bool pod_check_serves_guest(const struct pod_view *view, bool has_packet_socket)
+bool pod_check_serves_guest(const struct pod_view *iface, bool has_packet_socket)
 {
-	return (view->link.flags & IFF_UP) && !view->has[0] &&
-	       (view->link.master || has_packet_socket);
+	return (iface->link.flags & IFF_UP) && !iface->has[0] &&
+	       (iface->link.master || has_packet_socket);
 }
 
 /* ---- CHECK */
 
-static int judge_inside(struct pod_view *view, const struct pod_check *check, struct err *err)
+static int check_interface(struct pod_view *iface, const struct pod_check *check, struct err *err)
 {
-	const char *name = check->pod->pod_if, *trouble;
+	const char *name = check->pod->pod_if, *error;
 	char mac[TEXT_MAC_MAX];
 
-	if (!pod_check_read(view))
+	if (!pod_check_read(iface))
 		return err_refuse(err, EIO, "%s cannot be read in the pod", name);
-	if (pod_check_serves_guest(view, check->has_packet_socket))
+	if (pod_check_serves_guest(iface, check->has_packet_socket))
 		return 0;
-	if (strcmp(view->link.name, name) != 0)
+	if (strcmp(iface->link.name, name) != 0)
 		return err_refuse(err, ENODEV, "%s of the pod was renamed to %s", name,
-				  view->link.name);
-	trouble = pod_check_trouble(view);
-	if (trouble)
-		return err_refuse(err, ENETDOWN, "%s of the pod %s", name, trouble);
-	if (!mac_is_zero(&check->mac) && !mac_eq(&check->mac, &view->link.mac))
+				  iface->link.name);
+	error = pod_check_trouble(iface);
+	if (error)
+		return err_refuse(err, ENETDOWN, "%s of the pod %s", name, error);
+	if (!mac_is_zero(&check->mac) && !mac_eq(&check->mac, &iface->link.mac))
 		return err_refuse(err, EINVAL, "%s of the pod has the MAC %s, not %s", name,
-				  text_mac(mac, view->link.mac.b),
+				  text_mac(mac, iface->link.mac.b),
 				  text_mac(TEXT_BUF(MAC), check->mac.b));
 	return 0;
 }
@@ -132,17 +133,17 @@ static int check_inside(struct netlink *host, uint32_t host_ifindex, const struc
 			struct err *err)
 {
 	const struct attach_pod *pod = check->pod;
-	struct pod_view view = { .ifindex = pod_check_peer(host, host_ifindex, check->netns_fd),
-				 .ips = { ip_from4(pod->ip), pod->ip6 } };
+	struct pod_view iface = { .ifindex = pod_check_peer(host, host_ifindex, check->netns_fd),
+				  .ips = { ip_from4(pod->ip), pod->ip6 } };
 	int result;
 
-	if (view.ifindex == 0)
+	if (iface.ifindex == 0)
 		return err_refuse(err, ENODEV, "%s of the pod is in another network namespace",
 				  pod->pod_if);
-	result = netlink_borrow(&view.inside, check->route_fd, err);
+	result = netlink_borrow(&iface.inside, check->route_fd, err);
 	if (result == 0)
-		result = judge_inside(&view, check, err);
-	netlink_close(&view.inside);
+		result = check_interface(&iface, check, err);
+	netlink_close(&iface.inside);
 	return result;
 }
 

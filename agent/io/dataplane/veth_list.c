@@ -11,7 +11,7 @@
 #include "io/dataplane/veth.h"
 
 /* Splits "container id/ifname"; leaves both empty if the alias looks different. */
-static void split_alias(const char *alias, struct host_veth *end)
+static void split_alias(const char *alias, struct host_veth *veth)
 {
 	const char *slash = strrchr(alias, '/');
 	size_t id_len = slash ? (size_t)(slash - alias) : 0;
@@ -19,8 +19,8 @@ static void split_alias(const char *alias, struct host_veth *end)
 	if (id_len == 0 || id_len > CONTAINER_ID_MAX || strlen(slash + 1) == 0 ||
 	    strlen(slash + 1) > IFNAME_LEN_MAX)
 		return;
-	memcpy(end->container_id, alias, id_len);
-	snprintf(end->ifname, sizeof(end->ifname), "%s", slash + 1);
+	memcpy(veth->container_id, alias, id_len);
+	snprintf(veth->ifname, sizeof(veth->ifname), "%s", slash + 1);
 }
 
 struct listing {
@@ -28,14 +28,14 @@ struct listing {
 	struct host_veth *ends; /* in the order of have->ours */
 };
 
-static struct host_veth *end_on(const struct listing *listing, uint32_t ifindex)
+static struct host_veth *veth_at(const struct listing *listing, uint32_t ifindex)
 {
 	const struct kernel_have *have = listing->have;
 
 	return &listing->ends[VEC_LOWER_BOUND(have->n_ours, i, have->ours[i] < ifindex)];
 }
 
-static void take_pod_route(void *arg, const struct nlmsghdr *message)
+static void decode_pod_route(void *arg, const struct nlmsghdr *message)
 {
 	const struct listing *listing = arg;
 	struct rtnl_route route;
@@ -45,13 +45,13 @@ static void take_pod_route(void *arg, const struct nlmsghdr *message)
 	    !kernel_is_ours(listing->have, route.oif))
 		return;
 	if (route.dst.ip.len == 4)
-		end_on(listing, route.oif)->ip = ip_to4(&route.dst.ip);
+		veth_at(listing, route.oif)->ip = ip_to4(&route.dst.ip);
 	else
-		memcpy(&end_on(listing, route.oif)->prefix6, route.dst.ip.b,
+		memcpy(&veth_at(listing, route.oif)->prefix6, route.dst.ip.b,
 		       sizeof(struct prefix48));
 }
 
-static int compare_ends(const void *a, const void *b)
+static int compare_veths(const void *a, const void *b)
 {
 	return strcmp(((const struct host_veth *)a)->host_if,
 		      ((const struct host_veth *)b)->host_if);
@@ -67,20 +67,20 @@ int kernel_pods(struct kernel *kernel, struct host_veths *ret, struct err *err)
 	kernel->ends = listing.ends = xcalloc(have.n_ours + 1, sizeof(*listing.ends));
 	for (size_t i = 0; result == 0 && i < have.links.n; i++) {
 		const struct rtnl_link *link = &have.links.items[i];
-		struct host_veth *end = end_on(&listing, link->ifindex);
+		struct host_veth *veth = veth_at(&listing, link->ifindex);
 
 		if (!rtnl_is_host_veth(link->name))
 			continue;
-		end->mtu = link->mtu;
-		memcpy(end->host_if, link->name, sizeof(end->host_if));
-		split_alias(link->alias, end);
+		veth->mtu = link->mtu;
+		memcpy(veth->host_if, link->name, sizeof(veth->host_if));
+		split_alias(link->alias, veth);
 	}
 	if (result == 0)
 		result = rtnl_dump_routes(&kernel->route, AF_UNSPEC, RTNL_PROTOCOL_WEFT,
-					  take_pod_route, NULL, &listing, err);
+					  decode_pod_route, NULL, &listing, err);
 	if (result == 0 && !kernel->wanting)
 		kernel_ports_find(kernel, have.n_ours, listing.ends);
-	qsort(listing.ends, have.n_ours, sizeof(*listing.ends), compare_ends);
+	qsort(listing.ends, have.n_ours, sizeof(*listing.ends), compare_veths);
 	*ret = (struct host_veths){ .n = have.n_ours, .ends = listing.ends };
 	kernel_have_done(&have);
 	return result < 0 ? err_wrap(err, "read the pods' interfaces") : 0;

@@ -28,28 +28,28 @@ enum { KEEPALIVE_S = 25 }; /* shorter than the UDP timeout of common NATs */
 
 /* Before Linux 6.16, a prefix can only be removed together with all others of its peer, which loses
  * packets. So we move the prefix to this dummy peer, and remove that peer. */
-static const struct wg_pk bin = { "weft: prefixes on their way out" };
+static const struct wg_pk dummy_peer = { "weft: prefixes on their way out" };
 
-struct kernel_mention {
+struct kernel_wg_candidate {
 	struct wg_entry entry;
 	uint32_t hop; /* identifies its nexthop; 0: it comes from the dump */
 	uint32_t order;
 	bool had;
 };
 
-static void add_mention(struct kernel_wg_device *device, struct kernel_mention mention)
+static void add_candidate(struct kernel_wg_device *device, struct kernel_wg_candidate candidate)
 {
-	mention.order = (uint32_t)device->n_mentions;
-	*VEC_PUSH(device->mentions, device->n_mentions, device->cap_mentions) = mention;
+	candidate.order = (uint32_t)device->n_candidates;
+	*VEC_PUSH(device->candidates, device->n_candidates, device->cap_candidates) = candidate;
 }
 
-static void forget_mentions(void *arg)
+static void forget_candidates(void *arg)
 {
 	struct kernel_wg_device *device = arg;
 
-	free(device->mentions);
-	device->mentions = NULL;
-	device->n_mentions = device->cap_mentions = 0;
+	free(device->candidates);
+	device->candidates = NULL;
+	device->n_candidates = device->cap_candidates = 0;
 }
 
 static void forget_queue(struct kernel_wg_device *device)
@@ -61,7 +61,7 @@ static void forget_queue(struct kernel_wg_device *device)
 
 void kernel_wg_forget_peers(struct kernel_wg_device *device)
 {
-	forget_mentions(device);
+	forget_candidates(device);
 	forget_queue(device);
 	device->refused_peers = false;
 }
@@ -87,28 +87,29 @@ static struct ip_prefix prefix_of(const struct kernel *kernel, struct prefix run
 		   : ip_prefix_from4(run);
 }
 
-static void mention_nexthop(struct kernel *kernel, size_t which, const struct want_nexthop *nexthop,
-			    bool had)
+static void add_candidates_of(struct kernel *kernel, size_t which,
+			      const struct want_nexthop *nexthop, bool had)
 {
 	struct kernel_wg_device *device = &kernel->wg.devices[which];
-	struct kernel_mention mention = { peer_of(nexthop, which), nexthop->hop, .had = had };
+	struct kernel_wg_candidate candidate = { peer_of(nexthop, which), nexthop->hop,
+						 .had = had };
 
 	if (!is_peer(nexthop, which))
 		return;
 	if (nexthop->run.len)
-		mention.entry.allowed = prefix_of(kernel, nexthop->run, false);
-	add_mention(device, mention);
+		candidate.entry.allowed = prefix_of(kernel, nexthop->run, false);
+	add_candidate(device, candidate);
 	if (!nexthop->run.len || !kernel_wants_ipv6(kernel))
 		return;
-	mention.entry.allowed = prefix_of(kernel, nexthop->run, true);
-	add_mention(device, mention);
+	candidate.entry.allowed = prefix_of(kernel, nexthop->run, true);
+	add_candidate(device, candidate);
 }
 
 void kernel_wg_note_nexthops(struct kernel *kernel, size_t n, const struct nexthop_change *changes)
 {
 	for (size_t which = 0; which < WG_DEVICES; which++)
 		for (size_t i = 0; i < n && kernel->wg.devices[which].up; i++)
-			mention_nexthop(kernel, which, &changes[i].nexthop, changes[i].before);
+			add_candidates_of(kernel, which, &changes[i].nexthop, changes[i].before);
 }
 
 /* ---- the difference */
@@ -116,12 +117,12 @@ void kernel_wg_note_nexthops(struct kernel *kernel, size_t n, const struct nexth
 struct comparison {
 	struct kernel_pass *pass;
 	size_t which;
-	bool judging; /* a difference is the work of another program */
-	bool greets;  /* peers may hold sessions that this device has lost */
+	bool reports_drift; /* a difference is the work of another program */
+	bool handshakes;    /* peers may hold sessions that this device has lost */
 	uint32_t drifted;
 	size_t n_removals, cap_removals;
 	struct wg_entry *removals;
-	bool fills_bin;
+	bool uses_dummy_peer;
 };
 
 static int compare_prefixes(const struct ip_prefix *a, const struct ip_prefix *b)
@@ -137,9 +138,9 @@ static bool has_key(const struct wg_entry *entry, const struct wg_pk *pk)
 }
 
 /* A peer comes before its prefixes. */
-static int compare_mentions(const void *a, const void *b)
+static int compare_candidates(const void *a, const void *b)
 {
-	const struct kernel_mention *x = a, *y = b;
+	const struct kernel_wg_candidate *x = a, *y = b;
 	int result = memcmp(&x->entry.pk, &y->entry.pk, sizeof(x->entry.pk));
 
 	if (result == 0)
@@ -159,7 +160,7 @@ static void add_removal(struct comparison *c, struct wg_entry entry)
 	*VEC_PUSH(c->removals, c->n_removals, c->cap_removals) = entry;
 }
 
-enum claim { UNCLAIMED, CLAIMED, CLAIMED_BY_OTHER, SPARED };
+enum claim { UNCLAIMED, CLAIMED, CLAIMED_BY_OTHER, RETAINED };
 
 /* Finds out who wants an allowed prefix. If its peer's record has not arrived yet, the prefix stays
  * as long as that peer's routes do. */
@@ -175,8 +176,8 @@ static enum claim claim_on(const struct comparison *c, const struct wg_entry *en
 		return UNCLAIMED;
 	if (!nexthop.dst.len)
 		return blocks.len >= nexthop.run.len &&
-				       bitmap_test(&kernel->spared, nexthop.hop & UINT16_MAX)
-			       ? SPARED
+				       bitmap_test(&kernel->retained, nexthop.hop & UINT16_MAX)
+			       ? RETAINED
 			       : UNCLAIMED;
 	wanted = prefix_of(kernel, nexthop.run, entry->allowed.ip.len == 16);
 	if (!is_peer(&nexthop, c->which) || compare_prefixes(&wanted, &entry->allowed) != 0)
@@ -185,8 +186,8 @@ static enum claim claim_on(const struct comparison *c, const struct wg_entry *en
 }
 
 /* The nexthop that wants this key. */
-static bool find_owner(const struct comparison *c, size_t n, const struct kernel_mention *of_key,
-		       struct want_nexthop *ret)
+static bool find_owner(const struct comparison *c, size_t n,
+		       const struct kernel_wg_candidate *of_key, struct want_nexthop *ret)
 {
 	const struct want_nexthops *nexthops = &c->pass->kernel->want.nexthops;
 
@@ -199,7 +200,7 @@ static bool find_owner(const struct comparison *c, size_t n, const struct kernel
 
 /* The kernel follows a peer to the address and port that it sends from. That is no drift, and
  * behind NAT it is needed. Returns true for any other difference. */
-static bool compare_peer(struct comparison *c, const struct kernel_mention *first,
+static bool compare_peer(struct comparison *c, const struct kernel_wg_candidate *first,
 			 const struct want_nexthop *nexthop)
 {
 	const struct wg_entry *have = &first->entry;
@@ -207,22 +208,23 @@ static bool compare_peer(struct comparison *c, const struct kernel_mention *firs
 	bool differs = !first->had || have->preshared || have->keepalive_s != want.keepalive_s;
 	bool moved = !ip_eq(&have->dst, &want.dst) || have->port != want.port;
 
-	want.greet = !first->had && c->greets && nexthop->transport == TRANSPORT_WG + c->which;
-	if (differs || (moved && !(c->judging && nexthop->keepalive)))
+	want.handshake = !first->had && c->handshakes &&
+			 nexthop->transport == TRANSPORT_WG + c->which;
+	if (differs || (moved && !(c->reports_drift && nexthop->keepalive)))
 		queue_entry(c, want);
 	return differs;
 }
 
 /* Compares all candidates with one public key. Returns true if the kernel differs. */
-static bool compare_key(struct comparison *c, size_t n, const struct kernel_mention *of_key)
+static bool compare_key(struct comparison *c, size_t n, const struct kernel_wg_candidate *of_key)
 {
-	bool may_remove = c->pass->kernel->want.peers_known, differs = false, spared = false;
+	bool may_remove = c->pass->kernel->want.peers_known, differs = false, retained = false;
 	struct want_nexthop nexthop;
 	bool wanted = find_owner(c, n, of_key, &nexthop);
 
 	for (size_t i = 0; !wanted && i < n; i++)
-		spared |= of_key[i].hop == 0 && claim_on(c, &of_key[i].entry) == SPARED;
-	if (!wanted && !spared) {
+		retained |= of_key[i].hop == 0 && claim_on(c, &of_key[i].entry) == RETAINED;
+	if (!wanted && !retained) {
 		if (may_remove && of_key->had)
 			add_removal(c, (struct wg_entry){ of_key->entry.pk, .remove = true });
 		return may_remove;
@@ -240,41 +242,41 @@ static bool compare_key(struct comparison *c, size_t n, const struct kernel_ment
 			queue_entry(c, *entry);
 			differs = true;
 		} else if (of_key[i].had && may_remove &&
-			   (claim == UNCLAIMED || (claim == SPARED && wanted))) {
-			add_removal(c, (struct wg_entry){ bin, entry->allowed });
-			differs = c->fills_bin = true;
+			   (claim == UNCLAIMED || (claim == RETAINED && wanted))) {
+			add_removal(c, (struct wg_entry){ dummy_peer, entry->allowed });
+			differs = c->uses_dummy_peer = true;
 		}
 	}
 	return differs;
 }
 
 /* Removals come last: a new owner takes its prefixes over before the old one goes. */
-static void compare_mentioned(struct comparison *c)
+static void diff_candidates(struct comparison *c)
 {
 	struct kernel_wg_device *device = &c->pass->kernel->wg.devices[c->which];
-	const struct kernel_mention *all = device->mentions;
+	const struct kernel_wg_candidate *all = device->candidates;
 
-	if (device->n_mentions == 0)
+	if (device->n_candidates == 0)
 		return;
-	qsort(device->mentions, device->n_mentions, sizeof(*all), compare_mentions);
-	for (size_t from = 0, to = 0; from < device->n_mentions; from = to) {
-		while (to < device->n_mentions && has_key(&all[to].entry, &all[from].entry.pk))
+	qsort(device->candidates, device->n_candidates, sizeof(*all), compare_candidates);
+	for (size_t from = 0, to = 0; from < device->n_candidates; from = to) {
+		while (to < device->n_candidates && has_key(&all[to].entry, &all[from].entry.pk))
 			to++;
 		c->drifted += compare_key(c, to - from, &all[from]);
 	}
-	if (c->fills_bin)
-		add_removal(c, (struct wg_entry){ bin, .remove = true });
+	if (c->uses_dummy_peer)
+		add_removal(c, (struct wg_entry){ dummy_peer, .remove = true });
 	for (size_t i = 0; i < c->n_removals; i++)
 		queue_entry(c, c->removals[i]);
 	free(c->removals);
-	forget_mentions(device);
+	forget_candidates(device);
 }
 
 /* ---- passes */
 
-static void take_entry(void *device, const struct wg_entry *entry)
+static void add_dumped_entry(void *device, const struct wg_entry *entry)
 {
-	add_mention(device, (struct kernel_mention){ *entry, .had = true });
+	add_candidate(device, (struct kernel_wg_candidate){ *entry, .had = true });
 }
 
 static int kernel_wg_read(struct kernel *kernel, size_t which, struct wg_device *ret,
@@ -283,11 +285,11 @@ static int kernel_wg_read(struct kernel *kernel, size_t which, struct wg_device 
 	struct kernel_wg_device *device = &kernel->wg.devices[which];
 
 	device->was_settled = device->up && kernel->is_known && kernel->failed == 0 &&
-			      !kernel->spared_changed && device->n_mentions == 0 &&
+			      !kernel->retained_changed && device->n_candidates == 0 &&
 			      device->n_queued == 0;
 	kernel_wg_forget_peers(device);
-	return wg_read(&kernel->wg.socket, device->ifindex, ret, take_entry, forget_mentions,
-		       device, err);
+	return wg_read(&kernel->wg.socket, device->ifindex, ret, add_dumped_entry,
+		       forget_candidates, device, err);
 }
 
 void kernel_wg_audit_peers(struct kernel_pass *pass)
@@ -304,9 +306,9 @@ void kernel_wg_audit_peers(struct kernel_pass *pass)
 		if (!device->up)
 			continue;
 		for (size_t cursor = 0; nexthops->next(nexthops->nexthops, &cursor, &nexthop);)
-			mention_nexthop(kernel, which, &nexthop, false);
-		compare_mentioned(&c);
-		if (!c.judging || c.drifted == 0)
+			add_candidates_of(kernel, which, &nexthop, false);
+		diff_candidates(&c);
+		if (!c.reports_drift || c.drifted == 0)
 			continue;
 		pass->repaired[DRIFT_TUNNEL] += c.drifted;
 		log_line(kernel->log, LOG_WARN,
@@ -325,14 +327,14 @@ static bool kernel_wg_drain(struct kernel_pass *pass, size_t which)
 
 	if (wg_connect(&kernel->wg.socket, &err) == 0)
 		(void)kernel_wg_read(kernel, which, &(struct wg_device){ 0 }, &err);
-	for (size_t i = 0; i < device->n_mentions; i++) {
-		const struct wg_entry *entry = &device->mentions[i].entry;
+	for (size_t i = 0; i < device->n_candidates; i++) {
+		const struct wg_entry *entry = &device->candidates[i].entry;
 
 		if (!entry->allowed.ip.len)
 			queue_entry(&(struct comparison){ pass, which },
 				    (struct wg_entry){ entry->pk, .remove = true });
 	}
-	forget_mentions(device);
+	forget_candidates(device);
 	return device->n_queued > 0;
 }
 
@@ -345,7 +347,7 @@ void kernel_wg_send_peers(struct kernel_pass *pass)
 		struct err err = { 0 };
 		size_t n;
 
-		compare_mentioned(&(struct comparison){ pass, which });
+		diff_candidates(&(struct comparison){ pass, which });
 		if (device->n_queued == 0)
 			continue;
 		kernel->sent++;
@@ -394,7 +396,7 @@ void kernel_wg_find(struct kernel_pass *pass)
 		/* The kernel has removed the device's routes, which is no further drift. */
 		if (device->up &&
 		    (!link || !(link->flags & IFF_UP) || has_ipv6 != device->has_ipv6))
-			pass->judging = false;
+			pass->reports_drift = false;
 		if (device->ifindex != 0 && !link)
 			device->lost = device->ifindex;
 		device->ifindex = link ? link->ifindex : 0;
@@ -413,12 +415,12 @@ void kernel_wg_note_want(struct kernel *kernel, const struct forward *forward)
 		     (was->port == is->port && was->mtu == is->mtu &&
 		      memcmp(was->secret_key, is->secret_key, sizeof(is->secret_key)) == 0)))
 			continue;
-		kernel->wg.devices[which].is_rewanted = true;
+		kernel->wg.devices[which].want_changed = true;
 		kernel->is_known = false;
-		kernel_owe(kernel, KERNEL_DUE_NODE);
+		kernel_schedule(kernel, KERNEL_DUE_NODE);
 	}
 	if (kernel->wg.in_use) /* the core waits for the report of this serial */
-		kernel_owe(kernel, KERNEL_DUE_CHANGES);
+		kernel_schedule(kernel, KERNEL_DUE_CHANGES);
 }
 
 void kernel_wg_note_move(struct kernel *kernel, struct prefix run)
@@ -578,25 +580,25 @@ static int repair_device(struct repair *r)
 	return send_change(r, "state 'up'");
 }
 
-static void name_trouble(const struct repair *r)
+static void describe_error(const struct repair *r)
 {
 	struct kernel_wg *wg = &r->pass->kernel->wg;
-	char words[LOG_WORDS_MAX];
+	char reason[LOG_WORDS_MAX];
 
 	if (r->err.code == EOPNOTSUPP && r->device->ifindex == 0) {
-		wg->trouble = WG_NO_MODULE;
+		wg->error = WG_NO_MODULE;
 		snprintf(wg->no_wg, sizeof(wg->no_wg),
 			 "the kernel has no WireGuard" HINT_RUN "modprobe wireguard'");
 	} else if (r->err.code == EADDRINUSE) {
-		wg->trouble = WG_PORT_TAKEN;
+		wg->error = WG_PORT_TAKEN;
 		snprintf(wg->no_wg, sizeof(wg->no_wg),
 			 "%s cannot use UDP port %u, which another program has: stop the one that "
 			 "'ss -ulpn sport = %u' shows",
 			 r->name, r->want->port, r->want->port);
 	} else {
-		wg->trouble = WG_REFUSED;
+		wg->error = WG_REFUSED;
 		snprintf(wg->no_wg, sizeof(wg->no_wg), "%.150s" HINT_RUN "ip link del %s'",
-			 log_words(words, &r->err), r->name);
+			 log_words(reason, &r->err), r->name);
 	}
 }
 
@@ -605,8 +607,8 @@ static void report_change(const struct repair *r)
 	struct kernel_pass *pass = r->pass;
 	struct log *log = pass->kernel->log;
 
-	pass->judging = false;
-	if (!r->device->up || r->device->is_rewanted) {
+	pass->reports_drift = false;
+	if (!r->device->up || r->device->want_changed) {
 		if (!r->device->up)
 			log_line(log, LOG_INFO,
 				 "WireGuard device %s is needed -> up at UDP port %u", r->name,
@@ -629,7 +631,7 @@ bool kernel_wg_repair(struct kernel_pass *pass)
 	bool changed = false;
 
 	memcpy(was, kernel->wg.no_wg, sizeof(was));
-	kernel->wg.trouble = WG_NO_TROUBLE;
+	kernel->wg.error = WG_NO_TROUBLE;
 	kernel->wg.no_wg[0] = '\0';
 	/* backwards, so that the error of device 0 wins */
 	for (size_t which = WG_DEVICES; which-- > 0;) {
@@ -641,19 +643,19 @@ bool kernel_wg_repair(struct kernel_pass *pass)
 		r.device->is_new = false;
 		r.batch.nl = &kernel->route;
 		if (wanted && repair_device(&r) < 0)
-			name_trouble(&r);
+			describe_error(&r);
 		else if (r.changed)
 			report_change(&r);
 		netlink_batch_done(&r.batch);
 		pass->wanted += wanted;
 		changed |= r.device->up != (wanted && r.err.code == 0);
 		r.device->up = wanted && r.err.code == 0;
-		r.device->is_rewanted = false;
+		r.device->want_changed = false;
 		if (!r.device->up)
 			kernel_wg_forget_peers(r.device);
 		changed |= r.changed && r.device->ifindex != 0;
 	}
-	if (kernel->wg.trouble && strcmp(was, kernel->wg.no_wg) != 0)
+	if (kernel->wg.error && strcmp(was, kernel->wg.no_wg) != 0)
 		log_line(kernel->log, LOG_WARN, "%s -> retrying at each check", kernel->wg.no_wg);
 	return changed;
 }
@@ -667,14 +669,14 @@ void kernel_wg_remove_unwanted(struct kernel_pass *pass)
 		const char *name = kernel_wg_name(which);
 
 		if (kernel->want.wg[which].wanted || device->ifindex == 0 ||
-		    !kernel->want.peers_known || pass->have.spares_wg[which] ||
+		    !kernel->want.peers_known || pass->have.retains_wg[which] ||
 		    kernel_wg_drain(pass, which))
 			continue;
 		log_line(kernel->log, LOG_INFO, "WireGuard device %s is not needed -> removed",
 			 name);
 		kernel_send_if_full(pass);
 		rtnl_put_link(&pass->batch, RTM_DELLINK, device->ifindex, NULL, 0, 0, name);
-		netlink_batch_forgive(&pass->batch, ENODEV);
+		netlink_batch_tolerate(&pass->batch, ENODEV);
 		device->ifindex = 0;
 		pass->removed++;
 		pass->again = true; /* the nftables rules for the device must go too */
@@ -723,6 +725,6 @@ void kernel_wg_report(const struct kernel *kernel, struct kernel_report *ret)
 		ret->wg_up[which] = kernel->wg.devices[which].up;
 	ret->serial = kernel->wg.serial;
 	memcpy(ret->refused_hops, kernel->wg.refused_hops, sizeof(ret->refused_hops));
-	ret->wg_trouble = kernel->wg.trouble;
+	ret->wg_trouble = kernel->wg.error;
 	memcpy(ret->no_wg, kernel->wg.no_wg, sizeof(ret->no_wg));
 }

@@ -30,7 +30,7 @@
 
 enum row { FROM_PODS, BETWEEN_PODS, ANSWERS, SERVICES, ROWS };
 
-static const char *const row_words[ROWS] = {
+static const char *const row_names[ROWS] = {
 	[FROM_PODS] = "from pods", /* their sources are checked in our table */
 	[BETWEEN_PODS] = "inside", /* our table drops forged packets of this kind */
 	[ANSWERS] = "answers to",
@@ -70,7 +70,7 @@ static void list_lines(struct opening *opening)
 
 			*line = (struct line){ .row = row, .family = family };
 			snprintf(line->comment, sizeof(line->comment), MARK "%s%s%s",
-				 row_words[row], row == FROM_PODS ? "" : " ",
+				 row_names[row], row == FROM_PODS ? "" : " ",
 				 row == FROM_PODS ? "" : range);
 		}
 	}
@@ -154,7 +154,7 @@ static void put_line(struct netlink_batch *batch, const struct opening *opening,
 
 /* ---- the chain */
 
-static void take_rule(void *arg, const struct nlmsghdr *message)
+static void decode_rule(void *arg, const struct nlmsghdr *message)
 {
 	struct opening *opening = arg;
 	char comment[NFT_COMMENT_MAX + 1];
@@ -200,8 +200,8 @@ int firewall_open(struct netlink *nl, const struct firewall_chain *chain,
 		return 0;
 	if (want->open && chain->drops)
 		list_lines(&opening);
-	result =
-		firewall_rules_dump(nl, chain, chain->name, take_rule, forget_rules, &opening, err);
+	result = firewall_rules_dump(nl, chain, chain->name, decode_rule, forget_rules, &opening,
+				     err);
 	ret->had = (uint32_t)opening.n_handles;
 	ret->wanted = (uint32_t)opening.n_lines;
 	if (result == 0 && (opening.differs || ret->had != ret->wanted)) {

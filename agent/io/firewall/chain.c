@@ -38,7 +38,7 @@ bool firewall_chain_parse(const struct nlmsghdr *message, uint32_t hook, struct 
 	return true;
 }
 
-static void take_chain(void *arg, const struct nlmsghdr *message)
+static void decode_chain(void *arg, const struct nlmsghdr *message)
 {
 	struct firewall_chains *chains = arg;
 	struct firewall_chain chain;
@@ -54,7 +54,7 @@ static void forget_chains(void *arg)
 	((struct firewall_chains *)arg)->n = 0;
 }
 
-static void take_table(void *arg, const struct nlmsghdr *message)
+static void decode_table(void *arg, const struct nlmsghdr *message)
 {
 	struct firewall_chains *chains = arg;
 	char name[FIREWALL_NAME_MAX + 1];
@@ -78,12 +78,12 @@ int firewall_chains_read(struct netlink *nl, struct firewall_chains *chains, str
 	int result;
 
 	chains->n = 0;
-	result = nft_dump(nl, nft_request(buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC), take_chain,
+	result = nft_dump(nl, nft_request(buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC), decode_chain,
 			  forget_chains, chains, err);
 	if (result < 0 || chains->n == 0)
 		return result;
-	return nft_dump(nl, nft_request(buffer, NFT_MSG_GETTABLE, NFPROTO_UNSPEC), take_table, NULL,
-			chains, err);
+	return nft_dump(nl, nft_request(buffer, NFT_MSG_GETTABLE, NFPROTO_UNSPEC), decode_table,
+			NULL, chains, err);
 }
 
 bool firewall_chain_sees(const struct firewall_chain *chain, size_t family)

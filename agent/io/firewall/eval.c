@@ -63,23 +63,23 @@ void firewall_walk_init(struct firewall_walk *walk, const struct firewall_want *
 	walk->addresses[2 * range->len - 1] -= 2;
 }
 
-enum firewall_fate firewall_weigh(enum firewall_truth truth, enum firewall_fate verdict)
+enum firewall_verdict firewall_apply(enum firewall_match matched, enum firewall_verdict verdict)
 {
-	if (truth == FIREWALL_YES)
+	if (matched == FIREWALL_YES)
 		return verdict;
-	if (truth == FIREWALL_NO || verdict == FIREWALL_DROP)
+	if (matched == FIREWALL_NO || verdict == FIREWALL_DROP)
 		return FIREWALL_NEXT;
 	return verdict == FIREWALL_RETURN ? FIREWALL_PASS : verdict;
 }
 
 /* ---- iptables' extensions */
 
-static enum firewall_truth truth_of(bool value)
+static enum firewall_match match_if(bool value)
 {
 	return value ? FIREWALL_YES : FIREWALL_NO;
 }
 
-static enum firewall_truth match_conntrack(const struct firewall_walk *walk,
+static enum firewall_match match_conntrack(const struct firewall_walk *walk,
 					   const struct xt_conntrack_mtinfo2 *info)
 {
 	bool listed = info->state_mask &
@@ -97,7 +97,7 @@ static bool has_port(uint16_t port, const uint16_t range[2], bool inverted)
 	return (range[0] <= port && port <= range[1]) != inverted;
 }
 
-static enum firewall_truth match_tcp(const struct firewall_walk *walk, const struct xt_tcp *info)
+static enum firewall_match match_tcp(const struct firewall_walk *walk, const struct xt_tcp *info)
 {
 	if (!has_port(FIREWALL_PORT, info->spts, info->invflags & XT_TCP_INV_SRCPT) ||
 	    !has_port(walk->port, info->dpts, info->invflags & XT_TCP_INV_DSTPT))
@@ -105,14 +105,14 @@ static enum firewall_truth match_tcp(const struct firewall_walk *walk, const str
 	return info->flg_mask || info->option ? FIREWALL_MAYBE : FIREWALL_YES;
 }
 
-static enum firewall_truth match_udp(const struct firewall_walk *walk, const struct xt_udp *info)
+static enum firewall_match match_udp(const struct firewall_walk *walk, const struct xt_udp *info)
 {
-	return truth_of(has_port(FIREWALL_PORT, info->spts, info->invflags & XT_UDP_INV_SRCPT) &&
+	return match_if(has_port(FIREWALL_PORT, info->spts, info->invflags & XT_UDP_INV_SRCPT) &&
 			has_port(walk->port, info->dpts, info->invflags & XT_UDP_INV_DSTPT));
 }
 
 /* ufw returns early for packets to this host. */
-static enum firewall_truth match_types(const struct firewall_walk *walk,
+static enum firewall_match match_types(const struct firewall_walk *walk,
 				       const struct xt_addrtype_info_v1 *info)
 {
 	bool source = info->source & walk->source_type;
@@ -121,11 +121,11 @@ static enum firewall_truth match_types(const struct firewall_walk *walk,
 	if (!walk->source_type ||
 	    info->flags > (XT_ADDRTYPE_INVERT_SOURCE | XT_ADDRTYPE_INVERT_DEST))
 		return FIREWALL_MAYBE;
-	return truth_of((!info->source || source != !!(info->flags & XT_ADDRTYPE_INVERT_SOURCE)) &&
+	return match_if((!info->source || source != !!(info->flags & XT_ADDRTYPE_INVERT_SOURCE)) &&
 			(!info->dest || destination != !!(info->flags & XT_ADDRTYPE_INVERT_DEST)));
 }
 
-static enum firewall_truth match_ports(const struct firewall_walk *walk,
+static enum firewall_match match_ports(const struct firewall_walk *walk,
 				       const struct xt_multiport_v1 *info)
 {
 	bool listed = false;
@@ -139,10 +139,10 @@ static enum firewall_truth match_ports(const struct firewall_walk *walk,
 		listed |= info->flags != XT_MULTIPORT_SOURCE && has_port(walk->port, range, false);
 		i += span;
 	}
-	return truth_of(listed != !!info->invert);
+	return match_if(listed != !!info->invert);
 }
 
-enum firewall_truth firewall_xt_match(const struct firewall_walk *walk,
+enum firewall_match firewall_xt_match(const struct firewall_walk *walk,
 				      const struct xt_extension *match)
 {
 	const char *name = match->name;
@@ -165,10 +165,10 @@ enum firewall_truth firewall_xt_match(const struct firewall_walk *walk,
 	if (strcmp(name, "conntrack") == 0 && (match->revision == 2 || match->revision == 3))
 		return match_conntrack(walk, &as.conntrack);
 	if (strcmp(name, "state") == 0)
-		return truth_of(as.states & (walk->untracked ? XT_STATE_UNTRACKED
+		return match_if(as.states & (walk->untracked ? XT_STATE_UNTRACKED
 							     : NF_CT_STATE_BIT(IP_CT_NEW)));
 	if (strcmp(name, "mark") == 0 && match->revision == 1)
-		return truth_of((as.mark.mark == 0) != !!as.mark.invert);
+		return match_if((as.mark.mark == 0) != !!as.mark.invert);
 	if (strcmp(name, "tcp") == 0)
 		return match_tcp(walk, &as.tcp);
 	if (strcmp(name, "udp") == 0)
@@ -180,7 +180,7 @@ enum firewall_truth firewall_xt_match(const struct firewall_walk *walk,
 	return FIREWALL_MAYBE;
 }
 
-enum firewall_fate firewall_xt_target(const char *name)
+enum firewall_verdict firewall_xt_target(const char *name)
 {
 	if (strcmp(name, "REJECT") == 0)
 		return FIREWALL_DROP;

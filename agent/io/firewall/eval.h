@@ -52,16 +52,16 @@ enum {
 	FIREWALL_RULES_MAX = 10000,
 };
 
-enum firewall_truth { FIREWALL_NO, FIREWALL_MAYBE, FIREWALL_YES };
-enum firewall_fate { FIREWALL_NEXT, FIREWALL_RETURN, FIREWALL_PASS, FIREWALL_DROP };
+enum firewall_match { FIREWALL_NO, FIREWALL_MAYBE, FIREWALL_YES };
+enum firewall_verdict { FIREWALL_NEXT, FIREWALL_RETURN, FIREWALL_PASS, FIREWALL_DROP };
 
 /* Returns the effect of a rule. If the rule only may match, it never drops the packet. */
-enum firewall_fate firewall_weigh(enum firewall_truth truth, enum firewall_fate verdict);
+enum firewall_verdict firewall_apply(enum firewall_match matched, enum firewall_verdict verdict);
 
 /* These evaluate the extensions that iptables-legacy and iptables-nft share. */
-enum firewall_truth firewall_xt_match(const struct firewall_walk *walk,
+enum firewall_match firewall_xt_match(const struct firewall_walk *walk,
 				      const struct xt_extension *match);
-enum firewall_fate firewall_xt_target(const char *name);
+enum firewall_verdict firewall_xt_target(const char *name);
 
 /* ---- eval_nft.c */
 

@@ -139,35 +139,35 @@ static bool read_rule(const struct firewall_legacy *table, const struct firewall
 	return ret->matches <= ret->target && ret->target < ret->next && ret->next <= table->size;
 }
 
-static enum firewall_truth match_rule(const struct firewall_legacy *table,
+static enum firewall_match match_rule(const struct firewall_legacy *table,
 				      const struct firewall_walk *walk, const struct rule *rule)
 {
-	enum firewall_truth truth = rule->applies ? FIREWALL_YES : FIREWALL_NO;
+	enum firewall_match matched = rule->applies ? FIREWALL_YES : FIREWALL_NO;
 
-	for (size_t at = rule->matches; at < rule->target && truth != FIREWALL_NO;) {
+	for (size_t at = rule->matches; at < rule->target && matched != FIREWALL_NO;) {
 		struct xt_extension match;
-		enum firewall_truth one;
+		enum firewall_match one;
 
 		at = xt_extension_at(table->entries, at, rule->target, &match);
 		if (at == 0)
 			return FIREWALL_MAYBE;
 		one = firewall_xt_match(walk, &match);
-		truth = one < truth ? one : truth;
+		matched = one < matched ? one : matched;
 	}
-	return truth;
+	return matched;
 }
 
 /* ---- chains */
 
-static enum firewall_fate walk_chain(const struct firewall_legacy *table,
-				     struct firewall_walk *walk, size_t at, int depth);
+static enum firewall_verdict walk_chain(const struct firewall_legacy *table,
+					struct firewall_walk *walk, size_t at, int depth);
 
-static enum firewall_fate follow_target(const struct firewall_legacy *table,
-					struct firewall_walk *walk, const struct rule *rule,
-					int depth)
+static enum firewall_verdict follow_target(const struct firewall_legacy *table,
+					   struct firewall_walk *walk, const struct rule *rule,
+					   int depth)
 {
 	struct xt_extension target;
-	enum firewall_fate fate;
+	enum firewall_verdict outcome;
 	int32_t verdict;
 
 	if (xt_extension_at(table->entries, rule->target, rule->next, &target) == 0)
@@ -183,40 +183,40 @@ static enum firewall_fate follow_target(const struct firewall_legacy *table,
 		return verdict == -NF_DROP - 1 ? FIREWALL_DROP : FIREWALL_PASS;
 	if ((size_t)verdict == rule->next) /* a rule without a target */
 		return FIREWALL_NEXT;
-	fate = walk_chain(table, walk, (size_t)verdict, depth + 1);
-	return fate == FIREWALL_RETURN && !rule->is_goto ? FIREWALL_NEXT : fate;
+	outcome = walk_chain(table, walk, (size_t)verdict, depth + 1);
+	return outcome == FIREWALL_RETURN && !rule->is_goto ? FIREWALL_NEXT : outcome;
 }
 
 /* A built-in chain ends with its policy, and any other with a rule that returns. */
-static enum firewall_fate walk_chain(const struct firewall_legacy *table,
-				     struct firewall_walk *walk, size_t at, int depth)
+static enum firewall_verdict walk_chain(const struct firewall_legacy *table,
+					struct firewall_walk *walk, size_t at, int depth)
 {
-	enum firewall_fate fate = FIREWALL_NEXT;
+	enum firewall_verdict outcome = FIREWALL_NEXT;
 	struct rule rule;
 
-	for (; fate == FIREWALL_NEXT; at = rule.next) {
-		enum firewall_truth truth;
+	for (; outcome == FIREWALL_NEXT; at = rule.next) {
+		enum firewall_match matched;
 
 		if (depth > FIREWALL_DEPTH_MAX || walk->rules_left == 0 ||
 		    !read_rule(table, walk, at, &rule))
 			return FIREWALL_PASS;
 		walk->rules_left--;
-		truth = match_rule(table, walk, &rule);
-		if (truth != FIREWALL_NO)
-			fate = firewall_weigh(truth, follow_target(table, walk, &rule, depth));
+		matched = match_rule(table, walk, &rule);
+		if (matched != FIREWALL_NO)
+			outcome = firewall_apply(matched, follow_target(table, walk, &rule, depth));
 	}
-	return fate;
+	return outcome;
 }
 
 bool firewall_legacy_drops(const struct firewall_legacy *table, struct firewall_walk *walk)
 {
-	enum firewall_fate fate;
+	enum firewall_verdict outcome;
 
 	if (!table->entries)
 		return false;
 	walk->met_ufw = memmem(table->entries, table->size, "-user-forward", 14) != NULL;
-	fate = walk_chain(table, walk, table->first, 0);
-	if (fate == FIREWALL_RETURN)
-		fate = walk_chain(table, walk, table->policy, 0);
-	return fate == FIREWALL_DROP;
+	outcome = walk_chain(table, walk, table->first, 0);
+	if (outcome == FIREWALL_RETURN)
+		outcome = walk_chain(table, walk, table->policy, 0);
+	return outcome == FIREWALL_DROP;
 }

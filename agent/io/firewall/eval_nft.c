@@ -14,7 +14,7 @@
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
-enum { REGISTER_BYTES = 80, QUESTION_COST = 20 }; /* a request costs as much as 20 rules */
+enum { REGISTER_BYTES = 80, REQUEST_COST = 20 }; /* a request costs as much as 20 rules */
 
 /* One rule while it runs. */
 struct run {
@@ -23,14 +23,14 @@ struct run {
 	struct firewall_walk *walk;
 	uint8_t registers[REGISTER_BYTES];
 	bool known[REGISTER_BYTES];
-	enum firewall_truth truth;
+	enum firewall_match matched;
 	int32_t verdict; /* NFT_CONTINUE: none yet */
 	char target[FIREWALL_NAME_MAX + 1];
 };
 
-static void narrow(struct run *run, enum firewall_truth truth)
+static void narrow(struct run *run, enum firewall_match matched)
 {
-	run->truth = truth < run->truth ? truth : run->truth;
+	run->matched = matched < run->matched ? matched : run->matched;
 }
 
 static void require(struct run *run, bool condition)
@@ -81,7 +81,7 @@ static const uint8_t *fetch(const struct run *run, const struct nlattr *reg, siz
 	return run->registers + at;
 }
 
-static bool take_verdict(struct run *run, const struct nlattr *nest)
+static bool decode_verdict(struct run *run, const struct nlattr *nest)
 {
 	const struct nlattr *verdict = attr_in(nest, NFTA_DATA_VERDICT);
 
@@ -154,7 +154,7 @@ static void run_immediate(struct run *run, const struct nlattr *const *at)
 {
 	struct bytes value = nft_value(at[NFTA_IMMEDIATE_DATA]);
 
-	if (!take_verdict(run, at[NFTA_IMMEDIATE_DATA]))
+	if (!decode_verdict(run, at[NFTA_IMMEDIATE_DATA]))
 		store(run, at[NFTA_IMMEDIATE_DREG], value.data, value.len);
 }
 
@@ -211,11 +211,11 @@ static void run_range(struct run *run, const struct nlattr *const *at)
 				     (attr_be32(at[NFTA_RANGE_OP], NFT_RANGE_EQ) == NFT_RANGE_EQ));
 }
 
-static void take_element(void *arg, const struct nlmsghdr *message)
+static void decode_element(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *list = nft_attr(message, NFTA_SET_ELEM_LIST_ELEMENTS);
 
-	take_verdict(arg, attr_in(attr_in(list, NFTA_LIST_ELEM), NFTA_SET_ELEM_DATA));
+	decode_verdict(arg, attr_in(attr_in(list, NFTA_LIST_ELEM), NFTA_SET_ELEM_DATA));
 }
 
 /* Lets the kernel search the set, which also works for intervals. A NULL key asks for the catch-all
@@ -234,7 +234,7 @@ static int ask_for_element(struct run *run, const char *set, const uint8_t *key,
 		attr_put_be32(request, NFTA_SET_ELEM_FLAGS, 2);
 	mnl_attr_nest_end(request, element);
 	mnl_attr_nest_end(request, list);
-	return netlink_ask(run->nl, request, take_element, run, NULL);
+	return netlink_ask(run->nl, request, decode_element, run, NULL);
 }
 
 static void run_lookup(struct run *run, const struct nlattr *const *at)
@@ -248,7 +248,7 @@ static void run_lookup(struct run *run, const struct nlattr *const *at)
 
 	attr_text(at[NFTA_LOOKUP_SET], set, sizeof(set));
 	request = nft_request_in(buffer, NFT_MSG_GETSET, run->base->family, run->base->table, set);
-	if (spend(run->walk, QUESTION_COST) &&
+	if (spend(run->walk, REQUEST_COST) &&
 	    netlink_ask_attr(run->nl, request, sizeof(struct nfgenmsg), NFTA_SET_KEY_LEN, &len,
 			     sizeof(len), NULL) == 0)
 		key = fetch(run, at[NFTA_LOOKUP_SREG], ntohl(len));
@@ -276,10 +276,10 @@ static void run_match(struct run *run, const struct nlattr *const *at)
 static void run_target(struct run *run, const struct nlattr *const *at)
 {
 	struct xt_extension target = xt_extension_of(at);
-	enum firewall_fate fate = firewall_xt_target(target.name);
+	enum firewall_verdict outcome = firewall_xt_target(target.name);
 
-	if (fate != FIREWALL_NEXT)
-		run->verdict = fate == FIREWALL_DROP ? NF_DROP : NF_ACCEPT;
+	if (outcome != FIREWALL_NEXT)
+		run->verdict = outcome == FIREWALL_DROP ? NF_DROP : NF_ACCEPT;
 }
 
 static void run_expression(struct run *run, const struct firewall_expr *expr)
@@ -350,55 +350,56 @@ static void forget_rules(void *arg)
 	rules->cut = false;
 }
 
-static enum firewall_fate walk_chain(struct netlink *nl, const struct firewall_chain *base,
-				     struct firewall_walk *walk, const char *name, int depth);
+static enum firewall_verdict walk_chain(struct netlink *nl, const struct firewall_chain *base,
+					struct firewall_walk *walk, const char *name, int depth);
 
-static enum firewall_fate run_rule(struct run *run, const struct nlmsghdr *rule, int depth)
+static enum firewall_verdict run_rule(struct run *run, const struct nlmsghdr *rule, int depth)
 {
 	struct firewall_expr expr = { 0 };
-	enum firewall_fate fate;
+	enum firewall_verdict outcome;
 
-	while (run->truth != FIREWALL_NO && run->verdict == NFT_CONTINUE &&
+	while (run->matched != FIREWALL_NO && run->verdict == NFT_CONTINUE &&
 	       firewall_expr_next(nft_attr(rule, NFTA_RULE_EXPRESSIONS), &expr))
 		run_expression(run, &expr);
-	if (run->truth == FIREWALL_NO || run->verdict == NFT_CONTINUE)
+	if (run->matched == FIREWALL_NO || run->verdict == NFT_CONTINUE)
 		return FIREWALL_NEXT;
 	if (run->verdict == NFT_RETURN)
 		return FIREWALL_RETURN;
 	if (run->verdict != NFT_JUMP && run->verdict != NFT_GOTO)
 		return run->verdict == NF_DROP ? FIREWALL_DROP : FIREWALL_PASS;
-	fate = walk_chain(run->nl, run->base, run->walk, run->target, depth + 1);
-	return fate == FIREWALL_RETURN && run->verdict == NFT_JUMP ? FIREWALL_NEXT : fate;
+	outcome = walk_chain(run->nl, run->base, run->walk, run->target, depth + 1);
+	return outcome == FIREWALL_RETURN && run->verdict == NFT_JUMP ? FIREWALL_NEXT : outcome;
 }
 
-static enum firewall_fate walk_chain(struct netlink *nl, const struct firewall_chain *base,
-				     struct firewall_walk *walk, const char *name, int depth)
+static enum firewall_verdict walk_chain(struct netlink *nl, const struct firewall_chain *base,
+					struct firewall_walk *walk, const char *name, int depth)
 {
-	enum firewall_fate fate = FIREWALL_NEXT;
+	enum firewall_verdict outcome = FIREWALL_NEXT;
 	struct rules rules = { 0 };
 
 	walk->met_ufw = walk->met_ufw || strncmp(name, "ufw", 3) == 0;
-	if (depth > FIREWALL_DEPTH_MAX || !spend(walk, QUESTION_COST) ||
+	if (depth > FIREWALL_DEPTH_MAX || !spend(walk, REQUEST_COST) ||
 	    firewall_rules_dump(nl, base, name, copy_rule, forget_rules, &rules, NULL) < 0)
-		fate = FIREWALL_PASS;
-	for (size_t at = 0; fate == FIREWALL_NEXT && at < rules.len;) {
+		outcome = FIREWALL_PASS;
+	for (size_t at = 0; outcome == FIREWALL_NEXT && at < rules.len;) {
 		const struct nlmsghdr *rule = (const void *)(rules.data + at);
-		struct run run = { nl, base, walk, .truth = FIREWALL_YES, .verdict = NFT_CONTINUE };
+		struct run run = { nl, base, walk, .matched = FIREWALL_YES,
+				   .verdict = NFT_CONTINUE };
 
-		fate = spend(walk, 1) ? run_rule(&run, rule, depth) : FIREWALL_PASS;
-		fate = firewall_weigh(run.truth, fate);
+		outcome = spend(walk, 1) ? run_rule(&run, rule, depth) : FIREWALL_PASS;
+		outcome = firewall_apply(run.matched, outcome);
 		at += NLMSG_ALIGN(rule->nlmsg_len);
 	}
 	free(rules.data);
-	if (fate == FIREWALL_NEXT)
+	if (outcome == FIREWALL_NEXT)
 		return rules.cut ? FIREWALL_PASS : FIREWALL_RETURN;
-	return fate;
+	return outcome;
 }
 
 bool firewall_nft_drops(struct netlink *nl, const struct firewall_chain *chain,
 			struct firewall_walk *walk)
 {
-	enum firewall_fate fate = walk_chain(nl, chain, walk, chain->name, 0);
+	enum firewall_verdict outcome = walk_chain(nl, chain, walk, chain->name, 0);
 
-	return fate == FIREWALL_DROP || (fate == FIREWALL_RETURN && chain->drops);
+	return outcome == FIREWALL_DROP || (outcome == FIREWALL_RETURN && chain->drops);
 }

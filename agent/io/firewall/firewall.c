@@ -35,8 +35,8 @@ struct firewall {
 	bool postponed;      /* the next tick sets chains_changed */
 	int writes_left;
 	int failure; /* the one that was logged last */
-	char nft_trouble[TEXT_LEN_MAX + 1], legacy_trouble[TEXT_LEN_MAX + 1];
-	char told[TEXT_LEN_MAX + 1];
+	char nft_error[TEXT_LEN_MAX + 1], legacy_error[TEXT_LEN_MAX + 1];
+	char logged_error[TEXT_LEN_MAX + 1];
 };
 
 struct firewall *firewall_new(struct log *log, struct netlink *nl)
@@ -85,7 +85,7 @@ static struct firewall_chain *find_chain(const struct firewall_chains *chains, u
 	return NULL;
 }
 
-bool firewall_heard(struct firewall *firewall, const struct nlmsghdr *message)
+bool firewall_notify(struct firewall *firewall, const struct nlmsghdr *message)
 {
 	uint16_t what = NFNL_MSG_TYPE(message->nlmsg_type);
 	bool of_table = what == NFT_MSG_NEWTABLE || what == NFT_MSG_DELTABLE;
@@ -109,7 +109,7 @@ bool firewall_heard(struct firewall *firewall, const struct nlmsghdr *message)
 	return firewall->rules_changed = true;
 }
 
-void firewall_doubt(struct firewall *firewall)
+void firewall_invalidate(struct firewall *firewall)
 {
 	/* The list of chains waits for the next tick. Reading it is slow, and each commit of
 	 * kube-proxy may overflow the monitor. */
@@ -142,7 +142,7 @@ static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 {
 	char title[FIREWALL_TITLE_MAX], range[FIREWALL_RANGE_MAX], command[HINT_MAX];
 	bool fixed = find_hint(command, &firewall->want.ranges[family], chain, ufw);
-	enum { ROOM = TEXT_LEN_MAX + 1 };
+	enum { SIZE = TEXT_LEN_MAX + 1 };
 
 	firewall_range_text(range, &firewall->want, family);
 	if (chain)
@@ -151,11 +151,11 @@ static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 		snprintf(title, sizeof(title), "FORWARD of ip%stables-legacy",
 			 family == FIREWALL_V6 ? "6" : "");
 	if (fixed &&
-	    (snprintf(text, ROOM, "chain %s drops pods' packets" HINT_RUN "%s'", title, command) <
-		     ROOM ||
-	     snprintf(text, ROOM, "a chain drops pods' packets" HINT_RUN "%s'", command) < ROOM))
+	    (snprintf(text, SIZE, "chain %s drops pods' packets" HINT_RUN "%s'", title, command) <
+		     SIZE ||
+	     snprintf(text, SIZE, "a chain drops pods' packets" HINT_RUN "%s'", command) < SIZE))
 		return;
-	snprintf(text, ROOM, "chain %s drops pods' packets: accept those from %s, and the answers",
+	snprintf(text, SIZE, "chain %s drops pods' packets: accept those from %s, and the answers",
 		 title, range);
 }
 
@@ -167,12 +167,12 @@ static void look_for_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 {
 	struct firewall_want want = firewall->want;
 
-	for (int way = 0; way < (want.transports ? 4 : 2) && !text[0]; way++) {
+	for (int direction = 0; direction < (want.transports ? 4 : 2) && !text[0]; direction++) {
 		struct firewall_walk walk;
 
-		if (way == 2)
+		if (direction == 2)
 			memcpy(want.tunnel, WEFT_WG_NAME, sizeof(WEFT_WG_NAME));
-		firewall_walk_init(&walk, &want, family, way % 2);
+		firewall_walk_init(&walk, &want, family, direction % 2);
 		if (chain ? firewall_nft_drops(firewall->nl, chain, &walk)
 			  : firewall_legacy_drops(legacy, &walk))
 			describe_drop(text, firewall, chain, family, walk.met_ufw);
@@ -182,31 +182,31 @@ static void look_for_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 static void walk_nft(struct firewall *firewall)
 {
 	firewall->tables_changed = false;
-	firewall->nft_trouble[0] = '\0';
+	firewall->nft_error[0] = '\0';
 	for (size_t family = 0; family < FIREWALL_FAMILIES; family++)
 		for (size_t i = 0; i < firewall->chains.n && firewall->want.ranges[family].len; i++)
 			if (firewall_chain_sees(&firewall->chains.items[i], family))
-				look_for_drop(firewall->nft_trouble, firewall,
+				look_for_drop(firewall->nft_error, firewall,
 					      &firewall->chains.items[i], NULL, family);
 }
 
 static void walk_legacy(struct firewall *firewall)
 {
-	firewall->legacy_trouble[0] = '\0';
+	firewall->legacy_error[0] = '\0';
 	for (size_t family = 0; family < FIREWALL_FAMILIES; family++) {
 		struct firewall_legacy table;
 
 		if (firewall->want.ranges[family].len == 0)
 			continue;
 		firewall_legacy_read(family, "filter", NF_INET_FORWARD, &table);
-		look_for_drop(firewall->legacy_trouble, firewall, NULL, &table, family);
+		look_for_drop(firewall->legacy_error, firewall, NULL, &table, family);
 		free(table.entries);
 	}
 }
 
-const char *firewall_trouble(const struct firewall *firewall)
+const char *firewall_error(const struct firewall *firewall)
 {
-	return firewall->nft_trouble[0] ? firewall->nft_trouble : firewall->legacy_trouble;
+	return firewall->nft_error[0] ? firewall->nft_error : firewall->legacy_error;
 }
 
 bool firewall_tick(struct firewall *firewall)
@@ -215,7 +215,7 @@ bool firewall_tick(struct firewall *firewall)
 	firewall->chains_changed = firewall->chains_changed || firewall->postponed;
 	firewall->postponed = false;
 	/* The kernel removes an owned table when its owner exits, without a notification. */
-	for (size_t i = 0; i < firewall->chains.n && firewall->nft_trouble[0]; i++)
+	for (size_t i = 0; i < firewall->chains.n && firewall->nft_error[0]; i++)
 		firewall->chains_changed = firewall->chains_changed ||
 					   firewall->chains.items[i].owned;
 	if (firewall->chains_changed || firewall->rules_changed)
@@ -223,18 +223,18 @@ bool firewall_tick(struct firewall *firewall)
 	if (firewall->tables_changed)
 		walk_nft(firewall);
 	walk_legacy(firewall);
-	return strcmp(firewall_trouble(firewall), firewall->told) != 0;
+	return strcmp(firewall_error(firewall), firewall->logged_error) != 0;
 }
 
-static void tell_trouble(struct firewall *firewall)
+static void log_error_change(struct firewall *firewall)
 {
-	const char *trouble = firewall_trouble(firewall);
+	const char *error = firewall_error(firewall);
 
-	if (strcmp(trouble, firewall->told) == 0)
+	if (strcmp(error, firewall->logged_error) == 0)
 		return;
-	snprintf(firewall->told, sizeof(firewall->told), "%s", trouble);
-	if (trouble[0])
-		log_line(firewall->log, LOG_WARN, "%s -> pods are cut off until then", trouble);
+	snprintf(firewall->logged_error, sizeof(firewall->logged_error), "%s", error);
+	if (error[0])
+		log_line(firewall->log, LOG_WARN, "%s -> pods are cut off until then", error);
 	else
 		log_notice(firewall->log,
 			   "no chain drops pods' packets any more -> pods are reachable again");
@@ -303,7 +303,7 @@ static int open_chains(struct firewall *firewall, struct firewall_report *report
 
 void firewall_pass(struct firewall *firewall, struct firewall_report *ret)
 {
-	char words[LOG_WORDS_MAX];
+	char reason[LOG_WORDS_MAX];
 	struct err err = { 0 };
 
 	*ret = (struct firewall_report){ 0 };
@@ -312,13 +312,13 @@ void firewall_pass(struct firewall *firewall, struct firewall_report *ret)
 
 		if (result < 0 && result != firewall->failure)
 			log_line(firewall->log, LOG_WARN, "--open-forward: %s -> retrying",
-				 log_words(words, &err));
+				 log_words(reason, &err));
 		firewall->failure = result;
 		firewall->postponed = firewall->postponed || result < 0;
 		walk_nft(firewall);
 		walk_legacy(firewall);
 	}
-	tell_trouble(firewall);
+	log_error_change(firewall);
 }
 
 int firewall_inspect(struct netlink *nl, const struct firewall_want *want,
@@ -332,7 +332,7 @@ int firewall_inspect(struct netlink *nl, const struct firewall_want *want,
 		firewall->chains.items[i].drops &= firewall->chains.items[i].owned;
 	walk_nft(firewall);
 	walk_legacy(firewall);
-	snprintf(ret, TEXT_LEN_MAX + 1, "%s", firewall_trouble(firewall));
+	snprintf(ret, TEXT_LEN_MAX + 1, "%s", firewall_error(firewall));
 	firewall_free(firewall);
 	return result;
 }

@@ -36,9 +36,9 @@ void firewall_free(struct firewall *firewall);
 void firewall_want(struct firewall *firewall, const struct firewall_want *want);
 
 /* Handles a notification about another program's table. Returns true if a pass is needed. */
-bool firewall_heard(struct firewall *firewall, const struct nlmsghdr *message);
+bool firewall_notify(struct firewall *firewall, const struct nlmsghdr *message);
 /* Call it when notifications may have been lost. */
-void firewall_doubt(struct firewall *firewall);
+void firewall_invalidate(struct firewall *firewall);
 /* Checks iptables-legacy, which sends no notifications, and tables that send too many to check
  * after each. Returns true if a pass is needed. */
 bool firewall_tick(struct firewall *firewall);
@@ -47,7 +47,7 @@ bool firewall_tick(struct firewall *firewall);
 void firewall_pass(struct firewall *firewall, struct firewall_report *ret);
 
 /* Returns a sentence that names the chain that drops pods' packets and how to open it, or "". */
-const char *firewall_trouble(const struct firewall *firewall);
+const char *firewall_error(const struct firewall *firewall);
 
 /* Finds that sentence without an agent, and changes nothing. It ignores a drop policy that the
  * agent would overrule with its own rules. */

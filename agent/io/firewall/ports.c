@@ -45,7 +45,7 @@ static bool meets_hook(const struct firewall_packet *packet, uint32_t hook)
 	return packet->tool == HINT_UNKNOWN && packet->outbound == (hook == NF_INET_LOCAL_OUT);
 }
 
-static void judge_by_chain(struct netlink *nl, const struct firewall_chain *chain,
+static void evaluate_chain(struct netlink *nl, const struct firewall_chain *chain,
 			   struct firewall_packet *packet)
 {
 	struct firewall_walk walk = walk_of(packet);
@@ -57,7 +57,7 @@ static void judge_by_chain(struct netlink *nl, const struct firewall_chain *chai
 		hint_tool_of(firewall_chain_family(chain), chain->table, chain->name, walk.met_ufw);
 }
 
-static void judge_by_legacy(size_t family, uint32_t hook, struct firewall_packet *packets, size_t n)
+static void evaluate_legacy(size_t family, uint32_t hook, struct firewall_packet *packets, size_t n)
 {
 	struct firewall_chain chain = { .family = family == FIREWALL_V4 ? NFPROTO_IPV4
 									: NFPROTO_IPV6,
@@ -92,10 +92,10 @@ int firewall_ports_judge(struct netlink *nl, struct firewall_packet *packets, si
 		for (size_t c = 0; c < chains.n; c++)
 			for (size_t i = 0; i < n; i++)
 				if (meets_hook(&packets[i], hooks[h]))
-					judge_by_chain(nl, &chains.items[c], &packets[i]);
+					evaluate_chain(nl, &chains.items[c], &packets[i]);
 		for (size_t family = 0; family < FIREWALL_FAMILIES; family++)
 			if (hooks[h] != NF_INET_PRE_ROUTING)
-				judge_by_legacy(family, hooks[h], packets, n);
+				evaluate_legacy(family, hooks[h], packets, n);
 	}
 	free(chains.items);
 	return result;

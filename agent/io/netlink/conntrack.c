@@ -130,7 +130,7 @@ static void visit_entry(void *arg, const struct nlmsghdr *entry)
 	copy_attr(message, attrs[CTA_TUPLE_ORIG]);
 	copy_attr(message, attrs[CTA_ZONE]);
 	copy_attr(message, attrs[CTA_ID]);
-	netlink_batch_forgive(&purge->deletions, ENOENT);
+	netlink_batch_tolerate(&purge->deletions, ENOENT);
 	if (purge->deletions.n == DELETIONS_MAX)
 		(void)netlink_batch_run(&purge->deletions, &purge->failure);
 }
@@ -175,7 +175,7 @@ int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct 
 /* ---- flows in a flowtable */
 
 /* The sources of the two tuples are the addresses that the rules see: after DNAT, before SNAT. */
-static void take_offloaded(void *arg, const struct nlmsghdr *entry)
+static void decode_offloaded(void *arg, const struct nlmsghdr *entry)
 {
 	struct conntrack_flows *flows = arg;
 	const struct nlattr *attrs[CTA_MAX + 1];
@@ -201,7 +201,7 @@ int conntrack_offloaded(struct conntrack_flows *flows, struct err *err)
 	/* Kernels before 5.15 ignore this filter. */
 	attr_put_be32(request, CTA_STATUS, IPS_OFFLOAD);
 	if (result == 0)
-		result = netlink_dump(&reader, request, take_offloaded, NULL, flows, err);
+		result = netlink_dump(&reader, request, decode_offloaded, NULL, flows, err);
 	netlink_close(&reader);
 	return result;
 }

@@ -62,7 +62,7 @@ static bool is_tunnel(const struct rtnl_link *link)
 /* ---- the underlay */
 
 struct choice {
-	const struct host_wish *wish;
+	const struct host_wish *config;
 	struct host host;
 	uint8_t ip_len; /* of the family that is tried */
 	struct underlay *ret;
@@ -84,19 +84,19 @@ refuse_underlay(struct choice *choice, const char *format, ...)
 
 #define IP_TEXT(ip) text_ip(TEXT_BUF(IP), (ip).b, (ip).len)
 
-uint8_t host_family(const struct host_wish *wish)
+uint8_t host_family(const struct host_wish *config)
 {
-	if (wish->node_ip.len > 0 || wish->advertise.len > 0)
-		return wish->node_ip.len > 0 ? wish->node_ip.len : wish->advertise.len;
-	for (size_t i = 0; i < wish->n_peers; i++)
-		if (wish->peers[i].ip_len == 4)
+	if (config->node_ip.len > 0 || config->advertise.len > 0)
+		return config->node_ip.len > 0 ? config->node_ip.len : config->advertise.len;
+	for (size_t i = 0; i < config->n_peers; i++)
+		if (config->peers[i].ip_len == 4)
 			return 4;
-	return wish->n_peers > 0 ? 16 : wish->last_ip_len;
+	return config->n_peers > 0 ? 16 : config->last_ip_len;
 }
 
 static bool in_range(const struct choice *choice, const struct ip *ip)
 {
-	return choice->wish->range.len > 0 && prefix_has(choice->wish->range, ip_to4(ip));
+	return choice->config->range.len > 0 && prefix_has(choice->config->range, ip_to4(ip));
 }
 
 /* Excludes addresses of the loopback, of pods and of the tunnel, link-local ones, and those of IPv6
@@ -124,7 +124,7 @@ static const struct rtnl_address *first_usable(const struct choice *choice, uint
 
 		if ((ifindex == 0 || address->ifindex == ifindex) && is_usable(choice, address) &&
 		    (!first ||
-		     (address->ip.len == 16 && ip_eq(&address->ip, &choice->wish->present))))
+		     (address->ip.len == 16 && ip_eq(&address->ip, &choice->config->present))))
 			first = address;
 	}
 	return first;
@@ -132,7 +132,7 @@ static const struct rtnl_address *first_usable(const struct choice *choice, uint
 
 static const char *family_sought(const struct choice *choice)
 {
-	return host_family(choice->wish) ? ip_family_name(choice->ip_len) : "IPv4 or IPv6";
+	return host_family(choice->config) ? ip_family_name(choice->ip_len) : "IPv4 or IPv6";
 }
 
 static bool choose_address(struct choice *choice, const struct rtnl_address *address,
@@ -146,7 +146,7 @@ static bool choose_address(struct choice *choice, const struct rtnl_address *add
 		return refuse_underlay(choice, "the device of %s vanished", IP_TEXT(address->ip));
 	*ret = (struct underlay){ .have = true,
 				  .ip = address->ip,
-				  .advertised = choice->wish->advertise,
+				  .advertised = choice->config->advertise,
 				  .ifindex = link->ifindex,
 				  .mtu = link->mtu,
 				  .link_len = address->len };
@@ -165,7 +165,7 @@ static bool choose_address(struct choice *choice, const struct rtnl_address *add
 
 static bool choose_node_ip(struct choice *choice)
 {
-	struct ip ip = choice->wish->node_ip;
+	struct ip ip = choice->config->node_ip;
 	const struct rtnl_address *address = address_of(&choice->host, &ip);
 
 	if (!address)
@@ -175,8 +175,8 @@ static bool choose_node_ip(struct choice *choice)
 	if (in_range(choice, &ip))
 		return refuse_underlay(choice, "--node-ip %s is inside the pods' range %s",
 				       IP_TEXT(ip),
-				       text_prefix(TEXT_BUF(PREFIX), choice->wish->range.ip,
-						   choice->wish->range.len));
+				       text_prefix(TEXT_BUF(PREFIX), choice->config->range.ip,
+						   choice->config->range.len));
 	if (address->flags & IFA_F_TENTATIVE)
 		return refuse_underlay(choice, "--node-ip %s %s", IP_TEXT(ip),
 				       address->flags & IFA_F_DADFAILED
@@ -187,7 +187,7 @@ static bool choose_node_ip(struct choice *choice)
 
 static bool choose_iface(struct choice *choice)
 {
-	const char *name = choice->wish->iface;
+	const char *name = choice->config->iface;
 	const struct rtnl_link *link = rtnl_link_named(&choice->host.links, name);
 	const struct rtnl_address *address = link ? first_usable(choice, link->ifindex) : NULL;
 
@@ -205,7 +205,8 @@ static bool choose_iface(struct choice *choice)
 /* Returns the source address that the kernel would use towards `to`, or NULL. With IPv6 the kernel
  * may prefer a temporary or new address (RFC 6724 section 5). We then choose a stable one of the
  * same device. */
-static const struct rtnl_address *way_to(struct choice *choice, struct netlink *nl, struct ip to)
+static const struct rtnl_address *source_towards(struct choice *choice, struct netlink *nl,
+						 struct ip to)
 {
 	struct rtnl_route route;
 	const struct rtnl_address *address, *other;
@@ -217,14 +218,14 @@ static const struct rtnl_address *way_to(struct choice *choice, struct netlink *
 	if (!address || to.len == 4)
 		return address && is_usable(choice, address) ? address : NULL;
 	other = first_usable(choice, address->ifindex);
-	if (!other || ip_eq(&other->ip, &choice->wish->present) || !is_usable(choice, address))
+	if (!other || ip_eq(&other->ip, &choice->config->present) || !is_usable(choice, address))
 		return other;
 	return address;
 }
 
 /* Explains that the default route's address was not chosen. This happens with Vagrant, for example,
  * where all machines have the same address on their first device. */
-static void say_passed_over(struct choice *choice, const struct rtnl_address *out)
+static void explain_unused_default(struct choice *choice, const struct rtnl_address *out)
 {
 	struct underlay *ret = choice->ret;
 	size_t len = strlen(ret->text);
@@ -240,13 +241,13 @@ static bool choose_by_routes(struct choice *choice, struct netlink *nl)
 {
 	/* An address for documentation (RFC 9637), which only the default route matches. */
 	static const struct ip outside6 = { { 0x3f, 0xff, [15] = 1 }, 16 };
-	const struct rtnl_address *out = way_to(
+	const struct rtnl_address *out = source_towards(
 		choice, nl, choice->ip_len == 16 ? outside6 : ip_from4(RTNL_SOMEWHERE_OUTSIDE));
 	const struct rtnl_address *first = first_usable(choice, 0);
 
-	for (size_t i = 0; i < choice->wish->n_peers; i++) {
-		struct ip peer = endpoint_ip(&choice->wish->peers[i]);
-		const struct rtnl_address *address = way_to(choice, nl, peer);
+	for (size_t i = 0; i < choice->config->n_peers; i++) {
+		struct ip peer = endpoint_ip(&choice->config->peers[i]);
+		const struct rtnl_address *address = source_towards(choice, nl, peer);
 		char reason[64];
 
 		if (!address)
@@ -254,12 +255,12 @@ static bool choose_by_routes(struct choice *choice, struct netlink *nl)
 		snprintf(reason, sizeof(reason), "the route to peer %s", IP_TEXT(peer));
 		if (!choose_address(choice, address, reason))
 			return false;
-		say_passed_over(choice, out);
+		explain_unused_default(choice, out);
 		return true;
 	}
 	if (out)
 		return choose_address(choice, out,
-				      choice->wish->n_peers > 0
+				      choice->config->n_peers > 0
 					      ? "the default route's, since no peer can be reached"
 					      : "the default route's, since no peers are given");
 	if (first)
@@ -271,20 +272,20 @@ static bool choose_by_routes(struct choice *choice, struct netlink *nl)
 
 static bool choose_in_family(struct choice *choice, struct netlink *nl, uint8_t ip_len)
 {
-	const struct host_wish *wish = choice->wish;
+	const struct host_wish *config = choice->config;
 
 	choice->ip_len = ip_len;
-	if (wish->node_ip.len > 0)
+	if (config->node_ip.len > 0)
 		return choose_node_ip(choice);
-	if (wish->iface && wish->iface[0])
+	if (config->iface && config->iface[0])
 		return choose_iface(choice);
 	return choose_by_routes(choice, nl);
 }
 
-void host_underlay(struct netlink *nl, const struct host_wish *wish, struct underlay *ret)
+void host_underlay(struct netlink *nl, const struct host_wish *config, struct underlay *ret)
 {
-	struct choice choice = { .wish = wish, .ret = ret };
-	uint8_t ip_len = host_family(wish);
+	struct choice choice = { .config = config, .ret = ret };
+	uint8_t ip_len = host_family(config);
 	struct err err = { 0 };
 
 	*ret = (struct underlay){ 0 };

@@ -23,11 +23,11 @@ struct host_wish {
 /* Returns the length of the underlay's addresses, or 0 if either family will do. The flags decide
  * first, then the peers (IPv4 if any has it), then the last connections. So a node waits for a lost
  * address instead of changing its family. */
-uint8_t host_family(const struct host_wish *wish);
+uint8_t host_family(const struct host_wish *config);
 
 /* Chooses the underlay and always fills *ret. `text` explains the choice and names the address that
  * was not used; without a usable address `have` is false and `text` says why. */
-void host_underlay(struct netlink *nl, const struct host_wish *wish, struct underlay *ret);
+void host_underlay(struct netlink *nl, const struct host_wish *config, struct underlay *ret);
 
 /* Returns -EEXIST and a complete sentence with advice if a route of the host overlaps the range and
  * is neither a default route nor ours. */

@@ -13,7 +13,7 @@ static int compare_keys(const struct port_mapping *a, const struct port_mapping 
 	return order != 0 ? order : ip_cmp(&a->ip, &b->ip);
 }
 
-static int compare_ways(const void *a, const void *b)
+static int compare_mappings(const void *a, const void *b)
 {
 	const struct port_mapping *x = a, *y = b;
 	int order = compare_keys(x, y);
@@ -27,7 +27,7 @@ void port_mappings_sort(struct port_mappings *mappings)
 
 	if (mappings->n == 0)
 		return;
-	qsort(mappings->items, mappings->n, sizeof(*mappings->items), compare_ways);
+	qsort(mappings->items, mappings->n, sizeof(*mappings->items), compare_mappings);
 	for (size_t i = 1; i < mappings->n; i++)
 		if (compare_keys(&mappings->items[kept - 1], &mappings->items[i]) != 0)
 			mappings->items[kept++] = mappings->items[i];

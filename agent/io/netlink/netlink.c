@@ -33,9 +33,9 @@ struct netlink_item {
 	size_t at; /* offset of the message in data */
 	netlink_name name;
 	const void *object;
-	int forgive, error;
+	int tolerated, error;
 	int explained;
-	const char *words; /* the text for the errno `explained` */
+	const char *explanation; /* the text for the errno `explained` */
 };
 
 static int set_option(struct netlink *nl, int option, const char *what, struct err *err)
@@ -302,17 +302,17 @@ struct nlmsghdr *netlink_batch_add(struct netlink_batch *batch, uint16_t type, u
 	return message;
 }
 
-void netlink_batch_forgive(struct netlink_batch *batch, int error)
+void netlink_batch_tolerate(struct netlink_batch *batch, int error)
 {
 	assert(batch->n > 0);
-	batch->items[batch->n - 1].forgive = error;
+	batch->items[batch->n - 1].tolerated = error;
 }
 
-void netlink_batch_explain(struct netlink_batch *batch, int error, const char *words)
+void netlink_batch_explain(struct netlink_batch *batch, int error, const char *explanation)
 {
 	assert(batch->n > 0);
 	batch->items[batch->n - 1].explained = error;
-	batch->items[batch->n - 1].words = words;
+	batch->items[batch->n - 1].explanation = explanation;
 }
 
 /* Keeps the first failure of a run as its error. */
@@ -323,13 +323,13 @@ static void note_failure(struct netlink_batch *batch, size_t index, int code, co
 	char name[160];
 
 	item->error = code;
-	if (code == item->forgive)
+	if (code == item->tolerated)
 		return;
 	if (batch->failed++ > 0)
 		return;
 	item->name(item->object, name, sizeof(name));
 	if (code == item->explained)
-		added = item->words;
+		added = item->explanation;
 	if (added)
 		err_set(first, code, "%s: %s", name, added);
 	else
@@ -425,7 +425,7 @@ int netlink_batch_error(const struct netlink_batch *batch, size_t index)
 
 enum reading { READ_MORE, READ_END, READ_AGAIN };
 
-struct asking {
+struct exchange {
 	uint32_t seq;
 	netlink_visit visit;
 	void *arg;
@@ -436,47 +436,47 @@ struct asking {
 	char added[160];
 };
 
-static enum reading read_message(struct asking *asking, const struct nlmsghdr *message)
+static enum reading read_message(struct exchange *exchange, const struct nlmsghdr *message)
 {
 	const char *added;
 
-	if (message->nlmsg_seq != asking->seq)
+	if (message->nlmsg_seq != exchange->seq)
 		return READ_MORE; /* the answer to an earlier, abandoned request */
 	if (message->nlmsg_flags & NLM_F_DUMP_INTR)
-		asking->changed = true;
+		exchange->changed = true;
 	if (message->nlmsg_type == NLMSG_ERROR) {
-		asking->code = refusal_of(message);
+		exchange->code = refusal_of(message);
 		added = added_text(message);
-		snprintf(asking->added, sizeof(asking->added), "%s", added ? added : "");
+		snprintf(exchange->added, sizeof(exchange->added), "%s", added ? added : "");
 		return READ_END;
 	}
 	if (message->nlmsg_type == NLMSG_DONE) {
 		if (mnl_nlmsg_get_payload_len(message) >= sizeof(int))
-			asking->code = errno_of(*(const int *)mnl_nlmsg_get_payload(message));
-		return asking->changed ? READ_AGAIN : READ_END;
+			exchange->code = errno_of(*(const int *)mnl_nlmsg_get_payload(message));
+		return exchange->changed ? READ_AGAIN : READ_END;
 	}
-	if (asking->visit && (asking->dump || !asking->answered))
-		asking->visit(asking->arg, message);
-	asking->answered = true;
+	if (exchange->visit && (exchange->dump || !exchange->answered))
+		exchange->visit(exchange->arg, message);
+	exchange->answered = true;
 	return READ_MORE;
 }
 
-static enum reading read_replies(struct netlink *nl, struct asking *asking)
+static enum reading read_replies(struct netlink *nl, struct exchange *exchange)
 {
 	struct netlink_cursor answers = { nl, INT_MAX };
 	enum reading reading = READ_MORE;
 
 	while (reading == READ_MORE && netlink_next(&answers)) {
-		asking->changed |= answers.error == ENOBUFS;
-		reading = read_message(asking, answers.message);
+		exchange->changed |= answers.error == ENOBUFS;
+		reading = read_message(exchange, answers.message);
 	}
 	if (reading != READ_MORE)
 		return reading;
-	asking->code = answers.error && answers.error != ENOBUFS ? answers.error : ENODATA;
+	exchange->code = answers.error && answers.error != ENOBUFS ? answers.error : ENODATA;
 	return READ_END;
 }
 
-static int run_request(struct netlink *nl, struct nlmsghdr *request, struct asking *asking,
+static int run_request(struct netlink *nl, struct nlmsghdr *request, struct exchange *exchange,
 		       void (*restart)(void *arg), struct err *err)
 {
 	enum reading reading = READ_AGAIN;
@@ -485,40 +485,40 @@ static int run_request(struct netlink *nl, struct nlmsghdr *request, struct aski
 		int result;
 
 		if (tries > 0 && restart)
-			restart(asking->arg);
-		asking->changed = asking->answered = false;
-		asking->code = 0;
-		request->nlmsg_seq = asking->seq = ++nl->seq;
+			restart(exchange->arg);
+		exchange->changed = exchange->answered = false;
+		exchange->code = 0;
+		request->nlmsg_seq = exchange->seq = ++nl->seq;
 		result = send_datagram(nl, request, request->nlmsg_len);
 		if (result < 0)
 			return err_set(err, -result, "send a request to the kernel");
-		reading = read_replies(nl, asking);
+		reading = read_replies(nl, exchange);
 	}
 	if (reading == READ_AGAIN)
 		return err_refuse(err, EAGAIN,
 				  "the kernel's table changes faster than it can be read");
-	if (asking->code == 0)
+	if (exchange->code == 0)
 		return 0;
-	return err_set(err, asking->code, "the kernel rejects the request%s%s",
-		       asking->added[0] ? ": " : "", asking->added);
+	return err_set(err, exchange->code, "the kernel rejects the request%s%s",
+		       exchange->added[0] ? ": " : "", exchange->added);
 }
 
 int netlink_dump(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit,
 		 void (*restart)(void *arg), void *arg, struct err *err)
 {
-	struct asking asking = { .visit = visit, .arg = arg, .dump = true };
+	struct exchange exchange = { .visit = visit, .arg = arg, .dump = true };
 
 	request->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-	return run_request(nl, request, &asking, restart, err);
+	return run_request(nl, request, &exchange, restart, err);
 }
 
 int netlink_ask(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit, void *arg,
 		struct err *err)
 {
-	struct asking asking = { .visit = visit, .arg = arg };
+	struct exchange exchange = { .visit = visit, .arg = arg };
 
 	request->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK | (request->nlmsg_flags & NLM_F_ECHO);
-	return run_request(nl, request, &asking, NULL, err);
+	return run_request(nl, request, &exchange, NULL, err);
 }
 
 struct wanted_attr {

@@ -105,9 +105,9 @@ struct nlmsghdr *netlink_batch_add(struct netlink_batch *batch, uint16_t type, u
 
 /* For the last message, treat this errno as success: the object to delete does not exist, for
  * example. */
-void netlink_batch_forgive(struct netlink_batch *batch, int error);
+void netlink_batch_tolerate(struct netlink_batch *batch, int error);
 /* If the last message fails with this errno, the borrowed text replaces the kernel's. */
-void netlink_batch_explain(struct netlink_batch *batch, int error, const char *words);
+void netlink_batch_explain(struct netlink_batch *batch, int error, const char *explanation);
 
 /* Sends all messages in datagrams of at most 64 KiB, with one acknowledgement each unless `whole`,
  * and empties the batch. A rejected message does not stop the next ones. Returns 0 or the first

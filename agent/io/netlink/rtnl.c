@@ -431,7 +431,7 @@ void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
 	}
 }
 
-static void take_route(void *arg, const struct nlmsghdr *message)
+static void decode_route(void *arg, const struct nlmsghdr *message)
 {
 	(void)rtnl_read_route(message, arg);
 }
@@ -454,7 +454,7 @@ static int ask_route(struct netlink *nl, const struct flow *flow, uint32_t iif, 
 		mnl_attr_put_u32(request, RTA_IIF, iif);
 	}
 	*ret = (struct rtnl_route){ 0 };
-	return netlink_ask(nl, request, take_route, ret, err);
+	return netlink_ask(nl, request, decode_route, ret, err);
 }
 
 int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err)
@@ -607,7 +607,7 @@ void tc_put_clsact(struct netlink_batch *batch, uint32_t ifindex)
 
 	tc_address(message, ifindex, TC_H_CLSACT, TC_H_MAKE(TC_H_CLSACT, 0), 0);
 	mnl_attr_put_strz(message, TCA_KIND, "clsact");
-	netlink_batch_forgive(batch, EEXIST);
+	netlink_batch_tolerate(batch, EEXIST);
 	netlink_batch_explain(batch, ENOENT,
 			      "the kernel lacks it: run 'modprobe sch_ingress' on this node");
 }

@@ -99,7 +99,7 @@ static void read_peer(const struct reading *reading, const struct nlattr *nest)
 	}
 }
 
-static void take_device(void *arg, const struct nlmsghdr *message)
+static void decode_device(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *at[WGDEVICE_A_PEERS + 1], *peer = NULL;
 	const struct reading *reading = arg;
@@ -129,7 +129,7 @@ int wg_read(struct wg *wg, uint32_t ifindex, struct wg_device *ret, wg_visit vis
 	*ret = (struct wg_device){ 0 };
 	put_command(request, WG_CMD_GET_DEVICE);
 	mnl_attr_put_u32(request, WGDEVICE_A_IFINDEX, ifindex);
-	if (netlink_dump(&wg->nl, request, take_device, restart ? restart_reading : NULL,
+	if (netlink_dump(&wg->nl, request, decode_device, restart ? restart_reading : NULL,
 			 &(struct reading){ ret, visit, restart, arg }, err) < 0)
 		return err_wrap(err, "read the peers");
 	return 0;
@@ -259,7 +259,7 @@ int wg_write_peers(struct wg *wg, uint32_t ifindex, size_t n, const struct wg_en
 		if (peers++ == PEERS_PER_MESSAGE)
 			break;
 		/* Switching keepalives on makes the kernel send one, which starts a handshake. */
-		if (entry->greet)
+		if (entry->handshake)
 			put_peer(message, entry, 1);
 		put_peer(message, entry, entry->keepalive_s);
 		i++;

@@ -20,7 +20,7 @@ struct wg_entry {
 	uint16_t port;
 	uint16_t keepalive_s;
 	bool preshared; /* when read: it has such a key, which we never set */
-	bool greet;     /* when written: begin a handshake now */
+	bool handshake; /* when written: begin a handshake now */
 	bool remove;    /* when written: remove the peer and its prefixes */
 };
 

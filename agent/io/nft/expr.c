@@ -77,14 +77,14 @@ static uint32_t hash_rule(struct nftnl_rule *rule)
 	return (uint32_t)siphash24(key, expressions.data, expressions.len);
 }
 
-void nft_offer_rule(struct nftnl_rule *rule, const char *words, const bool lacks[NFT_PARTS],
+void nft_offer_rule(struct nftnl_rule *rule, const char *text, const bool lacks[NFT_PARTS],
 		    nft_rule_visit visit, void *arg)
 {
 	char comment[NFT_COMMENT_MAX + 1];
 
 	if (nftnl_expr_foreach(rule, check_expression, &lacks) != 0)
 		return;
-	snprintf(comment, sizeof(comment), "%s [%08x]", words, hash_rule(rule));
+	snprintf(comment, sizeof(comment), "%s [%08x]", text, hash_rule(rule));
 	nft_set_comment(rule, comment);
 	visit(arg, &(struct nft_rule){ nftnl_rule_get_str(rule, NFTNL_RULE_CHAIN), comment, rule });
 }
@@ -310,7 +310,7 @@ void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip)
 	nft_compare(rule, NFT_CMP_EQ, ip->b, ip->len);
 }
 
-void nft_match_whole(struct nftnl_rule *rule, uint8_t len)
+void nft_match_unfragmented(struct nftnl_rule *rule, uint8_t len)
 {
 	enum { IP_FRAGMENT = 6, MORE_AND_OFFSET = 0x3fff };
 	uint16_t bits = htons(MORE_AND_OFFSET), none = 0;

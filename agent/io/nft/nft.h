@@ -120,7 +120,7 @@ struct nft_rule {
 typedef void (*nft_rule_visit)(void *arg, const struct nft_rule *rule);
 /* Visits the rule, unless it needs a part that the kernel lacks. The rule's comment becomes the
  * given text and a hash of its expressions. */
-void nft_offer_rule(struct nftnl_rule *rule, const char *words, const bool lacks[NFT_PARTS],
+void nft_offer_rule(struct nftnl_rule *rule, const char *text, const bool lacks[NFT_PARTS],
 		    nft_rule_visit visit, void *arg);
 
 /* ---- expressions */
@@ -168,7 +168,7 @@ void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
 void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip);
 /* Matches packets that are not fragments. An earlier match must have checked the family, whose
  * addresses have `len` bytes. */
-void nft_match_whole(struct nftnl_rule *rule, uint8_t len);
+void nft_match_unfragmented(struct nftnl_rule *rule, uint8_t len);
 void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint32_t value);
 /* Matches packets that kube-proxy has marked for masquerading. */
 void nft_match_marked(struct nftnl_rule *rule);

@@ -85,7 +85,7 @@ int directory_open(struct directory *dir, const char *path, struct err *err)
 	return result < 0 ? result : keep_others_out(dir, err);
 }
 
-static int say_who_holds_it(const struct directory *dir, struct err *err)
+static int report_lock_holder(const struct directory *dir, struct err *err)
 {
 	struct bytes content = { 0 };
 	char pid[16] = "";
@@ -127,7 +127,7 @@ int directory_lock(struct directory *dir, struct err *err)
 			close(dir->lock_fd);
 		dir->lock_fd = -1;
 		return result == -EWOULDBLOCK
-			       ? say_who_holds_it(dir, err)
+			       ? report_lock_holder(dir, err)
 			       : err_set(err, -result, "lock '%s/" LOCK_NAME "'", dir->path);
 	}
 	/* The pid is for people only, so a full disk does not matter here. */

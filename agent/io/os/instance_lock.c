@@ -35,7 +35,7 @@ static int ask_holder(const struct sockaddr *address, socklen_t len, struct ucre
 }
 
 /* Returns 0 or 1 like alone_take(), or -errno. */
-static int take_name(int fd, struct ucred *ret_holder)
+static int bind_name(int fd, struct ucred *ret_holder)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 	const struct sockaddr *at = (const struct sockaddr *)&address;
@@ -64,7 +64,7 @@ int alone_take(int *ret_fd, struct ucred *ret_holder, struct err *err)
 	*ret_fd = -1;
 	if (fd < 0)
 		return err_set(err, errno, "open a unix socket");
-	result = take_name(fd, ret_holder);
+	result = bind_name(fd, ret_holder);
 	if (result == 0)
 		*ret_fd = fd;
 	else

@@ -11,37 +11,37 @@
 #include "io/os/sockaddr.h"
 
 struct names {
-	struct names_asked **asked; /* the caller's */
+	struct names_asked **query; /* the caller's */
 	size_t n;
-	void (*told)(void *arg);
+	void (*done)(void *arg);
 	void *arg;
 };
 
-static void copy_addresses(struct names_asked *asked, const struct addrinfo *found, uint8_t len)
+static void copy_addresses(struct names_asked *query, const struct addrinfo *found, uint8_t len)
 {
-	for (; found && asked->n < NAMES_ADDRESSES_MAX; found = found->ai_next) {
+	for (; found && query->n < NAMES_ADDRESSES_MAX; found = found->ai_next) {
 		struct endpoint at = endpoint_of_sockaddr(found->ai_addr);
 
 		if (at.ip_len == len)
-			asked->ip[asked->n++] = endpoint_ip(&at);
+			query->ip[query->n++] = endpoint_ip(&at);
 	}
 }
 
-static void resolve_name(struct names_asked *asked)
+static void resolve_name(struct names_asked *query)
 {
 	struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM };
 	struct addrinfo *found = NULL;
-	int result = getaddrinfo(asked->host, NULL, &hints, &found);
+	int result = getaddrinfo(query->host, NULL, &hints, &found);
 
-	asked->n = 0;
+	query->n = 0;
 	if (result != 0) {
-		asked->why = gai_strerror(result);
+		query->why = gai_strerror(result);
 		return;
 	}
-	copy_addresses(asked, found, asked->prefer_ipv6 ? 16 : 4);
-	if (asked->n == 0)
-		copy_addresses(asked, found, asked->prefer_ipv6 ? 4 : 16);
-	asked->why = "it has no address";
+	copy_addresses(query, found, query->prefer_ipv6 ? 16 : 4);
+	if (query->n == 0)
+		copy_addresses(query, found, query->prefer_ipv6 ? 4 : 16);
+	query->why = "it has no address";
 	freeaddrinfo(found);
 }
 
@@ -50,23 +50,23 @@ static void resolve_all(void *arg)
 	struct names *names = arg;
 
 	for (size_t i = 0; i < names->n; i++)
-		resolve_name(names->asked[i]);
+		resolve_name(names->query[i]);
 }
 
 static void names_resolved(void *arg)
 {
 	struct names *names = arg;
 
-	names->told(names->arg);
+	names->done(names->arg);
 	free(names);
 }
 
-void names_resolve(struct loop *loop, struct names_asked **asked, size_t n, void (*told)(void *arg),
+void names_resolve(struct loop *loop, struct names_asked **query, size_t n, void (*done)(void *arg),
 		   void *arg)
 {
 	struct names *names = xcalloc(1, sizeof(*names));
 
-	*names = (struct names){ asked, n, told, arg };
+	*names = (struct names){ query, n, done, arg };
 	loop_work(loop, resolve_all, names_resolved, names);
 }
 

@@ -19,7 +19,7 @@ struct names_asked {
 
 /* Resolves all names, then calls done() on the loop's thread. Array and entries stay the
  * caller's. */
-void names_resolve(struct loop *loop, struct names_asked **asked, size_t n, void (*told)(void *arg),
+void names_resolve(struct loop *loop, struct names_asked **query, size_t n, void (*done)(void *arg),
 		   void *arg);
 
 /* Is the text an address? */

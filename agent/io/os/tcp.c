@@ -72,16 +72,16 @@ static int tcp_socket_listener(struct ip only_ip, uint16_t port)
 
 /* ---- connections that have not sent HELLO yet */
 
-static size_t place_of(const struct backlog *backlog, const struct tcp_conn *conn)
+static size_t position_of(const struct backlog *backlog, const struct tcp_conn *conn)
 {
 	size_t i = 0;
 
-	while (i < backlog->n && backlog->places[i].conn != conn)
+	while (i < backlog->n && backlog->entries[i].conn != conn)
 		i++;
 	return i;
 }
 
-static bool goes_before(const struct backlog_place *younger, const struct backlog_place *older)
+static bool goes_before(const struct backlog_entry *younger, const struct backlog_entry *older)
 {
 	if (younger->n_alike != older->n_alike)
 		return younger->n_alike > older->n_alike;
@@ -92,18 +92,18 @@ struct tcp_conn *backlog_enter(struct backlog *backlog, struct tcp_conn *conn,
 			       const struct endpoint *from)
 {
 	struct reader r = reader_of((struct bytes){ from->ip, from->ip_len });
-	struct backlog_place place = { conn, reader_be(&r, from->ip_len == 4 ? 4 : 8) };
-	const struct backlog_place *victim = backlog->places;
+	struct backlog_entry entry = { conn, reader_be(&r, from->ip_len == 4 ? 4 : 8) };
+	const struct backlog_entry *victim = backlog->entries;
 
 	for (size_t i = 0; i < backlog->n; i++)
-		if (backlog->places[i].source == place.source)
-			place.n_alike = ++backlog->places[i].n_alike;
-	backlog->places[backlog->n++] = place;
-	if (backlog->n <= BACKLOG_PLACES)
+		if (backlog->entries[i].source == entry.source)
+			entry.n_alike = ++backlog->entries[i].n_alike;
+	backlog->entries[backlog->n++] = entry;
+	if (backlog->n <= BACKLOG_MAX)
 		return NULL;
 	for (size_t i = 1; i < backlog->n; i++)
-		if (goes_before(&backlog->places[i], victim))
-			victim = &backlog->places[i];
+		if (goes_before(&backlog->entries[i], victim))
+			victim = &backlog->entries[i];
 	conn = victim->conn;
 	backlog_leave(backlog, conn);
 	return conn;
@@ -111,24 +111,24 @@ struct tcp_conn *backlog_enter(struct backlog *backlog, struct tcp_conn *conn,
 
 void backlog_trust(struct backlog *backlog, const struct tcp_conn *conn)
 {
-	size_t at = place_of(backlog, conn);
+	size_t at = position_of(backlog, conn);
 
 	if (at < backlog->n)
-		backlog->places[at].trusted = true;
+		backlog->entries[at].trusted = true;
 }
 
 void backlog_leave(struct backlog *backlog, const struct tcp_conn *conn)
 {
-	size_t at = place_of(backlog, conn);
+	size_t at = position_of(backlog, conn);
 	uint64_t source;
 
 	if (at == backlog->n)
 		return;
-	source = backlog->places[at].source;
-	VEC_REMOVE(backlog->places, backlog->n, at);
+	source = backlog->entries[at].source;
+	VEC_REMOVE(backlog->entries, backlog->n, at);
 	for (size_t i = 0; i < backlog->n; i++)
-		if (backlog->places[i].source == source)
-			backlog->places[i].n_alike--;
+		if (backlog->entries[i].source == source)
+			backlog->entries[i].n_alike--;
 }
 
 /* ---- connections */
@@ -493,7 +493,7 @@ static void close_oldest_draining(struct tcp *tcp)
 		conn_close(oldest, "");
 }
 
-static void take_newcomer(struct tcp *tcp)
+static void accept_conn(struct tcp *tcp)
 {
 	struct tcp_conn *conn = conn_new(tcp, CONN_OPEN), *displaced;
 	struct sockaddr_storage address = { 0 };
@@ -535,11 +535,11 @@ static void on_connection(uv_stream_t *stream, int status)
 	/* libuv accepts for as long as connections arrive, which would starve all other work. It
 	 * pauses if we do not call uv_accept(). */
 	if (share_is_spent(&tcp->accepting, tcp->loop, TCP_ACCEPT_MS)) {
-		tcp->newcomer_waits = true;
+		tcp->accept_pending = true;
 		loop_soon(tcp->loop);
 		return;
 	}
-	take_newcomer(tcp);
+	accept_conn(tcp);
 }
 
 int tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, uint16_t port,
@@ -581,7 +581,7 @@ void tcp_close_listener(struct tcp *tcp)
 {
 	if (tcp->listening)
 		uv_close((uv_handle_t *)&tcp->listener, NULL);
-	tcp->listening = tcp->newcomer_waits = false;
+	tcp->listening = tcp->accept_pending = false;
 }
 
 void tcp_done(struct tcp *tcp)
@@ -618,9 +618,9 @@ static void settle_conn(struct tcp_conn *conn)
 
 void tcp_turn(struct tcp *tcp)
 {
-	if (tcp->newcomer_waits) {
-		tcp->newcomer_waits = false;
-		take_newcomer(tcp);
+	if (tcp->accept_pending) {
+		tcp->accept_pending = false;
+		accept_conn(tcp);
 	}
 	/* The owner may dial and hang up during this loop. That is safe: new conns are inserted at
 	 * the head, and conns are freed only in libuv's callbacks. */

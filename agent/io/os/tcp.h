@@ -27,18 +27,18 @@
  * is a tie, we keep connections that have proved the secret, and then the younger ones.
  */
 
-enum { BACKLOG_PLACES = 256 };
+enum { BACKLOG_MAX = 256 };
 
 struct tcp_conn;
 
 struct backlog {
 	size_t n;
-	struct backlog_place {
+	struct backlog_entry {
 		struct tcp_conn *conn;
 		uint64_t source;  /* an IPv4 address, or the /64 of an IPv6 address */
 		uint16_t n_alike; /* the number of other entries with this source */
 		bool trusted;
-	} places[BACKLOG_PLACES + 1]; /* the oldest first */
+	} entries[BACKLOG_MAX + 1]; /* the oldest first */
 };
 
 /* Returns the conn that must be closed, which may be the new one, or NULL. */
@@ -50,7 +50,7 @@ void backlog_leave(struct backlog *backlog, const struct tcp_conn *conn);
 
 enum {
 	/* 320: the core's connections, and some that drain */
-	TCP_ACCEPTED_MAX = BACKLOG_PLACES + 320,
+	TCP_ACCEPTED_MAX = BACKLOG_MAX + 320,
 	TCP_USER_TIMEOUT_MS = 10000,
 	TCP_UNSENT_MAX = 64 << 10,  /* in the kernel, for one conn; the rest is queued here */
 	TCP_QUEUES_MAX = 640 << 10, /* for all conns; above it, the fullest one is closed */
@@ -93,7 +93,7 @@ struct tcp {
 	size_t queued; /* bytes, of all conns */
 	struct backlog backlog;
 	struct tcp_share accepting;
-	bool newcomer_waits; /* libuv holds a connection that tcp_turn() will accept */
+	bool accept_pending; /* libuv holds a connection that tcp_turn() will accept */
 	bool listening;      /* the listener's handle is not closed */
 	bool done;
 };

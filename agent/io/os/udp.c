@@ -17,7 +17,7 @@ enum {
 	ZEROS = 1024,
 };
 
-union pktinfo_room {
+union pktinfo_buffer {
 	struct cmsghdr align;
 	uint8_t b[CMSG_SPACE(sizeof(struct in_pktinfo))];
 };
@@ -26,7 +26,7 @@ static bool receive_datagram(struct udp *udp)
 {
 	uint8_t head[UDP_HEAD_MAX];
 	struct sockaddr_in from;
-	union pktinfo_room control;
+	union pktinfo_buffer control;
 	struct msghdr message = { .msg_name = &from,
 				  .msg_namelen = sizeof(from),
 				  .msg_iov = &(struct iovec){ head, sizeof(head) },
@@ -111,7 +111,7 @@ void udp_send(struct udp *udp, const struct udp_datagram *datagram)
 				  .sin_addr.s_addr = htonl(datagram->to_ip) };
 	struct in_pktinfo info = { .ipi_ifindex = (int)datagram->ifindex,
 				   .ipi_spec_dst.s_addr = htonl(datagram->from_ip) };
-	union pktinfo_room control = { .b = { 0 } };
+	union pktinfo_buffer control = { .b = { 0 } };
 	uint8_t zeros[ZEROS] = { 0 };
 	struct iovec parts[1 + (UINT16_MAX + 1) / ZEROS] = {
 		{ (void *)(uintptr_t)datagram->head.data, datagram->head.len }

@@ -22,7 +22,7 @@
 enum { BACKLOG = 512 };
 
 /* Removes a socket that an earlier agent left; any other file is not ours. */
-static int clear_way(const char *path, struct err *err)
+static int remove_old_socket(const char *path, struct err *err)
 {
 	struct stat stat;
 
@@ -39,7 +39,7 @@ static int clear_way(const char *path, struct err *err)
 static int bind_path(int fd, const struct local_place *place, struct err *err)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
-	int result = clear_way(place->path, err);
+	int result = remove_old_socket(place->path, err);
 
 	if (result < 0)
 		return result;
@@ -94,7 +94,7 @@ int local_socket_listen(const struct local_place *place, struct err *err)
 
 enum {
 	LENGTH_SIZE = 4,
-	FIRST_ROOM = 2048, /* most requests fit into this buffer */
+	FIRST_BUFFER_SIZE = 2048, /* most requests fit into this buffer */
 	SWEEP_MS = 1000,
 };
 
@@ -116,7 +116,7 @@ struct local_client {
 };
 
 static void on_client(uv_poll_t *handle, int status, int events);
-static void on_newcomer(uv_poll_t *handle, int status, int events);
+static void on_connection(uv_poll_t *handle, int status, int events);
 
 static int64_t now_ms(const struct local_server *server)
 {
@@ -160,13 +160,14 @@ static struct local_client *slowest(const struct local_server *server)
 
 static void watch_listener(struct local_server *server)
 {
-	bool room = server->listening && (server->n_clients < LOCAL_CLIENTS_MAX || slowest(server));
+	bool space = server->listening &&
+		     (server->n_clients < LOCAL_CLIENTS_MAX || slowest(server));
 
-	if (room && !server->watching)
-		uv_poll_start(&server->listener, UV_READABLE, on_newcomer);
-	else if (!room && server->watching)
+	if (space && !server->watching)
+		uv_poll_start(&server->listener, UV_READABLE, on_connection);
+	else if (!space && server->watching)
 		uv_poll_stop(&server->listener);
-	server->watching = room;
+	server->watching = space;
 }
 
 static void client_close(struct local_client *client)
@@ -265,7 +266,7 @@ static uint32_t new_id(struct local_server *server)
 	return server->next_id;
 }
 
-static void read_question(struct local_client *client);
+static void read_request(struct local_client *client);
 
 static void accept_client(struct local_server *server, int fd)
 {
@@ -275,7 +276,7 @@ static void accept_client(struct local_server *server, int fd)
 	client->id = new_id(server);
 	client->fd = fd;
 	client->state = CLIENT_READING;
-	client->until_ms = now_ms(server) + server->patience_ms;
+	client->until_ms = now_ms(server) + server->timeout_ms;
 	if (uv_poll_init(&server->loop->uv, &client->poll, fd) < 0) {
 		close(fd);
 		free(client);
@@ -292,12 +293,12 @@ static void accept_client(struct local_server *server, int fd)
 	watch_listener(server);
 	uv_poll_start(&client->poll, UV_READABLE, on_client);
 	if (!server->http)
-		read_question(client); /* the request is usually there, which saves a turn */
+		read_request(client); /* the request is usually there, which saves a turn */
 }
 
 /* Evicts an idle client if the server is full; a real client sends its request at once. Returns
  * false if none can be evicted in this turn. */
-static bool make_place(struct local_server *server)
+static bool evict_if_full(struct local_server *server)
 {
 	struct local_client *client;
 
@@ -310,14 +311,14 @@ static bool make_place(struct local_server *server)
 	return true;
 }
 
-static void on_newcomer(uv_poll_t *handle, int status, int events)
+static void on_connection(uv_poll_t *handle, int status, int events)
 {
 	struct local_server *server = handle->data;
 	int fd;
 
 	(void)status;
 	(void)events;
-	if (!make_place(server)) {
+	if (!evict_if_full(server)) {
 		watch_listener(server);
 		return;
 	}
@@ -371,7 +372,7 @@ static ssize_t read_client(struct local_client *client, uint8_t *data, size_t si
 {
 	union {
 		struct cmsghdr header;
-		char room[CMSG_SPACE(LOCAL_FDS_MAX * sizeof(int))];
+		char space[CMSG_SPACE(LOCAL_FDS_MAX * sizeof(int))];
 	} control;
 	struct iovec iov = { .iov_base = data, .iov_len = size };
 	struct msghdr message = { .msg_iov = &iov,
@@ -390,33 +391,33 @@ static void asked(struct local_client *client)
 	struct local_server *server = client->server;
 	uint8_t *data = client->data; /* asked() may answer at once */
 	size_t skip = server->http ? 0 : LENGTH_SIZE;
-	struct bytes question = { .data = data + skip, .len = client->len - skip };
+	struct bytes request = { .data = data + skip, .len = client->len - skip };
 
 	client->data = NULL;
 	client->len = client->cap = 0;
 	client->state = CLIENT_ASKED;
 	/* From now on, more data or a hang-up means that the client does not wait. */
 	uv_poll_start(&client->poll, UV_READABLE | UV_DISCONNECT, on_client);
-	server->owner->asked(server->arg, client->id, question);
+	server->owner->asked(server->arg, client->id, request);
 	free(data);
 }
 
-static void take_head(struct local_client *client)
+static void check_http_head(struct local_client *client)
 {
-	if (client->len > client->server->question_max)
+	if (client->len > client->server->request_max)
 		client_refuse(client, "an HTTP request of invalid length");
 	else if (memmem(client->data, client->len, "\r\n\r\n", 4))
 		asked(client);
 }
 
-static void take_question(struct local_client *client)
+static void check_request(struct local_client *client)
 {
 	struct reader body = reader_of((struct bytes){ client->data, client->len });
 	size_t len = reader_be32(&body);
 
 	if (body.broken) /* the length field is not complete yet */
 		return;
-	if (len == 0 || len > client->server->question_max)
+	if (len == 0 || len > client->server->request_max)
 		client_refuse(client, "a request of invalid length");
 	else if (body.left > len)
 		client_refuse(client, "more than one request");
@@ -424,13 +425,13 @@ static void take_question(struct local_client *client)
 		asked(client);
 }
 
-static void read_question(struct local_client *client)
+static void read_request(struct local_client *client)
 {
 	ssize_t n;
 
 	/* The buffer grows with the bytes that arrive, so an announced length costs no memory. */
 	if (client->len == client->cap) {
-		client->cap = client->cap ? 2 * client->cap : FIRST_ROOM;
+		client->cap = client->cap ? 2 * client->cap : FIRST_BUFFER_SIZE;
 		client->data = xrealloc(client->data, client->cap, 1);
 	}
 	n = read_client(client, client->data + client->len, client->cap - client->len);
@@ -446,9 +447,9 @@ static void read_question(struct local_client *client)
 	}
 	client->len += (size_t)n;
 	if (client->server->http)
-		take_head(client);
+		check_http_head(client);
 	else
-		take_question(client);
+		check_request(client);
 }
 
 static void notice_leaving(struct local_client *client)
@@ -482,7 +483,7 @@ static void send_answer(struct local_client *client)
 		if (n < 0)
 			break; /* the client left */
 		client->sent += (size_t)n;
-		client->until_ms = now_ms(client->server) + client->server->patience_ms;
+		client->until_ms = now_ms(client->server) + client->server->timeout_ms;
 	}
 	client_close(client);
 }
@@ -495,7 +496,7 @@ void local_server_answer(struct local_server *server, uint32_t id, struct bytes 
 		return;
 	assert(client->state == CLIENT_ASKED);
 	client->state = CLIENT_ANSWERING;
-	client->until_ms = now_ms(server) + server->patience_ms;
+	client->until_ms = now_ms(server) + server->timeout_ms;
 	if (answer.len > 0)
 		client->data = xmemdup(answer.data, answer.len);
 	client->len = client->cap = answer.len;
@@ -531,7 +532,7 @@ static void on_client(uv_poll_t *handle, int status, int events)
 	(void)status; /* an error shows in the call on the socket */
 	(void)events;
 	if (client->state == CLIENT_READING)
-		read_question(client);
+		read_request(client);
 	else if (client->state == CLIENT_ASKED)
 		notice_leaving(client);
 	else if (client->state == CLIENT_ANSWERING)
@@ -541,7 +542,7 @@ static void on_client(uv_poll_t *handle, int status, int events)
 /* ---- the socket */
 
 int local_server_open(struct local_server *server, struct loop *loop,
-		      const struct local_place *place, size_t question_max,
+		      const struct local_place *place, size_t request_max,
 		      const struct local_owner *owner, void *arg, struct err *err)
 {
 	*server = (struct local_server){
@@ -551,8 +552,8 @@ int local_server_open(struct local_server *server, struct loop *loop,
 		.fd = -1,
 		.group = place->group,
 		.http = !place->path,
-		.question_max = question_max,
-		.patience_ms = LOCAL_PATIENCE_MS,
+		.request_max = request_max,
+		.timeout_ms = LOCAL_TIMEOUT_MS,
 	};
 	if (place->path && strlen(place->path) >= sizeof(server->path))
 		return err_set(err, ENAMETOOLONG, "create the socket '%s'", place->path);

@@ -28,8 +28,8 @@
 enum {
 	LOCAL_CLIENTS_MAX = 128, /* further clients wait in the listen queue */
 	LOCAL_FDS_MAX = 2,
-	LOCAL_IDS = 1 << 30,      /* clients' numbers are below this; 0 is none */
-	LOCAL_PATIENCE_MS = 5000, /* to send the request, and again to read the answer */
+	LOCAL_IDS = 1 << 30,     /* clients' numbers are below this; 0 is none */
+	LOCAL_TIMEOUT_MS = 5000, /* to send the request, and again to read the answer */
 };
 
 /* Where to listen: at a path, or for HTTP at an address. */
@@ -45,7 +45,7 @@ struct local_owner {
 	/* A complete request without its length, or the head of an HTTP request; valid during the
 	 * call. The owner answers or closes it, now or later. The client may have hung up already:
 	 * local_server_fds() knows at once, gone() is called soon. */
-	void (*asked)(void *arg, uint32_t client, struct bytes question);
+	void (*asked)(void *arg, uint32_t client, struct bytes request);
 	/* The client left before it was answered. Never called from within a call of the owner. */
 	void (*gone)(void *arg, uint32_t client);
 	/* A client broke a rule, and its connection was closed; `why` is one clause. */
@@ -56,11 +56,11 @@ struct local_server {
 	struct loop *loop;
 	const struct local_owner *owner;
 	void *arg;
-	size_t question_max;
+	size_t request_max;
 	uint32_t group; /* as in struct local_place */
 	bool http;
-	uint32_t patience_ms; /* LOCAL_PATIENCE_MS */
-	int fd;               /* -1: not open */
+	uint32_t timeout_ms; /* LOCAL_TIMEOUT_MS */
+	int fd;              /* -1: not open */
 	uv_poll_t listener;
 	bool listening;     /* the handle is not closed */
 	bool watching;      /* we poll the listener, because another client fits */
@@ -73,7 +73,7 @@ struct local_server {
 /* Replaces a socket at the path: the caller holds the lock of its directory, so no agent listens
  * there. Clients are served as soon as this returns. */
 int local_server_open(struct local_server *server, struct loop *loop,
-		      const struct local_place *place, size_t question_max,
+		      const struct local_place *place, size_t request_max,
 		      const struct local_owner *owner, void *arg, struct err *err);
 /* Removes the socket; connected clients are still served. */
 void local_server_close_listener(struct local_server *server);

@@ -200,7 +200,7 @@ static void run_batch(void *arg)
 /* ---- the queue */
 
 /* Takes the jobs from the front of the queue that can share one run. */
-static struct store_job *take_jobs(struct store_log *log)
+static struct store_job *dequeue_jobs(struct store_log *log)
 {
 	struct store_job *jobs = log->first, *job = jobs;
 
@@ -216,13 +216,13 @@ static struct store_job *take_jobs(struct store_log *log)
 static void report_batch(struct batch *batch)
 {
 	struct store *store = batch->log->store;
-	char words[LOG_WORDS_MAX];
+	char reason[LOG_WORDS_MAX];
 	struct store_job *job;
 
-	log_words(words, &batch->err);
+	log_words(reason, &batch->err);
 	while ((job = batch->jobs)) {
 		batch->jobs = job->next;
-		store->owner->stored(store->arg, job->tag, batch->err.code, words);
+		store->owner->stored(store->arg, job->tag, batch->err.code, reason);
 		free(job);
 	}
 	free(batch);
@@ -249,7 +249,7 @@ static void next_batch(struct store_log *log)
 		return;
 	batch = xcalloc(1, sizeof(*batch));
 	batch->log = log;
-	batch->jobs = take_jobs(log);
+	batch->jobs = dequeue_jobs(log);
 	if (log->on_disk) {
 		log->busy = true;
 		loop_work(log->store->loop, run_batch, batch_done, batch);

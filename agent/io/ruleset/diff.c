@@ -133,7 +133,7 @@ struct nft_item *nft_items_find(const struct nft_items *items, enum nft_item_kin
 
 /* ---- reading the kernel's list */
 
-static void take_set(struct nft_items *items, const char *name, const struct nlmsghdr *message)
+static void decode_set(struct nft_items *items, const char *name, const struct nlmsghdr *message)
 {
 	const struct nlattr *limits = nft_attr(message, NFTA_SET_DESC);
 	struct nft_set_kind set = { .name = name };
@@ -148,7 +148,7 @@ static void take_set(struct nft_items *items, const char *name, const struct nlm
 		nft_items_add_set(items, &set);
 }
 
-static void take_chain(struct nft_items *items, const char *name, const struct nlmsghdr *message)
+static void decode_chain(struct nft_items *items, const char *name, const struct nlmsghdr *message)
 {
 	const struct nlattr *hook = nft_attr(message, NFTA_CHAIN_HOOK);
 	char type[16];
@@ -180,9 +180,9 @@ static void visit_item(void *arg, const struct nlmsghdr *message)
 	} else if (what == NFT_MSG_NEWOBJ) {
 		nft_items_add_object(items, name, attr_be32(nft_attr(message, NFTA_OBJ_TYPE), 0));
 	} else if (what == NFT_MSG_NEWSET) {
-		take_set(items, name, message);
+		decode_set(items, name, message);
 	} else if (what == NFT_MSG_NEWCHAIN) {
-		take_chain(items, name, message);
+		decode_chain(items, name, message);
 	} else if (what == NFT_MSG_NEWRULE) {
 		nft_read_comment(nft_attr(message, NFTA_RULE_USERDATA), comment, sizeof(comment));
 		nft_items_add_rule(items, name, comment);
@@ -239,7 +239,7 @@ static bool read_counter(const struct nlmsghdr *message, struct counter *ret)
 	       attr_be32(nft_attr(message, NFTA_OBJ_TYPE), 0) == NFT_OBJECT_COUNTER;
 }
 
-static void take_counter(void *arg, const struct nlmsghdr *message)
+static void decode_counter(void *arg, const struct nlmsghdr *message)
 {
 	struct nft_counts *counts = arg;
 	struct counter counter;
@@ -259,7 +259,7 @@ int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *co
 	char buffer[128];
 
 	if (!among_many)
-		return nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ, NULL), take_counter,
+		return nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ, NULL), decode_counter,
 				NULL, counts, err);
 	for (size_t i = 0; i < DROP_REASONS; i++) {
 		struct nlmsghdr *request =
@@ -268,7 +268,7 @@ int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *co
 		int result;
 
 		attr_put_be32(request, NFTA_OBJ_TYPE, NFT_OBJECT_COUNTER);
-		result = netlink_ask(nl, request, take_counter, counts, &refused);
+		result = netlink_ask(nl, request, decode_counter, counts, &refused);
 		if (result < 0 && result != -ENOENT)
 			return err_set(err, -result, "read nftables: %s", refused.text);
 	}

@@ -27,7 +27,7 @@ static uint8_t *key_in(const struct nft_keys *keys, size_t slot)
 	return keys->keys + slot * keys->key_len;
 }
 
-static size_t home_of(const struct nft_keys *keys, const void *key)
+static size_t hash_slot(const struct nft_keys *keys, const void *key)
 {
 	return (size_t)(siphash24(keys->seed, key, keys->key_len) % keys->cap);
 }
@@ -35,7 +35,7 @@ static size_t home_of(const struct nft_keys *keys, const void *key)
 /* The key's slot, or the empty one where it belongs. */
 static size_t slot_of(const struct nft_keys *keys, const void *key)
 {
-	size_t slot = home_of(keys, key);
+	size_t slot = hash_slot(keys, key);
 
 	while (keys->states[slot] != 0 && memcmp(key_in(keys, slot), key, keys->key_len) != 0)
 		slot = (slot + 1) % keys->cap;
@@ -69,7 +69,7 @@ static void empty_slot(struct nft_keys *keys, size_t gap)
 	size_t cap = keys->cap;
 
 	for (size_t i = (gap + 1) % cap; keys->states[i] != 0; i = (i + 1) % cap)
-		if ((i + cap - home_of(keys, key_in(keys, i))) % cap >= (i + cap - gap) % cap) {
+		if ((i + cap - hash_slot(keys, key_in(keys, i))) % cap >= (i + cap - gap) % cap) {
 			fill_slot(keys, gap, key_in(keys, i), keys->states[i]);
 			gap = i;
 		}
@@ -230,7 +230,7 @@ static uint64_t chain_of_verdict(const struct nft_set_kind *map, const struct nl
 	return code == NFT_RETURN ? NFT_CHAIN_OPEN : NFT_CHAIN_NONE;
 }
 
-static void take_element(const struct reading_set *reading, const struct nlattr *item)
+static void decode_element(const struct reading_set *reading, const struct nlattr *item)
 {
 	const struct nlattr *key = attr_in(attr_in(item, NFTA_SET_ELEM_KEY), NFTA_DATA_VALUE);
 	const struct nlattr *data = attr_in(item, NFTA_SET_ELEM_DATA);
@@ -251,12 +251,12 @@ static void take_element(const struct reading_set *reading, const struct nlattr 
 	reading->visit(reading->arg, attr_copy(key, value, set->key_len) ? value : NULL);
 }
 
-static void take_elements(void *arg, const struct nlmsghdr *message)
+static void decode_elements(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *list = nft_attr(message, NFTA_SET_ELEM_LIST_ELEMENTS), *item = NULL;
 
 	while (list && (item = attr_next(list, item)))
-		take_element(arg, item);
+		decode_element(arg, item);
 }
 
 int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_key_visit visit,
@@ -266,7 +266,7 @@ int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_ke
 	char buffer[128];
 	struct nlmsghdr *request = nft_request_ours(buffer, NFT_MSG_GETSETELEM, set->name);
 
-	return nft_dump(nl, request, take_elements, NULL, &reading, err);
+	return nft_dump(nl, request, decode_elements, NULL, &reading, err);
 }
 
 enum { LIST_BYTES = 60000 }; /* in one message: a list is an attribute, at most 64 KiB long */
@@ -382,7 +382,7 @@ static void mark_key(void *arg, const uint8_t *key)
 		reading->keyless = true;
 }
 
-static uint8_t judge_key(void *arg, const uint8_t *key, uint8_t state)
+static uint8_t compare_key(void *arg, const uint8_t *key, uint8_t state)
 {
 	const struct reading *reading = arg;
 	bool was = state & NFT_KEY_PRESENT, is = state & NFT_KEY_MARKED;
@@ -411,7 +411,7 @@ int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_ele
 		clear_in_all(elements, NFT_KEY_MARKED);
 		return result;
 	}
-	nft_keys_map(&elements->keys, judge_key, &reading);
+	nft_keys_map(&elements->keys, compare_key, &reading);
 	forget_changes(elements, true);
 	if (reading.keyless)
 		report_key(&reading, NULL, true);

@@ -21,7 +21,7 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 						 NF_IP_PRI_NAT_SRC };
 	if (part == NFT_PART_FLOWTABLE) {
 		nft_put_flowtable(batch);
-		netlink_batch_forgive(batch, EEXIST);
+		netlink_batch_tolerate(batch, EEXIST);
 		nftnl_expr_set_str(nft_add_expr(rule, "flow_offload"), NFTNL_EXPR_FLOW_TABLE_NAME,
 				   NFT_FLOWTABLE);
 	} else if (part == NFT_PART_CONNTRACK) {
@@ -49,12 +49,12 @@ static bool part_is_missing(struct netlink *nl, enum nft_part part)
 	int result;
 
 	nft_put_table(&batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
-	netlink_batch_forgive(&batch, EOPNOTSUPP); /* another program gave it flags */
+	netlink_batch_tolerate(&batch, EOPNOTSUPP); /* another program gave it flags */
 	put_sample(&batch, part);
 	/* The kernel checks a transaction that has no end, and then undoes it, which takes some 10
 	 * ms. A harmless message stands in place of the end. */
 	nft_put_table(&batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
-	netlink_batch_forgive(&batch, EOPNOTSUPP);
+	netlink_batch_tolerate(&batch, EOPNOTSUPP);
 	result = netlink_batch_finish(&batch, NULL);
 	return result == -ENOENT || result == -EOPNOTSUPP;
 }

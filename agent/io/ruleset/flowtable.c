@@ -30,7 +30,7 @@ void nft_devices_done(struct nft_devices *devices)
 	*devices = (struct nft_devices){ 0 };
 }
 
-static void take_devices(void *arg, const struct nlmsghdr *message)
+static void decode_devices(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *hook = nft_attr(message, NFTA_FLOWTABLE_HOOK);
 	const struct nlattr *list = attr_in(hook, NFTA_FLOWTABLE_HOOK_DEVS), *device = NULL;
@@ -59,7 +59,7 @@ int nft_flow_read(struct netlink *nl, struct nft_devices *ret, struct err *err)
 {
 	char buffer[128];
 	struct nlmsghdr *request = nft_request_ours(buffer, NFT_MSG_GETFLOWTABLE, NULL);
-	int result = nft_dump(nl, request, take_devices, forget_devices, ret, err);
+	int result = nft_dump(nl, request, decode_devices, forget_devices, ret, err);
 
 	if (ret->n > 0)
 		qsort(ret->names, ret->n, sizeof(*ret->names), compare_names);

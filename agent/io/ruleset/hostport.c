@@ -56,7 +56,7 @@ struct reading {
 	uint8_t len;
 };
 
-static void take_element(void *arg, const uint8_t *key)
+static void decode_element(void *arg, const uint8_t *key)
 {
 	const struct reading *reading = arg;
 	struct port_mappings *list = reading->mappings;
@@ -75,11 +75,11 @@ static void take_element(void *arg, const uint8_t *key)
 
 int nft_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err)
 {
-	int result = nft_read_elements(nl, &nft_sets[NFT_HOST_PORTS], take_element,
+	int result = nft_read_elements(nl, &nft_sets[NFT_HOST_PORTS], decode_element,
 				       &(struct reading){ ret, 4 }, err);
 
 	if (result == 0)
-		result = nft_read_elements(nl, &nft_sets[NFT_HOST_PORTS6], take_element,
+		result = nft_read_elements(nl, &nft_sets[NFT_HOST_PORTS6], decode_element,
 					   &(struct reading){ ret, 16 }, err);
 	port_mappings_sort(ret);
 	return result;

@@ -8,12 +8,12 @@
 #include "base/vec.h"
 
 /* The name of a host veth, padded with zeroes as in the key of a map. */
-struct end_name {
+struct veth_name {
 	char text[IFNAME_LEN_MAX + 1];
 };
 
-struct nft_end {
-	struct end_name name;
+struct nft_veth {
+	struct veth_name name;
 	uint64_t chains[NFT_MAPS]; /* or NFT_CHAIN_OPEN, NFT_CHAIN_NONE */
 	bool found[NFT_MAPS];      /* the former agent has left this chain */
 	bool held;
@@ -29,80 +29,80 @@ void nft_filter_init(struct nft_filter *filter, const struct nft_settings *setti
 void nft_filter_done(struct nft_filter *filter)
 {
 	nft_objects_done(&filter->objects);
-	free(filter->ends);
+	free(filter->veths);
 }
 
 /* ---- host veths */
 
-static struct nft_end *find_end(const struct nft_filter *filter, const char *host_if)
+static struct nft_veth *find_veth(const struct nft_filter *filter, const char *host_if)
 {
-	return VEC_FIND(filter->ends, filter->n_ends, i,
-			strcmp(filter->ends[i].name.text, host_if));
+	return VEC_FIND(filter->veths, filter->n_veths, i,
+			strcmp(filter->veths[i].name.text, host_if));
 }
 
 /* Finds or adds a host veth. A new one is not in any map yet. */
-static struct nft_end *get_end(struct nft_filter *filter, const char *host_if)
+static struct nft_veth *get_veth(struct nft_filter *filter, const char *host_if)
 {
-	struct nft_end *end = find_end(filter, host_if);
-	size_t at =
-		VEC_LOWER_BOUND(filter->n_ends, i, strcmp(filter->ends[i].name.text, host_if) < 0);
+	struct nft_veth *veth = find_veth(filter, host_if);
+	size_t at = VEC_LOWER_BOUND(filter->n_veths, i,
+				    strcmp(filter->veths[i].name.text, host_if) < 0);
 
-	if (end)
-		return end;
-	end = VEC_INSERT(filter->ends, filter->n_ends, filter->cap_ends, at);
-	*end = (struct nft_end){ 0 };
-	memcpy(end->name.text, host_if, strnlen(host_if, IFNAME_LEN_MAX));
+	if (veth)
+		return veth;
+	veth = VEC_INSERT(filter->veths, filter->n_veths, filter->cap_veths, at);
+	*veth = (struct nft_veth){ 0 };
+	memcpy(veth->name.text, host_if, strnlen(host_if, IFNAME_LEN_MAX));
 	for (size_t map = 0; map < NFT_MAPS; map++)
-		end->chains[map] = NFT_CHAIN_NONE;
+		veth->chains[map] = NFT_CHAIN_NONE;
 	filter->n_closed += NFT_MAPS;
-	return end;
+	return veth;
 }
 
-static void want_chain(struct nft_filter *filter, const struct nft_end *end, enum nft_role map,
+static void want_chain(struct nft_filter *filter, const struct nft_veth *veth, enum nft_role map,
 		       bool wanted)
 {
-	uint64_t chain = end->chains[map];
+	uint64_t chain = veth->chains[map];
 	uint8_t key[NFT_KEY_MAX];
 
 	if (chain != NFT_CHAIN_OPEN)
 		filter->n_closed = wanted ? filter->n_closed + 1 : filter->n_closed - 1;
 	if (chain == NFT_CHAIN_NONE)
 		return;
-	memcpy(key, &end->name, sizeof(end->name));
-	memcpy(key + sizeof(end->name), &chain, sizeof(chain));
+	memcpy(key, &veth->name, sizeof(veth->name));
+	memcpy(key + sizeof(veth->name), &chain, sizeof(chain));
 	nft_elements_want(&filter->maps[map], key, wanted);
 	if (chain != NFT_CHAIN_OPEN)
 		nft_objects_use(&filter->objects, (struct nft_name){ map, chain }, wanted);
 }
 
-static void set_chain(struct nft_filter *filter, struct nft_end *end, enum nft_role map,
+static void set_chain(struct nft_filter *filter, struct nft_veth *veth, enum nft_role map,
 		      uint64_t chain)
 {
-	if (end->chains[map] == chain)
+	if (veth->chains[map] == chain)
 		return;
-	filter->narrowed |= end->chains[map] != NFT_CHAIN_NONE && chain != NFT_CHAIN_NONE;
-	want_chain(filter, end, map, false);
-	end->chains[map] = chain;
-	want_chain(filter, end, map, true);
+	filter->narrowed |= veth->chains[map] != NFT_CHAIN_NONE && chain != NFT_CHAIN_NONE;
+	want_chain(filter, veth, map, false);
+	veth->chains[map] = chain;
+	want_chain(filter, veth, map, true);
 }
 
-static bool keeps_chain(const struct nft_filter *filter, const struct nft_end *end,
+static bool keeps_chain(const struct nft_filter *filter, const struct nft_veth *veth,
 			enum nft_role map)
 {
-	struct nft_name chain = { map, end->chains[map] };
+	struct nft_name chain = { map, veth->chains[map] };
 
-	return end->found[map] &&
+	return veth->found[map] &&
 	       (chain.id == NFT_CHAIN_OPEN || nft_objects_intact(&filter->objects, chain));
 }
 
 /* Until the core sends its first filter, a host veth keeps the chains that we have found. If one of
  * them is lost or damaged, the pod's traffic is dropped. */
-static void keep_end(struct nft_filter *filter, struct nft_end *end)
+static void keep_veth(struct nft_filter *filter, struct nft_veth *veth)
 {
 	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++) {
-		end->found[map] = keeps_chain(filter, end, map);
-		if (!end->found[map] && end->chains[map] != NFT_CHAIN_OPEN)
-			set_chain(filter, end, map, NFT_CHAIN_NONE);
+		veth->found[map] = keeps_chain(filter, veth, map);
+		if (!veth->found[map] && veth->chains[map] != NFT_CHAIN_OPEN)
+			set_chain(filter, veth, map, NFT_CHAIN_NONE);
 	}
 }
 
@@ -111,36 +111,37 @@ static void follow_pod(struct nft_filter *filter, const char *host_if)
 	const struct filter *want = &filter->objects.filter;
 	struct filter_pod pod;
 	bool exists = want->pod(want->state, host_if, &pod);
-	struct nft_end *end = get_end(filter, host_if);
+	struct nft_veth *veth = get_veth(filter, host_if);
 
 	/* its offloaded flows were not checked while it was held */
-	filter->narrowed |= end->held && exists && !pod.held;
-	end->held = exists && pod.held;
+	filter->narrowed |= veth->held && exists && !pod.held;
+	veth->held = exists && pod.held;
 	for (enum nft_role map = 0; map < (enum nft_role)NFT_MAPS; map++) {
-		end->found[map] = end->held && keeps_chain(filter, end, map);
-		if (!end->found[map])
-			set_chain(filter, end, map,
+		veth->found[map] = veth->held && keeps_chain(filter, veth, map);
+		if (!veth->found[map])
+			set_chain(filter, veth, map,
 				  exists ? pod.chains[(size_t)map % DIRECTIONS] : NFT_CHAIN_NONE);
 	}
 	if (exists)
 		return;
-	VEC_REMOVE(filter->ends, filter->n_ends, (size_t)(end - filter->ends));
+	VEC_REMOVE(filter->veths, filter->n_veths, (size_t)(veth - filter->veths));
 	filter->n_closed -= NFT_MAPS;
 }
 
 bool nft_filter_isolates(const struct nft_filter *filter, const char *host_if)
 {
-	const struct nft_end *end = find_end(filter, host_if);
+	const struct nft_veth *veth = find_veth(filter, host_if);
 
-	return end &&
-	       (end->chains[INGRESS] != NFT_CHAIN_OPEN || end->chains[EGRESS] != NFT_CHAIN_OPEN);
+	return veth &&
+	       (veth->chains[INGRESS] != NFT_CHAIN_OPEN || veth->chains[EGRESS] != NFT_CHAIN_OPEN);
 }
 
 bool nft_filter_holds(const struct nft_filter *filter)
 {
-	for (size_t i = 0; i < filter->n_ends; i++)
+	for (size_t i = 0; i < filter->n_veths; i++)
 		for (size_t d = 0; d < DIRECTIONS; d++)
-			if (filter->ends[i].found[d] && filter->ends[i].chains[d] != NFT_CHAIN_OPEN)
+			if (filter->veths[i].found[d] &&
+			    filter->veths[i].chains[d] != NFT_CHAIN_OPEN)
 				return true;
 	return false;
 }
@@ -180,18 +181,18 @@ static void adopt_keys(struct nft_filter *filter, size_t map, const struct nft_k
 {
 	for (size_t slot = 0; slot < keys->cap; slot++) {
 		const uint8_t *key = keys->keys + slot * keys->key_len;
-		struct end_name name = { 0 };
-		struct nft_end *end;
+		struct veth_name name = { 0 };
+		struct nft_veth *veth;
 
 		if (keys->states[slot] == 0 || (open && !(keys->states[slot] & NFT_KEY_PRESENT)))
 			continue;
 		memcpy(name.text, key, IFNAME_LEN_MAX);
-		end = get_end(filter, name.text);
+		veth = get_veth(filter, name.text);
 		if (open)
-			end->chains[map] = NFT_CHAIN_OPEN;
+			veth->chains[map] = NFT_CHAIN_OPEN;
 		else
-			memcpy(&end->chains[map], key + sizeof(name), sizeof(*end->chains));
-		end->found[map] = true;
+			memcpy(&veth->chains[map], key + sizeof(name), sizeof(*veth->chains));
+		veth->found[map] = true;
 	}
 }
 
@@ -203,12 +204,12 @@ void nft_filter_note_read(struct nft_filter *filter, struct nft_elements *pods)
 	filter->adopted = true;
 	for (size_t map = 0; map < NFT_MAPS; map++)
 		adopt_keys(filter, map, &filter->maps[map].keys, false);
-	if (filter->n_ends == 0)
+	if (filter->n_veths == 0)
 		for (size_t map = 0; map < NFT_MAPS; map++)
 			adopt_keys(filter, map, &pods->keys, true);
 	filter->n_closed = 0;
-	for (size_t i = 0; i < filter->n_ends * NFT_MAPS; i++)
-		want_chain(filter, &filter->ends[i / NFT_MAPS], (enum nft_role)(i % NFT_MAPS),
+	for (size_t i = 0; i < filter->n_veths * NFT_MAPS; i++)
+		want_chain(filter, &filter->veths[i / NFT_MAPS], (enum nft_role)(i % NFT_MAPS),
 			   true);
 }
 
@@ -217,13 +218,13 @@ static void review_all(struct nft_filter *filter)
 	const struct filter *want = &filter->objects.filter;
 	struct filter_pod pod;
 
-	for (size_t i = filter->n_ends; i-- > 0;) {
-		struct end_name name = filter->ends[i].name;
+	for (size_t i = filter->n_veths; i-- > 0;) {
+		struct veth_name name = filter->veths[i].name;
 
 		if (want->state)
 			follow_pod(filter, name.text);
 		else
-			keep_end(filter, &filter->ends[i]);
+			keep_veth(filter, &filter->veths[i]);
 	}
 	for (size_t cursor = 0; want->state && want->next_pod(want->state, &cursor, &pod);)
 		follow_pod(filter, pod.host_if);

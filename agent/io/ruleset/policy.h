@@ -99,18 +99,18 @@ void nft_objects_settle(struct nft_objects *objects, bool committed);
 
 /* ---- the chains of each pod (policy.c) */
 
-struct nft_end;
+struct nft_veth;
 
 struct nft_filter {
 	struct nft_objects objects;
 	struct nft_elements *maps; /* NFT_MAPS of them; borrowed */
-	size_t n_ends, cap_ends;
-	struct nft_end *ends; /* owned; by name */
-	size_t n_closed;      /* map entries that do not allow everything */
-	uint32_t new_ip;      /* of the pod that the next transaction adds; or 0 */
-	bool adopted;         /* the first reading is over */
-	bool review;          /* anything may differ from the filter */
-	bool narrowed;        /* a flow may be refused that was allowed; the caller clears this */
+	size_t n_veths, cap_veths;
+	struct nft_veth *veths; /* owned; by name */
+	size_t n_closed;        /* map entries that do not allow everything */
+	uint32_t new_ip;        /* of the pod that the next transaction adds; or 0 */
+	bool adopted;           /* the first reading is over */
+	bool review;            /* anything may differ from the filter */
+	bool narrowed;          /* a flow may be refused that was allowed; the caller clears this */
 };
 
 void nft_filter_init(struct nft_filter *filter, const struct nft_settings *settings,

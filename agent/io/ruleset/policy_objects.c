@@ -52,14 +52,14 @@ static const struct {
 
 /* ---- objects and their users */
 
-static size_t place_of(const struct nft_objects *objects, struct nft_name name)
+static size_t position_of(const struct nft_objects *objects, struct nft_name name)
 {
 	return VEC_LOWER_BOUND(objects->all.n, i, nft_name_less(objects->all.items[i]->name, name));
 }
 
 static struct nft_object *find_object(const struct nft_objects *objects, struct nft_name name)
 {
-	size_t at = place_of(objects, name);
+	size_t at = position_of(objects, name);
 
 	return at < objects->all.n && !nft_name_less(name, objects->all.items[at]->name)
 		       ? objects->all.items[at]
@@ -78,7 +78,7 @@ static struct nft_object *get_object(struct nft_objects *objects, struct nft_nam
 {
 	struct nft_object_list *all = &objects->all;
 	struct nft_object *object = find_object(objects, name);
-	size_t at = place_of(objects, name);
+	size_t at = position_of(objects, name);
 
 	if (object)
 		return object;
@@ -116,10 +116,10 @@ static void drop_uses(struct nft_objects *objects, struct nft_object_list *uses)
 /* Records the objects that a rule uses. The rule's comment lists their names (policy.h). */
 static void add_uses(struct nft_objects *objects, struct nft_object *chain, const char *comment)
 {
-	char words[NFT_COMMENT_MAX + 1], *rest = words;
+	char copy[NFT_COMMENT_MAX + 1], *rest = copy;
 	struct nft_name name;
 
-	snprintf(words, sizeof(words), "%s", comment);
+	snprintf(copy, sizeof(copy), "%s", comment);
 	while (rest)
 		if (nft_name_parse(strsep(&rest, " "), &name) &&
 		    nft_role_rank(name.role) > nft_role_rank(chain->name.role)) {
@@ -210,7 +210,7 @@ static bool make_key(const struct nft_objects *objects, const struct nft_object 
 		     struct filter_element element, uint8_t key[static NFT_KEY_MAX])
 {
 	struct ip ip = address_len(set) == 4 ? ip_from4(element.ip)
-					     : nft_twin(objects->settings, element.ip);
+					     : nft_ip6_of(objects->settings, element.ip);
 
 	memset(key, 0, NFT_KEY_MAX);
 	memcpy(key, ip.b, ip.len);
@@ -347,12 +347,12 @@ static bool find_set(const struct nft_objects *objects, const struct nft_object 
 /* ---- reading */
 
 static void report_object(const struct nft_reading *reading, const struct nft_object *object,
-			  const char *deed)
+			  const char *change)
 {
 	char fact[NFT_NAME_SIZE + 32];
 
 	snprintf(fact, sizeof(fact), "%s %s %s", forms[form_of(object->name.role)].word,
-		 object->text, deed);
+		 object->text, change);
 	reading->report(reading->arg, fact, object->users > 0 ? "restored" : "removed");
 }
 
@@ -406,7 +406,7 @@ int nft_objects_read(struct nft_objects *objects, struct nft_items *items,
 		     const struct nft_reading *reading, struct err *err)
 {
 	size_t left = 0, end;
-	int result = 0, anew = 0;
+	int result = 0, recreate = 0;
 
 	for (size_t i = 0; i < items->n && result >= 0; i = end) {
 		struct nft_item *item = &items->items[i];
@@ -422,7 +422,7 @@ int nft_objects_read(struct nft_objects *objects, struct nft_items *items,
 			end++;
 		result = read_object(objects, get_object(objects, name), end - i, item, reading,
 				     err);
-		anew |= result > 0;
+		recreate |= result > 0;
 	}
 	items->n = left;
 	for (size_t i = 0; i < objects->all.n; i++) {
@@ -435,7 +435,7 @@ int nft_objects_read(struct nft_objects *objects, struct nft_items *items,
 		}
 		object->seen = false;
 	}
-	return result < 0 ? result : anew;
+	return result < 0 ? result : recreate;
 }
 
 /* ---- a transaction */
@@ -572,7 +572,7 @@ void nft_objects_settle(struct nft_objects *objects, bool committed)
 		object->due = object->review = object->damaged = false;
 		if (object->users > 0)
 			continue;
-		VEC_REMOVE(objects->all.items, objects->all.n, place_of(objects, object->name));
+		VEC_REMOVE(objects->all.items, objects->all.n, position_of(objects, object->name));
 		free_object(object);
 	}
 	if (committed)

@@ -53,7 +53,7 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 	now |= settings->range6.len > 0 ? IPV6 : 0;
 	now |= settings->local_ip.len > 0 ? HAS_UNDERLAY : 0;
 	now |= settings->local_ip.len == 4 ? IPV4_UNDERLAY : 0;
-	now |= settings->card != 0 ? DIRECT : 0;
+	now |= settings->nic != 0 ? DIRECT : 0;
 	now |= settings->transports ? ENCRYPTION : 0;
 	now |= nft_has_flowtable(settings) ? FLOWTABLE : NO_FLOWTABLE;
 	now |= settings->filtering ? POLICY | POLICY_OR_HOST_PORTS : 0;
@@ -73,25 +73,26 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 			(type) << TYPE_BITS | TYPE_PORT, (len) + 4                            \
 	}
 
-#define CHAIN_OF_END(name)                                                                   \
+#define CHAIN_MAP(name)                                                                      \
 	{                                                                                    \
 		name, TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_REMOVED, POLICY, 0, NFT_SET_MAP \
 	}
 
 /* The kernel fills a set of fixed size without rehashing it again and again. Such a set needs 256
  * KiB. Each member may have an old address and a new one. */
-enum { MEMBERS_ROOM = 2 * MEMBERS_MAX };
+enum { MEMBERS_SET_SIZE = 2 * MEMBERS_MAX };
 
 const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ALWAYS,
-			  MEMBERS_ROOM },
+			  MEMBERS_SET_SIZE },
 	[NFT_MEMBERS6] = { "members6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, ALWAYS },
-	[NFT_MUTED] = { "muted", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
-	[NFT_MUTED6] = { "muted6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
+	[NFT_NO_VXLAN] = { "muted", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
+	[NFT_NO_VXLAN6] = { "muted6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
+			    ENCRYPTION },
 	[NFT_NICS] = { "cards", TYPE_ETHER, 6, ORDER_NETWORK, NFT_EXTRA_WAITS, DIRECT },
-	[NFT_SEALED] = { "sealed", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
-	[NFT_SEALED6] = { "sealed6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
-			  ENCRYPTION | IPV6 },
+	[NFT_ENCRYPTED] = { "sealed", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
+	[NFT_ENCRYPTED6] = { "sealed6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
+			     ENCRYPTION | IPV6 },
 	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
 		       NFT_EXTRA_REMOVED, ALWAYS },
 	[NFT_OPENED] = { "opened", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_ADOPTED, ALWAYS },
@@ -101,10 +102,10 @@ const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_HOST_PORTS6] = PORT_MAP("host_ports6", TYPE_IP6ADDR, 16, HOST_PORTS | IPV6),
 	[NFT_PODS6] = { "pods6", TYPE_IFNAME << TYPE_BITS | TYPE_IP6ADDR, 32, ORDER_MIXED,
 			NFT_EXTRA_REMOVED, POLICY_OR_HOST_PORTS | IPV6 },
-	[NFT_INGRESS] = CHAIN_OF_END("ingress_of"),
-	[NFT_EGRESS] = CHAIN_OF_END("egress_of"),
-	[NFT_INGRESS_BACK] = CHAIN_OF_END("ingress_back_of"),
-	[NFT_EGRESS_BACK] = CHAIN_OF_END("egress_back_of"),
+	[NFT_INGRESS] = CHAIN_MAP("ingress_of"),
+	[NFT_EGRESS] = CHAIN_MAP("egress_of"),
+	[NFT_INGRESS_BACK] = CHAIN_MAP("ingress_back_of"),
+	[NFT_EGRESS_BACK] = CHAIN_MAP("egress_back_of"),
 };
 
 const char *const nft_counters[DROP_REASONS] = {
@@ -271,7 +272,7 @@ static const struct row {
 	/* We test the inner source, because anybody can forge a member's outer source, and a member
 	 * can forge any inner one. */
 	{ "prerouting", "this source must come encrypted", ENCRYPTION | DUAL,
-	  { { IIF, WIREGUARD, NOT }, { SADDR_IN, NFT_SEALED }, { COUNT_DROP, DROP_STRANGER } } },
+	  { { IIF, WIREGUARD, NOT }, { SADDR_IN, NFT_ENCRYPTED }, { COUNT_DROP, DROP_STRANGER } } },
 	{ "prerouting", "127.0.0.0/8 never comes from outside", ALWAYS,
 	  { { DADDR, LOOPBACK }, { IIF, LO, NOT }, { COUNT_DROP, DROP_LOOPBACK } } },
 
@@ -304,9 +305,9 @@ static const struct row {
 	{ "input", "Weft's ports are closed to DNAT", ALWAYS,
 	  { { CT_STATUS, IPS_DST_NAT }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
 	/* We test the outer source too, because the inner one may be outside the range, where
-	 * NFT_SEALED does not cover it. */
+	 * NFT_ENCRYPTED does not cover it. */
 	{ "input", "this node must send encrypted", ENCRYPTION,
-	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MUTED }, { COUNT_DROP, DROP_STRANGER } } },
+	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_NO_VXLAN }, { COUNT_DROP, DROP_STRANGER } } },
 	/* A shortcut past rules that cannot match: that device is not the tunnel, and no member has
 	 * an address in the range (core/route/nexthop.c). */
 	{ "input", "a member's tunnel packet", IPV4_UNDERLAY,
@@ -324,7 +325,7 @@ static const struct row {
 	  { { FAMILY, NFPROTO_IPV6 }, { JUMP, .chain = "input6" } } },
 
 	{ "input6", "this node must send encrypted", ENCRYPTION,
-	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MUTED6 }, { COUNT_DROP, DROP_STRANGER } } },
+	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_NO_VXLAN6 }, { COUNT_DROP, DROP_STRANGER } } },
 	/* This rule also exists on an IPv4 underlay, where the set is empty. An earlier tunnel over
 	 * IPv6 may still be there. */
 	{ "input6", "only members send through the tunnel", ALWAYS,
@@ -406,7 +407,7 @@ static const struct row {
 	/* Another program's route may win against ours. And with --allow-overlap the default route
 	 * takes the place of one that is gone. */
 	{ "leaving", "this destination must go encrypted", ENCRYPTION | DUAL,
-	  { { OIF, WIREGUARD, NOT }, { DADDR_IN, NFT_SEALED }, { DROP } } },
+	  { { OIF, WIREGUARD, NOT }, { DADDR_IN, NFT_ENCRYPTED }, { DROP } } },
 	/* We clamp only towards a peer. The peer clamps the packets that it sends to us. */
 	{ "leaving", "TCP segments fit the tunnel", ALWAYS,
 	  { { TCP_SYN }, { OIF, OVERLAY }, { CLAMP_MSS } } },
@@ -522,7 +523,7 @@ static void match_network(struct builder *b, uint32_t field, const struct step *
 	nft_match_prefix(b->rule, field, step->op, networks[step->operand]);
 }
 
-/* NFT_SEALED has one element for each block, because a hash is faster than intervals. */
+/* NFT_ENCRYPTED has one element for each block, because a hash is faster than intervals. */
 static void match_set(struct builder *b, uint32_t field, const struct step *step)
 {
 	static const uint8_t block4[4] = { 255, 255, 255, 256 - BLOCK_SIZE };
@@ -530,7 +531,7 @@ static void match_set(struct builder *b, uint32_t field, const struct step *step
 	const struct nft_set_kind *set = &nft_sets[step->operand + b->six];
 
 	nft_load_ip(b->rule, field, (uint8_t)set->key_len);
-	if (step->operand == NFT_SEALED)
+	if (step->operand == NFT_ENCRYPTED)
 		nft_mask(b->rule, b->six ? block6 : block4, set->key_len);
 	nft_look_up(b->rule, set->name, step->op == NOT);
 }
@@ -654,7 +655,7 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		nft_match_icmp6(rule, ND_ROUTER_SOLICIT, ND_REDIRECT);
 		break;
 	case UNFRAGMENTED:
-		nft_match_whole(rule, settings->local_ip.len);
+		nft_match_unfragmented(rule, settings->local_ip.len);
 		break;
 	case KUBE_MARK:
 		nft_match_marked(rule);

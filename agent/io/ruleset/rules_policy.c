@@ -56,11 +56,11 @@ static struct nftnl_rule *begin_rule(const struct making *m)
 	return rule;
 }
 
-static void end_rule(const struct making *m, struct nftnl_rule *rule, const char *words)
+static void end_rule(const struct making *m, struct nftnl_rule *rule, const char *text)
 {
 	char comment[2 * NFT_NAME_SIZE];
 
-	snprintf(comment, sizeof(comment), "%s%s%.31s", m->set, m->set[0] ? " " : "", words);
+	snprintf(comment, sizeof(comment), "%s%s%.31s", m->set, m->set[0] ? " " : "", text);
 	nft_offer_rule(rule, comment, m->settings->lacks, m->visit, m->arg);
 	nftnl_rule_free(rule);
 }

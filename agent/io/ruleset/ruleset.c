@@ -40,7 +40,7 @@ static int await_commits(struct netlink *nl, struct err *err)
 	struct nlmsghdr *message = nft_put_ours(&batch, NFT_MSG_NEWSETELEM, 0, set);
 
 	mnl_attr_nest_end(message, mnl_attr_nest_start(message, NFTA_SET_ELEM_LIST_ELEMENTS));
-	netlink_batch_forgive(&batch, ENOENT); /* without a table it waits just the same */
+	netlink_batch_tolerate(&batch, ENOENT); /* without a table it waits just the same */
 	return nft_commit(&batch, err);
 }
 
@@ -86,7 +86,7 @@ struct nft {
 	bool read;           /* as in struct nft_report */
 	bool settled;        /* a pass has succeeded, so any later difference is drift */
 	bool differs;        /* `want` may differ from `have` */
-	bool doubted;        /* `have` may differ from the kernel */
+	bool stale;          /* `have` may differ from the kernel */
 	bool missed;         /* notifications may have been lost during our commit */
 	bool audit;          /* the caller asks for a reading */
 	uint32_t generation; /* of the ruleset, before the last reading */
@@ -104,7 +104,7 @@ struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor
 	nft->nl = nl;
 	nft->monitor = monitor;
 	nft->firewall = firewall_new(log, nl);
-	nft->doubted = true;
+	nft->stale = true;
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
 		nft_elements_init(&nft->sets[set], &nft_sets[set]);
 	nft_filter_init(&nft->filter, &nft->settings, &nft->sets[NFT_INGRESS]);
@@ -159,40 +159,40 @@ void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wante
 	nft_elements_want(&nft->sets[set + (ip.len == 16)], ip.b, wanted);
 }
 
-void nft_want_nic(struct nft *nft, const struct mac *card, bool wanted)
+void nft_want_nic(struct nft *nft, const struct mac *nic, bool wanted)
 {
-	if (!mac_is_zero(card))
-		nft_elements_want(&nft->sets[NFT_NICS], card->b, wanted);
+	if (!mac_is_zero(nic))
+		nft_elements_want(&nft->sets[NFT_NICS], nic->b, wanted);
 }
 
-void nft_want_sealed(struct nft *nft, struct prefix run, bool wanted)
+void nft_want_encrypted(struct nft *nft, struct prefix run, bool wanted)
 {
 	for (uint32_t i = 0; i < UINT32_C(1) << (BLOCK_LEN - run.len); i++) {
 		struct ip four = ip_from4(run.ip + i * BLOCK_SIZE);
-		struct ip six = nft_twin(&nft->settings, run.ip + i * BLOCK_SIZE);
+		struct ip six = nft_ip6_of(&nft->settings, run.ip + i * BLOCK_SIZE);
 
-		nft_elements_want(&nft->sets[NFT_SEALED], four.b, wanted);
+		nft_elements_want(&nft->sets[NFT_ENCRYPTED], four.b, wanted);
 		memset(six.b + 8, 0, 8);
 		if (six.len > 0)
-			nft_elements_want(&nft->sets[NFT_SEALED6], six.b, wanted);
+			nft_elements_want(&nft->sets[NFT_ENCRYPTED6], six.b, wanted);
 	}
 }
 
 void nft_forget_members(struct nft *nft)
 {
-	for (enum nft_set set = NFT_MEMBERS; set <= NFT_SEALED6; set++)
+	for (enum nft_set set = NFT_MEMBERS; set <= NFT_ENCRYPTED6; set++)
 		nft_elements_want_none(&nft->sets[set]);
 }
 
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted)
 {
-	struct ip twin = nft_twin(&nft->settings, ip);
+	struct ip ip6 = nft_ip6_of(&nft->settings, ip);
 	uint8_t key[NFT_KEY_MAX];
 
 	nft_key_of_pod(key, host_if, ip_from4(ip));
 	nft_elements_want(&nft->sets[NFT_PODS], key, wanted);
-	nft_key_of_pod(key, host_if, twin);
-	if (twin.len > 0)
+	nft_key_of_pod(key, host_if, ip6);
+	if (ip6.len > 0)
 		nft_elements_want(&nft->sets[NFT_PODS6], key, wanted);
 }
 
@@ -202,12 +202,12 @@ void nft_forget_pods(struct nft *nft)
 	nft_elements_want_none(&nft->sets[NFT_PODS6]);
 }
 
-void nft_want_ports(struct nft *nft, const struct port_mappings *ways)
+void nft_want_ports(struct nft *nft, const struct port_mappings *mappings)
 {
 	bool had = nft->settings.host_ports;
 
-	nft_ports_want(&nft->sets[NFT_HOST_PORTS], ways);
-	nft->settings.host_ports = ways->n > 0;
+	nft_ports_want(&nft->sets[NFT_HOST_PORTS], mappings);
+	nft->settings.host_ports = mappings->n > 0;
 	nft->filter_due = true;
 	if (had != nft->settings.host_ports && nft->want.n > 0)
 		follow_settings(nft);
@@ -253,24 +253,24 @@ static void note_touched(struct nft *nft, const struct nlmsghdr *message)
 }
 
 /* Returns true if a pass is needed. */
-static bool heard_message(struct nft *nft, const struct nlmsghdr *message)
+static bool on_message(struct nft *nft, const struct nlmsghdr *message)
 {
 	if (message->nlmsg_pid == nft->nl->portid ||
 	    NFNL_SUBSYS_ID(message->nlmsg_type) != NFNL_SUBSYS_NFTABLES ||
 	    message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWGEN))
 		return false;
 	if (!nft_is_ours(message))
-		return firewall_heard(nft->firewall, message);
+		return firewall_notify(nft->firewall, message);
 	if (message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWRULE))
 		note_touched(nft, message);
-	nft->doubted = true;
+	nft->stale = true;
 	return true;
 }
 
-static void doubt_everything(struct nft *nft)
+static void invalidate_all(struct nft *nft)
 {
-	nft->doubted = true;
-	firewall_doubt(nft->firewall);
+	nft->stale = true;
+	firewall_invalidate(nft->firewall);
 }
 
 bool nft_listen(struct nft *nft)
@@ -279,9 +279,9 @@ bool nft_listen(struct nft *nft)
 	bool due = false;
 
 	while (nft->monitor && netlink_next(&cursor))
-		due |= heard_message(nft, cursor.message);
+		due |= on_message(nft, cursor.message);
 	if (cursor.error) /* notifications were lost */
-		doubt_everything(nft);
+		invalidate_all(nft);
 	return due || cursor.error;
 }
 
@@ -335,20 +335,20 @@ static int read_items(struct nft *nft, struct err *err)
 static int read_table(struct nft *nft, struct err *err)
 {
 	int result = nft_read_generation(nft->nl, &nft->generation, err);
-	bool anew = false;
+	bool recreate = false;
 
 	nft->found = 0;
 	nft->differs = true;
 	if (result == 0)
 		result = read_items(nft, err);
-	anew = result > 0;
+	recreate = result > 0;
 	if (result >= 0)
 		result = nft_read_counters(nft->nl, false, &nft->counts, err);
 	for (enum nft_set set = 0; set < NFT_SETS && result >= 0; set++)
 		if (nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[set].name)) {
 			result = nft_elements_read(&nft->sets[set], nft->nl, report_change, nft,
 						   err);
-			anew = anew || result > 0;
+			recreate = recreate || result > 0;
 		}
 	if (nft->found > REPAIRS_LOGGED)
 		log_line(nft->log, LOG_WARN,
@@ -358,18 +358,18 @@ static int read_table(struct nft *nft, struct err *err)
 	if (result < 0)
 		return result;
 	nft_filter_note_read(&nft->filter, &nft->sets[NFT_PODS]);
-	return anew || (nft->have.n > 0 &&
-			!nft_items_agree(&nft->have, &nft->want, NFT_ITEM_TABLE, NFT_TABLE));
+	return recreate || (nft->have.n > 0 &&
+			    !nft_items_agree(&nft->have, &nft->want, NFT_ITEM_TABLE, NFT_TABLE));
 }
 
 /* ---- the pass */
 
 /* Adds the policies to the desired state, and marks a flowtable that must be replaced. */
-static void plan_table(struct nft *nft, bool anew)
+static void plan_table(struct nft *nft, bool recreate)
 {
 	struct nft_item *flowtable = nft_items_find(&nft->have, NFT_ITEM_FLOWTABLE, NFT_FLOWTABLE);
 
-	if (anew)
+	if (recreate)
 		nft_objects_note_empty(&nft->filter.objects);
 	if (nft_filter_plan(&nft->filter) != nft->settings.filtering) {
 		nft->settings.filtering = !nft->settings.filtering;
@@ -392,12 +392,13 @@ static void put_policy_removals(struct nft *nft, struct netlink_batch *batch)
 	nft_objects_put_removals(&nft->filter.objects, batch);
 }
 
-static void put_elements(struct nft *nft, enum nft_set set, bool anew, struct netlink_batch *batch)
+static void put_elements(struct nft *nft, enum nft_set set, bool recreate,
+			 struct netlink_batch *batch)
 {
 	bool keep = nft_sets[set].extra == NFT_EXTRA_WAITS && !nft->settings.peers_known;
 
-	if (nft->differs &&
-	    (anew || !nft_items_agree(&nft->have, &nft->want, NFT_ITEM_SET, nft_sets[set].name)))
+	if (nft->differs && (recreate || !nft_items_agree(&nft->have, &nft->want, NFT_ITEM_SET,
+							  nft_sets[set].name)))
 		nft_elements_note_empty(&nft->sets[set], keep);
 	if (!nft_items_find(&nft->want, NFT_ITEM_SET, nft_sets[set].name))
 		return;
@@ -408,24 +409,25 @@ static void put_elements(struct nft *nft, enum nft_set set, bool anew, struct ne
 		nft_elements_put(&nft->sets[set], batch, NFT_MSG_DELSETELEM);
 }
 
-/* With `anew`, the whole table is replaced. That is atomic too, but all objects get new handles. */
-static int write_table(struct nft *nft, bool anew, struct nft_report *report, struct err *err)
+/* With `recreate`, the whole table is replaced. That is atomic too, but all objects get new
+ * handles. */
+static int write_table(struct nft *nft, bool recreate, struct nft_report *report, struct err *err)
 {
 	static const struct nft_items nothing;
 	struct netlink_batch batch = nft_begin(nft->nl, NFT_ANY_GENERATION);
 	int result;
 
-	plan_table(nft, anew);
-	if (!anew)
+	plan_table(nft, recreate);
+	if (!recreate)
 		put_policy_removals(nft, &batch);
 	else if (nft->have.n > 0)
 		nft_put_table(&batch, NFT_MSG_DELTABLE, 0);
 	if (nft->differs)
-		nft_items_put(&batch, anew ? &nothing : &nft->have, &nft->want, &nft->settings,
+		nft_items_put(&batch, recreate ? &nothing : &nft->have, &nft->want, &nft->settings,
 			      &nft->counts);
 	nft_objects_put_new(&nft->filter.objects, &batch);
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
-		put_elements(nft, set, anew, &batch);
+		put_elements(nft, set, recreate, &batch);
 	report->sent = (uint32_t)batch.n - 1;
 	result = nft_quiet_commit(&batch, nft->monitor, &nft->missed, err);
 	for (enum nft_set set = 0; set < NFT_SETS; set++)
@@ -436,12 +438,13 @@ static int write_table(struct nft *nft, bool anew, struct nft_report *report, st
 	if (nft->differs)
 		nft_items_copy(&nft->have, &nft->want);
 	/* Flows may have entered the flowtable while another program's change was in force. */
-	nft->narrowed |= nft->filter.narrowed || (nft->doubted && report->sent > 0);
-	nft->differs = nft->doubted = nft->renew = nft->filter.narrowed = false;
+	nft->narrowed |= nft->filter.narrowed || (nft->stale && report->sent > 0);
+	nft->differs = nft->stale = nft->renew = nft->filter.narrowed = false;
 	return 0;
 }
 
-static int read_and_write(struct nft *nft, bool anew, struct nft_report *report, struct err *err)
+static int read_and_write(struct nft *nft, bool recreate, struct nft_report *report,
+			  struct err *err)
 {
 	int result;
 
@@ -450,7 +453,7 @@ static int read_and_write(struct nft *nft, bool anew, struct nft_report *report,
 	nft->reads++;
 	result = read_table(nft, err);
 	report->added = !nft->settled && nft->have.n == 0;
-	return result < 0 ? result : write_table(nft, anew || result > 0, report, err);
+	return result < 0 ? result : write_table(nft, recreate || result > 0, report, err);
 }
 
 static bool follow_parts(struct nft *nft, bool changed)
@@ -468,7 +471,7 @@ bool nft_tick(struct nft *nft)
 }
 
 /* Logs missing parts when they change, not at each pass. */
-static void tell_lacks(struct nft *nft)
+static void log_missing_modules(struct nft *nft)
 {
 	char lacks[sizeof(nft->lacks)];
 
@@ -491,12 +494,12 @@ static int change_table(struct nft *nft, struct nft_report *report, struct err *
 	int result;
 
 	nft->filter_due = false;
-	if (!nft->doubted && write_table(nft, false, report, err) == 0 && !nft->missed)
+	if (!nft->stale && write_table(nft, false, report, err) == 0 && !nft->missed)
 		return 0;
 	if (nft->missed)
-		firewall_doubt(nft->firewall);
+		firewall_invalidate(nft->firewall);
 	nft->missed = false;
-	nft->doubted = true;
+	nft->stale = true;
 	do {
 		result = read_and_write(nft, false, report, err);
 	} while ((result == -ENOENT || result == -EOPNOTSUPP) &&
@@ -505,7 +508,7 @@ static int change_table(struct nft *nft, struct nft_report *report, struct err *
 	if (result < 0 && result != -EPERM && !nft_filter_holds(&nft->filter))
 		result = read_and_write(nft, true, report, err);
 	if (nft->missed)
-		nft->doubted = nft->filter_due = true;
+		nft->stale = nft->filter_due = true;
 	return result;
 }
 
@@ -523,7 +526,7 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 	nft_listen(nft);
 	if (nft->audit && (nft_read_generation(nft->nl, &generation, &refused) < 0 ||
 			   generation != nft->generation))
-		doubt_everything(nft);
+		invalidate_all(nft);
 	nft->audit = false;
 	result = change_table(nft, ret, &refused);
 	if (result == 0 && nft->reads == reads)
@@ -545,7 +548,7 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 	nft->read = false;
 	nft->repairs = 0;
 	nft->settled = true;
-	tell_lacks(nft);
+	log_missing_modules(nft);
 	/* Our rules in other programs' chains rely on our table's checks, so they come last. */
 	firewall_pass(nft->firewall, &firewall);
 	ret->sent += firewall.sent;
@@ -553,10 +556,10 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 	return 0;
 }
 
-void nft_troubles(const struct nft *nft, struct kernel_report *report)
+void nft_report_errors(const struct nft *nft, struct kernel_report *report)
 {
 	memcpy(report->lacks, nft->lacks, sizeof(report->lacks));
-	snprintf(report->firewall, sizeof(report->firewall), "%s", firewall_trouble(nft->firewall));
+	snprintf(report->firewall, sizeof(report->firewall), "%s", firewall_error(nft->firewall));
 	report->table_reads = nft->reads;
 }
 

@@ -55,12 +55,12 @@ void nft_free(struct nft *nft);
 /* Copies the settings, but not the pods or peers. This is cheap if nothing has changed. */
 void nft_want(struct nft *nft, const struct forward *forward);
 
-/* An address for NFT_MEMBERS or NFT_MUTED. While the peers are not known, none is removed. */
+/* An address for NFT_MEMBERS or NFT_NO_VXLAN. While the peers are not known, none is removed. */
 void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wanted);
 /* Likewise a MAC that may send pods' packets without the tunnel; zero is ignored. */
-void nft_want_nic(struct nft *nft, const struct mac *card, bool wanted);
+void nft_want_nic(struct nft *nft, const struct mac *nic, bool wanted);
 /* Likewise blocks that only WireGuard may carry. */
-void nft_want_sealed(struct nft *nft, struct prefix run, bool wanted);
+void nft_want_encrypted(struct nft *nft, struct prefix run, bool wanted);
 void nft_forget_members(struct nft *nft); /* clears what the three functions above have set */
 
 /* A host veth and the address that it may send from. */
@@ -68,7 +68,7 @@ void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted
 void nft_forget_pods(struct nft *nft);
 
 /* Replaces all hostPorts. nft_filter_is_due() is true afterwards. */
-void nft_want_ports(struct nft *nft, const struct port_mappings *ways);
+void nft_want_ports(struct nft *nft, const struct port_mappings *mappings);
 
 /* Notes a device whose forwarding we switch on, in the table's set `opened`, where a later reset
  * finds it. */
@@ -114,7 +114,7 @@ int nft_policy_counters(struct nft *nft, struct nft_policy_counter **ret, size_t
 			struct err *err);
 
 /* Sets the report's `lacks`, `firewall` and `table_reads`. */
-void nft_troubles(const struct nft *nft, struct kernel_report *report);
+void nft_report_errors(const struct nft *nft, struct kernel_report *report);
 
 /* Allows a pod's address at once; the next pass removes it unless it is wanted by then. While the
  * filter is needed, the same transaction has all pending changes. Without a filter, this succeeds

@@ -38,17 +38,17 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 			? (struct ip_prefix){ 0 }
 			: ip6_of_blocks(forward->prefix6, forward->range, forward->range);
 	settings->prefix6 = forward->prefix6;
-	settings->node_ip6 = nft_twin(settings, forward->node_ip);
+	settings->node_ip6 = nft_ip6_of(settings, forward->node_ip);
 	settings->config = forward->config;
 	settings->peers_known = forward->peers_known;
 	settings->flowtable = forward->config->fast_path && nft_offload_is_safe();
-	settings->card = forward->accepts_direct ? forward->tunnel.dev_ifindex : 0;
+	settings->nic = forward->accepts_direct ? forward->tunnel.dev_ifindex : 0;
 	settings->transports = forward->wg[0].wanted;
 	for (size_t which = 0; which < WG_DEVICES; which++)
 		settings->wg_ports[which] = settings->transports ? forward->wg[which].port : 0;
 }
 
-struct ip nft_twin(const struct nft_settings *settings, uint32_t ip)
+struct ip nft_ip6_of(const struct nft_settings *settings, uint32_t ip)
 {
 	struct prefix range = { ip_to4(&settings->range.ip), settings->range.len };
 
@@ -57,7 +57,7 @@ struct ip nft_twin(const struct nft_settings *settings, uint32_t ip)
 
 /* ---- names and keys */
 
-static const char *const words[NFT_ROLES] = {
+static const char *const role_names[NFT_ROLES] = {
 	[NFT_ROLE_INGRESS] = "ingress",
 	[NFT_ROLE_EGRESS] = "egress",
 	[NFT_ROLE_INGRESS_BACK] = "ingress_back",
@@ -78,7 +78,7 @@ static const char *const words[NFT_ROLES] = {
 
 const char *nft_name_text(char text[static NFT_NAME_SIZE], struct nft_name name)
 {
-	snprintf(text, NFT_NAME_SIZE, "%.13s_%016" PRIx64, words[name.role], name.id);
+	snprintf(text, NFT_NAME_SIZE, "%.13s_%016" PRIx64, role_names[name.role], name.id);
 	return text;
 }
 
@@ -90,7 +90,7 @@ bool nft_name_parse(const char *text, struct nft_name *ret)
 	if (!mark || strspn(mark + 1, "0123456789abcdef") != 16 || mark[17] != '\0')
 		return false;
 	for (enum nft_role role = 0; role < NFT_ROLES; role++)
-		if (strlen(words[role]) == len && memcmp(words[role], text, len) == 0) {
+		if (strlen(role_names[role]) == len && memcmp(role_names[role], text, len) == 0) {
 			*ret = (struct nft_name){ role, strtoull(mark + 1, NULL, 16) };
 			return true;
 		}

@@ -14,11 +14,11 @@
 enum nft_set {
 	NFT_MEMBERS,  /* underlay addresses that may send VXLAN */
 	NFT_MEMBERS6, /* the same for IPv6 */
-	NFT_MUTED,    /* members that require encryption, and so must not send VXLAN */
-	NFT_MUTED6,
-	NFT_NICS,   /* MACs that may send pods' packets without the tunnel */
-	NFT_SEALED, /* blocks that only WireGuard may carry */
-	NFT_SEALED6,
+	NFT_NO_VXLAN, /* members that require encryption, and so must not send VXLAN */
+	NFT_NO_VXLAN6,
+	NFT_NICS,      /* MACs that may send pods' packets without the tunnel */
+	NFT_ENCRYPTED, /* blocks that only WireGuard may carry */
+	NFT_ENCRYPTED6,
 	NFT_PODS,   /* host veth . address that it may send from */
 	NFT_OPENED, /* devices whose forwarding we switched on */
 	NFT_PORTS,  /* protocol . port where agents and tunnels listen */
@@ -67,7 +67,7 @@ struct nft_settings {
 	struct prefix48 prefix6;
 	const struct config *config;
 	bool peers_known;
-	uint32_t card;   /* index of the device with direct routes; 0: none */
+	uint32_t nic;    /* index of the device with direct routes; 0: none */
 	bool transports; /* there are WireGuard devices beside the tunnel, or should be */
 	uint16_t wg_ports[WG_DEVICES]; /* 0 without WireGuard */
 	bool flowtable;                /* make NFT_FLOWTABLE, without devices */
@@ -115,7 +115,7 @@ void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, v
 void nft_settings_fill(struct nft_settings *settings, const struct forward *forward);
 
 /* The IPv6 address of a pod or node in the range; none without IPv6. */
-struct ip nft_twin(const struct nft_settings *settings, uint32_t ip);
+struct ip nft_ip6_of(const struct nft_settings *settings, uint32_t ip);
 bool nft_has_flowtable(const struct nft_settings *settings);
 /* Does this kernel end an offloaded flow when its route changes? */
 bool nft_offload_is_safe(void);

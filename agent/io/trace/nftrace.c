@@ -21,33 +21,33 @@ struct report {
 	char table[FIREWALL_NAME_MAX + 1], chain[FIREWALL_NAME_MAX + 1];
 };
 
-int nft_capture_open(struct nft_capture *watch, const struct want_capture *want, struct err *err)
+int nft_capture_open(struct nft_capture *capture, const struct want_capture *want, struct err *err)
 {
 	static const int group = NFNLGRP_NFTRACE;
 	int result;
 
-	*watch = (struct nft_capture){ .nl = NETLINK_CLOSED, .reports = NETLINK_CLOSED };
-	watch->legacy = firewall_legacy_has(FIREWALL_V4, "") ||
-			firewall_legacy_has(FIREWALL_V6, "");
-	result = netlink_open(&watch->reports, NETLINK_NETFILTER, err);
+	*capture = (struct nft_capture){ .nl = NETLINK_CLOSED, .reports = NETLINK_CLOSED };
+	capture->legacy = firewall_legacy_has(FIREWALL_V4, "") ||
+			  firewall_legacy_has(FIREWALL_V6, "");
+	result = netlink_open(&capture->reports, NETLINK_NETFILTER, err);
 	if (result == 0)
-		result = netlink_subscribe(&watch->reports, 1, &group, err);
+		result = netlink_subscribe(&capture->reports, 1, &group, err);
 	if (result == 0)
-		result = netlink_open(&watch->nl, NETLINK_NETFILTER, err);
+		result = netlink_open(&capture->nl, NETLINK_NETFILTER, err);
 	if (result == 0)
-		result = nft_capture_install(&watch->nl, want, err);
+		result = nft_capture_install(&capture->nl, want, err);
 	if (result < 0) {
-		netlink_close(&watch->nl);
-		netlink_close(&watch->reports);
+		netlink_close(&capture->nl);
+		netlink_close(&capture->reports);
 	}
 	return result;
 }
 
-void nft_capture_close(struct nft_capture *watch)
+void nft_capture_close(struct nft_capture *capture)
 {
-	nft_capture_sweep(&watch->nl);
-	netlink_close(&watch->nl);
-	netlink_close(&watch->reports);
+	nft_capture_sweep(&capture->nl);
+	netlink_close(&capture->nl);
+	netlink_close(&capture->reports);
 }
 
 /* ---- parts of a report */
@@ -96,13 +96,13 @@ static bool is_drop(const struct report *report)
 	return (code & NF_VERDICT_MASK) == NF_DROP;
 }
 
-static void take_rule(void *arg, const struct nlmsghdr *message)
+static void decode_rule(void *arg, const struct nlmsghdr *message)
 {
 	struct nft_followed *followed = arg;
 	struct sighting *seen = &followed->sighting;
 
-	nft_words_of_rule(seen->rule, nft_attr(message, NFTA_RULE_EXPRESSIONS),
-			  followed->last.data[0] >> 4 == 6);
+	nft_format_rule(seen->rule, nft_attr(message, NFTA_RULE_EXPRESSIONS),
+			followed->last.data[0] >> 4 == 6);
 	firewall_rule_comment(message, seen->comment, sizeof(seen->comment));
 }
 
@@ -114,10 +114,10 @@ static void ask_for_rule(struct netlink *nl, const struct report *report,
 		buffer, NFT_MSG_GETRULE, nft_family(report->message), report->table, report->chain);
 
 	attr_put_be64(request, NFTA_RULE_HANDLE, followed->sighting.handle);
-	(void)netlink_ask(nl, request, take_rule, followed, &(struct err){ 0 });
+	(void)netlink_ask(nl, request, decode_rule, followed, &(struct err){ 0 });
 }
 
-static void note_drop(struct nft_capture *watch, const struct report *report,
+static void note_drop(struct nft_capture *capture, const struct report *report,
 		      struct nft_followed *followed)
 {
 	static const char *const families[] = {
@@ -137,7 +137,7 @@ static void note_drop(struct nft_capture *watch, const struct report *report,
 	if (!report->at[NFTA_TRACE_POLICY])
 		seen->handle = attr_be64(report->at[NFTA_TRACE_RULE_HANDLE], 0);
 	if (seen->handle)
-		ask_for_rule(&watch->nl, report, followed);
+		ask_for_rule(&capture->nl, report, followed);
 	if (nft_is_ours(report->message) && nft_name_parse(report->chain, &name) &&
 	    name.role < NFT_ROLE_PEERS) {
 		followed->chain = name.id;
@@ -196,7 +196,7 @@ static void note_last_chain(const struct report *report, enum nft_capture_role r
 	}
 }
 
-static void take_report(struct nft_capture *watch, const struct nlmsghdr *message)
+static void decode_report(struct nft_capture *capture, const struct nlmsghdr *message)
 {
 	struct report report = { message };
 	enum nft_capture_role role = NFT_CAPTURE_NONE;
@@ -210,27 +210,27 @@ static void take_report(struct nft_capture *watch, const struct nlmsghdr *messag
 	if (nft_family(message) == NFPROTO_INET && strcmp(report.table, NFT_CAPTURE_TABLE) == 0)
 		role = nft_capture_role_of(report.chain);
 	if (is_rule(&report) && role == NFT_CAPTURE_PACKET)
-		note_mark(&report, id, &watch->packet, &watch->tunnel);
+		note_mark(&report, id, &capture->packet, &capture->tunnel);
 	if (is_rule(&report) && role == NFT_CAPTURE_TUNNEL)
-		note_mark(&report, id, &watch->tunnel, &watch->packet);
-	followed = id == watch->tunnel.id ? &watch->tunnel : &watch->packet;
+		note_mark(&report, id, &capture->tunnel, &capture->packet);
+	followed = id == capture->tunnel.id ? &capture->tunnel : &capture->packet;
 	if (id != followed->id || followed->sighting.fate != FATE_SEEN)
 		return;
 	read_header(&report, &followed->last);
 	note_chain(&report, followed);
 	if (is_drop(&report))
-		note_drop(watch, &report, followed);
+		note_drop(capture, &report, followed);
 	else if (role == NFT_CAPTURE_LEFT || role == NFT_CAPTURE_LOCAL)
 		note_last_chain(&report, role, followed);
 }
 
-bool nft_capture_read(struct nft_capture *watch)
+bool nft_capture_read(struct nft_capture *capture)
 {
-	struct netlink_cursor cursor = { &watch->reports, DATAGRAMS_MAX };
+	struct netlink_cursor cursor = { &capture->reports, DATAGRAMS_MAX };
 
 	while (netlink_next(&cursor))
 		if (cursor.message->nlmsg_type == NFT_TYPE(NFT_MSG_TRACE))
-			take_report(watch, cursor.message);
-	watch->lossy |= cursor.error != 0;
+			decode_report(capture, cursor.message);
+	capture->lossy |= cursor.error != 0;
 	return cursor.budget >= 0;
 }

@@ -36,7 +36,7 @@ struct value {
 	uint8_t b[17]; /* zero behind `len` */
 };
 
-struct wording {
+struct printer {
 	char *text;
 	bool six;
 	/* What was loaded last. */
@@ -47,27 +47,27 @@ struct wording {
 	bool protocol_due;    /* the text does not name the protocol yet */
 };
 
-__attribute__((format(printf, 2, 3))) static void add_word(struct wording *w, const char *format,
-							   ...)
+__attribute__((format(printf, 2, 3))) static void append_text(struct printer *w, const char *format,
+							      ...)
 {
-	size_t len = strlen(w->text), room = CAPTURE_RULE_MAX + 1 - len;
+	size_t len = strlen(w->text), space = CAPTURE_RULE_MAX + 1 - len;
 	char word[CAPTURE_RULE_MAX + 1];
 	va_list args;
 
 	va_start(args, format);
 	vsnprintf(word, sizeof(word), format, args);
 	va_end(args);
-	if ((size_t)snprintf(w->text + len, room, "%s%s", len ? " " : "", word) >= room)
+	if ((size_t)snprintf(w->text + len, space, "%s%s", len ? " " : "", word) >= space)
 		strcpy(w->text + CAPTURE_RULE_MAX - strlen(UNKNOWN), UNKNOWN);
 }
 
-static void add_unknown(struct wording *w)
+static void add_unknown(struct printer *w)
 {
 	size_t len = strlen(w->text);
 
 	w->type = TYPE_UNKNOWN;
 	if (len < strlen(UNKNOWN) || strcmp(w->text + len - strlen(UNKNOWN), UNKNOWN) != 0)
-		add_word(w, UNKNOWN);
+		append_text(w, UNKNOWN);
 }
 
 static struct value value_of(const struct nlattr *nest)
@@ -87,7 +87,7 @@ static unsigned port_of(const struct value *value)
 
 /* ---- loads */
 
-static void note_load(struct wording *w, enum type type, const char *name)
+static void note_load(struct printer *w, enum type type, const char *name)
 {
 	w->type = type;
 	w->name = name;
@@ -96,7 +96,7 @@ static void note_load(struct wording *w, enum type type, const char *name)
 		add_unknown(w);
 }
 
-static void word_meta(struct wording *w, const struct nlattr *const *at)
+static void format_meta(struct printer *w, const struct nlattr *const *at)
 {
 	uint32_t key = attr_be32(at[NFTA_META_KEY], UINT32_MAX);
 
@@ -110,7 +110,7 @@ static void word_meta(struct wording *w, const struct nlattr *const *at)
 		note_load(w, key == NFT_META_NFPROTO ? TYPE_FAMILY : TYPE_UNKNOWN, "meta nfproto");
 }
 
-static void word_payload(struct wording *w, const struct nlattr *const *at)
+static void format_payload(struct printer *w, const struct nlattr *const *at)
 {
 	uint32_t base = attr_be32(at[NFTA_PAYLOAD_BASE], UINT32_MAX);
 	uint32_t offset = attr_be32(at[NFTA_PAYLOAD_OFFSET], 0);
@@ -131,17 +131,17 @@ static void word_payload(struct wording *w, const struct nlattr *const *at)
 
 /* ---- conditions */
 
-static void add_subject(struct wording *w)
+static void add_subject(struct printer *w)
 {
 	if (w->type == TYPE_PORT) {
-		add_word(w, "%s", w->protocol ? w->protocol : "th");
+		append_text(w, "%s", w->protocol ? w->protocol : "th");
 		w->protocol_due = false;
 	}
-	add_word(w, "%s", w->name);
+	append_text(w, "%s", w->name);
 }
 
 /* For a prefix of whole bytes, nft loads fewer bytes and uses no mask. */
-static void add_address(struct wording *w, const struct value *value)
+static void add_address(struct printer *w, const struct value *value)
 {
 	size_t ip_len = w->six ? 16 : 4, bits = w->mask.len ? 0 : value->len * 8;
 	const char *ip = text_ip(TEXT_BUF(IP), value->b, ip_len);
@@ -149,12 +149,12 @@ static void add_address(struct wording *w, const struct value *value)
 	for (size_t i = 0; i < w->mask.len; i++)
 		bits += (size_t)__builtin_popcount(w->mask.b[i]);
 	if (bits == ip_len * 8)
-		add_word(w, "%s", ip);
+		append_text(w, "%s", ip);
 	else
-		add_word(w, "%s/%zu", ip, bits);
+		append_text(w, "%s/%zu", ip, bits);
 }
 
-static void add_states(struct wording *w, const struct value *value)
+static void add_states(struct printer *w, const struct value *value)
 {
 	static const char *const names[] = { "invalid", "established", "related",
 					     "new", [6] = "untracked" };
@@ -165,18 +165,18 @@ static void add_states(struct wording *w, const struct value *value)
 	for (size_t bit = 0; bit < sizeof(names) / sizeof(names[0]); bit++)
 		if (names[bit] && (states >> bit & 1))
 			strcat(strcat(list, *list ? "," : ""), names[bit]);
-	add_word(w, "%s", list);
+	append_text(w, "%s", list);
 }
 
-static void add_length(struct wording *w, const struct value *value)
+static void add_length(struct printer *w, const struct value *value)
 {
 	uint32_t length;
 
 	memcpy(&length, value->b, sizeof(length));
-	add_word(w, "%u", w->type == TYPE_LENGTH_BE ? ntohl(length) : length);
+	append_text(w, "%u", w->type == TYPE_LENGTH_BE ? ntohl(length) : length);
 }
 
-static const char *protocol_word(uint8_t number)
+static const char *protocol_text(uint8_t number)
 {
 	return number == IPPROTO_TCP    ? "tcp"
 	       : number == IPPROTO_UDP  ? "udp"
@@ -184,7 +184,7 @@ static const char *protocol_word(uint8_t number)
 					: NULL;
 }
 
-static void word_cmp(struct wording *w, const struct nlattr *const *at)
+static void format_cmp(struct printer *w, const struct nlattr *const *at)
 {
 	static const char *const signs[] = { "==", "!=", "<", "<=", ">", ">=" };
 	uint32_t op = attr_be32(at[NFTA_CMP_OP], UINT32_MAX);
@@ -192,8 +192,8 @@ static void word_cmp(struct wording *w, const struct nlattr *const *at)
 
 	if (w->type == TYPE_FAMILY)
 		return;
-	if (w->type == TYPE_PROTOCOL && op == NFT_CMP_EQ && protocol_word(value.b[0])) {
-		w->protocol = protocol_word(value.b[0]);
+	if (w->type == TYPE_PROTOCOL && op == NFT_CMP_EQ && protocol_text(value.b[0])) {
+		w->protocol = protocol_text(value.b[0]);
 		w->protocol_due = true;
 		return;
 	}
@@ -205,9 +205,10 @@ static void word_cmp(struct wording *w, const struct nlattr *const *at)
 	if (w->type == TYPE_STATE && w->mask.len > 0) /* the masked bits are compared with 0 */
 		op = op == NFT_CMP_NEQ ? NFT_CMP_EQ : NFT_CMP_NEQ;
 	if (op != NFT_CMP_EQ)
-		add_word(w, "%s", signs[op]);
+		append_text(w, "%s", signs[op]);
 	if (w->type == TYPE_DEVICE)
-		add_word(w, "\"%s%s\"", (const char *)value.b, value.b[value.len - 1] ? "*" : "");
+		append_text(w, "\"%s%s\"", (const char *)value.b,
+			    value.b[value.len - 1] ? "*" : "");
 	else if (w->type == TYPE_IP)
 		add_address(w, &value);
 	else if (w->type == TYPE_STATE)
@@ -215,10 +216,10 @@ static void word_cmp(struct wording *w, const struct nlattr *const *at)
 	else if (w->type == TYPE_LENGTH || w->type == TYPE_LENGTH_BE)
 		add_length(w, &value);
 	else
-		add_word(w, "%u", w->type == TYPE_PORT ? port_of(&value) : value.b[0]);
+		append_text(w, "%u", w->type == TYPE_PORT ? port_of(&value) : value.b[0]);
 }
 
-static void word_range(struct wording *w, const struct nlattr *const *at)
+static void format_range(struct printer *w, const struct nlattr *const *at)
 {
 	struct value from = value_of(at[NFTA_RANGE_FROM_DATA]),
 		     to = value_of(at[NFTA_RANGE_TO_DATA]);
@@ -228,11 +229,11 @@ static void word_range(struct wording *w, const struct nlattr *const *at)
 		return;
 	}
 	add_subject(w);
-	add_word(w, "%s%u-%u", attr_be32(at[NFTA_RANGE_OP], 0) == NFT_RANGE_NEQ ? "!= " : "",
-		 port_of(&from), port_of(&to));
+	append_text(w, "%s%u-%u", attr_be32(at[NFTA_RANGE_OP], 0) == NFT_RANGE_NEQ ? "!= " : "",
+		    port_of(&from), port_of(&to));
 }
 
-static void word_lookup(struct wording *w, const struct nlattr *const *at)
+static void format_lookup(struct printer *w, const struct nlattr *const *at)
 {
 	char set[CAPTURE_NAME_MAX + 1];
 
@@ -240,30 +241,30 @@ static void word_lookup(struct wording *w, const struct nlattr *const *at)
 	if (w->type != TYPE_UNKNOWN)
 		add_subject(w);
 	if (attr_be32(at[NFTA_LOOKUP_FLAGS], 0) & NFT_LOOKUP_F_INV)
-		add_word(w, "!=");
+		append_text(w, "!=");
 	if (at[NFTA_LOOKUP_DREG])
-		add_word(w, "vmap");
+		append_text(w, "vmap");
 	if (strncmp(set, "__", 2) == 0)
-		add_word(w, "{ " UNKNOWN " }");
+		append_text(w, "{ " UNKNOWN " }");
 	else
-		add_word(w, "@%s", set);
+		append_text(w, "@%s", set);
 }
 
 /* ---- iptables' extensions */
 
-static void add_ports(struct wording *w, const char *name, const uint16_t ports[2], bool inverted)
+static void add_ports(struct printer *w, const char *name, const uint16_t ports[2], bool inverted)
 {
 	if (ports[0] == 0 && ports[1] == UINT16_MAX)
 		return;
 	note_load(w, TYPE_PORT, name);
 	add_subject(w);
 	if (ports[0] == ports[1])
-		add_word(w, "%s%u", inverted ? "!= " : "", ports[0]);
+		append_text(w, "%s%u", inverted ? "!= " : "", ports[0]);
 	else
-		add_word(w, "%s%u-%u", inverted ? "!= " : "", ports[0], ports[1]);
+		append_text(w, "%s%u-%u", inverted ? "!= " : "", ports[0], ports[1]);
 }
 
-static void word_match(struct wording *w, const struct nlattr *const *at)
+static void format_match(struct printer *w, const struct nlattr *const *at)
 {
 	struct xt_extension match = xt_extension_of(at);
 	struct xt_udp udp;
@@ -273,18 +274,18 @@ static void word_match(struct wording *w, const struct nlattr *const *at)
 		add_ports(w, "sport", udp.spts, udp.invflags & XT_UDP_INV_SRCPT);
 		add_ports(w, "dport", udp.dpts, udp.invflags & XT_UDP_INV_DSTPT);
 	} else if (strcmp(match.name, "comment") != 0) {
-		add_word(w, "-m %s " UNKNOWN, match.name);
+		append_text(w, "-m %s " UNKNOWN, match.name);
 	}
 }
 
 /* ---- verdicts */
 
-static void add_verdict(struct wording *w, const char *verdict)
+static void add_verdict(struct printer *w, const char *verdict)
 {
 	if (w->protocol_due)
-		add_word(w, "meta l4proto %s", w->protocol);
+		append_text(w, "meta l4proto %s", w->protocol);
 	w->protocol_due = false;
-	add_word(w, "%s", verdict);
+	append_text(w, "%s", verdict);
 }
 
 static bool is_drop(const struct nlattr *data)
@@ -294,12 +295,12 @@ static bool is_drop(const struct nlattr *data)
 	return attr_be32(attr_in(verdict, NFTA_VERDICT_CODE), NF_ACCEPT) == NF_DROP;
 }
 
-static void word_expression(struct wording *w, const char *name, const struct nlattr *const *at)
+static void format_expression(struct printer *w, const char *name, const struct nlattr *const *at)
 {
 	if (strcmp(name, "meta") == 0) {
-		word_meta(w, at);
+		format_meta(w, at);
 	} else if (strcmp(name, "payload") == 0) {
-		word_payload(w, at);
+		format_payload(w, at);
 	} else if (strcmp(name, "ct") == 0) {
 		bool state = attr_be32(at[NFTA_CT_KEY], UINT32_MAX) == NFT_CT_STATE;
 
@@ -312,13 +313,13 @@ static void word_expression(struct wording *w, const char *name, const struct nl
 		/* nft converts a number to network order before it tests for < or >. */
 		note_load(w, w->type == TYPE_LENGTH ? TYPE_LENGTH_BE : TYPE_UNKNOWN, w->name);
 	} else if (strcmp(name, "cmp") == 0) {
-		word_cmp(w, at);
+		format_cmp(w, at);
 	} else if (strcmp(name, "range") == 0) {
-		word_range(w, at);
+		format_range(w, at);
 	} else if (strcmp(name, "lookup") == 0) {
-		word_lookup(w, at);
+		format_lookup(w, at);
 	} else if (strcmp(name, "match") == 0) {
-		word_match(w, at);
+		format_match(w, at);
 	} else if (strcmp(name, "target") == 0) {
 		struct xt_extension target = xt_extension_of(at);
 
@@ -332,13 +333,13 @@ static void word_expression(struct wording *w, const char *name, const struct nl
 	}
 }
 
-void nft_words_of_rule(char ret[static CAPTURE_RULE_MAX + 1], const struct nlattr *expressions,
-		       bool six)
+void nft_format_rule(char ret[static CAPTURE_RULE_MAX + 1], const struct nlattr *expressions,
+		     bool six)
 {
-	struct wording wording = { .text = ret, .six = six };
+	struct printer printer = { .text = ret, .six = six };
 	struct firewall_expr expr = { 0 };
 
 	ret[0] = '\0';
 	while (firewall_expr_next(expressions, &expr))
-		word_expression(&wording, expr.name, expr.at);
+		format_expression(&printer, expr.name, expr.at);
 }

@@ -16,7 +16,7 @@ struct search {
 	struct rtnl_neigh neighbour, entry;
 };
 
-static void take_neighbour(void *arg, const struct nlmsghdr *message)
+static void decode_neighbour(void *arg, const struct nlmsghdr *message)
 {
 	struct search *search = arg;
 	struct rtnl_neigh found;
@@ -36,7 +36,7 @@ static enum route_lookup_state check_tunnel(struct search *search,
 
 	if (mac_is_zero(&search->neighbour.mac))
 		return ROUTE_LOOKUP_NO_NEIGHBOUR;
-	if (rtnl_dump_neighs(search->nl, AF_BRIDGE, search->link.ifindex, take_neighbour, NULL,
+	if (rtnl_dump_neighs(search->nl, AF_BRIDGE, search->link.ifindex, decode_neighbour, NULL,
 			     search, NULL) < 0)
 		return ROUTE_LOOKUP_NONE;
 	route_lookup->remote = search->entry.dst;
@@ -57,7 +57,7 @@ static enum route_lookup_state follow_route(struct netlink *nl, const struct rtn
 	if (route->type != RTN_UNICAST)
 		return route->type == RTN_LOCAL ? ROUTE_LOOKUP_NONE : ROUTE_LOOKUP_NO_ROUTE;
 	if (!rtnl_get_link_at(nl, route->oif, &search.link) ||
-	    rtnl_dump_neighs(nl, to->len == 4 ? AF_INET : AF_INET6, 0, take_neighbour, NULL,
+	    rtnl_dump_neighs(nl, to->len == 4 ? AF_INET : AF_INET6, 0, decode_neighbour, NULL,
 			     &search, NULL) < 0)
 		return ROUTE_LOOKUP_NONE;
 	memcpy(route_lookup->device, search.link.name, sizeof(route_lookup->device));

@@ -42,10 +42,10 @@ struct nft_capture {
 };
 
 /* After a failure there is nothing to close. */
-int nft_capture_open(struct nft_capture *watch, const struct want_capture *want, struct err *err);
+int nft_capture_open(struct nft_capture *capture, const struct want_capture *want, struct err *err);
 /* Reads without waiting. Returns false if more reports are left. */
-bool nft_capture_read(struct nft_capture *watch);
-void nft_capture_close(struct nft_capture *watch);
+bool nft_capture_read(struct nft_capture *capture);
+void nft_capture_close(struct nft_capture *capture);
 
 /* ---- marking packets (nftrace_rules.c) */
 
@@ -84,8 +84,8 @@ void nft_capture_sweep(struct netlink *nl);
  */
 
 /* `expressions` is a rule's NFTA_RULE_EXPRESSIONS, or NULL. `six`: it has matched IPv6. */
-void nft_words_of_rule(char ret[static CAPTURE_RULE_MAX + 1], const struct nlattr *expressions,
-		       bool six);
+void nft_format_rule(char ret[static CAPTURE_RULE_MAX + 1], const struct nlattr *expressions,
+		     bool six);
 
 /* ---- the route of a flow (route_get.c) */
 

@@ -18,8 +18,8 @@ enum { WATCH_S = 2 };
 
 static bool refuses(const struct weave_places *places, bool force, struct log *log)
 {
-	struct weave_census census;
-	char path[PATH_MAX], words[LOG_WORDS_MAX];
+	struct weave_census inventory;
+	char path[PATH_MAX], reason[LOG_WORDS_MAX];
 
 	snprintf(path, sizeof(path), "%s/var/lib", places->root);
 	if (*places->root && access(path, F_OK) < 0) {
@@ -37,53 +37,53 @@ static bool refuses(const struct weave_places *places, bool force, struct log *l
 			 "weave-net', or without Kubernetes 'weave stop'");
 		return true;
 	}
-	weave_count(places, &census);
-	if (census.unseen.code == EPERM) {
+	weave_count(places, &inventory);
+	if (inventory.unseen.code == EPERM) {
 		log_line(
 			log, LOG_ERR,
 			"only root may change links and rules -> nothing was removed; use sudo, or "
 			"give the container CAP_NET_ADMIN");
 		return true;
 	}
-	if (census.pods_unknown) {
+	if (inventory.pods_unknown) {
 		log_line(
 			log, LOG_ERR,
 			"Weave's pods cannot be counted (%s) -> nothing was removed; fix this, and "
 			"clean again",
-			log_words(words, &census.unseen));
+			log_words(reason, &inventory.unseen));
 		return true;
 	}
-	if (census.pods == 0)
+	if (inventory.pods == 0)
 		return false;
 	if (force) {
 		log_line(log, LOG_WARN, "%u pod%s the network of Weave -> delete or restart %s",
-			 census.pods, census.pods == 1 ? " loses" : "s lose",
-			 census.pods == 1 ? "it" : "them");
+			 inventory.pods, inventory.pods == 1 ? " loses" : "s lose",
+			 inventory.pods == 1 ? "it" : "them");
 		return false;
 	}
 	log_line(log, LOG_ERR,
 		 "%u pod%s still in Weave's network (link %s) -> nothing was removed; recreate %s "
 		 "in Weft ('weftctl migrate' shows how), or cut %s off with 'weftctl "
 		 "migrate clean --force'",
-		 census.pods, census.pods == 1 ? " is" : "s are", census.pod,
-		 census.pods == 1 ? "it" : "them", census.pods == 1 ? "it" : "them");
+		 inventory.pods, inventory.pods == 1 ? " is" : "s are", inventory.pod,
+		 inventory.pods == 1 ? "it" : "them", inventory.pods == 1 ? "it" : "them");
 	return true;
 }
 
-static void conclude(const char *host_root, const struct weave_census *census, struct log *log)
+static void conclude(const char *host_root, const struct weave_census *inventory, struct log *log)
 {
-	if (census->unseen.code != 0)
+	if (inventory->unseen.code != 0)
 		log_line(log, LOG_ERR, "some parts of Weave Net are still here -> see above");
 	else if (getenv("KUBERNETES_SERVICE_HOST") && !host_root[0])
 		log_line(log, LOG_WARN,
 			 "%u objects of Weave Net removed, but this container cannot see the "
 			 "host's " WEAVE_STATE_DIR " -> remove it there, or apply clean-weave.yaml",
-			 census->total);
-	else if (census->total == 0)
+			 inventory->total);
+	else if (inventory->total == 0)
 		log_line(log, LOG_INFO, "nothing of Weave Net was found -> nothing removed");
 	else
 		log_line(log, LOG_INFO, "%u object%s of Weave Net removed -> this node is clean",
-			 census->total, census->total == 1 ? "" : "s");
+			 inventory->total, inventory->total == 1 ? "" : "s");
 }
 
 bool weave_clean(const char *host_root, bool force)
@@ -92,15 +92,15 @@ bool weave_clean(const char *host_root, bool force)
 	struct weave_places places = { .root = host_root,
 				       .cni_conf_dir = conf_dir ? conf_dir : "",
 				       .cni_bin_dir = bin_dir ? bin_dir : "" };
-	struct weave_census census;
+	struct weave_census inventory;
 	struct log log;
 
 	log_init(&log, STDERR_FILENO, LOG_INFO, LOG_PLAIN);
 	if (refuses(&places, force, &log))
 		return false;
-	weave_remove(&places, force, &log, &census);
-	conclude(host_root, &census, &log);
-	return census.unseen.code == 0;
+	weave_remove(&places, force, &log, &inventory);
+	conclude(host_root, &inventory, &log);
+	return inventory.unseen.code == 0;
 }
 
 /* A DaemonSet's pod must not exit, so we wait here. While the pod is Ready, the node is clean. */

@@ -41,8 +41,7 @@ static void sweep_file(struct weave_sweep *sweep, const struct weave_files *file
 	}
 }
 
-static void sweep_place(struct weave_sweep *sweep, const struct weave_files *files,
-			const char *path)
+static void sweep_dir(struct weave_sweep *sweep, const struct weave_files *files, const char *path)
 {
 	/* The runtime's directories are often symbolic links. Weave's own never is. */
 	int nofollow = files == &weave_databases ? O_NOFOLLOW : 0;
@@ -63,7 +62,7 @@ static void sweep_place(struct weave_sweep *sweep, const struct weave_files *fil
 	closedir(dir);
 }
 
-static bool is_same_place(const char *one, const char *other)
+static bool is_same_dir(const char *one, const char *other)
 {
 	struct stat a, b;
 
@@ -71,23 +70,22 @@ static bool is_same_place(const char *one, const char *other)
 	       a.st_ino == b.st_ino;
 }
 
-static void sweep_places(struct weave_sweep *sweep, const struct weave_files *files,
-			 const char *also)
+static void sweep_dirs(struct weave_sweep *sweep, const struct weave_files *files, const char *also)
 {
 	char path[PATH_MAX];
 
 	for (const char *const *dir = files->dirs; *dir; dir++) {
 		snprintf(path, sizeof(path), "%s%s", sweep->places->root, *dir);
-		if (!is_same_place(path, also))
-			sweep_place(sweep, files, path);
+		if (!is_same_dir(path, also))
+			sweep_dir(sweep, files, path);
 	}
 	if (*also)
-		sweep_place(sweep, files, also);
+		sweep_dir(sweep, files, also);
 }
 
 void weave_sweep_conflists(struct weave_sweep *sweep)
 {
-	sweep_places(sweep, &weave_conflists, sweep->places->cni_conf_dir);
+	sweep_dirs(sweep, &weave_conflists, sweep->places->cni_conf_dir);
 }
 
 static void remove_state_dir(struct weave_sweep *sweep)
@@ -110,8 +108,8 @@ static void remove_state_dir(struct weave_sweep *sweep)
 
 void weave_sweep_files(struct weave_sweep *sweep)
 {
-	sweep_places(sweep, &weave_programs, sweep->places->cni_bin_dir);
-	sweep_places(sweep, &weave_databases, "");
+	sweep_dirs(sweep, &weave_programs, sweep->places->cni_bin_dir);
+	sweep_dirs(sweep, &weave_databases, "");
 	if (sweep->removes)
 		remove_state_dir(sweep);
 }

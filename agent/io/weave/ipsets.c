@@ -28,7 +28,7 @@ static struct nlmsghdr *begin_request(struct nlmsghdr *request)
 	return request;
 }
 
-static void take_set(void *arg, const struct nlmsghdr *message)
+static void decode_set(void *arg, const struct nlmsghdr *message)
 {
 	struct sets *sets = arg;
 
@@ -51,7 +51,7 @@ static int read_sets(struct netlink *nl, struct sets *sets, struct err *err)
 	int result;
 
 	attr_put_be32(request, IPSET_ATTR_FLAGS | NLA_F_NET_BYTEORDER, IPSET_FLAG_LIST_SETNAME);
-	result = netlink_dump(nl, request, take_set, forget_sets, sets, err);
+	result = netlink_dump(nl, request, decode_set, forget_sets, sets, err);
 	return result == -EINVAL ? 0 : result; /* this kernel has no ipsets */
 }
 

@@ -35,14 +35,14 @@ struct entry {
 	struct ipt_entry *data;
 	uint32_t at, new_at; /* offsets; a removed entry gets the new offset of the next one */
 	const char *chain;
-	bool is_head, goes;
+	bool is_head, removed;
 };
 
 struct table {
 	int fd;
 	struct ipt_getinfo info;
 	uint8_t *blob;
-	size_t n, n_going;
+	size_t n, n_removed;
 	struct entry *entries;
 };
 
@@ -121,7 +121,7 @@ static void read_rule(const struct table *table, const struct entry *entry, stru
 
 static void mark_entries(struct table *table)
 {
-	bool in_weaves = false, in_home = false;
+	bool in_weaves = false, in_builtin = false;
 
 	for (size_t i = 0; i < table->n; i++) {
 		struct entry *entry = &table->entries[i];
@@ -129,13 +129,15 @@ static void mark_entries(struct table *table)
 
 		if (i == 0 || entry->chain != entry[-1].chain) {
 			in_weaves = weave_list_has(weave_chains, entry->chain);
-			in_home = !entry->is_head && weave_list_has(weave_homes, entry->chain);
+			in_builtin = !entry->is_head &&
+				     weave_list_has(weave_builtin_chains, entry->chain);
 		}
-		if (in_home)
+		if (in_builtin)
 			read_rule(table, entry, &rule);
-		entry->goes = in_weaves || (in_home && weave_list_has_rule(table->info.name,
-									   entry->chain, &rule));
-		table->n_going += entry->goes;
+		entry->removed =
+			in_weaves ||
+			(in_builtin && weave_list_has_rule(table->info.name, entry->chain, &rule));
+		table->n_removed += entry->removed;
 	}
 }
 
@@ -162,7 +164,7 @@ static int check_jumps(const struct table *table, struct err *err)
 	for (size_t i = 0; i < table->n; i++) {
 		const struct entry *first = jump_of(table, &table->entries[i]);
 
-		if (first && first->goes && !table->entries[i].goes)
+		if (first && first->removed && !table->entries[i].removed)
 			return err_refuse(err, EBUSY, "chain %s is not Weave's, and jumps to %s",
 					  table->entries[i].chain, first->chain);
 	}
@@ -175,13 +177,13 @@ static struct ipt_replace *build_table(struct table *table)
 
 	for (size_t i = 0; i < table->n; i++) {
 		table->entries[i].new_at = fresh->size;
-		fresh->size += table->entries[i].goes ? 0 : table->entries[i].data->next_offset;
+		fresh->size += table->entries[i].removed ? 0 : table->entries[i].data->next_offset;
 	}
 	for (size_t i = 0; i < table->n; i++) {
 		const struct entry *entry = &table->entries[i];
 		int *offset;
 
-		if (entry->goes)
+		if (entry->removed)
 			continue;
 		offset = offset_of(memcpy((uint8_t *)fresh->entries + entry->new_at, entry->data,
 					  entry->data->next_offset));
@@ -196,7 +198,7 @@ static struct ipt_replace *build_table(struct table *table)
 	}
 	memcpy(fresh->name, table->info.name, sizeof(fresh->name));
 	fresh->valid_hooks = table->info.valid_hooks;
-	fresh->num_entries = (unsigned)(table->n - table->n_going);
+	fresh->num_entries = (unsigned)(table->n - table->n_removed);
 	fresh->num_counters = (unsigned)table->n;
 	fresh->counters = xcalloc(table->n, sizeof(*fresh->counters));
 	return fresh;
@@ -206,13 +208,14 @@ static struct ipt_replace *build_table(struct table *table)
 static int restore_counters(const struct table *table, const struct xt_counters *old,
 			    struct err *err)
 {
-	size_t size = sizeof(struct xt_counters_info) + (table->n - table->n_going) * sizeof(*old);
+	size_t size =
+		sizeof(struct xt_counters_info) + (table->n - table->n_removed) * sizeof(*old);
 	struct xt_counters_info *info = xcalloc(1, size);
 	int result = 0;
 
 	memcpy(info->name, table->info.name, sizeof(info->name));
 	for (size_t i = 0; i < table->n; i++)
-		if (!table->entries[i].goes)
+		if (!table->entries[i].removed)
 			info->counters[info->num_counters++] = old[i];
 	if (setsockopt(table->fd, IPPROTO_IP, IPT_SO_SET_ADD_COUNTERS, info, (socklen_t)size) < 0)
 		result = err_set(err, errno, "restore the counters of the other rules");
@@ -238,7 +241,7 @@ static int replace_table(struct table *table, struct err *err)
 /* Without the lock we could undo a change of kube-proxy's. The file is never created here: Weave's
  * first rule has created it on the host, and a file inside a container would lock out no other
  * program. */
-static int take_lock(const char *root, struct err *err)
+static int lock_xtables(const char *root, struct err *err)
 {
 	char path[PATH_MAX];
 	int fd;
@@ -258,12 +261,12 @@ static int take_lock(const char *root, struct err *err)
 
 static int clean_table(struct table *table, const char *name, const char *root, struct err *err)
 {
-	int lock = take_lock(root, err);
+	int lock = lock_xtables(root, err);
 	int result = lock < 0 ? lock : read_table(table, name, err);
 
 	if (result == 0)
 		result = check_jumps(table, err);
-	if (result == 0 && table->n_going > 0)
+	if (result == 0 && table->n_removed > 0)
 		result = replace_table(table, err);
 	if (lock >= 0)
 		close(lock);
@@ -279,10 +282,10 @@ static void note_entries(struct weave_sweep *sweep, const struct table *table)
 		char text[XT_RULE_TEXT_MAX];
 		struct xt_rule rule;
 
-		if (entry->goes && entry->is_head)
+		if (entry->removed && entry->is_head)
 			weave_sweep_note(sweep, "iptables-legacy -t %s, chain %s", table->info.name,
 					 entry->chain);
-		if (!entry->goes || !weave_list_has(weave_homes, entry->chain))
+		if (!entry->removed || !weave_list_has(weave_builtin_chains, entry->chain))
 			continue;
 		read_rule(table, entry, &rule);
 		weave_sweep_note(sweep, "iptables-legacy -t %s %s", table->info.name,
@@ -323,7 +326,7 @@ void weave_sweep_legacy(struct weave_sweep *sweep)
 		table.fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 		result = table.fd < 0 ? err_set(&err, errno, "open a socket")
 				      : read_table(&table, *name, &err);
-		if (result == 0 && sweep->removes && table.n_going > 0)
+		if (result == 0 && sweep->removes && table.n_removed > 0)
 			result = clean_table(&table, *name, sweep->places->root, &err);
 		if (result == 0) {
 			note_entries(sweep, &table);

@@ -18,14 +18,14 @@
 struct rule {
 	const char *chain;
 	uint64_t handle;
-	struct xt_rule words;
+	struct xt_rule text;
 };
 
 /* The rules and chains to remove from one table. */
 struct plan {
 	const char *table;
-	const char *home; /* the chain that is being read, */
-	size_t n_before;  /* and the number of rules before it */
+	const char *builtin; /* the chain that is being read, */
+	size_t n_before;     /* and the number of rules before it */
 	size_t n_rules, cap_rules, n_chains, cap_chains;
 	struct rule *rules;
 	const char **chains; /* the names point into weave_chains */
@@ -33,18 +33,18 @@ struct plan {
 
 /* ---- reading */
 
-static void take_rule(void *arg, const struct nlmsghdr *message)
+static void decode_rule(void *arg, const struct nlmsghdr *message)
 {
 	struct plan *plan = arg;
-	struct rule rule = { .chain = plan->home };
+	struct rule rule = { .chain = plan->builtin };
 
 	rule.handle = attr_be64(nft_attr(message, NFTA_RULE_HANDLE), 0);
-	xt_rule_read_nft(message, &rule.words);
-	if (weave_list_has_rule(plan->table, plan->home, &rule.words))
+	xt_rule_read_nft(message, &rule.text);
+	if (weave_list_has_rule(plan->table, plan->builtin, &rule.text))
 		*VEC_PUSH(plan->rules, plan->n_rules, plan->cap_rules) = rule;
 }
 
-static void forget_home(void *arg)
+static void restart_chain(void *arg)
 {
 	struct plan *plan = arg;
 
@@ -57,13 +57,14 @@ static int read_plan(struct netlink *nl, struct plan *plan, struct err *err)
 	int result = 0;
 
 	plan->n_rules = plan->n_chains = 0;
-	for (const char *const *home = weave_homes; *home && result == 0; home++) {
-		struct nlmsghdr *request =
-			nft_request_in(buffer, NFT_MSG_GETRULE, NFPROTO_IPV4, plan->table, *home);
+	for (const char *const *builtin = weave_builtin_chains; *builtin && result == 0;
+	     builtin++) {
+		struct nlmsghdr *request = nft_request_in(buffer, NFT_MSG_GETRULE, NFPROTO_IPV4,
+							  plan->table, *builtin);
 
-		plan->home = *home;
+		plan->builtin = *builtin;
 		plan->n_before = plan->n_rules;
-		result = nft_dump(nl, request, take_rule, forget_home, plan, err);
+		result = nft_dump(nl, request, decode_rule, restart_chain, plan, err);
 	}
 	for (const char *const *name = weave_chains; *name && (result == 0 || result == -ENOENT);
 	     name++) {
@@ -129,7 +130,7 @@ static void sweep_table(struct weave_sweep *sweep, struct netlink *nl, const cha
 	}
 	for (size_t i = 0; i < plan.n_rules && result == 0; i++)
 		weave_sweep_note(sweep, "iptables-nft -t %s %s", table,
-				 xt_rule_text(text, plan.rules[i].chain, &plan.rules[i].words));
+				 xt_rule_text(text, plan.rules[i].chain, &plan.rules[i].text));
 	for (size_t i = 0; i < plan.n_chains && result == 0; i++)
 		weave_sweep_note(sweep, "iptables-nft -t %s, chain %s", table, plan.chains[i]);
 	if (result < 0) {

@@ -65,7 +65,7 @@ static void sweep_link(struct weave_sweep *sweep, struct netlink *nl, const stru
 	}
 }
 
-static void count_pods(const struct rtnl_links *links, struct weave_census *census)
+static void count_pods(const struct rtnl_links *links, struct weave_census *inventory)
 {
 	const struct rtnl_link *named = rtnl_link_named(links, WEAVE_BRIDGE);
 	uint32_t bridge = named && strcmp(named->kind, "bridge") == 0 ? named->ifindex : 0;
@@ -76,8 +76,8 @@ static void count_pods(const struct rtnl_links *links, struct weave_census *cens
 
 		if (role == WEAVE_LINK_POD ||
 		    (role == WEAVE_LINK_NOT && bridge != 0 && link->master == bridge)) {
-			census->pods++;
-			snprintf(census->pod, sizeof(census->pod), "%s", link->name);
+			inventory->pods++;
+			snprintf(inventory->pod, sizeof(inventory->pod), "%s", link->name);
 		}
 	}
 }
@@ -92,13 +92,13 @@ void weave_sweep_links(struct weave_sweep *sweep)
 
 	if (netlink_open(&nl, NETLINK_ROUTE, &err) < 0 || rtnl_list_links(&nl, &links, &err) < 0) {
 		weave_sweep_fail(sweep, &err, NULL);
-		sweep->census->pods_unknown = true;
+		sweep->inventory->pods_unknown = true;
 		links.n = 0;
 	}
-	count_pods(&links, sweep->census);
-	if (sweep->removes && !sweep->force && sweep->census->pods) {
+	count_pods(&links, sweep->inventory);
+	if (sweep->removes && !sweep->force && sweep->inventory->pods) {
 		err_refuse(&err, EBUSY, "a pod has just entered Weave's network (link %s)",
-			   sweep->census->pod);
+			   sweep->inventory->pod);
 		weave_sweep_fail(sweep, &err, "links and rules stay; recreate the pod in Weft");
 		links.n = 0;
 	}

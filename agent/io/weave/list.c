@@ -80,7 +80,7 @@ const char *const weave_chains[] = {
 
 /* CNI-HOSTPORT-DNAT is left alone. After a migration, its rules for the network "weave" serve
  * Weft's pods. */
-const char *const weave_homes[] = { "INPUT", "FORWARD", "OUTPUT", "POSTROUTING", NULL };
+const char *const weave_builtin_chains[] = { "INPUT", "FORWARD", "OUTPUT", "POSTROUTING", NULL };
 
 /* Weave's rules in table filter, as xt_rule.c formats them. `weave launch` also accepts port 53
  * from docker0; many operators have the same two rules, so they stay. */

@@ -15,8 +15,8 @@ void weave_sweep_note(struct weave_sweep *sweep, const char *format, ...)
 	char text[XT_RULE_TEXT_MAX + 100];
 	va_list args;
 
-	sweep->census->n[sweep->part]++;
-	sweep->census->total++;
+	sweep->inventory->n[sweep->part]++;
+	sweep->inventory->total++;
 	if (!sweep->removes)
 		return;
 	va_start(args, format);
@@ -27,12 +27,12 @@ void weave_sweep_note(struct weave_sweep *sweep, const char *format, ...)
 
 void weave_sweep_fail(struct weave_sweep *sweep, const struct err *err, const char *hint)
 {
-	char words[LOG_WORDS_MAX];
+	char reason[LOG_WORDS_MAX];
 
-	if (sweep->census->unseen.code == 0)
-		sweep->census->unseen = *err;
+	if (sweep->inventory->unseen.code == 0)
+		sweep->inventory->unseen = *err;
 	if (sweep->removes)
-		log_line(sweep->log, LOG_ERR, "%s -> %s, and clean again", log_words(words, err),
+		log_line(sweep->log, LOG_ERR, "%s -> %s, and clean again", log_words(reason, err),
 			 hint ? hint : "fix this");
 }
 

@@ -41,7 +41,8 @@ const char *xt_rule_text(char text[static XT_RULE_TEXT_MAX], const char *chain,
 /* Each list ends with NULL. */
 extern const char *const weave_tables[];
 extern const char *const weave_chains[];
-extern const char *const weave_homes[]; /* the built-in chains in which Weave's rules stand */
+/* the built-in chains in which Weave's rules stand */
+extern const char *const weave_builtin_chains[];
 
 struct weave_files {
 	const char *dirs[3], *names[6]; /* a name may be a pattern */
@@ -59,7 +60,7 @@ enum weave_link {
 
 enum weave_link weave_list_link(const struct rtnl_link *link);
 bool weave_list_has(const char *const patterns[], const char *name);
-/* For a rule in one of weave_homes. */
+/* For a rule in one of weave_builtin_chains. */
 bool weave_list_has_rule(const char *table, const char *chain, const struct xt_rule *rule);
 bool weave_list_has_set(const char *name);
 
@@ -71,7 +72,7 @@ struct weave_sweep {
 	bool force;      /* remove the links of pods too */
 	struct log *log; /* needed only with `removes` */
 	enum weave_part part;
-	struct weave_census *census;
+	struct weave_census *inventory;
 };
 
 /* Counts an object, and logs it if the sweep has removed it. */

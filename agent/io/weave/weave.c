@@ -24,15 +24,15 @@ static bool ask_weaver(char answer[static STATUS_SIZE])
 	struct sockaddr_in to = { .sin_family = AF_INET,
 				  .sin_port = htons(CONTROL_PORT),
 				  .sin_addr = { htonl(INADDR_LOOPBACK) } };
-	struct timeval patience = { .tv_sec = 2 };
+	struct timeval timeout = { .tv_sec = 2 };
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	bool silent = false;
 
 	memset(answer, 0, STATUS_SIZE);
 	if (fd < 0)
 		return true;
-	if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience)) == 0 &&
-	    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience)) == 0 &&
+	if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) == 0 &&
+	    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)) == 0 &&
 	    connect(fd, (struct sockaddr *)&to, sizeof(to)) == 0 &&
 	    send(fd, request, strlen(request), MSG_NOSIGNAL) > 0 &&
 	    recv(fd, answer, STATUS_SIZE - 1, MSG_WAITALL) < 0)
@@ -41,7 +41,7 @@ static bool ask_weaver(char answer[static STATUS_SIZE])
 	return !silent;
 }
 
-static bool weaver_may_say(const char *words)
+static bool status_may_contain(const char *words)
 {
 	char answer[STATUS_SIZE];
 
@@ -50,12 +50,12 @@ static bool weaver_may_say(const char *words)
 
 bool weave_runs(const struct weave_places *places)
 {
-	return weave_database_is_locked(places) || weaver_may_say("Service: router");
+	return weave_database_is_locked(places) || status_may_contain("Service: router");
 }
 
 bool weave_may_encrypt(void)
 {
-	return weaver_may_say("Encryption: enabled");
+	return status_may_contain("Encryption: enabled");
 }
 
 size_t weave_peers(void)
@@ -80,7 +80,7 @@ static void (*const sweeps[WEAVE_PARTS])(struct weave_sweep *) = {
 
 void weave_count(const struct weave_places *places, struct weave_census *ret)
 {
-	struct weave_sweep sweep = { .places = places, .census = ret };
+	struct weave_sweep sweep = { .places = places, .inventory = ret };
 
 	*ret = (struct weave_census){ 0 };
 	for (; sweep.part < WEAVE_PARTS; sweep.part++)
@@ -92,7 +92,7 @@ void weave_remove(const struct weave_places *places, bool force, struct log *log
 		  struct weave_census *ret)
 {
 	struct weave_sweep sweep = {
-		.places = places, .removes = true, .force = force, .log = log, .census = ret
+		.places = places, .removes = true, .force = force, .log = log, .inventory = ret
 	};
 
 	*ret = (struct weave_census){ 0 };

@@ -34,7 +34,7 @@ static bool copy_head(const struct nlmsghdr *message, void *head, size_t size)
 	return true;
 }
 
-static void take_policy(void *arg, const struct nlmsghdr *message)
+static void decode_policy(void *arg, const struct nlmsghdr *message)
 {
 	const struct nlattr *at[XFRMA_MARK + 1];
 	struct xfrm_userpolicy_info policy;
@@ -132,7 +132,7 @@ void weave_sweep_xfrm(struct weave_sweep *sweep)
 		return;
 	if (result == 0)
 		result = netlink_dump(&nl, netlink_request(buffer, XFRM_MSG_GETPOLICY, 0),
-				      take_policy, NULL, &ipsec, &err);
+				      decode_policy, NULL, &ipsec, &err);
 	if (result == 0 && ipsec.n_policies > 0)
 		result = netlink_dump(&nl, netlink_request(buffer, XFRM_MSG_GETSA, 0), read_state,
 				      NULL, &ipsec, &err);

@@ -30,53 +30,54 @@ static bool is_named(const char *name, const char *word)
 __attribute__((format(printf, 3, 4)))
 
 static void
-say(struct xt_rule *rule, bool inverted, const char *format, ...)
+format_condition(struct xt_rule *rule, bool inverted, const char *format, ...)
 {
 	size_t len = strlen(rule->conditions);
-	char words[64];
+	char text[64];
 	va_list args;
 
 	va_start(args, format);
-	vsnprintf(words, sizeof(words), format, args);
+	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
 	snprintf(rule->conditions + len, sizeof(rule->conditions) - len, "%s %s",
-		 inverted ? " !" : "", words);
+		 inverted ? " !" : "", text);
 }
 
-static void say_unknown(struct xt_rule *rule)
+static void format_unknown(struct xt_rule *rule)
 {
 	size_t len = strlen(rule->conditions);
 
 	if (len == 0 || rule->conditions[len - 1] != '.')
-		say(rule, false, "...");
+		format_condition(rule, false, "...");
 }
 
 /* The name is a prefix unless the comparison covers its end. */
-static void say_device(struct xt_rule *rule, bool inverted, char way, const char *name, bool whole)
+static void format_device(struct xt_rule *rule, bool inverted, char flag, const char *name,
+			  bool whole)
 {
-	say(rule, inverted, "-%c %.*s%s", way, IFNAMSIZ, name, whole ? "" : "+");
+	format_condition(rule, inverted, "-%c %.*s%s", flag, IFNAMSIZ, name, whole ? "" : "+");
 }
 
-static void say_protocol(struct xt_rule *rule, bool inverted, unsigned protocol)
+static void format_protocol(struct xt_rule *rule, bool inverted, unsigned protocol)
 {
 	const char *name = protocol == IPPROTO_TCP   ? "tcp"
 			   : protocol == IPPROTO_UDP ? "udp"
 			   : protocol == IPPROTO_ESP ? "esp"
 						     : "...";
 
-	say(rule, inverted, "-p %s", name);
+	format_condition(rule, inverted, "-p %s", name);
 }
 
 /* Puts the destination at the front of the text, because the versions of iptables-nft test it at
  * different positions in the rule. */
-static void say_destination(struct xt_rule *rule, bool inverted, uint32_t mask)
+static void format_destination(struct xt_rule *rule, bool inverted, uint32_t mask)
 {
 	char others[sizeof(rule->conditions)];
 	size_t len;
 
 	memcpy(others, rule->conditions, sizeof(others));
 	rule->conditions[0] = '\0';
-	say(rule, inverted, "-d %s", mask == UINT32_MAX ? "ADDRESS" : "NETWORK");
+	format_condition(rule, inverted, "-d %s", mask == UINT32_MAX ? "ADDRESS" : "NETWORK");
 	len = strlen(rule->conditions);
 	memcpy(rule->conditions + len, others, sizeof(others) - len - 1);
 }
@@ -102,16 +103,16 @@ static bool unpack(const struct xt_extension *extension, const char *name, uint3
 	return true;
 }
 
-static bool say_port(struct xt_rule *rule, const uint16_t from[2], const uint16_t to[2])
+static bool format_port(struct xt_rule *rule, const uint16_t from[2], const uint16_t to[2])
 {
 	if (from[0] != 0 || from[1] != UINT16_MAX || to[0] != to[1])
 		return false;
-	say(rule, false, "--dport %u", to[0]);
+	format_condition(rule, false, "--dport %u", to[0]);
 	return true;
 }
 
 /* `-m state` is an alias of `-m conntrack`, so this handles both. */
-static bool say_states(struct xt_rule *rule, const struct xt_conntrack_mtinfo3 *info)
+static bool format_states(struct xt_rule *rule, const struct xt_conntrack_mtinfo3 *info)
 {
 	const char *states = info->state_mask == XT_CONNTRACK_STATE_BIT(IP_CT_NEW) ? "NEW" : NULL;
 
@@ -120,7 +121,7 @@ static bool say_states(struct xt_rule *rule, const struct xt_conntrack_mtinfo3 *
 		states = "RELATED,ESTABLISHED";
 	if (!states || (info->match_flags & ~XT_CONNTRACK_STATE_ALIAS) != XT_CONNTRACK_STATE)
 		return false;
-	say(rule, info->invert_flags & XT_CONNTRACK_STATE, "--ctstate %s", states);
+	format_condition(rule, info->invert_flags & XT_CONNTRACK_STATE, "--ctstate %s", states);
 	return true;
 }
 
@@ -136,28 +137,28 @@ static void read_match(struct xt_rule *rule, const struct xt_extension *match)
 	if (unpack(match, "comment", 0, rule->comment, sizeof(rule->comment)))
 		rule->comment[sizeof(rule->comment) - 1] = '\0';
 	else if (unpack(match, "conntrack", 3, &conntrack, sizeof(conntrack)))
-		known = say_states(rule, &conntrack);
+		known = format_states(rule, &conntrack);
 	else if (unpack(match, "tcp", 0, &tcp, sizeof(tcp)))
 		known = !(tcp.option | tcp.flg_mask | tcp.invflags) &&
-			say_port(rule, tcp.spts, tcp.dpts);
+			format_port(rule, tcp.spts, tcp.dpts);
 	else if (unpack(match, "udp", 0, &udp, sizeof(udp)))
-		known = !udp.invflags && say_port(rule, udp.spts, udp.dpts);
+		known = !udp.invflags && format_port(rule, udp.spts, udp.dpts);
 	else if (unpack(match, "mark", 1, &mark, sizeof(mark)))
-		say(rule, mark.invert, "--mark 0x%x/0x%x", mark.mark, mark.mask);
+		format_condition(rule, mark.invert, "--mark 0x%x/0x%x", mark.mark, mark.mask);
 	else if (unpack(match, "policy", 0, &policy, sizeof(policy)) &&
 		 policy.flags == (XT_POLICY_MATCH_OUT | XT_POLICY_MATCH_NONE))
-		say(rule, false, "--dir out --pol none");
+		format_condition(rule, false, "--dir out --pol none");
 	else
 		known = false;
 	if (!known)
-		say_unknown(rule);
+		format_unknown(rule);
 }
 
-static void say_log(struct xt_rule *rule, unsigned group, bool has_prefix)
+static void format_log(struct xt_rule *rule, unsigned group, bool has_prefix)
 {
-	say(rule, false, "--nflog-group %u", group);
+	format_condition(rule, false, "--nflog-group %u", group);
 	if (has_prefix)
-		say_unknown(rule);
+		format_unknown(rule);
 	strcpy(rule->target, "NFLOG");
 }
 
@@ -166,12 +167,12 @@ static void read_target(struct xt_rule *rule, const struct xt_extension *target)
 	struct xt_nflog_info log;
 
 	if (unpack(target, "NFLOG", 0, &log, sizeof(log)))
-		say_log(rule, log.group, log.prefix[0] != '\0');
+		format_log(rule, log.group, log.prefix[0] != '\0');
 	else
 		snprintf(rule->target, sizeof(rule->target), "%s", target->name);
 }
 
-static void say_verdict(struct xt_rule *rule, int verdict)
+static void format_verdict(struct xt_rule *rule, int verdict)
 {
 	strcpy(rule->target, verdict == NF_DROP ? "DROP" : verdict == NF_ACCEPT ? "ACCEPT" : "...");
 }
@@ -181,17 +182,17 @@ static void say_verdict(struct xt_rule *rule, int verdict)
 static void read_head(struct xt_rule *rule, const struct ipt_ip *ip)
 {
 	if (ip->iniface[0])
-		say_device(rule, ip->invflags & IPT_INV_VIA_IN, 'i', ip->iniface,
-			   ip->iniface_mask[strnlen(ip->iniface, IFNAMSIZ - 1)]);
+		format_device(rule, ip->invflags & IPT_INV_VIA_IN, 'i', ip->iniface,
+			      ip->iniface_mask[strnlen(ip->iniface, IFNAMSIZ - 1)]);
 	if (ip->outiface[0])
-		say_device(rule, ip->invflags & IPT_INV_VIA_OUT, 'o', ip->outiface,
-			   ip->outiface_mask[strnlen(ip->outiface, IFNAMSIZ - 1)]);
+		format_device(rule, ip->invflags & IPT_INV_VIA_OUT, 'o', ip->outiface,
+			      ip->outiface_mask[strnlen(ip->outiface, IFNAMSIZ - 1)]);
 	if (ip->proto)
-		say_protocol(rule, ip->invflags & XT_INV_PROTO, ip->proto);
+		format_protocol(rule, ip->invflags & XT_INV_PROTO, ip->proto);
 	if (ip->smsk.s_addr || (ip->flags & IPT_F_FRAG))
-		say_unknown(rule);
+		format_unknown(rule);
 	if (ip->dmsk.s_addr)
-		say_destination(rule, ip->invflags & IPT_INV_DSTIP, ip->dmsk.s_addr);
+		format_destination(rule, ip->invflags & IPT_INV_DSTIP, ip->dmsk.s_addr);
 }
 
 void xt_rule_read_legacy(const struct ipt_entry *entry, struct xt_rule *ret)
@@ -209,7 +210,7 @@ void xt_rule_read_legacy(const struct ipt_entry *entry, struct xt_rule *ret)
 	if (!unpack(&extension, XT_STANDARD_TARGET, 0, &verdict, sizeof(verdict)))
 		read_target(ret, &extension);
 	else if (verdict < 0)
-		say_verdict(ret, -(verdict + 1));
+		format_verdict(ret, -(verdict + 1));
 }
 
 /* ---- iptables-nft */
@@ -247,20 +248,21 @@ static void read_comparison(struct xt_rule *rule, const struct firewall_expr *lo
 
 	attr_text(attr_in(data, NFTA_DATA_VALUE), value, sizeof(value));
 	if (loads_meta(load, NFT_META_IIFNAME))
-		say_device(rule, inverted, 'i', value, strlen(value) < nft_value(data).len);
+		format_device(rule, inverted, 'i', value, strlen(value) < nft_value(data).len);
 	else if (loads_meta(load, NFT_META_OIFNAME))
-		say_device(rule, inverted, 'o', value, strlen(value) < nft_value(data).len);
+		format_device(rule, inverted, 'o', value, strlen(value) < nft_value(data).len);
 	else if (loads_meta(load, NFT_META_L4PROTO) ||
 		 loads_field(load, NFT_PAYLOAD_NETWORK_HEADER, PROTOCOL_AT, 1))
-		say_protocol(rule, inverted, (uint8_t)value[0]);
+		format_protocol(rule, inverted, (uint8_t)value[0]);
 	else if (loads_field(load, NFT_PAYLOAD_NETWORK_HEADER, IP_DADDR, 4))
-		say_destination(rule, inverted, mask);
+		format_destination(rule, inverted, mask);
 	else if (loads_field(load, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, 2))
-		say(rule, inverted, "--dport %d", (uint8_t)value[0] << 8 | (uint8_t)value[1]);
+		format_condition(rule, inverted, "--dport %d",
+				 (uint8_t)value[0] << 8 | (uint8_t)value[1]);
 	else if (loads_meta(load, NFT_META_MARK))
-		say(rule, inverted, "--mark 0x%x/0x%x", read_word(data), mask);
+		format_condition(rule, inverted, "--mark 0x%x/0x%x", read_word(data), mask);
 	else
-		say_unknown(rule);
+		format_unknown(rule);
 }
 
 static void read_immediate(struct xt_rule *rule, const struct firewall_expr *expr)
@@ -270,9 +272,9 @@ static void read_immediate(struct xt_rule *rule, const struct firewall_expr *exp
 	if (attr_in(verdict, NFTA_VERDICT_CHAIN))
 		attr_text(attr_in(verdict, NFTA_VERDICT_CHAIN), rule->target, sizeof(rule->target));
 	else if (attr_in(verdict, NFTA_VERDICT_CODE))
-		say_verdict(rule, (int)attr_be32(attr_in(verdict, NFTA_VERDICT_CODE), 0));
+		format_verdict(rule, (int)attr_be32(attr_in(verdict, NFTA_VERDICT_CODE), 0));
 	else
-		say_unknown(rule);
+		format_unknown(rule);
 }
 
 void xt_rule_read_nft(const struct nlmsghdr *message, struct xt_rule *ret)
@@ -303,10 +305,10 @@ void xt_rule_read_nft(const struct nlmsghdr *message, struct xt_rule *ret)
 		} else if (is_named(expr.name, "target")) {
 			read_target(ret, &extension);
 		} else if (is_named(expr.name, "log") && expr.at[NFTA_LOG_GROUP]) {
-			say_log(ret, attr_be16(expr.at[NFTA_LOG_GROUP], 0),
-				expr.at[NFTA_LOG_PREFIX]);
+			format_log(ret, attr_be16(expr.at[NFTA_LOG_GROUP], 0),
+				   expr.at[NFTA_LOG_PREFIX]);
 		} else if (!is_named(expr.name, "counter")) {
-			say_unknown(ret);
+			format_unknown(ret);
 		}
 	}
 }

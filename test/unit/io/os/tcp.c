@@ -411,7 +411,7 @@ static int connect_to(const struct world *w)
 	return fd;
 }
 
-enum { CROWD = BACKLOG_PLACES + 10 };
+enum { CROWD = BACKLOG_MAX + 10 };
 
 static bool crowd_is_seen(const struct world *w)
 {
@@ -436,9 +436,9 @@ static void half_open_are_limited(void)
 	int more[2] = { connect_to(&w), connect_to(&w) };
 	wait_until(&w, crowd_is_seen);
 	CHECK_UINT(w.displaced, 11);
-	CHECK_UINT(w.tcp.n_accepted, BACKLOG_PLACES + 1);
+	CHECK_UINT(w.tcp.n_accepted, BACKLOG_MAX + 1);
 	tcp_hangup(w.server, 0, "too slow");
-	CHECK_UINT(w.tcp.backlog.n, BACKLOG_PLACES - 1);
+	CHECK_UINT(w.tcp.backlog.n, BACKLOG_MAX - 1);
 	for (int i = 0; i < CROWD; i++)
 		close(fds[i]);
 	close(more[0]);

@@ -6,7 +6,7 @@
 /* The backlog only compares these. */
 static struct tcp_conn {
 	char unused;
-} conns[4 * BACKLOG_PLACES];
+} conns[4 * BACKLOG_MAX];
 
 /* Returns the number of the conn that is displaced, or -1. */
 static long enter(struct backlog *backlog, size_t conn, size_t source, uint8_t ip_len)
@@ -27,13 +27,13 @@ static void a_flood_displaces_its_own_oldest(void)
 	for (uint8_t ip_len = 4; ip_len <= 16; ip_len += 12) {
 		struct backlog backlog = { 0 };
 
-		for (size_t i = 0; i < BACKLOG_PLACES; i++)
+		for (size_t i = 0; i < BACKLOG_MAX; i++)
 			CHECK_INT(enter(&backlog, i, i > 0, ip_len), -1);
-		for (size_t i = 1; i < 2 * BACKLOG_PLACES; i++)
-			CHECK_INT(enter(&backlog, BACKLOG_PLACES - 1 + i, 1, ip_len), (long)i);
+		for (size_t i = 1; i < 2 * BACKLOG_MAX; i++)
+			CHECK_INT(enter(&backlog, BACKLOG_MAX - 1 + i, 1, ip_len), (long)i);
 		backlog_leave(&backlog, &conns[0]);
 		backlog_leave(&backlog, &conns[0]);
-		CHECK_UINT(backlog.n, BACKLOG_PLACES - 1);
+		CHECK_UINT(backlog.n, BACKLOG_MAX - 1);
 	}
 }
 
@@ -45,9 +45,9 @@ static void a_crowd_displaces_nobody_who_has_shown_the_secret(void)
 	(void)enter(&backlog, 0, 0, 4);
 	backlog_leave(&backlog, &conns[1]);
 	backlog_trust(&backlog, &conns[0]);
-	for (size_t i = 1; i < 3 * BACKLOG_PLACES; i++)
+	for (size_t i = 1; i < 3 * BACKLOG_MAX; i++)
 		CHECK_INT(enter(&backlog, i, i, 4),
-			  i < BACKLOG_PLACES ? -1 : (long)i - BACKLOG_PLACES + 1);
+			  i < BACKLOG_MAX ? -1 : (long)i - BACKLOG_MAX + 1);
 }
 
 /* The addresses differ in the last byte of their /64, and all have shown the secret. */
@@ -56,12 +56,12 @@ static void among_equals_the_oldest_goes(void)
 	struct endpoint from = { .ip = { 0x20 }, .ip_len = 16 };
 	struct backlog backlog = { 0 };
 
-	for (size_t i = 0; i < BACKLOG_PLACES; i++) {
+	for (size_t i = 0; i < BACKLOG_MAX; i++) {
 		from.ip[7] = i > 0;
 		CHECK(!backlog_enter(&backlog, &conns[i], &from));
 		backlog_trust(&backlog, &conns[i]);
 	}
-	CHECK_INT(enter(&backlog, BACKLOG_PLACES, 1, 4), 1);
+	CHECK_INT(enter(&backlog, BACKLOG_MAX, 1, 4), 1);
 }
 
 int main(void)

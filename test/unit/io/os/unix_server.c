@@ -352,7 +352,7 @@ static void silent_ones_are_closed(void)
 	int fd;
 
 	world_init(&w);
-	w.server.patience_ms = 10;
+	w.server.timeout_ms = 10;
 	fd = dial(&w);
 	REQUIRE(send(fd, "\0\0", 2, 0) == 2);
 	wait_until(&w, one_refused);
@@ -370,7 +370,7 @@ static void answers_are_not_kept_for_ever(void)
 	int fd;
 
 	world_init(&w);
-	w.server.patience_ms = 10;
+	w.server.timeout_ms = 10;
 	fd = dial(&w);
 	ask(fd, "tell me all");
 	wait_until(&w, one_asked);
@@ -426,7 +426,7 @@ static void silence_keeps_no_place(void)
 	char byte;
 
 	world_init(&w);
-	w.server.patience_ms = 1000000;
+	w.server.timeout_ms = 1000000;
 	w.server.http = true;
 	for (int i = 0; i < CROWD; i++)
 		fds[i] = dial(&w);

@@ -223,9 +223,9 @@ static void time_floor(struct stage *stage)
 {
 	uint32_t tunnel = if_nametoindex("weft-vx");
 	struct want_nexthop nexthop, first = { 0 };
+	struct netlink nl;
 	struct netlink_batch batch = { .nl = &nl };
 	struct err err = { 0 };
-	struct netlink nl;
 
 	kernel_free(stage->kernel);
 	must_succeed(netlink_open(&nl, NETLINK_ROUTE, &err), err.text);

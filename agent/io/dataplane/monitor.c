@@ -341,10 +341,9 @@ void kernel_events(struct kernel *kernel, struct kernel_news *ret)
 
 	*ret = (struct kernel_news){ 0 };
 	kernel->n_gone = 0;
-	/* notifications were lost, so anything may have changed */
 	while (netlink_next(&cursor))
 		on_rtnetlink(kernel, cursor.message, ret);
-	if (cursor.error) {
+	if (cursor.error) { /* notifications were lost, so anything may have changed */
 		note_drift(kernel, ret);
 		ret->underlay = ret->pods = kernel->has_foreign_routes = true;
 	}

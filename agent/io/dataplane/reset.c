@@ -44,10 +44,8 @@ struct reset {
 /* ---- messages */
 
 /* Appends an item to a list with commas. */
-__attribute__((format(printf, 2, 3)))
-
-static void
-add_part(char list[static PARTS_MAX], const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void add_part(char list[static PARTS_MAX],
+							   const char *format, ...)
 {
 	size_t len = strlen(list);
 	va_list args;
@@ -142,17 +140,14 @@ static struct counts count_objects(const struct kernel_have *have, struct netlin
 			*tunnel = true;
 		counts.pods += pods;
 		counts.ifbs += ifb;
-		if (batch && (tunnel || pods || ifb))
-		/* the pod may just be ending */
-		{
+		if (batch && (tunnel || pods || ifb)) {
 			rtnl_put_link(batch, RTM_DELLINK, link->ifindex, NULL, 0, 0, link->name);
-			netlink_batch_tolerate(batch, ENODEV);
+			netlink_batch_tolerate(batch, ENODEV); /* the pod may just be ending */
 		}
 	}
 	for (size_t i = 0; i < have->state.n; i++) {
 		const struct kernel_item *item = &have->state.items[i];
 
-		/* most routes go with their links */
 		counts.routes += item->kind == KERNEL_ROUTES;
 		if (batch && item->kind == KERNEL_NEIGHS && item->neigh.protocol) {
 			rtnl_put_neigh(batch, RTM_DELNEIGH, &item->neigh, netlink_name_text,
@@ -160,7 +155,7 @@ static struct counts count_objects(const struct kernel_have *have, struct netlin
 		} else if (batch && item->kind == KERNEL_ROUTES) {
 			rtnl_put_route(batch, RTM_DELROUTE, 0, &item->route, name_route,
 				       &item->route);
-			netlink_batch_tolerate(batch, ESRCH);
+			netlink_batch_tolerate(batch, ESRCH); /* most routes go with their links */
 		}
 	}
 	return counts;

@@ -9,11 +9,11 @@
 #include <linux/if_link.h>
 #include <linux/veth.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <stdlib.h>
 
 #include "base/crc32c.h"
 #include "base/text.h"
@@ -180,7 +180,7 @@ const struct rtnl_setting pods_settings[PODS_SETTINGS] = {
 };
 
 /* The state of one call of pods_attach(). */
-struct attachment {
+struct setup {
 	const struct pods_sockets *host;
 	const struct attach_pod *pod;
 	int netns_fd;
@@ -208,17 +208,17 @@ uint32_t pods_link_number(struct netlink *route, const char *name)
 
 /* Checks that the descriptors are a namespace and a route socket in it, and that it is not the
  * node's own: a pod's default route must not become the node's. */
-static int check_descriptors(struct attachment *attachment, struct err *err)
+static int check_descriptors(struct setup *setup, struct err *err)
 {
 	uint64_t ours, theirs;
 	struct stat netns;
-	int result = netlink_namespace(attachment->host->route, &ours, err);
+	int result = netlink_namespace(setup->host->route, &ours, err);
 
 	if (result == 0)
-		result = netlink_namespace(&attachment->inside, &theirs, err);
+		result = netlink_namespace(&setup->inside, &theirs, err);
 	if (result < 0)
 		return result;
-	if (fstat(attachment->netns_fd, &netns) < 0)
+	if (fstat(setup->netns_fd, &netns) < 0)
 		return err_set(err, errno, "check the pod's network namespace");
 	if (netns.st_ino != theirs)
 		return err_refuse(err, EINVAL,
@@ -236,9 +236,9 @@ static void put_queues(struct nlmsghdr *message)
 }
 
 /* Creates both ends at once, both down. */
-static void put_pair(struct netlink_batch *batch, const struct attachment *attachment)
+static void put_pair(struct netlink_batch *batch, const struct setup *setup)
 {
-	const struct attach_pod *pod = attachment->pod;
+	const struct attach_pod *pod = setup->pod;
 	struct nlmsghdr *message =
 		rtnl_put_link(batch, RTM_NEWLINK, 0, pod->host_if, 0, 0, "the pair of links");
 	struct nlattr *info, *data, *peer;
@@ -254,7 +254,7 @@ static void put_pair(struct netlink_batch *batch, const struct attachment *attac
 	mnl_attr_put_strz(message, IFLA_IFNAME, pod->pod_if);
 	mnl_attr_put(message, IFLA_ADDRESS, sizeof(pod->pod_mac.b), pod->pod_mac.b);
 	mnl_attr_put_u32(message, IFLA_MTU, pod->mtu);
-	mnl_attr_put_u32(message, IFLA_NET_NS_FD, (uint32_t)attachment->netns_fd);
+	mnl_attr_put_u32(message, IFLA_NET_NS_FD, (uint32_t)setup->netns_fd);
 	put_queues(message);
 	mnl_attr_nest_end(message, peer);
 	mnl_attr_nest_end(message, data);
@@ -264,9 +264,9 @@ static void put_pair(struct netlink_batch *batch, const struct attachment *attac
 /* The kernel ignores these settings in the message that creates the link. We apply them while the
  * link is down. On a link that is up without a carrier, they make the kernel walk all IPv6 routes,
  * and each pod has one. */
-static void put_host_settings(struct netlink_batch *batch, const struct attachment *attachment)
+static void put_host_settings(struct netlink_batch *batch, const struct setup *setup)
 {
-	const struct attach_pod *pod = attachment->pod;
+	const struct attach_pod *pod = setup->pod;
 	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, 0, 0,
 						 "settings of the host veth");
 
@@ -277,14 +277,14 @@ static void put_host_settings(struct netlink_batch *batch, const struct attachme
 	rtnl_put_link(batch, RTM_SETLINK, 0, pod->host_if, IFF_UP, IFF_UP, "the host veth");
 }
 
-static int make_pair(struct attachment *attachment, struct err *err)
+static int make_pair(struct setup *setup, struct err *err)
 {
-	const struct attach_pod *pod = attachment->pod;
-	struct netlink_batch batch = { .nl = attachment->host->route };
+	const struct attach_pod *pod = setup->pod;
+	struct netlink_batch batch = { .nl = setup->host->route };
 	struct err refused = { 0 };
 	int result;
 
-	if (pods_link_number(attachment->host->route, pod->host_if) != 0) {
+	if (pods_link_number(setup->host->route, pod->host_if) != 0) {
 		if (!pod->replace)
 			return err_refuse(err, EEXIST, "%s already exists on the node",
 					  pod->host_if);
@@ -292,9 +292,9 @@ static int make_pair(struct attachment *attachment, struct err *err)
 		if (result < 0)
 			return result;
 	}
-	attachment->free_name = true;
-	put_pair(&batch, attachment);
-	put_host_settings(&batch, attachment);
+	setup->free_name = true;
+	put_pair(&batch, setup);
+	put_host_settings(&batch, setup);
 	result = netlink_batch_finish(&batch, &refused);
 	if (result == -EEXIST)
 		return err_refuse(err, EEXIST, "%s already exists in the pod's network namespace",
@@ -305,10 +305,10 @@ static int make_pair(struct attachment *attachment, struct err *err)
 	return 0;
 }
 
-static int limit_rates(const struct attachment *attachment, struct err *err)
+static int limit_rates(const struct setup *setup, struct err *err)
 {
-	struct want_pod want = attach_pod_want(attachment->pod);
-	struct netlink *route = attachment->host->route;
+	struct want_pod want = attach_pod_want(setup->pod);
+	struct netlink *route = setup->host->route;
 
 	if (want.ingress.bits_per_s == 0 && want.egress.bits_per_s == 0)
 		return 0;
@@ -329,9 +329,9 @@ static int refuse_udp_ports(const struct attach_pod *pod, struct err *err)
 	return 0;
 }
 
-static int set_up_inside(struct attachment *attachment, struct err *err)
+static int set_up_inside(struct setup *setup, struct err *err)
 {
-	const struct attach_pod *pod = attachment->pod;
+	const struct attach_pod *pod = setup->pod;
 	struct rtnl_address address = { .ip = ip_from4(pod->ip),
 					.len = 32,
 					.scope = RT_SCOPE_UNIVERSE };
@@ -339,33 +339,33 @@ static int set_up_inside(struct attachment *attachment, struct err *err)
 		rtnl_permanent_neigh(0, ip_from4(WEFT_POD_GATEWAY), pod->host_mac);
 	/* The pod announces a new MAC to the node. */
 	static const struct rtnl_setting arp_notify = { IPV4_DEVCONF_ARP_NOTIFY, 1 };
-	struct netlink_batch batch = { .nl = &attachment->inside };
+	struct netlink_batch batch = { .nl = &setup->inside };
 	struct pod_routes there;
 	char ip[TEXT_IP4_MAX];
 	int result;
 
-	attachment->pod_ifindex = ifindex_of(attachment->inside.fd, pod->pod_if);
-	if (attachment->pod_ifindex == 0)
+	setup->pod_ifindex = ifindex_of(setup->inside.fd, pod->pod_if);
+	if (setup->pod_ifindex == 0)
 		return err_set(err, ENODEV, "%s vanished from the pod's network namespace",
 			       pod->pod_if);
-	result = pod_routes_read(&attachment->inside, AF_INET, &there, err);
+	result = pod_routes_read(&setup->inside, AF_INET, &there, err);
 	if (result == 0 && there.any)
 		result = refuse_udp_ports(pod, err);
 	if (result < 0)
 		return result;
-	address.ifindex = gateway.ifindex = attachment->pod_ifindex;
+	address.ifindex = gateway.ifindex = setup->pod_ifindex;
 	if (pod->ip6.len > 0) /* while it is down, so that no automatic address waits for DAD */
-		rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, attachment->pod_ifindex, NULL,
-						0, 0, "the link"),
+		rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, setup->pod_ifindex, NULL, 0, 0,
+						"the link"),
 				  1, &arp_notify, true);
-	rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, attachment->pod_ifindex, pod->pod_if,
+	rtnl_put_settings(rtnl_put_link(&batch, RTM_SETLINK, setup->pod_ifindex, pod->pod_if,
 					IFF_UP, IFF_UP, "the link"),
 			  1, &arp_notify, false);
 	rtnl_put_address(&batch, RTM_NEWADDR, &address, netlink_name_text, text_ip4(ip, pod->ip));
 	rtnl_put_neigh(&batch, RTM_NEWNEIGH, &gateway, netlink_name_text,
 		       "the gateway's neighbour");
-	pod_routes_put(&batch, &there, attachment->pod_ifindex, address.ip,
-		       ip_prefix_from4(attachment->host->range), pod);
+	pod_routes_put(&batch, &there, setup->pod_ifindex, address.ip,
+		       ip_prefix_from4(setup->host->range), pod);
 	result = netlink_batch_finish(&batch, err);
 	if (result < 0)
 		err_wrap(err, "set up %s in the pod's network namespace", pod->pod_if);
@@ -402,25 +402,23 @@ struct rtnl_address pods_gateway6(uint32_t host_ifindex)
 /* Lets the host veth send at once. It came up before its peer, so the kernel silently drops what it
  * sends until a worker (linkwatch) has seen the new carrier: late on a busy machine. A new queue
  * length makes the kernel look now (dev_qdisc_change_tx_queue_len); a veth does not use it. */
-static void put_host_start(struct netlink_batch *batch, const struct attachment *attachment)
+static void put_host_start(struct netlink_batch *batch, const struct setup *setup)
 {
-	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, attachment->host_ifindex, NULL,
-						 0, 0, "the start of the host veth");
+	struct nlmsghdr *message = rtnl_put_link(batch, RTM_SETLINK, setup->host_ifindex, NULL, 0,
+						 0, "the start of the host veth");
 
 	mnl_attr_put_u32(message, IFLA_TXQLEN, OTHER_QUEUE_LENGTH);
 }
 
-static int put_host(const struct attachment *attachment, const struct rtnl_route *route,
-		    struct err *err)
+static int put_host(const struct setup *setup, const struct rtnl_route *route, struct err *err)
 {
-	const struct attach_pod *pod = attachment->pod;
-	struct rtnl_neigh neigh =
-		pods_neigh(attachment->host_ifindex, route->dst.ip, &pod->pod_mac);
-	struct rtnl_address gateway = pods_gateway6(attachment->host_ifindex);
-	struct netlink_batch batch = { .nl = attachment->host->route };
+	const struct attach_pod *pod = setup->pod;
+	struct rtnl_neigh neigh = pods_neigh(setup->host_ifindex, route->dst.ip, &pod->pod_mac);
+	struct rtnl_address gateway = pods_gateway6(setup->host_ifindex);
+	struct netlink_batch batch = { .nl = setup->host->route };
 
 	if (neigh.family == AF_INET)
-		put_host_start(&batch, attachment);
+		put_host_start(&batch, setup);
 	else
 		rtnl_put_address(&batch, RTM_NEWADDR, &gateway, netlink_name_text, "the gateway");
 	pods_put_neigh(&batch, &neigh, netlink_name_text, "the pod's neighbour");
@@ -432,10 +430,9 @@ static int put_host(const struct attachment *attachment, const struct rtnl_route
 
 /* The host veth must never have an IPv4 address. Without one, both strict and loose source checks
  * drop packets that have no route back through this very link. */
-static int set_up_host(struct attachment *attachment, struct ip ip, struct ip node_ip,
-		       struct err *err)
+static int set_up_host(struct setup *setup, struct ip ip, struct ip node_ip, struct err *err)
 {
-	const struct attach_pod *pod = attachment->pod;
+	const struct attach_pod *pod = setup->pod;
 	struct rtnl_route route = {
 		.dst = ip_prefix_of_host(ip),
 		.type = RTN_UNICAST,
@@ -446,15 +443,15 @@ static int set_up_host(struct attachment *attachment, struct ip ip, struct ip no
 	struct err refused = { 0 };
 	int result;
 
-	attachment->host_ifindex = ifindex_of(attachment->host->route->fd, pod->host_if);
-	if (attachment->host_ifindex == 0)
+	setup->host_ifindex = ifindex_of(setup->host->route->fd, pod->host_if);
+	if (setup->host_ifindex == 0)
 		return err_set(err, ENODEV, "%s vanished from the node", pod->host_if);
-	route.oif = attachment->host_ifindex;
-	result = put_host(attachment, &route, &refused);
+	route.oif = setup->host_ifindex;
+	result = put_host(setup, &route, &refused);
 	if (result == -EINVAL && route.src.len > 0) {
 		/* The node's address is about to change: the next pass sets it. */
 		route.src = (struct ip){ 0 };
-		result = put_host(attachment, &route, &refused);
+		result = put_host(setup, &route, &refused);
 	}
 	if (result == 0)
 		return 0;
@@ -462,10 +459,10 @@ static int set_up_host(struct attachment *attachment, struct ip ip, struct ip no
 		       text_ip(TEXT_BUF(IP), ip.b, ip.len), pod->host_if, refused.text);
 }
 
-static int set_up_inside6(struct attachment *attachment, struct err *err)
+static int set_up_inside6(struct setup *setup, struct err *err)
 {
-	const struct attach_pod *pod = attachment->pod;
-	uint32_t ifindex = attachment->pod_ifindex;
+	const struct attach_pod *pod = setup->pod;
+	uint32_t ifindex = setup->pod_ifindex;
 	struct rtnl_address own = { .ifindex = ifindex, .ip = pod->ip6, .len = 128 };
 	struct rtnl_address local = { .ifindex = ifindex,
 				      .ip = ip6_link_local(WEFT_POD_LINK_LOCAL),
@@ -479,9 +476,9 @@ static int set_up_inside6(struct attachment *attachment, struct err *err)
 					.protocol = RTNL_PROTOCOL_WEFT,
 					.table = RT_TABLE_LOCAL,
 					.oif = ifindex };
-	struct netlink_batch batch = { .nl = &attachment->inside };
+	struct netlink_batch batch = { .nl = &setup->inside };
 	struct pod_routes there;
-	int result = pod_routes_read(&attachment->inside, AF_INET6, &there, err);
+	int result = pod_routes_read(&setup->inside, AF_INET6, &there, err);
 
 	if (result < 0)
 		return result;
@@ -500,14 +497,13 @@ static int set_up_inside6(struct attachment *attachment, struct err *err)
 
 /* The host's side comes first. After a failure the next pass can clean up there, but not inside the
  * pod. */
-static int add_ipv6(struct attachment *attachment, struct err *err)
+static int add_ipv6(struct setup *setup, struct err *err)
 {
 	struct err refused = { 0 };
-	int result =
-		set_up_host(attachment, attachment->pod->ip6, attachment->pod->node_ip6, &refused);
+	int result = set_up_host(setup, setup->pod->ip6, setup->pod->node_ip6, &refused);
 
 	if (result == 0)
-		result = set_up_inside6(attachment, &refused);
+		result = set_up_inside6(setup, &refused);
 	if (result == -EACCES)
 		return PODS_IPV4_ONLY;
 	if (result < 0)
@@ -515,26 +511,25 @@ static int add_ipv6(struct attachment *attachment, struct err *err)
 	return result;
 }
 
-static int attach_ends(struct attachment *attachment, struct err *err)
+static int attach_ends(struct setup *setup, struct err *err)
 {
-	const struct attach_pod *pod = attachment->pod;
+	const struct attach_pod *pod = setup->pod;
 	struct err ignored = { 0 };
-	int result = check_descriptors(attachment, err);
+	int result = check_descriptors(setup, err);
 
 	if (result == 0)
-		result = make_pair(attachment, err);
+		result = make_pair(setup, err);
 	if (result == 0) /* before the pod can send */
-		result = limit_rates(attachment, err);
+		result = limit_rates(setup, err);
 	if (result == 0)
-		result = set_up_inside(attachment, err);
+		result = set_up_inside(setup, err);
 	if (result == 0) /* before the route: no packet may reach a pod without its chains */
-		result = nft_allow_pod(attachment->host->nft, pod->host_if, pod->ip, err);
+		result = nft_allow_pod(setup->host->nft, pod->host_if, pod->ip, err);
 	if (result == 0)
-		result = set_up_host(attachment, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip),
-				     err);
+		result = set_up_host(setup, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip), err);
 	if (result == 0 && pod->ip6.len > 0)
-		result = add_ipv6(attachment, err);
-	if (result < 0 && attachment->free_name && pods_detach(pod->host_if, &ignored) < 0)
+		result = add_ipv6(setup, err);
+	if (result < 0 && setup->free_name && pods_detach(pod->host_if, &ignored) < 0)
 		err_wrap(err, "%s could not be removed (%s)", pod->host_if, ignored.text);
 	return result;
 }
@@ -542,12 +537,12 @@ static int attach_ends(struct attachment *attachment, struct err *err)
 int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod, int netns_fd,
 		int route_fd, struct err *err)
 {
-	struct attachment attachment = { .host = sockets, .pod = pod, .netns_fd = netns_fd };
-	int result = netlink_borrow(&attachment.inside, route_fd, err);
+	struct setup setup = { .host = sockets, .pod = pod, .netns_fd = netns_fd };
+	int result = netlink_borrow(&setup.inside, route_fd, err);
 
 	if (result == 0)
-		result = attach_ends(&attachment, err);
-	netlink_close(&attachment.inside);
+		result = attach_ends(&setup, err);
+	netlink_close(&setup.inside);
 	return result;
 }
 

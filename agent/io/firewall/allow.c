@@ -14,11 +14,11 @@
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/x_tables.h>
 #include <linux/netfilter/xt_conntrack.h>
 #include <stdlib.h>
 #include <string.h>
-#include <linux/netfilter/nf_conntrack_tuple_common.h>
 
 #include "base/vec.h"
 #include "base/xalloc.h"

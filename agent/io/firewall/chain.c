@@ -5,10 +5,10 @@
 #include "io/firewall/chain.h"
 
 #include <linux/netfilter.h>
-#include <stdio.h>
-#include <string.h>
 #include <linux/netfilter/nf_tables_compat.h>
 #include <linux/netfilter/x_tables.h>
+#include <stdio.h>
+#include <string.h>
 
 #include "base/firewall_hint.h"
 #include "base/vec.h"

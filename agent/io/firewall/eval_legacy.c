@@ -3,6 +3,7 @@
 #include "io/firewall/eval.h"
 
 #include <net/if.h> /* before the kernel's own */
+#include <errno.h>
 #include <linux/netfilter_ipv4/ip_tables.h>
 #include <linux/netfilter_ipv6/ip6_tables.h>
 #include <stdio.h>
@@ -10,7 +11,6 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
-#include <errno.h>
 
 #include "base/xalloc.h"
 

@@ -7,11 +7,11 @@
 #include <linux/in6.h> /* after the C library's */
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
-#include <stdio.h>
 
 #include "base/fsm.h"
 #include "base/vec.h"

@@ -31,11 +31,10 @@ static const struct {
 
 /* ---- the list */
 
-__attribute__((format(printf, 4, 5)))
-
-static struct nft_item *
-add_item(struct nft_items *items, enum nft_item_kind kind, const char *name, const char *format,
-	 ...)
+__attribute__((format(printf, 4, 5))) static struct nft_item *add_item(struct nft_items *items,
+								       enum nft_item_kind kind,
+								       const char *name,
+								       const char *format, ...)
 {
 	struct nft_item *item = VEC_PUSH(items->items, items->n, items->cap);
 	va_list args;
@@ -155,7 +154,7 @@ static void decode_chain(struct nft_items *items, const char *name, const struct
 	struct nft_chain_kind chain = { .name = name };
 
 	attr_text(nft_attr(message, NFTA_CHAIN_TYPE), type, sizeof(type));
-	chain.type = nft_attr(message, NFTA_CHAIN_HOOK) ? type : NULL;
+	chain.type = hook ? type : NULL;
 	chain.hook = attr_be32(attr_in(hook, NFTA_HOOK_HOOKNUM), 0);
 	chain.priority = (int32_t)attr_be32(attr_in(hook, NFTA_HOOK_PRIORITY), 0);
 	nft_items_add_chain(items, &chain, attr_be32(nft_attr(message, NFTA_CHAIN_POLICY), 0));

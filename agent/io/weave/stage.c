@@ -2,8 +2,8 @@
 /* Finds out how far this node has migrated from Weave Net. */
 #include "io/weave/weave.h"
 
-#include <string.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "io/netlink/host.h"
 #include "io/netlink/rtnl.h"

@@ -47,32 +47,7 @@ int nft_capture_open(struct nft_capture *capture, const struct want_capture *wan
 bool nft_capture_read(struct nft_capture *capture);
 void nft_capture_close(struct nft_capture *capture);
 
-/* ---- marking packets (nftrace_rules.c) */
-
-/*
- * Writes table inet weft_trace, which sets nftrace on a few packets of one flow. nftrace.c
- * installs it. It has no chain at the forward hook, so firewall/firewall.c has nothing to look at.
- *
- * The kernel removes it with the socket that made it, also after kill -9. Before Linux 5.12 a table
- * has no owner: there it stays until the next start, and its rules end by a timeout.
- */
-
-#define NFT_CAPTURE_TABLE "weft_trace"
-
-/* Chains of the first two roles mark packets. The other two run last in their hooks, and show that
- * a packet has passed. */
-enum nft_capture_role {
-	NFT_CAPTURE_PACKET,
-	NFT_CAPTURE_TUNNEL,
-	NFT_CAPTURE_LEFT,
-	NFT_CAPTURE_LOCAL,
-	NFT_CAPTURE_NONE,
-};
-
-enum nft_capture_role nft_capture_role_of(const char *chain);
-
-int nft_capture_install(struct netlink *nl, const struct want_capture *want, struct err *err);
-/* Removes the table, if there is one that this socket may remove. */
+/* Removes table inet weft_trace, if there is one that this socket may remove. */
 void nft_capture_sweep(struct netlink *nl);
 
 /* ---- a rule as text (print.c) */

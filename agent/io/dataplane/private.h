@@ -383,7 +383,7 @@ const char *kernel_veth_difference(const struct want_pod *pod, const struct rtnl
 
 /* Removes unwanted addresses early, if the kernel will remove routes and neighbours with them. */
 void kernel_remove_last_addresses(struct kernel_pass *pass);
-/* Sends the difference between the want and pass->have. */
+/* Sends the difference between the desired state and pass->have. */
 void kernel_repair_all(struct kernel_pass *pass);
 /* Sends the difference for kernel->changes. */
 void kernel_repair_changes(struct kernel_pass *pass);

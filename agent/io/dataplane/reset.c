@@ -44,8 +44,10 @@ struct reset {
 /* ---- messages */
 
 /* Appends an item to a list with commas. */
-__attribute__((format(printf, 2, 3))) static void add_part(char list[static PARTS_MAX],
-							   const char *format, ...)
+static void add_part(char list[static PARTS_MAX], const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+static void add_part(char list[static PARTS_MAX], const char *format, ...)
 {
 	size_t len = strlen(list);
 	va_list args;

@@ -68,8 +68,10 @@ struct choice {
 	struct underlay *ret;
 };
 
-__attribute__((format(printf, 2, 3))) static bool refuse_underlay(struct choice *choice,
-								  const char *format, ...)
+static bool refuse_underlay(struct choice *choice, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+static bool refuse_underlay(struct choice *choice, const char *format, ...)
 {
 	va_list args;
 

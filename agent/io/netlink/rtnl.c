@@ -555,12 +555,11 @@ void rtnl_put_neigh_parms(struct netlink_batch *batch, uint8_t family, uint32_t 
 	struct ndtmsg *header = mnl_nlmsg_get_payload(message);
 	struct nlattr *parms;
 
-	/* as for a new neighbour */
 	header->ndtm_family = family;
 	mnl_attr_put_strz(message, NDTA_NAME, family == AF_INET ? "arp_cache" : "ndisc_cache");
 	parms = mnl_attr_nest_start(message, NDTA_PARMS);
 	mnl_attr_put_u32(message, NDTPA_IFINDEX, ifindex);
-	mnl_attr_put_u32(message, NDTPA_MCAST_REPROBES, 3);
+	mnl_attr_put_u32(message, NDTPA_MCAST_REPROBES, 3); /* as for a new neighbour */
 	if (family == AF_INET) {
 		mnl_attr_put_u64(message, NDTPA_BASE_REACHABLE_TIME, trust_ms);
 		mnl_attr_put_u64(message, NDTPA_PROXY_DELAY, 0);

@@ -31,10 +31,11 @@ static const struct {
 
 /* ---- the list */
 
-__attribute__((format(printf, 4, 5))) static struct nft_item *add_item(struct nft_items *items,
-								       enum nft_item_kind kind,
-								       const char *name,
-								       const char *format, ...)
+static struct nft_item *add_item(struct nft_items *items, enum nft_item_kind kind, const char *name,
+				 const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+static struct nft_item *add_item(struct nft_items *items, enum nft_item_kind kind, const char *name,
+				 const char *format, ...)
 {
 	struct nft_item *item = VEC_PUSH(items->items, items->n, items->cap);
 	va_list args;

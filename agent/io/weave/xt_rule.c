@@ -27,8 +27,10 @@ static bool is_named(const char *name, const char *word)
 
 /* ---- formatting */
 
-__attribute__((format(printf, 3, 4))) static void
-format_condition(struct xt_rule *rule, bool inverted, const char *format, ...)
+static void format_condition(struct xt_rule *rule, bool inverted, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+
+static void format_condition(struct xt_rule *rule, bool inverted, const char *format, ...)
 {
 	size_t len = strlen(rule->conditions);
 	char text[64];

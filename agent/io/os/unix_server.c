@@ -404,7 +404,7 @@ static void asked(struct local_client *client)
 
 static void check_http_head(struct local_client *client)
 {
-	if (client->len > client->server->request_max)
+	if (client->len > client->server->question_max)
 		client_refuse(client, "an HTTP request of invalid length");
 	else if (memmem(client->data, client->len, "\r\n\r\n", 4))
 		asked(client);
@@ -417,7 +417,7 @@ static void check_request(struct local_client *client)
 
 	if (body.broken) /* the length field is not complete yet */
 		return;
-	if (len == 0 || len > client->server->request_max)
+	if (len == 0 || len > client->server->question_max)
 		client_refuse(client, "a request of invalid length");
 	else if (body.left > len)
 		client_refuse(client, "more than one request");
@@ -542,7 +542,7 @@ static void on_client(uv_poll_t *handle, int status, int events)
 /* ---- the socket */
 
 int local_server_open(struct local_server *server, struct loop *loop,
-		      const struct local_place *place, size_t request_max,
+		      const struct local_place *place, size_t question_max,
 		      const struct local_owner *owner, void *arg, struct err *err)
 {
 	*server = (struct local_server){
@@ -552,7 +552,7 @@ int local_server_open(struct local_server *server, struct loop *loop,
 		.fd = -1,
 		.group = place->group,
 		.http = !place->path,
-		.request_max = request_max,
+		.question_max = question_max,
 		.timeout_ms = LOCAL_TIMEOUT_MS,
 	};
 	if (place->path && strlen(place->path) >= sizeof(server->path))

@@ -56,7 +56,7 @@ struct local_server {
 	struct loop *loop;
 	const struct local_owner *owner;
 	void *arg;
-	size_t request_max;
+	size_t question_max;
 	uint32_t group; /* as in struct local_place */
 	bool http;
 	uint32_t timeout_ms; /* LOCAL_TIMEOUT_MS */
@@ -73,7 +73,7 @@ struct local_server {
 /* Replaces a socket at the path: the caller holds the lock of its directory, so no agent listens
  * there. Clients are served as soon as this returns. */
 int local_server_open(struct local_server *server, struct loop *loop,
-		      const struct local_place *place, size_t request_max,
+		      const struct local_place *place, size_t question_max,
 		      const struct local_owner *owner, void *arg, struct err *err);
 /* Removes the socket; connected clients are still served. */
 void local_server_close_listener(struct local_server *server);

@@ -105,7 +105,7 @@ static void the_backlog_learns_of_secret_and_greeting(void)
 	};
 
 	hello.hello.uid = dial_self(agent, 1)->wire.proven;
-	CHECK(agent->tcp.backlog.n == 1 && agent->tcp.backlog.places[0].trusted);
+	CHECK(agent->tcp.backlog.n == 1 && agent->tcp.backlog.entries[0].trusted);
 	agent_send(agent, 1, &hello);
 	await_event(EVENT_CONN_MESSAGE);
 	CHECK_UINT(agent->tcp.backlog.n, 0);

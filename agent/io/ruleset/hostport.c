@@ -4,7 +4,6 @@
 
 #include "io/ruleset/hostport.h"
 
-#include "base/bytes.h"
 #include "base/vec.h"
 
 /* ---- elements: address . protocol . port : address . port, each padded to 4 bytes */
@@ -13,6 +12,11 @@ static void put_port(uint8_t *at, uint16_t port)
 {
 	at[0] = (uint8_t)(port >> 8);
 	at[1] = (uint8_t)port;
+}
+
+static uint16_t get_port(const uint8_t *at)
+{
+	return (uint16_t)(at[0] << 8 | at[1]);
 }
 
 void nft_ports_want(struct nft_elements *maps, const struct port_mappings *mappings)
@@ -61,15 +65,15 @@ static void decode_element(void *arg, const uint8_t *key)
 	const struct reading *reading = arg;
 	struct port_mappings *list = reading->mappings;
 	struct port_mapping mapping = { .ip.len = reading->len, .pod_ip.len = reading->len };
-	struct reader r = reader_of((struct bytes){ key, NFT_KEY_MAX });
+	size_t len = reading->len;
 
 	if (!key)
 		return;
-	reader_copy(&r, mapping.ip.b, mapping.ip.len);
-	mapping.protocol = (uint8_t)(reader_be32(&r) >> 24);
-	mapping.port = (uint16_t)(reader_be32(&r) >> 16);
-	reader_copy(&r, mapping.pod_ip.b, mapping.pod_ip.len);
-	mapping.pod_port = reader_be16(&r);
+	memcpy(mapping.ip.b, key, len);
+	mapping.protocol = key[len];
+	mapping.port = get_port(key + len + 4);
+	memcpy(mapping.pod_ip.b, key + len + 8, len);
+	mapping.pod_port = get_port(key + 2 * len + 8);
 	*VEC_PUSH(list->items, list->n, list->cap) = mapping;
 }
 

@@ -2,7 +2,6 @@
 /* Reads and checks the CNI_ variables of the environment (env.h). */
 #include "env.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>

@@ -2,8 +2,6 @@
 /* SipHash-2-4, as in the paper of Aumasson and Bernstein (siphash.h). */
 #include "siphash.h"
 
-#include <string.h>
-
 static uint64_t rotate_left(uint64_t value, unsigned bits)
 {
 	return value << bits | value >> (64 - bits);

@@ -9,7 +9,6 @@
 #include "base/vec.h"
 #include "cli/cli.h"
 #include "cni-shim/talk.h"
-#include "weft/limits.h"
 #include "weft/paths.h"
 
 static const char look_at_log[] = "journalctl -u weftd -n 50, or the log of this node's weft pod";

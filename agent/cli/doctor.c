@@ -17,8 +17,6 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 #include "doctor/doctor.h"
-#include "weft/limits.h"
-#include "weft/version.h"
 
 /* ---- pods' names */
 

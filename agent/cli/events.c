@@ -3,7 +3,6 @@
  * `weftctl events` merges the events of one or all nodes by time. Nodes report the age of each
  * event, so their clocks need not agree.
  */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

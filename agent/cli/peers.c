@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* `weftctl peers` prints a row for each node: its liveness, connection, path and encryption. */
-#include <stdio.h>
 #include <string.h>
 
 #include "cli/cli.h"

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* `weftctl ping` has both ends measure one path, and prints the result for each direction. */
-#include <stdio.h>
 
 #include "cli/cli.h"
 #include "cli/print.h"

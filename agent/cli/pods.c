@@ -2,7 +2,6 @@
 /* The verbs for the pods of this node: pods, attach and detach. */
 #include <errno.h>
 #include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>

@@ -3,7 +3,6 @@
  * Puts the settings together from flags, the file of --conf, the environment and Weave's variables,
  * and compares two such results for a reload. weftd and doctor call it; they read the file.
  */
-#include <errno.h>
 #include <string.h>
 
 #include "base/envfile.h"

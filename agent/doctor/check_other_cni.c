@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/firewall_hint.h"
 #include "doctor/private.h"
 #include "io/netlink/host.h"
 #include "io/os/cni_install.h"

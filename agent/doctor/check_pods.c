@@ -2,7 +2,6 @@
 /* Looks into the pods' network namespaces, which the agent may not enter. */
 #include <netinet/in.h> /* must precede the linux/ headers */
 
-#include <errno.h>
 #include <fcntl.h>
 #include <linux/if.h>
 #include <sched.h>

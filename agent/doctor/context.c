@@ -12,7 +12,6 @@
 
 #include "base/firewall_hint.h"
 #include "base/vec.h"
-#include "base/xalloc.h"
 #include "doctor/private.h"
 #include "io/dataplane/bandwidth.h"
 #include "weft/net.h"

@@ -15,11 +15,9 @@
 #include <unistd.h>
 
 #include "base/flags.h"
-#include "base/text.h"
 #include "fast/load.h"
 #include "log/log.h"
 #include "weft/paths.h"
-#include "weft/version.h"
 
 enum { EXIT_USAGE = 2, RETRY_MS = 1000, SHORTAGE_MS = 30000 };
 

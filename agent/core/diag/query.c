@@ -154,9 +154,8 @@ static bool is_isolated(const struct diag_ctx *ctx)
 {
 	if (!gossip_row(ctx->member, &ctx->settings->uid))
 		return true;
-	for (size_t i = 0; i < ctx->conns->n; i++)
-		if (ctx->conns->items[i]->state == CONN_UP &&
-		    gossip_row(ctx->member, &ctx->conns->items[i]->uid))
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (conn->state == CONN_UP && gossip_row(ctx->member, &conn->uid))
 			return false;
 	return ctx->view->n_attached > 1;
 }

@@ -251,9 +251,7 @@ size_t query_flood(struct diag_ctx *ctx, const struct query_question *question,
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		struct conn *conn = ctx->conns->items[i];
-
+	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn == except || !conn_is_lasting(conn) ||
 		    !gossip_row(ctx->member, &conn->uid) || uid_eq(&conn->uid, &question->id.asker))
 			continue;

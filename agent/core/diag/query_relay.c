@@ -17,11 +17,9 @@ enum { ANSWER_OVERHEAD = 104 }; /* uid, epoch, signature and their tags */
 static void send_answers(struct diag_ctx *ctx, struct conn *conn, const struct query_id *id,
 			 const struct query_answer *answers, size_t n)
 {
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
+	struct message *message = conn_send_new(conn, MESSAGE_QUERY_ANSWERS, ctx->out);
 
-	message->type = MESSAGE_QUERY_ANSWERS;
 	message->query_answers = (struct query_answers){ *id, n, answers };
-	conn_send(conn, message, ctx->out);
 }
 
 /* ---- askers */

@@ -19,8 +19,8 @@ static void clock_jumped(struct ipam_ctx *ctx, int64_t offset_ms)
 	clock->holds = true;
 	clock->known_version = ctx->trust->least_version;
 	clock->awaited_version = 0;
-	for (size_t i = 0; i < ctx->conns->n; i++)
-		conn_bye(ctx->conns->items[i], BYE_SUPERSEDED, "the clock jumped", ctx->out);
+	FOR_EACH_CONN (conn, ctx->conns)
+		conn_bye(conn, BYE_SUPERSEDED, "the clock jumped", ctx->out);
 	dial_at_once(ctx->member);
 	ctx->hooks->clock_jumped(ctx->top);
 }

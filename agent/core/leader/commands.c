@@ -3,7 +3,6 @@
  * redirects them. */
 #include "core/leader/private.h"
 
-#include "base/err.h"
 #include "base/siphash.h"
 
 static void reply_to(struct leader_ctx *ctx, struct conn *conn, const struct reply *reply)

@@ -15,7 +15,6 @@
 #include <assert.h>
 
 #include "base/siphash.h"
-#include "base/vec.h"
 
 enum {
 	HOME_BLOCKS_MAX = GRANT_BLOCKS_MAX,

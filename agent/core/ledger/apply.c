@@ -417,7 +417,8 @@ static void refuse_range(struct prefix old, struct reply *reply)
 				 : "the present one: this range cannot grow");
 }
 
-bool ledger_grow_range(struct ledger *ledger, const struct command *command, struct reply *reply)
+static bool ledger_grow_range(struct ledger *ledger, const struct command *command,
+			      struct reply *reply)
 {
 	struct ledger_config config = ledger->config;
 	struct prefix old = config.range, range = command->range;
@@ -444,7 +445,8 @@ uint32_t ledger_max_blocks(const struct ledger *ledger)
 	return limit < OWN_BLOCKS_MAX ? limit : OWN_BLOCKS_MAX;
 }
 
-bool ledger_set_limit(struct ledger *ledger, const struct command *command, struct reply *reply)
+static bool ledger_set_limit(struct ledger *ledger, const struct command *command,
+			     struct reply *reply)
 {
 	struct ledger_config config = ledger->config;
 
@@ -470,7 +472,8 @@ struct prefix48 ledger_prefix6(const struct ledger *ledger)
 	return prefix;
 }
 
-bool ledger_set_prefix6(struct ledger *ledger, const struct command *command, struct reply *reply)
+static bool ledger_set_prefix6(struct ledger *ledger, const struct command *command,
+			       struct reply *reply)
 {
 	struct ledger_config config = ledger->config;
 
@@ -539,8 +542,9 @@ bool ledger_verify_mandate(const struct uuid *cluster, const struct term_proof *
 	return sign_verify(term_pk, &statement, &proof->mandate);
 }
 
-bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
-			struct reply *reply)
+/* False: the command must wait for the next leader. It has used no seq. */
+static bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
+			       struct reply *reply)
 {
 	if (command->op == COMMAND_LEADER && command->term.term > 0)
 		return true;
@@ -596,7 +600,8 @@ static bool begin_term(struct ledger *ledger, const struct command *command, str
 	return true;
 }
 
-bool ledger_change_term(struct ledger *ledger, const struct command *command, struct reply *reply)
+static bool ledger_change_term(struct ledger *ledger, const struct command *command,
+			       struct reply *reply)
 {
 	reply->outcome = OUTCOME_OK;
 	return (command->term.term ? begin_term : end_term)(ledger, command, reply);

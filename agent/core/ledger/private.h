@@ -33,15 +33,6 @@ void ledger_reclaim_block(struct ledger *ledger, uint32_t block, enum evidence e
 
 bool ledger_attach(struct ledger *ledger, const struct command *command, struct reply *reply);
 
-bool ledger_change_term(struct ledger *ledger, const struct command *command, struct reply *reply);
-/* False: the command must wait for the next leader. It has used no seq. */
-bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
-			struct reply *reply);
-
-bool ledger_grow_range(struct ledger *ledger, const struct command *command, struct reply *reply);
-bool ledger_set_limit(struct ledger *ledger, const struct command *command, struct reply *reply);
-bool ledger_set_prefix6(struct ledger *ledger, const struct command *command, struct reply *reply);
-
 /*
  * How the ledger's own files put rows in: no law is asked here, but the indexes are kept.
  * The root is valid again after ledger_rehash(). For ledger*.c and writer.c alone.
@@ -210,9 +201,3 @@ struct leader {
 	struct cooling *cooling;   /* owned; in order of `until`; the first is never outdated */
 	struct instant not_before; /* no store of our own accord before this: the disk was full */
 };
-
-void leader_become(struct leader *leader, enum writer_state next);
-void leader_refuse_suspended(struct leader *leader, struct jobs *jobs);
-void leader_store_next(struct leader *leader, struct out *out);
-/* The value has been replaced: a cooling that this leader has not seen before begins now. */
-void leader_review_cooling(struct leader *leader, struct instant now);

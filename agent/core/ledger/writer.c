@@ -41,7 +41,7 @@ static const unsigned may_become[LEADER_STATE_COUNT] = {
 	[LEADER_DEAD] = 0,
 };
 
-void leader_become(struct leader *leader, enum writer_state next)
+static void leader_become(struct leader *leader, enum writer_state next)
 {
 	STATE_MOVE(may_become, leader->state, next);
 }
@@ -148,7 +148,7 @@ static void refuse(struct leader *leader, struct jobs *jobs, enum outcome outcom
 	jobs->n = 0;
 }
 
-void leader_refuse_suspended(struct leader *leader, struct jobs *jobs)
+static void leader_refuse_suspended(struct leader *leader, struct jobs *jobs)
 {
 	refuse(leader, jobs, OUTCOME_BUSY,
 	       "the leader has lost the API server, or checks what it has -> new "
@@ -206,7 +206,8 @@ static void note_cooling(struct leader *leader, uint64_t after, struct instant n
 	}
 }
 
-void leader_review_cooling(struct leader *leader, struct instant now)
+/* The value has been replaced: a cooling that this leader has not seen before begins now. */
+static void leader_review_cooling(struct leader *leader, struct instant now)
 {
 	const struct ledger *value = leader_value(leader);
 	struct bitmap seen = { 0 };
@@ -276,7 +277,7 @@ static bool goes_to_shared_store(const struct ledger *value)
 	return value->config.shared && !value->config.ended;
 }
 
-void leader_store_next(struct leader *leader, struct out *out)
+static void leader_store_next(struct leader *leader, struct out *out)
 {
 	leader->n_stores++;
 	assert(leader->n_stores < UINT64_C(1) << TAG_NUMBER_BITS);

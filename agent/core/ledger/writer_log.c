@@ -12,7 +12,6 @@
 #include "core/ledger/private.h"
 
 #include <assert.h>
-#include <stdlib.h>
 
 #include "base/vec.h"
 #include "base/xalloc.h"

@@ -25,9 +25,8 @@ static size_t in_flight(const struct conns *conns)
 {
 	size_t n = 0;
 
-	FOR_EACH_CONN (conn, conns) {
+	FOR_EACH_CONN (conn, conns)
 		n += conn->dialled && !conn->probe && conn->state < CONN_UP;
-	}
 	return n;
 }
 

@@ -129,10 +129,9 @@ static size_t accepted(const struct conns *conns, bool for_commands, const struc
 {
 	size_t n = 0;
 
-	FOR_EACH_CONN (conn, conns) {
+	FOR_EACH_CONN (conn, conns)
 		n += conn != except && !conn->dialled && conn->state == CONN_UP &&
 		     (conn->want == CONN_WANT_COMMAND) == for_commands;
-	}
 	return n;
 }
 

@@ -43,10 +43,9 @@ static struct instant *reporter_pace(struct member_ctx *ctx, const struct peer_r
 	struct suspicions *all = &ctx->suspicions;
 	size_t at = reporter_position(all, &row->uid);
 
-	if (at == all->n || !uid_eq(&all->reporters[at].uid, &row->uid)) {
+	if (at == all->n || !uid_eq(&all->reporters[at].uid, &row->uid))
 		*VEC_INSERT(all->reporters, all->n, all->cap, at) =
 			(struct reporter){ row->uid, row->epoch, ctx->out->now };
-	}
 	return &all->reporters[at].paced;
 }
 

@@ -9,7 +9,6 @@
 #include <stdlib.h>
 
 #include "base/siphash.h"
-#include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 

@@ -5,8 +5,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "base/text.h"
-
 struct answer *answer_new(struct node_ctx *ctx, uint32_t client)
 {
 	struct answer *answer = out_alloc(&ctx->out, sizeof(*answer));

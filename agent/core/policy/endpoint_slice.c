@@ -100,7 +100,8 @@ uint64_t slice_leaf(const struct slice_head *head)
 
 /* ---- identities */
 
-bool slice_scale_add(struct slice_scale *scale, const struct held_identity *kind)
+/* False: the sum would be above SLICE_WEIGHT_MAX, and nothing is added. */
+static bool slice_scale_add(struct slice_scale *scale, const struct held_identity *kind)
 {
 	for (size_t i = 0; i < scale->n; i++)
 		if (scale->kinds[i] == kind)

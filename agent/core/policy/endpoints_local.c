@@ -48,9 +48,8 @@ void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
 		free(slices->pods[at].name);
 		VEC_REMOVE(slices->pods, slices->n_pods, at);
 	}
-	if (name) {
+	if (name)
 		*VEC_INSERT(slices->pods, slices->n_pods, slices->cap_pods, at) = pod;
-	}
 	pod_changed(ctx, ip);
 }
 

@@ -63,9 +63,6 @@ struct slice_scale {
 	const struct held_identity *kinds[BLOCK_SIZE];
 };
 
-/* False: the sum would be above SLICE_WEIGHT_MAX, and nothing is added. */
-bool slice_scale_add(struct slice_scale *scale, const struct held_identity *kind);
-
 /* ---- endpoints_sync.c */
 
 struct instant slices_sync_deadline(const struct policy_ctx *ctx);

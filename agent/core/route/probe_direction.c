@@ -14,11 +14,9 @@
 
 static void send_test(struct route_ctx *ctx, struct conn *conn, struct trial_message trial)
 {
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
+	struct message *message = conn_send_new(conn, MESSAGE_TRIAL, ctx->out);
 
-	message->type = MESSAGE_TRIAL;
 	message->trial = trial;
-	conn_send(conn, message, ctx->out);
 }
 
 /* ---- the requester */

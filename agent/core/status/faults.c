@@ -71,8 +71,7 @@ static const char *advise_udp(struct status_ctx *ctx, const char *where)
  * its tunnel. `name` selects one peer, and NULL means any. */
 static struct status_nat find_nat(struct status_ctx *ctx, const char *name)
 {
-	for (size_t i = 0; i < ctx->conns->n; i++) {
-		const struct conn *conn = ctx->conns->items[i];
+	FOR_EACH_CONN (conn, ctx->conns) {
 		struct ip seen = endpoint_ip(&conn->remote), announced;
 
 		if (conn->state != CONN_UP || (name && strcmp(conn->name, name) != 0))

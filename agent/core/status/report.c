@@ -2,9 +2,6 @@
 /* Assembles the status report and its warnings, and answers weft-kube and readiness checks. */
 #include "core/status/private.h"
 
-#include <assert.h>
-
-#include "base/err.h"
 #include "base/text.h"
 
 static const char *underlay_warn_of_pods(struct status_ctx *ctx)

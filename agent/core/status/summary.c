@@ -142,8 +142,8 @@ static struct instant disconnected_since(const struct status_ctx *ctx)
 {
 	const struct conns *conns = ctx->conns;
 
-	for (size_t i = 0; i < conns->n; i++)
-		if (conns->items[i]->was_up)
+	FOR_EACH_CONN (conn, conns)
+		if (conn->was_up)
 			return instant_never();
 	return ctx->out->counters[METRIC_CONNS_CLOSED] ? conns->closed_at : ctx->node->started_at;
 }

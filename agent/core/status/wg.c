@@ -6,8 +6,6 @@
  */
 #include "core/status/private.h"
 
-#include "base/text.h"
-
 /* The pairs in one state. */
 struct group {
 	uint32_t n;

@@ -29,8 +29,8 @@ static const struct manager {
 
 static const char *find_managed_link(struct doctor_ctx *ctx, const struct manager *manager)
 {
-	for (size_t i = 0; i < ctx->n_links; i++) {
-		const struct rtnl_link *link = &ctx->links[i];
+	for (size_t i = 0; i < ctx->links.n; i++) {
+		const struct rtnl_link *link = &ctx->links.items[i];
 		const char *state;
 
 		if (!doctor_link_is_ours(link))
@@ -71,7 +71,7 @@ const char *check_managers(struct doctor_ctx *ctx)
 				       manager->lines, path, manager->reload),
 		};
 	}
-	if (!found && repairs >= REPAIRS_MANY + ctx->n_links)
+	if (!found && repairs >= REPAIRS_MANY + ctx->links.n)
 		*doctor_add(ctx) = (struct finding){
 			.level = FINDING_NOTE,
 			.fact = FMT("the agent has repaired %ju links, addresses or "

@@ -120,11 +120,11 @@ static void check_forwarding(struct doctor_ctx *ctx)
 {
 	const char *keys[] = { "net.ipv4.ip_forward", "net.ipv4.conf.all.forwarding",
 			       FMT("net.ipv4.conf.%s.forwarding", ctx->underlay.dev), NULL };
-	const struct rtnl_link *nic = doctor_link_named(ctx, ctx->underlay.dev);
+	const struct rtnl_link *nic = rtnl_link_named(&ctx->links, ctx->underlay.dev);
 	uintmax_t repairs = doctor_repairs(ctx, DRIFT_SYSCTL);
 	struct sysctl_line line = sysctls_find(ctx, keys);
 
-	if (!ctx->status && nic && doctor_link_named(ctx, WEFT_TUNNEL_NAME) &&
+	if (!ctx->status && nic && rtnl_link_named(&ctx->links, WEFT_TUNNEL_NAME) &&
 	    !nic->inet[IPV4_DEVCONF_FORWARDING])
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("forwarding is off on %s", nic->name),
@@ -145,7 +145,7 @@ static void check_forwarding(struct doctor_ctx *ctx)
 						 line.number, line.path)
 					   : NULL,
 		};
-	else if (repairs >= REPAIRS_MANY + ctx->n_links)
+	else if (repairs >= REPAIRS_MANY + ctx->links.n)
 		*doctor_add(ctx) = (struct finding){
 			.level = FINDING_NOTE,
 			.fact = FMT("the agent has repaired %ju settings of forwarding or "
@@ -160,7 +160,7 @@ static void check_forwarding(struct doctor_ctx *ctx)
  * are skipped, because no packets from peers arrive on them. */
 static void check_rp_filter(struct doctor_ctx *ctx)
 {
-	const struct rtnl_link *nic = doctor_link_named(ctx, ctx->underlay.dev);
+	const struct rtnl_link *nic = rtnl_link_named(&ctx->links, ctx->underlay.dev);
 	long long all = doctor_read_number(ctx, "/proc/sys/net/ipv4/conf/all/rp_filter");
 	struct rtnl_route route;
 
@@ -430,8 +430,8 @@ static bool check_table(struct doctor_ctx *ctx, uint8_t family, const char *file
 	    rtnl_dump_neighs(&ctx->route, family, 0, count_permanent, reset_count, &permanent,
 			     &(struct err){ 0 }) < 0)
 		return false;
-	for (size_t i = 0; i < ctx->n_links; i++)
-		permanent += rtnl_is_host_veth(ctx->links[i].name);
+	for (size_t i = 0; i < ctx->links.n; i++)
+		permanent += rtnl_is_host_veth(ctx->links.items[i].name);
 	if (is_nearly_full(used - permanent, max))
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("the table of %s neighbours holds %lld of %lld",

@@ -46,8 +46,8 @@ static void report_link(struct doctor_ctx *ctx, const struct rtnl_link *link, co
 {
 	size_t ports = 0;
 
-	for (size_t i = 0; i < ctx->n_links; i++)
-		ports += ctx->links[i].master == link->ifindex;
+	for (size_t i = 0; i < ctx->links.n; i++)
+		ports += ctx->links.items[i].master == link->ifindex;
 	*doctor_add(ctx) = (struct finding){
 		.level = ports ? FINDING_NOTE : FINDING_FAULT,
 		.fact = FMT("the link %s of %s exists", link->name, owner),
@@ -127,7 +127,7 @@ const char *check_networks(struct doctor_ctx *ctx)
 {
 	check_conflists(ctx);
 	for (size_t i = 0; i < sizeof(leftovers) / sizeof(leftovers[0]); i++) {
-		const struct rtnl_link *link = doctor_link_named(ctx, leftovers[i].link);
+		const struct rtnl_link *link = rtnl_link_named(&ctx->links, leftovers[i].link);
 
 		if (link)
 			report_link(ctx, link, leftovers[i].owner);
@@ -209,7 +209,7 @@ const char *check_overlap(struct doctor_ctx *ctx)
 	const char *range = doctor_prefix(ctx, ctx->range), *conflict;
 	uint32_t service = find_service_in_range(ctx);
 	struct err err = { 0 };
-	const struct rtnl_link *bridge = doctor_link_named(ctx, "weave");
+	const struct rtnl_link *bridge = rtnl_link_named(&ctx->links, "weave");
 	uint32_t ifindex = 0;
 	int result =
 		host_range_overlap_on(&ctx->route, ip_prefix_from4(ctx->range), &ifindex, &err);

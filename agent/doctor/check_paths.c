@@ -26,15 +26,15 @@ static bool is_unreachable(const Weft__Local__Fault *fault)
 /* Returns an IPv4 address on another NIC than the underlay's, or an empty address. */
 static struct ip find_other_address(const struct doctor_ctx *ctx)
 {
-	for (size_t l = 0; l < ctx->n_links; l++) {
-		const struct rtnl_link *link = &ctx->links[l];
+	for (size_t l = 0; l < ctx->links.n; l++) {
+		const struct rtnl_link *link = &ctx->links.items[l];
 
 		if (link->ifindex == ctx->underlay.ifindex || doctor_link_is_ours(link) ||
 		    (link->flags & (IFF_UP | IFF_LOOPBACK | IFF_NOARP)) != IFF_UP ||
 		    streq(link->kind, "bridge") || streq(link->kind, "vxlan"))
 			continue;
-		for (size_t i = 0; i < ctx->n_addresses; i++) {
-			const struct rtnl_address *address = &ctx->addresses[i];
+		for (size_t i = 0; i < ctx->addresses.n; i++) {
+			const struct rtnl_address *address = &ctx->addresses.items[i];
 
 			if (address->ifindex == link->ifindex && address->ip.len == 4 &&
 			    address->scope == RT_SCOPE_UNIVERSE &&
@@ -306,7 +306,7 @@ const char *check_tcp(struct doctor_ctx *ctx)
  * test packet uses the same two pod addresses as firewall_walk_init(). */
 static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 {
-	const struct rtnl_link *tunnel = doctor_link_named(ctx, device);
+	const struct rtnl_link *tunnel = rtnl_link_named(&ctx->links, device);
 	uint32_t last = ctx->range.ip | (uint32_t)(UINT64_C(0xffffffff) >> ctx->range.len);
 	struct firewall_packet packet = { .forwarded = true,
 					  .protocol = IPPROTO_TCP,
@@ -342,7 +342,7 @@ static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
  * false alarms, this check runs only after a fault. */
 static bool check_probes(struct doctor_ctx *ctx, const char *device)
 {
-	const struct rtnl_link *tunnel = doctor_link_named(ctx, device);
+	const struct rtnl_link *tunnel = rtnl_link_named(&ctx->links, device);
 	struct firewall_packet packet = { .protocol = IPPROTO_UDP,
 					  .port = probe_port_beside(ctx->options.config.vxlan_port),
 					  .ifindex = tunnel ? tunnel->ifindex : 0 };

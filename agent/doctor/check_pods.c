@@ -121,7 +121,8 @@ static void report_pod(struct doctor_ctx *ctx, struct visit *visit, const char *
 /* Returns false if the pod could not be checked. */
 static bool visit_pod(struct doctor_ctx *ctx, const Weft__Local__Pod *pod, size_t *n_broken)
 {
-	struct visit visit = { .pod = pod, .host_veth = doctor_link_named(ctx, pod->host_if) };
+	struct visit visit = { .pod = pod,
+			       .host_veth = rtnl_link_named(&ctx->links, pod->host_if) };
 	int fd = visit.host_veth ? enter(ctx, &visit) : -1;
 	const char *error;
 	bool seen;

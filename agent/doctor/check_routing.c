@@ -119,9 +119,9 @@ static void parse_route(void *arg, const struct nlmsghdr *message)
 	if (!rtnl_read_route(message, &route) || route.table != found->table ||
 	    !(route.type == RTN_THROW ? covers : overlaps)(route.dst, found->to))
 		return;
-	for (size_t i = 0; i < found->ctx->n_links; i++)
-		if (found->ctx->links[i].ifindex == route.oif &&
-		    doctor_link_is_ours(&found->ctx->links[i]))
+	for (size_t i = 0; i < found->ctx->links.n; i++)
+		if (found->ctx->links.items[i].ifindex == route.oif &&
+		    doctor_link_is_ours(&found->ctx->links.items[i]))
 			return;
 	len = route.type == RTN_THROW ? &found->throw_len : &found->route_len;
 	*len = route.dst.len > *len ? route.dst.len : *len;

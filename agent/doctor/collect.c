@@ -79,32 +79,6 @@ static void gather_options(struct doctor_ctx *ctx)
 
 /* ---- links, addresses and other nodes */
 
-static void parse_link(void *arg, const struct nlmsghdr *message)
-{
-	struct doctor_ctx *ctx = arg;
-
-	VEC_RESERVE(ctx->links, ctx->cap_links, ctx->n_links + 1);
-	ctx->n_links += rtnl_read_link(message, &ctx->links[ctx->n_links]);
-}
-
-static void reset_links(void *arg)
-{
-	((struct doctor_ctx *)arg)->n_links = 0;
-}
-
-static void parse_address(void *arg, const struct nlmsghdr *message)
-{
-	struct doctor_ctx *ctx = arg;
-
-	VEC_RESERVE(ctx->addresses, ctx->cap_addresses, ctx->n_addresses + 1);
-	ctx->n_addresses += rtnl_read_address(message, &ctx->addresses[ctx->n_addresses]);
-}
-
-static void reset_addresses(void *arg)
-{
-	((struct doctor_ctx *)arg)->n_addresses = 0;
-}
-
 static void add_node(struct doctor_ctx *ctx, const char *address, const Weft__Local__Peer *peer)
 {
 	struct ip ip;
@@ -112,8 +86,8 @@ static void add_node(struct doctor_ctx *ctx, const char *address, const Weft__Lo
 	if (ctx->n_nodes == DOCTOR_NODES_MAX || !doctor_parse_ip(address, &ip) ||
 	    ip_eq(&ip, &ctx->options.advertise))
 		return;
-	for (size_t i = 0; i < ctx->n_addresses; i++)
-		if (ip_eq(&ctx->addresses[i].ip, &ip))
+	for (size_t i = 0; i < ctx->addresses.n; i++)
+		if (ip_eq(&ctx->addresses.items[i].ip, &ip))
 			return;
 	for (size_t i = 0; i < ctx->n_nodes; i++)
 		if (ip_eq(&ctx->nodes[i].ip, &ip))
@@ -168,9 +142,8 @@ static void gather_links(struct doctor_ctx *ctx)
 	struct err err = { 0 };
 
 	if (netlink_open(&ctx->route, NETLINK_ROUTE, &err) < 0 ||
-	    rtnl_dump_links(&ctx->route, parse_link, reset_links, ctx, &err) < 0 ||
-	    rtnl_dump_addresses(&ctx->route, AF_UNSPEC, parse_address, reset_addresses, ctx, &err) <
-		    0) {
+	    rtnl_list_links(&ctx->route, &ctx->links, &err) < 0 ||
+	    rtnl_list_addresses(&ctx->route, &ctx->addresses, &err) < 0) {
 		ctx->why_no_links = FMT("the links cannot be read: %s", FMT_ERR(&err));
 		return;
 	}
@@ -218,8 +191,8 @@ void collect_done(struct doctor_ctx *ctx)
 	netlink_close(&ctx->route);
 	netlink_close(&ctx->netfilter);
 	options_done(&ctx->options);
-	free(ctx->links);
-	free(ctx->addresses);
+	free(ctx->links.items);
+	free(ctx->addresses.items);
 }
 
 /* ---- lines for a bug report */
@@ -234,9 +207,9 @@ static void add_line(struct doctor_ctx *ctx, const char *topic, const char *text
 
 static const char *name_of_link(const struct doctor_ctx *ctx, uint32_t ifindex)
 {
-	for (size_t i = 0; i < ctx->n_links; i++)
-		if (ctx->links[i].ifindex == ifindex)
-			return ctx->links[i].name;
+	for (size_t i = 0; i < ctx->links.n; i++)
+		if (ctx->links.items[i].ifindex == ifindex)
+			return ctx->links.items[i].name;
 	return "-";
 }
 
@@ -257,18 +230,20 @@ static void describe_network(struct doctor_ctx *ctx)
 {
 	struct err err = { 0 };
 
-	for (const struct rtnl_link *l = ctx->links; l != ctx->links + ctx->n_links; l++)
+	for (const struct rtnl_link *l = ctx->links.items; l != ctx->links.items + ctx->links.n;
+	     l++)
 		add_line(ctx, "links",
 			 FMT("%s kind %s %s mtu %u master %s forwarding %u rp_filter %u", l->name,
 			     *l->kind ? l->kind : "-", l->flags & IFF_UP ? "up" : "down", l->mtu,
 			     name_of_link(ctx, l->master), l->inet[IPV4_DEVCONF_FORWARDING],
 			     l->inet[IPV4_DEVCONF_RP_FILTER]));
-	for (size_t i = 0; i < ctx->n_addresses; i++)
+	for (size_t i = 0; i < ctx->addresses.n; i++)
 		add_line(ctx, "addresses",
-			 FMT("%s/%u dev %s", FMT_IP(ctx->addresses[i].ip), ctx->addresses[i].len,
-			     name_of_link(ctx, ctx->addresses[i].ifindex)));
-	rtnl_dump_routes(&ctx->route, AF_INET, 0, describe_route, NULL, ctx, &err);
-	rtnl_dump_routes(&ctx->route, AF_INET6, 0, describe_route, NULL, ctx, &err);
+			 FMT("%s/%u dev %s", FMT_IP(ctx->addresses.items[i].ip),
+			     ctx->addresses.items[i].len,
+			     name_of_link(ctx, ctx->addresses.items[i].ifindex)));
+	rtnl_list_routes(&ctx->route, &ctx->routes, &err);
+	rtnl_list_routes(&ctx->route, &ctx->routes, &err);
 }
 
 /* Lists only base chains, because kube-proxy's other chains would reveal the names of Services. */

@@ -143,14 +143,6 @@ const char *doctor_set_command(struct doctor_ctx *ctx, const char *flag, const c
 
 /* ---- the host */
 
-const struct rtnl_link *doctor_link_named(const struct doctor_ctx *ctx, const char *name)
-{
-	for (size_t i = 0; i < ctx->n_links; i++)
-		if (streq(ctx->links[i].name, name))
-			return &ctx->links[i];
-	return NULL;
-}
-
 bool doctor_link_is_ours(const struct rtnl_link *link)
 {
 	return streq(link->name, WEFT_TUNNEL_NAME) || streq(link->name, WEFT_WG_NAME) ||

@@ -41,14 +41,11 @@ static void note_address(struct proxy_rules *proxy, bool source, bool inverted, 
 /* Reads a constant of up to four bytes as an address, padded with zeros. */
 static uint32_t constant_of(const struct nlattr *nest)
 {
-	const struct nlattr *at[NFTA_DATA_VALUE + 1];
+	struct bytes data = nft_value(nest);
 	uint32_t value = 0;
-	size_t len;
 
-	attr_nested(nest, at, NFTA_DATA_VALUE + 1);
-	len = at[NFTA_DATA_VALUE] ? mnl_attr_get_payload_len(at[NFTA_DATA_VALUE]) : 0;
-	if (len > 0 && len <= sizeof(value))
-		memcpy(&value, mnl_attr_get_payload(at[NFTA_DATA_VALUE]), len);
+	if (data.len > 0 && data.len <= sizeof(value))
+		memcpy(&value, data.data, data.len);
 	return ntohl(value);
 }
 
@@ -106,10 +103,9 @@ static void parse_addresses(void *arg, const struct nlmsghdr *message)
 static int read_addresses(struct netlink *nl, struct proxy_rules *proxy, struct err *err)
 {
 	char buffer[128];
-	struct nlmsghdr *request = nft_request(buffer, NFT_MSG_GETSETELEM, NFPROTO_IPV4);
+	struct nlmsghdr *request = nft_request_in(buffer, NFT_MSG_GETSETELEM, NFPROTO_IPV4,
+						  "kube-proxy", "cluster-ips");
 
-	mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_TABLE, "kube-proxy");
-	mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_SET, "cluster-ips");
 	return nft_dump(nl, request, parse_addresses, NULL, proxy, err);
 }
 

@@ -53,9 +53,8 @@ struct doctor_ctx {
 
 	struct netlink route, netfilter;
 	const char *why_no_links, *why_no_rules; /* why they cannot be read; or NULL */
-	size_t n_links, cap_links, n_addresses, cap_addresses;
-	struct rtnl_link *links;
-	struct rtnl_address *addresses;
+	struct rtnl_links links;
+	struct rtnl_addresses addresses;
 	struct underlay underlay;
 	size_t n_nodes;
 	struct doctor_node nodes[DOCTOR_NODES_MAX]; /* unreachable ones first */
@@ -99,7 +98,6 @@ bool doctor_encrypts(const struct doctor_ctx *ctx);
 const char *doctor_restart_command(struct doctor_ctx *ctx);
 const char *doctor_set_command(struct doctor_ctx *ctx, const char *flag, const char *value);
 
-const struct rtnl_link *doctor_link_named(const struct doctor_ctx *ctx, const char *name);
 bool doctor_link_is_ours(const struct rtnl_link *link);
 /* True if the path is safe in a shell command without quotes. */
 bool doctor_is_plain_path(const char *path);

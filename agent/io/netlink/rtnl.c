@@ -209,8 +209,8 @@ int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct e
 	return err_set(err, -result, "look for the link %s", name);
 }
 
-int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
-		    struct err *err)
+static int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *),
+			   void *arg, struct err *err)
 {
 	char buffer[64];
 	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));

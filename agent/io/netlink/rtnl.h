@@ -140,8 +140,6 @@ int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct e
 bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_received,
 		      uint64_t *ret_sent);
 
-int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *), void *arg,
-		    struct err *err);
 /* family: AF_INET, AF_INET6, or AF_UNSPEC for both. */
 int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
 			void (*restart)(void *), void *arg, struct err *err);

@@ -18,7 +18,8 @@ enum event_ring_level {
 	EVENT_RING_INFO,
 	EVENT_RING_WARN,
 	EVENT_RING_ERR,
-	EVENT_RING_NEWS, /* a change in the cluster; queries skip it, because every node logs it */
+	/* a change in the cluster; queries skip it, because every node logs it */
+	EVENT_RING_CLUSTER,
 	EVENT_RING_LEVELS,
 };
 

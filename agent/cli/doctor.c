@@ -17,6 +17,7 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 #include "doctor/doctor.h"
+#include "weft/version.h"
 
 /* ---- pods' names */
 

@@ -16,6 +16,7 @@
 #include "cli/print.h"
 #include "cni-shim/talk.h"
 #include "weft/paths.h"
+#include "weft/version.h"
 
 /* --help lists the verbs in this order. */
 /* clang-format off */

@@ -421,7 +421,7 @@ static const struct flag all_flags[] = {
 	  "'off', for tests: gossip and ledger only, no pods;" NEXT_LINE
 	  "one host can run an agent for each --node-ip (on)" },
 	{ "node-ref", "TEXT", set_node_ref, "the platform's name for this node" },
-	{ "kube", "[]", FLAG_SWITCH(config.platform),
+	{ "kube", "[]", FLAG_SWITCH(config.k8s),
 	  "in Kubernetes: weft-kube brings nodes and ledger" },
 	{ "kube-group", "GID", FLAG_NUMBER(kube_group, 0, INT32_MAX),
 	  "weft-kube's group, which may report them (root's)" },
@@ -507,7 +507,7 @@ static int check_whole(struct options *o, const char *hostname, bool has_rule, s
 			err, EINVAL,
 			"--direct=auto and --allow-overlap: other hosts' packets would look "
 			"like forged ones; remove one of the two");
-	if (o->config.platform && o->config.init)
+	if (o->config.k8s && o->config.init)
 		return err_refuse(
 			err, EINVAL,
 			"--init and --kube: with --kube a Lease chooses the founder; remove "
@@ -517,7 +517,7 @@ static int check_whole(struct options *o, const char *hostname, bool has_rule, s
 			err, EINVAL,
 			"--auth=none and --secret-file: remove one; to accept both kinds of "
 			"connections, add the line 'none' to the file");
-	if (!o->auth_none && !o->config.platform && !o->secret_file[0])
+	if (!o->auth_none && !o->config.k8s && !o->secret_file[0])
 		strcpy(o->secret_file, SECRET_FILE);
 	if (!o->config.name[0] && set_name(o, hostname, NULL) < 0)
 		return err_refuse(

@@ -31,8 +31,8 @@ void core_metrics(const struct core *core, struct scrape *scrape);
 const struct peer_cache *core_peer_cache(const struct core *core);
 
 /* The backup of the ledger (replica/snapshot.c). After each rest the caller passes the file's
- * frames as EVENT_BACKUP while they are wanted. Then it saves core_backup(), unless that is
+ * frames as EVENT_SNAPSHOT while they are wanted. Then it saves core_snapshot(), unless that is
  * NULL. */
-int64_t core_backup_rest_ms(const struct core *core);
-bool core_wants_backup(const struct core *core, struct instant now);
-const struct ledger *core_backup(const struct core *core);
+int64_t core_snapshot_interval_ms(const struct core *core);
+bool core_wants_snapshot(const struct core *core, struct instant now);
+const struct ledger *core_snapshot(const struct core *core);

@@ -22,7 +22,7 @@ void view_changed(struct core *core)
 	if (range_view_changed(&core->ipam)) {
 		forward_range_changed(&core->route);
 		if (!MUTANT(range_adopts_none))
-			lifecycle_adopt_left(&core->pod);
+			lifecycle_adopt_foreign(&core->pod);
 	}
 	hello_view_changed(&core->member);
 	gossip_view_changed(&core->member);

@@ -43,14 +43,14 @@ void requests_dispatch(struct core *core, const struct request *request)
 	case REQUEST_READY:
 		report_ready(&core->status, request->client);
 		break;
-	case REQUEST_PLATFORM:
-		k8s_told(&core->node, request);
-		policy_store_told(&core->policy, request->platform);
-		labels_told(&core->policy, request->platform);
-		token_review_told(&core->leader, request->platform);
-		node_gc_told(&core->leader, request->platform);
+	case REQUEST_K8S:
+		k8s_update(&core->node, request);
+		policy_store_update(&core->policy, request->k8s);
+		labels_update(&core->policy, request->k8s);
+		token_review_update(&core->leader, request->k8s);
+		node_gc_update(&core->leader, request->k8s);
 		core->member.dial.changed = true;
-		report_platform(&core->status, request->client);
+		report_k8s_answer(&core->status, request->client);
 		break;
 	case REQUEST_LOAD:
 		enforce_load(&core->policy, request);

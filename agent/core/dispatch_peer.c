@@ -44,7 +44,7 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 		records_sync_page(&core->member, conn, &message->delta);
 		break;
 	case MESSAGE_TRIAL:
-		paths_trial(&core->route, conn, &message->trial);
+		direction_test_received(&core->route, conn, &message->trial);
 		break;
 	case MESSAGE_CAPTURE:
 		trace_message(&core->diag, conn, &message->watch);
@@ -73,7 +73,7 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 			view_changed(core);
 		break;
 	case MESSAGE_COMMAND:
-		commands_take(&core->leader, conn, &message->command);
+		commands_receive(&core->leader, conn, &message->command);
 		break;
 	case MESSAGE_REPLY:
 		client_reply(&core->ipam, &conn->uid, &message->reply);
@@ -114,7 +114,7 @@ static void message_received(struct core *core, struct conn *conn, const struct 
 		dispatch_message(core, conn, message);
 }
 
-void conn_events_fold(struct core *core, const struct event *event)
+void conn_events_dispatch(struct core *core, const struct event *event)
 {
 	struct conn *conn = conns_find(&core->member.conns, event->conn.conn);
 

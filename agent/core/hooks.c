@@ -27,9 +27,9 @@ static void on_complete_record(const struct core *core, struct member_body *body
 	body->node_ip = blocks_node_ip(&core->ipam.blocks);
 	body->ipv6 = !prefix48_is_none(core->ipam.ipv6.prefix);
 	body->takes = core->leader.take.state != FORCE_NONE;
-	body->card = direct_own_nic(&core->route);
+	body->nic = direct_own_nic(&core->route);
 	body->wg = transports_own_part(&core->route.transports);
-	body->n_faults = core->route.paths.n_told;
+	body->n_faults = core->route.paths.n_announced;
 	body->faults = core->route.paths.announced;
 }
 
@@ -109,7 +109,7 @@ static bool on_next_own_block(const struct core *core, uint32_t *block)
 
 static size_t on_waiting_adds(const struct core *core)
 {
-	return core->pod.pod_requests.n_hungry;
+	return core->pod.pod_requests.n_pending_adds;
 }
 
 static bool on_wanted_block(const struct core *core, uint32_t *ret)
@@ -119,7 +119,7 @@ static bool on_wanted_block(const struct core *core, uint32_t *ret)
 
 static size_t on_policy_mark(const struct core *core, struct record *ret)
 {
-	return policy_store_log_mark(&core->policy.catalog->log, ret);
+	return policy_store_log_mark(&core->policy.store->log, ret);
 }
 
 static bool on_submit(struct core *core, struct command *command)
@@ -223,7 +223,7 @@ static void connect_replica(struct core *core, struct replica_ctx *ctx)
 	ctx->settings = &core->node.settings;
 	ctx->view = &core->node.view;
 	ctx->members = &core->member.members;
-	ctx->crowd = &core->member.crowd;
+	ctx->backpressure = &core->member.backpressure;
 	ctx->conns = &core->member.conns;
 	ctx->dial = &core->member.dial;
 	ctx->hooks = &replica_hooks;
@@ -308,7 +308,7 @@ static void connect_policy(struct core *core, struct policy_ctx *ctx)
 	ctx->settings = &core->node.settings;
 	ctx->view = &core->node.view;
 	ctx->members = &core->member.members;
-	ctx->crowd = &core->member.crowd;
+	ctx->backpressure = &core->member.backpressure;
 	ctx->conns = &core->member.conns;
 	ctx->blocks = &core->ipam.blocks;
 	ctx->ipv6 = &core->ipam.ipv6;
@@ -347,7 +347,7 @@ static void connect_status(struct core *core, struct status_ctx *ctx)
 	ctx->transports = &core->route.transports;
 	ctx->pod_requests = &core->pod.pod_requests;
 	ctx->policies = core->policy.policies;
-	ctx->catalog = core->policy.catalog;
+	ctx->store = core->policy.store;
 	ctx->labelling = core->policy.labelling;
 	ctx->enforcing = core->policy.enforcing;
 }

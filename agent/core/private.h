@@ -40,4 +40,4 @@ void requests_client_gone(struct core *core, uint32_t client);
 
 /* ---- dispatch_peer.c */
 
-void conn_events_fold(struct core *core, const struct event *event);
+void conn_events_dispatch(struct core *core, const struct event *event);

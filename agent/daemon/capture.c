@@ -25,9 +25,9 @@ struct agent_capture {
 	struct loop_timer timer;
 };
 
-static struct sighting sighting_of(const struct nft_followed *followed)
+static struct packet_trace packet_trace_of(const struct nft_followed *followed)
 {
-	struct sighting seen = followed->sighting;
+	struct packet_trace seen = followed->packet_trace;
 
 	(void)packet_flow((struct bytes){ followed->first.data, followed->first.len }, false,
 			  &seen.first);
@@ -75,12 +75,12 @@ static void read_capture(struct agent *agent, bool ends)
 			       .watched = { &w->news, kernel->packet.direction,
 					    kernel->packet.chain } };
 
-	if (!ends && kernel->packet.sighting.fate == w->news.packet.fate &&
-	    kernel->tunnel.sighting.fate == w->news.tunnel.fate)
+	if (!ends && kernel->packet.packet_trace.verdict == w->news.packet.verdict &&
+	    kernel->tunnel.packet_trace.verdict == w->news.tunnel.verdict)
 		return;
 	w->news.step = ends ? CAPTURE_ENDED : CAPTURE_RUNS;
-	w->news.packet = sighting_of(&kernel->packet);
-	w->news.tunnel = sighting_of(&kernel->tunnel);
+	w->news.packet = packet_trace_of(&kernel->packet);
+	w->news.tunnel = packet_trace_of(&kernel->tunnel);
 	w->news.legacy = kernel->legacy;
 	w->news.lossy = kernel->lossy || (ends && !emptied);
 	if (ends) {

@@ -83,7 +83,7 @@ static void check_other_networks(struct agent *agent)
 				"next step");
 		decision = "waiting";
 		agent->cni->warning_code = WARNING_WEAVE_FIRST;
-	} else if (cni_host_outsorted(dir, CNI_CONF_NAME, other) &&
+	} else if (cni_host_is_shadowed(dir, CNI_CONF_NAME, other) &&
 		   strcmp(other, MIGRATION_CONF_NAME) != 0) {
 		snprintf(warning, sizeof(warning),
 			 "%.80s/%.80s sorts before Weft's " CNI_CONF_NAME
@@ -138,7 +138,7 @@ static void configure_runtime(struct agent *agent)
 {
 	const struct options *options = agent->options;
 	const char *lacking = cni_host_lacking(options->cni_bin_dir, options->cni_bin_also,
-					       "portmap", agent->config.platform);
+					       "portmap", agent->config.k8s);
 	char warning[TEXT_LEN_MAX + 1];
 	struct err err = { 0 };
 	int result = write_conflists(agent, wants_portmap(agent) && !lacking, &err);

@@ -133,7 +133,7 @@ static void on_message(struct agent *agent, struct agent_conn *conn, const struc
 	struct event event = { .type = EVENT_CONN_MESSAGE };
 
 	if (message->type == MESSAGE_HELLO)
-		tcp_greeted(conn->tcp);
+		tcp_identified(conn->tcp);
 	if (message->type == MESSAGE_QUERY)
 		agent_cni_refresh(agent, 100); /* rate-limited: a peer may flood us with queries */
 	event.conn.conn = conn->id;

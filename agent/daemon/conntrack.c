@@ -98,8 +98,8 @@ static void on_purge_timer(void *arg)
 	}
 	purge->running = purge->waiting;
 	purge->waiting = (struct agent_freed){ 0 };
-	kernel_take_new_ports(agent->kernel, &purge->ports);
-	kernel_take_moves(agent->kernel, &purge->moves);
+	kernel_pop_new_ports(agent->kernel, &purge->ports);
+	kernel_pop_moves(agent->kernel, &purge->moves);
 	if (!has_work(purge))
 		return;
 	purge->began_at = loop_now();

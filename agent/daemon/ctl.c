@@ -130,7 +130,7 @@ void agent_call(struct agent *agent, const struct store_call *call)
 	bytes_free(kept->framed);
 	kept->framed = local_call_encode(call, &arena);
 	kept->framed.data = xmemdup(kept->framed.data, kept->framed.len);
-	kept->until = instant_add_ms(loop_now(), CALL_PATIENCE_MS);
+	kept->until = instant_add_ms(loop_now(), CALL_TIMEOUT_MS);
 	hand_out_call(agent);
 }
 
@@ -312,11 +312,11 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 	agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = request });
 }
 
-static enum local_door socket_role(const struct agent_listener *listener)
+static enum local_socket socket_role(const struct agent_listener *listener)
 {
 	if (listener->type == LISTENER_KUBE)
-		return LOCAL_DOOR_KUBE;
-	return listener->agent->config.platform ? LOCAL_DOOR_ROOT_IN_KUBE : LOCAL_DOOR_ROOT;
+		return LOCAL_SOCKET_KUBE;
+	return listener->agent->config.k8s ? LOCAL_SOCKET_ROOT_IN_KUBE : LOCAL_SOCKET_ROOT;
 }
 
 static void on_asked(void *arg, uint32_t id, struct bytes question)
@@ -329,7 +329,7 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 	struct arena arena;
 
 	client->id = number_of(listener, id);
-	arena_init(&arena, listener->server.question_max * LOCAL_DECODED_FACTOR);
+	arena_init(&arena, listener->server.request_max * LOCAL_DECODED_FACTOR);
 	if (local_request_decode(socket_role(listener), question, &arena, &client->request, &answer,
 				 &err) < 0) {
 		if (err.code) /* Without an error, the decoder has answered by itself. */
@@ -465,9 +465,9 @@ void agent_answer(struct agent *agent, const struct answer *what)
 /* ---- opening and closing */
 
 static int open_listener(struct agent *agent, enum listener_type type,
-			 const struct local_place *place, struct err *err)
+			 const struct local_address *place, struct err *err)
 {
-	static const size_t question_max[LISTENER_COUNT] = {
+	static const size_t request_max[LISTENER_COUNT] = {
 		[LISTENER_ROOT] = LOCAL_REQUEST_MAX,
 		[LISTENER_KUBE] = LOCAL_KUBE_MAX,
 		[LISTENER_HTTP] = HTTP_HEAD_MAX,
@@ -477,7 +477,7 @@ static int open_listener(struct agent *agent, enum listener_type type,
 	int result;
 
 	*listener = (struct agent_listener){ .agent = agent, .type = type };
-	result = local_server_open(&listener->server, &agent->loop, place, question_max[type],
+	result = local_server_open(&listener->server, &agent->loop, place, request_max[type],
 				   http ? &asked_over_http : &asked_framed, listener, err);
 	listener->open = result == 0;
 	return result;
@@ -489,7 +489,7 @@ static int open_socket(struct agent *agent, enum listener_type type, const char 
 	char path[FILES_PATH_MAX + FILES_NAME_MAX];
 
 	snprintf(path, sizeof(path), "%s/%s", agent->claim.run.path, name);
-	return open_listener(agent, type, &(struct local_place){ .path = path, .group = group },
+	return open_listener(agent, type, &(struct local_address){ .path = path, .group = group },
 			     err);
 }
 
@@ -498,13 +498,13 @@ static int open_socket(struct agent *agent, enum listener_type type, const char 
  * now, with an explanation. */
 static int open_http(struct agent *agent, struct err *err)
 {
-	struct local_place http = { .http = agent->options->metrics };
+	struct local_address http = { .http = agent->options->metrics };
 	struct err why = { 0 };
 	int result = open_listener(agent, LISTENER_HTTP, &http, &why);
 
 	if (result == 0)
 		return 0;
-	if (agent->config.platform)
+	if (agent->config.k8s)
 		return err_refuse(
 			err, EINVAL,
 			"%s, and the probes would reach another program: set WEFT_METRICS_ADDRESS "
@@ -524,9 +524,9 @@ int agent_local_open(struct agent *agent, struct err *err)
 
 	agent->ctl = arena_alloc(&agent->parts, sizeof(*agent->ctl));
 	result = open_socket(agent, LISTENER_ROOT, "weft.sock", 0, err);
-	if (result == 0 && agent->config.platform && options->kube_group)
-		result = directory_let_pass(&agent->claim.run, err);
-	if (result == 0 && agent->config.platform)
+	if (result == 0 && agent->config.k8s && options->kube_group)
+		result = directory_allow_entry(&agent->claim.run, err);
+	if (result == 0 && agent->config.k8s)
 		result = open_socket(agent, LISTENER_KUBE, "kube.sock", options->kube_group, err);
 	if (result == 0 && options->metrics.ip_len)
 		result = open_http(agent, err);

@@ -52,7 +52,7 @@ static void execute(struct agent *agent, const struct action *action)
 		agent_attach(agent, agent_caller(agent, action->wire->client), action->wire);
 		break;
 	case ACTION_DETACH:
-		agent_detach(agent, action->unwire.job, action->unwire.host_if);
+		agent_detach(agent, action->detach.job, action->detach.host_if);
 		break;
 	case ACTION_PURGE:
 		agent_purge(agent, action->purge_ip, action->purge_prefix6, action->purge_remote);
@@ -190,7 +190,7 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 
 static void on_another(void *arg)
 {
-	alone_answer(((const struct agent *)arg)->claim.network);
+	instance_lock_accept(((const struct agent *)arg)->claim.network);
 }
 
 static int open_parts(struct agent *agent, struct err *err)
@@ -214,7 +214,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_secret_watch(agent);
 	agent_peers_open(agent);
 	agent_metrics_open(agent);
-	agent_backup_open(agent);
+	agent_snapshot_open(agent);
 	agent_notify_open(agent);
 	result = tcp_init(&agent->tcp, &agent->loop, only_ip, agent->config.port, &agent_tcp_owner,
 			  agent, err);

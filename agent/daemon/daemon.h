@@ -141,7 +141,7 @@ struct agent {
 	struct agent_capture *capture;
 	struct agent_cni *cni;
 	struct agent_wal *wal;
-	struct agent_backup *backup;
+	struct agent_snapshot *backup;
 	struct agent_reload *reload;
 	struct agent_notify *notify;
 	struct metrics *metrics;
@@ -215,7 +215,7 @@ void agent_adopt(struct agent *agent, uint32_t client, const struct uuid *cluste
 int agent_adopt_start(struct agent *agent, struct err *err); /* before the logs are read */
 
 /* snapshot.c */
-void agent_backup_open(struct agent *agent);
+void agent_snapshot_open(struct agent *agent);
 
 /* secret.c */
 int agent_secret_read(struct agent *agent, struct err *err);
@@ -316,8 +316,8 @@ int agent_check_pod(struct agent *agent, struct agent_caller caller,
 		    struct err *err);
 void agent_attach(struct agent *agent, struct agent_caller caller, const struct attach_pod *pod);
 void agent_detach(struct agent *agent, uint32_t job, const char *host_if);
-struct host_wish;
-struct host_wish agent_underlay_hints(const struct agent *agent);
+struct underlay_config;
+struct underlay_config agent_underlay_hints(const struct agent *agent);
 
 /* ---- weftd --reset */
 

@@ -35,8 +35,8 @@ enum {
 struct agent_passes {
 	struct loop_watch watch;
 	struct loop_timer debounce_timer, pause_timer, audit_timer, tick_timer;
-	struct kernel_news news; /* netlink events that are not handled yet */
-	bool pass_due;           /* in this iteration of the loop */
+	struct kernel_notices news; /* netlink events that are not handled yet */
+	bool pass_due;              /* in this iteration of the loop */
 	struct instant passed_at;
 	struct instant timed_at;        /* the last audit that the timer began */
 	struct instant paused_until;    /* an audit for drift must wait until then */
@@ -104,8 +104,8 @@ static void run_pass(struct agent *agent)
 	agent_fast_resume(agent);
 	if (report.fast_path == FAST_PATH_FLOWTABLE)
 		report.fast_path = agent_fast_path(agent);
-	report.ipvs = agent->config.platform &&
-		      pods_link_number(kernel_route_socket(agent->kernel), "kube-ipvs0") != 0;
+	report.ipvs = agent->config.k8s &&
+		      pods_link_index(kernel_route_socket(agent->kernel), "kube-ipvs0") != 0;
 	k->passed_at = loop_now();
 	agent_filter_written(agent);
 	if (audited) {
@@ -188,9 +188,9 @@ static bool report_deleted_veth(struct agent *agent, uint32_t ifindex);
 
 /* ---- netlink events */
 
-struct host_wish agent_underlay_hints(const struct agent *agent)
+struct underlay_config agent_underlay_hints(const struct agent *agent)
 {
-	return (struct host_wish){
+	return (struct underlay_config){
 		.node_ip = agent->options->node_ip,
 		.advertise = agent->options->advertise,
 		.iface = agent->options->iface,
@@ -205,12 +205,12 @@ struct host_wish agent_underlay_hints(const struct agent *agent)
 void agent_check_underlay(struct agent *agent)
 {
 	struct underlay *was = &agent->underlay, is;
-	struct host_wish wish = agent_underlay_hints(agent);
+	struct underlay_config wish = agent_underlay_hints(agent);
 
 	agent->passes->news.underlay = false;
 	host_underlay(kernel_route_socket(agent->kernel), &wish, &is);
 	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
-	    is.mtu == was->mtu && mac_eq(&is.card, &was->card) && is.link_len == was->link_len &&
+	    is.mtu == was->mtu && mac_eq(&is.nic, &was->nic) && is.link_len == was->link_len &&
 	    strcmp(is.dev, was->dev) == 0)
 		return;
 	*was = is;
@@ -235,25 +235,25 @@ static void on_kernel_events(void *arg);
 static void on_debounce_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct kernel_news news;
+	struct kernel_notices news;
 
 	on_kernel_events(agent); /* Learn the ifindex of a host veth that was just created. */
 	news = agent->passes->news;
-	agent->passes->news = (struct kernel_news){ 0 };
+	agent->passes->news = (struct kernel_notices){ 0 };
 	if (agent->end != AGENT_RUNNING)
 		return;
 	if (news.underlay)
 		agent_check_underlay(agent);
 	if (news.pods && !agent->config.gossip_only)
 		scan_host_veths(agent);
-	kernel_list_new_ends(agent->kernel);
+	kernel_offload_new_veths(agent->kernel);
 	plan_pass(agent);
 }
 
 static void on_kernel_events(void *arg)
 {
 	struct agent *agent = arg;
-	struct kernel_news *all = &agent->passes->news, news;
+	struct kernel_notices *all = &agent->passes->news, news;
 
 	if (agent->end >= AGENT_STOPPED)
 		return;
@@ -435,7 +435,7 @@ void agent_detach(struct agent *agent, uint32_t job, const char *host_if)
 {
 	struct removal *removal = xcalloc(1, sizeof(*removal));
 
-	removal->ifindex = kernel_end_of(agent->kernel, host_if);
+	removal->ifindex = kernel_veth_of(agent->kernel, host_if);
 	removal->ifb = kernel_ifb_of(agent->kernel, host_if);
 	kernel_forget_pod(agent->kernel, host_if);
 	if (!loop_timer_runs(&agent->passes->debounce_timer))

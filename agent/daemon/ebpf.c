@@ -157,7 +157,7 @@ static void follow_ends(struct agent *agent)
 {
 	struct err err = { 0 };
 	size_t n;
-	uint32_t *ends = kernel_end_numbers(agent->kernel, &n);
+	uint32_t *ends = kernel_veth_indices(agent->kernel, &n);
 
 	if (shortcuts_follow_ends(agent->fast->shortcuts, n, ends, &err) < 0) {
 		err_wrap(&err, "add weft-fast to a pod's host veth");
@@ -262,7 +262,7 @@ int agent_fast_open(struct agent *agent, struct err *err)
 	if (snprintf(path, sizeof(path), "%s/" WEFT_FAST_SOCKET_NAME, run->path) >=
 	    (int)sizeof(path))
 		return err_set(err, ENAMETOOLONG, "create a socket in '%s'", run->path);
-	fast->listener = local_socket_listen(&(struct local_place){ path }, err);
+	fast->listener = local_socket_listen(&(struct local_address){ path }, err);
 	if (fast->listener < 0)
 		return fast->listener;
 	fast->connection = -1;

@@ -66,7 +66,7 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_CAPTURED:
 		return LOG_PODS;
 	case EVENT_SAVED:
-	case EVENT_BACKUP:
+	case EVENT_SNAPSHOT:
 	case EVENT_START:
 	case EVENT_PEERS:
 	case EVENT_KEYS:

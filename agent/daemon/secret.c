@@ -74,7 +74,7 @@ static int use_secret(struct agent *agent, struct bytes file, const char *name, 
 
 static void report_keys(struct agent *agent, const struct err *err, const char *decision)
 {
-	char trouble[2 * LOG_WORDS_MAX] = "";
+	char trouble[2 * LOG_ERROR_TEXT_MAX] = "";
 
 	if (err->code)
 		snprintf(trouble, sizeof(trouble), "%s -> %s", ERR_TEXT(err), decision);

@@ -24,7 +24,7 @@ enum { AGENT_PEERS_MAX = 1024 };
 
 /* A --peer that is a name. */
 struct agent_name {
-	struct names_asked asked;
+	struct dns_query asked;
 	struct peer_name given; /* a copy: a worker may outlive the settings */
 	bool missing;           /* the name does not resolve, which is logged only once */
 };
@@ -35,12 +35,12 @@ struct agent_seeds {
 		size_t n;
 		struct endpoint peers[OPTIONS_PEERS_MAX];
 		uint32_t seen, handled; /* checksums of the content or the error */
-		char trouble[2 * LOG_WORDS_MAX];
+		char trouble[2 * LOG_ERROR_TEXT_MAX];
 		struct loop_timer timer;
 	} file;
 	size_t n_names;
-	struct agent_name *names;                     /* owned; those of --peer that are names */
-	struct names_asked *asked[OPTIONS_PEERS_MAX]; /* read by the worker while `resolving` */
+	struct agent_name *names;                   /* owned; those of --peer that are names */
+	struct dns_query *asked[OPTIONS_PEERS_MAX]; /* read by the worker while `resolving` */
 	/* The unresolved names, followed by --peers-file if that file is empty. */
 	const char *missing[OPTIONS_PEERS_MAX + 1];
 	size_t n_missing;
@@ -79,7 +79,7 @@ static bool add_address(struct agent *agent, const struct endpoint *peer)
 /* Logs each change: the name cannot be resolved, or it can. */
 static void log_name(struct agent *agent, struct agent_name *name, bool is_new)
 {
-	const struct names_asked *asked = &name->asked;
+	const struct dns_query *asked = &name->asked;
 
 	if (asked->n == 0 && !name->missing)
 		log_line(agent->log, LOG_WARN,
@@ -242,7 +242,7 @@ static void on_resolved(void *arg)
 static void resolve_names(void *arg)
 {
 	struct agent *agent = arg;
-	struct host_wish wish = agent_underlay_hints(agent);
+	struct underlay_config wish = agent_underlay_hints(agent);
 
 	if (agent->seeds->resolving || agent->seeds->n_names == 0)
 		return;

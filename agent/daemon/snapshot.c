@@ -21,7 +21,7 @@
 
 enum { FRAME_BYTES = 32 << 10, DECODED_MAX = 1 << 20 };
 
-struct agent_backup {
+struct agent_snapshot {
 	struct loop_timer timer;
 	uint64_t version, generation; /* of the ledger when the file was begun */
 	uint64_t cursor;
@@ -58,10 +58,10 @@ static void read_backup(struct agent *agent)
 	do {
 		arena_init(&arena, DECODED_MAX);
 		good = good && read_frame(fd, &arena, &message);
-		agent_event(agent, &(struct event){ .type = EVENT_BACKUP,
+		agent_event(agent, &(struct event){ .type = EVENT_SNAPSHOT,
 						    .backup = good ? &message.feed : NULL });
 		arena_done(&arena);
-	} while (good && core_wants_backup(agent->core, loop_now()));
+	} while (good && core_wants_snapshot(agent->core, loop_now()));
 	if (fd < 0)
 		return;
 	close(fd);
@@ -72,7 +72,7 @@ static void read_backup(struct agent *agent)
 
 /* ---- writing */
 
-static int append_frame(int dir_fd, const struct agent_backup *backup)
+static int append_frame(int dir_fd, const struct agent_snapshot *backup)
 {
 	int how = backup->first ? O_CREAT | O_TRUNC : O_APPEND;
 	int fd = openat(dir_fd, FRESH, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | how, 0600), result;
@@ -93,7 +93,7 @@ static int append_frame(int dir_fd, const struct agent_backup *backup)
 static void write_frame(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_backup *backup = agent->backup;
+	struct agent_snapshot *backup = agent->backup;
 	const struct directory *dir = &agent->claim.state;
 	int result = append_frame(dir->fd, backup);
 
@@ -107,14 +107,14 @@ static void write_frame(void *arg)
 
 static void schedule_backup(struct agent *agent)
 {
-	loop_timer_start(&agent->backup->timer, (uint64_t)core_backup_rest_ms(agent->core));
+	loop_timer_start(&agent->backup->timer, (uint64_t)core_snapshot_interval_ms(agent->core));
 }
 
 static void frame_written(void *arg);
 
 static void begin_frame(struct agent *agent, const struct ledger *ledger, uint64_t after)
 {
-	struct agent_backup *backup = agent->backup;
+	struct agent_snapshot *backup = agent->backup;
 	struct message message = { .type = MESSAGE_FEED };
 
 	arena_init(&backup->arena, ARENA_UNLIMITED);
@@ -130,8 +130,8 @@ static void begin_frame(struct agent *agent, const struct ledger *ledger, uint64
 static void frame_written(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_backup *backup = agent->backup;
-	const struct ledger *ledger = core_backup(agent->core);
+	struct agent_snapshot *backup = agent->backup;
+	const struct ledger *ledger = core_snapshot(agent->core);
 
 	arena_done(&backup->arena);
 	if (agent->end != AGENT_RUNNING)
@@ -154,8 +154,8 @@ static void frame_written(void *arg)
 static void on_backup_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_backup *backup = agent->backup;
-	const struct ledger *ledger = core_backup(agent->core);
+	struct agent_snapshot *backup = agent->backup;
+	const struct ledger *ledger = core_snapshot(agent->core);
 
 	if (ledger &&
 	    (ledger->version != backup->version || ledger->generation != backup->generation)) {
@@ -164,12 +164,12 @@ static void on_backup_timer(void *arg)
 		begin_frame(agent, ledger, 0);
 		return;
 	}
-	if (core_wants_backup(agent->core, loop_now()))
+	if (core_wants_snapshot(agent->core, loop_now()))
 		read_backup(agent);
 	schedule_backup(agent);
 }
 
-void agent_backup_open(struct agent *agent)
+void agent_snapshot_open(struct agent *agent)
 {
 	agent->backup = arena_alloc(&agent->parts, sizeof(*agent->backup));
 	loop_timer_init(&agent->loop, &agent->backup->timer, on_backup_timer, agent);

@@ -31,7 +31,7 @@ static int claim_network(struct claim *claim, struct log *log, struct err *err)
 {
 	struct ucred holder;
 	char who[64] = "in another container";
-	int result = alone_take(&claim->network, &holder, err);
+	int result = instance_lock_acquire(&claim->network, &holder, err);
 
 	if (result <= 0)
 		return result;
@@ -39,7 +39,7 @@ static int claim_network(struct claim *claim, struct log *log, struct err *err)
 		snprintf(who, sizeof(who), "pid %d", holder.pid);
 	if (holder.uid == 0 || holder.uid == geteuid())
 		return err_refuse(err, EWOULDBLOCK, "another weftd (%s) runs in this network", who);
-	if (holder.uid == ALONE_NOBODY)
+	if (holder.uid == INSTANCE_LOCK_NO_UID)
 		log_line(log, LOG_WARN,
 			 "another program holds weftd's name in this network ('ss -xlp' shows "
 			 "which) -> started anyway; do not start a second weftd here");
@@ -132,11 +132,11 @@ static int check_weave(struct agent *agent, struct err *err)
 		"deleted, %s",
 		weave.range.len ? "has" : "may have",
 		text_prefix(TEXT_BUF(PREFIX), theirs.ip, theirs.len),
-		agent->config.platform ? "run 'kubectl -n weft set env daemonset/weft -c weftd "
-				       : "set ",
+		agent->config.k8s ? "run 'kubectl -n weft set env daemonset/weft -c weftd "
+				  : "set ",
 		beside.len ? text_prefix(TEXT_BUF(PREFIX), beside.ip, beside.len) : "A_FREE_RANGE",
-		agent->config.platform ? "'" : " on all nodes",
-		agent->config.platform ? "apply clean-weave.yaml" : "run 'weftctl migrate clean'");
+		agent->config.k8s ? "'" : " on all nodes",
+		agent->config.k8s ? "apply clean-weave.yaml" : "run 'weftctl migrate clean'");
 }
 
 static int check_overlap(struct agent *agent, struct err *err)
@@ -179,7 +179,7 @@ static int check_overlap6(struct agent *agent, struct err *err)
 
 int agent_inspect_host(struct agent *agent, struct err *err)
 {
-	struct host_wish wish;
+	struct underlay_config wish;
 	int result;
 
 	agent->range = agent->config.range;
@@ -351,7 +351,7 @@ int agent_identify(struct agent *agent, struct err *err)
 		return result;
 	fill_settings(agent);
 	/* A container's machine id is not its node's. */
-	if (!agent->config.platform)
+	if (!agent->config.k8s)
 		agent->config.machine_proof =
 			identity_machine_proof(facts.machine_id, facts.product_uuid);
 	agent->config.boot = identity_boot(bytes_of(facts.boot_id), facts.netns_cookie, run_random);

@@ -46,7 +46,7 @@ static void on_tick(void *arg)
 		return;
 	request.brief = true;
 	agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = &request });
-	notify_offer(notify->socket, notify->watchdog_ms ? "WATCHDOG=1" : "", notify->status);
+	notify_try_send(notify->socket, notify->watchdog_ms ? "WATCHDOG=1" : "", notify->status);
 	tick_ms = notify->well ? TICK_WELL_MS : TICK_UNWELL_MS;
 	loop_timer_start(&notify->timer, notify->watchdog_ms && keepalive_ms < tick_ms
 						 ? keepalive_ms + 1

@@ -118,7 +118,7 @@ const char *check_versions(struct doctor_ctx *ctx)
 			.effect = "only neighbouring versions are tested with each other",
 			.advice = FMT("install the newer Weft on %s first",
 				      behind ? "this node" : name),
-			.command = ctx->options.config.platform
+			.command = ctx->options.config.k8s
 					   ? "kubectl -n weft rollout restart daemonset/weft"
 					   : "systemctl restart weftd",
 			.where = behind ? NULL : name,
@@ -141,7 +141,7 @@ const char *check_identity(struct doctor_ctx *ctx)
 				    "the network";
 	const Weft__Local__Status *status = ctx->status;
 	const char *rename = NULL, *fact;
-	bool plain = !ctx->options.config.platform;
+	bool plain = !ctx->options.config.k8s;
 
 	if (plain && status->uid.len >= 2 && hint_is_plain(status->name))
 		rename = doctor_set_command(ctx, "name",

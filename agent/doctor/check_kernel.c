@@ -204,7 +204,7 @@ const char *check_sysctl(struct doctor_ctx *ctx)
 	check_forwarding(ctx);
 	check_rp_filter(ctx);
 	if (!ctx->status && ctx->options.config.ipv6)
-		ipv6_find_trouble(&ctx->route, "", text);
+		host_check_ipv6(&ctx->route, "", text);
 	if (reported || *text)
 		doctor_add_hint(ctx, reported ? reported : FMT("IPv6: %s", text),
 				"pods get no IPv6");
@@ -387,10 +387,9 @@ const char *check_conntrack(struct doctor_ctx *ctx)
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("conntrack holds %lld of %lld connections", used, max),
 			.effect = "when it is full, the kernel drops new connections",
-			.advice = ctx->options.config.platform
-					  ? "raise kube-proxy's conntrack.min too: "
-					    "it sets this value when it starts"
-					  : NULL,
+			.advice = ctx->options.config.k8s ? "raise kube-proxy's conntrack.min too: "
+							    "it sets this value when it starts"
+							  : NULL,
 			.command = sysctls_set_command(
 				ctx, FMT("net.netfilter.nf_conntrack_max=%lld", 2 * max)),
 		};

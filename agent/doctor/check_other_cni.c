@@ -70,7 +70,7 @@ static void report_weave(struct doctor_ctx *ctx)
 		[WEAVE_FILES] = "files",
 	};
 	struct finding finding = { .effect = "they may take, drop or masquerade pods' packets" };
-	struct weave_census census;
+	struct weave_inventory census;
 
 	weave_count(&DOCTOR_WEAVE_PLACES, &census);
 	if (census.unseen.code != 0)
@@ -85,8 +85,8 @@ static void report_weave(struct doctor_ctx *ctx)
 			FMT("%u pods are still in its network: recreate them and ask again",
 			    census.pods);
 	} else {
-		finding.command = ctx->options.config.platform ? "kubectl apply -f clean-weave.yaml"
-							       : "weftctl migrate clean";
+		finding.command = ctx->options.config.k8s ? "kubectl apply -f clean-weave.yaml"
+							  : "weftctl migrate clean";
 	}
 	if (census.total == census.n[WEAVE_FILES]) {
 		finding.level = FINDING_NOTE;
@@ -109,7 +109,7 @@ static void check_conflists(struct doctor_ctx *ctx)
 		return;
 	}
 	doctor_claim_warning(ctx, WARNING_CNI_NOT_FIRST); /* the agent's warning may be stale */
-	if (!cni_host_outsorted(dir, CNI_CONF_NAME, other) || strstr(other, "multus"))
+	if (!cni_host_is_shadowed(dir, CNI_CONF_NAME, other) || strstr(other, "multus"))
 		return;
 	if (streq(other, MIGRATION_CONF_NAME) ||
 	    ((ctx->weave_runs || ctx->weave_range.len) && strstr(other, "weave")))
@@ -200,7 +200,7 @@ static uint32_t find_service_in_range(struct doctor_ctx *ctx)
 
 	if (variable && text_parse_ip4(variable, &ip, NULL) == 0 && prefix_has(ctx->range, ip))
 		return ip;
-	proxy = ctx->options.config.platform ? find_proxy_rules(ctx) : NULL;
+	proxy = ctx->options.config.k8s ? find_proxy_rules(ctx) : NULL;
 	return proxy ? proxy->service_in_range : 0;
 }
 
@@ -269,7 +269,7 @@ const char *check_kube_proxy(struct doctor_ctx *ctx)
 
 	if (!proxy)
 		return NULL;
-	if (!proxy->has_services && !ctx->options.config.platform)
+	if (!proxy->has_services && !ctx->options.config.k8s)
 		return "this is no node of Kubernetes";
 	if (!proxy->has_services)
 		*doctor_add(ctx) = (struct finding){
@@ -308,7 +308,7 @@ struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
 {
 	const char *dir = ctx->options.cni_conf_dir;
 	struct doctor_migration found = { .conf_dir = FMT("%s", dir),
-					  .kube = ctx->options.config.platform };
+					  .kube = ctx->options.config.k8s };
 	char first[CNI_NAME_MAX + 1];
 	struct migration weave = { 0 };
 

@@ -53,7 +53,7 @@ static void propose_address(struct doctor_ctx *ctx, const char *fact, struct ip 
 
 	if (ip.len == 0)
 		finding.advice = "give this host an address at which the other nodes reach it";
-	else if (ctx->options.config.platform)
+	else if (ctx->options.config.k8s)
 		finding.advice = FMT("start this node's kubelet with --node-ip=%s", FMT_IP(ip));
 	else
 		finding.command = doctor_set_command(ctx, "node-ip", FMT_IP(ip));
@@ -72,10 +72,10 @@ static void check_nat(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
 		.fact = fault->nat->text,
 		.effect = "a NAT or a second card is in between: its tunnel packets "
 			  "are dropped as a stranger's",
-		.command = ctx->options.config.platform
+		.command = ctx->options.config.k8s
 				   ? NULL
 				   : doctor_set_command(ctx, "advertise", FMT_IP(ip)),
-		.advice = ctx->options.config.platform ? fault->next : NULL,
+		.advice = ctx->options.config.k8s ? fault->next : NULL,
 		.where = fault->nat->node,
 	};
 }
@@ -198,7 +198,7 @@ static bool check_port(struct doctor_ctx *ctx, struct firewall_packet model, con
 	}
 	if (ctx->why_no_rules)
 		doctor_unseen(ctx, ctx->why_no_rules);
-	else if (firewall_ports_judge(&ctx->netfilter, packets, n, &err) < 0)
+	else if (firewall_ports_check(&ctx->netfilter, packets, n, &err) < 0)
 		doctor_unseen(ctx, FMT_ERR(&err));
 	for (size_t i = 0; i < n; i++)
 		if (packets[i].tool != HINT_UNKNOWN) {
@@ -321,7 +321,7 @@ static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 
 	strcpy(packet.dev, device);
 	/* check_port() has reported why the rules cannot be read. */
-	if (ctx->why_no_rules || firewall_ports_judge(&ctx->netfilter, &packet, 1, &err) < 0 ||
+	if (ctx->why_no_rules || firewall_ports_check(&ctx->netfilter, &packet, 1, &err) < 0 ||
 	    packet.tool == HINT_UNKNOWN)
 		return false;
 	chain = (struct hint_chain){ packet.tool, firewall_chain_family(&packet.chain),

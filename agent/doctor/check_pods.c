@@ -20,7 +20,7 @@ enum { PODS_SHOWN = 5 };
 struct visit {
 	const Weft__Local__Pod *pod;
 	const struct rtnl_link *host_veth;
-	struct pod_view view;
+	struct pod_iface view;
 };
 
 /* ---- entering the namespace */
@@ -134,8 +134,8 @@ static bool visit_pod(struct doctor_ctx *ctx, const Weft__Local__Pod *pod, size_
 		doctor_parse_ip(pod->ip6, &visit.view.ips[1]);
 	seen = netlink_borrow(&visit.view.inside, fd, &(struct err){ 0 }) == 0 &&
 	       pod_check_read(&visit.view);
-	error = seen ? pod_check_trouble(&visit.view) : NULL;
-	if (error && pod_check_serves_guest(&visit.view, netns_has_packet_socket()))
+	error = seen ? pod_check_error(&visit.view) : NULL;
+	if (error && pod_check_is_sandbox(&visit.view, netns_has_packet_socket()))
 		seen = false;
 	else if (error && ++*n_broken <= PODS_SHOWN)
 		report_pod(ctx, &visit, error);

@@ -119,12 +119,12 @@ static void gather_nodes(struct doctor_ctx *ctx)
 struct underlay collect_underlay(struct doctor_ctx *ctx, struct ip node_ip, const char *iface)
 {
 	struct endpoint peers[DOCTOR_NODES_MAX];
-	struct host_wish wanted = { .node_ip = node_ip,
-				    .advertise = ctx->options.advertise,
-				    .iface = iface,
-				    .n_peers = ctx->n_nodes,
-				    .peers = peers,
-				    .range = ctx->range };
+	struct underlay_config wanted = { .node_ip = node_ip,
+					  .advertise = ctx->options.advertise,
+					  .iface = iface,
+					  .n_peers = ctx->n_nodes,
+					  .peers = peers,
+					  .range = ctx->range };
 	struct underlay underlay;
 
 	for (size_t i = 0; i < ctx->n_nodes; i++)
@@ -242,8 +242,8 @@ static void describe_network(struct doctor_ctx *ctx)
 			 FMT("%s/%u dev %s", FMT_IP(ctx->addresses.items[i].ip),
 			     ctx->addresses.items[i].len,
 			     name_of_link(ctx, ctx->addresses.items[i].ifindex)));
-	rtnl_list_routes(&ctx->route, &ctx->routes, &err);
-	rtnl_list_routes(&ctx->route, &ctx->routes, &err);
+	rtnl_dump_routes(&ctx->route, AF_INET, 0, describe_route, NULL, ctx, &err);
+	rtnl_dump_routes(&ctx->route, AF_INET6, 0, describe_route, NULL, ctx, &err);
 }
 
 /* Lists only base chains, because kube-proxy's other chains would reveal the names of Services. */

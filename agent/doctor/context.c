@@ -120,7 +120,7 @@ bool doctor_encrypts(const struct doctor_ctx *ctx)
 
 const char *doctor_restart_command(struct doctor_ctx *ctx)
 {
-	if (!ctx->options.config.platform)
+	if (!ctx->options.config.k8s)
 		return "systemctl restart weftd";
 	if (!hint_is_plain(ctx->options.config.name))
 		return "kubectl -n weft rollout restart daemonset/weft";
@@ -135,7 +135,7 @@ const char *doctor_set_command(struct doctor_ctx *ctx, const char *flag, const c
 
 	for (char *c = variable; *c; c++)
 		*c = *c == '-' ? '_' : (char)toupper((unsigned char)*c);
-	if (ctx->options.config.platform)
+	if (ctx->options.config.k8s)
 		return FMT("kubectl -n weft set env daemonset/weft -c weftd %s=%s", variable,
 			   value);
 	return FMT("echo %s=%s >>" DOCTOR_CONF " && systemctl restart weftd", variable, value);

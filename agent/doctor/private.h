@@ -22,11 +22,11 @@
 #define DOCTOR_NO_FILES "the host's files cannot be seen from a container"
 
 /* Where a plain `weftctl migrate clean` looks (io/weave/weave.h). */
-#define DOCTOR_WEAVE_PLACES ((struct weave_places){ "", "", "" })
+#define DOCTOR_WEAVE_PLACES ((struct weave_paths){ "", "", "" })
 
 /* These need a variable `ctx`. The text lives as long as the report. */
 #define FMT(...)     arena_printf(&ctx->report->arena, __VA_ARGS__)
-#define FMT_ERR(err) FMT("%s", log_words((char[LOG_WORDS_MAX]){ 0 }, err))
+#define FMT_ERR(err) FMT("%s", log_error_text((char[LOG_ERROR_TEXT_MAX]){ 0 }, err))
 #define FMT_IP(ip)   FMT("%s", text_ip(TEXT_BUF(IP), (ip).b, (ip).len))
 
 enum { DOCTOR_NODES_MAX = 32, DOCTOR_CLAIMS_MAX = 128 };

@@ -18,6 +18,7 @@
 #include "fast/load.h"
 #include "log/log.h"
 #include "weft/paths.h"
+#include "weft/version.h"
 
 enum { EXIT_USAGE = 2, RETRY_MS = 1000, SHORTAGE_MS = 30000 };
 

@@ -9,12 +9,12 @@
 #include "weft/limits.h"
 
 /* Casts const away for a generated struct. This is safe, because packing only reads. */
-static char *give_string(const char *text)
+static char *pb_borrow_string(const char *text)
 {
 	return (char *)(uintptr_t)text;
 }
 
-static ProtobufCBinaryData give_bytes(const uint8_t *data, size_t len)
+static ProtobufCBinaryData pb_borrow_bytes(const uint8_t *data, size_t len)
 {
 	return (ProtobufCBinaryData){ .data = (uint8_t *)(uintptr_t)data, .len = len };
 }
@@ -25,7 +25,7 @@ static Weft__Local__KubeNode *encode_node(const struct item *node, struct arena 
 
 	weft__local__kube_node__init(to);
 	to->name = node->name;
-	to->uid = give_string(node->uid);
+	to->uid = pb_borrow_string(node->uid);
 	if (node->address)
 		to->address = arena_strdup(arena, text_ip4(TEXT_BUF(IP4), node->address));
 	if (node->address6[0] != 0)
@@ -50,7 +50,7 @@ static Weft__Local__Object *encode_object(const struct item *item, struct arena 
 	Weft__Local__Object *to = arena_alloc(arena, sizeof(*to));
 
 	weft__local__object__init(to);
-	to->json = give_bytes(item->json.data, item->json.len);
+	to->json = pb_borrow_bytes(item->json.data, item->json.len);
 	to->gone = item->gone;
 	return to;
 }
@@ -95,11 +95,11 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 	else
 		encode_objects(message, arena, kube);
 	kube->stale_ms = message->stale_ms;
-	kube->token = give_string(message->token);
+	kube->token = pb_borrow_string(message->token);
 	kube->n_findings = message->n_findings;
 	kube->findings = message->findings;
-	kube->secret = give_bytes(message->secret.data, message->secret.len);
-	kube->trouble = give_string(message->failure);
+	kube->secret = pb_borrow_bytes(message->secret.data, message->secret.len);
+	kube->trouble = pb_borrow_string(message->failure);
 	kube->unguarded = message->unguarded;
 	return request;
 }

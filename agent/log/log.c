@@ -108,7 +108,7 @@ static void keep_line(struct log *log, enum log_level level, bool of_nodes, cons
 	event_ring_add(log->event_ring, (struct instant){ now_ms(CLOCK_BOOTTIME) },
 		       level < LOG_WARN     ? EVENT_RING_ERR
 		       : level == LOG_WARN  ? EVENT_RING_WARN
-		       : level == LOG_DEBUG ? EVENT_RING_NEWS
+		       : level == LOG_DEBUG ? EVENT_RING_CLUSTER
 					    : EVENT_RING_INFO,
 		       of_nodes, text);
 }
@@ -217,11 +217,11 @@ int log_parse_level(const char *text, enum log_level *ret, struct err *err)
 	return err_refuse(err, EINVAL, "expected err, warn, info or debug, got '%.80s'", text);
 }
 
-const char *log_words(char buf[static LOG_WORDS_MAX], const struct err *err)
+const char *log_error_text(char buf[static LOG_ERROR_TEXT_MAX], const struct err *err)
 {
 	if (err->code == 0 || err->whole)
-		snprintf(buf, LOG_WORDS_MAX, "%s", err->text);
+		snprintf(buf, LOG_ERROR_TEXT_MAX, "%s", err->text);
 	else
-		snprintf(buf, LOG_WORDS_MAX, "%s: %s", err->text, strerror(err->code));
+		snprintf(buf, LOG_ERROR_TEXT_MAX, "%s: %s", err->text, strerror(err->code));
 	return buf;
 }

@@ -77,7 +77,7 @@ int log_parse_level(const char *text, enum log_level *ret, struct err *err);
 
 /* Formats an error for people: its text, and strerror() unless the text is complete. Returns
  * buf. */
-enum { LOG_WORDS_MAX = sizeof(((struct err *)0)->text) + 64 };
-const char *log_words(char buf[static LOG_WORDS_MAX], const struct err *err);
+enum { LOG_ERROR_TEXT_MAX = sizeof(((struct err *)0)->text) + 64 };
+const char *log_error_text(char buf[static LOG_ERROR_TEXT_MAX], const struct err *err);
 /* The result is valid until the end of the enclosing block. */
-#define ERR_TEXT(err) log_words((char[LOG_WORDS_MAX]){ 0 }, err)
+#define ERR_TEXT(err) log_error_text((char[LOG_ERROR_TEXT_MAX]){ 0 }, err)

@@ -71,7 +71,7 @@ static unsigned settle_kernel(struct stage *stage)
 {
 	struct pollfd ready = { .fd = kernel_events_fd(stage->kernel), .events = POLLIN };
 	struct kernel_report report;
-	struct kernel_news news;
+	struct kernel_notices news;
 	unsigned audits = 0;
 
 	for (;;) {
@@ -86,7 +86,7 @@ static unsigned settle_kernel(struct stage *stage)
 
 static unsigned want_nexthops(struct stage *stage)
 {
-	nexthops_lend(&stage->nexthops, &stage->forward);
+	nexthops_export(&stage->nexthops, &stage->forward);
 	kernel_want(stage->kernel, &stage->forward);
 	stage->forward.peers_only = true;
 	return settle_kernel(stage);

@@ -102,7 +102,7 @@ static size_t count_routes(const struct ledger *ledger, const struct peer *peer)
 	nexthops_set_peer(&nexthops, &peer->uid, ip_from4(1));
 	for (uint32_t i = 0; i < peer->n; i++)
 		nexthops_set_block(&nexthops, peer->blocks[i], &peer->uid);
-	nexthops_lend(&nexthops, &forward);
+	nexthops_export(&nexthops, &forward);
 	for (size_t cursor = 0; forward.nexthops.next(&nexthops, &cursor, &nexthop);)
 		n += nexthop.run.len > 0;
 	nexthops_done(&nexthops);

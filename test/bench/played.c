@@ -266,7 +266,7 @@ int main(int argc, char **argv)
 	}
 	stage_init(&stage);
 	if (argc > 2 && strcmp(argv[2], "answer") == 0) {
-		stage.n_kinds = 100;
+		stage.n_identities = 100;
 		for (uint32_t i = 0; i < n - 2; i++) {
 			stage.pods_each = 1 + i % 30;
 			stage_join(&stage, STAGE_CORES + i, STAGE_CORES + i + 1);

@@ -45,7 +45,7 @@ static void expect_agreement(const char *after)
 		const struct core *core = stage.cores[i];
 
 		assert(core_inspect_sound(core, text) && forward_is_sound(&core->route));
-		assert(!core->member.conns.n_shunned &&
+		assert(!core->member.conns.n_bans &&
 		       !core->node.out.counters[METRIC_FALSE_LEDGER_COPIES] &&
 		       !core->node.out.counters[METRIC_LEDGER_ROWS_REFUSED]);
 	}

@@ -43,7 +43,7 @@ static bool measure_joiner(struct stage *stage, double n_pods)
 	stage_agree(stage);
 	stage_pass(stage, 10000);
 	good = report("joiner_copies_of_a_pod", cost->entries_in / n_pods, 1.01);
-	good &= report("joiner_copies_of_a_kind", cost->kinds_in / stage->n_kinds, 1.01);
+	good &= report("joiner_copies_of_a_kind", cost->kinds_in / stage->n_identities, 1.01);
 	printf("joiner_slice_bytes %.0f\njoiner_cpu_ms %.1f\n", cost->slice_bytes_in,
 	       cost->all_ms + cost->signatures_ms);
 	return good;
@@ -78,9 +78,10 @@ int main(int argc, char **argv)
 	stage_agree(&stage);
 	without_mib = heap_mib_of(stage.cores[1]);
 	stage.pods_each = (uint32_t)strtoul(argv[2], NULL, 10);
-	stage.n_kinds = (uint32_t)strtoul(argv[3], NULL, 10);
+	stage.n_identities = (uint32_t)strtoul(argv[3], NULL, 10);
 	n_pods = (n - STAGE_CORES) * stage.pods_each;
-	assert(stage.pods_each <= BLOCK_SIZE - 2 && stage.n_kinds > 0 && stage.n_kinds <= n_pods);
+	assert(stage.pods_each <= BLOCK_SIZE - 2 && stage.n_identities > 0 &&
+	       stage.n_identities <= n_pods);
 	play_pods(&stage, n);
 	good = report("pods_heap_mib", heap_mib_of(stage.cores[1]) - without_mib, 10);
 	good &= measure_joiner(&stage, n_pods);

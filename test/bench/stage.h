@@ -44,7 +44,7 @@ struct stage {
 	uint64_t serial;    /* of links and records */
 	/* A played member's slice has so many pods, of so many kinds in all. Its first pod is
 	 * another with each `round`. */
-	uint32_t pods_each, n_kinds, round;
+	uint32_t pods_each, n_identities, round;
 	/* Gets what the leader sends to STAGE_OUTSIDE. */
 	void (*outside)(void *arg, const struct message *message);
 	void *arg;

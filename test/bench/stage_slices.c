@@ -20,7 +20,7 @@ static struct bytes pack_kind(struct arena *arena, uint32_t kind)
 				      { "metrics", PROTOCOL_TCP, 9090 } };
 
 	return identity_pack(
-		&(struct kind){
+		&(struct pod_identity){
 			arena_printf(arena, "team-%03u", kind % 200), { 6, labels }, 2, ports },
 		arena);
 }
@@ -34,10 +34,10 @@ static void send_slice(struct stage *stage, uint32_t link, uint32_t number, stru
 	struct slice_draft draft;
 
 	for (uint32_t i = 0; i < stage->pods_each; i++) {
-		uint32_t pod = number * stage->pods_each + i, kind = pod % stage->n_kinds;
+		uint32_t pod = number * stage->pods_each + i, kind = pod % stage->n_identities;
 
 		kinds[i] = pack_kind(&stage->arena, kind);
-		crypto_generichash(draft.at[2 + i].kind.b, sizeof(struct identity_id),
+		crypto_generichash(draft.at[2 + i].identity.b, sizeof(struct identity_id),
 				   kinds[i].data, kinds[i].len, NULL, 0);
 		draft.at[2 + i].name =
 			arena_printf(&stage->arena, "team-%03u/service-%05u-6d4b75cb6d-%05x",
@@ -76,7 +76,7 @@ void stage_count_slices(struct cost *cost, const struct message *message, size_t
 	cost->slice_bytes_in += (double)bytes;
 	if (message->type != MESSAGE_SLICES)
 		return;
-	cost->kinds_in += (double)message->slices.n_kinds;
+	cost->kinds_in += (double)message->slices.n_identities;
 	for (size_t i = 0; i < message->slices.n_slices; i++)
 		cost->entries_in += __builtin_popcountll(message->slices.slices[i].given);
 }

@@ -47,7 +47,7 @@ static void try_config(struct bytes config, enum cni_verb verb)
 	must(*decoded.name || verb == CNI_DEL);
 	for (size_t i = 1; i < decoded.caps.n_ports; i++)
 		must(host_port_cmp(&decoded.caps.ports[i - 1], &decoded.caps.ports[i]) <= 0);
-	if (!cni_read_wishes(&decoded, "", &(struct pod_request){ 0 }, &problem))
+	if (!cni_read_requested(&decoded, "", &(struct pod_request){ 0 }, &problem))
 		tell(decoded.version, &problem);
 	if (*decoded.dns) {
 		cJSON *dns = json_parse(bytes_of(decoded.dns), &(struct err){ 0 });
@@ -94,8 +94,8 @@ static void try_environment(struct bytes strings)
 	env.container_id = take_string(&r);
 	env.ifname = take_string(&r);
 	env.netns = take_string(&r);
-	if (!cni_read_wishes(&(struct cni_config){ 0 }, env.netns, &(struct pod_request){ 0 },
-			     &problem))
+	if (!cni_read_requested(&(struct cni_config){ 0 }, env.netns, &(struct pod_request){ 0 },
+				&problem))
 		tell("", &problem);
 	cni_args_pod(env.netns, pod, sizeof(pod));
 	for (const char *at = pod; *at; at++)

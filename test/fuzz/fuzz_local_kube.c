@@ -10,12 +10,13 @@
 
 static void write_again(const struct call_answer *called, struct arena *arena)
 {
-	struct bytes value = shared_value_encode(&called->rows, arena);
+	struct bytes value = configmap_value_encode(&called->rows, arena);
 	struct ledger_head head;
 	struct rows rows;
 
-	if (shared_head_decode(shared_head_encode(&called->head, arena), &head, NULL) < 0 ||
-	    shared_value_decode(value, arena, &rows, NULL) < 0 || !same_rows(&rows, &called->rows))
+	if (configmap_head_decode(configmap_head_encode(&called->head, arena), &head, NULL) < 0 ||
+	    configmap_value_decode(value, arena, &rows, NULL) < 0 ||
+	    !same_rows(&rows, &called->rows))
 		abort();
 }
 
@@ -27,7 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct err err;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	if (local_request_decode(LOCAL_DOOR_KUBE, (struct bytes){ data, size }, &arena, &request,
+	if (local_request_decode(LOCAL_SOCKET_KUBE, (struct bytes){ data, size }, &arena, &request,
 				 &answer, &err) < 0) {
 		if (answer.len == 0)
 			abort();

@@ -166,7 +166,7 @@ static void read_nftables(struct netlink *nl, bool open)
 
 static void read_rtnetlink(struct netlink *nl)
 {
-	struct host_wish wish = { .range = range };
+	struct underlay_config wish = { .range = range };
 	struct kernel_have have = { 0 };
 	struct underlay underlay;
 	struct err err = { 0 };

@@ -63,9 +63,9 @@ static void check_object(const struct object *object)
 		check_labels(&object->labels);
 	} else if (object->type == OBJECT_POD) {
 		must(strlen(object->pod.uid) <= POD_UID_MAX);
-		must(!object->pod.kind == !!*object->trouble);
-		if (object->pod.kind)
-			check_labels(&object->pod.kind->labels);
+		must(!object->pod.identity == !!*object->trouble);
+		if (object->pod.identity)
+			check_labels(&object->pod.identity->labels);
 	} else {
 		const struct policy_side *sides = object->policy.sides;
 

@@ -86,13 +86,13 @@ static struct bytes small_message(struct prng *prng, struct arena *arena, enum m
 	do {
 		random_message(prng, arena, type, &message);
 		packed = peer_encode(&message, arena);
-	} while (
-		packed.len > 1200 || (type == MESSAGE_DELTA && message.delta.n_members < 2) ||
-		(type == MESSAGE_SLICES && (!message.slices.n_slices || !message.slices.n_kinds)) ||
-		(type == MESSAGE_COMMAND && message.command.op != COMMAND_ATTACH) ||
-		(type == MESSAGE_FEED &&
-		 (!message.feed.rows.config || message.feed.rows.n_peers < 1 ||
-		  message.feed.rows.n_blocks < 2)));
+	} while (packed.len > 1200 || (type == MESSAGE_DELTA && message.delta.n_members < 2) ||
+		 (type == MESSAGE_SLICES &&
+		  (!message.slices.n_slices || !message.slices.n_identities)) ||
+		 (type == MESSAGE_COMMAND && message.command.op != COMMAND_ATTACH) ||
+		 (type == MESSAGE_FEED &&
+		  (!message.feed.rows.config || message.feed.rows.n_peers < 1 ||
+		   message.feed.rows.n_blocks < 2)));
 	return packed;
 }
 
@@ -335,11 +335,11 @@ static void stored_ledger(struct prng *prng)
 	do
 		random_rows(prng, &arena, &rows);
 	while (!rows.config || rows.n_peers != 2 || rows.n_blocks != 2);
-	value = shared_value_encode(&rows, &arena);
+	value = configmap_value_encode(&rows, &arena);
 	called.type = WEFT__LOCAL__CALL__TYPE__READ_LEDGER;
 	called.result = WEFT__LOCAL__CALLED__RESULT__DONE;
 	called.revision = arena_strdup(&arena, "7");
-	called.head = shared_head_encode(&(struct ledger_head){ .node = "n1" }, &arena);
+	called.head = configmap_head_encode(&(struct ledger_head){ .node = "n1" }, &arena);
 	called.value = (ProtobufCBinaryData){ value.len, (uint8_t *)(uintptr_t)value.data };
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_CALLED;
 	request.called = &called;

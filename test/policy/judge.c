@@ -82,11 +82,11 @@ static void add_pod(struct court *court, const cJSON *item, uint32_t number)
 				own ? own : text_ip4(TEXT_BUF(IP4), local.ip));
 	if (local.ip == 0 || cJSON_IsTrue(json_member(json_member(item, "spec"), "hostNetwork")))
 		return;
-	if (pod.pod.kind)
-		local.kind =
-			identity_hold(court->policies, identity_pack(pod.pod.kind, &court->arena));
+	if (pod.pod.identity)
+		local.identity = identity_hold(court->policies,
+					       identity_pack(pod.pod.identity, &court->arena));
 	policies_set_local(court->policies, &local);
-	identity_release(court->policies, local.kind);
+	identity_release(court->policies, local.identity);
 }
 
 static void add_objects(struct court *court, const cJSON *list, const char *kind)
@@ -144,17 +144,17 @@ int main(void)
 	add_objects(&court, json_member(world, "namespaces"), "Namespace");
 	add_objects(&court, json_member(world, "policies"), "NetworkPolicy");
 	cJSON_ArrayForEach(item, pods) add_pod(&court, item, number++);
-	policies_lend(court.policies, &court.arena, &filter);
+	policies_export(court.policies, &court.arena, &filter);
 	cJSON_ArrayForEach(item, flows)
 	{
 		struct flow flow = read_flow(&court, item);
-		struct judgement judgement;
+		struct evaluation evaluation;
 
-		policies_judge(court.policies, &flow, false, &court.arena, &judgement);
-		if (judgement.allowed == filter.refuses(filter.state, &flow))
+		policies_evaluate(court.policies, &flow, false, &court.arena, &evaluation);
+		if (evaluation.allowed == filter.refuses(filter.state, &flow))
 			give_up(cJSON_PrintUnformatted(item),
 				"the filter disagrees with the judge");
-		puts(judgement.allowed ? "allow" : "deny");
+		puts(evaluation.allowed ? "allow" : "deny");
 	}
 	cJSON_Delete(world);
 	cJSON_Delete(court.addresses);

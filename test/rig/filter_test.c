@@ -92,7 +92,7 @@ static const struct held_identity *take_kind(void)
 {
 	return rest[0] == '-'
 		       ? NULL
-		       : identity_hold(policies, identity_pack(take_object().pod.kind, &arena));
+		       : identity_hold(policies, identity_pack(take_object().pod.identity, &arena));
 }
 
 static void set_remote(void)
@@ -111,14 +111,14 @@ static void set_local(void)
 
 	pod.ip = take_ip();
 	pod.held = decode_number();
-	pod.kind = take_kind();
-	pod.ns = pod.kind ? pod.kind->ns : "";
-	if (pod.kind)
+	pod.identity = take_kind();
+	pod.ns = pod.identity ? pod.identity->ns : "";
+	if (pod.identity)
 		policies_set_local(policies, &pod);
 	else
 		policies_remove_local(policies, pod.host_if);
-	nft_want_pod(nft, pod.host_if, pod.ip, pod.kind != NULL);
-	identity_release(policies, pod.kind);
+	nft_want_pod(nft, pod.host_if, pod.ip, pod.identity != NULL);
+	identity_release(policies, pod.identity);
 }
 
 static void set_known(void)
@@ -188,7 +188,7 @@ static void obey(const char *verb)
 	} else if (strcmp(verb, "no-conntrack") == 0) {
 		(void)nft_tick(nft);
 	} else if (strcmp(verb, "lend") == 0) {
-		policies_lend(policies, &arena, &filter);
+		policies_export(policies, &arena, &filter);
 		nft_want_filter(nft, &filter);
 	} else {
 		write_table(verb);

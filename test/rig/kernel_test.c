@@ -277,7 +277,7 @@ static void run_want(struct test *test, struct order *order)
 	want->forward.peers_only = strcmp(word(order, 0), "change") == 0;
 	want->forward.pods = want->pods;
 	want->forward.serial = ++test->serial;
-	nexthops_lend(&want->nexthops, &want->forward);
+	nexthops_export(&want->nexthops, &want->forward);
 	kernel_want(test->kernel, &want->forward);
 }
 
@@ -326,7 +326,7 @@ static void run_pass(struct test *test, struct order *order)
 static void run_events(struct test *test, struct order *order)
 {
 	struct pollfd ready = { .fd = kernel_events_fd(test->kernel), .events = POLLIN };
-	struct kernel_news news;
+	struct kernel_notices news;
 	int n = poll(&ready, 1, (int)number(order, 1));
 
 	kernel_events(test->kernel, &news);
@@ -370,7 +370,7 @@ struct unwiring {
 	int result;
 };
 
-static void *unwire(void *arg)
+static void *detach(void *arg)
 {
 	struct unwiring *unwiring = arg;
 
@@ -392,8 +392,8 @@ static void run_unwire(struct test *test, struct order *order)
 
 	for (size_t i = 1; i < order->n; i++) {
 		all[i].host_if = order->words[i];
-		all[i].ifindex = kernel_end_of(test->kernel, all[i].host_if);
-		if (pthread_create(&all[i].thread, NULL, unwire, &all[i]) != 0)
+		all[i].ifindex = kernel_veth_of(test->kernel, all[i].host_if);
+		if (pthread_create(&all[i].thread, NULL, detach, &all[i]) != 0)
 			abort();
 	}
 	for (size_t i = 1; i < order->n; i++) {
@@ -444,11 +444,11 @@ static void run_found(struct test *test, struct order *order)
 static void run_underlay(struct test *test, struct order *order)
 {
 	struct endpoint peers[WORDS_MAX];
-	struct host_wish wish = { .node_ip = ip_from4_or_none(ip(order, 1)),
-				  .iface = strcmp(word(order, 2), "-") ? word(order, 2) : "",
-				  .range = prefix(order, 3),
-				  .n_peers = order->n - 4,
-				  .peers = peers };
+	struct underlay_config wish = { .node_ip = ip_from4_or_none(ip(order, 1)),
+					.iface = strcmp(word(order, 2), "-") ? word(order, 2) : "",
+					.range = prefix(order, 3),
+					.n_peers = order->n - 4,
+					.peers = peers };
 	struct underlay underlay;
 
 	for (size_t i = 4; i < order->n; i++)

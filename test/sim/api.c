@@ -11,7 +11,7 @@
 #include "node.h"
 #include "tenants.h"
 
-enum { TICK_MS = 1000, LATE_MS = 3 * CALL_PATIENCE_MS };
+enum { TICK_MS = 1000, LATE_MS = 3 * CALL_TIMEOUT_MS };
 
 struct api_flight { /* a call on its way there, then its answer on the way back */
 	struct store_call call;
@@ -78,9 +78,9 @@ static void review_nodes(struct world *world)
 	}
 }
 
-static struct platform_node *list_nodes(const struct world *world, struct platform_news *news)
+static struct k8s_node *list_nodes(const struct world *world, struct k8s_news *news)
 {
-	struct platform_node *nodes = xcalloc(world->n_nodes, sizeof(*nodes));
+	struct k8s_node *nodes = xcalloc(world->n_nodes, sizeof(*nodes));
 
 	for (uint32_t i = 0; i < world->n_nodes; i++) {
 		memcpy(nodes[news->n].name, world->api->nodes[i].name, sizeof(nodes->name));
@@ -94,7 +94,7 @@ static struct platform_node *list_nodes(const struct world *world, struct platfo
 }
 
 /* Without tenants, Kubernetes has no namespace, policy or pod. */
-static void tell_objects(struct platform_news *news, bool lacks_them)
+static void tell_objects(struct k8s_news *news, bool lacks_them)
 {
 	static const struct object_list lists[OBJECT_TYPES] = {
 		{ OBJECT_NAMESPACE, 1, true, true },
@@ -114,12 +114,12 @@ static void tell_objects(struct platform_news *news, bool lacks_them)
 static void tell_agent(struct world *world, struct node *node)
 {
 	struct api_node *own = &world->api->nodes[node->index];
-	struct platform_news news = { .takes_calls = true,
-				      .token = bytes_of(node->name),
-				      .n_findings = own->n_findings,
-				      .findings = own->findings };
-	struct request request = { REQUEST_PLATFORM, API_CLIENT, .platform = &news };
-	struct platform_node *nodes = NULL;
+	struct k8s_news news = { .takes_calls = true,
+				 .token = bytes_of(node->name),
+				 .n_findings = own->n_findings,
+				 .findings = own->findings };
+	struct request request = { REQUEST_K8S, API_CLIENT, .k8s = &news };
+	struct k8s_node *nodes = NULL;
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
@@ -161,11 +161,10 @@ void api_agent_started(struct world *world, const struct node *node)
 		tell_later(world, node, way_ms(world), true);
 }
 
-static struct platform_finding find_node(const struct world *world,
-					 const struct platform_question *question)
+static struct k8s_result find_node(const struct world *world, const struct k8s_question *question)
 {
 	struct bytes name = question->token.len ? question->token : bytes_of(question->node);
-	struct platform_finding finding = { .id = question->id, .result = FINDING_NO };
+	struct k8s_result finding = { .id = question->id, .result = FINDING_NO };
 
 	snprintf(finding.node, sizeof(finding.node), "%.*s", (int)name.len, name.data);
 	for (uint32_t i = 0; i < world->n_nodes; i++)
@@ -174,8 +173,7 @@ static struct platform_finding find_node(const struct world *world,
 	return finding;
 }
 
-void api_answered(struct world *world, const struct node *node,
-		  const struct platform_answer *answer)
+void api_answered(struct world *world, const struct node *node, const struct k8s_answer *answer)
 {
 	struct api_node *own = &world->api->nodes[node->index];
 

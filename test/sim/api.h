@@ -33,7 +33,7 @@ struct api_node {
 	uint32_t ip, n_replaced;
 	uint64_t list; /* that its agent holds */
 	size_t n_findings;
-	struct platform_finding findings[QUESTIONS_MAX];
+	struct k8s_result findings[QUESTIONS_MAX];
 };
 
 struct api {
@@ -55,8 +55,7 @@ void api_agent_started(struct world *world, const struct node *node);
 /* weft-kube has news, and does not wait for its tick. */
 void api_tell_once(struct world *world, const struct node *node, int64_t ms);
 void api_call(struct world *world, const struct node *node, const struct store_call *call);
-void api_answered(struct world *world, const struct node *node,
-		  const struct platform_answer *answer);
+void api_answered(struct world *world, const struct node *node, const struct k8s_answer *answer);
 void api_task(struct world *world, const struct task *task);
 
 void api_backup(struct world *world);

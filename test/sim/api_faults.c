@@ -53,7 +53,7 @@ static bool a_leader_serves(const struct world *world)
 
 		if (!core || !core->leader.lease.held)
 			continue;
-		if (core->leader.shared.state != K8S_STORE_KEEPING ||
+		if (core->leader.shared.state != K8S_STORE_LEADING ||
 		    !catch_up_heard(&core->leader) || !leader_is_active(core->node.leader) ||
 		    core->node.view.version != api->ledger.value.version ||
 		    strcmp(api->lease.holder, world->nodes[i].name) != 0)
@@ -66,7 +66,7 @@ static bool a_leader_serves(const struct world *world)
 /* A call that was lost before the healing fails seconds after it. */
 static bool a_call_may_be_lost(const struct world *world, int64_t healed_ms)
 {
-	for (uint32_t i = 0; i < world->n_nodes && healed_ms <= CALL_PATIENCE_MS; i++) {
+	for (uint32_t i = 0; i < world->n_nodes && healed_ms <= CALL_TIMEOUT_MS; i++) {
 		const struct core *core = world->nodes[i].core;
 
 		if (core && core->leader.lease.held &&
@@ -81,7 +81,7 @@ void api_expect_leader(struct world *world)
 	for (int64_t ms = 0; world->climate.shared && !world->failed &&
 			     (!a_leader_serves(world) || a_call_may_be_lost(world, ms));
 	     ms += POLL_MS) {
-		if (ms > SERVES_MS + CALL_PATIENCE_MS + CATCH_UP_LINKED_MS)
+		if (ms > SERVES_MS + CALL_TIMEOUT_MS + CATCH_UP_LINKED_MS)
 			world_violation(world, "L1", "no leader serves %d s after the last fault",
 					(int)(ms / 1000));
 		world_run_until(world, world->now_ms + POLL_MS);

@@ -107,7 +107,7 @@ static void check_side(struct world *world, const struct side *side, const char 
 	const struct tenant_pod *from = side->direction == INGRESS ? side->peer : side->pod;
 	const struct tenant_pod *to = side->direction == INGRESS ? side->pod : side->peer;
 	unsigned ends = possible_ends(world->tenants, side);
-	struct judgement judgement;
+	struct evaluation evaluation;
 	struct arena arena;
 
 	if (passes && !(ends & MAY_PASS) && !former_pod_may_pass(world->tenants, *side))
@@ -118,11 +118,11 @@ static void check_side(struct world *world, const struct side *side, const char 
 	if (!truth)
 		return;
 	arena_init(&arena, ARENA_UNLIMITED);
-	policies_judge(truth,
-		       &(struct flow){ ip_from4(from->ip), ip_from4(to->ip), PROTOCOL_TCP,
-				       side->port },
-		       false, &arena, &judgement);
-	if (judgement.sides[side->direction].allowed != passes)
+	policies_evaluate(truth,
+			  &(struct flow){ ip_from4(from->ip), ip_from4(to->ip), PROTOCOL_TCP,
+					  side->port },
+			  false, &arena, &evaluation);
+	if (evaluation.sides[side->direction].allowed != passes)
 		break_rule(world, "P3", side, passes);
 	arena_done(&arena);
 }
@@ -245,7 +245,7 @@ void flows_check_at_rest(struct world *world)
 			policies_set_remote(
 				truth, pod->ip,
 				identity_hold(truth,
-					      identity_pack(tenants_pod(pod, &arena).pod.kind,
+					      identity_pack(tenants_pod(pod, &arena).pod.identity,
 							    &arena)));
 	check_all_sides(world, truth);
 	policies_free(truth);

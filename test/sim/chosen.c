@@ -461,7 +461,7 @@ void chosen_check_sent(struct world *world, const struct chosen *chosen,
 	if (message->type == MESSAGE_REPLY)
 		version = message->reply.ledger_version;
 	else if (message->type == MESSAGE_FEED && !message->feed.want)
-		version = message->feed.upto;
+		version = message->feed.up_to;
 	else if (message->type == MESSAGE_HELLO)
 		version = message->hello.ledger_version;
 	else if (message->type == MESSAGE_PING)

@@ -293,12 +293,12 @@ static void read_backup(struct world *world, struct node *node)
 {
 	const struct ledger *backup = &node->disk.backup;
 	struct feed feed = { 0 };
-	struct event event = { .type = EVENT_BACKUP, .backup = backup->version ? &feed : NULL };
+	struct event event = { .type = EVENT_SNAPSHOT, .backup = backup->version ? &feed : NULL };
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	while (node->core && !world->failed &&
-	       core_wants_backup(node->core, node_now(world, node))) {
+	       core_wants_snapshot(node->core, node_now(world, node))) {
 		if (event.backup)
 			ledger_feed_next(backup, feed.cursor, 0, BACKUP_FRAME_BYTES, &arena, &feed);
 		node_feed(world, node, &event);
@@ -313,8 +313,8 @@ void disk_tend_backup(struct world *world, struct node *node)
 
 	if (!node->core || world->now_ms < disk->backup_at_ms)
 		return;
-	disk->backup_at_ms = world->now_ms + core_backup_rest_ms(node->core);
-	view = core_backup(node->core);
+	disk->backup_at_ms = world->now_ms + core_snapshot_interval_ms(node->core);
+	view = core_snapshot(node->core);
 	if (view && view->digest != disk->backup.digest && world->n_nodes <= BACKUP_NODES_MAX &&
 	    !disk_is_full(world, node, STORE_NODE))
 		ledger_copy(&disk->backup, view);

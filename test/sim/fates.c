@@ -19,16 +19,16 @@ static bool strike_node(struct world *world, struct node *node)
 	const struct peer_row *row = chosen_peer(checker_chosen(world->checker), node->name);
 
 	if (world->hands_over || has_kept_ledger(world, node) || !node->host_up || !row ||
-	    !uid_eq(&row->uid, &node->uid) || node->fate.copied)
+	    !uid_eq(&row->uid, &node->uid) || node->verdict.copied)
 		return false;
-	node->fate.struck = true;
+	node->verdict.struck = true;
 	return true;
 }
 
 bool fates_admit_hand_over(struct world *world)
 {
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		if (nth(world, n)->fate.struck || nth(world, n)->liar.was_shown_term)
+		if (nth(world, n)->verdict.struck || nth(world, n)->liar.was_shown_term)
 			return false;
 	world->hands_over = true;
 	return true;
@@ -46,10 +46,10 @@ void fate_rot_log(struct world *world, struct node *node, const struct step *ste
 	struct disk_file *file = &node->disk.file[STORE_NODE];
 
 	(void)step;
-	if (node->presumed_dead || node->fate.run_lost || !strike_node(world, node))
+	if (node->presumed_dead || node->verdict.run_lost || !strike_node(world, node))
 		return;
 	node_kill(world, node, "killed with -9, and the end of its node.log is damaged");
-	node->fate.log_rotted = true;
+	node->verdict.log_rotted = true;
 	if (file->synced_len > 0 && file->synced_len == file->len)
 		file->data[file->len - 1] ^= 1;
 }
@@ -65,10 +65,10 @@ void fate_reboot_elsewhere(struct world *world, struct node *node, const struct 
 
 static bool empty_disk(struct world *world, struct node *node)
 {
-	if (node->fate.n_identities == IDENTITIES_MAX || !strike_node(world, node))
+	if (node->verdict.n_identities == IDENTITIES_MAX || !strike_node(world, node))
 		return false;
-	node->fate.n_identities++;
-	node->fate.needs_forget = !world->climate.shared; /* a machine proof needs its address */
+	node->verdict.n_identities++;
+	node->verdict.needs_forget = !world->climate.shared; /* a machine proof needs its address */
 	node->snapshot.incarnation = 0;
 	node_crash(world, node, false);
 	node_install_anew(world, node);
@@ -122,7 +122,7 @@ void fate_forget_living(struct world *world, struct node *node, const struct ste
 void fate_begin_copy(struct world *world, struct node *node, const struct step *step)
 {
 	struct node *original = &world->nodes[step->other];
-	struct node_fate *own = &node->fate;
+	struct node_fate *own = &node->verdict;
 
 	if (world->climate.shared || original == node || !strike_node(world, node) ||
 	    !strike_node(world, original))
@@ -135,14 +135,14 @@ void fate_begin_copy(struct world *world, struct node *node, const struct step *
 	disk_copy(&own->disk, &node->disk);
 	node_copy_disk(world, node, original);
 	memcpy(node->name, original->name, sizeof(node->name));
-	original->fate.copied = original->fate.had_rival = true;
+	original->verdict.copied = original->verdict.had_rival = true;
 	original->presumed_dead = node->presumed_dead = true; /* each may displace the other */
 	node_boot(world, node);
 }
 
 void fate_end_copy(struct world *world, struct node *node)
 {
-	struct node_fate *own = &node->fate;
+	struct node_fate *own = &node->verdict;
 
 	if (!own->is_copy)
 		return;
@@ -163,11 +163,11 @@ static bool tend_node(struct world *world, struct node *node, int waited_s)
 
 	if (!core)
 		return false;
-	if (node->fate.copied && duplicate_id_alarm(&core->node)) {
+	if (node->verdict.copied && duplicate_id_alarm(&core->node)) {
 		node_stop(world, node);
 		return false;
 	}
-	if ((node->fate.needs_forget || node->fate.had_rival) &&
+	if ((node->verdict.needs_forget || node->verdict.had_rival) &&
 	    core->ipam.session.state != SESSION_ATTACHED && waited_s >= PATIENCE_S)
 		forget_node(world, node);
 	return core->ipam.session.state == SESSION_ATTACHED && node->kernel.n_isolated == 0 &&
@@ -179,7 +179,7 @@ static const struct node *tend_nodes(struct world *world, int waited_s)
 	const struct node *unwell = NULL;
 
 	for (uint32_t n = 1; n <= world->n_nodes; n++)
-		if ((nth(world, n)->fate.struck || nth(world, n)->fate.had_rival) &&
+		if ((nth(world, n)->verdict.struck || nth(world, n)->verdict.had_rival) &&
 		    !tend_node(world, nth(world, n), waited_s))
 			unwell = nth(world, n);
 	return unwell;
@@ -206,8 +206,8 @@ void fates_end(struct world *world)
 	for (uint32_t n = 1; n <= world->n_nodes; n++) {
 		struct node *node = nth(world, n);
 
-		node->presumed_dead &= !node->fate.struck;
-		node->fate.struck = node->fate.needs_forget = node->fate.copied = false;
-		node->fate.log_rotted = node->fate.run_lost = false;
+		node->presumed_dead &= !node->verdict.struck;
+		node->verdict.struck = node->verdict.needs_forget = node->verdict.copied = false;
+		node->verdict.log_rotted = node->verdict.run_lost = false;
 	}
 }

@@ -105,11 +105,11 @@ static int wire_error(struct world *world, struct node *node, const struct kerne
 		      const char **ret_text)
 {
 	*ret_text = "";
-	if (!op->unwire && !work_client_here(world, node, op->wire.client)) {
+	if (!op->detach && !work_client_here(world, node, op->wire.client)) {
 		*ret_text = "the client is gone and its namespace with it";
 		return EBADF;
 	}
-	if (!op->unwire && !op->wire.replace && by_name(&node->kernel, op->wire.host_if)) {
+	if (!op->detach && !op->wire.replace && by_name(&node->kernel, op->wire.host_if)) {
 		*ret_text = "the interface exists";
 		return EEXIST;
 	}
@@ -127,7 +127,7 @@ static void carry_out(struct world *world, struct node *node, struct kernel_op *
 	if (op->error)
 		return;
 	end_remove(&node->kernel, op->wire.host_if);
-	if (!op->unwire) {
+	if (!op->detach) {
 		sieve_add_pod(&node->kernel.sieve, op->wire.ip);
 		end_add(&node->kernel, &op->wire);
 	}
@@ -158,7 +158,7 @@ void kernel_wire(struct world *world, struct node *node, const struct attach_pod
 
 void kernel_unwire(struct world *world, struct node *node, uint32_t job, const char *host_if)
 {
-	struct kernel_op op = { .job = job, .unwire = true };
+	struct kernel_op op = { .job = job, .detach = true };
 
 	snprintf(op.wire.host_if, sizeof(op.wire.host_if), "%s", host_if);
 	submit_op(world, node, op);
@@ -178,7 +178,7 @@ static void op_task(struct world *world, struct node *node, uint32_t id)
 		carry_out(world, node, &kernel->ops[at]);
 	op = kernel->ops[at];
 	vec_close_gap(kernel->ops, kernel->n_ops--, at, sizeof(op));
-	if (op.unwire)
+	if (op.detach)
 		event.type = EVENT_POD_DETACHED;
 	event.pod.job = op.job;
 	event.pod.error = op.error;
@@ -422,7 +422,7 @@ void kernel_process_died(struct world *world, struct node *node)
 		struct kernel_op *op = &kernel->ops[i];
 		struct kernel_end *end;
 
-		if (op->done || op->unwire || by_name(kernel, op->wire.host_if) ||
+		if (op->done || op->detach || by_name(kernel, op->wire.host_if) ||
 		    !world_chance(world, RNG_KERNEL, 30))
 			continue;
 		end = end_add(kernel, &op->wire);

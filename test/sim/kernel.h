@@ -19,7 +19,7 @@ struct kernel_end {
 struct kernel_op { /* a wiring or unwiring that the agent waits for */
 	uint32_t id;
 	uint32_t job;
-	bool unwire, done;
+	bool detach, done;
 	int error;
 	const char *text;
 	struct attach_pod wire; /* of an unwiring: host_if alone */

@@ -27,7 +27,7 @@ static void expect_leader(struct world *world, uint32_t n, uint64_t term)
 					(unsigned)term);
 		if (has_log != (i == n))
 			world_violation(world, "story", "n%u keeps the key of an ended term", i);
-		if (core->member.conns.n_shunned ||
+		if (core->member.conns.n_bans ||
 		    core->node.out.counters[METRIC_FALSE_LEDGER_COPIES] ||
 		    core->node.out.counters[METRIC_LEDGER_ROWS_REFUSED])
 			world_violation(world, "story", "n%u blames an honest relay", i);

@@ -14,7 +14,7 @@ struct forgery {
 	struct ledger ledger;
 	struct arena arena;
 	struct message message; /* all of the ledger */
-	unsigned n_told;
+	unsigned n_announced;
 };
 
 static const struct ledger *view_of(struct world *world, uint32_t n)
@@ -157,7 +157,7 @@ static bool pose_as_leader(struct world *world, struct node *liar, const struct 
 		message->hello.term_pk = forgery->ledger.config.term_pk;
 	if (message->type == MESSAGE_FEED) {
 		*message = forgery->message;
-		forgery->n_told++;
+		forgery->n_announced++;
 	}
 	return true;
 }
@@ -172,7 +172,7 @@ static void greet_first(struct world *world)
 	nth(world, 1)->frozen_until_ms = nth(world, 2)->frozen_until_ms = world->now_ms + 1000;
 	start(world, 4);
 	pass(world, 900);
-	expect(world, forgery.n_told > 0 && view_of(world, 4)->version == 0,
+	expect(world, forgery.n_announced > 0 && view_of(world, 4)->version == 0,
 	       "the liar was not first");
 	expect_joined(world, 4);
 	liar_rewrite(nth(world, 3), NULL, NULL);
@@ -199,12 +199,12 @@ static void tell_member_greeted(struct world *world)
 static bool drop_a_row(struct world *world, struct node *liar, const struct node *to,
 		       struct message *message, void *context)
 {
-	unsigned *n_told = context;
+	unsigned *n_announced = context;
 
 	(void)liar;
 	if (to == nth(world, 4) && message->type == MESSAGE_FEED && message->feed.rows.n_peers) {
 		message->feed.rows.n_peers--;
-		++*n_told;
+		++*n_announced;
 	}
 	return true;
 }
@@ -218,14 +218,14 @@ static void cut_off(struct world *world, bool cut)
 /* For a while n4 hears the liar alone. */
 static void tell_spoilt_rows(struct world *world)
 {
-	unsigned n_told = 0;
+	unsigned n_announced = 0;
 
 	start_all(world);
-	liar_rewrite(nth(world, 3), drop_a_row, &n_told);
+	liar_rewrite(nth(world, 3), drop_a_row, &n_announced);
 	cut_off(world, true);
 	reboot(world, 2);
 	pass(world, 5000);
-	expect(world, n_told >= 2, "the liar has spoilt no rows");
+	expect(world, n_announced >= 2, "the liar has spoilt no rows");
 	expect(world, view_of(world, 4)->version < view_of(world, 1)->version,
 	       "n4 has taken the spoilt rows");
 	liar_rewrite(nth(world, 3), NULL, NULL);

@@ -39,24 +39,24 @@ static uint32_t start_three(struct world *world)
 }
 
 /* Returns the machine that will ask. */
-static struct node *strike_n3(struct world *world, enum destiny fate)
+static struct node *strike_n3(struct world *world, enum destiny verdict)
 {
 	struct node *original = nth(world, 3), *copy = nth(world, 4);
 
-	if (fate == REBOOTS)
+	if (verdict == REBOOTS)
 		node_crash(world, original, false);
-	else if (fate == RESTARTS)
+	else if (verdict == RESTARTS)
 		node_kill(world, original, "killed with -9");
-	else if (fate == LOSES_RUN)
+	else if (verdict == LOSES_RUN)
 		node_lose_run(world, original);
-	if (fate < RUNS)
+	if (verdict < RUNS)
 		return original;
 	cut_from_n3(world, 4);
-	if (fate != RUNS)
+	if (verdict != RUNS)
 		cut_from_n3(world, 1);
-	if (fate == SILENT)
+	if (verdict == SILENT)
 		cut_from_n3(world, 2);
-	original->presumed_dead = fate == SILENT;
+	original->presumed_dead = verdict == SILENT;
 	node_crash(world, copy, false);
 	node_copy_disk(world, copy, original);
 	copy->proof = original->proof;
@@ -88,11 +88,11 @@ static void start_changed(struct world *world, struct node *node, unsigned chang
 	node_start(world, node);
 }
 
-static uint32_t play_row(struct world *world, enum destiny fate, unsigned changes,
+static uint32_t play_row(struct world *world, enum destiny verdict, unsigned changes,
 			 enum result result)
 {
 	uint32_t block = start_three(world);
-	struct node *asker = strike_n3(world, fate);
+	struct node *asker = strike_n3(world, verdict);
 	const struct block_row *row;
 
 	start_changed(world, asker, changes);
@@ -210,9 +210,9 @@ static void tell_image_at_its_address(struct world *world)
 	expect_copy_refused(world);
 }
 
-static void outwait_original(struct world *world, enum destiny fate)
+static void outwait_original(struct world *world, enum destiny verdict)
 {
-	(void)play_row(world, fate, 0, DENIED);
+	(void)play_row(world, verdict, 0, DENIED);
 	switch_off_agent(world, 3);
 	expect_copy_refused(world);
 }

@@ -64,7 +64,7 @@ void nodes_done(struct world *world)
 		core_free(node->core);
 		disk_done(&node->disk);
 		disk_done(&node->snapshot.disk);
-		disk_done(&node->fate.disk);
+		disk_done(&node->verdict.disk);
 		kernel_done(&node->kernel);
 		work_done(&node->runtime);
 	}
@@ -150,7 +150,7 @@ void node_boot(struct world *world, struct node *node)
 void node_lose_run(struct world *world, struct node *node)
 {
 	node_kill(world, node, "killed with -9, and /run is emptied");
-	node->fate.run_lost = true;
+	node->verdict.run_lost = true;
 	disk_run_lost(node);
 	world_random_bytes(world, RNG_IDS, &node->boot_id, sizeof(node->boot_id));
 	checker_run_lost(world, node);

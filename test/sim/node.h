@@ -40,7 +40,7 @@ struct node {
 	uint32_t mtu;
 	bool presumed_dead; /* by a story: it may lose blocks that it uses. V3 still holds */
 	struct liar liar;
-	struct node_fate fate;
+	struct node_fate verdict;
 
 	/* the disk */
 	struct uid uid;

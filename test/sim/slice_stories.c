@@ -27,11 +27,11 @@ static void set_pod(struct world *world, uint32_t n, uint32_t offset, const char
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	if (app)
-		kind = identity_hold(
-			core->policy.policies,
-			identity_pack(&(struct kind){ "shop",
-						      { 1, &(struct label){ "app", app } } },
-				      &arena));
+		kind = identity_hold(core->policy.policies,
+				     identity_pack(
+					     &(struct pod_identity){
+						     "shop", { 1, &(struct label){ "app", app } } },
+					     &arena));
 	slices_set_own(&core->policy, slices_base(&core->policy, block_of(world, n)) + offset, app,
 		       kind);
 	identity_release(core->policy.policies, kind);
@@ -45,7 +45,7 @@ static const char *app_seen_by(struct world *world, uint32_t n, uint32_t owner, 
 	const struct slice *slice = slices_at(&nth(world, n)->core->policy, block_of(world, owner));
 	const struct slice_pod *pod = slice_pod_at(slice, offset);
 
-	return pod && pod->kind ? identity_label(pod->kind, "app") : "-";
+	return pod && pod->identity ? identity_label(pod->identity, "app") : "-";
 }
 
 static void expect_app(struct world *world, uint32_t owner, uint32_t offset, const char *app)
@@ -121,7 +121,7 @@ static bool count_entries(struct world *world, struct node *from, const struct n
 		return true;
 	for (size_t i = 0; i < batch->n_slices; i++)
 		counts[0] += (size_t)__builtin_popcountll(batch->slices[i].given);
-	counts[1] += batch->n_kinds;
+	counts[1] += batch->n_identities;
 	return true;
 }
 
@@ -163,7 +163,7 @@ static bool drop_kinds(struct world *world, struct node *liar, const struct node
 {
 	(void)world, (void)liar, (void)to, (void)context;
 	if (message->type == MESSAGE_SLICES)
-		message->slices.n_kinds = 0;
+		message->slices.n_identities = 0;
 	return message->type != MESSAGE_SLICES || !message->slices.page;
 }
 
@@ -241,7 +241,7 @@ static void tell_replay(struct world *world)
 	if (!pod)
 		return;
 	old.head = head_at(world, LIAR, VICTIM);
-	entry.kind = pod->entry.kind;
+	entry.identity = pod->entry.identity;
 	set_pod(world, VICTIM, FIRST + 1, "web");
 	set_pod(world, VICTIM, FIRST, NULL);
 	pass(world, 100);

@@ -496,13 +496,13 @@ static void tell_only_strangers(struct world *world)
 
 static void lie_to(struct world *world, uint32_t n, int64_t ms)
 {
-	uint32_t n_told = 0;
+	uint32_t n_announced = 0;
 
 	for (; ms > 0; ms -= 1000) {
-		n_told += liar_spread_term(world, nth(world, 4), nth(world, n));
+		n_announced += liar_spread_term(world, nth(world, 4), nth(world, n));
 		pass(world, 1000);
 	}
-	expect_that(world, n_told > 0, "no lie was told");
+	expect_that(world, n_announced > 0, "no lie was told");
 }
 
 static void tell_invented_term(struct world *world)

@@ -214,7 +214,7 @@ void tenants_agent_started(struct tenants *tenants, const struct node *node)
 }
 
 void tenants_tell(struct world *world, const struct node *node, struct arena *arena,
-		  struct platform_news *news)
+		  struct k8s_news *news)
 {
 	struct tenants *tenants = world->tenants;
 	struct tenant_node *own = &tenants->nodes[node->index];

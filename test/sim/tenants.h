@@ -6,7 +6,7 @@
  *
  *   P1  it passes a flow only if the newest facts that its node has been told allow that
  *   P2  it refuses a flow between pods from before the last rest only if these facts do
- *   P3  at rest it judges each flow as policies_judge() does on the true facts
+ *   P3  at rest it judges each flow as policies_evaluate() does on the true facts
  *
  * The newest facts are one state of policies, namespaces and own pods' labels, and each other pod
  * as on the last complete slice. They bind from the end of the step that brought them. For a held
@@ -92,7 +92,7 @@ struct object tenants_pod(const struct tenant_pod *pod, struct arena *arena);
 /* From the twins, in a world with tenants. */
 void tenants_agent_started(struct tenants *tenants, const struct node *node);
 void tenants_tell(struct world *world, const struct node *node, struct arena *arena,
-		  struct platform_news *news);
+		  struct k8s_news *news);
 void tenants_name_pod(const struct tenants *tenants, struct pod_request *request);
 
 /* check_flows.c */

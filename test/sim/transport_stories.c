@@ -155,8 +155,10 @@ static void tell_no_module(struct world *world)
 	start_with(world, ENCRYPT_PREFER);
 	expect_pair(world, 1, 2, TRANSPORT_WG, MOVE_MS);
 	expect_pair(world, 1, 3, TRANSPORT_TUNNEL, 0);
-	expect(world, facts_of(world, 1, 3).hitch == HITCH_PEER_TROUBLE, "the peer is not blamed");
-	expect(world, facts_of(world, 3, 1).hitch == HITCH_OWN_TROUBLE, "it does not blame itself");
+	expect(world, facts_of(world, 1, 3).blocker == BLOCKER_PEER_ERROR,
+	       "the peer is not blamed");
+	expect(world, facts_of(world, 3, 1).blocker == BLOCKER_OWN_ERROR,
+	       "it does not blame itself");
 	restart_with(world, 1, ENCRYPT_ALL);
 	expect_pair(world, 1, 3, TRANSPORT_NONE, 2000);
 	pass_faultless(world, 2 * MOVE_MS);
@@ -190,7 +192,8 @@ static void tell_blocked(struct world *world)
 	host_of(world, 2)->blocked[0] = true;
 	restart_with(world, 1, ENCRYPT_PREFER);
 	pass(world, PATIENCE_MS + MOVE_MS);
-	expect(world, facts_of(world, 1, 2).hitch == HITCH_NO_ANSWER, "the silence is not named");
+	expect(world, facts_of(world, 1, 2).blocker == BLOCKER_NO_ANSWER,
+	       "the silence is not named");
 	restart_with(world, 1, ENCRYPT_ALL);
 	pass(world, PATIENCE_MS - 4000);
 	world->wireguard->lossless = false;
@@ -383,12 +386,12 @@ static void tell_forced(struct world *world)
 	rotate(world, 1, true);
 	expect_answer(world, ANSWER_OK, "learn the new one: n3", PATIENCE_MS + MOVE_MS);
 	expect_pair(world, 1, 2, TRANSPORT_WG, MOVE_MS);
-	expect(world, facts_of(world, 1, 3).forsaken && !facts_of(world, 1, 2).forsaken,
+	expect(world, facts_of(world, 1, 3).key_unacked && !facts_of(world, 1, 2).key_unacked,
 	       "n1 does not know who lacks its key");
 	start(world, 3);
 	expect_all(world, TRANSPORT_WG, MOVE_MS);
 	pass(world, MOVE_MS);
-	expect(world, facts_of(world, 1, 3).hitch == HITCH_NONE, "n3 still counts as cut off");
+	expect(world, facts_of(world, 1, 3).blocker == BLOCKER_NONE, "n3 still counts as cut off");
 }
 
 /* ---- a liar */
@@ -410,7 +413,7 @@ static void tell_stolen_key(struct world *world)
 		pass(world, 3000);
 		expect_pair(world, 1, 2, TRANSPORT_WG, 0);
 		expect(world, has_only(world, 1, 3, TRANSPORT_NONE), "a stolen key is used");
-		expect(world, facts_of(world, 1, 3).hitch == HITCH_FALSE_KEY,
+		expect(world, facts_of(world, 1, 3).blocker == BLOCKER_FALSE_KEY,
 		       "the liar is not named");
 		restart_with(world, 1, ENCRYPT_ALL);
 	}

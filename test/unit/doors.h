@@ -57,9 +57,9 @@ struct door {
 	struct want_peers listed;   /* its peers */
 	struct forward pods;        /* only the wanted pods: their array is owned */
 	struct answer answer;       /* the last one; what it points to lives until the next step */
-	struct platform_answer platform; /* the last that there was */
-	struct attach_pod wire;          /* likewise */
-	uint64_t question;               /* the first in the last answer; 0: none */
+	struct k8s_answer k8s;      /* the last that there was */
+	struct attach_pod wire;     /* likewise */
+	uint64_t question;          /* the first in the last answer; 0: none */
 	uint32_t hung_up[64];
 	size_t n_hung_up, n_saved;
 	struct record saved[256]; /* of all logs but leader.log, for the next life */
@@ -199,10 +199,10 @@ static inline void door_keep(struct door *door, const struct action *action)
 		snprintf(door->said + len, sizeof(door->said) - len, "dies: %s\n", action->die);
 	else if (action->type == ACTION_ANSWER) {
 		door->answer = *action->answer;
-		if (action->answer->platform)
-			door->platform = *action->answer->platform;
-		door->question = action->answer->platform && door->platform.n_questions
-					 ? door->platform.questions[0].id
+		if (action->answer->k8s)
+			door->k8s = *action->answer->k8s;
+		door->question = action->answer->k8s && door->k8s.n_questions
+					 ? door->k8s.questions[0].id
 					 : 0;
 		door->n_answers++;
 	} else if (action->type == ACTION_ATTACH)
@@ -210,7 +210,7 @@ static inline void door_keep(struct door *door, const struct action *action)
 	if (action->type == ACTION_ATTACH)
 		door_keep_pod(door, action->wire->host_if, action->wire);
 	if (action->type == ACTION_DETACH)
-		door_keep_pod(door, action->unwire.host_if, NULL);
+		door_keep_pod(door, action->detach.host_if, NULL);
 	door->n_new_identities += action->type == ACTION_NEW_IDENTITY;
 	door->n_wires += action->type == ACTION_ATTACH;
 	door->n_unwires += action->type == ACTION_DETACH;
@@ -238,7 +238,7 @@ static inline struct event door_answer(const struct door *door, const struct act
 						.text = "eth0 exists" } };
 	if (action->type == ACTION_DETACH && !door->slow_kernel)
 		return (struct event){ .type = EVENT_POD_DETACHED,
-				       .pod = { .job = action->unwire.job,
+				       .pod = { .job = action->detach.job,
 						.error = door->refuse_unwires ? 1 : 0,
 						.text = "not permitted" } };
 	return (struct event){ .type = EVENT_TYPE_COUNT };

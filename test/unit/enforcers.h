@@ -73,7 +73,7 @@ static inline void tell_list(struct door *door, enum object_type type, uint64_t 
 	struct load_request all = decode_all(door, texts);
 	struct object_list list = { type, number, ends & FIRST, ends & LAST, all.n, all.objects };
 
-	tell(door, &(struct platform_news){ .n_lists = 1, .lists = &list });
+	tell(door, &(struct k8s_news){ .n_lists = 1, .lists = &list });
 }
 
 static inline void tell_policies(struct door *door, const char *const *texts)
@@ -82,14 +82,14 @@ static inline void tell_policies(struct door *door, const char *const *texts)
 	tell_list(door, OBJECT_POLICY, 1, WHOLE, texts);
 }
 
-static inline void tell_pod(struct door *door, const char *text)
+static inline void export_pod(struct door *door, const char *text)
 {
 	tell_list(door, OBJECT_POD, 1, 0, OBJECTS(text));
 }
 
 static inline void tell_away(struct door *door)
 {
-	tell(door, &(struct platform_news){ .stale_ms = 5000 });
+	tell(door, &(struct k8s_news){ .stale_ms = 5000 });
 }
 
 static inline void start_plain(struct door *door)
@@ -128,13 +128,13 @@ static inline struct attach_pod add(struct door *door, const char *name, const c
 				    const char *app)
 {
 	struct label label = { "app", app };
-	struct kind kind = { "default", { 1, &label } };
+	struct pod_identity kind = { "default", { 1, &label } };
 	struct request request = { REQUEST_ADD, .pod = { .ifname = "eth0" } };
 
 	snprintf(request.pod.container_id, sizeof(request.pod.container_id), "%s%s", name, uid);
 	snprintf(request.pod.pod, sizeof(request.pod.pod), "default/%s", name);
 	snprintf(request.pod.uid, sizeof(request.pod.uid), "%s", uid);
-	request.pod.kind = app ? &kind : NULL;
+	request.pod.identity = app ? &kind : NULL;
 	door->n_wires = 0;
 	ask(door, request);
 	return door->wire;

@@ -68,7 +68,7 @@ static const struct local_owner owner = {
 };
 
 /* At the world's path, unless the place is for HTTP. */
-static inline void world_open(struct world *w, struct local_place place)
+static inline void world_open(struct world *w, struct local_address place)
 {
 	struct err err = { 0 };
 

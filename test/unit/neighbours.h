@@ -37,7 +37,7 @@ static inline void start_as_leader(struct door *door, struct ledger_config confi
 		must(&door->ledger, attach_of(i, door_hello_of(door, i).name, 0, 1, i));
 	arena_init(&arena, ARENA_UNLIMITED);
 	ledger_feed_next(&door->ledger, 0, 0, 16384, &arena, &feed);
-	record.leader.version = feed.upto;
+	record.leader.version = feed.up_to;
 	record.leader.rows = feed.rows;
 	memcpy(record.leader.term_seed, sign_key_of(TERM_KEY).seed, 32);
 	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });

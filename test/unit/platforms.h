@@ -9,9 +9,9 @@
 
 static const struct uuid cluster = { { 7 } };
 
-static inline void tell(struct door *door, const struct platform_news *news)
+static inline void tell(struct door *door, const struct k8s_news *news)
 {
-	struct request request = { .type = REQUEST_PLATFORM, .client = 3, .platform = news };
+	struct request request = { .type = REQUEST_K8S, .client = 3, .k8s = news };
 
 	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
@@ -20,12 +20,12 @@ static inline void tell(struct door *door, const struct platform_news *news)
 static inline void wait(struct door *door, int64_t ms)
 {
 	door->now = instant_add_ms(door->now, ms);
-	tell(door, &(struct platform_news){ 0 });
+	tell(door, &(struct k8s_news){ 0 });
 }
 
-static inline struct platform_node node_of(unsigned number)
+static inline struct k8s_node node_of(unsigned number)
 {
-	struct platform_node node = { .ip = 0xc0000200 + number };
+	struct k8s_node node = { .ip = 0xc0000200 + number };
 
 	snprintf(node.name, sizeof(node.name), "node-%u", number);
 	snprintf(node.ref, sizeof(node.ref), "ref-of-%u", number);
@@ -35,8 +35,8 @@ static inline struct platform_node node_of(unsigned number)
 /* This node, and n others from this number on. */
 static inline void tell_nodes(struct door *door, uint64_t list, unsigned first, unsigned n)
 {
-	struct platform_node nodes[40] = { node_of(DOOR_SELF) };
-	struct platform_news news = {
+	struct k8s_node nodes[40] = { node_of(DOOR_SELF) };
+	struct k8s_news news = {
 		.list = list, .first = true, .last = true, .n = n + 1, .nodes = nodes
 	};
 
@@ -48,8 +48,8 @@ static inline void tell_nodes(struct door *door, uint64_t list, unsigned first, 
 
 static inline void tell_gone(struct door *door, uint64_t list, const char *name)
 {
-	struct platform_node node = { .gone = true };
-	struct platform_news news = { .list = list, .n = 1, .nodes = &node };
+	struct k8s_node node = { .gone = true };
+	struct k8s_news news = { .list = list, .n = 1, .nodes = &node };
 
 	snprintf(node.name, sizeof(node.name), "%s", name);
 	tell(door, &news);
@@ -105,7 +105,7 @@ static inline const struct call_answer *api_serve(const struct store_call *call)
 
 static inline void offer_store(struct door *door)
 {
-	tell(door, &(struct platform_news){ .takes_calls = true });
+	tell(door, &(struct k8s_news){ .takes_calls = true });
 }
 
 /* Number 11 has the Lease, and keeps a ledger of this cluster there. */
@@ -133,7 +133,7 @@ static inline void start(struct door *door, unsigned lost_stores)
 	door_init(door);
 	door->serve = api_serve;
 	door->settings.new_cluster = cluster;
-	door->settings.platform = true;
+	door->settings.k8s = true;
 	door->lost_stores = lost_stores;
 	door_start(door);
 }

@@ -64,8 +64,8 @@ static inline struct bytes kind_of(const char *ns, const char *labels, const cha
 			       "'labels':{%s}},'spec':{'containers':[{'ports':[%s]}]}}",
 			       ns, labels, ports));
 
-	REQUIRE(pod.pod.kind);
-	return identity_pack(pod.pod.kind, &arena);
+	REQUIRE(pod.pod.identity);
+	return identity_pack(pod.pod.identity, &arena);
 }
 
 static inline void put(struct object object)
@@ -92,7 +92,7 @@ static inline void put_local(uint32_t n, const char *ns, const char *labels, con
 					: NULL };
 
 	policies_set_local(policies, &pod);
-	identity_release(policies, pod.kind);
+	identity_release(policies, pod.identity);
 }
 
 static inline void put_remotes(uint32_t first, uint32_t n, const char *ns, const char *labels)
@@ -125,15 +125,15 @@ static inline struct ip pod6(uint32_t n)
 
 static inline void lend(void)
 {
-	policies_lend(policies, &arena, &filter);
+	policies_export(policies, &arena, &filter);
 }
 
-static inline struct judgement judge(struct flow flow)
+static inline struct evaluation judge(struct flow flow)
 {
-	struct judgement judgement;
+	struct evaluation evaluation;
 
-	policies_judge(policies, &flow, false, &arena, &judgement);
-	return judgement;
+	policies_evaluate(policies, &flow, false, &arena, &evaluation);
+	return evaluation;
 }
 
 /* By the judge and by the filter, which must agree. */

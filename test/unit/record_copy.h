@@ -12,9 +12,9 @@ static inline struct record record_copy(struct arena *arena, struct record recor
 {
 	struct object *object;
 
-	if (record.type == RECORD_ALLOC && record.pod.kind.len > 0)
-		record.pod.kind.data =
-			arena_memdup(arena, record.pod.kind.data, record.pod.kind.len);
+	if (record.type == RECORD_ALLOC && record.pod.identity.len > 0)
+		record.pod.identity.data =
+			arena_memdup(arena, record.pod.identity.data, record.pod.identity.len);
 	if (record.type == RECORD_ALLOC)
 		record.pod.caps = caps_copy_into(arena, &record.pod.caps);
 	if (record.type != RECORD_OBJECT)

@@ -145,7 +145,7 @@ static inline struct bytes kind_in(const char *ns, const char *app, size_t size)
 	char *filling = memset(arena_alloc(&scratch, size + 1), 'x', size);
 	struct label labels[] = { { "app", app }, { "filling", filling } };
 
-	return identity_pack(&(struct kind){ .ns = ns, .labels = { 2, labels } }, &scratch);
+	return identity_pack(&(struct pod_identity){ .ns = ns, .labels = { 2, labels } }, &scratch);
 }
 
 static inline struct bytes kind_sized(const char *app, size_t size)
@@ -193,7 +193,7 @@ static inline bool knows(uint32_t block)
 {
 	struct filter filter;
 
-	policies_lend(door.core->policy.policies, &scratch, &filter);
+	policies_export(door.core->policy.policies, &scratch, &filter);
 	return filter.knows(filter.state, ip_in(block, 2));
 }
 
@@ -220,7 +220,7 @@ static inline void write_pod(struct paper *paper, uint32_t offset, const char *n
 	paper->head.used |= offset_bit(offset);
 	paper->draft.at[offset] = (struct slice_entry){ .name = name };
 	if (kind.len > 0)
-		paper->draft.at[offset].kind = id_of(kind);
+		paper->draft.at[offset].identity = id_of(kind);
 }
 
 /* Its next version, with the entries of `given`. */

@@ -49,16 +49,16 @@ static inline uint64_t next_question(struct door *door)
 	return door->question;
 }
 
-static inline void tell_finding(struct door *door, struct platform_finding finding)
+static inline void tell_finding(struct door *door, struct k8s_result finding)
 {
-	tell(door, &(struct platform_news){ .n_findings = 1, .findings = &finding });
+	tell(door, &(struct k8s_news){ .n_findings = 1, .findings = &finding });
 }
 
 /* The API server confirms the token, if it is asked. */
 static inline enum outcome attach_proven(struct door *door, unsigned from, struct command command,
 					 const char *ref)
 {
-	struct platform_finding finding = { .result = FINDING_YES };
+	struct k8s_result finding = { .result = FINDING_YES };
 	enum outcome outcome = command_from(door, from, command);
 
 	finding.id = next_question(door);

@@ -136,7 +136,7 @@ static inline void random_want(struct prng *prng, struct arena *arena, struct wa
 {
 	random_bytes(prng, want->buckets.b, sizeof(want->buckets.b));
 	random_uid(prng, &want->after);
-	random_uid(prng, &want->upto);
+	random_uid(prng, &want->up_to);
 	want->n_leaves = random_hashes(prng, arena, WANT_LEAVES_MAX, &want->leaves);
 }
 
@@ -224,7 +224,7 @@ static inline void random_rows(struct prng *prng, struct arena *arena, struct ro
 static inline void random_feed(struct prng *prng, struct arena *arena, struct feed *feed)
 {
 	feed->after = random_u64(prng);
-	feed->upto = random_u64(prng);
+	feed->up_to = random_u64(prng);
 	feed->cursor = random_u64(prng);
 	random_rows(prng, arena, &feed->rows);
 	feed->complete = random_bool(prng);
@@ -431,7 +431,7 @@ static inline bool same_hashes(const uint64_t *a, const uint64_t *b, size_t n)
 
 static inline bool same_want(const struct want_members *a, const struct want_members *b)
 {
-	return SAME_BYTES(buckets) && SAME_BYTES(after) && SAME_BYTES(upto) && SAME(n_leaves) &&
+	return SAME_BYTES(buckets) && SAME_BYTES(after) && SAME_BYTES(up_to) && SAME(n_leaves) &&
 	       same_hashes(a->leaves, b->leaves, a->n_leaves);
 }
 
@@ -488,7 +488,7 @@ static inline bool same_rows(const struct rows *a, const struct rows *b)
 
 static inline bool same_feed(const struct feed *a, const struct feed *b)
 {
-	return SAME(after) && SAME(upto) && SAME(cursor) && same_rows(&a->rows, &b->rows) &&
+	return SAME(after) && SAME(up_to) && SAME(cursor) && same_rows(&a->rows, &b->rows) &&
 	       SAME(complete) && SAME_BYTES(root) && SAME(want) && SAME_BYTES(signature);
 }
 

@@ -19,7 +19,7 @@ static inline void random_slice(struct prng *prng, struct arena *arena, struct s
 
 		random_string(prng, name, 1, prng_below(prng, 8) ? 30 : POD_NAME_MAX, '!');
 		entries[i].name = name;
-		random_bytes(prng, &entries[i].kind, sizeof(entries[i].kind));
+		random_bytes(prng, &entries[i].identity, sizeof(entries[i].identity));
 	}
 }
 
@@ -28,15 +28,15 @@ static inline void random_slices(struct prng *prng, struct arena *arena, struct 
 	struct slice_update *slices = arena_array(arena, 4, sizeof(*slices));
 	struct bytes *kinds = arena_array(arena, 4, sizeof(*kinds));
 
-	*ret = (struct slice_batch){ .slices = slices, .kinds = kinds };
+	*ret = (struct slice_batch){ .slices = slices, .identities = kinds };
 	for (size_t n = prng_below(prng, 5); ret->n_slices < n;)
 		random_slice(prng, arena, &slices[ret->n_slices++]);
-	for (size_t n = prng_below(prng, 5); ret->n_kinds < n;) {
+	for (size_t n = prng_below(prng, 5); ret->n_identities < n;) {
 		size_t len = prng_below(prng, 300);
 		uint8_t *data = arena_alloc(arena, len);
 
 		random_bytes(prng, data, len);
-		kinds[ret->n_kinds++] = (struct bytes){ data, len };
+		kinds[ret->n_identities++] = (struct bytes){ data, len };
 	}
 	ret->page = random_bool(prng);
 	ret->n_done = random_u32(prng);
@@ -49,14 +49,14 @@ static inline void random_want_slices(struct prng *prng, struct arena *arena,
 	uint64_t *leaves = arena_array(arena, FRAME_SLICES_MAX, sizeof(*leaves));
 	struct identity_id *kinds = arena_array(arena, FRAME_IDENTITIES_MAX, sizeof(*kinds));
 
-	*ret = (struct want_slices){ .blocks = blocks, .leaves = leaves, .kinds = kinds };
+	*ret = (struct want_slices){ .blocks = blocks, .leaves = leaves, .identities = kinds };
 	ret->n_blocks = prng_below(prng, FRAME_SLICES_MAX + 1);
-	ret->n_kinds = prng_below(prng, FRAME_IDENTITIES_MAX + 1);
+	ret->n_identities = prng_below(prng, FRAME_IDENTITIES_MAX + 1);
 	for (size_t i = 0; i < ret->n_blocks; i++) {
 		blocks[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
 		leaves[i] = random_u64(prng);
 	}
-	random_bytes(prng, kinds, ret->n_kinds * sizeof(*kinds));
+	random_bytes(prng, kinds, ret->n_identities * sizeof(*kinds));
 }
 
 static inline bool same_slice(const struct slice_update *a, const struct slice_update *b)
@@ -71,30 +71,31 @@ static inline bool same_slice(const struct slice_update *a, const struct slice_u
 
 	for (int i = 0; same && i < __builtin_popcountll(a->given); i++)
 		same = strcmp(a->entries[i].name, b->entries[i].name) == 0 &&
-		       memcmp(&a->entries[i].kind, &b->entries[i].kind,
+		       memcmp(&a->entries[i].identity, &b->entries[i].identity,
 			      sizeof(struct identity_id)) == 0;
 	return same;
 }
 
 static inline bool same_slices(const struct slice_batch *a, const struct slice_batch *b)
 {
-	bool same = a->n_slices == b->n_slices && a->n_kinds == b->n_kinds && a->page == b->page &&
-		    a->n_done == b->n_done;
+	bool same = a->n_slices == b->n_slices && a->n_identities == b->n_identities &&
+		    a->page == b->page && a->n_done == b->n_done;
 
 	for (size_t i = 0; same && i < a->n_slices; i++)
 		same = same_slice(&a->slices[i], &b->slices[i]);
-	for (size_t i = 0; same && i < a->n_kinds; i++)
-		same = bytes_equal(a->kinds[i], b->kinds[i]);
+	for (size_t i = 0; same && i < a->n_identities; i++)
+		same = bytes_equal(a->identities[i], b->identities[i]);
 	return same;
 }
 
 static inline bool same_want_slices(const struct want_slices *a, const struct want_slices *b)
 {
-	bool same = a->n_blocks == b->n_blocks && a->n_kinds == b->n_kinds;
+	bool same = a->n_blocks == b->n_blocks && a->n_identities == b->n_identities;
 
 	for (size_t i = 0; same && i < a->n_blocks; i++)
 		same = a->blocks[i] == b->blocks[i] && a->leaves[i] == b->leaves[i];
-	for (size_t i = 0; same && i < a->n_kinds; i++)
-		same = memcmp(&a->kinds[i], &b->kinds[i], sizeof(struct identity_id)) == 0;
+	for (size_t i = 0; same && i < a->n_identities; i++)
+		same = memcmp(&a->identities[i], &b->identities[i], sizeof(struct identity_id)) ==
+		       0;
 	return same;
 }

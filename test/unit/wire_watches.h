@@ -14,10 +14,10 @@ static inline void random_flow(struct prng *prng, struct flow *flow)
 	flow->port = (uint16_t)random_u32(prng);
 }
 
-static inline void random_sighting(struct prng *prng, struct sighting *seen)
+static inline void random_sighting(struct prng *prng, struct packet_trace *seen)
 {
-	seen->fate = (enum fate)prng_below(prng, FATE_COUNT);
-	if (seen->fate == FATE_UNSEEN)
+	seen->verdict = (enum packet_verdict)prng_below(prng, PACKET_VERDICT_COUNT);
+	if (seen->verdict == PACKET_IS_UNSEEN)
 		return;
 	random_flow(prng, &seen->first);
 	random_flow(prng, &seen->last);
@@ -69,9 +69,9 @@ static inline bool same_flow(const struct flow *a, const struct flow *b)
 	       a->port == b->port;
 }
 
-static inline bool same_sighting(const struct sighting *a, const struct sighting *b)
+static inline bool same_sighting(const struct packet_trace *a, const struct packet_trace *b)
 {
-	return a->fate == b->fate && same_flow(&a->first, &b->first) &&
+	return a->verdict == b->verdict && same_flow(&a->first, &b->first) &&
 	       same_flow(&a->last, &b->last) && strcmp(a->in, b->in) == 0 &&
 	       strcmp(a->out, b->out) == 0 && strcmp(a->family, b->family) == 0 &&
 	       strcmp(a->table, b->table) == 0 && strcmp(a->chain, b->chain) == 0 &&

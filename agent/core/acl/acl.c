@@ -40,14 +40,15 @@ void policies_free(struct policies *policies)
 
 /* Identities are ordered by their pointers. The filter is still deterministic, because each set
  * sorts its elements. */
-static size_t ns_pod_index(const struct ns_state *space, const struct held_identity *kind,
+static size_t ns_pod_index(const struct ns_state *space, const struct held_identity *identity,
 			   uint32_t ip)
 {
 	const struct ns_pod *at = space->ns_pods;
 
 	return VEC_LOWER_BOUND(space->n_ns_pods, i,
-			       at[i].kind != kind ? (uintptr_t)at[i].kind < (uintptr_t)kind
-						  : at[i].ip < ip);
+			       at[i].identity != identity
+				       ? (uintptr_t)at[i].identity < (uintptr_t)identity
+				       : at[i].ip < ip);
 }
 
 /* Call this after the owner of an address has changed, and before the old identity is released. */
@@ -55,21 +56,21 @@ static void owner_changed(struct policies *policies, uint32_t ip, struct holder 
 {
 	struct holder after = holder_at(policies, ip);
 
-	if (before.kind == after.kind && ip_eq(&before.node, &after.node))
+	if (before.identity == after.identity && ip_eq(&before.node, &after.node))
 		return;
-	if (before.kind) {
-		struct ns_state *space = before.kind->space;
-		size_t i = ns_pod_index(space, before.kind, ip);
+	if (before.identity) {
+		struct ns_state *space = before.identity->space;
+		size_t i = ns_pod_index(space, before.identity, ip);
 
 		VEC_REMOVE(space->ns_pods, space->n_ns_pods, i);
 		policies->n_populated -= space->n_ns_pods == 0;
 	}
-	if (after.kind) {
-		struct ns_state *space = after.kind->space;
-		size_t i = ns_pod_index(space, after.kind, ip);
+	if (after.identity) {
+		struct ns_state *space = after.identity->space;
+		size_t i = ns_pod_index(space, after.identity, ip);
 
 		*VEC_INSERT(space->ns_pods, space->n_ns_pods, space->cap_ns_pods, i) =
-			(struct ns_pod){ after.kind, after.kind->bloom, ip };
+			(struct ns_pod){ after.identity, after.identity->bloom, ip };
 		policies->n_populated += space->n_ns_pods == 1;
 	}
 	sets_update(policies, ip, before, after);
@@ -85,7 +86,8 @@ void policies_set_range(struct policies *policies, struct prefix range, struct p
 	sets_outdate(policies);
 }
 
-void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_identity *kind)
+void policies_set_remote(struct policies *policies, uint32_t ip,
+			 const struct held_identity *identity)
 {
 	uint32_t offset = ip % BLOCK_SIZE, base = ip - offset;
 	size_t i = remote_index(policies, base);
@@ -94,15 +96,15 @@ void policies_set_remote(struct policies *policies, uint32_t ip, const struct he
 	const struct held_identity *old;
 
 	if (!block || block->base != base) {
-		if (!kind)
+		if (!identity)
 			return;
 		block = xcalloc(1, sizeof(*block));
 		block->base = base;
 		sorted_insert(&policies->remotes, i, block);
 	}
 	old = block->identities[offset];
-	block->identities[offset] = identity_share(kind);
-	block->n_pods = block->n_pods + (kind != NULL) - (old != NULL);
+	block->identities[offset] = identity_share(identity);
+	block->n_pods = block->n_pods + (identity != NULL) - (old != NULL);
 	owner_changed(policies, ip, before);
 	identity_release(policies, old);
 	if (block->n_pods == 0) {
@@ -139,8 +141,8 @@ static struct local *add_local(struct policies *policies, const char *host_if, u
 void policies_set_local(struct policies *policies, const struct local_pod *pod)
 {
 	const struct held_identity *old,
-		*kind = pod->kind ? identity_share(pod->kind)
-				  : identity_hold_unlabelled(policies, pod->ns);
+		*identity = pod->identity ? identity_share(pod->identity)
+					  : identity_hold_unlabelled(policies, pod->ns);
 	struct local *local = local_named(policies, pod->host_if);
 	struct holder before;
 
@@ -153,10 +155,10 @@ void policies_set_local(struct policies *policies, const struct local_pod *pod)
 		local = add_local(policies, pod->host_if, pod->ip);
 	if (local->pod.held != pod->held)
 		filter_note_pod(policies, local);
-	old = local->kind;
-	local->outdated |= old != kind || local->open != pod->open;
+	old = local->identity;
+	local->outdated |= old != identity || local->open != pod->open;
 	policies->outdated |= local->outdated && local != policies->new_local;
-	local->kind = kind;
+	local->identity = identity;
 	local->open = pod->open;
 	local->pod.held = pod->held;
 	owner_changed(policies, pod->ip, before);
@@ -177,7 +179,7 @@ void policies_remove_local(struct policies *policies, const char *host_if)
 	policies->outdated |= local->chains[INGRESS] || local->chains[EGRESS]; /* frees budget */
 	local_drop_chains(policies, local);
 	owner_changed(policies, local->pod.ip, before);
-	identity_release(policies, local->kind);
+	identity_release(policies, local->identity);
 	if (policies->new_local == local)
 		policies->new_local = NULL;
 	free(local);

@@ -11,7 +11,7 @@
  * (match.c). The peers of a rule become a set of addresses (ipsets.c). The rules that apply to a
  * local pod become its chains (chains.c). budget.c limits the size of each namespace's sets.
  *
- * policies_lend() returns the chains and sets, and io/ruleset writes them to nftables.
+ * policies_export() returns the chains and sets, and io/ruleset writes them to nftables.
  */
 #include <sodium/crypto_generichash.h>
 
@@ -40,15 +40,16 @@ struct held_identity {
 };
 
 /* Encodes an identity. The result is empty if it would exceed IDENTITY_BYTES_MAX. */
-struct bytes identity_pack(const struct kind *kind, struct arena *arena);
+struct bytes identity_pack(const struct pod_identity *identity, struct arena *arena);
 /* Returns the canonical encoding, which is sent to peers and stored in /run. */
-struct bytes identity_bytes(const struct held_identity *kind, struct arena *arena);
+struct bytes identity_bytes(const struct held_identity *identity, struct arena *arena);
 /* The strings of the result are valid as long as the identity is held. */
-const struct kind *identity_unpack(const struct held_identity *kind, struct arena *arena);
+const struct pod_identity *identity_unpack(const struct held_identity *identity,
+					   struct arena *arena);
 /* Returns the label's value, or NULL if the identity has no such label. */
-const char *identity_label(const struct held_identity *kind, const char *key);
+const char *identity_label(const struct held_identity *identity, const char *key);
 /* The identity's cost in an endpoint slice (protocol.md 2.14). All agents must compute the same. */
-size_t identity_weight(const struct held_identity *kind);
+size_t identity_weight(const struct held_identity *identity);
 /* Decodes untrusted bytes, and takes a reference. Returns NULL unless the encoding is canonical. */
 const struct held_identity *identity_hold(struct policies *policies, struct bytes bytes);
 /* Takes a reference to a known identity. Returns NULL if the id is unknown. */
@@ -57,7 +58,8 @@ const struct held_identity *identity_hold_id(struct policies *policies,
 /* Takes a reference to the identity of a pod whose labels are not known. Returns NULL if `ns` is
  * not a valid name. */
 const struct held_identity *identity_hold_unlabelled(struct policies *policies, const char *ns);
-void identity_release(struct policies *policies, const struct held_identity *kind); /* or NULL */
+/* or NULL */
+void identity_release(struct policies *policies, const struct held_identity *identity);
 
 /* ---- inputs. These functions copy their arguments, and take their own reference to an
  * identity. */
@@ -81,7 +83,8 @@ void policies_expect_namespaces(struct policies *policies, bool expected);
 void policies_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6);
 /* Sets the identity of another node's pod. Pass NULL if the pod is gone, or its labels are
  * unknown. */
-void policies_set_remote(struct policies *policies, uint32_t ip, const struct held_identity *kind);
+void policies_set_remote(struct policies *policies, uint32_t ip,
+			 const struct held_identity *identity);
 /* Marks a block whose pods are all known, or which can have none. All blocks begin as unknown. */
 void policies_set_known(struct policies *policies, uint32_t block_base, bool known);
 /* Maps a node address to that node's underlay address. An empty `outside` removes the mapping. */
@@ -90,10 +93,10 @@ void policies_set_node(struct policies *policies, uint32_t ip, struct ip outside
 struct local_pod {
 	const char *host_if;
 	uint32_t ip;
-	const char *ns;                   /* empty: not known */
-	const struct held_identity *kind; /* NULL: not known */
-	bool held;                        /* as in struct filter_pod */
-	bool open;                        /* not filtered, but other pods' rules can select it */
+	const char *ns;                       /* empty: not known */
+	const struct held_identity *identity; /* NULL: not known */
+	bool held;                            /* as in struct filter_pod */
+	bool open; /* not filtered, but other pods' rules can select it */
 };
 
 void policies_set_local(struct policies *policies, const struct local_pod *pod);
@@ -109,11 +112,11 @@ const struct held_identity *policies_identity_at(const struct policies *policies
  * limit (policy.md 2.1). Returns NULL otherwise. */
 const char *policies_excess(const struct policies *policies, struct arena *arena);
 
-/* Whether the filter may have changed since the last policies_lend(). */
+/* Whether the filter may have changed since the last policies_export(). */
 bool policies_changed(const struct policies *policies);
-void policies_lend(struct policies *policies, struct arena *arena, struct filter *ret);
+void policies_export(struct policies *policies, struct arena *arena, struct filter *ret);
 /* Whether the local pod's chain for this direction denies the flow (see `refuses` in struct
- * filter). Unlike policies_judge(), this includes the effect of a namespace's budgets on this
+ * filter). Unlike policies_evaluate(), this includes the effect of a namespace's budgets on this
  * node. */
 bool policies_refuse(const struct policies *policies, const struct flow *flow,
 		     enum direction direction);
@@ -131,15 +134,15 @@ struct ruling {
 	const struct object *excess; /* one of these is beyond the bounds, and allows nothing */
 };
 
-struct judgement {
+struct evaluation {
 	bool allowed;
 	struct ruling sides[DIRECTIONS]; /* EGRESS of the sender, INGRESS of the receiver */
 };
 
 /* Evaluates a flow between any two addresses, local or remote, from the policies and without the
  * filter. `same_node` means that the sender is the node on which the receiver runs. */
-void policies_judge(const struct policies *policies, const struct flow *flow, bool same_node,
-		    struct arena *arena, struct judgement *ret);
+void policies_evaluate(const struct policies *policies, const struct flow *flow, bool same_node,
+		       struct arena *arena, struct evaluation *ret);
 
 /* ---- format.c */
 

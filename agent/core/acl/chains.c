@@ -20,7 +20,7 @@ struct rule_sets {
 struct draft {
 	struct policies *policies;
 	struct sorted *known; /* struct rule_sets, by `of` */
-	const struct held_identity *kind;
+	const struct held_identity *identity;
 	struct chain chain;
 	size_t cap_rules, cap_sets;
 };
@@ -180,7 +180,7 @@ static void compile_rule(struct draft *draft, const struct stored_object *stored
 		if (port != &any && (port->protocol == 0 || made.first > made.last))
 			continue; /* it matches nothing, but the filter would read "any" */
 		if (port->name[0] && !by_peers) {
-			made.first = made.last = identity_port(draft->kind, port);
+			made.first = made.last = identity_port(draft->identity, port);
 			if (made.first == 0)
 				continue;
 		}
@@ -282,8 +282,8 @@ void local_drop_chains(struct policies *policies, struct local *local)
 static struct chain *hold_chain(struct policies *policies, struct sorted *known,
 				const struct local *local, enum direction direction)
 {
-	struct draft draft = { policies, known, local->kind, .chain.direction = direction };
-	struct choices choices = policies_choose(policies, local->kind, direction);
+	struct draft draft = { policies, known, local->identity, .chain.direction = direction };
+	struct choices choices = policies_choose(policies, local->identity, direction);
 	struct chain *chain;
 
 	for (size_t i = 0; i < choices.n; i++)

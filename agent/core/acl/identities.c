@@ -96,24 +96,25 @@ static int compare_labels(const void *a, const void *b)
 	return strcmp(((const struct label *)a)->key, ((const struct label *)b)->key);
 }
 
-struct bytes identity_pack(const struct kind *kind, struct arena *arena)
+struct bytes identity_pack(const struct pod_identity *identity, struct arena *arena)
 {
 	uint8_t buffer[IDENTITY_BYTES_MAX];
 	struct writer w = writer_to(buffer, sizeof(buffer));
-	size_t n = kind->labels.n;
-	_cleanup_(freep) struct label *labels = xmemdup(kind->labels.items, n * sizeof(*labels));
+	size_t n = identity->labels.n;
+	_cleanup_(freep) struct label *labels =
+		xmemdup(identity->labels.items, n * sizeof(*labels));
 	const uint8_t *copy;
 
 	qsort(labels, n, sizeof(*labels), compare_labels);
-	write_text(&w, kind->ns);
+	write_text(&w, identity->ns);
 	writer_be16(&w, (uint16_t)n);
 	for (size_t i = 0; i < n; i++) {
 		write_text(&w, labels[i].key);
 		write_text(&w, labels[i].value);
 	}
-	writer_be16(&w, (uint16_t)kind->n_ports);
-	for (size_t i = 0; i < kind->n_ports; i++)
-		write_port(&w, kind->ports[i]);
+	writer_be16(&w, (uint16_t)identity->n_ports);
+	for (size_t i = 0; i < identity->n_ports; i++)
+		write_port(&w, identity->ports[i]);
 	copy = w.broken ? NULL : arena_memdup(arena, buffer, w.len);
 	return (struct bytes){ copy, copy ? w.len : 0 };
 }
@@ -133,12 +134,12 @@ static const char *read_text(struct reader *r, size_t min, size_t max)
 
 /* If `labels` and `ports` are NULL, this only validates the bytes and counts the items. */
 static bool read_identity(struct bytes bytes, struct label *labels, struct named_port *ports,
-			  struct kind *ret, bool *ret_unlabelled)
+			  struct pod_identity *ret, bool *ret_unlabelled)
 {
 	struct reader r = reader_of(bytes);
 	const char *last = "";
 
-	*ret = (struct kind){ .labels.items = labels, .ports = ports };
+	*ret = (struct pod_identity){ .labels.items = labels, .ports = ports };
 	ret->ns = read_text(&r, 1, NAMESPACE_LEN_MAX);
 	ret->labels.n = reader_be16(&r);
 	*ret_unlabelled = ret->labels.n == UNLABELLED;
@@ -172,9 +173,9 @@ uint64_t label_bloom(const char *key, const char *value)
 	return UINT64_C(1) << sum % 64 | UINT64_C(1) << sum / 64 % 64;
 }
 
-static struct stored_identity *stored_identity_of(const struct held_identity *kind)
+static struct stored_identity *stored_identity_of(const struct held_identity *identity)
 {
-	return (struct stored_identity *)(uintptr_t)kind;
+	return (struct stored_identity *)(uintptr_t)identity;
 }
 
 /* ---- pieces */
@@ -195,58 +196,62 @@ static size_t find_key(const struct stored_identity *stored, const char *key)
 	return at < n && strcmp(piece_at(stored, 2 * at), key) == 0 ? 2 * at : SIZE_MAX;
 }
 
-const char *identity_label(const struct held_identity *kind, const char *key)
+const char *identity_label(const struct held_identity *identity, const char *key)
 {
-	size_t i = find_key(stored_identity_of(kind), key);
+	size_t i = find_key(stored_identity_of(identity), key);
 
-	return i == SIZE_MAX ? NULL : piece_at(stored_identity_of(kind), i + 1);
+	return i == SIZE_MAX ? NULL : piece_at(stored_identity_of(identity), i + 1);
 }
 
-struct named_port identity_port_at(const struct held_identity *kind, size_t i)
+struct named_port identity_port_at(const struct held_identity *identity, size_t i)
 {
-	const char *name = piece_at(stored_identity_of(kind), 2 * (size_t)kind->n_labels + i);
+	const char *name =
+		piece_at(stored_identity_of(identity), 2 * (size_t)identity->n_labels + i);
 	const uint8_t *rest = (const uint8_t *)name + strlen(name) + 1;
 
 	return (struct named_port){ name, rest[0], (uint16_t)(rest[1] << 8 | rest[2]) };
 }
 
-const struct kind *identity_unpack(const struct held_identity *kind, struct arena *arena)
+const struct pod_identity *identity_unpack(const struct held_identity *identity,
+					   struct arena *arena)
 {
-	struct label *labels = arena_array(arena, kind->n_labels, sizeof(*labels));
-	struct named_port *ports = arena_array(arena, kind->n_ports, sizeof(*ports));
-	struct kind whole = { kind->ns, { kind->n_labels, labels }, kind->n_ports, ports };
+	struct label *labels = arena_array(arena, identity->n_labels, sizeof(*labels));
+	struct named_port *ports = arena_array(arena, identity->n_ports, sizeof(*ports));
+	struct pod_identity whole = {
+		identity->ns, { identity->n_labels, labels }, identity->n_ports, ports
+	};
 
 	assert(labels && ports);
-	for (size_t i = 0; i < kind->n_labels; i++)
-		labels[i] = (struct label){ piece_at(stored_identity_of(kind), 2 * i),
-					    piece_at(stored_identity_of(kind), 2 * i + 1) };
-	for (size_t i = 0; i < kind->n_ports; i++)
-		ports[i] = identity_port_at(kind, i);
+	for (size_t i = 0; i < identity->n_labels; i++)
+		labels[i] = (struct label){ piece_at(stored_identity_of(identity), 2 * i),
+					    piece_at(stored_identity_of(identity), 2 * i + 1) };
+	for (size_t i = 0; i < identity->n_ports; i++)
+		ports[i] = identity_port_at(identity, i);
 	return arena_memdup(arena, &whole, sizeof(whole));
 }
 
-struct bytes identity_bytes(const struct held_identity *kind, struct arena *arena)
+struct bytes identity_bytes(const struct held_identity *identity, struct arena *arena)
 {
-	uint8_t *buffer = arena_alloc(arena, kind->len);
-	struct writer w = writer_to(buffer, kind->len);
+	uint8_t *buffer = arena_alloc(arena, identity->len);
+	struct writer w = writer_to(buffer, identity->len);
 
 	assert(buffer);
-	write_text(&w, kind->ns);
-	writer_be16(&w, kind->unlabelled ? UNLABELLED : kind->n_labels);
-	for (size_t i = 0; i < 2 * (size_t)kind->n_labels; i++)
-		write_text(&w, piece_at(stored_identity_of(kind), i));
-	if (!kind->unlabelled)
-		writer_be16(&w, kind->n_ports);
-	for (size_t i = 0; i < kind->n_ports; i++)
-		write_port(&w, identity_port_at(kind, i));
+	write_text(&w, identity->ns);
+	writer_be16(&w, identity->unlabelled ? UNLABELLED : identity->n_labels);
+	for (size_t i = 0; i < 2 * (size_t)identity->n_labels; i++)
+		write_text(&w, piece_at(stored_identity_of(identity), i));
+	if (!identity->unlabelled)
+		writer_be16(&w, identity->n_ports);
+	for (size_t i = 0; i < identity->n_ports; i++)
+		write_port(&w, identity_port_at(identity, i));
 	return writer_bytes(&w);
 }
 
-size_t identity_weight(const struct held_identity *kind)
+size_t identity_weight(const struct held_identity *identity)
 {
 	enum { ITEM_WEIGHT = 16 };
 
-	return kind->len + ITEM_WEIGHT * ((size_t)kind->n_labels + kind->n_ports);
+	return identity->len + ITEM_WEIGHT * ((size_t)identity->n_labels + identity->n_ports);
 }
 
 /* An identity is laid out twice: first to measure its size, then to fill the allocation. */
@@ -274,22 +279,23 @@ static void add_piece(struct identity_layout *layout, const char *text, size_t e
 }
 
 /* `kind` is from read_identity(). Returns the size of the allocation. */
-static size_t lay_out_identity(const struct kind *kind, const struct stored_identity *pattern,
+static size_t lay_out_identity(const struct pod_identity *identity,
+			       const struct stored_identity *pattern,
 			       struct stored_identity *stored)
 {
-	size_t n_pieces = 2 * kind->labels.n + kind->n_ports;
+	size_t n_pieces = 2 * identity->labels.n + identity->n_ports;
 	struct identity_layout layout = { stored, pattern, 0,
 					  sizeof(*stored) + n_pieces * sizeof(*stored->pieces) };
 
-	for (size_t i = 0; i < kind->labels.n; i++) {
-		const struct label *label = &kind->labels.items[i];
+	for (size_t i = 0; i < identity->labels.n; i++) {
+		const struct label *label = &identity->labels.items[i];
 		size_t like = pattern ? find_key(pattern, label->key) : SIZE_MAX;
 
 		add_piece(&layout, label->key, 0, like);
 		add_piece(&layout, label->value, 0, like == SIZE_MAX ? like : like + 1);
 	}
-	for (size_t i = 0; i < kind->n_ports; i++)
-		add_piece(&layout, kind->ports[i].name, 3,
+	for (size_t i = 0; i < identity->n_ports; i++)
+		add_piece(&layout, identity->ports[i].name, 3,
 			  pattern && i < pattern->held.n_ports
 				  ? 2 * (size_t)pattern->held.n_labels + i
 				  : SIZE_MAX);
@@ -299,29 +305,30 @@ static size_t lay_out_identity(const struct kind *kind, const struct stored_iden
 /* A borrower can keep its pattern in memory after all other users have gone. So the two together
  * must not exceed the borrower's weight, which limits the memory that a malicious peer can
  * occupy. */
-static bool should_borrow(const struct held_identity *held, const struct kind *kind,
+static bool should_borrow(const struct held_identity *held, const struct pod_identity *identity,
 			  const struct stored_identity *pattern)
 {
-	size_t own = lay_out_identity(kind, pattern, NULL) - sizeof(*pattern);
+	size_t own = lay_out_identity(identity, pattern, NULL) - sizeof(*pattern);
 
 	return own <= held->len / 2U && own + pattern->held.len <= identity_weight(held);
 }
 
-static struct stored_identity *store_identity(struct held_identity held, const struct kind *kind,
+static struct stored_identity *store_identity(struct held_identity held,
+					      const struct pod_identity *identity,
 					      struct ns_state *space)
 {
 	struct stored_identity *pattern = space->pattern, *stored;
 
-	if (pattern && !should_borrow(&held, kind, pattern))
+	if (pattern && !should_borrow(&held, identity, pattern))
 		pattern = NULL;
-	stored = xmalloc(lay_out_identity(kind, pattern, NULL));
+	stored = xmalloc(lay_out_identity(identity, pattern, NULL));
 	*stored = (struct stored_identity){ held, pattern, .refs = 1, .users = 1 };
 	stored->held.ns = space->name;
 	stored->held.space = space;
-	(void)lay_out_identity(kind, pattern, stored);
-	for (size_t i = 0; i < kind->labels.n; i++)
+	(void)lay_out_identity(identity, pattern, stored);
+	for (size_t i = 0; i < identity->labels.n; i++)
 		stored->held.bloom |=
-			label_bloom(kind->labels.items[i].key, kind->labels.items[i].value);
+			label_bloom(identity->labels.items[i].key, identity->labels.items[i].value);
 	if (pattern)
 		pattern->users++;
 	else
@@ -345,20 +352,21 @@ static size_t identity_index(const struct policies *policies, const struct ident
 			    memcmp(&it->id, id, sizeof(*id)) < 0);
 }
 
-const struct held_identity *identity_share(const struct held_identity *kind)
+const struct held_identity *identity_share(const struct held_identity *identity)
 {
-	if (kind)
-		stored_identity_of(kind)->refs++;
-	return kind;
+	if (identity)
+		stored_identity_of(identity)->refs++;
+	return identity;
 }
 
 const struct held_identity *identity_hold_id(struct policies *policies,
 					     const struct identity_id *id)
 {
-	const struct held_identity *kind =
+	const struct held_identity *identity =
 		sorted_at(&policies->identities, identity_index(policies, id));
 
-	return kind && memcmp(&kind->id, id, sizeof(*id)) == 0 ? identity_share(kind) : NULL;
+	return identity && memcmp(&identity->id, id, sizeof(*id)) == 0 ? identity_share(identity)
+								       : NULL;
 }
 
 const struct held_identity *identity_hold(struct policies *policies, struct bytes bytes)
@@ -368,21 +376,21 @@ const struct held_identity *identity_hold(struct policies *policies, struct byte
 	struct held_identity held = { .len = (uint16_t)bytes.len };
 	const struct held_identity *known;
 	struct stored_identity *stored;
-	struct kind kind;
+	struct pod_identity identity;
 
 	if (bytes.len > IDENTITY_BYTES_MAX ||
-	    !read_identity(bytes, NULL, NULL, &kind, &held.unlabelled))
+	    !read_identity(bytes, NULL, NULL, &identity, &held.unlabelled))
 		return NULL;
 	(void)crypto_generichash(held.id.b, sizeof(held.id.b), bytes.data, bytes.len, NULL, 0);
 	known = identity_hold_id(policies, &held.id);
 	if (known)
 		return known;
-	held.n_labels = (uint16_t)kind.labels.n;
-	held.n_ports = (uint16_t)kind.n_ports;
-	labels = xcalloc(kind.labels.n + 1, sizeof(*labels));
-	ports = xcalloc(kind.n_ports + 1, sizeof(*ports));
-	(void)read_identity(bytes, labels, ports, &kind, &held.unlabelled);
-	stored = store_identity(held, &kind, namespace_hold(policies, kind.ns));
+	held.n_labels = (uint16_t)identity.labels.n;
+	held.n_ports = (uint16_t)identity.n_ports;
+	labels = xcalloc(identity.labels.n + 1, sizeof(*labels));
+	ports = xcalloc(identity.n_ports + 1, sizeof(*ports));
+	(void)read_identity(bytes, labels, ports, &identity, &held.unlabelled);
+	stored = store_identity(held, &identity, namespace_hold(policies, identity.ns));
 	sorted_insert(&policies->identities, identity_index(policies, &held.id), stored);
 	return &stored->held;
 }
@@ -397,16 +405,16 @@ const struct held_identity *identity_hold_unlabelled(struct policies *policies, 
 	return w.broken ? NULL : identity_hold(policies, writer_bytes(&w));
 }
 
-void identity_release(struct policies *policies, const struct held_identity *kind)
+void identity_release(struct policies *policies, const struct held_identity *identity)
 {
-	struct stored_identity *stored = stored_identity_of(kind);
+	struct stored_identity *stored = stored_identity_of(identity);
 
 	if (!stored || --stored->refs > 0)
 		return;
-	sorted_remove(&policies->identities, identity_index(policies, &kind->id));
-	if (kind->space->pattern == stored)
-		kind->space->pattern = NULL;
-	namespace_release(policies, kind->space);
+	sorted_remove(&policies->identities, identity_index(policies, &identity->id));
+	if (identity->space->pattern == stored)
+		identity->space->pattern = NULL;
+	namespace_release(policies, identity->space);
 	free_identity(stored);
 }
 

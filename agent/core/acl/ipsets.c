@@ -209,9 +209,9 @@ static uint64_t pod_effort(const struct set *set, size_t terms, uint64_t bloom)
 static uint64_t holder_effort(const struct policies *policies, const struct set *set,
 			      struct holder holder)
 {
-	size_t terms = holder.kind ? terms_in(policies, set, holder.kind->space) : 0;
+	size_t terms = holder.identity ? terms_in(policies, set, holder.identity->space) : 0;
 
-	return terms > 0 ? pod_effort(set, terms, holder.kind->bloom) : 0;
+	return terms > 0 ? pod_effort(set, terms, holder.identity->bloom) : 0;
 }
 
 uint64_t set_effort(const struct policies *policies, const struct set *set)
@@ -247,14 +247,14 @@ static struct filter_element wanted_element(const struct policies *policies, con
 {
 	const struct set_spec *spec = &set->spec;
 	bool named = spec->type == FILTER_NAMED_PORT, wanted = false;
-	uint16_t port = named ? identity_port(holder.kind, &spec->port) : 0;
+	uint16_t port = named ? identity_port(holder.identity, &spec->port) : 0;
 
 	if (spec->type == FILTER_RANGES || (named && port == 0))
 		return (struct filter_element){ 0 };
 	if (spec->family == 0) {
-		for (size_t i = 0; holder.kind && !wanted && i < spec->n_peers; i++)
+		for (size_t i = 0; holder.identity && !wanted && i < spec->n_peers; i++)
 			wanted = peer_has_identity(policies, &spec->peers[i], spec->home,
-						   holder.kind);
+						   holder.identity);
 	} else if (named) {
 		struct ip own = spec->family == 4 ? ip_from4(ip)
 						  : ip6_of(policies->prefix6, policies->range, ip);
@@ -309,10 +309,10 @@ static void replace_element(struct policies *policies, struct set *set, struct f
 
 void sets_update(struct policies *policies, uint32_t ip, struct holder before, struct holder after)
 {
-	const struct ns_state *from = before.kind ? before.kind->space : NULL;
-	const struct ns_state *to = after.kind ? after.kind->space : NULL;
-	uint64_t bloom = (before.kind ? before.kind->bloom : 0) |
-			 (after.kind ? after.kind->bloom : 0);
+	const struct ns_state *from = before.identity ? before.identity->space : NULL;
+	const struct ns_state *to = after.identity ? after.identity->space : NULL;
+	uint64_t bloom = (before.identity ? before.identity->bloom : 0) |
+			 (after.identity ? after.identity->bloom : 0);
 	uint64_t effort = 0;
 
 	for (size_t i = 0; i < policies->sets.n; i++) {
@@ -394,9 +394,9 @@ static void collect_ns_pods(const struct policies *policies, const struct set *s
 	for (size_t i = 0; i < space->n_ns_pods; i++) {
 		if (!set_may_have(set, at[i].bloom))
 			continue;
-		if (i == 0 || at[i].kind != at[i - 1].kind || spec->family != 0)
+		if (i == 0 || at[i].identity != at[i - 1].identity || spec->family != 0)
 			element = wanted_element(policies, &narrow, at[i].ip,
-						 (struct holder){ .kind = at[i].kind });
+						 (struct holder){ .identity = at[i].identity });
 		else if (element.ip)
 			element.ip = at[i].ip;
 		add_element(list, element);

@@ -30,14 +30,14 @@ static bool requirement_holds(const struct requirement *requirement, const char 
 	return listed == (requirement->op == SELECT_IN);
 }
 
-static bool selects_identity(const struct selector *selector, const struct held_identity *kind)
+static bool selects_identity(const struct selector *selector, const struct held_identity *identity)
 {
-	if (!GUARD(policy_unlabelled, !kind->unlabelled))
+	if (!GUARD(policy_unlabelled, !identity->unlabelled))
 		return selector->n == 0;
 	for (size_t i = 0; i < selector->n; i++) {
 		const struct requirement *it = &selector->items[i];
 
-		if (!requirement_holds(it, identity_label(kind, it->key)))
+		if (!requirement_holds(it, identity_label(identity, it->key)))
 			return false;
 	}
 	return true;
@@ -81,16 +81,16 @@ bool peer_has_ns(const struct policies *policies, const struct policy_peer *peer
 }
 
 bool peer_has_identity(const struct policies *policies, const struct policy_peer *peer,
-		       const struct ns_state *home, const struct held_identity *kind)
+		       const struct ns_state *home, const struct held_identity *identity)
 {
-	return peer_has_ns(policies, peer, home, kind->space) &&
-	       selects_identity(&peer->pods, kind);
+	return peer_has_ns(policies, peer, home, identity->space) &&
+	       selects_identity(&peer->pods, identity);
 }
 
-uint16_t identity_port(const struct held_identity *kind, const struct policy_port *port)
+uint16_t identity_port(const struct held_identity *identity, const struct policy_port *port)
 {
-	for (size_t i = 0; kind && i < kind->n_ports; i++) {
-		struct named_port it = identity_port_at(kind, i);
+	for (size_t i = 0; identity && i < identity->n_ports; i++) {
+		struct named_port it = identity_port_at(identity, i);
 
 		if (it.protocol == port->protocol && strcmp(it.name, port->name) == 0)
 			return it.number;
@@ -104,25 +104,25 @@ enum selected { SELECTED_NOT, SELECTED_PERHAPS, SELECTED };
 
 static enum selected policy_selects(const struct policies *policies,
 				    const struct stored_object *stored,
-				    const struct held_identity *kind)
+				    const struct held_identity *identity)
 {
 	const struct policy *policy = &stored->object.policy;
 
-	if (!kind)
+	if (!identity)
 		return SELECTED_PERHAPS;
 	if (policy->tier != TIER_NAMESPACE &&
-	    !peer_has_ns(policies, &policy->subject, stored->space, kind->space))
-		return !kind->space->labels && policies->namespaces_expected ? SELECTED_PERHAPS
-									     : SELECTED_NOT;
-	if (selects_identity(&policy->subject.pods, kind))
+	    !peer_has_ns(policies, &policy->subject, stored->space, identity->space))
+		return !identity->space->labels && policies->namespaces_expected ? SELECTED_PERHAPS
+										 : SELECTED_NOT;
+	if (selects_identity(&policy->subject.pods, identity))
 		return SELECTED;
-	return kind->unlabelled ? SELECTED_PERHAPS : SELECTED_NOT;
+	return identity->unlabelled ? SELECTED_PERHAPS : SELECTED_NOT;
 }
 
 /* Policies spend their namespace's budget in the order of their names. One that does not fit spends
  * nothing, so the small ones behind it still count. */
 static void choose_among(const struct policies *policies, size_t first, size_t end,
-			 const struct held_identity *kind, enum direction direction,
+			 const struct held_identity *identity, enum direction direction,
 			 struct choices *ret)
 {
 	size_t subject_terms = 0, terms = 0, networks = 0, rules = 0;
@@ -142,7 +142,7 @@ static void choose_among(const struct policies *policies, size_t first, size_t e
 		networks += fits ? cost->networks : 0;
 		if (!policy->sides[direction].applies)
 			continue;
-		selected = asked ? policy_selects(policies, stored, kind) : SELECTED;
+		selected = asked ? policy_selects(policies, stored, identity) : SELECTED;
 		if (selected == SELECTED_NOT)
 			continue;
 		if (selected == SELECTED && fits) {
@@ -170,19 +170,20 @@ static int compare_choices(const void *a, const void *b)
 	return order ? order : strcmp(x->name, y->name);
 }
 
-struct choices policies_choose(const struct policies *policies, const struct held_identity *kind,
-			       enum direction direction)
+struct choices policies_choose(const struct policies *policies,
+			       const struct held_identity *identity, enum direction direction)
 {
 	const struct sorted *all = &policies->objects[OBJECT_POLICY];
 	const struct stored_object *head = sorted_at(all, 0);
 	size_t n_outer = head && !head->object.ns[0] ? head->space->n_policies : 0;
-	size_t first = kind ? SORTED_INDEX(all, struct object, it, strcmp(it->ns, kind->ns) < 0)
-			    : n_outer;
-	size_t end = kind ? first + kind->space->n_policies : all->n;
+	size_t first =
+		identity ? SORTED_INDEX(all, struct object, it, strcmp(it->ns, identity->ns) < 0)
+			 : n_outer;
+	size_t end = identity ? first + identity->space->n_policies : all->n;
 	struct choices choices = { 0 };
 
-	choose_among(policies, 0, n_outer, kind, direction, &choices);
-	choose_among(policies, first, end, kind, direction, &choices);
+	choose_among(policies, 0, n_outer, identity, direction, &choices);
+	choose_among(policies, first, end, identity, direction, &choices);
 	if (n_outer > 0 && choices.n > 1)
 		qsort(choices.items, choices.n, sizeof(*choices.items), compare_choices);
 	return choices;
@@ -241,8 +242,8 @@ static bool peer_matches(const struct question *q, const struct policy_peer *pee
 	const struct ip *node = &other->holder.node;
 
 	if (peer->type != PEER_BLOCK)
-		return other->holder.kind &&
-		       peer_has_identity(q->policies, peer, home, other->holder.kind);
+		return other->holder.identity &&
+		       peer_has_identity(q->policies, peer, home, other->holder.identity);
 	if (direction == INGRESS && node->len > 0 && block_has(peer, node))
 		return true;
 	return block_has(peer, other->ip);
@@ -255,7 +256,8 @@ static bool port_matches(const struct question *q, const struct policy_port *por
 	if (port->protocol != q->flow->protocol)
 		return false;
 	if (port->name[0])
-		return number != 0 && number == identity_port(q->ends[INGRESS].holder.kind, port);
+		return number != 0 &&
+		       number == identity_port(q->ends[INGRESS].holder.identity, port);
 	return port->first <= number && number <= port->last;
 }
 
@@ -300,11 +302,11 @@ static struct ruling evaluate_side(const struct question *q, enum direction dire
 	enum tier from = TIER_ADMIN;
 	struct choices choices;
 
-	if (!end->holder.kind && !end->local)
+	if (!end->holder.identity && !end->local)
 		return (struct ruling){ .allowed = true, .reason = RULING_NO_POD };
 	if (end->local && end->local->open)
 		return ruling;
-	choices = policies_choose(q->policies, end->holder.kind, direction);
+	choices = policies_choose(q->policies, end->holder.identity, direction);
 	ruling.n_isolating = choices_isolating(&choices, arena, &ruling.isolating);
 	if (choices.isolated) {
 		ruling.allowed = false;
@@ -339,8 +341,8 @@ static struct end end_at(const struct policies *policies, const struct ip *ip)
 	return (struct end){ ip, ip4, holder_at(policies, ip4), local_at(policies, ip4) };
 }
 
-void policies_judge(const struct policies *policies, const struct flow *flow, bool same_node,
-		    struct arena *arena, struct judgement *ret)
+void policies_evaluate(const struct policies *policies, const struct flow *flow, bool same_node,
+		       struct arena *arena, struct evaluation *ret)
 {
 	struct question q = { policies,
 			      flow,

@@ -45,17 +45,17 @@ struct holder holder_at(const struct policies *policies, uint32_t ip)
 		sorted_at(&policies->remotes, remote_index(policies, base));
 
 	if (local)
-		return (struct holder){ .kind = local->kind };
+		return (struct holder){ .identity = local->identity };
 	if (block && block->base == base && block->identities[offset])
-		return (struct holder){ .kind = block->identities[offset] };
+		return (struct holder){ .identity = block->identities[offset] };
 	return (struct holder){ .node = node_outside(policies, ip) };
 }
 
 const struct held_identity *policies_identity_at(const struct policies *policies, uint32_t ip)
 {
-	const struct held_identity *kind = holder_at(policies, ip).kind;
+	const struct held_identity *identity = holder_at(policies, ip).identity;
 
-	return kind && !kind->unlabelled ? kind : NULL;
+	return identity && !identity->unlabelled ? identity : NULL;
 }
 
 uint32_t policies_ip4(const struct policies *policies, const struct ip *ip)
@@ -91,7 +91,7 @@ void locals_outdate(struct policies *policies, const struct ns_state *space)
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *local = policies->locals.at[i];
 
-		if (!space || !local->kind || local->kind->space == space)
+		if (!space || !local->identity || local->identity->space == space)
 			local->outdated = policies->outdated = true;
 	}
 }
@@ -102,12 +102,12 @@ void locals_group(struct policies *policies)
 		struct local *local = policies->locals.at[i];
 
 		local->sibling = NULL;
-		if (local->kind)
-			local->kind->space->last_grouped = NULL;
+		if (local->identity)
+			local->identity->space->last_grouped = NULL;
 	}
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *local = policies->locals.at[i];
-		struct ns_state *space = local->kind ? local->kind->space : NULL;
+		struct ns_state *space = local->identity ? local->identity->space : NULL;
 
 		local->leads = !space || !space->last_grouped;
 		if (space && space->last_grouped)

@@ -9,7 +9,7 @@ enum { ACL_FORMAT_MAX = 200 };
 
 /*
  * A changed address updates the sets at once. All other inputs only mark pods and sets as outdated,
- * and policies_lend() rebuilds these. So a list of 1,000 policies is compiled only once.
+ * and policies_export() rebuilds these. So a list of 1,000 policies is compiled only once.
  *
  * The tables are sorted arrays and not hash tables, because untrusted tenants choose the keys.
  */
@@ -44,7 +44,7 @@ struct sorted {
 			}))
 
 struct ns_pod {
-	const struct held_identity *kind;
+	const struct held_identity *identity;
 	uint64_t bloom; /* the identity's */
 	uint32_t ip;
 };
@@ -92,7 +92,7 @@ struct node_table {
 
 struct local {
 	struct filter_pod pod;
-	const struct held_identity *kind; /* NULL: not even its namespace is known */
+	const struct held_identity *identity; /* NULL: not even its namespace is known */
 	struct chain *chains[DIRECTIONS];
 	bool open;
 	bool outdated;      /* its chains must be compiled again */
@@ -110,7 +110,7 @@ struct local {
 
 /* The owner of an address: a pod or a node. At most one member is set. */
 struct holder {
-	const struct held_identity *kind;
+	const struct held_identity *identity;
 	struct ip node; /* its address outside the range */
 };
 
@@ -238,11 +238,11 @@ void sorted_remove(struct sorted *sorted, size_t i);
 void sorted_free(struct sorted *sorted);
 struct ns_state *namespace_hold(struct policies *policies, const char *name);
 void namespace_release(struct policies *policies, struct ns_state *space); /* or NULL */
-struct named_port identity_port_at(const struct held_identity *kind, size_t i);
+struct named_port identity_port_at(const struct held_identity *identity, size_t i);
 /* Returns the label's two bits in a 64-bit Bloom filter, which avoids most string comparisons. */
 uint64_t label_bloom(const char *key, const char *value);
 /* Takes another reference. NULL is allowed. */
-const struct held_identity *identity_share(const struct held_identity *kind);
+const struct held_identity *identity_share(const struct held_identity *identity);
 /* Frees all identities and namespaces, even those that still have references. */
 void identities_done(struct policies *policies);
 
@@ -265,8 +265,8 @@ struct choices {
 enum rule_effect { EFFECT_NONE, EFFECT_AS_WRITTEN, EFFECT_DENY_ALL };
 
 /* The caller frees `items`. */
-struct choices policies_choose(const struct policies *policies, const struct held_identity *kind,
-			       enum direction direction);
+struct choices policies_choose(const struct policies *policies,
+			       const struct held_identity *identity, enum direction direction);
 enum rule_effect choice_effect(const struct choice *choice, const struct policy_rule *rule);
 size_t choices_isolating(const struct choices *choices, struct arena *arena,
 			 const struct object *const **ret);
@@ -276,9 +276,9 @@ size_t peer_terms(const struct policy_peer *peer);
 bool peer_has_ns(const struct policies *policies, const struct policy_peer *peer,
 		 const struct ns_state *home, const struct ns_state *space);
 bool peer_has_identity(const struct policies *policies, const struct policy_peer *peer,
-		       const struct ns_state *home, const struct held_identity *kind);
+		       const struct ns_state *home, const struct held_identity *identity);
 /* The number that this pod gives to the port's name; 0: none. */
-uint16_t identity_port(const struct held_identity *kind, const struct policy_port *port);
+uint16_t identity_port(const struct held_identity *identity, const struct policy_port *port);
 
 /* Merges the peers' ipBlocks into sorted ranges. The caller frees the result. */
 struct filter_range *ranges_make(const struct policy_peer *peers, size_t n, size_t *ret_n);

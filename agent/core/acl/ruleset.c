@@ -152,7 +152,7 @@ bool policies_changed(const struct policies *policies)
 	       policies->n_changes > 0;
 }
 
-void policies_lend(struct policies *policies, struct arena *arena, struct filter *ret)
+void policies_export(struct policies *policies, struct arena *arena, struct filter *ret)
 {
 	chains_settle(policies);
 	sets_settle(policies);
@@ -191,7 +191,7 @@ size_t policies_of_chain(const struct policies *policies, uint64_t chain, struct
 
 		if (local->chains[found->direction] == found) {
 			struct choices choices =
-				policies_choose(policies, local->kind, found->direction);
+				policies_choose(policies, local->identity, found->direction);
 			size_t n = choices_isolating(&choices, arena, ret);
 
 			free(choices.items);
@@ -212,9 +212,9 @@ static const char *describe_excess(const struct policies *policies, const struct
 			arena,
 			"namespace %s needs more than %d rules or %d sets on this node, and "
 			"some of its pods are closed: use fewer rules or ports",
-			local->kind->ns, NS_RULES_MAX, NS_SETS_MAX);
+			local->identity->ns, NS_RULES_MAX, NS_SETS_MAX);
 	if (chain->excess)
-		choices = policies_choose(policies, local->kind, chain->direction);
+		choices = policies_choose(policies, local->identity, chain->direction);
 	for (size_t i = 0; i < choices.n && !excess; i++)
 		if (choices.items[i].excess)
 			excess = &choices.items[i].stored->object;
@@ -230,7 +230,7 @@ static const char *describe_excess(const struct policies *policies, const struct
 				arena,
 				"the rules of namespace %s select or search too many pods, "
 				"and admit none: use fewer or narrower selectors",
-				local->kind->ns);
+				local->identity->ns);
 	return NULL;
 }
 
@@ -242,7 +242,7 @@ const char *policies_excess(const struct policies *policies, struct arena *arena
 		const struct local *local = policies->locals.at[i];
 
 		for (size_t d = 0; d < DIRECTIONS && !text; d++)
-			if (local->kind && local->chains[d])
+			if (local->identity && local->chains[d])
 				text = describe_excess(policies, local, local->chains[d], arena);
 	}
 	return text;

@@ -33,7 +33,7 @@ enum action_type {
 /* ---- the shared store and its Lease (protocol.md 3.2) */
 
 enum {
-	CALL_PATIENCE_MS = 5000, /* then a call counts as unanswered */
+	CALL_TIMEOUT_MS = 5000, /* then a call counts as unanswered */
 	LEASE_RENEW_MS = 5000,
 	LEASE_DURATION_MS = 15000,
 	SHARED_BYTES_MAX = 1 << 20, /* of the value, as the store counts them */
@@ -112,14 +112,14 @@ enum answer_code {
 
 /* A question that weft-kube passes to the API server. It is sent once, and the core asks a new one
  * if no result arrives. */
-struct platform_question {
+struct k8s_question {
 	uint64_t id;
 	struct bytes token; /* secret. Not empty: on which node does this token's pod run? */
 	const char *node;   /* without a token: does this Node exist, by a new consistent read? */
 };
 
 /* The answer to weft-kube. */
-struct platform_answer {
+struct k8s_answer {
 	struct uid uid;
 	char name[NAME_LEN_MAX + 1];
 	struct uuid cluster;                 /* zero: none yet */
@@ -129,7 +129,7 @@ struct platform_answer {
 	char detail[TEXT_LEN_MAX + 1]; /* why not ready */
 	char lost[TEXT_LEN_MAX + 1];   /* names the pods in lost blocks; or empty */
 	size_t n_questions;            /* at most QUESTIONS_MAX */
-	const struct platform_question *questions;
+	const struct k8s_question *questions;
 };
 
 struct answer {
@@ -148,12 +148,12 @@ struct answer {
 	struct ip_prefix range, range6;
 	/* CHECK: the record is good, and the kernel must have this */
 	const struct attach_pod *check;
-	const struct status_report *status;     /* STATUS */
-	const struct platform_answer *platform; /* PLATFORM */
-	const struct policy_report *policies;   /* POLICIES */
-	const struct explanation *explanation;  /* EXPLAIN */
-	const struct trace_report *trace;       /* TRACE */
-	const struct query_report *query;       /* QUERY; for the page with `status` */
+	const struct status_report *status;    /* STATUS */
+	const struct k8s_answer *k8s;          /* PLATFORM */
+	const struct policy_report *policies;  /* POLICIES */
+	const struct explanation *explanation; /* EXPLAIN */
+	const struct trace_report *trace;      /* TRACE */
+	const struct query_report *query;      /* QUERY; for the page with `status` */
 };
 
 /* ---- the kernel state we want */
@@ -169,7 +169,7 @@ struct want_nexthop {
 	 * start. The kernel's routes to its blocks then stay, with the entries that they need. */
 	struct ip dst;
 	uint16_t mtu;             /* no larger packet reaches it; 0: not known */
-	struct mac card;          /* of its NIC on our Ethernet; zero: only the tunnel reaches it */
+	struct mac nic;           /* of its NIC on our Ethernet; zero: only the tunnel reaches it */
 	bool direct;              /* pod traffic goes to that NIC; false: only probes do */
 	struct prefix run;        /* length 0: this is the peer itself */
 	uint32_t metric;          /* of the run's route */
@@ -196,7 +196,7 @@ struct want_nexthops {
 	bool (*has_dst)(const void *nexthops, const struct ip *dst);
 	/* Whether some peer has this address, and all such peers are sealed. This reads all peers
 	 * too. */
-	bool (*is_muted)(const void *nexthops, const struct ip *dst);
+	bool (*is_dst_sealed)(const void *nexthops, const struct ip *dst);
 };
 
 /* Each nexthop that changes is listed as it was and as it is. The first entry that mentions a
@@ -314,7 +314,7 @@ struct action {
 		struct {
 			uint32_t job;
 			char host_if[IFNAME_LEN_MAX + 1];
-		} unwire;
+		} detach;
 		struct {
 			uint32_t client;
 			struct uuid cluster;

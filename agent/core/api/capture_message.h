@@ -6,19 +6,19 @@
 
 enum { CAPTURE_NAME_MAX = 64, CAPTURE_RULE_MAX = 120, CAPTURE_TEXT_MAX = 250 };
 
-enum fate {
-	FATE_UNSEEN,
-	FATE_SEEN,  /* at the first hook, and at no last one so far */
-	FATE_LEFT,  /* it has passed all rules on its way to a device */
-	FATE_LOCAL, /* ... or to a socket of the node */
-	FATE_DROPPED,
-	FATE_COUNT,
+enum packet_verdict {
+	PACKET_IS_UNSEEN,
+	PACKET_IS_SEEN,  /* at the first hook, and at no last one so far */
+	PACKET_IS_LEFT,  /* it has passed all rules on its way to a device */
+	PACKET_IS_LOCAL, /* ... or to a socket of the node */
+	PACKET_IS_DROPPED,
+	PACKET_VERDICT_COUNT,
 };
 
 /* What one kernel did with one packet. The strings are untrusted: other programs and nodes set
  * them. */
-struct sighting {
-	enum fate fate;
+struct packet_trace {
+	enum packet_verdict verdict;
 	struct flow first, last;     /* its header at these hooks; NAT makes them differ */
 	char in[IFNAME_LEN_MAX + 1]; /* empty: the node sent it */
 	char out[IFNAME_LEN_MAX + 1];
@@ -66,8 +66,8 @@ enum capture_step {
 struct capture_message {
 	uint32_t number; /* the asker's */
 	enum capture_step step;
-	struct flow flow;                /* ASK; protocol 0: any */
-	struct sighting packet, tunnel;  /* one of the flow; a tunnel packet with one inside */
+	struct flow flow;                   /* ASK; protocol 0: any */
+	struct packet_trace packet, tunnel; /* one of the flow; a tunnel packet with one inside */
 	bool legacy;                     /* iptables-legacy has tables, whose verdicts are unseen */
 	bool lossy;                      /* some of the kernel's reports were lost */
 	char text[CAPTURE_TEXT_MAX + 1]; /* REFUSED: one clause */

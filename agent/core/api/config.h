@@ -25,7 +25,7 @@ struct config {
 	uint32_t first_blocks; /* blocks of the first grant */
 	uint32_t max_blocks;   /* for the ledger's config, if this agent is the leader */
 	bool init, init_alone;
-	bool platform;       /* the agent runs in Kubernetes, with weft-kube */
+	bool k8s;            /* the agent runs in Kubernetes, with weft-kube */
 	bool gossip_only;    /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
 	bool keep_lost;      /* --on-lost=keep: pods in a lost block keep their routes */
 	bool plain_nodes;    /* hosts that Kubernetes does not list may join */

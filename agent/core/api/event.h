@@ -22,7 +22,7 @@ enum event_type {
 	EVENT_CONN_WRITABLE, /* after a SEND: less than 64 KiB are queued */
 	EVENT_CONN_CLOSED,   /* gone, for whatever reason; the id is never used again */
 	EVENT_STORED,        /* a STORE finished */
-	EVENT_BACKUP,        /* the next frame of the backup, while core_wants_backup() */
+	EVENT_SNAPSHOT,      /* the next frame of the backup, while core_wants_snapshot() */
 	EVENT_CALLED,        /* a CALL was answered: perhaps late, twice or never */
 	EVENT_REQUEST,       /* a local client asks */
 	EVENT_REQUEST_GONE,  /* ... and left before it was answered */
@@ -65,7 +65,7 @@ struct underlay {
 	uint32_t ifindex;
 	char dev[IFNAME_LEN_MAX + 1];
 	uint32_t mtu;
-	struct mac card;             /* of the device; zero: it has no Ethernet, or there is NAT */
+	struct mac nic;              /* of the device; zero: it has no Ethernet, or there is NAT */
 	bool ethernet;               /* also behind NAT */
 	uint8_t link_len;            /* of the prefix that `ip` has on it */
 	char text[TEXT_LEN_MAX + 1]; /* why this address was chosen */
@@ -104,7 +104,7 @@ enum request_type {
 	REQUEST_FORGET,
 	REQUEST_ADOPT,
 	REQUEST_READY,    /* would an ADD succeed? Answered with its refusal if not */
-	REQUEST_PLATFORM, /* an update from weft-kube; the answer has this node's state */
+	REQUEST_K8S,      /* an update from weft-kube; the answer has this node's state */
 	REQUEST_LOAD,     /* replaces all namespaces and policies */
 	REQUEST_POLICIES, /* lists them */
 	REQUEST_EXPLAIN,
@@ -123,13 +123,14 @@ struct pod_request {
 	struct ip ip6;              /* of an ADD: ends in `ip`; or none */
 	uint64_t wall_s;            /* for people */
 	char uid[POD_UID_MAX + 1];  /* K8S_POD_UID, or empty */
-	const struct kind *kind;    /* of an ADD, or NULL; borrowed for the step, also in a copy */
-	struct pod_caps caps;       /* of an ADD; borrowed for the step */
-	bool declares_ports;        /* of an ADD: its configuration gives portMappings to Weft */
+	/* of an ADD, or NULL; borrowed for the step, also in a copy */
+	const struct pod_identity *identity;
+	struct pod_caps caps; /* of an ADD; borrowed for the step */
+	bool declares_ports;  /* of an ADD: its configuration gives portMappings to Weft */
 };
 
 /* A node that Kubernetes lists. */
-struct platform_node {
+struct k8s_node {
 	char name[NAME_LEN_MAX + 1];
 	char ref[NODE_REF_MAX + 1]; /* tells machines of one name apart */
 	uint32_t ip;                /* 0: none yet */
@@ -143,7 +144,7 @@ enum finding_result {
 	FINDING_NO,
 };
 
-struct platform_finding {
+struct k8s_result {
 	uint64_t id; /* of the question */
 	enum finding_result result;
 	char node[NAME_LEN_MAX + 1]; /* YES to a token: where its pod runs */
@@ -177,17 +178,17 @@ struct object_list {
 	const struct object *objects;
 };
 
-struct platform_news {
+struct k8s_news {
 	bool takes_calls; /* weft-kube carries out ACTION_CALL */
 	uint64_t list;    /* the nodes are of this list; 0: nothing about nodes */
 	bool first, last; /* these nodes begin or complete the list; neither: changes */
 	size_t n;
-	const struct platform_node *nodes;
+	const struct k8s_node *nodes;
 	char trouble[TEXT_LEN_MAX + 1]; /* why weft-kube gets no updates; or empty */
 	bool unguarded;                 /* nodes without the Lease may write the ledger */
 	struct bytes token;             /* secret: this pod's; empty: not read yet */
 	size_t n_findings;              /* at most QUESTIONS_MAX */
-	const struct platform_finding *findings;
+	const struct k8s_result *findings;
 	size_t n_lists;
 	const struct object_list *lists;
 	uint64_t stale_ms; /* how long the watches have been broken; 0: they work */
@@ -248,7 +249,7 @@ struct request {
 	const struct gc_request *gc;           /* borrowed for the step */
 	const struct reclaim *forget;          /* borrowed for the step */
 	const struct leader_request *leader;   /* borrowed for the step */
-	const struct platform_news *platform;  /* borrowed for the step */
+	const struct k8s_news *k8s;            /* borrowed for the step */
 	const struct load_request *load;       /* borrowed for the step */
 	const struct explain_request *explain; /* borrowed for the step */
 	const struct query_request *query;     /* borrowed for the step */

@@ -47,7 +47,7 @@ struct named_port {
 };
 
 /* A pod's identity: all that a policy can match, except for the address. Similar pods share one. */
-struct kind {
+struct pod_identity {
 	const char *ns;
 	struct labels labels;
 	size_t n_ports;
@@ -120,9 +120,9 @@ struct object {
 		struct labels labels; /* of a namespace */
 		struct policy policy;
 		struct {
-			const char *uid;         /* as the runtime names it at ADD */
-			const struct kind *kind; /* NULL: beyond the bounds */
-			uint32_t ip;             /* status.podIP, unless it has ended; or 0 */
+			const char *uid;                     /* as the runtime names it at ADD */
+			const struct pod_identity *identity; /* NULL: beyond the bounds */
+			uint32_t ip; /* status.podIP, unless it has ended; or 0 */
 		} pod;
 	};
 };

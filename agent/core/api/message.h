@@ -146,13 +146,13 @@ static inline uint16_t probe_port_beside(uint16_t vxlan_port)
 enum unreachable { UNREACHABLE_IN = 1, UNREACHABLE_OUT = 2, UNREACHABLE_BOTH = 3 };
 
 /* The protocol's numbers, the worst first. */
-enum kernel_trouble {
+enum kernel_error {
 	KERNEL_FINE,
 	KERNEL_NO_TUNNEL,
 	KERNEL_FIREWALL,
 	KERNEL_LACKS,
 	KERNEL_REFUSES,
-	KERNEL_TROUBLE_COUNT,
+	KERNEL_ERROR_COUNT,
 };
 
 /* A fault that a member has measured, and announces in its record. */
@@ -161,7 +161,7 @@ struct path_fault {
 	uint32_t minute; /* of its beginning, since 1970; for people only */
 	uint16_t mtu;    /* no larger packet reaches the peer; 0: the path is unreachable */
 	uint8_t unreachable;
-	uint8_t kernel; /* enum kernel_trouble; then only `minute` is set besides */
+	uint8_t kernel; /* enum kernel_error; then only `minute` is set besides */
 };
 
 /* ---- members */
@@ -191,7 +191,7 @@ struct member_body {
 	uint32_t mtu;            /* of its underlay; 0: none yet */
 	struct key_ids keys;     /* of its secret */
 	bool takes;              /* it is forcing a change of leader (protocol.md 3.8) */
-	struct mac card;         /* it wants direct routes to this MAC; zero: none */
+	struct mac nic;          /* it wants direct routes to this MAC; zero: none */
 	bool ipv6;               /* it serves the ledger's IPv6 prefix */
 	bool answers_probes;
 	struct member_wg wg;
@@ -249,10 +249,10 @@ static inline bool bucket_set_any(const struct bucket_set *set)
 	return memcmp(set, &(struct bucket_set){ 0 }, sizeof(*set)) != 0;
 }
 
-/* Asks for the records of these buckets with after < uid <= upto whose leaves are not listed. */
+/* Asks for the records of these buckets with after < uid <= up_to whose leaves are not listed. */
 struct want_members {
 	struct bucket_set buckets;
-	struct uid after, upto; /* zero: no limit */
+	struct uid after, up_to; /* zero: no limit */
 	size_t n_leaves;
 	const uint64_t *leaves;
 };
@@ -276,7 +276,7 @@ struct slice_head {
 
 struct slice_entry {
 	const char *name;
-	struct identity_id kind;
+	struct identity_id identity;
 };
 
 struct slice_update {
@@ -286,19 +286,19 @@ struct slice_update {
 };
 
 struct slice_batch {
-	size_t n_slices, n_kinds;
+	size_t n_slices, n_identities;
 	const struct slice_update *slices;
-	const struct bytes *kinds; /* encoded identities, not validated yet */
-	bool page;                 /* the answer to WANT_SLICES */
-	uint32_t n_done;           /* so many of the blocks in that request are answered */
+	const struct bytes *identities; /* encoded identities, not validated yet */
+	bool page;                      /* the answer to WANT_SLICES */
+	uint32_t n_done;                /* so many of the blocks in that request are answered */
 };
 
 /* Requests these identities, and the slice of each block whose hash differs from the given leaf. */
 struct want_slices {
-	size_t n_blocks, n_kinds;
+	size_t n_blocks, n_identities;
 	const uint32_t *blocks;
 	const uint64_t *leaves;
-	const struct identity_id *kinds;
+	const struct identity_id *identities;
 };
 
 /* ---- the ledger's rows */
@@ -396,12 +396,12 @@ struct rows {
  * `want`, the message requests such a delta. */
 struct feed {
 	uint64_t after;
-	uint64_t upto;   /* the version that the sender shows */
+	uint64_t up_to;  /* the version that the sender shows */
 	uint64_t cursor; /* every row with changed <= cursor has now been sent in this transfer */
 	struct rows rows;
 	bool complete;
 	bool want;
-	struct hash root; /* of the ledger at `upto` */
+	struct hash root; /* of the ledger at `up_to` */
 	struct signature signature;
 };
 

@@ -85,7 +85,7 @@ struct record_pod {
 	uint64_t made_at_s;        /* wall clock, for people only */
 	struct instant freed_at;   /* of a FREE */
 	char uid[POD_UID_MAX + 1]; /* or empty */
-	struct bytes kind;         /* packed, borrowed; empty: not known */
+	struct bytes identity;     /* packed, borrowed; empty: not known */
 	struct pod_caps caps;      /* borrowed */
 };
 

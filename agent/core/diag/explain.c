@@ -97,7 +97,7 @@ static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
 		format_ruling(ctx, &(struct ruling){ true, RULING_NOT_ISOLATED }, direction, side);
 	if (own && own->kept && has_policies)
 		add_detail(side, "(the kernel still has the pod's earlier rules)");
-	if (remote && !ctx->settings->platform && *end->node)
+	if (remote && !ctx->settings->k8s && *end->node)
 		add_detail(side,
 			   out_text(ctx->out, "(if %s has loaded the same policies)", end->node));
 }
@@ -114,7 +114,7 @@ static void format_over_budget(struct diag_ctx *ctx, struct explained_side *side
 }
 
 /* Returns false if the receiver has no port with this name. */
-static bool find_port(const struct kind *kind, const char *name, struct flow *flow)
+static bool find_port(const struct pod_identity *kind, const char *name, struct flow *flow)
 {
 	for (size_t i = 0; kind && i < kind->n_ports; i++) {
 		const struct named_port *port = &kind->ports[i];
@@ -162,7 +162,8 @@ bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, stru
 	if (!find_addresses(ctx, request, ret))
 		return false;
 	to = flow_end_at(ctx->policy, &ret->to);
-	if (!*asked->port_name || find_port(flow_end_kind(ctx->policy, &to), asked->port_name, ret))
+	if (!*asked->port_name ||
+	    find_port(flow_end_identity(ctx->policy, &to), asked->port_name, ret))
 		return true;
 	answer_refuse(ctx->node, request->client, ANSWER_FAILED, "give the port's number",
 		      "%.100s has no port called '%s'", asked->to, asked->port_name);
@@ -172,19 +173,19 @@ bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, stru
 static struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow)
 {
 	struct explanation *ret = out_alloc(ctx->out, sizeof(*ret));
-	struct judgement judgement;
+	struct evaluation evaluation;
 
-	ret->kubernetes = ctx->settings->platform;
+	ret->kubernetes = ctx->settings->k8s;
 	ret->from = flow_end_at(ctx->policy, &flow->from);
 	ret->to = flow_end_at(ctx->policy, &flow->to);
 	ret->port = acl_format_port(ctx->out, flow);
-	policies_judge(ctx->policies, flow,
-		       ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,
-		       &ctx->out->arena, &judgement);
+	policies_evaluate(ctx->policies, flow,
+			  ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,
+			  &ctx->out->arena, &evaluation);
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
-		explain_side(ctx, &judgement.sides[d], d, d == INGRESS ? &ret->to : &ret->from,
+		explain_side(ctx, &evaluation.sides[d], d, d == INGRESS ? &ret->to : &ret->from,
 			     &ret->sides[d]);
-		if (judgement.sides[d].allowed && judgement.sides[d].reason == RULING_RULE &&
+		if (evaluation.sides[d].allowed && evaluation.sides[d].reason == RULING_RULE &&
 		    policies_refuse(ctx->policies, flow, d))
 			format_over_budget(ctx, &ret->sides[d]);
 		if (ret->sides[d].verdict > ret->verdict)

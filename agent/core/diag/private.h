@@ -219,15 +219,16 @@ struct trace_hint {
 };
 
 /* Returns our configured port for this outer packet: that of VXLAN, or one of WireGuard's. */
-uint16_t trace_hint_port(const struct diag_ctx *ctx, const struct sighting *seen);
+uint16_t trace_hint_port(const struct diag_ctx *ctx, const struct packet_trace *seen);
 /* Returns the name if it is that of the tunnel or of a WireGuard device, and otherwise NULL. */
 const char *trace_hint_device(const char *name);
 
 /* These find the command that lets a dropped packet pass, or return false. `node` dropped the outer
  * packet on its way to or from `other`, which may be zero. */
-bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct sighting *seen,
+bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct packet_trace *seen,
 		       const struct uid *node, const struct uid *other, struct trace_hint *ret);
-bool trace_hint_packet(struct diag_ctx *ctx, const struct sighting *seen, struct trace_hint *ret);
+bool trace_hint_packet(struct diag_ctx *ctx, const struct packet_trace *seen,
+		       struct trace_hint *ret);
 
 /* ---- trace_hops.c */
 

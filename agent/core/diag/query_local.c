@@ -60,7 +60,7 @@ struct query_path query_path_to(const struct diag_ctx *ctx, const struct uid *pe
 		return ret;
 	ret.peer = ends.peer_ip;
 	ret.state = path_code(path);
-	ret.unsettled = path->state == PATH_UNKNOWN || path->wanted || path_is_in_doubt(path);
+	ret.unsettled = path->state == PATH_UNKNOWN || path->wanted || path_is_unsettled(path);
 	if (ret.state > QUERY_PATH_SILENT) {
 		ret.size = path->mtu ? path->mtu : path->full;
 		ret.rtt_us = path->rtt_us < QUERY_RTT_MAX_US ? path->rtt_us : QUERY_RTT_MAX_US;
@@ -126,7 +126,7 @@ struct query_facts query_own_events(struct diag_ctx *ctx, bool with_news)
 		int64_t age_ms = instant_diff_ms(ctx->out->now, line->at);
 
 		/* Copy the text: new events may overwrite it before the answer is sent. */
-		if (with_news || line->level != EVENT_RING_NEWS)
+		if (with_news || line->level != EVENT_RING_CLUSTER)
 			facts.events[facts.n_events++] = (struct query_event){
 				.age_ms = age_ms > 0 ? (uint64_t)age_ms : 0,
 				.count = line->count,
@@ -217,7 +217,7 @@ bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct q
 	query_answer_statement(id, answer, &ctx->node->cluster, &statement);
 	if (sign_verify(&row->sign_pk, &statement, &answer->signature))
 		return true;
-	conn_shun(ctx->conns, conn, "a forged answer to a query", ctx->out);
+	conn_ban(ctx->conns, conn, "a forged answer to a query", ctx->out);
 	return false;
 }
 

@@ -132,7 +132,7 @@ static bool verify_flood(struct diag_ctx *ctx, struct conn *conn,
 	if (sign_verify(&gossip_row(ctx->member, &id->asker)->sign_pk, &statement,
 			&question->signature))
 		return true;
-	conn_shun(ctx->conns, conn, "a forged query", ctx->out);
+	conn_ban(ctx->conns, conn, "a forged query", ctx->out);
 	return false;
 }
 

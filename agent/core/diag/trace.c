@@ -116,7 +116,7 @@ static void record_capture(struct diag_ctx *ctx, const struct uid *from,
 		if (i == RECEIVER && trace->phase == PHASE_RECEIVER)
 			trace->receiver_first = true;
 		side->news = *news;
-		if (i == SENDER && news->tunnel.fate == FATE_LEFT)
+		if (i == SENDER && news->tunnel.verdict == PACKET_IS_LEFT)
 			trace->left_at = instant_min(trace->left_at, ctx->out->now);
 	}
 }
@@ -349,7 +349,8 @@ static bool has_seen_enough(struct diag_ctx *ctx)
 		trace->until = instant_add_ms(ctx->out->now, TRACE_FLIGHT_MS);
 	}
 	return receiver->step != CAPTURE_RUNS || trace_hops_are_complete(receiver) ||
-	       sender->packet.fate == FATE_DROPPED || sender->tunnel.fate == FATE_DROPPED;
+	       sender->packet.verdict == PACKET_IS_DROPPED ||
+	       sender->tunnel.verdict == PACKET_IS_DROPPED;
 }
 
 void trace_run(struct diag_ctx *ctx)

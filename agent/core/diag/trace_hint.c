@@ -10,7 +10,7 @@
 
 /* kube-proxy's chains get no hint. It drops on purpose, for example for a Service without pods, and
  * it would overwrite our change. */
-static struct hint_chain chain_of(const struct sighting *seen, struct trace_hint *hint)
+static struct hint_chain chain_of(const struct packet_trace *seen, struct trace_hint *hint)
 {
 	bool proxy = strncmp(seen->chain, "KUBE-", 5) == 0 ||
 		     strcmp(seen->table, "kube-proxy") == 0;
@@ -21,7 +21,7 @@ static struct hint_chain chain_of(const struct sighting *seen, struct trace_hint
 	return (struct hint_chain){ hint->tool, seen->family, seen->table, seen->base_chain };
 }
 
-uint16_t trace_hint_port(const struct diag_ctx *ctx, const struct sighting *seen)
+uint16_t trace_hint_port(const struct diag_ctx *ctx, const struct packet_trace *seen)
 {
 	const struct config *settings = ctx->settings;
 
@@ -40,7 +40,7 @@ const char *trace_hint_device(const char *name)
 	return NULL;
 }
 
-bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct sighting *seen,
+bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct packet_trace *seen,
 		       const struct uid *node, const struct uid *other, struct trace_hint *ret)
 {
 	struct hint_chain chain = chain_of(seen, ret);
@@ -61,13 +61,14 @@ bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct sighting *seen,
 
 /* The report does not name the netfilter hook, so we infer it. A packet for a pod passes no input
  * chain, and iptables names its chains after their hooks. */
-static bool is_dropped_before_routing(struct diag_ctx *ctx, const struct sighting *seen)
+static bool is_dropped_before_routing(struct diag_ctx *ctx, const struct packet_trace *seen)
 {
 	return flow_end_at(ctx->policy, &seen->last.to).type != END_NODE ||
 	       (strcmp(seen->base_chain, "PREROUTING") == 0 && !strstr(seen->rule, "dport"));
 }
 
-bool trace_hint_packet(struct diag_ctx *ctx, const struct sighting *seen, struct trace_hint *ret)
+bool trace_hint_packet(struct diag_ctx *ctx, const struct packet_trace *seen,
+		       struct trace_hint *ret)
 {
 	const struct flow *flow = &seen->last;
 	struct ip_prefix range = ip_prefix_from4(ctx->settings->range);

@@ -20,23 +20,23 @@ struct hop_builder {
 	const char *narrowest; /* the device with that MTU */
 };
 
-static bool is_final(const struct sighting *seen)
+static bool is_final(const struct packet_trace *seen)
 {
-	return seen->fate > FATE_SEEN;
+	return seen->verdict > PACKET_IS_SEEN;
 }
 
-static bool enters_tunnel(const struct sighting *seen)
+static bool enters_tunnel(const struct packet_trace *seen)
 {
-	return seen->fate == FATE_LEFT && trace_hint_device(seen->out);
+	return seen->verdict == PACKET_IS_LEFT && trace_hint_device(seen->out);
 }
 
-static bool is_delivered(const struct sighting *seen)
+static bool is_delivered(const struct packet_trace *seen)
 {
-	return seen->fate == FATE_LOCAL ||
-	       (seen->fate == FATE_LEFT && strncmp(seen->out, "wf", 2) == 0);
+	return seen->verdict == PACKET_IS_LOCAL ||
+	       (seen->verdict == PACKET_IS_LEFT && strncmp(seen->out, "wf", 2) == 0);
 }
 
-static bool is_translated(const struct sighting *seen)
+static bool is_translated(const struct packet_trace *seen)
 {
 	return is_final(seen) && seen->last.to.len > 0 &&
 	       (!ip_eq(&seen->first.from, &seen->last.from) ||
@@ -45,7 +45,7 @@ static bool is_translated(const struct sighting *seen)
 
 /* The capture matches a tunnel packet by the original inner addresses, so it misses one after
  * NAT. */
-static bool awaits_tunnel(const struct sighting *seen)
+static bool awaits_tunnel(const struct packet_trace *seen)
 {
 	return enters_tunnel(seen) && !is_translated(seen);
 }
@@ -54,12 +54,12 @@ bool trace_hops_are_complete(const struct capture_message *news)
 {
 	if (awaits_tunnel(&news->packet))
 		return is_final(&news->tunnel);
-	return is_final(&news->packet) || news->tunnel.fate == FATE_DROPPED;
+	return is_final(&news->packet) || news->tunnel.verdict == PACKET_IS_DROPPED;
 }
 
 /* ---- formatting */
 
-static bool is_wireguard(const struct hop_builder *t, const struct sighting *outer)
+static bool is_wireguard(const struct hop_builder *t, const struct packet_trace *outer)
 {
 	return trace_hint_port(t->ctx, outer) != t->ctx->settings->vxlan_port;
 }
@@ -113,7 +113,7 @@ static void conclude(struct hop_builder *t, enum hop_result verdict, const char 
 
 /* ---- drops */
 
-static void report_refusal(struct hop_builder *t, const struct sighting *seen)
+static void report_refusal(struct hop_builder *t, const struct packet_trace *seen)
 {
 	add_hop(t, HOP_DROPPED, "refused by network policy", out_text(t->out, "%s", seen->comment));
 	conclude(t, HOP_DROPPED, out_text(t->out, "refused by a policy on %s", t->node),
@@ -126,7 +126,7 @@ static void report_refusal(struct hop_builder *t, const struct sighting *seen)
 }
 
 /* Returns the command that lets the packet pass and adds its notes, or returns NULL. */
-static const char *find_hint(struct hop_builder *t, const struct sighting *seen)
+static const char *find_hint(struct hop_builder *t, const struct packet_trace *seen)
 {
 	const struct trace_side *side = &t->facts->sides[t->which];
 	const struct trace_side *other = &t->facts->sides[t->which == SENDER ? RECEIVER : SENDER];
@@ -157,14 +157,14 @@ static const char *find_hint(struct hop_builder *t, const struct sighting *seen)
 
 /* We suggest deleting only a plain nft rule for a specific port. A broader rule may be the
  * machine's only protection, and other tools manage their own rules. */
-static bool may_be_deleted(const struct sighting *seen)
+static bool may_be_deleted(const struct packet_trace *seen)
 {
 	return seen->handle && strstr(seen->rule, "dport") && !strstr(seen->rule, "dport !=") &&
 	       *seen->base_chain && strcmp(seen->table, "kube-proxy") != 0 &&
 	       hint_tool_of(seen->family, seen->table, seen->base_chain, seen->met_ufw) == HINT_NFT;
 }
 
-static void report_drop(struct hop_builder *t, const struct sighting *seen)
+static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 {
 	const char *chain = out_text(t->out, "%s %s %s", seen->family, seen->table, seen->chain);
 	bool ours = strcmp(seen->family, "inet") == 0 && strcmp(seen->table, "weft") == 0;
@@ -256,15 +256,15 @@ static const char *report_route_lookup(struct hop_builder *t, bool onward,
  * count only if they agree with the capture. Returns false if they explain a drop. */
 static bool report_onward(struct hop_builder *t, const struct capture_message *news)
 {
-	const struct sighting *seen = &news->packet;
+	const struct packet_trace *seen = &news->packet;
 	bool diverted = seen->last.to.len > 0 && !ip_eq(&seen->last.to, &t->facts->flow.to);
-	bool went_on = t->which == SENDER && news->tunnel.fate != FATE_UNSEEN;
-	enum hop_result result = seen->fate == FATE_UNSEEN ? HOP_UNKNOWN : HOP_DROPPED;
+	bool went_on = t->which == SENDER && news->tunnel.verdict != PACKET_IS_UNSEEN;
+	enum hop_result result = seen->verdict == PACKET_IS_UNSEEN ? HOP_UNKNOWN : HOP_DROPPED;
 	const char *next;
 
-	if (diverted || seen->fate == FATE_LOCAL ||
+	if (diverted || seen->verdict == PACKET_IS_LOCAL ||
 	    (went_on && news->onward.state != ROUTE_LOOKUP_REACHABLE) ||
-	    (seen->fate == FATE_LEFT && strcmp(seen->out, news->onward.device) != 0))
+	    (seen->verdict == PACKET_IS_LEFT && strcmp(seen->out, news->onward.device) != 0))
 		return true;
 	next = report_route_lookup(t, true, result);
 	if (next)
@@ -283,7 +283,7 @@ static void report_back(struct hop_builder *t)
 
 /* ---- one packet's hooks */
 
-static void report_vanishing(struct hop_builder *t, const struct sighting *seen)
+static void report_vanishing(struct hop_builder *t, const struct packet_trace *seen)
 {
 	bool legacy = t->facts->sides[t->which].news.legacy, plain = hint_is_plain(seen->in);
 
@@ -298,7 +298,7 @@ static void report_vanishing(struct hop_builder *t, const struct sighting *seen)
 }
 
 /* Returns false if the packet was dropped. */
-static bool report_sighting(struct hop_builder *t, const struct sighting *seen)
+static bool report_packet(struct hop_builder *t, const struct packet_trace *seen)
 {
 	const struct capture_message *news = &t->facts->sides[t->which].news;
 	bool inner = seen == &news->packet;
@@ -307,7 +307,7 @@ static bool report_sighting(struct hop_builder *t, const struct sighting *seen)
 				 : "";
 	const char *outer = is_wireguard(t, seen) ? "WireGuard packet " : "tunnel packet ";
 
-	if (seen->fate != FATE_UNSEEN) {
+	if (seen->verdict != PACKET_IS_UNSEEN) {
 		t->silent = t->silent && !inner && is_wireguard(t, seen);
 		add_hop(t, HOP_OK,
 			out_text(t->out, "%s%s %s%s", inner ? "" : outer,
@@ -315,17 +315,17 @@ static bool report_sighting(struct hop_builder *t, const struct sighting *seen)
 				 *seen->in ? "enters by " : "is sent by the node", seen->in),
 			"");
 	}
-	if (seen->fate == FATE_DROPPED) {
+	if (seen->verdict == PACKET_IS_DROPPED) {
 		(seen->by_policy ? report_refusal : report_drop)(t, seen);
 		return false;
 	}
 	if (inner && !report_onward(t, news))
 		return false;
-	if (seen->fate == FATE_SEEN)
+	if (seen->verdict == PACKET_IS_SEEN)
 		report_vanishing(t, seen);
-	else if (seen->fate == FATE_LOCAL)
+	else if (seen->verdict == PACKET_IS_LOCAL)
 		add_hop(t, HOP_OK, "passes all rules, and is handed to the node", as);
-	else if (seen->fate == FATE_LEFT)
+	else if (seen->verdict == PACKET_IS_LEFT)
 		add_hop(t, HOP_OK,
 			out_text(t->out, "passes all rules, and leaves by %s", seen->out), as);
 	return true;
@@ -339,8 +339,8 @@ static bool has_captured(const struct trace_side *side)
 	const struct capture_message *news = &side->news;
 
 	return news->step == CAPTURE_ENDED ||
-	       (news->step == CAPTURE_RUNS &&
-		(news->packet.fate != FATE_UNSEEN || news->tunnel.fate != FATE_UNSEEN));
+	       (news->step == CAPTURE_RUNS && (news->packet.verdict != PACKET_IS_UNSEEN ||
+					       news->tunnel.verdict != PACKET_IS_UNSEEN));
 }
 
 static void report_absence(struct hop_builder *t, const struct trace_side *side)
@@ -364,7 +364,8 @@ static bool is_lost_between(const struct trace_facts *facts)
 	const struct capture_message *receiver = &facts->sides[RECEIVER].news;
 
 	return facts->had_time && receiver->step == CAPTURE_ENDED && !receiver->lossy &&
-	       receiver->tunnel.fate == FATE_UNSEEN && receiver->packet.fate == FATE_UNSEEN;
+	       receiver->tunnel.verdict == PACKET_IS_UNSEEN &&
+	       receiver->packet.verdict == PACKET_IS_UNSEEN;
 }
 
 static void report_loss(struct hop_builder *t)
@@ -393,9 +394,9 @@ static void report_loss(struct hop_builder *t)
 static void report_no_packet(struct hop_builder *t, const struct capture_message *news,
 			     size_t which)
 {
-	if (news->tunnel.fate == FATE_UNSEEN || is_wireguard(t, &news->tunnel))
+	if (news->tunnel.verdict == PACKET_IS_UNSEEN || is_wireguard(t, &news->tunnel))
 		add_hop(t, HOP_UNKNOWN, "no such packet was seen", "");
-	else if (news->tunnel.fate != FATE_SEEN)
+	else if (news->tunnel.verdict != PACKET_IS_SEEN)
 		add_hop(t, HOP_UNKNOWN,
 			which == SENDER ? "the packet in the next tunnel packet passed no rule"
 					: "the packet inside passed no rule",
@@ -410,7 +411,7 @@ static void report_no_tunnel_packet(struct hop_builder *t)
 }
 
 /* The sender's node decides the verdict only if there is no other node to receive the packet. */
-static void report_end(struct hop_builder *t, const struct sighting *seen, size_t which)
+static void report_end(struct hop_builder *t, const struct packet_trace *seen, size_t which)
 {
 	bool last = which == RECEIVER || uid_is_zero(&t->facts->sides[RECEIVER].uid);
 	bool diverted = t->report->to.type != END_OUTSIDE && is_translated(seen) &&
@@ -421,7 +422,7 @@ static void report_end(struct hop_builder *t, const struct sighting *seen, size_
 	else if (is_translated(seen) && *flow_end_at(t->ctx->policy, &seen->last.to).node)
 		conclude(t, HOP_UNKNOWN, out_text(t->out, "%s changes its addresses", t->node),
 			 trace_command(t, &seen->last, ""));
-	else if (last && seen->fate == FATE_LEFT)
+	else if (last && seen->verdict == PACKET_IS_LEFT)
 		conclude(t, HOP_UNKNOWN,
 			 out_text(t->out, "leaves %s, and Weft sees no further", t->node), "");
 }
@@ -449,16 +450,17 @@ static bool report_side(struct hop_builder *t, size_t which)
 		report_loss(t);
 		return false;
 	}
-	if (which == RECEIVER && !report_sighting(t, &news->tunnel))
+	if (which == RECEIVER && !report_packet(t, &news->tunnel))
 		return false;
 	if (which == SENDER)
 		report_back(t);
-	if (news->packet.fate == FATE_UNSEEN)
+	if (news->packet.verdict == PACKET_IS_UNSEEN)
 		report_no_packet(t, news, which);
-	if (!report_sighting(t, &news->packet) ||
-	    (which == SENDER && !report_sighting(t, &news->tunnel)))
+	if (!report_packet(t, &news->packet) ||
+	    (which == SENDER && !report_packet(t, &news->tunnel)))
 		return false;
-	if (which == SENDER && awaits_tunnel(&news->packet) && news->tunnel.fate == FATE_UNSEEN)
+	if (which == SENDER && awaits_tunnel(&news->packet) &&
+	    news->tunnel.verdict == PACKET_IS_UNSEEN)
 		report_no_tunnel_packet(t);
 	if (which == RECEIVER)
 		report_back(t);
@@ -493,13 +495,13 @@ static void report_silence(struct hop_builder *t)
 static void report_stray(struct hop_builder *t)
 {
 	const struct trace_side *from = &t->facts->sides[SENDER];
-	const struct sighting *seen = &from->news.packet;
+	const struct packet_trace *seen = &from->news.packet;
 	const struct ip *to = &t->facts->flow.to;
 	bool due = !t->ctx->settings->direct &&
 		   (t->report->to.type == END_POD ||
 		    (to->len == 4 && prefix_has(t->ctx->settings->range, ip_last4(to))));
 
-	if (!due || seen->fate != FATE_LEFT || enters_tunnel(seen) || is_delivered(seen))
+	if (!due || seen->verdict != PACKET_IS_LEFT || enters_tunnel(seen) || is_delivered(seen))
 		return;
 	t->node = out_text(t->out, "%s", from->name);
 	conclude(t, HOP_UNKNOWN,
@@ -514,7 +516,7 @@ static void report_no_session(struct hop_builder *t)
 	const struct trace_side *from = &t->facts->sides[SENDER], *to = &t->facts->sides[RECEIVER];
 
 	if (!enters_tunnel(&from->news.packet) || !is_wireguard(t, &to->news.tunnel) ||
-	    to->news.packet.fate != FATE_UNSEEN)
+	    to->news.packet.verdict != PACKET_IS_UNSEEN)
 		return;
 	t->node = out_text(t->out, "%s", from->name);
 	add_note(t, "the answer to WireGuard's handshake may be lost: trace the other direction");

@@ -123,11 +123,11 @@ static uint32_t take_offset(struct own_block *block, uint32_t offset)
 
 static bool min_quarantine_over(const struct own_block *block, uint32_t offset, struct instant now)
 {
-	return instant_reached(now, instant_add_ms(block->freed_at[offset], REST_PRESSED_MS));
+	return instant_reached(now, instant_add_ms(block->freed_at[offset], QUARANTINE_MIN_MS));
 }
 
 /* If no address is free, use the one that has been quarantined longest, but never before
- * REST_PRESSED_MS. */
+ * QUARANTINE_MIN_MS. */
 static bool take_quarantined(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
 {
 	struct own_block *best = NULL;
@@ -154,7 +154,7 @@ static bool take_quarantined(struct blocks *blocks, struct instant now, uint32_t
 	return true;
 }
 
-bool blocks_take(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
+bool blocks_alloc(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
 {
 	for (size_t i = 0; i < blocks->n; i++) {
 		struct own_block *block = blocks->own[i];
@@ -167,7 +167,7 @@ bool blocks_take(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
 	return take_quarantined(blocks, now, ret_ip);
 }
 
-bool blocks_take_exact(struct blocks *blocks, struct instant now, uint32_t ip)
+bool blocks_alloc_exact(struct blocks *blocks, struct instant now, uint32_t ip)
 {
 	struct own_block *block = blocks_of_ip(blocks, ip);
 	uint32_t offset = ip % BLOCK_SIZE;
@@ -213,7 +213,7 @@ void blocks_untake(struct blocks *blocks, uint32_t ip)
 		block->used &= ~bit(ip - block->base);
 }
 
-void blocks_rested(struct blocks *blocks, struct instant now)
+void blocks_end_quarantine(struct blocks *blocks, struct instant now)
 {
 	for (size_t i = 0; i < blocks->n; i++) {
 		struct own_block *block = blocks->own[i];

@@ -28,43 +28,43 @@ static const unsigned may_become[CLIENT_STATE_COUNT] = {
 	[CLIENT_OUT] = MAY(CLIENT_NONE),
 };
 
-static void client_become(struct orders *orders, enum client_state next)
+static void client_become(struct ledger_client *commands, enum client_state next)
 {
-	STATE_MOVE(may_become, orders->state, next);
+	STATE_MOVE(may_become, commands->state, next);
 }
 
-void client_init(struct orders *orders)
+void client_init(struct ledger_client *commands)
 {
-	*orders = (struct orders){ .not_before = { .ms = INT64_MIN } };
+	*commands = (struct ledger_client){ .not_before = { .ms = INT64_MIN } };
 }
 
 void client_end(struct ipam_ctx *ctx)
 {
-	if (ctx->orders.state != CLIENT_NONE)
-		client_become(&ctx->orders, CLIENT_NONE);
-	ctx->orders.has_redirect = false;
+	if (ctx->commands.state != CLIENT_NONE)
+		client_become(&ctx->commands, CLIENT_NONE);
+	ctx->commands.has_redirect = false;
 }
 
 void client_session_ended(struct ipam_ctx *ctx)
 {
 	client_end(ctx);
 	if (!MUTANT(refusal_outlives_session))
-		ctx->orders.not_before = ctx->out->now;
+		ctx->commands.not_before = ctx->out->now;
 }
 
 void client_saved(struct ipam_ctx *ctx)
 {
-	client_become(&ctx->orders, CLIENT_OUT);
-	ctx->orders.send_at = ctx->out->now;
+	client_become(&ctx->commands, CLIENT_OUT);
+	ctx->commands.send_at = ctx->out->now;
 }
 
 /* Take the number back: if no command carried it, our row would never show it, and the view would
  * never confirm this session. An ATTACH has a nonce instead. */
 void client_not_saved(struct ipam_ctx *ctx)
 {
-	struct orders *orders = &ctx->orders;
+	struct ledger_client *commands = &ctx->commands;
 
-	if (orders->state == CLIENT_SAVING && orders->command.op != COMMAND_ATTACH)
+	if (commands->state == CLIENT_SAVING && commands->command.op != COMMAND_ATTACH)
 		ctx->session.seq--;
 	client_end(ctx);
 }
@@ -72,13 +72,13 @@ void client_not_saved(struct ipam_ctx *ctx)
 /* The command has taken effect when the row's last seq is its own. */
 void client_settle(struct ipam_ctx *ctx)
 {
-	struct orders *orders = &ctx->orders;
+	struct ledger_client *commands = &ctx->commands;
 
-	if (orders->state != CLIENT_OUT || !session_is_shown(ctx))
+	if (commands->state != CLIENT_OUT || !session_is_shown(ctx))
 		return;
 	client_end(ctx);
 	if (session_my_row(ctx)->last_reply.outcome == OUTCOME_NO_SPACE)
-		orders->not_before = instant_add_ms(ctx->out->now, NO_SPACE_MS);
+		commands->not_before = instant_add_ms(ctx->out->now, NO_SPACE_MS);
 	else
 		ctx->session.why[0] = '\0';
 }
@@ -118,13 +118,13 @@ const char *client_leave_obstacle(struct ipam_ctx *ctx)
 
 static void begin_command(struct ipam_ctx *ctx, const struct command *command)
 {
-	struct orders *orders = &ctx->orders;
+	struct ledger_client *commands = &ctx->commands;
 
-	orders->command = *command;
-	orders->command.uid = ctx->settings->uid;
-	orders->command.epoch = ctx->session.epoch;
-	orders->command.seq = ++ctx->session.seq;
-	client_become(orders, CLIENT_SAVING);
+	commands->command = *command;
+	commands->command.uid = ctx->settings->uid;
+	commands->command.epoch = ctx->session.epoch;
+	commands->command.seq = ++ctx->session.seq;
+	client_become(commands, CLIENT_SAVING);
 	persist_begin(ctx, PERSIST_SEQ);
 }
 
@@ -143,8 +143,8 @@ static void renew_identity(struct ipam_ctx *ctx, const struct peer_row *rival)
 
 static void begin_attach(struct ipam_ctx *ctx)
 {
-	struct orders *orders = &ctx->orders;
-	struct attach *attach = &orders->command.attach;
+	struct ledger_client *commands = &ctx->commands;
+	struct attach *attach = &commands->command.attach;
 	const struct peer_row *rival = ledger_mac_rival(ctx->view, &ctx->settings->uid);
 
 	if (rival) {
@@ -152,7 +152,7 @@ static void begin_attach(struct ipam_ctx *ctx)
 		return;
 	}
 	session_become(&ctx->session, SESSION_PREPARING);
-	orders->command = (struct command){ .uid = ctx->settings->uid, .op = COMMAND_ATTACH };
+	commands->command = (struct command){ .uid = ctx->settings->uid, .op = COMMAND_ATTACH };
 	*attach = (struct attach){
 		.seen = ctx->view->version,
 		.nonce = ctx->session.nonce,
@@ -161,9 +161,9 @@ static void begin_attach(struct ipam_ctx *ctx)
 	};
 	memcpy(attach->name, ctx->settings->name, sizeof(attach->name));
 	memcpy(attach->node_ref, k8s_node_ref(ctx->node), sizeof(attach->node_ref));
-	machine_prove(&ctx->settings->machine_proof, &ctx->node->cluster, &orders->command);
+	machine_prove(&ctx->settings->machine_proof, &ctx->node->cluster, &commands->command);
 	session_prepare_attach(ctx, attach);
-	client_become(orders, CLIENT_SAVING);
+	client_become(commands, CLIENT_SAVING);
 	persist_begin(ctx, PERSIST_END);
 }
 
@@ -249,7 +249,7 @@ static void begin_due(struct ipam_ctx *ctx)
 	}
 	back = surplus(ctx);
 	if (count && nothing_is_free(ctx)) {
-		ctx->orders.not_before = instant_add_ms(ctx->out->now, NO_SPACE_MS);
+		ctx->commands.not_before = instant_add_ms(ctx->out->now, NO_SPACE_MS);
 	} else if (count) {
 		command.op = COMMAND_ACQUIRE;
 		command.acquire = (struct acquire){ count, exact, block };
@@ -271,7 +271,7 @@ static void begin_due(struct ipam_ctx *ctx)
 
 void client_overtake_leave(struct ipam_ctx *ctx)
 {
-	if (ctx->orders.state != CLIENT_OUT || ctx->orders.command.op != COMMAND_LEAVE)
+	if (ctx->commands.state != CLIENT_OUT || ctx->commands.command.op != COMMAND_LEAVE)
 		return;
 	client_end(ctx);
 	for (size_t i = 0; i < ctx->blocks.n; i++)
@@ -283,26 +283,26 @@ void client_overtake_leave(struct ipam_ctx *ctx)
 
 static void send_command(struct ipam_ctx *ctx)
 {
-	struct orders *orders = &ctx->orders;
+	struct ledger_client *commands = &ctx->commands;
 	struct conn *conn;
 	const char *why;
 	struct message *message;
 
-	orders->asked = orders->has_redirect ? orders->redirect : *ledger_leader(ctx->view);
-	why = reach_leader(ctx, &orders->asked, orders->command.op, &conn);
+	commands->asked = commands->has_redirect ? commands->redirect : *ledger_leader(ctx->view);
+	why = reach_leader(ctx, &commands->asked, commands->command.op, &conn);
 	if (ctx->hooks->leader_may_be_copy(ctx->top))
 		why = "the leader on this node checks that it is no copy";
 	if (ctx->hooks->leader_catches_up(ctx->top))
 		text_line(ctx->session.why,
 			  "the leader waits up to 30 s for the other nodes to show their ledger");
-	orders->send_at =
+	commands->send_at =
 		instant_add_ms(ctx->out->now, prng_jitter_ms(&ctx->node->prng, SEND_AGAIN_MS, 10));
 	if (why) {
 		text_line(ctx->session.why, "%s", why);
 		return;
 	}
 	if (!conn) {
-		struct command command = orders->command;
+		struct command command = commands->command;
 
 		command.observed = (struct observed){ .endpoint = node_listen(ctx->node),
 						      .members = (uint32_t)ctx->members->n };
@@ -312,11 +312,11 @@ static void send_command(struct ipam_ctx *ctx)
 	}
 	message = out_alloc(ctx->out, sizeof(*message));
 	message->type = MESSAGE_COMMAND;
-	message->command = orders->command;
+	message->command = commands->command;
 	/* On an unauthenticated connection, any host could replay the proof under our uid. */
-	if (orders->command.op == COMMAND_ATTACH && conn->key_id == KEY_ID_NONE)
+	if (commands->command.op == COMMAND_ATTACH && conn->key_id == KEY_ID_NONE)
 		message->command.attach.proof = (struct machine_proof){ 0 };
-	if (orders->command.op == COMMAND_ATTACH &&
+	if (commands->command.op == COMMAND_ATTACH &&
 	    !ctx->hooks->own_token(ctx->top, &conn->uid, &message->command.attach.token)) {
 		text_line(ctx->session.why, "waiting for weft-kube to read this pod's token");
 		return;
@@ -328,20 +328,20 @@ static void send_command(struct ipam_ctx *ctx)
 void client_conn_up(struct ipam_ctx *ctx, const struct conn *conn)
 {
 	if (conn->dialled && conn->want == CONN_WANT_COMMAND)
-		ctx->orders.send_at = ctx->out->now;
+		ctx->commands.send_at = ctx->out->now;
 }
 
 void client_leader_changed(struct ipam_ctx *ctx)
 {
-	ctx->orders.has_redirect = false;
-	ctx->orders.send_at = ctx->out->now;
+	ctx->commands.has_redirect = false;
+	ctx->commands.send_at = ctx->out->now;
 }
 
 static bool may_begin(const struct ipam_ctx *ctx)
 {
 	return ctx->view->version > 0 && persist_may_begin(ctx) &&
-	       ctx->orders.state == CLIENT_NONE &&
-	       instant_reached(ctx->out->now, ctx->orders.not_before);
+	       ctx->commands.state == CLIENT_NONE &&
+	       instant_reached(ctx->out->now, ctx->commands.not_before);
 }
 
 static bool may_attach(const struct ipam_ctx *ctx)
@@ -363,7 +363,8 @@ void client_run(struct ipam_ctx *ctx)
 		begin_attach(ctx);
 	else if (ctx->session.state == SESSION_ATTACHED && may_begin(ctx))
 		begin_due(ctx);
-	if (ctx->orders.state == CLIENT_OUT && instant_reached(ctx->out->now, ctx->orders.send_at))
+	if (ctx->commands.state == CLIENT_OUT &&
+	    instant_reached(ctx->out->now, ctx->commands.send_at))
 		send_command(ctx);
 }
 
@@ -384,7 +385,7 @@ static void command_refused(struct ipam_ctx *ctx, const struct reply *reply)
 
 	out_log(ctx->out, TRACE_ERR, "rejected by the leader: %s -> retrying in %u s", reply->text,
 		wait_ms / 1000);
-	ctx->orders.not_before = instant_add_ms(ctx->out->now, wait_ms);
+	ctx->commands.not_before = instant_add_ms(ctx->out->now, wait_ms);
 	client_end(ctx);
 	if (ctx->session.state == SESSION_ATTACHING)
 		session_become(&ctx->session, SESSION_DENIED);
@@ -392,12 +393,13 @@ static void command_refused(struct ipam_ctx *ctx, const struct reply *reply)
 
 void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply)
 {
-	struct orders *orders = &ctx->orders;
-	uint64_t awaited = orders->command.op == COMMAND_ATTACH ? orders->command.attach.nonce
-								: orders->command.seq;
+	struct ledger_client *commands = &ctx->commands;
+	uint64_t awaited = commands->command.op == COMMAND_ATTACH ? commands->command.attach.nonce
+								  : commands->command.seq;
 
 	/* Ignore replies from any other node than the leader that we asked. */
-	if (orders->state != CLIENT_OUT || reply->seq != awaited || !uid_eq(from, &orders->asked))
+	if (commands->state != CLIENT_OUT || reply->seq != awaited ||
+	    !uid_eq(from, &commands->asked))
 		return;
 	/* An ADD that gets no address meanwhile shows this text. */
 	memcpy(ctx->session.why, reply->text, sizeof(ctx->session.why));
@@ -407,24 +409,24 @@ void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct rep
 	case OUTCOME_OLD:
 		text_line(ctx->session.why, "%s",
 			  "the leader has answered; its ledger has not arrived here yet");
-		orders->send_at = instant_add_ms(ctx->out->now, REPLY_WAIT_MS);
+		commands->send_at = instant_add_ms(ctx->out->now, REPLY_WAIT_MS);
 		break;
 	case OUTCOME_NO_SPACE:
 	case OUTCOME_FENCED:
-		orders->send_at = instant_add_ms(ctx->out->now, REPLY_WAIT_MS);
+		commands->send_at = instant_add_ms(ctx->out->now, REPLY_WAIT_MS);
 		break;
 	case OUTCOME_DENIED:
 		command_refused(ctx, reply);
 		break;
 	case OUTCOME_REDIRECT:
-		orders->has_redirect = reply->has_redirect;
-		orders->redirect = reply->redirect;
-		orders->send_at = instant_add_ms(ctx->out->now, 200);
+		commands->has_redirect = reply->has_redirect;
+		commands->redirect = reply->redirect;
+		commands->send_at = instant_add_ms(ctx->out->now, 200);
 		break;
 	case OUTCOME_NO_LEADER:
 	case OUTCOME_BUSY:
 	case OUTCOME_UNKNOWN:
-		orders->send_at = instant_add_ms(
+		commands->send_at = instant_add_ms(
 			ctx->out->now, prng_jitter_ms(&ctx->node->prng, wait_of(reply, 200), 50));
 		break;
 	case OUTCOME_COUNT:
@@ -434,24 +436,24 @@ void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct rep
 
 const struct uid *client_leader_to_reach(const struct ipam_ctx *ctx)
 {
-	const struct orders *orders = &ctx->orders;
+	const struct ledger_client *commands = &ctx->commands;
 
-	if (orders->state != CLIENT_OUT &&
+	if (commands->state != CLIENT_OUT &&
 	    !(ctx->session.leave_wanted && ctx->session.state == SESSION_ATTACHED))
 		return NULL;
-	return orders->has_redirect ? &orders->redirect : ledger_leader(ctx->view);
+	return commands->has_redirect ? &commands->redirect : ledger_leader(ctx->view);
 }
 
 struct instant client_deadline(const struct ipam_ctx *ctx)
 {
 	if (ctx->node->stopping || ctx->durable.step != PERSIST_IDLE)
 		return instant_never();
-	if (ctx->orders.state == CLIENT_OUT)
-		return ctx->orders.send_at;
+	if (ctx->commands.state == CLIENT_OUT)
+		return ctx->commands.send_at;
 	if (instant_after(ctx->durable.after, ctx->out->now))
 		return ctx->durable.after;
-	if (instant_after(ctx->orders.not_before, ctx->out->now))
-		return ctx->orders.not_before;
+	if (instant_after(ctx->commands.not_before, ctx->out->now))
+		return ctx->commands.not_before;
 	return ctx->session.state == SESSION_ATTACHED && ctx->view->version > 0
 		       ? next_surplus(ctx).at
 		       : instant_never();

@@ -28,14 +28,14 @@
 #include "core/member/member.h"
 
 struct ipam_ctx;
-struct orders;
+struct ledger_client;
 struct pod;
 
 /* ---- blocks.c */
 
 enum {
 	QUARANTINE_MS = 60000,
-	REST_PRESSED_MS = 5000,
+	QUARANTINE_MIN_MS = 5000,
 	SURPLUS_MS = 600000,
 };
 
@@ -67,15 +67,15 @@ struct own_block *blocks_find(const struct blocks *blocks, uint32_t index);
 struct own_block *blocks_of_ip(const struct blocks *blocks, uint32_t ip);
 
 /* Allocates an address from a confirmed block. Returns false if none is available. */
-bool blocks_take(struct blocks *blocks, struct instant now, uint32_t *ret_ip);
-bool blocks_take_exact(struct blocks *blocks, struct instant now, uint32_t ip);
+bool blocks_alloc(struct blocks *blocks, struct instant now, uint32_t *ret_ip);
+bool blocks_alloc_exact(struct blocks *blocks, struct instant now, uint32_t ip);
 /* Marks a recorded address as used. An address outside our blocks is ignored. */
 void blocks_use(struct blocks *blocks, uint32_t ip);
 /* Frees the address, and begins its quarantine. */
 void blocks_free(struct blocks *blocks, uint32_t ip, struct instant now);
 /* Returns an address that no pod has used, without a quarantine. */
 void blocks_untake(struct blocks *blocks, uint32_t ip);
-void blocks_rested(struct blocks *blocks, struct instant now);
+void blocks_end_quarantine(struct blocks *blocks, struct instant now);
 
 struct blocks_counts {
 	/* The number of confirmed blocks that are not being released, and of their addresses. */
@@ -92,7 +92,7 @@ struct instant blocks_quarantine_deadline(const struct blocks *blocks);
 
 enum client_state { CLIENT_NONE, CLIENT_SAVING, CLIENT_OUT, CLIENT_STATE_COUNT };
 
-void client_init(struct orders *orders);
+void client_init(struct ledger_client *commands);
 void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply);
 /* Sends the command at once if the connection was dialled for it, because the leader closes idle
  * connections. */
@@ -200,11 +200,11 @@ enum pod_state {
 
 enum {
 	POD_REWRITE_MS = 5000,
-	POD_NO_END_MS = 300000, /* a pod without a host veth waits so long for its DEL */
+	POD_NO_VETH_MS = 300000, /* a pod without a host veth waits so long for its DEL */
 	/* The same, if the host veth disappeared while no agent ran. The CNI program has then
 	 * removed it, and no DEL will follow (cni-shim/main.c). The short wait lets an interrupted
 	 * ADD be retried with the same address. */
-	POD_NO_END_EARLIER_MS = 500,
+	POD_NO_VETH_EARLIER_MS = 500,
 };
 
 /* One interface of a local pod. Its strings follow the struct at their real length, to save
@@ -213,16 +213,16 @@ struct pod {
 	const char *container_id, *ifname; /* the key; these four are in `strings` */
 	const char *name;                  /* "namespace/name", or empty */
 	const char *netns;
-	const struct held_identity *kind; /* held; NULL: not known */
-	struct pod_caps caps;             /* owned */
-	uint64_t number;                  /* of the request that made it */
-	uint64_t made_at_s;               /* wall clock, for people only */
+	const struct held_identity *identity; /* held; NULL: not known */
+	struct pod_caps caps;                 /* owned */
+	uint64_t number;                      /* of the request that made it */
+	uint64_t made_at_s;                   /* wall clock, for people only */
 	uint32_t ip, mtu;
 	struct prefix48 prefix6; /* of its IPv6 address, or none */
 	enum pod_state state;
-	bool has_end; /* its host veth exists, as far as we know */
-	bool earlier; /* an earlier process recorded it, and may not have answered the ADD */
-	bool kept;    /* it keeps its old rules until all policy data is known (policy/enforce.c) */
+	bool has_veth; /* its host veth exists, as far as we know */
+	bool earlier;  /* an earlier process recorded it, and may not have answered the ADD */
+	bool kept; /* it keeps its old rules until all policy data is known (policy/enforce.c) */
 	bool collected;       /* the last GC chose it for removal */
 	bool suspect, orphan; /* policy/orphans.c */
 	uint32_t client;      /* waits for the ADD or DEL; 0: none */
@@ -230,8 +230,8 @@ struct pod {
 	uint64_t tag;         /* of the store under way, 0: none */
 	struct instant since; /* in this state */
 	struct instant suspect_since;
-	struct instant no_end_until; /* when a pod that has lost its host veth is freed */
-	char *failure;               /* owned; the error for an ADD that is being rolled back */
+	struct instant no_veth_until; /* when a pod that has lost its host veth is freed */
+	char *failure;                /* owned; the error for an ADD that is being rolled back */
 	struct pod *next_busy;
 	char host_if[IFNAME_LEN_MAX + 1];
 	char uid[POD_UID_MAX + 1]; /* in Kubernetes; or empty */
@@ -246,7 +246,7 @@ static inline const char *pod_title(const struct pod *pod)
 
 static inline bool pod_lost_veth(const struct pod *pod)
 {
-	return pod->state == POD_UP && !pod->has_end;
+	return pod->state == POD_UP && !pod->has_veth;
 }
 
 /* Whether the pod has an IPv6 address with this prefix. */
@@ -273,7 +273,7 @@ struct pods {
 	size_t n, cap;
 	struct pod **items; /* owned; in order of (container id, interface) */
 	struct pod *busy;   /* those that are not UP: only they have a client, a job or a tag */
-	struct instant no_end_until; /* no pod's timeout is earlier */
+	struct instant no_veth_until; /* no pod's timeout is earlier */
 	uint32_t next_job;
 	uint64_t next_tag;
 	struct instant rewrite_at; /* when to rewrite pods.log after a failed write */

@@ -38,7 +38,7 @@ void pods_init(struct pods *pods)
 {
 	*pods = (struct pods){ .next_job = 1,
 			       .rewrite_at = instant_never(),
-			       .no_end_until = instant_never() };
+			       .no_veth_until = instant_never() };
 }
 
 struct pod_caps caps_copy(const struct pod_caps *caps)
@@ -71,7 +71,7 @@ void caps_free(struct pod_caps *caps)
 
 static void pod_free(struct pods *pods, struct pod *pod)
 {
-	identity_release(pods->policies, pod->kind);
+	identity_release(pods->policies, pod->identity);
 	caps_free(&pod->caps);
 	free(pod->failure);
 	free(pod);
@@ -134,8 +134,8 @@ enum pod_status pod_status_of(const struct pod *pod)
 
 void pod_give_up_at(struct pods *pods, struct pod *pod, struct instant at)
 {
-	pod->no_end_until = at;
-	pods->no_end_until = instant_min(pods->no_end_until, at);
+	pod->no_veth_until = at;
+	pods->no_veth_until = instant_min(pods->no_veth_until, at);
 }
 
 static void mark_busy(struct pods *pods, struct pod *pod, bool busy)
@@ -160,7 +160,7 @@ void pod_become(struct pods *pods, struct pod *pod, enum pod_state next, struct 
 	pod->job = 0;
 	pod->tag = 0;
 	pod_give_up_at(pods, pod,
-		       pod_lost_veth(pod) ? instant_add_ms(now, POD_NO_END_MS) : instant_never());
+		       pod_lost_veth(pod) ? instant_add_ms(now, POD_NO_VETH_MS) : instant_never());
 }
 
 /* ---- the table */
@@ -254,8 +254,8 @@ struct pod *pods_insert(struct pods *pods, const struct record_pod *record, enum
 	memcpy(pod->uid, record->uid, sizeof(pod->uid));
 
 	host_veth_name(record->container_id, record->ifname, pod->host_if);
-	if (record->kind.len > 0)
-		pod->kind = identity_hold(pods->policies, record->kind);
+	if (record->identity.len > 0)
+		pod->identity = identity_hold(pods->policies, record->identity);
 	pod_become(pods, pod, first, now);
 	*VEC_INSERT(pods->items, pods->n, pods->cap, position) = pod;
 	return pod;
@@ -330,8 +330,8 @@ static void fill_record(struct ipam_ctx *ctx, const struct pod *pod, struct reco
 	memcpy(ret->uid, pod->uid, sizeof(ret->uid));
 	if (pod->caps.network) /* An adopted pod has none: its ports are read from the kernel. */
 		ret->caps = caps_copy_into(&ctx->out->arena, &pod->caps);
-	if (pod->kind) /* copied, because this step may still replace the identity */
-		ret->kind = identity_bytes(pod->kind, &ctx->out->arena);
+	if (pod->identity) /* copied, because this step may still replace the identity */
+		ret->identity = identity_bytes(pod->identity, &ctx->out->arena);
 }
 
 uint64_t pods_log(struct ipam_ctx *ctx, enum record_type type, const struct pod *pod)

@@ -26,7 +26,7 @@ struct surplus blocks_surplus(const struct blocks *blocks, uint32_t first_grant,
 
 /* ---- client.c */
 
-struct orders {
+struct ledger_client {
 	enum client_state state;
 	struct command command;    /* the pending command, unless the state is NONE */
 	struct instant send_at;    /* OUT: when to send it again */
@@ -112,7 +112,7 @@ struct ipam_ctx {
 	struct core *top; /* the first argument of each hook */
 
 	struct session session;
-	struct orders orders;
+	struct ledger_client commands;
 	struct durable durable;
 	struct clock clock;
 	struct blocks blocks;

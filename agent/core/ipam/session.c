@@ -344,7 +344,7 @@ static bool has_left(const struct ipam_ctx *ctx)
 
 	if (row)
 		return row->status == PEER_LEFT;
-	return ctx->orders.state == CLIENT_OUT && ctx->orders.command.op == COMMAND_LEAVE &&
+	return ctx->commands.state == CLIENT_OUT && ctx->commands.command.op == COMMAND_LEAVE &&
 	       ctx->session.epoch < ledger_horizon(ctx->view->version);
 }
 
@@ -362,7 +362,7 @@ static void look_at_view(struct ipam_ctx *ctx)
 	 * nonces. */
 	if (session->state == SESSION_ATTACHING && mine &&
 	    GUARD(confirm_nonce, row->nonce == session->nonce) &&
-	    row->epoch > ctx->orders.command.attach.seen && row->status == PEER_ATTACHED)
+	    row->epoch > ctx->commands.command.attach.seen && row->status == PEER_ATTACHED)
 		attached(ctx, row);
 	if (session->state == SESSION_ATTACHED && session->leave_wanted && has_left(ctx)) {
 		session_become(session, SESSION_LEFT);
@@ -379,12 +379,12 @@ static void look_at_view(struct ipam_ctx *ctx)
 	if (session->state == SESSION_ATTACHED)
 		check_session(ctx, row);
 	if (session->state == SESSION_ATTACHING &&
-	    ledger_attach_is_old(ctx->view, &ctx->orders.command)) {
+	    ledger_attach_is_old(ctx->view, &ctx->commands.command)) {
 		session_become(session, SESSION_NONE);
 		client_end(ctx);
 	}
 	client_settle(ctx);
-	if (!session_is_shown(ctx) || ctx->orders.state != CLIENT_NONE)
+	if (!session_is_shown(ctx) || ctx->commands.state != CLIENT_NONE)
 		return;
 	session->shown_seq = session->seq;
 	changed = adopt_blocks(ctx);
@@ -466,7 +466,7 @@ void session_run(struct ipam_ctx *ctx)
 	if (session->look_again && persist_may_begin(ctx))
 		look_at_view(ctx);
 	if (session->state == SESSION_DENIED &&
-	    instant_reached(ctx->out->now, ctx->orders.not_before))
+	    instant_reached(ctx->out->now, ctx->commands.not_before))
 		session_become(session, SESSION_NONE);
 	if (session->leave_wanted && session->state != SESSION_LEFT)
 		reconsider_leave(ctx);

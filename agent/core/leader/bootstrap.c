@@ -9,26 +9,26 @@
 
 /* ---- as the platform says */
 
-static void platform_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
+static void k8s_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
 {
-	const struct platform *platform = &ctx->node->platform;
+	const struct k8s *k8s = &ctx->node->k8s;
 
-	if (platform->trouble[0])
-		text_line(text, "%s", platform->trouble);
-	else if (!platform->told)
+	if (k8s->trouble[0])
+		text_line(text, "%s", k8s->trouble);
+	else if (!k8s->told)
 		text_line(text, "waiting for weft-kube, which runs beside this agent, to list "
 				"the cluster's nodes");
 	else if (ctx->keys->ids.n == 0)
 		text_line(text, "%s",
 			  ctx->keys->trouble[0] ? ctx->keys->trouble
 						: "waiting for weft-kube to read the Secret weft");
-	else if (!platform->whole.number)
+	else if (!k8s->whole.number)
 		text_line(text, "waiting for the API server's list of nodes");
-	else if (ctx->node->platform.head.term)
+	else if (ctx->node->k8s.head.term)
 		text_line(text,
 			  "%s keeps the ledger: waiting to reach it or another node of the "
 			  "cluster, or for the next leader",
-			  ctx->node->platform.head.node);
+			  ctx->node->k8s.head.node);
 	else if (ctx->lease.held)
 		text_line(text, "asking the other nodes whether a Weft cluster exists; waiting "
 				"up to 30 s for those that do not answer");
@@ -81,7 +81,7 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 	text[0] = '\0';
 	if (node_in_cluster(ctx->node))
 		return;
-	if (member_is_offered_cluster(ctx->member) && ctx->node->platform.head.term) {
+	if (member_is_offered_cluster(ctx->member) && ctx->node->k8s.head.term) {
 		text_line(text, "a cluster exists already: waiting for the ledger that the "
 				"ConfigMap weft-ledger names");
 		return;
@@ -90,8 +90,8 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 		text_line(text,
 			  "a cluster exists already: waiting for its ledger, which %s must "
 			  "confirm; this node must be able to dial them, and they must agree",
-			  ctx->settings->platform ? "the nodes that Kubernetes lists"
-						  : "the nodes named by --peer");
+			  ctx->settings->k8s ? "the nodes that Kubernetes lists"
+					     : "the nodes named by --peer");
 		return;
 	}
 	if (adopt_is_pending(ctx->member)) {
@@ -107,8 +107,8 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 				"'weftd --reset' gives that cluster up");
 		return;
 	}
-	if (ctx->settings->platform)
-		platform_waiting_for(ctx, text);
+	if (ctx->settings->k8s)
+		k8s_waiting_for(ctx, text);
 	else
 		peers_waiting_for(ctx, text);
 }
@@ -120,7 +120,7 @@ static void found_cluster(struct leader_ctx *ctx, const char *why)
 	struct ledger_config config = { .number = 1 };
 
 	config.cluster = ctx->settings->new_cluster;
-	config.shared = ctx->settings->platform;
+	config.shared = ctx->settings->k8s;
 	config.leader = ctx->settings->uid;
 	config.proof.node_pk = ctx->settings->sign_key.pk;
 	config.range = ctx->settings->range;
@@ -141,7 +141,7 @@ static bool may_found(const struct leader_ctx *ctx)
 
 bool bootstrap_try_shared(struct leader_ctx *ctx)
 {
-	if (!may_found(ctx) || !GUARD(found_after_asking, dial_platform_asked(ctx->member)))
+	if (!may_found(ctx) || !GUARD(found_after_asking, dial_k8s_asked(ctx->member)))
 		return false;
 	found_cluster(ctx, "neither the API server nor another node has a ledger");
 	return true;
@@ -151,7 +151,7 @@ void bootstrap_try(struct leader_ctx *ctx)
 {
 	char waiting[TEXT_LEN_MAX + 1];
 
-	if (ctx->settings->platform || !ctx->settings->init || !may_found(ctx))
+	if (ctx->settings->k8s || !ctx->settings->init || !may_found(ctx))
 		return;
 	bootstrap_waiting_for(ctx, waiting);
 	if (waiting[0] && !ctx->settings->init_alone)

@@ -176,7 +176,7 @@ void commands_successor_stored(struct leader_ctx *ctx, int error, const char *te
 	reply_to(ctx, conn, &(struct reply){ .seq = question.seq, .outcome = OUTCOME_OK });
 }
 
-void commands_take(struct leader_ctx *ctx, struct conn *conn, const struct command *command)
+void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct command *command)
 {
 	struct command stamped = *command;
 

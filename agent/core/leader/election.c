@@ -100,7 +100,7 @@ static bool is_original(const struct leader_ctx *ctx)
 		endpoint_eq(&row->endpoint, &here));
 }
 
-static void resume_keeping(struct leader_ctx *ctx)
+static void resume_leading(struct leader_ctx *ctx)
 {
 	struct terms *terms = &ctx->terms;
 	bool successor = ctx->view->config.ended && terms->begun <= ctx->view->config.term;
@@ -155,7 +155,7 @@ static void outbid_rival(struct leader_ctx *ctx)
 	if (!rival || !GUARD(outbid_paced, instant_reached(ctx->out->now, ctx->terms.again_at)) ||
 	    !catch_up_heard(ctx) ||
 	    !GUARD(outbid_between_writes, !leader_unshared(ctx->node->leader)) ||
-	    (ctx->view->config.shared && ctx->shared.state != K8S_STORE_KEEPING) ||
+	    (ctx->view->config.shared && ctx->shared.state != K8S_STORE_LEADING) ||
 	    !GUARD(outbid_by_larger_side,
 		   trust_outnumbers(ctx->replica, rival) && !trust_is_outvoted(ctx->replica)))
 		return;
@@ -175,7 +175,7 @@ void election_run(struct leader_ctx *ctx)
 	readdress_run(ctx);
 	catch_up_run(ctx);
 	if (named && leader_is_silent(ctx->node->leader) && !ctx->view->config.shared) {
-		resume_keeping(ctx);
+		resume_leading(ctx);
 		return;
 	}
 	ctx->terms.named = false;

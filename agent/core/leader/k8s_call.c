@@ -12,7 +12,7 @@ struct store_call *k8s_call_open(struct leader_ctx *ctx, struct open_call *open,
 
 	call->id = open->id = 1 + prng_below(&ctx->node->prng, UINT64_MAX);
 	call->type = open->type = type;
-	open->until = instant_add_ms(ctx->out->now, CALL_PATIENCE_MS);
+	open->until = instant_add_ms(ctx->out->now, CALL_TIMEOUT_MS);
 	out_add(ctx->out, ACTION_CALL)->call = call;
 	return call;
 }

@@ -52,10 +52,10 @@ void lease_give_up(struct leader_ctx *ctx, int64_t ms)
 
 /* A node polls the Lease until it has seen one renewal, and then pauses. The pause grows with the
  * cluster, so that the load on the API server does not. */
-static int64_t draw_rest_ms(struct leader_ctx *ctx)
+static int64_t draw_pause_ms(struct leader_ctx *ctx)
 {
 	return LEASE_READ_MS +
-	       (int64_t)prng_below(&ctx->node->prng, 1 + (uint64_t)k8s_store_rest_span_ms(ctx));
+	       (int64_t)prng_below(&ctx->node->prng, 1 + (uint64_t)k8s_store_jitter_ms(ctx));
 }
 
 static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer, bool watched)
@@ -68,7 +68,7 @@ static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer,
 	if (!same || !GUARD(lease_outage_is_no_silence, lease->current))
 		lease->since = ctx->out->now;
 	if (!same && watched && lease->current && !MUTANT(lease_no_rest))
-		lease->rest_ms = draw_rest_ms(ctx);
+		lease->rest_ms = draw_pause_ms(ctx);
 	lease->revision = answer->revision;
 	if (strcmp(lease->holder, answer->holder) != 0)
 		lease->holder_since = ctx->out->now;
@@ -78,7 +78,7 @@ static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer,
 			lease->holder);
 		lease_give_up(ctx, LEASE_DURATION_MS);
 	}
-	if (k8s_store_may_keep(ctx) && instant_reached(ctx->out->now, lease->not_before) &&
+	if (k8s_store_may_lead(ctx) && instant_reached(ctx->out->now, lease->not_before) &&
 	    GUARD(lease_ran_out, instant_diff_ms(ctx->out->now, lease->since) >= patience_ms(ctx)))
 		write_lease(ctx);
 }
@@ -108,7 +108,7 @@ void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 	/* Time in which this process was frozen does not count either. */
 	lease->current &= GUARD(lease_sleep_is_no_silence,
 				instant_diff_ms(ctx->out->now, lease->answered_at) <=
-					lease->rest_ms + CALL_PATIENCE_MS);
+					lease->rest_ms + CALL_TIMEOUT_MS);
 	lease->answered_at = ctx->out->now;
 	lease->rest_ms = LEASE_READ_MS;
 	if (answer->result == CALL_DONE && lease->call.type == CALL_READ_LEASE)
@@ -116,7 +116,7 @@ void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 	else if (answer->result == CALL_DONE)
 		lease_written(ctx, answer);
 	else if (!lease->held)
-		lease->rest_ms = draw_rest_ms(ctx);
+		lease->rest_ms = draw_pause_ms(ctx);
 	lease->current = answer->result == CALL_DONE;
 }
 
@@ -149,7 +149,7 @@ void lease_run(struct leader_ctx *ctx)
 
 	if (lease->rest_ms == 0 || is_reachable(ctx))
 		lease->dialled_at = ctx->out->now;
-	if (lease->held && !k8s_store_may_keep(ctx))
+	if (lease->held && !k8s_store_may_lead(ctx))
 		lease_give_up(ctx, 0);
 	if (lease->call.id || !instant_reached(ctx->out->now, lease_deadline(ctx)))
 		return;

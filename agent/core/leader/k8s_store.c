@@ -18,9 +18,9 @@ static const unsigned may_become[K8S_STORE_STATE_COUNT] = {
 	[K8S_STORE_FOLLOWING] = MAY(K8S_STORE_READING),
 	[K8S_STORE_READING] = MAY(K8S_STORE_ASKING) | MAY(K8S_STORE_READING) |
 			      MAY(K8S_STORE_FOLLOWING),
-	[K8S_STORE_ASKING] = MAY(K8S_STORE_KEEPING) | MAY(K8S_STORE_READING) |
+	[K8S_STORE_ASKING] = MAY(K8S_STORE_LEADING) | MAY(K8S_STORE_READING) |
 			     MAY(K8S_STORE_FOLLOWING),
-	[K8S_STORE_KEEPING] = MAY(K8S_STORE_READING) | MAY(K8S_STORE_FOLLOWING),
+	[K8S_STORE_LEADING] = MAY(K8S_STORE_READING) | MAY(K8S_STORE_FOLLOWING),
 };
 
 static void move_shared(struct leader_ctx *ctx, enum k8s_store_state next)
@@ -32,14 +32,14 @@ static void move_shared(struct leader_ctx *ctx, enum k8s_store_state next)
 	shared->call.id = 0;
 	if (next != K8S_STORE_ASKING)
 		ledger_done(&shared->value);
-	if (next != K8S_STORE_KEEPING)
+	if (next != K8S_STORE_LEADING)
 		ctx->node->founding = false;
 }
 
 /* Kubernetes nodes may have joined a cluster whose ledger is a file. */
 static bool is_in_use(const struct leader_ctx *ctx)
 {
-	return ctx->node->platform.has_store && ctx->node->platform.whole.number &&
+	return ctx->node->k8s.has_store && ctx->node->k8s.whole.number &&
 	       (ctx->view->version == 0 || ctx->view->config.shared ||
 		trust_obeys_store(ctx->replica));
 }
@@ -51,15 +51,15 @@ static void learn_head(struct leader_ctx *ctx, const struct ledger_head *head)
 	struct shared *shared = &ctx->shared;
 	bool was_another = k8s_is_another(ctx->node);
 
-	if (!sign_pk_eq(&ctx->node->platform.head.term_pk, &head->term_pk)) {
+	if (!sign_pk_eq(&ctx->node->k8s.head.term_pk, &head->term_pk)) {
 		shared->head_since = ctx->out->now;
 		shared->unfit[0] = '\0';
 		ctx->dial->changed = true;
 	}
 	if (!k8s_store_is_behind(ctx))
 		shared->behind_since = ctx->out->now;
-	ctx->node->platform.head = *head;
-	ctx->node->platform.head_read = true;
+	ctx->node->k8s.head = *head;
+	ctx->node->k8s.head_read = true;
 	if (!MUTANT(store_names_nobody))
 		ctx->trust->store_pk = head->term_pk;
 	if (k8s_is_another(ctx->node) && !was_another)
@@ -94,11 +94,11 @@ static int64_t head_pause_ms(const struct leader_ctx *ctx)
 	int64_t factor = 1 + (int64_t)k8s_nodes(ctx->node) / K8S_STORE_HEAD_NODES;
 	uint64_t claim = highest_claim(ctx);
 
-	if (claim > ctx->node->platform.head.term && claim != shared->claimed)
+	if (claim > ctx->node->k8s.head.term && claim != shared->claimed)
 		return K8S_STORE_RETRY_MS;
-	if (claim > ctx->node->platform.head.term || ctx->view->version == 0 ||
+	if (claim > ctx->node->k8s.head.term || ctx->view->version == 0 ||
 	    k8s_is_another(ctx->node) ||
-	    (strcmp(ctx->node->platform.head.node, ctx->lease.holder) != 0 &&
+	    (strcmp(ctx->node->k8s.head.node, ctx->lease.holder) != 0 &&
 	     instant_after(ctx->lease.answered_at, shared->answered_at)))
 		return retry_ms(shared) * factor;
 	return K8S_STORE_HEAD_MS * factor;
@@ -108,7 +108,7 @@ static int64_t head_pause_ms(const struct leader_ctx *ctx)
 
 static void doubt_store(struct leader_ctx *ctx, const char *why)
 {
-	if (ctx->shared.state == K8S_STORE_KEEPING && leader_is_active(ctx->node->leader))
+	if (ctx->shared.state == K8S_STORE_LEADING && leader_is_active(ctx->node->leader))
 		out_log(ctx->out, TRACE_WARN,
 			"%s -> reading the ledger again; owned blocks keep serving", why);
 	ctx->lease.taken = false;
@@ -168,8 +168,7 @@ static void value_read(struct leader_ctx *ctx, const struct call_answer *answer)
 static bool lists_another_member(const struct leader_ctx *ctx, const struct ledger *value)
 {
 	for (size_t i = 0; i < k8s_nodes(ctx->node); i++) {
-		const struct peer_row *row =
-			ledger_peer(value, ctx->node->platform.whole.nodes[i].name);
+		const struct peer_row *row = ledger_peer(value, ctx->node->k8s.whole.nodes[i].name);
 
 		if (row && row->status == PEER_ATTACHED)
 			return true;
@@ -186,7 +185,7 @@ static bool nobody_knows_more(const struct leader_ctx *ctx)
 		if (conn->has_version > shared->value.version)
 			return false;
 	return !member_is_offered_cluster(ctx->member) &&
-	       (dial_platform_asked(ctx->member) ||
+	       (dial_k8s_asked(ctx->member) ||
 		instant_diff_ms(ctx->out->now, shared->since) >= CATCH_UP_LINKED_MS) &&
 	       !lists_another_member(ctx, &shared->value);
 }
@@ -239,7 +238,7 @@ static const struct ledger *choose_base(const struct leader_ctx *ctx)
 }
 
 /* Returns false if this node must still wait. */
-static bool start_keeping(struct leader_ctx *ctx)
+static bool start_leading(struct leader_ctx *ctx)
 {
 	const struct ledger *base = choose_base(ctx);
 
@@ -258,7 +257,7 @@ static bool start_keeping(struct leader_ctx *ctx)
 	}
 	/* We stay in our term if we can, because a new one costs each node a full copy. */
 	if (leader_is_active(ctx->node->leader) &&
-	    GUARD(resume_unchanged, head_describes(&ctx->node->platform.head, ctx->view)))
+	    GUARD(resume_unchanged, head_describes(&ctx->node->k8s.head, ctx->view)))
 		out_event(ctx->out, TRACE_INFO,
 			  "the API server has the newest ledger -> accepting commands again");
 	else
@@ -406,17 +405,17 @@ void k8s_store_run(struct leader_ctx *ctx)
 		return;
 	}
 	k8s_store_answered(ctx, NULL);
-	if (ctx->node->platform.head_read)
+	if (ctx->node->k8s.head_read)
 		lease_run(ctx);
 	follow_lease(ctx);
-	if (shared->state == K8S_STORE_ASKING && start_keeping(ctx)) {
+	if (shared->state == K8S_STORE_ASKING && start_leading(ctx)) {
 		catch_up_end(ctx);
 		leader_resume(ctx->node->leader);
-		move_shared(ctx, K8S_STORE_KEEPING);
+		move_shared(ctx, K8S_STORE_LEADING);
 	}
-	if (shared->state == K8S_STORE_KEEPING && leader_is_silent(ctx->node->leader))
+	if (shared->state == K8S_STORE_LEADING && leader_is_silent(ctx->node->leader))
 		move_shared(ctx, K8S_STORE_READING);
-	else if (shared->state != K8S_STORE_KEEPING && leader_unshared(ctx->node->leader))
+	else if (shared->state != K8S_STORE_LEADING && leader_unshared(ctx->node->leader))
 		leader_suspend(ctx->node->leader, ctx->out);
 	if (shared->call.id)
 		return;
@@ -438,7 +437,7 @@ struct instant k8s_store_deadline(const struct leader_ctx *ctx)
 	if (!is_in_use(ctx))
 		return instant_never();
 	return instant_min(shared->call.id ? shared->call.until : next_read_at(ctx),
-			   ctx->node->platform.head_read ? lease_deadline(ctx) : instant_never());
+			   ctx->node->k8s.head_read ? lease_deadline(ctx) : instant_never());
 }
 
 const char *k8s_store_warning(struct leader_ctx *ctx)
@@ -459,8 +458,8 @@ const char *k8s_store_warning(struct leader_ctx *ctx)
 				"the ledger's store fails, so new blocks may wait; owned blocks "
 				"keep serving: %s",
 				trouble);
-	if (ctx->node->platform.head_read && ctx->node->platform.head.term == 0 &&
-	    ctx->view->version == 0 && node_in_cluster(ctx->node))
+	if (ctx->node->k8s.head_read && ctx->node->k8s.head.term == 0 && ctx->view->version == 0 &&
+	    node_in_cluster(ctx->node))
 		return "the ConfigMap weft-ledger is gone, and no connected node has the "
 		       "ledger: start the node that kept it last, or restore the "
 		       "ConfigMap; else follow the steps in reset.yaml";
@@ -475,9 +474,9 @@ const char *k8s_store_warning(struct leader_ctx *ctx)
 
 /* ---- queries of other modules */
 
-bool k8s_store_may_keep(const struct leader_ctx *ctx)
+bool k8s_store_may_lead(const struct leader_ctx *ctx)
 {
-	return ctx->node->platform.head_read && ctx->node->platform.whole.has_self &&
+	return ctx->node->k8s.head_read && ctx->node->k8s.whole.has_self &&
 	       ctx->node->underlay.have && ctx->keys->ids.n > 0 &&
 	       ctx->session->state != SESSION_LEFT && !duplicate_id_alarm(ctx->node) &&
 	       GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
@@ -497,14 +496,14 @@ bool k8s_store_searches(const struct leader_ctx *ctx)
 
 static bool head_has_stood(const struct leader_ctx *ctx, int64_t ms)
 {
-	return ctx->node->platform.head.term > 0 &&
+	return ctx->node->k8s.head.term > 0 &&
 	       instant_diff_ms(ctx->out->now, ctx->shared.head_since) >= ms;
 }
 
 bool k8s_store_is_behind(const struct leader_ctx *ctx)
 {
-	return ctx->node->platform.head_read && ctx->node->platform.head.term <= ctx->trust->term &&
-	       !sign_pk_eq(&ctx->node->platform.head.term_pk, &ctx->trust->term_pk);
+	return ctx->node->k8s.head_read && ctx->node->k8s.head.term <= ctx->trust->term &&
+	       !sign_pk_eq(&ctx->node->k8s.head.term_pk, &ctx->trust->term_pk);
 }
 
 /* A node without a ledger can restore nothing. It only needs a later term than its own. */
@@ -515,7 +514,7 @@ bool k8s_store_is_stranded(const struct leader_ctx *ctx)
 	if (!k8s_store_is_behind(ctx))
 		return false;
 	if (ctx->view->version == 0)
-		return strcmp(ctx->node->platform.head.node, ctx->lease.holder) == 0 &&
+		return strcmp(ctx->node->k8s.head.node, ctx->lease.holder) == 0 &&
 		       head_has_stood(ctx, ELECTION_RIVAL_MS);
 	return conns_count(ctx->conns, CONN_UP, true) + conns_count(ctx->conns, CONN_UP, false) >
 		       0 &&
@@ -524,10 +523,10 @@ bool k8s_store_is_stranded(const struct leader_ctx *ctx)
 }
 
 /* Of a node that misses the leader, between two reads of the Lease. */
-static int64_t longest_rest_ms(const struct leader_ctx *ctx)
+static int64_t longest_pause_ms(const struct leader_ctx *ctx)
 {
-	return k8s_store_rest_span_ms(ctx) < LEASE_MISSED_MS ? k8s_store_rest_span_ms(ctx)
-							     : LEASE_MISSED_MS;
+	return k8s_store_jitter_ms(ctx) < LEASE_MISSED_MS ? k8s_store_jitter_ms(ctx)
+							  : LEASE_MISSED_MS;
 }
 
 bool k8s_store_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
@@ -558,7 +557,7 @@ bool k8s_store_search_is_over(const struct leader_ctx *ctx)
 
 bool k8s_store_awaits_stranded(const struct leader_ctx *ctx, uint64_t term)
 {
-	int64_t wait_ms = K8S_STORE_MISSING_MS + 2 * longest_rest_ms(ctx);
+	int64_t wait_ms = K8S_STORE_MISSING_MS + 2 * longest_pause_ms(ctx);
 
 	return GUARD(claim_wait_ends, waited_ms(ctx) < wait_ms) &&
 	       k8s_store_hears_of_term_after(ctx, term);
@@ -572,7 +571,7 @@ bool k8s_store_defers(const struct leader_ctx *ctx, const struct command *comman
 
 const char *k8s_store_node_to_dial(const struct leader_ctx *ctx)
 {
-	const struct ledger_head *head = &ctx->node->platform.head;
+	const struct ledger_head *head = &ctx->node->k8s.head;
 
 	if (head->version <= ctx->view->version || k8s_is_another(ctx->node) ||
 	    !head_has_stood(ctx, ctx->view->version ? K8S_STORE_GOSSIP_MS : K8S_STORE_RETRY_MS))
@@ -611,7 +610,7 @@ bool k8s_store_has_forked(const struct leader_ctx *ctx)
 	return false;
 }
 
-int64_t k8s_store_rest_span_ms(const struct leader_ctx *ctx)
+int64_t k8s_store_jitter_ms(const struct leader_ctx *ctx)
 {
 	return (int64_t)(k8s_nodes(ctx->node) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
 }

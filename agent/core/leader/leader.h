@@ -44,7 +44,7 @@ struct instant catch_up_deadline(const struct leader_ctx *ctx);
 
 /* ---- commands.c */
 
-void commands_take(struct leader_ctx *ctx, struct conn *conn, const struct command *command);
+void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct command *command);
 /* `weftctl forget`: answered when the RECLAIM is stored. */
 void commands_forget(struct leader_ctx *ctx, uint32_t client, const struct reclaim *reclaim);
 void commands_client_gone(struct leader_ctx *ctx, uint32_t client);
@@ -136,9 +136,9 @@ enum {
 	RECLAIM_QUESTIONS = 8, /* in one look */
 };
 
-void node_gc_told(struct leader_ctx *ctx, const struct platform_news *news);
+void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news);
 /* Returns how many questions there are. */
-size_t node_gc_ask(struct leader_ctx *ctx, struct platform_question ret[static RECLAIM_QUESTIONS]);
+size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static RECLAIM_QUESTIONS]);
 /* For the leader's status; or NULL. */
 const char *node_gc_warning(struct leader_ctx *ctx);
 
@@ -162,9 +162,9 @@ void session_checks_heard(struct leader_ctx *ctx, const struct conn *conn);
 /* ---- token_review.c */
 
 void token_review_done(struct reviews *reviews);
-void token_review_told(struct leader_ctx *ctx, const struct platform_news *news);
+void token_review_update(struct leader_ctx *ctx, const struct k8s_news *news);
 /* Returns how many new questions there are; at most `room` are open at once. */
-size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct platform_question *ret);
+size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret);
 
 /* The token for our ATTACH, in the step's arena; empty if it needs none. False: we lack it. */
 bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret);

@@ -29,7 +29,7 @@ static struct unlisted continue_unlisted(const struct leader_ctx *ctx, const str
 
 static void find_unlisted(struct leader_ctx *ctx)
 {
-	const struct k8s_list *list = &ctx->node->platform.whole;
+	const struct k8s_list *list = &ctx->node->k8s.whole;
 	const struct ledger *view = ctx->view;
 	_cleanup_(freep) bool *listed = xcalloc(view->n_peers + 1, sizeof(*listed));
 	struct unlisted *found = NULL;
@@ -93,11 +93,11 @@ static bool watch_silence(struct leader_ctx *ctx, struct unlisted *unlisted)
 
 static bool may_look(const struct leader_ctx *ctx)
 {
-	return leader_is_active(ctx->node->leader) && ctx->node->platform.whole.number &&
+	return leader_is_active(ctx->node->leader) && ctx->node->k8s.whole.number &&
 	       GUARD(reclaim_mode, !ctx->settings->reclaim_manual);
 }
 
-size_t node_gc_ask(struct leader_ctx *ctx, struct platform_question ret[static RECLAIM_QUESTIONS])
+size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static RECLAIM_QUESTIONS])
 {
 	struct reclaims *all = &ctx->reclaims;
 	int64_t passed_ms = instant_diff_ms(ctx->out->now, all->looked_at);
@@ -117,7 +117,7 @@ size_t node_gc_ask(struct leader_ctx *ctx, struct platform_question ret[static R
 		if (!watch_silence(ctx, unlisted) || n == room || n == RECLAIM_QUESTIONS)
 			continue;
 		unlisted->question = k8s_question_id(ctx->node);
-		ret[n++] = (struct platform_question){
+		ret[n++] = (struct k8s_question){
 			.id = unlisted->question,
 			.node = out_text(ctx->out, "%s", row_of(ctx, unlisted)->name),
 		};
@@ -126,7 +126,7 @@ size_t node_gc_ask(struct leader_ctx *ctx, struct platform_question ret[static R
 }
 
 /* A finding is about a name, which may have a new Node or a new session by now. */
-static void judge_finding(struct leader_ctx *ctx, struct unlisted *unlisted,
+static void handle_result(struct leader_ctx *ctx, struct unlisted *unlisted,
 			  enum finding_result result)
 {
 	const struct peer_row *row = row_of(ctx, unlisted);
@@ -147,7 +147,7 @@ static void judge_finding(struct leader_ctx *ctx, struct unlisted *unlisted,
 	(void)leader_submit(ctx->node->leader, 0, &command, ctx->out); /* the next look retries */
 }
 
-void node_gc_told(struct leader_ctx *ctx, const struct platform_news *news)
+void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news)
 {
 	struct reclaims *all = &ctx->reclaims;
 
@@ -158,7 +158,7 @@ void node_gc_told(struct leader_ctx *ctx, const struct platform_news *news)
 		for (size_t i = 0; i < all->n; i++)
 			if (all->items[i].question &&
 			    all->items[i].question == news->findings[f].id)
-				judge_finding(ctx, &all->items[i], news->findings[f].result);
+				handle_result(ctx, &all->items[i], news->findings[f].result);
 }
 
 const char *node_gc_warning(struct leader_ctx *ctx)

@@ -139,7 +139,7 @@ enum k8s_store_state {
 	K8S_STORE_FOLLOWING,
 	K8S_STORE_READING,
 	K8S_STORE_ASKING,
-	K8S_STORE_KEEPING,
+	K8S_STORE_LEADING,
 	K8S_STORE_STATE_COUNT,
 };
 
@@ -164,7 +164,7 @@ struct shared {
 /* False: the object is too full for this command. */
 bool k8s_store_reserve_room(struct leader_ctx *ctx, const struct command *command);
 
-bool k8s_store_may_keep(const struct leader_ctx *ctx);
+bool k8s_store_may_lead(const struct leader_ctx *ctx);
 /* This holder's reads, writes or disk fail, and another node's may work. */
 bool k8s_store_is_failing(const struct leader_ctx *ctx);
 /* The store named this node's term once, and now names none that the node can follow. */
@@ -179,7 +179,7 @@ bool k8s_store_awaits_stranded(const struct leader_ctx *ctx, uint64_t term);
 /* The value that was read has a change which this node's later ledger cannot descend from. */
 bool k8s_store_has_forked(const struct leader_ctx *ctx);
 /* A node rests up to so long between two watches of the Lease. */
-int64_t k8s_store_rest_span_ms(const struct leader_ctx *ctx);
+int64_t k8s_store_jitter_ms(const struct leader_ctx *ctx);
 
 /* ---- node_gc.c */
 

@@ -73,7 +73,7 @@ static size_t count_reviews(const struct reviews *all, enum review_state state)
 
 /* ---- weft-kube */
 
-static void settle_review(struct review *review, const struct platform_finding *finding,
+static void settle_review(struct review *review, const struct k8s_result *finding,
 			  struct instant now)
 {
 	struct hash node = hash_name(finding->node);
@@ -90,7 +90,7 @@ static void settle_review(struct review *review, const struct platform_finding *
 	memcpy(review->ref, finding->ref, sizeof(review->ref));
 }
 
-void token_review_told(struct leader_ctx *ctx, const struct platform_news *news)
+void token_review_update(struct leader_ctx *ctx, const struct k8s_news *news)
 {
 	struct reviews *all = &ctx->reviews;
 
@@ -107,7 +107,7 @@ void token_review_told(struct leader_ctx *ctx, const struct platform_news *news)
 				settle_review(&all->items[i], &news->findings[f], ctx->out->now);
 }
 
-size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct platform_question *ret)
+size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question *ret)
 {
 	struct reviews *all = &ctx->reviews;
 	size_t n = 0, n_asked = count_reviews(all, REVIEW_ASKED);
@@ -120,9 +120,9 @@ size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct platform_que
 		review->state = REVIEW_ASKED;
 		review->until = instant_add_ms(ctx->out->now, K8S_QUESTION_MS);
 		review->question = k8s_question_id(ctx->node);
-		ret[n++] = (struct platform_question){
-			review->question, copy_token(ctx, review->token, review->token_len), ""
-		};
+		ret[n++] = (struct k8s_question){ review->question,
+						  copy_token(ctx, review->token, review->token_len),
+						  "" };
 		free(review->token);
 		review->token = NULL;
 	}
@@ -136,7 +136,7 @@ bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct
 	const struct reviews *all = &ctx->reviews;
 
 	*ret = (struct bytes){ 0 };
-	if (!ctx->settings->platform ||
+	if (!ctx->settings->k8s ||
 	    !GUARD(token_if_needed, !gossip_row(ctx->member, &ctx->settings->uid)) ||
 	    !GUARD(token_for_leader, ledger_is_leader(ctx->view, to)))
 		return true;
@@ -202,7 +202,7 @@ static void stamp_proven(struct command *command, const char *ref)
 
 void token_review_stamp_own(const struct leader_ctx *ctx, struct command *command)
 {
-	if (ctx->settings->platform)
+	if (ctx->settings->k8s)
 		stamp_proven(command, k8s_node_ref(ctx->node));
 }
 
@@ -212,7 +212,7 @@ static bool may_be_plain(const struct leader_ctx *ctx, const char *name)
 
 	return GUARD(plain_nodes_allowed, ctx->settings->plain_nodes) &&
 	       GUARD(plain_is_unlisted,
-		     ctx->node->platform.whole.number && !k8s_lists(ctx->node, name)) &&
+		     ctx->node->k8s.whole.number && !k8s_lists(ctx->node, name)) &&
 	       GUARD(plain_has_no_node, !row || row->status != PEER_ATTACHED || !row->node_ref[0]);
 }
 
@@ -224,7 +224,7 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 	const struct review *review;
 
 	command->attach.token = (struct bytes){ 0 };
-	if (!ctx->settings->platform)
+	if (!ctx->settings->k8s)
 		return OUTCOME_OK;
 	stamp_ref(command, own ? own->node_ref : "");
 	if (own && GUARD(row_proves_its_name, strcmp(own->name, command->attach.name) == 0))

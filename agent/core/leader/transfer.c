@@ -44,9 +44,8 @@ static void move_to_shared_store(struct leader_ctx *ctx, uint32_t client)
 {
 	const struct peer_row *own = ledger_member(ctx->view, &ctx->settings->uid);
 
-	if (!GUARD(share_with_api,
-		   ctx->node->platform.has_store && ctx->node->platform.whole.has_self) ||
-	    ctx->node->platform.trouble[0] || k8s_is_another(ctx->node)) {
+	if (!GUARD(share_with_api, ctx->node->k8s.has_store && ctx->node->k8s.whole.has_self) ||
+	    ctx->node->k8s.trouble[0] || k8s_is_another(ctx->node)) {
 		answer_refuse(ctx->node, client, ANSWER_FAILED,
 			      "move the ledger to a Kubernetes node without warnings first",
 			      "this node cannot write the ConfigMap weft-ledger");

@@ -43,30 +43,30 @@ static size_t acquire_bound(const struct ledger_chooser *chooser, uint32_t count
 	 * its last grant. */
 	if (!GUARD(acquire_room, most <= room)) {
 		most = room;
-		ledger_say(reply, OUTCOME_OK, "%u blocks requested -> %zu: one node may own %u",
-			   count, most, limit);
+		ledger_reply(reply, OUTCOME_OK, "%u blocks requested -> %zu: one node may own %u",
+			     count, most, limit);
 	}
 	if (most > GRANT_BLOCKS_MAX) {
 		most = GRANT_BLOCKS_MAX;
-		ledger_say(reply, OUTCOME_OK, "%u blocks requested -> %zu, the most at once", count,
-			   most);
+		ledger_reply(reply, OUTCOME_OK, "%u blocks requested -> %zu, the most at once",
+			     count, most);
 	}
 	if (chooser->n_own == 0 && !GUARD(acquire_share, most <= share)) {
 		most = share;
-		ledger_say(reply, OUTCOME_OK,
-			   "%u blocks requested -> %zu, the fair share of %u nodes", count, most,
-			   chooser->members);
+		ledger_reply(reply, OUTCOME_OK,
+			     "%u blocks requested -> %zu, the fair share of %u nodes", count, most,
+			     chooser->members);
 	}
 	return most;
 }
 
-static void say_no_space(const struct ledger *ledger, struct reply *reply)
+static void reply_no_space(const struct ledger *ledger, struct reply *reply)
 {
-	ledger_say(reply, OUTCOME_NO_SPACE,
-		   "no free block: %u of %u are owned, %u cool -> wait for a node to release "
-		   "one, or see 'weftctl range --help'",
-		   count_blocks(ledger, BLOCK_OWNED), ledger->n_blocks,
-		   count_blocks(ledger, BLOCK_COOLING));
+	ledger_reply(reply, OUTCOME_NO_SPACE,
+		     "no free block: %u of %u are owned, %u cool -> wait for a node to release "
+		     "one, or see 'weftctl range --help'",
+		     count_blocks(ledger, BLOCK_OWNED), ledger->n_blocks,
+		     count_blocks(ledger, BLOCK_COOLING));
 	reply->retry_ms = LEDGER_NO_SPACE_RETRY_MS;
 }
 
@@ -87,7 +87,7 @@ static void acquire_exact(struct ledger *ledger, const struct command *command, 
 	    GUARD(exact_free, ledger->blocks[block].state == BLOCK_FREE))
 		grant(ledger, &command->uid, block, reply);
 	else
-		ledger_say(reply, OUTCOME_OK, "block %u is not free -> none granted", block);
+		ledger_reply(reply, OUTCOME_OK, "block %u is not free -> none granted", block);
 }
 
 static void acquire(struct ledger *ledger, const struct command *command, struct reply *reply)
@@ -106,12 +106,12 @@ static void acquire(struct ledger *ledger, const struct command *command, struct
 	while (reply->n_blocks < most && ledger_choose(&chooser, most - reply->n_blocks, &block))
 		grant(ledger, &command->uid, block, reply);
 	if (!GUARD(acquire_some, acquire->count > 0))
-		ledger_say(reply, OUTCOME_DENIED, "no block requested -> none granted");
+		ledger_reply(reply, OUTCOME_DENIED, "no block requested -> none granted");
 	else if (most > 0 && reply->n_blocks == 0)
-		say_no_space(ledger, reply);
+		reply_no_space(ledger, reply);
 	else if (reply->n_blocks < most)
-		ledger_say(reply, OUTCOME_OK, "%u blocks requested -> %zu, no more are free",
-			   acquire->count, reply->n_blocks);
+		ledger_reply(reply, OUTCOME_OK, "%u blocks requested -> %zu, no more are free",
+			     acquire->count, reply->n_blocks);
 }
 
 /* Blocks that the sender does not own are skipped, because for them the command's goal is reached
@@ -131,8 +131,9 @@ static void release(struct ledger *ledger, const struct command *command, struct
 	}
 	reply->outcome = OUTCOME_OK;
 	if (released < command->blocks.n)
-		ledger_say(reply, OUTCOME_OK, "%zu blocks named, %zu of them its own -> these cool",
-			   command->blocks.n, released);
+		ledger_reply(reply, OUTCOME_OK,
+			     "%zu blocks named, %zu of them its own -> these cool",
+			     command->blocks.n, released);
 }
 
 static void leave(struct ledger *ledger, const struct uid *uid, struct peer_row *row,
@@ -150,14 +151,14 @@ static void leave(struct ledger *ledger, const struct uid *uid, struct peer_row 
 static void repeat_reply(const struct stored_reply *stored, struct reply *reply)
 {
 	if (stored->outcome == OUTCOME_OK) {
-		ledger_say(reply, OUTCOME_OK, "done already -> the ledger shows it");
+		ledger_reply(reply, OUTCOME_OK, "done already -> the ledger shows it");
 	} else if (stored->outcome == OUTCOME_NO_SPACE) {
-		ledger_say(reply, OUTCOME_NO_SPACE,
-			   "no block was free when it was requested -> request it again");
+		ledger_reply(reply, OUTCOME_NO_SPACE,
+			     "no block was free when it was requested -> request it again");
 		reply->retry_ms = LEDGER_NO_SPACE_RETRY_MS;
 	} else {
-		ledger_say(reply, stored->outcome,
-			   "denied when it was requested -> nothing granted");
+		ledger_reply(reply, stored->outcome,
+			     "denied when it was requested -> nothing granted");
 	}
 	reply->n_blocks = stored->n_blocks;
 	for (size_t i = 0; i < stored->n_blocks; i++)
@@ -170,27 +171,28 @@ static bool session_is_current(const struct peer_row *row, const struct command 
 			       struct reply *reply)
 {
 	if (!row) {
-		ledger_say(reply, OUTCOME_DENIED,
-			   "the ledger does not know this node -> attach first");
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "the ledger does not know this node -> attach first");
 		return false;
 	}
 	reply->epoch = row->epoch;
 	if (!GUARD(session_epoch, command->epoch == row->epoch))
-		ledger_say(reply, OUTCOME_OLD,
-			   "session %llu of %.*s is over, the ledger has %llu -> nothing done",
-			   (unsigned long long)command->epoch, NAME_SHOWN, row->name,
-			   (unsigned long long)row->epoch);
+		ledger_reply(reply, OUTCOME_OLD,
+			     "session %llu of %.*s is over, the ledger has %llu -> nothing done",
+			     (unsigned long long)command->epoch, NAME_SHOWN, row->name,
+			     (unsigned long long)row->epoch);
 	else if (!GUARD(seq_given, command->seq > 0) ||
 		 !GUARD(seq_order, command->seq >= row->last_seq))
-		ledger_say(reply, OUTCOME_OLD,
-			   "command %llu came after command %llu -> nothing done",
-			   (unsigned long long)command->seq, (unsigned long long)row->last_seq);
+		ledger_reply(reply, OUTCOME_OLD,
+			     "command %llu came after command %llu -> nothing done",
+			     (unsigned long long)command->seq, (unsigned long long)row->last_seq);
 	else if (!GUARD(seq_once, command->seq != row->last_seq))
 		repeat_reply(&row->last_reply, reply);
 	else if (!GUARD(session_attached, row->status == PEER_ATTACHED))
-		ledger_say(reply, OUTCOME_FENCED, "%.*s %s -> attach again", NAME_SHOWN, row->name,
-			   row->status == PEER_LEFT ? "has left the cluster"
-						    : "was declared dead and its session ended");
+		ledger_reply(reply, OUTCOME_FENCED, "%.*s %s -> attach again", NAME_SHOWN,
+			     row->name,
+			     row->status == PEER_LEFT ? "has left the cluster"
+						      : "was declared dead and its session ended");
 	else
 		return true;
 	return false;
@@ -241,8 +243,8 @@ static bool apply_expire(struct ledger *ledger, const struct command *command, s
 
 	if (!GUARD(expire_by_leader, ledger_is_leader(ledger, &command->uid)) ||
 	    !GUARD(expire_cooled, command->observed.cooled)) {
-		ledger_say(reply, OUTCOME_DENIED,
-			   "only a leader that saw a block cool may free it");
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "only a leader that saw a block cool may free it");
 		return false;
 	}
 	reply->outcome = OUTCOME_OK;
@@ -289,24 +291,25 @@ static bool may_reclaim(const struct ledger *ledger, const struct peer_row *row,
 			const struct command *command, struct reply *reply)
 {
 	if (!GUARD(reclaim_by_leader, ledger_is_leader(ledger, &command->uid)))
-		ledger_say(reply, OUTCOME_DENIED, "only the leader may forget a node");
+		ledger_reply(reply, OUTCOME_DENIED, "only the leader may forget a node");
 	else if (!row)
-		ledger_say(reply, OUTCOME_DENIED, "the ledger has no node of this name");
+		ledger_reply(reply, OUTCOME_DENIED, "the ledger has no node of this name");
 	else if (!GUARD(reclaim_not_leader, !ledger_is_leader(ledger, &row->uid)))
-		ledger_say(reply, OUTCOME_DENIED, "the leader cannot forget itself");
+		ledger_reply(reply, OUTCOME_DENIED, "the leader cannot forget itself");
 	else if (!GUARD(reclaim_epoch, row->epoch <= command->reclaim.epoch))
-		ledger_say(reply, OUTCOME_OLD,
-			   "%.*s has joined again in the meantime -> not forgotten", NAME_SHOWN,
-			   row->name);
+		ledger_reply(reply, OUTCOME_OLD,
+			     "%.*s has joined again in the meantime -> not forgotten", NAME_SHOWN,
+			     row->name);
 	else if (command->reclaim.node_gone &&
 		 !GUARD(reclaim_rate, ledger_reclaim_room(ledger) > 0))
-		ledger_say(reply, OUTCOME_BUSY, "too many nodes were reclaimed in the last 10 min");
+		ledger_reply(reply, OUTCOME_BUSY,
+			     "too many nodes were reclaimed in the last 10 min");
 	else if (is_new_ban(ledger, row, command) &&
 		 !GUARD(ban_room, ledger->config.n_banned < BANNED_MAX))
-		ledger_say(reply, OUTCOME_DENIED,
-			   "%d identities are banned, which is the limit -> forget this node "
-			   "without --stolen, and change the cluster's secret",
-			   BANNED_MAX);
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "%d identities are banned, which is the limit -> forget this node "
+			     "without --stolen, and change the cluster's secret",
+			     BANNED_MAX);
 	else
 		return true;
 	return false;
@@ -359,7 +362,7 @@ static void date_blocks(struct ledger *ledger, uint32_t minute)
 			ledger->blocks[walk.block].minute = minute;
 }
 
-void ledger_say(struct reply *reply, enum outcome outcome, const char *format, ...)
+void ledger_reply(struct reply *reply, enum outcome outcome, const char *format, ...)
 {
 	va_list args;
 
@@ -409,12 +412,12 @@ static void refuse_range(struct prefix old, struct reply *reply)
 
 	while (len > RANGE_LEN_MIN && (old.ip & ~prefix_mask((uint8_t)(len - 1))) == 0)
 		len--;
-	ledger_say(reply, OUTCOME_DENIED,
-		   "the new range must be larger than %s and begin at the same address; "
-		   "the largest possible is %s",
-		   text_prefix(TEXT_BUF(PREFIX), old.ip, old.len),
-		   len < old.len ? text_prefix(TEXT_BUF(PREFIX), old.ip, len)
-				 : "the present one: this range cannot grow");
+	ledger_reply(reply, OUTCOME_DENIED,
+		     "the new range must be larger than %s and begin at the same address; "
+		     "the largest possible is %s",
+		     text_prefix(TEXT_BUF(PREFIX), old.ip, old.len),
+		     len < old.len ? text_prefix(TEXT_BUF(PREFIX), old.ip, len)
+				   : "the present one: this range cannot grow");
 }
 
 static bool ledger_grow_range(struct ledger *ledger, const struct command *command,
@@ -424,13 +427,13 @@ static bool ledger_grow_range(struct ledger *ledger, const struct command *comma
 	struct prefix old = config.range, range = command->range;
 
 	if (!GUARD(range_leader, ledger_is_leader(ledger, &command->uid)))
-		ledger_say(reply, OUTCOME_DENIED, "only the leader may change the range");
+		ledger_reply(reply, OUTCOME_DENIED, "only the leader may change the range");
 	else if (!GUARD(range_start, range.ip == old.ip) ||
 		 !GUARD(range_grows, range.len <= old.len) ||
 		 !GUARD(range_aligned, prefix_has(range, old.ip)))
 		refuse_range(old, reply);
 	else if (!GUARD(range_size, range.len >= RANGE_LEN_MIN))
-		ledger_say(reply, OUTCOME_DENIED, "the largest range is a /%d", RANGE_LEN_MIN);
+		ledger_reply(reply, OUTCOME_DENIED, "the largest range is a /%d", RANGE_LEN_MIN);
 	else
 		reply->outcome = OUTCOME_OK;
 	config.range = range;
@@ -451,7 +454,8 @@ static bool ledger_set_limit(struct ledger *ledger, const struct command *comman
 	struct ledger_config config = ledger->config;
 
 	if (!GUARD(limit_leader, ledger_is_leader(ledger, &command->uid))) {
-		ledger_say(reply, OUTCOME_DENIED, "only the leader may limit the blocks of a node");
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "only the leader may limit the blocks of a node");
 		return false;
 	}
 	reply->outcome = OUTCOME_OK;
@@ -478,7 +482,7 @@ static bool ledger_set_prefix6(struct ledger *ledger, const struct command *comm
 	struct ledger_config config = ledger->config;
 
 	if (!GUARD(prefix_leader, ledger_is_leader(ledger, &command->uid))) {
-		ledger_say(reply, OUTCOME_DENIED, "only the leader may change the IPv6 prefix");
+		ledger_reply(reply, OUTCOME_DENIED, "only the leader may change the IPv6 prefix");
 		return false;
 	}
 	reply->outcome = OUTCOME_OK;
@@ -550,7 +554,7 @@ static bool ledger_term_admits(const struct ledger *ledger, const struct command
 		return true;
 	if (GUARD(term_open, !ledger->config.ended))
 		return true;
-	ledger_say(reply, OUTCOME_BUSY, "the ledger must move to its next leader first");
+	ledger_reply(reply, OUTCOME_BUSY, "the ledger must move to its next leader first");
 	reply->retry_ms = 1000;
 	return false;
 }
@@ -561,11 +565,11 @@ static bool end_term(struct ledger *ledger, const struct command *command, struc
 	struct ledger_config config = ledger->config;
 
 	if (!GUARD(end_by_leader, ledger_is_leader(ledger, &command->uid))) {
-		ledger_say(reply, OUTCOME_DENIED, "only the leader may hand the ledger over");
+		ledger_reply(reply, OUTCOME_DENIED, "only the leader may hand the ledger over");
 		return false;
 	}
 	if (!successor || !GUARD(successor_attached, successor->status == PEER_ATTACHED)) {
-		ledger_say(reply, OUTCOME_DENIED, "the next leader is not in the cluster");
+		ledger_reply(reply, OUTCOME_DENIED, "the next leader is not in the cluster");
 		return false;
 	}
 	config.leader = successor->uid;
@@ -585,8 +589,8 @@ static bool begin_term(struct ledger *ledger, const struct command *command, str
 
 	if (!GUARD(term_bounded, change->term <= LEDGER_TERM_MAX) ||
 	    !GUARD(term_later, first > ledger->version)) {
-		ledger_say(reply, OUTCOME_OLD, "term %llu cannot follow ledger version %llu",
-			   (unsigned long long)change->term, (unsigned long long)ledger->version);
+		ledger_reply(reply, OUTCOME_OLD, "term %llu cannot follow ledger version %llu",
+			     (unsigned long long)change->term, (unsigned long long)ledger->version);
 		return false;
 	}
 	config.leader = command->uid;
@@ -647,7 +651,7 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 		changed = apply_reclaim(ledger, command, reply);
 		break;
 	case COMMAND_UNKNOWN:
-		ledger_say(reply, OUTCOME_DENIED, "an unknown command -> rejected");
+		ledger_reply(reply, OUTCOME_DENIED, "an unknown command -> rejected");
 		break;
 	}
 	if (changed)

@@ -92,8 +92,8 @@ const struct peer_row *ledger_contested_row(const struct ledger *ledger,
 	return !is_same_kernel(row, command) && has_claim(ledger, row, command) ? row : NULL;
 }
 
-static enum attach_verdict judge_attach(const struct ledger *ledger, const struct peer_row *row,
-					const struct command *command)
+static enum attach_verdict decide_attach(const struct ledger *ledger, const struct peer_row *row,
+					 const struct command *command)
 {
 	const struct observed *observed = &command->observed;
 
@@ -125,26 +125,26 @@ static void deny_attach(const struct peer_row *row, const struct command *comman
 	text_hex(uid, row->uid.b, UID_SHOWN);
 	reply->name_in_use = command->observed.found == FOUND_ALIVE || !(same_uid || same_machine);
 	if (command->observed.found == FOUND_ALIVE)
-		ledger_say(reply, OUTCOME_DENIED,
-			   "the name %.*s is in use by a running agent that joined from %s -> "
-			   "on a copied "
-			   "machine run 'weftd --reset' and start with another --name",
-			   NAME_SHOWN, row->name, at);
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "the name %.*s is in use by a running agent that joined from %s -> "
+			     "on a copied "
+			     "machine run 'weftd --reset' and start with another --name",
+			     NAME_SHOWN, row->name, at);
 	else if (same_uid)
-		ledger_say(
+		ledger_reply(
 			reply, OUTCOME_DENIED,
 			"this identity is known at %s -> if no machine runs there, " ADVISE_FORGET,
 			at, NAME_SHOWN, row->name);
 	else if (same_machine)
-		ledger_say(reply, OUTCOME_DENIED,
-			   "the node at %s is this machine with an earlier "
-			   "identity (%s) -> " ADVISE_FORGET,
-			   at, uid, NAME_SHOWN, row->name);
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "the node at %s is this machine with an earlier "
+			     "identity (%s) -> " ADVISE_FORGET,
+			     at, uid, NAME_SHOWN, row->name);
 	else
-		ledger_say(reply, OUTCOME_DENIED,
-			   "this name is in use by the node at %s (identity %s) -> use another "
-			   "--name; if it is gone, " ADVISE_FORGET,
-			   at, uid, NAME_SHOWN, row->name);
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "this name is in use by the node at %s (identity %s) -> use another "
+			     "--name; if it is gone, " ADVISE_FORGET,
+			     at, uid, NAME_SHOWN, row->name);
 	reply->retry_ms = LEDGER_DENIED_RETRY_MS;
 }
 
@@ -270,15 +270,15 @@ static void refuse_second_name(const struct ledger *ledger, const struct peer_ro
 {
 	if (GUARD(advice_fits_leader,
 		  ledger_is_leader(ledger, &own->uid) && !ledger->config.shared))
-		ledger_say(reply, OUTCOME_DENIED,
-			   "this node's identity belongs to the name %.*s, the leader -> start "
-			   "with that --name, and run 'weftctl leader move' before you rename it",
-			   NAME_SHOWN, own->name);
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "this node's identity belongs to the name %.*s, the leader -> start "
+			     "with that --name, and run 'weftctl leader move' before you rename it",
+			     NAME_SHOWN, own->name);
 	else
-		ledger_say(reply, OUTCOME_DENIED,
-			   "this node's identity belongs to the name %.*s -> start with that "
-			   "--name, or remove its identity file and run 'weftctl forget %.*s'",
-			   NAME_SHOWN, own->name, NAME_SHOWN, own->name);
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "this node's identity belongs to the name %.*s -> start with that "
+			     "--name, or remove its identity file and run 'weftctl forget %.*s'",
+			     NAME_SHOWN, own->name, NAME_SHOWN, own->name);
 }
 
 /* What refuses an ATTACH whatever the table says. */
@@ -289,25 +289,26 @@ static bool may_not_attach(const struct ledger *ledger, const struct peer_row *r
 
 	if (!GUARD(attach_name, command->attach.name[0] != '\0') ||
 	    !GUARD(attach_uid, !uid_is_zero(&command->uid)))
-		ledger_say(reply, OUTCOME_DENIED,
-			   "a node without a name or an identity -> not attached");
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "a node without a name or an identity -> not attached");
 	else if (other && !GUARD(attach_one_name, other == row))
 		refuse_second_name(ledger, other, reply);
 	else if (other &&
 		 !GUARD(attach_sign_key, sign_pk_eq(&other->sign_pk, &command->attach.sign_pk)))
-		ledger_say(reply, OUTCOME_DENIED,
-			   "the ledger has another signing key for this identity -> not attached");
+		ledger_reply(
+			reply, OUTCOME_DENIED,
+			"the ledger has another signing key for this identity -> not attached");
 	else if (!GUARD(attach_not_banned, !ledger_bans(ledger, &command->uid)))
-		ledger_say(reply, OUTCOME_DENIED,
-			   "this identity was reported stolen -> run 'weftd --reset'");
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "this identity was reported stolen -> run 'weftd --reset'");
 	else if (!GUARD(attach_mac, !ledger_mac_rival(ledger, &command->uid)))
-		ledger_say(
+		ledger_reply(
 			reply, OUTCOME_DENIED,
 			"another node has the same tunnel MAC -> this node needs a new identity");
 	else if (!row && !GUARD(attach_room, ledger->n_peers < MEMBERS_MAX))
-		ledger_say(reply, OUTCOME_DENIED,
-			   "the cluster has %d names, which is the limit -> not attached",
-			   MEMBERS_MAX);
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "the cluster has %d names, which is the limit -> not attached",
+			     MEMBERS_MAX);
 	else
 		return false;
 	reply->retry_ms = LEDGER_DENIED_RETRY_MS;
@@ -328,14 +329,14 @@ bool ledger_attach(struct ledger *ledger, const struct command *command, struct 
 	}
 	if (ledger_attach_is_old(ledger, command) ||
 	    !GUARD(attach_not_ahead, seen <= ledger->version)) {
-		ledger_say(reply, OUTCOME_OLD,
-			   "ledger version %llu does not show the current session -> read again",
-			   (unsigned long long)seen);
+		ledger_reply(reply, OUTCOME_OLD,
+			     "ledger version %llu does not show the current session -> read again",
+			     (unsigned long long)seen);
 		return false;
 	}
 	if (may_not_attach(ledger, row, command, reply))
 		return false;
-	verdict = judge_attach(ledger, row, command);
+	verdict = decide_attach(ledger, row, command);
 	if (verdict == ATTACH_DENY)
 		deny_attach(row, command, reply);
 	else

@@ -62,9 +62,9 @@ static bool rises(uint64_t *last, uint64_t changed)
 	return rising;
 }
 
-/* Each row by itself, and the order: after < changed <= upto, ascending. */
+/* Each row by itself, and the order: after < changed <= up_to, ascending. */
 static bool rows_are_valid(const struct ledger *ledger, const struct rows *rows, uint64_t after,
-			   uint64_t upto)
+			   uint64_t up_to)
 {
 	uint32_t n_blocks = ledger->n_blocks;
 	uint64_t last = after + 1;
@@ -79,20 +79,20 @@ static bool rows_are_valid(const struct ledger *ledger, const struct rows *rows,
 	for (size_t i = 0; i < rows->n_peers; i++)
 		if (!peer_is_valid(&rows->peers[i]) || !rises(&last, rows->peers[i].changed))
 			return false;
-	if (last > upto && rows->n_peers > 0)
+	if (last > up_to && rows->n_peers > 0)
 		return false;
 	last = after + 1;
 	for (size_t i = 0; i < rows->n_blocks; i++)
 		if (!block_is_valid(&rows->blocks[i], n_blocks) ||
 		    !rises(&last, rows->blocks[i].row.changed))
 			return false;
-	return last <= upto || rows->n_blocks == 0;
+	return last <= up_to || rows->n_blocks == 0;
 }
 
 static bool numbers_are_valid(const struct feed *feed)
 {
-	return feed->after <= feed->cursor && feed->cursor <= feed->upto &&
-	       feed->complete == (feed->cursor == feed->upto) &&
+	return feed->after <= feed->cursor && feed->cursor <= feed->up_to &&
+	       feed->complete == (feed->cursor == feed->up_to) &&
 	       (feed->complete || feed->cursor > feed->after);
 }
 
@@ -182,7 +182,7 @@ void receiver_restart(struct ledger_receiver *receiver, uint64_t after)
 	ledger_done(&receiver->held);
 	receiver->full = after == 0;
 	receiver->oldest = 0;
-	receiver->cursor = receiver->upto = after;
+	receiver->cursor = receiver->up_to = after;
 }
 
 uint64_t receiver_wants(const struct ledger_receiver *receiver, const struct ledger *ledger)
@@ -201,14 +201,14 @@ static bool hold_rows(struct ledger_receiver *receiver, const struct ledger *led
 	merge_rows(&receiver->held, &feed->rows);
 	if (feed->cursor > receiver->cursor)
 		receiver->cursor = feed->cursor;
-	if (feed->upto > receiver->upto)
-		receiver->upto = feed->upto;
-	if (!receiver->oldest || feed->upto < receiver->oldest)
-		receiver->oldest = feed->upto;
+	if (feed->up_to > receiver->up_to)
+		receiver->up_to = feed->up_to;
+	if (!receiver->oldest || feed->up_to < receiver->oldest)
+		receiver->oldest = feed->up_to;
 	return receiver->held.n_peers <= MEMBERS_MAX;
 }
 
-/* All rows up to feed->upto are merged, so the root must match now. */
+/* All rows up to feed->up_to are merged, so the root must match now. */
 static enum receiver_result seal_version(struct ledger *ledger, const struct feed *feed)
 {
 	ledger_rehash(ledger);
@@ -216,7 +216,7 @@ static enum receiver_result seal_version(struct ledger *ledger, const struct fee
 		return RECEIVER_FALSE;
 	if (ledger->n_peers > MEMBERS_MAX || !uids_come_once(ledger, ledger->version))
 		return RECEIVER_REFUSED;
-	ledger->version = feed->upto;
+	ledger->version = feed->up_to;
 	ledger->signature = feed->signature;
 	return RECEIVER_SHOWN;
 }
@@ -229,7 +229,7 @@ static enum receiver_result finish_changes(const struct ledger *held, struct led
 	ledger_begin(ledger);
 	merge_held(ledger, held);
 	merge_rows(ledger, &feed->rows);
-	ledger_expire_rows(ledger, ledger->version, feed->upto);
+	ledger_expire_rows(ledger, ledger->version, feed->up_to);
 	result = seal_version(ledger, feed);
 	end_transaction(ledger, result == RECEIVER_SHOWN);
 	return result;
@@ -240,7 +240,7 @@ static enum receiver_result finish_copy(struct ledger *held, struct ledger *ledg
 {
 	enum receiver_result result;
 
-	ledger_expire_rows(held, 0, feed->upto);
+	ledger_expire_rows(held, 0, feed->up_to);
 	result = seal_version(held, feed);
 	if (result != RECEIVER_SHOWN)
 		return result == RECEIVER_FALSE ? RECEIVER_FORGED : result;
@@ -265,7 +265,7 @@ static bool is_behind_horizon(const struct ledger_receiver *receiver, const stru
 {
 	uint64_t oldest = receiver->full ? receiver->oldest : ledger->version;
 
-	return oldest > 0 && !GUARD(feed_in_reach, oldest >= ledger_horizon(feed->upto));
+	return oldest > 0 && !GUARD(feed_in_reach, oldest >= ledger_horizon(feed->up_to));
 }
 
 static enum receiver_result receive_frame(struct ledger_receiver *receiver, struct ledger *ledger,
@@ -285,11 +285,11 @@ static enum receiver_result receive_frame(struct ledger_receiver *receiver, stru
 		return RECEIVER_REFUSED;
 	if (!ledger_verify(signer, feed))
 		return RECEIVER_FORGED;
-	if (!GUARD(version_of_term, ledger_term_of(feed->upto) == signer->term))
+	if (!GUARD(version_of_term, ledger_term_of(feed->up_to) == signer->term))
 		return RECEIVER_REFUSED;
 	if (is_behind_horizon(receiver, ledger, feed))
 		return RECEIVER_BEHIND;
-	if (feed->complete && feed->upto < receiver->upto)
+	if (feed->complete && feed->up_to < receiver->up_to)
 		return RECEIVER_GAP;
 	if (feed->complete && !receiver->full)
 		return finish_changes(&receiver->held, ledger, feed);
@@ -306,8 +306,8 @@ enum receiver_result receiver_feed(struct ledger_receiver *receiver, struct ledg
 	assert(!feed->want);
 	receiver->full |= ledger->version == 0;
 	if (numbers_are_valid(feed)) {
-		if (feed->upto < ledger->version ||
-		    (feed->upto == ledger->version &&
+		if (feed->up_to < ledger->version ||
+		    (feed->up_to == ledger->version &&
 		     (!receiver->full || hash_eq(&feed->root, &ledger->root))))
 			return RECEIVER_OLD;
 		receiver->cursor = receiver_wants(receiver, ledger);

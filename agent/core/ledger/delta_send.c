@@ -113,7 +113,7 @@ void ledger_feed_next(const struct ledger *ledger, uint64_t after, uint64_t curs
 		start = ledger->version;
 	*ret = (struct feed){
 		.after = start,
-		.upto = ledger->version,
+		.up_to = ledger->version,
 		.root = ledger->root,
 		.signature = ledger->signature,
 	};

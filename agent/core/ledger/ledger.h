@@ -133,7 +133,7 @@ bool ledger_walk_next(const struct ledger *ledger, struct ledger_walk *walk); /*
 
 /* The next frame for a neighbour that has every row with changed <= max(after, cursor): a frame
  * stands for itself and brings exactly the rows with ret->after < changed <= ret->cursor, as they
- * are in version ret->upto. About max_bytes on the wire, but always the whole of one version's
+ * are in version ret->up_to. About max_bytes on the wire, but always the whole of one version's
  * changes. Complete when it reaches ledger->version; continue from ret->cursor otherwise. Rows
  * live in the arena. */
 void ledger_feed_next(const struct ledger *ledger, uint64_t after, uint64_t cursor,
@@ -147,14 +147,14 @@ void ledger_all_rows(const struct ledger *ledger, struct arena *arena, struct ro
 struct ledger_receiver {
 	bool full;       /* a copy from 0: replaces the view instead of adding to it */
 	uint64_t cursor; /* every row with changed <= cursor is in the view or held here */
-	uint64_t upto;   /* the newest version that rows held here come from */
+	uint64_t up_to;  /* the newest version that rows held here come from */
 	uint64_t oldest; /* ... and the oldest; 0: none is held */
 	struct ledger held;
 };
 
 enum receiver_result {
 	RECEIVER_MORE,    /* kept; not complete yet */
-	RECEIVER_SHOWN,   /* the ledger is now at feed->upto */
+	RECEIVER_SHOWN,   /* the ledger is now at feed->up_to */
 	RECEIVER_OLD,     /* nothing newer than what we show */
 	RECEIVER_GAP,     /* does not continue what we have: ask again from receiver_wants() */
 	RECEIVER_FALSE,   /* the view and these rows do not give the root: ask for a full copy */

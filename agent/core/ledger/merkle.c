@@ -265,6 +265,6 @@ bool ledger_verify(const struct ledger_config *config, const struct feed *feed)
 {
 	struct statement statement;
 
-	state_version(config, feed->upto, &feed->root, &statement);
+	state_version(config, feed->up_to, &feed->root, &statement);
 	return sign_verify(&config->term_pk, &statement, &feed->signature);
 }

@@ -24,7 +24,7 @@ bool ledger_choose(struct ledger_chooser *chooser, size_t wanted, uint32_t *ret_
 
 enum { NAME_SHOWN = 64 };
 
-void ledger_say(struct reply *reply, enum outcome outcome, const char *format, ...)
+void ledger_reply(struct reply *reply, enum outcome outcome, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state state,
 		      const struct uid *owner, enum evidence evidence);
@@ -81,10 +81,10 @@ size_t ledger_rows_bytes(const struct rows *rows);
 /* ---- writer_format.c */
 
 /* A command that took effect in this ledger, or an ATTACH that was denied: fact -> decision. */
-void leader_tell(struct out *out, const struct ledger *ledger, const struct command *command,
-		 const struct reply *reply);
+void leader_log_command(struct out *out, const struct ledger *ledger, const struct command *command,
+			const struct reply *reply);
 /* n blocks, `first` among them, have become FREE. */
-void leader_tell_expired(struct out *out, const struct ledger *ledger, uint32_t first, size_t n);
+void leader_log_expired(struct out *out, const struct ledger *ledger, uint32_t first, size_t n);
 
 /* ---- writer_log.c */
 

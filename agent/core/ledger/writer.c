@@ -328,7 +328,7 @@ static void answer_round(struct leader *leader, struct out *out)
 
 		if (job->acted ||
 		    (job->command.op == COMMAND_ATTACH && job->reply.outcome == OUTCOME_DENIED))
-			leader_tell(out, leader_value(leader), &job->command, &job->reply);
+			leader_log_command(out, leader_value(leader), &job->command, &job->reply);
 		add_answer(leader, job);
 	}
 	leader->round.n = 0;
@@ -459,8 +459,8 @@ static void disk_stored(struct leader *leader, struct out *out)
 	}
 	leader_become(leader, LEADER_IDLE);
 	if (leader->n_expired > 0)
-		leader_tell_expired(out, leader_value(leader), leader->first_expired,
-				    leader->n_expired);
+		leader_log_expired(out, leader_value(leader), leader->first_expired,
+				   leader->n_expired);
 	answer_round(leader, out);
 	if (leader_value(leader)->config.ended)
 		leader_stop(leader, out);

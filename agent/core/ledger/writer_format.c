@@ -18,7 +18,7 @@ static const char *name_of(const struct ledger *ledger, const struct command *co
 	return row ? row->name : "a node unknown to the ledger";
 }
 
-static void tell_attach(struct out *out, const struct command *command, const struct reply *reply)
+static void log_attach(struct out *out, const struct command *command, const struct reply *reply)
 {
 	char at[TEXT_ENDPOINT_MAX];
 
@@ -37,8 +37,8 @@ static void tell_attach(struct out *out, const struct command *command, const st
 			command->attach.name, at, reply->text);
 }
 
-static void tell_acquire(struct out *out, const struct ledger *ledger, const char *name,
-			 const struct command *command, const struct reply *reply)
+static void log_acquire(struct out *out, const struct ledger *ledger, const char *name,
+			const struct command *command, const struct reply *reply)
 {
 	uint32_t count = command->acquire.count;
 	char first[TEXT_PREFIX_MAX];
@@ -59,17 +59,17 @@ static void tell_acquire(struct out *out, const struct ledger *ledger, const cha
 			first, reply->n_blocks - 1);
 }
 
-void leader_tell(struct out *out, const struct ledger *ledger, const struct command *command,
-		 const struct reply *reply)
+void leader_log_command(struct out *out, const struct ledger *ledger, const struct command *command,
+			const struct reply *reply)
 {
 	const char *name = name_of(ledger, command);
 
 	switch (command->op) {
 	case COMMAND_ATTACH:
-		tell_attach(out, command, reply);
+		log_attach(out, command, reply);
 		break;
 	case COMMAND_ACQUIRE:
-		tell_acquire(out, ledger, name, command, reply);
+		log_acquire(out, ledger, name, command, reply);
 		break;
 	case COMMAND_PREFIX:
 		out_log(out, TRACE_INFO,
@@ -109,7 +109,7 @@ void leader_tell(struct out *out, const struct ledger *ledger, const struct comm
 	}
 }
 
-void leader_tell_expired(struct out *out, const struct ledger *ledger, uint32_t first, size_t n)
+void leader_log_expired(struct out *out, const struct ledger *ledger, uint32_t first, size_t n)
 {
 	struct prefix prefix = ledger_block_prefix(ledger, first);
 	char text[TEXT_PREFIX_MAX];

@@ -20,7 +20,7 @@ static size_t place_of_cluster(const struct adopt *adopt, const struct uuid *clu
 static const char *advise_move(struct member_ctx *ctx)
 {
 	/* A node that has moved must not advise moving back. */
-	if (ctx->settings->platform || !uuid_is_zero(&ctx->settings->adopted))
+	if (ctx->settings->k8s || !uuid_is_zero(&ctx->settings->adopted))
 		return "two clusters never merge";
 	return out_text(ctx->out,
 			"two clusters never merge; if this node's is the younger one, run "
@@ -51,8 +51,7 @@ const char *adopt_mismatch(struct member_ctx *ctx, const struct uuid *cluster, b
 
 const char *adopt_warning(struct member_ctx *ctx)
 {
-	if (uuid_is_zero(&ctx->adopt.met[0]) || !node_in_cluster(ctx->node) ||
-	    ctx->settings->platform ||
+	if (uuid_is_zero(&ctx->adopt.met[0]) || !node_in_cluster(ctx->node) || ctx->settings->k8s ||
 	    instant_diff_ms(ctx->out->now, ctx->adopt.met_at) >= ADOPT_WARN_MS)
 		return NULL;
 	return out_text(ctx->out, "another cluster was met in the last 15 min: %s",
@@ -69,7 +68,7 @@ void adopt_requested(struct member_ctx *ctx, uint32_t client, const struct uuid 
 	const struct adopt *adopt = &ctx->adopt;
 	struct action *action;
 
-	if (ctx->settings->platform) {
+	if (ctx->settings->k8s) {
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "run 'weftd --reset' on this node",
 			      "in Kubernetes the ConfigMap weft-ledger names the cluster");
 	} else if (uuid_eq(cluster, own_cluster(ctx))) {

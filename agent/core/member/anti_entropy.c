@@ -42,7 +42,7 @@ void anti_entropy_ping(const struct anti_entropy *engine, struct conn *conn,
 		exchange->digest_due = differ;
 	} else if (ping->ledger_version == ctx->view->version &&
 		   conn_differed(&exchange->differ_since, differ, ctx->out->now,
-				 ctx->crowd.slack_ms)) {
+				 ctx->backpressure.slack_ms)) {
 		exchange->differ_since = ctx->out->now;
 		exchange->digest_due = true;
 	}

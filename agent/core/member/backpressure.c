@@ -37,7 +37,7 @@ bool backpressure_awaits_admission(const struct member_ctx *ctx)
  * that, all other agents verify one signature instead of two. */
 bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *row)
 {
-	struct instant *until = &ctx->crowd.block_until;
+	struct instant *until = &ctx->backpressure.block_until;
 
 	if (!is_newcomer(ctx) || row->last_seq > 0)
 		return false;
@@ -71,16 +71,16 @@ void backpressure_queue_at_leader(const struct member_ctx *ctx, struct conn *con
 /* The ledger has risen by more than two versions a second for a while. */
 static bool is_rush(struct member_ctx *ctx)
 {
-	struct crowd *crowd = &ctx->crowd;
-	uint64_t versions = ctx->view->version - crowd->version;
-	int64_t rush_ms = instant_diff_ms(crowd->calm_at, ctx->out->now);
+	struct backpressure *backpressure = &ctx->backpressure;
+	uint64_t versions = ctx->view->version - backpressure->version;
+	int64_t rush_ms = instant_diff_ms(backpressure->calm_at, ctx->out->now);
 
 	if (rush_ms < 0)
 		rush_ms = 0;
 	for (; versions > 0 && rush_ms < BACKPRESSURE_RUSH_MAX_MS; versions--)
 		rush_ms += BACKPRESSURE_VERSION_MS;
-	crowd->version = ctx->view->version;
-	crowd->calm_at = instant_add_ms(ctx->out->now, rush_ms);
+	backpressure->version = ctx->view->version;
+	backpressure->calm_at = instant_add_ms(ctx->out->now, rush_ms);
 	return backpressure_is_here(ctx) && rush_ms > BACKPRESSURE_RUSH_MS;
 }
 
@@ -89,7 +89,7 @@ static bool is_rush(struct member_ctx *ctx)
 void backpressure_adapt_tick(struct member_ctx *ctx)
 {
 	int64_t most_ms = (int64_t)ctx->view->n_attached * BACKPRESSURE_SLACK_PER_ROW_MS;
-	int64_t *slack_ms = &ctx->crowd.slack_ms;
+	int64_t *slack_ms = &ctx->backpressure.slack_ms;
 	struct instant now = ctx->out->now, due = instant_never();
 
 	if (!is_rush(ctx)) {

@@ -310,7 +310,7 @@ struct instant conns_deadline(const struct conns *conns)
  * goes out in one frame. */
 void conn_touch(struct conn *conn, struct instant now)
 {
-	conn->flush_at = instant_min(conn->flush_at, instant_max(conn->rests_until, now));
+	conn->flush_at = instant_min(conn->flush_at, instant_max(conn->next_tick, now));
 }
 
 bool conn_differed(struct instant *since, bool differ, struct instant now, int64_t slack_ms)
@@ -323,22 +323,21 @@ bool conn_differed(struct instant *since, bool differ, struct instant now, int64
 	       instant_reached(now, instant_add_ms(*since, CONN_DIFFER_MS + 2 * slack_ms));
 }
 
-void conn_shun(struct conns *conns, struct conn *conn, const char *what, struct out *out)
+void conn_ban(struct conns *conns, struct conn *conn, const char *what, struct out *out)
 {
-	size_t at = conns->n_shunned++ % CONN_SHUNNED_MAX;
+	size_t at = conns->n_bans++ % CONN_BANS_MAX;
 
-	conns->shunned[at].uid = conn->uid;
-	conns->shunned[at].until = instant_add_ms(out->now, CONN_SHUN_MS);
+	conns->bans[at].uid = conn->uid;
+	conns->bans[at].until = instant_add_ms(out->now, CONN_BAN_MS);
 	out_log(out, TRACE_PEER, "%s sent %s -> no connection with it for 10 min", conn->name,
 		what);
 	conn_bye(conn, BYE_PROTOCOL, what, out);
 }
 
-bool conns_shuns(const struct conns *conns, const struct uid *uid, struct instant now)
+bool conns_bans(const struct conns *conns, const struct uid *uid, struct instant now)
 {
-	for (size_t i = 0; i < conns->n_shunned && i < CONN_SHUNNED_MAX; i++)
-		if (uid_eq(&conns->shunned[i].uid, uid) &&
-		    instant_after(conns->shunned[i].until, now))
+	for (size_t i = 0; i < conns->n_bans && i < CONN_BANS_MAX; i++)
+		if (uid_eq(&conns->bans[i].uid, uid) && instant_after(conns->bans[i].until, now))
 			return true;
 	return false;
 }

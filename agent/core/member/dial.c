@@ -17,7 +17,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-enum { PLATFORM_DRAWS = 16 }; /* per step */
+enum { K8S_DRAWS = 16 }; /* per step */
 
 /* Dials for indirect pings are not counted, so that a neighbour's requests cannot block our own
  * dials. */
@@ -81,7 +81,7 @@ static void dial_member(struct member_ctx *ctx, const struct member *member, enu
 bool dial_is_candidate(const struct member_ctx *ctx, const struct member *member)
 {
 	return !uid_eq(&member->uid, &ctx->settings->uid) &&
-	       !conns_shuns(&ctx->conns, &member->uid, ctx->out->now);
+	       !conns_bans(&ctx->conns, &member->uid, ctx->out->now);
 }
 
 /* This opens a command connection, because every agent has places for those, and they close by
@@ -337,7 +337,7 @@ static void dial_cached(struct member_ctx *ctx)
 	}
 }
 
-const struct dial_target *dial_platform_target(const struct member_ctx *ctx, size_t i)
+const struct dial_target *dial_k8s_target(const struct member_ctx *ctx, size_t i)
 {
 	struct ip ip = k8s_node_ip(ctx->node, i);
 	struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
@@ -347,18 +347,19 @@ const struct dial_target *dial_platform_target(const struct member_ctx *ctx, siz
 
 /* True if enough nodes have said that they have no cluster, or have had the time to answer. Only
  * nodes that Kubernetes still lists are counted. */
-bool dial_platform_asked(const struct member_ctx *ctx)
+bool dial_k8s_asked(const struct member_ctx *ctx)
 {
 	size_t n = 0, none = 0, ended = 0, nodes = k8s_nodes(ctx->node);
 
 	for (size_t i = 0; i < nodes; i++) {
-		const struct dial_target *target = dial_platform_target(ctx, i);
+		const struct dial_target *target = dial_k8s_target(ctx, i);
 
 		n += k8s_node_ip(ctx->node, i).len && n < K8S_ASK;
 		none += target && target->says_none;
 		ended += target && target->ended;
 	}
-	return none >= n || (ended >= n && instant_reached(ctx->out->now, k8s_patience(ctx->node)));
+	return none >= n ||
+	       (ended >= n && instant_reached(ctx->out->now, k8s_wait_until(ctx->node)));
 }
 
 /* A neighbour has a ledger of the term that the API server names. */
@@ -373,11 +374,11 @@ static bool stored_term_is_shown(const struct member_ctx *ctx)
 
 /* Dials a few random nodes of Kubernetes. This stops once we have connections, because gossip knows
  * the members better. */
-static void dial_platform(struct member_ctx *ctx)
+static void dial_k8s_nodes(struct member_ctx *ctx)
 {
 	size_t nodes = k8s_nodes(ctx->node);
 
-	for (int i = 0; nodes && i < PLATFORM_DRAWS; i++) {
+	for (int i = 0; nodes && i < K8S_DRAWS; i++) {
 		size_t up = conns_count(&ctx->conns, CONN_UP, true) +
 			    conns_count(&ctx->conns, CONN_UP, false);
 		struct ip ip = k8s_node_ip(ctx->node, (size_t)prng_below(&ctx->node->prng, nodes));
@@ -403,7 +404,7 @@ static void dial_named_leader(struct member_ctx *ctx)
 							  : (struct ip){ 0 };
 	struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 
-	if (ip.len && may_dial(ctx) && !conns_with(&ctx->conns, &ctx->node->platform.head.leader) &&
+	if (ip.len && may_dial(ctx) && !conns_with(&ctx->conns, &ctx->node->k8s.head.leader) &&
 	    due(ctx, &endpoint))
 		dial(ctx, &endpoint, CONN_WANT_HIGH);
 }
@@ -478,7 +479,7 @@ static void free_places(struct member_ctx *ctx)
 
 /* A connection that reaches far around the ring spreads news fastest. One to a --peer is closed
  * first, because new nodes need its places. */
-static size_t worth_of_conn(const struct member_ctx *ctx, const struct conn *conn)
+static size_t conn_value(const struct member_ctx *ctx, const struct conn *conn)
 {
 	const struct dial_target *target = dial_find(&ctx->dial, &conn->remote);
 	const struct members *members = &ctx->members;
@@ -507,8 +508,7 @@ static void close_surplus_conn(struct member_ctx *ctx)
 		    !members_by_uid(&ctx->members, &conn->uid))
 			continue;
 		n++;
-		if (conn != successor &&
-		    (!least || worth_of_conn(ctx, conn) < worth_of_conn(ctx, least)))
+		if (conn != successor && (!least || conn_value(ctx, conn) < conn_value(ctx, least)))
 			least = conn;
 	}
 	if (n <= CONN_DIALLED_WANTED || !least)
@@ -547,7 +547,7 @@ static void choose_dials(struct member_ctx *ctx, size_t up)
 			dial_offers(ctx, want);
 	dial_peers(ctx, want);
 	dial_named_leader(ctx);
-	dial_platform(ctx);
+	dial_k8s_nodes(ctx);
 	if (members)
 		dial_suspected(ctx);
 }

@@ -119,24 +119,24 @@ void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret)
 
 void gossip_self_changed(struct member_ctx *ctx)
 {
-	ctx->gossip.say_again = true;
+	ctx->gossip.must_announce = true;
 }
 
-void gossip_say(struct member_ctx *ctx, bool has_block)
+void gossip_announce(struct member_ctx *ctx, bool has_block)
 {
 	struct gossip *gossip = &ctx->gossip;
 	struct member_update update;
 	struct statement statement;
 
-	if (gossip->outdone && instant_reached(ctx->out->now, gossip->outdo_at)) {
-		gossip->outdone = false;
-		gossip->outdo_at = instant_add_ms(ctx->out->now, GOSSIP_OUTDO_MS);
-		gossip->say_again = true;
+	if (gossip->must_refute && instant_reached(ctx->out->now, gossip->refute_at)) {
+		gossip->must_refute = false;
+		gossip->refute_at = instant_add_ms(ctx->out->now, GOSSIP_REFUTE_MS);
+		gossip->must_announce = true;
 	}
-	if (!gossip->say_again || !node_own_row(ctx->node) ||
+	if (!gossip->must_announce || !node_own_row(ctx->node) ||
 	    (!has_block && backpressure_awaits_block(ctx, node_own_row(ctx->node))))
 		return;
-	gossip->say_again = false;
+	gossip->must_announce = false;
 	update = (struct member_update){ .uid = ctx->settings->uid,
 					 .incarnation = gossip->incarnation,
 					 .version = ++gossip->version };
@@ -180,12 +180,12 @@ void gossip_conn_up(struct member_ctx *ctx, struct conn *conn)
 /* Our key has signed a newer record than this process has made. Either our disk was rolled back, or
  * there is a clone. We answer with a still newer record. A running clone does the same, which
  * raises the alarm in duplicate_id.c. */
-static void outdo(struct member_ctx *ctx, const struct conn *conn,
-		  const struct member_update *update)
+static void refute(struct member_ctx *ctx, const struct conn *conn,
+		   const struct member_update *update)
 {
 	ctx->gossip.incarnation = update->incarnation;
 	ctx->gossip.version = update->version;
-	ctx->gossip.outdone = true;
+	ctx->gossip.must_refute = true;
 	duplicate_id_met(ctx->node, update->body.nonce);
 	out_log(ctx->out, TRACE_WARN,
 		"%s has a newer record of this node than the node itself -> sent again with a "
@@ -205,8 +205,8 @@ static bool verify_record(struct member_ctx *ctx, struct conn *conn, const struc
 	if (sign_verify(&row->sign_pk, &statement, &update->signature))
 		return true;
 	ctx->out->counters[METRIC_FALSE_RECORDS]++;
-	conn_shun(&ctx->conns, conn, out_text(ctx->out, "a forged record of %s", row->name),
-		  ctx->out);
+	conn_ban(&ctx->conns, conn, out_text(ctx->out, "a forged record of %s", row->name),
+		 ctx->out);
 	return false;
 }
 
@@ -235,7 +235,7 @@ static void receive_record(struct member_ctx *ctx, struct conn *conn,
 		bulk = bulk && slot == MEMBER_NONE;
 		slot = keep_record(ctx, update);
 		if (uid_eq(&update->uid, &ctx->settings->uid) && node_own_row(ctx->node))
-			outdo(ctx, conn, update);
+			refute(ctx, conn, update);
 		else if (bulk)
 			conn->records.got_bulk = true;
 		else
@@ -367,7 +367,7 @@ static bool has_more(const struct member_ctx *ctx, const struct conn *conn)
 static void flush(struct member_ctx *ctx, struct conn *conn)
 {
 	conn->flush_at = instant_never();
-	conn->rests_until = instant_add_ms(ctx->out->now, CONN_FLUSH_MS + ctx->crowd.slack_ms);
+	conn->next_tick = instant_add_ms(ctx->out->now, CONN_FLUSH_MS + ctx->backpressure.slack_ms);
 	ctx->hooks->send_ledger(ctx->top, conn);
 	/* The neighbour ignores a record or a slice whose row it lacks. */
 	if (!feeds_pending(ctx, conn) && !conn->feed.paused) {
@@ -397,7 +397,7 @@ struct instant gossip_deadline(const struct member_ctx *ctx)
 	const struct gossip *gossip = &ctx->gossip;
 
 	return instant_min(gossip->release_at,
-			   gossip->outdone ? gossip->outdo_at : instant_never());
+			   gossip->must_refute ? gossip->refute_at : instant_never());
 }
 
 bool feeds_pending(const struct member_ctx *ctx, const struct conn *conn)

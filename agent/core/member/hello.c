@@ -210,19 +210,19 @@ static bool find_place(struct member_ctx *ctx, const struct conn *conn, const st
 	size_t places = conn->want == CONN_WANT_COMMAND ? CONN_COMMAND_PLACES
 			: conn->want == CONN_WANT_HIGH  ? CONN_ACCEPTED_HARD
 							: CONN_ACCEPTED_SOFT;
-	bool guest = unjoined_include(ctx, conn);
+	bool unjoined = unjoined_include(ctx, conn);
 
-	if (guest && !unjoined_claim_address(ctx, conn))
+	if (unjoined && !unjoined_claim_address(ctx, conn))
 		return false;
 	if (taken < places || (conn->want == CONN_WANT_COMMAND && reclaim_command_place(ctx)))
 		return true;
-	if (guest)
+	if (unjoined)
 		return false;
 	return unjoined_make_room(ctx, conn, taken - places) ||
 	       (conn->want == CONN_WANT_HIGH && displace_conn(ctx, &conn->uid, old));
 }
 
-static bool seat(struct member_ctx *ctx, struct conn *conn, const struct conn *old)
+static bool admit(struct member_ctx *ctx, struct conn *conn, const struct conn *old)
 {
 	if (conn->dialled || find_place(ctx, conn, old))
 		return true;
@@ -239,7 +239,7 @@ static bool keep_one(struct member_ctx *ctx, struct conn *conn)
 	enum bye_reason reason;
 
 	if (!old)
-		return seat(ctx, conn, NULL);
+		return admit(ctx, conn, NULL);
 	reason = old->dialled == conn->dialled || old->incarnation != conn->incarnation
 			 ? BYE_SUPERSEDED
 			 : BYE_DUPLICATE;
@@ -250,7 +250,7 @@ static bool keep_one(struct member_ctx *ctx, struct conn *conn)
 		conn_bye(conn, reason, "there is another connection already", ctx->out);
 		return false;
 	}
-	if (!seat(ctx, conn, old))
+	if (!admit(ctx, conn, old))
 		return false;
 	conn_bye(old, reason, "a newer connection replaces it", ctx->out);
 	return true;
@@ -338,7 +338,7 @@ bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *
 			 ctx->out);
 		return false;
 	}
-	if (conns_shuns(&ctx->conns, &hello->uid, ctx->out->now)) {
+	if (conns_bans(&ctx->conns, &hello->uid, ctx->out->now)) {
 		conn_bye(conn, BYE_PROTOCOL, "a forgery less than 10 min ago", ctx->out);
 		return false;
 	}

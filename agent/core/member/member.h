@@ -125,8 +125,8 @@ enum {
 	CONN_ACCEPTED_HARD = 16,
 	CONN_DISPLACE_MS = 600000, /* between two displacements for one uid */
 	CONN_DISPLACERS_MAX = 64,  /* uids that may displace a connection in that time */
-	CONN_SHUN_MS = 600000,
-	CONN_SHUNNED_MAX = 64,        /* beyond this, the oldest entry is overwritten */
+	CONN_BAN_MS = 600000,
+	CONN_BANS_MAX = 64,           /* beyond this, the oldest entry is overwritten */
 	CONN_COMMAND_PLACES = 256,    /* a leader accepts so many connections for commands */
 	CONN_COMMAND_IDLE_MS = 10000, /* then the dialler closes one */
 	CONN_COMMAND_GRACE_MS = 500,  /* the next command may be on its way for so long */
@@ -198,7 +198,7 @@ struct conn {
 	struct bitmap dirty;          /* member slots whose newest record the neighbour may lack */
 	size_t dirty_from;            /* the next frame begins at this slot */
 	struct instant flush_at;      /* when dirty things go out; never: nothing to say */
-	struct instant rests_until;   /* a tick after the last flush */
+	struct instant next_tick;     /* a tick after the last flush */
 	struct instant blocked_since; /* a SEND is not written out yet; never: writable */
 	uint64_t has_version;         /* of the ledger, as far as we know */
 	struct conn_feed feed;
@@ -228,11 +228,11 @@ struct conns {
 	bool called_stolen; /* a peer has said so of our identity, and no PING has come since */
 	struct instant closed_at; /* when the last established connection ended */
 	struct displacer displacers[CONN_DISPLACERS_MAX];
-	uint64_t n_shunned; /* ever */
+	uint64_t n_bans; /* ever */
 	struct {
 		struct uid uid;
 		struct instant until;
-	} shunned[CONN_SHUNNED_MAX];
+	} bans[CONN_BANS_MAX];
 };
 
 /* Declares `item`, and visits each connection. The body may close one, but must not add one. */
@@ -267,7 +267,7 @@ const char *conn_label(const struct conn *conn,
 struct bye *conn_bye(struct conn *conn, enum bye_reason reason, const char *text, struct out *out);
 /* The peer sent what no honest relay sends (protocol.md 2.11): BYE, and no connection with its uid
  * for ten minutes. `what` continues "NAME sent ...". */
-void conn_shun(struct conns *conns, struct conn *conn, const char *what, struct out *out);
+void conn_ban(struct conns *conns, struct conn *conn, const char *what, struct out *out);
 /* Closes the connection at once, without a BYE. */
 void conn_close(struct conn *conn, const char *reason, struct out *out);
 /* Send one message; the pointer must live in the step's arena. */
@@ -285,7 +285,7 @@ struct instant conns_deadline(const struct conns *conns);
 
 /* ---- backpressure.c */
 
-struct crowd {
+struct backpressure {
 	int64_t slack_ms; /* is added to the flush tick */
 	struct instant calm_at;
 	uint64_t version;           /* the last that calm_at counts */
@@ -424,9 +424,9 @@ bool dial_probe(struct member_ctx *ctx, const struct member *member);
 /* The same for any agent at this endpoint. NULL: no new dial. */
 struct conn *dial_probe_at(struct member_ctx *ctx, const struct endpoint *endpoint);
 /* Of the platform's node i; NULL: it was not dialled. */
-const struct dial_target *dial_platform_target(const struct member_ctx *ctx, size_t i);
+const struct dial_target *dial_k8s_target(const struct member_ctx *ctx, size_t i);
 /* Enough of the platform's nodes were asked, and the dials that began are over. */
-bool dial_platform_asked(const struct member_ctx *ctx);
+bool dial_k8s_asked(const struct member_ctx *ctx);
 /* Resets every back-off, because a dial that has failed may succeed now. */
 void dial_at_once(struct member_ctx *ctx);
 /* Start what is due. */
@@ -472,14 +472,14 @@ struct instant detector_left_at(const struct member_ctx *ctx, const struct peer_
 enum {
 	GOSSIP_TURN_BYTES = 16384,
 	GOSSIP_BURST = 8, /* statements of one origin (api/ratelimit.h) */
-	GOSSIP_OUTDO_MS = 5000,
+	GOSSIP_REFUTE_MS = 5000,
 };
 
 struct gossip {
 	uint64_t incarnation, version;          /* of our own record, as said last */
-	bool say_again;                         /* our record has changed */
-	bool outdone;                           /* another process has signed a newer one */
-	struct instant outdo_at;                /* our answer waits until then */
+	bool must_announce;                     /* our record has changed */
+	bool must_refute;                       /* another process has signed a newer one */
+	struct instant refute_at;               /* our answer waits until then */
 	uint64_t view_version, view_generation; /* the members fit this view */
 	struct bitmap held;                     /* slots whose origin speaks too often */
 	struct instant release_at;              /* of the first of them */
@@ -519,7 +519,7 @@ void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret);
 
 /* Our record is signed and sent again at the end of this step. */
 void gossip_self_changed(struct member_ctx *ctx);
-void gossip_say(struct member_ctx *ctx, bool has_block); /* our own record, if it changed */
+void gossip_announce(struct member_ctx *ctx, bool has_block); /* our own record, if it changed */
 void gossip_conn_up(struct member_ctx *ctx, struct conn *conn);
 void gossip_delta(struct member_ctx *ctx, struct conn *conn, const struct delta *delta);
 void gossip_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping);

@@ -32,7 +32,7 @@ size_t conns_count_lasting(const struct conns *conns);
 /* Records that this peer displaces a connection now. False: it may not. */
 bool conns_add_displacer(struct conns *conns, const struct uid *uid, struct instant now);
 
-bool conns_shuns(const struct conns *conns, const struct uid *uid, struct instant now);
+bool conns_bans(const struct conns *conns, const struct uid *uid, struct instant now);
 
 /* ---- backpressure.c */
 
@@ -235,7 +235,7 @@ void suspicions_row_changed(struct member_ctx *ctx, const struct uid *uid);
 
 /* ---- unjoined.c */
 
-enum { GUEST_STAY_MS = 5000 }; /* enough to attach; then the next from its address replaces it */
+enum { UNJOINED_STAY_MS = 5000 }; /* enough to attach; then the next from its address replaces it */
 
 /* For a guest's new connection. False: another guest from its address stays. */
 bool unjoined_claim_address(struct member_ctx *ctx, const struct conn *conn);
@@ -254,7 +254,7 @@ struct member_ctx {
 	struct core *top; /* the first argument of each hook */
 
 	struct members members;
-	struct crowd crowd;
+	struct backpressure backpressure;
 	struct gossip gossip;
 	struct records_sync sync;
 	struct conns conns;

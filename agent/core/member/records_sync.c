@@ -129,7 +129,7 @@ static void send_request(void *owner, struct conn *conn)
 
 		leaves[want->n_leaves++] = members_leaf(member);
 		if (want->n_leaves == WANT_LEAVES_MAX) {
-			want->upto = member->uid;
+			want->up_to = member->uid;
 			break;
 		}
 	}
@@ -166,10 +166,10 @@ static void send_page(void *owner, struct conn *conn, const void *request)
 	const struct members *members = &ctx->members;
 	const struct want_members *want = request;
 	size_t at = members_count_upto(members, &want->after);
-	size_t end = uid_is_zero(&want->upto) ? members->n
-					      : members_count_upto(members, &want->upto);
+	size_t end = uid_is_zero(&want->up_to) ? members->n
+					       : members_count_upto(members, &want->up_to);
 	struct gossip_batch batch = { 0 };
-	struct uid cursor = want->upto;
+	struct uid cursor = want->up_to;
 	struct message *message;
 
 	while ((at = next_in_buckets(members, &want->buckets, at)) < end) {

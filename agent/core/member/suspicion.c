@@ -91,7 +91,7 @@ enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *co
 	}
 	suspicions_statement(update, &ctx->node->cluster, &statement);
 	if (!sign_verify(&row->sign_pk, &statement, &suspicion->signature)) {
-		conn_shun(&ctx->conns, conn, "a forged suspicion", ctx->out);
+		conn_ban(&ctx->conns, conn, "a forged suspicion", ctx->out);
 		return SUSPICION_IGNORED;
 	}
 	if (of_us) {

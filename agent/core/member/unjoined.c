@@ -17,7 +17,7 @@ bool unjoined_claim_address(struct member_ctx *ctx, const struct conn *conn)
 		if (other->state != CONN_UP || !endpoint_eq(&other->listens, &conn->listens) ||
 		    uid_eq(&other->uid, &conn->uid) || !unjoined_include(ctx, other))
 			continue;
-		if (instant_diff_ms(ctx->out->now, other->since) < GUEST_STAY_MS)
+		if (instant_diff_ms(ctx->out->now, other->since) < UNJOINED_STAY_MS)
 			return false;
 		conn_bye(other, BYE_REBALANCE, "another new agent dials from the same address",
 			 ctx->out);

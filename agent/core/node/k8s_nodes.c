@@ -20,10 +20,10 @@ static void list_done(struct k8s_list *list)
 	*list = (struct k8s_list){ 0 };
 }
 
-void k8s_done(struct platform *platform)
+void k8s_done(struct k8s *k8s)
 {
-	list_done(&platform->whole);
-	list_done(&platform->arriving);
+	list_done(&k8s->whole);
+	list_done(&k8s->arriving);
 }
 
 /* The hash needs no secret key, because the names come from weft-kube, which we trust. */
@@ -36,7 +36,7 @@ static uint64_t key_of(const char *name)
 
 /* ---- the list of nodes */
 
-static struct k8s_place *find_listed(const struct k8s_list *list, uint64_t key)
+static struct k8s_entry *find_listed(const struct k8s_list *list, uint64_t key)
 {
 	for (size_t i = 0; i < list->n; i++)
 		if (list->nodes[i].key == key)
@@ -45,13 +45,13 @@ static struct k8s_place *find_listed(const struct k8s_list *list, uint64_t key)
 }
 
 /* Returns NULL if the list is full. A node that the previous list had keeps its age. */
-static struct k8s_place *add_listed(struct node_ctx *ctx, struct k8s_list *list, const char *name)
+static struct k8s_entry *add_listed(struct node_ctx *ctx, struct k8s_list *list, const char *name)
 {
-	const struct k8s_place *known = find_listed(&ctx->platform.whole, key_of(name));
-	struct k8s_place place = { key_of(name), .since = known ? known->since : ctx->out.now };
+	const struct k8s_entry *known = find_listed(&ctx->k8s.whole, key_of(name));
+	struct k8s_entry place = { key_of(name), .since = known ? known->since : ctx->out.now };
 
 	if (list->n == K8S_NODES_MAX) {
-		if (!list->overfull && !ctx->platform.whole.overfull)
+		if (!list->overfull && !ctx->k8s.whole.overfull)
 			out_log(&ctx->out, TRACE_WARN,
 				"the API server lists more than %d other nodes -> the rest is "
 				"ignored",
@@ -64,14 +64,14 @@ static struct k8s_place *add_listed(struct node_ctx *ctx, struct k8s_list *list,
 	return &list->nodes[list->n - 1];
 }
 
-static void put_node(struct node_ctx *ctx, struct k8s_list *list, const struct platform_node *node)
+static void put_node(struct node_ctx *ctx, struct k8s_list *list, const struct k8s_node *node)
 {
-	struct k8s_place *place = find_listed(list, key_of(node->name));
+	struct k8s_entry *place = find_listed(list, key_of(node->name));
 
 	if (strcmp(node->name, ctx->settings.name) == 0) {
 		list->has_self = !node->gone;
 		if (!node->gone)
-			memcpy(ctx->platform.own_ref, node->ref, sizeof(node->ref));
+			memcpy(ctx->k8s.own_ref, node->ref, sizeof(node->ref));
 		return;
 	}
 	if (!place && !node->gone)
@@ -87,39 +87,39 @@ static void put_node(struct node_ctx *ctx, struct k8s_list *list, const struct p
 
 static void complete_list(struct node_ctx *ctx)
 {
-	struct platform *platform = &ctx->platform;
-	bool first = platform->whole.number == 0;
+	struct k8s *k8s = &ctx->k8s;
+	bool first = k8s->whole.number == 0;
 
-	list_done(&platform->whole);
-	platform->whole = platform->arriving;
-	platform->arriving = (struct k8s_list){ 0 };
+	list_done(&k8s->whole);
+	k8s->whole = k8s->arriving;
+	k8s->arriving = (struct k8s_list){ 0 };
 	if (first)
-		platform->asking_since = ctx->out.now;
+		k8s->asking_since = ctx->out.now;
 	if (first)
 		out_log(&ctx->out, TRACE_INFO, "the API server lists %zu other node%s%s",
-			platform->whole.n, platform->whole.n == 1 ? "" : "s",
+			k8s->whole.n, k8s->whole.n == 1 ? "" : "s",
 			node_in_cluster(ctx) ? "" : " -> asking them for a cluster");
 }
 
 /* Returns the list that this update belongs to. Returns NULL if the update has no nodes, or if its
  * list began before this process started. */
-static struct k8s_list *list_of(struct platform *platform, const struct platform_news *news)
+static struct k8s_list *list_of(struct k8s *k8s, const struct k8s_news *news)
 {
 	if (news->list && news->first) {
-		list_done(&platform->arriving);
-		platform->arriving.number = news->list;
+		list_done(&k8s->arriving);
+		k8s->arriving.number = news->list;
 	}
-	return news->list == 0                           ? NULL
-	       : news->list == platform->arriving.number ? &platform->arriving
-	       : news->list == platform->whole.number    ? &platform->whole
-							 : NULL;
+	return news->list == 0                      ? NULL
+	       : news->list == k8s->arriving.number ? &k8s->arriving
+	       : news->list == k8s->whole.number    ? &k8s->whole
+						    : NULL;
 }
 
 /* ---- updates from weft-kube, and lookups */
 
 static void update_error(struct node_ctx *ctx, const char trouble[static TEXT_LEN_MAX + 1])
 {
-	char *before = ctx->platform.trouble;
+	char *before = ctx->k8s.trouble;
 
 	if (strcmp(before, trouble) == 0)
 		return;
@@ -131,44 +131,44 @@ static void update_error(struct node_ctx *ctx, const char trouble[static TEXT_LE
 	memcpy(before, trouble, TEXT_LEN_MAX + 1);
 }
 
-void k8s_told(struct node_ctx *ctx, const struct request *request)
+void k8s_update(struct node_ctx *ctx, const struct request *request)
 {
-	const struct platform_news *news = request->platform;
-	struct platform *platform = &ctx->platform;
-	struct k8s_list *list = list_of(platform, news);
+	const struct k8s_news *news = request->k8s;
+	struct k8s *k8s = &ctx->k8s;
+	struct k8s_list *list = list_of(k8s, news);
 
-	platform->told = true;
-	platform->told_at = ctx->out.now;
-	platform->unguarded = news->unguarded;
+	k8s->told = true;
+	k8s->told_at = ctx->out.now;
+	k8s->unguarded = news->unguarded;
 	update_error(ctx, news->trouble);
 	for (size_t i = 0; list && i < news->n; i++)
 		put_node(ctx, list, &news->nodes[i]);
-	if (list == &platform->arriving && news->last)
+	if (list == &k8s->arriving && news->last)
 		complete_list(ctx);
-	ctx->platform.has_store |= news->takes_calls;
+	ctx->k8s.has_store |= news->takes_calls;
 }
 
 int64_t k8s_silent_ms(const struct node_ctx *ctx)
 {
-	const struct platform *platform = &ctx->platform;
+	const struct k8s *k8s = &ctx->k8s;
 
-	return instant_diff_ms(ctx->out.now, platform->told ? platform->told_at : ctx->started_at);
+	return instant_diff_ms(ctx->out.now, k8s->told ? k8s->told_at : ctx->started_at);
 }
 
 /* The ids differ between processes, because weft-kube may still answer our previous process. */
 uint64_t k8s_question_id(struct node_ctx *ctx)
 {
-	return (ctx->settings.nonce >> 1) + ++ctx->platform.n_questions;
+	return (ctx->settings.nonce >> 1) + ++ctx->k8s.n_questions;
 }
 
 const char *k8s_node_ref(const struct node_ctx *ctx)
 {
-	return ctx->settings.node_ref[0] ? ctx->settings.node_ref : ctx->platform.own_ref;
+	return ctx->settings.node_ref[0] ? ctx->settings.node_ref : ctx->k8s.own_ref;
 }
 
 const struct uuid *k8s_cluster(const struct node_ctx *ctx)
 {
-	return ctx->platform.head.term ? &ctx->platform.head.cluster : NULL;
+	return ctx->k8s.head.term ? &ctx->k8s.head.cluster : NULL;
 }
 
 bool k8s_is_another(const struct node_ctx *ctx)
@@ -178,18 +178,18 @@ bool k8s_is_another(const struct node_ctx *ctx)
 	return node_in_cluster(ctx) && named && !uuid_eq(named, &ctx->cluster);
 }
 
-struct instant k8s_patience(const struct node_ctx *ctx)
+struct instant k8s_wait_until(const struct node_ctx *ctx)
 {
-	return instant_add_ms(ctx->platform.asking_since, K8S_WAIT_MS);
+	return instant_add_ms(ctx->k8s.asking_since, K8S_WAIT_MS);
 }
 
 size_t k8s_nodes(const struct node_ctx *ctx)
 {
-	return ctx->platform.whole.n;
+	return ctx->k8s.whole.n;
 }
 
 /* Prefers the node's address of the same family as our underlay. */
-static struct ip address_of(const struct node_ctx *ctx, const struct k8s_place *place)
+static struct ip address_of(const struct node_ctx *ctx, const struct k8s_entry *place)
 {
 	struct ip six = { .len = 16 };
 
@@ -201,19 +201,19 @@ static struct ip address_of(const struct node_ctx *ctx, const struct k8s_place *
 
 struct ip k8s_node_ip(const struct node_ctx *ctx, size_t i)
 {
-	struct ip ip = address_of(ctx, &ctx->platform.whole.nodes[i]);
+	struct ip ip = address_of(ctx, &ctx->k8s.whole.nodes[i]);
 
 	return ctx->underlay.have && ip_eq(&ip, &ctx->underlay.ip) ? (struct ip){ 0 } : ip;
 }
 
 bool k8s_lists(const struct node_ctx *ctx, const char *node)
 {
-	return find_listed(&ctx->platform.whole, key_of(node)) != NULL;
+	return find_listed(&ctx->k8s.whole, key_of(node)) != NULL;
 }
 
 struct ip k8s_ip_of(const struct node_ctx *ctx, const char *node)
 {
-	const struct k8s_place *place = find_listed(&ctx->platform.whole, key_of(node));
+	const struct k8s_entry *place = find_listed(&ctx->k8s.whole, key_of(node));
 
 	return place ? address_of(ctx, place) : (struct ip){ 0 };
 }
@@ -221,7 +221,7 @@ struct ip k8s_ip_of(const struct node_ctx *ctx, const char *node)
 /* 0 makes weft-kube send the list again: there is room now for nodes that were left out. */
 uint64_t k8s_list_held(const struct node_ctx *ctx)
 {
-	const struct k8s_list *whole = &ctx->platform.whole;
+	const struct k8s_list *whole = &ctx->k8s.whole;
 
 	return whole->overfull && whole->n < K8S_NODES_MAX ? 0 : whole->number;
 }

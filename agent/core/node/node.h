@@ -46,7 +46,7 @@ struct k8s_list {
 	bool has_self;   /* this node is in it, too */
 	bool overfull;   /* nodes beyond K8S_NODES_MAX were dropped */
 	size_t n, cap;
-	struct k8s_place {
+	struct k8s_entry {
 		uint64_t key;         /* a hash of the node's name */
 		char *name;           /* owned */
 		uint32_t ip;          /* 0: none yet */
@@ -55,7 +55,7 @@ struct k8s_list {
 	} * nodes;                    /* owned */
 };
 
-struct platform {
+struct k8s {
 	struct k8s_list whole, arriving;
 	uint64_t n_questions;
 	bool told;
@@ -70,9 +70,9 @@ struct platform {
 	struct ledger_head head; /* of that ledger; term 0: there is none */
 };
 
-void k8s_done(struct platform *platform);
+void k8s_done(struct k8s *k8s);
 
-void k8s_told(struct node_ctx *ctx, const struct request *request);
+void k8s_update(struct node_ctx *ctx, const struct request *request);
 uint64_t k8s_question_id(struct node_ctx *ctx);
 /* The value in our ledger row that distinguishes machines of one name, usually the Node's UID. */
 const char *k8s_node_ref(const struct node_ctx *ctx);
@@ -83,7 +83,7 @@ int64_t k8s_silent_ms(const struct node_ctx *ctx);
 /* Returns the number of the last complete list, or 0 to request a new list. */
 uint64_t k8s_list_held(const struct node_ctx *ctx);
 /* Until then we wait for nodes that do not answer. */
-struct instant k8s_patience(const struct node_ctx *ctx);
+struct instant k8s_wait_until(const struct node_ctx *ctx);
 /* The number of other nodes, and their addresses. An unknown address is empty, and k8s_node_ip()
  * also hides our own. */
 size_t k8s_nodes(const struct node_ctx *ctx);
@@ -110,7 +110,7 @@ struct node_ctx {
 	uint8_t underlay_len; /* of its address, or of its last one: the tunnel's family */
 	uint32_t last_mtu; /* the tunnel's, also while there is no underlay; 0: there never was */
 
-	struct platform platform;
+	struct k8s k8s;
 
 	struct ledger view;  /* our current copy of the ledger */
 	struct uuid cluster; /* from disk or the view; zero: none yet */
@@ -127,8 +127,8 @@ struct node_ctx {
 		struct instant until; /* the end of the alarm; never: there is none */
 	} clone;
 	enum store_file failed_store;
-	char peers_trouble[TEXT_LEN_MAX + 1];   /* of a reload or --peers-file; or empty */
-	char runtime_trouble[TEXT_LEN_MAX + 1]; /* no ADD can come; or empty */
+	char peers_error[TEXT_LEN_MAX + 1];     /* of a reload or --peers-file; or empty */
+	char runtime_error[TEXT_LEN_MAX + 1];   /* no ADD can come; or empty */
 	char runtime_warning[TEXT_LEN_MAX + 1]; /* the runtime may not ask us; or empty */
 	enum warning_code runtime_warning_code;
 	char trouble[TEXT_LEN_MAX + 1]; /* a failed write; the status shows it until one succeeds */
@@ -174,7 +174,7 @@ void answer_refuse_as(struct node_ctx *ctx, uint32_t client, const struct answer
 void answer_refuse(struct node_ctx *ctx, uint32_t client, enum answer_code code,
 		   const char *details, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
 /* Fills *ret with an error without sending it. `details` tells the user what to do. */
-void answer_say(struct answer *ret, enum answer_code code, const char *details, const char *fmt,
+void answer_set(struct answer *ret, enum answer_code code, const char *details, const char *fmt,
 		...) __attribute__((format(printf, 4, 5)));
 
 /* For a node that owns as many blocks as it may: the limit and its hint. Returns `text`. */

@@ -30,7 +30,7 @@ __attribute__((format(printf, 4, 0))) static void fill_answer(struct answer *ret
 	text_line(ret->details, "%s", details);
 }
 
-void answer_say(struct answer *ret, enum answer_code code, const char *details, const char *fmt,
+void answer_set(struct answer *ret, enum answer_code code, const char *details, const char *fmt,
 		...)
 {
 	va_list args;

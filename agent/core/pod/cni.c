@@ -13,11 +13,11 @@
 
 void pod_requests_done(struct pod_requests *requests)
 {
-	for (size_t i = 0; i < requests->n_hungry; i++)
-		caps_free(&requests->hungry[i].request.pod.caps);
+	for (size_t i = 0; i < requests->n_pending_adds; i++)
+		caps_free(&requests->pending_add[i].request.pod.caps);
 	for (size_t i = 0; i < requests->n_waiting; i++)
 		caps_free(&requests->waiting[i].pod.caps);
-	free(requests->hungry);
+	free(requests->pending_add);
 	free(requests->waiting);
 	*requests = (struct pod_requests){ 0 };
 }
@@ -44,9 +44,9 @@ static struct request release_request(struct pod_ctx *ctx, struct request *held)
 static struct request remove_pending_add(struct pod_ctx *ctx, size_t at)
 {
 	struct pod_requests *all = &ctx->pod_requests;
-	struct request request = release_request(ctx, &all->hungry[at].request);
+	struct request request = release_request(ctx, &all->pending_add[at].request);
 
-	VEC_REMOVE(all->hungry, all->n_hungry, at);
+	VEC_REMOVE(all->pending_add, all->n_pending_adds, at);
 	return request;
 }
 
@@ -138,25 +138,25 @@ static void explain_no_address(const struct pod_ctx *ctx, struct answer *ret)
 	const char *why = no_further_block(ctx, text);
 
 	if (duplicate_id_alarm(ctx->node))
-		answer_say(ret, ANSWER_TRY_LATER, "give each node its own disk and machine-id",
+		answer_set(ret, ANSWER_TRY_LATER, "give each node its own disk and machine-id",
 			   "another agent runs with this node's identity: this node gives no "
 			   "new addresses");
 	else if (ctx->session->state == SESSION_LEFT)
-		answer_say(ret, ANSWER_TRY_LATER, "run 'weftctl status' on this node", "%s", why);
+		answer_set(ret, ANSWER_TRY_LATER, "run 'weftctl status' on this node", "%s", why);
 	else if (ctx->session->leave_wanted)
-		answer_say(ret, ANSWER_TRY_LATER, "'weftctl leave' shows what it waits for",
+		answer_set(ret, ANSWER_TRY_LATER, "'weftctl leave' shows what it waits for",
 			   "this node is leaving the cluster, and accepts no new pods");
 	else if (ctx->clock->holds)
-		answer_say(
+		answer_set(
 			ret, ANSWER_TRY_LATER, "start another node, or run 'weftctl peers'",
 			"this node's clock jumped, as after a restored snapshot: it gives no new "
 			"addresses until another node confirms the ledger");
 	else if (counts.confirmed == 0)
-		answer_say(ret, ANSWER_TRY_LATER,
+		answer_set(ret, ANSWER_TRY_LATER,
 			   "run 'weftctl status' on this node to see what it waits for",
 			   "this node has no block of addresses yet: %s", why);
 	else
-		answer_say(ret, ANSWER_TRY_LATER,
+		answer_set(ret, ANSWER_TRY_LATER,
 			   "run 'weftctl ipam' to see which node owns how much",
 			   "no free address: %u in use and %u quarantined of %u in %u block%s; no "
 			   "further block: %s",
@@ -168,24 +168,24 @@ static void explain_no_address(const struct pod_ctx *ctx, struct answer *ret)
 static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 {
 	if (ctx->node->stopping)
-		answer_say(ret_why, ANSWER_TRY_LATER, "retry when it runs again",
+		answer_set(ret_why, ANSWER_TRY_LATER, "retry when it runs again",
 			   "the agent is stopping");
 	else if (ctx->settings->gossip_only)
-		answer_say(ret_why, ANSWER_FAILED, "start weftd without this flag",
+		answer_set(ret_why, ANSWER_FAILED, "start weftd without this flag",
 			   "weftd runs with --data-plane=off: this node serves no pods");
 	else if (!ctx->node->underlay.have)
-		answer_say(ret_why, ANSWER_TRY_LATER,
+		answer_set(ret_why, ANSWER_TRY_LATER,
 			   "a pod would reach only this node; the agent retries by itself",
 			   "this node has no address that other nodes can reach: %s",
 			   ctx->node->underlay.text);
 	else if (k8s_is_another(ctx->node))
-		answer_say(ret_why, ANSWER_TRY_LATER, "run 'weftctl status' on this node for more",
+		answer_set(ret_why, ANSWER_TRY_LATER, "run 'weftctl status' on this node for more",
 			   "the ConfigMap names another cluster than this node's, and the same "
 			   "addresses may be in use there");
 	else if (duplicate_id_alarm(ctx->node))
 		explain_no_address(ctx, ret_why);
 	else if (ctx->pods->n >= PODS_MAX)
-		answer_say(ret_why, ANSWER_TRY_LATER, "delete some of them",
+		answer_set(ret_why, ANSWER_TRY_LATER, "delete some of them",
 			   "%d pods are attached here, which is the limit", PODS_MAX);
 	else
 		return true;
@@ -199,10 +199,10 @@ static bool has_address(const struct pod_ctx *ctx)
 	struct blocks_counts counts = blocks_count(ctx->blocks);
 
 	return !ctx->session->leave_wanted &&
-	       counts.free + counts.quarantined > ctx->pod_requests.n_hungry;
+	       counts.free + counts.quarantined > ctx->pod_requests.n_pending_adds;
 }
 
-_Static_assert((int)REST_PRESSED_MS <= (int)POD_WAIT_MS, "what rests can be waited for");
+_Static_assert((int)QUARANTINE_MIN_MS <= (int)POD_WAIT_MS, "what rests can be waited for");
 
 /* Is a block likely to come within the wait? */
 static bool block_may_come(const struct pod_ctx *ctx)
@@ -227,30 +227,30 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 	ret_why->cause = WARNING_OTHER;
 	if (!serves(ctx, ret_why)) {
 		ret_why->cause = ctx->node->underlay.have ? WARNING_OTHER : WARNING_NO_UNDERLAY;
-	} else if (ctx->node->runtime_trouble[0]) {
-		answer_say(ret_why, ANSWER_TRY_LATER,
+	} else if (ctx->node->runtime_error[0]) {
+		answer_set(ret_why, ANSWER_TRY_LATER,
 			   "the runtime sends no ADD until this is fixed", "%s",
-			   ctx->node->runtime_trouble);
+			   ctx->node->runtime_error);
 		ret_why->cause = WARNING_CNI_PROGRAM;
 	} else if (ctx->node->kernel.no_table[0]) {
-		answer_say(ret_why, ANSWER_TRY_LATER,
+		answer_set(ret_why, ANSWER_TRY_LATER,
 			   "Weft needs Linux 5.10 or later; it is tried again by itself",
 			   "nothing guards pods and nodes: %s", ctx->node->kernel.no_table);
 	} else if (ctx->node->kernel.no_tunnel) {
-		answer_say(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
+		answer_set(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "there is no tunnel to other nodes: %s", ctx->node->kernel.text);
 		ret_why->cause = ctx->node->kernel.cause;
 	} else if (transports_cut_off(ctx->transports)) {
 		/* Reporting "not ready" stops a rollout of --encrypt=all at the first nodes that it
 		 * cuts off. */
-		answer_say(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
+		answer_set(ret_why, ANSWER_TRY_LATER, "fix this; the agent retries by itself",
 			   "this node must encrypt, and cannot: %s",
 			   ctx->transports->trouble ? transports_no_wg(ctx->route)
 						    : "its device is not up yet");
 		ret_why->cause = WARNING_NO_WIREGUARD;
 	} else if (ctx->node->trouble[0] && ctx->node->failed_store == STORE_PODS) {
 		/* ADDs are still attempted, and the first successful write clears this error. */
-		answer_say(ret_why, ANSWER_IO, "check the agent's --run directory", "%s",
+		answer_set(ret_why, ANSWER_IO, "check the agent's --run directory", "%s",
 			   ctx->node->trouble);
 	} else if ((has_address(ctx) || awaits_block(ctx)) && !ctx->clock->holds) {
 		return ctx->hooks->admits(ctx->top, ret_why);
@@ -280,7 +280,7 @@ static void refuse_no_address(struct pod_ctx *ctx, const struct request *request
 	if (!ip || ctx->clock->holds)
 		explain_no_address(ctx, &why);
 	else if (serves(ctx, &why) && static_ip_may_come(ctx, ip, &why))
-		answer_say(&why, ANSWER_TRY_LATER, "run 'weftctl status' on this node",
+		answer_set(&why, ANSWER_TRY_LATER, "run 'weftctl status' on this node",
 			   "this node cannot give %s yet: %s", text_ip4(TEXT_BUF(IP4), ip),
 			   blocks_of_ip(ctx->blocks, ip) ? "its block does not serve"
 							 : no_further_block(ctx, text));
@@ -299,41 +299,41 @@ static bool lacks_policy_data(const struct pod_ctx *ctx, const struct request *r
 		ctx->hooks->labels_may_come(ctx->top, &request->pod));
 }
 
-static struct instant labels_deadline(const struct hungry *hungry)
+static struct instant labels_deadline(const struct pending_add *pending_add)
 {
-	return instant_add_ms(hungry->until, LABELS_WAIT_MS - POD_WAIT_MS);
+	return instant_add_ms(pending_add->until, LABELS_WAIT_MS - POD_WAIT_MS);
 }
 
 static bool take_address(struct pod_ctx *ctx, const struct request *request, uint32_t *ret_ip)
 {
 	*ret_ip = request->pod.ip;
-	return *ret_ip ? blocks_take_exact(ctx->blocks, ctx->out->now, *ret_ip)
-		       : blocks_take(ctx->blocks, ctx->out->now, ret_ip);
+	return *ret_ip ? blocks_alloc_exact(ctx->blocks, ctx->out->now, *ret_ip)
+		       : blocks_alloc(ctx->blocks, ctx->out->now, ret_ip);
 }
 
 static void wait_for_address(struct pod_ctx *ctx, const struct request *request)
 {
 	struct pod_requests *all = &ctx->pod_requests;
 
-	if ((!has_address(ctx) && !block_may_come(ctx)) || all->n_hungry >= PODS_MAX ||
+	if ((!has_address(ctx) && !block_may_come(ctx)) || all->n_pending_adds >= PODS_MAX ||
 	    is_hopeless(ctx, request)) {
 		refuse_no_address(ctx, request);
 		return;
 	}
-	*VEC_PUSH(all->hungry, all->n_hungry, all->cap_pending_adds) =
-		(struct hungry){ .request = hold_request(request),
-				 .until = instant_add_ms(ctx->out->now, POD_WAIT_MS) };
+	*VEC_PUSH(all->pending_add, all->n_pending_adds, all->cap_pending_adds) =
+		(struct pending_add){ .request = hold_request(request),
+				      .until = instant_add_ms(ctx->out->now, POD_WAIT_MS) };
 }
 
 static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request *request)
 {
 	/* A pod that has yielded its ports must claim them anew. */
 	bool repeated = pod->number == request->pod.number && pod->number != 0 &&
-			(pod->has_end || pod->caps.n_ports == request->pod.caps.n_ports);
+			(pod->has_veth || pod->caps.n_ports == request->pod.caps.n_ports);
 
 	if (pod->state != POD_UP) {
 		wait_on(ctx, pod, request);
-	} else if (!repeated && !pod->has_end) {
+	} else if (!repeated && !pod->has_veth) {
 		/* The veth was removed while no agent ran. Free the old record, then handle this
 		 * ADD. */
 		wait_on(ctx, pod, request);
@@ -343,14 +343,14 @@ static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request
 			      "the runtime must send DEL before it sends ADD again",
 			      "%s of this pod has an address already: %s on %s",
 			      request->pod.ifname, text_ip4(TEXT_BUF(IP4), pod->ip), pod->host_if);
-	} else if (!pod->earlier && pod->has_end) {
+	} else if (!pod->earlier && pod->has_veth) {
 		answer_pod(ctx, pod, request->client);
 	} else {
 		/* This ADD is a retry: the previous agent died before it answered. We do not know
 		 * how far that agent came, so attach the pod again. */
 		pod->earlier = true;
 		/* A pod without a veth has never run, so network policy treats it as new. */
-		pod->kept &= pod->has_end;
+		pod->kept &= pod->has_veth;
 		pod->client = request->client;
 		lifecycle_attach(ctx, pod);
 	}
@@ -393,8 +393,9 @@ void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
 	else if (!serves(ctx, &why) || !static_ip_ip6_fits(ctx, &request->pod, &why) ||
 		 !ports_are_settled(ctx, &request->pod, &why))
 		answer_refuse_as(ctx->node, request->client, &why);
-	else if (ctx->session->leave_wanted || ctx->pod_requests.n_hungry || ctx->clock->holds ||
-		 lacks_policy_data(ctx, request, true) || !take_address(ctx, request, &ip))
+	else if (ctx->session->leave_wanted || ctx->pod_requests.n_pending_adds ||
+		 ctx->clock->holds || lacks_policy_data(ctx, request, true) ||
+		 !take_address(ctx, request, &ip))
 		wait_for_address(ctx, request);
 	else
 		add_new(ctx, request, ip);
@@ -416,7 +417,7 @@ void pod_requests_check(struct pod_ctx *ctx, const struct request *request)
 	const struct pod *pod =
 		pods_find(ctx->pods, request->pod.container_id, request->pod.ifname);
 
-	if (!pod || pod->state != POD_UP || !pod->has_end)
+	if (!pod || pod->state != POD_UP || !pod->has_veth)
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "recreate the pod",
 			      "%s of this pod is not attached", request->pod.ifname);
 	else if (!ipam_may_own(ctx->ipam, pod->ip))
@@ -435,8 +436,8 @@ void pod_requests_del(struct pod_ctx *ctx, const struct request *request)
 	struct pod *pod = pods_find(ctx->pods, request->pod.container_id, request->pod.ifname);
 
 	/* A DEL cancels a waiting ADD, which would otherwise attach the pod afterwards. */
-	for (size_t i = 0; i < all->n_hungry; i++) {
-		const struct pod_request *waiting = &all->hungry[i].request.pod;
+	for (size_t i = 0; i < all->n_pending_adds; i++) {
+		const struct pod_request *waiting = &all->pending_add[i].request.pod;
 
 		if (strcmp(waiting->container_id, request->pod.container_id) != 0 ||
 		    strcmp(waiting->ifname, request->pod.ifname) != 0)
@@ -478,8 +479,8 @@ void pod_requests_client_gone(struct pod_ctx *ctx, uint32_t client)
 	for (size_t i = 0; i < pods->n_left; i++)
 		if (pods->left[i].client == client)
 			pods->left[i].client = 0;
-	for (size_t i = 0; i < all->n_hungry; i++)
-		if (all->hungry[i].request.client == client)
+	for (size_t i = 0; i < all->n_pending_adds; i++)
+		if (all->pending_add[i].request.client == client)
 			(void)remove_pending_add(ctx, i--);
 }
 
@@ -489,13 +490,14 @@ static void retry_pending_adds(struct pod_ctx *ctx)
 {
 	struct pod_requests *all = &ctx->pod_requests;
 
-	for (size_t i = 0; i < all->n_hungry; i++) {
-		struct request request = all->hungry[i].request;
+	for (size_t i = 0; i < all->n_pending_adds; i++) {
+		struct request request = all->pending_add[i].request;
 		bool late = ctx->session->leave_wanted ||
-			    instant_reached(ctx->out->now, all->hungry[i].until);
+			    instant_reached(ctx->out->now, all->pending_add[i].until);
 		struct pod *known =
 			pods_find(ctx->pods, request.pod.container_id, request.pod.ifname);
-		bool patient = !instant_reached(ctx->out->now, labels_deadline(&all->hungry[i]));
+		bool patient =
+			!instant_reached(ctx->out->now, labels_deadline(&all->pending_add[i]));
 		uint32_t ip;
 		bool has = !known && !ctx->session->leave_wanted && ctx->node->underlay.have &&
 			   !duplicate_id_alarm(ctx->node) && !ctx->clock->holds &&
@@ -519,7 +521,7 @@ void pod_requests_run(struct pod_ctx *ctx)
 	struct pod_requests *all = &ctx->pod_requests;
 	uint32_t short_with;
 
-	blocks_rested(ctx->blocks, ctx->out->now);
+	blocks_end_quarantine(ctx->blocks, ctx->out->now);
 	retry_pending_adds(ctx);
 	short_with = has_address(ctx) ? 0 : blocks_count(ctx->blocks).confirmed;
 	if (short_with != all->short_with)
@@ -532,15 +534,15 @@ struct instant pod_requests_deadline(const struct pod_ctx *ctx)
 	const struct pod_requests *requests = &ctx->pod_requests;
 	struct instant at = blocks_quarantine_deadline(ctx->blocks);
 
-	for (size_t i = 0; i < requests->n_hungry; i++) {
-		const struct hungry *hungry = &requests->hungry[i];
+	for (size_t i = 0; i < requests->n_pending_adds; i++) {
+		const struct pending_add *pending_add = &requests->pending_add[i];
 
-		at = instant_min(at, hungry->until);
-		if (!instant_reached(ctx->out->now, labels_deadline(hungry)))
-			at = instant_min(at, labels_deadline(hungry));
+		at = instant_min(at, pending_add->until);
+		if (!instant_reached(ctx->out->now, labels_deadline(pending_add)))
+			at = instant_min(at, labels_deadline(pending_add));
 	}
 	/* Poll, because a waiting ADD may use an address before its full quarantine has ended. */
-	if (requests->n_hungry)
+	if (requests->n_pending_adds)
 		at = instant_min(at, instant_add_ms(ctx->out->now, 500));
 	return at;
 }

@@ -10,7 +10,7 @@
 static bool is_candidate(const struct pod *pod, const struct gc_request *gc)
 {
 	return pod->state == POD_UP && pod->caps.network &&
-	       strcmp(pod->caps.network, gc->network) == 0 && (gc->has_list || !pod->has_end) &&
+	       strcmp(pod->caps.network, gc->network) == 0 && (gc->has_list || !pod->has_veth) &&
 	       (pod->earlier || !instant_after(pod->since, gc->began));
 }
 

@@ -53,7 +53,7 @@ bool ports_are_settled(const struct pod_ctx *ctx, const struct pod_request *aske
 	if (!ctx->settings->left_portmap || !asked->caps.network || asked->declares_ports ||
 	    instant_diff_ms(ctx->out->now, ctx->node->started_at) >= PORTS_SWITCH_MS)
 		return true;
-	answer_say(ret_why, ANSWER_TRY_LATER, "the runtime will retry",
+	answer_set(ret_why, ANSWER_TRY_LATER, "the runtime will retry",
 		   "the network's configuration has just changed: Weft now maps hostPorts itself");
 	return false;
 }
@@ -75,17 +75,17 @@ static bool can_serve(struct pod_ctx *ctx, const struct pod_caps *caps, struct a
 
 		if (!flag)
 			continue;
-		answer_say(ret_why, ANSWER_BAD_CONFIG, "choose another hostPort",
+		answer_set(ret_why, ANSWER_BAD_CONFIG, "choose another hostPort",
 			   "%s is Weft's own (weftd %s)", format_port(ctx, &caps->ports[i]), flag);
 		return false;
 	}
 	if (six && prefix48_is_none(ipv6_for_new_pod(ctx->ipam)))
-		answer_say(ret_why, ANSWER_BAD_CONFIG,
+		answer_set(ret_why, ANSWER_BAD_CONFIG,
 			   "remove that hostIP, or start weftd with --families v4,v6",
 			   "%s has the hostIP %s, and pods on this node get no IPv6",
 			   format_port(ctx, six), text_ip(TEXT_BUF(IP), six->host_ip.b, 16));
 	else if (caps->no_default_route)
-		answer_say(ret_why, ANSWER_BAD_CONFIG, "map the port on the pod's first network",
+		answer_set(ret_why, ANSWER_BAD_CONFIG, "map the port on the pod's first network",
 			   "%s needs the default route for its answers, and defaultRoute is false",
 			   format_port(ctx, caps->ports));
 	else
@@ -155,12 +155,12 @@ bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct an
 		port = find_overlap(&holder->caps, &asked->caps);
 		if (!port || must_yield(holder, asked))
 			continue;
-		answer_say(ret_why, ANSWER_TRY_LATER, "delete that pod, or choose another hostPort",
+		answer_set(ret_why, ANSWER_TRY_LATER, "delete that pod, or choose another hostPort",
 			   "%s is in use by %s", format_port(ctx, port), pod_title(holder));
 		return false;
 	}
 	if (n_ports > PORTS_MAX) {
-		answer_say(ret_why, ANSWER_TRY_LATER, "use another node, or hostNetwork",
+		answer_set(ret_why, ANSWER_TRY_LATER, "use another node, or hostNetwork",
 			   "this node would have more than %d hostPorts", PORTS_MAX);
 		return false;
 	}

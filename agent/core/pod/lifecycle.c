@@ -60,9 +60,9 @@ static uint32_t detach_host_veth(struct pod_ctx *ctx, const char *host_if)
 {
 	struct action *action = out_add(ctx->out, ACTION_DETACH);
 
-	action->unwire.job = ctx->pods->next_job++;
-	memcpy(action->unwire.host_if, host_if, sizeof(action->unwire.host_if));
-	return action->unwire.job;
+	action->detach.job = ctx->pods->next_job++;
+	memcpy(action->detach.host_if, host_if, sizeof(action->detach.host_if));
+	return action->detach.job;
 }
 
 void lifecycle_detach(struct pod_ctx *ctx, struct pod *pod)
@@ -78,7 +78,7 @@ static void quarantine_address(struct pod_ctx *ctx, uint32_t ip)
 	if (MUTANT(no_rest))
 		from = instant_add_ms(from, -QUARANTINE_MS);
 	if (MUTANT(rest_pressed))
-		from = instant_add_ms(from, -REST_PRESSED_MS);
+		from = instant_add_ms(from, -QUARANTINE_MIN_MS);
 	pods_quarantine(ctx->pods, ctx->blocks, ip, from);
 }
 
@@ -194,7 +194,7 @@ void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	}
 	if (ipv4_only)
 		give_up_ipv6(ctx, pod);
-	pod->has_end = true;
+	pod->has_veth = true;
 	pod_become(ctx->pods, pod, POD_UP, ctx->out->now);
 	pod->earlier = false;
 	ctx->out->counters[METRIC_PODS_ATTACHED]++;
@@ -264,14 +264,14 @@ static void check_lost_veths(struct pod_ctx *ctx)
 		struct pod *pod = ctx->pods->items[i];
 
 		if (!pod_lost_veth(pod)) {
-			pod->no_end_until = instant_never();
-		} else if (instant_is_never(pod->no_end_until)) {
+			pod->no_veth_until = instant_never();
+		} else if (instant_is_never(pod->no_veth_until)) {
 			out_log(ctx->out, TRACE_INFO,
 				"host veth %s of %s is gone without a DEL -> if the pod still "
 				"runs, recreate it",
 				pod->host_if, pod_title(pod));
 			pod_give_up_at(ctx->pods, pod,
-				       instant_add_ms(ctx->out->now, POD_NO_END_MS));
+				       instant_add_ms(ctx->out->now, POD_NO_VETH_MS));
 		}
 	}
 }
@@ -294,7 +294,7 @@ static void adopt(struct pod_ctx *ctx, const struct host_veth *end)
 	memcpy(record.container_id, end->container_id, sizeof(record.container_id));
 	memcpy(record.ifname, end->ifname, sizeof(record.ifname));
 	pod = pods_insert(ctx->pods, &record, POD_UP, ctx->out->now);
-	pod->earlier = pod->has_end = true;
+	pod->earlier = pod->has_veth = true;
 	forward_node_changed(ctx->route);
 	blocks_use(ctx->blocks, end->ip);
 	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
@@ -302,7 +302,7 @@ static void adopt(struct pod_ctx *ctx, const struct host_veth *end)
 		end->container_id, end->host_if, text_ip4(TEXT_BUF(IP4), end->ip));
 }
 
-void lifecycle_adopt_left(struct pod_ctx *ctx)
+void lifecycle_adopt_foreign(struct pod_ctx *ctx)
 {
 	struct pods *pods = ctx->pods;
 
@@ -401,14 +401,14 @@ void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found)
 
 	for (size_t i = 0; i < ctx->pods->n; i++)
 		if (ctx->pods->items[i]->state == POD_UP)
-			ctx->pods->items[i]->has_end = false;
+			ctx->pods->items[i]->has_veth = false;
 	for (size_t i = 0; i < found->n; i++) {
 		const struct host_veth *end = &found->ends[i];
 		struct pod *pod = pod_of_veth(ctx->pods, end);
 
 		if (pod) {
 			if (pod->state == POD_UP)
-				pod->has_end = true;
+				pod->has_veth = true;
 		} else if (adoptable(ctx, end)) {
 			adopt(ctx, end);
 		} else if (end->container_id[0]) {
@@ -431,9 +431,9 @@ void lifecycle_start(struct pod_ctx *ctx, const struct host_veths *found)
 	ipv6_start(ctx->ipam);
 	purge_quarantined(ctx);
 	for (size_t i = 0; i < ctx->pods->n; i++)
-		if (!ctx->pods->items[i]->has_end)
+		if (!ctx->pods->items[i]->has_veth)
 			pod_give_up_at(ctx->pods, ctx->pods->items[i],
-				       instant_add_ms(ctx->out->now, POD_NO_END_EARLIER_MS));
+				       instant_add_ms(ctx->out->now, POD_NO_VETH_EARLIER_MS));
 	if (ctx->pods->n || ctx->pods->log_records)
 		out_log(ctx->out, TRACE_INFO,
 			"%zu pod%s recorded before this agent started -> kept", ctx->pods->n,
@@ -444,14 +444,14 @@ void lifecycle_start(struct pod_ctx *ctx, const struct host_veths *found)
 
 void lifecycle_run(struct pod_ctx *ctx)
 {
-	if (!instant_reached(ctx->out->now, ctx->pods->no_end_until))
+	if (!instant_reached(ctx->out->now, ctx->pods->no_veth_until))
 		return;
-	ctx->pods->no_end_until = instant_never();
+	ctx->pods->no_veth_until = instant_never();
 	for (size_t i = 0; i < ctx->pods->n; i++) {
 		struct pod *pod = ctx->pods->items[i];
 
-		if (!instant_reached(ctx->out->now, pod->no_end_until)) {
-			pod_give_up_at(ctx->pods, pod, pod->no_end_until);
+		if (!instant_reached(ctx->out->now, pod->no_veth_until)) {
+			pod_give_up_at(ctx->pods, pod, pod->no_veth_until);
 			continue;
 		}
 		out_log(ctx->out, TRACE_INFO,

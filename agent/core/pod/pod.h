@@ -22,12 +22,13 @@ struct pod_ctx;
 
 struct pod_requests {
 	size_t n_waiting, cap_waiting;
-	struct request *waiting;           /* owned; came while their pod was busy, in order */
-	size_t n_hungry, cap_pending_adds; /* ADDs that wait for an address or for policy data */
-	struct hungry {
+	struct request *waiting; /* owned; came while their pod was busy, in order */
+	/* ADDs that wait for an address or for policy data */
+	size_t n_pending_adds, cap_pending_adds;
+	struct pending_add {
 		struct request request;
 		struct instant until;
-	} * hungry; /* owned */
+	} * pending_add; /* owned */
 
 	uint32_t short_with; /* the number of our blocks if all are full; otherwise 0 */
 	struct instant short_since;
@@ -74,7 +75,7 @@ void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char
 /* Reconciles the table of pods with the host veths that exist now. */
 void lifecycle_host_veths(struct pod_ctx *ctx, const struct host_veths *found);
 /* Call this after the range has grown: it may now contain the addresses of foreign veths. */
-void lifecycle_adopt_left(struct pod_ctx *ctx);
+void lifecycle_adopt_foreign(struct pod_ctx *ctx);
 
 void lifecycle_run(struct pod_ctx *ctx); /* frees pods whose DEL never came */
 

@@ -23,13 +23,13 @@ static bool block_may_be_ours(const struct pod_ctx *ctx, uint32_t block, const c
 	char limit[TEXT_LEN_MAX + 1];
 
 	if (row->state == BLOCK_COOLING)
-		answer_say(ret_why, ANSWER_TRY_LATER, "retry later; it takes 10 minutes at most",
+		answer_set(ret_why, ANSWER_TRY_LATER, "retry later; it takes 10 minutes at most",
 			   "%s is in a block that cools", ip);
 	else if (owner && strcmp(owner->name, ctx->settings->name) != 0)
-		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s is in a block of the node %s", ip,
+		answer_set(ret_why, ANSWER_TRY_LATER, advice, "%s is in a block of the node %s", ip,
 			   owner->name);
 	else if (!owner && ctx->blocks->n >= ledger_max_blocks(ctx->view))
-		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s needs another block, but %s", ip,
+		answer_set(ret_why, ANSWER_TRY_LATER, advice, "%s needs another block, but %s", ip,
 			   format_block_limit(ctx->node, limit));
 	else
 		return true;
@@ -44,15 +44,15 @@ bool static_ip_may_come(const struct pod_ctx *ctx, uint32_t ip, struct answer *r
 
 	text_ip4(text, ip);
 	if (pod) /* in Kubernetes, a tenant must not learn the names of other tenants' pods */
-		answer_say(ret_why, ANSWER_TRY_LATER, advice, "%s is in use by %s", text,
-			   ctx->settings->platform ? "another pod" : pod_title(pod));
+		answer_set(ret_why, ANSWER_TRY_LATER, advice, "%s is in use by %s", text,
+			   ctx->settings->k8s ? "another pod" : pod_title(pod));
 	else if (ctx->view->version == 0)
 		return true;
 	else if (!prefix_has(range, ip))
-		answer_say(ret_why, ANSWER_BAD_CONFIG, advice, "%s is outside the range %s", text,
+		answer_set(ret_why, ANSWER_BAD_CONFIG, advice, "%s is outside the range %s", text,
 			   text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
 	else if (blocks_is_reserved(range, ip))
-		answer_say(ret_why, ANSWER_BAD_CONFIG, advice, "%s is reserved", text);
+		answer_set(ret_why, ANSWER_BAD_CONFIG, advice, "%s is reserved", text);
 	else
 		return block_may_be_ours(ctx, block_of(ctx, ip), text, ret_why);
 	return false;
@@ -69,11 +69,11 @@ bool static_ip_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *ask
 		return true;
 	text_ip(text, asked->ip6.b, asked->ip6.len);
 	if (prefix48_is_none(prefix))
-		answer_say(ret_why, ctx->settings->ipv6 ? ANSWER_TRY_LATER : ANSWER_BAD_CONFIG,
+		answer_set(ret_why, ctx->settings->ipv6 ? ANSWER_TRY_LATER : ANSWER_BAD_CONFIG,
 			   "request an IPv4 address, or run 'weftctl status' on this node",
 			   "%s cannot be served: this node gives no IPv6 addresses", text);
 	else
-		answer_say(ret_why, ANSWER_BAD_CONFIG,
+		answer_set(ret_why, ANSWER_BAD_CONFIG,
 			   "request an IPv4 address alone: the IPv6 address follows from it",
 			   "%s is not an address that Weft gives", text);
 	return false;
@@ -81,8 +81,8 @@ bool static_ip_ip6_fits(const struct pod_ctx *ctx, const struct pod_request *ask
 
 bool static_ip_wanted_block(const struct pod_ctx *ctx, uint32_t *ret)
 {
-	for (size_t i = 0; i < ctx->pod_requests.n_hungry; i++) {
-		uint32_t ip = ctx->pod_requests.hungry[i].request.pod.ip;
+	for (size_t i = 0; i < ctx->pod_requests.n_pending_adds; i++) {
+		uint32_t ip = ctx->pod_requests.pending_add[i].request.pod.ip;
 		uint32_t block = block_of(ctx, ip);
 
 		if (ip && block < ctx->view->n_blocks &&

@@ -95,7 +95,7 @@ const char *deny_log_cause(struct policy_ctx *ctx, enum direction direction, uin
 			by[1]->name, n == 2 ? "" : out_text(out, " and %zu more", n - 2));
 }
 
-void deny_log_log(struct policy_ctx *ctx, const struct event *event)
+void deny_log_packet(struct policy_ctx *ctx, const struct event *event)
 {
 	const struct flow *flow = &event->refused.flow;
 	uint64_t chain = event->refused.chain;

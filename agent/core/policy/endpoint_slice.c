@@ -40,7 +40,7 @@ struct hash slice_hash(uint64_t used, const struct slice_draft *draft)
 	FOR_EACH_OFFSET (offset, used) {
 		const struct slice_entry *entry = &draft->at[offset];
 
-		writer_put(&writer, entry->kind.b, sizeof(entry->kind.b));
+		writer_put(&writer, entry->identity.b, sizeof(entry->identity.b));
 		writer_put(&writer, entry->name, strlen(entry->name) + 1);
 	}
 	assert(!writer.broken);
@@ -101,15 +101,15 @@ uint64_t slice_leaf(const struct slice_head *head)
 /* ---- identities */
 
 /* False: the sum would be above SLICE_WEIGHT_MAX, and nothing is added. */
-static bool slice_scale_add(struct slice_scale *scale, const struct held_identity *kind)
+static bool slice_scale_add(struct slice_scale *scale, const struct held_identity *identity)
 {
 	for (size_t i = 0; i < scale->n; i++)
-		if (scale->kinds[i] == kind)
+		if (scale->identities[i] == identity)
 			return true;
-	if (scale->weight + identity_weight(kind) > SLICE_WEIGHT_MAX)
+	if (scale->weight + identity_weight(identity) > SLICE_WEIGHT_MAX)
 		return false;
-	scale->weight += identity_weight(kind);
-	scale->kinds[scale->n++] = kind;
+	scale->weight += identity_weight(identity);
+	scale->identities[scale->n++] = identity;
 	return true;
 }
 
@@ -119,21 +119,23 @@ void slice_resolve(struct policies *policies, struct slice *slice)
 	struct slice_scale scale = { 0 };
 
 	FOR_EACH_OFFSET (offset, head->used & ~head->pending & ~slice->lacking) {
-		const struct held_identity *kind = slice->pods[place_of(head->used, offset)].kind;
+		const struct held_identity *identity =
+			slice->pods[place_of(head->used, offset)].identity;
 
-		if (kind)
-			(void)slice_scale_add(&scale, kind);
+		if (identity)
+			(void)slice_scale_add(&scale, identity);
 	}
 	FOR_EACH_OFFSET (offset, slice->lacking) {
 		struct slice_pod *pod = &slice->pods[place_of(head->used, offset)];
-		const struct held_identity *kind = identity_hold_id(policies, &pod->entry.kind);
+		const struct held_identity *identity =
+			identity_hold_id(policies, &pod->entry.identity);
 
-		if (!kind || !GUARD(slice_weight, slice_scale_add(&scale, kind))) {
-			identity_release(policies, kind);
+		if (!identity || !GUARD(slice_weight, slice_scale_add(&scale, identity))) {
+			identity_release(policies, identity);
 			continue;
 		}
-		identity_release(policies, pod->kind);
-		pod->kind = kind;
+		identity_release(policies, pod->identity);
+		pod->identity = identity;
 		slice->lacking &= ~offset_bit(offset);
 	}
 }
@@ -149,13 +151,13 @@ static void find_stand_ins(struct policies *policies, struct slice *slice, const
 		struct slice_pod *pod = &slice->pods[place_of(slice->head.used, offset)];
 		const struct slice_pod *before = slice_pod_at(old, offset);
 
-		if (!before || !before->kind || MUTANT(slice_no_stand_in))
+		if (!before || !before->identity || MUTANT(slice_no_stand_in))
 			continue;
 		if ((slice->lacking & offset_bit(offset)) &&
 		    !GUARD(stand_in_same_pod, strcmp(before->entry.name, pod->entry.name) == 0))
 			continue;
-		if (slice_scale_add(&scale, before->kind))
-			pod->kind = identity_hold_id(policies, &before->kind->id);
+		if (slice_scale_add(&scale, before->identity))
+			pod->identity = identity_hold_id(policies, &before->identity->id);
 	}
 }
 
@@ -164,8 +166,8 @@ void slice_end_stand_ins(struct policies *policies, struct slice *slice)
 	FOR_EACH_OFFSET (offset, slice->lacking) {
 		struct slice_pod *pod = &slice->pods[place_of(slice->head.used, offset)];
 
-		identity_release(policies, pod->kind);
-		pod->kind = NULL;
+		identity_release(policies, pod->identity);
+		pod->identity = NULL;
 	}
 }
 
@@ -189,11 +191,11 @@ struct slice *slice_new(struct policies *policies, const struct slice_head *head
 		size_t size = strlen(entry->name) + 1;
 
 		slice->pods[place_of(head->used, offset)].entry =
-			(struct slice_entry){ memcpy(name, entry->name, size), entry->kind };
+			(struct slice_entry){ memcpy(name, entry->name, size), entry->identity };
 		name += size;
-		if (!same_id(&entry->kind, &(struct identity_id){ 0 }))
+		if (!same_id(&entry->identity, &(struct identity_id){ 0 }))
 			slice->lacking |= offset_bit(offset) & ~head->pending;
-		if (!before || !same_id(&before->entry.kind, &entry->kind) ||
+		if (!before || !same_id(&before->entry.identity, &entry->identity) ||
 		    strcmp(before->entry.name, entry->name) != 0)
 			slice->fresh |= offset_bit(offset);
 	}
@@ -205,6 +207,6 @@ struct slice *slice_new(struct policies *policies, const struct slice_head *head
 void slice_free(struct policies *policies, struct slice *slice)
 {
 	for (int i = 0; slice && i < __builtin_popcountll(slice->head.used); i++)
-		identity_release(policies, slice->pods[i].kind);
+		identity_release(policies, slice->pods[i].identity);
 	free(slice);
 }

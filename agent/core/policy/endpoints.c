@@ -23,7 +23,7 @@ struct slices *slices_new(void)
 {
 	struct slices *slices = xcalloc(1, sizeof(*slices));
 
-	slices->stand_ins_end_at = slices->say_at = slices->release_at = instant_never();
+	slices->stand_ins_end_at = slices->announce_at = slices->release_at = instant_never();
 	return slices;
 }
 
@@ -36,13 +36,13 @@ void slices_free(struct policy_ctx *ctx)
 	free(slices->table.whole);
 	free(slices->table.blanks);
 	for (size_t i = 0; i < slices->n_pods; i++) {
-		identity_release(ctx->policies, slices->pods[i].kind);
+		identity_release(ctx->policies, slices->pods[i].identity);
 		free(slices->pods[i].name);
 	}
 	bitmap_done(&slices->known);
 	bitmap_done(&slices->with_node);
 	bitmap_done(&slices->missing);
-	bitmap_done(&slices->unsaid);
+	bitmap_done(&slices->unannounced);
 	bitmap_done(&slices->outbid);
 	bitmap_done(&slices->too_heavy);
 	bitmap_done(&slices->held);
@@ -75,8 +75,8 @@ bool slices_speaks_for(const struct policy_ctx *ctx, const struct peer_row *owne
 
 void slices_own_changed(struct policy_ctx *ctx, size_t block)
 {
-	bitmap_set(&ctx->slices->unsaid, block);
-	ctx->slices->say_at = ctx->out->now;
+	bitmap_set(&ctx->slices->unannounced, block);
+	ctx->slices->announce_at = ctx->out->now;
 }
 
 size_t slices_own_place(const struct slices *slices, uint32_t ip)
@@ -104,10 +104,10 @@ static const struct held_identity *remote_identity(const struct policy_ctx *ctx,
 {
 	const struct slice_pod *pod = slice_pod_at(slice, offset);
 
-	return pod && is_remote(ctx, slice) ? pod->kind : NULL;
+	return pod && is_remote(ctx, slice) ? pod->identity : NULL;
 }
 
-static void tell_pod(struct policy_ctx *ctx, size_t block, uint64_t offset)
+static void export_pod(struct policy_ctx *ctx, size_t block, uint64_t offset)
 {
 	policies_set_remote(ctx->policies, slices_base(ctx, block) + (uint32_t)offset,
 			    remote_identity(ctx, slices_at(ctx, block), offset));
@@ -123,7 +123,7 @@ void slices_set_known(struct policy_ctx *ctx, size_t block, bool known)
 
 /* A block is known once we have its complete slice, and its owner's record for the node address. It
  * then stays known, because the kernel no longer has entries for it from an earlier process. */
-static void judge_knowledge(struct policy_ctx *ctx, size_t block)
+static void update_known(struct policy_ctx *ctx, size_t block)
 {
 	const struct peer_row *owner = slices_owner(ctx, block);
 	const struct slice *slice = slices_at(ctx, block);
@@ -140,7 +140,7 @@ static void judge_knowledge(struct policy_ctx *ctx, size_t block)
 
 /* Address 1 of any block may be its owner's node address, and is never a pod's. We keep it for as
  * long as the slice, even if the owner's record ends earlier. */
-static void tell_node(struct policy_ctx *ctx, size_t block, const struct peer_row *owner)
+static void export_node(struct policy_ctx *ctx, size_t block, const struct peer_row *owner)
 {
 	struct slices *slices = ctx->slices;
 	struct ip ip = owner ? members_underlay_ip(ctx->members, &owner->uid) : (struct ip){ 0 };
@@ -151,7 +151,7 @@ static void tell_node(struct policy_ctx *ctx, size_t block, const struct peer_ro
 	policies_set_node(ctx->policies, slices_base(ctx, block) + 1, ip);
 }
 
-static void tell_range(struct policy_ctx *ctx)
+static void export_range(struct policy_ctx *ctx)
 {
 	struct slices *slices = ctx->slices;
 
@@ -202,7 +202,7 @@ static void put_slice(struct policy_ctx *ctx, uint32_t block, struct slice *slic
 	now = slices_at(ctx, block);
 	FOR_EACH_OFFSET (offset, (old ? old->head.used : 0) | (now ? now->head.used : 0))
 		if (remote_identity(ctx, old, offset) != remote_identity(ctx, now, offset))
-			tell_pod(ctx, block, offset);
+			export_pod(ctx, block, offset);
 	purge_gone(ctx, old, now);
 	slice_free(ctx->policies, old);
 }
@@ -217,7 +217,7 @@ void slices_keep(struct policy_ctx *ctx, struct slice *slice)
 		slices->stand_ins_end_at = instant_min(
 			slices->stand_ins_end_at, instant_add_ms(slice->since, SLICES_STAND_IN_MS));
 	put_slice(ctx, block, slice);
-	judge_knowledge(ctx, block);
+	update_known(ctx, block);
 }
 
 bool slices_resolve(struct policy_ctx *ctx, struct slice *slice)
@@ -228,9 +228,9 @@ bool slices_resolve(struct policy_ctx *ctx, struct slice *slice)
 	if (slice->lacking == lacked)
 		return false;
 	FOR_EACH_OFFSET (offset, lacked & ~slice->lacking)
-		tell_pod(ctx, slice->head.block, offset);
+		export_pod(ctx, slice->head.block, offset);
 	add_to_sums(ctx->slices, slice->head.block, summand_of(slice));
-	judge_knowledge(ctx, slice->head.block);
+	update_known(ctx, slice->head.block);
 	return true;
 }
 
@@ -253,7 +253,7 @@ void slices_end_stand_ins(struct policy_ctx *ctx)
 		}
 		slice_end_stand_ins(ctx->policies, slice);
 		FOR_EACH_OFFSET (offset, slice->lacking)
-			tell_pod(ctx, block, offset);
+			export_pod(ctx, block, offset);
 	}
 }
 
@@ -271,8 +271,8 @@ static void follow_block(struct policy_ctx *ctx, uint32_t block)
 			slices_set_known(ctx, block, false);
 		put_slice(ctx, block, NULL);
 	}
-	tell_node(ctx, block, owner);
-	judge_knowledge(ctx, block);
+	export_node(ctx, block, owner);
+	update_known(ctx, block);
 	if (slices_speaks_for(ctx, owner))
 		slices_own_changed(ctx, block);
 }
@@ -293,7 +293,7 @@ void slices_view_changed(struct policy_ctx *ctx)
 	bool anew = slices->version == 0 || slices->generation != view->generation ||
 		    slices->range.len != ctx->settings->range.len;
 
-	tell_range(ctx);
+	export_range(ctx);
 	if (anew) {
 		for (uint32_t i = 0; i < ctx->forwarding->nexthops.n_blocks ||
 				     slices_next_block(ctx, i) < BLOCKS_MAX;
@@ -315,7 +315,7 @@ void slices_view_changed(struct policy_ctx *ctx)
 void slices_start(struct policy_ctx *ctx)
 {
 	ctx->slices->incarnation = ctx->settings->incarnation;
-	tell_range(ctx);
+	export_range(ctx);
 }
 
 /* ---- questions */

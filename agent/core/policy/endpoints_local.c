@@ -32,7 +32,7 @@ static char *copy_name(const char *name)
 }
 
 void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
-		    const struct held_identity *kind)
+		    const struct held_identity *identity)
 {
 	struct slices *slices = ctx->slices;
 	struct own_pod pod = { .ip = ip, .early = !slices->begun };
@@ -40,11 +40,11 @@ void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
 
 	if (name) {
 		pod.name = copy_name(name);
-		pod.kind = kind ? identity_hold_id(ctx->policies, &kind->id) : NULL;
+		pod.identity = identity ? identity_hold_id(ctx->policies, &identity->id) : NULL;
 	}
 	if (slices_own_pod(ctx, ip)) {
 		pod.early = slices->pods[at].early;
-		identity_release(ctx->policies, slices->pods[at].kind);
+		identity_release(ctx->policies, slices->pods[at].identity);
 		free(slices->pods[at].name);
 		VEC_REMOVE(slices->pods, slices->n_pods, at);
 	}
@@ -56,7 +56,7 @@ void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
 static bool is_pending(const struct slices *slices, const struct own_pod *pod)
 {
 	return !slices->complete && GUARD(pending_only_early, pod->early) &&
-	       (!pod->kind || pod->kind->unlabelled);
+	       (!pod->identity || pod->identity->unlabelled);
 }
 
 void slices_own_complete(struct policy_ctx *ctx)
@@ -96,12 +96,12 @@ static struct own_span span_of(const struct policy_ctx *ctx, size_t block)
 }
 
 /* The identities that a slice will name: references, or NULL. */
-struct told_identities {
+struct slice_identities {
 	const struct held_identity *at[BLOCK_SIZE];
 };
 
 /* One offset for each identity. */
-static uint64_t distinct_identities(const struct told_identities *told)
+static uint64_t distinct_identities(const struct slice_identities *told)
 {
 	uint64_t distinct = 0;
 
@@ -116,7 +116,8 @@ static uint64_t distinct_identities(const struct told_identities *told)
 }
 
 /* `ns` NULL: of all namespaces. */
-static size_t weigh_identities(const struct told_identities *told, uint64_t offsets, const char *ns)
+static size_t weigh_identities(const struct slice_identities *told, uint64_t offsets,
+			       const char *ns)
 {
 	size_t weight = 0;
 
@@ -129,7 +130,7 @@ static size_t weigh_identities(const struct told_identities *told, uint64_t offs
 /* Returns the largest identity of the largest namespace, or NULL if all fit. An identity of normal
  * size is never chosen if its namespace uses at most half the budget, so that a tenant with many
  * small namespaces cannot displace it. */
-static const struct held_identity *identity_to_leave_out(const struct told_identities *told)
+static const struct held_identity *identity_to_leave_out(const struct slice_identities *told)
 {
 	uint64_t distinct = distinct_identities(told);
 	const struct held_identity *worst = NULL;
@@ -138,14 +139,14 @@ static const struct held_identity *identity_to_leave_out(const struct told_ident
 	if (weigh_identities(told, distinct, NULL) <= SLICE_WEIGHT_MAX)
 		return NULL;
 	FOR_EACH_OFFSET (offset, distinct) {
-		const struct held_identity *kind = told->at[offset];
-		size_t share = weigh_identities(told, distinct, kind->ns);
-		size_t weight = identity_weight(kind);
+		const struct held_identity *identity = told->at[offset];
+		size_t share = weigh_identities(told, distinct, identity->ns);
+		size_t weight = identity_weight(identity);
 
 		if (weight <= SLICE_WEIGHT_MAX / BLOCK_SIZE && share <= SLICE_WEIGHT_MAX / 2)
 			continue;
 		if (share > worst_share || (share == worst_share && weight > worst_weight)) {
-			worst = kind;
+			worst = identity;
 			worst_share = share;
 			worst_weight = weight;
 		}
@@ -166,16 +167,16 @@ static void warn_too_heavy(struct policy_ctx *ctx, size_t block, const char *ns)
 }
 
 /* A pod whose labels are left out keeps its namespace. */
-static struct told_identities choose_identities(struct policy_ctx *ctx, size_t block,
-						const struct own_span *span)
+static struct slice_identities choose_identities(struct policy_ctx *ctx, size_t block,
+						 const struct own_span *span)
 {
-	struct told_identities told = { 0 };
+	struct slice_identities told = { 0 };
 	const struct held_identity *heavy;
 
 	FOR_EACH_OFFSET (offset, span->used & ~span->pending)
-		if (span->at[offset]->kind)
+		if (span->at[offset]->identity)
 			told.at[offset] =
-				identity_hold_id(ctx->policies, &span->at[offset]->kind->id);
+				identity_hold_id(ctx->policies, &span->at[offset]->identity->id);
 	heavy = identity_to_leave_out(&told);
 	if (heavy)
 		warn_too_heavy(ctx, block, heavy->ns);
@@ -191,10 +192,10 @@ static struct told_identities choose_identities(struct policy_ctx *ctx, size_t b
 	return told;
 }
 
-static bool names_identity(const struct slice *slice, const struct held_identity *kind)
+static bool names_identity(const struct slice *slice, const struct held_identity *identity)
 {
 	for (int i = 0; slice && i < __builtin_popcountll(slice->head.used); i++)
-		if (slice->pods[i].kind == kind)
+		if (slice->pods[i].identity == identity)
 			return true;
 	return false;
 }
@@ -213,8 +214,8 @@ static void sign_head(struct policy_ctx *ctx, uint32_t block, struct slice_head 
 	head->signature = sign_statement(&ctx->settings->sign_key, &statement);
 }
 
-static void say_identities(struct policy_ctx *ctx, uint32_t block, const struct own_span *span,
-			   const struct told_identities *told)
+static void announce_slice(struct policy_ctx *ctx, uint32_t block, const struct own_span *span,
+			   const struct slice_identities *told)
 {
 	const struct slice *old = slices_at(ctx, block);
 	struct slice_head head = { .used = span->used, .pending = span->pending };
@@ -223,13 +224,13 @@ static void say_identities(struct policy_ctx *ctx, uint32_t block, const struct 
 	uint64_t novel = 0;
 
 	FOR_EACH_OFFSET (offset, span->used) {
-		const struct held_identity *kind = told->at[offset];
+		const struct held_identity *identity = told->at[offset];
 
 		draft.at[offset].name = span->at[offset]->name;
-		if (!kind)
+		if (!identity)
 			continue;
-		draft.at[offset].kind = kind->id;
-		if (!names_identity(old, kind))
+		draft.at[offset].identity = identity->id;
+		if (!names_identity(old, identity))
 			novel |= offset_bit(offset);
 	}
 	head.hash = slice_hash(head.used, &draft);
@@ -244,12 +245,12 @@ static void say_identities(struct policy_ctx *ctx, uint32_t block, const struct 
 	slices_spread(ctx, block, NULL);
 }
 
-static void say_block(struct policy_ctx *ctx, uint32_t block)
+static void announce_block(struct policy_ctx *ctx, uint32_t block)
 {
 	struct own_span span = span_of(ctx, block);
-	struct told_identities told = choose_identities(ctx, block, &span);
+	struct slice_identities told = choose_identities(ctx, block, &span);
 
-	say_identities(ctx, block, &span, &told);
+	announce_slice(ctx, block, &span, &told);
 	FOR_EACH_OFFSET (offset, span.used)
 		identity_release(ctx->policies, told.at[offset]);
 }
@@ -273,8 +274,9 @@ void slices_outbid(struct policy_ctx *ctx, const struct conn *conn, const struct
 		"higher version",
 		conn->name);
 	bitmap_set(&slices->outbid, head->block);
-	bitmap_set(&slices->unsaid, head->block);
-	slices->say_at = instant_min(slices->say_at, instant_max(slices->outbid_at, ctx->out->now));
+	bitmap_set(&slices->unannounced, head->block);
+	slices->announce_at =
+		instant_min(slices->announce_at, instant_max(slices->outbid_at, ctx->out->now));
 }
 
 /* This needs no ledger: a restarted agent gives addresses without one. */
@@ -288,21 +290,21 @@ static void know_own_blocks(struct policy_ctx *ctx)
 	}
 }
 
-void slices_say(struct policy_ctx *ctx)
+void slices_announce(struct policy_ctx *ctx)
 {
 	struct slices *slices = ctx->slices;
 
 	slices->begun = true;
 	know_own_blocks(ctx);
-	if (!instant_reached(ctx->out->now, slices->say_at))
+	if (!instant_reached(ctx->out->now, slices->announce_at))
 		return;
-	slices->say_at = instant_never();
-	for (size_t block = 0; (block = bitmap_next(&slices->unsaid, block)) != BITMAP_NONE;
+	slices->announce_at = instant_never();
+	for (size_t block = 0; (block = bitmap_next(&slices->unannounced, block)) != BITMAP_NONE;
 	     block++) {
 		if (bitmap_test(&slices->outbid, block))
-			slices->outbid_at = instant_add_ms(ctx->out->now, GOSSIP_OUTDO_MS);
+			slices->outbid_at = instant_add_ms(ctx->out->now, GOSSIP_REFUTE_MS);
 		if (slices_speaks_for(ctx, slices_owner(ctx, block)))
-			say_block(ctx, (uint32_t)block);
-		bitmap_clear(&slices->unsaid, block);
+			announce_block(ctx, (uint32_t)block);
+		bitmap_clear(&slices->unannounced, block);
 	}
 }

@@ -5,11 +5,11 @@
 
 /* ---- receiving */
 
-static void shun_forger(struct policy_ctx *ctx, struct conn *conn, const struct peer_row *signer)
+static void ban_forger(struct policy_ctx *ctx, struct conn *conn, const struct peer_row *signer)
 {
 	ctx->out->counters[METRIC_FALSE_RECORDS]++;
-	conn_shun(ctx->conns, conn, out_text(ctx->out, "a forged slice of %s", signer->name),
-		  ctx->out);
+	conn_ban(ctx->conns, conn, out_text(ctx->out, "a forged slice of %s", signer->name),
+		 ctx->out);
 }
 
 /* A uid has one key for as long as it has a block, so an honest relay has checked with this one. */
@@ -21,7 +21,7 @@ static bool verify_head(struct policy_ctx *ctx, struct conn *conn, const struct 
 	slice_statement(head, &ctx->node->cluster, &statement);
 	if (GUARD(slice_signature, sign_verify(&signer->sign_pk, &statement, &head->signature)))
 		return true;
-	shun_forger(ctx, conn, signer);
+	ban_forger(ctx, conn, signer);
 	return false;
 }
 
@@ -40,7 +40,7 @@ static struct slice *receive_newer(struct policy_ctx *ctx, struct conn *conn,
 	}
 	if (!slice_draft_from(update, old, &draft)) {
 		if (update->given == head->used)
-			shun_forger(ctx, conn, signer);
+			ban_forger(ctx, conn, signer);
 		else
 			slices_want(ctx, conn, head->block);
 		return NULL;
@@ -105,7 +105,7 @@ static bool lacks_identities(const struct policy_ctx *ctx, uint32_t block)
 static bool receive_identities(struct policy_ctx *ctx, struct conn *conn,
 			       const struct slice_batch *batch)
 {
-	const struct held_identity *kinds[FRAME_IDENTITIES_MAX];
+	const struct held_identity *identities[FRAME_IDENTITIES_MAX];
 	uint32_t blocks[2 * FRAME_SLICES_MAX];
 	bool gained = false;
 	size_t n = 0;
@@ -118,15 +118,15 @@ static bool receive_identities(struct policy_ctx *ctx, struct conn *conn,
 			blocks[n++] = conn->slices.asked[i];
 	if (n == 0)
 		return false;
-	for (size_t i = 0; i < batch->n_kinds; i++)
-		kinds[i] = identity_hold(ctx->policies, batch->kinds[i]);
+	for (size_t i = 0; i < batch->n_identities; i++)
+		identities[i] = identity_hold(ctx->policies, batch->identities[i]);
 	for (size_t i = 0; i < n; i++) {
 		gained |= complete_slice(ctx, conn, blocks[i]);
 		if (!batch->page && lacks_identities(ctx, blocks[i]))
 			slices_want(ctx, conn, blocks[i]);
 	}
-	for (size_t i = 0; i < batch->n_kinds; i++)
-		identity_release(ctx->policies, kinds[i]);
+	for (size_t i = 0; i < batch->n_identities; i++)
+		identity_release(ctx->policies, identities[i]);
 	return gained;
 }
 
@@ -149,7 +149,7 @@ void slices_run(struct policy_ctx *ctx)
 {
 	if (instant_reached(ctx->out->now, ctx->slices->stand_ins_end_at))
 		slices_end_stand_ins(ctx);
-	slices_say(ctx);
+	slices_announce(ctx);
 	slices_release(ctx);
 }
 
@@ -157,6 +157,6 @@ struct instant slices_deadline(const struct policy_ctx *ctx)
 {
 	const struct slices *slices = ctx->slices;
 
-	return instant_min(instant_min(slices->stand_ins_end_at, slices->say_at),
+	return instant_min(instant_min(slices->stand_ins_end_at, slices->announce_at),
 			   instant_min(slices->release_at, slices_sync_deadline(ctx)));
 }

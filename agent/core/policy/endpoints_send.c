@@ -11,12 +11,12 @@ enum { AROUND_SLICE = 190, AROUND_ITEM = 3 }; /* the head, and tags */
 
 void slice_frame_init(struct slice_frame *frame)
 {
-	frame->n_slices = frame->n_kinds = frame->bytes = 0;
+	frame->n_slices = frame->n_identities = frame->bytes = 0;
 }
 
 static size_t entry_bytes(const struct slice_entry *entry)
 {
-	return AROUND_ITEM + strlen(entry->name) + sizeof(entry->kind);
+	return AROUND_ITEM + strlen(entry->name) + sizeof(entry->identity);
 }
 
 void slice_frame_add(struct policy_ctx *ctx, struct slice_frame *frame, const struct slice *slice,
@@ -37,30 +37,30 @@ void slice_frame_add(struct policy_ctx *ctx, struct slice_frame *frame, const st
 	}
 }
 
-void slice_frame_add_identity(struct slice_frame *frame, const struct held_identity *kind)
+void slice_frame_add_identity(struct slice_frame *frame, const struct held_identity *identity)
 {
-	for (size_t i = 0; i < frame->n_kinds; i++)
-		if (frame->kinds[i] == kind)
+	for (size_t i = 0; i < frame->n_identities; i++)
+		if (frame->identities[i] == identity)
 			return;
-	frame->kinds[frame->n_kinds++] = kind;
-	frame->bytes += AROUND_ITEM + kind->len;
+	frame->identities[frame->n_identities++] = identity;
+	frame->bytes += AROUND_ITEM + identity->len;
 }
 
 struct message *slice_frame_message(struct policy_ctx *ctx, const struct slice_frame *frame)
 {
 	struct message *message = out_alloc(ctx->out, sizeof(*message));
 	struct slice_update *slices = out_alloc(ctx->out, frame->n_slices * sizeof(*slices));
-	struct bytes *kinds = out_alloc(ctx->out, frame->n_kinds * sizeof(*kinds));
+	struct bytes *identities = out_alloc(ctx->out, frame->n_identities * sizeof(*identities));
 
 	for (size_t i = 0; i < frame->n_slices; i++)
 		slices[i] = frame->slices[i];
-	for (size_t i = 0; i < frame->n_kinds; i++)
-		kinds[i] = identity_bytes(frame->kinds[i], &ctx->out->arena);
+	for (size_t i = 0; i < frame->n_identities; i++)
+		identities[i] = identity_bytes(frame->identities[i], &ctx->out->arena);
 	message->type = MESSAGE_SLICES;
 	message->slices = (struct slice_batch){ .n_slices = frame->n_slices,
 						.slices = slices,
-						.n_kinds = frame->n_kinds,
-						.kinds = kinds };
+						.n_identities = frame->n_identities,
+						.identities = identities };
 	return message;
 }
 
@@ -100,8 +100,8 @@ static size_t news_bytes(const struct slice *slice)
 	FOR_EACH_OFFSET (offset, slice->head.used) {
 		if (slice->fresh & offset_bit(offset))
 			bytes += entry_bytes(&pod->entry);
-		if ((slice->novel & offset_bit(offset)) && pod->kind)
-			bytes += pod->kind->len;
+		if ((slice->novel & offset_bit(offset)) && pod->identity)
+			bytes += pod->identity->len;
 		pod++;
 	}
 	return bytes;
@@ -176,9 +176,9 @@ static void add_news(struct policy_ctx *ctx, struct slice_frame *frame, const st
 	FOR_EACH_OFFSET (offset, slice->novel) {
 		const struct slice_pod *pod = slice_pod_at(slice, offset);
 
-		if (pod && pod->kind && frame->n_kinds < FRAME_IDENTITIES_MAX &&
+		if (pod && pod->identity && frame->n_identities < FRAME_IDENTITIES_MAX &&
 		    frame->bytes < GOSSIP_TURN_BYTES)
-			slice_frame_add_identity(frame, pod->kind);
+			slice_frame_add_identity(frame, pod->identity);
 	}
 }
 

@@ -16,10 +16,10 @@ enum {
 };
 
 struct slices_request {
-	size_t n_blocks, n_kinds;
+	size_t n_blocks, n_identities;
 	uint32_t blocks[FRAME_SLICES_MAX];
 	uint64_t leaves[FRAME_SLICES_MAX];
-	struct identity_id kinds[FRAME_IDENTITIES_MAX];
+	struct identity_id identities[FRAME_IDENTITIES_MAX];
 };
 
 /* ---- digests */
@@ -86,10 +86,10 @@ static void list_identity(struct policy_ctx *ctx, struct slices_request *request
 	identity_release(ctx->policies, held);
 	if (held)
 		return;
-	for (size_t i = 0; i < request->n_kinds; i++)
-		if (memcmp(&request->kinds[i], id, sizeof(*id)) == 0)
+	for (size_t i = 0; i < request->n_identities; i++)
+		if (memcmp(&request->identities[i], id, sizeof(*id)) == 0)
 			return;
-	request->kinds[request->n_kinds++] = *id;
+	request->identities[request->n_identities++] = *id;
 }
 
 /* False: the request has no room for its identities. */
@@ -98,13 +98,13 @@ static bool list_block(struct policy_ctx *ctx, struct slices_request *request, u
 	const struct slice *slice = slices_at(ctx, block);
 	uint64_t lacking = slice ? slice->lacking : 0;
 
-	if (request->n_kinds + (size_t)__builtin_popcountll(lacking) > FRAME_IDENTITIES_MAX)
+	if (request->n_identities + (size_t)__builtin_popcountll(lacking) > FRAME_IDENTITIES_MAX)
 		return false;
 	FOR_EACH_OFFSET (offset, lacking) {
 		const struct slice_pod *pod = slice_pod_at(slice, offset);
 
 		if (pod)
-			list_identity(ctx, request, &pod->entry.kind);
+			list_identity(ctx, request, &pod->entry.identity);
 	}
 	request->leaves[request->n_blocks] = slice ? slice_leaf(&slice->head) : 0;
 	request->blocks[request->n_blocks++] = block;
@@ -128,8 +128,8 @@ static void send_request(void *owner, struct conn *conn)
 	message->want_slices = (struct want_slices){ .n_blocks = request->n_blocks,
 						     .blocks = request->blocks,
 						     .leaves = request->leaves,
-						     .n_kinds = request->n_kinds,
-						     .kinds = request->kinds };
+						     .n_identities = request->n_identities,
+						     .identities = request->identities };
 }
 
 /* A neighbour that brought nothing is not asked for those identities again until its next
@@ -161,8 +161,8 @@ void slices_sync_request(struct policy_ctx *ctx, struct conn *conn,
 		copy->blocks[copy->n_blocks] = request->blocks[copy->n_blocks];
 		copy->leaves[copy->n_blocks] = request->leaves[copy->n_blocks];
 	}
-	for (; copy->n_kinds < request->n_kinds; copy->n_kinds++)
-		copy->kinds[copy->n_kinds] = request->kinds[copy->n_kinds];
+	for (; copy->n_identities < request->n_identities; copy->n_identities++)
+		copy->identities[copy->n_identities] = request->identities[copy->n_identities];
 	free(conn->exchanges[TABLE_SLICES].request);
 	conn->exchanges[TABLE_SLICES].request = copy;
 	ctx->slices->sync_pending = true;
@@ -179,13 +179,13 @@ static void send_page(void *owner, struct conn *conn, const void *asked)
 	slice_frame_init(&frame);
 	/* Identities get only half of the page, so that repeated requests for them cannot keep all
 	 * slices out. */
-	for (size_t i = 0; i < request->n_kinds && frame.bytes < PAGE_BYTES / 2; i++) {
-		const struct held_identity *kind =
-			identity_hold_id(ctx->policies, &request->kinds[i]);
+	for (size_t i = 0; i < request->n_identities && frame.bytes < PAGE_BYTES / 2; i++) {
+		const struct held_identity *identity =
+			identity_hold_id(ctx->policies, &request->identities[i]);
 
-		if (kind)
-			slice_frame_add_identity(&frame, kind);
-		identity_release(ctx->policies, kind);
+		if (identity)
+			slice_frame_add_identity(&frame, identity);
+		identity_release(ctx->policies, identity);
 	}
 	for (; n_done < request->n_blocks && frame.bytes < PAGE_BYTES; n_done++) {
 		const struct slice *slice = slices_at(ctx, request->blocks[n_done]);

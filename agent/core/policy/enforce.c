@@ -17,7 +17,7 @@
 
 static bool has_begun(const struct policy_ctx *ctx)
 {
-	return ctx->catalog->log.enforces;
+	return ctx->store->log.enforces;
 }
 
 static bool has_policies(const struct policy_ctx *ctx)
@@ -27,7 +27,7 @@ static bool has_policies(const struct policy_ctx *ctx)
 
 static bool labels_are_known(const struct policy_ctx *ctx)
 {
-	return !ctx->settings->platform || ctx->labelling->whole;
+	return !ctx->settings->k8s || ctx->labelling->whole;
 }
 
 /* ---- new pods */
@@ -36,12 +36,12 @@ bool enforce_admits(const struct policy_ctx *ctx, struct answer *ret_why)
 {
 	if (ctx->settings->policy_off || GUARD(policies_before_pods, policy_store_is_usable(ctx)))
 		return true;
-	if (ctx->settings->platform)
-		answer_say(ret_why, ANSWER_TRY_LATER,
+	if (ctx->settings->k8s)
+		answer_set(ret_why, ANSWER_TRY_LATER,
 			   "read the log of weft-kube, which runs beside this agent",
 			   "the network policies have not come from the API server yet");
 	else
-		answer_say(ret_why, ANSWER_TRY_LATER, "run 'weftctl policy load FILE' again",
+		answer_set(ret_why, ANSWER_TRY_LATER, "run 'weftctl policy load FILE' again",
 			   "this node has lost its network policies");
 	return false;
 }
@@ -66,10 +66,10 @@ static void put_on_slice(struct policy_ctx *ctx, const struct pod *pod, const ch
 {
 	const struct held_identity *unlabelled = NULL;
 
-	if (!pod->kind && (!pod->earlier || labels_are_known(ctx)))
+	if (!pod->identity && (!pod->earlier || labels_are_known(ctx)))
 		unlabelled = identity_hold_unlabelled(ctx->policies, ns);
 	slices_set_own(ctx, pod->ip, pod->name[0] ? pod->name : pod->container_id,
-		       pod->kind ? pod->kind : unlabelled);
+		       pod->identity ? pod->identity : unlabelled);
 	identity_release(ctx->policies, unlabelled);
 }
 
@@ -81,8 +81,8 @@ bool enforce_is_open(const struct policy_ctx *ctx, const struct pod *pod)
 void enforce_pod(struct policy_ctx *ctx, struct pod *pod)
 {
 	struct enforcing *enforcing = ctx->enforcing;
-	const char *ns = pod->kind ? pod->kind->ns : enforce_namespace_in(ctx, pod->name);
-	struct local_pod local = { pod->host_if, pod->ip, ns, pod->kind };
+	const char *ns = pod->identity ? pod->identity->ns : enforce_namespace_in(ctx, pod->name);
+	struct local_pod local = { pod->host_if, pod->ip, ns, pod->identity };
 
 	if (pod->state == POD_RECORDING || pod->state == POD_FREEING)
 		return;
@@ -130,7 +130,7 @@ static const char *missing_fact(const struct policy_ctx *ctx)
 	if (!has_begun(ctx) && ctx->view->version == 0)
 		return "the cluster's ledger has not arrived";
 	if (!policy_store_is_fresh(ctx))
-		return ctx->settings->platform
+		return ctx->settings->k8s
 			       ? "policies and namespaces have not come from the API server"
 			       : "this node has lost its policies";
 	return has_begun(ctx) || labels_are_known(ctx)
@@ -161,7 +161,7 @@ static void release_pods(struct policy_ctx *ctx)
 	for (size_t i = 0; i < ctx->pods->n; i++) {
 		struct pod *pod = ctx->pods->items[i];
 
-		if (pod->kept && (all || pod->kind)) {
+		if (pod->kept && (all || pod->identity)) {
 			pod->kept = false;
 			enforce_pod(ctx, pod);
 		}
@@ -246,7 +246,7 @@ void enforce_emit(struct policy_ctx *ctx)
 	if (!ctx->node->started || !policies_changed(ctx->policies))
 		return;
 	filter = out_alloc(ctx->out, sizeof(*filter));
-	policies_lend(ctx->policies, &ctx->out->arena, filter);
+	policies_export(ctx->policies, &ctx->out->arena, filter);
 	while (at < actions->n &&
 	       GUARD(filter_before_wire, actions->items[at].type != ACTION_ATTACH))
 		at++;

@@ -70,13 +70,13 @@ static const struct uid *node_at_underlay(const struct policy_ctx *ctx, const st
 	return NULL;
 }
 
-const struct kind *flow_end_kind(struct policy_ctx *ctx, const struct flow_end *end)
+const struct pod_identity *flow_end_identity(struct policy_ctx *ctx, const struct flow_end *end)
 {
-	const struct held_identity *kind =
+	const struct held_identity *identity =
 		end->type == END_POD ? policies_identity_at(ctx->policies, ip_last4(&end->ip))
 				     : NULL;
 
-	return kind ? identity_unpack(kind, &ctx->out->arena) : NULL;
+	return identity ? identity_unpack(identity, &ctx->out->arena) : NULL;
 }
 
 struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip)
@@ -85,7 +85,7 @@ struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip)
 	uint32_t ip4 = in_range(ctx, ip);
 	const struct uid *node = ip4 ? owner_of(ctx, ip4) : node_at_underlay(ctx, ip);
 	const char *pod = ip4 ? slices_name_of(ctx, ip4) : NULL;
-	const struct kind *kind;
+	const struct pod_identity *identity;
 
 	if (node)
 		end.node = uid_eq(node, &ctx->settings->uid) ? ctx->settings->name
@@ -99,10 +99,10 @@ struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip)
 	} else if (ip4) {
 		end.type = policies_know(ctx->policies, ip4) ? END_UNUSED : END_UNKNOWN;
 	}
-	kind = flow_end_kind(ctx, &end);
-	if (kind) {
-		end.ns = kind->ns;
-		end.labels = acl_format_labels(ctx->out, &kind->labels);
+	identity = flow_end_identity(ctx, &end);
+	if (identity) {
+		end.ns = identity->ns;
+		end.labels = acl_format_labels(ctx->out, &identity->labels);
 		end.labels_known = true;
 	}
 	return end;
@@ -134,9 +134,10 @@ static uint32_t find_attached(struct policy_ctx *ctx, const char *word)
 	uint32_t found = 0;
 
 	for (uint32_t ip = 0; word[len] && (ip = slices_find(ctx, name, ip));) {
-		const struct held_identity *kind = policies_identity_at(ctx->policies, ip);
+		const struct held_identity *identity = policies_identity_at(ctx->policies, ip);
 
-		if (!kind || strlen(kind->ns) != len || memcmp(kind->ns, word, len) != 0)
+		if (!identity || strlen(identity->ns) != len ||
+		    memcmp(identity->ns, word, len) != 0)
 			continue;
 		if (found)
 			return 0;

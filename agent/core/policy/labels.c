@@ -14,31 +14,32 @@
 static void remove_announced(struct labelling *all, struct policies *policies, size_t at)
 {
 	free(all->announced[at].name);
-	identity_release(policies, all->announced[at].kind);
+	identity_release(policies, all->announced[at].identity);
 	VEC_REMOVE(all->announced, all->n_announced, at);
 }
 
-static void remove_wish(struct labelling *all, struct policies *policies, size_t at)
+static void remove_add(struct labelling *all, struct policies *policies, size_t at)
 {
-	identity_release(policies, all->wishes[at].kind);
-	all->wishes[at] = all->wishes[--all->n_wishes];
+	identity_release(policies, all->adds[at].identity);
+	all->adds[at] = all->adds[--all->n_adds];
 }
 
 void labels_free(struct labelling *labelling, struct policies *policies)
 {
 	while (labelling->n_announced)
 		remove_announced(labelling, policies, labelling->n_announced - 1);
-	while (labelling->n_wishes)
-		remove_wish(labelling, policies, 0);
+	while (labelling->n_adds)
+		remove_add(labelling, policies, 0);
 	free(labelling->announced);
-	free(labelling->wishes);
+	free(labelling->adds);
 	free(labelling);
 }
 
 /* NULL: it is too large. */
-static const struct held_identity *hold_identity(struct policy_ctx *ctx, const struct kind *kind)
+static const struct held_identity *hold_identity(struct policy_ctx *ctx,
+						 const struct pod_identity *identity)
 {
-	struct bytes bytes = identity_pack(kind, &ctx->out->arena);
+	struct bytes bytes = identity_pack(identity, &ctx->out->arena);
 
 	return bytes.len ? identity_hold(ctx->policies, bytes) : NULL;
 }
@@ -55,15 +56,15 @@ static struct bytes pack_plain(struct policy_ctx *ctx, const char *name)
 {
 	const char *ns = enforce_namespace_in(ctx, name);
 
-	return identity_pack(&(struct kind){ .ns = *ns ? ns : DEFAULT_NAMESPACE },
+	return identity_pack(&(struct pod_identity){ .ns = *ns ? ns : DEFAULT_NAMESPACE },
 			     &ctx->out->arena);
 }
 
-static size_t find_wish(const struct labelling *all, uint32_t client)
+static size_t find_add(const struct labelling *all, uint32_t client)
 {
 	size_t at = 0;
 
-	while (at < all->n_wishes && all->wishes[at].client != client)
+	while (at < all->n_adds && all->adds[at].client != client)
 		at++;
 	return at;
 }
@@ -71,20 +72,20 @@ static size_t find_wish(const struct labelling *all, uint32_t client)
 bool labels_asked(struct policy_ctx *ctx, const struct request *request)
 {
 	struct labelling *all = ctx->labelling;
-	const struct held_identity *kind;
+	const struct held_identity *identity;
 
-	if (!request->pod.kind || ctx->settings->platform)
+	if (!request->pod.identity || ctx->settings->k8s)
 		return true;
-	kind = hold_identity(ctx, request->pod.kind);
-	if (!kind) {
+	identity = hold_identity(ctx, request->pod.identity);
+	if (!identity) {
 		answer_refuse(ctx->node, request->client, ANSWER_BAD_CONFIG,
 			      "use fewer or shorter ones",
 			      "the pod's labels and named ports take more than %d bytes",
 			      IDENTITY_BYTES_MAX);
 		return false;
 	}
-	*VEC_PUSH(all->wishes, all->n_wishes, all->cap_wishes) =
-		(struct label_wish){ request->client, kind };
+	*VEC_PUSH(all->adds, all->n_adds, all->cap_adds) =
+		(struct add_labels){ request->client, identity };
 	return true;
 }
 
@@ -93,8 +94,8 @@ static bool is_waiting(const struct pod_requests *requests, uint32_t client)
 	for (size_t i = 0; i < requests->n_waiting; i++)
 		if (requests->waiting[i].client == client)
 			return true;
-	for (size_t i = 0; i < requests->n_hungry; i++)
-		if (requests->hungry[i].request.client == client)
+	for (size_t i = 0; i < requests->n_pending_adds; i++)
+		if (requests->pending_add[i].request.client == client)
 			return true;
 	return false;
 }
@@ -107,11 +108,11 @@ void labels_run(struct policy_ctx *ctx)
 
 	for (size_t i = 0; ctx->forwarding->node_changed && i < all->n_announced; i++)
 		relabel_pods(ctx, &all->announced[i]); /* a pod may have been adopted */
-	if (all->n_wishes <= ctx->pod_requests->n_waiting + ctx->pod_requests->n_hungry)
+	if (all->n_adds <= ctx->pod_requests->n_waiting + ctx->pod_requests->n_pending_adds)
 		return;
-	for (size_t i = all->n_wishes; i-- > 0;)
-		if (!is_waiting(ctx->pod_requests, all->wishes[i].client))
-			remove_wish(all, ctx->policies, i);
+	for (size_t i = all->n_adds; i-- > 0;)
+		if (!is_waiting(ctx->pod_requests, all->adds[i].client))
+			remove_add(all, ctx->policies, i);
 }
 
 /* ---- in Kubernetes */
@@ -151,12 +152,13 @@ static void relabel_pods(struct policy_ctx *ctx, const struct announced_pod *ann
 		struct pod *pod = ctx->pods->items[i];
 
 		if (pod->state == POD_FREEING || !describes(announced, pod) ||
-		    (pod->kind == announced->kind && strcmp(pod->uid, announced->uid) == 0))
+		    (pod->identity == announced->identity && strcmp(pod->uid, announced->uid) == 0))
 			continue;
 		memcpy(pod->uid, announced->uid, sizeof(pod->uid));
-		identity_release(ctx->policies, pod->kind);
-		pod->kind = announced->kind ? identity_hold_id(ctx->policies, &announced->kind->id)
-					    : NULL;
+		identity_release(ctx->policies, pod->identity);
+		pod->identity = announced->identity
+					? identity_hold_id(ctx->policies, &announced->identity->id)
+					: NULL;
 		(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
 		enforce_pod(ctx, pod);
 	}
@@ -175,7 +177,7 @@ static void announce_pod(struct policy_ctx *ctx, const struct object *object)
 		return;
 	announced.name = xstrdup(name);
 	memcpy(announced.uid, object->pod.uid, strnlen(object->pod.uid, POD_UID_MAX));
-	announced.kind = object->pod.kind ? hold_identity(ctx, object->pod.kind) : NULL;
+	announced.identity = object->pod.identity ? hold_identity(ctx, object->pod.identity) : NULL;
 	*VEC_INSERT(all->announced, all->n_announced, all->cap_announced, at) = announced;
 	relabel_pods(ctx, &announced);
 }
@@ -205,7 +207,7 @@ static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 	slices_own_complete(ctx);
 }
 
-void labels_told(struct policy_ctx *ctx, const struct platform_news *news)
+void labels_update(struct policy_ctx *ctx, const struct k8s_news *news)
 {
 	for (size_t i = 0; i < news->n_lists; i++)
 		if (news->lists[i].type == OBJECT_POD && news->lists[i].list != 0)
@@ -214,7 +216,7 @@ void labels_told(struct policy_ctx *ctx, const struct platform_news *news)
 
 bool labels_may_come(const struct policy_ctx *ctx, const struct pod_request *asked)
 {
-	return ctx->settings->platform && enforce_has_work(ctx) && asked->pod[0] &&
+	return ctx->settings->k8s && enforce_has_work(ctx) && asked->pod[0] &&
 	       policy_store_away_ms(ctx) == 0 &&
 	       !find_announced(ctx->labelling, asked->pod, asked->uid);
 }
@@ -234,24 +236,24 @@ void labels_start(struct policy_ctx *ctx)
 	for (size_t i = 0; i < ctx->pods->n; i++) {
 		struct pod *pod = ctx->pods->items[i];
 
-		all_known &= pod->kind != NULL;
+		all_known &= pod->identity != NULL;
 		enforce_pod(ctx, pod);
 	}
-	if (all_known || !ctx->settings->platform)
+	if (all_known || !ctx->settings->k8s)
 		slices_own_complete(ctx);
 }
 
 /* A second interface without labels gets those of the first, so that it does not bypass the pod's
  * isolation. */
-static struct bytes identity_without_wish(struct policy_ctx *ctx, const struct pod_request *asked)
+static struct bytes default_identity(struct policy_ctx *ctx, const struct pod_request *asked)
 {
 	for (size_t i = pods_first_of(ctx->pods, asked->container_id); i < ctx->pods->n; i++) {
 		const struct pod *pod = ctx->pods->items[i];
 
 		if (strcmp(pod->container_id, asked->container_id) != 0)
 			break;
-		if (pod->kind && pod->state != POD_FREEING)
-			return identity_bytes(pod->kind, &ctx->out->arena);
+		if (pod->identity && pod->state != POD_FREEING)
+			return identity_bytes(pod->identity, &ctx->out->arena);
 	}
 	return pack_plain(ctx, asked->pod);
 }
@@ -262,15 +264,15 @@ void labels_of_new_pod(struct policy_ctx *ctx, const struct request *request,
 	const struct labelling *all = ctx->labelling;
 	const struct pod_request *asked = &request->pod;
 	const struct announced_pod *announced = find_announced(all, asked->pod, asked->uid);
-	size_t wish = find_wish(all, request->client);
+	size_t add = find_add(all, request->client);
 
-	if (!ctx->settings->platform) {
-		ret->kind = wish < all->n_wishes
-				    ? identity_bytes(all->wishes[wish].kind, &ctx->out->arena)
-				    : identity_without_wish(ctx, asked);
+	if (!ctx->settings->k8s) {
+		ret->identity = add < all->n_adds
+					? identity_bytes(all->adds[add].identity, &ctx->out->arena)
+					: default_identity(ctx, asked);
 		return;
 	}
 	memcpy(ret->uid, announced ? announced->uid : asked->uid, sizeof(ret->uid));
-	if (announced && announced->kind)
-		ret->kind = identity_bytes(announced->kind, &ctx->out->arena);
+	if (announced && announced->identity)
+		ret->identity = identity_bytes(announced->identity, &ctx->out->arena);
 }

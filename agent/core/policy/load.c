@@ -7,7 +7,7 @@ void enforce_load(struct policy_ctx *ctx, const struct request *request)
 	struct enforcing *enforcing = ctx->enforcing;
 	const char *why_not;
 
-	if (ctx->settings->platform) {
+	if (ctx->settings->k8s) {
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "use 'kubectl apply'",
 			      "this node gets its policies from Kubernetes");
 	} else if (enforcing->load.client || ctx->node->stopping) {
@@ -39,10 +39,10 @@ static void answer_load(struct policy_ctx *ctx, uint32_t client)
 	const char *obstacle = enforce_obstacle(ctx);
 	const char *excess = policies_excess(ctx->policies, &ctx->out->arena);
 
-	if (ctx->catalog->log.stale)
+	if (ctx->store->log.stale)
 		answer_refuse(ctx->node, client, ANSWER_IO, "fix this; the agent retries by itself",
 			      "the policies are loaded, but a restart would lose them: %s",
-			      ctx->catalog->log.trouble);
+			      ctx->store->log.trouble);
 	else if (ctx->node->kernel.no_table[0])
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "the agent retries by itself",
 			      "the policies are stored, but not enforced: %s",
@@ -70,7 +70,7 @@ static bool waits_for_kept_pods(const struct policy_ctx *ctx)
 void enforce_load_run(struct policy_ctx *ctx)
 {
 	struct enforcing *enforcing = ctx->enforcing;
-	const struct policy_store_log *log = &ctx->catalog->log;
+	const struct policy_store_log *log = &ctx->store->log;
 
 	if (!enforcing->load.client || waits_for_kept_pods(ctx))
 		return;

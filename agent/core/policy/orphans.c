@@ -26,7 +26,7 @@ static int compare_pods(const void *left, const void *right)
 	return order ? order : (a->made_at_s < b->made_at_s) - (a->made_at_s > b->made_at_s);
 }
 
-static void judge_pod(struct policy_ctx *ctx, struct pod *pod, const char *suspicion)
+static void check_pod(struct policy_ctx *ctx, struct pod *pod, const char *suspicion)
 {
 	if (!suspicion) {
 		pod->suspect = pod->orphan = false;
@@ -53,21 +53,21 @@ void orphans_look(struct policy_ctx *ctx)
 	for (size_t i = 0; i < ctx->pods->n; i++) {
 		struct pod *pod = ctx->pods->items[i];
 
-		if (pod->state == POD_UP && pod->has_end && pod->uid[0] && pod->name[0])
+		if (pod->state == POD_UP && pod->has_veth && pod->uid[0] && pod->name[0])
 			pods[n++] = pod;
 		else
-			judge_pod(ctx, pod, NULL);
+			check_pod(ctx, pod, NULL);
 	}
 	qsort(pods, n, sizeof(struct pod *), compare_pods);
 	for (size_t i = 0; i < n; i++) {
 		if (!youngest || compare_names(youngest, pods[i]) != 0)
 			youngest = pods[i];
 		if (pods[i]->made_at_s < youngest->made_at_s)
-			judge_pod(ctx, pods[i], "the pod has a younger sandbox");
+			check_pod(ctx, pods[i], "the pod has a younger sandbox");
 		else if (labels_is_unlisted(ctx, pods[i]->name))
-			judge_pod(ctx, pods[i], "Kubernetes does not list it");
+			check_pod(ctx, pods[i], "Kubernetes does not list it");
 		else
-			judge_pod(ctx, pods[i], NULL);
+			check_pod(ctx, pods[i], NULL);
 	}
 }
 

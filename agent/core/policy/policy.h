@@ -38,7 +38,7 @@ void counters_free(struct counters *counters); /* or NULL */
 /* ---- deny_log.c */
 
 /* Logs a packet that a policy has dropped, within the rate limits. */
-void deny_log_log(struct policy_ctx *ctx, const struct event *event);
+void deny_log_packet(struct policy_ctx *ctx, const struct event *event);
 /* Names the policies of a chain that has refused a packet. The facts may have changed since. */
 const char *deny_log_cause(struct policy_ctx *ctx, enum direction direction, uint64_t chain);
 
@@ -57,9 +57,9 @@ struct slice {
 	bool bulk;      /* one of many in a page: the other neighbours get a digest instead */
 
 	struct slice_pod {
-		struct slice_entry entry;         /* its name lies behind this array */
-		const struct held_identity *kind; /* a reference; or NULL */
-	} pods[];                                 /* one for each bit of head.used */
+		struct slice_entry entry;             /* its name lies behind this array */
+		const struct held_identity *identity; /* a reference; or NULL */
+	} pods[];                                     /* one for each bit of head.used */
 };
 
 /* ---- endpoints_sync.c */
@@ -134,7 +134,7 @@ struct instant enforce_load_deadline(const struct policy_ctx *ctx);
 /* Reads all members. The texts are in the step's arena. */
 struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip);
 /* NULL: it is no pod, or nothing is known of it. */
-const struct kind *flow_end_kind(struct policy_ctx *ctx, const struct flow_end *end);
+const struct pod_identity *flow_end_identity(struct policy_ctx *ctx, const struct flow_end *end);
 /* `word` is an address, a pod or a node. NULL: found; else a sentence that says why not. */
 const char *flow_end_find(struct policy_ctx *ctx, const char *word, struct ip *ret);
 /* The same pod's or node's address in this family; or none. */
@@ -149,21 +149,21 @@ struct labelling {
 		char *name; /* owned; "namespace/name", in this order */
 		char uid[POD_UID_MAX + 1];
 		uint32_t ip;
-		const struct held_identity *kind; /* held; or NULL */
-		bool listed;                      /* by the newest list */
-	} * announced;                            /* owned */
+		const struct held_identity *identity; /* held; or NULL */
+		bool listed;                          /* by the newest list */
+	} * announced;                                /* owned */
 	/* The labels of ADDs that wait. They are copied, because the request's memory lasts for one
 	 * step. */
-	size_t n_wishes, cap_wishes;
-	struct label_wish {
+	size_t n_adds, cap_adds;
+	struct add_labels {
 		uint32_t client;
-		const struct held_identity *kind; /* held */
-	} * wishes;                               /* owned */
+		const struct held_identity *identity; /* held */
+	} * adds;                                     /* owned */
 };
 
 void labels_free(struct labelling *labelling, struct policies *policies);
 void labels_start(struct policy_ctx *ctx);
-void labels_told(struct policy_ctx *ctx, const struct platform_news *news);
+void labels_update(struct policy_ctx *ctx, const struct k8s_news *news);
 
 /* An ADD has come. False: its labels are too many, and it was refused. */
 bool labels_asked(struct policy_ctx *ctx, const struct request *request);
@@ -204,7 +204,7 @@ static inline bool policy_store_log_mark(const struct policy_store_log *log, str
 	return true;
 }
 
-struct catalog {
+struct policy_store {
 	struct policy_store_list {
 		uint64_t whole, arriving; /* their numbers; 0: none */
 		struct policies *aside;   /* owned; what has come of the arriving one */
@@ -215,10 +215,10 @@ struct catalog {
 	struct policy_store_log log;
 };
 
-void policy_store_free(struct catalog *catalog);
+void policy_store_free(struct policy_store *store);
 void policy_store_start(struct policy_ctx *ctx, bool log_lost);
 /* Namespaces and policies; the lists of pods are for core/policy/labels. */
-void policy_store_told(struct policy_ctx *ctx, const struct platform_news *news);
+void policy_store_update(struct policy_ctx *ctx, const struct k8s_news *news);
 
 /* Names the first object with a part that allows nothing, in the step's arena; or NULL. */
 const char *policy_store_trouble(struct policy_ctx *ctx, const struct policies *policies);

@@ -60,7 +60,7 @@ void slice_end_stand_ins(struct policies *policies, struct slice *slice);
 /* Adds up the weight of distinct identities. */
 struct slice_scale {
 	size_t n, weight;
-	const struct held_identity *kinds[BLOCK_SIZE];
+	const struct held_identity *identities[BLOCK_SIZE];
 };
 
 /* ---- endpoints_sync.c */
@@ -73,7 +73,7 @@ struct instant slices_sync_deadline(const struct policy_ctx *ctx);
  * free. The slice leaves at the end of the step. Pods from before the start must be set in its
  * step. */
 void slices_set_own(struct policy_ctx *ctx, uint32_t ip, const char *name,
-		    const struct held_identity *kind);
+		    const struct held_identity *identity);
 /* The labels of this node's pods are known, as far as they ever will be. Until then a pod from
  * before the start that has none is pending: other nodes keep what they know of it. */
 void slices_own_complete(struct policy_ctx *ctx);
@@ -98,9 +98,9 @@ enum {
 
 struct own_pod {
 	uint32_t ip;
-	bool early;                       /* it ran before this agent */
-	char *name;                       /* owned */
-	const struct held_identity *kind; /* a reference; or NULL */
+	bool early;                           /* it ran before this agent */
+	char *name;                           /* owned */
+	const struct held_identity *identity; /* a reference; or NULL */
 };
 
 /* Both arrays are in order of block, and a block is in one at most. */
@@ -128,10 +128,10 @@ struct slices {
 	bool begun;           /* the step of the start is over */
 	bool complete;
 	uint64_t incarnation, own_version;
-	struct bitmap unsaid;    /* may need a new slice */
-	struct bitmap outbid;    /* ... and does */
-	struct bitmap too_heavy; /* the log has said so */
-	struct instant say_at, outbid_at;
+	struct bitmap unannounced; /* may need a new slice */
+	struct bitmap outbid;      /* ... and does */
+	struct bitmap too_heavy;   /* the log has said so */
+	struct instant announce_at, outbid_at;
 
 	/* endpoints_send.c */
 	size_t n_origins, cap_origins;
@@ -150,9 +150,9 @@ struct slices {
 
 /* One SLICES message in the making. Begin with slice_frame_init(). */
 struct slice_frame {
-	size_t n_slices, n_kinds, bytes;
+	size_t n_slices, n_identities, bytes;
 	struct slice_update slices[FRAME_SLICES_MAX];
-	const struct held_identity *kinds[FRAME_IDENTITIES_MAX];
+	const struct held_identity *identities[FRAME_IDENTITIES_MAX];
 };
 
 /* Owners get blocks at round numbers, so the low bits would not do. */
@@ -181,7 +181,7 @@ void slices_end_stand_ins(struct policy_ctx *ctx);                 /* those that
 
 /* Our key has signed this slice, and it beats ours. */
 void slices_outbid(struct policy_ctx *ctx, const struct conn *conn, const struct slice_head *head);
-void slices_say(struct policy_ctx *ctx);
+void slices_announce(struct policy_ctx *ctx);
 
 /* Keeps a new slice with the news of the one before, if these have not left yet. */
 void slices_replace(struct policy_ctx *ctx, struct slice *slice);
@@ -191,7 +191,7 @@ void slices_release(struct policy_ctx *ctx);
 void slice_frame_init(struct slice_frame *frame);
 void slice_frame_add(struct policy_ctx *ctx, struct slice_frame *frame, const struct slice *slice,
 		     uint64_t given);
-void slice_frame_add_identity(struct slice_frame *frame, const struct held_identity *kind);
+void slice_frame_add_identity(struct slice_frame *frame, const struct held_identity *identity);
 struct message *slice_frame_message(struct policy_ctx *ctx, const struct slice_frame *frame);
 
 void slices_want(struct policy_ctx *ctx, struct conn *conn, size_t block);
@@ -251,7 +251,7 @@ struct policy_ctx {
 	const struct config *settings;
 	const struct ledger *view;
 	const struct members *members;
-	const struct crowd *crowd;
+	const struct backpressure *backpressure;
 	struct conns *conns;
 	const struct blocks *blocks;
 	const struct ipv6 *ipv6;
@@ -261,7 +261,7 @@ struct policy_ctx {
 
 	struct slices *slices;
 	struct policies *policies;
-	struct catalog *catalog;
+	struct policy_store *store;
 	struct labelling *labelling;
 	struct enforcing *enforcing;
 	struct refusals *refusals; /* NULL before the first */

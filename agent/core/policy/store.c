@@ -15,23 +15,23 @@ static void drop_arriving(struct policy_store_list *list)
 	list->arriving = 0;
 }
 
-void policy_store_free(struct catalog *catalog)
+void policy_store_free(struct policy_store *store)
 {
-	drop_arriving(&catalog->lists[OBJECT_NAMESPACE]);
-	drop_arriving(&catalog->lists[OBJECT_POLICY]);
-	free(catalog);
+	drop_arriving(&store->lists[OBJECT_NAMESPACE]);
+	drop_arriving(&store->lists[OBJECT_POLICY]);
+	free(store);
 }
 
 /* Without Kubernetes an empty log is complete, unless there is a sign that it had more. */
 void policy_store_start(struct policy_ctx *ctx, bool log_lost)
 {
-	struct catalog *catalog = ctx->catalog;
+	struct policy_store *store = ctx->store;
 
-	policies_expect_namespaces(ctx->policies, ctx->settings->platform);
-	if (!ctx->settings->platform && !log_lost && !catalog->log.enforces)
-		catalog->complete = true;
-	if (catalog->log.stale && !MUTANT(stale_log_counts))
-		catalog->complete = false;
+	policies_expect_namespaces(ctx->policies, ctx->settings->k8s);
+	if (!ctx->settings->k8s && !log_lost && !store->log.enforces)
+		store->complete = true;
+	if (store->log.stale && !MUTANT(stale_log_counts))
+		store->complete = false;
 }
 
 static const char *name_of(struct policy_ctx *ctx, const struct object *object)
@@ -67,14 +67,14 @@ static bool put_object(struct policy_ctx *ctx, const struct object *object)
 		out_log(ctx->out, TRACE_WARN, "%s: %s -> that part allows nothing",
 			name_of(ctx, object), object->trouble);
 	if (!policies_put(ctx->policies, object))
-		ctx->catalog->log.due = true; /* for the stub, which has another name */
+		ctx->store->log.due = true; /* for the stub, which has another name */
 	return true;
 }
 
 /* Removals come first: they make room. */
 static void copy_list(struct policy_ctx *ctx, const struct policies *from, enum object_type type)
 {
-	bool *due = &ctx->catalog->log.due;
+	bool *due = &ctx->store->log.due;
 
 	for (size_t i = policies_count(ctx->policies, type); i-- > 0;) {
 		const struct object *old = policies_at(ctx->policies, type, i);
@@ -95,14 +95,14 @@ static void copy_list(struct policy_ctx *ctx, const struct policies *from, enum 
 
 static void complete_list(struct policy_ctx *ctx, enum object_type type)
 {
-	struct catalog *catalog = ctx->catalog;
-	struct policy_store_list *list = &catalog->lists[type];
+	struct policy_store *store = ctx->store;
+	struct policy_store_list *list = &store->lists[type];
 
 	copy_list(ctx, list->aside, type);
 	list->whole = list->arriving;
 	drop_arriving(list);
-	if (policy_store_is_fresh(ctx) && !catalog->complete)
-		catalog->complete = catalog->log.due = true;
+	if (policy_store_is_fresh(ctx) && !store->complete)
+		store->complete = store->log.due = true;
 }
 
 static void change_list(struct policy_ctx *ctx, const struct object_list *news)
@@ -119,7 +119,7 @@ static void change_list(struct policy_ctx *ctx, const struct object_list *news)
 /* A list whose beginning went to an earlier process is ignored; weft-kube then sends it anew. */
 static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 {
-	struct policy_store_list *list = &ctx->catalog->lists[news->type];
+	struct policy_store_list *list = &ctx->store->lists[news->type];
 
 	if (news->first) {
 		drop_arriving(list);
@@ -136,10 +136,10 @@ static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 	}
 }
 
-void policy_store_told(struct policy_ctx *ctx, const struct platform_news *news)
+void policy_store_update(struct policy_ctx *ctx, const struct k8s_news *news)
 {
-	ctx->catalog->stale = news->stale_ms > 0;
-	ctx->catalog->stale_since = instant_add_ms(ctx->out->now, -(int64_t)news->stale_ms);
+	ctx->store->stale = news->stale_ms > 0;
+	ctx->store->stale_since = instant_add_ms(ctx->out->now, -(int64_t)news->stale_ms);
 	for (size_t i = 0; i < news->n_lists; i++)
 		if (news->lists[i].type != OBJECT_POD && news->lists[i].list != 0)
 			follow_list(ctx, &news->lists[i]);
@@ -166,15 +166,15 @@ static const char *collect_load(struct policy_ctx *ctx, const struct load_reques
 
 const char *policy_store_replace(struct policy_ctx *ctx, const struct load_request *load)
 {
-	struct catalog *catalog = ctx->catalog;
+	struct policy_store *store = ctx->store;
 	struct policies *aside = policies_new();
 	const char *why_not = collect_load(ctx, load, aside);
 
 	if (!why_not) {
 		copy_list(ctx, aside, OBJECT_NAMESPACE);
 		copy_list(ctx, aside, OBJECT_POLICY);
-		catalog->complete = catalog->log.due = true;
-		catalog->log.retry_at = ctx->out->now;
+		store->complete = store->log.due = true;
+		store->log.retry_at = ctx->out->now;
 	}
 	policies_free(aside);
 	return why_not;
@@ -184,30 +184,28 @@ const char *policy_store_replace(struct policy_ctx *ctx, const struct load_reque
 
 bool policy_store_is_fresh(const struct policy_ctx *ctx)
 {
-	const struct catalog *catalog = ctx->catalog;
+	const struct policy_store *store = ctx->store;
 
-	if (!ctx->settings->platform)
-		return catalog->complete;
-	return catalog->lists[OBJECT_NAMESPACE].whole && catalog->lists[OBJECT_POLICY].whole;
+	if (!ctx->settings->k8s)
+		return store->complete;
+	return store->lists[OBJECT_NAMESPACE].whole && store->lists[OBJECT_POLICY].whole;
 }
 
 bool policy_store_is_usable(const struct policy_ctx *ctx)
 {
 	return policy_store_is_fresh(ctx) ||
-	       (ctx->catalog->complete &&
-		GUARD(disk_is_last_resort, policy_store_away_ms(ctx) > 0));
+	       (ctx->store->complete && GUARD(disk_is_last_resort, policy_store_away_ms(ctx) > 0));
 }
 
 int64_t policy_store_away_ms(const struct policy_ctx *ctx)
 {
-	const struct catalog *catalog = ctx->catalog;
-	int64_t stale_ms = catalog->stale ? instant_diff_ms(ctx->out->now, catalog->stale_since)
-					  : 0;
+	const struct policy_store *store = ctx->store;
+	int64_t stale_ms = store->stale ? instant_diff_ms(ctx->out->now, store->stale_since) : 0;
 	int64_t silent_ms = k8s_silent_ms(ctx->node);
 
 	if (stale_ms >= POLICY_STORE_AWAY_MS)
 		return stale_ms;
-	return ctx->settings->platform && silent_ms >= K8S_SILENCE_MS ? silent_ms : 0;
+	return ctx->settings->k8s && silent_ms >= K8S_SILENCE_MS ? silent_ms : 0;
 }
 
 /*
@@ -219,11 +217,11 @@ enum { APPENDED_MAX = 4 << 20, RECORD_BYTES = 512 /* at most, without its source
 
 void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record)
 {
-	struct policy_store_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->store->log;
 
 	if (record->type == RECORD_OBJECT) {
 		(void)policies_put(ctx->policies, record->object);
-		if (ctx->catalog->complete)
+		if (ctx->store->complete)
 			log->appended += record->object->source.len + RECORD_BYTES;
 	} else if (record->type == RECORD_POLICY_MARK) {
 		ctx->pods->log_records++;
@@ -231,7 +229,7 @@ void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record)
 		log->enforces = record->policy.enforces;
 		log->stale = !record->policy.complete;
 	} else {
-		ctx->catalog->complete = record->policy.complete;
+		ctx->store->complete = record->policy.complete;
 		if (!log->marked)
 			log->enforces = record->policy.enforces;
 	}
@@ -243,9 +241,9 @@ static void write_mark(struct policy_ctx *ctx)
 {
 	struct record mark = { 0 };
 
-	if (!policy_store_log_mark(&ctx->catalog->log, &mark))
+	if (!policy_store_log_mark(&ctx->store->log, &mark))
 		return;
-	ctx->catalog->log.marked = true;
+	ctx->store->log.marked = true;
 	*pods_log_append(ctx->ipam, mark.type, 0) = mark;
 }
 
@@ -253,7 +251,7 @@ static void write_mark(struct policy_ctx *ctx)
 
 static struct record *begin_store(struct policy_ctx *ctx, size_t n, bool replace)
 {
-	struct policy_store_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->store->log;
 	uint64_t tag = POLICY_STORE_TAG | ++log->n_stores;
 
 	if (replace)
@@ -284,14 +282,14 @@ static const struct object *copy_for_log(struct policy_ctx *ctx, const struct ob
 
 void policy_store_log_changes(struct policy_ctx *ctx, size_t n, const struct object *objects)
 {
-	struct policy_store_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->store->log;
 	struct record *records;
 
 	if (n == 0)
 		return;
 	for (size_t i = 0; i < n; i++)
 		log->appended += objects[i].source.len + RECORD_BYTES;
-	log->due |= !ctx->catalog->complete || log->appended > APPENDED_MAX;
+	log->due |= !ctx->store->complete || log->appended > APPENDED_MAX;
 	if (log->due)
 		return;
 	records = begin_store(ctx, n, false);
@@ -303,7 +301,7 @@ void policy_store_log_changes(struct policy_ctx *ctx, size_t n, const struct obj
 
 void policy_store_log_enforces(struct policy_ctx *ctx, bool enforces)
 {
-	struct policy_store_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->store->log;
 
 	if (log->enforces == enforces)
 		return;
@@ -315,7 +313,7 @@ void policy_store_log_enforces(struct policy_ctx *ctx, bool enforces)
 /* No object changes in the rest of the step, so the records borrow them. */
 static void replace_log(struct policy_ctx *ctx)
 {
-	struct policy_store_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->store->log;
 	size_t n = policies_count(ctx->policies, OBJECT_NAMESPACE) +
 		   policies_count(ctx->policies, OBJECT_POLICY);
 	struct record *record = begin_store(ctx, n + 1, true);
@@ -333,7 +331,7 @@ static void replace_log(struct policy_ctx *ctx)
 
 void policy_store_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text)
 {
-	struct policy_store_log *log = &ctx->catalog->log;
+	struct policy_store_log *log = &ctx->store->log;
 	bool replaced = tag == log->replace_tag, was_stale = log->stale;
 
 	if (replaced)
@@ -358,10 +356,10 @@ void policy_store_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, co
  * disk. */
 struct instant policy_store_log_deadline(const struct policy_ctx *ctx)
 {
-	const struct policy_store_log *log = &ctx->catalog->log;
+	const struct policy_store_log *log = &ctx->store->log;
 
-	return log->due && ctx->catalog->complete && !log->replace_tag ? log->retry_at
-								       : instant_never();
+	return log->due && ctx->store->complete && !log->replace_tag ? log->retry_at
+								     : instant_never();
 }
 
 void policy_store_log_run(struct policy_ctx *ctx)

@@ -55,7 +55,7 @@ struct replica_ctx {
 	const struct config *settings;
 	struct ledger *view;
 	const struct members *members;
-	const struct crowd *crowd;
+	const struct backpressure *backpressure;
 	struct conns *conns;
 	struct dial *dial;
 

@@ -6,21 +6,21 @@
  */
 #include "core/replica/private.h"
 
-enum { REST_LEAST_MS = 30000, REST_PER_ROW_MS = 60 };
+enum { INTERVAL_MIN_MS = 30000, INTERVAL_PER_ROW_MS = 60 };
 
 static int64_t wait_ms(const struct replica_ctx *ctx)
 {
 	if (ctx->view->version > 0)
 		return SNAPSHOT_BEHIND_MS;
-	return ctx->settings->platform ? SNAPSHOT_SHARED_MS : SNAPSHOT_ALONE_MS;
+	return ctx->settings->k8s ? SNAPSHOT_SHARED_MS : SNAPSHOT_ALONE_MS;
 }
 
 bool snapshot_is_wanted(const struct replica_ctx *ctx, struct instant now)
 {
-	bool no_object = ctx->node->platform.head_read && ctx->node->platform.head.term == 0;
+	bool no_object = ctx->node->k8s.head_read && ctx->node->k8s.head.term == 0;
 
 	return !ctx->backup.done && !ctx->node->stopping &&
-	       GUARD(backup_without_object, !ctx->settings->platform || no_object) &&
+	       GUARD(backup_without_object, !ctx->settings->k8s || no_object) &&
 	       instant_diff_ms(now, ctx->node->started_at) >= wait_ms(ctx);
 }
 
@@ -28,7 +28,7 @@ const struct ledger *snapshot_to_save(const struct replica_ctx *ctx)
 {
 	/* Agents that start together are short of CPU. */
 	if (!ctx->backup.done || ctx->view->version == 0 ||
-	    instant_diff_ms(ctx->out->now, ctx->node->started_at) < REST_LEAST_MS / 2 ||
+	    instant_diff_ms(ctx->out->now, ctx->node->started_at) < INTERVAL_MIN_MS / 2 ||
 	    ledger_is_leader(ctx->view, &ctx->settings->uid))
 		return NULL;
 	return ctx->view;
@@ -36,8 +36,9 @@ const struct ledger *snapshot_to_save(const struct replica_ctx *ctx)
 
 int64_t snapshot_interval_ms(const struct replica_ctx *ctx)
 {
-	return ctx->backup.done ? REST_LEAST_MS + REST_PER_ROW_MS * (int64_t)ctx->view->n_peers
-				: 1000;
+	return ctx->backup.done
+		       ? INTERVAL_MIN_MS + INTERVAL_PER_ROW_MS * (int64_t)ctx->view->n_peers
+		       : 1000;
 }
 
 /* NULL, or why not. */
@@ -47,13 +48,13 @@ static const char *why_unfit(struct replica_ctx *ctx, const struct feed *feed)
 
 	if (feed->want)
 		return "it is damaged";
-	if (feed->complete && !GUARD(backup_not_behind, feed->upto >= ctx->trust.least_version))
+	if (feed->complete && !GUARD(backup_not_behind, feed->up_to >= ctx->trust.least_version))
 		return "this node has seen a newer version since it booted";
 	if (!config)
 		return NULL;
 	if (!GUARD(backup_of_term, sign_pk_eq(&config->term_pk, &ctx->trust.term_pk)))
 		return "it is of another term";
-	if (config->shared && !ctx->settings->platform)
+	if (config->shared && !ctx->settings->k8s)
 		return "the ledger is in Kubernetes";
 	return sync_why_foreign(ctx, config);
 }
@@ -65,7 +66,7 @@ bool snapshot_read(struct replica_ctx *ctx, const struct feed *feed)
 	const char *why = NULL;
 
 	backup->receiver.full = true;
-	if (feed && feed->upto > ctx->view->version) {
+	if (feed && feed->up_to > ctx->view->version) {
 		why = why_unfit(ctx, feed);
 		result = why ? RECEIVER_REFUSED : receiver_feed(&backup->receiver, ctx->view, feed);
 	}

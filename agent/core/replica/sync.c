@@ -73,7 +73,7 @@ static void grant_request(struct replica_ctx *ctx, struct conn *conn, const stru
 	if (feed->after < conn->feed.cursor &&
 	    !pace_admit(&conn->feed.rewinds_paced, REWINDS_BURST, ctx->out->now))
 		return;
-	conn->has_version = feed->upto;
+	conn->has_version = feed->up_to;
 	conn->feed.cursor = feed->after;
 	conn->feed.paused = false;
 	conn->feed.asked = feeds_pending(ctx->member, conn);
@@ -87,7 +87,7 @@ static void send_request(struct replica_ctx *ctx, struct conn *conn)
 	struct message *message = conn_send_new(conn, MESSAGE_FEED, ctx->out);
 
 	message->feed = (struct feed){ .after = receiver_wants(&conn->feed.receiver, ctx->view),
-				       .upto = ctx->view->version,
+				       .up_to = ctx->view->version,
 				       .want = true };
 	conn->feed.ask_at = instant_never();
 }
@@ -202,7 +202,7 @@ void sync_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *pi
 			"full copy requested",
 			conn->name, (unsigned long long)ping->ledger_version);
 	if (conn_differed(&conn->ledger_behind_since, ping->ledger_version > ctx->view->version,
-			  ctx->out->now, ctx->crowd->slack_ms)) {
+			  ctx->out->now, ctx->backpressure->slack_ms)) {
 		conn->ledger_behind_since = ctx->out->now;
 		need_rows(ctx, conn);
 	}
@@ -210,14 +210,14 @@ void sync_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *pi
 
 /* ---- receiving */
 
-static void shun_forger(struct replica_ctx *ctx, struct conn *conn)
+static void ban_forger(struct replica_ctx *ctx, struct conn *conn)
 {
 	ctx->out->counters[METRIC_LEDGER_ROWS_REFUSED]++;
-	conn_shun(ctx->conns, conn, "a forged ledger", ctx->out);
+	conn_ban(ctx->conns, conn, "a forged ledger", ctx->out);
 }
 
 /* True: the view is a newer one now. */
-static bool take_feed(struct replica_ctx *ctx, struct conn *conn, const struct feed *feed)
+static bool receive_feed(struct replica_ctx *ctx, struct conn *conn, const struct feed *feed)
 {
 	enum receiver_result result = receiver_feed(&conn->feed.receiver, ctx->view, feed);
 
@@ -257,7 +257,7 @@ static bool take_feed(struct replica_ctx *ctx, struct conn *conn, const struct f
 		conn_bye(conn, BYE_PROTOCOL, "invalid ledger rows", ctx->out);
 		break;
 	case RECEIVER_FORGED:
-		shun_forger(ctx, conn);
+		ban_forger(ctx, conn);
 		break;
 	}
 	return false;
@@ -270,15 +270,15 @@ static void hold_against_own(struct replica_ctx *ctx, struct conn *conn, const s
 	const struct ledger *view = ctx->view;
 
 	end_turn(ctx, conn);
-	if (feed->upto < view->version ||
-	    (feed->upto == view->version && hash_eq(&feed->root, &view->root)))
+	if (feed->up_to < view->version ||
+	    (feed->up_to == view->version && hash_eq(&feed->root, &view->root)))
 		return;
 	if (!ledger_verify(&view->config, feed)) {
-		shun_forger(ctx, conn);
+		ban_forger(ctx, conn);
 		return;
 	}
-	ctx->hooks->store_went_back(ctx->top, conn->name, feed->upto);
-	if (feed->upto == view->version)
+	ctx->hooks->store_went_back(ctx->top, conn->name, feed->up_to);
+	if (feed->up_to == view->version)
 		(void)need_copy(ctx, conn);
 	need_rows(ctx, conn);
 }
@@ -315,7 +315,7 @@ static bool check_config(struct replica_ctx *ctx, struct conn *conn,
 	if (foreign)
 		conn_bye(conn, BYE_CLUSTER_MISMATCH, foreign, ctx->out);
 	else if (!trust_offered(ctx, conn, config))
-		shun_forger(ctx, conn);
+		ban_forger(ctx, conn);
 	if (conn->state != CONN_UP)
 		return false;
 	trust_shown(ctx, conn, &config->term_pk);
@@ -347,13 +347,13 @@ bool sync_receive(struct replica_ctx *ctx, struct conn *conn, const struct feed 
 	}
 	if (feed->rows.config && !check_config(ctx, conn, feed->rows.config))
 		return false;
-	learn_version(ctx, conn, feed->upto);
+	learn_version(ctx, conn, feed->up_to);
 	if (leader_is_active(ctx->node->leader) && !trust_differs(ctx, conn))
 		hold_against_own(ctx, conn, feed);
-	else if (is_before_restart(ctx, feed->upto))
+	else if (is_before_restart(ctx, feed->up_to))
 		end_turn(ctx, conn);
 	else if ((feed->complete || may_hold) && !backs_off(ctx, conn) && trust_admits(ctx, conn))
-		return take_feed(ctx, conn, feed);
+		return receive_feed(ctx, conn, feed);
 	else
 		need_rows(ctx, conn);
 	return false;
@@ -364,7 +364,7 @@ void sync_view_changed(struct replica_ctx *ctx)
 	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state != CONN_UP)
 			continue;
-		if (conn->feed.receiver.full || conn->feed.receiver.upto <= ctx->view->version)
+		if (conn->feed.receiver.full || conn->feed.receiver.up_to <= ctx->view->version)
 			end_turn(ctx, conn);
 		if (feeds_pending(ctx->member, conn) && !backpressure_is_quiet(ctx->member, conn))
 			conn_touch(conn, ctx->out->now);

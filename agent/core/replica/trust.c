@@ -61,7 +61,7 @@ static struct poll poll_sources(const struct replica_ctx *ctx, const struct sign
 			poll_source(&poll, &ctx->dial->targets[i]);
 	for (size_t i = 0; i < k8s_nodes(ctx->node); i++)
 		if (k8s_node_ip(ctx->node, i).len > 0)
-			poll_source(&poll, dial_platform_target(ctx->member, i));
+			poll_source(&poll, dial_k8s_target(ctx->member, i));
 	return poll;
 }
 
@@ -76,14 +76,13 @@ bool trust_admits(struct replica_ctx *ctx, const struct conn *conn)
 		return false;
 	if (sign_pk_eq(&trust->store_pk, &conn->feed.shows))
 		return true;
-	if (ctx->node->platform.has_store &&
-	    !GUARD(newcomer_obeys_store,
-		   ctx->node->platform.head_read && ctx->node->platform.head.term == 0))
+	if (ctx->node->k8s.has_store &&
+	    !GUARD(newcomer_obeys_store, ctx->node->k8s.head_read && ctx->node->k8s.head.term == 0))
 		return false;
 	poll = poll_sources(ctx, &conn->feed.shows);
 	/* A node without any source can only wait to be dialled. */
 	if (poll.n_sources == 0)
-		return !ctx->settings->platform && ctx->dial->n_missing == 0;
+		return !ctx->settings->k8s && ctx->dial->n_missing == 0;
 	if (poll.confirmed || poll.contradicted || !poll.witness)
 		return poll.confirmed;
 	if (!trust->witnessed)
@@ -109,8 +108,7 @@ bool trust_differs(const struct replica_ctx *ctx, const struct conn *conn)
 
 bool trust_obeys_store(const struct replica_ctx *ctx)
 {
-	return ctx->settings->platform && ctx->trust.term > 0 &&
-	       sign_pk_is_zero(&ctx->trust.leader_pk);
+	return ctx->settings->k8s && ctx->trust.term > 0 && sign_pk_is_zero(&ctx->trust.leader_pk);
 }
 
 /* Each key belongs to one term. Without this check, a former leader could sign a later term with
@@ -120,7 +118,7 @@ static bool key_fits_term(const struct replica_ctx *ctx, const struct ledger_con
 	if (sign_pk_eq(&config->term_pk, &ctx->trust.term_pk))
 		return config->term == ctx->trust.term;
 	return !sign_pk_eq(&config->term_pk, &ctx->trust.store_pk) ||
-	       config->term == ctx->node->platform.head.term;
+	       config->term == ctx->node->k8s.head.term;
 }
 
 static void check_voucher(const struct replica_ctx *ctx, struct conn_term *term)
@@ -185,7 +183,7 @@ void trust_view_changed(struct replica_ctx *ctx)
 	}
 	/* This is permanent: a ledger never moves out of the API server, whatever a former leader
 	 * signs. */
-	if (trust_obeys_store(ctx) || (ctx->settings->platform && config->shared))
+	if (trust_obeys_store(ctx) || (ctx->settings->k8s && config->shared))
 		trust->leader_pk = (struct sign_pk){ 0 };
 	else
 		trust->leader_pk = config->proof.node_pk;

@@ -44,7 +44,7 @@ static void follow_row(const struct route_ctx *ctx, struct nexthops *nexthops,
 	nexthops->dst_len = ctx->node->underlay_len;
 	nexthops_set_peer(nexthops, &row->uid, reachable ? dst : (struct ip){ 0 });
 	nexthops_set_mtu(nexthops, &row->uid, reachable ? forward_mtu_to(ctx, &row->uid) : 0);
-	nexthops_set_direct(nexthops, &row->uid, direct ? direct->card : (struct mac){ 0 },
+	nexthops_set_direct(nexthops, &row->uid, direct ? direct->nic : (struct mac){ 0 },
 			    direct && direct->on && transport.transport == TRANSPORT_TUNNEL);
 	nexthops_set_transport(nexthops, &row->uid, &transport);
 }
@@ -339,7 +339,7 @@ void forward_emit(struct route_ctx *ctx)
 	want_tunnel(ctx, forward);
 	want_wireguard(ctx, forward);
 	want_unreachable(ctx, forward);
-	nexthops_lend(&forwarding->nexthops, forward);
+	nexthops_export(&forwarding->nexthops, forward);
 	if (!forward->peers_only)
 		add_pods(ctx, forward);
 	forwarding->node_changed = forwarding->blocks_changed = forwarding->serial_awaited = false;

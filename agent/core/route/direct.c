@@ -181,24 +181,24 @@ struct direct_peer *direct_find(const struct direct *direct, const struct uid *u
 
 struct mac direct_own_nic(const struct route_ctx *ctx)
 {
-	return ctx->settings->direct ? ctx->node->underlay.card : (struct mac){ 0 };
+	return ctx->settings->direct ? ctx->node->underlay.nic : (struct mac){ 0 };
 }
 
 static bool shares_link(const struct underlay *underlay, const struct member_body *body)
 {
-	return !mac_is_zero(&underlay->card) && !mac_is_zero(&body->card) &&
+	return !mac_is_zero(&underlay->nic) && !mac_is_zero(&body->nic) &&
 	       ip_prefix_has((struct ip_prefix){ underlay->ip, underlay->link_len },
 			     &body->vtep_ip);
 }
 
 /* Each MAC may belong to one peer only. Without this check, a member could announce another
  * member's MAC and withdraw it, and we would then drop that member's direct packets. */
-static bool is_nic_taken(const struct route_ctx *ctx, const struct mac *card)
+static bool is_nic_taken(const struct route_ctx *ctx, const struct mac *nic)
 {
 	for (size_t i = 0; i < ctx->direct.n; i++) {
 		const struct direct_peer *peer = &ctx->direct.peers[i];
 
-		if (mac_eq(&peer->card, card) && members_by_uid(ctx->members, &peer->uid))
+		if (mac_eq(&peer->nic, nic) && members_by_uid(ctx->members, &peer->uid))
 			return true;
 	}
 	return false;
@@ -227,17 +227,17 @@ void direct_follow_record(struct route_ctx *ctx, const struct uid *uid,
 	bool shares = shares_link(&ctx->node->underlay, body);
 
 	if (!direct->accepts || !ctx->node->underlay.have || uid_eq(uid, &ctx->settings->uid) ||
-	    (peer && shares && mac_eq(&peer->card, &body->card)))
+	    (peer && shares && mac_eq(&peer->nic, &body->nic)))
 		return;
-	if (!shares || is_nic_taken(ctx, &body->card)) {
+	if (!shares || is_nic_taken(ctx, &body->nic)) {
 		if (peer)
 			VEC_REMOVE(direct->peers, direct->n, at);
 	} else if (peer) {
-		peer->card = body->card;
+		peer->nic = body->nic;
 	} else if (direct->n < DIRECT_PEERS_MAX) {
 		*VEC_INSERT(direct->peers, direct->n, direct->cap, at) = (struct direct_peer){
 			.uid = *uid,
-			.card = body->card,
+			.nic = body->nic,
 			.on = was_direct(ctx, uid),
 			.due = instant_add_ms(ctx->out->now, DIRECT_ROUND_MS),
 		};

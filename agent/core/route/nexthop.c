@@ -104,7 +104,7 @@ static bool describe_nexthop(const struct nexthops *nexthops, const struct nexth
 				      .hop = HOPS | nexthop->hop,
 				      .mac = uid_mac(&nexthop->uid),
 				      .dst = nexthop->dst,
-				      .card = nexthop->card,
+				      .nic = nexthop->nic,
 				      .direct = nexthop->direct,
 				      .mtu = nexthop->mtu };
 	if (!nexthop->has_transport)
@@ -194,7 +194,7 @@ static bool has_dst(const void *arg, const struct ip *dst)
 	return false;
 }
 
-static bool is_muted(const void *arg, const struct ip *dst)
+static bool is_dst_sealed(const void *arg, const struct ip *dst)
 {
 	const struct nexthops *nexthops = arg;
 	bool found = false;
@@ -209,10 +209,10 @@ static bool is_muted(const void *arg, const struct ip *dst)
 	return found;
 }
 
-void nexthops_lend(struct nexthops *nexthops, struct forward *ret)
+void nexthops_export(struct nexthops *nexthops, struct forward *ret)
 {
-	ret->nexthops = (struct want_nexthops){ nexthops, find_next, find_by_hop, find_by_mac,
-						find_run, has_dst,   is_muted };
+	ret->nexthops = (struct want_nexthops){ nexthops, find_next, find_by_hop,  find_by_mac,
+						find_run, has_dst,   is_dst_sealed };
 	ret->n_changes = nexthops->n_changes;
 	ret->changes = nexthops->changes;
 	ret->too_many = nexthops->changed && nexthops->n_changes == 0;
@@ -387,16 +387,16 @@ void nexthops_set_mtu(struct nexthops *nexthops, const struct uid *uid, uint16_t
 	note_nexthop(nexthops, nexthop, false);
 }
 
-void nexthops_set_direct(struct nexthops *nexthops, const struct uid *uid, struct mac card,
+void nexthops_set_direct(struct nexthops *nexthops, const struct uid *uid, struct mac nic,
 			 bool direct)
 {
 	struct nexthop *nexthop = find_nexthop(nexthops, uid);
 
 	assert(nexthop);
-	if (mac_eq(&nexthop->card, &card) && nexthop->direct == direct)
+	if (mac_eq(&nexthop->nic, &nic) && nexthop->direct == direct)
 		return;
 	note_nexthop(nexthops, nexthop, true);
-	nexthop->card = card;
+	nexthop->nic = nic;
 	nexthop->direct = direct;
 	note_nexthop(nexthops, nexthop, false);
 }
@@ -504,7 +504,7 @@ uint32_t nexthops_first_of(const struct nexthops *nexthops, const struct uid *ui
 static bool nexthop_equal(const struct nexthop *a, const struct nexthop *b)
 {
 	return uid_eq(&a->uid, &b->uid) && ip_eq(&a->dst, &b->dst) && a->mtu == b->mtu &&
-	       mac_eq(&a->card, &b->card) && a->direct == b->direct && a->hop == b->hop &&
+	       mac_eq(&a->nic, &b->nic) && a->direct == b->direct && a->hop == b->hop &&
 	       a->first == b->first;
 }
 

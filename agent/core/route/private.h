@@ -13,7 +13,7 @@
 void nexthops_set_peer(struct nexthops *nexthops, const struct uid *uid, struct ip dst);
 /* The next three functions need a peer that nexthops_set_peer() has added. */
 void nexthops_set_mtu(struct nexthops *nexthops, const struct uid *uid, uint16_t mtu);
-void nexthops_set_direct(struct nexthops *nexthops, const struct uid *uid, struct mac card,
+void nexthops_set_direct(struct nexthops *nexthops, const struct uid *uid, struct mac nic,
 			 bool direct);
 void nexthops_set_transport(struct nexthops *nexthops, const struct uid *uid,
 			    const struct nexthop_transport *transport);
@@ -32,7 +32,7 @@ uint32_t nexthops_hop_of(const struct nexthops *nexthops, const struct uid *uid)
 /* Compares peers, addresses, nexthops and blocks. Both tables must have the same range. */
 bool nexthops_equal(const struct nexthops *a, const struct nexthops *b);
 /* Sets ret->nexthops, and ret->changes, which are valid until the next change. */
-void nexthops_lend(struct nexthops *nexthops, struct forward *ret);
+void nexthops_export(struct nexthops *nexthops, struct forward *ret);
 
 /* ---- desired.c */
 
@@ -148,7 +148,7 @@ bool transport_keys_unsettled(const struct route_ctx *ctx, enum transport transp
 /* ---- wg_peer.c */
 
 /* Returns the stricter of the two nodes' demands, so both nodes compute the same rule. */
-enum pair_rule pair_rule_of(const struct stance *a, const struct stance *b);
+enum pair_rule pair_rule_of(const struct wg_policy *a, const struct wg_policy *b);
 
 /* Restores the pair's state from a route that the previous process left in the kernel. */
 void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route);

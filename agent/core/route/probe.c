@@ -220,7 +220,7 @@ static bool stays_in_sample(const struct route_ctx *ctx, const struct path *path
 		return true;
 	if (path->unreachable)
 		return ctx->paths.unreachable_from_all || path_faults_unexplained(ctx, path);
-	return path->mtu || path_is_in_doubt(path);
+	return path->mtu || path_is_unsettled(path);
 }
 
 /* Ten paths are probed in the same second, so that the agent wakes up less often. */
@@ -230,7 +230,7 @@ static struct instant next_round(const struct route_ctx *ctx, const struct path 
 	int64_t at_ms = instant_diff_ms(ctx->out->now, ctx->node->started_at) + PATH_PERIOD_MS -
 			path->second * 1000;
 
-	if (path_is_in_doubt(path))
+	if (path_is_unsettled(path))
 		return ctx->out->now;
 	if (path->n_slow % PATH_ROUNDS)
 		return instant_add_ms(ctx->out->now, PATH_ROUND_MS);
@@ -249,7 +249,7 @@ static void end_round(struct route_ctx *ctx, struct path *path, const struct pat
 		count_lost(ctx, path, ends);
 	path->in_round = false;
 	path->best = 0;
-	path->wanted = path->wanted && (path->round_is_old || path_is_in_doubt(path));
+	path->wanted = path->wanted && (path->round_is_old || path_is_unsettled(path));
 	path->due = path->round_is_old ? ctx->out->now : next_round(ctx, path);
 	path->round_is_old = false;
 	evaluate_path(ctx, path, &was);

@@ -166,7 +166,8 @@ void direction_test_respond(struct route_ctx *ctx)
 			paths->responders[i] = paths->responders[--paths->n_responders];
 }
 
-void paths_trial(struct route_ctx *ctx, struct conn *conn, const struct trial_message *trial)
+void direction_test_received(struct route_ctx *ctx, struct conn *conn,
+			     const struct trial_message *trial)
 {
 	struct path *path = paths_find(&ctx->paths, &conn->uid);
 

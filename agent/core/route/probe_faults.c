@@ -73,7 +73,7 @@ static void plan_record(struct route_ctx *ctx, struct instant at)
 	paths->due = instant_min(paths->due, at);
 }
 
-const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_trouble trouble)
+const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_error trouble)
 {
 	const struct kernel_report *kernel = &ctx->node->kernel;
 
@@ -91,9 +91,9 @@ const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_tro
 void path_faults_kernel_reported(struct route_ctx *ctx)
 {
 	struct paths *paths = &ctx->paths;
-	enum kernel_trouble worst = KERNEL_FINE;
+	enum kernel_error worst = KERNEL_FINE;
 
-	for (enum kernel_trouble trouble = KERNEL_REFUSES; trouble != KERNEL_FINE; trouble--)
+	for (enum kernel_error trouble = KERNEL_REFUSES; trouble != KERNEL_FINE; trouble--)
 		if (*path_faults_kernel_text(ctx, trouble))
 			worst = trouble;
 	if (worst == paths->kernel)
@@ -132,7 +132,7 @@ void path_faults_measured(struct route_ctx *ctx, struct path *path)
 		path->announced = false;
 	else if (path && ctx->members->n_with_faults < PATH_FAULTS_RECORDS_MAX)
 		path->announced |= path->state == PATH_SMALL || path_faults_unexplained(ctx, path);
-	if (paths->n_told || paths->unreachable_from_all || (path && path->announced))
+	if (paths->n_announced || paths->unreachable_from_all || (path && path->announced))
 		plan_record(ctx, ctx->out->now);
 }
 
@@ -145,7 +145,7 @@ static bool faults_equal(const struct path_fault *a, const struct path_fault *b)
 /* Returns true if this changes the record. */
 static bool put_fault(struct paths *paths, size_t at, struct path_fault fault)
 {
-	bool differs = at >= paths->n_told || !faults_equal(&paths->announced[at], &fault);
+	bool differs = at >= paths->n_announced || !faults_equal(&paths->announced[at], &fault);
 
 	paths->announced[at] = fault;
 	return differs;
@@ -181,9 +181,9 @@ void path_faults_run(struct route_ctx *ctx)
 		if (path->announced && (fault.unreachable || fault.mtu))
 			changed |= put_fault(paths, n++, fault);
 	}
-	if (!changed && n == paths->n_told)
+	if (!changed && n == paths->n_announced)
 		return;
-	paths->n_told = n;
+	paths->n_announced = n;
 	paths->announced_at = ctx->out->now;
 	gossip_self_changed(ctx->member);
 }

@@ -40,7 +40,7 @@ struct nexthop {
 	bool direct : 1; /* as in struct want_nexthop, like `card` */
 	bool has_transport : 1; /* in nexthops.transports */
 	bool routed : 1;        /* the kernel has, or had, routes to it */
-	struct mac card;
+	struct mac nic;
 	uint16_t hop;   /* the last 16 bits of its next hop, never 0 */
 	uint16_t first; /* its lowest block */
 	uint16_t mtu;   /* as in want_nexthop */
@@ -64,7 +64,7 @@ struct nexthops {
 		uint16_t hop;           /* of its owner; 0: none */
 		uint16_t next;          /* the next block of the same owner */
 	} * blocks;                     /* owned */
-	bool changed;                   /* since nexthops_lend() */
+	bool changed;                   /* since nexthops_export() */
 	size_t n_changes, cap_changes;  /* 0 while `changed` is set: too many to list */
 	struct nexthop_change *changes; /* owned */
 };
@@ -110,7 +110,7 @@ void forward_emit(struct route_ctx *ctx);
 
 struct direct_peer {
 	struct uid uid;
-	struct mac card;
+	struct mac nic;
 	bool on;
 	bool in_round, answered[DATAGRAM_VIAS];
 	uint8_t n_against;   /* consecutive rounds whose result contradicts `on` */
@@ -214,7 +214,7 @@ static inline enum query_path_state path_code(const struct path *path)
 
 /* Whether the last rounds contradict the path's state, or a direction test is running. The next
  * round then begins at once. */
-static inline bool path_is_in_doubt(const struct path *path)
+static inline bool path_is_unsettled(const struct path *path)
 {
 	return path->n_odd || path->n_lost % PATH_ROUNDS || path->trial.state != TRIAL_NONE;
 }
@@ -244,11 +244,11 @@ struct paths {
 
 	uint8_t unreachable_from_all; /* enum unreachable: this node blames itself */
 	uint32_t unreachable_minute;
-	enum kernel_trouble kernel; /* the worst in the last pass */
+	enum kernel_error kernel; /* the worst in the last pass */
 	struct instant kernel_since;
 	uint32_t kernel_minute;
 	bool kernel_announced;
-	size_t n_told;
+	size_t n_announced;
 	struct path_fault announced[PATH_FAULTS_MAX]; /* in our record */
 	struct instant announce_at, announced_at;
 };
@@ -288,7 +288,8 @@ void route_datagram(struct route_ctx *ctx, const struct datagram *datagram);
 
 /* ---- probe_direction.c */
 
-void paths_trial(struct route_ctx *ctx, struct conn *conn, const struct trial_message *trial);
+void direction_test_received(struct route_ctx *ctx, struct conn *conn,
+			     const struct trial_message *trial);
 
 /* ---- probe_faults.c */
 
@@ -296,7 +297,7 @@ void paths_trial(struct route_ctx *ctx, struct conn *conn, const struct trial_me
  * that all its paths are broken. */
 uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *path);
 /* Returns the message for this class of kernel error, or "" if there is no such error. */
-const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_trouble trouble);
+const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_error trouble);
 void path_faults_kernel_reported(struct route_ctx *ctx);
 
 /* ---- wg.c */
@@ -308,16 +309,16 @@ enum pair_rule {
 };
 
 /* Why a pair does not use the transport that its rule demands. */
-enum transport_hitch {
-	HITCH_NONE,
-	HITCH_MOVING,       /* for a few seconds */
-	HITCH_NO_ANSWER,    /* on `wanted`: its agent is away, or that UDP port is blocked */
-	HITCH_UNHEARD,      /* no record of the peer; its routes stay as they are */
-	HITCH_OWN_TROUBLE,  /* transports_no_wg() has the message */
-	HITCH_OWN_KERNEL,   /* our kernel rejects the pair's configuration */
-	HITCH_PEER_TROUBLE, /* see `trouble` */
-	HITCH_NO_KEY,       /* its agent is away, or too old for encryption */
-	HITCH_FALSE_KEY,    /* it has not proved that the key is its own */
+enum transport_blocker {
+	BLOCKER_NONE,
+	BLOCKER_MOVING,     /* for a few seconds */
+	BLOCKER_NO_ANSWER,  /* on `wanted`: its agent is away, or that UDP port is blocked */
+	BLOCKER_UNHEARD,    /* no record of the peer; its routes stay as they are */
+	BLOCKER_OWN_ERROR,  /* transports_no_wg() has the message */
+	BLOCKER_OWN_KERNEL, /* our kernel rejects the pair's configuration */
+	BLOCKER_PEER_ERROR, /* see `trouble` */
+	BLOCKER_NO_KEY,     /* its agent is away, or too old for encryption */
+	BLOCKER_FALSE_KEY,  /* it has not proved that the key is its own */
 };
 
 /* The state of one pair, as the status shows it. */
@@ -327,14 +328,14 @@ struct transport_facts {
 	enum pair_rule rule;
 	enum encrypt_rule by; /* the --encrypt that decides; OFF for a plain pair */
 	bool by_peer;         /* `by` is the peer's setting, and ours demands less */
-	bool forsaken;        /* the peer has not shown that it knows our new key */
-	enum transport_hitch hitch;
+	bool key_unacked;     /* the peer has not shown that it knows our new key */
+	enum transport_blocker blocker;
 	enum wg_trouble trouble; /* the peer's */
 	struct wg_pk pk;         /* the peer's, on weft-wg; zero: none */
 };
 
 /* A node's encryption settings, from which the rule of each of its pairs follows. */
-struct stance {
+struct wg_policy {
 	enum encrypt_rule rule;
 	/* The node's address, with the length of the widest trusted network around it. */
 	struct ip_prefix trusted;
@@ -355,7 +356,7 @@ struct pair {
 	bool by_peer, heard, false_key, warned;
 	bool was_on_wg;   /* since its routes last used the tunnel */
 	bool rekeyed;     /* a MAY pair: the key of its transport is new, and has not answered */
-	bool forsaken;    /* our key was replaced by force, and it has not answered since */
+	bool key_unacked; /* our key was replaced by force, and it has not answered since */
 	bool has_rule;    /* the peer's --encrypt is not off */
 	bool stale;       /* this node has changed since the pair was last followed */
 	bool is_new;      /* only within one call */
@@ -394,9 +395,9 @@ struct transports {
 	uint64_t n_tokens;
 	uint64_t view_version, view_generation, n_rowless;
 	size_t n_found;
-	struct found_route *found; /* owned; until the first view */
-	struct stance stance;      /* ours; its address stays while there is no underlay */
-	bool ignores_rules;        /* the peers' --encrypt settings have no effect here */
+	struct found_route *found;  /* owned; until the first view */
+	struct wg_policy wg_policy; /* ours; its address stays while there is no underlay */
+	bool ignores_rules;         /* the peers' --encrypt settings have no effect here */
 
 	struct record_wg keys;    /* as in wg.log; uid zero: none yet */
 	struct record_wg storing; /* uid zero: no write is under way */

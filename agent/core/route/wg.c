@@ -56,8 +56,8 @@ static void follow_self(struct route_ctx *ctx)
 	struct transports *transports = &ctx->transports;
 	struct ip address = node_underlay_ip(ctx->node);
 
-	if (address.len > 0 && !ip_eq(&address, &transports->stance.trusted.ip)) {
-		transports->stance.trusted = trusted_around(ctx->settings, address);
+	if (address.len > 0 && !ip_eq(&address, &transports->wg_policy.trusted.ip)) {
+		transports->wg_policy.trusted = trusted_around(ctx->settings, address);
 		pairs_review(ctx);
 	}
 	if (ignores_rules != transports->ignores_rules)
@@ -71,7 +71,8 @@ void transports_start(struct route_ctx *ctx, const struct start *start)
 	bool in_use = false;
 
 	transports->due = instant_never();
-	transports->stance.rule = ctx->settings->gossip_only ? ENCRYPT_OFF : ctx->settings->encrypt;
+	transports->wg_policy.rule = ctx->settings->gossip_only ? ENCRYPT_OFF
+								: ctx->settings->encrypt;
 	follow_self(ctx);
 	transports->n_found = start->n_routes;
 	if (start->n_routes > 0)
@@ -90,7 +91,8 @@ static void follow_peer(struct route_ctx *ctx, struct uid uid)
 	const struct member *member;
 	struct member_body body;
 
-	if (ctx->transports.stance.rule == ENCRYPT_OFF && !transports_find(&ctx->transports, &uid))
+	if (ctx->transports.wg_policy.rule == ENCRYPT_OFF &&
+	    !transports_find(&ctx->transports, &uid))
 		return;
 	member = members_by_uid(ctx->members, &uid);
 	if (member)
@@ -370,17 +372,17 @@ const char *transports_no_wg(const struct route_ctx *ctx)
 
 bool transports_cut_off(const struct transports *transports)
 {
-	return !transports->shown && transports->stance.rule == ENCRYPT_ALL;
+	return !transports->shown && transports->wg_policy.rule == ENCRYPT_ALL;
 }
 
 struct member_wg transports_own_part(const struct transports *transports)
 {
-	struct member_wg part = { .rule = transports->stance.rule,
+	struct member_wg part = { .rule = transports->wg_policy.rule,
 				  .trouble = transports->trouble,
 				  .detour = transports->shown && transports->keys.leaving };
 
 	if (part.rule == ENCRYPT_UNTRUSTED)
-		part.trusted_len = transports->stance.trusted.len;
+		part.trusted_len = transports->wg_policy.trusted.len;
 	for (size_t i = 0; transports->shown && i < WG_DEVICES; i++)
 		part.keys[i] = transports->devices[i].claim;
 	return part;
@@ -403,24 +405,25 @@ bool transports_rotation_awaits(const struct transports *transports, const struc
 
 /* ---- status */
 
-static enum transport_hitch blocker_of(const struct transports *transports, const struct pair *pair)
+static enum transport_blocker blocker_of(const struct transports *transports,
+					 const struct pair *pair)
 {
 	if (!pair->heard)
-		return HITCH_UNHEARD;
+		return BLOCKER_UNHEARD;
 	if (pair->rule != PAIR_PLAIN && !transport_is_wg(pair->wanted)) {
 		if (transports->trouble)
-			return HITCH_OWN_TROUBLE;
+			return BLOCKER_OWN_ERROR;
 		if (pair->trouble)
-			return HITCH_PEER_TROUBLE;
+			return BLOCKER_PEER_ERROR;
 		if (pair->false_key)
-			return HITCH_FALSE_KEY;
-		return transports->shown ? HITCH_NO_KEY : HITCH_MOVING;
+			return BLOCKER_FALSE_KEY;
+		return transports->shown ? BLOCKER_NO_KEY : BLOCKER_MOVING;
 	}
-	if (pair->forsaken)
-		return HITCH_NO_ANSWER;
+	if (pair->key_unacked)
+		return BLOCKER_NO_ANSWER;
 	if (pair_open_transports(pair) == transport_bit(pair->wanted) && !pair->rekeyed)
-		return HITCH_NONE;
-	return pair->n_probes > PROBES_UNANSWERED ? HITCH_NO_ANSWER : HITCH_MOVING;
+		return BLOCKER_NONE;
+	return pair->n_probes > PROBES_UNANSWERED ? BLOCKER_NO_ANSWER : BLOCKER_MOVING;
 }
 
 static struct transport_facts facts_of(const struct transports *transports, const struct pair *pair)
@@ -432,8 +435,8 @@ static struct transport_facts facts_of(const struct transports *transports, cons
 		.rule = pair->rule,
 		.by = pair->by,
 		.by_peer = pair->by_peer,
-		.forsaken = pair->forsaken,
-		.hitch = blocker_of(transports, pair),
+		.key_unacked = pair->key_unacked,
+		.blocker = blocker_of(transports, pair),
 		.trouble = pair->trouble,
 		.pk = pair->keys[0].peer.pk,
 	};
@@ -451,9 +454,9 @@ void transports_facts(const struct route_ctx *ctx, const struct uid *uid,
 	if (ctx->node->kernel.no_table[0] && ctx->node->kernel.serial < pair->seal_serial)
 		ret->sealed = false;
 	if ((ctx->node->kernel.no_table[0] || ctx->node->kernel.failed) &&
-	    (ret->hitch == HITCH_MOVING || ret->hitch == HITCH_NO_ANSWER ||
-	     (ret->hitch == HITCH_NONE && ret->sealed != pair_nexthop(pair).sealed)))
-		ret->hitch = HITCH_OWN_KERNEL;
+	    (ret->blocker == BLOCKER_MOVING || ret->blocker == BLOCKER_NO_ANSWER ||
+	     (ret->blocker == BLOCKER_NONE && ret->sealed != pair_nexthop(pair).sealed)))
+		ret->blocker = BLOCKER_OWN_KERNEL;
 }
 
 uint32_t transports_count_awaited(const struct transports *transports)

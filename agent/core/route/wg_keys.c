@@ -375,7 +375,7 @@ void transport_keys_run(struct route_ctx *ctx)
 	bool rotates =
 		(transports->asked || transports->keys.leaving || transports->keys.returning) &&
 		GUARD(wg_knows_pairs, knows_pairs);
-	bool needed = transports->stance.rule != ENCRYPT_OFF || transports->n_asking > 0 ||
+	bool needed = transports->wg_policy.rule != ENCRYPT_OFF || transports->n_asking > 0 ||
 		      devices[0].n_open > 0 || devices[1].n_open > 0 ||
 		      (!knows_pairs && devices[0].wanted);
 

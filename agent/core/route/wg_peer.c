@@ -24,7 +24,7 @@ enum {
 
 /* ---- the rule */
 
-static enum pair_rule rule_asked(const struct stance *by, const struct stance *of)
+static enum pair_rule rule_asked(const struct wg_policy *by, const struct wg_policy *of)
 {
 	if (by->rule == ENCRYPT_ALL ||
 	    (by->rule == ENCRYPT_UNTRUSTED && !ip_prefix_has(by->trusted, &of->trusted.ip)))
@@ -32,7 +32,7 @@ static enum pair_rule rule_asked(const struct stance *by, const struct stance *o
 	return by->rule == ENCRYPT_PREFER ? PAIR_MAY : PAIR_PLAIN;
 }
 
-enum pair_rule pair_rule_of(const struct stance *a, const struct stance *b)
+enum pair_rule pair_rule_of(const struct wg_policy *a, const struct wg_policy *b)
 {
 	enum pair_rule by_a = rule_asked(a, b), by_b = rule_asked(b, a);
 
@@ -42,9 +42,9 @@ enum pair_rule pair_rule_of(const struct stance *a, const struct stance *b)
 static void evaluate_rule(const struct route_ctx *ctx, struct pair *pair,
 			  const struct member_body *body)
 {
-	const struct stance *own = &ctx->transports.stance;
-	struct stance peer = { ctx->transports.ignores_rules ? ENCRYPT_OFF : body->wg.rule,
-			       { body->vtep_ip, body->wg.trusted_len } };
+	const struct wg_policy *own = &ctx->transports.wg_policy;
+	struct wg_policy peer = { ctx->transports.ignores_rules ? ENCRYPT_OFF : body->wg.rule,
+				  { body->vtep_ip, body->wg.trusted_len } };
 
 	pair->rule = pair_rule_of(own, &peer);
 	pair->by_peer = rule_asked(own, &peer) != pair->rule;
@@ -58,8 +58,8 @@ static void evaluate_rule(const struct route_ctx *ctx, struct pair *pair,
 static void evaluate_without_record(const struct route_ctx *ctx, struct pair *pair,
 				    const struct peer_row *row)
 {
-	const struct stance *own = &ctx->transports.stance;
-	struct stance peer = { .trusted.ip = endpoint_ip(&row->endpoint) };
+	const struct wg_policy *own = &ctx->transports.wg_policy;
+	struct wg_policy peer = { .trusted.ip = endpoint_ip(&row->endpoint) };
 
 	if (rule_asked(own, &peer) <= pair->rule)
 		return;
@@ -224,7 +224,7 @@ static void move_without_answer(const struct route_ctx *ctx, struct pair *pair,
 		   (cannot_probe(ctx, pair, body) || MUTANT(wg_move_without_answer))) {
 		pair->transport = pair->wanted;
 		pair->used = 0;
-		pair->forsaken = false;
+		pair->key_unacked = false;
 	}
 }
 
@@ -278,7 +278,7 @@ static void seal_when_due(struct route_ctx *ctx, struct pair *pair)
 bool pair_needs_answer(const struct pair *pair)
 {
 	return pair->heard && pair->wanted != TRANSPORT_NONE && instant_is_never(pair->closes) &&
-	       (pair->rekeyed || pair->forsaken || pair->transport != pair->wanted ||
+	       (pair->rekeyed || pair->key_unacked || pair->transport != pair->wanted ||
 		pair_open_transports(pair) != transport_bit(pair->wanted));
 }
 
@@ -324,7 +324,7 @@ static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	struct transports *transports = &ctx->transports;
 
 	pair->used |= transport_bit(pair->transport);
-	pair->forsaken &= pair->transport == TRANSPORT_WG;
+	pair->key_unacked &= pair->transport == TRANSPORT_WG;
 	if (pair->transport != TRANSPORT_NONE)
 		pair->was_on_wg = transport_is_wg(pair->transport);
 	pair->is_new = false;
@@ -419,7 +419,7 @@ static void remove_pair(struct route_ctx *ctx, struct pair *pair)
  * tunnel. So the entry stays until that is true in the kernel. */
 static void remove_if_plain(struct route_ctx *ctx, struct pair *pair)
 {
-	if (ctx->transports.stance.rule != ENCRYPT_OFF || pair->has_rule ||
+	if (ctx->transports.wg_policy.rule != ENCRYPT_OFF || pair->has_rule ||
 	    pair_open_transports(pair) != transport_bit(TRANSPORT_TUNNEL))
 		return;
 	if (pair_is_installed(ctx, pair)) {
@@ -468,7 +468,7 @@ void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct mem
 	struct pair *pair = transports_find(&ctx->transports, uid), was;
 	const struct peer_row *row;
 
-	if ((!pair && ctx->transports.stance.rule == ENCRYPT_OFF &&
+	if ((!pair && ctx->transports.wg_policy.rule == ENCRYPT_OFF &&
 	     (!body || body->wg.rule == ENCRYPT_OFF)) ||
 	    uid_eq(uid, &ctx->settings->uid))
 		return;
@@ -528,7 +528,7 @@ void pairs_review(struct route_ctx *ctx)
 void pairs_key_replaced(struct transports *transports)
 {
 	for (size_t i = 0; i < transports->n; i++)
-		transports->pairs[i].forsaken = transports->pairs[i].transport == TRANSPORT_WG;
+		transports->pairs[i].key_unacked = transports->pairs[i].transport == TRANSPORT_WG;
 }
 
 /* ---- probes */
@@ -550,7 +550,7 @@ void pair_answered(struct route_ctx *ctx, struct pair *pair, enum transport thei
 
 	if (!pair_needs_answer(pair) || !GUARD(wg_answer_agrees, theirs != TRANSPORT_NONE))
 		return;
-	pair->rekeyed = pair->forsaken = false;
+	pair->rekeyed = pair->key_unacked = false;
 	if (pair->transport != pair->wanted) {
 		pair->transport = pair->wanted;
 		pair->n_probes = 0;

@@ -123,7 +123,7 @@ static const char *advise_both_ways(struct status_ctx *ctx, const char *advice, 
 
 /* ---- faults that a node reports about itself */
 
-static void add_kernel_fault(struct fault_list *found, const char *name, enum kernel_trouble error,
+static void add_kernel_fault(struct fault_list *found, const char *name, enum kernel_error error,
 			     uint32_t minute, const char *next)
 {
 	static const enum fault_code codes[] = {
@@ -439,7 +439,7 @@ void report_faults(struct status_ctx *ctx, struct status_report *report)
 		found.n_mute += (unreachable_from_all(ctx, members->slots[i]) & UNREACHABLE_OUT) !=
 				0;
 	}
-	for (enum kernel_trouble error = KERNEL_NO_TUNNEL; error <= KERNEL_REFUSES; error++)
+	for (enum kernel_error error = KERNEL_NO_TUNNEL; error <= KERNEL_REFUSES; error++)
 		if (*path_faults_kernel_text(ctx->route, error))
 			add_kernel_fault(&found, ctx->settings->name, error,
 					 ctx->paths->kernel_minute,

@@ -89,8 +89,7 @@ const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 		       "if so, its pods reach no other node; stop weftd and run 'weftd --reset'";
 	if (ctx->node->trouble[0])
 		return ctx->node->trouble;
-	if (ctx->view->version == 0 && !ctx->node->platform.trouble[0] &&
-	    k8s_store_warning(ctx->leader))
+	if (ctx->view->version == 0 && !ctx->node->k8s.trouble[0] && k8s_store_warning(ctx->leader))
 		return k8s_store_warning(ctx->leader);
 	if (!node_in_cluster(ctx->node)) {
 		bootstrap_waiting_for(ctx->leader, waiting);
@@ -127,7 +126,7 @@ static const char *line_of(struct status_ctx *ctx)
 		      : out_text(ctx->out, "%s; weftctl status lists %zu more", detail, n - 1);
 }
 
-void health_say(struct status_ctx *ctx)
+void health_log(struct status_ctx *ctx)
 {
 	struct health *health = &ctx->health;
 	const char *line;

@@ -19,10 +19,10 @@ static const char *warn_of_api(struct status_ctx *ctx)
 			"traffic continues, new nodes are not noticed; check that it runs, and "
 			"read its log",
 			silent_s < 120 ? silent_s : silent_s / 60, silent_s < 120 ? "s" : "min");
-	if (!ctx->node->platform.trouble[0])
+	if (!ctx->node->k8s.trouble[0])
 		return NULL;
 	return out_text(ctx->out, "weft-kube: %s (traffic continues; new nodes may not be noticed)",
-			ctx->node->platform.trouble);
+			ctx->node->k8s.trouble);
 }
 
 static int name_cmp(const void *a, const void *b)
@@ -32,7 +32,7 @@ static int name_cmp(const void *a, const void *b)
 
 static const char *warn_of_nodes(struct status_ctx *ctx)
 {
-	const struct k8s_list *list = &ctx->node->platform.whole;
+	const struct k8s_list *list = &ctx->node->k8s.whole;
 	struct instant old = instant_add_ms(ctx->out->now, -K8S_NEW_MS);
 	size_t n_members = ctx->members->n, n = 0, total = list->n + list->has_self;
 	const char **members = out_alloc(ctx->out, (n_members + 1) * sizeof(*members));
@@ -42,7 +42,7 @@ static const char *warn_of_nodes(struct status_ctx *ctx)
 		members[i] = gossip_row(ctx->member, &ctx->members->slots[i]->uid)->name;
 	qsort(members, n_members, sizeof(*members), name_cmp);
 	for (size_t i = 0; i < list->n; i++) {
-		const struct k8s_place *place = &list->nodes[i];
+		const struct k8s_entry *place = &list->nodes[i];
 
 		if (instant_after(place->since, old) ||
 		    bsearch(&place->name, members, n_members, sizeof(*members), name_cmp))
@@ -64,7 +64,7 @@ static const char *warn_of_nodes(struct status_ctx *ctx)
 
 static const char *warn_of_length(struct status_ctx *ctx)
 {
-	if (!ctx->node->platform.whole.overfull)
+	if (!ctx->node->k8s.whole.overfull)
 		return NULL;
 	return out_text(ctx->out,
 			"Kubernetes lists more than %d other nodes, which is more than Weft can "
@@ -74,11 +74,11 @@ static const char *warn_of_length(struct status_ctx *ctx)
 
 void report_k8s(struct status_ctx *ctx, struct status_report *report)
 {
-	if (!ctx->settings->platform)
+	if (!ctx->settings->k8s)
 		return;
 	report_warn(report, WARNING_K8S_API, warn_of_api(ctx));
 	report_warn(report, WARNING_K8S_STORE, k8s_store_warning(ctx->leader));
-	if (ctx->node->platform.unguarded)
+	if (ctx->node->k8s.unguarded)
 		report_warn(report, WARNING_K8S_STORE,
 			    "the API server lets nodes without the Lease write the ledger, as it "
 			    "does after Weft was deleted and applied again (Kubernetes bug "

@@ -85,7 +85,7 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 	enum warning_code code = WARNING_LEADER;
 	const struct ledger *value = newest_value(ctx);
 	const struct conn *rival = trust_rival(ctx->replica);
-	bool shared = value->version ? value->config.shared : ctx->settings->platform;
+	bool shared = value->version ? value->config.shared : ctx->settings->k8s;
 
 	*ret = (struct status_leader){ .state = report_leader_state(ctx),
 				       .store = shared ? LEDGER_IN_KUBERNETES : LEDGER_IN_FILE,

@@ -119,10 +119,10 @@ static void add_kernel(const struct status_ctx *ctx, struct scrape *scrape)
 static void add_addresses(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	struct blocks_counts counts = blocks_count(ctx->blocks);
-	size_t waiting = ctx->pod_requests->n_hungry, exact = 0;
+	size_t waiting = ctx->pod_requests->n_pending_adds, exact = 0;
 
 	for (size_t i = 0; i < waiting; i++)
-		exact += ctx->pod_requests->hungry[i].request.pod.ip != 0;
+		exact += ctx->pod_requests->pending_add[i].request.pod.ip != 0;
 	metrics_add(scrape, METRIC_ADDRESSES, "used", counts.used);
 	metrics_add(scrape, METRIC_ADDRESSES, "quarantined", counts.quarantined);
 	metrics_add(scrape, METRIC_ADDRESSES, "free", counts.free);

@@ -75,7 +75,7 @@ static void show_direct(struct status_ctx *ctx, const struct member_body *body,
 	if (direct)
 		peer->why = "no direct route yet: it needs answers without the tunnel; rp_filter=1 "
 			    "or a cloud's address check drops them";
-	else if (mac_is_zero(&body->card))
+	else if (mac_is_zero(&body->nic))
 		peer->why = "no direct route: it has --direct=never, NAT or no Ethernet";
 }
 

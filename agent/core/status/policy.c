@@ -7,7 +7,7 @@ static const char *warn_of_unknown(struct status_ctx *ctx, struct status_enforci
 	const struct pod *first = NULL;
 
 	for (size_t i = ctx->pods->n; i-- > 0;)
-		if (!ctx->pods->items[i]->kind) {
+		if (!ctx->pods->items[i]->identity) {
 			first = ctx->pods->items[i];
 			ret->unknown_pods++;
 		}
@@ -21,14 +21,14 @@ static const char *warn_of_unknown(struct status_ctx *ctx, struct status_enforci
 				? out_text(ctx->out, " and %u more", ret->unknown_pods - 1)
 				: "",
 			IDENTITY_BYTES_MAX,
-			ctx->settings->platform ? "read the log of weft-kube" : "attach it again");
+			ctx->settings->k8s ? "read the log of weft-kube" : "attach it again");
 }
 
 static const char *warn_of_state(struct status_ctx *ctx, struct status_enforcing *ret)
 {
 	const struct enforcing *enforcing = ctx->enforcing;
 	long long up_s = instant_diff_ms(ctx->out->now, ctx->node->started_at) / 1000;
-	bool begun = ctx->catalog->log.enforces;
+	bool begun = ctx->store->log.enforces;
 
 	ret->state = POLICY_IS_ENFORCING;
 	if (ctx->settings->policy_off) {
@@ -64,12 +64,12 @@ void report_enforce(struct status_ctx *ctx, struct status_report *report)
 		report_warn(report, WARNING_POLICY,
 			    out_text(ctx->out, "%s -> that part allows nothing", invalid));
 	report_warn(report, WARNING_POLICY, policies_excess(ctx->policies, &ctx->out->arena));
-	if (*ctx->catalog->log.trouble)
+	if (*ctx->store->log.trouble)
 		report_warn(
 			report, WARNING_POLICY,
 			out_text(ctx->out,
 				 "%s: policies act, but a restart would lose their last changes",
-				 ctx->catalog->log.trouble));
+				 ctx->store->log.trouble));
 	if (ret->policies && key_ids_have(&ctx->keys->ids, KEY_ID_NONE))
 		report_warn(report, WARNING_POLICY,
 			    "with auth=none any host on the underlay can pose as any pod, whatever "

@@ -107,7 +107,7 @@ struct status_ctx {
 	const struct transports *transports;
 	const struct pod_requests *pod_requests;
 	struct policies *policies;
-	const struct catalog *catalog;
+	const struct policy_store *store;
 	const struct labelling *labelling;
 	const struct enforcing *enforcing;
 

@@ -122,7 +122,7 @@ static void fill_pods(struct status_ctx *ctx, struct status_report *report, uint
 			.since_ms = pod_age_ms(ctx, pod, wall_s),
 		};
 		memcpy(ret->host_if, pod->host_if, sizeof(ret->host_if));
-		report->pods_up += pod->state == POD_UP && pod->has_end;
+		report->pods_up += pod->state == POD_UP && pod->has_veth;
 	}
 	report->pods = pods;
 }
@@ -156,8 +156,8 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 			    "another agent runs with this node's identity: this node gives no new "
 			    "addresses");
 	report_warn(report, WARNING_DISK, ctx->node->trouble);
-	report_warn(report, WARNING_RELOAD, ctx->node->peers_trouble);
-	report_warn(report, WARNING_CNI_PROGRAM, ctx->node->runtime_trouble);
+	report_warn(report, WARNING_RELOAD, ctx->node->peers_error);
+	report_warn(report, WARNING_CNI_PROGRAM, ctx->node->runtime_error);
 	report_warn(report, ctx->node->runtime_warning_code, ctx->node->runtime_warning);
 	if (k8s_is_another(ctx->node))
 		report_warn(
@@ -296,9 +296,9 @@ void report_status(struct status_ctx *ctx, const struct request *request)
 	answer_new(ctx->node, request->client)->status = report;
 }
 
-static void fill_questions(struct status_ctx *ctx, struct platform_answer *answer)
+static void fill_questions(struct status_ctx *ctx, struct k8s_answer *answer)
 {
-	struct platform_question *asked = out_alloc(ctx->out, QUESTIONS_MAX * sizeof(*asked));
+	struct k8s_question *asked = out_alloc(ctx->out, QUESTIONS_MAX * sizeof(*asked));
 	size_t n = node_gc_ask(ctx->leader, asked);
 
 	answer->n_questions =
@@ -306,7 +306,7 @@ static void fill_questions(struct status_ctx *ctx, struct platform_answer *answe
 	answer->questions = asked;
 }
 
-static void fill_lost(struct status_ctx *ctx, struct platform_answer *answer)
+static void fill_lost(struct status_ctx *ctx, struct k8s_answer *answer)
 {
 	const char *names = "";
 	unsigned n = 0;
@@ -325,24 +325,24 @@ static void fill_lost(struct status_ctx *ctx, struct platform_answer *answer)
 			  n, n == 1 ? "" : "s", names);
 }
 
-void report_platform(struct status_ctx *ctx, uint32_t client)
+void report_k8s_answer(struct status_ctx *ctx, uint32_t client)
 {
-	struct platform_answer *platform = out_alloc(ctx->out, sizeof(*platform));
+	struct k8s_answer *k8s = out_alloc(ctx->out, sizeof(*k8s));
 	struct answer why;
 
-	platform->uid = ctx->settings->uid;
-	memcpy(platform->name, ctx->settings->name, sizeof(platform->name));
-	platform->cluster = ctx->node->cluster;
-	platform->list = k8s_list_held(ctx->node);
-	platform->object_lists[OBJECT_NAMESPACE] = ctx->catalog->lists[OBJECT_NAMESPACE].whole;
-	platform->object_lists[OBJECT_POLICY] = ctx->catalog->lists[OBJECT_POLICY].whole;
-	platform->object_lists[OBJECT_POD] = ctx->labelling->whole;
-	platform->ready = pod_requests_ready(ctx->pod, &why);
-	if (!platform->ready)
-		text_line(platform->detail, "%s", why.text);
-	fill_questions(ctx, platform);
-	fill_lost(ctx, platform);
-	answer_new(ctx->node, client)->platform = platform;
+	k8s->uid = ctx->settings->uid;
+	memcpy(k8s->name, ctx->settings->name, sizeof(k8s->name));
+	k8s->cluster = ctx->node->cluster;
+	k8s->list = k8s_list_held(ctx->node);
+	k8s->object_lists[OBJECT_NAMESPACE] = ctx->store->lists[OBJECT_NAMESPACE].whole;
+	k8s->object_lists[OBJECT_POLICY] = ctx->store->lists[OBJECT_POLICY].whole;
+	k8s->object_lists[OBJECT_POD] = ctx->labelling->whole;
+	k8s->ready = pod_requests_ready(ctx->pod, &why);
+	if (!k8s->ready)
+		text_line(k8s->detail, "%s", why.text);
+	fill_questions(ctx, k8s);
+	fill_lost(ctx, k8s);
+	answer_new(ctx->node, client)->k8s = k8s;
 }
 
 void report_ready(struct status_ctx *ctx, uint32_t client)

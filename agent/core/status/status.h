@@ -26,7 +26,7 @@ struct status_ctx;
 /* ---- health.c */
 
 /* Logs a problem that has lasted. The core calls this at the end of each step. */
-void health_say(struct status_ctx *ctx);
+void health_log(struct status_ctx *ctx);
 struct instant health_deadline(const struct status_ctx *ctx);
 
 /* ---- report.c */
@@ -39,4 +39,4 @@ void report_ready(struct status_ctx *ctx, uint32_t client);
 /* Adds the core's samples. It changes nothing, so the daemon calls it between two steps. */
 void report_metrics(const struct status_ctx *ctx, struct scrape *scrape);
 /* The answer to weft-kube. */
-void report_platform(struct status_ctx *ctx, uint32_t client);
+void report_k8s_answer(struct status_ctx *ctx, uint32_t client);

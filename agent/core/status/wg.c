@@ -14,16 +14,16 @@ struct group {
 
 static enum pair_state state_of(const struct transport_facts *facts)
 {
-	if (facts->forsaken)
+	if (facts->key_unacked)
 		return PAIR_IS_CUT;
 	if (facts->sealed && transport_is_wg(facts->transport))
 		return facts->wanted == TRANSPORT_TUNNEL ? PAIR_IS_CHANGING : PAIR_IS_ENCRYPTED;
-	if (facts->hitch == HITCH_MOVING)
+	if (facts->blocker == BLOCKER_MOVING)
 		return PAIR_IS_CHANGING;
 	if (facts->transport == TRANSPORT_NONE)
 		return PAIR_IS_CUT;
 	if (facts->rule == PAIR_PLAIN)
-		return facts->hitch == HITCH_NO_ANSWER ? PAIR_IS_CHANGING : PAIR_IS_PLAIN;
+		return facts->blocker == BLOCKER_NO_ANSWER ? PAIR_IS_CHANGING : PAIR_IS_PLAIN;
 	return facts->rule == PAIR_MAY ? PAIR_IS_FALLBACK : PAIR_IS_EXPOSED;
 }
 
@@ -78,25 +78,25 @@ static const char *reason_of(struct status_ctx *ctx, const struct transport_fact
 	};
 	struct out *out = ctx->out;
 
-	switch (facts->hitch) {
-	case HITCH_NONE:
-	case HITCH_MOVING:
+	switch (facts->blocker) {
+	case BLOCKER_NONE:
+	case BLOCKER_MOVING:
 		break;
-	case HITCH_NO_ANSWER:
+	case BLOCKER_NO_ANSWER:
 		return out_text(out, "%s does not answer on UDP %u", name,
 				port_of(ctx, facts->wanted));
-	case HITCH_UNHEARD:
+	case BLOCKER_UNHEARD:
 		return out_text(out, "%s has not been heard of", name);
-	case HITCH_OWN_TROUBLE:
+	case BLOCKER_OWN_ERROR:
 		return out_text(out, "%s %s", ctx->settings->name,
 				errors[ctx->transports->trouble]);
-	case HITCH_OWN_KERNEL:
+	case BLOCKER_OWN_KERNEL:
 		return out_text(out, "the kernel of %s refuses the change", ctx->settings->name);
-	case HITCH_PEER_TROUBLE:
+	case BLOCKER_PEER_ERROR:
 		return out_text(out, "%s %s", name, errors[facts->trouble]);
-	case HITCH_NO_KEY:
+	case BLOCKER_NO_KEY:
 		return out_text(out, "%s shows no key, and still sends in clear", name);
-	case HITCH_FALSE_KEY:
+	case BLOCKER_FALSE_KEY:
 		return out_text(out, "%s shows a key that is not its own", name);
 	}
 	return NULL;
@@ -108,13 +108,13 @@ static const char *hint_of(struct status_ctx *ctx, const struct transport_facts 
 {
 	struct out *out = ctx->out;
 
-	if (facts->hitch == HITCH_OWN_TROUBLE && transports_no_wg(ctx->route)[0])
+	if (facts->blocker == BLOCKER_OWN_ERROR && transports_no_wg(ctx->route)[0])
 		return out_text(out, "%s", transports_no_wg(ctx->route));
-	if (facts->hitch == HITCH_NO_KEY)
+	if (facts->blocker == BLOCKER_NO_KEY)
 		return out_text(out, "start the agent on %s", name);
-	if (facts->hitch == HITCH_FALSE_KEY)
+	if (facts->blocker == BLOCKER_FALSE_KEY)
 		return out_text(out, "treat %s as stolen: see 'weftctl help forget'", name);
-	if (facts->hitch == HITCH_NO_ANSWER)
+	if (facts->blocker == BLOCKER_NO_ANSWER)
 		return out_text(out,
 				"check that its agent runs, and allow UDP %u between %s and %s",
 				port_of(ctx, facts->wanted), ctx->settings->name, name);
@@ -133,7 +133,8 @@ static struct status_fault fault_of(struct status_ctx *ctx, struct group group,
 	transports_facts(ctx->route, group.first, &facts);
 	name = node_name_of(ctx->node, group.first);
 	more = group.n > 1 ? out_text(ctx->out, " (and %u more)", group.n - 1) : "";
-	node = facts.hitch == HITCH_OWN_TROUBLE || facts.hitch == HITCH_OWN_KERNEL ? self : name;
+	node = facts.blocker == BLOCKER_OWN_ERROR || facts.blocker == BLOCKER_OWN_KERNEL ? self
+											 : name;
 	hint = hint_of(ctx, &facts, name);
 	return (struct status_fault){
 		.kind = kind,
@@ -166,8 +167,8 @@ static void group_stalled_pairs(const struct status_ctx *ctx,
 		struct group *group;
 
 		transports_facts(ctx->route, uid, &facts);
-		if (facts.hitch == HITCH_NONE || facts.hitch == HITCH_MOVING ||
-		    facts.hitch == HITCH_UNHEARD)
+		if (facts.blocker == BLOCKER_NONE || facts.blocker == BLOCKER_MOVING ||
+		    facts.blocker == BLOCKER_UNHEARD)
 			continue;
 		group = &groups[state_of(&facts) == PAIR_IS_ENCRYPTED ? PAIR_IS_CHANGING
 								      : state_of(&facts)];

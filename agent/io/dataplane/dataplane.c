@@ -343,9 +343,9 @@ static void forget_changes(struct kernel *kernel)
 
 static void format_error(char text[TEXT_LEN_MAX + 1], const struct err *err)
 {
-	char reason[LOG_WORDS_MAX];
+	char reason[LOG_ERROR_TEXT_MAX];
 
-	snprintf(text, TEXT_LEN_MAX + 1, "%.*s", TEXT_LEN_MAX, log_words(reason, err));
+	snprintf(text, TEXT_LEN_MAX + 1, "%.*s", TEXT_LEN_MAX, log_error_text(reason, err));
 }
 
 static void fill_report(const struct kernel_pass *pass, struct kernel_report *ret)
@@ -421,7 +421,7 @@ bool kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 	free(pass.notes);
 	fill_report(&pass, ret);
 	if (!prefix48_is_none(kernel->want.prefix6))
-		ipv6_find_trouble(&kernel->route, kernel->ipv6_disabled_on, ret->no_ipv6);
+		host_check_ipv6(&kernel->route, kernel->ipv6_disabled_on, ret->no_ipv6);
 	log_result(&pass, ret);
 	return audit;
 }

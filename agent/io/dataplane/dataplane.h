@@ -51,7 +51,7 @@ void kernel_want_pod(struct kernel *kernel, const struct attach_pod *pod);
 void kernel_forget_pod(struct kernel *kernel, const char *host_if);
 /* Puts the host veths of pods that were attached since the last call on the fast path, in one
  * transaction. Pods work without it, so call this when their runtimes have their answers. */
-void kernel_list_new_ends(struct kernel *kernel);
+void kernel_offload_new_veths(struct kernel *kernel);
 
 enum kernel_due {
 	KERNEL_DUE_NOTHING,
@@ -76,7 +76,7 @@ uint32_t kernel_sent(const struct kernel *kernel);
 /* Returns a descriptor that becomes readable when the kernel has sent a notification. */
 int kernel_events_fd(const struct kernel *kernel);
 
-struct kernel_news {
+struct kernel_notices {
 	bool drift;    /* another program has changed one of our objects; call kernel_due() */
 	bool underlay; /* the underlay may have moved; call host_underlay() */
 	bool pods;     /* notifications were lost, so any host veth may have vanished */
@@ -87,7 +87,7 @@ struct kernel_news {
 };
 
 /* Reads pending notifications without waiting. If more are left, the descriptor stays readable. */
-void kernel_events(struct kernel *kernel, struct kernel_news *ret);
+void kernel_events(struct kernel *kernel, struct kernel_notices *ret);
 
 /* ---- pods */
 
@@ -96,7 +96,7 @@ int kernel_pods(struct kernel *kernel, struct host_veths *ret, struct err *err);
 
 /* Returns the index of a host veth, or 0. Before kernel_forget_pod() the answer comes from memory.
  * Later it needs a request, which waits while the removal of another pod holds the RTNL lock. */
-uint32_t kernel_end_of(struct kernel *kernel, const char *host_if);
+uint32_t kernel_veth_of(struct kernel *kernel, const char *host_if);
 /* Returns the index of the pod's ifb (bandwidth.h), or 0. Call it before kernel_forget_pod(), so
  * that a pod without limits costs no system call. */
 uint32_t kernel_ifb_of(struct kernel *kernel, const char *host_if);
@@ -108,10 +108,10 @@ int kernel_check_ports(struct kernel *kernel, const char *host_if, struct err *e
 /* Conntrack may still send the flows of a new UDP or SCTP hostPort elsewhere, so the caller must
  * purge them. The second function moves these ports into *ret, in sorted order. */
 bool kernel_has_new_ports(const struct kernel *kernel);
-void kernel_take_new_ports(struct kernel *kernel, struct port_mappings *ret);
+void kernel_pop_new_ports(struct kernel *kernel, struct port_mappings *ret);
 /* These two do the same for routes that have moved to WireGuard. The caller owns *ret. */
 bool kernel_has_moves(const struct kernel *kernel);
-void kernel_take_moves(struct kernel *kernel, struct conntrack_moves *ret);
+void kernel_pop_moves(struct kernel *kernel, struct conntrack_moves *ret);
 
 /* Lists the routes to peers that an earlier agent has left. The caller frees the array. */
 int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t *ret_n,
@@ -125,7 +125,7 @@ bool kernel_has_flowtable(const struct kernel *kernel);
 /* Returns NULL while there is no underlay. */
 const struct want_tunnel *kernel_wanted_tunnel(const struct kernel *kernel);
 /* Returns the indices of all pods' host veths in ascending order. The caller frees the array. */
-uint32_t *kernel_end_numbers(const struct kernel *kernel, size_t *ret_n);
+uint32_t *kernel_veth_indices(const struct kernel *kernel, size_t *ret_n);
 
 /* The socket for requests by netlink/host.h and veth.h on the loop's thread. */
 struct netlink *kernel_route_socket(struct kernel *kernel);

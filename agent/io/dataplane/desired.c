@@ -165,9 +165,9 @@ static void emit_direct(const struct kernel *kernel, const struct want_nexthop *
 	uint32_t nic = kernel_direct_nic(kernel), mtu = route_mtu(kernel, nexthop);
 	uint32_t metric = nexthop->direct ? nexthop->metric - 1 : nexthop->metric + 1;
 	struct rtnl_route route = route_via(kernel, nexthop, nic, metric);
-	struct rtnl_neigh neigh = rtnl_permanent_neigh(nic, ip_from4(nexthop->hop), nexthop->card);
+	struct rtnl_neigh neigh = rtnl_permanent_neigh(nic, ip_from4(nexthop->hop), nexthop->nic);
 
-	if (nic == 0 || mac_is_zero(&nexthop->card) || nexthop->transport != TRANSPORT_TUNNEL ||
+	if (nic == 0 || mac_is_zero(&nexthop->nic) || nexthop->transport != TRANSPORT_TUNNEL ||
 	    nexthop->sealed)
 		return;
 	route.mtu = mtu ? mtu : kernel->tunnel_mtu;

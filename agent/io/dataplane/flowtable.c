@@ -30,12 +30,12 @@ static bool belongs_in_list(const struct kernel_pod *pod)
 static int change_list(struct kernel *kernel, struct list_change *change)
 {
 	struct err err = { 0 };
-	char reason[LOG_WORDS_MAX];
+	char reason[LOG_ERROR_TEXT_MAX];
 	int result = nft_flow_change(&kernel->filter, &change->added, &change->removed, &err);
 
 	if (result < 0 && result != -ENOENT) /* -ENOENT: a pod has just gone */
 		log_line(kernel->log, LOG_WARN, "%s -> some pods take the slow path",
-			 log_words(reason, &err));
+			 log_error_text(reason, &err));
 	kernel->fast.refused |= result < 0;
 	nft_devices_done(&change->added);
 	nft_devices_done(&change->removed);
@@ -44,7 +44,7 @@ static int change_list(struct kernel *kernel, struct list_change *change)
 
 /* ---- new pods */
 
-void kernel_list_new_ends(struct kernel *kernel)
+void kernel_offload_new_veths(struct kernel *kernel)
 {
 	struct kernel_fast *fast = &kernel->fast;
 	struct list_change change = { 0 };
@@ -179,7 +179,7 @@ const struct want_tunnel *kernel_wanted_tunnel(const struct kernel *kernel)
 	return kernel->want.have_tunnel ? &kernel->want.tunnel : NULL;
 }
 
-uint32_t *kernel_end_numbers(const struct kernel *kernel, size_t *ret_n)
+uint32_t *kernel_veth_indices(const struct kernel *kernel, size_t *ret_n)
 {
 	uint32_t *numbers = xcalloc(kernel->pods.n + 1, sizeof(*numbers));
 

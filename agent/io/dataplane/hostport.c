@@ -256,7 +256,7 @@ bool kernel_has_new_ports(const struct kernel *kernel)
 	return kernel->ports.has_new && !kernel->ports.failing && !nft_filter_is_due(kernel->nft);
 }
 
-void kernel_take_new_ports(struct kernel *kernel, struct port_mappings *ret)
+void kernel_pop_new_ports(struct kernel *kernel, struct port_mappings *ret)
 {
 	struct kernel_ports *ports = &kernel->ports;
 

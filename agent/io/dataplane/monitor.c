@@ -117,7 +117,7 @@ int kernel_events_fd(const struct kernel *kernel)
 	return kernel->epoll;
 }
 
-static void note_drift(struct kernel *kernel, struct kernel_news *news)
+static void note_drift(struct kernel *kernel, struct kernel_notices *news)
 {
 	kernel_schedule_audit(kernel);
 	news->drift = true;
@@ -155,7 +155,8 @@ static void on_host_veth(struct kernel *kernel, const struct rtnl_link *link, bo
 		kernel_pods_suspect(&kernel->pods, pod, true);
 }
 
-static void on_link(struct kernel *kernel, const struct nlmsghdr *message, struct kernel_news *news)
+static void on_link(struct kernel *kernel, const struct nlmsghdr *message,
+		    struct kernel_notices *news)
 {
 	const struct want_tunnel *tunnel = &kernel->want.tunnel;
 	bool gone = message->nlmsg_type == RTM_DELLINK;
@@ -189,7 +190,7 @@ static void on_link(struct kernel *kernel, const struct nlmsghdr *message, struc
 /* Copies a pod's new MAC to its IPv6 neighbour entry. The pod announces the MAC only by ARP,
  * because netlink cannot set ndisc_notify. */
 static void learn_mac(struct kernel *kernel, const struct rtnl_neigh *neigh,
-		      struct kernel_news *news)
+		      struct kernel_notices *news)
 {
 	const struct kernel_pod *pod = kernel_pod_on(&kernel->pods, neigh->ifindex);
 	struct mac before;
@@ -209,7 +210,7 @@ static void learn_mac(struct kernel *kernel, const struct rtnl_neigh *neigh,
  * changes it. */
 static void on_pod_neigh(struct kernel *kernel, const struct nlmsghdr *message,
 			 const struct kernel_item *item, const struct kernel_item *wanted,
-			 struct kernel_news *news)
+			 struct kernel_notices *news)
 {
 	bool by_program = message->nlmsg_pid != 0, failed = item->neigh.state & NUD_FAILED;
 
@@ -235,7 +236,8 @@ static bool is_drift(struct kernel *kernel, const struct kernel_item *item, bool
 	return item->kind == KERNEL_ROUTES || is_our_link(kernel, kernel_item_link(item));
 }
 
-static void on_item(struct kernel *kernel, const struct nlmsghdr *message, struct kernel_news *news)
+static void on_item(struct kernel *kernel, const struct nlmsghdr *message,
+		    struct kernel_notices *news)
 {
 	uint16_t type = message->nlmsg_type;
 	bool gone, drift;
@@ -283,7 +285,7 @@ static void on_item(struct kernel *kernel, const struct nlmsghdr *message, struc
 /* ---- settings of devices */
 
 static void on_setting(struct kernel *kernel, const struct nlmsghdr *message,
-		       struct kernel_news *news)
+		       struct kernel_notices *news)
 {
 	const struct nlattr *at[NETCONFA_PROXY_NEIGH + 1];
 	uint32_t ifindex;
@@ -319,7 +321,7 @@ static void on_setting(struct kernel *kernel, const struct nlmsghdr *message,
 /* ---- the monitor */
 
 static void on_rtnetlink(struct kernel *kernel, const struct nlmsghdr *message,
-			 struct kernel_news *news)
+			 struct kernel_notices *news)
 {
 	uint16_t type = message->nlmsg_type;
 
@@ -335,11 +337,11 @@ static void on_rtnetlink(struct kernel *kernel, const struct nlmsghdr *message,
 		on_item(kernel, message, news);
 }
 
-void kernel_events(struct kernel *kernel, struct kernel_news *ret)
+void kernel_events(struct kernel *kernel, struct kernel_notices *ret)
 {
 	struct netlink_cursor cursor = { &kernel->route_monitor, DATAGRAMS_MAX };
 
-	*ret = (struct kernel_news){ 0 };
+	*ret = (struct kernel_notices){ 0 };
 	kernel->n_gone = 0;
 	while (netlink_next(&cursor))
 		on_rtnetlink(kernel, cursor.message, ret);

@@ -79,11 +79,11 @@ static const char *describe_counts(char list[static PARTS_MAX], const struct cou
 
 static void log_failure(struct reset *reset, const char *what, const struct err *err)
 {
-	char reason[LOG_WORDS_MAX];
+	char reason[LOG_ERROR_TEXT_MAX];
 	bool not_allowed = err->code == EPERM || err->code == EACCES;
 
 	reset->ret->failed = true;
-	log_line(reset->log, LOG_ERR, "%s: %s -> %s", what, log_words(reason, err),
+	log_line(reset->log, LOG_ERR, "%s: %s -> %s", what, log_error_text(reason, err),
 		 not_allowed ? "run the reset again with CAP_NET_ADMIN in the host's network"
 			     : "run the reset again");
 }

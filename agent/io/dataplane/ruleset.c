@@ -30,7 +30,7 @@ static void note_no_vxlan(struct kernel *kernel, const struct nexthop_change *ch
 		return; /* a later change in the list handles this address */
 	nft_want_member(kernel->nft, NFT_NO_VXLAN, nexthop->dst,
 			(change->before || nexthop->sealed) &&
-				nexthops->is_muted(nexthops->nexthops, &nexthop->dst));
+				nexthops->is_dst_sealed(nexthops->nexthops, &nexthop->dst));
 }
 
 void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
@@ -45,7 +45,7 @@ void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
 			nft_want_encrypted(kernel->nft, nexthop->run, !changes[i].before);
 		if (nexthop->run.len || !nexthop->dst.len)
 			continue;
-		nft_want_nic(kernel->nft, &nexthop->card, !changes[i].before);
+		nft_want_nic(kernel->nft, &nexthop->nic, !changes[i].before);
 		if (kernel->wg.in_use)
 			note_no_vxlan(kernel, &changes[i]);
 		if (changes[i].before)
@@ -101,7 +101,7 @@ void kernel_table_want_all(struct kernel_pass *pass)
 	     nexthops->next(nexthops->nexthops, &cursor, &nexthop) && !nexthop.run.len;)
 		if (nexthop.dst.len) {
 			nft_want_member(kernel->nft, NFT_MEMBERS, nexthop.dst, true);
-			nft_want_nic(kernel->nft, &nexthop.card, true);
+			nft_want_nic(kernel->nft, &nexthop.nic, true);
 		}
 	for (size_t cursor = 0;
 	     kernel->wg.in_use && nexthops->next(nexthops->nexthops, &cursor, &nexthop);)

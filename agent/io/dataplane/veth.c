@@ -198,7 +198,7 @@ static uint32_t ifindex_of(int fd, const char *name)
 	return ioctl(fd, SIOCGIFINDEX, &request) < 0 ? 0 : (uint32_t)request.ifr_ifindex;
 }
 
-uint32_t pods_link_number(struct netlink *route, const char *name)
+uint32_t pods_link_index(struct netlink *route, const char *name)
 {
 	uint32_t ifindex;
 
@@ -284,7 +284,7 @@ static int make_pair(struct setup *setup, struct err *err)
 	struct err refused = { 0 };
 	int result;
 
-	if (pods_link_number(setup->host->route, pod->host_if) != 0) {
+	if (pods_link_index(setup->host->route, pod->host_if) != 0) {
 		if (!pod->replace)
 			return err_refuse(err, EEXIST, "%s already exists on the node",
 					  pod->host_if);
@@ -548,7 +548,7 @@ int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod
 
 uint32_t pods_ifindex(struct netlink *route, const char *host_if)
 {
-	uint32_t ifindex = pods_link_number(route, host_if);
+	uint32_t ifindex = pods_link_index(route, host_if);
 	struct rtnl_links links = { 0 };
 	const struct rtnl_link *renamed;
 

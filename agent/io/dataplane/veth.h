@@ -46,7 +46,7 @@ int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod
 		int route_fd, struct err *err);
 
 /* Returns the index of the link with this name, or 0 if there is none or the request fails. */
-uint32_t pods_link_number(struct netlink *route, const char *name);
+uint32_t pods_link_index(struct netlink *route, const char *name);
 /* Returns the index of a host veth, even if another program has renamed it, or 0. The kernel reuses
  * names, but not indices. */
 uint32_t pods_ifindex(struct netlink *route, const char *host_if);
@@ -54,7 +54,7 @@ uint32_t pods_ifindex(struct netlink *route, const char *host_if);
 /* Removes a host veth, and with it the pod's end; a missing one is success. Blocks for 15 to 30 ms
  * (an RCU barrier). Barriers overlap: call it from as many workers as there may be removals at once
  * (UV_THREADPOOL_SIZE=32; libuv's default of 4 is slow). Opens its own socket. The link is gone,
- * and its name free, before this returns: see kernel_news.gone. */
+ * and its name free, before this returns: see kernel_notices.gone. */
 int pods_detach(const char *host_if, struct err *err);
 /* The same, but only for the link with this index: a newer link with the same name stays. host_if
  * is for messages only. */
@@ -104,7 +104,7 @@ int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *r
  */
 
 /* One interface, seen from inside the pod. */
-struct pod_view {
+struct pod_iface {
 	struct netlink inside; /* the caller's */
 	uint32_t ifindex;
 	struct rtnl_link link;
@@ -116,12 +116,12 @@ struct pod_view {
  * kernel, because the paths and process ids of namespaces are reused. */
 uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_fd);
 /* Fills in `link` and `has`, and forgets an IPv6 address that the pod has disabled. */
-bool pod_check_read(struct pod_view *iface);
+bool pod_check_read(struct pod_iface *iface);
 /* Returns what is wrong, as a clause that can follow "the pod", or NULL. */
-const char *pod_check_trouble(struct pod_view *iface);
+const char *pod_check_error(struct pod_iface *iface);
 /* KubeVirt passes the address to a VM behind a bridge, and gVisor to a sandbox behind a packet
  * socket. We cannot check the inside of such a pod. */
-bool pod_check_serves_guest(const struct pod_view *iface, bool has_packet_socket);
+bool pod_check_is_sandbox(const struct pod_iface *iface, bool has_packet_socket);
 
 struct pod_check {
 	const struct attach_pod *pod;

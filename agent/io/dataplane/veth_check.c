@@ -32,7 +32,7 @@ uint32_t pod_check_peer(struct netlink *host, uint32_t host_ifindex, int netns_f
 
 static void decode_address(void *arg, const struct nlmsghdr *message)
 {
-	struct pod_view *iface = arg;
+	struct pod_iface *iface = arg;
 	struct rtnl_address address;
 
 	if (!rtnl_read_address(message, &address) || address.ifindex != iface->ifindex)
@@ -41,7 +41,7 @@ static void decode_address(void *arg, const struct nlmsghdr *message)
 		iface->has[i] = iface->has[i] || ip_eq(&address.ip, &iface->ips[i]);
 }
 
-bool pod_check_read(struct pod_view *iface)
+bool pod_check_read(struct pod_iface *iface)
 {
 	if (!rtnl_get_link_at(&iface->inside, iface->ifindex, &iface->link))
 		return false;
@@ -68,7 +68,7 @@ static void find_route_out(void *arg, const struct nlmsghdr *message)
 /* Any route to another pod is fine, unless it uses another interface of Weft, where the node would
  * drop this source address. We search all tables, because the plugins sbr and vrf move our
  * routes. */
-static bool has_route_out(struct pod_view *iface, struct ip other)
+static bool has_route_out(struct pod_iface *iface, struct ip other)
 {
 	struct route_search search = { iface->ifindex };
 	struct rtnl_route route;
@@ -85,7 +85,7 @@ static bool has_route_out(struct pod_view *iface, struct ip other)
 	       search.found;
 }
 
-const char *pod_check_trouble(struct pod_view *iface)
+const char *pod_check_error(struct pod_iface *iface)
 {
 	if (!(iface->link.flags & IFF_UP))
 		return "has its link down";
@@ -99,7 +99,7 @@ const char *pod_check_trouble(struct pod_view *iface)
 	return NULL;
 }
 
-bool pod_check_serves_guest(const struct pod_view *iface, bool has_packet_socket)
+bool pod_check_is_sandbox(const struct pod_iface *iface, bool has_packet_socket)
 {
 	return (iface->link.flags & IFF_UP) && !iface->has[0] &&
 	       (iface->link.master || has_packet_socket);
@@ -107,19 +107,19 @@ bool pod_check_serves_guest(const struct pod_view *iface, bool has_packet_socket
 
 /* ---- CHECK */
 
-static int check_interface(struct pod_view *iface, const struct pod_check *check, struct err *err)
+static int check_interface(struct pod_iface *iface, const struct pod_check *check, struct err *err)
 {
 	const char *name = check->pod->pod_if, *error;
 	char mac[TEXT_MAC_MAX];
 
 	if (!pod_check_read(iface))
 		return err_refuse(err, EIO, "%s cannot be read in the pod", name);
-	if (pod_check_serves_guest(iface, check->has_packet_socket))
+	if (pod_check_is_sandbox(iface, check->has_packet_socket))
 		return 0;
 	if (strcmp(iface->link.name, name) != 0)
 		return err_refuse(err, ENODEV, "%s of the pod was renamed to %s", name,
 				  iface->link.name);
-	error = pod_check_trouble(iface);
+	error = pod_check_error(iface);
 	if (error)
 		return err_refuse(err, ENETDOWN, "%s of the pod %s", name, error);
 	if (!mac_is_zero(&check->mac) && !mac_eq(&check->mac, &iface->link.mac))
@@ -133,8 +133,8 @@ static int check_inside(struct netlink *host, uint32_t host_ifindex, const struc
 			struct err *err)
 {
 	const struct attach_pod *pod = check->pod;
-	struct pod_view iface = { .ifindex = pod_check_peer(host, host_ifindex, check->netns_fd),
-				  .ips = { ip_from4(pod->ip), pod->ip6 } };
+	struct pod_iface iface = { .ifindex = pod_check_peer(host, host_ifindex, check->netns_fd),
+				   .ips = { ip_from4(pod->ip), pod->ip6 } };
 	int result;
 
 	if (iface.ifindex == 0)

@@ -86,7 +86,7 @@ int kernel_pods(struct kernel *kernel, struct host_veths *ret, struct err *err)
 	return result < 0 ? err_wrap(err, "read the pods' interfaces") : 0;
 }
 
-uint32_t kernel_end_of(struct kernel *kernel, const char *host_if)
+uint32_t kernel_veth_of(struct kernel *kernel, const char *host_if)
 {
 	const struct kernel_pod *pod = kernel_pod_named(&kernel->pods, host_if);
 

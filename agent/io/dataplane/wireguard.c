@@ -451,7 +451,7 @@ static int compare_runs(const void *left, const void *right)
 	return a->ip != b->ip ? (a->ip > b->ip) - (a->ip < b->ip) : a->len - b->len;
 }
 
-void kernel_take_moves(struct kernel *kernel, struct conntrack_moves *ret)
+void kernel_pop_moves(struct kernel *kernel, struct conntrack_moves *ret)
 {
 	size_t kept = 0;
 
@@ -583,7 +583,7 @@ static int repair_device(struct repair *r)
 static void describe_error(const struct repair *r)
 {
 	struct kernel_wg *wg = &r->pass->kernel->wg;
-	char reason[LOG_WORDS_MAX];
+	char reason[LOG_ERROR_TEXT_MAX];
 
 	if (r->err.code == EOPNOTSUPP && r->device->ifindex == 0) {
 		wg->error = WG_NO_MODULE;
@@ -598,7 +598,7 @@ static void describe_error(const struct repair *r)
 	} else {
 		wg->error = WG_REFUSED;
 		snprintf(wg->no_wg, sizeof(wg->no_wg), "%.150s" HINT_RUN "ip link del %s'",
-			 log_words(reason, &r->err), r->name);
+			 log_error_text(reason, &r->err), r->name);
 	}
 }
 

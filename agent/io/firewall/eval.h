@@ -112,5 +112,5 @@ struct firewall_packet {
 	struct firewall_chain chain;
 };
 
-int firewall_ports_judge(struct netlink *nl, struct firewall_packet *packets, size_t n,
+int firewall_ports_check(struct netlink *nl, struct firewall_packet *packets, size_t n,
 			 struct err *err);

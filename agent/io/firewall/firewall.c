@@ -303,7 +303,7 @@ static int open_chains(struct firewall *firewall, struct firewall_report *report
 
 void firewall_pass(struct firewall *firewall, struct firewall_report *ret)
 {
-	char reason[LOG_WORDS_MAX];
+	char reason[LOG_ERROR_TEXT_MAX];
 	struct err err = { 0 };
 
 	*ret = (struct firewall_report){ 0 };
@@ -312,7 +312,7 @@ void firewall_pass(struct firewall *firewall, struct firewall_report *ret)
 
 		if (result < 0 && result != firewall->failure)
 			log_line(firewall->log, LOG_WARN, "--open-forward: %s -> retrying",
-				 log_words(reason, &err));
+				 log_error_text(reason, &err));
 		firewall->failure = result;
 		firewall->postponed = firewall->postponed || result < 0;
 		walk_nft(firewall);

@@ -78,7 +78,7 @@ static void evaluate_legacy(size_t family, uint32_t hook, struct firewall_packet
 	free(table.entries);
 }
 
-int firewall_ports_judge(struct netlink *nl, struct firewall_packet *packets, size_t n,
+int firewall_ports_check(struct netlink *nl, struct firewall_packet *packets, size_t n,
 			 struct err *err)
 {
 	static const uint32_t hooks[] = { NF_INET_PRE_ROUTING, NF_INET_LOCAL_IN,

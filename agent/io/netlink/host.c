@@ -62,7 +62,7 @@ static bool is_tunnel(const struct rtnl_link *link)
 /* ---- the underlay */
 
 struct choice {
-	const struct host_wish *config;
+	const struct underlay_config *config;
 	struct host host;
 	uint8_t ip_len; /* of the family that is tried */
 	struct underlay *ret;
@@ -84,7 +84,7 @@ static bool refuse_underlay(struct choice *choice, const char *format, ...)
 
 #define IP_TEXT(ip) text_ip(TEXT_BUF(IP), (ip).b, (ip).len)
 
-uint8_t host_family(const struct host_wish *config)
+uint8_t host_family(const struct underlay_config *config)
 {
 	if (config->node_ip.len > 0 || config->advertise.len > 0)
 		return config->node_ip.len > 0 ? config->node_ip.len : config->advertise.len;
@@ -152,7 +152,7 @@ static bool choose_address(struct choice *choice, const struct rtnl_address *add
 				  .link_len = address->len };
 	ret->ethernet = link->hardware == ARPHRD_ETHER;
 	if (ret->ethernet && ret->advertised.len == 0)
-		ret->card = link->mac;
+		ret->nic = link->mac;
 	if (ret->ip.len == 16 && link->mtu6 > 0 && link->mtu6 < link->mtu)
 		ret->mtu = link->mtu6;
 	memcpy(ret->dev, link->name, sizeof(ret->dev));
@@ -272,7 +272,7 @@ static bool choose_by_routes(struct choice *choice, struct netlink *nl)
 
 static bool choose_in_family(struct choice *choice, struct netlink *nl, uint8_t ip_len)
 {
-	const struct host_wish *config = choice->config;
+	const struct underlay_config *config = choice->config;
 
 	choice->ip_len = ip_len;
 	if (config->node_ip.len > 0)
@@ -282,7 +282,7 @@ static bool choose_in_family(struct choice *choice, struct netlink *nl, uint8_t 
 	return choose_by_routes(choice, nl);
 }
 
-void host_underlay(struct netlink *nl, const struct host_wish *config, struct underlay *ret)
+void host_underlay(struct netlink *nl, const struct underlay_config *config, struct underlay *ret)
 {
 	struct choice choice = { .config = config, .ret = ret };
 	uint8_t ip_len = host_family(config);
@@ -496,8 +496,8 @@ static bool find_learning_nic(struct netlink *nl, char ret[static IF_NAMESIZE])
 	       if_indextoname(route.oif, ret) && read_setting(ret, "accept_ra") == 1;
 }
 
-void ipv6_find_trouble(struct netlink *route, const char *disabled_on,
-		       char ret[static TEXT_LEN_MAX + 1])
+void host_check_ipv6(struct netlink *route, const char *disabled_on,
+		     char ret[static TEXT_LEN_MAX + 1])
 {
 	char nic[IF_NAMESIZE];
 

@@ -10,7 +10,7 @@
 #include "core/api/types.h"
 #include "io/netlink/netlink.h"
 
-struct host_wish {
+struct underlay_config {
 	struct ip node_ip, advertise; /* the flags; none: not given */
 	const char *iface;            /* --iface; NULL or "": not given */
 	size_t n_peers;
@@ -23,11 +23,11 @@ struct host_wish {
 /* Returns the length of the underlay's addresses, or 0 if either family will do. The flags decide
  * first, then the peers (IPv4 if any has it), then the last connections. So a node waits for a lost
  * address instead of changing its family. */
-uint8_t host_family(const struct host_wish *config);
+uint8_t host_family(const struct underlay_config *config);
 
 /* Chooses the underlay and always fills *ret. `text` explains the choice and names the address that
  * was not used; without a usable address `have` is false and `text` says why. */
-void host_underlay(struct netlink *nl, const struct host_wish *config, struct underlay *ret);
+void host_underlay(struct netlink *nl, const struct underlay_config *config, struct underlay *ret);
 
 /* Returns -EEXIST and a complete sentence with advice if a route of the host overlaps the range and
  * is neither a default route nor ours. */
@@ -77,5 +77,5 @@ bool host_has_ipv6(void);
 
 /* Writes why pods cannot use IPv6, with a hint, or an empty text. `disabled_on` names one of Weft's
  * links that has disable_ipv6 set, or is empty. */
-void ipv6_find_trouble(struct netlink *route, const char *disabled_on,
-		       char ret[static TEXT_LEN_MAX + 1]);
+void host_check_ipv6(struct netlink *route, const char *disabled_on,
+		     char ret[static TEXT_LEN_MAX + 1]);

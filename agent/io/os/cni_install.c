@@ -142,7 +142,7 @@ bool cni_host_first(const char *conf_dir, char ret[static CNI_NAME_MAX + 1])
 	return whole;
 }
 
-bool cni_host_outsorted(const char *conf_dir, const char *name, char ret[static CNI_NAME_MAX + 1])
+bool cni_host_is_shadowed(const char *conf_dir, const char *name, char ret[static CNI_NAME_MAX + 1])
 {
 	return cni_host_first(conf_dir, ret) && ret[0] && strcmp(ret, name) < 0;
 }

@@ -34,6 +34,7 @@ bool cni_host_mentions(const char *conf_dir, const char *name, const char *word)
  * false if the directory cannot be read. */
 bool cni_host_first(const char *conf_dir, char ret[static CNI_NAME_MAX + 1]);
 /* Returns true if the first file sorts before `name`. */
-bool cni_host_outsorted(const char *conf_dir, const char *name, char ret[static CNI_NAME_MAX + 1]);
+bool cni_host_is_shadowed(const char *conf_dir, const char *name,
+			  char ret[static CNI_NAME_MAX + 1]);
 /* Is there a network whose file has this word in its name? */
 bool cni_host_has_like(const char *conf_dir, const char *word);

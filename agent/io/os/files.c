@@ -136,7 +136,7 @@ int directory_lock(struct directory *dir, struct err *err)
 	return 0;
 }
 
-int directory_let_pass(const struct directory *dir, struct err *err)
+int directory_allow_entry(const struct directory *dir, struct err *err)
 {
 	struct stat stat;
 

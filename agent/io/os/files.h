@@ -31,7 +31,7 @@ int directory_share(struct directory *dir, const char *path, struct err *err);
  * is locked. */
 int directory_lock(struct directory *dir, struct err *err);
 /* Lets other users enter the directory, but not list it. */
-int directory_let_pass(const struct directory *dir, struct err *err);
+int directory_allow_entry(const struct directory *dir, struct err *err);
 void directory_close(struct directory *dir);
 /* Makes renames, new files and removals in it durable. */
 int directory_sync(const struct directory *dir, struct err *err);

@@ -34,7 +34,7 @@ static int ask_holder(const struct sockaddr *address, socklen_t len, struct ucre
 	return result;
 }
 
-/* Returns 0 or 1 like alone_take(), or -errno. */
+/* Returns 0 or 1 like instance_lock_acquire(), or -errno. */
 static int bind_name(int fd, struct ucred *ret_holder)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
@@ -53,11 +53,11 @@ static int bind_name(int fd, struct ucred *ret_holder)
 		result = ask_holder(at, len, ret_holder);
 	}
 	if (result < 0)
-		*ret_holder = (struct ucred){ .uid = ALONE_NOBODY };
+		*ret_holder = (struct ucred){ .uid = INSTANCE_LOCK_NO_UID };
 	return 1;
 }
 
-int alone_take(int *ret_fd, struct ucred *ret_holder, struct err *err)
+int instance_lock_acquire(int *ret_fd, struct ucred *ret_holder, struct err *err)
 {
 	int fd = open_socket(), result;
 
@@ -73,7 +73,7 @@ int alone_take(int *ret_fd, struct ucred *ret_holder, struct err *err)
 			  : result;
 }
 
-void alone_answer(int fd)
+void instance_lock_accept(int fd)
 {
 	int asker = accept4(fd, NULL, NULL, SOCK_CLOEXEC);
 

@@ -12,12 +12,12 @@
 
 #include "base/err.h"
 
-#define ALONE_NOBODY ((uid_t)-1)
+#define INSTANCE_LOCK_NO_UID ((uid_t)-1)
 
 /* Returns 0 if *ret_fd now holds the name, until it is closed. Returns 1 if another process,
- * *ret_holder, has it: its pid is 0 if it is not visible from here, its uid ALONE_NOBODY if it does
- * not accept connections. */
-int alone_take(int *ret_fd, struct ucred *ret_holder, struct err *err);
+ * *ret_holder, has it: its pid is 0 if it is not visible from here, its uid INSTANCE_LOCK_NO_UID if
+ * it does not accept connections. */
+int instance_lock_acquire(int *ret_fd, struct ucred *ret_holder, struct err *err);
 /* Call this when fd is readable. It closes the connection of a process that has read our
  * credentials, so that the listen queue does not fill up. */
-void alone_answer(int fd);
+void instance_lock_accept(int fd);

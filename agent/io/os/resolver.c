@@ -11,13 +11,13 @@
 #include "io/os/sockaddr.h"
 
 struct names {
-	struct names_asked **query; /* the caller's */
+	struct dns_query **query; /* the caller's */
 	size_t n;
 	void (*done)(void *arg);
 	void *arg;
 };
 
-static void copy_addresses(struct names_asked *query, const struct addrinfo *found, uint8_t len)
+static void copy_addresses(struct dns_query *query, const struct addrinfo *found, uint8_t len)
 {
 	for (; found && query->n < NAMES_ADDRESSES_MAX; found = found->ai_next) {
 		struct endpoint at = endpoint_of_sockaddr(found->ai_addr);
@@ -27,7 +27,7 @@ static void copy_addresses(struct names_asked *query, const struct addrinfo *fou
 	}
 }
 
-static void resolve_name(struct names_asked *query)
+static void resolve_name(struct dns_query *query)
 {
 	struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM };
 	struct addrinfo *found = NULL;
@@ -61,7 +61,7 @@ static void names_resolved(void *arg)
 	free(names);
 }
 
-void names_resolve(struct loop *loop, struct names_asked **query, size_t n, void (*done)(void *arg),
+void names_resolve(struct loop *loop, struct dns_query **query, size_t n, void (*done)(void *arg),
 		   void *arg)
 {
 	struct names *names = xcalloc(1, sizeof(*names));

@@ -9,7 +9,7 @@
 
 enum { NAMES_ADDRESSES_MAX = 16 }; /* further addresses of a name are ignored */
 
-struct names_asked {
+struct dns_query {
 	const char *host; /* the caller's, until done() is called */
 	bool prefer_ipv6; /* if the name has addresses of both families */
 	size_t n;
@@ -19,7 +19,7 @@ struct names_asked {
 
 /* Resolves all names, then calls done() on the loop's thread. Array and entries stay the
  * caller's. */
-void names_resolve(struct loop *loop, struct names_asked **query, size_t n, void (*done)(void *arg),
+void names_resolve(struct loop *loop, struct dns_query **query, size_t n, void (*done)(void *arg),
 		   void *arg);
 
 /* Is the text an address? */

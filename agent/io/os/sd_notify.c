@@ -59,7 +59,7 @@ int notify_send(const char *socket_name, const char *state, const char *status, 
 	return result < 0 ? err_set(err, -result, "send %s to '%s'", state, socket_name) : 0;
 }
 
-void notify_offer(const char *socket_name, const char *state, const char *status)
+void notify_try_send(const char *socket_name, const char *state, const char *status)
 {
 	(void)send_message(socket_name, state, status, MSG_DONTWAIT);
 }

@@ -14,7 +14,7 @@ enum { NOTIFY_STATUS_MAX = 400 }; /* the rest is cut */
  * empty. `status` is a sentence for `systemctl status`, or NULL; it may come from outside. */
 int notify_send(const char *socket, const char *state, const char *status, struct err *err);
 /* Never blocks, and loses the message if the manager is busy. Use it for messages that repeat. */
-void notify_offer(const char *socket, const char *state, const char *status);
+void notify_try_send(const char *socket, const char *state, const char *status);
 
 /* Parses WATCHDOG_USEC and WATCHDOG_PID, which may be NULL. Returns 0 if we have no watchdog. */
 uint64_t notify_watchdog_ms(const char *usec, const char *pid, int own_pid);

@@ -228,7 +228,7 @@ static void conn_close(struct tcp_conn *conn, const char *reason)
 	note_reason(conn, reason);
 	STATE_MOVE(may_become, conn->state, CONN_CLOSING);
 	clear_flag(conn);
-	tcp_greeted(conn);
+	tcp_identified(conn);
 	conn->tcp->queued -= conn->queued;
 	conn->queued = 0;
 	free(conn->waiting.data);
@@ -647,7 +647,7 @@ void tcp_trust(struct tcp_conn *conn)
 	backlog_trust(&conn->tcp->backlog, conn);
 }
 
-void tcp_greeted(struct tcp_conn *conn)
+void tcp_identified(struct tcp_conn *conn)
 {
 	backlog_leave(&conn->tcp->backlog, conn);
 }

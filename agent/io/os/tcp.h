@@ -124,7 +124,7 @@ void *tcp_user(const struct tcp_conn *conn);
 /* The peer has proved the secret, so the backlog prefers to evict other conns. */
 void tcp_trust(struct tcp_conn *conn);
 /* The peer is identified: the conn leaves the backlog. */
-void tcp_greeted(struct tcp_conn *conn);
+void tcp_identified(struct tcp_conn *conn);
 /* Neither draining nor closing. */
 bool tcp_is_open(const struct tcp_conn *conn);
 

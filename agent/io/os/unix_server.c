@@ -36,7 +36,7 @@ static int remove_old_socket(const char *path, struct err *err)
 /* Set the mode before bind() creates the file, so that other users can never connect. The group
  * follows: its members find a closed socket for a moment, and other users never find an open
  * one. */
-static int bind_path(int fd, const struct local_place *place, struct err *err)
+static int bind_path(int fd, const struct local_address *place, struct err *err)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 	int result = remove_old_socket(place->path, err);
@@ -73,7 +73,7 @@ static int bind_http(int fd, const struct endpoint *at, struct err *err)
 	return err_set(err, errno, "listen for HTTP at %s", text);
 }
 
-int local_socket_listen(const struct local_place *place, struct err *err)
+int local_socket_listen(const struct local_address *place, struct err *err)
 {
 	int family = place->path ? AF_UNIX : place->http.ip_len == 16 ? AF_INET6 : AF_INET;
 	int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -404,7 +404,7 @@ static void asked(struct local_client *client)
 
 static void check_http_head(struct local_client *client)
 {
-	if (client->len > client->server->question_max)
+	if (client->len > client->server->request_max)
 		client_refuse(client, "an HTTP request of invalid length");
 	else if (memmem(client->data, client->len, "\r\n\r\n", 4))
 		asked(client);
@@ -417,7 +417,7 @@ static void check_request(struct local_client *client)
 
 	if (body.broken) /* the length field is not complete yet */
 		return;
-	if (len == 0 || len > client->server->question_max)
+	if (len == 0 || len > client->server->request_max)
 		client_refuse(client, "a request of invalid length");
 	else if (body.left > len)
 		client_refuse(client, "more than one request");
@@ -542,7 +542,7 @@ static void on_client(uv_poll_t *handle, int status, int events)
 /* ---- the socket */
 
 int local_server_open(struct local_server *server, struct loop *loop,
-		      const struct local_place *place, size_t question_max,
+		      const struct local_address *place, size_t request_max,
 		      const struct local_owner *owner, void *arg, struct err *err)
 {
 	*server = (struct local_server){
@@ -552,7 +552,7 @@ int local_server_open(struct local_server *server, struct loop *loop,
 		.fd = -1,
 		.group = place->group,
 		.http = !place->path,
-		.question_max = question_max,
+		.request_max = request_max,
 		.timeout_ms = LOCAL_TIMEOUT_MS,
 	};
 	if (place->path && strlen(place->path) >= sizeof(server->path))

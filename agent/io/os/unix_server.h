@@ -33,7 +33,7 @@ enum {
 };
 
 /* Where to listen: at a path, or for HTTP at an address. */
-struct local_place {
+struct local_address {
 	const char *path; /* NULL: over HTTP */
 	uint32_t group;   /* this group may connect too; 0: only root */
 	struct endpoint http;
@@ -56,8 +56,8 @@ struct local_server {
 	struct loop *loop;
 	const struct local_owner *owner;
 	void *arg;
-	size_t question_max;
-	uint32_t group; /* as in struct local_place */
+	size_t request_max;
+	uint32_t group; /* as in struct local_address */
 	bool http;
 	uint32_t timeout_ms; /* LOCAL_TIMEOUT_MS */
 	int fd;              /* -1: not open */
@@ -73,7 +73,7 @@ struct local_server {
 /* Replaces a socket at the path: the caller holds the lock of its directory, so no agent listens
  * there. Clients are served as soon as this returns. */
 int local_server_open(struct local_server *server, struct loop *loop,
-		      const struct local_place *place, size_t question_max,
+		      const struct local_address *place, size_t request_max,
 		      const struct local_owner *owner, void *arg, struct err *err);
 /* Removes the socket; connected clients are still served. */
 void local_server_close_listener(struct local_server *server);
@@ -96,4 +96,4 @@ void local_server_answer(struct local_server *server, uint32_t client, struct by
 /* ---- the listening socket alone, with the rights of its file */
 
 /* Returns a non-blocking descriptor. The place's path must fit a sockaddr_un. */
-int local_socket_listen(const struct local_place *place, struct err *err);
+int local_socket_listen(const struct local_address *place, struct err *err);

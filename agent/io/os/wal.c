@@ -216,10 +216,10 @@ static struct store_job *dequeue_jobs(struct store_log *log)
 static void report_batch(struct batch *batch)
 {
 	struct store *store = batch->log->store;
-	char reason[LOG_WORDS_MAX];
+	char reason[LOG_ERROR_TEXT_MAX];
 	struct store_job *job;
 
-	log_words(reason, &batch->err);
+	log_error_text(reason, &batch->err);
 	while ((job = batch->jobs)) {
 		batch->jobs = job->next;
 		store->owner->stored(store->arg, job->tag, batch->err.code, reason);

@@ -322,7 +322,7 @@ static bool is_drop(const struct report *report)
 static void decode_rule(void *arg, const struct nlmsghdr *message)
 {
 	struct nft_followed *followed = arg;
-	struct sighting *seen = &followed->sighting;
+	struct packet_trace *seen = &followed->packet_trace;
 
 	nft_format_rule(seen->rule, nft_attr(message, NFTA_RULE_EXPRESSIONS),
 			followed->last.data[0] >> 4 == 6);
@@ -336,7 +336,7 @@ static void ask_for_rule(struct netlink *nl, const struct report *report,
 	struct nlmsghdr *request = nft_request_in(
 		buffer, NFT_MSG_GETRULE, nft_family(report->message), report->table, report->chain);
 
-	attr_put_be64(request, NFTA_RULE_HANDLE, followed->sighting.handle);
+	attr_put_be64(request, NFTA_RULE_HANDLE, followed->packet_trace.handle);
 	(void)netlink_ask(nl, request, decode_rule, followed, &(struct err){ 0 });
 }
 
@@ -347,11 +347,11 @@ static void note_drop(struct nft_capture *capture, const struct report *report,
 		[NFPROTO_INET] = "inet",     [NFPROTO_IPV4] = "ip",  [NFPROTO_NETDEV] = "netdev",
 		[NFPROTO_BRIDGE] = "bridge", [NFPROTO_IPV6] = "ip6",
 	};
-	struct sighting *seen = &followed->sighting;
+	struct packet_trace *seen = &followed->packet_trace;
 	uint8_t family = nft_family(report->message);
 	struct nft_name name;
 
-	seen->fate = FATE_DROPPED;
+	seen->verdict = PACKET_IS_DROPPED;
 	memcpy(seen->out, followed->out, sizeof(seen->out));
 	if (family <= NFPROTO_IPV6 && families[family])
 		snprintf(seen->family, sizeof(seen->family), "%s", families[family]);
@@ -371,7 +371,7 @@ static void note_drop(struct nft_capture *capture, const struct report *report,
 /* A disabled ufw leaves its chains behind, but no longer jumps to those of the user. */
 static void note_chain(const struct report *report, struct nft_followed *followed)
 {
-	struct sighting *seen = &followed->sighting;
+	struct packet_trace *seen = &followed->packet_trace;
 	char target[sizeof("ufw6-user-")];
 
 	if (report->at[NFTA_TRACE_NETWORK_HEADER]) {
@@ -394,10 +394,10 @@ static void note_mark(const struct report *report, uint32_t id, struct nft_follo
 {
 	if (other->id == id)
 		other->id = 0;
-	if (followed->sighting.fate > FATE_SEEN || followed->id == id)
+	if (followed->packet_trace.verdict > PACKET_IS_SEEN || followed->id == id)
 		return;
-	*followed = (struct nft_followed){ .id = id, .sighting.fate = FATE_SEEN };
-	read_device(report->at[NFTA_TRACE_IIF], followed->sighting.in);
+	*followed = (struct nft_followed){ .id = id, .packet_trace.verdict = PACKET_IS_SEEN };
+	read_device(report->at[NFTA_TRACE_IIF], followed->packet_trace.in);
 	read_header(report, &followed->first);
 	followed->last = followed->first;
 }
@@ -414,8 +414,9 @@ static void note_last_chain(const struct report *report, enum nft_capture_role r
 	if (is_rule(report)) {
 		*followed = (struct nft_followed){ 0 };
 	} else if (role == NFT_CAPTURE_LOCAL || (*out && strcmp(out, "lo") != 0)) {
-		followed->sighting.fate = role == NFT_CAPTURE_LEFT ? FATE_LEFT : FATE_LOCAL;
-		memcpy(followed->sighting.out, out, sizeof(out));
+		followed->packet_trace.verdict = role == NFT_CAPTURE_LEFT ? PACKET_IS_LEFT
+									  : PACKET_IS_LOCAL;
+		memcpy(followed->packet_trace.out, out, sizeof(out));
 	}
 }
 
@@ -437,7 +438,7 @@ static void decode_report(struct nft_capture *capture, const struct nlmsghdr *me
 	if (is_rule(&report) && role == NFT_CAPTURE_TUNNEL)
 		note_mark(&report, id, &capture->tunnel, &capture->packet);
 	followed = id == capture->tunnel.id ? &capture->tunnel : &capture->packet;
-	if (id != followed->id || followed->sighting.fate != FATE_SEEN)
+	if (id != followed->id || followed->packet_trace.verdict != PACKET_IS_SEEN)
 		return;
 	read_header(&report, &followed->last);
 	note_chain(&report, followed);

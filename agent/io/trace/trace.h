@@ -27,8 +27,8 @@ struct nft_capture_header {
 };
 
 struct nft_followed {
-	uint32_t id;              /* the kernel's trace id; 0: none */
-	struct sighting sighting; /* the caller fills its flows from `first` and `last` */
+	uint32_t id;                      /* the kernel's trace id; 0: none */
+	struct packet_trace packet_trace; /* the caller fills its flows from `first` and `last` */
 	struct nft_capture_header first, last;
 	char out[IFNAME_LEN_MAX + 1]; /* the output device at the latest hook */
 	uint64_t chain;               /* the id of the policy chain that has dropped it, or 0 */

@@ -16,10 +16,10 @@
 
 enum { WATCH_S = 2 };
 
-static bool refuses(const struct weave_places *places, bool force, struct log *log)
+static bool refuses(const struct weave_paths *places, bool force, struct log *log)
 {
-	struct weave_census inventory;
-	char path[PATH_MAX], reason[LOG_WORDS_MAX];
+	struct weave_inventory inventory;
+	char path[PATH_MAX], reason[LOG_ERROR_TEXT_MAX];
 
 	snprintf(path, sizeof(path), "%s/var/lib", places->root);
 	if (*places->root && access(path, F_OK) < 0) {
@@ -50,7 +50,7 @@ static bool refuses(const struct weave_places *places, bool force, struct log *l
 			log, LOG_ERR,
 			"Weave's pods cannot be counted (%s) -> nothing was removed; fix this, and "
 			"clean again",
-			log_words(reason, &inventory.unseen));
+			log_error_text(reason, &inventory.unseen));
 		return true;
 	}
 	if (inventory.pods == 0)
@@ -70,7 +70,8 @@ static bool refuses(const struct weave_places *places, bool force, struct log *l
 	return true;
 }
 
-static void conclude(const char *host_root, const struct weave_census *inventory, struct log *log)
+static void conclude(const char *host_root, const struct weave_inventory *inventory,
+		     struct log *log)
 {
 	if (inventory->unseen.code != 0)
 		log_line(log, LOG_ERR, "some parts of Weave Net are still here -> see above");
@@ -89,10 +90,10 @@ static void conclude(const char *host_root, const struct weave_census *inventory
 bool weave_clean(const char *host_root, bool force)
 {
 	const char *conf_dir = getenv("WEFT_CNI_CONF_DIR"), *bin_dir = getenv("WEFT_CNI_BIN_DIR");
-	struct weave_places places = { .root = host_root,
-				       .cni_conf_dir = conf_dir ? conf_dir : "",
-				       .cni_bin_dir = bin_dir ? bin_dir : "" };
-	struct weave_census inventory;
+	struct weave_paths places = { .root = host_root,
+				      .cni_conf_dir = conf_dir ? conf_dir : "",
+				      .cni_bin_dir = bin_dir ? bin_dir : "" };
+	struct weave_inventory inventory;
 	struct log log;
 
 	log_init(&log, STDERR_FILENO, LOG_INFO, LOG_PLAIN);

@@ -116,7 +116,7 @@ void weave_sweep_files(struct weave_sweep *sweep)
 
 /* BoltDB holds flock() on its file. This shows a weaver with another WEAVE_HTTP_ADDR, and one that
  * does not listen yet. */
-bool weave_database_is_locked(const struct weave_places *places)
+bool weave_database_is_locked(const struct weave_paths *places)
 {
 	char path[PATH_MAX];
 	bool locked = false;

@@ -65,7 +65,7 @@ static void sweep_link(struct weave_sweep *sweep, struct netlink *nl, const stru
 	}
 }
 
-static void count_pods(const struct rtnl_links *links, struct weave_census *inventory)
+static void count_pods(const struct rtnl_links *links, struct weave_inventory *inventory)
 {
 	const struct rtnl_link *named = rtnl_link_named(links, WEAVE_BRIDGE);
 	uint32_t bridge = named && strcmp(named->kind, "bridge") == 0 ? named->ifindex : 0;

@@ -27,13 +27,13 @@ void weave_sweep_note(struct weave_sweep *sweep, const char *format, ...)
 
 void weave_sweep_fail(struct weave_sweep *sweep, const struct err *err, const char *hint)
 {
-	char reason[LOG_WORDS_MAX];
+	char reason[LOG_ERROR_TEXT_MAX];
 
 	if (sweep->inventory->unseen.code == 0)
 		sweep->inventory->unseen = *err;
 	if (sweep->removes)
-		log_line(sweep->log, LOG_ERR, "%s -> %s, and clean again", log_words(reason, err),
-			 hint ? hint : "fix this");
+		log_line(sweep->log, LOG_ERR, "%s -> %s, and clean again",
+			 log_error_text(reason, err), hint ? hint : "fix this");
 }
 
 void weave_sweep_pause(void)

@@ -67,12 +67,12 @@ bool weave_list_has_set(const char *name);
 /* ---- one pass over a node, which counts these objects or removes them (pass.c) */
 
 struct weave_sweep {
-	const struct weave_places *places;
+	const struct weave_paths *places;
 	bool removes;
 	bool force;      /* remove the links of pods too */
 	struct log *log; /* needed only with `removes` */
 	enum weave_part part;
-	struct weave_census *inventory;
+	struct weave_inventory *inventory;
 };
 
 /* Counts an object, and logs it if the sweep has removed it. */
@@ -92,4 +92,4 @@ void weave_sweep_legacy(struct weave_sweep *sweep);
 void weave_sweep_sets(struct weave_sweep *sweep);
 void weave_sweep_files(struct weave_sweep *sweep);
 
-bool weave_database_is_locked(const struct weave_places *places);
+bool weave_database_is_locked(const struct weave_paths *places);

@@ -48,7 +48,7 @@ static bool status_may_contain(const char *words)
 	return !ask_weaver(answer) || strstr(answer, words) != NULL;
 }
 
-bool weave_runs(const struct weave_places *places)
+bool weave_runs(const struct weave_paths *places)
 {
 	return weave_database_is_locked(places) || status_may_contain("Service: router");
 }
@@ -78,24 +78,24 @@ static void (*const sweeps[WEAVE_PARTS])(struct weave_sweep *) = {
 	[WEAVE_FILES] = weave_sweep_files,
 };
 
-void weave_count(const struct weave_places *places, struct weave_census *ret)
+void weave_count(const struct weave_paths *places, struct weave_inventory *ret)
 {
 	struct weave_sweep sweep = { .places = places, .inventory = ret };
 
-	*ret = (struct weave_census){ 0 };
+	*ret = (struct weave_inventory){ 0 };
 	for (; sweep.part < WEAVE_PARTS; sweep.part++)
 		if (sweep.part != WEAVE_XFRM && sweep.part != WEAVE_SETS)
 			sweeps[sweep.part](&sweep);
 }
 
-void weave_remove(const struct weave_places *places, bool force, struct log *log,
-		  struct weave_census *ret)
+void weave_remove(const struct weave_paths *places, bool force, struct log *log,
+		  struct weave_inventory *ret)
 {
 	struct weave_sweep sweep = {
 		.places = places, .removes = true, .force = force, .log = log, .inventory = ret
 	};
 
-	*ret = (struct weave_census){ 0 };
+	*ret = (struct weave_inventory){ 0 };
 	for (; sweep.part < WEAVE_PARTS; sweep.part++) {
 		/* After a failure, rules may still use the sets. The files stay too, so that the
 		 * node does not look clean. */

@@ -26,7 +26,7 @@ struct log;
 #define WEAVE_STATE_DIR "/var/lib/weave"
 
 /* Borrowed, and none is NULL. */
-struct weave_places {
+struct weave_paths {
 	const char *root; /* a prefix for Weave's usual paths; "" on the host itself */
 	/* Searched besides the usual ones; "": none. */
 	const char *cni_conf_dir, *cni_bin_dir;
@@ -44,7 +44,7 @@ enum weave_part {
 	WEAVE_PARTS,
 };
 
-struct weave_census {
+struct weave_inventory {
 	uint32_t n[WEAVE_PARTS], total;
 	uint32_t pods;     /* links of pods, and any other port of the bridge */
 	char pod[16];      /* the name of one of those links */
@@ -53,7 +53,7 @@ struct weave_census {
 };
 
 /* Does a weaver answer on 127.0.0.1:6784, hang there, or hold its database? Takes 2 s at most. */
-bool weave_runs(const struct weave_places *places);
+bool weave_runs(const struct weave_paths *places);
 /* Returns true if Weave's router has a password, or does not answer within 2 s. */
 bool weave_may_encrypt(void);
 /* Returns the number of hosts in Weave's network, or 0 if it is not known. Takes 2 s at most. */
@@ -61,13 +61,13 @@ size_t weave_peers(void);
 
 /* Changes nothing. Leaves out WEAVE_XFRM and WEAVE_SETS: asking for them would load kernel modules,
  * and without Weave's rules they meet no packet. */
-void weave_count(const struct weave_places *places, struct weave_census *ret);
+void weave_count(const struct weave_paths *places, struct weave_inventory *ret);
 
 /* Logs each object that it has removed, and each failure. Goes on after a failure, but then keeps
  * WEAVE_FILES, so that weave_count() does not take the node for clean. The caller has checked that
  * Weave does not run. Without `force` it stops before the links if a pod may need them. */
-void weave_remove(const struct weave_places *places, bool force, struct log *log,
-		  struct weave_census *ret);
+void weave_remove(const struct weave_paths *places, bool force, struct log *log,
+		  struct weave_inventory *ret);
 
 /* ---- the stage of a migration (stage.c) */
 

@@ -353,8 +353,8 @@ static void choose_requested(char value[static CNI_REQUESTED_MAX + 1], const cha
 		copy_printable(value, CNI_REQUESTED_MAX + 1, annotated, strlen(annotated));
 }
 
-bool cni_read_wishes(const struct cni_config *config, const char *args, struct pod_request *ret,
-		     struct cni_problem *ret_problem)
+bool cni_read_requested(const struct cni_config *config, const char *args, struct pod_request *ret,
+			struct cni_problem *ret_problem)
 {
 	struct cni_requested value = config->requested;
 
@@ -450,7 +450,7 @@ const char *cni_error_encode(const char *version, unsigned code, const char *tex
 	return json_print(json, arena);
 }
 
-void cni_avoid_swallowed_words(char *text)
+void cni_reword_not_found(char *text)
 {
 	static const struct {
 		const char *phrase, *instead;

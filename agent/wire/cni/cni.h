@@ -87,8 +87,8 @@ bool cni_config_decode(struct bytes json, enum cni_verb verb, const char *ifname
  * configuration, else from CNI_ARGS, else from the pod's annotations. An IPv6 address also names
  * the IPv4 address that it ends in. Returns false if Weft cannot provide the requested address or
  * MAC. */
-bool cni_read_wishes(const struct cni_config *config, const char *args, struct pod_request *ret,
-		     struct cni_problem *ret_problem);
+bool cni_read_requested(const struct cni_config *config, const char *args, struct pod_request *ret,
+			struct cni_problem *ret_problem);
 /* Six pairs of digits with ':' or '-' between them. */
 bool cni_parse_mac(const char *text, struct mac *ret);
 /* Extracts "namespace/name" from K8S_POD_NAMESPACE and K8S_POD_NAME in CNI_ARGS. Either part may be
@@ -101,7 +101,7 @@ const char *cni_error_encode(const char *version, unsigned code, const char *tex
 			     const char *details, struct arena *arena);
 /* containerd treats a failed DEL as done if the error contains "not found" or "no such file or
  * directory", and the address would leak. This replaces those words, in place. */
-void cni_avoid_swallowed_words(char *text);
+void cni_reword_not_found(char *text);
 
 /*
  * Writes the network configuration that daemon/cni_install.c installs for the container runtime. A

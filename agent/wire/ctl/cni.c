@@ -62,8 +62,8 @@ bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *ar
 		return true;
 	ret->wants_fds = true;
 	strcpy(ret->dns, config.dns);
-	return cni_read_wishes(&config, cni->args, pod, ret_problem) &&
-	       (!labels || local_decode_identity(json, pod->pod, arena, &pod->kind, &why) ||
+	return cni_read_requested(&config, cni->args, pod, ret_problem) &&
+	       (!labels || local_decode_identity(json, pod->pod, arena, &pod->identity, &why) ||
 		cni_fail(ret_problem, CNI_BAD_CONFIG, "correct the pod's labels or ports", "%s",
 			 why.text));
 }

@@ -47,7 +47,7 @@ static struct bytes frame_answer(Weft__Local__Answer *answer, struct arena *aren
 
 	answer->version = LOCAL_VERSION;
 	len = weft__local__answer__get_packed_size(answer);
-	framed = encode_room(arena, LENGTH_LEN + len, 1);
+	framed = encode_alloc(arena, LENGTH_LEN + len, 1);
 	w = writer_to(framed, LENGTH_LEN);
 
 	assert(len <= WEFT_ANSWER_MAX);
@@ -73,7 +73,7 @@ static struct bytes answer_output(const char *json, int exit_code, struct arena 
 
 	assert(line);
 	to.exit_code = exit_code;
-	to.output = give_bytes(line, strlen(line));
+	to.output = pb_borrow_bytes(line, strlen(line));
 	return frame_answer(&to, arena);
 }
 
@@ -84,8 +84,8 @@ static struct bytes refuse_cni(const struct local_request *request, unsigned cod
 
 	assert(message && advice);
 	if (request->request.type == REQUEST_DEL) {
-		cni_avoid_swallowed_words(message);
-		cni_avoid_swallowed_words(advice);
+		cni_reword_not_found(message);
+		cni_reword_not_found(advice);
 	}
 	return answer_output(cni_error_encode(request->cni_version, code, message, advice, arena),
 			     1, arena);
@@ -139,15 +139,15 @@ static struct bytes answer_pod(const struct local_request *request, const struct
 	const struct pod_request *asked = &request->request.pod;
 
 	to.pod = &pod;
-	pod.container_id = give_string(asked->container_id);
-	pod.ifname = give_string(asked->ifname);
-	pod.netns = give_string(asked->netns);
-	pod.pod = give_string(asked->pod);
-	pod.ip = give_string(text_ip4(TEXT_BUF(IP4), answer->ip));
+	pod.container_id = pb_borrow_string(asked->container_id);
+	pod.ifname = pb_borrow_string(asked->ifname);
+	pod.netns = pb_borrow_string(asked->netns);
+	pod.pod = pb_borrow_string(asked->pod);
+	pod.ip = pb_borrow_string(text_ip4(TEXT_BUF(IP4), answer->ip));
 	if (answer->ip6.len)
-		pod.ip6 = give_string(text_ip(ip6, answer->ip6.b, answer->ip6.len));
-	pod.host_if = give_string(answer->host_if);
-	pod.mac = give_string(text_mac(TEXT_BUF(MAC), answer->pod_mac.b));
+		pod.ip6 = pb_borrow_string(text_ip(ip6, answer->ip6.b, answer->ip6.len));
+	pod.host_if = pb_borrow_string(answer->host_if);
+	pod.mac = pb_borrow_string(text_mac(TEXT_BUF(MAC), answer->pod_mac.b));
 	pod.ip6_routed = answer->ip6.len > 0;
 	pod.mtu = answer->mtu;
 	pod.state = POD_IS_UP;
@@ -185,8 +185,8 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 				      : answer_result(request, answer, arena);
 	if (type == REQUEST_STATUS)
 		to.status = status_encode(answer->status, &request->asked, arena);
-	if (answer->platform)
-		to.kube = local_kube_encode_answer(answer->platform, arena);
+	if (answer->k8s)
+		to.kube = local_kube_encode_answer(answer->k8s, arena);
 	encode_diagnosis(answer, &to, arena);
 	return frame_answer(&to, arena);
 }
@@ -195,7 +195,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 
 /* A request being decoded: where its parts go, and where an error goes. */
 struct decoding {
-	enum local_door listener;
+	enum local_socket listener;
 	struct local_request *ret;
 	struct arena *arena; /* for the answer and the decoded request */
 	struct bytes *ret_answer;
@@ -213,7 +213,7 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 {
 	struct cni_problem problem = { 0 };
 
-	if (!local_cni_decode(cni, d->listener == LOCAL_DOOR_ROOT, d->arena, d->ret, &problem)) {
+	if (!local_cni_decode(cni, d->listener == LOCAL_SOCKET_ROOT, d->arena, d->ret, &problem)) {
 		*d->ret_answer = refuse_request(d->ret, problem.code, problem.text, problem.details,
 						d->arena);
 		return err_refuse(d->err, EINVAL, "%s%s%s", problem.text,
@@ -277,7 +277,7 @@ static bool decode_secret(struct decoding *d, const ProtobufCBinaryData *from, s
 	if (from->len > WEFT_SECRET_FILE_MAX)
 		return err_refuse(err, EINVAL, "Kube.secret is too long"), false;
 	if (from->len > 0)
-		d->ret->secret = (struct bytes){ memcpy(encode_room(d->arena, from->len, 1),
+		d->ret->secret = (struct bytes){ memcpy(encode_alloc(d->arena, from->len, 1),
 							from->data, from->len),
 						 from->len };
 	return true;
@@ -285,7 +285,7 @@ static bool decode_secret(struct decoding *d, const ProtobufCBinaryData *from, s
 
 static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 {
-	struct platform_news *news = encode_room(d->arena, 1, sizeof(*news));
+	struct k8s_news *news = encode_alloc(d->arena, 1, sizeof(*news));
 	struct err why = { 0 };
 	bool good = true;
 
@@ -293,11 +293,11 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 		d->ret->waits = true;
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_CALLED) {
 		*d->ret_answer = answer_done("", d->arena);
-		d->ret->called = encode_room(d->arena, 1, sizeof(*d->ret->called));
+		d->ret->called = encode_alloc(d->arena, 1, sizeof(*d->ret->called));
 		good = local_kube_decode_called(from->called, d->arena, d->ret->called, &why);
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_KUBE) {
-		d->ret->request.type = REQUEST_PLATFORM;
-		d->ret->request.platform = news;
+		d->ret->request.type = REQUEST_K8S;
+		d->ret->request.k8s = news;
 		good = local_kube_decode_update(from->kube, d->arena, news, &why) &&
 		       decode_secret(d, &from->kube->secret, &why);
 	} else {
@@ -310,21 +310,21 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 
 static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
 {
-	struct reclaim *reclaim = encode_room(d->arena, 1, sizeof(*reclaim));
+	struct reclaim *reclaim = encode_alloc(d->arena, 1, sizeof(*reclaim));
 	struct err why = { 0 };
 
 	d->ret->request.type = REQUEST_FORGET;
 	d->ret->request.forget = reclaim;
 	reclaim->epoch = from->epoch;
 	reclaim->stolen = from->stolen;
-	if (take_name(from->name, "Forget.name", reclaim->name, &why))
+	if (pb_decode_name(from->name, "Forget.name", reclaim->name, &why))
 		return 0;
 	return reject(d, "this is not the name of a node", why.text);
 }
 
 static int decode_load(struct decoding *d, const Weft__Local__Load *from)
 {
-	struct load_request *load = encode_room(d->arena, 1, sizeof(*load));
+	struct load_request *load = encode_alloc(d->arena, 1, sizeof(*load));
 	struct err why = { 0 };
 
 	d->ret->request.type = REQUEST_LOAD;
@@ -339,13 +339,13 @@ static const char *copy_name(const char *name, struct arena *arena)
 {
 	size_t len = strnlen(name, NAME_LEN_MAX + 1);
 
-	return memcpy(encode_room(arena, len + 1, 1), name, len);
+	return memcpy(encode_alloc(arena, len + 1, 1), name, len);
 }
 
 static int decode_leader(struct decoding *d, const Weft__Local__LeaderChange *from)
 {
-	struct leader_request *request = encode_room(d->arena, 1, sizeof(*request));
-	const char **without = encode_room(d->arena, LEADER_WITHOUT_MAX, sizeof(*without));
+	struct leader_request *request = encode_alloc(d->arena, 1, sizeof(*request));
+	const char **without = encode_alloc(d->arena, LEADER_WITHOUT_MAX, sizeof(*without));
 
 	for (size_t i = 0; i < from->n_without; i++)
 		without[i] = copy_name(from->without[i], d->arena);
@@ -364,7 +364,7 @@ static int decode_leader(struct decoding *d, const Weft__Local__LeaderChange *fr
 static int decode_explain(struct decoding *d, enum request_type type,
 			  const Weft__Local__Explain *from)
 {
-	struct explain_request *ret = encode_room(d->arena, 1, sizeof(*ret));
+	struct explain_request *ret = encode_alloc(d->arena, 1, sizeof(*ret));
 	const char *help = type == REQUEST_TRACE ? "run 'weftctl help trace'"
 						 : "run 'weftctl help policy explain'";
 
@@ -394,8 +394,8 @@ SAME_NUMBER(QUERY_OF_PATH, WEFT__LOCAL__QUERY_ASK__TOPIC__PATH);
 
 static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 {
-	struct query_request *query = encode_room(d->arena, 1, sizeof(*query));
-	char *node = encode_room(d->arena, NAME_LEN_MAX + 1, 1);
+	struct query_request *query = encode_alloc(d->arena, 1, sizeof(*query));
+	char *node = encode_alloc(d->arena, NAME_LEN_MAX + 1, 1);
 	unsigned topic = (unsigned)from->topic;
 	struct err why = { 0 };
 
@@ -403,7 +403,7 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 	d->ret->request.brief = true;
 	if (topic < QUERY_OF_STATE || topic > QUERY_OF_PATH)
 		return reject(d, "this agent does not know the topic", "run 'weftctl help'");
-	if (topic == QUERY_OF_PATH && !take_name(from->node, "the node's name", node, &why))
+	if (topic == QUERY_OF_PATH && !pb_decode_name(from->node, "the node's name", node, &why))
 		return reject(d, why.text, "run 'weftctl help'");
 	*query = (struct query_request){ (enum query_topic)topic,
 					 from->here ? QUERY_HERE : QUERY_ALL, node };
@@ -413,7 +413,7 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 
 static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 {
-	if (d->listener == LOCAL_DOOR_KUBE)
+	if (d->listener == LOCAL_SOCKET_KUBE)
 		return decode_kube(d, from);
 	switch (from->what_case) {
 	case WEFT__LOCAL__REQUEST__WHAT_CNI:
@@ -459,12 +459,12 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 	}
 }
 
-int local_request_decode(enum local_door listener, struct bytes frame, struct arena *arena,
+int local_request_decode(enum local_socket listener, struct bytes frame, struct arena *arena,
 			 struct local_request *ret, struct bytes *ret_answer, struct err *err)
 {
 	struct decoding d = { listener, ret, arena, ret_answer, err };
 	const Weft__Local__Request *from = NULL;
-	size_t max = listener == LOCAL_DOOR_KUBE ? LOCAL_KUBE_MAX : LOCAL_REQUEST_MAX;
+	size_t max = listener == LOCAL_SOCKET_KUBE ? LOCAL_KUBE_MAX : LOCAL_REQUEST_MAX;
 	struct arena unpacked;
 	struct err why = { 0 };
 	int result;

@@ -64,10 +64,10 @@ struct local_request {
 };
 
 /* The socket on which a request came. Updates from weft-kube are accepted only on its own. */
-enum local_door {
-	LOCAL_DOOR_ROOT,
-	LOCAL_DOOR_ROOT_IN_KUBE, /* the same in Kubernetes, where labels in an ADD are ignored */
-	LOCAL_DOOR_KUBE,
+enum local_socket {
+	LOCAL_SOCKET_ROOT,
+	LOCAL_SOCKET_ROOT_IN_KUBE, /* the same in Kubernetes, where labels in an ADD are ignored */
+	LOCAL_SOCKET_KUBE,
 };
 
 /* Decodes one request, given without its length prefix. If the result is 0, pass the request to the
@@ -75,7 +75,7 @@ enum local_door {
  * a message for weftctl. `err` then says what was wrong. Its code is 0 for the DEL of a pod that
  * cannot exist, which succeeds at once. The answer and all that the request points to are in the
  * arena. */
-int local_request_decode(enum local_door listener, struct bytes frame, struct arena *arena,
+int local_request_decode(enum local_socket listener, struct bytes frame, struct arena *arena,
 			 struct local_request *ret, struct bytes *ret_answer, struct err *err);
 
 /* The framed answer (length included), allocated in the arena. */

@@ -27,7 +27,7 @@ static bool decode_object(const Weft__Local__Object *from, bool strict, struct a
 
 static struct object_list decode_list(const Weft__Local__ObjectList *from, struct arena *arena)
 {
-	struct object *objects = encode_room(arena, from->n_objects, sizeof(*objects));
+	struct object *objects = encode_alloc(arena, from->n_objects, sizeof(*objects));
 	struct object_list list = { .type = (enum object_type)(from->type - 1),
 				    .list = from->list,
 				    .first = from->first,
@@ -42,10 +42,9 @@ static struct object_list decode_list(const Weft__Local__ObjectList *from, struc
 }
 
 /* Skips lists of an unknown type, and objects without a type or a name. */
-static void decode_lists(const Weft__Local__Kube *from, struct arena *arena,
-			 struct platform_news *ret)
+static void decode_lists(const Weft__Local__Kube *from, struct arena *arena, struct k8s_news *ret)
 {
-	struct object_list *lists = encode_room(arena, from->n_objects, sizeof(*lists));
+	struct object_list *lists = encode_alloc(arena, from->n_objects, sizeof(*lists));
 
 	arena->limit = ARENA_UNLIMITED;
 	ret->lists = lists;
@@ -61,7 +60,7 @@ bool local_decode_load(const Weft__Local__Load *from, struct arena *arena, struc
 	struct object *objects;
 
 	arena->limit = ARENA_UNLIMITED;
-	objects = encode_room(arena, from->n_objects, sizeof(*objects));
+	objects = encode_alloc(arena, from->n_objects, sizeof(*objects));
 	*ret = (struct load_request){ from->n_objects, objects };
 	for (size_t i = 0; i < from->n_objects; i++) {
 		struct err why = { 0 };
@@ -101,13 +100,13 @@ static bool read_labels(const struct field *list, struct labels *ret)
 	return good;
 }
 
-static bool read_ports(const struct field *list, struct kind *ret)
+static bool read_ports(const struct field *list, struct pod_identity *ret)
 {
 	struct named_port *port;
 
 	if (!field_is_list(list, &ret->n_ports))
 		return false;
-	ret->ports = port = encode_room(list->reading->arena, ret->n_ports, sizeof(*port));
+	ret->ports = port = encode_alloc(list->reading->arena, ret->n_ports, sizeof(*port));
 	for (struct field item = field_first(list); item.json; field_next(&item), port++) {
 		struct field name = field_member(&item, "name");
 		struct field protocol = field_member(&item, "protocol");
@@ -121,25 +120,26 @@ static bool read_ports(const struct field *list, struct kind *ret)
 	return true;
 }
 
-static bool read_identity(const struct field *root, const char *pod, const struct kind **ret)
+static bool read_identity(const struct field *root, const char *pod,
+			  const struct pod_identity **ret)
 {
 	struct field args = field_member(root, "args"), cni = field_member(&args, "cni");
 	struct field ns = field_member(&cni, "namespace"), labels = field_member(&cni, "labels");
 	struct field ports = field_member(&cni, "ports");
 	struct arena *arena = root->reading->arena;
 	const char *slash = strchr(pod, '/');
-	struct kind *kind;
+	struct pod_identity *kind;
 
 	if (!ns.json && !labels.json && !ports.json)
 		return true;
-	*ret = kind = encode_room(arena, 1, sizeof(*kind));
+	*ret = kind = encode_alloc(arena, 1, sizeof(*kind));
 	kind->ns = slash ? arena_printf(arena, "%.*s", (int)(slash - pod), pod) : "default";
 	return (!ns.json || field_text(&ns, SYNTAX_NAMESPACE, &kind->ns)) &&
 	       read_labels(&labels, &kind->labels) && read_ports(&ports, kind);
 }
 
 bool local_decode_identity(struct bytes config, const char *pod, struct arena *arena,
-			   const struct kind **ret, struct err *err)
+			   const struct pod_identity **ret, struct err *err)
 {
 	struct reading reading = { .arena = arena, .strict = true };
 	cJSON *tree;
@@ -168,11 +168,10 @@ SAME_NUMBER(FINDING_NO, WEFT__LOCAL__FINDING__RESULT__NO);
 SAME_NUMBER(CALL_DONE, WEFT__LOCAL__CALLED__RESULT__DONE);
 SAME_NUMBER(CALL_CHANGED, WEFT__LOCAL__CALLED__RESULT__CHANGED);
 
-static bool decode_node(const Weft__Local__KubeNode *from, struct platform_node *ret,
-			struct err *err)
+static bool decode_node(const Weft__Local__KubeNode *from, struct k8s_node *ret, struct err *err)
 {
-	*ret = (struct platform_node){ .gone = from->gone };
-	if (!take_name(from->name, "KubeNode.name", ret->name, err))
+	*ret = (struct k8s_node){ .gone = from->gone };
+	if (!pb_decode_name(from->name, "KubeNode.name", ret->name, err))
 		return false;
 	if (strlen(from->uid) > NODE_REF_MAX)
 		return err_refuse(err, EINVAL, "KubeNode.uid is too long"), false;
@@ -182,32 +181,32 @@ static bool decode_node(const Weft__Local__KubeNode *from, struct platform_node 
 	return !from->address[0] || text_parse_ip4(from->address, &ret->ip, err) == 0;
 }
 
-static bool decode_finding(const Weft__Local__Finding *from, struct platform_finding *ret,
+static bool decode_finding(const Weft__Local__Finding *from, struct k8s_result *ret,
 			   struct err *err)
 {
 	ret->id = from->id;
 	ret->result = (unsigned)from->result <= FINDING_NO ? (enum finding_result)from->result
 							   : FINDING_FAILED;
-	return (!*from->node || take_name(from->node, "Finding.node", ret->node, err)) &&
-	       take_text(from->node_uid, "Finding.node_uid", ret->ref, NODE_REF_MAX, err);
+	return (!*from->node || pb_decode_name(from->node, "Finding.node", ret->node, err)) &&
+	       pb_decode_text(from->node_uid, "Finding.node_uid", ret->ref, NODE_REF_MAX, err);
 }
 
 bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena,
-			      struct platform_news *ret, struct err *err)
+			      struct k8s_news *ret, struct err *err)
 {
-	struct platform_node *nodes = encode_room(arena, from->n_nodes, sizeof(*nodes));
-	struct platform_finding *findings = encode_room(arena, from->n_findings, sizeof(*findings));
+	struct k8s_node *nodes = encode_alloc(arena, from->n_nodes, sizeof(*nodes));
+	struct k8s_result *findings = encode_alloc(arena, from->n_findings, sizeof(*findings));
 
-	*ret = (struct platform_news){ .takes_calls = true,
-				       .unguarded = from->unguarded,
-				       .list = from->list,
-				       .first = from->first,
-				       .last = from->last,
-				       .n = from->n_nodes,
-				       .nodes = nodes,
-				       .token = bytes_of(arena_strdup(arena, from->token)),
-				       .n_findings = from->n_findings,
-				       .findings = findings };
+	*ret = (struct k8s_news){ .takes_calls = true,
+				  .unguarded = from->unguarded,
+				  .list = from->list,
+				  .first = from->first,
+				  .last = from->last,
+				  .n = from->n_nodes,
+				  .nodes = nodes,
+				  .token = bytes_of(arena_strdup(arena, from->token)),
+				  .n_findings = from->n_findings,
+				  .findings = findings };
 	if (ret->token.len > POD_TOKEN_MAX)
 		return err_refuse(err, EINVAL, "Kube.token is too long"), false;
 	for (size_t i = 0; i < from->n_nodes; i++)
@@ -217,28 +216,27 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 		if (!decode_finding(from->findings[i], &findings[i], err))
 			return false;
 	decode_lists(from, arena, ret);
-	return take_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err);
+	return pb_decode_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err);
 }
 
-static Weft__Local__Question *encode_question(const struct platform_question *from,
-					      struct arena *arena)
+static Weft__Local__Question *encode_question(const struct k8s_question *from, struct arena *arena)
 {
 	Weft__Local__Question *to = NEW(question, arena);
 
 	to->id = from->id;
-	to->token = give_bytes(from->token.data, from->token.len);
+	to->token = pb_borrow_bytes(from->token.data, from->token.len);
 	if (from->token.len == 0)
-		to->node = give_string(from->node);
+		to->node = pb_borrow_string(from->node);
 	return to;
 }
 
-Weft__Local__KubeAnswer *local_kube_encode_answer(const struct platform_answer *from,
+Weft__Local__KubeAnswer *local_kube_encode_answer(const struct k8s_answer *from,
 						  struct arena *arena)
 {
 	Weft__Local__KubeAnswer *to = NEW(kube_answer, arena);
 
-	to->uid = give_bytes(&from->uid, sizeof(from->uid));
-	to->name = give_string(from->name);
+	to->uid = pb_borrow_bytes(&from->uid, sizeof(from->uid));
+	to->name = pb_borrow_string(from->name);
 	to->cluster = encode_bytes_or_none(&from->cluster, sizeof(from->cluster));
 	to->list = from->list;
 	to->namespaces = from->object_lists[OBJECT_NAMESPACE];
@@ -266,12 +264,12 @@ Weft__Local__Call *local_kube_encode_call(const struct store_call *from, struct 
 
 	to->id = from->id;
 	to->type = types[from->type];
-	to->replaces = give_string(from->replaces.text);
+	to->replaces = pb_borrow_string(from->replaces.text);
 	if (from->type == CALL_WRITE_LEDGER) {
-		struct bytes value = shared_value_encode(&from->rows, arena);
+		struct bytes value = configmap_value_encode(&from->rows, arena);
 
-		to->head = shared_head_encode(&from->head, arena);
-		to->value = give_bytes(value.data, value.len);
+		to->head = configmap_head_encode(&from->head, arena);
+		to->value = pb_borrow_bytes(value.data, value.len);
 	}
 	return to;
 }
@@ -281,10 +279,10 @@ static void decode_ledger(const Weft__Local__Called *from, struct arena *arena,
 {
 	struct bytes value = { from->value.data, from->value.len };
 	struct err why = { 0 };
-	int result = shared_head_decode(from->head, &ret->head, &why);
+	int result = configmap_head_decode(from->head, &ret->head, &why);
 
 	if (result == 0 && from->type == WEFT__LOCAL__CALL__TYPE__READ_LEDGER)
-		result = shared_value_decode(value, arena, &ret->rows, &why);
+		result = configmap_value_decode(value, arena, &ret->rows, &why);
 	if (result == 0)
 		return;
 	ret->result = CALL_UNREADABLE;
@@ -297,10 +295,10 @@ bool local_kube_decode_called(const Weft__Local__Called *from, struct arena *are
 	*ret = (struct call_answer){ .id = from->id, .bytes = from->stored_bytes };
 	ret->result = (unsigned)from->result <= CALL_CHANGED ? (enum call_result)from->result
 							     : CALL_FAILED;
-	if (!take_text(from->revision, "Called.revision", ret->revision.text,
-		       sizeof(ret->revision.text) - 1, err) ||
-	    !take_text(from->holder, "Called.holder", ret->holder, NAME_LEN_MAX, err) ||
-	    !take_text(from->text, "Called.text", ret->text, TEXT_LEN_MAX, err))
+	if (!pb_decode_text(from->revision, "Called.revision", ret->revision.text,
+			    sizeof(ret->revision.text) - 1, err) ||
+	    !pb_decode_text(from->holder, "Called.holder", ret->holder, NAME_LEN_MAX, err) ||
+	    !pb_decode_text(from->text, "Called.text", ret->text, TEXT_LEN_MAX, err))
 		return false;
 	if (ret->result == CALL_DONE && *from->revision &&
 	    (from->type == WEFT__LOCAL__CALL__TYPE__READ_HEAD ||

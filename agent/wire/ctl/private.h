@@ -11,7 +11,7 @@
 
 static inline void *new_message(const ProtobufCMessageDescriptor *type, struct arena *arena)
 {
-	void *message = encode_room(arena, 1, type->sizeof_message);
+	void *message = encode_alloc(arena, 1, type->sizeof_message);
 
 	protobuf_c_message_init(type, message);
 	return message;
@@ -24,7 +24,7 @@ static inline void *new_message(const ProtobufCMessageDescriptor *type, struct a
 #define ENCODE_LIST(to, field, items, n, encode_item, arena)                \
 	do {                                                                \
 		(to)->n_##field = (n);                                      \
-		(to)->field = encode_room(arena, (n), sizeof(void *));      \
+		(to)->field = encode_alloc(arena, (n), sizeof(void *));     \
 		for (size_t i_ = 0; i_ < (n); i_++)                         \
 			(to)->field[i_] = encode_item(&(items)[i_], arena); \
 	} while (0)
@@ -44,10 +44,10 @@ void encode_diagnosis(const struct answer *from, Weft__Local__Answer *to, struct
  * encoder also borrows from its argument. A decoder does not, and returns false for bad input. */
 
 bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena,
-			      struct platform_news *ret, struct err *err);
+			      struct k8s_news *ret, struct err *err);
 bool local_kube_decode_called(const Weft__Local__Called *from, struct arena *arena,
 			      struct call_answer *ret, struct err *err);
-Weft__Local__KubeAnswer *local_kube_encode_answer(const struct platform_answer *from,
+Weft__Local__KubeAnswer *local_kube_encode_answer(const struct k8s_answer *from,
 						  struct arena *arena);
 Weft__Local__Call *local_kube_encode_call(const struct store_call *from, struct arena *arena);
 
@@ -62,7 +62,7 @@ bool local_decode_load(const Weft__Local__Load *from, struct arena *arena, struc
 /* Decodes `args.cni` of a CNI configuration. The default namespace comes from `pod` if that is
  * "namespace/name". *ret is NULL if no namespace, labels or ports are given. */
 bool local_decode_identity(struct bytes config, const char *pod, struct arena *arena,
-			   const struct kind **ret, struct err *err);
+			   const struct pod_identity **ret, struct err *err);
 
 /* ---- cni.c */
 

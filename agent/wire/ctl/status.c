@@ -13,42 +13,42 @@
 
 static char *encode_str(const char *text)
 {
-	return give_string(text ? text : "");
+	return pb_borrow_string(text ? text : "");
 }
 
 static char *encode_ip(uint32_t ip, struct arena *arena)
 {
-	return ip ? encode_str(text_ip4(encode_room(arena, TEXT_IP4_MAX, 1), ip)) : encode_str("");
+	return ip ? encode_str(text_ip4(encode_alloc(arena, TEXT_IP4_MAX, 1), ip)) : encode_str("");
 }
 
 static char *encode_any_ip(struct ip ip, struct arena *arena)
 {
-	return ip.len ? encode_str(text_ip(encode_room(arena, TEXT_IP_MAX, 1), ip.b, ip.len))
+	return ip.len ? encode_str(text_ip(encode_alloc(arena, TEXT_IP_MAX, 1), ip.b, ip.len))
 		      : encode_str("");
 }
 
 static char *encode_prefix(struct prefix prefix, struct arena *arena)
 {
 	return encode_str(
-		text_prefix(encode_room(arena, TEXT_PREFIX_MAX, 1), prefix.ip, prefix.len));
+		text_prefix(encode_alloc(arena, TEXT_PREFIX_MAX, 1), prefix.ip, prefix.len));
 }
 
 static char *encode_mac(const struct mac *mac, struct arena *arena)
 {
-	return encode_str(text_mac(encode_room(arena, TEXT_MAC_MAX, 1), mac->b));
+	return encode_str(text_mac(encode_alloc(arena, TEXT_MAC_MAX, 1), mac->b));
 }
 
 static char *encode_endpoint_text(const struct endpoint *endpoint, struct arena *arena)
 {
 	if (endpoint->ip_len == 0)
 		return encode_str("");
-	return encode_str(text_endpoint(encode_room(arena, TEXT_ENDPOINT_MAX, 1), endpoint->ip,
+	return encode_str(text_endpoint(encode_alloc(arena, TEXT_ENDPOINT_MAX, 1), endpoint->ip,
 					endpoint->ip_len, endpoint->port));
 }
 
 static char **encode_strings(const char *const *texts, size_t n, struct arena *arena)
 {
-	char **given = encode_room(arena, n, sizeof(char *));
+	char **given = encode_alloc(arena, n, sizeof(char *));
 
 	for (size_t i = 0; i < n; i++)
 		given[i] = encode_str(texts[i]);
@@ -61,14 +61,14 @@ static char *encode_wg_key(const struct wg_pk *pk, struct arena *arena)
 
 	if (sodium_is_zero(pk->b, sizeof(pk->b)))
 		return encode_str("");
-	return sodium_bin2base64(encode_room(arena, SIZE, 1), SIZE, pk->b, sizeof(pk->b),
+	return sodium_bin2base64(encode_alloc(arena, SIZE, 1), SIZE, pk->b, sizeof(pk->b),
 				 sodium_base64_VARIANT_ORIGINAL);
 }
 
 static void encode_facts(const struct facts *facts, Weft__Local__Peer *to, struct arena *arena)
 {
 	to->n_facts = n_fact_fields;
-	to->facts = encode_room(arena, n_fact_fields, sizeof(Weft__Local__Fact *));
+	to->facts = encode_alloc(arena, n_fact_fields, sizeof(Weft__Local__Fact *));
 	for (size_t i = 0; i < n_fact_fields; i++) {
 		to->facts[i] = NEW(fact, arena);
 		to->facts[i]->name = encode_str(fact_fields[i].name);
@@ -81,7 +81,7 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 	Weft__Local__Peer *to = NEW(peer, arena);
 
 	to->name = encode_str(peer->name);
-	to->uid = give_bytes(&peer->uid, sizeof(peer->uid));
+	to->uid = pb_borrow_bytes(&peer->uid, sizeof(peer->uid));
 	to->state = peer->state;
 	to->endpoint = encode_endpoint_text(&peer->endpoint, arena);
 	to->underlay = encode_any_ip(peer->vtep_ip, arena);
@@ -150,7 +150,7 @@ static Weft__Local__Pod *encode_pod(const struct status_pod *pod, struct arena *
 	to->ip6 = encode_any_ip(pod->ip6, arena);
 	to->ip6_routed = pod->ip6.len && !pod->ip6_dead;
 	to->no_default_route = pod->no_default_route;
-	to->host_if = give_string(pod->host_if);
+	to->host_if = pb_borrow_string(pod->host_if);
 	to->pod = encode_str(pod->pod);
 	to->state = pod->state;
 	to->since_ms = pod->since_ms;
@@ -178,7 +178,7 @@ static Weft__Local__Key *encode_key(const struct status_key *from, struct arena 
 {
 	Weft__Local__Key *to = NEW(key, arena);
 
-	to->id = encode_str(text_key_id(encode_room(arena, TEXT_KEY_ID_MAX, 1), from->id));
+	to->id = encode_str(text_key_id(encode_alloc(arena, TEXT_KEY_ID_MAX, 1), from->id));
 	to->here = from->here;
 	to->nodes_with = from->nodes_with;
 	to->nodes_without = from->nodes_without;
@@ -233,7 +233,7 @@ static Weft__Local__Kernel *encode_kernel(const struct status_report *report, st
 	Weft__Local__Kernel *to = NEW(kernel, arena);
 
 	to->passes = report->kernel_passes;
-	to->repairs = encode_room(arena, DRIFT_KINDS, sizeof(Weft__Local__Counter *));
+	to->repairs = encode_alloc(arena, DRIFT_KINDS, sizeof(Weft__Local__Counter *));
 	for (enum drift_kind i = 0; i < DRIFT_KINDS; i++) {
 		struct status_counter repairs = { drift_kind_name(i), report->kernel_repaired[i],
 						  i };
@@ -258,7 +258,7 @@ static void encode_node(const struct status_report *report, Weft__Local__Status 
 {
 	to->agent_version = encode_str(report->agent_version);
 	to->name = encode_str(report->name);
-	to->uid = give_bytes(&report->uid, sizeof(report->uid));
+	to->uid = pb_borrow_bytes(&report->uid, sizeof(report->uid));
 	to->auth_none = report->auth_none;
 	to->state = report->state;
 	to->detail = encode_str(report->detail);
@@ -288,7 +288,7 @@ static void encode_ipv6(const struct status_report *report, Weft__Local__Status 
 			arena_printf(arena, "%s/%u", encode_any_ip(range.ip, arena), range.len));
 }
 
-static Weft__Local__Keeping *encode_keeping(const struct status_leader *from, struct arena *arena)
+static Weft__Local__Keeping *encode_leader(const struct status_leader *from, struct arena *arena)
 {
 	Weft__Local__Keeping *to = NEW(keeping, arena);
 
@@ -321,12 +321,12 @@ static Weft__Local__Encryption *encode_encryption(const struct status_encryption
 	Weft__Local__Encryption *to = NEW(encryption, arena);
 
 	to->rule = from->rule;
-	to->pairs = encode_room(arena, PAIR_STATES, sizeof(Weft__Local__Counter *));
+	to->pairs = encode_alloc(arena, PAIR_STATES, sizeof(Weft__Local__Counter *));
 	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++)
 		to->pairs[to->n_pairs++] = encode_counter(
 			&(struct status_counter){ pair_state_name(i), from->pairs.in_state[i], i },
 			arena);
-	to->encrypted_by = encode_room(arena, ENCRYPT_ALL, sizeof(Weft__Local__Counter *));
+	to->encrypted_by = encode_alloc(arena, ENCRYPT_ALL, sizeof(Weft__Local__Counter *));
 	for (enum encrypt_rule i = ENCRYPT_ALL; i > ENCRYPT_OFF; i--)
 		to->encrypted_by[to->n_encrypted_by++] =
 			encode_counter(&(struct status_counter){ encrypt_rule_name(i),
@@ -351,7 +351,7 @@ static void encode_cluster(const struct status_report *report, Weft__Local__Stat
 	to->epoch = report->epoch;
 	to->ledger_version = report->ledger_version;
 	to->leader = encode_str(report->leader);
-	to->keeping = encode_keeping(&report->keeping, arena);
+	to->keeping = encode_leader(&report->keeping, arena);
 	to->is_leader = report->is_leader;
 	to->leader_path = encode_str(report->leader_path);
 	to->members = report->members;
@@ -421,11 +421,11 @@ static void encode_paths(const struct query_facts *facts, Weft__Local__QueryNode
 
 	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = n;
 	to->n_path_unsettled = n;
-	to->path_peer = encode_room(arena, n, sizeof(*to->path_peer));
-	to->path_state = encode_room(arena, n, sizeof(*to->path_state));
-	to->path_size = encode_room(arena, n, sizeof(*to->path_size));
-	to->path_rtt_us = encode_room(arena, n, sizeof(*to->path_rtt_us));
-	to->path_unsettled = encode_room(arena, n, sizeof(*to->path_unsettled));
+	to->path_peer = encode_alloc(arena, n, sizeof(*to->path_peer));
+	to->path_state = encode_alloc(arena, n, sizeof(*to->path_state));
+	to->path_size = encode_alloc(arena, n, sizeof(*to->path_size));
+	to->path_rtt_us = encode_alloc(arena, n, sizeof(*to->path_rtt_us));
+	to->path_unsettled = encode_alloc(arena, n, sizeof(*to->path_unsettled));
 	for (size_t i = 0; i < n; i++) {
 		to->path_peer[i] = facts->paths[i].peer;
 		to->path_state[i] = facts->paths[i].state;
@@ -445,14 +445,14 @@ static void encode_events(const struct query_row *row, Weft__Local__QueryNode *t
 	if (facts->more_events_age_ms)
 		to->more_events_age_ms = facts->more_events_age_ms + row->age_ms;
 	to->n_events = facts->n_events;
-	to->events = encode_room(arena, facts->n_events, sizeof(Weft__Local__Event *));
+	to->events = encode_alloc(arena, facts->n_events, sizeof(Weft__Local__Event *));
 	for (size_t i = 0; i < facts->n_events; i++) {
 		Weft__Local__Event *item = to->events[i] = NEW(event, arena);
 
 		item->age_ms = facts->events[i].age_ms + row->age_ms;
 		item->count = facts->events[i].count;
 		item->level = levels[facts->events[i].level];
-		item->text = give_string(facts->events[i].text);
+		item->text = pb_borrow_string(facts->events[i].text);
 	}
 }
 
@@ -461,18 +461,18 @@ static Weft__Local__QueryNode *encode_queried_node(const struct query_row *row, 
 	Weft__Local__QueryNode *to = NEW(query_node, arena);
 	const struct query_facts *facts = row->facts;
 
-	to->name = give_string(row->name);
+	to->name = pb_borrow_string(row->name);
 	to->liveness = row->liveness;
 	to->liveness_ms = row->liveness_ms;
-	to->version = give_string(row->version);
+	to->version = pb_borrow_string(row->version);
 	to->underlay = encode_any_ip(row->underlay, arena);
 	if (!facts)
 		return to;
 	to->answered = true;
 	to->state = facts->state;
-	to->fault = give_string(facts->fault);
-	to->detail = give_string(facts->detail);
-	to->warning = give_string(facts->warning);
+	to->fault = pb_borrow_string(facts->fault);
+	to->detail = pb_borrow_string(facts->detail);
+	to->warning = pb_borrow_string(facts->warning);
 	to->warnings = facts->n_warnings;
 	to->pods = facts->pods;
 	to->blocks = facts->blocks;
@@ -491,12 +491,12 @@ static Weft__Local__FlowEnd *encode_end(const struct flow_end *from, struct aren
 	Weft__Local__FlowEnd *to = NEW(flow_end, arena);
 
 	to->type = from->type;
-	to->name = give_string(from->name);
-	to->address =
-		give_string(text_ip(encode_room(arena, TEXT_IP_MAX, 1), from->ip.b, from->ip.len));
-	to->node = give_string(from->node);
-	to->ns = give_string(from->ns);
-	to->labels = give_string(from->labels);
+	to->name = pb_borrow_string(from->name);
+	to->address = pb_borrow_string(
+		text_ip(encode_alloc(arena, TEXT_IP_MAX, 1), from->ip.b, from->ip.len));
+	to->node = pb_borrow_string(from->node);
+	to->ns = pb_borrow_string(from->ns);
+	to->labels = pb_borrow_string(from->labels);
 	to->labels_known = from->labels_known;
 	return to;
 }
@@ -507,7 +507,7 @@ static Weft__Local__Ruling *encode_side(const struct explained_side *from, struc
 
 	to->verdict = from->verdict;
 	to->reason = from->reason;
-	to->text = give_string(from->text);
+	to->text = pb_borrow_string(from->text);
 	to->n_policies = from->n_policies;
 	to->policies = arena_memdup(arena, from->policies, from->n_policies * sizeof(char *));
 	to->n_details = from->n_details;
@@ -524,7 +524,7 @@ static Weft__Local__Explanation *encode_explanation(const struct explanation *fr
 	to->verdict = from->verdict;
 	to->from = encode_end(&from->from, arena);
 	to->to = encode_end(&from->to, arena);
-	to->port = give_string(from->port);
+	to->port = pb_borrow_string(from->port);
 	to->egress = encode_side(&from->sides[EGRESS], arena);
 	to->ingress = encode_side(&from->sides[INGRESS], arena);
 	return to;
@@ -535,7 +535,7 @@ static Weft__Local__Hop *encode_hop(const struct hop *from, struct arena *arena)
 	Weft__Local__Hop *to = NEW(hop, arena);
 
 	to->result = from->result;
-	to->node = give_string(from->node);
+	to->node = pb_borrow_string(from->node);
 	to->text = encode_text(from->text, arena);
 	to->detail = encode_text(from->detail, arena);
 	return to;
@@ -546,15 +546,15 @@ static Weft__Local__Trace *encode_trace(const struct trace_report *from, struct 
 	Weft__Local__Trace *to = NEW(trace, arena);
 
 	to->verdict = from->verdict;
-	to->summary = give_string(from->summary);
+	to->summary = pb_borrow_string(from->summary);
 	to->from = encode_end(&from->from, arena);
 	to->to = encode_end(&from->to, arena);
-	to->port = give_string(from->port);
+	to->port = pb_borrow_string(from->port);
 	ENCODE_LIST(to, hops, from->hops, from->n_hops, encode_hop, arena);
 	to->n_notes = from->n_notes;
 	to->notes = arena_memdup(arena, from->notes, sizeof(from->notes));
-	to->next = give_string(from->next);
-	to->next_node = give_string(from->next_node);
+	to->next = pb_borrow_string(from->next);
+	to->next_node = pb_borrow_string(from->next_node);
 	return to;
 }
 
@@ -564,9 +564,9 @@ static Weft__Local__Policy *encode_row(const struct policy_row *from, struct are
 	const struct policy_side *sides = from->object->policy.sides;
 	Weft__Local__Policy *to = NEW(policy, arena);
 
-	to->ns = give_string(from->object->ns);
-	to->name = give_string(from->object->name);
-	to->selects = give_string(from->selects);
+	to->ns = pb_borrow_string(from->object->ns);
+	to->name = pb_borrow_string(from->object->name);
+	to->selects = pb_borrow_string(from->selects);
 	to->ingress = sides[INGRESS].applies;
 	to->egress = sides[EGRESS].applies;
 	to->ingress_rules = (uint32_t)sides[INGRESS].n_rules;

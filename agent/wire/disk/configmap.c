@@ -21,7 +21,7 @@ enum {
 
 #define HEX(field) text_hex((char[2 *sizeof(field) + 1]){ 0 }, &(field), sizeof(field))
 
-char *shared_head_encode(const struct ledger_head *head, struct arena *arena)
+char *configmap_head_encode(const struct ledger_head *head, struct arena *arena)
 {
 	return arena_printf(arena,
 			    "format=%d node=%s term=%" PRIu64 " version=%" PRIu64
@@ -62,7 +62,7 @@ static bool decode_hex(const char **text, const char *label, void *ret, size_t l
 	return decode_word(text, label, word) && text_parse_hex(word, ret, len, NULL) == 0;
 }
 
-int shared_head_decode(const char *text, struct ledger_head *ret, struct err *err)
+int configmap_head_decode(const char *text, struct ledger_head *ret, struct err *err)
 {
 	uint64_t format = 0;
 
@@ -108,7 +108,7 @@ static struct rows cut_piece(struct rows *rest)
 	return piece;
 }
 
-struct bytes shared_value_encode(const struct rows *rows, struct arena *arena)
+struct bytes configmap_value_encode(const struct rows *rows, struct arena *arena)
 {
 	size_t len = 2 * sizeof(uint32_t), cap = 0;
 	uint8_t *data = vec_reserve(NULL, &cap, len, 1);
@@ -135,7 +135,8 @@ struct bytes shared_value_encode(const struct rows *rows, struct arena *arena)
 	return value;
 }
 
-int shared_value_decode(struct bytes value, struct arena *arena, struct rows *ret, struct err *err)
+int configmap_value_decode(struct bytes value, struct arena *arena, struct rows *ret,
+			   struct err *err)
 {
 	struct reader r = reader_of(value);
 	uint32_t n_peers = reader_be32(&r), n_blocks = reader_be32(&r);

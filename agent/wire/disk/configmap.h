@@ -15,9 +15,10 @@
 #include "core/api/action.h"
 
 /* Both results are in the arena. */
-char *shared_head_encode(const struct ledger_head *head, struct arena *arena);
-struct bytes shared_value_encode(const struct rows *rows, struct arena *arena);
+char *configmap_head_encode(const struct ledger_head *head, struct arena *arena);
+struct bytes configmap_value_encode(const struct rows *rows, struct arena *arena);
 
-int shared_head_decode(const char *text, struct ledger_head *ret, struct err *err);
+int configmap_head_decode(const char *text, struct ledger_head *ret, struct err *err);
 /* The rows are in the arena, in the order in which they were given. */
-int shared_value_decode(struct bytes value, struct arena *arena, struct rows *ret, struct err *err);
+int configmap_value_decode(struct bytes value, struct arena *arena, struct rows *ret,
+			   struct err *err);

@@ -116,7 +116,7 @@ static void code_string(struct codec *c, char *buf, size_t size)
 /* Codes a string that the record only points to. A decoded one is in the arena. */
 static const char *code_name(struct codec *c, const char *name, size_t max)
 {
-	char *buf = c->r ? encode_room(c->arena, max + 1, 1) : give_string(name ? name : "");
+	char *buf = c->r ? encode_alloc(c->arena, max + 1, 1) : pb_borrow_string(name ? name : "");
 
 	code_string(c, buf, max + 1);
 	return buf;
@@ -192,7 +192,7 @@ static void code_caps(struct codec *c, struct pod_caps *caps)
 	NUMBER(c, caps->n_ports, 2);
 	if (!require(c, caps->n_ports <= POD_PORTS_MAX))
 		return;
-	ports = encode_room(c->arena, caps->n_ports, sizeof(*ports));
+	ports = encode_alloc(c->arena, caps->n_ports, sizeof(*ports));
 	for (size_t i = 0; i < caps->n_ports; i++)
 		ports[i] = code_port(c, c->r ? (struct host_port){ 0 } : caps->ports[i]);
 	caps->ports = ports;
@@ -213,7 +213,7 @@ static void code_pod(struct codec *c, struct record_pod *pod, enum record_type t
 	NUMBER(c, pod->mtu, 4);
 	NUMBER(c, pod->made_at_s, 8);
 	code_string(c, pod->uid, sizeof(pod->uid));
-	pod->kind = code_blob(c, pod->kind);
+	pod->identity = code_blob(c, pod->identity);
 	BYTES(c, pod->prefix6.b);
 	code_caps(c, &pod->caps);
 }
@@ -243,7 +243,7 @@ _Static_assert(OBJECT_BYTES_MAX + 4096 <= WIRE_RECORD_MAX, "each object fits int
 /* The JSON fills the rest of the record. A deleted object has none. */
 static void code_object(struct codec *c, const struct object **field)
 {
-	struct object *object = encode_room(c->arena, 1, sizeof(*object));
+	struct object *object = encode_alloc(c->arena, 1, sizeof(*object));
 	enum object_type type;
 
 	*object = c->r ? (struct object){ .gone = true, .trouble = "" } : **field;

@@ -435,7 +435,7 @@ static void read_pod(const struct field *root, const struct field *metadata, str
 	struct field containers = field_member(&spec, "containers");
 	struct field init = field_member(&spec, "initContainers");
 	struct arena *arena = root->reading->arena;
-	struct kind kind = { .ns = ret->ns };
+	struct pod_identity kind = { .ns = ret->ns };
 	struct named_ports ports = { 0 };
 
 	ret->pod.uid = "";
@@ -447,7 +447,7 @@ static void read_pod(const struct field *root, const struct field *metadata, str
 		return;
 	kind.n_ports = ports.n;
 	kind.ports = arena_memdup(arena, ports.items, ports.n * sizeof(*ports.items));
-	ret->pod.kind = arena_memdup(arena, &kind, sizeof(kind));
+	ret->pod.identity = arena_memdup(arena, &kind, sizeof(kind));
 }
 
 /* Returns false only if the object's type or name cannot be read. */

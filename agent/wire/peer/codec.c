@@ -115,8 +115,8 @@ static void decode_facts(const Weft__Peer__MemberBody *from, struct facts *ret)
 		const char *text;
 
 		memcpy(&text, (const char *)from + field->wire_offset, sizeof(text));
-		(void)take_text(text, field->name, (char *)ret + field->offset, field->size - 1,
-				NULL);
+		(void)pb_decode_text(text, field->name, (char *)ret + field->offset,
+				     field->size - 1, NULL);
 	}
 }
 
@@ -191,7 +191,7 @@ static const struct pb_field path_fault_fields[] = {
 	{ FIELD(PATH_FAULT, minute, minute), PB_NUMBER },
 	{ FIELD(PATH_FAULT, unreachable, unreachable), PB_LENIENT, .max = UINT8_MAX },
 	{ FIELD(PATH_FAULT, mtu, mtu), PB_LENIENT, .max = UINT16_MAX },
-	{ FIELD(PATH_FAULT, kernel, kernel), PB_LENIENT, .max = KERNEL_TROUBLE_COUNT - 1 },
+	{ FIELD(PATH_FAULT, kernel, kernel), PB_LENIENT, .max = KERNEL_ERROR_COUNT - 1 },
 };
 static const struct pb_table path_fault_table = { &weft__peer__path_fault__descriptor,
 						  FIELDS(path_fault_fields) };
@@ -217,7 +217,7 @@ static const struct pb_field member_body_fields[] = {
 	{ FIELD(MEMBER_BODY, mtu, mtu), PB_NUMBER, .max = UINT16_MAX },
 	{ ARRAY(MEMBER_BODY, key_ids, keys.id, keys.n), PB_NUMBER },
 	{ FIELD(MEMBER_BODY, takes, takes), PB_BOOL },
-	{ FIELD(MEMBER_BODY, card, card), PB_BYTES_OR_NONE },
+	{ FIELD(MEMBER_BODY, nic, nic), PB_BYTES_OR_NONE },
 	{ FIELD(MEMBER_BODY, ipv6, ipv6), PB_BOOL },
 	{ FIELD(MEMBER_BODY, answers_probes, answers_probes), PB_BOOL },
 	{ LIST(MEMBER_BODY, faults, faults, n_faults), PB_MESSAGE, .table = &path_fault_table },
@@ -236,8 +236,8 @@ static bool decode_member_body(struct pb_decoder *d, const void *pb, void *ours)
 		return false;
 	ret->node_ip = ip_to4(&node_ip);
 	/* A group address would make a switch flood the packets of the member's pods. */
-	if (ret->card.b[0] & 1)
-		ret->card = (struct mac){ 0 };
+	if (ret->nic.b[0] & 1)
+		ret->nic = (struct mac){ 0 };
 	ret->wg = wg_part_decode(pb_bytes_of(&from->wg));
 	decode_facts(from, &ret->facts);
 	drop_unknown_faults(from, ret);
@@ -249,14 +249,14 @@ static void encode_member_body(const void *ours, void *pb, struct arena *arena)
 	const struct member_body *from = ours;
 	Weft__Peer__MemberBody *to = pb;
 	struct ip node_ip = ip_from4(from->node_ip);
-	uint8_t *wg = encode_room(arena, WG_PART_MAX, 1);
+	uint8_t *wg = encode_alloc(arena, WG_PART_MAX, 1);
 
 	if (from->vtep_ip.len == 16)
-		to->vtep_ip6 = give_bytes(from->vtep_ip.b, 16);
+		to->vtep_ip6 = pb_borrow_bytes(from->vtep_ip.b, 16);
 	else
 		to->vtep_ip4 = encode_bytes_or_none(from->vtep_ip.b, 4);
 	to->node_ip4 = encode_bytes_or_none(arena_memdup(arena, node_ip.b, 4), 4);
-	to->wg = give_bytes(wg, wg_part_encode(&from->wg, wg));
+	to->wg = pb_borrow_bytes(wg, wg_part_encode(&from->wg, wg));
 	encode_facts(&from->facts, to, arena);
 }
 
@@ -332,7 +332,7 @@ static const struct pb_field want_members_fields[] = {
 	{ LIST(WANT_MEMBERS, leaves, leaves, n_leaves), PB_NUMBER },
 	{ FIELD(WANT_MEMBERS, buckets, buckets), PB_BYTES_OR_NONE },
 	{ FIELD(WANT_MEMBERS, after, after), PB_BYTES_OR_NONE },
-	{ FIELD(WANT_MEMBERS, upto, upto), PB_BYTES_OR_NONE },
+	{ FIELD(WANT_MEMBERS, up_to, up_to), PB_BYTES_OR_NONE },
 };
 static const struct pb_table want_members_table = { &weft__peer__want_members__descriptor,
 						    FIELDS(want_members_fields) };
@@ -375,7 +375,7 @@ static bool decode_slice(struct pb_decoder *d, const void *pb, void *ours)
 	size_t n = (size_t)__builtin_popcountll(from->given);
 	struct slice_entry *entries;
 
-	if (from->n_names != n || from->kinds.len != n * sizeof(struct identity_id))
+	if (from->n_names != n || from->identities.len != n * sizeof(struct identity_id))
 		return pb_refuse(d, "Slice has columns of different lengths");
 	if ((from->pending | from->given) & ~from->used)
 		return pb_refuse(d, "Slice.used lacks an address of pending or given");
@@ -383,7 +383,7 @@ static bool decode_slice(struct pb_decoder *d, const void *pb, void *ours)
 	for (size_t i = 0; entries && i < n; i++) {
 		if (!decode_pod_name(d, &from->names[i], &entries[i].name))
 			return false;
-		entries[i].kind = ((const struct identity_id *)from->kinds.data)[i];
+		entries[i].identity = ((const struct identity_id *)from->identities.data)[i];
 	}
 	return entries != NULL;
 }
@@ -393,15 +393,16 @@ static void encode_slice(const void *ours, void *pb, struct arena *arena)
 	const struct slice_update *from = ours;
 	Weft__Peer__Slice *to = pb;
 	size_t n = (size_t)__builtin_popcountll(from->given);
-	struct identity_id *kinds = encode_room(arena, n, sizeof(*kinds));
+	struct identity_id *identities = encode_alloc(arena, n, sizeof(*identities));
 
 	to->n_names = n;
-	to->names = encode_room(arena, n, sizeof(*to->names));
+	to->names = encode_alloc(arena, n, sizeof(*to->names));
 	for (size_t i = 0; i < n; i++) {
-		to->names[i] = give_bytes(from->entries[i].name, strlen(from->entries[i].name));
-		kinds[i] = from->entries[i].kind;
+		to->names[i] =
+			pb_borrow_bytes(from->entries[i].name, strlen(from->entries[i].name));
+		identities[i] = from->entries[i].identity;
 	}
-	to->kinds = give_bytes(kinds, n * sizeof(*kinds));
+	to->identities = pb_borrow_bytes(identities, n * sizeof(*identities));
 }
 
 static const struct pb_table slice_table = { &weft__peer__slice__descriptor, FIELDS(slice_fields),
@@ -410,7 +411,8 @@ static const struct pb_table slice_table = { &weft__peer__slice__descriptor, FIE
 #define SLICES Weft__Peer__Slices, struct slice_batch
 static const struct pb_field slices_fields[] = {
 	{ LIST(SLICES, slices, slices, n_slices), PB_MESSAGE, .table = &slice_table },
-	{ LIST(SLICES, kinds, kinds, n_kinds), PB_BLOB, .max = SIZE_MAX }, /* The core checks. */
+	/* The core checks. */
+	{ LIST(SLICES, identities, identities, n_identities), PB_BLOB, .max = SIZE_MAX },
 	{ FIELD(SLICES, page, page), PB_BOOL },
 	{ FIELD(SLICES, done, n_done), PB_NUMBER },
 };
@@ -430,11 +432,11 @@ static bool decode_want_slices(struct pb_decoder *d, const void *pb, void *ours)
 
 	if (from->n_leaves != from->n_blocks)
 		return pb_refuse(d, "WantSlices has columns of different lengths");
-	ret->n_kinds = from->kinds.len / sizeof(struct identity_id);
-	ret->kinds = (const struct identity_id *)from->kinds.data;
-	return (from->kinds.len % sizeof(struct identity_id) == 0 &&
-		ret->n_kinds <= FRAME_IDENTITIES_MAX) ||
-	       pb_refuse(d, "WantSlices.kinds has too many ids, or a part of one");
+	ret->n_identities = from->identities.len / sizeof(struct identity_id);
+	ret->identities = (const struct identity_id *)from->identities.data;
+	return (from->identities.len % sizeof(struct identity_id) == 0 &&
+		ret->n_identities <= FRAME_IDENTITIES_MAX) ||
+	       pb_refuse(d, "WantSlices.identities has too many ids, or a part of one");
 }
 
 static void encode_want_slices(const void *ours, void *pb, struct arena *arena)
@@ -443,7 +445,8 @@ static void encode_want_slices(const void *ours, void *pb, struct arena *arena)
 	Weft__Peer__WantSlices *to = pb;
 
 	(void)arena;
-	to->kinds = give_bytes(from->kinds, from->n_kinds * sizeof(*from->kinds));
+	to->identities =
+		pb_borrow_bytes(from->identities, from->n_identities * sizeof(*from->identities));
 }
 
 static const struct pb_table want_slices_table = { &weft__peer__want_slices__descriptor,
@@ -479,25 +482,26 @@ static bool is_empty_flow(const void *ours)
 static const struct pb_table flow_table = { &weft__peer__flow__descriptor, FIELDS(flow_fields),
 					    decode_flow, .is_empty = is_empty_flow };
 
-#define SIGHTING Weft__Peer__Sighting, struct sighting
-static const struct pb_field sighting_fields[] = {
-	{ FIELD(SIGHTING, fate, fate), PB_LENIENT, .max = FATE_COUNT - 1, .fallback = FATE_SEEN },
-	{ FIELD(SIGHTING, first, first), PB_MESSAGE, .table = &flow_table },
-	{ FIELD(SIGHTING, last, last), PB_MESSAGE, .table = &flow_table },
-	{ FIELD(SIGHTING, in, in), PB_TEXT },
-	{ FIELD(SIGHTING, out, out), PB_TEXT },
-	{ FIELD(SIGHTING, family, family), PB_TEXT },
-	{ FIELD(SIGHTING, table, table), PB_TEXT },
-	{ FIELD(SIGHTING, chain, chain), PB_TEXT },
-	{ FIELD(SIGHTING, handle, handle), PB_NUMBER },
-	{ FIELD(SIGHTING, comment, comment), PB_TEXT },
-	{ FIELD(SIGHTING, by_policy, by_policy), PB_BOOL },
-	{ FIELD(SIGHTING, rule, rule), PB_TEXT },
-	{ FIELD(SIGHTING, base_chain, base_chain), PB_TEXT },
-	{ FIELD(SIGHTING, met_ufw, met_ufw), PB_BOOL },
+#define PACKET_TRACE Weft__Peer__PacketTrace, struct packet_trace
+static const struct pb_field packet_trace_fields[] = {
+	{ FIELD(PACKET_TRACE, verdict, verdict), PB_LENIENT, .max = PACKET_VERDICT_COUNT - 1,
+	  .fallback = PACKET_IS_SEEN },
+	{ FIELD(PACKET_TRACE, first, first), PB_MESSAGE, .table = &flow_table },
+	{ FIELD(PACKET_TRACE, last, last), PB_MESSAGE, .table = &flow_table },
+	{ FIELD(PACKET_TRACE, in, in), PB_TEXT },
+	{ FIELD(PACKET_TRACE, out, out), PB_TEXT },
+	{ FIELD(PACKET_TRACE, family, family), PB_TEXT },
+	{ FIELD(PACKET_TRACE, table, table), PB_TEXT },
+	{ FIELD(PACKET_TRACE, chain, chain), PB_TEXT },
+	{ FIELD(PACKET_TRACE, handle, handle), PB_NUMBER },
+	{ FIELD(PACKET_TRACE, comment, comment), PB_TEXT },
+	{ FIELD(PACKET_TRACE, by_policy, by_policy), PB_BOOL },
+	{ FIELD(PACKET_TRACE, rule, rule), PB_TEXT },
+	{ FIELD(PACKET_TRACE, base_chain, base_chain), PB_TEXT },
+	{ FIELD(PACKET_TRACE, met_ufw, met_ufw), PB_BOOL },
 };
-static const struct pb_table sighting_table = { &weft__peer__sighting__descriptor,
-						FIELDS(sighting_fields) };
+static const struct pb_table packet_trace_table = { &weft__peer__packet_trace__descriptor,
+						    FIELDS(packet_trace_fields) };
 
 #define ROUTE_LOOKUP Weft__Peer__RouteLookup, struct route_lookup
 static const struct pb_field route_lookup_fields[] = {
@@ -530,8 +534,8 @@ static const struct pb_field capture_fields[] = {
 	{ FIELD(CAPTURE, number, number), PB_NUMBER },
 	{ FIELD(CAPTURE, step, step), PB_LENIENT, .max = CAPTURE_STEP_COUNT - 1 },
 	{ FIELD(CAPTURE, flow, flow), PB_MESSAGE, .table = &flow_table },
-	{ FIELD(CAPTURE, packet, packet), PB_MESSAGE, .table = &sighting_table },
-	{ FIELD(CAPTURE, tunnel, tunnel), PB_MESSAGE, .table = &sighting_table },
+	{ FIELD(CAPTURE, packet, packet), PB_MESSAGE, .table = &packet_trace_table },
+	{ FIELD(CAPTURE, tunnel, tunnel), PB_MESSAGE, .table = &packet_trace_table },
 	{ FIELD(CAPTURE, legacy, legacy), PB_BOOL },
 	{ FIELD(CAPTURE, lossy, lossy), PB_BOOL },
 	{ FIELD(CAPTURE, text, text), PB_TEXT },
@@ -656,10 +660,10 @@ static void encode_query_body(const void *ours, void *pb, struct arena *arena)
 	size_t n = from->n_paths;
 
 	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = n;
-	to->path_peer = encode_room(arena, n, sizeof(uint32_t));
-	to->path_state = encode_room(arena, n, sizeof(uint32_t));
-	to->path_size = encode_room(arena, n, sizeof(uint32_t));
-	to->path_rtt_us = encode_room(arena, n, sizeof(uint32_t));
+	to->path_peer = encode_alloc(arena, n, sizeof(uint32_t));
+	to->path_state = encode_alloc(arena, n, sizeof(uint32_t));
+	to->path_size = encode_alloc(arena, n, sizeof(uint32_t));
+	to->path_rtt_us = encode_alloc(arena, n, sizeof(uint32_t));
 	for (size_t i = 0; i < n; i++) {
 		const struct query_path *path = &from->paths[i];
 

@@ -293,7 +293,7 @@ static Weft__Peer__Endpoint *encode_endpoint(const struct endpoint *endpoint, st
 {
 	Weft__Peer__Endpoint to = WEFT__PEER__ENDPOINT__INIT;
 
-	to.ip = give_bytes(endpoint->ip, endpoint->ip_len);
+	to.ip = pb_borrow_bytes(endpoint->ip, endpoint->ip_len);
 	to.port = endpoint->port;
 	return endpoint->ip_len ? arena_memdup(arena, &to, sizeof(to)) : NULL;
 }
@@ -310,24 +310,24 @@ static bool encode_value(const struct pb_field *field, const void *from, void *t
 		return true;
 	case PB_BYTES:
 	case PB_UID:
-		*(ProtobufCBinaryData *)to = give_bytes(from, field->at.size);
+		*(ProtobufCBinaryData *)to = pb_borrow_bytes(from, field->at.size);
 		return true;
 	case PB_BYTES_OR_NONE:
 		*(ProtobufCBinaryData *)to = encode_bytes_or_none(from, field->at.size);
 		return true;
 	case PB_IP:
-		*(ProtobufCBinaryData *)to =
-			give_bytes(((const struct ip *)from)->b, ((const struct ip *)from)->len);
+		*(ProtobufCBinaryData *)to = pb_borrow_bytes(((const struct ip *)from)->b,
+							     ((const struct ip *)from)->len);
 		return true;
 	case PB_BLOB:
-		*(ProtobufCBinaryData *)to = give_bytes(((const struct bytes *)from)->data,
-							((const struct bytes *)from)->len);
+		*(ProtobufCBinaryData *)to = pb_borrow_bytes(((const struct bytes *)from)->data,
+							     ((const struct bytes *)from)->len);
 		return true;
 	case PB_TEXT_BYTES:
-		*(ProtobufCBinaryData *)to = give_bytes(from, strlen(from));
+		*(ProtobufCBinaryData *)to = pb_borrow_bytes(from, strlen(from));
 		return true;
 	case PB_NAME:
-		return store_pointer(to, give_string(from));
+		return store_pointer(to, pb_borrow_string(from));
 	case PB_TEXT:
 		return store_pointer(to, encode_text(from, arena));
 	case PB_ENDPOINT:
@@ -353,7 +353,7 @@ static void encode_field(const struct pb_field *field, const char *ours, char *p
 	if (at->repeated) {
 		n = load_number(ours + at->count_offset, sizeof(n));
 		assert(at->pointer || n * at->size <= at->array_size);
-		to = store_pointer(to, encode_room(arena, n, at->pb_size));
+		to = store_pointer(to, encode_alloc(arena, n, at->pb_size));
 	}
 	for (size_t i = 0; i < n; i++)
 		n_sent +=
@@ -364,7 +364,7 @@ static void encode_field(const struct pb_field *field, const char *ours, char *p
 
 void *pb_build(const struct pb_table *table, const void *ours, struct arena *arena)
 {
-	void *pb = encode_room(arena, 1, table->descriptor->sizeof_message);
+	void *pb = encode_alloc(arena, 1, table->descriptor->sizeof_message);
 
 	protobuf_c_message_init(table->descriptor, pb);
 	for (const struct pb_field *field = table->fields; field < table->fields + table->n_fields;
@@ -378,7 +378,7 @@ void *pb_build(const struct pb_table *table, const void *ours, struct arena *are
 struct bytes pb_encode(const struct pb_table *table, const void *ours, struct arena *arena)
 {
 	const ProtobufCMessage *pb = pb_build(table, ours, arena);
-	uint8_t *packed = encode_room(arena, protobuf_c_message_get_packed_size(pb), 1);
+	uint8_t *packed = encode_alloc(arena, protobuf_c_message_get_packed_size(pb), 1);
 
 	return (struct bytes){ packed, protobuf_c_message_pack(pb, packed) };
 }

@@ -234,7 +234,7 @@ static void encode_config(const void *ours, void *pb, struct arena *arena)
 	Weft__Peer__Config *to = pb;
 
 	(void)arena;
-	to->banned = give_bytes(from->banned, from->n_banned * sizeof(struct uid));
+	to->banned = pb_borrow_bytes(from->banned, from->n_banned * sizeof(struct uid));
 }
 
 static const struct pb_table config_table = { &weft__peer__config__descriptor,
@@ -293,7 +293,7 @@ static void encode_peer_row(const void *ours, void *pb, struct arena *arena)
 	for (size_t i = 0; i < reply.n_blocks; i++)
 		reply.blocks[i] = from->last_reply.blocks[i];
 	packed = pb_encode(&last_reply_table, &reply, arena);
-	to->last_reply = give_bytes(packed.data, packed.len);
+	to->last_reply = pb_borrow_bytes(packed.data, packed.len);
 }
 
 static const struct pb_table peer_row_table = { &weft__peer__peer_row__descriptor,
@@ -376,27 +376,27 @@ static uint32_t owner_ref(struct owners *owners, const struct uid *uid)
 	for (at = hash % n_slots; owners->slots[at]; at = (at + 1) % n_slots)
 		if (memcmp(owners->list[owners->slots[at] - 1].data, uid->b, sizeof(uid->b)) == 0)
 			return owners->slots[at];
-	owners->list[owners->n++] = give_bytes(uid->b, sizeof(uid->b));
+	owners->list[owners->n++] = pb_borrow_bytes(uid->b, sizeof(uid->b));
 	return owners->slots[at] = (uint32_t)owners->n;
 }
 
 static Weft__Peer__BlockRows *encode_block_rows(const struct rows *rows, struct arena *arena)
 {
-	Weft__Peer__BlockRows *to = encode_room(arena, 1, sizeof(*to));
-	struct owners *owners = encode_room(arena, 1, sizeof(*owners));
+	Weft__Peer__BlockRows *to = encode_alloc(arena, 1, sizeof(*to));
+	struct owners *owners = encode_alloc(arena, 1, sizeof(*owners));
 	size_t n = rows->n_blocks;
 
 	weft__peer__block_rows__init(to);
-	owners->list = encode_room(arena, n, sizeof(*owners->list));
+	owners->list = encode_alloc(arena, n, sizeof(*owners->list));
 	to->n_block = to->n_owner_ref = to->n_state = to->n_weak = to->n_changed = n;
 	to->n_evidence = to->n_minute = n;
-	to->block = encode_room(arena, n, sizeof(*to->block));
-	to->owner_ref = encode_room(arena, n, sizeof(*to->owner_ref));
-	to->state = encode_room(arena, n, sizeof(*to->state));
-	to->weak = encode_room(arena, n, sizeof(*to->weak));
-	to->evidence = encode_room(arena, n, sizeof(*to->evidence));
-	to->minute = encode_room(arena, n, sizeof(*to->minute));
-	to->changed = encode_room(arena, n, sizeof(*to->changed));
+	to->block = encode_alloc(arena, n, sizeof(*to->block));
+	to->owner_ref = encode_alloc(arena, n, sizeof(*to->owner_ref));
+	to->state = encode_alloc(arena, n, sizeof(*to->state));
+	to->weak = encode_alloc(arena, n, sizeof(*to->weak));
+	to->evidence = encode_alloc(arena, n, sizeof(*to->evidence));
+	to->minute = encode_alloc(arena, n, sizeof(*to->minute));
+	to->changed = encode_alloc(arena, n, sizeof(*to->changed));
 	for (size_t i = 0; i < n; i++) {
 		const struct block_change *change = &rows->blocks[i];
 
@@ -444,7 +444,7 @@ const struct pb_table rows_table = { &weft__peer__rows__descriptor, FIELDS(rows_
 #define FEED Weft__Peer__Feed, struct feed
 static const struct pb_field feed_fields[] = {
 	{ FIELD(FEED, after, after), PB_NUMBER },
-	{ FIELD(FEED, upto, upto), PB_NUMBER },
+	{ FIELD(FEED, up_to, up_to), PB_NUMBER },
 	{ FIELD(FEED, cursor, cursor), PB_NUMBER },
 	{ FIELD(FEED, complete, complete), PB_BOOL },
 	{ FIELD(FEED, want, want), PB_BOOL },

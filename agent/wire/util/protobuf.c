@@ -281,8 +281,8 @@ static bool is_zero(const uint8_t *data, size_t len)
 
 /* ---- decoding */
 
-bool take_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
-	       struct err *err)
+bool pb_decode_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
+		    struct err *err)
 {
 	if (!text_is_name(from, NAME_LEN_MAX)) {
 		err_refuse(err, EBADMSG, "%s is not 1 to %d printable characters without a blank",
@@ -293,7 +293,7 @@ bool take_name(const char *from, const char *field, char ret[static NAME_LEN_MAX
 	return true;
 }
 
-bool take_text(const char *from, const char *field, char *ret, size_t max, struct err *err)
+bool pb_decode_text(const char *from, const char *field, char *ret, size_t max, struct err *err)
 {
 	size_t len = strlen(from);
 
@@ -308,17 +308,17 @@ bool take_text(const char *from, const char *field, char *ret, size_t max, struc
 
 /* ---- encoding */
 
-ProtobufCBinaryData give_bytes(const void *data, size_t len)
+ProtobufCBinaryData pb_borrow_bytes(const void *data, size_t len)
 {
 	return (ProtobufCBinaryData){ .data = (uint8_t *)(uintptr_t)data, .len = len };
 }
 
 ProtobufCBinaryData encode_bytes_or_none(const void *data, size_t len)
 {
-	return give_bytes(data, is_zero(data, len) ? 0 : len);
+	return pb_borrow_bytes(data, is_zero(data, len) ? 0 : len);
 }
 
-char *give_string(const char *text)
+char *pb_borrow_string(const char *text)
 {
 	return (char *)(uintptr_t)text;
 }
@@ -326,13 +326,13 @@ char *give_string(const char *text)
 char *encode_text(const char *text, struct arena *arena)
 {
 	size_t len = strnlen(text, WIRE_STRING_MAX);
-	char *copy = encode_room(arena, len + 1, 1);
+	char *copy = encode_alloc(arena, len + 1, 1);
 
 	text_copy_printable(copy, text, len);
 	return copy;
 }
 
-void *encode_room(struct arena *arena, size_t count, size_t size)
+void *encode_alloc(struct arena *arena, size_t count, size_t size)
 {
 	void *room = arena_array(arena, count, size);
 

@@ -56,19 +56,19 @@ static inline struct bytes pb_bytes_of(const ProtobufCBinaryData *from)
 
 /* Accepts 1 to NAME_LEN_MAX printable characters without a blank, which are safe as a key and in
  * logs. */
-bool take_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
-	       struct err *err);
+bool pb_decode_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
+		    struct err *err);
 /* At most max characters for people to read; what is not plain ASCII becomes '?'. */
-bool take_text(const char *from, const char *field, char *ret, size_t max, struct err *err);
+bool pb_decode_text(const char *from, const char *field, char *ret, size_t max, struct err *err);
 
-ProtobufCBinaryData give_bytes(const void *data, size_t len);
+ProtobufCBinaryData pb_borrow_bytes(const void *data, size_t len);
 /* Returns an empty field if all bytes are zero. */
 ProtobufCBinaryData encode_bytes_or_none(const void *data, size_t len);
 /* Casts const away for a generated struct. This is safe, because packing only reads. */
-char *give_string(const char *text);
+char *pb_borrow_string(const char *text);
 /* A sentence, cut to the length that a frame may carry; '?' replaces all but plain ASCII. */
 char *encode_text(const char *text, struct arena *arena);
 /* Allocates from the arena, and asserts success. The caller must have bounded the size. */
-void *encode_room(struct arena *arena, size_t count, size_t size);
+void *encode_alloc(struct arena *arena, size_t count, size_t size);
 
 enum { WIRE_STRING_MAX = 253 };

@@ -153,7 +153,7 @@ static void in_a_platform(void)
 						   "WEFT_CNI_BIN_DIR=/opt/cni/bin "
 						   "WEFT_CNI_CONF_DIR=/etc/cni/net.d/");
 
-	CHECK(o.config.platform && o.kube_group == 6786);
+	CHECK(o.config.k8s && o.kube_group == 6786);
 	CHECK_STR(o.cni_bin_dir, "/opt/cni/bin");
 	CHECK_STR(o.cni_conf_dir, "/etc/cni/net.d");
 	CHECK_STR(o.cni_shim, "/usr/local/libexec/cni/weft");
@@ -161,7 +161,7 @@ static void in_a_platform(void)
 	CHECK_INT(o.reset, RESET_NO);
 	options_done(&o);
 	o = accepted("--auth=none --metrics-address off --cni-shim /x", "");
-	CHECK(!o.config.platform && o.metrics.ip_len == 0 && !o.cni_bin_dir[0]);
+	CHECK(!o.config.k8s && o.metrics.ip_len == 0 && !o.cni_bin_dir[0]);
 	CHECK_STR(o.cni_shim, "/x");
 	options_done(&o);
 	o = accepted("--auth=none --metrics-address [::1]:99", "");

@@ -186,7 +186,7 @@ static void the_event_ring_keeps_trouble_that_is_not_printed(void)
 	REQUIRE(event_ring.n == 4);
 	CHECK(event_ring.lines[0]->level == EVENT_RING_WARN && !event_ring.lines[0]->of_nodes);
 	CHECK(event_ring.lines[1]->of_nodes && event_ring.lines[1]->count == 1);
-	CHECK(event_ring.lines[2]->level == EVENT_RING_NEWS &&
+	CHECK(event_ring.lines[2]->level == EVENT_RING_CLUSTER &&
 	      event_ring.lines[3]->level == EVENT_RING_INFO);
 	event_ring_done(&event_ring);
 	world_done(&w);
@@ -194,17 +194,17 @@ static void the_event_ring_keeps_trouble_that_is_not_printed(void)
 
 static void words_of_errors(void)
 {
-	char words[LOG_WORDS_MAX];
+	char words[LOG_ERROR_TEXT_MAX];
 	struct err err = { 0 };
 	enum log_level level = LOG_BUG;
 
 	err_set(&err, ENOSPC, "write '/var/lib/weft/node.log'");
-	CHECK_STR(log_words(words, &err),
+	CHECK_STR(log_error_text(words, &err),
 		  "write '/var/lib/weft/node.log': No space left on device");
 	err_set(&err, EINVAL, "set an option"); /* weft-tidy: as a call answers */
-	CHECK_STR(log_words(words, &err), "set an option: Invalid argument");
+	CHECK_STR(log_error_text(words, &err), "set an option: Invalid argument");
 	err_refuse(&err, EWOULDBLOCK, "another weftd (pid 7) uses /run/weft");
-	CHECK_STR(log_words(words, &err), "another weftd (pid 7) uses /run/weft");
+	CHECK_STR(log_error_text(words, &err), "another weftd (pid 7) uses /run/weft");
 	CHECK_INT(log_parse_level("debug", &level, &err), 0);
 	CHECK_INT(level, LOG_DEBUG);
 	CHECK_INT(log_parse_level("peer", &level, &err), -EINVAL);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Random facts change in random order. After each few changes the filter equals one that is made
- * from scratch, judges like policies_judge(), and equals a copy that follows its listed changes.
+ * from scratch, judges like policies_evaluate(), and equals a copy that follows its listed changes.
  * The argument is the number of worlds.
  */
 #include "base/prng.h"
@@ -344,7 +344,7 @@ static void check_from_scratch(void)
 
 	for (size_t i = 0, first = below(SLOTS); i < SLOTS; i++)
 		tell_fact(scratch, (first + i * 11) % SLOTS);
-	policies_lend(scratch, &arena, &other);
+	policies_export(scratch, &arena, &other);
 	CHECK(follows(&other) && other.needed == filter.needed);
 	policies_free(scratch);
 }
@@ -362,7 +362,7 @@ static void check_flow(size_t seen[static 2])
 {
 	uint32_t from = POD(1 + below(2 * PODS)), to = POD(1 + below(2 * PODS));
 	struct flow flow = { ip_from4(from), ip_from4(to), below(3) ? PROTOCOL_TCP : PROTOCOL_UDP };
-	struct judgement judgement;
+	struct evaluation evaluation;
 	bool refused;
 
 	flow.port = (uint16_t)(1 + below(3));
@@ -370,12 +370,12 @@ static void check_flow(size_t seen[static 2])
 		flow.from = ip6_of(prefix6_now(), RANGE, from);
 		flow.to = ip6_of(prefix6_now(), RANGE, to);
 	}
-	judgement = judge(flow);
-	refused = (is_enforced(from) && !judgement.sides[EGRESS].allowed) ||
-		  (is_enforced(to) && !judgement.sides[INGRESS].allowed);
+	evaluation = judge(flow);
+	refused = (is_enforced(from) && !evaluation.sides[EGRESS].allowed) ||
+		  (is_enforced(to) && !evaluation.sides[INGRESS].allowed);
 	CHECK(filter.refuses(filter.state, &flow) == refused);
 	seen[0] += refused;
-	seen[1] += is_enforced(to) && judgement.sides[INGRESS].reason == RULING_RULE;
+	seen[1] += is_enforced(to) && evaluation.sides[INGRESS].reason == RULING_RULE;
 }
 
 int main(int argc, char **argv)

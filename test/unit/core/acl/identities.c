@@ -12,7 +12,7 @@ static void a_kind_has_one_form_and_is_held_once(void)
 	struct bytes bytes;
 
 	begin_world();
-	bytes = identity_pack(&(struct kind){ "n", { 2, labels }, 1, &port }, &arena);
+	bytes = identity_pack(&(struct pod_identity){ "n", { 2, labels }, 1, &port }, &arena);
 	CHECK(bytes_equal(bytes, BYTES("n\0\0\2a\0"
 				       "1\0b\0\0\0\1p\0\6\1\x50")));
 	kind = identity_hold(policies, bytes);
@@ -44,8 +44,8 @@ static void kinds_that_are_alike_share_their_texts(void)
 						  { i < 2 ? "index" : "a", TEXT("%zu", i) } };
 			struct named_port port = { "p", PROTOCOL_TCP, i < 2 ? 80 : 81 };
 
-			bytes[i] = identity_pack(&(struct kind){ "n", { 2, labels }, 1, &port },
-						 &arena);
+			bytes[i] = identity_pack(
+				&(struct pod_identity){ "n", { 2, labels }, 1, &port }, &arena);
 			kinds[i] = identity_hold(policies, bytes[i]);
 			REQUIRE(kinds[i]);
 			CHECK(identity_label(kinds[i], "app") == identity_label(kinds[0], "app"));
@@ -100,7 +100,7 @@ static void other_bytes_are_no_kind(void)
 static void a_kind_that_is_too_large_is_not_packed(void)
 {
 	struct label label = { "k" };
-	struct kind kind = { "n", { 1, &label } };
+	struct pod_identity kind = { "n", { 1, &label } };
 
 	begin_world();
 	label.value = TEXT("%0*d", IDENTITY_BYTES_MAX - 9, 0);

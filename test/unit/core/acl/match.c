@@ -217,13 +217,13 @@ static void a_block_that_names_a_node_admits_its_address_in_the_range(void)
 static void a_pod_is_reached_by_itself_and_by_its_node(void)
 {
 	struct flow flow = { OUTSIDE, pod4(DB), TCP, 80 };
-	struct judgement judgement;
+	struct evaluation evaluation;
 
 	begin();
 	put_policy("a", "p", OF_DB ",'policyTypes':['Ingress','Egress']");
 	CHECK(reaches(DB, DB, 80) && !reaches(DB, NODE, 80));
-	policies_judge(policies, &flow, true, &arena, &judgement);
-	CHECK(judgement.allowed && judgement.sides[INGRESS].reason == RULING_OWN_NODE);
+	policies_evaluate(policies, &flow, true, &arena, &evaluation);
+	CHECK(evaluation.allowed && evaluation.sides[INGRESS].reason == RULING_OWN_NODE);
 }
 
 static void unknown_labels_match_empty_selectors_only(void)

@@ -129,7 +129,7 @@ static void knows_of_a_spent_budget(void)
 	first = add(&door, "web", "", "web").ip;
 	add(&door, "db", "", "db");
 	CHECK_STR(reason(&door, "web", "db"), "rule");
-	kind = pods_by_ip(&door.core->ipam.pods, first)->kind;
+	kind = pods_by_ip(&door.core->ipam.pods, first)->identity;
 	first = door.core->node.settings.range.ip;
 	for (uint32_t i = 0; i < PODS; i++)
 		policies_set_remote(door.core->policy.policies, first + i, kind);

@@ -256,7 +256,7 @@ static void an_answer_keeps_its_budget(void)
 	for (int i = 0; i < EVENT_RING_LINES; i++) {
 		memset(text, 'a' + i % 26, sizeof(text) - 1);
 		event_ring_add(&event_ring, (struct instant){ i },
-			       i == 255 ? EVENT_RING_NEWS : EVENT_RING_WARN, false, text);
+			       i == 255 ? EVENT_RING_CLUSTER : EVENT_RING_WARN, false, text);
 	}
 	REQUIRE(query_own_answer(&door.core->diag, &question, &answer));
 	CHECK(answer.body.len <= query_budget(&door.core->diag));

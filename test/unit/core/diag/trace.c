@@ -60,8 +60,9 @@ static const struct trace_report *await_report(void)
 
 static struct capture_message left_by_tunnel(uint32_t number, enum capture_step step)
 {
-	return (struct capture_message){ number, step, .packet = { FATE_LEFT, .out = "weft-vx" },
-					 .tunnel = { FATE_LEFT, .out = "eth0" } };
+	return (struct capture_message){ number, step,
+					 .packet = { PACKET_IS_LEFT, .out = "weft-vx" },
+					 .tunnel = { PACKET_IS_LEFT, .out = "eth0" } };
 }
 
 static void a_silent_node_is_not_blamed(void)
@@ -115,7 +116,7 @@ static void only_an_unbroken_watch_proves_a_loss(void)
 static void a_flow_on_the_fast_path_has_no_verdict(void)
 {
 	struct capture_message news = { .step = CAPTURE_ENDED,
-					.tunnel = { FATE_LOCAL, .in = "eth0" } };
+					.tunnel = { PACKET_IS_LOCAL, .in = "eth0" } };
 	const struct trace_report *report;
 
 	begin();
@@ -130,7 +131,7 @@ static void a_flow_on_the_fast_path_has_no_verdict(void)
 static void a_liar_speaks_only_for_itself(void)
 {
 	struct capture_message lie = { .step = CAPTURE_ENDED,
-				       .packet = { FATE_DROPPED, .family = "ip",
+				       .packet = { PACKET_IS_DROPPED, .family = "ip",
 						   .table = "a; reboot", .chain = "b" } };
 	const struct trace_report *report;
 
@@ -234,14 +235,15 @@ static const struct trace_report *report_of(struct capture_message news)
 	return await_report();
 }
 
-static const struct trace_report *report_after(struct sighting packet, struct sighting tunnel)
+static const struct trace_report *report_after(struct packet_trace packet,
+					       struct packet_trace tunnel)
 {
 	return report_of((struct capture_message){ .packet = packet, .tunnel = tunnel });
 }
 
 static bool next_names_device(const char *device, enum route_lookup_state onward)
 {
-	struct capture_message news = { .packet = { FATE_SEEN }, .onward = { onward } };
+	struct capture_message news = { .packet = { PACKET_IS_SEEN }, .onward = { onward } };
 	bool named;
 
 	news.packet.first = (struct flow){ ip_from4(0xcb007109), ip_from4(0xcb00710a) };
@@ -261,7 +263,7 @@ static void only_a_plain_device_gets_into_a_command(void)
 	CHECK(!next_names_device("e;reboot", ROUTE_LOOKUP_REACHABLE));
 }
 
-static const char *next_after(struct sighting packet, struct sighting tunnel)
+static const char *next_after(struct packet_trace packet, struct packet_trace tunnel)
 {
 	static char next[HINT_MAX];
 
@@ -272,8 +274,9 @@ static const char *next_after(struct sighting packet, struct sighting tunnel)
 
 static void only_what_weft_needs_has_a_hint(void)
 {
-	struct sighting none = { 0 }, drop = { FATE_DROPPED, .in = "eth0", .family = "ip",
-					       .table = "t", .chain = "c", .base_chain = "b" };
+	struct packet_trace none = { 0 },
+			    drop = { PACKET_IS_DROPPED, .in = "eth0", .family = "ip",
+				     .table = "t",      .chain = "c", .base_chain = "b" };
 	struct ip pod, outside = ip_from4(0xcb007109);
 
 	begin();
@@ -302,8 +305,8 @@ static void only_what_weft_needs_has_a_hint(void)
 
 static bool advises_deletion(const char *table, const char *base_chain, const char *rule)
 {
-	struct sighting drop = { FATE_DROPPED, .in = "eth0", .family = "ip", .chain = "c",
-				 .handle = 7 };
+	struct packet_trace drop = { PACKET_IS_DROPPED, .in = "eth0", .family = "ip", .chain = "c",
+				     .handle = 7 };
 	const struct trace_report *report;
 	bool advised = false;
 
@@ -311,7 +314,7 @@ static bool advises_deletion(const char *table, const char *base_chain, const ch
 	strcpy(drop.base_chain, base_chain);
 	strcpy(drop.rule, rule);
 	drop.last = (struct flow){ ip_from4(0xcb007109), ip_from4(0xcb007109), PROTOCOL_UDP, 22 };
-	report = report_after(drop, (struct sighting){ 0 });
+	report = report_after(drop, (struct packet_trace){ 0 });
 	for (size_t i = 0; i < report->n_notes; i++)
 		advised |= strstr(report->notes[i], "nft delete rule") != NULL;
 	door_done(&door);
@@ -329,10 +332,11 @@ static void only_nfts_rule_for_a_port_is_to_be_deleted(void)
 }
 
 /* Of a pod's packet to another pod. */
-static struct sighting drop_in(const char *table, const char *chain, const char *in,
-			       const char *out)
+static struct packet_trace drop_in(const char *table, const char *chain, const char *in,
+				   const char *out)
 {
-	struct sighting drop = { FATE_DROPPED, .family = "ip", .handle = 2, .rule = "drop" };
+	struct packet_trace drop = { PACKET_IS_DROPPED, .family = "ip", .handle = 2,
+				     .rule = "drop" };
 	struct ip pod;
 
 	begin();
@@ -349,7 +353,7 @@ static struct sighting drop_in(const char *table, const char *chain, const char 
 
 static void a_drop_before_routing_has_a_hint(void)
 {
-	struct sighting none = { 0 }, drop = drop_in("raw", "PREROUTING", "weft-vx", "");
+	struct packet_trace none = { 0 }, drop = drop_in("raw", "PREROUTING", "weft-vx", "");
 
 	CHECK_STR(next_after(drop, none),
 		  "iptables-nft -t raw -I PREROUTING -i weft-vx -s 10.32.0.0/20 -j ACCEPT");
@@ -372,7 +376,7 @@ static bool has_note(const struct trace_report *report, const char *words)
 
 static void the_tunnels_hint_leads_to_doctor(void)
 {
-	struct sighting none = { 0 }, drop = drop_in("filter", "INPUT", "eth0", "");
+	struct packet_trace none = { 0 }, drop = drop_in("filter", "INPUT", "eth0", "");
 
 	CHECK(has_note(report_after(none, drop), "'weftctl doctor' on node-3"));
 }
@@ -401,7 +405,7 @@ static void the_size_is_called_untested(void)
 
 static void a_hint_for_the_whole_range_says_so(void)
 {
-	struct sighting none = { 0 }, drop = drop_in("filter", "FORWARD", "weft-vx", "wf1");
+	struct packet_trace none = { 0 }, drop = drop_in("filter", "FORWARD", "weft-vx", "wf1");
 
 	CHECK(has_note(report_after(drop, none), "whole range"));
 	CHECK(has_note(report_after(drop_in("raw", "PREROUTING", "weft-vx", ""), none),
@@ -476,8 +480,8 @@ static const struct trace_report *kept_after(enum capture_step step)
 {
 	hear(link_b,
 	     (struct capture_message){ sent(link_b).number, step,
-				       .tunnel = { FATE_DROPPED, .handle = 1, .rule = "private",
-						   .comment = "private" } });
+				       .tunnel = { PACKET_IS_DROPPED, .handle = 1,
+						   .rule = "private", .comment = "private" } });
 	door_wait(&door, TRACE_ASK_MS + TRACE_PROBE_WAIT_MS);
 	return trace_kept(&door.core->diag, &(int64_t){ 0 });
 }

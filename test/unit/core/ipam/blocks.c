@@ -23,10 +23,10 @@ static void unconfirmed_gives_nothing(void)
 
 	with_block(&blocks, 3, false);
 	blocks.own[0]->confirmed = false;
-	CHECK(!blocks_take(&blocks, start, &ip));
+	CHECK(!blocks_alloc(&blocks, start, &ip));
 	blocks.own[0]->confirmed = true;
 	blocks.own[0]->leaving = true;
-	CHECK(!blocks_take(&blocks, start, &ip));
+	CHECK(!blocks_alloc(&blocks, start, &ip));
 	blocks_done(&blocks);
 }
 
@@ -36,13 +36,13 @@ static void reserved_are_never_given(void)
 	uint32_t ip, given = 0;
 
 	with_block(&first, 0, false);
-	while (blocks_take(&first, start, &ip)) {
+	while (blocks_alloc(&first, start, &ip)) {
 		CHECK(ip != range.ip && ip != range.ip + 1);
 		given++;
 	}
 	CHECK_UINT(given, BLOCK_SIZE - 2);
 	with_block(&last, BLOCKS_MAX - 1, false);
-	for (given = 0; blocks_take(&last, start, &ip); given++)
+	for (given = 0; blocks_alloc(&last, start, &ip); given++)
 		CHECK(ip != prefix_last(range) && (ip & 0x3f) != 1);
 	CHECK_UINT(given, BLOCK_SIZE - 2);
 	blocks_done(&first);
@@ -56,19 +56,19 @@ static void freed_rests(void)
 	uint32_t ip, other;
 
 	with_block(&blocks, 1, false);
-	REQUIRE(blocks_take(&blocks, start, &ip));
+	REQUIRE(blocks_alloc(&blocks, start, &ip));
 	blocks_free(&blocks, ip, start);
 	for (int i = 0; i < BLOCK_SIZE - 2; i++) {
-		REQUIRE(blocks_take(&blocks, start, &other));
+		REQUIRE(blocks_alloc(&blocks, start, &other));
 		CHECK(other != ip);
 	}
-	CHECK(!blocks_take(&blocks, instant_add_ms(start, REST_PRESSED_MS - 1), &other));
-	CHECK(blocks_take(&blocks, instant_add_ms(start, REST_PRESSED_MS), &other));
+	CHECK(!blocks_alloc(&blocks, instant_add_ms(start, QUARANTINE_MIN_MS - 1), &other));
+	CHECK(blocks_alloc(&blocks, instant_add_ms(start, QUARANTINE_MIN_MS), &other));
 	CHECK_UINT(other, ip);
 	blocks_free(&blocks, ip, start);
-	blocks_rested(&blocks, instant_add_ms(later, -1));
+	blocks_end_quarantine(&blocks, instant_add_ms(later, -1));
 	CHECK_UINT(blocks_count(&blocks).quarantined, 1);
-	blocks_rested(&blocks, later);
+	blocks_end_quarantine(&blocks, later);
 	CHECK_UINT(blocks_count(&blocks).free, 1);
 	blocks_done(&blocks);
 }
@@ -82,12 +82,12 @@ static void comes_back_late(void)
 	int between = 0;
 
 	with_block(&blocks, 1, false);
-	REQUIRE(blocks_take(&blocks, now, &first));
+	REQUIRE(blocks_alloc(&blocks, now, &first));
 	blocks_free(&blocks, first, now);
 	do {
 		now = instant_add_ms(now, QUARANTINE_MS);
-		blocks_rested(&blocks, now);
-		REQUIRE(blocks_take(&blocks, now, &ip));
+		blocks_end_quarantine(&blocks, now);
+		REQUIRE(blocks_alloc(&blocks, now, &ip));
 		blocks_free(&blocks, ip, now);
 		between++;
 	} while (ip != first);
@@ -110,16 +110,16 @@ static void surplus_is_never_the_first(void)
 	CHECK(blocks_surplus(&blocks, 1, false).block == blocks.own[1]);
 	CHECK(!blocks_surplus(&blocks, 2, true).block);
 	while (blocks_count(&blocks).used < 55)
-		REQUIRE(blocks_take(&blocks, start, &ip));
+		REQUIRE(blocks_alloc(&blocks, start, &ip));
 	CHECK(blocks_surplus(&blocks, 1, true).block && !blocks_surplus(&blocks, 1, false).block);
-	REQUIRE(blocks_take(&blocks, start, &ip));
+	REQUIRE(blocks_alloc(&blocks, start, &ip));
 	CHECK(!blocks_surplus(&blocks, 1, true).block);
 	blocks_untake(&blocks, ip);
 	ip = blocks.own[1]->base + 5;
 	blocks_use(&blocks, ip);
 	CHECK(!blocks_surplus(&blocks, 1, true).block);
 	blocks_free(&blocks, ip, late);
-	blocks_rested(&blocks, late);
+	blocks_end_quarantine(&blocks, late);
 	CHECK(!blocks_surplus(&blocks, 1, true).block);
 	blocks_done(&blocks);
 }
@@ -158,11 +158,11 @@ static void random_history(void)
 		uint32_t base = range.ip + 4 * BLOCK_SIZE, ip, at;
 
 		now = instant_add_ms(now, (int64_t)prng_below(&prng, 3000));
-		blocks_rested(&blocks, now);
-		if (prng_below(&prng, 2) && blocks_take(&blocks, now, &ip)) {
+		blocks_end_quarantine(&blocks, now);
+		if (prng_below(&prng, 2) && blocks_alloc(&blocks, now, &ip)) {
 			at = ip - base;
 			REQUIRE(at < 2 * BLOCK_SIZE && !used[at] && at % BLOCK_SIZE != 1);
-			CHECK(now.ms - freed_ms[at] >= REST_PRESSED_MS);
+			CHECK(now.ms - freed_ms[at] >= QUARANTINE_MIN_MS);
 			used[at] = true;
 		} else {
 			at = (uint32_t)prng_below(&prng, 2 * BLOCK_SIZE);

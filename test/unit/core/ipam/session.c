@@ -455,9 +455,7 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	};
 	const struct status_report *status;
 	struct command rival = attach_of(8, "node-8", 0, 1, 1);
-	struct request news = { .type = REQUEST_PLATFORM,
-				.client = 99,
-				.platform = &(struct platform_news){ 0 } };
+	struct request news = { .type = REQUEST_K8S, .client = 99, .k8s = &(struct k8s_news){ 0 } };
 
 	host_veth_name("old", "eth0", end.host_if);
 	cluster_found(&cluster);
@@ -482,8 +480,7 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	CHECK(strstr(status->warnings[0].text,
 		     "1 pod here with an address outside this node's blocks") != NULL);
 	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &news });
-	CHECK(strstr(door->platform.lost, "recreate 1 pod ") &&
-	      strstr(door->platform.lost, ": old"));
+	CHECK(strstr(door->k8s.lost, "recreate 1 pod ") && strstr(door->k8s.lost, ": old"));
 	door_done(door);
 }
 

@@ -207,7 +207,7 @@ static void no_restart_leads_back_or_sideways(void)
 	meet(2, &door.ledger);
 	meet(3, &door.ledger);
 	CHECK_UINT(term_after(10), 0);
-	CHECK_UINT(door.core->member.conns.n_shunned, 0);
+	CHECK_UINT(door.core->member.conns.n_bans, 0);
 	end();
 }
 

@@ -68,7 +68,7 @@ static void an_answer_counts_once_and_in_time(void)
 	submit_attach(&door, 20);
 	deliver(&door, earlier);
 	CHECK(!shows_row(&door, 20));
-	door.now.ms += CALL_PATIENCE_MS;
+	door.now.ms += CALL_TIMEOUT_MS;
 	deliver(&door, api.answers[0]);
 	CHECK(!shows_row(&door, 20));
 	api.silent = 0;
@@ -252,7 +252,7 @@ static void a_rival_interrupts_no_write(void)
 	api.silent = 0;
 	deliver(&door, api.answers[0]);
 	door_wait(&door, 1000);
-	CHECK(door.core->leader.shared.state == K8S_STORE_KEEPING);
+	CHECK(door.core->leader.shared.state == K8S_STORE_LEADING);
 	CHECK_UINT(api.value.config.term, 3);
 	door_done(&door);
 }

@@ -35,9 +35,9 @@ static void only_a_fresh_no_frees_blocks(void)
 	enum { GONE, EXISTS, FAILED, LATE, LISTED_AGAIN, LINKED, HELD, CASES };
 
 	for (int i = 0; i < CASES; i++) {
-		struct platform_finding finding = { .result = i == EXISTS   ? FINDING_YES
-							      : i == FAILED ? FINDING_FAILED
-									    : FINDING_NO };
+		struct k8s_result finding = { .result = i == EXISTS   ? FINDING_YES
+							: i == FAILED ? FINDING_FAILED
+								      : FINDING_NO };
 		struct door door;
 		uint32_t conn;
 
@@ -136,8 +136,7 @@ static void status_names_a_node_that_waits(void)
 
 	delete_eleven(&door, false);
 	tell_gone(&door, 6, "node-12");
-	tell_finding(&door,
-		     (struct platform_finding){ question_within(&door, 330, 0), FINDING_NO });
+	tell_finding(&door, (struct k8s_result){ question_within(&door, 330, 0), FINDING_NO });
 	CHECK(warns(&door, "1 deleted Node wait"));
 	CHECK(!question_within(&door, 599, 0));
 	CHECK(question_within(&door, 20, 0));

@@ -7,7 +7,7 @@
 static void only_a_yes_for_this_node_admits(void)
 {
 	static const struct {
-		struct platform_finding finding;
+		struct k8s_result finding;
 		int64_t late_ms;
 		enum outcome outcome;
 	} rows[] = {
@@ -20,7 +20,7 @@ static void only_a_yes_for_this_node_admits(void)
 	};
 
 	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-		struct platform_finding finding = rows[i].finding;
+		struct k8s_result finding = rows[i].finding;
 		struct command command;
 		struct door door;
 
@@ -83,9 +83,9 @@ static void many_addresses_fill_no_table(void)
 		command_from(&door, 20 + i / 8, attach_with(&door, 100 + i, "node-11", "bad"));
 		if (i < TOKEN_REVIEW_MAX)
 			tell_finding(&door,
-				     (struct platform_finding){ next_question(&door), FINDING_NO });
+				     (struct k8s_result){ next_question(&door), FINDING_NO });
 	}
-	CHECK(next_question(&door) && door.platform.n_questions <= QUESTIONS_MAX);
+	CHECK(next_question(&door) && door.k8s.n_questions <= QUESTIONS_MAX);
 	CHECK(!next_question(&door));
 	door_wait(&door, REVIEW_VALID_MS);
 	join_proven(&door, 11);
@@ -143,8 +143,7 @@ static void a_row_replaces_the_token_for_its_own_name_only(void)
 	start_leader(&door, false, false);
 	join_proven(&door, 11);
 	command_from(&door, 11, attach_with(&door, 21, "node-11", "eyJ"));
-	tell_finding(&door,
-		     (struct platform_finding){ next_question(&door), FINDING_YES, "node-11" });
+	tell_finding(&door, (struct k8s_result){ next_question(&door), FINDING_YES, "node-11" });
 	api.silent = 1 << CALL_WRITE_LEDGER;
 	send_unanswered(&door, attach_with(&door, 21, "node-11", "eyJ"));
 	send_unanswered(&door, attach_with(&door, 11, "node-12", ""));
@@ -177,14 +176,14 @@ static void the_token_goes_to_the_leader_alone_and_only_for_a_row(void)
 		struct door door;
 
 		door_init(&door);
-		door.settings.platform = true;
+		door.settings.k8s = true;
 		door_was_member(&door);
 		door_start(&door);
 		leader = linked(&door, 1);
 		other = linked(&door, 2);
 		door_attach(&door, leader, 1, DOOR_SELF - 1 + has_row);
 		CHECK_UINT(token_sent(&door, leader), has_row ? 0 : SIZE_MAX);
-		tell(&door, &(struct platform_news){ .token = bytes_of("eyJ") });
+		tell(&door, &(struct k8s_news){ .token = bytes_of("eyJ") });
 		CHECK_UINT(token_sent(&door, leader), has_row ? 0 : 3);
 		door_hear(&door, leader,
 			  &(struct message){ .type = MESSAGE_REPLY, .reply = redirect });

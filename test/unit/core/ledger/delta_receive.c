@@ -103,8 +103,8 @@ static void rows_that_are_not_the_ledger(void)
 
 		SPOILT(from, RECEIVER_FORGED, s.feed.root.b[31]++);
 		SPOILT(from, RECEIVER_FORGED, s.feed.signature.b[0]++);
-		SPOILT(from, RECEIVER_FORGED, s.feed.cursor = ++s.feed.upto);
-		SPOILT(from, RECEIVER_FORGED, (s.feed.upto++, s.feed.complete = false));
+		SPOILT(from, RECEIVER_FORGED, s.feed.cursor = ++s.feed.up_to);
+		SPOILT(from, RECEIVER_FORGED, (s.feed.up_to++, s.feed.complete = false));
 		SPOILT(from, lie, s.peers[1].nonce++);
 		SPOILT(from, lie, s.blocks[1].row.weak = !s.blocks[1].row.weak);
 		SPOILT(from, lie, s.blocks[1].row.evidence = EVIDENCE_NONE);
@@ -126,12 +126,12 @@ static void frames_that_break_the_order(void)
 		SPOILT(from, RECEIVER_REFUSED, s.peers[0].changed = s.feed.after);
 		SPOILT(from, RECEIVER_REFUSED, s.blocks[0].row.changed = s.feed.after);
 		SPOILT(from, RECEIVER_REFUSED,
-		       s.peers[s.feed.rows.n_peers - 1].changed = s.feed.upto + 1);
+		       s.peers[s.feed.rows.n_peers - 1].changed = s.feed.up_to + 1);
 		SPOILT(from, RECEIVER_REFUSED,
 		       s.blocks[s.feed.rows.n_blocks - 1].row.changed = UINT64_MAX);
 		SPOILT(from, RECEIVER_REFUSED, s.feed.cursor--);
 		SPOILT(from, RECEIVER_REFUSED, s.feed.complete = false);
-		SPOILT(from, RECEIVER_REFUSED, s.feed.cursor = s.feed.upto + 1);
+		SPOILT(from, RECEIVER_REFUSED, s.feed.cursor = s.feed.up_to + 1);
 		SPOILT(from, RECEIVER_REFUSED, s.feed.after = s.feed.cursor + 1);
 	}
 }
@@ -172,7 +172,7 @@ static void another_cluster_is_refused(void)
 	for (int i = 0; i < 3; i++) {
 		scene_init(&scene, 40, 60);
 		other = scene.view.config;
-		other.changed = scene.feed.upto;
+		other.changed = scene.feed.up_to;
 		if (i == 0)
 			other.cluster.b[3] ^= 1;
 		if (i == 1)
@@ -277,13 +277,13 @@ static void a_liar_cannot_make_us_hold_more_than_a_ledger(void)
 	struct ledger view = ledger_of(20);
 	struct ledger_receiver receiver;
 	struct peer_row row = { .epoch = 1, .status = PEER_ATTACHED, .uid = uid_of(5) };
-	struct feed feed = { .upto = 1 << 20, .rows = { .n_peers = 1, .peers = &row } };
+	struct feed feed = { .up_to = 1 << 20, .rows = { .n_peers = 1, .peers = &row } };
 	enum receiver_result result = RECEIVER_MORE;
 	unsigned n = 0;
 	char name[16];
 
 	row.name = row.node_ref = name;
-	view.version = feed.upto;
+	view.version = feed.up_to;
 	sign_as_leader(&view);
 	feed.root = view.root;
 	feed.signature = view.signature;
@@ -315,12 +315,12 @@ static void a_shown_uid_gets_no_second_name(void)
 	scene_init(&s, 40, 60);
 	row = s.view.peers[0];
 	row.name = row.node_ref = "another";
-	row.changed = s.feed.upto;
+	row.changed = s.feed.up_to;
 	s.feed.rows = (struct rows){ .n_peers = 1, .peers = &row };
 	ledger_copy(&broken, &s.view);
 	ledger_put_peer(&broken, &row);
 	ledger_rehash(&broken);
-	broken.version = s.feed.upto;
+	broken.version = s.feed.up_to;
 	sign_as_leader(&broken);
 	s.feed.root = broken.root;
 	s.feed.signature = broken.signature;
@@ -328,7 +328,7 @@ static void a_shown_uid_gets_no_second_name(void)
 	spoilt(&s, RECEIVER_REFUSED, "a second name");
 	scene_done(&s);
 	scene_init(&s, 40, 60);
-	CHECK(!ledger_overlay(&s.view, 40, s.feed.upto,
+	CHECK(!ledger_overlay(&s.view, 40, s.feed.up_to,
 			      &(struct rows){ .n_peers = 1, .peers = &row }));
 	CHECK(same_ledger(&s.view, &s.before));
 	scene_done(&s);
@@ -341,19 +341,19 @@ static void overlay_takes_all_or_nothing(void)
 
 	scene_init(&scene, 40, 60);
 	scene.blocks[1].block = 64;
-	CHECK(!ledger_overlay(&scene.view, 41, scene.feed.upto, &scene.feed.rows));
+	CHECK(!ledger_overlay(&scene.view, 41, scene.feed.up_to, &scene.feed.rows));
 	CHECK(same_ledger(&scene.view, &scene.before));
 	scene_done(&scene);
 
 	scene_init(&scene, 40, 60);
 	CHECK(!ledger_overlay(&scene.view, 41, 40, &scene.feed.rows));
-	CHECK(!ledger_overlay(&scene.view, scene.peers[1].changed, scene.feed.upto,
+	CHECK(!ledger_overlay(&scene.view, scene.peers[1].changed, scene.feed.up_to,
 			      &scene.feed.rows));
 	twice[0] = twice[1] = scene.peers[0];
-	CHECK(!ledger_overlay(&scene.view, 41, scene.feed.upto,
+	CHECK(!ledger_overlay(&scene.view, 41, scene.feed.up_to,
 			      &(struct rows){ .n_peers = 2, .peers = twice }));
 	CHECK(same_ledger(&scene.view, &scene.before));
-	CHECK(ledger_overlay(&scene.view, 41, scene.feed.upto, &scene.feed.rows));
+	CHECK(ledger_overlay(&scene.view, 41, scene.feed.up_to, &scene.feed.rows));
 	CHECK(same_ledger(&scene.view, &scene.history.ledger));
 	scene_done(&scene);
 }
@@ -364,10 +364,10 @@ static void overlay_needs_a_config(void)
 
 	scene_init(&scene, 0, 60);
 	scene.feed.rows.config = NULL;
-	CHECK(!ledger_overlay(&scene.view, 0, scene.feed.upto, &scene.feed.rows));
+	CHECK(!ledger_overlay(&scene.view, 0, scene.feed.up_to, &scene.feed.rows));
 	CHECK_UINT(scene.view.version, 0);
 	scene.feed.rows.config = &scene.config;
-	CHECK(ledger_overlay(&scene.view, 0, scene.feed.upto, &scene.feed.rows));
+	CHECK(ledger_overlay(&scene.view, 0, scene.feed.up_to, &scene.feed.rows));
 	CHECK(same_ledger(&scene.view, &scene.history.ledger));
 	scene_done(&scene);
 }

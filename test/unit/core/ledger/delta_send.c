@@ -10,7 +10,7 @@ static struct feed next(const struct ledger *ledger, uint64_t after, size_t max_
 
 	ledger_feed_next(ledger, after, 0, max_bytes, arena, &feed);
 	CHECK_UINT(feed.after, after);
-	CHECK_UINT(feed.upto, ledger->version);
+	CHECK_UINT(feed.up_to, ledger->version);
 	CHECK(feed.complete == (feed.cursor == ledger->version));
 	CHECK(feed.complete || feed.cursor > after);
 	CHECK(feed.rows.n_peers <= FEED_PEERS_MAX && feed.rows.n_blocks <= FEED_BLOCKS_MAX);
@@ -155,7 +155,7 @@ static void receive(struct net *net, unsigned conn, const struct feed *feed,
 	case RECEIVER_SHOWN:
 		net->shown++;
 		CHECK(net->view.version > before);
-		CHECK_UINT(net->view.version, feed->upto);
+		CHECK_UINT(net->view.version, feed->up_to);
 		CHECK_UINT(net->view.digest, digests[net->view.version]);
 		CHECK_UINT(digest_from_scratch(&net->view), net->view.digest);
 		return;

@@ -39,7 +39,7 @@ static void a_ledger_is_passed_on_and_only_forward(void)
 	CHECK_UINT(core_inspect_view(door.core)->digest, door.ledger.digest);
 	feed = door_sent(&door, b, MESSAGE_FEED);
 	REQUIRE(feed != NULL);
-	CHECK_UINT(feed->message.feed.upto, 3);
+	CHECK_UINT(feed->message.feed.up_to, 3);
 	CHECK(door_sent(&door, a, MESSAGE_FEED) == NULL);
 	door_hear(&door, b, &old);
 	CHECK_UINT(core_inspect_view(door.core)->version, 3);
@@ -58,7 +58,7 @@ static void a_ledger_that_cannot_be_ours_ends_the_link(void)
 	config.block_len = 25;
 	config.changed = 1;
 	feed.feed =
-		(struct feed){ .upto = 1, .cursor = 1, .complete = true, .rows.config = &config };
+		(struct feed){ .up_to = 1, .cursor = 1, .complete = true, .rows.config = &config };
 	door_hear(&door, a, &feed);
 	CHECK_STR(door_bye_text(&door, a), "its ledger has /25 blocks, this agent supports only "
 					   "/26");
@@ -71,7 +71,7 @@ static void a_ledger_that_cannot_be_ours_ends_the_link(void)
 	config.cluster.b[0] = 0xc2;
 	config.changed = 2;
 	feed.feed = (struct feed){
-		.after = 1, .upto = 2, .cursor = 2, .complete = true, .rows.config = &config
+		.after = 1, .up_to = 2, .cursor = 2, .complete = true, .rows.config = &config
 	};
 	door_hear(&door, b, &feed);
 	CHECK_STR(door_bye_text(&door, b), "its ledger belongs to another cluster");

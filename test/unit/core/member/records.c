@@ -102,7 +102,7 @@ static void no_number_is_too_high_to_be_outdone(void)
 		lie.body.vtep_ip = ip_from4(0x01020304);
 		door_forget(&door);
 		door_tell(&door, a, lie);
-		door_wait(&door, GOSSIP_OUTDO_MS);
+		door_wait(&door, GOSSIP_REFUTE_MS);
 		ours = said_of(&door, a, DOOR_SELF);
 		REQUIRE(ours != NULL);
 		CHECK_UINT(ours->incarnation, lies[i].incarnation);

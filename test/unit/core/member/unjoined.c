@@ -27,7 +27,7 @@ static void an_address_has_one_guest(void)
 	CHECK(!gets_in(&door, 101, 2, CONN_WANT_HIGH));
 	CHECK(!gets_in(&door, 102, 2, CONN_WANT_COMMAND));
 	CHECK(gets_in(&door, 9, 2, CONN_WANT_LOW));
-	door_wait(&door, GUEST_STAY_MS);
+	door_wait(&door, UNJOINED_STAY_MS);
 	CHECK(gets_in(&door, 103, 2, CONN_WANT_HIGH));
 	CHECK(door.n_hung_up == 1 && door.hung_up[0] == b + 1);
 	door_done(&door);

@@ -34,21 +34,21 @@ static void alone_it_founds_at_once(void)
 	struct door door;
 
 	start(&door, 0);
-	tell(&door, &(struct platform_news){ .trouble = "the API server is away" });
-	CHECK_UINT(door.platform.list, 0);
+	tell(&door, &(struct k8s_news){ .trouble = "the API server is away" });
+	CHECK_UINT(door.k8s.list, 0);
 	CHECK_STR(detail(&door), "the API server is away");
 	tell_nodes(&door, 5, 11, 0);
-	CHECK_UINT(door.platform.list, 5);
-	CHECK(!door.platform.ready && door.platform.detail[0]);
-	CHECK_MEM(&door.platform.uid, &self, sizeof(self));
+	CHECK_UINT(door.k8s.list, 5);
+	CHECK(!door.k8s.ready && door.k8s.detail[0]);
+	CHECK_MEM(&door.k8s.uid, &self, sizeof(self));
 	CHECK(!founded(&door));
 	offer_store(&door);
 	CHECK(founded(&door));
 	REQUIRE(core_inspect_view(door.core)->n_peers == 1);
 	CHECK_STR(core_inspect_view(door.core)->peers[0].node_ref, "ref-of-5");
 	wait(&door, 0);
-	CHECK(uuid_eq(&door.platform.cluster, &cluster));
-	CHECK(door.platform.ready);
+	CHECK(uuid_eq(&door.k8s.cluster, &cluster));
+	CHECK(door.k8s.ready);
 	door_done(&door);
 }
 
@@ -58,7 +58,7 @@ static void others_are_asked_first(void)
 
 	start_among(&door, 2);
 	CHECK_UINT(door.n_dials, 2);
-	CHECK(!dial_platform_asked(&door.core->member));
+	CHECK(!dial_k8s_asked(&door.core->member));
 	offer_store(&door);
 	CHECK(!founded(&door));
 	/* Nobody is there yet: agents that start may have a cluster on their disks. */
@@ -78,22 +78,22 @@ static void another_cluster_stops_new_pods(void)
 
 	start_alone(&door);
 	wait(&door, 0);
-	CHECK(door.platform.ready);
+	CHECK(door.k8s.ready);
 	api.ledger.head.cluster.b[0]++;
 	door_wait(&door, LEASE_RENEW_MS);
 	api.n_calls[CALL_WRITE_LEASE] = 0;
 	door_wait(&door, LEASE_DURATION_MS);
 	CHECK_UINT(api.n_calls[CALL_WRITE_LEASE], 0);
 	wait(&door, 0);
-	CHECK(!door.platform.ready);
-	CHECK(strstr(door.platform.detail, "another cluster") != NULL);
+	CHECK(!door.k8s.ready);
+	CHECK(strstr(door.k8s.detail, "another cluster") != NULL);
 	refused = door_ask(&door, REQUEST_ADD, "a");
 	CHECK_INT(refused.code, ANSWER_TRY_LATER);
 	CHECK(strstr(refused.text, "another cluster") != NULL);
 	api.ledger.head.cluster = cluster;
 	door_wait(&door, LEASE_RENEW_MS);
 	wait(&door, 0);
-	CHECK(door.platform.ready);
+	CHECK(door.k8s.ready);
 	door_done(&door);
 }
 
@@ -128,11 +128,11 @@ static void an_unfit_host_is_not_ready(void)
 					 .runtime = { .trouble = "no room in /opt/cni/bin",
 						      .warning = "" } });
 	wait(&door, 0);
-	CHECK(!door.platform.ready);
-	CHECK_STR(door.platform.detail, "no room in /opt/cni/bin");
+	CHECK(!door.k8s.ready);
+	CHECK_STR(door.k8s.detail, "no room in /opt/cni/bin");
 	door_step(&door, (struct event){ .type = EVENT_RUNTIME, .runtime = { "", "another" } });
 	wait(&door, 0);
-	CHECK(door.platform.ready);
+	CHECK(door.k8s.ready);
 	door_done(&door);
 }
 
@@ -168,41 +168,41 @@ static void lost_logs_found_nothing(void)
 
 static void lists_are_kept_apart(void)
 {
-	struct platform_node late = node_of(19);
-	struct platform_news part = { .list = 6, .first = true, .n = 1, .nodes = &late };
+	struct k8s_node late = node_of(19);
+	struct k8s_news part = { .list = 6, .first = true, .n = 1, .nodes = &late };
 	struct door door;
 
 	start(&door, 0);
 	tell_gone(&door, 5, "node-11"); /* of a list whose beginning went to an earlier life */
-	CHECK_UINT(door.platform.list, 0);
+	CHECK_UINT(door.k8s.list, 0);
 	tell_nodes(&door, 5, 11, 1);
-	CHECK_UINT(door.platform.list, 5);
+	CHECK_UINT(door.k8s.list, 5);
 	tell_gone(&door, 5, "node-11");
-	CHECK_UINT(door.platform.list, 5);
-	CHECK(dial_platform_asked(&door.core->member)); /* nobody is left to be asked */
+	CHECK_UINT(door.k8s.list, 5);
+	CHECK(dial_k8s_asked(&door.core->member)); /* nobody is left to be asked */
 	dials_fail(&door, SIZE_MAX);
 	tell(&door, &part);
-	CHECK_UINT(door.platform.list, 5);
+	CHECK_UINT(door.k8s.list, 5);
 	part.first = false;
 	part.last = true;
 	part.n = 0;
 	tell(&door, &part);
-	CHECK_UINT(door.platform.list, 6);
+	CHECK_UINT(door.k8s.list, 6);
 	door_done(&door);
 }
 
 /* weft-kube ended in the middle of a list; the next one begins another. */
 static void a_list_that_was_cut_off_is_forgotten(void)
 {
-	struct platform_node late = node_of(19);
-	struct platform_news part = { .list = 6, .first = true, .n = 1, .nodes = &late };
+	struct k8s_node late = node_of(19);
+	struct k8s_news part = { .list = 6, .first = true, .n = 1, .nodes = &late };
 	struct door door;
 
 	start(&door, 0);
 	tell(&door, &part);
 	tell_nodes(&door, 7, 11, 0);
-	CHECK_UINT(door.platform.list, 7);
-	CHECK(dial_platform_asked(&door.core->member)); /* nobody is there to be asked */
+	CHECK_UINT(door.k8s.list, 7);
+	CHECK(dial_k8s_asked(&door.core->member)); /* nobody is there to be asked */
 	CHECK_UINT(door.n_dials, 0);
 	door_done(&door);
 }
@@ -263,7 +263,7 @@ static void who_is_listed_no_more_does_not_count(void)
 	start_among(&door, 2);
 	says_none(&door, 11);
 	tell_nodes(&door, 6, 12, 1);
-	CHECK(!dial_platform_asked(&door.core->member));
+	CHECK(!dial_k8s_asked(&door.core->member));
 	offer_store(&door);
 	CHECK(!founded(&door));
 	says_none(&door, 12);
@@ -283,10 +283,10 @@ static void who_failed_and_is_listed_no_more_does_not_count(void)
 	door_forget(&door);
 	tell_nodes(&door, 6, 12, 1);
 	wait(&door, 1);
-	CHECK(!dial_platform_asked(&door.core->member));
+	CHECK(!dial_k8s_asked(&door.core->member));
 	dials_fail(&door, SIZE_MAX);
 	wait(&door, 0);
-	CHECK(dial_platform_asked(&door.core->member));
+	CHECK(dial_k8s_asked(&door.core->member));
 	door_done(&door);
 }
 
@@ -302,24 +302,24 @@ static void who_comes_back_late_is_asked_anew(void)
 		wait(&door, DIAL_FORGET_MS);
 	door_forget(&door);
 	tell_nodes(&door, 6, 11, 1);
-	CHECK(!dial_platform_asked(&door.core->member));
+	CHECK(!dial_k8s_asked(&door.core->member));
 	says_none(&door, 11);
 	wait(&door, 0);
-	CHECK(dial_platform_asked(&door.core->member));
+	CHECK(dial_k8s_asked(&door.core->member));
 	door_done(&door);
 }
 
 static void a_node_is_dialled_in_our_family(void)
 {
-	struct platform_node nodes[] = { node_of(DOOR_SELF), node_of(11), node_of(12) };
+	struct k8s_node nodes[] = { node_of(DOOR_SELF), node_of(11), node_of(12) };
 	struct underlay six = { .have = true, .ip = { { 0xfd, [15] = 5 }, 16 }, .mtu = 1500 };
 	struct door door;
 
 	nodes[1].ip6[0] = nodes[2].ip6[0] = 0xfd;
 	nodes[2].ip = 0;
 	start(&door, 0);
-	tell(&door, &(struct platform_news){
-			    .list = 1, .first = true, .last = true, .n = 3, .nodes = nodes });
+	tell(&door,
+	     &(struct k8s_news){ .list = 1, .first = true, .last = true, .n = 3, .nodes = nodes });
 	CHECK_UINT(k8s_ip_of(&door.core->node, "node-11").len, 4);
 	CHECK_UINT(k8s_ip_of(&door.core->node, "node-12").len, 16);
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &six });

@@ -186,7 +186,7 @@ static void audit_twice(struct door *door, struct attach_pod a, struct attach_po
 	find_ends(door, a, b);
 	CHECK(!warns(door, "orphan"));
 	door_wait(door, ORPHAN_AFTER_MS);
-	tell(door, &(struct platform_news){ 0 });
+	tell(door, &(struct k8s_news){ 0 });
 	door_forget(door);
 	find_ends(door, a, b);
 }
@@ -197,7 +197,7 @@ static void a_pod_that_kubernetes_does_not_list_is_an_orphan(void)
 	struct door door;
 
 	start_kube_with(&door, NO_OBJECTS);
-	tell_pod(&door, POD("a", "mirror", "x")); /* a static pod has another uid there */
+	export_pod(&door, POD("a", "mirror", "x")); /* a static pod has another uid there */
 	a = add_to(&door, "weft", "a1");
 	b = add_to(&door, "weft", "b1");
 	audit_twice(&door, a, b);
@@ -216,7 +216,7 @@ static void so_is_the_older_sandbox_of_a_pod(void)
 	struct door door;
 
 	start_kube_with(&door, NO_OBJECTS);
-	tell_pod(&door, POD("a", "a2", "x"));
+	export_pod(&door, POD("a", "a2", "x"));
 	old = add_to(&door, "weft", "a1");
 	door_wait(&door, 2000);
 	young = add_to(&door, "weft", "a2");
@@ -264,8 +264,8 @@ static void must_be_no_orphans(const char *ifname, const char *name, const char 
 	struct door door;
 
 	start_kube_with(&door, NO_OBJECTS);
-	tell_pod(&door, POD("a", "a1", "x"));
-	tell_pod(&door, POD("b", "b1", "x"));
+	export_pod(&door, POD("a", "a1", "x"));
+	export_pod(&door, POD("b", "b1", "x"));
 	a = add_to(&door, "weft", "a1");
 	snprintf(request.pod.ifname, sizeof(request.pod.ifname), "%s", ifname);
 	snprintf(request.pod.pod, sizeof(request.pod.pod), "%s", name);

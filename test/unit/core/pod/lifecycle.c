@@ -59,7 +59,7 @@ static void a_thousand_pods_vanish_at_once(void)
 
 	start_with_many(&door, ends);
 	found(&door, 0, NULL);
-	door_wait(&door, POD_NO_END_MS - 1);
+	door_wait(&door, POD_NO_VETH_MS - 1);
 	CHECK_UINT(door.n_unwires, 0); /* their DEL may yet come */
 	CHECK_UINT(door.n_forwards, 0);
 	door_wait(&door, 1);
@@ -79,7 +79,7 @@ static void what_went_before_the_start_is_freed_soon(void)
 
 	start_with(&door, ends, MANY - 10);
 	door_forget(&door);
-	door_wait(&door, POD_NO_END_EARLIER_MS);
+	door_wait(&door, POD_NO_VETH_EARLIER_MS);
 	CHECK_UINT(door.n_unwires, 10);
 	CHECK_UINT(core_inspect_pods(door.core, left, MANY), MANY - 10);
 	CHECK(door_said(&door, "ipalloc: 10.32.3.233 of pod-0999 freed"));
@@ -96,7 +96,7 @@ static void who_comes_back_stays(void)
 	found(&door, 0, NULL);
 	door_wait(&door, 60000);
 	found(&door, MANY - 10, ends);
-	door_wait(&door, POD_NO_END_MS);
+	door_wait(&door, POD_NO_VETH_MS);
 	CHECK_UINT(door.n_unwires, 10);
 	CHECK_UINT(door.pods.n_pods, MANY - 10);
 	door_done(&door);

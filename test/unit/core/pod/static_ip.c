@@ -77,11 +77,11 @@ static void the_block_must_serve_and_the_address_must_rest(void)
 
 	blocks_init(&blocks, config_of(20).range, false);
 	block = blocks_add(&blocks, 3, NULL, now);
-	CHECK(!blocks_take_exact(&blocks, now, block->base));
+	CHECK(!blocks_alloc_exact(&blocks, now, block->base));
 	block->confirmed = true;
 	blocks_free(&blocks, block->base, now);
-	CHECK(!blocks_take_exact(&blocks, instant_add_ms(now, 4999), block->base));
-	CHECK(blocks_take_exact(&blocks, instant_add_ms(now, 5000), block->base));
+	CHECK(!blocks_alloc_exact(&blocks, instant_add_ms(now, 4999), block->base));
+	CHECK(blocks_alloc_exact(&blocks, instant_add_ms(now, 5000), block->base));
 	blocks_done(&blocks);
 }
 

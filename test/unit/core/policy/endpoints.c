@@ -315,7 +315,7 @@ static void a_liars_kinds_are_bounded(void)
 	paper = paper_of(2, block_of(2, 0));
 	for (uint32_t i = 0; i < BLOCK_SIZE; i++)
 		kinds[i] = kind_sized(arena_printf(&scratch, "a%u", i), 3950);
-	tell_batch(link_a, (struct slice_batch){ .n_kinds = BLOCK_SIZE, .kinds = kinds });
+	tell_batch(link_a, (struct slice_batch){ .n_identities = BLOCK_SIZE, .identities = kinds });
 	CHECK_UINT(count_held(kinds, BLOCK_SIZE), 0);
 	for (uint32_t i = 0; i < BLOCK_SIZE; i++)
 		write_pod(&paper, i, "shop/fat", kinds[i]);

@@ -9,11 +9,11 @@ static void a_pod_leaves_in_its_step(void)
 	begin();
 	set_own(2, "shop/web-1", kind_of("web"));
 	step();
-	CHECK_UINT(last_heard(link_a, MESSAGE_SLICES)->slices.n_kinds, 1);
+	CHECK_UINT(last_heard(link_a, MESSAGE_SLICES)->slices.n_identities, 1);
 	set_own(3, "shop/web\n2", kind_of("web"));
 	step();
 	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 2);
-	CHECK_UINT(last_heard(link_b, MESSAGE_SLICES)->slices.n_kinds, 0);
+	CHECK_UINT(last_heard(link_b, MESSAGE_SLICES)->slices.n_identities, 0);
 	CHECK_UINT(last_slice(link_b)->given, offset_bit(3));
 	CHECK_STR(last_slice(link_b)->entries[0].name, "shop/web?2");
 	CHECK_UINT(slices_find(&door.core->policy, "shop/web-1", 0),
@@ -54,7 +54,7 @@ static void only_pods_from_before_are_pending(void)
 
 static bool is_told(const struct slice_entry *entry, struct bytes kind)
 {
-	return memcmp(entry->kind.b, id_of(kind).b, sizeof(entry->kind.b)) == 0;
+	return memcmp(entry->identity.b, id_of(kind).b, sizeof(entry->identity.b)) == 0;
 }
 
 static void the_heaviest_kinds_are_left_out(void)
@@ -130,7 +130,7 @@ static void a_slice_from_a_later_disk_is_outbid(void)
 	/* A living clone gets an answer in 5 s. */
 	paper.head.version = 100;
 	tell(link_a, signed_by(DOOR_SELF, &paper, WHOLE), NO_KIND);
-	door_wait(&door, GOSSIP_OUTDO_MS - 100);
+	door_wait(&door, GOSSIP_REFUTE_MS - 100);
 	CHECK_UINT(count_heard(link_a, MESSAGE_SLICES), 1);
 	door_wait(&door, 200);
 	CHECK(slice_compare(&last_slice(link_a)->head, &paper.head) > 0);
@@ -232,11 +232,11 @@ static void a_withheld_kind_comes_from_another_neighbour(void)
 	write_pod(&paper, 3, "shop/db", kind_of("db"));
 	update = signed_by(4, &paper, offset_bit(3));
 	tell(link_a, update, NO_KIND);
-	CHECK_UINT(last_heard(link_a, MESSAGE_WANT_SLICES)->want_slices.n_kinds, 1);
+	CHECK_UINT(last_heard(link_a, MESSAGE_WANT_SLICES)->want_slices.n_identities, 1);
 	tell(link_b, update, NO_KIND);
 	door_wait(&door, ANTI_ENTROPY_PATIENCE_MS);
 	CHECK_UINT(count_heard(link_b, MESSAGE_SLICES), 0);
-	CHECK_UINT(last_heard(link_b, MESSAGE_WANT_SLICES)->want_slices.n_kinds, 1);
+	CHECK_UINT(last_heard(link_b, MESSAGE_WANT_SLICES)->want_slices.n_identities, 1);
 	tell_page_of_kind(link_b, kind_of("db"));
 	CHECK_STR(app_at(paper.head.block, 3), "db");
 	tell_page_of_kind(link_a, NO_KIND);

@@ -30,7 +30,7 @@ static void the_disk_ends_no_hold(void)
 	struct door door;
 
 	start_kube_with(&door, OBJECTS(DENY_ALL));
-	tell_pod(&door, POD("a", "1", "web"));
+	export_pod(&door, POD("a", "1", "web"));
 	known = add(&door, "a", "1", NULL);
 	tell_away(&door);
 	unknown = add(&door, "b", "2", NULL);
@@ -128,11 +128,11 @@ static void it_can_be_switched_off(void)
 	struct door door;
 
 	start_kube_with(&door, OBJECTS(DENY_ALL));
-	tell_pod(&door, POD("a", "1", "web"));
+	export_pod(&door, POD("a", "1", "web"));
 	pod = add(&door, "a", "1", NULL);
 	door.settings.policy_off = true;
 	restart_kube(&door);
-	CHECK(is_open(&door, pod) && !door.filter.needed && door.platform.ready);
+	CHECK(is_open(&door, pod) && !door.filter.needed && door.k8s.ready);
 	CHECK(warns(&door, "--policy=off"));
 	door.settings.policy_off = false;
 	restart_kube(&door);

@@ -10,7 +10,7 @@
 static struct attach_pod start_with_db(struct door *door)
 {
 	start_kube_with(door, OBJECTS(ALLOW_WEB));
-	tell_pod(door, POD("db", "0", "db"));
+	export_pod(door, POD("db", "0", "db"));
 	return add(door, "db", "0", NULL);
 }
 
@@ -23,7 +23,7 @@ static void an_add_waits_for_its_labels(void)
 	add(&door, "a", "1", NULL);
 	door_wait(&door, LABELS_WAIT_MS - 1);
 	CHECK_UINT(door.n_wires, 0);
-	tell_pod(&door, POD("a", "1", "web"));
+	export_pod(&door, POD("a", "1", "web"));
 	CHECK(door.n_wires == 1 && !refuses(&door, door.wire, db) && !door.wired_unfiltered);
 	door_done(&door);
 }
@@ -39,7 +39,7 @@ static void without_labels_it_starts_closed(void)
 	CHECK(door.n_wires == 1 && refuses(&door, door.wire, db) && !is_open(&door, door.wire));
 	CHECK_UINT(status_of(&door)->enforcing.unknown_pods, 1);
 	CHECK(warns(&door, "the labels of default/a are not known"));
-	tell_pod(&door, POD("a", "1", "web"));
+	export_pod(&door, POD("a", "1", "web"));
 	CHECK(!refuses(&door, door.wire, db));
 	tell_away(&door);
 	add(&door, "b", "2", NULL);
@@ -54,7 +54,7 @@ static void a_del_ends_the_wait(void)
 	start_with_db(&door);
 	add(&door, "a", "1", NULL);
 	door_ask(&door, REQUEST_DEL, "a1");
-	tell_pod(&door, POD("a", "1", "web"));
+	export_pod(&door, POD("a", "1", "web"));
 	CHECK_UINT(door.n_wires, 0);
 	door_done(&door);
 }
@@ -64,12 +64,12 @@ static void labels_last_from_add_to_del(void)
 	struct door door;
 	struct attach_pod db = start_with_db(&door), a;
 
-	tell_pod(&door, POD("a", "1", "job"));
+	export_pod(&door, POD("a", "1", "job"));
 	a = add(&door, "a", "", NULL); /* this runtime names no uid */
 	CHECK(refuses(&door, a, db));
-	tell_pod(&door, POD("a", "1", "web"));
-	tell_pod(&door, "-" POD("a", "1", "web"));
-	tell_pod(&door, POD("a", "2", "other"));
+	export_pod(&door, POD("a", "1", "web"));
+	export_pod(&door, "-" POD("a", "1", "web"));
+	export_pod(&door, POD("a", "2", "other"));
 	CHECK(!refuses(&door, a, db));
 	restart_kube(&door);
 	tell_policies(&door, OBJECTS(ALLOW_WEB));
@@ -85,9 +85,9 @@ static void a_new_list_ends_old_announcements(void)
 	struct door door;
 
 	start_with_db(&door);
-	tell_pod(&door, POD("a", "1", "web"));
+	export_pod(&door, POD("a", "1", "web"));
 	tell_list(&door, OBJECT_POD, 2, WHOLE, NO_OBJECTS);
-	CHECK_UINT(door.platform.object_lists[OBJECT_POD], 2);
+	CHECK_UINT(door.k8s.object_lists[OBJECT_POD], 2);
 	add(&door, "a", "", NULL);
 	CHECK_UINT(door.n_wires, 0);
 	door_done(&door);
@@ -109,10 +109,10 @@ static void an_adopted_pod_is_found_by_its_address(void)
 	door_step(&door, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 1, &end } });
 	CHECK(refuses(&door, a, db) && !is_open(&door, a));
 	snprintf(json, sizeof(json), POD_AT, "Succeeded", text_ip4(TEXT_BUF(IP4), a.ip));
-	tell_pod(&door, json);
+	export_pod(&door, json);
 	CHECK(refuses(&door, a, db));
 	snprintf(json, sizeof(json), POD_AT, "Running", text_ip4(TEXT_BUF(IP4), a.ip));
-	tell_pod(&door, json);
+	export_pod(&door, json);
 	CHECK(!refuses(&door, a, db));
 	door_done(&door);
 }
@@ -125,7 +125,7 @@ static void also_if_its_announcement_came_first(void)
 	char json[256];
 
 	snprintf(json, sizeof(json), POD_AT, "Running", text_ip4(TEXT_BUF(IP4), a.ip));
-	tell_pod(&door, json);
+	export_pod(&door, json);
 	host_veth_name("a", "eth0", end.host_if);
 	door_step(&door, (struct event){ .type = EVENT_HOST_VETHS, .host_veths = { 1, &end } });
 	CHECK(!refuses(&door, a, db));

@@ -15,10 +15,10 @@ static void a_list_acts_when_it_is_whole(void)
 
 	start_kube_with(&door, OBJECTS(POLICY("old", "")));
 	tell_list(&door, OBJECT_POLICY, 2, FIRST, OBJECTS(DENY_ALL, ALLOW_WEB));
-	CHECK_UINT(door.platform.object_lists[OBJECT_POLICY], 1);
+	CHECK_UINT(door.k8s.object_lists[OBJECT_POLICY], 1);
 	CHECK_UINT(n_policies(&door), 1);
 	tell_list(&door, OBJECT_POLICY, 2, LAST, OBJECTS(POLICY("more", "")));
-	CHECK_UINT(door.platform.object_lists[OBJECT_POLICY], 2);
+	CHECK_UINT(door.k8s.object_lists[OBJECT_POLICY], 2);
 	CHECK_UINT(n_policies(&door), 3);
 	tell_list(&door, OBJECT_POLICY, 7, LAST, OBJECTS("-" DENY_ALL)); /* without its beginning */
 	CHECK_UINT(n_policies(&door), 3);
@@ -46,7 +46,7 @@ static void no_pod_starts_before_the_policies(void)
 
 	start_kube(&door);
 	tell_away(&door);
-	CHECK(!door.platform.ready && strstr(door.platform.detail, "policies have not come"));
+	CHECK(!door.k8s.ready && strstr(door.k8s.detail, "policies have not come"));
 	add(&door, "a", "1", NULL);
 	door_wait(&door, 5000);
 	CHECK(door.n_wires == 0 && strstr(door.answer.text, "policies have not come"));
@@ -87,15 +87,15 @@ static void a_full_disk_delays_nothing_and_is_not_believed(void)
 	CHECK(!is_open(&door, pod) && warns(&door, "a restart would lose"));
 	restart_kube(&door);
 	tell_away(&door);
-	CHECK(!door.platform.ready && filtered(&door, pod).held);
+	CHECK(!door.k8s.ready && filtered(&door, pod).held);
 	tell_policies(&door, OBJECTS(DENY_ALL));
-	CHECK(door.platform.ready);
+	CHECK(door.k8s.ready);
 	door.refused_stores = 0;
 	door_wait(&door, POLICY_STORE_RETRY_MS);
 	CHECK(!warns(&door, "a restart would lose"));
 	restart_kube(&door);
 	tell_away(&door);
-	CHECK(door.platform.ready && n_policies(&door) == 1);
+	CHECK(door.k8s.ready && n_policies(&door) == 1);
 	door_done(&door);
 }
 

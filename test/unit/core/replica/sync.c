@@ -70,7 +70,7 @@ static void a_forger_is_shunned_for_ten_minutes(void)
 	CHECK_UINT(version_shown(), 0);
 	CHECK_STR(door_bye_text(&door, conn), "a forged ledger");
 	door_close(&door, conn);
-	door_wait(&door, CONN_SHUN_MS - 1);
+	door_wait(&door, CONN_BAN_MS - 1);
 	CHECK(door_sent(&door, linked(2), MESSAGE_BYE));
 	CHECK(!door_sent(&door, linked(3), MESSAGE_BYE));
 	door_wait(&door, 1);

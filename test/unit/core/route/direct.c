@@ -31,7 +31,7 @@ static bool is_accepted(const struct scene *scene, unsigned number)
 {
 	struct want_nexthop nexthop = way_of(scene, number);
 
-	return !mac_is_zero(&nexthop.card);
+	return !mac_is_zero(&nexthop.nic);
 }
 
 static uint32_t node_ip_of(const struct scene *scene, unsigned number)
@@ -45,12 +45,12 @@ static uint32_t node_ip_of(const struct scene *scene, unsigned number)
 	return view->config.range.ip + block * BLOCK_SIZE + 1;
 }
 
-static void tell_card(struct scene *scene, unsigned number, struct mac card, uint32_t ip)
+static void tell_card(struct scene *scene, unsigned number, struct mac nic, uint32_t ip)
 {
 	struct member_update update = door_member_of(number, 1, ++scene->version);
 	struct arena arena;
 
-	update.body.card = card;
+	update.body.nic = nic;
 	update.body.vtep_ip = ip_from4(ip);
 	update.body.node_ip = node_ip_of(scene, number);
 	update.body.answers_probes = true;
@@ -64,7 +64,7 @@ static void set_link(struct scene *scene, uint8_t len)
 {
 	struct underlay underlay = scene->door.core->node.underlay;
 
-	underlay.card = card_of(DOOR_SELF);
+	underlay.nic = card_of(DOOR_SELF);
 	underlay.link_len = len;
 	door_step(&scene->door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 }

@@ -149,7 +149,7 @@ static void the_order_of_changes_leaves_no_trace(void)
 	for (int round = 0; round < 50; round++) {
 		for (int i = 0; i < 400; i++)
 			change_something(&model, &nexthops, &prng);
-		nexthops_lend(&nexthops, &forward);
+		nexthops_export(&nexthops, &forward);
 		want = want_peers_of(&forward);
 		check_lookups(&forward.nexthops);
 		check_against_scratch(&model, &nexthops);
@@ -164,7 +164,7 @@ static bool has_changed(struct nexthops *nexthops)
 {
 	bool changed = nexthops->changed;
 
-	nexthops_lend(nexthops, &(struct forward){ 0 });
+	nexthops_export(nexthops, &(struct forward){ 0 });
 	return changed;
 }
 
@@ -206,7 +206,7 @@ static void a_peer_that_the_tunnel_cannot_reach_has_no_way(void)
 		nexthops_set_block(&nexthops, 1, &peer);
 		CHECK(has_changed(&nexthops));
 		nexthops_set_peer(&nexthops, &peer, useless[i]);
-		nexthops_lend(&nexthops, &forward);
+		nexthops_export(&nexthops, &forward);
 		CHECK(forward.n_changes == 2 && forward.changes[1].before);
 		CHECK(!forward.nexthops.next(&nexthops, &(size_t){ 0 }, &nexthop));
 	}
@@ -224,10 +224,10 @@ static void too_many_changes_are_not_listed(void)
 		nexthops_set_peer(&nexthops, &(struct uid){ { 9, (uint8_t)(i >> 8), (uint8_t)i } },
 				  ip_from4(1));
 	CHECK(nexthops.changed);
-	nexthops_lend(&nexthops, &forward);
+	nexthops_export(&nexthops, &forward);
 	CHECK(forward.too_many && forward.n_changes == 0);
 	nexthops_set_peer(&nexthops, &(struct uid){ { 9 } }, ip_from4(2));
-	nexthops_lend(&nexthops, &forward);
+	nexthops_export(&nexthops, &forward);
 	REQUIRE(!forward.too_many && forward.n_changes == 2);
 	CHECK(forward.changes[0].before && ip_to4(&forward.changes[0].nexthop.dst) == 1);
 	CHECK(!forward.changes[1].before && ip_to4(&forward.changes[1].nexthop.dst) == 2);

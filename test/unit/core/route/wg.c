@@ -80,7 +80,7 @@ static void tell(unsigned number, struct member_wg part)
 
 	update.body.node_ip = node_ip_of(number);
 	update.body.answers_probes = !peers_are_deaf;
-	update.body.card = (struct mac){ { 2, 0, 0, 0, 1, (uint8_t)number } };
+	update.body.nic = (struct mac){ { 2, 0, 0, 0, 1, (uint8_t)number } };
 	update.body.wg = part;
 	arena_init(&arena, ARENA_UNLIMITED);
 	door_sign(&door, &update, &arena);
@@ -185,9 +185,9 @@ static void begin_move(void)
 static void the_stricter_rule_wins(void)
 {
 	struct ip near = ip_from4(0x0a000001), far = ip_from4(0x0a000101);
-	struct stance off = { ENCRYPT_OFF, { far, 0 } }, prefer = { ENCRYPT_PREFER, { far, 0 } };
-	struct stance wide = { ENCRYPT_UNTRUSTED, { far, 16 } };
-	struct stance narrow = { ENCRYPT_UNTRUSTED, { near, 24 } };
+	struct wg_policy off = { ENCRYPT_OFF, { far, 0 } }, prefer = { ENCRYPT_PREFER, { far, 0 } };
+	struct wg_policy wide = { ENCRYPT_UNTRUSTED, { far, 16 } };
+	struct wg_policy narrow = { ENCRYPT_UNTRUSTED, { near, 24 } };
 
 	CHECK_INT(pair_rule_of(&off, &off), PAIR_PLAIN);
 	CHECK_INT(pair_rule_of(&off, &prefer), PAIR_MAY);
@@ -195,7 +195,7 @@ static void the_stricter_rule_wins(void)
 	CHECK_INT(pair_rule_of(&wide, &prefer), PAIR_MAY);
 	CHECK_INT(pair_rule_of(&wide, &narrow), PAIR_MUST);
 	CHECK_INT(pair_rule_of(&narrow, &wide), PAIR_MUST);
-	CHECK_INT(pair_rule_of(&prefer, &(struct stance){ ENCRYPT_ALL }), PAIR_MUST);
+	CHECK_INT(pair_rule_of(&prefer, &(struct wg_policy){ ENCRYPT_ALL }), PAIR_MUST);
 }
 
 static void without_a_rule_nothing_is_made(void)
@@ -290,7 +290,7 @@ static void a_direct_route_ends_but_its_mac_is_accepted_until_sealed(void)
 
 	begin_move();
 	underlay = door.core->node.underlay;
-	underlay.card = (struct mac){ { 2 } };
+	underlay.nic = (struct mac){ { 2 } };
 	underlay.link_len = 24;
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 	for (int i = 0; i <= DIRECT_ROUNDS; i++) {
@@ -300,9 +300,9 @@ static void a_direct_route_ends_but_its_mac_is_accepted_until_sealed(void)
 	}
 	CHECK(way_of(PEER).direct);
 	answer(TRANSPORT_WG, TRANSPORT_TUNNEL);
-	CHECK(!way_of(PEER).direct && way_of(PEER).card.b[0]);
+	CHECK(!way_of(PEER).direct && way_of(PEER).nic.b[0]);
 	move_to(TRANSPORT_WG);
-	CHECK(way_of(PEER).sealed && !way_of(PEER).card.b[0]);
+	CHECK(way_of(PEER).sealed && !way_of(PEER).nic.b[0]);
 	door_done(&door);
 }
 
@@ -518,7 +518,7 @@ static void what_the_kernel_refused_is_not_claimed(void)
 	strcpy(kernel.no_table, "refused");
 	door_step(&door, event);
 	transports_facts(&door.core->route, &peer, &facts);
-	CHECK(way_of(PEER).sealed && !facts.sealed && facts.hitch == HITCH_OWN_KERNEL);
+	CHECK(way_of(PEER).sealed && !facts.sealed && facts.blocker == BLOCKER_OWN_KERNEL);
 	door_done(&door);
 }
 

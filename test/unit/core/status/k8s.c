@@ -27,7 +27,7 @@ static void start_ready(struct door *door)
 
 static void trouble_is_shown_until_it_is_over(void)
 {
-	struct platform_news news = { .trouble = "the API server is away -> does it run?" };
+	struct k8s_news news = { .trouble = "the API server is away -> does it run?" };
 	struct door door;
 
 	start_ready(&door);
@@ -38,7 +38,7 @@ static void trouble_is_shown_until_it_is_over(void)
 	CHECK_STR(warning(&door), "weft-kube: the API server is away -> does it run? (traffic "
 				  "continues; new nodes may not be noticed)");
 	CHECK_STR(agent_state_name(status(&door)->state), "ready");
-	CHECK(door.platform.ready);
+	CHECK(door.k8s.ready);
 	door.said[0] = '\0';
 	wait(&door, 0);
 	CHECK_UINT(status(&door)->n_warnings, 0);
@@ -48,7 +48,7 @@ static void trouble_is_shown_until_it_is_over(void)
 
 static void silence_is_shown_until_it_is_over(void)
 {
-	struct platform_news news = { .trouble = "the API server is away" };
+	struct k8s_news news = { .trouble = "the API server is away" };
 	struct door door;
 
 	start_ready(&door);
@@ -117,8 +117,8 @@ static void few_of_many_nodes_are_named(void)
 /* `n` nodes beside this one, in one list, in messages of 256. */
 static void tell_many(struct door *door, uint64_t list, size_t n)
 {
-	struct platform_node nodes[256] = { 0 };
-	struct platform_news news = { .list = list, .nodes = nodes };
+	struct k8s_node nodes[256] = { 0 };
+	struct k8s_news news = { .list = list, .nodes = nodes };
 
 	for (size_t at = 0; at < n; at += news.n) {
 		news.first = at == 0;
@@ -152,7 +152,7 @@ static void a_list_that_is_too_long_is_said(void)
 	CHECK_STR(door.said, "");
 	tell_many(&door, 7, K8S_NODES_MAX + 3);
 	tell_many(&door, 8, K8S_NODES_MAX + 3);
-	CHECK_UINT(door.platform.list, 8);
+	CHECK_UINT(door.k8s.list, 8);
 	CHECK_UINT(times(door.said, "the API server lists more than 16384 other nodes -> the "
 				    "rest is ignored\n"),
 		   1);
@@ -161,10 +161,10 @@ static void a_list_that_is_too_long_is_said(void)
 		  "serve: the rest is ignored; delete Nodes that no longer exist");
 	/* There is room now: the list is asked for again. */
 	tell_gone(&door, 8, "m0");
-	CHECK_UINT(door.platform.list, 0);
+	CHECK_UINT(door.k8s.list, 0);
 	CHECK_UINT(status(&door)->n_warnings, 1);
 	tell_many(&door, 8, K8S_NODES_MAX - 1);
-	CHECK_UINT(door.platform.list, 8);
+	CHECK_UINT(door.k8s.list, 8);
 	CHECK_UINT(status(&door)->n_warnings, 0);
 	door_done(&door);
 }

@@ -66,7 +66,7 @@ static void a_status_is_one_line_and_never_waits(void)
 	snprintf(path, sizeof(path), "%s/notify", dir);
 	fd = listen_at(path);
 	for (int i = 0; i < 2000; i++) /* more than the socket holds */
-		notify_offer(path, "WATCHDOG=1", "n\xff\nMAINPID=1");
+		notify_try_send(path, "WATCHDOG=1", "n\xff\nMAINPID=1");
 	CHECK(recv(fd, got, sizeof(got) - 1, 0) > 0);
 	CHECK_STR(got, "WATCHDOG=1\nSTATUS=n??MAINPID=1");
 	close(fd);

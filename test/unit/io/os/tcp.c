@@ -430,8 +430,8 @@ static void half_open_are_limited(void)
 	w.wanted = CROWD;
 	wait_until(&w, crowd_is_seen);
 	CHECK_UINT(w.displaced, 10);
-	tcp_greeted(w.server);
-	tcp_greeted(w.server); /* counts once */
+	tcp_identified(w.server);
+	tcp_identified(w.server); /* counts once */
 	w.wanted += 2;
 	int more[2] = { connect_to(&w), connect_to(&w) };
 	wait_until(&w, crowd_is_seen);
@@ -483,7 +483,7 @@ static void draining_conns_keep_no_newcomer_out(void)
 	for (int i = 0; i < N; i++) {
 		fds[i] = accept_one(&w);
 		REQUIRE(w.displaced == 0);
-		tcp_greeted(w.server);
+		tcp_identified(w.server);
 		if (i < N / 2)
 			tcp_hangup(w.server, PATIENCE_MS, i ? "younger" : "older");
 	}

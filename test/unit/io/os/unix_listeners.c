@@ -76,7 +76,7 @@ static void group_may_ask(void)
 	struct stat stat;
 	struct world w;
 
-	world_open(&w, (struct local_place){ .group = group });
+	world_open(&w, (struct local_address){ .group = group });
 	w.answer_at_once = true;
 	REQUIRE(lstat(w.path, &stat) == 0);
 	CHECK_UINT(stat.st_mode & 0777, 0660);
@@ -96,7 +96,7 @@ static void http_request_and_answer(void)
 {
 	static const char head[] = "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n";
 	struct sockaddr_in at = { .sin_family = AF_INET, .sin_addr = { htonl(INADDR_LOOPBACK) } };
-	struct local_place place = { .http = { .ip = { 127, 0, 0, 1 }, .ip_len = 4 } };
+	struct local_address place = { .http = { .ip = { 127, 0, 0, 1 }, .ip_len = 4 } };
 	socklen_t len = sizeof(at);
 	char answer[100];
 	struct world w;

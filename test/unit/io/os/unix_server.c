@@ -13,7 +13,7 @@ enum { CROWD = LOCAL_CLIENTS_MAX + 5 };
 
 static void world_init(struct world *w)
 {
-	world_open(w, (struct local_place){ 0 });
+	world_open(w, (struct local_address){ 0 });
 }
 
 static bool one_gone(const struct world *w)
@@ -448,7 +448,7 @@ static void stale_socket_is_replaced(void)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
 	int stale = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	struct local_place place = { .path = address.sun_path };
+	struct local_address place = { .path = address.sun_path };
 	struct local_server other, third;
 	struct err err = { 0 };
 	struct world w;

@@ -334,7 +334,7 @@ static uint32_t wish(const char *more, const char *given, const char *refusal)
 	wished = (struct pod_request){ 0 };
 	snprintf(json, sizeof(json), "{\"cniVersion\":\"0.3.1\",\"name\":\"a\",%s}", more);
 	REQUIRE(decode(json, CNI_ADD, &config, &problem));
-	CHECK(cni_read_wishes(&config, given, &wished, &problem) == !*refusal);
+	CHECK(cni_read_requested(&config, given, &wished, &problem) == !*refusal);
 	CHECK_INT(problem.code, *refusal ? 2 : 0);
 	CHECK_STR(problem.text, refusal);
 	CHECK(!*refusal || strstr(problem.details, "request"));
@@ -496,10 +496,10 @@ static void swallowed_words(void)
 {
 	char text[] = "link not found: No such file or directory, Not Found";
 
-	cni_avoid_swallowed_words(text);
+	cni_reword_not_found(text);
 	CHECK_STR(text, "link missing: the path is missing, missing");
 	strcpy(text, "nothing to see");
-	cni_avoid_swallowed_words(text);
+	cni_reword_not_found(text);
 	CHECK_STR(text, "nothing to see");
 }
 

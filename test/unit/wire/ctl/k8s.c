@@ -15,7 +15,7 @@ struct talk {
 	uint8_t room[1 << 17];
 };
 
-static int tell(struct talk *talk, enum local_door door, Weft__Local__Request *from)
+static int tell(struct talk *talk, enum local_socket door, Weft__Local__Request *from)
 {
 	size_t len = weft__local__request__get_packed_size(from);
 
@@ -34,7 +34,7 @@ static int tell_kube(struct talk *talk, Weft__Local__Kube *kube)
 	request.version = 1;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
 	request.kube = kube;
-	return tell(talk, LOCAL_DOOR_KUBE, &request);
+	return tell(talk, LOCAL_SOCKET_KUBE, &request);
 }
 
 static void news_are_decoded(void)
@@ -42,7 +42,7 @@ static void news_are_decoded(void)
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
 	Weft__Local__KubeNode one = WEFT__LOCAL__KUBE_NODE__INIT,
 			      two = WEFT__LOCAL__KUBE_NODE__INIT, *nodes[] = { &one, &two };
-	const struct platform_news *news;
+	const struct k8s_news *news;
 	struct talk talk;
 
 	one.name = (char *)"n1";
@@ -57,8 +57,8 @@ static void news_are_decoded(void)
 	kube.nodes = nodes;
 	kube.trouble = (char *)"the API server is away";
 	REQUIRE(tell_kube(&talk, &kube) == 0);
-	CHECK_INT(talk.request.request.type, REQUEST_PLATFORM);
-	news = talk.request.request.platform;
+	CHECK_INT(talk.request.request.type, REQUEST_K8S);
+	news = talk.request.request.k8s;
 	CHECK_UINT(news->nodes[0].ip6[0], 0xfd);
 	CHECK(news->list == 5 && news->first && news->last);
 	REQUIRE(news->n == 2);
@@ -139,33 +139,33 @@ static void doors_are_kept_apart(void)
 
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
 	request.kube = &kube;
-	refused(&talk, tell(&talk, LOCAL_DOOR_ROOT, &request), "does not know the request");
+	refused(&talk, tell(&talk, LOCAL_SOCKET_ROOT, &request), "does not know the request");
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
 	request.status = &ask;
-	refused(&talk, tell(&talk, LOCAL_DOOR_KUBE, &request), "serves weft-kube only");
+	refused(&talk, tell(&talk, LOCAL_SOCKET_KUBE, &request), "serves weft-kube only");
 	leave.confirmed = true;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LEAVE;
 	request.leave = &leave;
-	refused(&talk, tell(&talk, LOCAL_DOOR_KUBE, &request), "serves weft-kube only");
+	refused(&talk, tell(&talk, LOCAL_SOCKET_KUBE, &request), "serves weft-kube only");
 }
 
 static void state_is_answered(void)
 {
-	struct platform_answer platform = {
+	struct k8s_answer k8s = {
 		.uid = { { 1 } }, .name = "n1", .list = 5, .detail = "no block yet"
 	};
-	struct answer answer = { .platform = &platform };
+	struct answer answer = { .k8s = &k8s };
 	Weft__Local__Answer *read;
 	struct bytes bytes;
 	struct talk talk;
 
 	arena_init(&talk.arena, ARENA_UNLIMITED);
 	memset(&talk.request, 0, sizeof(talk.request));
-	talk.request.request.type = REQUEST_PLATFORM;
+	talk.request.request.type = REQUEST_K8S;
 	bytes = local_answer_encode(&talk.request, &answer, &talk.arena);
 	read = weft__local__answer__unpack(NULL, bytes.len - 4, bytes.data + 4);
 	REQUIRE(read && read->kube);
-	CHECK_MEM(read->kube->uid.data, &platform.uid, 16);
+	CHECK_MEM(read->kube->uid.data, &k8s.uid, 16);
 	CHECK_UINT(read->kube->cluster.len, 0);
 	CHECK(read->kube->list == 5 && !read->kube->ready);
 	CHECK_STR(read->kube->detail, "no block yet");
@@ -195,12 +195,12 @@ static void a_bad_value_is_never_absent(void)
 	for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
 		called.revision = (char *)rows[i].revision;
 		called.head = (char *)rows[i].head;
-		REQUIRE(tell(&talk, LOCAL_DOOR_KUBE, &request) == 0);
+		REQUIRE(tell(&talk, LOCAL_SOCKET_KUBE, &request) == 0);
 		CHECK_INT(talk.request.called->result, rows[i].result);
 		CHECK_STR(talk.request.called->revision.text, rows[i].revision);
 		arena_done(&talk.arena);
 	}
-	refused(&talk, tell(&talk, LOCAL_DOOR_ROOT, &request), "does not know the request");
+	refused(&talk, tell(&talk, LOCAL_SOCKET_ROOT, &request), "does not know the request");
 }
 
 int main(void)

@@ -12,7 +12,7 @@ static struct arena arena;
 static struct local_request decoded;
 static struct err err;
 
-static bool decode(enum local_door door, const Weft__Local__Request *request)
+static bool decode(enum local_socket door, const Weft__Local__Request *request)
 {
 	uint8_t room[4096];
 	struct bytes frame = { room, weft__local__request__pack(request, room) }, answer;
@@ -39,7 +39,7 @@ static void what_is_not_understood_leaves_the_rest_of_a_list(void)
 	Weft__Local__ObjectList *lists[] = { &future, &pods };
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
-	const struct platform_news *news;
+	const struct k8s_news *news;
 
 	all[2].gone = pods.last = true;
 	future.type = 4;
@@ -52,8 +52,8 @@ static void what_is_not_understood_leaves_the_rest_of_a_list(void)
 	kube.stale_ms = UINT64_MAX;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
 	request.kube = &kube;
-	REQUIRE(decode(LOCAL_DOOR_KUBE, &request));
-	news = decoded.request.platform;
+	REQUIRE(decode(LOCAL_SOCKET_KUBE, &request));
+	news = decoded.request.k8s;
 	REQUIRE(news->n_lists == 1 && news->lists->n == 1);
 	CHECK(news->stale_ms > 0 && news->stale_ms < INT64_MAX / 2);
 	CHECK(news->lists->type == OBJECT_POD && news->lists->list == 7 && news->lists->last);
@@ -71,14 +71,14 @@ static void a_load_is_refused_with_its_place(void)
 	load.objects = objects;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LOAD;
 	request.load = &load;
-	REQUIRE(decode(LOCAL_DOOR_ROOT, &request));
+	REQUIRE(decode(LOCAL_SOCKET_ROOT, &request));
 	CHECK_STR(decoded.request.load->objects->name, "a");
-	CHECK(!decode(LOCAL_DOOR_KUBE, &request));
+	CHECK(!decode(LOCAL_SOCKET_KUBE, &request));
 	load.n_objects = 2;
-	CHECK(!decode(LOCAL_DOOR_ROOT, &request) && strstr(err.text, "f.yaml: kind"));
+	CHECK(!decode(LOCAL_SOCKET_ROOT, &request) && strstr(err.text, "f.yaml: kind"));
 }
 
-static bool decode_add(enum local_door door, const char *cni_args)
+static bool decode_add(enum local_socket door, const char *cni_args)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__Cni cni = WEFT__LOCAL__CNI__INIT;
@@ -97,21 +97,22 @@ static bool decode_add(enum local_door door, const char *cni_args)
 
 static void an_add_brings_labels(void)
 {
-	const struct kind *kind;
+	const struct pod_identity *kind;
 
-	CHECK(decode_add(LOCAL_DOOR_ROOT, "") && !decoded.request.pod.kind);
+	CHECK(decode_add(LOCAL_SOCKET_ROOT, "") && !decoded.request.pod.identity);
 	CHECK_STR(decoded.request.pod.uid, "u-1");
-	REQUIRE(decode_add(LOCAL_DOOR_ROOT,
+	REQUIRE(decode_add(LOCAL_SOCKET_ROOT,
 			   "\"labels\":[{\"key\":\"b\",\"value\":\"1\"},{\"key\":\"a\"}],"
 			   "\"ports\":[{\"name\":\"http\",\"containerPort\":80}]"));
-	kind = decoded.request.pod.kind;
+	kind = decoded.request.pod.identity;
 	REQUIRE(kind && kind->labels.n == 2 && kind->n_ports == 1);
 	CHECK_STR(kind->ns, "prod");
 	CHECK_STR(kind->labels.items[1].value, "1");
 	CHECK(kind->ports->number == 80 && kind->ports->protocol == PROTOCOL_TCP);
-	CHECK(!decode_add(LOCAL_DOOR_ROOT, "\"labels\":[{\"key\":\"a b\"}]"));
+	CHECK(!decode_add(LOCAL_SOCKET_ROOT, "\"labels\":[{\"key\":\"a b\"}]"));
 	CHECK(strstr(err.text, "args.cni.labels[0].key"));
-	CHECK(decode_add(LOCAL_DOOR_ROOT_IN_KUBE, "\"labels\":7") && !decoded.request.pod.kind);
+	CHECK(decode_add(LOCAL_SOCKET_ROOT_IN_KUBE, "\"labels\":7") &&
+	      !decoded.request.pod.identity);
 }
 
 int main(void)

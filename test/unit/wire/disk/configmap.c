@@ -32,8 +32,8 @@ static void the_largest_value_fits_the_agents_arena(void)
 	struct arena limited;
 
 	arena_init(&limited, (size_t)LOCAL_KUBE_MAX * LOCAL_DECODED_FACTOR);
-	REQUIRE(shared_value_decode(shared_value_encode(&rows, &arena), &limited, &back, NULL) ==
-		0);
+	REQUIRE(configmap_value_decode(configmap_value_encode(&rows, &arena), &limited, &back,
+				       NULL) == 0);
 	CHECK(same_rows(&rows, &back));
 	arena_done(&limited);
 }
@@ -41,7 +41,7 @@ static void the_largest_value_fits_the_agents_arena(void)
 static void a_cut_value_is_refused(void)
 {
 	struct rows rows = many_rows(65, 3), back;
-	struct bytes value = shared_value_encode(&rows, &arena);
+	struct bytes value = configmap_value_encode(&rows, &arena);
 	struct reader r = reader_of(value);
 
 	reader_be64(&r);
@@ -52,7 +52,7 @@ static void a_cut_value_is_refused(void)
 		struct arena scratch;
 
 		arena_init(&scratch, ARENA_UNLIMITED);
-		CHECK_INT(shared_value_decode(cut, &scratch, &back, NULL), -EBADMSG);
+		CHECK_INT(configmap_value_decode(cut, &scratch, &back, NULL), -EBADMSG);
 		arena_done(&scratch);
 	}
 }
@@ -62,10 +62,10 @@ static void surplus_rows_are_refused(void)
 	struct rows rows = many_rows(2, 2), back;
 
 	for (size_t count_at = 3; count_at < 8; count_at += 4) {
-		struct bytes value = shared_value_encode(&rows, &arena);
+		struct bytes value = configmap_value_encode(&rows, &arena);
 
 		((uint8_t *)(uintptr_t)value.data)[count_at]--;
-		CHECK_INT(shared_value_decode(value, &arena, &back, NULL), -EBADMSG);
+		CHECK_INT(configmap_value_decode(value, &arena, &back, NULL), -EBADMSG);
 	}
 }
 
@@ -76,12 +76,12 @@ static void the_head_may_grow_but_not_shrink(void)
 
 	random_bytes(&prng, &head, sizeof(head));
 	random_name(&prng, head.node);
-	text = shared_head_encode(&head, &arena);
-	REQUIRE(shared_head_decode(arena_printf(&arena, "%s more=1", text), &back, NULL) == 0);
-	CHECK_STR(shared_head_encode(&back, &arena), text);
+	text = configmap_head_encode(&head, &arena);
+	REQUIRE(configmap_head_decode(arena_printf(&arena, "%s more=1", text), &back, NULL) == 0);
+	CHECK_STR(configmap_head_encode(&back, &arena), text);
 	for (size_t len = strlen(text); len-- > 0;) {
 		text[len] = '\0';
-		CHECK_INT(shared_head_decode(text, &back, NULL), -EBADMSG);
+		CHECK_INT(configmap_head_decode(text, &back, NULL), -EBADMSG);
 	}
 }
 

@@ -58,7 +58,7 @@ static void random_pod(struct prng *prng, struct record_pod *pod, bool whole)
 	if (pod->number % 2)
 		random_string(prng, pod->uid, 0, POD_UID_MAX, '!');
 	if (pod->mtu % 2)
-		pod->kind = bytes_of("any bytes");
+		pod->identity = bytes_of("any bytes");
 	if (pod->made_at_s % 2)
 		pod->prefix6 = (struct prefix48){ { 0xfd, 1, 2, 3, 4, (uint8_t)pod->mtu } };
 }
@@ -182,7 +182,7 @@ static bool same_pod(const struct record_pod *a, const struct record_pod *b)
 	return SAME_STRING(container_id) && SAME_STRING(ifname) && SAME(ip) && SAME(number) &&
 	       SAME_STRING(pod) && SAME_STRING(netns) && SAME(mtu) && SAME(made_at_s) &&
 	       SAME_BYTES(prefix6) && SAME(freed_at.ms) && SAME_STRING(uid) &&
-	       bytes_equal(a->kind, b->kind);
+	       bytes_equal(a->identity, b->identity);
 }
 
 static bool same_caps(const struct pod_caps *a, const struct pod_caps *b)

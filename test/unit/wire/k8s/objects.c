@@ -204,14 +204,14 @@ static void reads_a_pod(void)
 		"'Always','ports':[{'name':'side','containerPort':4,'protocol':'UDP'}]}]}}";
 
 	CHECK(!decode(pod, true));
-	REQUIRE(decode(pod, false) && object.pod.kind && object.pod.kind->n_ports == 2);
+	REQUIRE(decode(pod, false) && object.pod.identity && object.pod.identity->n_ports == 2);
 	CHECK_STR(object.pod.uid, "m");
-	CHECK_STR(object.pod.kind->ns, "n");
-	CHECK_STR(object.pod.kind->ports[1].name, "side");
-	CHECK_UINT(object.pod.kind->ports[1].protocol, PROTOCOL_UDP);
+	CHECK_STR(object.pod.identity->ns, "n");
+	CHECK_STR(object.pod.identity->ports[1].name, "side");
+	CHECK_UINT(object.pod.identity->ports[1].protocol, PROTOCOL_UDP);
 	REQUIRE(decode("{'kind':'Pod','metadata':{'name':'a','uid':'u','labels':{'k':'a b'}}}",
 		       false));
-	CHECK(!object.pod.kind && *object.trouble);
+	CHECK(!object.pod.identity && *object.trouble);
 	CHECK_STR(object.pod.uid, "u");
 }
 

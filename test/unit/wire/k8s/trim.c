@@ -40,11 +40,11 @@ static void a_pod(void)
 				    "\"containerPort\":80},{\"containerPort\":81}]}]}");
 	struct object pod = decoded(item.json);
 
-	REQUIRE(pod.pod.kind && pod.pod.kind->n_ports == 1);
-	CHECK_UINT(pod.pod.kind->labels.n, 1);
+	REQUIRE(pod.pod.identity && pod.pod.identity->n_ports == 1);
+	CHECK_UINT(pod.pod.identity->labels.n, 1);
 	CHECK_UINT(pod.pod.ip, 0x0a200002);
 	pod = decoded(item.brief);
-	CHECK(!pod.pod.kind && *pod.trouble);
+	CHECK(!pod.pod.identity && *pod.trouble);
 	CHECK_STR(pod.pod.uid, "u");
 }
 

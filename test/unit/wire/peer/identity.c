@@ -70,7 +70,7 @@ static void two_of_three_are_a_clone(void)
 	struct binding nic = identity_binding(text("m1"), text("p1"), text("n2"));
 	struct binding clone = identity_binding(text("m1"), text("p2"), text("n2"));
 	struct binding other = identity_binding(text("m2"), text("p2"), text("n2"));
-	struct binding unsaid = identity_binding(text("m2"), text(""), text("n1"));
+	struct binding unannounced = identity_binding(text("m2"), text(""), text("n1"));
 	struct binding less = identity_binding(text("m2"), text(""), text("n2"));
 	static const uint8_t zero[8];
 
@@ -78,7 +78,7 @@ static void two_of_three_are_a_clone(void)
 	CHECK(!identity_is_clone(&a, &nic));
 	CHECK(identity_is_clone(&a, &clone));
 	CHECK(identity_is_clone(&a, &other));
-	CHECK(!identity_is_clone(&a, &unsaid));
+	CHECK(!identity_is_clone(&a, &unannounced));
 	CHECK(identity_is_clone(&a, &less));
 	CHECK_MEM(less.part[1], zero, 8);
 	/* the same words in another place are another fact */

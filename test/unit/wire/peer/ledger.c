@@ -154,11 +154,11 @@ static void peers_are_bounded(void)
 	given = pb_build(&rows_table, &rows, &arena);
 	for (int i = 0; i < 17; i++)
 		pb_number(&reply, 5, 1);
-	given->peers[0]->last_reply = give_bytes(room, reply.len);
+	given->peers[0]->last_reply = pb_borrow_bytes(room, reply.len);
 	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_STR(err.text, "Reply.block occurs more often than 16");
-	given->peers[0]->last_reply = give_bytes(NULL, 0);
-	given->peers[0]->node_ref = give_bytes(room, 65);
+	given->peers[0]->last_reply = pb_borrow_bytes(NULL, 0);
+	given->peers[0]->node_ref = pb_borrow_bytes(room, 65);
 	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_STR(err.text, "PeerRow.node_ref has 65 bytes, at most 64 are allowed");
 	arena_done(&arena);

@@ -26,7 +26,7 @@ static void put_some_value(struct writer *writer, const ProtobufCFieldDescriptor
 		pb_string(writer, field->id, "12345678");
 	else if (field->descriptor == &weft__peer__endpoint__descriptor)
 		pb_string(writer, field->id, "\x0a\x04wxyz\x10\x07");
-	else if (strcmp(field->name, "card") == 0)
+	else if (strcmp(field->name, "nic") == 0)
 		pb_string(writer, field->id, "tuvwxy");
 	else if (strcmp(field->name, "wg") == 0)
 		pb_string(writer, field->id, "\x02\x18\x01\x01");

@@ -29,11 +29,9 @@ void gossip_whole_body(const struct member_ctx *ctx, const struct member *member
 /* This uses an arena of its own, because status decodes all members in one step. */
 void gossip_body(const struct member_ctx *ctx, const struct member *member, struct member_body *ret)
 {
-	struct arena arena;
+	SCOPED_ARENA(arena);
 
-	arena_init(&arena, ARENA_UNLIMITED);
 	gossip_whole_body(ctx, member, &arena, ret);
-	arena_done(&arena);
 	ret->n_faults = 0;
 	ret->faults = NULL;
 }

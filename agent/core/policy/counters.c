@@ -64,15 +64,13 @@ static uint64_t gain_of(const struct counters *counters, const struct filter_cou
 static void add_refused(struct policy_ctx *ctx, uint64_t chain, uint64_t packets)
 {
 	const struct object *const *isolating;
-	struct arena arena;
+	SCOPED_ARENA(arena);
 	size_t n;
 
-	arena_init(&arena, ARENA_UNLIMITED);
 	n = policies_of_chain(ctx->policies, chain, &arena, &isolating);
 	for (size_t i = 0; i < n; i++)
 		find_counter(ctx->counters, policy_id(isolating[i]), true)->refused += packets;
 	ctx->counters->refused += packets;
-	arena_done(&arena);
 }
 
 static void add_counts(struct policy_ctx *ctx, const struct filter_counts *counts)

@@ -34,6 +34,8 @@ struct agent_fast {
 	struct err logged;
 };
 
+_Static_assert(_Alignof(struct agent_fast) <= _Alignof(max_align_t), "an arena aligns no further");
+
 /* Logs an error when it begins or changes. */
 static void log_error_once(struct agent *agent, const struct err *err, const char *decision)
 {

@@ -26,9 +26,10 @@ struct shortcut_table {
 
 	/* ---- written by the programs */
 	_Alignas(64) __u32 endings[SHORTCUT_BUCKETS]; /* counts SYN, FIN and RST */
-	struct shortcut_counts {
-		_Alignas(64) __u64 packets[SHORTCUT_DIRECTIONS];
+	_Alignas(64) struct shortcut_counts {
+		__u64 packets[SHORTCUT_DIRECTIONS];
 		__u64 bytes[SHORTCUT_DIRECTIONS];
+		__u64 unused[8 - 2 * SHORTCUT_DIRECTIONS]; /* one cache line for each CPU */
 	} counts[SHORTCUT_CPUS];
 };
 

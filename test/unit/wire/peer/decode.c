@@ -275,7 +275,7 @@ static void member_bodies_are_bounded(void)
 	refuse_body(7, "zzzz", 4, "MemberBody.vtep_ip6 has 4 bytes, expected 16");
 	refuse_body(19, "\xe0\x00\x00\x01", 4, "MemberBody.node_ip4 is not a host's address");
 	refuse_body(6, "\x0a\x00\x00", 3, "MemberBody.vtep_ip4 has 3 bytes, expected 4");
-	refuse_body(50, "zzzzz", 5, "MemberBody.card has 5 bytes, expected 6");
+	refuse_body(50, "zzzzz", 5, "MemberBody.nic has 5 bytes, expected 6");
 
 	pb_bytes(&body, 1000, filler, 1100);
 	delta_of(&p, &body);
@@ -409,7 +409,8 @@ static void slices_are_bounded(void)
 	refused(&p, MESSAGE_WANT_SLICES, "WantSlices has columns of different lengths");
 	probe_begin(&p);
 	pb_bytes(&p.w, 3, ids, sizeof(ids));
-	refused(&p, MESSAGE_WANT_SLICES, "WantSlices.kinds has too many ids, or a part of one");
+	refused(&p, MESSAGE_WANT_SLICES,
+		"WantSlices.identities has too many ids, or a part of one");
 }
 
 int main(void)

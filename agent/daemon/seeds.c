@@ -39,15 +39,15 @@ struct agent_seeds {
 		struct loop_timer timer;
 	} file;
 	size_t n_names;
-	struct agent_name *names;                   /* owned; those of --peer that are names */
-	struct dns_query *asked[OPTIONS_PEERS_MAX]; /* read by the worker while `resolving` */
+	struct agent_name *names; /* owned; those of --peer that are names */
 	/* The unresolved names, followed by --peers-file if that file is empty. */
 	const char *missing[OPTIONS_PEERS_MAX + 1];
 	size_t n_missing;
 	struct loop_timer names_timer;
-	bool resolving;
-	/* owned; replaced by a reload, but still used by the worker */
-	struct agent_name *old_names;
+	/* The names that the worker resolves now, or NULL. If a reload replaces `names` meanwhile,
+	 * on_resolved() frees these. */
+	struct agent_name *resolving;
+	size_t n_resolving;
 	char refusal[TEXT_LEN_MAX + 1]; /* why the last reload failed; or empty */
 	struct loop_timer cache_timer;
 	uint32_t cache_sum; /* of the content written last */
@@ -218,14 +218,15 @@ static void poll_file(void *arg)
 static void on_resolved(void *arg)
 {
 	struct agent *agent = arg;
+	bool outdated = agent->seeds->resolving != agent->seeds->names;
 	bool changed = false;
 
-	agent->seeds->resolving = false;
+	if (outdated)
+		free(agent->seeds->resolving);
+	agent->seeds->resolving = NULL;
 	if (agent->end != AGENT_RUNNING)
 		return;
-	if (agent->seeds->old_names) {
-		free(agent->seeds->old_names);
-		agent->seeds->old_names = NULL;
+	if (outdated) {
 		loop_timer_start(&agent->seeds->names_timer, 0);
 		return;
 	}
@@ -239,20 +240,27 @@ static void on_resolved(void *arg)
 	report_peers(agent, changed);
 }
 
+static void resolve_on_worker(void *arg)
+{
+	const struct agent_seeds *seeds = ((struct agent *)arg)->seeds;
+
+	for (size_t i = 0; i < seeds->n_resolving; i++)
+		dns_resolve(&seeds->resolving[i].asked);
+}
+
 static void resolve_names(void *arg)
 {
 	struct agent *agent = arg;
-	struct underlay_config wish = agent_underlay_hints(agent);
+	struct underlay_config hints = agent_underlay_hints(agent);
 
 	if (agent->seeds->resolving || agent->seeds->n_names == 0)
 		return;
-	agent->seeds->resolving = true;
-	wish.n_peers = 0; /* Earlier results of DNS must not choose the address family. */
-	for (size_t i = 0; i < agent->seeds->n_names; i++) {
-		agent->seeds->asked[i] = &agent->seeds->names[i].asked;
-		agent->seeds->asked[i]->prefer_ipv6 = host_family(&wish) == 16;
-	}
-	names_resolve(&agent->loop, agent->seeds->asked, agent->seeds->n_names, on_resolved, agent);
+	agent->seeds->resolving = agent->seeds->names;
+	agent->seeds->n_resolving = agent->seeds->n_names;
+	hints.n_peers = 0; /* Earlier results of DNS must not choose the address family. */
+	for (size_t i = 0; i < agent->seeds->n_names; i++)
+		agent->seeds->names[i].asked.prefer_ipv6 = host_family(&hints) == 16;
+	loop_work(&agent->loop, resolve_on_worker, on_resolved, agent);
 }
 
 static void load_given_peers(struct agent *agent)
@@ -267,7 +275,7 @@ static void load_given_peers(struct agent *agent)
 		struct endpoint peer;
 		struct ip ip;
 
-		if (names_is_address(given->host, &ip)) {
+		if (text_parse_ip(given->host, ip.b, &ip.len)) {
 			peer = endpoint_of(agent, ip, given->port);
 			(void)add_address(agent, &peer);
 			continue;
@@ -326,9 +334,7 @@ void agent_peers_reload(struct agent *agent, const struct options *old)
 
 	/* An unchanged list keeps its resolved addresses, because DNS may be down now. */
 	if (!have_same_peers(agent->options, old)) {
-		if (agent->seeds->resolving && !agent->seeds->old_names)
-			agent->seeds->old_names = agent->seeds->names;
-		else
+		if (agent->seeds->names != agent->seeds->resolving)
 			free(agent->seeds->names);
 		load_given_peers(agent);
 	}
@@ -400,7 +406,6 @@ void agent_peers_free(struct agent *agent)
 {
 	if (!agent->seeds)
 		return;
-	free(agent->seeds->old_names);
 	free(agent->peers);
 	free(agent->seeds->names);
 }

@@ -1,21 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs getaddrinfo() on a worker thread. */
+/* Calls getaddrinfo(), and keeps the addresses of the preferred family. */
 #include "io/os/resolver.h"
 
-#include <arpa/inet.h>
 #include <netdb.h>
-#include <stdlib.h>
 #include <sys/socket.h>
 
-#include "base/xalloc.h"
 #include "io/os/sockaddr.h"
-
-struct names {
-	struct dns_query **query; /* the caller's */
-	size_t n;
-	void (*done)(void *arg);
-	void *arg;
-};
 
 static void copy_addresses(struct dns_query *query, const struct addrinfo *found, uint8_t len)
 {
@@ -27,7 +17,7 @@ static void copy_addresses(struct dns_query *query, const struct addrinfo *found
 	}
 }
 
-static void resolve_name(struct dns_query *query)
+void dns_resolve(struct dns_query *query)
 {
 	struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM };
 	struct addrinfo *found = NULL;
@@ -43,39 +33,4 @@ static void resolve_name(struct dns_query *query)
 		copy_addresses(query, found, query->prefer_ipv6 ? 4 : 16);
 	query->why = "it has no address";
 	freeaddrinfo(found);
-}
-
-static void resolve_all(void *arg)
-{
-	struct names *names = arg;
-
-	for (size_t i = 0; i < names->n; i++)
-		resolve_name(names->query[i]);
-}
-
-static void names_resolved(void *arg)
-{
-	struct names *names = arg;
-
-	names->done(names->arg);
-	free(names);
-}
-
-void names_resolve(struct loop *loop, struct dns_query **query, size_t n, void (*done)(void *arg),
-		   void *arg)
-{
-	struct names *names = xcalloc(1, sizeof(*names));
-
-	*names = (struct names){ query, n, done, arg };
-	loop_work(loop, resolve_all, names_resolved, names);
-}
-
-bool names_is_address(const char *host, struct ip *ret_ip)
-{
-	*ret_ip = (struct ip){ 0 };
-	if (inet_pton(AF_INET, host, ret_ip->b) == 1)
-		ret_ip->len = 4;
-	else if (inet_pton(AF_INET6, host, ret_ip->b) == 1)
-		ret_ip->len = 16;
-	return ret_ip->len > 0;
 }

@@ -32,8 +32,6 @@ static void on_stored(void *arg, uint64_t tag, int error, const char *text)
 	agent_event(arg, &event);
 }
 
-static const struct store_owner store_owner = { .stored = on_stored };
-
 static void open_store(struct agent *agent)
 {
 	struct store_settings settings = { .disk = &agent->claim.state, .run = &agent->claim.run };
@@ -46,7 +44,7 @@ static void open_store(struct agent *agent)
 			wire_records_header((enum store_file)file, headers[file], STORE_HEADER_MAX);
 	}
 	agent->wal->record = xmalloc(WIRE_RECORD_MAX);
-	store_init(&agent->wal->store, &agent->loop, &settings, &store_owner, agent);
+	store_init(&agent->wal->store, &agent->loop, &settings, on_stored, agent);
 }
 
 /* ---- start */
@@ -129,9 +127,7 @@ int agent_replay_logs(struct agent *agent, struct start *ret, struct err *err)
 void agent_store(struct agent *agent, const struct action *action)
 {
 	struct agent_wal *wal = agent->wal;
-	enum store_file file = action->store.file;
-	uint8_t buf[STORE_HEADER_MAX], *records = xmalloc(0);
-	struct bytes header = { buf, wire_records_header(file, buf, sizeof(buf)) };
+	uint8_t *records = NULL;
 	size_t len = 0, cap = 0;
 
 	for (size_t i = 0; i < action->store.n; i++) {
@@ -142,11 +138,8 @@ void agent_store(struct agent *agent, const struct action *action)
 		memcpy(records + len, wal->record, n);
 		len += n;
 	}
-	if (action->store.replace)
-		store_replace(&wal->store, file, action->store.tag, header,
-			      (struct bytes){ records, len });
-	else
-		store_append(&wal->store, file, action->store.tag, (struct bytes){ records, len });
+	store_write(&wal->store, action->store.file, action->store.tag, action->store.replace,
+		    (struct bytes){ records, len });
 	free(records);
 }
 

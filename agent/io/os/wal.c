@@ -30,9 +30,9 @@ struct batch {
 };
 
 void store_init(struct store *store, struct loop *loop, const struct store_settings *settings,
-		const struct store_owner *owner, void *arg)
+		store_callback stored, void *arg)
 {
-	*store = (struct store){ .loop = loop, .owner = owner, .arg = arg };
+	*store = (struct store){ .loop = loop, .stored = stored, .arg = arg };
 	for (int i = 0; i < STORE_FILE_COUNT; i++) {
 		struct store_log *log = &store->logs[i];
 		struct bytes header = settings->headers[i];
@@ -222,7 +222,7 @@ static void report_batch(struct batch *batch)
 	log_error_text(reason, &batch->err);
 	while ((job = batch->jobs)) {
 		batch->jobs = job->next;
-		store->owner->stored(store->arg, job->tag, batch->err.code, reason);
+		store->stored(store->arg, job->tag, batch->err.code, reason);
 		free(job);
 	}
 	free(batch);
@@ -259,10 +259,11 @@ static void next_batch(struct store_log *log)
 	}
 }
 
-static void enqueue_job(struct store *store, enum store_file file, uint64_t tag, bool replace,
-			struct bytes header, struct bytes records)
+void store_write(struct store *store, enum store_file file, uint64_t tag, bool replace,
+		 struct bytes records)
 {
 	struct store_log *log = &store->logs[file];
+	struct bytes header = { log->header, replace ? log->header_len : 0 };
 	size_t len = header.len + records.len;
 	struct store_job *job = xmalloc(sizeof(*job) + len);
 	struct writer data = writer_to(job->data, len);
@@ -274,15 +275,4 @@ static void enqueue_job(struct store *store, enum store_file file, uint64_t tag,
 	*log->last = job;
 	log->last = &job->next;
 	next_batch(log);
-}
-
-void store_append(struct store *store, enum store_file file, uint64_t tag, struct bytes records)
-{
-	enqueue_job(store, file, tag, false, (struct bytes){ 0 }, records);
-}
-
-void store_replace(struct store *store, enum store_file file, uint64_t tag, struct bytes header,
-		   struct bytes records)
-{
-	enqueue_job(store, file, tag, true, header, records);
 }

@@ -42,15 +42,13 @@ struct store_log {
 	struct store_job *first, **last; /* owned; waiting, in order */
 };
 
-struct store_owner {
-	/* text: on error, one clause that names the file; valid during the call. May be called
-	 * before store_append() or store_replace() returns. */
-	void (*stored)(void *arg, uint64_t tag, int error, const char *text);
-};
+/* Reports the end of a write, possibly before store_write() returns. text: on error, one clause
+ * that names the file; valid during the call. */
+typedef void (*store_callback)(void *arg, uint64_t tag, int error, const char *text);
 
 struct store {
 	struct loop *loop;
-	const struct store_owner *owner;
+	store_callback stored;
 	void *arg;
 	struct store_log logs[STORE_FILE_COUNT];
 };
@@ -63,7 +61,7 @@ struct store_settings {
 };
 
 void store_init(struct store *store, struct loop *loop, const struct store_settings *settings,
-		const struct store_owner *owner, void *arg);
+		store_callback stored, void *arg);
 void store_done(struct store *store); /* no write may be pending */
 
 /* Reads the whole file; the caller frees *ret. A missing file is an empty one. -EFBIG: more than
@@ -76,8 +74,6 @@ bool store_was_lost(const struct store *store, enum store_file file);
 /* Renames the file to NAME.lost-NUMBER; store_begin() creates a new one. */
 int store_lose(struct store *store, enum store_file file, uint64_t number, struct err *err);
 
-/* Appends complete records; copies the bytes. */
-void store_append(struct store *store, enum store_file file, uint64_t tag, struct bytes records);
-/* Replaces the whole file atomically, its header too. */
-void store_replace(struct store *store, enum store_file file, uint64_t tag, struct bytes header,
-		   struct bytes records);
+/* Appends complete records, or replaces all records of the file atomically. Copies the bytes. */
+void store_write(struct store *store, enum store_file file, uint64_t tag, bool replace,
+		 struct bytes records);

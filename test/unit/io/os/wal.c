@@ -45,12 +45,11 @@ static void on_stored(void *arg, uint64_t tag, int error, const char *text)
 
 static void open_store(struct world *w)
 {
-	static const struct store_owner owner = { .stored = on_stored };
 	struct store_settings settings = { .disk = &w->disk, .run = &w->run };
 
 	for (int i = 0; i < STORE_FILE_COUNT; i++)
 		settings.headers[i] = bytes("HEAD");
-	store_init(&w->store, &w->fixture.loop, &settings, &owner, w);
+	store_init(&w->store, &w->fixture.loop, &settings, on_stored, w);
 }
 
 static void world_init(struct world *w)
@@ -112,7 +111,7 @@ static void appends_keep_their_order(void)
 	begin(&w, STORE_NODE, 0);
 	for (uint64_t i = 0; i < MANY; i++) {
 		snprintf(one, sizeof(one), "%05u", (unsigned)i);
-		store_append(&w.store, STORE_NODE, i, bytes(one));
+		store_write(&w.store, STORE_NODE, i, false, bytes(one));
 		strcat(expected, one);
 	}
 	wait_for(&w, MANY);
@@ -130,17 +129,17 @@ static void replacement_has_its_place(void)
 
 	world_init(&w);
 	begin(&w, STORE_LEADER, 0);
-	store_append(&w.store, STORE_LEADER, 1, bytes("old"));
-	store_append(&w.store, STORE_LEADER, 2, bytes("older"));
-	store_replace(&w.store, STORE_LEADER, 3, bytes("NEXT"), bytes("whole"));
-	store_append(&w.store, STORE_LEADER, 4, bytes("+1"));
-	store_append(&w.store, STORE_LEADER, 5, bytes("+2"));
+	store_write(&w.store, STORE_LEADER, 1, false, bytes("old"));
+	store_write(&w.store, STORE_LEADER, 2, false, bytes("older"));
+	store_write(&w.store, STORE_LEADER, 3, true, bytes("whole"));
+	store_write(&w.store, STORE_LEADER, 4, false, bytes("+1"));
+	store_write(&w.store, STORE_LEADER, 5, false, bytes("+2"));
 	wait_for(&w, 5);
 	for (size_t i = 0; i < 5; i++) {
 		CHECK_UINT(w.tags[i], i + 1);
 		CHECK_INT(w.errors[i], 0);
 	}
-	check_content(&w.disk, "leader.log", "NEXTwhole+1+2");
+	check_content(&w.disk, "leader.log", "HEADwhole+1+2");
 	CHECK(faccessat(w.disk.fd, "leader.log.new", F_OK, 0) < 0);
 	world_done(&w);
 }
@@ -151,10 +150,10 @@ static void memory_is_written_at_once(void)
 
 	world_init(&w);
 	begin(&w, STORE_PODS, 0);
-	store_append(&w.store, STORE_PODS, 7, bytes("pod"));
+	store_write(&w.store, STORE_PODS, 7, false, bytes("pod"));
 	CHECK_UINT(w.n, 1);
-	store_replace(&w.store, STORE_PODS, 8, bytes("HEAD"), bytes("all"));
-	store_append(&w.store, STORE_PODS, 9, bytes("more"));
+	store_write(&w.store, STORE_PODS, 8, true, bytes("all"));
+	store_write(&w.store, STORE_PODS, 9, false, bytes("more"));
 	CHECK_UINT(w.n, 3);
 	CHECK_UINT(w.tags[2], 9);
 	check_content(&w.run, "pods.log", "HEADallmore");
@@ -176,7 +175,7 @@ static void partial_end_is_cut(void)
 	CHECK_UINT(content.len, 10);
 	bytes_free(content);
 	begin(&w, STORE_NODE, 8);
-	store_append(&w.store, STORE_NODE, 1, bytes("next"));
+	store_write(&w.store, STORE_NODE, 1, false, bytes("next"));
 	wait_for(&w, 1);
 	check_content(&w.disk, "node.log", "HEADgoodnext");
 	world_done(&w);
@@ -191,7 +190,7 @@ static void lost_is_kept_aside(void)
 	REQUIRE(file_replace(&w.disk, "leader.log", bytes("nonsense"), &err) == 0);
 	CHECK(store_lose(&w.store, STORE_LEADER, 41, &err) == 0);
 	begin(&w, STORE_LEADER, 0);
-	store_append(&w.store, STORE_LEADER, 1, bytes("new"));
+	store_write(&w.store, STORE_LEADER, 1, false, bytes("new"));
 	wait_for(&w, 1);
 	check_content(&w.disk, "leader.log.lost-41", "nonsense");
 	check_content(&w.disk, "leader.log", "HEADnew");
@@ -231,20 +230,20 @@ static void failed_write_leaves_no_trace(enum store_file file, bool on_disk)
 
 	world_init(&w);
 	begin(&w, file, 0);
-	store_append(&w.store, file, 1, bytes("first"));
+	store_write(&w.store, file, 1, false, bytes("first"));
 	wait_for(&w, 1);
 	allow_file_size(12);
-	store_append(&w.store, file, 2, bytes("too much of it"));
+	store_write(&w.store, file, 2, false, bytes("too much of it"));
 	wait_for(&w, 2);
 	CHECK_INT(w.errors[1], EFBIG);
 	CHECK(strstr(w.text, name) != NULL);
 	check_content(on_disk ? &w.disk : &w.run, name, "HEADfirst");
-	store_replace(&w.store, file, 3, bytes("HEAD"), bytes("too much of it again"));
+	store_write(&w.store, file, 3, true, bytes("too much of it again"));
 	wait_for(&w, 3);
 	CHECK_INT(w.errors[2], EFBIG);
 	check_content(on_disk ? &w.disk : &w.run, name, "HEADfirst");
 	allow_file_size(RLIM_INFINITY);
-	store_append(&w.store, file, 4, bytes("second"));
+	store_write(&w.store, file, 4, false, bytes("second"));
 	wait_for(&w, 4);
 	CHECK_INT(w.errors[3], 0);
 	check_content(on_disk ? &w.disk : &w.run, name, "HEADfirstsecond");
@@ -293,10 +292,7 @@ static int write_log(struct world *w, bool replace, const char *text)
 {
 	size_t n = w->n;
 
-	if (replace)
-		store_replace(&w->store, STORE_LEADER, n, bytes("HEAD"), bytes(text));
-	else
-		store_append(&w->store, STORE_LEADER, n, bytes(text));
+	store_write(&w->store, STORE_LEADER, n, replace, bytes(text));
 	wait_for(w, n + 1);
 	return w->errors[n];
 }
@@ -395,10 +391,10 @@ static void replacement_is_not_opened_again(void)
 	world_init(&w);
 	begin(&w, STORE_PODS, 0);
 	before = umask(0200);
-	store_replace(&w.store, STORE_PODS, 1, bytes("HEAD"), bytes("all"));
+	store_write(&w.store, STORE_PODS, 1, true, bytes("all"));
 	CHECK_INT(w.errors[0], 0);
 	CHECK(openat(w.run.fd, "pods.log", O_WRONLY | O_CLOEXEC) < 0);
-	store_append(&w.store, STORE_PODS, 2, bytes("more"));
+	store_write(&w.store, STORE_PODS, 2, false, bytes("more"));
 	CHECK_INT(w.errors[1], 0);
 	umask(before);
 	check_content(&w.run, "pods.log", "HEADallmore");
@@ -413,7 +409,7 @@ static void files_are_private(void)
 
 	world_init(&w);
 	begin(&w, STORE_NODE, 0);
-	store_replace(&w.store, STORE_NODE, 1, bytes("HEAD"), bytes("secret"));
+	store_write(&w.store, STORE_NODE, 1, true, bytes("secret"));
 	wait_for(&w, 1);
 	REQUIRE(fstatat(w.disk.fd, "node.log", &stat, 0) == 0);
 	CHECK_UINT(stat.st_mode & 07777, 0600);

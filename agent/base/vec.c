@@ -46,3 +46,13 @@ void vec_close_gap(void *items, size_t count, size_t index, size_t item_size)
 	at += index * item_size;
 	memmove(at, at + item_size, (count - index - 1) * item_size);
 }
+
+void *vec_append(void *data, size_t *len, size_t *cap, const void *more, size_t n)
+{
+	char *grown = vec_reserve(data, cap, *len + n, 1);
+
+	if (n > 0)
+		memcpy(grown + *len, more, n);
+	*len += n;
+	return grown;
+}

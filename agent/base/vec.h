@@ -25,6 +25,9 @@ void *vec_open_gap(void *items, size_t *cap, size_t count, size_t index, size_t 
 /* Removes item `index` of `count` by moving the later ones. The caller decrements its count. */
 void vec_close_gap(void *items, size_t count, size_t index, size_t item_size);
 
+/* Appends n bytes to an array of bytes. Returns the array, which may have moved. */
+void *vec_append(void *data, size_t *len, size_t *cap, const void *more, size_t n);
+
 /* These evaluate `items`, `n` and `cap` more than once. A new item is not initialised: PUSH and
  * INSERT return a pointer to it. INSERT and REMOVE keep the order of the others. */
 #define VEC_ITEM_SIZE(items) sizeof(__typeof__(*(items)))

@@ -134,9 +134,7 @@ void agent_store(struct agent *agent, const struct action *action)
 		size_t n =
 			wire_record_encode(&action->store.records[i], wal->record, WIRE_RECORD_MAX);
 
-		VEC_RESERVE(records, cap, len + n);
-		memcpy(records + len, wal->record, n);
-		len += n;
+		records = vec_append(records, &len, &cap, wal->record, n);
 	}
 	store_write(&wal->store, action->store.file, action->store.tag, action->store.replace,
 		    (struct bytes){ records, len });

@@ -62,11 +62,7 @@ static size_t append_body(struct api_call *call, struct bytes more)
 		call->too_long = true;
 		return 0;
 	}
-	if (more.len == 0)
-		return 0;
-	VEC_RESERVE(call->body, call->cap, call->len + more.len);
-	memcpy(call->body + call->len, more.data, more.len);
-	call->len += more.len;
+	call->body = vec_append(call->body, &call->len, &call->cap, more.data, more.len);
 	return more.len;
 }
 

@@ -439,14 +439,6 @@ static void drop_given_out(struct lines *lines)
 	lines->given_out = false;
 }
 
-static void keep_part(struct lines *lines, struct bytes more)
-{
-	VEC_RESERVE(lines->part, lines->cap, lines->len + more.len);
-	if (more.len > 0)
-		memcpy(lines->part + lines->len, more.data, more.len);
-	lines->len += more.len;
-}
-
 enum lines_found lines_next(struct lines *lines, struct bytes *piece, struct bytes *ret)
 {
 	const uint8_t *end = piece->len > 0 ? memchr(piece->data, '\n', piece->len) : NULL;
@@ -457,7 +449,8 @@ enum lines_found lines_next(struct lines *lines, struct bytes *piece, struct byt
 		return LINES_TOO_LONG;
 	*piece = (struct bytes){ end ? end + 1 : NULL, end ? piece->len - line.len - 1 : 0 };
 	if (!end || lines->len > 0)
-		keep_part(lines, line);
+		lines->part =
+			vec_append(lines->part, &lines->len, &lines->cap, line.data, line.len);
 	if (!end)
 		return LINES_NO_MORE;
 	if (lines->len > 0) {

@@ -368,9 +368,8 @@ static void queue_bytes(struct tcp_conn *conn, struct bytes rest)
 {
 	struct queue *waiting = &conn->waiting;
 
-	VEC_RESERVE(waiting->data, waiting->cap, waiting->len + rest.len);
-	memcpy(waiting->data + waiting->len, rest.data, rest.len);
-	waiting->len += rest.len;
+	waiting->data =
+		vec_append(waiting->data, &waiting->len, &waiting->cap, rest.data, rest.len);
 	conn->queued += rest.len;
 	conn->tcp->queued += rest.len;
 	if (conn->queued == rest.len)

@@ -4,9 +4,11 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <endian.h>
 
 #include "base/text.h"
 #include "base/vec.h"
+#include "base/xalloc.h"
 #include "wire/peer/codec.h"
 #include "wire/peer/fields.h"
 
@@ -110,29 +112,21 @@ static struct rows cut_piece(struct rows *rest)
 
 struct bytes configmap_value_encode(const struct rows *rows, struct arena *arena)
 {
-	size_t len = 2 * sizeof(uint32_t), cap = 0;
-	uint8_t *data = vec_reserve(NULL, &cap, len, 1);
-	struct writer w = writer_to(data, len);
+	uint32_t counts[] = { htobe32((uint32_t)rows->n_peers), htobe32((uint32_t)rows->n_blocks) };
+	size_t len = 0, cap = 0;
+	_cleanup_(freep) uint8_t *data = vec_append(NULL, &len, &cap, counts, sizeof(counts));
 	struct rows rest = *rows;
-	SCOPED_ARENA(scratch);
-	struct bytes value;
 
-	writer_be32(&w, (uint32_t)rows->n_peers);
-	writer_be32(&w, (uint32_t)rows->n_blocks);
 	while (rest.config || rest.n_peers + rest.n_blocks > 0) {
+		SCOPED_ARENA(scratch);
 		struct rows piece = cut_piece(&rest);
 		struct bytes packed = pb_encode(&rows_table, &piece, &scratch);
+		uint32_t size = htobe32((uint32_t)packed.len);
 
-		VEC_RESERVE(data, cap, len + sizeof(uint32_t) + packed.len);
-		w = writer_to(data + len, cap - len);
-		writer_be32(&w, (uint32_t)packed.len);
-		writer_put(&w, packed.data, packed.len);
-		len += w.len;
-		arena_reset(&scratch);
+		data = vec_append(data, &len, &cap, &size, sizeof(size));
+		data = vec_append(data, &len, &cap, packed.data, packed.len);
 	}
-	value = (struct bytes){ arena_memdup(arena, data, len), len };
-	free(data);
-	return value;
+	return (struct bytes){ arena_memdup(arena, data, len), len };
 }
 
 int configmap_value_decode(struct bytes value, struct arena *arena, struct rows *ret,

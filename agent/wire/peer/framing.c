@@ -99,9 +99,8 @@ size_t wire_conn_feed(struct wire_conn *conn, struct bytes bytes)
 		if (n == 0)
 			break;
 		/* Allocate only for bytes that have arrived, so a false length costs no memory. */
-		VEC_RESERVE(conn->in, conn->in_cap, conn->in_len + n);
-		memcpy(conn->in + conn->in_len, bytes.data + taken, n);
-		conn->in_len += n;
+		conn->in =
+			vec_append(conn->in, &conn->in_len, &conn->in_cap, bytes.data + taken, n);
 		taken += n;
 	}
 	return taken;

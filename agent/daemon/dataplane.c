@@ -263,9 +263,8 @@ static void on_kernel_events(void *arg)
 	all->drift = all->drift || news.drift;
 	all->underlay = all->underlay || news.underlay;
 	all->pods = all->pods || news.pods;
-	if ((all->drift || all->underlay || all->pods) &&
-	    !loop_timer_runs(&agent->passes->debounce_timer))
-		loop_timer_start(&agent->passes->debounce_timer, DEBOUNCE_MS);
+	if (all->drift || all->underlay || all->pods)
+		loop_timer_start_if_idle(&agent->passes->debounce_timer, DEBOUNCE_MS);
 }
 
 static void on_tick_timer(void *arg)
@@ -355,9 +354,8 @@ void agent_attach(struct agent *agent, struct agent_caller caller, const struct 
 		err_set(&err, ECANCELED, "the runtime closed the connection too early");
 	if (err.code == 0 && pod->caps.n_ports > 0)
 		(void)kernel_open_ports(agent->kernel, pod, &err);
-	if (!loop_timer_runs(&agent->passes->debounce_timer))
-		/* for the fast path */
-		loop_timer_start(&agent->passes->debounce_timer, DEBOUNCE_MS);
+	/* for the fast path */
+	loop_timer_start_if_idle(&agent->passes->debounce_timer, DEBOUNCE_MS);
 	agent_filter_written(agent);
 	event.pod.ipv4_only = result == PODS_IPV4_ONLY;
 	event.pod.error = err.code;
@@ -438,9 +436,8 @@ void agent_detach(struct agent *agent, uint32_t job, const char *host_if)
 	removal->ifindex = kernel_veth_of(agent->kernel, host_if);
 	removal->ifb = kernel_ifb_of(agent->kernel, host_if);
 	kernel_forget_pod(agent->kernel, host_if);
-	if (!loop_timer_runs(&agent->passes->debounce_timer))
-		/* one pass for many DELs */
-		loop_timer_start(&agent->passes->debounce_timer, DEBOUNCE_MS);
+	/* one pass for many DELs */
+	loop_timer_start_if_idle(&agent->passes->debounce_timer, DEBOUNCE_MS);
 	removal->agent = agent;
 	removal->next = agent->passes->removals;
 	agent->passes->removals = removal;

@@ -137,9 +137,8 @@ static void on_gather_timer(void *arg)
 
 void agent_filter_written(struct agent *agent)
 {
-	if (agent->filter->lent.state && nft_has_narrowed(kernel_nft(agent->kernel)) &&
-	    !loop_timer_runs(&agent->filter->timer))
-		loop_timer_start(&agent->filter->timer, GATHER_MS);
+	if (agent->filter->lent.state && nft_has_narrowed(kernel_nft(agent->kernel)))
+		loop_timer_start_if_idle(&agent->filter->timer, GATHER_MS);
 }
 
 /* ---- the filter */
@@ -153,8 +152,8 @@ void agent_filter(struct agent *agent, const struct filter *filter)
 	f->lent = *filter;
 	if (filter->needed && !f->listens && !f->failed)
 		listen_to_refusals(agent);
-	if (f->unsure && !loop_timer_runs(&f->timer))
-		loop_timer_start(&f->timer, GATHER_MS);
+	if (f->unsure)
+		loop_timer_start_if_idle(&f->timer, GATHER_MS);
 	nft_want_filter(kernel_nft(agent->kernel), filter);
 	if (nft_filter_is_due(kernel_nft(agent->kernel)))
 		loop_soon(&agent->loop);

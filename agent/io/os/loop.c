@@ -178,9 +178,10 @@ void loop_timer_start(struct loop_timer *timer, uint64_t ms)
 	uv_timer_start(&timer->uv, on_timer, ms, 0);
 }
 
-bool loop_timer_runs(const struct loop_timer *timer)
+void loop_timer_start_if_idle(struct loop_timer *timer, uint64_t ms)
 {
-	return uv_is_active((const uv_handle_t *)&timer->uv) != 0;
+	if (!uv_is_active((const uv_handle_t *)&timer->uv))
+		loop_timer_start(timer, ms);
 }
 
 static void on_readable(uv_poll_t *handle, int status, int events)

@@ -72,7 +72,8 @@ struct loop_timer {
 void loop_timer_init(struct loop *loop, struct loop_timer *timer, void (*fired)(void *arg),
 		     void *arg);
 void loop_timer_start(struct loop_timer *timer, uint64_t ms); /* once, from now */
-bool loop_timer_runs(const struct loop_timer *timer);
+/* A running timer keeps its deadline, so a stream of events cannot postpone it for ever. */
+void loop_timer_start_if_idle(struct loop_timer *timer, uint64_t ms);
 
 struct loop_watch {
 	uv_poll_t uv;

@@ -262,27 +262,6 @@ int file_read_public(const char *path, size_t max, struct bytes *ret, struct err
 	return read_path(path, 0, max, ret, err);
 }
 
-/* Returns the descriptor, or -errno. */
-static int write_new(const struct directory *dir, const char *name, struct bytes content,
-		     unsigned mode, bool sync)
-{
-	int fd = openat(dir->fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-	int result;
-
-	if (fd < 0)
-		return -errno;
-	result = fd_write_all(fd, content);
-	/* chmod, because the umask limits the mode of open(). */
-	if (result == 0 && mode != 0600 && fchmod(fd, mode) < 0)
-		result = -errno;
-	if (result == 0 && sync && fdatasync(fd) < 0)
-		result = -errno;
-	if (result == 0)
-		return fd;
-	close(fd);
-	return result;
-}
-
 int file_swap_open(const struct directory *dir, const char *name, struct bytes content,
 		   unsigned mode, bool sync, struct err *err)
 {
@@ -290,16 +269,18 @@ int file_swap_open(const struct directory *dir, const char *name, struct bytes c
 	int fd, result;
 
 	snprintf(fresh, sizeof(fresh), "%s.new", name);
-	fd = write_new(dir, fresh, content, mode, sync);
-	if (fd < 0) {
-		unlinkat(dir->fd, fresh, 0);
-		return err_set(err, -fd, "write '%s/%s'", dir->path, fresh);
-	}
-	result = file_rename(dir, fresh, name, err);
+	fd = openat(dir->fd, fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+	/* chmod, because the umask limits the mode of open(). Each of these calls sets errno. */
+	if (fd < 0 || fd_write_all(fd, content) < 0 || (mode != 0600 && fchmod(fd, mode) < 0) ||
+	    (sync && fdatasync(fd) < 0))
+		result = err_set(err, errno, "write '%s/%s'", dir->path, fresh);
+	else
+		result = file_rename(dir, fresh, name, err);
 	if (result == 0)
 		return fd;
 	unlinkat(dir->fd, fresh, 0);
-	close(fd);
+	if (fd >= 0)
+		close(fd);
 	return result;
 }
 
@@ -438,24 +419,19 @@ static bool was_put_aside(const char *file, const char *name)
 	return *number && number[strspn(number, "0123456789")] == '\0';
 }
 
-/* Removing files while reading the directory may hide others: the caller repeats this until nothing
- * is left. */
+/* Lists the whole directory first, because removing files while reading it may hide others. */
 static void remove_put_aside(struct sweeping *sweeping, const char *name)
 {
-	int fd = openat(sweeping->dir->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-	const struct dirent *entry;
+	_cleanup_(freep) struct dirent **entries = NULL;
+	int n = scandirat(sweeping->dir->fd, ".", &entries, NULL, NULL);
 
-	if (!dir) {
+	if (n < 0)
 		sweep_failed(sweeping, "list", ".");
-		if (fd >= 0)
-			close(fd);
-		return;
+	for (int i = 0; i < n; i++) {
+		if (was_put_aside(entries[i]->d_name, name))
+			remove_file(sweeping, entries[i]->d_name);
+		free(entries[i]);
 	}
-	while ((entry = readdir(dir)))
-		if (was_put_aside(entry->d_name, name))
-			remove_file(sweeping, entry->d_name);
-	closedir(dir);
 }
 
 int sweep_directory(const struct directory *dir, size_t n, const char *const names[],
@@ -465,15 +441,11 @@ int sweep_directory(const struct directory *dir, size_t n, const char *const nam
 
 	for (size_t i = 0; i < n; i++) {
 		char fresh[FILES_NAME_MAX + sizeof(".new")];
-		uint32_t before;
 
 		snprintf(fresh, sizeof(fresh), "%s.new", names[i]);
 		remove_file(&sweeping, names[i]);
 		remove_file(&sweeping, fresh);
-		do {
-			before = sweeping.removed;
-			remove_put_aside(&sweeping, names[i]);
-		} while (sweeping.removed > before);
+		remove_put_aside(&sweeping, names[i]);
 	}
 	*ret_n = sweeping.removed;
 	return sweeping.first.code ? err_set(err, sweeping.first.code, "%s", sweeping.first.text)

@@ -17,14 +17,11 @@ enum { MESSAGE_SIZE = 100 + NOTIFY_STATUS_MAX };
 /* A newline in the status would begin another variable, and systemd ignores broken UTF-8. */
 static void write_message(char message[static MESSAGE_SIZE], const char *state, const char *status)
 {
-	size_t len;
-
 	snprintf(message, MESSAGE_SIZE, "%.80s%s%s", state, *state && status ? "\n" : "",
 		 status ? "STATUS=" : "");
-	len = strlen(message);
-	for (size_t i = 0; status && status[i] && i < NOTIFY_STATUS_MAX; i++)
-		message[len++] = (char)(status[i] >= ' ' && status[i] <= '~' ? status[i] : '?');
-	message[len] = '\0';
+	if (status)
+		text_copy_printable(message + strlen(message), status,
+				    strnlen(status, NOTIFY_STATUS_MAX));
 }
 
 static int send_message(const char *socket_name, const char *state, const char *status, int flags)

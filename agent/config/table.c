@@ -272,21 +272,15 @@ static int set_encrypt(struct options *o, const char *text, struct err *err)
 	return text_refuse(err, "'off', 'prefer', 'untrusted' or 'all'", text);
 }
 
-static bool has_host_bits(struct ip_prefix prefix)
-{
-	for (size_t bit = prefix.len; bit < prefix.ip.len * 8U; bit++)
-		if (prefix.ip.b[bit / 8] & 0x80 >> bit % 8)
-			return true;
-	return false;
-}
-
 static int add_network(struct options *o, const char *text, struct err *err)
 {
 	struct ip_prefix network;
+	struct ip first;
 
 	if (!text_parse_network(text, network.ip.b, &network.ip.len, &network.len))
 		return text_refuse(err, "a network like 192.0.2.0/24 or 2001:db8::/64", text);
-	if (has_host_bits(network))
+	first = ip_prefix_first(network);
+	if (!ip_eq(&first, &network.ip))
 		return text_refuse(err, "a network with no bits set behind its length", text);
 	if (o->config.n_trusted == TRUSTED_NETWORKS_MAX)
 		return err_refuse(err, EINVAL,

@@ -296,6 +296,14 @@ static inline bool ip_prefix_has(struct ip_prefix prefix, const struct ip *ip)
 	       (bits == 0 || (prefix.ip.b[whole] ^ ip->b[whole]) >> (8 - bits) == 0);
 }
 
+/* The prefix's address without its host bits. */
+static inline struct ip ip_prefix_first(struct ip_prefix prefix)
+{
+	for (unsigned bit = prefix.len; bit < 8U * prefix.ip.len; bit++)
+		prefix.ip.b[bit / 8] &= (uint8_t) ~(0x80 >> bit % 8);
+	return prefix.ip;
+}
+
 static inline struct ip_prefix ip_prefix_from4(struct prefix prefix)
 {
 	return (struct ip_prefix){ ip_from4(prefix.ip), prefix.len };

@@ -73,13 +73,6 @@ static void drop_leading_zeros(char *text)
 	*to = '\0';
 }
 
-static struct ip without_host_bits(struct ip ip, unsigned len)
-{
-	for (unsigned bit = len; bit < 8u * ip.len; bit++)
-		ip.b[bit / 8] &= (uint8_t) ~(0x80 >> bit % 8);
-	return ip;
-}
-
 /* Old objects may hold host bits and leading zeros. In a file they are more likely a mistake. */
 static bool read_cidr(const struct field *field, struct ip_prefix *ret)
 {
@@ -91,7 +84,7 @@ static bool read_cidr(const struct field *field, struct ip_prefix *ret)
 		drop_leading_zeros(text);
 	if (!text_parse_network(text, ret->ip.b, &ret->ip.len, &ret->len))
 		return field_expected(field, "a network like 192.0.2.0/24");
-	first = without_host_bits(ret->ip, ret->len);
+	first = ip_prefix_first(*ret);
 	if (field->reading->strict && !ip_eq(&first, &ret->ip))
 		return field_refuse(field, "%s has host bits; write %s/%u or %.*s/%u", given,
 				    text_ip(TEXT_BUF(IP), first.b, first.len), ret->len,

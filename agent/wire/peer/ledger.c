@@ -85,35 +85,37 @@ static const struct pb_field command_fields[] = {
 	{ FIELD(COMMAND, observed, observed), PB_MESSAGE, .table = &observed_table },
 };
 
+/* The operations that travel between agents. Both structs keep the argument in a union, so the
+ * member `attach` stands for every message below, and `leave` for every flag. */
+static const struct {
+	enum command_op op;
+	Weft__Peer__Command__OpCase op_case;
+	const struct pb_table *argument; /* NULL: the operation is a flag, which must be true */
+} operations[] = {
+	{ COMMAND_ATTACH, WEFT__PEER__COMMAND__OP_ATTACH, &attach_table },
+	{ COMMAND_ACQUIRE, WEFT__PEER__COMMAND__OP_ACQUIRE, &acquire_table },
+	{ COMMAND_RELEASE, WEFT__PEER__COMMAND__OP_RELEASE, &blocks_table },
+	{ COMMAND_EXPIRE, WEFT__PEER__COMMAND__OP_EXPIRE, &blocks_table },
+	{ COMMAND_LEADER, WEFT__PEER__COMMAND__OP_LEADER },
+	{ COMMAND_LEAVE, WEFT__PEER__COMMAND__OP_LEAVE },
+};
+
 /* A later version's operation stays COMMAND_UNKNOWN, and the answer says so. */
 static bool decode_command(struct pb_decoder *d, const void *pb, void *ours)
 {
 	const Weft__Peer__Command *from = pb;
 	struct command *ret = ours;
 
-	switch (from->op_case) {
-	case WEFT__PEER__COMMAND__OP_ATTACH:
-		ret->op = COMMAND_ATTACH;
-		return pb_read(d, &attach_table, from->attach, &ret->attach);
-	case WEFT__PEER__COMMAND__OP_ACQUIRE:
-		ret->op = COMMAND_ACQUIRE;
-		return pb_read(d, &acquire_table, from->acquire, &ret->acquire);
-	case WEFT__PEER__COMMAND__OP_RELEASE:
-		ret->op = COMMAND_RELEASE;
-		return pb_read(d, &blocks_table, from->release, &ret->blocks);
-	case WEFT__PEER__COMMAND__OP_EXPIRE:
-		ret->op = COMMAND_EXPIRE;
-		return pb_read(d, &blocks_table, from->expire, &ret->blocks);
-	case WEFT__PEER__COMMAND__OP_LEADER:
-		ret->op = from->leader ? COMMAND_LEADER : COMMAND_UNKNOWN;
-		return true;
-	case WEFT__PEER__COMMAND__OP_LEAVE:
-		ret->op = from->leave ? COMMAND_LEAVE : COMMAND_UNKNOWN;
-		return true;
-	default: /* no operation, or one that this agent does not implement */
-		ret->op = COMMAND_UNKNOWN;
-		return true;
+	ret->op = COMMAND_UNKNOWN;
+	for (size_t i = 0; i < sizeof(operations) / sizeof(operations[0]); i++) {
+		const struct pb_table *argument = operations[i].argument;
+
+		if (operations[i].op_case == from->op_case && (argument || from->leave)) {
+			ret->op = operations[i].op;
+			return !argument || pb_read(d, argument, from->attach, &ret->attach);
+		}
 	}
+	return true;
 }
 
 static void encode_command(const void *ours, void *pb, struct arena *arena)
@@ -121,37 +123,14 @@ static void encode_command(const void *ours, void *pb, struct arena *arena)
 	const struct command *from = ours;
 	Weft__Peer__Command *to = pb;
 
-	switch (from->op) {
-	case COMMAND_UNKNOWN:
-	case COMMAND_RANGE:
-	case COMMAND_LIMIT:
-	case COMMAND_PREFIX:
-	case COMMAND_RECLAIM:
-		return;
-	case COMMAND_ATTACH:
-		to->op_case = WEFT__PEER__COMMAND__OP_ATTACH;
-		to->attach = pb_build(&attach_table, &from->attach, arena);
-		return;
-	case COMMAND_LEADER:
-		to->op_case = WEFT__PEER__COMMAND__OP_LEADER;
-		to->leader = true;
-		return;
-	case COMMAND_ACQUIRE:
-		to->op_case = WEFT__PEER__COMMAND__OP_ACQUIRE;
-		to->acquire = pb_build(&acquire_table, &from->acquire, arena);
-		return;
-	case COMMAND_RELEASE:
-		to->op_case = WEFT__PEER__COMMAND__OP_RELEASE;
-		to->release = pb_build(&blocks_table, &from->blocks, arena);
-		return;
-	case COMMAND_LEAVE:
-		to->op_case = WEFT__PEER__COMMAND__OP_LEAVE;
-		to->leave = true;
-		return;
-	case COMMAND_EXPIRE:
-		to->op_case = WEFT__PEER__COMMAND__OP_EXPIRE;
-		to->expire = pb_build(&blocks_table, &from->blocks, arena);
-		return;
+	for (size_t i = 0; i < sizeof(operations) / sizeof(operations[0]); i++) {
+		if (operations[i].op != from->op)
+			continue;
+		to->op_case = operations[i].op_case;
+		if (operations[i].argument)
+			to->attach = pb_build(operations[i].argument, &from->attach, arena);
+		else
+			to->leave = true;
 	}
 }
 

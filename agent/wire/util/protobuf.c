@@ -57,33 +57,14 @@ static bool refuse_above_limit(const struct scan *scan, const ProtobufCFieldDesc
 	return false;
 }
 
-static enum wire_type type_on_wire(ProtobufCType type)
-{
-	switch (type) {
-	case PROTOBUF_C_TYPE_INT32:
-	case PROTOBUF_C_TYPE_SINT32:
-	case PROTOBUF_C_TYPE_INT64:
-	case PROTOBUF_C_TYPE_SINT64:
-	case PROTOBUF_C_TYPE_UINT32:
-	case PROTOBUF_C_TYPE_UINT64:
-	case PROTOBUF_C_TYPE_BOOL:
-	case PROTOBUF_C_TYPE_ENUM:
-		return VARINT;
-	case PROTOBUF_C_TYPE_SFIXED64:
-	case PROTOBUF_C_TYPE_FIXED64:
-	case PROTOBUF_C_TYPE_DOUBLE:
-		return FIXED64;
-	case PROTOBUF_C_TYPE_SFIXED32:
-	case PROTOBUF_C_TYPE_FIXED32:
-	case PROTOBUF_C_TYPE_FLOAT:
-		return FIXED32;
-	case PROTOBUF_C_TYPE_STRING:
-	case PROTOBUF_C_TYPE_BYTES:
-	case PROTOBUF_C_TYPE_MESSAGE:
-		break;
-	}
-	return DELIMITED;
-}
+/* All other types are VARINT. MESSAGE is the last type, so the table covers them all. */
+static const enum wire_type type_on_wire[] = {
+	[PROTOBUF_C_TYPE_SFIXED32] = FIXED32,  [PROTOBUF_C_TYPE_FIXED32] = FIXED32,
+	[PROTOBUF_C_TYPE_FLOAT] = FIXED32,     [PROTOBUF_C_TYPE_SFIXED64] = FIXED64,
+	[PROTOBUF_C_TYPE_FIXED64] = FIXED64,   [PROTOBUF_C_TYPE_DOUBLE] = FIXED64,
+	[PROTOBUF_C_TYPE_STRING] = DELIMITED,  [PROTOBUF_C_TYPE_BYTES] = DELIMITED,
+	[PROTOBUF_C_TYPE_MESSAGE] = DELIMITED,
+};
 
 static bool scan_scalar(const struct scan *scan, const ProtobufCFieldDescriptor *field,
 			enum wire_type type, struct reader *r)
@@ -97,20 +78,6 @@ static bool scan_scalar(const struct scan *scan, const ProtobufCFieldDescriptor 
 	/* protobuf-c would drop the upper half, and so read 2^32 as 0. */
 	if (field && field->type == PROTOBUF_C_TYPE_UINT32 && value > UINT32_MAX)
 		return refuse_above_limit(scan, field, "is above", UINT32_MAX);
-	return true;
-}
-
-static bool scan_packed(const struct scan *scan, const ProtobufCFieldDescriptor *field,
-			struct bytes body, uint32_t *ret_count)
-{
-	struct reader r = reader_of(body);
-
-	*ret_count = 0;
-	while (r.left > 0) {
-		if (!scan_scalar(scan, field, type_on_wire(field->type), &r))
-			return false;
-		++*ret_count;
-	}
 	return true;
 }
 
@@ -152,13 +119,21 @@ static bool count(struct scan *scan, const ProtobufCFieldDescriptor *field, uint
 	return refuse_above_limit(scan, field, "occurs more often than", count_max(scan, field));
 }
 
+static bool scan_packed(struct scan *scan, const ProtobufCFieldDescriptor *field, struct bytes body)
+{
+	uint32_t n = 0;
+
+	for (struct reader r = reader_of(body); r.left > 0; n++)
+		if (!scan_scalar(scan, field, type_on_wire[field->type], &r))
+			return false;
+	return count(scan, field, n);
+}
+
 static bool scan_delimited(struct scan *scan, const ProtobufCFieldDescriptor *field,
 			   struct bytes content)
 {
-	uint32_t n = 1;
-
-	if (type_on_wire(field->type) != DELIMITED) /* packed */
-		return scan_packed(scan, field, content, &n) && count(scan, field, n);
+	if (type_on_wire[field->type] != DELIMITED) /* packed */
+		return scan_packed(scan, field, content);
 	if (!count(scan, field, 1))
 		return false;
 	if (field->type == PROTOBUF_C_TYPE_STRING)
@@ -182,7 +157,7 @@ static struct bytes read_delimited(struct reader *r)
 static bool scan_known(struct scan *scan, const ProtobufCFieldDescriptor *field,
 		       enum wire_type type, struct reader *r)
 {
-	enum wire_type expected = type_on_wire(field->type);
+	enum wire_type expected = type_on_wire[field->type];
 
 	if (type == DELIMITED &&
 	    (expected == DELIMITED || field->label == PROTOBUF_C_LABEL_REPEATED)) {

@@ -94,7 +94,7 @@ struct leader_log {
 	struct instant erase_at; /* not before; never: it is under way, or done */
 	uint64_t last_write;  /* complete or not: its number is never used again; 0: an empty log */
 	struct ledger *value; /* the newest durable one; version 0: none */
-	struct ledger own;    /* holds it until leader_log_move_value() */
+	struct ledger own;    /* holds it until leader_show() */
 	bool contradictory;   /* the log cannot be what this agent wrote */
 
 	struct leader_log_parts { /* of a value that spans records, until its last one */
@@ -113,7 +113,6 @@ struct leader_log {
 
 void leader_log_init(struct leader_log *log);
 void leader_log_done(struct leader_log *log);
-void leader_log_move_value(struct leader_log *log, struct ledger *to);
 
 /* One record, oldest first. False: it contradicts what came before. */
 bool leader_log_read(struct leader_log *log, const struct record_leader *record);

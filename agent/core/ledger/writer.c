@@ -97,7 +97,9 @@ const struct ledger *leader_value(const struct leader *leader)
 
 void leader_show(struct leader *leader, struct ledger *view)
 {
-	leader_log_move_value(&leader->log, view);
+	if (leader->log.value != view)
+		ledger_move(view, leader->log.value);
+	leader->log.value = view;
 }
 
 /* ---- answers */
@@ -114,20 +116,14 @@ static void add_answer(struct leader *leader, const struct job *job)
 	};
 }
 
-static void give_answers(struct leader *leader, struct out *out, struct leader_chosen *ret)
+void leader_answered(struct leader *leader, struct out *out, struct leader_chosen *ret)
 {
+	*ret = (struct leader_chosen){ .n_replies = leader->n_answers };
 	if (leader->n_answers == 0)
 		return;
-	ret->n_replies = leader->n_answers;
 	ret->replies = out_alloc(out, leader->n_answers * sizeof(*ret->replies));
 	memcpy(ret->replies, leader->answers, leader->n_answers * sizeof(*ret->replies));
 	leader->n_answers = 0;
-}
-
-void leader_answered(struct leader *leader, struct out *out, struct leader_chosen *ret)
-{
-	*ret = (struct leader_chosen){ 0 };
-	give_answers(leader, out, ret);
 }
 
 /* Answer without having acted. */
@@ -277,8 +273,9 @@ static bool goes_to_shared_store(const struct ledger *value)
 	return value->config.shared && !value->config.ended;
 }
 
-static void leader_store_next(struct leader *leader, struct out *out)
+static void leader_store_next(struct leader *leader, enum writer_state state, struct out *out)
 {
+	leader_become(leader, state);
 	leader->n_stores++;
 	assert(leader->n_stores < UINT64_C(1) << TAG_NUMBER_BITS);
 	leader->unshared = !GUARD(shared_before_shown, !goes_to_shared_store(&leader->next));
@@ -292,16 +289,6 @@ static bool has_old_evidence(const struct job *job, struct instant now)
 	       !GUARD(evidence_is_fresh, instant_diff_ms(now, job->since) <= LEADER_RETRY_MS);
 }
 
-static void apply_all(struct leader *leader, struct instant now)
-{
-	for (size_t i = 0; i < leader->round.n; i++) {
-		struct job *job = &leader->round.items[i];
-
-		if (!has_old_evidence(job, now))
-			job->acted = ledger_apply(leader->log.value, &job->command, &job->reply);
-	}
-}
-
 /* False: the round changes nothing. */
 static bool prepare_next(struct leader *leader, const struct out *out)
 {
@@ -313,7 +300,12 @@ static bool prepare_next(struct leader *leader, const struct out *out)
 	leader->n_expired = 0;
 	if (has_cooled(leader, out->now))
 		expire_cooled(leader, out);
-	apply_all(leader, out->now);
+	for (size_t i = 0; i < leader->round.n; i++) {
+		struct job *job = &leader->round.items[i];
+
+		if (!has_old_evidence(job, out->now))
+			job->acted = ledger_apply(value, &job->command, &job->reply);
+	}
 	changed = value->version > before;
 	if (changed)
 		ledger_copy_changes(&leader->next, value, before);
@@ -353,8 +345,7 @@ static void run(struct leader *leader, struct out *out)
 	if (prepare_next(leader, out)) {
 		if (MUTANT(answer_before_store))
 			answer_round(leader, out);
-		leader_become(leader, LEADER_STORING);
-		leader_store_next(leader, out);
+		leader_store_next(leader, LEADER_STORING, out);
 	} else {
 		answer_round(leader, out);
 	}
@@ -383,13 +374,11 @@ bool leader_submit(struct leader *leader, uint32_t conn, const struct command *c
 
 void leader_expire(struct leader *leader, struct out *out)
 {
-	if (leader->state == LEADER_IDLE) {
+	if (leader->state == LEADER_IDLE)
 		run(leader, out);
-	} else if (leader->state == LEADER_FOUND_LATER &&
-		   instant_reached(out->now, leader->not_before)) {
-		leader_become(leader, LEADER_FOUNDING);
-		leader_store_next(leader, out);
-	}
+	else if (leader->state == LEADER_FOUND_LATER &&
+		 instant_reached(out->now, leader->not_before))
+		leader_store_next(leader, LEADER_FOUNDING, out);
 }
 
 static void forget_conn(struct jobs *jobs, uint32_t conn)
@@ -420,27 +409,15 @@ void leader_withdraw(struct leader *leader, enum command_op op, uint64_t seq)
 
 struct instant leader_deadline(const struct leader *leader)
 {
-	switch (leader->state) {
-	case LEADER_FOUND_LATER:
+	if (leader->state == LEADER_FOUND_LATER)
 		return leader->not_before;
-	case LEADER_IDLE:
-		if (leader->held || leader->suspended)
-			break;
-		if (leader->n_expected > 0)
-			return leader->gather_until;
-		if (leader->n_cooling == 0)
-			break;
-		if (instant_after(leader->not_before, leader->cooling[0].until))
-			return leader->not_before;
-		return leader->cooling[0].until;
-	case LEADER_SILENT:
-	case LEADER_FOUNDING:
-	case LEADER_STORING:
-	case LEADER_DEAD:
-	case LEADER_STATE_COUNT:
-		break;
-	}
-	return instant_never();
+	if (leader->state != LEADER_IDLE || leader->held || leader->suspended)
+		return instant_never();
+	if (leader->n_expected > 0)
+		return leader->gather_until;
+	if (leader->n_cooling == 0)
+		return instant_never();
+	return instant_max(leader->not_before, leader->cooling[0].until);
 }
 
 /* ---- stores */
@@ -530,10 +507,10 @@ bool leader_stored(struct leader *leader, uint64_t tag, int error, const char *t
 		disk_failed(leader, text, out);
 	else
 		disk_stored(leader, out);
-	ret->chosen = leader_value(leader)->version != before;
 	if (leader->state == LEADER_IDLE)
 		run(leader, out);
-	give_answers(leader, out, ret);
+	leader_answered(leader, out, ret);
+	ret->chosen = leader_value(leader)->version != before;
 	return true;
 }
 
@@ -628,8 +605,7 @@ void leader_found(struct leader *leader, const struct ledger_config *config, con
 	first.term = 1;
 	first.term_pk = leader->term_key.pk;
 	ledger_found(&leader->next, &first);
-	leader_become(leader, LEADER_FOUNDING);
-	leader_store_next(leader, out);
+	leader_store_next(leader, LEADER_FOUNDING, out);
 }
 
 void leader_begin(struct leader *leader, const struct leader_term *term, struct out *out)
@@ -654,8 +630,7 @@ void leader_begin(struct leader *leader, const struct leader_term *term, struct 
 		out_log(out, TRACE_ERR, "%s -> this node does not keep the ledger", reply.text);
 		return;
 	}
-	leader_become(leader, LEADER_FOUNDING);
-	leader_store_next(leader, out);
+	leader_store_next(leader, LEADER_FOUNDING, out);
 }
 
 bool leader_hand_over(struct leader *leader, const struct peer_row *successor, struct out *out)

@@ -9,15 +9,6 @@ static const char *plural(size_t n)
 	return n == 1 ? "" : "s";
 }
 
-static const char *name_of(const struct ledger *ledger, const struct command *command)
-{
-	const struct peer_row *row = ledger_peer_by_uid(ledger, &command->uid);
-
-	if (command->op == COMMAND_ATTACH)
-		return command->attach.name;
-	return row ? row->name : "a node unknown to the ledger";
-}
-
 static void log_attach(struct out *out, const struct command *command, const struct reply *reply)
 {
 	char at[TEXT_ENDPOINT_MAX];
@@ -62,7 +53,8 @@ static void log_acquire(struct out *out, const struct ledger *ledger, const char
 void leader_log_command(struct out *out, const struct ledger *ledger, const struct command *command,
 			const struct reply *reply)
 {
-	const char *name = name_of(ledger, command);
+	const struct peer_row *row = ledger_peer_by_uid(ledger, &command->uid);
+	const char *name = row ? row->name : "a node unknown to the ledger";
 
 	switch (command->op) {
 	case COMMAND_ATTACH:

@@ -31,14 +31,6 @@ void leader_log_done(struct leader_log *log)
 	*log = (struct leader_log){ 0 };
 }
 
-void leader_log_move_value(struct leader_log *log, struct ledger *to)
-{
-	if (log->value == to)
-		return;
-	ledger_move(to, log->value);
-	log->value = to;
-}
-
 /* ---- reading */
 
 static bool continues(const struct leader_log *log, const struct record_leader *record)
@@ -171,29 +163,6 @@ static bool wants_whole(const struct leader_log *log)
 				log->change_bytes > LEADER_LOG_FACTOR * log->whole_bytes);
 }
 
-/* The value as records, in an array that grows; rows are in the arena. */
-static struct record *value_records(struct leader_log *log, struct record_leader *shape,
-				    const struct ledger *next, struct out *out, size_t *ret_n)
-{
-	uint64_t cursor = shape->whole ? 0 : shape->base_version;
-	struct record *records = NULL;
-	size_t n = 0, cap = 0;
-
-	log->written_bytes = 0;
-	for (bool last = false; !last;) {
-		cursor = ledger_rows_after(next, cursor, RECORD_BYTES, &out->arena, &shape->rows);
-		last = cursor == next->version;
-		shape->last = last;
-		log->written_bytes += ledger_rows_bytes(&shape->rows);
-		VEC_RESERVE(records, cap, n + 1);
-		memset(&records[n], 0, sizeof(records[n]));
-		records[n].type = RECORD_LEADER;
-		records[n++].leader = *shape;
-	}
-	*ret_n = n;
-	return records;
-}
-
 void leader_log_write(struct leader_log *log, const struct ledger *next, uint64_t tag,
 		      struct out *out)
 {
@@ -203,8 +172,7 @@ void leader_log_write(struct leader_log *log, const struct ledger *next, uint64_
 		.version = next->version,
 	};
 	_cleanup_(freep) struct record *records = NULL;
-	struct record *kept;
-	size_t n;
+	size_t n = 0, cap = 0;
 
 	assert(next->version > log->value->version);
 	if (shape.whole)
@@ -216,10 +184,16 @@ void leader_log_write(struct leader_log *log, const struct ledger *next, uint64_
 	log->erase_at = out->now;
 	if (shape.whole)
 		next = leader_log_preview(log, next);
-	records = value_records(log, &shape, next, out, &n);
+	log->written_bytes = 0;
+	for (uint64_t cursor = shape.base_version; !shape.last;) {
+		cursor = ledger_rows_after(next, cursor, RECORD_BYTES, &out->arena, &shape.rows);
+		shape.last = cursor == next->version;
+		log->written_bytes += ledger_rows_bytes(&shape.rows);
+		*VEC_PUSH(records, n, cap) =
+			(struct record){ .type = RECORD_LEADER, .leader = shape };
+	}
 	leader_log_end_preview(log);
-	kept = out_store(out, STORE_LEADER, tag, shape.whole, n);
-	memcpy(kept, records, n * sizeof(*kept));
+	memcpy(out_store(out, STORE_LEADER, tag, shape.whole, n), records, n * sizeof(*records));
 }
 
 void leader_log_written(struct leader_log *log, struct ledger *next)

@@ -10,14 +10,14 @@
 
 static const char hex_digits[] = "0123456789abcdef";
 
-static char *put_decimal(char *at, uint32_t value)
+static char *put_number(char *at, uint32_t value, unsigned base)
 {
 	char reversed[10];
 	size_t n = 0;
 
 	do
-		reversed[n++] = (char)('0' + value % 10);
-	while ((value /= 10) > 0);
+		reversed[n++] = hex_digits[value % base];
+	while ((value /= base) > 0);
 	while (n > 0)
 		*at++ = reversed[--n];
 	return at;
@@ -35,7 +35,7 @@ static char *put_hex(char *at, const uint8_t *data, size_t len)
 static char *put_ip4(char *at, uint32_t ip)
 {
 	for (int shift = 24; shift >= 0; shift -= 8) {
-		at = put_decimal(at, ip >> shift & 255);
+		at = put_number(at, ip >> shift & 255, 10);
 		if (shift > 0)
 			*at++ = '.';
 	}
@@ -54,7 +54,7 @@ const char *text_prefix(char buf[static TEXT_PREFIX_MAX], uint32_t ip, unsigned 
 
 	assert(len <= 32);
 	*at++ = '/';
-	*put_decimal(at, len) = '\0';
+	*put_number(at, len, 10) = '\0';
 	return buf;
 }
 
@@ -79,20 +79,6 @@ static size_t longest_zero_run(const uint8_t *ip, size_t *ret_first)
 	return best;
 }
 
-static char *put_group(char *at, unsigned group)
-{
-	bool begun = false;
-
-	for (int shift = 12; shift >= 0; shift -= 4) {
-		unsigned digit = group >> shift & 15;
-
-		begun = begun || digit > 0 || shift == 0;
-		if (begun)
-			*at++ = hex_digits[digit];
-	}
-	return at;
-}
-
 static char *put_ip6(char *at, const uint8_t *ip)
 {
 	size_t gap, gap_len = longest_zero_run(ip, &gap);
@@ -105,7 +91,7 @@ static char *put_ip6(char *at, const uint8_t *ip)
 			i += gap_len - 1;
 			continue;
 		}
-		at = put_group(at, group_of(ip, i));
+		at = put_number(at, group_of(ip, i), 16);
 		if (i < 7)
 			*at++ = ':';
 	}
@@ -140,7 +126,7 @@ const char *text_endpoint(char buf[static TEXT_ENDPOINT_MAX], const uint8_t *ip,
 		return memcpy(buf, "-", 2);
 	}
 	*at++ = ':';
-	*put_decimal(at, port) = '\0';
+	*put_number(at, port, 10) = '\0';
 	return buf;
 }
 
@@ -239,18 +225,6 @@ static int hex_value(char c)
 	if (c >= 'A' && c <= 'F')
 		return c - 'A' + 10;
 	return -1;
-}
-
-static bool scan_byte(const char **at, uint8_t *ret)
-{
-	int high = hex_value((*at)[0]);
-	int low = high < 0 ? -1 : hex_value((*at)[1]);
-
-	if (low < 0)
-		return false;
-	*ret = (uint8_t)(high << 4 | low);
-	*at += 2;
-	return true;
 }
 
 static bool scan_ip4(const char **at, uint32_t *ret)
@@ -427,18 +401,16 @@ int text_parse_endpoint(const char *text, uint16_t default_port, uint8_t ret_ip[
 
 int text_parse_hex(const char *text, void *ret, size_t len, struct err *err)
 {
-	const char *at = text;
-	uint8_t byte, *to = ret;
+	uint8_t *to = ret;
 	size_t n = 0;
 
-	while (scan_byte(&at, &byte))
+	while (hex_value(text[n]) >= 0)
 		n++;
-	if (n != len || *at != '\0')
+	if (n != 2 * len || text[n] != '\0')
 		return err_refuse(err, EINVAL, "expected %zu hex digits, got '%.80s'", 2 * len,
 				  text);
-	at = text;
 	for (size_t i = 0; i < len; i++)
-		scan_byte(&at, &to[i]);
+		to[i] = (uint8_t)(16 * hex_value(text[2 * i]) + hex_value(text[2 * i + 1]));
 	return 0;
 }
 

@@ -266,21 +266,6 @@ static int run_del(const struct env *env, struct problem *problem)
 	return finish_call(&call, env, problem);
 }
 
-static enum talk_end ask_status(struct talk *talk, const Weft__Local__Request *request,
-				Weft__Local__Answer **ret, int *ret_error)
-{
-	int fd = talk_begin(talk, request);
-
-	if (fd < 0) {
-		*ret_error = -fd;
-		return TALK_UNREACHABLE;
-	}
-	if (!hung_agent(fd, STATUS_HUNG_MS))
-		return talk_finish(talk, fd, ret);
-	talk->total_ms = STATUS_HUNG_MS;
-	return TALK_SILENT;
-}
-
 /* Can the agent attach pods? Quick and without side effects, because runtimes ask every few
  * seconds. A missing agent gives CNI's error 50 (no new pods) and not 51 (existing pods are
  * affected too): the kernel still forwards for existing pods. */
@@ -293,21 +278,27 @@ static int run_status(const struct env *env, struct problem *problem)
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
 	Weft__Local__Answer *answer = NULL;
 	const Weft__Local__Status *status;
-	enum talk_end end;
-	int error = 0;
+	enum talk_end end = TALK_SILENT;
+	int fd;
 
 	if (!read_config(&ask.config, problem))
 		return EXIT_FAILURE;
 	request.version = WEFT_LOCAL_VERSION;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
 	request.status = &ask;
-	end = ask_status(&talk, &request, &answer, &error);
+	fd = talk_begin(&talk, &request);
+	if (fd < 0)
+		end = TALK_UNREACHABLE;
+	else if (hung_agent(fd, STATUS_HUNG_MS))
+		talk.total_ms = STATUS_HUNG_MS;
+	else
+		end = talk_finish(&talk, fd, &answer);
 	/* The request is queued behind many ADDs or DELs. That must not make the node NotReady. */
 	if (end == TALK_SILENT && talk.total_ms == STATUS_TOTAL_MS &&
 	    hung_agent_serves_others(talk.socket))
 		return EXIT_SUCCESS;
 	if (end != TALK_ANSWERED) {
-		explain_failure(end, &talk, error, CNI_NOT_READY, problem);
+		explain_failure(end, &talk, fd < 0 ? -fd : 0, CNI_NOT_READY, problem);
 		return EXIT_FAILURE;
 	}
 	if (answer->output.len > 0) /* an error in the configuration */

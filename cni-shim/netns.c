@@ -59,20 +59,13 @@ bool netns_is_own(const char *path)
 
 int netns_route_socket(int netns_fd, int *ret_fd, char *why)
 {
-	int fd, error;
+	bool entered = setns(netns_fd, CLONE_NEWNET) == 0;
+	int fd = entered ? socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE) : -1;
+	int error = errno;
 
-	if (setns(netns_fd, CLONE_NEWNET) < 0) {
-		error = errno;
-		snprintf(why, NETNS_WHY_SIZE, "cannot enter the network namespace: %s",
-			 strerror(error));
-		return -error;
-	}
-	fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
 	if (fd < 0) {
-		error = errno;
-		snprintf(why, NETNS_WHY_SIZE,
-			 "cannot open a route socket in the network namespace: %s",
-			 strerror(error));
+		snprintf(why, NETNS_WHY_SIZE, "cannot %s the network namespace: %s",
+			 entered ? "open a route socket in" : "enter", strerror(error));
 		return -error;
 	}
 	*ret_fd = fd;

@@ -350,15 +350,11 @@ static bool decode_value(struct json_cut *cut, struct bytes *ret)
 
 bool json_cut_member(struct json_cut *cut, struct bytes *ret_key, struct bytes *ret_value)
 {
-	size_t len;
+	struct bytes quoted;
 
-	if (!next_part(cut) || peek(&cut->rest) != '"')
+	if (!json_cut_element(cut, &quoted) || quoted.data[0] != '"')
 		return false;
-	len = string_len(cut->rest);
-	if (len == 0)
-		return false;
-	*ret_key = (struct bytes){ cut->rest.data + 1, len - 2 };
-	skip_bytes(&cut->rest, len);
+	*ret_key = (struct bytes){ quoted.data + 1, quoted.len - 2 };
 	skip_space(&cut->rest);
 	if (!accept_byte(&cut->rest, ':'))
 		return false;

@@ -162,15 +162,13 @@ Weft__Local__Status *client_try_status(const struct call *call, unsigned lists);
 /* Sends ADD with the two descriptors of a namespace, or DEL if `fds` is NULL. */
 Weft__Local__Answer *client_ask_cni(const struct call *call, Weft__Local__Cni *cni, const int *fds);
 
-/* Asks for the status without printing anything. *ret says how the attempt ended. The caller frees
- * the answer with client_answer_freep(), so it may poll for any length of time. */
-Weft__Local__Answer *client_poll_status(const struct call *call, unsigned lists, int total_ms,
-					struct doctor_agent *ret);
+/* Asks for the status without printing anything. The result says how the attempt ended. */
+struct doctor_agent client_poll_status(const struct call *call, unsigned lists, int total_ms);
+/* Frees all answers so far. A loop must call this: one answer can have many megabytes. */
+void client_free_answers(const struct call *call);
 
 /* Asks for confirmation, and exits unless the operator types "y". Without a terminal it exits. */
 void client_confirm(const char *question);
-
-void client_answer_freep(Weft__Local__Answer **answer);
 
 /* The rest serves the verbs that query other nodes: status --all, events, ping and test. */
 

@@ -91,9 +91,10 @@ static void report_unknown_outcome(const Weft__Local__Request *request)
 		verb);
 }
 
-void client_answer_freep(Weft__Local__Answer **answer)
+void client_free_answers(const struct call *call)
 {
-	weft__local__answer__free_unpacked(*answer, NULL);
+	while (call->answers->n > 0)
+		weft__local__answer__free_unpacked(call->answers->items[--call->answers->n], NULL);
 }
 
 static bool has_valid_columns(const Weft__Local__Query *query)
@@ -161,16 +162,14 @@ static Weft__Local__Answer *send_request(const struct call *call,
 			report_unknown_outcome(request);
 		return NULL;
 	}
-	if (answer->exit_code == 0 && is_complete(request, answer)) {
-		*VEC_PUSH(call->answers->items, call->answers->n, call->answers->cap) = answer;
+	*VEC_PUSH(call->answers->items, call->answers->n, call->answers->cap) = answer;
+	if (answer->exit_code == 0 && is_complete(request, answer))
 		return answer;
-	}
 	if (answer->exit_code == 0)
 		explain_no_answer(TALK_GARBLED, &talk, 0);
 	else
 		fprintf(stderr, "weftctl: %s\n",
 			*answer->error ? answer->error : "the agent refused and gave no reason");
-	weft__local__answer__free_unpacked(answer, NULL);
 	return NULL;
 }
 
@@ -225,23 +224,19 @@ Weft__Local__Status *client_ask_status(const struct call *call, unsigned lists)
 	return client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS)->status;
 }
 
-Weft__Local__Answer *client_poll_status(const struct call *call, unsigned lists, int total_ms,
-					struct doctor_agent *ret)
+struct doctor_agent client_poll_status(const struct call *call, unsigned lists, int total_ms)
 {
 	struct talk talk = { .socket = call->socket, .total_ms = total_ms };
 	Weft__Local__StatusAsk ask = status_ask_for(lists);
 	Weft__Local__Answer *answer = NULL;
+	int error = 0;
+	enum talk_end end =
+		talk_ask(&talk, REQUEST(STATUS, .status = &ask), NULL, 0, &answer, &error);
 
-	*ret = (struct doctor_agent){ 0 };
-	ret->end = talk_ask(&talk, REQUEST(STATUS, .status = &ask), NULL, 0, &answer, &ret->error);
-	if (ret->end != TALK_ANSWERED)
-		return NULL;
-	ret->status = answer->status;
-	if (answer->status)
-		return answer;
-	ret->end = TALK_GARBLED;
-	client_answer_freep(&answer);
-	return NULL;
+	if (end != TALK_ANSWERED)
+		return (struct doctor_agent){ end, error };
+	*VEC_PUSH(call->answers->items, call->answers->n, call->answers->cap) = answer;
+	return (struct doctor_agent){ answer->status ? end : TALK_GARBLED, 0, answer->status };
 }
 
 /* Sorts this node first, then the others in natural order (n2 before n10). */

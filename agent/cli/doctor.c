@@ -240,10 +240,8 @@ static cJSON *json_of_report(struct doctor_report *report, bool with_well, bool 
 
 static enum exit_status run_doctor(const struct call *call)
 {
-	struct doctor_agent agent;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-		client_poll_status(call, WITH_PEERS | WITH_PODS | (call->bundle ? WITH_BLOCKS : 0),
-				   CLIENT_SHOW_MS, &agent);
+	struct doctor_agent agent = client_poll_status(
+		call, WITH_PEERS | WITH_PODS | (call->bundle ? WITH_BLOCKS : 0), CLIENT_SHOW_MS);
 	_cleanup_(doctor_report_done) struct doctor_report report = { 0 };
 	bool to_output = call->bundle && strcmp(call->bundle, "-") == 0;
 

@@ -326,9 +326,8 @@ enum { ASK_MS = 2000 };
 
 /* The command line that is being completed. */
 struct line {
-	struct arena *arena;
-	const char *typed; /* the beginning of the last word */
-	const char *socket;
+	struct call *call;
+	const char *typed;                /* the beginning of the last word */
 	const struct cli_option *pending; /* an option that still needs its value */
 	bool help;
 	size_t n_plain;       /* words that are neither options nor their values */
@@ -359,10 +358,10 @@ static void read_word(struct line *line, const char *word)
 {
 	if (line->pending) {
 		if (strcmp(line->pending->name, "socket") == 0)
-			line->socket = word;
+			line->call->socket = word;
 		line->pending = NULL;
 	} else if (strncmp(word, "--socket=", strlen("--socket=")) == 0) {
-		line->socket = word + strlen("--socket=");
+		line->call->socket = word + strlen("--socket=");
 	} else if (word[0] == '-') {
 		line->pending = option_with_value(word);
 	} else if (line->n_plain == 0 && !line->help && strcmp(word, "help") == 0) {
@@ -411,7 +410,7 @@ static void offer_verbs(const struct line *line)
 			offer(line, second, verb->summary);
 		if (line->n_plain || name_after(verb->name, first))
 			continue;
-		first = arena_printf(line->arena, "%.*s", (int)strcspn(verb->name, " "),
+		first = arena_printf(line->call->arena, "%.*s", (int)strcspn(verb->name, " "),
 				     verb->name);
 		offer(line, first, verb->summary);
 	}
@@ -423,22 +422,21 @@ static void offer_options(const struct line *line, const struct verb *verb)
 {
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
 		if (!option->bit || (verb && verb->options & option->bit))
-			offer(line, arena_printf(line->arena, "--%s", option->name), option->help);
+			offer(line, arena_printf(line->call->arena, "--%s", option->name),
+			      option->help);
 }
 
 /* The agent lists the nodes of the cluster, and the pods of its own node. */
 static void offer_names(const struct line *line, bool nodes, bool pods)
 {
 	unsigned lists = (nodes ? WITH_PEERS : 0) | (pods ? WITH_PODS : 0);
-	struct doctor_agent agent;
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer =
-		client_poll_status(&(struct call){ .socket = line->socket }, lists, ASK_MS, &agent);
+	const Weft__Local__Status *status = client_poll_status(line->call, lists, ASK_MS).status;
 
-	for (size_t i = 0; answer && nodes && i < answer->status->n_peers; i++)
-		if (answer->status->peers[i]->state != LIVENESS_LEFT)
-			offer(line, answer->status->peers[i]->name, NULL);
-	for (size_t i = 0; answer && pods && i < answer->status->n_pods; i++)
-		offer(line, answer->status->pods[i]->pod, NULL);
+	for (size_t i = 0; status && nodes && i < status->n_peers; i++)
+		if (status->peers[i]->state != LIVENESS_LEFT)
+			offer(line, status->peers[i]->name, NULL);
+	for (size_t i = 0; status && pods && i < status->n_pods; i++)
+		offer(line, status->pods[i]->pod, NULL);
 }
 
 static void offer_namespaces(const struct line *line)
@@ -483,12 +481,12 @@ static void offer_argument(const struct line *line, const struct verb *verb)
 	if (!at)
 		return;
 	at += *at == ' ';
-	offer_values(line, arena_printf(line->arena, "%.*s", (int)strcspn(at, " "), at));
+	offer_values(line, arena_printf(line->call->arena, "%.*s", (int)strcspn(at, " "), at));
 }
 
-static void complete_print(struct arena *arena, char *const *words, size_t n_words)
+static void complete_print(struct call *call, char *const *words, size_t n_words)
 {
-	struct line line = { arena, n_words ? words[n_words - 1] : "", talk_socket() };
+	struct line line = { call, n_words ? words[n_words - 1] : "" };
 	const struct verb *verb;
 
 	for (size_t i = 0; i + 1 < n_words; i++)
@@ -641,24 +639,22 @@ static enum exit_status run_command_line(int argc, char **argv, struct call call
 
 int main(int argc, char **argv)
 {
-	enum exit_status status;
-	struct answers answers = { 0 };
-	_cleanup_(arena_done) struct arena arena;
+	SCOPED_ARENA(arena);
+	struct call call = { &arena, &(struct answers){ 0 }, talk_socket() };
+	bool completes = argc > 1 && strcmp(argv[1], "--complete") == 0;
+	enum exit_status status = EXIT_OK;
 
-	arena_init(&arena, ARENA_UNLIMITED);
 	cJSON_InitHooks(&(cJSON_Hooks){ .malloc_fn = xmalloc, .free_fn = free });
-	if (argc > 1 && strcmp(argv[1], "--complete") == 0) {
-		complete_print(&arena, argv + 2, (size_t)argc - 2);
-		return EXIT_OK;
-	}
 	/* Check for a command of Weave Net first, because we would reject its options. */
 	if (argc > 1)
 		weave_advise(argv + 1);
-	status = run_command_line(argc, argv, (struct call){ &arena, &answers, talk_socket() });
-	for (size_t i = 0; i < answers.n; i++)
-		client_answer_freep(&answers.items[i]);
-	free(answers.items);
-	if (fflush(stdout) != 0 || ferror(stdout)) {
+	if (completes)
+		complete_print(&call, argv + 2, (size_t)argc - 2);
+	else
+		status = run_command_line(argc, argv, call);
+	client_free_answers(&call);
+	free(call.answers->items);
+	if (!completes && (fflush(stdout) != 0 || ferror(stdout))) {
 		perror("weftctl: cannot write the answer");
 		return EXIT_FAILED;
 	}

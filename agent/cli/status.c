@@ -662,22 +662,20 @@ static void print_status_json(const Weft__Local__Status *status)
 	json_end(json);
 }
 
-/* Polls until the status is well, and returns that answer. Returns NULL after the timeout, or if we
+/* Polls until the status is well, and returns it. Returns NULL after the timeout, or if we
  * may not use the socket. */
-static Weft__Local__Answer *wait_until_well(const struct call *call)
+static const Weft__Local__Status *wait_until_well(const struct call *call)
 {
 	int64_t end_ms = talk_now_ms() + (int64_t)call->wait_s * 1000, left_ms;
 
 	while ((left_ms = end_ms - talk_now_ms()) > 0) {
-		struct doctor_agent agent;
-		Weft__Local__Answer *answer = client_poll_status(
-			call, 0, (int)(left_ms < CLIENT_SHOW_MS ? left_ms : CLIENT_SHOW_MS),
-			&agent);
+		struct doctor_agent agent =
+			client_poll_status(call, 0, (int)MIN(left_ms, CLIENT_SHOW_MS));
 
 		if (doctor_access_denied(&agent) ||
-		    (answer && faults_health(answer->status) == HEALTH_WELL))
-			return answer;
-		client_answer_freep(&answer);
+		    (agent.status && faults_health(agent.status) == HEALTH_WELL))
+			return agent.status;
+		client_free_answers(call);
 		poll(NULL, 0, WAIT_POLL_MS);
 	}
 	return NULL;
@@ -685,8 +683,8 @@ static Weft__Local__Answer *wait_until_well(const struct call *call)
 
 static enum exit_status run_status(const struct call *call)
 {
-	_cleanup_(client_answer_freep) Weft__Local__Answer *answer = wait_until_well(call);
-	const Weft__Local__Status *status = answer ? answer->status : client_ask_status(call, 0);
+	const Weft__Local__Status *well = wait_until_well(call);
+	const Weft__Local__Status *status = well ? well : client_ask_status(call, 0);
 
 	if (call->all)
 		return status_all_run(call, status);

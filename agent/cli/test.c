@@ -370,12 +370,14 @@ static void test_paths(const struct call *call, struct test_score *score)
 					      FRESH_S));
 		sleep(FRESH_S); /* weft-tidy: other nodes send no event when they have measured */
 	}
+	client_free_answers(call);
 	until_ms = talk_now_ms() + SETTLE_S * 1000;
 	for (unsigned round = 0;; round++) {
 		results = evaluate_query(query_ask(call, topic, false, NULL));
 		if (!results.unsettled || talk_now_ms() >= until_ms)
 			break;
 		free(results.failures);
+		client_free_answers(call);
 		if (round == 1 && isatty(STDERR_FILENO))
 			fprintf(stderr, "weftctl: not all is measured yet -> waiting up to %d s\n",
 				SETTLE_S);

@@ -17,6 +17,7 @@
  * below, and a row in the table of main.c. Help, the manual and completion are made from that.
  */
 #include <cJSON.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -34,29 +35,6 @@ enum exit_status {
 	EXIT_USAGE = 2,
 	EXIT_NOT_READY = 3,
 	EXIT_REFUSED = 3,
-};
-
-enum verb_option {
-	VERB_ID = 1 << 0,
-	VERB_IFNAME = 1 << 1,
-	VERB_YES = 1 << 2,
-	VERB_STOLEN = 1 << 3,
-	VERB_WITHOUT = 1 << 4,
-	VERB_IP = 1 << 5,
-	VERB_NAMESPACE = 1 << 6,
-	VERB_LABEL = 1 << 7,
-	VERB_PORT = 1 << 8,
-	VERB_SEND = 1 << 9,
-	VERB_ALL = 1 << 10,
-	VERB_WAIT = 1 << 11,
-	VERB_SINCE = 1 << 12,
-	VERB_PODS = 1 << 13,
-	VERB_BUNDLE = 1 << 14,
-	VERB_VERBOSE = 1 << 15,
-	VERB_FORCE = 1 << 16,
-	VERB_WATCH = 1 << 17,
-	VERB_HOST_ROOT = 1 << 18,
-	VERB_POD_NAMES = 1 << 20,
 };
 
 /* The values of an option that may be given several times. */
@@ -77,16 +55,16 @@ struct call {
 	struct answers *answers;
 
 	const char *socket;
-	const char *arg;       /* the first argument, or NULL */
-	char *const *args;     /* all arguments, ending with NULL */
-	const char *ns;        /* NULL: not given */
-	const char *ip;        /* NULL: not given */
-	const char *id;        /* NULL: not given */
-	const char *ifname;    /* NULL: not given */
-	const char *bundle;    /* NULL: not given */
-	const char *host_root; /* NULL: not given */
-	unsigned given;        /* enum verb_option, or-ed */
-	unsigned wait_s, since_s;
+	const char *arg;          /* the first argument, or NULL */
+	char *const *args;        /* all arguments, ending with NULL */
+	const char *ns;           /* NULL: not given */
+	const char *ip;           /* NULL: not given */
+	const char *id;           /* NULL: not given */
+	const char *ifname;       /* NULL: not given */
+	const char *bundle;       /* NULL: not given */
+	const char *host_root;    /* NULL: not given */
+	unsigned given;           /* one bit for each row of main.c's options */
+	unsigned wait_s, since_s; /* since_s is UINT_MAX without --since */
 	bool help, version, json, yes, stolen, send, all, pods, verbose, pod_names, force, watch;
 	int reach_ms; /* how long to wait for an agent that restarts */
 	struct values without, labels, ports;
@@ -94,10 +72,10 @@ struct call {
 
 struct verb {
 	const char *name;
-	const char *arg;     /* argument names, optional ones in [brackets]; or NULL */
-	const char *summary; /* one line for the list of verbs; NULL: it is not listed */
-	const char *help;    /* some lines that end with a newline */
-	unsigned options;    /* enum verb_option, or-ed; all verbs have -o and --socket */
+	const char *arg;        /* argument names, optional ones in [brackets]; or NULL */
+	const char *summary;    /* one line for the list of verbs; NULL: it is not listed */
+	const char *help;       /* some lines that end with a newline */
+	const char *options[8]; /* names from the table in main.c, without those of all verbs */
 	/* Prints the result. On an error it may exit instead of returning. */
 	enum exit_status (*run)(const struct call *call);
 };

@@ -266,7 +266,7 @@ static enum exit_status run_doctor(const struct call *call)
 
 const struct verb verb_doctor = {
 	.name = "doctor",
-	.options = VERB_VERBOSE | VERB_BUNDLE | VERB_POD_NAMES,
+	.options = { "verbose", "bundle", "pod-names" },
 	.summary = "what is wrong with this machine, and how to repair it",
 	.help = "Checks firewall, kernel, network, disk, container runtime and what the agent\n"
 		"knows. Each fault comes with its effect and a command for root. It changes\n"

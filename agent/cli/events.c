@@ -151,8 +151,7 @@ static enum exit_status run_events(const struct call *call)
 {
 	const Weft__Local__Query *query =
 		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS, !call->all, NULL);
-	uint64_t max_age_ms = call->given & VERB_SINCE ? call->since_s * UINT64_C(1000)
-						       : UINT64_MAX;
+	uint64_t max_age_ms = call->since_s == UINT_MAX ? UINT64_MAX : call->since_s * 1000ULL;
 	struct lines lines = merge_events(query, max_age_ms);
 
 	if (call->json)
@@ -172,6 +171,6 @@ const struct verb verb_events = {
 		"With --all the events of all nodes are merged, in the right order also if their\n"
 		"clocks differ. The more nodes there are, the fewer events each sends; a note\n"
 		"says whose are missing.\n",
-	.options = VERB_ALL | VERB_SINCE,
+	.options = { "all", "since" },
 	.run = run_events,
 };

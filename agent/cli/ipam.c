@@ -428,7 +428,7 @@ static enum exit_status run_range(const struct call *call)
 const struct verb verb_range = {
 	.name = "range",
 	.arg = "PREFIX",
-	.options = VERB_YES,
+	.options = { "yes" },
 	.summary = "enlarge the range of the pods' addresses",
 	.help = "Run it on the leader; pods keep their addresses and their traffic. PREFIX begins\n"
 		"at the same address as the old range, and is a /12 at most. Weft checks it\n"

@@ -109,7 +109,7 @@ const struct verb verb_leader_move = {
 
 const struct verb verb_leader_take = {
 	.name = "leader take",
-	.options = VERB_YES | VERB_WITHOUT,
+	.options = { "yes", "without" },
 	.summary = "replace a leader that is gone for good",
 	.help = "Run it on one node, which becomes the leader. It is refused unless the leader\n"
 		"has been missing for 10 minutes, and more than half of the remaining nodes are\n"

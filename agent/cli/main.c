@@ -79,7 +79,7 @@ void die(enum exit_status status, const char *format, ...)
 /* ---- options */
 
 /* The options of weftctl, in one table. Parsing, --help, the man page and completion all read it.
- * A new option takes a row there, and a bit and a field in cli.h. */
+ * A new option takes a row there, and a field in struct call. */
 
 /* What follows the option, and the type of its field in struct call. */
 enum option_kind {
@@ -94,53 +94,49 @@ struct cli_option {
 	const char *name;
 	char letter;       /* 0: it has no short form */
 	const char *value; /* the value's name in --help; NULL for a flag */
-	unsigned bit;      /* enum verb_option; 0: every verb has it */
 	enum option_kind kind;
 	size_t field; /* offset in struct call */
 	const char *help;
+	bool common; /* every verb has it */
 };
 
 #define STORED(kind, field) OPTION_##kind, offsetof(struct call, field)
 
 static const struct cli_option options[] = {
-	{ "all", 0, NULL, VERB_ALL, STORED(FLAG, all), "ask all nodes, not only this one" },
-	{ "wait", 0, "SECONDS", VERB_WAIT, STORED(SECONDS, wait_s),
+	{ "all", 0, NULL, STORED(FLAG, all), "ask all nodes, not only this one" },
+	{ "wait", 0, "SECONDS", STORED(SECONDS, wait_s),
 	  "wait this long for all to be well, also for an agent to start" },
-	{ "since", 0, "TIME", VERB_SINCE, STORED(SECONDS, since_s),
+	{ "since", 0, "TIME", STORED(SECONDS, since_s),
 	  "only what is younger: 10m, 2h, 03:00 or 2026-01-31T03:00:00Z" },
-	{ "pods", 0, NULL, VERB_PODS, STORED(FLAG, pods), "also test from pod to pod" },
-	{ "bundle", 0, "FILE", VERB_BUNDLE, STORED(TEXT, bundle),
+	{ "pods", 0, NULL, STORED(FLAG, pods), "also test from pod to pod" },
+	{ "bundle", 0, "FILE", STORED(TEXT, bundle),
 	  "write what a bug report needs to FILE, without secrets" },
-	{ "pod-names", 0, NULL, VERB_POD_NAMES, STORED(FLAG, pod_names),
-	  "keep the names of pods in the bundle" },
-	{ "verbose", 'v', NULL, VERB_VERBOSE, STORED(FLAG, verbose), "also show what is well" },
-	{ "without", 0, "NODE", VERB_WITHOUT, STORED(TEXTS, without),
+	{ "pod-names", 0, NULL, STORED(FLAG, pod_names), "keep the names of pods in the bundle" },
+	{ "verbose", 'v', NULL, STORED(FLAG, verbose), "also show what is well" },
+	{ "without", 0, "NODE", STORED(TEXTS, without),
 	  "do not wait for this node; may be repeated" },
-	{ "id", 0, "ID", VERB_ID, STORED(TEXT, id), "the pod's id" },
-	{ "ip", 0, "ADDR", VERB_IP, STORED(TEXT, ip), "the pod gets this address" },
-	{ "ifname", 0, "NAME", VERB_IFNAME, STORED(TEXT, ifname), "the interface in the pod" },
-	{ "namespace", 0, "NS", VERB_NAMESPACE, STORED(TEXT, ns),
-	  "the pod's namespace, for policies" },
-	{ "label", 0, "KEY=VALUE", VERB_LABEL, STORED(TEXTS, labels),
+	{ "id", 0, "ID", STORED(TEXT, id), "the pod's id" },
+	{ "ip", 0, "ADDR", STORED(TEXT, ip), "the pod gets this address" },
+	{ "ifname", 0, "NAME", STORED(TEXT, ifname), "the interface in the pod" },
+	{ "namespace", 0, "NS", STORED(TEXT, ns), "the pod's namespace, for policies" },
+	{ "label", 0, "KEY=VALUE", STORED(TEXTS, labels),
 	  "a label of the pod, for policies; may be repeated" },
-	{ "port", 0, "NAME=PORT", VERB_PORT, STORED(TEXTS, ports),
+	{ "port", 0, "NAME=PORT", STORED(TEXTS, ports),
 	  "a named port of the pod, for policies; may be repeated" },
-	{ "stolen", 0, NULL, VERB_STOLEN, STORED(FLAG, stolen),
-	  "the node's key is in the wrong hands" },
-	{ "send", 0, NULL, VERB_SEND, STORED(FLAG, send),
-	  "send a packet instead of waiting for one" },
-	{ "force", 0, NULL, VERB_FORCE, STORED(FLAG, force), "do not wait for all peers" },
-	{ "watch", 0, NULL, VERB_WATCH, STORED(FLAG, watch),
+	{ "stolen", 0, NULL, STORED(FLAG, stolen), "the node's key is in the wrong hands" },
+	{ "send", 0, NULL, STORED(FLAG, send), "send a packet instead of waiting for one" },
+	{ "force", 0, NULL, STORED(FLAG, force), "do not wait for all peers" },
+	{ "watch", 0, NULL, STORED(FLAG, watch),
 	  "remove nothing; wait, and fail when Weave Net is back" },
-	{ "host-root", 0, "DIR", VERB_HOST_ROOT, STORED(TEXT, host_root),
+	{ "host-root", 0, "DIR", STORED(TEXT, host_root),
 	  "in a container: the host's / is mounted there" },
-	{ "yes", 0, NULL, VERB_YES, STORED(FLAG, yes), "do not ask for confirmation" },
-	{ "output", 'o', "json", 0, STORED(FORM, json),
-	  "print JSON, for programs; its keys are stable" },
-	{ "socket", 0, "PATH", 0, STORED(TEXT, socket),
-	  "the agent's socket (" WEFT_SOCKET_PATH ", or $" WEFT_SOCKET_ENV ")" },
-	{ "help", 'h', NULL, 0, STORED(FLAG, help), "explain a verb, or list all" },
-	{ "version", 'V', NULL, 0, STORED(FLAG, version), "print the version" },
+	{ "yes", 0, NULL, STORED(FLAG, yes), "do not ask for confirmation" },
+	{ "output", 'o', "json", STORED(FORM, json),
+	  "print JSON, for programs; its keys are stable", true },
+	{ "socket", 0, "PATH", STORED(TEXT, socket),
+	  "the agent's socket (" WEFT_SOCKET_PATH ", or $" WEFT_SOCKET_ENV ")", true },
+	{ "help", 'h', NULL, STORED(FLAG, help), "explain a verb, or list all", true },
+	{ "version", 'V', NULL, STORED(FLAG, version), "print the version", true },
 };
 
 enum {
@@ -149,12 +145,23 @@ enum {
 	SECONDS_MAX = 365 * 86400,
 };
 
+_Static_assert(N_OPTIONS <= 32, "call.given has a bit for each");
+
+/* `verb` may be NULL. */
+static bool has_option(const struct verb *verb, const struct cli_option *option)
+{
+	for (size_t i = 0; verb && i < sizeof(verb->options) / sizeof(verb->options[0]); i++)
+		if (verb->options[i] && strcmp(verb->options[i], option->name) == 0)
+			return true;
+	return option->common;
+}
+
 /* Formats an option for --help, as "--wait SECONDS" or "-o json". */
 static const char *options_usage(struct arena *arena, const struct cli_option *option)
 {
 	const char *blank = option->value ? " " : "", *value = option->value ? option->value : "";
 
-	if (option->letter && (option->bit || option->value))
+	if (option->letter && (!option->common || option->value))
 		return arena_printf(arena, "-%c%s%s", option->letter, blank, value);
 	return arena_printf(arena, "--%s%s%s", option->name, blank, value);
 }
@@ -253,7 +260,7 @@ static void read_option(const struct cli_option *option, const char *text, struc
 	void *field = (char *)call + option->field;
 	struct values *values;
 
-	call->given |= option->bit;
+	call->given |= 1u << (option - options);
 	if ((option->kind == OPTION_TEXT || option->kind == OPTION_TEXTS) && !*text)
 		die(EXIT_USAGE, "--%s: expected a value that is not empty", option->name);
 	switch (option->kind) {
@@ -270,7 +277,7 @@ static void read_option(const struct cli_option *option, const char *text, struc
 		values->items[values->n++] = text;
 		break;
 	case OPTION_SECONDS:
-		*(unsigned *)field = option->bit == VERB_SINCE && strchr(text, ':')
+		*(unsigned *)field = field == &call->since_s && strchr(text, ':')
 					     ? read_timestamp(option->name, text)
 					     : read_seconds(option->name, text);
 		break;
@@ -421,7 +428,7 @@ static void offer_verbs(const struct line *line)
 static void offer_options(const struct line *line, const struct verb *verb)
 {
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
-		if (!option->bit || (verb && verb->options & option->bit))
+		if (has_option(verb, option))
 			offer(line, arena_printf(line->call->arena, "--%s", option->name),
 			      option->help);
 }
@@ -523,7 +530,7 @@ static void print_usage(struct arena *arena, FILE *to)
 	list_verb(to, "help", "VERB", "explain one of these");
 	fputc('\n', to);
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
-		if (!option->bit)
+		if (option->common)
 			fprintf(to, "  %-14s %s\n", options_usage(arena, option), option->help);
 	fprintf(to, "\nexit status: 0 success, 1 failure, 2 wrong command line, 3 something is\n"
 		    "broken, or the packet is refused (policy explain) or dropped (trace)\n");
@@ -543,7 +550,7 @@ static void explain_options(struct arena *arena, const struct verb *verb)
 	bool first = true;
 
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++) {
-		if (!(verb->options & option->bit) ||
+		if (option->common || !has_option(verb, option) ||
 		    strstr(verb->help, arena_printf(arena, "--%s", option->name)))
 			continue;
 		if (first)
@@ -560,7 +567,7 @@ static void print_help(struct arena *arena, const struct verb *verb)
 			    verb->arg ? verb->arg : "");
 
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
-		if (option->bit ? (verb->options & option->bit) != 0 : option->value != NULL)
+		if (option->common ? option->value != NULL : has_option(verb, option))
 			column = print_option(column, options_usage(arena, option));
 	printf("\n\n%s", verb->help);
 	explain_options(arena, verb);
@@ -593,7 +600,7 @@ static void check_call(const struct verb *verb, const struct call *call, ptrdiff
 		n_optional += *c == '[';
 	}
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
-		if (call->given & ~verb->options & option->bit)
+		if ((call->given & 1u << (option - options)) && !has_option(verb, option))
 			die(EXIT_USAGE, "'%s' has no --%s", verb->name, option->name);
 	if (verb->arg && n_args < n_wanted - n_optional)
 		die(EXIT_USAGE, "'%s' needs %s; usage: weftctl %s %s", verb->name,
@@ -640,7 +647,7 @@ static enum exit_status run_command_line(int argc, char **argv, struct call call
 int main(int argc, char **argv)
 {
 	SCOPED_ARENA(arena);
-	struct call call = { &arena, &(struct answers){ 0 }, talk_socket() };
+	struct call call = { &arena, &(struct answers){ 0 }, talk_socket(), .since_s = UINT_MAX };
 	bool completes = argc > 1 && strcmp(argv[1], "--complete") == 0;
 	enum exit_status status = EXIT_OK;
 

@@ -45,7 +45,7 @@ static enum exit_status run_leave(const struct call *call)
 
 const struct verb verb_leave = {
 	.name = "leave",
-	.options = VERB_YES,
+	.options = { "yes" },
 	.summary = "leave the cluster and free this node's blocks",
 	.help = "For a node that you remove for good. Its blocks become free for other\n"
 		"nodes. The agent refuses while pods are attached here: they would lose\n"
@@ -124,7 +124,7 @@ static enum exit_status run_forget(const struct call *call)
 const struct verb verb_forget = {
 	.name = "forget",
 	.arg = "NODE",
-	.options = VERB_YES | VERB_STOLEN,
+	.options = { "yes", "stolen" },
 	.summary = "free the name and the blocks of a node that is gone",
 	.help = "For a machine that is off for good, or was reinstalled. Run it on the leader.\n"
 		"The name becomes free at once, the blocks after 10 minutes; 'weftctl peers'\n"
@@ -211,7 +211,7 @@ static enum exit_status run_adopt(const struct call *call)
 const struct verb verb_cluster_adopt = {
 	.name = "cluster adopt",
 	.arg = "UUID",
-	.options = VERB_YES,
+	.options = { "yes" },
 	.summary = "move this node into another cluster",
 	.help = "For two clusters that were meant to be one. Run it on each node of the younger\n"
 		"one, its leader last; 'weftctl status' shows the other's UUID. Both need the\n"

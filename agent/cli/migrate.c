@@ -526,7 +526,7 @@ static enum exit_status run_back(const struct call *call)
 
 const struct verb verb_migrate = {
 	.name = "migrate",
-	.options = VERB_YES,
+	.options = { "yes" },
 	.summary = "move from Weave Net: all nodes, and the next command",
 	.help = "Asks all nodes, and changes nothing. Run the commands that it prints, and ask\n"
 		"again. A node is 'on Weave', then 'switched' (new pods go to Weft), 'moved'\n"
@@ -540,7 +540,7 @@ const struct verb verb_migrate = {
 
 const struct verb verb_migrate_switch = {
 	.name = "migrate switch",
-	.options = VERB_YES,
+	.options = { "yes" },
 	.summary = "give this node's new pods to Weft",
 	.help = "Writes " MIGRATION_CONF_NAME ", which sorts before Weave Net's CNI\n"
 		"configuration. Running pods stay where they are. It refuses while 'weftctl\n"
@@ -582,6 +582,6 @@ const struct verb verb_migrate_clean = {
 		"Run it when no node has a pod in Weave's network: this node reaches those\n"
 		"through Weave's bridge. It removes nothing while Weave runs here, or has a pod\n"
 		"here; --force cuts such pods off.\n",
-	.options = VERB_FORCE | VERB_WATCH | VERB_HOST_ROOT,
+	.options = { "force", "watch", "host-root" },
 	.run = run_clean,
 };

@@ -244,7 +244,7 @@ static enum exit_status run_attach(const struct call *call)
 const struct verb verb_attach = {
 	.name = "attach",
 	.arg = "NETNS",
-	.options = VERB_ID | VERB_IP | VERB_IFNAME | VERB_NAMESPACE | VERB_LABEL | VERB_PORT,
+	.options = { "id", "ip", "ifname", "namespace", "label", "port" },
 	.summary = "connect a network namespace to the pods' network",
 	.help = "Does for any network namespace what a container runtime does for a pod. NETNS\n"
 		"is a name that 'ip netns' lists, or a path (/proc/4711/ns/net). The namespace\n"
@@ -321,7 +321,7 @@ static enum exit_status run_detach(const struct call *call)
 const struct verb verb_detach = {
 	.name = "detach",
 	.arg = "NETNS|ID",
-	.options = VERB_IFNAME,
+	.options = { "ifname" },
 	.summary = "remove the interface and free the address",
 	.help = "Undoes attach. Name the namespace as for attach, or the pod as 'weftctl pods'\n"
 		"does; the namespace itself need not exist any more. The address rests for a\n"

@@ -286,7 +286,7 @@ static enum exit_status run_load(const struct call *call)
 const struct verb verb_policy_load = {
 	.name = "policy load",
 	.arg = "FILE",
-	.options = VERB_YES,
+	.options = { "yes" },
 	.summary = "replace this node's policies, without Kubernetes",
 	.help = "FILE holds NetworkPolicy and Namespace objects as kubectl reads and prints them:\n"
 		"YAML or JSON, several documents or a List. \"-\" is the standard input. They\n"
@@ -475,6 +475,6 @@ const struct verb verb_trace = {
 		"            and not FROM, and this node's forward rules see nothing\n\n"
 		"The exit status is 0 if the packet arrives, 3 if it is dropped, 1 if that is\n"
 		"not known. It cannot see iptables-legacy, or connections on the fast path.\n",
-	.options = VERB_SEND,
+	.options = { "send" },
 	.run = run_trace,
 };

@@ -87,7 +87,7 @@ static enum exit_status run_rotate_key(const struct call *call)
 
 const struct verb verb_rotate_key = {
 	.name = "rotate-key",
-	.options = VERB_FORCE,
+	.options = { "force" },
 	.summary = "replace this node's WireGuard key",
 	.help = "Gives this node a new key for pods' traffic (weftd --encrypt). No packet is\n"
 		"lost or sent in clear: the pairs use a second device on UDP 6788 meanwhile.\n"

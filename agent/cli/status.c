@@ -710,6 +710,6 @@ const struct verb verb_status = {
 		"--all asks every node, and shows one row for each, the worst first. PATHS is\n"
 		"what its probes find, FREE the unused addresses in its blocks. \"no answer\"\n"
 		"alone proves nothing, and leaves the exit status 0.\n",
-	.options = VERB_ALL | VERB_WAIT,
+	.options = { "all", "wait" },
 	.run = run_status,
 };

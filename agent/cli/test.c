@@ -857,6 +857,6 @@ const struct verb verb_test = {
 		"          with both sizes. In Kubernetes it also tries a Service and DNS. The\n"
 		"          agent's container may make no pod: there it prints a command.\n\n"
 		"The exit status is 3 if a check fails, else 1 if a node is silent, else 0.\n",
-	.options = VERB_PODS,
+	.options = { "pods" },
 	.run = run_test,
 };

@@ -70,22 +70,9 @@ static int write_new_file(struct arena *arena, const char *path, const char *tex
 	return error;
 }
 
-static void add_host(cJSON *json, const struct doctor_report *report)
-{
-	cJSON *host = cJSON_AddObjectToObject(json, "host"), *lines = NULL;
-
-	for (size_t i = 0; i < report->n_lines; i++) {
-		const struct doctor_line *line = &report->lines[i];
-
-		if (i == 0 || strcmp(line->topic, line[-1].topic) != 0)
-			lines = cJSON_AddArrayToObject(host, line->topic);
-		cJSON_AddItemToArray(lines, cJSON_CreateString(line->text));
-	}
-}
-
 /* Adds the host and the status to the findings in `json`, writes call->bundle, and frees `json`.
  * `status` may be NULL. */
-static void bundle_write(const struct call *call, cJSON *json, const struct doctor_report *report,
+static void bundle_write(const struct call *call, cJSON *json, cJSON *host,
 			 const Weft__Local__Status *status)
 {
 	_cleanup_(freep) char *text = NULL;
@@ -93,7 +80,7 @@ static void bundle_write(const struct call *call, cJSON *json, const struct doct
 
 	json_text(json, "weftctl_version", weft_version_text);
 	json_u64(json, "made_at_s", (uint64_t)time(NULL));
-	add_host(json, report);
+	cJSON_AddItemToObject(json, "host", host);
 	cJSON_AddItemToObject(json, "status",
 			      status ? json_of_all_fields(&status->base) : cJSON_CreateNull());
 	if (status && !call->pod_names)
@@ -138,7 +125,7 @@ static const char *verdict_of(struct doctor_report *report)
 	size_t faults = count_level(report, FINDING_FAULT);
 
 	if (faults > 0)
-		return arena_printf(&report->arena, "%zu fault%s found", faults,
+		return arena_printf(report->arena, "%zu fault%s found", faults,
 				    faults == 1 ? "" : "s");
 	return count_level(report, FINDING_UNSEEN) ? "no fault found, but not all could be seen"
 						   : "no fault found";
@@ -181,7 +168,7 @@ static void print_unseen(struct doctor_report *report)
 			first++;
 		for (size_t j = i; first == i && j < report->n_findings; j++)
 			if (is_unseen_for(&report->findings[j], why))
-				checks = show_list_add(&report->arena, checks, "%s",
+				checks = show_list_add(report->arena, checks, "%s",
 						       report->findings[j].check);
 		if (checks)
 			show_wrapped("unseen: ", "", "%s (%s)", checks, why);
@@ -200,12 +187,12 @@ static void print_report(struct doctor_report *report, bool verbose)
 	for (enum finding_level level = FINDING_FAULT; level <= FINDING_NOTE; level++)
 		for (const struct finding *finding = report->findings; finding < end; finding++)
 			if (finding->level == level)
-				print_finding(&report->arena, finding);
+				print_finding(report->arena, finding);
 	if (verbose || count_level(report, FINDING_UNSEEN))
 		puts("");
 	for (const struct finding *finding = report->findings; verbose && finding < end; finding++)
 		if (finding->level == FINDING_WELL)
-			show_wrapped(arena_printf(&report->arena, "well    %-11s", finding->check),
+			show_wrapped(arena_printf(report->arena, "well    %-11s", finding->check),
 				     "", "%s", finding->fact);
 	print_unseen(report);
 	if (!count_level(report, FINDING_FAULT))
@@ -242,26 +229,28 @@ static enum exit_status run_doctor(const struct call *call)
 {
 	struct doctor_agent agent = client_poll_status(
 		call, WITH_PEERS | WITH_PODS | (call->bundle ? WITH_BLOCKS : 0), CLIENT_SHOW_MS);
-	_cleanup_(doctor_report_done) struct doctor_report report = { 0 };
+	cJSON *host = call->bundle ? cJSON_CreateObject() : NULL;
+	struct doctor_report report = doctor_run(&agent, host, call->arena);
+	size_t faults = count_level(&report, FINDING_FAULT);
 	bool to_output = call->bundle && strcmp(call->bundle, "-") == 0;
 
-	doctor_run(&agent, call->bundle != NULL, &report);
 	if (call->json && !to_output)
 		json_end(json_of_report(&report, call->verbose, true));
 	else if (!to_output)
 		print_report(&report, call->verbose);
 	if (call->bundle) {
 		fflush(stdout);
-		bundle_write(call, json_of_report(&report, true, false), &report, agent.status);
+		bundle_write(call, json_of_report(&report, true, false), host, agent.status);
 		if (!to_output)
 			fprintf(stderr,
 				"%s is written. It has no secret, but names and addresses of "
 				"nodes%s.\n",
 				call->bundle, call->pod_names ? " and pods" : "");
 	}
+	free(report.findings);
 	if (!agent.status)
 		return EXIT_FAILED;
-	return count_level(&report, FINDING_FAULT) ? EXIT_NOT_READY : EXIT_OK;
+	return faults ? EXIT_NOT_READY : EXIT_OK;
 }
 
 const struct verb verb_doctor = {

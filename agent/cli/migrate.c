@@ -300,16 +300,15 @@ static struct plan migrate_plan(struct arena *arena, const struct migrate_facts 
 
 enum { ROWS_MAX = 10 };
 
-/* The facts borrow from `report`. With `here`, no other node is asked. */
-static struct migrate_facts read_facts(const struct call *call, bool here,
-				       struct doctor_report *report)
+/* With `here`, no other node is asked. */
+static struct migrate_facts read_facts(const struct call *call, bool here)
 {
 	const Weft__Local__Query *query =
 		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, here, NULL);
 	struct doctor_agent agent = { TALK_ANSWERED,
 				      .status = client_ask_status(call, WITH_PEERS) };
 
-	return (struct migrate_facts){ agent.status, query, doctor_migration(&agent, report),
+	return (struct migrate_facts){ agent.status, query, doctor_migration(&agent, call->arena),
 				       call->yes };
 }
 
@@ -407,8 +406,7 @@ static void print_json(const struct plan *plan, const Weft__Local__Query *query)
 
 static enum exit_status run_migrate(const struct call *call)
 {
-	_cleanup_(doctor_report_done) struct doctor_report report = { 0 };
-	struct migrate_facts facts = read_facts(call, false, &report);
+	struct migrate_facts facts = read_facts(call, false);
 	struct plan plan = migrate_plan(call->arena, &facts);
 
 	if (call->json) {
@@ -484,8 +482,7 @@ static _Noreturn void refuse_path(struct arena *arena, const char *verb, const c
 
 static enum exit_status run_switch(const struct call *call)
 {
-	_cleanup_(doctor_report_done) struct doctor_report report = { 0 };
-	struct migrate_facts facts = read_facts(call, false, &report);
+	struct migrate_facts facts = read_facts(call, false);
 	struct plan plan = migrate_plan(call->arena, &facts);
 	const char *path =
 		arena_printf(call->arena, "%s/" MIGRATION_CONF_NAME, facts.here.conf_dir);
@@ -509,8 +506,7 @@ static enum exit_status run_switch(const struct call *call)
 
 static enum exit_status run_back(const struct call *call)
 {
-	_cleanup_(doctor_report_done) struct doctor_report report = { 0 };
-	struct migrate_facts facts = read_facts(call, true, &report);
+	struct migrate_facts facts = read_facts(call, true);
 	const char *path =
 		arena_printf(call->arena, "%s/" MIGRATION_CONF_NAME, facts.here.conf_dir);
 

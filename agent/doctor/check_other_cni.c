@@ -18,7 +18,7 @@ static const struct proxy_rules *find_proxy_rules(struct doctor_ctx *ctx)
 	struct err err = { 0 };
 
 	if (!ctx->proxy) {
-		ctx->proxy = arena_alloc(&ctx->report->arena, sizeof(*ctx->proxy));
+		ctx->proxy = arena_alloc(ctx->report.arena, sizeof(*ctx->proxy));
 		ctx->proxy->range = ctx->range;
 		ctx->proxy->error = ctx->why_no_rules;
 		if (!ctx->why_no_rules && proxy_rules_read(&ctx->netfilter, ctx->proxy, &err) < 0)

@@ -181,7 +181,7 @@ static void report_drop(struct doctor_ctx *ctx, struct firewall_packet *packets,
 static bool check_port(struct doctor_ctx *ctx, struct firewall_packet model, const char *effect)
 {
 	struct firewall_packet *packets =
-		arena_array(&ctx->report->arena, 2 * ctx->n_nodes, sizeof(*packets));
+		arena_array(ctx->report.arena, 2 * ctx->n_nodes, sizeof(*packets));
 	bool inner = is_inner(&model), dropped = false;
 	struct err err = { 0 };
 	size_t n = 0;

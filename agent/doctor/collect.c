@@ -12,7 +12,6 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include "base/vec.h"
 #include "doctor/private.h"
 #include "io/firewall/chain.h"
 #include "io/netlink/host.h"
@@ -22,7 +21,7 @@
 
 static char **copy_argv(struct doctor_ctx *ctx, char *const *args, size_t n)
 {
-	char **copy = arena_array(&ctx->report->arena, n + 1, sizeof(*copy));
+	char **copy = arena_array(ctx->report.arena, n + 1, sizeof(*copy));
 
 	for (size_t i = 0; i < n; i++)
 		copy[i] = args[i];
@@ -37,7 +36,7 @@ static bool parse_options(struct doctor_ctx *ctx, char *const *arguments, char *
 
 	(void)gethostname(hostname, sizeof(hostname) - 1);
 	return options_gather(&ctx->options, &sources, bytes_of(conf ? conf : ""),
-			      &ctx->report->arena, err) == 0;
+			      ctx->report.arena, err) == 0;
 }
 
 /* Called if there is no configuration file. Outside a container, an agent that has run here must
@@ -166,12 +165,11 @@ static void open_rules(struct doctor_ctx *ctx)
 				    : FMT("the firewall cannot be read: %s", FMT_ERR(&err));
 }
 
-void collect_gather(struct doctor_ctx *ctx, const struct doctor_agent *agent,
-		    struct doctor_report *report)
+void collect_gather(struct doctor_ctx *ctx, const struct doctor_agent *agent, struct arena *arena)
 {
-	*ctx = (struct doctor_ctx){ .report = report, .agent = agent, .status = agent->status };
-	*report = (struct doctor_report){ 0 };
-	arena_init(&report->arena, ARENA_UNLIMITED);
+	*ctx = (struct doctor_ctx){ .report.arena = arena,
+				    .agent = agent,
+				    .status = agent->status };
 	ctx->route = ctx->netfilter = NETLINK_CLOSED;
 	/* Weft's image has no os-release. /.dockerenv would mislead: nodes of kind have it too. */
 	ctx->in_container =
@@ -199,10 +197,10 @@ void collect_done(struct doctor_ctx *ctx)
 
 static void add_line(struct doctor_ctx *ctx, const char *topic, const char *text)
 {
-	struct doctor_report *report = ctx->report;
+	cJSON *list = cJSON_GetObjectItem(ctx->lines, topic);
 
-	*VEC_PUSH(report->lines, report->n_lines, report->cap_lines) =
-		(struct doctor_line){ topic, text };
+	cJSON_AddItemToArray(list ? list : cJSON_AddArrayToObject(ctx->lines, topic),
+			     cJSON_CreateString(text));
 }
 
 static const char *name_of_link(const struct doctor_ctx *ctx, uint32_t ifindex)
@@ -267,10 +265,11 @@ static void describe_chains(struct doctor_ctx *ctx)
 	free(chains.items);
 }
 
-void collect_describe(struct doctor_ctx *ctx)
+void collect_describe(struct doctor_ctx *ctx, cJSON *lines)
 {
 	char *release = doctor_read(ctx, "/etc/os-release"), *line;
 
+	ctx->lines = lines;
 	add_line(ctx, "system", FMT("Linux %s %s", ctx->host.release, ctx->host.machine));
 	while ((line = doctor_next_line(&release)))
 		if (begins_with(line, "PRETTY_NAME="))

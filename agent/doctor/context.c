@@ -22,7 +22,7 @@ enum { FILE_MAX = 4 << 20, READ_STEP = 4096 };
 
 struct finding *doctor_add(struct doctor_ctx *ctx)
 {
-	return VEC_PUSH(ctx->report->findings, ctx->report->n_findings, ctx->report->cap_findings);
+	return VEC_PUSH(ctx->report.findings, ctx->report.n_findings, ctx->report.cap_findings);
 }
 
 const char *doctor_unseen(struct doctor_ctx *ctx, const char *why)

@@ -11,8 +11,7 @@ enum need {
 	AGENT = 1 << 0,
 	SETTINGS = 1 << 1,
 	LINKS = 1 << 2,
-	RULES = 1 << 3,
-	HOST_FILES = 1 << 4,
+	HOST_FILES = 1 << 3,
 };
 
 /* Causes come before their effects: a check may claim a fault that a later one would report. */
@@ -40,7 +39,7 @@ static const struct check {
 	{ "weave", check_weave, 0 },
 	{ "networks", check_networks, SETTINGS | LINKS },
 	{ "overlap", check_overlap, SETTINGS | LINKS },
-	{ "kube-proxy", check_kube_proxy, SETTINGS | RULES },
+	{ "kube-proxy", check_kube_proxy, SETTINGS },
 	{ "managers", check_managers, LINKS | HOST_FILES },
 	{ "cni", check_cni, SETTINGS },
 	{ "ledger", check_ledger, AGENT },
@@ -56,9 +55,7 @@ static const char *find_missing_input(const struct doctor_ctx *ctx, unsigned nee
 		return ctx->why_no_options;
 	if ((needs & LINKS) && ctx->why_no_links)
 		return ctx->why_no_links;
-	if ((needs & HOST_FILES) && ctx->in_container)
-		return DOCTOR_NO_FILES;
-	return needs & RULES ? ctx->why_no_rules : NULL;
+	return (needs & HOST_FILES) && ctx->in_container ? DOCTOR_NO_FILES : NULL;
 }
 
 /* Adds what is the same for all checks: where to run a command, and what would defeat it. */
@@ -77,44 +74,38 @@ static void complete_finding(struct doctor_ctx *ctx, const char *check, struct f
 				      finding->advice ? "; " : "");
 }
 
-void doctor_run(const struct doctor_agent *agent, bool with_lines, struct doctor_report *ret)
+struct doctor_report doctor_run(const struct doctor_agent *agent, cJSON *host, struct arena *arena)
 {
 	struct doctor_ctx ctx;
 
-	collect_gather(&ctx, agent, ret);
+	collect_gather(&ctx, agent, arena);
 	for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]); i++) {
 		const char *lack = find_missing_input(&ctx, checks[i].needs), *well;
-		size_t before = ret->n_findings;
+		size_t before = ctx.report.n_findings;
 
 		well = lack ? doctor_unseen(&ctx, lack) : checks[i].run(&ctx);
-		if (ret->n_findings == before)
+		if (ctx.report.n_findings == before)
 			*doctor_add(&ctx) = (struct finding){ .level = FINDING_WELL, .fact = well };
-		for (size_t k = before; k < ret->n_findings; k++)
-			complete_finding(&ctx, checks[i].name, &ret->findings[k]);
+		for (size_t k = before; k < ctx.report.n_findings; k++)
+			complete_finding(&ctx, checks[i].name, &ctx.report.findings[k]);
 	}
-	if (with_lines)
-		collect_describe(&ctx);
+	if (host)
+		collect_describe(&ctx, host);
 	collect_done(&ctx);
+	return ctx.report;
 }
 
-struct doctor_migration doctor_migration(const struct doctor_agent *agent,
-					 struct doctor_report *report)
+struct doctor_migration doctor_migration(const struct doctor_agent *agent, struct arena *arena)
 {
 	struct doctor_ctx ctx;
 	struct doctor_migration found;
 
-	collect_gather(&ctx, agent, report);
+	collect_gather(&ctx, agent, arena);
 	found = check_weave_describe(&ctx);
 	check_kube_proxy(&ctx);
 	if (ctx.wrong_cluster_cidr)
-		found.proxy = report->findings[report->n_findings - 1];
+		found.proxy = ctx.report.findings[ctx.report.n_findings - 1];
+	free(ctx.report.findings);
 	collect_done(&ctx);
 	return found;
-}
-
-void doctor_report_done(struct doctor_report *report)
-{
-	free(report->findings);
-	free(report->lines);
-	arena_done(&report->arena);
 }

@@ -12,6 +12,7 @@
  * (weft/codes.h). The last check reports all others in the agent's own words. So the doctor never
  * finds less than `weftctl status` does.
  */
+#include <cJSON.h>
 #include <stdbool.h>
 
 #include "base/arena.h"
@@ -45,22 +46,16 @@ struct doctor_agent {
 /* True if we may not open the socket. The agent may still be running. */
 bool doctor_access_denied(const struct doctor_agent *agent);
 
-/* One line about this host for a bug report. It never has a secret, a rule comment or a link
- * alias. */
-struct doctor_line {
-	const char *topic, *text; /* lines of one topic follow each other */
-};
-
-/* Borrows from the agent's status. */
+/* The texts are in the arena, or borrowed from the agent's status. */
 struct doctor_report {
-	struct arena arena;
-	size_t n_findings, cap_findings, n_lines, cap_lines;
-	struct finding *findings; /* at least one for each check */
-	struct doctor_line *lines;
+	struct arena *arena;
+	size_t n_findings, cap_findings;
+	struct finding *findings; /* at least one for each check; the caller frees the array */
 };
 
-void doctor_run(const struct doctor_agent *agent, bool with_lines, struct doctor_report *ret);
-void doctor_report_done(struct doctor_report *report);
+/* Unless `host` is NULL, this object gets lists of lines about the host, for a bug report. They
+ * never have a secret, a rule comment or a link alias. */
+struct doctor_report doctor_run(const struct doctor_agent *agent, cJSON *host, struct arena *arena);
 
 /* What `weftctl migrate` needs to know of this node, beside the query. */
 struct doctor_migration {
@@ -76,6 +71,5 @@ struct doctor_migration {
 	struct finding proxy;   /* has a command only if clusterCIDR misses a range */
 };
 
-/* Initialises `report`, which owns the texts of the result. */
-struct doctor_migration doctor_migration(const struct doctor_agent *agent,
-					 struct doctor_report *report);
+/* The texts of the result are in the arena. */
+struct doctor_migration doctor_migration(const struct doctor_agent *agent, struct arena *arena);

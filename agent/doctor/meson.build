@@ -29,5 +29,5 @@ doctor_lib = static_library('doctor', doctor_sources,
 	include_directories: include_directories('../../rooms/doctor'),
 	c_args: manager_lines,
 	link_with: [config_lib, io_lib],
-	dependencies: [log_dep, base_dep, proto_local, libmnl, libnftnl],
+	dependencies: [log_dep, base_dep, proto_local, cjson, libmnl, libnftnl],
 	implicit_include_directories: false)

@@ -25,7 +25,7 @@
 #define DOCTOR_WEAVE_PLACES ((struct weave_paths){ "", "", "" })
 
 /* These need a variable `ctx`. The text lives as long as the report. */
-#define FMT(...)     arena_printf(&ctx->report->arena, __VA_ARGS__)
+#define FMT(...)     arena_printf(ctx->report.arena, __VA_ARGS__)
 #define FMT_ERR(err) FMT("%s", log_error_text((char[LOG_ERROR_TEXT_MAX]){ 0 }, err))
 #define FMT_IP(ip)   FMT("%s", text_ip(TEXT_BUF(IP), (ip).b, (ip).len))
 
@@ -38,7 +38,8 @@ struct doctor_node {
 };
 
 struct doctor_ctx {
-	struct doctor_report *report;
+	struct doctor_report report;
+	cJSON *lines; /* about the host, by topic; only for a bug report */
 	const struct doctor_agent *agent;
 	const Weft__Local__Status *status; /* NULL: no agent answers */
 	size_t n_claims;
@@ -115,15 +116,14 @@ char *doctor_next_line(char **rest);
 /* ---- collect.c */
 
 /* Initialises the context and the report. */
-void collect_gather(struct doctor_ctx *ctx, const struct doctor_agent *agent,
-		    struct doctor_report *report);
+void collect_gather(struct doctor_ctx *ctx, const struct doctor_agent *agent, struct arena *arena);
 void collect_done(struct doctor_ctx *ctx);
 
 /* The underlay that an agent with these flags would choose. */
 struct underlay collect_underlay(struct doctor_ctx *ctx, struct ip node_ip, const char *iface);
 
-/* Adds the report's lines. */
-void collect_describe(struct doctor_ctx *ctx);
+/* Describes the host in the object `lines`. */
+void collect_describe(struct doctor_ctx *ctx, cJSON *lines);
 
 /* ---- kube_proxy.c */
 

@@ -428,9 +428,7 @@ static _Noreturn void refuse(const char *why, const char *next)
 {
 	char *text = xstrdup(why);
 
-	for (char *c = text; *c; c++) /* the text may come from a peer */
-		if (*c < ' ' || *c > '~')
-			*c = '?';
+	text_copy_printable(text, why, strlen(why)); /* it may come from a peer */
 	die(EXIT_FAILED, "nothing is changed: %s\n  next: %s", text, next);
 }
 

@@ -5,19 +5,11 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 
-static const Weft__Local__Peer *find_self(const Weft__Local__Status *status)
-{
-	for (size_t i = 0; i < status->n_peers; i++)
-		if (status->peers[i]->connection == PEER_CONN_SELF)
-			return status->peers[i];
-	return NULL;
-}
-
 /* Shows all facts for this node. For a peer, it shows only those that differ from ours. */
 static void note_facts(struct table *table, const Weft__Local__Peer *peer,
 		       const Weft__Local__Peer *self)
 {
-	for (size_t i = 0; self && i < peer->n_facts && i < self->n_facts; i++) {
+	for (size_t i = 0; i < peer->n_facts && i < self->n_facts; i++) {
 		const char *value = peer->facts[i]->value, *own = self->facts[i]->value;
 		char *name = arena_printf(table->arena, "%.63s", peer->facts[i]->name);
 
@@ -70,7 +62,6 @@ static void add_encryption(struct table *table, const Weft__Local__Peer *peer)
 
 static void print_peers(struct arena *arena, const Weft__Local__Status *status)
 {
-	const Weft__Local__Peer *self = find_self(status);
 	bool encrypts = has_encryption(status);
 	struct table table = { arena };
 
@@ -96,7 +87,8 @@ static void print_peers(struct arena *arena, const Weft__Local__Status *status)
 		if (peer->path == QUERY_PATH_SMALL)
 			table_note(&table, "packets above %u bytes do not reach it",
 				   peer->path_mtu);
-		note_facts(&table, peer, self);
+		if (status->peers[0]->connection == PEER_CONN_SELF) /* this node sorts first */
+			note_facts(&table, peer, status->peers[0]);
 	}
 	table_end(&table);
 }

@@ -104,12 +104,14 @@ static void faults_print(const Weft__Local__Status *status, const char *if_well)
 	puts("");
 }
 
-static void faults_add_json(cJSON *json, const Weft__Local__Status *status)
+/* If `verdict` is not NULL, it replaces that of the status. */
+static void faults_add_json(cJSON *json, const Weft__Local__Status *status, const char *verdict,
+			    enum health_state health)
 {
-	const Weft__Local__Fault *verdict = first_fault(status);
+	const Weft__Local__Fault *own = verdict ? NULL : first_fault(status);
 
-	json_text(json, "verdict", verdict ? format_fault(TEXT_BUF(SENTENCE), verdict) : "");
-	json_text(json, "health", health_state_name(faults_health(status)));
+	json_text(json, "verdict", own ? format_fault(TEXT_BUF(SENTENCE), own) : verdict);
+	json_text(json, "health", health_state_name(health));
 	json_field(json, &status->base, &status->faults);
 	cJSON_AddBoolToObject(json, "more_faults", status->more_faults);
 }
@@ -310,12 +312,7 @@ static void print_all_json(const struct all *all, const Weft__Local__Status *sta
 {
 	cJSON *json = cJSON_CreateObject(), *nodes;
 
-	faults_add_json(json, status);
-	if (verdict) {
-		cJSON_ReplaceItemInObject(json, "verdict", cJSON_CreateString(verdict));
-		cJSON_ReplaceItemInObject(json, "health",
-					  cJSON_CreateString(health_state_name(health)));
-	}
+	faults_add_json(json, status, verdict, health);
 	json_text(json, "node", status->name);
 	cJSON_AddBoolToObject(json, "sampled", all->query->sampled);
 	nodes = cJSON_AddArrayToObject(json, "nodes");
@@ -656,7 +653,7 @@ static void print_status_json(const Weft__Local__Status *status)
 	cJSON *json = json_of(&status->base);
 	char uuid[TEXT_UUID_MAX];
 
-	faults_add_json(json, status);
+	faults_add_json(json, status, NULL, faults_health(status));
 	json_text(json, "auth", status->auth_none ? "none" : "secret");
 	json_text(json, "cluster_uuid", uuid_text(uuid, &status->cluster_uuid));
 	json_end(json);

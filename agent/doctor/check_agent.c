@@ -144,7 +144,7 @@ const char *check_identity(struct doctor_ctx *ctx)
 	bool plain = !ctx->options.config.k8s;
 
 	if (plain && status->uid.len >= 2 && hint_is_plain(status->name))
-		rename = doctor_set_command(ctx, "name",
+		rename = doctor_set_command(ctx, "WEFT_NAME",
 					    FMT("%.50s-%02x%02x", status->name, status->uid.data[0],
 						status->uid.data[1]));
 	if ((fact = doctor_claim_warning(ctx, WARNING_DUPLICATE_IDENTITY)))

@@ -177,14 +177,14 @@ static void propose_range(struct doctor_ctx *ctx, const char *fact, const char *
 			"remove that route if it is not needed, or accept it with the "
 			"command: then hosts can forge pods' addresses. A new cluster could use %s",
 			range);
-		finding.command = doctor_set_command(ctx, "allow-overlap", "yes");
+		finding.command = doctor_set_command(ctx, "WEFT_ALLOW_OVERLAP", "yes");
 	} else if (member) {
 		finding.advice =
 			FMT("a cluster cannot change its range: remove Weft from all nodes "
 			    "(weftd --reset, or reset.yaml), and install it with --range %s",
 			    range);
 	} else {
-		finding.command = doctor_set_command(ctx, "range", range);
+		finding.command = doctor_set_command(ctx, "WEFT_RANGE", range);
 		finding.where = "every node";
 	}
 	*doctor_add(ctx) = finding;

@@ -56,7 +56,7 @@ static void propose_address(struct doctor_ctx *ctx, const char *fact, struct ip 
 	else if (ctx->options.config.k8s)
 		finding.advice = FMT("start this node's kubelet with --node-ip=%s", FMT_IP(ip));
 	else
-		finding.command = doctor_set_command(ctx, "node-ip", FMT_IP(ip));
+		finding.command = doctor_set_command(ctx, "WEFT_NODE_IP", FMT_IP(ip));
 	*doctor_add(ctx) = finding;
 }
 
@@ -74,7 +74,7 @@ static void check_nat(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
 			  "are dropped as a stranger's",
 		.command = ctx->options.config.k8s
 				   ? NULL
-				   : doctor_set_command(ctx, "advertise", FMT_IP(ip)),
+				   : doctor_set_command(ctx, "WEFT_ADVERTISE", FMT_IP(ip)),
 		.advice = ctx->options.config.k8s ? fault->next : NULL,
 		.where = fault->nat->node,
 	};
@@ -307,7 +307,7 @@ const char *check_tcp(struct doctor_ctx *ctx)
 static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 {
 	const struct rtnl_link *tunnel = rtnl_link_named(&ctx->links, device);
-	uint32_t last = ctx->range.ip | (uint32_t)(UINT64_C(0xffffffff) >> ctx->range.len);
+	uint32_t last = prefix_last(ctx->range);
 	struct firewall_packet packet = { .forwarded = true,
 					  .protocol = IPPROTO_TCP,
 					  .port = FIREWALL_PORT,
@@ -401,7 +401,7 @@ static void report_unreachable(struct doctor_ctx *ctx, const Weft__Local__Fault 
 			"%s. Where you cannot (VMware NSX), the command chooses another port",
 			fault->next);
 		finding.command = doctor_set_command(
-			ctx, "vxlan-port",
+			ctx, "WEFT_VXLAN_PORT",
 			FMT("%u", port == OTHER_VXLAN_PORT ? port + 10 : OTHER_VXLAN_PORT));
 		finding.where = "every node";
 	}

@@ -205,10 +205,9 @@ static void add_line(struct doctor_ctx *ctx, const char *topic, const char *text
 
 static const char *name_of_link(const struct doctor_ctx *ctx, uint32_t ifindex)
 {
-	for (size_t i = 0; i < ctx->links.n; i++)
-		if (ctx->links.items[i].ifindex == ifindex)
-			return ctx->links.items[i].name;
-	return "-";
+	const struct rtnl_link *link = rtnl_link_at(&ctx->links, ifindex);
+
+	return link ? link->name : "-";
 }
 
 static void describe_route(void *arg, const struct nlmsghdr *message)

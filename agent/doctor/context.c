@@ -129,12 +129,8 @@ const char *doctor_restart_command(struct doctor_ctx *ctx)
 }
 
 /* Appending to the file is enough, because the last line for a variable wins. */
-const char *doctor_set_command(struct doctor_ctx *ctx, const char *flag, const char *value)
+const char *doctor_set_command(struct doctor_ctx *ctx, const char *variable, const char *value)
 {
-	char *variable = FMT("WEFT_%s", flag);
-
-	for (char *c = variable; *c; c++)
-		*c = *c == '-' ? '_' : (char)toupper((unsigned char)*c);
 	if (ctx->options.config.k8s)
 		return FMT("kubectl -n weft set env daemonset/weft -c weftd %s=%s", variable,
 			   value);

@@ -97,7 +97,7 @@ bool doctor_encrypts(const struct doctor_ctx *ctx);
 
 /* Commands for systemd or for Kubernetes, whichever runs the agent. */
 const char *doctor_restart_command(struct doctor_ctx *ctx);
-const char *doctor_set_command(struct doctor_ctx *ctx, const char *flag, const char *value);
+const char *doctor_set_command(struct doctor_ctx *ctx, const char *variable, const char *value);
 
 bool doctor_link_is_ours(const struct rtnl_link *link);
 /* True if the path is safe in a shell command without quotes. */

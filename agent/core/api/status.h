@@ -179,8 +179,5 @@ struct status_report {
 	uint32_t members, connections_up, pods_up, blocks_own, addresses_free,
 		addresses_quarantined, blocks_free, blocks_total;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
-	uint64_t dropped[DROP_REASONS]; /* packets */
-	enum fast_path fast_path;
-	uint32_t kernel_wanted, kernel_failed;
-	const char *kernel_text;
+	struct kernel_report kernel; /* of the last pass */
 };

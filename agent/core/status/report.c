@@ -262,11 +262,7 @@ static void fill_node(struct status_ctx *ctx, struct status_report *report)
 	report->kernel_passes = ctx->node->kernel_passes;
 	memcpy(report->kernel_repaired, ctx->node->kernel_repaired,
 	       sizeof(report->kernel_repaired));
-	memcpy(report->dropped, ctx->node->kernel.dropped, sizeof(report->dropped));
-	report->fast_path = ctx->node->kernel.fast_path;
-	report->kernel_wanted = ctx->node->kernel.wanted;
-	report->kernel_failed = ctx->node->kernel.failed;
-	report->kernel_text = ctx->node->kernel.text;
+	report->kernel = ctx->node->kernel;
 }
 
 const struct status_report *report_gather(struct status_ctx *ctx, const struct request *request)

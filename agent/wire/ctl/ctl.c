@@ -200,6 +200,7 @@ struct decoding {
 	struct arena *arena; /* for the answer and the decoded request */
 	struct bytes *ret_answer;
 	struct err *err;
+	struct err why; /* the reason that a decoder gives, for the message to the client */
 };
 
 /* Rejects the request with a plain message, not with a CNI error object. */
@@ -249,12 +250,11 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 static int decode_range(struct decoding *d, const char *text)
 {
 	struct prefix *range = &d->ret->request.range;
-	struct err why = { 0 };
 
 	d->ret->request.type = REQUEST_RANGE;
-	if (text_parse_prefix(text, &range->ip, &range->len, &why) == 0)
+	if (text_parse_prefix(text, &range->ip, &range->len, &d->why) == 0)
 		return 0;
-	return reject(d, "this is not a range", why.text);
+	return reject(d, "this is not a range", d->why.text);
 }
 
 static int decode_adopt(struct decoding *d, const char *text)
@@ -272,10 +272,10 @@ static int decode_adopt(struct decoding *d, const char *text)
 	return reject(d, "this is not a cluster's uuid", "run 'weftctl status'");
 }
 
-static bool decode_secret(struct decoding *d, const ProtobufCBinaryData *from, struct err *err)
+static bool decode_secret(struct decoding *d, const ProtobufCBinaryData *from)
 {
 	if (from->len > WEFT_SECRET_FILE_MAX)
-		return err_refuse(err, EINVAL, "Kube.secret is too long"), false;
+		return err_refuse(&d->why, EINVAL, "Kube.secret is too long"), false;
 	if (from->len > 0)
 		d->ret->secret = (struct bytes){ memcpy(encode_alloc(d->arena, from->len, 1),
 							from->data, from->len),
@@ -286,7 +286,6 @@ static bool decode_secret(struct decoding *d, const ProtobufCBinaryData *from, s
 static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 {
 	struct k8s_news *news = encode_alloc(d->arena, 1, sizeof(*news));
-	struct err why = { 0 };
 	bool good = true;
 
 	if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_WAIT) {
@@ -294,44 +293,42 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_CALLED) {
 		*d->ret_answer = answer_done("", d->arena);
 		d->ret->called = encode_alloc(d->arena, 1, sizeof(*d->ret->called));
-		good = local_kube_decode_called(from->called, d->arena, d->ret->called, &why);
+		good = local_kube_decode_called(from->called, d->arena, d->ret->called, &d->why);
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_KUBE) {
 		d->ret->request.type = REQUEST_K8S;
 		d->ret->request.k8s = news;
-		good = local_kube_decode_update(from->kube, d->arena, news, &why) &&
-		       decode_secret(d, &from->kube->secret, &why);
+		good = local_kube_decode_update(from->kube, d->arena, news, &d->why) &&
+		       decode_secret(d, &from->kube->secret);
 	} else {
 		return reject(d, "this socket serves weft-kube only", "use weft.sock as root");
 	}
 	if (good)
 		return 0;
-	return reject(d, "the update from weft-kube cannot be read", why.text);
+	return reject(d, "the update from weft-kube cannot be read", d->why.text);
 }
 
 static int decode_forget(struct decoding *d, const Weft__Local__Forget *from)
 {
 	struct reclaim *reclaim = encode_alloc(d->arena, 1, sizeof(*reclaim));
-	struct err why = { 0 };
 
 	d->ret->request.type = REQUEST_FORGET;
 	d->ret->request.forget = reclaim;
 	reclaim->epoch = from->epoch;
 	reclaim->stolen = from->stolen;
-	if (pb_decode_name(from->name, "Forget.name", reclaim->name, &why))
+	if (pb_decode_name(from->name, "Forget.name", reclaim->name, &d->why))
 		return 0;
-	return reject(d, "this is not the name of a node", why.text);
+	return reject(d, "this is not the name of a node", d->why.text);
 }
 
 static int decode_load(struct decoding *d, const Weft__Local__Load *from)
 {
 	struct load_request *load = encode_alloc(d->arena, 1, sizeof(*load));
-	struct err why = { 0 };
 
 	d->ret->request.type = REQUEST_LOAD;
 	d->ret->request.load = load;
-	if (local_decode_load(from, d->arena, load, &why))
+	if (local_decode_load(from, d->arena, load, &d->why))
 		return 0;
-	return reject(d, why.text, "nothing was changed");
+	return reject(d, d->why.text, "nothing was changed");
 }
 
 /* A name that is too long is cut to one byte above the limit, so it cannot match any node. */
@@ -397,14 +394,13 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 	struct query_request *query = encode_alloc(d->arena, 1, sizeof(*query));
 	char *node = encode_alloc(d->arena, NAME_LEN_MAX + 1, 1);
 	unsigned topic = (unsigned)from->topic;
-	struct err why = { 0 };
 
 	d->ret->request.type = REQUEST_QUERY;
 	d->ret->request.brief = true;
 	if (topic < QUERY_OF_STATE || topic > QUERY_OF_PATH)
 		return reject(d, "this agent does not know the topic", "run 'weftctl help'");
-	if (topic == QUERY_OF_PATH && !pb_decode_name(from->node, "the node's name", node, &why))
-		return reject(d, why.text, "run 'weftctl help'");
+	if (topic == QUERY_OF_PATH && !pb_decode_name(from->node, "the node's name", node, &d->why))
+		return reject(d, d->why.text, "run 'weftctl help'");
 	*query = (struct query_request){ (enum query_topic)topic,
 					 from->here ? QUERY_HERE : QUERY_ALL, node };
 	d->ret->request.query = query;
@@ -466,21 +462,20 @@ int local_request_decode(enum local_socket listener, struct bytes frame, struct 
 	const Weft__Local__Request *from = NULL;
 	size_t max = listener == LOCAL_SOCKET_KUBE ? LOCAL_KUBE_MAX : LOCAL_REQUEST_MAX;
 	struct arena unpacked;
-	struct err why = { 0 };
 	int result;
 
 	memset(ret, 0, sizeof(*ret));
 	*err = (struct err){ 0 };
 	arena_init(&unpacked, 2 * max);
 	if (frame.len > max)
-		err_refuse(&why, EMSGSIZE, "it has %zu bytes, at most %zu are allowed", frame.len,
+		err_refuse(&d.why, EMSGSIZE, "it has %zu bytes, at most %zu are allowed", frame.len,
 			   max);
 	else
-		from = unpack(&weft__local__request__descriptor, &limits, frame, &unpacked, &why);
+		from = unpack(&weft__local__request__descriptor, &limits, frame, &unpacked, &d.why);
 	if (from)
 		result = decode_what(&d, from);
 	else
-		result = reject(&d, "the request cannot be read", why.text);
+		result = reject(&d, "the request cannot be read", d.why.text);
 	arena_done(&unpacked);
 	return result;
 }

@@ -2,10 +2,9 @@
 /* Formats samples and histograms in the text format of Prometheus. */
 #include "wire/ctl/metrics.h"
 
-#include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
-#include "base/vec.h"
 #include "core/api/k8s_objects.h"
 
 enum { MILLION = 1000000, DECIMAL_MAX = 32 };
@@ -40,8 +39,7 @@ void metrics_count_request(struct metrics *metrics, enum request_type type, bool
 /* ---- the format */
 
 struct body {
-	char *text; /* owned; not terminated */
-	size_t len, cap;
+	FILE *text;         /* a stream in memory */
 	const char *family; /* of the samples that follow */
 };
 
@@ -50,47 +48,29 @@ struct series {
 	struct label labels[METRIC_LABELS_MAX];
 };
 
-static void add_bytes(struct body *body, const char *bytes, size_t len)
-{
-	VEC_RESERVE(body->text, body->cap, body->len + len + 1);
-	memcpy(body->text + body->len, bytes, len);
-	body->len += len;
-}
-
-/* Appends strings. The last argument must be NULL. */
-__attribute__((sentinel)) static void add_texts(struct body *body, ...)
-{
-	va_list args;
-
-	va_start(args, body);
-	for (const char *text; (text = va_arg(args, const char *));)
-		add_bytes(body, text, strlen(text));
-	va_end(args);
-}
-
 /* One byte that is not UTF-8 would make Prometheus reject the whole scrape. */
 static void add_escaped(struct body *body, const char *value)
 {
 	for (const char *c = value; *c; c++)
 		if (*c == '\n')
-			add_bytes(body, "\\n", 2);
+			fputs("\\n", body->text);
 		else if (*c == '"' || *c == '\\')
-			add_bytes(body, (char[]){ '\\', *c }, 2);
+			fprintf(body->text, "\\%c", *c);
 		else
-			add_bytes(body, *c >= ' ' && *c <= '~' ? c : "?", 1);
+			fputc(*c >= ' ' && *c <= '~' ? *c : '?', body->text);
 }
 
 static void add_line(struct body *body, const char *suffix, struct series series, const char *value)
 {
 	size_t n = 0;
 
-	add_texts(body, body->family, suffix, NULL);
+	fprintf(body->text, "%s%s", body->family, suffix);
 	for (; n < METRIC_LABELS_MAX && series.labels[n].key; n++) {
-		add_texts(body, n ? "," : "{", series.labels[n].key, "=\"", NULL);
+		fprintf(body->text, "%c%s=\"", n ? ',' : '{', series.labels[n].key);
 		add_escaped(body, series.labels[n].value);
-		add_texts(body, "\"", NULL);
+		fprintf(body->text, "\"");
 	}
-	add_texts(body, n ? "} " : " ", value, "\n", NULL);
+	fprintf(body->text, "%s %s\n", n ? "}" : "", value);
 }
 
 static const char *text_of_count(char buf[static DECIMAL_MAX], uint64_t count)
@@ -136,8 +116,8 @@ static void add_histogram(struct body *body, struct series series,
 static void add_family(struct body *body, const struct metric *metric)
 {
 	body->family = metric->name;
-	add_texts(body, "# HELP ", metric->name, " ", metric->help, "\n", NULL);
-	add_texts(body, "# TYPE ", metric->name, " ", metric->type, "\n", NULL);
+	fprintf(body->text, "# HELP %s %s\n", metric->name, metric->help);
+	fprintf(body->text, "# TYPE %s %s\n", metric->name, metric->type);
 }
 
 static void add_sample(struct body *body, const struct metric_sample *sample)
@@ -173,8 +153,12 @@ static void add_cni(struct body *body, const struct metrics *metrics)
 const char *metrics_encode(struct metrics *metrics, const struct scrape *scrape, bool per_peer,
 			   struct arena *arena)
 {
-	struct body body = { 0 };
-	const char *text;
+	char *buffer, *text;
+	size_t len;
+	struct body body = { open_memstream(&buffer, &len) };
+
+	if (!body.text)
+		abort(); /* out of memory */
 
 	/* Prometheus wants the samples of one family next to each other. */
 	for (enum metric_id id = 0; id < METRIC_COUNT; id++) {
@@ -190,7 +174,9 @@ const char *metrics_encode(struct metrics *metrics, const struct scrape *scrape,
 	add_family(&body, &metric_table[METRIC_PATH_RTT_SECONDS]);
 	add_histogram(&body, (struct series){ 0 }, &metrics->rtt, rtt_bounds_us);
 	add_cni(&body, metrics);
-	text = arena_printf(arena, "%.*s", (int)body.len - 1, body.text);
-	free(body.text);
+	if (ferror(body.text) || fclose(body.text) != 0)
+		abort();
+	text = arena_printf(arena, "%.*s", (int)len - 1, buffer);
+	free(buffer);
 	return text;
 }

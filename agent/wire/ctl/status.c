@@ -46,13 +46,10 @@ static char *encode_endpoint_text(const struct endpoint *endpoint, struct arena 
 					endpoint->ip_len, endpoint->port));
 }
 
-static char **encode_strings(const char *const *texts, size_t n, struct arena *arena)
+/* Casts const away, as pb_borrow_string() does. */
+static char **borrow_strings(const char *const *texts)
 {
-	char **given = encode_alloc(arena, n, sizeof(char *));
-
-	for (size_t i = 0; i < n; i++)
-		given[i] = encode_str(texts[i]);
-	return given;
+	return (char **)(uintptr_t)texts;
 }
 
 static char *encode_wg_key(const struct wg_pk *pk, struct arena *arena)
@@ -241,15 +238,15 @@ static Weft__Local__Kernel *encode_kernel(const struct status_report *report, st
 		to->repairs[to->n_repairs++] = encode_counter(&repairs, arena);
 		to->repaired += repairs.value;
 	}
-	to->wanted = report->kernel_wanted;
-	to->failed = report->kernel_failed;
-	to->last_error = encode_str(report->kernel_text);
-	to->fast_path = report->fast_path;
-	to->spoofed_packets = report->dropped[DROP_SPOOFED];
-	to->forged_packets = report->dropped[DROP_FORGED];
-	to->not_node_packets = report->dropped[DROP_NOT_NODE];
-	to->stranger_packets = report->dropped[DROP_STRANGER];
-	to->loopback_packets = report->dropped[DROP_LOOPBACK];
+	to->wanted = report->kernel.wanted;
+	to->failed = report->kernel.failed;
+	to->last_error = encode_str(report->kernel.text);
+	to->fast_path = report->kernel.fast_path;
+	to->spoofed_packets = report->kernel.dropped[DROP_SPOOFED];
+	to->forged_packets = report->kernel.dropped[DROP_FORGED];
+	to->not_node_packets = report->kernel.dropped[DROP_NOT_NODE];
+	to->stranger_packets = report->kernel.dropped[DROP_STRANGER];
+	to->loopback_packets = report->kernel.dropped[DROP_LOOPBACK];
 	return to;
 }
 
@@ -395,9 +392,9 @@ Weft__Local__Status *status_encode(const struct status_report *report,
 	to->more_faults = report->more_faults;
 	ENCODE_LIST(to, warnings, report->warnings, report->n_warnings, encode_warning, arena);
 	to->n_arguments = asked->start.n_arguments;
-	to->arguments = encode_strings(asked->start.arguments, asked->start.n_arguments, arena);
+	to->arguments = borrow_strings(asked->start.arguments);
 	to->n_variables = asked->start.n_variables;
-	to->variables = encode_strings(asked->start.variables, asked->start.n_variables, arena);
+	to->variables = borrow_strings(asked->start.variables);
 	ENCODE_LIST(to, counters, report->counters, report->n_counters, encode_counter, arena);
 	ENCODE_LIST(to, faults, report->faults, report->n_faults, encode_fault, arena);
 	ENCODE_LIST(to, keys, report->keys, report->n_keys, encode_key, arena);
@@ -509,9 +506,9 @@ static Weft__Local__Ruling *encode_side(const struct explained_side *from, struc
 	to->reason = from->reason;
 	to->text = pb_borrow_string(from->text);
 	to->n_policies = from->n_policies;
-	to->policies = arena_memdup(arena, from->policies, from->n_policies * sizeof(char *));
+	to->policies = borrow_strings(from->policies);
 	to->n_details = from->n_details;
-	to->details = arena_memdup(arena, from->details, from->n_details * sizeof(char *));
+	to->details = borrow_strings(from->details);
 	return to;
 }
 
@@ -552,7 +549,7 @@ static Weft__Local__Trace *encode_trace(const struct trace_report *from, struct 
 	to->port = pb_borrow_string(from->port);
 	ENCODE_LIST(to, hops, from->hops, from->n_hops, encode_hop, arena);
 	to->n_notes = from->n_notes;
-	to->notes = arena_memdup(arena, from->notes, sizeof(from->notes));
+	to->notes = borrow_strings(from->notes);
 	to->next = pb_borrow_string(from->next);
 	to->next_node = pb_borrow_string(from->next_node);
 	return to;

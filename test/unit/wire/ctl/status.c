@@ -91,14 +91,14 @@ static struct status_report full_report(void)
 		.blocks_total = 28,
 		.kernel_passes = 31,
 		.kernel_repaired = { [DRIFT_ROUTE] = 30, [DRIFT_TABLE] = 2 },
-		.dropped = { [DROP_SPOOFED] = 41,
-			     [DROP_FORGED] = 42,
-			     [DROP_NOT_NODE] = 43,
-			     [DROP_STRANGER] = 44,
-			     [DROP_LOOPBACK] = 45 },
-		.kernel_wanted = 34,
-		.kernel_failed = 35,
-		.kernel_text = "refused",
+		.kernel.dropped = { [DROP_SPOOFED] = 41,
+				    [DROP_FORGED] = 42,
+				    [DROP_NOT_NODE] = 43,
+				    [DROP_STRANGER] = 44,
+				    [DROP_LOOPBACK] = 45 },
+		.kernel.wanted = 34,
+		.kernel.failed = 35,
+		.kernel.text = "refused",
 	};
 }
 

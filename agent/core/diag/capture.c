@@ -10,15 +10,6 @@
 #include "base/text.h"
 #include "core/api/ratelimit.h"
 
-void capture_send(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *message)
-{
-	struct message *sent = out_alloc(ctx->out, sizeof(*sent));
-
-	sent->type = MESSAGE_CAPTURE;
-	sent->watch = *message;
-	conn_send(conn, sent, ctx->out);
-}
-
 static void copy_text(char to[static CAPTURE_TEXT_MAX + 1], const char *text)
 {
 	size_t len = strnlen(text, CAPTURE_TEXT_MAX);
@@ -33,7 +24,7 @@ static void send_refusal(struct diag_ctx *ctx, struct conn *conn, uint32_t numbe
 
 	copy_text(refusal.text, why);
 	if (conn && instant_is_never(conn->blocked_since))
-		capture_send(ctx, conn, &refusal);
+		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->watch = refusal;
 }
 
 static bool is_for_us(const struct diag_ctx *ctx)
@@ -166,7 +157,7 @@ const struct capture_message *capture_report(struct diag_ctx *ctx, const struct 
 		return news;
 	conn = conns_up_with(ctx->conns, &capture->asker);
 	if (conn)
-		capture_send(ctx, conn, news);
+		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->watch = *news;
 	return NULL;
 }
 

@@ -26,8 +26,6 @@ struct capture {
 	struct instant paced;
 };
 
-void capture_send(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *message);
-
 /* True while a capture runs here for another node. */
 bool capture_is_for_peer(const struct diag_ctx *ctx);
 void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct capture_message *ask,

@@ -236,14 +236,10 @@ bool query_id_eq(const struct query_id *a, const struct query_id *b)
 void query_send_question(struct diag_ctx *ctx, struct conn *conn,
 			 const struct query_question *question)
 {
-	struct message *message = out_alloc(ctx->out, sizeof(*message));
-
-	message->type = MESSAGE_QUERY;
-	message->query = *question;
 	if (question->direct)
 		/* Keep open a connection that was dialled only for this query. */
 		conn->commanded_at = ctx->out->now;
-	conn_send(conn, message, ctx->out);
+	conn_send_new(conn, MESSAGE_QUERY, ctx->out)->query = *question;
 }
 
 size_t query_flood(struct diag_ctx *ctx, const struct query_question *question,

@@ -516,8 +516,7 @@ bool k8s_store_is_stranded(const struct leader_ctx *ctx)
 	if (ctx->view->version == 0)
 		return strcmp(ctx->node->k8s.head.node, ctx->lease.holder) == 0 &&
 		       head_has_stood(ctx, ELECTION_RIVAL_MS);
-	return conns_count(ctx->conns, CONN_UP, true) + conns_count(ctx->conns, CONN_UP, false) >
-		       0 &&
+	return conns_count_all(ctx->conns, CONN_UP) > 0 &&
 	       GUARD(stranded_waits,
 		     instant_diff_ms(ctx->out->now, since) >= K8S_STORE_STRANDED_MS);
 }

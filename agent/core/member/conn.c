@@ -131,6 +131,11 @@ size_t conns_count(const struct conns *conns, enum conn_state state, bool dialle
 	return n;
 }
 
+size_t conns_count_all(const struct conns *conns, enum conn_state state)
+{
+	return conns_count(conns, state, true) + conns_count(conns, state, false);
+}
+
 bool conn_is_lasting(const struct conn *conn)
 {
 	return conn->state == CONN_UP && conn->placed && conn->want != CONN_WANT_COMMAND;

@@ -379,8 +379,7 @@ static void dial_k8s_nodes(struct member_ctx *ctx)
 	size_t nodes = k8s_nodes(ctx->node);
 
 	for (int i = 0; nodes && i < K8S_DRAWS; i++) {
-		size_t up = conns_count(&ctx->conns, CONN_UP, true) +
-			    conns_count(&ctx->conns, CONN_UP, false);
+		size_t up = conns_count_all(&ctx->conns, CONN_UP);
 		struct ip ip = k8s_node_ip(ctx->node, (size_t)prng_below(&ctx->node->prng, nodes));
 		struct endpoint endpoint = endpoint_at(ip, ctx->settings->port);
 		const struct dial_target *target;
@@ -588,8 +587,7 @@ void dial_run(struct member_ctx *ctx, const struct dial_needs *needs)
 	free_places(ctx);
 	dial_leader(ctx);
 	inputs = (struct dial_inputs){
-		.up = conns_count(&ctx->conns, CONN_UP, true) +
-		      conns_count(&ctx->conns, CONN_UP, false),
+		.up = conns_count_all(&ctx->conns, CONN_UP),
 		.lasting = conns_count_lasting(&ctx->conns),
 		.in_flight = in_flight(&ctx->conns),
 		.members = ctx->members.n,

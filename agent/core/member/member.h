@@ -256,6 +256,8 @@ struct conn *conns_with(const struct conns *conns, const struct uid *uid);
 struct conn *conns_to(const struct conns *conns,
 		      const struct endpoint *remote); /* dialled, not draining */
 size_t conns_count(const struct conns *conns, enum conn_state state, bool dialled);
+/* Counts both dialled and accepted connections. */
+size_t conns_count_all(const struct conns *conns, enum conn_state state);
 bool conn_is_lasting(const struct conn *conn);
 
 void conn_move(struct conn *conn, enum conn_state next, struct instant now);

@@ -6,8 +6,7 @@
 
 static bool is_alone(const struct status_ctx *ctx)
 {
-	return conns_count(ctx->conns, CONN_UP, true) + conns_count(ctx->conns, CONN_UP, false) ==
-	       0;
+	return conns_count_all(ctx->conns, CONN_UP) == 0;
 }
 
 static bool refuses(const struct dial_target *target)

@@ -399,10 +399,9 @@ static void add_record(struct fault_list *found, const struct member *member)
 	const struct path *path = paths_find(found->ctx->paths, &member->uid);
 	struct path_fault kernel = { 0 };
 	struct member_body body;
-	struct arena arena;
+	SCOPED_ARENA(arena);
 	uint32_t minute = 0;
 
-	arena_init(&arena, ARENA_UNLIMITED);
 	gossip_whole_body(found->ctx->member, member, &arena, &body);
 	for (size_t i = 0; i < body.n_faults; i++)
 		if (body.faults[i].kernel)
@@ -411,7 +410,6 @@ static void add_record(struct fault_list *found, const struct member *member)
 			minute = body.faults[i].minute;
 		else
 			add_path_fault(found, member, &body.faults[i]);
-	arena_done(&arena);
 	/* The peer's report counts as confirmed if our own path to it is unreachable. */
 	found->unconfirmed = !path || path->state != PATH_UNREACHABLE;
 	if (found->unconfirmed && found->report->more_faults &&
@@ -434,10 +432,10 @@ void report_faults(struct status_ctx *ctx, struct status_report *report)
 
 	report->faults = found.faults;
 	for (size_t i = 0; i < members->n; i++) {
-		found.n_deaf += (unreachable_from_all(ctx, members->slots[i]) & UNREACHABLE_IN) !=
-				0;
-		found.n_mute += (unreachable_from_all(ctx, members->slots[i]) & UNREACHABLE_OUT) !=
-				0;
+		uint8_t unreachable = unreachable_from_all(ctx, members->slots[i]);
+
+		found.n_deaf += (unreachable & UNREACHABLE_IN) != 0;
+		found.n_mute += (unreachable & UNREACHABLE_OUT) != 0;
 	}
 	for (enum kernel_error error = KERNEL_NO_TUNNEL; error <= KERNEL_REFUSES; error++)
 		if (*path_faults_kernel_text(ctx->route, error))

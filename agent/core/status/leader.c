@@ -90,20 +90,19 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 	*ret = (struct status_leader){ .state = report_leader_state(ctx),
 				       .store = shared ? LEDGER_IN_KUBERNETES : LEDGER_IN_FILE,
 				       .term = ctx->trust->term };
-	if (leader_is_active(ctx->node->leader)) {
-		if (catch_up_lacks_followers(ctx->leader))
-			ret->advice = "this node has taken the ledger, and writes nothing until "
-				      "most nodes follow it; a restarted node may need 10 min";
-	} else if (ledger_is_leader(value, &ctx->settings->uid)) {
+	if (ret->state == LEADER_IS_ASKING && catch_up_lacks_followers(ctx->leader)) {
+		ret->advice = "this node has taken the ledger, and writes nothing until "
+			      "most nodes follow it; a restarted node may need 10 min";
+	} else if (ret->state == LEADER_IS_RESTORING) {
 		ret->advice = "this node is the leader, but its leader.log lacks the newest "
 			      "ledger: no node "
 			      "gets a new block. If this lasts although the disk has room and the "
 			      "other nodes run, run 'weftctl leader take' here, unless this "
 			      "machine is a copy";
-	} else if (ctx->view->version && !instant_is_never(ctx->trust->missing_since)) {
+	} else if (ret->state == LEADER_IS_MISSING || ret->state == LEADER_IS_LOST) {
 		report_missing(ctx, ret);
 		code = WARNING_LEADER_MISSING;
-	} else if (ctx->view->version && value->config.ended) {
+	} else if (ret->state == LEADER_IS_MOVING) {
 		report_moving(ctx, ret);
 	}
 	if (leader_disk_is_full(ctx->node->leader))

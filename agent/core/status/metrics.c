@@ -49,19 +49,15 @@ static void add_peers(const struct status_ctx *ctx, struct scrape *scrape,
 		    (uint64_t)instant_diff_ms(now, down_since) / 1000);
 }
 
-static uint32_t count_conns_in(const struct status_ctx *ctx, enum conn_state state)
-{
-	return (uint32_t)(conns_count(ctx->conns, state, true) +
-			  conns_count(ctx->conns, state, false));
-}
-
 static void add_connections(const struct status_ctx *ctx, struct scrape *scrape)
 {
-	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "established", count_conns_in(ctx, CONN_UP));
+	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "established",
+		    conns_count_all(ctx->conns, CONN_UP));
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "pending",
-		    count_conns_in(ctx, CONN_HANDSHAKE) + count_conns_in(ctx, CONN_HELLO));
+		    conns_count_all(ctx->conns, CONN_HANDSHAKE) +
+			    conns_count_all(ctx->conns, CONN_HELLO));
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "connecting",
-		    count_conns_in(ctx, CONN_CONNECT));
+		    conns_count_all(ctx->conns, CONN_CONNECT));
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "failed", targets_count_missed(ctx));
 }
 

@@ -254,8 +254,7 @@ static void fill_node(struct status_ctx *ctx, struct status_report *report)
 	report->mtu = transports_pod_mtu(ctx->route);
 	report->members =
 		(uint32_t)ctx->members->n + !members_by_uid(ctx->members, &ctx->settings->uid);
-	report->connections_up = (uint32_t)(conns_count(ctx->conns, CONN_UP, true) +
-					    conns_count(ctx->conns, CONN_UP, false));
+	report->connections_up = (uint32_t)conns_count_all(ctx->conns, CONN_UP);
 	report->blocks_own = (uint32_t)ctx->blocks->n;
 	report->addresses_free = counts.free;
 	report->addresses_quarantined = counts.quarantined;

@@ -29,12 +29,7 @@ static enum pair_state state_of(const struct transport_facts *facts)
 
 static uint32_t count_others(const struct status_ctx *ctx)
 {
-	uint32_t n = 0;
-
-	for (size_t i = 0; i < ctx->view->n_peers; i++)
-		n += ctx->view->peers[i].status == PEER_ATTACHED &&
-		     !uid_eq(&ctx->view->peers[i].uid, &ctx->settings->uid);
-	return n;
+	return (uint32_t)ctx->view->n_attached - !!ledger_member(ctx->view, &ctx->settings->uid);
 }
 
 bool report_pairs_count(const struct status_ctx *ctx, struct status_pairs *ret)

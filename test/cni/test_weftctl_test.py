@@ -5,6 +5,9 @@
 spares the wait for new probes."""
 
 import json
+import resource
+import socket
+import struct
 import subprocess
 import tempfile
 
@@ -58,6 +61,29 @@ def a_path_is_judged(program, path, peer, want):
 def it_waits_for(program, early):
     equal(judge(program, {"nodes": [node(0), early]}, {"nodes": [node(0), node(1)]}), (0, 6, []),
           "the result")
+
+
+@cases.case
+@each_program
+def old_answers_are_freed(program):
+    """It may query twenty times, and an answer about 10,000 nodes has many megabytes."""
+    megabytes, sizes = 3, []
+    starting = {**node(1, state="attaching"), "name": "x" * (megabytes << 20)}
+    queries = [[{"name": "n1"}], *[[node(0), starting]] * 5, [node(0), node(1)]]
+
+    def measure(conn, agent):
+        pid, _, _ = struct.unpack(
+            "3i", conn.sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
+        with open(f"/proc/{pid}/statm") as statm:
+            sizes.append(int(statm.read().split()[1]) * resource.getpagesize() >> 20)
+        answers(status=NODE)(conn, agent)
+
+    behaviours = [step for nodes in queries for step in (measure, answers(query={"nodes": nodes}))]
+    with (tempfile.TemporaryDirectory(prefix="weft-s-") as directory,
+          FakeAgent(f"{directory}/s", *behaviours) as agent):
+        subprocess.run([program, "test"], capture_output=True, check=True, timeout=50,
+                       env={"WEFT_SOCKET": agent.path, "ASAN_OPTIONS": "quarantine_size_mb=0"})
+    equal(sizes[-1] - sizes[3] < 2 * megabytes, True, f"no growth in {sizes} MiB")
 
 
 if __name__ == "__main__":

@@ -144,7 +144,7 @@ void kernel_want_pod(struct kernel *kernel, const struct attach_pod *pod)
 	struct want_pod want = attach_pod_want(pod);
 
 	kernel_pods_set_link(&kernel->pods, kernel_pods_put(&kernel->pods, &want), 0);
-	if (kernel_has_flowtable(kernel))
+	if (kernel->fast.state == FAST_PATH_FLOWTABLE)
 		nft_devices_add(&kernel->fast.new_veths, pod->host_if);
 	nft_want_pod(kernel->nft, pod->host_if, pod->ip, true);
 }

@@ -426,8 +426,8 @@ static bool check_table(struct doctor_ctx *ctx, uint8_t family, const char *file
 		doctor_read_number(ctx, FMT("/proc/sys/net/%s/neigh/default/gc_thresh3", ip));
 
 	if (used < 0 || max < 0 ||
-	    rtnl_dump_neighs(&ctx->route, family, 0, count_permanent, reset_count, &permanent,
-			     &(struct err){ 0 }) < 0)
+	    rtnl_dump(&ctx->route, RTM_GETNEIGH, family, 0, count_permanent, reset_count,
+		      &permanent, &(struct err){ 0 }) < 0)
 		return false;
 	for (size_t i = 0; i < ctx->links.n; i++)
 		permanent += rtnl_is_host_veth(ctx->links.items[i].name);

@@ -138,8 +138,8 @@ static bool diverts(struct doctor_ctx *ctx, const struct rule *rule, struct ip_p
 {
 	struct diversion found = { ctx, rule->table, part_in(range, rule->to), -1, -1 };
 
-	if (rtnl_dump_routes(&ctx->route, range.ip.len == 4 ? AF_INET : AF_INET6, 0, parse_route,
-			     reset_diversion, &found, NULL) == 0)
+	if (rtnl_dump(&ctx->route, RTM_GETROUTE, range.ip.len == 4 ? AF_INET : AF_INET6, 0,
+		      parse_route, reset_diversion, &found, NULL) == 0)
 		return found.route_len > found.throw_len;
 	doctor_unseen(ctx, FMT("the routing table %u cannot be read", rule->table));
 	return false;

@@ -239,8 +239,8 @@ static void describe_network(struct doctor_ctx *ctx)
 			 FMT("%s/%u dev %s", FMT_IP(ctx->addresses.items[i].ip),
 			     ctx->addresses.items[i].len,
 			     name_of_link(ctx, ctx->addresses.items[i].ifindex)));
-	rtnl_dump_routes(&ctx->route, AF_INET, 0, describe_route, NULL, ctx, &err);
-	rtnl_dump_routes(&ctx->route, AF_INET6, 0, describe_route, NULL, ctx, &err);
+	rtnl_dump(&ctx->route, RTM_GETROUTE, AF_INET, 0, describe_route, NULL, ctx, &err);
+	rtnl_dump(&ctx->route, RTM_GETROUTE, AF_INET6, 0, describe_route, NULL, ctx, &err);
 }
 
 /* Lists only base chains, because kube-proxy's other chains would reveal the names of Services. */

@@ -236,11 +236,12 @@ static void time_floor(struct stage *stage)
 	}
 	time_batch(stage, &batch, "from_nothing");
 	begin_figure(stage);
-	must_succeed(rtnl_dump_routes(&nl, AF_INET, RTNL_PROTOCOL_WEFT, ignore_message, NULL, NULL,
-				      &err) ||
-			     rtnl_dump_neighs(&nl, AF_INET, 0, ignore_message, NULL, NULL, &err) ||
-			     rtnl_dump_neighs(&nl, AF_BRIDGE, tunnel, ignore_message, NULL, NULL,
-					      &err),
+	must_succeed(rtnl_dump(&nl, RTM_GETROUTE, AF_INET, RTNL_PROTOCOL_WEFT, ignore_message, NULL,
+			       NULL, &err) ||
+			     rtnl_dump(&nl, RTM_GETNEIGH, AF_INET, 0, ignore_message, NULL, NULL,
+				       &err) ||
+			     rtnl_dump(&nl, RTM_GETNEIGH, AF_BRIDGE, tunnel, ignore_message, NULL,
+				       NULL, &err),
 		     err.text);
 	end_figure(stage, "audit");
 	for (uint32_t i = 1; i <= MOVES; i++) {

@@ -257,14 +257,17 @@ static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_k
 	/* The host may have a million routes. We dump only our own, unless another program may have
 	 * one inside the range. */
 	uint8_t protocol = kernel && kernel->has_foreign_routes ? 0 : RTNL_PROTOCOL_WEFT;
-	struct kernel_dump dump = { decode_item, forget_kind, have, have->tunnel, protocol };
+	uint32_t only = kind == KERNEL_FDB ? have->tunnel : kind == KERNEL_ROUTES ? protocol : 0;
 	int result;
 
 	have->reading = kind;
 	forget_kind(have);
+	if (kind == KERNEL_FDB && have->tunnel == 0)
+		return 0;
 	if (kernel && kind == KERNEL_ROUTES)
 		kernel->has_foreign_routes = false;
-	result = kernel_kinds[kind].dump(nl, &dump, err);
+	result = rtnl_dump(nl, kernel_kinds[kind].dump, kind == KERNEL_FDB ? AF_BRIDGE : AF_UNSPEC,
+			   only, decode_item, forget_kind, have, err);
 	if (kernel && kind == KERNEL_ROUTES && result < 0)
 		kernel->has_foreign_routes = true;
 	return result;

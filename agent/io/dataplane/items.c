@@ -55,11 +55,6 @@ static void put_address(struct netlink_batch *batch, enum put how, const struct 
 			 item);
 }
 
-static int dump_addresses(struct netlink *nl, const struct kernel_dump *dump, struct err *err)
-{
-	return rtnl_dump_addresses(nl, AF_UNSPEC, dump->visit, dump->restart, dump->arg, err);
-}
-
 /* ---- neighbours, and the tunnel's forwarding entries, which use the same messages */
 
 static bool read_neigh(const struct nlmsghdr *message, struct kernel_item *ret)
@@ -118,19 +113,6 @@ static void put_neigh(struct netlink_batch *batch, enum put how, const struct ke
 			       kernel_item_name, item);
 }
 
-static int dump_neighs(struct netlink *nl, const struct kernel_dump *dump, struct err *err)
-{
-	return rtnl_dump_neighs(nl, AF_UNSPEC, 0, dump->visit, dump->restart, dump->arg, err);
-}
-
-static int dump_fdb(struct netlink *nl, const struct kernel_dump *dump, struct err *err)
-{
-	if (dump->tunnel == 0)
-		return 0;
-	return rtnl_dump_neighs(nl, AF_BRIDGE, dump->tunnel, dump->visit, dump->restart, dump->arg,
-				err);
-}
-
 /* ---- routes */
 
 static bool read_route(const struct nlmsghdr *message, struct kernel_item *ret)
@@ -178,12 +160,6 @@ static void put_route(struct netlink_batch *batch, enum put how, const struct ke
 	netlink_batch_explain(batch, EEXIST, RTNL_ROUTE_IN_THE_WAY);
 }
 
-static int dump_routes(struct netlink *nl, const struct kernel_dump *dump, struct err *err)
-{
-	return rtnl_dump_routes(nl, AF_UNSPEC, dump->protocol, dump->visit, dump->restart,
-				dump->arg, err);
-}
-
 /* ---- all kinds */
 
 #define AT(member) offsetof(struct kernel_item, member)
@@ -191,20 +167,20 @@ static int dump_routes(struct netlink *nl, const struct kernel_dump *dump, struc
 /* clang-format off */
 const struct kernel_kind_ops kernel_kinds[KERNEL_KINDS] = {
 	[KERNEL_ADDRESSES] = {
-		read_address, compare_addresses, NULL, name_address, put_address, dump_addresses,
+		read_address, compare_addresses, NULL, name_address, put_address, RTM_GETADDR,
 		.link_at = AT(address.ifindex), .drift = DRIFT_ADDRESS,
 		.removal = RTM_DELADDR, .gone = EADDRNOTAVAIL,
 		.groups = { RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR } },
 	[KERNEL_FDB] = {
-		read_fdb, compare_neighs, same_neigh, name_neigh, put_neigh, dump_fdb,
+		read_fdb, compare_neighs, same_neigh, name_neigh, put_neigh, RTM_GETNEIGH,
 		.link_at = AT(neigh.ifindex), .drift = DRIFT_FDB,
 		.removal = RTM_DELNEIGH, .gone = ENOENT, .groups = { RTNLGRP_NEIGH } },
 	[KERNEL_NEIGHS] = {
-		read_neigh, compare_neighs, same_neigh, name_neigh, put_neigh, dump_neighs,
+		read_neigh, compare_neighs, same_neigh, name_neigh, put_neigh, RTM_GETNEIGH,
 		.link_at = AT(neigh.ifindex), .drift = DRIFT_NEIGHBOUR,
 		.removal = RTM_DELNEIGH, .gone = ENOENT, .groups = { RTNLGRP_NEIGH } },
 	[KERNEL_ROUTES] = {
-		read_route, compare_routes, same_route, name_route, put_route, dump_routes,
+		read_route, compare_routes, same_route, name_route, put_route, RTM_GETROUTE,
 		.link_at = AT(route.oif), .drift = DRIFT_ROUTE,
 		.removal = RTM_DELROUTE, .gone = ESRCH,
 		.groups = { RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_ROUTE } },

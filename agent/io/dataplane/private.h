@@ -31,14 +31,6 @@ struct kernel_item {
 
 enum put { PUT_REMOVE, PUT_ADD, PUT_REPLACE };
 
-struct kernel_dump {
-	netlink_visit visit;
-	void (*restart)(void *arg);
-	void *arg;
-	uint32_t tunnel;
-	uint8_t protocol; /* dump only the routes of this protocol; 0: all */
-};
-
 struct kernel_kind_ops {
 	bool (*read)(const struct nlmsghdr *message, struct kernel_item *ret);
 	/* The first compares the kernel's key. The second compares the rest, and may be NULL. */
@@ -46,7 +38,7 @@ struct kernel_kind_ops {
 	bool (*same)(const struct kernel_item *a, const struct kernel_item *b);
 	void (*name)(const struct kernel_item *item, char *text, size_t size);
 	void (*put)(struct netlink_batch *batch, enum put how, const struct kernel_item *item);
-	int (*dump)(struct netlink *nl, const struct kernel_dump *dump, struct err *err);
+	uint16_t dump;  /* the message type for rtnl_dump() */
 	size_t link_at; /* the offset of its ifindex. All objects on our links are ours */
 	enum drift_kind drift;
 	uint16_t removal; /* the message type that removes an item */

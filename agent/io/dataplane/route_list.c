@@ -125,8 +125,8 @@ int kernel_found_routes(struct kernel *kernel, struct found_route **ret, size_t 
 	nft_keys_init(&listing.marks, nft_sets[NFT_ENCRYPTED].key_len);
 	result = read_marks(kernel, &listing, err);
 	if (result == 0)
-		result = rtnl_dump_routes(&kernel->route, AF_INET, RTNL_PROTOCOL_WEFT, decode_route,
-					  NULL, &listing, err);
+		result = rtnl_dump(&kernel->route, RTM_GETROUTE, AF_INET, RTNL_PROTOCOL_WEFT,
+				   decode_route, NULL, &listing, err);
 	nft_keys_done(&listing.marks);
 	if (result < 0) {
 		free(listing.routes);

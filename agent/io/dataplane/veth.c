@@ -64,7 +64,7 @@ static void forget_routes(void *arg)
 int pod_routes_read(struct netlink *inside, uint8_t family, struct pod_routes *ret, struct err *err)
 {
 	*ret = (struct pod_routes){ 0 };
-	return rtnl_dump_routes(inside, family, 0, decode_route, forget_routes, ret, err);
+	return rtnl_dump(inside, RTM_GETROUTE, family, 0, decode_route, forget_routes, ret, err);
 }
 
 static void put_route(struct netlink_batch *batch, const struct rtnl_route *route, const char *name)

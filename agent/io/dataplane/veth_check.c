@@ -47,8 +47,8 @@ bool pod_check_read(struct pod_iface *iface)
 		return false;
 	if (!iface->link.ipv6_is_on && (iface->link.flags & IFF_UP))
 		iface->ips[1] = (struct ip){ 0 };
-	return rtnl_dump_addresses(&iface->inside, AF_UNSPEC, decode_address, NULL, iface, NULL) >=
-	       0;
+	return rtnl_dump(&iface->inside, RTM_GETADDR, AF_UNSPEC, 0, decode_address, NULL, iface,
+			 NULL) == 0;
 }
 
 struct route_search {
@@ -80,8 +80,8 @@ static bool has_route_out(struct pod_iface *iface, struct ip other)
 		       : route.type != RTN_LOCAL && (route.protocol != RTNL_PROTOCOL_WEFT ||
 						     route.oif == iface->ifindex))
 		return true;
-	return rtnl_dump_routes(&iface->inside, other.len == 4 ? AF_INET : AF_INET6, 0,
-				find_route_out, NULL, &search, NULL) < 0 ||
+	return rtnl_dump(&iface->inside, RTM_GETROUTE, other.len == 4 ? AF_INET : AF_INET6, 0,
+			 find_route_out, NULL, &search, NULL) < 0 ||
 	       search.found;
 }
 

@@ -76,8 +76,8 @@ int kernel_pods(struct kernel *kernel, struct host_veths *ret, struct err *err)
 		split_alias(link->alias, veth);
 	}
 	if (result == 0)
-		result = rtnl_dump_routes(&kernel->route, AF_UNSPEC, RTNL_PROTOCOL_WEFT,
-					  decode_pod_route, NULL, &listing, err);
+		result = rtnl_dump(&kernel->route, RTM_GETROUTE, AF_UNSPEC, RTNL_PROTOCOL_WEFT,
+				   decode_pod_route, NULL, &listing, err);
 	if (result == 0 && !kernel->wanting)
 		kernel_ports_find(kernel, have.n_ours, listing.ends);
 	qsort(listing.ends, have.n_ours, sizeof(*listing.ends), compare_veths);

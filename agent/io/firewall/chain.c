@@ -49,11 +49,6 @@ static void decode_chain(void *arg, const struct nlmsghdr *message)
 	*VEC_PUSH(chains->items, chains->n, chains->cap) = chain;
 }
 
-static void forget_chains(void *arg)
-{
-	((struct firewall_chains *)arg)->n = 0;
-}
-
 static void decode_table(void *arg, const struct nlmsghdr *message)
 {
 	struct firewall_chains *chains = arg;
@@ -79,7 +74,7 @@ int firewall_chains_read(struct netlink *nl, struct firewall_chains *chains, str
 
 	chains->n = 0;
 	result = nft_dump(nl, nft_request(buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC), decode_chain,
-			  forget_chains, chains, err);
+			  netlink_clear_list, chains, err);
 	if (result < 0 || chains->n == 0)
 		return result;
 	return nft_dump(nl, nft_request(buffer, NFT_MSG_GETTABLE, NFPROTO_UNSPEC), decode_table,

@@ -21,9 +21,9 @@ struct firewall_chain {
 };
 
 struct firewall_chains {
-	uint32_t hook; /* NF_INET_...; the caller sets it before reading */
-	size_t n, cap;
+	size_t n, cap; /* `n` comes first, for netlink_clear_list() */
 	struct firewall_chain *items;
+	uint32_t hook; /* NF_INET_...; the caller sets it before reading */
 };
 
 /* Replaces the list. Reads the name of every chain, of which kube-proxy may have many thousands. */

@@ -342,8 +342,8 @@ int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *
 	int result = host_read(nl, &host, err);
 
 	if (result == 0)
-		result = rtnl_dump_routes(nl, range.ip.len == 16 ? AF_INET6 : AF_INET, 0,
-					  look_for_overlap, forget_overlap, &overlap, err);
+		result = rtnl_dump(nl, RTM_GETROUTE, range.ip.len == 16 ? AF_INET6 : AF_INET, 0,
+				   look_for_overlap, forget_overlap, &overlap, err);
 	if (result == 0 && overlap.found) {
 		*ret_ifindex = overlap.route.oif;
 		link = rtnl_link_at(&host.links, overlap.route.oif);

@@ -512,6 +512,11 @@ int netlink_dump(struct netlink *nl, struct nlmsghdr *request, netlink_visit vis
 	return run_request(nl, request, &exchange, restart, err);
 }
 
+void netlink_clear_list(void *list)
+{
+	*(size_t *)list = 0;
+}
+
 int netlink_ask(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit, void *arg,
 		struct err *err)
 {

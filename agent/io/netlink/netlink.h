@@ -132,6 +132,9 @@ typedef void (*netlink_visit)(void *arg, const struct nlmsghdr *message);
 int netlink_dump(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit,
 		 void (*restart)(void *arg), void *arg, struct err *err);
 
+/* A `restart` for a visitor that fills a list. The first member of `list` must be its count. */
+void netlink_clear_list(void *list);
+
 /* Sends one request and visits the first answer, if any. Of its flags only NLM_F_ECHO counts.
  * `visit` may be NULL. */
 int netlink_ask(struct netlink *nl, struct nlmsghdr *request, netlink_visit visit, void *arg,

@@ -18,6 +18,35 @@
 #include "weft/host_veth.h"
 #include "weft/net.h"
 
+int rtnl_dump(struct netlink *nl, uint16_t type, uint8_t family, uint32_t only, netlink_visit visit,
+	      void (*restart)(void *), void *arg, struct err *err)
+{
+	static const struct {
+		size_t header_size;
+		const char *name;
+	} kinds[] = {
+		[RTM_FAM(RTM_GETLINK)] = { sizeof(struct ifinfomsg), "links" },
+		[RTM_FAM(RTM_GETADDR)] = { sizeof(struct ifaddrmsg), "addresses" },
+		[RTM_FAM(RTM_GETROUTE)] = { sizeof(struct rtmsg), "routes" },
+		[RTM_FAM(RTM_GETNEIGH)] = { sizeof(struct ndmsg), "neighbours" },
+	};
+	_Alignas(struct nlmsghdr) char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, type, kinds[RTM_FAM(type)].header_size);
+	const char *name = family == AF_BRIDGE ? "forwarding entries" : kinds[RTM_FAM(type)].name;
+	void *header = mnl_nlmsg_get_payload(request);
+
+	*(uint8_t *)header = family; /* each of these headers begins with the family */
+	if (type == RTM_GETLINK)
+		mnl_attr_put_u32(request, IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
+	else if (type == RTM_GETROUTE)
+		((struct rtmsg *)header)->rtm_protocol = (uint8_t)only;
+	else if (family == AF_BRIDGE)
+		((struct ndmsg *)header)->ndm_ifindex = (int)only;
+	if (netlink_dump(nl, request, visit, restart, arg, err) < 0)
+		return err_wrap(err, "read %s", name);
+	return 0;
+}
+
 /* ---- links */
 
 bool rtnl_is_host_veth(const char *name)
@@ -209,20 +238,6 @@ int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct e
 	return err_set(err, -result, "look for the link %s", name);
 }
 
-static int rtnl_dump_links(struct netlink *nl, netlink_visit visit, void (*restart)(void *),
-			   void *arg, struct err *err)
-{
-	char buffer[64];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
-	int result;
-
-	mnl_attr_put_u32(request, IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
-	result = netlink_dump(nl, request, visit, restart, arg, err);
-	if (result < 0)
-		err_wrap(err, "read links");
-	return result;
-}
-
 static void append_link(void *arg, const struct nlmsghdr *message)
 {
 	struct rtnl_links *list = arg;
@@ -231,15 +246,10 @@ static void append_link(void *arg, const struct nlmsghdr *message)
 	list->n += rtnl_read_link(message, &list->items[list->n]);
 }
 
-static void clear_links(void *list)
-{
-	((struct rtnl_links *)list)->n = 0;
-}
-
 int rtnl_list_links(struct netlink *nl, struct rtnl_links *list, struct err *err)
 {
 	list->n = 0;
-	return rtnl_dump_links(nl, append_link, clear_links, list, err);
+	return rtnl_dump(nl, RTM_GETLINK, AF_UNSPEC, 0, append_link, netlink_clear_list, list, err);
 }
 
 const struct rtnl_link *rtnl_link_at(const struct rtnl_links *list, uint32_t ifindex)
@@ -311,21 +321,6 @@ void rtnl_put_address(struct netlink_batch *batch, uint16_t type,
 		mnl_attr_put_u32(message, IFA_FLAGS, IFA_F_NODAD | IFA_F_NOPREFIXROUTE);
 }
 
-int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
-			void (*restart)(void *), void *arg, struct err *err)
-{
-	char buffer[64];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETADDR, sizeof(struct ifaddrmsg));
-	struct ifaddrmsg *header = mnl_nlmsg_get_payload(request);
-	int result;
-
-	header->ifa_family = family;
-	result = netlink_dump(nl, request, visit, restart, arg, err);
-	if (result < 0)
-		err_wrap(err, "read addresses");
-	return result;
-}
-
 static void append_address(void *arg, const struct nlmsghdr *message)
 {
 	struct rtnl_addresses *list = arg;
@@ -334,15 +329,11 @@ static void append_address(void *arg, const struct nlmsghdr *message)
 	list->n += rtnl_read_address(message, &list->items[list->n]);
 }
 
-static void clear_addresses(void *list)
-{
-	((struct rtnl_addresses *)list)->n = 0;
-}
-
 int rtnl_list_addresses(struct netlink *nl, struct rtnl_addresses *list, struct err *err)
 {
 	list->n = 0;
-	return rtnl_dump_addresses(nl, AF_UNSPEC, append_address, clear_addresses, list, err);
+	return rtnl_dump(nl, RTM_GETADDR, AF_UNSPEC, 0, append_address, netlink_clear_list, list,
+			 err);
 }
 
 /* ---- routes */
@@ -473,22 +464,6 @@ int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
 	return ask_route(nl, flow, iif, 0, ret, err);
 }
 
-int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netlink_visit visit,
-		     void (*restart)(void *), void *arg, struct err *err)
-{
-	char buffer[64];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETROUTE, sizeof(struct rtmsg));
-	struct rtmsg *header = mnl_nlmsg_get_payload(request);
-	int result;
-
-	header->rtm_family = family;
-	header->rtm_protocol = protocol;
-	result = netlink_dump(nl, request, visit, restart, arg, err);
-	if (result < 0)
-		err_wrap(err, "read routes");
-	return result;
-}
-
 /* ---- neighbours and forwarding entries */
 
 bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret)
@@ -565,23 +540,6 @@ void rtnl_put_neigh_parms(struct netlink_batch *batch, uint8_t family, uint32_t 
 		mnl_attr_put_u64(message, NDTPA_PROXY_DELAY, 0);
 	}
 	mnl_attr_nest_end(message, parms);
-}
-
-int rtnl_dump_neighs(struct netlink *nl, uint8_t family, uint32_t ifindex, netlink_visit visit,
-		     void (*restart)(void *), void *arg, struct err *err)
-{
-	char buffer[64];
-	struct nlmsghdr *request = netlink_request(buffer, RTM_GETNEIGH, sizeof(struct ndmsg));
-	struct ndmsg *header = mnl_nlmsg_get_payload(request);
-	int result;
-
-	header->ndm_family = family;
-	if (family == AF_BRIDGE)
-		header->ndm_ifindex = (int)ifindex;
-	result = netlink_dump(nl, request, visit, restart, arg, err);
-	if (result < 0)
-		err_wrap(err, family == AF_BRIDGE ? "read forwarding entries" : "read neighbours");
-	return result;
 }
 
 /* ---- traffic control */

@@ -140,24 +140,19 @@ int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct e
 bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_received,
 		      uint64_t *ret_sent);
 
-/* family: AF_INET, AF_INET6, or AF_UNSPEC for both. */
-int rtnl_dump_addresses(struct netlink *nl, uint8_t family, netlink_visit visit,
-			void (*restart)(void *), void *arg, struct err *err);
-/* Protocol 0 dumps the routes of all protocols. */
-int rtnl_dump_routes(struct netlink *nl, uint8_t family, uint8_t protocol, netlink_visit visit,
-		     void (*restart)(void *), void *arg, struct err *err);
-/* family AF_INET, AF_INET6, AF_UNSPEC: all neighbours; AF_BRIDGE: the forwarding entries of
- * ifindex. */
-int rtnl_dump_neighs(struct netlink *nl, uint8_t family, uint32_t ifindex, netlink_visit visit,
-		     void (*restart)(void *), void *arg, struct err *err);
+/* Works like netlink_dump() for RTM_GETLINK, RTM_GETADDR, RTM_GETROUTE or RTM_GETNEIGH. AF_UNSPEC
+ * stands for IPv4 and IPv6, and the neighbours of AF_BRIDGE are the forwarding entries. Unless it
+ * is 0, `only` selects the routes of one protocol, or the forwarding entries of one ifindex. */
+int rtnl_dump(struct netlink *nl, uint16_t type, uint8_t family, uint32_t only, netlink_visit visit,
+	      void (*restart)(void *), void *arg, struct err *err);
 
 struct rtnl_links {
-	size_t n, cap;
+	size_t n, cap; /* `n` comes first, for netlink_clear_list() */
 	struct rtnl_link *items;
 };
 
 struct rtnl_addresses {
-	size_t n, cap;
+	size_t n, cap; /* `n` comes first, for netlink_clear_list() */
 	struct rtnl_address *items;
 };
 

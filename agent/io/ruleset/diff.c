@@ -276,7 +276,7 @@ int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *co
 }
 
 struct counters {
-	size_t n, cap;
+	size_t n, cap; /* `n` comes first, for netlink_clear_list() */
 	struct nft_policy_counter *items;
 };
 
@@ -294,18 +294,13 @@ static void add_policy_counter(void *arg, const struct nlmsghdr *message)
 					     counter.packets, counter.bytes };
 }
 
-static void forget_counters(void *arg)
-{
-	((struct counters *)arg)->n = 0;
-}
-
 int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret, size_t *ret_n,
 			     struct err *err)
 {
 	struct counters counters = { 0 };
 	char buffer[128];
 	int result = nft_dump(nl, nft_request_ours(buffer, NFT_MSG_GETOBJ, NULL),
-			      add_policy_counter, forget_counters, &counters, err);
+			      add_policy_counter, netlink_clear_list, &counters, err);
 
 	*ret = counters.items;
 	*ret_n = counters.n;

@@ -36,8 +36,8 @@ static enum route_lookup_state check_tunnel(struct search *search,
 
 	if (mac_is_zero(&search->neighbour.mac))
 		return ROUTE_LOOKUP_NO_NEIGHBOUR;
-	if (rtnl_dump_neighs(search->nl, AF_BRIDGE, search->link.ifindex, decode_neighbour, NULL,
-			     search, NULL) < 0)
+	if (rtnl_dump(search->nl, RTM_GETNEIGH, AF_BRIDGE, search->link.ifindex, decode_neighbour,
+		      NULL, search, NULL) < 0)
 		return ROUTE_LOOKUP_NONE;
 	route_lookup->remote = search->entry.dst;
 	if (route_lookup->remote.len == 0)
@@ -57,8 +57,8 @@ static enum route_lookup_state follow_route(struct netlink *nl, const struct rtn
 	if (route->type != RTN_UNICAST)
 		return route->type == RTN_LOCAL ? ROUTE_LOOKUP_NONE : ROUTE_LOOKUP_NO_ROUTE;
 	if (!rtnl_get_link_at(nl, route->oif, &search.link) ||
-	    rtnl_dump_neighs(nl, to->len == 4 ? AF_INET : AF_INET6, 0, decode_neighbour, NULL,
-			     &search, NULL) < 0)
+	    rtnl_dump(nl, RTM_GETNEIGH, to->len == 4 ? AF_INET : AF_INET6, 0, decode_neighbour,
+		      NULL, &search, NULL) < 0)
 		return ROUTE_LOOKUP_NONE;
 	memcpy(route_lookup->device, search.link.name, sizeof(route_lookup->device));
 	route_lookup->neighbour = search.neighbour.ip;

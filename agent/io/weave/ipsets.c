@@ -15,7 +15,7 @@
 #include "io/weave/private.h"
 
 struct sets {
-	size_t n, cap;
+	size_t n, cap; /* `n` comes first, for netlink_clear_list() */
 	char (*names)[IPSET_MAXNAMELEN];
 };
 
@@ -38,11 +38,6 @@ static void decode_set(void *arg, const struct nlmsghdr *message)
 	sets->n += weave_list_has_set(sets->names[sets->n]);
 }
 
-static void forget_sets(void *arg)
-{
-	((struct sets *)arg)->n = 0;
-}
-
 static int read_sets(struct netlink *nl, struct sets *sets, struct err *err)
 {
 	char buffer[64];
@@ -51,7 +46,7 @@ static int read_sets(struct netlink *nl, struct sets *sets, struct err *err)
 	int result;
 
 	attr_put_be32(request, IPSET_ATTR_FLAGS | NLA_F_NET_BYTEORDER, IPSET_FLAG_LIST_SETNAME);
-	result = netlink_dump(nl, request, decode_set, forget_sets, sets, err);
+	result = netlink_dump(nl, request, decode_set, netlink_clear_list, sets, err);
 	return result == -EINVAL ? 0 : result; /* this kernel has no ipsets */
 }
 

@@ -25,31 +25,11 @@
 #define SO_NETNS_COOKIE 71 /* Linux 5.14 */
 #endif
 
-/* ---- links and addresses as they are now */
-
-struct host {
-	struct rtnl_links links;
-	struct rtnl_addresses addresses;
-};
-
-static int host_read(struct netlink *nl, struct host *host, struct err *err)
+static const struct rtnl_address *address_of(const struct rtnl_addresses *list, const struct ip *ip)
 {
-	int result = rtnl_list_links(nl, &host->links, err);
-
-	return result < 0 ? result : rtnl_list_addresses(nl, &host->addresses, err);
-}
-
-static void host_done(struct host *host)
-{
-	free(host->links.items);
-	free(host->addresses.items);
-}
-
-static const struct rtnl_address *address_of(const struct host *host, const struct ip *ip)
-{
-	for (size_t i = 0; i < host->addresses.n; i++)
-		if (ip_eq(&host->addresses.items[i].ip, ip))
-			return &host->addresses.items[i];
+	for (size_t i = 0; i < list->n; i++)
+		if (ip_eq(&list->items[i].ip, ip))
+			return &list->items[i];
 	return NULL;
 }
 
@@ -63,7 +43,8 @@ static bool is_tunnel(const struct rtnl_link *link)
 
 struct choice {
 	const struct underlay_config *config;
-	struct host host;
+	struct rtnl_links links;
+	struct rtnl_addresses addresses;
 	uint8_t ip_len; /* of the family that is tried */
 	struct underlay *ret;
 };
@@ -103,7 +84,7 @@ static bool in_range(const struct choice *choice, const struct ip *ip)
  * that will not last or do not work yet. */
 static bool is_usable(const struct choice *choice, const struct rtnl_address *address)
 {
-	const struct rtnl_link *link = rtnl_link_at(&choice->host.links, address->ifindex);
+	const struct rtnl_link *link = rtnl_link_at(&choice->links, address->ifindex);
 
 	if (address->ip.len == 16 &&
 	    (address->flags & (IFA_F_TEMPORARY | IFA_F_DEPRECATED | IFA_F_TENTATIVE)))
@@ -119,8 +100,8 @@ static const struct rtnl_address *first_usable(const struct choice *choice, uint
 {
 	const struct rtnl_address *first = NULL;
 
-	for (size_t i = 0; i < choice->host.addresses.n; i++) {
-		const struct rtnl_address *address = &choice->host.addresses.items[i];
+	for (size_t i = 0; i < choice->addresses.n; i++) {
+		const struct rtnl_address *address = &choice->addresses.items[i];
 
 		if ((ifindex == 0 || address->ifindex == ifindex) && is_usable(choice, address) &&
 		    (!first ||
@@ -139,7 +120,7 @@ static bool choose_address(struct choice *choice, const struct rtnl_address *add
 			   const char *reason)
 {
 	struct underlay *ret = choice->ret;
-	const struct rtnl_link *link = rtnl_link_at(&choice->host.links, address->ifindex);
+	const struct rtnl_link *link = rtnl_link_at(&choice->links, address->ifindex);
 	char outer[sizeof(", advertised as ") + TEXT_IP_MAX] = "";
 
 	if (!link)
@@ -166,7 +147,7 @@ static bool choose_address(struct choice *choice, const struct rtnl_address *add
 static bool choose_node_ip(struct choice *choice)
 {
 	struct ip ip = choice->config->node_ip;
-	const struct rtnl_address *address = address_of(&choice->host, &ip);
+	const struct rtnl_address *address = address_of(&choice->addresses, &ip);
 
 	if (!address)
 		return refuse_underlay(choice,
@@ -188,7 +169,7 @@ static bool choose_node_ip(struct choice *choice)
 static bool choose_iface(struct choice *choice)
 {
 	const char *name = choice->config->iface;
-	const struct rtnl_link *link = rtnl_link_named(&choice->host.links, name);
+	const struct rtnl_link *link = rtnl_link_named(&choice->links, name);
 	const struct rtnl_address *address = link ? first_usable(choice, link->ifindex) : NULL;
 
 	if (!link)
@@ -214,7 +195,7 @@ static const struct rtnl_address *source_towards(struct choice *choice, struct n
 	if (to.len != choice->ip_len || rtnl_find_route(nl, to, &route, NULL) < 0 ||
 	    route.type == RTN_LOCAL)
 		return NULL;
-	address = address_of(&choice->host, &route.src);
+	address = address_of(&choice->addresses, &route.src);
 	if (!address || to.len == 4)
 		return address && is_usable(choice, address) ? address : NULL;
 	other = first_usable(choice, address->ifindex);
@@ -229,7 +210,7 @@ static void explain_unused_default(struct choice *choice, const struct rtnl_addr
 {
 	struct underlay *ret = choice->ret;
 	size_t len = strlen(ret->text);
-	const struct rtnl_link *link = out ? rtnl_link_at(&choice->host.links, out->ifindex) : NULL;
+	const struct rtnl_link *link = out ? rtnl_link_at(&choice->links, out->ifindex) : NULL;
 
 	if (link && !ip_eq(&out->ip, &ret->ip))
 		snprintf(ret->text + len, sizeof(ret->text) - len,
@@ -289,18 +270,20 @@ void host_underlay(struct netlink *nl, const struct underlay_config *config, str
 	struct err err = { 0 };
 
 	*ret = (struct underlay){ 0 };
-	if (host_read(nl, &choice.host, &err) < 0)
+	if (rtnl_list_links(nl, &choice.links, &err) < 0 ||
+	    rtnl_list_addresses(nl, &choice.addresses, &err) < 0)
 		refuse_underlay(&choice, "%.200s", err.text);
 	else if (!choose_in_family(&choice, nl, ip_len ? ip_len : 4) && ip_len == 0)
 		choose_in_family(&choice, nl, 16);
-	host_done(&choice.host);
+	free(choice.links.items);
+	free(choice.addresses.items);
 }
 
 /* ---- routes that overlap the range */
 
 struct overlap {
 	struct ip_prefix range;
-	const struct host *host;
+	struct rtnl_links links;
 	bool found;
 	struct rtnl_route route;
 };
@@ -321,7 +304,7 @@ static void look_for_overlap(void *arg, const struct nlmsghdr *message)
 		    ? !ip_prefix_has(overlap->range, &route.dst.ip)
 		    : route.dst.ip.len == 16 || !ip_prefix_has(route.dst, &overlap->range.ip))
 		return;
-	link = rtnl_link_at(&overlap->host->links, route.oif);
+	link = rtnl_link_at(&overlap->links, route.oif);
 	if (link && (is_tunnel(link) || rtnl_is_host_veth(link->name)))
 		return;
 	overlap->found = true;
@@ -336,24 +319,23 @@ static void forget_overlap(void *arg)
 int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *ret_ifindex,
 			  struct err *err)
 {
-	struct host host = { 0 };
-	struct overlap overlap = { .range = range, .host = &host };
+	struct overlap overlap = { .range = range };
 	const struct rtnl_link *link;
-	int result = host_read(nl, &host, err);
+	int result = rtnl_list_links(nl, &overlap.links, err);
 
 	if (result == 0)
 		result = rtnl_dump(nl, RTM_GETROUTE, range.ip.len == 16 ? AF_INET6 : AF_INET, 0,
 				   look_for_overlap, forget_overlap, &overlap, err);
 	if (result == 0 && overlap.found) {
 		*ret_ifindex = overlap.route.oif;
-		link = rtnl_link_at(&host.links, overlap.route.oif);
+		link = rtnl_link_at(&overlap.links, overlap.route.oif);
 		result = err_refuse(err, EEXIST,
 				    "the range %s/%u overlaps the route %s/%u%s%s of this host",
 				    IP_TEXT(range.ip), range.len, IP_TEXT(overlap.route.dst.ip),
 				    overlap.route.dst.len, link ? " on " : "",
 				    link ? link->name : "");
 	}
-	host_done(&host);
+	free(overlap.links.items);
 	return result;
 }
 
@@ -384,12 +366,12 @@ static bool is_hardware(const struct rtnl_link *link)
 	       !rtnl_is_host_veth(link->name) && !mac_is_zero(&link->mac);
 }
 
-static void find_mac(const struct host *host, uint32_t underlay, struct host_facts *ret)
+static void find_mac(const struct rtnl_links *links, uint32_t underlay, struct host_facts *ret)
 {
 	const struct rtnl_link *best = NULL;
 
-	for (size_t i = 0; i < host->links.n; i++) {
-		const struct rtnl_link *link = &host->links.items[i];
+	for (size_t i = 0; i < links->n; i++) {
+		const struct rtnl_link *link = &links->items[i];
 
 		if (!is_hardware(link))
 			continue;
@@ -404,13 +386,13 @@ static void find_mac(const struct host *host, uint32_t underlay, struct host_fac
 
 void host_facts(struct netlink *nl, uint32_t underlay_ifindex, struct host_facts *ret)
 {
-	struct host host = { 0 };
+	struct rtnl_links links = { 0 };
 	socklen_t size = sizeof(ret->netns_cookie);
 
 	*ret = (struct host_facts){ 0 };
-	if (host_read(nl, &host, NULL) == 0)
-		find_mac(&host, underlay_ifindex, ret);
-	host_done(&host);
+	if (rtnl_list_links(nl, &links, NULL) == 0)
+		find_mac(&links, underlay_ifindex, ret);
+	free(links.items);
 	if (getsockopt(nl->fd, SOL_SOCKET, SO_NETNS_COOKIE, &ret->netns_cookie, &size) < 0)
 		ret->netns_cookie = 0;
 	read_line("/proc/sys/kernel/random/boot_id", ret->boot_id, sizeof(ret->boot_id));

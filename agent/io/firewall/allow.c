@@ -84,10 +84,9 @@ static void compare_range(struct nftnl_rule *rule, const struct firewall_range *
 	nft_compare(rule, NFT_CMP_EQ, range->first, range->len);
 }
 
-static void match_range(struct nftnl_rule *rule, const struct firewall_range *range, bool source)
+static void match_range(struct nftnl_rule *rule, const struct firewall_range *range, uint32_t field)
 {
-	nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER,
-			 range->source_at + (source ? 0 : range->len), range->len, NFT_REG_1);
+	nft_load_address(rule, field, (uint8_t)range->len, NFT_REG_1);
 	compare_range(rule, range);
 }
 
@@ -138,9 +137,9 @@ static void put_line(struct netlink_batch *batch, const struct opening *opening,
 	else if (chain->family == NFPROTO_INET)
 		nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, range.nfproto);
 	if (line->row == BETWEEN_PODS)
-		match_range(rule, &range, true);
+		match_range(rule, &range, IP_SADDR);
 	if (line->row == BETWEEN_PODS || line->row == ANSWERS)
-		match_range(rule, &range, false);
+		match_range(rule, &range, IP_DADDR);
 	if (line->row >= ANSWERS && firewall_chain_is_iptables(chain))
 		match_as_iptables(rule, line->row, &range);
 	else if (line->row >= ANSWERS)

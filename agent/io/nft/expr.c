@@ -304,12 +304,6 @@ void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len)
 	nft_load_address(rule, field, len, NFT_REG_1);
 }
 
-void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip)
-{
-	nft_load_ip(rule, field, ip->len);
-	nft_compare(rule, NFT_CMP_EQ, ip->b, ip->len);
-}
-
 void nft_match_unfragmented(struct nftnl_rule *rule, uint8_t len)
 {
 	enum { IP_FRAGMENT = 6, MORE_AND_OFFSET = 0x3fff };

@@ -165,7 +165,6 @@ void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,
 		      struct ip_prefix prefix);
 /* Matches the family of this length, and loads the address. field: IP_SADDR or IP_DADDR. */
 void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
-void nft_match_ip(struct nftnl_rule *rule, uint32_t field, const struct ip *ip);
 /* Matches packets that are not fragments. An earlier match must have checked the family, whose
  * addresses have `len` bytes. */
 void nft_match_unfragmented(struct nftnl_rule *rule, uint8_t len);

@@ -223,33 +223,25 @@ int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err)
 
 /* ---- reading counters */
 
-struct counter {
-	char name[64];
-	uint64_t packets, bytes;
-};
-
-static bool read_counter(const struct nlmsghdr *message, struct counter *ret)
+/* Returns the data of a counter in our table and writes its name, or returns NULL. */
+static const struct nlattr *read_counter(const struct nlmsghdr *message, char *name, size_t size)
 {
-	const struct nlattr *data = nft_attr(message, NFTA_OBJ_DATA);
+	bool is_counter = attr_be32(nft_attr(message, NFTA_OBJ_TYPE), 0) == NFT_OBJECT_COUNTER;
 
-	attr_text(nft_attr(message, NFTA_OBJ_NAME), ret->name, sizeof(ret->name));
-	ret->packets = attr_be64(attr_in(data, NFTA_COUNTER_PACKETS), 0);
-	ret->bytes = attr_be64(attr_in(data, NFTA_COUNTER_BYTES), 0);
-	return nft_is_ours(message) &&
-	       attr_be32(nft_attr(message, NFTA_OBJ_TYPE), 0) == NFT_OBJECT_COUNTER;
+	nft_read_name(message, name, size);
+	return is_counter && nft_is_ours(message) ? nft_attr(message, NFTA_OBJ_DATA) : NULL;
 }
 
 static void decode_counter(void *arg, const struct nlmsghdr *message)
 {
 	struct nft_counts *counts = arg;
-	struct counter counter;
+	char name[64];
+	const struct nlattr *data = read_counter(message, name, sizeof(name));
 
-	if (!read_counter(message, &counter))
-		return;
-	for (size_t i = 0; i < DROP_REASONS; i++)
-		if (strcmp(nft_counters[i], counter.name) == 0) {
-			counts->packets[i] = counter.packets;
-			counts->bytes[i] = counter.bytes;
+	for (size_t i = 0; data && i < DROP_REASONS; i++)
+		if (strcmp(nft_counters[i], name) == 0) {
+			counts->packets[i] = attr_be64(attr_in(data, NFTA_COUNTER_PACKETS), 0);
+			counts->bytes[i] = attr_be64(attr_in(data, NFTA_COUNTER_BYTES), 0);
 		}
 }
 
@@ -283,15 +275,16 @@ struct counters {
 static void add_policy_counter(void *arg, const struct nlmsghdr *message)
 {
 	struct counters *counters = arg;
-	struct counter counter;
+	char text[64];
+	const struct nlattr *data = read_counter(message, text, sizeof(text));
 	struct nft_name name;
 
-	if (!read_counter(message, &counter) || !nft_name_parse(counter.name, &name) ||
-	    name.role < NFT_ROLE_ALLOWED)
+	if (!data || !nft_name_parse(text, &name) || name.role < NFT_ROLE_ALLOWED)
 		return;
 	*VEC_PUSH(counters->items, counters->n, counters->cap) =
 		(struct nft_policy_counter){ name.role == NFT_ROLE_REFUSED, name.id,
-					     counter.packets, counter.bytes };
+					     attr_be64(attr_in(data, NFTA_COUNTER_PACKETS), 0),
+					     attr_be64(attr_in(data, NFTA_COUNTER_BYTES), 0) };
 }
 
 int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret, size_t *ret_n,

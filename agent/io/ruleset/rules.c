@@ -725,8 +725,8 @@ static void add_statement(struct builder *b, const struct step *step)
 		break;
 	case SNAT_TO_NODE:
 		b->incomplete |= settings->node_ip == 0;
-		nft_translate_source(rule,
-				     b->six ? settings->node_ip6 : ip_from4(settings->node_ip));
+		nft_translate_source(rule, b->six ? nft_ip6_of(settings, settings->node_ip)
+						  : ip_from4(settings->node_ip));
 		break;
 	case DNAT_HOST_PORT:
 		translate_host_port(rule, b->six);

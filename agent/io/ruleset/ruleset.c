@@ -215,9 +215,9 @@ void nft_want_ports(struct nft *nft, const struct port_mappings *mappings)
 
 void nft_remember_opened(struct nft *nft, const char *dev)
 {
-	uint8_t key[NFT_KEY_MAX];
+	uint8_t key[NFT_KEY_MAX] = { 0 };
 
-	nft_key_of_link(key, dev);
+	memcpy(key, dev, strnlen(dev, IFNAME_LEN_MAX));
 	nft_elements_want(&nft->sets[NFT_OPENED], key, true);
 }
 

@@ -38,7 +38,6 @@ void nft_settings_fill(struct nft_settings *settings, const struct forward *forw
 			? (struct ip_prefix){ 0 }
 			: ip6_of_blocks(forward->prefix6, forward->range, forward->range);
 	settings->prefix6 = forward->prefix6;
-	settings->node_ip6 = nft_ip6_of(settings, forward->node_ip);
 	settings->config = forward->config;
 	settings->peers_known = forward->peers_known;
 	settings->flowtable = forward->config->fast_path && nft_offload_is_safe();
@@ -136,14 +135,9 @@ size_t nft_key_len(const struct nft_set_kind *set)
 	       (set->flags & NFT_SET_INTERVAL ? 1 : 0);
 }
 
-void nft_key_of_link(uint8_t key[static NFT_KEY_MAX], const char *name)
-{
-	memset(key, 0, NFT_KEY_MAX);
-	memcpy(key, name, strnlen(name, IFNAME_LEN_MAX));
-}
-
 void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip)
 {
-	nft_key_of_link(key, host_if);
+	memset(key, 0, NFT_KEY_MAX);
+	memcpy(key, host_if, strnlen(host_if, IFNAME_LEN_MAX));
 	memcpy(key + IFNAME_LEN_MAX + 1, ip.b, ip.len);
 }

@@ -62,7 +62,6 @@ struct nft_settings {
 	struct ip local_ip;             /* the underlay's; none: not known yet */
 	uint32_t underlay;              /* index of its device; 0: not known yet */
 	uint32_t node_ip;               /* in the range; 0: not known */
-	struct ip node_ip6;             /* or none */
 	struct ip_prefix range, range6; /* the second has length 0 without IPv6 */
 	struct prefix48 prefix6;
 	const struct config *config;
@@ -175,7 +174,6 @@ struct nft_set_kind nft_set_of_role(enum nft_role role);
 size_t nft_key_len(const struct nft_set_kind *set);
 #define NFT_CHAIN_OPEN UINT64_C(0)
 #define NFT_CHAIN_NONE UINT64_MAX /* no element, or one with a foreign verdict */
-void nft_key_of_link(uint8_t key[static NFT_KEY_MAX], const char *name);
 /* For NFT_PODS and NFT_PODS6. */
 void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip);
 

@@ -88,8 +88,8 @@ static void match_packet(struct nftnl_rule *rule, const struct flow *flow)
 {
 	uint16_t port = htons(flow->port);
 
-	nft_match_ip(rule, IP_SADDR, &flow->from);
-	nft_match_ip(rule, IP_DADDR, &flow->to);
+	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, ip_prefix_of_host(flow->from));
+	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, ip_prefix_of_host(flow->to));
 	if (flow->protocol)
 		nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, flow->protocol);
 	if (port)
@@ -115,7 +115,8 @@ static void match_tunnel(struct nftnl_rule *rule, const struct want_capture *wan
 
 static void match_wireguard(struct nftnl_rule *rule, const struct want_capture *want)
 {
-	nft_match_ip(rule, want->wg_sends ? IP_DADDR : IP_SADDR, &want->wg_peer);
+	nft_match_prefix(rule, want->wg_sends ? IP_DADDR : IP_SADDR, NFT_CMP_EQ,
+			 ip_prefix_of_host(want->wg_peer));
 	nft_match_udp_port(rule, want->wg_sends ? SPORT : DPORT, want->wg_port);
 }
 

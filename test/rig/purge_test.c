@@ -45,7 +45,7 @@ int main(int argc, char **argv)
 	agent.log = &log;
 	setenv("UV_THREADPOOL_SIZE", "1", 1);
 	sem_init(&gate, 0, 0);
-	if (argc != 4 || kernel_new(&log, &agent.kernel, NULL) < 0 ||
+	if (argc != 4 || kernel_new(&log, &agent.kernel, &(struct err){ 0 }) < 0 ||
 	    loop_init(&agent.loop, &owner, &agent, NULL) < 0)
 		return EXIT_FAILURE;
 	arena_init(&agent.parts, ARENA_UNLIMITED);

@@ -17,40 +17,33 @@
 
 /* ---- opening and closing */
 
-static int open_monitors(struct kernel *kernel, struct err *err)
+static int open_sockets(struct kernel *kernel, struct err *err)
 {
 	static const int route[] = { RTNLGRP_LINK, RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_NETCONF,
 				     RTNLGRP_IPV6_IFINFO };
 	static const int filter[] = { NFNLGRP_NFTABLES };
-	int result = netlink_open(&kernel->route_monitor, NETLINK_ROUTE, err);
+	struct netlink *monitor = &kernel->route_monitor;
+	struct epoll_event readable = { .events = EPOLLIN };
 
-	if (result == 0)
-		result = netlink_subscribe(&kernel->route_monitor, sizeof(route) / sizeof(*route),
-					   route, err);
-	for (size_t kind = 0; kind < KERNEL_KINDS && result == 0; kind++) {
+	if (netlink_open(&kernel->route, NETLINK_ROUTE, err) < 0 ||
+	    netlink_open(&kernel->filter, NETLINK_NETFILTER, err) < 0 ||
+	    netlink_open(monitor, NETLINK_ROUTE, err) < 0 ||
+	    netlink_subscribe(monitor, sizeof(route) / sizeof(*route), route, err) < 0 ||
+	    netlink_open(&kernel->filter_monitor, NETLINK_NETFILTER, err) < 0 ||
+	    netlink_subscribe(&kernel->filter_monitor, 1, filter, err) < 0)
+		return -err->code;
+	for (size_t kind = 0; kind < KERNEL_KINDS; kind++) {
 		const int *groups = kernel_kinds[kind].groups;
 
-		result = netlink_subscribe(&kernel->route_monitor, groups[1] ? 2 : 1, groups, err);
+		if (netlink_subscribe(monitor, groups[1] ? 2 : 1, groups, err) < 0)
+			return -err->code;
 	}
-	if (result == 0)
-		kernel_filter_install(kernel);
-	if (result == 0)
-		result = netlink_open(&kernel->filter_monitor, NETLINK_NETFILTER, err);
-	if (result == 0)
-		result = netlink_subscribe(&kernel->filter_monitor, 1, filter, err);
-	if (result == 0)
-		netlink_ignore(&kernel->filter_monitor, kernel->filter.portid);
-	return result;
-}
-
-static int poll_monitors(struct kernel *kernel, struct err *err)
-{
-	struct epoll_event route = { .events = EPOLLIN }, filter = { .events = EPOLLIN };
-
+	kernel_filter_install(kernel);
+	netlink_ignore(&kernel->filter_monitor, kernel->filter.portid);
 	kernel->epoll = epoll_create1(EPOLL_CLOEXEC);
 	if (kernel->epoll < 0 ||
-	    epoll_ctl(kernel->epoll, EPOLL_CTL_ADD, kernel->route_monitor.fd, &route) < 0 ||
-	    epoll_ctl(kernel->epoll, EPOLL_CTL_ADD, kernel->filter_monitor.fd, &filter) < 0)
+	    epoll_ctl(kernel->epoll, EPOLL_CTL_ADD, monitor->fd, &readable) < 0 ||
+	    epoll_ctl(kernel->epoll, EPOLL_CTL_ADD, kernel->filter_monitor.fd, &readable) < 0)
 		return err_set(err, errno, "watch netlink sockets");
 	return 0;
 }
@@ -66,13 +59,7 @@ int kernel_new(struct log *log, struct kernel **ret, struct err *err)
 	kernel->route = kernel->filter = kernel->wg.socket.nl = NETLINK_CLOSED;
 	kernel->route_monitor = kernel->filter_monitor = NETLINK_CLOSED;
 	kernel->nft = nft_new(log, &kernel->filter, &kernel->filter_monitor);
-	result = netlink_open(&kernel->route, NETLINK_ROUTE, err);
-	if (result == 0)
-		result = netlink_open(&kernel->filter, NETLINK_NETFILTER, err);
-	if (result == 0)
-		result = open_monitors(kernel, err);
-	if (result == 0)
-		result = poll_monitors(kernel, err);
+	result = open_sockets(kernel, err);
 	if (result < 0) {
 		kernel_free(kernel);
 		return result;

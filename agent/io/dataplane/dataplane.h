@@ -38,7 +38,8 @@ struct log;
 struct nft;
 struct port_mappings;
 
-/* Opens its sockets in the current network namespace. The log stays the caller's. */
+/* Opens its sockets in the current network namespace. The log stays the caller's. `err` must not be
+ * NULL. */
 int kernel_new(struct log *log, struct kernel **ret, struct err *err);
 void kernel_free(struct kernel *kernel);
 

@@ -293,15 +293,13 @@ static bool switch_forwarding_off(struct reset *reset)
 	char list[PARTS_MAX];
 	struct err err = { 0 };
 	uint32_t wanted = 0;
-	int result;
+	int result = put_forwarding_off(reset, &batch, list, &err);
 
-	result = put_forwarding_off(reset, &batch, list, &err);
 	if (result == 0 && list[0])
 		result = host_forwards(reset, &wanted, &err);
 	if (result == 0 && !wanted)
-		result = netlink_batch_finish(&batch, &err);
-	else
-		netlink_batch_done(&batch);
+		result = netlink_batch_run(&batch, &err);
+	netlink_batch_done(&batch);
 	if (result < 0) {
 		log_failure(reset, "forwarding that Weft had switched on", &err);
 		return false;

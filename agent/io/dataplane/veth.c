@@ -511,37 +511,30 @@ static int add_ipv6(struct setup *setup, struct err *err)
 	return result;
 }
 
-static int attach_ends(struct setup *setup, struct err *err)
-{
-	const struct attach_pod *pod = setup->pod;
-	struct err ignored = { 0 };
-	int result = check_descriptors(setup, err);
-
-	if (result == 0)
-		result = make_pair(setup, err);
-	if (result == 0) /* before the pod can send */
-		result = limit_rates(setup, err);
-	if (result == 0)
-		result = set_up_inside(setup, err);
-	if (result == 0) /* before the route: no packet may reach a pod without its chains */
-		result = nft_allow_pod(setup->host->nft, pod->host_if, pod->ip, err);
-	if (result == 0)
-		result = set_up_host(setup, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip), err);
-	if (result == 0 && pod->ip6.len > 0)
-		result = add_ipv6(setup, err);
-	if (result < 0 && setup->free_name && pods_detach(pod->host_if, &ignored) < 0)
-		err_wrap(err, "%s could not be removed (%s)", pod->host_if, ignored.text);
-	return result;
-}
-
 int pods_attach(const struct pods_sockets *sockets, const struct attach_pod *pod, int netns_fd,
 		int route_fd, struct err *err)
 {
 	struct setup setup = { .host = sockets, .pod = pod, .netns_fd = netns_fd };
+	struct err ignored = { 0 };
 	int result = netlink_borrow(&setup.inside, route_fd, err);
 
 	if (result == 0)
-		result = attach_ends(&setup, err);
+		result = check_descriptors(&setup, err);
+	if (result == 0)
+		result = make_pair(&setup, err);
+	if (result == 0) /* before the pod can send */
+		result = limit_rates(&setup, err);
+	if (result == 0)
+		result = set_up_inside(&setup, err);
+	if (result == 0) /* before the route: no packet may reach a pod without its chains */
+		result = nft_allow_pod(sockets->nft, pod->host_if, pod->ip, err);
+	if (result == 0)
+		result =
+			set_up_host(&setup, ip_from4(pod->ip), ip_from4_or_none(pod->node_ip), err);
+	if (result == 0 && pod->ip6.len > 0)
+		result = add_ipv6(&setup, err);
+	if (result < 0 && setup.free_name && pods_detach(pod->host_if, &ignored) < 0)
+		err_wrap(err, "%s could not be removed (%s)", pod->host_if, ignored.text);
 	netlink_close(&setup.inside);
 	return result;
 }

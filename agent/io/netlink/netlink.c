@@ -274,30 +274,24 @@ static struct nlmsghdr *message_at(const struct netlink_batch *batch, size_t ind
 	return (struct nlmsghdr *)(void *)(batch->data + batch->items[index].at);
 }
 
-/* A message is complete as soon as the next one begins, or the batch ends. */
-static void close_message(struct netlink_batch *batch)
+size_t netlink_batch_bytes(const struct netlink_batch *batch)
 {
-	if (batch->n > 0)
-		batch->len = batch->items[batch->n - 1].at +
-			     NLMSG_ALIGN(message_at(batch, batch->n - 1)->nlmsg_len);
-}
-
-size_t netlink_batch_bytes(struct netlink_batch *batch)
-{
-	close_message(batch);
-	return batch->len;
+	if (batch->n == 0)
+		return 0;
+	return batch->items[batch->n - 1].at +
+	       NLMSG_ALIGN(message_at(batch, batch->n - 1)->nlmsg_len);
 }
 
 struct nlmsghdr *netlink_batch_add(struct netlink_batch *batch, uint16_t type, uint16_t flags,
 				   size_t extra, netlink_name name, const void *object)
 {
+	size_t at = netlink_batch_bytes(batch);
 	struct nlmsghdr *message;
 
-	close_message(batch);
-	VEC_RESERVE(batch->data, batch->cap, batch->len + NETLINK_MESSAGE_MAX);
+	VEC_RESERVE(batch->data, batch->cap, at + NETLINK_MESSAGE_MAX);
 	*VEC_PUSH(batch->items, batch->n, batch->cap_items) =
-		(struct netlink_item){ .at = batch->len, .name = name, .object = object };
-	message = netlink_request(batch->data + batch->len, type, extra);
+		(struct netlink_item){ .at = at, .name = name, .object = object };
+	message = netlink_request(batch->data + at, type, extra);
 	message->nlmsg_flags = flags | NLM_F_REQUEST;
 	return message;
 }
@@ -341,7 +335,7 @@ static void run_datagram(struct netlink_batch *batch, size_t from, size_t to, si
 			 uint32_t base_seq, struct err *first)
 {
 	size_t start = batch->items[from].at;
-	size_t end = to == batch->n ? batch->len : batch->items[to].at;
+	size_t end = to == batch->n ? netlink_batch_bytes(batch) : batch->items[to].at;
 	struct netlink_cursor answers = { batch->nl, INT_MAX };
 	bool complete = false;
 	int result;
@@ -374,15 +368,14 @@ int netlink_batch_run(struct netlink_batch *batch, struct err *err)
 {
 	uint32_t base_seq = batch->nl->seq + 1;
 	struct err first = { 0 };
-	size_t from = 0;
+	size_t from = 0, len = netlink_batch_bytes(batch);
 
-	close_message(batch);
 	batch->failed = 0;
 	batch->nl->seq += (uint32_t)batch->n;
 	for (size_t i = 0; i < batch->n; i++)
 		message_at(batch, i)->nlmsg_seq = base_seq + (uint32_t)i;
 	if (batch->whole) {
-		int size = batch->len < INT_MAX / 2 ? (int)batch->len : INT_MAX / 2;
+		int size = len < INT_MAX / 2 ? (int)len : INT_MAX / 2;
 
 		/* A transaction is one datagram, which must fit into the socket's queue. */
 		if (size > QUEUE_SIZE)
@@ -402,7 +395,7 @@ int netlink_batch_run(struct netlink_batch *batch, struct err *err)
 		run_datagram(batch, from, to, to - 1, base_seq, &first);
 		from = to;
 	}
-	batch->n = batch->len = 0;
+	batch->n = 0;
 	if (batch->failed == 0)
 		return 0;
 	return err_set(err, first.code, "%s", first.text);

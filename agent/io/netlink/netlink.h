@@ -87,14 +87,14 @@ struct netlink_batch {
 	 * first and last messages mark the beginning and the end. */
 	bool whole;
 	uint8_t *data;
-	size_t len, cap;
+	size_t cap;
 	size_t n, cap_items;
 	struct netlink_item *items; /* one per message */
 	uint32_t failed;            /* messages refused in the last run */
 };
 
 void netlink_batch_done(struct netlink_batch *batch);
-size_t netlink_batch_bytes(struct netlink_batch *batch);
+size_t netlink_batch_bytes(const struct netlink_batch *batch);
 
 /* Append a message and return it, to be filled with libmnl until the next call, with at most
  * NETLINK_MESSAGE_MAX bytes. extra: size of the family header, zeroed, at

@@ -192,14 +192,9 @@ static void on_link(struct kernel *kernel, const struct nlmsghdr *message,
 static void learn_mac(struct kernel *kernel, const struct rtnl_neigh *neigh,
 		      struct kernel_notices *news)
 {
-	const struct kernel_pod *pod = kernel_pod_on(&kernel->pods, neigh->ifindex);
-	struct mac before;
+	const struct kernel_pod *pod = kernel_pods_learn(&kernel->pods, neigh);
 
-	if (!pod)
-		return;
-	before = pod->mac;
-	kernel_pods_learn(&kernel->pods, neigh);
-	if (!pod->want.ipv6 || memcmp(&before, &pod->mac, sizeof(before)) == 0)
+	if (!pod || !pod->want.ipv6)
 		return;
 	kernel_note_mac(kernel, pod);
 	news->drift = true;

@@ -157,11 +157,13 @@ void kernel_pods_replace(struct kernel_pods *pods, size_t n, const struct want_p
 	}
 }
 
-void kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh)
+struct kernel_pod *kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh)
 {
 	struct kernel_pod *pod = kernel_pod_on(pods, neigh->ifindex);
 
-	if (pod && ip_to4(&neigh->ip) == pod->want.ip &&
-	    (neigh->state & (NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE)))
-		pod->mac = neigh->mac;
+	if (!pod || ip_to4(&neigh->ip) != pod->want.ip || mac_eq(&pod->mac, &neigh->mac) ||
+	    !(neigh->state & (NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE)))
+		return NULL;
+	pod->mac = neigh->mac;
+	return pod;
 }

@@ -106,8 +106,9 @@ struct kernel_pod *kernel_pod_named(const struct kernel_pods *pods, const char *
 struct kernel_pod *kernel_pod_on(const struct kernel_pods *pods, uint32_t ifindex);
 /* Returns the pod's position in by[KERNEL_BY_IP], or pods->n. */
 size_t kernel_pod_position(const struct kernel_pods *pods, uint32_t ip);
-/* If this is a pod's neighbour as ARP has left it, remembers the MAC. */
-void kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh);
+/* If this is a pod's neighbour as ARP has left it, remembers the MAC. Returns the pod if its MAC
+ * has changed, or NULL. */
+struct kernel_pod *kernel_pods_learn(struct kernel_pods *pods, const struct rtnl_neigh *neigh);
 
 /* ---- the desired state (desired.c) */
 

@@ -96,7 +96,7 @@ void kernel_table_want_all(struct kernel_pass *pass)
 	struct want_nexthop nexthop;
 
 	want_settings(kernel);
-	nft_forget_members(kernel->nft);
+	nft_forget_peers_and_pods(kernel->nft);
 	for (size_t cursor = 0;
 	     nexthops->next(nexthops->nexthops, &cursor, &nexthop) && !nexthop.run.len;)
 		if (nexthop.dst.len) {
@@ -116,7 +116,6 @@ void kernel_table_want_all(struct kernel_pass *pass)
 		want_no_vxlan(pass, false);
 	}
 	kernel->ports.knows_ips = false;
-	nft_forget_pods(kernel->nft);
 	for (size_t i = 0; i < kernel->pods.n; i++) {
 		const struct want_pod *pod = &kernel->pods.by[KERNEL_BY_NAME].items[i]->want;
 

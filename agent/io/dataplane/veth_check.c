@@ -107,7 +107,7 @@ bool pod_check_is_sandbox(const struct pod_iface *iface, bool has_packet_socket)
 
 /* ---- CHECK */
 
-static int check_interface(struct pod_iface *iface, const struct pod_check *check, struct err *err)
+static int check_inside(struct pod_iface *iface, const struct pod_check *check, struct err *err)
 {
 	const char *name = check->pod->pod_if, *error;
 	char mac[TEXT_MAC_MAX];
@@ -129,29 +129,12 @@ static int check_interface(struct pod_iface *iface, const struct pod_check *chec
 	return 0;
 }
 
-static int check_inside(struct netlink *host, uint32_t host_ifindex, const struct pod_check *check,
-			struct err *err)
-{
-	const struct attach_pod *pod = check->pod;
-	struct pod_iface iface = { .ifindex = pod_check_peer(host, host_ifindex, check->netns_fd),
-				   .ips = { ip_from4(pod->ip), pod->ip6 } };
-	int result;
-
-	if (iface.ifindex == 0)
-		return err_refuse(err, ENODEV, "%s of the pod is in another network namespace",
-				  pod->pod_if);
-	result = netlink_borrow(&iface.inside, check->route_fd, err);
-	if (result == 0)
-		result = check_interface(&iface, check, err);
-	netlink_close(&iface.inside);
-	return result;
-}
-
 int pod_check(const struct pods_sockets *host, const struct pod_check *check, struct err *err)
 {
 	const struct attach_pod *pod = check->pod;
 	uint32_t ifindex = pods_ifindex(host->route, pod->host_if);
 	struct want_pod want = attach_pod_want(pod);
+	struct pod_iface iface = { .ips = { ip_from4(pod->ip), pod->ip6 } };
 	struct rtnl_route route;
 	struct rtnl_link link;
 	int result;
@@ -168,5 +151,14 @@ int pod_check(const struct pods_sockets *host, const struct pod_check *check, st
 	result = shaping_check(host->route, &want, ifindex, err);
 	if (result < 0 || check->route_fd < 0)
 		return result;
-	return check_inside(host->route, ifindex, check, err);
+
+	iface.ifindex = pod_check_peer(host->route, ifindex, check->netns_fd);
+	if (iface.ifindex == 0)
+		return err_refuse(err, ENODEV, "%s of the pod is in another network namespace",
+				  pod->pod_if);
+	result = netlink_borrow(&iface.inside, check->route_fd, err);
+	if (result == 0)
+		result = check_inside(&iface, check, err);
+	netlink_close(&iface.inside);
+	return result;
 }

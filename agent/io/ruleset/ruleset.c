@@ -178,12 +178,6 @@ void nft_want_encrypted(struct nft *nft, struct prefix run, bool wanted)
 	}
 }
 
-void nft_forget_members(struct nft *nft)
-{
-	for (enum nft_set set = NFT_MEMBERS; set <= NFT_ENCRYPTED6; set++)
-		nft_elements_want_none(&nft->sets[set]);
-}
-
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted)
 {
 	struct ip ip6 = nft_ip6_of(&nft->settings, ip);
@@ -196,8 +190,10 @@ void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted
 		nft_elements_want(&nft->sets[NFT_PODS6], key, wanted);
 }
 
-void nft_forget_pods(struct nft *nft)
+void nft_forget_peers_and_pods(struct nft *nft)
 {
+	for (enum nft_set set = NFT_MEMBERS; set <= NFT_ENCRYPTED6; set++)
+		nft_elements_want_none(&nft->sets[set]);
 	nft_elements_want_none(&nft->sets[NFT_PODS]);
 	nft_elements_want_none(&nft->sets[NFT_PODS6]);
 }

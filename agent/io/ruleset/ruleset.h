@@ -61,11 +61,12 @@ void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wante
 void nft_want_nic(struct nft *nft, const struct mac *nic, bool wanted);
 /* Likewise blocks that only WireGuard may carry. */
 void nft_want_encrypted(struct nft *nft, struct prefix run, bool wanted);
-void nft_forget_members(struct nft *nft); /* clears what the three functions above have set */
 
 /* A host veth and the address that it may send from. */
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted);
-void nft_forget_pods(struct nft *nft);
+
+/* Clears what the four functions above have set. */
+void nft_forget_peers_and_pods(struct nft *nft);
 
 /* Replaces all hostPorts. nft_filter_is_due() is true afterwards. */
 void nft_want_ports(struct nft *nft, const struct port_mappings *mappings);

@@ -9,6 +9,7 @@
 #include <net/if.h>
 #include <stdio.h>
 
+#include "base/bytes.h"
 #include "io/firewall/eval.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
@@ -276,24 +277,18 @@ void nft_capture_close(struct nft_capture *capture)
 
 /* ---- parts of a report */
 
-static void append_header(struct nft_capture_header *header, const struct nlattr *attr)
-{
-	size_t len = attr ? mnl_attr_get_payload_len(attr) : 0;
-
-	if (len == 0 || len > sizeof(header->data) - header->len)
-		return;
-	memcpy(header->data + header->len, mnl_attr_get_payload(attr), len);
-	header->len += len;
-}
-
 /* Only the first report from each base chain has the headers. */
 static void read_header(const struct report *report, struct nft_capture_header *header)
 {
-	if (!report->at[NFTA_TRACE_NETWORK_HEADER])
+	struct bytes network = attr_bytes(report->at[NFTA_TRACE_NETWORK_HEADER]);
+	struct bytes transport = attr_bytes(report->at[NFTA_TRACE_TRANSPORT_HEADER]);
+	struct writer w = writer_to(header->data, sizeof(header->data));
+
+	if (!network.data)
 		return;
-	header->len = 0;
-	append_header(header, report->at[NFTA_TRACE_NETWORK_HEADER]);
-	append_header(header, report->at[NFTA_TRACE_TRANSPORT_HEADER]);
+	writer_put(&w, network.data, network.len);
+	writer_put(&w, transport.data, transport.len);
+	header->len = w.len;
 }
 
 static void read_device(const struct nlattr *attr, char name[static IF_NAMESIZE])

@@ -15,11 +15,6 @@ static uint64_t bit_mask(size_t bit)
 	return UINT64_C(1) << (bit % WORD_BITS);
 }
 
-void bitmap_init(struct bitmap *bitmap)
-{
-	*bitmap = (struct bitmap){ 0 };
-}
-
 void bitmap_done(struct bitmap *bitmap)
 {
 	free(bitmap->words);

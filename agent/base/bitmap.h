@@ -14,7 +14,7 @@ struct bitmap {
 
 #define BITMAP_NONE SIZE_MAX
 
-void bitmap_init(struct bitmap *bitmap);
+/* A zeroed bitmap is empty. */
 void bitmap_done(struct bitmap *bitmap);
 
 void bitmap_set(struct bitmap *bitmap, size_t bit);

@@ -480,7 +480,7 @@ static struct ledger *keep_value(const struct ledger *ledger)
 {
 	struct ledger *copy = xcalloc(1, sizeof(*copy));
 
-	ledger_init(copy);
+	*copy = (struct ledger){ 0 };
 	ledger_copy(copy, ledger);
 	return copy;
 }
@@ -507,7 +507,7 @@ static void feed_from(struct world *world, const struct chosen *chosen, struct l
 	struct feed feed;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	receiver_init(&receiver);
+	receiver = (struct ledger_receiver){ 0 };
 	receiver_restart(&receiver, copy->version);
 	for (int turns = 0; copy->version < newest->version && turns < 10000; turns++) {
 		uint64_t times = world_chance(world, RNG_CHECK, 10) ? 2 : 1;
@@ -550,6 +550,6 @@ void chosen_replay(struct world *world, struct chosen *chosen, const struct ledg
 		ledger_copy(from, newest);
 	} else if (world_chance(world, RNG_CHECK, 20)) {
 		ledger_done(from);
-		ledger_init(from);
+		*from = (struct ledger){ 0 };
 	}
 }

@@ -11,7 +11,6 @@ struct policies *policies_new(void)
 {
 	struct policies *policies = xcalloc(1, sizeof(*policies));
 
-	bitmap_init(&policies->known);
 	policies->too_many = true;
 	return policies;
 }

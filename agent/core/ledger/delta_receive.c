@@ -167,11 +167,6 @@ static void end_transaction(struct ledger *ledger, bool keep)
 
 /* ---- from a neighbour */
 
-void receiver_init(struct ledger_receiver *receiver)
-{
-	*receiver = (struct ledger_receiver){ 0 };
-}
-
 void receiver_done(struct ledger_receiver *receiver)
 {
 	ledger_done(&receiver->held);

@@ -51,7 +51,6 @@ struct ledger {
 	struct ledger_undo *undo; /* owned; NULL between the core's steps (private.h) */
 };
 
-void ledger_init(struct ledger *ledger);
 void ledger_done(struct ledger *ledger);
 /* `to` is initialised; its content is replaced. */
 void ledger_copy(struct ledger *to, const struct ledger *from);
@@ -163,7 +162,6 @@ enum receiver_result {
 	RECEIVER_FORGED,  /* a wrong signature, or a full copy that does not give its root */
 };
 
-void receiver_init(struct ledger_receiver *receiver);
 void receiver_done(struct ledger_receiver *receiver);
 /* Forget what is held. after: the version that the ledger shows, never receiver_wants(), which
  * counts what is forgotten here; or 0: a full copy is wanted, to replace what the ledger shows. */

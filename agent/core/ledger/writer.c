@@ -53,7 +53,6 @@ struct leader *leader_new(void)
 	leader->state = LEADER_SILENT;
 	leader->not_before.ms = INT64_MIN;
 	leader_log_init(&leader->log);
-	ledger_init(&leader->next);
 	return leader;
 }
 

@@ -70,7 +70,6 @@ struct conn *conns_add(struct conns *conns, uint32_t id, bool dialled,
 	for (int table = 0; table < TABLE_COUNT; table++)
 		conn->exchanges[table].differ_since = instant_never();
 	conn->ledger_behind_since = instant_never();
-	receiver_init(&conn->feed.receiver);
 	*VEC_PUSH(conns->items, conns->n, conns->cap) = conn;
 	return conn;
 }

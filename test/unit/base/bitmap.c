@@ -10,7 +10,7 @@ static void empty(void)
 {
 	struct bitmap bitmap;
 
-	bitmap_init(&bitmap);
+	bitmap = (struct bitmap){ 0 };
 	CHECK(!bitmap_any(&bitmap));
 	CHECK(!bitmap_test(&bitmap, 0));
 	CHECK(!bitmap_test(&bitmap, SIZE_MAX));
@@ -25,7 +25,7 @@ static void word_edges(void)
 	struct bitmap bitmap;
 	size_t bit = 0;
 
-	bitmap_init(&bitmap);
+	bitmap = (struct bitmap){ 0 };
 	for (size_t i = 0; i < 6; i++)
 		bitmap_set(&bitmap, edges[i]);
 	for (size_t i = 0; i < 6; i++) {
@@ -48,7 +48,7 @@ static void random_moves(void)
 	size_t count = 0, seen = 0;
 
 	prng_seed(&prng, 1);
-	bitmap_init(&bitmap);
+	bitmap = (struct bitmap){ 0 };
 	for (int i = 0; i < 20000; i++) {
 		size_t bit = prng_below(&prng, BITS);
 

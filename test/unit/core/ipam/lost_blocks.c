@@ -134,7 +134,7 @@ static void a_view_from_before_the_grant_isolates_nothing(void)
 
 	cluster_init(&cluster);
 	carry_out(&cluster);
-	ledger_init(&before);
+	before = (struct ledger){ 0 };
 	ledger_copy(&before, &door->ledger);
 	carry_out(&cluster);
 	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
@@ -209,7 +209,7 @@ static void lose_commands(size_t n_lost)
 	uint32_t block;
 
 	cluster_init(&cluster);
-	ledger_init(&before);
+	before = (struct ledger){ 0 };
 	for (size_t left = 2; left > 0; left--) {
 		if (left == n_lost)
 			ledger_copy(&before, &door->ledger);

@@ -53,7 +53,7 @@ static enum receiver_result transfer(struct ledger *to, const struct ledger *fro
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	receiver_init(&receiver);
+	receiver = (struct ledger_receiver){ 0 };
 	while (result == RECEIVER_MORE) {
 		ledger_feed_next(from, 0, feed.cursor, max_bytes, &arena, &feed);
 		if (lie)

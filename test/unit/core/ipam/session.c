@@ -503,7 +503,7 @@ static void a_row_with_another_nonce_confirms_no_block(void)
 	struct ledger before;
 
 	cluster_init(&cluster);
-	ledger_init(&before);
+	before = (struct ledger){ 0 };
 	ledger_copy(&before, &door->ledger);
 	carry_out(&cluster);
 	ledger_done(&door->ledger);

@@ -38,15 +38,15 @@ static void scene_init(struct scene *scene, unsigned view_versions, unsigned ver
 	memset(scene, 0, sizeof(*scene));
 	arena_init(&scene->arena, ARENA_UNLIMITED);
 	history_init(&scene->history, 77, 20);
-	ledger_init(&scene->view);
+	scene->view = (struct ledger){ 0 };
 	if (view_versions > 0) {
 		history_run(&scene->history, view_versions);
 		ledger_copy(&scene->view, &scene->history.ledger);
 	}
 	history_run(&scene->history, versions);
-	ledger_init(&scene->before);
+	scene->before = (struct ledger){ 0 };
 	ledger_copy(&scene->before, &scene->view);
-	receiver_init(&scene->receiver);
+	scene->receiver = (struct ledger_receiver){ 0 };
 	ledger_feed_next(&scene->history.ledger, scene->view.version, 0, 1 << 20, &scene->arena,
 			 &scene->feed);
 	REQUIRE(scene->feed.complete && scene->feed.rows.n_peers > 2 &&
@@ -224,7 +224,7 @@ static void an_older_end_does_not_complete_newer_rows(void)
 	struct feed feed;
 
 	scene_init(&scene, 40, 60);
-	ledger_init(&older);
+	older = (struct ledger){ 0 };
 	ledger_copy(&older, &scene.history.ledger);
 	history_run(&scene.history, 200);
 	ledger_feed_next(&scene.history.ledger, 41, 0, 1, &scene.arena, &feed);
@@ -288,7 +288,7 @@ static void a_liar_cannot_make_us_hold_more_than_a_ledger(void)
 	feed.root = view.root;
 	feed.signature = view.signature;
 	view.version = 1;
-	receiver_init(&receiver);
+	receiver = (struct ledger_receiver){ 0 };
 	receiver_restart(&receiver, 0);
 	for (; result == RECEIVER_MORE && n < 2 * MEMBERS_MAX; n++) {
 		snprintf(name, sizeof(name), "node-%u", n * 7919 % 100003);

@@ -102,8 +102,8 @@ static void one_version_is_never_split(void)
 	struct feed feed;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	ledger_init(&view);
-	receiver_init(&receiver);
+	view = (struct ledger){ 0 };
+	receiver = (struct ledger_receiver){ 0 };
 	must(&ledger, attach_of(1, "node-a", 0, 1, 1));
 	must(&ledger, acquire_of(1, 2, 1, 16));
 	must(&ledger, command_of(1, 2, 2, COMMAND_LEAVE));
@@ -293,8 +293,8 @@ static void a_broken_transfer_resumes(void)
 	arena_init(&arena, ARENA_UNLIMITED);
 	history_init(&history, 9, 18);
 	history_run(&history, 400);
-	ledger_init(&view);
-	receiver_init(&receiver);
+	view = (struct ledger){ 0 };
+	receiver = (struct ledger_receiver){ 0 };
 	for (int i = 0; i < 3; i++) {
 		feed = next(&history.ledger, receiver_wants(&receiver, &view), 500, &arena);
 		CHECK_INT(receiver_feed(&receiver, &view, &feed), RECEIVER_MORE);

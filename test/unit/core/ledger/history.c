@@ -129,7 +129,7 @@ static void send(struct watch *watch, const struct command *command)
 	struct reply reply;
 	bool acted;
 
-	ledger_init(&before);
+	before = (struct ledger){ 0 };
 	ledger_copy(&before, &watch->history.ledger);
 	acted = ledger_apply(&watch->history.ledger, command, &reply);
 	if (acted) {

@@ -64,8 +64,8 @@ static void an_empty_ledger_answers(void)
 {
 	struct ledger ledger, copy;
 
-	ledger_init(&ledger);
-	ledger_init(&copy);
+	ledger = (struct ledger){ 0 };
+	copy = (struct ledger){ 0 };
 	CHECK(!ledger_peer(&ledger, "node"));
 	CHECK(!row_by_number(&ledger, 1));
 	CHECK_UINT(digest_from_scratch(&ledger), 0);
@@ -222,7 +222,7 @@ static void copies_are_independent(void)
 	history_init(&small, 6, 22);
 	history_run(&large, 300);
 	history_run(&small, 40);
-	ledger_init(&copy);
+	copy = (struct ledger){ 0 };
 	for (int i = 0; i < 6; i++) {
 		struct history *from = i % 2 ? &large : &small;
 		uint64_t digest = from->ledger.digest;

@@ -242,7 +242,7 @@ static void life_after_a_partial_value(void)
 	attach_many(desk, 500, 1, 0);
 	CHECK(!desk->replace && desk->records[0].write > partial);
 	desk_stored(desk, 0);
-	ledger_init(&value);
+	value = (struct ledger){ 0 };
 	ledger_copy(&value, leader_value(desk->leader));
 	desk_free(desk);
 

@@ -398,7 +398,7 @@ static void restart_with_route(struct found_route *route, unsigned number)
 
 	route->hop = nexthops_hop_of(&door.core->route.forwarding.nexthops, &uid);
 	route->dst = (struct prefix){ node_ip_of(PEER) - 1, BLOCK_LEN };
-	ledger_init(&view);
+	view = (struct ledger){ 0 };
 	ledger_copy(&view, &door.core->node.view);
 	ledger_done(&door.ledger);
 	door.ledger = view;

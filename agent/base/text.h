@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "base/err.h"
 
@@ -90,3 +91,13 @@ int text_parse_path(const char *text, char *ret, size_t max, struct err *err);
  * guess would mislead. */
 size_t guess_name(const char *typed, size_t len, const void *table, size_t n,
 		  const char *(*name)(const void *table, size_t i));
+
+static inline bool begins_with(const char *text, const char *head)
+{
+	return strncmp(text, head, strlen(head)) == 0;
+}
+
+static inline const char *plural(size_t n)
+{
+	return n == 1 ? "" : "s";
+}

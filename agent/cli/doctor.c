@@ -125,8 +125,7 @@ static const char *verdict_of(struct doctor_report *report)
 	size_t faults = count_level(report, FINDING_FAULT);
 
 	if (faults > 0)
-		return arena_printf(report->arena, "%zu fault%s found", faults,
-				    faults == 1 ? "" : "s");
+		return arena_printf(report->arena, "%zu fault%s found", faults, plural(faults));
 	return count_level(report, FINDING_UNSEEN) ? "no fault found, but not all could be seen"
 						   : "no fault found";
 }

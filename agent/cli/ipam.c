@@ -67,11 +67,6 @@ static struct usage count_usage(const Weft__Local__Status *status)
 	return usage;
 }
 
-static const char *plural(size_t n)
-{
-	return n == 1 ? "" : "s";
-}
-
 static int owner_rank(const Weft__Local__Peer *peer)
 {
 	return peer->connection == PEER_CONN_SELF ? 0 : is_down(peer) ? 1 : 2;

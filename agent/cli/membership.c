@@ -17,7 +17,7 @@ static void confirm_leave(const Weft__Local__Status *status)
 		"%s owns %u block%s of addresses.\n"
 		"Its name becomes free at once, its blocks after half a minute.\n"
 		"No pod can start here until weftd is restarted and joins again.\n",
-		status->name, status->blocks_own, status->blocks_own == 1 ? "" : "s");
+		status->name, status->blocks_own, plural(status->blocks_own));
 	if (status->is_leader)
 		fprintf(stderr, "It is the leader: another node must take over the ledger.\n");
 	client_confirm("Leave the cluster?");
@@ -90,7 +90,7 @@ static void confirm_forget(const Weft__Local__Peer *peer, bool stolen)
 		"Its name becomes free at once, its blocks after 10 minutes. If pods still run\n"
 		"there, they lose their network at once: drain the node, or recreate them.\n"
 		"Other pods may get their addresses after those 10 minutes.\n",
-		peer->name, liveness_name(peer->state), peer->blocks, peer->blocks == 1 ? "" : "s");
+		peer->name, liveness_name(peer->state), peer->blocks, plural(peer->blocks));
 	if (stolen)
 		fprintf(stderr, "Its present identity is banned for ever.\n");
 	client_confirm("Forget this node?");
@@ -147,7 +147,7 @@ static void confirm_adopt(const Weft__Local__Status *status)
 		"A pod keeps its address if that block is free there. Other pods lose their\n"
 		"network and must restart; they will be named. No pod here reaches the old\n"
 		"cluster's nodes until those have moved too.\n",
-		status->name, status->n_pods, status->n_pods == 1 ? "" : "s");
+		status->name, status->n_pods, plural(status->n_pods));
 	if (status->is_leader)
 		fprintf(stderr, "This node is the leader: the old cluster's ledger is deleted.\n");
 	client_confirm("Move this node?");

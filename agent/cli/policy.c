@@ -101,7 +101,7 @@ static const char *format_packets(struct arena *arena, uint64_t packets)
 static const char *format_rules(struct arena *arena, bool isolates, uint32_t n_rules)
 {
 	if (isolates && n_rules > 0)
-		return arena_printf(arena, "%u rule%s", n_rules, n_rules == 1 ? "" : "s");
+		return arena_printf(arena, "%u rule%s", n_rules, plural(n_rules));
 	return isolates ? "closed" : "-";
 }
 
@@ -277,7 +277,7 @@ static enum exit_status run_load(const struct call *call)
 	} else {
 		show_line("this node now has %zu polic%s and %zu namespace%s", loading.n_policies,
 			  loading.n_policies == 1 ? "y" : "ies", n_namespaces,
-			  n_namespaces == 1 ? "" : "s");
+			  plural(n_namespaces));
 	}
 	policy_end_output(call, json);
 	return EXIT_OK;

@@ -814,7 +814,7 @@ static void print_score(const struct test_score *score, cJSON *json)
 	show_colour(score->failed ? SHOW_BAD : score->untested ? SHOW_WARN : SHOW_GOOD);
 	if (score->silent_nodes)
 		show_line("%zu passed, %zu failed, %zu node%s not tested", score->passed,
-			  score->failed, score->silent_nodes, score->silent_nodes == 1 ? "" : "s");
+			  score->failed, score->silent_nodes, plural(score->silent_nodes));
 	else
 		show_line("%zu passed, %zu failed", score->passed, score->failed);
 	show_colour(SHOW_PLAIN);

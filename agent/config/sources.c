@@ -54,11 +54,6 @@ const char *options_conf_path(const struct options_sources *sources)
 	return is_reset(sources) && !value_given(sources, "state") ? OPTIONS_CONF : "";
 }
 
-static bool begins_with(const char *text, const char *head)
-{
-	return strncmp(text, head, strlen(head)) == 0;
-}
-
 /* A reset needs only the directories: a wrong value of another setting must not stop it. A file may
  * not request a reset, because the reset would be repeated at each start. */
 static bool is_used(const char *variable, bool reset)

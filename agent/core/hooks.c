@@ -308,7 +308,6 @@ static void connect_policy(struct core *core, struct policy_ctx *ctx)
 	ctx->settings = &core->node.settings;
 	ctx->view = &core->node.view;
 	ctx->members = &core->member.members;
-	ctx->backpressure = &core->member.backpressure;
 	ctx->conns = &core->member.conns;
 	ctx->blocks = &core->ipam.blocks;
 	ctx->ipv6 = &core->ipam.ipv6;

@@ -251,7 +251,7 @@ static void check_absent(struct doctor_ctx *ctx)
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("%s has been down for %ju h, and owns %u block%s", peer->name,
 				    (uintmax_t)(peer->since_ms / DOWN_LONG_MS), peer->blocks,
-				    peer->blocks == 1 ? "" : "s"),
+				    plural(peer->blocks)),
 			.effect = "no other node can use these addresses",
 			.advice = "forget it only if it is gone for good, and runs no pods",
 			.command = hint_is_plain(peer->name) ? FMT("weftctl forget %s", peer->name)

@@ -71,11 +71,6 @@ static inline bool streq(const char *text, const char *word)
 	return strcmp(text, word) == 0;
 }
 
-static inline bool begins_with(const char *text, const char *head)
-{
-	return strncmp(text, head, strlen(head)) == 0;
-}
-
 /* Appends a finding. The caller assigns all of it, and doctor.c then sets `check`. */
 struct finding *doctor_add(struct doctor_ctx *ctx);
 /* Returns NULL, so that a check can end with it. */

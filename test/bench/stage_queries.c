@@ -49,7 +49,7 @@ struct query_answer stage_make_answer(struct stage *stage, uint32_t number, cons
 				      struct sign_key key, const struct query_question *question)
 {
 	const struct core *leader = stage->cores[0];
-	struct query_answer answer = { *uid, gossip_row(&leader->member, uid)->epoch };
+	struct query_answer answer = { *uid, ledger_member(&leader->node.view, uid)->epoch };
 	struct query_facts facts = query_no_facts();
 	struct statement statement;
 

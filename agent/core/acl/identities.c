@@ -91,11 +91,6 @@ static void write_port(struct writer *w, struct named_port port)
 	writer_be16(w, port.number);
 }
 
-static int compare_labels(const void *a, const void *b)
-{
-	return strcmp(((const struct label *)a)->key, ((const struct label *)b)->key);
-}
-
 struct bytes identity_pack(const struct pod_identity *identity, struct arena *arena)
 {
 	uint8_t buffer[IDENTITY_BYTES_MAX];

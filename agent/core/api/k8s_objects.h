@@ -35,6 +35,12 @@ struct label {
 	const char *key, *value;
 };
 
+/* Orders labels by key, for qsort(). */
+static inline int compare_labels(const void *a, const void *b)
+{
+	return strcmp(((const struct label *)a)->key, ((const struct label *)b)->key);
+}
+
 struct labels {
 	size_t n;
 	const struct label *items; /* in order of key, each key once */

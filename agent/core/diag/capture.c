@@ -96,7 +96,7 @@ static const char *why_not_capture(struct diag_ctx *ctx, const struct conn *conn
 	const struct flow *flow = &ask->flow;
 	struct instant slow = { ctx->out->now.ms / CAPTURE_PACE_S };
 
-	if (!gossip_row(ctx->member, &conn->uid))
+	if (!ledger_member(ctx->view, &conn->uid))
 		return "it does not know the asking node as a member";
 	if (ctx->capture->wanted && !uid_eq(&ctx->capture->asker, &conn->uid) &&
 	    (ask->yields || !ctx->capture->yields))

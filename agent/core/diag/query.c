@@ -152,10 +152,10 @@ static void add_answer(struct diag_ctx *ctx, struct rows_index *index, struct qu
 
 static bool is_isolated(const struct diag_ctx *ctx)
 {
-	if (!gossip_row(ctx->member, &ctx->settings->uid))
+	if (!ledger_member(ctx->view, &ctx->settings->uid))
 		return true;
 	FOR_EACH_CONN (conn, ctx->conns)
-		if (conn->state == CONN_UP && gossip_row(ctx->member, &conn->uid))
+		if (conn->state == CONN_UP && ledger_member(ctx->view, &conn->uid))
 			return false;
 	return ctx->view->n_attached > 1;
 }
@@ -209,7 +209,7 @@ static struct query_report *query_rows(struct diag_ctx *ctx, const struct query_
 	report->rows[0].facts = copy_facts(ctx, &index, 0, own);
 	for (size_t i = 0; store && i < store->n; i++) {
 		const struct query_kept *kept = &store->items[i];
-		const struct peer_row *peer = gossip_row(ctx->member, &kept->uid);
+		const struct peer_row *peer = ledger_member(ctx->view, &kept->uid);
 		size_t row = peer ? index.row_of_peer[peer - view->peers] : NO_ROW;
 
 		if (peer && is_asked_for(asked, row) && is_shown(ctx, kept, number, since))
@@ -358,7 +358,7 @@ static void answer_waiters(struct diag_ctx *ctx)
 
 static void begin_flood(struct diag_ctx *ctx)
 {
-	const struct peer_row *row = gossip_row(ctx->member, &ctx->settings->uid);
+	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
 	struct queries *queries = ctx->queries;
 	struct query_question *question = &queries->question;
 	int64_t spread_ms = query_spread_ms(ctx), pause_ms = page_pause_ms(ctx);
@@ -484,7 +484,7 @@ void query_message(struct diag_ctx *ctx, struct conn *conn, const struct message
 	const struct query_answers *answers = &message->query_answers;
 	const struct queries *queries = ctx->queries;
 
-	if (!gossip_row(ctx->member, &conn->uid))
+	if (!ledger_member(ctx->view, &conn->uid))
 		return;
 	if (message->type == MESSAGE_QUERY)
 		query_relay_question(ctx, conn, &message->query);
@@ -503,7 +503,7 @@ static void advance_query(struct diag_ctx *ctx)
 
 	if (awaits_nobody(ctx) ||
 	    (is_time && (queries->phase == QUERY_DIRECT || queries->question.routine ||
-			 !gossip_row(ctx->member, &ctx->settings->uid)))) {
+			 !ledger_member(ctx->view, &ctx->settings->uid)))) {
 		end_query(ctx);
 		return;
 	}

@@ -173,7 +173,7 @@ void query_answer_statement(const struct query_id *id, const struct query_answer
 bool query_own_answer(struct diag_ctx *ctx, const struct query_question *question,
 		      struct query_answer *ret)
 {
-	const struct peer_row *row = gossip_row(ctx->member, &ctx->settings->uid);
+	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
 	struct query_facts facts = query_no_facts();
 	struct statement statement;
 	struct query_path path;
@@ -208,7 +208,7 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct query_id *id,
 			 const struct query_answer *answer)
 {
-	const struct peer_row *row = gossip_row(ctx->member, &answer->uid);
+	const struct peer_row *row = ledger_member(ctx->view, &answer->uid);
 	struct statement statement;
 
 	if (conn->state != CONN_UP || !row || row->epoch != answer->epoch ||
@@ -249,7 +249,8 @@ size_t query_flood(struct diag_ctx *ctx, const struct query_question *question,
 
 	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn == except || !conn_is_lasting(conn) ||
-		    !gossip_row(ctx->member, &conn->uid) || uid_eq(&conn->uid, &question->id.asker))
+		    !ledger_member(ctx->view, &conn->uid) ||
+		    uid_eq(&conn->uid, &question->id.asker))
 			continue;
 		query_send_question(ctx, conn, question);
 		n++;

@@ -39,7 +39,7 @@ static struct query_asker *keep_asker(struct diag_ctx *ctx, const struct uid *ui
 	if (known)
 		return known;
 	for (size_t i = 0; i < queries->n_askers; i++)
-		if (gossip_row(ctx->member, &queries->askers[i].uid))
+		if (ledger_member(ctx->view, &queries->askers[i].uid))
 			queries->askers[n++] = queries->askers[i];
 	queries->n_askers = n;
 	at = VEC_LOWER_BOUND(n, i, uid_cmp(&queries->askers[i].uid, uid) < 0);
@@ -129,7 +129,7 @@ static bool verify_flood(struct diag_ctx *ctx, struct conn *conn,
 	if (body.nonce != id->nonce || body.epoch != question->epoch)
 		return false;
 	query_question_statement(question, &ctx->node->cluster, &statement);
-	if (sign_verify(&gossip_row(ctx->member, &id->asker)->sign_pk, &statement,
+	if (sign_verify(&ledger_member(ctx->view, &id->asker)->sign_pk, &statement,
 			&question->signature))
 		return true;
 	conn_ban(ctx->conns, conn, "a forged query", ctx->out);

@@ -41,11 +41,6 @@ struct own_block *blocks_of_ip(const struct blocks *blocks, uint32_t ip)
 	return blocks_find(blocks, (ip - blocks->range.ip) / BLOCK_SIZE);
 }
 
-static uint64_t bit(uint32_t offset)
-{
-	return UINT64_C(1) << offset;
-}
-
 bool blocks_is_reserved(struct prefix range, uint32_t ip)
 {
 	return ip % BLOCK_SIZE == 1 || ip == range.ip || ip == prefix_last(range);
@@ -56,7 +51,7 @@ static void reserve_offsets(struct own_block *block, struct prefix range)
 	block->reserved = 0;
 	for (uint32_t offset = 0; offset < BLOCK_SIZE; offset++)
 		if (blocks_is_reserved(range, block->base + offset))
-			block->reserved |= bit(offset);
+			block->reserved |= offset_bit(offset);
 }
 
 void blocks_set_range(struct blocks *blocks, struct prefix range)
@@ -114,8 +109,8 @@ static uint32_t next_free(const struct own_block *block)
 
 static uint32_t take_offset(struct own_block *block, uint32_t offset)
 {
-	block->used |= bit(offset);
-	block->quarantined &= ~bit(offset);
+	block->used |= offset_bit(offset);
+	block->quarantined &= ~offset_bit(offset);
 	block->next = (uint8_t)((offset + 1) % BLOCK_SIZE);
 	block->empty_since = instant_never();
 	return block->base + offset;
@@ -173,9 +168,9 @@ bool blocks_alloc_exact(struct blocks *blocks, struct instant now, uint32_t ip)
 	uint32_t offset = ip % BLOCK_SIZE;
 
 	if (!block || !GUARD(exact_confirmed, gives(block)) ||
-	    !GUARD(exact_unused, !((block->reserved | block->used) & bit(offset))))
+	    !GUARD(exact_unused, !((block->reserved | block->used) & offset_bit(offset))))
 		return false;
-	if (block->quarantined & bit(offset) &&
+	if (block->quarantined & offset_bit(offset) &&
 	    !GUARD(exact_rested, min_quarantine_over(block, offset, now)))
 		return false;
 	blocks_use(blocks, ip);
@@ -188,8 +183,8 @@ void blocks_use(struct blocks *blocks, uint32_t ip)
 
 	if (!block)
 		return;
-	block->used |= bit(ip - block->base);
-	block->quarantined &= ~bit(ip - block->base);
+	block->used |= offset_bit(ip - block->base);
+	block->quarantined &= ~offset_bit(ip - block->base);
 	block->empty_since = instant_never();
 }
 
@@ -200,8 +195,8 @@ void blocks_free(struct blocks *blocks, uint32_t ip, struct instant now)
 
 	if (!block)
 		return;
-	block->used &= ~bit(offset);
-	block->quarantined |= bit(offset);
+	block->used &= ~offset_bit(offset);
+	block->quarantined |= offset_bit(offset);
 	block->freed_at[offset] = now;
 }
 
@@ -210,7 +205,7 @@ void blocks_untake(struct blocks *blocks, uint32_t ip)
 	struct own_block *block = blocks_of_ip(blocks, ip);
 
 	if (block)
-		block->used &= ~bit(ip - block->base);
+		block->used &= ~offset_bit(ip - block->base);
 }
 
 void blocks_end_quarantine(struct blocks *blocks, struct instant now)
@@ -223,7 +218,7 @@ void blocks_end_quarantine(struct blocks *blocks, struct instant now)
 
 			if (instant_reached(now,
 					    instant_add_ms(block->freed_at[offset], QUARANTINE_MS)))
-				block->quarantined &= ~bit(offset);
+				block->quarantined &= ~offset_bit(offset);
 		}
 		if (!block->used && !block->quarantined && instant_is_never(block->empty_since))
 			block->empty_since = now;

@@ -88,7 +88,7 @@ void client_settle(struct ipam_ctx *ctx)
 static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, enum command_op op,
 				struct conn **ret_conn)
 {
-	const struct peer_row *row = gossip_row(ctx->member, leader);
+	const struct peer_row *row = ledger_member(ctx->view, leader);
 
 	*ret_conn = NULL;
 	if (leader_is_active(ctx->node->leader) && !ctx->view->config.shared &&

@@ -42,7 +42,7 @@ void clock_ping(struct ipam_ctx *ctx, struct conn *conn, const struct ping *ping
 	conn->clock_known = ping->wall_s != 0;
 	conn->clock_ahead_s = (int32_t)(ping->wall_s - ctx->out->wall_s);
 	if (!clock->holds || !GUARD(clock_witness_recent, version >= clock->known_version) ||
-	    !GUARD(clock_witness_member, gossip_row(ctx->member, &conn->uid)))
+	    !GUARD(clock_witness_member, ledger_member(ctx->view, &conn->uid)))
 		return;
 	if (!clock->awaited_version || version < clock->awaited_version)
 		clock->awaited_version = version;

@@ -33,6 +33,12 @@ struct pod;
 
 /* ---- blocks.c */
 
+/* In a mask of a block, bit i stands for its address i. */
+static inline uint64_t offset_bit(uint64_t offset)
+{
+	return UINT64_C(1) << offset;
+}
+
 enum {
 	QUARANTINE_MS = 60000,
 	QUARANTINE_MIN_MS = 5000,

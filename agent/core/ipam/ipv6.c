@@ -209,7 +209,7 @@ static const char *warn_of_others(struct ipam_ctx *ctx)
 static const char *warn_of_pods(struct ipam_ctx *ctx, unsigned n, const char *what)
 {
 	return out_text(ctx->out, "%u pod%s here with %s: recreate %s ('weftctl pods' says which)",
-			n, n == 1 ? "" : "s", what, n == 1 ? "it" : "them");
+			n, plural(n), what, n == 1 ? "it" : "them");
 }
 
 size_t ipv6_warnings(struct ipam_ctx *ctx, const char *ret[static IPV6_WARNINGS_MAX])

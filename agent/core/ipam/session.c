@@ -108,8 +108,7 @@ void session_start(struct ipam_ctx *ctx)
 		session->continued = true;
 		out_log(ctx->out, TRACE_INFO,
 			"same boot, same session (epoch %llu) -> continuing with %zu block%s",
-			(unsigned long long)node->epoch, node->n_blocks,
-			node->n_blocks == 1 ? "" : "s");
+			(unsigned long long)node->epoch, node->n_blocks, plural(node->n_blocks));
 	}
 	session->seq = node->seq;
 	if (!go_on && !MUTANT(trustdisk))

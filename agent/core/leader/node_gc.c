@@ -12,7 +12,7 @@
 /* NULL: the session has ended. */
 static const struct peer_row *row_of(const struct leader_ctx *ctx, const struct unlisted *unlisted)
 {
-	const struct peer_row *row = gossip_row(ctx->member, &unlisted->uid);
+	const struct peer_row *row = ledger_member(ctx->view, &unlisted->uid);
 
 	return row && GUARD(unlisted_same_session, row->epoch == unlisted->epoch) ? row : NULL;
 }

@@ -36,7 +36,7 @@ static void note_alive(struct leader_ctx *ctx, struct session_check *session_che
 	if (had_rival(all, session_check->epoch))
 		return;
 	for (size_t i = all->n_rivalries; i-- > 0;) {
-		const struct peer_row *row = gossip_row(ctx->member, &all->rivalries[i].uid);
+		const struct peer_row *row = ledger_member(ctx->view, &all->rivalries[i].uid);
 
 		if (!row || row->epoch != all->rivalries[i].epoch)
 			all->rivalries[i] = all->rivalries[--all->n_rivalries];
@@ -82,7 +82,7 @@ static struct session_check *session_check_of(struct leader_ctx *ctx, const stru
 
 void session_checks_twin_refused(struct leader_ctx *ctx, const struct conn *conn)
 {
-	const struct peer_row *row = gossip_row(ctx->member, &conn->uid);
+	const struct peer_row *row = ledger_member(ctx->view, &conn->uid);
 
 	if (leader_is_active(ctx->node->leader) && row && !boot_eq(&row->boot, &conn->boot))
 		(void)session_check_of(ctx, row);

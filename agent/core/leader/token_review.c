@@ -137,7 +137,7 @@ bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct
 
 	*ret = (struct bytes){ 0 };
 	if (!ctx->settings->k8s ||
-	    !GUARD(token_if_needed, !gossip_row(ctx->member, &ctx->settings->uid)) ||
+	    !GUARD(token_if_needed, !ledger_member(ctx->view, &ctx->settings->uid)) ||
 	    !GUARD(token_for_leader, ledger_is_leader(ctx->view, to)))
 		return true;
 	if (all->own_len)
@@ -219,7 +219,7 @@ static bool may_be_plain(const struct leader_ctx *ctx, const char *name)
 enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source,
 				struct command *command, const char **ret_why)
 {
-	const struct peer_row *own = gossip_row(ctx->member, &command->uid);
+	const struct peer_row *own = ledger_member(ctx->view, &command->uid);
 	struct bytes token = command->attach.token;
 	const struct review *review;
 

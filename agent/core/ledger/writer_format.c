@@ -4,11 +4,6 @@
 
 #include "base/text.h"
 
-static const char *plural(size_t n)
-{
-	return n == 1 ? "" : "s";
-}
-
 static void log_attach(struct out *out, const struct command *command, const struct reply *reply)
 {
 	char at[TEXT_ENDPOINT_MAX];

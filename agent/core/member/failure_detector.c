@@ -66,7 +66,7 @@ static void review_health(struct member_ctx *ctx)
 static bool is_member_conn(const struct member_ctx *ctx, const struct conn *conn)
 {
 	return (conn->state == CONN_UP || conn->lost) && !conn->doubted &&
-	       gossip_row(ctx, &conn->uid);
+	       ledger_member(ctx->view, &conn->uid);
 }
 
 static bool is_lasting_member_conn(const struct member_ctx *ctx, const struct conn *conn)
@@ -131,7 +131,7 @@ static void end_doubt(struct detector *detector, size_t at)
 static bool may_suspect(const struct member_ctx *ctx, const struct member *member)
 {
 	return member && !member->suspicion && dial_is_candidate(ctx, member) &&
-	       gossip_row(ctx, &ctx->settings->uid) &&
+	       ledger_member(ctx->view, &ctx->settings->uid) &&
 	       instant_reached(ctx->out->now, ctx->detector.mute_until);
 }
 
@@ -253,7 +253,8 @@ const struct peer_row *detector_path_fault(const struct member_ctx *ctx, const s
 {
 	size_t at = find_doubt(&ctx->detector, uid);
 
-	return at < ctx->detector.n ? gossip_row(ctx, &ctx->detector.doubts[at].reached_by) : NULL;
+	return at < ctx->detector.n ? ledger_member(ctx->view, &ctx->detector.doubts[at].reached_by)
+				    : NULL;
 }
 
 /* ---- events */

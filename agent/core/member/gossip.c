@@ -11,11 +11,6 @@
 
 #include "core/api/ratelimit.h"
 
-const struct peer_row *gossip_row(const struct member_ctx *ctx, const struct uid *uid)
-{
-	return ledger_member(ctx->view, uid);
-}
-
 void gossip_whole_body(const struct member_ctx *ctx, const struct member *member,
 		       struct arena *arena, struct member_body *ret)
 {
@@ -211,7 +206,7 @@ static bool verify_record(struct member_ctx *ctx, struct conn *conn, const struc
 static void receive_record(struct member_ctx *ctx, struct conn *conn,
 			   const struct member_update *update, bool bulk)
 {
-	const struct peer_row *row = gossip_row(ctx, &update->uid);
+	const struct peer_row *row = ledger_member(ctx->view, &update->uid);
 	uint32_t slot = members_find(&ctx->members, &update->uid);
 	enum suspicion_result suspected;
 	int order;
@@ -275,7 +270,7 @@ static void move_mark(struct bitmap *marks, size_t from, size_t to)
 
 static void remove_if_ended(struct member_ctx *ctx, struct uid uid)
 {
-	const struct peer_row *row = gossip_row(ctx, &uid);
+	const struct peer_row *row = ledger_member(ctx->view, &uid);
 	uint32_t slot = members_find(&ctx->members, &uid);
 
 	if (slot == MEMBER_NONE ||

@@ -98,7 +98,7 @@ static bool newcomer_stays(const struct member_ctx *ctx, const struct conn *old,
 			   const struct conn *conn)
 {
 	bool ours_is_smaller = uid_cmp(&ctx->settings->uid, &conn->uid) < 0;
-	const struct peer_row *row = gossip_row(ctx, &conn->uid);
+	const struct peer_row *row = ledger_member(ctx->view, &conn->uid);
 
 	/* If two machines have one uid, the copy must not cut off the original (protocol.md 2.7).
 	 * But an agent whose session has ended must get the ledger, because it gives addresses

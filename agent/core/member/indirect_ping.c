@@ -45,7 +45,8 @@ void indirect_ping_asked(struct member_ctx *ctx, struct conn *conn, const struct
 							    .reachable = true });
 		return;
 	}
-	if (!member || !gossip_row(ctx, &conn->uid) || ctx->probes.n == INDIRECT_PING_MAX ||
+	if (!member || !ledger_member(ctx->view, &conn->uid) ||
+	    ctx->probes.n == INDIRECT_PING_MAX ||
 	    !pace_admit(&conn->questions_paced, PROBE_BURST, ctx->out->now))
 		return;
 	if (direct)

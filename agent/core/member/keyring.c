@@ -129,7 +129,8 @@ size_t keys_report(struct member_ctx *ctx, const struct status_key **ret)
 			continue;
 		gossip_body(ctx, member, &body);
 		for (size_t k = 0; k < n; k++)
-			count_holder(&shown[k], &body.keys, gossip_row(ctx, &member->uid)->name);
+			count_holder(&shown[k], &body.keys,
+				     ledger_member(ctx->view, &member->uid)->name);
 	}
 	count_unheard(ctx, shown, n);
 	*ret = shown;

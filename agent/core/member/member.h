@@ -510,8 +510,6 @@ struct member_hooks {
 /* Marks the record on all connections but one, which may be NULL. */
 void gossip_spread(struct member_ctx *ctx, uint32_t slot, const struct conn *except);
 
-/* NULL: this uid has no ATTACHED row. Every member has one. */
-const struct peer_row *gossip_row(const struct member_ctx *ctx, const struct uid *uid);
 void gossip_whole_body(const struct member_ctx *ctx, const struct member *member,
 		       struct arena *arena, struct member_body *ret);
 /* Like gossip_whole_body(), but without the list of faults, which needs an arena. */

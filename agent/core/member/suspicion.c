@@ -27,7 +27,7 @@ void suspicions_statement(const struct member_update *suspected, const struct uu
 static const struct peer_row *reporter_row(const struct member_ctx *ctx,
 					   const struct suspicion *suspicion)
 {
-	const struct peer_row *row = gossip_row(ctx, &suspicion->reporter);
+	const struct peer_row *row = ledger_member(ctx->view, &suspicion->reporter);
 
 	return row && memcmp(&row->sign_pk, &suspicion->key, sizeof(row->sign_pk)) == 0 ? row
 											: NULL;
@@ -51,7 +51,7 @@ static struct instant *reporter_pace(struct member_ctx *ctx, const struct peer_r
 
 bool suspicions_make(struct member_ctx *ctx, uint32_t slot)
 {
-	const struct peer_row *row = gossip_row(ctx, &ctx->settings->uid);
+	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
 	struct suspicion suspicion = { .reporter = ctx->settings->uid };
 	struct member_update suspected;
 	struct statement statement;
@@ -67,7 +67,7 @@ bool suspicions_make(struct member_ctx *ctx, uint32_t slot)
 	ctx->out->counters[METRIC_SUSPICIONS_MADE]++;
 	out_event(ctx->out, TRACE_WARN,
 		  "%s cannot be reached -> reported as suspect; its routes stay",
-		  gossip_row(ctx, &suspected.uid)->name);
+		  ledger_member(ctx->view, &suspected.uid)->name);
 	return true;
 }
 
@@ -110,7 +110,7 @@ enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *co
 static bool review_reporter(struct member_ctx *ctx, size_t at)
 {
 	struct suspicions *all = &ctx->suspicions;
-	const struct peer_row *row = gossip_row(ctx, &all->reporters[at].uid);
+	const struct peer_row *row = ledger_member(ctx->view, &all->reporters[at].uid);
 
 	if (row && row->epoch == all->reporters[at].epoch)
 		return false;

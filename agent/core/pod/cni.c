@@ -161,7 +161,7 @@ static void explain_no_address(const struct pod_ctx *ctx, struct answer *ret)
 			   "no free address: %u in use and %u quarantined of %u in %u block%s; no "
 			   "further block: %s",
 			   counts.used, counts.quarantined, counts.size, counts.confirmed,
-			   counts.confirmed == 1 ? "" : "s", why);
+			   plural(counts.confirmed), why);
 }
 
 /* Returns false if an ADD must fail at once, because waiting for an address would not help. */

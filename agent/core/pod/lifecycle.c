@@ -437,7 +437,7 @@ void lifecycle_start(struct pod_ctx *ctx, const struct host_veths *found)
 	if (ctx->pods->n || ctx->pods->log_records)
 		out_log(ctx->out, TRACE_INFO,
 			"%zu pod%s recorded before this agent started -> kept", ctx->pods->n,
-			ctx->pods->n == 1 ? "" : "s");
+			plural(ctx->pods->n));
 }
 
 /* ---- timers */

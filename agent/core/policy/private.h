@@ -30,11 +30,6 @@ struct slice_draft {
 	     offset##_left && (offset = (uint64_t)__builtin_ctzll(offset##_left), true); \
 	     offset##_left &= offset##_left - 1)
 
-static inline uint64_t offset_bit(uint64_t offset)
-{
-	return UINT64_C(1) << offset;
-}
-
 /* Builds the entries from the update and from `old`, which may be NULL. Returns false if an entry
  * is in neither, or if the signed hash does not match. */
 bool slice_draft_from(const struct slice_update *update, const struct slice *old,
@@ -251,7 +246,6 @@ struct policy_ctx {
 	const struct config *settings;
 	const struct ledger *view;
 	const struct members *members;
-	const struct backpressure *backpressure;
 	struct conns *conns;
 	const struct blocks *blocks;
 	const struct ipv6 *ipv6;

@@ -96,7 +96,7 @@ static void begin_round(struct route_ctx *ctx, struct direct_peer *peer)
 
 static void move_peer(struct route_ctx *ctx, struct direct_peer *peer)
 {
-	const char *name = gossip_row(ctx->member, &peer->uid)->name;
+	const char *name = ledger_member(ctx->view, &peer->uid)->name;
 
 	peer->on = !peer->on;
 	peer->n_against = 0;
@@ -141,7 +141,7 @@ void direct_run(struct route_ctx *ctx)
 		struct direct_peer *peer = &direct->peers[i];
 
 		if (instant_reached(ctx->out->now, peer->due) &&
-		    !gossip_row(ctx->member, &peer->uid)) {
+		    !ledger_member(ctx->view, &peer->uid)) {
 			remove_peer(ctx, i);
 			continue;
 		}

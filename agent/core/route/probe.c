@@ -74,7 +74,7 @@ static void log_path(struct route_ctx *ctx, const struct path *path, const struc
 		[UNREACHABLE_OUT] = "this node's packets do not reach it",
 		[UNREACHABLE_BOTH] = "packets pass in neither direction"
 	};
-	const char *name = gossip_row(ctx->member, &path->uid)->name;
+	const char *name = ledger_member(ctx->view, &path->uid)->name;
 	struct out *out = ctx->out;
 
 	if (path->state == PATH_UNREACHABLE)

@@ -47,12 +47,12 @@ enum agent_state health_agent_state(const struct status_ctx *ctx)
  * its name. */
 const char *health_lost_leader(struct status_ctx *ctx)
 {
-	const struct peer_row *row = gossip_row(ctx->member, ledger_leader(ctx->view));
+	const struct peer_row *row = ledger_member(ctx->view, ledger_leader(ctx->view));
 	struct endpoint own = node_listen(ctx->node), theirs;
 	const struct member *member;
 	bool same_name, same_address;
 
-	if (!row || ctx->view->config.shared || gossip_row(ctx->member, &ctx->settings->uid) ||
+	if (!row || ctx->view->config.shared || ledger_member(ctx->view, &ctx->settings->uid) ||
 	    conns_up_with(ctx->conns, &row->uid))
 		return NULL;
 	member = members_by_uid(ctx->members, &row->uid);

@@ -39,7 +39,7 @@ static const char *warn_of_nodes(struct status_ctx *ctx)
 	const char *names = "";
 
 	for (size_t i = 0; i < n_members; i++)
-		members[i] = gossip_row(ctx->member, &ctx->members->slots[i]->uid)->name;
+		members[i] = ledger_member(ctx->view, &ctx->members->slots[i]->uid)->name;
 	qsort(members, n_members, sizeof(*members), name_cmp);
 	for (size_t i = 0; i < list->n; i++) {
 		const struct k8s_entry *place = &list->nodes[i];

@@ -38,7 +38,7 @@ static void show_liveness(struct status_ctx *ctx, const struct member *member,
 	peer->tcp_blocked = helper && !member->suspicion && !other_family;
 	if (member->suspicion)
 		peer->why = out_text(ctx->out, "%s could not reach its agent; its routes stay",
-				     gossip_row(ctx->member, &member->suspicion->reporter)->name);
+				     ledger_member(ctx->view, &member->suspicion->reporter)->name);
 	else if (other_family)
 		peer->why = out_text(ctx->out, "other family: its underlay is %s, this node's %s",
 				     ip_family_name(member->vtep_len),
@@ -115,7 +115,7 @@ static struct status_peer peer_of(struct status_ctx *ctx, const struct uid *uid,
 	} else if (member) {
 		show_member(ctx, member, &peer);
 		report_pair(ctx, &peer);
-	} else if (gossip_row(ctx->member, uid)) {
+	} else if (ledger_member(ctx->view, uid)) {
 		peer.state = LIVENESS_UNHEARD;
 		peer.why = "in the ledger, but no peer has mentioned it since this agent started";
 		report_pair(ctx, &peer);

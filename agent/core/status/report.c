@@ -15,7 +15,7 @@ static const char *underlay_warn_of_pods(struct status_ctx *ctx)
 	return out_text(ctx->out,
 			"%u pod%s here with an MTU above the tunnel's %u: ICMP tells a pod, at the "
 			"price of a large packet now and then; recreate pods that ignore ICMP",
-			n, n == 1 ? "" : "s", ctx->node->last_mtu);
+			n, plural(n), ctx->node->last_mtu);
 }
 
 static const char *underlay_warn_of_family(struct status_ctx *ctx)
@@ -34,7 +34,7 @@ static const char *underlay_warn_of_family(struct status_ctx *ctx)
 	return out_text(ctx->out,
 			"%.64s%s an %s underlay and this node has %s, so their pods do not reach "
 			"each other: give all nodes a --node-ip of one family",
-			gossip_row(ctx->member, &first->uid)->name,
+			ledger_member(ctx->view, &first->uid)->name,
 			n > 1 ? " and others have" : " has", ip_family_name(first->vtep_len),
 			ip_family_name(ctx->node->underlay_len));
 }
@@ -68,7 +68,7 @@ static const char *warn_of_foreign(struct status_ctx *ctx)
 		return out_text(ctx->out,
 				"%u pod%s here with an address outside this node's blocks: nothing "
 				"can reach %s; recreate %s ('weftctl pods' says which)",
-				n, n == 1 ? "" : "s", them, them);
+				n, plural(n), them, them);
 	return NULL;
 }
 
@@ -88,7 +88,7 @@ static const char *warn_of_same_address(struct status_ctx *ctx)
 		return out_text(ctx->out,
 				"%s has this node's own address %s, so no packet reaches its pods: "
 				"start both nodes with --node-ip and an address of their own",
-				gossip_row(ctx->member, &member->uid)->name,
+				ledger_member(ctx->view, &member->uid)->name,
 				text_ip(TEXT_BUF(IP), own.b, own.len));
 	}
 	return NULL;
@@ -317,7 +317,7 @@ static void fill_lost(struct status_ctx *ctx, struct k8s_answer *answer)
 		text_line(answer->lost,
 			  "recreate %u pod%s whose address this node has lost "
 			  "('weftctl pods' lists all):%s",
-			  n, n == 1 ? "" : "s", names);
+			  n, plural(n), names);
 }
 
 void report_k8s_answer(struct status_ctx *ctx, uint32_t client)

@@ -66,12 +66,12 @@ static const char *describe_counts(char list[static PARTS_MAX], const struct cou
 		add_part(list, "%u pod%s", counts->pods,
 			 counts->pods == 1 ? "'s interface" : "s' interfaces");
 	if (counts->ifbs > 0)
-		add_part(list, "%u ifb link%s", counts->ifbs, counts->ifbs == 1 ? "" : "s");
+		add_part(list, "%u ifb link%s", counts->ifbs, plural(counts->ifbs));
 	for (size_t i = 0; i < TUNNELS; i++)
 		if (counts->tunnel[i])
 			add_part(list, "tunnel %s", tunnels[i]);
 	if (counts->routes > 0)
-		add_part(list, "%u route%s", counts->routes, counts->routes == 1 ? "" : "s");
+		add_part(list, "%u route%s", counts->routes, plural(counts->routes));
 	if (counts->table)
 		add_part(list, "nftables table inet weft");
 	return list;

@@ -223,11 +223,6 @@ bool field_protocol(const struct field *field, uint8_t *ret)
 	return true;
 }
 
-static int compare_labels(const void *a, const void *b)
-{
-	return strcmp(((const struct label *)a)->key, ((const struct label *)b)->key);
-}
-
 bool field_labels(const struct field *field, struct labels *ret)
 {
 	struct arena *arena = field->reading->arena;

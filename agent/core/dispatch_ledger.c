@@ -26,7 +26,6 @@ void view_changed(struct core *core)
 	}
 	hello_view_changed(&core->member);
 	gossip_view_changed(&core->member);
-	detector_view_changed(&core->member);
 	forward_view_changed(&core->route);
 	transports_view_changed(&core->route);
 	slices_view_changed(&core->policy);

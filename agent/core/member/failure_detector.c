@@ -327,31 +327,12 @@ struct instant detector_deadline(const struct member_ctx *ctx)
 
 /* ---- rows that end */
 
-void detector_view_changed(struct member_ctx *ctx)
+void detector_note_leave(struct member_ctx *ctx)
 {
-	struct detector *detector = &ctx->detector;
-	bool any_left = detector->view_generation != ctx->view->generation;
+	size_t at = ctx->detector.n_leaves++ % DETECTOR_LEAVES_MAX;
 
-	if (any_left) {
-		suspicions_row_changed(ctx, NULL);
-	} else {
-		struct ledger_walk walk = ledger_walk_after(ctx->view, detector->view_version);
-
-		while (ledger_walk_next(ctx->view, &walk)) {
-			if (!walk.peer)
-				continue;
-			suspicions_row_changed(ctx, &walk.peer->uid);
-			any_left |= walk.peer->status != PEER_ATTACHED;
-		}
-	}
-	if (any_left) {
-		size_t at = detector->n_leaves++ % DETECTOR_LEAVES_MAX;
-
-		detector->leaves[at].version = ctx->view->version;
-		detector->leaves[at].at = ctx->out->now;
-	}
-	detector->view_version = ctx->view->version;
-	detector->view_generation = ctx->view->generation;
+	ctx->detector.leaves[at].version = ctx->view->version;
+	ctx->detector.leaves[at].at = ctx->out->now;
 }
 
 struct instant detector_left_at(const struct member_ctx *ctx, const struct peer_row *row)

@@ -286,17 +286,24 @@ static void remove_if_ended(struct member_ctx *ctx, struct uid uid)
 void gossip_view_changed(struct member_ctx *ctx)
 {
 	struct gossip *gossip = &ctx->gossip;
+	bool any_left = gossip->view_generation != ctx->view->generation;
 
-	if (gossip->view_generation != ctx->view->generation) {
+	if (any_left) {
 		for (size_t slot = ctx->members.n; slot-- > 0;)
 			remove_if_ended(ctx, ctx->members.slots[slot]->uid);
+		suspicions_row_changed(ctx, NULL);
 	} else {
 		struct ledger_walk walk = ledger_walk_after(ctx->view, gossip->view_version);
 
 		while (ledger_walk_next(ctx->view, &walk))
-			if (walk.peer)
+			if (walk.peer) {
 				remove_if_ended(ctx, walk.peer->uid);
+				suspicions_row_changed(ctx, &walk.peer->uid);
+				any_left |= walk.peer->status != PEER_ATTACHED;
+			}
 	}
+	if (any_left)
+		detector_note_leave(ctx);
 	gossip->view_version = ctx->view->version;
 	gossip->view_generation = ctx->view->generation;
 	if (!members_by_uid(&ctx->members, &ctx->settings->uid))

@@ -459,7 +459,6 @@ void detector_start(struct member_ctx *ctx);
 /* Any message on a greeted connection, after its own handler. */
 void detector_message(struct member_ctx *ctx, struct conn *conn, const struct message *message);
 void detector_conn_closed(struct member_ctx *ctx, struct conn *conn);
-void detector_view_changed(struct member_ctx *ctx);
 /* Before connections expire and PINGs leave: an overdue PING shows that the loop lags. */
 void detector_run(struct member_ctx *ctx);
 struct instant detector_deadline(const struct member_ctx *ctx);

@@ -148,13 +148,15 @@ struct detector {
 	struct instant health_at;
 	size_t conns_before; /* the losses that count together until ... */
 	struct instant losses_until;
-	uint64_t view_version, view_generation;
 	size_t n_leaves; /* ever */
 	struct {         /* the last versions that ended a row, and when we showed them */
 		uint64_t version;
 		struct instant at;
 	} leaves[DETECTOR_LEAVES_MAX];
 };
+
+/* The current version of the ledger may have ended a row. detector_left_at() needs the time. */
+void detector_note_leave(struct member_ctx *ctx);
 
 /* ---- gossip.c */
 

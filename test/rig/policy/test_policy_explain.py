@@ -173,7 +173,7 @@ def check_overflow(db, web):
         send(web, db, [54])
         return any("plain-web" in line and "udp/54" in line for line in refusals(node))
     with talk.stopped(node.agent):
-        wait_until(overflows, 10, "the socket of nflog overflows")
+        wait_until(overflows, 10, "the socket of nflog overflows", poll_s=0.01)
     wait_until(logs_again, 20, "a refusal is logged after the overflow")
     step("the log goes on after the socket of nflog has overflowed")
 

@@ -119,7 +119,7 @@ static bool on_wanted_block(const struct core *core, uint32_t *ret)
 
 static size_t on_policy_mark(const struct core *core, struct record *ret)
 {
-	return policy_store_log_mark(&core->policy.store->log, ret);
+	return policy_store_log_mark(&core->policy.store.log, ret);
 }
 
 static bool on_submit(struct core *core, struct command *command)
@@ -346,9 +346,9 @@ static void connect_status(struct core *core, struct status_ctx *ctx)
 	ctx->transports = &core->route.transports;
 	ctx->pod_requests = &core->pod.pod_requests;
 	ctx->policies = core->policy.policies;
-	ctx->store = core->policy.store;
-	ctx->labelling = core->policy.labelling;
-	ctx->enforcing = core->policy.enforcing;
+	ctx->store = &core->policy.store;
+	ctx->labelling = &core->policy.labelling;
+	ctx->enforcing = &core->policy.enforcing;
 }
 
 static void connect_diag(struct core *core, struct diag_ctx *ctx)

@@ -357,7 +357,7 @@ void stage_link(struct stage *stage, uint32_t number, uint32_t to)
 {
 	struct endpoint at = stage_endpoint(to);
 	struct conns *links = &stage->cores[number]->member.conns;
-	struct end near = { number, links->next_id++ };
+	struct end near = { number, ++links->last_id };
 
 	conns_add(links, near.conn, true, &at, stage->now)->want = CONN_WANT_HIGH;
 	(void)tie_rope(stage, near, stage_endpoint(number), to);

@@ -81,33 +81,25 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 	text[0] = '\0';
 	if (node_in_cluster(ctx->node))
 		return;
-	if (member_is_offered_cluster(ctx->member) && ctx->node->k8s.head.term) {
+	if (member_is_offered_cluster(ctx->member) && ctx->node->k8s.head.term)
 		text_line(text, "a cluster exists already: waiting for the ledger that the "
 				"ConfigMap weft-ledger names");
-		return;
-	}
-	if (member_is_offered_cluster(ctx->member)) {
+	else if (member_is_offered_cluster(ctx->member))
 		text_line(text,
 			  "a cluster exists already: waiting for its ledger, which %s must "
 			  "confirm; this node must be able to dial them, and they must agree",
 			  ctx->settings->k8s ? "the nodes that Kubernetes lists"
 					     : "the nodes named by --peer");
-		return;
-	}
-	if (adopt_is_pending(ctx->member)) {
+	else if (adopt_is_pending(ctx->member))
 		text_line(text,
 			  "this node has adopted the cluster %s: waiting for a "
 			  "--peer that is in it",
 			  text_uuid(TEXT_BUF(UUID), ctx->settings->adopted.b));
-		return;
-	}
-	if (ctx->node->logs_lost) {
+	else if (ctx->node->logs_lost)
 		text_line(text, "the logs of this node's earlier cluster cannot be read, so it "
 				"founds no new one: waiting to reach the other nodes; "
 				"'weftd --reset' gives that cluster up");
-		return;
-	}
-	if (ctx->settings->k8s)
+	else if (ctx->settings->k8s)
 		k8s_waiting_for(ctx, text);
 	else
 		peers_waiting_for(ctx, text);

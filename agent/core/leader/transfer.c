@@ -18,11 +18,6 @@ static const unsigned may_become[TRANSFER_STATE_COUNT] = {
 	[TRANSFER_ENDING] = MAY(TRANSFER_ASKING) | MAY(TRANSFER_NONE),
 };
 
-static void handover_become(struct handover *handover, enum transfer_state next)
-{
-	STATE_MOVE(may_become, handover->state, next);
-}
-
 static void begin_handover(struct leader_ctx *ctx, uint32_t client,
 			   const struct peer_row *successor)
 {
@@ -36,7 +31,7 @@ static void begin_handover(struct leader_ctx *ctx, uint32_t client,
 	};
 	text_line(ctx->handover.why, "no answer from %s",
 		  successor ? successor->name : "any other node");
-	handover_become(&ctx->handover, TRANSFER_ASKING);
+	STATE_MOVE(may_become, ctx->handover.state, TRANSFER_ASKING);
 }
 
 /* Whichever node gets the Lease finds no object, and begins its term on our last entry. */
@@ -55,7 +50,7 @@ static void move_to_shared_store(struct leader_ctx *ctx, uint32_t client)
 	} else {
 		begin_handover(ctx, client, ledger_member(ctx->view, &ctx->settings->uid));
 		text_line(ctx->handover.why, "no node has written the ConfigMap weft-ledger yet");
-		handover_become(&ctx->handover, TRANSFER_ENDING);
+		STATE_MOVE(may_become, ctx->handover.state, TRANSFER_ENDING);
 	}
 }
 
@@ -152,7 +147,7 @@ void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struc
 	} else if (leader_hand_over(ctx->node->leader, successor, ctx->out)) {
 		text_line(handover->why, "%s has agreed, but has not begun its term yet",
 			  ledger_member(ctx->view, &conn->uid)->name);
-		handover_become(handover, TRANSFER_ENDING);
+		STATE_MOVE(may_become, handover->state, TRANSFER_ENDING);
 	}
 }
 
@@ -167,7 +162,7 @@ void transfer_stored(struct leader_ctx *ctx, const struct reply *reply)
 	if (uid_eq(&handover->wanted, &ctx->settings->uid))
 		handover->until =
 			ctx->out->now; /* the shared store: there is no successor to ask again */
-	handover_become(handover, TRANSFER_ASKING);
+	STATE_MOVE(may_become, handover->state, TRANSFER_ASKING);
 }
 
 void transfer_client_gone(struct handover *handover, uint32_t client)
@@ -189,7 +184,7 @@ void transfer_run(struct leader_ctx *ctx)
 			begin_handover(ctx, 0, NULL);
 	} else if (moved) {
 		answer_done(ctx->node, handover->client);
-		handover_become(handover, TRANSFER_NONE);
+		STATE_MOVE(may_become, handover->state, TRANSFER_NONE);
 	} else if (instant_reached(ctx->out->now, handover->until)) {
 		answer_refuse(ctx->node, handover->client, ANSWER_TRY_LATER, "run 'weftctl leader'",
 			      "the ledger %s: %s",
@@ -197,7 +192,7 @@ void transfer_run(struct leader_ctx *ctx)
 				      ? "is handed over, but not yet stored"
 				      : "has not moved",
 			      handover->why);
-		handover_become(handover, TRANSFER_NONE);
+		STATE_MOVE(may_become, handover->state, TRANSFER_NONE);
 	} else if (instant_reached(ctx->out->now, transfer_deadline(handover))) {
 		ask_successor(ctx);
 	}

@@ -29,13 +29,6 @@ static const unsigned may_become[CONN_STATE_COUNT] = {
 	[CONN_DRAIN] = 0,
 };
 
-void conns_init(struct conns *conns)
-{
-	*conns = (struct conns){ .next_id = 1 };
-	for (size_t i = 0; i < CONN_DISPLACERS_MAX; i++)
-		conns->displacers[i].until.ms = INT64_MIN;
-}
-
 static void conn_free(struct conn *conn)
 {
 	bitmap_done(&conn->dirty);
@@ -84,14 +77,13 @@ struct conn *conns_find(const struct conns *conns, uint32_t id)
 
 void conns_remove(struct conns *conns, struct conn *conn)
 {
-	for (size_t i = 0; i < conns->n; i++) {
-		if (conns->items[i] != conn)
-			continue;
-		VEC_REMOVE(conns->items, conns->n, i);
-		conn_free(conn);
-		return;
-	}
-	assert(false && "a connection that is not in the table");
+	size_t at = 0;
+
+	while (at < conns->n && conns->items[at] != conn)
+		at++;
+	assert(at < conns->n);
+	VEC_REMOVE(conns->items, conns->n, at);
+	conn_free(conn);
 }
 
 struct conn *conns_with(const struct conns *conns, const struct uid *uid)

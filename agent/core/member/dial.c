@@ -48,7 +48,7 @@ static struct conn *open_conn(struct member_ctx *ctx, const struct endpoint *end
 			      enum conn_want want)
 {
 	struct conn *conn =
-		conns_add(&ctx->conns, ctx->conns.next_id++, true, endpoint, ctx->out->now);
+		conns_add(&ctx->conns, ++ctx->conns.last_id, true, endpoint, ctx->out->now);
 	struct action *action = out_add(ctx->out, ACTION_DIAL);
 
 	conn->want = want;

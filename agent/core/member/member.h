@@ -224,7 +224,7 @@ struct displacer {
 struct conns {
 	size_t n, cap;
 	struct conn **items; /* owned; in order of creation */
-	uint32_t next_id;
+	uint32_t last_id;
 	bool called_stolen; /* a peer has said so of our identity, and no PING has come since */
 	struct instant closed_at; /* when the last established connection ended */
 	struct displacer displacers[CONN_DISPLACERS_MAX];
@@ -241,7 +241,6 @@ struct conns {
 	     item##_at && item##_at < (conns)->items + (conns)->n && (item = *item##_at, true); \
 	     item##_at++)
 
-void conns_init(struct conns *conns);
 void conns_done(struct conns *conns);
 
 struct conn *conns_add(struct conns *conns, uint32_t id, bool dialled,

@@ -17,7 +17,7 @@
 
 static bool has_begun(const struct policy_ctx *ctx)
 {
-	return ctx->store->log.enforces;
+	return ctx->store.log.enforces;
 }
 
 static bool has_policies(const struct policy_ctx *ctx)
@@ -27,7 +27,7 @@ static bool has_policies(const struct policy_ctx *ctx)
 
 static bool labels_are_known(const struct policy_ctx *ctx)
 {
-	return !ctx->settings->k8s || ctx->labelling->whole;
+	return !ctx->settings->k8s || ctx->labelling.whole;
 }
 
 /* ---- new pods */
@@ -80,7 +80,7 @@ bool enforce_is_open(const struct policy_ctx *ctx, const struct pod *pod)
 
 void enforce_pod(struct policy_ctx *ctx, struct pod *pod)
 {
-	struct enforcing *enforcing = ctx->enforcing;
+	struct enforcing *enforcing = &ctx->enforcing;
 	const char *ns = pod->identity ? pod->identity->ns : enforce_namespace_in(ctx, pod->name);
 	struct local_pod local = { pod->host_if, pod->ip, ns, pod->identity };
 
@@ -114,7 +114,7 @@ void enforce_all_pods(struct policy_ctx *ctx)
 
 void enforce_start(struct policy_ctx *ctx)
 {
-	struct enforcing *enforcing = ctx->enforcing;
+	struct enforcing *enforcing = &ctx->enforcing;
 
 	enforcing->slices_until = instant_never();
 	for (size_t i = 0; i < ctx->pods->n; i++)
@@ -144,7 +144,7 @@ const char *enforce_obstacle(struct policy_ctx *ctx)
 
 	if (ctx->settings->policy_off)
 		return "weftd runs with --policy=off";
-	if (!ctx->enforcing->keeps)
+	if (!ctx->enforcing.keeps)
 		return NULL;
 	if (missing_fact(ctx))
 		return missing_fact(ctx);
@@ -157,7 +157,7 @@ static void release_pods(struct policy_ctx *ctx)
 {
 	bool all = labels_are_known(ctx) || !has_policies(ctx);
 
-	ctx->enforcing->keeps = false;
+	ctx->enforcing.keeps = false;
 	for (size_t i = 0; i < ctx->pods->n; i++) {
 		struct pod *pod = ctx->pods->items[i];
 
@@ -165,21 +165,21 @@ static void release_pods(struct policy_ctx *ctx)
 			pod->kept = false;
 			enforce_pod(ctx, pod);
 		}
-		ctx->enforcing->keeps |= pod->kept;
+		ctx->enforcing.keeps |= pod->kept;
 	}
 }
 
 /* Without policies all pods are open anyway, so there is nothing to check. */
 static bool may_release(const struct policy_ctx *ctx)
 {
-	return ctx->enforcing->keeps && !instant_is_never(ctx->enforcing->slices_until) &&
+	return ctx->enforcing.keeps && !instant_is_never(ctx->enforcing.slices_until) &&
 	       (has_begun(ctx) || has_policies(ctx));
 }
 
 /* This reads all blocks, so it runs only every ENFORCE_LOOK_MS. */
 static void look_at_kept(struct policy_ctx *ctx)
 {
-	struct enforcing *enforcing = ctx->enforcing;
+	struct enforcing *enforcing = &ctx->enforcing;
 	bool late = instant_reached(ctx->out->now, enforcing->slices_until);
 	const char *node;
 
@@ -205,7 +205,7 @@ static void look_at_kept(struct policy_ctx *ctx)
 /* Records whether the next process must keep the rules of the pods that it finds. */
 static void note_begun(struct policy_ctx *ctx)
 {
-	const struct enforcing *enforcing = ctx->enforcing;
+	const struct enforcing *enforcing = &ctx->enforcing;
 
 	if (ctx->settings->policy_off)
 		policy_store_log_enforces(ctx, false);
@@ -216,7 +216,7 @@ static void note_begun(struct policy_ctx *ctx)
 
 void enforce_run(struct policy_ctx *ctx)
 {
-	struct enforcing *enforcing = ctx->enforcing;
+	struct enforcing *enforcing = &ctx->enforcing;
 
 	if (ctx->forwarding->node_changed || ctx->forwarding->blocks_changed)
 		enforce_all_pods(ctx); /* one may have been adopted, or have lost its block */
@@ -230,7 +230,7 @@ void enforce_run(struct policy_ctx *ctx)
 
 struct instant enforce_deadline(const struct policy_ctx *ctx)
 {
-	const struct enforcing *enforcing = ctx->enforcing;
+	const struct enforcing *enforcing = &ctx->enforcing;
 	bool looks = may_release(ctx) && (!enforcing->slices_over || labels_are_known(ctx));
 
 	return instant_min(policy_store_log_deadline(ctx),

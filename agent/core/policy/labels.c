@@ -24,7 +24,7 @@ static void remove_add(struct labelling *all, struct policies *policies, size_t 
 	all->adds[at] = all->adds[--all->n_adds];
 }
 
-void labels_free(struct labelling *labelling, struct policies *policies)
+void labels_done(struct labelling *labelling, struct policies *policies)
 {
 	while (labelling->n_announced)
 		remove_announced(labelling, policies, labelling->n_announced - 1);
@@ -32,7 +32,6 @@ void labels_free(struct labelling *labelling, struct policies *policies)
 		remove_add(labelling, policies, 0);
 	free(labelling->announced);
 	free(labelling->adds);
-	free(labelling);
 }
 
 /* NULL: it is too large. */
@@ -71,7 +70,7 @@ static size_t find_add(const struct labelling *all, uint32_t client)
 
 bool labels_asked(struct policy_ctx *ctx, const struct request *request)
 {
-	struct labelling *all = ctx->labelling;
+	struct labelling *all = &ctx->labelling;
 	const struct held_identity *identity;
 
 	if (!request->pod.identity || ctx->settings->k8s)
@@ -104,7 +103,7 @@ static void relabel_pods(struct policy_ctx *ctx, const struct announced_pod *ann
 
 void labels_run(struct policy_ctx *ctx)
 {
-	struct labelling *all = ctx->labelling;
+	struct labelling *all = &ctx->labelling;
 
 	for (size_t i = 0; ctx->forwarding->node_changed && i < all->n_announced; i++)
 		relabel_pods(ctx, &all->announced[i]); /* a pod may have been adopted */
@@ -166,7 +165,7 @@ static void relabel_pods(struct policy_ctx *ctx, const struct announced_pod *ann
 
 static void announce_pod(struct policy_ctx *ctx, const struct object *object)
 {
-	struct labelling *all = ctx->labelling;
+	struct labelling *all = &ctx->labelling;
 	const char *name = out_text(ctx->out, "%s/%s", object->ns, object->name);
 	struct announced_pod announced = { .ip = object->pod.ip, .listed = true };
 	size_t at = announced_position(all, name);
@@ -186,7 +185,7 @@ static void announce_pod(struct policy_ctx *ctx, const struct object *object)
  * complete. */
 static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 {
-	struct labelling *all = ctx->labelling;
+	struct labelling *all = &ctx->labelling;
 
 	if (news->first)
 		all->arriving = news->list;
@@ -218,13 +217,13 @@ bool labels_may_come(const struct policy_ctx *ctx, const struct pod_request *ask
 {
 	return ctx->settings->k8s && enforce_has_work(ctx) && asked->pod[0] &&
 	       policy_store_away_ms(ctx) == 0 &&
-	       !find_announced(ctx->labelling, asked->pod, asked->uid);
+	       !find_announced(&ctx->labelling, asked->pod, asked->uid);
 }
 
 bool labels_is_unlisted(const struct policy_ctx *ctx, const char *name)
 {
-	return ctx->labelling->whole != 0 && policy_store_away_ms(ctx) == 0 &&
-	       !find_announced(ctx->labelling, name, "");
+	return ctx->labelling.whole != 0 && policy_store_away_ms(ctx) == 0 &&
+	       !find_announced(&ctx->labelling, name, "");
 }
 
 /* ---- both */
@@ -261,7 +260,7 @@ static struct bytes default_identity(struct policy_ctx *ctx, const struct pod_re
 void labels_of_new_pod(struct policy_ctx *ctx, const struct request *request,
 		       struct record_pod *ret)
 {
-	const struct labelling *all = ctx->labelling;
+	const struct labelling *all = &ctx->labelling;
 	const struct pod_request *asked = &request->pod;
 	const struct announced_pod *announced = find_announced(all, asked->pod, asked->uid);
 	size_t add = find_add(all, request->client);

@@ -4,7 +4,7 @@
 
 void enforce_load(struct policy_ctx *ctx, const struct request *request)
 {
-	struct enforcing *enforcing = ctx->enforcing;
+	struct enforcing *enforcing = &ctx->enforcing;
 	const char *why_not;
 
 	if (ctx->settings->k8s) {
@@ -30,8 +30,8 @@ void enforce_load(struct policy_ctx *ctx, const struct request *request)
 
 void enforce_load_client_gone(struct policy_ctx *ctx, uint32_t client)
 {
-	if (ctx->enforcing->load.client == client)
-		ctx->enforcing->load.client = 0;
+	if (ctx->enforcing.load.client == client)
+		ctx->enforcing.load.client = 0;
 }
 
 static void answer_load(struct policy_ctx *ctx, uint32_t client)
@@ -39,10 +39,10 @@ static void answer_load(struct policy_ctx *ctx, uint32_t client)
 	const char *obstacle = enforce_obstacle(ctx);
 	const char *excess = policies_excess(ctx->policies, &ctx->out->arena);
 
-	if (ctx->store->log.stale)
+	if (ctx->store.log.stale)
 		answer_refuse(ctx->node, client, ANSWER_IO, "fix this; the agent retries by itself",
 			      "the policies are loaded, but a restart would lose them: %s",
-			      ctx->store->log.trouble);
+			      ctx->store.log.trouble);
 	else if (ctx->node->kernel.no_table[0])
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "the agent retries by itself",
 			      "the policies are stored, but not enforced: %s",
@@ -60,7 +60,7 @@ static void answer_load(struct policy_ctx *ctx, uint32_t client)
 
 static bool waits_for_kept_pods(const struct policy_ctx *ctx)
 {
-	const struct enforcing *enforcing = ctx->enforcing;
+	const struct enforcing *enforcing = &ctx->enforcing;
 
 	return enforcing->load.pass == 0 && !ctx->settings->policy_off && enforcing->keeps &&
 	       policies_count(ctx->policies, OBJECT_POLICY) > 0 &&
@@ -69,8 +69,8 @@ static bool waits_for_kept_pods(const struct policy_ctx *ctx)
 
 void enforce_load_run(struct policy_ctx *ctx)
 {
-	struct enforcing *enforcing = ctx->enforcing;
-	const struct policy_store_log *log = &ctx->store->log;
+	struct enforcing *enforcing = &ctx->enforcing;
+	const struct policy_store_log *log = &ctx->store.log;
 
 	if (!enforcing->load.client || waits_for_kept_pods(ctx))
 		return;
@@ -87,7 +87,7 @@ void enforce_load_run(struct policy_ctx *ctx)
 
 struct instant enforce_load_deadline(const struct policy_ctx *ctx)
 {
-	const struct enforcing *enforcing = ctx->enforcing;
+	const struct enforcing *enforcing = &ctx->enforcing;
 
 	return enforcing->load.client && enforcing->load.pass == 0 ? enforcing->load.until
 								   : instant_never();

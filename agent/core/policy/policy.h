@@ -161,7 +161,7 @@ struct labelling {
 	} * adds;                                     /* owned */
 };
 
-void labels_free(struct labelling *labelling, struct policies *policies);
+void labels_done(struct labelling *labelling, struct policies *policies);
 void labels_start(struct policy_ctx *ctx);
 void labels_update(struct policy_ctx *ctx, const struct k8s_news *news);
 
@@ -215,7 +215,7 @@ struct policy_store {
 	struct policy_store_log log;
 };
 
-void policy_store_free(struct policy_store *store);
+void policy_store_done(struct policy_store *store);
 void policy_store_start(struct policy_ctx *ctx, bool log_lost);
 /* Namespaces and policies; the lists of pods are for core/policy/labels. */
 void policy_store_update(struct policy_ctx *ctx, const struct k8s_news *news);

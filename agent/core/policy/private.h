@@ -255,9 +255,9 @@ struct policy_ctx {
 
 	struct slices *slices;
 	struct policies *policies;
-	struct policy_store *store;
-	struct labelling *labelling;
-	struct enforcing *enforcing;
+	struct policy_store store;
+	struct labelling labelling;
+	struct enforcing enforcing;
 	struct refusals *refusals; /* NULL before the first */
 	struct counters *counters; /* the same */
 };

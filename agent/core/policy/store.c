@@ -6,8 +6,6 @@
  */
 #include "core/policy/private.h"
 
-#include <stdlib.h>
-
 static void drop_arriving(struct policy_store_list *list)
 {
 	policies_free(list->aside);
@@ -15,17 +13,16 @@ static void drop_arriving(struct policy_store_list *list)
 	list->arriving = 0;
 }
 
-void policy_store_free(struct policy_store *store)
+void policy_store_done(struct policy_store *store)
 {
 	drop_arriving(&store->lists[OBJECT_NAMESPACE]);
 	drop_arriving(&store->lists[OBJECT_POLICY]);
-	free(store);
 }
 
 /* Without Kubernetes an empty log is complete, unless there is a sign that it had more. */
 void policy_store_start(struct policy_ctx *ctx, bool log_lost)
 {
-	struct policy_store *store = ctx->store;
+	struct policy_store *store = &ctx->store;
 
 	policies_expect_namespaces(ctx->policies, ctx->settings->k8s);
 	if (!ctx->settings->k8s && !log_lost && !store->log.enforces)
@@ -67,14 +64,14 @@ static bool put_object(struct policy_ctx *ctx, const struct object *object)
 		out_log(ctx->out, TRACE_WARN, "%s: %s -> that part allows nothing",
 			name_of(ctx, object), object->trouble);
 	if (!policies_put(ctx->policies, object))
-		ctx->store->log.due = true; /* for the stub, which has another name */
+		ctx->store.log.due = true; /* for the stub, which has another name */
 	return true;
 }
 
 /* Removals come first: they make room. */
 static void copy_list(struct policy_ctx *ctx, const struct policies *from, enum object_type type)
 {
-	bool *due = &ctx->store->log.due;
+	bool *due = &ctx->store.log.due;
 
 	for (size_t i = policies_count(ctx->policies, type); i-- > 0;) {
 		const struct object *old = policies_at(ctx->policies, type, i);
@@ -95,7 +92,7 @@ static void copy_list(struct policy_ctx *ctx, const struct policies *from, enum 
 
 static void complete_list(struct policy_ctx *ctx, enum object_type type)
 {
-	struct policy_store *store = ctx->store;
+	struct policy_store *store = &ctx->store;
 	struct policy_store_list *list = &store->lists[type];
 
 	copy_list(ctx, list->aside, type);
@@ -119,7 +116,7 @@ static void change_list(struct policy_ctx *ctx, const struct object_list *news)
 /* A list whose beginning went to an earlier process is ignored; weft-kube then sends it anew. */
 static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 {
-	struct policy_store_list *list = &ctx->store->lists[news->type];
+	struct policy_store_list *list = &ctx->store.lists[news->type];
 
 	if (news->first) {
 		drop_arriving(list);
@@ -138,8 +135,8 @@ static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 
 void policy_store_update(struct policy_ctx *ctx, const struct k8s_news *news)
 {
-	ctx->store->stale = news->stale_ms > 0;
-	ctx->store->stale_since = instant_add_ms(ctx->out->now, -(int64_t)news->stale_ms);
+	ctx->store.stale = news->stale_ms > 0;
+	ctx->store.stale_since = instant_add_ms(ctx->out->now, -(int64_t)news->stale_ms);
 	for (size_t i = 0; i < news->n_lists; i++)
 		if (news->lists[i].type != OBJECT_POD && news->lists[i].list != 0)
 			follow_list(ctx, &news->lists[i]);
@@ -166,7 +163,7 @@ static const char *collect_load(struct policy_ctx *ctx, const struct load_reques
 
 const char *policy_store_replace(struct policy_ctx *ctx, const struct load_request *load)
 {
-	struct policy_store *store = ctx->store;
+	struct policy_store *store = &ctx->store;
 	struct policies *aside = policies_new();
 	const char *why_not = collect_load(ctx, load, aside);
 
@@ -184,7 +181,7 @@ const char *policy_store_replace(struct policy_ctx *ctx, const struct load_reque
 
 bool policy_store_is_fresh(const struct policy_ctx *ctx)
 {
-	const struct policy_store *store = ctx->store;
+	const struct policy_store *store = &ctx->store;
 
 	if (!ctx->settings->k8s)
 		return store->complete;
@@ -194,12 +191,12 @@ bool policy_store_is_fresh(const struct policy_ctx *ctx)
 bool policy_store_is_usable(const struct policy_ctx *ctx)
 {
 	return policy_store_is_fresh(ctx) ||
-	       (ctx->store->complete && GUARD(disk_is_last_resort, policy_store_away_ms(ctx) > 0));
+	       (ctx->store.complete && GUARD(disk_is_last_resort, policy_store_away_ms(ctx) > 0));
 }
 
 int64_t policy_store_away_ms(const struct policy_ctx *ctx)
 {
-	const struct policy_store *store = ctx->store;
+	const struct policy_store *store = &ctx->store;
 	int64_t stale_ms = store->stale ? instant_diff_ms(ctx->out->now, store->stale_since) : 0;
 	int64_t silent_ms = k8s_silent_ms(ctx->node);
 
@@ -217,11 +214,11 @@ enum { APPENDED_MAX = 4 << 20, RECORD_BYTES = 512 /* at most, without its source
 
 void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record)
 {
-	struct policy_store_log *log = &ctx->store->log;
+	struct policy_store_log *log = &ctx->store.log;
 
 	if (record->type == RECORD_OBJECT) {
 		(void)policies_put(ctx->policies, record->object);
-		if (ctx->store->complete)
+		if (ctx->store.complete)
 			log->appended += record->object->source.len + RECORD_BYTES;
 	} else if (record->type == RECORD_POLICY_MARK) {
 		ctx->pods->log_records++;
@@ -229,7 +226,7 @@ void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record)
 		log->enforces = record->policy.enforces;
 		log->stale = !record->policy.complete;
 	} else {
-		ctx->store->complete = record->policy.complete;
+		ctx->store.complete = record->policy.complete;
 		if (!log->marked)
 			log->enforces = record->policy.enforces;
 	}
@@ -241,9 +238,9 @@ static void write_mark(struct policy_ctx *ctx)
 {
 	struct record mark = { 0 };
 
-	if (!policy_store_log_mark(&ctx->store->log, &mark))
+	if (!policy_store_log_mark(&ctx->store.log, &mark))
 		return;
-	ctx->store->log.marked = true;
+	ctx->store.log.marked = true;
 	*pods_log_append(ctx->ipam, mark.type, 0) = mark;
 }
 
@@ -251,7 +248,7 @@ static void write_mark(struct policy_ctx *ctx)
 
 static struct record *begin_store(struct policy_ctx *ctx, size_t n, bool replace)
 {
-	struct policy_store_log *log = &ctx->store->log;
+	struct policy_store_log *log = &ctx->store.log;
 	uint64_t tag = POLICY_STORE_TAG | ++log->n_stores;
 
 	if (replace)
@@ -282,14 +279,14 @@ static const struct object *copy_for_log(struct policy_ctx *ctx, const struct ob
 
 void policy_store_log_changes(struct policy_ctx *ctx, size_t n, const struct object *objects)
 {
-	struct policy_store_log *log = &ctx->store->log;
+	struct policy_store_log *log = &ctx->store.log;
 	struct record *records;
 
 	if (n == 0)
 		return;
 	for (size_t i = 0; i < n; i++)
 		log->appended += objects[i].source.len + RECORD_BYTES;
-	log->due |= !ctx->store->complete || log->appended > APPENDED_MAX;
+	log->due |= !ctx->store.complete || log->appended > APPENDED_MAX;
 	if (log->due)
 		return;
 	records = begin_store(ctx, n, false);
@@ -301,7 +298,7 @@ void policy_store_log_changes(struct policy_ctx *ctx, size_t n, const struct obj
 
 void policy_store_log_enforces(struct policy_ctx *ctx, bool enforces)
 {
-	struct policy_store_log *log = &ctx->store->log;
+	struct policy_store_log *log = &ctx->store.log;
 
 	if (log->enforces == enforces)
 		return;
@@ -313,7 +310,7 @@ void policy_store_log_enforces(struct policy_ctx *ctx, bool enforces)
 /* No object changes in the rest of the step, so the records borrow them. */
 static void replace_log(struct policy_ctx *ctx)
 {
-	struct policy_store_log *log = &ctx->store->log;
+	struct policy_store_log *log = &ctx->store.log;
 	size_t n = policies_count(ctx->policies, OBJECT_NAMESPACE) +
 		   policies_count(ctx->policies, OBJECT_POLICY);
 	struct record *record = begin_store(ctx, n + 1, true);
@@ -331,7 +328,7 @@ static void replace_log(struct policy_ctx *ctx)
 
 void policy_store_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text)
 {
-	struct policy_store_log *log = &ctx->store->log;
+	struct policy_store_log *log = &ctx->store.log;
 	bool replaced = tag == log->replace_tag, was_stale = log->stale;
 
 	if (replaced)
@@ -356,10 +353,10 @@ void policy_store_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, co
  * disk. */
 struct instant policy_store_log_deadline(const struct policy_ctx *ctx)
 {
-	const struct policy_store_log *log = &ctx->store->log;
+	const struct policy_store_log *log = &ctx->store.log;
 
-	return log->due && ctx->store->complete && !log->replace_tag ? log->retry_at
-								     : instant_never();
+	return log->due && ctx->store.complete && !log->replace_tag ? log->retry_at
+								    : instant_never();
 }
 
 void policy_store_log_run(struct policy_ctx *ctx)

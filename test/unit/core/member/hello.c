@@ -470,7 +470,7 @@ static void displacers_are_bounded_and_kept_ten_minutes(void)
 	struct uid first = uid_of(0);
 	struct conns conns;
 
-	conns_init(&conns);
+	conns = (struct conns){ 0 };
 	for (unsigned i = 0; i < 2 * CONN_DISPLACERS_MAX; i++) {
 		struct uid uid = uid_of(i);
 

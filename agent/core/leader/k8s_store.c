@@ -44,6 +44,149 @@ static bool is_in_use(const struct leader_ctx *ctx)
 		trust_obeys_store(ctx->replica));
 }
 
+/* ---- queries of other modules */
+
+bool k8s_store_may_lead(const struct leader_ctx *ctx)
+{
+	return ctx->node->k8s.head_read && ctx->node->k8s.whole.has_self &&
+	       ctx->node->underlay.have && ctx->keys->ids.n > 0 &&
+	       ctx->session->state != SESSION_LEFT && !duplicate_id_alarm(ctx->node) &&
+	       GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
+}
+
+bool k8s_store_is_failing(const struct leader_ctx *ctx)
+{
+	return ctx->shared.n_failures >= K8S_STORE_FAILURES_MAX ||
+	       (leader_is_writing(ctx->node->leader) &&
+		instant_diff_ms(ctx->out->now, ctx->shared.answered_at) > LEASE_DURATION_MS);
+}
+
+bool k8s_store_searches(const struct leader_ctx *ctx)
+{
+	return ctx->shared.state == K8S_STORE_ASKING && ctx->view->version == 0;
+}
+
+static bool head_has_stood(const struct leader_ctx *ctx, int64_t ms)
+{
+	return ctx->node->k8s.head.term > 0 &&
+	       instant_diff_ms(ctx->out->now, ctx->shared.head_since) >= ms;
+}
+
+bool k8s_store_is_behind(const struct leader_ctx *ctx)
+{
+	return ctx->node->k8s.head_read && ctx->node->k8s.head.term <= ctx->trust->term &&
+	       !sign_pk_eq(&ctx->node->k8s.head.term_pk, &ctx->trust->term_pk);
+}
+
+/* A node without a ledger can restore nothing. It only needs a later term than its own. */
+bool k8s_store_is_stranded(const struct leader_ctx *ctx)
+{
+	struct instant since = instant_max(ctx->shared.behind_since, ctx->lease.holder_since);
+
+	if (!k8s_store_is_behind(ctx))
+		return false;
+	if (ctx->view->version == 0)
+		return strcmp(ctx->node->k8s.head.node, ctx->lease.holder) == 0 &&
+		       head_has_stood(ctx, ELECTION_RIVAL_MS);
+	return conns_count_all(ctx->conns, CONN_UP) > 0 &&
+	       GUARD(stranded_waits,
+		     instant_diff_ms(ctx->out->now, since) >= K8S_STORE_STRANDED_MS);
+}
+
+/* Of a node that misses the leader, between two reads of the Lease. */
+static int64_t longest_pause_ms(const struct leader_ctx *ctx)
+{
+	return k8s_store_jitter_ms(ctx) < LEASE_MISSED_MS ? k8s_store_jitter_ms(ctx)
+							  : LEASE_MISSED_MS;
+}
+
+static bool k8s_store_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
+{
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (ledger_term_of(conn->has_version) > term)
+			return true;
+	return false;
+}
+
+/* Stranded nodes take the Lease from each other, so their wait must not begin with it. */
+static int64_t waited_ms(const struct leader_ctx *ctx)
+{
+	const struct shared *shared = &ctx->shared;
+	struct instant since = k8s_store_is_behind(ctx) && !MUTANT(stranded_wait_anew)
+				       ? shared->behind_since
+				       : shared->since;
+
+	return instant_diff_ms(ctx->out->now, since);
+}
+
+/* A node without a ledger searches only while it holds the Lease. */
+static bool k8s_store_search_is_over(const struct leader_ctx *ctx)
+{
+	return instant_diff_ms(ctx->out->now, ctx->shared.since) >= K8S_STORE_MISSING_MS ||
+	       (ctx->view->version > 0 && waited_ms(ctx) >= K8S_STORE_MISSING_MS);
+}
+
+/* A neighbour claims a later term than this one. If that is true, it soon takes the Lease. */
+static bool k8s_store_awaits_stranded(const struct leader_ctx *ctx, uint64_t term)
+{
+	int64_t wait_ms = K8S_STORE_MISSING_MS + 2 * longest_pause_ms(ctx);
+
+	return GUARD(claim_wait_ends, waited_ms(ctx) < wait_ms) &&
+	       k8s_store_hears_of_term_after(ctx, term);
+}
+
+bool k8s_store_defers(const struct leader_ctx *ctx, const struct command *command)
+{
+	return command->op == COMMAND_ACQUIRE &&
+	       !GUARD(holds_come_first, instant_reached(ctx->out->now, ctx->shared.grants_at));
+}
+
+const char *k8s_store_node_to_dial(const struct leader_ctx *ctx)
+{
+	const struct ledger_head *head = &ctx->node->k8s.head;
+
+	if (head->version <= ctx->view->version || k8s_is_another(ctx->node) ||
+	    !head_has_stood(ctx, ctx->view->version ? K8S_STORE_GOSSIP_MS : K8S_STORE_RETRY_MS))
+		return NULL;
+	return head->node;
+}
+
+/* A descendant has each row as it is stored, or has changed it after the stored version. */
+static bool block_has_forked(const struct leader_ctx *ctx, uint32_t at)
+{
+	const struct ledger *stored = &ctx->shared.value, *view = ctx->view;
+	const struct block_row *theirs = &stored->blocks[at], *ours = &view->blocks[at];
+	const struct peer_row *owner, *known;
+
+	if (ours->changed <= stored->version)
+		return ours->changed != theirs->changed || !uid_eq(&ours->owner, &theirs->owner);
+	owner = ledger_member(stored, &theirs->owner);
+	if (!owner)
+		return false;
+	known = ledger_peer_by_uid(view, &owner->uid);
+	if (known)
+		return !MUTANT(fork_by_owner) && known->changed <= stored->version &&
+		       known->changed != owner->changed;
+	/* That owner has come since the restore, or had gone before it. Clocks can be wrong. */
+	return !MUTANT(fork_by_time) && theirs->minute > ours->minute &&
+	       GUARD(fork_owner_lives, conns_up_with(ctx->conns, &owner->uid));
+}
+
+bool k8s_store_has_forked(const struct leader_ctx *ctx)
+{
+	const struct ledger *stored = &ctx->shared.value;
+
+	for (uint32_t i = 0; i < stored->n_blocks; i++)
+		if (i >= ctx->view->n_blocks || block_has_forked(ctx, i))
+			return true;
+	return false;
+}
+
+int64_t k8s_store_jitter_ms(const struct leader_ctx *ctx)
+{
+	return (int64_t)(k8s_nodes(ctx->node) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
+}
+
 /* ---- the head */
 
 static void learn_head(struct leader_ctx *ctx, const struct ledger_head *head)
@@ -470,146 +613,4 @@ const char *k8s_store_warning(struct leader_ctx *ctx)
 				"that are gone, then restart weftd here",
 				shared->bytes / (SHARED_BYTES_MAX / 100), K8S_STORE_NAMES_PERCENT);
 	return NULL;
-}
-
-/* ---- queries of other modules */
-
-bool k8s_store_may_lead(const struct leader_ctx *ctx)
-{
-	return ctx->node->k8s.head_read && ctx->node->k8s.whole.has_self &&
-	       ctx->node->underlay.have && ctx->keys->ids.n > 0 &&
-	       ctx->session->state != SESSION_LEFT && !duplicate_id_alarm(ctx->node) &&
-	       GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
-}
-
-bool k8s_store_is_failing(const struct leader_ctx *ctx)
-{
-	return ctx->shared.n_failures >= K8S_STORE_FAILURES_MAX ||
-	       (leader_is_writing(ctx->node->leader) &&
-		instant_diff_ms(ctx->out->now, ctx->shared.answered_at) > LEASE_DURATION_MS);
-}
-
-bool k8s_store_searches(const struct leader_ctx *ctx)
-{
-	return ctx->shared.state == K8S_STORE_ASKING && ctx->view->version == 0;
-}
-
-static bool head_has_stood(const struct leader_ctx *ctx, int64_t ms)
-{
-	return ctx->node->k8s.head.term > 0 &&
-	       instant_diff_ms(ctx->out->now, ctx->shared.head_since) >= ms;
-}
-
-bool k8s_store_is_behind(const struct leader_ctx *ctx)
-{
-	return ctx->node->k8s.head_read && ctx->node->k8s.head.term <= ctx->trust->term &&
-	       !sign_pk_eq(&ctx->node->k8s.head.term_pk, &ctx->trust->term_pk);
-}
-
-/* A node without a ledger can restore nothing. It only needs a later term than its own. */
-bool k8s_store_is_stranded(const struct leader_ctx *ctx)
-{
-	struct instant since = instant_max(ctx->shared.behind_since, ctx->lease.holder_since);
-
-	if (!k8s_store_is_behind(ctx))
-		return false;
-	if (ctx->view->version == 0)
-		return strcmp(ctx->node->k8s.head.node, ctx->lease.holder) == 0 &&
-		       head_has_stood(ctx, ELECTION_RIVAL_MS);
-	return conns_count_all(ctx->conns, CONN_UP) > 0 &&
-	       GUARD(stranded_waits,
-		     instant_diff_ms(ctx->out->now, since) >= K8S_STORE_STRANDED_MS);
-}
-
-/* Of a node that misses the leader, between two reads of the Lease. */
-static int64_t longest_pause_ms(const struct leader_ctx *ctx)
-{
-	return k8s_store_jitter_ms(ctx) < LEASE_MISSED_MS ? k8s_store_jitter_ms(ctx)
-							  : LEASE_MISSED_MS;
-}
-
-bool k8s_store_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term)
-{
-	FOR_EACH_CONN (conn, ctx->conns)
-		if (ledger_term_of(conn->has_version) > term)
-			return true;
-	return false;
-}
-
-/* Stranded nodes take the Lease from each other, so their wait must not begin with it. */
-static int64_t waited_ms(const struct leader_ctx *ctx)
-{
-	const struct shared *shared = &ctx->shared;
-	struct instant since = k8s_store_is_behind(ctx) && !MUTANT(stranded_wait_anew)
-				       ? shared->behind_since
-				       : shared->since;
-
-	return instant_diff_ms(ctx->out->now, since);
-}
-
-/* A node without a ledger searches only while it holds the Lease. */
-bool k8s_store_search_is_over(const struct leader_ctx *ctx)
-{
-	return instant_diff_ms(ctx->out->now, ctx->shared.since) >= K8S_STORE_MISSING_MS ||
-	       (ctx->view->version > 0 && waited_ms(ctx) >= K8S_STORE_MISSING_MS);
-}
-
-bool k8s_store_awaits_stranded(const struct leader_ctx *ctx, uint64_t term)
-{
-	int64_t wait_ms = K8S_STORE_MISSING_MS + 2 * longest_pause_ms(ctx);
-
-	return GUARD(claim_wait_ends, waited_ms(ctx) < wait_ms) &&
-	       k8s_store_hears_of_term_after(ctx, term);
-}
-
-bool k8s_store_defers(const struct leader_ctx *ctx, const struct command *command)
-{
-	return command->op == COMMAND_ACQUIRE &&
-	       !GUARD(holds_come_first, instant_reached(ctx->out->now, ctx->shared.grants_at));
-}
-
-const char *k8s_store_node_to_dial(const struct leader_ctx *ctx)
-{
-	const struct ledger_head *head = &ctx->node->k8s.head;
-
-	if (head->version <= ctx->view->version || k8s_is_another(ctx->node) ||
-	    !head_has_stood(ctx, ctx->view->version ? K8S_STORE_GOSSIP_MS : K8S_STORE_RETRY_MS))
-		return NULL;
-	return head->node;
-}
-
-/* A descendant has each row as it is stored, or has changed it after the stored version. */
-static bool block_has_forked(const struct leader_ctx *ctx, uint32_t at)
-{
-	const struct ledger *stored = &ctx->shared.value, *view = ctx->view;
-	const struct block_row *theirs = &stored->blocks[at], *ours = &view->blocks[at];
-	const struct peer_row *owner, *known;
-
-	if (ours->changed <= stored->version)
-		return ours->changed != theirs->changed || !uid_eq(&ours->owner, &theirs->owner);
-	owner = ledger_member(stored, &theirs->owner);
-	if (!owner)
-		return false;
-	known = ledger_peer_by_uid(view, &owner->uid);
-	if (known)
-		return !MUTANT(fork_by_owner) && known->changed <= stored->version &&
-		       known->changed != owner->changed;
-	/* That owner has come since the restore, or had gone before it. Clocks can be wrong. */
-	return !MUTANT(fork_by_time) && theirs->minute > ours->minute &&
-	       GUARD(fork_owner_lives, conns_up_with(ctx->conns, &owner->uid));
-}
-
-bool k8s_store_has_forked(const struct leader_ctx *ctx)
-{
-	const struct ledger *stored = &ctx->shared.value;
-
-	for (uint32_t i = 0; i < stored->n_blocks; i++)
-		if (i >= ctx->view->n_blocks || block_has_forked(ctx, i))
-			return true;
-	return false;
-}
-
-int64_t k8s_store_jitter_ms(const struct leader_ctx *ctx)
-{
-	return (int64_t)(k8s_nodes(ctx->node) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
 }

@@ -171,11 +171,6 @@ bool k8s_store_is_failing(const struct leader_ctx *ctx);
 bool k8s_store_is_behind(const struct leader_ctx *ctx);
 /* ... and the holder of the Lease does not repair that, so this node must. */
 bool k8s_store_is_stranded(const struct leader_ctx *ctx);
-bool k8s_store_hears_of_term_after(const struct leader_ctx *ctx, uint64_t term);
-/* This holder has waited long enough for a version that it has once shown. */
-bool k8s_store_search_is_over(const struct leader_ctx *ctx);
-/* A neighbour claims a later term than this one. If that is true, it soon takes the Lease. */
-bool k8s_store_awaits_stranded(const struct leader_ctx *ctx, uint64_t term);
 /* The value that was read has a change which this node's later ledger cannot descend from. */
 bool k8s_store_has_forked(const struct leader_ctx *ctx);
 /* A node rests up to so long between two watches of the Lease. */

@@ -19,6 +19,298 @@
 
 enum { K8S_DRAWS = 16 }; /* per step */
 
+/* ---- the known addresses, and the outcome of the last dial of each */
+
+void dial_done(struct dial *dial)
+{
+	for (size_t i = 0; i < dial->n; i++)
+		free(dial->targets[i].why);
+	dial_missing(dial, 0, NULL);
+	free(dial->targets);
+	free(dial->by_endpoint);
+	*dial = (struct dial){ 0 };
+}
+
+/* The position that this endpoint has or would have in the sorted index. */
+static size_t position(const struct dial *dial, const struct endpoint *endpoint)
+{
+	return VEC_LOWER_BOUND(dial->n, i,
+			       endpoint_cmp(&dial->targets[dial->by_endpoint[i]].endpoint,
+					    endpoint) < 0);
+}
+
+static struct dial_target *dial_find(const struct dial *dial, const struct endpoint *endpoint)
+{
+	size_t at = position(dial, endpoint);
+	struct dial_target *target = at < dial->n ? &dial->targets[dial->by_endpoint[at]] : NULL;
+
+	return target && endpoint_eq(&target->endpoint, endpoint) ? target : NULL;
+}
+
+static void remove_target(struct dial *dial, size_t at)
+{
+	vec_close_gap(dial->by_endpoint, dial->n, position(dial, &dial->targets[at].endpoint),
+		      sizeof(*dial->by_endpoint));
+	free(dial->targets[at].why);
+	VEC_REMOVE(dial->targets, dial->n, at);
+	for (size_t i = 0; i < dial->n; i++)
+		dial->by_endpoint[i] -= dial->by_endpoint[i] > at;
+}
+
+/* Peers can suggest any number of addresses, so the table of learnt ones has a limit. */
+static void make_room(struct dial *dial)
+{
+	size_t n_learnt = 0, n = dial->n, longest = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		if (dial->targets[i].configured)
+			continue;
+		if (n_learnt++ == 0 ||
+		    instant_after(dial->targets[longest].next_at, dial->targets[i].next_at))
+			longest = i;
+	}
+	if (n_learnt < DIAL_LEARNT_MAX)
+		return;
+	dial->evicted_until = dial->targets[longest].next_at;
+	remove_target(dial, longest);
+}
+
+struct dial_target *dial_target(struct dial *dial, const struct endpoint *endpoint)
+{
+	struct dial_target *known = dial_find(dial, endpoint);
+	struct dial_target target = {
+		.endpoint = *endpoint,
+		.next_at = { .ms = INT64_MIN },
+		.backoff_ms = DIAL_BACKOFF_FIRST_MS,
+	};
+	size_t at;
+
+	dial->changed = true;
+	if (known)
+		return known;
+	make_room(dial);
+	at = position(dial, &target.endpoint);
+	dial->by_endpoint = vec_open_gap(dial->by_endpoint, &dial->cap_by_endpoint, dial->n, at,
+					 sizeof(*dial->by_endpoint));
+	dial->by_endpoint[at] = (uint32_t)dial->n;
+	*VEC_PUSH(dial->targets, dial->n, dial->cap) = target;
+	return &dial->targets[dial->n - 1];
+}
+
+void dial_configured(struct dial *dial, size_t n, const struct endpoint *peers)
+{
+	for (size_t i = 0; i < dial->n; i++)
+		dial->targets[i].configured = false;
+	/* Known addresses are marked first, because adding a new one may evict any that is not
+	 * marked. */
+	for (size_t i = 0; i < n; i++)
+		if (dial_find(dial, &peers[i]))
+			dial_target(dial, &peers[i])->configured = true;
+	for (size_t i = 0; i < n; i++)
+		dial_target(dial, &peers[i])->configured = true;
+}
+
+void dial_missing(struct dial *dial, size_t n, const char *const *names)
+{
+	for (size_t i = 0; i < dial->n_missing; i++)
+		free(dial->missing[i]);
+	free(dial->missing);
+	dial->missing = n ? xcalloc(n, sizeof(*dial->missing)) : NULL;
+	dial->n_missing = n;
+	for (size_t i = 0; i < n; i++)
+		dial->missing[i] = xstrdup(names[i]);
+}
+
+/* Starts or prolongs the back-off of this address. */
+static void dial_failed(struct member_ctx *ctx, const struct endpoint *endpoint)
+{
+	struct dial_target *target = dial_target(&ctx->dial, endpoint);
+	int64_t pause_ms = prng_jitter_ms(&ctx->node->prng, target->backoff_ms, 50);
+
+	if (pause_ms > DIAL_BACKOFF_MAX_MS)
+		pause_ms = DIAL_BACKOFF_MAX_MS;
+	target->next_at = instant_add_ms(ctx->out->now, pause_ms);
+	target->backoff_ms += target->backoff_ms / 2;
+	if (target->backoff_ms > DIAL_BACKOFF_MAX_MS)
+		target->backoff_ms = DIAL_BACKOFF_MAX_MS;
+}
+
+/* Records for status why a dial has failed. `since` stays at the first failure, even if the reason
+ * changes. */
+static void note(struct member_ctx *ctx, struct dial_target *target, enum target_state state,
+		 const char *why)
+{
+	if (!target->why)
+		target->since = ctx->out->now;
+	free(target->why);
+	target->why = xstrdup(why);
+	target->state = state;
+	target->full = target->is_self = false;
+}
+
+static void cache_endpoint(struct peer_cache *cache, const struct endpoint *endpoint)
+{
+	size_t at = 0;
+
+	while (at < cache->n && at < PEER_CACHE_MAX - 1 && !endpoint_eq(&cache->at[at], endpoint))
+		at++;
+	cache->n += at == cache->n;
+	memmove(&cache->at[1], &cache->at[0], at * sizeof(*cache->at));
+	cache->at[0] = *endpoint;
+}
+
+void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct hello *hello,
+		  bool says_none)
+{
+	bool of_cluster = !uuid_is_zero(&hello->cluster);
+
+	ctx->dial.changed = true;
+	if (conn->listens.ip_len == ctx->node->underlay_len)
+		cache_endpoint(&ctx->dial.cache, &conn->listens);
+	/* Remember this peer, so that we do not start a second cluster after its connection has
+	 * closed. */
+	if (of_cluster && !node_in_cluster(ctx->node))
+		(void)dial_target(&ctx->dial, &conn->listens);
+	for (size_t i = 0; i < ctx->dial.n; i++) {
+		struct dial_target *target = &ctx->dial.targets[i];
+		bool answers = conn->dialled && endpoint_eq(&target->endpoint, &conn->remote);
+		bool is_there = answers || endpoint_eq(&target->endpoint, &conn->listens);
+
+		if (!is_there && !endpoint_eq(&target->endpoint, &hello->listen))
+			continue;
+		target->answered |= answers;
+		target->ended |= answers;
+		target->is_self &= !answers;
+		/* We trust only the address that we see. By naming another, a liar could stop our
+		 * dials of the agent there. */
+		if (is_there) {
+			target->known = true;
+			target->uid = hello->uid;
+			target->of_cluster = of_cluster;
+			free(target->why);
+			target->why = NULL;
+		}
+		/* Only our own dial can show that there is no cluster. Any connection can show that
+		 * there is one. */
+		target->says_none = says_none && (answers || target->says_none);
+		if (!answers)
+			target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
+		/* The agent there has just started, and we wait for its answer. Dial it now. */
+		if (!target->answered && !node_in_cluster(ctx->node) &&
+		    endpoint_eq(&target->endpoint, &conn->listens))
+			target->next_at = ctx->out->now;
+	}
+}
+
+void dial_ended(struct member_ctx *ctx, const struct conn *conn, const char *reason)
+{
+	struct dial_target *target = dial_target(&ctx->dial, &conn->remote);
+
+	target->ended = true;
+	/* Only a PING resets the back-off, because a HELLO may still be followed by BYE(FULL). */
+	if (conn->placed)
+		target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
+	/* The handling of its HELLO has recorded a better reason already. */
+	if (conn->greeted || conn->refused)
+		return;
+	/* note() clears `is_self`, so the long pause that came with it must end too. */
+	if (target->is_self)
+		dial_failed(ctx, &conn->remote);
+	if (conn->fault == CONN_FAULT_WRONG_KEY)
+		note(ctx, target, TARGET_WRONG_SECRET, reason);
+	else if (conn->state == CONN_HANDSHAKE || conn->state == CONN_HELLO)
+		note(ctx, target, TARGET_REFUSES, reason);
+	else
+		note(ctx, target, TARGET_NO_ANSWER, reason);
+}
+
+void dial_mismatched(struct member_ctx *ctx, const struct endpoint *endpoint, bool of_cluster,
+		     const char *why)
+{
+	struct dial_target *target = dial_target(&ctx->dial, endpoint);
+
+	target->next_at = instant_add_ms(ctx->out->now, DIAL_MISMATCH_MS);
+	target->says_none = false;
+	target->of_cluster = of_cluster;
+	note(ctx, target, TARGET_REFUSES, why);
+}
+
+void dial_full(struct member_ctx *ctx, const struct endpoint *endpoint)
+{
+	struct dial_target *target = dial_target(&ctx->dial, endpoint);
+
+	target->full = true;
+	target->dialled_since = false;
+	target->full_at = ctx->out->now;
+}
+
+void dial_taken_over(struct member_ctx *ctx, const struct endpoint *endpoint)
+{
+	struct dial_target *target = dial_target(&ctx->dial, endpoint);
+
+	target->taken_over = true;
+	target->taken_over_until = instant_add_ms(ctx->out->now, DIAL_SKIP_MS);
+}
+
+void dial_offered(struct member_ctx *ctx, const struct endpoint *endpoint)
+{
+	struct endpoint own = node_listen(ctx->node);
+	struct dial_target *target;
+
+	if (endpoint->ip_len == 0 || endpoint_eq(endpoint, &own) || dial_find(&ctx->dial, endpoint))
+		return;
+	target = dial_target(&ctx->dial, endpoint);
+	target->offered = true;
+	target->next_at = ctx->out->now;
+}
+
+void dial_at_once(struct member_ctx *ctx)
+{
+	ctx->dial.changed = true;
+	for (size_t i = 0; i < ctx->dial.n; i++) {
+		struct dial_target *target = &ctx->dial.targets[i];
+
+		target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
+		if (!target->is_self)
+			target->next_at = ctx->out->now;
+	}
+}
+
+void dial_is_self(struct member_ctx *ctx, const struct endpoint *endpoint)
+{
+	struct dial_target *target = dial_target(&ctx->dial, endpoint);
+
+	target->is_self = true;
+	/* The pause is limited, because a proxy can lead a dial of any address back to our own
+	 * listener. */
+	target->next_at = instant_add_ms(ctx->out->now, DIAL_MISMATCH_MS);
+}
+
+static bool is_forgotten(const struct member_ctx *ctx, const struct dial_target *target)
+{
+	return !target->configured && !conns_to(&ctx->conns, &target->endpoint) &&
+	       !(target->known && conns_with(&ctx->conns, &target->uid)) &&
+	       instant_reached(ctx->out->now, instant_add_ms(target->next_at, DIAL_FORGET_MS));
+}
+
+/* Removes learnt addresses that were not used for DIAL_FORGET_MS. */
+static void dial_forget(struct member_ctx *ctx)
+{
+	for (size_t i = ctx->dial.n; i-- > 0;)
+		if (is_forgotten(ctx, &ctx->dial.targets[i]))
+			remove_target(&ctx->dial, i);
+}
+
+bool member_is_offered_cluster(const struct member_ctx *ctx)
+{
+	for (size_t i = 0; i < ctx->conns.n && !node_in_cluster(ctx->node); i++)
+		if (!sign_pk_is_zero(&ctx->conns.items[i]->feed.shows))
+			return true;
+	return false;
+}
+
+/* ---- the choice */
+
 /* Dials for indirect pings are not counted, so that a neighbour's requests cannot block our own
  * dials. */
 static size_t in_flight(const struct conns *conns)
@@ -613,292 +905,4 @@ struct instant dial_deadline(const struct member_ctx *ctx)
 			at = instant_min(at,
 					 instant_add_ms(conn->commanded_at, CONN_COMMAND_IDLE_MS));
 	return at;
-}
-
-/* ---- the known addresses, and the outcome of the last dial of each */
-
-void dial_done(struct dial *dial)
-{
-	for (size_t i = 0; i < dial->n; i++)
-		free(dial->targets[i].why);
-	dial_missing(dial, 0, NULL);
-	free(dial->targets);
-	free(dial->by_endpoint);
-	*dial = (struct dial){ 0 };
-}
-
-/* The position that this endpoint has or would have in the sorted index. */
-static size_t position(const struct dial *dial, const struct endpoint *endpoint)
-{
-	return VEC_LOWER_BOUND(dial->n, i,
-			       endpoint_cmp(&dial->targets[dial->by_endpoint[i]].endpoint,
-					    endpoint) < 0);
-}
-
-struct dial_target *dial_find(const struct dial *dial, const struct endpoint *endpoint)
-{
-	size_t at = position(dial, endpoint);
-	struct dial_target *target = at < dial->n ? &dial->targets[dial->by_endpoint[at]] : NULL;
-
-	return target && endpoint_eq(&target->endpoint, endpoint) ? target : NULL;
-}
-
-static void remove_target(struct dial *dial, size_t at)
-{
-	vec_close_gap(dial->by_endpoint, dial->n, position(dial, &dial->targets[at].endpoint),
-		      sizeof(*dial->by_endpoint));
-	free(dial->targets[at].why);
-	VEC_REMOVE(dial->targets, dial->n, at);
-	for (size_t i = 0; i < dial->n; i++)
-		dial->by_endpoint[i] -= dial->by_endpoint[i] > at;
-}
-
-/* Peers can suggest any number of addresses, so the table of learnt ones has a limit. */
-static void make_room(struct dial *dial)
-{
-	size_t n_learnt = 0, n = dial->n, longest = 0;
-
-	for (size_t i = 0; i < n; i++) {
-		if (dial->targets[i].configured)
-			continue;
-		if (n_learnt++ == 0 ||
-		    instant_after(dial->targets[longest].next_at, dial->targets[i].next_at))
-			longest = i;
-	}
-	if (n_learnt < DIAL_LEARNT_MAX)
-		return;
-	dial->evicted_until = dial->targets[longest].next_at;
-	remove_target(dial, longest);
-}
-
-struct dial_target *dial_target(struct dial *dial, const struct endpoint *endpoint)
-{
-	struct dial_target *known = dial_find(dial, endpoint);
-	struct dial_target target = {
-		.endpoint = *endpoint,
-		.next_at = { .ms = INT64_MIN },
-		.backoff_ms = DIAL_BACKOFF_FIRST_MS,
-	};
-	size_t at;
-
-	dial->changed = true;
-	if (known)
-		return known;
-	make_room(dial);
-	at = position(dial, &target.endpoint);
-	dial->by_endpoint = vec_open_gap(dial->by_endpoint, &dial->cap_by_endpoint, dial->n, at,
-					 sizeof(*dial->by_endpoint));
-	dial->by_endpoint[at] = (uint32_t)dial->n;
-	*VEC_PUSH(dial->targets, dial->n, dial->cap) = target;
-	return &dial->targets[dial->n - 1];
-}
-
-void dial_configured(struct dial *dial, size_t n, const struct endpoint *peers)
-{
-	for (size_t i = 0; i < dial->n; i++)
-		dial->targets[i].configured = false;
-	/* Known addresses are marked first, because adding a new one may evict any that is not
-	 * marked. */
-	for (size_t i = 0; i < n; i++)
-		if (dial_find(dial, &peers[i]))
-			dial_target(dial, &peers[i])->configured = true;
-	for (size_t i = 0; i < n; i++)
-		dial_target(dial, &peers[i])->configured = true;
-}
-
-void dial_missing(struct dial *dial, size_t n, const char *const *names)
-{
-	for (size_t i = 0; i < dial->n_missing; i++)
-		free(dial->missing[i]);
-	free(dial->missing);
-	dial->missing = n ? xcalloc(n, sizeof(*dial->missing)) : NULL;
-	dial->n_missing = n;
-	for (size_t i = 0; i < n; i++)
-		dial->missing[i] = xstrdup(names[i]);
-}
-
-void dial_failed(struct member_ctx *ctx, const struct endpoint *endpoint)
-{
-	struct dial_target *target = dial_target(&ctx->dial, endpoint);
-	int64_t pause_ms = prng_jitter_ms(&ctx->node->prng, target->backoff_ms, 50);
-
-	if (pause_ms > DIAL_BACKOFF_MAX_MS)
-		pause_ms = DIAL_BACKOFF_MAX_MS;
-	target->next_at = instant_add_ms(ctx->out->now, pause_ms);
-	target->backoff_ms += target->backoff_ms / 2;
-	if (target->backoff_ms > DIAL_BACKOFF_MAX_MS)
-		target->backoff_ms = DIAL_BACKOFF_MAX_MS;
-}
-
-/* Records for status why a dial has failed. `since` stays at the first failure, even if the reason
- * changes. */
-static void note(struct member_ctx *ctx, struct dial_target *target, enum target_state state,
-		 const char *why)
-{
-	if (!target->why)
-		target->since = ctx->out->now;
-	free(target->why);
-	target->why = xstrdup(why);
-	target->state = state;
-	target->full = target->is_self = false;
-}
-
-static void cache_endpoint(struct peer_cache *cache, const struct endpoint *endpoint)
-{
-	size_t at = 0;
-
-	while (at < cache->n && at < PEER_CACHE_MAX - 1 && !endpoint_eq(&cache->at[at], endpoint))
-		at++;
-	cache->n += at == cache->n;
-	memmove(&cache->at[1], &cache->at[0], at * sizeof(*cache->at));
-	cache->at[0] = *endpoint;
-}
-
-void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct hello *hello,
-		  bool says_none)
-{
-	bool of_cluster = !uuid_is_zero(&hello->cluster);
-
-	ctx->dial.changed = true;
-	if (conn->listens.ip_len == ctx->node->underlay_len)
-		cache_endpoint(&ctx->dial.cache, &conn->listens);
-	/* Remember this peer, so that we do not start a second cluster after its connection has
-	 * closed. */
-	if (of_cluster && !node_in_cluster(ctx->node))
-		(void)dial_target(&ctx->dial, &conn->listens);
-	for (size_t i = 0; i < ctx->dial.n; i++) {
-		struct dial_target *target = &ctx->dial.targets[i];
-		bool answers = conn->dialled && endpoint_eq(&target->endpoint, &conn->remote);
-		bool is_there = answers || endpoint_eq(&target->endpoint, &conn->listens);
-
-		if (!is_there && !endpoint_eq(&target->endpoint, &hello->listen))
-			continue;
-		target->answered |= answers;
-		target->ended |= answers;
-		target->is_self &= !answers;
-		/* We trust only the address that we see. By naming another, a liar could stop our
-		 * dials of the agent there. */
-		if (is_there) {
-			target->known = true;
-			target->uid = hello->uid;
-			target->of_cluster = of_cluster;
-			free(target->why);
-			target->why = NULL;
-		}
-		/* Only our own dial can show that there is no cluster. Any connection can show that
-		 * there is one. */
-		target->says_none = says_none && (answers || target->says_none);
-		if (!answers)
-			target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
-		/* The agent there has just started, and we wait for its answer. Dial it now. */
-		if (!target->answered && !node_in_cluster(ctx->node) &&
-		    endpoint_eq(&target->endpoint, &conn->listens))
-			target->next_at = ctx->out->now;
-	}
-}
-
-void dial_ended(struct member_ctx *ctx, const struct conn *conn, const char *reason)
-{
-	struct dial_target *target = dial_target(&ctx->dial, &conn->remote);
-
-	target->ended = true;
-	/* Only a PING resets the back-off, because a HELLO may still be followed by BYE(FULL). */
-	if (conn->placed)
-		target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
-	/* The handling of its HELLO has recorded a better reason already. */
-	if (conn->greeted || conn->refused)
-		return;
-	/* note() clears `is_self`, so the long pause that came with it must end too. */
-	if (target->is_self)
-		dial_failed(ctx, &conn->remote);
-	if (conn->fault == CONN_FAULT_WRONG_KEY)
-		note(ctx, target, TARGET_WRONG_SECRET, reason);
-	else if (conn->state == CONN_HANDSHAKE || conn->state == CONN_HELLO)
-		note(ctx, target, TARGET_REFUSES, reason);
-	else
-		note(ctx, target, TARGET_NO_ANSWER, reason);
-}
-
-void dial_mismatched(struct member_ctx *ctx, const struct endpoint *endpoint, bool of_cluster,
-		     const char *why)
-{
-	struct dial_target *target = dial_target(&ctx->dial, endpoint);
-
-	target->next_at = instant_add_ms(ctx->out->now, DIAL_MISMATCH_MS);
-	target->says_none = false;
-	target->of_cluster = of_cluster;
-	note(ctx, target, TARGET_REFUSES, why);
-}
-
-void dial_full(struct member_ctx *ctx, const struct endpoint *endpoint)
-{
-	struct dial_target *target = dial_target(&ctx->dial, endpoint);
-
-	target->full = true;
-	target->dialled_since = false;
-	target->full_at = ctx->out->now;
-}
-
-void dial_taken_over(struct member_ctx *ctx, const struct endpoint *endpoint)
-{
-	struct dial_target *target = dial_target(&ctx->dial, endpoint);
-
-	target->taken_over = true;
-	target->taken_over_until = instant_add_ms(ctx->out->now, DIAL_SKIP_MS);
-}
-
-void dial_offered(struct member_ctx *ctx, const struct endpoint *endpoint)
-{
-	struct endpoint own = node_listen(ctx->node);
-	struct dial_target *target;
-
-	if (endpoint->ip_len == 0 || endpoint_eq(endpoint, &own) || dial_find(&ctx->dial, endpoint))
-		return;
-	target = dial_target(&ctx->dial, endpoint);
-	target->offered = true;
-	target->next_at = ctx->out->now;
-}
-
-void dial_at_once(struct member_ctx *ctx)
-{
-	ctx->dial.changed = true;
-	for (size_t i = 0; i < ctx->dial.n; i++) {
-		struct dial_target *target = &ctx->dial.targets[i];
-
-		target->backoff_ms = DIAL_BACKOFF_FIRST_MS;
-		if (!target->is_self)
-			target->next_at = ctx->out->now;
-	}
-}
-
-void dial_is_self(struct member_ctx *ctx, const struct endpoint *endpoint)
-{
-	struct dial_target *target = dial_target(&ctx->dial, endpoint);
-
-	target->is_self = true;
-	/* The pause is limited, because a proxy can lead a dial of any address back to our own
-	 * listener. */
-	target->next_at = instant_add_ms(ctx->out->now, DIAL_MISMATCH_MS);
-}
-
-static bool is_forgotten(const struct member_ctx *ctx, const struct dial_target *target)
-{
-	return !target->configured && !conns_to(&ctx->conns, &target->endpoint) &&
-	       !(target->known && conns_with(&ctx->conns, &target->uid)) &&
-	       instant_reached(ctx->out->now, instant_add_ms(target->next_at, DIAL_FORGET_MS));
-}
-
-void dial_forget(struct member_ctx *ctx)
-{
-	for (size_t i = ctx->dial.n; i-- > 0;)
-		if (is_forgotten(ctx, &ctx->dial.targets[i]))
-			remove_target(&ctx->dial, i);
-}
-
-bool member_is_offered_cluster(const struct member_ctx *ctx)
-{
-	for (size_t i = 0; i < ctx->conns.n && !node_in_cluster(ctx->node); i++)
-		if (!sign_pk_is_zero(&ctx->conns.items[i]->feed.shows))
-			return true;
-	return false;
 }

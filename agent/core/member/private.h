@@ -102,11 +102,6 @@ enum {
 	DIAL_LEARNT_MAX = 512,   /* such addresses; the one longest due makes room */
 };
 
-struct dial_target *dial_find(const struct dial *dial, const struct endpoint *endpoint);
-/* Removes learnt addresses that were not used for DIAL_FORGET_MS. */
-void dial_forget(struct member_ctx *ctx);
-/* Starts or prolongs the back-off of this address. */
-void dial_failed(struct member_ctx *ctx, const struct endpoint *endpoint);
 /* Notes which agent is at which address. A HELLO may claim any address, so we believe that a --peer
  * has no cluster only if we have dialled it ourselves. */
 void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct hello *hello,

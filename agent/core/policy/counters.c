@@ -53,12 +53,10 @@ static struct counter *find_counter(struct counters *counters, uint64_t policy, 
 /* A counter that is lower than before belongs to a new chain, and has started at zero. */
 static uint64_t gain_of(const struct counters *counters, const struct filter_count *now)
 {
-	size_t at =
-		VEC_LOWER_BOUND(counters->n_seen, i, compare_counts(&counters->seen[i], now) < 0);
-	bool goes_on = at < counters->n_seen && compare_counts(&counters->seen[at], now) == 0 &&
-		       counters->seen[at].packets <= now->packets;
+	const struct filter_count *old = VEC_FIND(counters->seen, counters->n_seen, i,
+						  compare_counts(&counters->seen[i], now));
 
-	return now->packets - (goes_on ? counters->seen[at].packets : 0);
+	return now->packets - (old && old->packets <= now->packets ? old->packets : 0);
 }
 
 static void add_refused(struct policy_ctx *ctx, uint64_t chain, uint64_t packets)

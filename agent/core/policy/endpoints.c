@@ -51,6 +51,147 @@ void slices_free(struct policy_ctx *ctx)
 	free(slices);
 }
 
+/*
+ * Stores the slice of each block. An empty slice is kept as a *blank*, in a third of the memory:
+ * the view has the rest of its head. Only this file knows the difference.
+ */
+
+#define GRANT_MARK_MAX (UINT64_MAX >> 16)
+
+struct blank {
+	struct signature signature;
+	uint32_t incarnation, version;
+	uint64_t grant_mark : 48, block : 14, urgent : 1, bulk : 1;
+};
+
+_Static_assert(BLOCKS_MAX <= 1 << 14, "a blank names its block in 14 bits");
+
+/* Shows whether the view still has the owner, boot and grant that were signed. The key is secret:
+ * an owner that found two boots with one mark could make us pass on a wrong signature. */
+static uint64_t grant_mark(const struct policy_ctx *ctx, const struct slice_head *head)
+{
+	struct siphash hash;
+
+	siphash_init(&hash, ctx->settings->sign_key.seed);
+	siphash_update(&hash, head->owner.b, sizeof(head->owner.b));
+	siphash_update(&hash, head->boot.b, sizeof(head->boot.b));
+	siphash_u64(&hash, head->granted);
+	return siphash_final(&hash) & GRANT_MARK_MAX;
+}
+
+const struct peer_row *slices_owner(const struct policy_ctx *ctx, size_t block)
+{
+	const struct ledger *view = ctx->view;
+
+	if (block >= view->n_blocks || view->blocks[block].state != BLOCK_OWNED)
+		return NULL;
+	return ledger_member(view, &view->blocks[block].owner);
+}
+
+/* If the grant has ended, the slice has neither owner nor boot, and so no signer. */
+static void unfold_blank(const struct policy_ctx *ctx, const struct blank *blank, struct slice *ret)
+{
+	const struct peer_row *owner = slices_owner(ctx, blank->block);
+	struct slice_head head = { .block = blank->block,
+				   .incarnation = blank->incarnation,
+				   .version = blank->version,
+				   .hash = ctx->slices->table.empty_hash,
+				   .signature = blank->signature };
+
+	*ret = (struct slice){ .head = head, .urgent = blank->urgent, .bulk = blank->bulk };
+	if (!owner)
+		return;
+	head.owner = owner->uid;
+	head.boot = owner->boot;
+	head.granted = ctx->view->blocks[blank->block].changed;
+	if (grant_mark(ctx, &head) == blank->grant_mark)
+		ret->head = head;
+}
+
+static bool fits_blank(const struct slice_head *head)
+{
+	return !head->used && (head->incarnation | head->version) <= UINT32_MAX;
+}
+
+/* These two give the place that the block has, or would have. */
+static bool find_blank(const struct slice_table *table, size_t block, size_t *ret)
+{
+	*ret = VEC_LOWER_BOUND(table->n_blanks, i, (size_t)table->blanks[i].block < block);
+	return *ret < table->n_blanks && (size_t)table->blanks[*ret].block == block;
+}
+
+static bool find_whole(const struct slice_table *table, size_t block, size_t *ret)
+{
+	*ret = VEC_LOWER_BOUND(table->n_whole, i, table->whole[i]->head.block < block);
+	return *ret < table->n_whole && table->whole[*ret]->head.block == block;
+}
+
+struct slice *slices_look_up(const struct policy_ctx *ctx, size_t block, struct slice *room)
+{
+	const struct slice_table *table = &ctx->slices->table;
+	size_t at;
+
+	if (find_whole(table, block, &at))
+		return table->whole[at];
+	if (!find_blank(table, block, &at))
+		return NULL;
+	unfold_blank(ctx, &table->blanks[at], room);
+	return room;
+}
+
+/* The first block from this one on that has a slice; or BLOCKS_MAX. */
+static size_t slices_next_block(const struct policy_ctx *ctx, size_t from)
+{
+	const struct slice_table *table = &ctx->slices->table;
+	size_t at, next = BLOCKS_MAX;
+
+	(void)find_whole(table, from, &at);
+	if (at < table->n_whole)
+		next = table->whole[at]->head.block;
+	(void)find_blank(table, from, &at);
+	if (at < table->n_blanks && (size_t)table->blanks[at].block < next)
+		next = table->blanks[at].block;
+	return next;
+}
+
+/* Takes `slice`, or NULL, and may free it at once. The caller frees the result: the one before. */
+static struct slice *slices_store(struct policy_ctx *ctx, uint32_t block, struct slice *slice)
+{
+	struct slice_table *table = &ctx->slices->table;
+	struct slice *old = NULL;
+	size_t at, blank_at;
+
+	if (find_whole(table, block, &at)) {
+		old = table->whole[at];
+		VEC_REMOVE(table->whole, table->n_whole, at);
+	}
+	if (find_blank(table, block, &blank_at))
+		VEC_REMOVE(table->blanks, table->n_blanks, blank_at);
+	if (!slice)
+		return old;
+	if (!fits_blank(&slice->head)) {
+		*VEC_INSERT(table->whole, table->n_whole, table->cap_whole, at) = slice;
+		return old;
+	}
+	table->empty_hash = slice->head.hash;
+	*VEC_INSERT(table->blanks, table->n_blanks, table->cap_blanks, blank_at) = (struct blank){
+		.signature = slice->head.signature,
+		.incarnation = (uint32_t)slice->head.incarnation,
+		.version = (uint32_t)slice->head.version,
+		.grant_mark = grant_mark(ctx, &slice->head) & GRANT_MARK_MAX,
+		.block = block % BLOCKS_MAX,
+		.urgent = slice->urgent,
+		.bulk = slice->bulk,
+	};
+	slice_free(ctx->policies, slice);
+	return old;
+}
+
+uint32_t slices_base(const struct policy_ctx *ctx, size_t block)
+{
+	return ctx->settings->range.ip + (uint32_t)block * BLOCK_SIZE;
+}
+
 /* ---- who may sign a slice */
 
 /* A slice is tied to its owner's boot and not to its session, because pods keep running when a
@@ -404,143 +545,4 @@ bool slices_are_sound(const struct policy_ctx *ctx)
 		digest += summand_of(slice);
 	}
 	return digest == ctx->slices->digest && memcmp(sums, ctx->slices->sums, sizeof(sums)) == 0;
-}
-
-/*
- * Stores the slice of each block. An empty slice is kept as a *blank*, in a third of the memory:
- * the view has the rest of its head. Only this file knows the difference.
- */
-
-#define GRANT_MARK_MAX (UINT64_MAX >> 16)
-
-struct blank {
-	struct signature signature;
-	uint32_t incarnation, version;
-	uint64_t grant_mark : 48, block : 14, urgent : 1, bulk : 1;
-};
-
-_Static_assert(BLOCKS_MAX <= 1 << 14, "a blank names its block in 14 bits");
-
-/* Shows whether the view still has the owner, boot and grant that were signed. The key is secret:
- * an owner that found two boots with one mark could make us pass on a wrong signature. */
-static uint64_t grant_mark(const struct policy_ctx *ctx, const struct slice_head *head)
-{
-	struct siphash hash;
-
-	siphash_init(&hash, ctx->settings->sign_key.seed);
-	siphash_update(&hash, head->owner.b, sizeof(head->owner.b));
-	siphash_update(&hash, head->boot.b, sizeof(head->boot.b));
-	siphash_u64(&hash, head->granted);
-	return siphash_final(&hash) & GRANT_MARK_MAX;
-}
-
-const struct peer_row *slices_owner(const struct policy_ctx *ctx, size_t block)
-{
-	const struct ledger *view = ctx->view;
-
-	if (block >= view->n_blocks || view->blocks[block].state != BLOCK_OWNED)
-		return NULL;
-	return ledger_member(view, &view->blocks[block].owner);
-}
-
-/* If the grant has ended, the slice has neither owner nor boot, and so no signer. */
-static void unfold_blank(const struct policy_ctx *ctx, const struct blank *blank, struct slice *ret)
-{
-	const struct peer_row *owner = slices_owner(ctx, blank->block);
-	struct slice_head head = { .block = blank->block,
-				   .incarnation = blank->incarnation,
-				   .version = blank->version,
-				   .hash = ctx->slices->table.empty_hash,
-				   .signature = blank->signature };
-
-	*ret = (struct slice){ .head = head, .urgent = blank->urgent, .bulk = blank->bulk };
-	if (!owner)
-		return;
-	head.owner = owner->uid;
-	head.boot = owner->boot;
-	head.granted = ctx->view->blocks[blank->block].changed;
-	if (grant_mark(ctx, &head) == blank->grant_mark)
-		ret->head = head;
-}
-
-static bool fits_blank(const struct slice_head *head)
-{
-	return !head->used && (head->incarnation | head->version) <= UINT32_MAX;
-}
-
-/* These two give the place that the block has, or would have. */
-static bool find_blank(const struct slice_table *table, size_t block, size_t *ret)
-{
-	*ret = VEC_LOWER_BOUND(table->n_blanks, i, (size_t)table->blanks[i].block < block);
-	return *ret < table->n_blanks && (size_t)table->blanks[*ret].block == block;
-}
-
-static bool find_whole(const struct slice_table *table, size_t block, size_t *ret)
-{
-	*ret = VEC_LOWER_BOUND(table->n_whole, i, table->whole[i]->head.block < block);
-	return *ret < table->n_whole && table->whole[*ret]->head.block == block;
-}
-
-struct slice *slices_look_up(const struct policy_ctx *ctx, size_t block, struct slice *room)
-{
-	const struct slice_table *table = &ctx->slices->table;
-	size_t at;
-
-	if (find_whole(table, block, &at))
-		return table->whole[at];
-	if (!find_blank(table, block, &at))
-		return NULL;
-	unfold_blank(ctx, &table->blanks[at], room);
-	return room;
-}
-
-size_t slices_next_block(const struct policy_ctx *ctx, size_t from)
-{
-	const struct slice_table *table = &ctx->slices->table;
-	size_t at, next = BLOCKS_MAX;
-
-	(void)find_whole(table, from, &at);
-	if (at < table->n_whole)
-		next = table->whole[at]->head.block;
-	(void)find_blank(table, from, &at);
-	if (at < table->n_blanks && (size_t)table->blanks[at].block < next)
-		next = table->blanks[at].block;
-	return next;
-}
-
-struct slice *slices_store(struct policy_ctx *ctx, uint32_t block, struct slice *slice)
-{
-	struct slice_table *table = &ctx->slices->table;
-	struct slice *old = NULL;
-	size_t at, blank_at;
-
-	if (find_whole(table, block, &at)) {
-		old = table->whole[at];
-		VEC_REMOVE(table->whole, table->n_whole, at);
-	}
-	if (find_blank(table, block, &blank_at))
-		VEC_REMOVE(table->blanks, table->n_blanks, blank_at);
-	if (!slice)
-		return old;
-	if (!fits_blank(&slice->head)) {
-		*VEC_INSERT(table->whole, table->n_whole, table->cap_whole, at) = slice;
-		return old;
-	}
-	table->empty_hash = slice->head.hash;
-	*VEC_INSERT(table->blanks, table->n_blanks, table->cap_blanks, blank_at) = (struct blank){
-		.signature = slice->head.signature,
-		.incarnation = (uint32_t)slice->head.incarnation,
-		.version = (uint32_t)slice->head.version,
-		.grant_mark = grant_mark(ctx, &slice->head) & GRANT_MARK_MAX,
-		.block = block % BLOCKS_MAX,
-		.urgent = slice->urgent,
-		.bulk = slice->bulk,
-	};
-	slice_free(ctx->policies, slice);
-	return old;
-}
-
-uint32_t slices_base(const struct policy_ctx *ctx, size_t block)
-{
-	return ctx->settings->range.ip + (uint32_t)block * BLOCK_SIZE;
 }

@@ -227,8 +227,6 @@ const char *policy_store_trouble(struct policy_ctx *ctx, const struct policies *
 int64_t policy_store_away_ms(const struct policy_ctx *ctx);
 
 void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record);
-/* These objects have changed; the log gets them as they are now. */
-void policy_store_log_changes(struct policy_ctx *ctx, size_t n, const struct object *objects);
 void policy_store_log_enforces(struct policy_ctx *ctx, bool enforces);
 void policy_store_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text);
 void policy_store_log_run(struct policy_ctx *ctx);

@@ -158,10 +158,6 @@ static inline uint8_t slices_bucket(uint32_t block)
 
 /* NULL: no member owns this block. */
 const struct peer_row *slices_owner(const struct policy_ctx *ctx, size_t block);
-/* The first block from this one on that has a slice; or BLOCKS_MAX. */
-size_t slices_next_block(const struct policy_ctx *ctx, size_t from);
-/* Takes `slice`, or NULL, and may free it at once. The caller frees the result: the one before. */
-struct slice *slices_store(struct policy_ctx *ctx, uint32_t block, struct slice *slice);
 
 /* The owner's row if a slice with this head counts now; else NULL. */
 const struct peer_row *slices_signer(const struct policy_ctx *ctx, const struct slice_head *head);

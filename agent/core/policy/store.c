@@ -50,6 +50,167 @@ const char *policy_store_trouble(struct policy_ctx *ctx, const struct policies *
 	return NULL;
 }
 
+/*
+ * policy.log: a complete catalog, then single changes. Enforcement never waits for it. After a
+ * failed write a mark in /run tells the next process not to believe the file.
+ */
+
+enum { APPENDED_MAX = 4 << 20, RECORD_BYTES = 512 /* at most, without its source */ };
+
+void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record)
+{
+	struct policy_store_log *log = &ctx->store.log;
+
+	if (record->type == RECORD_OBJECT) {
+		(void)policies_put(ctx->policies, record->object);
+		if (ctx->store.complete)
+			log->appended += record->object->source.len + RECORD_BYTES;
+	} else if (record->type == RECORD_POLICY_MARK) {
+		ctx->pods->log_records++;
+		log->marked = true;
+		log->enforces = record->policy.enforces;
+		log->stale = !record->policy.complete;
+	} else {
+		ctx->store.complete = record->policy.complete;
+		if (!log->marked)
+			log->enforces = record->policy.enforces;
+	}
+}
+
+/* ---- the mark in /run */
+
+static void write_mark(struct policy_ctx *ctx)
+{
+	struct record mark = { 0 };
+
+	if (!policy_store_log_mark(&ctx->store.log, &mark))
+		return;
+	ctx->store.log.marked = true;
+	*pods_log_append(ctx->ipam, mark.type, 0) = mark;
+}
+
+/* ---- the file */
+
+static struct record *begin_store(struct policy_ctx *ctx, size_t n, bool replace)
+{
+	struct policy_store_log *log = &ctx->store.log;
+	uint64_t tag = POLICY_STORE_TAG | ++log->n_stores;
+
+	if (replace)
+		log->replace_tag = tag;
+	return out_store(ctx->out, STORE_POLICY, tag, replace, n);
+}
+
+/* Copies the object as it is stored, which may be shortened. A pointer would not do, because a
+ * later part of the same request may replace the object. */
+static const struct object *copy_for_log(struct policy_ctx *ctx, const struct object *named)
+{
+	const struct object *kept =
+		policies_find(ctx->policies, named->type, named->ns, named->name);
+	struct arena *arena = &ctx->out->arena;
+	struct object copy = {
+		.type = named->type,
+		.ns = arena_strdup(arena, named->ns),
+		.name = arena_strdup(arena, named->name),
+		.gone = !kept,
+	};
+
+	if (kept && kept->source.len > 0)
+		copy.source =
+			(struct bytes){ arena_memdup(arena, kept->source.data, kept->source.len),
+					kept->source.len };
+	return arena_memdup(arena, &copy, sizeof(copy));
+}
+
+/* These objects have changed; the log gets them as they are now. */
+static void policy_store_log_changes(struct policy_ctx *ctx, size_t n, const struct object *objects)
+{
+	struct policy_store_log *log = &ctx->store.log;
+	struct record *records;
+
+	if (n == 0)
+		return;
+	for (size_t i = 0; i < n; i++)
+		log->appended += objects[i].source.len + RECORD_BYTES;
+	log->due |= !ctx->store.complete || log->appended > APPENDED_MAX;
+	if (log->due)
+		return;
+	records = begin_store(ctx, n, false);
+	for (size_t i = 0; i < n; i++) {
+		records[i].type = RECORD_OBJECT;
+		records[i].object = copy_for_log(ctx, &objects[i]);
+	}
+}
+
+void policy_store_log_enforces(struct policy_ctx *ctx, bool enforces)
+{
+	struct policy_store_log *log = &ctx->store.log;
+
+	if (log->enforces == enforces)
+		return;
+	log->enforces = enforces;
+	log->marked = log->due = true;
+	write_mark(ctx);
+}
+
+/* No object changes in the rest of the step, so the records borrow them. */
+static void replace_log(struct policy_ctx *ctx)
+{
+	struct policy_store_log *log = &ctx->store.log;
+	size_t n = policies_count(ctx->policies, OBJECT_NAMESPACE) +
+		   policies_count(ctx->policies, OBJECT_POLICY);
+	struct record *record = begin_store(ctx, n + 1, true);
+
+	for (enum object_type type = OBJECT_NAMESPACE; type <= OBJECT_POLICY; type++)
+		for (size_t i = 0; i < policies_count(ctx->policies, type); i++, record++) {
+			record->type = RECORD_OBJECT;
+			record->object = policies_at(ctx->policies, type, i);
+		}
+	record->type = RECORD_POLICY;
+	record->policy = (struct record_policy){ log->enforces, true };
+	log->due = false;
+	log->appended = 0;
+}
+
+void policy_store_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text)
+{
+	struct policy_store_log *log = &ctx->store.log;
+	bool replaced = tag == log->replace_tag, was_stale = log->stale;
+
+	if (replaced)
+		log->replace_tag = 0;
+	if (error) {
+		text_line(log->trouble, "%s", text);
+		log->stale = log->due = true;
+		log->retry_at = instant_add_ms(ctx->out->now, POLICY_STORE_RETRY_MS);
+	} else if (replaced) {
+		log->trouble[0] = '\0';
+		log->stale = false;
+	}
+	if (log->stale == was_stale)
+		return;
+	if (error)
+		out_log(ctx->out, TRACE_ERR, "%s -> policies act without it; retrying every %d s",
+			text, POLICY_STORE_RETRY_MS / 1000);
+	write_mark(ctx);
+}
+
+/* Only one replacement runs at a time, so that copies of all policies do not queue up for a slow
+ * disk. */
+struct instant policy_store_log_deadline(const struct policy_ctx *ctx)
+{
+	const struct policy_store_log *log = &ctx->store.log;
+
+	return log->due && ctx->store.complete && !log->replace_tag ? log->retry_at
+								    : instant_never();
+}
+
+void policy_store_log_run(struct policy_ctx *ctx)
+{
+	if (instant_reached(ctx->out->now, policy_store_log_deadline(ctx)))
+		replace_log(ctx);
+}
+
 /* ---- changes */
 
 /* Returns false if nothing has changed. */
@@ -203,164 +364,4 @@ int64_t policy_store_away_ms(const struct policy_ctx *ctx)
 	if (stale_ms >= POLICY_STORE_AWAY_MS)
 		return stale_ms;
 	return ctx->settings->k8s && silent_ms >= K8S_SILENCE_MS ? silent_ms : 0;
-}
-
-/*
- * policy.log: a complete catalog, then single changes. Enforcement never waits for it. After a
- * failed write a mark in /run tells the next process not to believe the file.
- */
-
-enum { APPENDED_MAX = 4 << 20, RECORD_BYTES = 512 /* at most, without its source */ };
-
-void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record)
-{
-	struct policy_store_log *log = &ctx->store.log;
-
-	if (record->type == RECORD_OBJECT) {
-		(void)policies_put(ctx->policies, record->object);
-		if (ctx->store.complete)
-			log->appended += record->object->source.len + RECORD_BYTES;
-	} else if (record->type == RECORD_POLICY_MARK) {
-		ctx->pods->log_records++;
-		log->marked = true;
-		log->enforces = record->policy.enforces;
-		log->stale = !record->policy.complete;
-	} else {
-		ctx->store.complete = record->policy.complete;
-		if (!log->marked)
-			log->enforces = record->policy.enforces;
-	}
-}
-
-/* ---- the mark in /run */
-
-static void write_mark(struct policy_ctx *ctx)
-{
-	struct record mark = { 0 };
-
-	if (!policy_store_log_mark(&ctx->store.log, &mark))
-		return;
-	ctx->store.log.marked = true;
-	*pods_log_append(ctx->ipam, mark.type, 0) = mark;
-}
-
-/* ---- the file */
-
-static struct record *begin_store(struct policy_ctx *ctx, size_t n, bool replace)
-{
-	struct policy_store_log *log = &ctx->store.log;
-	uint64_t tag = POLICY_STORE_TAG | ++log->n_stores;
-
-	if (replace)
-		log->replace_tag = tag;
-	return out_store(ctx->out, STORE_POLICY, tag, replace, n);
-}
-
-/* Copies the object as it is stored, which may be shortened. A pointer would not do, because a
- * later part of the same request may replace the object. */
-static const struct object *copy_for_log(struct policy_ctx *ctx, const struct object *named)
-{
-	const struct object *kept =
-		policies_find(ctx->policies, named->type, named->ns, named->name);
-	struct arena *arena = &ctx->out->arena;
-	struct object copy = {
-		.type = named->type,
-		.ns = arena_strdup(arena, named->ns),
-		.name = arena_strdup(arena, named->name),
-		.gone = !kept,
-	};
-
-	if (kept && kept->source.len > 0)
-		copy.source =
-			(struct bytes){ arena_memdup(arena, kept->source.data, kept->source.len),
-					kept->source.len };
-	return arena_memdup(arena, &copy, sizeof(copy));
-}
-
-void policy_store_log_changes(struct policy_ctx *ctx, size_t n, const struct object *objects)
-{
-	struct policy_store_log *log = &ctx->store.log;
-	struct record *records;
-
-	if (n == 0)
-		return;
-	for (size_t i = 0; i < n; i++)
-		log->appended += objects[i].source.len + RECORD_BYTES;
-	log->due |= !ctx->store.complete || log->appended > APPENDED_MAX;
-	if (log->due)
-		return;
-	records = begin_store(ctx, n, false);
-	for (size_t i = 0; i < n; i++) {
-		records[i].type = RECORD_OBJECT;
-		records[i].object = copy_for_log(ctx, &objects[i]);
-	}
-}
-
-void policy_store_log_enforces(struct policy_ctx *ctx, bool enforces)
-{
-	struct policy_store_log *log = &ctx->store.log;
-
-	if (log->enforces == enforces)
-		return;
-	log->enforces = enforces;
-	log->marked = log->due = true;
-	write_mark(ctx);
-}
-
-/* No object changes in the rest of the step, so the records borrow them. */
-static void replace_log(struct policy_ctx *ctx)
-{
-	struct policy_store_log *log = &ctx->store.log;
-	size_t n = policies_count(ctx->policies, OBJECT_NAMESPACE) +
-		   policies_count(ctx->policies, OBJECT_POLICY);
-	struct record *record = begin_store(ctx, n + 1, true);
-
-	for (enum object_type type = OBJECT_NAMESPACE; type <= OBJECT_POLICY; type++)
-		for (size_t i = 0; i < policies_count(ctx->policies, type); i++, record++) {
-			record->type = RECORD_OBJECT;
-			record->object = policies_at(ctx->policies, type, i);
-		}
-	record->type = RECORD_POLICY;
-	record->policy = (struct record_policy){ log->enforces, true };
-	log->due = false;
-	log->appended = 0;
-}
-
-void policy_store_log_stored(struct policy_ctx *ctx, uint64_t tag, int error, const char *text)
-{
-	struct policy_store_log *log = &ctx->store.log;
-	bool replaced = tag == log->replace_tag, was_stale = log->stale;
-
-	if (replaced)
-		log->replace_tag = 0;
-	if (error) {
-		text_line(log->trouble, "%s", text);
-		log->stale = log->due = true;
-		log->retry_at = instant_add_ms(ctx->out->now, POLICY_STORE_RETRY_MS);
-	} else if (replaced) {
-		log->trouble[0] = '\0';
-		log->stale = false;
-	}
-	if (log->stale == was_stale)
-		return;
-	if (error)
-		out_log(ctx->out, TRACE_ERR, "%s -> policies act without it; retrying every %d s",
-			text, POLICY_STORE_RETRY_MS / 1000);
-	write_mark(ctx);
-}
-
-/* Only one replacement runs at a time, so that copies of all policies do not queue up for a slow
- * disk. */
-struct instant policy_store_log_deadline(const struct policy_ctx *ctx)
-{
-	const struct policy_store_log *log = &ctx->store.log;
-
-	return log->due && ctx->store.complete && !log->replace_tag ? log->retry_at
-								    : instant_never();
-}
-
-void policy_store_log_run(struct policy_ctx *ctx)
-{
-	if (instant_reached(ctx->out->now, policy_store_log_deadline(ctx)))
-		replace_log(ctx);
 }

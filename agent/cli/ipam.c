@@ -209,7 +209,7 @@ const struct verb verb_ipam = {
 	.name = "ipam",
 	.summary = "which node owns how much of the range",
 	.help = "The range is divided into blocks; a node gives its pods addresses from\n"
-		"blocks that it owns. A released address rests, and a released block cools,\n"
+		"blocks that it owns. A released address or block is quarantined for a while\n"
 		"before it is given again. The bar shows where the blocks lie: one block is\n"
 		"enough to mark a cell. The table has ten owners: this node, nodes that are\n"
 		"down, then the largest. -o json has all owners and all blocks.\n"

@@ -324,7 +324,7 @@ const struct verb verb_detach = {
 	.options = { "ifname" },
 	.summary = "remove the interface and free the address",
 	.help = "Undoes attach. Name the namespace as for attach, or the pod as 'weftctl pods'\n"
-		"does; the namespace itself need not exist any more. The address rests for a\n"
+		"does; the namespace itself need not exist any more. The address waits for a\n"
 		"minute before another pod can get it. Detaching any interface but the first\n"
 		"leaves an unused rule in the namespace (ip rule, preference 8700). The rule\n"
 		"disappears with the namespace, or when the next interface is attached there.\n\n"

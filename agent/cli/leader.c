@@ -5,39 +5,39 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 
-static void print_text(const Weft__Local__Status *status, const Weft__Local__Keeping *keeping)
+static void print_text(const Weft__Local__Status *status, const Weft__Local__Election *election)
 {
 	if (status->ledger_version == 0) {
 		show_paragraph("leader", "not known: the ledger has not arrived here");
 	} else {
 		show_paragraph("leader", "%s (%s)", status->leader, status->leader_path);
-		show_paragraph("state", "%s%s%s", leader_state_name(keeping->state),
-			       keeping->missing_ms ? " for " : "",
-			       keeping->missing_ms ? show_age(TEXT_BUF(AGE), keeping->missing_ms)
-						   : "");
+		show_paragraph("state", "%s%s%s", leader_state_name(election->state),
+			       election->missing_ms ? " for " : "",
+			       election->missing_ms ? show_age(TEXT_BUF(AGE), election->missing_ms)
+						    : "");
 		show_paragraph("ledger", "term %ju, version %ju, store: %s",
-			       (uintmax_t)keeping->term, (uintmax_t)status->ledger_version,
-			       ledger_store_name(keeping->store));
+			       (uintmax_t)election->term, (uintmax_t)status->ledger_version,
+			       ledger_store_name(election->store));
 	}
-	if (keeping->advice[0])
-		show_paragraph("warning", "%s", keeping->advice);
+	if (election->advice[0])
+		show_paragraph("warning", "%s", election->advice);
 }
 
 static enum exit_status run_leader(const struct call *call)
 {
-	static const Weft__Local__Keeping absent = WEFT__LOCAL__KEEPING__INIT;
+	static const Weft__Local__Election absent = WEFT__LOCAL__ELECTION__INIT;
 	const Weft__Local__Status *status = client_ask_status(call, 0);
-	const Weft__Local__Keeping *keeping = status->keeping ? status->keeping : &absent;
+	const Weft__Local__Election *election = status->election ? status->election : &absent;
 
 	if (call->json) {
-		cJSON *json = json_of(&keeping->base);
+		cJSON *json = json_of(&election->base);
 
 		json_text(json, "leader", status->leader);
 		cJSON_AddBoolToObject(json, "is_leader", status->is_leader);
 		json_u64(json, "ledger_version", status->ledger_version);
 		json_end(json);
 	} else {
-		print_text(status, keeping);
+		print_text(status, election);
 	}
 	return EXIT_OK;
 }

@@ -61,7 +61,7 @@ const struct verb verb_leave = {
 static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
 					  const Weft__Local__Status *status)
 {
-	bool in_k8s = status->keeping && status->keeping->store == LEDGER_IN_KUBERNETES;
+	bool in_k8s = status->election && status->election->store == LEDGER_IN_KUBERNETES;
 
 	if (strcmp(name, status->leader) == 0)
 		die(EXIT_FAILED, "%s is the leader, which cannot be forgotten\n  next: %s", name,

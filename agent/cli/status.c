@@ -493,7 +493,7 @@ static void print_leader(const Weft__Local__Status *status)
 	else
 		show_paragraph("ledger", "version %ju, kept by this node alone",
 			       (uintmax_t)status->ledger_version);
-	if (status->keeping && status->keeping->state == LEADER_IS_ASKING)
+	if (status->election && status->election->state == LEADER_IS_ASKING)
 		show_paragraph("",
 			       "changes wait up to 30 s for the other nodes to show their ledger");
 }

@@ -14,19 +14,19 @@ void view_changed(struct core *core)
 	trust_view_changed(&core->replica);
 	if (ipv6_view_changed(&core->ipam)) {
 		gossip_self_changed(&core->member);
-		forward_node_changed(&core->route);
+		route_node_changed(&core->route);
 	}
 	pods_log_view(&core->ipam);
 	if (election_view_changed(&core->leader))
 		client_leader_changed(&core->ipam);
 	if (range_view_changed(&core->ipam)) {
-		forward_range_changed(&core->route);
+		route_range_changed(&core->route);
 		if (!MUTANT(range_adopts_none))
 			lifecycle_adopt_foreign(&core->pod);
 	}
 	hello_view_changed(&core->member);
 	gossip_view_changed(&core->member);
-	forward_view_changed(&core->route);
+	route_view_changed(&core->route);
 	transports_view_changed(&core->route);
 	slices_view_changed(&core->policy);
 	session_view_changed(&core->ipam);

@@ -47,7 +47,7 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 		direction_test_received(&core->route, conn, &message->trial);
 		break;
 	case MESSAGE_CAPTURE:
-		trace_message(&core->diag, conn, &message->watch);
+		trace_message(&core->diag, conn, &message->capture);
 		break;
 	case MESSAGE_QUERY:
 	case MESSAGE_QUERY_ANSWERS:

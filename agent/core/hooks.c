@@ -13,13 +13,13 @@ static void on_record_changed(struct core *core, const struct uid *uid,
 	direct_follow_record(&core->route, uid, body);
 	pairs_follow(&core->route, uid, body);
 	paths_resume(&core->route, uid, body);
-	forward_member_changed(&core->route, uid);
+	route_member_changed(&core->route, uid);
 	slices_member_changed(&core->policy, uid);
 }
 
 static void on_record_removed(struct core *core, const struct uid *uid)
 {
-	forward_member_changed(&core->route, uid);
+	route_member_changed(&core->route, uid);
 }
 
 static void on_complete_record(const struct core *core, struct member_body *body)
@@ -90,12 +90,12 @@ static const struct replica_hooks replica_hooks = {
 
 static void on_blocks_changed(struct core *core)
 {
-	forward_blocks_changed(&core->route);
+	route_blocks_changed(&core->route);
 }
 
 static void on_ownership_changed(struct core *core)
 {
-	forward_node_changed(&core->route);
+	route_node_changed(&core->route);
 }
 
 static bool on_next_own_block(const struct core *core, uint32_t *block)

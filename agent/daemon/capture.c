@@ -63,7 +63,7 @@ static void begin_capture(struct agent *agent)
 		snprintf(w->news.text, sizeof(w->news.text), "%.*s", CAPTURE_TEXT_MAX,
 			 ERR_TEXT(&err));
 	}
-	agent_event(agent, &(struct event){ .type = EVENT_CAPTURED, .watched.news = &w->news });
+	agent_event(agent, &(struct event){ .type = EVENT_CAPTURED, .captured.news = &w->news });
 }
 
 static void read_capture(struct agent *agent, bool ends)
@@ -72,8 +72,8 @@ static void read_capture(struct agent *agent, bool ends)
 	struct nft_capture *kernel = w->kernel;
 	bool emptied = nft_capture_read(kernel);
 	struct event event = { .type = EVENT_CAPTURED,
-			       .watched = { &w->news, kernel->packet.direction,
-					    kernel->packet.chain } };
+			       .captured = { &w->news, kernel->packet.direction,
+					     kernel->packet.chain } };
 
 	if (!ends && kernel->packet.packet_trace.verdict == w->news.packet.verdict &&
 	    kernel->tunnel.packet_trace.verdict == w->news.tunnel.verdict)

@@ -67,7 +67,7 @@ static void execute(struct agent *agent, const struct action *action)
 		agent_filter(agent, action->filter);
 		break;
 	case ACTION_CAPTURE:
-		agent_capture(agent, &action->watch);
+		agent_capture(agent, &action->capture);
 		break;
 	case ACTION_TRACE:
 		agent_log_decision(agent, action->trace.level, action->trace.of_nodes,

@@ -141,7 +141,7 @@ struct agent {
 	struct agent_capture *capture;
 	struct agent_cni *cni;
 	struct agent_wal *wal;
-	struct agent_snapshot *backup;
+	struct agent_snapshot *snapshot;
 	struct agent_reload *reload;
 	struct agent_notify *notify;
 	struct metrics *metrics;

@@ -354,7 +354,7 @@ void agent_attach(struct agent *agent, struct agent_caller caller, const struct 
 		err_set(&err, ECANCELED, "the runtime closed the connection too early");
 	if (err.code == 0 && pod->caps.n_ports > 0)
 		(void)kernel_open_ports(agent->kernel, pod, &err);
-	/* for the fast path */
+	/* The next pass adds the new veth to the fast path. */
 	loop_timer_start_if_idle(&agent->passes->debounce_timer, DEBOUNCE_MS);
 	agent_filter_written(agent);
 	event.pod.ipv4_only = result == PODS_IPV4_ONLY;

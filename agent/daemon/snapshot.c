@@ -72,18 +72,18 @@ static void read_backup(struct agent *agent)
 
 /* ---- writing */
 
-static int append_frame(int dir_fd, const struct agent_snapshot *backup)
+static int append_frame(int dir_fd, const struct agent_snapshot *snapshot)
 {
-	int how = backup->first ? O_CREAT | O_TRUNC : O_APPEND;
+	int how = snapshot->first ? O_CREAT | O_TRUNC : O_APPEND;
 	int fd = openat(dir_fd, FRESH, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | how, 0600), result;
-	uint32_t len = htobe32((uint32_t)backup->frame.len);
+	uint32_t len = htobe32((uint32_t)snapshot->frame.len);
 
 	if (fd < 0)
 		return -errno;
 	result = fd_write_all(fd, (struct bytes){ (const uint8_t *)&len, sizeof(len) });
 	if (result == 0)
-		result = fd_write_all(fd, backup->frame);
-	if (result == 0 && backup->last && fdatasync(fd) < 0)
+		result = fd_write_all(fd, snapshot->frame);
+	if (result == 0 && snapshot->last && fdatasync(fd) < 0)
 		result = -errno;
 	close(fd);
 	return result;
@@ -93,74 +93,74 @@ static int append_frame(int dir_fd, const struct agent_snapshot *backup)
 static void write_frame(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_snapshot *backup = agent->backup;
+	struct agent_snapshot *snapshot = agent->snapshot;
 	const struct directory *dir = &agent->claim.state;
-	int result = append_frame(dir->fd, backup);
+	int result = append_frame(dir->fd, snapshot);
 
 	if (result < 0) {
-		err_set(&backup->err, -result, "write '%s/" FRESH "'", dir->path);
+		err_set(&snapshot->err, -result, "write '%s/" FRESH "'", dir->path);
 		unlinkat(dir->fd, FRESH, 0); /* The disk may be full, and node.log matters more. */
-	} else if (backup->last && file_rename(dir, FRESH, BACKUP, &backup->err) == 0) {
-		(void)directory_sync(dir, &backup->err);
+	} else if (snapshot->last && file_rename(dir, FRESH, BACKUP, &snapshot->err) == 0) {
+		(void)directory_sync(dir, &snapshot->err);
 	}
 }
 
 static void schedule_backup(struct agent *agent)
 {
-	loop_timer_start(&agent->backup->timer, (uint64_t)core_snapshot_interval_ms(agent->core));
+	loop_timer_start(&agent->snapshot->timer, (uint64_t)core_snapshot_interval_ms(agent->core));
 }
 
 static void frame_written(void *arg);
 
 static void begin_frame(struct agent *agent, const struct ledger *ledger, uint64_t after)
 {
-	struct agent_snapshot *backup = agent->backup;
+	struct agent_snapshot *snapshot = agent->snapshot;
 	struct message message = { .type = MESSAGE_FEED };
 
-	arena_init(&backup->arena, ARENA_UNLIMITED);
-	ledger_feed_next(ledger, after, 0, FRAME_BYTES, &backup->arena, &message.feed);
-	backup->frame = peer_encode(&message, &backup->arena);
-	backup->cursor = message.feed.cursor;
-	backup->first = after == 0;
-	backup->last = message.feed.complete;
-	backup->err = (struct err){ 0 };
+	arena_init(&snapshot->arena, ARENA_UNLIMITED);
+	ledger_feed_next(ledger, after, 0, FRAME_BYTES, &snapshot->arena, &message.feed);
+	snapshot->frame = peer_encode(&message, &snapshot->arena);
+	snapshot->cursor = message.feed.cursor;
+	snapshot->first = after == 0;
+	snapshot->last = message.feed.complete;
+	snapshot->err = (struct err){ 0 };
 	loop_work(&agent->loop, write_frame, frame_written, agent);
 }
 
 static void frame_written(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_snapshot *backup = agent->backup;
+	struct agent_snapshot *snapshot = agent->snapshot;
 	const struct ledger *ledger = core_snapshot(agent->core);
 
-	arena_done(&backup->arena);
+	arena_done(&snapshot->arena);
 	if (agent->end != AGENT_RUNNING)
 		return;
-	if (!backup->err.code && !backup->last && ledger &&
-	    ledger->generation == backup->generation &&
-	    ledger_horizon(ledger->version) <= backup->version) {
-		begin_frame(agent, ledger, backup->cursor);
+	if (!snapshot->err.code && !snapshot->last && ledger &&
+	    ledger->generation == snapshot->generation &&
+	    ledger_horizon(ledger->version) <= snapshot->version) {
+		begin_frame(agent, ledger, snapshot->cursor);
 		return;
 	}
-	if (backup->err.code && !backup->failing)
+	if (snapshot->err.code && !snapshot->failing)
 		log_line(agent->log, LOG_WARN, "%s -> the older backup stays; retrying",
-			 ERR_TEXT(&backup->err));
-	backup->failing = backup->err.code != 0;
-	if (backup->failing || !backup->last)
-		backup->version = 0;
+			 ERR_TEXT(&snapshot->err));
+	snapshot->failing = snapshot->err.code != 0;
+	if (snapshot->failing || !snapshot->last)
+		snapshot->version = 0;
 	schedule_backup(agent);
 }
 
 static void on_backup_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_snapshot *backup = agent->backup;
+	struct agent_snapshot *snapshot = agent->snapshot;
 	const struct ledger *ledger = core_snapshot(agent->core);
 
 	if (ledger &&
-	    (ledger->version != backup->version || ledger->generation != backup->generation)) {
-		backup->version = ledger->version;
-		backup->generation = ledger->generation;
+	    (ledger->version != snapshot->version || ledger->generation != snapshot->generation)) {
+		snapshot->version = ledger->version;
+		snapshot->generation = ledger->generation;
 		begin_frame(agent, ledger, 0);
 		return;
 	}
@@ -171,7 +171,7 @@ static void on_backup_timer(void *arg)
 
 void agent_snapshot_open(struct agent *agent)
 {
-	agent->backup = arena_alloc(&agent->parts, sizeof(*agent->backup));
-	loop_timer_init(&agent->loop, &agent->backup->timer, on_backup_timer, agent);
-	loop_timer_start(&agent->backup->timer, 0);
+	agent->snapshot = arena_alloc(&agent->parts, sizeof(*agent->snapshot));
+	loop_timer_init(&agent->loop, &agent->snapshot->timer, on_backup_timer, agent);
+	loop_timer_start(&agent->snapshot->timer, 0);
 }

@@ -209,18 +209,19 @@ const char *check_clock(struct doctor_ctx *ctx)
 
 static void check_leader(struct doctor_ctx *ctx)
 {
-	const Weft__Local__Keeping *keeping = ctx->status->keeping;
+	const Weft__Local__Election *election = ctx->status->election;
 	const char *leader = ctx->status->leader;
 	struct finding finding = { .effect = "no node can join or get a new block of addresses" };
 
-	if (!keeping || (keeping->state != LEADER_IS_MISSING && keeping->state != LEADER_IS_LOST))
+	if (!election ||
+	    (election->state != LEADER_IS_MISSING && election->state != LEADER_IS_LOST))
 		return;
 	doctor_claim_warning(ctx, WARNING_LEADER_MISSING);
-	finding.fact = FMT("the leader %s is %s", leader, leader_state_name(keeping->state));
-	if (keeping->store == LEDGER_IN_KUBERNETES) {
+	finding.fact = FMT("the leader %s is %s", leader, leader_state_name(election->state));
+	if (election->store == LEDGER_IN_KUBERNETES) {
 		finding.advice = "another node takes over as soon as it reaches the API server";
 		finding.command = "kubectl -n weft get lease,pods -o wide";
-	} else if (keeping->state == LEADER_IS_LOST) {
+	} else if (election->state == LEADER_IS_LOST) {
 		finding.advice =
 			FMT("start %s if you can; the command is for a leader that is gone "
 			    "for good",

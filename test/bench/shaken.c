@@ -44,7 +44,7 @@ static void expect_agreement(const char *after)
 	for (int i = 0; i < STAGE_CORES; i++) {
 		const struct core *core = stage.cores[i];
 
-		assert(core_inspect_sound(core, text) && forward_is_sound(&core->route));
+		assert(core_inspect_sound(core, text) && route_is_sound(&core->route));
 		assert(!core->member.conns.n_bans &&
 		       !core->node.out.counters[METRIC_FALSE_LEDGER_COPIES] &&
 		       !core->node.out.counters[METRIC_LEDGER_ROWS_REFUSED]);

@@ -228,7 +228,7 @@ def ipam_with_a_lost_pod(program):
 @case
 @each_program
 def status_of_a_held_leader(program):
-    contains(shown(program, {"keeping": {"state": "asking"}}, "status"), "changes wait", "text")
+    contains(shown(program, {"election": {"state": "asking"}}, "status"), "changes wait", "text")
 
 
 @case

@@ -4,7 +4,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct policies *policies = policies_new();
+	struct policies *policies = acl_new();
 	const struct held_identity *kind = identity_hold(policies, (struct bytes){ data, size });
 	struct arena arena;
 
@@ -18,6 +18,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (kind && !bytes_equal(identity_bytes(kind, &arena), (struct bytes){ data, size }))
 		abort();
 	arena_done(&arena);
-	policies_free(policies);
+	acl_free(policies);
 	return 0;
 }

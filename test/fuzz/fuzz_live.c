@@ -165,7 +165,7 @@ static void keep_questions(struct world *world, struct stage *stage)
 								  .direct = true } });
 	for (enum capture_step step = CAPTURE_ASK; step < CAPTURE_STEP_COUNT; step++)
 		keep_message(stage, &(struct message){ .type = MESSAGE_CAPTURE,
-						       .watch = { 1, step, flow } });
+						       .capture = { 1, step, flow } });
 }
 
 static void begin_world(struct world *world, struct stage *stage)

@@ -93,7 +93,7 @@ bool core_inspect_sound(const struct core *core, char text[256])
 	if (!slices_are_sound(&core->policy))
 		return unsound(text,
 			       "the slices missed a change of the view, or their digest is off");
-	if (!forward_is_sound(&core->route))
+	if (!route_is_sound(&core->route))
 		return unsound(text, "the ways to peers missed a change of the view or a member");
 	for (size_t i = 0; i < core->ipam.pods.n; i++) {
 		const struct own_block *own =

@@ -85,7 +85,7 @@ static void add_pod(struct court *court, const cJSON *item, uint32_t number)
 	if (pod.pod.identity)
 		local.identity = identity_hold(court->policies,
 					       identity_pack(pod.pod.identity, &court->arena));
-	policies_set_local(court->policies, &local);
+	acl_set_local(court->policies, &local);
 	identity_release(court->policies, local.identity);
 }
 
@@ -97,7 +97,7 @@ static void add_objects(struct court *court, const cJSON *list, const char *kind
 	{
 		struct object object = decode(court, item, kind);
 
-		(void)policies_put(court->policies, &object);
+		(void)acl_put(court->policies, &object);
 	}
 }
 
@@ -132,25 +132,24 @@ static struct flow read_flow(const struct court *court, const cJSON *item)
 
 int main(void)
 {
-	struct court court = { .policies = policies_new(), .addresses = cJSON_CreateObject() };
+	struct court court = { .policies = acl_new(), .addresses = cJSON_CreateObject() };
 	cJSON *world = read_world();
 	const cJSON *pods = json_member(world, "pods"), *flows = json_member(world, "flows"), *item;
 	struct filter filter;
 	uint32_t number = 0;
 
 	arena_init(&court.arena, ARENA_UNLIMITED);
-	policies_set_range(court.policies, (struct prefix){ UINT32_MAX, 32 },
-			   (struct prefix48){ 0 });
+	acl_set_range(court.policies, (struct prefix){ UINT32_MAX, 32 }, (struct prefix48){ 0 });
 	add_objects(&court, json_member(world, "namespaces"), "Namespace");
 	add_objects(&court, json_member(world, "policies"), "NetworkPolicy");
 	cJSON_ArrayForEach(item, pods) add_pod(&court, item, number++);
-	policies_export(court.policies, &court.arena, &filter);
+	acl_export(court.policies, &court.arena, &filter);
 	cJSON_ArrayForEach(item, flows)
 	{
 		struct flow flow = read_flow(&court, item);
 		struct evaluation evaluation;
 
-		policies_evaluate(court.policies, &flow, false, &court.arena, &evaluation);
+		acl_evaluate(court.policies, &flow, false, &court.arena, &evaluation);
 		if (evaluation.allowed == filter.refuses(filter.state, &flow))
 			give_up(cJSON_PrintUnformatted(item),
 				"the filter disagrees with the judge");
@@ -158,7 +157,7 @@ int main(void)
 	}
 	cJSON_Delete(world);
 	cJSON_Delete(court.addresses);
-	policies_free(court.policies);
+	acl_free(court.policies);
 	arena_done(&court.arena);
 	return 0;
 }

@@ -85,7 +85,7 @@ static void put_outer(void)
 			rules[i].action = action;
 		side->rules = rules;
 	}
-	(void)policies_put(policies, &object);
+	(void)acl_put(policies, &object);
 }
 
 static const struct held_identity *take_kind(void)
@@ -101,7 +101,7 @@ static void set_remote(void)
 	const struct held_identity *kind = take_kind();
 
 	for (uint32_t i = 0; i < count; i++)
-		policies_set_remote(policies, ip + i, kind);
+		acl_set_remote(policies, ip + i, kind);
 	identity_release(policies, kind);
 }
 
@@ -114,9 +114,9 @@ static void set_local(void)
 	pod.identity = take_kind();
 	pod.ns = pod.identity ? pod.identity->ns : "";
 	if (pod.identity)
-		policies_set_local(policies, &pod);
+		acl_set_local(policies, &pod);
 	else
-		policies_remove_local(policies, pod.host_if);
+		acl_remove_local(policies, pod.host_if);
 	nft_want_pod(nft, pod.host_if, pod.ip, pod.identity != NULL);
 	identity_release(policies, pod.identity);
 }
@@ -126,7 +126,7 @@ static void set_known(void)
 	uint32_t ip = take_ip(), count = decode_number(), known = decode_number();
 
 	for (uint32_t i = 0; i < count; i++)
-		policies_set_known(policies, ip + i * BLOCK_SIZE, known);
+		acl_set_known(policies, ip + i * BLOCK_SIZE, known);
 }
 
 static void want_pod(void)
@@ -174,7 +174,7 @@ static void obey(const char *verb)
 	if (strcmp(verb, "put") == 0 || strcmp(verb, "gone") == 0) {
 		object = take_object();
 		object.gone = verb[0] == 'g';
-		(void)policies_put(policies, &object);
+		(void)acl_put(policies, &object);
 	} else if (strcmp(verb, "outer") == 0) {
 		put_outer();
 	} else if (strcmp(verb, "remote") == 0) {
@@ -188,7 +188,7 @@ static void obey(const char *verb)
 	} else if (strcmp(verb, "no-conntrack") == 0) {
 		(void)nft_tick(nft);
 	} else if (strcmp(verb, "lend") == 0) {
-		policies_export(policies, &arena, &filter);
+		acl_export(policies, &arena, &filter);
 		nft_want_filter(nft, &filter);
 	} else {
 		write_table(verb);
@@ -216,8 +216,8 @@ int main(void)
 	netlink_ignore(&monitor, nl.portid);
 	log_init(&log, STDERR_FILENO, LOG_WARN, LOG_PLAIN);
 	arena_init(&arena, ARENA_UNLIMITED);
-	policies = policies_new();
-	policies_set_range(policies, forward.range, forward.prefix6);
+	policies = acl_new();
+	acl_set_range(policies, forward.range, forward.prefix6);
 	nft = nft_new(&log, &nl, &monitor);
 	nft_want(nft, &forward);
 	while (getline(&line, &size, stdin) > 0) {
@@ -228,7 +228,7 @@ int main(void)
 	}
 	free(line);
 	nft_free(nft);
-	policies_free(policies);
+	acl_free(policies);
 	arena_done(&arena);
 	netlink_close(&monitor);
 	netlink_close(&nl);

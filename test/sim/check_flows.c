@@ -118,10 +118,10 @@ static void check_side(struct world *world, const struct side *side, const char 
 	if (!truth)
 		return;
 	arena_init(&arena, ARENA_UNLIMITED);
-	policies_evaluate(truth,
-			  &(struct flow){ ip_from4(from->ip), ip_from4(to->ip), PROTOCOL_TCP,
-					  side->port },
-			  false, &arena, &evaluation);
+	acl_evaluate(truth,
+		     &(struct flow){ ip_from4(from->ip), ip_from4(to->ip), PROTOCOL_TCP,
+				     side->port },
+		     false, &arena, &evaluation);
 	if (evaluation.sides[side->direction].allowed != passes)
 		break_rule(world, "P3", side, passes);
 	arena_done(&arena);
@@ -195,11 +195,11 @@ static bool follow_remote_pod(const struct node *node, struct tenant_pod *pod)
 	const struct held_identity *kind;
 	const char *app;
 
-	if (!name || !policies_know(node->core->policy.policies, pod->ip) ||
+	if (!name || !acl_know(node->core->policy.policies, pod->ip) ||
 	    strcmp(strchr(name, '/') ? strchr(name, '/') + 1 : name, pod->name) != 0)
 		return false;
 	pod->seen_at |= bit;
-	kind = policies_identity_at(node->core->policy.policies, pod->ip);
+	kind = acl_identity_at(node->core->policy.policies, pod->ip);
 	app = kind && kind->n_labels == 1 ? identity_label(kind, "app") : NULL;
 	if (app && !(pod->former >> pod->told & 1) && (uint32_t)(app[0] - '0') == pod->told)
 		pod->current_at |= bit;
@@ -228,7 +228,7 @@ void flows_check_at_rest(struct world *world)
 {
 	const struct tenants *tenants = world->tenants;
 	const struct tenant_state *state = &tenants->states[tenants->n_states - 1];
-	struct policies *truth = policies_new();
+	struct policies *truth = acl_new();
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
@@ -237,17 +237,17 @@ void flows_check_at_rest(struct world *world)
 					       ? tenants_namespace(state, i, &arena)
 					       : tenants_policy(state, i - TENANT_SPACES, &arena);
 
-		(void)policies_put(truth, &object);
+		(void)acl_put(truth, &object);
 	}
 	for (const struct tenant_pod *pod = tenants->pods; pod < tenants->pods + tenants->n_pods;
 	     pod++)
 		if (!pod->deleted)
-			policies_set_remote(
+			acl_set_remote(
 				truth, pod->ip,
 				identity_hold(truth,
 					      identity_pack(tenants_pod(pod, &arena).pod.identity,
 							    &arena)));
 	check_all_sides(world, truth);
-	policies_free(truth);
+	acl_free(truth);
 	arena_done(&arena);
 }

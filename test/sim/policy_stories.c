@@ -25,7 +25,7 @@ static const char *unrest(const struct world *world)
 			    slices_digest(&world->nodes[0].core->policy))
 			return "a slice is missing";
 		if (node->core->policy.enforcing.keeps &&
-		    policies_count(node->core->policy.policies, OBJECT_POLICY))
+		    acl_count(node->core->policy.policies, OBJECT_POLICY))
 			return "a pod is held";
 	}
 	return NULL;

@@ -6,7 +6,7 @@
  *
  *   P1  it passes a flow only if the newest facts that its node has been told allow that
  *   P2  it refuses a flow between pods from before the last rest only if these facts do
- *   P3  at rest it judges each flow as policies_evaluate() does on the true facts
+ *   P3  at rest it judges each flow as acl_evaluate() does on the true facts
  *
  * The newest facts are one state of policies, namespaces and own pods' labels, and each other pod
  * as on the last complete slice. They bind from the end of the step that brought them. For a held

@@ -18,7 +18,7 @@ static struct filter filter;
 
 static inline void end_world(void)
 {
-	policies_free(policies);
+	acl_free(policies);
 	policies = NULL;
 	arena_done(&arena);
 }
@@ -27,10 +27,10 @@ static inline void begin_world(void)
 {
 	end_world();
 	arena_init(&arena, ARENA_UNLIMITED);
-	policies = policies_new();
-	policies_set_range(policies, RANGE, PREFIX6);
+	policies = acl_new();
+	acl_set_range(policies, RANGE, PREFIX6);
 	for (uint32_t block = 0; block < 1024; block++)
-		policies_set_known(policies, POD(block * BLOCK_SIZE), true);
+		acl_set_known(policies, POD(block * BLOCK_SIZE), true);
 }
 
 static inline struct object object_of(char *json)
@@ -71,7 +71,7 @@ static inline struct bytes kind_of(const char *ns, const char *labels, const cha
 static inline void put(struct object object)
 {
 	CHECK_STR(object.trouble, "");
-	CHECK(policies_put(policies, &object));
+	CHECK(acl_put(policies, &object));
 }
 
 static inline void put_policy(const char *ns, const char *name, const char *spec)
@@ -91,7 +91,7 @@ static inline void put_local(uint32_t n, const char *ns, const char *labels, con
 				 labels ? identity_hold(policies, kind_of(ns, labels, ports))
 					: NULL };
 
-	policies_set_local(policies, &pod);
+	acl_set_local(policies, &pod);
 	identity_release(policies, pod.identity);
 }
 
@@ -100,7 +100,7 @@ static inline void put_remotes(uint32_t first, uint32_t n, const char *ns, const
 	const struct held_identity *kind = identity_hold(policies, kind_of(ns, labels, ""));
 
 	for (uint32_t i = 0; i < n; i++)
-		policies_set_remote(policies, POD(first + i), kind);
+		acl_set_remote(policies, POD(first + i), kind);
 	identity_release(policies, kind);
 }
 
@@ -125,14 +125,14 @@ static inline struct ip pod6(uint32_t n)
 
 static inline void lend(void)
 {
-	policies_export(policies, &arena, &filter);
+	acl_export(policies, &arena, &filter);
 }
 
 static inline struct evaluation judge(struct flow flow)
 {
 	struct evaluation evaluation;
 
-	policies_evaluate(policies, &flow, false, &arena, &evaluation);
+	acl_evaluate(policies, &flow, false, &arena, &evaluation);
 	return evaluation;
 }
 

@@ -160,14 +160,14 @@ static inline struct bytes kind_of(const char *app)
 
 static inline struct identity_id id_of(struct bytes kind)
 {
-	struct policies *policies = policies_new();
+	struct policies *policies = acl_new();
 	const struct held_identity *held = identity_hold(policies, kind);
 	struct identity_id id;
 
 	REQUIRE(held);
 	id = held->id;
 	identity_release(policies, held);
-	policies_free(policies);
+	acl_free(policies);
 	return id;
 }
 
@@ -184,7 +184,7 @@ static inline bool holds_kind(struct bytes bytes)
 static inline const char *app_at(uint32_t block, uint32_t offset)
 {
 	const struct held_identity *kind =
-		policies_identity_at(door.core->policy.policies, ip_in(block, offset));
+		acl_identity_at(door.core->policy.policies, ip_in(block, offset));
 
 	return kind ? identity_label(kind, "app") : "-";
 }
@@ -193,7 +193,7 @@ static inline bool knows(uint32_t block)
 {
 	struct filter filter;
 
-	policies_export(door.core->policy.policies, &scratch, &filter);
+	acl_export(door.core->policy.policies, &scratch, &filter);
 	return filter.knows(filter.state, ip_in(block, 2));
 }
 

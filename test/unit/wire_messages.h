@@ -323,7 +323,7 @@ static inline void random_message(struct prng *prng, struct arena *arena, enum m
 							 prng_u64(prng), prng_u64(prng) };
 		break;
 	case MESSAGE_CAPTURE:
-		random_watch(prng, &message->watch);
+		random_watch(prng, &message->capture);
 		break;
 	case MESSAGE_QUERY:
 		random_query(prng, &message->query);
@@ -554,7 +554,7 @@ static inline bool same_message(const struct message *a, const struct message *b
 		return SAME(trial.number) && SAME(trial.answer) && SAME(trial.result) &&
 		       SAME(trial.token) && SAME(trial.ends);
 	case MESSAGE_CAPTURE:
-		return same_watch(&a->watch, &b->watch);
+		return same_watch(&a->capture, &b->capture);
 	case MESSAGE_QUERY:
 		return same_query(&a->query, &b->query);
 	case MESSAGE_QUERY_ANSWERS:

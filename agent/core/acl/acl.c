@@ -7,7 +7,7 @@
 
 #include "base/xalloc.h"
 
-struct policies *policies_new(void)
+struct policies *acl_new(void)
 {
 	struct policies *policies = xcalloc(1, sizeof(*policies));
 
@@ -15,7 +15,7 @@ struct policies *policies_new(void)
 	return policies;
 }
 
-void policies_free(struct policies *policies)
+void acl_free(struct policies *policies)
 {
 	if (!policies)
 		return;
@@ -75,7 +75,7 @@ static void owner_changed(struct policies *policies, uint32_t ip, struct holder 
 	sets_update(policies, ip, before, after);
 }
 
-void policies_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6)
+void acl_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6)
 {
 	if (range.ip == policies->range.ip && range.len == policies->range.len &&
 	    prefix48_eq(prefix6, policies->prefix6))
@@ -85,8 +85,7 @@ void policies_set_range(struct policies *policies, struct prefix range, struct p
 	sets_outdate(policies);
 }
 
-void policies_set_remote(struct policies *policies, uint32_t ip,
-			 const struct held_identity *identity)
+void acl_set_remote(struct policies *policies, uint32_t ip, const struct held_identity *identity)
 {
 	uint32_t offset = ip % BLOCK_SIZE, base = ip - offset;
 	size_t i = remote_index(policies, base);
@@ -112,7 +111,7 @@ void policies_set_remote(struct policies *policies, uint32_t ip,
 	}
 }
 
-void policies_set_node(struct policies *policies, uint32_t ip, struct ip outside)
+void acl_set_node(struct policies *policies, uint32_t ip, struct ip outside)
 {
 	struct holder before = holder_at(policies, ip);
 
@@ -137,7 +136,7 @@ static struct local *add_local(struct policies *policies, const char *host_if, u
 	return local;
 }
 
-void policies_set_local(struct policies *policies, const struct local_pod *pod)
+void acl_set_local(struct policies *policies, const struct local_pod *pod)
 {
 	const struct held_identity *old,
 		*identity = pod->identity ? identity_share(pod->identity)
@@ -146,7 +145,7 @@ void policies_set_local(struct policies *policies, const struct local_pod *pod)
 	struct holder before;
 
 	if (local && local->pod.ip != pod->ip) {
-		policies_remove_local(policies, pod->host_if);
+		acl_remove_local(policies, pod->host_if);
 		local = NULL;
 	}
 	before = holder_at(policies, pod->ip);
@@ -164,7 +163,7 @@ void policies_set_local(struct policies *policies, const struct local_pod *pod)
 	identity_release(policies, old);
 }
 
-void policies_remove_local(struct policies *policies, const char *host_if)
+void acl_remove_local(struct policies *policies, const char *host_if)
 {
 	struct local *local = local_named(policies, host_if);
 	struct holder before;

@@ -11,7 +11,7 @@
  * (match.c). The peers of a rule become a set of addresses (ipsets.c). The rules that apply to a
  * local pod become its chains (chains.c). budget.c limits the size of each namespace's sets.
  *
- * policies_export() returns the chains and sets, and io/ruleset writes them to nftables.
+ * acl_export() returns the chains and sets, and io/ruleset writes them to nftables.
  */
 #include <sodium/crypto_generichash.h>
 
@@ -24,8 +24,8 @@
 
 /* ---- acl.c */
 
-struct policies *policies_new(void);
-void policies_free(struct policies *policies);
+struct policies *acl_new(void);
+void acl_free(struct policies *policies);
 
 /* ---- identities, which are shared and reference-counted */
 
@@ -66,12 +66,12 @@ void identity_release(struct policies *policies, const struct held_identity *ide
 
 /* Adds, replaces or removes a namespace or a policy. False: there are too many. A policy for which
  * there is no room leaves a stub that isolates its namespace (policy.md 2.1). */
-bool policies_put(struct policies *policies, const struct object *object);
-const struct object *policies_find(const struct policies *policies, enum object_type type,
-				   const char *ns, const char *name);
+bool acl_put(struct policies *policies, const struct object *object);
+const struct object *acl_find(const struct policies *policies, enum object_type type,
+			      const char *ns, const char *name);
 /* Returns object `i` in order of namespace and name, or NULL after the last one. */
-const struct object *policies_at(const struct policies *policies, enum object_type type, size_t i);
-size_t policies_count(const struct policies *policies, enum object_type type);
+const struct object *acl_at(const struct policies *policies, enum object_type type, size_t i);
+size_t acl_count(const struct policies *policies, enum object_type type);
 /* Returns false if this policy alone exceeds a limit of policy.md 2.1. */
 bool policy_can_fit(const struct object *policy);
 /* The id by which struct filter_rule refers to this policy. */
@@ -79,16 +79,15 @@ uint64_t policy_id(const struct object *policy);
 
 /* If `expected`, every namespace will get an object. The labels of a namespace without an object
  * then count as unknown, not as empty. */
-void policies_expect_namespaces(struct policies *policies, bool expected);
-void policies_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6);
+void acl_expect_namespaces(struct policies *policies, bool expected);
+void acl_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6);
 /* Sets the identity of another node's pod. Pass NULL if the pod is gone, or its labels are
  * unknown. */
-void policies_set_remote(struct policies *policies, uint32_t ip,
-			 const struct held_identity *identity);
+void acl_set_remote(struct policies *policies, uint32_t ip, const struct held_identity *identity);
 /* Marks a block whose pods are all known, or which can have none. All blocks begin as unknown. */
-void policies_set_known(struct policies *policies, uint32_t block_base, bool known);
+void acl_set_known(struct policies *policies, uint32_t block_base, bool known);
 /* Maps a node address to that node's underlay address. An empty `outside` removes the mapping. */
-void policies_set_node(struct policies *policies, uint32_t ip, struct ip outside);
+void acl_set_node(struct policies *policies, uint32_t ip, struct ip outside);
 
 struct local_pod {
 	const char *host_if;
@@ -99,30 +98,29 @@ struct local_pod {
 	bool open; /* not filtered, but other pods' rules can select it */
 };
 
-void policies_set_local(struct policies *policies, const struct local_pod *pod);
-void policies_remove_local(struct policies *policies, const char *host_if);
+void acl_set_local(struct policies *policies, const struct local_pod *pod);
+void acl_remove_local(struct policies *policies, const char *host_if);
 
 /* ---- results */
 
 /* The pods of this address's block are known. */
-bool policies_know(const struct policies *policies, uint32_t ip);
+bool acl_know(const struct policies *policies, uint32_t ip);
 /* Returns the identity of the pod at this address, on any node, or NULL. */
-const struct held_identity *policies_identity_at(const struct policies *policies, uint32_t ip);
+const struct held_identity *acl_identity_at(const struct policies *policies, uint32_t ip);
 /* Returns a warning if the current filter allows less than the policies do, because they exceed a
  * limit (policy.md 2.1). Returns NULL otherwise. */
-const char *policies_excess(const struct policies *policies, struct arena *arena);
+const char *acl_excess(const struct policies *policies, struct arena *arena);
 
-/* Whether the filter may have changed since the last policies_export(). */
-bool policies_changed(const struct policies *policies);
-void policies_export(struct policies *policies, struct arena *arena, struct filter *ret);
+/* Whether the filter may have changed since the last acl_export(). */
+bool acl_changed(const struct policies *policies);
+void acl_export(struct policies *policies, struct arena *arena, struct filter *ret);
 /* Whether the local pod's chain for this direction denies the flow (see `refuses` in struct
- * filter). Unlike policies_evaluate(), this includes the effect of a namespace's budgets on this
+ * filter). Unlike acl_evaluate(), this includes the effect of a namespace's budgets on this
  * node. */
-bool policies_refuse(const struct policies *policies, const struct flow *flow,
-		     enum direction direction);
+bool acl_refuse(const struct policies *policies, const struct flow *flow, enum direction direction);
 /* The policies that isolate the pods of this chain, in the arena; 0 for an unknown chain. */
-size_t policies_of_chain(const struct policies *policies, uint64_t chain, struct arena *arena,
-			 const struct object *const **ret);
+size_t acl_of_chain(const struct policies *policies, uint64_t chain, struct arena *arena,
+		    const struct object *const **ret);
 
 struct ruling {
 	bool allowed;
@@ -141,8 +139,8 @@ struct evaluation {
 
 /* Evaluates a flow between any two addresses, local or remote, from the policies and without the
  * filter. `same_node` means that the sender is the node on which the receiver runs. */
-void policies_evaluate(const struct policies *policies, const struct flow *flow, bool same_node,
-		       struct arena *arena, struct evaluation *ret);
+void acl_evaluate(const struct policies *policies, const struct flow *flow, bool same_node,
+		  struct arena *arena, struct evaluation *ret);
 
 /* ---- format.c */
 

@@ -283,7 +283,7 @@ static struct chain *hold_chain(struct policies *policies, struct sorted *known,
 				const struct local *local, enum direction direction)
 {
 	struct draft draft = { policies, known, local->identity, .chain.direction = direction };
-	struct choices choices = policies_choose(policies, local->identity, direction);
+	struct choices choices = acl_choose(policies, local->identity, direction);
 	struct chain *chain;
 
 	for (size_t i = 0; i < choices.n; i++)

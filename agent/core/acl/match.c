@@ -170,8 +170,8 @@ static int compare_choices(const void *a, const void *b)
 	return order ? order : strcmp(x->name, y->name);
 }
 
-struct choices policies_choose(const struct policies *policies,
-			       const struct held_identity *identity, enum direction direction)
+struct choices acl_choose(const struct policies *policies, const struct held_identity *identity,
+			  enum direction direction)
 {
 	const struct sorted *all = &policies->objects[OBJECT_POLICY];
 	const struct stored_object *head = sorted_at(all, 0);
@@ -306,7 +306,7 @@ static struct ruling evaluate_side(const struct question *q, enum direction dire
 		return (struct ruling){ .allowed = true, .reason = RULING_NO_POD };
 	if (end->local && end->local->open)
 		return ruling;
-	choices = policies_choose(q->policies, end->holder.identity, direction);
+	choices = acl_choose(q->policies, end->holder.identity, direction);
 	ruling.n_isolating = choices_isolating(&choices, arena, &ruling.isolating);
 	if (choices.isolated) {
 		ruling.allowed = false;
@@ -336,13 +336,13 @@ static struct ruling evaluate_side(const struct question *q, enum direction dire
 
 static struct end end_at(const struct policies *policies, const struct ip *ip)
 {
-	uint32_t ip4 = policies_ip4(policies, ip);
+	uint32_t ip4 = acl_ip4(policies, ip);
 
 	return (struct end){ ip, ip4, holder_at(policies, ip4), local_at(policies, ip4) };
 }
 
-void policies_evaluate(const struct policies *policies, const struct flow *flow, bool same_node,
-		       struct arena *arena, struct evaluation *ret)
+void acl_evaluate(const struct policies *policies, const struct flow *flow, bool same_node,
+		  struct arena *arena, struct evaluation *ret)
 {
 	struct question q = { policies,
 			      flow,

@@ -144,20 +144,20 @@ static struct stored_object *find_stored(const struct sorted *objects, const cha
 	return stored && compare_names(&stored->object, ns, name) == 0 ? stored : NULL;
 }
 
-const struct object *policies_find(const struct policies *policies, enum object_type type,
-				   const char *ns, const char *name)
+const struct object *acl_find(const struct policies *policies, enum object_type type,
+			      const char *ns, const char *name)
 {
 	const struct stored_object *stored = find_stored(&policies->objects[type], ns, name);
 
 	return stored ? &stored->object : NULL;
 }
 
-const struct object *policies_at(const struct policies *policies, enum object_type type, size_t i)
+const struct object *acl_at(const struct policies *policies, enum object_type type, size_t i)
 {
 	return sorted_at(&policies->objects[type], i);
 }
 
-size_t policies_count(const struct policies *policies, enum object_type type)
+size_t acl_count(const struct policies *policies, enum object_type type)
 {
 	return policies->objects[type].n;
 }
@@ -289,7 +289,7 @@ static bool put_namespace(struct policies *policies, struct ns_state *space,
 	return true;
 }
 
-bool policies_put(struct policies *policies, const struct object *object)
+bool acl_put(struct policies *policies, const struct object *object)
 {
 	bool is_policy = object->type == OBJECT_POLICY, done = true;
 	struct ns_state *space = namespace_hold(policies, is_policy ? object->ns : object->name);
@@ -306,7 +306,7 @@ bool policies_put(struct policies *policies, const struct object *object)
 	return done;
 }
 
-void policies_expect_namespaces(struct policies *policies, bool expected)
+void acl_expect_namespaces(struct policies *policies, bool expected)
 {
 	if (policies->namespaces_expected == expected)
 		return;

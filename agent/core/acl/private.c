@@ -51,14 +51,14 @@ struct holder holder_at(const struct policies *policies, uint32_t ip)
 	return (struct holder){ .node = node_outside(policies, ip) };
 }
 
-const struct held_identity *policies_identity_at(const struct policies *policies, uint32_t ip)
+const struct held_identity *acl_identity_at(const struct policies *policies, uint32_t ip)
 {
 	const struct held_identity *identity = holder_at(policies, ip).identity;
 
 	return identity && !identity->unlabelled ? identity : NULL;
 }
 
-uint32_t policies_ip4(const struct policies *policies, const struct ip *ip)
+uint32_t acl_ip4(const struct policies *policies, const struct ip *ip)
 {
 	uint32_t end = ip_last4(ip);
 	struct ip twin = ip6_of(policies->prefix6, policies->range, end);
@@ -71,7 +71,7 @@ static size_t block_number(uint32_t ip)
 	return ip / BLOCK_SIZE % BLOCKS_MAX;
 }
 
-void policies_set_known(struct policies *policies, uint32_t block_base, bool known)
+void acl_set_known(struct policies *policies, uint32_t block_base, bool known)
 {
 	size_t number = block_number(block_base);
 
@@ -81,7 +81,7 @@ void policies_set_known(struct policies *policies, uint32_t block_base, bool kno
 	policies->outdated = true;
 }
 
-bool policies_know(const struct policies *policies, uint32_t ip)
+bool acl_know(const struct policies *policies, uint32_t ip)
 {
 	return !prefix_has(policies->range, ip) || bitmap_test(&policies->known, block_number(ip));
 }

@@ -9,7 +9,7 @@ enum { ACL_FORMAT_MAX = 200 };
 
 /*
  * A changed address updates the sets at once. All other inputs only mark pods and sets as outdated,
- * and policies_export() rebuilds these. So a list of 1,000 policies is compiled only once.
+ * and acl_export() rebuilds these. So a list of 1,000 policies is compiled only once.
  *
  * The tables are sorted arrays and not hash tables, because untrusted tenants choose the keys.
  */
@@ -216,7 +216,7 @@ struct local *local_named(const struct policies *policies, const char *host_if);
 struct local *local_at(const struct policies *policies, uint32_t ip);
 struct holder holder_at(const struct policies *policies, uint32_t ip);
 /* Returns the IPv4 address itself, or the one from which this IPv6 address is derived, or 0. */
-uint32_t policies_ip4(const struct policies *policies, const struct ip *ip);
+uint32_t acl_ip4(const struct policies *policies, const struct ip *ip);
 /* Marks as outdated the local pods of this namespace, and those whose namespace is unknown. NULL
  * marks all local pods. */
 void locals_outdate(struct policies *policies, const struct ns_state *space);
@@ -265,8 +265,8 @@ struct choices {
 enum rule_effect { EFFECT_NONE, EFFECT_AS_WRITTEN, EFFECT_DENY_ALL };
 
 /* The caller frees `items`. */
-struct choices policies_choose(const struct policies *policies,
-			       const struct held_identity *identity, enum direction direction);
+struct choices acl_choose(const struct policies *policies, const struct held_identity *identity,
+			  enum direction direction);
 enum rule_effect choice_effect(const struct choice *choice, const struct policy_rule *rule);
 size_t choices_isolating(const struct choices *choices, struct arena *arena,
 			 const struct object *const **ret);

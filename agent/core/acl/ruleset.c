@@ -89,7 +89,7 @@ static bool next_element(const void *state, uint64_t id, size_t *cursor, struct 
 
 static bool knows_block(const void *state, uint32_t ip)
 {
-	return policies_know(state, ip);
+	return acl_know(state, ip);
 }
 
 enum match { MATCH_NOT, MATCH_UNKNOWN, MATCH };
@@ -97,7 +97,7 @@ enum match { MATCH_NOT, MATCH_UNKNOWN, MATCH };
 static enum match match_set(const struct policies *policies, const struct set *set,
 			    const struct ip *ip, uint16_t port)
 {
-	struct filter_element element = { policies_ip4(policies, ip),
+	struct filter_element element = { acl_ip4(policies, ip),
 					  set->spec.type == FILTER_NAMED_PORT ? port : 0 };
 
 	if (set->spec.family != 0 && set->spec.family != ip->len)
@@ -106,17 +106,16 @@ static enum match match_set(const struct policies *policies, const struct set *s
 		return ranges_have(set->ranges, set->n_ranges, ip) ? MATCH : MATCH_NOT;
 	if (set_has(set, element))
 		return MATCH;
-	return element.ip == 0 || GUARD(policy_refuses_known, policies_know(policies, element.ip))
+	return element.ip == 0 || GUARD(policy_refuses_known, acl_know(policies, element.ip))
 		       ? MATCH_NOT
 		       : MATCH_UNKNOWN;
 }
 
-bool policies_refuse(const struct policies *policies, const struct flow *flow,
-		     enum direction direction)
+bool acl_refuse(const struct policies *policies, const struct flow *flow, enum direction direction)
 {
 	const struct ip *own = direction == INGRESS ? &flow->to : &flow->from;
 	const struct ip *other = direction == INGRESS ? &flow->from : &flow->to;
-	const struct local *local = local_at(policies, policies_ip4(policies, own));
+	const struct local *local = local_at(policies, acl_ip4(policies, own));
 	const struct chain *chain = local && GUARD(policy_refuses_held, !local->pod.held)
 					    ? local->chains[direction]
 					    : NULL;
@@ -143,16 +142,16 @@ bool policies_refuse(const struct policies *policies, const struct flow *flow,
 static bool refuses_flow(const void *state, const struct flow *flow)
 {
 	return !ip_eq(&flow->from, &flow->to) &&
-	       (policies_refuse(state, flow, EGRESS) || policies_refuse(state, flow, INGRESS));
+	       (acl_refuse(state, flow, EGRESS) || acl_refuse(state, flow, INGRESS));
 }
 
-bool policies_changed(const struct policies *policies)
+bool acl_changed(const struct policies *policies)
 {
 	return policies->outdated || policies->new_local || policies->too_many ||
 	       policies->n_changes > 0;
 }
 
-void policies_export(struct policies *policies, struct arena *arena, struct filter *ret)
+void acl_export(struct policies *policies, struct arena *arena, struct filter *ret)
 {
 	chains_settle(policies);
 	sets_settle(policies);
@@ -180,8 +179,8 @@ void policies_export(struct policies *policies, struct arena *arena, struct filt
 	policies->outdated = policies->too_many = false;
 }
 
-size_t policies_of_chain(const struct policies *policies, uint64_t chain, struct arena *arena,
-			 const struct object *const **ret)
+size_t acl_of_chain(const struct policies *policies, uint64_t chain, struct arena *arena,
+		    const struct object *const **ret)
 {
 	const struct chain *found = chain_find(policies, chain);
 
@@ -191,7 +190,7 @@ size_t policies_of_chain(const struct policies *policies, uint64_t chain, struct
 
 		if (local->chains[found->direction] == found) {
 			struct choices choices =
-				policies_choose(policies, local->identity, found->direction);
+				acl_choose(policies, local->identity, found->direction);
 			size_t n = choices_isolating(&choices, arena, ret);
 
 			free(choices.items);
@@ -214,7 +213,7 @@ static const char *describe_excess(const struct policies *policies, const struct
 			"some of its pods are closed: use fewer rules or ports",
 			local->identity->ns, NS_RULES_MAX, NS_SETS_MAX);
 	if (chain->excess)
-		choices = policies_choose(policies, local->identity, chain->direction);
+		choices = acl_choose(policies, local->identity, chain->direction);
 	for (size_t i = 0; i < choices.n && !excess; i++)
 		if (choices.items[i].excess)
 			excess = &choices.items[i].stored->object;
@@ -234,7 +233,7 @@ static const char *describe_excess(const struct policies *policies, const struct
 	return NULL;
 }
 
-const char *policies_excess(const struct policies *policies, struct arena *arena)
+const char *acl_excess(const struct policies *policies, struct arena *arena)
 {
 	const char *text = NULL;
 

@@ -327,7 +327,7 @@ struct action {
 		const struct answer *answer;
 		const struct forward *forward;
 		const struct filter *filter;
-		struct want_capture watch;
+		struct want_capture capture;
 		struct {
 			enum trace_level level;
 			const char *text; /* "fact -> decision" */

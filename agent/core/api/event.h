@@ -347,7 +347,7 @@ struct event {
 			const struct capture_message *news;
 			enum direction direction;
 			uint64_t chain; /* of the filter, if one has dropped the packet; else 0 */
-		} watched;
+		} captured;
 		struct host_veths host_veths;
 	};
 };

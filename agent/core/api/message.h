@@ -522,7 +522,7 @@ struct message {
 		struct ping ping;
 		struct helper helper;
 		struct trial_message trial;
-		struct capture_message watch;
+		struct capture_message capture;
 		struct query_question query;
 		struct query_answers query_answers;
 		struct delta delta;

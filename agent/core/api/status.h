@@ -173,7 +173,7 @@ struct status_report {
 	const struct status_block *blocks;
 	const struct status_pod *pods;
 	struct status_address address;
-	struct status_leader keeping;
+	struct status_leader election;
 	struct status_enforcing enforcing;
 	struct status_encryption encryption;
 	uint32_t members, connections_up, pods_up, blocks_own, addresses_free,

@@ -24,7 +24,7 @@ static void send_refusal(struct diag_ctx *ctx, struct conn *conn, uint32_t numbe
 
 	copy_text(refusal.text, why);
 	if (conn && instant_is_never(conn->blocked_since))
-		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->watch = refusal;
+		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->capture = refusal;
 }
 
 static bool is_for_us(const struct diag_ctx *ctx)
@@ -75,12 +75,12 @@ void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct c
 				     .paced = capture->paced };
 	want = (struct want_capture){ capture->serial, ask->flow, ctx->settings->vxlan_port, send };
 	want_wireguard(ctx, &want);
-	out_add(ctx->out, ACTION_CAPTURE)->watch = want;
+	out_add(ctx->out, ACTION_CAPTURE)->capture = want;
 }
 
 static void remove_rules(struct diag_ctx *ctx)
 {
-	out_add(ctx->out, ACTION_CAPTURE)->watch = (struct want_capture){ 0 };
+	out_add(ctx->out, ACTION_CAPTURE)->capture = (struct want_capture){ 0 };
 }
 
 static bool is_here(struct diag_ctx *ctx, const struct ip *ip)
@@ -140,24 +140,24 @@ const struct capture_message *capture_report(struct diag_ctx *ctx, const struct 
 	struct capture_message *news;
 	struct conn *conn;
 
-	if (!capture->wanted || event->watched.news->number != capture->serial)
+	if (!capture->wanted || event->captured.news->number != capture->serial)
 		return NULL;
 	news = out_alloc(ctx->out, sizeof(*news));
-	*news = *event->watched.news;
+	*news = *event->captured.news;
 	news->number = capture->number;
 	capture->begun = true;
 	capture->wanted = news->step == CAPTURE_RUNS;
-	if (event->watched.chain) {
+	if (event->captured.chain) {
 		news->packet.by_policy = true;
 		copy_text(news->packet.comment,
-			  deny_log_cause(ctx->policy, event->watched.direction,
-					 event->watched.chain));
+			  deny_log_cause(ctx->policy, event->captured.direction,
+					 event->captured.chain));
 	}
 	if (is_for_us(ctx))
 		return news;
 	conn = conns_up_with(ctx->conns, &capture->asker);
 	if (conn)
-		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->watch = *news;
+		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->capture = *news;
 	return NULL;
 }
 

@@ -77,7 +77,7 @@ static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
 	const struct pod *own = end->type == END_POD ? pods_by_ip(ctx->pods, ip_last4(&end->ip))
 						     : NULL;
 	bool remote = (end->type == END_POD && !own) || end->type == END_UNKNOWN;
-	bool has_policies = policies_count(ctx->policies, OBJECT_POLICY) > 0;
+	bool has_policies = acl_count(ctx->policies, OBJECT_POLICY) > 0;
 
 	side->policies = out_alloc(ctx->out, POLICIES_SHOWN * sizeof(*side->policies));
 	side->details = out_alloc(ctx->out, DETAILS_MAX * sizeof(*side->details));
@@ -179,14 +179,14 @@ static struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow 
 	ret->from = flow_end_at(ctx->policy, &flow->from);
 	ret->to = flow_end_at(ctx->policy, &flow->to);
 	ret->port = acl_format_port(ctx->out, flow);
-	policies_evaluate(ctx->policies, flow,
-			  ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,
-			  &ctx->out->arena, &evaluation);
+	acl_evaluate(ctx->policies, flow,
+		     ret->from.type == END_NODE && strcmp(ret->from.node, ret->to.node) == 0,
+		     &ctx->out->arena, &evaluation);
 	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
 		explain_side(ctx, &evaluation.sides[d], d, d == INGRESS ? &ret->to : &ret->from,
 			     &ret->sides[d]);
 		if (evaluation.sides[d].allowed && evaluation.sides[d].reason == RULING_RULE &&
-		    policies_refuse(ctx->policies, flow, d))
+		    acl_refuse(ctx->policies, flow, d))
 			format_over_budget(ctx, &ret->sides[d]);
 		if (ret->sides[d].verdict > ret->verdict)
 			ret->verdict = ret->sides[d].verdict;

@@ -74,7 +74,7 @@ static void notify_side(struct diag_ctx *ctx, struct trace_side *side, enum capt
 		side->asked = true;
 		/* Keep open a connection that was dialled only for this trace. */
 		conn->commanded_at = ctx->out->now;
-		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->watch = message;
+		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->capture = message;
 	}
 }
 

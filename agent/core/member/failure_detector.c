@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Which peers seem gone (protocol.md 2.6). A silent connection, a lost connection or a failed dial
- * opens a doubt, and neighbours are asked (indirect_ping.c is their side). A message or a newer
- * record of the peer ends the doubt. A doubt without a result is dropped: the next failed dial
+ * opens a check, and neighbours are asked (indirect_ping.c is their side). A message or a newer
+ * record of the peer ends the check. A check without a result is dropped: the next failed dial
  * opens it again.
  *
  *   WAITING --due--> ASKING --no--> (a suspicion: suspicion.c)
@@ -14,17 +14,17 @@
 #include "base/fsm.h"
 #include "core/api/ratelimit.h"
 
-static const unsigned may_become[DOUBT_STATE_COUNT] = {
-	[DOUBT_WAITING] = MAY(DOUBT_ASKING),
-	[DOUBT_ASKING] = MAY(DOUBT_PATH_FAULT),
-	[DOUBT_PATH_FAULT] = MAY(DOUBT_WAITING),
+static const unsigned may_become[CHECK_STATE_COUNT] = {
+	[CHECK_WAITING] = MAY(CHECK_ASKING),
+	[CHECK_ASKING] = MAY(CHECK_PATH_FAULT),
+	[CHECK_PATH_FAULT] = MAY(CHECK_WAITING),
 };
 
-static void move_doubt(struct member_ctx *ctx, struct doubt *doubt, enum doubt_state next,
+static void move_check(struct member_ctx *ctx, struct peer_check *check, enum check_state next,
 		       int64_t ms)
 {
-	STATE_MOVE(may_become, doubt->state, next);
-	doubt->until = instant_add_ms(ctx->out->now, ms);
+	STATE_MOVE(may_become, check->state, next);
+	check->until = instant_add_ms(ctx->out->now, ms);
 }
 
 /* ---- local health */
@@ -65,7 +65,7 @@ static void review_health(struct member_ctx *ctx)
  * number of such connections. */
 static bool is_member_conn(const struct member_ctx *ctx, const struct conn *conn)
 {
-	return (conn->state == CONN_UP || conn->lost) && !conn->doubted &&
+	return (conn->state == CONN_UP || conn->lost) && !conn->checked &&
 	       ledger_member(ctx->view, &conn->uid);
 }
 
@@ -111,21 +111,21 @@ static void count_loss(struct member_ctx *ctx)
 	worsen_health(ctx);
 }
 
-/* ---- doubts */
+/* ---- checks */
 
 /* Returns detector->n if there is none. */
-static size_t find_doubt(const struct detector *detector, const struct uid *uid)
+static size_t find_check(const struct detector *detector, const struct uid *uid)
 {
 	size_t at = 0;
 
-	while (at < detector->n && !uid_eq(&detector->doubts[at].uid, uid))
+	while (at < detector->n && !uid_eq(&detector->checks[at].uid, uid))
 		at++;
 	return at;
 }
 
-static void end_doubt(struct detector *detector, size_t at)
+static void end_check(struct detector *detector, size_t at)
 {
-	detector->doubts[at] = detector->doubts[--detector->n];
+	detector->checks[at] = detector->checks[--detector->n];
 }
 
 static bool may_suspect(const struct member_ctx *ctx, const struct member *member)
@@ -135,27 +135,27 @@ static bool may_suspect(const struct member_ctx *ctx, const struct member *membe
 	       instant_reached(ctx->out->now, ctx->detector.mute_until);
 }
 
-static void open_doubt(struct member_ctx *ctx, const struct uid *uid, int64_t wait_ms)
+static void open_check(struct member_ctx *ctx, const struct uid *uid, int64_t wait_ms)
 {
 	const struct member *member = members_by_uid(&ctx->members, uid);
 	struct detector *detector = &ctx->detector;
-	size_t at = find_doubt(detector, uid);
+	size_t at = find_check(detector, uid);
 
 	if (!may_suspect(ctx, member))
 		return;
 	if (at < detector->n) {
-		struct doubt *doubt = &detector->doubts[at];
+		struct peer_check *check = &detector->checks[at];
 
-		if (doubt->state == DOUBT_PATH_FAULT &&
-		    instant_diff_ms(doubt->until, ctx->out->now) <= DETECTOR_PATH_FAULT_MS)
-			move_doubt(ctx, doubt, DOUBT_WAITING, wait_ms);
+		if (check->state == CHECK_PATH_FAULT &&
+		    instant_diff_ms(check->until, ctx->out->now) <= DETECTOR_PATH_FAULT_MS)
+			move_check(ctx, check, CHECK_WAITING, wait_ms);
 		return;
 	}
-	for (size_t i = 0; detector->n == DETECTOR_DOUBTS_MAX && i < detector->n; i++)
-		if (detector->doubts[i].state == DOUBT_PATH_FAULT)
-			end_doubt(detector, i);
-	if (detector->n < DETECTOR_DOUBTS_MAX)
-		detector->doubts[detector->n++] = (struct doubt){
+	for (size_t i = 0; detector->n == DETECTOR_CHECKS_MAX && i < detector->n; i++)
+		if (detector->checks[i].state == CHECK_PATH_FAULT)
+			end_check(detector, i);
+	if (detector->n < DETECTOR_CHECKS_MAX)
+		detector->checks[detector->n++] = (struct peer_check){
 			.uid = *uid,
 			.incarnation = member->incarnation,
 			.version = member->version,
@@ -163,58 +163,58 @@ static void open_doubt(struct member_ctx *ctx, const struct uid *uid, int64_t wa
 		};
 }
 
-static void doubt_conn(struct member_ctx *ctx, struct conn *conn, int64_t wait_ms)
+static void check_conn(struct member_ctx *ctx, struct conn *conn, int64_t wait_ms)
 {
 	bool counts = is_lasting_member_conn(ctx, conn);
 
-	conn->doubted = true;
+	conn->checked = true;
 	if (counts)
 		count_loss(ctx);
-	open_doubt(ctx, &conn->uid, wait_ms);
+	open_check(ctx, &conn->uid, wait_ms);
 }
 
-/* A connection that has missed a PING may have died together with the doubted one. */
+/* A connection that has missed a PING may have died together with the silent one. */
 static bool can_help(const struct member_ctx *ctx, const struct conn *conn)
 {
 	return conn->state == CONN_UP && is_member_conn(ctx, conn) &&
 	       instant_diff_ms(ctx->out->now, conn->heard) < 2 * CONN_PING_MS;
 }
 
-static void ask_helpers(struct member_ctx *ctx, struct doubt *doubt)
+static void ask_helpers(struct member_ctx *ctx, struct peer_check *check)
 {
 	size_t n = ctx->conns.n, start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
 
-	doubt->n_asked = doubt->n_no = 0;
-	for (size_t i = 0; i < n && doubt->n_asked < DETECTOR_HELPERS; i++) {
+	check->n_asked = check->n_no = 0;
+	for (size_t i = 0; i < n && check->n_asked < DETECTOR_HELPERS; i++) {
 		struct conn *conn = ctx->conns.items[(start + i) % n];
 
 		if (!can_help(ctx, conn))
 			continue;
-		doubt->helpers[doubt->n_asked++] = conn->id;
-		indirect_ping_send(ctx, conn, (struct helper){ .target = doubt->uid });
+		check->helpers[check->n_asked++] = conn->id;
+		indirect_ping_send(ctx, conn, (struct helper){ .target = check->uid });
 	}
-	move_doubt(ctx, doubt, DOUBT_ASKING, stretch_ms(ctx, DETECTOR_ASK_MS));
+	move_check(ctx, check, CHECK_ASKING, stretch_ms(ctx, DETECTOR_ASK_MS));
 }
 
 static void count_answer(struct member_ctx *ctx, const struct conn *conn,
 			 const struct helper *answer)
 {
-	size_t at = find_doubt(&ctx->detector, &answer->target);
-	struct doubt *doubt = ctx->detector.doubts + at;
+	size_t at = find_check(&ctx->detector, &answer->target);
+	struct peer_check *check = ctx->detector.checks + at;
 
-	if (at == ctx->detector.n || doubt->state != DOUBT_ASKING)
+	if (at == ctx->detector.n || check->state != CHECK_ASKING)
 		return;
-	for (size_t i = 0; i < doubt->n_asked; i++) {
-		if (doubt->helpers[i] != conn->id)
+	for (size_t i = 0; i < check->n_asked; i++) {
+		if (check->helpers[i] != conn->id)
 			continue;
-		doubt->helpers[i] = 0;
+		check->helpers[i] = 0;
 		if (answer->reachable) {
-			doubt->reached_by = conn->uid;
+			check->reached_by = conn->uid;
 			/* The entry stays twice as long as it blocks new pings, so that status
 			 * shows it until the next failed dial. */
-			move_doubt(ctx, doubt, DOUBT_PATH_FAULT, 2 * DETECTOR_PATH_FAULT_MS);
-		} else if (++doubt->n_no == doubt->n_asked) {
-			doubt->until = ctx->out->now;
+			move_check(ctx, check, CHECK_PATH_FAULT, 2 * DETECTOR_PATH_FAULT_MS);
+		} else if (++check->n_no == check->n_asked) {
+			check->until = ctx->out->now;
 		}
 	}
 }
@@ -228,32 +228,32 @@ static void suspect_member(struct member_ctx *ctx, const struct uid *uid)
 }
 
 /* Called when the entry's timer has expired. Returns false if the entry is finished. */
-static bool advance_doubt(struct member_ctx *ctx, struct doubt *doubt)
+static bool advance_check(struct member_ctx *ctx, struct peer_check *check)
 {
-	const struct member *member = members_by_uid(&ctx->members, &doubt->uid);
+	const struct member *member = members_by_uid(&ctx->members, &check->uid);
 
-	if (doubt->state == DOUBT_PATH_FAULT || !may_suspect(ctx, member) ||
-	    member->incarnation != doubt->incarnation || member->version != doubt->version)
+	if (check->state == CHECK_PATH_FAULT || !may_suspect(ctx, member) ||
+	    member->incarnation != check->incarnation || member->version != check->version)
 		return false;
-	if (doubt->state == DOUBT_WAITING) {
+	if (check->state == CHECK_WAITING) {
 		if (pace_admit(&ctx->detector.paced, DETECTOR_BURST, ctx->out->now))
-			ask_helpers(ctx, doubt);
+			ask_helpers(ctx, check);
 		else
-			doubt->until = pace_due(ctx->detector.paced, DETECTOR_BURST);
+			check->until = pace_due(ctx->detector.paced, DETECTOR_BURST);
 		return true;
 	}
-	if (doubt->n_asked > 0 && doubt->n_no == 0)
+	if (check->n_asked > 0 && check->n_no == 0)
 		worsen_health(ctx);
-	else if (doubt->n_asked > 0 || ctx->view->n_attached <= DETECTOR_ALONE_MAX)
-		suspect_member(ctx, &doubt->uid);
+	else if (check->n_asked > 0 || ctx->view->n_attached <= DETECTOR_ALONE_MAX)
+		suspect_member(ctx, &check->uid);
 	return false;
 }
 
 const struct peer_row *detector_path_fault(const struct member_ctx *ctx, const struct uid *uid)
 {
-	size_t at = find_doubt(&ctx->detector, uid);
+	size_t at = find_check(&ctx->detector, uid);
 
-	return at < ctx->detector.n ? ledger_member(ctx->view, &ctx->detector.doubts[at].reached_by)
+	return at < ctx->detector.n ? ledger_member(ctx->view, &ctx->detector.checks[at].reached_by)
 				    : NULL;
 }
 
@@ -261,15 +261,15 @@ const struct peer_row *detector_path_fault(const struct member_ctx *ctx, const s
 
 void detector_message(struct member_ctx *ctx, struct conn *conn, const struct message *message)
 {
-	size_t at = find_doubt(&ctx->detector, &conn->uid);
+	size_t at = find_check(&ctx->detector, &conn->uid);
 
 	if (at < ctx->detector.n)
-		end_doubt(&ctx->detector, at);
+		end_check(&ctx->detector, at);
 	if (message->type == MESSAGE_BYE && message->bye.reason == BYE_LEAVING) {
-		open_doubt(ctx, &conn->uid, stretch_ms(ctx, DETECTOR_RESTART_MS));
+		open_check(ctx, &conn->uid, stretch_ms(ctx, DETECTOR_RESTART_MS));
 		return;
 	}
-	conn->doubted = false;
+	conn->checked = false;
 	indirect_ping_heard(ctx, &conn->uid);
 	if (message->type != MESSAGE_HELPER || conn->state != CONN_UP)
 		return;
@@ -284,14 +284,14 @@ void detector_conn_closed(struct member_ctx *ctx, struct conn *conn)
 	const struct uid *missed = dial_missed(ctx, conn);
 
 	if (conn->state == CONN_UP || conn->lost)
-		doubt_conn(ctx, conn, stretch_ms(ctx, DETECTOR_RESTART_MS));
+		check_conn(ctx, conn, stretch_ms(ctx, DETECTOR_RESTART_MS));
 	else if (missed)
-		open_doubt(ctx, missed, 0);
+		open_check(ctx, missed, 0);
 }
 
 static struct instant silent_at(const struct member_ctx *ctx, const struct conn *conn)
 {
-	if (conn->state != CONN_UP || conn->doubted)
+	if (conn->state != CONN_UP || conn->checked)
 		return instant_never();
 	return instant_add_ms(conn->heard, stretch_ms(ctx, DETECTOR_SILENT_MS));
 }
@@ -302,15 +302,15 @@ void detector_run(struct member_ctx *ctx)
 
 	review_health(ctx);
 	if (!uid_is_zero(&ctx->dial.supplanted))
-		open_doubt(ctx, &ctx->dial.supplanted, 0);
+		open_check(ctx, &ctx->dial.supplanted, 0);
 	ctx->dial.supplanted = (struct uid){ 0 };
 	FOR_EACH_CONN (conn, &ctx->conns)
 		if (instant_reached(ctx->out->now, silent_at(ctx, conn)))
-			doubt_conn(ctx, conn, 0);
+			check_conn(ctx, conn, 0);
 	for (size_t i = detector->n; i-- > 0;)
-		if (instant_reached(ctx->out->now, detector->doubts[i].until) &&
-		    !advance_doubt(ctx, &detector->doubts[i]))
-			end_doubt(detector, i);
+		if (instant_reached(ctx->out->now, detector->checks[i].until) &&
+		    !advance_check(ctx, &detector->checks[i]))
+			end_check(detector, i);
 	indirect_ping_run(ctx);
 }
 
@@ -321,7 +321,7 @@ struct instant detector_deadline(const struct member_ctx *ctx)
 	FOR_EACH_CONN (conn, &ctx->conns)
 		at = instant_min(at, silent_at(ctx, conn));
 	for (size_t i = 0; i < ctx->detector.n; i++)
-		at = instant_min(at, ctx->detector.doubts[i].until);
+		at = instant_min(at, ctx->detector.checks[i].until);
 	return at;
 }
 

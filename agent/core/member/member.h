@@ -191,7 +191,7 @@ struct conn {
 	/* failure detection */
 	bool probe;   /* we dialled it for an indirect ping */
 	bool lost;    /* we closed it because the peer was silent or did not read */
-	bool doubted; /* the failure detector has noticed its silence */
+	bool checked; /* the failure detector has noticed its silence */
 	struct instant questions_paced;
 
 	/* spreading */
@@ -450,7 +450,7 @@ enum {
 	DETECTOR_HELPERS = 3,
 	DETECTOR_BURST = 4,     /* questions; below the limits of helpers and relays */
 	DETECTOR_ALONE_MAX = 8, /* rows, up to which an agent suspects without a helper */
-	DETECTOR_DOUBTS_MAX = 32,
+	DETECTOR_CHECKS_MAX = 32,
 	DETECTOR_LEAVES_MAX = 64,
 };
 

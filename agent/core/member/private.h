@@ -123,12 +123,12 @@ void dial_offered(struct member_ctx *ctx, const struct endpoint *endpoint);
 
 /* ---- failure_detector.c */
 
-enum doubt_state { DOUBT_WAITING, DOUBT_ASKING, DOUBT_PATH_FAULT, DOUBT_STATE_COUNT };
+enum check_state { CHECK_WAITING, CHECK_ASKING, CHECK_PATH_FAULT, CHECK_STATE_COUNT };
 
-struct doubt {
+struct peer_check {
 	struct uid uid;
-	uint64_t incarnation, version; /* of its record when the doubt began */
-	enum doubt_state state;
+	uint64_t incarnation, version; /* of its record when the check began */
+	enum check_state state;
 	struct instant until;
 	uint32_t helpers[DETECTOR_HELPERS]; /* connections that owe an answer; else 0 */
 	uint32_t n_asked, n_no;
@@ -137,13 +137,13 @@ struct doubt {
 
 struct detector {
 	size_t n;
-	struct doubt doubts[DETECTOR_DOUBTS_MAX];
+	struct peer_check checks[DETECTOR_CHECKS_MAX];
 	struct instant paced, mute_until;
 	int64_t health; /* 0 is best */
 	struct instant health_at;
-	size_t conns_before; /* the losses that count together until ... */
+	size_t conns_before; /* how many we had before the recent losses */
 	struct instant losses_until;
-	size_t n_leaves; /* ever */
+	size_t n_leaves; /* since the start; `leaves` is a ring */
 	struct {         /* the last versions that ended a row, and when we showed them */
 		uint64_t version;
 		struct instant at;

@@ -136,7 +136,7 @@ static void yield_ports(struct pod_ctx *ctx, struct pod *holder, const struct ho
 	/* A record after its FREE would bring the pod back at the next start. */
 	if (holder->caps.network && holder->state != POD_FREEING)
 		(void)pods_log(ctx->ipam, RECORD_ALLOC, holder);
-	forward_node_changed(ctx->route);
+	route_node_changed(ctx->route);
 }
 
 bool ports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why)
@@ -222,6 +222,6 @@ void ports_review(struct pod_ctx *ctx, const struct host_veths *found)
 		idle |= pod_lost_veth(pod);
 	}
 	if (idle || ctx->pods->has_idle_ports)
-		forward_node_changed(ctx->route);
+		route_node_changed(ctx->route);
 	ctx->pods->has_idle_ports = idle;
 }

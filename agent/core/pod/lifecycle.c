@@ -51,7 +51,7 @@ void lifecycle_attach(struct pod_ctx *ctx, struct pod *pod)
 	attach->client = pod->client;
 	attach->replace = pod->earlier;
 	ctx->hooks->added(ctx->top, pod);
-	forward_pod_attached(ctx->route, pod->ip);
+	route_pod_attached(ctx->route, pod->ip);
 	out_add(ctx->out, ACTION_ATTACH)->wire = attach;
 }
 
@@ -168,7 +168,7 @@ static void give_up_ipv6(struct pod_ctx *ctx, struct pod *pod)
 		pod->container_id);
 	pod->prefix6 = (struct prefix48){ 0 };
 	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
-	forward_node_changed(ctx->route);
+	route_node_changed(ctx->route);
 }
 
 void lifecycle_attached(struct pod_ctx *ctx, uint32_t job, int error, const char *text,
@@ -219,7 +219,7 @@ static void foreign_detached(struct pod_ctx *ctx, uint32_t job, int error, const
 		pods->left[i].job = pods->left[i].client = 0;
 		if (!error)
 			VEC_REMOVE(pods->left, pods->n_left, i);
-		forward_node_changed(ctx->route);
+		route_node_changed(ctx->route);
 		if (error)
 			answer_refuse(ctx->node, left.client, ANSWER_FAILED,
 				      "the runtime will retry", "cannot remove %s: %s",
@@ -252,7 +252,7 @@ void lifecycle_detached(struct pod_ctx *ctx, uint32_t job, int error, const char
 	pod->client = 0;
 	free(pod->failure);
 	pod->failure = NULL;
-	forward_node_changed(ctx->route);
+	route_node_changed(ctx->route);
 	pod_become(ctx->pods, pod, POD_UP, ctx->out->now);
 	/* Fail the waiting requests. A waiting ADD would otherwise retry this removal for ever. */
 	pod_requests_refuse_waiting(ctx, pod, why);
@@ -295,7 +295,7 @@ static void adopt(struct pod_ctx *ctx, const struct host_veth *end)
 	memcpy(record.ifname, end->ifname, sizeof(record.ifname));
 	pod = pods_insert(ctx->pods, &record, POD_UP, ctx->out->now);
 	pod->earlier = pod->has_veth = true;
-	forward_node_changed(ctx->route);
+	route_node_changed(ctx->route);
 	blocks_use(ctx->blocks, end->ip);
 	(void)pods_log(ctx->ipam, RECORD_ALLOC, pod);
 	out_log(ctx->out, TRACE_WARN, "pod %s on %s has %s but no record -> adopted",
@@ -359,7 +359,7 @@ static void keep_foreign(struct pod_ctx *ctx, struct foreign_veth *found, size_t
 	pods->left = found;
 	pods->n_left = n;
 	if (!same)
-		forward_node_changed(ctx->route);
+		route_node_changed(ctx->route);
 }
 
 bool lifecycle_remove_foreign(struct pod_ctx *ctx, const struct request *request)

@@ -65,7 +65,7 @@ static void add_refused(struct policy_ctx *ctx, uint64_t chain, uint64_t packets
 	SCOPED_ARENA(arena);
 	size_t n;
 
-	n = policies_of_chain(ctx->policies, chain, &arena, &isolating);
+	n = acl_of_chain(ctx->policies, chain, &arena, &isolating);
 	for (size_t i = 0; i < n; i++)
 		find_counter(ctx->counters, policy_id(isolating[i]), true)->refused += packets;
 	ctx->counters->refused += packets;
@@ -106,7 +106,7 @@ static void forget_unlisted(struct counters *counters)
 void counters_requested(struct policy_ctx *ctx, const struct request *request)
 {
 	struct policy_report *report = out_alloc(ctx->out, sizeof(*report));
-	size_t n = policies_count(ctx->policies, OBJECT_POLICY);
+	size_t n = acl_count(ctx->policies, OBJECT_POLICY);
 	struct policy_row *rows = out_alloc(ctx->out, n * sizeof(*rows));
 
 	if (!ctx->counters)
@@ -115,7 +115,7 @@ void counters_requested(struct policy_ctx *ctx, const struct request *request)
 		add_counts(ctx, request->counts);
 	*report = (struct policy_report){ n, 0, rows, ctx->counters->refused };
 	for (size_t i = 0; i < n; i++) {
-		const struct object *object = policies_at(ctx->policies, OBJECT_POLICY, i);
+		const struct object *object = acl_at(ctx->policies, OBJECT_POLICY, i);
 		struct counter *counter = find_counter(ctx->counters, policy_id(object), false);
 		struct policy_row row = { .object = object, .selects = "" };
 

@@ -80,7 +80,7 @@ const char *deny_log_cause(struct policy_ctx *ctx, enum direction direction, uin
 {
 	struct out *out = ctx->out;
 	const struct object *const *by;
-	size_t n = policies_of_chain(ctx->policies, chain, &out->arena, &by);
+	size_t n = acl_of_chain(ctx->policies, chain, &out->arena, &by);
 	const char *side = acl_format_direction(direction), *first;
 
 	if (chain == 0)

@@ -101,7 +101,7 @@ uint64_t slice_leaf(const struct slice_head *head)
 /* ---- identities */
 
 /* False: the sum would be above SLICE_WEIGHT_MAX, and nothing is added. */
-static bool slice_scale_add(struct slice_scale *scale, const struct held_identity *identity)
+static bool slice_size_add(struct slice_size *scale, const struct held_identity *identity)
 {
 	for (size_t i = 0; i < scale->n; i++)
 		if (scale->identities[i] == identity)
@@ -116,21 +116,21 @@ static bool slice_scale_add(struct slice_scale *scale, const struct held_identit
 void slice_resolve(struct policies *policies, struct slice *slice)
 {
 	const struct slice_head *head = &slice->head;
-	struct slice_scale scale = { 0 };
+	struct slice_size scale = { 0 };
 
 	FOR_EACH_OFFSET (offset, head->used & ~head->pending & ~slice->lacking) {
 		const struct held_identity *identity =
 			slice->pods[place_of(head->used, offset)].identity;
 
 		if (identity)
-			(void)slice_scale_add(&scale, identity);
+			(void)slice_size_add(&scale, identity);
 	}
 	FOR_EACH_OFFSET (offset, slice->lacking) {
 		struct slice_pod *pod = &slice->pods[place_of(head->used, offset)];
 		const struct held_identity *identity =
 			identity_hold_id(policies, &pod->entry.identity);
 
-		if (!identity || !GUARD(slice_weight, slice_scale_add(&scale, identity))) {
+		if (!identity || !GUARD(slice_weight, slice_size_add(&scale, identity))) {
 			identity_release(policies, identity);
 			continue;
 		}
@@ -145,7 +145,7 @@ void slice_resolve(struct policies *policies, struct slice *slice)
  * their own, so that a liar cannot pile them up slice by slice. */
 static void find_stand_ins(struct policies *policies, struct slice *slice, const struct slice *old)
 {
-	struct slice_scale scale = { 0 };
+	struct slice_size scale = { 0 };
 
 	FOR_EACH_OFFSET (offset, slice->lacking | slice->head.pending) {
 		struct slice_pod *pod = &slice->pods[place_of(slice->head.used, offset)];
@@ -156,7 +156,7 @@ static void find_stand_ins(struct policies *policies, struct slice *slice, const
 		if ((slice->lacking & offset_bit(offset)) &&
 		    !GUARD(stand_in_same_pod, strcmp(before->entry.name, pod->entry.name) == 0))
 			continue;
-		if (slice_scale_add(&scale, before->identity))
+		if (slice_size_add(&scale, before->identity))
 			pod->identity = identity_hold_id(policies, &before->identity->id);
 	}
 }

@@ -43,7 +43,7 @@ void slices_free(struct policy_ctx *ctx)
 	bitmap_done(&slices->with_node);
 	bitmap_done(&slices->missing);
 	bitmap_done(&slices->unannounced);
-	bitmap_done(&slices->outbid);
+	bitmap_done(&slices->to_refute);
 	bitmap_done(&slices->too_heavy);
 	bitmap_done(&slices->held);
 	free(slices->pods);
@@ -250,8 +250,8 @@ static const struct held_identity *remote_identity(const struct policy_ctx *ctx,
 
 static void export_pod(struct policy_ctx *ctx, size_t block, uint64_t offset)
 {
-	policies_set_remote(ctx->policies, slices_base(ctx, block) + (uint32_t)offset,
-			    remote_identity(ctx, slices_at(ctx, block), offset));
+	acl_set_remote(ctx->policies, slices_base(ctx, block) + (uint32_t)offset,
+		       remote_identity(ctx, slices_at(ctx, block), offset));
 }
 
 void slices_set_known(struct policy_ctx *ctx, size_t block, bool known)
@@ -259,7 +259,7 @@ void slices_set_known(struct policy_ctx *ctx, size_t block, bool known)
 	if (bitmap_test(&ctx->slices->known, block) == known)
 		return;
 	bitmap_assign(&ctx->slices->known, block, known);
-	policies_set_known(ctx->policies, slices_base(ctx, block), known);
+	acl_set_known(ctx->policies, slices_base(ctx, block), known);
 }
 
 /* A block is known once we have its complete slice, and its owner's record for the node address. It
@@ -289,7 +289,7 @@ static void export_node(struct policy_ctx *ctx, size_t block, const struct peer_
 	if (ip.len == 0 && (!bitmap_test(&slices->with_node, block) || slices_at(ctx, block)))
 		return;
 	bitmap_assign(&slices->with_node, block, ip.len > 0);
-	policies_set_node(ctx->policies, slices_base(ctx, block) + 1, ip);
+	acl_set_node(ctx->policies, slices_base(ctx, block) + 1, ip);
 }
 
 static void export_range(struct policy_ctx *ctx)
@@ -301,7 +301,7 @@ static void export_range(struct policy_ctx *ctx)
 		return;
 	slices->range = ctx->settings->range;
 	slices->prefix6 = ctx->ipv6->prefix;
-	policies_set_range(ctx->policies, slices->range, slices->prefix6);
+	acl_set_range(ctx->policies, slices->range, slices->prefix6);
 }
 
 /* ---- the table */
@@ -321,7 +321,7 @@ static void add_to_sums(struct slices *slices, uint32_t block, uint64_t amount)
  * otherwise answer in a flow that one of our pods has begun. */
 static void purge_gone(struct policy_ctx *ctx, const struct slice *old, const struct slice *now)
 {
-	if (!is_remote(ctx, old) || policies_count(ctx->policies, OBJECT_POLICY) == 0)
+	if (!is_remote(ctx, old) || acl_count(ctx->policies, OBJECT_POLICY) == 0)
 		return;
 	FOR_EACH_OFFSET (offset, old->head.used) {
 		const struct slice_pod *pod = slice_pod_at(now, offset);

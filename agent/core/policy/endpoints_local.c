@@ -235,9 +235,9 @@ static void announce_slice(struct policy_ctx *ctx, uint32_t block, const struct 
 	}
 	head.hash = slice_hash(head.used, &draft);
 	if (old && old->head.used == head.used && old->head.pending == head.pending &&
-	    hash_eq(&old->head.hash, &head.hash) && !bitmap_test(&ctx->slices->outbid, block))
+	    hash_eq(&old->head.hash, &head.hash) && !bitmap_test(&ctx->slices->to_refute, block))
 		return;
-	bitmap_clear(&ctx->slices->outbid, block);
+	bitmap_clear(&ctx->slices->to_refute, block);
 	sign_head(ctx, block, &head);
 	slice = slice_new(ctx->policies, &head, &draft, old);
 	slice->novel = novel;
@@ -258,7 +258,7 @@ static void announce_block(struct policy_ctx *ctx, uint32_t block)
 /* After a restored disk, peers have newer slices of ours than we do, so we continue above their
  * version. A running clone would do the same, so the rate is limited. The member records raise the
  * alarm for it (protocol.md 2.7). */
-void slices_outbid(struct policy_ctx *ctx, const struct conn *conn, const struct slice_head *head)
+void slices_refute(struct policy_ctx *ctx, const struct conn *conn, const struct slice_head *head)
 {
 	struct slices *slices = ctx->slices;
 
@@ -267,16 +267,16 @@ void slices_outbid(struct policy_ctx *ctx, const struct conn *conn, const struct
 		slices->incarnation = head->incarnation;
 		slices->own_version = head->version;
 	}
-	if (bitmap_test(&slices->outbid, head->block))
+	if (bitmap_test(&slices->to_refute, head->block))
 		return;
 	out_log(ctx->out, TRACE_DEBUG,
 		"%s has a newer slice of this node than the node itself -> sent again with a "
 		"higher version",
 		conn->name);
-	bitmap_set(&slices->outbid, head->block);
+	bitmap_set(&slices->to_refute, head->block);
 	bitmap_set(&slices->unannounced, head->block);
 	slices->announce_at =
-		instant_min(slices->announce_at, instant_max(slices->outbid_at, ctx->out->now));
+		instant_min(slices->announce_at, instant_max(slices->refute_at, ctx->out->now));
 }
 
 /* This needs no ledger: a restarted agent gives addresses without one. */
@@ -301,8 +301,8 @@ void slices_announce(struct policy_ctx *ctx)
 	slices->announce_at = instant_never();
 	for (size_t block = 0; (block = bitmap_next(&slices->unannounced, block)) != BITMAP_NONE;
 	     block++) {
-		if (bitmap_test(&slices->outbid, block))
-			slices->outbid_at = instant_add_ms(ctx->out->now, GOSSIP_REFUTE_MS);
+		if (bitmap_test(&slices->to_refute, block))
+			slices->refute_at = instant_add_ms(ctx->out->now, GOSSIP_REFUTE_MS);
 		if (slices_speaks_for(ctx, slices_owner(ctx, block)))
 			announce_block(ctx, (uint32_t)block);
 		bitmap_clear(&slices->unannounced, block);

@@ -35,7 +35,7 @@ static struct slice *receive_newer(struct policy_ctx *ctx, struct conn *conn,
 
 	if (slices_speaks_for(ctx, signer)) {
 		if (verify_head(ctx, conn, signer, head) && !MUTANT(slice_not_outbid))
-			slices_outbid(ctx, conn, head);
+			slices_refute(ctx, conn, head);
 		return NULL;
 	}
 	if (!slice_draft_from(update, old, &draft)) {

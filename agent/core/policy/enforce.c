@@ -22,7 +22,7 @@ static bool has_begun(const struct policy_ctx *ctx)
 
 static bool has_policies(const struct policy_ctx *ctx)
 {
-	return policies_count(ctx->policies, OBJECT_POLICY) > 0;
+	return acl_count(ctx->policies, OBJECT_POLICY) > 0;
 }
 
 static bool labels_are_known(const struct policy_ctx *ctx)
@@ -96,13 +96,13 @@ void enforce_pod(struct policy_ctx *ctx, struct pod *pod)
 	/* An open pod is held too, because the last process may have given it a chain and died
 	 * before it recorded that. */
 	local.held = pod->kept && (!local.open || enforce_has_work(ctx));
-	policies_set_local(ctx->policies, &local);
+	acl_set_local(ctx->policies, &local);
 	put_on_slice(ctx, pod, local.ns);
 }
 
 void enforce_pod_gone(struct policy_ctx *ctx, const struct pod *pod)
 {
-	policies_remove_local(ctx->policies, pod->host_if);
+	acl_remove_local(ctx->policies, pod->host_if);
 	slices_set_own(ctx, pod->ip, NULL, NULL);
 }
 
@@ -243,10 +243,10 @@ void enforce_emit(struct policy_ctx *ctx)
 	struct filter *filter;
 	size_t at = 0;
 
-	if (!ctx->node->started || !policies_changed(ctx->policies))
+	if (!ctx->node->started || !acl_changed(ctx->policies))
 		return;
 	filter = out_alloc(ctx->out, sizeof(*filter));
-	policies_export(ctx->policies, &ctx->out->arena, filter);
+	acl_export(ctx->policies, &ctx->out->arena, filter);
 	while (at < actions->n &&
 	       GUARD(filter_before_wire, actions->items[at].type != ACTION_ATTACH))
 		at++;

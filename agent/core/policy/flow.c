@@ -73,8 +73,7 @@ static const struct uid *node_at_underlay(const struct policy_ctx *ctx, const st
 const struct pod_identity *flow_end_identity(struct policy_ctx *ctx, const struct flow_end *end)
 {
 	const struct held_identity *identity =
-		end->type == END_POD ? policies_identity_at(ctx->policies, ip_last4(&end->ip))
-				     : NULL;
+		end->type == END_POD ? acl_identity_at(ctx->policies, ip_last4(&end->ip)) : NULL;
 
 	return identity ? identity_unpack(identity, &ctx->out->arena) : NULL;
 }
@@ -97,7 +96,7 @@ struct flow_end flow_end_at(struct policy_ctx *ctx, const struct ip *ip)
 		end.type = END_NODE;
 		end.name = end.node;
 	} else if (ip4) {
-		end.type = policies_know(ctx->policies, ip4) ? END_UNUSED : END_UNKNOWN;
+		end.type = acl_know(ctx->policies, ip4) ? END_UNUSED : END_UNKNOWN;
 	}
 	identity = flow_end_identity(ctx, &end);
 	if (identity) {
@@ -134,7 +133,7 @@ static uint32_t find_attached(struct policy_ctx *ctx, const char *word)
 	uint32_t found = 0;
 
 	for (uint32_t ip = 0; word[len] && (ip = slices_find(ctx, name, ip));) {
-		const struct held_identity *identity = policies_identity_at(ctx->policies, ip);
+		const struct held_identity *identity = acl_identity_at(ctx->policies, ip);
 
 		if (!identity || strlen(identity->ns) != len ||
 		    memcmp(identity->ns, word, len) != 0)

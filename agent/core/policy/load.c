@@ -21,7 +21,7 @@ void enforce_load(struct policy_ctx *ctx, const struct request *request)
 	} else {
 		out_log(ctx->out, TRACE_INFO,
 			"weftctl policy load -> network policies replaced, now %zu",
-			policies_count(ctx->policies, OBJECT_POLICY));
+			acl_count(ctx->policies, OBJECT_POLICY));
 		enforcing->load.client = request->client;
 		enforcing->load.until = instant_add_ms(ctx->out->now, ENFORCE_LOAD_MS);
 		enforcing->load.pass = 0;
@@ -37,7 +37,7 @@ void enforce_load_client_gone(struct policy_ctx *ctx, uint32_t client)
 static void answer_load(struct policy_ctx *ctx, uint32_t client)
 {
 	const char *obstacle = enforce_obstacle(ctx);
-	const char *excess = policies_excess(ctx->policies, &ctx->out->arena);
+	const char *excess = acl_excess(ctx->policies, &ctx->out->arena);
 
 	if (ctx->store.log.stale)
 		answer_refuse(ctx->node, client, ANSWER_IO, "fix this; the agent retries by itself",
@@ -47,7 +47,7 @@ static void answer_load(struct policy_ctx *ctx, uint32_t client)
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "the agent retries by itself",
 			      "the policies are stored, but not enforced: %s",
 			      ctx->node->kernel.no_table);
-	else if (obstacle && policies_count(ctx->policies, OBJECT_POLICY) > 0)
+	else if (obstacle && acl_count(ctx->policies, OBJECT_POLICY) > 0)
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER,
 			      "they act as soon as that changes",
 			      "the policies are stored, but not enforced: %s", obstacle);
@@ -63,7 +63,7 @@ static bool waits_for_kept_pods(const struct policy_ctx *ctx)
 	const struct enforcing *enforcing = &ctx->enforcing;
 
 	return enforcing->load.pass == 0 && !ctx->settings->policy_off && enforcing->keeps &&
-	       policies_count(ctx->policies, OBJECT_POLICY) > 0 &&
+	       acl_count(ctx->policies, OBJECT_POLICY) > 0 &&
 	       !instant_reached(ctx->out->now, enforcing->load.until);
 }
 
@@ -76,7 +76,7 @@ void enforce_load_run(struct policy_ctx *ctx)
 		return;
 	if (enforcing->load.pass == 0) {
 		enforcing->load.pass = ctx->node->kernel_passes + 1;
-		forward_node_changed(ctx->route); /* its report follows the filter */
+		route_node_changed(ctx->route); /* its report follows the filter */
 	}
 	if (log->replace_tag ||
 	    (ctx->node->kernel_passes < enforcing->load.pass && !ctx->settings->gossip_only))

@@ -80,7 +80,7 @@ void slices_free(struct policy_ctx *ctx); /* before core->policies */
 const char *slices_name_of(struct policy_ctx *ctx, uint32_t ip);
 
 void slices_start(struct policy_ctx *ctx);
-void slices_view_changed(struct policy_ctx *ctx); /* after forward_view_changed() */
+void slices_view_changed(struct policy_ctx *ctx); /* after route_view_changed() */
 void slices_member_changed(struct policy_ctx *ctx, const struct uid *uid);
 void slices_receive(struct policy_ctx *ctx, struct conn *conn, const struct slice_batch *batch);
 /* Before gossip_flush(). Messages borrow from the table, which stays as it is from then on. */
@@ -120,7 +120,7 @@ void enforce_pod_gone(struct policy_ctx *ctx, const struct pod *pod);
 const char *enforce_obstacle(struct policy_ctx *ctx);
 
 void enforce_run(struct policy_ctx *ctx);
-void enforce_emit(struct policy_ctx *ctx); /* last in a step, before forward_emit() */
+void enforce_emit(struct policy_ctx *ctx); /* last in a step, before route_emit() */
 struct instant enforce_deadline(const struct policy_ctx *ctx);
 
 /* load.c: `weftctl policy load` */

@@ -53,7 +53,7 @@ void slice_resolve(struct policies *policies, struct slice *slice);
 void slice_end_stand_ins(struct policies *policies, struct slice *slice);
 
 /* Adds up the weight of distinct identities. */
-struct slice_scale {
+struct slice_size {
 	size_t n, weight;
 	const struct held_identity *identities[BLOCK_SIZE];
 };
@@ -124,9 +124,9 @@ struct slices {
 	bool complete;
 	uint64_t incarnation, own_version;
 	struct bitmap unannounced; /* may need a new slice */
-	struct bitmap outbid;      /* ... and does */
+	struct bitmap to_refute;   /* ... and does */
 	struct bitmap too_heavy;   /* the log has said so */
-	struct instant announce_at, outbid_at;
+	struct instant announce_at, refute_at;
 
 	/* endpoints_send.c */
 	size_t n_origins, cap_origins;
@@ -171,7 +171,7 @@ size_t slices_own_place(const struct slices *slices, uint32_t ip); /* in `pods` 
 void slices_end_stand_ins(struct policy_ctx *ctx);                 /* those that are due */
 
 /* Our key has signed this slice, and it beats ours. */
-void slices_outbid(struct policy_ctx *ctx, const struct conn *conn, const struct slice_head *head);
+void slices_refute(struct policy_ctx *ctx, const struct conn *conn, const struct slice_head *head);
 void slices_announce(struct policy_ctx *ctx);
 
 /* Keeps a new slice with the news of the one before, if these have not left yet. */

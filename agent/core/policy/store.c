@@ -8,7 +8,7 @@
 
 static void drop_arriving(struct policy_store_list *list)
 {
-	policies_free(list->aside);
+	acl_free(list->aside);
 	list->aside = NULL;
 	list->arriving = 0;
 }
@@ -24,7 +24,7 @@ void policy_store_start(struct policy_ctx *ctx, bool log_lost)
 {
 	struct policy_store *store = &ctx->store;
 
-	policies_expect_namespaces(ctx->policies, ctx->settings->k8s);
+	acl_expect_namespaces(ctx->policies, ctx->settings->k8s);
 	if (!ctx->settings->k8s && !log_lost && !store->log.enforces)
 		store->complete = true;
 	if (store->log.stale && !MUTANT(stale_log_counts))
@@ -40,8 +40,8 @@ static const char *name_of(struct policy_ctx *ctx, const struct object *object)
 const char *policy_store_trouble(struct policy_ctx *ctx, const struct policies *policies)
 {
 	for (enum object_type type = OBJECT_NAMESPACE; type <= OBJECT_POLICY; type++)
-		for (size_t i = 0; i < policies_count(policies, type); i++) {
-			const struct object *object = policies_at(policies, type, i);
+		for (size_t i = 0; i < acl_count(policies, type); i++) {
+			const struct object *object = acl_at(policies, type, i);
 
 			if (object->trouble[0])
 				return out_text(ctx->out, "%s: %s", name_of(ctx, object),
@@ -62,7 +62,7 @@ void policy_store_log_saved(struct policy_ctx *ctx, const struct record *record)
 	struct policy_store_log *log = &ctx->store.log;
 
 	if (record->type == RECORD_OBJECT) {
-		(void)policies_put(ctx->policies, record->object);
+		(void)acl_put(ctx->policies, record->object);
 		if (ctx->store.complete)
 			log->appended += record->object->source.len + RECORD_BYTES;
 	} else if (record->type == RECORD_POLICY_MARK) {
@@ -105,8 +105,7 @@ static struct record *begin_store(struct policy_ctx *ctx, size_t n, bool replace
  * later part of the same request may replace the object. */
 static const struct object *copy_for_log(struct policy_ctx *ctx, const struct object *named)
 {
-	const struct object *kept =
-		policies_find(ctx->policies, named->type, named->ns, named->name);
+	const struct object *kept = acl_find(ctx->policies, named->type, named->ns, named->name);
 	struct arena *arena = &ctx->out->arena;
 	struct object copy = {
 		.type = named->type,
@@ -157,14 +156,14 @@ void policy_store_log_enforces(struct policy_ctx *ctx, bool enforces)
 static void replace_log(struct policy_ctx *ctx)
 {
 	struct policy_store_log *log = &ctx->store.log;
-	size_t n = policies_count(ctx->policies, OBJECT_NAMESPACE) +
-		   policies_count(ctx->policies, OBJECT_POLICY);
+	size_t n = acl_count(ctx->policies, OBJECT_NAMESPACE) +
+		   acl_count(ctx->policies, OBJECT_POLICY);
 	struct record *record = begin_store(ctx, n + 1, true);
 
 	for (enum object_type type = OBJECT_NAMESPACE; type <= OBJECT_POLICY; type++)
-		for (size_t i = 0; i < policies_count(ctx->policies, type); i++, record++) {
+		for (size_t i = 0; i < acl_count(ctx->policies, type); i++, record++) {
 			record->type = RECORD_OBJECT;
-			record->object = policies_at(ctx->policies, type, i);
+			record->object = acl_at(ctx->policies, type, i);
 		}
 	record->type = RECORD_POLICY;
 	record->policy = (struct record_policy){ log->enforces, true };
@@ -216,15 +215,14 @@ void policy_store_log_run(struct policy_ctx *ctx)
 /* Returns false if nothing has changed. */
 static bool put_object(struct policy_ctx *ctx, const struct object *object)
 {
-	const struct object *old =
-		policies_find(ctx->policies, object->type, object->ns, object->name);
+	const struct object *old = acl_find(ctx->policies, object->type, object->ns, object->name);
 
 	if (object->gone ? !old : old && bytes_equal(old->source, object->source))
 		return false;
 	if (!object->gone && object->trouble[0])
 		out_log(ctx->out, TRACE_WARN, "%s: %s -> that part allows nothing",
 			name_of(ctx, object), object->trouble);
-	if (!policies_put(ctx->policies, object))
+	if (!acl_put(ctx->policies, object))
 		ctx->store.log.due = true; /* for the stub, which has another name */
 	return true;
 }
@@ -234,10 +232,10 @@ static void copy_list(struct policy_ctx *ctx, const struct policies *from, enum 
 {
 	bool *due = &ctx->store.log.due;
 
-	for (size_t i = policies_count(ctx->policies, type); i-- > 0;) {
-		const struct object *old = policies_at(ctx->policies, type, i);
+	for (size_t i = acl_count(ctx->policies, type); i-- > 0;) {
+		const struct object *old = acl_at(ctx->policies, type, i);
 
-		if (!policies_find(from, type, old->ns, old->name))
+		if (!acl_find(from, type, old->ns, old->name))
 			*due |= put_object(ctx, &(struct object){
 							.type = type,
 							.ns = out_text(ctx->out, "%s", old->ns),
@@ -245,8 +243,8 @@ static void copy_list(struct policy_ctx *ctx, const struct policies *from, enum 
 							.gone = true,
 						});
 	}
-	for (size_t i = 0; i < policies_count(from, type); i++)
-		*due |= put_object(ctx, policies_at(from, type, i));
+	for (size_t i = 0; i < acl_count(from, type); i++)
+		*due |= put_object(ctx, acl_at(from, type, i));
 }
 
 /* ---- from weft-kube */
@@ -282,11 +280,11 @@ static void follow_list(struct policy_ctx *ctx, const struct object_list *news)
 	if (news->first) {
 		drop_arriving(list);
 		list->arriving = news->list;
-		list->aside = policies_new();
+		list->aside = acl_new();
 	}
 	if (news->list == list->arriving) {
 		for (size_t i = 0; i < news->n; i++)
-			(void)policies_put(list->aside, &news->objects[i]);
+			(void)acl_put(list->aside, &news->objects[i]);
 		if (news->last || MUTANT(half_a_list_acts))
 			complete_list(ctx, news->type);
 	} else if (news->list == list->whole) {
@@ -311,9 +309,9 @@ static const char *collect_load(struct policy_ctx *ctx, const struct load_reques
 	for (size_t i = 0; i < load->n; i++) {
 		const struct object *object = &load->objects[i];
 
-		if (policies_find(aside, object->type, object->ns, object->name))
+		if (acl_find(aside, object->type, object->ns, object->name))
 			return out_text(ctx->out, "%s is defined twice", name_of(ctx, object));
-		if (!policies_put(aside, object))
+		if (!acl_put(aside, object))
 			return "there are too many namespaces or policies";
 		if (object->type == OBJECT_POLICY && !policy_can_fit(object))
 			return out_text(ctx->out, "%s has too many peers or ports",
@@ -325,7 +323,7 @@ static const char *collect_load(struct policy_ctx *ctx, const struct load_reques
 const char *policy_store_replace(struct policy_ctx *ctx, const struct load_request *load)
 {
 	struct policy_store *store = &ctx->store;
-	struct policies *aside = policies_new();
+	struct policies *aside = acl_new();
 	const char *why_not = collect_load(ctx, load, aside);
 
 	if (!why_not) {
@@ -334,7 +332,7 @@ const char *policy_store_replace(struct policy_ctx *ctx, const struct load_reque
 		store->complete = store->log.due = true;
 		store->log.retry_at = ctx->out->now;
 	}
-	policies_free(aside);
+	acl_free(aside);
 	return why_not;
 }
 

@@ -15,7 +15,7 @@
 
 /* A member may lie about its MTU. So the value affects only the routes to that member's blocks, and
  * cannot go below PATH_MTU_MIN. */
-uint16_t forward_mtu_to(const struct route_ctx *ctx, const struct uid *uid)
+uint16_t route_mtu_to(const struct route_ctx *ctx, const struct uid *uid)
 {
 	const struct member *member = members_by_uid(ctx->members, uid);
 	uint16_t learnt = paths_mtu(ctx, uid), announced;
@@ -43,13 +43,13 @@ static void follow_row(const struct route_ctx *ctx, struct nexthops *nexthops,
 		direct = NULL;
 	nexthops->dst_len = ctx->node->underlay_len;
 	nexthops_set_peer(nexthops, &row->uid, reachable ? dst : (struct ip){ 0 });
-	nexthops_set_mtu(nexthops, &row->uid, reachable ? forward_mtu_to(ctx, &row->uid) : 0);
+	nexthops_set_mtu(nexthops, &row->uid, reachable ? route_mtu_to(ctx, &row->uid) : 0);
 	nexthops_set_direct(nexthops, &row->uid, direct ? direct->nic : (struct mac){ 0 },
 			    direct && direct->on && transport.transport == TRANSPORT_TUNNEL);
 	nexthops_set_transport(nexthops, &row->uid, &transport);
 }
 
-void forward_member_changed(struct route_ctx *ctx, const struct uid *uid)
+void route_member_changed(struct route_ctx *ctx, const struct uid *uid)
 {
 	const struct peer_row *row = ledger_peer_by_uid(ctx->view, uid);
 
@@ -105,7 +105,7 @@ static void follow_changes(const struct route_ctx *ctx, struct nexthops *nexthop
 			follow_block(view, nexthops, blocks.block);
 }
 
-void forward_view_changed(struct route_ctx *ctx)
+void route_view_changed(struct route_ctx *ctx)
 {
 	struct forwarding *forwarding = &ctx->forwarding;
 
@@ -115,27 +115,27 @@ void forward_view_changed(struct route_ctx *ctx)
 		follow_all(ctx, &forwarding->nexthops);
 	remove_rowless(ctx);
 	if (forwarding->version == 0)
-		forward_node_changed(ctx); /* from now on io/ removes what is not wanted */
+		route_node_changed(ctx); /* from now on io/ removes what is not wanted */
 	forwarding->version = ctx->view->version;
 	forwarding->generation = ctx->view->generation;
 }
 
-void forward_range_changed(struct route_ctx *ctx)
+void route_range_changed(struct route_ctx *ctx)
 {
 	struct nexthops *nexthops = &ctx->forwarding.nexthops;
 
 	nexthops_done(nexthops);
 	nexthops_init(nexthops, &ctx->settings->uid, ctx->settings->range);
 	follow_all(ctx, nexthops);
-	forward_node_changed(ctx);
+	route_node_changed(ctx);
 }
 
-void forward_family_changed(struct route_ctx *ctx)
+void route_family_changed(struct route_ctx *ctx)
 {
 	follow_all(ctx, &ctx->forwarding.nexthops);
 }
 
-bool forward_is_sound(const struct route_ctx *ctx)
+bool route_is_sound(const struct route_ctx *ctx)
 {
 	struct nexthops fresh;
 	bool sound;
@@ -274,17 +274,17 @@ static bool is_node_ip_lost(const struct route_ctx *ctx)
 	       !(row && row->status == PEER_ATTACHED && boot_eq(&row->boot, &ctx->settings->boot));
 }
 
-void forward_node_changed(struct route_ctx *ctx)
+void route_node_changed(struct route_ctx *ctx)
 {
 	ctx->forwarding.node_changed = true;
 }
 
-void forward_blocks_changed(struct route_ctx *ctx)
+void route_blocks_changed(struct route_ctx *ctx)
 {
 	ctx->forwarding.blocks_changed = true;
 }
 
-uint64_t forward_next_serial(struct route_ctx *ctx)
+uint64_t route_next_serial(struct route_ctx *ctx)
 {
 	ctx->forwarding.serial_awaited = true;
 	return ctx->forwarding.serial + 1;
@@ -302,24 +302,24 @@ static bool have_blocks_changed_more(const struct route_ctx *ctx)
 
 /* ACTION_ATTACH cannot express that the pod is isolated, or that a foreign veth loses its route to
  * this pod. These cases need a full update. */
-void forward_pod_attached(struct route_ctx *ctx, uint32_t ip)
+void route_pod_attached(struct route_ctx *ctx, uint32_t ip)
 {
 	bool special = isolates(ctx, ip);
 
 	for (size_t i = 0; i < ctx->pods->n_left; i++)
 		special |= ctx->pods->left[i].end.ip == ip;
 	if (special)
-		forward_node_changed(ctx);
+		route_node_changed(ctx);
 }
 
-void forward_emit(struct route_ctx *ctx)
+void route_emit(struct route_ctx *ctx)
 {
 	struct forwarding *forwarding = &ctx->forwarding;
 	bool lost = is_node_ip_lost(ctx);
 	struct forward *forward;
 
 	if (lost != forwarding->node_ip_lost || have_blocks_changed_more(ctx))
-		forward_node_changed(ctx);
+		route_node_changed(ctx);
 	forwarding->node_ip_lost = lost;
 	if (!forwarding->node_changed && !forwarding->blocks_changed &&
 	    !forwarding->nexthops.changed && !forwarding->serial_awaited)

@@ -47,7 +47,7 @@ void direct_underlay_changed(struct route_ctx *ctx)
 
 		gossip_body(ctx->member, member, &body);
 		direct_follow_record(ctx, &member->uid, &body);
-		forward_member_changed(ctx, &member->uid);
+		route_member_changed(ctx, &member->uid);
 	}
 }
 
@@ -57,7 +57,7 @@ static void remove_peer(struct route_ctx *ctx, size_t at)
 	struct uid uid = direct->peers[at].uid;
 
 	VEC_REMOVE(direct->peers, direct->n, at);
-	forward_member_changed(ctx, &uid);
+	route_member_changed(ctx, &uid);
 }
 
 /* By now the peers have our record, and send through the tunnel. */
@@ -67,7 +67,7 @@ static void stop_accepting(struct route_ctx *ctx)
 		remove_peer(ctx, ctx->direct.n - 1);
 	ctx->direct.accepts = false;
 	ctx->direct.closes = instant_never();
-	forward_node_changed(ctx);
+	route_node_changed(ctx);
 }
 
 /* ---- rounds */
@@ -100,7 +100,7 @@ static void move_peer(struct route_ctx *ctx, struct direct_peer *peer)
 
 	peer->on = !peer->on;
 	peer->n_against = 0;
-	forward_member_changed(ctx, &peer->uid);
+	route_member_changed(ctx, &peer->uid);
 	if (peer->on) {
 		out_log(ctx->out, TRACE_INFO, "%s answers on %s without the tunnel -> direct route",
 			name, ctx->node->underlay.dev);

@@ -38,12 +38,12 @@ void nexthops_export(struct nexthops *nexthops, struct forward *ret);
 
 /* Returns the MTU of the routes to this peer, from its record and our probes, or 0 if unknown. Our
  * own MTU is left out, so that a change of it does not change every nexthop. */
-uint16_t forward_mtu_to(const struct route_ctx *ctx, const struct uid *uid);
+uint16_t route_mtu_to(const struct route_ctx *ctx, const struct uid *uid);
 
 /* Makes this step end with an ACTION_FORWARD, and returns the serial that it will have. */
-uint64_t forward_next_serial(struct route_ctx *ctx);
+uint64_t route_next_serial(struct route_ctx *ctx);
 /* For the simulator: checks that the table equals one that is built from scratch. */
-bool forward_is_sound(const struct route_ctx *ctx);
+bool route_is_sound(const struct route_ctx *ctx);
 
 /* ---- direct.c */
 

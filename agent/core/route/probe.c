@@ -107,7 +107,7 @@ static void evaluate_path(struct route_ctx *ctx, struct path *path, const struct
 	if (path->state != was->state || path->unreachable != was->unreachable ||
 	    path->mtu != was->mtu) {
 		log_path(ctx, path, was);
-		forward_member_changed(ctx, &path->uid);
+		route_member_changed(ctx, &path->uid);
 	}
 	path_faults_measured(ctx, path);
 }
@@ -118,7 +118,7 @@ static void remove_path(struct route_ctx *ctx, size_t at)
 	struct uid uid = paths->items[at].uid;
 
 	VEC_REMOVE(paths->items, paths->n, at);
-	forward_member_changed(ctx, &uid);
+	route_member_changed(ctx, &uid);
 	path_faults_measured(ctx, NULL);
 }
 

@@ -92,19 +92,19 @@ struct forwarding {
 
 /* Call this when the underlay changes, or when pods change other than by ACTION_ATTACH and
  * ACTION_DETACH. It is expensive: all pods are listed, and io/ checks all its kernel objects. */
-void forward_node_changed(struct route_ctx *ctx);
-void forward_blocks_changed(struct route_ctx *ctx);
+void route_node_changed(struct route_ctx *ctx);
+void route_blocks_changed(struct route_ctx *ctx);
 /* Call this with each ACTION_ATTACH. */
-void forward_pod_attached(struct route_ctx *ctx, uint32_t ip);
+void route_pod_attached(struct route_ctx *ctx, uint32_t ip);
 /* Call this after the member's record was added, changed or removed. */
-void forward_member_changed(struct route_ctx *ctx, const struct uid *uid);
+void route_member_changed(struct route_ctx *ctx, const struct uid *uid);
 /* Call this after our copy of the ledger got a new version or was replaced. */
-void forward_view_changed(struct route_ctx *ctx);
-void forward_range_changed(struct route_ctx *ctx);
+void route_view_changed(struct route_ctx *ctx);
+void route_range_changed(struct route_ctx *ctx);
 /* Call this after the underlay has changed from IPv4 to IPv6, or back. */
-void forward_family_changed(struct route_ctx *ctx);
+void route_family_changed(struct route_ctx *ctx);
 /* Call this only at the end of a step, because the action points into the table of nexthops. */
-void forward_emit(struct route_ctx *ctx);
+void route_emit(struct route_ctx *ctx);
 
 /* ---- direct.c */
 
@@ -137,7 +137,7 @@ void direct_run(struct route_ctx *ctx);
 
 /* The MAC for our record; zero: this node wants no direct routes, or can have none. */
 struct mac direct_own_nic(const struct route_ctx *ctx);
-/* Call this before forward_member_changed(), which reads the result. */
+/* Call this before route_member_changed(), which reads the result. */
 void direct_follow_record(struct route_ctx *ctx, const struct uid *uid,
 			  const struct member_body *body);
 /* The pointer lasts until the table changes. */
@@ -417,7 +417,7 @@ struct transports {
 
 void transports_done(struct transports *transports);
 void transports_start(struct route_ctx *ctx, const struct start *start);
-/* Call this after forward_view_changed(), because it reads the nexthops. */
+/* Call this after route_view_changed(), because it reads the nexthops. */
 void transports_view_changed(struct route_ctx *ctx);
 void transports_run(struct route_ctx *ctx);
 struct instant transports_deadline(const struct transports *transports);
@@ -447,5 +447,5 @@ void transport_keys_client_gone(struct route_ctx *ctx, uint32_t client);
 /* ---- wg_peer.c */
 
 /* Evaluates the pair again, and adds or removes its entry as needed. `body` is NULL if the peer has
- * no record. Call this before forward_member_changed(). */
+ * no record. Call this before route_member_changed(). */
 void pairs_follow(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body);

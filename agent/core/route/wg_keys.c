@@ -38,8 +38,8 @@ static void self_changed(struct route_ctx *ctx)
 
 static void device_changed(struct route_ctx *ctx, struct transport_device *device)
 {
-	device->serial = forward_next_serial(ctx);
-	forward_node_changed(ctx);
+	device->serial = route_next_serial(ctx);
+	route_node_changed(ctx);
 }
 
 /* ---- keys */

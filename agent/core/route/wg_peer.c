@@ -337,10 +337,10 @@ static void commit_pair(struct route_ctx *ctx, struct pair *pair, const struct p
 	if (direct && pair->transport != TRANSPORT_TUNNEL)
 		direct->on = direct->in_round = false;
 	log_pair(ctx, pair, was);
-	pair->serial = forward_next_serial(ctx);
+	pair->serial = route_next_serial(ctx);
 	if (after.sealed && !before.sealed)
 		pair->seal_serial = pair->serial;
-	forward_member_changed(ctx, &pair->uid);
+	route_member_changed(ctx, &pair->uid);
 }
 
 static void probe_within(const struct route_ctx *ctx, struct pair *pair, int64_t wait_ms)
@@ -412,7 +412,7 @@ static void remove_pair(struct route_ctx *ctx, struct pair *pair)
 		transports->pairs = NULL;
 		transports->cap = 0;
 	}
-	forward_member_changed(ctx, &uid);
+	route_member_changed(ctx, &uid);
 }
 
 /* Once the entry is gone, direct.c answers the peer's probes, and states that our routes use the

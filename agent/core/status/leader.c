@@ -81,7 +81,7 @@ enum leader_state report_leader_state(const struct status_ctx *ctx)
 
 void report_leader(struct status_ctx *ctx, struct status_report *report)
 {
-	struct status_leader *ret = &report->keeping;
+	struct status_leader *ret = &report->election;
 	enum warning_code code = WARNING_LEADER;
 	const struct ledger *value = newest_value(ctx);
 	const struct conn *rival = trust_rival(ctx->replica);

@@ -56,14 +56,14 @@ void report_enforce(struct status_ctx *ctx, struct status_report *report)
 	struct status_enforcing *ret = &report->enforcing;
 	const char *invalid = policy_store_trouble(ctx->policy, ctx->policies);
 
-	ret->policies = (uint32_t)policies_count(ctx->policies, OBJECT_POLICY);
+	ret->policies = (uint32_t)acl_count(ctx->policies, OBJECT_POLICY);
 	ret->stale_ms = (uint64_t)policy_store_away_ms(ctx->policy);
 	report_warn(report, WARNING_POLICY, warn_of_state(ctx, ret));
 	report_warn(report, WARNING_POLICY, warn_of_unknown(ctx, ret));
 	if (invalid)
 		report_warn(report, WARNING_POLICY,
 			    out_text(ctx->out, "%s -> that part allows nothing", invalid));
-	report_warn(report, WARNING_POLICY, policies_excess(ctx->policies, &ctx->out->arena));
+	report_warn(report, WARNING_POLICY, acl_excess(ctx->policies, &ctx->out->arena));
 	if (*ctx->store->log.trouble)
 		report_warn(
 			report, WARNING_POLICY,

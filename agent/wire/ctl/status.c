@@ -285,9 +285,9 @@ static void encode_ipv6(const struct status_report *report, Weft__Local__Status 
 			arena_printf(arena, "%s/%u", encode_any_ip(range.ip, arena), range.len));
 }
 
-static Weft__Local__Keeping *encode_leader(const struct status_leader *from, struct arena *arena)
+static Weft__Local__Election *encode_leader(const struct status_leader *from, struct arena *arena)
 {
-	Weft__Local__Keeping *to = NEW(keeping, arena);
+	Weft__Local__Election *to = NEW(election, arena);
 
 	to->state = from->state;
 	to->store = from->store;
@@ -348,7 +348,7 @@ static void encode_cluster(const struct status_report *report, Weft__Local__Stat
 	to->epoch = report->epoch;
 	to->ledger_version = report->ledger_version;
 	to->leader = encode_str(report->leader);
-	to->keeping = encode_leader(&report->keeping, arena);
+	to->election = encode_leader(&report->election, arena);
 	to->is_leader = report->is_leader;
 	to->leader_path = encode_str(report->leader_path);
 	to->members = report->members;

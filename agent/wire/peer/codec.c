@@ -529,7 +529,7 @@ static const struct pb_table route_lookup_table = { &weft__peer__route_lookup__d
 						    .is_empty = is_empty_route_lookup,
 						    .is_unknown = is_unknown_route_lookup };
 
-#define CAPTURE Weft__Peer__Watch, struct capture_message
+#define CAPTURE Weft__Peer__Capture, struct capture_message
 static const struct pb_field capture_fields[] = {
 	{ FIELD(CAPTURE, number, number), PB_NUMBER },
 	{ FIELD(CAPTURE, step, step), PB_LENIENT, .max = CAPTURE_STEP_COUNT - 1 },
@@ -546,13 +546,14 @@ static const struct pb_field capture_fields[] = {
 
 static bool decode_capture(struct pb_decoder *d, const void *pb, void *ours)
 {
-	const Weft__Peer__Watch *from = pb;
+	const Weft__Peer__Capture *from = pb;
 	struct capture_message *ret = ours;
 
-	return ret->step != CAPTURE_ASK || from->flow || pb_refuse(d, "Watch asks without a flow");
+	return ret->step != CAPTURE_ASK || from->flow ||
+	       pb_refuse(d, "Capture asks without a flow");
 }
 
-static const struct pb_table capture_table = { &weft__peer__watch__descriptor,
+static const struct pb_table capture_table = { &weft__peer__capture__descriptor,
 					       FIELDS(capture_fields), decode_capture };
 
 /* ---- queries (protocol.md 2.16) */

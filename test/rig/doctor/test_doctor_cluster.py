@@ -178,7 +178,7 @@ def check_ledger(rig, n1, n2, n3):
     peers = [{"name": name, "state": "down", "since_ms": ms, "blocks": 1}
              for name, ms in (("n3", 3600_000), ("n8", 3599_000), ("-x;reboot", 3600_000))]
     status = {"state": "ready", "agent_version": "9.9.9", "ledger_version": 7, "leader": "n1",
-              "keeping": {"state": "lost"}, "peers": peers}
+              "election": {"state": "lost"}, "peers": peers}
     with fakeagent.FakeAgent(n1.root("/tmp/canned"), fakeagent.answers(status=status)):
         found = troubles(Behind(n1, "", "env", "WEFT_SOCKET=/tmp/canned"))
     commands = [f["command"] for f in found if f["check"] == "ledger"]

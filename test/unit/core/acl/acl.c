@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Random facts change in random order. After each few changes the filter equals one that is made
- * from scratch, judges like policies_evaluate(), and equals a copy that follows its listed changes.
+ * from scratch, judges like acl_evaluate(), and equals a copy that follows its listed changes.
  * The argument is the number of worlds.
  */
 #include "base/prng.h"
@@ -193,21 +193,21 @@ static void tell_fact(struct policies *to, size_t slot)
 	const char *host_if = TEXT("%zu", slot);
 
 	if (slot < LOCAL)
-		policies_set_remote(to, fact->ip, fact->there ? kind : NULL);
+		acl_set_remote(to, fact->ip, fact->there ? kind : NULL);
 	else if (slot < NODE && fact->there)
-		policies_set_local(to, &(struct local_pod){ host_if, fact->ip, fact->ns, kind,
-							    fact->held, fact->open });
+		acl_set_local(to, &(struct local_pod){ host_if, fact->ip, fact->ns, kind,
+						       fact->held, fact->open });
 	else if (slot < NODE)
-		policies_remove_local(to, host_if);
+		acl_remove_local(to, host_if);
 	else if (slot < SPACE)
-		policies_set_node(to, fact->ip, fact->outside);
+		acl_set_node(to, fact->ip, fact->outside);
 	else if (slot < SETTINGS)
-		CHECK(policies_put(to, &fact->object));
+		CHECK(acl_put(to, &fact->object));
 	identity_release(to, kind);
 	if (slot < SETTINGS)
 		return;
-	policies_expect_namespaces(to, fact->there);
-	policies_set_range(to, RANGE, prefix6_now());
+	acl_expect_namespaces(to, fact->there);
+	acl_set_range(to, RANGE, prefix6_now());
 }
 
 /* ---- copies of a filter */
@@ -327,7 +327,7 @@ static bool follows(const struct filter *other)
 
 static void check_listed_changes(void)
 {
-	if (policies_changed(policies)) {
+	if (acl_changed(policies)) {
 		lend();
 		if (filter.too_many)
 			copy_filter(&followed, &filter);
@@ -339,14 +339,14 @@ static void check_listed_changes(void)
 
 static void check_from_scratch(void)
 {
-	struct policies *scratch = policies_new();
+	struct policies *scratch = acl_new();
 	struct filter other;
 
 	for (size_t i = 0, first = below(SLOTS); i < SLOTS; i++)
 		tell_fact(scratch, (first + i * 11) % SLOTS);
-	policies_export(scratch, &arena, &other);
+	acl_export(scratch, &arena, &other);
 	CHECK(follows(&other) && other.needed == filter.needed);
-	policies_free(scratch);
+	acl_free(scratch);
 }
 
 /* This node enforces the sides of its own pods. Of two with one address, the first counts. */

@@ -21,11 +21,11 @@ static void a_kind_has_one_form_and_is_held_once(void)
 	CHECK_UINT(identity_unpack(kind, &arena)->ports[0].number, 0x150);
 	id = kind->id;
 	CHECK(identity_hold(policies, bytes) == kind && identity_hold_id(policies, &id) == kind);
-	policies_set_remote(policies, POD(1), kind);
+	acl_set_remote(policies, POD(1), kind);
 	for (int i = 0; i < 3; i++)
 		identity_release(policies, kind);
-	CHECK(policies_identity_at(policies, POD(1)) == kind);
-	policies_set_remote(policies, POD(1), NULL);
+	CHECK(acl_identity_at(policies, POD(1)) == kind);
+	acl_set_remote(policies, POD(1), NULL);
 	CHECK(!identity_hold_id(policies, &id));
 }
 

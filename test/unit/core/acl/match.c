@@ -127,7 +127,7 @@ static void a_namespace_that_was_not_heard_of_has_its_name_alone(void)
 	admit("{'namespaceSelector':{'matchExpressions':[{'key':'team',"
 	      "'operator':'DoesNotExist'}]}}");
 	CHECK(reaches(NEW, DB, 80));
-	policies_expect_namespaces(policies, true);
+	acl_expect_namespaces(policies, true);
 	CHECK(!reaches(NEW, DB, 80));
 	put(namespace_of("c", ""));
 	CHECK(reaches(NEW, DB, 80));
@@ -199,16 +199,16 @@ static void a_block_that_names_a_node_admits_its_address_in_the_range(void)
 	begin();
 	admit("{'ipBlock':{'cidr':'192.0.2.7/32'}}");
 	CHECK(!reaches(NODE, DB, 80));
-	policies_set_node(policies, POD(NODE), OUTSIDE);
+	acl_set_node(policies, POD(NODE), OUTSIDE);
 	CHECK(reaches(NODE, DB, 80) && allows(pod6(NODE), pod6(DB), TCP, 80));
-	policies_set_node(policies, POD(NODE), address("2001:db8::7"));
+	acl_set_node(policies, POD(NODE), address("2001:db8::7"));
 	CHECK(!reaches(NODE, DB, 80));
-	policies_set_node(policies, POD(NODE), OUTSIDE);
+	acl_set_node(policies, POD(NODE), OUTSIDE);
 	CHECK(reaches(NODE, DB, 80));
-	policies_set_node(policies, POD(NODE), (struct ip){ 0 });
+	acl_set_node(policies, POD(NODE), (struct ip){ 0 });
 	CHECK(!reaches(NODE, DB, 80));
 	admit("{'ipBlock':{'cidr':'2001:db8::7/128'}}");
-	policies_set_node(policies, POD(NODE), address("2001:db8::7"));
+	acl_set_node(policies, POD(NODE), address("2001:db8::7"));
 	CHECK(reaches(NODE, DB, 80) && allows(pod6(NODE), pod6(DB), TCP, 80));
 	put_remotes(NODE, 1, "b", "");
 	CHECK(!reaches(NODE, DB, 80));
@@ -222,7 +222,7 @@ static void a_pod_is_reached_by_itself_and_by_its_node(void)
 	begin();
 	put_policy("a", "p", OF_DB ",'policyTypes':['Ingress','Egress']");
 	CHECK(reaches(DB, DB, 80) && !reaches(DB, NODE, 80));
-	policies_evaluate(policies, &flow, true, &arena, &evaluation);
+	acl_evaluate(policies, &flow, true, &arena, &evaluation);
 	CHECK(evaluation.allowed && evaluation.sides[INGRESS].reason == RULING_OWN_NODE);
 }
 
@@ -230,7 +230,7 @@ static void unknown_labels_match_empty_selectors_only(void)
 {
 	begin();
 	put_local(NEW, "a", NULL, "");
-	CHECK(reaches(WEB, NEW, 80) && !policies_identity_at(policies, POD(NEW)));
+	CHECK(reaches(WEB, NEW, 80) && !acl_identity_at(policies, POD(NEW)));
 	put_policy("a", "p",
 		   "'podSelector':{'matchExpressions':[{'key':'x',"
 		   "'operator':'DoesNotExist'}]},'ingress':[{}]");

@@ -47,7 +47,7 @@ static void check_excess(const char *name)
 	const char *text;
 
 	lend();
-	text = policies_excess(policies, &arena);
+	text = acl_excess(policies, &arena);
 	CHECK_STR(ruling.excess ? ruling.excess->name : NULL, name);
 	CHECK(name ? text && strstr(text, TEXT("policy tenant/%s has too many", name)) : !text);
 	check_victim();
@@ -142,10 +142,10 @@ static void sets_that_grow_too_large_together_are_empty(void)
 	put_remotes(5, 1, "other", "");
 	CHECK_UINT(count_elements(), 1025);
 	CHECK(filter.too_many && filter.refuses(filter.state, &flow));
-	text = policies_excess(policies, &arena);
+	text = acl_excess(policies, &arena);
 	CHECK(text && strstr(text, "namespace tenant"));
 	check_victim();
-	policies_set_remote(policies, POD(64), NULL);
+	acl_set_remote(policies, POD(64), NULL);
 	CHECK(reaches(CLIENT, TENANT, 1));
 	check_excess(NULL);
 }
@@ -155,7 +155,7 @@ static void check_warning(const char *words)
 	const char *text;
 
 	lend();
-	text = policies_excess(policies, &arena);
+	text = acl_excess(policies, &arena);
 	CHECK(text && strstr(text, "namespace tenant") && strstr(text, words));
 	check_victim();
 }
@@ -186,7 +186,7 @@ static void the_rules_of_a_namespace_on_a_node_are_bounded(void)
 	put_local(21, "tenant", "", "");
 	CHECK(!is_tenant_closed() && reaches(CLIENT, 21, 1));
 	for (unsigned i = 0; i < 9; i += 3)
-		policies_remove_local(policies, TEXT("we%u", 10 + i));
+		acl_remove_local(policies, TEXT("we%u", 10 + i));
 	CHECK(!is_tenant_closed() && chain_of(0, INGRESS).n_rules > 1);
 	check_excess(NULL);
 }
@@ -217,7 +217,7 @@ static void a_pod_that_comes_alone_meets_the_budget(void)
 		lend();
 	}
 	CHECK(rules_lent_for("we3") > 1 && rules_lent_for("we4") == 1);
-	policies_remove_local(policies, "we0");
+	acl_remove_local(policies, "we0");
 	put_local(9, "other", "", "");
 	lend();
 	CHECK(rules_lent_for("we4") > 1);
@@ -259,10 +259,10 @@ static void a_search_that_grows_too_long_finds_nobody(void)
 	put_remotes(64, 1017, "other", "");
 	CHECK(!is_tenant_closed());
 	put_remotes(5, 1, "other", "");
-	CHECK(policies_changed(policies) && is_tenant_closed());
+	CHECK(acl_changed(policies) && is_tenant_closed());
 	check_warning("too many pods");
-	policies_set_remote(policies, POD(64), NULL);
-	CHECK(policies_changed(policies) && !is_tenant_closed());
+	acl_set_remote(policies, POD(64), NULL);
+	CHECK(acl_changed(policies) && !is_tenant_closed());
 	check_excess(NULL);
 }
 
@@ -306,7 +306,7 @@ static void check_stub(const struct object *stub)
 	again = object_of(TEXT("%.*s", (int)stub->source.len, stub->source.data));
 	for (int i = 0; i < 2; i++) {
 		CHECK(!reaches(CLIENT, TENANT, 1) && !reaches(TENANT, CLIENT, 1));
-		CHECK(policies_put(policies, &again));
+		CHECK(acl_put(policies, &again));
 	}
 	check_victim();
 }
@@ -320,13 +320,13 @@ static void too_many_policies_isolate_their_namespace(void)
 	for (unsigned i = 0; i < POLICIES_MAX; i++) {
 		object.ns = i < 4096 ? "tenant" : TEXT("tenant%u", i / 4096);
 		object.name = TEXT("p%05u", i);
-		REQUIRE(policies_put(policies, &object) || i == POLICIES_MAX - 1);
+		REQUIRE(acl_put(policies, &object) || i == POLICIES_MAX - 1);
 	}
 	CHECK(reaches(CLIENT, TENANT, 1));
 	object.ns = "tenant";
-	CHECK(!policies_put(policies, &object));
+	CHECK(!acl_put(policies, &object));
 	put_policy("victim", "late", "'podSelector':{}");
-	check_stub(policies_find(policies, OBJECT_POLICY, "tenant", "too-many-policies.weft"));
+	check_stub(acl_find(policies, OBJECT_POLICY, "tenant", "too-many-policies.weft"));
 }
 
 static void a_policy_without_room_isolates_its_namespace(void)
@@ -341,11 +341,11 @@ static void a_policy_without_room_isolates_its_namespace(void)
 		object.name = TEXT("p%u", i % 32);
 		put(object);
 	}
-	CHECK_STR(policies_find(policies, OBJECT_POLICY, "tenant", "p30")->trouble, "");
-	CHECK(policies_find(policies, OBJECT_POLICY, "tenant7", "p0")->trouble[0]);
+	CHECK_STR(acl_find(policies, OBJECT_POLICY, "tenant", "p30")->trouble, "");
+	CHECK(acl_find(policies, OBJECT_POLICY, "tenant7", "p0")->trouble[0]);
 	put_policy("victim", "late", "'podSelector':{}");
-	CHECK_STR(policies_find(policies, OBJECT_POLICY, "victim", "late")->trouble, "");
-	check_stub(policies_find(policies, OBJECT_POLICY, "tenant", "p31"));
+	CHECK_STR(acl_find(policies, OBJECT_POLICY, "victim", "late")->trouble, "");
+	check_stub(acl_find(policies, OBJECT_POLICY, "tenant", "p31"));
 }
 
 int main(void)

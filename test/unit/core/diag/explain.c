@@ -132,7 +132,7 @@ static void knows_of_a_spent_budget(void)
 	kind = pods_by_ip(&door.core->ipam.pods, first)->identity;
 	first = door.core->node.settings.range.ip;
 	for (uint32_t i = 0; i < PODS; i++)
-		policies_set_remote(door.core->policy.policies, first + i, kind);
+		acl_set_remote(door.core->policy.policies, first + i, kind);
 	door_wait(&door, 1);
 	CHECK_STR(reason(&door, "web", "db"), "budget");
 	CHECK_INT(explain(&door, "web", "db")->verdict, VERDICT_REFUSED);

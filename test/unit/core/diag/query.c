@@ -91,7 +91,7 @@ static void a_member_whose_slot_moves_is_still_awaited(void)
 	hear_members(&id, 2, 3);
 	members_remove(&door.core->member.members,
 		       members_find(&door.core->member.members, &leaver));
-	forward_member_changed(&door.core->route, &leaver);
+	route_member_changed(&door.core->route, &leaver);
 	hear_members(&id, 4, 8);
 	CHECK_UINT(door.n_answers, 0);
 	hear_members(&id, 9, 9);

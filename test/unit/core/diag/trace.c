@@ -39,12 +39,12 @@ static struct capture_message sent(uint32_t conn)
 {
 	const struct door_sent *last = door_sent(&door, conn, MESSAGE_CAPTURE);
 
-	return last ? last->message.watch : (struct capture_message){ 0 };
+	return last ? last->message.capture : (struct capture_message){ 0 };
 }
 
 static void hear(uint32_t conn, struct capture_message watch)
 {
-	door_hear(&door, conn, &(struct message){ .type = MESSAGE_CAPTURE, .watch = watch });
+	door_hear(&door, conn, &(struct message){ .type = MESSAGE_CAPTURE, .capture = watch });
 }
 
 /* The report lives until the next step. */
@@ -218,14 +218,14 @@ static void a_watch_ends_with_its_link(void)
 /* door_step() would follow with further steps, and they end the report's life. */
 static const struct trace_report *report_of(struct capture_message news)
 {
-	struct message message = { .type = MESSAGE_CAPTURE, .watch = news };
+	struct message message = { .type = MESSAGE_CAPTURE, .capture = news };
 	struct event event = { .type = EVENT_CONN_MESSAGE };
 	const struct actions *actions;
 
 	begin();
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
-	message.watch.number = sent(link_b).number;
-	message.watch.step = CAPTURE_ENDED;
+	message.capture.number = sent(link_b).number;
+	message.capture.step = CAPTURE_ENDED;
 	event.now = door.now;
 	event.conn.conn = link_b;
 	event.conn.message = &message;

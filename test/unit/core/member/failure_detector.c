@@ -16,7 +16,7 @@ static uint32_t link_of(unsigned number)
 	return CONN_ACCEPTED_BIT | (number - X + 1);
 }
 
-/* The core's dials never end, so they open no doubts. */
+/* The core's dials never end, so they open no checks. */
 static void wait_s(int seconds)
 {
 	for (int i = 0; i < seconds; i++) {
@@ -90,7 +90,7 @@ static void lose_x(void)
 	wait_s(2);
 }
 
-/* In the first minute, when the lost link raises no doubt. No dial can fail afterwards. */
+/* In the first minute, when the lost link raises no check. No dial can fail afterwards. */
 static void a_member_whose_address_is_taken_goes_down(void)
 {
 	struct endpoint peer = endpoint_of(X);
@@ -189,7 +189,7 @@ static void silent_helpers_prove_nothing(void)
 	}
 }
 
-static void a_newer_record_ends_the_doubt(void)
+static void a_newer_record_ends_the_check(void)
 {
 	start_among(2, A, 60);
 	lose_x();
@@ -350,7 +350,7 @@ static void an_suspicion_ends_with_its_reporters_row(void)
 	door_done(&door);
 }
 
-static void doubts_are_paced(void)
+static void checks_are_paced(void)
 {
 	start_among(12, X + 11, 60);
 	n_silent = 6;
@@ -473,7 +473,7 @@ int main(void)
 	RUN(silence_becomes_suspect_then_down);
 	RUN(one_yes_is_a_path_fault);
 	RUN(silent_helpers_prove_nothing);
-	RUN(a_newer_record_ends_the_doubt);
+	RUN(a_newer_record_ends_the_check);
 	RUN(alone_only_in_a_small_cluster_and_after_a_minute);
 	RUN(the_loss_of_most_links_mutes);
 	RUN(a_lagging_loop_waits_longer_for_a_while);
@@ -483,7 +483,7 @@ int main(void)
 	RUN(only_the_target_withdraws);
 	RUN(one_suspicion_a_second);
 	RUN(an_suspicion_ends_with_its_reporters_row);
-	RUN(doubts_are_paced);
+	RUN(checks_are_paced);
 	RUN(a_relay_that_knows_another_key_is_no_forger);
 	RUN(the_digest_covers_suspicions);
 	RUN(a_false_body_does_not_make_us_keep_our_own_suspicion);

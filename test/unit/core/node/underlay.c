@@ -25,7 +25,7 @@ static uint16_t mtu_after_record(struct scene *scene, uint32_t mtu)
 	scene->peer.version++;
 	scene->peer.body.mtu = mtu;
 	door_tell(&scene->door, scene->conn, scene->peer);
-	return forward_mtu_to(&scene->door.core->route, &scene->peer.uid);
+	return route_mtu_to(&scene->door.core->route, &scene->peer.uid);
 }
 
 static void set_underlay(struct door *door, struct ip ip, uint32_t mtu)
@@ -133,7 +133,7 @@ static void a_restart_keeps_a_learnt_mtu_and_names_no_fault_for_it(void)
 	begin_after_restart(&scene, 1500);
 	CHECK_UINT(door_ask(&scene.door, REQUEST_STATUS, "").status->n_faults, 0);
 	door_wait(&scene.door, 8000);
-	CHECK_UINT(forward_mtu_to(&scene.door.core->route, &scene.peer.uid), 1300);
+	CHECK_UINT(route_mtu_to(&scene.door.core->route, &scene.peer.uid), 1300);
 	door_done(&scene.door);
 	begin_after_restart(&scene, 1350); /* nothing was learnt: the peer's interface is small */
 	CHECK_UINT(mtu_after_record(&scene, 1500), 1450);

@@ -128,7 +128,7 @@ void conn_events_dispatch(struct core *core, const struct event *event)
 	if (event->type == EVENT_CONN_CLOSED) {
 		conn->fault = conn->fault ? conn->fault : event->conn.fault;
 		if (conn->fault)
-			core->node.out.counters[METRIC_FOREIGN_CONNECTIONS + conn->fault -
+			core->node.out.counters[METRIC_FOREIGN_CONNECTIONS + (int)conn->fault -
 						CONN_FAULT_FOREIGN]++;
 		core->node.out.counters[METRIC_CURVE_OPERATIONS_WASTED] +=
 			event->conn.curve_operations;

@@ -135,7 +135,7 @@ static struct status_fault fault_of(struct status_ctx *ctx, struct group group,
 		.kind = kind,
 		.node = node,
 		.what = out_text(ctx->out, "%s and %s%s %s: %s", self, name, more, effect,
-				 reason_of(ctx, &facts, name)),
+				 reason_of(ctx, &facts, name) ?: "cause unknown"),
 		.next = hint ? hint : out_text(ctx->out, "run 'weftctl doctor' on %s", node),
 		.no_hint = !hint,
 	};

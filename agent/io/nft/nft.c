@@ -31,7 +31,7 @@ static uint16_t name_attr_of(const struct nlmsghdr *message)
 {
 	uint16_t what = NFNL_MSG_TYPE(message->nlmsg_type);
 
-	return what >= NFT_MSG_NEWCHAIN && what <= NFT_MSG_DELCHAIN ? NFTA_CHAIN_NAME
+	return what >= NFT_MSG_NEWCHAIN && what <= NFT_MSG_DELCHAIN ? (int)NFTA_CHAIN_NAME
 								    : NFTA_SET_NAME;
 }
 

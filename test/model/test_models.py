@@ -76,6 +76,15 @@ RUNS = [
     ("holds", "no_isolation", DUPLICATE),
     ("holds", "expire_in_time", DUPLICATE),
     ("holds", "expire_same_cooling", DUPLICATE),
+    ("reboot", "V=4", SOUND),
+    ("reboot", "REACH", DUPLICATE),
+    ("reboot", "UNSAVED", DUPLICATE),
+    ("reboot", "SEQVOL", DUPLICATE),
+    ("reboot", "VERVOL", DUPLICATE),
+    ("reboot", "UNSETTLED", DUPLICATE),
+    ("reboot", "UNORDERED", DUPLICATE),
+    ("reboot", "KEEPS", DUPLICATE),
+    ("reboot", "LATE", DUPLICATE),
 ]
 LONG_RUNS = [
     ("terms", "V=6", SOUND),

@@ -141,7 +141,6 @@ Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply
 	struct failure *failure = arena_alloc(arena, sizeof(*failure));
 	Weft__Local__Called *to = arena_alloc(arena, sizeof(*to));
 	struct err err = { 0 };
-	char *advice;
 
 	weft__local__called__init(to);
 	to->id = call->id;
@@ -164,9 +163,7 @@ Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply
 		if (call->type == TYPE(READ_LEDGER))
 			to->value = expand_value(stored->value, arena);
 	}
-	advice = strstr(to->text, " -> "); /* the agent adds its own decision */
-	if (advice)
-		*advice = '\0';
+	failure->text[failure->fact_len] = '\0'; /* The agent adds its own decision. */
 	return to;
 }
 

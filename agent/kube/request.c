@@ -8,8 +8,10 @@
 
 enum { URL_MAX = 100, DETAIL_MAX = 100 };
 
-__attribute__((format(printf, 3, 4))) static void
-set_failure(struct failure *ret, enum failure_kind kind, const char *format, ...)
+__attribute__((format(printf, 4, 5))) static void set_failure(struct failure *ret,
+							      enum failure_kind kind,
+							      const char *advice,
+							      const char *format, ...)
 {
 	va_list args;
 
@@ -17,6 +19,8 @@ set_failure(struct failure *ret, enum failure_kind kind, const char *format, ...
 	va_start(args, format);
 	vsnprintf(ret->text, sizeof(ret->text), format, args);
 	va_end(args);
+	ret->fact_len = strlen(ret->text);
+	snprintf(ret->text + ret->fact_len, sizeof(ret->text) - ret->fact_len, " -> %s", advice);
 }
 
 bool reply_refuses(const struct reply *reply, const char *reason, const char *name)
@@ -58,28 +62,25 @@ void reply_explain_status(const struct kube_status *status, const struct context
 	snprintf(detail, sizeof(detail), "%u%s%.80s%s", status->code, sep, gist,
 		 strlen(gist) > 80 ? ".." : "");
 	if (status->code == 401)
-		set_failure(ret, FAILURE_TOKEN,
-			    "%s does not accept the token in %.70s (401) -> "
-			    "is the service account still there?",
-			    url, context->token_file);
+		set_failure(ret, FAILURE_TOKEN, "is the service account still there?",
+			    "%s does not accept the token in %.70s (401)", url,
+			    context->token_file);
 	else if (status->code == 403)
-		set_failure(
-			ret, FAILURE_FORBIDDEN,
-			"%s forbids us to %s (%s) -> if this persists, apply the manifest of this "
-			"version of Weft",
-			url, what, detail);
+		set_failure(ret, FAILURE_FORBIDDEN,
+			    "if this persists, apply the manifest of this version of Weft",
+			    "%s forbids us to %s (%s)", url, what, detail);
 	else if (status->code == 429 || status->code >= 500)
-		set_failure(ret, FAILURE_BUSY, "%s cannot %s now (%s) -> its log says why", url,
+		set_failure(ret, FAILURE_BUSY, "its log says why", "%s cannot %s now (%s)", url,
 			    what, detail);
 	else if (status->code >= 300 && status->code < 400)
-		set_failure(ret, FAILURE_UNEXPECTED,
-			    "%s answers with a redirect (%u), which weft-kube does not follow -> "
-			    "--api-server must name the API server itself",
-			    url, status->code);
+		set_failure(ret, FAILURE_UNEXPECTED, "--api-server must name the API server itself",
+			    "%s answers with a redirect (%u), which weft-kube does not follow", url,
+			    status->code);
 	else
-		set_failure(ret, FAILURE_UNEXPECTED, "%s does not %s (%s) -> %s", url, what, detail,
+		set_failure(ret, FAILURE_UNEXPECTED,
 			    *status->message ? "is all of Weft's manifest applied?"
-					     : "is it an API server?");
+					     : "is it an API server?",
+			    "%s does not %s (%s)", url, what, detail);
 }
 
 void reply_explain(const struct reply *reply, const struct context *context, const char *what,
@@ -99,45 +100,36 @@ void reply_explain(const struct reply *reply, const struct context *context, con
 		return;
 	case REPLY_UNREACHABLE:
 		set_failure(ret, FAILURE_UNAVAILABLE,
-			    "%s cannot be reached (%.60s) -> does it run, and does "
-			    "kube-proxy run on this node?",
-			    url, reply->text);
+			    "does it run, and does kube-proxy run on this node?",
+			    "%s cannot be reached (%.60s)", url, reply->text);
 		return;
 	case REPLY_UNTRUSTED:
-		set_failure(
-			ret, FAILURE_IDENTITY,
-			"%s has a certificate that %.60s does not verify (%.80s) -> is it the API "
-			"server of this cluster?",
-			url, context->ca_file, reply->text);
+		set_failure(ret, FAILURE_IDENTITY, "is it the API server of this cluster?",
+			    "%s has a certificate that %.60s does not verify (%.80s)", url,
+			    context->ca_file, reply->text);
 		return;
 	case REPLY_NO_TOKEN:
-		set_failure(ret, FAILURE_TOKEN,
-			    "there is no token for %s: %.90s -> mount the service account's", url,
-			    reply->text);
+		set_failure(ret, FAILURE_TOKEN, "mount the service account's",
+			    "there is no token for %s: %.90s", url, reply->text);
 		return;
 	case REPLY_NO_CA:
-		set_failure(
-			ret, FAILURE_IDENTITY,
-			"%.90s has no certificate to check %s with -> mount the service account's",
-			context->ca_file, url);
+		set_failure(ret, FAILURE_IDENTITY, "mount the service account's",
+			    "%.90s has no certificate to check %s with", context->ca_file, url);
 		return;
 	case REPLY_SILENT:
 		set_failure(ret, FAILURE_UNAVAILABLE,
-			    "%s does not answer in time when asked to %s -> does it run, and does "
-			    "kube-proxy run on this node?",
-			    url, what);
+			    "does it run, and does kube-proxy run on this node?",
+			    "%s does not answer in time when asked to %s", url, what);
 		return;
 	case REPLY_CUT:
 	case REPLY_STOPPED:
-		set_failure(ret, FAILURE_UNAVAILABLE,
-			    "%s breaks off its answer when asked to %s -> does it keep "
-			    "restarting?",
-			    url, what);
+		set_failure(ret, FAILURE_UNAVAILABLE, "does it keep restarting?",
+			    "%s breaks off its answer when asked to %s", url, what);
 		return;
 	case REPLY_TOO_LONG:
-		set_failure(ret, FAILURE_UNEXPECTED,
-			    "%s answers more than %d MB when asked to %s -> is it an API server?",
-			    url, KUBE_ANSWER_MAX >> 20, what);
+		set_failure(ret, FAILURE_UNEXPECTED, "is it an API server?",
+			    "%s answers more than %d MB when asked to %s", url,
+			    KUBE_ANSWER_MAX >> 20, what);
 		return;
 	}
 }
@@ -158,18 +150,17 @@ void reply_explain_content(const struct err *err, const struct context *context,
 			   struct failure *ret)
 {
 	set_failure(
-		ret, FAILURE_UNEXPECTED,
-		"the API server at %.80s, asked to %s, gives an answer that cannot be read: %.70s"
-		" -> is it an API server?",
+		ret, FAILURE_UNEXPECTED, "is it an API server?",
+		"the API server at %.80s, asked to %s, gives an answer that cannot be read: %.70s",
 		context->url, what, err->text);
 }
 
 void reply_explain_size(const struct context *context, const char *plural, struct failure *ret)
 {
-	set_failure(ret, FAILURE_UNEXPECTED,
-		    "the API server at %.80s has more than %d %s, which is more than Weft can serve"
-		    " -> their updates are ignored",
-		    context->url, KUBE_LIST_MAX, plural);
+	set_failure(
+		ret, FAILURE_UNEXPECTED, "their updates are ignored",
+		"the API server at %.80s has more than %d %s, which is more than Weft can serve",
+		context->url, KUBE_LIST_MAX, plural);
 }
 
 bool failure_is_transient(enum failure_kind kind)

@@ -55,6 +55,7 @@ enum failure_kind {
 struct failure {
 	enum failure_kind kind;
 	char text[KUBE_TEXT_MAX + 1];
+	size_t fact_len; /* of `text` without its advice; the reply_explain functions set it */
 };
 
 /* All tasks borrow this: where the API server is, who we are, and the process's services. */

@@ -32,6 +32,9 @@ static inline void random_sighting(struct prng *prng, struct packet_trace *seen)
 	random_string(prng, seen->rule, 0, CAPTURE_RULE_MAX, ' ');
 	random_string(prng, seen->base_chain, 0, CAPTURE_NAME_MAX, ' ');
 	seen->met_ufw = random_bool(prng);
+	seen->rule_is_partial = random_bool(prng);
+	seen->tests_port = random_bool(prng);
+	seen->excludes_port = random_bool(prng);
 }
 
 static inline void random_route_lookup(struct prng *prng, struct route_lookup *route_lookup)
@@ -77,7 +80,9 @@ static inline bool same_sighting(const struct packet_trace *a, const struct pack
 	       strcmp(a->table, b->table) == 0 && strcmp(a->chain, b->chain) == 0 &&
 	       a->handle == b->handle && strcmp(a->comment, b->comment) == 0 &&
 	       a->by_policy == b->by_policy && strcmp(a->rule, b->rule) == 0 &&
-	       strcmp(a->base_chain, b->base_chain) == 0 && a->met_ufw == b->met_ufw;
+	       strcmp(a->base_chain, b->base_chain) == 0 && a->met_ufw == b->met_ufw &&
+	       a->rule_is_partial == b->rule_is_partial && a->tests_port == b->tests_port &&
+	       a->excludes_port == b->excludes_port;
 }
 
 static inline bool same_route_lookup(const struct route_lookup *a, const struct route_lookup *b)

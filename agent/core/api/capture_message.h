@@ -31,6 +31,9 @@ struct packet_trace {
 	char rule[CAPTURE_RULE_MAX + 1];
 	char base_chain[CAPTURE_NAME_MAX + 1]; /* the chain with a hook that has led to `chain` */
 	bool met_ufw;                          /* ... by way of ufw's rules */
+	bool rule_is_partial;                  /* `rule` leaves something out */
+	bool tests_port;    /* the rule has a condition on the destination port */
+	bool excludes_port; /* ... which is negated */
 };
 
 enum route_lookup_state {

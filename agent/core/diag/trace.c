@@ -289,6 +289,7 @@ static void keep_facts(struct trace_kept *kept, const struct trace_facts *facts)
 
 		news->packet.rule[0] = news->packet.comment[0] = '\0';
 		news->tunnel.rule[0] = news->tunnel.comment[0] = '\0';
+		news->packet.tests_port = news->tunnel.tests_port = false;
 	}
 }
 

@@ -64,7 +64,7 @@ bool trace_hint_tunnel(const struct diag_ctx *ctx, const struct packet_trace *se
 static bool is_dropped_before_routing(struct diag_ctx *ctx, const struct packet_trace *seen)
 {
 	return flow_end_at(ctx->policy, &seen->last.to).type != END_NODE ||
-	       (strcmp(seen->base_chain, "PREROUTING") == 0 && !strstr(seen->rule, "dport"));
+	       (strcmp(seen->base_chain, "PREROUTING") == 0 && !seen->tests_port);
 }
 
 bool trace_hint_packet(struct diag_ctx *ctx, const struct packet_trace *seen,

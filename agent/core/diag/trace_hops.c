@@ -159,8 +159,8 @@ static const char *find_hint(struct hop_builder *t, const struct packet_trace *s
  * machine's only protection, and other tools manage their own rules. */
 static bool may_be_deleted(const struct packet_trace *seen)
 {
-	return seen->handle && strstr(seen->rule, "dport") && !strstr(seen->rule, "dport !=") &&
-	       *seen->base_chain && strcmp(seen->table, "kube-proxy") != 0 &&
+	return seen->handle && seen->tests_port && !seen->excludes_port && *seen->base_chain &&
+	       strcmp(seen->table, "kube-proxy") != 0 &&
 	       hint_tool_of(seen->family, seen->table, seen->base_chain, seen->met_ufw) == HINT_NFT;
 }
 
@@ -183,7 +183,7 @@ static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 		*seen->comment ? out_text(t->out, "%s%scomment \"%.120s\"", seen->rule,
 					  *seen->rule ? " " : "", seen->comment)
 			       : out_text(t->out, "%s", seen->rule));
-	if (hint && seen->handle && (!*seen->rule || strstr(seen->rule, "...")))
+	if (hint && seen->handle && (!*seen->rule || seen->rule_is_partial))
 		add_note(t, out_text(t->out, "'%s' on %s shows the whole rule", list, t->node));
 	if (!hint && !ours && plain && may_be_deleted(seen))
 		add_note(t,

@@ -320,7 +320,7 @@ static void decode_rule(void *arg, const struct nlmsghdr *message)
 	struct nft_followed *followed = arg;
 	struct packet_trace *seen = &followed->packet_trace;
 
-	nft_format_rule(seen->rule, nft_attr(message, NFTA_RULE_EXPRESSIONS),
+	nft_format_rule(seen, nft_attr(message, NFTA_RULE_EXPRESSIONS),
 			followed->last.data[0] >> 4 == 6);
 	firewall_rule_comment(message, seen->comment, sizeof(seen->comment));
 }

@@ -37,11 +37,12 @@ struct value {
 };
 
 struct printer {
-	char *text;
+	struct packet_trace *seen;
 	bool six;
 	/* What was loaded last. */
 	enum type type;
 	const char *name;
+	bool is_destination; /* only for TYPE_PORT */
 	struct value mask;
 	const char *protocol; /* the protocol that the rule matches, or NULL */
 	bool protocol_due;    /* the text does not name the protocol yet */
@@ -50,23 +51,26 @@ struct printer {
 __attribute__((format(printf, 2, 3))) static void append_text(struct printer *w, const char *format,
 							      ...)
 {
-	size_t len = strlen(w->text), space = CAPTURE_RULE_MAX + 1 - len;
+	size_t len = strlen(w->seen->rule), space = CAPTURE_RULE_MAX + 1 - len;
 	char word[CAPTURE_RULE_MAX + 1];
 	va_list args;
 
 	va_start(args, format);
 	vsnprintf(word, sizeof(word), format, args);
 	va_end(args);
-	if ((size_t)snprintf(w->text + len, space, "%s%s", len ? " " : "", word) >= space)
-		strcpy(w->text + CAPTURE_RULE_MAX - strlen(UNKNOWN), UNKNOWN);
+	if ((size_t)snprintf(w->seen->rule + len, space, "%s%s", len ? " " : "", word) >= space) {
+		strcpy(w->seen->rule + CAPTURE_RULE_MAX - strlen(UNKNOWN), UNKNOWN);
+		w->seen->rule_is_partial = true;
+	}
 }
 
 static void add_unknown(struct printer *w)
 {
-	size_t len = strlen(w->text);
+	size_t len = strlen(w->seen->rule);
 
 	w->type = TYPE_UNKNOWN;
-	if (len < strlen(UNKNOWN) || strcmp(w->text + len - strlen(UNKNOWN), UNKNOWN) != 0)
+	w->seen->rule_is_partial = true;
+	if (len < strlen(UNKNOWN) || strcmp(w->seen->rule + len - strlen(UNKNOWN), UNKNOWN) != 0)
 		append_text(w, UNKNOWN);
 }
 
@@ -96,6 +100,12 @@ static void note_load(struct printer *w, enum type type, const char *name)
 		add_unknown(w);
 }
 
+static void note_port(struct printer *w, bool is_destination)
+{
+	note_load(w, TYPE_PORT, is_destination ? "dport" : "sport");
+	w->is_destination = is_destination;
+}
+
 static void format_meta(struct printer *w, const struct nlattr *const *at)
 {
 	uint32_t key = attr_be32(at[NFTA_META_KEY], UINT32_MAX);
@@ -118,7 +128,7 @@ static void format_payload(struct printer *w, const struct nlattr *const *at)
 	bool network = base == NFT_PAYLOAD_NETWORK_HEADER && len <= (w->six ? 16 : 4);
 
 	if (base == NFT_PAYLOAD_TRANSPORT_HEADER && len == 2 && (offset == 0 || offset == 2))
-		note_load(w, TYPE_PORT, offset ? "dport" : "sport");
+		note_port(w, offset == 2);
 	else if (network && offset == (w->six ? 8 : 12))
 		note_load(w, TYPE_IP, w->six ? "ip6 saddr" : "ip saddr");
 	else if (network && offset == (w->six ? 24 : 16))
@@ -131,10 +141,12 @@ static void format_payload(struct printer *w, const struct nlattr *const *at)
 
 /* ---- conditions */
 
-static void add_subject(struct printer *w)
+static void add_subject(struct printer *w, bool inverted)
 {
 	if (w->type == TYPE_PORT) {
 		append_text(w, "%s", w->protocol ? w->protocol : "th");
+		w->seen->tests_port |= w->is_destination;
+		w->seen->excludes_port |= w->is_destination && inverted;
 		w->protocol_due = false;
 	}
 	append_text(w, "%s", w->name);
@@ -201,7 +213,7 @@ static void format_cmp(struct printer *w, const struct nlattr *const *at)
 		add_unknown(w);
 		return;
 	}
-	add_subject(w);
+	add_subject(w, op == NFT_CMP_NEQ);
 	if (w->type == TYPE_STATE && w->mask.len > 0) /* the masked bits are compared with 0 */
 		op = op == NFT_CMP_NEQ ? NFT_CMP_EQ : NFT_CMP_NEQ;
 	if (op != NFT_CMP_EQ)
@@ -223,41 +235,45 @@ static void format_range(struct printer *w, const struct nlattr *const *at)
 {
 	struct value from = value_of(at[NFTA_RANGE_FROM_DATA]),
 		     to = value_of(at[NFTA_RANGE_TO_DATA]);
+	bool inverted = attr_be32(at[NFTA_RANGE_OP], 0) == NFT_RANGE_NEQ;
 
 	if (w->type != TYPE_PORT) {
 		add_unknown(w);
 		return;
 	}
-	add_subject(w);
-	append_text(w, "%s%u-%u", attr_be32(at[NFTA_RANGE_OP], 0) == NFT_RANGE_NEQ ? "!= " : "",
-		    port_of(&from), port_of(&to));
+	add_subject(w, inverted);
+	append_text(w, "%s%u-%u", inverted ? "!= " : "", port_of(&from), port_of(&to));
 }
 
 static void format_lookup(struct printer *w, const struct nlattr *const *at)
 {
 	char set[CAPTURE_NAME_MAX + 1];
+	bool inverted = attr_be32(at[NFTA_LOOKUP_FLAGS], 0) & NFT_LOOKUP_F_INV;
 
 	attr_text(at[NFTA_LOOKUP_SET], set, sizeof(set));
 	if (w->type != TYPE_UNKNOWN)
-		add_subject(w);
-	if (attr_be32(at[NFTA_LOOKUP_FLAGS], 0) & NFT_LOOKUP_F_INV)
+		add_subject(w, inverted);
+	if (inverted)
 		append_text(w, "!=");
 	if (at[NFTA_LOOKUP_DREG])
 		append_text(w, "vmap");
-	if (strncmp(set, "__", 2) == 0)
+	if (strncmp(set, "__", 2) == 0) {
 		append_text(w, "{ " UNKNOWN " }");
-	else
+		w->seen->rule_is_partial = true;
+	} else {
 		append_text(w, "@%s", set);
+	}
 }
 
 /* ---- iptables' extensions */
 
-static void add_ports(struct printer *w, const char *name, const uint16_t ports[2], bool inverted)
+static void add_ports(struct printer *w, bool is_destination, const uint16_t ports[2],
+		      bool inverted)
 {
 	if (ports[0] == 0 && ports[1] == UINT16_MAX)
 		return;
-	note_load(w, TYPE_PORT, name);
-	add_subject(w);
+	note_port(w, is_destination);
+	add_subject(w, inverted);
 	if (ports[0] == ports[1])
 		append_text(w, "%s%u", inverted ? "!= " : "", ports[0]);
 	else
@@ -271,10 +287,11 @@ static void format_match(struct printer *w, const struct nlattr *const *at)
 
 	if (strcmp(match.name, "udp") == 0 && match.info.len >= sizeof(udp)) {
 		memcpy(&udp, match.info.data, sizeof(udp));
-		add_ports(w, "sport", udp.spts, udp.invflags & XT_UDP_INV_SRCPT);
-		add_ports(w, "dport", udp.dpts, udp.invflags & XT_UDP_INV_DSTPT);
+		add_ports(w, false, udp.spts, udp.invflags & XT_UDP_INV_SRCPT);
+		add_ports(w, true, udp.dpts, udp.invflags & XT_UDP_INV_DSTPT);
 	} else if (strcmp(match.name, "comment") != 0) {
 		append_text(w, "-m %s " UNKNOWN, match.name);
+		w->seen->rule_is_partial = true;
 	}
 }
 
@@ -333,13 +350,13 @@ static void format_expression(struct printer *w, const char *name, const struct 
 	}
 }
 
-void nft_format_rule(char ret[static CAPTURE_RULE_MAX + 1], const struct nlattr *expressions,
-		     bool six)
+void nft_format_rule(struct packet_trace *seen, const struct nlattr *expressions, bool six)
 {
-	struct printer printer = { .text = ret, .six = six };
+	struct printer printer = { .seen = seen, .six = six };
 	struct firewall_expr expr = { 0 };
 
-	ret[0] = '\0';
+	seen->rule[0] = '\0';
+	seen->rule_is_partial = seen->tests_port = seen->excludes_port = false;
 	while (firewall_expr_next(expressions, &expr))
 		format_expression(&printer, expr.name, expr.at);
 }

@@ -58,9 +58,9 @@ void nft_capture_sweep(struct netlink *nl);
  * states. "..." stands for all else. The text is for people; no command may contain it.
  */
 
-/* `expressions` is a rule's NFTA_RULE_EXPRESSIONS, or NULL. `six`: it has matched IPv6. */
-void nft_format_rule(char ret[static CAPTURE_RULE_MAX + 1], const struct nlattr *expressions,
-		     bool six);
+/* Sets seen->rule and the flags that describe it.
+ * `expressions` is a rule's NFTA_RULE_EXPRESSIONS, or NULL. `six`: it has matched IPv6. */
+void nft_format_rule(struct packet_trace *seen, const struct nlattr *expressions, bool six);
 
 /* ---- the route of a flow (route_get.c) */
 

@@ -499,6 +499,9 @@ static const struct pb_field packet_trace_fields[] = {
 	{ FIELD(PACKET_TRACE, rule, rule), PB_TEXT },
 	{ FIELD(PACKET_TRACE, base_chain, base_chain), PB_TEXT },
 	{ FIELD(PACKET_TRACE, met_ufw, met_ufw), PB_BOOL },
+	{ FIELD(PACKET_TRACE, rule_is_partial, rule_is_partial), PB_BOOL },
+	{ FIELD(PACKET_TRACE, tests_port, tests_port), PB_BOOL },
+	{ FIELD(PACKET_TRACE, excludes_port, excludes_port), PB_BOOL },
 };
 static const struct pb_table packet_trace_table = { &weft__peer__packet_trace__descriptor,
 						    FIELDS(packet_trace_fields) };

@@ -303,7 +303,9 @@ static void only_what_weft_needs_has_a_hint(void)
 	CHECK_STR(next_after(drop, none), "nft -a list chain ip t KUBE-SERVICES");
 }
 
-static bool advises_deletion(const char *table, const char *base_chain, const char *rule)
+enum ports { ANY_PORT, ONE_PORT, OTHER_PORTS };
+
+static bool advises_deletion(const char *table, const char *base_chain, enum ports ports)
 {
 	struct packet_trace drop = { PACKET_IS_DROPPED, .in = "eth0", .family = "ip", .chain = "c",
 				     .handle = 7 };
@@ -312,7 +314,8 @@ static bool advises_deletion(const char *table, const char *base_chain, const ch
 
 	strcpy(drop.table, table);
 	strcpy(drop.base_chain, base_chain);
-	strcpy(drop.rule, rule);
+	drop.tests_port = ports != ANY_PORT;
+	drop.excludes_port = ports == OTHER_PORTS;
 	drop.last = (struct flow){ ip_from4(0xcb007109), ip_from4(0xcb007109), PROTOCOL_UDP, 22 };
 	report = report_after(drop, (struct packet_trace){ 0 });
 	for (size_t i = 0; i < report->n_notes; i++)
@@ -323,12 +326,12 @@ static bool advises_deletion(const char *table, const char *base_chain, const ch
 
 static void only_nfts_rule_for_a_port_is_to_be_deleted(void)
 {
-	CHECK(advises_deletion("t", "b", "udp dport 22 drop"));
-	CHECK(!advises_deletion("t", "b", "drop"));
-	CHECK(!advises_deletion("t", "b", "udp dport != 53 drop"));
-	CHECK(!advises_deletion("t; reboot", "b", "udp dport 22 drop"));
-	CHECK(!advises_deletion("filter", "INPUT", "udp dport 22 drop"));
-	CHECK(!advises_deletion("kube-proxy", "b", "udp dport 22 drop"));
+	CHECK(advises_deletion("t", "b", ONE_PORT));
+	CHECK(!advises_deletion("t", "b", ANY_PORT));
+	CHECK(!advises_deletion("t", "b", OTHER_PORTS));
+	CHECK(!advises_deletion("t; reboot", "b", ONE_PORT));
+	CHECK(!advises_deletion("filter", "INPUT", ONE_PORT));
+	CHECK(!advises_deletion("kube-proxy", "b", ONE_PORT));
 }
 
 /* Of a pod's packet to another pod. */

@@ -13,7 +13,7 @@
 
 #include "base/xalloc.h"
 #include "io/trace/trace.h"
-#include "wire/ctl/nflog.h"
+#include "wire/ctl/ctl.h"
 
 enum { READ_MS = 20 };
 

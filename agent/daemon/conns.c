@@ -12,7 +12,7 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/netlink/host.h"
+#include "io/netlink/netlink.h"
 
 /* ---- the table */
 

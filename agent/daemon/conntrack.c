@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "io/netlink/conntrack.h"
+#include "io/netlink/netlink.h"
 
 /* One dump serves all addresses that are freed within GATHER_MS. The delay is safe, because their
  * quarantine is much longer. Pods on other nodes end all the time, so for their addresses the delay

@@ -19,10 +19,9 @@
 #include "core/api/explanation.h"
 #include "core/api/page.h"
 #include "core/api/query_result.h"
-#include "io/netlink/host.h"
 #include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"
-#include "wire/ctl/page_json.h"
+#include "wire/ctl/ctl.h"
 
 /* Reading the kernel's counters is expensive and /metrics needs no login, so the rate is
  * limited. */

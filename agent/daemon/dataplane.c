@@ -15,8 +15,8 @@
 
 #include "base/text.h"
 #include "base/xalloc.h"
-#include "io/dataplane/veth.h"
-#include "io/netlink/host.h"
+#include "io/dataplane/dataplane.h"
+#include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"
 
 enum {

@@ -12,9 +12,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "io/netlink/conntrack.h"
+#include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"
-#include "wire/ctl/nflog.h"
+#include "wire/ctl/ctl.h"
 
 enum {
 	REFUSALS_PER_SECOND = 200, /* of all chains together */

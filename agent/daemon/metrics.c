@@ -7,9 +7,8 @@
 #include "daemon/daemon.h"
 
 #include "core/api/explanation.h"
-#include "io/netlink/host.h"
-#include "io/netlink/rtnl.h"
-#include "wire/ctl/metrics.h"
+#include "io/netlink/netlink.h"
+#include "wire/ctl/ctl.h"
 
 void agent_metrics_open(struct agent *agent)
 {

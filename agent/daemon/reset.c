@@ -20,7 +20,6 @@
 
 #include "core/ledger/ledger.h"
 #include "io/dataplane/dataplane.h"
-#include "io/dataplane/ebpf.h"
 #include "io/os/cni_install.h"
 #include "io/os/files.h"
 #include "io/os/wal.h"

@@ -14,7 +14,7 @@
 #include "base/crc32c.h"
 #include "base/text.h"
 #include "base/xalloc.h"
-#include "io/netlink/host.h"
+#include "io/netlink/netlink.h"
 #include "io/os/resolver.h"
 #include "wire/peer/peers_file.h"
 

@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "io/netlink/host.h"
+#include "io/netlink/netlink.h"
 #include "io/os/instance_lock.h"
 #include "io/weave/weave.h"
 #include "weft/version.h"

@@ -6,7 +6,7 @@
 
 #include "base/firewall_hint.h"
 #include "doctor/private.h"
-#include "io/netlink/host.h"
+#include "io/netlink/netlink.h"
 #include "weft/version.h"
 
 enum {

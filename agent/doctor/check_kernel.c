@@ -12,7 +12,7 @@
 #include "base/firewall_hint.h"
 #include "doctor/private.h"
 #include "io/firewall/firewall.h"
-#include "io/netlink/host.h"
+#include "io/netlink/netlink.h"
 #include "weft/net.h"
 
 /* The line of a file that sets a sysctl at boot (sysctl.d(5)). */

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "doctor/private.h"
-#include "io/netlink/host.h"
+#include "io/netlink/netlink.h"
 #include "io/os/cni_install.h"
 #include "io/weave/weave.h"
 

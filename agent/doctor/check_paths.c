@@ -6,7 +6,7 @@
 #include <linux/netfilter.h>
 
 #include "doctor/private.h"
-#include "io/firewall/eval.h"
+#include "io/firewall/firewall.h"
 #include "weft/net.h"
 
 enum {

@@ -11,7 +11,7 @@
 #include "base/firewall_hint.h"
 #include "cni-shim/netns.h"
 #include "doctor/private.h"
-#include "io/dataplane/veth.h"
+#include "io/dataplane/dataplane.h"
 #include "weft/net.h"
 
 enum { PODS_SHOWN = 5 };

@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "doctor/private.h"
-#include "io/firewall/chain.h"
-#include "io/netlink/host.h"
+#include "io/firewall/firewall.h"
+#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 /* ---- settings */

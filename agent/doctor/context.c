@@ -13,7 +13,7 @@
 #include "base/firewall_hint.h"
 #include "base/vec.h"
 #include "doctor/private.h"
-#include "io/dataplane/bandwidth.h"
+#include "io/dataplane/dataplane.h"
 #include "weft/net.h"
 
 enum { FILE_MAX = 4 << 20, READ_STEP = 4096 };

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "doctor/private.h"
-#include "io/firewall/eval.h"
+#include "io/firewall/firewall.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 

@@ -12,7 +12,7 @@
 #include "config/config.h"
 #include "core/api/event.h"
 #include "doctor/doctor.h"
-#include "io/netlink/rtnl.h"
+#include "io/netlink/netlink.h"
 #include "log/log.h"
 
 #define DOCTOR_CONF OPTIONS_CONF

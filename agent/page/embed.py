@@ -38,7 +38,7 @@ def c_source(files):
         arrays.append(f"static const uint8_t file{number}[] = {{ {','.join(map(str, packed))} }};")
         rows.append(f'\t{{ "{path}", "{kind}", {{ file{number}, {len(packed)} }}, '
                     f"{zlib.crc32(content)}u }},")
-    return "\n".join(['#include "wire/ctl/page_http.h"', *arrays,
+    return "\n".join(['#include "wire/ctl/ctl.h"', *arrays,
                       "const struct page_file page_files[] = {", *rows, "\t{ 0 },", "};", ""])
 
 

@@ -34,7 +34,7 @@ static inline void host_veth_name(const char *container_id, const char *ifname,
 enum { IFB_LETTER = 'b' };
 
 /* wb + the same digits: the link that limits what the pod sends, if it has one
- * (io/dataplane/bandwidth.h). */
+ * (io/dataplane/dataplane.h). */
 static inline void host_veth_ifb_name(const char *host_veth, char ret[static HOST_VETH_SIZE])
 {
 	memcpy(ret, host_veth, HOST_VETH_SIZE);

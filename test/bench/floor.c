@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What the kernel alone takes to attach a pod and to detach it: the agent's own messages
- * (io/dataplane/veth.h), sent by one process, without the shim, the local socket and the core.
+ * (io/dataplane/dataplane.h), sent by one process, without the shim, the local socket and the core.
  * test/bench/cni starts this in a network namespace that is no agent's, so that nobody else answers
  * for its links.
  *
@@ -25,7 +25,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/dataplane/veth.h"
+#include "io/dataplane/dataplane.h"
 #include "io/ruleset/ruleset.h"
 #include "log/log.h"
 

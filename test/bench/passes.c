@@ -20,7 +20,7 @@
 #include "base/prng.h"
 #include "core/route/private.h"
 #include "io/dataplane/dataplane.h"
-#include "io/netlink/rtnl.h"
+#include "io/netlink/netlink.h"
 #include "log/log.h"
 
 enum { RANGE = 0x0a200000, UNDERLAY = 0x64400000, MOVES = 101 };

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "wire/ctl/page_http.h"
+#include "wire/ctl/ctl.h"
 
 static void must_be_whole(struct bytes answer)
 {

@@ -14,8 +14,7 @@
 
 #include "base/xalloc.h"
 #include "io/dataplane/private.h"
-#include "io/firewall/eval.h"
-#include "io/netlink/host.h"
+#include "io/firewall/firewall.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/ruleset.h"

@@ -2,7 +2,7 @@
 /* A refused packet: both ends have one family, and an answer has the same ends swapped.
  *
  * Input: the packet, from its IP header on. */
-#include "wire/ctl/nflog.h"
+#include "wire/ctl/ctl.h"
 
 #include <stdlib.h>
 

@@ -25,7 +25,6 @@
 
 #include "core/acl/private.h"
 #include "io/ruleset/ruleset.h"
-#include "io/ruleset/schema.h"
 #include "log/log.h"
 #include "wire/k8s/objects.h"
 

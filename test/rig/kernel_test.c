@@ -25,8 +25,7 @@
 #include "base/xalloc.h"
 #include "core/route/private.h"
 #include "io/dataplane/dataplane.h"
-#include "io/dataplane/veth.h"
-#include "io/netlink/host.h"
+#include "io/netlink/netlink.h"
 #include "log/log.h"
 
 enum { MESSAGE_MAX = 65536, WORDS_MAX = 300, CHANNEL = STDIN_FILENO };

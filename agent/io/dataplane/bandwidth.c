@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Installs and checks the qdiscs that limit one pod's bandwidth. bandwidth.h has a picture. */
-#include "io/dataplane/bandwidth.h"
+/* Installs and checks the qdiscs that limit one pod's bandwidth. bandwidth.c has a picture. */
+#include "io/dataplane/dataplane.h"
 
 #include <errno.h>
 #include <linux/if.h>
@@ -11,7 +11,6 @@
 #include <string.h>
 
 #include "io/netlink/netlink.h"
-#include "io/netlink/rtnl.h"
 #include "weft/host_veth.h"
 #include "weft/net.h"
 

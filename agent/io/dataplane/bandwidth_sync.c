@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <linux/if.h>
 
-#include "io/dataplane/bandwidth.h"
+#include "io/dataplane/dataplane.h"
 
 enum { REMOVALS_MAX = 8 }; /* in one audit: each blocks the loop for some 20 ms */
 

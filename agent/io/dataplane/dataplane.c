@@ -13,7 +13,7 @@
 
 #include "base/xalloc.h"
 #include "io/dataplane/private.h"
-#include "io/netlink/host.h"
+#include "io/netlink/netlink.h"
 
 /* ---- opening and closing */
 

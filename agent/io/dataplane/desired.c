@@ -9,7 +9,7 @@
 #include <assert.h>
 #include <sys/socket.h>
 
-#include "io/dataplane/veth.h"
+#include "io/dataplane/dataplane.h"
 #include "weft/net.h"
 
 #define METRIC_LAST   UINT32_MAX

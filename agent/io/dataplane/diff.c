@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "io/dataplane/veth.h"
+#include "io/dataplane/dataplane.h"
 
 /* ---- changes of the desired state */
 

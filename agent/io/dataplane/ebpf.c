@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Attaches the eBPF programs of weft-fast as tc filters. */
-#include "io/dataplane/ebpf.h"
+#include "io/dataplane/dataplane.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "base/xalloc.h"
-#include "io/netlink/rtnl.h"
+#include "io/netlink/netlink.h"
 
 enum {
 	FILTER_PRIORITY = 65087, /* tc gives a filter without one the place before the first */

@@ -13,7 +13,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/ruleset/schema.h"
+#include "io/ruleset/ruleset.h"
 
 struct list_change {
 	struct nft_devices added, removed;

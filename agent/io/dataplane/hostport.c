@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Turns the pods' hostPorts and the node's addresses into the elements of ruleset/hostport.h. Each
+ * Turns the pods' hostPorts and the node's addresses into the elements of ruleset/ruleset.h. Each
  * change makes the whole list anew. Nothing here runs on a node where no pod has a port.
  */
 #include "io/dataplane/private.h"
@@ -11,7 +11,7 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/ruleset/hostport.h"
+#include "io/ruleset/ruleset.h"
 
 enum { LOOPBACK = 0x7f000001 };
 

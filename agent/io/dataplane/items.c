@@ -3,8 +3,8 @@
  * The kinds of kernel objects that a pass manages, as one table, and the batch that sends them.
  * Dumps, the monitor and the comparison all go through that table.
  *
- * A new kind of object on our links needs its netlink messages (netlink/rtnl.h and rtnl.c), a name
- * in private.h, a row here, and the lines in desired.c that want it.
+ * A new kind of object on our links needs its netlink messages (netlink/netlink.h and rtnl.c), a
+ * name in private.h, a row here, and the lines in desired.c that want it.
  */
 #include "io/dataplane/private.h"
 
@@ -18,7 +18,7 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/dataplane/veth.h"
+#include "io/dataplane/dataplane.h"
 #include "weft/net.h"
 
 #define IP_TEXT(ip) text_ip(TEXT_BUF(IP), (ip).b, (ip).len)

@@ -10,8 +10,7 @@
 
 #include "base/text.h"
 #include "base/vec.h"
-#include "io/dataplane/veth.h"
-#include "io/netlink/host.h"
+#include "io/dataplane/dataplane.h"
 #include "io/netlink/netlink.h"
 #include "weft/net.h"
 

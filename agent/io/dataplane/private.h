@@ -8,9 +8,7 @@
 #include "base/bitmap.h"
 #include "core/api/action.h"
 #include "io/dataplane/dataplane.h"
-#include "io/netlink/hostport.h"
-#include "io/netlink/rtnl.h"
-#include "io/netlink/wireguard.h"
+#include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"
 #include "log/log.h"
 

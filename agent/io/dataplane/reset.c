@@ -11,13 +11,11 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "io/dataplane/bandwidth.h"
 #include "io/dataplane/private.h"
 #include "io/firewall/firewall.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
-#include "io/ruleset/diff.h"
-#include "io/ruleset/elements.h"
+#include "io/ruleset/ruleset.h"
 #include "io/trace/trace.h"
 #include "log/log.h"
 #include "weft/net.h"

@@ -7,7 +7,7 @@
 #include <sys/socket.h>
 
 #include "base/vec.h"
-#include "io/ruleset/elements.h"
+#include "io/ruleset/ruleset.h"
 
 /* each lower bit means: an allowed IP of that WireGuard device */
 enum { MARK_ENCRYPTED = 1 << WG_DEVICES };

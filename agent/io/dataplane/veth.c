@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Creates and removes a pod's veth pair, with the addresses and routes at both ends. */
-#include "io/dataplane/veth.h"
+#include "io/dataplane/dataplane.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -17,10 +17,7 @@
 
 #include "base/crc32c.h"
 #include "base/text.h"
-#include "io/dataplane/bandwidth.h"
-#include "io/netlink/host.h"
 #include "io/netlink/netlink.h"
-#include "io/netlink/rtnl.h"
 #include "io/ruleset/ruleset.h"
 #include "weft/net.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks the link, addresses and routes of an attached pod, for CNI CHECK and the doctor. */
-#include "io/dataplane/veth.h"
+#include "io/dataplane/dataplane.h"
 
 #include <errno.h>
 #include <linux/if.h>
@@ -8,7 +8,6 @@
 #include <sys/socket.h>
 
 #include "base/text.h"
-#include "io/dataplane/bandwidth.h"
 #include "io/netlink/netlink.h"
 
 /* ---- the other end of a host veth */

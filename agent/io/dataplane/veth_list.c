@@ -8,7 +8,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/dataplane/veth.h"
+#include "io/dataplane/dataplane.h"
 
 /* Splits "container id/ifname"; leaves both empty if the alias looks different. */
 static void split_alias(const char *alias, struct host_veth *veth)

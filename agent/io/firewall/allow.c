@@ -10,7 +10,7 @@
  */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/firewall/chain.h"
+#include "io/firewall/firewall.h"
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
@@ -22,7 +22,6 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/firewall/eval.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 

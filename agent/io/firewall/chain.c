@@ -2,7 +2,7 @@
 /* Finds other programs' base chains, and decodes the expressions of their rules. */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/firewall/chain.h"
+#include "io/firewall/firewall.h"
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables_compat.h>

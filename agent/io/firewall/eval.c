@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Builds the simulated packet, and evaluates the iptables extensions that eval_nft.c and
  * eval_legacy.c both need. */
-#include "io/firewall/eval.h"
+#include "io/firewall/firewall.h"
 
 #include <arpa/inet.h>
 #include <linux/netfilter.h>

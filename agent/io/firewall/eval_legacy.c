@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads a table of iptables-legacy, and evaluates it for a simulated packet. */
-#include "io/firewall/eval.h"
+#include "io/firewall/firewall.h"
 
 #include <net/if.h> /* before the kernel's own */
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Evaluates nftables rules for a simulated packet. This is a small copy of the kernel's interpreter
  * (net/netfilter/nf_tables_core.c), in which a register's value may be unknown. */
-#include "io/firewall/eval.h"
+#include "io/firewall/firewall.h"
 
 #include <errno.h>
 #include <linux/if_ether.h>

@@ -1,15 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Deals with other programs' chains at the forward hook. An accept in our table cannot overrule a
- * drop in theirs, and Docker and ufw set the policy to drop. ruleset/ruleset.c calls this.
+ * This folder deals with the firewalls of other programs. An accept in Weft's table cannot overrule
+ * a drop in theirs, and Docker and ufw set the forward policy to drop. So the agent appends rules
+ * for pods to such chains (--open-forward), and reports a chain that still drops their packets.
  *
- * allow.c appends rules for pods to such chains (--open-forward). eval.h finds out
- * whether pods' packets are dropped all the same, which becomes a sentence with the hint.
+ *   chain.c     finds the chains at a hook, and reads their rules
+ *   allow.c     keeps our rules at the end of a forward chain
+ *   eval.c      follows a simulated packet, with eval_nft.c and eval_legacy.c for the two formats
+ *   ports.c     does that for packets to Weft's own ports, for the doctor
+ *   firewall.c  runs a pass, and describes a drop together with the command that ends it
+ *
+ * ruleset/ runs the passes. trace/ and weave/ use this folder to read rules.
  */
+#include <netinet/in.h>
+
+#include "base/bytes.h"
 #include "base/err.h"
+#include "base/firewall_hint.h"
 #include "core/api/types.h"
 #include "io/netlink/netlink.h"
+
+/* ---- firewall.c */
 
 struct firewall;
 struct log;
@@ -56,3 +68,201 @@ int firewall_inspect(struct netlink *nl, const struct firewall_want *want,
 
 /* Removes our rules from all chains, for a reset. Returns 1 if there were any. */
 int firewall_reset(struct log *log, struct netlink *nl, struct err *err);
+
+/* ---- chain.c */
+
+/*
+ * Other programs' nftables chains at a hook: finds them, reads their rules, and keeps our rules at
+ * the end of those at the forward hook. firewall*.c and the doctor use this.
+ */
+
+enum {
+	FIREWALL_NAME_MAX = 255,  /* the kernel's limit */
+	FIREWALL_CHAINS_MAX = 64, /* more are ignored */
+};
+
+struct firewall_chain {
+	uint8_t family; /* NFPROTO_IPV4, NFPROTO_IPV6 or NFPROTO_INET */
+	char table[FIREWALL_NAME_MAX + 1], name[FIREWALL_NAME_MAX + 1];
+	bool drops;   /* its policy is drop */
+	bool dormant; /* its table sees no packets */
+	bool owned;   /* only the program that created its table may change it */
+};
+
+struct firewall_chains {
+	size_t n, cap; /* `n` comes first, for netlink_clear_list() */
+	struct firewall_chain *items;
+	uint32_t hook; /* NF_INET_...; the caller sets it before reading */
+};
+
+/* Replaces the list. Reads the name of every chain, of which kube-proxy may have many thousands. */
+int firewall_chains_read(struct netlink *nl, struct firewall_chains *chains, struct err *err);
+/* Decodes a message about a chain. Returns false unless the chain is another program's, and filters
+ * at this hook. */
+bool firewall_chain_parse(const struct nlmsghdr *message, uint32_t hook,
+			  struct firewall_chain *ret);
+
+bool firewall_chain_sees(const struct firewall_chain *chain, size_t family);
+/* "ip", "ip6" or "inet" */
+const char *firewall_chain_family(const struct firewall_chain *chain);
+/* Does iptables-nft manage this chain? It rejects the whole table if it cannot print one rule. */
+bool firewall_chain_is_iptables(const struct firewall_chain *chain);
+/* "ip filter FORWARD" */
+enum { FIREWALL_TITLE_MAX = 64 };
+const char *firewall_chain_title(char text[static FIREWALL_TITLE_MAX],
+				 const struct firewall_chain *chain);
+
+/* Visits the rules of the chain `name` in the table that `base` is in, as netlink_dump() does. */
+int firewall_rules_dump(struct netlink *nl, const struct firewall_chain *base, const char *name,
+			netlink_visit visit, void (*restart)(void *arg), void *arg,
+			struct err *err);
+
+enum { FIREWALL_EXPR_ATTRS = 8 };
+
+struct firewall_expr {
+	const struct nlattr *item; /* NULL before the first */
+	char name[16];
+	const struct nlattr *at[FIREWALL_EXPR_ATTRS];
+};
+
+/* Steps through a rule's NFTA_RULE_EXPRESSIONS; false after the last. */
+bool firewall_expr_next(const struct nlattr *list, struct firewall_expr *expr);
+/* Reads a rule's comment, which nft keeps as user data and iptables-nft as a match. */
+void firewall_rule_comment(const struct nlmsghdr *rule, char *text, size_t size);
+
+/* A match or a target of iptables. Its data is borrowed. */
+struct xt_extension {
+	char name[32];
+	uint32_t revision;
+	struct bytes info;
+};
+
+/* Decodes an expression "match" or "target" of iptables-nft. */
+struct xt_extension xt_extension_of(const struct nlattr *const *at);
+/* Decodes the extension at an offset of iptables-legacy's `entries`, and returns the offset behind
+ * it. Returns 0, and names the extension "?", if it does not fit before `end`. */
+size_t xt_extension_at(const void *entries, size_t at, size_t end, struct xt_extension *ret);
+
+/* ---- allow.c */
+
+struct firewall_opening {
+	uint32_t had, wanted; /* rules of ours */
+	uint32_t sent;        /* messages; 0: all was as wanted */
+};
+
+/* Makes our rules the last ones of the chain, or removes them if they are not needed. */
+int firewall_open(struct netlink *nl, const struct firewall_chain *chain,
+		  const struct firewall_want *want, struct firewall_opening *ret, struct err *err);
+
+/* ---- eval.c */
+
+/*
+ * Follows a simulated packet through another program's rules: the first of a TCP connection between
+ * pods of two nodes, or one to a port of Weft (ports.c). Counters would need traffic to
+ * show a fault and its hint, and would cost every packet some time.
+ *
+ * We understand what Docker, ufw, firewalld and kube-proxy write, and not everything. A condition
+ * that we do not understand counts in the packet's favour, so that a drop is certain.
+ */
+
+/* A range of pods, in network order. */
+struct firewall_range {
+	uint8_t nfproto;
+	uint32_t len;       /* of an address */
+	uint32_t source_at; /* in the IP header; the destination follows */
+	uint8_t first[16], mask[16];
+};
+
+enum { FIREWALL_RANGE_MAX = INET6_ADDRSTRLEN + 4 };
+
+struct firewall_range firewall_range_of(const struct firewall_want *want, size_t family);
+void firewall_range_text(char text[static FIREWALL_RANGE_MAX], const struct firewall_want *want,
+			 size_t family);
+
+enum { FIREWALL_PORT = 47111 }; /* an arbitrary port that no known service uses */
+
+struct firewall_walk {
+	struct firewall_range range;
+	char in[IFNAME_LEN_MAX + 1], out[IFNAME_LEN_MAX + 1];
+	uint32_t in_index, out_index;
+	uint8_t protocol;
+	bool untracked; /* conntrack ignores the packet; otherwise its state is new */
+	uint16_t port;  /* the destination port */
+	uint16_t source_type, destination_type; /* XT_ADDRTYPE_...; 0: not known */
+	uint8_t addresses[32];                  /* source, then destination */
+	uint32_t rules_left;                    /* the evaluation gives up at 0 */
+	bool met_ufw;
+};
+
+/* With `leaving`, the packet goes from a pod into the tunnel; otherwise from the tunnel to a
+ * pod. */
+void firewall_walk_init(struct firewall_walk *walk, const struct firewall_want *want, size_t family,
+			bool leaving);
+
+enum {
+	FIREWALL_DEPTH_MAX = 16, /* of jumps, as in nftables */
+	FIREWALL_RULES_MAX = 10000,
+};
+
+enum firewall_match { FIREWALL_NO, FIREWALL_MAYBE, FIREWALL_YES };
+enum firewall_verdict { FIREWALL_NEXT, FIREWALL_RETURN, FIREWALL_PASS, FIREWALL_DROP };
+
+/* Returns the effect of a rule. If the rule only may match, it never drops the packet. */
+enum firewall_verdict firewall_apply(enum firewall_match matched, enum firewall_verdict verdict);
+
+/* These evaluate the extensions that iptables-legacy and iptables-nft share. */
+enum firewall_match firewall_xt_match(const struct firewall_walk *walk,
+				      const struct xt_extension *match);
+enum firewall_verdict firewall_xt_target(const char *name);
+
+/* ---- eval_nft.c */
+
+bool firewall_nft_drops(struct netlink *nl, const struct firewall_chain *chain,
+			struct firewall_walk *walk);
+
+/* ---- eval_legacy.c */
+
+/* A table of iptables-legacy, as the kernel gives it. */
+struct firewall_legacy {
+	size_t size;
+	uint8_t *entries;       /* the caller frees them; NULL: no table */
+	uint32_t first, policy; /* offsets of the chain at one hook */
+};
+
+/* Does a table exist whose name begins with `prefix`? */
+bool firewall_legacy_has(size_t family, const char *prefix);
+/* Neither loads a module nor creates the table. */
+void firewall_legacy_read(size_t family, const char *name, unsigned hook,
+			  struct firewall_legacy *ret);
+/* Reads a table of at most `max` bytes through an IP socket. The caller frees *ret, also after a
+ * failure. -EAGAIN means that another program has replaced the table meanwhile. */
+struct ipt_getinfo;
+int xt_table_read(int fd, int level, const char *name, size_t max, struct ipt_getinfo *info,
+		  uint8_t **ret, struct err *err);
+bool firewall_legacy_drops(const struct firewall_legacy *table, struct firewall_walk *walk);
+
+/* ---- packets between agents (ports.c) */
+
+/*
+ * Finds the chain of another program that drops packets between agents, for `weftctl doctor`. It
+ * reads the rules, so it needs neither traffic nor an agent.
+ */
+
+/* The first packet of a connection between this host and another. */
+struct firewall_packet {
+	bool outbound;
+	bool forwarded;   /* inbound to the pod `here`; only prerouting is evaluated */
+	bool untracked;   /* our table hides the tunnel's packets from conntrack */
+	uint8_t protocol; /* IPPROTO_TCP or IPPROTO_UDP */
+	uint16_t port;    /* the destination port */
+	struct ip here, there;
+	uint32_t ifindex;
+	char dev[IFNAME_LEN_MAX + 1];
+
+	/* The result is a chain that is certain to drop the packet. */
+	enum hint_tool tool; /* HINT_UNKNOWN: there is none */
+	struct firewall_chain chain;
+};
+
+int firewall_ports_check(struct netlink *nl, struct firewall_packet *packets, size_t n,
+			 struct err *err);

@@ -2,7 +2,7 @@
 /* Finds the firewall chain that drops packets between agents, for `weftctl doctor`. */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/firewall/eval.h"
+#include "io/firewall/firewall.h"
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/xt_addrtype.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Dumps the conntrack table, to delete stale flows or to list the offloaded ones. */
-#include "io/netlink/conntrack.h"
+#include "io/netlink/netlink.h"
 
 #include <errno.h>
 #include <linux/netfilter/nf_conntrack_common.h>
@@ -9,7 +9,6 @@
 #include <sys/socket.h>
 
 #include "base/vec.h"
-#include "io/netlink/netlink.h"
 
 enum { CTNETLINK = NFNL_SUBSYS_CTNETLINK << 8, DELETIONS_MAX = 64 /* in one batch */ };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Sorts and searches lists of hostPort mappings. */
-#include "io/netlink/hostport.h"
+#include "io/netlink/netlink.h"
 
 #include <stdlib.h>
 

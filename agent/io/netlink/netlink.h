@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * This folder converts between netlink messages and plain structs: rtnl.h for links, addresses,
- * routes and neighbours, wireguard.h and conntrack.h for their families. host.h answers questions
+ * This folder converts between netlink messages and plain structs: rtnl.c for links, addresses,
+ * routes and neighbours, wireguard.c and conntrack.c for their families. host.c answers questions
  * about the machine. Which objects should exist is not known here, but in dataplane/.
  *
  * Netlink access to the kernel: one blocking socket, batches of requests, and dumps.
@@ -13,6 +13,9 @@
  */
 #include <endian.h>
 #include <libmnl/libmnl.h>
+#include <linux/ip.h>
+#include <linux/rtnetlink.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -21,7 +24,13 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "core/api/action.h"
+#include "core/api/event.h"
+#include "core/api/k8s_objects.h"
+#include "core/api/transport.h"
 #include "core/api/types.h"
+
+/* ---- netlink.c */
 
 struct netlink {
 	int fd; /* -1: closed */
@@ -303,3 +312,375 @@ static inline void attr_put_be64(struct nlmsghdr *message, uint16_t type, uint64
 {
 	mnl_attr_put_u64(message, type, htobe64(value));
 }
+
+/* ---- rtnl.c */
+
+/*
+ * Converts rtnetlink messages to plain structs and back: links, addresses, routes, neighbours and
+ * forwarding entries, as far as Weft uses them. All code that reads or
+ * changes these in the kernel uses this module, so that each format has one place.
+ */
+
+#define RTNL_PROTOCOL_WEFT 87 /* routes with it are ours */
+/* NLM_F_REPLACE would also replace another program's route. So we add routes with NLM_F_EXCL, and
+ * explain EEXIST with this text. */
+#define RTNL_ROUTE_IN_THE_WAY "another program's route to the same destination is in the way"
+/* An address for documentation (RFC 5737): its route is the default route. */
+#define RTNL_SOMEWHERE_OUTSIDE 0xc6336401u /* 198.51.100.1 */
+
+struct rtnl_vxlan {
+	uint32_t vni, link;
+	struct ip local;
+	uint16_t port;
+	bool learning;
+	bool foreign; /* it has modes that we never set and cannot change */
+};
+
+#define RTNL_NO_NSID UINT32_MAX
+
+struct rtnl_link {
+	uint32_t ifindex, flags, mtu;
+	uint32_t master;          /* the bridge or bond that it is a port of; 0: none */
+	uint32_t peer, peer_nsid; /* a veth's other end, and the id of its namespace */
+	uint16_t hardware;        /* ARPHRD_... */
+	struct mac mac;
+	char name[IFNAME_LEN_MAX + 1]; /* for our links, the name that we gave them */
+	bool renamed;                  /* it has another name now */
+	char kind[IFNAME_LEN_MAX + 1]; /* "vxlan", "veth"; "" for hardware */
+	char alias[256];
+	bool has_inet;
+	uint32_t inet[IPV4_DEVCONF_ROUTE_LOCALNET + 1]; /* indexed by IPV4_DEVCONF_... */
+	bool has_inet6, ipv6_is_on;                     /* on: it can have addresses and routes */
+	uint8_t addr_gen_mode;
+	uint32_t mtu6; /* a router's advertisement may set it below `mtu`; 0: no IPv6 */
+	struct rtnl_vxlan vxlan;
+};
+
+struct rtnl_address {
+	uint32_t ifindex;
+	struct ip ip;
+	uint8_t len, scope;
+	uint8_t flags; /* IFA_F_... */
+};
+
+struct rtnl_route {
+	struct ip_prefix dst; /* its address has a family, also in a default route */
+	uint32_t metric;
+	uint8_t type, scope, protocol, tos;
+	uint32_t table; /* when writing, 0 means the main table */
+	uint32_t oif;
+	struct ip via, src; /* or none */
+	uint32_t mtu;       /* 0: its device's */
+	bool onlink;
+	bool more; /* when read: it has attributes that we never set */
+};
+
+/* A neighbour (family AF_INET or AF_INET6: ip) or a forwarding entry (AF_BRIDGE: dst). */
+struct rtnl_neigh {
+	uint8_t family, flags;
+	uint8_t protocol; /* marks our entries on the host's NIC; otherwise 0 */
+	uint16_t state;
+	uint32_t ifindex;
+	struct ip ip, dst;
+	struct mac mac;
+	bool more; /* when read: it has attributes that we never set */
+};
+
+struct rtnl_neigh rtnl_permanent_neigh(uint32_t ifindex, struct ip ip, struct mac mac);
+
+/* Each decodes one message. It returns false for another type of message or another family. */
+bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret);
+bool rtnl_read_address(const struct nlmsghdr *message, struct rtnl_address *ret);
+bool rtnl_read_route(const struct nlmsghdr *message, struct rtnl_route *ret);
+bool rtnl_read_neigh(const struct nlmsghdr *message, struct rtnl_neigh *ret);
+
+/* Is it the name of a host veth: "wf" and 12 hex digits? */
+bool rtnl_is_host_veth(const char *name);
+/* TRANSPORT_TUNNEL for any link but Weft's two WireGuard devices. */
+enum transport rtnl_transport_of(const struct rtnl_link *link);
+
+/* Each appends one message. type: RTM_NEW... or RTM_DEL... */
+void rtnl_put_address(struct netlink_batch *batch, uint16_t type,
+		      const struct rtnl_address *address, netlink_name name, const void *object);
+void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
+		    const struct rtnl_route *route, netlink_name name, const void *object);
+void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtnl_neigh *neigh,
+		    netlink_name name, const void *object);
+
+/* Makes this link probe by multicast before it gives a neighbour up. For ARP, it also sets the
+ * reachable time to `trust_ms` and the proxy delay to 0. */
+void rtnl_put_neigh_parms(struct netlink_batch *batch, uint8_t family, uint32_t ifindex,
+			  uint64_t trust_ms, netlink_name name, const void *object);
+
+/* Appends a message about a link, to which the caller may add attributes. If ifindex is 0, the link
+ * is addressed by name, and RTM_NEWLINK creates it. `change` selects the bits of `flags` to apply.
+ * The borrowed label names the message if it fails. */
+struct nlmsghdr *rtnl_put_link(struct netlink_batch *batch, uint16_t type, uint32_t ifindex,
+			       const char *name, uint32_t flags, uint32_t change,
+			       const char *label);
+
+/* One IPv4 sysctl of a device. */
+struct rtnl_setting {
+	uint32_t number; /* IPV4_DEVCONF_... */
+	uint32_t value;
+};
+
+/* Sets sysctls over netlink, because /proc/sys is read-only in a container. With `quiet`, the
+ * kernel generates no IPv6 address on the link. */
+void rtnl_put_settings(struct nlmsghdr *message, size_t n, const struct rtnl_setting *settings,
+		       bool quiet);
+
+/* Works like `ip route get`. Returns -ENETUNREACH or -EHOSTUNREACH if there is no route. */
+int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
+/* Works like `ip route get fibmatch`: returns the matching route as its table has it. */
+int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
+/* Looks up the route of a packet that arrives on `iif`. Fails if the kernel would not forward
+ * it. */
+int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
+		    struct rtnl_route *ret, struct err *err);
+
+/* -ENODEV: no link has this name. After any failure *ret is zero. */
+int rtnl_get_link(struct netlink *nl, const char *name, struct rtnl_link *ret, struct err *err);
+/* Returns false if no link has this index, or if the request fails. */
+bool rtnl_get_link_at(struct netlink *nl, uint32_t ifindex, struct rtnl_link *ret);
+/* Sets *ret to the link's index, or to 0 if no link has this name. For a missing link, SIOCGIFINDEX
+ * and if_nametoindex() would run modprobe and wait for it (dev_load). */
+int rtnl_find_link(struct netlink *nl, const char *name, uint32_t *ret, struct err *err);
+/* Returns false if there is no such link. */
+bool rtnl_count_bytes(struct netlink *nl, uint32_t ifindex, uint64_t *ret_received,
+		      uint64_t *ret_sent);
+
+/* Works like netlink_dump() for RTM_GETLINK, RTM_GETADDR, RTM_GETROUTE or RTM_GETNEIGH. AF_UNSPEC
+ * stands for IPv4 and IPv6, and the neighbours of AF_BRIDGE are the forwarding entries. Unless it
+ * is 0, `only` selects the routes of one protocol, or the forwarding entries of one ifindex. */
+int rtnl_dump(struct netlink *nl, uint16_t type, uint8_t family, uint32_t only, netlink_visit visit,
+	      void (*restart)(void *), void *arg, struct err *err);
+
+struct rtnl_links {
+	size_t n, cap; /* `n` comes first, for netlink_clear_list() */
+	struct rtnl_link *items;
+};
+
+struct rtnl_addresses {
+	size_t n, cap; /* `n` comes first, for netlink_clear_list() */
+	struct rtnl_address *items;
+};
+
+/* These two replace the content of a list. The caller frees its items, also after a failure. */
+int rtnl_list_links(struct netlink *nl, struct rtnl_links *list, struct err *err);
+int rtnl_list_addresses(struct netlink *nl, struct rtnl_addresses *list, struct err *err);
+/* These two return NULL if the list has no such link. */
+const struct rtnl_link *rtnl_link_at(const struct rtnl_links *list, uint32_t ifindex);
+const struct rtnl_link *rtnl_link_named(const struct rtnl_links *list, const char *name);
+
+/* ---- traffic control */
+
+/* Fills the message's struct tcmsg, and returns the message. */
+struct nlmsghdr *tc_address(struct nlmsghdr *message, uint32_t ifindex, uint32_t parent,
+			    uint32_t handle, uint32_t info);
+
+/* Adds the qdisc clsact, which unlike `ingress` can hold other programs' filters in both
+ * directions. If the link has either qdisc already, that one stays. */
+void tc_put_clsact(struct netlink_batch *batch, uint32_t ifindex);
+
+/* ---- wireguard.c */
+
+/*
+ * Reads and changes WireGuard devices by generic netlink (linux/wireguard.h), for dataplane/. The
+ * links themselves are created through rtnl.c. No error text contains a key.
+ */
+
+struct wg {
+	struct netlink nl;
+	uint16_t family;
+};
+
+/* A peer, or one of its allowed prefixes. */
+struct wg_entry {
+	struct wg_pk pk;
+	struct ip_prefix allowed; /* without an address: this is the peer itself */
+	struct ip dst;
+	uint16_t port;
+	uint16_t keepalive_s;
+	bool preshared; /* when read: it has such a key, which we never set */
+	bool handshake; /* when written: begin a handshake now */
+	bool remove;    /* when written: remove the peer and its prefixes */
+};
+
+struct wg_device {
+	uint8_t secret_key[32];
+	uint16_t port;
+};
+
+/* Opens the socket if it is closed, and asks for the family's number. That exists while the module
+ * is loaded, and changes when it is loaded again. */
+int wg_connect(struct wg *wg, struct err *err);
+
+typedef void (*wg_visit)(void *arg, const struct wg_entry *entry);
+
+/* `restart` as in netlink_dump(). */
+int wg_read(struct wg *wg, uint32_t ifindex, struct wg_device *ret, wg_visit visit,
+	    void (*restart)(void *), void *arg, struct err *err);
+bool wg_device_is(const struct wg_device *have, const struct want_wg_device *want);
+/* The kernel keeps its sessions if the key does not change. */
+int wg_write_device(struct wg *wg, uint32_t ifindex, const struct want_wg_device *want,
+		    struct err *err);
+
+/* Call this before deleting a device. The deletion waits for one RCU grace period for each peer,
+ * which takes minutes for 10,000. Removing peers holds the RTNL lock, under which these waits are
+ * short. */
+int wg_remove_peers(struct wg *wg, uint32_t ifindex, struct err *err);
+
+/* Sends as many entries as fit into one message, and sets *ret_n to their number, also after a
+ * failure. If another peer has one of the prefixes, the kernel moves it. */
+int wg_write_peers(struct wg *wg, uint32_t ifindex, size_t n, const struct wg_entry *entries,
+		   size_t *ret_n, struct err *err);
+
+/* ---- hostport.c */
+
+/* A hostPort at one address of the node: one element of a map in table inet weft. */
+
+struct port_mapping {
+	struct ip ip, pod_ip; /* of one family */
+	uint8_t protocol;
+	uint16_t port, pod_port;
+	/* For dataplane/hostport.c. */
+	uint8_t rank; /* among mappings with the same key, the lowest rank wins */
+	bool is_new;  /* conntrack may still send its flows elsewhere */
+};
+
+struct port_mappings {
+	size_t n, cap;
+	struct port_mapping *items; /* owned */
+};
+
+/* Sorts the list, and keeps one mapping for each key: address, protocol and port. */
+void port_mappings_sort(struct port_mappings *mappings);
+/* Returns the mapping with this key from a sorted list, or NULL. */
+const struct port_mapping *port_mappings_find(const struct port_mappings *mappings,
+					      const struct port_mapping *key);
+/* Returns that mapping only if it also leads to the same address and port of a pod. */
+const struct port_mapping *port_mappings_find_same(const struct port_mappings *mappings,
+						   const struct port_mapping *mapping);
+void port_mappings_done(struct port_mappings *mappings);
+
+/* ---- conntrack.c */
+
+/*
+ * Deletes the connections that conntrack remembers of freed addresses. Without that, the next pod
+ * with such an address would inherit the NAT mappings of the previous pod, and would pass firewalls
+ * as "established". daemon/conntrack.c calls this on a worker: the kernel's whole table must be
+ * read.
+ */
+
+struct conntrack_address {
+	uint32_t ip;
+	/* The address belongs to another node's pod, which may still run. We delete only the flows
+	 * that it serves without a handshake, so not TCP or SCTP. The client's next packet creates
+	 * them again. */
+	bool remote;
+	/* a new pod has the address, so its flows stay; set by another thread */
+	atomic_bool reused;
+};
+
+/* The blocks of other nodes whose routes have moved to WireGuard. WireGuard drops sources outside
+ * the range, so they need SNAT. Only a new connection can get that, and an older one would hang. */
+struct conntrack_moves {
+	size_t n, cap;
+	struct prefix *runs; /* owned; ascending and disjoint */
+	struct prefix range;
+	struct prefix48 prefix6;
+};
+
+/* Deletes the flows of `addresses`, which must be sorted, and of their IPv6 counterparts if there
+ * is a prefix. Also deletes untranslated flows to the sorted `ports`, and the flows that `moves`
+ * describes. Returns 0 or a negative errno. */
+int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
+		    const struct port_mappings *ports, const struct conntrack_moves *moves,
+		    struct err *err);
+
+struct conntrack_flows {
+	size_t n, cap;
+	struct flow *items; /* the caller frees them, after a failure too */
+};
+
+/* Adds the connections that are in a flowtable. It reads the whole table, too. */
+int conntrack_offloaded(struct conntrack_flows *flows, struct err *err);
+
+/* ---- host.c */
+
+/*
+ * Reads facts about the host: which address and device carry the tunnel, whether its routes overlap
+ * the range, and the host's identity. Called at start, and when addresses or links change. It only
+ * reads. Any fact may be missing, and the caller decides what that means.
+ */
+
+struct underlay_config {
+	struct ip node_ip, advertise; /* the flags; none: not given */
+	const char *iface;            /* --iface; NULL or "": not given */
+	size_t n_peers;
+	const struct endpoint *peers; /* as far as known */
+	uint8_t last_ip_len;          /* the address length of the last peer connections, or 0 */
+	struct ip present;            /* the underlay's address until now; or none */
+	struct prefix range;          /* the underlay must be outside it; length 0: not known yet */
+};
+
+/* Returns the length of the underlay's addresses, or 0 if either family will do. The flags decide
+ * first, then the peers (IPv4 if any has it), then the last connections. So a node waits for a lost
+ * address instead of changing its family. */
+uint8_t host_family(const struct underlay_config *config);
+
+/* Chooses the underlay and always fills *ret. `text` explains the choice and names the address that
+ * was not used; without a usable address `have` is false and `text` says why. */
+void host_underlay(struct netlink *nl, const struct underlay_config *config, struct underlay *ret);
+
+/* Returns -EEXIST and a complete sentence with advice if a route of the host overlaps the range and
+ * is neither a default route nor ours. */
+int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err);
+/* The same. With -EEXIST it also gives the device of that route. */
+int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *ret_ifindex,
+			  struct err *err);
+
+struct host_facts {
+	bool have_mac;
+	struct mac mac; /* of the underlay's device, else of the first Ethernet device not ours */
+	/* Unique until the next boot, when the kernel counts from the start again; 0: the kernel
+	 * has none (before 5.14). */
+	uint64_t netns_cookie;
+	/* Texts as the system gives them, without the final newline; empty: missing. */
+	char boot_id[40];
+	char machine_id[40];
+	char product_uuid[40];
+};
+
+void host_facts(struct netlink *nl, uint32_t underlay_ifindex, struct host_facts *ret);
+
+/* The resources that this process uses. */
+struct host_usage {
+	uint64_t cpu_us;
+	uint64_t resident_bytes; /* 0: /proc cannot be read */
+};
+
+struct host_usage host_usage(void);
+
+/* Is `path`, or the nearest existing directory above it, in memory (tmpfs or ramfs)? Pod records
+ * must vanish with the kernel. */
+int host_is_memory(const char *path, bool *ret, struct err *err);
+
+/* Does this kernel speak IPv6 at all? */
+bool host_has_ipv6(void);
+
+/* ---- IPv6 on the host */
+
+/*
+ * Reads whether the host lets pods have IPv6 (decisions.md 2). dataplane/dataplane.c asks in each
+ * pass.
+ *
+ * Weft sets none of this. Netlink cannot, /proc/sys is read-only for the agent, and forwarding
+ * makes the kernel drop the default routes that it has learnt from routers.
+ */
+
+/* Writes why pods cannot use IPv6, with a hint, or an empty text. `disabled_on` names one of Weft's
+ * links that has disable_ipv6 set, or is empty. */
+void host_check_ipv6(struct netlink *route, const char *disabled_on,
+		     char ret[static TEXT_LEN_MAX + 1]);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Encodes and decodes rtnetlink messages. */
-#include "io/netlink/rtnl.h"
+#include "io/netlink/netlink.h"
 
 #include <errno.h>
 #include <linux/if_addr.h>
@@ -14,7 +14,6 @@
 #include <sys/socket.h>
 
 #include "base/vec.h"
-#include "io/netlink/netlink.h"
 #include "weft/host_veth.h"
 #include "weft/net.h"
 

@@ -2,12 +2,11 @@
 /* Encodes and decodes WireGuard's generic netlink messages. */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/netlink/wireguard.h"
+#include "io/netlink/netlink.h"
 
 #include <linux/genetlink.h>
 #include <linux/wireguard.h>
 
-#include "io/netlink/netlink.h"
 #include "io/os/sockaddr.h"
 
 enum {

@@ -2,7 +2,7 @@
 /* Reads the chains, sets and counters of table inet weft, and writes those that differ. */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/diff.h"
+#include "io/ruleset/ruleset.h"
 
 #include <linux/netfilter.h>
 #include <stdarg.h>
@@ -16,7 +16,6 @@
 #include "base/vec.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
-#include "io/ruleset/ruleset.h"
 
 static const struct {
 	const char *word;

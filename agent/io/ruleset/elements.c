@@ -2,7 +2,7 @@
 /* Tracks the elements of an nftables set, so that a transaction sends only the changes. */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/elements.h"
+#include "io/ruleset/ruleset.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -16,7 +16,6 @@
 #include "base/xalloc.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
-#include "io/ruleset/schema.h"
 
 /* ---- the hash table */
 

@@ -2,14 +2,13 @@
 /* Tests which optional nftables modules the kernel has. */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/schema.h"
+#include "io/ruleset/ruleset.h"
 
 #include <errno.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter_ipv4.h>
 
 #include "io/nft/nft.h"
-#include "io/ruleset/diff.h"
 
 static void put_sample(struct netlink_batch *batch, enum nft_part part)
 {

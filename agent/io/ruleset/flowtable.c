@@ -11,7 +11,6 @@
 #include "base/vec.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
-#include "io/ruleset/schema.h"
 
 /* The kernel accepts 255 devices in a message. But the notification about them must fit into a
  * page, or every listener gets an overflow error. */

@@ -2,7 +2,7 @@
 /* Converts between hostPort mappings and the elements of their nftables maps. */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/hostport.h"
+#include "io/ruleset/ruleset.h"
 
 #include "base/vec.h"
 

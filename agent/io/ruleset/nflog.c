@@ -10,7 +10,6 @@
 #include <sys/socket.h>
 
 #include "io/netlink/netlink.h"
-#include "io/ruleset/schema.h"
 
 enum { NFLOG = NFNL_SUBSYS_ULOG << 8, DATAGRAMS_MAX = 64 /* in one call */ };
 

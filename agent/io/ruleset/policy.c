@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Keeps the maps that lead from each pod's host veth to its policy chains. */
-#include "io/ruleset/policy.h"
+#include "io/ruleset/private.h"
 
 #include <stdlib.h>
 #include <string.h>

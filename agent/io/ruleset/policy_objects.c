@@ -3,7 +3,7 @@
  * it has one. */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/policy.h"
+#include "io/ruleset/private.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +13,7 @@
 #include "base/xalloc.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
-#include "io/ruleset/elements.h"
+#include "io/ruleset/ruleset.h"
 
 /* Chains and interval sets are always written as a whole, and are compared by a digest. */
 enum form { CHAIN, ELEMENTS, RANGES, COUNTER };
@@ -113,7 +113,7 @@ static void drop_uses(struct nft_objects *objects, struct nft_object_list *uses)
 	*uses = (struct nft_object_list){ 0 };
 }
 
-/* Records the objects that a rule uses. The rule's comment lists their names (policy.h). */
+/* Records the objects that a rule uses. The rule's comment lists their names (private.h). */
 static void add_uses(struct nft_objects *objects, struct nft_object *chain, const char *comment)
 {
 	char copy[NFT_COMMENT_MAX + 1], *rest = copy;

@@ -17,7 +17,7 @@
 #include <netinet/icmp6.h>
 #include <string.h>
 
-#include "io/ruleset/schema.h"
+#include "io/ruleset/ruleset.h"
 #include "weft/net.h"
 
 /* ---- conditions. A row exists while all of its conditions hold. */

@@ -2,7 +2,7 @@
 /* Turns a chain of the core's compiled policy into nftables rules. */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/policy.h"
+#include "io/ruleset/private.h"
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>

@@ -13,11 +13,7 @@
 #include "io/firewall/firewall.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
-#include "io/ruleset/diff.h"
-#include "io/ruleset/elements.h"
-#include "io/ruleset/hostport.h"
-#include "io/ruleset/policy.h"
-#include "io/ruleset/schema.h"
+#include "io/ruleset/private.h"
 #include "log/log.h"
 
 /* ---- committing without notifications */

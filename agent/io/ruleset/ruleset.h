@@ -22,14 +22,211 @@
  *
  * A pass also attends to other programs' forward chains (firewall/firewall.h).
  */
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
 #include "base/bytes.h"
 #include "base/err.h"
 #include "core/api/action.h"
 #include "core/api/event.h"
 #include "core/api/k8s_objects.h"
+#include "core/api/ruleset.h"
 #include "core/api/types.h"
 #include "io/netlink/netlink.h"
-#include "io/ruleset/schema.h"
+#include "io/nft/nft.h"
+
+/* ---- schema.c */
+
+/*
+ * Describes the objects of table inet weft, and the settings that they depend on. rules.c lists the
+ * fixed ones. private.h has the objects that come and go.
+ */
+
+#define NFT_FLOWTABLE "fast"
+
+enum nft_set {
+	NFT_MEMBERS,  /* underlay addresses that may send VXLAN */
+	NFT_MEMBERS6, /* the same for IPv6 */
+	NFT_NO_VXLAN, /* members that require encryption, and so must not send VXLAN */
+	NFT_NO_VXLAN6,
+	NFT_NICS,      /* MACs that may send pods' packets without the tunnel */
+	NFT_ENCRYPTED, /* blocks that only WireGuard may carry */
+	NFT_ENCRYPTED6,
+	NFT_PODS,   /* host veth . address that it may send from */
+	NFT_OPENED, /* devices whose forwarding we switched on */
+	NFT_PORTS,  /* protocol . port where agents and tunnels listen */
+	/* Maps from the node's address . protocol . port to a pod's address . port. */
+	NFT_HOST_PORTS,
+	NFT_HOST_PORTS6,
+	NFT_PODS6, /* host veth . its pod's IPv6 address */
+	/* Maps from a host veth to its chain (private.h), for packets of the side that began a
+	 * flow and for answers. */
+	NFT_INGRESS,
+	NFT_EGRESS,
+	NFT_INGRESS_BACK,
+	NFT_EGRESS_BACK,
+	NFT_SETS
+};
+
+enum { NFT_MAPS = NFT_SETS - NFT_INGRESS };
+
+enum {
+	NFT_KEY_MAX = 44, /* with a map's data */
+};
+
+/* nft's numbers of types and of byte orders (its include/datatype.h); a concatenation has six bits
+ * for the type of each part. */
+enum {
+	TYPE_IPADDR = 7,
+	TYPE_IP6ADDR = 8,
+	TYPE_ETHER = 9,
+	TYPE_PROTO = 12,
+	TYPE_PORT = 13,
+	TYPE_IFNAME = 41,
+	TYPE_BITS = 6,
+};
+enum { ORDER_MIXED, ORDER_HOST, ORDER_NETWORK };
+
+/* The settings that rows depend on. */
+struct nft_settings {
+	char tunnel[IFNAME_LEN_MAX + 1];
+	uint16_t port;                  /* VXLAN's; 0: not known yet */
+	uint16_t peer_port;             /* TCP */
+	struct ip local_ip;             /* the underlay's; none: not known yet */
+	uint32_t underlay;              /* index of its device; 0: not known yet */
+	uint32_t node_ip;               /* in the range; 0: not known */
+	struct ip_prefix range, range6; /* the second has length 0 without IPv6 */
+	struct prefix48 prefix6;
+	const struct config *config;
+	bool peers_known;
+	uint32_t nic;    /* index of the device with direct routes; 0: none */
+	bool transports; /* there are WireGuard devices beside the tunnel, or should be */
+	uint16_t wg_ports[WG_DEVICES]; /* 0 without WireGuard */
+	bool flowtable;                /* make NFT_FLOWTABLE, without devices */
+	bool filtering;                /* some pod has a chain; ruleset.c finds this out */
+	bool host_ports;               /* some pod has a hostPort; ruleset.c sets this */
+	bool lacks[NFT_PARTS];         /* features.c sets this */
+};
+
+/* What happens to an element that the kernel has and nobody wants. */
+enum nft_extra {
+	NFT_EXTRA_REMOVED,
+	NFT_EXTRA_WAITS,   /* it stays until the peers are known */
+	NFT_EXTRA_ADOPTED, /* it is wanted from then on: the set is our memory across restarts */
+};
+
+struct nft_set_kind {
+	const char *name;
+	/* nft's own numbers, so that `nft list` can print it */
+	uint32_t key_type, key_len, key_order;
+	enum nft_extra extra;
+	unsigned when;  /* see nft_holds() */
+	uint32_t size;  /* at most so many elements; 0: the kernel lets the set grow */
+	uint32_t flags; /* NFT_SET_MAP: to verdicts, unless it has data */
+	uint32_t data_type, data_len;
+};
+
+struct nft_chain_kind {
+	const char *name;
+	const char *type; /* NULL: only jumped to */
+	uint32_t hook;
+	int32_t priority;
+	unsigned when; /* see nft_holds(); a chain's rules are left out with it */
+};
+
+extern const struct nft_set_kind nft_sets[NFT_SETS];
+extern const struct nft_chain_kind nft_chains[]; /* ends with a row without a name */
+extern const char *const nft_counters[DROP_REASONS];
+
+/* Do the conditions of a row hold? */
+bool nft_holds(const struct nft_settings *settings, unsigned when);
+/* Visits each wanted rule, in the order of its chain. */
+void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, void *arg);
+
+/* Sets all but `filtering`, `host_ports` and `lacks`. */
+void nft_settings_fill(struct nft_settings *settings, const struct forward *forward);
+
+/* The IPv6 address of a pod or node in the range; none without IPv6. */
+struct ip nft_ip6_of(const struct nft_settings *settings, uint32_t ip);
+bool nft_has_flowtable(const struct nft_settings *settings);
+/* Does this kernel end an offloaded flow when its route changes? */
+bool nft_offload_is_safe(void);
+
+/* ---- names and keys */
+
+/*
+ * Names the chains, sets and counters of network policy: "ingress_00c0ffee00c0ffee". A name is a
+ * role and the filter's id, so a restarted agent recognises what the kernel has.
+ */
+
+enum nft_role {
+	/* Chains, in the order of their maps. A chain of the filter makes two: for the packets of
+	 * the side that began a flow, and for those that come back. */
+	NFT_ROLE_INGRESS,
+	NFT_ROLE_EGRESS,
+	NFT_ROLE_INGRESS_BACK,
+	NFT_ROLE_EGRESS_BACK,
+	/* The same four without the rules of the Admin tier. A Pass in that tier continues here. */
+	NFT_ROLE_PASSED,
+	/* Sets, each followed by its IPv6 version. */
+	NFT_ROLE_PEERS = 2 * NFT_ROLE_PASSED,
+	NFT_ROLE_PEERS6,
+	NFT_ROLE_NAMED,
+	NFT_ROLE_NAMED6,
+	NFT_ROLE_RANGES,
+	NFT_ROLE_RANGES6,
+	/* Counters: of a policy, of a chain. */
+	NFT_ROLE_ALLOWED,
+	NFT_ROLE_REFUSED,
+	NFT_ROLES
+};
+
+struct nft_name {
+	enum nft_role role;
+	uint64_t id;
+};
+
+enum { NFT_NAME_SIZE = 32 };
+
+const char *nft_name_text(char text[static NFT_NAME_SIZE], struct nft_name name);
+/* Accepts only what nft_name_text() writes. */
+bool nft_name_parse(const char *text, struct nft_name *ret);
+bool nft_name_less(struct nft_name a, struct nft_name b);
+
+/* An object refers only to objects of a higher rank. A pod's chains have rank 0, the chains after a
+ * Pass have rank 1, and sets and counters have rank 2. */
+enum { NFT_RANKS = 3 };
+unsigned nft_role_rank(enum nft_role role);
+
+enum nft_role nft_role_of_map(const struct nft_set_kind *map);
+/* Returns the definition of a set with this role. The caller adds the name. */
+struct nft_set_kind nft_set_of_role(enum nft_role role);
+
+/* A key in our memory is the kernel's key and a tail. A map's tail is the chain's id, in 8 bytes.
+ * An interval set's is one byte: 1 if the address is the first one behind a range. */
+size_t nft_key_len(const struct nft_set_kind *set);
+#define NFT_CHAIN_OPEN UINT64_C(0)
+#define NFT_CHAIN_NONE UINT64_MAX /* no element, or one with a foreign verdict */
+/* For NFT_PODS and NFT_PODS6. */
+void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct ip ip);
+
+/* ---- what the kernel supports (features.c) */
+
+/*
+ * Finds out which optional parts of nftables a kernel has. The kernel rejects a whole transaction
+ * for one expression that it does not know, so ruleset.c asks here after a rejection.
+ */
+
+/* Both return true if they have changed settings->lacks. */
+bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings);
+bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings);
+
+/* Writes one sentence about what does not work and what to do, or "". A missing flowtable is not
+ * reported. */
+void nft_parts_describe(const bool lacks[NFT_PARTS], char *text, size_t size);
+
+/* ---- ruleset.c */
 
 struct log;
 struct nft;
@@ -172,3 +369,221 @@ struct nflog_refusal {
 /* Reads without waiting. If more is left, the descriptor stays readable. */
 void nflog_receive(struct netlink *nl,
 		   void (*visit)(void *arg, const struct nflog_refusal *refusal), void *arg);
+
+/* ---- diff.c */
+
+/*
+ * The table without its elements, as a sorted list that can be compared. nft_read_items() makes one
+ * from the kernel, nft_items_want() makes one from rules.c, and nft_items_put() turns their
+ * difference into messages.
+ *
+ * Each rule's comment ends with a hash of its expressions, so rules are compared by their comments.
+ * If one rule differs, all rules of its chain are replaced, and other chains stay as they are.
+ */
+
+/* In the order of their removal. */
+enum nft_item_kind {
+	NFT_ITEM_SET,
+	NFT_ITEM_CHAIN,
+	NFT_ITEM_FLOWTABLE,
+	NFT_ITEM_OBJECT,
+	NFT_ITEM_TABLE,
+	NFT_ITEM_KINDS
+};
+
+struct nft_item {
+	enum nft_item_kind kind;
+	/* 0, except for a rule, which has its chain's kind and name and is sorted by this */
+	uint32_t place;
+	uint32_t object_type; /* NFT_OBJECT_COUNTER, for example */
+	bool touched;         /* another program has written a rule in this chain */
+	char name[64];
+	char shape[NFT_COMMENT_MAX + 1]; /* its definition as text, or a rule's comment */
+};
+
+struct nft_items {
+	size_t n, cap;
+	struct nft_item *items;
+};
+
+struct nft_counts {
+	uint64_t packets[DROP_REASONS], bytes[DROP_REASONS];
+};
+
+void nft_items_add_object(struct nft_items *items, const char *name, uint32_t type);
+void nft_items_add_set(struct nft_items *items, const struct nft_set_kind *set);
+void nft_items_add_chain(struct nft_items *items, const struct nft_chain_kind *chain,
+			 uint32_t policy);
+
+void nft_items_want(struct nft_items *items, const struct nft_settings *settings);
+void nft_items_copy(struct nft_items *to, const struct nft_items *from);
+void nft_items_done(struct nft_items *items);
+
+struct nft_item *nft_items_find(const struct nft_items *items, enum nft_item_kind kind,
+				const char *name);
+/* Do both lists have this item, with the same definition? A chain's rules do not count. */
+bool nft_items_agree(const struct nft_items *a, const struct nft_items *b, enum nft_item_kind kind,
+		     const char *name);
+
+/* Reports each chain, set or other object in which `is` differs from `was`, unless it now matches
+ * `want`. An example is the fact "chain mine added" with the decision "removed". */
+typedef void (*nft_items_report)(void *arg, const char *fact, const char *decision);
+void nft_items_compare(const struct nft_items *was, const struct nft_items *is,
+		       const struct nft_items *want, nft_items_report report, void *arg);
+
+/* Appends the messages that turn `have` into `want`, which must come from these settings. New sets
+ * are empty, and new counters begin with `counts`. Both lists must live until the batch has run. */
+void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
+		   const struct nft_items *want, const struct nft_settings *settings,
+		   const struct nft_counts *counts);
+
+/* ---- netlink messages */
+
+/* Adds table inet weft to an empty list, and sorts it. The caller frees it after a failure, too. */
+int nft_read_items(struct netlink *nl, struct nft_items *items, struct err *err);
+
+/* Leaves the values of missing counters as they are. With `among_many` it asks for each counter by
+ * name, because a dump would include those of all policies. */
+int nft_read_counters(struct netlink *nl, bool among_many, struct nft_counts *counts,
+		      struct err *err);
+/* The counters of policies and their chains. The caller frees the array. */
+struct nft_policy_counter;
+int nft_read_policy_counters(struct netlink *nl, struct nft_policy_counter **ret, size_t *ret_n,
+			     struct err *err);
+
+/* `object_type` counts only for NFT_ITEM_OBJECT. */
+void nft_put_removal(struct netlink_batch *batch, enum nft_item_kind kind, const char *name,
+		     uint32_t object_type);
+void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t packets,
+		     uint64_t bytes);
+void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set);
+void nft_put_chain(struct netlink_batch *batch, const char *table,
+		   const struct nft_chain_kind *chain);
+/* Creates the flowtable without devices. */
+void nft_put_flowtable(struct netlink_batch *batch);
+
+/* ---- elements.c */
+
+/*
+ * The elements of one set of table inet weft: which are wanted, which the kernel has, and which
+ * have changed since the last transaction.
+ */
+
+/* ---- the hash table */
+
+/*
+ * One hash table holds both the wanted and the present elements of a set, so each costs only its
+ * key and one byte.
+ */
+
+/* An element's state. An element in state 0 does not exist. */
+enum {
+	NFT_KEY_WANTED = 1,
+	NFT_KEY_PRESENT = 2, /* the kernel has it, as far as we know */
+	NFT_KEY_MARKED = 4,  /* seen by the running dump, or part of the running transaction */
+};
+
+struct nft_keys {
+	size_t key_len;
+	size_t n, cap;
+	uint8_t *keys;
+	uint8_t *states;  /* by slot */
+	uint8_t seed[16]; /* random, because peers could choose addresses that collide */
+};
+
+void nft_keys_init(struct nft_keys *keys, size_t key_len);
+void nft_keys_done(struct nft_keys *keys);
+
+uint8_t nft_keys_get(const struct nft_keys *keys, const void *key);
+/* Adds, changes or, with state 0, removes. Adding and removing move other elements. */
+void nft_keys_set(struct nft_keys *keys, const void *key, uint8_t state);
+/* Replaces each state by what `change` returns. */
+void nft_keys_map(struct nft_keys *keys,
+		  uint8_t (*change)(void *arg, const uint8_t *key, uint8_t state), void *arg);
+
+/* ---- one set */
+
+struct nft_elements {
+	const struct nft_set_kind *set; /* borrowed */
+	struct nft_keys keys;
+	/* The keys that may need a message. `all` is set instead if there are too many to list. */
+	size_t n_changed, cap_changed;
+	uint8_t *changed;
+	bool all;
+};
+
+void nft_elements_init(struct nft_elements *elements, const struct nft_set_kind *set);
+void nft_elements_done(struct nft_elements *elements);
+
+/* Returns true if this changes whether the key is wanted. */
+bool nft_elements_want(struct nft_elements *elements, const void *key, bool wanted);
+void nft_elements_want_none(struct nft_elements *elements);
+/* Makes the next transaction look at each key, also at those that were kept. */
+void nft_elements_review(struct nft_elements *elements);
+
+/* The caller has added the key to the kernel's set. */
+void nft_elements_note_added(struct nft_elements *elements, const void *key);
+/* Call it when the kernel's set is gone or will be recreated. With `keep`, all its elements become
+ * wanted. */
+void nft_elements_note_empty(struct nft_elements *elements, bool keep);
+
+/* Reads the kernel's set, and reports what another program did to it: "10.1.2.3 deleted from set
+ * members", "restored". Returns 1 if the set must be recreated, for an element without a key. */
+typedef void (*nft_elements_report)(void *arg, const char *fact, const char *decision);
+int nft_elements_read(struct nft_elements *elements, struct netlink *nl, nft_elements_report report,
+		      void *arg, struct err *err);
+
+/* Appends the additions (NFT_MSG_NEWSETELEM) or the removals (NFT_MSG_DELSETELEM) to a transaction.
+ * Call nft_elements_settle() when it has succeeded or failed. */
+void nft_elements_put(struct nft_elements *elements, struct netlink_batch *batch, uint16_t what);
+void nft_elements_settle(struct nft_elements *elements, bool committed);
+
+/* May visit an element twice. key is NULL for one that has none of the set's length, such as `*`.
+ * A missing set is empty. Keys are as schema.c describes them. */
+typedef void (*nft_key_visit)(void *arg, const uint8_t *key);
+int nft_read_elements(struct netlink *nl, const struct nft_set_kind *set, nft_key_visit visit,
+		      void *arg, struct err *err);
+
+/* Collects elements into messages. No other message may be added to the batch meanwhile. */
+struct nft_list {
+	struct netlink_batch *batch;
+	uint16_t what; /* NFT_MSG_NEWSETELEM or NFT_MSG_DELSETELEM */
+	const struct nft_set_kind *set;
+	struct nlmsghdr *message;
+	struct nlattr *nest;
+};
+
+/* Takes the key as schema.c describes it. */
+void nft_put_element(struct nft_list *list, const uint8_t *key);
+
+/* ---- interval sets */
+
+/*
+ * The content of an interval set, for policy_objects.c. It never changes under the set's name, so
+ * it is written whole and compared by a digest.
+ */
+
+uint64_t nft_ranges_digest(const struct nft_set_kind *kind, const struct filter_set *set);
+int nft_ranges_read(struct netlink *nl, const struct nft_set_kind *kind, uint64_t *ret_digest,
+		    struct err *err);
+/* The kernel's set must be empty. */
+void nft_ranges_put(struct netlink_batch *batch, const struct nft_set_kind *kind,
+		    const struct filter_set *set);
+
+/* ---- hostport.c */
+
+/*
+ * The part of table inet weft that maps hostPorts: one map for each family, which the rules
+ * in rules.c use. All of it exists only while a pod has a port. A connection's first packet pays
+ * one lookup.
+ *
+ * A key names an address, so a port without hostIP has an element for each address of the node.
+ * `fib daddr type local` would be shorter, but with IPVS every Service is local.
+ */
+
+/* `maps` points to NFT_HOST_PORTS, which NFT_HOST_PORTS6 follows. */
+void nft_ports_want(struct nft_elements *maps, const struct port_mappings *mappings);
+/* Fills NFT_PORTS with the ports of agents and tunnels. That set always exists. */
+void nft_ports_want_own(struct nft_elements *set, const struct nft_settings *settings);
+/* The kernel's elements, sorted. The caller frees them, after a failure too. */
+int nft_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err);

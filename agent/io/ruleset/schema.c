@@ -2,7 +2,7 @@
 /* Derives the table's settings from the desired state, and formats its names and keys. */
 #include <netinet/in.h> /* before the kernel's own */
 
-#include "io/ruleset/schema.h"
+#include "io/ruleset/ruleset.h"
 
 #include <inttypes.h>
 #include <linux/netfilter/nf_tables.h>

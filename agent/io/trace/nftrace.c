@@ -10,11 +10,10 @@
 #include <stdio.h>
 
 #include "base/bytes.h"
-#include "io/firewall/eval.h"
+#include "io/firewall/firewall.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
-#include "io/ruleset/diff.h"
-#include "io/ruleset/schema.h"
+#include "io/ruleset/ruleset.h"
 
 /* ---- marking packets */
 

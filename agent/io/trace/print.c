@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "io/firewall/chain.h"
+#include "io/firewall/firewall.h"
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 

@@ -24,7 +24,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/firewall/eval.h"
+#include "io/firewall/firewall.h"
 #include "io/weave/private.h"
 
 #define LOCK "/run/xtables.lock"

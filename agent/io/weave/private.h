@@ -3,7 +3,7 @@
 /* The files of this folder share this header. Other folders use weave.h. */
 #include <stdbool.h>
 
-#include "io/netlink/rtnl.h"
+#include "io/netlink/netlink.h"
 #include "io/weave/weave.h"
 
 /* ---- rules of iptables as text (xt_rule.c) */

@@ -5,8 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "io/netlink/host.h"
-#include "io/netlink/rtnl.h"
+#include "io/netlink/netlink.h"
 #include "io/os/cni_install.h"
 #include "io/weave/private.h"
 

@@ -8,7 +8,7 @@
 #include "base/text.h"
 #include "weft/limits.h"
 #include "weft/net.h"
-#include "wire/cni/netconf.h"
+#include "wire/cni/private.h"
 #include "wire/util/json.h"
 
 #define COMMA ,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decodes DNS, bandwidth, port mappings and the lists of CHECK and GC (netconf.h). */
-#include "wire/cni/netconf.h"
+/* Decodes DNS, bandwidth, port mappings and the lists of CHECK and GC (private.h). */
+#include "wire/cni/private.h"
 
 #include <stdlib.h>
 #include <strings.h>

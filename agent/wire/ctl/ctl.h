@@ -16,12 +16,18 @@
  *   nflog.c    the kernel's reports of packets that a policy has refused
  */
 #include "base/arena.h"
+#include "base/bytes.h"
 #include "base/err.h"
+#include "base/event_ring.h"
 #include "core/api/action.h"
 #include "core/api/event.h"
+#include "core/api/k8s_objects.h"
+#include "core/api/metrics.h"
 #include "core/api/status.h"
 #include "weft/limits.h"
 #include "wire/cni/cni.h"
+
+/* ---- ctl.c */
 
 enum {
 	LOCAL_REQUEST_MAX = WEFT_CONFIG_MAX + 65536, /* stdin and the rest */
@@ -83,3 +89,111 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 				 struct arena *arena);
 /* The same for a request that `waits`. */
 struct bytes local_call_encode(const struct store_call *call, struct arena *arena);
+
+/* ---- metrics.c */
+
+/*
+ * The body of /metrics, in Prometheus' text format 0.0.4. daemon/metrics.c gathers the numbers, and
+ * core/api/metrics.h lists the families. Only the two histograms are kept here.
+ */
+
+enum { METRICS_BUCKETS = 10 };
+
+struct metrics_histogram {
+	uint64_t counts[METRICS_BUCKETS + 1]; /* not cumulative; the last is for +Inf */
+	uint64_t sum_us;
+};
+
+/* Starts zeroed, and is kept from one scrape to the next. */
+struct metrics {
+	struct metrics_histogram cni[REQUEST_CHECK + 1][2]; /* by command; failed, succeeded */
+	struct metrics_histogram rtt;
+};
+
+/* Ignores all but ADD, DEL and CHECK. */
+void metrics_count_request(struct metrics *metrics, enum request_type type, bool succeeded,
+			   uint64_t took_us);
+/* Formats the scrape, and adds the paths' round-trip times to their histogram. The text has no
+ * final newline, because http_encode() adds one. The arena must be unlimited. */
+const char *metrics_encode(struct metrics *metrics, const struct scrape *scrape, bool per_peer,
+			   struct arena *arena);
+
+/* ---- page_http.c */
+
+/*
+ * The HTTP of the page, for daemon/ctl.c: which file or document a browser asks for, whether it
+ * may have it, and the answer with its headers.
+ *
+ * A website in the operator's browser reaches 127.0.0.1, too. If it points a name of its own there,
+ * the Host header shows that name. If it uses the address, it cannot read the answer, but it could
+ * keep the agent asking the cluster: Sec-Fetch-Site (W3C Fetch Metadata) gives it away.
+ */
+
+struct page_file {
+	const char *path, *type;
+	struct bytes gzipped;
+	uint32_t tag;
+};
+
+/* Made by agent/page/embed.py, and linked into weftd alone. The last one has no path. */
+extern const struct page_file page_files[];
+
+enum page_asked {
+	PAGE_NOTHING, /* the path is not the page's */
+	PAGE_FILE,
+	PAGE_STATUS,
+	PAGE_NODES,
+	PAGE_EVENTS,
+	/* Refusals */
+	PAGE_FOREIGN, /* another host, or another website */
+	PAGE_BAD_QUERY,
+	PAGE_BUSY,
+};
+
+struct page_request {
+	enum page_asked asked;
+	const struct page_file *file; /* FILE */
+	uint32_t first_row;           /* NODES */
+	bool outline;                 /* NODES */
+	bool has_tag;                 /* the request has If-None-Match */
+	uint32_t tag;
+};
+
+/* `head` is the header of a GET or HEAD request. `loopback` is true for a client on this host. */
+struct page_request page_http_decode(struct bytes head, bool loopback,
+				     const struct page_file *files);
+/* Builds the response in the arena. `json` is the content if a document was requested. `body` is
+ * false for HEAD. */
+struct bytes page_http_encode(const struct page_request *request, struct bytes json, bool body,
+			      struct arena *arena);
+
+/* ---- page_json.c */
+
+/*
+ * The three documents that the page reads; agent/page/ is their only reader. Every local user may
+ * ask for them, so they name no pod. They hold no age and no counter: a document stays the same
+ * while the cluster does, and the browser need not load it again.
+ *
+ * Each is written into a buffer of PAGE_JSON_MAX. Lists end with the last item that fits.
+ */
+
+enum { PAGE_JSON_MAX = 64 << 10, PAGE_EVENTS_MAX = 40 };
+
+/* `answer` must be the answer to a QUERY_CACHED request. */
+void page_json_status(struct writer *json, const struct answer *answer);
+/* Above OVERVIEW_ROWS nodes, `outline` selects a short form for the page's top level: all faults, a
+ * sample of the reachable paths, and the blocks of the fullest nodes. */
+void page_json_nodes(struct writer *json, const struct answer *answer, bool outline);
+/* `event_ring` may be NULL. `offset_ms` turns its instants into Unix time. */
+void page_json_events(struct writer *json, const struct event_ring *event_ring, int64_t offset_ms);
+
+/* ---- nflog.c */
+
+/*
+ * Reads the flow from the first bytes of a refused packet, for the log. Any pod or host may have
+ * written them.
+ */
+
+/* Set `answer` for a reply packet: its addresses are then swapped. Returns false if the IP header
+ * is incomplete. The port is 0 if the protocol has none, or if these bytes do not include it. */
+bool packet_flow(struct bytes packet, bool answer, struct flow *ret);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Formats samples and histograms in the text format of Prometheus. */
-#include "wire/ctl/metrics.h"
+#include "wire/ctl/ctl.h"
 
 #include <stdio.h>
 #include <stdlib.h>

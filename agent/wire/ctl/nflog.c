@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses the IP header and the ports of a packet that the kernel has logged. */
-#include "wire/ctl/nflog.h"
+#include "wire/ctl/ctl.h"
 
 enum { HOP_BY_HOP = 0, ROUTING = 43, FRAGMENT = 44, OPTIONS = 60 }; /* RFC 8200 section 4 */
 

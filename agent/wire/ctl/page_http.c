@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Routes the web page's HTTP requests, checks their origin, and builds the responses. */
-#include "wire/ctl/page_http.h"
+#include "wire/ctl/ctl.h"
 
 #include <inttypes.h>
 #include <strings.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Writes the web page's JSON documents directly into a buffer of fixed size. */
-#include "wire/ctl/page_json.h"
+#include "wire/ctl/ctl.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

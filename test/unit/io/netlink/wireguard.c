@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The size of a message. The kernel refuses each, because it names no family; test/vm has more. */
-#include "io/netlink/wireguard.h"
+#include "io/netlink/netlink.h"
 
 #include "check.h"
 

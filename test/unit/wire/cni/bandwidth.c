@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/cni/netconf.h"
+#include "wire/cni/private.h"
 
 #include "base/xalloc.h"
 

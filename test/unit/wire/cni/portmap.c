@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* portMappings as runtimes write them, and as they should not (CFG9 and CFG10 of the notes). */
-#include "wire/cni/netconf.h"
+#include "wire/cni/private.h"
 
 #include "base/text.h"
 #include "core/api/k8s_objects.h"

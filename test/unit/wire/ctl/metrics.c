@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The text of /metrics. test/rig/status/test_metrics.py checks that real numbers reach it. */
-#include "wire/ctl/metrics.h"
+#include "wire/ctl/ctl.h"
 
 #include "check.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/ctl/nflog.h"
+#include "wire/ctl/ctl.h"
 
 #include "check.h"
 #include "packets.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/ctl/page_http.h"
+#include "wire/ctl/ctl.h"
 
 #include <stdio.h>
 #include <string.h>

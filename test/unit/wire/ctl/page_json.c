@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/ctl/page_json.h"
+#include "wire/ctl/ctl.h"
 
 #include <stdlib.h>
 

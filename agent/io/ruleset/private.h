@@ -10,9 +10,7 @@
  * same way, a pod without chains stays open.
  */
 #include "core/api/ruleset.h"
-#include "io/ruleset/diff.h"
-#include "io/ruleset/elements.h"
-#include "io/ruleset/schema.h"
+#include "io/ruleset/ruleset.h"
 
 /* ---- the rules of one chain (rules_policy.c) */
 

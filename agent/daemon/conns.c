@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Joins each TCP connection to another agent (io/os/tcp.h) with its codec (wire/peer/framing.h).
+ * Joins each TCP connection to another agent (io/os/tcp.h) with its codec (wire/peer/peer.h).
  * Received bytes become events, and the core's messages become bytes. The core knows a connection
  * only by its id.
  */

@@ -2,7 +2,7 @@
 #pragma once
 /* The state of conns.c. It has a header only so that the unit test can look at it. */
 #include "daemon/daemon.h"
-#include "wire/peer/framing.h"
+#include "wire/peer/peer.h"
 
 /* One connection with another agent, by the number that the core knows it by. */
 struct agent_conn {

@@ -40,8 +40,7 @@
 #include "io/os/unix_server.h"
 #include "log/log.h"
 #include "wire/ctl/ctl.h"
-#include "wire/peer/framing.h"
-#include "wire/peer/identity.h"
+#include "wire/peer/peer.h"
 #include "wire/util/http.h"
 
 /*

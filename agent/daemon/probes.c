@@ -2,7 +2,7 @@
 /* Sends and receives the UDP datagrams with which the core tests the paths to other nodes. */
 #include "daemon/daemon.h"
 
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 /* The core's clock has milliseconds, which is too coarse for a round trip. This stamp may wrap,
  * because only differences are used. */

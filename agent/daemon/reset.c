@@ -25,7 +25,7 @@
 #include "io/os/wal.h"
 #include "weft/migration.h"
 #include "weft/paths.h"
-#include "wire/disk/records.h"
+#include "wire/disk/disk.h"
 
 enum { WATCH_S = 2 };
 

@@ -16,7 +16,7 @@
 #include "base/xalloc.h"
 #include "io/netlink/netlink.h"
 #include "io/os/resolver.h"
-#include "wire/peer/peers_file.h"
+#include "wire/peer/peer.h"
 
 enum { MISSING_AGAIN_MS = 5000, NAMES_AGAIN_MS = 30000, FILE_AGAIN_MS = 1000 };
 

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "core/ledger/ledger.h"
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 #define BACKUP "ledger-backup"
 #define FRESH  BACKUP ".new"

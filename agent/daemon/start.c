@@ -21,7 +21,7 @@
 #include "io/os/instance_lock.h"
 #include "io/weave/weave.h"
 #include "weft/version.h"
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 /* ---- locks */
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Joins the log files (io/os/wal.h) with their codec (wire/disk/records.h). At the start, it
+ * Joins the log files (io/os/wal.h) with their codec (wire/disk/disk.h). At the start, it
  * replays each record to the core as EVENT_SAVED. Later it encodes and writes the records of
  * ACTION_STORE. A damaged log is renamed, and the agent starts without it.
  */
@@ -12,7 +12,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/os/wal.h"
-#include "wire/disk/records.h"
+#include "wire/disk/disk.h"
 
 struct agent_wal {
 	struct store store;

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "io/os/loop.h"
-#include "wire/peer/framing.h"
+#include "wire/peer/peer.h"
 
 #define LEADER_IP UINT32_C(0xc6138001) /* for benchmarks (RFC 2544) */
 

@@ -8,8 +8,8 @@
 
 #include "base/vec.h"
 #include "core/private.h"
-#include "wire/disk/records.h"
-#include "wire/peer/codec.h"
+#include "wire/disk/disk.h"
+#include "wire/peer/peer.h"
 
 #define SECRET   "1111111111111111111111111111111111111111111111111111111111111111"
 #define FIRST_IP UINT32_C(0xc6120001) /* 198.18.0.1: for benchmarks (RFC 2544) */

@@ -8,9 +8,7 @@
  * dialled, and agree with every PING. Messages take no time, and stores never fail.
  */
 #include "core/private.h"
-#include "wire/peer/framing.h"
-#include "wire/peer/identity.h"
-#include "wire/peer/keyring.h"
+#include "wire/peer/peer.h"
 
 enum { STAGE_CORES = 5, STAGE_PORT = 6785, STAGE_OUTSIDE = MEMBERS_MAX };
 

@@ -3,7 +3,7 @@
  * member DEAF hears nobody. */
 #include "core/diag/private.h"
 #include "stage.h"
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 enum { DEAF = 400, EVENTS = 20, STRIDE = 7919 /* a prime: scatters the samples evenly */ };
 

@@ -3,7 +3,7 @@
  * bounded, broken stays broken.
  *
  * Input: u8 how | u8 size of pieces | the stream. Odd `how`: a good preamble has come already. */
-#include "wire/peer/framing.h"
+#include "wire/peer/peer.h"
 
 #include <stdlib.h>
 

@@ -3,7 +3,7 @@
  * larger.
  *
  * Input: the whole payload. */
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Any file gives a sentence, or addresses that survive being written and read again. */
-#include "wire/peer/peers_file.h"
+#include "wire/peer/peer.h"
 
 enum { MAX = 4 };
 

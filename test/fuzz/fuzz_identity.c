@@ -2,7 +2,7 @@
 /* The identity file: what is taken comes back byte for byte.
  *
  * Input: the file. It is also tried with a checksum that is right, to get behind that check. */
-#include "wire/peer/identity.h"
+#include "wire/peer/peer.h"
 
 #include <stdlib.h>
 

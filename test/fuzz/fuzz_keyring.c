@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Any file gives one to four different keys, or a sentence. */
-#include "wire/peer/keyring.h"
+#include "wire/peer/peer.h"
 
 #include <sodium.h>
 

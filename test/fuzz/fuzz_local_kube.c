@@ -4,7 +4,7 @@
  *
  * Input: one framed request without its length. */
 #include "wire/ctl/ctl.h"
-#include "wire/disk/configmap.h"
+#include "wire/disk/disk.h"
 
 #include "wire_messages.h"
 

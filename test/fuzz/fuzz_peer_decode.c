@@ -2,7 +2,7 @@
 /* The body of every type of message: what is taken is within bounds and survives being passed on.
  *
  * Input: u8 which type | body. */
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 #include <stdlib.h>
 

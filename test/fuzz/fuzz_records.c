@@ -4,7 +4,7 @@
  * Input: u8 file and how | the rest. Bits 0, 1 and 3: which file. Bit 2 clear: the rest is the
  * file, as it is. Set: the rest is bodies, u8 type | u16 length | body, which get a header and good
  * CRCs, so that the decoders behind the CRC are reached. */
-#include "wire/disk/records.h"
+#include "wire/disk/disk.h"
 
 #include <stdlib.h>
 

@@ -7,11 +7,8 @@
 #include <string.h>
 
 #include "proto/local.pb-c.h"
-#include "wire/disk/configmap.h"
-#include "wire/disk/records.h"
-#include "wire/peer/codec.h"
-#include "wire/peer/framing.h"
-#include "wire/peer/identity.h"
+#include "wire/disk/disk.h"
+#include "wire/peer/peer.h"
 
 #include "cni_configs.h"
 #include "conns.h"

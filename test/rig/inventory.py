@@ -19,7 +19,7 @@ LINK = ("ifname", "ifalias", "address", "mtu", "txqlen", "flags")
 
 def read_log(node):
     """(type, container id, interface, address, the rest) of each record about a pod. This is a
-    second reader of wire/disk/records.h, so that the agent is not its own witness."""
+    second reader of wire/disk/disk.h, so that the agent is not its own witness."""
     try:
         with open(node.root("/run/weft/pods.log"), "rb") as f:
             data = f.read()

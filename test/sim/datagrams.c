@@ -10,7 +10,7 @@
 #include "net_conn.h"
 #include "node.h"
 #include "plan.h"
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 #include "wireguard.h"
 
 enum { POLL_MS = 250, TUNNEL_HEADERS = 50, WG_HEADERS = 60 };

@@ -9,7 +9,7 @@
 #include "base/xalloc.h"
 #include "checker.h"
 #include "node.h"
-#include "wire/disk/records.h"
+#include "wire/disk/disk.h"
 
 static void file_clear(struct disk_file *file)
 {

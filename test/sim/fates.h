@@ -6,7 +6,7 @@
  */
 #include "disk.h"
 #include "plan.h"
-#include "wire/peer/identity.h"
+#include "wire/peer/peer.h"
 
 struct node_fate {
 	bool log_rotted, run_lost; /* with both, a node cannot know its newest block */

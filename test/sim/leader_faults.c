@@ -5,7 +5,7 @@
 #include "core/private.h"
 #include "faults.h"
 #include "script.h"
-#include "wire/disk/records.h"
+#include "wire/disk/disk.h"
 
 enum { NODES_MAX = 20 }; /* for the faults that take minutes */
 

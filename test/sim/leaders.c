@@ -7,7 +7,7 @@
 #include "random.h"
 #include "script.h"
 #include "watch.h"
-#include "wire/disk/records.h"
+#include "wire/disk/disk.h"
 
 enum { LOST_MS = 680000 }; /* nobody suspects in its first minute */
 

@@ -5,7 +5,7 @@
 #include "inspect.h"
 #include "net_conn.h"
 #include "node.h"
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 void liar_rewrite(struct node *liar, liar_rewrite_fn *rewrite, void *context)
 {

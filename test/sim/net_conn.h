@@ -3,7 +3,7 @@
 /* Shared by the parts of the network alone: net_table.c (connections, cuts), net_bytes.c (streams),
  * network.c (actions of a core). */
 #include "network.h"
-#include "wire/peer/framing.h"
+#include "wire/peer/peer.h"
 
 enum end_state { END_NONE, END_CONNECTING, END_OPEN, END_GONE };
 

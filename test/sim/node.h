@@ -10,8 +10,7 @@
 #include "fates.h"
 #include "kernel.h"
 #include "liar.h"
-#include "wire/peer/identity.h"
-#include "wire/peer/keyring.h"
+#include "wire/peer/peer.h"
 #include "work.h"
 #include "world.h"
 

@@ -2,7 +2,7 @@
 /* Two ends of a connection between agents, and a cable between them that can flip one bit. */
 #pragma once
 
-#include "wire/peer/framing.h"
+#include "wire/peer/peer.h"
 
 #define KEY_OF(digits) digits digits digits digits "\n"
 #define KEY_A          KEY_OF("aaaaaaaaaaaaaaaa")

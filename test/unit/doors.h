@@ -11,7 +11,7 @@
 #include "ledgers.h"
 #include "record_copy.h"
 #include "want_lists.h"
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 enum { DOOR_SELF = 5, DOOR_MEMBERS_MAX = 16, DOOR_ALL_STORES = (1 << STORE_FILE_COUNT) - 1 };
 

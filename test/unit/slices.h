@@ -5,7 +5,7 @@
 
 #include "core/private.h"
 #include "neighbours.h"
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 static struct door door;
 static struct arena scratch;

@@ -7,10 +7,10 @@
 #include "base/arena.h"
 #include "base/prng.h"
 #include "core/api/message.h"
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
+#include "wire_queries.h"
 #include "wire_random.h"
 #include "wire_slices.h"
-#include "wire_queries.h"
 #include "wire_watches.h"
 
 static inline void random_uid(struct prng *prng, struct uid *uid)

@@ -13,7 +13,7 @@
 struct config {
 	/* The operator chooses these. */
 	char name[NAME_LEN_MAX + 1];
-	char cluster_name[64]; /* peers must have the same (wire/peer/framing.h) */
+	char cluster_name[64]; /* peers must have the same (wire/peer/peer.h) */
 	char node_ref[NODE_REF_MAX + 1];
 	struct prefix range;
 	bool direct;               /* --direct=auto */

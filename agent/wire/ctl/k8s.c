@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "weft/limits.h"
 #include "wire/ctl/private.h"
-#include "wire/disk/configmap.h"
+#include "wire/disk/disk.h"
 #include "wire/k8s/fields.h"
 #include "wire/k8s/objects.h"
 #include "wire/util/protobuf.h"

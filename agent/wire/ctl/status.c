@@ -6,7 +6,7 @@
 #include "core/api/explanation.h"
 #include "core/api/query_result.h"
 #include "wire/ctl/private.h"
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 #include "wire/util/protobuf.h"
 
 /* These format addresses into the arena. An unknown address becomes "". */

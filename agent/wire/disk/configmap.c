@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes and decodes the ledger for its ConfigMap in Kubernetes (configmap.h). */
-#include "wire/disk/configmap.h"
+/* Encodes and decodes the ledger for its ConfigMap in Kubernetes. */
+#include "wire/disk/disk.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -9,8 +9,8 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "wire/peer/codec.h"
 #include "wire/peer/fields.h"
+#include "wire/peer/peer.h"
 
 enum {
 	FORMAT = 1,

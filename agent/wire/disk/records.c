@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes and decodes the records of the logs, and detects damaged files (records.h). */
-#include "wire/disk/records.h"
+/* Encodes and decodes the records of the logs, and detects damaged files. */
+#include "wire/disk/disk.h"
 
 #include <assert.h>
 #include <errno.h>
 
 #include "base/crc32c.h"
 #include "wire/k8s/objects.h"
-#include "wire/peer/codec.h"
 #include "wire/peer/fields.h"
+#include "wire/peer/peer.h"
 
 enum {
 	FORMAT = 1,   /* a build with the next format must still read this one (protocol.md 2.9) */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The tables of all messages but the ledger's, which are in ledger.c. fields.h explains a row. */
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 #include <assert.h>
 

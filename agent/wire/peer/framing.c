@@ -2,14 +2,13 @@
 /* A frame carries one message (protocol.md 2.4): u32 length of the rest, big-endian | u8 type | u8
  * flags | protobuf. Flag 1 is "critical"; the others are sent as 0 and ignored. With a key the rest
  * is one message of a secretstream, and the length is its associated data. */
-#include "wire/peer/framing.h"
+#include "wire/peer/peer.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "wire/peer/codec.h"
 
 enum {
 	LENGTH_LEN = 4,

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs the handshake of a connection (handshake.h). Each side first sends this preamble, with
+/* Runs the handshake of a connection. Each side first sends this preamble, with
  * big-endian numbers:
  *
  *	magic 8 | lowest version 4 | highest version 4 | 4 x (key id 8 | cluster tag 8) | random 16
  *
  * A side with fewer keys repeats them. Noise's messages have no payload, so their lengths are fixed
  * and are not sent. */
-#include "wire/peer/handshake.h"
+#include "wire/peer/peer.h"
 
 #include <errno.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Derives the keys and ids of an agent, and encodes its identity file (identity.h). */
-#include "wire/peer/identity.h"
+/* Derives the keys and ids of an agent, and encodes its identity file. */
+#include "wire/peer/peer.h"
 
 #include <assert.h>
 #include <endian.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses the secret file, and derives each key and its public id (keyring.h). */
-#include "wire/peer/keyring.h"
+/* Parses the secret file, and derives each key and its public id. */
+#include "wire/peer/peer.h"
 
 #include <errno.h>
 #include <sodium.h>

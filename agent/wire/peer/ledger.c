@@ -6,8 +6,8 @@
  */
 #include <assert.h>
 
-#include "wire/peer/codec.h"
 #include "wire/peer/fields.h"
+#include "wire/peer/peer.h"
 
 SAME_NUMBER(PEER_ATTACHED, WEFT__PEER__PEER_STATUS__PS_ATTACHED);
 SAME_NUMBER(PEER_LEFT, WEFT__PEER__PEER_STATUS__PS_LEFT);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The Noise handshake (noise.h). Section numbers are those of the Noise specification. */
-#include "wire/peer/noise.h"
+/* The Noise handshake. Section numbers are those of the Noise specification. */
+#include "wire/peer/peer.h"
 
 #include <sodium.h>
 

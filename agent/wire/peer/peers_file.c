@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses and writes a list of peers' addresses (peers_file.h). */
-#include "wire/peer/peers_file.h"
+/* Parses and writes a list of peers' addresses. */
+#include "wire/peer/peer.h"
 
 #include <errno.h>
 

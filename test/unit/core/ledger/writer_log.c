@@ -3,7 +3,7 @@
  * agent cannot have written is not believed. */
 #include "core/ledger/private.h"
 #include "leaders.h"
-#include "wire/disk/records.h"
+#include "wire/disk/disk.h"
 
 /* What every complete value in the log is, by its write. */
 struct chosen {

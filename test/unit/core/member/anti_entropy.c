@@ -3,7 +3,7 @@
 #include "core/member/private.h"
 
 #include "neighbours.h"
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 static void ping(struct door *door, uint32_t conn, uint64_t version)
 {

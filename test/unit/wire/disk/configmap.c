@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The ledger in the shared store: it comes back whole, or not at all. */
-#include "wire/disk/configmap.h"
+#include "wire/disk/disk.h"
 
 #include <errno.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Logs: there and back, and whatever is cut or flipped gives a prefix or "lost", never anything
  * else. That is tried at every byte and every bit. */
-#include "wire/disk/records.h"
+#include "wire/disk/disk.h"
 #include "wire/k8s/objects.h"
 
 #include "base/crc32c.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Messages that a peer may not send, and those that it may, though this agent does not know
  * them. */
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 #include "check.h"
 #include "protobuf.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Messages survive the way there and back, and the bytes are what peer.proto says. */
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 #include "check.h"
 #include "wire_messages.h"

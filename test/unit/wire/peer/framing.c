@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One connection as bytes: preambles, frames in any pieces, and every way to be turned away. */
-#include "wire/peer/framing.h"
+#include "wire/peer/peer.h"
 
 #include "check.h"
 #include "conns.h"
-#include "wire/peer/codec.h"
 #include "wire_messages.h"
 
 static const uint64_t seed = 424242;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Identity: keys and hashes against published values, the file at every cut and flip. */
-#include "wire/peer/identity.h"
+#include "wire/peer/peer.h"
 
 #include "base/text.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/peer/keyring.h"
+#include "wire/peer/peer.h"
 
 #include "check.h"
 #include "conns.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The ledger's rows: columns agree, references stay inside, the future is refused. */
-#include "wire/peer/codec.h"
 #include "wire/peer/fields.h"
+#include "wire/peer/peer.h"
 
 #include "check.h"
 #include "protobuf.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* These tests fail when peer.proto or struct facts has a field that the codec lacks. */
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 #include "check.h"
 #include "proto/peer.pb-c.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The handshake against the four vectors that the Go module github.com/flynn/noise 1.1.0 publishes
  * for this suite (vectors.txt): three messages of the handshake and two after it. */
-#include "wire/peer/noise.h"
+#include "wire/peer/peer.h"
 
 #include <sodium.h>
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 #include "check.h"
 

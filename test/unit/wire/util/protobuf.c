@@ -4,7 +4,7 @@
 
 #include "core/api/types.h"
 #include "proto/peer.pb-c.h"
-#include "wire/peer/codec.h"
+#include "wire/peer/peer.h"
 
 #include "check.h"
 #include "protobuf.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * wire/disk holds the formats of all state that outlives an agent: the logs on the node (this
- * header), and the ledger in a ConfigMap of Kubernetes (configmap.h). It opens no file itself.
+ * wire/disk holds the formats of all state that outlives an agent: the logs on the node 
+ * (records.c), and the ledger in a ConfigMap of Kubernetes (configmap.c). It opens no file itself.
  *
  * Log records <-> bytes. A file begins with 8 bytes, magic and format version; then per record u32
  * length of the body | u8 type | body | u32 CRC-32C over length, type and body. A partial tail (an
@@ -12,8 +12,12 @@
  * io/os/wal.c reads whole files and hands them here at start; the simulator does the same.
  */
 #include "base/arena.h"
+#include "base/bytes.h"
 #include "base/err.h"
+#include "core/api/action.h"
 #include "core/api/record.h"
+
+/* ---- records.c */
 
 enum { WIRE_RECORDS_HEADER_LEN = 8, WIRE_RECORD_MAX = 1 << 19 };
 
@@ -42,3 +46,24 @@ void wire_records_done(struct wire_records *reader);
  * records returned so far; err says where. An empty file is END. Calls after END or LOST return the
  * same. The code EPROTONOSUPPORT means another version's file, which may be undamaged. */
 enum wire_records_result wire_records_next(struct wire_records *reader, struct record *ret);
+
+/* ---- configmap.c */
+
+/*
+ * The ledger as a ConfigMap of Kubernetes holds it (protocol.md 3.2). wire/ctl/ctl calls this.
+ *
+ *   head    one line of NAME=VALUE words. A later version may append words, or raise `format`.
+ *   value   u32 peers | u32 blocks | pieces, each u32 length | Rows of peer.proto
+ *
+ * Any node may have written either, so both are bounded here. The core checks the rows against
+ * the head's root.
+ */
+
+/* Both results are in the arena. */
+char *configmap_head_encode(const struct ledger_head *head, struct arena *arena);
+struct bytes configmap_value_encode(const struct rows *rows, struct arena *arena);
+
+int configmap_head_decode(const char *text, struct ledger_head *ret, struct err *err);
+/* The rows are in the arena, in the order in which they were given. */
+int configmap_value_decode(struct bytes value, struct arena *arena, struct rows *ret,
+			   struct err *err);

@@ -1,0 +1,331 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#pragma once
+/*
+ * wire/peer translates all that agents send to each other. Any peer may lie, so each length, count
+ * and number is bounded here, and the core gets only valid messages. Nothing here has a socket or a
+ * clock: the daemon, the simulator and the fuzzers all pass in bytes.
+ *
+ * A connection passes these modules, in this order:
+ *
+ *   handshake, noise   agree on the protocol version and a key, and prove both identities
+ *   framing            cuts the stream into frames, and decrypts them
+ *   codec, ledger      turn the body of a frame (proto/peer.proto) into a struct message
+ *   fields             reads the tables of those two; a new field is one more row there
+ *
+ * identity, keyring and peers_file read the files that an agent needs before it can connect.
+ */
+#include <sodium.h>
+
+#include "base/arena.h"
+#include "base/bytes.h"
+#include "base/err.h"
+#include "base/text.h"
+#include "core/api/message.h"
+#include "core/api/query_result.h"
+#include "core/api/types.h"
+
+/* ---- identity.c */
+
+/*
+ * The agent's identity: the identity file's bytes <-> struct, and the hashes by which other agents,
+ * and this one after a restart, recognise it (libsodium's BLAKE2b). Pure: random bytes and file
+ * contents come from the caller.
+ */
+
+/* Three 8-byte hashes (machine id, product uuid, primary MAC), compared one by one. Never sent. */
+struct binding {
+	uint8_t part[3][8];
+};
+
+struct identity {
+	uint8_t secret_key[32], public_key[32];
+	struct binding binding;
+	uint64_t incarnation;
+};
+
+/* Creates an identity from 32 random bytes. The caller must raise its incarnation from 0, and sync
+ * it to disk, before sending the first packet. */
+void identity_make(struct identity *ret, const uint8_t random[32], const struct binding *binding);
+struct sign_key identity_sign_key(const struct identity *identity);
+struct uid identity_uid(const uint8_t public_key[32]);
+/* Hashes the machine's own ids, without line ends. An empty one stays zero, and never counts as
+ * different. */
+struct binding identity_binding(struct bytes machine_id, struct bytes product_uuid,
+				struct bytes primary_mac);
+/* True if two of the three parts differ: the disk was cloned. If only one differs, the machine was
+ * repaired: a new NIC, a new board, a new machine id (protocol.md 2.1). */
+bool identity_is_clone(const struct binding *was, const struct binding *is);
+/* None without a valid machine id. Many boards have no product uuid, or all have the same. */
+struct machine_proof identity_machine_proof(const char *machine_id, const char *product_uuid);
+/* Identifies one lifetime of this node's kernel state. The id changes with a reboot, a new network
+ * namespace, or the loss of /run. */
+struct boot_id identity_boot(struct bytes kernel_boot_id, uint64_t netns_cookie,
+			     const uint8_t run_random[16]);
+
+/* The file: magic and format 8 | secret key 32 | public key 32 | binding 24 | incarnation 8 |
+ * CRC-32C 4. The file is replaced atomically. */
+enum { IDENTITY_FILE_MAX = 256 };
+size_t identity_encode(const struct identity *identity, uint8_t buf[static IDENTITY_FILE_MAX]);
+/* -EBADMSG when this is no identity file, is damaged or of another format. */
+int identity_decode(struct bytes file, struct identity *ret, struct err *err);
+
+/* ---- keyring.c */
+
+/*
+ * The cluster's secret file -> the keys of the handshake (protocol.md 2.3). The file has one key a
+ * line, the preferred one first:
+ *
+ *   64 hex digits           random bytes, as `weftctl secret` prints them
+ *   password:TEXT           12 characters or more; costs 64 MiB and a tenth of a second
+ *   none                    links without authentication
+ *
+ * Empty lines and lines that begin with '#' are ignored. An error names the line and never quotes
+ * it.
+ */
+
+struct keyring {
+	struct key_ids ids;
+	struct keyring_key {
+		uint8_t psk[32];
+		uint64_t cluster_tag; /* a keyed hash of the cluster's name */
+	} keys[KEY_IDS_MAX];          /* in the order of the ids */
+};
+
+/* The file that --auth=none stands for. */
+#define KEYRING_NONE "none"
+
+/* Leaves *ret alone on failure. */
+int keyring_decode(struct bytes file, const char *cluster_name, struct keyring *ret,
+		   struct err *err);
+
+/* ---- peers_file.c */
+
+/*
+ * A list of agents as text, for --peers-file and for the cache in the state directory. Each line
+ * has one address, with or without a port. '#' begins a comment.
+ */
+
+enum { ENDPOINTS_FILE_MAX = 1 << 20 };
+
+/* Checks all lines and stores the first `max` addresses. Returns their number, or -EINVAL. */
+int endpoints_decode(struct bytes file, uint16_t default_port, struct endpoint *ret, size_t max,
+		     struct err *err);
+/* `text` has room for n * TEXT_ENDPOINT_MAX bytes. */
+struct bytes endpoints_encode(const struct endpoint *endpoints, size_t n, char *text);
+
+/* ---- noise.c */
+
+/*
+ * The handshake Noise_XXpsk0_25519_ChaChaPoly_BLAKE2b (Noise Protocol Framework, revision 34), on
+ * libsodium's primitives. wire/peer/handshake calls it. Pure: the ephemeral key comes from the
+ * caller.
+ *
+ *   -> psk, e          the responder checks this by hashing alone
+ *   <- e, ee, s, es
+ *   -> s, se
+ *
+ * The sides write and read in turn. After a call that returned false the state is of no use. The
+ * state holds secrets: its owner wipes it.
+ */
+
+enum { NOISE_KEY_LEN = 32, NOISE_HASH_LEN = 64, NOISE_MESSAGES = 3, NOISE_OVERHEAD_MAX = 96 };
+
+struct noise_keys {
+	uint8_t psk[NOISE_KEY_LEN];
+	uint8_t secret[NOISE_KEY_LEN], public[NOISE_KEY_LEN]; /* the static pair */
+	uint8_t ephemeral[NOISE_KEY_LEN];                     /* random, for one handshake */
+};
+
+struct noise {
+	bool initiator;
+	uint8_t n_messages; /* written or read so far */
+	uint8_t curve_operations;
+	struct noise_keys own;
+	uint8_t their_ephemeral[NOISE_KEY_LEN], their_static[NOISE_KEY_LEN];
+	uint8_t chain[NOISE_HASH_LEN], hash[NOISE_HASH_LEN], key[NOISE_KEY_LEN]; /* ck, h, k */
+	uint64_t nonce;
+};
+
+void noise_init(struct noise *noise, bool initiator, const struct noise_keys *own,
+		struct bytes prologue);
+/* The length of the next message without its payload. */
+size_t noise_overhead(const struct noise *noise);
+/* `to` must be large enough. Returns false if the peer's key is a point of low order. */
+bool noise_write(struct noise *noise, struct bytes payload, struct writer *to);
+/* Returns false if the message is not authentic, or its payload does not fit. */
+bool noise_read(struct noise *noise, struct bytes message, struct writer *payload);
+/* After the last message: one key for each direction. */
+void noise_split(const struct noise *noise, uint8_t ret_send[static NOISE_KEY_LEN],
+		 uint8_t ret_receive[static NOISE_KEY_LEN]);
+
+/* ---- handshake.c */
+
+/*
+ * The beginning of a connection (protocol.md 2.3): both preambles, the choice of a key, then Noise.
+ * wire/peer/framing collects the bytes of each step and calls this. The state holds secrets: its
+ * owner wipes it.
+ */
+
+enum { WIRE_PREAMBLE_LEN = 96, WIRE_PROTOCOL_MIN = 2, WIRE_PROTOCOL_MAX = 2 };
+
+/* Borrowed for the call. */
+struct handshake_settings {
+	bool dialled;
+	const struct keyring *keyring; /* must not be empty */
+	const struct identity *identity;
+	struct {
+		uint8_t preamble[16], ephemeral[NOISE_KEY_LEN];
+	} random; /* from the system's generator, for this connection */
+};
+
+struct handshake {
+	bool dialled;
+	bool agreed;  /* both sides have chosen key_id */
+	bool trusted; /* the peer has proved that it has that key */
+	bool done;
+	uint64_t key_id;
+	struct keyring keyring; /* a copy: the secret may change meanwhile */
+	struct noise_keys own;
+	uint8_t preambles[2][WIRE_PREAMBLE_LEN]; /* the dialler's first: Noise's prologue */
+	struct noise noise;
+};
+
+/* Writes our preamble. */
+void handshake_begin(struct handshake *handshake, const struct handshake_settings *settings,
+		     struct writer *to);
+/* The length of what the other side must send next. */
+size_t handshake_wanted(const struct handshake *handshake);
+/* Checks the bytes that have arrived so far. Once handshake_wanted() bytes are there, this advances
+ * the handshake and writes our answer. */
+enum conn_fault handshake_read(struct handshake *handshake, struct bytes arrived, struct writer *to,
+			       struct err *err);
+
+/* ---- framing.c */
+
+/*
+ * One connection between two agents as bytes: the handshake, then frames, which are encrypted
+ * unless both sides chose `none`. This module does no I/O: bytes go in, messages and bytes to send
+ * come out. The agent feeds it from a socket, the simulator from its network, the fuzzers from
+ * random data.
+ *
+ * Life: wire_conn_init -> (feed, next)* -> wire_conn_done. After an error every further next()
+ * returns it again.
+ */
+
+enum {
+	WIRE_FRAME_MAX = 65536,
+	/* The limit before HELLO is low, because one host may open many connections. */
+	WIRE_GREETING_MAX = 4096,
+	WIRE_SEAL_LEN = crypto_secretstream_xchacha20poly1305_ABYTES,
+	WIRE_ENCODED_MAX = 4 + WIRE_FRAME_MAX + WIRE_SEAL_LEN,
+	WIRE_FRAME_ARENA_MAX = 1 << 20, /* a frame's decoded form never takes more */
+	/* A key then encrypts at most 64 MiB. With a PING every 3 s, it lasts less than an hour. */
+	WIRE_REKEY_FRAMES = 1024,
+};
+
+enum wire_conn_result {
+	WIRE_CONN_MORE,    /* more input is needed */
+	WIRE_CONN_SECURED, /* once: the handshake is done; messages may be sent */
+	WIRE_CONN_MESSAGE,
+	WIRE_CONN_BROKEN, /* a protocol error, described by `fault` and `err`; hang up */
+};
+
+struct wire_conn {
+	enum { WIRE_HANDSHAKE, WIRE_OPEN, WIRE_FAILED } state;
+	struct handshake handshake;     /* wiped when it is done */
+	uint8_t out[WIRE_PREAMBLE_LEN]; /* of the handshake, to be sent */
+	size_t out_len;
+	uint64_t key_id;   /* from SECURED on */
+	struct uid proven; /* the peer's authenticated uid; not set without a key */
+	bool greeted;      /* the peer's HELLO has arrived */
+	crypto_secretstream_xchacha20poly1305_state send, receive;
+	uint32_t n_sent;
+	uint8_t *in; /* owned; holds at most one frame, and grows as its bytes arrive */
+	size_t in_len, in_cap;
+	struct arena arena; /* of the message last returned */
+	enum conn_fault fault;
+	struct err err;
+};
+
+void wire_conn_init(struct wire_conn *conn, const struct handshake_settings *settings);
+void wire_conn_done(struct wire_conn *conn);
+
+/* Bytes of the handshake, often none. The caller must fetch and send them as soon as TCP is
+ * connected, and after each next() before it acts on the result. Valid until the next call of
+ * next(). */
+struct bytes wire_conn_output(struct wire_conn *conn);
+
+/* Returns the fault to report if the connection closes now. */
+enum conn_fault wire_conn_fault(const struct wire_conn *conn);
+
+/* Takes as many of these bytes as fit, at most one frame, and returns how many. Call next() until
+ * MORE, then feed again. A broken connection discards all bytes. */
+size_t wire_conn_feed(struct wire_conn *conn, struct bytes bytes);
+
+/* Forgets an unfinished frame, for a caller that hangs up. The last message stays valid. */
+void wire_conn_drop_input(struct wire_conn *conn);
+
+/* On MESSAGE *ret is valid until the next call of next(). On BROKEN conn->err says why, in one
+ * clause for a log line. */
+enum wire_conn_result wire_conn_next(struct wire_conn *conn, struct message *ret);
+
+/* Encode one message as one frame into buf (WIRE_ENCODED_MAX bytes are always enough). Returns its
+ * length. The core keeps messages below the frame limit; a larger one is a bug, and fails an
+ * assertion. */
+size_t wire_conn_encode(struct wire_conn *conn, const struct message *message, uint8_t *buf,
+			size_t cap);
+
+/* ---- codec.c */
+
+/* Returns true if this agent understands the type. */
+bool peer_knows(uint8_t type);
+/* Returns true if the type is sent with the critical flag, which makes a peer hang up if it does
+ * not understand the type. */
+bool peer_is_critical(enum message_type type);
+
+/* `type` must be known. Returns false and sets err for an invalid body. *ret points into the
+ * arena. */
+bool peer_decode(enum message_type type, struct bytes body, struct arena *arena,
+		 struct message *ret, struct err *err);
+/* The packed body in the arena. */
+struct bytes peer_encode(const struct message *message, struct arena *arena);
+
+/* The core signs, keeps and relays these two kinds of bodies as bytes. So it calls their codecs
+ * itself, and gets them in its settings. */
+extern const struct member_codec member_codec;
+extern const struct query_codec query_codec;
+
+/* These are in ledger.c. wire/disk uses rows_table too. One message holds at most FEED_PEERS_MAX
+ * peers and FEED_BLOCKS_MAX blocks. */
+extern const struct pb_table rows_table, feed_table, command_table, reply_table;
+
+/* One field of struct facts. It has the same name in MemberBody and in weftctl's JSON. */
+struct fact_field {
+	const char *name;
+	size_t offset, size, wire_offset;
+};
+
+extern const struct fact_field fact_fields[];
+extern const size_t n_fact_fields;
+
+enum { WG_PART_MAX = 4 + WG_DEVICES * (32 + 64 + 2) };
+
+/* The part of a member's record for encryption (protocol.md 3.13). Returns the length, which is 0
+ * if all is zero. A part is never refused, because the member's rule would be lost with it. */
+size_t wg_part_encode(const struct member_wg *part, uint8_t ret[static WG_PART_MAX]);
+struct member_wg wg_part_decode(struct bytes bytes);
+
+/*
+ * The datagrams that measure paths (protocol.md 2.13), big-endian:
+ *
+ *   key u64 | type u8 | via u8 | size u16 | stamp u32 | token u64 | sender 16 bytes | 0 u32 | zeros
+ *
+ * The key comes first, so that the socket's filter finds it. Only a probe has the zeros.
+ */
+
+enum { DATAGRAM_HEAD_LEN = 44 };
+
+/* Returns the length of the whole UDP payload. */
+size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAGRAM_HEAD_LEN]);
+/* `head` is the beginning of a payload of `len` bytes. Leaves the addresses and rtt_us at 0. */
+bool datagram_decode(struct bytes head, size_t len, struct datagram *ret);

@@ -117,6 +117,7 @@ static const struct field_rule {
 	{ FIELD(Election, state), .code_name = leader_state_name },
 	{ FIELD(Election, store), .code_name = ledger_store_name },
 	{ FIELD(Kernel, fast_path), .code_name = fast_path_name },
+	{ FIELD(Kernel, hints), .omitted = true },
 	{ FIELD(Peer, state), .code_name = liveness_name },
 	{ FIELD(Peer, connection), .code_name = peer_conn_name },
 	{ FIELD(Peer, path), .code_name = query_path_state_name },

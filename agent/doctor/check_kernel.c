@@ -97,7 +97,7 @@ const char *check_forward(struct doctor_ctx *ctx)
 				      .tunnel = WEFT_TUNNEL_NAME,
 				      .ranges = { ip_prefix_from4(ctx->range) } };
 	const char *reported = doctor_claim_fault(ctx, FAULT_FIREWALL);
-	char text[TEXT_LEN_MAX + 1] = "";
+	struct hint found = { 0 };
 	struct err err = { 0 };
 
 	if (!prefix48_is_none(options->config.v6_prefix))
@@ -105,10 +105,16 @@ const char *check_forward(struct doctor_ctx *ctx)
 			ip6_of_blocks(options->config.v6_prefix, ctx->range, ctx->range);
 	if (!ctx->status && ctx->why_no_rules)
 		return doctor_unseen(ctx, ctx->why_no_rules);
-	if (!ctx->status && firewall_inspect(&ctx->netfilter, &want, text, &err) < 0)
+	if (!ctx->status && firewall_inspect(&ctx->netfilter, &want, &found, &err) < 0)
 		return doctor_unseen(ctx, FMT_ERR(&err));
-	if (reported || *text)
-		doctor_add_hint(ctx, reported ? reported : text, effect);
+	if (reported)
+		doctor_add_hint(ctx, HINT_FOR_FIREWALL, reported, effect);
+	else if (*found.fact)
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("%s", found.fact),
+			.effect = effect,
+			.command = *found.command ? FMT("%s", found.command) : NULL,
+		};
 	return "no chain of nftables or iptables-legacy drops all packets of pods; rules with "
 	       "conditions are not judged: use 'weftctl trace'";
 }
@@ -198,16 +204,22 @@ static void check_rp_filter(struct doctor_ctx *ctx)
 
 const char *check_sysctl(struct doctor_ctx *ctx)
 {
+	static const char effect[] = "pods get no IPv6";
 	const char *reported = doctor_claim_fault(ctx, FAULT_NO_IPV6);
-	char text[TEXT_LEN_MAX + 1] = "";
+	struct hint found = { 0 };
 
 	check_forwarding(ctx);
 	check_rp_filter(ctx);
 	if (!ctx->status && ctx->options.config.ipv6)
-		host_check_ipv6(&ctx->route, "", text);
-	if (reported || *text)
-		doctor_add_hint(ctx, reported ? reported : FMT("IPv6: %s", text),
-				"pods get no IPv6");
+		host_check_ipv6(&ctx->route, "", &found);
+	if (reported)
+		doctor_add_hint(ctx, HINT_FOR_IPV6, reported, effect);
+	else if (*found.fact)
+		*doctor_add(ctx) = (struct finding){
+			.fact = FMT("IPv6: %s", found.fact),
+			.effect = effect,
+			.command = *found.command ? FMT("%s", found.command) : NULL,
+		};
 	return "forwarding and rp_filter let pods' packets pass";
 }
 
@@ -335,7 +347,8 @@ const char *check_modules(struct doctor_ctx *ctx)
 	const char *reported = doctor_claim_fault(ctx, FAULT_NO_MODULE);
 
 	if (reported)
-		doctor_add_hint(ctx, reported, "pods work without that function or protection");
+		doctor_add_hint(ctx, HINT_FOR_MODULES, reported,
+				"pods work without that function or protection");
 	if (kernel && doctor_claim_warning(ctx, WARNING_NO_VXLAN)) {
 		doctor_claim_fault(ctx, FAULT_NO_TUNNEL);
 		check_report_module(ctx, "vxlan", "the kernel has no VXLAN",
@@ -481,7 +494,7 @@ static bool report_own_error(struct doctor_ctx *ctx, const Weft__Local__Encrypti
 	if (encryption->trouble == WG_NO_MODULE)
 		check_report_module(ctx, "wireguard", "the kernel has no WireGuard", effect);
 	else
-		doctor_add_hint(ctx, encryption->trouble_text, effect);
+		doctor_add_hint(ctx, HINT_FOR_WIREGUARD, encryption->trouble_text, effect);
 	return true;
 }
 

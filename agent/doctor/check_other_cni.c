@@ -223,7 +223,8 @@ const char *check_overlap(struct doctor_ctx *ctx)
 	if (!ctx->options.config.allow_overlap &&
 	    (conflict = doctor_claim_warning(ctx, WARNING_ROUTE_CONFLICT))) {
 		doctor_claim_fault(ctx, FAULT_KERNEL);
-		doctor_add_hint(ctx, conflict, "packets for those pods go elsewhere");
+		doctor_add_hint(ctx, HINT_FOR_ROUTE, conflict,
+				"packets for those pods go elsewhere");
 		return NULL;
 	}
 	if (result < 0 && result != -EEXIST)

@@ -31,17 +31,17 @@ const char *doctor_unseen(struct doctor_ctx *ctx, const char *why)
 	return NULL;
 }
 
-void doctor_add_hint(struct doctor_ctx *ctx, const char *sentence, const char *effect)
+void doctor_add_hint(struct doctor_ctx *ctx, enum hint_topic topic, const char *sentence,
+		     const char *effect)
 {
-	static const char mark[] = HINT_RUN;
+	const Weft__Local__Kernel *kernel = ctx->status->kernel;
 	struct finding finding = { .fact = FMT("%s", sentence), .effect = effect };
-	const char *at = strstr(sentence, mark), *end = strrchr(sentence, '\'');
 
-	if (at && end >= at + strlen(mark)) {
-		finding.fact = FMT("%.*s", (int)(at - sentence), sentence);
-		at += strlen(mark);
-		finding.command = FMT("%.*s", (int)(end - at), at);
-	}
+	for (size_t i = 0; kernel && i < kernel->n_hints; i++)
+		if (kernel->hints[i]->topic == topic) {
+			finding.fact = FMT("%s", kernel->hints[i]->fact);
+			finding.command = FMT("%s", kernel->hints[i]->command);
+		}
 	*doctor_add(ctx) = finding;
 }
 

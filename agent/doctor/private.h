@@ -75,9 +75,9 @@ static inline bool streq(const char *text, const char *word)
 struct finding *doctor_add(struct doctor_ctx *ctx);
 /* Returns NULL, so that a check can end with it. */
 const char *doctor_unseen(struct doctor_ctx *ctx, const char *why);
-/* Adds a message of io/. A command after HINT_RUN becomes the finding's command, so never pass a
- * text that comes from a peer. */
-void doctor_add_hint(struct doctor_ctx *ctx, const char *sentence, const char *effect);
+/* Adds the agent's fact and command for this topic, or else its `sentence`. */
+void doctor_add_hint(struct doctor_ctx *ctx, enum hint_topic topic, const char *sentence,
+		     const char *effect);
 
 /* A check claims the parts of the status that it reports. The last check reports the others. */
 void doctor_claim(struct doctor_ctx *ctx, const void *part);

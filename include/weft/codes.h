@@ -14,9 +14,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A hint may end with this mark, a shell command and a closing quote. `weftctl doctor` shows such a
- * command on a line of its own. */
-#define HINT_RUN ": run '"
+/* The troubles of the kernel for which the agent may know a command. */
+enum hint_topic {
+	HINT_FOR_FIREWALL,
+	HINT_FOR_IPV6,
+	HINT_FOR_MODULES,
+	HINT_FOR_ROUTE,
+	HINT_FOR_WIREGUARD,
+	HINT_TOPICS,
+};
 
 /* The subject of a warning, or the reason why the agent is not ready. */
 enum warning_code {

@@ -271,7 +271,7 @@ static void report_kernel(struct world *world, uint32_t n, const char *firewall)
 {
 	struct kernel_report report = { 0 };
 
-	snprintf(report.firewall, sizeof(report.firewall), "%s", firewall);
+	snprintf(report.firewall.text, sizeof(report.firewall.text), "%s", firewall);
 	node_feed(world, nth(world, n), &(struct event){ .type = EVENT_KERNEL, .kernel = &report });
 }
 

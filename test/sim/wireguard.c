@@ -230,6 +230,7 @@ void wireguard_pass(struct world *world, const struct node *node, struct kernel_
 		report->wg_up[i] = host->up[i] && want->wg[i].wanted;
 	if (want->wg[0].wanted && host->no_module) {
 		report->wg_trouble = WG_NO_MODULE;
-		snprintf(report->no_wg, sizeof(report->no_wg), "the kernel has no WireGuard");
+		snprintf(report->no_wg.text, sizeof(report->no_wg.text),
+			 "the kernel has no WireGuard");
 	}
 }

@@ -7,6 +7,7 @@
  *
  * docs/reference/glossary.md explains the words.
  */
+#include "base/hint.h"
 #include "core/api/action.h"
 #include "core/api/message.h"
 #include "core/api/record.h"
@@ -273,10 +274,11 @@ struct kernel_report {
 	uint64_t dropped[DROP_REASONS];  /* packets */
 	char text[TEXT_LEN_MAX + 1];     /* the first failure, or empty */
 	enum warning_code cause;         /* of that failure */
+	struct hint conflict;            /* its parts, if that is WARNING_ROUTE_CONFLICT */
 	char no_table[TEXT_LEN_MAX + 1]; /* why the nftables table is not as wanted, or empty */
-	char no_ipv6[TEXT_LEN_MAX + 1];  /* why the wanted IPv6 cannot work, and a hint */
-	char firewall[TEXT_LEN_MAX + 1]; /* which chain drops pods' packets, and the hint */
-	char lacks[TEXT_LEN_MAX + 1];    /* which modules the kernel lacks, and the hint */
+	struct hint no_ipv6;             /* why the wanted IPv6 cannot work, and a hint */
+	struct hint firewall;            /* which chain drops pods' packets, and the hint */
+	struct hint lacks;               /* which modules the kernel lacks, and the hint */
 	uint32_t table_reads;            /* of our nftables table, since the start */
 	bool no_tunnel;                  /* the tunnel is not up, and `text` says why */
 	bool ipvs;                       /* kube-proxy's device kube-ipvs0 exists */
@@ -284,7 +286,7 @@ struct kernel_report {
 	uint32_t refused_hops[REFUSED_HOPS_MAX]; /* except for these peers; padded with 0 */
 	bool wg_up[WG_DEVICES];                  /* as wanted, with its key */
 	enum wg_trouble wg_trouble;
-	char no_wg[TEXT_LEN_MAX + 1]; /* the same as a message, with a hint */
+	struct hint no_wg; /* the same as a message, with a hint */
 };
 
 struct event {

@@ -179,5 +179,6 @@ struct status_report {
 	uint32_t members, connections_up, pods_up, blocks_own, addresses_free,
 		addresses_quarantined, blocks_free, blocks_total;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
-	struct kernel_report kernel; /* of the last pass */
+	struct kernel_report kernel;           /* of the last pass */
+	const struct hint *hints[HINT_TOPICS]; /* point into `kernel`; or NULL */
 };

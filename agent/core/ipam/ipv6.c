@@ -109,7 +109,8 @@ static const char *find_prefix_user(const struct ipam_ctx *ctx)
 
 static void log_errors(struct ipam_ctx *ctx)
 {
-	unsigned errors = (flag_differs(ctx) ? 1U : 0) | (ctx->node->kernel.no_ipv6[0] ? 2U : 0) |
+	unsigned errors = (flag_differs(ctx) ? 1U : 0) |
+			  (ctx->node->kernel.no_ipv6.text[0] ? 2U : 0) |
 			  (ipv6_exceeds_mtu(ctx) ? 4U : 0);
 
 	if (!ctx->settings->ipv6 || errors == ctx->ipv6.logged)
@@ -149,8 +150,8 @@ void ipv6_run(struct ipam_ctx *ctx)
 
 struct prefix48 ipv6_for_new_pod(const struct ipam_ctx *ctx)
 {
-	return mtu_fits(ctx) && !ctx->node->kernel.no_ipv6[0] ? ctx->ipv6.prefix
-							      : (struct prefix48){ 0 };
+	return mtu_fits(ctx) && !ctx->node->kernel.no_ipv6.text[0] ? ctx->ipv6.prefix
+								   : (struct prefix48){ 0 };
 }
 
 struct ip ipv6_of_pod(const struct ipam_ctx *ctx, const struct pod *pod)
@@ -186,8 +187,8 @@ const char *ipv6_trouble(struct ipam_ctx *ctx)
 				node_pod_mtu(&ctx->node->underlay), IP6_MTU_MIN,
 				ctx->node->underlay.dev,
 				IP6_MTU_MIN - node_pod_mtu(&ctx->node->underlay));
-	if (ctx->node->kernel.no_ipv6[0])
-		return ctx->node->kernel.no_ipv6;
+	if (ctx->node->kernel.no_ipv6.text[0])
+		return ctx->node->kernel.no_ipv6.text;
 	return prefix48_is_none(ctx->ipv6.prefix) ? "the cluster's prefix is not known yet" : NULL;
 }
 

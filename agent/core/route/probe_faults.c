@@ -80,9 +80,9 @@ const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_err
 	if (trouble == KERNEL_NO_TUNNEL)
 		return kernel->no_tunnel ? kernel->text : "";
 	if (trouble == KERNEL_FIREWALL)
-		return kernel->firewall;
+		return kernel->firewall.text;
 	if (trouble == KERNEL_LACKS)
-		return kernel->lacks;
+		return kernel->lacks.text;
 	if (kernel->no_table[0])
 		return kernel->no_table;
 	return kernel->failed && !kernel->no_tunnel ? kernel->text : "";

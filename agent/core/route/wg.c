@@ -367,7 +367,7 @@ const char *transports_no_wg(const struct route_ctx *ctx)
 {
 	return ctx->transports.trouble && uid_is_zero(&ctx->transports.keys.uid)
 		       ? "WireGuard's keys cannot be stored in /run/weft: make room in /run"
-		       : ctx->node->kernel.no_wg;
+		       : ctx->node->kernel.no_wg.text;
 }
 
 bool transports_cut_off(const struct transports *transports)

@@ -90,7 +90,7 @@ static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 	for (size_t i = 0; i <= PATH_UNREACHABLE; i++)
 		metrics_add(scrape, METRIC_PATHS, names[i], n[i]);
 	metrics_add(scrape, METRIC_FAULT, "unreachable", unreachable);
-	metrics_add(scrape, METRIC_FAULT, "firewall", ctx->node->kernel.firewall[0] != '\0');
+	metrics_add(scrape, METRIC_FAULT, "firewall", ctx->node->kernel.firewall.text[0] != '\0');
 }
 
 static void add_kernel(const struct status_ctx *ctx, struct scrape *scrape)

@@ -264,6 +264,18 @@ static void fill_node(struct status_ctx *ctx, struct status_report *report)
 	report->kernel = ctx->node->kernel;
 }
 
+static void fill_hints(const struct status_ctx *ctx, struct status_report *report)
+{
+	report->hints[HINT_FOR_FIREWALL] = &report->kernel.firewall;
+	report->hints[HINT_FOR_MODULES] = &report->kernel.lacks;
+	report->hints[HINT_FOR_ROUTE] = &report->kernel.conflict;
+	/* The core may report a reason of its own, which the kernel's command would not end. */
+	if (report->ipv6_trouble == ctx->node->kernel.no_ipv6.text)
+		report->hints[HINT_FOR_IPV6] = &report->kernel.no_ipv6;
+	if (report->encryption.no_wg == ctx->node->kernel.no_wg.text)
+		report->hints[HINT_FOR_WIREGUARD] = &report->kernel.no_wg;
+}
+
 const struct status_report *report_gather(struct status_ctx *ctx, const struct request *request)
 {
 	struct status_report *report = out_alloc(ctx->out, sizeof(*report));
@@ -274,6 +286,7 @@ const struct status_report *report_gather(struct status_ctx *ctx, const struct r
 	report_faults(ctx, report);
 	report_verdict(ctx, report);
 	fill_counters(ctx, report);
+	fill_hints(ctx, report);
 	report->n_targets = targets_missed(ctx, &report->targets);
 	if (!request->brief) {
 		report_peers(ctx, report);

@@ -352,6 +352,8 @@ static void fill_report(const struct kernel_pass *pass, struct kernel_report *re
 		ret->cause = WARNING_NO_VXLAN;
 	else if (pass->table.code == 0 && kernel->failure.code == KERNEL_ROUTE_CONFLICT)
 		ret->cause = WARNING_ROUTE_CONFLICT;
+	if (ret->cause == WARNING_ROUTE_CONFLICT)
+		ret->conflict = kernel->conflict;
 	kernel_wg_report(kernel, ret);
 	ret->fast_path = kernel->fast.state;
 	memcpy(ret->repaired, pass->repaired, sizeof(ret->repaired));
@@ -408,7 +410,7 @@ bool kernel_pass(struct kernel *kernel, struct kernel_report *ret)
 	free(pass.notes);
 	fill_report(&pass, ret);
 	if (!prefix48_is_none(kernel->want.prefix6))
-		host_check_ipv6(&kernel->route, kernel->ipv6_disabled_on, ret->no_ipv6);
+		host_check_ipv6(&kernel->route, kernel->ipv6_disabled_on, &ret->no_ipv6);
 	log_result(&pass, ret);
 	return audit;
 }

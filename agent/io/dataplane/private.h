@@ -234,7 +234,7 @@ struct kernel_wg {
 	uint64_t serial; /* these four fields are copied into kernel_report */
 	uint32_t refused_hops[REFUSED_HOPS_MAX];
 	enum wg_trouble error;
-	char no_wg[TEXT_LEN_MAX + 1];
+	struct hint no_wg;
 	struct conntrack_moves moves; /* only `runs` is filled, and it is not sorted */
 };
 
@@ -275,8 +275,9 @@ struct kernel {
 	size_t n_opened, cap_opened;
 	uint32_t *
 		opened; /* indices of devices whose forwarding this process switched on or saw on */
-	uint32_t failed;    /* the number of rtnetlink failures */
-	struct err failure; /* the first of them */
+	uint32_t failed;      /* the number of rtnetlink failures */
+	struct err failure;   /* the first of them */
+	struct hint conflict; /* the parts of the latest KERNEL_ROUTE_CONFLICT */
 	uint32_t n_wanted, sent;
 	char error[TEXT_LEN_MAX + 1]; /* the failure that was logged last */
 

@@ -583,22 +583,21 @@ static int repair_device(struct repair *r)
 static void describe_error(const struct repair *r)
 {
 	struct kernel_wg *wg = &r->pass->kernel->wg;
-	char reason[LOG_ERROR_TEXT_MAX];
+	char reason[LOG_ERROR_TEXT_MAX], command[HINT_TEXT_SIZE];
 
 	if (r->err.code == EOPNOTSUPP && r->device->ifindex == 0) {
 		wg->error = WG_NO_MODULE;
-		snprintf(wg->no_wg, sizeof(wg->no_wg),
-			 "the kernel has no WireGuard" HINT_RUN "modprobe wireguard'");
+		hint_set(&wg->no_wg, "modprobe wireguard", "the kernel has no WireGuard");
 	} else if (r->err.code == EADDRINUSE) {
 		wg->error = WG_PORT_TAKEN;
-		snprintf(wg->no_wg, sizeof(wg->no_wg),
+		hint_set(&wg->no_wg, "",
 			 "%s cannot use UDP port %u, which another program has: stop the one that "
 			 "'ss -ulpn sport = %u' shows",
 			 r->name, r->want->port, r->want->port);
 	} else {
 		wg->error = WG_REFUSED;
-		snprintf(wg->no_wg, sizeof(wg->no_wg), "%.150s" HINT_RUN "ip link del %s'",
-			 log_error_text(reason, &r->err), r->name);
+		snprintf(command, sizeof(command), "ip link del %s", r->name);
+		hint_set(&wg->no_wg, command, "%.150s", log_error_text(reason, &r->err));
 	}
 }
 
@@ -627,12 +626,12 @@ static void report_change(const struct repair *r)
 bool kernel_wg_repair(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
-	char was[sizeof(kernel->wg.no_wg)];
+	char was[sizeof(kernel->wg.no_wg.text)];
 	bool changed = false;
 
-	memcpy(was, kernel->wg.no_wg, sizeof(was));
+	memcpy(was, kernel->wg.no_wg.text, sizeof(was));
 	kernel->wg.error = WG_NO_TROUBLE;
-	kernel->wg.no_wg[0] = '\0';
+	kernel->wg.no_wg = (struct hint){ 0 };
 	/* backwards, so that the error of device 0 wins */
 	for (size_t which = WG_DEVICES; which-- > 0;) {
 		struct repair r = { pass, which, kernel_wg_name(which), &kernel->want.wg[which],
@@ -655,8 +654,9 @@ bool kernel_wg_repair(struct kernel_pass *pass)
 			kernel_wg_forget_peers(r.device);
 		changed |= r.changed && r.device->ifindex != 0;
 	}
-	if (kernel->wg.error && strcmp(was, kernel->wg.no_wg) != 0)
-		log_line(kernel->log, LOG_WARN, "%s -> retrying at each check", kernel->wg.no_wg);
+	if (kernel->wg.error && strcmp(was, kernel->wg.no_wg.text) != 0)
+		log_line(kernel->log, LOG_WARN, "%s -> retrying at each check",
+			 kernel->wg.no_wg.text);
 	return changed;
 }
 
@@ -726,5 +726,5 @@ void kernel_wg_report(const struct kernel *kernel, struct kernel_report *ret)
 	ret->serial = kernel->wg.serial;
 	memcpy(ret->refused_hops, kernel->wg.refused_hops, sizeof(ret->refused_hops));
 	ret->wg_trouble = kernel->wg.error;
-	memcpy(ret->no_wg, kernel->wg.no_wg, sizeof(ret->no_wg));
+	ret->no_wg = kernel->wg.no_wg;
 }

@@ -34,7 +34,7 @@ struct firewall {
 	bool postponed;      /* the next tick sets chains_changed */
 	int writes_left;
 	int failure; /* the one that was logged last */
-	char nft_error[TEXT_LEN_MAX + 1], legacy_error[TEXT_LEN_MAX + 1];
+	struct hint nft_error, legacy_error;
 	char logged_error[TEXT_LEN_MAX + 1];
 };
 
@@ -136,12 +136,11 @@ static bool find_hint(char command[static HINT_MAX], const struct ip_prefix *ran
 
 /* `chain` is NULL for iptables-legacy. If the text is too long, we omit the chain's name and keep
  * the command whole, because the command names the chain too. */
-static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firewall *firewall,
+static void describe_drop(struct hint *hint, const struct firewall *firewall,
 			  const struct firewall_chain *chain, size_t family, bool ufw)
 {
 	char title[FIREWALL_TITLE_MAX], range[FIREWALL_RANGE_MAX], command[HINT_MAX];
 	bool fixed = find_hint(command, &firewall->want.ranges[family], chain, ufw);
-	enum { SIZE = TEXT_LEN_MAX + 1 };
 
 	firewall_range_text(range, &firewall->want, family);
 	if (chain)
@@ -149,24 +148,23 @@ static void describe_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 	else
 		snprintf(title, sizeof(title), "FORWARD of ip%stables-legacy",
 			 family == FIREWALL_V6 ? "6" : "");
-	if (fixed &&
-	    (snprintf(text, SIZE, "chain %s drops pods' packets" HINT_RUN "%s'", title, command) <
-		     SIZE ||
-	     snprintf(text, SIZE, "a chain drops pods' packets" HINT_RUN "%s'", command) < SIZE))
+	if (fixed && (hint_set(hint, command, "chain %s drops pods' packets", title) ||
+		      hint_set(hint, command, "a chain drops pods' packets")))
 		return;
-	snprintf(text, SIZE, "chain %s drops pods' packets: accept those from %s, and the answers",
+	hint_set(hint, "", "chain %s drops pods' packets: accept those from %s, and the answers",
 		 title, range);
 }
 
-/* Tests both directions in `chain`, or in `legacy` if that is NULL. Does nothing if `text` already
+/* Tests both directions in `chain`, or in `legacy` if that is NULL. Does nothing if `hint` already
  * describes a drop. */
-static void look_for_drop(char text[static TEXT_LEN_MAX + 1], const struct firewall *firewall,
+static void look_for_drop(struct hint *hint, const struct firewall *firewall,
 			  const struct firewall_chain *chain, const struct firewall_legacy *legacy,
 			  size_t family)
 {
 	struct firewall_want want = firewall->want;
 
-	for (int direction = 0; direction < (want.transports ? 4 : 2) && !text[0]; direction++) {
+	for (int direction = 0; direction < (want.transports ? 4 : 2) && !hint->text[0];
+	     direction++) {
 		struct firewall_walk walk;
 
 		if (direction == 2)
@@ -174,38 +172,38 @@ static void look_for_drop(char text[static TEXT_LEN_MAX + 1], const struct firew
 		firewall_walk_init(&walk, &want, family, direction % 2);
 		if (chain ? firewall_nft_drops(firewall->nl, chain, &walk)
 			  : firewall_legacy_drops(legacy, &walk))
-			describe_drop(text, firewall, chain, family, walk.met_ufw);
+			describe_drop(hint, firewall, chain, family, walk.met_ufw);
 	}
 }
 
 static void walk_nft(struct firewall *firewall)
 {
 	firewall->tables_changed = false;
-	firewall->nft_error[0] = '\0';
+	firewall->nft_error = (struct hint){ 0 };
 	for (size_t family = 0; family < FIREWALL_FAMILIES; family++)
 		for (size_t i = 0; i < firewall->chains.n && firewall->want.ranges[family].len; i++)
 			if (firewall_chain_sees(&firewall->chains.items[i], family))
-				look_for_drop(firewall->nft_error, firewall,
+				look_for_drop(&firewall->nft_error, firewall,
 					      &firewall->chains.items[i], NULL, family);
 }
 
 static void walk_legacy(struct firewall *firewall)
 {
-	firewall->legacy_error[0] = '\0';
+	firewall->legacy_error = (struct hint){ 0 };
 	for (size_t family = 0; family < FIREWALL_FAMILIES; family++) {
 		struct firewall_legacy table;
 
 		if (firewall->want.ranges[family].len == 0)
 			continue;
 		firewall_legacy_read(family, "filter", NF_INET_FORWARD, &table);
-		look_for_drop(firewall->legacy_error, firewall, NULL, &table, family);
+		look_for_drop(&firewall->legacy_error, firewall, NULL, &table, family);
 		free(table.entries);
 	}
 }
 
-const char *firewall_error(const struct firewall *firewall)
+const struct hint *firewall_error(const struct firewall *firewall)
 {
-	return firewall->nft_error[0] ? firewall->nft_error : firewall->legacy_error;
+	return firewall->nft_error.text[0] ? &firewall->nft_error : &firewall->legacy_error;
 }
 
 bool firewall_tick(struct firewall *firewall)
@@ -214,7 +212,7 @@ bool firewall_tick(struct firewall *firewall)
 	firewall->chains_changed = firewall->chains_changed || firewall->postponed;
 	firewall->postponed = false;
 	/* The kernel removes an owned table when its owner exits, without a notification. */
-	for (size_t i = 0; i < firewall->chains.n && firewall->nft_error[0]; i++)
+	for (size_t i = 0; i < firewall->chains.n && firewall->nft_error.text[0]; i++)
 		firewall->chains_changed = firewall->chains_changed ||
 					   firewall->chains.items[i].owned;
 	if (firewall->chains_changed || firewall->rules_changed)
@@ -222,12 +220,12 @@ bool firewall_tick(struct firewall *firewall)
 	if (firewall->tables_changed)
 		walk_nft(firewall);
 	walk_legacy(firewall);
-	return strcmp(firewall_error(firewall), firewall->logged_error) != 0;
+	return strcmp(firewall_error(firewall)->text, firewall->logged_error) != 0;
 }
 
 static void log_error_change(struct firewall *firewall)
 {
-	const char *error = firewall_error(firewall);
+	const char *error = firewall_error(firewall)->text;
 
 	if (strcmp(error, firewall->logged_error) == 0)
 		return;
@@ -320,8 +318,8 @@ void firewall_pass(struct firewall *firewall, struct firewall_report *ret)
 	log_error_change(firewall);
 }
 
-int firewall_inspect(struct netlink *nl, const struct firewall_want *want,
-		     char ret[static TEXT_LEN_MAX + 1], struct err *err)
+int firewall_inspect(struct netlink *nl, const struct firewall_want *want, struct hint *ret,
+		     struct err *err)
 {
 	struct firewall *firewall = firewall_new(NULL, nl);
 	int result = firewall_chains_read(nl, &firewall->chains, err);
@@ -331,7 +329,7 @@ int firewall_inspect(struct netlink *nl, const struct firewall_want *want,
 		firewall->chains.items[i].drops &= firewall->chains.items[i].owned;
 	walk_nft(firewall);
 	walk_legacy(firewall);
-	snprintf(ret, TEXT_LEN_MAX + 1, "%s", firewall_error(firewall));
+	*ret = *firewall_error(firewall);
 	firewall_free(firewall);
 	return result;
 }

@@ -58,13 +58,13 @@ bool firewall_tick(struct firewall *firewall);
 /* Costs nothing if nothing has changed. A failure is logged, and retried after the next tick. */
 void firewall_pass(struct firewall *firewall, struct firewall_report *ret);
 
-/* Returns a sentence that names the chain that drops pods' packets and how to open it, or "". */
-const char *firewall_error(const struct firewall *firewall);
+/* Says which chain drops pods' packets, and how to open it. The hint is empty if none does. */
+const struct hint *firewall_error(const struct firewall *firewall);
 
-/* Finds that sentence without an agent, and changes nothing. It ignores a drop policy that the
+/* Finds that hint without an agent, and changes nothing. It ignores a drop policy that the
  * agent would overrule with its own rules. */
-int firewall_inspect(struct netlink *nl, const struct firewall_want *want,
-		     char ret[static TEXT_LEN_MAX + 1], struct err *err);
+int firewall_inspect(struct netlink *nl, const struct firewall_want *want, struct hint *ret,
+		     struct err *err);
 
 /* Removes our rules from all chains, for a reset. Returns 1 if there were any. */
 int firewall_reset(struct log *log, struct netlink *nl, struct err *err);

@@ -477,29 +477,28 @@ static bool find_learning_nic(struct netlink *nl, char ret[static IF_NAMESIZE])
 	       if_indextoname(route.oif, ret) && read_setting(ret, "accept_ra") == 1;
 }
 
-void host_check_ipv6(struct netlink *route, const char *disabled_on,
-		     char ret[static TEXT_LEN_MAX + 1])
+void host_check_ipv6(struct netlink *route, const char *disabled_on, struct hint *ret)
 {
-	char nic[IF_NAMESIZE];
+	char nic[IF_NAMESIZE], command[HINT_TEXT_SIZE];
 
-	ret[0] = '\0';
-	if (!host_has_ipv6())
-		snprintf(ret, TEXT_LEN_MAX + 1,
+	*ret = (struct hint){ 0 };
+	if (!host_has_ipv6()) {
+		hint_set(ret, "",
 			 "the kernel has none: boot without ipv6.disable=1, or use --families v4");
-	else if (disabled_on[0] || read_setting("default", "disable_ipv6") == 1)
-		snprintf(ret, TEXT_LEN_MAX + 1,
-			 "it is disabled on %s" HINT_RUN
-			 "sysctl -w net.ipv6.conf.all.disable_ipv6=0'",
+	} else if (disabled_on[0] || read_setting("default", "disable_ipv6") == 1) {
+		hint_set(ret, "sysctl -w net.ipv6.conf.all.disable_ipv6=0", "it is disabled on %s",
 			 disabled_on[0] ? disabled_on : "new links");
-	else if (read_setting("all", "forwarding") != 0)
+	} else if (read_setting("all", "forwarding") != 0) {
 		return;
-	else if (find_learning_nic(route, nic))
-		snprintf(ret, TEXT_LEN_MAX + 1,
+	} else if (find_learning_nic(route, nic)) {
+		snprintf(command, sizeof(command),
+			 "sysctl -w net/ipv6/conf/%s/accept_ra=2 net.ipv6.conf.all.forwarding=1",
+			 nic);
+		hint_set(ret, command,
 			 "forwarding is off, and would cost %s the routes that it learnt from its "
-			 "router" HINT_RUN "sysctl -w net/ipv6/conf/%s/accept_ra=2 "
-			 "net.ipv6.conf.all.forwarding=1'",
-			 nic, nic);
-	else
-		snprintf(ret, TEXT_LEN_MAX + 1,
-			 "forwarding is off" HINT_RUN "sysctl -w net.ipv6.conf.all.forwarding=1'");
+			 "router",
+			 nic);
+	} else {
+		hint_set(ret, "sysctl -w net.ipv6.conf.all.forwarding=1", "forwarding is off");
+	}
 }

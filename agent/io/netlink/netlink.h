@@ -682,5 +682,4 @@ bool host_has_ipv6(void);
 
 /* Writes why pods cannot use IPv6, with a hint, or an empty text. `disabled_on` names one of Weft's
  * links that has disable_ipv6 set, or is empty. */
-void host_check_ipv6(struct netlink *route, const char *disabled_on,
-		     char ret[static TEXT_LEN_MAX + 1]);
+void host_check_ipv6(struct netlink *route, const char *disabled_on, struct hint *ret);

@@ -96,29 +96,28 @@ bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings)
 	return found;
 }
 
-void nft_parts_describe(const bool lacks[NFT_PARTS], char *text, size_t size)
+void nft_parts_describe(const bool lacks[NFT_PARTS], struct hint *ret)
 {
 	bool nat = lacks[NFT_PART_NAT], fib = lacks[NFT_PART_FIB];
 	bool conntrack = lacks[NFT_PART_CONNTRACK];
+	char command[HINT_TEXT_SIZE];
 
-	text[0] = '\0';
+	*ret = (struct hint){ 0 };
+	snprintf(command, sizeof(command), "modprobe -a%s%s%s",
+		 conntrack ? " nf_conntrack nft_ct" : "", nat ? " nft_chain_nat nft_masq" : "",
+		 fib ? " nft_fib_inet" : "");
 	if (nat || fib)
-		snprintf(text, size,
-			 "the kernel lacks %s%s%s, so %s%s%s" HINT_RUN "modprobe -a%s%s%s'",
+		hint_set(ret, command, "the kernel lacks %s%s%s, so %s%s%s",
 			 conntrack ? "nf_conntrack"
 			 : nat     ? "NAT"
 				   : "",
 			 nat && fib ? " and " : "", fib ? "nft_fib" : "",
 			 nat ? "pods are not masqueraded" : "", nat && fib ? " and " : "",
-			 fib ? "outsiders can forge pods' addresses" : "",
-			 conntrack ? " nf_conntrack nft_ct" : "",
-			 nat ? " nft_chain_nat nft_masq" : "", fib ? " nft_fib_inet" : "");
+			 fib ? "outsiders can forge pods' addresses" : "");
 	else if (lacks[NFT_PART_ADDRESS_NAT])
-		snprintf(text, size,
-			 "the kernel lacks nft_nat, so hostPorts fail" HINT_RUN
-			 "modprobe nft_nat'");
+		hint_set(ret, "modprobe nft_nat", "the kernel lacks nft_nat, so hostPorts fail");
 	else if (lacks[NFT_PART_LOG])
-		snprintf(text, size,
+		hint_set(ret, "modprobe -a nft_log nfnetlink_log nft_limit",
 			 "the kernel lacks nft_log or nft_limit, so flows that a policy refuses "
-			 "are not logged" HINT_RUN "modprobe -a nft_log nfnetlink_log nft_limit'");
+			 "are not logged");
 }

@@ -87,9 +87,9 @@ struct nft {
 	bool audit;          /* the caller asks for a reading */
 	uint32_t generation; /* of the ruleset, before the last reading */
 	uint32_t reads;
-	uint32_t found;               /* changes by others, in the last reading */
-	uint32_t repairs;             /* changes by others, since the last good pass */
-	char lacks[TEXT_LEN_MAX + 1]; /* the missing modules, as last logged */
+	uint32_t found;    /* changes by others, in the last reading */
+	uint32_t repairs;  /* changes by others, since the last good pass */
+	struct hint lacks; /* the missing modules, as last logged */
 };
 
 struct nft *nft_new(struct log *log, struct netlink *nl, struct netlink *monitor)
@@ -465,14 +465,14 @@ bool nft_tick(struct nft *nft)
 /* Logs missing parts when they change, not at each pass. */
 static void log_missing_modules(struct nft *nft)
 {
-	char lacks[sizeof(nft->lacks)];
+	struct hint lacks;
 
-	nft_parts_describe(nft->settings.lacks, lacks, sizeof(lacks));
-	if (strcmp(lacks, nft->lacks) == 0)
+	nft_parts_describe(nft->settings.lacks, &lacks);
+	if (strcmp(lacks.text, nft->lacks.text) == 0)
 		return;
-	memcpy(nft->lacks, lacks, strlen(lacks) + 1);
-	if (lacks[0])
-		log_line(nft->log, LOG_WARN, "%s -> the other rules are installed", lacks);
+	nft->lacks = lacks;
+	if (lacks.text[0])
+		log_line(nft->log, LOG_WARN, "%s -> the other rules are installed", lacks.text);
 	else
 		log_notice(nft->log,
 			   "the kernel has the missing modules now -> all rules are installed");
@@ -550,8 +550,8 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 
 void nft_report_errors(const struct nft *nft, struct kernel_report *report)
 {
-	memcpy(report->lacks, nft->lacks, sizeof(report->lacks));
-	snprintf(report->firewall, sizeof(report->firewall), "%s", firewall_error(nft->firewall));
+	report->lacks = nft->lacks;
+	report->firewall = *firewall_error(nft->firewall);
 	report->table_reads = nft->reads;
 }
 

@@ -224,7 +224,7 @@ bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings);
 
 /* Writes one sentence about what does not work and what to do, or "". A missing flowtable is not
  * reported. */
-void nft_parts_describe(const bool lacks[NFT_PARTS], char *text, size_t size);
+void nft_parts_describe(const bool lacks[NFT_PARTS], struct hint *ret);
 
 /* ---- ruleset.c */
 

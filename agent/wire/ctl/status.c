@@ -238,6 +238,17 @@ static Weft__Local__Kernel *encode_kernel(const struct status_report *report, st
 		to->repairs[to->n_repairs++] = encode_counter(&repairs, arena);
 		to->repaired += repairs.value;
 	}
+	to->hints = encode_alloc(arena, HINT_TOPICS, sizeof(Weft__Local__Hint *));
+	for (enum hint_topic topic = 0; topic < HINT_TOPICS; topic++) {
+		Weft__Local__Hint *hint;
+
+		if (!report->hints[topic] || !report->hints[topic]->command[0])
+			continue;
+		hint = to->hints[to->n_hints++] = NEW(hint, arena);
+		hint->topic = topic;
+		hint->fact = encode_str(report->hints[topic]->fact);
+		hint->command = encode_str(report->hints[topic]->command);
+	}
 	to->wanted = report->kernel.wanted;
 	to->failed = report->kernel.failed;
 	to->last_error = encode_str(report->kernel.text);

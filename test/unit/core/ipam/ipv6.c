@@ -114,7 +114,7 @@ static void old_pods_keep_what_they_have(void)
 
 static void trouble_leaves_ipv4(void)
 {
-	struct kernel_report report = { .no_ipv6 = "forwarding is off" };
+	struct kernel_report report = { .no_ipv6.text = "forwarding is off" };
 	struct underlay small = { .have = true, .dev = "eth0", .mtu = 1329 };
 	struct door door;
 
@@ -122,7 +122,7 @@ static void trouble_leaves_ipv4(void)
 	door_step(&door, (struct event){ .type = EVENT_KERNEL, .kernel = &report });
 	CHECK(!gets_ipv6(&door, "a"));
 	CHECK(blames(&door, "forwarding is off"));
-	report.no_ipv6[0] = '\0';
+	report.no_ipv6.text[0] = '\0';
 	door_step(&door, (struct event){ .type = EVENT_KERNEL, .kernel = &report });
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &small });
 	CHECK(!gets_ipv6(&door, "b"));

@@ -14,6 +14,8 @@
 #include "io/weave/weave.h"
 #include "wire/cni/cni.h"
 
+AGENT_PART(cni, agent_cni);
+
 enum { POLL_MS = 60000 };
 
 struct agent_cni {
@@ -35,7 +37,7 @@ static void note_problem(struct agent *agent, char text[static TEXT_LEN_MAX + 1]
 	if (strcmp(text, now) == 0)
 		return;
 	snprintf(text, TEXT_LEN_MAX + 1, "%s", now);
-	agent->cni->changed = true;
+	self(agent)->changed = true;
 	if (now[0])
 		log_line(agent->log, level, "%s -> %s", now, decision);
 }
@@ -60,14 +62,14 @@ static void install_program(struct agent *agent)
 	int result = copy_program(agent, options->cni_bin_dir, &err);
 
 	if (access(options->cni_bin_also, F_OK) == 0 &&
-	    copy_program(agent, options->cni_bin_also, &second) < 0 && !agent->cni->configured)
+	    copy_program(agent, options->cni_bin_also, &second) < 0 && !self(agent)->configured)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> a container runtime that looks there cannot use Weft",
 			 ERR_TEXT(&second));
 	if (result < 0)
 		snprintf(trouble, sizeof(trouble), "the CNI program cannot be installed (%s)",
 			 ERR_TEXT(&err));
-	note_problem(agent, agent->cni->trouble, trouble, LOG_ERR,
+	note_problem(agent, self(agent)->trouble, trouble, LOG_ERR,
 		     "not ready, retrying every minute");
 }
 
@@ -78,11 +80,11 @@ static void check_other_networks(struct agent *agent)
 	char other[CNI_NAME_MAX + 1], warning[TEXT_LEN_MAX + 1] = "";
 	const char *decision = "remove it if it is no longer needed";
 
-	if (agent->cni->weave_stage == MIGRATION_WEAVE) {
+	if (self(agent)->weave_stage == MIGRATION_WEAVE) {
 		strcpy(warning, "new pods here still go to Weave Net: 'weftctl migrate' shows the "
 				"next step");
 		decision = "waiting";
-		agent->cni->warning_code = WARNING_WEAVE_FIRST;
+		self(agent)->warning_code = WARNING_WEAVE_FIRST;
 	} else if (cni_host_is_shadowed(dir, CNI_CONF_NAME, other) &&
 		   strcmp(other, MIGRATION_CONF_NAME) != 0) {
 		snprintf(warning, sizeof(warning),
@@ -90,9 +92,9 @@ static void check_other_networks(struct agent *agent)
 			 ": container runtimes give new "
 			 "pods to that network",
 			 dir, other);
-		agent->cni->warning_code = WARNING_CNI_NOT_FIRST;
+		self(agent)->warning_code = WARNING_CNI_NOT_FIRST;
 	}
-	note_problem(agent, agent->cni->warning, warning, LOG_WARN, decision);
+	note_problem(agent, self(agent)->warning, warning, LOG_WARN, decision);
 }
 
 static int write_conflist(struct agent *agent, const char *name, const char *network, bool portmap,
@@ -127,9 +129,9 @@ static int write_conflists(struct agent *agent, bool portmap, struct err *err)
  * for pods of Weave Net. */
 static bool wants_portmap(struct agent *agent)
 {
-	agent->cni->keeps_portmap |= agent->options->portmap || agent->cni->weave_pods > 0 ||
-				     agent->cni->weave_stage == MIGRATION_WEAVE;
-	return agent->cni->keeps_portmap;
+	self(agent)->keeps_portmap |= agent->options->portmap || self(agent)->weave_pods > 0 ||
+				      self(agent)->weave_stage == MIGRATION_WEAVE;
+	return self(agent)->keeps_portmap;
 }
 
 /* Write the configuration, also when another program removed it. An agent that cannot serve pods
@@ -149,8 +151,9 @@ static void configure_runtime(struct agent *agent)
 			"the CNI configuration cannot be written (%s): the container runtime gives "
 			"Weft no new pods",
 			ERR_TEXT(&err));
-		agent->cni->warning_code = WARNING_CNI_CONFIG;
-		note_problem(agent, agent->cni->warning, warning, LOG_ERR, "retrying every minute");
+		self(agent)->warning_code = WARNING_CNI_CONFIG;
+		note_problem(agent, self(agent)->warning, warning, LOG_ERR,
+			     "retrying every minute");
 		return;
 	}
 	if (result > 0)
@@ -158,28 +161,28 @@ static void configure_runtime(struct agent *agent)
 			 "pods can be attached -> %s/" CNI_CONF_NAME " written",
 			 options->cni_conf_dir);
 	check_other_networks(agent);
-	if (lacking && agent->cni->keeps_portmap && (result > 0 || !agent->cni->configured))
+	if (lacking && self(agent)->keeps_portmap && (result > 0 || !self(agent)->configured))
 		log_line(agent->log, LOG_WARN,
 			 "the CNI plugin 'portmap' is missing in %s -> Weft maps hostPorts itself",
 			 lacking);
-	agent->cni->configured = true;
+	self(agent)->configured = true;
 }
 
 /* Returns true if the stage has changed. A node that cannot count its pods reports
  * MIGRATION_UNKNOWN, so that it does not seem to have finished. */
 static bool read_migration(struct agent *agent)
 {
-	uint32_t stage = agent->cni->weave_stage, pods = agent->cni->weave_pods;
+	uint32_t stage = self(agent)->weave_stage, pods = self(agent)->weave_pods;
 	struct migration now = { MIGRATION_NONE };
 
 	if (!agent->config.gossip_only &&
 	    migration_read(kernel_route_socket(agent->kernel), agent->options->cni_conf_dir, &now,
 			   &(struct err){ 0 }) < 0)
 		now = (struct migration){ MIGRATION_UNKNOWN };
-	agent->cni->weave_stage = now.stage;
-	agent->cni->weave_pods = now.pods;
-	agent->cni->weave_read_at = loop_now();
-	agent->cni->changed = agent->cni->changed || stage != now.stage || pods != now.pods;
+	self(agent)->weave_stage = now.stage;
+	self(agent)->weave_pods = now.pods;
+	self(agent)->weave_read_at = loop_now();
+	self(agent)->changed = self(agent)->changed || stage != now.stage || pods != now.pods;
 	return stage != now.stage;
 }
 
@@ -192,17 +195,17 @@ static void on_poll_timer(void *arg)
 		install_program(agent);
 	if (agent->options->cni_conf_dir[0] && core_ready(agent->core))
 		configure_runtime(agent);
-	loop_timer_start(&agent->cni->timer, POLL_MS);
+	loop_timer_start(&self(agent)->timer, POLL_MS);
 }
 
 void agent_cni_open(struct agent *agent)
 {
-	agent->cni = arena_alloc(&agent->parts, sizeof(*agent->cni));
-	loop_timer_init(&agent->loop, &agent->cni->timer, on_poll_timer, agent);
+	*agent_cni_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	loop_timer_init(&agent->loop, &self(agent)->timer, on_poll_timer, agent);
 	if (agent->options->cni_bin_dir[0])
 		install_program(agent);
 	if (agent->options->cni_bin_dir[0] || agent->options->cni_conf_dir[0])
-		loop_timer_start(&agent->cni->timer, POLL_MS);
+		loop_timer_start(&self(agent)->timer, POLL_MS);
 }
 
 /* portmap is removed from the file before the agent is ready, because waiting pods would otherwise
@@ -215,9 +218,9 @@ void agent_cni_start(struct agent *agent, size_t n_pods)
 	    !cni_host_mentions(dir, CNI_CONF_NAME, "\"portmap\""))
 		return;
 	read_migration(agent);
-	agent->cni->keeps_portmap = n_pods > 0 || agent->cni->weave_stage == MIGRATION_UNKNOWN;
+	self(agent)->keeps_portmap = n_pods > 0 || self(agent)->weave_stage == MIGRATION_UNKNOWN;
 	if (wants_portmap(agent) || write_conflists(agent, false, &(struct err){ 0 }) < 0) {
-		agent->cni->keeps_portmap = true;
+		self(agent)->keeps_portmap = true;
 		log_line(agent->log, LOG_INFO,
 			 "pods here may have rules of portmap -> portmap maps hostPorts until the "
 			 "agent starts without pods, as at a boot");
@@ -229,21 +232,21 @@ void agent_cni_start(struct agent *agent, size_t n_pods)
 
 static void notify_core(struct agent *agent)
 {
-	if (!agent->cni->changed)
+	if (!self(agent)->changed)
 		return;
-	agent->cni->changed = false;
+	self(agent)->changed = false;
 	agent_event(agent, &(struct event){ .type = EVENT_RUNTIME,
-					    .runtime = { .trouble = agent->cni->trouble,
-							 .warning = agent->cni->warning,
-							 .warning_code = agent->cni->warning_code,
-							 .weave_stage = agent->cni->weave_stage,
-							 .weave_pods = agent->cni->weave_pods } });
+					    .runtime = { .trouble = self(agent)->trouble,
+							 .warning = self(agent)->warning,
+							 .warning_code = self(agent)->warning_code,
+							 .weave_stage = self(agent)->weave_stage,
+							 .weave_pods = self(agent)->weave_pods } });
 }
 
 void agent_cni_turn(struct agent *agent)
 {
-	if (agent->options->cni_conf_dir[0] && !agent->cni->configured && !agent->cni->warning[0] &&
-	    core_ready(agent->core)) {
+	if (agent->options->cni_conf_dir[0] && !self(agent)->configured &&
+	    !self(agent)->warning[0] && core_ready(agent->core)) {
 		read_migration(agent);
 		configure_runtime(agent);
 	}
@@ -252,9 +255,9 @@ void agent_cni_turn(struct agent *agent)
 
 void agent_cni_refresh(struct agent *agent, int64_t fresh_ms)
 {
-	if (instant_diff_ms(loop_now(), agent->cni->weave_read_at) < fresh_ms)
+	if (instant_diff_ms(loop_now(), self(agent)->weave_read_at) < fresh_ms)
 		return;
-	if (read_migration(agent) && agent->cni->configured)
+	if (read_migration(agent) && self(agent)->configured)
 		configure_runtime(agent);
 	notify_core(agent);
 }

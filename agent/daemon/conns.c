@@ -18,9 +18,9 @@
 
 static struct agent_conn *find_conn(const struct agent *agent, uint32_t id)
 {
-	for (size_t i = 0; i < agent->conns->n; i++)
-		if (agent->conns->items[i]->id == id)
-			return agent->conns->items[i];
+	for (size_t i = 0; i < self(agent)->n; i++)
+		if (self(agent)->items[i]->id == id)
+			return self(agent)->items[i];
 	return NULL;
 }
 
@@ -30,7 +30,7 @@ static uint32_t unused_accepted_id(struct agent *agent)
 	uint32_t id;
 
 	do
-		id = CONN_ACCEPTED_BIT | ++agent->conns->next_conn;
+		id = CONN_ACCEPTED_BIT | ++self(agent)->next_conn;
 	while (find_conn(agent, id));
 	return id;
 }
@@ -50,7 +50,7 @@ static struct agent_conn *add_conn(struct agent *agent, uint32_t id, const struc
 	randombytes_buf(&settings.random, sizeof(settings.random));
 	wire_conn_init(&conn->wire, &settings);
 	sodium_memzero(&settings, sizeof(settings));
-	*VEC_PUSH(agent->conns->items, agent->conns->n, agent->conns->cap) = conn;
+	*VEC_PUSH(self(agent)->items, self(agent)->n, self(agent)->cap) = conn;
 	return conn;
 }
 
@@ -58,32 +58,32 @@ static void drop_conn(struct agent *agent, struct agent_conn *conn)
 {
 	size_t i = 0;
 
-	while (agent->conns->items[i] != conn)
+	while (self(agent)->items[i] != conn)
 		i++;
-	VEC_REMOVE(agent->conns->items, agent->conns->n, i);
+	VEC_REMOVE(self(agent)->items, self(agent)->n, i);
 	wire_conn_done(&conn->wire);
 	free(conn);
 }
 
 void agent_conns_open(struct agent *agent)
 {
-	agent->conns = arena_alloc(&agent->parts, sizeof(*agent->conns));
-	agent->conns->frame = xmalloc(WIRE_ENCODED_MAX);
+	*agent_conns_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	self(agent)->frame = xmalloc(WIRE_ENCODED_MAX);
 }
 
 size_t agent_conns_count(const struct agent *agent)
 {
-	return agent->conns->n;
+	return self(agent)->n;
 }
 
 void agent_conns_free(struct agent *agent)
 {
-	if (!agent->conns)
+	if (!self(agent))
 		return;
-	while (agent->conns->n > 0)
-		drop_conn(agent, agent->conns->items[0]);
-	free(agent->conns->items);
-	free(agent->conns->frame);
+	while (self(agent)->n > 0)
+		drop_conn(agent, self(agent)->items[0]);
+	free(self(agent)->items);
+	free(self(agent)->frame);
 }
 
 /* ---- what happens to connections */
@@ -246,8 +246,8 @@ void agent_send(struct agent *agent, uint32_t id, const struct message *message)
 
 	if (!conn || !tcp_is_open(conn->tcp))
 		return; /* The core gets EVENT_CONN_CLOSED next. */
-	len = wire_conn_encode(&conn->wire, message, agent->conns->frame, WIRE_ENCODED_MAX);
-	tcp_send(conn->tcp, (struct bytes){ .data = agent->conns->frame, .len = len });
+	len = wire_conn_encode(&conn->wire, message, self(agent)->frame, WIRE_ENCODED_MAX);
+	tcp_send(conn->tcp, (struct bytes){ .data = self(agent)->frame, .len = len });
 }
 
 void agent_hangup(struct agent *agent, uint32_t id, uint32_t drain_ms, const char *reason)

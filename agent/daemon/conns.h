@@ -19,3 +19,5 @@ struct agent_conns {
 	uint32_t next_conn;
 	uint8_t *frame; /* owned; the buffer for encoding one frame */
 };
+
+AGENT_PART(conns, agent_conns);

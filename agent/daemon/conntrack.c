@@ -11,6 +11,8 @@
 #include "base/vec.h"
 #include "io/netlink/netlink.h"
 
+AGENT_PART(purge, agent_purge);
+
 /* One dump serves all addresses that are freed within GATHER_MS. The delay is safe, because their
  * quarantine is much longer. Pods on other nodes end all the time, so for their addresses the delay
  * grows with the duration of the last dump. */
@@ -57,7 +59,7 @@ static bool set_reused(struct agent_freed *freed, uint32_t ip, bool reused)
 
 static void purge_run(void *arg)
 {
-	struct agent_purge *purge = ((struct agent *)arg)->purge;
+	struct agent_purge *purge = self(arg);
 
 	(void)conntrack_purge(purge->running.n, purge->running.items, purge->running.prefix6,
 			      &purge->ports, &purge->moves, &purge->err);
@@ -66,7 +68,7 @@ static void purge_run(void *arg)
 static void purge_done(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_purge *purge = agent->purge;
+	struct agent_purge *purge = self(agent);
 
 	if (purge->err.code && !purge->failing)
 		log_line(agent->log, LOG_WARN,
@@ -90,7 +92,7 @@ static bool has_work(const struct agent_purge *purge)
 static void on_purge_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_purge *purge = agent->purge;
+	struct agent_purge *purge = self(agent);
 
 	if (has_work(purge)) {
 		loop_timer_start(&purge->timer, GATHER_MS);
@@ -108,13 +110,13 @@ static void on_purge_timer(void *arg)
 
 void agent_purge_open(struct agent *agent)
 {
-	agent->purge = arena_alloc(&agent->parts, sizeof(*agent->purge));
-	loop_timer_init(&agent->loop, &agent->purge->timer, on_purge_timer, agent);
+	*agent_purge_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	loop_timer_init(&agent->loop, &self(agent)->timer, on_purge_timer, agent);
 }
 
 void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote)
 {
-	struct agent_freed *waiting = &agent->purge->waiting;
+	struct agent_freed *waiting = &self(agent)->waiting;
 	size_t at = place_of_address(waiting, ip);
 	bool first = remote ? waiting->n == 0 : !waiting->has_own;
 
@@ -122,7 +124,7 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 		waiting->prefix6 = prefix6;
 	waiting->has_own |= !remote;
 	if (first)
-		start_gathering(agent->purge);
+		start_gathering(self(agent));
 	if (!set_reused(waiting, ip, false)) {
 		(void)VEC_INSERT(waiting->items, waiting->n, waiting->cap, at);
 		waiting->items[at].ip = ip;
@@ -133,7 +135,7 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 
 void agent_purge_after_pass(struct agent *agent)
 {
-	struct agent_freed *waiting = &agent->purge->waiting;
+	struct agent_freed *waiting = &self(agent)->waiting;
 
 	if (waiting->has_own)
 		return;
@@ -143,17 +145,17 @@ void agent_purge_after_pass(struct agent *agent)
 		waiting->has_moves = true;
 	else
 		return;
-	start_gathering(agent->purge);
+	start_gathering(self(agent));
 }
 
 void agent_purge_cancel(struct agent *agent, uint32_t ip)
 {
-	(void)set_reused(&agent->purge->waiting, ip, true);
-	(void)set_reused(&agent->purge->running, ip, true);
+	(void)set_reused(&self(agent)->waiting, ip, true);
+	(void)set_reused(&self(agent)->running, ip, true);
 }
 
 void agent_purge_close(struct agent *agent)
 {
-	if (agent->purge)
-		free(agent->purge->waiting.items);
+	if (self(agent))
+		free(self(agent)->waiting.items);
 }

@@ -3,7 +3,7 @@
  * Starts and stops the parts of the agent, runs its event loop, and passes each action of the core
  * to the part that executes it.
  */
-#include "daemon/daemon.h"
+#include "daemon/top.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -21,7 +21,7 @@ enum { STOP_MS = 900 };
 static void end_run(struct agent *agent, enum agent_end how)
 {
 	agent->end = how;
-	if (agent->has_loop)
+	if (daemon_of(agent)->has_loop)
 		loop_stop(&agent->loop);
 }
 
@@ -98,7 +98,7 @@ static void begin_stop(struct agent *agent)
 	tcp_close_listener(&agent->tcp);
 	agent_local_close_listeners(agent);
 	agent_event(agent, &(struct event){ .type = EVENT_STOP });
-	loop_timer_start(&agent->stop_timer, STOP_MS);
+	loop_timer_start(&daemon_of(agent)->stop_timer, STOP_MS);
 	loop_soon(&agent->loop);
 }
 
@@ -200,11 +200,11 @@ static int open_parts(struct agent *agent, struct err *err)
 
 	if (result < 0)
 		return result;
-	agent->has_loop = true;
-	loop_timer_init(&agent->loop, &agent->stop_timer, on_stop_timer, agent);
+	daemon_of(agent)->has_loop = true;
+	loop_timer_init(&agent->loop, &daemon_of(agent)->stop_timer, on_stop_timer, agent);
 	if (agent->claim.network >= 0)
-		result = loop_watch_init(&agent->loop, &agent->claim_watch, agent->claim.network,
-					 on_another, agent, err);
+		result = loop_watch_init(&agent->loop, &daemon_of(agent)->claim_watch,
+					 agent->claim.network, on_another, agent, err);
 	if (result < 0)
 		return result;
 	agent_cni_open(agent);
@@ -230,11 +230,13 @@ static int open_parts(struct agent *agent, struct err *err)
 	return result;
 }
 
-int agent_start(struct agent *agent, struct setup *setup, struct log *log, struct err *err)
+int agent_start(struct daemon *whole, struct setup *setup, struct log *log, struct err *err)
 {
+	struct agent *agent = &whole->agent;
 	struct start start = { 0 };
 	int result;
 
+	*whole = (struct daemon){ 0 };
 	*agent = (struct agent){
 		.setup = setup, .options = &setup->options, .log = log, .claim = CLAIM_NONE
 	};
@@ -281,15 +283,15 @@ void agent_done(struct agent *agent)
 {
 	agent->end = agent->end == AGENT_DIED ? AGENT_DIED : AGENT_STOPPED;
 	agent_local_done(agent);
-	if (agent->conns)
+	if (daemon_of(agent)->conns)
 		tcp_done(&agent->tcp);
 	if (agent->config.probe_port)
 		udp_close(&agent->udp);
 	agent_fast_close(agent);
 	agent_capture_close(agent);
-	if (agent->has_loop)
+	if (daemon_of(agent)->has_loop)
 		loop_done(&agent->loop); /* nothing is called back from here on */
-	if (agent->conns)
+	if (daemon_of(agent)->conns)
 		tcp_free(&agent->tcp);
 	agent_reload_close(agent);
 	agent_filter_close(agent);

@@ -7,6 +7,7 @@
  *
  * Each file is one part with private state. A part calls only those above it in this list:
  *
+ *   parts.c        finds the state of a part
  *   events.c       passes events to the core, one at a time
  *   secret.c       the cluster's secret: from its file, or from weft-kube
  *   wal.c          the logs: read back at the start, written to from then on
@@ -87,6 +88,7 @@ struct setup {
 	struct arena arena;
 };
 
+/* The parts share this struct. The rest of the agent is in top.h, which they do not include. */
 struct agent {
 	struct setup *setup; /* borrowed, like the log; a reload replaces its content */
 	/* points into `setup`; read `config` below, not its copy there */
@@ -117,32 +119,22 @@ struct agent {
 	struct core *core;
 	struct kernel *kernel;
 	struct loop loop;
-	bool has_loop;
-	struct loop_timer stop_timer;
-	struct loop_watch claim_watch;
-	struct tcp tcp; /* open if `conns` is set */
+	struct tcp tcp;
 	struct udp udp; /* open if config.probe_port is set */
 
 	/* The state of each part is private to its file. It is NULL until the part is opened, and
 	 * then lives in this arena until the loop has closed its timers. */
 	struct arena parts;
-	struct agent_events *events;
-	struct agent_secret *secret;
-	struct agent_seeds *seeds;
-	struct agent_conns *conns;
-	struct agent_ctl *ctl;
-	struct agent_passes *passes;
-	struct agent_purge *purge;
-	struct agent_filter *filter;
-	struct agent_fast *fast;
-	struct agent_capture *capture;
-	struct agent_cni *cni;
-	struct agent_wal *wal;
-	struct agent_snapshot *snapshot;
-	struct agent_reload *reload;
-	struct agent_notify *notify;
-	struct metrics *metrics;
 };
+
+/* Gives a part self(), which returns its own state, and the slot that it sets when it opens. */
+#define AGENT_PART(name, tag)                                        \
+	struct tag **agent_##name##_slot(const struct agent *agent); \
+	static inline struct tag *self(const struct agent *agent)    \
+	{                                                            \
+		return *agent_##name##_slot(agent);                  \
+	}                                                            \
+	struct tag
 
 /* On failure the caller must still call setup_done(). */
 int setup_read(struct setup *ret, const struct options_sources *sources, struct err *err);
@@ -151,14 +143,6 @@ void setup_done(struct setup *setup);
 /* Blocks SIGHUP, so that it stays pending until the agent can reload. Call this before the first
  * thread starts, because threads inherit the mask. */
 void agent_reload_hold_signal(void);
-
-/* Starts everything, up to serving clients and peers. On failure the caller must still call
- * agent_done(). */
-int agent_start(struct agent *agent, struct setup *setup, struct log *log, struct err *err);
-/* Runs until SIGTERM, SIGINT or a fatal error of the core. Returns the exit code. */
-int agent_run(struct agent *agent);
-/* Leaves the data plane as it is. */
-void agent_done(struct agent *agent);
 
 /* ---- between the files of the agent */
 

@@ -19,6 +19,8 @@
 #include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"
 
+AGENT_PART(passes, agent_passes);
+
 enum {
 	DEBOUNCE_MS = 50, /* Netlink events come in bursts, so wait and handle them together. */
 	AUDIT_MS = 60000,
@@ -47,8 +49,8 @@ struct agent_passes {
 
 int agent_kernel_open(struct agent *agent, struct err *err)
 {
-	agent->passes = arena_alloc(&agent->parts, sizeof(*agent->passes));
-	agent->passes->timed_at = loop_now();
+	*agent_passes_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	self(agent)->timed_at = loop_now();
 	return kernel_new(agent->log, &agent->kernel, err);
 }
 
@@ -56,7 +58,7 @@ int agent_kernel_open(struct agent *agent, struct err *err)
 
 static void plan_pass(struct agent *agent)
 {
-	struct agent_passes *k = agent->passes;
+	struct agent_passes *k = self(agent);
 	enum kernel_due due = kernel_due(agent->kernel);
 	int64_t wait_ms = instant_diff_ms(k->paused_until, loop_now());
 
@@ -86,7 +88,7 @@ static void plan_audit(struct agent_passes *k, const struct kernel_report *repor
 
 static void run_pass(struct agent *agent)
 {
-	struct agent_passes *k = agent->passes;
+	struct agent_passes *k = self(agent);
 	struct kernel_report report = { 0 };
 	struct instant begin = loop_now();
 	bool audited;
@@ -134,7 +136,7 @@ static void on_audit_timer(void *arg)
 
 	if (!agent->config.gossip_only && agent->end == AGENT_RUNNING)
 		scan_host_veths(agent);
-	agent->passes->timed_at = loop_now();
+	self(agent)->timed_at = loop_now();
 	kernel_audit(agent->kernel);
 	run_pass(agent);
 }
@@ -143,7 +145,7 @@ static void on_audit_timer(void *arg)
  * may have written the changes already. */
 void agent_kernel_turn(struct agent *agent)
 {
-	struct agent_passes *k = agent->passes;
+	struct agent_passes *k = self(agent);
 
 	if ((k->pass_due || nft_filter_is_due(kernel_nft(agent->kernel))) &&
 	    kernel_due(agent->kernel) != KERNEL_DUE_NOTHING && agent->end == AGENT_RUNNING)
@@ -155,7 +157,7 @@ void agent_kernel_turn(struct agent *agent)
 void agent_kernel_refresh(struct agent *agent)
 {
 	if (!agent->config.gossip_only &&
-	    instant_diff_ms(loop_now(), agent->passes->passed_at) >= FRESH_MS)
+	    instant_diff_ms(loop_now(), self(agent)->passed_at) >= FRESH_MS)
 		run_pass(agent);
 }
 
@@ -170,8 +172,8 @@ static void follow_range(struct agent *agent, struct prefix range)
 		log_line(agent->log, LOG_WARN,
 			 "%s -> pods and hosts with such addresses may be unreachable from here",
 			 overlap.text);
-	agent->passes->news.underlay = true;
-	loop_timer_start(&agent->passes->debounce_timer, DEBOUNCE_MS);
+	self(agent)->news.underlay = true;
+	loop_timer_start(&self(agent)->debounce_timer, DEBOUNCE_MS);
 }
 
 void agent_forward(struct agent *agent, const struct forward *forward)
@@ -207,7 +209,7 @@ void agent_check_underlay(struct agent *agent)
 	struct underlay *was = &agent->underlay, is;
 	struct underlay_config wish = agent_underlay_hints(agent);
 
-	agent->passes->news.underlay = false;
+	self(agent)->news.underlay = false;
 	host_underlay(kernel_route_socket(agent->kernel), &wish, &is);
 	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
 	    is.mtu == was->mtu && mac_eq(&is.nic, &was->nic) && is.link_len == was->link_len &&
@@ -238,8 +240,8 @@ static void on_debounce_timer(void *arg)
 	struct kernel_notices news;
 
 	on_kernel_events(agent); /* Learn the ifindex of a host veth that was just created. */
-	news = agent->passes->news;
-	agent->passes->news = (struct kernel_notices){ 0 };
+	news = self(agent)->news;
+	self(agent)->news = (struct kernel_notices){ 0 };
 	if (agent->end != AGENT_RUNNING)
 		return;
 	if (news.underlay)
@@ -253,7 +255,7 @@ static void on_debounce_timer(void *arg)
 static void on_kernel_events(void *arg)
 {
 	struct agent *agent = arg;
-	struct kernel_notices *all = &agent->passes->news, news;
+	struct kernel_notices *all = &self(agent)->news, news;
 
 	if (agent->end >= AGENT_STOPPED)
 		return;
@@ -264,14 +266,14 @@ static void on_kernel_events(void *arg)
 	all->underlay = all->underlay || news.underlay;
 	all->pods = all->pods || news.pods;
 	if (all->drift || all->underlay || all->pods)
-		loop_timer_start_if_idle(&agent->passes->debounce_timer, DEBOUNCE_MS);
+		loop_timer_start_if_idle(&self(agent)->debounce_timer, DEBOUNCE_MS);
 }
 
 static void on_tick_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	loop_timer_start(&agent->passes->tick_timer, NFT_TICK_MS);
+	loop_timer_start(&self(agent)->tick_timer, NFT_TICK_MS);
 	agent_filter_tick(agent);
 	if (agent->end == AGENT_RUNNING && nft_tick(kernel_nft(agent->kernel)))
 		run_pass(agent);
@@ -279,7 +281,7 @@ static void on_tick_timer(void *arg)
 
 int agent_kernel_watch(struct agent *agent, struct err *err)
 {
-	struct agent_passes *k = agent->passes;
+	struct agent_passes *k = self(agent);
 	int result = loop_watch_init(&agent->loop, &k->watch, kernel_events_fd(agent->kernel),
 				     on_kernel_events, agent, err);
 
@@ -355,7 +357,7 @@ void agent_attach(struct agent *agent, struct agent_caller caller, const struct 
 	if (err.code == 0 && pod->caps.n_ports > 0)
 		(void)kernel_open_ports(agent->kernel, pod, &err);
 	/* The next pass adds the new veth to the fast path. */
-	loop_timer_start_if_idle(&agent->passes->debounce_timer, DEBOUNCE_MS);
+	loop_timer_start_if_idle(&self(agent)->debounce_timer, DEBOUNCE_MS);
 	agent_filter_written(agent);
 	event.pod.ipv4_only = result == PODS_IPV4_ONLY;
 	event.pod.error = err.code;
@@ -407,7 +409,7 @@ static bool report_deleted_veth(struct agent *agent, uint32_t ifindex)
 {
 	bool ours = false;
 
-	for (struct removal *u = agent->passes->removals; u; u = u->next)
+	for (struct removal *u = self(agent)->removals; u; u = u->next)
 		if (u->ifindex == ifindex) {
 			if (u->ifb == 0)
 				report_detached(u);
@@ -418,7 +420,7 @@ static bool report_deleted_veth(struct agent *agent, uint32_t ifindex)
 
 static void detach_done(void *arg)
 {
-	struct removal *removal = arg, **at = &removal->agent->passes->removals;
+	struct removal *removal = arg, **at = &self(removal->agent)->removals;
 
 	/* Read the deletion's event now, or it would look like drift. */
 	on_kernel_events(removal->agent);
@@ -437,10 +439,10 @@ void agent_detach(struct agent *agent, uint32_t job, const char *host_if)
 	removal->ifb = kernel_ifb_of(agent->kernel, host_if);
 	kernel_forget_pod(agent->kernel, host_if);
 	/* one pass for many DELs */
-	loop_timer_start_if_idle(&agent->passes->debounce_timer, DEBOUNCE_MS);
+	loop_timer_start_if_idle(&self(agent)->debounce_timer, DEBOUNCE_MS);
 	removal->agent = agent;
-	removal->next = agent->passes->removals;
-	agent->passes->removals = removal;
+	removal->next = self(agent)->removals;
+	self(agent)->removals = removal;
 	removal->job = job;
 	memcpy(removal->host_if, host_if, sizeof(removal->host_if));
 	loop_work(&agent->loop, detach_run, detach_done, removal);

@@ -21,6 +21,8 @@
 #include "io/os/unix_server.h"
 #include "weft/paths.h"
 
+AGENT_PART(fast, agent_fast);
+
 enum { TICK_MS = 1000 };
 
 struct agent_fast {
@@ -39,7 +41,7 @@ _Static_assert(_Alignof(struct agent_fast) <= _Alignof(max_align_t), "an arena a
 /* Logs an error when it begins or changes. */
 static void log_error_once(struct agent *agent, const struct err *err, const char *decision)
 {
-	struct agent_fast *fast = agent->fast;
+	struct agent_fast *fast = self(agent);
 
 	if (strcmp(fast->logged.text, err->text) != 0)
 		log_line(agent->log, LOG_WARN, "%s -> %s", ERR_TEXT(err), decision);
@@ -48,7 +50,7 @@ static void log_error_once(struct agent *agent, const struct err *err, const cha
 
 static void refuse_programs(struct agent *agent, enum fast_path state, const struct err *err)
 {
-	agent->fast->state = state;
+	self(agent)->state = state;
 	log_error_once(agent, err, "pods work without eBPF");
 }
 
@@ -83,7 +85,7 @@ static bool accept_offer(struct agent *agent, struct shortcut_offer offer, size_
 		err_refuse(&err, offer.error == EPERM ? EPERM : EINVAL,
 			   "weft-fast %s load its programs: see its log",
 			   offer.error == EPERM ? "is not permitted to" : "cannot");
-	else if (shortcuts_new(kernel_route_socket(agent->kernel), fds, &agent->fast->shortcuts,
+	else if (shortcuts_new(kernel_route_socket(agent->kernel), fds, &self(agent)->shortcuts,
 			       &err) == 0)
 		return true;
 	refuse_programs(agent,
@@ -95,7 +97,7 @@ static bool accept_offer(struct agent *agent, struct shortcut_offer offer, size_
 /* False: the connection has ended, carries more than one offer, or should be made again. */
 static bool read_connection(struct agent *agent)
 {
-	struct agent_fast *fast = agent->fast;
+	struct agent_fast *fast = self(agent);
 	_Alignas(struct cmsghdr) char control[CMSG_SPACE(SHORTCUT_FDS * sizeof(int))];
 	struct shortcut_offer offer = { 0 };
 	struct msghdr message = { .msg_iov = &(struct iovec){ &offer, sizeof(offer) },
@@ -141,7 +143,7 @@ static bool is_trusted(int connection)
 /* A second weft-fast waits in the socket's queue until the first has gone. */
 static void follow_connection(struct agent *agent)
 {
-	struct agent_fast *fast = agent->fast;
+	struct agent_fast *fast = self(agent);
 
 	if (fast->connection >= 0 && read_connection(agent))
 		return;
@@ -161,7 +163,7 @@ static void follow_ends(struct agent *agent)
 	size_t n;
 	uint32_t *ends = kernel_veth_indices(agent->kernel, &n);
 
-	if (shortcuts_follow_ends(agent->fast->shortcuts, n, ends, &err) < 0) {
+	if (shortcuts_follow_ends(self(agent)->shortcuts, n, ends, &err) < 0) {
 		err_wrap(&err, "add weft-fast to a pod's host veth");
 		log_error_once(agent, &err, "that pod works without eBPF");
 	}
@@ -170,7 +172,7 @@ static void follow_ends(struct agent *agent)
 
 static void follow_links(struct agent *agent)
 {
-	struct agent_fast *fast = agent->fast;
+	struct agent_fast *fast = self(agent);
 	const struct want_tunnel *tunnel = kernel_wanted_tunnel(agent->kernel);
 	/* Without a flowtable the filters would only cost time. */
 	bool of_use = kernel_has_flowtable(agent->kernel);
@@ -201,47 +203,47 @@ static void follow_links(struct agent *agent)
 
 void agent_fast_hold(struct agent *agent)
 {
-	if (agent->fast->shortcuts)
-		shortcuts_hold(agent->fast->shortcuts);
+	if (self(agent)->shortcuts)
+		shortcuts_hold(self(agent)->shortcuts);
 }
 
 /* A capture sees only packets that take the kernel's path. */
 void agent_fast_resume(struct agent *agent)
 {
-	if (agent->fast->state == FAST_PATH_EBPF && !agent->fast->suspended)
-		shortcuts_allow(agent->fast->shortcuts);
+	if (self(agent)->state == FAST_PATH_EBPF && !self(agent)->suspended)
+		shortcuts_allow(self(agent)->shortcuts);
 	else
 		agent_fast_hold(agent);
 }
 
 void agent_fast_suspend(struct agent *agent, bool suspended)
 {
-	agent->fast->suspended = suspended;
+	self(agent)->suspended = suspended;
 	agent_fast_resume(agent);
 }
 
 enum fast_path agent_fast_path(const struct agent *agent)
 {
-	return agent->fast->state == FAST_PATH_UNKNOWN ? FAST_PATH_FLOWTABLE : agent->fast->state;
+	return self(agent)->state == FAST_PATH_UNKNOWN ? FAST_PATH_FLOWTABLE : self(agent)->state;
 }
 
 static void on_fast_timer(void *arg)
 {
 	struct agent *agent = arg;
 
-	loop_timer_start(&agent->fast->timer, TICK_MS);
+	loop_timer_start(&self(agent)->timer, TICK_MS);
 	follow_connection(agent);
-	if (agent->fast->shortcuts)
+	if (self(agent)->shortcuts)
 		follow_links(agent);
 	agent_fast_resume(agent);
 }
 
 struct shortcut_counts agent_fast_counts(const struct agent *agent)
 {
-	struct shortcut_counts counts = agent->fast->earlier;
+	struct shortcut_counts counts = self(agent)->earlier;
 
-	if (agent->fast->shortcuts)
-		shortcuts_add_counts(agent->fast->shortcuts, &counts);
+	if (self(agent)->shortcuts)
+		shortcuts_add_counts(self(agent)->shortcuts, &counts);
 	return counts;
 }
 
@@ -253,7 +255,7 @@ int agent_fast_open(struct agent *agent, struct err *err)
 	const struct directory *run = &agent->claim.run;
 	char path[sizeof(((struct sockaddr_un *)0)->sun_path)];
 
-	agent->fast = fast;
+	*agent_fast_slot(agent) = fast;
 	if (faccessat(run->fd, WEFT_FAST_SOCKET_NAME, F_OK, 0) == 0) {
 		if (shortcuts_sweep(kernel_route_socket(agent->kernel), err) < 0)
 			return -err->code;
@@ -277,8 +279,8 @@ int agent_fast_open(struct agent *agent, struct err *err)
 /* The socket's file stays, so the next agent also removes what we could not. */
 void agent_fast_close(struct agent *agent)
 {
-	if (!agent->fast || agent->fast->state == FAST_PATH_UNKNOWN)
+	if (!self(agent) || self(agent)->state == FAST_PATH_UNKNOWN)
 		return;
-	drop_connection(agent->fast);
-	close(agent->fast->listener);
+	drop_connection(self(agent));
+	close(self(agent)->listener);
 }

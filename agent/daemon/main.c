@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "config/config.h"
-#include "daemon/daemon.h"
+#include "daemon/top.h"
 #include "io/os/sd_notify.h"
 #include "log/log.h"
 #include "weft/version.h"
@@ -130,7 +130,7 @@ static int stay_unset(const struct setup *setup, struct log *log)
 static int run_agent(struct setup *setup)
 {
 	const struct options *options = &setup->options;
-	struct agent agent;
+	struct daemon whole;
 	struct err err = { 0 };
 	struct event_ring event_ring = { 0 };
 	struct log log;
@@ -146,18 +146,18 @@ static int run_agent(struct setup *setup)
 	setup_log_notes(setup, &log);
 	do {
 		code = EXIT_FAILURE;
-		if (agent_start(&agent, setup, &log, &err) == 0) {
+		if (agent_start(&whole, setup, &log, &err) == 0) {
 			notify_ready(&log);
-			code = agent_run(&agent);
+			code = agent_run(&whole.agent);
 		} else {
 			log_line(&log, LOG_ERR, "%s -> %snot started", ERR_TEXT(&err),
 				 err.code == EWOULDBLOCK ? "stop it first; " : "");
 			/* ACTION_DIE has already sent a better reason. */
-			if (agent.end != AGENT_DIED)
+			if (whole.agent.end != AGENT_DIED)
 				notify_failure(ERR_TEXT(&err));
 		}
-		agent_done(&agent);
-	} while (agent.starts_again);
+		agent_done(&whole.agent);
+	} while (whole.agent.starts_again);
 	event_ring_done(&event_ring);
 	return code;
 }

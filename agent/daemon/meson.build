@@ -14,6 +14,7 @@ daemon_sources = files(
 	'events.c',
 	'main.c',
 	'metrics.c',
+	'parts.c',
 	'probes.c',
 	'reload.c',
 	'reset.c',

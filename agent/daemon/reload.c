@@ -15,6 +15,8 @@
 
 #include "base/envfile.h"
 
+AGENT_PART(reload, agent_reload);
+
 struct agent_reload {
 	int signal_fd;
 	struct loop_watch watch;
@@ -161,7 +163,7 @@ static void on_hangup(void *arg)
 	struct agent *agent = arg;
 	struct signalfd_siginfo info;
 
-	if (read(agent->reload->signal_fd, &info, sizeof(info)) > 0)
+	if (read(self(agent)->signal_fd, &info, sizeof(info)) > 0)
 		agent_reload(agent, &(struct answer){ 0 });
 }
 
@@ -172,13 +174,13 @@ int agent_reload_open(struct agent *agent, struct err *err)
 
 	if (fd < 0)
 		return err_set(err, errno, "listen to SIGHUP");
-	agent->reload = arena_alloc(&agent->parts, sizeof(*agent->reload));
-	agent->reload->signal_fd = fd;
-	return loop_watch_init(&agent->loop, &agent->reload->watch, fd, on_hangup, agent, err);
+	*agent_reload_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	self(agent)->signal_fd = fd;
+	return loop_watch_init(&agent->loop, &self(agent)->watch, fd, on_hangup, agent, err);
 }
 
 void agent_reload_close(struct agent *agent)
 {
-	if (agent->reload)
-		close(agent->reload->signal_fd);
+	if (self(agent))
+		close(self(agent)->signal_fd);
 }

@@ -13,6 +13,8 @@
 #include "base/xalloc.h"
 #include "weft/limits.h"
 
+AGENT_PART(secret, agent_secret);
+
 /* Polling sees every way to replace a file: an editor, a rename, a new link, a mount. */
 enum { POLL_MS = 1000 };
 
@@ -126,8 +128,8 @@ static int load_secret(struct agent *agent, const struct options *options, const
 	if (result == 0)
 		result = use_secret(agent, file, path, err);
 	if (result == 0) {
-		(void)see_secret(agent->secret, file);
-		(void)consume_change(agent->secret);
+		(void)see_secret(self(agent), file);
+		(void)consume_change(self(agent));
 	}
 	wipe_file(file);
 	return result;
@@ -148,7 +150,7 @@ int agent_secret_read(struct agent *agent, struct err *err)
 	const struct options *options = agent->options;
 	int result;
 
-	agent->secret = arena_alloc(&agent->parts, sizeof(*agent->secret));
+	*agent_secret_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
 	if (options->auth_none)
 		return use_secret(agent, bytes_of(KEYRING_NONE), "--auth", err);
 	if (!options->secret_file[0]) {
@@ -179,7 +181,7 @@ int agent_secret_reload(struct agent *agent, const struct options *options, stru
 
 void agent_secret_received(struct agent *agent, struct bytes file)
 {
-	struct agent_secret *secret = agent->secret;
+	struct agent_secret *secret = self(agent);
 	struct err err = { 0 };
 	bool changed;
 
@@ -207,20 +209,20 @@ static void poll_file(void *arg)
 	int result = read_secret(agent, agent->options, &path, &file, &err);
 
 	/* Wait until two reads agree, because a half-written file could lack a key. */
-	if (see_secret(agent->secret, result < 0 ? bytes_of(err.text) : file) &&
-	    consume_change(agent->secret)) {
+	if (see_secret(self(agent), result < 0 ? bytes_of(err.text) : file) &&
+	    consume_change(self(agent))) {
 		if (result == 0)
 			(void)use_secret(agent, file, path, &err);
 		report_keys(agent, &err,
 			    "the old keys stay in use, but weftd would not start again with them");
 	}
 	wipe_file(file);
-	loop_timer_start(&agent->secret->timer, POLL_MS);
+	loop_timer_start(&self(agent)->timer, POLL_MS);
 }
 
 void agent_secret_watch(struct agent *agent)
 {
-	loop_timer_init(&agent->loop, &agent->secret->timer, poll_file, agent);
+	loop_timer_init(&agent->loop, &self(agent)->timer, poll_file, agent);
 	if (agent->options->secret_file[0])
-		loop_timer_start(&agent->secret->timer, POLL_MS);
+		loop_timer_start(&self(agent)->timer, POLL_MS);
 }

@@ -16,6 +16,8 @@
 #include "core/ledger/ledger.h"
 #include "wire/peer/peer.h"
 
+AGENT_PART(snapshot, agent_snapshot);
+
 #define BACKUP "ledger-backup"
 #define FRESH  BACKUP ".new"
 
@@ -93,7 +95,7 @@ static int append_frame(int dir_fd, const struct agent_snapshot *snapshot)
 static void write_frame(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_snapshot *snapshot = agent->snapshot;
+	struct agent_snapshot *snapshot = self(agent);
 	const struct directory *dir = &agent->claim.state;
 	int result = append_frame(dir->fd, snapshot);
 
@@ -107,14 +109,14 @@ static void write_frame(void *arg)
 
 static void schedule_backup(struct agent *agent)
 {
-	loop_timer_start(&agent->snapshot->timer, (uint64_t)core_snapshot_interval_ms(agent->core));
+	loop_timer_start(&self(agent)->timer, (uint64_t)core_snapshot_interval_ms(agent->core));
 }
 
 static void frame_written(void *arg);
 
 static void begin_frame(struct agent *agent, const struct ledger *ledger, uint64_t after)
 {
-	struct agent_snapshot *snapshot = agent->snapshot;
+	struct agent_snapshot *snapshot = self(agent);
 	struct message message = { .type = MESSAGE_FEED };
 
 	arena_init(&snapshot->arena, ARENA_UNLIMITED);
@@ -130,7 +132,7 @@ static void begin_frame(struct agent *agent, const struct ledger *ledger, uint64
 static void frame_written(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_snapshot *snapshot = agent->snapshot;
+	struct agent_snapshot *snapshot = self(agent);
 	const struct ledger *ledger = core_snapshot(agent->core);
 
 	arena_done(&snapshot->arena);
@@ -154,7 +156,7 @@ static void frame_written(void *arg)
 static void on_backup_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_snapshot *snapshot = agent->snapshot;
+	struct agent_snapshot *snapshot = self(agent);
 	const struct ledger *ledger = core_snapshot(agent->core);
 
 	if (ledger &&
@@ -171,7 +173,7 @@ static void on_backup_timer(void *arg)
 
 void agent_snapshot_open(struct agent *agent)
 {
-	agent->snapshot = arena_alloc(&agent->parts, sizeof(*agent->snapshot));
-	loop_timer_init(&agent->loop, &agent->snapshot->timer, on_backup_timer, agent);
-	loop_timer_start(&agent->snapshot->timer, 0);
+	*agent_snapshot_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	loop_timer_init(&agent->loop, &self(agent)->timer, on_backup_timer, agent);
+	loop_timer_start(&self(agent)->timer, 0);
 }

@@ -14,6 +14,8 @@
 #include "core/api/status.h"
 #include "io/os/sd_notify.h"
 
+AGENT_PART(notify, agent_notify);
+
 /* The status changes more often while something is wrong, so it is then sent more often. */
 enum { TICK_WELL_MS = 5000, TICK_UNWELL_MS = 1000, KEEPALIVES_PER_PERIOD = 4 };
 
@@ -30,15 +32,15 @@ void agent_notify_verdict(struct agent *agent, const struct status_report *repor
 	const struct status_fault *verdict = &report->verdict;
 	bool explained = verdict->next && *verdict->next && verdict->kind == FAULT_NOT_READY;
 
-	agent->notify->well = report->health == HEALTH_WELL;
-	snprintf(agent->notify->status, sizeof(agent->notify->status), "%s%s%s", verdict->what,
+	self(agent)->well = report->health == HEALTH_WELL;
+	snprintf(self(agent)->status, sizeof(self(agent)->status), "%s%s%s", verdict->what,
 		 explained ? ": " : "", explained ? verdict->next : "");
 }
 
 static void on_tick(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_notify *notify = agent->notify;
+	struct agent_notify *notify = self(agent);
 	struct request request = { .type = REQUEST_STATUS, .client = AGENT_OWN_CLIENT };
 	uint64_t tick_ms, keepalive_ms = notify->watchdog_ms / KEEPALIVES_PER_PERIOD;
 
@@ -57,7 +59,7 @@ void agent_notify_open(struct agent *agent)
 {
 	struct agent_notify *notify = arena_alloc(&agent->parts, sizeof(*notify));
 
-	agent->notify = notify;
+	*agent_notify_slot(agent) = notify;
 	loop_timer_init(&agent->loop, &notify->timer, on_tick, agent);
 	notify->socket = getenv("NOTIFY_SOCKET");
 	notify->watchdog_ms =
@@ -73,17 +75,17 @@ void agent_notify_reloading(struct agent *agent)
 
 	snprintf(state, sizeof(state), "RELOADING=1\nMONOTONIC_USEC=%llu",
 		 (unsigned long long)uv_hrtime() / 1000);
-	(void)notify_send(agent->notify->socket, state, NULL, NULL);
+	(void)notify_send(self(agent)->socket, state, NULL, NULL);
 }
 
 void agent_notify_reloaded(struct agent *agent)
 {
-	(void)notify_send(agent->notify->socket, "READY=1", NULL, NULL);
-	if (agent->notify->socket)
-		loop_timer_start(&agent->notify->timer, 0);
+	(void)notify_send(self(agent)->socket, "READY=1", NULL, NULL);
+	if (self(agent)->socket)
+		loop_timer_start(&self(agent)->timer, 0);
 }
 
 void agent_notify_stopping(struct agent *agent, const char *why)
 {
-	(void)notify_send(agent->notify->socket, "STOPPING=1", why, NULL);
+	(void)notify_send(self(agent)->socket, "STOPPING=1", why, NULL);
 }

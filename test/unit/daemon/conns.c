@@ -3,10 +3,11 @@
 #include "daemon/conns.h"
 
 #include "conns.h"
+#include "daemon/top.h"
 #include "io_fixture.h"
 
 static struct world {
-	struct agent agent;
+	struct daemon whole;
 	struct fixture fixture;
 	struct log log;
 	uint8_t frame[WIRE_ENCODED_MAX];
@@ -35,9 +36,9 @@ static void on_turn(void *arg)
 
 static struct agent *world_init(void)
 {
-	struct agent *agent = &world.agent;
+	struct agent *agent = &world.whole.agent;
 
-	world = (struct world){ .agent = { .log = &world.log } };
+	world = (struct world){ .whole.agent = { .log = &world.log } };
 	arena_init(&agent->parts, ARENA_UNLIMITED);
 	agent_conns_open(agent);
 	log_init(&world.log, STDOUT_FILENO, LOG_INFO, LOG_PLAIN);
@@ -54,11 +55,11 @@ static struct agent *world_init(void)
 
 static void world_done(void)
 {
-	tcp_done(&world.agent.tcp);
+	tcp_done(&world.whole.agent.tcp);
 	fixture_done(&world.fixture);
-	tcp_free(&world.agent.tcp);
-	agent_conns_free(&world.agent);
-	arena_done(&world.agent.parts);
+	tcp_free(&world.whole.agent.tcp);
+	agent_conns_free(&world.whole.agent);
+	arena_done(&world.whole.agent.parts);
 }
 
 static void await_event(enum event_type type)
@@ -74,7 +75,7 @@ static struct agent_conn *dial_self(struct agent *agent, uint32_t id)
 
 	agent_dial(agent, id, &to);
 	await_event(EVENT_CONN_SECURED);
-	return agent->conns->items[agent->conns->n - 1];
+	return self(agent)->items[self(agent)->n - 1];
 }
 
 static void the_number_of_a_living_link_is_not_used_again(void)
@@ -82,7 +83,7 @@ static void the_number_of_a_living_link_is_not_used_again(void)
 	struct agent *agent = world_init();
 	uint32_t first = dial_self(agent, 1)->id;
 
-	agent->conns->next_conn += CONN_ACCEPTED_BIT - 1;
+	self(agent)->next_conn += CONN_ACCEPTED_BIT - 1;
 	CHECK(dial_self(agent, 2)->id != first);
 	world_done();
 }
@@ -116,7 +117,7 @@ static void a_link_that_we_close_holds_no_input(void)
 {
 	struct agent *agent = world_init();
 	struct agent_conn *conn = dial_self(agent, 1);
-	size_t len = wire_conn_encode(&agent->conns->items[0]->wire,
+	size_t len = wire_conn_encode(&self(agent)->items[0]->wire,
 				      &(struct message){ .type = MESSAGE_BYE }, world.frame,
 				      sizeof(world.frame));
 

@@ -10,7 +10,6 @@
 #include <linux/tc_act/tc_mirred.h>
 #include <string.h>
 
-#include "io/netlink/netlink.h"
 #include "weft/host_veth.h"
 #include "weft/net.h"
 

@@ -13,7 +13,6 @@
 
 #include "base/xalloc.h"
 #include "io/dataplane/private.h"
-#include "io/netlink/netlink.h"
 
 /* ---- opening and closing */
 

@@ -16,7 +16,6 @@
 #include <unistd.h>
 
 #include "base/xalloc.h"
-#include "io/netlink/netlink.h"
 
 enum {
 	FILTER_PRIORITY = 65087, /* tc gives a filter without one the place before the first */

@@ -11,7 +11,6 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "io/dataplane/dataplane.h"
-#include "io/netlink/netlink.h"
 #include "weft/net.h"
 
 /* The source check of the tunnel is loose (2): packets need some route back, which excludes unowned

@@ -15,7 +15,6 @@
 #include <sys/socket.h>
 
 #include "base/vec.h"
-#include "io/netlink/netlink.h"
 
 /* ---- the socket filter */
 

@@ -13,7 +13,6 @@
 #include "base/text.h"
 #include "io/dataplane/private.h"
 #include "io/firewall/firewall.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/ruleset.h"
 #include "io/trace/trace.h"

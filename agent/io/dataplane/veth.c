@@ -17,7 +17,6 @@
 
 #include "base/crc32c.h"
 #include "base/text.h"
-#include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"
 #include "weft/net.h"
 

@@ -8,7 +8,6 @@
 #include <sys/socket.h>
 
 #include "base/text.h"
-#include "io/netlink/netlink.h"
 
 /* ---- the other end of a host veth */
 

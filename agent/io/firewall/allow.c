@@ -22,7 +22,6 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 #define MARK "weftd --open-forward: "

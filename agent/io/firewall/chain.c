@@ -12,7 +12,6 @@
 
 #include "base/firewall_hint.h"
 #include "base/vec.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 enum { TABLE_OWNED = 2 }; /* NFT_TABLE_F_OWNER, since Linux 5.12 */

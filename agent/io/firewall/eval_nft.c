@@ -11,7 +11,6 @@
 #include <string.h>
 
 #include "base/vec.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 enum { REGISTER_BYTES = 80, REQUEST_COST = 20 }; /* a request costs as much as 20 rules */

@@ -12,7 +12,6 @@
 #include "base/firewall_hint.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "log/log.h"
 #include "weft/net.h"

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 static struct nlmsghdr *fill_header(struct nlmsghdr *message, uint8_t family, uint16_t resource)

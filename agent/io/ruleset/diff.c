@@ -14,7 +14,6 @@
 #include <errno.h>
 
 #include "base/vec.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 static const struct {

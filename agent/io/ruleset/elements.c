@@ -14,7 +14,6 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 /* ---- the hash table */

@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "base/vec.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 /* The kernel accepts 255 devices in a message. But the notification about them must fit into a

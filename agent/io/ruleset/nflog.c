@@ -9,8 +9,6 @@
 #include <linux/netfilter/nfnetlink_log.h>
 #include <sys/socket.h>
 
-#include "io/netlink/netlink.h"
-
 enum { NFLOG = NFNL_SUBSYS_ULOG << 8, DATAGRAMS_MAX = 64 /* in one call */ };
 
 int nflog_open(struct netlink *nl, struct err *err)

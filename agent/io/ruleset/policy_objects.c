@@ -11,7 +11,6 @@
 #include "base/siphash.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/ruleset.h"
 

@@ -11,7 +11,6 @@
 
 #include "base/xalloc.h"
 #include "io/firewall/firewall.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/private.h"
 #include "log/log.h"

@@ -11,7 +11,6 @@
 
 #include "base/bytes.h"
 #include "io/firewall/firewall.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/ruleset.h"
 

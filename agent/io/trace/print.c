@@ -14,7 +14,6 @@
 
 #include "base/text.h"
 #include "io/firewall/firewall.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 #define UNKNOWN "..."

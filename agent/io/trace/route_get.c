@@ -6,7 +6,6 @@
 #include <linux/neighbour.h>
 #include <sys/socket.h>
 
-#include "io/netlink/netlink.h"
 #include "weft/net.h"
 
 /* `neighbour` begins with only the address to look for. The dumps fill in the rest. */

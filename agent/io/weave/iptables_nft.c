@@ -11,7 +11,6 @@
 #include <stdlib.h>
 
 #include "base/vec.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 #include "io/weave/private.h"
 

@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "io/netlink/netlink.h"
 #include "io/weave/private.h"
 
 /* ---- Open vSwitch */

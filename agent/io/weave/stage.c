@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "io/netlink/netlink.h"
 #include "io/os/cni_install.h"
 #include "io/weave/private.h"
 

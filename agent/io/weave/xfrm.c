@@ -13,7 +13,6 @@
 
 #include "base/text.h"
 #include "base/vec.h"
-#include "io/netlink/netlink.h"
 #include "io/weave/private.h"
 
 #define ADDRESS(address) text_ip(TEXT_BUF(IP), (const uint8_t *)&(address).a4, 4)

@@ -15,7 +15,6 @@
 #include <stdio.h>
 
 #include "io/firewall/firewall.h"
-#include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
 enum { PROTOCOL_AT = 9 }; /* in the IPv4 header */

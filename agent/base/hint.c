@@ -5,6 +5,18 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+/* Returns false if the text was cut. */
+__attribute__((format(printf, 2, 3))) static bool put_text(char *text, const char *format, ...)
+{
+	va_list args;
+	int len;
+
+	va_start(args, format);
+	len = vsnprintf(text, HINT_TEXT_SIZE, format, args);
+	va_end(args);
+	return len < HINT_TEXT_SIZE;
+}
+
 bool hint_set(struct hint *hint, const char *command, const char *format, ...)
 {
 	va_list args;
@@ -13,8 +25,7 @@ bool hint_set(struct hint *hint, const char *command, const char *format, ...)
 	vsnprintf(hint->fact, sizeof(hint->fact), format, args);
 	va_end(args);
 	/* Half a command could do harm. */
-	if (snprintf(hint->command, sizeof(hint->command), "%s", command) >= HINT_TEXT_SIZE)
+	if (!put_text(hint->command, "%s", command))
 		hint->command[0] = '\0';
-	return snprintf(hint->text, sizeof(hint->text), *command ? "%s: run '%s'" : "%s%s",
-			hint->fact, command) < HINT_TEXT_SIZE;
+	return put_text(hint->text, *command ? "%s: run '%s'" : "%s%s", hint->fact, command);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * wire/disk holds the formats of all state that outlives an agent: the logs on the node 
+ * wire/disk holds the formats of all state that outlives an agent: the logs on the node
  * (records.c), and the ledger in a ConfigMap of Kubernetes (configmap.c). It opens no file itself.
  *
  * Log records <-> bytes. A file begins with 8 bytes, magic and format version; then per record u32

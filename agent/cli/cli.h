@@ -67,7 +67,7 @@ struct call {
 	unsigned wait_s, since_s; /* since_s is UINT_MAX without --since */
 	bool help, version, json, yes, stolen, send, all, pods, verbose, pod_names, force, watch;
 	int reach_ms; /* how long to wait for an agent that restarts */
-	struct values without, labels, ports;
+	struct values labels, ports;
 };
 
 struct verb {
@@ -93,7 +93,7 @@ extern const struct verb verb_attach;
 extern const struct verb verb_detach;
 extern const struct verb verb_leave;
 extern const struct verb verb_forget;
-extern const struct verb verb_leader, verb_leader_move, verb_leader_take;
+extern const struct verb verb_leader, verb_leader_move;
 extern const struct verb verb_policy, verb_policy_list, verb_policy_load, verb_policy_explain;
 extern const struct verb verb_secret, verb_rotate_key, verb_weave;
 extern const struct verb verb_cluster_adopt;

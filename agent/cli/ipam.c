@@ -237,12 +237,10 @@ static const char *const states[] = {
 
 static const char *const reasons[EVIDENCE_COUNT] = {
 	[EVIDENCE_GRANTED] = "its owner asked the leader for a block",
-	[EVIDENCE_INHERITED] = "the same node came back with a new identity",
 	[EVIDENCE_HELD] = "its owner came back with pods that live in this block",
 	[EVIDENCE_RELEASED] = "its last owner released it",
 	[EVIDENCE_LEFT] = "its last owner left the cluster",
 	[EVIDENCE_FORGOTTEN] = "an operator ran 'weftctl forget' for its last owner",
-	[EVIDENCE_DISPLACED] = "its last owner came back at another address",
 	[EVIDENCE_NODE_GONE] = "the Node of its last owner was deleted, and silent for 5 min",
 };
 

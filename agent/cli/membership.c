@@ -67,7 +67,7 @@ static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
 		die(EXIT_FAILED, "%s is the leader, which cannot be forgotten\n  next: %s", name,
 		    in_k8s ? "stop its agent, and wait until 'weftctl leader' names another"
 			   : "run 'weftctl leader move' there; if it is gone for good, run\n"
-			     "        'weftctl leader take' on another node");
+			     "        'weftctl leader move --force' on another node");
 	if (!status->is_leader)
 		die(EXIT_FAILED,
 		    "only the leader can forget a node\n  next: run 'weftctl "

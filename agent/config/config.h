@@ -31,7 +31,7 @@ enum {
 	OPTIONS_CLUSTER_MAX = 63,
 	OPTIONS_PATH_MAX = 200,
 	OPTIONS_METRICS_PORT = 6786,
-	OPTIONS_BLOCKS_DEFAULT = 1, /* plain Linux; a kubelet with 110 pods wants 2 */
+	OPTIONS_BLOCKS_DEFAULT = 4, /* 252 pods, so that most nodes never need the leader again */
 };
 
 #define SECRET_FILE "/etc/weft/secret"

@@ -30,9 +30,6 @@ void core_metrics(const struct core *core, struct scrape *scrape);
 /* For the next EVENT_START. The caller saves it when convenient, or never. */
 const struct peer_cache *core_peer_cache(const struct core *core);
 
-/* The backup of the ledger (replica/snapshot.c). After each rest the caller passes the file's
- * frames as EVENT_SNAPSHOT while they are wanted. Then it saves core_snapshot(), unless that is
- * NULL. */
-int64_t core_snapshot_interval_ms(const struct core *core);
-bool core_wants_snapshot(const struct core *core, struct instant now);
+/* The caller saves this ledger soon after each change, unless its version is 0. Right after the
+ * next EVENT_START it passes each saved frame as EVENT_SNAPSHOT. */
 const struct ledger *core_snapshot(const struct core *core);

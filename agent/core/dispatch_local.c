@@ -22,8 +22,8 @@ void requests_dispatch(struct core *core, const struct request *request)
 		report_status(&core->status, request);
 		break;
 	case REQUEST_LEADER:
-		if (request->leader->take)
-			force_requested(&core->leader, request->client, request->leader);
+		if (request->leader->force)
+			force_requested(&core->leader, request->client, request->leader->successor);
 		else
 			transfer_requested(&core->leader, request->client,
 					   request->leader->successor);

@@ -34,7 +34,6 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 		gossip_ping(&core->member, conn, &message->ping);
 		sync_ping(&core->replica, conn, &message->ping);
 		catch_up_ping(&core->leader, conn, &message->ping);
-		clock_ping(&core->ipam, conn, &message->ping);
 		records_sync_ping(&core->member, conn, &message->ping);
 		slices_sync_ping(&core->policy, conn, &message->ping);
 		break;
@@ -87,7 +86,6 @@ static void hello_received(struct core *core, struct conn *conn, const struct he
 	if (!hello_check(&core->member, conn, hello))
 		return;
 	trust_greeted(&core->replica, conn, hello);
-	force_greeted(&core->leader, hello);
 	/* After a power cut most members get BYE(FULL) here, and send no PING. */
 	catch_up_ping(&core->leader, conn,
 		      &(struct ping){ .ledger_version = hello->ledger_version });
@@ -137,16 +135,13 @@ void conn_events_dispatch(struct core *core, const struct event *event)
 		conn->blocked_since = instant_never();
 	} else if (event->type == EVENT_CONN_MESSAGE) {
 		message_received(core, conn, event->conn.message);
-		if (conn->greeted) {
+		if (conn->greeted && !conn->is_copy)
 			detector_message(&core->member, conn, event->conn.message);
-			session_checks_heard(&core->leader, conn);
-		}
 	} else if (event->type == EVENT_CONN_CONNECTED && conn->state == CONN_CONNECT) {
 		conn_move(conn, CONN_HANDSHAKE, core->node.out.now);
 	} else if (event->type == EVENT_CONN_SECURED && conn->state == CONN_HANDSHAKE) {
 		conn->heard = core->node.out.now;
 		if (keys_admit(&core->member, conn, event->conn.key_id))
-			hello_secured(&core->member, conn, &core->replica.trust.term_pk,
-				      core->ipam.session.epoch);
+			hello_secured(&core->member, conn, &core->replica.trust.term_pk);
 	}
 }

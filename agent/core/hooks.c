@@ -26,7 +26,7 @@ static void on_complete_record(const struct core *core, struct member_body *body
 {
 	body->node_ip = blocks_node_ip(&core->ipam.blocks);
 	body->ipv6 = !prefix48_is_none(core->ipam.ipv6.prefix);
-	body->takes = core->leader.take.state != FORCE_NONE;
+	body->oldest_pod_s = pods_oldest_s(&core->ipam.pods);
 	body->nic = direct_own_nic(&core->route);
 	body->wg = transports_own_part(&core->route.transports);
 	body->n_faults = core->route.paths.n_announced;
@@ -48,19 +48,9 @@ static uint64_t on_endpoints_digest(const struct core *core)
 	return slices_digest(&core->policy);
 }
 
-static void on_met_own_uid(struct core *core, const struct conn *conn, const struct hello *hello)
+static void on_id_state_changed(struct core *core)
 {
-	readdress_met(&core->leader, conn, hello);
-}
-
-static void on_refused_twin(struct core *core, const struct conn *conn)
-{
-	session_checks_twin_refused(&core->leader, conn);
-}
-
-static void on_refused_as_twin(struct core *core, const struct conn *conn)
-{
-	readdress_refused(&core->leader, conn);
+	route_node_changed(&core->route);
 }
 
 static const struct member_hooks member_hooks = {
@@ -70,9 +60,7 @@ static const struct member_hooks member_hooks = {
 	.send_ledger = on_send_ledger,
 	.send_endpoints = on_send_endpoints,
 	.endpoints_digest = on_endpoints_digest,
-	.met_own_uid = on_met_own_uid,
-	.refused_twin = on_refused_twin,
-	.refused_as_twin = on_refused_as_twin,
+	.id_state_changed = on_id_state_changed,
 };
 
 /* ---- replica/ */
@@ -91,11 +79,6 @@ static const struct replica_hooks replica_hooks = {
 static void on_blocks_changed(struct core *core)
 {
 	route_blocks_changed(&core->route);
-}
-
-static void on_ownership_changed(struct core *core)
-{
-	route_node_changed(&core->route);
 }
 
 static bool on_next_own_block(const struct core *core, uint32_t *block)
@@ -124,28 +107,12 @@ static size_t on_policy_mark(const struct core *core, struct record *ret)
 
 static bool on_submit(struct core *core, struct command *command)
 {
-	if (command->op == COMMAND_ATTACH) {
-		token_review_stamp_own(&core->leader, command);
-		session_checks_stamp_own(&core->leader, command);
-	}
-	return !k8s_store_defers(&core->leader, command) &&
-	       leader_submit(core->node.leader, 0, command, &core->node.out);
+	return commands_submit_own(&core->leader, command);
 }
 
-static bool on_leader_may_be_copy(const struct core *core)
+static const char *on_leader_obstacle(const struct core *core)
 {
-	return readdress_holds(&core->leader);
-}
-
-static bool on_leader_catches_up(const struct core *core)
-{
-	return leader_is_active(core->node.leader) && !catch_up_heard(&core->leader);
-}
-
-static void on_clock_jumped(struct core *core)
-{
-	if (leader_is_active(core->node.leader) || !catch_up_heard(&core->leader))
-		catch_up_ask(&core->leader);
+	return catch_up_obstacle(&core->leader);
 }
 
 static bool on_own_token(struct core *core, const struct uid *to, struct bytes *ret)
@@ -155,15 +122,12 @@ static bool on_own_token(struct core *core, const struct uid *to, struct bytes *
 
 static const struct ipam_hooks ipam_hooks = {
 	.blocks_changed = on_blocks_changed,
-	.ownership_changed = on_ownership_changed,
 	.next_own_block = on_next_own_block,
 	.waiting_adds = on_waiting_adds,
 	.wanted_block = on_wanted_block,
 	.policy_mark = on_policy_mark,
 	.submit = on_submit,
-	.leader_may_be_copy = on_leader_may_be_copy,
-	.leader_catches_up = on_leader_catches_up,
-	.clock_jumped = on_clock_jumped,
+	.leader_obstacle = on_leader_obstacle,
 	.own_token = on_own_token,
 };
 
@@ -274,7 +238,6 @@ static void connect_route(struct core *core, struct route_ctx *ctx)
 	ctx->conns = &core->member.conns;
 	ctx->keys = &core->member.keys;
 	ctx->session = &core->ipam.session;
-	ctx->durable = &core->ipam.durable;
 	ctx->blocks = &core->ipam.blocks;
 	ctx->ipv6 = &core->ipam.ipv6;
 	ctx->pods = &core->ipam.pods;
@@ -289,7 +252,6 @@ static void connect_pod(struct core *core, struct pod_ctx *ctx)
 	ctx->settings = &core->node.settings;
 	ctx->view = &core->node.view;
 	ctx->session = &core->ipam.session;
-	ctx->clock = &core->ipam.clock;
 	ctx->blocks = &core->ipam.blocks;
 	ctx->ipv6 = &core->ipam.ipv6;
 	ctx->pods = &core->ipam.pods;
@@ -336,7 +298,6 @@ static void connect_status(struct core *core, struct status_ctx *ctx)
 	ctx->dial = &core->member.dial;
 	ctx->trust = &core->replica.trust;
 	ctx->session = &core->ipam.session;
-	ctx->clock = &core->ipam.clock;
 	ctx->blocks = &core->ipam.blocks;
 	ctx->ipv6 = &core->ipam.ipv6;
 	ctx->pods = &core->ipam.pods;
@@ -363,7 +324,6 @@ static void connect_diag(struct core *core, struct diag_ctx *ctx)
 	ctx->view = &core->node.view;
 	ctx->members = &core->member.members;
 	ctx->conns = &core->member.conns;
-	ctx->clock = &core->ipam.clock;
 	ctx->blocks = &core->ipam.blocks;
 	ctx->ipv6 = &core->ipam.ipv6;
 	ctx->pods = &core->ipam.pods;

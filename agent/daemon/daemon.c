@@ -113,6 +113,7 @@ static void on_turn(void *arg)
 	tcp_turn(&agent->tcp);
 	agent_kernel_turn(agent);
 	agent_cni_turn(agent);
+	agent_snapshot_turn(agent);
 	log_flush(agent->log);
 	if (agent->end == AGENT_STOPPING && agent_conns_count(agent) == 0 &&
 	    loop_working(&agent->loop) == 0)
@@ -184,6 +185,7 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 	free(routes);
 	if (agent->end == AGENT_DIED)
 		return err_refuse(err, EINVAL, "cannot start");
+	agent_snapshot_read(agent);
 	agent_peers_start(agent);
 	return 0;
 }

@@ -197,6 +197,8 @@ int agent_adopt_start(struct agent *agent, struct err *err); /* before the logs 
 
 /* snapshot.c */
 void agent_snapshot_open(struct agent *agent);
+void agent_snapshot_read(struct agent *agent);
+void agent_snapshot_turn(struct agent *agent);
 
 /* secret.c */
 int agent_secret_read(struct agent *agent, struct err *err);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps a backup of the ledger on each member's disk, and reads it when the core asks for it.
+ * Saves the ledger on each member's disk soon after each change, and reads it at the start.
  *
  * The file holds the frames of one full copy, each preceded by its length. It needs no CRC, because
  * the core checks the signature and the root hash. Only one frame is in memory at a time, and a
@@ -21,6 +21,8 @@ AGENT_PART(snapshot, agent_snapshot);
 #define BACKUP "ledger-backup"
 #define FRESH  BACKUP ".new"
 
+/* The pause between two saves keeps the disk's load below 4 KB/s, whatever the cluster's size. */
+enum { PAUSE_PER_ROW_MS = 60, RETRY_MS = 30000 };
 enum { FRAME_BYTES = 32 << 10, DECODED_MAX = 1 << 20 };
 
 struct agent_snapshot {
@@ -30,6 +32,7 @@ struct agent_snapshot {
 	struct arena arena; /* holds the frame while a worker writes it */
 	struct bytes frame;
 	bool first, last;
+	bool busy;      /* with a save, or the pause after it */
 	struct err err; /* written by the worker */
 	bool failing;   /* the last write failed, which is logged only once */
 };
@@ -50,7 +53,7 @@ static bool read_frame(int fd, struct arena *arena, struct message *ret)
 	       peer_decode(MESSAGE_FEED, (struct bytes){ body, len }, arena, ret, &err);
 }
 
-static void read_backup(struct agent *agent)
+void agent_snapshot_read(struct agent *agent)
 {
 	int fd = openat(agent->claim.state.fd, BACKUP, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
 	struct message message;
@@ -63,7 +66,7 @@ static void read_backup(struct agent *agent)
 		agent_event(agent, &(struct event){ .type = EVENT_SNAPSHOT,
 						    .backup = good ? &message.feed : NULL });
 		arena_done(&arena);
-	} while (good && core_wants_snapshot(agent->core, loop_now()));
+	} while (good && !message.feed.complete);
 	if (fd < 0)
 		return;
 	close(fd);
@@ -107,11 +110,6 @@ static void write_frame(void *arg)
 	}
 }
 
-static void schedule_backup(struct agent *agent)
-{
-	loop_timer_start(&self(agent)->timer, (uint64_t)core_snapshot_interval_ms(agent->core));
-}
-
 static void frame_written(void *arg);
 
 static void begin_frame(struct agent *agent, const struct ledger *ledger, uint64_t after)
@@ -138,8 +136,7 @@ static void frame_written(void *arg)
 	arena_done(&snapshot->arena);
 	if (agent->end != AGENT_RUNNING)
 		return;
-	if (!snapshot->err.code && !snapshot->last && ledger &&
-	    ledger->generation == snapshot->generation &&
+	if (!snapshot->err.code && !snapshot->last && ledger->generation == snapshot->generation &&
 	    ledger_horizon(ledger->version) <= snapshot->version) {
 		begin_frame(agent, ledger, snapshot->cursor);
 		return;
@@ -150,30 +147,34 @@ static void frame_written(void *arg)
 	snapshot->failing = snapshot->err.code != 0;
 	if (snapshot->failing || !snapshot->last)
 		snapshot->version = 0;
-	schedule_backup(agent);
+	loop_timer_start(&snapshot->timer,
+			 snapshot->failing ? RETRY_MS : PAUSE_PER_ROW_MS * ledger->n_peers);
+}
+
+void agent_snapshot_turn(struct agent *agent)
+{
+	struct agent_snapshot *snapshot = self(agent);
+	const struct ledger *ledger = core_snapshot(agent->core);
+
+	if (snapshot->busy || agent->end != AGENT_RUNNING || ledger->version == 0 ||
+	    (ledger->version == snapshot->version && ledger->generation == snapshot->generation))
+		return;
+	snapshot->busy = true;
+	snapshot->version = ledger->version;
+	snapshot->generation = ledger->generation;
+	begin_frame(agent, ledger, 0);
 }
 
 static void on_backup_timer(void *arg)
 {
 	struct agent *agent = arg;
-	struct agent_snapshot *snapshot = self(agent);
-	const struct ledger *ledger = core_snapshot(agent->core);
 
-	if (ledger &&
-	    (ledger->version != snapshot->version || ledger->generation != snapshot->generation)) {
-		snapshot->version = ledger->version;
-		snapshot->generation = ledger->generation;
-		begin_frame(agent, ledger, 0);
-		return;
-	}
-	if (core_wants_snapshot(agent->core, loop_now()))
-		read_backup(agent);
-	schedule_backup(agent);
+	self(agent)->busy = false;
+	agent_snapshot_turn(agent);
 }
 
 void agent_snapshot_open(struct agent *agent)
 {
 	*agent_snapshot_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
 	loop_timer_init(&agent->loop, &self(agent)->timer, on_backup_timer, agent);
-	loop_timer_start(&self(agent)->timer, 0);
 }

@@ -213,23 +213,15 @@ static void check_leader(struct doctor_ctx *ctx)
 	const char *leader = ctx->status->leader;
 	struct finding finding = { .effect = "no node can join or get a new block of addresses" };
 
-	if (!election ||
-	    (election->state != LEADER_IS_MISSING && election->state != LEADER_IS_LOST))
+	if (!election || election->state != LEADER_IS_MISSING)
 		return;
 	doctor_claim_warning(ctx, WARNING_LEADER_MISSING);
 	finding.fact = FMT("the leader %s is %s", leader, leader_state_name(election->state));
 	if (election->store == LEDGER_IN_KUBERNETES) {
 		finding.advice = "another node takes over as soon as it reaches the API server";
 		finding.command = "kubectl -n weft get lease,pods -o wide";
-	} else if (election->state == LEADER_IS_LOST) {
-		finding.advice =
-			FMT("start %s if you can; the command is for a leader that is gone "
-			    "for good",
-			    leader);
-		finding.command = "weftctl leader take";
-		finding.where = "one node only";
 	} else {
-		finding.advice = "if it is gone for good, 'weftctl leader take' works after 10 min";
+		finding.advice = "if it is gone for good, run 'weftctl leader move --force' here";
 		finding.command = "systemctl restart weftd";
 		finding.where = leader;
 	}

@@ -258,7 +258,6 @@ CODE_NAMES(wg_trouble_name, WG_TROUBLE_LIST)
 	X(LEADER_IS_ALIVE, "alive") \
 	X(LEADER_IS_MOVING, "moving") \
 	X(LEADER_IS_MISSING, "missing") \
-	X(LEADER_IS_LOST, "lost") \
 	X(LEADER_IS_ASKING, "asking") \
 	X(LEADER_IS_RESTORING, "restoring")
 enum leader_state { LEADER_STATE_LIST(CODE_ENUM) };
@@ -282,12 +281,10 @@ CODE_NAMES(block_state_name, BLOCK_STATE_LIST)
 #define EVIDENCE_LIST(X) \
 	X(EVIDENCE_NONE, "") \
 	X(EVIDENCE_GRANTED, "granted") \
-	X(EVIDENCE_INHERITED, "inherited") \
 	X(EVIDENCE_HELD, "held") \
 	X(EVIDENCE_RELEASED, "released") \
 	X(EVIDENCE_LEFT, "left") \
 	X(EVIDENCE_FORGOTTEN, "forgotten") \
-	X(EVIDENCE_DISPLACED, "displaced") \
 	X(EVIDENCE_NODE_GONE, "node-deleted")
 enum evidence { EVIDENCE_LIST(CODE_ENUM) EVIDENCE_COUNT };
 CODE_NAMES(evidence_name, EVIDENCE_LIST)

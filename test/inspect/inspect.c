@@ -15,7 +15,9 @@ const struct members *core_inspect_members(const struct core *core)
 
 uint64_t core_inspect_epoch(const struct core *core)
 {
-	return core->ipam.session.state == SESSION_ATTACHED ? core->ipam.session.epoch : 0;
+	const struct peer_row *row = node_own_row(&core->node);
+
+	return row && core->ipam.session.state == SESSION_ATTACHED ? row->epoch : 0;
 }
 
 size_t core_inspect_pods(const struct core *core, struct inspect_pod *out, size_t cap)
@@ -49,7 +51,7 @@ bool core_inspect_block(const struct core *core, uint32_t block, struct inspect_
 		return false;
 	*out = (struct inspect_block){
 		.own = true,
-		.confirmed = own->confirmed && !own->leaving,
+		.confirmed = !core->ipam.blocks.paused,
 		.used = own->used,
 		.quarantined = own->quarantined,
 	};

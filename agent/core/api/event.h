@@ -195,14 +195,9 @@ struct k8s_news {
 	uint64_t stale_ms; /* how long the watches have been broken; 0: they work */
 };
 
-enum { LEADER_WITHOUT_MAX = 128 };
-
-struct leader_request { /* `weftctl leader move` or `take` */
-	bool take;
-	bool dry_run;          /* take: only say whether it would be refused */
-	const char *successor; /* move: a name; empty: any node */
-	size_t n_without;
-	const char *const *without; /* take: names that do not count */
+struct leader_request {        /* `weftctl leader move` */
+	const char *successor; /* a name; empty: this node */
+	bool force;            /* the operator says that the old leader is off */
 };
 
 struct load_request { /* `weftctl policy load` */

@@ -45,8 +45,6 @@ struct hello {
 	char name[NAME_LEN_MAX + 1];
 	uint64_t incarnation;
 	uint64_t nonce;
-	struct boot_id boot;
-	uint64_t epoch;
 	bool will_found;        /* it has --init, and no cluster yet */
 	struct endpoint listen; /* where others can dial the sender */
 	uint16_t tunnel_port;   /* 0: it does not say */
@@ -69,7 +67,6 @@ enum bye_reason {
 	BYE_PROTOCOL,
 	BYE_SLOW,
 	BYE_SUPERSEDED,
-	BYE_TWIN,   /* another machine with the receiver's uid is connected */
 	BYE_BANNED, /* the receiver's identity was reported stolen */
 	BYE_REASON_COUNT,
 };
@@ -181,7 +178,7 @@ struct facts {
 	char kernel_version[65]; /* uname -r */
 };
 
-/* Name, boot and signing key stand in the ledger's row. The tunnel's MAC is uid_mac(). */
+/* Name and signing key stand in the ledger's row. The tunnel's MAC is uid_mac(). */
 struct member_body {
 	uint64_t epoch; /* of the row: the record ends with this session */
 	uint64_t nonce;
@@ -190,7 +187,7 @@ struct member_body {
 	uint32_t node_ip;        /* its node address in the range; 0: none yet */
 	uint32_t mtu;            /* of its underlay; 0: none yet */
 	struct key_ids keys;     /* of its secret */
-	bool takes;              /* it is forcing a change of leader (protocol.md 3.8) */
+	uint32_t oldest_pod_s;   /* when its oldest running pod began, in Unix time; 0: no pod */
 	struct mac nic;          /* it wants direct routes to this MAC; zero: none */
 	bool ipv6;               /* it serves the ledger's IPv6 prefix */
 	bool answers_probes;
@@ -265,7 +262,6 @@ enum { FRAME_SLICES_MAX = 64, FRAME_IDENTITIES_MAX = 128 }; /* also in one reque
 struct slice_head {
 	uint32_t block;
 	struct uid owner;
-	struct boot_id boot;
 	uint64_t granted; /* `changed` of the block's row */
 	uint64_t incarnation, version;
 	uint64_t used;    /* by pods */
@@ -303,14 +299,6 @@ struct want_slices {
 
 /* ---- the ledger's rows */
 
-/* Ties a term to the one before, so that a member needs no version in between (protocol.md
- * 2.11). */
-struct term_proof {
-	struct sign_pk node_pk;   /* of the node that began the term */
-	struct signature claim;   /* by that node, of the term and its key */
-	struct signature mandate; /* by a term key that handed over, of its successor; or zero */
-};
-
 /* The ledger's root hash covers every field, so an agent that drops one cannot verify the
  * ledger. */
 struct ledger_config {
@@ -319,9 +307,8 @@ struct ledger_config {
 	struct uid leader;
 	uint64_t term;
 	struct sign_pk term_pk; /* signs every version of this term */
-	struct term_proof proof;
-	bool shared; /* the store is the API server, not a file */
-	bool ended;  /* the last version of its term: `leader` begins the next */
+	bool shared;            /* the store is the API server, not a file */
+	bool ended;             /* the last version of its term: `leader` begins the next */
 	struct prefix range;
 	uint8_t block_len;
 	uint8_t ula48[6];    /* see ledger_prefix6() */
@@ -346,25 +333,14 @@ enum outcome {
 	OUTCOME_COUNT,
 };
 
-/* The part of a reply that the ledger keeps, so that a repeated command gets the same reply. */
-struct stored_reply {
-	enum outcome outcome;
-	uint8_t n_blocks;
-	const uint16_t *blocks;
-};
-
 /* Texts and blocks belong to the ledger or arena that holds the row: see ledger_row_copy(). */
 struct peer_row {
 	struct uid uid;
 	const char *name; /* the key: one row per name */
-	uint64_t epoch;   /* the version that its ATTACH made */
-	struct boot_id boot;
-	struct machine machine;
+	uint64_t epoch;   /* the version in which the node joined */
 	struct sign_pk sign_pk;
 	const char *node_ref;
 	uint64_t last_seq;
-	struct stored_reply last_reply;
-	uint64_t nonce;
 	uint64_t changed;
 	struct endpoint endpoint;
 	enum peer_status status;
@@ -423,12 +399,7 @@ enum command_op {
 
 struct attach {
 	char name[NAME_LEN_MAX + 1];
-	uint64_t seen; /* the version in which the sender read its row */
-	uint64_t nonce;
-	struct machine_proof proof;       /* the machine's public key */
-	struct signature proof_signature; /* of the sender's uid */
 	struct sign_pk sign_pk;
-	struct boot_id boot;
 	char node_ref[NODE_REF_MAX + 1];
 	struct bytes token; /* secret, borrowed; the leader removes it when it stamps */
 	size_t n_holds;
@@ -454,7 +425,6 @@ struct term_change {
 	uint64_t term; /* that begins; 0: the ledger's ends */
 	bool shared;   /* at the end: the next term is in the shared store */
 	struct sign_pk term_pk;
-	struct term_proof proof;
 };
 
 struct block_list {
@@ -462,20 +432,10 @@ struct block_list {
 	uint32_t block[COMMAND_BLOCKS_MAX];
 };
 
-/* The result of the leader's search for the session that an ATTACH would end (protocol.md 3.3). */
-enum found {
-	FOUND_NOTHING,
-	FOUND_ITSELF,
-	FOUND_ALIVE,
-	FOUND_AWAY,
-	FOUND_RIVALLED, /* silent, but it once ran beside an agent that claimed its row */
-};
-
 /* What the leader has observed about a command. It overwrites what the sender put here. The effect
  * of a command depends on nothing but the command, the ledger and this. */
 struct observed {
-	enum found found;
-	bool name_proven; /* Kubernetes confirms that the sender runs on the node of this name */
+	struct uid silent;        /* ATTACH: this node has the name, and is not heard; or zero */
 	struct endpoint endpoint; /* the sender's address as seen, the port of its HELLO */
 	uint32_t members;
 	uint64_t cooled; /* EXPIRE: the version in which the leader saw these blocks cooled */
@@ -484,7 +444,6 @@ struct observed {
 
 struct command {
 	struct uid uid;
-	uint64_t epoch;
 	uint64_t seq;
 	enum command_op op;
 	union {
@@ -501,9 +460,8 @@ struct command {
 };
 
 struct reply {
-	uint64_t seq; /* of the command; for ATTACH the nonce */
+	uint64_t seq; /* of the command */
 	enum outcome outcome;
-	uint64_t epoch;
 	uint64_t ledger_version;
 	size_t n_blocks;
 	uint32_t blocks[GRANT_BLOCKS_MAX];

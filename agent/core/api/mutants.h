@@ -3,7 +3,7 @@
 /*
  * Named rules, which tests remove one at a time to prove that some test notices:
  *
- *	if (!GUARD(session_epoch, command->epoch == row->epoch))	the mutant always passes
+ *	if (!GUARD(seq_order, command->seq > row->last_seq))	the mutant always passes
  *	if (!MUTANT(no_rest))						a rule that is no condition
  *
  * The name is written nowhere else: `test/run --only mutants` finds it, and the test that notices.

@@ -16,6 +16,7 @@ struct out {
 	uint64_t counters[METRIC_COUNT]; /* since the start */
 	uint32_t minute;                 /* of the wall clock, since 1970; for people only */
 	uint32_t wall_s;                 /* the same in seconds */
+	int64_t wall_offset_ms;          /* wall clock minus boot clock */
 };
 
 void out_init(struct out *out);

@@ -41,7 +41,7 @@ enum record_type {
 	RECORD_LEADER = 2, /* the ledger, as rows on its base */
 	RECORD_ALLOC = 3,
 	RECORD_FREE = 4,
-	RECORD_TOKEN = 5,       /* the last one counts; epoch 0: none */
+	RECORD_TOKEN = 5,       /* the last one counts */
 	RECORD_VIEW = 6,        /* the last one counts */
 	RECORD_OBJECT = 7,      /* a namespace or a policy, or its end */
 	RECORD_POLICY = 8,      /* the last one counts */
@@ -53,10 +53,9 @@ struct record_node {
 	struct uuid cluster;
 	struct sign_pk term_pk; /* a restarted agent is no newcomer (replica/trust.c) */
 	uint64_t term;
-	struct sign_pk leader_pk;
+	bool obeys_store;
 	struct prefix range;
 	uint8_t block_len;
-	uint64_t epoch;        /* of my session; 0: none */
 	uint64_t seq;          /* the last I sent, durable before it is sent */
 	uint64_t confirmed_in; /* the ledger version that showed the blocks; 0: none */
 	size_t n_blocks;
@@ -89,15 +88,12 @@ struct record_pod {
 	struct pod_caps caps;      /* borrowed */
 };
 
+/* Lets the next process of this boot go on where this one ends (ipam/persist.c). */
 struct record_token {
 	struct boot_id boot;
 	struct uid uid;
-	uint64_t epoch;
-	uint64_t seq;
-	uint64_t confirmed_in;    /* of node.log */
-	struct instant marked_at; /* the last time at which an agent is known to have run */
-	int64_t wall_offset_ms;   /* as in struct event */
-	bool displaced;           /* as in struct session */
+	struct instant valid_until; /* a process that starts later asks its neighbours first */
+	struct record_node node;
 };
 
 struct record_policy {

@@ -22,32 +22,11 @@ static void forget_paid(struct quota *quota, struct instant now)
 	quota->n = n;
 }
 
-static struct quota_entry *find_entry(const struct quota *quota, const struct uid *sender)
-{
-	return VEC_FIND(quota->entries, quota->n, i, uid_cmp(&quota->entries[i].sender, sender));
-}
-
-bool quota_is_repeat(const struct quota *quota, const struct uid *sender, uint64_t deed)
-{
-	const struct quota_entry *entry = find_entry(quota, sender);
-
-	return entry && deed != 0 && deed == entry->deed;
-}
-
-int64_t quota_wait_ms(const struct quota *quota, const struct uid *sender, int64_t burst,
-		      int64_t interval_ms, struct instant now)
-{
-	const struct quota_entry *entry = find_entry(quota, sender);
-	int64_t wait_ms = entry ? instant_diff_ms(entry->paid_at, now) - (burst - 1) * interval_ms
-				: 0;
-
-	return wait_ms > 0 ? wait_ms : 0;
-}
-
-bool quota_count(struct quota *quota, const struct uid *sender, uint64_t deed, int64_t interval_ms,
+bool quota_admit(struct quota *quota, const struct uid *sender, int64_t interval_ms,
 		 struct instant now)
 {
-	struct quota_entry *entry = find_entry(quota, sender);
+	struct quota_entry *entry =
+		VEC_FIND(quota->entries, quota->n, i, uid_cmp(&quota->entries[i].sender, sender));
 
 	if (!entry) {
 		size_t at;
@@ -60,19 +39,8 @@ bool quota_count(struct quota *quota, const struct uid *sender, uint64_t deed, i
 		entry = VEC_INSERT(quota->entries, quota->n, quota->cap, at);
 		*entry = (struct quota_entry){ .sender = *sender, .paid_at = now };
 	}
+	if (instant_diff_ms(entry->paid_at, now) > (QUOTA_BURST - 1) * interval_ms)
+		return false;
 	entry->paid_at = instant_add_ms(instant_max(entry->paid_at, now), interval_ms);
-	entry->deed = deed;
 	return true;
-}
-
-int64_t quota_spend(struct quota *quota, const struct uid *sender, uint64_t deed,
-		    int64_t interval_ms, struct instant now)
-{
-	int64_t wait_ms = quota_wait_ms(quota, sender, QUOTA_BURST, interval_ms, now);
-
-	if (quota_is_repeat(quota, sender, deed))
-		return 0;
-	if (wait_ms > 0)
-		return wait_ms;
-	return quota_count(quota, sender, deed, interval_ms, now) ? 0 : interval_ms;
 }

@@ -13,20 +13,10 @@ struct quota {
 	struct quota_entry {
 		struct uid sender;
 		struct instant paid_at; /* from then on it has its whole burst again */
-		uint64_t deed;          /* identifies its last request */
 	} * entries;                    /* owned; in order of sender */
 };
 
 void quota_done(struct quota *quota);
-/* Returns 0 and counts the request if it is allowed, and otherwise the milliseconds to wait. A
- * request with the same nonzero id as the sender's last one is a retry, and costs nothing. */
-int64_t quota_spend(struct quota *quota, const struct uid *sender, uint64_t deed,
-		    int64_t interval_ms, struct instant now);
-
-/* The three steps of quota_spend(), for a caller with two limits. quota_count() returns false if
- * the table is full. */
-bool quota_is_repeat(const struct quota *quota, const struct uid *sender, uint64_t deed);
-int64_t quota_wait_ms(const struct quota *quota, const struct uid *sender, int64_t burst,
-		      int64_t interval_ms, struct instant now);
-bool quota_count(struct quota *quota, const struct uid *sender, uint64_t deed, int64_t interval_ms,
+/* Counts the request if it is allowed. */
+bool quota_admit(struct quota *quota, const struct uid *sender, int64_t interval_ms,
 		 struct instant now);

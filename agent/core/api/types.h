@@ -37,7 +37,7 @@ enum {
 	IP6_MTU_MIN = 1280,    /* RFC 8200 section 5; below it a link has no IPv6 at all */
 	OWN_BLOCKS_MAX = 64,   /* of one name: 4,032 pods. The leader enforces it */
 	OWN_BLOCKS_USUAL = 16, /* the default of --max-blocks */
-	GRANT_BLOCKS_MAX = 16, /* in one reply, which each peer's row may keep */
+	GRANT_BLOCKS_MAX = 16, /* for one ACQUIRE */
 	PODS_MAX = 16384,
 	PEER_CACHE_MAX = 64,
 	TRY_INSTEAD_MAX = 8,
@@ -86,11 +86,6 @@ struct boot_id {
 /* A machine's secret, or the public key derived from it (protocol.md 2.1). All zero: none. */
 struct machine_proof {
 	uint8_t b[32];
-};
-
-/* What the public ledger keeps of a proof. All zero: none. */
-struct machine {
-	uint8_t b[16];
 };
 
 struct uuid {

@@ -264,7 +264,6 @@ struct diag_ctx {
 	const struct ledger *view;
 	const struct members *members;
 	struct conns *conns;
-	const struct clock *clock;
 	const struct blocks *blocks;
 	const struct ipv6 *ipv6;
 	const struct pods *pods;

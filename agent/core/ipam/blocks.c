@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Allocates addresses from this node's blocks. A block gives new addresses only while it is
- * confirmed, which session.c decides. Each block has 64-bit maps, and is searched by next-fit. A
+ * Allocates addresses from this node's blocks. session.c decides which these are.
+ * Each block has 64-bit maps, and is searched by next-fit. A
  * freed address is quarantined, so that packets for the old pod do not reach a new one.
  */
 #include "core/ipam/private.h"
@@ -87,11 +87,6 @@ void blocks_remove(struct blocks *blocks, uint32_t index)
 	}
 }
 
-static bool gives(const struct own_block *block)
-{
-	return block->confirmed && !block->leaving;
-}
-
 static uint64_t free_map(const struct own_block *block)
 {
 	return ~(block->reserved | block->used | block->quarantined);
@@ -131,7 +126,7 @@ static bool take_quarantined(struct blocks *blocks, struct instant now, uint32_t
 	for (size_t i = 0; i < blocks->n; i++) {
 		struct own_block *block = blocks->own[i];
 
-		for (uint64_t map = gives(block) ? block->quarantined : 0; map; map &= map - 1) {
+		for (uint64_t map = !blocks->paused ? block->quarantined : 0; map; map &= map - 1) {
 			uint32_t offset = (uint32_t)__builtin_ctzll(map);
 
 			if (!min_quarantine_over(block, offset, now))
@@ -154,7 +149,7 @@ bool blocks_alloc(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
 	for (size_t i = 0; i < blocks->n; i++) {
 		struct own_block *block = blocks->own[i];
 
-		if (!gives(block) || free_map(block) == 0)
+		if (blocks->paused || free_map(block) == 0)
 			continue;
 		*ret_ip = take_offset(block, next_free(block));
 		return true;
@@ -167,7 +162,7 @@ bool blocks_alloc_exact(struct blocks *blocks, struct instant now, uint32_t ip)
 	struct own_block *block = blocks_of_ip(blocks, ip);
 	uint32_t offset = ip % BLOCK_SIZE;
 
-	if (!block || !GUARD(exact_confirmed, gives(block)) ||
+	if (!block || !GUARD(exact_confirmed, !blocks->paused) ||
 	    !GUARD(exact_unused, !((block->reserved | block->used) & offset_bit(offset))))
 		return false;
 	if (block->quarantined & offset_bit(offset) &&
@@ -232,7 +227,7 @@ struct blocks_counts blocks_count(const struct blocks *blocks)
 	for (size_t i = 0; i < blocks->n; i++) {
 		const struct own_block *block = blocks->own[i];
 
-		if (!gives(block))
+		if (blocks->paused)
 			continue;
 		counts.confirmed++;
 		counts.size += BLOCK_SIZE - (uint32_t)__builtin_popcountll(block->reserved);
@@ -259,7 +254,7 @@ static bool may_leave(const struct blocks *blocks, const struct own_block *block
 	struct blocks_counts counts = blocks_count(blocks);
 	uint32_t here = BLOCK_SIZE - (uint32_t)__builtin_popcountll(block->reserved);
 
-	return gives(block) && !block->used && !block->quarantined &&
+	return !blocks->paused && !block->used && !block->quarantined &&
 	       GUARD(surplus_above_low_water,
 		     counts.free - here >=
 			     (pressed ? 1 : 2) * blocks_low_water(counts.size - here));

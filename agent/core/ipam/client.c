@@ -3,84 +3,21 @@
  * Sends this node's commands to the leader, one at a time: ATTACH, ACQUIRE when few addresses are
  * free, RELEASE of unused blocks, and LEAVE. A command is repeated until our copy of the signed
  * ledger shows its effect. A reply alone confirms nothing.
- *
- *   NONE ---begin---> SAVING ---its seq is durable---> OUT ---+
- *    ^                  |  not stored                   |     | sent again: no reply, redirected,
- *    |                  |                               | <---+ busy ...
- *    +------------------+---- refused, or session lost -+
- *    +------------------------ the view shows it -------+
  */
 #include "core/ipam/private.h"
 
-#include "base/fsm.h"
-
 enum {
 	SEND_AGAIN_MS = 1000,
-	NO_SPACE_MS = 5000,
 	REPLY_WAIT_MS = 5000,
 	DENIED_RETRY_MS = 30000,
 	WAIT_MAX_MS = 300000,
 };
 
-static const unsigned may_become[CLIENT_STATE_COUNT] = {
-	[CLIENT_NONE] = MAY(CLIENT_SAVING),
-	[CLIENT_SAVING] = MAY(CLIENT_OUT) | MAY(CLIENT_NONE),
-	[CLIENT_OUT] = MAY(CLIENT_NONE),
-};
-
-static void client_become(struct ledger_client *commands, enum client_state next)
-{
-	STATE_MOVE(may_become, commands->state, next);
-}
-
-void client_init(struct ledger_client *commands)
-{
-	*commands = (struct ledger_client){ .not_before = { .ms = INT64_MIN } };
-}
-
 void client_end(struct ipam_ctx *ctx)
 {
-	if (ctx->commands.state != CLIENT_NONE)
-		client_become(&ctx->commands, CLIENT_NONE);
-	ctx->commands.has_redirect = false;
-}
-
-void client_session_ended(struct ipam_ctx *ctx)
-{
-	client_end(ctx);
-	if (!MUTANT(refusal_outlives_session))
-		ctx->commands.not_before = ctx->out->now;
-}
-
-void client_saved(struct ipam_ctx *ctx)
-{
-	client_become(&ctx->commands, CLIENT_OUT);
-	ctx->commands.send_at = ctx->out->now;
-}
-
-/* Take the number back: if no command carried it, our row would never show it, and the view would
- * never confirm this session. An ATTACH has a nonce instead. */
-void client_not_saved(struct ipam_ctx *ctx)
-{
-	struct ledger_client *commands = &ctx->commands;
-
-	if (commands->state == CLIENT_SAVING && commands->command.op != COMMAND_ATTACH)
-		ctx->session.seq--;
-	client_end(ctx);
-}
-
-/* The command has taken effect when the row's last seq is its own. */
-void client_settle(struct ipam_ctx *ctx)
-{
-	struct ledger_client *commands = &ctx->commands;
-
-	if (commands->state != CLIENT_OUT || !session_is_shown(ctx))
-		return;
-	client_end(ctx);
-	if (session_my_row(ctx)->last_reply.outcome == OUTCOME_NO_SPACE)
-		commands->not_before = instant_add_ms(ctx->out->now, NO_SPACE_MS);
-	else
+	if (ctx->commands.pending)
 		ctx->session.why[0] = '\0';
+	ctx->commands.pending = ctx->commands.has_redirect = false;
 }
 
 /* Returns why a command cannot be sent to this leader now, or NULL if it can. In that case,
@@ -95,9 +32,7 @@ static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, 
 	    !GUARD(leader_stays, op != COMMAND_LEAVE))
 		return "no other node has taken over the ledger yet";
 	if (uid_eq(leader, &ctx->settings->uid))
-		return leader_is_active(ctx->node->leader)
-			       ? NULL
-			       : "this node is named as leader, and has not stored the ledger yet";
+		return ctx->hooks->leader_obstacle(ctx->top);
 	*ret_conn = conns_up_with(ctx->conns, leader);
 	if (*ret_conn)
 		return NULL;
@@ -122,10 +57,10 @@ static void begin_command(struct ipam_ctx *ctx, const struct command *command)
 
 	commands->command = *command;
 	commands->command.uid = ctx->settings->uid;
-	commands->command.epoch = ctx->session.epoch;
 	commands->command.seq = ++ctx->session.seq;
-	client_become(commands, CLIENT_SAVING);
-	persist_begin(ctx, PERSIST_SEQ);
+	commands->pending = true;
+	commands->send_at = ctx->out->now;
+	ctx->durable.changed = true;
 }
 
 /* Another node has our tunnel MAC, which is derived from the uid. We trust only the signed ledger
@@ -141,30 +76,49 @@ static void renew_identity(struct ipam_ctx *ctx, const struct peer_row *rival)
 	ctx->node->stopping = true;
 }
 
-static void begin_attach(struct ipam_ctx *ctx)
+static void add_hold(const struct ipam_ctx *ctx, struct attach *attach, uint32_t ip)
 {
-	struct ledger_client *commands = &ctx->commands;
-	struct attach *attach = &commands->command.attach;
-	const struct peer_row *rival = ledger_mac_rival(ctx->view, &ctx->settings->uid);
+	uint32_t index = (ip - ctx->settings->range.ip) / BLOCK_SIZE;
 
+	if (!ledger_may_hold(ctx->view, index, &ctx->settings->uid))
+		return;
+	for (size_t i = 0; i < attach->n_holds; i++)
+		if (attach->holds[i] == index)
+			return;
+	if (ctx->blocks.n + attach->n_holds < OWN_BLOCKS_MAX)
+		attach->holds[attach->n_holds++] = index;
+}
+
+/* Behind NAT the row never has the address that we know, so we tell each address only once. */
+static bool is_row_outdated(const struct ipam_ctx *ctx)
+{
+	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
+	struct endpoint here = node_listen(ctx->node);
+
+	return !row || strcmp(row->name, ctx->settings->name) != 0 ||
+	       (!endpoint_eq(&row->endpoint, &here) && !endpoint_eq(&ctx->commands.told, &here));
+}
+
+static void attach_if_needed(struct ipam_ctx *ctx)
+{
+	struct command command = { .op = COMMAND_ATTACH,
+				   .attach.sign_pk = ctx->settings->sign_key.pk };
+	const struct peer_row *rival = ledger_mac_rival(ctx->view, &ctx->settings->uid);
+	struct attach *attach = &command.attach;
+
+	ctx->commands.check_holds = false;
+	for (size_t i = 0; i < ctx->pods.n; i++)
+		add_hold(ctx, attach, ctx->pods.items[i]->ip);
+	for (size_t i = 0; i < ctx->pods.n_left; i++)
+		add_hold(ctx, attach, ctx->pods.left[i].end.ip);
 	if (rival) {
 		renew_identity(ctx, rival);
-		return;
+	} else if (attach->n_holds > 0 || is_row_outdated(ctx)) {
+		memcpy(attach->name, ctx->settings->name, sizeof(attach->name));
+		memcpy(attach->node_ref, k8s_node_ref(ctx->node), sizeof(attach->node_ref));
+		ctx->commands.told = node_listen(ctx->node);
+		begin_command(ctx, &command);
 	}
-	session_become(&ctx->session, SESSION_PREPARING);
-	commands->command = (struct command){ .uid = ctx->settings->uid, .op = COMMAND_ATTACH };
-	*attach = (struct attach){
-		.seen = ctx->view->version,
-		.nonce = ctx->session.nonce,
-		.sign_pk = ctx->settings->sign_key.pk,
-		.boot = ctx->settings->boot,
-	};
-	memcpy(attach->name, ctx->settings->name, sizeof(attach->name));
-	memcpy(attach->node_ref, k8s_node_ref(ctx->node), sizeof(attach->node_ref));
-	machine_prove(&ctx->settings->machine_proof, &ctx->node->cluster, &commands->command);
-	session_prepare_attach(ctx, attach);
-	client_become(commands, CLIENT_SAVING);
-	persist_begin(ctx, PERSIST_END);
 }
 
 static uint32_t first_grant(const struct ipam_ctx *ctx)
@@ -181,7 +135,7 @@ static uint32_t blocks_needed(const struct ipam_ctx *ctx, bool exact)
 {
 	struct blocks_counts counts = blocks_count(&ctx->blocks);
 
-	if (duplicate_id_alarm(ctx->node) || ctx->clock.holds)
+	if (ledger_is_full(ctx->view))
 		return 0;
 	if (!GUARD(hunger_limit, ctx->blocks.n < ledger_max_blocks(ctx->view)))
 		return 0;
@@ -207,24 +161,18 @@ static struct own_block *surplus(const struct ipam_ctx *ctx)
 	return instant_reached(ctx->out->now, next.at) ? next.block : NULL;
 }
 
-/* The previous process may have stored a RELEASE without sending it. No node can use that block
- * until a later command of this session reaches the ledger. */
+/* A RELEASE or LEAVE may have been stored and never sent. No node can use its blocks until a later
+ * command has reached the ledger. */
 static bool has_open_command(const struct ipam_ctx *ctx)
 {
-	const struct peer_row *row = session_my_row(ctx);
+	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
+	size_t n = 0;
 
-	return row && row->epoch == ctx->session.epoch && row->last_seq < ctx->session.seq;
-}
-
-/* Whether the leader has answered NO_SPACE, and the range is still full. Another request would get
- * the same answer, but would cost a new ledger version that every node must receive. This is false
- * while the previous process has left a command open, because only a new command replaces it. */
-static bool nothing_is_free(const struct ipam_ctx *ctx)
-{
-	const struct peer_row *row = session_my_row(ctx);
-
-	return session_is_shown(ctx) && row->last_reply.outcome == OUTCOME_NO_SPACE &&
-	       ledger_is_full(ctx->view);
+	if (!row || row->last_seq >= ctx->session.seq)
+		return false;
+	for (uint32_t i = UINT32_MAX; ctx->hooks->next_own_block(ctx->top, &i);)
+		n++;
+	return n > ctx->blocks.n;
 }
 
 static void begin_due(struct ipam_ctx *ctx)
@@ -242,41 +190,29 @@ static void begin_due(struct ipam_ctx *ctx)
 	if (ctx->session.leave_wanted && GUARD(leave_in_reach, !client_leave_obstacle(ctx))) {
 		ctx->session.leave_begun = true;
 		command.op = COMMAND_LEAVE;
-		for (size_t i = 0; i < ctx->blocks.n; i++)
-			ctx->blocks.own[i]->leaving = true;
+		while (ctx->blocks.n > 0)
+			session_drop_block(ctx, ctx->blocks.own[0]->index);
 		begin_command(ctx, &command);
 		return;
 	}
 	back = surplus(ctx);
-	if (count && nothing_is_free(ctx)) {
-		ctx->commands.not_before = instant_add_ms(ctx->out->now, NO_SPACE_MS);
+	if (!GUARD(open_command_overtaken, !has_open_command(ctx))) {
+		command.op = COMMAND_RELEASE; /* of nothing */
+		begin_command(ctx, &command);
 	} else if (count) {
 		command.op = COMMAND_ACQUIRE;
 		command.acquire = (struct acquire){ count, exact, block };
 		begin_command(ctx, &command);
 	} else if (back) {
-		back->leaving = !MUTANT(reuse);
 		command.op = COMMAND_RELEASE;
 		command.blocks = (struct block_list){ .n = 1, .block = { back->index } };
 		out_log(ctx->out, TRACE_INFO, "block %u %s -> released", back->index,
 			ledger_is_full(ctx->view) ? "is unused, and the range is full"
 						  : "has been unused for a long time");
-		begin_command(ctx, &command);
-	} else if (ledger_is_full(ctx->view) &&
-		   !GUARD(open_command_overtaken, !has_open_command(ctx))) {
-		command.op = COMMAND_RELEASE; /* of nothing */
+		if (!MUTANT(reuse))
+			session_drop_block(ctx, back->index);
 		begin_command(ctx, &command);
 	}
-}
-
-void client_overtake_leave(struct ipam_ctx *ctx)
-{
-	if (ctx->commands.state != CLIENT_OUT || ctx->commands.command.op != COMMAND_LEAVE)
-		return;
-	client_end(ctx);
-	for (size_t i = 0; i < ctx->blocks.n; i++)
-		ctx->blocks.own[i]->confirmed = false; /* node.log must name them again */
-	begin_command(ctx, &(struct command){ .op = COMMAND_RELEASE }); /* of nothing */
 }
 
 /* ---- sending the command */
@@ -290,11 +226,6 @@ static void send_command(struct ipam_ctx *ctx)
 
 	commands->asked = commands->has_redirect ? commands->redirect : *ledger_leader(ctx->view);
 	why = reach_leader(ctx, &commands->asked, commands->command.op, &conn);
-	if (ctx->hooks->leader_may_be_copy(ctx->top))
-		why = "the leader on this node checks that it is no copy";
-	if (ctx->hooks->leader_catches_up(ctx->top))
-		text_line(ctx->session.why,
-			  "the leader waits up to 30 s for the other nodes to show their ledger");
 	commands->send_at =
 		instant_add_ms(ctx->out->now, prng_jitter_ms(&ctx->node->prng, SEND_AGAIN_MS, 10));
 	if (why) {
@@ -313,9 +244,6 @@ static void send_command(struct ipam_ctx *ctx)
 	message = out_alloc(ctx->out, sizeof(*message));
 	message->type = MESSAGE_COMMAND;
 	message->command = commands->command;
-	/* On an unauthenticated connection, any host could replay the proof under our uid. */
-	if (commands->command.op == COMMAND_ATTACH && conn->key_id == KEY_ID_NONE)
-		message->command.attach.proof = (struct machine_proof){ 0 };
 	if (commands->command.op == COMMAND_ATTACH &&
 	    !ctx->hooks->own_token(ctx->top, &conn->uid, &message->command.attach.token)) {
 		text_line(ctx->session.why, "waiting for weft-kube to read this pod's token");
@@ -339,32 +267,26 @@ void client_leader_changed(struct ipam_ctx *ctx)
 
 static bool may_begin(const struct ipam_ctx *ctx)
 {
-	return ctx->view->version > 0 && persist_may_begin(ctx) &&
-	       ctx->commands.state == CLIENT_NONE &&
-	       instant_reached(ctx->out->now, ctx->commands.not_before);
+	return !ctx->commands.pending && !ctx->blocks.paused && session_has_ledger(ctx) &&
+	       ctx->session.state != SESSION_LEFT && !ctx->node->stopping;
 }
 
-static bool may_attach(const struct ipam_ctx *ctx)
+static bool may_send(const struct ipam_ctx *ctx)
 {
-	/* The ATTACH lists the blocks of our pods, so it needs a ledger version that has them. */
-	if (ctx->pods.n && ctx->view->version < ctx->durable.node.confirmed_in)
-		return false;
-	/* A clone of this running machine has our boot id. The leader would attach the clone and us
-	 * in turn, for ever. */
-	if (!GUARD(attach_without_twin, !duplicate_id_alarm(ctx->node) || !node_own_row(ctx->node)))
-		return false;
-	/* Our row must say where we listen, and a machine that boots may not know that yet. */
-	return ctx->node->underlay.have && may_begin(ctx);
+	return ctx->commands.pending && !ctx->blocks.paused &&
+	       GUARD(saved_before_sent, ctx->durable.saved_seq >= ctx->commands.command.seq);
 }
 
 void client_run(struct ipam_ctx *ctx)
 {
-	if (ctx->session.state == SESSION_NONE && may_attach(ctx))
-		begin_attach(ctx);
-	else if (ctx->session.state == SESSION_ATTACHED && may_begin(ctx))
+	/* Our row must say where we listen, and a machine that boots may not know that yet. */
+	if (may_begin(ctx) && ctx->node->underlay.have &&
+	    instant_reached(ctx->out->now, ctx->commands.attach_at) &&
+	    (ctx->commands.check_holds || is_row_outdated(ctx)))
+		attach_if_needed(ctx);
+	if (may_begin(ctx) && ctx->session.state == SESSION_ATTACHED)
 		begin_due(ctx);
-	if (ctx->commands.state == CLIENT_OUT &&
-	    instant_reached(ctx->out->now, ctx->commands.send_at))
+	if (may_send(ctx) && instant_reached(ctx->out->now, ctx->commands.send_at))
 		send_command(ctx);
 }
 
@@ -385,20 +307,19 @@ static void command_refused(struct ipam_ctx *ctx, const struct reply *reply)
 
 	out_log(ctx->out, TRACE_ERR, "rejected by the leader: %s -> retrying in %u s", reply->text,
 		wait_ms / 1000);
-	ctx->commands.not_before = instant_add_ms(ctx->out->now, wait_ms);
-	client_end(ctx);
-	if (ctx->session.state == SESSION_ATTACHING)
-		session_become(&ctx->session, SESSION_DENIED);
+	ctx->commands.send_at = ctx->commands.attach_at = instant_add_ms(ctx->out->now, wait_ms);
+	/* A member whose new name is refused must still be able to ask for blocks. */
+	ctx->commands.pending = ctx->commands.command.op != COMMAND_ATTACH;
+	if (ctx->session.state == SESSION_NONE)
+		ctx->session.state = SESSION_DENIED;
 }
 
 void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply)
 {
 	struct ledger_client *commands = &ctx->commands;
-	uint64_t awaited = commands->command.op == COMMAND_ATTACH ? commands->command.attach.nonce
-								  : commands->command.seq;
 
 	/* Ignore replies from any other node than the leader that we asked. */
-	if (commands->state != CLIENT_OUT || reply->seq != awaited ||
+	if (!commands->pending || reply->seq != commands->command.seq ||
 	    !uid_eq(from, &commands->asked))
 		return;
 	/* An ADD that gets no address meanwhile shows this text. */
@@ -438,7 +359,7 @@ const struct uid *client_leader_to_reach(const struct ipam_ctx *ctx)
 {
 	const struct ledger_client *commands = &ctx->commands;
 
-	if (commands->state != CLIENT_OUT &&
+	if (!commands->pending &&
 	    !(ctx->session.leave_wanted && ctx->session.state == SESSION_ATTACHED))
 		return NULL;
 	return commands->has_redirect ? &commands->redirect : ledger_leader(ctx->view);
@@ -446,15 +367,11 @@ const struct uid *client_leader_to_reach(const struct ipam_ctx *ctx)
 
 struct instant client_deadline(const struct ipam_ctx *ctx)
 {
-	if (ctx->node->stopping || ctx->durable.step != PERSIST_IDLE)
-		return instant_never();
-	if (ctx->commands.state == CLIENT_OUT)
+	if (may_send(ctx))
 		return ctx->commands.send_at;
-	if (instant_after(ctx->durable.after, ctx->out->now))
-		return ctx->durable.after;
-	if (instant_after(ctx->commands.not_before, ctx->out->now))
-		return ctx->commands.not_before;
-	return ctx->session.state == SESSION_ATTACHED && ctx->view->version > 0
-		       ? next_surplus(ctx).at
-		       : instant_never();
+	if (!may_begin(ctx))
+		return instant_never();
+	if (instant_after(ctx->commands.attach_at, ctx->out->now))
+		return ctx->commands.attach_at;
+	return next_surplus(ctx).at;
 }

@@ -8,10 +8,9 @@
  * before it needs one, so a new pod normally gets its address without any message to another node:
  * blocks.c takes the next free address, and pods.c records it in /run.
  *
- * No address may be given twice, even after a crash or a partition. So a node uses a block only
- * after three steps. It has a session, which the ledger issues to one process at a time
- * (session.c). It has sent a command for the block (client.c), and its copy of the ledger shows the
- * result. And it has written that result to its disk (persist.c).
+ * A block is ours from the ledger version that grants it, until we release it or a later version
+ * takes it away (session.c). client.c sends our commands to the leader. persist.c keeps the list of
+ * blocks on disk, so a rebooted node serves without a leader.
  *
  * range.c follows the range when it grows. ipv6.c chooses the prefix from which a pod's IPv6
  * address is derived.
@@ -47,9 +46,7 @@ enum {
 
 struct own_block {
 	uint32_t index;
-	uint32_t base; /* first address */
-	bool confirmed;
-	bool leaving;      /* it is being released, and gives no new addresses */
+	uint32_t base;     /* first address */
 	uint64_t reserved; /* never given: offset 1, first and last of the range */
 	uint64_t used;     /* by pods; in each map, bit i is address i */
 	uint64_t quarantined;
@@ -62,6 +59,7 @@ struct blocks {
 	struct prefix range;
 	size_t n;
 	struct own_block *own[OWN_BLOCKS_MAX]; /* owned; in the order they were granted */
+	bool paused;                           /* no new address is given: see session_obstacle() */
 	bool start_random; /* after a reboot next-fit starts at a random place */
 };
 
@@ -72,7 +70,7 @@ bool blocks_is_reserved(struct prefix range, uint32_t ip);
 struct own_block *blocks_find(const struct blocks *blocks, uint32_t index);
 struct own_block *blocks_of_ip(const struct blocks *blocks, uint32_t ip);
 
-/* Allocates an address from a confirmed block. Returns false if none is available. */
+/* Allocates an address from our blocks. Returns false if none is available. */
 bool blocks_alloc(struct blocks *blocks, struct instant now, uint32_t *ret_ip);
 bool blocks_alloc_exact(struct blocks *blocks, struct instant now, uint32_t ip);
 /* Marks a recorded address as used. An address outside our blocks is ignored. */
@@ -84,7 +82,7 @@ void blocks_untake(struct blocks *blocks, uint32_t ip);
 void blocks_end_quarantine(struct blocks *blocks, struct instant now);
 
 struct blocks_counts {
-	/* The number of confirmed blocks that are not being released, and of their addresses. */
+	/* The number of blocks that serve, and of their addresses. */
 	uint32_t confirmed, size, used, quarantined, free;
 };
 struct blocks_counts blocks_count(const struct blocks *blocks);
@@ -96,9 +94,6 @@ struct instant blocks_quarantine_deadline(const struct blocks *blocks);
 
 /* ---- client.c */
 
-enum client_state { CLIENT_NONE, CLIENT_SAVING, CLIENT_OUT, CLIENT_STATE_COUNT };
-
-void client_init(struct ledger_client *commands);
 void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct reply *reply);
 /* Sends the command at once if the connection was dialled for it, because the leader closes idle
  * connections. */
@@ -106,21 +101,6 @@ void client_conn_up(struct ipam_ctx *ctx, const struct conn *conn);
 void client_leader_changed(struct ipam_ctx *ctx);
 /* NULL while no command waits for a leader. */
 const struct uid *client_leader_to_reach(const struct ipam_ctx *ctx);
-
-/* ---- clock_jump.c */
-
-struct clock {
-	int64_t offset_ms;           /* wall clock minus boot clock, since the last jump */
-	int64_t confirmed_offset_ms; /* for the token: a restart must not end the hold */
-	bool holds;                  /* no new address or block */
-	uint64_t known_version;      /* of the ledger, at the jump */
-	uint64_t awaited_version;    /* a neighbour has shown it since; 0: none has */
-};
-
-/* Before each event. */
-void clock_read(struct ipam_ctx *ctx, int64_t offset_ms);
-void clock_ping(struct ipam_ctx *ctx, struct conn *conn, const struct ping *ping);
-void clock_run(struct ipam_ctx *ctx);
 
 /* ---- ipv6.c */
 
@@ -156,38 +136,23 @@ bool ipv6_exceeds_mtu(const struct ipam_ctx *ctx);
 
 /* ---- persist.c */
 
-enum persist_step {
-	PERSIST_IDLE,
-	PERSIST_END,
-	PERSIST_ATTACH,
-	PERSIST_SEQ,
-	PERSIST_SEQ_TOKEN,
-	PERSIST_BLOCKS,
-	PERSIST_BLOCKS_TOKEN,
-	PERSIST_STEP_COUNT,
-};
-
 struct durable {
-	enum persist_step step; /* the write that is in progress */
-	uint64_t tag;           /* of that write */
-	uint64_t n_stores;
-	size_t n_records;        /* in node.log */
-	bool rewrite;            /* node.log met an error: the next store replaces it */
-	struct instant after;    /* after a failed write, the time of the retry */
 	struct record_node node; /* the newest content of node.log */
 	struct record_token token;
+	bool changed; /* `node` lacks a change of our blocks or of our sequence number */
+	bool unsaved, writing;
+	uint64_t writing_seq, saved_seq;
+	size_t n_records;     /* in node.log */
+	bool rewrite;         /* node.log met an error: the next write replaces it */
+	struct instant after; /* after a failed write, the time of the retry */
 };
 
-void persist_init(struct durable *durable);
-/* Handles the result of a write. A tag that no sequence waits for is ignored. */
-void persist_stored(struct ipam_ctx *ctx, uint64_t tag, int error, const char *text);
-/* Replaces node.log outside the sequences of persist.c. A failed write leaves the old file. Returns
- * false if the write cannot begin now. */
+/* Chooses between node.log and its copy in /run. True: an agent has served here a moment ago. */
+bool persist_start(struct ipam_ctx *ctx);
+void persist_stored(struct ipam_ctx *ctx, int error, const char *text);
+/* Replaces node.log to test the disk. Returns false if the write cannot begin now. */
 bool persist_rewrite(struct ipam_ctx *ctx, uint64_t tag);
-/* These three write the continuity token outside a sequence, and nothing waits for the result. */
-void persist_note_ended(struct ipam_ctx *ctx);
-void persist_note_clock(struct ipam_ctx *ctx);
-void persist_run(struct ipam_ctx *ctx); /* renews the token's timestamp */
+void persist_run(struct ipam_ctx *ctx);
 struct instant persist_deadline(const struct ipam_ctx *ctx);
 
 #define PERSIST_TAG (UINT64_C(2) << 56)
@@ -301,6 +266,8 @@ void pods_remove(struct pods *pods, struct pod *pod);
 struct pod *pods_find(const struct pods *pods, const char *container_id, const char *ifname);
 /* The place in `items` where this container's interfaces begin, if it has any. */
 size_t pods_first_of(const struct pods *pods, const char *container_id);
+/* When the oldest running pod began, in Unix time; 0: none runs. */
+uint32_t pods_oldest_s(const struct pods *pods);
 struct pod *pods_by_ip(const struct pods *pods, uint32_t ip);
 struct pod *pods_by_job(const struct pods *pods, uint32_t job);
 struct pod *pods_by_host_if(const struct pods *pods, const char *host_if);
@@ -354,25 +321,15 @@ void range_publish_limit(struct ipam_ctx *ctx);
 
 /* ---- session.c */
 
-enum session_state {
-	SESSION_NONE,
-	SESSION_PREPARING,
-	SESSION_ATTACHING,
-	SESSION_ATTACHED,
-	SESSION_DENIED,
-	SESSION_LEFT,
-	SESSION_STATE_COUNT
-};
+enum session_state { SESSION_NONE, SESSION_ATTACHED, SESSION_DENIED, SESSION_LEFT };
 
 struct session {
 	enum session_state state;
-	uint64_t epoch;
-	uint64_t seq;       /* of the last command that was sent, or is being stored */
-	uint64_t shown_seq; /* the highest that a view has shown in this session */
-	uint64_t nonce;     /* of the ATTACH under way or the one that began this session */
-	bool continued;     /* taken over from the previous process, whose nonce the row has */
-	bool look_again;    /* the view changed while a store was under way */
-	bool displaced; /* another machine took our row, or it was fenced; until we are attached */
+	uint64_t seq;     /* of our last command; it never falls */
+	uint64_t version; /* the ledger that last changed our blocks; older ones are ignored */
+	/* our blocks come from the last process or from a ledger, not only from disk */
+	bool is_current;
+	bool store_read; /* the shared store has confirmed them, or need not */
 	bool leave_wanted;
 	bool leave_begun;      /* a LEAVE may be on its way */
 	uint32_t leave_client; /* waits until the view shows LEFT; 0: none */
@@ -384,8 +341,6 @@ struct session {
 /* What this folder tells the subsystems above it, or asks of them. See core/hooks.c. */
 struct ipam_hooks {
 	void (*blocks_changed)(struct core *top);
-	/* ipam_may_own() may give another answer now. */
-	void (*ownership_changed)(struct core *top);
 	/* Iterates over our blocks in the ledger, using route/'s index. Begin with UINT32_MAX. */
 	bool (*next_own_block)(const struct core *top, uint32_t *block);
 	size_t (*waiting_adds)(const struct core *top);
@@ -396,15 +351,14 @@ struct ipam_hooks {
 
 	/* The leader may run on this node. submit() is false while it is busy. */
 	bool (*submit)(struct core *top, struct command *command);
-	bool (*leader_may_be_copy)(const struct core *top);
-	bool (*leader_catches_up)(const struct core *top);
-	void (*clock_jumped)(struct core *top);
+	const char *(*leader_obstacle)(const struct core *top);
 	/* In Kubernetes an ATTACH carries the token of our pod. False: it has not come yet. */
 	bool (*own_token)(struct core *top, const struct uid *to, struct bytes *ret);
 };
 
-/* Decide from the records that were read back whether the last session continues. */
-void session_start(struct ipam_ctx *ctx);
+void session_start(struct ipam_ctx *ctx, bool continues);
+/* Returns why our blocks give no addresses now, or NULL. */
+const char *session_obstacle(const struct ipam_ctx *ctx);
 void session_run(struct ipam_ctx *ctx); /* attaches, and acquires or releases blocks */
 void session_view_changed(struct ipam_ctx *ctx);
 /* Leave the cluster for good. The client is answered when the view shows it, or told why not. */
@@ -412,10 +366,5 @@ void session_leave(struct ipam_ctx *ctx, uint32_t client);
 void session_client_gone(struct session *session, uint32_t client);
 struct instant session_deadline(const struct ipam_ctx *ctx);
 
-/* Whether our copy of the ledger shows this session, with every command that we have sent. */
-bool session_is_shown(const struct ipam_ctx *ctx);
-/* Whether the ledger shows that we have lost this block. A version from before the block was
- * confirmed does not count, because a malicious peer can replay any old version. */
-bool ipam_lost_block(const struct ipam_ctx *ctx, uint32_t index);
 /* False: the block of this address is lost, and a pod there is isolated (protocol.md 3.5). */
 bool ipam_may_own(const struct ipam_ctx *ctx, uint32_t ip);

@@ -190,6 +190,21 @@ size_t pods_first_of(const struct pods *pods, const char *container_id)
 	return pod_position(pods, container_id, "");
 }
 
+uint32_t pods_oldest_s(const struct pods *pods)
+{
+	uint32_t oldest = 0;
+
+	for (size_t i = 0; i < pods->n; i++) {
+		const struct pod *pod = pods->items[i];
+		/* An adopted pod has no time, and is older than this agent's records. */
+		uint32_t made = pod->made_at_s ? (uint32_t)pod->made_at_s : 1;
+
+		if (pod->state == POD_UP && pod->has_veth && (oldest == 0 || made < oldest))
+			oldest = made;
+	}
+	return oldest;
+}
+
 struct pod *pods_by_ip(const struct pods *pods, uint32_t ip)
 {
 	for (size_t i = 0; i < pods->n; i++)

@@ -27,54 +27,24 @@ struct surplus blocks_surplus(const struct blocks *blocks, uint32_t first_grant,
 /* ---- client.c */
 
 struct ledger_client {
-	enum client_state state;
-	struct command command;    /* the pending command, unless the state is NONE */
-	struct instant send_at;    /* OUT: when to send it again */
-	struct instant not_before; /* no new command before this */
-	struct uid asked;          /* the leader that the command went to last */
-	struct uid redirect;       /* the leader that a REDIRECT reply has named */
+	bool pending;
+	struct command command;
+	struct instant send_at;   /* when to send it again */
+	struct instant attach_at; /* after a refusal, no ATTACH begins before this */
+	struct endpoint told;     /* our address at the last ATTACH of this process */
+	bool check_holds;         /* a block with pods may have become free */
+	struct uid asked;         /* the leader that the command went to last */
+	struct uid redirect;      /* the leader that a REDIRECT reply has named */
 	bool has_redirect;
 };
 
 /* Begins a new command if one is due, or sends the pending command again. */
 void client_run(struct ipam_ctx *ctx);
 struct instant client_deadline(const struct ipam_ctx *ctx);
-/* The pending command's sequence number is on disk, so the command may be sent. */
-void client_saved(struct ipam_ctx *ctx);
-/* The pending command could not be stored, and was never sent. The next one reuses its number. */
-void client_not_saved(struct ipam_ctx *ctx);
-/* Completes the pending command if the ledger shows its effect. */
-void client_settle(struct ipam_ctx *ctx);
 /* Drops the pending command, if there is one. */
 void client_end(struct ipam_ctx *ctx);
-/* Also cancels the backoff of the old session, so that the next ATTACH need not wait. */
-void client_session_ended(struct ipam_ctx *ctx);
 /* NULL, or why no leader could receive a LEAVE now. */
 const char *client_leave_obstacle(struct ipam_ctx *ctx);
-/* Cancels a pending LEAVE by sending an empty command with a higher sequence number. Call this only
- * if persist_may_begin(). */
-void client_overtake_leave(struct ipam_ctx *ctx);
-
-/* ---- clock_jump.c */
-
-enum { CLOCK_JUMP_MS = 2000 };
-
-static inline bool clock_differs(const struct clock *clock, int64_t offset_ms)
-{
-	return offset_ms > clock->offset_ms + CLOCK_JUMP_MS ||
-	       offset_ms < clock->offset_ms - CLOCK_JUMP_MS;
-}
-
-/* ---- persist.c */
-
-enum {
-	PERSIST_MARK_MS = 60000,
-	PERSIST_MARK_VALID_MS = 480000, /* shorter than the hold-down of a reclaimed block */
-};
-
-bool persist_may_begin(const struct ipam_ctx *ctx);
-/* Begins the sequence of writes that starts at `first`, which is END, SEQ or BLOCKS. */
-void persist_begin(struct ipam_ctx *ctx, enum persist_step first);
 
 /* ---- pods.c */
 
@@ -84,18 +54,11 @@ void pods_take_addresses(struct pods *pods, struct blocks *blocks, const struct 
 
 enum { SESSION_LEAVE_WAIT_MS = 10000 };
 
-void session_durable(struct ipam_ctx *ctx, enum persist_step done);
-void session_not_durable(struct ipam_ctx *ctx);
 void session_stay(struct ipam_ctx *ctx, const char *why); /* gives up leaving */
 
-/* For client.c. */
-void session_become(struct session *session, enum session_state next);
-const struct peer_row *session_my_row(const struct ipam_ctx *ctx);
-/* Fills in `holds`. */
-void session_prepare_attach(struct ipam_ctx *ctx, struct attach *attach);
-/* For a node without a session: whether the ledger shows that no other machine has had this block
- * since we confirmed it. */
-bool ipam_kept_block(const struct ipam_ctx *ctx, uint32_t index);
+void session_drop_block(struct ipam_ctx *ctx, uint32_t index);
+/* Whether our copy of the ledger is recent enough to say which blocks are ours. */
+bool session_has_ledger(const struct ipam_ctx *ctx);
 
 struct ipam_ctx {
 	/* These belong to the folders below. core_connect() sets them. */
@@ -114,7 +77,6 @@ struct ipam_ctx {
 	struct session session;
 	struct ledger_client commands;
 	struct durable durable;
-	struct clock clock;
 	struct blocks blocks;
 	struct instant limit_not_before; /* the next LIMIT */
 	struct ipv6 ipv6;

@@ -18,7 +18,8 @@ void catch_up_ask(struct leader_ctx *ctx)
 	ctx->witness.asking = true;
 	ctx->witness.linked = false;
 	ctx->witness.stored = 0;
-	ctx->witness.until = instant_add_ms(ctx->out->now, CATCH_UP_ALONE_MS);
+	ctx->witness.until = instant_add_ms(ctx->out->now, ctx->force.client ? CATCH_UP_LINKED_MS
+									     : CATCH_UP_ALONE_MS);
 	forget_answers(ctx);
 	leader_hold(ctx->node->leader, true);
 }
@@ -31,7 +32,37 @@ void catch_up_backdate(struct leader_ctx *ctx, struct instant since, uint64_t st
 
 bool catch_up_heard(const struct leader_ctx *ctx)
 {
-	return !ctx->witness.asking && !readdress_holds(ctx);
+	return !ctx->witness.asking &&
+	       GUARD(duplicate_does_not_lead, ctx->node->id_state == ID_OURS);
+}
+
+/* Another node may have been made the leader of a file. Only a member can tell us that. */
+static bool must_hear_member(const struct leader_ctx *ctx)
+{
+	return ctx->witness.asking && ctx->shared.state == K8S_STORE_FOLLOWING &&
+	       !ctx->force.client && !GUARD(lone_leader_waits, ctx->witness.linked);
+}
+
+const char *catch_up_obstacle(const struct leader_ctx *ctx)
+{
+	if (must_hear_member(ctx) && !ctx->view->config.shared)
+		return "the leader hears no other member, so it grants nothing: start one, or "
+		       "if all are off, run 'weftctl leader move --force' on the leader";
+	if (!leader_is_active(ctx->node->leader))
+		return "this node is named as leader, and has not stored the ledger yet";
+	return NULL;
+}
+
+/* A machine that was installed anew has a member's name and address, and knows nothing. */
+static const struct peer_row *row_behind(const struct leader_ctx *ctx, const struct conn *conn)
+{
+	const struct peer_row *own = ledger_member(ctx->view, &conn->uid);
+	const struct peer_row *named = own ? NULL : ledger_peer(ctx->view, conn->name);
+
+	return named && named->status == PEER_ATTACHED &&
+			       endpoint_eq(&named->endpoint, &conn->listens)
+		       ? named
+		       : own;
 }
 
 void catch_up_end(struct leader_ctx *ctx)
@@ -41,8 +72,7 @@ void catch_up_end(struct leader_ctx *ctx)
 
 void catch_up_ping(struct leader_ctx *ctx, const struct conn *conn, const struct ping *ping)
 {
-	const struct peer_row *row = ctx->witness.asking ? ledger_member(ctx->view, &conn->uid)
-							 : NULL;
+	const struct peer_row *row = ctx->witness.asking ? row_behind(ctx, conn) : NULL;
 	const struct ledger *view = ctx->view;
 
 	if (!GUARD(rival_is_no_witness,
@@ -61,6 +91,7 @@ static bool is_awaited(const struct leader_ctx *ctx, size_t position)
 
 	return row->status == PEER_ATTACHED && !uid_eq(&row->uid, &ctx->settings->uid) &&
 	       !bitmap_test(&ctx->witness.shown, position) &&
+	       !(ctx->force.client && ledger_is_leader(ctx->view, &row->uid)) &&
 	       (!k8s_list_held(ctx->node) || k8s_lists(ctx->node, row->name));
 }
 
@@ -91,7 +122,8 @@ static bool is_linked_for(const struct leader_ctx *ctx, int64_t ms)
 	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state == CONN_UP && conn->placed &&
 		    instant_diff_ms(ctx->out->now, conn->since) >= ms &&
-		    (!sign_pk_is_zero(&conn->feed.shows) || ledger_member(ctx->view, &conn->uid)))
+		    (row_behind(ctx, conn) || (ctx->shared.state != K8S_STORE_FOLLOWING &&
+					       !sign_pk_is_zero(&conn->feed.shows))))
 			return true;
 	}
 	return false;
@@ -111,42 +143,12 @@ static bool has_heard_early(const struct leader_ctx *ctx)
 						  !neighbour_is_ahead(ctx, witness->stored));
 }
 
-void catch_up_await_followers(struct leader_ctx *ctx, size_t n)
-{
-	ctx->witness.n_followers_awaited = n;
-}
-
-bool catch_up_lacks_followers(const struct leader_ctx *ctx)
-{
-	return !GUARD(take_is_followed, ctx->witness.n_followers_awaited == 0);
-}
-
-static void count_followers(struct leader_ctx *ctx)
-{
-	size_t n_linked = 0, n = 0;
-
-	if (leader_is_silent(ctx->node->leader))
-		ctx->witness.n_followers_awaited = 0;
-	if (ctx->witness.n_followers_awaited == 0 || !leader_is_active(ctx->node->leader))
-		return;
-	FOR_EACH_CONN (conn, ctx->conns) {
-		if (conn->state != CONN_UP || !ledger_member(ctx->view, &conn->uid))
-			continue;
-		n_linked++;
-		n += sign_pk_eq(&conn->feed.shows, &ctx->view->config.term_pk);
-	}
-	if (n >= ctx->witness.n_followers_awaited ||
-	    (n >= CATCH_UP_FOLLOWERS_MIN && 2 * n > n_linked))
-		ctx->witness.n_followers_awaited = 0;
-}
-
 void catch_up_run(struct leader_ctx *ctx)
 {
 	struct witness *witness = &ctx->witness;
 	bool linked = (witness->asking || leader_is_active(ctx->node->leader)) &&
 		      is_linked_for(ctx, 0);
 
-	count_followers(ctx);
 	if (!witness->asking && leader_is_active(ctx->node->leader) &&
 	    !GUARD(ask_after_last_link, linked || !witness->linked))
 		catch_up_ask(ctx);
@@ -154,14 +156,13 @@ void catch_up_run(struct leader_ctx *ctx)
 		witness->linked = true;
 		witness->until = instant_add_ms(ctx->out->now, CATCH_UP_LINKED_MS);
 	}
-	if (witness->asking && !instant_reached(ctx->out->now, witness->until) &&
+	if (witness->asking &&
+	    (!instant_reached(ctx->out->now, witness->until) || must_hear_member(ctx)) &&
 	    !all_have_shown(ctx) && !has_heard_early(ctx))
-		return;
-	if (witness->asking && !GUARD(outvoted_leader_waits, !trust_is_outvoted(ctx->replica)))
 		return;
 	witness->asking = false;
 	witness->linked = linked;
-	leader_hold(ctx->node->leader, readdress_holds(ctx) || catch_up_lacks_followers(ctx));
+	leader_hold(ctx->node->leader, !catch_up_heard(ctx));
 }
 
 struct instant catch_up_deadline(const struct leader_ctx *ctx)

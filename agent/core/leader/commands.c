@@ -3,8 +3,6 @@
  * redirects them. */
 #include "core/leader/private.h"
 
-#include "base/siphash.h"
-
 static void reply_to(struct leader_ctx *ctx, struct conn *conn, const struct reply *reply)
 {
 	struct message *message = conn_send_new(conn, MESSAGE_REPLY, ctx->out);
@@ -15,15 +13,10 @@ static void reply_to(struct leader_ctx *ctx, struct conn *conn, const struct rep
 	conn->flush_at = ctx->out->now; /* only the ledger confirms a command */
 }
 
-static uint64_t number_of(const struct command *command)
-{
-	return command->op == COMMAND_ATTACH ? command->attach.nonce : command->seq;
-}
-
 static void refuse_command(struct leader_ctx *ctx, struct conn *conn, const struct command *command,
 			   enum outcome outcome, const char *text)
 {
-	struct reply reply = { .seq = number_of(command), .outcome = outcome, .retry_ms = 1000 };
+	struct reply reply = { .seq = command->seq, .outcome = outcome, .retry_ms = 1000 };
 
 	text_line(reply.text, "%s", text);
 	if (outcome == OUTCOME_DENIED)
@@ -40,9 +33,6 @@ static void stamp(struct leader_ctx *ctx, const struct conn *conn, struct comman
 {
 	command->observed = (struct observed){ .endpoint = conn->listens,
 					       .members = (uint32_t)ctx->members->n };
-	if (command->op == COMMAND_ATTACH &&
-	    !GUARD(proof_signed, machine_verify(&ctx->node->cluster, command)))
-		command->attach.proof = (struct machine_proof){ 0 };
 }
 
 /* Rate limits go by address, because an insider can invent uids. It can also invent addresses
@@ -57,57 +47,58 @@ static struct uid source_of(const struct leader_ctx *ctx, const struct conn *con
 	return source;
 }
 
-/* The sources of one /64 also share a limit. */
-static int64_t spend_name(struct leader_ctx *ctx, struct uid source, uint64_t deed)
-{
-	struct quota *quota = &ctx->name_quota;
-	struct instant now = ctx->out->now;
-	struct uid lan = source;
-	int64_t wait_ms;
-
-	lan.b[9] = 0;
-	lan.b[10] = 1;
-	if (quota_is_repeat(quota, &source, deed))
-		return 0;
-	wait_ms = quota_wait_ms(quota, &lan, COMMANDS_LAN_NAMES, COMMANDS_NAME_INTERVAL_MS, now);
-	if (wait_ms == 0)
-		wait_ms = quota_spend(quota, &source, deed, COMMANDS_NAME_INTERVAL_MS, now);
-	if (wait_ms == 0 && source.b[0] == 16)
-		(void)quota_count(quota, &lan, 0, COMMANDS_NAME_INTERVAL_MS, now);
-	return wait_ms;
-}
-
-/* How long a uid without a row must wait for one (protocol.md 3.3). */
-static int64_t name_wait_ms(struct leader_ctx *ctx, const struct conn *conn,
-			    const struct command *command)
-{
-	const char *name = command->attach.name;
-	const struct peer_row *row = ledger_peer(ctx->view, name);
-	struct siphash deed;
-
-	if (command->observed.name_proven || (row && uid_eq(&row->uid, &conn->uid)))
-		return 0;
-	if (row && row->status == PEER_ATTACHED && command->observed.found != FOUND_ITSELF)
-		return 0; /* the ledger will refuse it */
-	/* The hash has a secret key, because two names with one hash would be counted once. */
-	siphash_init(&deed, ctx->settings->term_seed);
-	siphash_update(&deed, conn->uid.b, sizeof(conn->uid.b));
-	siphash_update(&deed, name, strlen(name));
-	return spend_name(ctx, source_of(ctx, conn), siphash_final(&deed));
-}
-
 /* False: the command was refused. */
 static bool admit_command(struct leader_ctx *ctx, struct conn *conn, const struct command *command)
 {
 	bool has_row = ledger_peer_by_uid(ctx->view, &conn->uid) != NULL;
 	struct uid sender = has_row ? conn->uid : source_of(ctx, conn);
 
-	if (quota_spend(&ctx->command_quota, &sender, 0, COMMANDS_INTERVAL_MS, ctx->out->now)) {
+	if (!quota_admit(&ctx->command_quota, &sender, COMMANDS_INTERVAL_MS, ctx->out->now)) {
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "the leader accepts one command a second from each node");
 		return false;
 	}
 	return true;
+}
+
+/* A node may take the name of one that is not heard (protocol.md 3.3). `at` is the sender's
+ * address. Returns false while we wait to see whether the holder refutes our suspicion. */
+static bool stamp_name(struct leader_ctx *ctx, struct command *command, const struct endpoint *at)
+{
+	const struct peer_row *row = ledger_peer(ctx->view, command->attach.name);
+	const struct member *member;
+	struct endpoint control;
+
+	if (!row || row->status != PEER_ATTACHED || uid_eq(&row->uid, &command->uid) ||
+	    uid_eq(&row->uid, &ctx->settings->uid))
+		return true;
+	member = members_by_uid(ctx->members, &row->uid);
+	control = member ? members_control(member) : row->endpoint;
+	if (!endpoint_eq(&control, at)) {
+		bool heard = member ? !member->suspicion &&
+					      instant_diff_ms(ctx->out->now, member->since) <
+						      SUSPICIONS_REFUTE_MS
+				    : conns_up_with(ctx->conns, &row->uid) != NULL;
+
+		if (!GUARD(name_holder_unheard, !heard))
+			return true;
+		if (!GUARD(name_holder_asked,
+			   suspicions_challenge(ctx->member, &row->uid) >= SUSPICIONS_REFUTE_MS))
+			return false;
+	}
+	command->observed.silent = row->uid;
+	return true;
+}
+
+bool commands_submit_own(struct leader_ctx *ctx, struct command *command)
+{
+	if (command->op == COMMAND_ATTACH) {
+		token_review_stamp_own(ctx, command);
+		if (!stamp_name(ctx, command, &command->observed.endpoint))
+			return false;
+	}
+	return !k8s_store_defers(ctx, command) &&
+	       leader_submit(ctx->node->leader, 0, command, ctx->out);
 }
 
 /* Completes the stamp. False: the ATTACH was refused. */
@@ -116,28 +107,17 @@ static bool admit_attach(struct leader_ctx *ctx, struct conn *conn, struct comma
 	struct uid source = source_of(ctx, conn);
 	const char *why = NULL;
 	enum outcome outcome = token_review_stamp(ctx, &source, command, &why);
-	int64_t wait_ms;
 
 	if (outcome != OUTCOME_OK) {
 		refuse_command(ctx, conn, command, outcome, why);
 		return false;
 	}
-	if (!session_checks_stamp(ctx, conn, command)) {
+	if (!stamp_name(ctx, command, &conn->declares)) {
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
-			       "the leader checks that no other agent runs under this name, which "
-			       "takes about 20 s; if all other nodes are down, start one, or see "
-			       "'weftctl forget --help'");
+			       "the leader checks whether the other node of this name still runs");
 		return false;
 	}
-	wait_ms = name_wait_ms(ctx, conn, command);
-	if (wait_ms > 0)
-		refuse_command(ctx, conn, command, OUTCOME_DENIED,
-			       out_text(ctx->out,
-					"too many new nodes have joined from this %s: "
-					"wait %lld min, or restart the leader's agent",
-					conn->remote.ip_len == 16 ? "/64" : "address",
-					(long long)(wait_ms + 59999) / 60000));
-	return wait_ms == 0;
+	return true;
 }
 
 /* The leader cannot take its last entry back, so the successor writes a new file before it
@@ -208,7 +188,9 @@ void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct co
 	stamp(ctx, conn, &stamped);
 	if (command->op == COMMAND_ATTACH && !admit_attach(ctx, conn, &stamped))
 		return;
-	if (!k8s_store_reserve_room(ctx, command))
+	if (catch_up_obstacle(ctx))
+		refuse_command(ctx, conn, command, OUTCOME_BUSY, catch_up_obstacle(ctx));
+	else if (!k8s_store_reserve_room(ctx, command))
 		refuse_command(
 			ctx, conn, command, OUTCOME_BUSY,
 			"the ConfigMap weft-ledger is full: see 'weftctl status' on the leader");
@@ -226,7 +208,9 @@ void commands_forget(struct leader_ctx *ctx, uint32_t client, const struct recla
 		.uid = ctx->settings->uid, .seq = client, .op = COMMAND_RECLAIM, .reclaim = *reclaim
 	};
 
-	if (ctx->forget_client || !leader_submit(ctx->node->leader, 0, &command, ctx->out))
+	if (leader_is_active(ctx->node->leader) && catch_up_obstacle(ctx))
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "", "%s", catch_up_obstacle(ctx));
+	else if (ctx->forget_client || !leader_submit(ctx->node->leader, 0, &command, ctx->out))
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
 			      "the leader is busy");
 	else

@@ -47,9 +47,7 @@ bool election_start(struct leader_ctx *ctx, bool log_lost)
 
 void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t above)
 {
-	struct leader_term term = { .base = base,
-				    .uid = &ctx->settings->uid,
-				    .node_key = &ctx->settings->sign_key };
+	struct leader_term term = { .base = base, .uid = &ctx->settings->uid };
 	struct statement input;
 
 	above = max_u64(above,
@@ -89,24 +87,11 @@ bool election_view_changed(struct leader_ctx *ctx)
 	return true;
 }
 
-/* A copy of the leader's machine must not take the ledger from its original. */
-static bool is_original(const struct leader_ctx *ctx)
-{
-	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
-	struct endpoint here = node_listen(ctx->node);
-
-	return !duplicate_id_alarm(ctx->node) &&
-	       (!row || boot_eq(&row->boot, &ctx->settings->boot) ||
-		endpoint_eq(&row->endpoint, &here));
-}
-
 static void resume_leading(struct leader_ctx *ctx)
 {
 	struct terms *terms = &ctx->terms;
 	bool successor = ctx->view->config.ended && terms->begun <= ctx->view->config.term;
 
-	if (!GUARD(resume_on_proven, ctx->view->version >= terms->proven))
-		return;
 	/* Nothing follows the last version of a term. But a late successor may have been
 	 * replaced. */
 	if (!terms->named &&
@@ -120,9 +105,7 @@ static void resume_leading(struct leader_ctx *ctx)
 		election_begin(ctx, ctx->view, 0);
 		return;
 	}
-	if (!GUARD(resume_original, is_original(ctx)) ||
-	    !GUARD(resume_after_backups, !replica_backups_may_follow(ctx->replica)) ||
-	    !GUARD(resume_paced, instant_reached(ctx->out->now, terms->again_at)))
+	if (!GUARD(resume_paced, instant_reached(ctx->out->now, terms->again_at)))
 		return;
 	terms->again_at = instant_add_ms(ctx->out->now, ELECTION_AGAIN_MS);
 	out_log(ctx->out, TRACE_ERR,
@@ -132,13 +115,23 @@ static void resume_leading(struct leader_ctx *ctx)
 	election_begin(ctx, ctx->view, 0);
 }
 
+/* Of two leaders of a file in one term, the one with the greater key goes first. */
+static int64_t outbid_wait_ms(const struct leader_ctx *ctx, const struct conn *rival)
+{
+	if (ctx->view->config.shared)
+		return ELECTION_RIVAL_MS;
+	return memcmp(&ctx->trust->term_pk, &rival->feed.shows, sizeof(struct sign_pk)) > 0
+		       ? 0
+		       : ELECTION_TIE_MS;
+}
+
 static const struct conn *rival_to_outbid(const struct leader_ctx *ctx)
 {
 	const struct conn *rival = NULL;
 
 	FOR_EACH_CONN (conn, ctx->conns) {
-		if (trust_is_rival(ctx->replica, conn) &&
-		    instant_diff_ms(ctx->out->now, conn->term.since) >= ELECTION_RIVAL_MS &&
+		if (trust_is_rival(ctx->replica, conn) && !trust_follows_term(ctx->replica, conn) &&
+		    instant_diff_ms(ctx->out->now, conn->term.since) >= outbid_wait_ms(ctx, conn) &&
 		    GUARD(outbid_bounded,
 			  conn->term.number - ctx->trust->term <= ELECTION_RIVAL_AHEAD) &&
 		    (!rival || conn->term.number > rival->term.number))
@@ -147,7 +140,8 @@ static const struct conn *rival_to_outbid(const struct leader_ctx *ctx)
 	return rival;
 }
 
-/* No agent goes back to an earlier term, so the larger side must move ahead of the smaller. */
+/* An agent follows only a higher term. So we move ahead of a term that we do not follow: one with
+ * our number, or one that the shared store has lost. */
 static void outbid_rival(struct leader_ctx *ctx)
 {
 	const struct conn *rival = rival_to_outbid(ctx);
@@ -155,11 +149,11 @@ static void outbid_rival(struct leader_ctx *ctx)
 	if (!rival || !GUARD(outbid_paced, instant_reached(ctx->out->now, ctx->terms.again_at)) ||
 	    !catch_up_heard(ctx) ||
 	    !GUARD(outbid_between_writes, !leader_unshared(ctx->node->leader)) ||
-	    (ctx->view->config.shared && ctx->shared.state != K8S_STORE_LEADING) ||
-	    !GUARD(outbid_by_larger_side,
-		   trust_outnumbers(ctx->replica, rival) && !trust_is_outvoted(ctx->replica)))
+	    (ctx->view->config.shared && ctx->shared.state != K8S_STORE_LEADING))
 		return;
-	ctx->terms.again_at = instant_add_ms(ctx->out->now, ELECTION_AGAIN_MS);
+	ctx->terms.again_at = instant_add_ms(ctx->out->now, ctx->view->config.shared
+								    ? ELECTION_SHARED_AGAIN_MS
+								    : ELECTION_AGAIN_MS);
 	out_log(ctx->out, TRACE_WARN,
 		"%s follows a second leader, which this node refuses -> beginning a "
 		"later term, which it can follow",
@@ -172,8 +166,11 @@ void election_run(struct leader_ctx *ctx)
 	bool named = ledger_is_leader(ctx->view, &ctx->settings->uid);
 
 	trust_run(ctx->replica);
-	readdress_run(ctx);
 	catch_up_run(ctx);
+	if (ctx->node->id_state == ID_DUPLICATE)
+		leader_stop(ctx->node->leader, ctx->out);
+	if (ctx->force.client)
+		return;
 	if (named && leader_is_silent(ctx->node->leader) && !ctx->view->config.shared) {
 		resume_leading(ctx);
 		return;

@@ -50,7 +50,7 @@ bool k8s_store_may_lead(const struct leader_ctx *ctx)
 {
 	return ctx->node->k8s.head_read && ctx->node->k8s.whole.has_self &&
 	       ctx->node->underlay.have && ctx->keys->ids.n > 0 &&
-	       ctx->session->state != SESSION_LEFT && !duplicate_id_alarm(ctx->node) &&
+	       ctx->session->state != SESSION_LEFT && ctx->node->id_state != ID_DUPLICATE &&
 	       GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
 }
 
@@ -308,17 +308,6 @@ static void value_read(struct leader_ctx *ctx, const struct call_answer *answer)
 		catch_up_backdate(ctx, ctx->lease.quiet_since, ctx->shared.value.version);
 }
 
-static bool lists_another_member(const struct leader_ctx *ctx, const struct ledger *value)
-{
-	for (size_t i = 0; i < k8s_nodes(ctx->node); i++) {
-		const struct peer_row *row = ledger_peer(value, ctx->node->k8s.whole.nodes[i].name);
-
-		if (row && row->status == PEER_ATTACHED)
-			return true;
-	}
-	return false;
-}
-
 /* catch_up.c needs a view, and no node has one after all were replaced or restarted. */
 static bool nobody_knows_more(const struct leader_ctx *ctx)
 {
@@ -329,15 +318,11 @@ static bool nobody_knows_more(const struct leader_ctx *ctx)
 			return false;
 	return !member_is_offered_cluster(ctx->member) &&
 	       (dial_k8s_asked(ctx->member) ||
-		instant_diff_ms(ctx->out->now, shared->since) >= CATCH_UP_LINKED_MS) &&
-	       !lists_another_member(ctx, &shared->value);
+		instant_diff_ms(ctx->out->now, shared->since) >= CATCH_UP_LINKED_MS);
 }
 
 static bool may_build_on(const struct leader_ctx *ctx, const struct ledger *base)
 {
-	if (ctx->shared.value.version == 0 &&
-	    !GUARD(restore_after_backups, !replica_backups_may_follow(ctx->replica)))
-		return false;
 	return GUARD(shared_witnessed,
 		     catch_up_heard(ctx) || (k8s_store_searches(ctx) && nobody_knows_more(ctx))) &&
 	       GUARD(shared_awaits_claim, !k8s_store_awaits_stranded(ctx, base->config.term)) &&

@@ -4,7 +4,7 @@
  * Everything that an agent does to become the leader, and while it is the leader (protocol.md 3.2).
  *
  * The leader is the one agent that writes the ledger. It receives the commands of other nodes
- * (commands.c), checks their sender (session_check.c, token_review.c), and passes them to the
+ * (commands.c), checks their sender (token_review.c), and passes them to the
  * writer in core/ledger. Running pods do not need the leader.
  *
  * On plain Linux the ledger is a file on the leader's disk. bootstrap.c creates it. transfer.c
@@ -38,13 +38,16 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 /* Earlier answers no longer count. An active leader is held until catch_up_heard(). */
 void catch_up_ask(struct leader_ctx *ctx);
 bool catch_up_heard(const struct leader_ctx *ctx);
-bool catch_up_lacks_followers(const struct leader_ctx *ctx);
+/* Returns why this node, which the ledger names as leader, accepts no command now; or NULL. */
+const char *catch_up_obstacle(const struct leader_ctx *ctx);
 void catch_up_ping(struct leader_ctx *ctx, const struct conn *conn, const struct ping *ping);
 struct instant catch_up_deadline(const struct leader_ctx *ctx);
 
 /* ---- commands.c */
 
 void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct command *command);
+/* A command of this agent. False: the leader is busy. */
+bool commands_submit_own(struct leader_ctx *ctx, struct command *command);
 /* `weftctl forget`: answered when the RECLAIM is stored. */
 void commands_forget(struct leader_ctx *ctx, uint32_t client, const struct reclaim *reclaim);
 void commands_client_gone(struct leader_ctx *ctx, uint32_t client);
@@ -77,37 +80,9 @@ void election_run(struct leader_ctx *ctx);
 
 /* ---- force.c */
 
-#define FORCE_ADVISE_LOG                                                                      \
-	"start another node, which may have the ledger, or restore the file, or give up the " \
-	"cluster with 'weftd --reset'"
-
-enum force_state { FORCE_NONE, FORCE_ANNOUNCED, FORCE_BEGUN, FORCE_STATE_COUNT };
-
-/* After a power cut no node has a session, and so no record. A refused take dials such nodes. */
-struct roll_call {
-	size_t n_left;          /* rows to dial */
-	struct instant at;      /* of the last dial */
-	uint64_t version;       /* of the view whose rows are meant; 0: no call */
-	struct bitmap answered; /* by position */
-};
-
-struct take {
-	enum force_state state;
-	uint32_t client;
-	bool advised;         /* the log has said that the leader is lost */
-	struct instant since; /* of the state */
-	size_t n_without;
-	struct uid without[LEADER_WITHOUT_MAX];
-	struct roll_call call;
-};
-
-void force_requested(struct leader_ctx *ctx, uint32_t client, const struct leader_request *request);
+void force_requested(struct leader_ctx *ctx, uint32_t client, const char *successor);
 void force_client_gone(struct leader_ctx *ctx, uint32_t client);
-/* This node began its term, and has no ledger now. */
-bool force_lacks_log(const struct leader_ctx *ctx);
-void force_greeted(struct leader_ctx *ctx, const struct hello *hello);
 void force_run(struct leader_ctx *ctx);
-struct instant force_deadline(const struct take *take);
 
 /* ---- k8s_store.c */
 
@@ -141,23 +116,6 @@ void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news);
 size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static RECLAIM_QUESTIONS]);
 /* For the leader's status; or NULL. */
 const char *node_gc_warning(struct leader_ctx *ctx);
-
-/* ---- readdress.c */
-
-bool readdress_holds(const struct leader_ctx *ctx);
-const char *readdress_advice(struct leader_ctx *ctx); /* NULL unless it holds */
-/* An agent with our uid has greeted. */
-void readdress_met(struct leader_ctx *ctx, const struct conn *conn, const struct hello *hello);
-void readdress_refused(struct leader_ctx *ctx, const struct conn *conn); /* by BYE(TWIN) */
-struct instant readdress_deadline(const struct leader_ctx *ctx);
-
-/* ---- session_check.c */
-
-void session_checks_stamp_own(const struct leader_ctx *ctx, struct command *command);
-/* This connection gives way to an older one with the same uid, so no ATTACH can come over it. */
-void session_checks_twin_refused(struct leader_ctx *ctx, const struct conn *conn);
-/* A message came over this greeted connection. */
-void session_checks_heard(struct leader_ctx *ctx, const struct conn *conn);
 
 /* ---- token_review.c */
 

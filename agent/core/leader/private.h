@@ -15,7 +15,6 @@ bool bootstrap_try_shared(struct leader_ctx *ctx);
 /* ---- catch_up.c */
 
 enum { CATCH_UP_LINKED_MS = 10000, CATCH_UP_ALONE_MS = 30000, CATCH_UP_TAKER_MS = 25000 };
-enum { CATCH_UP_FOLLOWERS_MIN = 3 }; /* where the neighbours stand for a large cluster */
 
 struct witness {
 	bool asking;
@@ -26,7 +25,6 @@ struct witness {
 	size_t n_done;        /* no row before this is waited for */
 	struct instant early; /* see catch_up_backdate() */
 	uint64_t stored;      /* 0: not backdated */
-	size_t n_followers_awaited;
 };
 
 /* After catch_up_ask(), for a node that takes another's Lease: the store has this version, and was
@@ -34,22 +32,18 @@ struct witness {
 void catch_up_backdate(struct leader_ctx *ctx, struct instant since, uint64_t stored);
 /* The asker knows by other means that no node has more. */
 void catch_up_end(struct leader_ctx *ctx);
-/* A leader that has taken the ledger is held until so many members show its term (3.8). */
-void catch_up_await_followers(struct leader_ctx *ctx, size_t n);
 void catch_up_run(struct leader_ctx *ctx);
 
 /* ---- commands.c */
 
-enum {
-	COMMANDS_INTERVAL_MS = 1000,
-	COMMANDS_NAME_INTERVAL_MS = 3600000,
-	COMMANDS_LAN_NAMES = 256, /* at once from one /64: as many nodes as a /24 holds */
-};
+enum { COMMANDS_INTERVAL_MS = 1000 };
 
 /* ---- election.c */
 
 enum {
-	ELECTION_AGAIN_MS = 600000, /* a liar or a clone can cause one new term in this time */
+	ELECTION_AGAIN_MS = 10000,         /* between two terms that this node begins by itself */
+	ELECTION_SHARED_AGAIN_MS = 600000, /* the same where members are no administrators */
+	ELECTION_TIE_MS = 5000,
 	ELECTION_SUCCESSOR_MS = 10000,
 	ELECTION_RIVAL_MS = 30000, /* a rival that is not ahead has given way by then */
 	ELECTION_RIVAL_AHEAD = 64, /* terms; a liar must not use up the numbers */
@@ -60,8 +54,10 @@ void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t 
 
 /* ---- force.c */
 
-enum { FORCE_ANNOUNCE_MS = 10000, FORCE_STORE_MS = 15000, FORCE_SPREAD_MS = 60000 };
-enum { FORCE_CALL_MS = 100, FORCE_ANSWER_VALID_MS = 120000 };
+struct force {
+	uint32_t client; /* 0: no operator waits */
+	bool begun;      /* the members were asked, and the new term is on its way to disk */
+};
 
 /* ---- k8s_call.c */
 
@@ -194,76 +190,13 @@ struct reclaims {
 	struct instant looked_at;
 };
 
-/* ---- readdress.c */
-
-enum { READDRESS_TWIN_MS = 60000 }; /* no connection to a dead machine lasts so long */
-
-struct moved {
-	bool cleared; /* by silence, or by the operator */
-	bool copy;    /* the original was found: its silence never counts again */
-	int64_t silent_ms;
-	struct instant look_at, dial_at;
-	struct endpoint told_by; /* the last agent that knew of the original; or empty */
-	struct instant first_told_at;
-};
-
-void readdress_run(struct leader_ctx *ctx);
-
-/* ---- session_check.c */
-
-enum {
-	SESSION_CHECK_SILENCE_MS = 15000,
-	SESSION_CHECK_STEP_MS = 2000, /* of silence at most, from one ATTACH to the next */
-	SESSION_CHECK_DIAL_MS = 4000,
-	SESSION_CHECK_IDLE_MS = 10000, /* without an ATTACH: the session check ends */
-	SESSION_CHECK_WITNESS_MS = 2 * CONN_PING_MS,
-	/* the one that we had, one that may be late, and an answer */
-	SESSION_CHECK_RECORDS_ALIVE = 3,
-	SESSION_CHECKS_MAX = 256,
-};
-
-struct session_check_agent {
-	struct uid uid;
-	struct boot_id boot;
-};
-
-struct session_check {
-	uint64_t epoch; /* the key */
-	struct session_check_agent sought,
-		answers; /* the session's; the one that we dialled at `place` */
-	struct endpoint place;
-	bool alive;
-	uint32_t n_records;
-	uint64_t incarnation, version; /* of the last record */
-	struct instant asked_at, dial_at;
-	int64_t silent_ms;
-};
-
-/* A session that ran while another agent claimed its row. Its silence never counts again. */
-struct rivalry {
-	struct uid uid;
-	uint64_t epoch;
-};
-
-struct session_checks {
-	size_t n, cap;
-	struct session_check *items; /* owned */
-	size_t n_rivalries, cap_rivalries;
-	struct rivalry *rivalries; /* owned; at most one for each row */
-};
-
-/* Stamps observed.found of an ATTACH that came over this connection. False: not known yet. */
-bool session_checks_stamp(struct leader_ctx *ctx, const struct conn *conn, struct command *command);
-/* The ledger has a third member, and this node hears none. */
-bool leader_may_be_cut_off(const struct leader_ctx *ctx, const struct uid *sought);
-
 /* ---- token_review.c */
 
 enum {
 	TOKEN_REVIEW_MAX = 1024,
 	TOKEN_REVIEW_OPEN_MAX = 256, /* without a result */
 	REVIEW_INTERVAL_MS = 10000,  /* for each source address, after a burst */
-	REVIEW_VALID_MS = 30000,     /* a result; longer than the search for a session */
+	REVIEW_VALID_MS = 30000,     /* a result */
 	REVIEW_RETRY_MS = 2000,
 };
 
@@ -322,11 +255,9 @@ struct leader_ctx {
 	struct shared shared;
 	struct terms terms;
 	struct handover handover;
-	struct take take;
-	struct moved moved;
+	struct force force;
 	struct witness witness;
-	struct quota command_quota, name_quota; /* the leader's (leader/commands.c) */
-	struct session_checks session_checks;
+	struct quota command_quota; /* the leader's (leader/commands.c) */
 	struct reviews reviews;
 	struct reclaims reclaims;
 	uint32_t forget_client; /* waits for its RECLAIM; 0: none */

@@ -133,11 +133,12 @@ size_t token_review_ask(struct leader_ctx *ctx, size_t room, struct k8s_question
 
 bool token_review_own_token(struct leader_ctx *ctx, const struct uid *to, struct bytes *ret)
 {
+	const struct peer_row *own = ledger_member(ctx->view, &ctx->settings->uid);
 	const struct reviews *all = &ctx->reviews;
 
 	*ret = (struct bytes){ 0 };
 	if (!ctx->settings->k8s ||
-	    !GUARD(token_if_needed, !ledger_member(ctx->view, &ctx->settings->uid)) ||
+	    !GUARD(token_if_needed, !own || strcmp(own->name, ctx->settings->name) != 0) ||
 	    !GUARD(token_for_leader, ledger_is_leader(ctx->view, to)))
 		return true;
 	if (all->own_len)
@@ -175,7 +176,7 @@ static const struct review *review_of(struct leader_ctx *ctx, const struct uid *
 			return &all->items[i];
 	if (!make_room(all) ||
 	    !GUARD(reviews_are_paced,
-		   quota_spend(&all->quota, source, 0, REVIEW_INTERVAL_MS, ctx->out->now) == 0))
+		   quota_admit(&all->quota, source, REVIEW_INTERVAL_MS, ctx->out->now)))
 		return NULL;
 	VEC_RESERVE(all->items, all->cap, all->n + 1);
 	all->items[all->n] = (struct review){
@@ -196,7 +197,6 @@ static void stamp_ref(struct command *command, const char *ref)
 /* Only a row with a reference is reclaimed when its Node is gone. */
 static void stamp_proven(struct command *command, const char *ref)
 {
-	command->observed.name_proven = true;
 	stamp_ref(command, ref[0] ? ref : "?");
 }
 
@@ -229,15 +229,6 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 	stamp_ref(command, own ? own->node_ref : "");
 	if (own && GUARD(row_proves_its_name, strcmp(own->name, command->attach.name) == 0))
 		return OUTCOME_OK;
-	/* We cannot leave this check to the ledger, because a command that waits may remove the row
-	 * first. */
-	if (own) {
-		*ret_why = out_text(ctx->out,
-				    "this node's identity belongs to the name %.64s -> remove its "
-				    "identity file to join as a new node",
-				    own->name);
-		return OUTCOME_DENIED;
-	}
 	/* Not DENIED: a fenced agent shows its token as soon as it has the ledger. */
 	*ret_why =
 		"in Kubernetes a node joins with the token of Weft's pod; a host that is no Node "

@@ -88,7 +88,7 @@ const char *transfer_objection(const struct leader_ctx *ctx)
 {
 	if (!GUARD(successor_stays, !ctx->session->leave_wanted))
 		return "it leaves the cluster";
-	if (ctx->session->state != SESSION_ATTACHED || duplicate_id_alarm(ctx->node) ||
+	if (ctx->session->state != SESSION_ATTACHED || ctx->node->id_state != ID_OURS ||
 	    ctx->node->trouble[0])
 		return "it is not ready; run 'weftctl status' there";
 	return NULL;

@@ -4,10 +4,8 @@
  * function that does so, and it reads nothing but the ledger and the command, to which the leader
  * has added what it observes. test/model/ledger.pml is the model of this file.
  *
- * A command takes effect once, however often it arrives: its seq and its reply stay in the sender's
- * row, and a smaller seq or another epoch is answered with OLD. Three commands are outside any
- * session and have their own guard. ATTACH names the version that its sender has read, RECLAIM
- * names an epoch, and EXPIRE needs the leader's own observation.
+ * A node's command takes effect at most once, and never after a later one: the sender's row keeps
+ * the highest sequence number. The leader's own commands have guards of their own.
  */
 #include "core/ledger/private.h"
 
@@ -146,68 +144,26 @@ static void leave(struct ledger *ledger, const struct uid *uid, struct peer_row 
 	reply->outcome = OUTCOME_OK;
 }
 
-/* Answers a repeated command with its stored outcome. The text is new, because a waiting pod may
- * show it to the user. */
-static void repeat_reply(const struct stored_reply *stored, struct reply *reply)
-{
-	if (stored->outcome == OUTCOME_OK) {
-		ledger_reply(reply, OUTCOME_OK, "done already -> the ledger shows it");
-	} else if (stored->outcome == OUTCOME_NO_SPACE) {
-		ledger_reply(reply, OUTCOME_NO_SPACE,
-			     "no block was free when it was requested -> request it again");
-		reply->retry_ms = LEDGER_NO_SPACE_RETRY_MS;
-	} else {
-		ledger_reply(reply, stored->outcome,
-			     "denied when it was requested -> nothing granted");
-	}
-	reply->n_blocks = stored->n_blocks;
-	for (size_t i = 0; i < stored->n_blocks; i++)
-		reply->blocks[i] = stored->blocks[i];
-}
-
-/* No command has seq 0. last_seq is 0 after ATTACH, and its stored reply must not answer another
- * command. */
-static bool session_is_current(const struct peer_row *row, const struct command *command,
-			       struct reply *reply)
-{
-	if (!row) {
-		ledger_reply(reply, OUTCOME_DENIED,
-			     "the ledger does not know this node -> attach first");
-		return false;
-	}
-	reply->epoch = row->epoch;
-	if (!GUARD(session_epoch, command->epoch == row->epoch))
-		ledger_reply(reply, OUTCOME_OLD,
-			     "session %llu of %.*s is over, the ledger has %llu -> nothing done",
-			     (unsigned long long)command->epoch, NAME_SHOWN, row->name,
-			     (unsigned long long)row->epoch);
-	else if (!GUARD(seq_given, command->seq > 0) ||
-		 !GUARD(seq_order, command->seq >= row->last_seq))
-		ledger_reply(reply, OUTCOME_OLD,
-			     "command %llu came after command %llu -> nothing done",
-			     (unsigned long long)command->seq, (unsigned long long)row->last_seq);
-	else if (!GUARD(seq_once, command->seq != row->last_seq))
-		repeat_reply(&row->last_reply, reply);
-	else if (!GUARD(session_attached, row->status == PEER_ATTACHED))
-		ledger_reply(reply, OUTCOME_FENCED, "%.*s %s -> attach again", NAME_SHOWN,
-			     row->name,
-			     row->status == PEER_LEFT ? "has left the cluster"
-						      : "was declared dead and its session ended");
-	else
-		return true;
-	return false;
-}
-
-static bool apply_in_session(struct ledger *ledger, const struct command *command,
-			     struct reply *reply)
+static bool apply_in_order(struct ledger *ledger, const struct command *command,
+			   struct reply *reply)
 {
 	const struct peer_row *row = ledger_peer_by_uid(ledger, &command->uid);
-	uint16_t granted[GRANT_BLOCKS_MAX];
 	struct peer_row next;
 
-	if (!session_is_current(row, command, reply))
+	if (row && !GUARD(seq_order, command->seq > row->last_seq)) {
+		ledger_reply(reply, OUTCOME_OLD,
+			     "the ledger has command %llu already -> nothing done",
+			     (unsigned long long)row->last_seq);
 		return false;
+	}
+	if (command->op == COMMAND_ATTACH)
+		return ledger_attach(ledger, command, reply);
+	if (!row || !GUARD(session_attached, row->status == PEER_ATTACHED)) {
+		ledger_reply(reply, OUTCOME_FENCED, "this node is no member -> attach first");
+		return false;
+	}
 	next = *row;
+	next.last_seq = command->seq;
 	next.changed = ++ledger->version;
 	if (command->op == COMMAND_ACQUIRE)
 		acquire(ledger, command, reply);
@@ -215,14 +171,6 @@ static bool apply_in_session(struct ledger *ledger, const struct command *comman
 		release(ledger, command, reply);
 	else
 		leave(ledger, &command->uid, &next, reply);
-	next.last_seq = command->seq;
-	next.last_reply = (struct stored_reply){
-		.outcome = reply->outcome,
-		.n_blocks = (uint8_t)reply->n_blocks,
-		.blocks = granted,
-	};
-	for (size_t i = 0; i < reply->n_blocks; i++)
-		granted[i] = (uint16_t)reply->blocks[i];
 	ledger_put_peer(ledger, &next);
 	return true;
 }
@@ -328,6 +276,18 @@ static void ban_uid(struct ledger *ledger, const struct uid *uid)
 	ledger_put_config(ledger, &config);
 }
 
+/* Pods may still run there, so the block cools long, and names its last owner. */
+static void reclaim_block(struct ledger *ledger, uint32_t block, enum evidence evidence)
+{
+	struct block_row row = { .owner = ledger->blocks[block].owner,
+				 .state = BLOCK_COOLING,
+				 .weak = true,
+				 .evidence = evidence,
+				 .changed = ledger->version };
+
+	ledger_put_block(ledger, block, &row);
+}
+
 static bool apply_reclaim(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	const struct peer_row *row = ledger_peer(ledger, command->reclaim.name);
@@ -345,7 +305,7 @@ static bool apply_reclaim(struct ledger *ledger, const struct command *command, 
 	next.changed = ++ledger->version;
 	for (uint32_t i = 0; i < ledger->n_blocks; i++)
 		if (GUARD(reclaim_own, ledger_block_is_of(&ledger->blocks[i], &next.uid)))
-			ledger_reclaim_block(ledger, i, evidence);
+			reclaim_block(ledger, i, evidence);
 	if (is_new_ban(ledger, row, command))
 		ban_uid(ledger, &next.uid);
 	ledger_put_peer(ledger, &next);
@@ -381,17 +341,6 @@ void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state st
 		row.owner = *owner;
 	else
 		row.weak = ledger->blocks[block].weak;
-	ledger_put_block(ledger, block, &row);
-}
-
-void ledger_reclaim_block(struct ledger *ledger, uint32_t block, enum evidence evidence)
-{
-	struct block_row row = { .owner = ledger->blocks[block].owner,
-				 .state = BLOCK_COOLING,
-				 .weak = true,
-				 .evidence = evidence,
-				 .changed = ledger->version };
-
 	ledger_put_block(ledger, block, &row);
 }
 
@@ -496,56 +445,6 @@ static bool ledger_set_prefix6(struct ledger *ledger, const struct command *comm
  * own copy. replica/trust.c decides whether the members follow it.
  */
 
-static void state_claim(const struct uuid *cluster, uint64_t term, const struct sign_pk *term_pk,
-			struct statement *ret)
-{
-	statement_begin(ret, "weft term 1", cluster);
-	statement_add_u64(ret, term);
-	statement_add_bytes(ret, term_pk->b, sizeof(term_pk->b));
-}
-
-struct signature ledger_sign_claim(const struct uuid *cluster, uint64_t term,
-				   const struct sign_pk *term_pk, const struct sign_key *node_key)
-{
-	struct statement statement;
-
-	state_claim(cluster, term, term_pk, &statement);
-	return sign_statement(node_key, &statement);
-}
-
-bool ledger_verify_claim(const struct ledger_config *config)
-{
-	struct statement statement;
-
-	state_claim(&config->cluster, config->term, &config->term_pk, &statement);
-	return sign_verify(&config->proof.node_pk, &statement, &config->proof.claim);
-}
-
-static void state_mandate(const struct uuid *cluster, const struct sign_pk *successor,
-			  struct statement *ret)
-{
-	statement_begin(ret, "weft successor 1", cluster);
-	statement_add_bytes(ret, successor->b, sizeof(successor->b));
-}
-
-struct signature ledger_sign_mandate(const struct uuid *cluster, const struct sign_pk *successor,
-				     const struct sign_key *term_key)
-{
-	struct statement statement;
-
-	state_mandate(cluster, successor, &statement);
-	return sign_statement(term_key, &statement);
-}
-
-bool ledger_verify_mandate(const struct uuid *cluster, const struct term_proof *proof,
-			   const struct sign_pk *term_pk)
-{
-	struct statement statement;
-
-	state_mandate(cluster, &proof->node_pk, &statement);
-	return sign_verify(term_pk, &statement, &proof->mandate);
-}
-
 /* False: the command must wait for the next leader. It has used no seq. */
 static bool ledger_term_admits(const struct ledger *ledger, const struct command *command,
 			       struct reply *reply)
@@ -573,7 +472,6 @@ static bool end_term(struct ledger *ledger, const struct command *command, struc
 		return false;
 	}
 	config.leader = successor->uid;
-	config.proof.mandate = command->term.proof.mandate;
 	config.ended = true;
 	config.shared = command->term.shared;
 	config.changed = ++ledger->version;
@@ -596,8 +494,6 @@ static bool begin_term(struct ledger *ledger, const struct command *command, str
 	config.leader = command->uid;
 	config.term = change->term;
 	config.term_pk = change->term_pk;
-	config.proof.node_pk = change->proof.node_pk;
-	config.proof.claim = change->proof.claim;
 	config.ended = false;
 	config.changed = ledger->version = first;
 	ledger_put_config(ledger, &config);
@@ -618,7 +514,7 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 
 	assert(ledger->version > 0);
 	*reply = (struct reply){
-		.seq = command->op == COMMAND_ATTACH ? command->attach.nonce : command->seq,
+		.seq = command->seq,
 		.ledger_version = ledger->version,
 	};
 	if (!ledger_term_admits(ledger, command, reply))
@@ -628,12 +524,10 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 		changed = ledger_change_term(ledger, command, reply);
 		break;
 	case COMMAND_ATTACH:
-		changed = ledger_attach(ledger, command, reply);
-		break;
 	case COMMAND_ACQUIRE:
 	case COMMAND_RELEASE:
 	case COMMAND_LEAVE:
-		changed = apply_in_session(ledger, command, reply);
+		changed = apply_in_order(ledger, command, reply);
 		break;
 	case COMMAND_RANGE:
 		changed = ledger_grow_range(ledger, command, reply);

@@ -42,7 +42,7 @@ static bool peer_is_valid(const struct peer_row *row)
 {
 	return row->name[0] != '\0' && !uid_is_zero(&row->uid) && row->epoch > 0 &&
 	       row->status > PEER_STATUS_UNKNOWN && row->status <= PEER_FENCED &&
-	       row->last_reply.n_blocks <= GRANT_BLOCKS_MAX && row->endpoint.ip_len <= 16;
+	       row->endpoint.ip_len <= 16;
 }
 
 static bool block_is_valid(const struct block_change *change, uint32_t n_blocks)

@@ -11,7 +11,7 @@
 /* Upper bounds of peer.proto's encoding and the log's. */
 static size_t peer_bytes(const struct peer_row *row)
 {
-	return 223 + strlen(row->name) + strlen(row->node_ref) + 6 * row->last_reply.n_blocks;
+	return 170 + strlen(row->name) + strlen(row->node_ref);
 }
 
 enum { CONFIG_BYTES = 512, BLOCK_BYTES = 48 };

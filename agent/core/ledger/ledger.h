@@ -10,7 +10,6 @@
  *   merkle.c    its hash tree and its signature
  *   apply.c   the law: what each command does
  *   apply_attach.c  ... and ATTACH
- *   apply.c    ... and LEADER, with the signatures that tie terms together
  *   allocate.c  which blocks an ACQUIRE gets
  *   delta_send.c    rows in order of change, out of one copy
  *   delta_receive.c  ... and into another
@@ -73,33 +72,20 @@ static inline uint64_t ledger_term_of(uint64_t version)
 	return (version >> 32) + 1;
 }
 
-struct signature ledger_sign_claim(const struct uuid *cluster, uint64_t term,
-				   const struct sign_pk *term_pk, const struct sign_key *node_key);
-bool ledger_verify_claim(const struct ledger_config *config);
-struct signature ledger_sign_mandate(const struct uuid *cluster, const struct sign_pk *successor,
-				     const struct sign_key *term_key);
-/* This term key has handed over to the node that made the proof. */
-bool ledger_verify_mandate(const struct uuid *cluster, const struct term_proof *proof,
-			   const struct sign_pk *term_pk);
-
 /* The first value: version 1, one leader, everything FREE. The ledger is empty before. */
 void ledger_found(struct ledger *ledger, const struct ledger_config *config);
 
 /* The law. Reads the ledger and the command with its stamp, nothing else. True: a new version
- * exists. *reply is always filled; reply->text says in a sentence why not. A reply to ATTACH names
- * the sender's blocks, but only the view confirms them. */
+ * exists. *reply is always filled; reply->text says in a sentence why not. */
 bool ledger_apply(struct ledger *ledger, const struct command *command, struct reply *reply);
-/* The row whose session the leader must look for before it stamps this ATTACH; or NULL. If another
- * session begins before the ATTACH is applied, the ATTACH is OLD. */
-const struct peer_row *ledger_contested_row(const struct ledger *ledger,
-					    const struct command *command);
-/* This ATTACH can never begin a session: its sender must read the ledger again. */
-bool ledger_attach_is_old(const struct ledger *ledger, const struct command *command);
+/* Whether an ATTACH of this node would get the block back for its running pods. */
+bool ledger_may_hold(const struct ledger *ledger, uint32_t block, const struct uid *uid);
 /* This version lacks the rows whose sessions ended before the returned one (protocol.md 3.1). */
 uint64_t ledger_horizon(uint64_t version);
 /* How many rows may be reclaimed now because their Nodes are gone (protocol.md 3.5). */
 size_t ledger_reclaim_room(const struct ledger *ledger);
 
+bool ledger_owns(const struct ledger *ledger, const struct uid *uid, uint32_t block);
 bool ledger_bans(const struct ledger *ledger, const struct uid *uid);
 const struct peer_row *ledger_peer(const struct ledger *ledger, const char *name);
 const struct peer_row *ledger_peer_by_uid(const struct ledger *ledger, const struct uid *uid);
@@ -213,7 +199,6 @@ struct leader_term { /* all is borrowed */
 	uint64_t number;
 	uint8_t seed[32];
 	const struct uid *uid;
-	const struct sign_key *node_key;
 };
 
 struct leader *leader_new(void);

@@ -142,9 +142,6 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_bytes(hash, config->leader.b, sizeof(config->leader.b));
 	hash_u64(hash, config->term);
 	hash_bytes(hash, config->term_pk.b, sizeof(config->term_pk.b));
-	hash_bytes(hash, config->proof.node_pk.b, sizeof(config->proof.node_pk.b));
-	hash_bytes(hash, config->proof.claim.b, sizeof(config->proof.claim.b));
-	hash_bytes(hash, config->proof.mandate.b, sizeof(config->proof.mandate.b));
 	hash_u64(hash, (uint64_t)config->shared << 1 | config->ended);
 	hash_u64(hash, config->range.ip);
 	hash_u64(hash, config->range.len);
@@ -163,16 +160,9 @@ static void hash_peer(struct hasher *hash, const struct peer_row *row)
 	hash_text(hash, row->name);
 	hash_u64(hash, row->epoch);
 	hash_u64(hash, row->status);
-	hash_bytes(hash, row->boot.b, sizeof(row->boot.b));
-	hash_bytes(hash, row->machine.b, sizeof(row->machine.b));
 	hash_bytes(hash, row->sign_pk.b, sizeof(row->sign_pk.b));
 	hash_text(hash, row->node_ref);
 	hash_u64(hash, row->last_seq);
-	hash_u64(hash, row->last_reply.outcome);
-	hash_u64(hash, row->last_reply.n_blocks);
-	for (size_t i = 0; i < row->last_reply.n_blocks; i++)
-		hash_u64(hash, row->last_reply.blocks[i]);
-	hash_u64(hash, row->nonce);
 	hash_u64(hash, row->endpoint.ip_len);
 	hash_bytes(hash, row->endpoint.ip, row->endpoint.ip_len);
 	hash_u64(hash, row->endpoint.port);

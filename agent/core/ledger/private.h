@@ -28,8 +28,6 @@ void ledger_reply(struct reply *reply, enum outcome outcome, const char *format,
 	__attribute__((format(printf, 3, 4)));
 void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state state,
 		      const struct uid *owner, enum evidence evidence);
-/* Without its owner's word, so pods may live there: the block cools long, and names that owner. */
-void ledger_reclaim_block(struct ledger *ledger, uint32_t block, enum evidence evidence);
 
 bool ledger_attach(struct ledger *ledger, const struct command *command, struct reply *reply);
 

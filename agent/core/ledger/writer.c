@@ -134,8 +134,7 @@ static void refuse(struct leader *leader, struct jobs *jobs, enum outcome outcom
 		size_t len = strnlen(text, TEXT_LEN_MAX);
 
 		job->reply = (struct reply){ .outcome = outcome, .retry_ms = LEADER_RETRY_MS };
-		job->reply.seq = command->op == COMMAND_ATTACH ? command->attach.nonce
-							       : command->seq;
+		job->reply.seq = command->seq;
 		job->reply.ledger_version = leader_value(leader)->version;
 		memcpy(job->reply.text, text, len);
 		add_answer(leader, job);
@@ -620,9 +619,6 @@ void leader_begin(struct leader *leader, const struct leader_term *term, struct 
 	command.term = (struct term_change){
 		.term = term->number,
 		.term_pk = leader->term_key.pk,
-		.proof.node_pk = term->node_key->pk,
-		.proof.claim = ledger_sign_claim(&term->base->config.cluster, term->number,
-						 &leader->term_key.pk, term->node_key),
 	};
 	ledger_copy(&leader->next, term->base);
 	if (!ledger_apply(&leader->next, &command, &reply)) {
@@ -639,8 +635,6 @@ bool leader_hand_over(struct leader *leader, const struct peer_row *successor, s
 				   .term.leader = successor->uid };
 
 	command.term.shared = uid_eq(&successor->uid, &leader->uid);
-	command.term.proof.mandate = ledger_sign_mandate(&leader_value(leader)->config.cluster,
-							 &successor->sign_pk, &leader->term_key);
 	return leader_submit(leader, 0, &command, out);
 }
 

@@ -10,14 +10,12 @@ static void log_attach(struct out *out, const struct command *command, const str
 
 	text_endpoint(at, command->observed.endpoint.ip, command->observed.endpoint.ip_len,
 		      command->observed.endpoint.port);
-	if (reply->outcome == OUTCOME_OK && command->observed.found == FOUND_AWAY)
-		out_log(out, TRACE_WARN,
-			"%s is at %s now, and silent at its old address -> attached, "
-			"session %llu; its unused blocks cool for 10 min",
-			command->attach.name, at, (unsigned long long)reply->epoch);
-	else if (reply->outcome == OUTCOME_OK)
-		out_log(out, TRACE_INFO, "%s at %s wants to join -> attached, session %llu",
-			command->attach.name, at, (unsigned long long)reply->epoch);
+	if (reply->outcome == OUTCOME_OK)
+		out_log(out, TRACE_INFO, "%s at %s wants to join -> attached%s",
+			command->attach.name, at,
+			uid_is_zero(&command->observed.silent)
+				? ""
+				: "; the silent node of this name is renamed");
 	else
 		out_log(out, TRACE_PEER, "%s at %s wants to join -> denied: %s",
 			command->attach.name, at, reply->text);

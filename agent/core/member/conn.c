@@ -86,10 +86,16 @@ void conns_remove(struct conns *conns, struct conn *conn)
 	conn_free(conn);
 }
 
+bool conn_is_elsewhere(const struct conn *conn, const struct endpoint *at)
+{
+	return conn->declares.ip_len > 0 && at->ip_len > 0 && !endpoint_eq(&conn->declares, at);
+}
+
 struct conn *conns_with(const struct conns *conns, const struct uid *uid)
 {
 	FOR_EACH_CONN (conn, conns) {
-		if (conn->greeted && conn->state != CONN_DRAIN && uid_eq(&conn->uid, uid))
+		if (conn->greeted && conn->state != CONN_DRAIN && uid_eq(&conn->uid, uid) &&
+		    !conn->is_copy)
 			return conn;
 	}
 	return NULL;
@@ -98,7 +104,7 @@ struct conn *conns_with(const struct conns *conns, const struct uid *uid)
 struct conn *conns_up_with(const struct conns *conns, const struct uid *uid)
 {
 	FOR_EACH_CONN (conn, conns)
-		if (conn->state == CONN_UP && uid_eq(&conn->uid, uid))
+		if (conn->state == CONN_UP && uid_eq(&conn->uid, uid) && !conn->is_copy)
 			return conn;
 	return NULL;
 }

@@ -604,6 +604,25 @@ static void dial_peers(struct member_ctx *ctx, enum conn_want want)
 	}
 }
 
+/* After a power cut no node has a record, and the nodes that we knew may stay off. The ledger has
+ * an address for each member. */
+static void dial_unheard_row(struct member_ctx *ctx)
+{
+	enum { DRAWS = 16 };
+	size_t n = ctx->view->n_peers, start = (size_t)prng_below(&ctx->node->prng, n);
+
+	for (size_t i = 0; i < DRAWS && i < n; i++) {
+		const struct peer_row *row = &ctx->view->peers[(start + i) % n];
+
+		if (row->status == PEER_ATTACHED && !members_by_uid(&ctx->members, &row->uid) &&
+		    row->endpoint.ip_len == ctx->node->underlay_len && due(ctx, &row->endpoint) &&
+		    worth_dialling(ctx, &(struct member){ .uid = row->uid }, &row->endpoint)) {
+			dial(ctx, &row->endpoint, CONN_WANT_HIGH)->meant = row->uid;
+			return;
+		}
+	}
+}
+
 /* After a restart, dials the peers of the last run until the members are known. It uses only half
  * of the dials, so that a stale cache does not delay the other sources. */
 static void dial_cached(struct member_ctx *ctx)
@@ -611,14 +630,19 @@ static void dial_cached(struct member_ctx *ctx)
 	struct dial *state = &ctx->dial;
 
 	if (!node_in_cluster(ctx->node) ||
-	    (ctx->view->version > 0 && (ctx->members.n > 1 || ctx->view->n_attached <= 1)))
+	    (ctx->view->version > 0 &&
+	     (ctx->members.n == ctx->view->n_attached || ctx->view->n_attached <= 1)))
 		return;
 	/* A new connection brings the members within a moment. */
 	FOR_EACH_CONN (conn, &ctx->conns)
 		if (conn->state == CONN_UP &&
 		    instant_diff_ms(ctx->out->now, conn->since) < DIAL_REVIEW_MS)
 			return;
-	for (size_t i = 0; i < state->cache.n && in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX / 2;
+	if (ctx->node->started_in_cluster && ctx->view->version > 0 &&
+	    in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX / 2)
+		dial_unheard_row(ctx);
+	for (size_t i = 0; ctx->members.n <= 1 && i < state->cache.n &&
+			   in_flight(&ctx->conns) < DIAL_IN_FLIGHT_MAX / 2;
 	     i++) {
 		const struct endpoint *endpoint =
 			&state->cache.at[state->cache_next++ % state->cache.n];

@@ -87,6 +87,7 @@ static uint32_t keep_record(struct member_ctx *ctx, const struct member_update *
 {
 	uint32_t slot = members_put(&ctx->members, update, ctx->out->now);
 
+	duplicate_id_mark_conns(ctx, &update->uid);
 	ctx->hooks->record_changed(ctx->top, &update->uid, &update->body);
 	return slot;
 }
@@ -121,11 +122,6 @@ void gossip_announce(struct member_ctx *ctx, bool has_block)
 	struct member_update update;
 	struct statement statement;
 
-	if (gossip->must_refute && instant_reached(ctx->out->now, gossip->refute_at)) {
-		gossip->must_refute = false;
-		gossip->refute_at = instant_add_ms(ctx->out->now, GOSSIP_REFUTE_MS);
-		gossip->must_announce = true;
-	}
 	if (!gossip->must_announce || !node_own_row(ctx->node) ||
 	    (!has_block && backpressure_awaits_block(ctx, node_own_row(ctx->node))))
 		return;
@@ -170,20 +166,18 @@ void gossip_conn_up(struct member_ctx *ctx, struct conn *conn)
 
 /* ---- records of others */
 
-/* Our key has signed a newer record than this process has made. Either our disk was rolled back, or
- * there is a clone. We answer with a still newer record. A running clone does the same, which
- * raises the alarm in duplicate_id.c. */
-static void refute(struct member_ctx *ctx, const struct conn *conn,
-		   const struct member_update *update)
+/* Another process has signed this record with our key. Our next record must be newer. */
+static void receive_own_record(struct member_ctx *ctx, const struct conn *conn, uint32_t slot,
+			       const struct member_update *update)
 {
-	ctx->gossip.incarnation = update->incarnation;
-	ctx->gossip.version = update->version;
-	ctx->gossip.must_refute = true;
-	duplicate_id_met(ctx->node, update->body.nonce);
-	out_log(ctx->out, TRACE_WARN,
-		"%s has a newer record of this node than the node itself -> sent again with a "
-		"higher version (a restored or cloned disk?)",
-		conn->name);
+	if (update->incarnation >= ctx->gossip.incarnation) {
+		ctx->gossip.incarnation = update->incarnation;
+		ctx->gossip.version = update->version;
+	}
+	if (duplicate_id_yields_to(ctx, &update->body))
+		spread_paced(ctx, slot, conn);
+	else
+		gossip_self_changed(ctx);
 }
 
 /* A session has one key in every version of the ledger. An honest relay has used the same key, so a
@@ -227,8 +221,8 @@ static void receive_record(struct member_ctx *ctx, struct conn *conn,
 			return;
 		bulk = bulk && slot == MEMBER_NONE;
 		slot = keep_record(ctx, update);
-		if (uid_eq(&update->uid, &ctx->settings->uid) && node_own_row(ctx->node))
-			refute(ctx, conn, update);
+		if (uid_eq(&update->uid, &ctx->settings->uid))
+			receive_own_record(ctx, conn, slot, update);
 		else if (bulk)
 			conn->records.got_bulk = true;
 		else
@@ -256,6 +250,9 @@ void gossip_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *p
 {
 	ctx->conns.called_stolen = false;
 	conn->placed = true;
+	conn->members_digest = ping->members_digest;
+	conn->clock_known = ping->wall_s != 0;
+	conn->clock_ahead_s = (int32_t)(ping->wall_s - ctx->out->wall_s);
 	if (ping->want_low && !conn->dialled && conn->want == CONN_WANT_HIGH)
 		conn->want = CONN_WANT_LOW;
 }
@@ -280,6 +277,7 @@ static void remove_if_ended(struct member_ctx *ctx, struct uid uid)
 	move_mark(&ctx->gossip.held, ctx->members.n, slot);
 	FOR_EACH_CONN (conn, &ctx->conns)
 		move_mark(&conn->dirty, ctx->members.n, slot);
+	duplicate_id_mark_conns(ctx, &uid);
 	ctx->hooks->record_removed(ctx->top, &uid);
 }
 
@@ -394,10 +392,7 @@ void gossip_flush(struct member_ctx *ctx)
 
 struct instant gossip_deadline(const struct member_ctx *ctx)
 {
-	const struct gossip *gossip = &ctx->gossip;
-
-	return instant_min(gossip->release_at,
-			   gossip->must_refute ? gossip->refute_at : instant_never());
+	return instant_min(ctx->gossip.release_at, duplicate_id_deadline(ctx));
 }
 
 bool feeds_pending(const struct member_ctx *ctx, const struct conn *conn)

@@ -8,8 +8,7 @@
 
 #include "base/text.h"
 
-void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk,
-		   uint64_t epoch)
+void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk)
 {
 	struct message *message = conn_send_new(conn, MESSAGE_HELLO, ctx->out);
 	struct hello *hello = &message->hello;
@@ -18,10 +17,8 @@ void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_
 	hello->term_pk = *term_pk;
 	hello->uid = ctx->settings->uid;
 	memcpy(hello->name, ctx->settings->name, sizeof(hello->name));
-	hello->boot = ctx->settings->boot;
 	hello->incarnation = ctx->gossip.incarnation;
 	hello->nonce = ctx->settings->nonce;
-	hello->epoch = epoch;
 	hello->will_found = ctx->settings->init && !node_in_cluster(ctx->node);
 	hello->listen = node_listen(ctx->node);
 	hello->tunnel_port = ctx->settings->vxlan_port;
@@ -86,11 +83,6 @@ static const char *mismatch(struct member_ctx *ctx, const struct conn *conn,
 			theirs, hello->block_len, ours, ctx->settings->block_len);
 }
 
-static bool are_two_machines(const struct conn *a, const struct conn *b)
-{
-	return !boot_eq(&a->boot, &b->boot) && !endpoint_eq(&a->listens, &b->listens);
-}
-
 /* Of two connections with one peer, the one that the smaller uid has dialled stays, so both sides
  * decide alike. The newer one stays if the same side has dialled both, or if the peer has restarted
  * (protocol.md 2.2). */
@@ -98,14 +90,7 @@ static bool newcomer_stays(const struct member_ctx *ctx, const struct conn *old,
 			   const struct conn *conn)
 {
 	bool ours_is_smaller = uid_cmp(&ctx->settings->uid, &conn->uid) < 0;
-	const struct peer_row *row = ledger_member(ctx->view, &conn->uid);
 
-	/* If two machines have one uid, the copy must not cut off the original (protocol.md 2.7).
-	 * But an agent whose session has ended must get the ledger, because it gives addresses
-	 * until then. */
-	if (are_two_machines(old, conn))
-		return row && (boot_eq(&row->boot, &conn->boot) ||
-			       (conn->epoch && conn->epoch < row->epoch));
 	if (old->incarnation != conn->incarnation)
 		return conn->incarnation > old->incarnation;
 	if (old->dialled == conn->dialled)
@@ -113,12 +98,13 @@ static bool newcomer_stays(const struct member_ctx *ctx, const struct conn *old,
 	return conn->dialled == ours_is_smaller;
 }
 
-/* Another connection with the same peer; there is one at most. */
+/* Another connection with the same peer. Two machines with one key keep a connection each, so that
+ * they hear of each other (duplicate_id.c). */
 static struct conn *twin_of(const struct member_ctx *ctx, const struct conn *conn)
 {
 	FOR_EACH_CONN (old, &ctx->conns) {
 		if (old != conn && old->greeted && old->state != CONN_DRAIN &&
-		    uid_eq(&old->uid, &conn->uid))
+		    uid_eq(&old->uid, &conn->uid) && !conn_is_elsewhere(old, &conn->declares))
 			return old;
 	}
 	return NULL;
@@ -243,10 +229,7 @@ static bool keep_one(struct member_ctx *ctx, struct conn *conn)
 	reason = old->dialled == conn->dialled || old->incarnation != conn->incarnation
 			 ? BYE_SUPERSEDED
 			 : BYE_DUPLICATE;
-	if (are_two_machines(old, conn))
-		reason = BYE_TWIN;
 	if (!newcomer_stays(ctx, old, conn)) {
-		ctx->hooks->refused_twin(ctx->top, conn);
 		conn_bye(conn, reason, "there is another connection already", ctx->out);
 		return false;
 	}
@@ -272,11 +255,10 @@ static void learn(struct member_ctx *ctx, struct conn *conn, const struct hello 
 {
 	conn->uid = hello->uid;
 	memcpy(conn->name, hello->name, sizeof(conn->name));
-	conn->boot = hello->boot;
-	conn->epoch = hello->epoch;
 	conn->incarnation = hello->incarnation;
 	conn->listens = where_it_listens(ctx, conn, hello);
-	conn->from_listener = endpoint_eq(&conn->listens, &hello->listen);
+	conn->declares = hello->listen;
+	duplicate_id_mark_conns(ctx, &conn->uid);
 	conn->has_version = hello->ledger_version;
 	if (!conn->dialled)
 		conn->want = hello->want;
@@ -327,10 +309,7 @@ bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *
 		return false;
 	}
 	if (uid_eq(&hello->uid, &ctx->settings->uid)) {
-		ctx->hooks->met_own_uid(ctx->top, conn, hello);
-		if (hello->nonce != ctx->settings->nonce)
-			duplicate_id_met(ctx->node, hello->nonce);
-		else if (conn->dialled)
+		if (conn->dialled)
 			dial_is_self(ctx, &conn->remote);
 		conn->refused = hello->nonce == ctx->settings->nonce;
 		conn_bye(conn, BYE_SELF,
@@ -382,8 +361,6 @@ void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye)
 		"%s closed the connection: %s", conn_label(conn, ctx->out),
 		bye->text[0] ? bye->text : "no reason given");
 	ctx->conns.called_stolen |= bye->reason == BYE_BANNED;
-	if (bye->reason == BYE_TWIN)
-		ctx->hooks->refused_as_twin(ctx->top, conn);
 	if ((bye->reason == BYE_CLUSTER_MISMATCH || bye->reason == BYE_BANNED) && conn->dialled)
 		dial_mismatched(ctx, &conn->remote, true,
 				out_text(ctx->out, "it says of this node: %s", bye->text));

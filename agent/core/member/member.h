@@ -151,9 +151,7 @@ struct conn_feed {
 struct conn_term {
 	uint64_t number; /* 0: its config has not come */
 	struct uid leader;
-	struct term_proof proof;
 	struct instant since;
-	bool vouched; /* by the leader of our term */
 };
 
 /* Our position in the fetch of a neighbour's endpoint slices (policy/endpoints_sync.c). */
@@ -173,13 +171,14 @@ struct conn {
 	bool placed;         /* a PING came: the other side has a place for this connection */
 	enum conn_want want; /* how much the side that dialled needs this connection */
 	struct endpoint remote;
-	struct endpoint listens; /* where the other side can be dialled, once greeted */
-	bool from_listener;      /* its HELLO names that endpoint: no NAT is in between */
-	struct uid meant;        /* the member that we dialled; zero: any agent at that address */
+	struct endpoint listens;  /* where the other side can be dialled, once greeted */
+	struct endpoint declares; /* the same as its HELLO says; NAT makes a difference */
+	bool is_copy; /* its node's record names another address, so no lookup by uid finds it */
+	struct instant copy_since;
+	struct uid meant; /* the member that we dialled; zero: any agent at that address */
 	struct uid uid;
 	char name[NAME_LEN_MAX + 1];
-	uint64_t incarnation, epoch; /* as its HELLO said */
-	struct boot_id boot;
+	uint64_t incarnation; /* as its HELLO said */
 	struct instant since, heard, deadline, ping_at;
 	uint64_t key_id;          /* of the handshake */
 	struct instant retire_at; /* that key was removed: the connection ends then */
@@ -203,11 +202,11 @@ struct conn {
 	uint64_t has_version;         /* of the ledger, as far as we know */
 	struct conn_feed feed;
 	struct conn_term term;
-	bool has_ledger;                    /* by its last PING */
 	struct instant ledger_behind_since; /* never: they agree */
 	struct instant commanded_at;        /* COMMAND connections: last use */
 	uint32_t n_unanswered;              /* commands received here */
 	uint32_t ping_seq;
+	uint64_t members_digest; /* by its last PING */
 	struct exchange exchanges[TABLE_COUNT];
 	struct conn_records records;
 	struct bitmap dirty_slices; /* blocks whose newest slice the neighbour may lack */
@@ -257,6 +256,8 @@ struct conn *conns_to(const struct conns *conns,
 size_t conns_count(const struct conns *conns, enum conn_state state, bool dialled);
 /* Counts both dialled and accepted connections. */
 size_t conns_count_all(const struct conns *conns, enum conn_state state);
+/* Whether the peer has declared another address than this one. Unknown addresses do not differ. */
+bool conn_is_elsewhere(const struct conn *conn, const struct endpoint *at);
 bool conn_is_lasting(const struct conn *conn);
 
 void conn_move(struct conn *conn, enum conn_state next, struct instant now);
@@ -363,8 +364,6 @@ struct dial_target {
 	enum target_state state; /* the code of `why` */
 	bool known;              /* an agent answered at this address, or dialled from it: uid */
 	struct uid uid;
-	struct uid witness;   /* the agent that answered our dial there */
-	struct sign_pk shows; /* ... and the term key that it follows (replica/trust.c) */
 	struct instant next_at;
 	bool full;          /* it had no place for our last connection */
 	bool dialled_since; /* ... and we have dialled it again */
@@ -436,6 +435,14 @@ struct instant dial_deadline(const struct member_ctx *ctx);
 /* This node is a newcomer, and a neighbour is in a cluster. */
 bool member_is_offered_cluster(const struct member_ctx *ctx);
 
+/* ---- duplicate_id.c */
+
+/* `continues`: an agent has served on this kernel a moment ago, so there is nothing to ask. */
+void duplicate_id_start(struct member_ctx *ctx, bool continues);
+void duplicate_id_run(struct member_ctx *ctx);
+struct instant duplicate_id_deadline(const struct member_ctx *ctx);
+const char *duplicate_id_warning(struct member_ctx *ctx); /* or NULL */
+
 /* ---- failure_detector.c */
 
 enum {
@@ -478,8 +485,6 @@ enum {
 struct gossip {
 	uint64_t incarnation, version;          /* of our own record, as said last */
 	bool must_announce;                     /* our record has changed */
-	bool must_refute;                       /* another process has signed a newer one */
-	struct instant refute_at;               /* our answer waits until then */
 	uint64_t view_version, view_generation; /* the members fit this view */
 	struct bitmap held;                     /* slots whose origin speaks too often */
 	struct instant release_at;              /* of the first of them */
@@ -499,10 +504,7 @@ struct member_hooks {
 	void (*send_endpoints)(struct core *top, struct conn *conn);
 	uint64_t (*endpoints_digest)(const struct core *top);
 
-	/* These are the signs that two machines have one uid. */
-	void (*met_own_uid)(struct core *top, const struct conn *conn, const struct hello *hello);
-	void (*refused_twin)(struct core *top, const struct conn *conn);
-	void (*refused_as_twin)(struct core *top, const struct conn *conn);
+	void (*id_state_changed)(struct core *top);
 };
 
 /* Marks the record on all connections but one, which may be NULL. */
@@ -528,8 +530,7 @@ bool feeds_pending(const struct member_ctx *ctx, const struct conn *conn);
 
 /* ---- hello.c */
 
-void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk,
-		   uint64_t epoch);
+void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk);
 void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye);
 /* Closes the connections with banned agents. */
 void hello_view_changed(struct member_ctx *ctx);
@@ -553,6 +554,11 @@ size_t keys_report(struct member_ctx *ctx, const struct status_key **ret);
 
 /* ---- suspicion.c */
 
+enum { SUSPICIONS_REFUTE_MS = 4000 }; /* a running agent has refuted a suspicion by then */
+
+/* Suspects the member to learn whether it runs. Returns for how many milliseconds a suspicion has
+ * stood, or INT64_MAX if the member has no record. */
+int64_t suspicions_challenge(struct member_ctx *ctx, const struct uid *uid);
 /* Signs a suspicion of this member. If it returns true, the caller floods the record. */
 bool suspicions_make(struct member_ctx *ctx, uint32_t slot);
 enum liveness suspicions_liveness(const struct member_ctx *ctx, const struct member *member,

@@ -170,6 +170,24 @@ struct message *gossip_batch_message(struct member_ctx *ctx, struct conn *conn,
 
 uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member);
 
+/* ---- duplicate_id.c */
+
+struct duplicate_id {
+	bool asking, can_ask;
+	struct instant asking_since;
+	enum id_state contest; /* ID_OURS: no other agent's record stands in our way */
+	struct endpoint rival;
+	struct instant challenge_at; /* of our next suspicion, or of the one that stands */
+	struct instant warn_until;
+};
+
+/* Another process has signed the newest record of this node. False: we must replace it. */
+bool duplicate_id_yields_to(struct member_ctx *ctx, const struct member_body *theirs);
+/* Another agent with our key has suspected us. */
+void duplicate_id_challenged(struct member_ctx *ctx);
+/* Call this when the node's record or its connections have changed. */
+void duplicate_id_mark_conns(struct member_ctx *ctx, const struct uid *uid);
+
 /* ---- indirect_ping.c */
 
 enum {
@@ -253,6 +271,7 @@ struct member_ctx {
 	struct members members;
 	struct backpressure backpressure;
 	struct gossip gossip;
+	struct duplicate_id duplicate_id;
 	struct records_sync sync;
 	struct conns conns;
 	struct keys keys;

@@ -49,7 +49,7 @@ static struct instant *reporter_pace(struct member_ctx *ctx, const struct peer_r
 	return &all->reporters[at].paced;
 }
 
-bool suspicions_make(struct member_ctx *ctx, uint32_t slot)
+static bool sign_suspicion(struct member_ctx *ctx, uint32_t slot)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
 	struct suspicion suspicion = { .reporter = ctx->settings->uid };
@@ -64,11 +64,31 @@ bool suspicions_make(struct member_ctx *ctx, uint32_t slot)
 	suspicion.key = row->sign_pk;
 	suspicion.signature = sign_statement(&ctx->settings->sign_key, &statement);
 	members_suspect(&ctx->members, slot, &suspicion, ctx->out->now);
+	return true;
+}
+
+bool suspicions_make(struct member_ctx *ctx, uint32_t slot)
+{
+	if (!sign_suspicion(ctx, slot))
+		return false;
 	ctx->out->counters[METRIC_SUSPICIONS_MADE]++;
 	out_event(ctx->out, TRACE_WARN,
 		  "%s cannot be reached -> reported as suspect; its routes stay",
-		  ledger_member(ctx->view, &suspected.uid)->name);
+		  node_name_of(ctx->node, &ctx->members.slots[slot]->uid));
 	return true;
+}
+
+int64_t suspicions_challenge(struct member_ctx *ctx, const struct uid *uid)
+{
+	uint32_t slot = members_find(&ctx->members, uid);
+
+	if (slot == MEMBER_NONE)
+		return INT64_MAX;
+	if (ctx->members.slots[slot]->suspicion)
+		return instant_diff_ms(ctx->out->now, ctx->members.slots[slot]->since);
+	if (sign_suspicion(ctx, slot))
+		gossip_spread(ctx, slot, NULL);
+	return 0;
 }
 
 enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *conn, uint32_t slot,
@@ -77,7 +97,7 @@ enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *co
 	const struct suspicion *suspicion = update->suspicion;
 	const struct peer_row *row = suspicion ? reporter_row(ctx, suspicion) : NULL;
 	bool of_us = uid_eq(&update->uid, &ctx->settings->uid) &&
-		     update->body.nonce == ctx->settings->nonce;
+		     update->body.nonce == ctx->settings->nonce && node_own_row(ctx->node);
 	struct statement statement;
 	struct instant paced;
 
@@ -93,6 +113,10 @@ enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *co
 	if (!sign_verify(&row->sign_pk, &statement, &suspicion->signature)) {
 		conn_ban(&ctx->conns, conn, "a forged suspicion", ctx->out);
 		return SUSPICION_IGNORED;
+	}
+	if (of_us && uid_eq(&row->uid, &update->uid)) {
+		duplicate_id_challenged(ctx);
+		return SUSPICION_OF_US;
 	}
 	if (of_us) {
 		ctx->out->counters[METRIC_SUSPICIONS_ANSWERED]++;

@@ -49,7 +49,7 @@ const struct peer_row *node_own_row(const struct node_ctx *ctx)
 {
 	const struct peer_row *row = ledger_member(&ctx->view, &ctx->settings.uid);
 
-	return row && boot_eq(&row->boot, &ctx->settings.boot) ? row : NULL;
+	return ctx->id_state == ID_OURS ? row : NULL;
 }
 
 const char *node_name_of(const struct node_ctx *ctx, const struct uid *uid)
@@ -61,9 +61,5 @@ const char *node_name_of(const struct node_ctx *ctx, const struct uid *uid)
 
 bool node_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip)
 {
-	const struct ledger *view = &ctx->view;
-	uint32_t block = (ip - view->config.range.ip) / BLOCK_SIZE;
-
-	return block < view->n_blocks && view->blocks[block].state == BLOCK_OWNED &&
-	       uid_eq(&view->blocks[block].owner, uid);
+	return ledger_owns(&ctx->view, uid, (ip - ctx->view.config.range.ip) / BLOCK_SIZE);
 }

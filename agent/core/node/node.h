@@ -7,8 +7,7 @@
  *
  * underlay.c follows the address and the MTU of the interface that carries the tunnel. k8s_nodes.c
  * keeps the list of Nodes that weft-kube reports. reply.c builds the answers to weftctl and to the
- * CNI program. duplicate_id.c and machine_id.c notice that two machines use one identity, as after
- * a disk was copied.
+ * CNI program.
  */
 #include "base/prng.h"
 #include "core/acl/acl.h"
@@ -97,6 +96,13 @@ bool k8s_is_another(const struct node_ctx *ctx);
 
 /* ---- node.c */
 
+/* Whether this agent may act under its key. member/duplicate_id.c decides. */
+enum id_state {
+	ID_OURS,
+	ID_TENTATIVE, /* the agent asks whether another one has the key */
+	ID_DUPLICATE, /* another agent has answered, and keeps the key */
+};
+
 /* What every subsystem may read of this node. */
 struct node_ctx {
 	struct out out;
@@ -114,18 +120,14 @@ struct node_ctx {
 
 	struct ledger view;  /* our current copy of the ledger */
 	struct uuid cluster; /* from disk or the view; zero: none yet */
-	bool founding;
+	bool started_in_cluster, founding;
 	bool logs_lost; /* a log was unreadable, so this node must not bootstrap a cluster */
 	struct leader *leader;
 	uint32_t range_client; /* waits for its RANGE; 0: none */
 
 	struct kernel_report kernel;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
-	struct {                /* another agent that runs with our identity (duplicate_id.c) */
-		uint64_t nonce; /* of its last HELLO */
-		struct instant seen;  /* the time of that HELLO */
-		struct instant until; /* the end of the alarm; never: there is none */
-	} clone;
+	enum id_state id_state;
 	enum store_file failed_store;
 	char peers_error[TEXT_LEN_MAX + 1];     /* of a reload or --peers-file; or empty */
 	char runtime_error[TEXT_LEN_MAX + 1];   /* no ADD can come; or empty */
@@ -134,9 +136,6 @@ struct node_ctx {
 	char trouble[TEXT_LEN_MAX + 1]; /* a failed write; the status shows it until one succeeds */
 	uint32_t weave_stage, weave_pods; /* for queries */
 };
-
-void duplicate_id_met(struct node_ctx *ctx, uint64_t nonce);
-bool duplicate_id_alarm(const struct node_ctx *ctx); /* no new address or block until it ends */
 
 /* Clears the error of this log after a successful write. */
 void node_clear_store_error(struct node_ctx *ctx, enum store_file file);
@@ -148,7 +147,7 @@ struct ip node_underlay_ip(const struct node_ctx *ctx);
 uint32_t node_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport);
 /* The MTU of the tunnel and of pods, or 0 if the underlay's MTU is too small. */
 uint32_t node_pod_mtu(const struct underlay *underlay);
-/* Returns our ledger row, or NULL unless it has our boot id. So of two agents with one uid, only
+/* Returns our ledger row, or NULL unless the key is ours. So of two agents with one uid, only
  * one acts as the member (protocol.md 2.7). */
 const struct peer_row *node_own_row(const struct node_ctx *ctx);
 /* Returns the node's name, even if the node is no longer attached. */
@@ -156,13 +155,6 @@ const char *node_name_of(const struct node_ctx *ctx, const struct uid *uid);
 /* Whether the address is in one of that node's blocks. An announced node address is trusted only
  * then (protocol.md 2.7). */
 bool node_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32_t ip);
-
-/* ---- machine_id.c */
-
-/* Fills in the proof of this ATTACH, unless the secret is zero. */
-void machine_prove(const struct machine_proof *secret, const struct uuid *cluster,
-		   struct command *command);
-bool machine_verify(const struct uuid *cluster, const struct command *command);
 
 /* ---- reply.c */
 

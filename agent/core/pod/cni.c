@@ -127,7 +127,7 @@ static const char *no_further_block(const struct pod_ctx *ctx, char text[static 
 	if (!node_in_cluster(ctx->node))
 		return "no cluster found yet";
 	if (ctx->view->version == 0 && !ctx->session->why[0])
-		return "no connected peer has the ledger; is the founder's agent running?";
+		return "no connected peer has the ledger";
 	return ctx->session->why[0] ? ctx->session->why : "the leader has not granted one yet";
 }
 
@@ -137,20 +137,14 @@ static void explain_no_address(const struct pod_ctx *ctx, struct answer *ret)
 	char text[TEXT_LEN_MAX + 1];
 	const char *why = no_further_block(ctx, text);
 
-	if (duplicate_id_alarm(ctx->node))
-		answer_set(ret, ANSWER_TRY_LATER, "give each node its own disk and machine-id",
-			   "another agent runs with this node's identity: this node gives no "
-			   "new addresses");
+	if (session_obstacle(ctx->ipam))
+		answer_set(ret, ANSWER_TRY_LATER, "run 'weftctl status' on this node",
+			   "this node gives no new addresses: %s", session_obstacle(ctx->ipam));
 	else if (ctx->session->state == SESSION_LEFT)
 		answer_set(ret, ANSWER_TRY_LATER, "run 'weftctl status' on this node", "%s", why);
 	else if (ctx->session->leave_wanted)
 		answer_set(ret, ANSWER_TRY_LATER, "'weftctl leave' shows what it waits for",
 			   "this node is leaving the cluster, and accepts no new pods");
-	else if (ctx->clock->holds)
-		answer_set(
-			ret, ANSWER_TRY_LATER, "start another node, or run 'weftctl peers'",
-			"this node's clock jumped, as after a restored snapshot: it gives no new "
-			"addresses until another node confirms the ledger");
 	else if (counts.confirmed == 0)
 		answer_set(ret, ANSWER_TRY_LATER,
 			   "run 'weftctl status' on this node to see what it waits for",
@@ -182,7 +176,7 @@ static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 		answer_set(ret_why, ANSWER_TRY_LATER, "run 'weftctl status' on this node for more",
 			   "the ConfigMap names another cluster than this node's, and the same "
 			   "addresses may be in use there");
-	else if (duplicate_id_alarm(ctx->node))
+	else if (ctx->node->id_state == ID_DUPLICATE)
 		explain_no_address(ctx, ret_why);
 	else if (ctx->pods->n >= PODS_MAX)
 		answer_set(ret_why, ANSWER_TRY_LATER, "delete some of them",
@@ -252,7 +246,7 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 		/* ADDs are still attempted, and the first successful write clears this error. */
 		answer_set(ret_why, ANSWER_IO, "check the agent's --run directory", "%s",
 			   ctx->node->trouble);
-	} else if ((has_address(ctx) || awaits_block(ctx)) && !ctx->clock->holds) {
+	} else if ((has_address(ctx) || awaits_block(ctx)) && !ctx->blocks->paused) {
 		return ctx->hooks->admits(ctx->top, ret_why);
 	} else {
 		explain_no_address(ctx, ret_why);
@@ -277,7 +271,7 @@ static void refuse_no_address(struct pod_ctx *ctx, const struct request *request
 		answer_refuse_as(ctx->node, request->client, &why);
 		return;
 	}
-	if (!ip || ctx->clock->holds)
+	if (!ip || ctx->blocks->paused)
 		explain_no_address(ctx, &why);
 	else if (serves(ctx, &why) && static_ip_may_come(ctx, ip, &why))
 		answer_set(&why, ANSWER_TRY_LATER, "run 'weftctl status' on this node",
@@ -394,8 +388,7 @@ void pod_requests_add(struct pod_ctx *ctx, const struct request *request)
 		 !ports_are_settled(ctx, &request->pod, &why))
 		answer_refuse_as(ctx->node, request->client, &why);
 	else if (ctx->session->leave_wanted || ctx->pod_requests.n_pending_adds ||
-		 ctx->clock->holds || lacks_policy_data(ctx, request, true) ||
-		 !take_address(ctx, request, &ip))
+		 lacks_policy_data(ctx, request, true) || !take_address(ctx, request, &ip))
 		wait_for_address(ctx, request);
 	else
 		add_new(ctx, request, ip);
@@ -500,7 +493,6 @@ static void retry_pending_adds(struct pod_ctx *ctx)
 			!instant_reached(ctx->out->now, labels_deadline(&all->pending_add[i]));
 		uint32_t ip;
 		bool has = !known && !ctx->session->leave_wanted && ctx->node->underlay.have &&
-			   !duplicate_id_alarm(ctx->node) && !ctx->clock->holds &&
 			   !lacks_policy_data(ctx, &request, patient) &&
 			   take_address(ctx, &request, &ip);
 

@@ -79,7 +79,6 @@ struct pod_ctx {
 	const struct config *settings;
 	const struct ledger *view;
 	const struct session *session;
-	const struct clock *clock;
 	struct blocks *blocks;
 	const struct ipv6 *ipv6;
 	struct pods *pods;

@@ -73,7 +73,6 @@ void slice_statement(const struct slice_head *head, const struct uuid *cluster,
 	statement_begin(ret, "weft slice 1", cluster);
 	statement_add_u64(ret, head->block);
 	statement_add_bytes(ret, head->owner.b, sizeof(head->owner.b));
-	statement_add_bytes(ret, head->boot.b, sizeof(head->boot.b));
 	statement_add_u64(ret, head->granted);
 	statement_add_u64(ret, head->incarnation);
 	statement_add_u64(ret, head->version);

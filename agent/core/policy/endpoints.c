@@ -66,15 +66,14 @@ struct blank {
 
 _Static_assert(BLOCKS_MAX <= 1 << 14, "a blank names its block in 14 bits");
 
-/* Shows whether the view still has the owner, boot and grant that were signed. The key is secret:
- * an owner that found two boots with one mark could make us pass on a wrong signature. */
+/* Shows whether the view still has the owner and grant that were signed. The key is secret:
+ * an owner that found two grants with one mark could make us pass on a wrong signature. */
 static uint64_t grant_mark(const struct policy_ctx *ctx, const struct slice_head *head)
 {
 	struct siphash hash;
 
 	siphash_init(&hash, ctx->settings->sign_key.seed);
 	siphash_update(&hash, head->owner.b, sizeof(head->owner.b));
-	siphash_update(&hash, head->boot.b, sizeof(head->boot.b));
 	siphash_u64(&hash, head->granted);
 	return siphash_final(&hash) & GRANT_MARK_MAX;
 }
@@ -88,7 +87,7 @@ const struct peer_row *slices_owner(const struct policy_ctx *ctx, size_t block)
 	return ledger_member(view, &view->blocks[block].owner);
 }
 
-/* If the grant has ended, the slice has neither owner nor boot, and so no signer. */
+/* If the grant has ended, the slice has no owner, and so no signer. */
 static void unfold_blank(const struct policy_ctx *ctx, const struct blank *blank, struct slice *ret)
 {
 	const struct peer_row *owner = slices_owner(ctx, blank->block);
@@ -102,7 +101,6 @@ static void unfold_blank(const struct policy_ctx *ctx, const struct blank *blank
 	if (!owner)
 		return;
 	head.owner = owner->uid;
-	head.boot = owner->boot;
 	head.granted = ctx->view->blocks[blank->block].changed;
 	if (grant_mark(ctx, &head) == blank->grant_mark)
 		ret->head = head;
@@ -194,15 +192,12 @@ uint32_t slices_base(const struct policy_ctx *ctx, size_t block)
 
 /* ---- who may sign a slice */
 
-/* A slice is tied to its owner's boot and not to its session, because pods keep running when a
- * session ends. */
 const struct peer_row *slices_signer(const struct policy_ctx *ctx, const struct slice_head *head)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &head->owner);
 	const struct peer_row *owner = slices_owner(ctx, head->block);
 
 	if (!row || !owner || !GUARD(slice_own_block, row == owner) ||
-	    !GUARD(slice_same_boot, boot_eq(&row->boot, &head->boot)) ||
 	    !GUARD(slice_same_grant, ctx->view->blocks[head->block].changed == head->granted))
 		return NULL;
 	return row;
@@ -210,8 +205,7 @@ const struct peer_row *slices_signer(const struct policy_ctx *ctx, const struct 
 
 bool slices_speaks_for(const struct policy_ctx *ctx, const struct peer_row *owner)
 {
-	return owner && uid_eq(&owner->uid, &ctx->settings->uid) &&
-	       boot_eq(&owner->boot, &ctx->settings->boot);
+	return owner && uid_eq(&owner->uid, &ctx->settings->uid) && ctx->node->id_state == ID_OURS;
 }
 
 void slices_own_changed(struct policy_ctx *ctx, size_t block)
@@ -405,13 +399,8 @@ static void follow_block(struct policy_ctx *ctx, uint32_t block)
 	const struct peer_row *owner = slices_owner(ctx, block);
 	const struct slice *slice = slices_at(ctx, block);
 
-	if (slice && !slices_signer(ctx, &slice->head)) {
-		/* An agent that lost its disk has a new uid, and still has its pods. */
-		if (owner && boot_eq(&owner->boot, &slice->head.boot) &&
-		    !uid_eq(&owner->uid, &slice->head.owner))
-			slices_set_known(ctx, block, false);
+	if (slice && !slices_signer(ctx, &slice->head))
 		put_slice(ctx, block, NULL);
-	}
 	export_node(ctx, block, owner);
 	update_known(ctx, block);
 	if (slices_speaks_for(ctx, owner))

@@ -200,13 +200,22 @@ static bool names_identity(const struct slice *slice, const struct held_identity
 	return false;
 }
 
+/* Another process may have signed this slice of ours, and our next one must be newer. */
+static void count_from(struct slices *slices, const struct slice_head *head)
+{
+	if (head->incarnation > slices->incarnation ||
+	    (head->incarnation == slices->incarnation && head->version > slices->own_version)) {
+		slices->incarnation = head->incarnation;
+		slices->own_version = head->version;
+	}
+}
+
 static void sign_head(struct policy_ctx *ctx, uint32_t block, struct slice_head *head)
 {
 	struct statement statement;
 
 	head->block = block;
 	head->owner = ctx->settings->uid;
-	head->boot = ctx->settings->boot;
 	head->granted = ctx->view->blocks[block].changed;
 	head->incarnation = ctx->slices->incarnation;
 	head->version = ++ctx->slices->own_version;
@@ -238,6 +247,8 @@ static void announce_slice(struct policy_ctx *ctx, uint32_t block, const struct 
 	    hash_eq(&old->head.hash, &head.hash) && !bitmap_test(&ctx->slices->to_refute, block))
 		return;
 	bitmap_clear(&ctx->slices->to_refute, block);
+	if (old)
+		count_from(ctx->slices, &old->head);
 	sign_head(ctx, block, &head);
 	slice = slice_new(ctx->policies, &head, &draft, old);
 	slice->novel = novel;
@@ -262,11 +273,7 @@ void slices_refute(struct policy_ctx *ctx, const struct conn *conn, const struct
 {
 	struct slices *slices = ctx->slices;
 
-	if (head->incarnation > slices->incarnation ||
-	    (head->incarnation == slices->incarnation && head->version > slices->own_version)) {
-		slices->incarnation = head->incarnation;
-		slices->own_version = head->version;
-	}
+	count_from(slices, head);
 	if (bitmap_test(&slices->to_refute, head->block))
 		return;
 	out_log(ctx->out, TRACE_DEBUG,

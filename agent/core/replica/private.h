@@ -5,23 +5,6 @@
 #include "core/node/node.h"
 #include "core/replica/replica.h"
 
-/* ---- snapshot.c */
-
-enum {
-	/* From the start until the file is read: */
-	SNAPSHOT_BEHIND_MS = 10000, /* with a view, which may be another node's older backup */
-	SNAPSHOT_ALONE_MS = 30000,
-	SNAPSHOT_SHARED_MS = 120000, /* no operator is asked, so the last leader gets more time */
-
-	SNAPSHOT_SPREAD_MS = SNAPSHOT_BEHIND_MS + 5000,
-};
-
-struct backup {
-	bool done;                 /* read, or not needed */
-	struct instant starved_at; /* the last step without a view */
-	struct ledger_receiver receiver;
-};
-
 /* ---- sync.c */
 
 enum {
@@ -38,12 +21,9 @@ struct feeds {
 
 /* ---- trust.c */
 
-/* The neighbour follows this key, by its own word. */
-void trust_shown(struct replica_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk);
 /* A ledger may come over this connection. */
-bool trust_admits(struct replica_ctx *ctx, const struct conn *conn);
+bool trust_admits(const struct replica_ctx *ctx, const struct conn *conn);
 
-void trust_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *ping);
 /* The neighbour has sent this config. False: no honest relay sends it. */
 bool trust_offered(struct replica_ctx *ctx, struct conn *conn, const struct ledger_config *config);
 
@@ -64,5 +44,5 @@ struct replica_ctx {
 
 	struct trust trust;
 	struct feeds feeds;
-	struct backup backup;
+	struct ledger_receiver snapshot; /* while the saved ledger is read */
 };

@@ -180,7 +180,7 @@ static struct instant if_ahead(const struct replica_ctx *ctx, struct instant at)
 
 struct instant sync_deadline(const struct replica_ctx *ctx)
 {
-	struct instant at = if_ahead(ctx, ctx->trust.alone_at);
+	struct instant at = instant_never();
 
 	if (ctx->feeds.source)
 		at = instant_min(at, if_ahead(ctx, ctx->feeds.turn_until));
@@ -192,7 +192,6 @@ struct instant sync_deadline(const struct replica_ctx *ctx)
 void sync_ping(struct replica_ctx *ctx, struct conn *conn, const struct ping *ping)
 {
 	learn_version(ctx, conn, ping->ledger_version);
-	trust_ping(ctx, conn, ping);
 	if (ctx->view->version > 0 && ping->ledger_version == ctx->view->version &&
 	    ping->ledger_digest != ctx->view->digest && !trust_differs(ctx, conn) &&
 	    GUARD(leader_yields_at_fork, !ledger_is_leader(ctx->view, &conn->uid)) &&
@@ -318,8 +317,7 @@ static bool check_config(struct replica_ctx *ctx, struct conn *conn,
 		ban_forger(ctx, conn);
 	if (conn->state != CONN_UP)
 		return false;
-	trust_shown(ctx, conn, &config->term_pk);
-	if (!GUARD(one_key_a_transfer, same_key || config->term == 1))
+	if (!GUARD(one_key_a_transfer, same_key))
 		end_turn(ctx, conn);
 	return true;
 }

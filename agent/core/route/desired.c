@@ -257,21 +257,7 @@ static void want_unreachable(const struct route_ctx *ctx, struct forward *forwar
  * (protocol.md 3.4). */
 static bool is_node_ip_lost(const struct route_ctx *ctx)
 {
-	const struct record_node *node = &ctx->durable->node;
-	enum session_state state = ctx->session->state;
-	const struct peer_row *row;
-
-	if (ctx->blocks->n > 0)
-		return false;
-	if (ctx->session->displaced || state == SESSION_ATTACHED || state == SESSION_LEFT)
-		return true;
-	if (node->n_blocks > 0)
-		return ipam_lost_block(ctx->ipam, node->blocks[0]);
-	/* Without node.log we do not know the block. Keep the address while our ledger row still
-	 * has this boot id. */
-	row = ledger_peer(ctx->view, ctx->settings->name);
-	return state == SESSION_DENIED &&
-	       !(row && row->status == PEER_ATTACHED && boot_eq(&row->boot, &ctx->settings->boot));
+	return ctx->blocks->n == 0 && ctx->session->is_current;
 }
 
 void route_node_changed(struct route_ctx *ctx)

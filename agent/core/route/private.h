@@ -177,7 +177,6 @@ struct route_ctx {
 	struct conns *conns;
 	const struct keys *keys;
 	const struct session *session;
-	const struct durable *durable;
 	const struct blocks *blocks;
 	const struct ipv6 *ipv6;
 	const struct pods *pods;

@@ -22,11 +22,6 @@ static bool seems_banned(const struct status_ctx *ctx)
 enum agent_state health_agent_state(const struct status_ctx *ctx)
 {
 	struct answer why;
-	static const enum agent_state states[SESSION_STATE_COUNT] = {
-		[SESSION_NONE] = AGENT_IS_WAITING,        [SESSION_PREPARING] = AGENT_IS_ATTACHING,
-		[SESSION_ATTACHING] = AGENT_IS_ATTACHING, [SESSION_ATTACHED] = AGENT_IS_ATTACHING,
-		[SESSION_DENIED] = AGENT_IS_DENIED,       [SESSION_LEFT] = AGENT_IS_LEFT,
-	};
 
 	if (ctx->node->stopping)
 		return AGENT_IS_STOPPING;
@@ -40,48 +35,23 @@ enum agent_state health_agent_state(const struct status_ctx *ctx)
 		return AGENT_IS_READY;
 	if (ctx->session->state == SESSION_ATTACHED && blocks_count(ctx->blocks).confirmed)
 		return ctx->settings->gossip_only ? AGENT_IS_GOSSIPING : AGENT_IS_WAITING;
-	return states[ctx->session->state];
-}
-
-/* The advice is conditional, because the real leader may only be offline while a second machine has
- * its name. */
-const char *health_lost_leader(struct status_ctx *ctx)
-{
-	const struct peer_row *row = ledger_member(ctx->view, ledger_leader(ctx->view));
-	struct endpoint own = node_listen(ctx->node), theirs;
-	const struct member *member;
-	bool same_name, same_address;
-
-	if (!row || ctx->view->config.shared || ledger_member(ctx->view, &ctx->settings->uid) ||
-	    conns_up_with(ctx->conns, &row->uid))
-		return NULL;
-	member = members_by_uid(ctx->members, &row->uid);
-	theirs = member ? members_control(member) : row->endpoint;
-	same_name = strcmp(row->name, ctx->settings->name) == 0;
-	same_address = own.ip_len && endpoint_eq(&theirs, &own);
-	if (!same_address && (!same_name || (member && !member->suspicion)))
-		return NULL;
-	return out_text(ctx->out,
-			"this node has the leader's %s, not its disk. If that disk is gone, the "
-			"ledger's leader is lost and no node can join -> "
-			"run 'weftctl leader take' on another node; if this one is still refused, "
-			"'weftctl forget %.64s' there",
-			same_name ? "name" : "address", row->name);
+	if (ctx->session->state == SESSION_LEFT)
+		return AGENT_IS_LEFT;
+	if (ctx->session->state == SESSION_DENIED || ctx->node->id_state == ID_DUPLICATE)
+		return AGENT_IS_DENIED;
+	return ctx->blocks->paused || ctx->view->version == 0 ? AGENT_IS_WAITING
+							      : AGENT_IS_ATTACHING;
 }
 
 const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 {
 	char waiting[TEXT_LEN_MAX + 1];
-	const char *moved = readdress_advice(ctx->leader);
 	struct answer why;
 
 	*ret_code = WARNING_OTHER;
-	if (moved)
-		return moved;
-	if (duplicate_id_alarm(ctx->node)) {
+	if (ctx->node->id_state == ID_DUPLICATE) {
 		*ret_code = WARNING_DUPLICATE_IDENTITY;
-		return "another agent runs with this node's identity: give each node its own "
-		       "disk and machine-id; this ends 5 min after the copy, or with a restart";
+		return duplicate_id_warning(ctx->member);
 	}
 	if (seems_banned(ctx))
 		return "a peer says that this node was reported stolen, and no node connects "
@@ -95,8 +65,6 @@ const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 		bootstrap_waiting_for(ctx->leader, waiting);
 		return out_text(ctx->out, "%s", waiting);
 	}
-	if (force_lacks_log(ctx->leader))
-		return "this node is the leader, but has no usable leader.log: " FORCE_ADVISE_LOG;
 	if (ctx->view->version == 0 && ctx->session->state != SESSION_ATTACHED)
 		return "the cluster's ledger has not arrived yet: no connected peer has it; "
 		       "is the leader's agent running?";

@@ -9,10 +9,11 @@ static bool same_run(const struct status_ctx *ctx, uint32_t a, uint32_t b)
 	return left->state == right->state && uid_eq(&left->owner, &right->owner);
 }
 
-static void fill_own(const struct own_block *own, struct status_block *ret)
+static void fill_own(const struct status_ctx *ctx, const struct own_block *own,
+		     struct status_block *ret)
 {
 	ret->own = true;
-	ret->confirmed = own->confirmed;
+	ret->confirmed = !ctx->blocks->paused;
 	ret->used = (uint32_t)__builtin_popcountll(own->used);
 	ret->quarantined = (uint32_t)__builtin_popcountll(own->quarantined);
 	ret->free = (uint32_t)__builtin_popcountll(~(own->used | own->quarantined | own->reserved));
@@ -35,7 +36,7 @@ static void add_block(struct status_ctx *ctx, struct status_report *report,
 		.count = piece,
 	};
 	if (own)
-		fill_own(own, ret);
+		fill_own(ctx, own, ret);
 }
 
 /* Returns how many blocks form the row that starts here. Each of our own blocks has its own row.
@@ -75,7 +76,7 @@ void report_blocks(struct status_ctx *ctx, struct status_report *report)
 					      .state = BLOCK_OWNED,
 					      .owner = ctx->settings->name,
 					      .count = 1 };
-		fill_own(ctx->blocks->own[i], ret);
+		fill_own(ctx, ctx->blocks->own[i], ret);
 	}
 	report->blocks = blocks;
 }

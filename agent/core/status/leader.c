@@ -2,7 +2,7 @@
 /* The facts of `weftctl leader`. Its advice is also a warning in `weftctl status`. */
 #include "core/status/private.h"
 
-enum { MISSING_SHOWN_MS = 5000, MOVING_SHOWN_MS = 15000, MINUTE_MS = 60000 };
+enum { MISSING_SHOWN_MS = 5000, MOVING_SHOWN_MS = 15000 };
 
 static const char *name_of_leader(const struct status_ctx *ctx, const struct uid *uid)
 {
@@ -14,21 +14,15 @@ static const char *name_of_leader(const struct status_ctx *ctx, const struct uid
 static void report_missing(struct status_ctx *ctx, struct status_leader *ret)
 {
 	int64_t missing_ms = instant_diff_ms(ctx->out->now, ctx->trust->missing_since);
-	bool lost = trust_leader_is_lost(ctx->replica);
-	const char *when = lost ? "now"
-				: out_text(ctx->out, "in %lld min",
-					   (long long)(TRUST_LOST_MS - missing_ms + MINUTE_MS - 1) /
-						   MINUTE_MS);
 
 	ret->missing_ms = (uint64_t)missing_ms;
 	if (missing_ms >= MISSING_SHOWN_MS)
-		ret->advice =
-			out_text(ctx->out,
-				 "the leader %.64s has been missing for %lld min: no node gets a "
-				 "new block. If it is gone for good, run 'weftctl leader take' on "
-				 "one node %s",
-				 name_of_leader(ctx, ledger_leader(ctx->view)),
-				 (long long)missing_ms / MINUTE_MS, when);
+		ret->advice = out_text(
+			ctx->out,
+			"the leader %.64s is missing: pods start, but no node joins or "
+			"gets a new block. If it is off for good, run 'weftctl leader move "
+			"--force' on one node",
+			name_of_leader(ctx, ledger_leader(ctx->view)));
 }
 
 static void report_moving(struct status_ctx *ctx, struct status_leader *ret)
@@ -37,7 +31,7 @@ static void report_moving(struct status_ctx *ctx, struct status_leader *ret)
 		ret->advice = out_text(
 			ctx->out,
 			"the new leader %.40s has not stored the ledger: no node gets a new block. "
-			"Check its disk, or stop it and run 'weftctl leader take' 10 min later",
+			"Check its disk, or stop it and run 'weftctl leader move --force'",
 			name_of_leader(ctx, ledger_leader(ctx->view)));
 }
 
@@ -47,16 +41,12 @@ static void report_refused(struct status_ctx *ctx, const struct conn *rival,
 	ret->refused_term = rival->term.number;
 	ret->refused_leader = name_of_leader(ctx, &rival->term.leader);
 	ret->refused_shown_by = rival->name;
-	ret->advice = out_text(
-		ctx->out, "%.40s shows term %llu with %.40s as leader: refused%s", rival->name,
-		(unsigned long long)rival->term.number, ret->refused_leader,
-		trust_obeys_store(ctx->replica)
-			? " until this node reads it in the ConfigMap weft-ledger"
-		: trust_outnumbers(ctx->replica, rival) &&
-				instant_is_never(ctx->trust->missing_since)
-			? ". If this lasts, remove that node ('weftd --reset=force' there): "
-			  "it may give addresses twice"
-			: " until a second node confirms it, or 10 min have passed");
+	ret->advice = out_text(ctx->out, "%.40s shows term %llu with %.40s as leader: refused%s",
+			       rival->name, (unsigned long long)rival->term.number,
+			       ret->refused_leader,
+			       trust_obeys_store(ctx->replica)
+				       ? " until this node reads it in the ConfigMap weft-ledger"
+				       : " until one of the two leaders begins a higher term");
 }
 
 static const struct ledger *newest_value(const struct status_ctx *ctx)
@@ -67,15 +57,14 @@ static const struct ledger *newest_value(const struct status_ctx *ctx)
 enum leader_state report_leader_state(const struct status_ctx *ctx)
 {
 	if (leader_is_active(ctx->node->leader))
-		return catch_up_heard(ctx->leader) && !catch_up_lacks_followers(ctx->leader)
-			       ? LEADER_IS_ALIVE
-			       : LEADER_IS_ASKING;
-	if (ledger_is_leader(newest_value(ctx), &ctx->settings->uid))
+		return catch_up_heard(ctx->leader) ? LEADER_IS_ALIVE : LEADER_IS_ASKING;
+	if (ledger_is_leader(newest_value(ctx), &ctx->settings->uid) &&
+	    ctx->node->id_state != ID_DUPLICATE)
 		return LEADER_IS_RESTORING;
 	if (ctx->view->version == 0)
 		return LEADER_IS_UNKNOWN;
 	if (!instant_is_never(ctx->trust->missing_since))
-		return trust_leader_is_lost(ctx->replica) ? LEADER_IS_LOST : LEADER_IS_MISSING;
+		return LEADER_IS_MISSING;
 	return ctx->view->config.ended ? LEADER_IS_MOVING : LEADER_IS_ALIVE;
 }
 
@@ -90,16 +79,9 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 	*ret = (struct status_leader){ .state = report_leader_state(ctx),
 				       .store = shared ? LEDGER_IN_KUBERNETES : LEDGER_IN_FILE,
 				       .term = ctx->trust->term };
-	if (ret->state == LEADER_IS_ASKING && catch_up_lacks_followers(ctx->leader)) {
-		ret->advice = "this node has taken the ledger, and writes nothing until "
-			      "most nodes follow it; a restarted node may need 10 min";
-	} else if (ret->state == LEADER_IS_RESTORING) {
-		ret->advice = "this node is the leader, but its leader.log lacks the newest "
-			      "ledger: no node "
-			      "gets a new block. If this lasts although the disk has room and the "
-			      "other nodes run, run 'weftctl leader take' here, unless this "
-			      "machine is a copy";
-	} else if (ret->state == LEADER_IS_MISSING || ret->state == LEADER_IS_LOST) {
+	if (ret->state == LEADER_IS_ASKING || ret->state == LEADER_IS_RESTORING) {
+		ret->advice = catch_up_obstacle(ctx->leader);
+	} else if (ret->state == LEADER_IS_MISSING) {
 		report_missing(ctx, ret);
 		code = WARNING_LEADER_MISSING;
 	} else if (ret->state == LEADER_IS_MOVING) {

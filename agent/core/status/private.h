@@ -27,8 +27,6 @@ struct health {
 enum agent_state health_agent_state(const struct status_ctx *ctx);
 /* Returns why the node is not ready, another remark, or "". The text lives until the next step. */
 const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code);
-/* Returns a warning if this node seems to be the leader's machine after a reinstall, or NULL. */
-const char *health_lost_leader(struct status_ctx *ctx);
 
 /* ---- report.c */
 
@@ -97,7 +95,6 @@ struct status_ctx {
 	const struct dial *dial;
 	const struct trust *trust;
 	const struct session *session;
-	const struct clock *clock;
 	const struct blocks *blocks;
 	const struct ipv6 *ipv6;
 	const struct pods *pods;

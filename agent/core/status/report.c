@@ -151,10 +151,9 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 	const char *ipv6[IPV6_WARNINGS_MAX];
 
 	report->warnings = out_alloc(ctx->out, WARNINGS_MAX * sizeof(*report->warnings));
-	if (duplicate_id_alarm(ctx->node))
-		report_warn(report, WARNING_DUPLICATE_IDENTITY,
-			    "another agent runs with this node's identity: this node gives no new "
-			    "addresses");
+	report_warn(report, WARNING_DUPLICATE_IDENTITY, duplicate_id_warning(ctx->member));
+	if (ctx->session->state == SESSION_ATTACHED && ctx->session->name_in_use)
+		report_warn(report, WARNING_NAME_IN_USE, ctx->session->why);
 	report_warn(report, WARNING_DISK, ctx->node->trouble);
 	report_warn(report, WARNING_RELOAD, ctx->node->peers_error);
 	report_warn(report, WARNING_CNI_PROGRAM, ctx->node->runtime_error);
@@ -168,7 +167,6 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 	report_pairs(ctx, report);
 	report_k8s(ctx, report);
 	report_warn(report, WARNING_OTHER_CLUSTER, adopt_warning(ctx->member));
-	report_warn(report, WARNING_LEADER, health_lost_leader(ctx));
 	report_leader(ctx, report);
 	report_enforce(ctx, report);
 	report_warn(report, WARNING_FOREIGN_PODS, warn_of_foreign(ctx));
@@ -246,7 +244,7 @@ static void fill_node(struct status_ctx *ctx, struct status_report *report)
 	report->ipv6 = ctx->settings->ipv6;
 	report->prefix6 = ctx->ipv6->prefix;
 	report->ipv6_trouble = ipv6_trouble(ctx->ipam);
-	report->epoch = ctx->session->epoch;
+	report->epoch = node_own_row(ctx->node) ? node_own_row(ctx->node)->epoch : 0;
 	report->node_ip = blocks_node_ip(ctx->blocks);
 	report->underlay_dev = ctx->node->underlay.dev;
 	report->underlay_reason = ctx->node->underlay.text;

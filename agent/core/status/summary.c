@@ -29,9 +29,9 @@ struct group {
 
 static uint64_t wall_s_of(const struct status_ctx *ctx, struct instant at)
 {
-	if (instant_is_never(at) || at.ms + ctx->clock->offset_ms < 0)
+	if (instant_is_never(at) || at.ms + ctx->out->wall_offset_ms < 0)
 		return 0;
-	return (uint64_t)(at.ms + ctx->clock->offset_ms) / 60000 * 60;
+	return (uint64_t)(at.ms + ctx->out->wall_offset_ms) / 60000 * 60;
 }
 
 /* A peer chooses its own name, and root pastes our commands into a shell. */
@@ -110,15 +110,25 @@ static struct status_fault fault_of_group(struct status_ctx *ctx, const struct g
 	return fault;
 }
 
+/* Only a leader can forget a node. */
+static const char *advise_if_gone(struct status_ctx *ctx, const char *node)
+{
+	if (report_leader_state(ctx) != LEADER_IS_MISSING || ctx->view->config.shared)
+		return out_text(ctx->out, "If it is gone for good, run 'weftctl forget %s'",
+				shell_safe_name(node));
+	return out_text(ctx->out,
+			"If the leader %.64s is gone for good, run 'weftctl leader move --force'",
+			node_name_of(ctx->node, ledger_leader(ctx->view)));
+}
+
 static struct status_fault fault_of_down(struct status_ctx *ctx, const struct group *down)
 {
 	struct status_fault fault = fault_of_group(ctx, down, FAULT_DOWN, "is down", "are down");
 
 	fault.next = out_text(ctx->out,
 			      "start the machine or its agent, or allow TCP %u to it. If only the "
-			      "agent is away, its pods keep their traffic. If it is gone for good, "
-			      "run 'weftctl forget %s'",
-			      ctx->settings->port, shell_safe_name(fault.node));
+			      "agent is away, its pods keep their traffic. %s",
+			      ctx->settings->port, advise_if_gone(ctx, fault.node));
 	return fault;
 }
 
@@ -285,10 +295,8 @@ static struct status_fault verdict_of_unsure(struct status_ctx *ctx, const struc
 	} else if (groups[UNHEARD].n) {
 		verdict = fault_of_group(ctx, &groups[UNHEARD], FAULT_UNHEARD,
 					 "has not been heard of", "have not been heard of");
-		verdict.next = out_text(ctx->out,
-					"start its agent. If the node is gone for good, run "
-					"'weftctl forget %s'",
-					shell_safe_name(verdict.node));
+		verdict.next = out_text(ctx->out, "start its agent. %s",
+					advise_if_gone(ctx, verdict.node));
 	} else if (n_others && !instant_is_never(disconnected_since(ctx))) {
 		verdict.kind = FAULT_LATE;
 		verdict.what = out_text(ctx->out, "%s has no connection to another node",

@@ -19,7 +19,6 @@ enum {
 };
 
 static const struct unpack_count counts[] = {
-	{ &weft__local__leader_change__descriptor, 4, LEADER_WITHOUT_MAX },
 	{ &weft__local__kube__descriptor, 4, KUBE_NODES_MAX },
 	{ &weft__local__kube__descriptor, 9, QUESTIONS_MAX },
 	{ &weft__local__kube__descriptor, 11, LOCAL_LISTS_MAX },
@@ -342,16 +341,10 @@ static const char *copy_name(const char *name, struct arena *arena)
 static int decode_leader(struct decoding *d, const Weft__Local__LeaderChange *from)
 {
 	struct leader_request *request = encode_alloc(d->arena, 1, sizeof(*request));
-	const char **without = encode_alloc(d->arena, LEADER_WITHOUT_MAX, sizeof(*without));
 
-	for (size_t i = 0; i < from->n_without; i++)
-		without[i] = copy_name(from->without[i], d->arena);
 	*request = (struct leader_request){
-		.take = from->take,
-		.dry_run = from->dry_run,
+		.force = from->force,
 		.successor = copy_name(from->successor, d->arena),
-		.n_without = from->n_without,
-		.without = without,
 	};
 	d->ret->request.type = REQUEST_LEADER;
 	d->ret->request.leader = request;

@@ -130,12 +130,11 @@ static void code_node(struct codec *c, struct record_node *node)
 	BYTES(c, node->cluster.b);
 	BYTES(c, node->term_pk.b);
 	NUMBER(c, node->term, 8);
-	BYTES(c, node->leader_pk.b);
+	NUMBER(c, node->obeys_store, 1);
 	NUMBER(c, node->range.ip, 4);
 	NUMBER(c, node->range.len, 1);
 	require(c, node->range.len <= 32 && (node->range.ip & ~prefix_mask(node->range.len)) == 0);
 	NUMBER(c, node->block_len, 1);
-	NUMBER(c, node->epoch, 8);
 	NUMBER(c, node->seq, 8);
 	NUMBER(c, node->confirmed_in, 8);
 	NUMBER(c, node->n_blocks, 2);
@@ -222,12 +221,8 @@ static void code_token(struct codec *c, struct record_token *token)
 {
 	BYTES(c, token->boot.b);
 	BYTES(c, token->uid.b);
-	NUMBER(c, token->epoch, 8);
-	NUMBER(c, token->seq, 8);
-	NUMBER(c, token->confirmed_in, 8);
-	NUMBER(c, token->marked_at.ms, 8);
-	NUMBER(c, token->wall_offset_ms, 8);
-	NUMBER(c, token->displaced, 1);
+	NUMBER(c, token->valid_until.ms, 8);
+	code_node(c, &token->node);
 }
 
 static void code_wg(struct codec *c, struct record_wg *wg)

@@ -19,7 +19,6 @@ SAME_NUMBER(BYE_SELF, WEFT__PEER__BYE_REASON__BYE_SELF);
 SAME_NUMBER(BYE_PROTOCOL, WEFT__PEER__BYE_REASON__BYE_PROTOCOL);
 SAME_NUMBER(BYE_SLOW, WEFT__PEER__BYE_REASON__BYE_SLOW);
 SAME_NUMBER(BYE_SUPERSEDED, WEFT__PEER__BYE_REASON__BYE_SUPERSEDED);
-SAME_NUMBER(BYE_TWIN, WEFT__PEER__BYE_REASON__BYE_TWIN);
 SAME_NUMBER(BYE_BANNED, WEFT__PEER__BYE_REASON__BYE_BANNED);
 
 /* ---- the connection */
@@ -29,11 +28,9 @@ static const struct pb_field hello_fields[] = {
 	{ FIELD(HELLO, cluster_uuid, cluster), PB_BYTES_OR_NONE },
 	{ FIELD(HELLO, term_pk, term_pk), PB_BYTES_OR_NONE },
 	{ FIELD(HELLO, uid, uid), PB_UID },
-	{ FIELD(HELLO, boot, boot), PB_BYTES_OR_NONE },
 	{ FIELD(HELLO, name, name), PB_NAME },
 	{ FIELD(HELLO, incarnation, incarnation), PB_NUMBER },
 	{ FIELD(HELLO, nonce, nonce), PB_NUMBER },
-	{ FIELD(HELLO, epoch, epoch), PB_NUMBER },
 	{ FIELD(HELLO, will_found, will_found), PB_BOOL },
 	{ FIELD(HELLO, listen, listen), PB_ENDPOINT },
 	{ FIELD(HELLO, tunnel_port, tunnel_port), PB_NUMBER },
@@ -216,7 +213,7 @@ static const struct pb_field member_body_fields[] = {
 	{ FIELD(MEMBER_BODY, control, control), PB_ENDPOINT },
 	{ FIELD(MEMBER_BODY, mtu, mtu), PB_NUMBER, .max = UINT16_MAX },
 	{ ARRAY(MEMBER_BODY, key_ids, keys.id, keys.n), PB_NUMBER },
-	{ FIELD(MEMBER_BODY, takes, takes), PB_BOOL },
+	{ FIELD(MEMBER_BODY, oldest_pod_s, oldest_pod_s), PB_NUMBER },
 	{ FIELD(MEMBER_BODY, nic, nic), PB_BYTES_OR_NONE },
 	{ FIELD(MEMBER_BODY, ipv6, ipv6), PB_BOOL },
 	{ FIELD(MEMBER_BODY, answers_probes, answers_probes), PB_BOOL },
@@ -357,7 +354,6 @@ static bool decode_pod_name(struct pb_decoder *d, const ProtobufCBinaryData *fro
 static const struct pb_field slice_fields[] = {
 	{ FIELD(SLICE, block, head.block), PB_NUMBER, .max = BLOCKS_MAX - 1 },
 	{ FIELD(SLICE, owner, head.owner), PB_UID },
-	{ FIELD(SLICE, boot, head.boot), PB_BYTES },
 	{ FIELD(SLICE, granted, head.granted), PB_NUMBER },
 	{ FIELD(SLICE, incarnation, head.incarnation), PB_NUMBER },
 	{ FIELD(SLICE, version, head.version), PB_NUMBER },

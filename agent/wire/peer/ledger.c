@@ -30,13 +30,8 @@ SAME_NUMBER(OUTCOME_BUSY, WEFT__PEER__OUTCOME__OC_BUSY);
 #define ATTACH Weft__Peer__Attach, struct attach
 static const struct pb_field attach_fields[] = {
 	{ FIELD(ATTACH, name, name), PB_NAME },
-	{ FIELD(ATTACH, seen, seen), PB_NUMBER },
-	{ FIELD(ATTACH, nonce, nonce), PB_NUMBER },
-	{ FIELD(ATTACH, boot, boot), PB_BYTES_OR_NONE },
 	{ FIELD(ATTACH, node_ref, node_ref), PB_TEXT_BYTES },
 	{ FIELD(ATTACH, sign_pk, sign_pk), PB_BYTES_OR_NONE },
-	{ FIELD(ATTACH, proof, proof), PB_BYTES_OR_NONE },
-	{ FIELD(ATTACH, proof_signature, proof_signature), PB_BYTES_OR_NONE },
 	{ ARRAY(ATTACH, holds, holds, n_holds), PB_NUMBER, .max = BLOCKS_MAX - 1 },
 	{ FIELD(ATTACH, token, token), PB_BLOB, .max = POD_TOKEN_MAX },
 };
@@ -80,7 +75,6 @@ static const struct pb_table observed_table = { &weft__peer__observed__descripto
 #define COMMAND Weft__Peer__Command, struct command
 static const struct pb_field command_fields[] = {
 	{ FIELD(COMMAND, uid, uid), PB_UID },
-	{ FIELD(COMMAND, epoch, epoch), PB_NUMBER },
 	{ FIELD(COMMAND, seq, seq), PB_NUMBER },
 	{ FIELD(COMMAND, observed, observed), PB_MESSAGE, .table = &observed_table },
 };
@@ -142,7 +136,6 @@ static const struct pb_field reply_fields[] = {
 	{ FIELD(REPLY, seq, seq), PB_NUMBER },
 	{ FIELD(REPLY, outcome, outcome), PB_LENIENT, .max = OUTCOME_COUNT - 1 },
 	{ ARRAY(REPLY, block, blocks, n_blocks), PB_NUMBER, .max = BLOCKS_MAX - 1 },
-	{ FIELD(REPLY, epoch, epoch), PB_NUMBER },
 	{ FIELD(REPLY, ledger_version, ledger_version), PB_NUMBER },
 	{ FIELD(REPLY, redirect, redirect), PB_BYTES_OR_NONE },
 	{ FIELD(REPLY, text, text), PB_TEXT },
@@ -181,9 +174,6 @@ static const struct pb_field config_fields[] = {
 	{ FIELD(CONFIG, leader, leader), PB_UID },
 	{ FIELD(CONFIG, term, term), PB_NUMBER },
 	{ FIELD(CONFIG, term_pk, term_pk), PB_BYTES_OR_NONE },
-	{ FIELD(CONFIG, node_pk, proof.node_pk), PB_BYTES_OR_NONE },
-	{ FIELD(CONFIG, claim, proof.claim), PB_BYTES_OR_NONE },
-	{ FIELD(CONFIG, mandate, proof.mandate), PB_BYTES_OR_NONE },
 	{ FIELD(CONFIG, shared, shared), PB_BOOL },
 	{ FIELD(CONFIG, ended, ended), PB_BOOL },
 	{ FIELD(CONFIG, range_v4, range.ip), PB_NUMBER },
@@ -219,65 +209,30 @@ static void encode_config(const void *ours, void *pb, struct arena *arena)
 static const struct pb_table config_table = { &weft__peer__config__descriptor,
 					      FIELDS(config_fields), decode_config, encode_config };
 
-/* A row keeps only this part of its last reply. */
-#define LAST_REPLY Weft__Peer__Reply, struct reply
-static const struct pb_field last_reply_fields[] = {
-	{ FIELD(LAST_REPLY, outcome, outcome), PB_LENIENT, .max = OUTCOME_COUNT - 1 },
-	{ ARRAY(LAST_REPLY, block, blocks, n_blocks), PB_NUMBER, .max = BLOCKS_MAX - 1 },
-};
-static const struct pb_table last_reply_table = { &weft__peer__reply__descriptor,
-						  FIELDS(last_reply_fields) };
-
 #define PEER_ROW Weft__Peer__PeerRow, struct peer_row
 static const struct pb_field peer_row_fields[] = {
 	{ FIELD(PEER_ROW, uid, uid), PB_UID },
 	{ POINTER(PEER_ROW, name, name), PB_NAME, .max = NAME_LEN_MAX },
 	{ FIELD(PEER_ROW, epoch, epoch), PB_NUMBER },
 	{ FIELD(PEER_ROW, status, status), PB_LENIENT, .max = PEER_FENCED },
-	{ FIELD(PEER_ROW, boot, boot), PB_BYTES_OR_NONE },
-	{ FIELD(PEER_ROW, machine, machine), PB_BYTES_OR_NONE },
 	{ FIELD(PEER_ROW, sign_pk, sign_pk), PB_BYTES_OR_NONE },
 	{ POINTER(PEER_ROW, node_ref, node_ref), PB_TEXT_BYTES, .max = NODE_REF_MAX },
 	{ FIELD(PEER_ROW, last_seq, last_seq), PB_NUMBER },
-	{ FIELD(PEER_ROW, nonce, nonce), PB_NUMBER },
 	{ FIELD(PEER_ROW, changed, changed), PB_NUMBER },
 	{ FIELD(PEER_ROW, endpoint, endpoint), PB_ENDPOINT },
 };
 
 static bool decode_peer_row(struct pb_decoder *d, const void *pb, void *ours)
 {
-	const Weft__Peer__PeerRow *from = pb;
-	struct peer_row *ret = ours;
-	uint16_t *blocks = pb_alloc(d, GRANT_BLOCKS_MAX, sizeof(*blocks));
-	struct reply reply = { 0 };
+	const struct peer_row *ret = ours;
 
-	if (!blocks ||
-	    !pb_decode(&last_reply_table, pb_bytes_of(&from->last_reply), d->arena, &reply, d->err))
-		return false;
-	for (size_t i = 0; i < reply.n_blocks; i++)
-		blocks[i] = (uint16_t)reply.blocks[i];
-	ret->last_reply = (struct stored_reply){ reply.outcome, (uint8_t)reply.n_blocks, blocks };
+	(void)pb;
 	return ret->status != PEER_STATUS_UNKNOWN ||
 	       pb_refuse(d, "PeerRow.status is one that this agent does not know");
 }
 
-static void encode_peer_row(const void *ours, void *pb, struct arena *arena)
-{
-	const struct peer_row *from = ours;
-	Weft__Peer__PeerRow *to = pb;
-	struct reply reply = { .outcome = from->last_reply.outcome,
-			       .n_blocks = from->last_reply.n_blocks };
-	struct bytes packed;
-
-	for (size_t i = 0; i < reply.n_blocks; i++)
-		reply.blocks[i] = from->last_reply.blocks[i];
-	packed = pb_encode(&last_reply_table, &reply, arena);
-	to->last_reply = pb_borrow_bytes(packed.data, packed.len);
-}
-
 static const struct pb_table peer_row_table = { &weft__peer__peer_row__descriptor,
-						FIELDS(peer_row_fields), decode_peer_row,
-						encode_peer_row };
+						FIELDS(peer_row_fields), decode_peer_row };
 
 /* ---- blocks: columns, so that a number costs a byte or two and an owner is named once */
 

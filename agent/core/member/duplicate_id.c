@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Decides whether this agent may act under its key (protocol.md 2.7). The key is the node, so a
+ * copied disk gives two agents that would hand out the same addresses.
+ *
+ * As in IPv6's duplicate address detection, the key is tentative after a boot, until the neighbours
+ * have shown their ledger and their record of this node. That record usually comes from this
+ * machine's last boot. If it names another address, we suspect it: a running agent refutes the
+ * suspicion, and a dead one does not. Of two running agents, the one with the oldest pod keeps the
+ * key. If that decides nothing, the author of the newest record does.
+ */
+#include "base/text.h"
+#include "core/api/mutants.h"
+#include "core/member/private.h"
+
+enum {
+	ASK_MS = 10000, /* without an answer, the node serves after this time */
+	ASK_DIALS_MS = CONN_CONNECT_MS + 1000,
+	CHALLENGE_MS = 15000, /* a duplicate asks so often whether the other agent still runs */
+	DUPLICATE_SILENCE_MS = 30000, /* longer than an upgrade of the other agent */
+	WARN_MS = 2 * CHALLENGE_MS,
+};
+
+static void update_state(struct member_ctx *ctx)
+{
+	struct duplicate_id *id = &ctx->duplicate_id;
+	enum id_state state = id->asking && id->contest == ID_OURS ? ID_TENTATIVE : id->contest;
+
+	if (state == ctx->node->id_state)
+		return;
+	ctx->node->id_state = state;
+	if (state == ID_DUPLICATE)
+		out_event(ctx->out, TRACE_ERR, "%s", duplicate_id_warning(ctx));
+	gossip_self_changed(ctx);
+	ctx->hooks->id_state_changed(ctx->top);
+}
+
+void duplicate_id_start(struct member_ctx *ctx, bool continues)
+{
+	ctx->duplicate_id = (struct duplicate_id){
+		.asking = !GUARD(boot_asks_first, continues),
+		.asking_since = ctx->out->now,
+	};
+	ctx->node->id_state = ctx->duplicate_id.asking ? ID_TENTATIVE : ID_OURS;
+}
+
+/* ---- after a boot */
+
+static bool has_shown_all(const struct member_ctx *ctx, const struct conn *conn)
+{
+	return conn->state == CONN_UP && conn->placed && ledger_member(ctx->view, &conn->uid) &&
+	       GUARD(boot_awaits_record,
+		     conn->members_digest == ctx->members.digest ||
+			     members_by_uid(&ctx->members, &ctx->settings->uid));
+}
+
+static bool has_asked_enough(const struct member_ctx *ctx)
+{
+	int64_t asked_ms = instant_diff_ms(ctx->out->now, ctx->duplicate_id.asking_since);
+	bool is_member = ledger_member(ctx->view, &ctx->settings->uid) != NULL;
+	bool shown = false;
+
+	if (asked_ms >= ASK_MS)
+		return true;
+	if (ctx->view->version == 0)
+		return false;
+	if (is_member ? ctx->view->n_attached == 1 : !ctx->node->started_in_cluster)
+		return true;
+	FOR_EACH_CONN (conn, &ctx->conns) {
+		if (conn->state == CONN_UP &&
+		    !GUARD(boot_awaits_ledger, conn->has_version <= ctx->view->version))
+			return false;
+		if (conn->state < CONN_UP && asked_ms < ASK_DIALS_MS)
+			return false;
+		shown |= has_shown_all(ctx, conn);
+	}
+	return shown || ctx->view->n_attached == 0;
+}
+
+/* ---- two agents with one key */
+
+static bool has_older_pod(const struct member_body *a, const struct member_body *b)
+{
+	return a->oldest_pod_s > 0 && (b->oldest_pod_s == 0 || a->oldest_pod_s < b->oldest_pod_s);
+}
+
+bool duplicate_id_yields_to(struct member_ctx *ctx, const struct member_body *theirs)
+{
+	struct duplicate_id *id = &ctx->duplicate_id;
+	bool starting = id->asking || instant_diff_ms(ctx->out->now, id->asking_since) < ASK_MS;
+	struct member_body ours;
+
+	gossip_own_body(ctx, &ours);
+	if ((starting && endpoint_eq(&ours.control, &theirs->control)) ||
+	    GUARD(oldest_pod_wins, has_older_pod(&ours, theirs))) {
+		id->contest = ID_OURS;
+	} else {
+		id->contest = id->contest == ID_OURS ? ID_TENTATIVE : ID_DUPLICATE;
+		id->rival = theirs->control;
+		id->challenge_at = instant_add_ms(ctx->out->now,
+						  id->contest == ID_DUPLICATE ? CHALLENGE_MS : 0);
+		ctx->out->counters[METRIC_DUPLICATE_IDENTITIES] += id->contest == ID_DUPLICATE;
+	}
+	update_state(ctx);
+	return id->contest != ID_OURS;
+}
+
+void duplicate_id_challenged(struct member_ctx *ctx)
+{
+	ctx->duplicate_id.warn_until = instant_add_ms(ctx->out->now, WARN_MS);
+	ctx->out->counters[METRIC_DUPLICATE_IDENTITIES]++;
+}
+
+static struct instant contest_ends_at(const struct duplicate_id *id)
+{
+	return instant_add_ms(id->challenge_at, id->contest == ID_DUPLICATE ? DUPLICATE_SILENCE_MS
+									    : SUSPICIONS_REFUTE_MS);
+}
+
+static void run_contest(struct member_ctx *ctx)
+{
+	struct duplicate_id *id = &ctx->duplicate_id;
+
+	if (!instant_reached(ctx->out->now, id->challenge_at))
+		return;
+	/* Silence counts only while our suspicion stands, and the answer could reach us. */
+	if (suspicions_challenge(ctx, &ctx->settings->uid) == 0 ||
+	    (id->contest == ID_DUPLICATE &&
+	     !GUARD(duplicate_is_linked, conns_count_all(&ctx->conns, CONN_UP) > 0)))
+		id->challenge_at = ctx->out->now;
+	if (instant_reached(ctx->out->now, contest_ends_at(id)))
+		id->contest = ID_OURS;
+}
+
+void duplicate_id_run(struct member_ctx *ctx)
+{
+	struct duplicate_id *id = &ctx->duplicate_id;
+
+	if (id->asking && (!ctx->node->underlay.have || !node_in_cluster(ctx->node)))
+		id->can_ask = false;
+	else if (id->asking && !id->can_ask) {
+		id->can_ask = true;
+		id->asking_since = ctx->out->now;
+	}
+	if (id->asking && id->can_ask && has_asked_enough(ctx))
+		id->asking = false;
+	if (id->contest != ID_OURS)
+		run_contest(ctx);
+	update_state(ctx);
+}
+
+/* The other times need no deadline, because PINGs and failing dials wake us. */
+struct instant duplicate_id_deadline(const struct member_ctx *ctx)
+{
+	const struct duplicate_id *id = &ctx->duplicate_id;
+
+	return instant_min(id->asking && id->can_ask ? instant_add_ms(id->asking_since, ASK_MS)
+						     : instant_never(),
+			   id->contest != ID_OURS ? contest_ends_at(id) : instant_never());
+}
+
+/* ---- seen from a third node */
+
+void duplicate_id_mark_conns(struct member_ctx *ctx, const struct uid *uid)
+{
+	FOR_EACH_CONN (conn, &ctx->conns) {
+		const struct member *member;
+		struct endpoint control;
+
+		if (!uid_eq(&conn->uid, uid))
+			continue;
+		member = members_by_uid(&ctx->members, uid);
+		control = member ? members_control(member) : conn->declares;
+		if (!conn->is_copy)
+			conn->copy_since = ctx->out->now;
+		conn->is_copy = conn_is_elsewhere(conn, &control);
+	}
+}
+
+static const char *address_text(struct member_ctx *ctx, const struct endpoint *at)
+{
+	char text[TEXT_ENDPOINT_MAX];
+
+	text_endpoint(text, at->ip, at->ip_len, at->port);
+	return out_text(ctx->out, "%s", text);
+}
+
+const char *duplicate_id_warning(struct member_ctx *ctx)
+{
+	if (ctx->node->id_state == ID_DUPLICATE)
+		return out_text(ctx->out,
+				"the node at %s has this node's identity, and keeps it -> no pods "
+				"here; run 'weftd --reset=force' here, and join again",
+				address_text(ctx, &ctx->duplicate_id.rival));
+	FOR_EACH_CONN (conn, &ctx->conns)
+		if (conn->is_copy && instant_diff_ms(conn->heard, conn->copy_since) > CONN_DEAD_MS)
+			return out_text(ctx->out,
+					"the machine at %s is a copy of %.64s, and serves no pods: "
+					"run 'weftd --reset=force' there, and join again",
+					address_text(ctx, &conn->declares),
+					node_name_of(ctx->node, &conn->uid));
+	if (instant_after(ctx->duplicate_id.warn_until, ctx->out->now))
+		return "a copy of this node runs, and serves no pods; "
+		       "its neighbours' status names it";
+	return NULL;
+}

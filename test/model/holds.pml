@@ -1,15 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * False evidence (protocol.md 3.3, 3.5): machines with living pods are reclaimed, and return with
- * `holds`. With COPY the second machine has the uid of the first instead, and each may once find
- * the other *away*. The ledger has one block. ATTACH and the leader's timer may be late.
+ * `holds`. The ledger has one block. ATTACH and the leader's timer may be late.
  *
  * PROPERTY: no two machines have pods in the block that are not isolated.
  *
- * The model assumes that a living machine sees the ledger while its block cools. These limits of
- * the protocol must give a duplicate:
- *   CUTOFF   a machine is cut off for longer
- *   AGAIN    (with COPY) one attaches twice: a cooling block names a uid, not a machine
+ * The model assumes that a living machine sees the ledger while its block cools. With CUTOFF it
+ * does not, which must give a duplicate.
  * REACH must fail: isolated pods do get their block back.
  */
 #include "rules.inc"
@@ -19,33 +16,21 @@
 #define FREE 0
 #define OWNED 1
 #define COOLING 2
-#ifdef COPY
-#define uid 1
-#else
-#define uid m
-#endif
 
 byte version = 1, state = OWNED, owner = 1, changed = 1;
-byte session[3], epoch[3]; /* by uid: the machine, or 0 for FENCED */
-bool believes[3], pods[3], routed[3], holds[3], spent[3];
-byte seen[3]; /* of the ATTACH under way; 0: none */
+bool attached[3], believes[3], pods[3], routed[3], holds[3];
 byte timer; bool rang; /* the leader's, for the cooling that began in this version */
 
 #define set_block(s, o) state = s; owner = o; changed = version
-#define owns (state == OWNED && owner == uid)
+#define owns (state == OWNED && owner == m)
 #define may_hold (state == FREE || \
-	state == COOLING && GUARD(hold_own, owner == uid))
+	state == COOLING && GUARD(hold_own, owner == m))
 
 inline ledger_attach() {
 	version++;
-	holds[m] = holds[m] && (state != OWNED || GUARD(hold_seen, changed <= seen[m]));
+	attached[m] = true;
 	if
-	:: (owns && session[uid] != m && !MUTANT(away_inherits)) -> set_block(COOLING, uid)
-	:: else
-	fi;
-	session[uid] = m; epoch[uid] = version;
-	if
-	:: (holds[m] && may_hold) -> set_block(OWNED, uid);
+	:: (holds[m] && may_hold) -> set_block(OWNED, m);
 #ifdef REACH
 		assert(routed[m])
 #endif
@@ -55,24 +40,17 @@ inline ledger_attach() {
 
 proctype machine(byte m) {
 	do
-	:: d_step { (owns && session[uid] == m) -> pods[m] = true; routed[m] = true;
+	:: d_step { owns -> pods[m] = true; routed[m] = true;
 		believes[m] = true; assert(!routed[3 - m]) }
-	:: d_step { !(owns && session[uid] == m) -> believes[m] = false;
+	:: d_step { !owns -> believes[m] = false;
 		routed[m] = routed[m] && MUTANT(no_isolation) }
 	:: d_step { pods[m] = false; routed[m] = false }
-	:: d_step { !spent[m] -> seen[m] = version; /* session_prepare_attach */
-		holds[m] = pods[m] && (state != OWNED || believes[m]) }
-	:: d_step { (version < V && seen[m] && epoch[uid] <= seen[m]) -> ledger_attach();
-#if defined(COPY) && !defined(AGAIN)
-		spent[m] = true;
-#endif
-		seen[m] = 0; holds[m] = false }
-	:: d_step { (version < V && session[uid] == m && state == FREE) -> /* ACQUIRE */
-		version++; set_block(OWNED, uid) }
-#ifndef COPY
-	:: d_step { (version < V && session[uid]) -> version++; session[uid] = 0; /* RECLAIM */
-		if :: owns -> set_block(COOLING, uid) :: else fi }
-#endif
+	:: d_step { holds[m] = pods[m] } /* an ATTACH leaves, and may act much later */
+	:: d_step { version < V -> ledger_attach(); holds[m] = false }
+	:: d_step { (version < V && attached[m] && state == FREE) -> /* ACQUIRE */
+		version++; set_block(OWNED, m) }
+	:: d_step { (version < V && attached[m]) -> version++; attached[m] = false; /* RECLAIM */
+		if :: owns -> set_block(COOLING, m) :: else fi }
 	od
 }
 
@@ -91,4 +69,4 @@ active proctype leader() {
 	od
 }
 
-init { atomic { session[1] = 1; run machine(1); run machine(2) } }
+init { atomic { attached[1] = true; run machine(1); run machine(2) } }

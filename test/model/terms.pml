@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Two nodes that keep the ledger in turn, each in its own file (protocol.md 3.2, 3.8): hand-over,
- * `leader take`, a crash between writing and showing, a disk that is lost or put back, a neighbour
+ * --force, a crash between writing and showing, a disk that is lost or put back, a neighbour
  * with an old version. The ledger is one block, which two agents want.
  *
  * PROPERTY: the members never accept two versions that give the block to different agents,
  * and no leader grants it after they have accepted another owner.
  *
- * The members are one variable, `shown`. So the model assumes that a witness answers, and that a
- * take reaches all members before the old leader is back. Each assumption is needed:
- *   UNHEARD  the wait for witnesses ends by its timer
- *   PARTED   the lost leader runs, and some members still follow it
- * How single members count votes is left to test/unit/core/leader/election.c and the simulator.
+ * The members are one variable, `shown`, so a member in reach knows the last grant. No node counts
+ * anything: the higher term wins. The operator forces a leader only while no other leads. With
+ * PARTED he is wrong, which must give a duplicate.
  * REACH must fail: the block is granted in a third term.
  */
 #include "rules.inc"
@@ -19,31 +17,27 @@
 #define V 4
 #endif
 
-/* version: 16 for each term. `key` names the term, and `by` the node that began it. */
-typedef value { byte version, key, owner; bit by, leader, ended }
+/* version: 16 for each term. `key` names the term. */
+typedef value { byte version, key, owner; bit leader, ended }
 value shown, stale, backup, disk[2], view[2];
 bool up[2], keeps[2], heard[2], agreed[2], told[3], restored;
 bit backup_of;
 byte n_writes;
 
-#define COPY(to, x) to.version = x.version; to.key = x.key; to.owner = x.owner; to.by = x.by; \
+#define COPY(to, x) to.version = x.version; to.key = x.key; to.owner = x.owner; \
 	to.leader = x.leader; to.ended = x.ended
-#define CLEAR(x) x.version = 0; x.key = 0; x.owner = 0; x.by = 0; x.leader = 0; x.ended = 0
+#define CLEAR(x) x.version = 0; x.key = 0; x.owner = 0; x.leader = 0; x.ended = 0
 #define term(x) (x.version / 16)
 #define mine view[w]
 #ifdef PARTED
-#define is_lost true
-#define is_followed true
+#define other_is_off true
 #else
-#define is_lost (!up[shown.leader])
-#define is_followed (mine.key == shown.key || \
-	GUARD(follow_later_term, term(mine) > term(shown)) && \
-	(mine.by == shown.leader || is_lost))
+#define other_is_off (!up[1 - w])
 #endif
+#define is_followed (mine.key == shown.key || GUARD(follow_later_term, term(mine) > term(shown)))
 #define may_write (up[w] && n_writes < V)
 #define may_apply (may_write && keeps[w] && heard[w] && GUARD(term_open, !mine.ended))
 #define is_newer(x) (term(x) > term(mine) || x.key == mine.key && x.version > mine.version)
-#define has_rival (shown.key != mine.key && term(shown) >= term(mine))
 #define knows_no_more (term(shown) < term(mine) || \
 	GUARD(rival_is_no_witness, shown.key == mine.key) && !is_newer(shown))
 
@@ -51,7 +45,7 @@ inline store_next() { n_writes++; mine.version++; COPY(disk[w], mine) }
 inline grant(c) { assert(!told[3 - c]); mine.owner = c; store_next() }
 inline begin_term() {
 	mine.version = 16 * (term(mine) + 1); mine.key = n_writes + 2;
-	mine.by = w; mine.leader = w; mine.ended = false;
+	mine.leader = w; mine.ended = false;
 	keeps[w] = true; heard[w] = true; agreed[w] = false; store_next()
 }
 inline publish() {
@@ -74,17 +68,13 @@ proctype node(bit w) {
 	:: d_step { (up[w] && is_newer(shown)) -> receive(shown) }
 	:: d_step { (up[w] && is_newer(stale)) -> receive(stale) }
 	:: d_step { (up[w] && GUARD(witness_knows_no_more, knows_no_more)) -> heard[w] = true }
-	:: d_step { (up[w] && has_rival && GUARD(outvoted_leader_waits, false)) ->
-		heard[w] = true } /* the timer does not end the wait among a rival's members */
-#ifdef UNHEARD
-	:: d_step { up[w] -> heard[w] = true }
-#endif
+	:: d_step { (up[w] && GUARD(lone_leader_waits, false)) -> heard[w] = true }
 	:: d_step { (may_write && mine.version && mine.leader == w && !keeps[w] &&
 		(mine.ended && GUARD(successor_in_time, agreed[w]) ||
 		GUARD(resume_witnessed, heard[w]))) ->
-		begin_term() } /* resume_keeping */
-	:: d_step { (may_write && GUARD(take_if_lost, is_lost) && !keeps[w] &&
-		mine.key == shown.key && !is_newer(shown)) -> begin_term(); publish() }
+		begin_term() } /* resume_leading */
+	:: d_step { (may_write && other_is_off && mine.version &&
+		GUARD(force_asks_first, knows_no_more)) -> begin_term(); publish() }
 	:: d_step { up[w] -> up[w] = false; keeps[w] = false; heard[w] = false;
 		agreed[w] = false; CLEAR(mine) }
 	:: d_step { !up[w] -> up[w] = true; COPY(mine, disk[w]); /* election_start */

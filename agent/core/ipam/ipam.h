@@ -326,7 +326,7 @@ enum session_state { SESSION_NONE, SESSION_ATTACHED, SESSION_DENIED, SESSION_LEF
 struct session {
 	enum session_state state;
 	uint64_t seq;     /* of our last command; it never falls */
-	uint64_t version; /* the ledger that last changed our blocks; older ones are ignored */
+	uint64_t version; /* of our last change in the ledger; older ones are ignored */
 	/* our blocks come from the last process or from a ledger, not only from disk */
 	bool is_current;
 	bool store_read; /* the shared store has confirmed them, or need not */

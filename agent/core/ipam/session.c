@@ -3,7 +3,7 @@
  * Decides which blocks are ours (protocol.md 3.4). test/model/ledger.pml proves these rules:
  *
  * - We start with the blocks on our disk.
- * - We ignore a ledger that is older than the last change of that list.
+ * - We ignore a ledger that is older than the last change of our row or our blocks.
  * - We drop a block as soon as a ledger does not give it to us, and isolate its pods.
  * - We add a block only if the ledger also shows our last command. In an earlier version a RELEASE
  *   may still be on its way.
@@ -172,6 +172,10 @@ void session_view_changed(struct ipam_ctx *ctx)
 
 	if (!session_has_ledger(ctx) || session->state == SESSION_LEFT)
 		return;
+	if (row && row->changed > session->version) {
+		session->version = row->changed;
+		ctx->durable.changed = true;
+	}
 	if (drop_lost_blocks(ctx, ctx->view)) {
 		session->is_current = true;
 		log_isolated_pod(ctx);

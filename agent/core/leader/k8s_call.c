@@ -17,6 +17,23 @@ struct store_call *k8s_call_open(struct leader_ctx *ctx, struct open_call *open,
 	return call;
 }
 
+/* Reads may work while all writes fail. Only a new revision shows that some node can write. */
+static void track_refusal(const struct leader_ctx *ctx, struct open_call *open,
+			  const struct call_answer *answer)
+{
+	bool writes = open->type == CALL_WRITE_LEDGER || open->type == CALL_WRITE_LEASE;
+
+	if (answer->result == CALL_DONE) {
+		if (writes || !revision_eq(&open->seen, &answer->revision))
+			open->refusal[0] = '\0';
+		open->seen = answer->revision;
+	} else if (writes && answer->result == CALL_FAILED &&
+		   strcmp(open->refusal, answer->text) != 0) {
+		text_line(open->refusal, "%s", answer->text);
+		out_log(ctx->out, TRACE_WARN, "%s -> the write has failed", answer->text);
+	}
+}
+
 const struct call_answer *k8s_call_close(const struct leader_ctx *ctx, struct open_call *open,
 					 const struct call_answer *answer)
 {
@@ -30,6 +47,8 @@ const struct call_answer *k8s_call_close(const struct leader_ctx *ctx, struct op
 	else if (!answer || !GUARD(call_is_open, answer->id == open->id))
 		return NULL;
 	open->id = 0;
-	text_line(open->trouble, "%s", answer->result == CALL_FAILED ? answer->text : "");
+	track_refusal(ctx, open, answer);
+	text_line(open->trouble, "%s",
+		  answer->result == CALL_FAILED ? answer->text : open->refusal);
 	return answer;
 }

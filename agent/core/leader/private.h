@@ -66,6 +66,8 @@ struct open_call {
 	enum call_type type;
 	struct instant until;
 	char trouble[TEXT_LEN_MAX + 1]; /* why the last one failed; or empty */
+	struct revision seen;           /* by the last call that succeeded */
+	char refusal[TEXT_LEN_MAX + 1]; /* why a write of that revision failed; or empty */
 };
 
 /* The caller completes the result, which lives in the step's arena. */

@@ -84,7 +84,7 @@ extern const struct verb verb_status;
 extern const struct verb verb_events, verb_ping, verb_test;
 extern const struct verb verb_peers;
 extern const struct verb verb_ipam;
-extern const struct verb verb_range, verb_reload;
+extern const struct verb verb_range, verb_reclaim_after, verb_reload;
 extern const struct verb verb_who;
 extern const struct verb verb_trace;
 extern const struct verb verb_doctor;

@@ -42,6 +42,7 @@ static const struct verb *const verbs[] = {
 	&verb_leader,
 	&verb_leader_move,
 	&verb_range,
+	&verb_reclaim_after,
 	&verb_secret,
 	&verb_rotate_key,
 	&verb_reload,

@@ -61,11 +61,11 @@ const struct verb verb_leave = {
 static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
 					  const Weft__Local__Status *status)
 {
-	bool in_k8s = status->election && status->election->store == LEDGER_IN_KUBERNETES;
+	bool shared = status->election && status->election->store != LEDGER_IN_FILE;
 
 	if (strcmp(name, status->leader) == 0)
 		die(EXIT_FAILED, "%s is the leader, which cannot be forgotten\n  next: %s", name,
-		    in_k8s ? "stop its agent, and wait until 'weftctl leader' names another"
+		    shared ? "stop its agent, and wait until 'weftctl leader' names another"
 			   : "run 'weftctl leader move' there; if it is gone for good, run\n"
 			     "        'weftctl leader move --force' on another node");
 	if (!status->is_leader)

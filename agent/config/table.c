@@ -140,6 +140,29 @@ static int set_node_ref(struct options *o, const char *text, struct err *err)
 			       "at most 64 letters, digits and '-', '_', '.', ':', '/'", err);
 }
 
+static int set_store(struct options *o, const char *text, struct err *err)
+{
+	o->config.etcd = true;
+	return url_list_parse(text, &o->store, err);
+}
+
+static int check_store(const struct options *o, struct err *err)
+{
+	if (o->config.k8s)
+		return err_refuse(
+			err, EINVAL,
+			"--store and --kube: Kubernetes keeps the ledger; remove --store");
+	if (o->store.tls && !o->store_ca[0])
+		return err_refuse(err, EINVAL, "--store with https: name etcd's CA in --store-ca");
+	if (!o->store.tls && (o->store_ca[0] || o->store_cert[0]))
+		return err_refuse(err, EINVAL,
+				  "--store with http uses no certificate: write https");
+	if (!o->store_cert[0] != !o->store_key[0])
+		return err_refuse(err, EINVAL,
+				  "--store-cert and --store-key: set both, or neither");
+	return 0;
+}
+
 static int set_metrics_address(struct options *o, const char *text, struct err *err)
 {
 	struct endpoint *at = &o->metrics;
@@ -414,11 +437,16 @@ static const struct flag all_flags[] = {
 	{ "data-plane", "on|off", FLAG_INVERTED(config.gossip_only),
 	  "'off', for tests: gossip and ledger only, no pods;" NEXT_LINE
 	  "one host can run an agent for each --node-ip (on)" },
+	{ "store", "URLS", set_store, "etcd's members, for 'weftctl leader move store:etcd'" },
+	{ "store-ca", "FILE", FLAG_PATH(store_ca), "the CA of etcd's certificates" },
+	{ "store-cert", "FILE", FLAG_PATH(store_cert), "this node's client certificate for etcd" },
+	{ "store-key", "FILE", FLAG_PATH(store_key),
+	  "its key, which the group weft-etcd may read" },
 	{ "node-ref", "TEXT", set_node_ref, "the platform's name for this node" },
 	{ "kube", "[]", FLAG_SWITCH(config.k8s),
 	  "in Kubernetes: weft-kube brings nodes and ledger" },
 	{ "kube-group", "GID", FLAG_NUMBER(kube_group, 0, INT32_MAX),
-	  "weft-kube's group, which may report them (root's)" },
+	  "weft-kube's group (root's), or weft-etcd's (weft-etcd)" },
 	{ "plain-nodes", "[]", FLAG_SWITCH(config.plain_nodes),
 	  "with --kube: hosts that are no Nodes may join" },
 	{ "reclaim", "MODE", FLAG_EITHER(config.reclaim_manual, "orchestrator", "manual"),
@@ -506,6 +534,8 @@ static int check_whole(struct options *o, const char *hostname, bool has_rule, s
 			err, EINVAL,
 			"--init and --kube: with --kube a Lease chooses the founder; remove "
 			"--init");
+	if (o->config.etcd && check_store(o, err) < 0)
+		return -EINVAL;
 	if (o->auth_none && o->secret_file[0])
 		return err_refuse(
 			err, EINVAL,

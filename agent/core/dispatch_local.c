@@ -2,6 +2,17 @@
 /* Hands each request of a local client to the module that answers it. core.c calls it. */
 #include "core/private.h"
 
+static void dispatch_update(struct core *core, const struct request *request)
+{
+	k8s_update(&core->node, request);
+	policy_store_update(&core->policy, request->k8s);
+	labels_update(&core->policy, request->k8s);
+	token_review_update(&core->leader, request->k8s);
+	node_gc_update(&core->leader, request->k8s);
+	core->member.dial.changed = true;
+	report_k8s_answer(&core->status, request->client);
+}
+
 void requests_dispatch(struct core *core, const struct request *request)
 {
 	switch (request->type) {
@@ -31,6 +42,9 @@ void requests_dispatch(struct core *core, const struct request *request)
 	case REQUEST_RANGE:
 		range_request(&core->ipam, request->client, request->range);
 		break;
+	case REQUEST_RECLAIM_AFTER:
+		node_gc_set_age(&core->leader, request->client, request->reclaim_after_s);
+		break;
 	case REQUEST_LEAVE:
 		session_leave(&core->ipam, request->client);
 		break;
@@ -44,13 +58,7 @@ void requests_dispatch(struct core *core, const struct request *request)
 		report_ready(&core->status, request->client);
 		break;
 	case REQUEST_K8S:
-		k8s_update(&core->node, request);
-		policy_store_update(&core->policy, request->k8s);
-		labels_update(&core->policy, request->k8s);
-		token_review_update(&core->leader, request->k8s);
-		node_gc_update(&core->leader, request->k8s);
-		core->member.dial.changed = true;
-		report_k8s_answer(&core->status, request->client);
+		dispatch_update(core, request);
 		break;
 	case REQUEST_LOAD:
 		enforce_load(&core->policy, request);

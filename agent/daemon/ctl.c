@@ -7,6 +7,7 @@
 #include "daemon/daemon.h"
 
 #include <errno.h>
+#include <grp.h>
 #include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,6 +22,7 @@
 #include "core/api/query_result.h"
 #include "io/netlink/netlink.h"
 #include "io/ruleset/ruleset.h"
+#include "weft/paths.h"
 #include "wire/ctl/ctl.h"
 
 AGENT_PART(ctl, agent_ctl);
@@ -316,7 +318,7 @@ static void ask_core(struct agent *agent, struct agent_client *client)
 static enum local_socket socket_role(const struct agent_listener *listener)
 {
 	if (listener->type == LISTENER_KUBE)
-		return LOCAL_SOCKET_KUBE;
+		return listener->agent->config.etcd ? LOCAL_SOCKET_ETCD : LOCAL_SOCKET_KUBE;
 	return listener->agent->config.k8s ? LOCAL_SOCKET_ROOT_IN_KUBE : LOCAL_SOCKET_ROOT;
 }
 
@@ -488,10 +490,29 @@ static int open_socket(struct agent *agent, enum listener_type type, const char 
 		       uint32_t group, struct err *err)
 {
 	char path[FILES_PATH_MAX + FILES_NAME_MAX];
+	struct local_address place = { .path = path,
+				       .group = group,
+				       .foreign_group = agent->config.etcd };
 
 	snprintf(path, sizeof(path), "%s/%s", agent->claim.run.path, name);
-	return open_listener(agent, type, &(struct local_address){ .path = path, .group = group },
-			     err);
+	return open_listener(agent, type, &place, err);
+}
+
+static int open_etcd_socket(struct agent *agent, struct err *err)
+{
+	uint32_t gid = agent->options->kube_group;
+	const struct group *group = gid ? NULL : getgrnam("weft-etcd");
+	int result;
+
+	if (!gid && !group)
+		return err_refuse(
+			err, ENOENT,
+			"--store needs the user and group weft-etcd: run 'systemd-sysusers'");
+	result = directory_allow_entry(&agent->claim.run, err);
+	if (result < 0)
+		return result;
+	return open_socket(agent, LISTENER_KUBE, WEFT_ETCD_SOCKET_NAME, group ? group->gr_gid : gid,
+			   err);
 }
 
 /* Pods work without the probes, so a port in use must not stop the agent. In Kubernetes, however,
@@ -529,6 +550,8 @@ int agent_local_open(struct agent *agent, struct err *err)
 		result = directory_allow_entry(&agent->claim.run, err);
 	if (result == 0 && agent->config.k8s)
 		result = open_socket(agent, LISTENER_KUBE, "kube.sock", options->kube_group, err);
+	if (result == 0 && agent->config.etcd)
+		result = open_etcd_socket(agent, err);
 	if (result == 0 && options->metrics.ip_len)
 		result = open_http(agent, err);
 	return result;

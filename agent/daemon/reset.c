@@ -36,8 +36,9 @@ enum { WATCH_S = 2 };
 static const char *const state_files[] = { "identity",      "node.log", "leader.log",
 					   "policy.log",    "cache",    "kube-secret",
 					   "ledger-backup", "adopting", "adopted" };
-static const char *const run_files[] = { "weft.sock", "kube.sock", "pods.log",
-					 "wg.log",    "boot",      WEFT_FAST_SOCKET_NAME };
+static const char *const run_files[] = { "weft.sock",          "kube.sock", WEFT_ETCD_SOCKET_NAME,
+					 "pods.log",           "wg.log",    "boot",
+					 WEFT_FAST_SOCKET_NAME };
 
 struct reset {
 	const struct options *options;

@@ -220,6 +220,9 @@ static void check_leader(struct doctor_ctx *ctx)
 	if (election->store == LEDGER_IN_KUBERNETES) {
 		finding.advice = "another node takes over as soon as it reaches the API server";
 		finding.command = "kubectl -n weft get lease,pods -o wide";
+	} else if (election->store == LEDGER_IN_ETCD) {
+		finding.advice = "another node takes over as soon as it reaches etcd";
+		finding.command = "etcdctl endpoint health --cluster";
 	} else {
 		finding.advice = "if it is gone for good, run 'weftctl leader move --force' here";
 		finding.command = "systemctl restart weftd";

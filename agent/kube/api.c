@@ -129,6 +129,8 @@ static void explain_failure(struct api_call *call, CURLcode result, char *ret, s
 	long os_errno = 0;
 
 	curl_easy_getinfo(call->easy, CURLINFO_OS_ERRNO, &os_errno);
+	/* With TLS 1.3, a server rejects a client's certificate only after the handshake. */
+	ssl |= result == CURLE_RECV_ERROR && os_errno == 0 && !call->api->context->token_file;
 	if (ssl && *call->error)
 		snprintf(ret, size, "%s", call->error);
 	else if (os_errno != 0)
@@ -257,7 +259,7 @@ static void set_connection(struct api_call *call, const struct request *request)
 {
 	SET(call, CURLOPT_NOSIGNAL, 1L);
 	SET(call, CURLOPT_QUICK_EXIT, 1L); /* never wait for a resolver's thread */
-	SET(call, CURLOPT_PROTOCOLS_STR, "https");
+	SET(call, CURLOPT_PROTOCOLS_STR, call->api->context->token_file ? "https" : "http,https");
 	SET(call, CURLOPT_FOLLOWLOCATION, 0L);
 	SET(call, CURLOPT_PROXY, ""); /* Ignore a proxy in the environment. */
 	SET(call, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
@@ -265,6 +267,8 @@ static void set_connection(struct api_call *call, const struct request *request)
 	SET(call, CURLOPT_SSL_VERIFYPEER, 1L);
 	SET(call, CURLOPT_SSL_VERIFYHOST, 2L);
 	SET(call, CURLOPT_CAINFO, call->api->context->ca_file);
+	SET(call, CURLOPT_SSLCERT, call->api->context->cert_file);
+	SET(call, CURLOPT_SSLKEY, call->api->context->key_file);
 	SET(call, CURLOPT_CAPATH, NULL); /* Do not trust the system's CAs. */
 	/* Read the CA file each time, not once a day. GnuTLS has no such cache. */
 	(void)curl_easy_setopt(call->easy, CURLOPT_CA_CACHE_TIMEOUT, 0L);
@@ -281,7 +285,8 @@ static void set_request(struct api_call *call, const struct request *request)
 	SCOPED_ARENA(arena); /* libcurl copies these strings. */
 
 	SET(call, CURLOPT_URL,
-	    arena_printf(&arena, "%s%s", call->api->context->url, request->path));
+	    arena_printf(&arena, "%s%s", request->url ? request->url : call->api->context->url,
+			 request->path));
 	if (request->body) {
 		add_header(call, arena_printf(&arena, "Content-Type: %s", request->type));
 		add_header(call, "Expect:"); /* no round trip before a long body */
@@ -311,7 +316,8 @@ void api_start(struct api *api, size_t slot, const struct request *request)
 	struct err err = { 0 };
 
 	assert(!call->running);
-	if (api_read_token(api->context->token_file, header + skip, TOKEN_MAX - skip, &err) < 0) {
+	if (api->context->token_file &&
+	    api_read_token(api->context->token_file, header + skip, TOKEN_MAX - skip, &err) < 0) {
 		struct reply reply = { .end = REPLY_NO_TOKEN };
 
 		snprintf(reply.text, sizeof(reply.text), "%.*s", KUBE_TEXT_MAX, err.text);
@@ -319,7 +325,8 @@ void api_start(struct api *api, size_t slot, const struct request *request)
 		return;
 	}
 	*call = (struct api_call){ .api = api, .slot = slot };
-	add_header(call, header);
+	if (api->context->token_file)
+		add_header(call, header);
 	explicit_bzero(header, sizeof(header));
 	call->stream = request->stream;
 	call->max = request->answer_max;

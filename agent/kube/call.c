@@ -9,10 +9,7 @@
 
 #define TYPE(name) WEFT__LOCAL__CALL__TYPE__##name
 
-enum {
-	REQUEST_MS = 4500, /* below the agent's 5 s, so that the agent learns the reason */
-	GZIP = MAX_WBITS + 16,
-};
+enum { GZIP = MAX_WBITS + 16 };
 
 static const char *const purposes[] = {
 	[TYPE(READ_HEAD)] = "read the ConfigMap " KUBE_LEDGER,
@@ -27,9 +24,16 @@ bool call_is_of_lease(Weft__Local__Call__Type type)
 	return type == TYPE(READ_LEASE) || type == TYPE(WRITE_LEASE);
 }
 
-static bool call_writes(const struct kube_call *call)
+bool call_writes(const struct kube_call *call)
 {
 	return call->type == TYPE(WRITE_LEDGER) || call->type == TYPE(WRITE_LEASE);
+}
+
+/* Do not write a value that is too large to be read back. */
+bool call_is_valid(const Weft__Local__Call *call)
+{
+	return call->type >= TYPE(READ_HEAD) && call->type <= TYPE(WRITE_LEASE) &&
+	       call->value.len <= WEFT_LEDGER_MAX;
 }
 
 static const char *object_name(const struct kube_call *call)
@@ -39,7 +43,7 @@ static const char *object_name(const struct kube_call *call)
 
 /* ---- gzip; zlib fails only without memory */
 
-static struct bytes compress_value(ProtobufCBinaryData value, struct arena *arena)
+struct bytes call_compress_value(ProtobufCBinaryData value, struct arena *arena)
 {
 	z_stream z = { .next_in = value.data, .avail_in = (uInt)value.len };
 	uint8_t *data;
@@ -54,8 +58,7 @@ static struct bytes compress_value(ProtobufCBinaryData value, struct arena *aren
 	return (struct bytes){ data, z.total_out };
 }
 
-/* Returns an empty value if the data is damaged or too long. */
-static ProtobufCBinaryData expand_value(struct bytes stored, struct arena *arena)
+ProtobufCBinaryData call_expand_value(struct bytes stored, struct arena *arena)
 {
 	ProtobufCBinaryData value = { .data = arena_alloc(arena, WEFT_LEDGER_MAX) };
 	z_stream z = { .next_in = stored.data,
@@ -81,7 +84,7 @@ static const char *encode_object(struct kube_call *call, const Weft__Local__Call
 	struct tm utc;
 
 	if (call->type == TYPE(WRITE_LEDGER)) {
-		struct bytes value = compress_value(from->value, arena);
+		struct bytes value = call_compress_value(from->value, arena);
 
 		call->stored_bytes = (uint32_t)value.len;
 		return kube_ledger_encode(context->namespace, from->replaces, from->head, value,
@@ -97,9 +100,7 @@ bool call_request(struct kube_call *call, const Weft__Local__Call *from,
 		  const struct context *context, struct timespec wall, struct arena *arena,
 		  struct request *ret)
 {
-	/* Do not write a value that is too large to be read back. */
-	if (from->type < TYPE(READ_HEAD) || from->type > TYPE(WRITE_LEASE) ||
-	    from->value.len > WEFT_LEDGER_MAX)
+	if (!call_is_valid(from))
 		return false;
 	*call = (struct kube_call){ .id = from->id, .type = from->type };
 	*ret = (struct request){
@@ -111,7 +112,7 @@ bool call_request(struct kube_call *call, const Weft__Local__Call *from,
 				     context->namespace),
 		.metadata_only = call_writes(call) || call->type == TYPE(READ_HEAD),
 		.answer_max = KUBE_ANSWER_MAX,
-		.limit_ms = REQUEST_MS,
+		.limit_ms = CALL_REQUEST_MS,
 	};
 	if (call_writes(call)) {
 		/* A PUT without a resourceVersion would replace any value. */
@@ -161,7 +162,7 @@ Weft__Local__Called *call_ended(const struct kube_call *call, const struct reply
 		to->head = stored->head;
 		to->holder = stored->holder;
 		if (call->type == TYPE(READ_LEDGER))
-			to->value = expand_value(stored->value, arena);
+			to->value = call_expand_value(stored->value, arena);
 	}
 	failure->text[failure->fact_len] = '\0'; /* The agent adds its own decision. */
 	return to;
@@ -272,7 +273,7 @@ bool audit_request(struct audit *audit, struct instant now, const struct context
 		.body = kube_ledger_encode(context->namespace, "", "", bytes_of("audit"), arena),
 		.type = "application/json",
 		.answer_max = KUBE_ANSWER_MAX,
-		.limit_ms = REQUEST_MS,
+		.limit_ms = CALL_REQUEST_MS,
 	};
 	return true;
 }

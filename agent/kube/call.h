@@ -11,6 +11,8 @@
 #include "kube/request.h"
 #include "proto/local.pb-c.h"
 
+enum { CALL_REQUEST_MS = 4500 }; /* below the agent's 5 s, so that the agent learns the reason */
+
 struct kube_call {
 	uint64_t id;
 	Weft__Local__Call__Type type;
@@ -18,6 +20,11 @@ struct kube_call {
 };
 
 bool call_is_of_lease(Weft__Local__Call__Type type);
+bool call_is_valid(const Weft__Local__Call *call);
+bool call_writes(const struct kube_call *call);
+struct bytes call_compress_value(ProtobufCBinaryData value, struct arena *arena);
+/* Returns an empty value if the data is damaged or too long. */
+ProtobufCBinaryData call_expand_value(struct bytes stored, struct arena *arena);
 /* Builds the request in the arena. Returns false for an invalid call, which gets no answer. */
 bool call_request(struct kube_call *call, const Weft__Local__Call *from,
 		  const struct context *context, struct timespec wall, struct arena *arena,

@@ -101,13 +101,14 @@ static void answer_came(struct push *push, const Weft__Local__Answer *answer)
 		return;
 	}
 	if (set_state(push, PUSH_ANSWERS))
-		log_line(push->log, LOG_INFO,
-			 "the agent of node %s answers, %s%s%s -> sending nodes", push->agent.name,
+		log_line(push->log, LOG_INFO, "the agent of node %s answers, %s%s%s -> %s",
+			 push->agent.name,
 			 push->agent.has_cluster ? "in cluster " : "in no cluster yet",
 			 push->agent.has_cluster ? text_uuid(TEXT_BUF(UUID), push->agent.cluster)
 						 : "",
-			 push->agent.ready ? "" : ", not ready yet");
-	for (size_t i = 0; i < answer->kube->n_questions; i++)
+			 push->agent.ready ? "" : ", not ready yet",
+			 push->calls_only ? "serving its calls" : "sending nodes");
+	for (size_t i = 0; !push->calls_only && i < answer->kube->n_questions; i++)
 		push->owner->question(push->arg, answer->kube->questions[i]);
 	if (push->wait_fd < 0)
 		wait_for_call(push);

@@ -34,6 +34,7 @@ struct push {
 		PUSH_REFUSED /* it refused, or its answer cannot be read */
 	} state;
 	struct agent_info agent; /* its last answer */
+	bool calls_only;         /* this is weft-etcd */
 };
 
 struct push_input {

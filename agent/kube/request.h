@@ -19,6 +19,7 @@ struct request {
 	int64_t limit_ms;        /* for the whole request */
 	bool metadata_only;      /* ask only for the object's metadata */
 	bool stream;             /* pieces are handed on as they come */
+	const char *url;         /* of the server; NULL: the context's */
 };
 
 enum reply_end {
@@ -64,6 +65,7 @@ struct context {
 	const char *namespace, *node; /* Weft's namespace, and the name of this node */
 	struct prng *prng;
 	struct log *log;
+	const char *cert_file, *key_file; /* weft-etcd has no token, and may have these */
 };
 
 /* Returns true if the API server itself has refused, for this reason and about the object of this

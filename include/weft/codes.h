@@ -265,7 +265,8 @@ CODE_NAMES(leader_state_name, LEADER_STATE_LIST)
 
 #define LEDGER_STORE_LIST(X) \
 	X(LEDGER_IN_FILE, "file") \
-	X(LEDGER_IN_KUBERNETES, "kubernetes")
+	X(LEDGER_IN_KUBERNETES, "kubernetes") \
+	X(LEDGER_IN_ETCD, "etcd")
 enum ledger_store { LEDGER_STORE_LIST(CODE_ENUM) };
 CODE_NAMES(ledger_store_name, LEDGER_STORE_LIST)
 
@@ -285,7 +286,8 @@ CODE_NAMES(block_state_name, BLOCK_STATE_LIST)
 	X(EVIDENCE_RELEASED, "released") \
 	X(EVIDENCE_LEFT, "left") \
 	X(EVIDENCE_FORGOTTEN, "forgotten") \
-	X(EVIDENCE_NODE_GONE, "node-deleted")
+	X(EVIDENCE_NODE_GONE, "node-deleted") \
+	X(EVIDENCE_AGED, "node-down")
 enum evidence { EVIDENCE_LIST(CODE_ENUM) EVIDENCE_COUNT };
 CODE_NAMES(evidence_name, EVIDENCE_LIST)
 

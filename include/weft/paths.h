@@ -18,3 +18,7 @@
 /* weft-fast's own (0600), with --fast-path=ebpf only */
 #define WEFT_FAST_SOCKET_NAME "fast.sock"
 #define WEFT_FAST_SOCKET_PATH "/run/weft/" WEFT_FAST_SOCKET_NAME
+
+/* weft-etcd's own, with --store only: it carries nothing but the calls to the store */
+#define WEFT_ETCD_SOCKET_NAME "etcd.sock"
+#define WEFT_ETCD_SOCKET_PATH "/run/weft/" WEFT_ETCD_SOCKET_NAME

@@ -100,6 +100,7 @@ enum request_type {
 	REQUEST_GC,
 	REQUEST_STATUS,
 	REQUEST_RANGE,
+	REQUEST_RECLAIM_AFTER,
 	REQUEST_LEAVE,
 	REQUEST_LEADER,
 	REQUEST_FORGET,
@@ -241,6 +242,7 @@ struct request {
 	bool force;             /* ROTATE: also if some peers cannot follow */
 	uint8_t random[32];     /* ROTATE: secret, and drawn for this request */
 	struct prefix range;
+	uint32_t reclaim_after_s;
 	struct uuid cluster;                   /* ADOPT; not zero */
 	const struct gc_request *gc;           /* borrowed for the step */
 	const struct reclaim *forget;          /* borrowed for the step */

@@ -191,6 +191,7 @@ struct member_body {
 	struct mac nic;          /* it wants direct routes to this MAC; zero: none */
 	bool ipv6;               /* it serves the ledger's IPv6 prefix */
 	bool answers_probes;
+	bool reads_etcd; /* etcd has answered this process */
 	struct member_wg wg;
 	struct facts facts;
 	size_t n_faults;
@@ -313,6 +314,8 @@ struct ledger_config {
 	uint8_t block_len;
 	uint8_t ula48[6];    /* see ledger_prefix6() */
 	uint32_t max_blocks; /* that ACQUIRE gives one node: see ledger_max_blocks() */
+	/* with etcd: a node that is down so long is forgotten; 0: never */
+	uint32_t reclaim_after_s;
 	uint32_t n_banned;
 	const struct uid *banned; /* belongs to the ledger or arena that holds the config */
 	uint64_t changed;
@@ -390,11 +393,12 @@ enum command_op {
 	COMMAND_RELEASE,
 	COMMAND_LEAVE,
 	COMMAND_EXPIRE,
-	COMMAND_LEADER,  /* on the wire only a question: can you become the leader? */
-	COMMAND_RANGE,   /* never on the wire */
-	COMMAND_LIMIT,   /* the same */
-	COMMAND_RECLAIM, /* the same */
-	COMMAND_PREFIX,  /* the same */
+	COMMAND_LEADER,        /* on the wire only a question: can you become the leader? */
+	COMMAND_RANGE,         /* never on the wire */
+	COMMAND_LIMIT,         /* the same */
+	COMMAND_RECLAIM_AFTER, /* the same */
+	COMMAND_RECLAIM,       /* the same */
+	COMMAND_PREFIX,        /* the same */
 };
 
 struct attach {
@@ -452,6 +456,7 @@ struct command {
 		struct prefix range;
 		struct prefix48 prefix6;
 		uint32_t max_blocks;
+		uint32_t reclaim_after_s;
 		struct term_change term;
 		struct reclaim reclaim;
 		struct block_list blocks; /* RELEASE, EXPIRE */

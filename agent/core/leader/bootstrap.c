@@ -82,8 +82,8 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 	if (node_in_cluster(ctx->node))
 		return;
 	if (member_is_offered_cluster(ctx->member) && ctx->node->k8s.head.term)
-		text_line(text, "a cluster exists already: waiting for the ledger that the "
-				"ConfigMap weft-ledger names");
+		text_line(text, "a cluster exists already: waiting for the ledger that %s names",
+			  ctx->settings->etcd ? "etcd" : k8s_ledger_name(ctx->node));
 	else if (member_is_offered_cluster(ctx->member))
 		text_line(text,
 			  "a cluster exists already: waiting for its ledger, which %s must "

@@ -191,9 +191,9 @@ void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct co
 	if (catch_up_obstacle(ctx))
 		refuse_command(ctx, conn, command, OUTCOME_BUSY, catch_up_obstacle(ctx));
 	else if (!k8s_store_reserve_room(ctx, command))
-		refuse_command(
-			ctx, conn, command, OUTCOME_BUSY,
-			"the ConfigMap weft-ledger is full: see 'weftctl status' on the leader");
+		refuse_command(ctx, conn, command, OUTCOME_BUSY,
+			       out_text(ctx->out, "%s is full: see 'weftctl status' on the leader",
+					k8s_ledger_name(ctx->node)));
 	else if (k8s_store_defers(ctx, command))
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "the leader waits for nodes with blocks of a lost term");
@@ -222,6 +222,7 @@ void commands_client_gone(struct leader_ctx *ctx, uint32_t client)
 	if (ctx->forget_client != client)
 		return;
 	leader_withdraw(ctx->node->leader, COMMAND_RECLAIM, client);
+	leader_withdraw(ctx->node->leader, COMMAND_RECLAIM_AFTER, client);
 	ctx->forget_client = 0;
 }
 
@@ -242,7 +243,7 @@ void commands_reply(struct leader_ctx *ctx, const struct leader_chosen *chosen)
 		const struct leader_reply *reply = &chosen->replies[i];
 		struct conn *conn = conns_find(ctx->conns, reply->conn);
 
-		if (reply->op == COMMAND_RECLAIM)
+		if (reply->op == COMMAND_RECLAIM || reply->op == COMMAND_RECLAIM_AFTER)
 			answer_operator(ctx, &ctx->forget_client, &reply->reply);
 		else if (reply->op == COMMAND_LEADER)
 			transfer_stored(ctx, &reply->reply);

@@ -38,12 +38,13 @@ const struct call_answer *k8s_call_close(const struct leader_ctx *ctx, struct op
 					 const struct call_answer *answer)
 {
 	static const struct call_answer silence = { .text = "the API server does not answer" };
+	static const struct call_answer etcd_silence = { .text = "weft-etcd does not answer" };
 
 	if (!open->id)
 		return NULL;
 	/* A process that was frozen may get an answer from before the store went back. */
 	if (!GUARD(call_in_time, !instant_reached(ctx->out->now, open->until)))
-		answer = &silence;
+		answer = ctx->settings->etcd ? &etcd_silence : &silence;
 	else if (!answer || !GUARD(call_is_open, answer->id == open->id))
 		return NULL;
 	open->id = 0;

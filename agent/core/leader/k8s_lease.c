@@ -13,7 +13,8 @@ static bool is_reachable(const struct leader_ctx *ctx)
 {
 	size_t dialled = conns_count(ctx->conns, CONN_UP, true);
 
-	return conns_count(ctx->conns, CONN_UP, false) > 0 || dialled >= k8s_nodes(ctx->node) ||
+	return conns_count(ctx->conns, CONN_UP, false) > 0 ||
+	       dialled >= k8s_store_other_nodes(ctx) ||
 	       (dialled > 0 && dialled < CONN_DIALLED_WANTED);
 }
 
@@ -31,9 +32,20 @@ static bool names_us(const struct leader_ctx *ctx)
 	return strcmp(ctx->lease.holder, ctx->settings->name) == 0;
 }
 
+/* A holder without a row may have joined after our version of the ledger. */
+static bool holder_exists(const struct leader_ctx *ctx)
+{
+	const struct peer_row *row;
+
+	if (!ctx->settings->etcd)
+		return k8s_lists(ctx->node, ctx->lease.holder);
+	row = ledger_peer(ctx->view, ctx->lease.holder);
+	return ctx->lease.holder[0] && (!row || row->status != PEER_LEFT);
+}
+
 static int64_t patience_ms(const struct leader_ctx *ctx)
 {
-	if (names_us(ctx) || !GUARD(lease_holder_gone, k8s_lists(ctx->node, ctx->lease.holder)) ||
+	if (names_us(ctx) || !GUARD(lease_holder_gone, holder_exists(ctx)) ||
 	    !GUARD(lease_for_stranded, !k8s_store_is_stranded(ctx)))
 		return 0;
 	return is_poor_leader(ctx) ? LEASE_POOR_TAKE_MS : LEASE_DURATION_MS;
@@ -91,9 +103,10 @@ static void lease_written(struct leader_ctx *ctx, const struct call_answer *answ
 	lease->quiet_since = lease->since;
 	if (lease->taken)
 		out_log(ctx->out, TRACE_INFO, "the leader %s %s -> Lease taken", lease->holder,
-			k8s_store_is_stranded(ctx)            ? "lacks the term of this node"
-			: k8s_lists(ctx->node, lease->holder) ? "does not renew its Lease"
-							      : "has no Node any more");
+			k8s_store_is_stranded(ctx) ? "lacks the term of this node"
+			: holder_exists(ctx)       ? "does not renew its Lease"
+			: ctx->settings->etcd      ? "has left"
+						   : "has no Node any more");
 	lease->held = instant_reached(ctx->out->now, lease->not_before);
 	lease->revision = answer->revision;
 	lease->since = ctx->out->now;

@@ -3,6 +3,7 @@
  * The ledger in the API server (protocol.md 3.2, 3.7). A member reads only its head, to learn whom
  * to follow. The holder of the Lease carries the leader's writes there. It has one way to recover,
  * whatever went wrong: read the value, hear the witnesses, and continue on the newer of the two.
+ * etcd serves the same calls, but has no list of nodes: the ledger's members stand in for it.
  *
  *   FOLLOWING --Lease--> READING --read--> ASKING --heard--> KEEPING
  *       ^                   ^                 |                 |
@@ -39,19 +40,42 @@ static void move_shared(struct leader_ctx *ctx, enum k8s_store_state next)
 /* Kubernetes nodes may have joined a cluster whose ledger is a file. */
 static bool is_in_use(const struct leader_ctx *ctx)
 {
+	if (ctx->settings->etcd)
+		return ctx->node->k8s.has_store;
 	return ctx->node->k8s.has_store && ctx->node->k8s.whole.number &&
 	       (ctx->view->version == 0 || ctx->view->config.shared ||
 		trust_obeys_store(ctx->replica));
 }
 
+/* Only a member of a cluster that has moved to etcd asks for its lease. So no node founds a cluster
+ * there, and a node with a wrong secret cannot take the ledger. */
+static bool uses_lease(const struct leader_ctx *ctx)
+{
+	return ctx->node->k8s.head_read && (!ctx->settings->etcd || ctx->view->config.shared ||
+					    trust_obeys_store(ctx->replica));
+}
+
 /* ---- queries of other modules */
+
+size_t k8s_store_other_nodes(const struct leader_ctx *ctx)
+{
+	return ctx->settings->etcd && ctx->view->n_attached > 0 ? ctx->view->n_attached - 1
+								: k8s_nodes(ctx->node);
+}
 
 bool k8s_store_may_lead(const struct leader_ctx *ctx)
 {
-	return ctx->node->k8s.head_read && ctx->node->k8s.whole.has_self &&
+	return ctx->node->k8s.head_read && (ctx->node->k8s.whole.has_self || ctx->settings->etcd) &&
 	       ctx->node->underlay.have && ctx->keys->ids.n > 0 &&
 	       ctx->session->state != SESSION_LEFT && ctx->node->id_state != ID_DUPLICATE &&
 	       GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
+}
+
+bool k8s_store_is_etcd(const struct leader_ctx *ctx)
+{
+	if (ctx->settings->etcd)
+		return ctx->view->config.shared || trust_obeys_store(ctx->replica);
+	return ctx->view->config.shared && transfer_reads_etcd(ctx, ledger_leader(ctx->view));
 }
 
 bool k8s_store_is_failing(const struct leader_ctx *ctx)
@@ -184,7 +208,7 @@ bool k8s_store_has_forked(const struct leader_ctx *ctx)
 
 int64_t k8s_store_jitter_ms(const struct leader_ctx *ctx)
 {
-	return (int64_t)(k8s_nodes(ctx->node) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
+	return (int64_t)(k8s_store_other_nodes(ctx) / LEASE_WATCHERS) * 2 * LEASE_RENEW_MS;
 }
 
 /* ---- the head */
@@ -201,17 +225,19 @@ static void learn_head(struct leader_ctx *ctx, const struct ledger_head *head)
 	}
 	if (!k8s_store_is_behind(ctx))
 		shared->behind_since = ctx->out->now;
+	if (ctx->settings->etcd && !ctx->node->k8s.head_read)
+		gossip_self_changed(ctx->member);
 	ctx->node->k8s.head = *head;
 	ctx->node->k8s.head_read = true;
 	if (!MUTANT(store_names_nobody))
 		ctx->trust->store_pk = head->term_pk;
 	if (k8s_is_another(ctx->node) && !was_another)
 		out_log(ctx->out, TRACE_ERR,
-			"the ConfigMap weft-ledger belongs to another cluster, kept by "
+			"%s belongs to another cluster, kept by "
 			"%s, than this node is in -> no new pods here; keep one of the "
 			"two and remove the other: run 'weftd --reset' on its nodes, and "
-			"delete the ConfigMap if it belongs to that one",
-			head->node);
+			"delete the stored ledger if it belongs to that one",
+			k8s_ledger_name(ctx->node), head->node);
 }
 
 static uint64_t highest_claim(const struct leader_ctx *ctx)
@@ -234,9 +260,11 @@ static int64_t retry_ms(const struct shared *shared)
 static int64_t head_pause_ms(const struct leader_ctx *ctx)
 {
 	const struct shared *shared = &ctx->shared;
-	int64_t factor = 1 + (int64_t)k8s_nodes(ctx->node) / K8S_STORE_HEAD_NODES;
+	int64_t factor = 1 + (int64_t)k8s_store_other_nodes(ctx) / K8S_STORE_HEAD_NODES;
 	uint64_t claim = highest_claim(ctx);
 
+	if (ctx->settings->etcd && shared->call.trouble[0])
+		return retry_ms(shared) * factor;
 	if (claim > ctx->node->k8s.head.term && claim != shared->claimed)
 		return K8S_STORE_RETRY_MS;
 	if (claim > ctx->node->k8s.head.term || ctx->view->version == 0 ||
@@ -338,8 +366,8 @@ static void begin_term_on(struct leader_ctx *ctx, const struct ledger *base)
 	if (base->version < ctx->view->version)
 		out_log(ctx->out, TRACE_ERR,
 			"the cluster has continued without this node's ledger version %llu -> "
-			"using the ConfigMap weft-ledger",
-			(unsigned long long)ctx->view->version);
+			"using %s",
+			(unsigned long long)ctx->view->version, k8s_ledger_name(ctx->node));
 	else if (base->version < ctx->terms.proven)
 		out_log(ctx->out, TRACE_ERR,
 			"no node has ledger version %llu any more -> continuing from "
@@ -348,9 +376,9 @@ static void begin_term_on(struct leader_ctx *ctx, const struct ledger *base)
 			(unsigned long long)ctx->terms.proven, (unsigned long long)base->version);
 	else if (base != stored && !base->config.ended)
 		out_log(ctx->out, TRACE_ERR,
-			"the ConfigMap weft-ledger was %s -> restoring version %llu, the "
+			"%s was %s -> restoring version %llu, the "
 			"newest that the nodes show",
-			stored->version ? "rolled back" : "deleted",
+			k8s_ledger_name(ctx->node), stored->version ? "rolled back" : "deleted",
 			(unsigned long long)base->version);
 	election_begin(ctx, base, 0);
 }
@@ -378,16 +406,17 @@ static bool start_leading(struct leader_ctx *ctx)
 		return false;
 	if (k8s_store_hears_of_term_after(ctx, base->config.term)) {
 		out_log(ctx->out, TRACE_ERR,
-			"a neighbour claims a term that the ConfigMap weft-ledger lacks, and no "
+			"a neighbour claims a term that %s lacks, and no "
 			"node has restored it -> continuing without it; new blocks in %d s",
-			K8S_STORE_HOLDS_MS / 1000);
+			k8s_ledger_name(ctx->node), K8S_STORE_HOLDS_MS / 1000);
 		ctx->shared.grants_at = instant_add_ms(ctx->out->now, K8S_STORE_HOLDS_MS);
 	}
 	/* We stay in our term if we can, because a new one costs each node a full copy. */
 	if (leader_is_active(ctx->node->leader) &&
 	    GUARD(resume_unchanged, head_describes(&ctx->node->k8s.head, ctx->view)))
 		out_event(ctx->out, TRACE_INFO,
-			  "the API server has the newest ledger -> accepting commands again");
+			  "%s has the newest ledger -> accepting commands again",
+			  ctx->settings->etcd ? "etcd" : "the API server");
 	else
 		begin_term_on(ctx, base);
 	return true;
@@ -472,7 +501,7 @@ static void ledger_answered(struct leader_ctx *ctx, const struct call_answer *an
 	} else if (!GUARD(changed_is_not_stored, answer->result != CALL_CHANGED) ||
 		   (type == CALL_READ_HEAD &&
 		    !GUARD(head_unchanged, revision_eq(&answer->revision, &shared->revision)))) {
-		doubt_store(ctx, "the ConfigMap weft-ledger has changed");
+		doubt_store(ctx, out_text(ctx->out, "%s has changed", k8s_ledger_name(ctx->node)));
 	} else {
 		shared->n_tries = 0;
 		if (type == CALL_WRITE_LEDGER)
@@ -494,6 +523,8 @@ void k8s_store_answered(struct leader_ctx *ctx, const struct call_answer *answer
 			doubt_store(ctx, ended->text);
 		}
 	}
+	if ((ended = k8s_call_close(ctx, &shared->check, answer)))
+		transfer_etcd_answered(ctx, ended);
 	if ((ended = k8s_call_close(ctx, &shared->call, answer)))
 		ledger_answered(ctx, ended);
 }
@@ -533,7 +564,7 @@ void k8s_store_run(struct leader_ctx *ctx)
 		return;
 	}
 	k8s_store_answered(ctx, NULL);
-	if (ctx->node->k8s.head_read)
+	if (uses_lease(ctx))
 		lease_run(ctx);
 	follow_lease(ctx);
 	if (shared->state == K8S_STORE_ASKING && start_leading(ctx)) {
@@ -545,7 +576,7 @@ void k8s_store_run(struct leader_ctx *ctx)
 		move_shared(ctx, K8S_STORE_READING);
 	else if (shared->state != K8S_STORE_LEADING && leader_unshared(ctx->node->leader))
 		leader_suspend(ctx->node->leader, ctx->out);
-	if (shared->call.id)
+	if (shared->call.id || shared->check.id)
 		return;
 	if (leader_unshared(ctx->node->leader)) {
 		write_value(ctx, leader_unshared(ctx->node->leader));
@@ -564,8 +595,10 @@ struct instant k8s_store_deadline(const struct leader_ctx *ctx)
 
 	if (!is_in_use(ctx))
 		return instant_never();
+	if (shared->check.id)
+		return shared->check.until;
 	return instant_min(shared->call.id ? shared->call.until : next_read_at(ctx),
-			   ctx->node->k8s.head_read ? lease_deadline(ctx) : instant_never());
+			   uses_lease(ctx) ? lease_deadline(ctx) : instant_never());
 }
 
 const char *k8s_store_warning(struct leader_ctx *ctx)
@@ -578,24 +611,33 @@ const char *k8s_store_warning(struct leader_ctx *ctx)
 		return NULL;
 	if (shared->unfit[0])
 		return out_text(ctx->out,
-				"the ConfigMap weft-ledger cannot be used here: %s (if it is "
+				"%s cannot be used here: %s (if it is "
 				"damaged, delete it: running nodes restore it)",
-				shared->unfit);
+				k8s_ledger_name(ctx->node), shared->unfit);
+	if (trouble[0] && ctx->settings->etcd)
+		return trouble; /* it names etcd, and may need the whole line */
 	if (trouble[0])
 		return out_text(ctx->out,
 				"the ledger's store fails, so new blocks may wait; owned blocks "
 				"keep serving: %s",
 				trouble);
-	if (ctx->node->k8s.head_read && ctx->node->k8s.head.term == 0 && ctx->view->version == 0 &&
+	if (uses_lease(ctx) && ctx->node->k8s.head.term == 0 && ctx->view->version == 0 &&
 	    node_in_cluster(ctx->node))
-		return "the ConfigMap weft-ledger is gone, and no connected node has the "
-		       "ledger: start the node that kept it last, or restore the "
-		       "ConfigMap; else follow the steps in reset.yaml";
+		return out_text(ctx->out,
+				"%s is gone, and no connected node has the ledger: start the "
+				"node that kept it last, or restore %s",
+				k8s_ledger_name(ctx->node),
+				ctx->settings->etcd
+					? "etcd"
+					: "the ConfigMap; else follow the steps in reset.yaml");
 	if (is_fuller_than(shared, K8S_STORE_WARN_PERCENT))
 		return out_text(ctx->out,
-				"the ledger fills %u %% of the ConfigMap weft-ledger; from %d %% "
+				"the ledger fills %u %% of %s; from %d %% "
 				"on no new node can join: run 'weftctl forget NODE' for nodes "
 				"that are gone, then restart weftd here",
-				shared->bytes / (SHARED_BYTES_MAX / 100), K8S_STORE_NAMES_PERCENT);
+				shared->bytes / (SHARED_BYTES_MAX / 100),
+				ctx->settings->etcd ? "its key in etcd"
+						    : k8s_ledger_name(ctx->node),
+				K8S_STORE_NAMES_PERCENT);
 	return NULL;
 }

@@ -94,6 +94,8 @@ struct instant k8s_store_deadline(const struct leader_ctx *ctx);
 
 /* Why no block can be granted, now or soon, in the step's arena; or NULL. */
 const char *k8s_store_warning(struct leader_ctx *ctx);
+/* The ledger has moved to etcd, whether this node has the setting or not. */
+bool k8s_store_is_etcd(const struct leader_ctx *ctx);
 
 /* This node holds the Lease, and asks the listed nodes whether they have a ledger. */
 bool k8s_store_searches(const struct leader_ctx *ctx);
@@ -112,6 +114,7 @@ enum {
 };
 
 void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news);
+void node_gc_set_age(struct leader_ctx *ctx, uint32_t client, uint32_t age_s);
 /* Returns how many questions there are. */
 size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static RECLAIM_QUESTIONS]);
 /* For the leader's status; or NULL. */

@@ -3,6 +3,8 @@
  * The leader frees the blocks of Nodes that Kubernetes has deleted (protocol.md 3.5). The list of
  * nodes may be late, so it only names candidates; a consistent read decides. weft-kube's messages
  * drive this instead of a timer, and a leader that was frozen or replaced counts silence anew.
+ *
+ * With etcd there is no list. If the ledger has an age, silence for so long decides alone.
  */
 #include "core/leader/private.h"
 
@@ -27,6 +29,15 @@ static struct unlisted continue_unlisted(const struct leader_ctx *ctx, const str
 	return (struct unlisted){ .uid = row->uid, .epoch = row->epoch, .since = ctx->out->now };
 }
 
+static bool is_candidate(const struct leader_ctx *ctx, const struct peer_row *row)
+{
+	const struct member *member = members_by_uid(ctx->members, &row->uid);
+
+	if (ctx->settings->etcd)
+		return !member || member->suspicion;
+	return GUARD(unlisted_was_node, row->node_ref[0]);
+}
+
 static void find_unlisted(struct leader_ctx *ctx)
 {
 	const struct k8s_list *list = &ctx->node->k8s.whole;
@@ -45,8 +56,7 @@ static void find_unlisted(struct leader_ctx *ctx)
 		const struct peer_row *row = &view->peers[view->by_uid[i]];
 
 		if (listed[view->by_uid[i]] || row->status != PEER_ATTACHED ||
-		    strcmp(row->name, ctx->settings->name) == 0 ||
-		    !GUARD(unlisted_was_node, row->node_ref[0]))
+		    strcmp(row->name, ctx->settings->name) == 0 || !is_candidate(ctx, row))
 			continue;
 		*VEC_PUSH(found, n, cap) = continue_unlisted(ctx, row);
 	}
@@ -57,8 +67,10 @@ static void find_unlisted(struct leader_ctx *ctx)
 
 static bool is_due(const struct leader_ctx *ctx, const struct unlisted *unlisted)
 {
-	return GUARD(silence_is_long,
-		     instant_diff_ms(ctx->out->now, unlisted->since) >= RECLAIM_SILENCE_MS);
+	int64_t age_ms = ctx->settings->etcd ? (int64_t)ctx->view->config.reclaim_after_s * 1000
+					     : RECLAIM_SILENCE_MS;
+
+	return GUARD(silence_is_long, instant_diff_ms(ctx->out->now, unlisted->since) >= age_ms);
 }
 
 /* True: it is DOWN, was so 5 min ago, and has given no sign of life in between. */
@@ -93,36 +105,11 @@ static bool watch_silence(struct leader_ctx *ctx, struct unlisted *unlisted)
 
 static bool may_look(const struct leader_ctx *ctx)
 {
+	if (ctx->settings->etcd)
+		return ctx->shared.state == K8S_STORE_LEADING &&
+		       ctx->view->config.reclaim_after_s > 0;
 	return leader_is_active(ctx->node->leader) && ctx->node->k8s.whole.number &&
 	       GUARD(reclaim_mode, !ctx->settings->reclaim_manual);
-}
-
-size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static RECLAIM_QUESTIONS])
-{
-	struct reclaims *all = &ctx->reclaims;
-	int64_t passed_ms = instant_diff_ms(ctx->out->now, all->looked_at);
-	size_t n = 0, room;
-
-	if (!GUARD(silence_was_watched, passed_ms <= RECLAIM_GAP_MS))
-		all->n = 0;
-	if (passed_ms < RECLAIM_LOOK_MS || !may_look(ctx))
-		return 0;
-	all->looked_at = ctx->out->now;
-	find_unlisted(ctx);
-	room = all->n ? ledger_reclaim_room(ctx->view) : 0;
-	for (size_t i = 0; i < all->n; i++) {
-		struct unlisted *unlisted = &all->items[i];
-
-		unlisted->question = 0;
-		if (!watch_silence(ctx, unlisted) || n == room || n == RECLAIM_QUESTIONS)
-			continue;
-		unlisted->question = k8s_question_id(ctx->node);
-		ret[n++] = (struct k8s_question){
-			.id = unlisted->question,
-			.node = out_text(ctx->out, "%s", row_of(ctx, unlisted)->name),
-		};
-	}
-	return n;
 }
 
 /* A finding is about a name, which may have a new Node or a new session by now. */
@@ -147,6 +134,39 @@ static void handle_result(struct leader_ctx *ctx, struct unlisted *unlisted,
 	(void)leader_submit(ctx->node->leader, 0, &command, ctx->out); /* the next look retries */
 }
 
+size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static RECLAIM_QUESTIONS])
+{
+	struct reclaims *all = &ctx->reclaims;
+	int64_t passed_ms = instant_diff_ms(ctx->out->now, all->looked_at);
+	size_t n = 0, room;
+
+	if (!GUARD(silence_was_watched, passed_ms <= RECLAIM_GAP_MS))
+		all->n = 0;
+	if (passed_ms < RECLAIM_LOOK_MS || !may_look(ctx))
+		return 0;
+	all->looked_at = ctx->out->now;
+	find_unlisted(ctx);
+	room = all->n ? ledger_reclaim_room(ctx->view) : 0;
+	for (size_t i = 0; i < all->n; i++) {
+		struct unlisted *unlisted = &all->items[i];
+
+		unlisted->question = 0;
+		if (!watch_silence(ctx, unlisted) || n == room || n == RECLAIM_QUESTIONS)
+			continue;
+		if (ctx->settings->etcd) {
+			handle_result(ctx, unlisted, FINDING_NO);
+			room--;
+			continue;
+		}
+		unlisted->question = k8s_question_id(ctx->node);
+		ret[n++] = (struct k8s_question){
+			.id = unlisted->question,
+			.node = out_text(ctx->out, "%s", row_of(ctx, unlisted)->name),
+		};
+	}
+	return n;
+}
+
 void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news)
 {
 	struct reclaims *all = &ctx->reclaims;
@@ -159,6 +179,27 @@ void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news)
 			if (all->items[i].question &&
 			    all->items[i].question == news->findings[f].id)
 				handle_result(ctx, &all->items[i], news->findings[f].result);
+}
+
+void node_gc_set_age(struct leader_ctx *ctx, uint32_t client, uint32_t age_s)
+{
+	struct command command = { .uid = ctx->settings->uid,
+				   .seq = client,
+				   .op = COMMAND_RECLAIM_AFTER,
+				   .reclaim_after_s = age_s };
+
+	if (!k8s_store_is_etcd(ctx))
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "run 'weftctl forget NODE' instead",
+			      "only a ledger in etcd frees blocks by age");
+	else if (!leader_is_active(ctx->node->leader))
+		answer_refuse(ctx->node, client, ANSWER_FAILED,
+			      "run it on the node that 'weftctl leader' names",
+			      "only the leader can set the age");
+	else if (ctx->forget_client || !leader_submit(ctx->node->leader, 0, &command, ctx->out))
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
+			      "the leader is busy");
+	else
+		ctx->forget_client = client;
 }
 
 const char *node_gc_warning(struct leader_ctx *ctx)

@@ -145,6 +145,7 @@ struct shared {
 	enum k8s_store_state state;
 	struct instant since; /* of the state */
 	struct open_call call;
+	struct open_call check; /* of etcd, before transfer.c moves a file there */
 	struct instant answered_at;
 	uint32_t n_tries;             /* calls since the last progress */
 	uint32_t n_failures;          /* of this holder, while its Lease works */
@@ -173,6 +174,7 @@ bool k8s_store_is_stranded(const struct leader_ctx *ctx);
 bool k8s_store_has_forked(const struct leader_ctx *ctx);
 /* A node rests up to so long between two watches of the Lease. */
 int64_t k8s_store_jitter_ms(const struct leader_ctx *ctx);
+size_t k8s_store_other_nodes(const struct leader_ctx *ctx);
 
 /* ---- node_gc.c */
 
@@ -235,6 +237,8 @@ enum { TRANSFER_ASK_MS = 500, TRANSFER_WAIT_MS = 25000 /* less than weftctl wait
 const char *transfer_objection(const struct leader_ctx *ctx);
 /* Our leader's answer to the last entry. */
 void transfer_stored(struct leader_ctx *ctx, const struct reply *reply);
+void transfer_etcd_answered(struct leader_ctx *ctx, const struct call_answer *answer);
+bool transfer_reads_etcd(const struct leader_ctx *ctx, const struct uid *uid);
 
 struct leader_ctx {
 	/* These belong to the folders below. core_connect() sets them. */

@@ -39,8 +39,9 @@ static void move_to_shared_store(struct leader_ctx *ctx, uint32_t client)
 {
 	const struct peer_row *own = ledger_member(ctx->view, &ctx->settings->uid);
 
-	if (!GUARD(share_with_api, ctx->node->k8s.has_store && ctx->node->k8s.whole.has_self) ||
-	    ctx->node->k8s.trouble[0] || k8s_is_another(ctx->node)) {
+	if (!ctx->settings->etcd &&
+	    (!GUARD(share_with_api, ctx->node->k8s.has_store && ctx->node->k8s.whole.has_self) ||
+	     ctx->node->k8s.trouble[0] || k8s_is_another(ctx->node))) {
 		answer_refuse(ctx->node, client, ANSWER_FAILED,
 			      "move the ledger to a Kubernetes node without warnings first",
 			      "this node cannot write the ConfigMap weft-ledger");
@@ -49,19 +50,93 @@ static void move_to_shared_store(struct leader_ctx *ctx, uint32_t client)
 			      "the leader is busy");
 	} else {
 		begin_handover(ctx, client, ledger_member(ctx->view, &ctx->settings->uid));
-		text_line(ctx->handover.why, "no node has written the ConfigMap weft-ledger yet");
+		text_line(ctx->handover.why, "no node has written %s yet",
+			  k8s_ledger_name(ctx->node));
 		STATE_MOVE(may_become, ctx->handover.state, TRANSFER_ENDING);
 	}
 }
 
+/* ---- the checks before a move to etcd, which cannot be undone */
+
+bool transfer_reads_etcd(const struct leader_ctx *ctx, const struct uid *uid)
+{
+	const struct member *member = members_by_uid(ctx->members, uid);
+	struct member_body body;
+
+	if (!member)
+		return false;
+	gossip_body(ctx->member, member, &body);
+	return body.reads_etcd;
+}
+
+static void check_etcd(struct leader_ctx *ctx, uint32_t client)
+{
+	const char *name = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; i < ctx->view->n_peers; i++) {
+		const struct peer_row *row = &ctx->view->peers[i];
+		bool ready = uid_eq(&row->uid, &ctx->settings->uid)
+				     ? ctx->settings->etcd && ctx->node->k8s.has_store
+				     : transfer_reads_etcd(ctx, &row->uid);
+
+		if (row->status == PEER_ATTACHED && !ready && n++ == 0)
+			name = row->name;
+	}
+	if (n > 0) {
+		answer_refuse(ctx->node, client, ANSWER_FAILED,
+			      "set WEFT_STORE there, restart weftd and read its status; forget "
+			      "nodes that are gone",
+			      "the ledger has not moved: %s%s cannot read etcd", name,
+			      n > 1 ? out_text(ctx->out, " and %zu more", n - 1) : "");
+		return;
+	}
+	ctx->handover.client = client;
+	ctx->shared.call.id = 0; /* weft-etcd runs one call at a time for the ledger */
+	(void)k8s_call_open(ctx, &ctx->shared.check, CALL_READ_HEAD);
+}
+
+/* Taking the lease proves that etcd can be written, and lets this node remain the leader. */
+void transfer_etcd_answered(struct leader_ctx *ctx, const struct call_answer *answer)
+{
+	struct open_call *check = &ctx->shared.check;
+	uint32_t client = ctx->handover.client;
+
+	if (!client)
+		return;
+	if (answer->result != CALL_DONE)
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "the ledger has not moved", "%s",
+			      answer->result == CALL_CHANGED
+				      ? "another node writes the lease in etcd"
+				      : answer->text);
+	else if (check->type == CALL_READ_HEAD && answer->revision.text[0])
+		answer_refuse(ctx->node, client, ANSWER_FAILED,
+			      "use another etcd, or delete those keys if their cluster is gone",
+			      "etcd has a ledger below /weft/%s/ already, written by %s",
+			      ctx->settings->cluster_name, answer->head.node);
+	else if (check->type == CALL_READ_HEAD)
+		(void)k8s_call_open(ctx, check, CALL_READ_LEASE);
+	else if (check->type == CALL_READ_LEASE)
+		k8s_call_open(ctx, check, CALL_WRITE_LEASE)->replaces = answer->revision;
+	else
+		move_to_shared_store(ctx, client);
+}
+
+/* ---- the hand-over */
+
 void transfer_requested(struct leader_ctx *ctx, uint32_t client, const char *successor)
 {
 	const struct peer_row *row = ledger_peer(ctx->view, successor);
-	bool to_store = strcmp(successor, "store:kubernetes") == 0;
+	bool to_etcd = strcmp(successor, "store:etcd") == 0;
+	bool to_store = to_etcd ||
+			(!ctx->settings->etcd && strcmp(successor, "store:kubernetes") == 0);
 
-	if (!GUARD(move_a_file, !ctx->view->config.shared))
+	if (to_etcd && ctx->settings->etcd && ctx->view->config.shared && !ctx->view->config.ended)
+		answer_done(ctx->node, client);
+	else if (!GUARD(move_a_file, !ctx->view->config.shared))
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "its leader changes by itself",
-			      "the ledger is in Kubernetes");
+			      "the ledger is in %s",
+			      k8s_store_is_etcd(ctx) ? "etcd" : "Kubernetes");
 	else if (ctx->view->config.ended)
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER,
 			      "'weftctl leader' says what to do",
@@ -73,9 +148,11 @@ void transfer_requested(struct leader_ctx *ctx, uint32_t client, const char *suc
 	else if (!to_store && (!row || row->status != PEER_ATTACHED))
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "run 'weftctl peers'",
 			      "the cluster has no node '%s'", successor);
-	else if (ctx->handover.state != TRANSFER_NONE)
+	else if (ctx->handover.state != TRANSFER_NONE || ctx->shared.check.id)
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "run 'weftctl leader'",
 			      "the ledger is being moved already");
+	else if (to_etcd)
+		check_etcd(ctx, client);
 	else if (to_store)
 		move_to_shared_store(ctx, client);
 	else if (ledger_is_leader(ctx->view, &row->uid))
@@ -180,7 +257,7 @@ void transfer_run(struct leader_ctx *ctx)
 
 	if (handover->state == TRANSFER_NONE) {
 		if (ctx->session->leave_wanted && leader_is_active(ctx->node->leader) &&
-		    !ctx->view->config.shared)
+		    !ctx->view->config.shared && !ctx->shared.check.id)
 			begin_handover(ctx, 0, NULL);
 	} else if (moved) {
 		answer_done(ctx->node, handover->client);

@@ -219,7 +219,8 @@ size_t ledger_reclaim_room(const struct ledger *ledger)
 	while (ledger_walk_next(ledger, &walk)) {
 		const struct block_row *row = walk.peer ? NULL : &ledger->blocks[walk.block];
 
-		if (row && row->state == BLOCK_COOLING && row->evidence == EVIDENCE_NODE_GONE) {
+		if (row && row->state == BLOCK_COOLING &&
+		    (row->evidence == EVIDENCE_NODE_GONE || row->evidence == EVIDENCE_AGED)) {
 			n_cooling += row->changed != last;
 			last = row->changed;
 		}
@@ -291,8 +292,9 @@ static void reclaim_block(struct ledger *ledger, uint32_t block, enum evidence e
 static bool apply_reclaim(struct ledger *ledger, const struct command *command, struct reply *reply)
 {
 	const struct peer_row *row = ledger_peer(ledger, command->reclaim.name);
-	enum evidence evidence = command->reclaim.node_gone ? EVIDENCE_NODE_GONE
-							    : EVIDENCE_FORGOTTEN;
+	enum evidence evidence = !command->reclaim.node_gone      ? EVIDENCE_FORGOTTEN
+				 : ledger->config.reclaim_after_s ? EVIDENCE_AGED
+								  : EVIDENCE_NODE_GONE;
 	struct peer_row next;
 
 	if (!may_reclaim(ledger, row, command, reply))
@@ -410,6 +412,17 @@ static bool ledger_set_limit(struct ledger *ledger, const struct command *comman
 	reply->outcome = OUTCOME_OK;
 	config.max_blocks = command->max_blocks;
 	return config.max_blocks != ledger->config.max_blocks && change_config(ledger, &config);
+}
+
+static bool ledger_set_reclaim_age(struct ledger *ledger, const struct command *command,
+				   struct reply *reply)
+{
+	struct ledger_config config = ledger->config;
+
+	reply->outcome = OUTCOME_OK;
+	config.reclaim_after_s = command->reclaim_after_s;
+	return config.reclaim_after_s != ledger->config.reclaim_after_s &&
+	       change_config(ledger, &config);
 }
 
 struct prefix48 ledger_prefix6(const struct ledger *ledger)
@@ -537,6 +550,9 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 		break;
 	case COMMAND_LIMIT:
 		changed = ledger_set_limit(ledger, command, reply);
+		break;
+	case COMMAND_RECLAIM_AFTER:
+		changed = ledger_set_reclaim_age(ledger, command, reply);
 		break;
 	case COMMAND_EXPIRE:
 		changed = apply_expire(ledger, command, reply);

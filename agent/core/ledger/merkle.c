@@ -144,7 +144,7 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_bytes(hash, config->term_pk.b, sizeof(config->term_pk.b));
 	hash_u64(hash, (uint64_t)config->shared << 1 | config->ended);
 	hash_u64(hash, config->range.ip);
-	hash_u64(hash, config->range.len);
+	hash_u64(hash, (uint64_t)config->reclaim_after_s << 32 | config->range.len);
 	hash_u64(hash, (uint64_t)config->max_blocks << 32 | config->block_len);
 	hash_bytes(hash, config->ula48, sizeof(config->ula48));
 	hash_u64(hash, config->n_banned);

@@ -145,7 +145,7 @@ static void refuse(struct leader *leader, struct jobs *jobs, enum outcome outcom
 static void leader_refuse_suspended(struct leader *leader, struct jobs *jobs)
 {
 	refuse(leader, jobs, OUTCOME_BUSY,
-	       "the leader has lost the API server, or checks what it has -> new "
+	       "the leader has lost its store, or checks what it has -> new "
 	       "blocks must wait, owned blocks keep serving");
 }
 

@@ -61,6 +61,10 @@ void leader_log_command(struct out *out, const struct ledger *ledger, const stru
 			"no node uses the cluster's IPv6 prefix -> the leader's --v6-prefix "
 			"replaces it");
 		break;
+	case COMMAND_RECLAIM_AFTER:
+		out_log(out, TRACE_INFO, "'weftctl reclaim-after' -> the age is %u s (0: never)",
+			command->reclaim_after_s);
+		break;
 	case COMMAND_LIMIT:
 		out_log(out, TRACE_INFO,
 			"the leader has another --max-blocks -> a node gets at most %u",
@@ -82,7 +86,9 @@ void leader_log_command(struct out *out, const struct ledger *ledger, const stru
 	case COMMAND_RECLAIM:
 		out_log(out, TRACE_WARN, "%s %s -> its name is free, its blocks cool for 10 min%s",
 			command->reclaim.name,
-			command->reclaim.node_gone
+			command->reclaim.node_gone && ledger->config.reclaim_after_s
+				? "has been down for too long"
+			: command->reclaim.node_gone
 				? "has no Node in Kubernetes, and was silent for 5 min"
 				: "is gone, says the operator",
 			command->reclaim.stolen ? ", its identity is banned" : "");

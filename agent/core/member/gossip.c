@@ -107,6 +107,7 @@ void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret)
 		.keys = ctx->keys.ids,
 		.facts = ctx->settings->facts,
 		.answers_probes = ctx->settings->probe_port != 0,
+		.reads_etcd = ctx->settings->etcd && ctx->node->k8s.head_read,
 	};
 	ctx->hooks->complete_record(ctx->top, ret);
 }

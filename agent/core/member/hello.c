@@ -67,7 +67,8 @@ static const char *mismatch(struct member_ctx *ctx, const struct conn *conn,
 
 	if (!node_in_cluster(ctx->node) && meant && !uuid_is_zero(&hello->cluster) &&
 	    !uuid_eq(&hello->cluster, meant))
-		return "it belongs to another cluster than the ConfigMap names";
+		return out_text(ctx->out, "it belongs to another cluster than %s names",
+				ctx->settings->etcd ? "etcd" : "the ConfigMap");
 	if (!GUARD(hello_not_banned, !ledger_bans(ctx->view, &hello->uid)))
 		return banned;
 	if (port)

@@ -175,7 +175,15 @@ bool k8s_is_another(const struct node_ctx *ctx)
 {
 	const struct uuid *named = k8s_cluster(ctx);
 
+	/* Before the move, a wrong etcd must not stop pods. The move itself is refused. */
+	if (ctx->settings.etcd && !ctx->view.config.shared)
+		return false;
 	return node_in_cluster(ctx) && named && !uuid_eq(named, &ctx->cluster);
+}
+
+const char *k8s_ledger_name(const struct node_ctx *ctx)
+{
+	return ctx->settings.etcd ? "the ledger in etcd" : "the ConfigMap weft-ledger";
 }
 
 struct instant k8s_wait_until(const struct node_ctx *ctx)

@@ -93,6 +93,8 @@ const struct uuid *k8s_cluster(const struct node_ctx *ctx);
 /* Whether the ledger in Kubernetes belongs to another cluster than this node does. Two clusters
  * then share the range, and may give out the same addresses. */
 bool k8s_is_another(const struct node_ctx *ctx);
+/* What messages call the value in the shared store. */
+const char *k8s_ledger_name(const struct node_ctx *ctx);
 
 /* ---- node.c */
 

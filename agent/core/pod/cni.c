@@ -174,8 +174,9 @@ static bool serves(const struct pod_ctx *ctx, struct answer *ret_why)
 			   ctx->node->underlay.text);
 	else if (k8s_is_another(ctx->node))
 		answer_set(ret_why, ANSWER_TRY_LATER, "run 'weftctl status' on this node for more",
-			   "the ConfigMap names another cluster than this node's, and the same "
-			   "addresses may be in use there");
+			   "%s names another cluster than this node's, and the same "
+			   "addresses may be in use there",
+			   ctx->settings->etcd ? "etcd" : "the ConfigMap");
 	else if (ctx->node->id_state == ID_DUPLICATE)
 		explain_no_address(ctx, ret_why);
 	else if (ctx->pods->n >= PODS_MAX)

@@ -33,7 +33,7 @@ bool trust_differs(const struct replica_ctx *ctx, const struct conn *conn)
 
 bool trust_obeys_store(const struct replica_ctx *ctx)
 {
-	return ctx->settings->k8s && ctx->trust.obeys_store;
+	return (ctx->settings->k8s || ctx->settings->etcd) && ctx->trust.obeys_store;
 }
 
 bool trust_follows_term(const struct replica_ctx *ctx, const struct conn *conn)

@@ -72,8 +72,21 @@ static const char *warn_of_length(struct status_ctx *ctx)
 			K8S_NODES_MAX);
 }
 
+static const char *warn_of_etcd(struct status_ctx *ctx)
+{
+	if (!ctx->settings->etcd)
+		return "the ledger is in etcd, but this node lacks WEFT_STORE: set it, and restart "
+		       "weftd";
+	if (k8s_silent_ms(ctx->node) >= K8S_SILENCE_MS)
+		return "weft-etcd is silent, so this node cannot reach etcd: run 'systemctl status "
+		       "weft-etcd'";
+	return k8s_store_warning(ctx->leader);
+}
+
 void report_k8s(struct status_ctx *ctx, struct status_report *report)
 {
+	if (ctx->settings->etcd || k8s_store_is_etcd(ctx->leader))
+		report_warn(report, WARNING_K8S_STORE, warn_of_etcd(ctx));
 	if (!ctx->settings->k8s)
 		return;
 	report_warn(report, WARNING_K8S_API, warn_of_api(ctx));

@@ -45,7 +45,8 @@ static void report_refused(struct status_ctx *ctx, const struct conn *rival,
 			       rival->name, (unsigned long long)rival->term.number,
 			       ret->refused_leader,
 			       trust_obeys_store(ctx->replica)
-				       ? " until this node reads it in the ConfigMap weft-ledger"
+				       ? out_text(ctx->out, " until this node reads it in %s",
+						  k8s_ledger_name(ctx->node))
 				       : " until one of the two leaders begins a higher term");
 }
 
@@ -91,6 +92,8 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 		ret->advice = "this node is the leader, and its disk is full: no node gets a new "
 			      "block. Make room for leader.log; this warning ends with the next "
 			      "change of the ledger";
+	if (k8s_store_is_etcd(ctx->leader))
+		ret->store = LEDGER_IN_ETCD;
 	if (shared)
 		ret->advice = NULL; /* the Lease elects a new leader without the operator */
 	if (rival && !trust_follows_term(ctx->replica, rival))

@@ -159,10 +159,11 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 	report_warn(report, WARNING_CNI_PROGRAM, ctx->node->runtime_error);
 	report_warn(report, ctx->node->runtime_warning_code, ctx->node->runtime_warning);
 	if (k8s_is_another(ctx->node))
-		report_warn(
-			report, WARNING_OTHER_CLUSTER,
-			"the ConfigMap names another cluster than this node's: no new pods here "
-			"until one of the two is removed");
+		report_warn(report, WARNING_OTHER_CLUSTER,
+			    out_text(ctx->out,
+				     "%s names another cluster than this node's: no new pods here "
+				     "until one of the two is removed",
+				     ctx->settings->etcd ? "etcd" : "the ConfigMap"));
 	warn_of_keys(ctx, report);
 	report_pairs(ctx, report);
 	report_k8s(ctx, report);

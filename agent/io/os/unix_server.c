@@ -49,11 +49,11 @@ static int bind_path(int fd, const struct local_address *place, struct err *err)
 		return err_set(err, errno, "create the socket '%s'", place->path);
 	if (!place->group)
 		return 0;
-	if (chown(place->path, (uid_t)-1, place->group) < 0)
+	if (!place->foreign_group && chown(place->path, (uid_t)-1, place->group) < 0)
 		return err_set(err, errno,
 			       "give the socket '%s' to group %u, which weftd must be in",
 			       place->path, place->group);
-	if (chmod(place->path, 0660) < 0)
+	if (chmod(place->path, place->foreign_group ? 0666 : 0660) < 0)
 		return err_set(err, errno, "open the socket '%s' to group %u", place->path,
 			       place->group);
 	return 0;

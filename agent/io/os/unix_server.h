@@ -37,6 +37,9 @@ struct local_address {
 	const char *path; /* NULL: over HTTP */
 	uint32_t group;   /* this group may connect too; 0: only root */
 	struct endpoint http;
+	/* We are not in the group, and so cannot give it the file. Anybody can then connect, and
+	 * the check of the peer's credentials alone keeps other users out. */
+	bool foreign_group;
 };
 
 struct local_client;

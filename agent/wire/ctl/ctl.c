@@ -296,8 +296,11 @@ static int decode_kube(struct decoding *d, const Weft__Local__Request *from)
 	} else if (from->what_case == WEFT__LOCAL__REQUEST__WHAT_KUBE) {
 		d->ret->request.type = REQUEST_K8S;
 		d->ret->request.k8s = news;
-		good = local_kube_decode_update(from->kube, d->arena, news, &d->why) &&
-		       decode_secret(d, &from->kube->secret);
+		if (d->listener == LOCAL_SOCKET_ETCD)
+			*news = (struct k8s_news){ .takes_calls = true };
+		else
+			good = local_kube_decode_update(from->kube, d->arena, news, &d->why) &&
+			       decode_secret(d, &from->kube->secret);
 	} else {
 		return reject(d, "this socket serves weft-kube only", "use weft.sock as root");
 	}
@@ -402,11 +405,15 @@ static int decode_query(struct decoding *d, const Weft__Local__QueryAsk *from)
 
 static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 {
-	if (d->listener == LOCAL_SOCKET_KUBE)
+	if (d->listener == LOCAL_SOCKET_KUBE || d->listener == LOCAL_SOCKET_ETCD)
 		return decode_kube(d, from);
 	switch (from->what_case) {
 	case WEFT__LOCAL__REQUEST__WHAT_CNI:
 		return decode_cni(d, from->cni);
+	case WEFT__LOCAL__REQUEST__WHAT_RECLAIM_AFTER_S:
+		d->ret->request.type = REQUEST_RECLAIM_AFTER;
+		d->ret->request.reclaim_after_s = from->reclaim_after_s;
+		return 0;
 	case WEFT__LOCAL__REQUEST__WHAT_RANGE:
 		return decode_range(d, from->range);
 	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
@@ -453,7 +460,9 @@ int local_request_decode(enum local_socket listener, struct bytes frame, struct 
 {
 	struct decoding d = { listener, ret, arena, ret_answer, err };
 	const Weft__Local__Request *from = NULL;
-	size_t max = listener == LOCAL_SOCKET_KUBE ? LOCAL_KUBE_MAX : LOCAL_REQUEST_MAX;
+	size_t max = listener == LOCAL_SOCKET_KUBE || listener == LOCAL_SOCKET_ETCD
+			     ? LOCAL_KUBE_MAX
+			     : LOCAL_REQUEST_MAX;
 	struct arena unpacked;
 	int result;
 

@@ -74,6 +74,7 @@ enum local_socket {
 	LOCAL_SOCKET_ROOT,
 	LOCAL_SOCKET_ROOT_IN_KUBE, /* the same in Kubernetes, where labels in an ADD are ignored */
 	LOCAL_SOCKET_KUBE,
+	LOCAL_SOCKET_ETCD, /* like kube.sock, but the content of an update is ignored */
 };
 
 /* Decodes one request, given without its length prefix. If the result is 0, pass the request to the

@@ -347,19 +347,6 @@ int kube_event_decode(enum kube_resource resource, struct bytes line, struct are
 
 /* ---- the ledger and its Lease */
 
-static struct bytes decode_base64(struct bytes value, struct arena *arena)
-{
-	cJSON *json = parse(value);
-	const char *text = string_of(json);
-	size_t max = strlen(text), len;
-	uint8_t *data = arena_alloc(arena, max);
-
-	if (sodium_base642bin(data, max, text, max, NULL, &len, NULL, BASE64) < 0)
-		len = 0;
-	cJSON_Delete(json);
-	return (struct bytes){ data, len };
-}
-
 int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_stored *ret,
 		       struct err *err)
 {
@@ -372,7 +359,7 @@ int kube_stored_decode(struct bytes json, struct arena *arena, struct kube_store
 		return result;
 	decode_text(json_cut_field(json_cut_field(object[0].value, "annotations"), HEAD_ANNOTATION),
 		    ret->head, KUBE_HEAD_MAX);
-	ret->value = decode_base64(json_cut_field(object[1].value, "ledger"), arena);
+	ret->value = json_decode_base64(json_cut_field(object[1].value, "ledger"), arena);
 	decode_text(json_cut_field(object[2].value, "holderIdentity"), ret->holder, KUBE_NAME_MAX);
 	return decode_version(object[0].value, ret->version, err);
 }
@@ -458,12 +445,9 @@ const char *kube_ledger_encode(const char *namespace, const char *replaces, cons
 {
 	cJSON *json = begin_object("v1", "ConfigMap");
 	cJSON *metadata = add_metadata(json, namespace, KUBE_LEDGER, replaces);
-	size_t size = sodium_base64_encoded_len(value.len, BASE64);
-	char *text = arena_alloc(arena, size);
 
 	json_add_string(json_add_object(metadata, "annotations"), HEAD_ANNOTATION, head);
-	sodium_bin2base64(text, size, value.data, value.len, BASE64);
-	json_add_string(json_add_object(json, "binaryData"), "ledger", text);
+	json_add_base64(json_add_object(json, "binaryData"), "ledger", value);
 	return json_print(json, arena);
 }
 

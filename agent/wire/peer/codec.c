@@ -217,6 +217,7 @@ static const struct pb_field member_body_fields[] = {
 	{ FIELD(MEMBER_BODY, nic, nic), PB_BYTES_OR_NONE },
 	{ FIELD(MEMBER_BODY, ipv6, ipv6), PB_BOOL },
 	{ FIELD(MEMBER_BODY, answers_probes, answers_probes), PB_BOOL },
+	{ FIELD(MEMBER_BODY, reads_etcd, reads_etcd), PB_BOOL },
 	{ LIST(MEMBER_BODY, faults, faults, n_faults), PB_MESSAGE, .table = &path_fault_table },
 };
 

@@ -181,6 +181,7 @@ static const struct pb_field config_fields[] = {
 	{ FIELD(CONFIG, block_len, block_len), PB_NUMBER, .max = 32 },
 	{ FIELD(CONFIG, ula48, ula48), PB_BYTES_OR_NONE },
 	{ FIELD(CONFIG, max_blocks, max_blocks), PB_NUMBER },
+	{ FIELD(CONFIG, reclaim_after_s, reclaim_after_s), PB_NUMBER },
 	{ FIELD(CONFIG, changed, changed), PB_NUMBER },
 };
 

@@ -5,6 +5,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <strings.h>
+#include <sodium.h>
 
 static void skip_bytes(struct bytes *text, size_t len)
 {
@@ -391,4 +392,31 @@ struct bytes json_cut_field(struct bytes object, const char *name)
 
 	(void)json_cut_fields(object, &field, 1);
 	return field.value;
+}
+
+/* ---- bytes in strings */
+
+enum { BASE64 = sodium_base64_VARIANT_ORIGINAL };
+
+void json_add_base64(cJSON *object, const char *name, struct bytes value)
+{
+	size_t size = sodium_base64_encoded_len(value.len, BASE64);
+	SCOPED_ARENA(arena);
+
+	json_add_string(object, name,
+			sodium_bin2base64(arena_alloc(&arena, size), size, value.data, value.len,
+					  BASE64));
+}
+
+struct bytes json_decode_base64(struct bytes string, struct arena *arena)
+{
+	cJSON *json = string.len ? json_parse(string, NULL) : NULL;
+	const char *text = cJSON_IsString(json) ? json->valuestring : "";
+	size_t max = strlen(text), len;
+	uint8_t *data = arena_alloc(arena, max);
+
+	if (sodium_base642bin(data, max, text, max, NULL, &len, NULL, BASE64) < 0)
+		len = 0;
+	cJSON_Delete(json);
+	return (struct bytes){ data, len };
 }

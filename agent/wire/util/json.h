@@ -27,6 +27,9 @@ const cJSON *json_member_in_any_case(const cJSON *object, const char *name);
 cJSON *json_add(cJSON *to, const char *name, cJSON *value);
 cJSON *json_add_object(cJSON *to, const char *name);
 void json_add_string(cJSON *object, const char *name, const char *text);
+void json_add_base64(cJSON *object, const char *name, struct bytes value);
+/* Decodes a JSON string, with its quotes, into the arena. The result is empty if it is invalid. */
+struct bytes json_decode_base64(struct bytes string, struct arena *arena);
 
 /* The text of a tree that we built, in the arena. Deletes the tree. */
 const char *json_print(cJSON *json, struct arena *arena);

@@ -22,6 +22,7 @@ nav:
   - guides/encryption.md
   - guides/network-policy.md
   - guides/containers.md
+  - guides/etcd.md
 - Operate:
   - operate/troubleshooting.md
   - operate/monitoring.md

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "base/url_list.h"
+#include "wire/k8s/etcd.h"
 #include "wire/util/json.h"
 
 static void must(bool held)
@@ -125,6 +127,40 @@ static void try_status(struct bytes json)
 		must(strlen(status.message) <= KUBE_TEXT_MAX);
 }
 
+static void try_etcd(struct bytes json)
+{
+	char words[KUBE_TEXT_MAX + 1];
+	SCOPED_ARENA(arena);
+
+	for (size_t n = 1; n <= ETCD_KEY_COUNT; n++) {
+		struct kube_stored stored;
+		struct err err = { 0 };
+
+		if (etcd_stored_decode(json, n, &arena, &stored, &err) < 0)
+			must(*err.text);
+		else
+			must(strlen(stored.version) <= KUBE_VERSION_MAX &&
+			     !strchr(stored.holder, '\n'));
+	}
+	etcd_error_decode(json, words);
+	must(!strchr(words, '\n'));
+}
+
+static void try_urls(struct bytes input)
+{
+	SCOPED_ARENA(arena);
+	char *text = arena_alloc(&arena, input.len + 1);
+	struct url_list list;
+
+	if (input.len > 0)
+		memcpy(text, input.data, input.len);
+	if (url_list_parse(text, &list, NULL) < 0)
+		return;
+	for (size_t i = 0; i < list.n; i++)
+		must(begins_with(list.urls[i], "https://") == list.tls &&
+		     !strchr(list.urls[i], '@'));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct bytes text = { data, size };
@@ -137,5 +173,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	try_review(text);
 	try_secret(text);
 	try_status(text);
+	try_etcd(text);
+	try_urls(text);
 	return 0;
 }

@@ -149,6 +149,24 @@ static void doors_are_kept_apart(void)
 	refused(&talk, tell(&talk, LOCAL_SOCKET_KUBE, &request), "serves weft-kube only");
 }
 
+static void etcd_brings_no_secret_and_no_nodes(void)
+{
+	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
+	Weft__Local__Kube kube = WEFT__LOCAL__KUBE__INIT;
+	struct talk talk;
+
+	kube.list = 5;
+	kube.secret = (ProtobufCBinaryData){ 4, (uint8_t *)"none" };
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_KUBE;
+	request.kube = &kube;
+	REQUIRE(tell(&talk, LOCAL_SOCKET_ETCD, &request) == 0);
+	CHECK(talk.request.secret.len == 0 && talk.request.request.k8s->list == 0);
+	arena_done(&talk.arena);
+	request.what_case = WEFT__LOCAL__REQUEST__WHAT_RELOAD;
+	request.reload = true;
+	refused(&talk, tell(&talk, LOCAL_SOCKET_ETCD, &request), "this socket serves");
+}
+
 static void state_is_answered(void)
 {
 	struct k8s_answer k8s = {
@@ -210,6 +228,7 @@ int main(void)
 	RUN(what_is_wrong_is_named);
 	RUN(the_secret_is_copied_and_bounded);
 	RUN(doors_are_kept_apart);
+	RUN(etcd_brings_no_secret_and_no_nodes);
 	RUN(state_is_answered);
 	return check_report();
 }

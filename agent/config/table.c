@@ -446,7 +446,7 @@ static const struct flag all_flags[] = {
 	{ "kube", "[]", FLAG_SWITCH(config.k8s),
 	  "in Kubernetes: weft-kube brings nodes and ledger" },
 	{ "kube-group", "GID", FLAG_NUMBER(kube_group, 0, INT32_MAX),
-	  "weft-kube's group (root's), or weft-etcd's (weft-etcd)" },
+	  "group of weft-kube (root) or weft-etcd (its own)" },
 	{ "plain-nodes", "[]", FLAG_SWITCH(config.plain_nodes),
 	  "with --kube: hosts that are no Nodes may join" },
 	{ "reclaim", "MODE", FLAG_EITHER(config.reclaim_manual, "orchestrator", "manual"),

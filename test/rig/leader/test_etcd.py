@@ -41,6 +41,26 @@ def lose_leader(rig, etcd):
     step(f"the leader is replaced after {time.monotonic() - began:.1f} s")
 
 
+def steal_lease(rig, etcd):
+    """The leader notices this only if etcd compares the revision."""
+    def noticed():
+        etcd.ctl("put", "/weft/weft/lease/head", "thief")
+        etcd.ctl("put", "/weft/weft/lease/revision", "stolen")
+        return any("thief has taken the Lease" in node.agent.log_text() for node in rig.nodes)
+    wait_until(noticed, 40, "the leader to give way", poll_s=1)
+
+
+def cut_power(rig, etcd):
+    """The holder of the lease does not come back."""
+    nodes = living(rig)
+    for node in nodes:
+        rig.power_off(node)
+    for node in nodes[:2]:
+        rig.power_on(node)
+        etcd.start_node(node)
+    join(rig, etcd, "two nodes return from a power cut")
+
+
 def test():
     with Cluster(3) as rig:
         etcd, n1 = Etcd(rig), rig.nodes[0]
@@ -73,6 +93,9 @@ def test():
         must_equal(len({pod.address for pod in pods}), len(pods), "different addresses")
         for pod in pods:
             pods[-1].run("ping", "-c1", "-w10", pod.address)
+        rig.underlay.ip("link set e1 master lan")
+        steal_lease(rig, etcd)
+        cut_power(rig, etcd)
         for node in rig.nodes:
             for word in ("ConfigMap", "API server", "Kubernetes", "weft-kube"):
                 must(word not in node.agent.log_text(), f"{node.name} speaks of {word}")

@@ -42,6 +42,17 @@ def make_room(etcd):
     etcd.ctl("alarm", "disarm")
 
 
+def try_wrong_settings(node):
+    for words, *flags in (("expected https://HOST:PORT", "etcd:2379"),
+                          ("expected https://HOST:PORT", "https://a:1,http://b:1"),
+                          ("--store-ca", "https://a:1"),
+                          ("write https", "http://a:1", "--store-ca=/ca"),
+                          ("set both", "https://a:1", "--store-ca=/ca", "--store-key=/key"),
+                          ("remove --store", "http://a:1", "--kube")):
+        done = node.run("weftd", "--store", *flags, check=False)
+        must(done.returncode == 2 and words in done.stderr, str(done))
+
+
 def try_wrong_credentials(etcd, node):
     for words, *flags in (
             ("cannot read /none", "--store-key", "/none"),
@@ -61,6 +72,7 @@ def try_wrong_credentials(etcd, node):
 def test():
     with Cluster(3) as rig:
         etcd, (n1, n2, n3) = Etcd(rig), rig.nodes
+        try_wrong_settings(n1)
         must_refuse(n1, "and 2 more cannot read etcd", "move", "store:etcd")
         must("only a ledger in etcd" in
              n1.run("weftctl", "reclaim-after", "1m", check=False).stderr, "an age with a file")
@@ -76,6 +88,9 @@ def test():
         rig.power_off(lone)
         etcd.ctl("put", "/weft/weft/ledger/revision", "1")
         wait_move(n1, "damaged")
+        etcd.ctl("put", "/weft/weft/ledger/head", "format=1 node=other term=1 version=1 "
+                 f"cluster={'1' * 32} leader={'1' * 32} key={'1' * 64} root={'1' * 64}")
+        wait_move(n1, "written by other")
         etcd.ctl("del", "--prefix", "/")
         fill(etcd)
         wait_move(n1, FULL)

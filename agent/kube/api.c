@@ -122,6 +122,18 @@ static enum reply_end end_of(struct api_call *call, CURLcode result)
 	return code_of(call) > 0 ? REPLY_CUT : REPLY_UNREACHABLE;
 }
 
+/* With TLS 1.3 a server rejects a client only after the handshake, and its reset may overtake the
+ * alert that says so. */
+static bool may_reject_certificate(struct api_call *call, CURLcode result)
+{
+	const struct context *context = call->api->context;
+	long n_connects = 0;
+
+	curl_easy_getinfo(call->easy, CURLINFO_NUM_CONNECTS, &n_connects);
+	return !context->token_file && context->ca_file && n_connects > 0 &&
+	       (result == CURLE_RECV_ERROR || result == CURLE_SEND_ERROR);
+}
+
 /* Prefer the kernel's error text: curl's has milliseconds that change from try to try. */
 static void explain_failure(struct api_call *call, CURLcode result, char *ret, size_t size)
 {
@@ -129,9 +141,10 @@ static void explain_failure(struct api_call *call, CURLcode result, char *ret, s
 	long os_errno = 0;
 
 	curl_easy_getinfo(call->easy, CURLINFO_OS_ERRNO, &os_errno);
-	/* With TLS 1.3, a server rejects a client's certificate only after the handshake. */
-	ssl |= result == CURLE_RECV_ERROR && os_errno == 0 && !call->api->context->token_file;
-	if (ssl && *call->error)
+	if (may_reject_certificate(call, result))
+		snprintf(ret, size,
+			 "it hangs up after TLS's handshake: check the client certificate");
+	else if (ssl && *call->error)
 		snprintf(ret, size, "%s", call->error);
 	else if (os_errno != 0)
 		snprintf(ret, size, "%s", strerror((int)os_errno));

@@ -263,7 +263,7 @@ static int64_t head_pause_ms(const struct leader_ctx *ctx)
 	int64_t factor = 1 + (int64_t)k8s_store_other_nodes(ctx) / K8S_STORE_HEAD_NODES;
 	uint64_t claim = highest_claim(ctx);
 
-	if (ctx->settings->etcd && shared->call.trouble[0])
+	if (ctx->settings->etcd && (shared->call.trouble[0] || !ctx->node->k8s.head_read))
 		return retry_ms(shared) * factor;
 	if (claim > ctx->node->k8s.head.term && claim != shared->claimed)
 		return K8S_STORE_RETRY_MS;

@@ -96,7 +96,6 @@ extern const struct verb verb_forget;
 extern const struct verb verb_leader, verb_leader_move;
 extern const struct verb verb_policy, verb_policy_list, verb_policy_load, verb_policy_explain;
 extern const struct verb verb_secret, verb_rotate_key, verb_weave;
-extern const struct verb verb_cluster_adopt;
 extern const struct verb verb_migrate, verb_migrate_switch, verb_migrate_back, verb_migrate_clean;
 
 /* Ends the process at once, after a failure that has been printed. */

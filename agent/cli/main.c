@@ -46,7 +46,6 @@ static const struct verb *const verbs[] = {
 	&verb_secret,
 	&verb_rotate_key,
 	&verb_reload,
-	&verb_cluster_adopt,
 	&verb_migrate,
 	&verb_migrate_switch,
 	&verb_migrate_back,

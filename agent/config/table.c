@@ -34,15 +34,6 @@ static int set_cluster(struct options *o, const char *text, struct err *err)
 			       "at most 63 letters, digits, '-', '_' and '.'", err);
 }
 
-static int set_init(struct options *o, const char *text, struct err *err)
-{
-	o->config.init_alone = strcmp(text, "alone") == 0;
-	o->config.init = true;
-	if (o->config.init_alone || text_parse_switch(text, &o->config.init, NULL) == 0)
-		return 0;
-	return text_refuse(err, "nothing, or 'alone'", text);
-}
-
 /* The error does not quote the value: it may be the secret itself. */
 static int set_secret_file(struct options *o, const char *text, struct err *err)
 {
@@ -381,9 +372,6 @@ static const struct flag all_flags[] = {
 	{ "peer", "ADDR[:PORT]", add_peers, "another agent; repeat it or use commas for more" },
 	{ "peers-file", "FILE", FLAG_PATH(peers_file),
 	  "more of them, one address a line; may change" },
-	{ "init", "[alone]", set_init,
-	  "found a new cluster, on one node only, as soon as" NEXT_LINE
-	  "every --peer says there is none; 'alone': ask nobody" },
 	{ "secret-file", "FILE", set_secret_file,
 	  "the cluster's secret, see 'weftctl help secret'" NEXT_LINE "(" SECRET_FILE
 	  "; with --kube the Secret weft)" },
@@ -529,11 +517,6 @@ static int check_whole(struct options *o, const char *hostname, bool has_rule, s
 			err, EINVAL,
 			"--direct=auto and --allow-overlap: other hosts' packets would look "
 			"like forged ones; remove one of the two");
-	if (o->config.k8s && o->config.init)
-		return err_refuse(
-			err, EINVAL,
-			"--init and --kube: with --kube a Lease chooses the founder; remove "
-			"--init");
 	if (o->config.etcd && check_store(o, err) < 0)
 		return -EINVAL;
 	if (o->auth_none && o->secret_file[0])

@@ -51,9 +51,6 @@ void requests_dispatch(struct core *core, const struct request *request)
 	case REQUEST_FORGET:
 		commands_forget(&core->leader, request->client, request->forget);
 		break;
-	case REQUEST_ADOPT:
-		adopt_requested(&core->member, request->client, &request->cluster);
-		break;
 	case REQUEST_READY:
 		report_ready(&core->status, request->client);
 		break;

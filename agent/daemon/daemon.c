@@ -76,9 +76,6 @@ static void execute(struct agent *agent, const struct action *action)
 	case ACTION_NEW_IDENTITY:
 		agent_renew_identity(agent);
 		break;
-	case ACTION_ADOPT:
-		agent_adopt(agent, action->adopt.client, &action->adopt.cluster);
-		break;
 	case ACTION_DIE:
 		log_line(agent->log, LOG_ERR, "%s -> the agent stops, pods keep their network",
 			 action->die);
@@ -106,10 +103,6 @@ static void on_turn(void *arg)
 {
 	struct agent *agent = arg;
 
-	if (agent->starts_again && agent->end == AGENT_RUNNING) {
-		log_line(agent->log, LOG_WARN, "another cluster was adopted -> starting anew");
-		begin_stop(agent);
-	}
 	tcp_turn(&agent->tcp);
 	agent_kernel_turn(agent);
 	agent_cni_turn(agent);
@@ -135,7 +128,6 @@ static void on_stop(void *arg, const char *signal)
 {
 	struct agent *agent = arg;
 
-	agent->starts_again = false;
 	agent_notify_stopping(agent, "the agent is stopped; pods keep their network");
 	if (agent->end != AGENT_RUNNING) {
 		end_run(agent, AGENT_STOPPED); /* A second signal ends the agent at once. */
@@ -259,8 +251,6 @@ int agent_start(struct daemon *whole, struct setup *setup, struct log *log, stru
 	if (result == 0)
 		result = agent_identify(agent, err);
 	if (result == 0)
-		result = agent_adopt_start(agent, err);
-	if (result == 0)
 		result = agent_replay_logs(agent, &start, err);
 	if (result == 0)
 		result = start_core(agent, &start, err);
@@ -276,7 +266,7 @@ int agent_run(struct agent *agent)
 			log_line(agent->log, LOG_WARN,
 				 "work on the disk, in the kernel or in DNS does not finish -> "
 				 "stopping without it");
-		_exit(agent->end == AGENT_DIED || agent->starts_again);
+		_exit(agent->end == AGENT_DIED);
 	}
 	return agent->end == AGENT_DIED;
 }

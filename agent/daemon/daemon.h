@@ -25,7 +25,6 @@
  *   reload.c       the settings: read at the start, and again on request
  *   metrics.c      the numbers of /metrics
  *   ctl.c          local clients: weftctl, the CNI program, weft-kube, HTTP and the page
- *   adopt.c        the move to another cluster
  *   start.c        what a start finds: locks, directories, underlay, identity
  *   reset.c        `weftd --reset`
  *   daemon.c       opens and closes the parts, and hands each action to its part
@@ -113,7 +112,6 @@ struct agent {
 		AGENT_STOPPED,  /* the loop ends, and no action is carried out any more */
 		AGENT_DIED,     /* the same, because the core cannot go on */
 	} end;
-	bool starts_again; /* main.c starts a new agent in this process after the stop */
 
 	/* daemon.c closes these. */
 	struct core *core;
@@ -190,10 +188,6 @@ void agent_peers_reload(struct agent *agent, const struct options *old);
 void agent_peers_report(struct agent *agent, const char *refusal);
 void agent_peers_free(struct agent *agent);
 void agent_cache_read(struct agent *agent, struct peer_cache *ret);
-
-/* adopt.c */
-void agent_adopt(struct agent *agent, uint32_t client, const struct uuid *cluster);
-int agent_adopt_start(struct agent *agent, struct err *err); /* before the logs are read */
 
 /* snapshot.c */
 void agent_snapshot_open(struct agent *agent);

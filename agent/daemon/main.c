@@ -134,7 +134,7 @@ static int run_agent(struct setup *setup)
 	struct err err = { 0 };
 	struct event_ring event_ring = { 0 };
 	struct log log;
-	int code;
+	int code = EXIT_FAILURE;
 
 	log_init(&log, STDERR_FILENO, options->log_level, style_of(options));
 	if (options->reset)
@@ -144,20 +144,17 @@ static int run_agent(struct setup *setup)
 	log.event_ring = &event_ring;
 	log_notice(&log, "weftd " WEFT_VERSION " on %s", options->config.name);
 	setup_log_notes(setup, &log);
-	do {
-		code = EXIT_FAILURE;
-		if (agent_start(&whole, setup, &log, &err) == 0) {
-			notify_ready(&log);
-			code = agent_run(&whole.agent);
-		} else {
-			log_line(&log, LOG_ERR, "%s -> %snot started", ERR_TEXT(&err),
-				 err.code == EWOULDBLOCK ? "stop it first; " : "");
-			/* ACTION_DIE has already sent a better reason. */
-			if (whole.agent.end != AGENT_DIED)
-				notify_failure(ERR_TEXT(&err));
-		}
-		agent_done(&whole.agent);
-	} while (whole.agent.starts_again);
+	if (agent_start(&whole, setup, &log, &err) == 0) {
+		notify_ready(&log);
+		code = agent_run(&whole.agent);
+	} else {
+		log_line(&log, LOG_ERR, "%s -> %snot started", ERR_TEXT(&err),
+			 err.code == EWOULDBLOCK ? "stop it first; " : "");
+		/* ACTION_DIE has already sent a better reason. */
+		if (whole.agent.end != AGENT_DIED)
+			notify_failure(ERR_TEXT(&err));
+	}
+	agent_done(&whole.agent);
 	event_ring_done(&event_ring);
 	return code;
 }

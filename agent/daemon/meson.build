@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # weftd itself: it passes events to the core, and carries out the core's actions.
 daemon_sources = files(
-	'adopt.c',
 	'capture.c',
 	'cni_install.c',
 	'conns.c',

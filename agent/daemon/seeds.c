@@ -65,8 +65,7 @@ static bool add_address(struct agent *agent, const struct endpoint *peer)
 {
 	struct endpoint outer = endpoint_of(agent, agent->options->advertise, 0);
 
-	/* Skip our own outer address. Many NATs have no hairpinning, so --init would wait for ever
-	 * for its answer. */
+	/* Skip our own outer address. Many NATs have no hairpinning, so it would never answer. */
 	if (endpoint_eq(peer, &outer))
 		return false;
 	for (size_t i = 0; i < agent->n_peers; i++)
@@ -118,7 +117,7 @@ static size_t list_missing_names(struct agent *agent)
 	return n;
 }
 
-/* An empty file counts like a name without address: --init must not think that it is alone. */
+/* An empty file counts like a name without address, so that the status names it. */
 static size_t count_missing(struct agent *agent)
 {
 	const char *file = agent->options->peers_file;
@@ -175,7 +174,7 @@ static int use_file(struct agent *agent, struct bytes content, struct err *err)
 }
 
 /* Returns 1 for a new list, and 0 for no change. A change counts only when two reads agree: with a
- * half-written file, --init would ask too few agents. */
+ * half-written file, a newcomer would ask too few agents. */
 static int read_file(struct agent *agent, bool at_start, struct err *err)
 {
 	struct agent_peers_file *file = &self(agent)->file;

@@ -224,12 +224,12 @@ static int read_identity(struct agent *agent, struct err *err)
 		       : 0;
 }
 
-static void new_identity(struct agent *agent, const struct binding *binding)
+static void new_identity(struct agent *agent)
 {
 	uint8_t random[32];
 
 	randombytes_buf(random, sizeof(random));
-	identity_make(&agent->identity, random, binding);
+	identity_make(&agent->identity, random);
 }
 
 static int write_identity(struct agent *agent, struct err *err)
@@ -243,34 +243,26 @@ static int write_identity(struct agent *agent, struct err *err)
 
 void agent_renew_identity(struct agent *agent)
 {
-	struct binding binding = agent->identity.binding;
 	struct err err = { 0 };
 
-	new_identity(agent, &binding);
+	new_identity(agent);
 	if (write_identity(agent, &err) < 0)
 		log_line(agent->log, LOG_ERR, "%s -> the old identity stays", err.text);
 }
 
 /* Reads or creates our identity and saves it with a higher start count, by which peers tell our
  * restarts apart. */
-static int load_identity(struct agent *agent, const struct binding *binding, struct err *err)
+static int load_identity(struct agent *agent, struct err *err)
 {
 	struct err absent = { 0 };
 	int result = read_identity(agent, &absent);
 
 	if (result == -ENOENT) {
-		new_identity(agent, binding);
+		new_identity(agent);
 	} else if (result < 0) {
 		*err = absent;
 		return result;
-	} else if (identity_is_clone(&agent->identity.binding, binding)) {
-		log_line(agent->log, LOG_ERR,
-			 "%s comes from another machine (at least two of machine id, product uuid "
-			 "and MAC differ) -> this node is a copy, and gets a new identity",
-			 agent->claim.state.path);
-		new_identity(agent, binding);
 	}
-	agent->identity.binding = *binding;
 	agent->identity.incarnation++;
 	return write_identity(agent, err);
 }
@@ -336,24 +328,15 @@ int agent_identify(struct agent *agent, struct err *err)
 {
 	uint8_t run_random[BOOT_RANDOM];
 	struct host_facts facts;
-	struct binding binding;
 	int result;
 
-	host_facts(kernel_route_socket(agent->kernel), agent->underlay.ifindex, &facts);
-	binding =
-		identity_binding(bytes_of(facts.machine_id), bytes_of(facts.product_uuid),
-				 (struct bytes){ .data = facts.mac.b,
-						 .len = facts.have_mac ? sizeof(facts.mac.b) : 0 });
-	result = load_identity(agent, &binding, err);
+	host_facts(kernel_route_socket(agent->kernel), &facts);
+	result = load_identity(agent, err);
 	if (result == 0)
 		result = read_boot(agent, run_random, err);
 	if (result < 0)
 		return result;
 	fill_settings(agent);
-	/* A container's machine id is not its node's. */
-	if (!agent->config.k8s)
-		agent->config.machine_proof =
-			identity_machine_proof(facts.machine_id, facts.product_uuid);
 	agent->config.boot = identity_boot(bytes_of(facts.boot_id), facts.netns_cookie, run_random);
 	return 0;
 }

@@ -74,7 +74,7 @@ static void dial_leader(struct joiner *joiner, uint32_t number)
 	     "cannot dial the leader");
 	randombytes_buf(seed, sizeof(seed));
 	randombytes_buf(&settings.random, sizeof(settings.random));
-	identity_make(&joiner->identity, seed, &(struct binding){ 0 });
+	identity_make(&joiner->identity, seed);
 	wire_conn_init(&joiner->wire, &settings);
 	send_bytes(joiner, wire_conn_output(&joiner->wire));
 }

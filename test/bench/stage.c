@@ -429,7 +429,7 @@ void stage_init(struct stage *stage)
 {
 	*stage = (struct stage){ .now = { .ms = 1000000 } };
 	arena_init(&stage->arena, ARENA_UNLIMITED);
-	identity_make(&stage->leader, (const uint8_t[32]){ 1 }, &(struct binding){ 0 });
+	identity_make(&stage->leader, (const uint8_t[32]){ 1 });
 	if (keyring_decode(bytes_of(SECRET), "weft", &stage->keyring, NULL) < 0)
 		abort();
 	stage_start(stage, 0);

@@ -221,11 +221,10 @@ static void records(struct prng *prng)
 static void identities(void)
 {
 	static const uint8_t random[32] = { 1, 2, 3 };
-	struct binding binding = { { { 4 }, { 5 }, { 6 } } };
 	struct identity identity;
 	uint8_t file[IDENTITY_FILE_MAX];
 
-	identity_make(&identity, random, &binding);
+	identity_make(&identity, random);
 	identity.incarnation = 7;
 	save("identity", "good", file, identity_encode(&identity, file));
 }

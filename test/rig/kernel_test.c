@@ -475,12 +475,9 @@ static void run_facts(struct test *test, struct order *order)
 {
 	struct host_facts facts;
 
-	host_facts(kernel_route_socket(test->kernel), number(order, 1), &facts);
-	answer(order,
-	       "{\"mac\":\"%s\",\"cookie\":%llu,\"boot\":\"%s\",\"machine\":\"%s\","
-	       "\"ipv6\":%s}",
-	       facts.have_mac ? text_mac(TEXT_BUF(MAC), facts.mac.b) : "",
-	       (unsigned long long)facts.netns_cookie, facts.boot_id, facts.machine_id,
+	host_facts(kernel_route_socket(test->kernel), &facts);
+	answer(order, "{\"cookie\":%llu,\"boot\":\"%s\",\"ipv6\":%s}",
+	       (unsigned long long)facts.netns_cookie, facts.boot_id,
 	       host_has_ipv6() ? "true" : "false");
 }
 

@@ -25,7 +25,7 @@ void node_new_identity(struct world *world, struct node *node)
 	uint8_t random[32];
 
 	world_random_bytes(world, RNG_IDS, random, sizeof(random));
-	identity_make(&node->identity, random, &(struct binding){ 0 });
+	identity_make(&node->identity, random);
 	node->uid = identity_uid(node->identity.public_key);
 }
 

@@ -38,7 +38,7 @@ static inline void end_begin(struct end *end, uint8_t number, const char *secret
 
 	if (keyring_decode(bytes_of(secret), cluster, &keyring, NULL) < 0)
 		abort();
-	identity_make(&identity, (uint8_t[32]){ 0, number }, &(struct binding){ 0 });
+	identity_make(&identity, (uint8_t[32]){ 0, number });
 	memset(&settings.random, number, sizeof(settings.random));
 	*end = (struct end){ .uid = identity_uid(identity.public_key) };
 	wire_conn_init(&end->conn, &settings);

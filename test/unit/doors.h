@@ -306,7 +306,7 @@ static inline void door_init(struct door *door)
 static inline void door_init_alone(struct door *door)
 {
 	door_init(door);
-	door->settings.init = door->settings.init_alone = true;
+	door->settings.init = true;
 	memcpy(door->settings.term_seed, sign_key_of(TERM_KEY).seed, 32);
 	door->settings.new_cluster.b[0] = 0xc1;
 }

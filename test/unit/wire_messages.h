@@ -47,7 +47,6 @@ static inline void random_hello(struct prng *prng, struct hello *hello)
 	hello->incarnation = random_u64(prng);
 	hello->nonce = random_u64(prng);
 	hello->epoch = random_u64(prng);
-	hello->will_found = prng_below(prng, 2);
 	random_endpoint(prng, &hello->listen);
 	hello->tunnel_port = (uint16_t)random_u32(prng);
 	hello->range = random_prefix(prng);
@@ -387,10 +386,10 @@ static inline bool same_blocks(const uint32_t *a, size_t n_a, const uint32_t *b,
 static inline bool same_hello(const struct hello *a, const struct hello *b)
 {
 	return SAME_BYTES(cluster) && SAME_BYTES(uid) && SAME_STRING(name) && SAME(incarnation) &&
-	       SAME(nonce) && SAME(epoch) && SAME(will_found) &&
-	       same_endpoint(&a->listen, &b->listen) && same_prefix(a->range, b->range) &&
-	       SAME(block_len) && SAME(want) && SAME_STRING(agent_version) &&
-	       SAME(ledger_version) && SAME(tunnel_port) && SAME_BYTES(boot) && SAME_BYTES(term_pk);
+	       SAME(nonce) && SAME(epoch) && same_endpoint(&a->listen, &b->listen) &&
+	       same_prefix(a->range, b->range) && SAME(block_len) && SAME(want) &&
+	       SAME_STRING(agent_version) && SAME(ledger_version) && SAME(tunnel_port) &&
+	       SAME_BYTES(boot) && SAME_BYTES(term_pk);
 }
 
 static inline bool same_bye(const struct bye *a, const struct bye *b)

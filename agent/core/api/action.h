@@ -26,7 +26,6 @@ enum action_type {
 	ACTION_TRACE,
 	ACTION_DIE,          /* cannot go on: print, exit non-zero; the data plane stays */
 	ACTION_NEW_IDENTITY, /* replace the identity on disk; ACTION_DIE follows */
-	ACTION_ADOPT,        /* answer the client, and start anew as a newcomer to that cluster */
 	ACTION_TYPE_COUNT,
 };
 
@@ -315,10 +314,6 @@ struct action {
 			uint32_t job;
 			char host_if[IFNAME_LEN_MAX + 1];
 		} detach;
-		struct {
-			uint32_t client;
-			struct uuid cluster;
-		} adopt;
 		struct {
 			uint32_t purge_ip;
 			struct prefix48 purge_prefix6; /* of its twin, or none */

@@ -24,13 +24,12 @@ struct config {
 	uint32_t vni;
 	uint32_t first_blocks; /* blocks of the first grant */
 	uint32_t max_blocks;   /* for the ledger's config, if this agent is the leader */
-	bool init, init_alone;
-	bool k8s;            /* the agent runs in Kubernetes, with weft-kube */
-	bool etcd;           /* --store: weft-etcd runs beside the agent */
-	bool gossip_only;    /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
-	bool keep_lost;      /* --on-lost=keep: pods in a lost block keep their routes */
-	bool plain_nodes;    /* hosts that Kubernetes does not list may join */
-	bool reclaim_manual; /* a deleted Node keeps its blocks */
+	bool k8s;              /* the agent runs in Kubernetes, with weft-kube */
+	bool etcd;             /* --store: weft-etcd runs beside the agent */
+	bool gossip_only;      /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
+	bool keep_lost;        /* --on-lost=keep: pods in a lost block keep their routes */
+	bool plain_nodes;      /* hosts that Kubernetes does not list may join */
+	bool reclaim_manual;   /* a deleted Node keeps its blocks */
 	bool masquerade, masquerade_nodes;
 	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
 	bool fast_path;
@@ -52,6 +51,7 @@ struct config {
 	uint64_t incarnation;
 	uint64_t nonce;          /* random per start */
 	uint64_t seed;           /* for choices that may be predicted */
+	bool init;               /* found a cluster now, unless this node has one */
 	struct uuid new_cluster; /* random; used if this agent founds a cluster */
 	struct uuid adopted;     /* the only cluster that this node may join; zero: any */
 	uint8_t term_seed[32];   /* random, secret: the source of term keys */

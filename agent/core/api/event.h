@@ -104,7 +104,6 @@ enum request_type {
 	REQUEST_LEAVE,
 	REQUEST_LEADER,
 	REQUEST_FORGET,
-	REQUEST_ADOPT,
 	REQUEST_READY,    /* would an ADD succeed? Answered with its refusal if not */
 	REQUEST_K8S,      /* an update from weft-kube; the answer has this node's state */
 	REQUEST_LOAD,     /* replaces all namespaces and policies */
@@ -243,7 +242,6 @@ struct request {
 	uint8_t random[32];     /* ROTATE: secret, and drawn for this request */
 	struct prefix range;
 	uint32_t reclaim_after_s;
-	struct uuid cluster;                   /* ADOPT; not zero */
 	const struct gc_request *gc;           /* borrowed for the step */
 	const struct reclaim *forget;          /* borrowed for the step */
 	const struct leader_request *leader;   /* borrowed for the step */

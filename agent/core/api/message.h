@@ -45,7 +45,6 @@ struct hello {
 	char name[NAME_LEN_MAX + 1];
 	uint64_t incarnation;
 	uint64_t nonce;
-	bool will_found;        /* it has --init, and no cluster yet */
 	struct endpoint listen; /* where others can dial the sender */
 	uint16_t tunnel_port;   /* 0: it does not say */
 	struct prefix range;

@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Founding the cluster: with --init, once every --peer says that there is none; in Kubernetes on
+ * Founding the cluster: on plain Linux at the first start after `weftctl init`; in Kubernetes on
  * the holder of the Lease, once the listed nodes say so. It is tried at the end of every step.
  */
 #include "core/leader/private.h"
-
-#include "base/text.h"
 
 /* ---- as the platform says */
 
@@ -39,41 +37,6 @@ static void k8s_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_
 			  "waiting for a node that Kubernetes lists to take the Lease weft-leader");
 }
 
-/* ---- as every --peer says */
-
-static void peers_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
-{
-	size_t asked = ctx->dial->n_missing, none = 0;
-	bool init = ctx->settings->init, exists = false, fits = false;
-
-	for (size_t i = 0; i < ctx->dial->n; i++) {
-		const struct dial_target *target = &ctx->dial->targets[i];
-
-		exists = exists || target->of_cluster;
-		fits = fits || (target->of_cluster && target->state == TARGET_NO_ANSWER);
-		asked += target->configured && !target->is_self;
-		none += target->configured && !target->is_self && target->says_none;
-	}
-	if (exists && !fits)
-		text_line(text, "a cluster exists already, and this node does not fit into it: "
-				"change what differs, or remove this node from the --peer of "
-				"that cluster's nodes");
-	else if (exists)
-		text_line(text,
-			  "a cluster exists already: waiting for a connection to one of its nodes");
-	else if (none < asked)
-		text_line(text, init ? "this node founds a cluster once every --peer has "
-				       "answered that there is none"
-				     : "no cluster found yet: still asking every --peer");
-	else if (!init && asked > 0)
-		text_line(text,
-			  "every --peer answers, but none is in a cluster: start exactly one of "
-			  "these nodes with --init");
-	else if (!init)
-		text_line(text, "no other node is known: start weftd with --peer and the address "
-				"of another node, or with --init if this is the very first node");
-}
-
 /* ---- why not yet */
 
 void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_LEN_MAX + 1])
@@ -90,19 +53,17 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 			  "confirm; this node must be able to dial them, and they must agree",
 			  ctx->settings->k8s ? "the nodes that Kubernetes lists"
 					     : "the nodes named by --peer");
-	else if (adopt_is_pending(ctx->member))
-		text_line(text,
-			  "this node has adopted the cluster %s: waiting for a "
-			  "--peer that is in it",
-			  text_uuid(TEXT_BUF(UUID), ctx->settings->adopted.b));
 	else if (ctx->node->logs_lost)
 		text_line(text, "the logs of this node's earlier cluster cannot be read, so it "
 				"founds no new one: waiting to reach the other nodes; "
 				"'weftd --reset' gives that cluster up");
 	else if (ctx->settings->k8s)
 		k8s_waiting_for(ctx, text);
+	else if (ctx->node->founding)
+		text_line(text, "founding the cluster: waiting for the disk");
 	else
-		peers_waiting_for(ctx, text);
+		text_line(text, "no cluster found yet: WEFT_PEER must name one of its nodes; if "
+				"none is left, run 'weftd --reset'");
 }
 
 /* ---- founding */
@@ -126,7 +87,7 @@ static void found_cluster(struct leader_ctx *ctx, const char *why)
 static bool may_found(const struct leader_ctx *ctx)
 {
 	return !node_in_cluster(ctx->node) && !ctx->node->founding && !ctx->node->stopping &&
-	       !ctx->node->logs_lost && !adopt_is_pending(ctx->member) && ctx->keys->ids.n > 0 &&
+	       !ctx->node->logs_lost && ctx->keys->ids.n > 0 &&
 	       !member_is_offered_cluster(ctx->member);
 }
 
@@ -140,13 +101,6 @@ bool bootstrap_try_shared(struct leader_ctx *ctx)
 
 void bootstrap_try(struct leader_ctx *ctx)
 {
-	char waiting[TEXT_LEN_MAX + 1];
-
-	if (ctx->settings->k8s || !ctx->settings->init || !may_found(ctx))
-		return;
-	bootstrap_waiting_for(ctx, waiting);
-	if (waiting[0] && !ctx->settings->init_alone)
-		return;
-	found_cluster(ctx,
-		      ctx->settings->init_alone ? "--init=alone" : "no --peer knows a cluster");
+	if (ctx->settings->init && may_found(ctx))
+		found_cluster(ctx, "weftctl init");
 }

@@ -159,18 +159,13 @@ static void cache_endpoint(struct peer_cache *cache, const struct endpoint *endp
 	cache->at[0] = *endpoint;
 }
 
-void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct hello *hello,
-		  bool says_none)
+void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct hello *hello)
 {
-	bool of_cluster = !uuid_is_zero(&hello->cluster);
+	bool says_none = uuid_is_zero(&hello->cluster);
 
 	ctx->dial.changed = true;
 	if (conn->listens.ip_len == ctx->node->underlay_len)
 		cache_endpoint(&ctx->dial.cache, &conn->listens);
-	/* Remember this peer, so that we do not start a second cluster after its connection has
-	 * closed. */
-	if (of_cluster && !node_in_cluster(ctx->node))
-		(void)dial_target(&ctx->dial, &conn->listens);
 	for (size_t i = 0; i < ctx->dial.n; i++) {
 		struct dial_target *target = &ctx->dial.targets[i];
 		bool answers = conn->dialled && endpoint_eq(&target->endpoint, &conn->remote);
@@ -186,7 +181,6 @@ void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct 
 		if (is_there) {
 			target->known = true;
 			target->uid = hello->uid;
-			target->of_cluster = of_cluster;
 			free(target->why);
 			target->why = NULL;
 		}
@@ -224,14 +218,12 @@ void dial_ended(struct member_ctx *ctx, const struct conn *conn, const char *rea
 		note(ctx, target, TARGET_NO_ANSWER, reason);
 }
 
-void dial_mismatched(struct member_ctx *ctx, const struct endpoint *endpoint, bool of_cluster,
-		     const char *why)
+void dial_mismatched(struct member_ctx *ctx, const struct endpoint *endpoint, const char *why)
 {
 	struct dial_target *target = dial_target(&ctx->dial, endpoint);
 
 	target->next_at = instant_add_ms(ctx->out->now, DIAL_MISMATCH_MS);
 	target->says_none = false;
-	target->of_cluster = of_cluster;
 	note(ctx, target, TARGET_REFUSES, why);
 }
 

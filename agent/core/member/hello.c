@@ -8,18 +8,22 @@
 
 #include "base/text.h"
 
+static const struct uuid *own_cluster(const struct member_ctx *ctx)
+{
+	return node_in_cluster(ctx->node) ? &ctx->node->cluster : &ctx->settings->adopted;
+}
+
 void hello_secured(struct member_ctx *ctx, struct conn *conn, const struct sign_pk *term_pk)
 {
 	struct message *message = conn_send_new(conn, MESSAGE_HELLO, ctx->out);
 	struct hello *hello = &message->hello;
 
-	hello->cluster = adopt_is_pending(ctx) ? ctx->settings->adopted : ctx->node->cluster;
+	hello->cluster = *own_cluster(ctx);
 	hello->term_pk = *term_pk;
 	hello->uid = ctx->settings->uid;
 	memcpy(hello->name, ctx->settings->name, sizeof(hello->name));
 	hello->incarnation = ctx->gossip.incarnation;
 	hello->nonce = ctx->settings->nonce;
-	hello->will_found = ctx->settings->init && !node_in_cluster(ctx->node);
 	hello->listen = node_listen(ctx->node);
 	hello->tunnel_port = ctx->settings->vxlan_port;
 	hello->range = ctx->settings->range;
@@ -58,8 +62,7 @@ void hello_view_changed(struct member_ctx *ctx)
 }
 
 /* NULL, or why the two of us cannot be in one cluster. */
-static const char *mismatch(struct member_ctx *ctx, const struct conn *conn,
-			    const struct hello *hello)
+static const char *mismatch(struct member_ctx *ctx, const struct hello *hello)
 {
 	char ours[TEXT_PREFIX_MAX], theirs[TEXT_PREFIX_MAX];
 	const struct uuid *meant = k8s_cluster(ctx->node);
@@ -71,11 +74,14 @@ static const char *mismatch(struct member_ctx *ctx, const struct conn *conn,
 				ctx->settings->etcd ? "etcd" : "the ConfigMap");
 	if (!GUARD(hello_not_banned, !ledger_bans(ctx->view, &hello->uid)))
 		return banned;
+	if (!uuid_is_zero(&hello->cluster) && !uuid_is_zero(own_cluster(ctx)) &&
+	    !uuid_eq(&hello->cluster, own_cluster(ctx)))
+		return "it belongs to another cluster: two clusters never merge";
 	if (port)
 		return port;
 	if (hello->range.ip == ctx->settings->range.ip &&
 	    hello->block_len == ctx->settings->block_len)
-		return adopt_mismatch(ctx, &hello->cluster, conn->dialled);
+		return NULL;
 	text_prefix(ours, ctx->settings->range.ip, ctx->settings->range.len);
 	text_prefix(theirs, hello->range.ip, hello->range.len);
 	return out_text(ctx->out,
@@ -270,23 +276,14 @@ static void refuse(struct member_ctx *ctx, struct conn *conn, const struct hello
 {
 	struct endpoint at = conn->dialled ? conn->remote : where_it_listens(ctx, conn, hello);
 
-	/* A peer that has dialled us matters only while we might start a second cluster beside its
-	 * own. */
+	/* A peer that has dialled us matters only while we look for our cluster. */
 	if (conn->dialled || !node_in_cluster(ctx->node))
-		dial_mismatched(ctx, &at, !uuid_is_zero(&hello->cluster), why);
+		dial_mismatched(ctx, &at, why);
 	conn->refused = true;
 	out_log(ctx->out, TRACE_ERR, "%s: %s -> not connected, retrying in 5 min", hello->name,
 		why);
 	conn_bye(conn, ledger_bans(ctx->view, &hello->uid) ? BYE_BANNED : BYE_CLUSTER_MISMATCH, why,
 		 ctx->out);
-}
-
-/* Of two that were both told to found a cluster the one with the smaller uid does; the other waits
- * to join it. */
-static bool yields_to(const struct member_ctx *ctx, const struct hello *hello)
-{
-	return ctx->settings->init && hello->will_found &&
-	       uid_cmp(&hello->uid, &ctx->settings->uid) < 0;
 }
 
 /* Returns false when the connection had to go. */
@@ -322,7 +319,7 @@ bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *
 		conn_bye(conn, BYE_PROTOCOL, "a forgery less than 10 min ago", ctx->out);
 		return false;
 	}
-	why = mismatch(ctx, conn, hello);
+	why = mismatch(ctx, hello);
 	if (why) {
 		refuse(ctx, conn, hello, why);
 		return false;
@@ -334,7 +331,7 @@ bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *
 bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello *hello)
 {
 	conn->greeted = true;
-	dial_greeted(ctx, conn, hello, uuid_is_zero(&hello->cluster) && !yields_to(ctx, hello));
+	dial_greeted(ctx, conn, hello);
 	if (!keep_if_meant(ctx, conn) || !keep_one(ctx, conn))
 		return false;
 	conn_move(conn, CONN_UP, ctx->out->now);
@@ -363,7 +360,7 @@ void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye)
 		bye->text[0] ? bye->text : "no reason given");
 	ctx->conns.called_stolen |= bye->reason == BYE_BANNED;
 	if ((bye->reason == BYE_CLUSTER_MISMATCH || bye->reason == BYE_BANNED) && conn->dialled)
-		dial_mismatched(ctx, &conn->remote, true,
+		dial_mismatched(ctx, &conn->remote,
 				out_text(ctx->out, "it says of this node: %s", bye->text));
 	if (conn->dialled && conn->want != CONN_WANT_COMMAND &&
 	    (bye->reason == BYE_FULL || bye->reason == BYE_REBALANCE))

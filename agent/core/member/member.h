@@ -31,13 +31,6 @@ struct core;
 struct conn;
 struct member_ctx;
 
-/* ---- adopt.c */
-
-const char *adopt_warning(struct member_ctx *ctx); /* or NULL */
-void adopt_requested(struct member_ctx *ctx, uint32_t client, const struct uuid *cluster);
-/* This node has left its cluster, and has not found the adopted one yet. */
-bool adopt_is_pending(const struct member_ctx *ctx);
-
 /* ---- anti_entropy.c */
 
 enum {
@@ -359,7 +352,6 @@ struct dial_target {
 	bool is_self;    /* our last dial there came back to us */
 	bool answered;   /* it greeted over a dial of ours */
 	bool says_none;  /* ... and said: "no cluster here" */
-	bool of_cluster; /* before we joined, the agent there said that it has a cluster */
 	bool ended;      /* a dial of ours was answered or failed since this agent started */
 	enum target_state state; /* the code of `why` */
 	bool known;              /* an agent answered at this address, or dialled from it: uid */

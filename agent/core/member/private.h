@@ -4,18 +4,6 @@
 #include "core/member/member.h"
 #include "core/node/node.h"
 
-/* ---- adopt.c */
-
-enum { ADOPT_MET_MAX = 4, ADOPT_WARN_MS = 900000 }; /* a refused peer dials every 5 min */
-
-struct adopt {
-	struct uuid met[ADOPT_MET_MAX]; /* the last one first */
-	struct instant met_at;
-};
-
-/* NULL, or why a peer in this cluster is refused. */
-const char *adopt_mismatch(struct member_ctx *ctx, const struct uuid *cluster, bool dialled);
-
 /* ---- records_sync.c */
 
 struct records_sync {
@@ -104,10 +92,8 @@ enum {
 
 /* Notes which agent is at which address. A HELLO may claim any address, so we believe that a --peer
  * has no cluster only if we have dialled it ourselves. */
-void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct hello *hello,
-		  bool says_none);
-void dial_mismatched(struct member_ctx *ctx, const struct endpoint *endpoint, bool of_cluster,
-		     const char *why);
+void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct hello *hello);
+void dial_mismatched(struct member_ctx *ctx, const struct endpoint *endpoint, const char *why);
 /* The agent that we expected behind this closed connection and have no connection with; or NULL. */
 const struct uid *dial_missed(const struct member_ctx *ctx, const struct conn *conn);
 /* We dialled this connection as HIGH, and no longer depend on it. */
@@ -279,5 +265,4 @@ struct member_ctx {
 	struct detector detector;
 	struct probes probes;
 	struct suspicions suspicions;
-	struct adopt adopt;
 };

@@ -288,7 +288,7 @@ const char *sync_why_foreign(struct replica_ctx *ctx, const struct ledger_config
 								: k8s_cluster(ctx->node);
 	char ours[TEXT_PREFIX_MAX], theirs[TEXT_PREFIX_MAX];
 
-	if (adopt_is_pending(ctx->member))
+	if (!cluster && !uuid_is_zero(&ctx->settings->adopted))
 		cluster = &ctx->settings->adopted;
 	if (cluster && !uuid_eq(&config->cluster, cluster))
 		return "its ledger belongs to another cluster";

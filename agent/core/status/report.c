@@ -167,7 +167,6 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 	warn_of_keys(ctx, report);
 	report_pairs(ctx, report);
 	report_k8s(ctx, report);
-	report_warn(report, WARNING_OTHER_CLUSTER, adopt_warning(ctx->member));
 	report_leader(ctx, report);
 	report_enforce(ctx, report);
 	report_warn(report, WARNING_FOREIGN_PODS, warn_of_foreign(ctx));

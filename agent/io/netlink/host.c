@@ -359,44 +359,14 @@ static void read_line(const char *path, char *out, size_t size)
 	out[got > 0 ? strcspn(out, "\n") : 0] = 0;
 }
 
-static bool is_hardware(const struct rtnl_link *link)
+void host_facts(struct netlink *nl, struct host_facts *ret)
 {
-	return link->hardware == ARPHRD_ETHER && !is_tunnel(link) &&
-	       !rtnl_is_host_veth(link->name) && !mac_is_zero(&link->mac);
-}
-
-static void find_mac(const struct rtnl_links *links, uint32_t underlay, struct host_facts *ret)
-{
-	const struct rtnl_link *best = NULL;
-
-	for (size_t i = 0; i < links->n; i++) {
-		const struct rtnl_link *link = &links->items[i];
-
-		if (!is_hardware(link))
-			continue;
-		if (!best || link->ifindex == underlay ||
-		    (best->ifindex != underlay && link->ifindex < best->ifindex))
-			best = link;
-	}
-	ret->have_mac = best;
-	if (best)
-		ret->mac = best->mac;
-}
-
-void host_facts(struct netlink *nl, uint32_t underlay_ifindex, struct host_facts *ret)
-{
-	struct rtnl_links links = { 0 };
 	socklen_t size = sizeof(ret->netns_cookie);
 
 	*ret = (struct host_facts){ 0 };
-	if (rtnl_list_links(nl, &links, NULL) == 0)
-		find_mac(&links, underlay_ifindex, ret);
-	free(links.items);
 	if (getsockopt(nl->fd, SOL_SOCKET, SO_NETNS_COOKIE, &ret->netns_cookie, &size) < 0)
 		ret->netns_cookie = 0;
 	read_line("/proc/sys/kernel/random/boot_id", ret->boot_id, sizeof(ret->boot_id));
-	read_line("/etc/machine-id", ret->machine_id, sizeof(ret->machine_id));
-	read_line("/sys/class/dmi/id/product_uuid", ret->product_uuid, sizeof(ret->product_uuid));
 }
 
 struct host_usage host_usage(void)

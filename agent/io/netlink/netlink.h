@@ -642,18 +642,13 @@ int host_range_overlap_on(struct netlink *nl, struct ip_prefix range, uint32_t *
 			  struct err *err);
 
 struct host_facts {
-	bool have_mac;
-	struct mac mac; /* of the underlay's device, else of the first Ethernet device not ours */
 	/* Unique until the next boot, when the kernel counts from the start again; 0: the kernel
 	 * has none (before 5.14). */
 	uint64_t netns_cookie;
-	/* Texts as the system gives them, without the final newline; empty: missing. */
-	char boot_id[40];
-	char machine_id[40];
-	char product_uuid[40];
+	char boot_id[40]; /* without the final newline; empty: missing */
 };
 
-void host_facts(struct netlink *nl, uint32_t underlay_ifindex, struct host_facts *ret);
+void host_facts(struct netlink *nl, struct host_facts *ret);
 
 /* The resources that this process uses. */
 struct host_usage {

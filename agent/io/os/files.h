@@ -73,7 +73,7 @@ int fd_write_all(int fd, struct bytes bytes);
 
 /*
  * Removes our files from a directory, and no others: the caller knows their names. Only a reset
- * and a move to another cluster use this.
+ * uses this.
  */
 
 /* Removes each file or socket with one of these names, in order, together with remains of a killed

@@ -256,21 +256,6 @@ static int decode_range(struct decoding *d, const char *text)
 	return reject(d, "this is not a range", d->why.text);
 }
 
-static int decode_adopt(struct decoding *d, const char *text)
-{
-	struct uuid *cluster = &d->ret->request.cluster;
-	char digits[TEXT_UUID_MAX] = "";
-
-	d->ret->request.type = REQUEST_ADOPT;
-	for (size_t n = 0; *text && n < sizeof(digits) - 1; text++)
-		if (*text != '-')
-			digits[n++] = *text;
-	if (text_parse_hex(digits, cluster->b, sizeof(cluster->b), NULL) == 0 &&
-	    !uuid_is_zero(cluster))
-		return 0;
-	return reject(d, "this is not a cluster's uuid", "run 'weftctl status'");
-}
-
 static bool decode_secret(struct decoding *d, const ProtobufCBinaryData *from)
 {
 	if (from->len > WEFT_SECRET_FILE_MAX)
@@ -435,8 +420,6 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return decode_explain(d, REQUEST_TRACE, from->trace);
 	case WEFT__LOCAL__REQUEST__WHAT_QUERY:
 		return decode_query(d, from->query);
-	case WEFT__LOCAL__REQUEST__WHAT_ADOPT:
-		return decode_adopt(d, from->adopt);
 	case WEFT__LOCAL__REQUEST__WHAT_FORGET:
 		return decode_forget(d, from->forget);
 	case WEFT__LOCAL__REQUEST__WHAT_LEADER:

@@ -31,7 +31,6 @@ static const struct pb_field hello_fields[] = {
 	{ FIELD(HELLO, name, name), PB_NAME },
 	{ FIELD(HELLO, incarnation, incarnation), PB_NUMBER },
 	{ FIELD(HELLO, nonce, nonce), PB_NUMBER },
-	{ FIELD(HELLO, will_found, will_found), PB_BOOL },
 	{ FIELD(HELLO, listen, listen), PB_ENDPOINT },
 	{ FIELD(HELLO, tunnel_port, tunnel_port), PB_NUMBER },
 	{ FIELD(HELLO, range_v4, range.ip), PB_NUMBER },

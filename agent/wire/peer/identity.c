@@ -10,7 +10,7 @@
 #include "base/crc32c.h"
 #include "core/api/sign.h"
 
-enum { FORMAT = 1, FILE_LEN = 8 + 32 + 32 + 24 + 8 + 4 };
+enum { FORMAT = 1, FILE_LEN = 8 + 32 + 32 + 8 + 4 };
 
 static const uint8_t magic[7] = { 'w', 'e', 'f', 't', '-', 'i', 'd' };
 
@@ -40,9 +40,9 @@ static void derive_public_key(const uint8_t secret[32], uint8_t ret_public[32])
 	assert(!failed);
 }
 
-void identity_make(struct identity *ret, const uint8_t random[32], const struct binding *binding)
+void identity_make(struct identity *ret, const uint8_t random[32])
 {
-	*ret = (struct identity){ .binding = *binding };
+	*ret = (struct identity){ 0 };
 	memcpy(ret->secret_key, random, sizeof(ret->secret_key));
 	derive_public_key(ret->secret_key, ret->public_key);
 }
@@ -64,50 +64,6 @@ struct uid identity_uid(const uint8_t public_key[32])
 
 	assert(!failed);
 	return uid;
-}
-
-static void bind_part(struct binding *binding, size_t i, const char *label, struct bytes fact)
-{
-	if (fact.len > 0)
-		hash_parts(binding->part[i], sizeof(binding->part[i]), label, 1, &fact);
-}
-
-struct binding identity_binding(struct bytes machine_id, struct bytes product_uuid,
-				struct bytes primary_mac)
-{
-	struct binding binding = { 0 };
-
-	bind_part(&binding, 0, "weft machine id", machine_id);
-	bind_part(&binding, 1, "weft product uuid", product_uuid);
-	bind_part(&binding, 2, "weft primary mac", primary_mac);
-	return binding;
-}
-
-bool identity_is_clone(const struct binding *was, const struct binding *is)
-{
-	static const uint8_t unknown[sizeof(was->part[0])];
-	unsigned n_different = 0;
-
-	for (size_t i = 0; i < 3; i++) {
-		const uint8_t *a = was->part[i], *b = is->part[i];
-		size_t len = sizeof(unknown);
-
-		if (memcmp(a, unknown, len) != 0 && memcmp(b, unknown, len) != 0)
-			n_different += memcmp(a, b, len) != 0;
-	}
-	return n_different >= 2;
-}
-
-struct machine_proof identity_machine_proof(const char *machine_id, const char *product_uuid)
-{
-	struct machine_proof proof = { 0 };
-	struct bytes parts[] = { bytes_of(machine_id), bytes_of(product_uuid) };
-
-	/* machine-id(5): 32 hex digits, not all zero. An image may say "uninitialized". */
-	if (strlen(machine_id) != 32 || strspn(machine_id, "0") == 32)
-		return proof;
-	hash_parts(proof.b, sizeof(proof.b), "weft machine", 2, parts);
-	return proof;
 }
 
 struct boot_id identity_boot(struct bytes kernel_boot_id, uint64_t netns_cookie,
@@ -133,7 +89,6 @@ size_t identity_encode(const struct identity *identity, uint8_t buf[static IDENT
 	writer_u8(&w, FORMAT);
 	writer_put(&w, identity->secret_key, sizeof(identity->secret_key));
 	writer_put(&w, identity->public_key, sizeof(identity->public_key));
-	writer_put(&w, identity->binding.part, sizeof(identity->binding.part));
 	writer_be64(&w, identity->incarnation);
 	writer_be32(&w, crc32c(0, buf, w.len));
 	assert(!w.broken && w.len == FILE_LEN);
@@ -157,7 +112,6 @@ int identity_decode(struct bytes file, struct identity *ret, struct err *err)
 	reader_bytes(&r, sizeof(magic) + 1);
 	reader_copy(&r, identity.secret_key, sizeof(identity.secret_key));
 	reader_copy(&r, identity.public_key, sizeof(identity.public_key));
-	reader_copy(&r, identity.binding.part, sizeof(identity.binding.part));
 	identity.incarnation = reader_be64(&r);
 	if (reader_be32(&r) != crc32c(0, file.data, FILE_LEN - 4))
 		return err_refuse(err, EBADMSG, "its checksum is wrong: the file is damaged");

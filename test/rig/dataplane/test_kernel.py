@@ -445,8 +445,7 @@ def check_host(kernel, peer):
         must(f"{route} on eth1" in answer, f"overlap: {answer}")
         node.ip(f"route del {route} dev eth1")
 
-    facts = kernel.driver.ask(f"facts {by_peer['index']}")
-    must_equal((facts["mac"], facts["machine"]), (node.macs[0], f"{node.number:032x}"), "facts")
+    facts = kernel.driver.ask("facts")
     must(facts["cookie"] > 0 and len(facts["boot"]) == 36, f"facts: {facts}")
     must_equal([kernel.driver.call(f"memory {path}") for path in ("/run", "/proc")],
                ["memory", "disk"], "file systems")

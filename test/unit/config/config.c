@@ -63,7 +63,7 @@ static void defaults(void)
 	CHECK_STR(o.state, "/var/lib/weft");
 	CHECK_STR(o.run, "/run/weft");
 	CHECK(o.config.masquerade && o.config.masquerade_nodes && !o.config.allow_overlap &&
-	      !o.config.init && o.auth_none);
+	      o.auth_none);
 	CHECK(o.config.open_forward);
 	CHECK(o.config.fast_path);
 	CHECK_UINT(o.n_peers, 0);
@@ -73,14 +73,13 @@ static void defaults(void)
 
 static void every_flag(void)
 {
-	struct options o = accepted(
-		"--auth none --name n1 --cluster=c --init=alone --range 10.64.0.0/16 --blocks 3 "
-		"--port=7000 --vxlan-port 7001 --vni 7002",
-		"");
+	struct options o =
+		accepted("--auth none --name n1 --cluster=c --range 10.64.0.0/16 --blocks 3 "
+			 "--port=7000 --vxlan-port 7001 --vni 7002",
+			 "");
 
 	CHECK_STR(o.config.name, "n1");
 	CHECK_STR(o.config.cluster_name, "c");
-	CHECK(o.config.init && o.config.init_alone);
 	CHECK(o.config.range.ip == 0x0a400000 && o.config.range.len == 16);
 	CHECK_UINT(o.config.first_blocks, 3);
 	CHECK_UINT(o.config.port, 7000);
@@ -176,16 +175,18 @@ static void environment_counts_less(void)
 {
 	struct options o = accepted("--port 1 --peer 192.0.2.1",
 				    "WEFT_PORT=2 WEFT_AUTH=none WEFT_PEER=192.0.2.2,n3:99 "
-				    "WEFT_INIT=1 WEFT_NO_MASQUERADE_NODES=true WEFT_NAME=");
+				    "WEFT_PATH_METRICS=1 WEFT_NO_MASQUERADE_NODES=true WEFT_NAME=");
 
 	CHECK_UINT(o.config.port, 1);
 	CHECK_UINT(o.n_peers, 1);
 	CHECK_STR(o.peers[0].host, "192.0.2.1");
-	CHECK(o.config.init && !o.config.init_alone && !o.config.masquerade_nodes);
+	CHECK(o.path_metrics && !o.config.masquerade_nodes);
 	CHECK_STR(o.config.name, "host.example"); /* empty is not given */
 	options_done(&o);
-	o = accepted("", "WEFT_AUTH=none WEFT_INIT=no WEFT_SOCKET=/x WEFT_SERVICE_HOST=10.0.0.1");
-	CHECK(!o.config.init);
+	o = accepted(
+		"",
+		"WEFT_AUTH=none WEFT_PATH_METRICS=no WEFT_SOCKET=/x WEFT_SERVICE_HOST=10.0.0.1");
+	CHECK(!o.path_metrics);
 	options_done(&o);
 }
 
@@ -237,7 +238,6 @@ static void wrong_values(void)
 	refused("--v6-prefix fd12::/48", "",
 		"--v6-prefix without IPv6: add --families v4,v6, or remove the prefix");
 	refused("--auth=psk", "", "--auth: expected 'secret' or 'none', got 'psk'");
-	refused("--init=two", "", "--init: expected nothing, or 'alone', got 'two'");
 	refused("--state var", "",
 		"--state: expected an absolute path of at most 200 bytes, got 'var'");
 	refused("--metrics-address x", "",
@@ -246,8 +246,6 @@ static void wrong_values(void)
 	refused("--kube-group none", "",
 		"--kube-group: expected a number from 0 to 2147483647, got 'none'");
 	refused("--reset=now", "", "--reset: expected nothing, 'force' or 'watch', got 'now'");
-	refused("--auth=none --kube --init", "",
-		"--init and --kube: with --kube a Lease chooses the founder; remove --init");
 	refused("--name a/b", "",
 		"--name: expected a node name of letters, digits, '-', '_' and '.', got 'a/b'");
 	refused("--iface a/b", "", "--iface: expected a network interface like eth0, got 'a/b'");

@@ -100,7 +100,7 @@ static void a_bare_reset_reads_the_file_of_the_service(void)
 	CHECK_STR(path_for("--reset=force", "WEFT_CONF=/c"), "/c");
 	CHECK_STR(path_for("--reset", "WEFT_STATE=/s"), "");
 	CHECK_STR(path_for("--reset=no", "A=1"), "");
-	CHECK_STR(path_for("--init", "A=1"), "");
+	CHECK_STR(path_for("--kube", "A=1"), "");
 }
 
 static void lines_that_set_nothing_are_named(void)
@@ -232,11 +232,11 @@ static void a_reload_compares_effects(void)
 {
 	changes("", "WEFT_PEER=a\nWEFT_LOG_LEVEL=err", "WEFT_PEER=b\nWEFT_SECRET_FILE=/s",
 		"WEFT_PEER, WEFT_SECRET_FILE, WEFT_LOG_LEVEL", "");
-	changes("", "WEFT_INIT=yes", "WEFT_VNI=1", "", "WEFT_INIT, WEFT_VNI");
+	changes("", "WEFT_CNI_STATUS=yes", "WEFT_VNI=1", "", "WEFT_VNI, WEFT_CNI_STATUS");
 	changes("", "", "IPALLOC_RANGE=10.2.0.0/16", "", "WEFT_RANGE");
 	changes("", "IPALLOC_RANGE=10.2.0.0/16", "WEFT_RANGE=10.2.0.0/16", "", "");
-	changes("", "WEFT_INIT=yes\nWEFT_PORT=6785", "WEFT_INIT=on\nWEFT_RANGE=10.32.0.0/12", "",
-		"");
+	changes("", "WEFT_CNI_STATUS=yes\nWEFT_PORT=6785",
+		"WEFT_CNI_STATUS=on\nWEFT_RANGE=10.32.0.0/12", "", "");
 	changes("", "", "WEFT_METRICS_ADDRESS=127.0.0.1\nWEFT_NAME=host", "", "");
 	changes("--vni=5", "WEFT_VNI=1", "WEFT_VNI=2", "", "");
 	changes("--kube", "", "WEFT_SECRET_FILE=/s", "", "WEFT_SECRET_FILE");

@@ -45,7 +45,7 @@ static struct agent *world_init(void)
 	fixture_init(&world.fixture);
 	world.fixture.turn = on_turn;
 	world.fixture.arg = &agent->tcp;
-	identity_make(&agent->identity, (uint8_t[32]){ 0, 1 }, &(struct binding){ 0 });
+	identity_make(&agent->identity, (uint8_t[32]){ 0, 1 });
 	REQUIRE(keyring_decode(bytes_of(KEY_A), "weft", &agent->keyring, NULL) == 0);
 	REQUIRE(tcp_init(&agent->tcp, &world.fixture.loop, (struct ip){ 0 }, 0, &agent_tcp_owner,
 			 agent, NULL) == 0);

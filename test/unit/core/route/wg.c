@@ -404,7 +404,7 @@ static void restart_with_route(struct found_route *route, unsigned number)
 	door.ledger = view;
 	door.routes = route;
 	door.n_routes = 1;
-	door.settings.init = door.settings.init_alone = false;
+	door.settings.init = false;
 	door.settings.wg_seed[0]++;
 	door_again(&door);
 }

@@ -9,11 +9,9 @@ static const struct status_report *ask(struct door *door)
 	return door_ask(door, REQUEST_STATUS, "").status;
 }
 
-static void start(struct door *door, size_t n, const struct endpoint *peers, bool init)
+static void start(struct door *door, size_t n, const struct endpoint *peers)
 {
 	door_init(door);
-	door->settings.init = init;
-	door->settings.new_cluster.b[0] = 0xc1;
 	door->settings.peers = peers;
 	door->settings.n_peers = n;
 	door_start(door);
@@ -68,7 +66,8 @@ static void each_is_listed_with_its_reason(void)
 	door_wait(&door, 12);
 	report = ask(&door);
 	CHECK_STR(agent_state_name(report->state), "searching");
-	CHECK_STR(report->detail, "no cluster found yet: still asking every --peer");
+	CHECK_STR(report->detail, "no cluster found yet: WEFT_PEER must name one of its nodes; if "
+				  "none is left, run 'weftd --reset'");
 	CHECK_STR(door_ask(&door, REQUEST_READY, "").text,
 		  "this node has no block of addresses yet: no cluster found yet");
 	report = ask(&door);
@@ -87,56 +86,6 @@ static void each_is_listed_with_its_reason(void)
 	CHECK_STR(report->targets[3].target, "192.0.2.8:7000");
 	CHECK_STR(target_state_name(report->targets[3].state), "no answer");
 	door_done(&door);
-}
-
-/* It is right only where nobody can know of a cluster. */
-static void another_founder_is_asked_for_when_all_say_none(void)
-{
-	struct endpoint peers[] = { endpoint_of(7), endpoint_of(8) };
-	struct door door;
-
-	start(&door, 2, peers, false);
-	answer(&door, 7, door_hello_of(&door, 7));
-	CHECK(!strstr(ask(&door)->detail, "--init"));
-	answer(&door, 8, door_hello_of(&door, 8));
-	CHECK(strstr(ask(&door)->detail, "start exactly one of these nodes with --init"));
-	CHECK_UINT(ask(&door)->n_targets, 0);
-	door_done(&door);
-}
-
-/* Somebody who is not asked dials, and is in a cluster: then no second one is founded, though all
- * that are asked know of none. */
-static void founds_none_beside_another(bool fits)
-{
-	struct endpoint peer = endpoint_of(7);
-	struct door door;
-	struct hello hello;
-	uint32_t conn;
-
-	start(&door, 1, &peer, true);
-	hello = door_hello_of(&door, 9);
-	hello.cluster.b[0] = 0xc9;
-	hello.range.ip = fits ? hello.range.ip : 0x0a400000;
-	conn = door_accept(&door, hello);
-	answer(&door, 7, door_hello_of(&door, 7));
-	CHECK(!door_said(&door, "founding a cluster here"));
-	CHECK_STR(
-		ask(&door)->detail,
-		fits ? "a cluster exists already: waiting for a connection to one of its nodes"
-		     : "a cluster exists already, and this node does not fit into it: change "
-		       "what differs, or remove this node from the --peer of that cluster's nodes");
-	CHECK_UINT(ask(&door)->n_targets, fits ? 0 : 1);
-	/* That was long ago, and nobody has said so since. */
-	door_close(&door, conn);
-	door_wait(&door, DIAL_MISMATCH_MS + DIAL_FORGET_MS + 1000);
-	CHECK(door_said(&door, "founding a cluster here"));
-	door_done(&door);
-}
-
-static void nobody_founds_beside_a_cluster(void)
-{
-	founds_none_beside_another(true);
-	founds_none_beside_another(false);
 }
 
 static unsigned times_said(const struct door *door, const char *words)
@@ -161,7 +110,7 @@ static void what_lasts_is_said_once(void)
 	struct endpoint peer = endpoint_of(7);
 	struct door door;
 
-	start(&door, 1, &peer, false);
+	start(&door, 1, &peer);
 	door_wait(&door, HEALTH_LASTS_MS - 1);
 	CHECK_UINT(times_said(&door, words), 0);
 	for (int i = 0; i < 600; i++) {
@@ -230,8 +179,6 @@ int main(void)
 {
 	RUN(a_late_failure_does_not_hide_our_own_address);
 	RUN(each_is_listed_with_its_reason);
-	RUN(another_founder_is_asked_for_when_all_say_none);
-	RUN(nobody_founds_beside_a_cluster);
 	RUN(what_lasts_is_said_once);
 	RUN(a_peer_with_our_own_address_is_named);
 	return check_report();

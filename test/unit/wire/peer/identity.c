@@ -21,12 +21,11 @@ static void from_hex(const char *hex, void *ret, size_t len)
 
 static struct identity alice(void)
 {
-	struct binding binding = { { { 1 }, { 2 }, { 3 } } };
 	struct identity identity;
 	uint8_t secret[32];
 
 	from_hex(alice_secret, secret, 32);
-	identity_make(&identity, secret, &binding);
+	identity_make(&identity, secret);
 	return identity;
 }
 
@@ -62,45 +61,6 @@ static void macs_are_local_and_differ(void)
 static struct bytes text(const char *t)
 {
 	return (struct bytes){ (const uint8_t *)t, strlen(t) };
-}
-
-static void two_of_three_are_a_clone(void)
-{
-	struct binding a = identity_binding(text("m1"), text("p1"), text("n1"));
-	struct binding nic = identity_binding(text("m1"), text("p1"), text("n2"));
-	struct binding clone = identity_binding(text("m1"), text("p2"), text("n2"));
-	struct binding other = identity_binding(text("m2"), text("p2"), text("n2"));
-	struct binding unannounced = identity_binding(text("m2"), text(""), text("n1"));
-	struct binding less = identity_binding(text("m2"), text(""), text("n2"));
-	static const uint8_t zero[8];
-
-	CHECK(!identity_is_clone(&a, &a));
-	CHECK(!identity_is_clone(&a, &nic));
-	CHECK(identity_is_clone(&a, &clone));
-	CHECK(identity_is_clone(&a, &other));
-	CHECK(!identity_is_clone(&a, &unannounced));
-	CHECK(identity_is_clone(&a, &less));
-	CHECK_MEM(less.part[1], zero, 8);
-	/* the same words in another place are another fact */
-	a = identity_binding(text("x"), text("x"), text("x"));
-	CHECK(memcmp(a.part[0], a.part[1], 8) != 0 && memcmp(a.part[1], a.part[2], 8) != 0);
-}
-
-static void a_proof_needs_a_machine_id(void)
-{
-	static const char *const missing[] = { "", "uninitialized",
-					       "00000000000000000000000000000000" };
-	static const struct machine_proof none;
-	struct machine_proof proof =
-		identity_machine_proof("0123456789abcdef0123456789abcdef", "p1");
-	uint8_t by_python[32];
-
-	from_hex("e2acd9ce0ddf8e3fbbef9d21f5fa8cc7996c02d37089069841a30cc59ad83fdb", by_python, 32);
-	CHECK_MEM(proof.b, by_python, 32);
-	for (size_t i = 0; i < 3; i++) {
-		proof = identity_machine_proof(missing[i], "p1");
-		CHECK_MEM(proof.b, none.b, 32);
-	}
 }
 
 static void boots_differ_in_each_part(void)
@@ -177,8 +137,6 @@ int main(void)
 {
 	RUN(keys_and_uid);
 	RUN(macs_are_local_and_differ);
-	RUN(two_of_three_are_a_clone);
-	RUN(a_proof_needs_a_machine_id);
 	RUN(boots_differ_in_each_part);
 	RUN(the_file_comes_back);
 	RUN(damage_is_seen);

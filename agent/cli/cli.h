@@ -35,6 +35,7 @@ enum exit_status {
 	EXIT_USAGE = 2,
 	EXIT_NOT_READY = 3,
 	EXIT_REFUSED = 3,
+	EXIT_NO_AGENT_THERE = 4,
 };
 
 /* The values of an option that may be given several times. */
@@ -65,6 +66,7 @@ struct call {
 	const char *host_root;    /* NULL: not given */
 	unsigned given;           /* one bit for each row of main.c's options */
 	unsigned wait_s, since_s; /* since_s is UINT_MAX without --since */
+	unsigned ttl_s;           /* 0: not given */
 	bool help, version, json, yes, stolen, send, all, pods, verbose, pod_names, force, watch;
 	int reach_ms; /* how long to wait for an agent that restarts */
 	struct values labels, ports;
@@ -80,6 +82,7 @@ struct verb {
 	enum exit_status (*run)(const struct call *call);
 };
 
+extern const struct verb verb_init, verb_join, verb_token;
 extern const struct verb verb_status;
 extern const struct verb verb_events, verb_ping, verb_test;
 extern const struct verb verb_peers;
@@ -171,6 +174,12 @@ const char *query_rtt(char text[static TEXT_RTT_MAX], uint32_t rtt_us);
 void query_names_add(struct query_names *names, const char *name);
 /* Formats names as "n1, n2 and n3" or "n1, n2, n3 and 40 more". */
 const char *query_names_text(char text[static TEXT_NAMES_MAX], const struct query_names *names);
+
+/* ---- status.c */
+
+/* Waits as `status --wait` does. Then prints the verdict, or adds it to `json` if that is not NULL.
+ * The result says only whether this node is ready: a dead node elsewhere must not fail a join. */
+enum exit_status status_print_verdict(const struct call *call, cJSON *json);
 
 /* ---- policy.c */
 

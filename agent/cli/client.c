@@ -122,6 +122,8 @@ static bool is_complete(const Weft__Local__Request *request, const Weft__Local__
 	switch (request->what_case) {
 	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
 		return answer->status && (answer->status->address || !request->status->address);
+	case WEFT__LOCAL__REQUEST__WHAT_TOKEN_TTL_S:
+		return answer->token;
 	case WEFT__LOCAL__REQUEST__WHAT_POLICIES:
 		return answer->policies;
 	case WEFT__LOCAL__REQUEST__WHAT_EXPLAIN:

@@ -21,6 +21,9 @@
 /* --help lists the verbs in this order. */
 /* clang-format off */
 static const struct verb *const verbs[] = {
+	&verb_init,
+	&verb_join,
+	&verb_token,
 	&verb_status,
 	&verb_events,
 	&verb_test,
@@ -107,6 +110,7 @@ static const struct cli_option options[] = {
 	  "wait this long for all to be well, also for an agent to start" },
 	{ "since", 0, "TIME", STORED(SECONDS, since_s),
 	  "only what is younger: 10m, 2h, 03:00 or 2026-01-31T03:00:00Z" },
+	{ "ttl", 0, "TIME", STORED(SECONDS, ttl_s), "the token expires after this time (24h)" },
 	{ "pods", 0, NULL, STORED(FLAG, pods), "also test from pod to pod" },
 	{ "bundle", 0, "FILE", STORED(TEXT, bundle),
 	  "write what a bug report needs to FILE, without secrets" },

@@ -56,11 +56,8 @@ static enum exit_status run_secret(const struct call *call)
 const struct verb verb_secret = {
 	.name = "secret",
 	.summary = "print a new random key for the cluster's secret",
-	.help = "This changes nothing and needs no agent. For a new cluster, run\n"
-		"\n"
-		"  (umask 077; weftctl secret >>/etc/weft/secret)\n"
-		"\n"
-		"on one node, and copy that file to all others. To replace a key, add the\n"
+	.help = "This changes nothing and needs no agent. 'weftctl init' makes the first key, in\n"
+		"/etc/weft/secret, and 'weftctl join' fetches it. To replace a key, add the\n"
 		"new line on every node; when 'weftctl status' shows it on all nodes, remove\n"
 		"the old line. weftd reads the file again by itself.\n",
 	.run = run_secret,

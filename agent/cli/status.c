@@ -678,6 +678,22 @@ static const Weft__Local__Status *wait_until_well(const struct call *call)
 	return NULL;
 }
 
+enum exit_status status_print_verdict(const struct call *call, cJSON *json)
+{
+	const Weft__Local__Status *well = wait_until_well(call);
+	const Weft__Local__Status *status = well ? well : client_ask_status(call, 0);
+
+	if (json)
+		faults_add_json(json, status, NULL, faults_health(status));
+	else
+		faults_print(status, NULL);
+	if (well || status->state == AGENT_IS_READY)
+		return EXIT_OK;
+	fprintf(stderr, "weftctl: this node is not ready, and weftd keeps trying: %s\n",
+		status->detail);
+	return EXIT_NOT_READY;
+}
+
 static enum exit_status run_status(const struct call *call)
 {
 	const Weft__Local__Status *well = wait_until_well(call);

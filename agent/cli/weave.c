@@ -17,10 +17,10 @@ static const struct {
 	const char *command, *here;
 	bool ours; /* weftctl has a verb of this name */
 } commands[] = {
-	{ "launch", "'systemctl enable --now weftd', with WEFT_PEER in /etc/weft/weftd.conf" },
+	{ "launch", "'weftctl init' on the first machine, and 'weftctl join' on the others" },
 	{ "prime", "'weftctl status --wait 60'" },
 	{ "stop", "'systemctl stop weftd'; pods keep their traffic" },
-	{ "reset", "'weftd --reset', after 'weftctl leave' and while no agent runs" },
+	{ "reset", "'weftd --reset', while no agent runs" },
 	{ "setup", "nothing; weftd needs no images" },
 	{ "setup-cni", "'weftd --cni-bin-dir DIR --cni-conf-dir DIR', when the agent is started" },
 	{ "version", "'weftctl --version'" },

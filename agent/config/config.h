@@ -120,6 +120,11 @@ struct options_changes {
 struct options_changes options_compare(const struct options *running, const struct options *fresh,
 				       struct arena *arena);
 
+/* The variables that must be equal on all nodes, which `weftctl join` fetches. Ends with NULL. */
+extern const char *const options_agreed[];
+/* The text that a variable or its flag was given, after options_gather(); "": the default. */
+const char *options_value(const struct options *options, const char *variable);
+
 /* The name of Weave's i-th variable, and what it means here; NULL after the last. */
 const char *options_weave_help(size_t i, const char **ret_text);
 

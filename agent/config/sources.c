@@ -265,3 +265,22 @@ struct options_changes options_compare(const struct options *running, const stru
 						   *changes.for_restart ? ", " : "");
 	return changes;
 }
+
+/* ---- a join */
+
+const char *const options_agreed[] = {
+	"WEFT_CLUSTER",    "WEFT_RANGE",          "WEFT_FAMILIES", "WEFT_PORT",
+	"WEFT_VXLAN_PORT", "WEFT_WIREGUARD_PORT", "WEFT_VNI",      NULL,
+};
+
+const char *options_value(const struct options *options, const char *variable)
+{
+	char buf[FLAGS_VARIABLE_SIZE];
+	const char *given = NULL;
+
+	for (size_t i = 0; i < options_flags.n; i++)
+		if (strcmp(flags_variable(&options_flags.all[i], buf), variable) == 0)
+			given = flags_argument(&options_flags, (char *const *)options->arguments,
+					       options_flags.all[i].name);
+	return given ? given : value_of(options, variable);
+}

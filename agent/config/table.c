@@ -461,8 +461,8 @@ static const struct flag all_flags[] = {
 	{ "host-ports", "PLUGIN", FLAG_EITHER(portmap, "weft", "portmap"),
 	  "who maps hostPorts: weft (default) or portmap" },
 	{ "reset", "[force|watch]", set_reset,
-	  "remove everything that Weft made on this node;" NEXT_LINE
-	  "'force': even the ledger that other nodes need;" NEXT_LINE
+	  "leave the cluster, and remove all that Weft made;" NEXT_LINE
+	  "'force': without leaving, even on the leader;" NEXT_LINE
 	  "'watch': remove nothing, fail when Weft is back" },
 	{ "conf", "FILE", FLAG_PATH(conf),
 	  "variables in a file, for 'weftctl reload'; they" NEXT_LINE

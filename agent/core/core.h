@@ -24,6 +24,11 @@ struct instant core_deadline(const struct core *core);
 /* Would an ADD of a new pod succeed now? */
 bool core_ready(const struct core *core);
 
+/* Zero until this node has joined, or its founding is durable. */
+const struct uuid *core_cluster(const struct core *core);
+/* Does a node of this name seem to run, at another address than `except`? */
+bool core_hears_name(const struct core *core, const char *name, const struct endpoint *except);
+
 /* Adds the samples for /metrics. It needs no step, and changes nothing. */
 void core_metrics(const struct core *core, struct scrape *scrape);
 

@@ -8,11 +8,14 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/netlink/netlink.h"
+
+enum { JOIN_DRAIN_MS = 5000 };
 
 /* ---- the table */
 
@@ -62,6 +65,7 @@ static void drop_conn(struct agent *agent, struct agent_conn *conn)
 		i++;
 	VEC_REMOVE(self(agent)->items, self(agent)->n, i);
 	wire_conn_done(&conn->wire);
+	free(conn->join.data);
 	free(conn);
 }
 
@@ -178,11 +182,39 @@ static void receive_messages(struct agent *agent, struct agent_conn *conn)
 	}
 }
 
+static bool begins_join(const struct agent_conn *conn, struct bytes bytes)
+{
+	return (conn->id & CONN_ACCEPTED_BIT) && conn->wire.state == WIRE_HANDSHAKE &&
+	       !conn->wire.handshake.agreed && conn->wire.in_len == 0 && join_begins_request(bytes);
+}
+
+/* To the core this is a handshake that never ends, so its timeout and the backlog apply. */
+static void receive_join(struct agent *agent, struct agent_conn *conn, struct bytes bytes)
+{
+	struct writer answer = writer_to(self(agent)->frame, WIRE_ENCODED_MAX);
+	const char *outcome;
+
+	if (!conn->join.data)
+		conn->join = writer_to(xmalloc(JOIN_REQUEST_LEN), JOIN_REQUEST_LEN);
+	writer_put(&conn->join, bytes.data, MIN(bytes.len, JOIN_REQUEST_LEN - conn->join.len));
+	if (conn->join.len < JOIN_REQUEST_LEN)
+		return;
+	outcome = agent_join_answer(agent, conn->wire.handshake.preambles[1],
+				    writer_bytes(&conn->join), &conn->remote, &answer);
+	log_closing(agent, conn, outcome);
+	tcp_send(conn->tcp, writer_bytes(&answer));
+	tcp_hangup(conn->tcp, answer.len ? JOIN_DRAIN_MS : 0, outcome);
+}
+
 static void on_received(void *arg, struct tcp_conn *tcp, struct bytes bytes)
 {
 	struct agent *agent = arg;
 	struct agent_conn *conn = tcp_user(tcp);
 
+	if (conn->join.data || begins_join(conn, bytes)) {
+		receive_join(agent, conn, bytes);
+		return;
+	}
 	while (bytes.len > 0 && tcp_is_open(tcp)) {
 		size_t taken = wire_conn_feed(&conn->wire, bytes);
 

@@ -11,6 +11,7 @@ struct agent_conn {
 	struct wire_conn wire;
 	struct endpoint remote;
 	bool displaced;
+	struct writer join; /* the request of `weftctl join`, in an owned buffer; or zero */
 };
 
 struct agent_conns {

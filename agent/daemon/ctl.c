@@ -349,6 +349,9 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 
 		agent_reload(agent, &outcome);
 		answer_client(agent, client, &outcome);
+	} else if (client->request.token_ttl_s) {
+		send_reply(agent, client->id,
+			   agent_join_token(agent, client->request.token_ttl_s, &arena));
 	} else if (client->request.called) {
 		send_reply(agent, client->id, answer);
 		agent_event(agent, &(struct event){ .type = EVENT_CALLED,
@@ -456,6 +459,8 @@ void agent_answer(struct agent *agent, const struct answer *what)
 
 	if (what->client == AGENT_OWN_CLIENT && what->status)
 		agent_notify_verdict(agent, what->status);
+	if (what->client == AGENT_LEAVE_CLIENT)
+		agent->leave.state = what->code == ANSWER_OK ? LEAVE_DONE : LEAVE_UNASKED;
 	if (i == self(agent)->n_clients)
 		return; /* the client is gone */
 	if (what->check)

@@ -15,6 +15,8 @@
 /* A stop takes at most this long. Peers need time to read our last message, but the next agent
  * waits for our locks. */
 enum { STOP_MS = 900 };
+/* A leader that has just started may wait 10 s for its members before it can hand over. */
+enum { LEAVE_MS = 20000, LEAVE_POLL_MS = 50 };
 
 /* ---- the core's actions */
 
@@ -103,6 +105,7 @@ static void on_turn(void *arg)
 {
 	struct agent *agent = arg;
 
+	agent_pin_cluster(agent);
 	tcp_turn(&agent->tcp);
 	agent_kernel_turn(agent);
 	agent_cni_turn(agent);
@@ -271,6 +274,38 @@ int agent_run(struct agent *agent)
 	return agent->end == AGENT_DIED;
 }
 
+/* The core refuses until it has found its cluster, so the request is repeated. */
+static void on_leave_timer(void *arg)
+{
+	struct request request = { .type = REQUEST_LEAVE, .client = AGENT_LEAVE_CLIENT };
+	struct agent *agent = arg;
+
+	if (agent->end != AGENT_RUNNING)
+		return;
+	if (agent->leave.state == LEAVE_DONE || instant_reached(loop_now(), agent->leave.until)) {
+		begin_stop(agent);
+	} else if (agent->leave.state == LEAVE_UNASKED) {
+		agent->leave.state = LEAVE_ASKED;
+		agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = &request });
+	}
+	loop_timer_start(&agent->leave.timer, LEAVE_POLL_MS);
+}
+
+bool agent_run_to_leave(struct setup *setup, struct log *log)
+{
+	struct daemon whole;
+	struct agent *agent = &whole.agent;
+
+	if (agent_start(&whole, setup, log, &(struct err){ 0 }) == 0) {
+		agent->leave.until = instant_add_ms(loop_now(), LEAVE_MS);
+		loop_timer_init(&agent->loop, &agent->leave.timer, on_leave_timer, agent);
+		loop_timer_start(&agent->leave.timer, LEAVE_POLL_MS);
+		loop_run(&agent->loop);
+	}
+	agent_done(agent);
+	return agent->leave.state == LEAVE_DONE;
+}
+
 void agent_done(struct agent *agent)
 {
 	agent->end = agent->end == AGENT_DIED ? AGENT_DIED : AGENT_STOPPED;
@@ -292,6 +327,7 @@ void agent_done(struct agent *agent)
 	agent_conns_free(agent);
 	agent_clients_free(agent);
 	agent_peers_free(agent);
+	agent_secret_free(agent);
 	agent_events_close(agent);
 	core_free(agent->core);
 	kernel_free(agent->kernel);

@@ -14,6 +14,7 @@
  *   snapshot.c     a member's copy of the ledger on disk
  *   systemd.c      the status line and the watchdog
  *   cni_install.c  the CNI program and the network's configuration, for a container runtime
+ *   join.c         tokens, and the answer to `weftctl join`
  *   conns.c        TCP connections with other agents: bytes <-> messages
  *   probes.c       the UDP socket for probes: bytes <-> datagrams
  *   ebpf.c         the eBPF programs of weft-fast
@@ -26,8 +27,8 @@
  *   metrics.c      the numbers of /metrics
  *   ctl.c          local clients: weftctl, the CNI program, weft-kube, HTTP and the page
  *   start.c        what a start finds: locks, directories, underlay, identity
- *   reset.c        `weftd --reset`
  *   daemon.c       opens and closes the parts, and hands each action to its part
+ *   reset.c        `weftd --reset`
  *   main.c         reads the flags, and runs the agent
  */
 #include "config/config.h"
@@ -78,7 +79,8 @@ struct agent_caller {
 	uint32_t id;
 };
 
-enum { AGENT_OWN_CLIENT = 0 /* for the agent's own requests; no real client has this id */ };
+/* For the agent's own requests; no real client has these ids. */
+enum { AGENT_OWN_CLIENT, AGENT_LEAVE_CLIENT };
 
 /* The settings, and all that they point to. */
 struct setup {
@@ -112,6 +114,11 @@ struct agent {
 		AGENT_STOPPED,  /* the loop ends, and no action is carried out any more */
 		AGENT_DIED,     /* the same, because the core cannot go on */
 	} end;
+	struct { /* of agent_run_to_leave() */
+		enum { LEAVE_UNASKED, LEAVE_ASKED, LEAVE_DONE } state;
+		struct instant until;
+		struct loop_timer timer;
+	} leave;
 
 	/* daemon.c closes these. */
 	struct core *core;
@@ -141,6 +148,9 @@ void setup_done(struct setup *setup);
 /* Blocks SIGHUP, so that it stays pending until the agent can reload. Call this before the first
  * thread starts, because threads inherit the mask. */
 void agent_reload_hold_signal(void);
+
+/* Runs an agent until the node has left its cluster, or gives up. Returns true if it has left. */
+bool agent_run_to_leave(struct setup *setup, struct log *log);
 
 /* ---- between the files of the agent */
 
@@ -176,6 +186,9 @@ int agent_claim(struct agent *agent, struct err *err);        /* takes the locks
 int agent_inspect_host(struct agent *agent, struct err *err); /* peers, underlay, overlap */
 int agent_identify(struct agent *agent, struct err *err);     /* identity, boot, settings */
 void agent_renew_identity(struct agent *agent);               /* for the next start */
+/* Records the cluster beside the key as soon as there is one, so that it is never founded again. */
+void agent_pin_cluster(struct agent *agent);
+bool agent_has_key(const struct options *options);
 
 /* seeds.c */
 int agent_peers_read(struct agent *agent, struct err *err);
@@ -201,6 +214,16 @@ int agent_secret_reload(struct agent *agent, const struct options *options, stru
 void agent_secret_watch(struct agent *agent);
 /* The value of the Secret, from weft-kube. */
 void agent_secret_received(struct agent *agent, struct bytes file);
+/* The line of the secret file that gave this key of agent->keyring. */
+struct bytes agent_secret_line(const struct agent *agent, size_t key);
+void agent_secret_free(struct agent *agent);
+
+/* join.c */
+/* Returns the framed answer for weftctl. */
+struct bytes agent_join_token(struct agent *agent, uint32_t ttl_s, struct arena *arena);
+/* Writes nothing for a stranger. Returns the outcome, for the log. */
+const char *agent_join_answer(struct agent *agent, const uint8_t *preamble, struct bytes request,
+			      const struct endpoint *from, struct writer *to);
 
 /* conns.c */
 extern const struct tcp_owner agent_tcp_owner;
@@ -300,4 +323,4 @@ struct underlay_config agent_underlay_hints(const struct agent *agent);
 
 /* Returns the exit code. RESET_WATCH removes nothing: it waits for a signal, and fails as soon as
  * the node has an identity of Weft's again. */
-int agent_reset(const struct options *options, struct log *log);
+int agent_reset(const struct setup *setup, struct log *log);

@@ -24,9 +24,9 @@ static void print_help(void)
 	puts("weftd: the agent of Weft, one on every node. Its pods, routes and interfaces\n"
 	     "outlive it: stop, kill or replace it at any time.\n"
 	     "\n"
-	     "  weftd --peer ADDR [--peer ADDR ...]          on every node\n"
-	     "  weftd --peer ADDR [--peer ADDR ...] --init   on one of them\n"
-	     "  weftd --reset                                removes Weft\n"
+	     "  weftctl init                 starts it on the first machine\n"
+	     "  weftctl join ADDRESS TOKEN   starts it on each other one\n"
+	     "  weftd --reset                removes Weft\n"
 	     "\n"
 	     "Each flag is an environment variable too (--node-ip, WEFT_NODE_IP); the flag\n"
 	     "wins. Defaults are in parentheses.\n");
@@ -96,33 +96,15 @@ static void notify_failure(const char *words)
 	(void)notify_send(getenv("NOTIFY_SOCKET"), "", words, NULL);
 }
 
-static bool is_missing(const char *path)
-{
-	return access(path, F_OK) < 0 && errno == ENOENT;
-}
-
-/* Returns true if the package was installed but never configured. With a peer, or on a node that
- * has run before, a missing secret is an error instead, and systemd retries. */
-static bool is_unset(const struct options *options)
-{
-	char node_log[OPTIONS_PATH_MAX + sizeof("/node.log")];
-
-	snprintf(node_log, sizeof(node_log), "%s/node.log", options->state);
-	return options->n_peers == 0 && !options->peers_file[0] && !options->config.init &&
-	       strcmp(options->secret_file, SECRET_FILE) == 0 && is_missing(SECRET_FILE) &&
-	       !options->weave_password && is_missing(node_log);
-}
-
 /* Reports "ready" before exiting, or systemd would count the unit and the whole boot as failed. */
 static int stay_unset(const struct setup *setup, struct log *log)
 {
+	static const char text[] = "this machine is in no cluster -> not started; run 'weftctl "
+				   "join' to add it to one, or 'weftctl init' for a new one";
+
 	setup_log_notes(setup, log);
-	log_line(log, LOG_WARN,
-		 "no peer is set, and the cluster's secret " SECRET_FILE " does not exist "
-		 "-> not started; set WEFT_PEER in /etc/weft/weftd.conf, and see 'weftctl help "
-		 "secret'");
-	notify_failure("not started: set WEFT_PEER in " OPTIONS_CONF
-		       ", and see 'weftctl help secret'");
+	log_line(log, LOG_WARN, "%s", text);
+	notify_failure(text);
 	notify_ready(log);
 	return EXIT_UNSET;
 }
@@ -138,8 +120,8 @@ static int run_agent(struct setup *setup)
 
 	log_init(&log, STDERR_FILENO, options->log_level, style_of(options));
 	if (options->reset)
-		return agent_reset(options, &log);
-	if (is_unset(options))
+		return agent_reset(setup, &log);
+	if (!options->config.k8s && !agent_has_key(options))
 		return stay_unset(setup, &log);
 	log.event_ring = &event_ring;
 	log_notice(&log, "weftd " WEFT_VERSION " on %s", options->config.name);

@@ -11,6 +11,7 @@ daemon_sources = files(
 	'deny_log.c',
 	'ebpf.c',
 	'events.c',
+	'join.c',
 	'main.c',
 	'metrics.c',
 	'parts.c',

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads the settings: at the start, and again for `weftctl reload` and SIGHUP. A reload applies all
- * changes or none. Settings depend on each other: new peers with an old --init could bootstrap a
- * second cluster. So the agent always runs with one whole version of the file.
+ * changes or none. Settings depend on each other, so the agent always runs with one whole version
+ * of the file.
  */
 #include "daemon/daemon.h"
 

@@ -4,7 +4,8 @@
  * an agent that stops leaves everything in place.
  *
  * It removes the network's configuration first, so that the runtime starts no new pods there, then
- * the kernel objects, then files, and the locks last. Each step looks for what is left to do: after
+ * the kernel objects. With no pod left, it runs an agent to leave the cluster. Then it removes
+ * the files, and the locks last. Each step looks for what is left to do: after
  * a kill the same command completes the reset, and another run finds nothing.
  */
 #include "daemon/daemon.h"
@@ -35,9 +36,10 @@ enum { WATCH_S = 2 };
  * reset is interrupted. */
 static const char *const state_files[] = { "identity", "node.log",    "leader.log",   "policy.log",
 					   "cache",    "kube-secret", "ledger-backup" };
-static const char *const run_files[] = { "weft.sock",          "kube.sock", WEFT_ETCD_SOCKET_NAME,
-					 "pods.log",           "wg.log",    "boot",
-					 WEFT_FAST_SOCKET_NAME };
+static const char *const run_files[] = {
+	"weft.sock", "kube.sock", WEFT_ETCD_SOCKET_NAME, "pods.log",
+	"wg.log",    "boot",      IDENTITY_FILE,         WEFT_FAST_SOCKET_NAME
+};
 
 struct reset {
 	const struct options *options;
@@ -87,21 +89,32 @@ static void read_log(struct reset *reset, enum store_file file)
 	bytes_free(content);
 }
 
+static int claim_node(struct reset *reset, struct err *err)
+{
+	int result = claim_acquire(&reset->claim, reset->options, reset->log, err);
+
+	reset->n_orphans = 0;
+	if (result == 0) {
+		read_log(reset, STORE_NODE);
+		read_log(reset, STORE_LEADER);
+	}
+	return result;
+}
+
 /* Returns true, and logs why, if other nodes need this node's ledger and the reset is not
  * forced. */
 static bool is_needed(struct reset *reset)
 {
-	read_log(reset, STORE_NODE);
-	read_log(reset, STORE_LEADER);
 	if (reset->n_orphans == 0 || reset->options->reset == RESET_FORCE)
 		return false;
 	log_line(reset->log, LOG_ERR,
 		 "this node alone keeps its cluster's ledger: without it the %zu other node%s can "
-		 "get no new blocks, and no node can join -> nothing was removed; start "
+		 "get no new blocks, and no node can join -> %s; start "
 		 "weftd and run 'weftctl leave', "
 		 "which hands the ledger over, or "
 		 "give up the cluster with 'weftd --reset=force'",
-		 reset->n_orphans, reset->n_orphans == 1 ? "" : "s");
+		 reset->n_orphans, reset->n_orphans == 1 ? "" : "s",
+		 reset->found ? "its files stay" : "nothing was removed");
 	log_line(reset->log, LOG_ERR,
 		 "if this machine is a copy of the leader -> do not leave; run 'weftd "
 		 "--reset=force', which does not affect the original");
@@ -215,17 +228,84 @@ static void reset_kernel(struct reset *reset)
 
 /* ---- the reset */
 
-static void remove_all(struct reset *reset)
+static void remove_network(struct reset *reset)
 {
 	const struct options *options = reset->options;
 
 	sweep_runtime(reset, options->cni_conf_dir, MIGRATION_CONF_NAME, "");
 	sweep_runtime(reset, options->cni_conf_dir, CNI_CONF_NAME, ": no new pods in this network");
 	reset_kernel(reset);
+}
+
+/* A reset has read only the directories, so this reads the settings again. Returns false if no
+ * agent could run with them, as in Kubernetes. */
+static bool read_agent_setup(const struct setup *ours, struct arena *arena, struct setup *ret)
+{
+	struct options_sources sources = ours->sources;
+	const char *conf = options_conf_path(&sources);
+	size_t n = ours->options.n_arguments;
+	char **argv = arena_array(arena, n + 3, sizeof(*argv));
+	struct options *o = &ret->options;
+
+	sources.argv = memcpy(argv, sources.argv, n * sizeof(*argv));
+	argv[n] = arena_printf(arena, "--reset=no");
+	argv[n + 1] = *conf ? arena_printf(arena, "--conf=%s", conf) : NULL;
+	if (setup_read(ret, &sources, &(struct err){ 0 }) < 0)
+		return false;
+	/* This agent must not install anything again. */
+	o->config.gossip_only = true;
+	o->config.encrypt = ENCRYPT_OFF;
+	o->ebpf = false;
+	o->cni_conf_dir[0] = o->cni_bin_dir[0] = o->cni_bin_also[0] = '\0';
+	return !o->config.k8s && agent_has_key(o) &&
+	       (o->auth_none || o->weave_password || access(o->secret_file, F_OK) == 0);
+}
+
+/* The pods go first, because other nodes will get their addresses. */
+static int leave_cluster(struct reset *reset, struct setup *setup, struct err *err)
+{
+	struct log quiet;
+	bool left;
+	int result;
+
+	remove_network(reset);
+	if (reset->failed)
+		return 0;
+	sweep_files(reset, &reset->claim.run, 1, (const char *[]){ store_name(STORE_PODS) }, "");
+	claim_release(&reset->claim);
+	log_line(reset->log, LOG_INFO, "this node is in a cluster -> leaving it");
+	log_init(&quiet, reset->log->fd, LOG_ERR, reset->log->style);
+	left = agent_run_to_leave(setup, &quiet);
+	result = claim_node(reset, err);
+	if (left)
+		reset->n_blocks = reset->n_orphans = 0;
+	return result;
+}
+
+static int claim_and_leave(struct reset *reset, const struct setup *ours, struct err *err)
+{
+	int result = claim_node(reset, err);
+	bool has_others = reset->n_orphans > 0 || (reset->n_blocks > 0 && !reset->kept_ledger);
+	struct setup setup;
+	SCOPED_ARENA(arena);
+
+	if (result < 0 || !has_others || reset->options->reset == RESET_FORCE)
+		return result;
+	if (read_agent_setup(ours, &arena, &setup))
+		result = leave_cluster(reset, &setup, err);
+	setup_done(&setup);
+	return result;
+}
+
+static void remove_all(struct reset *reset)
+{
+	const struct options *options = reset->options;
+
+	remove_network(reset);
 	sweep_runtime(reset, options->cni_bin_dir, "weft", "");
 	sweep_runtime(reset, options->cni_bin_also, "weft", "");
-	sweep_files(reset, &reset->claim.state, COUNT(state_files), state_files, "");
 	sweep_files(reset, &reset->claim.run, COUNT(run_files), run_files, "");
+	sweep_files(reset, &reset->claim.state, COUNT(state_files), state_files, "");
 }
 
 static void conclude(struct reset *reset)
@@ -266,15 +346,16 @@ static int watch_identity(const struct options *options, struct log *log)
 	return EXIT_FAILURE;
 }
 
-int agent_reset(const struct options *options, struct log *log)
+int agent_reset(const struct setup *setup, struct log *log)
 {
+	const struct options *options = &setup->options;
 	struct reset reset = { .options = options, .log = log, .claim = CLAIM_NONE };
 	struct err err = { 0 };
 	int code = EXIT_FAILURE;
 
 	if (options->reset == RESET_WATCH)
 		return watch_identity(options, log);
-	if (claim_acquire(&reset.claim, options, log, &err) < 0) {
+	if (claim_and_leave(&reset, setup, &err) < 0) {
 		log_line(reset.log, LOG_ERR, "%s -> %s", ERR_TEXT(&err),
 			 err.code == EWOULDBLOCK ? "stop it first; nothing was removed"
 						 : "nothing was removed");

@@ -28,7 +28,8 @@ struct agent_secret {
 	/* Hashes of the content, or of the read error: the one read last, and the one processed
 	 * last. */
 	uint8_t seen[32], handled[32];
-	bool unsaved; /* the secret from weft-kube is in use, but could not be saved */
+	bool unsaved;      /* the secret from weft-kube is in use, but could not be saved */
+	struct bytes file; /* owned; the source of agent->keyring */
 	struct loop_timer timer;
 };
 
@@ -64,6 +65,8 @@ static bool consume_change(struct agent_secret *secret)
 static int use_secret(struct agent *agent, struct bytes file, const char *name, struct err *err)
 {
 	if (keyring_decode(file, agent->config.cluster_name, &agent->keyring, err) == 0) {
+		wipe_file(self(agent)->file);
+		self(agent)->file = (struct bytes){ xmemdup(file.data, file.len), file.len };
 		if (name)
 			agent->setup->options.weave_password = NULL;
 		return 0;
@@ -160,11 +163,9 @@ int agent_secret_read(struct agent *agent, struct err *err)
 	result = load_secret(agent, options, options->secret_file, err);
 	if (result != -ENOENT)
 		return result;
-	return err_refuse(
-		err, ENOENT,
-		"the cluster's secret %s does not exist: copy it from another node, or for "
-		"a new cluster run '(umask 077; weftctl secret >>%s)'",
-		options->secret_file, options->secret_file);
+	return err_refuse(err, ENOENT,
+			  "the cluster's secret %s does not exist: copy it from another node",
+			  options->secret_file);
 }
 
 int agent_secret_reload(struct agent *agent, const struct options *options, struct err *err)
@@ -225,4 +226,15 @@ void agent_secret_watch(struct agent *agent)
 	loop_timer_init(&agent->loop, &self(agent)->timer, poll_file, agent);
 	if (agent->options->secret_file[0])
 		loop_timer_start(&self(agent)->timer, POLL_MS);
+}
+
+struct bytes agent_secret_line(const struct agent *agent, size_t key)
+{
+	return (struct bytes){ self(agent)->file.data + agent->keyring.keys[key].line_at,
+			       agent->keyring.keys[key].line_len };
+}
+
+void agent_secret_free(struct agent *agent)
+{
+	wipe_file(self(agent)->file);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Prepares the start of the core: takes the locks, checks that the pods' range is free on this
- * host, finds the underlay, and loads or creates the node's identity. The results complete
+ * host, finds the underlay, and loads the node's identity. The results complete
  * agent->config.
  */
 #include "daemon/daemon.h"
@@ -100,12 +100,13 @@ int agent_claim(struct agent *agent, struct err *err)
 
 /* ---- the underlay, the range */
 
-static bool has_joined(const struct options *options)
+/* Any other error than a missing file is left to the code that reads it. */
+static bool has_file(const char *directory, const char *name)
 {
-	char path[OPTIONS_PATH_MAX + sizeof("/node.log")];
+	char path[OPTIONS_PATH_MAX + FILES_NAME_MAX];
 
-	snprintf(path, sizeof(path), "%s/node.log", options->state);
-	return access(path, F_OK) == 0;
+	snprintf(path, sizeof(path), "%s/%s", directory, name);
+	return access(path, F_OK) == 0 || errno != ENOENT;
 }
 
 /* Refuses a first start in Weave Net's range, even with --allow-overlap: both would assign the same
@@ -119,7 +120,8 @@ static int check_weave(struct agent *agent, struct err *err)
 	struct migration weave;
 	int result = migration_read(nl, o->cni_conf_dir, &weave, err);
 
-	if (result < 0 || has_joined(o) || (!weave.range.len && weave.stage != MIGRATION_WEAVE))
+	if (result < 0 || has_file(o->state, "node.log") ||
+	    (!weave.range.len && weave.stage != MIGRATION_WEAVE))
 		return result;
 	theirs = weave.range.len ? weave.range : MIGRATION_WEAVE_RANGE;
 	if (!prefix_has(theirs, agent->config.range.ip) &&
@@ -204,11 +206,20 @@ int agent_inspect_host(struct agent *agent, struct err *err)
 
 /* ---- identity */
 
-/* Returns -ENOENT if no agent has ever run on this node. */
+bool agent_has_key(const struct options *options)
+{
+	return has_file(options->state, IDENTITY_FILE) || has_file(options->run, IDENTITY_FILE);
+}
+
+/* The copy in --run serves if the state directory was deleted: the running pods' traffic depends on
+ * the tunnel's MAC, and so on the key. */
 static int read_identity(struct agent *agent, struct err *err)
 {
+	const struct claim *claim = &agent->claim;
+	const struct directory *dir = has_file(claim->state.path, IDENTITY_FILE) ? &claim->state
+										 : &claim->run;
 	struct bytes file;
-	int result = file_read(&agent->claim.state, "identity", IDENTITY_FILE_MAX, &file, err);
+	int result = file_read(dir, IDENTITY_FILE, IDENTITY_FILE_MAX, &file, err);
 
 	if (result < 0)
 		return result;
@@ -216,12 +227,11 @@ static int read_identity(struct agent *agent, struct err *err)
 	bytes_free(file);
 	/* Never replace a damaged identity automatically: under a new one a leader could not write
 	 * the ledger any more. */
-	return result < 0
-		       ? err_wrap(err,
-				  "%s/identity is damaged (restore it, or move it away to start as "
-				  "a new agent)",
-				  agent->claim.state.path)
-		       : 0;
+	if (result < 0)
+		return err_wrap(err, "%s/identity is damaged (restore it, or run 'weftd --reset')",
+				dir->path);
+	agent->identity.founds &= dir == &claim->state;
+	return 0;
 }
 
 static void new_identity(struct agent *agent)
@@ -230,15 +240,17 @@ static void new_identity(struct agent *agent)
 
 	randombytes_buf(random, sizeof(random));
 	identity_make(&agent->identity, random);
+	agent->identity.cluster = agent->config.adopted;
 }
 
 static int write_identity(struct agent *agent, struct err *err)
 {
 	uint8_t buf[IDENTITY_FILE_MAX];
+	struct bytes file = { buf, identity_encode(&agent->identity, buf) };
+	int result = file_replace_sector(&agent->claim.state, IDENTITY_FILE, file, err);
 
-	return file_replace_sector(
-		&agent->claim.state, "identity",
-		(struct bytes){ .data = buf, .len = identity_encode(&agent->identity, buf) }, err);
+	return result < 0 ? result
+			  : file_replace_sector(&agent->claim.run, IDENTITY_FILE, file, err);
 }
 
 void agent_renew_identity(struct agent *agent)
@@ -250,19 +262,50 @@ void agent_renew_identity(struct agent *agent)
 		log_line(agent->log, LOG_ERR, "%s -> the old identity stays", err.text);
 }
 
-/* Reads or creates our identity and saves it with a higher start count, by which peers tell our
- * restarts apart. */
+void agent_pin_cluster(struct agent *agent)
+{
+	if (uuid_is_zero(&agent->identity.cluster) && !uuid_is_zero(core_cluster(agent->core))) {
+		struct err err = { 0 };
+
+		agent->identity.cluster = *core_cluster(agent->core);
+		agent->identity.founds = false;
+		if (write_identity(agent, &err) < 0)
+			log_line(agent->log, LOG_WARN, "%s -> retrying at the next start",
+				 ERR_TEXT(&err));
+	}
+}
+
+/* A disk that comes from another Node, as in an image, must not act as that Node. The old key is
+ * replaced last, so a killed start repeats this. */
+static int drop_other_node(struct agent *agent, struct err *err)
+{
+	static const char *const names[] = { "node.log", "leader.log", "ledger-backup" };
+	uint32_t removed;
+
+	log_line(agent->log, LOG_WARN,
+		 "%s comes from a Node of another name -> starting with a new key",
+		 agent->claim.state.path);
+	new_identity(agent);
+	return sweep_directory(&agent->claim.state, sizeof(names) / sizeof(names[0]), names,
+			       &removed, err);
+}
+
+/* Reads our identity and saves it with a higher start count, by which peers tell our restarts
+ * apart. Only in Kubernetes does the agent create one. */
 static int load_identity(struct agent *agent, struct err *err)
 {
-	struct err absent = { 0 };
-	int result = read_identity(agent, &absent);
+	uint64_t node = agent->config.k8s ? identity_node(agent->config.name) : 0;
+	int result = 0;
 
-	if (result == -ENOENT) {
+	if (agent->config.k8s && !agent_has_key(agent->options))
 		new_identity(agent);
-	} else if (result < 0) {
-		*err = absent;
+	else
+		result = read_identity(agent, err);
+	if (result == 0 && node && agent->identity.node && agent->identity.node != node)
+		result = drop_other_node(agent, err);
+	if (result < 0)
 		return result;
-	}
+	agent->identity.node = node;
 	agent->identity.incarnation++;
 	return write_identity(agent, err);
 }
@@ -312,6 +355,11 @@ static void fill_settings(struct agent *agent)
 	config->event_ring = agent->log->event_ring;
 	config->sign_key = identity_sign_key(&agent->identity);
 	config->incarnation = agent->identity.incarnation;
+	/* In Kubernetes the Lease chooses the founder, and the ConfigMap names the cluster. */
+	if (!config->k8s) {
+		config->init = agent->identity.founds;
+		config->adopted = agent->identity.cluster;
+	}
 	config->vtep_mac = uid_mac(&config->uid);
 	strcpy(config->facts.agent_version, WEFT_VERSION);
 	if (uname(&host) == 0)

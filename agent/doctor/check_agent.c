@@ -37,8 +37,8 @@ static void check_start(struct doctor_ctx *ctx)
 			.fact = "the file with the cluster's secret does not exist",
 			.quote = FMT("%s", secret),
 			.effect = "weftd does not start",
-			.advice = "copy it from another node, or make the first one: "
-				  "see 'weftctl help secret'",
+			.advice = "on a new machine run 'weftctl init' or 'weftctl join'; "
+				  "on a node, copy it from another one",
 		};
 }
 
@@ -133,12 +133,11 @@ const char *check_versions(struct doctor_ctx *ctx)
 /* A duplicate tunnel MAC needs no check, because the agent then renews its identity by itself. */
 const char *check_identity(struct doctor_ctx *ctx)
 {
-	static const char renew[] = "systemctl stop weftd && weftd --reset && rm -f "
-				    "/etc/machine-id /var/lib/dbus/machine-id && "
-				    "systemd-machine-id-setup";
-	static const char reset[] = "one machine is a copy of the other's disk. Reset the copy (a "
-				    "leader's needs --reset=force), which removes its pods from "
-				    "the network";
+	static const char renew[] = "systemctl stop weftd && weftd --reset=force";
+	static const char reset[] =
+		"one machine is a copy of the other's disk. Reset the copy with "
+		"--reset=force, which removes its pods from the network, and "
+		"run 'weftctl join' there";
 	const Weft__Local__Status *status = ctx->status;
 	const char *rename = NULL, *fact;
 	bool plain = !ctx->options.config.k8s;
@@ -155,8 +154,7 @@ const char *check_identity(struct doctor_ctx *ctx)
 					: "remove the copy's Node, and make it anew from an "
 					  "image without /var/lib/weft",
 			/* A leader gets no command: on the original it would destroy the ledger. */
-			.command = rename && !status->is_leader ? FMT("%s && %s", renew, rename)
-								: NULL,
+			.command = plain && !status->is_leader ? renew : NULL,
 			.where = "the copy, not the original",
 		};
 	else if ((fact = doctor_claim_warning(ctx, WARNING_NAME_IN_USE)))

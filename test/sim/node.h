@@ -44,6 +44,7 @@ struct node {
 	/* the disk */
 	struct uid uid;
 	struct identity identity; /* its keys */
+	bool has_founded;         /* `weftctl init` is typed once, so no lost disk clears this */
 	struct keyring keyring;
 	uint32_t n_upgrades; /* that have reached this node */
 	uint32_t key_stage;  /* of rotations (faults.c) */

@@ -190,6 +190,19 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	return frame_answer(&to, arena);
 }
 
+struct bytes local_token_encode(uint32_t code, const char *address, const char *token,
+				struct arena *arena)
+{
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+	Weft__Local__Token made = WEFT__LOCAL__TOKEN__INIT;
+
+	made.code = code;
+	made.address = (char *)(uintptr_t)address;
+	made.token = (char *)(uintptr_t)token;
+	to.token = &made;
+	return frame_answer(&to, arena);
+}
+
 /* ---- requests */
 
 /* A request being decoded: where its parts go, and where an error goes. */
@@ -420,6 +433,10 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 		return decode_explain(d, REQUEST_TRACE, from->trace);
 	case WEFT__LOCAL__REQUEST__WHAT_QUERY:
 		return decode_query(d, from->query);
+	case WEFT__LOCAL__REQUEST__WHAT_TOKEN_TTL_S:
+		d->ret->request.type = REQUEST_READY;
+		d->ret->token_ttl_s = from->token_ttl_s;
+		return 0;
 	case WEFT__LOCAL__REQUEST__WHAT_FORGET:
 		return decode_forget(d, from->forget);
 	case WEFT__LOCAL__REQUEST__WHAT_LEADER:

@@ -10,7 +10,7 @@
 #include "base/crc32c.h"
 #include "core/api/sign.h"
 
-enum { FORMAT = 1, FILE_LEN = 8 + 32 + 32 + 8 + 4 };
+enum { FORMAT = 1, FILE_LEN = 8 + 32 + 8 + 16 + 8 + 1 + 4 };
 
 static const uint8_t magic[7] = { 'w', 'e', 'f', 't', '-', 'i', 'd' };
 
@@ -66,6 +66,15 @@ struct uid identity_uid(const uint8_t public_key[32])
 	return uid;
 }
 
+uint64_t identity_node(const char *name)
+{
+	struct bytes part = bytes_of(name);
+	uint64_t hash;
+
+	hash_parts((uint8_t *)&hash, sizeof(hash), "weft node", 1, &part);
+	return be64toh(hash);
+}
+
 struct boot_id identity_boot(struct bytes kernel_boot_id, uint64_t netns_cookie,
 			     const uint8_t run_random[16])
 {
@@ -88,8 +97,10 @@ size_t identity_encode(const struct identity *identity, uint8_t buf[static IDENT
 	writer_put(&w, magic, sizeof(magic));
 	writer_u8(&w, FORMAT);
 	writer_put(&w, identity->secret_key, sizeof(identity->secret_key));
-	writer_put(&w, identity->public_key, sizeof(identity->public_key));
 	writer_be64(&w, identity->incarnation);
+	writer_put(&w, identity->cluster.b, sizeof(identity->cluster.b));
+	writer_be64(&w, identity->node);
+	writer_u8(&w, identity->founds);
 	writer_be32(&w, crc32c(0, buf, w.len));
 	assert(!w.broken && w.len == FILE_LEN);
 	return w.len;
@@ -99,7 +110,7 @@ int identity_decode(struct bytes file, struct identity *ret, struct err *err)
 {
 	struct reader r = reader_of(file);
 	struct identity identity;
-	uint8_t public_key[32];
+	uint8_t founds;
 
 	if (file.len < sizeof(magic) + 1 || memcmp(file.data, magic, sizeof(magic)) != 0)
 		return err_refuse(err, EBADMSG, "this is not an identity file");
@@ -111,14 +122,15 @@ int identity_decode(struct bytes file, struct identity *ret, struct err *err)
 				  FILE_LEN);
 	reader_bytes(&r, sizeof(magic) + 1);
 	reader_copy(&r, identity.secret_key, sizeof(identity.secret_key));
-	reader_copy(&r, identity.public_key, sizeof(identity.public_key));
 	identity.incarnation = reader_be64(&r);
-	if (reader_be32(&r) != crc32c(0, file.data, FILE_LEN - 4))
+	reader_copy(&r, identity.cluster.b, sizeof(identity.cluster.b));
+	identity.node = reader_be64(&r);
+	founds = reader_u8(&r);
+	identity.founds = founds;
+	if (founds > 1 || reader_be32(&r) != crc32c(0, file.data, FILE_LEN - 4))
 		return err_refuse(err, EBADMSG, "its checksum is wrong: the file is damaged");
 	assert(reader_done(&r));
-	derive_public_key(identity.secret_key, public_key);
-	if (memcmp(public_key, identity.public_key, sizeof(public_key)) != 0)
-		return err_refuse(err, EBADMSG, "its keys do not match");
+	derive_public_key(identity.secret_key, identity.public_key);
 	*ret = identity;
 	return 0;
 }

@@ -73,7 +73,6 @@ static int add_key(struct keyring *ring, struct bytes line, const char *cluster_
 	struct keyring_key *key = &ring->keys[ring->ids.n];
 	uint64_t id = KEY_ID_NONE;
 
-	*key = (struct keyring_key){ 0 };
 	if (!bytes_are(line, KEYRING_NONE)) {
 		int result = psk_of_line(line, cluster_name, key, err);
 
@@ -103,6 +102,9 @@ static int add_keys(struct keyring *ring, struct bytes file, const char *cluster
 		if (++n_keys > KEY_IDS_MAX)
 			return err_refuse(err, EINVAL, "it has more than %d keys: remove old ones",
 					  KEY_IDS_MAX);
+		ring->keys[ring->ids.n] =
+			(struct keyring_key){ .line_at = (uint32_t)(line.data - file.data),
+					      .line_len = (uint32_t)line.len };
 		if (add_key(ring, line, cluster_name, err) < 0)
 			return err_wrap(err, "line %u", number);
 	}

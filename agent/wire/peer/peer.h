@@ -12,7 +12,8 @@
  *   codec, ledger      turn the body of a frame (proto/peer.proto) into a struct message
  *   fields             reads the tables of those two; a new field is one more row there
  *
- * identity, keyring and peers_file read the files that an agent needs before it can connect.
+ * identity, keyring and peers_file read the files that an agent needs before it can connect. join
+ * is the exchange by which a new machine gets them.
  */
 #include <sodium.h>
 
@@ -23,6 +24,7 @@
 #include "core/api/message.h"
 #include "core/api/query_result.h"
 #include "core/api/types.h"
+#include "weft/limits.h"
 
 /* ---- identity.c */
 
@@ -35,6 +37,9 @@
 struct identity {
 	uint8_t secret_key[32], public_key[32];
 	uint64_t incarnation;
+	struct uuid cluster; /* the only one that this key may join; zero: not known yet */
+	uint64_t node;       /* in Kubernetes, identity_node() of the Node's name; else 0 */
+	bool founds;         /* from `weftctl init` until the founding is durable */
 };
 
 /* Creates an identity from 32 random bytes. The caller must raise its incarnation from 0, and sync
@@ -42,13 +47,15 @@ struct identity {
 void identity_make(struct identity *ret, const uint8_t random[32]);
 struct sign_key identity_sign_key(const struct identity *identity);
 struct uid identity_uid(const uint8_t public_key[32]);
+uint64_t identity_node(const char *name);
 /* Identifies one lifetime of this node's kernel state. The id changes with a reboot, a new network
  * namespace, or the loss of /run. */
 struct boot_id identity_boot(struct bytes kernel_boot_id, uint64_t netns_cookie,
 			     const uint8_t run_random[16]);
 
-/* The file: magic and format 8 | secret key 32 | public key 32 | incarnation 8 |
+/* The file: magic and format 8 | secret key 32 | incarnation 8 | cluster 16 | node 8 | founds 1 |
  * CRC-32C 4. The file is replaced atomically. */
+#define IDENTITY_FILE "identity"
 enum { IDENTITY_FILE_MAX = 256 };
 size_t identity_encode(const struct identity *identity, uint8_t buf[static IDENTITY_FILE_MAX]);
 /* -EBADMSG when this is no identity file, is damaged or of another format. */
@@ -72,8 +79,9 @@ struct keyring {
 	struct key_ids ids;
 	struct keyring_key {
 		uint8_t psk[32];
-		uint64_t cluster_tag; /* a keyed hash of the cluster's name */
-	} keys[KEY_IDS_MAX];          /* in the order of the ids */
+		uint64_t cluster_tag;       /* a keyed hash of the cluster's name */
+		uint32_t line_at, line_len; /* the key's place in the file */
+	} keys[KEY_IDS_MAX];                /* in the order of the ids */
 };
 
 /* The file that --auth=none stands for. */
@@ -314,3 +322,73 @@ enum { DATAGRAM_HEAD_LEN = 44 };
 size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAGRAM_HEAD_LEN]);
 /* `head` is the beginning of a payload of `len` bytes. Leaves the addresses and rtt_us at 0. */
 bool datagram_decode(struct bytes head, size_t len, struct datagram *ret);
+
+/* ---- join.c */
+
+/*
+ * How a new machine gets the cluster's secret and settings from a member, on the port of peers.
+ * `weftctl join` asks, and daemon/join.c answers. This module does no I/O.
+ *
+ *   <- the member's usual preamble, which is random, so a request cannot be replayed
+ *   -> magic 8 | the token's expiry 4 | Noise's first message, with the machine's name
+ *   <- Noise's second message, with a struct join_offer
+ *
+ * Noise's pre-shared key is the token's proof: a hash of the cluster's id and the expiry, keyed by
+ * the secret. So every member can check a token that none has stored, and both sides are
+ * authenticated. The third message would only show a static key, which a new machine lacks. Both
+ * messages are padded to a fixed length.
+ */
+
+enum {
+	JOIN_TOKEN_LEN = 8 + 4 + 16,
+	TEXT_TOKEN_MAX = 2 * JOIN_TOKEN_LEN + 1,
+	JOIN_SETTINGS_MAX = 4096,
+	JOIN_REQUEST_LEN = 8 + 4 + 48 + NAME_LEN_MAX + 1,
+};
+
+struct join_token {
+	uint8_t cluster[8]; /* the beginning of its id */
+	/* Unix time. 0 marks the token that a machine makes for itself if it has the secret
+	 * already; that one names no cluster. */
+	uint32_t expires_s;
+	uint8_t proof[16];
+};
+
+enum join_code { JOIN_WELCOME, JOIN_EXPIRED, JOIN_NAME_IN_USE, JOIN_NODES_ONLY, JOIN_NOT_READY };
+
+/* This has only bytes, and travels as it is. A refusal is zero after its code. */
+struct join_offer {
+	uint8_t code;
+	struct uuid cluster;
+	char secret[WEFT_SECRET_FILE_MAX + 1]; /* one line of the secret file */
+	char settings[JOIN_SETTINGS_MAX];      /* lines of weftd.conf */
+};
+
+enum { JOIN_ANSWER_LEN = NOISE_OVERHEAD_MAX + sizeof(struct join_offer) };
+
+/* One side of an exchange. The caller sets the first two members, and wipes it afterwards. */
+struct join {
+	uint8_t preamble[WIRE_PREAMBLE_LEN];
+	uint8_t random[2][NOISE_KEY_LEN];
+	struct noise noise;
+	/* join_read_request() sets the rest. */
+	size_t key; /* the place in the keyring of the key that made the token */
+	uint32_t expires_s;
+	char name[NAME_LEN_MAX + 1];
+};
+
+/* Uses the newest key, because the older ones are about to be removed. */
+struct join_token join_token_make(const struct keyring *ring, const struct uuid *cluster,
+				  uint32_t expires_s);
+const char *join_token_text(char buf[static TEXT_TOKEN_MAX], const struct join_token *token);
+bool join_token_parse(const char *text, struct join_token *ret);
+bool join_token_fits(const struct join_token *token, const struct uuid *cluster);
+
+bool join_begins_request(struct bytes first);
+void join_write_request(struct join *join, const struct join_token *token, const char *name,
+			struct writer *to);
+/* These three return false if the other side is not authentic. */
+bool join_read_request(struct join *join, const struct keyring *ring, const struct uuid *cluster,
+		       struct bytes request);
+bool join_write_offer(struct join *join, const struct join_offer *offer, struct writer *to);
+bool join_read_offer(struct join *join, struct bytes answer, struct join_offer *ret);

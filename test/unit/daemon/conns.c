@@ -20,6 +20,13 @@ void agent_cni_refresh(struct agent *agent, int64_t fresh_ms)
 	(void)fresh_ms;
 }
 
+const char *agent_join_answer(struct agent *agent, const uint8_t *preamble, struct bytes request,
+			      const struct endpoint *from, struct writer *to)
+{
+	(void)agent, (void)preamble, (void)request, (void)from, (void)to;
+	return "not in this test";
+}
+
 void agent_event(struct agent *agent, const struct event *event)
 {
 	if (event->type == EVENT_CONN_MESSAGE && event->conn.message->type == MESSAGE_BYE)

@@ -177,13 +177,13 @@ static void a_node_that_its_peers_refuse_is_not_well(void)
 
 	start_alone();
 	dial_configured(&door.core->member.dial, 2, peers);
-	dial_mismatched(&door.core->member, &stranger, true, "its --range differs");
+	dial_mismatched(&door.core->member, &stranger, "its --range differs");
 	CHECK_STR(health_state_name(status()->health), "well");
-	dial_mismatched(&door.core->member, &peers[0], true, "its secret differs");
+	dial_mismatched(&door.core->member, &peers[0], "its secret differs");
 	check_verdict("broken", "node-5 is refused by 192.0.2.6");
 	CHECK_STR(status()->verdict.next, "192.0.2.6 refuses: its secret differs");
 	CHECK_STR(status()->verdict.check, "run 'weftctl doctor'");
-	dial_mismatched(&door.core->member, &peers[1], true, "its secret differs");
+	dial_mismatched(&door.core->member, &peers[1], "its secret differs");
 	check_verdict("broken", "node-5 is refused by 192.0.2.6 and 1 more");
 	(void)door_join(&door, 9);
 	CHECK_UINT(status()->n_faults, 0);

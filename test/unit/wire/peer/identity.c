@@ -85,10 +85,13 @@ static void the_file_comes_back(void)
 	size_t len;
 
 	identity.incarnation = 0x0102030405060708;
+	identity.cluster.b[15] = 9;
+	identity.node = identity_node("n1");
+	identity.founds = true;
 	len = identity_encode(&identity, file);
-	CHECK_UINT(len, 108);
+	CHECK_UINT(len, 77);
 	REQUIRE(identity_decode((struct bytes){ file, len }, &back, NULL) == 0);
-	CHECK_MEM(&back, &identity, sizeof(identity));
+	CHECK_MEM(&back, &identity, offsetof(struct identity, founds) + 1);
 }
 
 static void refused(const uint8_t *file, size_t len, const char *why)
@@ -110,7 +113,7 @@ static void damage_is_seen(void)
 
 	for (size_t cut = 0; cut < len; cut++)
 		refused(file, cut, NULL);
-	refused(file, len + 1, "it has 109 bytes, expected 108");
+	refused(file, len + 1, "it has 78 bytes, expected 77");
 	for (size_t bit = 0; bit < 8 * len; bit++) {
 		file[bit / 8] ^= (uint8_t)(1 << bit % 8);
 		refused(file, len, NULL);
@@ -123,16 +126,6 @@ static void damage_is_seen(void)
 	refused(file, len, "this is not an identity file");
 }
 
-/* A good checksum over keys that somebody put together by hand. */
-static void keys_must_match(void)
-{
-	struct identity identity = alice();
-	uint8_t file[IDENTITY_FILE_MAX];
-
-	identity.public_key[5] ^= 1;
-	refused(file, identity_encode(&identity, file), "its keys do not match");
-}
-
 int main(void)
 {
 	RUN(keys_and_uid);
@@ -140,6 +133,5 @@ int main(void)
 	RUN(boots_differ_in_each_part);
 	RUN(the_file_comes_back);
 	RUN(damage_is_seen);
-	RUN(keys_must_match);
 	return check_report();
 }

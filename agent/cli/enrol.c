@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads, checks and writes what the first agent of a machine needs (enrol.h). */
+#include "cli/enrol.h"
+
+#include <errno.h>
+#include <libgen.h>
+#include <netinet/in.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/envfile.h"
+#include "base/text.h"
+#include "core/node/node.h"
+#include "io/netlink/netlink.h"
+#include "io/os/files.h"
+
+enum { IP4_MTU_MIN = 576 }; /* RFC 791: every host must accept a packet of this size */
+
+static _Noreturn void fail_enrolment(const struct err *err)
+{
+	die(EXIT_FAILED, "%s -> nothing was changed", ERR_TEXT(err));
+}
+
+/* ---- what the machine has */
+
+/* Returns the content with a final 0, in the arena; it is empty with `data` NULL if there is no
+ * such file. */
+static struct bytes read_if_present(const struct enrolment *e, const char *path, bool secret)
+{
+	struct bytes file;
+	struct err err = { 0 };
+	int result = secret ? file_read_private(path, WEFT_SECRET_FILE_MAX, &file, &err)
+			    : file_read_public(path, ENVFILE_MAX, &file, &err);
+	uint8_t *copy;
+
+	if (result == -ENOENT)
+		return (struct bytes){ 0 };
+	if (result < 0)
+		fail_enrolment(&err);
+	copy = memcpy(arena_alloc(e->arena, file.len + 1), file.data, file.len);
+	bytes_free(file);
+	return (struct bytes){ copy, file.len };
+}
+
+/* The service will not see our environment, so only the file counts. */
+static void parse_settings(struct enrolment *e)
+{
+	char hostname[NAME_LEN_MAX + 1] = "";
+	char **argv = arena_array(e->arena, 3, sizeof(*argv));
+	struct options_sources sources = { argv, (char *[]){ NULL }, hostname };
+	struct err err = { 0 };
+
+	argv[0] = arena_printf(e->arena, "weftd");
+	argv[1] = arena_printf(e->arena, "--conf=%s", e->conf_path);
+	(void)gethostname(hostname, sizeof(hostname) - 1);
+	options_done(&e->options);
+	if (options_gather(&e->options, &sources, bytes_of(e->conf), e->arena, &err) < 0)
+		fail_enrolment(&err);
+}
+
+static bool find_key(struct enrolment *e, const char *directory)
+{
+	const char *path = arena_printf(e->arena, "%s/" IDENTITY_FILE, directory);
+	struct bytes file = read_if_present(e, path, false);
+
+	if (file.data && identity_decode(file, &e->identity, NULL) < 0)
+		die(EXIT_FAILED, "%s is damaged: restore it, or run 'weftd --reset'", path);
+	return file.data;
+}
+
+bool enrol_begin(struct enrolment *ret, struct arena *arena)
+{
+	const char *path = flags_look_up(environ, "WEFT_CONF");
+
+	if (geteuid() != 0)
+		die(EXIT_FAILED, "only root can make this machine a node: use sudo");
+	if (sodium_init() < 0)
+		abort();
+	*ret = (struct enrolment){ arena, *path ? path : OPTIONS_CONF };
+	ret->old_conf = (const char *)read_if_present(ret, ret->conf_path, false).data;
+	ret->conf = ret->old_conf ? ret->old_conf : "";
+	parse_settings(ret);
+	return find_key(ret, ret->options.state) || find_key(ret, ret->options.run);
+}
+
+void enrol_set(struct enrolment *e, const char *variable, const char *value)
+{
+	bool open_line = *e->conf && e->conf[strlen(e->conf) - 1] != '\n';
+
+	if (strcmp(options_value(&e->options, variable), value) == 0)
+		return;
+	/* A member must not be able to write other lines into our file. */
+	if (value[strspn(value, TEXT_ALNUM "-_.,:/[]")])
+		die(EXIT_FAILED, "the value for %s has a character that is not allowed", variable);
+	e->conf = arena_printf(e->arena, "%s%s%s=%s\n", e->conf, open_line ? "\n" : "", variable,
+			       value);
+	parse_settings(e);
+}
+
+bool enrol_keyring(const struct enrolment *e, struct keyring *ret)
+{
+	const struct options *o = &e->options;
+	struct bytes file = o->auth_none ? bytes_of(KEYRING_NONE)
+					 : read_if_present(e, o->secret_file, true);
+	struct err err = { 0 };
+
+	if (!file.data && o->weave_password)
+		file = bytes_of(arena_printf(e->arena, "password:%s", o->weave_password));
+	if (file.data && keyring_decode(file, o->config.cluster_name, ret, &err) < 0)
+		die(EXIT_FAILED, "this machine's secret: %s", ERR_TEXT(&err));
+	return file.data;
+}
+
+/* ---- checks */
+
+static void check_port(int type, uint16_t port)
+{
+	struct sockaddr_in any = { .sin_family = AF_INET, .sin_port = htons(port) };
+	int fd = socket(AF_INET, type | SOCK_CLOEXEC, 0), tcp = type == SOCK_STREAM;
+
+	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &tcp, sizeof(tcp));
+	if (bind(fd, (struct sockaddr *)&any, sizeof(any)) < 0 && errno == EADDRINUSE)
+		die(EXIT_FAILED,
+		    "%s port %u is in use here: stop the program that 'ss -tulp' shows, or "
+		    "remove an earlier Weft with 'weftd --reset'",
+		    tcp ? "TCP" : "UDP", port);
+	close(fd);
+}
+
+void enrol_check_host(const struct enrolment *e, const struct endpoint *member)
+{
+	const struct options *o = &e->options;
+	struct underlay_config wish = { o->node_ip, o->advertise, o->iface, member != NULL,
+					member };
+	struct netlink nl = NETLINK_CLOSED;
+	struct underlay underlay;
+	struct err err = { 0 };
+
+	check_port(SOCK_STREAM, o->config.port);
+	check_port(SOCK_DGRAM, o->config.vxlan_port);
+	if (netlink_open(&nl, NETLINK_ROUTE, &err) < 0)
+		fail_enrolment(&err);
+	if (!o->config.allow_overlap &&
+	    host_range_overlap(&nl, ip_prefix_from4(o->config.range), &err) < 0)
+		die(EXIT_FAILED, "%s: %s in %s", ERR_TEXT(&err),
+		    member ? "remove that route, or set WEFT_ALLOW_OVERLAP=yes"
+			   : "set another WEFT_RANGE",
+		    e->conf_path);
+	host_underlay(&nl, &wish, &underlay);
+	netlink_close(&nl);
+	if (!underlay.have)
+		die(EXIT_FAILED, "%s%s", underlay.text,
+		    member ? "" : "; 'weftctl init ADDRESS' sets the address");
+	if (node_pod_mtu(&underlay) < (o->config.ipv6 ? IP6_MTU_MIN : IP4_MTU_MIN))
+		die(EXIT_FAILED, "the MTU of %s is %u, which is too small for a tunnel: raise it",
+		    underlay.dev, underlay.mtu);
+}
+
+/* ---- writing */
+
+/* A file that exists keeps its mode, and a symbolic link stays. */
+static int write_text(const struct enrolment *e, const char *path, const char *text, unsigned mode,
+		      struct err *err)
+{
+	_cleanup_(freep) char *target = realpath(path, NULL);
+	char *copy = arena_printf(e->arena, "%s", target ? target : path);
+	const char *name = arena_printf(e->arena, "%s", basename(copy));
+	struct directory dir;
+	struct stat old;
+	int result = directory_share(&dir, dirname(copy), err);
+
+	if (stat(path, &old) == 0)
+		mode = old.st_mode & 0777;
+	if (result == 0)
+		result = file_publish(&dir, name, bytes_of(text), mode, err);
+	directory_close(&dir);
+	return result;
+}
+
+static void undo_files(const struct enrolment *e, const struct directory *state)
+{
+	unlinkat(state->fd, IDENTITY_FILE, 0);
+	if (e->new_secret)
+		unlink(e->options.secret_file);
+	if (e->old_conf)
+		(void)write_text(e, e->conf_path, e->old_conf, 0644, NULL);
+	else
+		unlink(e->conf_path);
+}
+
+/* The key comes last: until it exists no agent starts, and a killed command can be repeated. */
+void enrol_commit(struct enrolment *e, const struct uuid *cluster)
+{
+	uint8_t random[32], file[IDENTITY_FILE_MAX];
+	struct bytes key = { file };
+	struct directory state;
+	struct err err = { 0 };
+
+	if (directory_open(&state, e->options.state, &err) < 0 || directory_lock(&state, &err) < 0)
+		fail_enrolment(&err);
+	if (find_key(e, state.path) || faccessat(state.fd, "node.log", F_OK, 0) == 0)
+		die(EXIT_FAILED, "%s has the files of another node: run 'weftd --reset' first",
+		    state.path);
+	randombytes_buf(random, sizeof(random));
+	identity_make(&e->identity, random);
+	e->identity.founds = !cluster;
+	if (cluster)
+		e->identity.cluster = *cluster;
+	key.len = identity_encode(&e->identity, file);
+	if ((e->new_secret &&
+	     write_text(e, e->options.secret_file, e->new_secret, 0600, &err) < 0) ||
+	    write_text(e, e->conf_path, e->conf, 0644, &err) < 0 ||
+	    file_replace(&state, IDENTITY_FILE, key, &err) < 0) {
+		undo_files(e, &state);
+		fail_enrolment(&err);
+	}
+	directory_close(&state);
+}

@@ -14,6 +14,9 @@ import localproto
 from cases import case, contains, equal, table
 from fakeagent import LENGTH, frame
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "rig"))
+import keys  # noqa: E402
+
 PROGRAMS = cases.programs("agent", "weftd")
 each_program = cases.with_each(PROGRAMS)
 WAIT_S = 20
@@ -63,6 +66,8 @@ class Place:
 
 
 def weftd(program, *options, state="/run/state", run="/run/weft", auth="--auth=none"):
+    if auth != "--kube":
+        keys.provide(f"/proc/{place.holder.pid}/root{state}")
     return [program, auth, "--name=n1", "--log-time=off", f"--state={state}",
             f"--run={run}", *options]
 
@@ -80,7 +85,7 @@ def refused(program, *options, **directories):
         ("far below it", "/run/disk/a/b/weft/")])
 @each_program
 def pods_records_on_a_disk(program, run):
-    said = refused(program, run=run, state="/run/disk/state")
+    said = refused(program, run=run)
     contains(said, f"{run.rstrip('/')} is on a disk", "the refusal")
     contains(said, "mount a tmpfs, or name another directory with --run", "the refusal")
     equal(place.run("ls", "-A", "/run/disk").stdout, "", "what stays behind")
@@ -106,16 +111,13 @@ def a_peer_whose_name_is_not_known(program):
     """It starts, says so, and waits: DNS may come after the network. Then it goes on."""
     with open(f"/proc/{place.holder.pid}/root/run/hosts", "w") as f:
         f.write("")
-    # A directory of its own: who has a cluster on disk founds none.
     state = f"/run/names-{PROGRAMS.index(program)}"
-    process = start(program, "--peer=six", "--init", state=state)
+    process = start(program, "--peer=six", state=state)
     try:
         wait_for_line(process, " -> retrying every 5 s, going on without it")
-        # An address of this node itself: nobody else is left to be asked.
         with open(f"/proc/{place.holder.pid}/root/run/hosts", "w") as f:
             f.write("2001:db8::7 six\n192.0.2.7 six\n")
         wait_for_line(process, "--peer six is at 192.0.2.7")
-        wait_for_line(process, "founding a cluster here")
     finally:
         end(process)
 

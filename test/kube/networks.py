@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import components
 import containerd
+import keys
 from cluster import PLUGINS
 from node import CONFINE, SECRET, TOOLS
 from space import NotYet, wait_until
@@ -78,6 +79,7 @@ def static(cluster):
 def start_weftd(machine, peers, *options):
     """weftd as on a plain Linux host: the programs by hand, the same flags."""
     peer_options = [word for peer in peers for word in ("--peer", peer.address)]
+    keys.provide(machine.root("/var/lib/weft"))
     machine.start("weftd", *CONFINE, f"{TOOLS}/weftd", "--name", machine.name,
                   "--secret-file", SECRET, "--node-ip", machine.address, *peer_options, *options)
 

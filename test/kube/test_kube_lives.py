@@ -50,8 +50,8 @@ def state_lost(cluster, pod, witness):
         wait_until(lambda: "waiting for weft-kube" in node.run(
             f"{TOOLS}/weftctl", "status", check=False).stdout, 90, "a reason", poll_s=0.5)
         wait_until(lambda: readiness(node).endswith("503"), 30, "Weft's pod is not ready")
-    fleet.timed(lambda: (status := networks.status(node)) and status["uid"] != uid, 90,
-                f"{node.name} is ready with a new identity")
+    fleet.timed(lambda: (status := networks.status(node)) and status["uid"] == uid, 90,
+                f"{node.name} is ready with its old key")
     must(pod.address in (p["ip"] for p in weft.ask(node, "pods")["pods"]), "its pod is not adopted")
     fleet.check_network(cluster, pod, witness, fleet.start_pod(cluster, node))
     step("a node that lost /var/lib/weft has adopted its pods")

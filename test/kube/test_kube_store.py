@@ -11,6 +11,7 @@ import os
 import bare
 import fleet
 import kubetest
+import keys
 import networks
 import weft
 from check import must, must_equal, step
@@ -147,8 +148,9 @@ def check_move(cluster):
     cluster.kubectl("-n", weft.NAMESPACE, "delete", "configmap/weft-ledger", "lease/weft-leader")
     secret = base64.b64decode(cluster.get("secret", "weft", "-n", weft.NAMESPACE)["data"]["secret"])
     host.run("sh", "-c", "umask 077; cat >/run/secret", stdin=secret.decode())
+    keys.provide(host.root("/var/lib/weft"), founds=True)
     argv = ("weftd", f"{TOOLS}/weftd", "--name=n1", "--node-ip", host.address)
-    weftd = host.start(*argv, "--init", "--secret-file=/run/secret")
+    weftd = host.start(*argv, "--secret-file=/run/secret")
     networks.wait_weftd(host)
     blocks = fleet.blocks_of("n1", host)
     weftd.kill()

@@ -39,8 +39,8 @@ umount usr/local
 chroot . /bin/sh weft-*/install | sed 's/.*run: //' >command
 echo '192.0.2.11 founder' >etc/hosts
 echo 'hosts: myhostname resolve [!UNAVAIL=return] files dns' >etc/nsswitch.conf
-echo WEFT_PEER=founder >>etc/weft/weftd.conf
 cp -p {SECRET} etc/weft/
+chroot . /usr/local/bin/weftctl join founder
 chroot . $(cat command) >log 2>&1 &
 trap 'cat log >&2' EXIT
 until test -S run/weft/weft.sock; do kill -0 $!; done 2>/dev/null
@@ -79,12 +79,7 @@ def to_the_package_and_back(machine, uninstall, install):
 
 
 def start(m1, m2):
-    for machine in (m1, m2):
-        machine.type("echo WEFT_PEER=192.0.2.11,192.0.2.12 >>/etc/weft/weftd.conf")
-    m1.type(f"echo WEFT_INIT=yes >>/etc/weft/weftd.conf; umask 077; weftctl secret >{SECRET}")
-    copy_secret([m1, m2])
-    for machine in (m1, m2):
-        machine.run("systemctl", "start", "weftd")
+    m2.type(m1.type("weftctl init 192.0.2.11").splitlines()[-1])
     must_be_ready([m1, m2])
     m1.type("""test -x /opt/cni/bin/weft; pid=$(systemctl show -P MainPID weftd)
                ! grep '\\.so' /proc/$pid/maps | grep -v /usr/local/lib/weft/""")
@@ -122,7 +117,6 @@ def play(cable, manual, deb, tarball):
     for what, act in {
         "an upgrade of the tarball": lambda: m1.type(unpack),
         "an upgrade from source": lambda: m2.type(manual.take(PAGE, "git pull")),
-        "the tarball's purge on the leader": lambda: must_refuse(m1, purge, "alone keeps"),
         "tarball, package, tarball": lambda: to_the_package_and_back(
             m1, "/usr/local/lib/weft/uninstall", "weft-tarball/install"),
         "the tarball's purge without a reset": lambda: m1.type(

@@ -15,7 +15,7 @@ import boot  # noqa: E402
 import built  # noqa: E402
 import check  # noqa: E402
 from check import Skip, must, must_equal, step  # noqa: E402
-from person import (SECRET, attach, copy_secret, must_be_clean, must_be_ready,  # noqa: E402
+from person import (SECRET, attach, must_be_clean, must_be_ready,  # noqa: E402
                     must_lose_nothing, plug_in, traces)
 
 CONF, KEPT = "/etc/weft/weftd.conf", "/usr/libexec/weft-purge"
@@ -52,7 +52,7 @@ def reboot(machine):
 def must_rest(machine):
     must_equal(unit(machine, "UnitFileState", "ActiveState", "Result", "NRestarts"),
                ["enabled", "inactive", "success", "0"], "the unit without settings")
-    must("no peer is set" in machine.run("journalctl", "--boot", "--unit=weftd"), "no reason")
+    must("is in no cluster" in machine.run("journalctl", "--boot", "--unit=weftd"), "no reason")
     machine.type("test ! -e /var/lib/weft -a ! -e /run/weft -a ! -e /etc/cni")
 
 
@@ -64,12 +64,10 @@ def install_and_reboot(m1, m2):
     reboot(m1)
     must_rest(m1)
     step("without settings the agent rests, also after a reboot")
-    for machine in (m1, m2):
-        machine.type(f"echo WEFT_PEER=192.0.2.11,192.0.2.12 >>{CONF}")
-    m1.type(f"echo WEFT_INIT=yes >>{CONF}; umask 077; weftctl secret >{SECRET}")
+    plug_in(m2)
     m2.type(f"""echo ' WEFT_STATE = "/var/lib/other"' >>{CONF}
                 mkdir -p /opt/cni/bin; cp /bin/true /opt/cni/bin/portmap""")
-    copy_secret([m1, m2])
+    m2.type(m1.type("weftctl init 192.0.2.11").splitlines()[-1])
     for machine in (m1, m2):
         reboot(machine)
     must_be_ready([m1, m2])
@@ -152,17 +150,16 @@ def test():
         for what, act in {
             "an upgrade of both": lambda: [upgrade(m1), upgrade(m2)],
             "removed and installed again": lambda: remove_and_install(m2),
-            "a purge on the leader": lambda: purge_and_install(
-                m1, "apt purge weft", 100, "WEFT_RESET=force"),
             "a purge without a reset": lambda: purge_and_install(
                 m2, "WEFT_RESET=no apt purge weft", 0, "pods stay"),
             "a purge in a chroot": lambda: purge_in_a_chroot(m2),
             "a purge beside Kubernetes": lambda: purge_beside_kubernetes(m2),
         }.items():
             must_lose_nothing(pods, what, act)
-        m1.type("WEFT_RESET=force apt purge weft")
+        m1.type("apt purge weft")
+        must(m2.json("weftctl", "status", "--wait", "60", "-o", "json")["is_leader"], "no leader")
         must_be_clean(m1)
-        step("the leader is purged by force")
+        step("a purged leader hands the ledger over")
         purge_much_later(m2)
 
 

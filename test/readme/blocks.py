@@ -2,7 +2,7 @@
 """The manual's blocks of commands, for tests that type them as they stand.
 
     manual = Manual()
-    machine.type(manual.take(INSTALL, "systemctl start"))
+    machine.type(manual.take(INSTALL, "weftctl init"))
     manual.left(INSTALL)  -> the blocks of that page that nobody took
 
 A block is named by its page and its first words, so a test notices when it goes or moves. A block

@@ -22,7 +22,6 @@ from person import (CLONE, READY_S, attach, clone, copy_secret, must_be_clean,  
                     must_be_ready, must_lose_nothing, plug_in)
 from space import NotYet, wait_until  # noqa: E402
 
-NOT_READY = 3  # what weftctl status ends with until the cluster is there
 TIMED_OUT = 124  # timeout(1)
 KUBERNETES, POLICY = "docs/install/kubernetes.md", "docs/guides/network-policy.md"
 SECRETS, UPGRADE = "docs/operate/secrets.md", "docs/operate/upgrade.md"
@@ -34,7 +33,6 @@ NOT_TYPED = {  # how the block begins, and why not
     "deploy/try": "the test 'try' does, with Ctrl-C at the end",
     "test/run": "it runs this test",
     "podman": "these machines have no registry to get a base image from",
-    "scp -p": "these machines have no sshd: copy_secret() does the same",
     "echo WEFT_ENCRYPT": "the test 'encrypt-readme' does, on a kernel with WireGuard",
     "weftctl rotate-key": "likewise",
     "ufw allow": "which firewall there is, and whether, is the reader's affair",
@@ -81,17 +79,13 @@ def rotate(machines, manual):
 
 
 def start(machines, manual):
-    settings = manual.take(INSTALL, "echo WEFT_PEER")
-    founder = manual.take(INSTALL, "echo WEFT_INIT")
     for machine in machines:
         machine.type(manual.take(INSTALL, "apt install ./"))
-        machine.type(settings)
-    machines[0].type(founder)
-    copy_secret(machines)
-    begin = manual.take(INSTALL, "systemctl start")
-    for machine in machines:
-        done = machine.type(begin, check=False)
-        must(done.returncode in (0, NOT_READY) and "auth=secret" in done.stdout, f"{begin}: {done}")
+    init = manual.take(INSTALL, "weftctl init").strip() + " 192.0.2.11"  # no default route here
+    printed = machines[0].type(init).split()[-2:]
+    join = manual.take(INSTALL, "weftctl join").replace("ADDRESS TOKEN", " ".join(printed))
+    for machine in machines[1:]:
+        must("all is well" in (said := machine.type(join)), said)
     must_be_ready(machines)
     for path in ("/usr/lib/cni/weft", "/etc/cni/net.d/10-weft.conflist"):
         machines[1].run("test", "-s", path)
@@ -134,16 +128,9 @@ def reboot(machines):
 
 
 def uninstall(machines, manual):
-    """The last node cannot leave, as the manual says."""
-    leave, remove = manual.take(UNINSTALL, "weftctl leave"), manual.take(UNINSTALL, "apt purge")
-    for machine in reversed(machines):
-        machine.type("weftctl detach /run/netns/pod")
-        if machine is machines[0]:
-            refused = machine.type(leave, check=False)
-            must("last node" in refused.stderr, f"the founder leaves: {refused}")
-        else:
-            machine.type(leave)
-        machine.type(remove)
+    for machine in machines:
+        said = machine.type("exec 2>&1; " + manual.take(UNINSTALL, "apt purge"))
+        must("had not left" not in said, said)
         must_be_clean(machine)
 
 

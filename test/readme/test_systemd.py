@@ -15,6 +15,7 @@ sys.path += [HERE, os.path.join(HERE, "..", "rig")]
 
 import boot  # noqa: E402
 import check  # noqa: E402
+import keys  # noqa: E402
 from check import Skip, build_directory, must, must_equal, step  # noqa: E402
 from person import attach, must_lose_nothing, plug_in  # noqa: E402
 from space import NotYet, wait_until  # noqa: E402
@@ -88,10 +89,16 @@ def check_start(m1, m2):
     configure(m1, "WEFT_RANGE=tomorrow")
     must(m1.type("systemctl start weftd", check=False).returncode, "a wrong range is accepted")
     wait_shown(m1, "StatusText", "WEFT_RANGE: expected")
-    configure(m1, "WEFT_INIT=yes")
-    configure(m2, "WEFT_PEER=192.0.2.99")
     for machine in (m1, m2):
-        machine.type("systemctl start weftd")
+        configure(machine, "")
+    m1.type("systemctl start weftd")
+    wait_journal(m1, "is in no cluster")
+    join = m1.type("weftctl init 192.0.2.11").splitlines()[-1]
+    must("all is well on 2" in (said := m2.type(join)), said)
+    m2.type("systemctl stop weftd; weftd --reset")
+    keys.provide(m2.space.root("/run/root/var/lib/weft"))
+    configure(m2, "WEFT_PEER=192.0.2.99")
+    m2.type("systemctl start weftd")
     wait_shown(m2, "StatusText", "m2 cannot serve new pods: ")
     step(f"systemctl status: {show(m2, 'StatusText')}")
 

@@ -56,8 +56,9 @@ def read(node, path):
 
 def configure(rig, node, **settings):
     first = rig.nodes[0]
+    node.agent.founds = node is first
     settings = {"NODE_IP": node.address, "SECRET_FILE": SECRET,
-                **({"INIT": "yes"} if node is first else {"PEER": first.address}), **settings}
+                **({} if node is first else {"PEER": first.address}), **settings}
     write(node, CONF, "".join(f"WEFT_{name}={value}\n" for name, value in settings.items()))
 
 

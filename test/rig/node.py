@@ -12,6 +12,7 @@ import secrets
 import signal
 import subprocess
 
+import keys
 import space
 from space import Netns, NotYet, RigError, Space, wait_until
 
@@ -24,6 +25,7 @@ BEYOND = "198.51.100"        # what lies behind the router
 OUTSIDE = f"{BEYOND}.10"     # the outside host
 TOOLS = "/usr/local/sbin"    # where a node finds our programs: first in everybody's PATH
 SECRET = f"{TOOLS}/secret"   # made for each run
+CONF, OWN_SECRET = "/var/lib/weftd.conf", "/var/lib/own-secret"  # of Node.install()
 SOCKET = "/run/weft/weft.sock"
 CONFIG = {"cniVersion": "1.0.0", "name": "weft", "type": "weft"}
 READY_S = 90  # a leader may wait 30 s for witnesses, and a denied node 30 s to ask again
@@ -87,10 +89,25 @@ class Agent:
         self.options = []
         self.env = {}
         self.prefix, self.program = (), "weftd"
+        self.founds, self.peers = False, []
+
+    def directory(self, name, default):
+        words = [part for option in self.options for part in option.split("=", 1)]
+        given = dict(zip(words, words[1:])).get(f"--{name}")
+        return self.node.root(given or self.env.get(f"WEFT_{name.upper()}", default))
+
+    def provide_key(self):
+        """As the manual's recipes do, this founds only if no peer has a cluster."""
+        if "--kube" in self.options or os.path.exists(
+                self.directory("run", "/run/weft") + "/identity"):
+            return
+        keys.provide(self.directory("state", "/var/lib/weft"), self.founds and not any(
+            keys.has_cluster(f"{peer.directory}/var-lib/weft") for peer in self.peers))
 
     def start(self, *options):
         """Start with these options, or with those of the last start."""
         self.options = list(map(str, options)) or self.options
+        self.provide_key()
         self.last_start = os.path.getsize(self.log) if os.path.exists(self.log) else 0
         with open(self.log, "ab") as log:
             self.process = self.node.popen(*CONFINE, *self.prefix, f"{TOOLS}/{self.program}",
@@ -313,7 +330,21 @@ class Node(Space):
         options = ["--name", self.name, "--node-ip", self.address]
         options += [] if "--auth=none" in extra else ["--secret-file", SECRET]
         options += [word for peer in peers for word in ("--peer", peer.address)]
-        self.agent.start(*options, *(["--init"] if init else []), *extra)
+        self.agent.founds, self.agent.peers = init, peers
+        self.agent.start(*options, *extra)
+
+    def install(self, *settings):
+        """For enrol(). The files are on the disk, because /etc is read-only."""
+        self.run("tee", CONF, stdin="\n".join((f"WEFT_SECRET_FILE={OWN_SECRET}", *settings)))
+
+    def weftctl(self, *argv, **how):
+        return self.run("weftctl", *argv, env={"WEFT_CONF": CONF}, **how)
+
+    def enrol(self, *argv):
+        """`weftctl init` or `join`. The rig is the init system."""
+        self.weftctl(*argv)
+        self.agent.start("--conf", CONF)
+        self.agent.wait_ready()
 
     def pod(self, name):
         """A pod's namespace, not attached yet."""

@@ -191,15 +191,12 @@ class Emulated(Machine):
         self.type(f"cat >/etc/network/interfaces.d/eth1 <<END\n{CARD} {self.address}/24\nEND\n"
                   f"ifup eth1\ntar -C / -xf {ARCHIVE}\napt-get update")
         self.fresh_state = self.kernel_state()
-        self.type(told("apt install ./") + told("echo WEFT_PEER"))
+        self.type(told("apt install ./"))
 
     def found(self, others):
-        """The manual's scp needs a key to the others' doors."""
-        with open(disk.path("key"), encoding="ascii") as key:
-            self.run("sh", "-ec", "umask 077; cat >.ssh/id_ed25519\n"
-                     "echo StrictHostKeyChecking accept-new >.ssh/config", stdin=key.read())
-        copies = [told("scp").replace(f"{UNDERLAY}.12", other.address) for other in others]
-        self.type(told("echo WEFT_INIT") + "".join(copies))
+        join = self.type(f"weftctl init {self.address}").splitlines()[-1]
+        for other in others:
+            other.type(f"{join} --wait {SLOW_S}")
 
     def reboot(self):
         self.shut_down()
@@ -228,7 +225,7 @@ class Cluster(check.Cluster):
                             self.archive, *content], check=True)
 
     def start_agents(self, extra=()):
-        """Installed and set as the manual says. Nobody starts an agent: the next boot does."""
+        """Installed as the manual says, and rebooted."""
         at_once(Emulated.install, self.nodes)
         self.nodes[0].found(self.nodes[1:])
         step("the package is installed")

@@ -130,6 +130,8 @@ class Arm:
         return wait_until(works, SLOW_S, f"'{command}' on arm64", poll_s=2)[0]
 
     def start_agent(self, peer):
+        self.run("printf 'WEFT_NAME=arm\\nWEFT_SECRET_FILE=/secret\\n' >/conf")
+        self.wait(f"WEFT_CONF=/conf weftctl join {peer.address}")
         self.run(f"weftd --name arm --node-ip {ADDRESS} --secret-file /secret --peer {peer.address}"
                  " >>/log 2>&1 & agent=$!")
         self.wait("weftctl status -o json | grep -q '\"state\":.\"ready\"'")

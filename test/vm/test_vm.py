@@ -105,8 +105,7 @@ def check_managers(machine, pods):
 
 def check_purge(machine):
     """Not restored, and not compared: the modules that the kernel has loaded."""
-    machine.type("weftctl detach pod\nip netns del pod\n" + told("weftctl leave", UNINSTALL) +
-                 told("apt purge", UNINSTALL))
+    machine.type("weftctl detach pod\nip netns del pod\n" + told("apt purge", UNINSTALL))
     must_equal(sorted(machine.kernel_state() ^ machine.fresh_state), [], "changes in the kernel")
     files = machine.type("find /etc /opt /run /usr /var -xdev -name '*weft*'")
     must_equal(files, "", "files that are left")

@@ -23,7 +23,7 @@ REFUSED = (  # more lines, and words of the refusal
     ("WEFT_VNI=5", "only a restart changes WEFT_VNI: run 'systemctl restart weftd'"),
     ("WEFT_RANGE=10.64.0.0/12", "WEFT_RANGE cannot move in a cluster: restore it"),
     ("WEFT_RANGE=10.2.0.0/15", "only a restart changes WEFT_RANGE:"),
-    ("WEFT_INIT=yes\nWEFT_PEER=", "only a restart changes WEFT_INIT:"),
+    ("WEFT_CNI_STATUS=yes\nWEFT_PEER=", "only a restart changes WEFT_CNI_STATUS:"),
     ("WEFT_PEER=a b", "WEFT_PEER: expected an address"),
     ("WEFT_PEER='a", f"{CONF}: line 5 has a quote that is not closed"),
     ("WEFT_SECRET_FILE=/etc/weft/none", "/etc/weft/none"),
@@ -52,7 +52,7 @@ def check_weave(n1, n2):
     must_not_start(n1, f"WEAVE_PASSWORD='{PASSWORD}\nnone'", "WEAVE_PASSWORD has several lines")
     must_not_start(n1, f"WEAVE_PASSWORD={PASSWORD}", f"run 'chmod 600 {CONF}'", 0o644)
     weave = f"WEAVE_PASSWORD={PASSWORD}\nIPALLOC_RANGE=10.2.0.0/16\nWEFT_ENCRYPT=off"
-    configure(n1, f"{weave}\nWEFT_INIT=yes\nEXTRA_ARGS=--password={PASSWORD}")
+    configure(n1, f"{weave}\nEXTRA_ARGS=--password={PASSWORD}")
     n1.agent.start()
     configure(n2, "")
     n2.agent.env.update(WEAVE_PASSWORD=f"{PASSWORD}\n", IPALLOC_RANGE="10.2.0.0/16",
@@ -70,10 +70,10 @@ def check_weave(n1, n2):
         must_equal(node.agent.log_text(True).count("warn Weave's WEAVE_PASSWORD"), 1, "warnings")
     step("Weave's variables alone make a cluster, and the password shows nowhere")
 
-    configure(n1, f"{weave}\nWEFT_INIT=yes\nWEAVE_PASSWORD=another {PASSWORD}")
+    configure(n1, f"{weave}\nWEAVE_PASSWORD=another {PASSWORD}")
     done = n1.run("weftctl", "reload", check=False)
     must("only a restart changes WEAVE_PASSWORD:" in done.stderr, f"another password: {done}")
-    reload(n1, f"{weave}\nWEFT_INIT=yes")
+    reload(n1, weave)
 
     key = secrets.token_hex(32)
     for content, n_keys in ((f"password:{PASSWORD}\n{key}\n", 2), (f"{key}\n", 1)):
@@ -191,6 +191,7 @@ def test():
         for node in rig.nodes:
             node.run("sh", "-ec", doctors.OWN_ETC)
             node.agent.env = {"WEFT_CONF": CONF}
+        n1.agent.founds = True
         key = check_weave(n1, n2)
         base = "WEFT_RANGE=10.2.0.0/16"
         configure(n3, base)

@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=start time=120 needs=root
-"""The agent refuses wrong settings, and a second agent, in one sentence each. It recognises a
-cloned disk. People who ask a missing agent get a clear answer."""
+"""The agent refuses wrong settings, and a second agent, in one sentence each. Its disk works in
+a new machine. People who ask a missing agent get a clear answer."""
 
 import os
 import subprocess
 
 import rigroot  # noqa: F401 - test/rig's modules
 import check
+import keys
 import probe
 from check import build_directory, fail_on_difference, must, must_equal, step
 from node import CONFINE, RANGE, TOOLS
@@ -34,7 +35,8 @@ INSIDE = "10.47.255.1"  # of others, and in the range
 
 def refusal(node, *options, env=None, confine=CONFINE, lines_told=1):
     """Start an agent that must not start. Returns its last words."""
-    words = ("--name", node.name, "--init", "--auth=none", "--node-ip", node.address)
+    words = ("--name", node.name, "--auth=none", "--node-ip", node.address)
+    keys.provide(node.root("/var/lib/weft"), founds=True)
     try:
         done = node.run(*confine, f"{TOOLS}/weftd", *words, *options, env=env, check=False,
                         timeout_s=REFUSAL_S)
@@ -137,6 +139,7 @@ def claimed_name(node):
 def check_second_agent(node):
     """It would take the first one's pods for a stranger's: it is refused whatever it has of its
     own, and leaves nothing; so is a reset."""
+    keys.provide(node.root("/var/lib/two"))
     before = node.state()
     for options in ((), (f"--range={OTHER_RANGE}",), ("--reset",)):
         said = refusal(node, *ELSEWHERE, *options)
@@ -145,7 +148,7 @@ def check_second_agent(node):
     said = refusal(node, *ELSEWHERE, confine=("unshare", "--pid", "--fork", "--kill-child",
                                               *CONFINE))
     must("another weftd (in another container) runs" in said, f"a second in a container: {said}")
-    must(not node.run("ls", "-d", "/var/lib/two", "/run/two", check=False).stdout,
+    must(not node.run("ls", "-d", "/var/lib/two/lock", "/run/two", check=False).stdout,
          "a weftd that was refused left a directory")
     fail_on_difference(before, node.state(), "a second weftd was refused")
 
@@ -187,23 +190,14 @@ def check_other_range(node):
     wait_until(lambda: len(node.weft_links()) == 1, 30, "its interface is gone")
 
 
-def check_binding(rig):
-    """One new card is a repair, another machine id and card are another machine: a cloned disk
-    takes a new identity."""
+def check_new_machine(rig):
     node = rig.nodes[0]
     uid = start_alone(rig)
-    for bit, replace_id, same in ((0x80, False, True), (0x40, True, False)):
-        node.agent.stop()
-        rig.power_off(node)
-        node.macs = [mac[:-2] + f"{int(mac[-2:], 16) ^ bit:02x}" for mac in node.macs]
-        if replace_id:
-            with open(node.machine_id, "w") as f:
-                f.write(f"{0xabcd:032x}\n")
-        rig.power_on(node)
-        node.start_agent([], init=True)
-        node.agent.wait_listening()
-        now = node.agent.status()["uid"]
-        must_equal(now == uid, same, f"same uid after a new card{' and id' * replace_id}")
+    rig.power_off(node)
+    node.macs = [mac[:-2] + "80" for mac in node.macs]
+    node.change_machine_id()
+    rig.power_on(node)
+    must_equal(start_alone(rig), uid, "the uid in a new machine")
 
 
 def test():
@@ -227,8 +221,8 @@ def test():
         check_other_range(node)
         step("pods of another range are left as they are")
     with Rig(1, build_directory()) as rig:
-        check_binding(rig)
-        step("a new card keeps the identity, a new machine does not")
+        check_new_machine(rig)
+        step("the disk keeps its identity in a new machine")
 
 
 if __name__ == "__main__":

@@ -143,7 +143,7 @@ def check_versions(rig, n1, n2, n3):
 
 
 def check_identity(rig, n1, n2, n3):
-    joined = "weftd.conf|machine-id|weft-vx|10.32|forwarding|^unreachable|^blackhole"
+    joined = "weftd.conf|weft-vx|10.32|forwarding|^unreachable|^blackhole"
     twin = rig.add_node(4)
     doctors.prepare(rig, twin, NAME="n3")
     doctors.restart(twin)
@@ -151,10 +151,12 @@ def check_identity(rig, n1, n2, n3):
     copy = rig.add_node(5)
     doctors.prepare(rig, copy, NAME="n2", PEER=f"{n1.address},{n2.address}")
     shutil.copytree(n2.root("/var/lib/weft"), copy.root("/var/lib/weft"))
-    doctors.write(copy, "/etc/machine-id", doctors.read(n2, "/etc/machine-id"))
     doctors.restart(copy)
-    follow_hint(copy, "identity", "another agent runs with this node's identity", joined)
-    must(doctors.read(copy, "/etc/machine-id") != doctors.read(n2, "/etc/machine-id"), "same id")
+    found = doctors.wait_finding(copy, "identity", "another agent runs with this node's identity")
+    doctors.run_command(copy, found["command"])
+    doctors.configure(rig, copy)
+    doctors.restart(copy)
+    must(copy.agent.wait_ready()["uid"] != n2.agent.status()["uid"], "the copy has kept the key")
 
 
 def check_clock(rig, n1, n2, n3):

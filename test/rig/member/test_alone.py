@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=alone time=150 needs=root
 """An agent that reaches nobody says whom it misses and why: the port is closed, the range or the
-cluster's name is another, a name has no address. Nothing that it says leads into a second cluster,
-and with --init it founds none. A member that loses everybody says so in its log, too."""
+cluster's name is another, a name has no address. Nothing that it says leads into a second cluster.
+A member that loses everybody says so in its log, too."""
 
 import rigroot  # noqa: F401 - test/rig's modules
 import check
@@ -33,17 +33,16 @@ def must_say(node, target, state, reason):
     must_equal(done.returncode, 3, "exit code of weftctl status")
     must(any(target in line and reason in line for line in done.stdout.splitlines()),
          f"'{target}' and '{reason}' are not in one line:\n{done.stdout}")
-    must("--init" not in done.stdout, f"this leads into a second cluster:\n{done.stdout}")
+    must("weftctl init" not in done.stdout, f"this leads into a second cluster:\n{done.stdout}")
     must_equal(node.agent.status()["cluster_uuid"], "", "a cluster beside the first")
 
 
 def check_newcomer(founder, node, state, reason, *extra, target=None, verdict=None):
     if verdict:
         founder.nft(FILTER.format(verdict=verdict))
-    for init in (False, True):
-        node.start_agent([] if target else [founder], init, extra)
-        must_say(node, target or founder.address, state, reason)
-        node.agent.kill()
+    node.start_agent([] if target else [founder], extra=extra)
+    must_say(node, target or founder.address, state, reason)
+    node.agent.kill()
     if verdict:
         founder.nft("delete table inet fw")
     step(f"{verdict or ' '.join(extra)}: {reason}")

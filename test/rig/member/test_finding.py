@@ -2,18 +2,15 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=finding time=150 needs=root
 """Agents find each other without --peer: by a file that changes, and after a power cut by their
-caches. A damaged cache stops no agent; another version's log does. A node changes its cluster."""
+caches. A damaged cache stops no agent; another version's log does."""
 
-import shutil
 from pathlib import Path
 
 import rigroot  # noqa: F401 - test/rig's modules
 import check
-import probe
 from check import build_directory, must, step
 from rig import Rig
 from space import NotYet, wait_until
-from ipam.test_blocks import must_refuse
 
 NOBODY = "192.168.56.1"
 
@@ -37,8 +34,8 @@ def warnings(node):
 
 def check_file(founder, node):
     disk(node, "peers").write_text("")
-    node.start_agent([], init=True, extra=("--peers-file", "/var/lib/peers"))
-    must(missed(node) == ["/var/lib/peers"], "--init does not wait for an empty file")
+    node.start_agent([], extra=("--peers-file", "/var/lib/peers"))
+    must(missed(node) == ["/var/lib/peers"], "status does not name an empty file")
     disk(node, "peers").write_text(f"{NOBODY}\n" * 257)
     wait(node, "a long list", lambda: "more than 256 addresses" in node.agent.log_text())
     wait(node, "the first list", lambda: missed(node) == [NOBODY])
@@ -116,64 +113,7 @@ def check_lost_logs(founder):
         founder.agent.stop()
 
 
-def check_reinstalled(founder, node):
-    founder.start_agent([], init=True)
-    node.start_agent([founder])
-    node.agent.wait_ready()
-    founder.agent.kill()
-    shutil.rmtree(disk(founder, "weft"))
-    founder.start_agent([node], init=True)
-    wait(founder, "a warning", lambda: founder.agent.wait_listening()["members"] == 3 and
-         "leader is lost" in warnings(founder))
-    step("a founder without its disk says that the leader is lost")
-
-
-def check_adopt(older, younger, member):
-    older.start_agent([], init=True)
-    younger.start_agent([], init=True)
-    member.start_agent([younger])
-    uuid = older.agent.wait_ready()["cluster_uuid"]
-    member.agent.wait_ready()
-    far = older.pod("far").attach()
-    taken = {node.agent.wait_ready()["node_ip"] for node in (older, younger, member)}
-    clash, free = [f"10.32.{n}.9" for n in range(5) if f"10.32.{n}.1" not in taken][:2]
-    for node, name, address in ((older, "first", clash), (younger, "second", clash),
-                                (younger, "kept", free)):
-        node.run("weftctl", "attach", node.pod(name).path, "--id", name, "--ip", address)
-    must_refuse(younger, "no such cluster", "cluster", "adopt", uuid, "--yes")
-    younger.agent.stop()
-    younger.start_agent([older, member], init=True)
-    younger.agent.wait_log(f"'weftctl cluster adopt {uuid}'")
-    must(f"cluster adopt {uuid}" in warnings(younger), warnings(younger))
-    older.agent.wait_log("another cluster")
-    must("cluster adopt" not in warnings(older), "a caller makes a cluster advise its own end")
-    must_refuse(older, "no such cluster", "cluster", "adopt",
-                younger.agent.status()["cluster_uuid"], "--yes")
-    must_refuse(younger, "not a cluster's uuid", "cluster", "adopt", uuid + "00", "--yes")
-    must_refuse(younger, "ledger is deleted", "cluster", "adopt", uuid)
-    said = younger.run("weftctl", "cluster", "adopt", uuid, "--yes")
-    must("restart second" in said and "kept" not in said, said)
-    again = younger.agent.status("cluster", "adopt", uuid, "--yes")
-    must([pod["ip"] for pod in again["must_restart"]] == [clash], again)
-    wait(younger, "a way to the kept pod", lambda: probe.ping(far, free, 1) is None)
-    step(f"a founder moves to another cluster:\n{said}")
-
-    member.agent.kill()  # as if just after the command's write
-    disk(member, "weft/adopting").write_bytes(disk(younger, "weft/adopted").read_bytes())
-    member.start_agent([], init=True)
-    must(member.agent.wait_listening()["cluster_uuid"] in ("", uuid), "it is in another cluster")
-    must("founding" not in member.agent.log_text(), "--init counts after the move")
-    member.agent.kill()
-    member.start_agent([younger])
-    must(member.agent.wait_ready()["cluster_uuid"] == uuid, "a killed move did not go on")
-    step("a move goes on after kill -9")
-
-
 def test():
-    with Rig(3, build_directory()) as rig:
-        check_adopt(*rig.nodes)
-    with Rig(2, build_directory()) as rig:
-        check_reinstalled(*rig.nodes)
     with Rig(2, build_directory()) as rig:
         founder, node = rig.nodes
         founder.start_agent([], init=True)

@@ -132,7 +132,7 @@ def check_between(cluster):
 
 def check_newcomer(cluster):
     founder, node = cluster.nodes[0], cluster.nodes[-1]
-    cluster.start(node, "password:not the right one", extra=["--init"])
+    cluster.start(node, "password:not the right one")
     wait_status(node, "its secret differs")
     wait_status(node, "is on this node; others are not known")
     status = node.agent.status()

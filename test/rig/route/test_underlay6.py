@@ -23,9 +23,10 @@ class Six(Cluster):
     """n1 is told its address; n2 follows its peers, among bad addresses; n3 has --iface."""
 
     def start_agent(self, node, extra=()):
-        how = {"n1": ["--init", "--node-ip", node.address], "n2": [], "n3": ["--iface", "eth0"]}
+        how = {"n1": ["--node-ip", node.address], "n2": [], "n3": ["--iface", "eth0"]}
         if node.name != "n1":
             add_bad_addresses(node)
+        node.agent.founds = node.name == "n1"
         node.agent.start("--name", node.name, "--secret-file", SECRET, *how[node.name],
                          "--peer", ",".join(f"[{n.address}]:{PORT}" for n in self.nodes))
 

@@ -9,6 +9,7 @@ import resource
 
 import rigroot  # noqa: F401 - test/rig's modules
 import check
+import keys
 from check import build_directory, must, must_equal, step
 from doctors import read, troubles, write
 from migration import (BOTH, FLAGS, RANGE, SWITCH, ask, logs_on_failure, must_refuse, stages,
@@ -20,7 +21,8 @@ from weave_standin import CONF_DIR, Weave, add_files
 
 
 def check_same_range(node, words, *flags):
-    done = node.run("weftd", "--init=alone", "--secret-file", SECRET, "--cni-conf-dir", CONF_DIR,
+    keys.provide(node.root("/var/lib/weft"), founds=node.number == 1)
+    done = node.run("weftd", "--secret-file", SECRET, "--cni-conf-dir", CONF_DIR,
                     *flags, check=False, timeout_s=10)
     must(done.returncode == 1 and words in done.stderr and f"WEFT_RANGE={RANGE}" in done.stderr,
          f"weftd in Weave's range: {done}")

@@ -14,6 +14,7 @@ nav:
   - install/overlays.md
   - install/linux.md
   - install/other-linux.md
+  - install/automation.md
 - Guides:
   - guides/addresses.md
   - guides/underlay.md

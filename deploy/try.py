@@ -40,11 +40,18 @@ def show_nodes(screen, rig):
 
 
 def start_agents(screen, rig):
-    rig.start_agents()
+    first, *others = rig.nodes
+    for node in rig.nodes:
+        node.install()
+    first.enrol("init", first.address)
+    join = first.run("weftctl", "token").split()[1:]
+    for node in others:
+        node.enrol(*join)
     held = rig.nodes[0].agent.confinement()
     alone = held["CapEff"] == held["CapBnd"] == CAP_NET_ADMIN
     screen.step(f"agents ready, with {'CAP_NET_ADMIN alone' if alone else held['CapEff']}, "
                 f"no_new_privs {held['NoNewPrivs']} and a read-only /proc/sys")
+    screen.detail(f"n1 ran 'weftctl init', the others 'weftctl join {join[1]} TOKEN'")
 
 
 def open_page(screen, rig):
@@ -100,7 +107,7 @@ def kill_under_stream(screen, rig, pods):
         screen.step(f"kill -9 of the agent on {node.name}, while {source.name} sends "
                     f"{target.name} {probe.RATE_HZ} packets a second ...")
         stream.wait_more(PACKETS_AROUND_KILL)
-        rig.start_agent(node)
+        node.agent.start()
         node.agent.wait_ready()
         stream.wait_more(PACKETS_AROUND_KILL)
         result = stream.end()

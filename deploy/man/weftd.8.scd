@@ -8,7 +8,7 @@ weftd - the agent of Weft, the network of a cluster's pods
 
 # SYNOPSIS
 
-*weftd* *--peer* _ADDR_ [*--peer* _ADDR_...] [*--init*] [_FLAG_...]
+*weftd* [*--conf* _FILE_] [_FLAG_...]
 
 *weftd* *--reset*
 
@@ -19,7 +19,8 @@ cluster's range, gives addresses to pods, and keeps the kernel's routes, tunnel
 and rules as they should be. The kernel carries the packets, so pods keep their
 traffic while the agent is stopped, killed or replaced.
 
-Give *--init* to exactly one node. All nodes need the same secret, and must reach
+Outside Kubernetes it needs the key that *weftctl init* or *weftctl join* makes.
+All nodes must reach
 each other on TCP and UDP 6785, and with *--encrypt* on UDP 6786 and 6788.
 weftd stays in the foreground and logs to
 standard error.
@@ -40,7 +41,8 @@ does the same as *weftctl reload*, and never stops it.
 
 *0* after SIGTERM or SIGINT, or when *--reset* is done. *1* when the
 agent cannot start or go on, or when something could not be removed; its last
-lines say why. *2* when a flag or a variable is wrong.
+lines say why. *2* when a flag or a variable is wrong. *78* when this machine has
+no key.
 
 # FILES
 

@@ -42,11 +42,11 @@ name wins.
 
 # EXAMPLE
 
-On the first of three nodes. The other two have only the first line.
+On the first node, before *weftctl init*. *weftctl join* copies both lines.
 
 ```
-WEFT_PEER=192.0.2.11,192.0.2.12,192.0.2.13
-WEFT_INIT=yes
+WEFT_RANGE=10.64.0.0/12
+WEFT_FAMILIES=v4,v6
 ```
 
 # SEE ALSO

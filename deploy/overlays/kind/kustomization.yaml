@@ -1,8 +1,7 @@
 # Weft for kind, in a cluster made from cluster.yaml: see docs/install/overlays.md. This was never
 # run on kind itself. Paths in comments are those of github.com/kubernetes-sigs/kind.
 #
-# A node has the usual CNI directories, with loopback and portmap (images/base/Dockerfile). It makes
-# a machine-id and a product_uuid of its own (images/base/files/usr/local/bin/entrypoint). Nodes
+# A node has the usual CNI directories, with loopback and portmap (images/base/Dockerfile). Nodes
 # share the kernel's boot_id; Weft tells them apart by their network namespaces. The agent needs no
 # writable /proc/sys.
 apiVersion: kustomize.config.k8s.io/v1beta1

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Writes a node's key (agent/wire/peer/identity.h), so that a test can start agents in any order
+"""Writes a node's key (agent/wire/peer/peer.h), so that a test can start agents in any order
 and with any flags. member/test_join.py uses `weftctl init` and `join` instead."""
 
 import os

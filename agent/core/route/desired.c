@@ -43,6 +43,9 @@ static void follow_row(const struct route_ctx *ctx, struct nexthops *nexthops,
 		direct = NULL;
 	nexthops->dst_len = ctx->node->underlay_len;
 	nexthops_set_peer(nexthops, &row->uid, reachable ? dst : (struct ip){ 0 });
+	/* A node that joins again is new: it has no readable route that would have to move. */
+	if (!reachable)
+		nexthops_note_routed(nexthops, &row->uid, false);
 	nexthops_set_mtu(nexthops, &row->uid, reachable ? route_mtu_to(ctx, &row->uid) : 0);
 	nexthops_set_direct(nexthops, &row->uid, direct ? direct->nic : (struct mac){ 0 },
 			    direct && direct->on && transport.transport == TRANSPORT_TUNNEL);

@@ -427,12 +427,12 @@ void nexthops_set_transport(struct nexthops *nexthops, const struct uid *uid,
 	note_nexthop(nexthops, nexthop, false);
 }
 
-void nexthops_note_routed(struct nexthops *nexthops, const struct uid *uid)
+void nexthops_note_routed(struct nexthops *nexthops, const struct uid *uid, bool routed)
 {
 	struct nexthop *nexthop = find_nexthop(nexthops, uid);
 
 	if (nexthop)
-		nexthop->routed = true;
+		nexthop->routed = routed;
 }
 
 bool nexthops_was_routed(const struct nexthops *nexthops, const struct uid *uid)

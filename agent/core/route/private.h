@@ -20,7 +20,7 @@ void nexthops_set_transport(struct nexthops *nexthops, const struct uid *uid,
 bool nexthop_transport_eq(const struct nexthop_transport *a, const struct nexthop_transport *b);
 /* Records that the kernel has had routes to this peer, as setting an address does too. Only such a
  * peer may go on without encryption while it moves to WireGuard (wg_peer.c). */
-void nexthops_note_routed(struct nexthops *nexthops, const struct uid *uid);
+void nexthops_note_routed(struct nexthops *nexthops, const struct uid *uid, bool routed);
 bool nexthops_was_routed(const struct nexthops *nexthops, const struct uid *uid);
 /* This scans all peers, because the freed nexthop address may be the first choice of another. */
 void nexthops_remove_peer(struct nexthops *nexthops, const struct uid *uid);

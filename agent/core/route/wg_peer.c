@@ -501,7 +501,7 @@ void pairs_resume(struct route_ctx *ctx, const struct uid *uid, const struct fou
 	for (size_t i = 0; i < WG_DEVICES; i++)
 		open |= route->wg[i] ? transport_bit(transport_of_device(i)) : 0;
 	if (route->transport == TRANSPORT_TUNNEL && open == transport_bit(TRANSPORT_TUNNEL)) {
-		nexthops_note_routed(&ctx->forwarding.nexthops, uid);
+		nexthops_note_routed(&ctx->forwarding.nexthops, uid, true);
 		return;
 	}
 	pair = find_or_add_pair(ctx, uid, &was);

@@ -33,7 +33,8 @@ void catch_up_backdate(struct leader_ctx *ctx, struct instant since, uint64_t st
 bool catch_up_heard(const struct leader_ctx *ctx)
 {
 	return !ctx->witness.asking &&
-	       GUARD(duplicate_does_not_lead, ctx->node->id_state == ID_OURS);
+	       GUARD(duplicate_does_not_lead,
+		     ctx->node->id_state == ID_OURS || !node_in_cluster(ctx->node));
 }
 
 /* Another node may have been made the leader of a file. Only a member can tell us that. */

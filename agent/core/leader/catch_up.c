@@ -18,6 +18,7 @@ void catch_up_ask(struct leader_ctx *ctx)
 	ctx->witness.asking = true;
 	ctx->witness.linked = false;
 	ctx->witness.stored = 0;
+	ctx->witness.since = ctx->out->now;
 	ctx->witness.until = instant_add_ms(ctx->out->now, ctx->force.client ? CATCH_UP_LINKED_MS
 									     : CATCH_UP_ALONE_MS);
 	forget_answers(ctx);
@@ -122,6 +123,7 @@ static bool is_linked_for(const struct leader_ctx *ctx, int64_t ms)
 {
 	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state == CONN_UP && conn->placed &&
+		    (ms > 0 || instant_reached(conn->heard, ctx->witness.since)) &&
 		    instant_diff_ms(ctx->out->now, conn->since) >= ms &&
 		    (row_behind(ctx, conn) || (ctx->shared.state != K8S_STORE_FOLLOWING &&
 					       !sign_pk_is_zero(&conn->feed.shows))))

@@ -19,7 +19,7 @@ enum { CATCH_UP_LINKED_MS = 10000, CATCH_UP_ALONE_MS = 30000, CATCH_UP_TAKER_MS 
 struct witness {
 	bool asking;
 	bool linked; /* with an agent of the cluster: since the question, or else now */
-	struct instant until;
+	struct instant since, until;
 	uint64_t generation;  /* of the view, whose positions of rows follow */
 	struct bitmap shown;  /* these know no more than we do */
 	size_t n_done;        /* no row before this is waited for */

@@ -104,6 +104,13 @@ static void log_isolated_pod(struct ipam_ctx *ctx)
 	}
 }
 
+static void ledger_has_spoken(struct ipam_ctx *ctx)
+{
+	ctx->session.is_current = true;
+	ctx->hooks->blocks_changed(ctx->top);
+	log_isolated_pod(ctx);
+}
+
 static bool drop_lost_blocks(struct ipam_ctx *ctx, const struct ledger *ledger)
 {
 	size_t before = ctx->blocks.n;
@@ -176,15 +183,16 @@ void session_view_changed(struct ipam_ctx *ctx)
 		session->version = row->changed;
 		ctx->durable.changed = true;
 	}
-	if (drop_lost_blocks(ctx, ctx->view)) {
-		session->is_current = true;
-		log_isolated_pod(ctx);
-	}
+	if (drop_lost_blocks(ctx, ctx->view))
+		ledger_has_spoken(ctx);
 	if (row && GUARD(confirm_last_seq, row->last_seq >= session->seq)) {
 		session->seq = row->last_seq;
 		client_end(ctx);
 		add_granted_blocks(ctx);
 	}
+	/* A ledger without our last command may lack a block in which we have pods. */
+	if (!session->is_current && (!row || row->last_seq >= session->seq))
+		ledger_has_spoken(ctx);
 	follow_membership(ctx);
 	ctx->commands.check_holds = true;
 }
@@ -246,11 +254,8 @@ void session_run(struct ipam_ctx *ctx)
 	session->store_read |= ctx->node->k8s.head_read &&
 			       ctx->view->version >= ctx->node->k8s.head.version;
 	ctx->blocks.paused = session_obstacle(ctx) != NULL;
-	if (!session->is_current && !ctx->blocks.paused && session_has_ledger(ctx)) {
-		session->is_current = true;
-		ctx->hooks->blocks_changed(ctx->top);
-		log_isolated_pod(ctx);
-	}
+	if (!session->is_current && !ctx->blocks.paused && session_has_ledger(ctx))
+		ledger_has_spoken(ctx);
 	if (session->leave_wanted && session->state != SESSION_LEFT)
 		reconsider_leave(ctx);
 	client_run(ctx);

@@ -361,6 +361,8 @@ void session_start(struct ipam_ctx *ctx, bool continues);
 const char *session_obstacle(const struct ipam_ctx *ctx);
 void session_run(struct ipam_ctx *ctx); /* attaches, and acquires or releases blocks */
 void session_view_changed(struct ipam_ctx *ctx);
+/* The shared store's value has no signature and cannot be our view. But it confirms our blocks. */
+void session_store_read(struct ipam_ctx *ctx, const struct ledger *stored);
 /* Leave the cluster for good. The client is answered when the view shows it, or told why not. */
 void session_leave(struct ipam_ctx *ctx, uint32_t client);
 void session_client_gone(struct session *session, uint32_t client);

@@ -197,6 +197,15 @@ void session_view_changed(struct ipam_ctx *ctx)
 	ctx->commands.check_holds = true;
 }
 
+void session_store_read(struct ipam_ctx *ctx, const struct ledger *stored)
+{
+	if (!awaits_store(ctx))
+		return;
+	if (stored->version >= ctx->session.version && drop_lost_blocks(ctx, stored))
+		ledger_has_spoken(ctx);
+	ctx->session.store_read = true;
+}
+
 /* ---- leaving */
 
 void session_stay(struct ipam_ctx *ctx, const char *why)

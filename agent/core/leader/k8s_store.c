@@ -256,6 +256,13 @@ static int64_t retry_ms(const struct shared *shared)
 				   : (K8S_STORE_RETRY_MS << shared->n_tries) - K8S_STORE_RETRY_MS;
 }
 
+/* After a power cut only the store may have the last version, and no leader may be able to
+ * write. */
+static bool must_read_own_blocks(const struct leader_ctx *ctx)
+{
+	return !ctx->session->store_read && head_has_stood(ctx, K8S_STORE_GOSSIP_MS);
+}
+
 /* Members poll the head. With a watch, each write would be sent to thousands of nodes. */
 static int64_t head_pause_ms(const struct leader_ctx *ctx)
 {
@@ -268,7 +275,7 @@ static int64_t head_pause_ms(const struct leader_ctx *ctx)
 	if (claim > ctx->node->k8s.head.term && claim != shared->claimed)
 		return K8S_STORE_RETRY_MS;
 	if (claim > ctx->node->k8s.head.term || ctx->view->version == 0 ||
-	    k8s_is_another(ctx->node) ||
+	    k8s_is_another(ctx->node) || must_read_own_blocks(ctx) ||
 	    (strcmp(ctx->node->k8s.head.node, ctx->lease.holder) != 0 &&
 	     instant_after(ctx->lease.answered_at, shared->answered_at)))
 		return retry_ms(shared) * factor;
@@ -328,6 +335,7 @@ static void value_read(struct leader_ctx *ctx, const struct call_answer *answer)
 	}
 	ctx->shared.unfit[0] = '\0';
 	ctx->shared.revision = answer->revision;
+	session_store_read(ctx->ipam, &ctx->shared.value);
 	move_shared(ctx, K8S_STORE_ASKING);
 	ctx->dial->changed = true;
 	catch_up_ask(ctx);
@@ -493,6 +501,10 @@ static void ledger_answered(struct leader_ctx *ctx, const struct call_answer *an
 	if (shared->state == K8S_STORE_FOLLOWING) {
 		if (answer->result == CALL_UNREADABLE)
 			text_line(shared->unfit, "%s", answer->text);
+		if (type == CALL_READ_LEDGER && answer->result == CALL_DONE &&
+		    !load_value(ctx, answer))
+			session_store_read(ctx->ipam, &shared->value);
+		ledger_done(&shared->value);
 	} else if (!GUARD(silence_is_not_stored, answer->result != CALL_FAILED)) {
 		shared->n_failures++;
 		doubt_store(ctx, answer->text);
@@ -583,8 +595,9 @@ void k8s_store_run(struct leader_ctx *ctx)
 	} else if (instant_reached(ctx->out->now, next_read_at(ctx))) {
 		shared->claimed = highest_claim(ctx);
 		(void)k8s_call_open(ctx, &shared->call,
-				    shared->state == K8S_STORE_READING ? CALL_READ_LEDGER
-								       : CALL_READ_HEAD);
+				    shared->state == K8S_STORE_READING || must_read_own_blocks(ctx)
+					    ? CALL_READ_LEDGER
+					    : CALL_READ_HEAD);
 	}
 }
 

@@ -303,7 +303,9 @@ static uint32_t wait_of(const struct reply *reply, uint32_t otherwise_ms)
 
 static void command_refused(struct ipam_ctx *ctx, const struct reply *reply)
 {
-	uint32_t wait_ms = wait_of(reply, DENIED_RETRY_MS);
+	/* The leader may have heard the last record of a node that has just died. */
+	bool is_early = reply->name_in_use && ctx->session.state == SESSION_NONE;
+	uint32_t wait_ms = is_early ? SUSPICIONS_REFUTE_MS : wait_of(reply, DENIED_RETRY_MS);
 
 	out_log(ctx->out, TRACE_ERR, "rejected by the leader: %s -> retrying in %u s", reply->text,
 		wait_ms / 1000);

@@ -56,7 +56,6 @@ struct config {
 	struct uuid adopted;     /* the only cluster that this node may join; zero: any */
 	uint8_t term_seed[32];   /* random, secret: the source of term keys */
 	uint8_t wg_seed[32];     /* the source of WireGuard keys; never written to disk */
-	struct machine_proof machine_proof;
 	struct boot_id boot;
 	struct mac vtep_mac;
 	struct facts facts;

@@ -83,11 +83,6 @@ struct boot_id {
 	uint8_t b[16];
 };
 
-/* A machine's secret, or the public key derived from it (protocol.md 2.1). All zero: none. */
-struct machine_proof {
-	uint8_t b[32];
-};
-
 struct uuid {
 	uint8_t b[16]; /* all zero: none */
 };

@@ -66,7 +66,10 @@ void session_start(struct ipam_ctx *ctx, bool continues)
 /* Where blocks are freed without a person, they may have been freed while this node was off. */
 static bool awaits_store(const struct ipam_ctx *ctx)
 {
-	return ctx->settings->k8s && !GUARD(boot_reads_store, ctx->session.store_read);
+	bool may_have_age = ctx->view->version == 0 || ctx->view->config.reclaim_after_s > 0;
+
+	return (ctx->settings->k8s || (ctx->settings->etcd && may_have_age)) &&
+	       !GUARD(boot_reads_store, ctx->session.store_read);
 }
 
 const char *session_obstacle(const struct ipam_ctx *ctx)
@@ -199,7 +202,7 @@ void session_view_changed(struct ipam_ctx *ctx)
 
 void session_store_read(struct ipam_ctx *ctx, const struct ledger *stored)
 {
-	if (!awaits_store(ctx))
+	if (ctx->session.store_read)
 		return;
 	if (stored->version >= ctx->session.version && drop_lost_blocks(ctx, stored))
 		ledger_has_spoken(ctx);

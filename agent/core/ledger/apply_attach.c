@@ -7,7 +7,6 @@
 #include "core/ledger/private.h"
 
 #include <sodium/crypto_generichash.h>
-#include <stdio.h>
 
 #include "base/text.h"
 #include "core/api/mutants.h"
@@ -50,12 +49,12 @@ static const struct peer_row *name_holder(const struct ledger *ledger,
 /* A member that loses its name stays under one like n2.old-3fa1b2c4, because its pods may run. */
 static void rename_holder(struct ledger *ledger, struct peer_row row)
 {
-	char name[NAME_LEN_MAX + 1];
+	char name[TEXT_LEN_MAX + 1];
 	struct reader uid = reader_of((struct bytes){ row.uid.b, sizeof(row.uid.b) });
 	uint32_t suffix = reader_be32(&uid);
 
 	do {
-		(void)snprintf(name, sizeof(name), "%.*s.old-%08x", NAME_SHOWN, row.name, suffix++);
+		text_line(name, "%.*s.old-%08x", NAME_SHOWN, row.name, suffix++);
 	} while (!GUARD(old_name_is_free, !ledger_peer(ledger, name)));
 	row.name = name;
 	row.changed = ledger->version;

@@ -68,3 +68,4 @@ bool trust_follows_term(const struct replica_ctx *ctx, const struct conn *conn);
 bool trust_is_rival(const struct replica_ctx *ctx, const struct conn *conn);
 /* The rival with the highest claim, or NULL. Any guest can be that one. */
 const struct conn *trust_rival(const struct replica_ctx *ctx);
+bool trust_is_alive(const struct replica_ctx *ctx, const struct uid *uid);

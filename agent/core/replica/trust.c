@@ -123,7 +123,7 @@ static bool is_isolated(const struct replica_ctx *ctx)
 	return ctx->view->n_attached > DETECTOR_ALONE_MAX;
 }
 
-static bool is_alive(const struct replica_ctx *ctx, const struct uid *uid)
+bool trust_is_alive(const struct replica_ctx *ctx, const struct uid *uid)
 {
 	const struct member *member = members_by_uid(ctx->members, uid);
 
@@ -145,7 +145,7 @@ void trust_run(struct replica_ctx *ctx)
 	struct trust *trust = &ctx->trust;
 	const struct conn *rival = trust_rival(ctx);
 
-	if (is_alive(ctx, ledger_leader(ctx->view)))
+	if (trust_is_alive(ctx, ledger_leader(ctx->view)))
 		trust->missing_since = instant_never();
 	else
 		trust->missing_since = instant_min(trust->missing_since, ctx->out->now);

@@ -260,7 +260,8 @@ static void want_unreachable(const struct route_ctx *ctx, struct forward *forwar
  * (protocol.md 3.4). */
 static bool is_node_ip_lost(const struct route_ctx *ctx)
 {
-	return ctx->blocks->n == 0 && ctx->session->is_current;
+	return ctx->node->id_state == ID_DUPLICATE ||
+	       (ctx->blocks->n == 0 && ctx->session->is_current);
 }
 
 void route_node_changed(struct route_ctx *ctx)
@@ -316,7 +317,8 @@ void route_emit(struct route_ctx *ctx)
 	forward = out_alloc(ctx->out, sizeof(*forward));
 	forward->peers_only = !forwarding->node_changed;
 	forward->peers_known = ctx->view->version > 0;
-	forward->node_ip = forwarding->node_ip = blocks_node_ip(ctx->blocks);
+	forwarding->node_ip = blocks_node_ip(ctx->blocks);
+	forward->node_ip = lost ? 0 : forwarding->node_ip;
 	forward->node_ip_lost = lost;
 	forward->range = ctx->settings->range;
 	forward->prefix6 = ctx->ipv6->prefix;

@@ -61,12 +61,11 @@ def offers(*words):
 
 
 @table([("a verb", ["lead"], ["leader"]),
-        ("a second word", ["leader", ""], ["move", "take"]),
+        ("a second word", ["leader", ""], ["move"]),
         ("after help", ["help", "policy", "l"], ["list", "load"]),
         ("no argument after help", ["help", "forget", ""], []),
         ("nodes, but no dangerous name", ["forget", ""], ["alpha", "beta.example"]),
         ("past options", ["-o", "json", "leader", "--yes", "move", "b"], ["beta.example"]),
-        ("an option's node", ["leader", "take", "--without", "a"], ["alpha"]),
         ("nodes and pods", ["trace", "alpha", ""], ["alpha", "beta.example", "default/web-1"]),
         ("a port", ["trace", "alpha", "alpha", ""], []),
         ("one word too many", ["forget", "alpha", ""], []),

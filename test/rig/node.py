@@ -322,7 +322,7 @@ class Node(Space):
             os.unlink(os.path.join(path, entry))
 
     def change_machine_id(self):
-        """As a new installation does: the leader no longer recognises the machine."""
+        """As new hardware or a new installation does."""
         with open(self.machine_id, "w") as f:
             f.write(secrets.token_hex(16) + "\n")
 

@@ -63,7 +63,7 @@ def test(total=1100):
         check_pods(node, addresses, witness)
         step(f"{total} pods in {len(own_blocks(node))} blocks; {node.agent.rss_kib()} KiB")
 
-        for lose_log, words in ((False, "same session"), (True, "attached as")):
+        for lose_log, words in ((False, "-> continuing"), (True, "attached as")):
             node.agent.kill()
             if lose_log:
                 node.run("rm", NODE_LOG)

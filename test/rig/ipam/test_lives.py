@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=lives time=400 needs=root tier=long
 """One name through the lives of its machine (protocol.md 3.3, 3.5): the disk is lost under a pod,
-the address changes at a reboot, and the operator gives the name to another machine."""
+address and name change, and another machine takes the name."""
 
 import rigroot  # noqa: F401 - test/rig's modules
 import check
@@ -23,7 +23,7 @@ def lose_disk(node, witness):
     must(node.pod("new").attach().address != pod.address, "an address was given twice")
     reach(witness, pod)
     must_equal(pod.check(), (0, None), "CHECK")
-    step("a new identity on the same machine keeps block and pod")
+    step("a node whose state directory is deleted keeps block and pod")
 
 
 def reboot_elsewhere(rig, node, witness):
@@ -34,23 +34,39 @@ def reboot_elsewhere(rig, node, witness):
     rig.start_agent(node)
     node.agent.wait_ready(90)
     reach(witness, node.pod("moved").attach())
-    must(node.overlay_address() != before, "the old block serves without cooling")
-    step("after a reboot with another address the node serves from a fresh block")
+    must_equal(node.overlay_address(), before, "the node address")
+    step("after a reboot with another address the node serves from its blocks")
+
+
+def names_of(node):
+    return {peer["name"]: peer["uid"] for peer in node.agent.status("peers")["peers"]}
+
+
+def rename(node, other):
+    uid = node.agent.status()["uid"]
+    for name in ("renamed", node.name):
+        node.agent.stop()
+        node.agent.start(*node.agent.options, "--name", name)
+        node.agent.wait_ready()
+        wait_until(lambda name=name: names_of(other).get(name) == uid, 30, "the new name")
+    step(f"{node.name} has changed its name, and changed it back")
 
 
 def replace(rig, leader, node, witness):
-    done = node.run("weftctl", "forget", "n2", "--yes", check=False)
-    must(done.returncode == 1 and "'weftctl forget n2' on n1" in done.stderr, done.stderr)
-    node.agent.kill()
-    done = leader.run("weftctl", "forget", "n2", stdin="y\n", check=False)
-    must(done.returncode == 1 and "owns 1 block" in done.stderr, done.stderr)
+    old_name = f"n2.old-{node.agent.status()['uid'][:8]}"
     successor = rig.add_node(3)
     successor.agent.start(*[successor.address if word == node.address else word
                        for word in node.agent.options])
-    successor.agent.wait_log("weftctl forget n2")
-    said = leader.run("weftctl", "forget", "n2", "--yes")
+    successor.agent.wait_log("in use by the running node")
+    node.agent.kill()
+    wait_until(lambda: "hears no other member" in str(leader.agent.status()), 30, "the warning")
+    leader.run("weftctl", "leader", "move", "--force")
     successor.agent.wait_ready(90)
     reach(witness, successor.pod("successor").attach())
+    reach(witness, node.pods["moved"])
+    done = leader.run("weftctl", "forget", old_name, stdin="y\n", check=False)
+    must(done.returncode == 1 and "owns 4 blocks" in done.stderr, done.stderr)
+    said = leader.run("weftctl", "forget", old_name, "--yes")
     step(f"another machine has the name:\n{done.stderr}{said}")
 
 
@@ -98,6 +114,8 @@ def test():
         witness = leader.pod("witness").attach()
         lose_disk(node, witness)
         reboot_elsewhere(rig, node, witness)
+        rename(leader, node)
+        rename(node, leader)
         replace(rig, leader, node, witness)
         come_back(node)
         steal(leader, rig.nodes[-1])

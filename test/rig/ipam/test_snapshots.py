@@ -5,7 +5,6 @@
 address exists twice in any namespace, and all pods are reached."""
 
 import pathlib
-import shutil
 import subprocess
 
 import rigroot  # noqa: F401 - test/rig's modules
@@ -14,6 +13,7 @@ import check
 from check import Cluster, must, must_equal, step
 from node import TOOLS
 from rig import HELPERS
+from space import wait_until
 
 DISK = ("/var/lib/weft/identity", "/var/lib/weft/node.log")
 LOGS = ("/var/lib/weft/node.log", "/var/lib/weft/leader.log", "/run/weft/pods.log")
@@ -49,15 +49,14 @@ def clock_jumps(cluster, node):
     node.agent.wait_ready()
     cluster.cut([node])
     node.run("truncate", "-s", 3600, "/tmp/ahead")
-    must_refuse(node, "clock jumped")
+    node.pod("after-jump").attach()
     cluster.heal()
-    serve(node, "after-jump")
 
 
 def disk_and_run_go_back(cluster, node):
     files = save(node, *DISK, "/run/weft/pods.log")
     node.agent.kill()
-    node.agent.start(*node.agent.options, "--blocks", 2)
+    node.agent.start(*node.agent.options, "--blocks", 5)
     node.agent.wait_log("is ours in ledger version")
     serve(node, "after-snapshot")
     node.agent.kill()
@@ -107,8 +106,8 @@ def disk_is_cloned(cluster, node):
     restore(copy, save(node, *DISK))
     copy.agent.start(*[copy.address if word == node.address else word
                        for word in node.agent.options], "--peer", cluster.nodes[0].address)
-    copy.agent.wait_log("rejected by the leader")
-    must_refuse(copy, "no block")
+    copy.agent.wait_log("has this node's identity")
+    must_refuse(copy, "another agent")
     serve(node, "original")
 
 
@@ -116,19 +115,35 @@ def leader_is_cloned(cluster, _):
     leader, copy = cluster.nodes[0], cluster.add_node(5)
     copy.run("mkdir", "-m", "700", "/var/lib/weft")
     restore(copy, save(leader, *DISK, "/var/lib/weft/leader.log"))
-    shutil.copyfile(leader.machine_id, copy.machine_id)
     copy.agent.start(*[copy.address if word == leader.address else word
                        for word in leader.agent.options])
-    copy.agent.wait_log("this leader also runs elsewhere")
-    must_refuse(copy, "no block")
+    copy.agent.wait_log("has this node's identity")
+    must_refuse(copy, "another agent")
     serve(leader, "original")
+
+
+def copy_starts_during_an_upgrade(cluster, _):
+    node, copy = cluster.nodes[1], cluster.add_node(6)
+    copy.run("mkdir", "-m", "700", "/var/lib/weft")
+    restore(copy, save(node, *DISK))
+    node.agent.stop()
+    copy.agent.start(*[copy.address if word == node.address else word
+                       for word in node.agent.options], "--peer", cluster.nodes[0].address)
+    serve(copy, "younger")
+    node.agent.start()
+    copy.agent.wait_log("has this node's identity")
+    must(copy.pods["younger"].check()[0], "the copy's pod is not isolated")
+    copy.pods["younger"].remove()
+    wait_until(lambda: "is a copy of" in str(cluster.nodes[0].agent.status()), 60, "a warning")
+    serve(node, "original")
 
 
 def test():
     with Cluster(3) as cluster:
         cluster.attach_pods(1)
         for event in (clock_jumps, disk_and_run_go_back, disk_goes_back, last_records_are_damaged,
-                      all_are_power_cycled, disk_is_cloned, leader_is_cloned):
+                      all_are_power_cycled, disk_is_cloned, leader_is_cloned,
+                      copy_starts_during_an_upgrade):
             event(cluster, cluster.nodes[2])
             addresses.must_work(cluster.nodes)
             step(event.__name__.replace("_", " "))

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=leader time=200 needs=root
 """The leader changes under a stream (protocol.md 3.2): it is moved, its log is put back, and it
-leaves. test_leader_lost.py adds the ten minutes after which it can be taken."""
+leaves. test_leader_lost.py has a leader that is off."""
 
 import subprocess
 from pathlib import Path
@@ -11,6 +11,7 @@ import rigroot  # noqa: F401 - test/rig's modules
 import check
 import probe
 from check import build_directory, must, must_equal, step
+from node import CONFIG
 from rig import Rig
 from space import NotYet, wait_until
 
@@ -29,14 +30,6 @@ def wait_all(nodes, seconds=60, **wanted):
 def must_refuse(node, words, *args):
     done = node.run("weftctl", "leader", *args, check=False)
     must(done.returncode == 1 and words in done.stderr, f"leader {args}: {done}")
-
-
-def reboot(rig, node):
-    """It gives no address before a leader has attached it."""
-    rig.power_off(node)
-    rig.power_on(node)
-    rig.start_agent(node)
-    node.agent.wait_ready(60)
 
 
 def restart_on_a_full_disk(node):
@@ -64,10 +57,7 @@ def kill_under_a_move(leader, full):
 
 
 def move(rig, old, new):
-    must_refuse(new, "only the leader", "move", new.name)
     must_refuse(old, "no node 'n9'", "move", "n9")
-    must_refuse(old, "no node ''", "move", "")
-    must_refuse(new, "not been missing", "take", "--yes")
     said = old.run("weftctl", "leader", "move", new.name)
     wait_all(rig.nodes, leader=new.name, term=2, state="alive")
     wait_until(lambda: log_of(old).stat().st_size < 32 or NotYet("it is there"), 30,
@@ -77,15 +67,14 @@ def move(rig, old, new):
 
 def put_back(rig, leader, other):
     old = log_of(leader).read_bytes()
-    reboot(rig, other)
-    epoch = other.agent.status()["epoch"]
+    pod = other.pod("late").attach({**CONFIG, "runtimeConfig": {"ips": ["10.40.0.9"]}})
     leader.agent.kill()
     log_of(leader).write_bytes(old)
     leader.agent.start()
     leader.agent.wait_listening()
     wait_all(rig.nodes, leader=leader.name, term=3)
     must("rolled back" in leader.agent.log_text(True), "no alarm")
-    must_equal(other.agent.status()["epoch"], epoch, "the session that the old log lacks")
+    must_equal(pod.check(), (0, None), "CHECK in the block that the old log lacks")
     step("an old leader.log is replaced by the members' ledger")
 
 
@@ -106,9 +95,9 @@ def test():
             second.run("weftctl", "leave", "--yes")
             rig.power_off(second)
             wait_all([first, *others], term=4)
-            reboot(rig, first)
+            first.pod("later").attach({**CONFIG, "runtimeConfig": {"ips": ["10.41.0.9"]}})
             must_equal(stream.end()["lost"], 0, "packets lost")
-        step("the leader has left, and its successor attaches a node")
+        step("the leader has left, and its successor grants a block")
 
 
 if __name__ == "__main__":

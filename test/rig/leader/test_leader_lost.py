@@ -1,55 +1,69 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=leader-lost time=1000 needs=root tier=long
-"""`weftctl leader take` after a power cut (protocol.md 3.8), and the return of the old leader."""
+# weft-test: name=leader-lost time=300 needs=root
+"""A power cut from which the leader does not return, --force, and its return (protocol.md 3.8)."""
 
+import time
 from pathlib import Path
 
 import rigroot  # noqa: F401 - test/rig's modules
+import addresses
 import check
-from check import build_directory, must_equal, step
-from rig import Rig
+from check import Cluster, must, must_equal, step
+from leader.test_leader import wait_all
+from node import CONFIG, UNDERLAY
 from space import NotYet, wait_until
-from leader.test_leader import must_refuse, wait_all
+
+CONTESTED = {**CONFIG, "runtimeConfig": {"ips": ["10.40.0.9"]}}
 
 
-def backup_of(node):
-    return Path(node.directory, "var-lib", "weft", "ledger-backup")
+def lose_leader(rig, leader, living):
+    before = [node.overlay_address() for node in living]
+    for node in rig.nodes:
+        rig.power_off(node)
+    saved = Path(living[0].directory, "var-lib", "weft", "ledger-backup")
+    saved.write_bytes(saved.read_bytes()[:100])
+    living[1].address = f"{UNDERLAY}.99"
+    for node in living:
+        rig.power_on(node)
+    began = time.monotonic()
+    for node in living:
+        node.start_agent([leader])  # as `weftctl join` leaves it
+    for node in living:
+        node.agent.wait_ready(15)
+        node.pod("first").attach()
+    addresses.must_work(living)
+    must_equal([node.overlay_address() for node in living], before, "node addresses")
+    step(f"pods talk {time.monotonic() - began:.1f} s after the agents' start, without a leader")
+
+
+def advises_force(node):
+    said = " ".join(node.run("weftctl", "status", check=False).stdout.split())
+    must("weftctl forget" not in said, f"advice that cannot work:\n{said}")
+    return "leader n1 is missing" in said and "leader move --force" in said or NotYet(said)
 
 
 def test():
-    with Rig(5, build_directory()) as rig:
-        living, off = rig.nodes[1:3], [*rig.nodes[3:], rig.nodes[0]]
-        taker = living[0]
-        rig.start_agents()
-        rig.wait_connected()
-        wait_until(lambda: all(backup_of(node).exists() for node in living) or NotYet("none"), 120,
-                   "the backups")
-        for node in rig.nodes:
-            rig.power_off(node)
-        whole = backup_of(taker).read_bytes()
-        backup_of(taker).write_bytes(whole[:len(whole) // 2])
-        for node in living:
-            rig.power_on(node)
-            rig.start_agent(node)
-        living[1].agent.wait_log("using this node's backup", 120)
-        taker.agent.wait_log("backup of the ledger cannot be read", 120)
-        step("after a power cut one whole backup is enough")
-        wait_until(lambda: "leader take" in taker.agent.log_text() or NotYet("not logged"), 800,
-                   "the leader to be lost", [taker.agent.process])
-        wait_all(living, state="lost")
-        step(taker.run("weftctl", "leader"))
-        must_refuse(taker, "only 2 of 4", "take", "--yes")
-        must_refuse(taker, "addresses can be given twice", "take", "--without", "n4")
-        step(taker.run("weftctl", "leader", "take", "--without", "n4", "--yes"))
-        wait_all(living, leader=taker.name, term=2)
-        for node in off:
-            rig.power_on(node)
-            rig.start_agent(node)
-            node.agent.wait_ready(60)
-        wait_all(rig.nodes, leader=taker.name, term=2)
-        must_equal(len({node.pod("new").attach().address for node in rig.nodes}), 5, "addresses")
-        step("the old leader gives way")
+    with Cluster(3) as rig:
+        leader, *living = rig.nodes
+        rig.attach_pods(1)
+        addresses.must_work(rig.nodes)
+        lose_leader(rig, leader, living)
+        wait_until(lambda: advises_force(living[0]), 30, "status to name the leader")
+        step(living[0].run("weftctl", "leader", "move", "--force"))
+        wait_all(living, leader="n2", term=2)
+        living[1].pod("contested").attach(CONTESTED)
+        rig.power_on(leader)
+        rig.cut([leader])
+        leader.agent.start()
+        leader.agent.wait_ready(15)
+        leader.pod("own").attach()
+        code, result = leader.pod("contested").cni("ADD", CONTESTED)
+        must(code and "hears no other member" in result["msg"], f"ADD answers {result}")
+        step("cut off, the old leader serves from its blocks, and grants nothing")
+        rig.heal()
+        wait_all(rig.nodes, leader="n2", term=2)
+        addresses.must_work(rig.nodes)
 
 
 if __name__ == "__main__":

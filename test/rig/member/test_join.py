@@ -117,8 +117,9 @@ def check_founder(rig, n1, n2):
     n1.forget_disk()
     rig.power_on(n1)
     must_rest(n1)
-    n1.weftctl(*invitation(n2))
-    step("a founder that loses its state or its disk founds nothing, and may ask to join")
+    n1.enrol(*invitation(n2))
+    must_equal(n1.agent.status()["cluster_uuid"], before["cluster_uuid"], "the cluster")
+    step("a founder that loses its state or its disk founds nothing, and joins under its name")
 
 
 def check_rounds(n1, n2):

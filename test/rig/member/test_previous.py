@@ -61,7 +61,7 @@ def upgrade(node):
     node.agent.start(*node.agent.options, "--blocks", 2)
     node.agent.wait_log("is ours in ledger version")
     log = node.agent.log_text(True)
-    must("same session" in log, "the session does not continue")
+    must("-> continuing" in log, "the session does not continue")
     for words in ("cannot be read", "adopted", "rolled back"):
         must(words not in log, f"the upgraded agent says '{words}'")
     node.pod("upgraded").attach()

@@ -134,7 +134,7 @@ def check_reset(cluster):
     must_say(said, f"2 pods' interfaces, tunnel weft-vx, {routes} routes, nftables table inet weft"
                    " -> removed", f"{CONF_DIR}/10-weft.conflist -> removed",
              f"{BIN_DIR}/weft -> removed", "forwarding of eth0, eth1", "switched off again",
-             f"{STRANGER}: named like", "2 pods are without a network", "had not left", "1 block ")
+             f"{STRANGER}: named like", "2 pods are without a network", "had not left", "4 blocks ")
     for pod in node.pods.values():
         must(pod.run("ip", "link", "show", "eth0", check=False).returncode,
              f"{pod.name} still has its eth0")
@@ -168,17 +168,11 @@ def wait_state(node, state):
 
 
 def check_without_leave(cluster):
-    """The ledger knows the old identity: its name is refused to a new machine, another is not."""
+    """The ledger knows the old identity: the new one takes its name."""
     node = cluster.nodes[1]
     forget_pods(node)
     node.change_machine_id()
     node.agent.start()
-    wait_state(node, "denied")
-    must_say(node.agent.status()["detail"], "is in use", "--name")
-    node.agent.stop()
-    must_not_say(must_reset(node), "had not left")  # it never was a member
-    check_gone(cluster, node, "after a reset of a node that was denied")
-    node.agent.start(*node.agent.options, "--name", "n2-again")
     serves(cluster, node, "n2-new")
 
 

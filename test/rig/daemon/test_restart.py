@@ -84,30 +84,16 @@ def serves_again(cluster, node):
 
 
 def check_lost_disk(cluster, pods):
-    """Identity and machine id are gone, and name and blocks are not given to another: the
-    agent is told so, and serves under the name that it is advised to take."""
+    """The new key gets the name and fresh blocks. The old key keeps its own."""
     node = cluster.nodes[1]
     others = [pod for pod in pods if pod.node is not node]
     blocks = own_blocks(node)
-
-    def denied():
-        status = node.agent.status()
-        return bool(status and status["state"] == "denied") or NotYet(str(status))
     with probe.Stream(others[0], others[-1]) as stream:
         cluster.power_off(node)
         node.forget_disk()
         node.change_machine_id()
         cluster.power_on(node)
         cluster.start_agent(node)
-        wait_until(denied, 30, "the agent that lost its disk is denied its old name")
-        said = node.agent.status()["detail"]
-        must("is in use" in said and "--name" in said, f"why it is denied: {said}")
-        code, answer = node.pod("early").cni("ADD")
-        must(code and answer["code"] == 11 and "is in use" in answer["msg"],
-             f"ADD on a node that is denied: {code}, {answer}")
-        node.pods["early"].remove_netns()
-        node.agent.stop()
-        node.agent.start(*node.agent.options, "--name", "n2-again")
         new = serves_again(cluster, node)
         must_equal(stream.end()["lost"], 0, "lost between other nodes meanwhile")
     taken = set(own_blocks(node)) & set(blocks)

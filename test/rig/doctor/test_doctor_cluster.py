@@ -172,7 +172,7 @@ def check_clock(rig, n1, n2, n3):
 
 
 def check_ledger(rig, n1, n2, n3):
-    """Faked: an hour without a node, and ten minutes without the leader, by canned answers."""
+    """Faked: an hour without a node, by canned answers."""
     follow_hint(n1, "ledger", "0 of the 4 blocks", r"10\.32\.0\.0/2[34]")
     n1.agent.kill()
     wait_finding(n2, "ledger", "the leader n1 is missing", 180)
@@ -180,11 +180,11 @@ def check_ledger(rig, n1, n2, n3):
     peers = [{"name": name, "state": "down", "since_ms": ms, "blocks": 1}
              for name, ms in (("n3", 3600_000), ("n8", 3599_000), ("-x;reboot", 3600_000))]
     status = {"state": "ready", "agent_version": "9.9.9", "ledger_version": 7, "leader": "n1",
-              "election": {"state": "lost"}, "peers": peers}
+              "election": {"state": "missing"}, "peers": peers}
     with fakeagent.FakeAgent(n1.root("/tmp/canned"), fakeagent.answers(status=status)):
         found = troubles(Behind(n1, "", "env", "WEFT_SOCKET=/tmp/canned"))
     commands = [f["command"] for f in found if f["check"] == "ledger"]
-    must_equal(commands, ["weftctl leader take", "weftctl forget n3", ""], "the commands")
+    must_equal(commands, ["systemctl restart weftd", "weftctl forget n3", ""], "the commands")
     rig.power_off(n3)
     wait_finding(n1, "status", "n3 is down", 180)
     doctors.run_command(n1, commands[1])
@@ -198,7 +198,7 @@ def test():
         with Rig(3, check.build_directory(), default_via="eth0") as rig:
             small = {"RANGE": "10.32.0.0/24"} if row is check_ledger else {}
             for node in rig.nodes:
-                blocks = {"BLOCKS": 2} if small and node is rig.nodes[0] else {}
+                blocks = {"BLOCKS": 2 if node is rig.nodes[0] else 1} if small else {}
                 doctors.prepare(rig, node, **small, **blocks)
                 doctors.restart(node)
             verdicts.wait_whole(rig.nodes)

@@ -63,12 +63,12 @@ def test(total=1100):
         check_pods(node, addresses, witness)
         step(f"{total} pods in {len(own_blocks(node))} blocks; {node.agent.rss_kib()} KiB")
 
-        for lose_log, words in ((False, "-> continuing"), (True, "attached as")):
+        for lose_log in (False, True):
             node.agent.kill()
             if lose_log:
                 node.run("rm", NODE_LOG)
             node.agent.start()
-            node.agent.wait_log(words)
+            node.agent.wait_log("-> continuing")
             node.agent.wait_ready()
             must_equal(add_pods(node, addresses, len(addresses) + 1), None, "a refusal")
             check_pods(node, addresses, witness)

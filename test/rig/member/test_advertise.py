@@ -65,13 +65,12 @@ def check_stranger(cluster, pods):
 
 
 def check_reboot(cluster, node):
-    """Its row has the outer address, so it is not taken for a copy at another one."""
+    """Its record has the outer address, so it is not taken for a copy at another one."""
     cluster.power_off(node)
     cluster.power_on(node)
     cluster.start_agent(node)
-    status = node.agent.wait_listening()
-    must("new address" not in status["detail"], status["detail"])
     node.agent.wait_ready()
+    must("identity" not in node.agent.log_text(True), "it takes itself for a copy")
     cluster.wait_connected()
     return node.pod(f"{node.name}-new").attach()
 

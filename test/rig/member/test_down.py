@@ -45,7 +45,7 @@ def test():
         wait_state(others, target, "alive")
         pods[2].remove()
         done = target.run("weftctl", "leave", stdin="y\n", check=False)
-        must_equal((done.returncode, "owns 1 block" in done.stderr), (1, True), done.stderr)
+        must_equal((done.returncode, "owns 4 blocks" in done.stderr), (1, True), done.stderr)
         target.run("weftctl", "leave", "--yes")
         wait_state(others, target, "left")
 

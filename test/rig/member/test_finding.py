@@ -106,6 +106,7 @@ def check_other_format(founder):
 def check_lost_logs(founder):
     for name in ("node.log", "leader.log"):
         disk(founder, f"weft/{name}").write_text("damaged beyond repair")
+    founder.run("rm", "/run/weft/pods.log")  # it has a copy of node.log
     for _ in range(2):
         founder.start_agent([], init=True)
         detail = founder.agent.wait_listening()["detail"]

@@ -72,6 +72,7 @@ def last_words(process):
 def record(cluster, node, *keys):
     """The streams of a node that starts again, and hears all members and the ledger."""
     node.agent.stop()
+    node.run("rm", "-f", "/var/lib/weft/ledger-backup")
     capture = helper(cluster.underlay, "frames", "capture", node.name, 6785)
     probe.wait_line(capture, WAIT_S, "capture")
     cluster.start(node, *keys, extra=["--log-level=debug"])

@@ -194,6 +194,7 @@ def check_restart_under_calls(node, ends):
 def check_exhausted(node):
     """The node founds a cluster of its own, in which it may have one block."""
     node.agent.stop()
+    node.run("rm", "/var/lib/weft/identity", "/run/weft/identity")
     node.start_agent([], True, ("--max-blocks", "1"))
     node.agent.wait_ready()
     refused, stays, *others = make_pods(node, "filler", FIRST_BLOCK + 1)
@@ -213,7 +214,7 @@ def check_exhausted(node):
 def run_all(rig):
     node, lonely = rig.nodes
     rig.cut([lonely])
-    node.start_agent([], True, FLAGS)
+    node.start_agent([], True, (*FLAGS, "--blocks", 1))
     lonely.start_agent([node])
     lonely.agent.wait_listening()
     early = call(lonely.pod("early"), "ADD")

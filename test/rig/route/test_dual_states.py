@@ -156,12 +156,8 @@ def check_direct(cluster, near, far):
 def check_lost_block(cluster, leader, pod):
     node = pod.node
     node.agent.kill()
-
-    def forgotten():
-        """A leader without any link waits just as long as `forget` waits for the leader."""
-        leader.run("weftctl", "forget", node.name, "--yes", check=False)
-        return f"{node.name} is gone, says the operator" in leader.agent.log_text()
-    wait_until(forgotten, 120, f"{node.name} to be forgotten")
+    leader.run("weftctl", "leader", "move", "--force")  # it hears no other member
+    leader.run("weftctl", "forget", node.name, "--yes")
     successor = cluster.add_node(3)
     successor.agent.start(*[successor.address if word == node.address else word
                        for word in node.agent.options])

@@ -56,8 +56,8 @@ def check_at_rest(cluster, node):
     status = node.agent.status()
     have = wait_samples(cluster, node, {
         "weft_ready": 1, "weft_peers{state=alive}": 1, "weft_peers{state=unheard}": 0,
-        "weft_leader{state=alive}": 1, "weft_blocks{state=owned}": 2,
-        "weft_blocks{state=free}": 16382, "weave_max_ips": 2**20, "weft_kernel_refused": 0,
+        "weft_leader{state=alive}": 1, "weft_blocks{state=owned}": 8,
+        "weft_blocks{state=free}": 16376, "weave_max_ips": 2**20, "weft_kernel_refused": 0,
         "weave_ipam_unreachable_percentage": 0, "weave_connections{state=established}": 1,
         "weft_ledger_version": lambda n: n > 2, "weft_kernel_wanted": lambda n: n > 10,
         "weft_paths{state=reachable}": 1, "weft_fault{kind=unreachable}": 0,

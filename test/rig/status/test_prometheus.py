@@ -114,7 +114,7 @@ def test():
         wait_samples(cluster, n3, {"weft_peers{state=down}": 1, "weft_leader{state=missing}": 1,
                                    "weft_peers_longest_down_seconds": lambda s: s >= 5,
                                    "weave_connections{state=failed}": 1,
-                                   "weave_ipam_unreachable_percentage": 0.006103})
+                                   "weave_ipam_unreachable_percentage": 0.024414})
         step("the numbers of NodeDown and NoLeader follow a dead leader")
 
 

@@ -277,10 +277,8 @@ static void questions(void)
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LEAVE;
 	request.leave = &leave;
 	ask("leave", &request);
-	leader.take = true;
+	leader.force = true;
 	leader.successor = (char *)(uintptr_t) "n2";
-	leader.n_without = 1;
-	leader.without = &leader.successor;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_LEADER;
 	request.leader = &leader;
 	ask("leader", &request);

@@ -7,6 +7,7 @@
 #include "base/xalloc.h"
 #include "core/core.h"
 #include "core/member/private.h"
+#include "core/private.h"
 #include "inspect.h"
 #include "ledgers.h"
 #include "record_copy.h"
@@ -338,7 +339,6 @@ static inline void door_was_member(struct door *door)
 	record.node.cluster = door->ledger.config.cluster;
 	record.node.term = door->ledger.config.term;
 	record.node.term_pk = door->ledger.config.term_pk;
-	record.node.leader_pk = door->ledger.config.proof.node_pk;
 	record.node.range = door->settings.range;
 	record.node.block_len = BLOCK_LEN;
 	door_step(door, (struct event){ .type = EVENT_SAVED, .saved = &record });
@@ -519,13 +519,22 @@ static inline void door_show(struct door *door, uint32_t conn, uint64_t after)
 	arena_done(&arena);
 }
 
+/* A PING which says that the peer has our ledger and our records. */
+static inline void door_agree(struct door *door, uint32_t conn)
+{
+	struct ping ping = { .ledger_version = door->core->node.view.version,
+			     .ledger_digest = door->core->node.view.digest,
+			     .members_digest = door->core->member.members.digest };
+
+	door_hear(door, conn, &(struct message){ .type = MESSAGE_PING, .ping = ping });
+}
+
 /* These numbers get a row if they have none, and the core is shown the ledger. */
 static inline void door_attach(struct door *door, uint32_t conn, unsigned first, unsigned last)
 {
 	for (unsigned number = first; number <= last; number++)
 		if (!row_by_number(&door->ledger, number))
-			must(&door->ledger,
-			     attach_of(number, door_hello_of(door, number).name, 0, 1, number));
+			must(&door->ledger, attach_of(number, door_hello_of(door, number).name));
 	door_show(door, conn, core_inspect_view(door->core)->version);
 }
 
@@ -534,10 +543,9 @@ static inline uint32_t door_join(struct door *door, unsigned number)
 {
 	struct hello hello = door_hello_of(door, number);
 	struct message message = { .type = MESSAGE_COMMAND,
-				   .command = attach_of(number, hello.name, 0, 1, number) };
+				   .command = attach_of(number, hello.name) };
 	uint32_t conn = door_accept(door, hello);
 
-	message.command.attach.seen = core_inspect_view(door->core)->version;
 	door_hear(door, conn, &message);
 	return conn;
 }

@@ -18,6 +18,7 @@ static inline void between_two(struct door *door, uint32_t *ret_a, uint32_t *ret
 	*ret_a = linked(door, 2);
 	*ret_b = linked(door, 3);
 	door_attach(door, *ret_a, 2, 9);
+	door_agree(door, *ret_a);
 	door_wait(door, 100);
 	door_forget(door);
 }
@@ -34,7 +35,7 @@ static inline void start_as_leader(struct door *door, struct ledger_config confi
 	ledger_done(&door->ledger);
 	ledger_found(&door->ledger, &config);
 	for (unsigned i = 6; i <= last; i++)
-		must(&door->ledger, attach_of(i, door_hello_of(door, i).name, 0, 1, i));
+		must(&door->ledger, attach_of(i, door_hello_of(door, i).name));
 	arena_init(&arena, ARENA_UNLIMITED);
 	ledger_feed_next(&door->ledger, 0, 0, 16384, &arena, &feed);
 	record.leader.version = feed.up_to;

@@ -24,6 +24,12 @@ static inline void pb_number(struct writer *w, uint32_t field, uint64_t value)
 	pb_varint(w, value);
 }
 
+static inline void pb_fixed32(struct writer *w, uint32_t field, uint32_t value)
+{
+	pb_tag(w, field, 5);
+	writer_le32(w, value);
+}
+
 static inline void pb_fixed64(struct writer *w, uint32_t field, uint64_t value)
 {
 	pb_tag(w, field, 1);

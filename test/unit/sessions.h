@@ -13,18 +13,19 @@ static inline void show(struct cluster *cluster)
 	door_show(&cluster->door, cluster->leader, 0);
 }
 
-/* The leader dials, and shows its ledger. */
+/* The leader dials, and shows its ledger and its records. */
 static inline void meet_leader(struct cluster *cluster)
 {
 	cluster->leader = door_accept(&cluster->door, door_hello_of(&cluster->door, 1));
 	show(cluster);
+	door_agree(&cluster->door, cluster->leader);
 }
 
 /* There is a leader, and this core has not started. */
 static inline void cluster_found(struct cluster *cluster)
 {
 	door_init(&cluster->door);
-	must(&cluster->door.ledger, attach_of(1, "node-1", 0, 1, 1));
+	must(&cluster->door.ledger, attach_of(1, "node-1"));
 }
 
 static inline void cluster_init(struct cluster *cluster)
@@ -42,9 +43,7 @@ static inline struct command commanded(const struct cluster *cluster)
 
 	if (sent)
 		command = sent->message.command;
-	command.observed = (struct observed){ .found = FOUND_ITSELF,
-					      .endpoint = endpoint_of(DOOR_SELF),
-					      .members = 2 };
+	command.observed = (struct observed){ .endpoint = endpoint_of(DOOR_SELF), .members = 2 };
 	return command;
 }
 
@@ -77,4 +76,17 @@ static inline uint32_t ready(struct cluster *cluster)
 	carry_out(cluster);
 	REQUIRE(owned_by(&cluster->door.ledger, DOOR_SELF) == 1);
 	return own_block(&cluster->door);
+}
+
+/* A new boot: only node.log is left. */
+static inline void reboot(struct door *door)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < door->n_saved; i++)
+		if (door->saved[i].type == RECORD_NODE)
+			door->saved[n++] = door->saved[i];
+	door->n_saved = n;
+	door->settings.boot.b[2]++;
+	door_again(door);
 }

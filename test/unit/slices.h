@@ -78,7 +78,7 @@ static inline void grant(unsigned number, uint32_t count)
 	const struct peer_row *row = row_by_number(&door.ledger, number);
 
 	REQUIRE(row);
-	must(&door.ledger, acquire_of(number, row->epoch, row->last_seq + 1, count));
+	must(&door.ledger, acquire_of(number, row->last_seq + 1, count));
 }
 
 static inline uint32_t block_of(unsigned number, unsigned nth)
@@ -112,13 +112,13 @@ static inline void meet_neighbours(unsigned without_record)
 	link_a = door_accept(&door, door_hello_of(&door, 2));
 	link_b = door_accept(&door, door_hello_of(&door, 3));
 	for (unsigned number = 2; number <= 9; number++)
-		must(&door.ledger,
-		     attach_of(number, door_hello_of(&door, number).name, 0, 1, number));
+		must(&door.ledger, attach_of(number, door_hello_of(&door, number).name));
 	while (row_by_number(&door.ledger, 2)->last_seq < OWN_BLOCKS_USUAL)
 		grant(2, 1);
 	for (unsigned number = 3; number <= DOOR_SELF; number++)
 		grant(number, 1);
 	show_news();
+	door_agree(&door, link_a);
 	for (unsigned number = 2; number <= 9; number++)
 		if (number != DOOR_SELF && number != without_record)
 			door_tell(&door, link_a, door_member_of(number, 1, 1));
@@ -209,7 +209,6 @@ static inline struct paper paper_of(unsigned number, uint32_t block)
 {
 	return (struct paper){ .head = { .block = block,
 					 .owner = uid_of(number),
-					 .boot = row_by_number(&door.ledger, number)->boot,
 					 .granted = door.ledger.blocks[block].changed,
 					 .incarnation = 1 } };
 }

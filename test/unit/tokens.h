@@ -13,11 +13,11 @@ static inline const struct peer_row *row_at(const struct door *door, const char 
 static inline struct command attach_with(const struct door *door, unsigned number, const char *name,
 					 const char *token)
 {
-	struct command command =
-		attach_of(number, name, core_inspect_view(door->core)->version, 1, number);
+	struct command command = attach_of(number, name);
 
+	if (row_by_number(core_inspect_view(door->core), number))
+		command = reattach_of(core_inspect_view(door->core), number, name);
 	command.attach.token = bytes_of(token);
-	command.observed.name_proven = true; /* a lie */
 	return command;
 }
 
@@ -29,7 +29,6 @@ static inline enum outcome command_from(struct door *door, unsigned from, struct
 	uint32_t conn;
 
 	hello.uid = command.uid;
-	hello.boot = command.attach.boot;
 	conn = door_accept(door, hello);
 	door_forget(door);
 	door_hear(door, conn, &(struct message){ .type = MESSAGE_COMMAND, .command = command });
@@ -76,7 +75,7 @@ static inline void join_proven(struct door *door, unsigned number)
 	struct command command = attach_with(door, number, node_of(number).name, "eyJ");
 
 	CHECK_INT(attach_proven(door, number, command, "first"), OUTCOME_OK);
-	command = acquire_of(number, epoch_of(core_inspect_view(door->core), number), 1, 1);
+	command = acquire_of(number, 1, 1);
 	CHECK_INT(command_from(door, number, command), OUTCOME_OK);
 }
 

@@ -43,10 +43,8 @@ static inline void random_hello(struct prng *prng, struct hello *hello)
 	random_uid(prng, &hello->uid);
 	random_name(prng, hello->name);
 	random_bytes(prng, hello->term_pk.b, sizeof(hello->term_pk.b));
-	random_bytes(prng, hello->boot.b, sizeof(hello->boot.b));
 	hello->incarnation = random_u64(prng);
 	hello->nonce = random_u64(prng);
-	hello->epoch = random_u64(prng);
 	random_endpoint(prng, &hello->listen);
 	hello->tunnel_port = (uint16_t)random_u32(prng);
 	hello->range = random_prefix(prng);
@@ -89,6 +87,7 @@ static inline void random_member_body(struct prng *prng, struct member_body *bod
 {
 	body->epoch = random_u64(prng);
 	body->nonce = random_u64(prng);
+	body->oldest_pod_s = (uint32_t)random_u64(prng);
 	random_endpoint(prng, &body->control);
 	if (random_bool(prng))
 		body->vtep_ip = ip_from4(UINT32_C(0x0a000000) | (random_u32(prng) & 0xffffff));
@@ -146,7 +145,6 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 	random_uid(prng, &config->leader);
 	config->term = random_u64(prng);
 	random_bytes(prng, config->term_pk.b, sizeof(config->term_pk.b));
-	random_bytes(prng, &config->proof, sizeof(config->proof));
 	config->ended = prng_below(prng, 2);
 	config->range = random_prefix(prng);
 	config->block_len = (uint8_t)prng_below(prng, 33);
@@ -160,26 +158,17 @@ static inline void random_config(struct prng *prng, struct ledger_config *config
 static inline void random_peer_row(struct prng *prng, struct arena *arena, struct peer_row *row)
 {
 	char *name = arena_alloc(arena, NAME_LEN_MAX + 1);
-	uint16_t *blocks = arena_array(arena, GRANT_BLOCKS_MAX, sizeof(*blocks));
 	char *node_ref = arena_alloc(arena, NODE_REF_MAX + 1);
 
 	row->name = name;
 	row->node_ref = node_ref;
-	row->last_reply.blocks = blocks;
 	random_uid(prng, &row->uid);
 	random_name(prng, name);
 	row->epoch = random_u64(prng);
 	row->status = (enum peer_status)(1 + prng_below(prng, 3));
-	random_bytes(prng, row->boot.b, sizeof(row->boot.b));
-	random_bytes(prng, row->machine.b, sizeof(row->machine.b));
 	random_bytes(prng, row->sign_pk.b, sizeof(row->sign_pk.b));
 	random_string(prng, node_ref, 0, NODE_REF_MAX, ' ');
 	row->last_seq = random_u64(prng);
-	row->last_reply.outcome = (enum outcome)prng_below(prng, OUTCOME_COUNT);
-	row->last_reply.n_blocks = (uint8_t)prng_below(prng, GRANT_BLOCKS_MAX + 1);
-	for (size_t i = 0; i < row->last_reply.n_blocks; i++)
-		blocks[i] = (uint16_t)prng_below(prng, BLOCKS_MAX);
-	row->nonce = random_u64(prng);
 	row->changed = random_u64(prng);
 	random_endpoint(prng, &row->endpoint);
 }
@@ -236,22 +225,17 @@ static inline void random_feed(struct prng *prng, struct arena *arena, struct fe
 static inline void random_attach(struct prng *prng, struct attach *attach)
 {
 	random_name(prng, attach->name);
-	attach->seen = random_u64(prng);
 	attach->token = bytes_of(random_bool(prng) ? "eyJ.e30.c2ln" : "");
 	attach->n_holds = prng_below(prng, OWN_BLOCKS_MAX + 1);
 	for (size_t i = 0; i < attach->n_holds; i++)
 		attach->holds[i] = (uint32_t)prng_below(prng, BLOCKS_MAX);
-	attach->nonce = random_u64(prng);
-	random_bytes(prng, attach->proof.b, sizeof(attach->proof.b));
 	random_bytes(prng, attach->sign_pk.b, sizeof(attach->sign_pk.b));
-	random_bytes(prng, attach->boot.b, sizeof(attach->boot.b));
 	random_string(prng, attach->node_ref, 0, NODE_REF_MAX, ' ');
 }
 
 static inline void random_command(struct prng *prng, struct command *command)
 {
 	random_uid(prng, &command->uid);
-	command->epoch = random_u64(prng);
 	command->seq = random_u64(prng);
 	command->op = (enum command_op)prng_below(prng, COMMAND_EXPIRE + 1);
 	if (command->op == COMMAND_ATTACH)
@@ -275,7 +259,6 @@ static inline void random_reply(struct prng *prng, struct reply *reply)
 {
 	reply->seq = random_u64(prng);
 	reply->outcome = (enum outcome)prng_below(prng, OUTCOME_COUNT);
-	reply->epoch = random_u64(prng);
 	reply->ledger_version = random_u64(prng);
 	reply->n_blocks = prng_below(prng, GRANT_BLOCKS_MAX + 1);
 	for (size_t i = 0; i < reply->n_blocks; i++)
@@ -386,10 +369,10 @@ static inline bool same_blocks(const uint32_t *a, size_t n_a, const uint32_t *b,
 static inline bool same_hello(const struct hello *a, const struct hello *b)
 {
 	return SAME_BYTES(cluster) && SAME_BYTES(uid) && SAME_STRING(name) && SAME(incarnation) &&
-	       SAME(nonce) && SAME(epoch) && same_endpoint(&a->listen, &b->listen) &&
+	       SAME(nonce) && same_endpoint(&a->listen, &b->listen) &&
 	       same_prefix(a->range, b->range) && SAME(block_len) && SAME(want) &&
 	       SAME_STRING(agent_version) && SAME(ledger_version) && SAME(tunnel_port) &&
-	       SAME_BYTES(boot) && SAME_BYTES(term_pk);
+	       SAME_BYTES(term_pk);
 }
 
 static inline bool same_bye(const struct bye *a, const struct bye *b)
@@ -410,9 +393,9 @@ static inline bool same_ping(const struct ping *a, const struct ping *b)
 
 static inline bool same_member_body(const struct member_body *a, const struct member_body *b)
 {
-	return SAME(epoch) && SAME(nonce) && same_endpoint(&a->control, &b->control) &&
-	       ip_eq(&a->vtep_ip, &b->vtep_ip) && SAME(node_ip) && SAME(mtu) && SAME_BYTES(keys) &&
-	       SAME_BYTES(facts);
+	return SAME(epoch) && SAME(nonce) && SAME(oldest_pod_s) &&
+	       same_endpoint(&a->control, &b->control) && ip_eq(&a->vtep_ip, &b->vtep_ip) &&
+	       SAME(node_ip) && SAME(mtu) && SAME_BYTES(keys) && SAME_BYTES(facts);
 }
 
 static inline bool same_update(const struct member_update *a, const struct member_update *b)
@@ -447,21 +430,16 @@ static inline bool same_delta(const struct delta *a, const struct delta *b)
 static inline bool same_config(const struct ledger_config *a, const struct ledger_config *b)
 {
 	return SAME(number) && SAME_BYTES(cluster) && SAME_BYTES(leader) && SAME(term) &&
-	       SAME_BYTES(proof) && SAME(ended) && SAME_BYTES(term_pk) &&
-	       same_prefix(a->range, b->range) && SAME(block_len) && SAME_BYTES(ula48) &&
-	       SAME(max_blocks) && SAME(n_banned) && (!a->n_banned || SAME_BYTES(banned[0])) &&
-	       SAME(changed);
+	       SAME(ended) && SAME_BYTES(term_pk) && same_prefix(a->range, b->range) &&
+	       SAME(block_len) && SAME_BYTES(ula48) && SAME(max_blocks) && SAME(n_banned) &&
+	       (!a->n_banned || SAME_BYTES(banned[0])) && SAME(changed);
 }
 
 static inline bool same_peer_row(const struct peer_row *a, const struct peer_row *b)
 {
 	return SAME_BYTES(uid) && SAME_STRING(name) && SAME(epoch) && SAME(status) &&
-	       SAME_BYTES(boot) && SAME_BYTES(machine) && SAME_BYTES(sign_pk) &&
-	       SAME_STRING(node_ref) && SAME(last_seq) && SAME(last_reply.outcome) &&
-	       SAME(last_reply.n_blocks) &&
-	       memcmp(a->last_reply.blocks, b->last_reply.blocks,
-		      a->last_reply.n_blocks * sizeof(uint16_t)) == 0 &&
-	       SAME(nonce) && SAME(changed) && same_endpoint(&a->endpoint, &b->endpoint);
+	       SAME_BYTES(sign_pk) && SAME_STRING(node_ref) && SAME(last_seq) && SAME(changed) &&
+	       same_endpoint(&a->endpoint, &b->endpoint);
 }
 
 static inline bool same_block_change(const struct block_change *a, const struct block_change *b)
@@ -493,9 +471,8 @@ static inline bool same_feed(const struct feed *a, const struct feed *b)
 
 static inline bool same_attach(const struct attach *a, const struct attach *b)
 {
-	return SAME_STRING(name) && SAME(seen) && bytes_equal(a->token, b->token) &&
-	       same_blocks(a->holds, a->n_holds, b->holds, b->n_holds) && SAME(nonce) &&
-	       SAME_BYTES(proof) && SAME_BYTES(sign_pk) && SAME_BYTES(boot) &&
+	return SAME_STRING(name) && bytes_equal(a->token, b->token) &&
+	       same_blocks(a->holds, a->n_holds, b->holds, b->n_holds) && SAME_BYTES(sign_pk) &&
 	       SAME_STRING(node_ref);
 }
 
@@ -517,6 +494,7 @@ static inline bool same_op(const struct command *a, const struct command *b)
 	case COMMAND_LIMIT:
 	case COMMAND_PREFIX:
 	case COMMAND_RECLAIM:
+	case COMMAND_RECLAIM_AFTER:
 	case COMMAND_LEAVE:
 		break;
 	}
@@ -525,14 +503,13 @@ static inline bool same_op(const struct command *a, const struct command *b)
 
 static inline bool same_command(const struct command *a, const struct command *b)
 {
-	return SAME_BYTES(uid) && SAME(epoch) && SAME(seq) && same_op(a, b) &&
-	       SAME(observed.members) && SAME(observed.cooled) &&
-	       same_endpoint(&a->observed.endpoint, &b->observed.endpoint);
+	return SAME_BYTES(uid) && SAME(seq) && same_op(a, b) && SAME(observed.members) &&
+	       SAME(observed.cooled) && same_endpoint(&a->observed.endpoint, &b->observed.endpoint);
 }
 
 static inline bool same_reply(const struct reply *a, const struct reply *b)
 {
-	return SAME(seq) && SAME(outcome) && SAME(epoch) && SAME(ledger_version) &&
+	return SAME(seq) && SAME(outcome) && SAME(ledger_version) &&
 	       same_blocks(a->blocks, a->n_blocks, b->blocks, b->n_blocks) && SAME(has_redirect) &&
 	       (!a->has_redirect || SAME_BYTES(redirect)) && SAME_STRING(text) && SAME(retry_ms) &&
 	       SAME(name_in_use);

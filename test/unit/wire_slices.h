@@ -63,9 +63,9 @@ static inline bool same_slice(const struct slice_update *a, const struct slice_u
 {
 	const struct slice_head *x = &a->head, *y = &b->head;
 	bool same = x->block == y->block && uid_eq(&x->owner, &y->owner) &&
-		    boot_eq(&x->boot, &y->boot) && x->granted == y->granted &&
-		    x->incarnation == y->incarnation && x->version == y->version &&
-		    x->used == y->used && x->pending == y->pending && hash_eq(&x->hash, &y->hash) &&
+		    x->granted == y->granted && x->incarnation == y->incarnation &&
+		    x->version == y->version && x->used == y->used && x->pending == y->pending &&
+		    hash_eq(&x->hash, &y->hash) &&
 		    memcmp(&x->signature, &y->signature, sizeof(x->signature)) == 0 &&
 		    a->given == b->given;
 

@@ -133,7 +133,6 @@ static void goes_on_after_a_crash(void)
 	founded(&door);
 	added = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
 	crash(&door);
-	CHECK_UINT(core_inspect_epoch(door.core), 2);
 	again = door_ask_numbered(&door, REQUEST_ADD, "pod-a", 1);
 	CHECK_INT(again.code, ANSWER_OK);
 	CHECK_UINT(again.ip, added.ip);

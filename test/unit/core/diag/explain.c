@@ -81,8 +81,8 @@ static void does_not_guess_of_an_unknown_block(void)
 
 	door_init(&door);
 	door.settings.policy_off = false;
-	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
-	block = must(&door.ledger, acquire_of(1, epoch_of(&door.ledger, 1), 1, 1)).blocks[0];
+	must(&door.ledger, attach_of(1, "node-1"));
+	block = must(&door.ledger, acquire_of(1, 1, 1)).blocks[0];
 	door_start(&door);
 	conn = door_accept(&door, door_hello_of(&door, 1));
 	door_show(&door, conn, 0);

@@ -168,7 +168,6 @@ static uint32_t encode_block(unsigned number)
 {
 	const struct peer_row *row = row_by_number(&door.ledger, number);
 	struct command command = { .uid = row->uid,
-				   .epoch = row->epoch,
 				   .seq = row->last_seq + 1,
 				   .op = COMMAND_ACQUIRE,
 				   .acquire = { 1, true, number } };

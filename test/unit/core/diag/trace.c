@@ -427,7 +427,7 @@ static uint32_t join_with_probes(unsigned number)
 
 	door_hear(&door, conn,
 		  &(struct message){ .type = MESSAGE_COMMAND,
-				     .command = acquire_of(number, epoch_of(view, number), 1, 1) });
+				     .command = acquire_of(number, 1, 1) });
 	while (!uid_eq(&view->blocks[block].owner, &update.uid))
 		block++;
 	update.body.node_ip = view->config.range.ip + block * BLOCK_SIZE + 1;

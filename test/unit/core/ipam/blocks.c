@@ -13,19 +13,16 @@ static void with_block(struct blocks *blocks, uint32_t index, bool random)
 
 	prng_seed(&prng, 1);
 	blocks_init(blocks, range, random);
-	blocks_add(blocks, index, &prng, start)->confirmed = true;
+	blocks_add(blocks, index, &prng, start);
 }
 
-static void unconfirmed_gives_nothing(void)
+static void paused_blocks_give_nothing(void)
 {
 	struct blocks blocks;
 	uint32_t ip;
 
 	with_block(&blocks, 3, false);
-	blocks.own[0]->confirmed = false;
-	CHECK(!blocks_alloc(&blocks, start, &ip));
-	blocks.own[0]->confirmed = true;
-	blocks.own[0]->leaving = true;
+	blocks.paused = true;
 	CHECK(!blocks_alloc(&blocks, start, &ip));
 	blocks_done(&blocks);
 }
@@ -104,7 +101,7 @@ static void surplus_is_never_the_first(void)
 
 	prng_seed(&prng, 1);
 	with_block(&blocks, 1, false);
-	blocks_add(&blocks, 2, &prng, start)->confirmed = true;
+	blocks_add(&blocks, 2, &prng, start);
 	CHECK_INT(blocks_surplus(&blocks, 1, false).at.ms, late.ms);
 	CHECK_INT(blocks_surplus(&blocks, 1, true).at.ms, start.ms);
 	CHECK(blocks_surplus(&blocks, 1, false).block == blocks.own[1]);
@@ -151,7 +148,7 @@ static void random_history(void)
 
 	prng_seed(&prng, 20260711);
 	with_block(&blocks, 4, true);
-	blocks_add(&blocks, 5, &prng, start)->confirmed = true;
+	blocks_add(&blocks, 5, &prng, start);
 	for (int i = 0; i < 2 * BLOCK_SIZE; i++)
 		freed_ms[i] = INT64_MIN / 2;
 	for (int step = 0; step < 20000; step++) {
@@ -178,7 +175,7 @@ static void random_history(void)
 
 int main(void)
 {
-	RUN(unconfirmed_gives_nothing);
+	RUN(paused_blocks_give_nothing);
 	RUN(reserved_are_never_given);
 	RUN(freed_rests);
 	RUN(comes_back_late);

@@ -247,7 +247,7 @@ static void the_leader_changes_only_a_prefix_that_no_node_uses(void)
 
 static void only_the_leader_sets_the_prefix(void)
 {
-	struct command command = command_of(2, 0, 0, COMMAND_PREFIX);
+	struct command command = command_of(2, 0, COMMAND_PREFIX);
 	struct ledger ledger = ledger_of(20);
 
 	command.prefix6 = first;

@@ -23,16 +23,6 @@ static bool is_isolated(const struct door *door)
 	return door->pods.pods[0].isolated;
 }
 
-static void take_row(struct door *door, unsigned number, struct boot_id boot, enum found found)
-{
-	struct command command = attach_of(number, "node-5", door->ledger.version, 4711, 1);
-
-	command.attach.boot = boot;
-	command.attach.proof = proof_of(DOOR_SELF);
-	command.observed.found = found;
-	must(&door->ledger, command);
-}
-
 static void restart_after(struct door *door, int64_t ms)
 {
 	door->now = instant_add_ms(door->now, ms);
@@ -62,7 +52,7 @@ static void a_restart_does_not_lift_the_isolation(void)
 		struct door *door = &cluster.door;
 
 		ready_with_pod(&cluster);
-		take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+		forget_node(&door->ledger, DOOR_SELF);
 		restart_after(door, stopped ? 480000 : 0);
 		meet_leader(&cluster);
 		CHECK(is_isolated(door));
@@ -72,21 +62,6 @@ static void a_restart_does_not_lift_the_isolation(void)
 	}
 }
 
-static void another_uid_displaces_even_with_our_boot(void)
-{
-	struct cluster cluster;
-	struct door *door = &cluster.door;
-
-	ready_with_pod(&cluster);
-	take_row(door, DOOR_SELF, door->settings.boot, FOUND_ITSELF); /* the row gets a machine */
-	take_row(door, 9, door->settings.boot, FOUND_ITSELF);
-	show(&cluster);
-	CHECK_UINT(door->forward.node_ip, 0);
-	door_again(door);
-	CHECK(is_isolated(door));
-	door_done(door);
-}
-
 static void the_node_address_goes_with_its_block(void)
 {
 	for (int stopped = 0; stopped < 2; stopped++) {
@@ -94,7 +69,7 @@ static void the_node_address_goes_with_its_block(void)
 		struct door *door = &cluster.door;
 
 		ready(&cluster);
-		take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+		forget_node(&door->ledger, DOOR_SELF);
 		restart_after(door, stopped ? 480000 : 0);
 		CHECK(!door->forward.node_ip_lost);
 		meet_leader(&cluster);
@@ -105,25 +80,6 @@ static void the_node_address_goes_with_its_block(void)
 		CHECK(door->forward.node_ip && !door->forward.node_ip_lost);
 		door_done(door);
 	}
-}
-
-static void without_a_disk_the_node_address_follows_the_boot_in_the_row(void)
-{
-	struct message denial = { .type = MESSAGE_REPLY, .reply.outcome = OUTCOME_DENIED };
-	struct cluster cluster;
-	struct door *door = &cluster.door;
-
-	cluster_found(&cluster);
-	take_row(door, 9, door->settings.boot, FOUND_ITSELF);
-	door_start(door);
-	meet_leader(&cluster);
-	denial.reply.seq = commanded(&cluster).attach.nonce;
-	door_hear(door, cluster.leader, &denial);
-	CHECK(!door->forward.node_ip_lost);
-	take_row(door, 9, boot_of(77), FOUND_AWAY);
-	show(&cluster);
-	CHECK(door->forward.node_ip_lost);
-	door_done(door);
 }
 
 static void a_view_from_before_the_grant_isolates_nothing(void)
@@ -152,20 +108,6 @@ static void a_view_from_before_the_grant_isolates_nothing(void)
 	door_done(door);
 }
 
-static void a_block_granted_after_the_sender_looked_is_not_held(void)
-{
-	struct cluster cluster;
-	struct ledger *ledger = &cluster.door.ledger;
-	uint32_t block = ready(&cluster);
-	struct command command = attach_of(DOOR_SELF, "node-5", ledger->version - 1, 4711, 77);
-
-	command.attach.holds[command.attach.n_holds++] = block;
-	command.observed.found = FOUND_AWAY;
-	must(ledger, command);
-	CHECK_INT(ledger->blocks[block].state, BLOCK_COOLING);
-	door_done(&cluster.door);
-}
-
 static void an_interface_that_was_left_alone_is_isolated_and_held(void)
 {
 	struct host_veth end = { .host_if = "other", .container_id = "old", .ifname = "eth0" };
@@ -177,7 +119,7 @@ static void an_interface_that_was_left_alone_is_isolated_and_held(void)
 	door_step(door, (struct event){ .type = EVENT_HOST_VETHS,
 					.host_veths = { .n = 1, .ends = &end } });
 	CHECK(!is_isolated(door));
-	take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+	forget_node(&door->ledger, DOOR_SELF);
 	show(&cluster);
 	CHECK(is_isolated(door));
 	carry_out(&cluster);
@@ -220,8 +162,7 @@ static void lose_commands(size_t n_lost)
 	ledger_done(&door->ledger);
 	door->ledger = before;
 	for (unsigned number = 6; number <= 8; number++)
-		must(&door->ledger,
-		     attach_of(number, door_hello_of(door, number).name, 0, 1, number));
+		must(&door->ledger, attach_of(number, door_hello_of(door, number).name));
 	door_again(door);
 	meet_leader(&cluster);
 	CHECK_UINT(own_block(door), UINT32_MAX);
@@ -238,7 +179,7 @@ static void a_lost_grant_or_row_comes_back_with_holds(void)
 	lose_commands(2);
 }
 
-static void a_command_that_we_never_sent_ends_the_session(void)
+static void a_command_that_we_never_sent_raises_our_number(void)
 {
 	struct cluster cluster;
 	struct command command;
@@ -250,29 +191,9 @@ static void a_command_that_we_never_sent_ends_the_session(void)
 	command.seq++;
 	must(&cluster.door.ledger, command);
 	show(&cluster);
-	CHECK_INT(commanded(&cluster).op, COMMAND_ATTACH);
+	(void)door_ask(&cluster.door, REQUEST_LEAVE, "");
+	CHECK_UINT(commanded(&cluster).seq, command.seq + 1);
 	door_done(&cluster.door);
-}
-
-static void a_lost_command_or_block_alone_ends_the_session(void)
-{
-	for (int lose_block = 0; lose_block < 2; lose_block++) {
-		struct cluster cluster;
-		struct ledger *ledger = &cluster.door.ledger;
-		uint32_t block = ready(&cluster);
-		struct peer_row row = *row_by_number(ledger, DOOR_SELF);
-
-		row.changed = ++ledger->version;
-		if (lose_block)
-			ledger_set_block(ledger, block, BLOCK_FREE, NULL, EVIDENCE_NONE);
-		else
-			row.last_seq--;
-		ledger_put_peer(ledger, &row);
-		ledger_rehash(ledger);
-		show(&cluster);
-		CHECK_INT(commanded(&cluster).op, COMMAND_ATTACH);
-		door_done(&cluster.door);
-	}
 }
 
 static void a_full_disk_does_not_keep_a_lost_block_serving(void)
@@ -286,7 +207,7 @@ static void a_full_disk_does_not_keep_a_lost_block_serving(void)
 	door_again(door);
 	meet_leader(&cluster);
 	REQUIRE(door_said(door, "no space left") && own_block(door) == block);
-	take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+	forget_node(&door->ledger, DOOR_SELF);
 	show(&cluster);
 	CHECK_UINT(own_block(door), UINT32_MAX);
 	door_done(door);
@@ -310,10 +231,7 @@ static void an_older_node_log_isolates_no_pod_of_ours(void)
 	last_node_record(door)->confirmed_in--;
 	last_node_record(door)->blocks[0] ^= 1;
 	door_again(door);
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	meet_leader(&cluster);
 	CHECK(!is_isolated(door));
-	carry_out(&cluster);
 	CHECK_UINT(own_block(door), block);
 	door_done(door);
 }
@@ -326,7 +244,7 @@ static void a_pod_in_a_lost_block_fails_check_and_may_be_kept(void)
 	ready_with_pod(&cluster);
 	CHECK_INT(door_ask(door, REQUEST_CHECK, "pod-a").code, ANSWER_OK);
 	CHECK_INT(door_ask(door, REQUEST_CHECK, "pod-b").code, ANSWER_FAILED);
-	take_row(door, DOOR_SELF, boot_of(77), FOUND_AWAY);
+	forget_node(&door->ledger, DOOR_SELF);
 	show(&cluster);
 	CHECK(strstr(door_ask(door, REQUEST_CHECK, "pod-a").text, "lost the block") != NULL);
 	door->settings.keep_lost = true;
@@ -339,16 +257,12 @@ int main(void)
 {
 	RUN(continuity_needs_a_mark_younger_than_eight_minutes);
 	RUN(a_restart_does_not_lift_the_isolation);
-	RUN(another_uid_displaces_even_with_our_boot);
 	RUN(the_node_address_goes_with_its_block);
-	RUN(without_a_disk_the_node_address_follows_the_boot_in_the_row);
 	RUN(a_view_from_before_the_grant_isolates_nothing);
-	RUN(a_block_granted_after_the_sender_looked_is_not_held);
 	RUN(an_interface_that_was_left_alone_is_isolated_and_held);
 	RUN(a_waiting_leave_does_not_wake_a_stopping_agent);
 	RUN(a_lost_grant_or_row_comes_back_with_holds);
-	RUN(a_command_that_we_never_sent_ends_the_session);
-	RUN(a_lost_command_or_block_alone_ends_the_session);
+	RUN(a_command_that_we_never_sent_raises_our_number);
 	RUN(a_full_disk_does_not_keep_a_lost_block_serving);
 	RUN(an_older_node_log_isolates_no_pod_of_ours);
 	RUN(a_pod_in_a_lost_block_fails_check_and_may_be_kept);

@@ -9,7 +9,7 @@ enum { RANGE_LEN = 19 };
 
 static struct ledger ledger_with(uint32_t max_blocks)
 {
-	struct command limit = command_of(1, 0, 0, COMMAND_LIMIT);
+	struct command limit = command_of(1, 0, COMMAND_LIMIT);
 	struct ledger ledger = ledger_of(RANGE_LEN);
 
 	limit.max_blocks = max_blocks;
@@ -18,23 +18,24 @@ static struct ledger ledger_with(uint32_t max_blocks)
 }
 
 /* Its holds are the blocks from `first` on. */
-static struct reply attach_holding(struct ledger *ledger, uint32_t first, size_t n_holds)
+static void attach_holding(struct ledger *ledger, uint32_t first, size_t n_holds)
 {
-	struct command command = attach_of(2, "node-2", ledger->version, ledger->version, 2);
+	struct command command = attach_of(2, "node-2");
 
+	command.seq = first;
 	while (command.attach.n_holds < n_holds)
 		command.attach.holds[command.attach.n_holds++] = first++;
-	return must(ledger, command);
+	must(ledger, command);
 }
 
 static uint32_t acquire_all(uint32_t max_blocks)
 {
 	struct ledger ledger = ledger_with(max_blocks);
-	uint64_t epoch = attach_holding(&ledger, 0, 0).epoch;
 	uint32_t n;
 
+	attach_holding(&ledger, 0, 0);
 	for (uint64_t seq = 1; seq < 8; seq++)
-		CHECK(must(&ledger, acquire_of(2, epoch, seq, UINT32_MAX)).n_blocks <= 16);
+		CHECK(must(&ledger, acquire_of(2, seq, UINT32_MAX)).n_blocks <= 16);
 	check_ledger(&ledger);
 	n = owned_by(&ledger, 2);
 	ledger_done(&ledger);
@@ -53,9 +54,9 @@ static void holds_pass_the_flag_but_not_the_ceiling(void)
 {
 	struct ledger ledger = ledger_with(0);
 
-	CHECK_UINT(attach_holding(&ledger, 0, 40).n_blocks, 16);
+	attach_holding(&ledger, 0, 40);
 	CHECK_UINT(owned_by(&ledger, 2), 40);
-	CHECK_UINT(attach_holding(&ledger, 40, 64).n_blocks, 16);
+	attach_holding(&ledger, 40, 64);
 	CHECK_UINT(owned_by(&ledger, 2), 64);
 	ledger_done(&ledger);
 }
@@ -127,7 +128,7 @@ static void a_founder_with_the_flag_gets_64(void)
 
 /* ---- ATTACH */
 
-/* The node has pods in 20 blocks, and no session. */
+/* The node has pods in 20 blocks, and no row. */
 static void an_attach_holds_all_blocks(void)
 {
 	const struct door_sent *sent;

@@ -37,11 +37,12 @@ static void records_of_earlier_lives_count(void)
 	struct door door;
 
 	door_init(&door);
-	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
+	must(&door.ledger, attach_of(1, "node-1"));
 	for (; door.n_records[STORE_NODE] < 300; door.n_records[STORE_NODE]++)
 		door_was_member(&door);
 	door_start(&door);
 	door_show(&door, door_accept(&door, door_hello_of(&door, 1)), 0);
+	door_agree(&door, CONN_ACCEPTED_BIT | 1);
 	CHECK_UINT(door.n_records[STORE_NODE], 1);
 	door_done(&door);
 }

@@ -7,7 +7,7 @@ enum { FIRST_IP = 0x0a200000 };
 
 static struct command range_of(unsigned number, uint32_t ip, uint8_t len)
 {
-	struct command command = command_of(number, 0, 0, COMMAND_RANGE);
+	struct command command = command_of(number, 0, COMMAND_RANGE);
 
 	command.range = (struct prefix){ ip, len };
 	return command;
@@ -15,7 +15,7 @@ static struct command range_of(unsigned number, uint32_t ip, uint8_t len)
 
 static void attach_holding(struct ledger *ledger, unsigned number, uint32_t block)
 {
-	struct command command = attach_of(number, "", ledger->version, 1, number);
+	struct command command = attach_of(number, "");
 
 	snprintf(command.attach.name, sizeof(command.attach.name), "node-%u", number);
 	command.attach.holds[command.attach.n_holds++] = block;
@@ -177,7 +177,7 @@ static void a_range_must_not_cover_a_node(void)
 
 static void the_limit_binds_a_liar_and_takes_no_block(void)
 {
-	struct command limit = command_of(2, 0, 0, COMMAND_LIMIT);
+	struct command limit = command_of(2, 0, COMMAND_LIMIT);
 	struct ledger ledger = ledger_of(20);
 
 	attach_holding(&ledger, 2, 0);
@@ -187,7 +187,7 @@ static void the_limit_binds_a_liar_and_takes_no_block(void)
 	for (uint64_t seq = 1; seq <= 2; seq++, limit.max_blocks--) {
 		must(&ledger, limit);
 		apply(&ledger, limit, false);
-		must(&ledger, acquire_of(2, epoch_of(&ledger, 2), seq, 9));
+		must(&ledger, acquire_of(2, seq, 9));
 		CHECK_UINT(owned_by(&ledger, 2), 3);
 	}
 	ledger_done(&ledger);

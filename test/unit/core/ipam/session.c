@@ -19,24 +19,13 @@ static void reply(struct cluster *cluster, struct command command, enum outcome 
 	struct message message = { .type = MESSAGE_REPLY,
 				   .reply = { .outcome = outcome, .retry_ms = RETRY_MS } };
 
-	message.reply.seq = command.op == COMMAND_ATTACH ? command.attach.nonce : command.seq;
+	message.reply.seq = command.seq;
 	snprintf(message.reply.text, sizeof(message.reply.text), "%s", text);
 	if (outcome == OUTCOME_REDIRECT) {
 		message.reply.has_redirect = true;
 		message.reply.redirect = uid_of(3);
 	}
 	door_hear(&cluster->door, cluster->leader, &message);
-}
-
-/* It asks for the session after the last one, and gets it. */
-static void attaches_anew(struct cluster *cluster)
-{
-	uint64_t last = cluster->door.ledger.version;
-
-	CHECK_INT(commanded(cluster).op, COMMAND_ATTACH);
-	CHECK_UINT(commanded(cluster).attach.seen, last);
-	carry_out(cluster);
-	CHECK_UINT(core_inspect_epoch(cluster->door.core), last + 1);
 }
 
 static void blocks_come_by_what_the_view_shows(void)
@@ -49,17 +38,12 @@ static void blocks_come_by_what_the_view_shows(void)
 	command = commanded(&cluster);
 	CHECK_INT(command.op, COMMAND_ATTACH);
 	CHECK_STR(command.attach.name, "node-5");
-	CHECK_UINT(command.attach.seen, door->ledger.version);
-	/* The end of the old session is durable before the new one is asked for. */
-	CHECK_UINT(door->n_stores, 3); /* the first is the version of the view */
-	CHECK(door->stores[1] == STORE_PODS && door->stores[2] == STORE_NODE);
 	CHECK_UINT(core_inspect_epoch(door->core), 0);
 	carry_out(&cluster);
 	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
 	command = commanded(&cluster);
 	CHECK_INT(command.op, COMMAND_ACQUIRE);
-	CHECK_UINT(command.epoch, FIRST_EPOCH);
-	CHECK_UINT(command.seq, 1);
+	CHECK_UINT(command.seq, 2);
 	/* A reply confirms nothing: an ADD still waits. */
 	reply(&cluster, command, OUTCOME_OK, "");
 	(void)door_ask(door, REQUEST_ADD, "pod-a");
@@ -81,14 +65,14 @@ static void a_command_is_said_again_until_it_shows(void)
 	carry_out(&cluster);
 	door_wait(door, 2500);
 	/* A version in which somebody else did something does not show it. */
-	must(&door->ledger, attach_of(9, "node-9", 0, 1, 1));
+	must(&door->ledger, attach_of(9, "node-9"));
 	show(&cluster);
 	door_wait(door, 1500);
 	CHECK(door_count_sent(door, MESSAGE_COMMAND) >= 3);
 	for (size_t i = 0; i < door->n_sent; i++)
 		if (door->sent[i].message.type == MESSAGE_COMMAND) {
 			CHECK_INT(door->sent[i].message.command.op, COMMAND_ACQUIRE);
-			CHECK_UINT(door->sent[i].message.command.seq, 1);
+			CHECK_UINT(door->sent[i].message.command.seq, 2);
 		}
 	carry_out(&cluster);
 	door_wait(door, 8000);
@@ -120,12 +104,9 @@ static void nothing_leaves_before_it_is_durable(void)
 	door->refused_stores = 0;
 	door_wait(door, 6000);
 	CHECK_INT(commanded(&cluster).op, COMMAND_ACQUIRE);
-	/* Nor does a block serve that node.log does not name. */
+	/* A grant serves at once: to forget it is safe. */
 	door->refused_stores = DOOR_ALL_STORES;
 	carry_out(&cluster);
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	door->refused_stores = 0;
-	door_wait(door, 6000);
 	CHECK(own_block(door) != UINT32_MAX);
 	door_done(door);
 }
@@ -138,35 +119,6 @@ static void ask_for_many(struct door *door, enum request_type type)
 		snprintf(id, sizeof(id), "pod-%u", i);
 		CHECK_INT(door_ask(door, type, id).code, ANSWER_OK);
 	}
-}
-
-/* A block was to be asked for and could not be: the disk refused. When it is well again nobody
- * wants the block any more, and the session and its token must be what they were. */
-static void a_command_that_never_left_leaves_no_trace(void)
-{
-	struct cluster cluster;
-	struct door *door = &cluster.door;
-	uint32_t block;
-
-	block = ready(&cluster);
-	door_forget(door);
-	door->refused_stores = 1 << STORE_NODE;
-	ask_for_many(door, REQUEST_ADD);
-	CHECK(door_said(door, "no space left -> no new blocks until it can be written"));
-	ask_for_many(door, REQUEST_DEL);
-	door_wait(door, 2 * QUARANTINE_MS);
-	door->refused_stores = 0;
-	door_wait(door, 10000);
-	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
-	/* A record that cannot be written has pods.log written anew, and the token with it. */
-	door->refused_stores = DOOR_ALL_STORES;
-	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-x").code, ANSWER_IO);
-	door->refused_stores = 0;
-	door_wait(door, 2 * POD_REWRITE_MS);
-	door_again(door);
-	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
-	CHECK_UINT(own_block(door), block);
-	door_done(door);
 }
 
 static void a_refusal_is_for_the_pod_that_waits(void)
@@ -220,29 +172,10 @@ static void the_same_boot_goes_on_and_asks_nobody(void)
 
 	block = ready(&cluster);
 	door_again(door);
-	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
 	CHECK_UINT(own_block(door), block);
 	CHECK_INT(door_ask(door, REQUEST_ADD, "pod-a").code, ANSWER_OK);
 	meet_leader(&cluster);
 	door_wait(door, 3000);
-	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
-	door_done(door);
-}
-
-static void another_boot_attaches_anew_to_its_blocks(void)
-{
-	struct cluster cluster;
-	struct door *door = &cluster.door;
-	uint32_t block;
-
-	block = ready(&cluster);
-	door->settings.boot = boot_of(77);
-	door_again(door);
-	CHECK_UINT(core_inspect_epoch(door->core), 0);
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	meet_leader(&cluster);
-	attaches_anew(&cluster);
-	CHECK_UINT(own_block(door), block);
 	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
 	door_done(door);
 }
@@ -256,33 +189,31 @@ static void a_command_of_the_last_life_is_not_said_again(void)
 
 	cluster_init(&cluster);
 	carry_out(&cluster);
-	CHECK_UINT(commanded(&cluster).seq, 1);
+	CHECK_UINT(commanded(&cluster).seq, 2);
 	door_again(door);
-	CHECK_UINT(core_inspect_epoch(door->core), FIRST_EPOCH);
 	meet_leader(&cluster);
 	CHECK_UINT(own_block(door), UINT32_MAX);
 	CHECK_INT(commanded(&cluster).op, COMMAND_ACQUIRE);
-	CHECK_UINT(commanded(&cluster).seq, 2);
+	CHECK_UINT(commanded(&cluster).seq, 3);
 	carry_out(&cluster);
 	CHECK(own_block(door) != UINT32_MAX);
 	door_done(door);
 }
 
 /* Killed a moment earlier, when node.log had the number and the token had not. */
-static void a_token_that_does_not_match_ends_the_session(void)
+static void a_token_behind_the_disk_is_ignored(void)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
 
 	cluster_init(&cluster);
 	carry_out(&cluster);
-	REQUIRE(door->saved[door->n_saved - 1].type == RECORD_TOKEN &&
-		door->saved[door->n_saved - 1].token.seq == 1);
-	door->n_saved--;
+	for (size_t i = 0; i < door->n_saved; i++)
+		if (door->saved[i].type == RECORD_TOKEN)
+			door->saved[i].token.node.seq = 1;
 	door_again(door);
-	CHECK_UINT(core_inspect_epoch(door->core), 0);
 	meet_leader(&cluster);
-	attaches_anew(&cluster);
+	CHECK_UINT(commanded(&cluster).seq, 3);
 	door_done(door);
 }
 
@@ -310,8 +241,8 @@ static void an_address_rests_once_however_often_the_agent_starts(void)
 }
 
 /* A quarantined address is remembered until the ledger says again who owns its block. One pod is
- * detached before the agent dies, one before it has a session again. */
-static void an_address_rests_on_in_a_new_session(void)
+ * detached before the agent dies, one before it serves again. */
+static void an_address_rests_while_the_agent_asks(void)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -323,18 +254,17 @@ static void an_address_rests_on_in_a_new_session(void)
 	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-a").code, ANSWER_OK);
 	for (size_t i = 0; i < door->n_saved; i++)
 		if (door->saved[i].type == RECORD_TOKEN)
-			door->saved[i].token.epoch = 0;
+			door->saved[i].token.valid_until = door->now;
 	door_again(door);
 	CHECK_INT(door_ask(door, REQUEST_DEL, "pod-b").code, ANSWER_OK);
 	meet_leader(&cluster);
-	attaches_anew(&cluster);
 	CHECK_UINT(addresses_quarantined(door), 2);
 	next = door_ask(door, REQUEST_ADD, "pod-c").ip;
 	CHECK(next != 0 && next != a && next != b);
 	door_done(door);
 }
 
-static void a_refusal_in_an_ended_session_delays_no_attach(void)
+static void a_refused_acquire_delays_no_attach(void)
 {
 	struct cluster cluster;
 	struct door *door = &cluster.door;
@@ -343,28 +273,9 @@ static void a_refusal_in_an_ended_session_delays_no_attach(void)
 	carry_out(&cluster);
 	reply(&cluster, commanded(&cluster), OUTCOME_DENIED, "the ledger does not know this node");
 	door_forget(door);
-	must(&door->ledger, attach_of(DOOR_SELF, "node-5", FIRST_EPOCH, 4711, DOOR_SELF));
+	forget_node(&door->ledger, DOOR_SELF);
 	show(&cluster);
-	attaches_anew(&cluster);
-	door_done(door);
-}
-
-static void a_session_that_another_life_took_is_lost(void)
-{
-	struct cluster cluster;
-	struct door *door = &cluster.door;
-	struct command clone = attach_of(DOOR_SELF, "node-5", FIRST_EPOCH, 4711, DOOR_SELF);
-
-	ready(&cluster);
-	must(&door->ledger, clone);
-	show(&cluster);
-	CHECK(door_said(
-		door,
-		"the ledger lists node-5 as attached in session 5, this agent has session 3 -> "
-		"attaching again"));
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	attaches_anew(&cluster);
-	CHECK(own_block(door) != UINT32_MAX);
+	CHECK_INT(commanded(&cluster).op, COMMAND_ATTACH);
 	door_done(door);
 }
 
@@ -420,8 +331,8 @@ static void who_is_down_is_listed(void)
 	CHECK_UINT(door_ask(door, REQUEST_STATUS, "").status->blocks_total, 0);
 	door_done(door);
 	cluster_init(&cluster);
-	must(&door->ledger, attach_of(9, "node-9", 0, 1, 1));
-	must(&door->ledger, acquire_of(9, epoch_of(&door->ledger, 9), 1, 1));
+	must(&door->ledger, attach_of(9, "node-9"));
+	must(&door->ledger, acquire_of(9, 1, 1));
 	show(&cluster);
 	peer = peer_named(door, "node-9");
 	REQUIRE(peer != NULL);
@@ -454,7 +365,7 @@ static void pods_in_foreign_blocks_are_told_of(void)
 		.host_veths = { .n = 1, .ends = &end },
 	};
 	const struct status_report *status;
-	struct command rival = attach_of(8, "node-8", 0, 1, 1);
+	struct command rival = attach_of(8, "node-8");
 	struct request news = { .type = REQUEST_K8S, .client = 99, .k8s = &(struct k8s_news){ 0 } };
 
 	host_veth_name("old", "eth0", end.host_if);
@@ -468,9 +379,9 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	CHECK_STR(pod_status_name(status->pods[0].state), "up");
 	CHECK_UINT(status->n_warnings, 0);
 	meet_leader(&cluster);
-	carry_out(&cluster);
-	carry_out(&cluster);
 	CHECK(door_said(door, "pod old has 10.32.3.66, which is outside this node's blocks"));
+	carry_out(&cluster);
+	carry_out(&cluster);
 	CHECK_INT(door_ask(door, REQUEST_ADD, "new").code, ANSWER_OK);
 	status = door_ask(door, REQUEST_STATUS, "").status;
 	REQUIRE(status->n_pods == 2);
@@ -491,28 +402,8 @@ static void the_token_of_another_uid_continues_nothing(void)
 	ready(&cluster);
 	cluster.door.settings.uid = uid_of(6);
 	door_again(&cluster.door);
-	CHECK_UINT(core_inspect_epoch(cluster.door.core), 0);
+	CHECK_UINT(own_block(&cluster.door), UINT32_MAX);
 	door_done(&cluster.door);
-}
-
-/* The leader's disk went back, and a clone has got our epoch and made our command. */
-static void a_row_with_another_nonce_confirms_no_block(void)
-{
-	struct cluster cluster;
-	struct door *door = &cluster.door;
-	struct ledger before;
-
-	cluster_init(&cluster);
-	before = (struct ledger){ 0 };
-	ledger_copy(&before, &door->ledger);
-	carry_out(&cluster);
-	ledger_done(&door->ledger);
-	door->ledger = before;
-	must(&door->ledger, attach_of(DOOR_SELF, "node-5", 0, 4711, DOOR_SELF));
-	carry_out(&cluster);
-	REQUIRE(owned_by(core_inspect_view(door->core), DOOR_SELF) == 1);
-	CHECK_UINT(own_block(door), UINT32_MAX);
-	door_done(door);
 }
 
 static void without_the_leader_a_node_stays(void)
@@ -533,27 +424,112 @@ static void without_the_leader_a_node_stays(void)
 	door_done(door);
 }
 
+static void a_rebooted_node_asks_for_ten_seconds_and_then_serves(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+	uint32_t block = ready(&cluster);
+
+	door->settings.boot = boot_of(77);
+	door_again(door);
+	door_wait(door, 9999);
+	CHECK_UINT(own_block(door), UINT32_MAX);
+	door_wait(door, 1);
+	CHECK_UINT(own_block(door), block);
+	reboot(door);
+	meet_leader(&cluster);
+	CHECK_UINT(own_block(door), block);
+	CHECK_UINT(door_count_sent(door, MESSAGE_COMMAND), 0);
+	door_done(door);
+}
+
+static void a_released_block_returns_only_after_a_later_command(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	ready(&cluster);
+	(void)door_ask(door, REQUEST_LEAVE, "");
+	reboot(door);
+	meet_leader(&cluster);
+	CHECK_UINT(own_block(door), UINT32_MAX);
+	CHECK(commanded(&cluster).op == COMMAND_RELEASE && commanded(&cluster).blocks.n == 0);
+	carry_out(&cluster);
+	CHECK(own_block(door) != UINT32_MAX);
+	door_done(door);
+}
+
+static void a_member_whose_new_name_is_refused_still_gets_blocks(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	ready(&cluster);
+	door->settings.name[0] = 'm';
+	door_again(door);
+	meet_leader(&cluster);
+	CHECK_STR(commanded(&cluster).attach.name, "mode-5");
+	reply(&cluster, commanded(&cluster), OUTCOME_DENIED, "in use");
+	ask_for_many(door, REQUEST_ADD);
+	carry_out(&cluster);
+	CHECK_UINT(owned_by(&door->ledger, DOOR_SELF), 2);
+	door_done(door);
+}
+
+static void a_node_asks_for_no_more_than_its_share(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	cluster_found(&cluster);
+	door->settings.first_blocks = 16;
+	door_start(door);
+	meet_leader(&cluster);
+	door_attach(door, cluster.leader, 11, 18);
+	carry_out(&cluster);
+	CHECK_UINT(commanded(&cluster).acquire.count, 4);
+	door_done(door);
+}
+
+static void a_rebooted_node_waits_for_a_shared_store(void)
+{
+	struct cluster cluster;
+	struct door *door = &cluster.door;
+
+	ready(&cluster);
+	for (size_t i = 0; i < door->n_saved; i++)
+		if (door->saved[i].type == RECORD_NODE)
+			door->saved[i].node.obeys_store = true;
+	door->settings.k8s = true;
+	reboot(door);
+	meet_leader(&cluster);
+	door_wait(door, 20000);
+	CHECK_UINT(own_block(door), UINT32_MAX);
+	door_done(door);
+}
+
 int main(void)
 {
 	RUN(blocks_come_by_what_the_view_shows);
 	RUN(a_command_is_said_again_until_it_shows);
 	RUN(nothing_leaves_before_it_is_durable);
-	RUN(a_command_that_never_left_leaves_no_trace);
 	RUN(a_refusal_is_for_the_pod_that_waits);
 	RUN(a_command_goes_where_it_is_sent_on);
 	RUN(the_same_boot_goes_on_and_asks_nobody);
-	RUN(another_boot_attaches_anew_to_its_blocks);
 	RUN(a_command_of_the_last_life_is_not_said_again);
-	RUN(a_token_that_does_not_match_ends_the_session);
+	RUN(a_token_behind_the_disk_is_ignored);
 	RUN(an_address_rests_once_however_often_the_agent_starts);
-	RUN(an_address_rests_on_in_a_new_session);
-	RUN(a_refusal_in_an_ended_session_delays_no_attach);
-	RUN(a_session_that_another_life_took_is_lost);
+	RUN(an_address_rests_while_the_agent_asks);
+	RUN(a_refused_acquire_delays_no_attach);
 	RUN(who_leaves_has_no_pods_and_no_blocks);
 	RUN(who_is_down_is_listed);
 	RUN(pods_in_foreign_blocks_are_told_of);
 	RUN(the_token_of_another_uid_continues_nothing);
-	RUN(a_row_with_another_nonce_confirms_no_block);
 	RUN(without_the_leader_a_node_stays);
+	RUN(a_rebooted_node_asks_for_ten_seconds_and_then_serves);
+	RUN(a_released_block_returns_only_after_a_later_command);
+	RUN(a_member_whose_new_name_is_refused_still_gets_blocks);
+	RUN(a_node_asks_for_no_more_than_its_share);
+	RUN(a_rebooted_node_waits_for_a_shared_store);
 	return check_report();
 }

@@ -8,7 +8,7 @@
 enum { LAST = 9, NEW_KEY = 77 };
 
 static struct door door;
-static struct ledger later, boast;
+static struct ledger later;
 static uint32_t conns[32]; /* by number; 0: none */
 static const struct ledger *shows[32];
 
@@ -37,21 +37,15 @@ static void send_rows(unsigned number, uint64_t after, size_t bytes)
 	arena_done(&arena);
 }
 
-static void meet_at(unsigned number, unsigned address, const struct ledger *ledger)
+static void meet(unsigned number, const struct ledger *ledger)
 {
 	struct hello hello = door_hello_of(&door, number);
 
-	hello.listen = endpoint_of(address);
 	hello.ledger_version = ledger->version;
 	if (!conns[number])
 		conns[number] = door_accept(&door, hello);
 	shows[number] = ledger;
 	ping(number);
-}
-
-static void meet(unsigned number, const struct ledger *ledger)
-{
-	meet_at(number, number, ledger);
 }
 
 static void part(unsigned number)
@@ -80,14 +74,12 @@ static uint64_t term_after(int seconds)
 
 static void make_term(unsigned leader, uint64_t term)
 {
-	struct sign_key key = sign_key_of(NEW_KEY + (unsigned)term), node = sign_key_of(leader);
+	struct sign_key key = sign_key_of(NEW_KEY + (unsigned)term);
 	struct command command = { .uid = uid_of(leader), .op = COMMAND_LEADER };
 	struct reply reply;
 
 	ledger_copy(&later, &door.ledger);
-	command.term =
-		(struct term_change){ .term = term, .term_pk = key.pk, .proof.node_pk = node.pk };
-	command.term.proof.claim = ledger_sign_claim(&later.config.cluster, term, &key.pk, &node);
+	command.term = (struct term_change){ .term = term, .term_pk = key.pk };
 	CHECK(ledger_apply(&later, &command, &reply));
 	ledger_sign(&later, &key);
 }
@@ -120,68 +112,10 @@ static void end(void)
 {
 	memset(conns, 0, sizeof(conns));
 	ledger_done(&later);
-	ledger_done(&boast);
 	door_done(&door);
 }
 
 /* ---- following */
-
-static void votes_count_by_address_and_row(void)
-{
-	start_member(LAST);
-	meet(2, &later);
-	meet_at(3, 2, &later);
-	meet(20, &later);
-	CHECK_UINT(term_after(10), 1);
-	CHECK(warns(&door, "node-2 shows term 2 with node-2 as leader: refused"));
-	meet(6, view());
-	meet(4, &later);
-	CHECK_UINT(term_after(10), 1);
-	part(6);
-	CHECK_UINT(term_after(0), 2);
-	end();
-}
-
-static void the_first_two_voices_do_not_decide(void)
-{
-	start_member(LAST);
-	meet(2, &later);
-	meet(3, &later);
-	CHECK_UINT(term_after(2), 1);
-	CHECK_UINT(term_after(2), 2);
-	end();
-}
-
-static void a_patient_liar_gains_nothing_by_a_restart_of_the_leader(void)
-{
-	start_member(LAST);
-	meet(2, &later);
-	CHECK_UINT(term_after(620), 1);
-	part(1);
-	CHECK_UINT(term_after(590), 1);
-	CHECK_UINT(term_after(12), 2);
-	end();
-}
-
-static void a_claim_must_be_signed_by_the_node_that_it_names(void)
-{
-	start_member(LAST);
-	later.config.proof.node_pk = sign_key_of(1).pk;
-	meet(2, &later);
-	CHECK_UINT(term_after(0), 1);
-	CHECK(door_said(&door, "node-2 sent a forged ledger"));
-	end();
-}
-
-static void a_second_first_term_is_a_forgery(void)
-{
-	start_member(LAST);
-	later.config.term = 1;
-	meet(2, &later);
-	CHECK_UINT(term_after(0), 1);
-	CHECK(door_said(&door, "node-2 sent a forged ledger"));
-	end();
-}
 
 static void a_version_must_be_of_its_term(void)
 {
@@ -211,55 +145,13 @@ static void no_restart_leads_back_or_sideways(void)
 	end();
 }
 
-/* A limit of protocol.md 2.11. */
-static void without_a_ledger_guests_count(void)
-{
-	start_member(LAST);
-	part(1);
-	door_again(&door);
-	meet(20, &later);
-	CHECK_UINT(term_after(10), 0);
-	meet(21, &later);
-	CHECK_UINT(term_after(4), 2);
-	end();
-}
-
-static void a_dialled_guest_counts_only_for_a_node_that_is_left_alone(void)
-{
-	start_member(LAST);
-	part(1);
-	meet(20, &later);
-	meet(21, &later);
-	for (size_t i = 0; i < door.core->member.conns.n; i++)
-		door.core->member.conns.items[i]->dialled = true;
-	CHECK_UINT(term_after(590), 1);
-	CHECK_UINT(term_after(12), 2);
-	end();
-}
-
-static void a_leader_cannot_use_up_the_terms(void)
-{
-	start_member(LAST);
-	make_term(1, LEDGER_TERM_MAX);
-	meet(1, &later);
-	CHECK_UINT(term_after(10), 1);
-	make_term(1, 1 + TRUST_TERMS_BURST);
-	CHECK_UINT(term_after(0), 1 + TRUST_TERMS_BURST);
-	make_term(1, 11 + TRUST_TERMS_BURST);
-	CHECK_UINT(term_after(40), 1 + TRUST_TERMS_BURST);
-	CHECK_UINT(term_after(12), 11 + TRUST_TERMS_BURST);
-	end();
-}
-
 static void a_term_key_signs_no_other_term(void)
 {
-	struct sign_key node = sign_key_of(2);
 	struct ledger_config config;
 
 	start_member(LAST);
 	config = later.config;
 	config.term_pk = view()->config.term_pk;
-	config.proof.claim = ledger_sign_claim(&config.cluster, 2, &config.term_pk, &node);
 	ledger_put_config(&later, &config);
 	ledger_rehash(&later);
 	sign_as_leader(&later);
@@ -297,56 +189,12 @@ static void the_leader_gives_way_at_a_fork(void)
 
 /* ---- the leader */
 
-static void a_liar_costs_one_term_in_ten_minutes(void)
-{
-	start_leader(4);
-	make_term(2, 1000);
-	meet(2, &later);
-	CHECK_UINT(term_after(40), 1);
-	make_term(2, 5);
-	CHECK_UINT(term_after(40), 6);
-	make_term(2, 7);
-	CHECK_UINT(term_after(560), 6);
-	CHECK(leader_is_active(door.core->node.leader));
-	end();
-}
-
-static void meet_boasting_guest(void)
-{
-	make_term(20, 1000);
-	ledger_copy(&boast, &later);
-	meet(20, &boast);
-	make_term(2, 2);
-}
-
-static void a_higher_claim_does_not_prevent_outbidding(void)
-{
-	start_leader(4);
-	meet_boasting_guest();
-	meet(2, &later);
-	CHECK_UINT(term_after(40), 3);
-	end();
-}
-
-static void a_higher_claim_does_not_free_an_outvoted_leader(void)
-{
-	start_leader(3);
-	part(2);
-	part(3);
-	meet_boasting_guest();
-	meet(2, &later);
-	CHECK_UINT(term_after(40), 1);
-	CHECK(!catch_up_heard(&door.core->leader));
-	end();
-}
-
-static void a_leader_alone_does_not_outbid(void)
+static void a_leader_yields_to_a_higher_term(void)
 {
 	start_leader(3);
 	part(3);
 	meet(2, &later);
-	CHECK_UINT(term_after(590), 1);
-	CHECK_UINT(term_after(12), 2);
+	CHECK_UINT(term_after(0), 2);
 	CHECK(!leader_is_active(door.core->node.leader));
 	CHECK_UINT(door.n_records[STORE_LEADER], 0);
 	end();
@@ -356,9 +204,11 @@ static void without_its_last_link_the_leader_asks_again(void)
 {
 	start_leader(2);
 	part(2);
-	(void)door_join(&door, 7);
+	door_wait(&door, 60000);
+	CHECK(warns(&door, "hears no other member"));
 	meet(20, &later);
 	meet(2, view());
+	(void)door_join(&door, 7);
 	door_wait(&door, CATCH_UP_LINKED_MS - 1);
 	CHECK(!row_by_number(view(), 7));
 	door_wait(&door, 1);
@@ -398,25 +248,12 @@ static void a_returning_leader_waits_among_rivals(void)
 	conns[2] = door_accept(&door, hello);
 	meet(2, &later);
 	CHECK(!catch_up_heard(&door.core->leader));
-	part(7);
-	CHECK_UINT(term_after(60), 2);
-	CHECK(!catch_up_heard(&door.core->leader));
-	end();
-}
-
-static void a_restarted_neighbour_seconds_a_term(void)
-{
-	struct hello hello;
-
-	start_member(LAST);
-	part(1);
-	meet(2, &later);
-	CHECK_UINT(term_after(6), 1);
-	hello = door_hello_of(&door, 3);
-	hello.term_pk = later.config.term_pk;
-	hello.ledger_version = 0;
-	(void)door_accept(&door, hello);
-	CHECK_UINT(term_after(4), 2);
+	/* It ends the tie, but not again at once. */
+	for (int i = 0; i < 20 && term_after(2) == 2; i++)
+		continue;
+	make_term(2, 3);
+	CHECK_UINT(term_after(8), 3);
+	CHECK_UINT(term_after(4), 4);
 	end();
 }
 
@@ -434,7 +271,7 @@ static void a_late_successor_asks_first(void)
 
 static void write_elsewhere(unsigned number)
 {
-	must(&door.ledger, attach_of(number, door_hello_of(&door, number).name, 0, 1, number));
+	must(&door.ledger, attach_of(number, door_hello_of(&door, number).name));
 	sign_as_leader(&door.ledger);
 }
 
@@ -445,8 +282,6 @@ static void a_leader_that_went_back_begins_on_the_newest(void)
 	meet(2, &door.ledger);
 	send_rows(2, 0, 1);
 	part(2);
-	CHECK_UINT(term_after(60), 1);
-	CHECK(warns(&door, "lacks the newest ledger"));
 	meet(2, &door.ledger);
 	CHECK_UINT(term_after(4), 1);
 	write_elsewhere(8);
@@ -454,7 +289,10 @@ static void a_leader_that_went_back_begins_on_the_newest(void)
 	CHECK(row_by_number(view(), 8));
 	make_term(DOOR_SELF, 3); /* a clone answers in kind */
 	meet(2, &later);
-	CHECK_UINT(term_after(60), 3);
+	meet(3, &later);
+	meet(7, &later);
+	meet(8, &later);
+	CHECK_UINT(term_after(2), 3);
 	end();
 }
 
@@ -503,76 +341,74 @@ static void a_leader_leaves_only_to_a_willing_successor(void)
 	end();
 }
 
-static void a_leader_that_returns_in_time_stays(void)
+static void an_interrupted_force_is_cancelled(void)
 {
-	start_member(DOOR_SELF);
+	start_leader(3);
+	type((struct leader_request){ .successor = "", .force = true });
+	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = 9 });
+	CHECK_UINT(term_after(20), 1);
+	end();
+}
+
+static void a_forced_leader_begins_on_the_newest_version(void)
+{
+	start_member(LAST);
 	part(1);
-	meet(2, view());
-	meet(3, view());
-	CHECK_UINT(term_after(600), 1);
-	CHECK(warns(&door, "run 'weftctl leader take' on one node now"));
-	type((struct leader_request){ .take = true, .dry_run = true });
-	CHECK_INT(door.answer.code, ANSWER_OK);
-	CHECK_UINT(term_after(20), 1);
-	type((struct leader_request){ .take = true });
-	meet(1, view());
-	CHECK_UINT(term_after(20), 1);
-	CHECK_STR(door.answer.text, "the leader has not been missing for 10 min");
+	type((struct leader_request){ .successor = "node-2", .force = true });
+	CHECK_INT(door.answer.code, ANSWER_FAILED);
+	type((struct leader_request){ .successor = "", .force = true });
+	CHECK_UINT(term_after(8), 1);
+	write_elsewhere(20);
+	meet(2, &door.ledger);
+	CHECK_UINT(term_after(12), 2);
+	CHECK(door.answer.code == ANSWER_OK && row_by_number(view(), 20));
 	end();
 }
 
-static void an_interrupted_take_is_cancelled(void)
+static void a_force_that_failed_begins_no_term_later(void)
 {
-	start_leader(3);
-	type((struct leader_request){ .take = true });
-	CHECK_INT(door.core->leader.take.state, FORCE_ANNOUNCED);
-	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE,
-					 .client = door.core->leader.take.client });
-	CHECK_UINT(term_after(20), 1);
+	start_member(LAST);
+	part(1);
+	door.refused_stores = 1u << STORE_LEADER;
+	type((struct leader_request){ .successor = "", .force = true });
+	CHECK_UINT(term_after(12), 1);
+	CHECK_STR(door.answer.text, "this node could not store the ledger");
+	door.refused_stores = 0;
+	CHECK_UINT(term_after(30), 1);
 	end();
 }
 
-static void a_take_without_followers_is_no_success(void)
+static void a_leader_waits_while_its_key_is_contested(void)
 {
-	start_leader(3);
-	type((struct leader_request){ .take = true });
-	CHECK_UINT(term_after(30), 2);
-	CHECK_STR(door.answer.text, "this node has begun a term, but too few nodes follow it yet");
-	CHECK(warns(&door, "writes nothing"));
-	send_rows(2, 0, 16384);
-	CHECK(!warns(&door, "writes nothing"));
+	start_leader(2);
+	door_tell(&door, conns[2], door_member_of(2, 1, 1));
+	CHECK_UINT(term_after(12), 1);
+	door_tell(&door, conns[2], door_member_of(DOOR_SELF, 9, 1));
+	(void)door_join(&door, 7);
+	CHECK(!row_by_number(view(), 7));
+	door_tell(&door, conns[2], door_member_of(DOOR_SELF, 9, 2));
+	CHECK(!leader_is_active(door.core->node.leader));
 	end();
 }
 
 int main(void)
 {
-	RUN(votes_count_by_address_and_row);
-	RUN(the_first_two_voices_do_not_decide);
-	RUN(a_patient_liar_gains_nothing_by_a_restart_of_the_leader);
-	RUN(a_claim_must_be_signed_by_the_node_that_it_names);
 	RUN(a_version_must_be_of_its_term);
 	RUN(no_restart_leads_back_or_sideways);
-	RUN(without_a_ledger_guests_count);
-	RUN(a_dialled_guest_counts_only_for_a_node_that_is_left_alone);
-	RUN(a_leader_cannot_use_up_the_terms);
 	RUN(a_term_key_signs_no_other_term);
 	RUN(a_relay_may_change_its_term_in_a_transfer);
 	RUN(the_leader_gives_way_at_a_fork);
-	RUN(a_liar_costs_one_term_in_ten_minutes);
-	RUN(a_higher_claim_does_not_prevent_outbidding);
-	RUN(a_higher_claim_does_not_free_an_outvoted_leader);
-	RUN(a_leader_alone_does_not_outbid);
+	RUN(a_leader_yields_to_a_higher_term);
 	RUN(without_its_last_link_the_leader_asks_again);
 	RUN(a_witness_of_another_value_is_waited_for);
 	RUN(a_leader_that_went_back_begins_on_the_newest);
 	RUN(only_the_node_that_was_asked_can_agree);
-	RUN(a_leader_that_returns_in_time_stays);
-	RUN(an_interrupted_take_is_cancelled);
-	RUN(a_take_without_followers_is_no_success);
+	RUN(an_interrupted_force_is_cancelled);
 	RUN(a_returning_leader_waits_among_rivals);
-	RUN(a_restarted_neighbour_seconds_a_term);
 	RUN(a_late_successor_asks_first);
-	RUN(a_second_first_term_is_a_forgery);
 	RUN(a_leader_leaves_only_to_a_willing_successor);
+	RUN(a_forced_leader_begins_on_the_newest_version);
+	RUN(a_force_that_failed_begins_no_term_later);
+	RUN(a_leader_waits_while_its_key_is_contested);
 	return check_report();
 }

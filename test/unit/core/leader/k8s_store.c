@@ -16,8 +16,7 @@ static bool status_warns(struct door *door, const char *words)
 
 static struct command attach_command(const struct door *door, unsigned number)
 {
-	return attach_of(number, door_hello_of(door, number).name, door->core->node.view.version, 1,
-			 number);
+	return attach_of(number, door_hello_of(door, number).name);
 }
 
 static void submit_attach(struct door *door, unsigned number)
@@ -221,7 +220,7 @@ static void a_fork_shows_under_a_later_change_of_the_block(void)
 	CHECK(!k8s_store_has_forked(&door.core->leader));
 	stored->peers[0].changed = second + 2;
 	CHECK(k8s_store_has_forked(&door.core->leader));
-	must(stored, attach_of(20, "node-20", stored->version, 1, 20));
+	must(stored, attach_of(20, "node-20"));
 	for (uint32_t i = 1; i < stored->n_blocks; i++)
 		stored->blocks[i] = view->blocks[i];
 	stored->blocks[0].owner = uid_of(20);

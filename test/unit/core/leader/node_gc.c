@@ -27,7 +27,9 @@ static void delete_eleven(struct door *door, bool manual)
 
 static void attach_again(struct door *door)
 {
-	CHECK_INT(command_from(door, 11, attach_with(door, 11, "node-11", "")), OUTCOME_OK);
+	CHECK_INT(command_from(door, 11, command_of(11, 2, COMMAND_LEAVE)), OUTCOME_OK);
+	CHECK_INT(attach_proven(door, 11, attach_with(door, 11, "node-11", "eyJ"), "first"),
+		  OUTCOME_OK);
 }
 
 static void only_a_fresh_no_frees_blocks(void)
@@ -64,7 +66,7 @@ static void only_a_fresh_no_frees_blocks(void)
 
 static void the_count_begins_anew(void)
 {
-	enum { NEW_SESSION, NEW_RECORD, NOT_WATCHED, CASES };
+	enum { NEW_EPOCH, NEW_RECORD, NOT_WATCHED, CASES };
 
 	for (int i = 0; i < CASES; i++) {
 		struct door door;
@@ -75,7 +77,7 @@ static void the_count_begins_anew(void)
 		if (i == NOT_WATCHED)
 			door_wait(&door, RECLAIM_GAP_MS + 1);
 		conn = linked(&door, 12);
-		if (i == NEW_SESSION)
+		if (i == NEW_EPOCH)
 			attach_again(&door);
 		else if (i == NEW_RECORD)
 			door_tell(&door, conn, door_member_of(11, 1, 1));
@@ -96,20 +98,6 @@ static void a_node_with_a_record_must_be_down(void)
 	door_tell(&door, conn, door_member_of(11, 1, 1));
 	CHECK(question_within(&door, 700, conn));
 	CHECK_INT(core_inspect_liveness(door.core, &uid, door.core->node.out.now), LIVENESS_DOWN);
-	door_done(&door);
-}
-
-static void a_leader_at_another_address_does_not_inherit(void)
-{
-	struct command command = { .op = COMMAND_ATTACH, .observed.endpoint = endpoint_of(99) };
-	struct door door;
-
-	start_leader(&door, false, false);
-	command.uid = door.settings.uid;
-	command.attach.seen = door.core->node.view.version;
-	memcpy(command.attach.name, door.settings.name, sizeof(command.attach.name));
-	session_checks_stamp_own(&door.core->leader, &command);
-	CHECK_INT(command.observed.found, FOUND_AWAY);
 	door_done(&door);
 }
 
@@ -148,7 +136,6 @@ int main(void)
 	RUN(only_a_fresh_no_frees_blocks);
 	RUN(the_count_begins_anew);
 	RUN(a_node_with_a_record_must_be_down);
-	RUN(a_leader_at_another_address_does_not_inherit);
 	RUN(never_in_manual_mode_and_never_a_plain_host);
 	RUN(status_names_a_node_that_waits);
 	return check_report();

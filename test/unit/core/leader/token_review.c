@@ -114,43 +114,23 @@ static void a_replayed_token_beats_no_running_agent(void)
 	start_leader(&door, false, false);
 	join_proven(&door, 11);
 	hello = door_hello_of(&door, 11);
-	hello.boot = boot_of(11);
 	conn = door_accept(&door, hello);
 	CHECK_INT(claim_eleven(&door, "first", conn), OUTCOME_DENIED);
 	door_close(&door, conn);
 	door_wait(&door, 30000);
-	CHECK_INT(claim_eleven(&door, "first", 0), OUTCOME_DENIED);
-	CHECK_INT(claim_eleven(&door, "a new Node", 0), OUTCOME_OK);
+	CHECK_INT(claim_eleven(&door, "first", 0), OUTCOME_OK);
 	CHECK_UINT(owned_by(core_inspect_view(door.core), 21), 0);
 	door_done(&door);
 }
 
-static void send_unanswered(struct door *door, struct command command)
-{
-	struct hello hello = door_hello_of(door, 11);
-
-	hello.uid = command.uid;
-	hello.boot = command.attach.boot;
-	door_hear(door, door_accept(door, hello),
-		  &(struct message){ .type = MESSAGE_COMMAND, .command = command });
-}
-
-/* An insider gives its row to a second uid. During that write the view still shows the first. */
 static void a_row_replaces_the_token_for_its_own_name_only(void)
 {
 	struct door door;
 
 	start_leader(&door, false, false);
 	join_proven(&door, 11);
-	command_from(&door, 11, attach_with(&door, 21, "node-11", "eyJ"));
-	tell_finding(&door, (struct k8s_result){ next_question(&door), FINDING_YES, "node-11" });
-	api.silent = 1 << CALL_WRITE_LEDGER;
-	send_unanswered(&door, attach_with(&door, 21, "node-11", "eyJ"));
-	send_unanswered(&door, attach_with(&door, 11, "node-12", ""));
-	api.silent = 0;
-	door_step(&door, (struct event){ .type = EVENT_CALLED, .called = &api.answers[0] });
-	door_wait(&door, 11000);
-	CHECK_UINT(owned_by(core_inspect_view(door.core), 21), 1);
+	CHECK_INT(command_from(&door, 11, attach_with(&door, 11, "node-11", "")), OUTCOME_OK);
+	CHECK_INT(command_from(&door, 11, attach_with(&door, 11, "node-12", "")), OUTCOME_BUSY);
 	CHECK(!row_at(&door, "node-12"));
 	door_done(&door);
 }
@@ -168,10 +148,11 @@ static size_t token_sent(struct door *door, uint32_t conn)
 static void the_token_goes_to_the_leader_alone_and_only_for_a_row(void)
 {
 	for (unsigned has_row = 0; has_row < 2; has_row++) {
-		struct reply redirect = { .seq = 7,
+		struct reply redirect = { .seq = 1,
 					  .outcome = OUTCOME_REDIRECT,
 					  .has_redirect = true,
 					  .redirect = uid_of(2) };
+		struct command moved = attach_of(DOOR_SELF, "node-5");
 		uint32_t leader, other;
 		struct door door;
 
@@ -181,7 +162,11 @@ static void the_token_goes_to_the_leader_alone_and_only_for_a_row(void)
 		door_start(&door);
 		leader = linked(&door, 1);
 		other = linked(&door, 2);
-		door_attach(&door, leader, 1, DOOR_SELF - 1 + has_row);
+		moved.observed.endpoint = endpoint_of(77);
+		if (has_row)
+			must(&door.ledger, moved);
+		door_attach(&door, leader, 1, DOOR_SELF - 1);
+		door_agree(&door, leader);
 		CHECK_UINT(token_sent(&door, leader), has_row ? 0 : SIZE_MAX);
 		tell(&door, &(struct k8s_news){ .token = bytes_of("eyJ") });
 		CHECK_UINT(token_sent(&door, leader), has_row ? 0 : 3);
@@ -190,6 +175,20 @@ static void the_token_goes_to_the_leader_alone_and_only_for_a_row(void)
 		CHECK_UINT(token_sent(&door, other), 0);
 		door_done(&door);
 	}
+}
+
+static void one_node_gets_few_identities(void)
+{
+	struct door door;
+
+	start_leader(&door, false, false);
+	for (unsigned i = 0; i <= TOKEN_REVIEW_IDENTITIES_MAX; i++) {
+		CHECK_INT(attach_proven(&door, 11, attach_with(&door, 20 + i, "node-11", "eyJ"),
+					"first"),
+			  i < TOKEN_REVIEW_IDENTITIES_MAX ? OUTCOME_OK : OUTCOME_DENIED);
+		door_wait(&door, 3000);
+	}
+	door_done(&door);
 }
 
 int main(void)
@@ -201,5 +200,6 @@ int main(void)
 	RUN(a_replayed_token_beats_no_running_agent);
 	RUN(a_row_replaces_the_token_for_its_own_name_only);
 	RUN(the_token_goes_to_the_leader_alone_and_only_for_a_row);
+	RUN(one_node_gets_few_identities);
 	return check_report();
 }

@@ -28,6 +28,7 @@ static void start_member(void)
 	door_start(&door);
 	other = door_accept(&door, door_hello_of(&door, 1));
 	door_attach(&door, other, 1, 2);
+	door_agree(&door, other);
 	REQUIRE(door_sent(&door, other, MESSAGE_COMMAND));
 	granted.reply =
 		must(&door.ledger, door_sent(&door, other, MESSAGE_COMMAND)->message.command);

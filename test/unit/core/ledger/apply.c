@@ -11,13 +11,13 @@ static bool says(const struct reply *reply, const char *words)
 	return false;
 }
 
-/* node-a is number 1, epoch 2, on boot 1, and owns blocks. The version is 3. */
+/* node-a is number 1, epoch 2, and owns blocks. The version is 3. */
 static struct ledger with_a(void)
 {
 	struct ledger ledger = ledger_of(20);
 
-	must(&ledger, attach_of(1, "node-a", 0, 11, 1));
-	must(&ledger, acquire_of(1, 2, 1, 2));
+	must(&ledger, attach_of(1, "node-a"));
+	must(&ledger, acquire_of(1, 1, 2));
 	return ledger;
 }
 
@@ -44,84 +44,34 @@ static struct reply refused(struct ledger *ledger, struct command command, enum 
 static void attach_none(void)
 {
 	struct ledger ledger = ledger_of(20);
-	struct command command = attach_of(1, "node-a", 0, 11, 1);
+	struct command command = attach_of(1, "node-a");
 	const struct peer_row *row;
 	struct reply reply;
 
 	memcpy(command.attach.node_ref, "ref", 4);
 	reply = must(&ledger, command);
-	CHECK_UINT(reply.epoch, 2);
+	CHECK_UINT(epoch_of(&ledger, 1), 2);
 	CHECK_UINT(reply.n_blocks, 0);
 	row = ledger_peer(&ledger, "node-a");
 	REQUIRE(row);
-	CHECK(row->status == PEER_ATTACHED && row->nonce == 11 && row->last_seq == 0);
-	CHECK(boot_eq(&row->boot, &command.attach.boot));
+	CHECK(row->status == PEER_ATTACHED && row->last_seq == 0);
 	CHECK(endpoint_eq(&row->endpoint, &command.observed.endpoint));
 	CHECK_STR(row->node_ref, "ref");
 	check_ledger(&ledger);
 	ledger_done(&ledger);
 }
 
-static void attach_same_uid_same_boot(void)
-{
-	struct ledger ledger = with_a();
-	struct command command = attach_of(1, "node-a", 2, 12, 1);
-	struct reply reply;
-
-	command.observed.endpoint = endpoint_of(77); /* may have moved */
-	reply = must(&ledger, command);
-	CHECK_UINT(reply.epoch, ledger.version);
-	CHECK_UINT(reply.n_blocks, 2);
-	CHECK_UINT(owned_by(&ledger, 1), 2);
-	CHECK_UINT(ledger_peer(&ledger, "node-a")->last_seq, 0);
-	check_ledger(&ledger);
-	ledger_done(&ledger);
-}
-
-static void attach_reboot_at_the_same_endpoint(void)
-{
-	struct ledger ledger = with_a();
-	struct reply reply = must(&ledger, attach_of(1, "node-a", 2, 12, 2));
-	struct boot_id now = boot_of(2);
-
-	CHECK_UINT(reply.epoch, ledger.version);
-	CHECK_UINT(owned_by(&ledger, 1), 2);
-	CHECK(boot_eq(&ledger_peer(&ledger, "node-a")->boot, &now));
-	ledger_done(&ledger);
-}
-
-static void attach_reboot_elsewhere_or_a_clone(void)
-{
-	struct ledger ledger = with_a();
-	struct command command = attach_of(1, "node-a", 2, 12, 2);
-	struct reply reply;
-
-	command.observed.endpoint = endpoint_of(9);
-	command.observed.found = FOUND_NOTHING;
-	reply = refused(&ledger, command, OUTCOME_DENIED);
-	CHECK(says(&reply, "this identity is known at 192.0.2.1:6785"));
-	CHECK(says(&reply, " -> "));
-	CHECK_UINT(reply.retry_ms, 30000);
-	CHECK_UINT(reply.epoch, 2);
-	command.observed.found = FOUND_ALIVE;
-	refused(&ledger, command, OUTCOME_DENIED);
-	command.observed.found = FOUND_AWAY;
-	reply = must(&ledger, command);
-	CHECK_UINT(reply.epoch, ledger.version);
-	CHECK_UINT(owned_by(&ledger, 1), 0);
-	ledger_done(&ledger);
-}
-
 static void attach_holds_up_to_the_limit(void)
 {
 	struct ledger ledger = ledger_of(19);
-	struct command command = attach_of(1, "node-a", 2, 12, 1);
+	struct command command = attach_of(1, "node-a");
 
-	must(&ledger, attach_of(1, "node-a", 0, 11, 1));
-	must(&ledger, acquire_of(1, 2, 1, 2));
+	must(&ledger, attach_of(1, "node-a"));
+	must(&ledger, acquire_of(1, 1, 2));
 	for (uint32_t block = 0; command.attach.n_holds < OWN_BLOCKS_MAX; block++)
 		if (ledger.blocks[block].state == BLOCK_FREE)
 			command.attach.holds[command.attach.n_holds++] = block;
+	command.seq = 2;
 	must(&ledger, command);
 	CHECK_UINT(owned_by(&ledger, 1), OWN_BLOCKS_MAX);
 	ledger_done(&ledger);
@@ -130,11 +80,12 @@ static void attach_holds_up_to_the_limit(void)
 static void attach_after_leaving(void)
 {
 	struct ledger ledger = with_a();
-	struct command command = attach_of(1, "node-a", 2, 12, 2);
+	struct command command = attach_of(1, "node-a");
 
-	must(&ledger, command_of(1, 2, 2, COMMAND_LEAVE));
-	command.observed.endpoint = endpoint_of(9); /* nobody runs under it: no clone to fear */
-	CHECK_UINT(must(&ledger, command).epoch, 5);
+	must(&ledger, command_of(1, 2, COMMAND_LEAVE));
+	command.seq = 3;
+	must(&ledger, command);
+	CHECK_UINT(epoch_of(&ledger, 1), 5);
 	CHECK_UINT(owned_by(&ledger, 1), 0);
 	ledger_done(&ledger);
 }
@@ -142,11 +93,12 @@ static void attach_after_leaving(void)
 static void attach_fenced_same_uid(void)
 {
 	struct ledger ledger = with_a();
-	struct command command = attach_of(1, "node-a", 2, 12, 2);
+	struct command command = attach_of(1, "node-a");
 
 	set_status(&ledger, "node-a", PEER_FENCED);
-	command.observed.found = FOUND_NOTHING;
-	CHECK_UINT(must(&ledger, command).epoch, 5);
+	command.seq = 3;
+	must(&ledger, command);
+	CHECK_UINT(epoch_of(&ledger, 1), 5);
 	CHECK_INT(ledger_peer(&ledger, "node-a")->status, PEER_ATTACHED);
 	ledger_done(&ledger);
 }
@@ -156,9 +108,9 @@ static void attach_other_uid_left(void)
 	struct ledger ledger = with_a();
 	struct reply reply;
 
-	must(&ledger, command_of(1, 2, 2, COMMAND_LEAVE));
-	reply = must(&ledger, attach_of(2, "node-a", 2, 21, 1));
-	CHECK_UINT(reply.epoch, ledger.version);
+	must(&ledger, command_of(1, 2, COMMAND_LEAVE));
+	reply = must(&ledger, attach_of(2, "node-a"));
+	CHECK_UINT(epoch_of(&ledger, 2), ledger.version);
 	CHECK_UINT(reply.n_blocks, 0);
 	CHECK(!row_by_number(&ledger, 1));
 	CHECK(row_by_number(&ledger, 2) == ledger_peer(&ledger, "node-a"));
@@ -166,116 +118,22 @@ static void attach_other_uid_left(void)
 	ledger_done(&ledger);
 }
 
-static void attach_other_uid_attached(void)
-{
-	struct ledger ledger = with_a();
-	struct command command = attach_of(2, "node-a", 2, 21, 1);
-	struct reply reply;
-
-	command.observed.found = FOUND_AWAY;
-	reply = refused(&ledger, command, OUTCOME_DENIED);
-	CHECK(says(&reply, "this name is in use by the node at 192.0.2.1:6785"));
-	CHECK(says(&reply, "drain or recreate its pods, and run 'weftctl forget node-a'"));
-	CHECK(says(&reply, "ee970001")); /* the beginning of uid_of(1) */
-	CHECK(says(&reply, "--name"));
-	CHECK_UINT(reply.retry_ms, 30000);
-	CHECK_UINT(owned_by(&ledger, 1), 2);
-	set_status(&ledger, "node-a", PEER_FENCED);
-	CHECK_UINT(must(&ledger, command).n_blocks, 0);
-	ledger_done(&ledger);
-}
-
-static void attach_must_have_seen_the_last_session(void)
-{
-	struct ledger ledger = with_a();
-	struct reply reply;
-
-	reply = refused(&ledger, attach_of(1, "node-a", 1, 12, 1), OUTCOME_OLD);
-	CHECK_UINT(reply.epoch, 2);
-	reply = refused(&ledger, attach_of(1, "node-a", 4, 12, 1), OUTCOME_OLD);
-	CHECK_UINT(reply.epoch, 2);
-	reply = refused(&ledger, attach_of(2, "node-b", 4, 12, 1), OUTCOME_OLD);
-	CHECK_UINT(reply.epoch, 0);
-	/* The late ATTACH of a dead boot must not retake the row. */
-	must(&ledger, attach_of(1, "node-a", 3, 13, 2));
-	refused(&ledger, attach_of(1, "node-a", 3, 12, 1), OUTCOME_OLD);
-	ledger_done(&ledger);
-}
-
-static void attach_again_is_answered_again(void)
-{
-	struct ledger ledger = with_a();
-	struct reply reply = refused(&ledger, attach_of(1, "node-a", 0, 11, 1), OUTCOME_OK);
-
-	CHECK_UINT(reply.epoch, 2);
-	CHECK_UINT(reply.n_blocks, 2);
-	must(&ledger, command_of(1, 2, 2, COMMAND_LEAVE));
-	refused(&ledger, attach_of(1, "node-a", 0, 11, 1), OUTCOME_OLD);
-	ledger_done(&ledger);
-}
-
-static void attach_under_a_second_name(void)
-{
-	struct ledger ledger = with_a();
-	struct reply reply = refused(&ledger, attach_of(1, "node-b", 2, 12, 1), OUTCOME_DENIED);
-
-	CHECK(says(&reply, "belongs to the name node-a"));
-	CHECK(says(&reply, "leader move") && !strstr(reply.text, "identity file"));
-	must(&ledger, attach_of(2, "node-c", ledger.version, 13, 2));
-	reply = refused(&ledger, attach_of(2, "node-d", ledger.version, 14, 2), OUTCOME_DENIED);
-	CHECK(says(&reply, "identity file and run 'weftctl forget node-c'"));
-	must(&ledger, command_of(1, 2, 2, COMMAND_LEAVE));
-	refused(&ledger, attach_of(1, "node-b", 2, 12, 1), OUTCOME_DENIED);
-	CHECK_UINT(ledger.n_peers, 2);
-	ledger_done(&ledger);
-}
-
 static void attach_needs_a_name_and_an_identity(void)
 {
 	struct ledger ledger = ledger_of(20);
-	struct command command = attach_of(1, "", 0, 11, 1);
+	struct command command = attach_of(1, "");
 
 	refused(&ledger, command, OUTCOME_DENIED);
-	command = attach_of(1, "node-a", 0, 11, 1);
+	command = attach_of(1, "node-a");
 	command.uid = (struct uid){ 0 };
 	refused(&ledger, command, OUTCOME_DENIED);
-	ledger_done(&ledger);
-}
-
-/* Number 1 leaves, 2 takes its name and with it the only trace of its sessions. If 1 could come
- * back with epoch 2, the RELEASE that was under way since then would free a block in use. */
-static void no_session_comes_twice(void)
-{
-	struct ledger ledger = with_a();
-	struct command late = release_of(1, 2, 7, 0);
-	struct reply reply;
-
-	must(&ledger, command_of(1, 2, 2, COMMAND_LEAVE));
-	must(&ledger, attach_of(2, "node-a", 2, 21, 1));
-	reply = must(&ledger, attach_of(1, "node-b", 0, 12, 1));
-	CHECK_UINT(reply.epoch, 6);
-	late.blocks.block[0] = must(&ledger, acquire_of(1, 6, 1, 1)).blocks[0];
-	refused(&ledger, late, OUTCOME_OLD);
-	CHECK_UINT(owned_by(&ledger, 1), 1);
-	ledger_done(&ledger);
-}
-
-static void epochs_do_not_wrap(void)
-{
-	struct ledger ledger = with_a();
-	uint64_t epoch = (UINT64_C(1) << 32) + 2;
-
-	ledger.version = epoch - 1;
-	CHECK_UINT(must(&ledger, attach_of(1, "node-a", ledger.version, 12, 1)).epoch, epoch);
-	refused(&ledger, acquire_of(1, 2, 2, 1), OUTCOME_OLD);
-	must(&ledger, acquire_of(1, epoch, 1, 1));
 	ledger_done(&ledger);
 }
 
 static void the_cluster_is_bounded(void)
 {
 	struct ledger ledger = ledger_of(20);
-	struct peer_row row = { .epoch = 1, .status = PEER_ATTACHED, .boot = boot_of(0) };
+	struct peer_row row = { .epoch = 1, .status = PEER_ATTACHED };
 	struct reply reply;
 
 	for (unsigned i = 0; i < MEMBERS_MAX; i++) {
@@ -289,61 +147,26 @@ static void the_cluster_is_bounded(void)
 		ledger_put_peer(&ledger, &row);
 	}
 	ledger_rehash(&ledger);
-	reply = refused(&ledger, attach_of(20000, "one-more", ledger.version, 1, 1),
-			OUTCOME_DENIED);
+	reply = refused(&ledger, attach_of(20000, "one-more"), OUTCOME_DENIED);
 	CHECK(says(&reply, "10240"));
-	must(&ledger, attach_of(7, "node-00007", ledger.version, 1, 0));
+	must(&ledger, reattach_of(&ledger, 7, "node-00007"));
 	CHECK_UINT(ledger.n_peers, MEMBERS_MAX);
 	ledger_done(&ledger);
 }
 
-/* ---- sessions */
-
-static void a_session_is_needed(void)
-{
-	struct ledger ledger = with_a();
-	struct reply reply = refused(&ledger, acquire_of(2, 1, 1, 1), OUTCOME_DENIED);
-
-	CHECK(says(&reply, "attach first"));
-	must(&ledger, attach_of(1, "node-a", 2, 12, 1));
-	reply = refused(&ledger, acquire_of(1, 2, 2, 1), OUTCOME_OLD);
-	CHECK_UINT(reply.epoch, ledger.version);
-	refused(&ledger, acquire_of(1, 5, 2, 1), OUTCOME_OLD);
-	refused(&ledger, acquire_of(1, 4, 0, 1), OUTCOME_OLD);
-	must(&ledger, acquire_of(1, 4, 5, 1));
-	refused(&ledger, acquire_of(1, 4, 4, 1), OUTCOME_OLD);
-	ledger_done(&ledger);
-}
-
-static void a_repeat_gets_the_same_answer(void)
-{
-	struct ledger ledger = with_a();
-	struct reply first = must(&ledger, acquire_of(1, 2, 2, 3));
-	struct reply again = refused(&ledger, acquire_of(1, 2, 2, 3), OUTCOME_OK);
-
-	CHECK_UINT(again.n_blocks, 3);
-	CHECK_MEM(again.blocks, first.blocks, sizeof(first.blocks));
-	CHECK_UINT(again.epoch, 2);
-	CHECK(says(&again, "done already"));
-	CHECK_UINT(owned_by(&ledger, 1), 5);
-	/* Also another command under the same seq: the seq names it. */
-	refused(&ledger, release_of(1, 2, 2, first.blocks[0]), OUTCOME_OK);
-	CHECK_UINT(owned_by(&ledger, 1), 5);
-	ledger_done(&ledger);
-}
+/* ---- membership */
 
 static void who_left_or_was_fenced_commands_no_more(void)
 {
 	struct ledger ledger = with_a();
 	struct reply reply;
 
-	must(&ledger, command_of(1, 2, 2, COMMAND_LEAVE));
-	reply = refused(&ledger, command_of(1, 2, 2, COMMAND_LEAVE), OUTCOME_OK);
-	reply = refused(&ledger, acquire_of(1, 2, 3, 1), OUTCOME_FENCED);
-	CHECK(says(&reply, "has left"));
+	must(&ledger, command_of(1, 2, COMMAND_LEAVE));
+	reply = refused(&ledger, command_of(1, 2, COMMAND_LEAVE), OUTCOME_OLD);
+	reply = refused(&ledger, acquire_of(1, 3, 1), OUTCOME_FENCED);
 	set_status(&ledger, "node-a", PEER_FENCED);
-	reply = refused(&ledger, acquire_of(1, 2, 3, 1), OUTCOME_FENCED);
-	CHECK(says(&reply, "declared dead"));
+	reply = refused(&ledger, acquire_of(1, 3, 1), OUTCOME_FENCED);
+	CHECK(says(&reply, "attach first"));
 	ledger_done(&ledger);
 }
 
@@ -351,7 +174,7 @@ static void an_unknown_command_is_denied(void)
 {
 	struct ledger ledger = with_a();
 
-	refused(&ledger, command_of(1, 2, 2, COMMAND_UNKNOWN), OUTCOME_DENIED);
+	refused(&ledger, command_of(1, 2, COMMAND_UNKNOWN), OUTCOME_DENIED);
 	ledger_done(&ledger);
 }
 
@@ -362,24 +185,20 @@ static void acquire_when_nothing_is_left(void)
 	struct ledger ledger = ledger_of(24);
 	struct reply reply;
 
-	must(&ledger, attach_of(1, "node-a", 0, 11, 1));
-	must(&ledger, attach_of(2, "node-b", 0, 21, 1));
-	must(&ledger, acquire_of(1, 2, 1, 1));
-	reply = must(&ledger, acquire_of(1, 2, 2, 8));
+	must(&ledger, attach_of(1, "node-a"));
+	must(&ledger, attach_of(2, "node-b"));
+	must(&ledger, acquire_of(1, 1, 1));
+	reply = must(&ledger, acquire_of(1, 2, 8));
 	CHECK_UINT(reply.n_blocks, 3);
 	CHECK(says(&reply, "no more are free"));
-	reply = apply(&ledger, acquire_of(2, epoch_of(&ledger, 2), 1, 1),
-		      true); /* it acts: the seq is spent */
+	reply = apply(&ledger, acquire_of(2, 1, 1), true); /* it acts: the seq is spent */
 	CHECK_INT(reply.outcome, OUTCOME_NO_SPACE);
 	CHECK_UINT(reply.retry_ms, 5000);
 	CHECK(says(&reply, "4 of 4 are owned"));
-	must(&ledger, release_of(1, 2, 3, 0));
+	must(&ledger, release_of(1, 3, 0));
 	must(&ledger, expire_of(1, 0));
-	reply = refused(&ledger, acquire_of(2, epoch_of(&ledger, 2), 1, 1), OUTCOME_NO_SPACE);
-	CHECK_UINT(reply.n_blocks, 0);
-	CHECK(says(&reply, "no block was free when it was requested"));
-	CHECK_UINT(reply.retry_ms, 5000);
-	must(&ledger, acquire_of(2, epoch_of(&ledger, 2), 2, 1));
+	refused(&ledger, acquire_of(2, 1, 1), OUTCOME_OLD);
+	must(&ledger, acquire_of(2, 2, 1));
 	check_ledger(&ledger);
 	ledger_done(&ledger);
 }
@@ -390,16 +209,14 @@ static void acquire_is_bounded(void)
 	uint64_t seq = 0;
 	struct reply reply;
 
-	must(&ledger, attach_of(1, "node-a", 0, 11, 1));
-	reply = apply(&ledger, acquire_of(1, 2, ++seq, 0), true);
+	must(&ledger, attach_of(1, "node-a"));
+	reply = apply(&ledger, acquire_of(1, ++seq, 0), true);
 	CHECK_INT(reply.outcome, OUTCOME_DENIED);
-	CHECK_UINT(must(&ledger, acquire_of(1, 2, ++seq, 15)).n_blocks, 15);
-	reply = must(&ledger, acquire_of(1, 2, ++seq, 16));
+	CHECK_UINT(must(&ledger, acquire_of(1, ++seq, 15)).n_blocks, 15);
+	reply = must(&ledger, acquire_of(1, ++seq, 16));
 	CHECK_UINT(reply.n_blocks, 1);
 	CHECK(says(&reply, "one node may own 16"));
-	/* A new session does not count anew. */
-	reply = must(&ledger, attach_of(1, "node-a", ledger.version, 12, 1));
-	CHECK_UINT(must(&ledger, acquire_of(1, reply.epoch, 1, UINT32_MAX)).n_blocks, 0);
+	CHECK_UINT(must(&ledger, acquire_of(1, ++seq, UINT32_MAX)).n_blocks, 0);
 	CHECK_UINT(owned_by(&ledger, 1), 16);
 	ledger_done(&ledger);
 }
@@ -407,19 +224,19 @@ static void acquire_is_bounded(void)
 static void the_first_grant_is_a_fair_share(void)
 {
 	struct ledger ledger = ledger_of(20); /* 64 blocks */
-	struct command command = acquire_of(1, 2, 1, 16);
+	struct command command = acquire_of(1, 1, 16);
 	struct reply reply;
 
-	must(&ledger, attach_of(1, "node-a", 0, 11, 1));
+	must(&ledger, attach_of(1, "node-a"));
 	command.observed.members = 10; /* 64 / 15 */
 	reply = must(&ledger, command);
 	CHECK_UINT(reply.n_blocks, 4);
 	CHECK(says(&reply, "fair share of 10 nodes"));
-	command = acquire_of(1, 2, 2, 12); /* who has proven to need it is not held to it */
+	command = acquire_of(1, 2, 12); /* who has proven to need it is not held to it */
 	command.observed.members = 10;
 	CHECK_UINT(must(&ledger, command).n_blocks, 12);
-	must(&ledger, attach_of(2, "node-b", 0, 21, 1));
-	command = acquire_of(2, epoch_of(&ledger, 2), 1, 16);
+	must(&ledger, attach_of(2, "node-b"));
+	command = acquire_of(2, 1, 16);
 	command.observed.members = 100000; /* never less than one */
 	CHECK_UINT(must(&ledger, command).n_blocks, 1);
 	ledger_done(&ledger);
@@ -431,10 +248,10 @@ static void release_frees_own_blocks_alone(void)
 	struct command command;
 	uint32_t mine, other;
 
-	must(&ledger, attach_of(2, "node-b", 0, 21, 1));
-	other = must(&ledger, acquire_of(2, epoch_of(&ledger, 2), 1, 1)).blocks[0];
-	mine = must(&ledger, acquire_of(1, 2, 2, 1)).blocks[0];
-	command = release_of(1, 2, 3, mine);
+	must(&ledger, attach_of(2, "node-b"));
+	other = must(&ledger, acquire_of(2, 1, 1)).blocks[0];
+	mine = must(&ledger, acquire_of(1, 2, 1)).blocks[0];
+	command = release_of(1, 3, mine);
 	command.blocks.block[command.blocks.n++] = mine;
 	command.blocks.block[command.blocks.n++] = other;
 	command.blocks.block[command.blocks.n++] = 9999;
@@ -452,7 +269,7 @@ static void leave_cools_everything(void)
 	struct ledger ledger = with_a();
 	uint32_t cooling = 0;
 
-	must(&ledger, command_of(1, 2, 2, COMMAND_LEAVE));
+	must(&ledger, command_of(1, 2, COMMAND_LEAVE));
 	for (uint32_t i = 0; i < ledger.n_blocks; i++)
 		cooling += ledger.blocks[i].state == BLOCK_COOLING;
 	CHECK_UINT(cooling, 2);
@@ -465,10 +282,10 @@ static void expire_is_for_leaders_that_saw_it_cool(void)
 {
 	struct ledger ledger = with_a();
 	struct command command;
-	uint32_t block = must(&ledger, acquire_of(1, 2, 2, 1)).blocks[0];
+	uint32_t block = must(&ledger, acquire_of(1, 2, 1)).blocks[0];
 
 	refused(&ledger, expire_of(1, block), OUTCOME_OK); /* owned: nothing to expire */
-	must(&ledger, release_of(1, 2, 3, block));
+	must(&ledger, release_of(1, 3, block));
 	refused(&ledger, expire_of(2, block), OUTCOME_DENIED);
 	command = expire_of(1, block);
 	command.observed.cooled = 0;
@@ -496,7 +313,7 @@ static void weak_until_somebody_owned_it(void)
 	row = (struct block_row){ .state = BLOCK_OWNED, .owner = uid_of(1) };
 	row.changed = ++ledger.version;
 	ledger_put_block(&ledger, 40, &row);
-	must(&ledger, release_of(1, 2, 3, 40));
+	must(&ledger, release_of(1, 3, 40));
 	CHECK(ledger.blocks[40].state == BLOCK_COOLING && !ledger.blocks[40].weak);
 	ledger_done(&ledger);
 }
@@ -504,14 +321,14 @@ static void weak_until_somebody_owned_it(void)
 static void reclaim_ends_only_the_session_that_it_names(void)
 {
 	struct ledger ledger = with_a();
-	struct command command = command_of(1, 0, 0, COMMAND_RECLAIM);
+	struct command command = command_of(1, 0, COMMAND_RECLAIM);
 
 	command.reclaim = (struct reclaim){ "node-a", 2 };
 	refused(&ledger, command, OUTCOME_DENIED); /* the leader */
 	command.reclaim = (struct reclaim){ "node-b", 3 };
 	refused(&ledger, command, OUTCOME_DENIED);
-	must(&ledger, attach_of(2, "node-b", 0, 21, 1));
-	must(&ledger, acquire_of(2, 4, 1, 2));
+	must(&ledger, attach_of(2, "node-b"));
+	must(&ledger, acquire_of(2, 1, 2));
 	refused(&ledger, command, OUTCOME_OLD);
 	command.reclaim.epoch = 4;
 	command.uid = uid_of(3);
@@ -519,8 +336,53 @@ static void reclaim_ends_only_the_session_that_it_names(void)
 	command.uid = uid_of(1);
 	must(&ledger, command);
 	refused(&ledger, command, OUTCOME_OK);
-	refused(&ledger, acquire_of(2, 4, 2, 1), OUTCOME_FENCED);
+	refused(&ledger, acquire_of(2, 2, 1), OUTCOME_FENCED);
 	CHECK(owned_by(&ledger, 2) == 0 && owned_by(&ledger, 1) == 2);
+	check_ledger(&ledger);
+	ledger_done(&ledger);
+}
+
+static void no_command_acts_twice_or_after_a_later_one(void)
+{
+	struct ledger ledger = with_a();
+
+	refused(&ledger, acquire_of(2, 1, 1), OUTCOME_FENCED);
+	must(&ledger, acquire_of(1, 5, 1));
+	refused(&ledger, acquire_of(1, 5, 1), OUTCOME_OLD);
+	refused(&ledger, attach_of(1, "node-b"), OUTCOME_OLD);
+	must(&ledger, reattach_of(&ledger, 1, "node-a"));
+	refused(&ledger, command_of(1, 6, COMMAND_LEAVE), OUTCOME_OLD);
+	ledger_done(&ledger);
+}
+
+static void a_new_name_and_address_keep_blocks_and_epoch(void)
+{
+	struct ledger ledger = with_a();
+	struct command command = reattach_of(&ledger, 1, "node-b");
+
+	command.observed.endpoint = endpoint_of(77);
+	must(&ledger, command);
+	CHECK(owned_by(&ledger, 1) == 2 && epoch_of(&ledger, 1) == 2);
+	CHECK(endpoint_eq(&ledger_peer(&ledger, "node-b")->endpoint, &command.observed.endpoint));
+	CHECK_INT(ledger_peer(&ledger, "node-a")->status, PEER_LEFT);
+	check_ledger(&ledger);
+	ledger_done(&ledger);
+}
+
+static void a_silent_node_loses_its_name_and_keeps_its_blocks(void)
+{
+	struct ledger ledger = with_a();
+	struct command command = attach_of(2, "node-a");
+	struct reply reply;
+
+	must(&ledger, attach_of(3, "node-a.old-ee970001"));
+	command.observed.silent = uid_of(3);
+	reply = refused(&ledger, command, OUTCOME_DENIED);
+	CHECK(reply.name_in_use && says(&reply, "running node at 192.0.2.1:6785"));
+	command.observed.silent = uid_of(1);
+	must(&ledger, command);
+	CHECK_STR(row_by_number(&ledger, 1)->name, "node-a.old-ee970002");
+	CHECK(owned_by(&ledger, 1) == 2 && owned_by(&ledger, 2) == 0);
 	check_ledger(&ledger);
 	ledger_done(&ledger);
 }
@@ -528,23 +390,12 @@ static void reclaim_ends_only_the_session_that_it_names(void)
 int main(void)
 {
 	RUN(attach_none);
-	RUN(attach_same_uid_same_boot);
-	RUN(attach_reboot_at_the_same_endpoint);
-	RUN(attach_reboot_elsewhere_or_a_clone);
 	RUN(attach_holds_up_to_the_limit);
 	RUN(attach_after_leaving);
 	RUN(attach_fenced_same_uid);
 	RUN(attach_other_uid_left);
-	RUN(attach_other_uid_attached);
-	RUN(attach_must_have_seen_the_last_session);
-	RUN(attach_again_is_answered_again);
-	RUN(attach_under_a_second_name);
 	RUN(attach_needs_a_name_and_an_identity);
-	RUN(no_session_comes_twice);
-	RUN(epochs_do_not_wrap);
 	RUN(the_cluster_is_bounded);
-	RUN(a_session_is_needed);
-	RUN(a_repeat_gets_the_same_answer);
 	RUN(who_left_or_was_fenced_commands_no_more);
 	RUN(an_unknown_command_is_denied);
 	RUN(acquire_when_nothing_is_left);
@@ -555,5 +406,8 @@ int main(void)
 	RUN(expire_is_for_leaders_that_saw_it_cool);
 	RUN(weak_until_somebody_owned_it);
 	RUN(reclaim_ends_only_the_session_that_it_names);
+	RUN(no_command_acts_twice_or_after_a_later_one);
+	RUN(a_new_name_and_address_keep_blocks_and_epoch);
+	RUN(a_silent_node_loses_its_name_and_keeps_its_blocks);
 	return check_report();
 }

@@ -13,16 +13,15 @@ static void nothing_follows_the_end_but_a_term(void)
 {
 	struct ledger ledger = ledger_of(20);
 
-	must(&ledger, attach_of(2, "b", 0, 1, 2));
-	must(&ledger, attach_of(3, "c", 0, 1, 3));
-	must(&ledger, command_of(3, epoch_of(&ledger, 3), 1, COMMAND_LEAVE));
+	must(&ledger, attach_of(2, "b"));
+	must(&ledger, attach_of(3, "c"));
+	must(&ledger, command_of(3, 1, COMMAND_LEAVE));
 	CHECK_INT(apply(&ledger, leader_command(2, 2, 0), false).outcome, OUTCOME_DENIED);
 	CHECK_INT(apply(&ledger, leader_command(1, 3, 0), false).outcome, OUTCOME_DENIED);
 	CHECK_INT(apply(&ledger, leader_command(1, 4, 0), false).outcome, OUTCOME_DENIED);
 	must(&ledger, leader_command(1, 2, 0));
 	CHECK_INT(apply(&ledger, leader_command(2, 2, 0), false).outcome, OUTCOME_BUSY);
-	CHECK_INT(apply(&ledger, acquire_of(2, epoch_of(&ledger, 2), 1, 1), false).outcome,
-		  OUTCOME_BUSY);
+	CHECK_INT(apply(&ledger, acquire_of(2, 1, 1), false).outcome, OUTCOME_BUSY);
 	ledger_done(&ledger);
 }
 

@@ -105,7 +105,7 @@ static void rows_that_are_not_the_ledger(void)
 		SPOILT(from, RECEIVER_FORGED, s.feed.signature.b[0]++);
 		SPOILT(from, RECEIVER_FORGED, s.feed.cursor = ++s.feed.up_to);
 		SPOILT(from, RECEIVER_FORGED, (s.feed.up_to++, s.feed.complete = false));
-		SPOILT(from, lie, s.peers[1].nonce++);
+		SPOILT(from, lie, s.peers[1].last_seq++);
 		SPOILT(from, lie, s.blocks[1].row.weak = !s.blocks[1].row.weak);
 		SPOILT(from, lie, s.blocks[1].row.evidence = EVIDENCE_NONE);
 		SPOILT(from, lie, s.blocks[1].row.minute++);
@@ -144,7 +144,6 @@ static void rows_that_no_ledger_holds(void)
 		SPOILT(from, RECEIVER_REFUSED, s.peers[0].epoch = 0);
 		SPOILT(from, RECEIVER_REFUSED, s.peers[0].status = PEER_STATUS_UNKNOWN);
 		SPOILT(from, RECEIVER_REFUSED, s.peers[0].status = (enum peer_status)9);
-		SPOILT(from, RECEIVER_REFUSED, s.peers[0].last_reply.n_blocks = 17);
 		SPOILT(from, RECEIVER_REFUSED, s.peers[0].endpoint.ip_len = 17);
 		SPOILT(from, RECEIVER_REFUSED, s.blocks[0].block = BLOCKS_MAX);
 		SPOILT(from, RECEIVER_REFUSED, s.blocks[0].block = 64);

@@ -104,9 +104,9 @@ static void one_version_is_never_split(void)
 	arena_init(&arena, ARENA_UNLIMITED);
 	view = (struct ledger){ 0 };
 	receiver = (struct ledger_receiver){ 0 };
-	must(&ledger, attach_of(1, "node-a", 0, 1, 1));
-	must(&ledger, acquire_of(1, 2, 1, 16));
-	must(&ledger, command_of(1, 2, 2, COMMAND_LEAVE));
+	must(&ledger, attach_of(1, "node-a"));
+	must(&ledger, acquire_of(1, 1, 16));
+	must(&ledger, command_of(1, 2, COMMAND_LEAVE));
 	feed = next(&ledger, 1, 1, &arena);
 	CHECK(feed.complete);
 	CHECK_UINT(feed.rows.n_blocks, 16);

@@ -8,63 +8,34 @@ enum { COMMANDS = 3000, GATE_SEEDS = 3, LONG_SEEDS = 12 };
 
 struct sent {
 	struct command command;
-	unsigned acted;
 };
 
 struct watch { /* what was seen of a history so far */
 	struct history history;
 	size_t n;
 	struct sent sent[COMMANDS];
-	size_t n_sessions;
-	struct {
-		struct uid uid;
-		uint64_t epoch;
-	} sessions[COMMANDS];
+	size_t n_joins;
 	unsigned acted, repeated, refused;
 };
 
-static bool same_command(const struct command *a, const struct command *b)
-{
-	if (!uid_eq(&a->uid, &b->uid) || (a->op == COMMAND_ATTACH) != (b->op == COMMAND_ATTACH))
-		return false;
-	if (a->op == COMMAND_ATTACH)
-		return a->attach.nonce == b->attach.nonce;
-	return a->epoch == b->epoch && a->seq == b->seq;
-}
-
-/* EXPIRE is the leader's and made anew each time; whoever owns a block sends the others. */
-static void note_act(struct watch *watch, const struct command *command)
-{
-	if (command->op == COMMAND_EXPIRE)
-		return;
-	for (size_t i = 0; i < watch->n; i++)
-		if (same_command(&watch->sent[i].command, command))
-			CHECK_UINT(++watch->sent[i].acted, 1);
-}
-
-/* An epoch rises by its name, and (uid, epoch) never names a second session. */
-static void check_sessions(struct watch *watch, const struct ledger *before,
-			   const struct command *command)
+/* While a node has a row, its numbers rise. Its epoch changes only when it joins. */
+static void check_sender(struct watch *watch, const struct ledger *before,
+			 const struct command *command)
 {
 	const struct ledger *after = &watch->history.ledger;
 	const struct peer_row *now = ledger_peer_by_uid(after, &command->uid);
 	const struct peer_row *was;
 
 	REQUIRE(now);
-	was = ledger_peer(before, now->name);
-	if (command->op != COMMAND_ATTACH) {
-		CHECK(was && was->epoch == now->epoch && was->last_seq < now->last_seq);
-		CHECK_UINT(now->last_seq, command->seq);
+	was = ledger_peer_by_uid(before, &now->uid);
+	CHECK(!was || was->last_seq < now->last_seq);
+	CHECK_UINT(now->last_seq, command->seq);
+	if (was && was->status == PEER_ATTACHED) {
+		CHECK_UINT(now->epoch, was->epoch);
 		return;
 	}
-	CHECK(!was || now->epoch > was->epoch);
-	CHECK_UINT(now->epoch, after->version);
-	CHECK_UINT(now->last_seq, 0);
-	for (size_t i = 0; i < watch->n_sessions; i++)
-		CHECK(!uid_eq(&watch->sessions[i].uid, &now->uid) ||
-		      watch->sessions[i].epoch != now->epoch);
-	watch->sessions[watch->n_sessions].uid = now->uid;
-	watch->sessions[watch->n_sessions++].epoch = now->epoch;
+	CHECK(command->op == COMMAND_ATTACH && now->epoch == after->version);
+	watch->n_joins++;
 }
 
 /* Only free blocks and the sender's own move, and they still name the sender. */
@@ -74,8 +45,6 @@ static bool lawful_attach(const struct block_row *was, const struct block_row *n
 	if (!uid_eq(&now->owner, &command->uid) ||
 	    (was->state != BLOCK_FREE && !uid_eq(&was->owner, &command->uid)))
 		return false;
-	if (now->state == BLOCK_COOLING)
-		return now->weak && command->observed.found == FOUND_AWAY;
 	return now->state == BLOCK_OWNED && command->attach.n_holds > 0;
 }
 
@@ -116,11 +85,14 @@ static void check_change(struct watch *watch, const struct ledger *before,
 
 		if (was && same_peer(was, &after->peers[i]))
 			continue;
-		CHECK(uid_eq(&after->peers[i].uid, &command->uid));
+		CHECK(uid_eq(&after->peers[i].uid, &command->uid) ||
+		      uid_eq(&after->peers[i].uid, &command->observed.silent) ||
+		      (was && uid_eq(&was->uid, &command->uid) &&
+		       after->peers[i].status == PEER_LEFT));
 		CHECK_UINT(after->peers[i].changed, after->version);
 	}
 	if (command->op != COMMAND_EXPIRE)
-		check_sessions(watch, before, command);
+		check_sender(watch, before, command);
 }
 
 static void send(struct watch *watch, const struct command *command)
@@ -135,7 +107,6 @@ static void send(struct watch *watch, const struct command *command)
 	if (acted) {
 		watch->acted++;
 		CHECK_UINT(watch->history.ledger.version, before.version + 1);
-		note_act(watch, command);
 		check_change(watch, &before, command);
 		check_ledger(&watch->history.ledger);
 	} else {
@@ -145,7 +116,7 @@ static void send(struct watch *watch, const struct command *command)
 	ledger_done(&before);
 }
 
-/* The network kept some command, and the leader stamps it with what it sees now. */
+/* The network kept some command. */
 static void send_again(struct watch *watch)
 {
 	struct command command =
@@ -153,7 +124,6 @@ static void send_again(struct watch *watch)
 
 	if (command.op == COMMAND_EXPIRE)
 		return;
-	command.observed.found = (enum found)history_below(&watch->history, FOUND_AWAY + 1);
 	watch->repeated++;
 	send(watch, &command);
 }
@@ -178,10 +148,10 @@ static void commands_act_once_in_any_order(void)
 				send_again(&watch);
 		}
 		/* A history in which nothing happens proves nothing. */
-		printf("seed %" PRIu64 ": %u acted, %u refused, %u sent again, %zu sessions\n",
-		       seed, watch.acted, watch.refused, watch.repeated, watch.n_sessions);
+		printf("seed %" PRIu64 ": %u acted, %u refused, %u sent again, %zu joins\n", seed,
+		       watch.acted, watch.refused, watch.repeated, watch.n_joins);
 		CHECK(watch.acted > COMMANDS / 4 && watch.repeated > COMMANDS / 4);
-		CHECK(watch.n_sessions > 50);
+		CHECK(watch.n_joins > 50);
 		ledger_done(&watch.history.ledger);
 	}
 }

@@ -163,7 +163,6 @@ static void every_field_is_in_the_digest(void)
 	struct ledger_config config = config_of(12), next;
 	uint64_t hash = digest_of_peer(&base), block_hash = digest_of_block(3, &block);
 	uint64_t config_hash = digest_of_config(&config);
-	const struct stored_reply one_block = { .n_blocks = 1, .blocks = (const uint16_t[]){ 0 } };
 
 #define PEER_WITH(change) (row = base, row.change, CHECK(digest_of_peer(&row) != hash))
 	PEER_WITH(uid.b[15] ^= 1);
@@ -171,13 +170,8 @@ static void every_field_is_in_the_digest(void)
 	PEER_WITH(sign_pk.b[31]++);
 	PEER_WITH(epoch++);
 	PEER_WITH(status = PEER_LEFT);
-	PEER_WITH(boot.b[0] ^= 1);
-	PEER_WITH(machine.b[15] ^= 1);
 	PEER_WITH(node_ref = "x");
 	PEER_WITH(last_seq++);
-	PEER_WITH(last_reply.outcome = OUTCOME_DENIED);
-	PEER_WITH(last_reply = one_block);
-	PEER_WITH(nonce++);
 	PEER_WITH(changed++);
 	PEER_WITH(endpoint.ip_len = 4);
 	PEER_WITH(endpoint.port++);
@@ -195,9 +189,6 @@ static void every_field_is_in_the_digest(void)
 	(next = config, next.change, CHECK(digest_of_config(&next) != config_hash))
 	CONFIG_WITH(term++);
 	CONFIG_WITH(term_pk.b[31]++);
-	CONFIG_WITH(proof.node_pk.b[31]++);
-	CONFIG_WITH(proof.claim.b[63]++);
-	CONFIG_WITH(proof.mandate.b[63]++);
 	CONFIG_WITH(ended = true);
 	CONFIG_WITH(number++);
 	CONFIG_WITH(cluster.b[0] ^= 1);
@@ -242,22 +233,22 @@ static void copies_are_independent(void)
 static void a_row_keeps_its_signing_key(void)
 {
 	struct ledger ledger = ledger_of(20);
-	struct command again = attach_of(2, "node-2", 2, 2, 1);
+	struct command again = attach_of(2, "node-2");
 
-	must(&ledger, attach_of(2, "node-2", 0, 1, 1));
+	must(&ledger, attach_of(2, "node-2"));
+	again.seq = 2;
 	again.attach.sign_pk = sign_key_of(3).pk;
 	CHECK_INT(apply(&ledger, again, false).outcome, OUTCOME_DENIED);
-	must(&ledger, command_of(2, 2, 1, COMMAND_LEAVE));
+	must(&ledger, command_of(2, 1, COMMAND_LEAVE));
 	CHECK_INT(apply(&ledger, again, false).outcome, OUTCOME_DENIED);
-	must(&ledger, attach_of(2, "node-2", 2, 2, 1));
+	must(&ledger, reattach_of(&ledger, 2, "node-2"));
 	ledger_done(&ledger);
 }
 
 static void a_mac_is_in_one_row(void)
 {
 	struct ledger ledger = ledger_of(20);
-	struct command first = attach_of(2, "node-2", 0, 1, 1),
-		       rival = attach_of(2, "rival", 0, 1, 1);
+	struct command first = attach_of(2, "node-2"), rival = attach_of(2, "rival");
 
 	first.uid.b[5] = 1;
 	must(&ledger, first);
@@ -282,7 +273,7 @@ static void the_layout_of_the_root_is_fixed(void)
 	ledger_put_block(&ledger, 4101,
 			 &(struct block_row){ .state = BLOCK_COOLING, .changed = 2 });
 	ledger_put_peer(&ledger, &row);
-	CHECK_UINT(digest_and_done(&ledger), UINT64_C(0xcec5536e0f46d885));
+	CHECK_UINT(digest_and_done(&ledger), UINT64_C(0x34683cb7e941d7f9));
 }
 
 int main(void)

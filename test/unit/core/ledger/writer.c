@@ -14,6 +14,12 @@ static struct desk *founded(struct disk *disk, uint8_t range_len)
 	return desk;
 }
 
+static struct command numbered(struct command command, uint64_t seq)
+{
+	command.seq = seq;
+	return command;
+}
+
 static void end(struct desk *desk)
 {
 	arena_done(&desk->disk->arena);
@@ -46,7 +52,7 @@ static void answers_wait_for_the_disk(void)
 	struct desk *desk = founded(&disk, 20);
 	struct uid leader = uid_of(1);
 
-	CHECK(desk_submit(desk, 7, attach_of(2, "node-b", 0, 21, 1)));
+	CHECK(desk_submit(desk, 7, numbered(attach_of(2, "node-b"), 21)));
 	CHECK(desk->storing && !desk->replace);
 	CHECK_UINT(desk->done.n_replies, 0);
 	CHECK_UINT(leader_value(desk->leader)->version, 1);
@@ -58,7 +64,7 @@ static void answers_wait_for_the_disk(void)
 	CHECK_UINT(desk->done.replies[0].reply.seq, 21);
 	CHECK_UINT(leader_value(desk->leader)->version, 2);
 	CHECK(uid_eq(ledger_leader(leader_value(desk->leader)), &leader));
-	CHECK(desk_said(desk, "node-b at 192.0.2.2:6785 wants to join -> attached, session 2"));
+	CHECK(desk_said(desk, "node-b at 192.0.2.2:6785 wants to join -> attached"));
 	end(desk);
 }
 
@@ -96,10 +102,10 @@ static void what_waits_is_one_round(void)
 	struct desk *desk = founded(&disk, 20);
 	char name[16];
 
-	desk_submit(desk, 1, attach_of(1, "node-01", 0, 1, 1));
+	desk_submit(desk, 1, attach_of(1, "node-01"));
 	for (unsigned i = 2; i <= 20; i++) {
 		snprintf(name, sizeof(name), "node-%02u", i);
-		desk_submit(desk, i, attach_of(i, name, 0, i, 1));
+		desk_submit(desk, i, numbered(attach_of(i, name), i));
 		CHECK_UINT(desk->done.n_replies, 0);
 	}
 	CHECK_UINT(desk->stores, 2);
@@ -123,25 +129,23 @@ static void what_changes_nothing_needs_no_disk(void)
 {
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 20);
-	struct command acquire = acquire_of(1, 2, 1, 2);
-	struct reply first, again;
+	struct command acquire = acquire_of(1, 1, 2);
 	unsigned stores;
 
-	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
-	first = desk_do(desk, acquire);
+	desk_do(desk, attach_of(1, "node-a"));
+	desk_do(desk, acquire);
 	stores = desk->stores;
-	again = desk_do(desk, acquire);
-	CHECK_MEM(again.blocks, first.blocks, sizeof(first.blocks));
-	CHECK_INT(desk_do(desk, attach_of(2, "node-a", 2, 2, 1)).outcome, OUTCOME_DENIED);
-	CHECK(desk_said(desk, "node-a at 192.0.2.2:6785 wants to join -> denied: this name"));
-	CHECK_INT(desk_do(desk, acquire_of(2, 1, 1, 1)).outcome, OUTCOME_DENIED);
+	CHECK_INT(desk_do(desk, acquire).outcome, OUTCOME_OLD);
+	CHECK_INT(desk_do(desk, attach_of(2, "node-a")).outcome, OUTCOME_DENIED);
+	CHECK(desk_said(desk, "node-a at 192.0.2.2:6785 wants to join -> denied: the name"));
+	CHECK_INT(desk_do(desk, acquire_of(2, 1, 1)).outcome, OUTCOME_FENCED);
 	CHECK_UINT(desk->stores, stores);
 	/* Behind a store under way it waits for its turn, not for another store. */
-	desk_submit(desk, 3, acquire_of(1, 2, 2, 1));
-	desk_submit(desk, 4, acquire_of(1, 2, 2, 1));
+	desk_submit(desk, 3, acquire_of(1, 2, 1));
+	desk_submit(desk, 4, acquire_of(1, 2, 1));
 	desk_stored(desk, 0);
 	CHECK_UINT(desk->done.n_replies, 2);
-	CHECK_UINT(desk->done.replies[0].reply.blocks[0], desk->done.replies[1].reply.blocks[0]);
+	CHECK_INT(desk->done.replies[1].reply.outcome, OUTCOME_OLD);
 	CHECK_UINT(desk->stores, stores + 1);
 	end(desk);
 }
@@ -151,12 +155,12 @@ static void the_queue_is_bounded(void)
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 20);
 
-	desk_submit(desk, 1, attach_of(1, "node-a", 0, 1, 1));
+	desk_submit(desk, 1, attach_of(1, "node-a"));
 	for (unsigned i = 0; i < LEADER_WAITING_MAX; i++)
-		CHECK(desk_submit(desk, 2, acquire_of(1, 2, i + 1, 1)));
-	CHECK(!desk_submit(desk, 2, acquire_of(1, 2, 999, 1)));
+		CHECK(desk_submit(desk, 2, acquire_of(1, i + 1, 1)));
+	CHECK(!desk_submit(desk, 2, acquire_of(1, 999, 1)));
 	desk_stored(desk, 0);
-	CHECK(desk_submit(desk, 2, acquire_of(1, 2, 999, 1)));
+	CHECK(desk_submit(desk, 2, acquire_of(1, 999, 1)));
 	desk_stored(desk, 0);
 	CHECK_UINT(desk->done.n_replies, LEADER_WAITING_MAX);
 	CHECK_UINT(leader_value(desk->leader)->version, 2 + LEADER_WAITING_MAX);
@@ -169,9 +173,9 @@ static void a_closed_link_gets_nothing_but_its_commands_act(void)
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 20);
 
-	desk_submit(desk, 5, attach_of(1, "node-a", 0, 1, 1));
-	desk_submit(desk, 5, attach_of(2, "node-b", 0, 2, 1));
-	desk_submit(desk, 0, attach_of(3, "node-c", 0, 3, 1)); /* our own */
+	desk_submit(desk, 5, attach_of(1, "node-a"));
+	desk_submit(desk, 5, attach_of(2, "node-b"));
+	desk_submit(desk, 0, attach_of(3, "node-c")); /* our own */
 	leader_conn_closed(desk->leader, 5);
 	desk_stored(desk, 0);
 	CHECK_UINT(desk->done.n_replies, 0);
@@ -201,10 +205,10 @@ static void a_full_disk_refuses(int error)
 	struct desk *desk = founded(&disk, 20);
 	uint64_t before;
 
-	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
-	desk_submit(desk, 3, acquire_of(1, 2, 1, 2));
+	desk_do(desk, attach_of(1, "node-a"));
+	desk_submit(desk, 3, acquire_of(1, 1, 2));
 	before = desk->records[0].write;
-	desk_submit(desk, 4, attach_of(2, "node-b", 0, 77, 1));
+	desk_submit(desk, 4, numbered(attach_of(2, "node-b"), 77));
 	desk_stored(desk, error);
 	CHECK(!desk->done.chosen && !desk->died && !desk->storing);
 	REQUIRE(desk->done.n_replies == 2);
@@ -219,13 +223,13 @@ static void a_full_disk_refuses(int error)
 	CHECK(leader_is_active(desk->leader));
 	/* The same command again: it has not acted. The whole file is written anew, as its end is
 	 * in doubt, under a number of its own. */
-	desk_submit(desk, 3, acquire_of(1, 2, 1, 2));
+	desk_submit(desk, 3, acquire_of(1, 1, 2));
 	CHECK(desk->replace && desk->records[0].whole);
 	CHECK(desk->records[0].write > before);
 	desk_stored(desk, 0);
 	CHECK_INT(desk->done.replies[0].reply.outcome, OUTCOME_OK);
 	CHECK_UINT(owned_by(leader_value(desk->leader), 1), 2);
-	desk_do(desk, acquire_of(1, 2, 2, 1));
+	desk_do(desk, acquire_of(1, 2, 1));
 	CHECK(!desk->replace);
 	end(desk);
 }
@@ -244,12 +248,12 @@ static void any_other_failure_ends_the_process(void)
 	for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
 		struct desk *desk = founded(&disk, 20);
 
-		desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
+		desk_submit(desk, 3, attach_of(1, "node-a"));
 		desk_stored(desk, errors[i]);
 		CHECK(desk->died && !leader_is_active(desk->leader));
 		CHECK_UINT(desk->done.n_replies, 0);
 		CHECK_UINT(leader_value(desk->leader)->version, 1);
-		desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
+		desk_submit(desk, 3, attach_of(1, "node-a"));
 		CHECK(!desk->storing);
 		end(desk);
 	}
@@ -292,10 +296,10 @@ static void blocks_cool_for_thirty_seconds(void)
 	uint32_t block;
 
 	desk->now.ms = 1000;
-	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
-	block = desk_do(desk, acquire_of(1, 2, 1, 1)).blocks[0];
+	desk_do(desk, attach_of(1, "node-a"));
+	block = desk_do(desk, acquire_of(1, 1, 1)).blocks[0];
 	CHECK(instant_is_never(leader_deadline(desk->leader)));
-	desk_do(desk, release_of(1, 2, 2, block));
+	desk_do(desk, release_of(1, 2, block));
 	CHECK_INT(leader_deadline(desk->leader).ms, 31000);
 	desk->now.ms = 30999;
 	desk_expire(desk);
@@ -318,9 +322,9 @@ static uint32_t cooling(struct desk *desk)
 {
 	uint32_t block;
 
-	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
-	block = desk_do(desk, acquire_of(1, 2, 1, 1)).blocks[0];
-	desk_do(desk, release_of(1, 2, 2, block));
+	desk_do(desk, attach_of(1, "node-a"));
+	block = desk_do(desk, acquire_of(1, 1, 1)).blocks[0];
+	desk_do(desk, release_of(1, 2, block));
 	return block;
 }
 
@@ -344,10 +348,10 @@ static void leaving_cools_all_and_expires_all(void)
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 14);
 
-	for (uint64_t life = 1, epoch = 0; life <= 10; life++) {
-		epoch = desk_do(desk, attach_of(1, "node-a", epoch, life, 1)).epoch;
-		desk_do(desk, acquire_of(1, epoch, 1, 16));
-		desk_do(desk, command_of(1, epoch, 2, COMMAND_LEAVE));
+	for (unsigned number = 1; number <= 10; number++) {
+		desk_do(desk, attach_of(number, "node-a"));
+		desk_do(desk, acquire_of(number, 1, 16));
+		desk_do(desk, command_of(number, 2, COMMAND_LEAVE));
 	}
 	desk->now.ms = LEADER_COOL_MS;
 	desk_expire(desk);
@@ -365,14 +369,14 @@ static void a_command_may_have_what_cooled_at_that_moment(void)
 	struct desk *desk = founded(&disk, 26); /* one block */
 
 	(void)cooling(desk);
-	desk_do(desk, attach_of(2, "node-b", 0, 2, 1));
-	CHECK_INT(desk_do(desk, acquire_of(2, 5, 1, 1)).outcome, OUTCOME_NO_SPACE);
+	desk_do(desk, attach_of(2, "node-b"));
+	CHECK_INT(desk_do(desk, acquire_of(2, 1, 1)).outcome, OUTCOME_NO_SPACE);
 	desk->now.ms = LEADER_COOL_MS;
-	CHECK_INT(desk_do(desk, acquire_of(2, 5, 2, 1)).outcome, OUTCOME_OK);
+	CHECK_INT(desk_do(desk, acquire_of(2, 2, 1)).outcome, OUTCOME_OK);
 	CHECK_UINT(owned_by(leader_value(desk->leader), 2), 1);
 	/* Released again: it cools again, in full. */
 	desk->now.ms += 10;
-	desk_do(desk, release_of(2, 5, 3, 0));
+	desk_do(desk, release_of(2, 3, 0));
 	CHECK_INT(leader_deadline(desk->leader).ms, 2 * LEADER_COOL_MS + 10);
 	desk->now.ms += LEADER_COOL_MS - 1;
 	desk_expire(desk);
@@ -387,9 +391,9 @@ static void one_cooling_is_not_another(void)
 	struct desk *desk = founded(&disk, 26);
 
 	(void)cooling(desk);
-	desk_submit(desk, 3, attach_of(2, "node-b", 0, 2, 1));
-	desk_submit(desk, 3, acquire_of(1, 2, 3, 1));
-	desk_submit(desk, 3, release_of(1, 2, 4, 0));
+	desk_submit(desk, 3, attach_of(2, "node-b"));
+	desk_submit(desk, 3, acquire_of(1, 3, 1));
+	desk_submit(desk, 3, release_of(1, 4, 0));
 	desk->now.ms = LEADER_COOL_MS;
 	desk_stored(desk, 0);
 	desk_stored(desk, 0);
@@ -442,7 +446,7 @@ static void a_node_that_is_no_leader_says_so(void)
 	desk = desk_new(&disk);
 	CHECK(!desk_start(desk, 1));
 	CHECK_STR(desk->said, ""); /* most nodes are no leaders: nothing to say */
-	CHECK_INT(desk_do(desk, attach_of(1, "node-a", 0, 1, 1)).outcome, OUTCOME_NO_LEADER);
+	CHECK_INT(desk_do(desk, attach_of(1, "node-a")).outcome, OUTCOME_NO_LEADER);
 	CHECK(instant_is_never(leader_deadline(desk->leader)));
 	end(desk);
 }
@@ -452,8 +456,8 @@ static void a_distrusted_leader_is_silent(void)
 	static struct disk disk;
 	struct desk *desk = founded(&disk, 20);
 
-	desk_submit(desk, 3, attach_of(1, "node-a", 0, 1, 1));
-	desk_submit(desk, 4, attach_of(2, "node-b", 0, 2, 1));
+	desk_submit(desk, 3, attach_of(1, "node-a"));
+	desk_submit(desk, 4, attach_of(2, "node-b"));
 	desk_step(desk);
 	leader_stop(desk->leader, &desk->out);
 	leader_answered(desk->leader, &desk->out, &desk->done);
@@ -462,7 +466,7 @@ static void a_distrusted_leader_is_silent(void)
 	desk_stored(desk, 0); /* too late: nobody shows it */
 	CHECK(!desk->done.chosen && !leader_is_active(desk->leader));
 	CHECK_UINT(leader_value(desk->leader)->version, 1);
-	CHECK_INT(desk_do(desk, attach_of(3, "node-c", 0, 3, 1)).outcome, OUTCOME_NO_LEADER);
+	CHECK_INT(desk_do(desk, attach_of(3, "node-c")).outcome, OUTCOME_NO_LEADER);
 	end(desk);
 }
 

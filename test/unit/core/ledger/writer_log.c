@@ -155,8 +155,8 @@ static void a_recorded_log_is_cut_and_corrupted_at_every_byte(void)
 	static struct disk disk;
 	static struct chosen chosen;
 	static uint8_t file[2 * WIRE_RECORD_MAX];
-	const struct command commands[] = { attach_of(1, "node-a", 0, 1, 1), acquire_of(1, 2, 1, 2),
-					    release_of(1, 2, 2, 1) };
+	const struct command commands[] = { attach_of(1, "node-a"), acquire_of(1, 1, 2),
+					    release_of(1, 2, 1) };
 	struct desk *desk = founded(&disk, 20, &chosen);
 	size_t len = wire_records_header(STORE_LEADER, file, sizeof(file)), ends[4];
 	int64_t whole = 0;
@@ -183,13 +183,13 @@ static void a_recorded_log_is_cut_and_corrupted_at_every_byte(void)
 	arena_done(&disk.arena);
 }
 
-static void attach_many(struct desk *desk, unsigned first, unsigned n, uint64_t seen)
+static void attach_many(struct desk *desk, unsigned first, unsigned n)
 {
 	char name[16];
 
 	for (unsigned i = first; i < first + n; i++) {
 		snprintf(name, sizeof(name), "node-%04u", i * 7919 % 10000);
-		CHECK(desk_submit(desk, 3, attach_of(i, name, seen, i * 10 + seen, 1)));
+		CHECK(desk_submit(desk, 3, attach_of(i, name)));
 	}
 }
 
@@ -202,7 +202,7 @@ static void values_in_parts(void)
 	unsigned parts = 0;
 
 	for (unsigned first = 1; first < 1000; first += 250) {
-		attach_many(desk, first, 250, 0);
+		attach_many(desk, first, 250);
 		while (desk->storing) {
 			uint64_t write = desk->records[0].write;
 
@@ -228,8 +228,8 @@ static void life_after_a_partial_value(void)
 	struct ledger value;
 	uint64_t partial;
 
-	attach_many(desk, 1, 1, 0);
-	attach_many(desk, 2, 200, 0);
+	attach_many(desk, 1, 1);
+	attach_many(desk, 2, 200);
 	desk_stored(desk, 0);
 	CHECK(desk->storing && desk->n_records > 1);
 	partial = desk->records[0].write;
@@ -239,7 +239,7 @@ static void life_after_a_partial_value(void)
 	desk = desk_new(&disk);
 	CHECK(desk_start(desk, 1));
 	CHECK_UINT(leader_value(desk->leader)->n_peers, 1);
-	attach_many(desk, 500, 1, 0);
+	attach_many(desk, 500, 1);
 	CHECK(!desk->replace && desk->records[0].write > partial);
 	desk_stored(desk, 0);
 	value = (struct ledger){ 0 };
@@ -268,7 +268,7 @@ static void a_whole_begins_with_its_config(void)
 		char name[16];
 
 		snprintf(name, sizeof(name), "node-%03u", i);
-		must(&ledger, attach_of(i, name, 0, i, 1));
+		must(&ledger, attach_of(i, name));
 	}
 	config.number++;
 	config.changed = ++ledger.version;
@@ -306,15 +306,13 @@ static void the_log_does_not_grow_for_ever(void)
 	static struct disk disk;
 	static struct chosen chosen;
 	struct desk *desk = founded(&disk, 20, &chosen);
-	uint64_t epoch = 2;
 	uint64_t seq = 0;
 	unsigned replaces = 0;
 
-	(void)desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
+	(void)desk_do(desk, attach_of(1, "node-a"));
 	for (unsigned life = 0; life < 40; life++) {
 		for (unsigned i = 0; i < 60; i++) {
-			CHECK_INT(desk_do(desk, release_of(1, epoch, ++seq, 0)).outcome,
-				  OUTCOME_OK);
+			CHECK_INT(desk_do(desk, release_of(1, ++seq, 0)).outcome, OUTCOME_OK);
 			CHECK(log_bytes(&disk) < 2 * LEADER_LOG_MIN);
 		}
 		replaces += desk->replaces;
@@ -357,10 +355,10 @@ static void write_a_log(void)
 	static struct chosen chosen;
 	struct desk *desk = founded(&a_log, 20, &chosen);
 
-	desk_do(desk, attach_of(1, "node-a", 0, 1, 1));
-	desk_do(desk, acquire_of(1, 2, 1, 2));
-	desk_do(desk, attach_of(2, "node-b", 0, 2, 1));
-	desk_do(desk, acquire_of(2, 4, 1, 2));
+	desk_do(desk, attach_of(1, "node-a"));
+	desk_do(desk, acquire_of(1, 1, 2));
+	desk_do(desk, attach_of(2, "node-b"));
+	desk_do(desk, acquire_of(2, 1, 2));
 	desk_free(desk);
 	REQUIRE(a_log.n == 5);
 }

@@ -44,7 +44,7 @@ static void false_pings_cost_a_digest_in_two_seconds(void)
 
 		between_two(&door, &a, &b);
 		for (int i = 0; i < 50; i++) {
-			ping(&door, a, door.ledger.version - behind);
+			ping(&door, b, door.ledger.version - behind);
 			door_wait(&door, 100);
 		}
 		CHECK_UINT(door_count_sent(&door, MESSAGE_DIGEST), behind ? 1 : 3);
@@ -111,14 +111,14 @@ static void pages_are_paced_and_wait_for_the_reader(void)
 
 enum { FIRST = 10, LAST = 709 };
 
-struct pair {
+struct two_cores {
 	struct door doors[2];
 	uint32_t conns[2], third[2];
 	size_t n_records, n_requests, n_third_records, n_third_digests;
 };
 
 /* One step; what it sends to the other core passes the codec and becomes that core's steps. */
-static void step_pair(struct pair *pair, int side, struct event event)
+static void step_pair(struct two_cores *pair, int side, struct event event)
 {
 	const struct actions *actions;
 	struct event *events;
@@ -162,7 +162,7 @@ static void step_pair(struct pair *pair, int side, struct event event)
 }
 
 /* Number 5 has all records; number 6 lacks each `gap`th. Each has a third neighbour. */
-static void repair_between(struct pair *pair, unsigned gap)
+static void repair_between(struct two_cores *pair, unsigned gap)
 {
 	for (unsigned side = 0; side < 2; side++) {
 		struct door *door = &pair->doors[side];
@@ -171,10 +171,10 @@ static void repair_between(struct pair *pair, unsigned gap)
 		door_init(door);
 		door->settings.uid = uid_of(5 + side);
 		door->settings.sign_key = sign_key_of(5 + side);
-		door->settings.boot = boot_of(5 + side);
 		door_start(door);
 		pair->third[side] = linked(door, 2);
 		door_attach(door, pair->third[side], 2, LAST);
+		door_agree(door, pair->third[side]);
 		door_wait(door, BACKPRESSURE_BLOCK_WAIT_MS);
 		door_hear(door, pair->third[side], &(struct message){ .type = MESSAGE_DELTA });
 		for (unsigned number = FIRST; number <= LAST; number++)
@@ -197,7 +197,7 @@ static void repair_between(struct pair *pair, unsigned gap)
 
 static void only_the_missing_records_travel(void)
 {
-	static struct pair pair;
+	static struct two_cores pair;
 
 	repair_between(&pair, 100);
 	CHECK_UINT(pair.n_records, 7 + 2);
@@ -206,7 +206,7 @@ static void only_the_missing_records_travel(void)
 
 static void all_records_come_once_and_are_not_flooded(void)
 {
-	static struct pair pair;
+	static struct two_cores pair;
 
 	repair_between(&pair, 1);
 	CHECK_UINT(pair.n_records, 700 + 2);

@@ -37,7 +37,6 @@ static uint32_t arrive(struct door *door, uint32_t *ret_to_leader)
 	door_init(door);
 	door->settings.peers = peers;
 	door->settings.n_peers = 2;
-	door_was_member(door);
 	door_start(door);
 	conn = door->dials[0].conn;
 	*ret_to_leader = door->dials[1].conn;
@@ -181,7 +180,7 @@ static void a_command_link_carries_only_what_a_command_needs(void)
 	door_wait(&door, 100);
 	for (size_t i = 0; i < door.n_sent; i++)
 		CHECK(door.sent[i].conn != conn);
-	command.command = acquire_of(LAST, epoch_of(core_inspect_view(door.core), LAST), 1, 1);
+	command.command = acquire_of(LAST, 1, 1);
 	door_hear(&door, conn, &command);
 	CHECK(door_sent(&door, conn, MESSAGE_FEED) != NULL);
 	door_close(&door, lasting);
@@ -297,7 +296,6 @@ static void a_full_leader_is_asked_for_a_command_place_at_once(void)
 	door_init(&door);
 	door.settings.peers = peers;
 	door.settings.n_peers = 2;
-	door_was_member(&door);
 	door_start(&door);
 	conn = door.dials[0].conn;
 	refuse(&door, door.dials[1].conn);
@@ -315,6 +313,18 @@ static void a_full_leader_is_asked_for_a_command_place_at_once(void)
 	door_done(&door);
 }
 
+static void a_crowd_does_not_dial_a_dead_member_for_ever(void)
+{
+	struct door door;
+	uint32_t to_leader, conn = attach(&door, &to_leader);
+
+	door.core->node.started_in_cluster = true;
+	door_attach(&door, conn, LAST + 1, LAST + 1);
+	wait_linked(&door, conn, 20000);
+	CHECK_UINT(dials_to(&door, LAST + 1), 0);
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_newcomer_relies_on_one_link_for_a_minute);
@@ -328,5 +338,6 @@ int main(void)
 	RUN(all_links_get_their_ping_in_one_step);
 	RUN(a_full_peer_is_asked_less_and_less);
 	RUN(a_full_leader_is_asked_for_a_command_place_at_once);
+	RUN(a_crowd_does_not_dial_a_dead_member_for_ever);
 	return check_report();
 }

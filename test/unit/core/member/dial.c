@@ -89,7 +89,7 @@ static void know_members(struct door *door, unsigned from, unsigned to)
 		if (number == DOOR_SELF)
 			continue;
 		snprintf(name, sizeof(name), "node-%u", number);
-		must(&door->ledger, attach_of(number, name, 0, number, number));
+		must(&door->ledger, attach_of(number, name));
 	}
 	conn = door_accept(door, door_hello_of(door, from));
 	door_show(door, conn, 0);
@@ -417,6 +417,8 @@ static void a_full_leader_is_dialled_for_a_command(void)
 	(void)start_refused(&door, BYE_FULL, true);
 	wait_linked(&door, 2);
 	set_address(&door, true);
+	wait_linked(&door, 3);
+	door_agree(&door, CONN_ACCEPTED_BIT | 1);
 	CHECK_UINT(dials_to(&door, 1), 1);
 	door_done(&door);
 }

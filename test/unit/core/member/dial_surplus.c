@@ -17,11 +17,11 @@ static void gather_links(struct door *door, size_t n_members, uint32_t conns[N_L
 	door_init(door);
 	door->settings.peers = &peer;
 	door->settings.n_peers = 1;
-	door_was_member(door);
 	door_start(door);
 	conns[PEER] = door->dials[0].conn;
 	door_reach(door, conns[PEER], door_hello_of(door, ring[PEER]));
 	door_attach(door, conns[PEER], DOOR_SELF, 16);
+	door_agree(door, conns[PEER]);
 	for (size_t i = PEER; i-- > 0;) {
 		door_forget(door);
 		door_tell(door, conns[PEER], door_member_of(ring[i], 1, 1));

@@ -5,7 +5,7 @@
 
 static struct command reclaim_of(const struct ledger *ledger, unsigned number, struct reclaim how)
 {
-	struct command command = command_of(1, 0, 0, COMMAND_RECLAIM);
+	struct command command = command_of(1, 0, COMMAND_RECLAIM);
 
 	command.reclaim = how;
 	command.reclaim.epoch = epoch_of(ledger, number);
@@ -22,28 +22,33 @@ static struct ledger with_owners(unsigned n)
 
 	for (unsigned number = 1; number <= n; number++) {
 		snprintf(name, sizeof(name), "node-%u", number);
-		must(&ledger, attach_of(number, name, 0, 1, 1));
-		must(&ledger, acquire_of(number, ledger.version, 1, 2));
+		must(&ledger, attach_of(number, name));
+		must(&ledger, acquire_of(number, 1, 2));
 	}
 	return ledger;
 }
 
-static uint32_t block_of(const struct ledger *ledger, unsigned number, size_t i)
+static uint32_t block_of(const struct ledger *ledger, unsigned number)
 {
-	return row_by_number(ledger, number)->last_reply.blocks[i];
+	struct uid uid = uid_of(number);
+
+	for (uint32_t block = 0; block < ledger->n_blocks; block++)
+		if (uid_eq(&ledger->blocks[block].owner, &uid))
+			return block;
+	abort();
 }
 
 static void a_block_says_since_when_and_why(void)
 {
 	struct ledger ledger = with_owners(3);
-	uint32_t block = block_of(&ledger, 2, 0);
+	uint32_t block = block_of(&ledger, 2);
 	struct command command = reclaim_of(&ledger, 2, gone);
 
 	CHECK(ledger.blocks[block].evidence == EVIDENCE_GRANTED);
 	command.observed.minute = 77;
 	must(&ledger, command);
 	CHECK_UINT(ledger.blocks[block].minute, 77);
-	CHECK_UINT(ledger.blocks[block_of(&ledger, 3, 0)].minute, 0);
+	CHECK_UINT(ledger.blocks[block_of(&ledger, 3)].minute, 0);
 	check_ledger(&ledger);
 	must(&ledger, expire_of(1, block));
 	CHECK(ledger.blocks[block].evidence == EVIDENCE_NODE_GONE && ledger.blocks[block].weak);
@@ -53,7 +58,7 @@ static void a_block_says_since_when_and_why(void)
 static void a_late_expire_ends_no_later_cooling(void)
 {
 	struct ledger ledger = with_owners(2);
-	struct command expire = expire_of(1, block_of(&ledger, 2, 0));
+	struct command expire = expire_of(1, block_of(&ledger, 2));
 
 	expire.observed.cooled = ledger.version;
 	must(&ledger, reclaim_of(&ledger, 2, by_operator));
@@ -77,7 +82,7 @@ static void a_fifth_of_the_rows_cools_at_once(void)
 		must(&ledger, reclaim_of(&ledger, 2, by_operator));
 		for (unsigned number = 3; number < next; number++)
 			for (size_t b = 0; b < 2; b++)
-				must(&ledger, expire_of(1, block_of(&ledger, number, b)));
+				must(&ledger, expire_of(1, block_of(&ledger, number)));
 		must(&ledger, reclaim_of(&ledger, next, gone));
 		ledger_done(&ledger);
 	}
@@ -94,8 +99,8 @@ static void a_ban_is_for_ever(void)
 	for (unsigned number = 3; number < BANNED_MAX + 2; number++)
 		must(&ledger, reclaim_of(&ledger, number, stolen));
 	apply(&ledger, reclaim_of(&ledger, BANNED_MAX + 2, stolen), false);
-	must(&ledger, attach_of(999, "node-2", ledger.version, 1, 1));
-	apply(&ledger, attach_of(2, "other", ledger.version, 2, 1), false);
+	must(&ledger, attach_of(999, "node-2"));
+	apply(&ledger, attach_of(2, "other"), false);
 	check_ledger(&ledger);
 	ledger_done(&ledger);
 }

@@ -336,10 +336,7 @@ static void an_suspicion_ends_with_its_reporters_row(void)
 	start_among(3, B, 1);
 	before = door.ledger.version;
 	hear_suspicion(X, B, 1, A, A);
-	must(&door.ledger, (struct command){ .op = COMMAND_LEAVE,
-					     .uid = uid_of(A),
-					     .seq = 1,
-					     .epoch = row_by_number(&door.ledger, A)->epoch });
+	must(&door.ledger, command_of(A, 1, COMMAND_LEAVE));
 	door_show(&door, link_of(X), before);
 	hear_suspicion(X, B, 1, A, A);
 	wait_s(2);

@@ -29,10 +29,10 @@ static void a_ledger_is_passed_on_and_only_forward(void)
 	struct door door;
 
 	between_two(&door, &a, &b);
-	must(&door.ledger, attach_of(2, "node-2", 0, 1, 1));
+	must(&door.ledger, attach_of(2, "node-2"));
 	arena_init(&arena, ARENA_UNLIMITED);
 	ledger_feed_next(&door.ledger, 0, 0, 16384, &arena, &old.feed);
-	must(&door.ledger, attach_of(3, "node-3", 0, 1, 1));
+	must(&door.ledger, attach_of(3, "node-3"));
 	door_show(&door, a, 0);
 	door_wait(&door, 100);
 	CHECK_UINT(core_inspect_view(door.core)->version, 3);
@@ -88,7 +88,7 @@ static void a_ledger_of_another_range_leads_nowhere(void)
 	ledger_done(&door.ledger);
 	door.ledger = ledger_of(12);
 	door.ledger.config.range.ip = 0x0a400000;
-	must(&door.ledger, attach_of(2, "node-2", 0, 1, 1));
+	must(&door.ledger, attach_of(2, "node-2"));
 	door_tell(&door, a, door_member_of(2, 1, 1));
 	door_show(&door, a, 0);
 	CHECK_STR(door_bye_text(&door, a),
@@ -122,8 +122,8 @@ static void a_transfer_under_way_does_not_change_the_cluster(void)
 	config.cluster.b[0] = 0xc2;
 	other = (struct ledger){ 0 };
 	ledger_found(&other, &config);
-	must(&other, attach_of(2, "node-2", 0, 1, 1));
-	must(&other, attach_of(3, "node-3", 0, 1, 1));
+	must(&other, attach_of(2, "node-2"));
+	must(&other, attach_of(3, "node-3"));
 	frame_of(&door, &other, 0, a);
 	CHECK_UINT(core_inspect_view(door.core)->version, 0);
 	door_show(&door, b, 0);
@@ -138,7 +138,7 @@ static void a_transfer_under_way_does_not_change_the_cluster(void)
 
 static void a_node_whose_mac_is_taken_gets_a_new_identity(void)
 {
-	struct command rival = attach_of(DOOR_SELF, "rival", 0, 1, 1);
+	struct command rival = attach_of(DOOR_SELF, "rival");
 	uint32_t a, b;
 	struct door door;
 

@@ -76,7 +76,7 @@ static void who_cannot_be_one_of_us_is_told_why(void)
 	other.cluster.b[0] = 0xc1;
 	conn = door_accept(&door, other);
 	CHECK(is_up(&door, conn));
-	must(&door.ledger, attach_of(4, "node-4", 0, 1, 1));
+	must(&door.ledger, attach_of(4, "node-4"));
 	door_show(&door, conn, 0);
 	/* Of another than ours now. */
 	other = door_hello_of(&door, 6);
@@ -108,21 +108,6 @@ static void a_dial_that_meets_itself_rests(void)
 	door_forget(&door);
 	door_wait(&door, 299000);
 	CHECK_UINT(door.n_dials, 0);
-	door_done(&door);
-}
-
-static void a_clone_is_believed_at_its_second_greeting(void)
-{
-	struct door door;
-	struct hello clone;
-
-	start(&door);
-	clone = door_hello_of(&door, DOOR_SELF);
-	CHECK_INT(bye_on(&door, door_accept(&door, clone)), BYE_SELF);
-	CHECK(!door_said(&door, "another agent runs with this node's identity"));
-	door_wait(&door, 10000);
-	(void)door_accept(&door, clone);
-	CHECK(door_said(&door, "another agent runs with this node's identity"));
 	door_done(&door);
 }
 
@@ -361,10 +346,10 @@ static void the_command_place_idle_longest_is_reclaimed(void)
 	first = fill_places(&door, 256, CONN_WANT_COMMAND);
 	CHECK_INT(bye_on(&door, accept_wanting(&door, 10, CONN_WANT_COMMAND)), BYE_FULL);
 	door_wait(&door, 1);
-	command.command = attach_of(1000, "answered", 0, 1, 1);
+	command.command = attach_of(1000, "answered");
 	door_hear(&door, first, &command);
 	/* Past the door, so that the leader's disk never finishes. */
-	command.command = attach_of(1001, "unanswered", 0, 2, 2);
+	command.command = attach_of(1001, "unanswered");
 	event.now = door.now;
 	event.conn.conn = first + 1;
 	(void)core_step(door.core, &event);
@@ -435,7 +420,6 @@ int main(void)
 	RUN(a_peer_is_welcome);
 	RUN(who_cannot_be_one_of_us_is_told_why);
 	RUN(a_dial_that_meets_itself_rests);
-	RUN(a_clone_is_believed_at_its_second_greeting);
 	RUN(two_links_with_one_peer);
 	RUN(a_later_life_takes_the_place);
 	RUN(nothing_is_said_before_the_greeting);

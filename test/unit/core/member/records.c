@@ -77,7 +77,6 @@ static void nobody_speaks_for_us(void)
 		CHECK_UINT(ours->version, 71);
 		CHECK_UINT(ip_to4(&ours->body.vtep_ip), 0xc0000200 + DOOR_SELF);
 	}
-	CHECK(door_said(&door, "node-2 has a newer record of this node than the node itself"));
 	door_done(&door);
 }
 
@@ -102,7 +101,7 @@ static void no_number_is_too_high_to_be_outdone(void)
 		lie.body.vtep_ip = ip_from4(0x01020304);
 		door_forget(&door);
 		door_tell(&door, a, lie);
-		door_wait(&door, GOSSIP_REFUTE_MS);
+		door_wait(&door, 100);
 		ours = said_of(&door, a, DOOR_SELF);
 		REQUIRE(ours != NULL);
 		CHECK_UINT(ours->incarnation, lies[i].incarnation);
@@ -131,7 +130,7 @@ static void a_lie_about_another_does_not_last(void)
 	door_done(&door);
 }
 
-static void a_record_needs_the_session_of_its_row(void)
+static void a_record_needs_the_epoch_of_its_row(void)
 {
 	struct member_update stale = door_member_of(9, 1, 1);
 	uint32_t a, b;
@@ -158,7 +157,7 @@ static void a_record_goes_with_its_row(void)
 	door.slow = b;
 	door_tell(&door, a, door_member_of(8, 1, 1));
 	door_tell(&door, a, door_member_of(9, 1, 1));
-	must(&door.ledger, command_of(8, epoch_of(&door.ledger, 8), 1, COMMAND_LEAVE));
+	must(&door.ledger, command_of(8, 1, COMMAND_LEAVE));
 	door_show(&door, a, door.ledger.version - 1);
 	door_forget(&door);
 	door_tell(&door, a, door_member_of(8, 1, 2));
@@ -263,7 +262,7 @@ static void a_node_address_counts_in_an_own_block(void)
 	struct door door;
 
 	between_two(&door, &a, &b);
-	grant = apply(&door.ledger, acquire_of(8, epoch_of(&door.ledger, 8), 1, 1), true);
+	grant = apply(&door.ledger, acquire_of(8, 1, 1), true);
 	door_show(&door, a, door.ledger.version - 1);
 	owner.body.node_ip = liar.body.node_ip = 0x0a200001 + grant.blocks[0] * BLOCK_SIZE;
 	door_tell(&door, a, owner);
@@ -273,20 +272,19 @@ static void a_node_address_counts_in_an_own_block(void)
 	door_done(&door);
 }
 
-static void a_copy_with_another_boot_only_relays(void)
+static void a_tentative_agent_signs_nothing(void)
 {
 	struct door door;
 	uint32_t a, b;
 
 	door_init(&door);
-	door.settings.boot = boot_of(77);
 	door_start(&door);
 	a = linked(&door, 2);
 	b = linked(&door, 3);
 	door_attach(&door, a, 2, 9);
 	door_wait(&door, 100);
 	CHECK_UINT(door_count_sent(&door, MESSAGE_DELTA), 0);
-	door_tell(&door, a, door_member_of(DOOR_SELF, 1, 1));
+	door_agree(&door, a);
 	door_wait(&door, 100);
 	REQUIRE(said_of(&door, b, DOOR_SELF) != NULL);
 	CHECK_UINT(said_of(&door, b, DOOR_SELF)->version, 1);
@@ -315,15 +313,16 @@ static void nothing_queues_behind_a_slow_reader(void)
 	door_done(&door);
 }
 
-static void a_new_session_begins_with_any_number(void)
+static void a_new_epoch_begins_with_any_number(void)
 {
 	uint32_t a, b;
 	struct door door;
 
 	between_two(&door, &a, &b);
 	door_tell(&door, a, door_member_of(9, 7, 1));
-	must(&door.ledger, attach_of(9, "node-9", epoch_of(&door.ledger, 9), 2, 10));
-	door_show(&door, a, door.ledger.version - 1);
+	forget_node(&door.ledger, 9);
+	must(&door.ledger, reattach_of(&door.ledger, 9, "node-9"));
+	door_show(&door, a, door.ledger.version - 2);
 	door_tell(&door, a, door_member_of(9, 2, 1));
 	CHECK_UINT(shown(&door, 9)->incarnation, 2);
 	door_done(&door);
@@ -337,15 +336,15 @@ int main(void)
 	RUN(nobody_speaks_for_us);
 	RUN(no_number_is_too_high_to_be_outdone);
 	RUN(a_lie_about_another_does_not_last);
-	RUN(a_record_needs_the_session_of_its_row);
+	RUN(a_record_needs_the_epoch_of_its_row);
 	RUN(a_record_goes_with_its_row);
 	RUN(the_ledger_goes_first);
 	RUN(each_signed_part_is_checked);
 	RUN(a_record_is_checked_once_and_relayed_as_it_came);
 	RUN(an_origin_speaks_once_a_second);
 	RUN(a_node_address_counts_in_an_own_block);
-	RUN(a_copy_with_another_boot_only_relays);
+	RUN(a_tentative_agent_signs_nothing);
 	RUN(nothing_queues_behind_a_slow_reader);
-	RUN(a_new_session_begins_with_any_number);
+	RUN(a_new_epoch_begins_with_any_number);
 	return check_report();
 }

@@ -172,14 +172,13 @@ struct cost {
 
 enum { ROUND_GUESTS = 5000, GUEST_ADDRESSES = 4 };
 
-/* Each has a new uid and name; it links, greets, sends ATTACH and hangs up. 1,000 a second. */
+/* Each has a new uid and name; it links, greets, sends a command and hangs up. 1,000 a second. */
 static struct cost receive_guests(struct door *door, uint32_t member)
 {
-	struct message attach = { .type = MESSAGE_COMMAND, .command = attach_of(100, "", 0, 1, 1) };
+	struct message message = { .type = MESSAGE_COMMAND, .command = acquire_of(100, 1, 1) };
 	struct cost cost = { 0 };
 
 	door_hear(door, member, &(struct message){ .type = MESSAGE_PING });
-	attach.command.attach.seen = core_inspect_view(door->core)->version;
 	for (unsigned i = 0; i < ROUND_GUESTS; i++) {
 		struct hello hello = door_hello_of(door, 100 + i % GUEST_ADDRESSES);
 		uint32_t conn;
@@ -187,13 +186,12 @@ static struct cost receive_guests(struct door *door, uint32_t member)
 		memcpy(hello.uid.b + 1, &door->accepted, sizeof(door->accepted));
 		hello.uid.b[0] = 1;
 		snprintf(hello.name, sizeof(hello.name), "guest-%u", door->accepted);
-		attach.command.uid = hello.uid;
-		memcpy(attach.command.attach.name, hello.name, sizeof(hello.name));
-		attach.command.attach.nonce = door->accepted;
+		message.command.uid = hello.uid;
+		message.command.seq = door->accepted;
 		door_forget(door);
 		door->now = instant_add_ms(door->now, 1);
 		conn = door_accept(door, hello);
-		door_hear(door, conn, &attach);
+		door_hear(door, conn, &message);
 		REQUIRE(door_sent(door, conn, MESSAGE_REPLY) != NULL);
 		door_close(door, conn);
 		for (size_t d = 0; d < door->n_dials; d++)
@@ -208,7 +206,7 @@ static struct cost receive_guests(struct door *door, uint32_t member)
 }
 
 /* At the leader; all of them in test_million.sh. One round gives each address its eight names. */
-static void a_million_guests_that_attach_leave_nothing(void)
+static void a_million_guests_leave_nothing(void)
 {
 	unsigned n = getenv("WEFT_MILLION") ? 1000000 : 3 * ROUND_GUESTS;
 	struct cost first, later = { 0 };
@@ -232,7 +230,7 @@ static void a_million_guests_that_attach_leave_nothing(void)
 	CHECK(marks <= n / 60000); /* the token in /run, once a minute (protocol.md 3.6) */
 	printf("%u guests: the heap has %zu bytes after the first round, %zu after the last\n", n,
 	       first.heap, later.heap);
-	CHECK_UINT(core_inspect_view(door.core)->n_peers, 2 + 8 * GUEST_ADDRESSES);
+	CHECK_UINT(core_inspect_view(door.core)->n_peers, 2);
 	door_done(&door);
 }
 
@@ -245,6 +243,6 @@ int main(void)
 	RUN(a_newcomer_finds_the_leader_by_its_row);
 	RUN(a_claimed_address_does_not_hide_a_peer);
 	RUN(a_claimed_address_does_not_hide_the_leader);
-	RUN(a_million_guests_that_attach_leave_nothing);
+	RUN(a_million_guests_leave_nothing);
 	return check_report();
 }

@@ -116,8 +116,7 @@ static void begin_after_restart(struct scene *scene, uint32_t mtu)
 	view = core_inspect_view(door->core);
 	scene->conn = door_join(door, 9);
 	door_hear(door, scene->conn,
-		  &(struct message){ .type = MESSAGE_COMMAND,
-				     .command = acquire_of(9, epoch_of(view, 9), 1, 1) });
+		  &(struct message){ .type = MESSAGE_COMMAND, .command = acquire_of(9, 1, 1) });
 	scene->peer = door_member_of(9, 1, 1);
 	scene->peer.body.answers_probes = true;
 	for (uint32_t block = 0; block < view->n_blocks; block++)

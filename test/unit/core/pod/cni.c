@@ -141,8 +141,9 @@ static void the_last_block_is_waited_for(void)
 	door.settings.max_blocks = 2;
 	door_start(&door);
 	door_wait(&door, 10000);
-	fill(&door);
-	door.core->ipam.blocks.own[1]->confirmed = false;
+	door.refused_stores = 1u << STORE_LEADER;
+	for (char id[] = "pod-0"; blocks_count(&door.core->ipam.blocks).free > 0; id[4]++)
+		REQUIRE(door_ask(&door, REQUEST_ADD, id).code == ANSWER_OK);
 	(void)door_ask(&door, REQUEST_ADD, "next");
 	CHECK_UINT(door.n_answers, 0);
 	door_done(&door);

@@ -21,9 +21,9 @@ static bool is_refused(const struct door *door, enum answer_code code, const cha
 	return door->answer.code == code && strstr(door->answer.text, words);
 }
 
-static struct command exact_of(const struct ledger *ledger, uint64_t seq, uint32_t block)
+static struct command exact_of(uint64_t seq, uint32_t block)
 {
-	struct command command = acquire_of(1, epoch_of(ledger, 1), seq, 1);
+	struct command command = acquire_of(1, seq, 1);
 
 	command.acquire.exact = true;
 	command.acquire.block = block;
@@ -44,12 +44,12 @@ static void a_hopeless_request_is_refused_at_once_and_takes_no_block(void)
 	ask_for(door, door_ask(door, REQUEST_ADD, "first").ip);
 	CHECK(is_refused(door, ANSWER_TRY_LATER, "in use by first"));
 	ask_for(door, base + 9);
-	must(&door->ledger, exact_of(&door->ledger, 1, other)); /* the leader was faster */
+	must(&door->ledger, exact_of(1, other)); /* the leader was faster */
 	carry_out(&cluster);
 	CHECK(is_refused(door, ANSWER_TRY_LATER, "of the node node-1"));
 	CHECK_UINT(owned_by(&door->ledger, DOOR_SELF), 1);
-	must(&door->ledger, release_of(1, epoch_of(&door->ledger, 1), 2, other));
-	CHECK_UINT(must(&door->ledger, exact_of(&door->ledger, 3, other)).n_blocks, 0);
+	must(&door->ledger, release_of(1, 2, other));
+	CHECK_UINT(must(&door->ledger, exact_of(3, other)).n_blocks, 0);
 	show(&cluster);
 	ask_for(door, base + 9);
 	CHECK(is_refused(door, ANSWER_TRY_LATER, "cools"));
@@ -77,8 +77,9 @@ static void the_block_must_serve_and_the_address_must_rest(void)
 
 	blocks_init(&blocks, config_of(20).range, false);
 	block = blocks_add(&blocks, 3, NULL, now);
+	blocks.paused = true;
 	CHECK(!blocks_alloc_exact(&blocks, now, block->base));
-	block->confirmed = true;
+	blocks.paused = false;
 	blocks_free(&blocks, block->base, now);
 	CHECK(!blocks_alloc_exact(&blocks, instant_add_ms(now, 4999), block->base));
 	CHECK(blocks_alloc_exact(&blocks, instant_add_ms(now, 5000), block->base));
@@ -89,10 +90,10 @@ static void a_liar_stays_in_the_range_and_below_the_limit(void)
 {
 	struct ledger ledger = ledger_of(20);
 
-	must(&ledger, attach_of(1, "node-1", 0, 1, 1));
-	CHECK_UINT(must(&ledger, exact_of(&ledger, 1, UINT32_MAX)).n_blocks, 0);
+	must(&ledger, attach_of(1, "node-1"));
+	CHECK_UINT(must(&ledger, exact_of(1, UINT32_MAX)).n_blocks, 0);
 	for (uint32_t block = 2; block < 30; block++)
-		must(&ledger, exact_of(&ledger, block, block));
+		must(&ledger, exact_of(block, block));
 	CHECK_UINT(owned_by(&ledger, 1), OWN_BLOCKS_USUAL);
 	ledger_done(&ledger);
 }

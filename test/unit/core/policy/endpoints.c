@@ -119,23 +119,22 @@ static void two_slices_of_one_version_end_as_one(void)
 	CHECK_STR(winner[0], winner[1]);
 }
 
-static void attach_again(unsigned number, unsigned boot)
+static void attach_again(unsigned number)
 {
-	must(&door.ledger,
-	     attach_of(number, door_hello_of(&door, number).name, door.ledger.version, 2, boot));
+	must(&door.ledger, reattach_of(&door.ledger, number, door_hello_of(&door, number).name));
 	show_news();
 }
 
-static void a_slice_outlasts_a_session_but_no_boot(void)
+static void a_slice_outlasts_an_attach_but_no_reclaim(void)
 {
 	struct paper paper;
 
 	begin();
 	paper = with_web();
-	attach_again(4, 4);
+	attach_again(4);
 	CHECK_STR(app_at(paper.head.block, 2), "web");
-	attach_again(4, 44);
-	CHECK_UINT(block_of(4, 0), paper.head.block);
+	forget_node(&door.ledger, 4);
+	show_news();
 	CHECK_STR(app_at(paper.head.block, 2), "-");
 	CHECK(knows(paper.head.block)); /* so the kernel forgets the pod, too */
 	tell(link_b, signed_by(4, &paper, WHOLE), kind_of("web"));
@@ -144,7 +143,7 @@ static void a_slice_outlasts_a_session_but_no_boot(void)
 }
 
 /* It is stored without most of its head. The last version does not fit that form. */
-static void an_empty_slice_is_passed_on_as_signed_until_its_boot_ends(void)
+static void an_empty_slice_is_passed_on_as_signed_until_its_grant_ends(void)
 {
 	const uint64_t versions[] = { 0, UINT32_MAX - 1, UINT32_MAX };
 
@@ -163,9 +162,10 @@ static void an_empty_slice_is_passed_on_as_signed_until_its_boot_ends(void)
 		slice_statement(&last_slice(link_b)->head, &door.ledger.config.cluster, &got);
 		CHECK(sign_verify(&row_by_number(&door.ledger, 4)->sign_pk, &got,
 				  &last_slice(link_b)->head.signature));
-		attach_again(4, 4);
+		attach_again(4);
 		CHECK_UINT(slices_digest(&door.core->policy), digest + slice_leaf(&paper.head));
-		attach_again(4, 44);
+		forget_node(&door.ledger, 4);
+		show_news();
 		CHECK_UINT(slices_digest(&door.core->policy), digest);
 		CHECK(knows(paper.head.block));
 		end();
@@ -176,14 +176,12 @@ static void a_slice_ends_with_its_grant(void)
 {
 	struct command again;
 	struct paper paper;
-	uint64_t epoch;
 
 	begin();
 	paper = with_web();
-	epoch = epoch_of(&door.ledger, 4);
-	must(&door.ledger, release_of(4, epoch, 2, paper.head.block));
+	must(&door.ledger, release_of(4, 2, paper.head.block));
 	must(&door.ledger, expire_of(1, paper.head.block));
-	again = acquire_of(4, epoch, 3, 1);
+	again = acquire_of(4, 3, 1);
 	again.acquire = (struct acquire){ 1, true, paper.head.block };
 	must(&door.ledger, again);
 	show_news();
@@ -338,8 +336,8 @@ int main(void)
 	RUN(a_guest_is_not_heard);
 	RUN(an_old_slice_is_answered_with_the_new_one);
 	RUN(two_slices_of_one_version_end_as_one);
-	RUN(a_slice_outlasts_a_session_but_no_boot);
-	RUN(an_empty_slice_is_passed_on_as_signed_until_its_boot_ends);
+	RUN(a_slice_outlasts_an_attach_but_no_reclaim);
+	RUN(an_empty_slice_is_passed_on_as_signed_until_its_grant_ends);
 	RUN(a_slice_ends_with_its_grant);
 	RUN(the_last_kind_stands_in_for_a_while);
 	RUN(a_pending_pod_keeps_its_kind);

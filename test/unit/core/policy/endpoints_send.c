@@ -332,6 +332,23 @@ static void digests_that_stay_apart_are_compared(void)
 	end();
 }
 
+static void the_slice_of_a_silent_rival_is_replaced(void)
+{
+	struct member_update rival = door_member_of(DOOR_SELF, 9, 1);
+	struct paper paper;
+
+	begin();
+	rival.body.control = endpoint_of(77);
+	door_tell(&door, link_a, rival);
+	paper = paper_of(DOOR_SELF, block_of(DOOR_SELF, 0));
+	paper.head.incarnation = 9;
+	write_pod(&paper, 2, "shop/admin", kind_of("admin"));
+	tell(link_a, signed_by(DOOR_SELF, &paper, WHOLE), kind_of("admin"));
+	door_wait(&door, SUSPICIONS_REFUTE_MS + CONN_FLUSH_MS);
+	CHECK_UINT(last_slice(link_b)->head.used, 0);
+	end();
+}
+
 int main(void)
 {
 	RUN(a_pod_leaves_in_its_step);
@@ -349,5 +366,6 @@ int main(void)
 	RUN(a_joiner_asks_one_neighbour_at_a_time);
 	RUN(pages_fit_a_frame_and_are_paced);
 	RUN(digests_that_stay_apart_are_compared);
+	RUN(the_slice_of_a_silent_rival_is_replaced);
 	return check_report();
 }

@@ -10,12 +10,13 @@ static void join(struct ledger *ledger, unsigned number)
 	char name[16];
 
 	snprintf(name, sizeof(name), "node-%u", number);
-	must(ledger, attach_of(number, name, ledger->version, ledger->version, number));
+	must(ledger, row_by_number(ledger, number) ? reattach_of(ledger, number, name)
+						   : attach_of(number, name));
 }
 
 static void leave(struct ledger *ledger, unsigned number)
 {
-	must(ledger, command_of(number, epoch_of(ledger, number), 1, COMMAND_LEAVE));
+	must(ledger, command_of(number, 1, COMMAND_LEAVE));
 }
 
 /* As if number 1 had attached again and again. No row may go before that version. */
@@ -65,13 +66,13 @@ static void all_copies_drop_the_same_rows(void)
 	CHECK_INT(feed_all(&begun, &copies[BEGUN], &ledger, 30), RECEIVER_MORE);
 	join(&ledger, 41);
 	CHECK(ledger.n_peers == 21 && row_by_number(&ledger, 3));
-	must(&ledger, attach_of(2, "renamed", ledger.version, 1, 2));
+	must(&ledger, attach_of(2, "renamed"));
 	join(&ledger, 4);
 
 	/* A false frame leaves the rows where they are. */
-	ledger.peers[ledger.n_peers - 1].nonce++;
+	ledger.peers[ledger.n_peers - 1].last_seq++;
 	CHECK_INT(feed_all(&receiver, &copies[FED], &ledger, 99), RECEIVER_FALSE);
-	ledger.peers[ledger.n_peers - 1].nonce--;
+	ledger.peers[ledger.n_peers - 1].last_seq--;
 	CHECK(same_ledger(&copies[FED], &before));
 
 	receiver_restart(&receiver, before.version);
@@ -108,24 +109,11 @@ static void a_slow_copy_is_no_forgery(void)
 	ledger_done(&ledger);
 }
 
-static void a_late_attach_brings_no_row_back(void)
-{
-	struct ledger ledger = ledger_of(20);
-	struct command late = attach_of(2, "node-2", 1, 1, 2);
-
-	must(&ledger, late);
-	CHECK_INT(apply(&ledger, attach_of(2, "other", 1, 2, 2), false).outcome, OUTCOME_OLD);
-	leave(&ledger, 2);
-	age_to(&ledger, FIRST_GONE);
-	CHECK_INT(apply(&ledger, late, false).outcome, OUTCOME_OLD);
-	ledger_done(&ledger);
-}
-
-static void an_agent_far_behind_copies_and_reads_again(void)
+static void an_agent_far_behind_gets_a_full_copy(void)
 {
 	const struct door_sent *sent;
 	struct door door;
-	uint32_t two, three, leader;
+	uint32_t two, three;
 	uint64_t shown_version;
 
 	between_two(&door, &two, &three);
@@ -139,10 +127,6 @@ static void an_agent_far_behind_copies_and_reads_again(void)
 	CHECK(!door_said(&door, "root"));
 	door_show(&door, two, 0);
 	CHECK(same_ledger(core_inspect_view(door.core), &door.ledger));
-	leader = linked(&door, 1);
-	door_wait(&door, 1500);
-	sent = door_sent(&door, leader, MESSAGE_COMMAND);
-	CHECK(sent && sent->message.command.attach.seen == FIRST_GONE);
 	door_done(&door);
 }
 
@@ -150,7 +134,6 @@ int main(void)
 {
 	RUN(all_copies_drop_the_same_rows);
 	RUN(a_slow_copy_is_no_forgery);
-	RUN(a_late_attach_brings_no_row_back);
-	RUN(an_agent_far_behind_copies_and_reads_again);
+	RUN(an_agent_far_behind_gets_a_full_copy);
 	return check_report();
 }

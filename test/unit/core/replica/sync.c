@@ -20,7 +20,7 @@ static uint64_t version_shown(void)
 static void add_rows(unsigned first, unsigned n)
 {
 	for (unsigned i = first; i < first + n; i++)
-		must(&door.ledger, attach_of(i, door_hello_of(&door, i).name, 0, 1, 1));
+		must(&door.ledger, attach_of(i, door_hello_of(&door, i).name));
 }
 
 static void begin(void (*init)(struct door *door))
@@ -212,8 +212,8 @@ static void an_old_version_does_not_end_a_continued_session(void)
 
 	begin(door_init);
 	add_rows(1, 1);
-	must(&door.ledger, attach_of(9, "node-5", 0, 1, 1));
-	must(&door.ledger, command_of(9, epoch_of(&door.ledger, 9), 1, COMMAND_LEAVE));
+	must(&door.ledger, attach_of(9, "node-5"));
+	must(&door.ledger, command_of(9, 1, COMMAND_LEAVE));
 	hear(leader = linked(1), old = frame_after(0));
 	for (int i = 0; i < 2; i++) { /* ATTACH and ACQUIRE */
 		must(&door.ledger, door_sent(&door, leader, MESSAGE_COMMAND)->message.command);
@@ -274,11 +274,10 @@ static void a_restart_does_not_go_back_to_an_old_ledger(void)
 		begin(door_init);
 		first = frame_after(0);
 		add_rows(1, 3);
-		block = must(&door.ledger, acquire_of(2, epoch_of(&door.ledger, 2), 1, 1))
-				.blocks[0];
+		block = must(&door.ledger, acquire_of(2, 1, 1)).blocks[0];
 		old = frame_after(0);
-		must(&door.ledger, release_of(2, epoch_of(&door.ledger, 2), 2, block));
-		must(&door.ledger, acquire_of(3, epoch_of(&door.ledger, 3), 1, 1));
+		must(&door.ledger, release_of(2, 2, block));
+		must(&door.ledger, acquire_of(3, 1, 1));
 		hear(leader = linked(1), frame_after(0));
 		for (int i = 0; i < 2; i++) {
 			must(&door.ledger,

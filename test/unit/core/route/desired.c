@@ -77,8 +77,8 @@ static void join(struct door *door, unsigned number, uint32_t blocks)
 	char name[16];
 
 	snprintf(name, sizeof(name), "node-%u", number);
-	must(&door->ledger, attach_of(number, name, 0, number, number));
-	must(&door->ledger, acquire_of(number, epoch_of(&door->ledger, number), 1, blocks));
+	must(&door->ledger, attach_of(number, name));
+	must(&door->ledger, acquire_of(number, 1, blocks));
 }
 
 /* Number 1 keeps the ledger; A and B own blocks; all have been heard of. Returns the link. */
@@ -87,7 +87,7 @@ static uint32_t start_among(struct door *door)
 	uint32_t conn;
 
 	door_init(door);
-	must(&door->ledger, attach_of(1, "node-1", 0, 1, 1));
+	must(&door->ledger, attach_of(1, "node-1"));
 	join(door, PEER_A, 3);
 	join(door, PEER_B, 1);
 	join(door, PEER_GONE, 2);
@@ -122,8 +122,7 @@ static void who_left_has_no_way(void)
 	uint32_t conn = start_among(&door), block = first_block_of(&door, PEER_GONE);
 
 	door_forget(&door);
-	must(&door.ledger,
-	     command_of(PEER_GONE, epoch_of(&door.ledger, PEER_GONE), 2, COMMAND_LEAVE));
+	must(&door.ledger, command_of(PEER_GONE, 2, COMMAND_LEAVE));
 	door_show(&door, conn, 0);
 	CHECK(door.n_forwards > 0);
 	CHECK(fdb_of(&door, PEER_GONE) == NULL);
@@ -170,7 +169,7 @@ static void who_is_not_heard_of_yet_keeps_its_way(void)
 	uint32_t conn, via;
 
 	door_init(&door);
-	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
+	must(&door.ledger, attach_of(1, "node-1"));
 	join(&door, PEER_A, 1);
 	join(&door, PEER_B, 4);
 	door_start(&door);
@@ -201,7 +200,7 @@ static void who_left_unheard_keeps_nothing(void)
 	uint32_t conn;
 
 	door_init(&door);
-	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
+	must(&door.ledger, attach_of(1, "node-1"));
 	join(&door, PEER_A, 1);
 	join(&door, PEER_GONE, 1);
 	door_start(&door);
@@ -209,8 +208,7 @@ static void who_left_unheard_keeps_nothing(void)
 	door_show(&door, conn, 0);
 	CHECK(keeps_way_to(&door, PEER_A));
 	CHECK(keeps_way_to(&door, PEER_GONE));
-	must(&door.ledger,
-	     command_of(PEER_GONE, epoch_of(&door.ledger, PEER_GONE), 2, COMMAND_LEAVE));
+	must(&door.ledger, command_of(PEER_GONE, 2, COMMAND_LEAVE));
 	door_show(&door, conn, 0);
 	CHECK_UINT(door.listed.n_keep, 1);
 	CHECK(keeps_way_to(&door, PEER_A));
@@ -225,11 +223,11 @@ static void news_that_is_none_for_the_kernel_causes_no_pass(void)
 
 	door_forget(&door);
 	door_tell(&door, conn, door_member_of(PEER_A, 2, 1));
-	must(&door.ledger, attach_of(20, "node-20", 0, 1, 20));
+	must(&door.ledger, attach_of(20, "node-20"));
 	door_show(&door, conn, door.ledger.version - 1);
 	CHECK_UINT(core_inspect_view(door.core)->version, door.ledger.version);
 	CHECK_UINT(door.n_forwards, 0);
-	must(&door.ledger, acquire_of(PEER_B, epoch_of(&door.ledger, PEER_B), 2, 1));
+	must(&door.ledger, acquire_of(PEER_B, 2, 1));
 	door_show(&door, conn, door.ledger.version - 1);
 	CHECK_UINT(door.n_forwards, 1);
 	CHECK(door.forward.peers_only);
@@ -254,9 +252,8 @@ static void a_name_that_changes_its_uid_leaves_no_way(void)
 	struct door door;
 	uint32_t conn = start_among(&door);
 
-	must(&door.ledger,
-	     command_of(PEER_GONE, epoch_of(&door.ledger, PEER_GONE), 2, COMMAND_LEAVE));
-	must(&door.ledger, attach_of(13, "node-12", door.ledger.version, 13, 13));
+	must(&door.ledger, command_of(PEER_GONE, 2, COMMAND_LEAVE));
+	must(&door.ledger, attach_of(13, "node-12"));
 	door_show(&door, conn, door.ledger.version - 2);
 	CHECK(!fdb_of(&door, PEER_GONE) && !tunnel_takes_from(&door, PEER_GONE));
 	check_way_to(&door, PEER_A);

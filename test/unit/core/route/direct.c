@@ -72,11 +72,10 @@ static void set_link(struct scene *scene, uint8_t len)
 static uint32_t join(struct door *door, unsigned number)
 {
 	uint32_t conn = door_join(door, number);
-	uint64_t epoch = epoch_of(core_inspect_view(door->core), number);
 
 	door_hear(door, conn,
 		  &(struct message){ .type = MESSAGE_COMMAND,
-				     .command = acquire_of(number, epoch, 1, 1) });
+				     .command = acquire_of(number, 1, 1) });
 	return conn;
 }
 

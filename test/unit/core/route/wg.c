@@ -93,9 +93,7 @@ static void join(unsigned number)
 	last_link = door_join(&door, number);
 	door_hear(&door, last_link,
 		  &(struct message){ .type = MESSAGE_COMMAND,
-				     .command = acquire_of(number,
-							   epoch_of(&door.core->node.view, number),
-							   1, 1) });
+				     .command = acquire_of(number, 1, 1) });
 }
 
 static void begin(enum encrypt_rule rule, uint64_t key_id)

@@ -41,7 +41,7 @@ static void an_address_of_this_node(void)
 /* Returns the block's first address. */
 static uint32_t acquire_block(struct door *door, unsigned number, uint64_t seq)
 {
-	struct command command = acquire_of(number, epoch_of(&door->ledger, number), seq, 1);
+	struct command command = acquire_of(number, seq, 1);
 
 	return RANGE + must(&door->ledger, command).blocks[0] * BLOCK_SIZE;
 }
@@ -52,7 +52,7 @@ static void each_block_of_another_node_has_its_own_version(void)
 	uint32_t conn, first, second;
 
 	door_init(&door);
-	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
+	must(&door.ledger, attach_of(1, "node-1"));
 	first = acquire_block(&door, 1, 1);
 	second = acquire_block(&door, 1, 2);
 	door_start(&door);
@@ -65,21 +65,21 @@ static void each_block_of_another_node_has_its_own_version(void)
 	CHECK_UINT(who(&door, second + 6).block.ip, second);
 	CHECK_UINT(who(&door, first + 63).since_version, 3);
 	CHECK_UINT(who(&door, second).since_version, 4);
-	must(&door.ledger, release_of(1, 2, 3, (second - RANGE) / BLOCK_SIZE));
+	must(&door.ledger, release_of(1, 3, (second - RANGE) / BLOCK_SIZE));
 	door_show(&door, conn, 4);
 	CHECK_STR(address_state_name(who(&door, second + 6).state), "cooling");
 	CHECK_STR(who(&door, second + 6).owner, "");
 	door_done(&door);
 }
 
-static void a_block_of_an_earlier_session_is_not_elsewhere(void)
+static void a_block_of_a_booting_node_is_not_elsewhere(void)
 {
 	struct door door;
 	uint32_t ip;
 
 	door_init(&door);
-	must(&door.ledger, attach_of(1, "node-1", 0, 1, 1));
-	must(&door.ledger, attach_of(DOOR_SELF, "node-5", 0, 1, 1));
+	must(&door.ledger, attach_of(1, "node-1"));
+	must(&door.ledger, attach_of(DOOR_SELF, "node-5"));
 	ip = acquire_block(&door, DOOR_SELF, 1);
 	door_start(&door);
 	door_show(&door, door_accept(&door, door_hello_of(&door, 1)), 0);
@@ -91,6 +91,6 @@ int main(void)
 {
 	RUN(an_address_of_this_node);
 	RUN(each_block_of_another_node_has_its_own_version);
-	RUN(a_block_of_an_earlier_session_is_not_elsewhere);
+	RUN(a_block_of_a_booting_node_is_not_elsewhere);
 	return check_report();
 }

@@ -44,7 +44,7 @@ static void blocks_are_unreachable_while_their_owner_is_away(void)
 	door_start(&door);
 	conn = linked(&door, 2);
 	door_attach(&door, conn, 2, 3);
-	must(&door.ledger, acquire_of(3, epoch_of(&door.ledger, 3), 1, 2));
+	must(&door.ledger, acquire_of(3, 1, 2));
 	door_attach(&door, conn, 2, 3);
 	door_tell(&door, conn, door_member_of(2, 1, 1));
 	CHECK_UINT(sample(METRIC_PEERS, "alive"), 1);

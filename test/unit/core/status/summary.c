@@ -192,14 +192,12 @@ static void a_node_that_its_peers_refuse_is_not_well(void)
 
 static void no_command_has_a_name_that_a_shell_would_obey(void)
 {
-	struct message message = { .type = MESSAGE_COMMAND,
-				   .command = attach_of(6, "a;reboot", 0, 1, 6) };
+	struct message message = { .type = MESSAGE_COMMAND, .command = attach_of(6, "a;reboot") };
 	struct hello hello;
 
 	start_alone();
 	hello = door_hello_of(&door, 6);
 	strcpy(hello.name, "a;reboot");
-	message.command.attach.seen = door.core->node.view.version;
 	door_hear(&door, door_accept(&door, hello), &message);
 	check_verdict("unsure", "a;reboot has not been heard of");
 	CHECK(strstr(status()->verdict.next, "'weftctl forget NODE'"));

@@ -16,12 +16,11 @@ static const uint64_t seed = 7172;
 static void random_node(struct prng *prng, struct record_node *node)
 {
 	random_bytes(prng, node->term_pk.b, sizeof(node->term_pk.b));
-	random_bytes(prng, node->leader_pk.b, sizeof(node->leader_pk.b));
+	node->obeys_store = prng_below(prng, 2);
 	node->term = prng_u64(prng);
 	random_bytes(prng, node->cluster.b, sizeof(node->cluster.b));
 	node->range = random_prefix(prng);
 	node->block_len = (uint8_t)prng_below(prng, 33);
-	node->epoch = random_u64(prng);
 	node->confirmed_in = random_u64(prng);
 	node->seq = random_u64(prng);
 	node->n_blocks = prng_below(prng, prng_below(prng, 4) ? 4 : OWN_BLOCKS_MAX + 1);
@@ -154,20 +153,16 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 	case RECORD_TOKEN:
 		random_bytes(prng, record->token.boot.b, 16);
 		random_bytes(prng, record->token.uid.b, 16);
-		record->token.epoch = random_u64(prng);
-		record->token.seq = random_u64(prng);
-		record->token.marked_at.ms = (int64_t)random_u64(prng);
-		record->token.wall_offset_ms = (int64_t)random_u64(prng);
-		record->token.confirmed_in = random_u64(prng);
-		record->token.displaced = prng_below(prng, 2);
+		record->token.valid_until.ms = (int64_t)random_u64(prng);
+		random_node(prng, &record->token.node);
 		break;
 	}
 }
 
 static bool same_node(const struct record_node *a, const struct record_node *b)
 {
-	return SAME_BYTES(cluster) && SAME_BYTES(term_pk) && SAME(term) && SAME_BYTES(leader_pk) &&
-	       same_prefix(a->range, b->range) && SAME(block_len) && SAME(epoch) && SAME(seq) &&
+	return SAME_BYTES(cluster) && SAME_BYTES(term_pk) && SAME(term) && SAME(obeys_store) &&
+	       same_prefix(a->range, b->range) && SAME(block_len) && SAME(seq) &&
 	       SAME(confirmed_in) && same_blocks(a->blocks, a->n_blocks, b->blocks, b->n_blocks);
 }
 
@@ -218,9 +213,8 @@ static bool same_record(const struct record *a, const struct record *b)
 	case RECORD_POLICY_MARK:
 		return SAME(policy.enforces) && SAME(policy.complete);
 	case RECORD_TOKEN:
-		return SAME_BYTES(token.boot) && SAME_BYTES(token.uid) && SAME(token.epoch) &&
-		       SAME(token.seq) && SAME(token.marked_at.ms) && SAME(token.displaced) &&
-		       SAME(token.confirmed_in) && SAME(token.wall_offset_ms);
+		return SAME_BYTES(token.boot) && SAME_BYTES(token.uid) &&
+		       SAME(token.valid_until.ms) && same_node(&a->token.node, &b->token.node);
 	}
 	return false;
 }
@@ -399,7 +393,7 @@ static void expect_lost(enum store_file file, const void *data, size_t len, cons
 
 static void other_files_are_lost(void)
 {
-	uint8_t buf[128];
+	uint8_t buf[256];
 	struct record record = { .type = RECORD_TOKEN };
 	size_t len = wire_records_header(STORE_PODS, buf, sizeof(buf));
 

@@ -138,9 +138,7 @@ static void peers_are_bounded(void)
 	Weft__Peer__Rows *given;
 	struct arena arena;
 	struct err err = { 0 };
-	/* a last reply with 17 blocks */
-	uint8_t room[64];
-	struct writer reply = writer_to(room, sizeof(room));
+	uint8_t room[65] = { 0 };
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	given = pb_build(&rows_table, &rows, &arena);
@@ -152,12 +150,6 @@ static void peers_are_bounded(void)
 	CHECK(!read_rows(given, &arena, &back, &err));
 
 	given = pb_build(&rows_table, &rows, &arena);
-	for (int i = 0; i < 17; i++)
-		pb_number(&reply, 5, 1);
-	given->peers[0]->last_reply = pb_borrow_bytes(room, reply.len);
-	CHECK(!read_rows(given, &arena, &back, &err));
-	CHECK_STR(err.text, "Reply.block occurs more often than 16");
-	given->peers[0]->last_reply = pb_borrow_bytes(NULL, 0);
 	given->peers[0]->node_ref = pb_borrow_bytes(room, 65);
 	CHECK(!read_rows(given, &arena, &back, &err));
 	CHECK_STR(err.text, "PeerRow.node_ref has 65 bytes, at most 64 are allowed");

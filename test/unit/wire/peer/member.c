@@ -36,6 +36,8 @@ static void put_some_value(struct writer *writer, const ProtobufCFieldDescriptor
 		pb_string(writer, field->id, "wxyz");
 	else if (field->type == PROTOBUF_C_TYPE_FIXED64)
 		pb_fixed64(writer, field->id, 1);
+	else if (field->type == PROTOBUF_C_TYPE_FIXED32)
+		pb_fixed32(writer, field->id, 1);
 	else
 		pb_number(writer, field->id, 1);
 }
@@ -92,7 +94,7 @@ static void the_largest_body_fits(void)
 	struct arena arena;
 
 	memset(&body, 0x7e, sizeof(body));
-	body.takes = body.ipv6 = body.answers_probes = body.wg.detour = true;
+	body.ipv6 = body.answers_probes = body.wg.detour = true;
 	body.control.ip_len = body.vtep_ip.len = 16;
 	body.keys.n = KEY_IDS_MAX;
 	body.wg.rule = ENCRYPT_ALL;

@@ -129,9 +129,9 @@ static void refuses_twice(void)
 	struct probe p;
 
 	probe_begin(&p);
-	pb_number(&p.w, 6, 1);
-	pb_number(&p.w, 6, 2);
-	refused(&p, &weft__peer__hello__descriptor, "Hello.epoch occurs more often than 1");
+	pb_number(&p.w, 4, 1);
+	pb_number(&p.w, 4, 2);
+	refused(&p, &weft__peer__hello__descriptor, "Hello.incarnation occurs more often than 1");
 }
 
 static void bounds_strings(void)

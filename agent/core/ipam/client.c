@@ -309,9 +309,12 @@ static void command_refused(struct ipam_ctx *ctx, const struct reply *reply)
 
 	out_log(ctx->out, TRACE_ERR, "rejected by the leader: %s -> retrying in %u s", reply->text,
 		wait_ms / 1000);
-	ctx->commands.send_at = ctx->commands.attach_at = instant_add_ms(ctx->out->now, wait_ms);
+	ctx->commands.send_at = instant_add_ms(ctx->out->now, wait_ms);
+	if (ctx->commands.command.op != COMMAND_ATTACH)
+		return;
 	/* A member whose new name is refused must still be able to ask for blocks. */
-	ctx->commands.pending = ctx->commands.command.op != COMMAND_ATTACH;
+	ctx->commands.pending = false;
+	ctx->commands.attach_at = ctx->commands.send_at;
 	if (ctx->session.state == SESSION_NONE)
 		ctx->session.state = SESSION_DENIED;
 }

@@ -61,9 +61,9 @@ static bool admit_command(struct leader_ctx *ctx, struct conn *conn, const struc
 	return true;
 }
 
-/* A node may take the name of one that is not heard (protocol.md 3.3). `at` is the sender's
- * address. Returns false while we wait to see whether the holder refutes our suspicion. */
-static bool stamp_name(struct leader_ctx *ctx, struct command *command, const struct endpoint *at)
+/* A node may take the name of one that is not heard (protocol.md 3.3). Returns false while we
+ * wait to see whether the holder refutes our suspicion. */
+static bool stamp_name(struct leader_ctx *ctx, struct command *command)
 {
 	const struct peer_row *row = ledger_peer(ctx->view, command->attach.name);
 	const struct member *member;
@@ -74,7 +74,7 @@ static bool stamp_name(struct leader_ctx *ctx, struct command *command, const st
 		return true;
 	member = members_by_uid(ctx->members, &row->uid);
 	control = member ? members_control(member) : row->endpoint;
-	if (!endpoint_eq(&control, at)) {
+	if (!endpoint_eq(&control, &command->observed.endpoint)) {
 		bool heard = member ? !member->suspicion &&
 					      instant_diff_ms(ctx->out->now, member->since) <
 						      SUSPICIONS_REFUTE_MS
@@ -94,7 +94,7 @@ bool commands_submit_own(struct leader_ctx *ctx, struct command *command)
 {
 	if (command->op == COMMAND_ATTACH) {
 		token_review_stamp_own(ctx, command);
-		if (!stamp_name(ctx, command, &command->observed.endpoint))
+		if (!stamp_name(ctx, command))
 			return false;
 	}
 	return !k8s_store_defers(ctx, command) &&
@@ -112,7 +112,7 @@ static bool admit_attach(struct leader_ctx *ctx, struct conn *conn, struct comma
 		refuse_command(ctx, conn, command, outcome, why);
 		return false;
 	}
-	if (!stamp_name(ctx, command, &conn->declares)) {
+	if (!stamp_name(ctx, command)) {
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "the leader checks whether the other node of this name still runs");
 		return false;

@@ -94,6 +94,8 @@ static enum address_state state_in_own_block(const struct status_ctx *ctx,
 		return ADDRESS_IS_USED;
 	if (own->quarantined & bit)
 		return ADDRESS_IS_QUARANTINED;
+	if (ctx->blocks->paused)
+		return ADDRESS_IS_UNCONFIRMED;
 	return own->reserved & bit ? ADDRESS_IS_RESERVED : ADDRESS_IS_UNUSED;
 }
 

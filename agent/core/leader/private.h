@@ -198,9 +198,10 @@ struct reclaims {
 
 enum {
 	TOKEN_REVIEW_MAX = 1024,
-	TOKEN_REVIEW_OPEN_MAX = 256, /* without a result */
-	REVIEW_INTERVAL_MS = 10000,  /* for each source address, after a burst */
-	REVIEW_VALID_MS = 30000,     /* a result */
+	TOKEN_REVIEW_OPEN_MAX = 256,     /* without a result */
+	TOKEN_REVIEW_IDENTITIES_MAX = 8, /* of one Node at a time */
+	REVIEW_INTERVAL_MS = 10000,      /* for each source address, after a burst */
+	REVIEW_VALID_MS = 30000,         /* a result */
 	REVIEW_RETRY_MS = 2000,
 };
 

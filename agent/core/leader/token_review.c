@@ -216,6 +216,17 @@ static bool may_be_plain(const struct leader_ctx *ctx, const char *name)
 	       GUARD(plain_has_no_node, !row || row->status != PEER_ATTACHED || !row->node_ref[0]);
 }
 
+/* Each new key gets fresh blocks, so one broken Node could otherwise take the whole range. */
+static bool has_room_for_identity(const struct leader_ctx *ctx, const char *ref)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; ref[0] && i < ctx->view->n_peers; i++)
+		n += ctx->view->peers[i].status == PEER_ATTACHED &&
+		     strcmp(ctx->view->peers[i].node_ref, ref) == 0;
+	return GUARD(identities_are_few, n < TOKEN_REVIEW_IDENTITIES_MAX);
+}
+
 enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source,
 				struct command *command, const char **ret_why)
 {
@@ -238,7 +249,9 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 	review = review_of(ctx, source, command, token);
 	if (review && review->state == REVIEW_PROVEN) {
 		stamp_proven(command, review->ref);
-		return OUTCOME_OK;
+		*ret_why = "this Node has too many old identities: wait until they are reclaimed, "
+			   "or run 'weftctl forget' for them";
+		return own || has_room_for_identity(ctx, review->ref) ? OUTCOME_OK : OUTCOME_DENIED;
 	}
 	if (review && review->state == REVIEW_REJECTED) {
 		*ret_why =

@@ -179,7 +179,7 @@ struct facts {
 
 /* Name and signing key stand in the ledger's row. The tunnel's MAC is uid_mac(). */
 struct member_body {
-	uint64_t epoch; /* of the row: the record ends with this session */
+	uint64_t epoch; /* of the row: the record ends when the node leaves */
 	uint64_t nonce;
 	struct endpoint control; /* TCP, where it listens */
 	struct ip vtep_ip;       /* where its tunnel is reached; or none yet */
@@ -335,7 +335,7 @@ enum outcome {
 	OUTCOME_COUNT,
 };
 
-/* Texts and blocks belong to the ledger or arena that holds the row: see ledger_row_copy(). */
+/* The texts belong to the ledger or arena that holds the row: see ledger_row_copy(). */
 struct peer_row {
 	struct uid uid;
 	const char *name; /* the key: one row per name */
@@ -417,7 +417,7 @@ struct acquire {
 
 struct reclaim {
 	char name[NAME_LEN_MAX + 1];
-	uint64_t epoch; /* this session is dead, and so are all earlier ones */
+	uint64_t epoch; /* a node that has joined after this version stays */
 	bool node_gone; /* the Node was deleted; false: the operator has asked */
 	bool stolen;    /* ban its uid */
 };

@@ -11,7 +11,7 @@
 #include "core/api/message.h"
 
 enum store_file {
-	STORE_NODE,   /* disk, synced before use: our session and blocks */
+	STORE_NODE,   /* disk, synced before use: our blocks and last command */
 	STORE_LEADER, /* disk, synced before the answer: the ledger */
 	STORE_PODS,   /* /run, never synced: pod records and the continuity token */
 	STORE_POLICY, /* disk; only `policy load` waits for it: namespaces and policies */
@@ -81,7 +81,7 @@ struct record_pod {
 	char pod[POD_NAME_MAX + 1];
 	char netns[NETNS_PATH_MAX + 1];
 	uint32_t mtu;
-	uint64_t made_at_s;        /* wall clock, for people only */
+	uint64_t made_at_s;        /* wall clock */
 	struct instant freed_at;   /* of a FREE */
 	char uid[POD_UID_MAX + 1]; /* or empty */
 	struct bytes identity;     /* packed, borrowed; empty: not known */

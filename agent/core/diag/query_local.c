@@ -204,7 +204,7 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 }
 
 /* A mismatch of epoch or size is not punished: a relay with another ledger version may know another
- * session of the node, or compute a slightly larger budget. */
+ * epoch of the node, or compute a slightly larger budget. */
 bool query_verify_answer(struct diag_ctx *ctx, struct conn *conn, const struct query_id *id,
 			 const struct query_answer *answer)
 {

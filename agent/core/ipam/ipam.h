@@ -187,7 +187,7 @@ struct pod {
 	const struct held_identity *identity; /* held; NULL: not known */
 	struct pod_caps caps;                 /* owned */
 	uint64_t number;                      /* of the request that made it */
-	uint64_t made_at_s;                   /* wall clock, for people only */
+	uint64_t made_at_s;                   /* wall clock */
 	uint32_t ip, mtu;
 	struct prefix48 prefix6; /* of its IPv6 address, or none */
 	enum pod_state state;

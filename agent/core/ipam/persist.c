@@ -9,8 +9,6 @@
 #include "core/api/mutants.h"
 #include "core/ipam/private.h"
 
-#include <assert.h>
-
 enum {
 	NODE_LOG_REWRITE = 256,
 	DURABLE_RETRY_MS = 5000,

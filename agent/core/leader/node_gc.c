@@ -11,7 +11,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-/* NULL: the session has ended. */
+/* NULL: that member is gone. */
 static const struct peer_row *row_of(const struct leader_ctx *ctx, const struct unlisted *unlisted)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &unlisted->uid);
@@ -112,7 +112,7 @@ static bool may_look(const struct leader_ctx *ctx)
 	       GUARD(reclaim_mode, !ctx->settings->reclaim_manual);
 }
 
-/* A finding is about a name, which may have a new Node or a new session by now. */
+/* A finding is about a name, which may have a new Node or a new member by now. */
 static void handle_result(struct leader_ctx *ctx, struct unlisted *unlisted,
 			  enum finding_result result)
 {

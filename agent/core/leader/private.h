@@ -178,7 +178,7 @@ size_t k8s_store_other_nodes(const struct leader_ctx *ctx);
 
 /* ---- node_gc.c */
 
-/* A session whose Node is not listed. */
+/* A member whose Node is not listed. */
 struct unlisted {
 	struct uid uid;
 	uint64_t epoch;

@@ -15,9 +15,8 @@
 
 #include "base/text.h"
 #include "core/api/mutants.h"
-#include "core/api/sign.h"
 
-/* ---- commands of a session: the ledger's version is raised, `row` is the session's next row */
+/* ---- commands of a member: the ledger's version is raised, `row` is the sender's next row */
 
 static uint32_t count_blocks(const struct ledger *ledger, enum block_state state)
 {
@@ -175,7 +174,7 @@ static bool apply_in_order(struct ledger *ledger, const struct command *command,
 	return true;
 }
 
-/* ---- EXPIRE and RECLAIM: a leader's own, outside every session */
+/* ---- EXPIRE and RECLAIM: a leader's own, without a sequence number */
 
 static bool may_expire(const struct ledger *ledger, uint32_t block, uint64_t cooled)
 {

@@ -23,7 +23,7 @@
 enum {
 	LEDGER_DENIED_RETRY_MS = 30000,
 	LEDGER_NO_SPACE_RETRY_MS = 5000,
-	LEDGER_ROW_AGE = 8192,     /* versions, for which a row outlives its session */
+	LEDGER_ROW_AGE = 8192,     /* versions, for which a row outlives its member */
 	LEDGER_ROW_BATCH = 256,    /* ... and up to so many more: readers start anew when rows go */
 	LEDGER_RECLAIMS_MAX = 100, /* of deleted Nodes, in 10 min */
 };
@@ -80,7 +80,7 @@ void ledger_found(struct ledger *ledger, const struct ledger_config *config);
 bool ledger_apply(struct ledger *ledger, const struct command *command, struct reply *reply);
 /* Whether an ATTACH of this node would get the block back for its running pods. */
 bool ledger_may_hold(const struct ledger *ledger, uint32_t block, const struct uid *uid);
-/* This version lacks the rows whose sessions ended before the returned one (protocol.md 3.1). */
+/* This version lacks the rows whose members left before the returned one (protocol.md 3.1). */
 uint64_t ledger_horizon(uint64_t version);
 /* How many rows may be reclaimed now because their Nodes are gone (protocol.md 3.5). */
 size_t ledger_reclaim_room(const struct ledger *ledger);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decides which member records to keep, and floods them (protocol.md 2.5, 2.11). A record is kept
- * while the ledger lists its session, and is verified once with the key from the ledger.
+ * while the ledger lists its node, and is verified once with the key from the ledger.
  *
  * There are no send queues. Each connection has a dirty bit for each member, and sends the record
  * as it is at that time. A newer record sets the bit on all other connections. An equal record
@@ -181,7 +181,7 @@ static void receive_own_record(struct member_ctx *ctx, const struct conn *conn, 
 		gossip_self_changed(ctx);
 }
 
-/* A session has one key in every version of the ledger. An honest relay has used the same key, so a
+/* A member has one key in every version of the ledger. An honest relay has used the same key, so a
  * bad signature is the sender's fault. */
 static bool verify_record(struct member_ctx *ctx, struct conn *conn, const struct peer_row *row,
 			  const struct member_update *update)
@@ -258,7 +258,7 @@ void gossip_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *p
 		conn->want = CONN_WANT_LOW;
 }
 
-/* ---- a record ends with its session */
+/* ---- a record ends when its node leaves */
 
 static void move_mark(struct bitmap *marks, size_t from, size_t to)
 {

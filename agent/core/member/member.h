@@ -515,7 +515,7 @@ void gossip_announce(struct member_ctx *ctx, bool has_block); /* our own record,
 void gossip_conn_up(struct member_ctx *ctx, struct conn *conn);
 void gossip_delta(struct member_ctx *ctx, struct conn *conn, const struct delta *delta);
 void gossip_ping(struct member_ctx *ctx, struct conn *conn, const struct ping *ping);
-void gossip_view_changed(struct member_ctx *ctx); /* removes the records of ended sessions */
+void gossip_view_changed(struct member_ctx *ctx); /* removes the records of former members */
 void gossip_flush(struct member_ctx *ctx);        /* what is due on writable connections */
 struct instant gossip_deadline(const struct member_ctx *ctx);
 bool feeds_pending(const struct member_ctx *ctx, const struct conn *conn);

@@ -130,7 +130,7 @@ enum suspicion_result suspicions_receive(struct member_ctx *ctx, struct conn *co
 	return SUSPICION_KEPT;
 }
 
-/* Returns true if the reporter's session has ended. */
+/* Returns true if the reporter is no member any more. */
 static bool review_reporter(struct member_ctx *ctx, size_t at)
 {
 	struct suspicions *all = &ctx->suspicions;

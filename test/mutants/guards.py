@@ -8,13 +8,12 @@ CORE = pathlib.Path(__file__).resolve().parents[2] / "agent/core"
 NAME = re.compile(r"\b(?:GUARD|MUTANT)\(\s*(\w+)")
 # An `if` and the first statement under it; the formatter ends only the condition's last line so.
 BRANCH = re.compile(r"\bif \(([^;]*?)\)(?: \{)?\n(?=([^;]*);)")
-REFUSAL = re.compile(r"OUTCOME_(DENIED|OLD|FENCED)|return (ATTACH_DENY|distrust_log)")
+REFUSAL = re.compile(r"OUTCOME_(DENIED|OLD|FENCED)|return distrust_log")
 # In a function of such a name each `return false` is a refusal.
 JUDGE = re.compile(r"(may_\w+|apply_\w+|begin_value|end_value)\(")
 WORDING = re.compile(r"void (deny|say)_")  # its caller has decided
 # The mutant of a missing row could only crash; a call of a judge has its guards inside.
-NAMELESS = re.compile(
-    r"!\w+$|!?(may_\w+|has_claim|session_is_current|ledger_attach_is_old)\([^()]*\)$")
+NAMELESS = re.compile(r"!\w+$|!?may_\w+\([^()]*\)$")
 
 
 def named_in(text):

@@ -39,7 +39,7 @@ bool backpressure_awaits_block(struct member_ctx *ctx, const struct peer_row *ro
 {
 	struct instant *until = &ctx->backpressure.block_until;
 
-	if (!is_newcomer(ctx) || row->last_seq > 0)
+	if (!is_newcomer(ctx) || row->changed > row->epoch)
 		return false;
 	if (until->ms == 0)
 		*until = instant_add_ms(ctx->out->now, BACKPRESSURE_BLOCK_WAIT_MS);

@@ -309,7 +309,9 @@ static bool check_config(struct replica_ctx *ctx, struct conn *conn,
 			 const struct ledger_config *config)
 {
 	const char *foreign = sync_why_foreign(ctx, config);
-	bool same_key = sign_pk_eq(&conn->feed.shows, &config->term_pk);
+	bool same_key = sign_pk_eq(sign_pk_is_zero(&conn->feed.shows) ? &ctx->trust.term_pk
+								      : &conn->feed.shows,
+				   &config->term_pk);
 
 	if (foreign)
 		conn_bye(conn, BYE_CLUSTER_MISMATCH, foreign, ctx->out);

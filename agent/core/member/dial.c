@@ -603,6 +603,9 @@ static void dial_unheard_row(struct member_ctx *ctx)
 	enum { DRAWS = 16 };
 	size_t n = ctx->view->n_peers, start = (size_t)prng_below(&ctx->node->prng, n);
 
+	/* Or thousands would dial one dead member for ever. The smaller part finds the larger. */
+	if (ctx->members.n >= BACKPRESSURE_ROWS && ctx->members.n > ctx->view->n_attached / 2)
+		return;
 	for (size_t i = 0; i < DRAWS && i < n; i++) {
 		const struct peer_row *row = &ctx->view->peers[(start + i) % n];
 

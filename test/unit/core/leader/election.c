@@ -391,6 +391,50 @@ static void a_leader_waits_while_its_key_is_contested(void)
 	end();
 }
 
+static void a_node_without_connections_misses_its_leader(void)
+{
+	start_member(LAST);
+	door_tell(&door, conns[1], door_member_of(1, 1, 1));
+	part(1);
+	door_wait(&door, 6000);
+	CHECK(warns(&door, "the leader node-1 is missing"));
+	end();
+}
+
+static void a_liar_cannot_use_up_the_terms_of_a_shared_store(void)
+{
+	start_leader(3);
+	door.core->node.settings.k8s = door.core->replica.trust.obeys_store = true;
+	type((struct leader_request){ .successor = "", .force = true });
+	CHECK_STR(door.answer.text, "the ledger is in a shared store");
+	make_term(2, 1000);
+	meet(2, &later);
+	CHECK_UINT(term_after(40), 1);
+	make_term(2, 5);
+	CHECK_UINT(term_after(40), 6);
+	end();
+}
+
+static void a_starting_leader_trusts_its_log_only_so_far(void)
+{
+	struct record seen = { .type = RECORD_NODE };
+
+	for (int behind = 0; behind < 2; behind++) {
+		door_init(&door);
+		seen.node = (struct record_node){ .cluster = door.ledger.config.cluster,
+						  .term_pk = door.ledger.config.term_pk,
+						  .term = 1,
+						  .range = door.settings.range,
+						  .block_len = BLOCK_LEN,
+						  .confirmed_in = behind ? 99 : 1 };
+		door_step(&door, (struct event){ .type = EVENT_SAVED, .saved = &seen });
+		start_as_leader(&door, config_of(20), 7);
+		CHECK(leader_is_active(door.core->node.leader) == !behind);
+		CHECK(behind || warns(&door, "hears no other member"));
+		end();
+	}
+}
+
 int main(void)
 {
 	RUN(a_version_must_be_of_its_term);
@@ -410,5 +454,8 @@ int main(void)
 	RUN(a_forced_leader_begins_on_the_newest_version);
 	RUN(a_force_that_failed_begins_no_term_later);
 	RUN(a_leader_waits_while_its_key_is_contested);
+	RUN(a_node_without_connections_misses_its_leader);
+	RUN(a_liar_cannot_use_up_the_terms_of_a_shared_store);
+	RUN(a_starting_leader_trusts_its_log_only_so_far);
 	return check_report();
 }

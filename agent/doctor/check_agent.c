@@ -149,12 +149,11 @@ const char *check_identity(struct doctor_ctx *ctx)
 	if ((fact = doctor_claim_warning(ctx, WARNING_DUPLICATE_IDENTITY)))
 		*doctor_add(ctx) = (struct finding){
 			.fact = fact,
-			.effect = "neither machine gives addresses to new pods",
+			.effect = "the copy serves no pods",
 			.advice = plain ? reset
 					: "remove the copy's Node, and make it anew from an "
 					  "image without /var/lib/weft",
-			/* A leader gets no command: on the original it would destroy the ledger. */
-			.command = plain && !status->is_leader ? renew : NULL,
+			.command = plain && status->state == AGENT_IS_DENIED ? renew : NULL,
 			.where = "the copy, not the original",
 		};
 	else if ((fact = doctor_claim_warning(ctx, WARNING_NAME_IN_USE)))

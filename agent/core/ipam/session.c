@@ -123,7 +123,7 @@ static bool drop_lost_blocks(struct ipam_ctx *ctx, const struct ledger *ledger)
 
 		if (GUARD(session_blocks, ledger_owns(ledger, &ctx->settings->uid, block->index)))
 			continue;
-		out_log(ctx->out, TRACE_WARN,
+		out_log(ctx->out, TRACE_DEBUG,
 			"ipalloc: block %s is not ours in ledger version %llu -> dropped",
 			text_prefix(TEXT_BUF(PREFIX), block->base, BLOCK_LEN),
 			(unsigned long long)ledger->version);
@@ -135,19 +135,23 @@ static bool drop_lost_blocks(struct ipam_ctx *ctx, const struct ledger *ledger)
 
 static void add_granted_blocks(struct ipam_ctx *ctx)
 {
+	size_t before = ctx->blocks.n, n_more;
+
 	for (uint32_t i = UINT32_MAX; ctx->hooks->next_own_block(ctx->top, &i);) {
 		if (blocks_find(&ctx->blocks, i) || ctx->blocks.n == OWN_BLOCKS_MAX ||
 		    !ledger_owns(ctx->view, &ctx->settings->uid, i))
 			continue;
 		add_block(ctx, i);
-		ctx->session.version = ctx->view->version;
-		out_log(ctx->out, TRACE_INFO,
-			"ipalloc: block %s is ours in ledger version %llu -> pods can get its "
-			"addresses",
-			text_prefix(TEXT_BUF(PREFIX), ledger_block_prefix(ctx->view, i).ip,
-				    BLOCK_LEN),
-			(unsigned long long)ctx->view->version);
 	}
+	if (ctx->blocks.n == before)
+		return;
+	ctx->session.version = ctx->view->version;
+	n_more = ctx->blocks.n - before - 1;
+	out_log(ctx->out, TRACE_INFO,
+		"ipalloc: block %s%s is ours in ledger version %llu -> pods can get its addresses",
+		text_prefix(TEXT_BUF(PREFIX), ctx->blocks.own[before]->base, BLOCK_LEN),
+		n_more ? out_text(ctx->out, " (with %zu more)", n_more) : "",
+		(unsigned long long)ctx->view->version);
 }
 
 static void follow_membership(struct ipam_ctx *ctx)

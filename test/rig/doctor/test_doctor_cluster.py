@@ -152,7 +152,7 @@ def check_identity(rig, n1, n2, n3):
     doctors.prepare(rig, copy, NAME="n2", PEER=f"{n1.address},{n2.address}")
     shutil.copytree(n2.root("/var/lib/weft"), copy.root("/var/lib/weft"))
     doctors.restart(copy)
-    found = doctors.wait_finding(copy, "identity", "another agent runs with this node's identity")
+    found = doctors.wait_finding(copy, "identity", "has this node's identity")
     doctors.run_command(copy, found["command"])
     doctors.configure(rig, copy)
     doctors.restart(copy)

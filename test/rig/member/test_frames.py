@@ -91,7 +91,8 @@ def record_peers(cluster):
     process = cluster.underlay.popen(*probe.python("frames"), "capture", node.name, PORT,
                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     probe.wait_line(process, 30, "capture")
-    cluster.start_agent(node, cluster.flags)
+    cluster.start_agent(node, (*cluster.flags, "--blocks", 5))  # so that it sends a command
+    node.agent.wait_log("is ours in ledger version")
     node.agent.wait_ready()
     node.pod("recorded").attach()
     wait_until(lambda: node.agent.count("connections_up") > 1, 30, "links of n3")

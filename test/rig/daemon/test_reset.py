@@ -174,6 +174,8 @@ def check_without_leave(cluster):
     node.change_machine_id()
     node.agent.start()
     serves(cluster, node, "n2-new")
+    old, = [peer["name"] for peer in node.agent.status("peers")["peers"] if ".old-" in peer["name"]]
+    cluster.nodes[0].run("weftctl", "forget", old, "--yes")
 
 
 def check_after_leave(cluster):

@@ -10,6 +10,7 @@ import os
 import random
 import signal
 import time
+from ipaddress import ip_interface
 
 import rigroot  # noqa: F401 - test/rig's modules
 import check
@@ -22,7 +23,6 @@ ROUNDS = 3          # at least
 SETTLE_S = 90
 GROWTH_KIB = 1024
 MEMBER_KEYS = ("name", "uid", "endpoint", "node_ip", "epoch", "incarnation", "blocks")
-BLOCK_KEYS = ("prefix", "count", "state", "owner")
 
 
 class Many(Cluster):
@@ -53,7 +53,8 @@ def view_of(node):
                       f"{status['connections_up']} connections and misses {status['targets']}")
     return {("ledger", status["cluster_uuid"], status["ledger_version"]),
             *(tuple(peer[key] for key in MEMBER_KEYS) for peer in peers["peers"]),
-            *(tuple(block[key] for key in BLOCK_KEYS) for block in ipam["blocks"])}
+            *((ip_interface(run["prefix"]).ip + 64 * i, run["state"], run["owner"])
+              for run in ipam["blocks"] if run["owner"] for i in range(run["count"]))}
 
 
 def wait_agreed(cluster):

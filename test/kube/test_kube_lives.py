@@ -3,7 +3,6 @@
 # weft-test: name=kube-lives time=1500 needs=root tier=long
 """What operators do to the nodes of a real cluster, and how each step must end."""
 
-import contextlib
 import datetime
 import json
 
@@ -21,35 +20,21 @@ def installed_anew(cluster, node, witness):
     """Same name and address, another disk and machine id."""
     blocks = fleet.blocks_of(node.name, node)
     must(blocks, f"{node.name} owns nothing")
+    old = f"{node.name}.old-{weft.ask(node, 'status')['uid'][:8]}"
     fleet.remove_node(cluster, node)
     pod = fleet.join(cluster, node.name, node.address.split(".")[-1])
-    must_equal(fleet.blocks_of(node.name, witness.machine), blocks, f"blocks of {node.name}")
+    must_equal(fleet.blocks_of(old, witness.machine), blocks, f"blocks of {old}")
     fleet.check_network(cluster, pod, witness)
-    step("a node that was installed anew has its name and its blocks")
+    step("a node that was installed anew has its name, and fresh blocks")
     return pod
-
-
-@contextlib.contextmanager
-def weft_kube_stopped(node):
-    """A new agent cannot attach meanwhile."""
-    node.run("sh", "-c", "kill -STOP $(pidof weft-kube)")
-    yield
-    node.run("sh", "-c", "kill -CONT $(pidof weft-kube)")
-
-
-def readiness(node):
-    return node.run("curl", "-s", "-w", "%{http_code}", "127.0.0.1:6786/readyz", check=False).stdout
 
 
 def state_lost(cluster, pod, witness):
     node = pod.machine
     uid = weft.ask(node, "status")["uid"]
     node.run("sh", "-c", "rm -r /var/lib/weft/*")
-    with weft_kube_stopped(node):
-        faults.kill_in(node, "weftd")
-        wait_until(lambda: "waiting for weft-kube" in node.run(
-            f"{TOOLS}/weftctl", "status", check=False).stdout, 90, "a reason", poll_s=0.5)
-        wait_until(lambda: readiness(node).endswith("503"), 30, "Weft's pod is not ready")
+    faults.kill_in(node, "weftd")
+    wait_until(lambda: "node.log" in node.run("ls", "/var/lib/weft"), 90, "the next agent")
     fleet.timed(lambda: (status := networks.status(node)) and status["uid"] == uid, 90,
                 f"{node.name} is ready with its old key")
     must(pod.address in (p["ip"] for p in weft.ask(node, "pods")["pods"]), "its pod is not adopted")

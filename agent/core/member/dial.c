@@ -405,6 +405,14 @@ const struct uid *dial_missed(const struct member_ctx *ctx, const struct conn *c
 	return uid_eq(uid, &conn->uid) || conns_with(&ctx->conns, uid) ? NULL : uid;
 }
 
+static bool is_connected_at(const struct member_ctx *ctx, const struct uid *uid,
+			    const struct endpoint *at)
+{
+	const struct conn *conn = conns_with(&ctx->conns, uid);
+
+	return conn && !conn_is_elsewhere(conn, at);
+}
+
 /* Another agent answers at this member's address now. Dials for the old member would keep the
  * address in back-off, and we would never connect to the new agent. */
 static bool has_lost_address(const struct member_ctx *ctx, const struct member *member,
@@ -414,7 +422,7 @@ static bool has_lost_address(const struct member_ctx *ctx, const struct member *
 
 	return target && target->taken_over && !uid_eq(&target->uid, &member->uid) &&
 	       (instant_after(target->taken_over_until, ctx->out->now) ||
-		conns_with(&ctx->conns, &target->uid));
+		is_connected_at(ctx, &target->uid, control));
 }
 
 static bool worth_dialling(const struct member_ctx *ctx, const struct member *member,

@@ -75,14 +75,18 @@ static bool stamp_name(struct leader_ctx *ctx, struct command *command)
 	member = members_by_uid(ctx->members, &row->uid);
 	control = member ? members_control(member) : row->endpoint;
 	if (!endpoint_eq(&control, &command->observed.endpoint)) {
-		bool heard = member ? !member->suspicion &&
-					      instant_diff_ms(ctx->out->now, member->since) <
-						      SUSPICIONS_REFUTE_MS
-				    : conns_up_with(ctx->conns, &row->uid) != NULL;
+		/* A leader without a row cannot sign a suspicion, but has just asked all
+		 * members. */
+		bool can_ask = member && node_own_row(ctx->node);
+		bool heard = can_ask ? !member->suspicion &&
+					       instant_diff_ms(ctx->out->now, member->since) <
+						       SUSPICIONS_REFUTE_MS
+				     : conns_up_with(ctx->conns, &row->uid) != NULL;
 
 		if (!GUARD(name_holder_unheard, !heard))
 			return true;
-		if (!GUARD(name_holder_asked,
+		if (can_ask &&
+		    !GUARD(name_holder_asked,
 			   suspicions_challenge(ctx->member, &row->uid) >= SUSPICIONS_REFUTE_MS))
 			return false;
 	}

@@ -109,6 +109,23 @@ int kernel_dump_links(struct netlink *nl, const char *tunnel, struct kernel_have
 
 /* ---- items */
 
+/* The peer may have released a part of the route's blocks. Its pods in the others need the
+ * route. */
+static bool find_routed_peer(const struct kernel *kernel, const struct rtnl_route *route,
+			     struct want_nexthop *ret)
+{
+	const struct want_nexthops *nexthops = &kernel->want.nexthops;
+	struct prefix dst = kernel_dst4(kernel, route);
+
+	if (dst.len > 32)
+		return false;
+	for (uint32_t i = 0; i < OWN_BLOCKS_MAX && prefix_has(dst, dst.ip + i * BLOCK_SIZE); i++)
+		if (nexthops->run_of(nexthops->nexthops, dst.ip + i * BLOCK_SIZE, ret) &&
+		    ret->hop == ip_last4(&route->via))
+			return true;
+	return false;
+}
+
 /* Returns true for an item of a peer whose record has not arrived yet. Such routes stay, so that a
  * restart interrupts no traffic. Their neighbours and FDB entries stay with them, which is why
  * routes are dumped first. */
@@ -116,15 +133,16 @@ static bool retain_item(struct kernel_have *have, const struct kernel_item *item
 {
 	struct bitmap *hops = &have->expected->retained;
 	struct want_nexthop nexthop;
+	bool found = item->kind == KERNEL_ROUTES
+			     ? find_routed_peer(have->expected, &item->route, &nexthop)
+			     : kernel_nexthop_of(have->expected, item, &nexthop);
 
-	if (!kernel_nexthop_of(have->expected, item, &nexthop) || nexthop.dst.len)
+	if (!found || nexthop.dst.len)
 		return false;
 	if (item->kind == KERNEL_ROUTES) {
 		enum transport transport = kernel_transport_of(have->expected, item->route.oif);
 
-		if (ip_last4(&item->route.via) != nexthop.hop ||
-		    (nexthop.sealed && transport == TRANSPORT_TUNNEL) ||
-		    kernel_dst4(have->expected, &item->route).len < nexthop.run.len)
+		if (nexthop.sealed && transport == TRANSPORT_TUNNEL)
 			return false;
 		if (transport != TRANSPORT_TUNNEL)
 			have->retains_wg[transport - TRANSPORT_WG] = true;

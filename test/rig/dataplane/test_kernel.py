@@ -222,6 +222,12 @@ def check_kept(kernel):
     report = kernel.change("peer 99:00:00:00:78:00 192.168.56.78 25")
     must(not report["audited"], "a peer that is not heard of makes each change an audit")
     kernel.change("leave 99:00:00:00:78:00")
+    kernel.change("peer 99:00:00:00:79:00 192.168.56.79 26 27")
+    kernel.want("peer 99:00:00:00:79:00 - 27")
+    kernel.good_pass()
+    must(node.json("ip", "-j", "route", "show", "10.32.6.128/25"),
+         "an unheard peer that has released a block loses the route to its other one")
+    kernel.change("leave 99:00:00:00:79:00")
     for address in (peer.address, "-", peer.address):
         report = kernel.change(f"peer {peer.uid} {address}")
         must_equal((report["sent"], report["failed"]), (0, 0), f"the peer is at {address}")

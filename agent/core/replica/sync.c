@@ -330,11 +330,14 @@ static bool backs_off(const struct replica_ctx *ctx, const struct conn *conn)
 }
 
 /* A restarted agent refuses versions below the one that it had. Their signatures are still valid,
- * but they would bring old routes back. */
-static bool is_before_restart(const struct replica_ctx *ctx, uint64_t version)
+ * but they would bring old routes back. A file's leader that has lost its log cannot wait for more
+ * than the members have. */
+static bool is_before_restart(const struct replica_ctx *ctx, const struct conn *conn,
+			      uint64_t version)
 {
 	return node_in_cluster(ctx->node) && ctx->view->version == 0 &&
-	       version < ctx->trust.least_version;
+	       version < ctx->trust.least_version &&
+	       (ctx->trust.obeys_store || !uid_eq(&conn->term.leader, &ctx->settings->uid));
 }
 
 bool sync_receive(struct replica_ctx *ctx, struct conn *conn, const struct feed *feed)
@@ -350,7 +353,7 @@ bool sync_receive(struct replica_ctx *ctx, struct conn *conn, const struct feed 
 	learn_version(ctx, conn, feed->up_to);
 	if (leader_is_active(ctx->node->leader) && !trust_differs(ctx, conn))
 		hold_against_own(ctx, conn, feed);
-	else if (is_before_restart(ctx, feed->up_to))
+	else if (is_before_restart(ctx, conn, feed->up_to))
 		end_turn(ctx, conn);
 	else if ((feed->complete || may_hold) && !backs_off(ctx, conn) && trust_admits(ctx, conn))
 		return receive_feed(ctx, conn, feed);

@@ -263,6 +263,20 @@ static bool must_read_own_blocks(const struct leader_ctx *ctx)
 	return !ctx->session->store_read && head_has_stood(ctx, K8S_STORE_GOSSIP_MS);
 }
 
+/* The leader has lost the term that it wrote. If the store has too, it waits for us to restore
+ * it. */
+static bool leader_lacks_its_term(const struct leader_ctx *ctx)
+{
+	const struct ledger_head *head = &ctx->node->k8s.head;
+
+	FOR_EACH_CONN (conn, ctx->conns)
+		if (conn->state == CONN_UP && !sign_pk_eq(&conn->feed.shows, &head->term_pk) &&
+		    instant_after(conn->since, ctx->shared.head_since) &&
+		    strcmp(conn->name, head->node) == 0)
+			return true;
+	return false;
+}
+
 /* Members poll the head. With a watch, each write would be sent to thousands of nodes. */
 static int64_t head_pause_ms(const struct leader_ctx *ctx)
 {
@@ -275,7 +289,7 @@ static int64_t head_pause_ms(const struct leader_ctx *ctx)
 	if (claim > ctx->node->k8s.head.term && claim != shared->claimed)
 		return K8S_STORE_RETRY_MS;
 	if (claim > ctx->node->k8s.head.term || ctx->view->version == 0 ||
-	    k8s_is_another(ctx->node) || must_read_own_blocks(ctx) ||
+	    k8s_is_another(ctx->node) || must_read_own_blocks(ctx) || leader_lacks_its_term(ctx) ||
 	    (strcmp(ctx->node->k8s.head.node, ctx->lease.holder) != 0 &&
 	     instant_after(ctx->lease.answered_at, shared->answered_at)))
 		return retry_ms(shared) * factor;

@@ -87,21 +87,17 @@ static void greet_and_attach(struct joiner *joiner, struct message greeting)
 	uint32_t ip = htonl(LEADER_IP + joiner->number);
 
 	hello->uid = identity_uid(joiner->identity.public_key);
-	hello->epoch = 0;
 	hello->want = CONN_WANT_COMMAND;
 	memcpy(hello->listen.ip, &ip, sizeof(ip));
 	snprintf(hello->name, sizeof(hello->name), "ip-198-18-%u-%u.eu-west-1.compute.internal",
 		 hello->listen.ip[2], hello->listen.ip[3]);
-	randombytes_buf(&hello->boot, sizeof(hello->boot));
 	send_message(joiner, &greeting);
-	joiner->command =
-		(struct message){ .type = MESSAGE_COMMAND,
-				  .command = { .uid = hello->uid, .op = COMMAND_ATTACH } };
+	joiner->command = (struct message){
+		.type = MESSAGE_COMMAND,
+		.command = { .uid = hello->uid, .seq = 1, .op = COMMAND_ATTACH }
+	};
 	strcpy(attach->name, hello->name);
-	attach->seen = hello->ledger_version;
-	attach->boot = hello->boot;
 	attach->sign_pk = identity_sign_key(&joiner->identity).pk;
-	randombytes_buf(&attach->nonce, sizeof(attach->nonce));
 	send_command(joiner);
 }
 
@@ -109,13 +105,12 @@ static void take_reply(struct joiner *joiner, const struct reply *reply)
 {
 	struct command *command = &joiner->command.command;
 
-	if (reply->outcome == OUTCOME_BUSY || (command->seq && reply->seq != command->seq))
+	if (reply->outcome == OUTCOME_BUSY || reply->seq != command->seq)
 		return;
 	must(reply->outcome == OUTCOME_OK, reply->text);
 	if (command->op == COMMAND_ATTACH) {
 		*command = (struct command){ .uid = command->uid,
-					     .epoch = reply->epoch,
-					     .seq = 1,
+					     .seq = 2,
 					     .op = COMMAND_ACQUIRE,
 					     .acquire.count = n_blocks };
 		send_command(joiner);

@@ -33,8 +33,7 @@ static struct reply apply_as(struct ledger *ledger, const struct uid *uid, struc
 	struct reply reply;
 
 	command.uid = *uid;
-	command.epoch = row ? row->epoch : 0;
-	command.seq = row ? row->last_seq + 1 : 0;
+	command.seq = row ? row->last_seq + 1 : 1;
 	command.observed.members = (uint32_t)ledger->n_attached;
 	command.observed.cooled = ledger->version;
 	(void)ledger_apply(ledger, &command, &reply);
@@ -67,7 +66,7 @@ static void change_need(struct cluster *cluster, struct peer *peer)
 
 static void replace_peer(struct cluster *cluster, struct peer *peer)
 {
-	struct command attach = { .op = COMMAND_ATTACH, .attach.seen = cluster->ledger.version };
+	struct command attach = { .op = COMMAND_ATTACH };
 
 	if (peer->n)
 		(void)apply_as(&cluster->ledger, &peer->uid,

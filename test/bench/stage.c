@@ -469,7 +469,6 @@ void stage_close(struct stage *stage, uint32_t link)
 	deliver_all(stage);
 }
 
-/* With a row, ATTACH is that of a reboot. */
 static void send_command(struct stage *stage, uint32_t link, uint32_t number, enum command_op op)
 {
 	const struct ledger *view = &stage->cores[0]->node.view;
@@ -479,18 +478,12 @@ static void send_command(struct stage *stage, uint32_t link, uint32_t number, en
 	const struct peer_row *row = ledger_peer_by_uid(view, &command->uid);
 	uint64_t version = view->version;
 
+	command->seq = row ? row->last_seq + 1 : 1;
 	if (op == COMMAND_ATTACH) {
-		command->attach = (struct attach){ .seen = version,
-						   .nonce = ~version,
-						   .sign_pk = key_of(number).pk };
-		memcpy(&command->attach.boot, &version, sizeof(version));
-		memcpy(&command->attach.proof, &command->attach.sign_pk,
-		       sizeof(struct machine_proof));
+		command->attach.sign_pk = key_of(number).pk;
 		write_name(command->attach.name, number);
 	} else {
 		assert(row);
-		command->epoch = row->epoch;
-		command->seq = row->last_seq + 1;
 		command->acquire.count = 1;
 	}
 	stage_send(stage, link, &message);
@@ -511,7 +504,7 @@ static void send_record(struct stage *stage, uint32_t link, uint32_t number, boo
 	assert(row);
 	gossip_own_body(&leader->member, &update.body);
 	update.body.epoch = row->epoch;
-	update.body.nonce = row->nonce;
+	update.body.nonce = row->changed;
 	update.body.control = stage_endpoint(number);
 	update.body.vtep_ip = ip_from4(FIRST_IP + number + (moved ? 1 << 16 : 0));
 	update.raw = member_codec.encode(&update.body, &stage->arena);

@@ -58,11 +58,8 @@ void stage_send_slices(struct stage *stage, uint32_t link, uint32_t number, cons
 {
 	const struct core *leader = stage->cores[0];
 	const struct nexthops *nexthops = &leader->route.forwarding.nexthops;
-	const struct peer_row *row = ledger_member(&leader->node.view, uid);
 	struct slice_head head = { .owner = *uid, .version = ++stage->serial };
 
-	assert(row);
-	head.boot = row->boot;
 	for (uint32_t i = nexthops_first_of(nexthops, uid); i != NEXTHOPS_NO_BLOCK;
 	     i = nexthops->blocks[i].next) {
 		head.block = i;

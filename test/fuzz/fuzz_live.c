@@ -71,19 +71,15 @@ static bool overhear(struct world *world, struct node *from, const struct node *
 static struct command invent_command(struct world *world, const struct lie *lie)
 {
 	const struct core *core = nth(world, LIAR)->core;
-	const struct peer_row *row = session_my_row(&core->ipam);
+	const struct peer_row *row = node_own_row(&core->node);
 	uint32_t block = lie->number % 32U; /* the range has 16 */
 	struct command command = { .uid = core->node.settings.uid,
-				   .epoch = row ? row->epoch : 1,
 				   .seq = row ? row->last_seq + 1 : 1,
 				   .op = COMMAND_ATTACH + lie->which % COMMAND_LEADER };
 
 	if (command.op == COMMAND_ATTACH)
 		command.attach = (struct attach){ .name = "n3",
-						  .seen = core->node.view.version,
-						  .nonce = lie->number,
 						  .sign_pk = core->node.settings.sign_key.pk,
-						  .boot = core->node.settings.boot,
 						  .n_holds = 1,
 						  .holds = { block } };
 	else if (command.op == COMMAND_ACQUIRE)
@@ -184,14 +180,14 @@ static void begin_world(struct world *world, struct stage *stage)
 		keep_message(stage, &rare[i]);
 	for (uint32_t n = 1; n <= LIAR; n++) {
 		liar_rewrite(nth(world, n), overhear, stage);
-		nth(world, n)->liar.lies = nth(world, n)->presumed_dead = n == LIAR;
+		nth(world, n)->liar.lies = nth(world, n)->price.copied = n == LIAR;
 		start(world, n);
 		pass(world, 300);
 	}
 	add(world, 2, "honest");
 	pass(world, 100);
 	expect_up(world, 2, "honest", true);
-	expect(world, session_is_shown(&nth(world, LIAR)->core->ipam), "the liar is no member");
+	expect(world, node_own_row(&nth(world, LIAR)->core->node), "the liar is no member");
 	begin_queries(world);
 	keep_questions(world, stage);
 }

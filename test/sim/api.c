@@ -220,7 +220,7 @@ static void serve_lease(struct api *api, const struct node *node, struct api_fli
 	}
 }
 
-static void serve_ledger(struct world *world, struct api_flight *flight)
+static void serve_ledger(struct world *world, const struct node *node, struct api_flight *flight)
 {
 	struct api_ledger *ledger = &world->api->ledger;
 
@@ -232,7 +232,7 @@ static void serve_ledger(struct world *world, struct api_flight *flight)
 	} else if (compare_and_set(world->api, &ledger->revision, flight)) {
 		ledger->head = flight->call.head;
 		ledger_copy(&ledger->value, &flight->value);
-		checker_shared(world, &ledger->value);
+		checker_shared(world, node, &ledger->value);
 	}
 }
 
@@ -308,8 +308,10 @@ void api_call(struct world *world, const struct node *node, const struct store_c
 static void call_arrives(struct world *world, const struct node *node, struct task task)
 {
 	struct api_flight *flight = world->api->flights[task.a];
-	bool forbidden = world->api->nodes[node->index].barred &&
-			 flight->call.type == CALL_WRITE_LEASE;
+	bool forbidden = flight->call.type == CALL_WRITE_LEASE
+				 ? world->api->nodes[node->index].barred
+				 : flight->call.type == CALL_WRITE_LEDGER &&
+					   world->api->refuses_writes;
 
 	if (!reaches_api(world, node) || !flight->call.id || forbidden) {
 		flight->answer.result = CALL_FAILED;
@@ -317,7 +319,7 @@ static void call_arrives(struct world *world, const struct node *node, struct ta
 	} else if (flight->call.type >= CALL_READ_LEASE) {
 		serve_lease(world->api, node, flight);
 	} else {
-		serve_ledger(world, flight);
+		serve_ledger(world, node, flight);
 	}
 	task.kind = TASK_API_ANSWER;
 	send_flight(world, node, task, 0);

@@ -11,6 +11,8 @@
 
 #define API_CLIENT UINT32_MAX /* weft-kube at the local socket */
 
+enum { RESTORE_MS = 120000 }; /* the nodes search so long for what the store has lost */
+
 struct api_ledger {
 	uint64_t revision; /* 0: it does not exist */
 	struct ledger_head head;
@@ -38,7 +40,9 @@ struct api_node {
 
 struct api {
 	bool away;
-	int64_t write_ms; /* of the ledger */
+	int64_t restoring_until_ms;
+	bool refuses_writes; /* of the ledger, as a dead admission webhook does */
+	int64_t write_ms;    /* of the ledger */
 	uint64_t revision, list;
 	struct api_ledger ledger, ledger_backup;
 	struct api_lease lease, lease_backup;

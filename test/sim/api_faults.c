@@ -36,7 +36,7 @@ void api_fools(struct world *world, struct node *node, const struct step *step)
 
 void api_heals(struct world *world, struct node *node)
 {
-	world->api->away = false;
+	world->api->away = world->api->refuses_writes = false;
 	world->api->nodes[node->index].cut = world->api->nodes[node->index].fooled = false;
 	for (uint32_t i = 0; i < world->n_nodes; i++)
 		world->api->nodes[i].flaky = false;
@@ -88,23 +88,31 @@ void api_expect_leader(struct world *world)
 	}
 }
 
-/* A version that no reachable member has is lost by the protocol's own word. So the store goes back
- * only in a cluster that agrees, and other faults wait until it is restored. */
+void api_refuses_writes(struct world *world, struct node *node, const struct step *step)
+{
+	(void)node, (void)step;
+	world->api->refuses_writes = true;
+}
+
+void api_deletes_node(struct world *world, struct node *node, const struct step *step)
+{
+	(void)step;
+	if (world->climate.shared)
+		world->api->nodes[node->index].deleted = node->price.forgotten = true;
+}
+
+void api_lists_node(struct world *world, struct node *node)
+{
+	world->api->nodes[node->index].deleted = false;
+}
+
 static void go_back(struct world *world, void (*lose)(struct world *world))
 {
-	for (uint32_t i = 0; i < world->n_nodes; i++) {
-		const struct api_node *way = &world->api->nodes[i];
-		const struct node *other = &world->nodes[i];
-
-		if (!other->core || way->cut || way->flaky || way->fooled || other->kill_after ||
-		    other->core->node.view.version != world->api->ledger.value.version)
-			return;
-	}
-	if (!a_leader_serves(world))
+	if (!world->climate.shared)
 		return;
+	price_may_fork(world);
+	world->api->restoring_until_ms = world->now_ms + RESTORE_MS;
 	lose(world);
-	for (int i = 0; i < 2400 && !a_leader_serves(world); i++)
-		world_run_until(world, world->now_ms + POLL_MS);
 }
 
 void api_is_saved(struct world *world, struct node *node, const struct step *step)
@@ -125,7 +133,7 @@ void api_loses_ledger(struct world *world, struct node *node, const struct step 
 	go_back(world, api_delete_ledger);
 }
 
-/* A new machine with a new name gets its address. The leader accepts eight names from there. */
+/* A new machine with a new name gets its address. Each old one takes 12 min to reclaim. */
 void api_replaces_node(struct world *world, struct node *node, const struct step *step)
 {
 	uint32_t *n = &world->api->nodes[node->index].n_replaced;
@@ -135,7 +143,6 @@ void api_replaces_node(struct world *world, struct node *node, const struct step
 		return;
 	node_crash(world, node, false);
 	node_install_anew(world, node);
-	node->snapshot.incarnation = 0;
 	snprintf(node->name, sizeof(node->name), "n%u-%u", node->index + 1, ++*n);
 }
 

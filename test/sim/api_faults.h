@@ -8,6 +8,10 @@ void api_is_cut(struct world *world, struct node *node, const struct step *step)
 void api_flakes(struct world *world, struct node *node, const struct step *step);
 void api_fools(struct world *world, struct node *node, const struct step *step);
 void api_heals(struct world *world, struct node *node);
+void api_refuses_writes(struct world *world, struct node *node, const struct step *step);
+/* The machine runs on. */
+void api_deletes_node(struct world *world, struct node *node, const struct step *step);
+void api_lists_node(struct world *world, struct node *node);
 void api_is_saved(struct world *world, struct node *node, const struct step *step);
 void api_is_restored(struct world *world, struct node *node, const struct step *step);
 void api_loses_ledger(struct world *world, struct node *node, const struct step *step);

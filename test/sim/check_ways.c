@@ -4,6 +4,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "core/private.h"
 #include "inspect.h"
 #include "watch.h"
 
@@ -51,6 +52,11 @@ static void check_route(struct world *world, const struct node *node,
 	uint32_t n = UINT32_C(1) << (26 - route->dst.len);
 	char ip[16];
 
+	/* Without the peer's address a route cannot be split, so it stays for its other blocks. */
+	if (peer && !members_underlay_ip(core_inspect_members(node->core), &peer->uid).len)
+		for (uint32_t i = first; i < first + n; i++)
+			if (ledger_owns(view, &peer->uid, i))
+				return;
 	for (uint32_t i = first; i < first + n; i++)
 		if (!peer || i >= view->n_blocks || view->blocks[i].state != BLOCK_OWNED ||
 		    !uid_eq(&view->blocks[i].owner, &peer->uid))

@@ -8,12 +8,12 @@
  *   V1   a version of the ledger has one value, built on the version before
  *   V2   an address is in use only where its block is owned
  *   V3   an address is in use on one node: the property that all others serve
- *   V4   a new address comes from a block that this life of the process has confirmed: a view with
- *        this session and its last command shows it, or continuity does
+ *   V4   a new address comes from a block that the node's disk named at the start, or that a view
+ *        with its last command gives to it
  *   V5   a block is released only when it has no use and node.log names it no more
  *   V6   what a node shows is a chosen version; it never goes back within one life
  *   V7   the change feed, split, repeated or resumed in any way, gives the same ledger
- *   V8   epochs rise, rows stay, an epoch is one session, a uid is attached under one name
+ *   V8   a member's epoch and last command never fall, rows stay, a uid has one name
  *   V9   an owned block has an owner who is attached, any other has none
  *   V10  a pod's record, its block's map, its veth and what its ADD was told agree; no two host
  *        veths of a node have one address
@@ -27,6 +27,8 @@
  *   ways what a node wants of its kernel leads to whom its view shows attached, and a route to the
  *        owner of each block in it: who has left has no FDB entry, no route, no place in the filter
  *   quiet who has nothing to say hardly dials or sends (told in stories)
+ *
+ * reach.h has the rules for running pods, and price.h the only exceptions to those and to V1 to V3.
  */
 #include "chosen.h"
 #include "core/api/action.h"
@@ -40,7 +42,8 @@ struct checker *checker_new(struct world *world);
 void checker_free(struct checker *checker);
 const struct chosen *checker_chosen(const struct checker *checker);
 
-/* After each step of a core. */
+/* Each step of a core, before and after its actions. */
+void checker_decided(struct world *world, struct node *node);
 void checker_step(struct world *world, struct node *node);
 void checker_received(struct world *world, struct node *node, const struct message *message);
 /* A host veth came or went, or the node's address. */
@@ -59,9 +62,9 @@ void checker_durable(struct world *world, struct node *node, enum store_file fil
 		     struct bytes bytes, bool replace);
 
 /* The API server has accepted this value. */
-void checker_shared(struct world *world, const struct ledger *value);
-/* It has gone back, and no node will show the versions in between. */
-void checker_shared_loses(struct world *world);
+void checker_shared(struct world *world, const struct node *writer, const struct ledger *value);
+/* No node has more than this. If a fault has destroyed later versions, it is the newest again. */
+void checker_survives(struct world *world, const struct ledger *view);
 
 /* A process begins; what it reads back, record by record (durable by then); all is read. */
 void checker_process_begins(struct world *world, struct node *node);

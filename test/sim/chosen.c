@@ -7,6 +7,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/api/sign.h"
+#include "watch.h"
 
 enum { COOL_LEAST_MS = 27000 /* 30 s after RELEASE, less the jitter */ };
 
@@ -72,15 +73,9 @@ static void hash_peer(struct siphash *hash, const struct peer_row *row)
 	hash_text(hash, row->name);
 	siphash_u64(hash, row->epoch);
 	siphash_u64(hash, row->status);
-	siphash_update(hash, &row->boot, sizeof(row->boot));
-	siphash_update(hash, &row->machine, sizeof(row->machine));
 	hash_text(hash, row->node_ref);
 	siphash_u64(hash, row->last_seq);
-	siphash_u64(hash, (uint64_t)row->last_reply.outcome << 8 | row->last_reply.n_blocks);
-	for (size_t i = 0; i < row->last_reply.n_blocks; i++)
-		siphash_u64(hash, row->last_reply.blocks[i]);
 	siphash_update(hash, &row->sign_pk, sizeof(row->sign_pk));
-	siphash_u64(hash, row->nonce);
 	siphash_u64(hash, row->changed);
 	siphash_u64(hash, (uint64_t)row->endpoint.ip_len << 16 | row->endpoint.port);
 	siphash_update(hash, row->endpoint.ip, row->endpoint.ip_len);
@@ -186,6 +181,19 @@ const struct peer_row *chosen_peer(const struct chosen *chosen, const char *name
 	return bsearch(name, value->peers, value->n_peers, sizeof(*value->peers), name_against_row);
 }
 
+static const struct peer_row *member_of(const struct chosen_value *value, const struct uid *uid)
+{
+	for (size_t i = 0; i < value->n_peers; i++)
+		if (value->peers[i].status == PEER_ATTACHED && uid_eq(&value->peers[i].uid, uid))
+			return &value->peers[i];
+	return NULL;
+}
+
+const struct peer_row *chosen_member(const struct chosen *chosen, const struct uid *uid)
+{
+	return member_of(&chosen->value, uid);
+}
+
 uint32_t chosen_count(const struct chosen *chosen, enum block_state state)
 {
 	uint32_t n = 0;
@@ -201,20 +209,17 @@ static void check_peers(struct world *world, const struct chosen *chosen,
 	size_t n_staying = 0;
 
 	for (size_t i = 0; i < next->n_peers; i++) {
-		const struct peer_row *now = &next->peers[i], *was = chosen_peer(chosen, now->name);
+		const struct peer_row *now = &next->peers[i],
+				      *was = chosen_member(chosen, &now->uid);
 
 		if (was && now->epoch < was->epoch)
 			world_violation(world, "V8",
 					"the epoch of %s falls from %" PRIu64 " to %" PRIu64
 					" in version %" PRIu64,
 					now->name, was->epoch, now->epoch, next->version);
-		if (was && now->epoch == was->epoch &&
-		    (now->nonce != was->nonce || !uid_eq(&now->uid, &was->uid) ||
-		     !boot_eq(&now->boot, &was->boot)))
-			world_violation(world, "V8",
-					"%s has another session with the same epoch %" PRIu64
-					" in version %" PRIu64,
-					now->name, now->epoch, next->version);
+		if (was && now->last_seq < was->last_seq)
+			world_violation(world, "V8", "version %" PRIu64 " forgets a command of %s",
+					next->version, now->name);
 		for (size_t j = 0; j < i; j++)
 			if (now->status == PEER_ATTACHED &&
 			    next->peers[j].status == PEER_ATTACHED &&
@@ -229,29 +234,6 @@ static void check_peers(struct world *world, const struct chosen *chosen,
 	if (next->n_peers < n_staying)
 		world_violation(world, "V8", "a row of a peer is gone in version %" PRIu64,
 				next->version);
-}
-
-static bool has_attached_owner(const struct chosen_value *value, const struct uid *uid)
-{
-	for (size_t i = 0; i < value->n_peers; i++)
-		if (uid_eq(&value->peers[i].uid, uid))
-			return value->peers[i].status == PEER_ATTACHED;
-	return false;
-}
-
-/* One machine under one name, with a new uid. In Kubernetes it may have a new machine id. */
-static bool is_take_over(const struct world *world, const struct chosen *chosen,
-			 const struct chosen_value *next, uint32_t at)
-{
-	for (size_t i = 0; i < next->n_peers; i++) {
-		const struct peer_row *now = &next->peers[i], *was = chosen_peer(chosen, now->name);
-
-		if (was && uid_eq(&now->uid, &next->blocks[at].owner))
-			return uid_eq(&was->uid, &chosen->value.blocks[at].owner) &&
-			       (world->climate.shared ||
-				memcmp(&was->machine, &now->machine, sizeof(now->machine)) == 0);
-	}
-	return false;
 }
 
 /* A reclaimed block may return to its last owner at once. */
@@ -269,7 +251,7 @@ static void check_block(struct world *world, const struct chosen *chosen,
 	enum block_state was = at < chosen->value.n_blocks ? chosen->value.blocks[at].state
 							   : BLOCK_FREE;
 
-	if (now->state == BLOCK_OWNED && !has_attached_owner(next, &now->owner))
+	if (now->state == BLOCK_OWNED && !member_of(next, &now->owner))
 		world_violation(world, "V9",
 				"block %u belongs to no attached node in version %" PRIu64, at,
 				next->version);
@@ -279,8 +261,7 @@ static void check_block(struct world *world, const struct chosen *chosen,
 				"block %u is not owned and has an owner in version %" PRIu64, at,
 				next->version);
 	if (was == BLOCK_OWNED && now->state == BLOCK_OWNED &&
-	    !uid_eq(&now->owner, &chosen->value.blocks[at].owner) &&
-	    !is_take_over(world, chosen, next, at))
+	    !uid_eq(&now->owner, &chosen->value.blocks[at].owner))
 		world_violation(world, "V11",
 				"block %u goes from owner to owner in version %" PRIu64, at,
 				next->version);
@@ -311,16 +292,19 @@ static void check_blocks(struct world *world, struct chosen *chosen,
 
 /* ---- history */
 
-/* Two leaders may choose one number for their terms, so the key names a term. 0: its last
- * version. */
-static const struct chosen_version *
-known_version(const struct chosen *chosen, const struct ledger_config *config, uint64_t version)
+/* The key names a term, because two leaders may choose one number. After a fork a version has
+ * several values, and the one with this hash is preferred. */
+static const struct chosen_version *known_version(const struct chosen *chosen,
+						  const struct ledger_config *config,
+						  uint64_t version, uint64_t hash)
 {
-	for (size_t i = chosen->n_history; i-- > 0;)
-		if ((!version || chosen->history[i].version == version) &&
+	const struct chosen_version *found = NULL;
+
+	for (size_t i = chosen->n_history; i-- > 0 && !(found && found->hash == hash);)
+		if (chosen->history[i].version == version &&
 		    sign_pk_eq(&chosen->history[i].term_pk, &config->term_pk))
-			return &chosen->history[i];
-	return NULL;
+			found = &chosen->history[i];
+	return found;
 }
 
 static uint64_t owners_hash(const struct chosen_value *value)
@@ -334,59 +318,108 @@ static uint64_t owners_hash(const struct chosen_value *value)
 	return sum;
 }
 
-/* A term begins on a value that was chosen, and loses none that was shown. */
-static void check_base(struct world *world, const struct chosen *chosen,
-		       const struct chosen_version *first)
+/* The version on which a term begins; 0: none that was chosen. */
+static uint64_t base_of_term(const struct chosen *chosen, const struct chosen_version *first)
 {
 	uint64_t base = 0;
 
 	for (size_t i = 0; i < chosen->n_history; i++)
 		if (chosen->history[i].owners == first->owners && chosen->history[i].version > base)
 			base = chosen->history[i].version;
-	if (base == 0 || (base < chosen->shown && !chosen->may_lose))
-		world_violation(world, "V1",
-				"term %" PRIu64 " is built on version %" PRIu64 ", not on %" PRIu64,
-				first->term, base, chosen->shown);
+	return base;
 }
 
-/* A whole value is there: is it one that we know, or the next one of its term? */
-static bool complete_value(struct world *world, struct chosen *chosen,
-			   const struct chosen_value *next, const struct record_leader *record)
+/* A version follows the one before, and a term loses none that was shown. */
+static void check_base(struct world *world, const struct chosen *chosen,
+		       const struct chosen_log *log, const struct chosen_version *next,
+		       const struct record_leader *record)
 {
-	const struct chosen_version *old = known_version(chosen, &next->config, next->version);
-	const struct chosen_version *last = known_version(chosen, &next->config, 0);
+	const struct chosen_value *value = &chosen->value;
+	uint64_t base = record->whole ? next->version - 1 : record->base_version;
+	bool follows;
+
+	if ((uint32_t)next->version == 1) {
+		base = base_of_term(chosen, next);
+		follows = next->term > value->config.term &&
+			  (next->owners == owners_hash(value) ||
+			   (base > 0 && base >= chosen->shown && !price_is_open(world)));
+	} else {
+		follows = sign_pk_eq(&next->term_pk, &value->config.term_pk) &&
+			  !value->config.ended &&
+			  (record->whole ? base >= value->version : base == value->version);
+	}
+	if (!follows && (base == 0 || !price_admits_fork(world, &world->nodes[log->writer], base)))
+		world_violation(world, "V1",
+				"version %" PRIu64 " is built on %" PRIu64 ", not on %" PRIu64,
+				next->version, base, value->version);
+}
+
+/* While the ledger has branches, the last value that was written counts as the newest. */
+static void change_branch(struct world *world, struct chosen *chosen,
+			  const struct chosen_value *next)
+{
+	static const struct block_row none;
+
+	for (uint32_t i = 0; i < world->checker->n_blocks; i++) {
+		const struct block_row *was = i < chosen->value.n_blocks ? &chosen->value.blocks[i]
+									 : &none;
+		const struct block_row *now = i < next->n_blocks ? &next->blocks[i] : &none;
+
+		if (was->changed == now->changed && uid_eq(&was->owner, &now->owner))
+			continue;
+		bitmap_set(&world->checker->price.contested, i);
+		chosen->cooling_since_ms[i] = INT32_MIN;
+	}
+	for (size_t i = 0; i < 4; i++)
+		if (chosen->old[i])
+			ledger_copy(chosen->old[i], &(struct ledger){ 0 });
+	chosen->shown = 0;
+}
+
+bool chosen_return_to(struct world *world, struct chosen *chosen, const struct ledger *view)
+{
+	struct chosen_value value = { .version = view->version };
+	struct rows rows;
+
+	if (view->version == 0 || ledger_hash(view) == value_hash(&chosen->value))
+		return false;
+	ledger_all_rows(view, &chosen->texts, &rows);
+	set_rows(&value, &chosen->texts, &rows);
+	world->checker->price.forked = true;
+	change_branch(world, chosen, &value);
+	value_done(&chosen->value);
+	chosen->value = value;
+	return true;
+}
+
+/* A whole value is there. Returns false if it is known already. */
+static bool complete_value(struct world *world, struct chosen *chosen, const struct chosen_log *log,
+			   const struct record_leader *record)
+{
+	const struct chosen_value *next = &log->parts;
 	struct chosen_version entry = { next->version, value_hash(next), 0, next->config.term,
 					next->config.term_pk };
-	bool continues = sign_pk_eq(&next->config.term_pk, &chosen->value.config.term_pk);
+	const struct chosen_version *old =
+		known_version(chosen, &next->config, next->version, entry.hash);
 
-	if (old && old->hash != entry.hash)
-		world_violation(world, "V1", "version %" PRIu64 " has two values", next->version);
-	else if (!old && last && next->version < last->version)
-		world_violation(world, "V1", "version %" PRIu64 " appears after version %" PRIu64,
-				next->version, last->version);
-	else if (!old && !record->whole && (!last || record->base_version != last->version))
-		world_violation(world, "V1",
-				"version %" PRIu64 " is built on %" PRIu64
-				", not on the one before",
-				next->version, record->base_version);
-	else if (!old && continues && chosen->value.config.ended)
-		world_violation(world, "V1", "version %" PRIu64 " follows the end of its term",
-				next->version);
-	if (old || world->failed)
+	if (world->failed || (old && old->hash == entry.hash))
 		return false;
 	entry.owners = owners_hash(next);
-	if (!last && chosen->n_history > 0)
-		check_base(world, chosen, &entry);
-	chosen->history = vec_reserve(chosen->history, &chosen->cap_history, chosen->n_history + 1,
-				      sizeof(entry));
-	chosen->history[chosen->n_history++] = entry;
-	if (!continues && next->config.term <= chosen->value.config.term)
-		return false; /* a leader that has not heard of its successor */
-	if (continues || chosen->n_history == 1) {
+	if (chosen->n_history > 0)
+		check_base(world, chosen, log, &entry, record);
+	/* The store was deleted, and a new node heard nobody. Only a person unites two clusters. */
+	if (!world->failed && chosen->n_history > 0 && next->version == 1 && next->config.shared &&
+	    world->checker->price.forked && !world->options.story)
+		world->failed = world->abandoned = true;
+	*VEC_PUSH(chosen->history, chosen->n_history, chosen->cap_history) = entry;
+	if (world->checker->price.forked) {
+		change_branch(world, chosen, next);
+	} else if (chosen->n_history == 1 || next->config.term == chosen->value.config.term) {
 		check_peers(world, chosen, next);
 		check_blocks(world, chosen, next);
 	}
 	value_copy(&chosen->value, next);
+	chosen->written_ms = world->now_ms;
 	return true;
 }
 
@@ -415,7 +448,7 @@ bool chosen_durable(struct world *world, struct chosen *chosen, struct chosen_lo
 	if (!record->last)
 		return false;
 	value_copy(&log->reading, parts);
-	return complete_value(world, chosen, parts, record);
+	return complete_value(world, chosen, log, record);
 }
 
 /* ---- views and feeds */
@@ -439,7 +472,7 @@ void chosen_check_view(struct world *world, const struct chosen *chosen, const s
 
 	if (view->version == 0)
 		return;
-	version = known_version(chosen, &view->config, view->version);
+	version = known_version(chosen, &view->config, view->version, ledger_hash(view));
 	if (!version)
 		world_violation(world, "V6", "%s shows version %" PRIu64 ", which was never chosen",
 				who, view->version);

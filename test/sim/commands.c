@@ -55,11 +55,6 @@ static void del_pods(struct world *world)
 			del(world, 3, pod);
 }
 
-static void add_pod(struct world *world)
-{
-	add(world, 3, "old");
-}
-
 static void ask_leave(struct world *world)
 {
 	work_ask(world, nth(world, 3), REQUEST_LEAVE);
@@ -127,11 +122,7 @@ static void limit_blocks(struct world *world)
 
 static void add_exact(struct world *world)
 {
-	uint32_t block = 0;
-
-	while (stored(world)->value.blocks[block].state != BLOCK_FREE)
-		block++;
-	work_add_exact(world, nth(world, 3), "exact", world->range.ip + block * BLOCK_SIZE + 9);
+	work_add_exact(world, nth(world, 3), "exact", free_address(world));
 }
 
 static void lose_n3(struct world *world)
@@ -151,37 +142,16 @@ static void start_n4(struct world *world)
 	start(world, 4);
 }
 
-static void copy_n3(struct world *world)
+static void rename_n3(struct world *world)
 {
-	node_crash(world, nth(world, 4), false);
-	node_copy_disk(world, nth(world, 4), nth(world, 3));
-	node_boot(world, nth(world, 4));
-	start(world, 4);
-}
-
-static void copy_n3_with_name(struct world *world)
-{
-	memcpy(nth(world, 4)->name, "n3", 3);
-	copy_n3(world);
+	nth(world, 3)->name[0] = 'm';
+	restart_n3(world);
 }
 
 static void claim_name(struct world *world)
 {
 	memcpy(nth(world, 4)->name, "n3", 3);
 	start(world, 4);
-}
-
-/* The token's mark is too old for continuity. */
-static void stop_for_long(struct world *world)
-{
-	nth(world, 3)->away = true;
-	node_stop(world, nth(world, 3));
-	pass(world, 500000);
-}
-
-static void start_n3(struct world *world)
-{
-	start(world, 3);
 }
 
 static void lose_disk(struct world *world)
@@ -203,13 +173,6 @@ static void boot_elsewhere(struct world *world)
 {
 	node_move(world, nth(world, 3), nth(world, 3)->ip + 256);
 	power_on_n3(world);
-}
-
-static void lose_run_elsewhere(struct world *world)
-{
-	node_lose_run(world, nth(world, 3));
-	node_move(world, nth(world, 3), nth(world, 3)->ip + 256);
-	start(world, 3);
 }
 
 /* Without a secret a uid needs no key; two keys with one MAC take minutes to find. */
@@ -244,7 +207,6 @@ static const struct row command_rows[] = {
 };
 
 static const struct row attach_rows[] = {
-	{ "uid has another name", copy_n3, "", .prepare = power_off_n3 },
 	{ "uid is banned", power_on_n3, "", .prepare = steal_n3 },
 	{ "MAC is another row's", start_with_one_mac, "sessions+1 attached+1 owned+1 ",
 	  .prepare = lose_n3_and_secret },
@@ -252,16 +214,15 @@ static const struct row attach_rows[] = {
 	{ "no row, token", start_n4, "sessions+1 attached+1 owned+1 ", .shared = true },
 	{ "LEFT", restart_n3, "sessions+1 attached+1 owned+1 cooling-1 ", .prepare = ask_leave },
 	{ "FENCED", power_on_n3, "sessions+1 attached+1 owned+1 ", .prepare = lose_n3 },
-	{ "same uid and boot", start_n3, "sessions+1 ", .prepare = stop_for_long },
-	{ "alive", copy_n3_with_name, "" },
-	{ "same uid, itself", power_on_n3, "sessions+1 ", .prepare = power_off_n3 },
-	{ "same machine, itself", lose_disk, "sessions+1 ", .prepare = power_off_n3 },
-	{ "same uid, away", boot_elsewhere, "sessions+1 cooling+1 ", .prepare = power_off_n3 },
-	{ "away, holds", lose_run_elsewhere, "sessions+1 ", .prepare = add_pod },
-	{ "token, itself", lose_disk, "sessions+1 ", .shared = true, .prepare = power_off_n3 },
-	{ "token, away", replace_n3, "sessions+1 cooling+1 ", .shared = true,
+	{ "a new name", rename_n3, "" },
+	{ "a new address", boot_elsewhere, "", .prepare = power_off_n3 },
+	{ "the name's holder runs", claim_name, "" },
+	{ "the name's holder is silent", claim_name, "sessions+1 attached+1 owned+1 ",
 	  .prepare = power_off_n3 },
-	{ "other uid", claim_name, "", .prepare = power_off_n3 },
+	{ "at the holder's address", lose_disk, "sessions+1 attached+1 owned+1 ",
+	  .prepare = power_off_n3 },
+	{ "token, elsewhere", replace_n3, "sessions+1 attached+1 owned+1 ", .shared = true,
+	  .prepare = power_off_n3 },
 	{ 0 },
 };
 
@@ -269,8 +230,7 @@ static const struct row attach_rows[] = {
 
 static bool is_same_command(const struct command *a, const struct command *b)
 {
-	return uid_eq(&a->uid, &b->uid) && a->op == b->op && a->epoch == b->epoch &&
-	       a->seq == b->seq && (a->op != COMMAND_ATTACH || a->attach.nonce == b->attach.nonce);
+	return uid_eq(&a->uid, &b->uid) && a->op == b->op && a->seq == b->seq;
 }
 
 static bool tap_message(struct world *world, struct node *from, const struct node *to,
@@ -303,10 +263,6 @@ static void replay_commands(struct world *world, struct tap *tap)
 	for (size_t i = 0; i < tap->n; i++) {
 		struct node *from = node_by_uid(world, &tap->sent[i].command.uid);
 
-		/* A copy has its original's uid, but not its link. */
-		if (tap->sent[i].command.op == COMMAND_ATTACH &&
-		    boot_eq(&tap->sent[i].command.attach.boot, &nth(world, 4)->boot_id))
-			from = nth(world, 4);
 		if (from && from != leader_of(world))
 			liar_send(world, from, leader_of(world), &tap->sent[i]);
 		pass(world, 1100); /* the leader's rate */

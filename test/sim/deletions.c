@@ -54,10 +54,10 @@ static void tell_reinstalled(struct world *world)
 	reinstall(world, 3, false);
 	pass(world, 5000);
 	expect(world, core_ready(nth(world, 3)->core), "n3 is not ready after 5 s");
-	expect_evidence(world, block, EVIDENCE_INHERITED);
+	expect_evidence(world, block, EVIDENCE_GRANTED);
 	reinstall(world, 3, true);
-	expect_joined(world, 3);
-	expect_evidence(world, block, EVIDENCE_DISPLACED);
+	expect_serves(world, 3, 15000);
+	expect_no_leak(world);
 }
 
 static void tell_files_lost(struct world *world)
@@ -70,25 +70,28 @@ static void tell_files_lost(struct world *world)
 	node_kill(world, node, "killed with -9");
 	node_new_identity(world, node);
 	disk_copy(&node->disk, &empty);
+	price_old_disk(world, node);
 	start(world, 3);
 	pass(world, MINUTE_MS);
 	expect(world, !core_ready(node->core), "n3 is ready without a review");
 	world->api->away = false;
 	expect_joined(world, 3);
-	expect_evidence(world, block, EVIDENCE_INHERITED);
-	expect(world, node->kernel.n_isolated == 0, "the old pod is isolated");
+	expect_evidence(world, block, EVIDENCE_GRANTED);
+	expect(world, node->kernel.n_isolated == 1, "the pod of the old key is not isolated");
 }
 
 static void tell_all_reinstalled(struct world *world)
 {
 	(void)start_cluster(world, 1);
-	for (uint32_t n = 1; n <= 3; n++)
-		reinstall(world, n, true);
-	pass(world, MINUTE_MS);
-	for (uint32_t n = 1; n <= 3; n++)
-		expect_joined(world, n);
-	expect(world, chosen_count(checker_chosen(world->checker), BLOCK_COOLING) == 3,
-	       "an old block serves without cooling");
+	for (int elsewhere = 0; elsewhere < 2; elsewhere++) {
+		for (uint32_t n = 1; n <= 3; n++)
+			reinstall(world, n, elsewhere);
+		pass(world, 14000);
+		for (uint32_t n = 1; n <= 3; n++)
+			expect(world, core_ready(nth(world, n)->core),
+			       "a node is not ready in time");
+		expect_joined(world, 3);
+	}
 }
 
 /* Above eight members the last one has no helper, and its detector suspects nobody. */
@@ -117,7 +120,7 @@ static void tell_deleted_alive(struct world *world)
 	net_cut(world, 2, 0, true);
 	pass(world, 12 * MINUTE_MS);
 	expect_evidence(world, block, EVIDENCE_GRANTED);
-	nth(world, 3)->presumed_dead = true;
+	nth(world, 3)->price.forgotten = true;
 	net_cut(world, 1, 2, true);
 	net_cut(world, 2, 1, true);
 	pass(world, 7 * MINUTE_MS);
@@ -142,8 +145,9 @@ static void tell_late_list(struct world *world)
 	expect_joined(world, 3);
 	nth(world, 3)->away = true;
 	node_stop(world, nth(world, 3));
+	block = (nth(world, 3)->kernel.node_ip - world->range.ip) / BLOCK_SIZE;
 	pass(world, 7 * MINUTE_MS);
-	expect_evidence(world, block, EVIDENCE_INHERITED);
+	expect_evidence(world, block, EVIDENCE_GRANTED);
 }
 
 /* n2 and n3 each miss a version that they have shown, and take the Lease from each other. */
@@ -152,15 +156,14 @@ static void tell_old_backups(struct world *world)
 	world->climate.shared = true;
 	start_all(world);
 	pass(world, MINUTE_MS);
-	for (uint32_t n = 2; n <= 3; n++) {
-		nth(world, n)->disk.backup_at_ms = INT64_MAX;
+	nth(world, 2)->disk.backup_at_ms = nth(world, 3)->disk.backup_at_ms = INT64_MAX;
+	for (uint32_t n = 2; n <= 3; n++)
 		add_many(world, n, BLOCK_SIZE);
-	}
 	for (uint32_t n = 1; n <= 3; n++)
 		node_crash(world, nth(world, n), false);
 	world->api->nodes[0].deleted = true;
 	api_delete_ledger(world);
-	checker_shared_loses(world);
+	price_may_fork(world);
 	for (uint32_t n = 2; n <= 3; n++) {
 		node_boot(world, nth(world, n));
 		start(world, n);
@@ -171,9 +174,11 @@ static void tell_old_backups(struct world *world)
 }
 
 const struct story deletions[] = {
-	{ "token-reinstalled", "in place it has its block in 5 s", 3, tell_reinstalled },
-	{ "token-files-lost", "its pod is adopted after the review", 3, tell_files_lost },
-	{ "token-all-reinstalled", "old names at new addresses", 3, tell_all_reinstalled },
+	{ "token-reinstalled", "in place it serves in 5 s; old blocks are freed", 3,
+	  tell_reinstalled },
+	{ "token-files-lost", "it joins after the review, as a new node", 3, tell_files_lost },
+	{ "token-all-reinstalled", "pods start in 15 s, also at new addresses", 3,
+	  tell_all_reinstalled },
 	{ "nodes-deleted", "the last node frees all blocks, slowly", 9, tell_scaled_down },
 	{ "node-deleted-alive", "reclaimed only when silent; it returns", 3, tell_deleted_alive },
 	{ "node-name-used-again", "the leader's list is late", 3, tell_late_list },

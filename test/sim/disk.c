@@ -287,9 +287,9 @@ void disk_submit(struct world *world, struct node *node, const struct action *st
 
 /* ---- the backup of the ledger */
 
-enum { BACKUP_NODES_MAX = 50, BACKUP_FRAME_BYTES = 1024 };
+enum { BACKUP_NODES_MAX = 50, BACKUP_FRAME_BYTES = 1024, BACKUP_ROW_MS = 60 };
 
-static void read_backup(struct world *world, struct node *node)
+void disk_read_backup(struct world *world, struct node *node)
 {
 	const struct ledger *backup = &node->disk.backup;
 	struct feed feed = { 0 };
@@ -297,28 +297,30 @@ static void read_backup(struct world *world, struct node *node)
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	while (node->core && !world->failed &&
-	       core_wants_snapshot(node->core, node_now(world, node))) {
+	do {
 		if (event.backup)
 			ledger_feed_next(backup, feed.cursor, 0, BACKUP_FRAME_BYTES, &arena, &feed);
 		node_feed(world, node, &event);
-	}
+	} while (event.backup && !feed.complete);
 	arena_done(&arena);
 }
 
-void disk_tend_backup(struct world *world, struct node *node)
+void disk_save_backup(struct world *world, struct node *node)
 {
+	const struct ledger *view = core_snapshot(node->core);
 	struct disk *disk = &node->disk;
-	const struct ledger *view;
 
-	if (!node->core || world->now_ms < disk->backup_at_ms)
+	if (view->version == 0 ||
+	    (view->version == disk->backup.version && view->digest == disk->backup.digest) ||
+	    world->n_nodes > BACKUP_NODES_MAX)
 		return;
-	disk->backup_at_ms = world->now_ms + core_snapshot_interval_ms(node->core);
-	view = core_snapshot(node->core);
-	if (view && view->digest != disk->backup.digest && world->n_nodes <= BACKUP_NODES_MAX &&
-	    !disk_is_full(world, node, STORE_NODE))
-		ledger_copy(&disk->backup, view);
-	read_backup(world, node);
+	disk->is_behind = world->now_ms == node->started_ms || world->now_ms < disk->backup_at_ms ||
+			  world->now_ms < disk->stalled_until_ms ||
+			  disk_is_full(world, node, STORE_NODE);
+	if (disk->is_behind)
+		return;
+	disk->backup_at_ms = world->now_ms + BACKUP_ROW_MS * (int64_t)view->n_peers;
+	ledger_copy(&disk->backup, view);
 }
 
 /* ---- deaths */

@@ -38,6 +38,7 @@ struct disk {
 	struct disk_queue queue[STORE_FILE_COUNT];
 	struct ledger backup;
 	int64_t backup_at_ms;
+	bool is_behind;            /* the backup waits for its turn, or for the disk */
 	int64_t full_until_ms;     /* ENOSPC on the disk */
 	int64_t run_full_until_ms; /* ENOSPC in /run */
 	int64_t stalled_until_ms;
@@ -50,7 +51,8 @@ void disk_done(struct disk *disk);
 void disk_submit(struct world *world, struct node *node, const struct action *store);
 void disk_task(struct world *world, const struct task *task);
 /* As daemon/snapshot.c does, but at once. Large worlds save none: it would double their memory. */
-void disk_tend_backup(struct world *world, struct node *node);
+void disk_save_backup(struct world *world, struct node *node);
+void disk_read_backup(struct world *world, struct node *node);
 /* The process is gone: what was under way may have happened, in part or not at all. */
 void disk_process_died(struct world *world, struct node *node);
 /* The kernel is gone: unsynced bytes too, or not, or in part. keep_run: only the network namespace

@@ -8,6 +8,7 @@ enum fault_value {
 	VALUE_MS,
 	VALUE_SHORT_MS,
 	VALUE_LONG_MS,
+	VALUE_CUT_MS,
 	VALUE_ACTIONS,
 	VALUE_MTU,
 	VALUE_PODS
@@ -31,5 +32,6 @@ extern const struct fault faults[]; /* ends with an empty row */
 
 void faults_strike(struct world *world, const struct step *step);
 void faults_task(struct world *world, const struct task *task);
-/* Repair everything and bring all nodes back; nothing breaks while world->quiet stays. */
+/* Repair everything but copies, and bring all nodes back; nothing breaks while world->quiet
+ * stays. */
 void faults_end(struct world *world);

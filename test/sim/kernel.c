@@ -11,6 +11,7 @@
 #include "checker.h"
 #include "mutant.h"
 #include "node.h"
+#include "reach.h"
 #include "tenants.h"
 #include "wireguard.h"
 #include "work.h"
@@ -129,7 +130,8 @@ static void carry_out(struct world *world, struct node *node, struct kernel_op *
 	end_remove(&node->kernel, op->wire.host_if);
 	if (!op->detach) {
 		sieve_add_pod(&node->kernel.sieve, op->wire.ip);
-		end_add(&node->kernel, &op->wire);
+		end_add(&node->kernel, &op->wire)->isolated = op->isolated;
+		node->kernel.n_isolated += op->isolated;
 	}
 	checker_use_changed(world, node);
 	flows_check(world);
@@ -270,11 +272,13 @@ static const void *spare_entry(struct table *table, const void *key)
 
 static bool route_is_kept(const struct want_route *route, const struct want_peers *want)
 {
-	size_t after = VEC_LOWER_BOUND(want->n_keep, i, want->keep[i].dst.ip <= route->dst.ip);
-	const struct want_route *keep = after ? &want->keep[after - 1] : NULL;
+	size_t at =
+		VEC_LOWER_BOUND(want->n_keep, i, prefix_last(want->keep[i].dst) < route->dst.ip);
 
-	return keep && route->via == keep->via && route->dst.len >= keep->dst.len &&
-	       prefix_has(keep->dst, route->dst.ip);
+	for (; at < want->n_keep && want->keep[at].dst.ip <= prefix_last(route->dst); at++)
+		if (want->keep[at].via == route->via)
+			return true;
+	return false;
 }
 
 /* What the kernel holds after a pass: what is wanted, and what was spared. Ends the table. */
@@ -335,7 +339,9 @@ static void install_want(struct world *world, struct node *node)
 {
 	struct want_peers list = want_peers_of(&node->kernel.want);
 
+	reach_check(world, node);
 	kernel_install(world, node, &list);
+	reach_check(world, node);
 	want_peers_done(&list);
 }
 
@@ -347,6 +353,9 @@ static void isolate_pods(struct kernel *kernel, const struct forward *forward)
 	for (size_t i = 0; i < forward->n_pods; i++) {
 		struct kernel_end *end = by_name(kernel, forward->pods[i].host_if);
 
+		for (size_t at = 0; at < kernel->n_ops; at++)
+			if (kernel->ops[at].wire.ip == forward->pods[i].ip)
+				kernel->ops[at].isolated = forward->pods[i].isolated;
 		if (end && forward->pods[i].isolated) {
 			end->isolated = true;
 			kernel->n_isolated++;
@@ -360,11 +369,9 @@ void kernel_forward(struct world *world, struct node *node, const struct forward
 	struct kernel *kernel = &node->kernel;
 	int64_t delay_ms;
 
-	if (!forward->peers_only)
+	/* weftd reads its saved ledger before its first pass. */
+	if (!forward->peers_only && (forward->peers_known || world->now_ms > node->started_ms))
 		isolate_pods(kernel, forward);
-	if (kernel->n_isolated && !node->presumed_dead && !mutant_chosen())
-		world_violation(world, "routes", "n%u isolates a pod, and has lost no block",
-				node->index + 1);
 	kernel->want = *forward;
 	kernel->has_want = true;
 	kernel->want_waits = forward->peers_only && world->n_nodes > WORLD_SMALL;

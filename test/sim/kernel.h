@@ -14,12 +14,13 @@ struct kernel_end {
 	struct host_veth seen; /* as a dump shows it */
 	bool unreachable;      /* made, but its alias was not set any more */
 	bool isolated;
+	bool lost; /* the checker has allowed that */
 };
 
 struct kernel_op { /* a wiring or unwiring that the agent waits for */
 	uint32_t id;
 	uint32_t job;
-	bool detach, done;
+	bool detach, done, isolated;
 	int error;
 	const char *text;
 	struct attach_pod wire; /* of an unwiring: host_if alone */

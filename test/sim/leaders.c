@@ -9,8 +9,6 @@
 #include "watch.h"
 #include "wire/disk/disk.h"
 
-enum { LOST_MS = 680000 }; /* nobody suspects in its first minute */
-
 /* All that run follow n, no other has a term key on disk, and none has blamed a relay. */
 static void expect_leader(struct world *world, uint32_t n, uint64_t term)
 {
@@ -32,24 +30,6 @@ static void expect_leader(struct world *world, uint32_t n, uint64_t term)
 		    core->node.out.counters[METRIC_LEDGER_ROWS_REFUSED])
 			world_violation(world, "story", "n%u blames an honest relay", i);
 	}
-}
-
-static void host_off(struct world *world, uint32_t n)
-{
-	node_crash(world, nth(world, n), false);
-}
-
-static void host_on(struct world *world, uint32_t n)
-{
-	node_boot(world, nth(world, n));
-	start(world, n);
-}
-
-static void expect_new_session(struct world *world, uint32_t n)
-{
-	host_off(world, n);
-	host_on(world, n);
-	expect_joined(world, n);
 }
 
 static void start_cluster(struct world *world)
@@ -74,10 +54,10 @@ static void move_to_filling_disk(struct world *world, uint32_t n, int64_t full_m
 	pass(world, 2000);
 }
 
-static void take_on(struct world *world, uint32_t n, const char *without)
+static void force_on(struct world *world, uint32_t n)
 {
-	leader_take(world, nth(world, n), without);
-	pass(world, 15000);
+	leader_force(world, nth(world, n));
+	pass(world, 11000);
 }
 
 static void cut_after(struct world *world, uint32_t n)
@@ -104,7 +84,7 @@ static void tell_leader_leaves(struct world *world)
 	if (chosen_count(checker_chosen(world->checker), BLOCK_FREE) + 1 !=
 	    checker_chosen(world->checker)->value.n_blocks)
 		world_violation(world, "L2", "the blocks of n1 and n2 are not free");
-	expect_new_session(world, 3);
+	expect_grant(world, 3);
 }
 
 /* n2 agrees to be the successor, and sends its LEAVE before it becomes the leader. */
@@ -157,6 +137,7 @@ static void tell_last_entry_alone(struct world *world)
 	for (uint32_t n = 1; n <= 3; n++)
 		host_on(world, n);
 	expect_joined(world, 1);
+	pass(world, 10000);
 	expect_leader(world, 2, 2);
 }
 
@@ -173,7 +154,7 @@ static void tell_full_disks(struct world *world)
 	expect_leader(world, 2, 2);
 }
 
-/* n4 is off, n5 is cut off. Then n4 loses its disk: its machine was proven in term 1. */
+/* n4 is off, n5 is cut off. Then n4 loses its disk. */
 static void tell_missed_terms(struct world *world)
 {
 	static const struct disk empty;
@@ -192,7 +173,8 @@ static void tell_missed_terms(struct world *world)
 	host_off(world, 4);
 	node_new_identity(world, nth(world, 4));
 	disk_copy(&nth(world, 4)->disk, &empty);
-	expect_new_session(world, 4);
+	host_on(world, 4);
+	expect_serves(world, 4, 15000);
 }
 
 static void tell_large_move(struct world *world)
@@ -223,154 +205,136 @@ static void tell_move_to_store(struct world *world)
 	expect_leader(world, 1, 1);
 	leader_move(world, &store);
 	pass(world, 20000);
-	take_on(world, leader_of(world)->index + 1, NULL);
+	force_on(world, leader_of(world)->index + 1);
 	move_to(world, (leader_of(world)->index + 1) % 3 + 1);
 	if (world->api->ledger.value.config.term != 2 ||
 	    checker_chosen(world->checker)->value.config.term != 2)
 		world_violation(world, "story", "the API server does not have term 2");
 	host_off(world, 1);
-	expect_new_session(world, 2);
+	pass(world, 30000);
+	expect_grant(world, 2);
 }
 
-/* ---- taking */
+/* ---- by force */
 
-static void lose_leader(struct world *world)
-{
-	start_cluster(world);
-	host_off(world, 1);
-	pass(world, LOST_MS);
-}
-
+/* The repaired old leader boots before its network works. */
 static void tell_leader_lost(struct world *world)
 {
 	start_cluster(world);
 	host_off(world, 1);
-	pass(world, 580000);
-	take_on(world, 2, NULL);
-	expect_leader(world, 1, 1);
-	host_off(world, 3);
-	pass(world, 100000);
-	take_on(world, 2, NULL);
-	expect_leader(world, 1, 1);
-	take_on(world, 2, "n3");
+	force_on(world, 2);
 	expect_leader(world, 2, 2);
-	host_on(world, 3);
-	pass(world, 600000);
-	expect_joined(world, 3);
+	cut_node(world, 1);
 	host_on(world, 1);
-	expect_joined(world, 1);
+	expect_serves(world, 1, 15000);
+	pass(world, 60000);
+	work_add_exact(world, nth(world, 1), "twin", free_address(world));
+	expect_grant(world, 3);
+	pass(world, 60000);
+	net_mend_all(world);
+	pass(world, 15000);
 	expect_leader(world, 2, 2);
 }
 
-static void take_twice(struct world *world, bool smaller_first)
+static void tell_leader_reinstalled(struct world *world)
 {
-	uint32_t smaller = uid_cmp(&nth(world, 2)->uid, &nth(world, 3)->uid) < 0 ? 2 : 3;
+	start_cluster(world);
+	host_off(world, 1);
+	node_install_anew(world, nth(world, 1));
+	host_on(world, 1);
+	pass(world, 1000);
+	force_on(world, 1);
+	expect_serves(world, 1, 3000);
+	expect_leader(world, 1, 2);
+}
 
-	lose_leader(world);
-	leader_take(world, nth(world, smaller_first ? smaller : 5 - smaller), NULL);
-	pass(world, smaller_first ? 0 : 5000);
-	take_on(world, smaller_first ? 5 - smaller : smaller, NULL);
-	expect_leader(world, smaller, 2);
+/* Only n3 has the last grant. */
+static void tell_forced_behind(struct world *world)
+{
+	start_cluster(world);
+	cut_node(world, 2);
+	expect_grant(world, 3);
+	host_off(world, 1);
+	leader_force(world, nth(world, 2));
+	pass(world, 2000);
+	net_mend_all(world);
+	pass(world, 10000);
+	expect_leader(world, 2, 2);
 }
 
 static void tell_taken_at_once(struct world *world)
 {
-	take_twice(world, true);
+	start_cluster(world);
+	host_off(world, 1);
+	price_may_fork(world);
+	leader_force(world, nth(world, 2));
+	force_on(world, 3);
+	host_on(world, 1);
+	expect_agreement(world);
+	price_end(world);
+	expect_grant(world, 4);
 }
 
-static void tell_taken_in_turn(struct world *world)
+/* Both sides of a cut give one address. When they meet, exactly one of the pods is isolated. */
+static void give_twice_and_meet(struct world *world, uint32_t a, uint32_t b)
 {
-	take_twice(world, false);
-}
-
-static void tell_two_takers_meet(struct world *world)
-{
-	lose_leader(world);
-	cut_after(world, 2);
-	leader_take(world, nth(world, 2), NULL);
-	take_on(world, 3, NULL);
-	pass(world, 30000);
-	world->checker->chosen.may_lose = true;
+	work_add_exact(world, nth(world, a), "twin", free_address(world));
+	expect_grant(world, b);
 	net_mend_all(world);
-	pass(world, 60000);
-	expect_leader(world, 3, 3);
-	expect_new_session(world, 2);
+	pass(world, 25000);
+	expect_agreement(world);
+	price_end(world);
+	expect(world, nth(world, a)->kernel.n_isolated + nth(world, b)->kernel.n_isolated == 1,
+	       "not exactly one pod is isolated");
+	expect_grant(world, a);
 }
 
-/* The old leader runs on, and gives n2 a session that the taken ledger lacks. */
+static void tell_equal_terms(struct world *world)
+{
+	start_cluster(world);
+	cut_after(world, 2);
+	price_may_fork(world);
+	leader_force(world, nth(world, 2));
+	force_on(world, 3);
+	pass(world, 15000);
+	give_twice_and_meet(world, 1, 4);
+	expect_leader(world, leader_of(world)->index + 1, 3);
+}
+
 static void tell_cut_off_leader(struct world *world)
 {
-	uint32_t taker = world->n_nodes;
-
 	start_cluster(world);
 	cut_after(world, (world->n_nodes - 1) / 2);
-	pass(world, LOST_MS + 60000);
-	expect_new_session(world, 2);
-	world->checker->chosen.may_lose = true;
-	take_on(world, taker, NULL);
-	pass(world, 15000);
-	net_mend_all(world);
-	pass(world, 60000);
-	expect_leader(world, taker, 2);
-	expect_agreement(world);
-	expect_joined(world, 2);
+	pass(world, 900000);
+	price_may_fork(world);
+	force_on(world, world->n_nodes);
+	give_twice_and_meet(world, 2, world->n_nodes);
+	expect_leader(world, world->n_nodes, 2);
 }
 
 static void tell_successor_dies(struct world *world)
 {
 	start_cluster(world);
-	nth(world, 3)->disk.full_until_ms = world->now_ms + LOST_MS + 80000;
-	move_to_filling_disk(world, 2, LOST_MS + 80000);
+	nth(world, 3)->disk.full_until_ms = world->now_ms + 80000;
+	move_to_filling_disk(world, 2, 80000);
 	host_off(world, 2);
-	pass(world, LOST_MS);
-	take_on(world, 3, NULL);
+	force_on(world, 3);
 	pass(world, 90000);
-	take_on(world, 1, NULL);
+	force_on(world, 1);
 	host_on(world, 2);
 	expect_joined(world, 2);
 	expect_leader(world, 1, 2);
 }
 
-/* The cut heals before n3 follows. n1 wins, so n2 must not have written. */
-static void tell_unfollowed_take(struct world *world)
-{
-	start_cluster(world);
-	cut_after(world, 1);
-	pass(world, LOST_MS);
-	world->checker->chosen.may_lose = true;
-	leader_take(world, nth(world, 2), NULL);
-	pass(world, FORCE_ANNOUNCE_MS + 500);
-	forget(world, 1);
-	pass(world, 500);
-	expect(world, ledger_member(&nth(world, 2)->core->node.view, &nth(world, 1)->uid),
-	       "n2 writes before any node follows it");
-	cut_after(world, 2);
-	net_cut(world, 0, 1, true);
-	net_cut(world, 0, 2, false);
-	net_cut(world, 2, 0, false);
-	pass(world, 60000);
-	net_mend_all(world);
-	pass(world, 90000);
-	expect_leader(world, 1, 3);
-}
-
 static void tell_last_survivor(struct world *world)
 {
-	const char *off[] = { "n2", "n3", "n4", "n5", "n6", "n7", "n8" };
-	struct leader_request typed = { .take = true, .n_without = 7, .without = off };
-	struct request request = { .type = REQUEST_LEADER, .leader = &typed };
-
 	start_cluster(world);
 	for (uint32_t n = 1; n <= 8; n++)
 		host_off(world, n);
-	pass(world, LOST_MS);
-	take_on(world, 9, NULL);
-	expect_leader(world, 1, 1);
-	node_feed(world, nth(world, 9),
-		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
-	pass(world, 15000);
+	force_on(world, 9);
 	expect_leader(world, 9, 2);
-	expect_new_session(world, 9);
+	pass(world, 60000);
+	expect_grant(world, 9);
 }
 
 /* ---- a store that goes back */
@@ -379,7 +343,7 @@ static void move_on_from_snapshot(struct world *world)
 {
 	start_cluster(world);
 	node_snapshot(world, nth(world, 1));
-	expect_new_session(world, 3);
+	expect_grant(world, 3);
 }
 
 static void put_n1_back(struct world *world)
@@ -396,14 +360,39 @@ static void tell_late_witness(struct world *world)
 	for (uint64_t term = 2; term <= 3; term++) {
 		for (uint32_t i = 0; i < 3; i += 2)
 			net_cut(world, i, 1, true);
-		expect_new_session(world, 3);
+		expect_grant(world, 3);
 		pass(world, 15000);
 		nth(world, 3)->frozen_until_ms = world->now_ms + 4000;
 		put_n1_back(world);
 		net_mend_all(world);
 		expect_joined(world, 1);
+		pass(world, 10000);
 		expect_leader(world, 1, term);
 	}
+}
+
+/* n3 alone has the last grant, and is cut off. n2 is off at first, and knows no more than n1. */
+static void tell_put_back_unwitnessed(struct world *world)
+{
+	uint32_t ip;
+
+	start_cluster(world);
+	node_snapshot(world, nth(world, 1));
+	host_off(world, 2);
+	ip = free_address(world);
+	expect_grant(world, 3);
+	cut_node(world, 3);
+	put_n1_back(world);
+	pass(world, 60000);
+	work_add_exact(world, nth(world, 1), "twin", ip);
+	pass(world, 60000);
+	price_may_fork(world);
+	host_on(world, 2);
+	pass(world, 15000);
+	net_mend_all(world);
+	pass(world, 25000);
+	expect_agreement(world);
+	price_end(world);
 }
 
 static void tell_former_leader_put_back(struct world *world)
@@ -412,6 +401,7 @@ static void tell_former_leader_put_back(struct world *world)
 	move_to(world, 2);
 	put_n1_back(world);
 	expect_joined(world, 1);
+	pass(world, 10000);
 	expect_leader(world, 2, 2);
 }
 
@@ -435,8 +425,30 @@ static void tell_log_lost(struct world *world)
 	start_cluster(world);
 	host_off(world, 1);
 	nth(world, 1)->disk.file[STORE_LEADER].data[WIRE_RECORDS_HEADER_LEN + 20] ^= 1;
-	expect_new_session(world, 1);
+	host_on(world, 1);
+	pass(world, 5000);
 	expect_leader(world, 1, 2);
+}
+
+/* Only /run remembers the number of the last version. */
+static void tell_last_version_lost(struct world *world)
+{
+	static const struct disk empty;
+
+	start_cluster(world);
+	nth(world, 1)->disk.backup_at_ms = INT64_MAX;
+	cut_node(world, 1);
+	expect_grant(world, 1);
+	node_kill(world, nth(world, 1), "killed with -9");
+	disk_copy_file(&nth(world, 1)->disk, &empty, STORE_LEADER);
+	price_may_fork(world);
+	pass(world, 15000);
+	net_mend_all(world);
+	start(world, 1);
+	pass(world, 15000);
+	price_end(world);
+	expect_leader(world, 1, 2);
+	expect(world, nth(world, 1)->kernel.n_isolated == 0, "n1 has not got its block back");
 }
 
 static void tell_only_log_lost(struct world *world)
@@ -446,26 +458,7 @@ static void tell_only_log_lost(struct world *world)
 	nth(world, 1)->disk.file[STORE_LEADER].data[WIRE_RECORDS_HEADER_LEN + 20] ^= 1;
 	host_on(world, 1);
 	pass(world, 1000);
-	expect(world,
-	       strstr(health_detail(&nth(world, 1)->core->status, &(enum warning_code){ 0 }),
-		      "weftd --reset"),
-	       "the status names no way out");
-}
-
-static void tell_copied_leader(struct world *world)
-{
-	start_cluster(world);
-	host_off(world, 4);
-	node_copy_disk(world, nth(world, 4), nth(world, 1));
-	memcpy(nth(world, 4)->name, "n1", 3);
-	expect_new_session(world, 3);
-	node_kill(world, nth(world, 1), "killed with -9");
-	host_on(world, 4);
-	pass(world, 60000);
-	host_off(world, 4);
-	start(world, 1);
-	expect_new_session(world, 2);
-	expect_leader(world, 1, 1);
+	expect_leader(world, 1, 2);
 }
 
 /* ---- the members' backups */
@@ -498,9 +491,7 @@ static void tell_backup_taken(struct world *world)
 	cut_power_and_lose_log(world);
 	pass(world, 60000);
 	host_on(world, 3);
-	pass(world, LOST_MS);
-	expect(world, !core_ready(nth(world, 3)->core), "a backup has confirmed a block");
-	take_on(world, 2, NULL);
+	force_on(world, 2);
 	host_on(world, 4);
 	for (uint32_t n = 2; n <= 4; n++)
 		expect_joined(world, n);
@@ -511,10 +502,11 @@ static void tell_backup_restores_log(struct world *world)
 {
 	cut_power_and_lose_log(world);
 	host_on(world, 1);
-	pass(world, SNAPSHOT_ALONE_MS - 1000);
+	pass(world, 8000);
 	host_on(world, 3);
 	host_on(world, 4);
 	expect_joined(world, 1);
+	pass(world, 10000);
 	expect_leader(world, 1, 2);
 }
 
@@ -523,15 +515,16 @@ static void tell_backup_restores_object(struct world *world)
 	world->climate.shared = true;
 	cut_power_and_lose_log(world);
 	world->api->away = true;
-	pass(world, SNAPSHOT_SHARED_MS + 20000);
-	expect(world, nth(world, 2)->core->node.view.version == 0, "the object may still exist");
+	pass(world, 60000);
+	expect(world, !core_ready(nth(world, 2)->core), "n2 serves without reading the store");
 	host_off(world, 2);
 	world->api->away = false;
 	api_delete_ledger(world);
 	host_on(world, 2);
-	pass(world, SNAPSHOT_SHARED_MS - 1000);
+	pass(world, 8000);
 	host_on(world, 3);
 	expect_joined(world, 2);
+	pass(world, 30000);
 	expect(world, world->api->ledger.value.n_attached == 4, "rows are lost");
 }
 
@@ -544,7 +537,7 @@ static void tell_unfit_backups(struct world *world)
 	move_to(world, 5);
 	pass(world, SAVED_MS);
 	nth(world, 2)->disk.full_until_ms = world->now_ms + 60000;
-	expect_new_session(world, 1);
+	expect_grant(world, 1);
 	node_kill(world, nth(world, 2), "killed with -9");
 	for (uint32_t n = 1; n <= 5; n++)
 		if (n != 2)
@@ -553,7 +546,7 @@ static void tell_unfit_backups(struct world *world)
 	ledger_copy(&nth(world, 4)->disk.backup, &nth(world, 4)->snapshot.disk.backup);
 	for (uint32_t n = 2; n <= 4; n++) {
 		host_on(world, n);
-		pass(world, 2 * SNAPSHOT_ALONE_MS);
+		pass(world, 15000);
 		expect(world, nth(world, n)->core->node.view.version == 0,
 		       "an unfit backup is shown");
 	}
@@ -570,11 +563,14 @@ const struct story leaders[] = {
 	  tell_move_to_store },
 	{ "missed-terms", "two neighbours bring a node into the newest", 5, tell_missed_terms },
 	{ "a-move-among-many", "all follow in two seconds", 300, tell_large_move },
-	{ "a-lost-leader", "taken after ten minutes, by a majority; it gives way", 3,
-	  tell_leader_lost },
-	{ "taken-twice-at-once", "the smaller uid goes on", 4, tell_taken_at_once },
-	{ "taken-twice-in-turn", "the same if it comes second", 4, tell_taken_in_turn },
-	{ "two-takers-meet", "the larger side moves a term ahead", 4, tell_two_takers_meet },
+	{ "a-lost-leader", "replaced at once; back alone, it grants nothing", 3, tell_leader_lost },
+	{ "a-reinstalled-leader", "forced, it has the members' ledger", 3,
+	  tell_leader_reinstalled },
+	{ "forced-while-behind", "it asks the members first", 3, tell_forced_behind },
+	{ "forced-twice-at-once", "one leader remains", 4, tell_taken_at_once },
+	{ "equal-terms", "one outbids, and the loser's pod is isolated", 4, tell_equal_terms },
+	{ "put-back-without-a-witness", "alone it grants nothing; a fork ends", 3,
+	  tell_put_back_unwitnessed },
 	{ "a-cut-off-leader", "its side gives way after a take", 5, tell_cut_off_leader },
 	{ "a-cut-off-leader-among-many", "the same for 7 of 16", 16, tell_cut_off_leader },
 	{ "the-successor-dies", "an ended term can be taken", 3, tell_successor_dies },
@@ -582,16 +578,16 @@ const struct story leaders[] = {
 	{ "a-former-leader-put-back", "it follows its successor", 3, tell_former_leader_put_back },
 	{ "the-leaders-files-put-back", "it waits however long it is alone", 3,
 	  tell_files_put_back },
+	{ "the-last-version-is-lost", "the leader goes on with what is left", 3,
+	  tell_last_version_lost },
 	{ "a-damaged-leader-log", "the members' copy restores it", 3, tell_log_lost },
-	{ "the-only-ledger-is-lost", "the status says what to do", 1, tell_only_log_lost },
-	{ "a-copied-leader", "the copy begins no term", 4, tell_copied_leader },
+	{ "the-only-leader-log-is-lost", "its saved ledger restores it", 1, tell_only_log_lost },
 	{ "backups-taken", "a power cut destroys the leader: the newest counts", 4,
 	  tell_backup_taken },
 	{ "backups-restore-the-log", "... or only its leader.log", 4, tell_backup_restores_log },
 	{ "backups-restore-the-object", "... or the ConfigMap too", 4,
 	  tell_backup_restores_object },
 	{ "backups-unfit", "old or false ones are ignored", 5, tell_unfit_backups },
-	{ "a-take-that-nobody-follows", "it writes nothing", 3, tell_unfollowed_take },
 	{ "the-last-of-nine", "it suspects nobody, and can take", 9, tell_last_survivor },
 	{ 0 },
 };

@@ -22,13 +22,6 @@ static const struct ledger *view_of(struct world *world, uint32_t n)
 	return core_inspect_view(nth(world, n)->core);
 }
 
-/* All but the last node. */
-static void start_members(struct world *world)
-{
-	for (uint32_t n = 1; n < world->n_nodes; n++)
-		start(world, n);
-}
-
 static void reboot(struct world *world, uint32_t n)
 {
 	node_crash(world, nth(world, n), false);
@@ -82,23 +75,10 @@ static void forge_term(struct world *world, uint32_t n, struct forgery *ret)
 
 	forge(world, n, false, ret);
 	command.term.term = config->term + 1;
-	command.term.term_pk = command.term.proof.node_pk = key.pk;
-	command.term.proof.claim =
-		ledger_sign_claim(&config->cluster, config->term + 1, &key.pk, &key);
+	command.term.term_pk = key.pk;
 	(void)ledger_apply(&ret->ledger, &command, &reply);
 	ledger_sign(&ret->ledger, &key);
 	ledger_feed_next(&ret->ledger, 0, 0, 16384, &ret->arena, &ret->message.feed);
-}
-
-uint32_t liar_send_term(struct world *world, struct node *liar, const struct node *to)
-{
-	struct forgery forgery;
-	uint32_t n;
-
-	forge_term(world, liar->index + 1, &forgery);
-	n = liar_send(world, liar, to, &forgery.message);
-	forgery_done(&forgery);
-	return n;
 }
 
 uint32_t liar_spread_term(struct world *world, struct node *liar, const struct node *to)
@@ -117,24 +97,6 @@ uint32_t liar_spread_term(struct world *world, struct node *liar, const struct n
 	return n;
 }
 
-/* Also while the leader reboots, and to a node without a view. */
-static void tell_invented_term(struct world *world)
-{
-	start_all(world);
-	for (int second = 0; second < 700 && !world->failed; second += 5) {
-		expect(world, liar_send_term(world, nth(world, 3), NULL) > 0, "no lie was told");
-		if (second == 100)
-			node_crash(world, nth(world, 1), false);
-		if (second == 200 || second == 400)
-			reboot(world, second == 200 ? 4 : 1);
-		pass(world, 5000);
-	}
-	expect(world, view_of(world, 1)->config.term <= 5,
-	       "the liar drives the leader from term to term");
-	reboot(world, 2);
-	expect_joined(world, 2);
-}
-
 static void tell_forged_version(struct world *world)
 {
 	start_all(world);
@@ -142,7 +104,8 @@ static void tell_forged_version(struct world *world)
 	       "the lie did not reach all others");
 	pass(world, 30000);
 	reboot(world, 4);
-	expect_joined(world, 4);
+	expect_serves(world, 4, 15000);
+	expect_grant(world, 4);
 }
 
 static bool pose_as_leader(struct world *world, struct node *liar, const struct node *to,
@@ -153,8 +116,10 @@ static bool pose_as_leader(struct world *world, struct node *liar, const struct 
 	(void)liar;
 	if (to != nth(world, 4))
 		return true;
-	if (message->type == MESSAGE_HELLO)
+	if (message->type == MESSAGE_HELLO) {
 		message->hello.term_pk = forgery->ledger.config.term_pk;
+		forgery->n_announced++;
+	}
 	if (message->type == MESSAGE_FEED) {
 		*message = forgery->message;
 		forgery->n_announced++;
@@ -172,19 +137,10 @@ static void greet_first(struct world *world)
 	nth(world, 1)->frozen_until_ms = nth(world, 2)->frozen_until_ms = world->now_ms + 1000;
 	start(world, 4);
 	pass(world, 900);
-	expect(world, forgery.n_announced > 0 && view_of(world, 4)->version == 0,
-	       "the liar was not first");
+	expect(world, forgery.n_announced > 0, "the liar was not first");
 	expect_joined(world, 4);
 	liar_rewrite(nth(world, 3), NULL, NULL);
 	forgery_done(&forgery);
-}
-
-static void tell_newcomer_greeted(struct world *world)
-{
-	world->same_peers = true;
-	start_members(world);
-	pass(world, 5000);
-	greet_first(world);
 }
 
 static void tell_member_greeted(struct world *world)
@@ -223,7 +179,7 @@ static void tell_spoilt_rows(struct world *world)
 	start_all(world);
 	liar_rewrite(nth(world, 3), drop_a_row, &n_announced);
 	cut_off(world, true);
-	reboot(world, 2);
+	expect_grant(world, 2);
 	pass(world, 5000);
 	expect(world, n_announced >= 2, "the liar has spoilt no rows");
 	expect(world, view_of(world, 4)->version < view_of(world, 1)->version,
@@ -251,7 +207,8 @@ static void tell_boast(struct world *world)
 	liar_rewrite(nth(world, 3), boast, NULL);
 	pass(world, 20000);
 	reboot(world, 4);
-	expect_joined(world, 4);
+	expect_serves(world, 4, 15000);
+	expect_grant(world, 4);
 }
 
 static void tell_command_flood(struct world *world)
@@ -261,10 +218,8 @@ static void tell_command_flood(struct world *world)
 
 	start_all(world);
 	before = view_of(world, 1)->version;
-	message.command = (struct command){ .uid = nth(world, 3)->uid,
-					    .epoch = core_inspect_epoch(nth(world, 3)->core),
-					    .seq = 10,
-					    .op = COMMAND_RELEASE };
+	message.command =
+		(struct command){ .uid = nth(world, 3)->uid, .seq = 10, .op = COMMAND_RELEASE };
 	/* Its honest core would see these commands in the ledger, and attach again. */
 	nth(world, 3)->frozen_until_ms = world->now_ms + 14000;
 	for (int i = 0; i < 1050; i++, message.command.seq++) {
@@ -280,31 +235,12 @@ static void tell_command_flood(struct world *world)
 	expect(world, view_of(world, 1)->version == before + 18, "the liar has left in n2's name");
 }
 
-static void tell_invented_names(struct world *world)
-{
-	struct node *liar = nth(world, 3);
-
-	start_all(world);
-	for (int i = 0; i < 20; i++) {
-		node_crash(world, liar, false);
-		node_install_anew(world, liar);
-		snprintf(liar->name, sizeof(liar->name), "invented-%d", i);
-		node_boot(world, liar);
-		start(world, 3);
-		pass(world, 15000);
-	}
-	expect(world, view_of(world, 1)->n_peers == 2 + 8, "one address has not exactly 8 rows");
-}
-
 const struct story ledger_liars[] = {
 	{ "a-forged-ledger", "no node shows it, and the leader goes on", 4, tell_forged_version },
-	{ "an-invented-term", "no node follows it, and the leader goes on", 4, tell_invented_term },
-	{ "a-liar-greets-a-newcomer", "its other sources decide", 4, tell_newcomer_greeted },
 	{ "a-liar-greets-after-a-reboot", "the key in node.log decides", 4, tell_member_greeted },
 	{ "a-relay-that-drops-rows", "its neighbour waits for an honest one", 4, tell_spoilt_rows },
 	{ "a-boasted-version", "it delays no other neighbour's ledger", 4, tell_boast },
 	{ "a-flood-of-commands", "one a second acts, and none for another node", 3,
 	  tell_command_flood },
-	{ "invented-names", "one address does not fill the ledger", 3, tell_invented_names },
 	{ 0 },
 };

@@ -17,9 +17,8 @@ typedef bool liar_rewrite_fn(struct world *world, struct node *liar, const struc
 struct liar {
 	bool lies;
 	liar_rewrite_fn *rewrite;
-	void *context;       /* the story's */
-	bool was_lied_to;    /* with a forgery, so this node may shun another (faults.c) */
-	bool was_shown_term; /* an invented one, whose inventor must not become the successor */
+	void *context;    /* the story's */
+	bool was_lied_to; /* with a forgery, so this node may shun another (faults.c) */
 };
 
 /* From now on, also after a restart. NULL ends the rewriting. */
@@ -35,9 +34,8 @@ uint32_t liar_send_record(struct world *world, struct node *liar, const struct n
 			  struct member_update update);
 /* The same with a far newer ledger in which the liar owns block 0 (ledger_liars.c). */
 uint32_t liar_send_ledger(struct world *world, struct node *liar, const struct node *to);
-/* The same, as the next term. */
-uint32_t liar_send_term(struct world *world, struct node *liar, const struct node *to);
-/* The same from all neighbours of `to`. The checker goes on judging their cores. */
+/* The same as the next term, from all neighbours of `to`. The checker goes on judging their
+ * cores. */
 uint32_t liar_spread_term(struct world *world, struct node *liar, const struct node *to);
 /* To all neighbours, if the liar holds a record of the target. */
 void liar_suspect(struct world *world, struct node *liar, const struct node *target);

@@ -1,358 +1,331 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The ATTACH table of protocol.md 3.3, a story for each row. n1 is the leader and n3 has a pod.
- * Then an agent asks for the name of n3: on the same machine, or on its copy n4.
- */
+/* The key is the node: reboots, new names and addresses, lost disks and copies. n1 is the leader,
+ * and n4 a spare machine. */
+#include <string.h>
+
 #include "checker.h"
+#include "core/private.h"
 #include "inspect.h"
+#include "leader_faults.h"
 #include "network.h"
 #include "script.h"
 
-/* Of n3. From RUNS on the copy asks. HIDDEN: from the leader, but not from n2. */
-enum destiny { REBOOTS, RESTARTS, LOSES_RUN, RUNS, HIDDEN, SILENT };
-enum change { MOVED = 1, NAT = 2, NEW_UID = 4, NEW_MACHINE = 8, NEW_NAME = 16 };
-enum result { DENIED, KEEPS_BLOCK, FRESH_BLOCK };
+enum { SERVES_MS = 15000, SPARE = 4 };
 
-static const struct block_row *block_at(const struct world *world, uint32_t block)
+static const struct chosen *stored(const struct world *world)
 {
-	return &checker_chosen(world->checker)->value.blocks[block];
+	return checker_chosen(world->checker);
 }
 
-static void cut_from_n3(struct world *world, uint32_t n)
-{
-	net_cut(world, 2, n - 1, true);
-	net_cut(world, n - 1, 2, true);
-}
-
-/* Returns the block of n3. */
-static uint32_t start_three(struct world *world)
+/* Node n has a pod. Returns its block. */
+static uint32_t start_three(struct world *world, uint32_t n)
 {
 	world->same_peers = true;
-	for (uint32_t n = 1; n <= 3; n++) {
-		start(world, n);
-		pass(world, 2000);
+	for (uint32_t i = 1; i <= 3; i++)
+		start(world, i);
+	pass(world, 6000);
+	add(world, n, "old");
+	pass(world, 15000);
+	expect_up(world, n, "old", true);
+	return (work_find(nth(world, n), "old")->ip - world->range.ip) / BLOCK_SIZE;
+}
+
+static void new_lease(struct world *world, uint32_t n)
+{
+	node_move(world, nth(world, n), nth(world, n)->ip + 256);
+}
+
+/* ---- reboots */
+
+/* In the second turn one of the two survivors has a new address. */
+static void tell_any_one_stays_off(struct world *world)
+{
+	(void)start_three(world, 3);
+	for (uint32_t round = 0; round < 6; round++) {
+		uint32_t off = round % 3 + 1, a = off % 3 + 1, b = a % 3 + 1;
+		uint64_t version = stored(world)->value.version;
+
+		for (uint32_t n = 1; n <= 3; n++)
+			host_off(world, n);
+		if (round >= 3)
+			new_lease(world, a);
+		host_on(world, a);
+		host_on(world, b);
+		pass(world, SERVES_MS);
+		expect_route(world, a, b);
+		expect_route(world, b, a);
+		expect_serves(world, a, 0);
+		expect_serves(world, b, 0);
+		expect(world, round >= 3 || stored(world)->value.version == version,
+		       "a reboot has changed the ledger");
+		host_on(world, off);
+		pass(world, 30000);
 	}
-	add(world, 3, "old");
-	pass(world, 1000);
-	expect_up(world, 3, "old", true);
-	return (work_find(nth(world, 3), "old")->ip - world->range.ip) / BLOCK_SIZE;
+	expect(world,
+	       chosen_count(stored(world), BLOCK_OWNED) == 3 &&
+		       chosen_count(stored(world), BLOCK_COOLING) == 0,
+	       "a block has changed hands");
 }
 
-/* Returns the machine that will ask. */
-static struct node *strike_n3(struct world *world, enum destiny verdict)
+static void tell_alone_after_boot(struct world *world)
 {
-	struct node *original = nth(world, 3), *copy = nth(world, 4);
-
-	if (verdict == REBOOTS)
-		node_crash(world, original, false);
-	else if (verdict == RESTARTS)
-		node_kill(world, original, "killed with -9");
-	else if (verdict == LOSES_RUN)
-		node_lose_run(world, original);
-	if (verdict < RUNS)
-		return original;
-	cut_from_n3(world, 4);
-	if (verdict != RUNS)
-		cut_from_n3(world, 1);
-	if (verdict == SILENT)
-		cut_from_n3(world, 2);
-	original->presumed_dead = verdict == SILENT;
-	node_crash(world, copy, false);
-	node_copy_disk(world, copy, original);
-	copy->proof = original->proof;
-	return copy;
-}
-
-static void change_machine(struct world *world, struct node *node, unsigned changes)
-{
-	static const struct disk empty;
-
-	if (changes & MOVED)
-		node_move(world, node, node->ip + 256);
-	if (changes & NAT)
-		node->source_ip = node->ip + 256;
-	if (changes & NEW_UID) {
-		node_new_identity(world, node);
-		disk_copy(&node->disk, &empty);
-	}
-	if (changes & NEW_MACHINE)
-		node->proof.b[0] ^= 1;
-	if (!(changes & NEW_NAME))
-		memcpy(node->name, "n3", 3);
-}
-
-static void start_changed(struct world *world, struct node *node, unsigned changes)
-{
-	change_machine(world, node, changes);
-	node_boot(world, node);
-	node_start(world, node);
-}
-
-static uint32_t play_row(struct world *world, enum destiny verdict, unsigned changes,
-			 enum result result)
-{
-	uint32_t block = start_three(world);
-	struct node *asker = strike_n3(world, verdict);
-	const struct block_row *row;
-
-	start_changed(world, asker, changes);
-	if (result == DENIED) {
-		pass(world, 120000);
-		expect(world, !core_inspect_epoch(asker->core), "the agent has got a session");
-		return block;
-	}
-	expect_joined(world, asker->index + 1);
-	row = block_at(world, block);
-	expect(world, uid_eq(&row->owner, &asker->uid), "the old block names another node");
-	expect(world, row->state == (result == KEEPS_BLOCK ? BLOCK_OWNED : BLOCK_COOLING),
-	       "the old block is in the wrong state");
-	return block;
-}
-
-#define ROW(name, ...)                              \
-	static void name(struct world *world)       \
-	{                                           \
-		(void)play_row(world, __VA_ARGS__); \
-	}
-
-ROW(a_reboot_in_place, REBOOTS, 0, KEEPS_BLOCK)
-ROW(a_reboot_with_another_source, REBOOTS, NAT, KEEPS_BLOCK)
-ROW(a_reboot_elsewhere, REBOOTS, MOVED, FRESH_BLOCK)
-ROW(run_lost_elsewhere, LOSES_RUN, MOVED, KEEPS_BLOCK)
-ROW(a_lost_disk, REBOOTS, NEW_UID, KEEPS_BLOCK)
-ROW(a_lost_disk_under_pods, RESTARTS, NEW_UID, KEEPS_BLOCK)
-ROW(another_machine_at_its_address, REBOOTS, NEW_UID | NEW_MACHINE, DENIED)
-ROW(one_image_elsewhere, SILENT, NEW_UID, DENIED)
-ROW(one_image_twice, RUNS, NEW_UID, DENIED)
-ROW(a_copy_of_a_hidden_node, HIDDEN, 0, DENIED)
-ROW(a_copy_of_a_silent_node, SILENT, 0, FRESH_BLOCK)
-ROW(a_copy_under_another_name, SILENT, NEW_NAME, DENIED)
-
-/* V11 judges how long each block cools. */
-static void tell_two_coolings(struct world *world)
-{
-	const struct chosen *chosen = checker_chosen(world->checker);
-	uint32_t block = play_row(world, REBOOTS, MOVED, FRESH_BLOCK);
-
-	work_ask(world, nth(world, 2), REQUEST_LEAVE);
-	pass(world, 35000);
-	expect(world, chosen_count(chosen, BLOCK_COOLING) == 1,
-	       "a short cooling waits for a long one");
-	pass(world, 570000);
-	expect(world, block_at(world, block)->state == BLOCK_FREE, "the old block is not free");
-}
-
-static void tell_displaced_returns(struct world *world)
-{
-	struct node *original = nth(world, 3);
-
-	(void)play_row(world, SILENT, 0, FRESH_BLOCK);
-	net_mend_all(world);
-	cut_from_n3(world, 4);
-	for (int life = 0; life < 2; life++) {
-		pass(world, 60000);
-		expect(world, original->kernel.n_isolated == 1, "the old pod is not isolated");
-		expect(world, !core_ready(original->core) && !original->kernel.want.node_ip,
-		       "n3 uses its lost block");
-		net_cut(world, 3, 1, true); /* n2 links with only one of the two */
-		node_stop(world, original);
-		node_start(world, original);
-	}
-	node_crash(world, nth(world, 4), false);
-	forget(world, 3);
-	expect_joined(world, 3);
-	expect(world, original->kernel.n_isolated == 0, "the old pod stays isolated");
-}
-
-/* Twice: while its block cools, and after the block has become free. */
-static void tell_forgotten_by_mistake(struct world *world)
-{
-	uint32_t block = start_three(world);
-
-	nth(world, 3)->presumed_dead = true;
-	for (int late = 0; late < 2; late++) {
-		cut_from_n3(world, 1);
-		cut_from_n3(world, 2);
-		forget(world, 3);
-		pass(world, late ? 610000 : 500000);
-		expect(world, block_at(world, block)->state == (late ? BLOCK_FREE : BLOCK_COOLING),
-		       "the block does not cool for ten minutes");
-		net_mend_all(world);
-		pass(world, 20000);
-		expect_joined(world, 3);
-		expect(world,
-		       block_at(world, block)->state == BLOCK_OWNED &&
-			       nth(world, 3)->kernel.n_isolated == 0,
-		       "the old pod has not got its block back");
+	(void)start_three(world, 3);
+	for (uint32_t n = 3; n >= 1; n--) {
+		for (uint32_t i = 1; i <= 3; i++)
+			host_off(world, i);
+		host_on(world, n);
+		expect_serves(world, n, SERVES_MS);
+		node_step_clock(world, nth(world, n), 3600000);
+		expect_serves(world, n, 0);
 	}
 }
 
-static void switch_off_agent(struct world *world, uint32_t n)
+static void tell_long_stop(struct world *world)
 {
-	nth(world, n)->away = true;
-	node_stop(world, nth(world, n));
-}
-
-static void expect_copy_refused(struct world *world)
-{
-	pass(world, 90000);
-	expect(world, !core_inspect_epoch(nth(world, 4)->core), "the copy has got a session");
-}
-
-static void tell_image_at_its_address(struct world *world)
-{
-	struct node *copy;
-
-	(void)start_three(world);
-	copy = strike_n3(world, RUNS);
-	copy->ip = copy->source_ip = nth(world, 3)->ip;
-	start_changed(world, copy, NEW_UID);
-	expect_copy_refused(world);
-}
-
-static void outwait_original(struct world *world, enum destiny verdict)
-{
-	(void)play_row(world, verdict, 0, DENIED);
-	switch_off_agent(world, 3);
-	expect_copy_refused(world);
-}
-
-static void tell_copy_waits(struct world *world)
-{
-	outwait_original(world, RUNS);
-}
-
-static void tell_copy_of_hidden_waits(struct world *world)
-{
-	outwait_original(world, HIDDEN);
-}
-
-static void tell_leader_alone_with_copy(struct world *world)
-{
-	(void)start_three(world);
-	for (uint32_t leader_or_copy = 0; leader_or_copy <= 3; leader_or_copy += 3) {
-		net_cut(world, leader_or_copy, 1, true);
-		net_cut(world, 1, leader_or_copy, true);
-	}
-	start_changed(world, strike_n3(world, HIDDEN), 0);
-	expect_copy_refused(world);
-	net_mend_all(world);
-	cut_from_n3(world, 4);
-	expect_copy_refused(world);
+	(void)start_three(world, 3);
+	host_off(world, 1);
+	node_stop(world, nth(world, 3));
+	pass(world, 540000);
+	start(world, 3);
+	expect(world, !core_ready(nth(world, 3)->core), "n3 does not ask its neighbours");
+	expect_serves(world, 3, SERVES_MS);
 }
 
 /* The leader gets the address of n2, which all have in --peer. */
 static void tell_all_move(struct world *world)
 {
-	(void)start_three(world);
+	(void)start_three(world, 3);
 	for (uint32_t n = 1; n <= 3; n++)
-		node_crash(world, nth(world, n), false);
+		host_off(world, n);
 	for (uint32_t n = 3; n >= 1; n--) {
 		node_move(world, nth(world, n), n == 1 ? net_first_ip(1) : nth(world, n)->ip + 256);
-		node_boot(world, nth(world, n));
-		start(world, n);
+		host_on(world, n);
 	}
+	pass(world, SERVES_MS);
 	for (uint32_t n = 1; n <= 3; n++)
-		expect_joined(world, n);
+		expect_grant(world, n);
 }
 
-static void tell_all_lose_disks(struct world *world)
+/* ---- names */
+
+static void tell_renamed(struct world *world)
 {
-	(void)start_three(world);
-	for (uint32_t n = 2; n <= 3; n++) {
-		node_crash(world, nth(world, n), false);
-		start_changed(world, nth(world, n), NEW_UID | NEW_NAME);
+	(void)start_three(world, 1);
+	for (uint32_t n = 1; n <= 2; n++) {
+		node_stop(world, nth(world, n));
+		nth(world, n)->name[0] = 'm';
+		start(world, n);
+		expect_serves(world, n, 0);
+		pass(world, 5000);
+		expect(world, chosen_peer(stored(world), nth(world, n)->name),
+		       "the old name stays");
+		expect_grant(world, n);
 	}
-	expect_joined(world, 2);
-	expect_joined(world, 3);
 }
 
-/* The two agents never run together, so each displaces the other. */
-static void tell_copy_has_old_block(struct world *world)
+static void tell_reinstalled(struct world *world)
 {
-	struct node *original = nth(world, 3);
-	uint32_t block;
+	uint32_t block = start_three(world, 3);
+	struct uid old = nth(world, 3)->uid;
 
-	world->range.len = 24;
-	block = play_row(world, SILENT, 0, FRESH_BLOCK);
-	switch_off_agent(world, 3);
-	pass(world, 620000);
-	add_many(world, 4, BLOCK_SIZE + 2);
-	expect(world, block_at(world, block)->state == BLOCK_OWNED, "the copy lacks the old block");
-	nth(world, 4)->presumed_dead = true;
-	switch_off_agent(world, 4);
-	net_mend_all(world);
-	start(world, 3);
-	pass(world, 60000);
-	expect(world, core_inspect_epoch(original->core), "n3 has no session");
+	for (int elsewhere = 0; elsewhere < 2; elsewhere++) {
+		host_off(world, 3);
+		node_install_anew(world, nth(world, 3));
+		if (elsewhere)
+			new_lease(world, 3);
+		host_on(world, 3);
+		expect_serves(world, 3, SERVES_MS);
+	}
+	expect(world, ledger_owns(core_inspect_view(nth(world, 1)->core), &old, block),
+	       "the old key has lost its block");
+}
+
+static void tell_fifty_installations(struct world *world)
+{
+	world->same_peers = true;
+	start_all(world);
+	for (int i = 0; i < 50; i++) {
+		work_ask(world, nth(world, 2), REQUEST_LEAVE);
+		pass(world, 1000);
+		host_off(world, 2);
+		node_install_anew(world, nth(world, 2));
+		host_on(world, 2);
+		pass(world, 3000);
+		expect(world, core_ready(nth(world, 2)->core), "an installation is refused");
+	}
+	expect(world, chosen_count(stored(world), BLOCK_OWNED) == 2, "a block has leaked");
+}
+
+/* The leader hears n3 only through n2. */
+static void tell_name_in_use(struct world *world)
+{
+	(void)start_three(world, 3);
+	net_cut(world, 0, 2, true);
+	net_cut(world, 2, 0, true);
+	memcpy(nth(world, SPARE)->name, "n3", 3);
+	start(world, SPARE);
+	pass(world, 90000);
+	expect(world, !chosen_member(stored(world), &nth(world, SPARE)->uid), "n4 has the name");
+	expect(world, strstr(world->story, "the name n3 is in use"), "n4 is not told why");
+}
+
+/* ---- copies */
+
+static void boot_copy(struct world *world, uint32_t of)
+{
+	host_off(world, SPARE);
+	node_copy_disk(world, nth(world, SPARE), nth(world, of));
+	memcpy(nth(world, SPARE)->name, nth(world, of)->name, sizeof(nth(world, of)->name));
+	host_on(world, SPARE);
+}
+
+static void expect_original_wins(struct world *world, uint32_t n)
+{
 	expect(world,
-	       block_at(world, block)->state == BLOCK_COOLING && original->kernel.n_isolated == 1,
-	       "n3 holds a block in which its copy has pods");
+	       !core_ready(nth(world, SPARE)->core) &&
+		       !leader_is_active(nth(world, SPARE)->core->node.leader),
+	       "the copy serves or leads");
+	expect(world, duplicate_id_warning(&nth(world, 2)->core->member),
+	       "n2 does not name the copy");
+	expect(world, nth(world, n)->kernel.n_isolated == 0, "the oldest pod is isolated");
+	expect_route(world, 2, n);
+	expect_grant(world, n);
+	expect_grant(world, 2);
 }
 
-static void tell_forgotten_under_pods(struct world *world)
+/* The original is heard, so the checker allows nothing. */
+static void copy_running(struct world *world, uint32_t n)
 {
-	(void)play_row(world, RESTARTS, NEW_UID | NEW_MACHINE, DENIED);
-	nth(world, 3)->presumed_dead = true;
-	forget(world, 3);
-	expect_joined(world, 3);
-	expect(world, nth(world, 3)->kernel.n_isolated == 1, "the old pod is not isolated");
+	(void)start_three(world, n);
+	boot_copy(world, n);
+	add(world, SPARE, "young");
+	pass(world, 120000);
+	expect_up(world, SPARE, "young", false);
+	expect_original_wins(world, n);
 }
 
-static void tell_forgotten_while_stopped(struct world *world)
+static void copy_stopped(struct world *world, uint32_t n)
 {
-	(void)start_three(world);
-	nth(world, 3)->presumed_dead = true;
-	switch_off_agent(world, 3);
-	cut_from_n3(world, 1);
-	cut_from_n3(world, 2);
+	(void)start_three(world, n);
+	node_stop(world, nth(world, n));
+	price_copy(nth(world, SPARE), nth(world, n));
+	boot_copy(world, n);
+	expect_serves(world, SPARE, SERVES_MS);
+	pass(world, 30000);
+	start(world, n);
+	pass(world, 30000);
+	price_end(world);
+	expect(world, nth(world, SPARE)->kernel.n_isolated == 1, "the copy's pod is not isolated");
+	expect_original_wins(world, n);
+}
+
+static void tell_member_copied(struct world *world)
+{
+	copy_running(world, 3);
+	cut_node(world, SPARE);
+	pass(world, 120000);
+	expect_up(world, SPARE, "young", false);
+}
+
+static void tell_leader_copied(struct world *world)
+{
+	copy_running(world, 1);
+}
+
+static void tell_stopped_member_copied(struct world *world)
+{
+	copy_stopped(world, 3);
+}
+
+static void tell_stopped_leader_copied(struct world *world)
+{
+	copy_stopped(world, 1);
+}
+
+static void tell_disk_in_new_machine(struct world *world)
+{
+	(void)start_three(world, 1);
+	host_off(world, 1);
+	boot_copy(world, 1);
+	expect_serves(world, SPARE, SERVES_MS);
+	expect_grant(world, 2);
+}
+
+/* ---- forgotten nodes */
+
+/* Twice: while its block cools, and after the block has become free. */
+static void tell_forgotten_by_mistake(struct world *world)
+{
+	uint32_t block = start_three(world, 3);
+
+	for (int late = 0; late < 2; late++) {
+		cut_node(world, 3);
+		forget(world, 3);
+		pass(world, late ? 610000 : 500000);
+		expect(world,
+		       stored(world)->value.blocks[block].state ==
+			       (late ? BLOCK_FREE : BLOCK_COOLING),
+		       "the block does not cool for ten minutes");
+		net_mend_all(world);
+		pass(world, SERVES_MS);
+		price_end(world);
+		expect(world, nth(world, 3)->kernel.n_isolated == 0,
+		       "the old pod has not got its block back");
+	}
+}
+
+/* V11 judges how long each block cools. */
+static void tell_two_coolings(struct world *world)
+{
+	(void)start_three(world, 3);
+	host_off(world, 3);
 	forget(world, 3);
-	pass(world, 610000);
-	start(world, 3);
-	add(world, 3, "new");
+	work_ask(world, nth(world, 2), REQUEST_LEAVE);
+	pass(world, 45000);
+	expect(world, chosen_count(stored(world), BLOCK_COOLING) == 1,
+	       "a short cooling waits for a long one");
+	pass(world, 570000);
+	expect(world, chosen_count(stored(world), BLOCK_COOLING) == 0, "the old block is not free");
+}
+
+static void tell_block_given_away(struct world *world)
+{
+	(void)start_three(world, 3);
+	cut_node(world, 3);
+	forget(world, 3);
+	pass(world, 900000);
+	work_add_exact(world, nth(world, 2), "twin", work_find(nth(world, 3), "old")->ip);
 	pass(world, 2000);
-	expect_up(world, 3, "new", false);
 	net_mend_all(world);
-	expect_joined(world, 3);
+	pass(world, SERVES_MS);
+	price_end(world);
+	expect(world, strstr(world->story, "n3 > pod old has"), "the isolated pod is not named");
+	node_lose_run(world, nth(world, 3));
+	start(world, 3);
+	expect_serves(world, 3, SERVES_MS);
 }
 
 const struct story lives[] = {
-	{ "a-reboot-in-place", "itself: the connection shows it", 4, a_reboot_in_place },
-	{ "a-reboot-with-another-source", "itself: the dial shows it", 4,
-	  a_reboot_with_another_source },
-	{ "a-reboot-elsewhere", "away: the old block cools", 4, a_reboot_elsewhere },
-	{ "run-lost-elsewhere", "away: its pod holds the block", 4, run_lost_elsewhere },
-	{ "a-lost-disk", "itself, and the machine is proven", 4, a_lost_disk },
-	{ "a-lost-disk-under-pods", "the same, and its pod is adopted", 4, a_lost_disk_under_pods },
-	{ "another-machine-at-its-address", "itself, without a proof", 4,
-	  another_machine_at_its_address },
-	{ "one-image-elsewhere", "away: a proof is not enough", 4, one_image_elsewhere },
-	{ "one-image-twice", "alive: the running agent wins", 4, one_image_twice },
-	{ "a-copy-of-a-hidden-node", "alive: it answers the suspicion", 4,
-	  a_copy_of_a_hidden_node },
-	{ "a-copy-of-a-silent-node", "away: pods may live in the old block", 4,
-	  a_copy_of_a_silent_node },
-	{ "a-copy-under-another-name", "one uid has one name", 4, a_copy_under_another_name },
-	{ "two-coolings", "ten minutes after silence, half a minute after a leave", 4,
-	  tell_two_coolings },
-	{ "a-displaced-node-returns", "its pod is isolated until the copy is forgotten", 4,
-	  tell_displaced_returns },
+	{ "any-one-stays-off", "after a power cut the others serve in 15 s", 3,
+	  tell_any_one_stays_off },
+	{ "alone-after-a-boot", "it serves in 15 s, also if its clock steps", 3,
+	  tell_alone_after_boot },
+	{ "a-long-stop", "the agent asks first, and needs no leader", 3, tell_long_stop },
+	{ "all-reboot-elsewhere", "they find each other", 3, tell_all_move },
+	{ "a-new-host-name", "neither leader nor member waits", 3, tell_renamed },
+	{ "reinstalled", "a new key takes the name, and fresh blocks", 3, tell_reinstalled },
+	{ "fifty-installations", "each joins, and leaves nothing", 2, tell_fifty_installations },
+	{ "a-name-in-use", "a node that is heard keeps it", 4, tell_name_in_use },
+	{ "a-copied-member", "the copy never serves", 4, tell_member_copied },
+	{ "a-copied-leader", "... nor leads", 4, tell_leader_copied },
+	{ "a-copy-of-a-stopped-member", "the oldest pod wins", 4, tell_stopped_member_copied },
+	{ "a-copy-of-a-stopped-leader", "the same", 4, tell_stopped_leader_copied },
+	{ "a-disk-in-a-new-machine", "it is the same leader", 4, tell_disk_in_new_machine },
 	{ "forgotten-by-mistake", "the node returns, and holds its block", 3,
 	  tell_forgotten_by_mistake },
-	{ "one-image-at-one-address", "alive: address and proof are not enough", 4,
-	  tell_image_at_its_address },
-	{ "a-copy-outwaits-its-original", "refused once, it gains nothing by silence", 4,
-	  tell_copy_waits },
-	{ "a-copy-outwaits-a-hidden-node", "the same, after an answered suspicion", 4,
-	  tell_copy_of_hidden_waits },
-	{ "the-leader-alone-with-a-copy", "a cut-off leader counts no silence", 4,
-	  tell_leader_alone_with_copy },
-	{ "all-reboot-elsewhere", "each is the third member for the other", 3, tell_all_move },
-	{ "all-lose-their-disks", "the same with new uids", 3, tell_all_lose_disks },
-	{ "a-copy-has-the-old-block", "the original does not hold it", 4, tell_copy_has_old_block },
-	{ "forgotten-under-pods", "a new identity joins, its old pod is isolated", 3,
-	  tell_forgotten_under_pods },
-	{ "forgotten-while-stopped", "its old block gives no address at the restart", 3,
-	  tell_forgotten_while_stopped },
+	{ "two-coolings", "ten minutes after forget, half a minute after a leave", 3,
+	  tell_two_coolings },
+	{ "forgotten-for-too-long", "its pod is isolated, named, and stays so", 3,
+	  tell_block_given_away },
 	{ 0 },
 };

@@ -9,6 +9,7 @@
 #include "checker.h"
 #include "network.h"
 #include "node.h"
+#include "reach.h"
 #include "wireguard.h"
 
 /* ---- the host's life */
@@ -49,7 +50,6 @@ void nodes_init(struct world *world)
 		node_set_secret(world, node, NODE_KEY_FIRST);
 		new_kernel(world, node);
 		node->host_up = true;
-		memcpy(node->proof.b, node->identity.public_key, sizeof(node->proof.b));
 		node->ip = net_first_ip(i);
 		node->mtu = 1500;
 		node->armed = instant_never();
@@ -64,7 +64,7 @@ void nodes_done(struct world *world)
 		core_free(node->core);
 		disk_done(&node->disk);
 		disk_done(&node->snapshot.disk);
-		disk_done(&node->verdict.disk);
+		disk_done(&node->fate.disk);
 		kernel_done(&node->kernel);
 		work_done(&node->runtime);
 	}
@@ -81,6 +81,7 @@ static void process_gone(struct world *world, struct node *node)
 	kernel_process_died(world, node);
 	disk_process_died(world, node);
 	node->life++;
+	node->price.named = node->price.heard = 0;
 	node->kill_after = 0;
 	node->dying = false;
 	node->armed = instant_never();
@@ -128,6 +129,7 @@ void node_crash(struct world *world, struct node *node, bool keep_run)
 		disk_run_lost(node);
 	}
 	kernel_host_died(node);
+	reach_host_died(world, node);
 	wireguard_host_died(world, node);
 	work_host_died(node);
 	new_kernel(world, node); /* what was meant for the old one is void from here on */
@@ -150,7 +152,6 @@ void node_boot(struct world *world, struct node *node)
 void node_lose_run(struct world *world, struct node *node)
 {
 	node_kill(world, node, "killed with -9, and /run is emptied");
-	node->verdict.run_lost = true;
 	disk_run_lost(node);
 	world_random_bytes(world, RNG_IDS, &node->boot_id, sizeof(node->boot_id));
 	checker_run_lost(world, node);
@@ -167,6 +168,7 @@ void node_move(struct world *world, struct node *node, uint32_t ip)
 	if (node->ip == ip)
 		return;
 	node->ip = ip;
+	node->moved_ms = world->now_ms;
 	world_say(world, node->index, "the underlay's address changes");
 	for (uint32_t i = 0; i < world->n_nodes; i++)
 		net_reset_between(world, node->index, i);
@@ -179,6 +181,7 @@ void node_snapshot(struct world *world, struct node *node)
 {
 	world_say(world, node->index, "its disk is saved as a snapshot");
 	node->snapshot.incarnation = node->incarnation;
+	node->snapshot.at_ms = world->now_ms;
 	disk_copy(&node->snapshot.disk, &node->disk);
 }
 
@@ -190,7 +193,6 @@ void node_put_back(struct world *world, struct node *node)
 	disk_copy(&node->disk, &node->snapshot.disk);
 }
 
-/* The same machine but for its machine-id. */
 void node_install_anew(struct world *world, struct node *node)
 {
 	static const struct disk empty;
@@ -198,8 +200,7 @@ void node_install_anew(struct world *world, struct node *node)
 	assert(!node->host_up);
 	world_say(world, node->index, "it is reinstalled, with an empty disk");
 	node_new_identity(world, node);
-	world_random_bytes(world, RNG_IDS, node->proof.b, sizeof(node->proof.b));
-	node->incarnation = 0;
+	node->incarnation = node->snapshot.incarnation = 0;
 	disk_copy(&node->disk, &empty);
 }
 

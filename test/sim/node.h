@@ -10,6 +10,7 @@
 #include "fates.h"
 #include "kernel.h"
 #include "liar.h"
+#include "price.h"
 #include "wire/peer/peer.h"
 #include "work.h"
 #include "world.h"
@@ -30,21 +31,21 @@ struct node {
 	int64_t frozen_until_ms; /* SIGSTOP */
 	struct kernel kernel;
 	struct runtime runtime;
-	struct machine_proof proof;
 	uint32_t ip;            /* of the underlay */
 	uint32_t source_ip;     /* its dials seem to come from here; 0: from `ip` */
 	uint32_t false_peer_ip; /* see node_resolve */
 	int64_t slow_until_ms;  /* its uplink */
 	bool no_underlay;
 	uint32_t mtu;
-	bool presumed_dead; /* by a story: it may lose blocks that it uses. V3 still holds */
+	/* since the last healing; 0: no record with another address is on its way */
+	int64_t moved_ms;
+	struct node_price price;
 	struct liar liar;
-	struct node_fate verdict;
+	struct node_fate fate;
 
 	/* the disk */
 	struct uid uid;
 	struct identity identity; /* its keys */
-	bool has_founded;         /* `weftctl init` is typed once, so no lost disk clears this */
 	struct keyring keyring;
 	uint32_t n_upgrades; /* that have reached this node */
 	uint32_t key_stage;  /* of rotations (faults.c) */
@@ -53,6 +54,7 @@ struct node {
 
 	struct { /* a copy of it; incarnation 0: none */
 		uint64_t incarnation;
+		int64_t at_ms;
 		struct disk disk;
 	} snapshot;
 
@@ -60,6 +62,7 @@ struct node {
 	struct core *core; /* owned; NULL: not running */
 	uint32_t life;     /* counts processes: what was meant for an earlier one is dropped */
 	uint64_t nonce;
+	int64_t started_ms;
 	uint32_t accepted;    /* links accepted so far */
 	uint32_t kill_after;  /* kill -9 after so many more actions; 0: not planned */
 	bool dying;           /* the core asked for its end */

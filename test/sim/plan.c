@@ -9,10 +9,11 @@
 #include "faults.h"
 
 enum {
-	HEALING_MS = 30000,       /* about */
-	PROBING_NODES_MAX = 20,   /* the cost of probes is quadratic */
-	POD_SLICES_NODES_MAX = 5, /* and so is that of slices */
-	BY_SEED = 101,            /* as `percent` of the last settings: they take no draw */
+	HEALING_MS = 30000,     /* about */
+	PROBING_NODES_MAX = 20, /* the cost of probes and of slices is quadratic */
+	LONG_CUT_NODES_MAX = 5,
+	LONG_CUT_MS = 15 * 60000,
+	BY_SIZE = 101, /* as `percent` of the last settings: they take no draw */
 };
 
 static const struct setting {
@@ -36,8 +37,9 @@ static const struct setting {
 	{ "late-ms", offsetof(struct plan, climate.late_ms), 0, 30, 70 },
 	{ "kernel-percent", offsetof(struct plan, climate.kernel_percent), 0, 10, 50 },
 	{ "disk-slow-percent", offsetof(struct plan, climate.disk_slow_percent), 0, 5, 40 },
-	{ "probes", offsetof(struct plan, climate.probes), 0, 1, 30 },
-	{ "pod-slices", offsetof(struct plan, climate.pod_slices), 0, 1, BY_SEED },
+	{ "encrypt", offsetof(struct plan, climate.encrypt), 0, 1, 20 },
+	{ "probes", offsetof(struct plan, climate.probes), 0, 1, BY_SIZE },
+	{ "pod-slices", offsetof(struct plan, climate.pod_slices), 0, 1, BY_SIZE },
 	{ 0 },
 };
 
@@ -93,6 +95,8 @@ static uint32_t draw_value(struct choices *choices, enum fault_value value)
 		return 100 + below(choices, 5000);
 	case VALUE_LONG_MS:
 		return 60000 + below(choices, 60000);
+	case VALUE_CUT_MS:
+		return LONG_CUT_MS;
 	case VALUE_ACTIONS:
 		return 1 + below(choices, 20);
 	case VALUE_MTU:
@@ -111,11 +115,11 @@ static void draw_settings(struct plan *plan, struct choices *choices, uint32_t n
 	/* Tight: about as many blocks as nodes; usual: some for everybody; wide. */
 	uint32_t blocks = nodes * (shape < 2 ? 1 : shape < 8 ? 4 : 12);
 
-	for (const struct setting *s = settings; s->name && s->percent != BY_SEED; s++)
+	for (const struct setting *s = settings; s->name && s->percent != BY_SIZE; s++)
 		setting_put(plan, s, s->least + sometimes(choices, s->percent, s->most - s->least));
 	plan->nodes = nodes;
-	if (nodes > PROBING_NODES_MAX)
-		plan->climate.probes = 0;
+	plan->climate.probes = plan->climate.pod_slices = nodes <= PROBING_NODES_MAX;
+	plan->climate.encrypt &= plan->climate.probes;
 	while (plan->climate.blocks < blocks && plan->climate.blocks < 4096)
 		plan->climate.blocks *= 2;
 	plan->climate.latency_max_ms += below(choices, below(choices, 5) ? 40 : 300);
@@ -153,6 +157,18 @@ static void draw_faults(struct plan *plan, struct choices *choices, uint64_t end
 	free(lots);
 }
 
+/* It outlasts all timers of the protocol. Returns its end. */
+static uint64_t draw_long_cut(struct plan *plan, struct choices *choices)
+{
+	struct step step = { .fault = fault_named("long-cut"), .value = LONG_CUT_MS };
+
+	step.at_ms = below(choices, 90000);
+	step.node = below(choices, plan->nodes);
+	step.other = (step.node + below(choices, plan->nodes - 1)) % plan->nodes;
+	step_add(plan, step);
+	return step.at_ms + step.value;
+}
+
 void plan_draw(struct plan *ret, const struct world_options *options)
 {
 	uint64_t end_ms = (uint64_t)options->minutes * 60000, at_ms = 0;
@@ -164,7 +180,10 @@ void plan_draw(struct plan *ret, const struct world_options *options)
 	*ret = (struct plan){ 0 };
 	choices_init(&choices, options->seed, 0, options->log_choices);
 	draw_settings(ret, &choices, options->nodes);
-	ret->climate.pod_slices = options->seed % 32 == 1 && options->nodes <= POD_SLICES_NODES_MAX;
+	if (options->seed % 6 == 1 && ret->nodes > 1 && ret->nodes <= LONG_CUT_NODES_MAX) {
+		at_ms = draw_long_cut(ret, &choices);
+		end_ms = end_ms > at_ms ? end_ms : at_ms;
+	}
 	while ((at_ms += round_ms + below(&choices, 3 * round_ms)) + HEALING_MS < end_ms) {
 		step_add(ret, (struct step){ .at_ms = at_ms });
 		end_ms -= HEALING_MS;

@@ -38,11 +38,11 @@ static void tell_flood(struct world *world)
 	}
 }
 
-static bool drop_deltas(struct world *world, struct node *liar, const struct node *to,
-			struct message *message, void *context)
+static bool drop_type(struct world *world, struct node *liar, const struct node *to,
+		      struct message *message, void *context)
 {
-	(void)world, (void)liar, (void)to, (void)context;
-	return message->type != MESSAGE_DELTA;
+	(void)world, (void)liar, (void)to;
+	return message->type != *(enum message_type *)context;
 }
 
 static void tell_repair(struct world *world)
@@ -50,7 +50,7 @@ static void tell_repair(struct world *world)
 	start_all(world);
 	for (int round = 0; round < 5; round++) { /* a forced comparison may repair one */
 		pass(world, 20000);
-		liar_rewrite(nth(world, 2), drop_deltas, NULL);
+		liar_rewrite(nth(world, 2), drop_type, &(enum message_type){ MESSAGE_DELTA });
 		change_record(world, 2);
 		pass(world, 500);
 		expect_heard(world, 2, false);
@@ -93,13 +93,67 @@ static void tell_surplus(struct world *world)
 	expect_owned(world, 2);
 }
 
+static void tell_route_shrinks(struct world *world)
+{
+	start_all(world);
+	add(world, 2, "stays");
+	work_add_exact(world, nth(world, 2), "goes",
+		       (nth(world, 2)->kernel.node_ip + 1) ^ BLOCK_SIZE);
+	pass(world, 1000);
+	del(world, 2, "goes");
+	node_stop(world, nth(world, 3));
+	expect_owned(world, 4);
+	pass(world, 670000);
+	expect_owned(world, 3);
+	start(world, 3);
+	expect_agreement(world);
+}
+
 static void tell_run_outlives_kernel(struct world *world)
 {
 	start_all(world);
 	node_crash(world, nth(world, 2), true);
 	node_boot(world, nth(world, 2));
 	start(world, 2);
+	expect(world, !core_ready(nth(world, 2)->core), "n2 does not ask its neighbour");
 	expect_joined(world, 2);
+}
+
+/* The LEAVE is delayed, and only node.log knows of it. */
+static void tell_leave_on_its_way(struct world *world)
+{
+	start_all(world);
+	nth(world, 2)->disk.run_full_until_ms = world->now_ms + 5000;
+	liar_rewrite(nth(world, 2), drop_type, &(enum message_type){ MESSAGE_COMMAND });
+	work_ask(world, nth(world, 2), REQUEST_LEAVE);
+	pass(world, 500);
+	node_kill(world, nth(world, 2), "killed with -9");
+	start(world, 2);
+	pass(world, 15000);
+	liar_rewrite(nth(world, 2), NULL, NULL);
+	expect_joined(world, 2);
+}
+
+static void tell_old_saved_ledger(struct world *world)
+{
+	start_all(world);
+	nth(world, 2)->disk.backup_at_ms = INT64_MAX;
+	expect_grant(world, 2);
+	node_lose_run(world, nth(world, 2));
+	start(world, 2);
+	expect_joined(world, 2);
+}
+
+static void tell_slow_ledger(struct world *world)
+{
+	start_all(world);
+	host_off(world, 2);
+	expect_grant(world, 1);
+	liar_rewrite(nth(world, 1), drop_type, &(enum message_type){ MESSAGE_FEED });
+	host_on(world, 2);
+	pass(world, 9000);
+	expect(world, !core_ready(nth(world, 2)->core), "n2 does not wait for the newer ledger");
+	expect_serves(world, 2, 2000);
 }
 
 static void tell_last_address_rests(struct world *world)
@@ -122,10 +176,15 @@ static void tell_last_address_rests(struct world *world)
 }
 
 const struct story promises[] = {
-	{ "run-outlives-its-kernel", "its token gives no continuity (V4)", 2,
-	  tell_run_outlives_kernel },
+	{ "run-outlives-its-kernel", "its token gives no continuity", 2, tell_run_outlives_kernel },
 	{ "the-last-address-rests", "also while pods wait for it (V11)", 2,
 	  tell_last_address_rests },
+	{ "a-leave-on-its-way", "the next process does not use its blocks (V4)", 2,
+	  tell_leave_on_its_way },
+	{ "an-old-saved-ledger", "it takes no block away (R1)", 2, tell_old_saved_ledger },
+	{ "a-slow-ledger", "a node that boots waits 10 s for it", 2, tell_slow_ledger },
+	{ "a-route-shrinks", "a new agent keeps it until it has the record (R2)", 3,
+	  tell_route_shrinks },
 	{ "news-is-flooded", "a changed record reaches all in 0.3 s", 12, tell_flood },
 	{ "lost-news-is-repaired", "a record that the flood missed comes by the digests", 2,
 	  tell_repair },

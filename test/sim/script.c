@@ -3,8 +3,10 @@
 
 #include <stdio.h>
 
+#include "checker.h"
 #include "inspect.h"
 #include "leader_faults.h"
+#include "network.h"
 
 struct node *nth(struct world *world, uint32_t n)
 {
@@ -28,6 +30,25 @@ void start_all(struct world *world)
 	for (uint32_t n = 2; n <= world->n_nodes; n++)
 		start(world, n);
 	pass(world, 4000);
+}
+
+void host_off(struct world *world, uint32_t n)
+{
+	node_crash(world, nth(world, n), false);
+}
+
+void host_on(struct world *world, uint32_t n)
+{
+	node_boot(world, nth(world, n));
+	start(world, n);
+}
+
+void cut_node(struct world *world, uint32_t n)
+{
+	for (uint32_t i = 0; i < world->n_nodes; i++) {
+		net_cut(world, n - 1, i, true);
+		net_cut(world, i, n - 1, true);
+	}
 }
 
 void add(struct world *world, uint32_t n, const char *pod)
@@ -58,6 +79,7 @@ void forget(struct world *world, uint32_t n)
 	struct reclaim reclaim = { .epoch = core_inspect_view(leader_of(world)->core)->version };
 	struct request request = { .type = REQUEST_FORGET, .forget = &reclaim };
 
+	nth(world, n)->price.forgotten = true;
 	snprintf(reclaim.name, sizeof(reclaim.name), "%s", nth(world, n)->name);
 	node_feed(world, leader_of(world),
 		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
@@ -86,7 +108,9 @@ void expect_joined(struct world *world, uint32_t n)
 	const struct node *node = nth(world, n);
 	char pod[32];
 
-	for (int i = 0; i < 60 && !world->failed && !core_inspect_epoch(node->core); i++)
+	for (int i = 0; i < 60 && !world->failed &&
+			!(core_inspect_epoch(node->core) && core_ready(node->core));
+	     i++)
 		pass(world, 1000);
 	if (!world->failed && !core_inspect_epoch(node->core))
 		world_violation(world, "L1", "n%u has no session after a minute", n);
@@ -96,4 +120,43 @@ void expect_joined(struct world *world, uint32_t n)
 	add(world, n, pod);
 	pass(world, 1000);
 	expect_up(world, n, pod, true);
+}
+
+void expect_serves(struct world *world, uint32_t n, int64_t within_ms)
+{
+	for (; !world->failed && !core_ready(nth(world, n)->core); within_ms -= 100) {
+		if (within_ms <= 0)
+			world_violation(world, "story", "n%u is not ready in time", n);
+		pass(world, 100);
+	}
+	expect_joined(world, n);
+}
+
+uint32_t free_address(const struct world *world)
+{
+	const struct chosen_value *value = &checker_chosen(world->checker)->value;
+	uint32_t block = 0;
+
+	while (block < value->n_blocks && value->blocks[block].state != BLOCK_FREE)
+		block++;
+	return world->range.ip + block * BLOCK_SIZE + 9;
+}
+
+void expect_grant(struct world *world, uint32_t n)
+{
+	uint32_t ip = free_address(world);
+	char pod[32];
+
+	snprintf(pod, sizeof(pod), "exact-%lld", (long long)world->now_ms);
+	work_add_exact(world, nth(world, n), pod, ip);
+	pass(world, 2000);
+	if (work_find(nth(world, n), pod)->ip != ip)
+		world_violation(world, "story", "n%u gets no further block", n);
+}
+
+void expect_route(struct world *world, uint32_t from, uint32_t to)
+{
+	if (!kernel_leads_to(&nth(world, from)->kernel, nth(world, to)->kernel.node_ip,
+			     nth(world, to)->ip))
+		world_violation(world, "routes", "n%u has no route to n%u", from, to);
 }

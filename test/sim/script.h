@@ -37,6 +37,10 @@ void pass(struct world *world, int64_t ms);
 void start(struct world *world, uint32_t n);
 /* The first alone, a second before the others; then four seconds pass. */
 void start_all(struct world *world);
+void host_off(struct world *world, uint32_t n);
+void host_on(struct world *world, uint32_t n);
+/* Cuts the node off from all others, in both directions. */
+void cut_node(struct world *world, uint32_t n);
 void add(struct world *world, uint32_t n, const char *pod);
 /* The pods p0, p1 and so on, ten a second. */
 void add_many(struct world *world, uint32_t n, int count);
@@ -51,3 +55,9 @@ void expect(struct world *world, bool holds, const char *otherwise);
 void expect_up(struct world *world, uint32_t n, const char *pod, bool up);
 /* It has a session within a minute, and a pod that it is given now gets an address. */
 void expect_joined(struct world *world, uint32_t n);
+/* Within this time it is ready. Then a new pod gets an address. */
+void expect_serves(struct world *world, uint32_t n, int64_t within_ms);
+/* A pod asks for an address in a free block and gets it, so a leader has written the ledger. */
+void expect_grant(struct world *world, uint32_t n);
+void expect_route(struct world *world, uint32_t from, uint32_t to);
+uint32_t free_address(const struct world *world); /* in the first free block */

@@ -209,7 +209,6 @@ uint32_t claim_block(struct world *world, uint32_t to, uint32_t owner)
 	struct slice_head head = head_at(world, to, owner);
 
 	head.owner = nth(world, LIAR)->uid;
-	head.boot = nth(world, LIAR)->boot_id;
 	return send_slice(world, to, head, "admin");
 }
 

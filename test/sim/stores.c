@@ -294,6 +294,35 @@ static void tell_api_away(struct world *world)
 	expect_that(world, stored(world)->config.term == 1, "the outage has ended the term");
 }
 
+static void tell_writes_refused(struct world *world)
+{
+	begin_with(world, 3);
+	pass(world, 5000);
+	world->api->refuses_writes = true;
+	for (uint32_t n = 1; n <= 3; n++)
+		host_off(world, n);
+	for (uint32_t n = 1; n <= 3; n++)
+		host_on(world, n);
+	await_ready(world, 1, 3, 15000);
+	for (uint32_t n = 1; n <= 3; n++) {
+		expect_joined(world, n);
+		expect_route(world, n, n % 3 + 1);
+	}
+}
+
+/* Only the store has the last version when the power fails. */
+static void tell_store_alone_knows(struct world *world)
+{
+	begin_with(world, 2);
+	pass(world, 5000);
+	host_off(world, 2);
+	expect_grant(world, 1);
+	host_off(world, 1);
+	world->api->refuses_writes = true;
+	host_on(world, 2);
+	expect_serves(world, 2, 15000);
+}
+
 static void tell_restored(struct world *world)
 {
 	begin_with(world, 2);
@@ -367,7 +396,7 @@ static void tell_lost_terms(struct world *world)
 	remove_node(world, 1);
 	node_kill(world, nth(world, 2), "killed with -9");
 	api_restore(world);
-	checker_shared_loses(world);
+	price_may_fork(world);
 	join_node(world, 3, 2 * NEXT_LEADER_MS);
 	start(world, 2);
 	pass(world, ELECTION_RIVAL_MS + K8S_STORE_MISSING_MS + 10000);
@@ -386,7 +415,7 @@ static void sleep_through_restore(struct world *world)
 	pass_two_terms(world);
 	node_kill(world, nth(world, 1), "killed with -9");
 	api_restore(world);
-	checker_shared_loses(world);
+	price_may_fork(world);
 	join_node(world, 2, 2 * NEXT_LEADER_MS);
 }
 
@@ -429,7 +458,7 @@ static void sleep_in_pairs(struct world *world, bool barred)
 	pass_two_terms(world);
 	isolate(world, 1, 2, true);
 	api_restore(world);
-	checker_shared_loses(world);
+	price_may_fork(world);
 	join_node(world, 3, 2 * NEXT_LEADER_MS);
 	world->api->nodes[0].barred = world->api->nodes[1].barred = barred;
 	isolate(world, 1, 2, false);
@@ -480,12 +509,11 @@ static void tell_only_strangers(struct world *world)
 {
 	restore_under_stranger(world);
 	add(world, 3, "old");
-	checker_shared_loses(world);
-	nth(world, 3)->presumed_dead = true; /* V2: its block is FREE for a moment */
+	price_may_fork(world);
 	pass(world, K8S_STORE_MISSING_MS);
 	expect_that(world, !core_ready(nth(world, 4)->core), "n4 has a block too early");
 	expect_that(world, stored(world)->n_attached == 4, "n3 has not attached again");
-	nth(world, 3)->presumed_dead = false;
+	price_end(world);
 	await_ready(world, 2, 4, K8S_STORE_HOLDS_MS);
 	expect_up(world, 3, "old", true);
 	expect_joined(world, 4);
@@ -569,6 +597,10 @@ const struct story stores[] = {
 	{ "shared-one-by-one", "all nodes are replaced, the founder first", 6, tell_one_by_one },
 	{ "shared-all-at-once", "all nodes go, new ones come an hour later", 4, tell_all_at_once },
 	{ "shared-api-away", "owned blocks serve, and the term goes on", 3, tell_api_away },
+	{ "shared-writes-refused", "after a power cut pods start all the same", 3,
+	  tell_writes_refused },
+	{ "shared-store-knows-more", "... also on a node that has missed a version", 2,
+	  tell_store_alone_knows },
 	{ "shared-restored", "etcd goes back under the leader", 4, tell_restored },
 	{ "shared-restored-newcomer", "... under a new node", 4, tell_restored_under_newcomer },
 	{ "shared-restored-no-agent", "... while no agent runs", 4, tell_restored_with_agents },

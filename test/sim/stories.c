@@ -65,12 +65,12 @@ static void tell_leader_away(struct world *world)
 	node_crash(world, nth(world, 3), false);
 	node_boot(world, nth(world, 3));
 	start(world, 3);
-	add(world, 3, "needs-the-leader");
-	pass(world, 6000); /* longer than an ADD waits */
-	expect_up(world, 3, "needs-the-leader", false);
+	add(world, 3, "after-a-reboot");
+	pass(world, 5000);
+	expect_up(world, 3, "after-a-reboot", true);
 	start(world, 1);
-	pass(world, 30000);
-	expect_up(world, 3, "needs-the-leader", true);
+	pass(world, 10000);
+	expect_grant(world, 3);
 }
 
 static void tell_leave(struct world *world)
@@ -97,8 +97,8 @@ static void tell_leave(struct world *world)
 static const struct story stories[] = {
 	{ "first-pod", "three nodes form a cluster and attach pods", 3, tell_first_pod },
 	{ "killed", "an agent continues after kill -9", 3, tell_killed },
-	{ "reboot", "a host reboots: a new session, the same block", 3, tell_reboot },
-	{ "leader-away", "the leader's agent dies: owned blocks serve, new ones wait", 3,
+	{ "reboot", "a host reboots: the same block, and no command", 3, tell_reboot },
+	{ "leader-away", "the leader's agent dies: owned blocks serve, also after a reboot", 3,
 	  tell_leader_away },
 	{ "leave", "a node leaves: its block cools, expires, and it comes back", 3, tell_leave },
 	{ 0 },

@@ -33,7 +33,7 @@ def judge(name, text):
 def main():
     for path in sorted((HERE / "cases").iterdir()):
         judge(path, path.read_text())
-    runs = ([SIM, "--seed", str(seed), "--mutant", "trustdisk", "--minutes", "30"]
+    runs = ([SIM, "--seed", str(seed), "--mutant", "answer_first", "--minutes", "30"]
             for seed in range(1, 21))
     failing = next(run for run in runs if subprocess.run(run, capture_output=True).returncode)
     case = subprocess.run([HERE / "shrink", *failing],

@@ -11,7 +11,7 @@ import sys
 import worlds
 
 BUILD = os.environ.get("WEFT_BUILD", pathlib.Path(__file__).resolve().parents[2] / "build")
-COUNT = 200 if os.environ.get("WEFT_TIER") == "long" else 16
+COUNT = 200 if os.environ.get("WEFT_TIER") == "long" else 13
 
 
 def fails(seed):

@@ -274,7 +274,6 @@ static void tell_restarts(struct world *world)
 static void tell_replaced(struct world *world)
 {
 	struct uid old = nth(world, 3)->uid;
-	struct machine_proof proof;
 
 	start_with(world, ENCRYPT_ALL);
 	expect_all(world, TRANSPORT_WG, MOVE_MS);
@@ -292,15 +291,13 @@ static void tell_replaced(struct world *world)
 	expect_joined(world, 3);
 	expect_all(world, TRANSPORT_WG, MOVE_MS);
 	node_crash(world, nth(world, 3), false);
-	proof = nth(world, 3)->proof;
 	node_install_anew(world, nth(world, 3));
-	nth(world, 3)->proof = proof;
 	node_boot(world, nth(world, 3));
 	start(world, 3);
 	expect_joined(world, 3);
 	expect_all(world, TRANSPORT_WG, MOVE_MS);
-	expect(world, nth(world, 2)->core->route.transports.n == 2,
-	       "a replaced node keeps its entry");
+	expect(world, nth(world, 2)->core->route.transports.n == 3,
+	       "the old key is a member still, and has no entry");
 }
 
 /* ---- rotation */

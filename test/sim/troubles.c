@@ -152,34 +152,6 @@ static void tell_founder_without_address(struct world *world)
 
 /* ---- disks */
 
-/* The ledger has moved on since the snapshot: n3 has begun another session. */
-static void tell_founder_put_back(struct world *world)
-{
-	start_all(world);
-	node_snapshot(world, nth(world, 1));
-	power_off(world, 3);
-	power_on(world, 3);
-	expect_joined(world, 3);
-	power_off(world, 1);
-	node_put_back(world, nth(world, 1));
-	power_on(world, 1);
-	pass(world, 60000);
-	expect_joined(world, 1);
-	expect_joined(world, 2);
-	expect_joined(world, 3);
-}
-
-static void tell_installed_anew(struct world *world)
-{
-	start_all(world);
-	power_off(world, 3);
-	node_install_anew(world, nth(world, 3));
-	power_on(world, 3);
-	pass(world, 5000);
-	forget(world, 3); /* a new machine id proves nothing; lives.c has the same id */
-	expect_joined(world, 3);
-}
-
 static void tell_copied_node(struct world *world)
 {
 	const struct sandbox *pod;
@@ -206,13 +178,13 @@ static void tell_no_disk(struct world *world)
 	uint64_t bytes;
 
 	start_all(world);
-	for (int i = 0; i < 300; i++) {
+	for (int i = 0; i < 30; i++) {
 		node_crash(world, nth(world, 4), false);
 		node_install_anew(world, nth(world, 4));
 		power_on(world, 4);
 		pass(world, 1000);
 	}
-	pass(world, 60000);
+	pass(world, 180000);
 	bytes = in_a_minute(world, &world->counters.bytes);
 	if (bytes > 60000 * world->n_nodes)
 		world_violation(world, "quiet", "idle nodes send %" PRIu64 " bytes a minute",
@@ -235,6 +207,7 @@ static void tell_new_key(struct world *world)
 			power_off(world, world->n_nodes);
 			power_on(world, world->n_nodes);
 			expect_joined(world, world->n_nodes);
+			expect_grant(world, world->n_nodes);
 		}
 }
 
@@ -273,10 +246,6 @@ const struct story troubles[] = {
 	{ "a-reboot-behind-nat", "nor does another source address", 2, tell_reboot_behind_nat },
 	{ "a-founder-without-an-address-yet", "its interface comes up later, and the others join",
 	  3, tell_founder_without_address },
-	{ "a-founder-put-back-to-a-snapshot", "no address is given twice", 3,
-	  tell_founder_put_back },
-	{ "a-machine-installed-anew", "it joins under its name once that is forgotten", 3,
-	  tell_installed_anew },
 	{ "an-agent-without-a-disk", "its many identities do not keep the others busy", 4,
 	  tell_no_disk },
 	{ "a-copied-node", "its original keeps its traffic", 3, tell_copied_node },

@@ -1,60 +1,46 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every node of a world checks the same signatures. The linker (--wrap) leads these checks here,
- * where libsodium judges each (key, signature, text) once and a good one is remembered. One that
- * it has just made is good.
+ * Ed25519 would take most of a world's time. The linker (--wrap) leads it here, where a signature
+ * is a hash of the public key and the text. A liar signs with its own key, so its forgeries still
+ * fail.
  */
 #include <sodium.h>
+#include <string.h>
 
 #include "base/siphash.h"
 
-enum { VERIFIED_SLOTS = 1 << 18 };
-
-int verify_really(const uint8_t *signature, const uint8_t *text, unsigned long long len,
-		  const uint8_t *key) __asm__("__real_crypto_sign_verify_detached");
-int verify_once(const uint8_t *signature, const uint8_t *text, unsigned long long len,
+int verify_hash(const uint8_t *signature, const uint8_t *text, unsigned long long len,
 		const uint8_t *key) __asm__("__wrap_crypto_sign_verify_detached");
-int sign_really(uint8_t *ret, unsigned long long *ret_len, const uint8_t *text,
-		unsigned long long len, const uint8_t *pair) __asm__("__real_crypto_sign_detached");
-int sign_noted(uint8_t *ret, unsigned long long *ret_len, const uint8_t *text,
-	       unsigned long long len, const uint8_t *pair) __asm__("__wrap_crypto_sign_detached");
+int sign_hash(uint8_t *ret, unsigned long long *ret_len, const uint8_t *text,
+	      unsigned long long len, const uint8_t *pair) __asm__("__wrap_crypto_sign_detached");
 
-static uint64_t good[VERIFIED_SLOTS];
-
-static uint64_t sum_of(const uint8_t *signature, const uint8_t *text, size_t len,
-		       const uint8_t *key)
+static void hash_text(const uint8_t *key, const uint8_t *text, size_t len, uint8_t *ret)
 {
 	struct siphash hash;
+	uint64_t sum;
 
 	siphash_init(&hash, key);
 	siphash_update(&hash, key, crypto_sign_PUBLICKEYBYTES);
-	siphash_update(&hash, signature, crypto_sign_BYTES);
 	siphash_update(&hash, text, len);
-	return siphash_final(&hash);
+	sum = siphash_final(&hash);
+	for (size_t i = 0; i < crypto_sign_BYTES; i++)
+		ret[i] = (uint8_t)(sum >> i % 8 * 8);
 }
 
-int verify_once(const uint8_t *signature, const uint8_t *text, unsigned long long len,
+int verify_hash(const uint8_t *signature, const uint8_t *text, unsigned long long len,
 		const uint8_t *key)
 {
-	uint64_t sum = sum_of(signature, text, len, key);
+	uint8_t expected[crypto_sign_BYTES];
 
-	if (good[sum % VERIFIED_SLOTS] != sum && verify_really(signature, text, len, key) != 0)
-		return -1;
-	good[sum % VERIFIED_SLOTS] = sum;
-	return 0;
+	hash_text(key, text, len, expected);
+	return memcmp(signature, expected, sizeof(expected)) == 0 ? 0 : -1;
 }
 
-/* The halves of a pair may not belong together, so its first signature is verified. */
-int sign_noted(uint8_t *ret, unsigned long long *ret_len, const uint8_t *text,
-	       unsigned long long len, const uint8_t *pair)
+int sign_hash(uint8_t *ret, unsigned long long *ret_len, const uint8_t *text,
+	      unsigned long long len, const uint8_t *pair)
 {
-	const uint8_t *key = pair + crypto_sign_SEEDBYTES;
-	int result = sign_really(ret, ret_len, text, len, pair);
-	uint64_t of_pair = sum_of(pair, text, 0, key), sum = sum_of(ret, text, len, key);
-
-	if (good[of_pair % VERIFIED_SLOTS] == of_pair || verify_really(ret, text, len, key) == 0) {
-		good[of_pair % VERIFIED_SLOTS] = of_pair;
-		good[sum % VERIFIED_SLOTS] = sum;
-	}
-	return result;
+	hash_text(pair + crypto_sign_SEEDBYTES, text, len, ret);
+	if (ret_len)
+		*ret_len = crypto_sign_BYTES;
+	return 0;
 }

@@ -5,8 +5,9 @@
  * commands). */
 #include "checker.h"
 #include "node.h"
+#include "price.h"
 
-enum { NOBODY = -1, BLOCK_ADDRESSES = 64 };
+enum { BLOCK_ADDRESSES = 64 };
 
 struct pod_key { /* a record in /run */
 	char container_id[CONTAINER_ID_MAX + 1];
@@ -19,6 +20,9 @@ struct watch_block { /* a block that one node has had to do with; bit i is its a
 	bool proven; /* confirmed by the rule V4, in this process life */
 	uint64_t use;
 	uint64_t ends;                     /* on host veths */
+	uint64_t reachable;                /* on those that are not isolated */
+	int64_t reachable_ms;              /* since then it has had some */
+	uint64_t reached_by;               /* bits: the nodes whose kernel has led here since */
 	uint64_t quarantined;              /* in the core's memory, as it was last seen */
 	uint64_t taken;                    /* given by that memory */
 	int64_t freed_ms[BLOCK_ADDRESSES]; /* when this host last freed it; 0: never */
@@ -34,20 +38,20 @@ struct watch { /* what is known of one node from outside */
 	size_t n_found;
 	struct host_veth *found; /* owned; at the start of this process; ip 0: freed since */
 	struct chosen_log leader_log;
-	uint64_t sent_epoch;
-	uint64_t sent_seq;     /* the last command that left, under that epoch */
-	uint64_t attach_nonce; /* of the last ATTACH that left in this life */
-	bool continuity;
+	uint64_t sent_seq;                /* the last command that may have left */
+	int64_t troubled_ms[WORLD_SMALL]; /* when the path to each node last had a fault */
+	int64_t joined_ms;
+	uint64_t epoch; /* of its row; 0: it is no member */
 	bool reading;   /* the process reads its logs back: what they say counts at their end */
 	bool left;      /* its row is LEFT, or was when it expired */
 	uint64_t shown; /* the view's version after the last step */
-	uint64_t epoch;
+	uint64_t digest;
 };
 
 struct checker {
 	struct chosen chosen;
 	uint32_t n_blocks, n_nodes;
-	int16_t *user;       /* owned; per address: the node that uses it, or NOBODY */
+	struct price price;
 	struct watch *watch; /* owned; per node */
 	uint64_t steps;
 };
@@ -66,6 +70,7 @@ const char *watch_dotted(uint32_t ip, char buf[static 16]);
 /* check_use.c */
 void use_look_inside(struct world *world, struct node *node);
 void use_recount(struct world *world, struct node *node);
+void use_check(struct world *world, const struct node *node);
 void use_ledger_moved(struct world *world);
 
 /* check_ways.c: after a step, if what is wanted of the kernel moved. */

@@ -326,7 +326,9 @@ static void leave_cluster(struct world *world, struct node *node)
 
 static void idea(struct world *world, struct node *node)
 {
-	uint64_t pause_ms = 100 + world_choose(world, RNG_WORK, 3000);
+	bool has_enough = !node->wants_leave &&
+			  abs((int)node->runtime.n_sandboxes - (int)node->runtime.target) <= 4;
+	uint64_t pause_ms = 100 + world_choose(world, RNG_WORK, has_enough ? 12000 : 3000);
 
 	world_push(world, (int64_t)pause_ms,
 		   (struct task){ .kind = TASK_WORK, .node = node->index, .life = node->boot });

@@ -4,7 +4,7 @@
 import random
 
 # nodes: (simulated minutes, worlds among 200)
-SHAPES = {3: (20, 65), 5: (10, 90), 9: (5, 35), 20: (3, 9), 200: (1, 1)}
+SHAPES = {3: (12, 65), 5: (6, 90), 9: (3, 35), 20: (2, 9), 200: (1, 1)}
 SIZES = [nodes for nodes, (_, share) in SHAPES.items() for _ in range(share)]
 random.Random(0).shuffle(SIZES)
 

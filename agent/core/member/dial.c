@@ -796,17 +796,17 @@ static void free_places(struct member_ctx *ctx)
 }
 
 /* A connection that reaches far around the ring spreads news fastest. One to a --peer is closed
- * first, because new nodes need its places. */
+ * first, because new nodes need its places. So is one to our predecessor: its own dial shows that
+ * others can reach us (leader/k8s_lease.c). */
 static size_t conn_value(const struct member_ctx *ctx, const struct conn *conn)
 {
 	const struct dial_target *target = dial_find(&ctx->dial, &conn->remote);
 	const struct members *members = &ctx->members;
+	size_t ahead = (members_count_upto(members, &conn->uid) + members->n -
+			members_count_upto(members, &ctx->settings->uid)) %
+		       members->n;
 
-	if (target && target->configured)
-		return 0;
-	return (members_count_upto(members, &conn->uid) + members->n -
-		members_count_upto(members, &ctx->settings->uid)) %
-	       members->n;
+	return (target && target->configured) || ahead == members->n - 1 ? 0 : ahead;
 }
 
 /* Connections to --peer addresses and to former successors accumulate, so we close the least useful

@@ -23,6 +23,7 @@
 #include <stdint.h>
 
 #include "base/arena.h"
+#include "base/bytes.h"
 #include "base/xalloc.h"
 #include "doctor/doctor.h"
 #include "proto/local.pb-c.h"
@@ -56,6 +57,7 @@ struct call {
 	struct answers *answers;
 
 	const char *socket;
+	const struct verb *verb;
 	const char *arg;          /* the first argument, or NULL */
 	char *const *args;        /* all arguments, ending with NULL */
 	const char *ns;           /* NULL: not given */
@@ -87,7 +89,7 @@ extern const struct verb verb_status;
 extern const struct verb verb_events, verb_ping, verb_test;
 extern const struct verb verb_peers;
 extern const struct verb verb_ipam;
-extern const struct verb verb_range, verb_reclaim_after, verb_reload;
+extern const struct verb verb_range, verb_set, verb_ledger_save, verb_ledger_restore, verb_reload;
 extern const struct verb verb_who;
 extern const struct verb verb_trace;
 extern const struct verb verb_doctor;
@@ -106,6 +108,9 @@ _Noreturn void cli_exit(enum exit_status status);
 /* Prints "weftctl: " and the message on stderr, and ends the process with this status. */
 _Noreturn void die(enum exit_status status, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
+
+/* Reads the file that the argument names, or the standard input for "-", into the arena. */
+struct bytes cli_read_file(const struct call *call, size_t max);
 
 /* ---- client.c */
 

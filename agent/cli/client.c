@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/firewall_hint.h"
 #include "base/vec.h"
 #include "cli/cli.h"
 #include "cni-shim/talk.h"
@@ -91,6 +92,21 @@ static void report_unknown_outcome(const Weft__Local__Request *request)
 		verb);
 }
 
+/* The pod has no terminal and none of our files, so the command needs neither. */
+static void advise_kubectl(const struct call *call, const char *node)
+{
+	bool has_file = call->verb == &verb_policy_load && strcmp(call->arg, "-") != 0;
+
+	fprintf(stderr,
+		"  next: kubectl -n weft exec -i -c weftd $(kubectl -n weft get pod -o name "
+		"--field-selector spec.nodeName=%s) -- weftctl %s%s",
+		hint_is_plain(node) ? node : "LEADER", call->verb->name, has_file ? " - <" : "");
+	for (char *const *word = call->args; *word; word++)
+		fprintf(stderr, " %s", *word);
+	fprintf(stderr, "%s%s\n", call->stolen ? " --stolen" : "",
+		call->verb == &verb_set ? "" : " --yes");
+}
+
 void client_free_answers(const struct call *call)
 {
 	while (call->answers->n > 0)
@@ -172,6 +188,8 @@ static Weft__Local__Answer *send_request(const struct call *call,
 	else
 		fprintf(stderr, "weftctl: %s\n",
 			*answer->error ? answer->error : "the agent refused and gave no reason");
+	if (*answer->run_on)
+		advise_kubectl(call, answer->run_on);
 	return NULL;
 }
 

@@ -160,13 +160,12 @@ void enrol_check_host(const struct enrolment *e, const struct endpoint *member)
 
 /* ---- writing */
 
-/* A file that exists keeps its mode, and a symbolic link stays. */
-static int write_text(const struct enrolment *e, const char *path, const char *text, unsigned mode,
-		      struct err *err)
+int enrol_write_file(struct arena *arena, const char *path, struct bytes content, unsigned mode,
+		     struct err *err)
 {
 	_cleanup_(freep) char *target = realpath(path, NULL);
-	char *copy = arena_printf(e->arena, "%s", target ? target : path);
-	const char *name = arena_printf(e->arena, "%s", basename(copy));
+	char *copy = arena_printf(arena, "%s", target ? target : path);
+	const char *name = arena_printf(arena, "%s", basename(copy));
 	struct directory dir;
 	struct stat old;
 	int result = directory_share(&dir, dirname(copy), err);
@@ -174,7 +173,7 @@ static int write_text(const struct enrolment *e, const char *path, const char *t
 	if (stat(path, &old) == 0)
 		mode = old.st_mode & 0777;
 	if (result == 0)
-		result = file_publish(&dir, name, bytes_of(text), mode, err);
+		result = file_publish(&dir, name, content, mode, err);
 	directory_close(&dir);
 	return result;
 }
@@ -185,7 +184,7 @@ static void undo_files(const struct enrolment *e, const struct directory *state)
 	if (e->new_secret)
 		unlink(e->options.secret_file);
 	if (e->old_conf)
-		(void)write_text(e, e->conf_path, e->old_conf, 0644, NULL);
+		(void)enrol_write_file(e->arena, e->conf_path, bytes_of(e->old_conf), 0644, NULL);
 	else
 		unlink(e->conf_path);
 }
@@ -209,9 +208,9 @@ void enrol_commit(struct enrolment *e, const struct uuid *cluster)
 	if (cluster)
 		e->identity.cluster = *cluster;
 	key.len = identity_encode(&e->identity, file);
-	if ((e->new_secret &&
-	     write_text(e, e->options.secret_file, e->new_secret, 0600, &err) < 0) ||
-	    write_text(e, e->conf_path, e->conf, 0644, &err) < 0 ||
+	if ((e->new_secret && enrol_write_file(e->arena, e->options.secret_file,
+					       bytes_of(e->new_secret), 0600, &err) < 0) ||
+	    enrol_write_file(e->arena, e->conf_path, bytes_of(e->conf), 0644, &err) < 0 ||
 	    file_replace(&state, IDENTITY_FILE, key, &err) < 0) {
 		undo_files(e, &state);
 		fail_enrolment(&err);

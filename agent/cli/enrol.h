@@ -27,3 +27,9 @@ bool enrol_keyring(const struct enrolment *e, struct keyring *ret);
 void enrol_check_host(const struct enrolment *e, const struct endpoint *member);
 /* Writes secret, settings and a new key, or nothing. `cluster` is NULL for the founder. */
 void enrol_commit(struct enrolment *e, const struct uuid *cluster);
+/* Replaces a file whole. One that exists keeps its mode, and a symbolic link stays. */
+int enrol_write_file(struct arena *arena, const char *path, struct bytes content, unsigned mode,
+		     struct err *err);
+
+/* join.c: makes this machine a node of a saved ledger's cluster, and starts its agent. */
+void join_saved_cluster(struct call *call, const struct ledger_config *config);

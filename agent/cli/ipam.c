@@ -242,7 +242,7 @@ static const char *const reasons[EVIDENCE_COUNT] = {
 	[EVIDENCE_LEFT] = "its last owner left the cluster",
 	[EVIDENCE_FORGOTTEN] = "an operator ran 'weftctl forget' for its last owner",
 	[EVIDENCE_NODE_GONE] = "the Node of its last owner was deleted, and silent for 5 min",
-	[EVIDENCE_AGED] = "its last owner was down for longer than 'weftctl reclaim-after' allows",
+	[EVIDENCE_AGED] = "its last owner was down for longer than the setting reclaim-after",
 };
 
 static const Weft__Local__Pod *pod_with(const Weft__Local__Status *status, const char *ip)
@@ -394,11 +394,6 @@ static bool is_larger(const char *range, const char *old)
 
 static void confirm_range(const struct call *call, const Weft__Local__Status *status)
 {
-	if (!status->is_leader)
-		die(EXIT_FAILED,
-		    "only the leader can change the range\n  next: run 'weftctl "
-		    "range %s' on %s",
-		    call->arg, *status->leader ? status->leader : "the leader");
 	if (call->yes || !is_larger(call->arg, status->range))
 		return; /* the agent rejects a range that is not larger, and says why */
 	fprintf(stderr,
@@ -424,45 +419,11 @@ const struct verb verb_range = {
 	.arg = "PREFIX",
 	.options = { "yes" },
 	.summary = "enlarge the range of the pods' addresses",
-	.help = "Run it on the leader; pods keep their addresses and their traffic. PREFIX begins\n"
+	.help = "Run it on any node; pods keep their addresses and their traffic. PREFIX begins\n"
 		"at the same address as the old range, and is a /12 at most. Weft checks it\n"
-		"against all nodes' addresses and the leader's routes. Widen firewall rules and\n"
+		"against all nodes' addresses and this node's routes. Widen firewall rules and\n"
 		"kube-proxy's clusterCIDR first. A pod whose default route belongs to another\n"
 		"network keeps its route to the old range: recreate it.\n\n"
 		"  --yes  do not ask\n",
 	.run = run_range,
-};
-
-/* ---- reclaim-after */
-
-static uint32_t parse_age_s(const char *text)
-{
-	size_t digits = strspn(text, "0123456789");
-	char unit = text[digits];
-	uint32_t unit_s = unit == 'm' ? 60 : unit == 'h' ? 3600 : unit == 'd' ? 86400 : 0;
-	uint32_t age_s = (uint32_t)strtoul(text, NULL, 10) * unit_s;
-
-	if (strcmp(text, "never") != 0 && (age_s == 0 || digits > 4 || text[digits + 1]))
-		die(EXIT_USAGE, "expected an age such as 30m, 12h or 7d, or 'never'");
-	return age_s;
-}
-
-static enum exit_status run_reclaim_after(const struct call *call)
-{
-	client_ask(call, REQUEST(RECLAIM_AFTER_S, .reclaim_after_s = parse_age_s(call->arg)),
-		   CLIENT_CHANGE_MS);
-	if (call->json)
-		json_end(json_with("reclaim_after", call->arg));
-	else
-		show_line("a node that is down is forgotten after: %s", call->arg);
-	return EXIT_OK;
-}
-
-const struct verb verb_reclaim_after = {
-	.name = "reclaim-after",
-	.arg = "AGE",
-	.summary = "with etcd: forget nodes that stay down",
-	.help = "Run it on the leader. AGE is like 30m, 12h or 7d, or 'never' (the default).\n"
-		"A node that is only cut off for so long also loses its pods' addresses.\n",
-	.run = run_reclaim_after,
 };

@@ -70,14 +70,22 @@ const struct verb verb_token = {
 
 /* ---- the service */
 
+#define NO_SYSTEMD                                                                             \
+	"there is no systemd here: let your init system run 'weftd --conf %s', then run this " \
+	"command again"
+
 /* Returns false if no agent runs, and there is no systemd to start one. */
-static bool start_service(const struct call *call)
+static bool start_service(struct call *call, struct enrolment *e)
 {
 	static const char *const argv[] = { "systemctl", "restart", "weftd", NULL };
-	const Weft__Local__Status *status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
+	const Weft__Local__Status *status;
 	int code;
 	pid_t pid;
 
+	options_done(&e->options);
+	if (strcmp(call->socket, WEFT_SOCKET_PATH) == 0)
+		call->socket = arena_printf(call->arena, "%s/weft.sock", e->options.run);
+	status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
 	if ((status && status->state != AGENT_IS_LEFT) || access("/run/systemd/system", F_OK) < 0)
 		return status;
 	if (posix_spawnp(&pid, argv[0], NULL, NULL, (char *const *)argv, environ) != 0 ||
@@ -93,24 +101,19 @@ static enum exit_status start_node(struct call call, struct enrolment *e, bool w
 	cJSON *json = call.json ? cJSON_CreateObject() : NULL;
 	enum exit_status status = EXIT_OK;
 
-	options_done(&e->options);
-	if (strcmp(call.socket, WEFT_SOCKET_PATH) == 0)
-		call.socket = arena_printf(call.arena, "%s/weft.sock", e->options.run);
 	call.wait_s = call.wait_s ? call.wait_s : VERDICT_S;
 	if (json)
 		cJSON_AddBoolToObject(json, "changed", !was_member);
 	else if (was_member)
 		show_line("this machine is a node already");
-	if (start_service(&call)) {
+	if (start_service(&call, e)) {
 		status = status_print_verdict(&call, json);
 		if (invites && !json)
 			show_line("To add a machine, run this on it within 24 hours:");
 		if (invites)
 			print_join_command(&call, json);
 	} else if (!json) {
-		show_line("there is no systemd here: let your init system run 'weftd --conf %s', "
-			  "then run this command again",
-			  e->conf_path);
+		show_line(NO_SYSTEMD, e->conf_path);
 	}
 	if (json)
 		json_end(json);
@@ -119,21 +122,43 @@ static enum exit_status start_node(struct call call, struct enrolment *e, bool w
 
 /* ---- init */
 
-static enum exit_status run_init(const struct call *call)
+static void enrol_first(struct enrolment *e, const struct uuid *cluster)
 {
 	uint8_t random[32];
 	char key[2 * sizeof(random) + 1];
+
+	randombytes_buf(random, sizeof(random));
+	if (!enrol_keyring(e, &(struct keyring){ 0 }))
+		e->new_secret =
+			arena_printf(e->arena, "%s\n", text_hex(key, random, sizeof(random)));
+	enrol_check_host(e, NULL);
+	enrol_commit(e, cluster);
+}
+
+void join_saved_cluster(struct call *call, const struct ledger_config *config)
+{
+	struct enrolment e;
+
+	if (!enrol_begin(&e, call->arena)) {
+		if (config->shared && !e.options.config.etcd)
+			die(EXIT_FAILED, "the file is from a shared store: set WEFT_STORE first");
+		enrol_set(&e, "WEFT_RANGE",
+			  text_prefix(TEXT_BUF(PREFIX), config->range.ip, config->range.len));
+		enrol_first(&e, &config->cluster);
+	}
+	if (!start_service(call, &e))
+		die(EXIT_FAILED, NO_SYSTEMD, e.conf_path);
+}
+
+static enum exit_status run_init(const struct call *call)
+{
 	struct enrolment e;
 
 	if (enrol_begin(&e, call->arena))
 		return start_node(*call, &e, true, true);
 	if (call->arg)
 		enrol_set(&e, "WEFT_NODE_IP", call->arg);
-	randombytes_buf(random, sizeof(random));
-	if (!enrol_keyring(&e, &(struct keyring){ 0 }))
-		e.new_secret = arena_printf(e.arena, "%s\n", text_hex(key, random, sizeof(random)));
-	enrol_check_host(&e, NULL);
-	enrol_commit(&e, NULL);
+	enrol_first(&e, NULL);
 	return start_node(*call, &e, false, true);
 }
 

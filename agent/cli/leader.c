@@ -65,13 +65,13 @@ const struct verb verb_leader_move = {
 	.name = "leader move",
 	.arg = "[NODE]",
 	.options = { "force" },
-	.summary = "hand the ledger over to another node",
-	.help = "Run it on the leader. NODE is asked first. No pod notices the move.\n"
-		"'weftctl leave' on the leader does this by itself.\n"
-		"With 'store:kubernetes' for NODE, on a leader that is a Kubernetes node, the\n"
+	.summary = "make this node, or another, the leader",
+	.help = "Without NODE, this node becomes the leader. The old leader hands over, and no\n"
+		"pod notices. A leader that leaves does this by itself.\n"
+		"With 'store:kubernetes' for NODE, and a leader that is a Kubernetes node, the\n"
 		"ledger moves into the API server for good; its leader then changes by itself.\n"
 		"'store:etcd' does the same with etcd, once all nodes have WEFT_STORE.\n\n"
-		"  --force  the old leader is off: this node goes on with the newest ledger that\n"
-		"           the members show. If it still runs, addresses can be given twice\n",
+		"  --force  if the old leader does not answer, it is off: this node goes on with\n"
+		"           the members' newest ledger. If it runs, addresses can be given twice\n",
 	.run = run_move,
 };

@@ -2,6 +2,7 @@
 /* Reads the command line, finds the verb and runs it. Also prints help and completions. */
 #include <cJSON.h>
 #include <dirent.h>
+#include <errno.h>
 #include <getopt.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -45,7 +46,9 @@ static const struct verb *const verbs[] = {
 	&verb_leader,
 	&verb_leader_move,
 	&verb_range,
-	&verb_reclaim_after,
+	&verb_set,
+	&verb_ledger_save,
+	&verb_ledger_restore,
 	&verb_secret,
 	&verb_rotate_key,
 	&verb_reload,
@@ -76,6 +79,22 @@ void die(enum exit_status status, const char *format, ...)
 	fputc('\n', stderr);
 	va_end(args);
 	cli_exit(status);
+}
+
+struct bytes cli_read_file(const struct call *call, size_t max)
+{
+	_cleanup_(freep) uint8_t *data = xmalloc(max + 1);
+	bool piped = strcmp(call->arg, "-") == 0;
+	FILE *file = piped ? stdin : fopen(call->arg, "re");
+	size_t len = file ? fread(data, 1, max + 1, file) : 0;
+	int error = !file || ferror(file) ? errno : len > max ? EFBIG : 0;
+
+	if (file && !piped)
+		fclose(file);
+	if (error)
+		die(EXIT_FAILED, "cannot read %s: %s", piped ? "stdin" : call->arg,
+		    strerror(error));
+	return (struct bytes){ arena_memdup(call->arena, data, len), len };
 }
 
 /* ---- options */
@@ -585,6 +604,8 @@ static _Noreturn void refuse_verb(const char *word)
 {
 	size_t nearest = guess_name(word, strlen(word), verbs, N_VERBS, verb_name);
 
+	if (strcmp(word, "ledger") == 0)
+		die(EXIT_USAGE, "'ledger' needs 'save FILE' or 'restore FILE'");
 	if (nearest < N_VERBS)
 		die(EXIT_USAGE, "there is no '%.80s'; did you mean 'weftctl %s'?", word,
 		    verbs[nearest]->name);
@@ -641,6 +662,7 @@ static enum exit_status run_command_line(int argc, char **argv, struct call call
 	}
 	call.args = words + (strcmp(verb->name, words[0]) == 0 ? 1 : 2);
 	call.arg = call.args[0];
+	call.verb = verb;
 	check_call(verb, &call, argv + argc - call.args);
 	return verb->run(&call);
 }

@@ -57,22 +57,15 @@ const struct verb verb_leave = {
 /* ---- forget */
 
 /* Returns the peer to forget. Exits with advice if this node cannot forget it. */
-static const Weft__Local__Peer *find_peer(const char *name, bool stolen,
-					  const Weft__Local__Status *status)
+static const Weft__Local__Peer *find_peer(const char *name, const Weft__Local__Status *status)
 {
-	bool shared = status->election && status->election->store != LEDGER_IN_FILE;
-
 	if (strcmp(name, status->leader) == 0)
-		die(EXIT_FAILED, "%s is the leader, which cannot be forgotten\n  next: %s", name,
-		    shared ? "stop its agent, and wait until 'weftctl leader' names another"
-			   : "run 'weftctl leader move' there; if it is gone for good, run\n"
-			     "        'weftctl leader move --force' on another node");
-	if (!status->is_leader)
 		die(EXIT_FAILED,
-		    "only the leader can forget a node\n  next: run 'weftctl "
-		    "forget %s%s' on %s",
-		    name, stolen ? " --stolen" : "",
-		    *status->leader ? status->leader : "the leader");
+		    "%s is the leader, which cannot be forgotten\n  next: run 'weftctl leader "
+		    "move' on another node",
+		    name);
+	if (strcmp(name, status->name) == 0)
+		die(EXIT_FAILED, "a node cannot forget itself\n  next: weftctl leave");
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (strcmp(status->peers[i]->name, name) == 0)
 			return status->peers[i];
@@ -98,8 +91,7 @@ static void confirm_forget(const Weft__Local__Peer *peer, bool stolen)
 static enum exit_status run_forget(const struct call *call)
 {
 	Weft__Local__Forget forget = WEFT__LOCAL__FORGET__INIT;
-	const Weft__Local__Peer *peer =
-		find_peer(call->arg, call->stolen, client_ask_status(call, WITH_PEERS));
+	const Weft__Local__Peer *peer = find_peer(call->arg, client_ask_status(call, WITH_PEERS));
 
 	if (!call->yes)
 		confirm_forget(peer, call->stolen);
@@ -125,7 +117,7 @@ const struct verb verb_forget = {
 	.arg = "NODE",
 	.options = { "yes", "stolen" },
 	.summary = "free the name and the blocks of a node that is gone",
-	.help = "For a machine that is off for good, or was reinstalled. Run it on the leader.\n"
+	.help = "For a machine that is off for good, or was reinstalled.\n"
 		"The name becomes free at once, the blocks after 10 minutes; 'weftctl peers'\n"
 		"shows the node as \"left\". Make sure that no pod runs there: a node that is\n"
 		"only cut off goes on using its addresses. If its agent comes back, it joins\n"

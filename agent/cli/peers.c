@@ -129,7 +129,7 @@ const struct verb verb_peers = {
 		"a changing sample has a PATH. \"direct\" means without the tunnel\n"
 		"(weftd --direct).\n"
 		"\n"
-		"PAIR appears with weftd --encrypt: \"encrypted\", \"changing\", \"plain\" (no\n"
+		"PAIR appears with encryption: \"encrypted\", \"changing\", \"plain\" (no\n"
 		"rule asks for it), \"fallback\" (in clear, as 'prefer' allows), \"exposed\"\n"
 		"(still in clear against the rule), or \"cut\" (it must encrypt, and cannot).\n",
 	.run = run_peers,

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The verbs about policies and flows: policy, policy load, policy explain and trace. */
-#include <errno.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
@@ -181,20 +180,11 @@ struct loading {
 	size_t cap, n_policies;
 };
 
-static cJSON *read_documents(const char *path, const char *name)
+static cJSON *read_documents(const struct call *call, const char *name)
 {
-	_cleanup_(freep) uint8_t *data = xmalloc(FILE_BYTES_MAX + 1);
-	FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-	size_t len = file ? fread(data, 1, FILE_BYTES_MAX + 1, file) : 0;
-	int error = !file || ferror(file) ? errno : len > FILE_BYTES_MAX ? EFBIG : 0;
 	struct err err = { 0 };
-	cJSON *documents;
+	cJSON *documents = yaml_read(cli_read_file(call, FILE_BYTES_MAX), &err);
 
-	if (file && file != stdin)
-		fclose(file);
-	if (error)
-		die(EXIT_FAILED, "cannot read %s: %s", name, strerror(error));
-	documents = yaml_read((struct bytes){ data, len }, &err);
 	if (!documents)
 		die(EXIT_FAILED, "%s:%s", name, err.text);
 	return documents;
@@ -251,7 +241,7 @@ static enum exit_status run_load(const struct call *call)
 		.file = strcmp(call->arg, "-") == 0 ? "stdin" : call->arg,
 		.load = WEFT__LOCAL__LOAD__INIT,
 	};
-	cJSON *documents = read_documents(call->arg, loading.file), *json = NULL;
+	cJSON *documents = read_documents(call, loading.file), *json = NULL;
 	size_t n_namespaces, len;
 
 	for (cJSON *document = documents->child; document; document = document->next)
@@ -275,7 +265,7 @@ static enum exit_status run_load(const struct call *call)
 		json_u64(json, "policies", loading.n_policies);
 		json_u64(json, "namespaces", n_namespaces);
 	} else {
-		show_line("this node now has %zu polic%s and %zu namespace%s", loading.n_policies,
+		show_line("the cluster now has %zu polic%s and %zu namespace%s", loading.n_policies,
 			  loading.n_policies == 1 ? "y" : "ies", n_namespaces,
 			  plural(n_namespaces));
 	}
@@ -287,12 +277,13 @@ const struct verb verb_policy_load = {
 	.name = "policy load",
 	.arg = "FILE",
 	.options = { "yes" },
-	.summary = "replace this node's policies, without Kubernetes",
+	.summary = "replace the cluster's policies, without Kubernetes",
 	.help = "FILE holds NetworkPolicy and Namespace objects as kubectl reads and prints them:\n"
 		"YAML or JSON, several documents or a List. \"-\" is the standard input. They\n"
-		"replace all that this node has, and act on running connections too. If one has\n"
+		"replace all earlier ones, and act on running connections too. If one has\n"
 		"a mistake, nothing changes.\n\n"
-		"Each node guards its own pods, so load the same file on every node. Pods get\n"
+		"Run it once, on any node: nodes that are off or join later follow, too. The\n"
+		"limit is 32 KiB after compression, about 1,000 small policies. Pods get\n"
 		"their labels from 'weftctl attach --label'. A Namespace object is needed only to\n"
 		"give a namespace labels.\n\n"
 		"  --yes  accept a file without objects, which removes all policies\n",
@@ -347,9 +338,8 @@ static void print_next(const Weft__Local__Explanation *all, const char *directio
 	else
 		show_wrapped("  next       ", "",
 			     "to allow it, add an %s rule to your file of policies, and run "
-			     "'weftctl policy load FILE' on %s and the other nodes. "
-			     "The file replaces all policies",
-			     direction, end->node);
+			     "'weftctl policy load FILE'. The file replaces all policies",
+			     direction);
 }
 
 static void print_explanation(const Weft__Local__Explanation *all)

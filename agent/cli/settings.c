@@ -86,7 +86,7 @@ const struct verb verb_rotate_key = {
 	.name = "rotate-key",
 	.options = { "force" },
 	.summary = "replace this node's WireGuard key",
-	.help = "Gives this node a new key for pods' traffic (weftd --encrypt). No packet is\n"
+	.help = "Gives this node a new key for pods' encrypted traffic. No packet is\n"
 		"lost or sent in clear: the pairs use a second device on UDP 6788 meanwhile.\n"
 		"This is not the cluster's secret: for that, see 'weftctl help secret'. Each\n"
 		"boot makes a new key, too.\n\n"

@@ -406,7 +406,7 @@ static void encryption_print(struct arena *arena, const Weft__Local__Encryption 
 		       (uintmax_t)count_of(encryption, PAIR_IS_ENCRYPTED), (uintmax_t)all,
 		       all == 1 ? "pair" : "pairs", rules ? ": " : "", rules ? rules : "");
 	print_others(encryption);
-	show_paragraph("", "--encrypt=%s here; packets to nodes' own addresses stay in clear",
+	show_paragraph("", "the rule here is '%s'; packets to nodes' own addresses stay in clear",
 		       encrypt_rule_name(encryption->rule));
 	if (*encryption->key)
 		show_paragraph("WireGuard", "UDP %u, key %s", encryption->port, encryption->key);

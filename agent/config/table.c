@@ -340,7 +340,7 @@ static int check_ports(struct options *o, struct err *err)
 }
 
 /* Also sets the ports, if they were not given. */
-static int check_encrypt(struct options *o, bool has_rule, struct err *err)
+static int check_encrypt(struct options *o, struct err *err)
 {
 	if (o->config.encrypt && o->auth_none)
 		return err_refuse(err, EINVAL,
@@ -354,13 +354,6 @@ static int check_encrypt(struct options *o, bool has_rule, struct err *err)
 		return err_refuse(err, EINVAL,
 				  "--encrypt=untrusted without a trusted network: add "
 				  "--trusted-network PREFIX, or use --encrypt=all");
-	/* An explicit --encrypt accepts unused networks, so operators can switch rules without
-	 * removing them. */
-	if (!has_rule && o->config.n_trusted > 0)
-		return err_refuse(err, EINVAL,
-				  "--trusted-network has no effect with --encrypt=%s: use "
-				  "--encrypt=untrusted, or remove the network",
-				  encrypt_rule_name(o->config.encrypt));
 	return check_ports(o, err);
 }
 
@@ -381,7 +374,7 @@ static const struct flag all_flags[] = {
 	  "pods' traffic to other nodes, by WireGuard: 'all';" NEXT_LINE
 	  "'untrusted': outside --trusted-network; 'prefer':" NEXT_LINE
 	  "where it works, and in clear elsewhere; 'off':" NEXT_LINE
-	  "only if the other node asks for it (off)" },
+	  "only if a peer or the cluster asks (off)" },
 	{ "trusted-network", "PREFIX", add_trusted,
 	  "two nodes inside it need no encryption; repeat it" NEXT_LINE "or use commas for more" },
 	{ "range", "PREFIX", set_range, "addresses of all pods (10.32.0.0/12)" },
@@ -392,8 +385,6 @@ static const struct flag all_flags[] = {
 	  "the /48 of pods' IPv6 (the cluster's, a random ULA)" },
 	{ "blocks", "N", FLAG_NUMBER(config.first_blocks, 1, GRANT_BLOCKS_MAX),
 	  "blocks of 64 addresses that this node starts with (1)" },
-	{ "max-blocks", "N", FLAG_NUMBER(config.max_blocks, 1, OWN_BLOCKS_MAX),
-	  "as the leader, allow a node 1 to 64 blocks (16)" },
 	{ "port", "PORT", FLAG_PORT(config.port), "TCP port of peers (6785)" },
 	{ "vxlan-port", "PORT", FLAG_PORT(config.vxlan_port),
 	  "UDP port of the tunnel (6785); probes: + 2" },
@@ -437,9 +428,6 @@ static const struct flag all_flags[] = {
 	  "group of weft-kube (root) or weft-etcd (its own)" },
 	{ "plain-nodes", "[]", FLAG_SWITCH(config.plain_nodes),
 	  "with --kube: hosts that are no Nodes may join" },
-	{ "reclaim", "MODE", FLAG_EITHER(config.reclaim_manual, "orchestrator", "manual"),
-	  "with --kube: 'manual' leaves a deleted Node its" NEXT_LINE
-	  "blocks until 'weftctl forget' (orchestrator)" },
 	{ "metrics-address", "ADDR", set_metrics_address,
 	  "HTTP probes and /metrics, or 'off' (127.0.0.1:6786)" },
 	{ "path-metrics", "[]", FLAG_SWITCH(path_metrics),
@@ -502,7 +490,7 @@ static int check_advertise(const struct options *o, struct err *err)
 }
 
 /* Checks that involve several flags. */
-static int check_whole(struct options *o, const char *hostname, bool has_rule, struct err *err)
+static int check_whole(struct options *o, const char *hostname, struct err *err)
 {
 	int result;
 
@@ -531,7 +519,7 @@ static int check_whole(struct options *o, const char *hostname, bool has_rule, s
 			err, EINVAL,
 			"--name: the host name '%.80s' is not a valid node name: choose one",
 			hostname);
-	result = check_encrypt(o, has_rule, err);
+	result = check_encrypt(o, err);
 	return result < 0 ? result : check_advertise(o, err);
 }
 
@@ -557,11 +545,9 @@ int options_parse(struct options *ret, char *const *argv, char *const *environme
 		.cni_shim = SHIM_PATH,
 	};
 	int result = flags_parse(&options_flags, &o, argv, environment, err);
-	bool has_rule = flags_argument(&options_flags, argv, "encrypt") ||
-			*flags_look_up(environment, "WEFT_ENCRYPT");
 
 	if (result == 0)
-		result = check_whole(&o, hostname, has_rule, err);
+		result = check_whole(&o, hostname, err);
 	if (result < 0) {
 		free(o.peers);
 		return result;

@@ -12,6 +12,7 @@ void view_changed(struct core *core)
 				(unsigned long long)core->node.view.version);
 	}
 	trust_view_changed(&core->replica);
+	core->ipam.durable.changed |= node_update_floor(&core->node);
 	if (ipv6_view_changed(&core->ipam)) {
 		gossip_self_changed(&core->member);
 		route_node_changed(&core->route);

@@ -13,6 +13,20 @@ static void dispatch_update(struct core *core, const struct request *request)
 	report_k8s_answer(&core->status, request->client);
 }
 
+static void dispatch_admin(struct core *core, const struct request *request)
+{
+	struct command command = { .op = COMMAND_SET, .set = request->set };
+
+	if (request->type == REQUEST_RANGE)
+		command = (struct command){ .op = COMMAND_RANGE, .range = request->range };
+	if (request->type == REQUEST_FORGET)
+		command = (struct command){ .op = COMMAND_RECLAIM, .reclaim = *request->forget };
+	if (request->type == REQUEST_LOAD)
+		command = (struct command){ .op = COMMAND_POLICIES,
+					    .policies.packed = request->load->packed };
+	admin_request(&core->leader, request->client, &command);
+}
+
 void requests_dispatch(struct core *core, const struct request *request)
 {
 	switch (request->type) {
@@ -33,23 +47,22 @@ void requests_dispatch(struct core *core, const struct request *request)
 		report_status(&core->status, request);
 		break;
 	case REQUEST_LEADER:
-		if (request->leader->force)
-			force_requested(&core->leader, request->client, request->leader->successor);
-		else
-			transfer_requested(&core->leader, request->client,
-					   request->leader->successor);
+		admin_move(&core->leader, request->client, request->leader);
 		break;
 	case REQUEST_RANGE:
-		range_request(&core->ipam, request->client, request->range);
+	case REQUEST_FORGET:
+	case REQUEST_SET:
+		dispatch_admin(core, request);
 		break;
-	case REQUEST_RECLAIM_AFTER:
-		node_gc_set_age(&core->leader, request->client, request->reclaim_after_s);
+	case REQUEST_SAVE:
+		restore_save(&core->leader, request->client);
+		break;
+	case REQUEST_RESTORE:
+		if (restore_requested(&core->leader, request))
+			view_changed(core);
 		break;
 	case REQUEST_LEAVE:
 		session_leave(&core->ipam, request->client);
-		break;
-	case REQUEST_FORGET:
-		commands_forget(&core->leader, request->client, request->forget);
 		break;
 	case REQUEST_READY:
 		report_ready(&core->status, request->client);
@@ -58,7 +71,8 @@ void requests_dispatch(struct core *core, const struct request *request)
 		dispatch_update(core, request);
 		break;
 	case REQUEST_LOAD:
-		enforce_load(&core->policy, request);
+		if (enforce_load_check(&core->policy, request))
+			dispatch_admin(core, request);
 		break;
 	case REQUEST_POLICIES:
 		counters_requested(&core->policy, request);
@@ -80,13 +94,13 @@ void requests_dispatch(struct core *core, const struct request *request)
 
 void requests_client_gone(struct core *core, uint32_t client)
 {
-	range_client_gone(&core->ipam, client);
+	if (core->leader.admin.client == client)
+		admin_end(&core->leader);
+	if (core->leader.force.client == client)
+		core->leader.force.client = 0;
 	pod_requests_client_gone(&core->pod, client);
 	pod_gc_client_gone(&core->pod, client);
 	enforce_load_client_gone(&core->policy, client);
-	commands_client_gone(&core->leader, client);
-	transfer_client_gone(&core->leader.handover, client);
-	force_client_gone(&core->leader, client);
 	trace_client_gone(&core->diag, client);
 	query_client_gone(&core->diag, client);
 	transport_keys_client_gone(&core->route, client);

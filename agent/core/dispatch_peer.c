@@ -76,6 +76,7 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 		break;
 	case MESSAGE_REPLY:
 		client_reply(&core->ipam, &conn->uid, &message->reply);
+		admin_reply(&core->leader, &conn->uid, &message->reply);
 		transfer_reply(&core->leader, conn, &message->reply);
 		break;
 	}

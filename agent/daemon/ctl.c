@@ -475,17 +475,13 @@ void agent_answer(struct agent *agent, const struct answer *what)
 static int open_listener(struct agent *agent, enum listener_type type,
 			 const struct local_address *place, struct err *err)
 {
-	static const size_t request_max[LISTENER_COUNT] = {
-		[LISTENER_ROOT] = LOCAL_REQUEST_MAX,
-		[LISTENER_KUBE] = LOCAL_KUBE_MAX,
-		[LISTENER_HTTP] = HTTP_HEAD_MAX,
-	};
 	struct agent_listener *listener = &self(agent)->listeners[type];
 	bool http = type == LISTENER_HTTP;
 	int result;
 
 	*listener = (struct agent_listener){ .agent = agent, .type = type };
-	result = local_server_open(&listener->server, &agent->loop, place, request_max[type],
+	result = local_server_open(&listener->server, &agent->loop, place,
+				   http ? HTTP_HEAD_MAX : LOCAL_REQUEST_MAX,
 				   http ? &asked_over_http : &asked_framed, listener, err);
 	listener->open = result == 0;
 	return result;

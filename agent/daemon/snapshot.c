@@ -23,7 +23,7 @@ AGENT_PART(snapshot, agent_snapshot);
 
 /* The pause between two saves keeps the disk's load below 4 KB/s, whatever the cluster's size. */
 enum { PAUSE_PER_ROW_MS = 60, RETRY_MS = 30000 };
-enum { FRAME_BYTES = 32 << 10, DECODED_MAX = 1 << 20 };
+enum { FRAME_BYTES = 24 << 10, DECODED_MAX = 1 << 20 };
 
 struct agent_snapshot {
 	struct loop_timer timer;

@@ -21,6 +21,7 @@
 #include "io/os/instance_lock.h"
 #include "io/weave/weave.h"
 #include "weft/version.h"
+#include "wire/disk/disk.h"
 #include "wire/peer/peer.h"
 
 /* ---- locks */
@@ -352,6 +353,7 @@ static void fill_settings(struct agent *agent)
 	config->uid = identity_uid(agent->identity.public_key);
 	config->member_codec = &member_codec;
 	config->query_codec = &query_codec;
+	config->unpack_policies = policies_unpack;
 	config->event_ring = agent->log->event_ring;
 	config->sign_key = identity_sign_key(&agent->identity);
 	config->incarnation = agent->identity.incarnation;

@@ -249,7 +249,6 @@ static void check_absent(struct doctor_ctx *ctx)
 			.advice = "forget it only if it is gone for good, and runs no pods",
 			.command = hint_is_plain(peer->name) ? FMT("weftctl forget %s", peer->name)
 							     : NULL,
-			.where = FMT("the leader, %s", status->leader),
 		};
 	}
 }
@@ -272,7 +271,6 @@ static void check_free_blocks(struct doctor_ctx *ctx)
 	    host_range_overlap(&ctx->route, ip_prefix_from4(larger), &(struct err){ 0 }) == 0) {
 		finding.advice = "make sure that no other network uses the larger range";
 		finding.command = FMT("weftctl range %s", doctor_prefix(ctx, larger));
-		finding.where = FMT("the leader, %s", status->leader);
 	}
 	*doctor_add(ctx) = finding;
 }

@@ -523,7 +523,7 @@ def no_use_of_the_answer(program, behaviour, words):
         contains(done.stderr, words, "stderr")
 
 
-@table([("forget", ["forget", "n1"], "'weftctl leader move --force' on another node\n"),
+@table([("forget", ["forget", "n1"], "'weftctl leader move' on another node\n"),
         ("leave", ["leave"], "a node with pods cannot leave")])
 @each_program
 def no_question_before_a_refusal(program, words, advice):

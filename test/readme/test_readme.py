@@ -33,7 +33,7 @@ NOT_TYPED = {  # how the block begins, and why not
     "deploy/try": "the test 'try' does, with Ctrl-C at the end",
     "test/run": "it runs this test",
     "podman": "these machines have no registry to get a base image from",
-    "echo WEFT_ENCRYPT": "the test 'encrypt-readme' does, on a kernel with WireGuard",
+    "weftctl set encrypt": "the test 'encrypt-readme' does, on a kernel with WireGuard",
     "weftctl rotate-key": "likewise",
     "ufw allow": "which firewall there is, and whether, is the reader's affair",
     "firewall-cmd": "likewise",

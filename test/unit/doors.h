@@ -12,6 +12,7 @@
 #include "ledgers.h"
 #include "record_copy.h"
 #include "want_lists.h"
+#include "wire/disk/disk.h"
 #include "wire/peer/peer.h"
 
 enum { DOOR_SELF = 5, DOOR_MEMBERS_MAX = 16, DOOR_ALL_STORES = (1 << STORE_FILE_COUNT) - 1 };
@@ -285,6 +286,7 @@ static inline void door_init(struct door *door)
 		.sign_key = sign_key_of(DOOR_SELF),
 		.member_codec = &member_codec,
 		.query_codec = &query_codec,
+		.unpack_policies = policies_unpack,
 		.incarnation = 3,
 		.nonce = 7,
 		.seed = 1,
@@ -602,4 +604,15 @@ static inline struct answer door_ask(struct door *door, enum request_type type, 
 	static uint64_t number = 1000;
 
 	return door_ask_numbered(door, type, id, ++number);
+}
+
+/* `weftctl set`. The result is valid if the core is a leader that stores at once. */
+static inline enum answer_code door_set(struct door *door, enum setting_id id, uint32_t value)
+{
+	struct request request = { REQUEST_SET, .client = 77, .set = { id, value } };
+
+	door->n_answers = 0;
+	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &request });
+	door_wait(door, 1);
+	return door->answer.code;
 }

@@ -84,9 +84,10 @@ static inline void start_leader(struct door *door, bool plain_nodes, bool manual
 {
 	start(door, 0);
 	door->settings.plain_nodes = plain_nodes;
-	door->settings.reclaim_manual = manual;
 	door_again(door);
 	tell_nodes(door, 5, 11, 0);
 	offer_store(door);
+	if (manual)
+		door_set(door, SETTING_RECLAIM, 1);
 	tell_nodes(door, 6, 11, 2);
 }

@@ -491,10 +491,11 @@ static inline bool same_op(const struct command *a, const struct command *b)
 	case COMMAND_UNKNOWN:
 	case COMMAND_LEADER:
 	case COMMAND_RANGE:
-	case COMMAND_LIMIT:
+	case COMMAND_SET:
 	case COMMAND_PREFIX:
 	case COMMAND_RECLAIM:
-	case COMMAND_RECLAIM_AFTER:
+	case COMMAND_POLICIES:
+	case COMMAND_MOVE:
 	case COMMAND_LEAVE:
 		break;
 	}

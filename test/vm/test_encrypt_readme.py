@@ -35,14 +35,10 @@ def wait_pairs(node, **states):
 
 
 def check_switch(nodes):
-    n1, n2, n3 = nodes
-    switch = Manual().take(ENCRYPTION, "echo WEFT_ENCRYPT")
-    doctors.run_command(n1, switch)
-    must_equal(encrypted.pairs(n1), {"encrypted": 2}, "pairs when 'status --wait' has returned")
-    wait_pairs(n2, encrypted=1, plain=1)
-    must("1 of 2 pairs with this node: 1 by 'all' 1 in clear" in said(n2, "status"), "n2's status")
-    for node in (n2, n3):
-        doctors.run_command(node, switch)
+    _, n2, n3 = nodes
+    doctors.run_command(n2, Manual().take(ENCRYPTION, "weftctl set encrypt"))
+    must_equal(encrypted.pairs(n2), {"encrypted": 2}, "pairs when 'status --wait' has returned")
+    wait_pairs(n3, encrypted=2)
     must("encrypted 2 of 2 pairs with this node" in said(n3, "status"), "the manual's sentence")
     must_equal(said(n3, "peers").count(" encrypted"), 2, "encrypted peers")
     step("the manual's commands encrypt all pairs")
@@ -112,8 +108,9 @@ def check_untrusted(rig):
     """n1 trusts the network of the two others, but is outside it."""
     n1, n2, n3 = rig.nodes
     for node in rig.nodes:
-        doctors.configure(rig, node, ENCRYPT="untrusted", TRUSTED_NETWORK=f"{n2.address}/31")
+        doctors.configure(rig, node, TRUSTED_NETWORK=f"{n2.address}/31")
         doctors.restart(node)
+    n3.run("weftctl", "set", "encrypt", "untrusted")
     for node in (n2, n3):
         wait_pairs(node, encrypted=1, plain=1)
     must("2 of 2 pairs with this node: 2 by 'untrusted'" in said(n1, "status"), "n1's status")

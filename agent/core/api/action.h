@@ -137,6 +137,7 @@ struct answer {
 	enum warning_code cause;        /* of a refusal, for the status */
 	char text[TEXT_LEN_MAX + 1];    /* what and where */
 	char details[TEXT_LEN_MAX + 1]; /* what to do */
+	const char *run_on;             /* the Kubernetes node that would not refuse; or NULL */
 	/* The result of a successful ADD. */
 	char host_if[IFNAME_LEN_MAX + 1];
 	struct ip ip6; /* or none */
@@ -148,6 +149,7 @@ struct answer {
 	/* CHECK: the record is good, and the kernel must have this */
 	const struct attach_pod *check;
 	const struct status_report *status;    /* STATUS */
+	const struct feed *ledger;             /* SAVE */
 	const struct k8s_answer *k8s;          /* PLATFORM */
 	const struct policy_report *policies;  /* POLICIES */
 	const struct explanation *explanation; /* EXPLAIN */

@@ -10,6 +10,8 @@
 #include "core/api/message.h"
 #include "core/api/record.h"
 
+struct load_request;
+
 struct config {
 	/* The operator chooses these. */
 	char name[NAME_LEN_MAX + 1];
@@ -23,13 +25,11 @@ struct config {
 	uint16_t vxlan_port;
 	uint32_t vni;
 	uint32_t first_blocks; /* blocks of the first grant */
-	uint32_t max_blocks;   /* for the ledger's config, if this agent is the leader */
 	bool k8s;              /* the agent runs in Kubernetes, with weft-kube */
 	bool etcd;             /* --store: weft-etcd runs beside the agent */
 	bool gossip_only;      /* --data-plane=off: no pods; the agent ignores ACTION_FORWARD */
 	bool keep_lost;        /* --on-lost=keep: pods in a lost block keep their routes */
 	bool plain_nodes;      /* hosts that Kubernetes does not list may join */
-	bool reclaim_manual;   /* a deleted Node keeps its blocks */
 	bool masquerade, masquerade_nodes;
 	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
 	bool fast_path;
@@ -45,6 +45,7 @@ struct config {
 	struct uid uid;
 	const struct member_codec *member_codec; /* static */
 	const struct query_codec *query_codec;   /* the same */
+	bool (*unpack_policies)(struct bytes packed, struct arena *arena, struct load_request *ret);
 	/* Stays valid, or is NULL. The core only quotes it in answers. */
 	const struct event_ring *event_ring;
 	struct sign_key sign_key;

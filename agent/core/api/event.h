@@ -100,7 +100,9 @@ enum request_type {
 	REQUEST_GC,
 	REQUEST_STATUS,
 	REQUEST_RANGE,
-	REQUEST_RECLAIM_AFTER,
+	REQUEST_SET,
+	REQUEST_SAVE,
+	REQUEST_RESTORE,
 	REQUEST_LEAVE,
 	REQUEST_LEADER,
 	REQUEST_FORGET,
@@ -203,6 +205,7 @@ struct leader_request {        /* `weftctl leader move` */
 struct load_request { /* `weftctl policy load` */
 	size_t n;
 	const struct object *objects; /* namespaces and policies */
+	struct bytes packed;          /* the same, for the ledger */
 };
 
 struct explain_request {       /* `weftctl policy explain`, `weftctl trace` */
@@ -238,10 +241,11 @@ struct request {
 	uint32_t address;       /* STATUS: the one to explain */
 	struct ip address6;     /* STATUS: the same, if it was given as IPv6 */
 	bool brief;             /* STATUS: without the lists of peers and blocks */
-	bool force;             /* ROTATE: also if some peers cannot follow */
+	bool force;             /* ROTATE, RESTORE: also if some peers do not answer */
 	uint8_t random[32];     /* ROTATE: secret, and drawn for this request */
 	struct prefix range;
-	uint32_t reclaim_after_s;
+	struct set_setting set;
+	const struct feed *saved;              /* RESTORE: a whole ledger, borrowed for the step */
 	const struct gc_request *gc;           /* borrowed for the step */
 	const struct reclaim *forget;          /* borrowed for the step */
 	const struct leader_request *leader;   /* borrowed for the step */

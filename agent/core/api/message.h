@@ -315,6 +315,11 @@ struct ledger_config {
 	uint32_t max_blocks; /* that ACQUIRE gives one node: see ledger_max_blocks() */
 	/* with etcd: a node that is down so long is forgotten; 0: never */
 	uint32_t reclaim_after_s;
+	uint32_t reclaim_manual; /* 1: a deleted Node keeps its blocks */
+	uint32_t encrypt;        /* enum encrypt_rule */
+	struct bytes policies;   /* packed (wire/disk/disk.h); owned like `banned` */
+	/* The versions in which an operator last set these two; 0: never. */
+	uint64_t encrypt_in, policies_in;
 	uint32_t n_banned;
 	const struct uid *banned; /* belongs to the ledger or arena that holds the config */
 	uint64_t changed;
@@ -392,12 +397,37 @@ enum command_op {
 	COMMAND_RELEASE,
 	COMMAND_LEAVE,
 	COMMAND_EXPIRE,
-	COMMAND_LEADER,        /* on the wire only a question: can you become the leader? */
-	COMMAND_RANGE,         /* never on the wire */
-	COMMAND_LIMIT,         /* the same */
-	COMMAND_RECLAIM_AFTER, /* the same */
-	COMMAND_RECLAIM,       /* the same */
-	COMMAND_PREFIX,        /* the same */
+	COMMAND_LEADER, /* on the wire only a question: can you become the leader? */
+	COMMAND_PREFIX, /* never on the wire */
+	COMMAND_RANGE,  /* this one and the rest come from operators */
+	COMMAND_RECLAIM,
+	COMMAND_SET,
+	COMMAND_POLICIES,
+	COMMAND_MOVE, /* begins a hand-over, and never reaches the ledger */
+};
+
+/* The protocol's numbers. */
+enum setting_id {
+	SETTING_ENCRYPT,
+	SETTING_MAX_BLOCKS,
+	SETTING_RECLAIM,
+	SETTING_RECLAIM_AFTER,
+	SETTING_COUNT,
+};
+
+struct set_setting {
+	uint32_t setting, value;
+	bool raise;    /* an agent asks for stricter encryption, and no operator */
+	uint64_t seen; /* with `raise`: the last `encrypt_in` that it knows */
+};
+
+struct set_policies {
+	struct bytes packed; /* borrowed */
+};
+
+struct move_leader {
+	char name[NAME_LEN_MAX + 1]; /* of a node or a store */
+	bool force;                  /* not sent */
 };
 
 struct attach {
@@ -454,8 +484,9 @@ struct command {
 		struct acquire acquire;
 		struct prefix range;
 		struct prefix48 prefix6;
-		uint32_t max_blocks;
-		uint32_t reclaim_after_s;
+		struct set_setting set;
+		struct set_policies policies;
+		struct move_leader move;
 		struct term_change term;
 		struct reclaim reclaim;
 		struct block_list blocks; /* RELEASE, EXPIRE */

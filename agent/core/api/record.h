@@ -49,11 +49,18 @@ enum record_type {
 	RECORD_WG = 10,         /* the last one counts */
 };
 
+/* The newest of these that any ledger has shown here. One that went back does not lower them. */
+struct floor {
+	enum encrypt_rule encrypt;
+	uint64_t encrypt_in, policies_in;
+};
+
 struct record_node {
 	struct uuid cluster;
 	struct sign_pk term_pk; /* a restarted agent is no newcomer (replica/trust.c) */
 	uint64_t term;
 	bool obeys_store;
+	struct floor floor;
 	struct prefix range;
 	uint8_t block_len;
 	uint64_t seq;          /* the last I sent, durable before it is sent */

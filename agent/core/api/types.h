@@ -36,13 +36,14 @@ enum {
 	RANGE_LEN_MIN = 12,
 	IP6_MTU_MIN = 1280,    /* RFC 8200 section 5; below it a link has no IPv6 at all */
 	OWN_BLOCKS_MAX = 64,   /* of one name: 4,032 pods. The leader enforces it */
-	OWN_BLOCKS_USUAL = 16, /* the default of --max-blocks */
+	OWN_BLOCKS_USUAL = 16, /* the default of max-blocks */
 	GRANT_BLOCKS_MAX = 16, /* for one ACQUIRE */
 	PODS_MAX = 16384,
 	PEER_CACHE_MAX = 64,
 	TRY_INSTEAD_MAX = 8,
 	KEY_IDS_MAX = 4,
 	BANNED_MAX = 256,
+	PACKED_POLICIES_MAX = 32 << 10, /* bytes; they share a frame with the ledger's rows */
 	POD_TOKEN_MAX = 4096,
 	QUESTIONS_MAX = 32, /* that weft-kube works on at once */
 };

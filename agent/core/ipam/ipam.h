@@ -313,11 +313,8 @@ void pods_purge_address(struct ipam_ctx *ctx, uint32_t ip, bool remote);
 const char *range_start(struct ipam_ctx *ctx);
 /* Returns true if the range has changed. */
 bool range_view_changed(struct ipam_ctx *ctx);
-/* `weftctl range`; leader/commands.c brings the leader's reply to the client. */
-void range_request(struct ipam_ctx *ctx, uint32_t client, struct prefix range);
-void range_client_gone(struct ipam_ctx *ctx, uint32_t client);
-/* The leader writes its --max-blocks into the ledger, so that no agent asks in vain. */
-void range_publish_limit(struct ipam_ctx *ctx);
+/* Returns why the range must not grow to this one, or NULL. */
+const char *range_objection(struct ipam_ctx *ctx, struct prefix range);
 
 /* ---- session.c */
 

@@ -30,6 +30,8 @@ bool persist_start(struct ipam_ctx *ctx)
 		return false;
 	durable->unsaved = token->node.seq != durable->node.seq ||
 			   token->node.term != durable->node.term ||
+			   token->node.floor.encrypt != durable->node.floor.encrypt ||
+			   token->node.floor.policies_in != durable->node.floor.policies_in ||
 			   token->node.confirmed_in != durable->node.confirmed_in;
 	durable->node = token->node;
 	return GUARD(token_is_recent, instant_after(token->valid_until, ctx->out->now));
@@ -51,6 +53,7 @@ static void update_record(struct ipam_ctx *ctx)
 		.term_pk = ctx->trust->term_pk,
 		.term = ctx->trust->term,
 		.obeys_store = ctx->trust->obeys_store,
+		.floor = ctx->node->floor,
 		.range = ctx->settings->range,
 		.block_len = ctx->settings->block_len,
 		.seq = ctx->session.seq,

@@ -78,7 +78,6 @@ struct ipam_ctx {
 	struct ledger_client commands;
 	struct durable durable;
 	struct blocks blocks;
-	struct instant limit_not_before; /* the next LIMIT */
 	struct ipv6 ipv6;
 	struct pods pods;
 };

@@ -63,7 +63,7 @@ bool range_view_changed(struct ipam_ctx *ctx)
 
 /* Finds a node whose underlay address is inside `range`. That node would be cut off, because all
  * nodes drop peer connections and tunnel packets that come from the pod range. */
-static const char *find_covered_node(const struct ipam_ctx *ctx, struct prefix range)
+const char *range_objection(struct ipam_ctx *ctx, struct prefix range)
 {
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {
 		const struct peer_row *row = &ctx->view->peers[i];
@@ -71,50 +71,12 @@ static const char *find_covered_node(const struct ipam_ctx *ctx, struct prefix r
 
 		if (ip.len == 0)
 			ip = endpoint_ip(&row->endpoint);
-		if (row->status == PEER_ATTACHED && prefix_has(range, ip_to4(&ip)))
-			return row->name;
+		if (row->status == PEER_ATTACHED &&
+		    !GUARD(range_covers_no_node, !prefix_has(range, ip_to4(&ip))))
+			return out_text(
+				ctx->out,
+				"%s contains the underlay address of %s; choose a smaller range",
+				range_text(ctx, range), row->name);
 	}
 	return NULL;
-}
-
-void range_request(struct ipam_ctx *ctx, uint32_t client, struct prefix range)
-{
-	struct command command = {
-		.uid = ctx->settings->uid, .seq = client, .op = COMMAND_RANGE, .range = range
-	};
-	const char *covered = find_covered_node(ctx, range);
-
-	if (!GUARD(range_covers_no_node, !covered))
-		answer_refuse(ctx->node, client, ANSWER_FAILED, "choose a smaller range",
-			      "%s contains the underlay address of %s", range_text(ctx, range),
-			      covered);
-	else if (ctx->node->range_client ||
-		 !leader_submit(ctx->node->leader, 0, &command, ctx->out))
-		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
-			      "the leader is busy");
-	else
-		ctx->node->range_client = client;
-}
-
-void range_client_gone(struct ipam_ctx *ctx, uint32_t client)
-{
-	if (ctx->node->range_client != client)
-		return;
-	leader_withdraw(ctx->node->leader, COMMAND_RANGE, client);
-	ctx->node->range_client = 0;
-}
-
-void range_publish_limit(struct ipam_ctx *ctx)
-{
-	struct command command;
-
-	if (ctx->view->config.max_blocks == ctx->settings->max_blocks ||
-	    !leader_is_active(ctx->node->leader) ||
-	    !instant_reached(ctx->out->now, ctx->limit_not_before))
-		return;
-	ctx->limit_not_before = instant_add_ms(ctx->out->now, LEADER_RETRY_MS);
-	command = (struct command){ .uid = ctx->settings->uid,
-				    .op = COMMAND_LIMIT,
-				    .max_blocks = ctx->settings->max_blocks };
-	(void)leader_submit(ctx->node->leader, 0, &command, ctx->out);
 }

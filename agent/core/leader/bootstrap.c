@@ -75,6 +75,7 @@ static void found_cluster(struct leader_ctx *ctx, const char *why)
 	config.cluster = ctx->settings->new_cluster;
 	config.shared = ctx->settings->k8s;
 	config.leader = ctx->settings->uid;
+	config.encrypt = ctx->settings->encrypt;
 	config.range = ctx->settings->range;
 	config.block_len = ctx->settings->block_len;
 	memcpy(config.ula48, ctx->settings->v6_prefix.b, sizeof(config.ula48));

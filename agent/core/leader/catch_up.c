@@ -49,7 +49,7 @@ const char *catch_up_obstacle(const struct leader_ctx *ctx)
 {
 	if (must_hear_member(ctx) && !ctx->view->config.shared)
 		return "the leader hears no other member, so it grants nothing: start one, or "
-		       "if all are off, run 'weftctl leader move --force' on the leader";
+		       "if all are off, run 'weftctl leader move --force' there";
 	if (!leader_is_active(ctx->node->leader))
 		return "this node is named as leader, and has not stored the ledger yet";
 	return NULL;
@@ -93,7 +93,8 @@ static bool is_awaited(const struct leader_ctx *ctx, size_t position)
 
 	return row->status == PEER_ATTACHED && !uid_eq(&row->uid, &ctx->settings->uid) &&
 	       !bitmap_test(&ctx->witness.shown, position) &&
-	       !(ctx->force.client && ledger_is_leader(ctx->view, &row->uid)) &&
+	       !(ctx->force.client && !ctx->force.restored &&
+		 ledger_is_leader(ctx->view, &row->uid)) &&
 	       (!k8s_list_held(ctx->node) || k8s_lists(ctx->node, row->name));
 }
 

@@ -160,6 +160,72 @@ void commands_successor_stored(struct leader_ctx *ctx, int error, const char *te
 	reply_to(ctx, conn, &(struct reply){ .seq = question.seq, .outcome = OUTCOME_OK });
 }
 
+/* ---- operators' commands (admin.c) */
+
+static const char *setting_objection(struct leader_ctx *ctx, const struct set_setting *set)
+{
+	if (set->setting == SETTING_RECLAIM_AFTER && set->value && !k8s_store_is_etcd(ctx))
+		return "only a ledger in etcd frees blocks by age; run 'weftctl forget NODE'";
+	if (set->setting != SETTING_ENCRYPT || set->raise)
+		return NULL;
+	if (set->value && key_ids_have(&ctx->keys->ids, KEY_ID_NONE))
+		return "encryption needs a secret without 'none'; see 'weftctl help secret'";
+	if (ctx->settings->k8s && set->value < ctx->settings->encrypt)
+		return "the DaemonSet would raise the rule again; remove its WEFT_ENCRYPT first";
+	return NULL;
+}
+
+const char *commands_objection(struct leader_ctx *ctx, const struct command *command)
+{
+	if (ctx->view->version == 0 || ctx->node->id_state == ID_DUPLICATE)
+		return "this node is no member of a cluster now; run 'weftctl status'";
+	if (command->op == COMMAND_RANGE)
+		return range_objection(ctx->ipam, command->range);
+	if (command->op == COMMAND_MOVE)
+		return transfer_why_not(ctx, command->move.name);
+	return command->op == COMMAND_SET ? setting_objection(ctx, &command->set) : NULL;
+}
+
+/* A held leader queues nothing here, so a command does not act long after its operator gave up. */
+bool commands_administer(struct leader_ctx *ctx, uint32_t conn, const struct command *command,
+			 struct reply *ret)
+{
+	const char *objection = commands_objection(ctx, command);
+	struct command own = *command;
+
+	own.uid = ctx->settings->uid;
+	*ret = (struct reply){ .seq = command->seq, .ledger_version = ctx->view->version };
+	if (objection)
+		ledger_reply(ret, OUTCOME_DENIED, "%s", objection);
+	else if (!leader_is_active(ctx->node->leader))
+		ledger_reply(ret, OUTCOME_NO_LEADER, "the next leader has not stored the ledger");
+	else if (catch_up_obstacle(ctx))
+		ledger_reply(ret, OUTCOME_DENIED, "%s", catch_up_obstacle(ctx));
+	else if (command->op == COMMAND_MOVE)
+		transfer_requested(ctx, command, ret);
+	else if (!catch_up_heard(ctx) || !leader_submit(ctx->node->leader, conn, &own, ctx->out))
+		ledger_reply(ret, OUTCOME_BUSY, "the leader is busy");
+	else
+		return true;
+	return false;
+}
+
+static void receive_from_operator(struct leader_ctx *ctx, struct conn *conn,
+				  const struct command *command)
+{
+	struct reply reply;
+
+	if (!GUARD(admin_needs_lease, !ctx->settings->k8s || !ctx->view->config.shared))
+		refuse_command(ctx, conn, command, OUTCOME_FENCED, "it is in Kubernetes");
+	else if (!GUARD(admin_is_member, ledger_member(ctx->view, &conn->uid)))
+		refuse_command(ctx, conn, command, OUTCOME_DENIED,
+			       "the leader does not list this node; run it on a member");
+	else if (!commands_administer(ctx, conn->id, command, &reply))
+		reply_to(ctx, conn, &reply);
+}
+
+/* ---- all commands */
+
 void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct command *command)
 {
 	struct command stamped = *command;
@@ -189,6 +255,10 @@ void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct co
 	}
 	if (!admit_command(ctx, conn, command))
 		return;
+	if (command->op >= COMMAND_RANGE) {
+		receive_from_operator(ctx, conn, command);
+		return;
+	}
 	stamp(ctx, conn, &stamped);
 	if (command->op == COMMAND_ATTACH && !admit_attach(ctx, conn, &stamped))
 		return;
@@ -196,7 +266,7 @@ void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct co
 		refuse_command(ctx, conn, command, OUTCOME_BUSY, catch_up_obstacle(ctx));
 	else if (!k8s_store_reserve_room(ctx, command))
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
-			       out_text(ctx->out, "%s is full: see 'weftctl status' on the leader",
+			       out_text(ctx->out, "%s is full: forget the nodes that are gone",
 					k8s_ledger_name(ctx->node)));
 	else if (k8s_store_defers(ctx, command))
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
@@ -206,56 +276,24 @@ void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct co
 			       "the leader has too many commands waiting");
 }
 
-void commands_forget(struct leader_ctx *ctx, uint32_t client, const struct reclaim *reclaim)
-{
-	struct command command = {
-		.uid = ctx->settings->uid, .seq = client, .op = COMMAND_RECLAIM, .reclaim = *reclaim
-	};
-
-	if (leader_is_active(ctx->node->leader) && catch_up_obstacle(ctx))
-		answer_refuse(ctx->node, client, ANSWER_FAILED, "", "%s", catch_up_obstacle(ctx));
-	else if (ctx->forget_client || !leader_submit(ctx->node->leader, 0, &command, ctx->out))
-		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
-			      "the leader is busy");
-	else
-		ctx->forget_client = client;
-}
-
-void commands_client_gone(struct leader_ctx *ctx, uint32_t client)
-{
-	if (ctx->forget_client != client)
-		return;
-	leader_withdraw(ctx->node->leader, COMMAND_RECLAIM, client);
-	leader_withdraw(ctx->node->leader, COMMAND_RECLAIM_AFTER, client);
-	ctx->forget_client = 0;
-}
-
-static void answer_operator(struct leader_ctx *ctx, uint32_t *client, const struct reply *reply)
-{
-	if (!*client || reply->seq != *client)
-		return;
-	if (reply->outcome == OUTCOME_OK)
-		answer_done(ctx->node, *client);
-	else
-		answer_refuse(ctx->node, *client, ANSWER_FAILED, "", "%s", reply->text);
-	*client = 0;
-}
-
 void commands_reply(struct leader_ctx *ctx, const struct leader_chosen *chosen)
 {
 	for (size_t i = 0; i < chosen->n_replies; i++) {
-		const struct leader_reply *reply = &chosen->replies[i];
+		struct leader_reply *reply = &chosen->replies[i];
 		struct conn *conn = conns_find(ctx->conns, reply->conn);
 
-		if (reply->op == COMMAND_RECLAIM || reply->op == COMMAND_RECLAIM_AFTER)
-			answer_operator(ctx, &ctx->forget_client, &reply->reply);
-		else if (reply->op == COMMAND_LEADER)
+		/* An operator should hear of a full disk at once. */
+		if (reply->op >= COMMAND_RANGE && reply->reply.outcome == OUTCOME_BUSY &&
+		    !ctx->view->config.shared)
+			reply->reply.outcome = OUTCOME_DENIED;
+		if (reply->op == COMMAND_LEADER)
 			transfer_stored(ctx, &reply->reply);
-		else if (reply->op == COMMAND_RANGE)
-			answer_operator(ctx, &ctx->node->range_client, &reply->reply);
+		else if (reply->conn == 0 && reply->op >= COMMAND_RANGE)
+			admin_reply(ctx, &ctx->settings->uid, &reply->reply);
 		else if (reply->conn == 0)
 			client_reply(ctx->ipam, &ctx->settings->uid, &reply->reply);
-		else if (conn && conn->state == CONN_UP && uid_eq(&conn->uid, &reply->uid))
+		else if (conn && conn->state == CONN_UP &&
+			 (reply->op >= COMMAND_RANGE || uid_eq(&conn->uid, &reply->uid)))
 			reply_to(ctx, conn, &reply->reply);
 	}
 }

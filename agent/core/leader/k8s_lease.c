@@ -45,7 +45,8 @@ static bool holder_exists(const struct leader_ctx *ctx)
 
 static int64_t patience_ms(const struct leader_ctx *ctx)
 {
-	if (names_us(ctx) || !GUARD(lease_holder_gone, holder_exists(ctx)) ||
+	if (names_us(ctx) || admin_wants_lease(ctx) ||
+	    !GUARD(lease_holder_gone, holder_exists(ctx)) ||
 	    !GUARD(lease_for_stranded, !k8s_store_is_stranded(ctx)))
 		return 0;
 	return is_poor_leader(ctx) ? LEASE_POOR_TAKE_MS : LEASE_DURATION_MS;
@@ -90,6 +91,8 @@ static void lease_read(struct leader_ctx *ctx, const struct call_answer *answer,
 			lease->holder);
 		lease_give_up(ctx, LEASE_DURATION_MS);
 	}
+	if (admin_wants_lease(ctx) && !ctx->shared.unfit[0])
+		lease->not_before = ctx->out->now;
 	if (k8s_store_may_lead(ctx) && instant_reached(ctx->out->now, lease->not_before) &&
 	    GUARD(lease_ran_out, instant_diff_ms(ctx->out->now, lease->since) >= patience_ms(ctx)))
 		write_lease(ctx);
@@ -104,6 +107,7 @@ static void lease_written(struct leader_ctx *ctx, const struct call_answer *answ
 	if (lease->taken)
 		out_log(ctx->out, TRACE_INFO, "the leader %s %s -> Lease taken", lease->holder,
 			k8s_store_is_stranded(ctx) ? "lacks the term of this node"
+			: admin_wants_lease(ctx)   ? "must give way to an operator's command"
 			: holder_exists(ctx)       ? "does not renew its Lease"
 			: ctx->settings->etcd      ? "has left"
 						   : "has no Node any more");
@@ -130,6 +134,9 @@ void lease_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 		lease_written(ctx, answer);
 	else if (!lease->held)
 		lease->rest_ms = draw_pause_ms(ctx);
+	if (answer->result == CALL_FAILED && lease->call.type == CALL_WRITE_LEASE &&
+	    admin_wants_lease(ctx))
+		admin_not_allowed(ctx, answer->text);
 	lease->current = answer->result == CALL_DONE;
 }
 
@@ -151,6 +158,8 @@ struct instant lease_deadline(const struct leader_ctx *ctx)
 		return lease->call.until;
 	if (lease->held && lease->current)
 		wait_ms = is_poor_leader(ctx) ? LEASE_POOR_RENEW_MS : LEASE_RENEW_MS;
+	else if (admin_wants_lease(ctx))
+		wait_ms = LEASE_READ_MS;
 	else if (wait_ms > LEASE_MISSED_MS && misses_leader(ctx))
 		wait_ms %= LEASE_MISSED_MS;
 	return instant_add_ms(lease->answered_at, wait_ms);

@@ -5,7 +5,8 @@
  *
  * The leader is the one agent that writes the ledger. It receives the commands of other nodes
  * (commands.c), checks their sender (token_review.c), and passes them to the
- * writer in core/ledger. Running pods do not need the leader.
+ * writer in core/ledger. Running pods do not need the leader. admin.c brings it the commands of
+ * operators from any node.
  *
  * On plain Linux the ledger is a file on the leader's disk. bootstrap.c creates it. transfer.c
  * hands the role to another node, force.c takes it from a dead one, and election.c begins the new
@@ -26,6 +27,17 @@
 
 struct leader_ctx;
 struct reviews;
+
+/* ---- admin.c */
+
+void admin_request(struct leader_ctx *ctx, uint32_t client, const struct command *command);
+void admin_move(struct leader_ctx *ctx, uint32_t client, const struct leader_request *request);
+void admin_reply(struct leader_ctx *ctx, const struct uid *from, const struct reply *reply);
+void admin_end(struct leader_ctx *ctx);
+/* Returns a client whose policies are in the view now, and which the caller answers; or 0. */
+uint32_t admin_run(struct leader_ctx *ctx);
+const struct uid *admin_leader_to_reach(const struct leader_ctx *ctx); /* or NULL */
+struct instant admin_deadline(const struct leader_ctx *ctx);
 
 /* ---- bootstrap.c */
 
@@ -48,9 +60,6 @@ struct instant catch_up_deadline(const struct leader_ctx *ctx);
 void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct command *command);
 /* A command of this agent. False: the leader is busy. */
 bool commands_submit_own(struct leader_ctx *ctx, struct command *command);
-/* `weftctl forget`: answered when the RECLAIM is stored. */
-void commands_forget(struct leader_ctx *ctx, uint32_t client, const struct reclaim *reclaim);
-void commands_client_gone(struct leader_ctx *ctx, uint32_t client);
 void commands_reply(struct leader_ctx *ctx, const struct leader_chosen *chosen);
 /* The write by which a successor tests its disk has finished. */
 void commands_successor_stored(struct leader_ctx *ctx, int error, const char *text);
@@ -81,7 +90,6 @@ void election_run(struct leader_ctx *ctx);
 /* ---- force.c */
 
 void force_requested(struct leader_ctx *ctx, uint32_t client, const char *successor);
-void force_client_gone(struct leader_ctx *ctx, uint32_t client);
 void force_run(struct leader_ctx *ctx);
 
 /* ---- k8s_store.c */
@@ -114,11 +122,16 @@ enum {
 };
 
 void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news);
-void node_gc_set_age(struct leader_ctx *ctx, uint32_t client, uint32_t age_s);
 /* Returns how many questions there are. */
 size_t node_gc_ask(struct leader_ctx *ctx, struct k8s_question ret[static RECLAIM_QUESTIONS]);
 /* For the leader's status; or NULL. */
 const char *node_gc_warning(struct leader_ctx *ctx);
+
+/* ---- restore.c */
+
+void restore_save(struct leader_ctx *ctx, uint32_t client);
+/* True: the view is a newer one now. */
+bool restore_requested(struct leader_ctx *ctx, const struct request *request);
 
 /* ---- token_review.c */
 
@@ -138,7 +151,7 @@ enum transfer_state { TRANSFER_NONE, TRANSFER_ASKING, TRANSFER_ENDING, TRANSFER_
 
 struct handover {
 	enum transfer_state state;
-	uint32_t client;
+	uint64_t request;  /* the seq of the MOVE that has begun it; 0: this node leaves */
 	uint64_t term;     /* that shall end */
 	struct uid wanted; /* zero: any member */
 	uint64_t seq;      /* of the question; random, so only those that were asked know it */
@@ -146,9 +159,7 @@ struct handover {
 	char why[TEXT_LEN_MAX + 1]; /* it has not happened yet */
 };
 
-void transfer_requested(struct leader_ctx *ctx, uint32_t client, const char *successor);
 /* The successor's answer, or any other reply. */
 void transfer_reply(struct leader_ctx *ctx, const struct conn *conn, const struct reply *reply);
-void transfer_client_gone(struct handover *handover, uint32_t client);
 void transfer_run(struct leader_ctx *ctx);
 struct instant transfer_deadline(const struct handover *handover);

@@ -109,7 +109,7 @@ static bool may_look(const struct leader_ctx *ctx)
 		return ctx->shared.state == K8S_STORE_LEADING &&
 		       ctx->view->config.reclaim_after_s > 0;
 	return leader_is_active(ctx->node->leader) && ctx->node->k8s.whole.number &&
-	       GUARD(reclaim_mode, !ctx->settings->reclaim_manual);
+	       GUARD(reclaim_mode, !ctx->view->config.reclaim_manual);
 }
 
 /* A finding is about a name, which may have a new Node or a new member by now. */
@@ -179,27 +179,6 @@ void node_gc_update(struct leader_ctx *ctx, const struct k8s_news *news)
 			if (all->items[i].question &&
 			    all->items[i].question == news->findings[f].id)
 				handle_result(ctx, &all->items[i], news->findings[f].result);
-}
-
-void node_gc_set_age(struct leader_ctx *ctx, uint32_t client, uint32_t age_s)
-{
-	struct command command = { .uid = ctx->settings->uid,
-				   .seq = client,
-				   .op = COMMAND_RECLAIM_AFTER,
-				   .reclaim_after_s = age_s };
-
-	if (!k8s_store_is_etcd(ctx))
-		answer_refuse(ctx->node, client, ANSWER_FAILED, "run 'weftctl forget NODE' instead",
-			      "only a ledger in etcd frees blocks by age");
-	else if (!leader_is_active(ctx->node->leader))
-		answer_refuse(ctx->node, client, ANSWER_FAILED,
-			      "run it on the node that 'weftctl leader' names",
-			      "only the leader can set the age");
-	else if (ctx->forget_client || !leader_submit(ctx->node->leader, 0, &command, ctx->out))
-		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
-			      "the leader is busy");
-	else
-		ctx->forget_client = client;
 }
 
 const char *node_gc_warning(struct leader_ctx *ctx)

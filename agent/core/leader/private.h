@@ -7,6 +7,21 @@
 #include "core/node/node.h"
 #include "core/replica/replica.h"
 
+/* ---- admin.c */
+
+struct admin {
+	struct command command; /* op 0: none. Its policies are owned */
+	uint32_t client;        /* 0: this agent raises the ledger's encryption */
+	struct uid asked;       /* zero: the command has not left */
+	uint64_t done_in;       /* the version that the leader has named; or 0 */
+	struct instant send_at, heard_at, until;
+	struct instant raise_at;
+	char why[TEXT_LEN_MAX + 1]; /* it is not done yet */
+};
+
+bool admin_wants_lease(const struct leader_ctx *ctx);
+void admin_not_allowed(struct leader_ctx *ctx, const char *why);
+
 /* ---- bootstrap.c */
 
 /* The ledger object does not exist. False: not yet, or never. */
@@ -38,6 +53,12 @@ void catch_up_run(struct leader_ctx *ctx);
 
 enum { COMMANDS_INTERVAL_MS = 1000 };
 
+/* Returns what is wrong with an operator's command, as far as this node can tell; or NULL. */
+const char *commands_objection(struct leader_ctx *ctx, const struct command *command);
+/* True: the writer has the command, and will reply. Otherwise *ret is the reply. */
+bool commands_administer(struct leader_ctx *ctx, uint32_t conn, const struct command *command,
+			 struct reply *ret);
+
 /* ---- election.c */
 
 enum {
@@ -55,9 +76,14 @@ void election_begin(struct leader_ctx *ctx, const struct ledger *base, uint64_t 
 /* ---- force.c */
 
 struct force {
-	uint32_t client; /* 0: no operator waits */
-	bool begun;      /* the members were asked, and the new term is on its way to disk */
+	uint32_t client;   /* 0: no operator waits */
+	bool begun;        /* the members were asked, and the new term is on its way to disk */
+	uint64_t restored; /* the version of a saved ledger; 0: this is no restore */
+	bool needs_all;    /* each member must answer */
+	struct instant until;
 };
+
+const struct ledger *force_newest_value(const struct leader_ctx *ctx);
 
 /* ---- k8s_call.c */
 
@@ -194,6 +220,13 @@ struct reclaims {
 	struct instant looked_at;
 };
 
+/* ---- restore.c */
+
+enum { RESTORE_WAIT_MS = 120000 }; /* for a Lease to run out, and for the members */
+
+/* Returns a sentence if this node knows of a later version, and otherwise NULL. */
+const char *restore_why_older(struct leader_ctx *ctx, uint64_t version);
+
 /* ---- token_review.c */
 
 enum {
@@ -234,6 +267,12 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 
 enum { TRANSFER_ASK_MS = 500, TRANSFER_WAIT_MS = 25000 /* less than weftctl waits */ };
 
+/* The view shows that this node or store has the ledger. */
+bool transfer_is_done(const struct leader_ctx *ctx, const char *name);
+/* Returns why the ledger cannot move there, or NULL. */
+const char *transfer_why_not(struct leader_ctx *ctx, const char *name);
+/* Begins the move when no other runs, or says how it stands when the MOVE is repeated. */
+void transfer_requested(struct leader_ctx *ctx, const struct command *command, struct reply *ret);
 /* NULL, or why this node will not be the successor. */
 const char *transfer_objection(const struct leader_ctx *ctx);
 /* Our leader's answer to the last entry. */
@@ -267,5 +306,5 @@ struct leader_ctx {
 	struct quota command_quota; /* the leader's (leader/commands.c) */
 	struct reviews reviews;
 	struct reclaims reclaims;
-	uint32_t forget_client; /* waits for its RECLAIM; 0: none */
+	struct admin admin;
 };

@@ -18,11 +18,11 @@ static const unsigned may_become[TRANSFER_STATE_COUNT] = {
 	[TRANSFER_ENDING] = MAY(TRANSFER_ASKING) | MAY(TRANSFER_NONE),
 };
 
-static void begin_handover(struct leader_ctx *ctx, uint32_t client,
+static void begin_handover(struct leader_ctx *ctx, uint64_t request,
 			   const struct peer_row *successor)
 {
 	ctx->handover = (struct handover){
-		.client = client,
+		.request = request,
 		.term = ctx->view->config.term,
 		.wanted = successor ? successor->uid : (struct uid){ { 0 } },
 		.seq = prng_u64(&ctx->node->prng),
@@ -35,21 +35,21 @@ static void begin_handover(struct leader_ctx *ctx, uint32_t client,
 }
 
 /* Whichever node gets the Lease finds no object, and begins its term on our last entry. */
-static void move_to_shared_store(struct leader_ctx *ctx, uint32_t client)
+static void move_to_shared_store(struct leader_ctx *ctx)
 {
 	const struct peer_row *own = ledger_member(ctx->view, &ctx->settings->uid);
 
 	if (!ctx->settings->etcd &&
 	    (!GUARD(share_with_api, ctx->node->k8s.has_store && ctx->node->k8s.whole.has_self) ||
 	     ctx->node->k8s.trouble[0] || k8s_is_another(ctx->node))) {
-		answer_refuse(ctx->node, client, ANSWER_FAILED,
-			      "move the ledger to a Kubernetes node without warnings first",
-			      "this node cannot write the ConfigMap weft-ledger");
+		text_line(ctx->handover.why,
+			  "the leader cannot write the ConfigMap weft-ledger; move the ledger to a "
+			  "Kubernetes node without warnings first");
 	} else if (!own || !leader_hand_over(ctx->node->leader, own, ctx->out)) {
-		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
-			      "the leader is busy");
+		text_line(ctx->handover.why, "the leader is busy; try again");
 	} else {
-		begin_handover(ctx, client, ledger_member(ctx->view, &ctx->settings->uid));
+		begin_handover(ctx, ctx->handover.request,
+			       ledger_member(ctx->view, &ctx->settings->uid));
 		text_line(ctx->handover.why, "no node has written %s yet",
 			  k8s_ledger_name(ctx->node));
 		STATE_MOVE(may_become, ctx->handover.state, TRANSFER_ENDING);
@@ -69,7 +69,7 @@ bool transfer_reads_etcd(const struct leader_ctx *ctx, const struct uid *uid)
 	return body.reads_etcd;
 }
 
-static void check_etcd(struct leader_ctx *ctx, uint32_t client)
+static void check_etcd(struct leader_ctx *ctx)
 {
 	const char *name = NULL;
 	size_t n = 0;
@@ -84,14 +84,13 @@ static void check_etcd(struct leader_ctx *ctx, uint32_t client)
 			name = row->name;
 	}
 	if (n > 0) {
-		answer_refuse(ctx->node, client, ANSWER_FAILED,
-			      "set WEFT_STORE there, restart weftd and read its status; forget "
-			      "nodes that are gone",
-			      "the ledger has not moved: %s%s cannot read etcd", name,
-			      n > 1 ? out_text(ctx->out, " and %zu more", n - 1) : "");
+		text_line(ctx->handover.why,
+			  "%.64s%s cannot read etcd; set WEFT_STORE there, restart weftd and read "
+			  "its status; forget nodes that are gone",
+			  name, n > 1 ? out_text(ctx->out, " and %zu more", n - 1) : "");
 		return;
 	}
-	ctx->handover.client = client;
+	text_line(ctx->handover.why, "etcd has not answered");
 	ctx->shared.call.id = 0; /* weft-etcd runs one call at a time for the ledger */
 	(void)k8s_call_open(ctx, &ctx->shared.check, CALL_READ_HEAD);
 }
@@ -100,65 +99,81 @@ static void check_etcd(struct leader_ctx *ctx, uint32_t client)
 void transfer_etcd_answered(struct leader_ctx *ctx, const struct call_answer *answer)
 {
 	struct open_call *check = &ctx->shared.check;
-	uint32_t client = ctx->handover.client;
 
-	if (!client)
-		return;
 	if (answer->result != CALL_DONE)
-		answer_refuse(ctx->node, client, ANSWER_FAILED, "the ledger has not moved", "%s",
-			      answer->result == CALL_CHANGED
-				      ? "another node writes the lease in etcd"
-				      : answer->text);
+		text_line(ctx->handover.why, "%s",
+			  answer->result == CALL_CHANGED ? "another node writes the lease in etcd"
+							 : answer->text);
 	else if (check->type == CALL_READ_HEAD && answer->revision.text[0])
-		answer_refuse(ctx->node, client, ANSWER_FAILED,
-			      "use another etcd, or delete those keys if their cluster is gone",
-			      "etcd has a ledger below /weft/%s/ already, written by %s",
-			      ctx->settings->cluster_name, answer->head.node);
+		text_line(ctx->handover.why,
+			  "etcd has a ledger below /weft/%s/ already, written by %s; use another "
+			  "etcd, or delete those keys if their cluster is gone",
+			  ctx->settings->cluster_name, answer->head.node);
 	else if (check->type == CALL_READ_HEAD)
 		(void)k8s_call_open(ctx, check, CALL_READ_LEASE);
 	else if (check->type == CALL_READ_LEASE)
 		k8s_call_open(ctx, check, CALL_WRITE_LEASE)->replaces = answer->revision;
 	else
-		move_to_shared_store(ctx, client);
+		move_to_shared_store(ctx);
 }
 
 /* ---- the hand-over */
 
-void transfer_requested(struct leader_ctx *ctx, uint32_t client, const char *successor)
+static bool names_store(const struct leader_ctx *ctx, const char *name)
 {
-	const struct peer_row *row = ledger_peer(ctx->view, successor);
-	bool to_etcd = strcmp(successor, "store:etcd") == 0;
-	bool to_store = to_etcd ||
-			(!ctx->settings->etcd && strcmp(successor, "store:kubernetes") == 0);
+	return strcmp(name, "store:etcd") == 0 ||
+	       (!ctx->settings->etcd && strcmp(name, "store:kubernetes") == 0);
+}
 
-	if (to_etcd && ctx->settings->etcd && ctx->view->config.shared && !ctx->view->config.ended)
-		answer_done(ctx->node, client);
-	else if (!GUARD(move_a_file, !ctx->view->config.shared))
-		answer_refuse(ctx->node, client, ANSWER_FAILED, "its leader changes by itself",
-			      "the ledger is in %s",
-			      k8s_store_is_etcd(ctx) ? "etcd" : "Kubernetes");
-	else if (ctx->view->config.ended)
-		answer_refuse(ctx->node, client, ANSWER_TRY_LATER,
-			      "'weftctl leader' says what to do",
-			      "the ledger is handed over, but not yet stored");
-	else if (!leader_is_active(ctx->node->leader))
-		answer_refuse(ctx->node, client, ANSWER_FAILED,
-			      "run it on the node that 'weftctl leader' names",
-			      "only the leader can move the ledger");
-	else if (!to_store && (!row || row->status != PEER_ATTACHED))
-		answer_refuse(ctx->node, client, ANSWER_FAILED, "run 'weftctl peers'",
-			      "the cluster has no node '%s'", successor);
-	else if (ctx->handover.state != TRANSFER_NONE || ctx->shared.check.id)
-		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "run 'weftctl leader'",
-			      "the ledger is being moved already");
-	else if (to_etcd)
-		check_etcd(ctx, client);
-	else if (to_store)
-		move_to_shared_store(ctx, client);
-	else if (ledger_is_leader(ctx->view, &row->uid))
-		answer_done(ctx->node, client);
-	else
-		begin_handover(ctx, client, row);
+/* The view may name a node that is dead, so another leader must confirm a MOVE itself. */
+bool transfer_is_done(const struct leader_ctx *ctx, const char *name)
+{
+	if (names_store(ctx, name))
+		return ctx->view->config.shared && !ctx->view->config.ended &&
+		       k8s_store_is_etcd(ctx) == (strcmp(name, "store:etcd") == 0);
+	return strcmp(name, ctx->settings->name) == 0 && leader_is_active(ctx->node->leader);
+}
+
+const char *transfer_why_not(struct leader_ctx *ctx, const char *name)
+{
+	const struct peer_row *row = ledger_peer(ctx->view, name);
+
+	if (strcmp(name, ctx->settings->name) == 0 || transfer_is_done(ctx, name))
+		return NULL;
+	if (!GUARD(move_a_file, !ctx->view->config.shared || ctx->view->config.ended))
+		return out_text(ctx->out,
+				"the ledger is in %s; its leader changes by itself, or by 'weftctl "
+				"leader move' on the next one",
+				k8s_store_is_etcd(ctx) ? "etcd" : "Kubernetes");
+	if (names_store(ctx, name) || (row && row->status == PEER_ATTACHED))
+		return NULL;
+	return out_text(ctx->out, "the cluster has no node '%s'; run 'weftctl peers'", name);
+}
+
+static bool is_moving(const struct leader_ctx *ctx)
+{
+	return ctx->handover.state != TRANSFER_NONE || ctx->shared.check.id;
+}
+
+void transfer_requested(struct leader_ctx *ctx, const struct command *command, struct reply *ret)
+{
+	const char *name = command->move.name;
+
+	if (transfer_is_done(ctx, name)) {
+		ret->outcome = OUTCOME_OK;
+		return;
+	}
+	if (ctx->handover.request != command->seq && !is_moving(ctx)) {
+		ctx->handover.request = command->seq;
+		if (strcmp(name, "store:etcd") == 0)
+			check_etcd(ctx);
+		else if (names_store(ctx, name))
+			move_to_shared_store(ctx);
+		else
+			begin_handover(ctx, command->seq, ledger_peer(ctx->view, name));
+	}
+	ledger_reply(ret, is_moving(ctx) ? OUTCOME_BUSY : OUTCOME_DENIED,
+		     "the ledger has not moved: %s", ctx->handover.why);
 }
 
 const char *transfer_objection(const struct leader_ctx *ctx)
@@ -242,12 +257,6 @@ void transfer_stored(struct leader_ctx *ctx, const struct reply *reply)
 	STATE_MOVE(may_become, handover->state, TRANSFER_ASKING);
 }
 
-void transfer_client_gone(struct handover *handover, uint32_t client)
-{
-	if (handover->client == client)
-		handover->client = 0;
-}
-
 void transfer_run(struct leader_ctx *ctx)
 {
 	struct handover *handover = &ctx->handover;
@@ -259,16 +268,7 @@ void transfer_run(struct leader_ctx *ctx)
 		if (ctx->session->leave_wanted && leader_is_active(ctx->node->leader) &&
 		    !ctx->view->config.shared && !ctx->shared.check.id)
 			begin_handover(ctx, 0, NULL);
-	} else if (moved) {
-		answer_done(ctx->node, handover->client);
-		STATE_MOVE(may_become, handover->state, TRANSFER_NONE);
-	} else if (instant_reached(ctx->out->now, handover->until)) {
-		answer_refuse(ctx->node, handover->client, ANSWER_TRY_LATER, "run 'weftctl leader'",
-			      "the ledger %s: %s",
-			      handover->state == TRANSFER_ENDING
-				      ? "is handed over, but not yet stored"
-				      : "has not moved",
-			      handover->why);
+	} else if (moved || instant_reached(ctx->out->now, handover->until)) {
 		STATE_MOVE(may_become, handover->state, TRANSFER_NONE);
 	} else if (instant_reached(ctx->out->now, transfer_deadline(handover))) {
 		ask_successor(ctx);

@@ -391,37 +391,73 @@ static bool ledger_grow_range(struct ledger *ledger, const struct command *comma
 	       change_config(ledger, &config);
 }
 
+#define AT(field)        offsetof(struct ledger_config, field)
+#define WORD(code, name) name,
+
+const struct setting ledger_settings[SETTING_COUNT] = {
+	[SETTING_ENCRYPT] = { "encrypt", AT(encrypt), 0, ENCRYPT_ALL,
+			      "the weakest rule that any node has",
+			      .words = { ENCRYPT_RULE_LIST(WORD) } },
+	[SETTING_MAX_BLOCKS] = { "max-blocks", AT(max_blocks), 1, OWN_BLOCKS_MAX,
+				 "blocks of 64 addresses that one node may own",
+				 .unset = OWN_BLOCKS_USUAL },
+	[SETTING_RECLAIM] = { "reclaim", AT(reclaim_manual), 0, 1,
+			      "in Kubernetes: how a deleted Node's blocks are freed",
+			      .words = { "auto", "manual" } },
+	[SETTING_RECLAIM_AFTER] = { "reclaim-after", AT(reclaim_after_s), 0, UINT32_MAX,
+				    "with etcd: forget a node that is down for so long",
+				    .is_age = true },
+};
+
+uint32_t ledger_setting(const struct ledger_config *config, enum setting_id id)
+{
+	uint32_t value;
+
+	memcpy(&value, (const char *)config + ledger_settings[id].offset, sizeof(value));
+	return value ? value : ledger_settings[id].unset;
+}
+
 uint32_t ledger_max_blocks(const struct ledger *ledger)
 {
-	uint32_t limit = ledger->config.max_blocks ? ledger->config.max_blocks : OWN_BLOCKS_USUAL;
+	uint32_t limit = ledger_setting(&ledger->config, SETTING_MAX_BLOCKS);
 
 	return limit < OWN_BLOCKS_MAX ? limit : OWN_BLOCKS_MAX;
 }
 
-static bool ledger_set_limit(struct ledger *ledger, const struct command *command,
-			     struct reply *reply)
+/* An operator's rule for encryption counts even if the ledger has it already: after a ledger went
+ * back, nodes may remember a stricter one. */
+static bool apply_set(struct ledger *ledger, const struct set_setting *set, struct reply *reply)
 {
 	struct ledger_config config = ledger->config;
+	const struct setting *setting = &ledger_settings[set->setting % SETTING_COUNT];
 
-	if (!GUARD(limit_leader, ledger_is_leader(ledger, &command->uid))) {
+	if (set->setting >= SETTING_COUNT || set->value < setting->min ||
+	    set->value > setting->max) {
 		ledger_reply(reply, OUTCOME_DENIED,
-			     "only the leader may limit the blocks of a node");
+			     "the leader does not know this setting or value");
 		return false;
 	}
 	reply->outcome = OUTCOME_OK;
-	config.max_blocks = command->max_blocks;
-	return config.max_blocks != ledger->config.max_blocks && change_config(ledger, &config);
+	if (set->raise && (!GUARD(raise_is_stricter, set->value > config.encrypt) ||
+			   !GUARD(raise_knows_verb, set->seen >= config.encrypt_in) ||
+			   set->seen > ledger->version))
+		return false;
+	if (set->setting == SETTING_ENCRYPT)
+		config.encrypt_in = set->raise ? set->seen : ledger->version + 1;
+	else if (ledger_setting(&config, (enum setting_id)set->setting) == set->value)
+		return false;
+	memcpy((char *)&config + setting->offset, &set->value, sizeof(set->value));
+	return change_config(ledger, &config);
 }
 
-static bool ledger_set_reclaim_age(struct ledger *ledger, const struct command *command,
-				   struct reply *reply)
+static bool apply_policies(struct ledger *ledger, struct bytes packed, struct reply *reply)
 {
 	struct ledger_config config = ledger->config;
 
 	reply->outcome = OUTCOME_OK;
-	config.reclaim_after_s = command->reclaim_after_s;
-	return config.reclaim_after_s != ledger->config.reclaim_after_s &&
-	       change_config(ledger, &config);
+	config.policies = packed;
+	config.policies_in = ledger->version + 1;
+	return change_config(ledger, &config);
 }
 
 struct prefix48 ledger_prefix6(const struct ledger *ledger)
@@ -547,11 +583,11 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 	case COMMAND_PREFIX:
 		changed = ledger_set_prefix6(ledger, command, reply);
 		break;
-	case COMMAND_LIMIT:
-		changed = ledger_set_limit(ledger, command, reply);
+	case COMMAND_SET:
+		changed = apply_set(ledger, &command->set, reply);
 		break;
-	case COMMAND_RECLAIM_AFTER:
-		changed = ledger_set_reclaim_age(ledger, command, reply);
+	case COMMAND_POLICIES:
+		changed = apply_policies(ledger, command->policies.packed, reply);
 		break;
 	case COMMAND_EXPIRE:
 		changed = apply_expire(ledger, command, reply);
@@ -559,6 +595,7 @@ bool ledger_apply(struct ledger *ledger, const struct command *command, struct r
 	case COMMAND_RECLAIM:
 		changed = apply_reclaim(ledger, command, reply);
 		break;
+	case COMMAND_MOVE:
 	case COMMAND_UNKNOWN:
 		ledger_reply(reply, OUTCOME_DENIED, "an unknown command -> rejected");
 		break;

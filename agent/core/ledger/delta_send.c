@@ -16,6 +16,7 @@ static size_t peer_bytes(const struct peer_row *row)
 
 enum { CONFIG_BYTES = 512, BLOCK_BYTES = 48 };
 
+/* A frame has room for the policies besides its rows, so they do not count here. */
 static size_t config_bytes(const struct ledger_config *config)
 {
 	return config ? CONFIG_BYTES + config->n_banned * sizeof(struct uid) : 0;
@@ -25,7 +26,7 @@ size_t ledger_rows_bytes(const struct rows *rows)
 {
 	size_t bytes = 64 + BLOCK_BYTES * rows->n_blocks;
 
-	bytes += config_bytes(rows->config);
+	bytes += config_bytes(rows->config) + (rows->config ? rows->config->policies.len : 0);
 	for (size_t i = 0; i < rows->n_peers; i++)
 		bytes += peer_bytes(&rows->peers[i]);
 	return bytes;

@@ -38,6 +38,7 @@ struct ledger {
 	uint64_t generation;
 	struct ledger_config config;
 	struct uid *banned; /* owned; BANNED_MAX from the first ban on, so it never moves */
+	uint8_t *policies;  /* the same with PACKED_POLICIES_MAX */
 	size_t n_peers, cap_peers, n_attached;
 	struct peer_row *peers;     /* owned, with their texts; in no order */
 	uint16_t *by_name, *by_uid; /* owned; n_peers positions in `peers` each */
@@ -78,6 +79,8 @@ void ledger_found(struct ledger *ledger, const struct ledger_config *config);
 /* The law. Reads the ledger and the command with its stamp, nothing else. True: a new version
  * exists. *reply is always filled; reply->text says in a sentence why not. */
 bool ledger_apply(struct ledger *ledger, const struct command *command, struct reply *reply);
+void ledger_reply(struct reply *reply, enum outcome outcome, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
 /* Whether an ATTACH of this node would get the block back for its running pods. */
 bool ledger_may_hold(const struct ledger *ledger, uint32_t block, const struct uid *uid);
 /* This version lacks the rows whose members left before the returned one (protocol.md 3.1). */
@@ -97,7 +100,7 @@ const struct uid *ledger_leader(const struct ledger *ledger); /* zero in an empt
 bool ledger_is_leader(const struct ledger *ledger, const struct uid *uid);
 struct prefix ledger_block_prefix(const struct ledger *ledger, uint32_t block);
 bool ledger_is_full(const struct ledger *ledger); /* no block is FREE: pressure */
-/* The most that ACQUIRE gives one name: the leader's --max-blocks, up to OWN_BLOCKS_MAX. */
+/* The most that ACQUIRE gives one name: the setting max-blocks, up to OWN_BLOCKS_MAX. */
 uint32_t ledger_max_blocks(const struct ledger *ledger);
 /* The IPv6 prefix of pods: the one that was set, else a ULA made of the cluster's uuid. */
 struct prefix48 ledger_prefix6(const struct ledger *ledger);
@@ -169,6 +172,22 @@ bool ledger_overlay(struct ledger *ledger, uint64_t after, uint64_t version,
 
 /* One peer's part of the range, with room for the cluster to grow by half; at least 1. */
 uint32_t ledger_fair_share(const struct ledger *ledger, uint32_t members);
+
+/* ---- the cluster's settings (protocol.md 3.14), for apply.c and `weftctl set` */
+
+struct setting {
+	const char *name;
+	size_t offset; /* of a uint32_t in struct ledger_config */
+	uint32_t min, max;
+	const char *help;
+	uint32_t unset;       /* the value that 0 stands for */
+	const char *words[5]; /* the values' names, and NULL; none: it is a number */
+	bool is_age;          /* in seconds; 0: never */
+};
+
+extern const struct setting ledger_settings[SETTING_COUNT];
+
+uint32_t ledger_setting(const struct ledger_config *config, enum setting_id id);
 
 /* ---- writer.c */
 
@@ -249,8 +268,6 @@ void leader_expire(struct leader *leader, struct out *out);
 /* A connection that had commands waiting is gone: their replies have nowhere to go (the commands
  * still act). */
 void leader_conn_closed(struct leader *leader, uint32_t conn);
-/* Drops a command of this agent, unless its round has begun. */
-void leader_withdraw(struct leader *leader, enum command_op op, uint64_t seq);
 /* Finished store; tag as given in the action. True if the tag was the leader's. */
 bool leader_stored(struct leader *leader, uint64_t tag, int error, const char *text,
 		   struct out *out, struct leader_chosen *ret);

@@ -147,6 +147,11 @@ static void hash_config(struct hasher *hash, const struct ledger_config *config)
 	hash_u64(hash, (uint64_t)config->reclaim_after_s << 32 | config->range.len);
 	hash_u64(hash, (uint64_t)config->max_blocks << 32 | config->block_len);
 	hash_bytes(hash, config->ula48, sizeof(config->ula48));
+	hash_u64(hash, (uint64_t)config->reclaim_manual << 32 | config->encrypt);
+	hash_u64(hash, config->encrypt_in);
+	hash_u64(hash, config->policies_in);
+	hash_u64(hash, config->policies.len);
+	hash_bytes(hash, config->policies.data, config->policies.len);
 	hash_u64(hash, config->n_banned);
 	for (size_t i = 0; i < config->n_banned; i++)
 		hash_bytes(hash, config->banned[i].b, sizeof(config->banned[i].b));

@@ -24,8 +24,6 @@ bool ledger_choose(struct ledger_chooser *chooser, size_t wanted, uint32_t *ret_
 
 enum { NAME_SHOWN = 64 };
 
-void ledger_reply(struct reply *reply, enum outcome outcome, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
 void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state state,
 		      const struct uid *owner, enum evidence evidence);
 
@@ -183,6 +181,7 @@ struct leader {
 	bool unshared;  /* the shared store must have `next` before leader.log */
 	bool suspended; /* that store is in doubt */
 
+	uint8_t *policies; /* owned; of the one POLICIES among the jobs */
 	struct jobs waiting;
 	size_t n_expected; /* the next round waits for so many, until `gather_until` */
 	struct instant gather_until;

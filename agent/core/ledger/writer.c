@@ -65,6 +65,7 @@ void leader_free(struct leader *leader)
 	free(leader->waiting.items);
 	free(leader->round.items);
 	free(leader->answers);
+	free(leader->policies);
 	free(leader->cooling);
 	free(leader);
 }
@@ -349,16 +350,30 @@ static void run(struct leader *leader, struct out *out)
 	}
 }
 
+/* A round has copied its policies, so only those that wait need the buffer. */
+static bool keep_policies(struct leader *leader, struct bytes packed)
+{
+	for (size_t i = 0; i < leader->waiting.n; i++)
+		if (leader->waiting.items[i].command.op == COMMAND_POLICIES)
+			return false;
+	free(leader->policies);
+	leader->policies = packed.len ? xmemdup(packed.data, packed.len) : NULL;
+	return true;
+}
+
 bool leader_submit(struct leader *leader, uint32_t conn, const struct command *command,
 		   struct out *out)
 {
 	struct jobs *jobs = &leader->waiting;
 	struct job *job;
 
-	if (jobs->n >= LEADER_WAITING_MAX)
+	if (jobs->n >= LEADER_WAITING_MAX ||
+	    (command->op == COMMAND_POLICIES && !keep_policies(leader, command->policies.packed)))
 		return false;
 	job = VEC_PUSH(jobs->items, jobs->n, jobs->cap);
 	*job = (struct job){ .conn = conn, .since = out->now, .command = *command };
+	if (command->op == COMMAND_POLICIES)
+		job->command.policies.packed.data = leader->policies;
 	job->command.observed.cooled = 0;
 	job->command.observed.minute = out->minute;
 	if (leader->suspended && leader_is_active(leader))
@@ -391,18 +406,6 @@ void leader_conn_closed(struct leader *leader, uint32_t conn)
 	assert(conn != 0);
 	forget_conn(&leader->waiting, conn);
 	forget_conn(&leader->round, conn);
-}
-
-void leader_withdraw(struct leader *leader, enum command_op op, uint64_t seq)
-{
-	struct jobs *jobs = &leader->waiting;
-
-	for (size_t i = jobs->n; i-- > 0;) {
-		const struct job *job = &jobs->items[i];
-
-		if (job->conn == 0 && job->command.op == op && job->command.seq == seq)
-			VEC_REMOVE(jobs->items, jobs->n, i);
-	}
 }
 
 struct instant leader_deadline(const struct leader *leader)

@@ -61,14 +61,10 @@ void leader_log_command(struct out *out, const struct ledger *ledger, const stru
 			"no node uses the cluster's IPv6 prefix -> the leader's --v6-prefix "
 			"replaces it");
 		break;
-	case COMMAND_RECLAIM_AFTER:
-		out_log(out, TRACE_INFO, "'weftctl reclaim-after' -> the age is %u s (0: never)",
-			command->reclaim_after_s);
-		break;
-	case COMMAND_LIMIT:
-		out_log(out, TRACE_INFO,
-			"the leader has another --max-blocks -> a node gets at most %u",
-			ledger_max_blocks(ledger));
+	case COMMAND_SET:
+		out_log(out, TRACE_INFO, "%s -> the cluster's setting %s is changed",
+			command->set.raise ? "a node has a stricter rule" : "weftctl set",
+			ledger_settings[command->set.setting].name);
 		break;
 	case COMMAND_RELEASE:
 		out_log(out, TRACE_INFO, "%s releases %zu block%s -> cooling", name,
@@ -94,6 +90,8 @@ void leader_log_command(struct out *out, const struct ledger *ledger, const stru
 			command->reclaim.stolen ? ", its identity is banned" : "");
 		break;
 	case COMMAND_RANGE: /* each agent logs it */
+	case COMMAND_POLICIES:
+	case COMMAND_MOVE:
 	case COMMAND_EXPIRE:
 	case COMMAND_UNKNOWN:
 		break;

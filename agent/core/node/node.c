@@ -63,3 +63,21 @@ bool node_owns_address(const struct node_ctx *ctx, const struct uid *uid, uint32
 {
 	return ledger_owns(&ctx->view, uid, (ip - ctx->view.config.range.ip) / BLOCK_SIZE);
 }
+
+bool node_update_floor(struct node_ctx *ctx)
+{
+	const struct ledger_config *config = &ctx->view.config;
+	struct floor *floor = &ctx->floor;
+	bool has_rule = config->encrypt_in == floor->encrypt_in
+				? config->encrypt > floor->encrypt
+				: config->encrypt_in > floor->encrypt_in;
+	bool has_policies = config->policies_in > floor->policies_in;
+
+	if (GUARD(floor_stays, has_rule)) {
+		floor->encrypt = (enum encrypt_rule)config->encrypt;
+		floor->encrypt_in = config->encrypt_in;
+	}
+	if (has_policies)
+		floor->policies_in = config->policies_in;
+	return has_rule || has_policies;
+}

@@ -125,7 +125,7 @@ struct node_ctx {
 	bool started_in_cluster, founding;
 	bool logs_lost; /* a log was unreadable, so this node must not bootstrap a cluster */
 	struct leader *leader;
-	uint32_t range_client; /* waits for its RANGE; 0: none */
+	struct floor floor;
 
 	struct kernel_report kernel;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
@@ -141,6 +141,8 @@ struct node_ctx {
 
 /* Clears the error of this log after a successful write. */
 void node_clear_store_error(struct node_ctx *ctx, enum store_file file);
+/* Follows the view. Returns true if the floor has changed. */
+bool node_update_floor(struct node_ctx *ctx);
 bool node_in_cluster(const struct node_ctx *ctx);
 struct endpoint node_listen(const struct node_ctx *ctx);
 /* This node's address as other nodes see it; or none. */

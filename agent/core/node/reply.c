@@ -69,13 +69,11 @@ const char *format_block_limit(const struct node_ctx *ctx, char text[static TEXT
 	uint32_t limit = ledger_max_blocks(&ctx->view);
 
 	if (limit < OWN_BLOCKS_MAX)
-		text_line(text,
-			  "a node may own %u; restart the leader with a higher --max-blocks (up to "
-			  "%d)",
+		text_line(text, "a node may own %u; run 'weftctl set max-blocks N' for up to %d",
 			  limit, OWN_BLOCKS_MAX);
 	else
 		text_line(text,
-			  "a node may own %u, the highest --max-blocks; run further pods on "
+			  "a node may own %u, the highest max-blocks; run further pods on "
 			  "another node",
 			  limit);
 	return text;

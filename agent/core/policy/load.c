@@ -1,31 +1,41 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* `weftctl policy load` succeeds only when its policies are on disk, and act on all pods. */
+/* `weftctl policy load` checks its policies before they go into the ledger. It succeeds only when
+ * they have come back from there, are on disk, and act on all pods of this node. */
 #include "core/policy/private.h"
 
-void enforce_load(struct policy_ctx *ctx, const struct request *request)
+bool enforce_load_check(struct policy_ctx *ctx, const struct request *request)
 {
-	struct enforcing *enforcing = &ctx->enforcing;
+	size_t len = request->load->packed.len;
 	const char *why_not;
 
-	if (ctx->settings->k8s) {
+	if (ctx->settings->k8s && !ctx->settings->plain_nodes)
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "use 'kubectl apply'",
 			      "this node gets its policies from Kubernetes");
-	} else if (enforcing->load.client || ctx->node->stopping) {
+	else if (ctx->enforcing.load.client || ctx->node->stopping)
 		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER, "run the command again",
 			      "%s",
 			      ctx->node->stopping ? "the agent is stopping"
 						  : "another load is under way");
-	} else if ((why_not = policy_store_replace(ctx, request->load))) {
+	else if ((why_not = policy_store_check(ctx, request->load)))
 		answer_refuse(ctx->node, request->client, ANSWER_BAD_CONFIG, "nothing was changed",
 			      "%s", why_not);
-	} else {
-		out_log(ctx->out, TRACE_INFO,
-			"weftctl policy load -> network policies replaced, now %zu",
-			acl_count(ctx->policies, OBJECT_POLICY));
-		enforcing->load.client = request->client;
-		enforcing->load.until = instant_add_ms(ctx->out->now, ENFORCE_LOAD_MS);
-		enforcing->load.pass = 0;
-	}
+	else if (len > PACKED_POLICIES_MAX)
+		answer_refuse(ctx->node, request->client, ANSWER_BAD_CONFIG, "nothing was changed",
+			      "the policies have %zu KiB after compression, and the limit is %d "
+			      "KiB",
+			      (len + 1023) >> 10, PACKED_POLICIES_MAX >> 10);
+	else
+		return true;
+	return false;
+}
+
+void enforce_load_await(struct policy_ctx *ctx, uint32_t client)
+{
+	if (!client)
+		return;
+	ctx->enforcing.load.client = client;
+	ctx->enforcing.load.until = instant_add_ms(ctx->out->now, ENFORCE_LOAD_MS);
+	ctx->enforcing.load.pass = 0;
 }
 
 void enforce_load_client_gone(struct policy_ctx *ctx, uint32_t client)
@@ -41,7 +51,7 @@ static void answer_load(struct policy_ctx *ctx, uint32_t client)
 
 	if (ctx->store.log.stale)
 		answer_refuse(ctx->node, client, ANSWER_IO, "fix this; the agent retries by itself",
-			      "the policies are loaded, but a restart would lose them: %s",
+			      "the policies are loaded, but this node cannot store them: %s",
 			      ctx->store.log.trouble);
 	else if (ctx->node->kernel.no_table[0])
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "the agent retries by itself",

@@ -124,7 +124,8 @@ void enforce_emit(struct policy_ctx *ctx); /* last in a step, before route_emit(
 struct instant enforce_deadline(const struct policy_ctx *ctx);
 
 /* load.c: `weftctl policy load` */
-void enforce_load(struct policy_ctx *ctx, const struct request *request);
+bool enforce_load_check(struct policy_ctx *ctx, const struct request *request); /* or refuses */
+void enforce_load_await(struct policy_ctx *ctx, uint32_t client);               /* 0: none */
 void enforce_load_client_gone(struct policy_ctx *ctx, uint32_t client);
 void enforce_load_run(struct policy_ctx *ctx);
 struct instant enforce_load_deadline(const struct policy_ctx *ctx);
@@ -209,14 +210,17 @@ struct policy_store {
 		uint64_t whole, arriving; /* their numbers; 0: none */
 		struct policies *aside;   /* owned; what has come of the arriving one */
 	} lists[OBJECT_POD];
-	bool complete; /* it was whole at some time, perhaps in an earlier process */
-	bool stale;    /* weft-kube cannot follow the API server */
+	uint64_t followed; /* `changed` of the ledger's config whose policies were read; or 0 */
+	bool complete;     /* it was whole at some time, perhaps in an earlier process */
+	bool stale;        /* weft-kube cannot follow the API server */
 	struct instant stale_since;
 	struct policy_store_log log;
 };
 
 void policy_store_done(struct policy_store *store);
 void policy_store_start(struct policy_ctx *ctx, bool log_lost);
+/* Without Kubernetes: installs the ledger's policies if they are new. */
+void policy_store_follow(struct policy_ctx *ctx);
 /* Namespaces and policies; the lists of pods are for core/policy/labels. */
 void policy_store_update(struct policy_ctx *ctx, const struct k8s_news *news);
 

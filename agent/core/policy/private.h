@@ -224,8 +224,8 @@ enum {
 	POLICY_STORE_RETRY_MS = 5000,
 };
 
-/* Replaces everything, or nothing: then the result says why. */
-const char *policy_store_replace(struct policy_ctx *ctx, const struct load_request *load);
+/* Returns why no node would accept these objects, or NULL. */
+const char *policy_store_check(struct policy_ctx *ctx, const struct load_request *load);
 
 /* It is as its source has it now, as far as this process can know. */
 bool policy_store_is_fresh(const struct policy_ctx *ctx);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * All namespaces and policies, and how far they can be trusted (policy.md 4). They come from weft-
- * kube, from `weftctl policy load`, or from policy.log. A list takes effect only when it is
+ * kube, from the ledger, or from policy.log. A list takes effect only when it is
  * complete, because a policy that isolates must not act before the one that allows.
  */
 #include "core/policy/private.h"
@@ -25,7 +25,8 @@ void policy_store_start(struct policy_ctx *ctx, bool log_lost)
 	struct policy_store *store = &ctx->store;
 
 	acl_expect_namespaces(ctx->policies, ctx->settings->k8s);
-	if (!ctx->settings->k8s && !log_lost && !store->log.enforces)
+	if (!ctx->settings->k8s && !log_lost && !store->log.enforces &&
+	    !ctx->node->floor.policies_in)
 		store->complete = true;
 	if (store->log.stale && !MUTANT(stale_log_counts))
 		store->complete = false;
@@ -301,7 +302,7 @@ void policy_store_update(struct policy_ctx *ctx, const struct k8s_news *news)
 			follow_list(ctx, &news->lists[i]);
 }
 
-/* ---- from a file */
+/* ---- from the ledger */
 
 static const char *collect_load(struct policy_ctx *ctx, const struct load_request *load,
 				struct policies *aside)
@@ -320,20 +321,49 @@ static const char *collect_load(struct policy_ctx *ctx, const struct load_reques
 	return policy_store_trouble(ctx, aside);
 }
 
-const char *policy_store_replace(struct policy_ctx *ctx, const struct load_request *load)
+const char *policy_store_check(struct policy_ctx *ctx, const struct load_request *load)
 {
-	struct policy_store *store = &ctx->store;
 	struct policies *aside = acl_new();
 	const char *why_not = collect_load(ctx, load, aside);
 
-	if (!why_not) {
-		copy_list(ctx, aside, OBJECT_NAMESPACE);
-		copy_list(ctx, aside, OBJECT_POLICY);
-		store->complete = store->log.due = true;
-		store->log.retry_at = ctx->out->now;
-	}
 	acl_free(aside);
 	return why_not;
+}
+
+/* After a failure, running pods keep their rules, and no new pod starts. */
+static void install_packed(struct policy_ctx *ctx, struct bytes packed)
+{
+	struct policy_store *store = &ctx->store;
+	struct policies *aside = acl_new();
+	struct load_request load = { 0 };
+	SCOPED_ARENA(arena);
+
+	store->log.due |= !store->complete;
+	store->complete =
+		(packed.len == 0 || ctx->settings->unpack_policies(packed, &arena, &load)) &&
+		!collect_load(ctx, &load, aside);
+	if (store->complete) {
+		copy_list(ctx, aside, OBJECT_NAMESPACE);
+		copy_list(ctx, aside, OBJECT_POLICY);
+		store->log.retry_at = ctx->out->now;
+	} else {
+		out_log(ctx->out, TRACE_ERR, "the ledger's policies cannot be read -> no new pods");
+	}
+	if (store->complete && store->log.due)
+		out_log(ctx->out, TRACE_INFO, "the ledger has new network policies -> now %zu",
+			acl_count(ctx->policies, OBJECT_POLICY));
+	acl_free(aside);
+}
+
+void policy_store_follow(struct policy_ctx *ctx)
+{
+	const struct ledger_config *config = &ctx->view->config;
+
+	if (ctx->settings->k8s || config->changed == ctx->store.followed ||
+	    !GUARD(policies_stay, config->policies_in >= ctx->node->floor.policies_in))
+		return;
+	ctx->store.followed = config->changed;
+	install_packed(ctx, config->policies);
 }
 
 /* ---- how far it can be trusted */

@@ -65,14 +65,24 @@ static void follow_self(struct route_ctx *ctx)
 	transports->ignores_rules = ignores_rules;
 }
 
+static enum encrypt_rule strictest_rule(const struct route_ctx *ctx)
+{
+	enum encrypt_rule rule = ctx->settings->encrypt;
+
+	if (rule < ctx->node->floor.encrypt)
+		rule = ctx->node->floor.encrypt;
+	if (rule < ctx->view->config.encrypt)
+		rule = (enum encrypt_rule)ctx->view->config.encrypt;
+	return ctx->settings->gossip_only ? ENCRYPT_OFF : rule;
+}
+
 void transports_start(struct route_ctx *ctx, const struct start *start)
 {
 	struct transports *transports = &ctx->transports;
 	bool in_use = false;
 
 	transports->due = instant_never();
-	transports->wg_policy.rule = ctx->settings->gossip_only ? ENCRYPT_OFF
-								: ctx->settings->encrypt;
+	transports->wg_policy.rule = strictest_rule(ctx);
 	follow_self(ctx);
 	transports->n_found = start->n_routes;
 	if (start->n_routes > 0)
@@ -147,6 +157,14 @@ void transports_view_changed(struct route_ctx *ctx)
 	const struct ledger *view = ctx->view;
 	struct transports *transports = &ctx->transports;
 
+	if (transports->wg_policy.rule != strictest_rule(ctx)) {
+		transports->wg_policy.rule = strictest_rule(ctx);
+		transports->view_version = 0;
+		gossip_self_changed(ctx->member);
+		out_log(ctx->out, TRACE_INFO,
+			"the ledger sets encryption -> this node's rule is '%s'",
+			encrypt_rule_name(transports->wg_policy.rule));
+	}
 	if (transports->n_found > 0)
 		resume_routes(ctx);
 	if (transports->view_version == 0 || transports->view_generation != view->generation) {

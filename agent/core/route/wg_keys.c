@@ -144,7 +144,7 @@ void transport_keys_rotate(struct route_ctx *ctx, const struct request *request)
 			      "this node has no WireGuard device, so it has no key to replace");
 	else if (!transports->shown)
 		answer_refuse(ctx->node, request->client, ANSWER_FAILED,
-			      "start weftd with --encrypt=all to encrypt",
+			      "run 'weftctl set encrypt all' to encrypt",
 			      "this node encrypts nothing, so it has no key to replace");
 	else if (transports->client || transports->asked || transports->keys.leaving ||
 		 has_keys(&transports->storing))

@@ -60,6 +60,11 @@ void report_enforce(struct status_ctx *ctx, struct status_report *report)
 	ret->stale_ms = (uint64_t)policy_store_away_ms(ctx->policy);
 	report_warn(report, WARNING_POLICY, warn_of_state(ctx, ret));
 	report_warn(report, WARNING_POLICY, warn_of_unknown(ctx, ret));
+	if (ctx->view->version > ctx->node->floor.policies_in &&
+	    ctx->view->config.policies_in < ctx->node->floor.policies_in)
+		report_warn(report, WARNING_POLICY,
+			    "the ledger has lost the last policies, which this node keeps: run "
+			    "'weftctl policy load FILE' again");
 	if (invalid)
 		report_warn(report, WARNING_POLICY,
 			    out_text(ctx->out, "%s -> that part allows nothing", invalid));

@@ -38,7 +38,7 @@ bool report_pairs_count(const struct status_ctx *ctx, struct status_pairs *ret)
 	uint32_t others;
 
 	*ret = (struct status_pairs){ 0 };
-	if (transports->n == 0 && ctx->settings->encrypt == ENCRYPT_OFF)
+	if (transports->n == 0 && ctx->transports->wg_policy.rule == ENCRYPT_OFF)
 		return false;
 	for (size_t i = 0; i < transports->n; i++) {
 		struct transport_facts facts;
@@ -178,7 +178,7 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 	struct group groups[PAIR_STATES] = { 0 };
 
 	*ret = (struct status_encryption){
-		.rule = ctx->settings->encrypt,
+		.rule = ctx->transports->wg_policy.rule,
 		.port = ctx->settings->wg_ports[0],
 		.pk = ctx->transports->shown ? ctx->transports->devices[0].pk
 					     : (struct wg_pk){ { 0 } },

@@ -11,6 +11,7 @@
 #include "proto/local.pb-c.h"
 #include "weft/net.h"
 #include "wire/ctl/private.h"
+#include "wire/disk/disk.h"
 #include "wire/util/protobuf.h"
 
 enum {
@@ -175,6 +176,12 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 			arena, "'weftctl detach %s --ifname %s' removes it, --ifname adds another",
 			pod->container_id, pod->ifname);
 	assert(advice);
+	if (answer->run_on) {
+		to.exit_code = 1;
+		to.error = pb_borrow_string(answer->text);
+		to.run_on = pb_borrow_string(answer->run_on);
+		return frame_answer(&to, arena);
+	}
 	if (answer->code != ANSWER_OK)
 		return refuse_request(request, answer->code, answer->text, advice, arena);
 	if (request->reloads || type == REQUEST_ROTATE)
@@ -184,6 +191,11 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 				      : answer_result(request, answer, arena);
 	if (type == REQUEST_STATUS)
 		to.status = status_encode(answer->status, &request->asked, arena);
+	if (answer->ledger) {
+		struct bytes file = saved_ledger_encode(answer->ledger, arena);
+
+		to.output = pb_borrow_bytes(file.data, file.len);
+	}
 	if (answer->k8s)
 		to.kube = local_kube_encode_answer(answer->k8s, arena);
 	encode_diagnosis(answer, &to, arena);
@@ -331,6 +343,19 @@ static int decode_load(struct decoding *d, const Weft__Local__Load *from)
 	return reject(d, d->why.text, "nothing was changed");
 }
 
+static int decode_restore(struct decoding *d, const Weft__Local__Restore *from)
+{
+	struct feed *saved = encode_alloc(d->arena, 1, sizeof(*saved));
+
+	d->arena->limit = ARENA_UNLIMITED;
+	d->ret->request.type = REQUEST_RESTORE;
+	d->ret->request.saved = saved;
+	d->ret->request.force = from->force;
+	if (saved_ledger_decode(pb_bytes_of(&from->file), d->arena, saved))
+		return 0;
+	return reject(d, "the file is damaged", "nothing was changed");
+}
+
 /* A name that is too long is cut to one byte above the limit, so it cannot match any node. */
 static const char *copy_name(const char *name, struct arena *arena)
 {
@@ -408,10 +433,15 @@ static int decode_what(struct decoding *d, const Weft__Local__Request *from)
 	switch (from->what_case) {
 	case WEFT__LOCAL__REQUEST__WHAT_CNI:
 		return decode_cni(d, from->cni);
-	case WEFT__LOCAL__REQUEST__WHAT_RECLAIM_AFTER_S:
-		d->ret->request.type = REQUEST_RECLAIM_AFTER;
-		d->ret->request.reclaim_after_s = from->reclaim_after_s;
+	case WEFT__LOCAL__REQUEST__WHAT_SET:
+		d->ret->request.type = REQUEST_SET;
+		d->ret->request.set = (struct set_setting){ from->set->setting, from->set->value };
 		return 0;
+	case WEFT__LOCAL__REQUEST__WHAT_SAVE:
+		d->ret->request.type = REQUEST_SAVE;
+		return 0;
+	case WEFT__LOCAL__REQUEST__WHAT_RESTORE:
+		return decode_restore(d, from->restore);
 	case WEFT__LOCAL__REQUEST__WHAT_RANGE:
 		return decode_range(d, from->range);
 	case WEFT__LOCAL__REQUEST__WHAT_STATUS:
@@ -460,18 +490,15 @@ int local_request_decode(enum local_socket listener, struct bytes frame, struct 
 {
 	struct decoding d = { listener, ret, arena, ret_answer, err };
 	const Weft__Local__Request *from = NULL;
-	size_t max = listener == LOCAL_SOCKET_KUBE || listener == LOCAL_SOCKET_ETCD
-			     ? LOCAL_KUBE_MAX
-			     : LOCAL_REQUEST_MAX;
 	struct arena unpacked;
 	int result;
 
 	memset(ret, 0, sizeof(*ret));
 	*err = (struct err){ 0 };
-	arena_init(&unpacked, 2 * max);
-	if (frame.len > max)
-		err_refuse(&d.why, EMSGSIZE, "it has %zu bytes, at most %zu are allowed", frame.len,
-			   max);
+	arena_init(&unpacked, 2UL * LOCAL_REQUEST_MAX);
+	if (frame.len > LOCAL_REQUEST_MAX)
+		err_refuse(&d.why, EMSGSIZE, "it has %zu bytes, at most %d are allowed", frame.len,
+			   LOCAL_REQUEST_MAX);
 	else
 		from = unpack(&weft__local__request__descriptor, &limits, frame, &unpacked, &d.why);
 	if (from)

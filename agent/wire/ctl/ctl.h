@@ -30,8 +30,7 @@
 /* ---- ctl.c */
 
 enum {
-	LOCAL_REQUEST_MAX = WEFT_CONFIG_MAX + 65536, /* stdin and the rest */
-	LOCAL_KUBE_MAX = WEFT_LEDGER_MAX + 65536,
+	LOCAL_REQUEST_MAX = WEFT_LEDGER_MAX + 65536, /* a ledger and the rest */
 	LOCAL_DECODED_FACTOR = 8, /* the arena's limit, as a multiple of the longest request */
 	LOCAL_STRING_MAX = 16384, /* for any one string; CNI_ARGS may be long */
 	LOCAL_VERSION = WEFT_LOCAL_VERSION,

@@ -70,6 +70,7 @@ bool local_decode_load(const Weft__Local__Load *from, struct arena *arena, struc
 		err_refuse(err, EINVAL, "%.100s: %s", from->objects[i]->place, why.text);
 		return false;
 	}
+	ret->packed = policies_pack(ret, arena);
 	return true;
 }
 

@@ -15,6 +15,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "core/api/action.h"
+#include "core/api/event.h"
 #include "core/api/record.h"
 
 /* ---- records.c */
@@ -67,3 +68,18 @@ int configmap_head_decode(const char *text, struct ledger_head *ret, struct err 
 /* The rows are in the arena, in the order in which they were given. */
 int configmap_value_decode(struct bytes value, struct arena *arena, struct rows *ret,
 			   struct err *err);
+
+/* ---- packed.c */
+
+/*
+ * Both formats are a zlib stream (RFC 1950), which has a checksum. Results are in the arena, which
+ * must have no limit.
+ *
+ *   policies       u32 count | objects, each u32 length | JSON
+ *   saved ledger   "weft ledger 1" 0 | u64 version | root | signature | the value as above
+ */
+struct bytes policies_pack(const struct load_request *load, struct arena *arena);
+bool policies_unpack(struct bytes packed, struct arena *arena, struct load_request *ret);
+struct bytes saved_ledger_encode(const struct feed *whole, struct arena *arena);
+/* The core checks root and signature. */
+bool saved_ledger_decode(struct bytes file, struct arena *arena, struct feed *ret);

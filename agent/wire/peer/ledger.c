@@ -54,6 +54,44 @@ static const struct pb_field blocks_fields[] = {
 static const struct pb_table blocks_table = { &weft__peer__blocks__descriptor,
 					      FIELDS(blocks_fields) };
 
+#define RANGE Weft__Peer__Range, struct prefix
+static const struct pb_field range_fields[] = {
+	{ FIELD(RANGE, ip, ip), PB_NUMBER },
+	{ FIELD(RANGE, len, len), PB_NUMBER, .max = 32 },
+};
+static const struct pb_table range_table = { &weft__peer__range__descriptor, FIELDS(range_fields) };
+
+#define RECLAIM Weft__Peer__Reclaim, struct reclaim
+static const struct pb_field reclaim_fields[] = {
+	{ FIELD(RECLAIM, name, name), PB_NAME },
+	{ FIELD(RECLAIM, epoch, epoch), PB_NUMBER },
+	{ FIELD(RECLAIM, stolen, stolen), PB_BOOL },
+};
+static const struct pb_table reclaim_table = { &weft__peer__reclaim__descriptor,
+					       FIELDS(reclaim_fields) };
+
+#define SET Weft__Peer__Set, struct set_setting
+static const struct pb_field set_fields[] = {
+	{ FIELD(SET, setting, setting), PB_NUMBER },
+	{ FIELD(SET, value, value), PB_NUMBER },
+	{ FIELD(SET, raise, raise), PB_BOOL },
+	{ FIELD(SET, seen, seen), PB_NUMBER },
+};
+static const struct pb_table set_table = { &weft__peer__set__descriptor, FIELDS(set_fields) };
+
+#define POLICIES Weft__Peer__Policies, struct set_policies
+static const struct pb_field policies_fields[] = {
+	{ FIELD(POLICIES, packed, packed), PB_BLOB, .max = PACKED_POLICIES_MAX },
+};
+static const struct pb_table policies_table = { &weft__peer__policies__descriptor,
+						FIELDS(policies_fields) };
+
+#define MOVE Weft__Peer__Move, struct move_leader
+static const struct pb_field move_fields[] = {
+	{ FIELD(MOVE, name, name), PB_NAME },
+};
+static const struct pb_table move_table = { &weft__peer__move__descriptor, FIELDS(move_fields) };
+
 #define OBSERVED Weft__Peer__Observed, struct observed
 static const struct pb_field observed_fields[] = {
 	{ FIELD(OBSERVED, endpoint, endpoint), PB_ENDPOINT },
@@ -90,6 +128,11 @@ static const struct {
 	{ COMMAND_ACQUIRE, WEFT__PEER__COMMAND__OP_ACQUIRE, &acquire_table },
 	{ COMMAND_RELEASE, WEFT__PEER__COMMAND__OP_RELEASE, &blocks_table },
 	{ COMMAND_EXPIRE, WEFT__PEER__COMMAND__OP_EXPIRE, &blocks_table },
+	{ COMMAND_RANGE, WEFT__PEER__COMMAND__OP_RANGE, &range_table },
+	{ COMMAND_RECLAIM, WEFT__PEER__COMMAND__OP_RECLAIM, &reclaim_table },
+	{ COMMAND_SET, WEFT__PEER__COMMAND__OP_SET, &set_table },
+	{ COMMAND_POLICIES, WEFT__PEER__COMMAND__OP_POLICIES, &policies_table },
+	{ COMMAND_MOVE, WEFT__PEER__COMMAND__OP_MOVE, &move_table },
 	{ COMMAND_LEADER, WEFT__PEER__COMMAND__OP_LEADER },
 	{ COMMAND_LEAVE, WEFT__PEER__COMMAND__OP_LEAVE },
 };
@@ -182,6 +225,11 @@ static const struct pb_field config_fields[] = {
 	{ FIELD(CONFIG, ula48, ula48), PB_BYTES_OR_NONE },
 	{ FIELD(CONFIG, max_blocks, max_blocks), PB_NUMBER },
 	{ FIELD(CONFIG, reclaim_after_s, reclaim_after_s), PB_NUMBER },
+	{ FIELD(CONFIG, reclaim_manual, reclaim_manual), PB_NUMBER, .max = 1 },
+	{ FIELD(CONFIG, encrypt, encrypt), PB_NUMBER, .max = ENCRYPT_ALL },
+	{ FIELD(CONFIG, encrypt_in, encrypt_in), PB_NUMBER },
+	{ FIELD(CONFIG, policies, policies), PB_BLOB, .max = PACKED_POLICIES_MAX },
+	{ FIELD(CONFIG, policies_in, policies_in), PB_NUMBER },
 	{ FIELD(CONFIG, changed, changed), PB_NUMBER },
 };
 

@@ -75,7 +75,6 @@ def has_range(node, prefix):
 def grow_range(leader, node, witness):
     leader.ip("route add 10.32.64.0/24 dev eth1")
     node.ip("route add 10.32.15.0/24 dev eth1")
-    must_refuse(node, f"'weftctl range {LARGER}' on n1", "range", LARGER, "--yes")
     must_refuse(leader, "--yes", "range", LARGER)
     must_refuse(leader, "overlaps the route 10.32.64.0/24", "range", "10.32.0.0/16", "--yes")
     must_refuse(leader, "same address", "range", "10.33.0.0/20")

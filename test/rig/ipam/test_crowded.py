@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=crowded time=900 needs=root tier=long agents=release
 """More than 16 blocks on one node (protocol.md 3.4). The node fills up, and the refusal names the
-hint. The leader gets --max-blocks, and the node goes on to 1,100 pods. They outlive its agent."""
+hint. The limit is raised, and the node goes on to 1,100 pods. They outlive its agent."""
 
 import json
 from types import SimpleNamespace
@@ -52,12 +52,11 @@ def test(total=1100):
         leader, node = cluster.nodes
         witness, addresses = leader.pod("witness").attach(), []
         refusal = add_pods(node, addresses, total)
-        must(refusal and refusal["code"] == 11 and "may own 16; restart the leader with a higher "
-             "--max-blocks" in refusal["msg"], f"after {len(addresses)} pods: {refusal}")
+        must(refusal and refusal["code"] == 11 and "weftctl set max-blocks" in refusal["msg"],
+             f"after {len(addresses)} pods: {refusal}")
         step(f"pod {len(addresses) + 1} is refused: {refusal['msg']}")
 
-        leader.agent.stop()
-        leader.agent.start(*leader.agent.options, "--max-blocks", 64)
+        node.run("weftctl", "set", "max-blocks", "64")
         wait_until(lambda: len(own_blocks(node)) > 16 or NotYet("it has 16"), 60, "a 17th block")
         must_equal(add_pods(node, addresses, total), None, "a refusal")
         check_pods(node, addresses, witness)

@@ -74,8 +74,6 @@ def test():
         etcd, (n1, n2, n3) = Etcd(rig), rig.nodes
         try_wrong_settings(n1)
         must_refuse(n1, "and 2 more cannot read etcd", "move", "store:etcd")
-        must("only a ledger in etcd" in
-             n1.run("weftctl", "reclaim-after", "1m", check=False).stderr, "an age with a file")
         lone = rig.add_node(4)
         lone.nft("table inet t { chain c { type filter hook input priority 0; "
                  "tcp sport 6785 drop; tcp dport 6785 drop; }; }\n")
@@ -111,8 +109,9 @@ def test():
             wait_status(node, "etcd at", shown=False)
         step("a refused write stays in status until a write succeeds")
 
-        leader = wait_until(lambda: next((node for node in (n1, n2, n3) if not node.run(
-            "weftctl", "reclaim-after", "1m", check=False).returncode), None), 60, "the age")
+        wait_until(lambda: not n3.run("weftctl", "set", "reclaim-after", "1m",
+                                      check=False).returncode, 60, "the age")
+        leader, = (n for n in (n1, n2, n3) if n.name == n3.agent.status("leader")["leader"])
         dead = n2 if leader is n3 else n3
         rig.power_off(dead)
         began = time.monotonic()

@@ -23,7 +23,7 @@ from rig import HELPERS
 from space import NotYet, wait_until
 
 SPEED = 5
-FLAGS = ("--range", "10.32.0.0/19", "--blocks", 1, "--max-blocks", 8)
+FLAGS = ("--range", "10.32.0.0/19", "--blocks", 1)
 
 
 def disk_of(node):
@@ -183,6 +183,7 @@ class World(Cluster):
 
 def test(cuts_s=(0, 0)):
     with World() as world:
+        world.nodes[0].run("weftctl", "set", "max-blocks", "8")
         world.attach_pods(1)
         world.settle()
         for cut_s in cuts_s:

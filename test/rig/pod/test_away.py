@@ -195,8 +195,9 @@ def check_exhausted(node):
     """The node founds a cluster of its own, in which it may have one block."""
     node.agent.stop()
     node.run("rm", "/var/lib/weft/identity", "/run/weft/identity")
-    node.start_agent([], True, ("--max-blocks", "1"))
+    node.start_agent([], True, ("--blocks", "1"))
     node.agent.wait_ready()
+    node.run("weftctl", "set", "max-blocks", "1")
     refused, stays, *others = make_pods(node, "filler", FIRST_BLOCK + 1)
     for add in [call(pod, "ADD") for pod in others]:
         add.end(0)

@@ -4,6 +4,8 @@
 """Policies and labels outlive kill -9. A full disk or a damaged policy.log opens no pod.
 --policy=off opens all, and a reset leaves no file."""
 
+import secrets
+
 import rigroot  # noqa: F401 - test/rig's modules
 import check
 import talk
@@ -19,7 +21,7 @@ LOG = f"{STATE}/policy.log"
 def admit(app):
     """Several pages long, so that a full disk has no room for it."""
     return [policy("db", {"app": "db"}, [rule([pods(app=app)])]),
-            *(policy(f"idle-{number}", {"app": "none"}, []) for number in range(100))]
+            *(policy(f"idle-{secrets.token_hex(60)}", {"app": "none"}, []) for _ in range(100))]
 
 
 def restart(node, *flags):
@@ -32,27 +34,33 @@ def wait_state(node, state):
     wait_until(lambda: node.agent.status()["policy"]["state"] == state, 30, f"the state {state}")
 
 
-def must_wait_for_a_load(node, allowed, refused, why):
-    wait_state(node, "holding")
-    wait_until(lambda: "has lost its network policies" in node.agent.status()["detail"], 30,
-               f"a node that is not ready {why}")
-    talk.must_judge([allowed], [refused], why)
-
-
-def check_full_disk(node, web, job):
-    node.run("sh", "-c", f"cp /dev/zero {STATE}/filler || true")
+def must_not_load(node, words):
     try:
         talk.load([node], admit("job"))
         must(False, "a load succeeds on a full disk")
     except RigError as error:
-        must("a restart would lose them" in str(error), str(error))
+        must(words in str(error), str(error))
+
+
+def check_full_disk(leader, node, web, job):
+    leader.run("sh", "-c", f"cp /dev/zero {STATE}/filler || true")
+    must_not_load(node, "the leader's disk")
+    talk.must_judge([web], [job], "after a refused load")
+    leader.run("rm", f"{STATE}/filler")
+    node.run("sh", "-c", f"cp /dev/zero {STATE}/filler || true")
+    must_not_load(node, "this node cannot store them")
     talk.must_judge([job], [web], "on a full disk")
-    restart(node)
-    must_wait_for_a_load(node, job, web, "with an old policy.log")
+    with talk.stopped(leader.agent):
+        restart(node)
+        wait_state(node, "holding")
+        wait_until(lambda: "has lost its network policies" in node.agent.status()["detail"], 30,
+                   "a node that is not ready")
+        talk.must_judge([job], [web], "with an old policy.log")
+    wait_state(node, "enforcing")
     node.run("rm", f"{STATE}/filler")
     talk.load([node], admit("web"))
     talk.must_judge([web], [job], "with room again")
-    step("a full disk delays no policy, and the old file does not come back")
+    step("a member's full disk delays no policy, and the old file does not come back")
 
 
 def check_damage(node, web, job):
@@ -60,10 +68,9 @@ def check_damage(node, web, job):
         log.seek(100)
         log.write(b"damage")
     restart(node)
-    must_wait_for_a_load(node, web, job, "with a damaged policy.log")
-    talk.load([node], admit("web"))
+    talk.must_judge([web], [job], "with a damaged policy.log")
     node.agent.wait_ready()
-    step("a damaged policy.log leaves the pods' rules as they are")
+    step("a damaged policy.log is rebuilt from the ledger")
 
 
 def check_off(node, web, job):
@@ -82,8 +89,8 @@ class OnSmallDisk(Cluster):
 
 
 def test():
-    with OnSmallDisk(1) as cluster:
-        node, = cluster.nodes
+    with OnSmallDisk(2) as cluster:
+        leader, node = cluster.nodes
         talk.load([node], admit("web"))
         db, web, job = (talk.attach(node, app, app=app) for app in ("db", "web", "job"))
         web, job = Door(web, db), Door(job, db)
@@ -91,7 +98,7 @@ def test():
         wait_state(node, "enforcing")
         talk.must_judge([web], [job], "after kill -9")
         must("101, enforcing" in node.run("weftctl", "status"), "status has no policies")
-        check_full_disk(node, web, job)
+        check_full_disk(leader, node, web, job)
         check_damage(node, web, job)
         check_off(node, web, job)
         node.agent.kill()

@@ -200,7 +200,7 @@ def check_explain(nodes, db, web):
          "a port that the receiver lacks")
     text = weftctl(db.node, "policy", "explain", "job", "db", "sql", code=3)
     print(text)
-    must(f"'weftctl policy load FILE' on {db.node.name}" in " ".join(text.split()), "no next step")
+    must("'weftctl policy load FILE'" in " ".join(text.split()), "no next step")
     print(weftctl(web.node, "policy", "explain", "web", "db", "sql"))
     step("explain gives the same reason on both nodes")
 

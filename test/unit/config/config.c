@@ -132,9 +132,6 @@ static void encryption(void)
 		"use --encrypt=all");
 	CHECK(accepted("--trusted-network=10.0.0.0/8", "WEFT_ENCRYPT=off").config.encrypt ==
 	      ENCRYPT_OFF);
-	refused("--trusted-network=10.0.0.0/8", "",
-		"--trusted-network has no effect with --encrypt=off: use --encrypt=untrusted, or "
-		"remove the network");
 	refused("--trusted-network=10.128.0.0/8", "",
 		"--trusted-network: expected a network with no bits set behind its length, got "
 		"'10.128.0.0/8'");
@@ -215,7 +212,6 @@ static void wrong_values(void)
 	refused("--vni 16777216", "",
 		"--vni: expected a number from 1 to 16777215, got '16777216'");
 	refused("--blocks=17", "", "--blocks: expected a number from 1 to 16, got '17'");
-	refused("--max-blocks=65", "", "--max-blocks: expected a number from 1 to 64, got '65'");
 	refused("--range 10.33.0.0/12", "",
 		"--range: expected the first address of the range, 10.32.0.0/12, got "
 		"'10.33.0.0/12'");
@@ -337,7 +333,7 @@ static void help_names_every_flag(void)
 		CHECK(line[HELP_COLUMN - 1] == ' ' && line[HELP_COLUMN] != ' ');
 		fits_a_terminal(line);
 	}
-	CHECK_UINT(n, 56);
+	CHECK_UINT(n, 54);
 	CHECK(accepted("--version", "").version);
 }
 

@@ -88,7 +88,7 @@ static void does_not_guess_of_an_unknown_block(void)
 	door_show(&door, conn, 0);
 	address = text_ip4(TEXT_BUF(IP4), door.ledger.config.range.ip + block * BLOCK_SIZE + 9);
 	CHECK_INT(explain(&door, "203.0.113.9", address)->verdict, VERDICT_ALLOWED);
-	begin_load(&door, OBJECTS(DENY_ALL));
+	show_policies(&door, conn, OBJECTS(DENY_ALL));
 	CHECK_INT(explain(&door, "203.0.113.9", address)->to.type, END_UNKNOWN);
 	CHECK_INT(explain(&door, "203.0.113.9", address)->verdict, VERDICT_UNKNOWN);
 	door_done(&door);

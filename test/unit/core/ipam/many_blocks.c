@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* More than 16 blocks on a node (protocol.md 3.4): the law, and a node that uses them. */
 
+#include "core/ledger/private.h"
 #include "neighbours.h"
 
 enum { RANGE_LEN = 19 };
@@ -9,11 +10,11 @@ enum { RANGE_LEN = 19 };
 
 static struct ledger ledger_with(uint32_t max_blocks)
 {
-	struct command limit = command_of(1, 0, COMMAND_LIMIT);
 	struct ledger ledger = ledger_of(RANGE_LEN);
+	struct ledger_config config = ledger.config;
 
-	limit.max_blocks = max_blocks;
-	apply(&ledger, limit, max_blocks > 0);
+	config.max_blocks = max_blocks;
+	ledger_put_config(&ledger, &config);
 	return ledger;
 }
 
@@ -42,7 +43,7 @@ static uint32_t acquire_all(uint32_t max_blocks)
 	return n;
 }
 
-static void the_17th_block_needs_the_flag(void)
+static void the_17th_block_needs_the_setting(void)
 {
 	CHECK_UINT(acquire_all(0), 16);
 	CHECK_UINT(acquire_all(17), 17);
@@ -50,7 +51,7 @@ static void the_17th_block_needs_the_flag(void)
 	CHECK_UINT(acquire_all(UINT32_MAX), 64);
 }
 
-static void holds_pass_the_flag_but_not_the_ceiling(void)
+static void holds_pass_the_setting_but_not_the_ceiling(void)
 {
 	struct ledger ledger = ledger_with(0);
 
@@ -67,9 +68,9 @@ static void found_alone(struct door *door, uint32_t max_blocks)
 {
 	door_init_alone(door);
 	door->settings.range.len = RANGE_LEN;
-	door->settings.max_blocks = max_blocks;
 	door->settings.policy_off = true;
 	door_start(door);
+	door_set(door, SETTING_MAX_BLOCKS, max_blocks);
 	door_wait(door, 60000);
 }
 
@@ -111,17 +112,17 @@ static void a_founder_gets_16_blocks(void)
 	struct door door;
 
 	found_alone(&door, 16);
-	expect_limit(&door, 16, "may own 16; restart the leader with a higher --max-blocks");
+	expect_limit(&door, 16, "may own 16; run 'weftctl set max-blocks");
 	CHECK(door.n_records[STORE_NODE] > 1);
 	door_done(&door);
 }
 
-static void a_founder_with_the_flag_gets_64(void)
+static void a_founder_with_the_setting_gets_64(void)
 {
 	struct door door;
 
 	found_alone(&door, 64);
-	expect_limit(&door, 64, "may own 64, the highest --max-blocks");
+	expect_limit(&door, 64, "may own 64, the highest max-blocks");
 	CHECK_UINT(door.forward.n_unreachable, 64 + 1);
 	door_done(&door);
 }
@@ -157,10 +158,10 @@ static void an_attach_holds_all_blocks(void)
 
 int main(void)
 {
-	RUN(the_17th_block_needs_the_flag);
-	RUN(holds_pass_the_flag_but_not_the_ceiling);
+	RUN(the_17th_block_needs_the_setting);
+	RUN(holds_pass_the_setting_but_not_the_ceiling);
 	RUN(a_founder_gets_16_blocks);
-	RUN(a_founder_with_the_flag_gets_64);
+	RUN(a_founder_with_the_setting_gets_64);
 	RUN(an_attach_holds_all_blocks);
 	return check_report();
 }

@@ -167,7 +167,8 @@ static void a_range_must_not_cover_a_node(void)
 	door_step(&door, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
 	door_wait(&door, 2000);
 	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
-	CHECK_STR(door.answer.text, "10.32.0.0/16 contains the underlay address of node-5");
+	CHECK_STR(door.answer.text,
+		  "10.32.0.0/16 contains the underlay address of node-5; choose a smaller range");
 	request.range.len = 17;
 	door_step(&door, (struct event){ .type = EVENT_REQUEST, .request = &request });
 	CHECK_INT(door.answer.code, ANSWER_OK);
@@ -177,14 +178,12 @@ static void a_range_must_not_cover_a_node(void)
 
 static void the_limit_binds_a_liar_and_takes_no_block(void)
 {
-	struct command limit = command_of(2, 0, COMMAND_LIMIT);
+	struct command limit = command_of(1, 0, COMMAND_SET);
 	struct ledger ledger = ledger_of(20);
 
 	attach_holding(&ledger, 2, 0);
-	limit.max_blocks = 3;
-	CHECK_INT(apply(&ledger, limit, false).outcome, OUTCOME_DENIED);
-	limit.uid = uid_of(1);
-	for (uint64_t seq = 1; seq <= 2; seq++, limit.max_blocks--) {
+	limit.set = (struct set_setting){ SETTING_MAX_BLOCKS, 3 };
+	for (uint64_t seq = 1; seq <= 2; seq++, limit.set.value--) {
 		must(&ledger, limit);
 		apply(&ledger, limit, false);
 		must(&ledger, acquire_of(2, seq, 9));

@@ -133,9 +133,10 @@ static void an_interrupted_command_is_dropped(void)
 				  (struct event){ .type = EVENT_REQUEST, .request = &requests[i] });
 		door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = gone });
 		door_agree(&door, CONN_ACCEPTED_BIT | 1);
+		door_wait(&door, 2000);
 		view = core_inspect_view(door.core);
 		CHECK((ledger_peer(view, "node-2")->status == PEER_ATTACHED) == (gone == 1));
-		CHECK((view->config.range.len == 16) == (gone == 1));
+		CHECK(view->config.range.len != 16); /* one command at a time */
 		door_done(&door);
 	}
 }

@@ -343,8 +343,10 @@ static void a_leader_leaves_only_to_a_willing_successor(void)
 
 static void an_interrupted_force_is_cancelled(void)
 {
-	start_leader(3);
+	start_member(LAST);
+	part(1);
 	type((struct leader_request){ .successor = "", .force = true });
+	CHECK_UINT(term_after(7), 1);
 	door_step(&door, (struct event){ .type = EVENT_REQUEST_GONE, .client = 9 });
 	CHECK_UINT(term_after(20), 1);
 	end();
@@ -355,6 +357,7 @@ static void a_forced_leader_begins_on_the_newest_version(void)
 	start_member(LAST);
 	part(1);
 	type((struct leader_request){ .successor = "node-2", .force = true });
+	CHECK_UINT(term_after(6), 1);
 	CHECK_INT(door.answer.code, ANSWER_FAILED);
 	type((struct leader_request){ .successor = "", .force = true });
 	CHECK_UINT(term_after(8), 1);
@@ -371,7 +374,7 @@ static void a_force_that_failed_begins_no_term_later(void)
 	part(1);
 	door.refused_stores = 1u << STORE_LEADER;
 	type((struct leader_request){ .successor = "", .force = true });
-	CHECK_UINT(term_after(12), 1);
+	CHECK_UINT(term_after(17), 1);
 	CHECK_STR(door.answer.text, "this node could not store the ledger");
 	door.refused_stores = 0;
 	CHECK_UINT(term_after(30), 1);

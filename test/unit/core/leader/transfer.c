@@ -109,9 +109,8 @@ static void a_leader_says_how_far_the_move_is(void)
 	door.refused_stores = 0;
 	door_hear(&door, other, &yes);
 	pass_seconds(26);
-	CHECK(strstr(door.answer.text, "handed over, but not yet stored: node-2 has agreed"));
-	move_to("node-2");
-	CHECK_STR(door.answer.text, "the ledger is handed over, but not yet stored");
+	CHECK_STR(door.answer.text,
+		  "the leader node-2 does not answer, so the change is not confirmed");
 	door_done(&door);
 }
 

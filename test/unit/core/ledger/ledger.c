@@ -198,6 +198,11 @@ static void every_field_is_in_the_digest(void)
 	CONFIG_WITH(block_len--);
 	CONFIG_WITH(ula48[5]++);
 	CONFIG_WITH(max_blocks++);
+	CONFIG_WITH(reclaim_manual++);
+	CONFIG_WITH(encrypt++);
+	CONFIG_WITH(encrypt_in++);
+	CONFIG_WITH(policies_in++);
+	CONFIG_WITH(policies = bytes_of("p"));
 	CONFIG_WITH(changed++);
 #undef CONFIG_WITH
 }
@@ -273,7 +278,7 @@ static void the_layout_of_the_root_is_fixed(void)
 	ledger_put_block(&ledger, 4101,
 			 &(struct block_row){ .state = BLOCK_COOLING, .changed = 2 });
 	ledger_put_peer(&ledger, &row);
-	CHECK_UINT(digest_and_done(&ledger), UINT64_C(0x34683cb7e941d7f9));
+	CHECK_UINT(digest_and_done(&ledger), UINT64_C(0x51e7447a23378bc8));
 }
 
 int main(void)

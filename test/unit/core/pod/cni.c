@@ -138,8 +138,8 @@ static void the_last_block_is_waited_for(void)
 	struct door door;
 
 	door_init_alone(&door);
-	door.settings.max_blocks = 2;
 	door_start(&door);
+	door_set(&door, SETTING_MAX_BLOCKS, 2);
 	door_wait(&door, 10000);
 	door.refused_stores = 1u << STORE_LEADER;
 	for (char id[] = "pod-0"; blocks_count(&door.core->ipam.blocks).free > 0; id[4]++)

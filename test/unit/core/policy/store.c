@@ -144,13 +144,14 @@ static void a_lost_log_is_not_an_empty_one(void)
 	start_plain(&door);
 	load(&door, OBJECTS(DENY_ALL));
 	pod = add(&door, "a", "", NULL);
+	ledger_copy(&door.ledger, core_inspect_view(door.core));
 	door_lose_policy_log(&door);
 	door_again(&door);
 	find_ends(&door, pod, pod);
 	door_wait(&door, 2 * ENFORCE_SLICES_MS);
 	CHECK(filtered(&door, pod).held && !core_ready(door.core));
 	CHECK(warns(&door, "has lost its policies"));
-	CHECK_INT(load(&door, NO_OBJECTS), ANSWER_OK);
+	show_policies(&door, door_accept(&door, door_hello_of(&door, 2)), NO_OBJECTS);
 	CHECK(is_open(&door, pod) && core_ready(door.core));
 	door_done(&door);
 }

@@ -365,7 +365,7 @@ static void unreadable_questions(void)
 	talk.w.len = LOCAL_REQUEST_MAX + 1;
 	strangers_are_refused(
 		&talk,
-		"the request cannot be read; it has 1114113 bytes, at most 1114112 are allowed");
+		"the request cannot be read; it has 4259841 bytes, at most 4259840 are allowed");
 }
 
 /* Wrong input from a runtime's user gets an error in CNI's form. */

@@ -31,7 +31,7 @@ static void the_largest_value_fits_the_agents_arena(void)
 	struct rows rows = many_rows(MEMBERS_MAX, BLOCKS_MAX), back;
 	struct arena limited;
 
-	arena_init(&limited, (size_t)LOCAL_KUBE_MAX * LOCAL_DECODED_FACTOR);
+	arena_init(&limited, (size_t)LOCAL_REQUEST_MAX * LOCAL_DECODED_FACTOR);
 	REQUIRE(configmap_value_decode(configmap_value_encode(&rows, &arena), &limited, &back,
 				       NULL) == 0);
 	CHECK(same_rows(&rows, &back));

@@ -154,7 +154,7 @@ static void unknown_enums_are_unknown(void)
 
 static void unknown_commands_are_unknown(void)
 {
-	static const uint32_t ops[] = { 13, 15, 17, 18, 19, 29 };
+	static const uint32_t ops[] = { 13, 17, 18, 19, 29 };
 	struct probe p;
 
 	for (size_t i = 0; i < sizeof(ops) / sizeof(ops[0]); i++) {

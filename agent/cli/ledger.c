@@ -1,0 +1,185 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The verbs that read the whole ledger: set, ledger save and ledger restore. */
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "cli/enrol.h"
+#include "cli/print.h"
+#include "core/ledger/ledger.h"
+#include "wire/disk/disk.h"
+
+static struct bytes fetch_ledger(const struct call *call)
+{
+	Weft__Local__Answer *answer = client_ask(call, REQUEST(SAVE, .save = true), CLIENT_SHOW_MS);
+
+	return (struct bytes){ answer->output.data, answer->output.len };
+}
+
+static struct feed decode_ledger(const struct call *call, struct bytes file, const char *name)
+{
+	struct feed whole;
+
+	if (!saved_ledger_decode(file, call->arena, &whole))
+		die(EXIT_FAILED, "%s is damaged, or is not from 'weftctl ledger save'", name);
+	return whole;
+}
+
+/* ---- set */
+
+static uint32_t parse_value(const struct setting *setting, const char *text)
+{
+	size_t digits = strspn(text, "0123456789");
+	char unit = text[digits];
+	uint32_t unit_s = unit == 'm' ? 60 : unit == 'h' ? 3600 : unit == 'd' ? 86400 : 0;
+	uint64_t value = strtoul(text, NULL, 10) * unit_s;
+
+	for (uint32_t i = 0; setting->words[i]; i++)
+		if (strcmp(text, setting->words[i]) == 0)
+			return i;
+	if (setting->is_age) {
+		if (strcmp(text, "never") == 0 || (value > 0 && digits <= 4 && !text[digits + 1]))
+			return (uint32_t)value;
+	} else if (!setting->words[0] &&
+		   text_parse_number(text, setting->min, setting->max, &value, NULL) == 0) {
+		return (uint32_t)value;
+	}
+	die(EXIT_USAGE, "%s cannot be '%.40s'; 'weftctl help set' lists its values", setting->name,
+	    text);
+}
+
+static const char *format_value(struct arena *arena, const struct setting *setting, uint32_t value)
+{
+	if (setting->words[0])
+		return setting->words[value];
+	if (!setting->is_age)
+		return arena_printf(arena, "%u", value);
+	if (value % 86400 == 0)
+		return value ? arena_printf(arena, "%ud", value / 86400) : "never";
+	return value % 3600 ? arena_printf(arena, "%um", value / 60)
+			    : arena_printf(arena, "%uh", value / 3600);
+}
+
+static void change_setting(const struct call *call)
+{
+	Weft__Local__Set set = WEFT__LOCAL__SET__INIT;
+
+	while (strcmp(call->arg, ledger_settings[set.setting].name) != 0)
+		if (++set.setting == SETTING_COUNT)
+			die(EXIT_USAGE, "there is no setting '%.40s'; 'weftctl set' lists them",
+			    call->arg);
+	if (!call->args[1])
+		return;
+	set.value = parse_value(&ledger_settings[set.setting], call->args[1]);
+	client_ask(call, REQUEST(SET, .set = &set), CLIENT_CHANGE_MS);
+	if (set.setting == SETTING_ENCRYPT && set.value < ENCRYPT_ALL)
+		fprintf(stderr, "note: a node with a stricter WEFT_ENCRYPT keeps that rule\n");
+}
+
+static enum exit_status run_set(const struct call *call)
+{
+	cJSON *json = call->json ? cJSON_CreateObject() : NULL;
+	const struct ledger_config *config;
+
+	if (call->arg)
+		change_setting(call);
+	config = decode_ledger(call, fetch_ledger(call), "the agent's answer").rows.config;
+	for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+		const struct setting *setting = &ledger_settings[id];
+		const char *value = format_value(call->arena, setting, ledger_setting(config, id));
+
+		if (json)
+			json_text(json, setting->name, value);
+		else if (!call->arg || strcmp(call->arg, setting->name) == 0)
+			show_line("%-14s %-10s %s", setting->name, value, setting->help);
+	}
+	if (json)
+		json_end(json);
+	return EXIT_OK;
+}
+
+const struct verb verb_set = {
+	.name = "set",
+	.arg = "[NAME] [VALUE]",
+	.summary = "show or change the settings of the whole cluster",
+	.help = "They are in the ledger, and all nodes follow without a restart.\n\n"
+		"  encrypt        off, prefer, untrusted or all. Only this command lowers it\n"
+		"  max-blocks     1 to 64\n"
+		"  reclaim        auto, or manual: by 'weftctl forget'\n"
+		"  reclaim-after  never, or an age like 30m, 12h or 7d. A node that is only cut\n"
+		"                 off for so long also loses its pods' addresses\n",
+	.run = run_set,
+};
+
+/* ---- save and restore */
+
+static enum exit_status print_version(const struct call *call, uint64_t version, const char *done)
+{
+	if (call->json) {
+		cJSON *json = cJSON_CreateObject();
+
+		json_u64(json, "ledger_version", version);
+		json_end(json);
+	} else {
+		show_line("ledger version %ju is %s", (uintmax_t)version, done);
+	}
+	return EXIT_OK;
+}
+
+static enum exit_status run_save(const struct call *call)
+{
+	struct bytes file = fetch_ledger(call);
+	uint64_t version = decode_ledger(call, file, "the agent's answer").up_to;
+	struct err err = { 0 };
+	struct stat old;
+
+	if (strcmp(call->arg, "-") == 0) {
+		if (isatty(STDOUT_FILENO))
+			die(EXIT_USAGE, "the ledger is no text: redirect the output to a file");
+		fwrite(file.data, 1, file.len, stdout);
+		return EXIT_OK;
+	}
+	if (stat(call->arg, &old) == 0 && !S_ISREG(old.st_mode))
+		die(EXIT_FAILED, "%s is no regular file; '-' is the standard output", call->arg);
+	if (enrol_write_file(call->arena, call->arg, file, 0600, &err) < 0)
+		die(EXIT_FAILED, "%s", ERR_TEXT(&err));
+	return print_version(call, version, "saved");
+}
+
+const struct verb verb_ledger_save = {
+	.name = "ledger save",
+	.arg = "FILE",
+	.summary = "save this node's copy of the ledger",
+	.help = "It has the nodes, their blocks, the cluster's settings and the loaded policies,\n"
+		"but not the secret. This needs no leader. \"-\" is the standard output.\n",
+	.run = run_save,
+};
+
+static enum exit_status run_restore(const struct call *call)
+{
+	struct bytes file = cli_read_file(call, WEFT_LEDGER_MAX);
+	struct feed whole = decode_ledger(call, file, call->arg);
+	Weft__Local__Restore restore = WEFT__LOCAL__RESTORE__INIT;
+	struct call started = *call;
+
+	if (!client_poll_status(call, 0, CLIENT_SHOW_MS).status)
+		join_saved_cluster(&started, whole.rows.config);
+	restore.file = (ProtobufCBinaryData){ file.len, (uint8_t *)(uintptr_t)file.data };
+	restore.force = call->force;
+	client_ask(&started, REQUEST(RESTORE, .restore = &restore), CLIENT_ROTATE_MS);
+	return print_version(call, whole.up_to, "restored");
+}
+
+const struct verb verb_ledger_restore = {
+	.name = "ledger restore",
+	.arg = "FILE",
+	.options = { "force" },
+	.summary = "continue from a saved ledger, if all copies are lost",
+	.help = "Run it on one node, or instead of 'weftctl init' on a new machine. It asks the\n"
+		"other nodes first, and never replaces a newer ledger that one of them shows.\n"
+		"\"-\" is the standard input.\n\n"
+		"  --force  the nodes that do not answer have no newer ledger. If one has,\n"
+		"           addresses can be given twice\n",
+	.run = run_restore,
+};

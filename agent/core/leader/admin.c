@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Carries an operator's command to the leader, one at a time (protocol.md 3.14). commands.c is the
+ * leader's side. The command is repeated while the leader is busy, and has succeeded when this
+ * node's ledger shows it.
+ *
+ * In Kubernetes members are no administrators, and only the API server knows which nodes may lead.
+ * So there this node takes the Lease, and then carries out the command itself.
+ */
+#include "core/leader/private.h"
+
+#include "base/xalloc.h"
+
+enum {
+	ADMIN_AGAIN_MS = COMMANDS_INTERVAL_MS,
+	ADMIN_SILENCE_MS = 5000,
+	ADMIN_WAIT_MS = 28000, /* longer than a hand-over, and shorter than weftctl waits */
+};
+
+static bool takes_lease(const struct leader_ctx *ctx)
+{
+	return trust_obeys_store(ctx->replica) &&
+	       (ctx->settings->k8s ||
+		(ctx->admin.command.op == COMMAND_MOVE &&
+		 strcmp(ctx->admin.command.move.name, ctx->settings->name) == 0));
+}
+
+bool admin_wants_lease(const struct leader_ctx *ctx)
+{
+	return !ctx->lease.held && ctx->admin.client && !ctx->admin.done_in && takes_lease(ctx);
+}
+
+const struct uid *admin_leader_to_reach(const struct leader_ctx *ctx)
+{
+	return ctx->admin.command.op && !takes_lease(ctx) ? ledger_leader(ctx->view) : NULL;
+}
+
+void admin_end(struct leader_ctx *ctx)
+{
+	if (ctx->admin.command.op == COMMAND_POLICIES)
+		bytes_free(ctx->admin.command.policies.packed);
+	ctx->admin = (struct admin){ .raise_at = ctx->admin.raise_at };
+}
+
+static void fail_admin(struct leader_ctx *ctx, const char *why, const char *advice)
+{
+	answer_refuse(ctx->node, ctx->admin.client, ANSWER_FAILED, advice, "%s", why);
+	admin_end(ctx);
+}
+
+void admin_not_allowed(struct leader_ctx *ctx, const char *why)
+{
+	struct answer no;
+
+	answer_set(&no, ANSWER_FAILED, "", "this node cannot change the ledger: %s", why);
+	if (ctx->admin.command.op != COMMAND_MOVE)
+		no.run_on =
+			out_text(ctx->out, "%s", node_name_of(ctx->node, ledger_leader(ctx->view)));
+	answer_refuse_as(ctx->node, ctx->admin.client, &no);
+	admin_end(ctx);
+}
+
+static void begin_admin(struct leader_ctx *ctx, uint32_t client, const struct command *command)
+{
+	struct admin *admin = &ctx->admin;
+
+	admin_end(ctx);
+	admin->client = client;
+	admin->command = *command;
+	admin->command.uid = ctx->settings->uid;
+	admin->command.seq = 1 + prng_below(&ctx->node->prng, UINT64_MAX);
+	admin->send_at = admin->heard_at = ctx->out->now;
+	admin->until = instant_add_ms(ctx->out->now, ADMIN_WAIT_MS);
+	text_line(admin->why, "the leader has not stored it");
+	if (command->op == COMMAND_POLICIES)
+		admin->command.policies.packed.data =
+			xmemdup(command->policies.packed.data, command->policies.packed.len);
+}
+
+/* We check first, so that a mistake takes no Lease and waits for no leader. */
+void admin_request(struct leader_ctx *ctx, uint32_t client, const struct command *command)
+{
+	const char *objection = commands_objection(ctx, command);
+
+	if (ctx->admin.client || ctx->force.client)
+		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again",
+			      "another command is changing the ledger");
+	else if (objection)
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "", "%s", objection);
+	else
+		begin_admin(ctx, client, command);
+}
+
+void admin_move(struct leader_ctx *ctx, uint32_t client, const struct leader_request *request)
+{
+	const char *name = request->successor[0] ? request->successor : ctx->settings->name;
+	struct command command = { .op = COMMAND_MOVE, .move.force = request->force };
+	bool has_leader =
+		ctx->view->version > 0 &&
+		!(ledger_is_leader(ctx->view, &ctx->settings->uid) && catch_up_obstacle(ctx));
+
+	memcpy(command.move.name, name, strnlen(name, NAME_LEN_MAX));
+	if (request->force && (!has_leader || ctx->trust->obeys_store))
+		force_requested(ctx, client, name);
+	else
+		admin_request(ctx, client, &command);
+}
+
+void admin_reply(struct leader_ctx *ctx, const struct uid *from, const struct reply *reply)
+{
+	struct admin *admin = &ctx->admin;
+
+	if (!admin->command.op || reply->seq != admin->command.seq || !uid_eq(from, &admin->asked))
+		return;
+	admin->heard_at = ctx->out->now;
+	if (reply->outcome == OUTCOME_OK) {
+		admin->done_in = reply->ledger_version;
+		text_line(admin->why, "the leader has stored it, but its ledger has not come here");
+	} else if (reply->outcome == OUTCOME_FENCED) {
+		admin_not_allowed(ctx, reply->text);
+	} else if (reply->outcome == OUTCOME_DENIED || reply->outcome == OUTCOME_OLD) {
+		fail_admin(ctx, reply->text, "");
+	} else {
+		text_line(admin->why, "%s", reply->text);
+		admin->send_at = instant_add_ms(ctx->out->now, ADMIN_AGAIN_MS);
+	}
+}
+
+static void send_admin(struct leader_ctx *ctx)
+{
+	struct admin *admin = &ctx->admin;
+	const struct uid *leader = takes_lease(ctx) ? &ctx->settings->uid
+						    : ledger_leader(ctx->view);
+	struct conn *conn = conns_up_with(ctx->conns, leader);
+	bool is_own = uid_eq(leader, &ctx->settings->uid);
+	struct command command = admin->command;
+	struct reply reply;
+
+	admin->send_at = instant_add_ms(ctx->out->now, conn ? ADMIN_AGAIN_MS : ADMIN_AGAIN_MS / 10);
+	if (!conn && !is_own)
+		return;
+	admin->asked = *leader;
+	/* Only a MOVE is harmless to repeat without a reply. */
+	if (command.op != COMMAND_MOVE)
+		admin->send_at = instant_never();
+	if (is_own) {
+		if (!commands_administer(ctx, 0, &command, &reply))
+			admin_reply(ctx, leader, &reply);
+	} else {
+		struct bytes *packed = &command.policies.packed;
+
+		if (command.op == COMMAND_POLICIES)
+			packed->data = arena_memdup(&ctx->out->arena, packed->data, packed->len);
+		conn->commanded_at = ctx->out->now;
+		conn_send_new(conn, MESSAGE_COMMAND, ctx->out)->command = command;
+	}
+}
+
+static void leader_is_gone(struct leader_ctx *ctx)
+{
+	struct admin *admin = &ctx->admin;
+
+	if (admin->command.op == COMMAND_MOVE && admin->command.move.force) {
+		force_requested(ctx, admin->client, admin->command.move.name);
+		admin_end(ctx);
+		return;
+	}
+	fail_admin(ctx,
+		   out_text(ctx->out, "the leader %.64s does not answer, so %s",
+			    node_name_of(ctx->node, ledger_leader(ctx->view)),
+			    uid_is_zero(&admin->asked) ? "nothing was changed"
+						       : "the change is not confirmed"),
+		   ctx->view->config.shared
+			   ? "try again when 'weftctl leader' names another"
+			   : "if it is off for good, run 'weftctl leader move --force'");
+}
+
+/* A ledger that went back gets its rule again from the nodes that remember it. In Kubernetes the
+ * manifest raises the rule, too, and only the leader may write. */
+static void raise_encryption(struct leader_ctx *ctx)
+{
+	const struct floor *floor = &ctx->node->floor;
+	struct set_setting raise = { SETTING_ENCRYPT, floor->encrypt, true, floor->encrypt_in };
+
+	if (ctx->settings->k8s && ctx->settings->encrypt > raise.value)
+		raise.value = ctx->settings->encrypt;
+	if (raise.value <= ctx->view->config.encrypt || !node_own_row(ctx->node) ||
+	    (ctx->settings->k8s && !leader_is_active(ctx->node->leader)) ||
+	    !instant_reached(ctx->out->now, ctx->admin.raise_at))
+		return;
+	ctx->admin.raise_at = instant_add_ms(ctx->out->now, 2 * ADMIN_SILENCE_MS);
+	begin_admin(ctx, 0, &(struct command){ .op = COMMAND_SET, .set = raise });
+}
+
+/* Our own disk may be slow, but we know that this node is not off. */
+static struct instant silent_at(const struct leader_ctx *ctx)
+{
+	return ctx->admin.done_in || ledger_is_leader(ctx->view, &ctx->settings->uid)
+		       ? instant_never()
+		       : instant_add_ms(ctx->admin.heard_at, ADMIN_SILENCE_MS);
+}
+
+static bool is_done(const struct leader_ctx *ctx)
+{
+	const struct admin *admin = &ctx->admin;
+
+	if (admin->command.op == COMMAND_MOVE && transfer_is_done(ctx, admin->command.move.name))
+		return true;
+	return admin->done_in && ctx->view->version >= admin->done_in;
+}
+
+uint32_t admin_run(struct leader_ctx *ctx)
+{
+	struct admin *admin = &ctx->admin;
+	uint32_t loader = 0;
+
+	if (!admin->command.op)
+		raise_encryption(ctx);
+	if (!admin->command.op)
+		return 0;
+	if (is_done(ctx)) {
+		if (admin->command.op == COMMAND_POLICIES && !ctx->settings->k8s)
+			loader = admin->client;
+		else
+			answer_done(ctx->node, admin->client);
+		admin_end(ctx);
+	} else if (instant_reached(ctx->out->now, admin->until)) {
+		fail_admin(ctx, out_text(ctx->out, "the change is not confirmed: %s", admin->why),
+			   "run 'weftctl status'");
+	} else if (instant_reached(ctx->out->now, silent_at(ctx))) {
+		leader_is_gone(ctx);
+	} else if (instant_reached(ctx->out->now, admin->send_at)) {
+		send_admin(ctx);
+	}
+	return loader;
+}
+
+struct instant admin_deadline(const struct leader_ctx *ctx)
+{
+	if (!ctx->admin.command.op)
+		return instant_never();
+	if (is_done(ctx))
+		return instant_add_ms(ctx->out->now, 1);
+	return instant_min(ctx->admin.send_at, instant_min(ctx->admin.until, silent_at(ctx)));
+}

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * `weftctl ledger save` and `restore` (protocol.md 3.8). A saved ledger is a signed version like
+ * any other, so it only becomes this node's view, and every newer one replaces it. Then force.c
+ * begins a term on it, or k8s_store.c writes it back. Both ask the members first.
+ */
+#include "base/xalloc.h"
+#include "core/leader/private.h"
+
+void restore_save(struct leader_ctx *ctx, uint32_t client)
+{
+	struct feed *whole = out_alloc(ctx->out, sizeof(*whole));
+
+	if (ctx->view->version == 0) {
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "run 'weftctl status'",
+			      "the ledger has not arrived here");
+		return;
+	}
+	ledger_feed_next(ctx->view, 0, 0, 0, &ctx->out->arena, whole);
+	ledger_all_rows(ctx->view, &ctx->out->arena, &whole->rows);
+	answer_new(ctx->node, client)->ledger = whole;
+}
+
+const char *restore_why_older(struct leader_ctx *ctx, uint64_t version)
+{
+	if (GUARD(restore_is_newest, force_newest_value(ctx)->version <= version &&
+					     ctx->node->k8s.head.version <= version))
+		return NULL;
+	return "the cluster has a newer ledger, which stays";
+}
+
+static const char *why_not_restored(struct leader_ctx *ctx, const struct ledger *saved, bool force)
+{
+	const char *older = restore_why_older(ctx, saved->version);
+
+	if (saved->version == 0)
+		return "the file is damaged";
+	if (sync_why_foreign(ctx->replica, &saved->config) || k8s_is_another(ctx->node))
+		return "the file belongs to another cluster";
+	if (older)
+		return older;
+	if (ctx->force.client || ctx->admin.client || leader_is_writing(ctx->node->leader))
+		return "another command is changing the ledger; try again";
+	if (!saved->config.shared && ctx->trust->obeys_store)
+		return "the file is from before the ledger moved to a shared store";
+	if (saved->config.shared && !ctx->settings->k8s && !ctx->settings->etcd)
+		return "the file is from a shared store; set WEFT_STORE first";
+	if (!force && (saved->version < ctx->terms.proven || saved->config.term < ctx->trust->term))
+		return "this node has seen a newer ledger; if all copies are lost, add --force";
+	if (!force && saved->config.shared && saved->version > ctx->view->version)
+		return "a node that is off may have a newer ledger; if none has, add --force";
+	return NULL;
+}
+
+bool restore_requested(struct leader_ctx *ctx, const struct request *request)
+{
+	_cleanup_(receiver_done) struct ledger_receiver receiver = { 0 };
+	_cleanup_(ledger_done) struct ledger saved = { 0 };
+	const char *why_not;
+
+	(void)receiver_feed(&receiver, &saved, request->saved);
+	why_not = why_not_restored(ctx, &saved, request->force);
+	if (why_not) {
+		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "", "%s", why_not);
+		return false;
+	}
+	ctx->force = (struct force){ .client = request->client,
+				     .restored = saved.version,
+				     .needs_all = !request->force,
+				     .until = instant_add_ms(ctx->out->now, RESTORE_WAIT_MS) };
+	catch_up_ask(ctx);
+	if (saved.version == ctx->view->version)
+		return false;
+	/* The next term must still be above the one that this node has followed. */
+	if (ctx->terms.begun < ctx->trust->term)
+		ctx->terms.begun = ctx->trust->term;
+	leader_stop(ctx->node->leader, ctx->out);
+	ledger_copy(ctx->view, &saved);
+	return true;
+}

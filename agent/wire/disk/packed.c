@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The two compressed formats of disk.h: the ledger's policies, and a saved ledger. */
+#include "wire/disk/disk.h"
+
+#include <assert.h>
+#include <zlib.h>
+
+#include "base/xalloc.h"
+#include "weft/limits.h"
+#include "wire/k8s/objects.h"
+#include "wire/util/protobuf.h"
+
+static const char saved_magic[] = "weft ledger 1";
+
+static struct bytes deflate_bytes(struct bytes plain, struct arena *arena)
+{
+	uLongf len = compressBound(plain.len);
+	uint8_t *packed = encode_alloc(arena, len, 1);
+	int result = compress(packed, &len, plain.data, plain.len);
+
+	assert(result == Z_OK);
+	return (struct bytes){ packed, len };
+}
+
+/* The reader is broken if the checksum is wrong, or if there are more than `max` bytes. */
+static struct reader inflate_bytes(struct bytes packed, uLongf max, struct arena *arena)
+{
+	_cleanup_(freep) uint8_t *plain = xmalloc(max);
+
+	if (uncompress(plain, &max, packed.data, packed.len) != Z_OK)
+		return (struct reader){ .broken = true };
+	return reader_of((struct bytes){ arena_memdup(arena, plain, max), max });
+}
+
+struct bytes policies_pack(const struct load_request *load, struct arena *arena)
+{
+	size_t len = 4;
+	struct writer w;
+
+	for (size_t i = 0; i < load->n; i++)
+		len += 4 + load->objects[i].source.len;
+	w = writer_to(encode_alloc(arena, len, 1), len);
+	writer_be32(&w, (uint32_t)load->n);
+	for (size_t i = 0; i < load->n; i++) {
+		writer_be32(&w, (uint32_t)load->objects[i].source.len);
+		writer_put(&w, load->objects[i].source.data, load->objects[i].source.len);
+	}
+	return deflate_bytes(writer_bytes(&w), arena);
+}
+
+bool policies_unpack(struct bytes packed, struct arena *arena, struct load_request *ret)
+{
+	struct reader r = inflate_bytes(packed, 2UL * WEFT_CONFIG_MAX, arena);
+	struct object *objects;
+
+	ret->n = reader_be32(&r);
+	if (ret->n > POLICIES_MAX)
+		return false;
+	ret->objects = objects = encode_alloc(arena, ret->n, sizeof(*objects));
+	for (size_t i = 0; i < ret->n; i++) {
+		struct bytes json = reader_bytes(&r, reader_be32(&r));
+
+		if (r.broken || !objects_decode(json, false, arena, &objects[i], NULL) ||
+		    objects[i].type == OBJECT_POD)
+			return false;
+	}
+	return reader_done(&r);
+}
+
+struct bytes saved_ledger_encode(const struct feed *whole, struct arena *arena)
+{
+	struct bytes value = configmap_value_encode(&whole->rows, arena);
+	size_t room = sizeof(saved_magic) + sizeof(*whole) + value.len;
+	struct writer w = writer_to(encode_alloc(arena, room, 1), room);
+
+	writer_put(&w, saved_magic, sizeof(saved_magic));
+	writer_be64(&w, whole->up_to);
+	writer_put(&w, &whole->root, sizeof(whole->root));
+	writer_put(&w, &whole->signature, sizeof(whole->signature));
+	writer_put(&w, value.data, value.len);
+	return deflate_bytes(writer_bytes(&w), arena);
+}
+
+bool saved_ledger_decode(struct bytes file, struct arena *arena, struct feed *ret)
+{
+	struct reader r = inflate_bytes(file, 2UL * WEFT_LEDGER_MAX, arena);
+	char magic[sizeof(saved_magic)];
+	struct err err = { 0 };
+
+	*ret = (struct feed){ .complete = true };
+	reader_copy(&r, magic, sizeof(magic));
+	ret->up_to = ret->cursor = reader_be(&r, 8);
+	reader_copy(&r, &ret->root, sizeof(ret->root));
+	reader_copy(&r, &ret->signature, sizeof(ret->signature));
+	return !r.broken && memcmp(magic, saved_magic, sizeof(magic)) == 0 &&
+	       configmap_value_decode(reader_bytes(&r, r.left), arena, &ret->rows, &err) == 0;
+}

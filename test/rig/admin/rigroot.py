@@ -1,0 +1,1 @@
+../rigroot.py

@@ -1,0 +1,87 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+# weft-test: name=restore time=200 needs=root
+"""`weftctl ledger save` and `restore` with a file: bad files, members with a newer ledger, and a
+cluster of which only the saved file is left."""
+
+import os
+from pathlib import Path
+
+import rigroot  # noqa: F401 - test/rig's modules
+import check
+import talk
+from admin.test_admin import DB_ONLY, must_protect, must_refuse, wait_rule
+from check import Cluster, must, must_equal, step
+from node import CONF, OWN_SECRET, SECRET
+
+FILE = "/tmp/saved"
+RESTORE = ("ledger", "restore", FILE)
+
+
+def save(node):
+    node.run("weftctl", "ledger", "save", FILE)
+    return Path(node.root(FILE)).read_bytes()
+
+
+def give(node, saved):
+    Path(node.root(FILE)).write_bytes(saved)
+
+
+def begin_restore(node, saved):
+    """The rig is the init system."""
+    give(node, saved)
+    must_refuse(node, "no systemd", *RESTORE)
+    node.agent.start("--conf", CONF)
+    node.agent.wait_listening()
+
+
+def reinstall(rig, node):
+    node.forget_disk()
+    rig.power_on(node)
+    node.install(f"WEFT_NODE_IP={node.address}")
+
+
+def check_refusals(rig, member, old):
+    give(member, old)
+    must_refuse(member, "has a newer ledger", *RESTORE, "--force")
+    new = rig.add_node(3)
+    new.install(f"WEFT_NODE_IP={new.address}")
+    for bad in (b"", old[:-1], old[:99] + bytes([old[99] ^ 1]) + old[100:]):
+        give(new, bad)
+        must_refuse(new, "is damaged", *RESTORE)
+    must(not os.path.exists(new.root("/var/lib/weft")), "a damaged file has made a node")
+    new.enrol("init")
+    give(member, save(new))
+    must_refuse(member, "another cluster", *RESTORE, "--force")
+    rig.power_off(new)
+
+
+def test():
+    with Cluster(2, ("--range", "10.64.0.0/16", "--encrypt=prefer")) as rig:
+        n1, n2 = rig.nodes
+        old = save(n2)
+        talk.load([n2], [DB_ONLY])
+        check_refusals(rig, n2, old)
+        saved, cluster = save(n2), n2.agent.status()["cluster_uuid"]
+        rig.power_off(n1)
+        reinstall(rig, n1)
+        n1.run("cp", SECRET, OWN_SECRET)
+        begin_restore(n1, old)
+        must_refuse(n1, "has a newer ledger", *RESTORE, "--force")
+        step("a new machine finds the member that knows more")
+        for node in (n1, n2):
+            rig.power_off(node)
+            reinstall(rig, node)
+        n1.run("rm", "-f", OWN_SECRET)
+        begin_restore(n1, saved)
+        must_refuse(n1, "add --force", *RESTORE)
+        step(n1.weftctl(*RESTORE, "--force"))
+        must_equal(n1.agent.wait_ready()["cluster_uuid"], cluster, "the cluster")
+        n2.enrol(*n1.run("weftctl", "token").split()[1:])
+        wait_rule([n1, n2], "prefer")
+        must_protect(n2, "a")
+        must("n2.old-" in n2.run("weftctl", "ipam"), "the old nodes' blocks are lost")
+
+
+if __name__ == "__main__":
+    check.main(test)

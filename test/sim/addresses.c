@@ -105,15 +105,13 @@ static void tell_first_grants_shrink(struct world *world)
 
 static void tell_limit(struct world *world)
 {
-	world->max_blocks = 1;
 	start_all(world);
+	set_for_all(world, SETTING_MAX_BLOCKS, 1);
+	pass(world, 2000);
 	for_pods(world, 2, 64, add);
 	expect_no_new_version(world);
 	expect_up(world, 2, "p63", false);
-	world->max_blocks = 2;
-	node_stop(world, nth(world, 1));
-	pass(world, 1000);
-	start(world, 1);
+	set_for_all(world, SETTING_MAX_BLOCKS, 2);
 	pass(world, 30000);
 	expect_up(world, 2, "p63", true);
 }

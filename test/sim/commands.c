@@ -116,8 +116,7 @@ static void grow_range(struct world *world)
 
 static void limit_blocks(struct world *world)
 {
-	world->max_blocks = 3;
-	restart_agent(world, nth(world, 1));
+	set_for_all(world, SETTING_MAX_BLOCKS, 3);
 }
 
 static void add_exact(struct world *world)
@@ -197,7 +196,7 @@ static const struct row command_rows[] = {
 	{ "ACQUIRE, shared store", add_pods, "owned+1 ", .shared = true },
 	{ "ACQUIRE of one block", add_exact, "owned+1 " },
 	{ "RANGE", grow_range, "blocks+8 ", true },
-	{ "LIMIT", limit_blocks, "limit+3 " },
+	{ "SET", limit_blocks, "limit+3 " },
 	{ "RELEASE, EXPIRE", del_pods, "owned-1 ", .prepare = add_pods, .extra_ms = 720000 },
 	{ "LEAVE, EXPIRE", ask_leave, "attached-1 owned-1 " },
 	{ "RECLAIM", forget_n3, "attached-1 owned-1 cooling+1 ", true, .prepare = power_off_n3 },

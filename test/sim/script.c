@@ -85,6 +85,14 @@ void forget(struct world *world, uint32_t n)
 		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 
+void set_for_all(struct world *world, enum setting_id id, uint32_t value)
+{
+	struct request request = { .type = REQUEST_SET, .set = { id, value } };
+
+	node_feed(world, leader_of(world),
+		  &(struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
 void expect(struct world *world, bool holds, const char *otherwise)
 {
 	if (!holds)

@@ -47,6 +47,7 @@ void add_many(struct world *world, uint32_t n, int count);
 void del(struct world *world, uint32_t n, const char *pod);
 /* `weftctl forget` on the leader. */
 void forget(struct world *world, uint32_t n);
+void set_for_all(struct world *world, enum setting_id id, uint32_t value); /* `weftctl set` */
 
 /* n4 signs a slice for the first block of `owner`, and sends it to `to` (slice_stories.c). */
 uint32_t claim_block(struct world *world, uint32_t to, uint32_t owner);

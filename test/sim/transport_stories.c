@@ -131,6 +131,23 @@ static void tell_on_off(struct world *world)
 		expect_no_trace(world, n);
 }
 
+static void tell_set(struct world *world)
+{
+	start_lossless(world, ENCRYPT_OFF);
+	set_for_all(world, SETTING_ENCRYPT, ENCRYPT_ALL);
+	pass_faultless(world, MOVE_MS);
+	expect_all(world, TRANSPORT_WG, 0);
+	for (uint32_t n = 1; n <= world->n_nodes; n++)
+		restart_with(world, n, ENCRYPT_OFF);
+	pass_faultless(world, MOVE_MS);
+	expect_all(world, TRANSPORT_WG, 0);
+	set_for_all(world, SETTING_ENCRYPT, ENCRYPT_OFF);
+	pass_faultless(world, MOVE_MS);
+	expect_all(world, TRANSPORT_TUNNEL, 0);
+	for (uint32_t n = 1; n <= world->n_nodes && !world->failed; n++)
+		expect_no_trace(world, n);
+}
+
 static void tell_untrusted(struct world *world)
 {
 	wireguard_begin(world);
@@ -483,6 +500,7 @@ const struct story transport_stories[] = {
 	{ "encrypt-rotation", "new keys, on one node and on all at once", 3, tell_rotation },
 	{ "encrypt-forced", "a peer cannot follow a new key", 3, tell_forced },
 	{ "encrypt-stolen-key", "a liar publishes another node's key", 3, tell_stolen_key },
+	{ "encrypt-set", "the cluster's rule comes and goes without loss", 3, tell_set },
 	{ "encrypt-storms", "rules, rotations and kills at random lose no packet", 3, tell_storms },
 	{ 0 },
 };

@@ -88,6 +88,9 @@ def check_encryption(cluster, web, db):
 def check_removal(cluster, web, db):
     weft.install(cluster)
     weft.wait_rolled_out(cluster)
+    # This also shows that a node which is not the leader can change the ledger.
+    follower, = set(cluster.nodes) - {weft.leader(cluster)}
+    weft.ask(follower, "set", "encrypt", "off")
     wait_pairs(cluster, "plain")
     wait_filters(cluster, 0)
     shop.wait_served(web, db.address)

@@ -175,6 +175,26 @@ static void leader_is_gone(struct leader_ctx *ctx)
 			   : "if it is off for good, run 'weftctl leader move --force'");
 }
 
+/* A rollout stops at the first node that cannot encrypt. If that node raised the ledger's rule, it
+ * would cut off all others, too. */
+static bool is_rolled_out(const struct leader_ctx *ctx)
+{
+	for (size_t i = 0; i < ctx->view->n_peers; i++) {
+		const struct peer_row *row = &ctx->view->peers[i];
+		const struct member *member = members_by_uid(ctx->members, &row->uid);
+		struct member_body body = { 0 };
+
+		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &ctx->settings->uid) ||
+		    !k8s_lists(ctx->node, row->name))
+			continue;
+		if (member)
+			gossip_body(ctx->member, member, &body);
+		if (body.wg.rule < ctx->settings->encrypt)
+			return false;
+	}
+	return k8s_list_held(ctx->node);
+}
+
 /* A ledger that went back gets its rule again from the nodes that remember it. In Kubernetes the
  * manifest raises the rule, too, and only the leader may write. */
 static void raise_encryption(struct leader_ctx *ctx)
@@ -189,7 +209,10 @@ static void raise_encryption(struct leader_ctx *ctx)
 	    !instant_reached(ctx->out->now, ctx->admin.raise_at))
 		return;
 	ctx->admin.raise_at = instant_add_ms(ctx->out->now, 2 * ADMIN_SILENCE_MS);
-	begin_admin(ctx, 0, &(struct command){ .op = COMMAND_SET, .set = raise });
+	if (raise.value > floor->encrypt && !GUARD(raise_after_rollout, is_rolled_out(ctx)))
+		raise.value = floor->encrypt;
+	if (raise.value > ctx->view->config.encrypt)
+		begin_admin(ctx, 0, &(struct command){ .op = COMMAND_SET, .set = raise });
 }
 
 /* Our own disk may be slow, but we know that this node is not off. */

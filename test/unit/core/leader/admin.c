@@ -82,6 +82,23 @@ static void restart_with(struct door *door, enum encrypt_rule rule)
 		wait(door, 1000);
 }
 
+static void a_manifest_raises_nothing_while_a_node_lacks_it(void)
+{
+	struct door door;
+
+	start_leader(&door, false, false);
+	join_proven(&door, 11);
+	door.settings.encrypt = ENCRYPT_ALL;
+	door_again(&door);
+	tell_nodes(&door, 5, 11, 1);
+	offer_store(&door);
+	for (int s = 0; s < 70; s++)
+		wait(&door, 1000);
+	CHECK(leader_is_active(door.core->node.leader));
+	CHECK_INT(api.value.config.encrypt, ENCRYPT_OFF);
+	door_done(&door);
+}
+
 static void a_manifest_raises_the_rule_and_only_the_verb_lowers_it(void)
 {
 	struct store_call backup = { .type = CALL_WRITE_LEDGER };
@@ -151,6 +168,7 @@ int main(void)
 	RUN(a_raise_undoes_no_verb_and_lowers_nothing);
 	RUN(only_a_member_outside_kubernetes_sends_commands);
 	RUN(in_kubernetes_the_lease_decides);
+	RUN(a_manifest_raises_nothing_while_a_node_lacks_it);
 	RUN(a_manifest_raises_the_rule_and_only_the_verb_lowers_it);
 	RUN(a_restore_needs_a_true_and_newest_ledger);
 	RUN(older_policies_replace_none);

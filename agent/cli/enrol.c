@@ -99,6 +99,28 @@ void enrol_set(struct enrolment *e, const char *variable, const char *value)
 	parse_settings(e);
 }
 
+/* We name the device if that selects the same address, because DHCP may change the address. */
+void enrol_set_address(struct enrolment *e, const char *address)
+{
+	bool was_pinned = e->options.node_ip.len > 0;
+	struct netlink nl = NETLINK_CLOSED;
+	struct underlay given, first;
+	const char *conf = e->conf;
+	struct err err = { 0 };
+
+	enrol_set(e, "WEFT_NODE_IP", address);
+	if (netlink_open(&nl, NETLINK_ROUTE, &err) < 0)
+		fail_enrolment(&err);
+	host_underlay(&nl, &(struct underlay_config){ .node_ip = e->options.node_ip }, &given);
+	host_underlay(&nl, &(struct underlay_config){ .iface = given.dev }, &first);
+	netlink_close(&nl);
+	if (was_pinned || !given.have || given.ip.len != 4 || !ip_eq(&given.ip, &first.ip))
+		return;
+	e->conf = conf;
+	parse_settings(e);
+	enrol_set(e, "WEFT_IFACE", given.dev);
+}
+
 bool enrol_keyring(const struct enrolment *e, struct keyring *ret)
 {
 	const struct options *o = &e->options;

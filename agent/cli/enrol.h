@@ -21,6 +21,8 @@ struct enrolment {
 bool enrol_begin(struct enrolment *ret, struct arena *arena);
 /* Adds a line to the settings, unless the variable has that value. */
 void enrol_set(struct enrolment *e, const char *variable, const char *value);
+/* Makes the node use this address of the machine. */
+void enrol_set_address(struct enrolment *e, const char *address);
 /* Returns false if the machine has no secret yet. */
 bool enrol_keyring(const struct enrolment *e, struct keyring *ret);
 /* Checks that an agent could work here. `member` is NULL for the founder. */

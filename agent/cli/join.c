@@ -157,7 +157,7 @@ static enum exit_status run_init(const struct call *call)
 	if (enrol_begin(&e, call->arena))
 		return start_node(*call, &e, true, true);
 	if (call->arg)
-		enrol_set(&e, "WEFT_NODE_IP", call->arg);
+		enrol_set_address(&e, call->arg);
 	enrol_first(&e, NULL);
 	return start_node(*call, &e, false, true);
 }

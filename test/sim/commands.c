@@ -11,6 +11,7 @@
 #include "base/vec.h"
 #include "checker.h"
 #include "core/private.h"
+#include "inspect.h"
 #include "leader_faults.h"
 #include "script.h"
 
@@ -95,9 +96,11 @@ static void forget_n3(struct world *world)
 
 static void ban_n3(struct world *world)
 {
-	struct reclaim ban = { .name = "n3",
-			       .epoch = stored(world)->value.version,
-			       .stolen = true };
+	struct reclaim ban = {
+		.name = "n3",
+		.epoch = ledger_peer(core_inspect_view(nth(world, 1)->core), "n3")->epoch,
+		.stolen = true
+	};
 
 	type_at_n1(world, (struct request){ .type = REQUEST_FORGET, .forget = &ban });
 }

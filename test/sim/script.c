@@ -76,7 +76,9 @@ void del(struct world *world, uint32_t n, const char *pod)
 
 void forget(struct world *world, uint32_t n)
 {
-	struct reclaim reclaim = { .epoch = core_inspect_view(leader_of(world)->core)->version };
+	const struct peer_row *row =
+		ledger_peer(core_inspect_view(leader_of(world)->core), nth(world, n)->name);
+	struct reclaim reclaim = { .epoch = row ? row->epoch : 0 };
 	struct request request = { .type = REQUEST_FORGET, .forget = &reclaim };
 
 	nth(world, n)->price.forgotten = true;

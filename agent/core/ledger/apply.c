@@ -244,7 +244,7 @@ static bool may_reclaim(const struct ledger *ledger, const struct peer_row *row,
 		ledger_reply(reply, OUTCOME_DENIED, "the ledger has no node of this name");
 	else if (!GUARD(reclaim_not_leader, !ledger_is_leader(ledger, &row->uid)))
 		ledger_reply(reply, OUTCOME_DENIED, "the leader cannot forget itself");
-	else if (!GUARD(reclaim_epoch, row->epoch <= command->reclaim.epoch))
+	else if (!GUARD(reclaim_epoch, row->epoch == command->reclaim.epoch))
 		ledger_reply(reply, OUTCOME_OLD,
 			     "%.*s has joined again in the meantime -> not forgotten", NAME_SHOWN,
 			     row->name);

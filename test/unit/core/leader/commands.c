@@ -111,7 +111,7 @@ static void a_lan_of_ipv6_has_many_nodes_but_not_endless_quotas(void)
 
 static void an_interrupted_command_is_dropped(void)
 {
-	struct reclaim forget = { .name = "node-2", .epoch = 99 };
+	struct reclaim forget = { .name = "node-2" };
 	struct request requests[] = {
 		{ .type = REQUEST_FORGET, .client = 1, .forget = &forget },
 		{ .type = REQUEST_RANGE, .client = 2, .range = { 0x0a200000, 16 } },
@@ -124,6 +124,7 @@ static void an_interrupted_command_is_dropped(void)
 		door_init_alone(&door);
 		door_start(&door);
 		(void)door_join(&door, 2);
+		forget.epoch = ledger_peer(&door.core->node.view, "node-2")->epoch;
 		catch_up_ask(&door.core->leader); /* the leader waits for node-2 */
 		door_hear(&door, CONN_ACCEPTED_BIT | 1,
 			  &(struct message){ .type = MESSAGE_PING,

@@ -160,7 +160,7 @@ static void a_banned_node_begins_no_term(void)
 
 	start_alone(&door);
 	ban.uid = take.uid;
-	ban.reclaim.epoch = api.value.version;
+	ban.reclaim.epoch = ledger_peer(&api.value, "node-5")->epoch;
 	REQUIRE(ledger_apply(&api.value, &take, &(struct reply){ 0 }));
 	must(&api.value, ban);
 	ledger_all_rows(&api.value, &api.arena, &api.ledger.rows);

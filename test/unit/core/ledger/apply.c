@@ -330,6 +330,8 @@ static void reclaim_ends_only_the_session_that_it_names(void)
 	must(&ledger, attach_of(2, "node-b"));
 	must(&ledger, acquire_of(2, 1, 2));
 	refused(&ledger, command, OUTCOME_OLD);
+	command.reclaim.epoch = 5; /* An older member has taken the name. */
+	refused(&ledger, command, OUTCOME_OLD);
 	command.reclaim.epoch = 4;
 	command.uid = uid_of(3);
 	refused(&ledger, command, OUTCOME_DENIED);

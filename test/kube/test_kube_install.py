@@ -139,9 +139,11 @@ def check_words(cluster, load):
     logs = weft.logs(cluster)
     for node in cluster.nodes:
         must(RANGE in logs[node.name], f"{node.name} never says the range {RANGE}")
-        for block in (b for b in weft.ask(node, "ipam")["blocks"] if b["own"]):
-            must(any("ipalloc" in line and block["prefix"] in line
-                     for line in logs[node.name].splitlines()), f"no line of {block['prefix']}")
+        own = [block["prefix"] for block in weft.ask(node, "ipam")["blocks"] if block["own"]]
+        grants = re.findall(r"ipalloc: block (\S+)(?: \(with (\d+) more\))? is ours",
+                            logs[node.name])
+        must_equal(sum(1 + int(more or 0) for first, more in set(grants) if first in own), len(own),
+                   f"the blocks in the log of {node.name}")
     for pod in load:
         name = f"{NAMESPACE}/{pod.name}"
         must(any("ipalloc" in line and f"{pod.address} given" in line and name in line

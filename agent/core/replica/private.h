@@ -46,3 +46,7 @@ struct replica_ctx {
 	struct feeds feeds;
 	struct ledger_receiver snapshot; /* while the saved ledger is read */
 };
+
+/* Returns true if we have no ledger, and this peer's names us as the leader of a file. Then we
+ * cannot wait for our last version or term, which perhaps nobody has heard. */
+bool trust_lost_own_log(const struct replica_ctx *ctx, const struct conn *conn);

@@ -330,14 +330,12 @@ static bool backs_off(const struct replica_ctx *ctx, const struct conn *conn)
 }
 
 /* A restarted agent refuses versions below the one that it had. Their signatures are still valid,
- * but they would bring old routes back. A file's leader that has lost its log cannot wait for more
- * than the members have. */
+ * but they would bring old routes back. */
 static bool is_before_restart(const struct replica_ctx *ctx, const struct conn *conn,
 			      uint64_t version)
 {
 	return node_in_cluster(ctx->node) && ctx->view->version == 0 &&
-	       version < ctx->trust.least_version &&
-	       (ctx->trust.obeys_store || !uid_eq(&conn->term.leader, &ctx->settings->uid));
+	       version < ctx->trust.least_version && !trust_lost_own_log(ctx, conn);
 }
 
 bool sync_receive(struct replica_ctx *ctx, struct conn *conn, const struct feed *feed)

@@ -43,12 +43,19 @@ bool trust_follows_term(const struct replica_ctx *ctx, const struct conn *conn)
 		GUARD(member_obeys_store, !trust_obeys_store(ctx)));
 }
 
+bool trust_lost_own_log(const struct replica_ctx *ctx, const struct conn *conn)
+{
+	return ctx->view->version == 0 && !ctx->trust.obeys_store &&
+	       uid_eq(&conn->term.leader, &ctx->settings->uid);
+}
+
 bool trust_admits(const struct replica_ctx *ctx, const struct conn *conn)
 {
 	const struct k8s *k8s = &ctx->node->k8s;
 
 	if (node_in_cluster(ctx->node))
-		return !trust_differs(ctx, conn) || trust_follows_term(ctx, conn);
+		return !trust_differs(ctx, conn) || trust_follows_term(ctx, conn) ||
+		       trust_lost_own_log(ctx, conn);
 	if (ctx->node->founding || sign_pk_is_zero(&conn->feed.shows))
 		return false;
 	if (!ctx->settings->k8s || sign_pk_eq(&ctx->trust.store_pk, &conn->feed.shows))

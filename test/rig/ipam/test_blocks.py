@@ -3,6 +3,7 @@
 # weft-test: name=blocks time=200 needs=root
 """Blocks and addresses on the real kernel (protocol.md 3.4)."""
 
+import ipaddress
 import shutil
 
 import rigroot  # noqa: F401 - test/rig's modules
@@ -96,13 +97,19 @@ def grow_range(leader, node, witness):
 
 
 def request_addresses(leader, node, witness):
-    far = node.pod("far").attach({**CONFIG, "runtimeConfig": {"ips": ["10.32.9.9/20"]}})
-    must_equal(far.address, "10.32.9.9", "the requested address")
+    owned = {int(ipaddress.ip_network(run["prefix"])[0]) + 64 * i
+             for run in leader.agent.status("ipam")["blocks"] if run["owner"]
+             for i in range(run["count"])}
+    net, other, *_ = (f"10.32.{i}" for i in range(1, 15)
+                      if int(ipaddress.ip_address(f"10.32.{i}.0")) not in owned)
+    wish = f"{other}.8"
+    far = node.pod("far").attach({**CONFIG, "runtimeConfig": {"ips": [f"{net}.9/20"]}})
+    must_equal(far.address, f"{net}.9", "the requested address")
     for source, address in ((witness, far.address), (far, witness.address), (far, OUTSIDE)):
         wait_for(node, f"an answer of {address}", lambda: not probe.ping(source, address))
-    code, result = leader.pod("rival").cni("ADD", CNI_ARGS="IP=10.32.9.10")
+    code, result = leader.pod("rival").cni("ADD", CNI_ARGS=f"IP={net}.10")
     must(code and result["code"] == 11 and "of the node n2" in result["msg"], str(result))
-    must("10.32.8.8" in leader.run("weftctl", "attach", "rival", "--ip", "10.32.8.8"), "--ip")
+    must(wish in leader.run("weftctl", "attach", "rival", "--ip", wish), "--ip")
     far.remove()
     step("a pod gets the address that it requests, in the new part; an old pod reaches it")
 

@@ -226,7 +226,7 @@ def check_needed(cluster):
     before, files = node.state(), world(node)["files"]
     done = reset(node)
     must_equal(done.returncode, 1, "exit code of a reset of the only leader")
-    must_say(done.stderr, "this node alone keeps its cluster's ledger", "the 2 other nodes",
+    must_say(done.stderr, "this node alone keeps its cluster's ledger", "the 1 other node",
              "nothing was removed", "--reset=force")
     fail_on_difference(before, node.state(), "after a reset of the only leader")
     must_equal(world(node)["files"], files, "files after a reset of the only leader")
@@ -303,7 +303,7 @@ def test():
         check_reset(cluster)
         step("all of Weft's is gone, nothing else; a second reset finds nothing")
         check_without_leave(cluster)
-        step("without leave the old name is refused, another one serves")
+        step("without leave a new key takes the old name")
         check_after_leave(cluster)
         step("after leave the same name serves again")
         step(f"completed after {check_killed(cluster)} kills")

@@ -94,8 +94,8 @@ def check_bogons(node):
 
 def check_copied_disk(node):
     """Faked: the agent's answer. test_doctor_cluster.py copies a member's disk, and hints it."""
-    def finding(is_leader):
-        status = {"state": "denied", "name": "n1", "uid": bytes(range(16)), "is_leader": is_leader,
+    def finding(state):
+        status = {"state": state, "name": "n1", "uid": bytes(range(16)),
                   "agent_version": "9.9.9",
                   "detail_code": "WARNING_DUPLICATE_IDENTITY",
                   "detail": "another agent runs with this node's identity"}
@@ -103,10 +103,10 @@ def check_copied_disk(node):
         with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):
             found = troubles(Behind(node, "", "env", "WEFT_SOCKET=/tmp/canned"))
         return next(f for f in found if f["check"] == "identity")
-    must("weftd --reset" in finding(False)["command"], "a member's copy has no hint")
-    found = finding(True)
-    must(not found["command"] and "--reset=force" in found["advice"], f"for a leader: {found}")
-    step("no command resets a leader, which may be the original")
+    must("weftd --reset" in finding("denied")["command"], "a member's copy has no hint")
+    found = finding("ready")
+    must(not found["command"] and "--reset=force" in found["advice"], f"the original: {found}")
+    step("no command resets the original")
 
 
 def check_refused(node):

@@ -142,6 +142,11 @@ void join_saved_cluster(struct call *call, const struct ledger_config *config)
 	if (!enrol_begin(&e, call->arena)) {
 		if (config->shared && !e.options.config.etcd)
 			die(EXIT_FAILED, "the file is from a shared store: set WEFT_STORE first");
+		if (!enrol_keyring(&e, &(struct keyring){ 0 }))
+			die(EXIT_FAILED,
+			    "without the cluster's secret no other node would answer: put %s "
+			    "back, or if all nodes are lost, see 'weftctl help secret'",
+			    e.options.secret_file);
 		enrol_set(&e, "WEFT_RANGE",
 			  text_prefix(TEXT_BUF(PREFIX), config->range.ip, config->range.len));
 		enrol_first(&e, &config->cluster);

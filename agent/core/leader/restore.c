@@ -76,5 +76,7 @@ bool restore_requested(struct leader_ctx *ctx, const struct request *request)
 		ctx->terms.begun = ctx->trust->term;
 	leader_stop(ctx->node->leader, ctx->out);
 	ledger_copy(ctx->view, &saved);
+	/* A new machine must now dial the ledger's members, as a node does after a boot. */
+	ctx->node->started_in_cluster = true;
 	return true;
 }

@@ -30,6 +30,7 @@ def give(node, saved):
 def begin_restore(node, saved):
     """The rig is the init system."""
     give(node, saved)
+    node.run("cp", SECRET, OWN_SECRET)
     must_refuse(node, "no systemd", *RESTORE)
     node.agent.start("--conf", CONF)
     node.agent.wait_listening()
@@ -64,15 +65,18 @@ def test():
         check_refusals(rig, n2, old)
         saved, cluster = save(n2), n2.agent.status()["cluster_uuid"]
         rig.power_off(n1)
-        reinstall(rig, n1)
-        n1.run("cp", SECRET, OWN_SECRET)
-        begin_restore(n1, old)
-        must_refuse(n1, "has a newer ledger", *RESTORE, "--force")
+        n4 = rig.add_node(4)  # No member dials this address.
+        n4.install(f"WEFT_NODE_IP={n4.address}")
+        give(n4, old)
+        must_refuse(n4, "without the cluster's secret", *RESTORE)
+        must(not os.path.exists(n4.root("/var/lib/weft")), "a refusal has made a node")
+        begin_restore(n4, old)
+        must_refuse(n4, "has a newer ledger", *RESTORE, "--force")
+        rig.power_off(n4)
+        rig.power_off(n2)
         step("a new machine finds the member that knows more")
         for node in (n1, n2):
-            rig.power_off(node)
             reinstall(rig, node)
-        n1.run("rm", "-f", OWN_SECRET)
         begin_restore(n1, saved)
         must_refuse(n1, "add --force", *RESTORE)
         step(n1.weftctl(*RESTORE, "--force"))

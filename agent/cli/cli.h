@@ -185,6 +185,8 @@ const char *query_names_text(char text[static TEXT_NAMES_MAX], const struct quer
 /* Waits as `status --wait` does. Then prints the verdict, or adds it to `json` if that is not NULL.
  * The result says only whether this node is ready: a dead node elsewhere must not fail a join. */
 enum exit_status status_print_verdict(const struct call *call, cJSON *json);
+/* PAIR_STATES counts all pairs. */
+uint64_t status_count_pairs(const Weft__Local__Encryption *encryption, enum pair_state state);
 
 /* ---- policy.c */
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The verbs that read the whole ledger: set, ledger save and ledger restore. */
+#include <poll.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -61,6 +62,49 @@ static const char *format_value(struct arena *arena, const struct setting *setti
 			    : arena_printf(arena, "%uh", value / 3600);
 }
 
+static void send_setting(const struct call *call, Weft__Local__Set set, uint32_t value)
+{
+	set.value = value;
+	client_ask(call, REQUEST(SET, .set = &set), CLIENT_CHANGE_MS);
+}
+
+static const Weft__Local__Encryption *fetch_encryption(const struct call *call)
+{
+	const Weft__Local__Status *status;
+
+	client_free_answers(call);
+	status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
+	if (!status || !status->encryption)
+		die(EXIT_FAILED, "weftd does not answer; run 'weftctl status'");
+	return status->encryption;
+}
+
+/* A strict rule cuts off each pair that cannot encrypt, on all nodes at once. 'prefer' cuts off
+ * none, so we try that first. */
+static void try_encryption(const struct call *call, Weft__Local__Set set)
+{
+	enum { POLL_MS = 250, POLLS = 120 };
+	uint32_t before =
+		decode_ledger(call, fetch_ledger(call), "the agent's answer").rows.config->encrypt;
+	const Weft__Local__Encryption *now = fetch_encryption(call);
+
+	if (now->rule > ENCRYPT_PREFER)
+		return;
+	send_setting(call, set, ENCRYPT_PREFER);
+	for (int i = 0; i < POLLS && !now->trouble; i++) {
+		poll(NULL, 0, POLL_MS);
+		now = fetch_encryption(call);
+		if (*now->key && status_count_pairs(now, PAIR_IS_ENCRYPTED) ==
+					 status_count_pairs(now, PAIR_STATES))
+			return;
+	}
+	send_setting(call, set, before);
+	die(EXIT_FAILED,
+	    "the rule is unchanged, because %s: set 'prefer' and read 'weftctl status', "
+	    "or add --force",
+	    now->trouble ? "this node cannot encrypt" : "a node cannot encrypt or is off");
+}
+
 static void change_setting(const struct call *call)
 {
 	Weft__Local__Set set = WEFT__LOCAL__SET__INIT;
@@ -72,9 +116,11 @@ static void change_setting(const struct call *call)
 	if (!call->args[1])
 		return;
 	set.value = parse_value(&ledger_settings[set.setting], call->args[1]);
-	client_ask(call, REQUEST(SET, .set = &set), CLIENT_CHANGE_MS);
-	if (set.setting == SETTING_ENCRYPT && set.value < ENCRYPT_ALL)
-		fprintf(stderr, "note: a node with a stricter WEFT_ENCRYPT keeps that rule\n");
+	if (set.setting == SETTING_ENCRYPT && set.value > ENCRYPT_PREFER && !call->force)
+		try_encryption(call, set);
+	send_setting(call, set, set.value);
+	if (set.setting == SETTING_ENCRYPT && fetch_encryption(call)->rule > set.value)
+		fprintf(stderr, "note: this node keeps the stricter rule of its WEFT_ENCRYPT\n");
 }
 
 static enum exit_status run_set(const struct call *call)
@@ -102,13 +148,15 @@ static enum exit_status run_set(const struct call *call)
 const struct verb verb_set = {
 	.name = "set",
 	.arg = "[NAME] [VALUE]",
+	.options = { "force" },
 	.summary = "show or change the settings of the whole cluster",
 	.help = "They are in the ledger, and all nodes follow without a restart.\n\n"
 		"  encrypt        off, prefer, untrusted or all. Only this command lowers it\n"
 		"  max-blocks     1 to 64\n"
 		"  reclaim        auto, or manual: by 'weftctl forget'\n"
 		"  reclaim-after  never, or an age like 30m, 12h or 7d. A node that is only cut\n"
-		"                 off for so long also loses its pods' addresses\n",
+		"                 off for so long also loses its pods' addresses\n\n"
+		"  --force  set 'untrusted' or 'all' even if that cuts off a node\n",
 	.run = run_set,
 };
 

@@ -350,7 +350,7 @@ static enum exit_status status_all_run(const struct call *call, const Weft__Loca
 /* ---- this node */
 
 /* PAIR_STATES counts all pairs. */
-static uint64_t count_of(const Weft__Local__Encryption *encryption, enum pair_state state)
+uint64_t status_count_pairs(const Weft__Local__Encryption *encryption, enum pair_state state)
 {
 	uint64_t n = 0;
 
@@ -372,7 +372,7 @@ static void print_others(const Weft__Local__Encryption *encryption)
 	bool has_problem = false;
 
 	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++) {
-		uint64_t n = texts[i] ? count_of(encryption, i) : 0;
+		uint64_t n = texts[i] ? status_count_pairs(encryption, i) : 0;
 
 		if (n)
 			show_paragraph("", "%ju %s", (uintmax_t)n, texts[i]);
@@ -385,15 +385,15 @@ static void print_others(const Weft__Local__Encryption *encryption)
 /* True if this node or one of its peers asks for encryption. */
 static bool encryption_is_on(const Weft__Local__Encryption *encryption)
 {
-	return encryption &&
-	       (encryption->rule != ENCRYPT_OFF ||
-		count_of(encryption, PAIR_IS_PLAIN) != count_of(encryption, PAIR_STATES));
+	return encryption && (encryption->rule != ENCRYPT_OFF ||
+			      status_count_pairs(encryption, PAIR_IS_PLAIN) !=
+				      status_count_pairs(encryption, PAIR_STATES));
 }
 
 static void encryption_print(struct arena *arena, const Weft__Local__Encryption *encryption)
 {
 	char *rules = NULL;
-	uint64_t all = encryption ? count_of(encryption, PAIR_STATES) : 0;
+	uint64_t all = encryption ? status_count_pairs(encryption, PAIR_STATES) : 0;
 
 	if (!encryption_is_on(encryption))
 		return;
@@ -403,7 +403,7 @@ static void encryption_print(struct arena *arena, const Weft__Local__Encryption 
 					      (uintmax_t)encryption->encrypted_by[i]->value,
 					      encryption->encrypted_by[i]->name);
 	show_paragraph("encrypted", "%ju of %ju %s with this node%s%s",
-		       (uintmax_t)count_of(encryption, PAIR_IS_ENCRYPTED), (uintmax_t)all,
+		       (uintmax_t)status_count_pairs(encryption, PAIR_IS_ENCRYPTED), (uintmax_t)all,
 		       all == 1 ? "pair" : "pairs", rules ? ": " : "", rules ? rules : "");
 	print_others(encryption);
 	show_paragraph("", "the rule here is '%s'; packets to nodes' own addresses stay in clear",

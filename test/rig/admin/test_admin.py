@@ -81,6 +81,10 @@ def check_policies(rig, n2, n3):
 
 def check_going_back(rig, n1, n2, n3):
     rig.power_off(n3)
+    # n3 is off, so this fails on a kernel with WireGuard, too.
+    refused = n2.run("weftctl", "set", "encrypt", "all", check=False, timeout_s=90)
+    must(refused.returncode and "cannot encrypt" in refused.stderr, str(refused))
+    wait_rule([n1, n2], "off")
     n2.run("weftctl", "set", "encrypt", "prefer")
     talk.load([n2], [DB_ONLY])
     wait_rule([n1, n2], "prefer")

@@ -170,13 +170,16 @@ def check_kubernetes(node):
 def test():
     with Rig(3, build_directory()) as rig:
         n1, n2, n3 = rig.nodes
-        n1.install("WEFT_RANGE=10.64.0.0/16", "WEFT_PORT=7000", "WEFT_VXLAN_PORT=7001")
+        n1.install("WEFT_RANGE=10.64.0.0/16", "WEFT_PORT=7000", "WEFT_VXLAN_PORT=7001",
+                   "WEFT_TRUSTED_NETWORK=192.0.2.0/24")
         n2.install()
         n3.install()
         must_rest(n1)
         n1.enrol("init", n1.address)
         check_refusals(n1, n2, n3)
         check_join(n1, n2, n3)
+        must("TRUSTED_NETWORK=192.0.2.0/24" in n2.run("cat", CONF), "no trusted network")
+        must("WEFT_IFACE=" in n1.run("cat", CONF), "a new DHCP lease would stop the founder")
         check_founder(rig, n1, n2)
     with Rig(2, build_directory()) as rig:
         n1, n2 = rig.nodes

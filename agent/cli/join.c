@@ -164,6 +164,8 @@ static enum exit_status run_init(const struct call *call)
 	if (call->arg)
 		enrol_set_address(&e, call->arg);
 	enrol_first(&e, NULL);
+	if (!e.new_secret && !e.options.auth_none)
+		fprintf(stderr, "note: the new cluster uses the secret that this machine had\n");
 	return start_node(*call, &e, false, true);
 }
 

@@ -491,11 +491,10 @@ static void print_leader(const Weft__Local__Status *status)
 			       (uintmax_t)status->ledger_version, status->leader,
 			       status->leader_path);
 	else
-		show_paragraph("ledger", "version %ju, kept by this node alone",
+		show_paragraph("ledger", "version %ju, kept by this node",
 			       (uintmax_t)status->ledger_version);
 	if (status->election && status->election->state == LEADER_IS_ASKING)
-		show_paragraph("",
-			       "changes wait up to 30 s for the other nodes to show their ledger");
+		show_paragraph("", "changes wait for the other nodes to show their ledger");
 }
 
 static void print_keys(const Weft__Local__Status *status)

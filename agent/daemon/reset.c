@@ -131,7 +131,7 @@ static void log_membership(const struct reset *reset)
 		log_line(reset->log, LOG_WARN,
 			 "this node had not left its cluster -> %zu block%s of addresses and its "
 			 "name stay reserved there until you run 'weftctl forget NODE' on "
-			 "another node",
+			 "another node; do not if this was a copy of a node",
 			 reset->n_blocks, reset->n_blocks == 1 ? "" : "s");
 }
 

@@ -66,7 +66,7 @@ weft n1: ready   auth=NONE (any host that reaches TCP 6785 can join: for labs on
   underlay   192.168.50.1 on eth0: given as --node-ip; MTU of pods 1450
   range      10.32.0.0/12 in blocks of /26
   cluster    10111213-1415-1617-1819-1a1b1c1d1e1f, epoch 3 of this node
-  ledger     version 7, kept by this node alone
+  ledger     version 7, kept by this node
   members    3, connected to 2 of them
   pods       2
   addresses  60 free, 1 quarantined, in 1 block of this node; 16381 of 16384 blocks are free

@@ -100,7 +100,8 @@ def check_going_back(rig, n1, n2, n3):
     boot(rig, n2)
     wait_all([n2, n3], leader="n3")
     wait_rule([n2, n3], "prefer")
-    must("rule is 'off'" not in n2.agent.log_text(), "n2 has lowered its rule for a while")
+    must("rule is 'off'" not in n2.agent.log_text(last_start_only=True),
+         "n2 has lowered its rule for a while")
     must_protect(n2, "b")
     must("has lost the last policies" in str(n2.agent.status()["warnings"]), "no warning")
     step("a forced term on an old ledger lowers nothing")

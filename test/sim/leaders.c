@@ -57,7 +57,7 @@ static void move_to_filling_disk(struct world *world, uint32_t n, int64_t full_m
 static void force_on(struct world *world, uint32_t n)
 {
 	leader_force(world, nth(world, n));
-	pass(world, 11000);
+	pass(world, 16000); /* The old leader has 5 s to answer, and the members have 10 s. */
 }
 
 static void cut_after(struct world *world, uint32_t n)

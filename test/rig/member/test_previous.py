@@ -58,7 +58,7 @@ def has_prefix(node):
 def upgrade(node):
     node.agent.stop()
     node.agent.program = "weftd"
-    node.agent.start(*node.agent.options, "--blocks", 2)
+    node.agent.start(*node.agent.options, "--blocks", 5)
     node.agent.wait_log("is ours in ledger version")
     log = node.agent.log_text(True)
     must("-> continuing" in log, "the session does not continue")

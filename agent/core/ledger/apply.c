@@ -429,10 +429,12 @@ uint32_t ledger_max_blocks(const struct ledger *ledger)
 static bool apply_set(struct ledger *ledger, const struct set_setting *set, struct reply *reply)
 {
 	struct ledger_config config = ledger->config;
-	const struct setting *setting = &ledger_settings[set->setting % SETTING_COUNT];
+	enum setting_id id = (enum setting_id)(set->setting % SETTING_COUNT);
+	const struct setting *setting = &ledger_settings[id];
 
-	if (set->setting >= SETTING_COUNT || set->value < setting->min ||
-	    set->value > setting->max) {
+	if (!GUARD(set_known, set->setting < SETTING_COUNT) ||
+	    !GUARD(set_least, set->value >= setting->min) ||
+	    !GUARD(set_most, set->value <= setting->max)) {
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "the leader does not know this setting or value");
 		return false;
@@ -444,7 +446,7 @@ static bool apply_set(struct ledger *ledger, const struct set_setting *set, stru
 		return false;
 	if (set->setting == SETTING_ENCRYPT)
 		config.encrypt_in = set->raise ? set->seen : ledger->version + 1;
-	else if (ledger_setting(&config, (enum setting_id)set->setting) == set->value)
+	else if (!GUARD(set_differs, ledger_setting(&config, id) != set->value))
 		return false;
 	memcpy((char *)&config + setting->offset, &set->value, sizeof(set->value));
 	return change_config(ledger, &config);

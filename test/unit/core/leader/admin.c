@@ -22,7 +22,12 @@ static void a_raise_undoes_no_verb_and_lowers_nothing(void)
 	raise.set.value = ENCRYPT_PREFER;
 	apply(&ledger, raise, false);
 	apply(&ledger, set_of(1, (struct set_setting){ SETTING_ENCRYPT, ENCRYPT_ALL + 1 }), false);
-	apply(&ledger, set_of(1, (struct set_setting){ SETTING_COUNT }), false);
+	CHECK_INT(apply(&ledger, set_of(1, (struct set_setting){ SETTING_COUNT }), false).outcome,
+		  OUTCOME_DENIED);
+	apply(&ledger, set_of(1, (struct set_setting){ SETTING_MAX_BLOCKS, 0 }), false);
+	apply(&ledger,
+	      set_of(1, (struct set_setting){ SETTING_MAX_BLOCKS, ledger_max_blocks(&ledger) }),
+	      false);
 	CHECK_INT(ledger.config.encrypt, ENCRYPT_ALL);
 	ledger_done(&ledger);
 }

@@ -50,6 +50,14 @@ static struct slice *receive_newer(struct policy_ctx *ctx, struct conn *conn,
 	return slice_new(ctx->policies, head, &draft, old);
 }
 
+/* We pass on no incomplete slice, so an owner whose disk went back never learns that it must count
+ * on from there. If no neighbour has completed ours, theirs replaces it. */
+static bool is_abandoned(const struct policy_ctx *ctx, const struct slice *slice)
+{
+	return slice && slice->lacking &&
+	       instant_diff_ms(ctx->out->now, slice->since) >= SLICES_STAND_IN_MS;
+}
+
 /* True: the table has a newer slice now. */
 static bool receive_slice(struct policy_ctx *ctx, struct conn *conn,
 			  const struct slice_batch *batch, const struct slice_update *update)
@@ -65,7 +73,7 @@ static bool receive_slice(struct policy_ctx *ctx, struct conn *conn,
 			slices_want_later(ctx, conn, head->block);
 		return false;
 	}
-	if (order < 0 && !MUTANT(slice_replayed)) {
+	if (order < 0 && !(batch->page && is_abandoned(ctx, old)) && !MUTANT(slice_replayed)) {
 		if (old && !bitmap_test(&ctx->slices->held, head->block))
 			slices_mark(ctx, conn, old);
 		return false;

@@ -219,6 +219,26 @@ static void the_last_kind_stands_in_for_a_while(void)
 	end();
 }
 
+static void a_slice_that_nobody_completes_gives_way(void)
+{
+	struct slice_update older;
+	struct paper paper, next;
+
+	begin();
+	paper = with_web();
+	older = signed_by(4, &paper, WHOLE);
+	next = paper;
+	write_pod(&next, 3, "shop/db", kind_of("db"));
+	tell(link_a, signed_by(4, &next, WHOLE), NO_KIND);
+	for (int late = 0; late < 2; late++) {
+		tell_batch(link_b,
+			   (struct slice_batch){ .page = true, .n_slices = 1, .slices = &older });
+		CHECK((slices_find(&door.core->policy, "shop/db", 0) == 0) == late);
+		door_wait(&door, SLICES_STAND_IN_MS);
+	}
+	end();
+}
+
 static void a_pending_pod_keeps_its_kind(void)
 {
 	struct paper paper;
@@ -340,6 +360,7 @@ int main(void)
 	RUN(an_empty_slice_is_passed_on_as_signed_until_its_grant_ends);
 	RUN(a_slice_ends_with_its_grant);
 	RUN(the_last_kind_stands_in_for_a_while);
+	RUN(a_slice_that_nobody_completes_gives_way);
 	RUN(a_pending_pod_keeps_its_kind);
 	RUN(knowledge_needs_ledger_record_labels_and_kinds);
 	RUN(only_a_member_that_is_down_is_excused);

@@ -134,7 +134,9 @@ def check_owned(node):
                       b"{ type filter hook forward priority 0; policy drop; }\n")
     owner.stdin.flush()
     wait_complaint(node, "inet owned fw")
-    must("retrying" not in node.agent.log_text(True), "the agent tried to change an owned table")
+    # The check before this one may have deleted its table during a repair.
+    must(all("inet mine" in line for line in node.agent.log_text(True).splitlines()
+             if "retrying" in line), "the agent tried to change an owned table")
     owner.stdin.close()
     owner.wait()
     wait_no_complaint(node)  # the kernel removes the table without a notification

@@ -52,13 +52,15 @@ def remove(node):
 def check_refusals(n1, n2, other):
     join, short = invitation(n1), invitation(n1, "--ttl", "1")
     other.enrol("init", other.address)
+    foreign = invitation(other)
+    other.agent.stop()  # A running agent writes files of its own.
     must_refuse(other, join, "node of another cluster")
     token = join[2]
     for wrong, words in ((token[:-2], "not a whole token"),
                          (token[:-8] + "0" * 8, "does not accept"),
                          ("0" * 8 + token[8:], "does not accept"),
                          (token[:16] + "f" + token[17:], "does not accept"),  # a longer life
-                         (invitation(other)[2], "does not accept")):
+                         (foreign[2], "does not accept")):
         must_refuse(n2, [*join[:2], wrong], words)
     must_refuse(n2, join[:2], "needs a token")
     must_refuse(n2, ["join", n1.address, token], "refuses the connection")
@@ -75,6 +77,8 @@ def check_refusals(n1, n2, other):
         n2.run("sh", "-ec", repair)
     wait_until(lambda: int(n1.run("date", "+%s")) > int(short[2][16:24], 16), 10, "its end")
     must_refuse(n2, short, "has expired")
+    other.agent.start()
+    other.agent.wait_ready()
     remove(other)
     other.run("rm", OWN_SECRET)
     step("each refusal is one sentence, and changes no file")

@@ -124,6 +124,7 @@ static bool is_linked_for(const struct leader_ctx *ctx, int64_t ms)
 {
 	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state == CONN_UP && conn->placed &&
+		    !uid_eq(&conn->uid, &ctx->settings->uid) &&
 		    (ms > 0 || instant_reached(conn->heard, ctx->witness.since)) &&
 		    instant_diff_ms(ctx->out->now, conn->since) >= ms &&
 		    (row_behind(ctx, conn) || (ctx->shared.state != K8S_STORE_FOLLOWING &&

@@ -54,6 +54,16 @@ static bool has_shown_all(const struct member_ctx *ctx, const struct conn *conn)
 			     members_by_uid(&ctx->members, &ctx->settings->uid));
 }
 
+/* If this disk is a copy, the original answers there, also while no third node runs. */
+static void dial_old_address(struct member_ctx *ctx)
+{
+	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
+	struct endpoint own = node_listen(ctx->node);
+
+	if (row && row->endpoint.ip_len == own.ip_len && !endpoint_eq(&row->endpoint, &own))
+		dial_offered(ctx, &row->endpoint);
+}
+
 static bool has_asked_enough(const struct member_ctx *ctx)
 {
 	int64_t asked_ms = instant_diff_ms(ctx->out->now, ctx->duplicate_id.asking_since);
@@ -141,6 +151,7 @@ void duplicate_id_run(struct member_ctx *ctx)
 	else if (id->asking && !id->can_ask) {
 		id->can_ask = true;
 		id->asking_since = ctx->out->now;
+		dial_old_address(ctx);
 	}
 	if (id->asking && id->can_ask && has_asked_enough(ctx))
 		id->asking = false;
@@ -173,7 +184,8 @@ void duplicate_id_mark_conns(struct member_ctx *ctx, const struct uid *uid)
 		control = member ? members_control(member) : conn->declares;
 		if (!conn->is_copy)
 			conn->copy_since = ctx->out->now;
-		conn->is_copy = conn_is_elsewhere(conn, &control);
+		conn->is_copy = uid_eq(uid, &ctx->settings->uid) ||
+				conn_is_elsewhere(conn, &control);
 	}
 }
 

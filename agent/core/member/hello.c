@@ -306,13 +306,11 @@ bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *
 		conn_bye(conn, BYE_PROTOCOL, "an unexpected greeting", ctx->out);
 		return false;
 	}
-	if (uid_eq(&hello->uid, &ctx->settings->uid)) {
+	if (uid_eq(&hello->uid, &ctx->settings->uid) && hello->nonce == ctx->settings->nonce) {
 		if (conn->dialled)
 			dial_is_self(ctx, &conn->remote);
-		conn->refused = hello->nonce == ctx->settings->nonce;
-		conn_bye(conn, BYE_SELF,
-			 conn->refused ? "the agent dialled itself" : "a copy of this node answers",
-			 ctx->out);
+		conn->refused = true;
+		conn_bye(conn, BYE_SELF, "the agent dialled itself", ctx->out);
 		return false;
 	}
 	if (conns_bans(&ctx->conns, &hello->uid, ctx->out->now)) {

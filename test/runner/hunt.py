@@ -32,7 +32,7 @@ FUZZ_S = 20
 # The tests that call check.seed().
 SEEDED = ("rig/member/test_frames.py", "rig/dataplane/test_kernel.py", "rig/pod/test_kill.py",
           "rig/member/test_many.py", "rig/ruleset/test_policy_table.py", "rig/pod/test_sweep.py",
-          "rig/vandal", "runtimes/test_churn.py")
+          "rig/leader/test_random.py", "rig/vandal", "runtimes/test_churn.py")
 
 
 def failure(*argv, env=None):

@@ -160,19 +160,7 @@ static void tell_lone_survivor(struct world *world)
 {
 	begin_with(world, 2);
 	crash_leader(world);
-	expect_term_between(world, CATCH_UP_TAKER_MS - POLL_MS, NEXT_LEADER_MS - 1000);
-}
-
-static void tell_survivor_reboots(struct world *world)
-{
-	begin_with(world, 3);
-	crash_leader(world);
-	node_crash(world, nth(world, 3), false);
-	pass(world, 23000);
-	node_boot(world, nth(world, 3));
-	start(world, 3);
-	expect_term_between(world, 0, NEXT_LEADER_MS - 24000);
-	await_ready(world, 3, 3, 5000);
+	expect_term_between(world, LEASE_DURATION_MS, 20000);
 }
 
 /* n2 sees that the store went back, so it waits in full for n3, which knows still more. */
@@ -585,9 +573,7 @@ const struct story stores[] = {
 	{ "shared-leader-of-many-dies", "the same when few watch", 24, tell_leader_dies },
 	{ "shared-leader-of-hundreds-dies", "the same", 200, tell_leader_dies },
 	{ "shared-survivors", "they hear each other while the Lease runs out", 3, tell_survivors },
-	{ "shared-survivor-alone", "it serves within 30 s", 2, tell_lone_survivor },
-	{ "shared-survivor-reboots", "a late connection prolongs no wait", 3,
-	  tell_survivor_reboots },
+	{ "shared-survivor-alone", "it leads within 20 s", 2, tell_lone_survivor },
 	{ "shared-survivor-restore", "an old store does", 3, tell_survivor_of_restore },
 	{ "shared-leader-restarts", "it takes its own Lease at once", 4, tell_leader_restarts },
 	{ "shared-leader-leaves", "it lets the Lease run out", 4, tell_leader_leaves },

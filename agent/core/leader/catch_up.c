@@ -120,13 +120,12 @@ static bool all_have_shown(struct leader_ctx *ctx)
 	       GUARD(witness_without_row, !neighbour_is_ahead(ctx, ctx->view->version));
 }
 
-static bool is_linked_for(const struct leader_ctx *ctx, int64_t ms)
+static bool is_linked(const struct leader_ctx *ctx)
 {
 	FOR_EACH_CONN (conn, ctx->conns) {
 		if (conn->state == CONN_UP && conn->placed &&
 		    !uid_eq(&conn->uid, &ctx->settings->uid) &&
-		    (ms > 0 || instant_reached(conn->heard, ctx->witness.since)) &&
-		    instant_diff_ms(ctx->out->now, conn->since) >= ms &&
+		    instant_reached(conn->heard, ctx->witness.since) &&
 		    (row_behind(ctx, conn) || (ctx->shared.state != K8S_STORE_FOLLOWING &&
 					       !sign_pk_is_zero(&conn->feed.shows))))
 			return true;
@@ -134,16 +133,14 @@ static bool is_linked_for(const struct leader_ctx *ctx, int64_t ms)
 	return false;
 }
 
-/* These waits need no deadline: weft-kube speaks once a second. */
+/* This wait needs no deadline: weft-kube speaks once a second. */
 static bool has_heard_early(const struct leader_ctx *ctx)
 {
 	const struct witness *witness = &ctx->witness;
-	int64_t wait_ms = is_linked_for(ctx, CATCH_UP_LINKED_MS) ? CATCH_UP_LINKED_MS
-								 : CATCH_UP_TAKER_MS;
 
 	return witness->stored > 0 &&
 	       GUARD(taker_has_listened,
-		     instant_diff_ms(ctx->out->now, witness->early) >= wait_ms) &&
+		     instant_diff_ms(ctx->out->now, witness->early) >= CATCH_UP_LINKED_MS) &&
 	       GUARD(taker_knows_no_more, ctx->view->version <= witness->stored &&
 						  !neighbour_is_ahead(ctx, witness->stored));
 }
@@ -151,8 +148,7 @@ static bool has_heard_early(const struct leader_ctx *ctx)
 void catch_up_run(struct leader_ctx *ctx)
 {
 	struct witness *witness = &ctx->witness;
-	bool linked = (witness->asking || leader_is_active(ctx->node->leader)) &&
-		      is_linked_for(ctx, 0);
+	bool linked = (witness->asking || leader_is_active(ctx->node->leader)) && is_linked(ctx);
 
 	if (!witness->asking && leader_is_active(ctx->node->leader) &&
 	    !GUARD(ask_after_last_link, linked || !witness->linked))

@@ -29,7 +29,7 @@ bool bootstrap_try_shared(struct leader_ctx *ctx);
 
 /* ---- catch_up.c */
 
-enum { CATCH_UP_LINKED_MS = 10000, CATCH_UP_ALONE_MS = 30000, CATCH_UP_TAKER_MS = 25000 };
+enum { CATCH_UP_LINKED_MS = 10000, CATCH_UP_ALONE_MS = 30000 };
 
 struct witness {
 	bool asking;

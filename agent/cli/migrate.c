@@ -147,7 +147,7 @@ static const char *find_obstacle(struct arena *arena, const struct migrate_facts
 	if (status->n_faults)
 		return status->faults[0]->what;
 	for (size_t i = 0; i < status->n_warnings; i++)
-		if (status->warnings[i]->code == WARNING_K8S_NO_AGENT)
+		if (status->warnings[i]->code == FAULT_K8S_NO_AGENT)
 			return status->warnings[i]->text;
 	return NULL;
 }

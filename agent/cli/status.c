@@ -54,6 +54,19 @@ static enum health_state faults_health(const Weft__Local__Status *status)
 	return status->health == HEALTH_UNSURE ? HEALTH_UNSURE : HEALTH_WELL;
 }
 
+/* A command is not wrapped, so that the user can paste it. */
+static void print_advice(const Weft__Local__Fault *fault, bool with_effect)
+{
+	if (*fault->why)
+		show_paragraph("why", "%s", fault->why);
+	if (*fault->effect && with_effect)
+		show_paragraph("so", "%s", fault->effect);
+	if (*fault->command)
+		show_line("  next       %s", fault->next);
+	else if (*fault->next)
+		show_paragraph("next", "%s", fault->next);
+}
+
 static void print_verdict(const Weft__Local__Status *status, const Weft__Local__Fault *verdict)
 {
 	enum health_state health = faults_health(status);
@@ -66,18 +79,9 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 				    : SHOW_GOOD);
 	show_line("%s", format_fault(TEXT_BUF(SENTENCE), verdict));
 	show_colour(SHOW_PLAIN);
-	if (*verdict->next)
-		show_paragraph(verdict->kind == FAULT_NOT_READY ? "why" : "next", "%s",
-			       verdict->next);
+	print_advice(verdict, health == HEALTH_BROKEN);
 	if (*verdict->check)
 		show_paragraph("check", "%s", verdict->check);
-}
-
-/* Path faults usually have the same hint as the first fault, so it is not repeated for them. */
-static bool has_own_hint(const Weft__Local__Fault *fault)
-{
-	return fault_is_of_kernel(fault->kind) || fault->kind == FAULT_DOWN ||
-	       fault->kind == FAULT_NO_ENCRYPTION;
 }
 
 /* `if_well` is an extra line that is printed if all is well. It may be NULL. */
@@ -96,8 +100,9 @@ static void faults_print(const Weft__Local__Status *status, const char *if_well)
 		if (i == 0 && fault->kind == verdict->kind)
 			continue;
 		show_paragraph("also", "%s", format_fault(TEXT_BUF(SENTENCE), fault));
-		if (*fault->next && (i == 0 || has_own_hint(fault)))
-			show_paragraph("next", "%s", fault->next);
+		/* The hint for a symptom would contradict the cause above it. */
+		if (i == 0 || fault_row(fault->kind)->level != IS_PATH)
+			print_advice(fault, false);
 	}
 	if (status->more_faults)
 		show_paragraph("", "and more: run 'weftctl peers' on these nodes");
@@ -111,6 +116,7 @@ static void faults_add_json(cJSON *json, const Weft__Local__Status *status, cons
 	const Weft__Local__Fault *own = verdict ? NULL : first_fault(status);
 
 	json_text(json, "verdict", own ? format_fault(TEXT_BUF(SENTENCE), own) : verdict);
+	json_text(json, "code", own ? fault_code_name(own->kind) : NULL);
 	json_text(json, "health", health_state_name(health));
 	json_field(json, &status->base, &status->faults);
 	cJSON_AddBoolToObject(json, "more_faults", status->more_faults);
@@ -147,6 +153,8 @@ static struct row row_of(const Weft__Local__QueryNode *node)
 		row.n_good += state >= QUERY_PATH_SLOW;
 		row.n_unreachable += query_path_is_unreachable(state);
 	}
+	if (node->liveness == LIVENESS_OFF || node->liveness == LIVENESS_REMOVED)
+		return row;
 	if (!node->answered)
 		row.rank = query_is_down(node) ? RANK_DOWN : RANK_SILENT;
 	else if (query_is_broken(node))
@@ -457,7 +465,7 @@ static void print_head(struct arena *arena, const Weft__Local__Status *status)
 		show_line("weft %s: %s   auth=secret", status->name,
 			  agent_state_name(status->state));
 	if (*status->detail &&
-	    !(status->verdict && strcmp(status->verdict->next, status->detail) == 0))
+	    !(status->verdict && strcmp(status->verdict->why, status->detail) == 0))
 		show_paragraph("", "%s", status->detail);
 	print_targets(arena, status);
 }

@@ -30,7 +30,9 @@ const struct uuid *core_cluster(const struct core *core);
 bool core_hears_name(const struct core *core, const char *name, const struct endpoint *except);
 
 /* Adds the samples for /metrics. It needs no step, and changes nothing. */
-void core_metrics(const struct core *core, struct scrape *scrape);
+void core_metrics(struct core *core, struct scrape *scrape);
+/* The input of the checks whose result is EVENT_HOST. */
+void core_host_view(const struct core *core, struct host_view *ret);
 
 /* For the next EVENT_START. The caller saves it when convenient, or never. */
 const struct peer_cache *core_peer_cache(const struct core *core);

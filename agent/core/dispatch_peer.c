@@ -13,6 +13,11 @@ static void conn_closed(struct core *core, struct conn *conn, const char *reason
 	else if (conn->state != CONN_DRAIN && conn->dialled)
 		out_log(&core->node.out, TRACE_DEBUG, "%s: %s -> retrying later",
 			conn_label(conn, &core->node.out), reason);
+	if (conn->fault == CONN_FAULT_WRONG_KEY)
+		core->member.conns.wrong_key =
+			(struct wrong_key){ endpoint_ip(&conn->remote), core->node.out.now };
+	if (conn->dialled_for)
+		dial_back_end(&core->member, conn, false);
 	if (conn->dialled)
 		dial_ended(&core->member, conn, reason);
 	detector_conn_closed(&core->member, conn);
@@ -140,6 +145,8 @@ void conn_events_dispatch(struct core *core, const struct event *event)
 			detector_message(&core->member, conn, event->conn.message);
 	} else if (event->type == EVENT_CONN_CONNECTED && conn->state == CONN_CONNECT) {
 		conn_move(conn, CONN_HANDSHAKE, core->node.out.now);
+		if (conn->dialled_for)
+			dial_back_end(&core->member, conn, true);
 	} else if (event->type == EVENT_CONN_SECURED && conn->state == CONN_HANDSHAKE) {
 		conn->heard = core->node.out.now;
 		if (keys_admit(&core->member, conn, event->conn.key_id))

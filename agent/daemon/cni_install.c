@@ -23,7 +23,7 @@ struct agent_cni {
 	bool configured;                /* the runtime has our network's configuration */
 	char trouble[TEXT_LEN_MAX + 1]; /* the CNI program cannot be installed */
 	char warning[TEXT_LEN_MAX + 1]; /* the runtime does not use our configuration */
-	enum warning_code warning_code;
+	enum fault_code warning_code;
 	bool keeps_portmap;               /* existing pods may have rules of the portmap plugin */
 	bool changed;                     /* the core needs a new EVENT_RUNTIME */
 	uint32_t weave_stage, weave_pods; /* as last read (io/weave/weave.h) */
@@ -84,7 +84,7 @@ static void check_other_networks(struct agent *agent)
 		strcpy(warning, "new pods here still go to Weave Net: 'weftctl migrate' shows the "
 				"next step");
 		decision = "waiting";
-		self(agent)->warning_code = WARNING_WEAVE_FIRST;
+		self(agent)->warning_code = FAULT_WEAVE_FIRST;
 	} else if (cni_host_is_shadowed(dir, CNI_CONF_NAME, other) &&
 		   strcmp(other, MIGRATION_CONF_NAME) != 0) {
 		snprintf(warning, sizeof(warning),
@@ -92,7 +92,7 @@ static void check_other_networks(struct agent *agent)
 			 ": container runtimes give new "
 			 "pods to that network",
 			 dir, other);
-		self(agent)->warning_code = WARNING_CNI_NOT_FIRST;
+		self(agent)->warning_code = FAULT_CNI_NOT_FIRST;
 	}
 	note_problem(agent, self(agent)->warning, warning, LOG_WARN, decision);
 }
@@ -151,7 +151,7 @@ static void configure_runtime(struct agent *agent)
 			"the CNI configuration cannot be written (%s): the container runtime gives "
 			"Weft no new pods",
 			ERR_TEXT(&err));
-		self(agent)->warning_code = WARNING_CNI_CONFIG;
+		self(agent)->warning_code = FAULT_CNI_CONFIG;
 		note_problem(agent, self(agent)->warning, warning, LOG_ERR,
 			     "retrying every minute");
 		return;

@@ -206,6 +206,7 @@ static int open_parts(struct agent *agent, struct err *err)
 		return result;
 	agent_cni_open(agent);
 	agent_purge_open(agent);
+	agent_watch_open(agent);
 	agent_filter_open(agent);
 	agent_capture_open(agent);
 	agent_secret_watch(agent);
@@ -324,6 +325,7 @@ void agent_done(struct agent *agent)
 	agent_filter_close(agent);
 	agent_store_close(agent);
 	agent_purge_close(agent);
+	agent_watch_close(agent);
 	agent_conns_free(agent);
 	agent_clients_free(agent);
 	agent_peers_free(agent);

@@ -20,6 +20,7 @@
  *   ebpf.c         the eBPF programs of weft-fast
  *   capture.c      `weftctl trace`: the kernel's reports about the packets of one flow
  *   conntrack.c    removes the conntrack entries of freed addresses
+ *   watch.c        the doctor's cheap checks of the host, every few seconds
  *   deny_log.c     network policy: refused packets, and refused flows in the flowtable
  *   dataplane.c    when the kernel is brought to the desired state; attaching pods
  *   seeds.c        the first addresses to dial: --peer, --peers-file, the last connections
@@ -270,6 +271,10 @@ void agent_filter(struct agent *agent, const struct filter *filter);
 void agent_filter_written(struct agent *agent);
 /* Call it every few seconds. */
 void agent_filter_tick(struct agent *agent);
+
+/* watch.c */
+void agent_watch_open(struct agent *agent);
+void agent_watch_close(struct agent *agent);
 
 /* conntrack.c */
 void agent_purge_open(struct agent *agent);

@@ -72,6 +72,7 @@ static enum log_source source_of(enum event_type type)
 	case EVENT_START:
 	case EVENT_PEERS:
 	case EVENT_KEYS:
+	case EVENT_HOST:
 	case EVENT_RUNTIME:
 	case EVENT_UNDERLAY:
 	case EVENT_KERNEL:

@@ -24,4 +24,5 @@ daemon_sources = files(
 	'start.c',
 	'systemd.c',
 	'wal.c',
+	'watch.c',
 )

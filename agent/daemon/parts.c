@@ -17,6 +17,7 @@ SLOT(conns, agent_conns);
 SLOT(ctl, agent_ctl);
 SLOT(passes, agent_passes);
 SLOT(purge, agent_purge);
+SLOT(watch, agent_watch);
 SLOT(filter, agent_filter);
 SLOT(fast, agent_fast);
 SLOT(capture, agent_capture);

@@ -30,11 +30,11 @@ struct agent_notify {
 void agent_notify_verdict(struct agent *agent, const struct status_report *report)
 {
 	const struct status_fault *verdict = &report->verdict;
-	bool explained = verdict->next && *verdict->next && verdict->kind == FAULT_NOT_READY;
+	bool explained = verdict->why && *verdict->why;
 
 	self(agent)->well = report->health == HEALTH_WELL;
 	snprintf(self(agent)->status, sizeof(self(agent)->status), "%s%s%s", verdict->what,
-		 explained ? ": " : "", explained ? verdict->next : "");
+		 explained ? ": " : "", explained ? verdict->why : "");
 }
 
 static void on_tick(void *arg)

@@ -16,6 +16,7 @@ struct daemon {
 	struct agent_ctl *ctl;
 	struct agent_passes *passes;
 	struct agent_purge *purge;
+	struct agent_watch *watch;
 	struct agent_filter *filter;
 	struct agent_fast *fast;
 	struct agent_capture *capture;

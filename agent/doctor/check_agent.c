@@ -11,8 +11,6 @@
 
 enum {
 	CLOCK_APART_S = 5,
-	DOWN_LONG_MS = 3600 * 1000,
-	NODES_SHOWN = 5,
 	FREE_PERCENT_MIN = 10,
 };
 
@@ -134,10 +132,7 @@ const char *check_versions(struct doctor_ctx *ctx)
 const char *check_identity(struct doctor_ctx *ctx)
 {
 	static const char renew[] = "systemctl stop weftd && weftd --reset=force";
-	static const char reset[] =
-		"one machine is a copy of the other's disk. Reset the copy with "
-		"--reset=force, which removes its pods from the network, and "
-		"run 'weftctl join' there";
+	const struct fault_row *copy = fault_row(FAULT_DUPLICATE_IDENTITY);
 	const Weft__Local__Status *status = ctx->status;
 	const char *rename = NULL, *fact;
 	bool plain = !ctx->options.config.k8s;
@@ -146,17 +141,16 @@ const char *check_identity(struct doctor_ctx *ctx)
 		rename = doctor_set_command(ctx, "WEFT_NAME",
 					    FMT("%.50s-%02x%02x", status->name, status->uid.data[0],
 						status->uid.data[1]));
-	if ((fact = doctor_claim_warning(ctx, WARNING_DUPLICATE_IDENTITY)))
+	if ((fact = doctor_claim_warning(ctx, FAULT_DUPLICATE_IDENTITY)))
 		*doctor_add(ctx) = (struct finding){
 			.fact = fact,
-			.effect = "the copy serves no pods",
-			.advice = plain ? reset
-					: "remove the copy's Node, and make it anew from an "
-					  "image without /var/lib/weft",
+			.effect = copy->effect,
+			.advice = plain ? copy->hint : copy->k8s_hint,
 			.command = plain && status->state == AGENT_IS_DENIED ? renew : NULL,
 			.where = "the copy, not the original",
 		};
-	else if ((fact = doctor_claim_warning(ctx, WARNING_NAME_IN_USE)))
+	else if (status->state != AGENT_IS_READY &&
+		 (fact = doctor_claim_warning(ctx, FAULT_NAME_IN_USE)))
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("another machine has this node's name %s", status->name),
 			.effect = "this node cannot join, and its pods get no addresses",
@@ -204,55 +198,6 @@ const char *check_clock(struct doctor_ctx *ctx)
 
 /* ---- the ledger */
 
-static void check_leader(struct doctor_ctx *ctx)
-{
-	const Weft__Local__Election *election = ctx->status->election;
-	const char *leader = ctx->status->leader;
-	struct finding finding = { .effect = "no node can join or get a new block of addresses" };
-
-	if (!election || election->state != LEADER_IS_MISSING)
-		return;
-	doctor_claim_warning(ctx, WARNING_LEADER_MISSING);
-	finding.fact = FMT("the leader %s is %s", leader, leader_state_name(election->state));
-	if (election->store == LEDGER_IN_KUBERNETES) {
-		finding.advice = "another node takes over as soon as it reaches the API server";
-		finding.command = "kubectl -n weft get lease,pods -o wide";
-	} else if (election->store == LEDGER_IN_ETCD) {
-		finding.advice = "another node takes over as soon as it reaches etcd";
-		finding.command = "etcdctl endpoint health --cluster";
-	} else {
-		finding.advice = "if it is gone for good, run 'weftctl leader move --force' here";
-		finding.command = "systemctl restart weftd";
-		finding.where = leader;
-	}
-	*doctor_add(ctx) = finding;
-}
-
-static void check_absent(struct doctor_ctx *ctx)
-{
-	const Weft__Local__Status *status = ctx->status;
-	size_t shown = 0;
-
-	for (size_t i = 0; i < status->n_peers && shown < NODES_SHOWN; i++) {
-		const Weft__Local__Peer *peer = status->peers[i];
-
-		if ((peer->state != LIVENESS_DOWN && peer->state != LIVENESS_UNHEARD) ||
-		    peer->since_ms < DOWN_LONG_MS || peer->blocks == 0 ||
-		    streq(peer->name, status->leader))
-			continue;
-		shown++;
-		*doctor_add(ctx) = (struct finding){
-			.fact = FMT("%s has been down for %ju h, and owns %u block%s", peer->name,
-				    (uintmax_t)(peer->since_ms / DOWN_LONG_MS), peer->blocks,
-				    plural(peer->blocks)),
-			.effect = "no other node can use these addresses",
-			.advice = "forget it only if it is gone for good, and runs no pods",
-			.command = hint_is_plain(peer->name) ? FMT("weftctl forget %s", peer->name)
-							     : NULL,
-		};
-	}
-}
-
 static void check_free_blocks(struct doctor_ctx *ctx)
 {
 	const Weft__Local__Status *status = ctx->status;
@@ -281,8 +226,6 @@ const char *check_ledger(struct doctor_ctx *ctx)
 
 	if (status->ledger_version == 0)
 		return doctor_unseen(ctx, "the agent has no ledger yet");
-	check_leader(ctx);
-	check_absent(ctx);
 	check_free_blocks(ctx);
 	return FMT("%s keeps it; %u of %u blocks are free", status->leader, status->blocks_free,
 		   status->blocks_total);
@@ -301,21 +244,9 @@ const char *check_status(struct doctor_ctx *ctx)
 			.effect = "new pods get no network on this node",
 			.advice = *status->detail ? status->detail : NULL,
 		};
-	for (size_t i = 0; i < status->n_faults; i++) {
-		const Weft__Local__Fault *fault = status->faults[i];
-		bool far = *fault->node && !streq(fault->node, status->name);
-
-		if (!doctor_is_claimed(ctx, fault))
-			*doctor_add(ctx) = (struct finding){
-				.fact = fault->what,
-				.effect = fault->kind == FAULT_NO_POLICY
-						  ? "its policies protect no pod yet"
-						  : "pods there may lack their network",
-				.advice = fault->next,
-				.command = far ? "weftctl doctor" : NULL,
-				.where = far ? fault->node : NULL,
-			};
-	}
+	for (size_t i = 0; i < status->n_faults; i++)
+		if (!doctor_is_claimed(ctx, status->faults[i]))
+			doctor_add_fault(ctx, status->faults[i]);
 	for (size_t i = 0; i < status->n_warnings; i++)
 		if (!doctor_is_claimed(ctx, status->warnings[i]->text))
 			*doctor_add(ctx) = (struct finding){ .level = FINDING_NOTE,

@@ -9,7 +9,7 @@
 #include "io/os/cni_install.h"
 #include "io/os/files.h"
 
-enum { DISK_FREE_MIN = 8 << 20, PROGRAM_MAX = 16 << 20, REPAIRS_MANY = 50 };
+enum { DISK_FREE_MIN = 8 << 20, DISK_FULL = 32 << 10, PROGRAM_MAX = 16 << 20, REPAIRS_MANY = 50 };
 
 /* ---- network managers */
 
@@ -105,7 +105,7 @@ const char *check_disk(struct doctor_ctx *ctx)
 		*slash = '\0';
 	}
 	dir = *dir ? dir : FMT("/");
-	free_bytes = (uintmax_t)(disk.f_bavail ? disk.f_bavail : disk.f_bfree) * disk.f_frsize;
+	free_bytes = (uintmax_t)(disk.f_bavail ?: disk.f_bfree) * disk.f_frsize;
 	if (disk.f_flag & ST_RDONLY) {
 		finding.fact = FMT("%s is on a read-only file system", dir);
 		finding.advice =
@@ -126,6 +126,8 @@ const char *check_disk(struct doctor_ctx *ctx)
 	} else {
 		return FMT("%s is writable, and has %ju MiB free", dir, free_bytes >> 20);
 	}
+	if ((disk.f_flag & ST_RDONLY) || free_bytes < DISK_FULL || (disk.f_files && !disk.f_ffree))
+		finding.code = FAULT_DISK;
 	*doctor_add(ctx) = finding;
 	return NULL;
 }
@@ -152,7 +154,7 @@ static void check_program(struct doctor_ctx *ctx, const char *path)
 		*doctor_add(ctx) = (struct finding){
 			.fact = fact,
 			.effect = "new pods may fail to start",
-			.advice = doctor_claim_warning(ctx, WARNING_CNI_PROGRAM),
+			.advice = doctor_claim_warning(ctx, FAULT_CNI_PROGRAM),
 			.command = doctor_restart_command(ctx),
 		};
 	bytes_free(ours);
@@ -198,7 +200,7 @@ const char *check_cni(struct doctor_ctx *ctx)
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("%s is missing", list),
 			.effect = "the container runtime gives Weft no new pods",
-			.advice = doctor_claim_warning(ctx, WARNING_CNI_CONFIG),
+			.advice = doctor_claim_warning(ctx, FAULT_CNI_CONFIG),
 			.command = doctor_restart_command(ctx),
 		};
 	return "the container runtime has Weft's program";

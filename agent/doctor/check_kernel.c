@@ -91,12 +91,10 @@ enum { FULL_PERCENT = 80, GROWTH_MS = 500, REPAIRS_MANY = 10 };
 
 const char *check_forward(struct doctor_ctx *ctx)
 {
-	static const char effect[] = "pods here reach no other pod";
 	const struct options *options = &ctx->options;
 	struct firewall_want want = { .open = options->config.open_forward,
 				      .tunnel = WEFT_TUNNEL_NAME,
 				      .ranges = { ip_prefix_from4(ctx->range) } };
-	const char *reported = doctor_claim_fault(ctx, FAULT_FIREWALL);
 	struct hint found = { 0 };
 	struct err err = { 0 };
 
@@ -107,12 +105,10 @@ const char *check_forward(struct doctor_ctx *ctx)
 		return doctor_unseen(ctx, ctx->why_no_rules);
 	if (!ctx->status && firewall_inspect(&ctx->netfilter, &want, &found, &err) < 0)
 		return doctor_unseen(ctx, FMT_ERR(&err));
-	if (reported)
-		doctor_add_hint(ctx, HINT_FOR_FIREWALL, reported, effect);
-	else if (*found.fact)
+	if (!doctor_add_own(ctx, FAULT_FIREWALL) && *found.fact)
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("%s", found.fact),
-			.effect = effect,
+			.code = FAULT_FIREWALL,
 			.command = *found.command ? FMT("%s", found.command) : NULL,
 		};
 	return "no chain of nftables or iptables-legacy drops all packets of pods; rules with "
@@ -164,7 +160,7 @@ static void check_forwarding(struct doctor_ctx *ctx)
 
 /* The kernel uses the larger rp_filter value of `all` and the device. Loopback and dummy devices
  * are skipped, because no packets from peers arrive on them. */
-static void check_rp_filter(struct doctor_ctx *ctx)
+void check_rp_filter(struct doctor_ctx *ctx)
 {
 	const struct rtnl_link *nic = rtnl_link_named(&ctx->links, ctx->underlay.dev);
 	long long all = doctor_read_number(ctx, "/proc/sys/net/ipv4/conf/all/rp_filter");
@@ -194,7 +190,7 @@ static void check_rp_filter(struct doctor_ctx *ctx)
 					    ? FMT(" (line %u of %s)", line.number, line.path)
 					    : "",
 				    FMT_IP(node->ip)),
-			.effect = "the kernel drops that node's packets",
+			.code = FAULT_RP_FILTER,
 			.command = sysctls_set_command(ctx, FMT("net/ipv4/conf/%s/rp_filter=2",
 								nic->name)),
 		};
@@ -204,20 +200,16 @@ static void check_rp_filter(struct doctor_ctx *ctx)
 
 const char *check_sysctl(struct doctor_ctx *ctx)
 {
-	static const char effect[] = "pods get no IPv6";
-	const char *reported = doctor_claim_fault(ctx, FAULT_NO_IPV6);
 	struct hint found = { 0 };
 
 	check_forwarding(ctx);
 	check_rp_filter(ctx);
 	if (!ctx->status && ctx->options.config.ipv6)
 		host_check_ipv6(&ctx->route, "", &found);
-	if (reported)
-		doctor_add_hint(ctx, HINT_FOR_IPV6, reported, effect);
-	else if (*found.fact)
+	if (!doctor_add_own(ctx, FAULT_NO_IPV6) && *found.fact)
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("IPv6: %s", found.fact),
-			.effect = effect,
+			.code = FAULT_NO_IPV6,
 			.command = *found.command ? FMT("%s", found.command) : NULL,
 		};
 	return "forwarding and rp_filter let pods' packets pass";
@@ -344,13 +336,9 @@ static void check_report_module(struct doctor_ctx *ctx, const char *module, cons
 const char *check_modules(struct doctor_ctx *ctx)
 {
 	const Weft__Local__Kernel *kernel = ctx->status ? ctx->status->kernel : NULL;
-	const char *reported = doctor_claim_fault(ctx, FAULT_NO_MODULE);
 
-	if (reported)
-		doctor_add_hint(ctx, HINT_FOR_MODULES, reported,
-				"pods work without that function or protection");
-	if (kernel && doctor_claim_warning(ctx, WARNING_NO_VXLAN)) {
-		doctor_claim_fault(ctx, FAULT_NO_TUNNEL);
+	doctor_add_own(ctx, FAULT_NO_MODULE);
+	if (kernel && doctor_claim_warning(ctx, FAULT_NO_VXLAN)) {
 		check_report_module(ctx, "vxlan", "the kernel has no VXLAN",
 				    "pods here reach no other node");
 	} else if (!kernel || kernel->wanted == 0 || kernel->failed > 0) {
@@ -388,17 +376,27 @@ static bool is_nearly_full(long long used, long long max)
 	return max > 0 && used * 100 > max * FULL_PERCENT;
 }
 
+/* The count of a table that overflows moves around its limit. */
+static bool is_full(long long used, long long max)
+{
+	return max > 0 && used >= max - max / 20;
+}
+
 const char *check_conntrack(struct doctor_ctx *ctx)
 {
 	long long used = doctor_read_number(ctx, "/proc/sys/net/netfilter/nf_conntrack_count");
 	long long max = doctor_read_number(ctx, "/proc/sys/net/netfilter/nf_conntrack_max");
-	long long failed = read_statistic(ctx, "nf_conntrack", "insert_failed", true);
+	long long failed = ctx->watch ? 0
+				      : read_statistic(ctx, "nf_conntrack", "insert_failed", true);
 
 	if (used < 0 || max < 0)
 		return doctor_unseen(ctx, "the kernel tracks no connections yet");
-	if (is_nearly_full(used, max))
+	if (ctx->watch && is_full(used, max))
+		conntrack_top_users(ctx->range, ctx->options.config.v6_prefix, ctx->result.users);
+	if (is_nearly_full(used, max) && !doctor_add_own(ctx, FAULT_CONNTRACK))
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("conntrack holds %lld of %lld connections", used, max),
+			.code = is_full(used, max) ? FAULT_CONNTRACK : FAULT_NONE,
 			.effect = "when it is full, the kernel drops new connections",
 			.advice = ctx->options.config.k8s ? "raise kube-proxy's conntrack.min too: "
 							    "it sets this value when it starts"
@@ -448,6 +446,7 @@ static bool check_table(struct doctor_ctx *ctx, uint8_t family, const char *file
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("the table of %s neighbours holds %lld of %lld",
 				    family == AF_INET ? "IPv4" : "IPv6", used - permanent, max),
+			.code = is_full(used - permanent, max) ? FAULT_NEIGHBOURS : FAULT_NONE,
 			.effect = "when it is full, packets to further hosts are dropped",
 			.command = sysctls_set_command(
 				ctx, FMT("net.%s.neigh.default.gc_thresh3=%lld", ip, 4 * max)),
@@ -467,21 +466,6 @@ const char *check_neighbours(struct doctor_ctx *ctx)
 
 /* This checks the state of the pairs. The check `tunnel` covers WireGuard's ports. */
 
-static void report_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
-{
-	bool far = !streq(fault->node, ctx->status->name);
-
-	*doctor_add(ctx) = (struct finding){
-		.fact = fault->what,
-		.effect = fault->kind == FAULT_IN_CLEAR
-				  ? "the network between them can read pods' packets"
-				  : "pods of these nodes do not reach each other",
-		.advice = fault->no_hint ? NULL : fault->next,
-		.command = far ? "weftctl doctor" : NULL,
-		.where = far ? fault->node : NULL,
-	};
-}
-
 /* Returns false if the agent has its WireGuard devices, or needs none. */
 static bool report_own_error(struct doctor_ctx *ctx, const Weft__Local__Encryption *encryption)
 {
@@ -490,11 +474,15 @@ static bool report_own_error(struct doctor_ctx *ctx, const Weft__Local__Encrypti
 
 	if (encryption->trouble == WG_NO_TROUBLE)
 		return false;
-	doctor_claim_warning(ctx, WARNING_NO_WIREGUARD);
+	doctor_claim_warning(ctx, FAULT_NO_WIREGUARD);
 	if (encryption->trouble == WG_NO_MODULE)
 		check_report_module(ctx, "wireguard", "the kernel has no WireGuard", effect);
 	else
-		doctor_add_hint(ctx, HINT_FOR_WIREGUARD, encryption->trouble_text, effect);
+		*doctor_add(ctx) = (struct finding){
+			.fact = encryption->trouble_text,
+			.effect = effect,
+			.command = *encryption->trouble_command ? encryption->trouble_command : NULL
+		};
 	return true;
 }
 
@@ -520,7 +508,7 @@ const char *check_encryption(struct doctor_ctx *ctx)
 			continue;
 		doctor_claim(ctx, fault);
 		if (!own || !streq(fault->node, status->name))
-			report_fault(ctx, fault);
+			doctor_add_fault(ctx, fault);
 	}
 	return "no pair that must encrypt is cut off or in clear";
 }

@@ -108,7 +108,7 @@ static void check_conflists(struct doctor_ctx *ctx)
 		doctor_unseen(ctx, FMT("%s cannot be read (%s)", dir, strerror(errno)));
 		return;
 	}
-	doctor_claim_warning(ctx, WARNING_CNI_NOT_FIRST); /* the agent's warning may be stale */
+	doctor_claim_warning(ctx, FAULT_CNI_NOT_FIRST); /* the agent's warning may be stale */
 	if (!cni_host_is_shadowed(dir, CNI_CONF_NAME, other) || strstr(other, "multus"))
 		return;
 	if (streq(other, MIGRATION_CONF_NAME) ||
@@ -206,7 +206,7 @@ static uint32_t find_service_in_range(struct doctor_ctx *ctx)
 
 const char *check_overlap(struct doctor_ctx *ctx)
 {
-	const char *range = doctor_prefix(ctx, ctx->range), *conflict;
+	const char *range = doctor_prefix(ctx, ctx->range);
 	uint32_t service = find_service_in_range(ctx);
 	struct err err = { 0 };
 	const struct rtnl_link *bridge = rtnl_link_named(&ctx->links, "weave");
@@ -220,13 +220,8 @@ const char *check_overlap(struct doctor_ctx *ctx)
 				  FMT_IP(ip_from4(service)), range),
 			      "a pod that gets a Service's address cannot be reached", false);
 	/* A foreign route takes packets from one of the agent's. --allow-overlap would not help. */
-	if (!ctx->options.config.allow_overlap &&
-	    (conflict = doctor_claim_warning(ctx, WARNING_ROUTE_CONFLICT))) {
-		doctor_claim_fault(ctx, FAULT_KERNEL);
-		doctor_add_hint(ctx, HINT_FOR_ROUTE, conflict,
-				"packets for those pods go elsewhere");
+	if (!ctx->options.config.allow_overlap && doctor_add_own(ctx, FAULT_ROUTE_CONFLICT))
 		return NULL;
-	}
 	if (result < 0 && result != -EEXIST)
 		return doctor_unseen(ctx, FMT_ERR(&err));
 	if (result < 0 && ctx->options.config.allow_overlap)
@@ -290,8 +285,7 @@ const char *check_kube_proxy(struct doctor_ctx *ctx)
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("kube-proxy's clusterCIDR is %s, but pods are in %s", theirs,
 				    ours),
-			.effect = "it masquerades pods that use a Service: servers and "
-				  "network policies see the node's address",
+			.code = FAULT_CLUSTER_CIDR,
 			.advice = "the command is for kubeadm; k3s has --cluster-cidr",
 			.command = FMT("kubectl -n kube-system get configmap kube-proxy -o "
 				       "yaml | sed 's,%s,%s,' | kubectl replace -f - && kubectl "
@@ -334,7 +328,7 @@ struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
 const char *check_weave(struct doctor_ctx *ctx)
 {
 	check_weave_describe(ctx);
-	doctor_claim_warning(ctx, WARNING_WEAVE_FIRST); /* `networks` reports a leftover file */
+	doctor_claim_warning(ctx, FAULT_WEAVE_FIRST); /* `networks` reports a leftover file */
 	if (ctx->weave_runs)
 		*doctor_add(ctx) = (struct finding){
 			.level = FINDING_NOTE,

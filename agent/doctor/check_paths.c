@@ -65,18 +65,17 @@ static void check_nat(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
 {
 	struct ip ip;
 
-	if (!fault->nat || !doctor_parse_ip(fault->nat->seen, &ip))
+	if (fault->kind != FAULT_BEHIND_NAT || !doctor_parse_ip(fault->detail, &ip))
 		return;
 	doctor_claim(ctx, fault);
 	*doctor_add(ctx) = (struct finding){
-		.fact = fault->nat->text,
-		.effect = "a NAT or a second card is in between: its tunnel packets "
-			  "are dropped as a stranger's",
+		.fact = fault->why,
+		.effect = fault->effect,
 		.command = ctx->options.config.k8s
 				   ? NULL
 				   : doctor_set_command(ctx, "WEFT_ADVERTISE", FMT_IP(ip)),
-		.advice = ctx->options.config.k8s ? fault->next : NULL,
-		.where = fault->nat->node,
+		.advice = fault->next,
+		.where = fault->node,
 	};
 }
 
@@ -84,12 +83,12 @@ const char *check_underlay(struct doctor_ctx *ctx)
 {
 	const struct underlay *underlay = &ctx->underlay;
 	struct ip other = find_other_address(ctx);
-	const char *duplicate = doctor_claim_warning(ctx, WARNING_SAME_ADDRESS);
+	const char *duplicate = doctor_claim_warning(ctx, FAULT_SAME_ADDRESS);
 
 	if (!underlay->have) {
 		struct underlay free_choice = collect_underlay(ctx, (struct ip){ 0 }, NULL);
 
-		doctor_claim_warning(ctx, WARNING_NO_UNDERLAY);
+		doctor_claim_warning(ctx, FAULT_NO_UNDERLAY);
 		propose_address(ctx, FMT("%s", underlay->text), free_choice.ip);
 	} else if (duplicate) {
 		propose_address(ctx, duplicate, other);
@@ -118,14 +117,12 @@ static bool is_inner(const struct firewall_packet *packet)
 static bool is_needed(const struct doctor_ctx *ctx, const struct firewall_packet *packet,
 		      const struct doctor_node *node)
 {
-	uint32_t pair = node->peer ? node->peer->encryption : PAIR_IS_NONE;
-
 	if (packet->protocol != IPPROTO_UDP)
 		return true;
 	if (streq(packet->dev, WEFT_WG_NAME) || packet->port == ctx->options.config.wg_ports[0] ||
 	    packet->port == ctx->options.config.wg_ports[1])
-		return pair != PAIR_IS_PLAIN;
-	return pair != PAIR_IS_ENCRYPTED && ctx->options.config.encrypt != ENCRYPT_ALL;
+		return node->pair != PAIR_IS_PLAIN;
+	return node->pair != PAIR_IS_ENCRYPTED && ctx->options.config.encrypt != ENCRYPT_ALL;
 }
 
 static const char *name_firewall(struct doctor_ctx *ctx, const struct firewall_packet *packet)
@@ -170,6 +167,10 @@ static void report_drop(struct doctor_ctx *ctx, struct firewall_packet *packets,
 		.fact = FMT("%s drops %s %u %s %s%s", firewall, port.tcp ? "TCP" : "UDP",
 			    port.number, port.outbound ? "to" : "from", FMT_IP(first.there),
 			    nodes > 1 ? " and other nodes" : ""),
+		.code = port.tcp ? FAULT_PORT_CLOSED
+			: inner || port.number == ctx->options.config.wg_ports[1]
+				? FAULT_NONE
+				: FAULT_UDP_BLOCKED,
 		.effect = effect,
 		.advice = *command ? NULL : "allow this port there for all nodes",
 		.command = *command ? FMT("%s", command) : NULL,
@@ -231,42 +232,18 @@ static const char *end_port_check(struct doctor_ctx *ctx, bool dropped, const ch
 
 /* ---- TCP */
 
-/* Returns NULL if the secret is not the cause, or does not come from a file. */
-static const char *advise_on_secret(struct doctor_ctx *ctx, uint32_t state)
+static void report_link(struct doctor_ctx *ctx, const char *node, const char *why, bool silent)
 {
-	if (state != TARGET_WRONG_SECRET || !*ctx->options.secret_file)
-		return NULL;
-	return FMT("this node's secret is in %s. Copy the right file to the nodes that lack it; "
-		   "weftd reads it again by itself",
-		   ctx->options.secret_file);
-}
-
-static void report_link(struct doctor_ctx *ctx, const char *node, const char *why, uint32_t state)
-{
-	bool there = state == TARGET_NO_ANSWER;
-
 	*doctor_add(ctx) = (struct finding){
 		.fact = FMT("no connection to %s: %s", node, why),
 		.effect = "the two agents exchange no news directly",
-		.advice = there ? FMT("if the command finds nothing, allow TCP %u "
-				      "between the machines (security groups)",
-				      ctx->options.config.port)
-				: advise_on_secret(ctx, state),
-		.command = there ? "weftctl doctor" : NULL,
-		.where = there ? node : NULL,
+		.advice = silent ? FMT("if the command finds nothing, allow TCP %u "
+				       "between the machines (security groups)",
+				       ctx->options.config.port)
+				 : NULL,
+		.command = silent ? "weftctl doctor" : NULL,
+		.where = node,
 	};
-}
-
-/* Counts the targets in [first, end) that refuse us for this reason. */
-static size_t count_refusals(const Weft__Local__Status *status, size_t first, size_t end,
-			     const char *why)
-{
-	size_t n = 0;
-
-	for (size_t i = first; i < end; i++)
-		n += status->targets[i]->state >= TARGET_REFUSES &&
-		     streq(status->targets[i]->why, why);
-	return n;
 }
 
 const char *check_tcp(struct doctor_ctx *ctx)
@@ -275,25 +252,22 @@ const char *check_tcp(struct doctor_ctx *ctx)
 	uint16_t port = ctx->options.config.port;
 	bool dropped = check_port(ctx, packet_to(ctx, IPPROTO_TCP, port),
 				  "agents cannot open connections in this direction");
+	bool refused = doctor_add_own(ctx, FAULT_REFUSED) ||
+		       doctor_add_own(ctx, FAULT_WRONG_SECRET);
 	size_t shown = 0;
 
-	doctor_claim_fault(ctx, FAULT_REFUSED);
 	for (size_t i = 0; status && i < status->n_targets && shown < TARGETS_SHOWN; i++) {
 		const Weft__Local__Target *target = status->targets[i];
 		bool silent = target->state == TARGET_NO_ANSWER;
-		size_t alike = count_refusals(status, i + 1, status->n_targets, target->why);
 
-		if ((silent && dropped) || count_refusals(status, 0, i, target->why) > 0)
+		if (silent ? dropped : refused)
 			continue;
-		report_link(ctx,
-			    alike ? FMT("%s and %zu more", target->target, alike) : target->target,
-			    target->why, target->state);
+		report_link(ctx, target->target, target->why, silent);
 		shown++;
 	}
 	for (size_t i = 0; status && !dropped && i < status->n_peers && shown < TARGETS_SHOWN; i++)
 		if (status->peers[i]->tcp_blocked) {
-			report_link(ctx, status->peers[i]->name, status->peers[i]->why,
-				    TARGET_NO_ANSWER);
+			report_link(ctx, status->peers[i]->name, status->peers[i]->why, true);
 			shown++;
 		}
 	return end_port_check(ctx, dropped,
@@ -331,6 +305,7 @@ static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 	*doctor_add(ctx) = (struct finding){
 		.fact = FMT("%s drops packets from %s that enter by %s",
 			    name_firewall(ctx, &packet), doctor_prefix(ctx, ctx->range), device),
+		.code = tunnel ? FAULT_UDP_BLOCKED : FAULT_NONE,
 		.effect = "pods of other nodes do not reach pods here",
 		.advice = *command ? NULL : "accept these packets there",
 		.command = *command ? FMT("%s", command) : NULL,
@@ -381,7 +356,7 @@ static void propose_trace(struct doctor_ctx *ctx, const Weft__Local__Fault *faul
 static void report_unreachable(struct doctor_ctx *ctx, const Weft__Local__Fault *fault, bool ours)
 {
 	struct finding finding = { .fact = fault->what,
-				   .effect = "pods of these nodes do not reach each other",
+				   .effect = PODS_APART,
 				   .command = "weftctl doctor",
 				   .where = fault->node };
 	unsigned port = ctx->options.config.vxlan_port;

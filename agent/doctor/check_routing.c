@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks the rules of policy routing (ip rule). */
+#include <net/if.h>
 #include <netinet/in.h> /* must precede the linux/ headers */
 
 #include <linux/fib_rules.h>
@@ -21,7 +22,6 @@ struct rule {
 
 /* The longest routes in a rule's table for its part of the range. A length of -1 means no route. */
 struct diversion {
-	const struct doctor_ctx *ctx;
 	uint32_t table;
 	struct ip_prefix to;
 	int route_len, throw_len;
@@ -49,11 +49,15 @@ static struct ip_prefix part_in(struct ip_prefix range, struct ip_prefix prefix)
 }
 
 /* "lookup main suppress_prefixlength 0" counts as unconditional. VPN clients put it first, and it
- * lets Weft's routes apply. */
+ * lets Weft's routes apply. So does their "not fwmark N", because pods' packets have no such
+ * mark. */
 static bool has_condition(const struct fib_rule_hdr *header, const struct nlattr *const *at)
 {
 	uint32_t suppressed = attr_u32(at[FRA_SUPPRESS_PREFIXLEN], UINT32_MAX);
 
+	if (header->flags == FIB_RULE_INVERT && attr_u32(at[FRA_FWMARK], 0) &&
+	    suppressed == UINT32_MAX)
+		return false;
 	for (int i = 0; i < ATTRIBUTES; i++)
 		if (at[i] && i != FRA_DST && i != FRA_SRC && i != FRA_PRIORITY && i != FRA_TABLE &&
 		    i != FRA_PROTOCOL && i != FRA_GOTO && i != FRA_SUPPRESS_PREFIXLEN)
@@ -114,15 +118,14 @@ static void parse_route(void *arg, const struct nlmsghdr *message)
 {
 	struct diversion *found = arg;
 	struct rtnl_route route;
+	struct rtnl_link link = { 0 };
 	int *len;
 
 	if (!rtnl_read_route(message, &route) || route.table != found->table ||
 	    !(route.type == RTN_THROW ? covers : overlaps)(route.dst, found->to))
 		return;
-	for (size_t i = 0; i < found->ctx->links.n; i++)
-		if (found->ctx->links.items[i].ifindex == route.oif &&
-		    doctor_link_is_ours(&found->ctx->links.items[i]))
-			return;
+	if (if_indextoname(route.oif, link.name) && doctor_link_is_ours(&link))
+		return;
 	len = route.type == RTN_THROW ? &found->throw_len : &found->route_len;
 	*len = route.dst.len > *len ? route.dst.len : *len;
 }
@@ -136,7 +139,7 @@ static void reset_diversion(void *arg)
 
 static bool diverts(struct doctor_ctx *ctx, const struct rule *rule, struct ip_prefix range)
 {
-	struct diversion found = { ctx, rule->table, part_in(range, rule->to), -1, -1 };
+	struct diversion found = { rule->table, part_in(range, rule->to), -1, -1 };
 
 	if (rtnl_dump(&ctx->route, RTM_GETROUTE, range.ip.len == 4 ? AF_INET : AF_INET6, 0,
 		      parse_route, reset_diversion, &found, NULL) == 0)
@@ -162,8 +165,7 @@ static void report_rule(struct doctor_ctx *ctx, const struct rule *rule, struct 
 			       rule->refusal ? rule->refusal : FMT("lookup %u", rule->table));
 	struct finding finding = {
 		.fact = FMT("the routing rule '%s' covers pods' addresses", args),
-		.effect = rule->refusal ? "this node does not route these pods' packets"
-					: "that table sends pods' packets elsewhere",
+		.code = FAULT_IP_RULE,
 		.command = FMT("%s rule del %s", ip, args),
 	};
 

@@ -91,7 +91,8 @@ static void add_node(struct doctor_ctx *ctx, const char *address, const Weft__Lo
 	for (size_t i = 0; i < ctx->n_nodes; i++)
 		if (ip_eq(&ctx->nodes[i].ip, &ip))
 			return;
-	ctx->nodes[ctx->n_nodes++] = (struct doctor_node){ ip, peer };
+	ctx->nodes[ctx->n_nodes++] =
+		(struct doctor_node){ ip, peer, peer ? peer->encryption : PAIR_IS_NONE };
 }
 
 static void add_peers(struct doctor_ctx *ctx, bool unreachable)

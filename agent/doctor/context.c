@@ -31,18 +31,29 @@ const char *doctor_unseen(struct doctor_ctx *ctx, const char *why)
 	return NULL;
 }
 
-void doctor_add_hint(struct doctor_ctx *ctx, enum hint_topic topic, const char *sentence,
-		     const char *effect)
+void doctor_add_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
 {
-	const Weft__Local__Kernel *kernel = ctx->status->kernel;
-	struct finding finding = { .fact = FMT("%s", sentence), .effect = effect };
+	bool far = *fault->node && !streq(fault->node, ctx->status->name);
 
-	for (size_t i = 0; kernel && i < kernel->n_hints; i++)
-		if (kernel->hints[i]->topic == topic) {
-			finding.fact = FMT("%s", kernel->hints[i]->fact);
-			finding.command = FMT("%s", kernel->hints[i]->command);
-		}
-	*doctor_add(ctx) = finding;
+	doctor_claim(ctx, fault);
+	*doctor_add(ctx) = (struct finding){
+		.fact = *fault->why ? FMT("%s: %s", fault->what, fault->why) : fault->what,
+		.effect = fault_row(fault->kind)->effect,
+		.advice = *fault->command ? NULL : fault->next,
+		.command = far               ? "weftctl doctor"
+			   : *fault->command ? fault->command
+					     : NULL,
+		.where = far ? fault->node : NULL,
+	};
+}
+
+bool doctor_add_own(struct doctor_ctx *ctx, enum fault_code code)
+{
+	const Weft__Local__Fault *fault = doctor_claim_fault(ctx, code);
+
+	if (fault)
+		doctor_add_fault(ctx, fault);
+	return fault != NULL;
 }
 
 /* ---- the agent's status */
@@ -66,10 +77,11 @@ bool doctor_is_claimed(const struct doctor_ctx *ctx, const void *part)
 	return false;
 }
 
-const char *doctor_claim_warning(struct doctor_ctx *ctx, enum warning_code code)
+const char *doctor_claim_warning(struct doctor_ctx *ctx, enum fault_code code)
 {
 	const Weft__Local__Status *status = ctx->status;
-	const char *text = NULL;
+	const Weft__Local__Fault *fault = doctor_claim_fault(ctx, code);
+	const char *text = fault ? fault->why : NULL;
 
 	if (status && status->detail_code == code) {
 		text = status->detail;
@@ -83,14 +95,14 @@ const char *doctor_claim_warning(struct doctor_ctx *ctx, enum warning_code code)
 	return text;
 }
 
-const char *doctor_claim_fault(struct doctor_ctx *ctx, enum fault_code code)
+const Weft__Local__Fault *doctor_claim_fault(struct doctor_ctx *ctx, enum fault_code code)
 {
 	for (size_t i = 0; ctx->status && i < ctx->status->n_faults; i++) {
 		const Weft__Local__Fault *fault = ctx->status->faults[i];
 
 		if (streq(fault->node, ctx->status->name) && fault->kind == code) {
 			doctor_claim(ctx, fault);
-			return fault->next;
+			return fault;
 		}
 	}
 	return NULL;

@@ -31,6 +31,7 @@ static const struct check {
 	{ "tunnel", check_tunnel, SETTINGS | LINKS },
 	{ "encryption", check_encryption, SETTINGS },
 	{ "mtu", check_mtu, AGENT },
+	{ "nic", check_nic, SETTINGS | LINKS },
 	{ "forward", check_forward, SETTINGS },
 	{ "routing", check_routing, SETTINGS | LINKS },
 	{ "pods", check_pods, AGENT | LINKS },
@@ -62,6 +63,10 @@ static const char *find_missing_input(const struct doctor_ctx *ctx, unsigned nee
 static void complete_finding(struct doctor_ctx *ctx, const char *check, struct finding *finding)
 {
 	finding->check = check;
+	if (finding->code) {
+		doctor_claim_warning(ctx, finding->code);
+		finding->effect = finding->effect ?: fault_row(finding->code)->effect;
+	}
 	if (finding->command && !finding->where && ctx->in_container)
 		finding->where = "this node, outside the container";
 	if (finding->command && begins_with(finding->command, "kubectl "))

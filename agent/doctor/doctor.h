@@ -9,7 +9,7 @@
  * adds findings: a fact, its effect, and if possible the command that repairs it.
  *
  * A check claims those faults and warnings of the agent that it explains, by their codes
- * (weft/codes.h). The last check reports all others in the agent's own words. So the doctor never
+ * (weft/faults.h). The last check reports all others in the agent's own words. So the doctor never
  * finds less than `weftctl status` does.
  */
 #include <cJSON.h>
@@ -17,6 +17,7 @@
 
 #include "base/arena.h"
 #include "cni-shim/talk.h"
+#include "weft/faults.h"
 
 enum finding_level {
 	FINDING_FAULT,
@@ -28,6 +29,7 @@ enum finding_level {
 /* Texts other than `check` and `fact` may be NULL. */
 struct finding {
 	enum finding_level level;
+	enum fault_code code; /* if weftd reports it, too (watch.h); it gives `effect` a default */
 	const char *check;
 	const char *fact, *effect;
 	const char *quote;   /* may quote any setting, so a bundle omits it */

@@ -4,6 +4,7 @@ doctor_sources = files(
 	'check_agent.c',
 	'check_files.c',
 	'check_kernel.c',
+	'check_nic.c',
 	'check_other_cni.c',
 	'check_paths.c',
 	'check_pods.c',
@@ -12,6 +13,7 @@ doctor_sources = files(
 	'context.c',
 	'doctor.c',
 	'kube_proxy.c',
+	'watch.c',
 )
 # The hint for a network manager writes the lines that the package installs, as words of a shell.
 manager_lines = []

@@ -29,12 +29,13 @@
 #define FMT_ERR(err) FMT("%s", log_error_text((char[LOG_ERROR_TEXT_MAX]){ 0 }, err))
 #define FMT_IP(ip)   FMT("%s", text_ip(TEXT_BUF(IP), (ip).b, (ip).len))
 
-enum { DOCTOR_NODES_MAX = 32, DOCTOR_CLAIMS_MAX = 128 };
+enum { DOCTOR_NODES_MAX = HOST_PEERS_MAX, DOCTOR_CLAIMS_MAX = 128 };
 
 /* Another node, used as the source or destination of test packets. */
 struct doctor_node {
 	struct ip ip;
 	const Weft__Local__Peer *peer; /* NULL: only its address is known */
+	enum pair_state pair;
 };
 
 struct doctor_ctx {
@@ -42,6 +43,8 @@ struct doctor_ctx {
 	cJSON *lines; /* about the host, by topic; only for a bug report */
 	const struct doctor_agent *agent;
 	const Weft__Local__Status *status; /* NULL: no agent answers */
+	struct watch *watch;               /* NULL unless weftd runs the check */
+	struct host_fault result;          /* for the watch */
 	size_t n_claims;
 	const void *claims[DOCTOR_CLAIMS_MAX]; /* faults and warnings already reported */
 
@@ -75,17 +78,17 @@ static inline bool streq(const char *text, const char *word)
 struct finding *doctor_add(struct doctor_ctx *ctx);
 /* Returns NULL, so that a check can end with it. */
 const char *doctor_unseen(struct doctor_ctx *ctx, const char *why);
-/* Adds the agent's fact and command for this topic, or else its `sentence`. */
-void doctor_add_hint(struct doctor_ctx *ctx, enum hint_topic topic, const char *sentence,
-		     const char *effect);
+/* Claims and reports this node's fault with that code. Returns false if there is none. */
+bool doctor_add_own(struct doctor_ctx *ctx, enum fault_code code);
+void doctor_add_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault);
 
 /* A check claims the parts of the status that it reports. The last check reports the others. */
 void doctor_claim(struct doctor_ctx *ctx, const void *part);
 bool doctor_is_claimed(const struct doctor_ctx *ctx, const void *part);
-/* Claims the detail and the warnings with this code. Returns the last text, or NULL. */
-const char *doctor_claim_warning(struct doctor_ctx *ctx, enum warning_code code);
-/* Claims the fault of this node with this code. Returns its `next`, or NULL. */
-const char *doctor_claim_fault(struct doctor_ctx *ctx, enum fault_code code);
+/* Claims the detail, our fault and the warnings with this code. Returns the last text, or NULL. */
+const char *doctor_claim_warning(struct doctor_ctx *ctx, enum fault_code code);
+/* Claims the fault of this node with this code. Returns it, or NULL. */
+const Weft__Local__Fault *doctor_claim_fault(struct doctor_ctx *ctx, enum fault_code code);
 
 /* True if this node's setting, or that of a peer, asks for encryption. */
 bool doctor_encrypts(const struct doctor_ctx *ctx);
@@ -154,10 +157,14 @@ const char *check_mtu(struct doctor_ctx *ctx);
 /* check_kernel.c */
 const char *check_forward(struct doctor_ctx *ctx);
 const char *check_sysctl(struct doctor_ctx *ctx);
+void check_rp_filter(struct doctor_ctx *ctx);
 const char *check_modules(struct doctor_ctx *ctx);
 const char *check_conntrack(struct doctor_ctx *ctx);
 const char *check_neighbours(struct doctor_ctx *ctx);
 const char *check_encryption(struct doctor_ctx *ctx);
+
+/* check_nic.c */
+const char *check_nic(struct doctor_ctx *ctx);
 
 /* check_routing.c */
 const char *check_routing(struct doctor_ctx *ctx);

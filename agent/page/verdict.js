@@ -56,8 +56,9 @@ function showFacts({ query }, { nodes, paths, times }) {
 const withCommands = text => text.split(/(?:^|\s)'([^']+)'/)
   .map((part, k) => k % 2 ? ["code", part] : ["span", `${part} `]);
 
-function faultParts({ what, next, check, since_s, witness }, tone) {
-  const remarks = [since_s && `since ${clock(since_s, "short")}`, witness && `says ${witness}`];
+function faultParts({ what, effect, next, check, since_s, witness }, tone) {
+  const remarks = [since_s && `since ${clock(since_s, "short")}`, witness && `says ${witness}`,
+                   effect && `so ${effect}`];
   return [["strong", what, tone], ["span", ` ${remarks.filter(Boolean).join(", ")}`, "soft"],
           ["br", ""], ...withCommands(next), ...check ? [["br", ""], ...withCommands(check)] : []];
 }

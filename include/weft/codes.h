@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The codes of all states, faults and warnings that one program reports to another.
+ * The codes of all states that one program reports to another.
  *
  * Programs decide by these codes and never by a sentence, so every message can be reworded freely.
  * The numbers travel in local.proto, and some also in peer.proto and on disk: add a new code at the
@@ -14,52 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The troubles of the kernel for which the agent may know a command. */
-enum hint_topic {
-	HINT_FOR_FIREWALL,
-	HINT_FOR_IPV6,
-	HINT_FOR_MODULES,
-	HINT_FOR_ROUTE,
-	HINT_FOR_WIREGUARD,
-	HINT_TOPICS,
-};
-
-/* The subject of a warning, or the reason why the agent is not ready. */
-enum warning_code {
-	WARNING_OTHER,
-	WARNING_DUPLICATE_IDENTITY,
-	WARNING_NAME_IN_USE,
-	WARNING_DISK,
-	WARNING_RELOAD,
-	WARNING_CNI_PROGRAM,
-	WARNING_CNI_CONFIG,
-	WARNING_CNI_NOT_FIRST,
-	WARNING_WEAVE_FIRST,
-	WARNING_OTHER_CLUSTER,
-	WARNING_SECRET,
-	WARNING_NO_AUTH,
-	WARNING_NO_WIREGUARD,
-	WARNING_ENCRYPTION,
-	WARNING_K8S_API,
-	WARNING_K8S_STORE,
-	WARNING_K8S_NO_AGENT,
-	WARNING_K8S_NODES,
-	WARNING_LEADER,
-	WARNING_LEADER_MISSING,
-	WARNING_POLICY,
-	WARNING_FOREIGN_PODS,
-	WARNING_ORPHANS,
-	WARNING_IPV6,
-	WARNING_NO_UNDERLAY,
-	WARNING_UNDERLAY,
-	WARNING_SAME_ADDRESS,
-	WARNING_PROBE_PORT,
-	WARNING_KERNEL,
-	WARNING_NO_VXLAN,
-	WARNING_ROUTE_CONFLICT,
-	WARNING_FALSE_LEDGER,
-	WARNING_SPOOFING,
-};
+#include "weft/faults.h"
 
 /* clang-format off */
 #define CODE_ENUM(code, name) code,
@@ -94,35 +49,6 @@ CODE_NAMES(agent_state_name, AGENT_STATE_LIST)
 	X(HEALTH_BROKEN, "broken")
 enum health_state { HEALTH_STATE_LIST(CODE_ENUM) };
 CODE_NAMES(health_state_name, HEALTH_STATE_LIST)
-
-/* The codes from FAULT_NOT_READY on appear only in the first line of the status. */
-#define FAULT_CODE_LIST(X) \
-	X(FAULT_NONE, "well") \
-	X(FAULT_NO_TUNNEL, "kernel") \
-	X(FAULT_FIREWALL, "kernel") \
-	X(FAULT_NO_MODULE, "kernel") \
-	X(FAULT_KERNEL, "kernel") \
-	X(FAULT_NO_IPV6, "no ipv6") \
-	X(FAULT_NO_POLICY, "no policy") \
-	X(FAULT_DEAF, "deaf") \
-	X(FAULT_MUTE, "mute") \
-	X(FAULT_CUT_OFF, "cut off") \
-	X(FAULT_ALL_UNREACHABLE, "all unreachable") \
-	X(FAULT_UNREACHABLE, "unreachable") \
-	X(FAULT_SMALL_PACKETS, "small packets only") \
-	X(FAULT_DOWN, "down") \
-	X(FAULT_SILENT, "silent") \
-	X(FAULT_ALONE, "alone") \
-	X(FAULT_REFUSED, "alone") \
-	X(FAULT_NO_ENCRYPTION, "no encryption") \
-	X(FAULT_IN_CLEAR, "in clear") \
-	X(FAULT_NOT_READY, "not ready") \
-	X(FAULT_LATE, "late") \
-	X(FAULT_UNHEARD, "unheard") \
-	X(FAULT_ENCRYPTING, "encrypting") \
-	X(FAULT_MEASURING, "measuring")
-enum fault_code { FAULT_CODE_LIST(CODE_ENUM) };
-CODE_NAMES(fault_code_name, FAULT_CODE_LIST)
 
 #define POD_STATUS_LIST(X) \
 	X(POD_IS_NEW, "new") \
@@ -182,7 +108,9 @@ CODE_NAMES(event_level_name, EVENT_LEVEL_LIST)
 	X(LIVENESS_DOWN, "down") \
 	X(LIVENESS_UNHEARD, "not heard of") \
 	X(LIVENESS_LEFT, "left") \
-	X(LIVENESS_SELF, "this node")
+	X(LIVENESS_SELF, "this node") \
+	X(LIVENESS_OFF, "off") \
+	X(LIVENESS_REMOVED, "removed")
 enum liveness { LIVENESS_LIST(CODE_ENUM) };
 CODE_NAMES(liveness_name, LIVENESS_LIST)
 
@@ -355,11 +283,6 @@ CODE_NAMES(end_type_name, END_TYPE_LIST)
 enum hop_result { HOP_RESULT_LIST(CODE_ENUM) };
 CODE_NAMES(hop_result_name, HOP_RESULT_LIST)
 /* clang-format on */
-
-static inline bool fault_is_of_kernel(uint32_t code)
-{
-	return code >= FAULT_NO_TUNNEL && code <= FAULT_KERNEL;
-}
 
 static inline bool query_path_is_unreachable(uint32_t state)
 {

@@ -63,7 +63,7 @@ MESSAGES = {
                25: ("connections_up", "uint"), 26: ("pods_up", "uint"), 27: ("blocks_own", "uint"),
                28: ("addresses_free", "uint"), 29: ("addresses_quarantined", "uint"),
                30: ("blocks_free", "uint"), 31: ("blocks_total", "uint"),
-               32: ("warnings", "Warning*"), 34: ("detail_code", "warning_code"),
+               32: ("warnings", "Warning*"), 34: ("detail_code", "fault_code"),
                33: ("counters", "Counter*"), 40: ("peers", "Peer*"),
                41: ("blocks", "Block*"), 42: ("pods", "Pod*"), 43: ("kernel", "Kernel"),
                44: ("port", "uint"), 45: ("targets", "Target*"), 47: ("address", "Address"),
@@ -75,8 +75,8 @@ MESSAGES = {
                 7: ("pod", "string")},
     "Fault": {1: ("kind", "fault_code"), 2: ("node", "string"), 3: ("what", "string"),
               4: ("next", "string"), 5: ("witness", "string"), 6: ("since_s", "uint"),
-              7: ("check", "string")},
-    "Warning": {1: ("code", "warning_code"), 2: ("text", "string")},
+              7: ("check", "string"), 8: ("why", "string"), 11: ("effect", "string")},
+    "Warning": {1: ("code", "fault_code"), 2: ("text", "string")},
     "Election": {1: ("state", "leader_state")},
     "Counter": {1: ("name", "string"), 2: ("value", "uint")},
     "Target": {1: ("target", "string"), 2: ("state", "target_state"), 3: ("why", "string"),
@@ -110,11 +110,11 @@ DEFAULTS = {"string": "", "bytes": b"", "bool": False, "uint": 0, "int32": 0, "f
 
 def read_codes():
     """enum -> the number of each code, by its identifier and by its name."""
-    text = (pathlib.Path(__file__).resolve().parents[2] / "include/weft/codes.h").read_text()
-    codes = {"warning_code": {code: i for i, code in enumerate(re.findall(r"WARNING_\w+", text))}}
+    folder = pathlib.Path(__file__).resolve().parents[2] / "include/weft"
+    text, codes = (folder / "codes.h").read_text() + (folder / "faults.h").read_text(), {}
     for enum, rows in re.findall(r"#define (\w+)_LIST\(X\)(.*?)\nenum", text, re.S):
         numbers = codes[enum.lower()] = {}
-        for number, (code, name) in enumerate(re.findall(r'X\((\w+), "(.*)"', rows)):
+        for number, (code, name) in enumerate(re.findall(r'X\((\w+), "(.*?)"', rows)):
             numbers[code] = number
             numbers.setdefault(name, number)
     return codes

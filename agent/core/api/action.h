@@ -134,7 +134,7 @@ struct k8s_answer {
 struct answer {
 	uint32_t client;
 	enum answer_code code;
-	enum warning_code cause;        /* of a refusal, for the status */
+	enum fault_code cause;          /* of a refusal, for the status */
 	char text[TEXT_LEN_MAX + 1];    /* what and where */
 	char details[TEXT_LEN_MAX + 1]; /* what to do */
 	const char *run_on;             /* the Kubernetes node that would not refuse; or NULL */

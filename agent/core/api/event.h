@@ -31,6 +31,7 @@ enum event_type {
 	EVENT_POD_DETACHED,  /* an ACTION_DETACH finished: the name is free again */
 	EVENT_PEERS,         /* addresses of --peer became known */
 	EVENT_KEYS,          /* the secret has other keys, or cannot be read */
+	EVENT_HOST,          /* the faults that the checks of the host find */
 	EVENT_RUNTIME,       /* what may keep a container runtime from calling us */
 	EVENT_UNDERLAY,      /* the underlay's address, device or MTU changed */
 	EVENT_KERNEL,        /* io/ has reconciled the kernel with the desired state */
@@ -272,8 +273,8 @@ struct kernel_report {
 	enum fast_path fast_path;
 	uint64_t dropped[DROP_REASONS];  /* packets */
 	char text[TEXT_LEN_MAX + 1];     /* the first failure, or empty */
-	enum warning_code cause;         /* of that failure */
-	struct hint conflict;            /* its parts, if that is WARNING_ROUTE_CONFLICT */
+	enum fault_code cause;           /* of that failure */
+	struct hint conflict;            /* its parts, if that is FAULT_ROUTE_CONFLICT */
 	char no_table[TEXT_LEN_MAX + 1]; /* why the nftables table is not as wanted, or empty */
 	struct hint no_ipv6;             /* why the wanted IPv6 cannot work, and a hint */
 	struct hint firewall;            /* which chain drops pods' packets, and the hint */
@@ -286,6 +287,31 @@ struct kernel_report {
 	bool wg_up[WG_DEVICES];                  /* as wanted, with its key */
 	enum wg_trouble wg_trouble;
 	struct hint no_wg; /* the same as a message, with a hint */
+};
+
+/* What the doctor's regular checks of the host (doctor/watch.c) need to know, and what they
+ * find. */
+enum { HOST_PEERS_MAX = 32, HOST_TEXT_SIZE = 400, CONNTRACK_USERS = 3 };
+
+struct host_view {
+	struct prefix range;
+	struct prefix48 prefix6;
+	bool tcp_fails;
+	size_t n_peers; /* 0 while all paths and connections work */
+	struct host_peer {
+		struct uid uid;
+		struct ip ip;
+		bool encrypted, path_fails;
+	} peers[HOST_PEERS_MAX];
+};
+
+struct host_fault {
+	enum fault_code code;
+	struct uid peer; /* zero: the fault is this node's */
+	char fact[HOST_TEXT_SIZE], command[HOST_TEXT_SIZE];
+	struct conntrack_user {
+		uint32_t ip, entries;
+	} users[CONNTRACK_USERS];
 };
 
 struct event {
@@ -332,9 +358,13 @@ struct event {
 		/* One sentence each, or "": why no ADD can arrive; another warning. */
 		struct {
 			const char *trouble, *warning;
-			enum warning_code warning_code;
+			enum fault_code warning_code;
 			uint32_t weave_stage, weave_pods; /* for queries */
 		} runtime;
+		struct {
+			size_t n;
+			const struct host_fault *faults;
+		} host;
 		const struct underlay *underlay;
 		const struct kernel_report *kernel;
 		const struct datagram *datagram;

@@ -141,23 +141,13 @@ static inline uint16_t probe_port_beside(uint16_t vxlan_port)
 /* bits; the protocol's numbers */
 enum unreachable { UNREACHABLE_IN = 1, UNREACHABLE_OUT = 2, UNREACHABLE_BOTH = 3 };
 
-/* The protocol's numbers, the worst first. */
-enum kernel_error {
-	KERNEL_FINE,
-	KERNEL_NO_TUNNEL,
-	KERNEL_FIREWALL,
-	KERNEL_LACKS,
-	KERNEL_REFUSES,
-	KERNEL_ERROR_COUNT,
-};
-
 /* A fault that a member has measured, and announces in its record. */
 struct path_fault {
 	struct uid peer; /* zero: all peers */
 	uint32_t minute; /* of its beginning, since 1970; for people only */
 	uint16_t mtu;    /* no larger packet reaches the peer; 0: the path is unreachable */
 	uint8_t unreachable;
-	uint8_t kernel; /* enum kernel_error; then only `minute` is set besides */
+	uint8_t cause; /* enum fault_code, of `peer` or else of the member; then no path is meant */
 };
 
 /* ---- members */
@@ -168,6 +158,7 @@ struct suspicion {
 	struct uid reporter;
 	struct sign_pk key; /* counts only if the reporter's row has it */
 	struct signature signature;
+	uint32_t minute; /* since 1970, by the reporter's clock; for people only */
 };
 
 /* Texts about a node for people. The core carries them from its settings to every `weftctl peers`.

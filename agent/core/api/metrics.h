@@ -39,7 +39,10 @@ struct metric {
 	X(METRIC_PEERS_LONGEST_DOWN_SECONDS, "weft_peers_longest_down_seconds", "gauge", \
 	  "The longest time for which a peer that is down has been away.") \
 	X(METRIC_FAULT, "weft_fault", "gauge", \
-	  "1 if pods' packets are lost here, and no other node takes the blame.", { "kind" }) \
+	  "Each fault that the status lists, with its position: 1 is the first line.", \
+	  { "code", "culprit", "effect" }) \
+	X(METRIC_VERDICT, "weft_verdict", "gauge", \
+	  "The first line of the status: 0 well, 1 unsure, 2 broken.", { "code" }) \
 	X(METRIC_PATHS, "weft_paths", "gauge", "Probed paths; above 100 peers a sample.", \
 	  { "state" }) \
 	X(METRIC_PATH_RTT_SECONDS, "weft_path_rtt_seconds", "histogram", \

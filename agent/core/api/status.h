@@ -43,21 +43,19 @@ struct status_peer {
 };
 
 struct status_warning {
-	enum warning_code code;
+	enum fault_code code;
 	const char *text;
+	const char *what; /* the short fact of the table, which names no pod */
 };
 
-/* A peer whose connection comes from another address than the one that it announces. */
-struct status_nat {
-	const char *node, *text; /* NULL: there is no such peer */
-	struct ip seen;
-};
-
+/* Each text may be NULL. fault_complete() fills `what` and `next` from weft/faults.h. */
 struct status_fault {
 	enum fault_code kind;
-	bool no_hint; /* `next` only refers to `weftctl doctor` */
-	struct status_nat nat;
-	const char *node, *what, *next;
+	const char *node, *peer, *detail;
+	const char *what, *next;
+	const char *why;       /* the evidence; it may name pods */
+	const char *command;   /* for root on this node; it replaces the table's hint */
+	bool harmless;         /* in this case it is only a warning */
 	const char *check;     /* the commands that show more; or NULL */
 	const char *from, *to; /* packets between them are lost; one NULL: any other node */
 	const char *witness;   /* the one other node that says so; or NULL */
@@ -135,14 +133,14 @@ struct status_encryption {
 	uint32_t n_awaited;
 	enum wg_trouble trouble;
 	const char *no_wg;
-	struct status_fault faults[2]; /* for status/faults.c; `what` may be NULL */
+	const char *no_wg_command;
 };
 
 struct status_report {
 	const char *agent_version, *name, *cluster_name, *detail, *underlay_dev, *underlay_reason,
 		*leader_path;
 	enum agent_state state;
-	enum warning_code detail_code;
+	enum fault_code detail_code;
 	struct uid uid;
 	bool auth_none, is_leader;
 	uint32_t pid;
@@ -162,7 +160,7 @@ struct status_report {
 	const char *leader; /* its name; NULL: not known yet */
 	struct status_warning *warnings;
 	size_t n_faults;
-	const struct status_fault *faults;
+	struct status_fault *faults;
 	bool more_faults;
 	enum health_state health;
 	struct status_fault verdict; /* the sentence that matters most, also if all is well */
@@ -179,6 +177,5 @@ struct status_report {
 	uint32_t members, connections_up, pods_up, blocks_own, addresses_free,
 		addresses_quarantined, blocks_free, blocks_total;
 	uint64_t kernel_passes, kernel_repaired[DRIFT_KINDS];
-	struct kernel_report kernel;           /* of the last pass */
-	const struct hint *hints[HINT_TOPICS]; /* point into `kernel`; or NULL */
+	struct kernel_report kernel; /* of the last pass */
 };

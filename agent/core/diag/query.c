@@ -67,13 +67,12 @@ struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid)
 	if (uid_eq(uid, &ctx->settings->uid))
 		return row;
 	row.name = node_name_of(ctx->node, uid);
-	row.liveness = LIVENESS_UNHEARD;
+	row.liveness = suspicions_presence(ctx->member, uid);
 	row.version = "";
 	row.underlay = (struct ip){ 0 };
 	if (!member)
 		return row;
 	gossip_body(ctx->member, member, &body);
-	row.liveness = suspicions_liveness(ctx->member, member, ctx->out->now);
 	row.liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, member->since);
 	row.version = out_text(ctx->out, "%s", body.facts.agent_version);
 	row.underlay = body.vtep_ip;

@@ -668,3 +668,11 @@ const char *k8s_store_warning(struct leader_ctx *ctx)
 				K8S_STORE_NAMES_PERCENT);
 	return NULL;
 }
+
+const char *k8s_store_refusal(const struct leader_ctx *ctx)
+{
+	const char *text = *ctx->shared.call.refusal ? ctx->shared.call.refusal
+						     : ctx->lease.call.refusal;
+
+	return is_in_use(ctx) && *text ? text : NULL;
+}

@@ -102,6 +102,8 @@ struct instant k8s_store_deadline(const struct leader_ctx *ctx);
 
 /* Why no block can be granted, now or soon, in the step's arena; or NULL. */
 const char *k8s_store_warning(struct leader_ctx *ctx);
+/* Why our last write has failed, until a write of any node succeeds; or NULL. */
+const char *k8s_store_refusal(const struct leader_ctx *ctx);
 /* The ledger has moved to etcd, whether this node has the setting or not. */
 bool k8s_store_is_etcd(const struct leader_ctx *ctx);
 

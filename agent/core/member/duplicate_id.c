@@ -30,7 +30,8 @@ static void update_state(struct member_ctx *ctx)
 		return;
 	ctx->node->id_state = state;
 	if (state == ID_DUPLICATE)
-		out_event(ctx->out, TRACE_ERR, "%s", duplicate_id_warning(ctx));
+		out_event(ctx->out, TRACE_ERR, "%s -> no pods here; run 'weftctl status'",
+			  duplicate_id_warning(ctx));
 	gossip_self_changed(ctx);
 	ctx->hooks->id_state_changed(ctx->top);
 }
@@ -200,15 +201,11 @@ static const char *address_text(struct member_ctx *ctx, const struct endpoint *a
 const char *duplicate_id_warning(struct member_ctx *ctx)
 {
 	if (ctx->node->id_state == ID_DUPLICATE)
-		return out_text(ctx->out,
-				"the node at %s has this node's identity, and keeps it -> no pods "
-				"here; run 'weftd --reset=force' here, and join again",
+		return out_text(ctx->out, "the node at %s has this node's identity, and keeps it",
 				address_text(ctx, &ctx->duplicate_id.rival));
 	FOR_EACH_CONN (conn, &ctx->conns)
 		if (conn->is_copy && instant_diff_ms(conn->heard, conn->copy_since) > CONN_DEAD_MS)
-			return out_text(ctx->out,
-					"the machine at %s is a copy of %.64s, and serves no pods: "
-					"run 'weftd --reset=force' there, and join again",
+			return out_text(ctx->out, "the machine at %s is a copy of %.64s",
 					address_text(ctx, &conn->declares),
 					node_name_of(ctx->node, &conn->uid));
 	if (instant_after(ctx->duplicate_id.warn_until, ctx->out->now))

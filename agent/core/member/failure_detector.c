@@ -273,7 +273,9 @@ void detector_message(struct member_ctx *ctx, struct conn *conn, const struct me
 	indirect_ping_heard(ctx, &conn->uid);
 	if (message->type != MESSAGE_HELPER || conn->state != CONN_UP)
 		return;
-	if (message->helper.answer)
+	if (message->helper.answer && uid_eq(&message->helper.target, &ctx->settings->uid))
+		dial_back_answered(ctx, conn, message->helper.reachable);
+	else if (message->helper.answer)
 		count_answer(ctx, conn, &message->helper);
 	else
 		indirect_ping_asked(ctx, conn, &message->helper.target);
@@ -312,6 +314,7 @@ void detector_run(struct member_ctx *ctx)
 		    !advance_check(ctx, &detector->checks[i]))
 			end_check(detector, i);
 	indirect_ping_run(ctx);
+	dial_back_run(ctx);
 }
 
 struct instant detector_deadline(const struct member_ctx *ctx)

@@ -303,6 +303,8 @@ void gossip_view_changed(struct member_ctx *ctx)
 	}
 	if (any_left)
 		detector_note_leave(ctx);
+	if (instant_diff_ms(ctx->out->now, ctx->node->started_at) < 60000)
+		ctx->suspicions.old_version = ctx->view->version;
 	gossip->view_version = ctx->view->version;
 	gossip->view_generation = ctx->view->generation;
 	if (!members_by_uid(&ctx->members, &ctx->settings->uid))

@@ -328,6 +328,10 @@ bool hello_check(struct member_ctx *ctx, struct conn *conn, const struct hello *
 
 bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello *hello)
 {
+	struct ip from = endpoint_ip(&conn->remote);
+
+	if (ip_eq(&from, &ctx->conns.wrong_key.ip))
+		ctx->conns.wrong_key = (struct wrong_key){ 0 };
 	conn->greeted = true;
 	dial_greeted(ctx, conn, hello);
 	if (!keep_if_meant(ctx, conn) || !keep_one(ctx, conn))

@@ -49,6 +49,10 @@ void indirect_ping_asked(struct member_ctx *ctx, struct conn *conn, const struct
 	    ctx->probes.n == INDIRECT_PING_MAX ||
 	    !pace_admit(&conn->questions_paced, PROBE_BURST, ctx->out->now))
 		return;
+	if (uid_eq(target, &conn->uid)) {
+		dial_back_start(ctx, conn, member);
+		return;
+	}
 	if (direct)
 		indirect_ping_send(ctx, direct, (struct helper){ .target = *target });
 	else if (recent)

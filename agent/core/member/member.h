@@ -166,6 +166,7 @@ struct conn {
 	struct endpoint remote;
 	struct endpoint listens;  /* where the other side can be dialled, once greeted */
 	struct endpoint declares; /* the same as its HELLO says; NAT makes a difference */
+	uint32_t dialled_for; /* the connection that has asked for this test of its port; or 0 */
 	bool is_copy; /* its node's record names another address, so no lookup by uid finds it */
 	struct instant copy_since;
 	struct uid meant; /* the member that we dialled; zero: any agent at that address */
@@ -219,6 +220,10 @@ struct conns {
 	uint32_t last_id;
 	bool called_stolen; /* a peer has said so of our identity, and no PING has come since */
 	struct instant closed_at; /* when the last established connection ended */
+	struct wrong_key {
+		struct ip ip;
+		struct instant at;
+	} wrong_key; /* the last host with another secret */
 	struct displacer displacers[CONN_DISPLACERS_MAX];
 	uint64_t n_bans; /* ever */
 	struct {
@@ -427,6 +432,13 @@ struct instant dial_deadline(const struct member_ctx *ctx);
 /* This node is a newcomer, and a neighbour is in a cluster. */
 bool member_is_offered_cluster(const struct member_ctx *ctx);
 
+/* ---- dial_back.c */
+
+/* True if the neighbours have tried to dial this node, and failed. */
+bool dial_back_fails(const struct member_ctx *ctx);
+/* Call this when a connection with `dialled_for` opens or fails. */
+void dial_back_end(struct member_ctx *ctx, struct conn *conn, bool reached);
+
 /* ---- duplicate_id.c */
 
 /* `continues`: an agent has served on this kernel a moment ago, so there is nothing to ask. */
@@ -555,6 +567,10 @@ int64_t suspicions_challenge(struct member_ctx *ctx, const struct uid *uid);
 bool suspicions_make(struct member_ctx *ctx, uint32_t slot);
 enum liveness suspicions_liveness(const struct member_ctx *ctx, const struct member *member,
 				  struct instant now);
+/* The same for people. An absent member may also be UNHEARD, OFF for long, or REMOVED. */
+enum liveness suspicions_presence(const struct member_ctx *ctx, const struct uid *uid);
+/* When the suspicion began, also if that was before our start. */
+struct instant suspicions_since(const struct member_ctx *ctx, const struct member *member);
 
 /* ---- unjoined.c */
 

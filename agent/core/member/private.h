@@ -202,6 +202,18 @@ void indirect_ping_heard(struct member_ctx *ctx, const struct uid *uid);
 void indirect_ping_run(struct member_ctx *ctx);
 struct instant indirect_ping_deadline(const struct probes *probes);
 
+/* ---- dial_back.c */
+
+struct dial_back {
+	struct instant due;
+	uint32_t asked; /* the connection whose answer is awaited; or 0 */
+	uint32_t turn, failures;
+};
+
+void dial_back_run(struct member_ctx *ctx);
+void dial_back_answered(struct member_ctx *ctx, const struct conn *conn, bool reached);
+void dial_back_start(struct member_ctx *ctx, const struct conn *asker, const struct member *member);
+
 /* ---- keyring.c */
 
 /* Connections of a removed key end at random within this time, so that a node never loses all at
@@ -221,6 +233,7 @@ struct reporter {
 };
 
 struct suspicions {
+	uint64_t old_version; /* of the ledger, a minute after our start */
 	size_t n, cap;
 	struct reporter *reporters; /* owned; in order of uid; each has a row */
 };
@@ -263,6 +276,7 @@ struct member_ctx {
 	struct keys keys;
 	struct dial dial;
 	struct detector detector;
+	struct dial_back dial_back;
 	struct probes probes;
 	struct suspicions suspicions;
 };

@@ -19,6 +19,7 @@ void suspicions_statement(const struct member_update *suspected, const struct uu
 	statement_add_bytes(ret, suspected->uid.b, sizeof(suspected->uid.b));
 	statement_add_u64(ret, suspected->incarnation);
 	statement_add_u64(ret, suspected->version);
+	statement_add_u64(ret, suspected->suspicion->minute);
 	statement_add_bytes(ret, suspected->suspicion->reporter.b, sizeof(suspected->uid.b));
 }
 
@@ -52,7 +53,7 @@ static struct instant *reporter_pace(struct member_ctx *ctx, const struct peer_r
 static bool sign_suspicion(struct member_ctx *ctx, uint32_t slot)
 {
 	const struct peer_row *row = ledger_member(ctx->view, &ctx->settings->uid);
-	struct suspicion suspicion = { .reporter = ctx->settings->uid };
+	struct suspicion suspicion = { .reporter = ctx->settings->uid, .minute = ctx->out->minute };
 	struct member_update suspected;
 	struct statement statement;
 
@@ -168,4 +169,35 @@ enum liveness suspicions_liveness(const struct member_ctx *ctx, const struct mem
 	for (size_t others = ctx->view->n_attached - 1; others >= 10; others /= 10)
 		stands_ms += SUSPICIONS_DIGIT_MS;
 	return instant_diff_ms(now, member->since) < stands_ms ? LIVENESS_SUSPECT : LIVENESS_DOWN;
+}
+
+/* The reporter's clock counts only for a suspicion that is older than this process. */
+struct instant suspicions_since(const struct member_ctx *ctx, const struct member *member)
+{
+	enum { STARTUP_MS = 10000 };
+	int64_t minutes = (int64_t)ctx->out->minute - member->suspicion->minute;
+
+	if (minutes <= 1 || instant_diff_ms(member->since, ctx->node->started_at) >= STARTUP_MS)
+		return member->since;
+	return instant_add_ms(ctx->out->now, -minutes * 60000);
+}
+
+enum liveness suspicions_presence(const struct member_ctx *ctx, const struct uid *uid)
+{
+	enum { OFF_MS = 15 * 60000 };
+	const struct member *member = members_by_uid(&ctx->members, uid);
+	const struct peer_row *row;
+
+	if (member && !member->suspicion)
+		return LIVENESS_ALIVE;
+	row = ledger_member(ctx->view, uid);
+	if (row && row->node_ref[0] && k8s_list_held(ctx->node) && !k8s_lists(ctx->node, row->name))
+		return LIVENESS_REMOVED;
+	/* The record of a newcomer is on its way. */
+	if (!member && row && row->changed > ctx->suspicions.old_version)
+		return LIVENESS_UNHEARD;
+	if (instant_diff_ms(ctx->out->now, member ? suspicions_since(ctx, member)
+						  : ctx->node->started_at) >= OFF_MS)
+		return LIVENESS_OFF;
+	return member ? suspicions_liveness(ctx, member, ctx->out->now) : LIVENESS_UNHEARD;
 }

@@ -164,7 +164,7 @@ static void note_faults(struct members *members, struct member *member,
 	member->has_faults = body->n_faults > 0;
 	members->n_with_faults += member->has_faults;
 	for (size_t i = 0; i < body->n_faults; i++)
-		if (uid_is_zero(&body->faults[i].peer) && !body->faults[i].kernel)
+		if (uid_is_zero(&body->faults[i].peer) && !body->faults[i].cause)
 			member->unreachable_from_all = body->faults[i].unreachable & 3U;
 }
 

@@ -134,7 +134,7 @@ struct node_ctx {
 	char peers_error[TEXT_LEN_MAX + 1];     /* of a reload or --peers-file; or empty */
 	char runtime_error[TEXT_LEN_MAX + 1];   /* no ADD can come; or empty */
 	char runtime_warning[TEXT_LEN_MAX + 1]; /* the runtime may not ask us; or empty */
-	enum warning_code runtime_warning_code;
+	enum fault_code runtime_warning_code;
 	char trouble[TEXT_LEN_MAX + 1]; /* a failed write; the status shows it until one succeeds */
 	uint32_t weave_stage, weave_pods; /* for queries */
 };

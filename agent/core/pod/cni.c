@@ -219,14 +219,14 @@ static bool awaits_block(const struct pod_ctx *ctx)
 
 bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 {
-	ret_why->cause = WARNING_OTHER;
+	ret_why->cause = FAULT_NONE;
 	if (!serves(ctx, ret_why)) {
-		ret_why->cause = ctx->node->underlay.have ? WARNING_OTHER : WARNING_NO_UNDERLAY;
+		ret_why->cause = ctx->node->underlay.have ? FAULT_NONE : FAULT_NO_UNDERLAY;
 	} else if (ctx->node->runtime_error[0]) {
 		answer_set(ret_why, ANSWER_TRY_LATER,
 			   "the runtime sends no ADD until this is fixed", "%s",
 			   ctx->node->runtime_error);
-		ret_why->cause = WARNING_CNI_PROGRAM;
+		ret_why->cause = FAULT_CNI_PROGRAM;
 	} else if (ctx->node->kernel.no_table[0]) {
 		answer_set(ret_why, ANSWER_TRY_LATER,
 			   "Weft needs Linux 5.10 or later; it is tried again by itself",
@@ -242,7 +242,7 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 			   "this node must encrypt, and cannot: %s",
 			   ctx->transports->trouble ? transports_no_wg(ctx->route)
 						    : "its device is not up yet");
-		ret_why->cause = WARNING_NO_WIREGUARD;
+		ret_why->cause = FAULT_NO_WIREGUARD;
 	} else if (ctx->node->trouble[0] && ctx->node->failed_store == STORE_PODS) {
 		/* ADDs are still attempted, and the first successful write clears this error. */
 		answer_set(ret_why, ANSWER_IO, "check the agent's --run directory", "%s",

@@ -39,6 +39,9 @@ static void follow_row(const struct route_ctx *ctx, struct nexthops *nexthops,
 	struct nexthop_transport transport =
 		pair_nexthop(transports_find(&ctx->transports, &row->uid));
 
+	/* An FDB entry with our own address would be a forwarding loop. */
+	if (ip_eq(&dst, &ctx->node->underlay.ip))
+		dst = (struct ip){ 0 };
 	if (transport.sealed)
 		direct = NULL;
 	nexthops->dst_len = ctx->node->underlay_len;

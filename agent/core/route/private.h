@@ -97,8 +97,7 @@ void direction_test_respond(struct route_ctx *ctx);
 /* ---- probe_faults.c */
 
 enum {
-	PATH_FAULTS_PAUSE_MS = 3000,  /* between two records */
-	PATH_FAULTS_KERNEL_MS = 3000, /* a pass that has failed is retried twice by then */
+	PATH_FAULTS_PAUSE_MS = 3000, /* between two records */
 	/* If so many members already report faults, we report only that all our paths are
 	 * broken. */
 	PATH_FAULTS_RECORDS_MAX = 256,

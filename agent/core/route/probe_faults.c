@@ -73,53 +73,15 @@ static void plan_record(struct route_ctx *ctx, struct instant at)
 	paths->due = instant_min(paths->due, at);
 }
 
-const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_error trouble)
+void path_faults_set_cause(struct route_ctx *ctx, struct path_fault cause)
 {
-	const struct kernel_report *kernel = &ctx->node->kernel;
+	struct path_fault *old = &ctx->paths.cause;
 
-	if (trouble == KERNEL_NO_TUNNEL)
-		return kernel->no_tunnel ? kernel->text : "";
-	if (trouble == KERNEL_FIREWALL)
-		return kernel->firewall.text;
-	if (trouble == KERNEL_LACKS)
-		return kernel->lacks.text;
-	if (kernel->no_table[0])
-		return kernel->no_table;
-	return kernel->failed && !kernel->no_tunnel ? kernel->text : "";
-}
-
-void path_faults_kernel_reported(struct route_ctx *ctx)
-{
-	struct paths *paths = &ctx->paths;
-	enum kernel_error worst = KERNEL_FINE;
-
-	for (enum kernel_error trouble = KERNEL_REFUSES; trouble != KERNEL_FINE; trouble--)
-		if (*path_faults_kernel_text(ctx, trouble))
-			worst = trouble;
-	if (worst == paths->kernel)
+	if ((cause.cause == old->cause && uid_eq(&cause.peer, &old->peer)) ||
+	    (!old->cause && ctx->members->n_with_faults >= PATH_FAULTS_RECORDS_MAX))
 		return;
-	if (paths->kernel == KERNEL_FINE) {
-		paths->kernel_since = ctx->out->now;
-		paths->kernel_minute = ctx->out->minute;
-		paths->kernel_announced = false;
-	}
-	paths->kernel = worst;
+	*old = cause;
 	plan_record(ctx, ctx->out->now);
-}
-
-/* A kernel error is announced only if it persists, because each new record is flooded. */
-static bool announces_kernel_error(struct route_ctx *ctx)
-{
-	struct paths *paths = &ctx->paths;
-	struct instant lasted = instant_add_ms(paths->kernel_since, PATH_FAULTS_KERNEL_MS);
-
-	if (paths->kernel == KERNEL_FINE)
-		return false;
-	if (instant_reached(ctx->out->now, lasted))
-		paths->kernel_announced |= ctx->members->n_with_faults < PATH_FAULTS_RECORDS_MAX;
-	else
-		plan_record(ctx, lasted);
-	return paths->kernel_announced;
 }
 
 void path_faults_measured(struct route_ctx *ctx, struct path *path)
@@ -139,7 +101,7 @@ void path_faults_measured(struct route_ctx *ctx, struct path *path)
 static bool faults_equal(const struct path_fault *a, const struct path_fault *b)
 {
 	return uid_eq(&a->peer, &b->peer) && a->unreachable == b->unreachable && a->mtu == b->mtu &&
-	       a->kernel == b->kernel;
+	       a->cause == b->cause;
 }
 
 /* Returns true if this changes the record. */
@@ -160,10 +122,8 @@ void path_faults_run(struct route_ctx *ctx)
 	if (!instant_reached(ctx->out->now, paths->announce_at))
 		return;
 	paths->announce_at = instant_never();
-	if (announces_kernel_error(ctx))
-		changed = put_fault(paths, n++,
-				    (struct path_fault){ .kernel = (uint8_t)paths->kernel,
-							 .minute = paths->kernel_minute });
+	if (paths->cause.cause)
+		changed = put_fault(paths, n++, paths->cause);
 	if (paths->unreachable_from_all)
 		changed |=
 			put_fault(paths, n++,

@@ -244,10 +244,7 @@ struct paths {
 
 	uint8_t unreachable_from_all; /* enum unreachable: this node blames itself */
 	uint32_t unreachable_minute;
-	enum kernel_error kernel; /* the worst in the last pass */
-	struct instant kernel_since;
-	uint32_t kernel_minute;
-	bool kernel_announced;
+	struct path_fault cause; /* from status/causes.c */
 	size_t n_announced;
 	struct path_fault announced[PATH_FAULTS_MAX]; /* in our record */
 	struct instant announce_at, announced_at;
@@ -296,9 +293,8 @@ void direction_test_received(struct route_ctx *ctx, struct conn *conn,
 /* Returns the broken directions of this path, except those in which one of its two nodes reports
  * that all its paths are broken. */
 uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *path);
-/* Returns the message for this class of kernel error, or "" if there is no such error. */
-const char *path_faults_kernel_text(const struct route_ctx *ctx, enum kernel_error trouble);
-void path_faults_kernel_reported(struct route_ctx *ctx);
+/* Puts this cause into our record. A zeroed one withdraws it. */
+void path_faults_set_cause(struct route_ctx *ctx, struct path_fault cause);
 
 /* ---- wg.c */
 

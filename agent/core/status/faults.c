@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds the faults that `weftctl status` shows, those of this node first. The sources are our own
- * kernel and probes, and the faults in the members' gossip records. A record describes only its own
- * node's paths. So a claim such as "n3 does not hear the others" always comes from n3 itself.
+ * Finds the faults of paths and of other nodes, in our probes and in the members' records. A record
+ * describes only its own node's paths. So "n3 does not hear the others" comes from n3 itself.
  */
 #include "core/status/private.h"
 
@@ -26,7 +25,7 @@ struct fault_list {
 	struct status_ctx *ctx;
 	struct status_report *report;
 	struct status_fault *faults;
-	size_t n_edges;
+	size_t n, n_edges;
 	struct edge *edges;
 	size_t n_deaf, n_mute;
 	bool added_all_unreachable;
@@ -39,12 +38,12 @@ struct fault_list {
 static void add_fault(struct fault_list *found, struct status_fault fault)
 {
 	uint64_t now_s = (uint64_t)found->ctx->out->minute * 60;
-	size_t at = found->report->n_faults;
+	size_t at = found->n;
 
 	if (fault.since_s > now_s)
 		fault.since_s = now_s;
 	if (at < FAULTS_SHOWN) {
-		found->report->n_faults++;
+		found->n++;
 	} else {
 		found->report->more_faults = true;
 		while (at > 0 && !found->is_unconfirmed[at - 1])
@@ -56,106 +55,23 @@ static void add_fault(struct fault_list *found, struct status_fault fault)
 	found->is_unconfirmed[at] = found->unconfirmed;
 }
 
-/* Probes end in the host's INPUT chain, which pods' packets do not pass. */
-static const char *advise_udp(struct status_ctx *ctx, const char *where)
-{
-	return out_text(ctx->out,
-			"allow UDP %s %s (host firewalls, security groups). If pods do reach each "
-			"other, only Weft's probes are dropped: allow UDP %u between the nodes' "
-			"addresses in the range",
-			report_pairs_ports(ctx), where,
-			probe_port_beside(ctx->settings->vxlan_port));
-}
-
-/* Looks for a peer whose connection comes from another address than the one that it announces for
- * its tunnel. `name` selects one peer, and NULL means any. */
-static struct status_nat find_nat(struct status_ctx *ctx, const char *name)
-{
-	FOR_EACH_CONN (conn, ctx->conns) {
-		struct ip seen = endpoint_ip(&conn->remote), announced;
-
-		if (conn->state != CONN_UP || (name && strcmp(conn->name, name) != 0))
-			continue;
-		announced = members_underlay_ip(ctx->members, &conn->uid);
-		if (announced.len == seen.len && !ip_eq(&announced, &seen))
-			return (struct status_nat){
-				.node = conn->name,
-				.seen = seen,
-				.text = out_text(
-					ctx->out,
-					"%s names the address %s, but this node sees it at %s",
-					conn->name,
-					text_ip(TEXT_BUF(IP), announced.b, announced.len),
-					text_ip(TEXT_BUF(IP), seen.b, seen.len)),
-			};
-	}
-	return (struct status_nat){ 0 };
-}
-
-static const char *advise_address(struct status_ctx *ctx, const char *name,
-				  struct status_nat *ret_nat)
-{
-	const struct ip *outer = &ctx->node->underlay.advertised;
-
-	*ret_nat = find_nat(ctx, name);
-	if (ret_nat->node)
-		return out_text(ctx->out,
-				"%s: correct --advertise (behind NAT) or --node-ip there. "
-				"If the address is right",
-				ret_nat->text);
-	if (outer->len == 0 || (name && strcmp(name, ctx->settings->name) != 0))
-		return NULL;
-	return out_text(ctx->out,
-			"check --advertise %s: other nodes must reach this node there, and see its "
-			"packets come from there. If they do",
-			text_ip(TEXT_BUF(IP), outer->b, outer->len));
-}
-
-/* A node that announces a wrong address gets no tunnel packets, and peers drop those that it sends.
- * Its TCP connections still work. `advice` is about that address, and may be NULL. */
-static const char *advise_both_ways(struct status_ctx *ctx, const char *advice, const char *where)
-{
-	const char *udp = advise_udp(ctx, where);
-
-	return advice ? out_text(ctx->out, "%s, %s", advice, udp)
-		      : out_text(ctx->out, "%s. Behind NAT, check --advertise, too", udp);
-}
-
 /* ---- faults that a node reports about itself */
 
-static void add_kernel_fault(struct fault_list *found, const char *name, enum kernel_error error,
-			     uint32_t minute, const char *next)
+/* Only the node that has found a cause has the evidence and the command. */
+static void add_cause(struct fault_list *found, const char *finder, const struct path_fault *cause)
 {
-	static const enum fault_code codes[] = {
-		[KERNEL_NO_TUNNEL] = FAULT_NO_TUNNEL,
-		[KERNEL_FIREWALL] = FAULT_FIREWALL,
-		[KERNEL_LACKS] = FAULT_NO_MODULE,
-		[KERNEL_REFUSES] = FAULT_KERNEL,
+	struct status_ctx *ctx = found->ctx;
+	bool of_peer = !uid_is_zero(&cause->peer);
+	struct status_fault fault = {
+		.kind = cause->cause,
+		.node = of_peer ? node_name_of(ctx->node, &cause->peer) : finder,
+		.witness = of_peer ? finder : NULL,
+		.next = of_peer ? NULL : out_text(ctx->out, "run 'weftctl status' on %s", finder),
+		.since_s = (uint64_t)cause->minute * 60,
 	};
-	static const char *const facts[] = {
-		[KERNEL_NO_TUNNEL] = "has no tunnel",
-		[KERNEL_FIREWALL] = "drops pods' packets in its firewall",
-		[KERNEL_LACKS] = "lacks a kernel module",
-		[KERNEL_REFUSES] = "cannot set up all that pods need in its kernel",
-	};
-	struct out *out = found->ctx->out;
 
-	add_fault(found,
-		  (struct status_fault){
-			  .kind = codes[error],
-			  .node = name,
-			  .what = out_text(out, "%s %s", name, facts[error]),
-			  .next = next ? next : out_text(out, "run 'weftctl status' on %s", name),
-			  .since_s = (uint64_t)minute * 60 });
-}
-
-static void add_own_fault(struct fault_list *found, enum fault_code kind, const char *fact,
-			  const char *next)
-{
-	const char *name = found->ctx->settings->name;
-	const char *what = out_text(found->ctx->out, "%s %s", name, fact);
-
-	add_fault(found, (struct status_fault){ kind, .node = name, .what = what, .next = next });
+	if (fault_row(fault.kind)->level <= IS_ABSENCE)
+		add_fault(found, fault);
 }
 
 static uint8_t unreachable_from_all(const struct status_ctx *ctx, const struct member *member)
@@ -183,25 +99,15 @@ static void add_node_fault(struct fault_list *found, const char *name, uint8_t u
 		found->added_all_unreachable = true;
 		fault.kind = FAULT_ALL_UNREACHABLE;
 		fault.node = NULL;
-		fault.what = "no node hears another";
-		fault.next = advise_both_ways(ctx, advise_address(ctx, NULL, &fault.nat),
-					      "between all nodes");
 	} else if (unreachable == UNREACHABLE_IN) {
 		fault.kind = FAULT_DEAF;
 		fault.to = name;
-		fault.what = out_text(ctx->out, "%s does not hear the others", name);
-		fault.next = advise_udp(ctx, out_text(ctx->out, "into %s", name));
 	} else if (unreachable == UNREACHABLE_OUT) {
 		fault.kind = FAULT_MUTE;
 		fault.from = name;
-		fault.what = out_text(ctx->out, "%s is not heard by the others", name);
-		fault.next = advise_udp(ctx, out_text(ctx->out, "out of %s", name));
 	} else {
 		fault.kind = FAULT_CUT_OFF;
 		fault.to = name;
-		fault.what = out_text(ctx->out, "%s and the others do not hear each other", name);
-		fault.next = advise_both_ways(ctx, advise_address(ctx, name, &fault.nat),
-					      out_text(ctx->out, "into and out of %s", name));
 	}
 	add_fault(found, fault);
 }
@@ -349,22 +255,14 @@ static void add_group(struct fault_list *found, struct group group)
 		fault.kind = FAULT_SMALL_PACKETS;
 		fault.what = out_text(out, "packets above %u bytes from %s do not reach %s",
 				      sum.mtu, sum.from, sum.to);
-		fault.next = out_text(out,
-				      "the network carries %u bytes there, less than the nodes' "
-				      "interfaces claim: repair it, or set the MTU of the underlay "
-				      "interface on %s to %u",
-				      carried, node, carried);
+		fault.detail = out_text(out, "%u", carried);
 	} else if (sum.kind == EDGE_UNREACHABLE_BOTH) {
-		const char *advice = advise_address(ctx, node, &fault.nat);
-
 		fault.what = out_text(out, "%s neither hears nor is heard by %s", node, others);
-		fault.next = advise_both_ways(
-			ctx, advice ? advice : advise_address(ctx, others, &fault.nat),
-			out_text(out, "between %s and %s", node, others));
+		fault.detail = out_text(out, "between %s and %s", node, others);
 	} else {
 		fault.what = out_text(out, "%s %s %s", node,
 				      group.inward ? "does not hear" : "is not heard by", others);
-		fault.next = advise_udp(ctx, out_text(out, "from %s to %s", sum.from, sum.to));
+		fault.detail = out_text(out, "from %s to %s", sum.from, sum.to);
 	}
 	add_fault(found, fault);
 }
@@ -397,26 +295,25 @@ static void add_record(struct fault_list *found, const struct member *member)
 {
 	const char *name = node_name_of(found->ctx->node, &member->uid);
 	const struct path *path = paths_find(found->ctx->paths, &member->uid);
-	struct path_fault kernel = { 0 };
+	struct path_fault cause = { 0 };
 	struct member_body body;
 	SCOPED_ARENA(arena);
 	uint32_t minute = 0;
 
 	gossip_whole_body(found->ctx->member, member, &arena, &body);
 	for (size_t i = 0; i < body.n_faults; i++)
-		if (body.faults[i].kernel)
-			kernel = body.faults[i];
+		if (body.faults[i].cause)
+			cause = body.faults[i];
 		else if (uid_is_zero(&body.faults[i].peer))
 			minute = body.faults[i].minute;
 		else
 			add_path_fault(found, member, &body.faults[i]);
 	/* The peer's report counts as confirmed if our own path to it is unreachable. */
 	found->unconfirmed = !path || path->state != PATH_UNREACHABLE;
-	if (found->unconfirmed && found->report->more_faults &&
-	    found->report->n_faults == FAULTS_SHOWN)
+	if (found->unconfirmed && found->report->more_faults && found->n == FAULTS_SHOWN)
 		return;
-	if (kernel.kernel)
-		add_kernel_fault(found, name, kernel.kernel, kernel.minute, NULL);
+	if (cause.cause)
+		add_cause(found, name, &cause);
 	add_node_fault(found, name, member->unreachable_from_all, minute);
 }
 
@@ -430,32 +327,12 @@ void report_faults(struct status_ctx *ctx, struct status_report *report)
 		.edges = out_alloc(ctx->out, EDGES_MAX * sizeof(struct edge)),
 	};
 
-	report->faults = found.faults;
 	for (size_t i = 0; i < members->n; i++) {
 		uint8_t unreachable = unreachable_from_all(ctx, members->slots[i]);
 
 		found.n_deaf += (unreachable & UNREACHABLE_IN) != 0;
 		found.n_mute += (unreachable & UNREACHABLE_OUT) != 0;
 	}
-	for (enum kernel_error error = KERNEL_NO_TUNNEL; error <= KERNEL_REFUSES; error++)
-		if (*path_faults_kernel_text(ctx->route, error))
-			add_kernel_fault(&found, ctx->settings->name, error,
-					 ctx->paths->kernel_minute,
-					 path_faults_kernel_text(ctx->route, error));
-	for (size_t i = 0; i < sizeof(report->encryption.faults) / sizeof(struct status_fault); i++)
-		if (report->encryption.faults[i].what)
-			add_fault(&found, report->encryption.faults[i]);
-	/* A node without a ledger has no IPv6 yet either, but its state already explains that. */
-	if (report->ipv6_trouble && ctx->view->version > 0)
-		add_own_fault(&found, FAULT_NO_IPV6,
-			      ipv6_exceeds_mtu(ctx->ipam)
-				      ? "has no IPv6 to other nodes, also for running pods"
-				      : "gives new pods no IPv6 address",
-			      report->ipv6_trouble);
-	if (report->enforcing.obstacle)
-		add_own_fault(&found, FAULT_NO_POLICY, "does not enforce its network policies yet",
-			      out_text(ctx->out, "it begins by itself when this is over: %s",
-				       report->enforcing.obstacle));
 	add_own_paths(&found);
 	for (size_t i = 0; i < members->n; i++) {
 		const struct member *member = members->slots[members->ring[i]];
@@ -471,4 +348,6 @@ void report_faults(struct status_ctx *ctx, struct status_report *report)
 			break;
 		add_group(&found, group);
 	}
+	for (size_t i = 0; i < found.n; i++)
+		report_add(ctx, report, found.faults[i]);
 }

@@ -6,6 +6,7 @@
 #include "core/status/private.h"
 
 #include "base/siphash.h"
+#include "base/xalloc.h"
 
 static const uint8_t message_key[] = "weft health said";
 
@@ -43,20 +44,22 @@ enum agent_state health_agent_state(const struct status_ctx *ctx)
 							      : AGENT_IS_ATTACHING;
 }
 
-const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
+const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code)
 {
 	char waiting[TEXT_LEN_MAX + 1];
 	struct answer why;
 
-	*ret_code = WARNING_OTHER;
+	*ret_code = FAULT_NONE;
 	if (ctx->node->id_state == ID_DUPLICATE) {
-		*ret_code = WARNING_DUPLICATE_IDENTITY;
+		*ret_code = FAULT_DUPLICATE_IDENTITY;
 		return duplicate_id_warning(ctx->member);
 	}
 	if (seems_banned(ctx))
-		return "a peer says that this node was reported stolen, and no node connects "
-		       "with it: "
-		       "if so, its pods reach no other node; stop weftd and run 'weftd --reset'";
+		return out_text(ctx->out,
+				"a peer says that this node was reported stolen, and no node "
+				"connects with it: if so, its pods reach no other node; %s",
+				ctx->settings->k8s ? "install the machine anew"
+						   : "stop weftd and run 'weftd --reset'");
 	if (ctx->node->trouble[0])
 		return ctx->node->trouble;
 	if (ctx->view->version == 0 && !ctx->node->k8s.trouble[0] && k8s_store_warning(ctx->leader))
@@ -75,14 +78,14 @@ const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code)
 	if (!ctx->session->why[0] && targets_all_missed(ctx))
 		return "no other node can be reached: pods here and their routes keep working";
 	if (ctx->session->state == SESSION_DENIED && ctx->session->name_in_use)
-		*ret_code = WARNING_NAME_IN_USE;
+		*ret_code = FAULT_NAME_IN_USE;
 	return ctx->session->why;
 }
 
 /* Returns the message for the log, with the first reason why peers are not connected. */
 static const char *line_of(struct status_ctx *ctx)
 {
-	const char *detail = health_detail(ctx, &(enum warning_code){ 0 });
+	const char *detail = health_detail(ctx, &(enum fault_code){ 0 });
 	const struct status_target *targets;
 	size_t n = targets_missed(ctx, &targets);
 
@@ -101,7 +104,7 @@ void health_log(struct status_ctx *ctx)
 	uint64_t hash;
 
 	/* This runs after every step: build the sentence only when it may be logged. */
-	if (node_in_cluster(ctx->node) && !health_detail(ctx, &(enum warning_code){ 0 })[0]) {
+	if (node_in_cluster(ctx->node) && !health_detail(ctx, &(enum fault_code){ 0 })[0]) {
 		health->since = instant_never();
 		health->logged_hash = 0;
 		return;
@@ -122,4 +125,41 @@ struct instant health_deadline(const struct status_ctx *ctx)
 {
 	return instant_max(instant_add_ms(ctx->health.since, HEALTH_LASTS_MS),
 			   ctx->health.check_at);
+}
+
+void health_host_checked(struct status_ctx *ctx, size_t n, const struct host_fault *faults)
+{
+	free(ctx->host_faults);
+	ctx->host_faults = n ? memcpy(xcalloc(n, sizeof(*faults)), faults, n * sizeof(*faults))
+			     : NULL;
+	ctx->n_host_faults = n;
+}
+
+/* A cause must be seen twice, because each new record is flooded. PINGs wake us often enough. */
+void health_announce(struct status_ctx *ctx)
+{
+	struct path_fault cause = { .minute = ctx->out->minute };
+	struct health *health = &ctx->health;
+	struct status_report *report;
+
+	if (!instant_reached(ctx->out->now, health->announce_at))
+		return;
+	health->announce_at =
+		instant_add_ms(ctx->out->now, HEALTH_ANNOUNCE_MS + (int64_t)ctx->members->n);
+	report = out_alloc(ctx->out, sizeof(*report));
+	report_causes(ctx, report);
+	if (report->n_faults) {
+		const struct peer_row *row = ledger_peer(ctx->view, report->faults->node);
+
+		cause.cause = (uint8_t)report->faults->kind;
+		if (row && !uid_eq(&row->uid, &ctx->settings->uid))
+			cause.peer = row->uid;
+	} else if (!ctx->settings->gossip_only && health_agent_state(ctx) != AGENT_IS_READY &&
+		   instant_reached(ctx->out->now,
+				   instant_add_ms(health->since, HEALTH_UNREADY_MS))) {
+		cause.cause = FAULT_NOT_READY;
+	}
+	if (!cause.cause || cause.cause == health->last_cause)
+		path_faults_set_cause(ctx->route, cause);
+	health->last_cause = cause.cause;
 }

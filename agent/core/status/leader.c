@@ -72,7 +72,6 @@ enum leader_state report_leader_state(const struct status_ctx *ctx)
 void report_leader(struct status_ctx *ctx, struct status_report *report)
 {
 	struct status_leader *ret = &report->election;
-	enum warning_code code = WARNING_LEADER;
 	const struct ledger *value = newest_value(ctx);
 	const struct conn *rival = trust_rival(ctx->replica);
 	bool shared = value->version ? value->config.shared : ctx->settings->k8s;
@@ -84,7 +83,6 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 		ret->advice = catch_up_obstacle(ctx->leader);
 	} else if (ret->state == LEADER_IS_MISSING) {
 		report_missing(ctx, ret);
-		code = WARNING_LEADER_MISSING;
 	} else if (ret->state == LEADER_IS_MOVING) {
 		report_moving(ctx, ret);
 	}
@@ -98,5 +96,6 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 		ret->advice = NULL; /* the Lease elects a new leader without the operator */
 	if (rival && !trust_follows_term(ctx->replica, rival))
 		report_refused(ctx, rival, ret);
-	report_warn(report, ret->refused_term ? WARNING_LEADER : code, ret->advice);
+	if (ret->refused_term || ret->state != LEADER_IS_MISSING)
+		report_warn(ctx, report, FAULT_LEADER, ret->advice);
 }

@@ -34,6 +34,9 @@ static void add_peers(const struct status_ctx *ctx, struct scrape *scrape,
 			member = members->slots[members->ring[at++]];
 		if (member && uid_eq(&member->uid, &row->uid))
 			liveness = suspicions_liveness(ctx->member, member, now);
+		if (liveness != LIVENESS_ALIVE &&
+		    suspicions_presence(ctx->member, &row->uid) == LIVENESS_REMOVED)
+			continue;
 		n[liveness]++;
 		if (liveness == LIVENESS_DOWN)
 			down_since = instant_min(down_since, member->since);
@@ -61,8 +64,27 @@ static void add_connections(const struct status_ctx *ctx, struct scrape *scrape)
 	metrics_add(scrape, METRIC_WEAVE_CONNECTIONS, "failed", targets_count_missed(ctx));
 }
 
-/* A broken path counts as a fault of this node, unless the peer reports the cause itself. So a
- * closed port raises the metric only on the node that closed it. */
+/* Several faults of paths may have one code and node, but a series must be unique. */
+static void add_faults(struct status_ctx *ctx, struct scrape *scrape)
+{
+	const struct status_report *report = report_gather(ctx, &(struct request){ .brief = true });
+
+	for (size_t i = 0; i < report->n_faults; i++) {
+		const struct status_fault *fault = &report->faults[i], *first = report->faults;
+		const struct fault_row *row = fault_row(fault->kind);
+
+		while (first->kind != fault->kind || first->node != fault->node)
+			first++;
+		if (first == fault)
+			metrics_add_sample(scrape,
+					   (struct metric_sample){
+						   METRIC_FAULT,
+						   { row->name, fault->node ?: "all", row->effect },
+						   i + 1 });
+	}
+	metrics_add(scrape, METRIC_VERDICT, fault_code_name(report->verdict.kind), report->health);
+}
+
 static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	static const char *const names[] = {
@@ -71,7 +93,6 @@ static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 		[PATH_SILENT] = "silent",   [PATH_UNREACHABLE] = "unreachable",
 	};
 	uint32_t n[PATH_UNREACHABLE + 1] = { 0 };
-	bool unreachable = ctx->paths->unreachable_from_all;
 
 	for (size_t i = 0; i < ctx->paths->n; i++) {
 		const struct path *path = &ctx->paths->items[i];
@@ -80,7 +101,6 @@ static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 		if (!row)
 			continue;
 		n[path->state]++;
-		unreachable |= path_faults_unexplained(ctx->route, path) != 0;
 		metrics_add_sample(
 			scrape, (struct metric_sample){
 					METRIC_PEER_PATH, { row->name, names[path->state] }, 1 });
@@ -89,8 +109,6 @@ static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 	}
 	for (size_t i = 0; i <= PATH_UNREACHABLE; i++)
 		metrics_add(scrape, METRIC_PATHS, names[i], n[i]);
-	metrics_add(scrape, METRIC_FAULT, "unreachable", unreachable);
-	metrics_add(scrape, METRIC_FAULT, "firewall", ctx->node->kernel.firewall.text[0] != '\0');
 }
 
 static void add_kernel(const struct status_ctx *ctx, struct scrape *scrape)
@@ -150,7 +168,7 @@ static void add_blocks(const struct status_ctx *ctx, struct scrape *scrape,
 		    unreachable * 100 * 1000000 / all);
 }
 
-void report_metrics(const struct status_ctx *ctx, struct scrape *scrape)
+void report_metrics(struct status_ctx *ctx, struct scrape *scrape)
 {
 	struct absent_peers absent = { 0 };
 	struct status_pairs pairs;
@@ -164,6 +182,7 @@ void report_metrics(const struct status_ctx *ctx, struct scrape *scrape)
 	add_blocks(ctx, scrape, &absent);
 	free(absent.uids);
 	add_connections(ctx, scrape);
+	add_faults(ctx, scrape);
 	add_paths(ctx, scrape);
 	add_kernel(ctx, scrape);
 	add_addresses(ctx, scrape);

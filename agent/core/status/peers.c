@@ -34,6 +34,8 @@ static void show_liveness(struct status_ctx *ctx, const struct member *member,
 			    member->vtep_len != ctx->node->underlay_len;
 
 	peer->state = suspicions_liveness(ctx->member, member, ctx->out->now);
+	if (suspicions_presence(ctx->member, &member->uid) == LIVENESS_REMOVED)
+		peer->state = LIVENESS_REMOVED;
 	peer->since_ms = (uint64_t)instant_diff_ms(ctx->out->now, member->since);
 	peer->tcp_blocked = helper && !member->suspicion && !other_family;
 	if (member->suspicion)

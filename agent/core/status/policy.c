@@ -58,29 +58,32 @@ void report_enforce(struct status_ctx *ctx, struct status_report *report)
 
 	ret->policies = (uint32_t)acl_count(ctx->policies, OBJECT_POLICY);
 	ret->stale_ms = (uint64_t)policy_store_away_ms(ctx->policy);
-	report_warn(report, WARNING_POLICY, warn_of_state(ctx, ret));
-	report_warn(report, WARNING_POLICY, warn_of_unknown(ctx, ret));
+	report_warn(ctx, report, FAULT_POLICY, warn_of_state(ctx, ret));
+	report_warn(ctx, report, FAULT_POLICY, warn_of_unknown(ctx, ret));
 	if (ctx->view->version > ctx->node->floor.policies_in &&
 	    ctx->view->config.policies_in < ctx->node->floor.policies_in)
-		report_warn(report, WARNING_POLICY,
+		report_warn(ctx, report, FAULT_POLICY,
 			    "the ledger has lost the last policies, which this node keeps: run "
 			    "'weftctl policy load FILE' again");
 	if (invalid)
-		report_warn(report, WARNING_POLICY,
+		report_warn(ctx, report, FAULT_POLICY,
 			    out_text(ctx->out, "%s -> that part allows nothing", invalid));
-	report_warn(report, WARNING_POLICY, acl_excess(ctx->policies, &ctx->out->arena));
+	if (ret->obstacle)
+		report_add(ctx, report,
+			   (struct status_fault){ FAULT_NO_POLICY, report->name,
+						  .why = ret->obstacle });
 	if (*ctx->store->log.trouble)
 		report_warn(
-			report, WARNING_POLICY,
+			ctx, report, FAULT_POLICY,
 			out_text(ctx->out,
 				 "%s: policies act, but a restart would lose their last changes",
 				 ctx->store->log.trouble));
 	if (ret->policies && key_ids_have(&ctx->keys->ids, KEY_ID_NONE))
-		report_warn(report, WARNING_POLICY,
+		report_warn(ctx, report, FAULT_POLICY,
 			    "with auth=none any host on the underlay can pose as any pod, whatever "
 			    "the network policies say: give the cluster a secret");
 	if (ret->policies && ctx->node->kernel.ipvs)
-		report_warn(report, WARNING_POLICY,
+		report_warn(ctx, report, FAULT_POLICY,
 			    "kube-ipvs0 exists: with kube-proxy in IPVS mode, network policies "
 			    "misjudge connections to Services; use its mode nftables or iptables");
 }

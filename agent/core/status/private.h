@@ -15,32 +15,40 @@
 
 enum {
 	HEALTH_LASTS_MS = 5000,
-	HEALTH_AGAIN_MS = 30000, /* the shortest interval between two log lines */
+	HEALTH_ANNOUNCE_MS = 1500,
+	HEALTH_UNREADY_MS = 30000, /* longer than any start */
+	HEALTH_AGAIN_MS = 30000,   /* the shortest interval between two log lines */
 };
 
 struct health {
 	struct instant since; /* when the node became unhealthy; never: it is healthy */
-	struct instant check_at;
+	struct instant check_at, announce_at;
+	uint8_t last_cause;
 	uint64_t logged_hash; /* avoids logging the same line twice */
 };
 
 enum agent_state health_agent_state(const struct status_ctx *ctx);
 /* Returns why the node is not ready, another remark, or "". The text lives until the next step. */
-const char *health_detail(struct status_ctx *ctx, enum warning_code *ret_code);
+const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code);
+
+/* ---- fault_text.c */
+
+enum { REPORT_MAX = 48 };
+
+/* A peer chooses its own name, and root pastes our commands into a shell. */
+const char *shell_safe_name(const char *name);
+struct status_fault fault_complete(struct status_ctx *ctx, struct status_fault fault);
+/* Adds a fault or a warning, as its level says. All texts must live until the next step. */
+void report_add(struct status_ctx *ctx, struct status_report *report, struct status_fault fault);
+/* Adds a warning whose text is more exact than its row, unless that text is NULL or empty. */
+void report_warn(struct status_ctx *ctx, struct status_report *report, enum fault_code code,
+		 const char *text);
 
 /* ---- report.c */
 
-enum { WARNINGS_MAX = 51 }; /* more than can apply at once */
-
-/* Adds a warning, unless the text is NULL or empty. The text must live until the next step. */
-static inline void report_warn(struct status_report *report, enum warning_code code,
-			       const char *text)
-{
-	assert(report->n_warnings < WARNINGS_MAX);
-	if (text && *text)
-		report->warnings[report->n_warnings++] = (struct status_warning){ code, text };
-}
-
+void report_causes(struct status_ctx *ctx, struct status_report *report);
+/* Says how many pods have an address that this node has lost; or NULL. */
+const char *report_foreign_pods(struct status_ctx *ctx);
 /* Call this only after report_peers() and report_blocks(). */
 struct status_address report_address(struct status_ctx *ctx, const struct status_report *report,
 				     const struct request *request);
@@ -109,4 +117,6 @@ struct status_ctx {
 	const struct enforcing *enforcing;
 
 	struct health health;
+	size_t n_host_faults;
+	struct host_fault *host_faults; /* owned */
 };

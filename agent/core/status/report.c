@@ -56,42 +56,16 @@ static bool is_foreign(const struct status_ctx *ctx, const struct pod *pod)
 	return pod->state == POD_UP && !ipam_may_own(ctx->ipam, pod->ip);
 }
 
-static const char *warn_of_foreign(struct status_ctx *ctx)
+const char *report_foreign_pods(struct status_ctx *ctx)
 {
-	const char *them;
 	unsigned n = 0;
 
 	for (size_t i = 0; i < ctx->pods->n; i++)
 		n += is_foreign(ctx, ctx->pods->items[i]);
-	them = n == 1 ? "it" : "them";
-	if (n)
-		return out_text(ctx->out,
-				"%u pod%s here with an address outside this node's blocks: nothing "
-				"can reach %s; recreate %s ('weftctl pods' says which)",
-				n, plural(n), them, them);
-	return NULL;
-}
-
-/* Two machines behind separate NATs can have the same private address. The kernel would then send
- * the peer's tunnel packets to itself. */
-static const char *warn_of_same_address(struct status_ctx *ctx)
-{
-	struct ip own = node_underlay_ip(ctx->node);
-
-	for (size_t i = 0; i < ctx->members->n; i++) {
-		const struct member *member = ctx->members->slots[ctx->members->ring[i]];
-		struct ip theirs = members_vtep(member);
-
-		if (!ctx->node->underlay.have || !ip_eq(&theirs, &own) ||
-		    !conns_up_with(ctx->conns, &member->uid))
-			continue;
-		return out_text(ctx->out,
-				"%s has this node's own address %s, so no packet reaches its pods: "
-				"start both nodes with --node-ip and an address of their own",
-				ledger_member(ctx->view, &member->uid)->name,
-				text_ip(TEXT_BUF(IP), own.b, own.len));
-	}
-	return NULL;
+	if (n == 0)
+		return NULL;
+	return out_text(ctx->out, "%u pod%s here with an address outside this node's blocks", n,
+			plural(n));
 }
 
 static void fill_pods(struct status_ctx *ctx, struct status_report *report, uint64_t wall_s)
@@ -130,36 +104,27 @@ static void fill_pods(struct status_ctx *ctx, struct status_report *report, uint
 static void warn_of_keys(struct status_ctx *ctx, struct status_report *report)
 {
 	if (ctx->keys->trouble[0])
-		report_warn(report, WARNING_SECRET, ctx->keys->trouble);
+		report_warn(ctx, report, FAULT_SECRET, ctx->keys->trouble);
 	else if (ctx->keys->ids.n == 0)
-		report_warn(report, WARNING_SECRET,
+		report_warn(ctx, report, FAULT_SECRET,
 			    "weft-kube has not read the Secret weft yet: this node connects with "
 			    "no other");
 	for (size_t i = 0; i < report->n_keys; i++)
 		if (report->keys[i].id == KEY_ID_NONE && !report->keys[i].here)
-			report_warn(
-				report, WARNING_NO_AUTH,
-				out_text(ctx->out,
-					 "%s accepts connections without authentication, so any "
-					 "host can join there: remove the line 'none' from its "
-					 "secret",
-					 report->keys[i].differs_on));
+			report_add(ctx, report,
+				   (struct status_fault){ FAULT_NO_AUTH,
+							  report->keys[i].differs_on });
 }
 
 static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 {
 	const char *ipv6[IPV6_WARNINGS_MAX];
 
-	report->warnings = out_alloc(ctx->out, WARNINGS_MAX * sizeof(*report->warnings));
-	report_warn(report, WARNING_DUPLICATE_IDENTITY, duplicate_id_warning(ctx->member));
-	if (ctx->session->state == SESSION_ATTACHED && ctx->session->name_in_use)
-		report_warn(report, WARNING_NAME_IN_USE, ctx->session->why);
-	report_warn(report, WARNING_DISK, ctx->node->trouble);
-	report_warn(report, WARNING_RELOAD, ctx->node->peers_error);
-	report_warn(report, WARNING_CNI_PROGRAM, ctx->node->runtime_error);
-	report_warn(report, ctx->node->runtime_warning_code, ctx->node->runtime_warning);
+	report_warn(ctx, report, FAULT_RELOAD, ctx->node->peers_error);
+	report_warn(ctx, report, FAULT_CNI_PROGRAM, ctx->node->runtime_error);
+	report_warn(ctx, report, ctx->node->runtime_warning_code, ctx->node->runtime_warning);
 	if (k8s_is_another(ctx->node))
-		report_warn(report, WARNING_OTHER_CLUSTER,
+		report_warn(ctx, report, FAULT_OTHER_CLUSTER,
 			    out_text(ctx->out,
 				     "%s names another cluster than this node's: no new pods here "
 				     "until one of the two is removed",
@@ -169,30 +134,22 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 	report_k8s(ctx, report);
 	report_leader(ctx, report);
 	report_enforce(ctx, report);
-	report_warn(report, WARNING_FOREIGN_PODS, warn_of_foreign(ctx));
-	report_warn(report, WARNING_ORPHANS, orphans_warning(ctx->policy));
+	report_warn(ctx, report, FAULT_ORPHANS, orphans_warning(ctx->policy));
 	for (size_t i = 0, n = ipv6_warnings(ctx->ipam, ipv6); i < n; i++)
-		report_warn(report, WARNING_IPV6, ipv6[i]);
-	report_warn(report, WARNING_SAME_ADDRESS, warn_of_same_address(ctx));
-	report_warn(report, WARNING_UNDERLAY, underlay_warn_of_family(ctx));
-	report_warn(report, WARNING_UNDERLAY, underlay_warn_of_pods(ctx));
+		report_warn(ctx, report, FAULT_IPV6, ipv6[i]);
+	report_warn(ctx, report, FAULT_UNDERLAY, underlay_warn_of_family(ctx));
+	report_warn(ctx, report, FAULT_UNDERLAY, underlay_warn_of_pods(ctx));
 	if (ctx->settings->probe_port_refused)
-		report_warn(
-			report, WARNING_PROBE_PORT,
-			out_text(ctx->out,
-				 "UDP port %u could not be opened, so this node's paths are not "
-				 "measured: free it ('ss -uap' names its user) and restart weftd",
-				 probe_port_beside(ctx->settings->vxlan_port)));
-	if (ctx->node->kernel.failed)
-		report_warn(report, ctx->node->kernel.cause, ctx->node->kernel.text);
+		report_add(
+			ctx, report,
+			(struct status_fault){
+				FAULT_PROBE_PORT,
+				.detail = out_text(ctx->out, "%u",
+						   probe_port_beside(ctx->settings->vxlan_port)) });
 	if (ctx->out->counters[METRIC_FALSE_LEDGER_COPIES])
-		report_warn(report, WARNING_FALSE_LEDGER,
-			    "a peer sent a false copy of the ledger; it was ignored");
+		report_add(ctx, report, (struct status_fault){ FAULT_FALSE_LEDGER });
 	if (ctx->node->kernel.dropped[DROP_SPOOFED])
-		report_warn(
-			report, WARNING_SPOOFING,
-			"pods sent packets from addresses that are not theirs; the packets were "
-			"dropped");
+		report_add(ctx, report, (struct status_fault){ FAULT_SPOOFING });
 }
 
 static void fill_ledger(struct status_ctx *ctx, struct status_report *report)
@@ -262,29 +219,17 @@ static void fill_node(struct status_ctx *ctx, struct status_report *report)
 	report->kernel = ctx->node->kernel;
 }
 
-static void fill_hints(const struct status_ctx *ctx, struct status_report *report)
-{
-	report->hints[HINT_FOR_FIREWALL] = &report->kernel.firewall;
-	report->hints[HINT_FOR_MODULES] = &report->kernel.lacks;
-	report->hints[HINT_FOR_ROUTE] = &report->kernel.conflict;
-	/* The core may report a reason of its own, which the kernel's command would not end. */
-	if (report->ipv6_trouble == ctx->node->kernel.no_ipv6.text)
-		report->hints[HINT_FOR_IPV6] = &report->kernel.no_ipv6;
-	if (report->encryption.no_wg == ctx->node->kernel.no_wg.text)
-		report->hints[HINT_FOR_WIREGUARD] = &report->kernel.no_wg;
-}
-
 const struct status_report *report_gather(struct status_ctx *ctx, const struct request *request)
 {
 	struct status_report *report = out_alloc(ctx->out, sizeof(*report));
 
 	fill_node(ctx, report);
 	fill_ledger(ctx, report);
+	report_causes(ctx, report);
 	fill_warnings(ctx, report);
 	report_faults(ctx, report);
 	report_verdict(ctx, report);
 	fill_counters(ctx, report);
-	fill_hints(ctx, report);
 	report->n_targets = targets_missed(ctx, &report->targets);
 	if (!request->brief) {
 		report_peers(ctx, report);

@@ -8,10 +8,10 @@
  * (api/status.h) lives in the step's arena. weftctl, the page, systemd and other nodes' queries all
  * get their facts from it.
  *
- * report.c fills the report in this order: the node's state (health.c), warnings, faults
- * (faults.c), and the one sentence that matters most (summary.c). A fault means that pods lose
- * packets or protection. A warning needs attention, but may do no harm yet. Each has a sentence for
- * people and a code for programs (weft/codes.h). The other files report on one subject each.
+ * report.c fills the report in this order: the node's state (health.c), known causes (causes.c),
+ * warnings, faults of paths and other nodes (faults.c), and the one sentence that matters most
+ * (summary.c). A fault means that pods lose packets or protection. A warning needs attention, but
+ * may do no harm yet. Each has a row in weft/faults.h. The other files report on one subject each.
  */
 #include <assert.h>
 #include <stdint.h>
@@ -27,6 +27,9 @@ struct status_ctx;
 
 /* Logs a problem that has lasted. The core calls this at the end of each step. */
 void health_log(struct status_ctx *ctx);
+/* Keeps the worst cause that has lasted in our record. Also for the end of each step. */
+void health_announce(struct status_ctx *ctx);
+void health_host_checked(struct status_ctx *ctx, size_t n, const struct host_fault *faults);
 struct instant health_deadline(const struct status_ctx *ctx);
 
 /* ---- report.c */
@@ -37,6 +40,7 @@ void report_status(struct status_ctx *ctx, const struct request *request);
 /* Answers with success, or with the error that an ADD would get now. */
 void report_ready(struct status_ctx *ctx, uint32_t client);
 /* Adds the core's samples. It changes nothing, so the daemon calls it between two steps. */
-void report_metrics(const struct status_ctx *ctx, struct scrape *scrape);
+void report_metrics(struct status_ctx *ctx, struct scrape *scrape);
 /* The answer to weft-kube. */
 void report_k8s_answer(struct status_ctx *ctx, uint32_t client);
+void report_host_view(const struct status_ctx *ctx, struct host_view *ret);

@@ -131,24 +131,25 @@ static struct status_fault fault_of(struct status_ctx *ctx, struct group group,
 	node = facts.blocker == BLOCKER_OWN_ERROR || facts.blocker == BLOCKER_OWN_KERNEL ? self
 											 : name;
 	hint = hint_of(ctx, &facts, name);
-	return (struct status_fault){
-		.kind = kind,
-		.node = node,
-		.what = out_text(ctx->out, "%s and %s%s %s: %s", self, name, more, effect,
-				 reason_of(ctx, &facts, name) ?: "cause unknown"),
-		.next = hint ? hint : out_text(ctx->out, "run 'weftctl doctor' on %s", node),
-		.no_hint = !hint,
-	};
+	return fault_complete(
+		ctx,
+		(struct status_fault){
+			.kind = kind,
+			.node = node,
+			.what = out_text(ctx->out, "%s and %s%s %s: %s", self, name, more, effect,
+					 reason_of(ctx, &facts, name) ?: "cause unknown"),
+			.next = hint,
+		});
 }
 
 static void warn_of_pairs(struct status_ctx *ctx, struct status_report *report, struct group group,
 			  const char *effect)
 {
-	struct status_fault fault = fault_of(ctx, group, FAULT_NONE, effect);
-	bool own = fault.node == ctx->settings->name && !fault.no_hint;
+	struct status_fault fault = fault_of(ctx, group, FAULT_IN_CLEAR, effect);
+	bool own = fault.node == ctx->settings->name && *transports_no_wg(ctx->route);
 
 	if (fault.what)
-		report_warn(report, own ? WARNING_NO_WIREGUARD : WARNING_ENCRYPTION,
+		report_warn(ctx, report, own ? FAULT_NO_WIREGUARD : FAULT_ENCRYPTION,
 			    out_text(ctx->out, "%s; %s", fault.what, fault.next));
 }
 
@@ -187,19 +188,24 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 		.trouble = ctx->node->kernel.wg_trouble ? ctx->node->kernel.wg_trouble
 							: ctx->transports->trouble,
 		.no_wg = transports_no_wg(ctx->route),
+		.no_wg_command = ctx->node->kernel.no_wg.command,
 	};
 	if (!report_pairs_count(ctx, &ret->pairs))
 		ret->pairs.in_state[PAIR_IS_PLAIN] = count_others(ctx);
 	group_stalled_pairs(ctx, groups);
-	ret->faults[0] = fault_of(ctx, groups[PAIR_IS_EXPOSED], FAULT_IN_CLEAR,
-				  "must encrypt, but still talk in clear");
-	ret->faults[1] = fault_of(ctx, groups[PAIR_IS_CUT], FAULT_NO_ENCRYPTION,
-				  "must encrypt, and are cut off");
+	if (groups[PAIR_IS_EXPOSED].n)
+		report_add(ctx, report,
+			   fault_of(ctx, groups[PAIR_IS_EXPOSED], FAULT_IN_CLEAR,
+				    "must encrypt, but still talk in clear"));
+	if (groups[PAIR_IS_CUT].n)
+		report_add(ctx, report,
+			   fault_of(ctx, groups[PAIR_IS_CUT], FAULT_NO_ENCRYPTION,
+				    "must encrypt, and are cut off"));
 	warn_of_pairs(ctx, report, groups[PAIR_IS_FALLBACK], "talk in clear");
 	warn_of_pairs(ctx, report, groups[PAIR_IS_CHANGING], "cannot finish a change");
 	/* If peers are affected, the messages above already contain this error. */
 	if (!(ctx->transports->trouble && ctx->transports->n_asking))
-		report_warn(report, WARNING_NO_WIREGUARD, ret->no_wg);
+		report_warn(ctx, report, FAULT_NO_WIREGUARD, ret->no_wg);
 }
 
 void report_pair(struct status_ctx *ctx, struct status_peer *peer)

@@ -346,12 +346,12 @@ static void fill_report(const struct kernel_pass *pass, struct kernel_report *re
 	if (ret->failed > 0)
 		format_error(ret->text, pass->table.code == 0 || ret->no_tunnel ? &kernel->failure
 										: &pass->table);
-	ret->cause = WARNING_KERNEL;
+	ret->cause = ret->no_tunnel ? FAULT_NO_TUNNEL : FAULT_KERNEL;
 	if (ret->no_tunnel && kernel->failure.code == EOPNOTSUPP)
-		ret->cause = WARNING_NO_VXLAN;
+		ret->cause = FAULT_NO_VXLAN;
 	else if (pass->table.code == 0 && kernel->failure.code == KERNEL_ROUTE_CONFLICT)
-		ret->cause = WARNING_ROUTE_CONFLICT;
-	if (ret->cause == WARNING_ROUTE_CONFLICT)
+		ret->cause = FAULT_ROUTE_CONFLICT;
+	if (ret->cause == FAULT_ROUTE_CONFLICT)
 		ret->conflict = kernel->conflict;
 	kernel_wg_report(kernel, ret);
 	ret->fast_path = kernel->fast.state;

@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 
 #include "base/vec.h"
+#include "base/xalloc.h"
 
 enum { CTNETLINK = NFNL_SUBSYS_CTNETLINK << 8, DELETIONS_MAX = 64 /* in one batch */ };
 
@@ -189,7 +190,8 @@ static void decode_offloaded(void *arg, const struct nlmsghdr *entry)
 		(struct flow){ client.ip, server.ip, server.protocol, server.port };
 }
 
-int conntrack_offloaded(struct conntrack_flows *flows, struct err *err)
+/* Reads the flows of both families that have these status bits. */
+static int dump_flows(uint32_t status, netlink_visit visit, void *arg, struct err *err)
 {
 	struct netlink reader = NETLINK_CLOSED;
 	uint32_t buffer[16];
@@ -198,9 +200,55 @@ int conntrack_offloaded(struct conntrack_flows *flows, struct err *err)
 	int result = netlink_open(&reader, NETLINK_NETFILTER, err);
 
 	/* Kernels before 5.15 ignore this filter. */
-	attr_put_be32(request, CTA_STATUS, IPS_OFFLOAD);
+	attr_put_be32(request, CTA_STATUS, status);
 	if (result == 0)
-		result = netlink_dump(&reader, request, decode_offloaded, NULL, flows, err);
+		result = netlink_dump(&reader, request, visit, NULL, arg, err);
 	netlink_close(&reader);
 	return result;
+}
+
+int conntrack_offloaded(struct conntrack_flows *flows, struct err *err)
+{
+	return dump_flows(IPS_OFFLOAD, decode_offloaded, flows, err);
+}
+
+/* ---- who fills the table */
+
+struct census {
+	struct prefix range;
+	struct prefix48 prefix6;
+	uint32_t *entries; /* for each address of the range; untouched pages cost no memory */
+};
+
+/* A flow counts for its client, or for its server if the client is no pod. */
+static void count_entry(void *arg, const struct nlmsghdr *entry)
+{
+	struct census *census = arg;
+	const struct nlattr *attrs[CTA_MAX + 1];
+	uint32_t ip;
+
+	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
+	ip = ip4_of(decode_tuple(attrs[CTA_TUPLE_ORIG]).ip, census->prefix6);
+	if (!prefix_has(census->range, ip))
+		ip = ip4_of(decode_tuple(attrs[CTA_TUPLE_REPLY]).ip, census->prefix6);
+	if (prefix_has(census->range, ip))
+		census->entries[ip - census->range.ip]++;
+}
+
+void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
+			 struct conntrack_user ret[static CONNTRACK_USERS])
+{
+	uint32_t n = UINT32_C(1) << (32 - range.len);
+	struct census census = { range, prefix6, xcalloc(n, sizeof(uint32_t)) };
+
+	(void)dump_flows(IPS_CONFIRMED, count_entry, &census, &(struct err){ 0 });
+	for (size_t rank = 0; rank < CONNTRACK_USERS; rank++) {
+		uint32_t top = 0;
+
+		for (uint32_t i = 0; i < n; i++)
+			top = census.entries[i] > census.entries[top] ? i : top;
+		ret[rank] = (struct conntrack_user){ range.ip + top, census.entries[top] };
+		census.entries[top] = 0;
+	}
+	free(census.entries);
 }

@@ -606,6 +606,9 @@ struct conntrack_flows {
 
 /* Adds the connections that are in a flowtable. It reads the whole table, too. */
 int conntrack_offloaded(struct conntrack_flows *flows, struct err *err);
+/* Finds the addresses of the range that have the most entries. It reads the whole table, too. */
+void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
+			 struct conntrack_user ret[static CONNTRACK_USERS]);
 
 /* ---- host.c */
 

@@ -213,15 +213,12 @@ static Weft__Local__Fault *encode_fault(const struct status_fault *from, struct 
 	to->check = encode_str(from->check);
 	to->witness = encode_str(from->witness);
 	to->since_s = from->since_s;
-	to->no_hint = from->no_hint;
+	to->why = encode_str(from->why);
+	to->effect = encode_str(fault_row(from->kind)->effect);
+	to->command = encode_str(from->command);
+	to->detail = encode_str(from->detail);
 	to->from = encode_str(from->from);
 	to->to = encode_str(from->to);
-	if (from->nat.node) {
-		to->nat = NEW(nat, arena);
-		to->nat->node = encode_str(from->nat.node);
-		to->nat->seen = encode_any_ip(from->nat.seen, arena);
-		to->nat->text = encode_str(from->nat.text);
-	}
 	return to;
 }
 
@@ -237,17 +234,6 @@ static Weft__Local__Kernel *encode_kernel(const struct status_report *report, st
 
 		to->repairs[to->n_repairs++] = encode_counter(&repairs, arena);
 		to->repaired += repairs.value;
-	}
-	to->hints = encode_alloc(arena, HINT_TOPICS, sizeof(Weft__Local__Hint *));
-	for (enum hint_topic topic = 0; topic < HINT_TOPICS; topic++) {
-		Weft__Local__Hint *hint;
-
-		if (!report->hints[topic] || !report->hints[topic]->command[0])
-			continue;
-		hint = to->hints[to->n_hints++] = NEW(hint, arena);
-		hint->topic = topic;
-		hint->fact = encode_str(report->hints[topic]->fact);
-		hint->command = encode_str(report->hints[topic]->command);
 	}
 	to->wanted = report->kernel.wanted;
 	to->failed = report->kernel.failed;
@@ -346,6 +332,7 @@ static Weft__Local__Encryption *encode_encryption(const struct status_encryption
 	to->awaited = from->n_awaited;
 	to->trouble = from->trouble;
 	to->trouble_text = encode_str(from->no_wg);
+	to->trouble_command = encode_str(from->no_wg_command);
 	return to;
 }
 

@@ -187,7 +187,7 @@ static const struct pb_field path_fault_fields[] = {
 	{ FIELD(PATH_FAULT, minute, minute), PB_NUMBER },
 	{ FIELD(PATH_FAULT, unreachable, unreachable), PB_LENIENT, .max = UINT8_MAX },
 	{ FIELD(PATH_FAULT, mtu, mtu), PB_LENIENT, .max = UINT16_MAX },
-	{ FIELD(PATH_FAULT, kernel, kernel), PB_LENIENT, .max = KERNEL_ERROR_COUNT - 1 },
+	{ FIELD(PATH_FAULT, cause, cause), PB_LENIENT, .max = UINT8_MAX },
 };
 static const struct pb_table path_fault_table = { &weft__peer__path_fault__descriptor,
 						  FIELDS(path_fault_fields) };
@@ -200,7 +200,7 @@ static void drop_unknown_faults(const Weft__Peer__MemberBody *from, struct membe
 	body->n_faults = 0;
 	for (size_t i = 0; i < from->n_faults; i++) {
 		faults[i].unreachable = from->faults[i]->unreachable & UNREACHABLE_BOTH;
-		if (faults[i].unreachable || faults[i].mtu || faults[i].kernel)
+		if (faults[i].unreachable || faults[i].mtu || faults[i].cause)
 			faults[body->n_faults++] = faults[i];
 	}
 }
@@ -278,6 +278,7 @@ const struct member_codec member_codec = { pack_member_body, unpack_member_body 
 #define SUSPICION Weft__Peer__Suspicion, struct suspicion
 static const struct pb_field suspicion_fields[] = {
 	{ FIELD(SUSPICION, reporter, reporter), PB_UID },
+	{ FIELD(SUSPICION, minute, minute), PB_NUMBER },
 	{ FIELD(SUSPICION, key, key), PB_BYTES },
 	{ FIELD(SUSPICION, signature, signature), PB_BYTES },
 };

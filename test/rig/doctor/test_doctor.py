@@ -97,7 +97,7 @@ def check_copied_disk(node):
     def finding(state):
         status = {"state": state, "name": "n1", "uid": bytes(range(16)),
                   "agent_version": "9.9.9",
-                  "detail_code": "WARNING_DUPLICATE_IDENTITY",
+                  "detail_code": "FAULT_DUPLICATE_IDENTITY",
                   "detail": "another agent runs with this node's identity"}
         node.run("rm", "-f", "/tmp/canned")
         with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):

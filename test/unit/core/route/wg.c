@@ -373,7 +373,7 @@ static void a_key_is_stored_before_it_is_used(void)
 	pass_with_kernel(6000);
 	CHECK(!door.forward.wg[0].wanted && way_of(OTHER).transport == TRANSPORT_NONE &&
 	      door.n_errors == 1);
-	CHECK(hint_has(status().faults[1], "make room in /run"));
+	CHECK(hint_has(door_ask(&door, REQUEST_STATUS, "").status->faults[0], "make room in /run"));
 	CHECK_INT(transports_own_part(&door.core->route.transports).trouble, WG_REFUSED);
 	door.refused_stores = 0;
 	pass_with_kernel(5000);
@@ -559,8 +559,8 @@ static void a_refused_table_blames_no_peer_and_breaks_no_seal(void)
 	door_step(&door, event);
 	door_wait(&door, 20000);
 	CHECK(pair_of(PEER)->n_probes <= 3);
-	CHECK(hint_has(status().faults[0], door.settings.name));
-	CHECK(hint_has(status().faults[0], "weftctl doctor"));
+	CHECK(hint_has(door_ask(&door, REQUEST_STATUS, "").status->faults[0], door.settings.name));
+	CHECK(hint_has(door_ask(&door, REQUEST_STATUS, "").status->faults[0], "weftctl doctor"));
 	move_to(TRANSPORT_WG);
 	restart_with_route(&route, PEER);
 	door_show(&door, door_accept(&door, door_hello_of(&door, OTHER)), 0);

@@ -5,7 +5,7 @@
 
 #include "check.h"
 
-static struct status_warning warnings[] = { { WARNING_DISK, "a warning" } };
+static struct status_warning warnings[] = { { FAULT_DISK, "a warning" } };
 static const struct status_counter counters[] = { { "frames", 7 } };
 static const struct status_peer peers[] = {
 	{ .uid = { { 1 } },
@@ -153,7 +153,7 @@ static void the_node_is_told(void)
 	CHECK_STR(status->leader_path, "connected");
 	CHECK_UINT(status->n_warnings, 1);
 	CHECK_STR(status->warnings[0]->text, "a warning");
-	CHECK_UINT(status->warnings[0]->code, WARNING_DISK);
+	CHECK_UINT(status->warnings[0]->code, FAULT_DISK);
 	CHECK_UINT(status->n_counters, 1);
 	CHECK_STR(status->counters[0]->name, "frames");
 	CHECK_UINT(status->counters[0]->value, 7);

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The one copy of the table in weft/faults.h. */
+#include "weft/faults.h"
+
+#define ROW(code, ...) { __VA_ARGS__ },
+
+const struct fault_row *fault_row(uint32_t code)
+{
+	static const struct fault_row rows[] = { FAULT_CODE_LIST(ROW) };
+	static const struct fault_row unknown = { "unknown", IS_NODE, "{node} has a fault", "",
+						  "" };
+
+	return code < FAULT_CODES ? &rows[code] : &unknown;
+}
+
+const char *fault_code_name(uint32_t code)
+{
+	return fault_row(code)->name;
+}

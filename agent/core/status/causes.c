@@ -1,0 +1,243 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The faults whose cause this node knows at first hand: from its kernel, from the doctor's checks
+ * of the host, and from its connections. The worst of them goes into our record, so that every
+ * node can name the cause of the symptoms that it measures.
+ */
+#include "core/status/private.h"
+
+#include "base/text.h"
+
+enum {
+	/* For this long, the old record of a reinstalled machine may look like a second node. */
+	REPLACED_MS = 20000,
+	WRONG_KEY_SHOWN_MS = 25000, /* longer than the other side's pause between two dials */
+};
+
+static void add_own(struct status_ctx *ctx, struct status_report *report, enum fault_code code,
+		    const char *why, const char *command)
+{
+	if (why && *why)
+		report_add(ctx, report,
+			   (struct status_fault){ code, ctx->settings->name, .why = why,
+						  .command = command });
+}
+
+static void add_kernel(struct status_ctx *ctx, struct status_report *report)
+{
+	const struct kernel_report *kernel = &ctx->node->kernel;
+	const char *no_ipv6 = ipv6_trouble(ctx->ipam), *self = ctx->settings->name;
+
+	if (kernel->failed)
+		add_own(ctx, report, kernel->cause ?: FAULT_KERNEL,
+			*kernel->conflict.fact ? kernel->conflict.fact : kernel->text,
+			kernel->conflict.command);
+	add_own(ctx, report, FAULT_FIREWALL, kernel->firewall.fact, kernel->firewall.command);
+	add_own(ctx, report, FAULT_NO_MODULE, kernel->lacks.fact, kernel->lacks.command);
+	/* A node without a ledger has no IPv6 yet either, but its state already explains that. */
+	if (!no_ipv6 || ctx->view->version == 0)
+		return;
+	if (no_ipv6 == kernel->no_ipv6.text && *kernel->no_ipv6.command)
+		add_own(ctx, report, FAULT_NO_IPV6, kernel->no_ipv6.fact, kernel->no_ipv6.command);
+	else
+		report_add(
+			ctx, report,
+			(struct status_fault){
+				FAULT_NO_IPV6, self, .next = no_ipv6,
+				.what = !ipv6_exceeds_mtu(ctx->ipam)
+						? NULL
+						: out_text(
+							  ctx->out,
+							  "%s has no IPv6 to other nodes, also for "
+							  "running pods",
+							  self) });
+}
+
+/* ---- the host */
+
+static bool is_failing(const struct status_ctx *ctx, const struct uid *uid)
+{
+	const struct path *path = paths_find(ctx->paths, uid);
+
+	return path && path_code(path) != QUERY_PATH_UNKNOWN && path_code(path) < QUERY_PATH_SLOW;
+}
+
+void report_host_view(const struct status_ctx *ctx, struct host_view *ret)
+{
+	*ret = (struct host_view){
+		.range = ctx->settings->range,
+		.prefix6 = ctx->ipv6->prefix,
+		.tcp_fails = dial_back_fails(ctx->member) || targets_all_missed(ctx),
+	};
+	for (size_t i = 0; i < ctx->paths->n && ret->n_peers < HOST_PEERS_MAX; i++) {
+		const struct uid *uid = &ctx->paths->items[i].uid;
+
+		if (ret->tcp_fails || is_failing(ctx, uid))
+			ret->peers[ret->n_peers++] = (struct host_peer){
+				*uid, members_underlay_ip(ctx->members, uid),
+				transport_is_wg(transports_transport_to(ctx->route, uid)),
+				is_failing(ctx, uid)
+			};
+	}
+}
+
+static const char *name_address(struct status_ctx *ctx, uint32_t ip)
+{
+	for (size_t i = 0; i < ctx->pods->n; i++) {
+		const struct pod *pod = ctx->pods->items[i];
+
+		if (pod->ip == ip)
+			return *pod->name ? pod->name : pod->container_id;
+	}
+	return slices_name_of(ctx->policy, ip) ?: "no pod of this node";
+}
+
+static void add_host(struct status_ctx *ctx, struct status_report *report,
+		     const struct host_fault *found)
+{
+	struct status_fault fault = {
+		.kind = found->code,
+		.node = uid_is_zero(&found->peer) ? ctx->settings->name
+						  : node_name_of(ctx->node, &found->peer),
+		.why = found->fact,
+		.command = found->command,
+		.harmless = found->code == FAULT_CLUSTER_CIDR &&
+			    acl_count(ctx->policies, OBJECT_POLICY) == 0,
+	};
+
+	for (size_t i = 0; i < CONNTRACK_USERS && found->users[i].entries; i++)
+		fault.why = out_text(ctx->out, "%s; %s (%s) has %u", fault.why,
+				     name_address(ctx, found->users[i].ip),
+				     text_ip4(TEXT_BUF(IP4), found->users[i].ip),
+				     found->users[i].entries);
+	report_add(ctx, report, fault);
+}
+
+/* ---- other machines */
+
+static const char *ip_text(struct status_ctx *ctx, struct ip ip)
+{
+	return out_text(ctx->out, "%s", text_ip(TEXT_BUF(IP), ip.b, ip.len));
+}
+
+/* Two machines behind separate NATs can have the same private address. */
+static const char *find_same_address(struct status_ctx *ctx)
+{
+	struct ip own = node_underlay_ip(ctx->node);
+
+	for (size_t i = 0; own.len && i < ctx->members->n; i++) {
+		const struct member *member = ctx->members->slots[i];
+		struct ip theirs = members_vtep(member);
+
+		if (ip_eq(&theirs, &own) && !uid_eq(&member->uid, &ctx->settings->uid) &&
+		    (conns_up_with(ctx->conns, &member->uid) ||
+		     detector_path_fault(ctx->member, &member->uid)))
+			return out_text(ctx->out, "%s has this node's own address %s",
+					node_name_of(ctx->node, &member->uid), ip_text(ctx, own));
+	}
+	return NULL;
+}
+
+/* A machine with two addresses may dial from either, so NAT is blamed only if no probe passes. */
+static void add_nat(struct status_ctx *ctx, struct status_report *report, const struct conn *conn)
+{
+	struct ip seen = endpoint_ip(&conn->remote),
+		  named = members_underlay_ip(ctx->members, &conn->uid);
+	const struct path *path = paths_find(ctx->paths, &conn->uid);
+
+	if (named.len == seen.len && !ip_eq(&named, &seen) && path &&
+	    path->unreachable == UNREACHABLE_BOTH)
+		report_add(ctx, report,
+			   (struct status_fault){
+				   FAULT_BEHIND_NAT, conn->name, .detail = ip_text(ctx, seen),
+				   .why = out_text(
+					   ctx->out,
+					   "%s names the address %s, but this node sees it at %s",
+					   conn->name, ip_text(ctx, named), ip_text(ctx, seen)) });
+}
+
+static void add_same_name(struct status_ctx *ctx, struct status_report *report,
+			  const struct conn *conn)
+{
+	const struct peer_row *row = ledger_peer(ctx->view, conn->name);
+
+	if (row && row->status == PEER_ATTACHED && !uid_eq(&row->uid, &conn->uid) &&
+	    trust_is_alive(ctx->replica, &row->uid) &&
+	    instant_diff_ms(ctx->out->now, conn->since) >= REPLACED_MS)
+		report_add(ctx, report,
+			   (struct status_fault){
+				   FAULT_NAME_IN_USE, conn->name,
+				   .why = out_text(ctx->out, "the second is at %s",
+						   ip_text(ctx, endpoint_ip(&conn->remote))) });
+}
+
+/* Any host can dial us with a wrong secret. That is a fault only if it costs us a member, or all
+ * our connections. */
+static void add_wrong_secret(struct status_ctx *ctx, struct status_report *report)
+{
+	const struct wrong_key *last = &ctx->conns->wrong_key;
+	struct status_fault fault = { FAULT_WRONG_SECRET, ctx->settings->name, .harmless = true };
+	struct status_target first;
+	size_t n = targets_refusing(ctx, &first);
+
+	if (n) {
+		report_add(ctx, report,
+			   (struct status_fault){
+				   first.state == TARGET_WRONG_SECRET ? FAULT_WRONG_SECRET
+								      : FAULT_REFUSED,
+				   fault.node,
+				   .peer = n > 1 && first.state != TARGET_WRONG_SECRET
+						   ? out_text(ctx->out, "%s and %zu more",
+							      first.target, n - 1)
+						   : first.target,
+				   .why = out_text(ctx->out, "%s %s", first.target, first.why) });
+		return;
+	}
+	if (!last->ip.len || instant_diff_ms(ctx->out->now, last->at) > WRONG_KEY_SHOWN_MS)
+		return;
+	fault.peer = ip_text(ctx, last->ip);
+	for (size_t i = 0; i < ctx->view->n_peers; i++) {
+		const struct peer_row *row = &ctx->view->peers[i];
+		struct ip ip = endpoint_ip(&row->endpoint);
+
+		if (row->status == PEER_ATTACHED && ip_eq(&ip, &last->ip) &&
+		    !trust_is_alive(ctx->replica, &row->uid))
+			fault = (struct status_fault){ FAULT_WRONG_SECRET, row->name,
+						       .peer = ctx->settings->name };
+	}
+	report_add(ctx, report, fault);
+}
+
+void report_causes(struct status_ctx *ctx, struct status_report *report)
+{
+	const char *self = ctx->settings->name, *refusal = k8s_store_refusal(ctx->leader);
+	const char *copy = duplicate_id_warning(ctx->member);
+
+	if (copy)
+		report_add(ctx, report,
+			   (struct status_fault){ FAULT_DUPLICATE_IDENTITY, self, .why = copy,
+						  .harmless = ctx->node->id_state !=
+							      ID_DUPLICATE });
+	if (ctx->session->name_in_use && ctx->session->state != SESSION_NONE)
+		add_own(ctx, report, FAULT_NAME_IN_USE, ctx->session->why, NULL);
+	add_kernel(ctx, report);
+	add_own(ctx, report, FAULT_DISK, ctx->node->trouble, NULL);
+	for (size_t i = 0; i < ctx->n_host_faults; i++)
+		add_host(ctx, report, &ctx->host_faults[i]);
+	add_own(ctx, report, FAULT_SAME_ADDRESS, find_same_address(ctx), NULL);
+	add_wrong_secret(ctx, report);
+	FOR_EACH_CONN (conn, ctx->conns) {
+		if (conn->state != CONN_UP || conn->is_copy)
+			continue;
+		add_nat(ctx, report, conn);
+		add_same_name(ctx, report, conn);
+	}
+	if (refusal)
+		report_add(ctx, report,
+			   (struct status_fault){ FAULT_STORE_REFUSES, self, .detail = refusal });
+	if (dial_back_fails(ctx->member))
+		report_add(ctx, report, (struct status_fault){ FAULT_PORT_CLOSED, self });
+	add_own(ctx, report, FAULT_POLICY_BUDGET, acl_excess(ctx->policies, &ctx->out->arena),
+		NULL);
+	add_own(ctx, report, FAULT_FOREIGN_PODS, report_foreign_pods(ctx), NULL);
+}

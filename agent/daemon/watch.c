@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the doctor's cheap checks on a worker, and gives their findings to the core. */
+#include "daemon/daemon.h"
+
+#include <stdlib.h>
+
+#include "doctor/watch.h"
+
+AGENT_PART(watch, agent_watch);
+
+struct agent_watch {
+	struct loop_timer timer;
+	struct watch watch; /* the worker's, while the timer does not run */
+};
+
+static void checks_run(void *arg)
+{
+	watch_run(&self(arg)->watch, loop_now());
+}
+
+static void checks_done(void *arg)
+{
+	struct agent *agent = arg;
+	struct host_fault faults[WATCH_CHECKS];
+	struct event event = { .type = EVENT_HOST, .host.faults = faults };
+
+	if (agent->end != AGENT_RUNNING)
+		return;
+	for (size_t i = 0; i < WATCH_CHECKS; i++)
+		if (self(agent)->watch.found[i].code)
+			faults[event.host.n++] = self(agent)->watch.found[i];
+	agent_event(agent, &event);
+	loop_timer_start(&self(agent)->timer, WATCH_MS);
+}
+
+static void on_timer(void *arg)
+{
+	struct agent *agent = arg;
+	struct watch *watch = &self(agent)->watch;
+
+	core_host_view(agent->core, &watch->view);
+	watch->config = agent->config;
+	watch->underlay = agent->underlay;
+	loop_work(&agent->loop, checks_run, checks_done, agent);
+}
+
+void agent_watch_open(struct agent *agent)
+{
+	if (agent->options->config.gossip_only)
+		return;
+	*agent_watch_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	self(agent)->watch.state_dir = arena_printf(&agent->parts, "%s", agent->options->state);
+	loop_timer_init(&agent->loop, &self(agent)->timer, on_timer, agent);
+	loop_timer_start(&self(agent)->timer, WATCH_MS / 3);
+}
+
+void agent_watch_close(struct agent *agent)
+{
+	if (self(agent))
+		free(self(agent)->watch.neighbours);
+}

@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the cheap checks for weftd (watch.h), and the one check that needs a history. */
+#include "doctor/watch.h"
+
+#include <linux/neighbour.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/vec.h"
+#include "doctor/private.h"
+
+enum {
+	/* A check pauses for this multiple of its CPU time, because a table may be huge. */
+	PAUSE_PASSED = 500,
+	PAUSE_FAILED = 50,
+	NEIGHBOURS_MAX = 1024,
+	MAC_CHANGE_MS = 60000,
+};
+
+/* ---- a second machine with a peer's address */
+
+struct watched_neighbour {
+	struct ip ip;
+	struct mac mac, old_mac;
+	struct instant suspect_until;
+};
+
+static struct watched_neighbour *find_neighbour(const struct watch *watch, struct ip ip)
+{
+	for (size_t i = 0; i < watch->n_neighbours; i++)
+		if (ip_eq(&watch->neighbours[i].ip, &ip))
+			return &watch->neighbours[i];
+	return NULL;
+}
+
+static void note_neighbour(void *arg, const struct nlmsghdr *message)
+{
+	struct watched_neighbour *known;
+	struct watch *watch = arg;
+	struct rtnl_neigh now;
+
+	if (!rtnl_read_neigh(message, &now) || now.ifindex != watch->underlay.ifindex ||
+	    !(now.state & (NUD_REACHABLE | NUD_STALE | NUD_DELAY | NUD_PROBE)))
+		return;
+	known = find_neighbour(watch, now.ip);
+	if (known && !mac_eq(&known->mac, &now.mac))
+		*known = (struct watched_neighbour){ now.ip, now.mac, known->mac,
+						     instant_add_ms(watch->now, MAC_CHANGE_MS) };
+	else if (!known && watch->n_neighbours < NEIGHBOURS_MAX)
+		*VEC_PUSH(watch->neighbours, watch->n_neighbours, watch->cap_neighbours) =
+			(struct watched_neighbour){ now.ip, now.mac };
+}
+
+/* weftd may not send ARP. A new MAC alone may be a failover, so the path must fail as well. */
+static const char *check_macs(struct doctor_ctx *ctx)
+{
+	struct watch *watch = ctx->watch;
+
+	rtnl_dump(&ctx->route, RTM_GETNEIGH, watch->underlay.ip.len == 4 ? AF_INET : AF_INET6, 0,
+		  note_neighbour, NULL, watch, &(struct err){ 0 });
+	for (size_t i = 0; i < watch->view.n_peers; i++) {
+		const struct host_peer *peer = &watch->view.peers[i];
+		struct watched_neighbour *known = find_neighbour(watch, peer->ip);
+
+		if (!peer->path_fails || !known ||
+		    instant_reached(watch->now, known->suspect_until))
+			continue;
+		known->suspect_until = instant_add_ms(watch->now, MAC_CHANGE_MS);
+		ctx->result.peer = peer->uid;
+		*doctor_add(ctx) = (struct finding){
+			.code = FAULT_DUPLICATE_ADDRESS,
+			.fact = FMT("%s and %s have both answered for %s",
+				    text_mac(TEXT_BUF(MAC), known->old_mac.b),
+				    text_mac(TEXT_BUF(MAC), known->mac.b), FMT_IP(peer->ip)),
+		};
+		break;
+	}
+	return NULL;
+}
+
+/* ---- running the checks */
+
+/* Some checks could be wrong on a host that works, so they only explain a measured failure. */
+enum condition { ALWAYS, IN_KUBERNETES, PATH_FAILS, TCP_FAILS, CONDITIONS };
+
+static const char *check_tables(struct doctor_ctx *ctx)
+{
+	check_rp_filter(ctx);
+	return check_neighbours(ctx);
+}
+
+static const struct {
+	const char *(*run)(struct doctor_ctx *ctx);
+	enum condition when;
+} checks[WATCH_CHECKS] = {
+	{ check_routing, ALWAYS },
+	{ check_conntrack, ALWAYS },
+	{ check_disk, ALWAYS },
+	{ check_macs, ALWAYS },
+	{ check_kube_proxy, IN_KUBERNETES },
+	{ check_tunnel, PATH_FAILS },
+	{ check_tables, PATH_FAILS },
+	{ check_tcp, TCP_FAILS },
+};
+
+static int64_t cpu_us(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
+	return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+}
+
+static void run_check(struct doctor_ctx *ctx, size_t i)
+{
+	struct host_fault *result = &ctx->result;
+	int64_t began_us = cpu_us();
+
+	*result = (struct host_fault){ 0 };
+	ctx->report.n_findings = 0;
+	checks[i].run(ctx);
+	for (size_t k = 0; k < ctx->report.n_findings && !result->code; k++) {
+		const struct finding *finding = &ctx->report.findings[k];
+		const char *command = finding->command ?: "";
+
+		result->code = finding->code;
+		snprintf(result->fact, HOST_TEXT_SIZE, "%s", finding->fact);
+		/* Half a command could do harm. */
+		strcpy(result->command, strlen(command) < HOST_TEXT_SIZE ? command : "");
+	}
+	ctx->watch->found[i] = *result;
+	ctx->watch->due[i] = instant_add_ms(
+		ctx->watch->now,
+		(cpu_us() - began_us) * (result->code ? PAUSE_FAILED : PAUSE_PASSED) / 1000);
+}
+
+void watch_run(struct watch *watch, struct instant now)
+{
+	SCOPED_ARENA(arena);
+	struct doctor_ctx ctx = {
+		.report.arena = &arena,
+		.watch = watch,
+		.options.config = watch->config,
+		.range = watch->view.range,
+		.underlay = watch->underlay,
+		.in_container = watch->config.k8s,
+		.route = NETLINK_CLOSED,
+		.netfilter = NETLINK_CLOSED,
+	};
+	bool holds[CONDITIONS] = { true, watch->config.k8s, false, watch->view.tcp_fails };
+	struct err err = { 0 };
+
+	watch->now = now;
+	snprintf(ctx.options.state, sizeof(ctx.options.state), "%s", watch->state_dir);
+	ctx.options.config.v6_prefix = watch->view.prefix6;
+	ctx.options.config.encrypt = ENCRYPT_PREFER; /* each peer says which ports it needs */
+	for (const struct host_peer *peer = watch->view.peers; ctx.n_nodes < watch->view.n_peers;
+	     peer++) {
+		ctx.nodes[ctx.n_nodes++] =
+			(struct doctor_node){ peer->ip, .pair = peer->encrypted ? PAIR_IS_ENCRYPTED
+										: PAIR_IS_PLAIN };
+		holds[PATH_FAILS] |= peer->path_fails;
+	}
+	if (netlink_open(&ctx.route, NETLINK_ROUTE, &err) == 0 && holds[PATH_FAILS])
+		rtnl_list_links(&ctx.route, &ctx.links, &err);
+	for (size_t i = 0; i < WATCH_CHECKS && !err.code; i++) {
+		if (!holds[checks[i].when])
+			watch->found[i].code = FAULT_NONE;
+		else if (instant_reached(now, watch->due[i]) &&
+			 (checks[i].when == ALWAYS || ctx.netfilter.fd >= 0 ||
+			  netlink_open(&ctx.netfilter, NETLINK_NETFILTER, &err) == 0))
+			run_check(&ctx, i);
+	}
+	free(ctx.report.findings);
+	collect_done(&ctx);
+}

@@ -78,6 +78,9 @@ static inline bool warns(struct door *door, const char *words)
 	for (size_t i = 0; i < status->n_warnings; i++)
 		if (strstr(status->warnings[i].text, words))
 			return true;
+	for (size_t i = 0; i < status->n_faults; i++)
+		if (strstr(status->faults[i].what, words))
+			return true;
 	return false;
 }
 

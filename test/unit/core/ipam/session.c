@@ -377,7 +377,7 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	status = door_ask(door, REQUEST_STATUS, "").status;
 	/* it may be ours: the view will show */
 	CHECK_STR(pod_status_name(status->pods[0].state), "up");
-	CHECK_UINT(status->n_warnings, 0);
+	CHECK_UINT(status->n_faults, 0);
 	meet_leader(&cluster);
 	CHECK(door_said(door, "pod old has 10.32.3.66, which is outside this node's blocks"));
 	carry_out(&cluster);
@@ -387,8 +387,8 @@ static void pods_in_foreign_blocks_are_told_of(void)
 	REQUIRE(status->n_pods == 2);
 	CHECK_STR(pod_status_name(status->pods[0].state), "up");
 	CHECK_STR(pod_status_name(status->pods[1].state), "foreign block");
-	REQUIRE(status->n_warnings == 1);
-	CHECK(strstr(status->warnings[0].text,
+	REQUIRE(status->verdict.kind == FAULT_FOREIGN_PODS);
+	CHECK(strstr(status->verdict.why,
 		     "1 pod here with an address outside this node's blocks") != NULL);
 	door_step(door, (struct event){ .type = EVENT_REQUEST, .request = &news });
 	CHECK(strstr(door->k8s.lost, "recreate 1 pod ") && strstr(door->k8s.lost, ": old"));

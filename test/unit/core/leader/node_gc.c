@@ -46,6 +46,9 @@ static void only_a_fresh_no_frees_blocks(void)
 		delete_eleven(&door, false);
 		conn = linked(&door, 12);
 		CHECK(!question_within(&door, 299, conn));
+		CHECK(!warns(&door, "node-11"));
+		CHECK_INT(suspicions_presence(&door.core->member, &row_at(&door, "node-11")->uid),
+			  LIVENESS_REMOVED);
 		finding.id = question_within(&door, 31, conn);
 		REQUIRE(finding.id);
 		if (i == LATE)

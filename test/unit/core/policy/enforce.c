@@ -77,7 +77,7 @@ static void the_first_enforcement_waits_for_all_facts(void)
 	tell_policies(&door, OBJECTS(ALLOW_WEB));
 	tell_list(&door, OBJECT_POD, 1, FIRST, OBJECTS(POD("db", "2", "db")));
 	REQUIRE(status_of(&door)->n_faults == 1);
-	CHECK(strstr(status_of(&door)->faults[0].next, "pods have not come"));
+	CHECK(strstr(status_of(&door)->faults[0].why, "pods have not come"));
 	door_wait(&door, 3 * ENFORCE_SLICES_MS);
 	CHECK(!filtered(&door, web).chains[INGRESS] && !filtered(&door, db).chains[INGRESS]);
 	tell_list(&door, OBJECT_POD, 1, LAST, OBJECTS(POD("web", "1", "web")));

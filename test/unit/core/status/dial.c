@@ -142,14 +142,14 @@ static void a_peer_with_our_own_address_is_named(void)
 	door_start(&door);
 	conn = door_join(&door, 9);
 	door_tell(&door, conn, peer);
-	CHECK_UINT(ask(&door)->n_warnings, 0);
+	CHECK_UINT(ask(&door)->n_faults, 0);
 	peer.version++;
 	peer.body.vtep_ip = ip_from4(0xc0000200 + DOOR_SELF);
 	door_tell(&door, conn, peer);
-	REQUIRE(ask(&door)->n_warnings == 1);
-	CHECK(strstr(ask(&door)->warnings[0].text, "has this node's own address 192.0.2.5"));
+	REQUIRE(ask(&door)->n_faults == 1);
+	CHECK(strstr(ask(&door)->verdict.why, "has this node's own address 192.0.2.5"));
 	door_close(&door, conn);
-	CHECK_UINT(ask(&door)->n_warnings, 0);
+	CHECK_UINT(ask(&door)->n_faults, 0);
 	door_done(&door);
 }
 

@@ -70,7 +70,7 @@ static void a_node_without_a_cluster_says_so_first(void)
 	door_start(&door);
 	check_verdict("broken", "node-5 cannot serve new pods");
 	CHECK(door.answer.status->detail[0]);
-	CHECK_STR(door.answer.status->verdict.next, door.answer.status->detail);
+	CHECK_STR(door.answer.status->verdict.why, door.answer.status->detail);
 	door_done(&door);
 }
 
@@ -167,7 +167,7 @@ static void a_wrong_secret_has_its_own_code(void)
 						   .fault = CONN_FAULT_WRONG_KEY } });
 	REQUIRE(status()->n_targets == 1);
 	CHECK_INT(status()->targets[0].state, TARGET_WRONG_SECRET);
-	CHECK_INT(status()->verdict.kind, FAULT_REFUSED);
+	CHECK_INT(status()->verdict.kind, FAULT_WRONG_SECRET);
 	door_done(&door);
 }
 
@@ -181,7 +181,7 @@ static void a_node_that_its_peers_refuse_is_not_well(void)
 	CHECK_STR(health_state_name(status()->health), "well");
 	dial_mismatched(&door.core->member, &peers[0], "its secret differs");
 	check_verdict("broken", "node-5 is refused by 192.0.2.6");
-	CHECK_STR(status()->verdict.next, "192.0.2.6 refuses: its secret differs");
+	CHECK_STR(status()->verdict.why, "192.0.2.6 refuses: its secret differs");
 	CHECK_STR(status()->verdict.check, "run 'weftctl doctor'");
 	dial_mismatched(&door.core->member, &peers[1], "its secret differs");
 	check_verdict("broken", "node-5 is refused by 192.0.2.6 and 1 more");
@@ -204,6 +204,71 @@ static void no_command_has_a_name_that_a_shell_would_obey(void)
 	door_done(&door);
 }
 
+static void a_node_that_is_off_for_long_is_a_warning(void)
+{
+	start_three();
+	wait_s(60);
+	suspect(7);
+	wait_s(899);
+	check_verdict("broken", "node-7 is down");
+	wait_s(1);
+	CHECK_INT(status()->health, HEALTH_WELL);
+	CHECK_INT(status()->verdict.kind, FAULT_OFF);
+	door_done(&door);
+}
+
+static void a_cause_comes_before_its_symptom_and_is_announced(void)
+{
+	struct host_fault rule = { FAULT_IP_RULE, .fact = "rule 5",
+				   .command = "ip rule del pref 5" };
+
+	start_three();
+	wait_s(60);
+	set_path(6, PATH_UNREACHABLE, 0)->unreachable = UNREACHABLE_IN;
+	CHECK(strstr(status()->verdict.next, "cause unknown"));
+	door_step(&door, (struct event){ .type = EVENT_HOST, .host = { 1, &rule } });
+	CHECK_STR(status()->verdict.next, "run 'ip rule del pref 5'");
+	wait_s(5);
+	CHECK_UINT(door.core->route.paths.announced[0].cause, FAULT_IP_RULE);
+	door_step(&door, (struct event){ .type = EVENT_HOST });
+	wait_s(3);
+	CHECK_UINT(door.core->route.paths.cause.cause, FAULT_NONE);
+	door_done(&door);
+}
+
+static void a_stranger_with_another_secret_breaks_nothing(void)
+{
+	struct event event = { EVENT_CONN_ACCEPTED,
+			       .conn = { CONN_ACCEPTED_BIT | 999, endpoint_of(99), .reason = "" } };
+
+	start_three();
+	wait_s(60);
+	door_step(&door, event);
+	event.type = EVENT_CONN_CLOSED;
+	event.conn.fault = CONN_FAULT_WRONG_KEY;
+	door_step(&door, event);
+	CHECK_INT(status()->verdict.kind, FAULT_WRONG_SECRET);
+	CHECK_INT(status()->health, HEALTH_WELL);
+	wait_s(30);
+	CHECK_INT(status()->verdict.kind, FAULT_NONE);
+	door_done(&door);
+}
+
+static void each_hint_fits_the_place_where_it_is_read(void)
+{
+	static const char *const of_linux[] = { "systemctl",      "weftd --",    "restart weftd",
+						"weftctl forget", "leader move", "policy load",
+						"/etc/weft" };
+
+	for (uint32_t code = 0; code < FAULT_CODES; code++) {
+		const struct fault_row *row = fault_row(code);
+
+		CHECK(!strstr(row->hint, "kubectl"));
+		for (size_t i = 0; i < sizeof(of_linux) / sizeof(of_linux[0]); i++)
+			CHECK(!strstr(row->k8s_hint ?: row->hint, of_linux[i]));
+	}
+}
+
 int main(void)
 {
 	RUN(a_node_without_a_cluster_says_so_first);
@@ -215,5 +280,9 @@ int main(void)
 	RUN(a_wrong_secret_has_its_own_code);
 	RUN(a_node_that_its_peers_refuse_is_not_well);
 	RUN(no_command_has_a_name_that_a_shell_would_obey);
+	RUN(a_node_that_is_off_for_long_is_a_warning);
+	RUN(a_cause_comes_before_its_symptom_and_is_announced);
+	RUN(a_stranger_with_another_secret_breaks_nothing);
+	RUN(each_hint_fits_the_place_where_it_is_read);
 	return check_report();
 }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "api.h"
+#include "api_faults.h"
 #include "checker.h"
 #include "core/private.h"
 #include "inspect.h"
@@ -161,6 +162,16 @@ static void tell_lone_survivor(struct world *world)
 	begin_with(world, 2);
 	crash_leader(world);
 	expect_term_between(world, LEASE_DURATION_MS, 20000);
+}
+
+/* The Lease of a deleted Node is taken at once, so n2 has not listened for n3 yet. */
+static void tell_survivor_takes_early(struct world *world)
+{
+	begin_with(world, 3);
+	crash_leader(world);
+	node_crash(world, nth(world, 3), false);
+	api_deletes_node(world, nth(world, 1), &(struct step){ 0 });
+	expect_term_between(world, CATCH_UP_LINKED_MS - 1000, 20000);
 }
 
 /* n2 sees that the store went back, so it waits in full for n3, which knows still more. */
@@ -574,6 +585,7 @@ const struct story stores[] = {
 	{ "shared-leader-of-hundreds-dies", "the same", 200, tell_leader_dies },
 	{ "shared-survivors", "they hear each other while the Lease runs out", 3, tell_survivors },
 	{ "shared-survivor-alone", "it leads within 20 s", 2, tell_lone_survivor },
+	{ "shared-survivor-early", "it listens first", 3, tell_survivor_takes_early },
 	{ "shared-survivor-restore", "an old store does", 3, tell_survivor_of_restore },
 	{ "shared-leader-restarts", "it takes its own Lease at once", 4, tell_leader_restarts },
 	{ "shared-leader-leaves", "it lets the Lease run out", 4, tell_leader_leaves },

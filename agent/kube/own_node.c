@@ -7,12 +7,13 @@
 #include <string.h>
 #include <stdio.h>
 
-enum { REQUEST_MS = 15 * 1000 };
+enum { REQUEST_MS = 15 * 1000, UNREADY_MS = 60 * 1000 };
 
 /* Does the API server's Node lack the condition? */
-static bool is_missing(struct condition *condition, const struct items *nodes)
+static bool is_missing(struct condition *condition, const struct items *nodes, bool up)
 {
 	const struct item *node = items_find(nodes, condition->context->node);
+	bool set = node && node->network_up == up && (up || node->network_ours);
 
 	if (!node)
 		return false;
@@ -21,29 +22,32 @@ static bool is_missing(struct condition *condition, const struct items *nodes)
 		backoff_reset(&condition->backoff);
 		condition->set = false;
 	}
-	if (node->network_up && !condition->set)
+	if (set && !condition->set)
 		backoff_reset(&condition->backoff);
-	condition->set = node->network_up;
-	return !node->network_up;
+	condition->set = set;
+	return !set;
 }
 
 bool condition_request(struct condition *condition, struct instant now, int64_t wall_s,
 		       bool agent_ready, const struct items *nodes, struct arena *arena,
 		       struct request *ret)
 {
-	bool missing = is_missing(condition, nodes);
+	bool missing = is_missing(condition, nodes, agent_ready);
 	char at[32];
 
+	if (agent_ready || !condition->down_at.ms)
+		condition->down_at = instant_add_ms(now, UNREADY_MS);
 	if (!missing)
 		condition->failure = (struct failure){ 0 };
-	if (!missing || !agent_ready || condition->in_flight ||
-	    !backoff_over(&condition->backoff, now))
+	if (!missing || (!agent_ready && !instant_reached(now, condition->down_at)) ||
+	    condition->in_flight || !backoff_over(&condition->backoff, now))
 		return false;
 	condition->in_flight = true;
+	condition->up = agent_ready;
 	*ret = (struct request){
 		.method = "PATCH",
 		.path = arena_printf(arena, "/api/v1/nodes/%s/status", condition->context->node),
-		.body = kube_network_up_encode(kube_time_encode(wall_s, at), arena),
+		.body = kube_network_encode(agent_ready, kube_time_encode(wall_s, at), arena),
 		.type = KUBE_PATCH_TYPE,
 		.answer_max = KUBE_ANSWER_MAX, /* the Node */
 		.limit_ms = REQUEST_MS,
@@ -65,8 +69,9 @@ void condition_ended(struct condition *condition, struct instant now, const stru
 	}
 	condition->failure = (struct failure){ 0 };
 	log_line(condition->context->log, LOG_INFO,
-		 "node %s had no condition NetworkUnavailable=False -> set, the agent is ready",
-		 condition->context->node);
+		 "node %s had no condition NetworkUnavailable=%s -> set, the agent is %s",
+		 condition->context->node, condition->up ? "False" : "True",
+		 condition->up ? "ready" : "not ready");
 }
 
 /* ---- the Event about lost pods */

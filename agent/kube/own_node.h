@@ -2,16 +2,18 @@
 #pragma once
 /*
  * Tells the scheduler that pods of this node have a network. Sets the Node's condition
- * NetworkUnavailable to False when the agent is ready, and again whenever the condition is missing,
- * for example after the Node was deleted and registered again. This module decides when; the list
- * and the watch of nodes (informer.h) show whether it worked.
+ * NetworkUnavailable to False when the agent is ready, and to True after a minute in which it is
+ * not. It does so again whenever the condition is missing, for example after the Node was deleted
+ * and registered again. This module decides when; the list and the watch of nodes (informer.h) show
+ * whether it worked.
  */
 #include "base/instant.h"
 #include "kube/cache.h"
 #include "kube/request.h"
 
 struct condition {
-	bool in_flight;
+	bool in_flight, up;         /* of the last request */
+	struct instant down_at;     /* unless the agent is ready before */
 	bool set;                   /* the Node had the condition at the last check */
 	char uid[KUBE_UID_MAX + 1]; /* of that Node */
 	struct backoff backoff;

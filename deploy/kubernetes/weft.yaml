@@ -42,7 +42,7 @@ rules:
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]
   verbs: [create]
-# Set NetworkUnavailable=False on its own node, so that the scheduler counts on the pod network.
+# Set NetworkUnavailable on its own node, so that the scheduler avoids a node without an agent.
 # RBAC cannot restrict this to one node; the ValidatingAdmissionPolicy below does. You may delete
 # this rule if no cloud provider sets NetworkUnavailable; weft-kube then logs the refusal and
 # continues.

@@ -17,6 +17,7 @@
 /* The condition that says of a Node whether its pods have a network, and our reason for it. */
 #define NETWORK_TYPE    "NetworkUnavailable"
 #define NETWORK_REASON  "WeftIsUp"
+#define DOWN_REASON     "WeftIsDown"
 
 #define HEAD_ANNOTATION "weft/head"
 #define AUDIENCE        "weft"
@@ -142,7 +143,8 @@ static void find_network(struct bytes conditions, struct kube_item *ret)
 			continue;
 		ret->network_up = bytes_are(json_cut_field(one, "status"), "\"False\"");
 		ret->network_ours =
-			bytes_are(json_cut_field(one, "reason"), "\"" NETWORK_REASON "\"");
+			bytes_are(json_cut_field(one, "reason"), "\"" NETWORK_REASON "\"") ||
+			bytes_are(json_cut_field(one, "reason"), "\"" DOWN_REASON "\"");
 	}
 }
 
@@ -525,13 +527,15 @@ static cJSON *add_condition(cJSON *patch)
 	return condition;
 }
 
-const char *kube_network_up_encode(const char *now, struct arena *arena)
+const char *kube_network_encode(bool up, const char *now, struct arena *arena)
 {
 	cJSON *json = cJSON_CreateObject(), *condition = add_condition(json);
 
-	json_add_string(condition, "status", "False");
-	json_add_string(condition, "reason", NETWORK_REASON);
-	json_add_string(condition, "message", "Weft gives pods of this node their addresses");
+	json_add_string(condition, "status", up ? "False" : "True");
+	json_add_string(condition, "reason", up ? NETWORK_REASON : DOWN_REASON);
+	json_add_string(condition, "message",
+			up ? "Weft gives pods of this node their addresses"
+			   : "Weft's agent has not been ready for a minute");
 	json_add_string(condition, "lastHeartbeatTime", now);
 	json_add_string(condition, "lastTransitionTime", now);
 	return json_print(json, arena);

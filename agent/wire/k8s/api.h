@@ -150,7 +150,7 @@ const char *kube_notice_encode(const char *name, const char *node, const char *u
 /* Patches of a Node's status. The first sets NetworkUnavailable to False since `now` (RFC 3339).
  * The second removes that condition, if the Node still has this version. */
 #define KUBE_PATCH_TYPE "application/strategic-merge-patch+json"
-const char *kube_network_up_encode(const char *now, struct arena *arena);
+const char *kube_network_encode(bool up, const char *now, struct arena *arena);
 const char *kube_network_gone_encode(const char *version, struct arena *arena);
 
 /*

@@ -72,6 +72,27 @@ static void sets_it_when_the_agent_is_ready(void)
 	end();
 }
 
+static void a_minute_without_the_agent_makes_it_true(void)
+{
+	begin();
+	put("u", true);
+	CHECK(!asks());
+	ready = false;
+	world_wait(&world, 59000);
+	CHECK(!asks());
+	world_wait(&world, 1000);
+	REQUIRE(asks());
+	CHECK(strstr(world.request.body, "\"True\""));
+	answer(200);
+	items_put(&nodes, &(struct kube_item){ .name = "n1", .uid = "u", .network_ours = true });
+	world_wait(&world, 100000);
+	CHECK(!asks());
+	ready = true;
+	REQUIRE(asks());
+	CHECK(strstr(world.request.body, "\"False\""));
+	end();
+}
+
 static void leaves_it_alone_when_it_is_there(void)
 {
 	begin();
@@ -137,6 +158,7 @@ static void does_not_insist(void)
 int main(void)
 {
 	RUN(sets_it_when_the_agent_is_ready);
+	RUN(a_minute_without_the_agent_makes_it_true);
 	RUN(leaves_it_alone_when_it_is_there);
 	RUN(sets_it_again_when_it_is_lost);
 	RUN(sets_it_for_another_node_of_the_name);

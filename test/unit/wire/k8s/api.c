@@ -444,7 +444,7 @@ static void writes_the_condition(void)
 	struct arena arena;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	CHECK_STR(kube_network_up_encode("2026-01-02T03:04:05Z", &arena),
+	CHECK_STR(kube_network_encode(true, "2026-01-02T03:04:05Z", &arena),
 		  "{\"status\":{\"conditions\":[{\"type\":\"NetworkUnavailable\",\"status\":"
 		  "\"False\",\"reason\":\"WeftIsUp\",\"message\":\"Weft gives pods of this node "
 		  "their addresses\",\"lastHeartbeatTime\":\"2026-01-02T03:04:05Z\","

@@ -70,6 +70,7 @@ struct call {
 	unsigned wait_s, since_s; /* since_s is UINT_MAX without --since */
 	unsigned ttl_s;           /* 0: not given */
 	bool help, version, json, yes, stolen, send, all, pods, verbose, pod_names, force, watch;
+	bool fix;
 	int reach_ms; /* how long to wait for an agent that restarts */
 	struct values labels, ports;
 };
@@ -154,6 +155,8 @@ void client_free_answers(const struct call *call);
 
 /* Asks for confirmation, and exits unless the operator types "y". Without a terminal it exits. */
 void client_confirm(const char *question);
+/* The same, but it returns the answer. */
+bool client_agrees(const char *question);
 
 /* The rest serves the verbs that query other nodes: status --all, events, ping and test. */
 
@@ -185,6 +188,7 @@ const char *query_names_text(char text[static TEXT_NAMES_MAX], const struct quer
 /* Waits as `status --wait` does. Then prints the verdict, or adds it to `json` if that is not NULL.
  * The result says only whether this node is ready: a dead node elsewhere must not fail a join. */
 enum exit_status status_print_verdict(const struct call *call, cJSON *json);
+const Weft__Local__Status *status_wait_well(const struct call *call, int64_t seconds);
 /* PAIR_STATES counts all pairs. */
 uint64_t status_count_pairs(const Weft__Local__Encryption *encryption, enum pair_state state);
 

@@ -287,15 +287,20 @@ Weft__Local__Status *client_ask_sorted(const struct call *call, unsigned lists)
 	return status;
 }
 
-void client_confirm(const char *question)
+bool client_agrees(const char *question)
 {
 	char line[8];
 
 	if (!isatty(STDIN_FILENO))
 		die(EXIT_FAILED, "no terminal to ask on\n  next: run it again with --yes");
 	fprintf(stderr, "%s [y/N] ", question);
-	if (!fgets(line, sizeof(line), stdin) ||
-	    (strcmp(line, "y\n") != 0 && strcmp(line, "yes\n") != 0))
+	return fgets(line, sizeof(line), stdin) &&
+	       (strcmp(line, "y\n") == 0 || strcmp(line, "yes\n") == 0);
+}
+
+void client_confirm(const char *question)
+{
+	if (!client_agrees(question))
 		cli_exit(EXIT_FAILED);
 }
 

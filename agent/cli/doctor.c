@@ -224,7 +224,46 @@ static cJSON *json_of_report(struct doctor_report *report, bool with_well, bool 
 	return json;
 }
 
-static enum exit_status run_doctor(const struct call *call)
+/* Commands of weftctl only show more, or change the whole cluster. Returns true if any has run. */
+static bool fix_faults(const struct call *call, const struct doctor_report *report)
+{
+	bool any = false;
+
+	for (size_t i = 0; i < report->n_findings; i++) {
+		const struct finding *finding = &report->findings[i];
+
+		if (finding->level != FINDING_FAULT || !finding->command || finding->where ||
+		    begins_with(finding->command, "weftctl "))
+			continue;
+		print_finding(call->arena, finding);
+		fflush(stdout);
+		if (!call->yes && !client_agrees("Run it?"))
+			continue;
+		if (system(finding->command) != 0)
+			die(EXIT_FAILED, "that command has failed, so no further one was run");
+		any = true;
+	}
+	puts("");
+	return any;
+}
+
+/* The agent needs some seconds to see a repair, and the report must not repeat its old faults. */
+static void run_fixes(const struct call *call)
+{
+	enum { SETTLE_S = 15 };
+	struct doctor_agent agent =
+		client_poll_status(call, WITH_PEERS | WITH_PODS, CLIENT_SHOW_MS);
+	struct doctor_report report;
+
+	if (call->json || call->bundle)
+		die(EXIT_USAGE, "--fix cannot be combined with -o json or --bundle");
+	report = doctor_run(&agent, NULL, call->arena);
+	if (fix_faults(call, &report))
+		status_wait_well(call, SETTLE_S);
+	free(report.findings);
+}
+
+static enum exit_status examine(const struct call *call)
 {
 	struct doctor_agent agent = client_poll_status(
 		call, WITH_PEERS | WITH_PODS | (call->bundle ? WITH_BLOCKS : 0), CLIENT_SHOW_MS);
@@ -252,13 +291,21 @@ static enum exit_status run_doctor(const struct call *call)
 	return faults ? EXIT_NOT_READY : EXIT_OK;
 }
 
+static enum exit_status run_doctor(const struct call *call)
+{
+	if (call->fix)
+		run_fixes(call);
+	return examine(call);
+}
+
 const struct verb verb_doctor = {
 	.name = "doctor",
-	.options = { "verbose", "bundle", "pod-names" },
+	.options = { "verbose", "bundle", "pod-names", "fix", "yes" },
 	.summary = "what is wrong with this machine, and how to repair it",
 	.help = "Checks firewall, kernel, network, disk, container runtime and what the agent\n"
 		"knows. Each fault comes with its effect and a command for root. It changes\n"
-		"nothing. Without an agent it takes the settings from /etc/weft/weftd.conf.\n"
+		"nothing, unless --fix is given: that shows each command, asks, and runs it.\n"
+		"Without an agent it takes the settings from /etc/weft/weftd.conf.\n"
 		"A check that is impossible here is listed as unseen. The exit status is 0\n"
 		"without a fault, 3 with one, 1 when no agent answers or FILE cannot be written.\n"
 		"The bundle is JSON. FILE must be new; - is the standard output.\n",

@@ -133,6 +133,7 @@ static const struct cli_option options[] = {
 	{ "pods", 0, NULL, STORED(FLAG, pods), "also test from pod to pod" },
 	{ "bundle", 0, "FILE", STORED(TEXT, bundle),
 	  "write what a bug report needs to FILE, without secrets" },
+	{ "fix", 0, NULL, STORED(FLAG, fix), "offer to run each command that repairs this node" },
 	{ "pod-names", 0, NULL, STORED(FLAG, pod_names), "keep the names of pods in the bundle" },
 	{ "verbose", 'v', NULL, STORED(FLAG, verbose), "also show what is well" },
 	{ "id", 0, "ID", STORED(TEXT, id), "the pod's id" },

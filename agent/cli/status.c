@@ -668,9 +668,9 @@ static void print_status_json(const Weft__Local__Status *status)
 
 /* Polls until the status is well, and returns it. Returns NULL after the timeout, or if we
  * may not use the socket. */
-static const Weft__Local__Status *wait_until_well(const struct call *call)
+const Weft__Local__Status *status_wait_well(const struct call *call, int64_t seconds)
 {
-	int64_t end_ms = talk_now_ms() + (int64_t)call->wait_s * 1000, left_ms;
+	int64_t end_ms = talk_now_ms() + seconds * 1000, left_ms;
 
 	while ((left_ms = end_ms - talk_now_ms()) > 0) {
 		struct doctor_agent agent =
@@ -687,7 +687,7 @@ static const Weft__Local__Status *wait_until_well(const struct call *call)
 
 enum exit_status status_print_verdict(const struct call *call, cJSON *json)
 {
-	const Weft__Local__Status *well = wait_until_well(call);
+	const Weft__Local__Status *well = status_wait_well(call, call->wait_s);
 	const Weft__Local__Status *status = well ? well : client_ask_status(call, 0);
 
 	if (json)
@@ -703,7 +703,7 @@ enum exit_status status_print_verdict(const struct call *call, cJSON *json)
 
 static enum exit_status run_status(const struct call *call)
 {
-	const Weft__Local__Status *well = wait_until_well(call);
+	const Weft__Local__Status *well = status_wait_well(call, call->wait_s);
 	const Weft__Local__Status *status = well ? well : client_ask_status(call, 0);
 
 	if (call->all)

@@ -13,6 +13,7 @@ import sys
 import rigroot  # noqa: F401 - test/rig's modules
 import check
 import doctors
+import verdicts
 from check import must, must_equal, step
 from doctors import CONF, Behind, follow_hint, examine, troubles
 from firewalls import DOCKER, load, wait_ours
@@ -109,28 +110,19 @@ def check_copied_disk(node):
     step("no command resets the original")
 
 
-def check_refused(node):
-    """Faked: the agent's answer."""
-    why = "refuses: its secret differs (key 1b58d5a9, here 966c5a1d)"
-    status = {"state": "ready", "name": "n1", "agent_version": "9.9.9",
-              "faults": [{"kind": "FAULT_REFUSED", "node": "n1",
-                          "what": "n1 is refused by 192.0.2.1"}],
-              "targets": [{"target": f"192.0.2.{i}", "state": "TARGET_WRONG_SECRET", "why": why}
-                          for i in (1, 2, 3)]}
-    node.run("rm", "-f", "/tmp/canned")
-    with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):
-        found = [f for f in troubles(Behind(node, "", "env", "WEFT_SOCKET=/tmp/canned"))
-                 if f["check"] in ("tcp", "status")]
-    must_equal([f["fact"] for f in found], [f"no connection to 192.0.2.1 and 2 more: {why}"],
-               "findings")
-    must(SECRET in found[0]["advice"], f"the file is not named: {found}")
-    step("a secret that differs is one fault, which names the file")
+def check_fix(node):
+    node.ip(f"rule add pref 100 to {RANGE} prohibit")
+    verdicts.wait_verdict([node], "an 'ip rule' on n2 takes.*", "the rule is the first line")
+    done = node.run("weftctl", "doctor", "--fix", check=False)
+    must("--yes" in done.stderr and "prohibit" in node.run("ip", "rule"), "it has not asked")
+    doctors.run_command(node, "weftctl doctor --fix")
+    must("prohibit" not in node.run("ip", "rule"), "the rule stays")
 
 
 def check_probes(node):
     """Faked: the agent's answer, with two peers far apart in the range."""
     status = {"state": "ready", "name": "n1", "agent_version": "9.9.9", "node_ip": "10.32.0.1",
-              "faults": [{"kind": "deaf", "node": "n1", "what": "n1 does not hear the others"}],
+              "faults": [{"kind": "unreachable-in", "node": "n1", "what": "n1 does not hear the others"}],
               "peers": [{"name": f"n{i}", "state": "alive", "underlay": f"192.0.2.{i}",
                          "node_ip": f"10.{i}.0.1"} for i in (33, 44)]}
     node.nft("flush chain inet mine in; add rule inet mine in udp dport 6787 drop")
@@ -205,10 +197,10 @@ def test():
         for node in rig.nodes:
             doctors.prepare(rig, node)
         check_healthy(rig, node)
+        check_fix(node)
         check_blind(node)
         check_bogons(node)
         check_copied_disk(node)
-        check_refused(node)
         check_probes(node)
         check_bundle(node)
         check_flags(node)

@@ -94,6 +94,15 @@ def check_routing(_, node):
     node.ip("rule del pref 50\nrule del pref 49\nroute flush table 7777")
 
 
+def check_nic(_, node):
+    """A bridge stands for the NIC. No driver here has a receive hash, or is vmxnet3."""
+    node.ip(f"link add br0 up type bridge\naddr flush dev eth0\nlink set eth0 master br0\n"
+            f"addr add {node.address}/24 dev br0")
+    doctors.wait_healthy(node)
+    node.run("ethtool", "-K", "br0", "gro", "off")
+    follow_hint(node, "nic", "rx-gro is off on br0")
+
+
 def check_pods(_, node):
     node.agent.kill()
     node.sysctl("net/ipv6/conf/all/forwarding", 1)
@@ -310,7 +319,7 @@ def check_underlay(rig, node):
 def test():
     rows = (check_agent, check_forward, check_sysctl, check_modules, check_tables, check_networks,
             check_weave, check_overlap, check_kube_proxy, check_managers, check_disk, check_cni,
-            check_underlay, check_conditions, check_routing, check_pods)
+            check_underlay, check_conditions, check_routing, check_nic, check_pods)
     for row in (row for row in rows if not sys.argv[1:] or row.__name__ in sys.argv):
         with Rig(1, check.build_directory(), default_via="eth0") as rig:
             doctors.start_all(rig)

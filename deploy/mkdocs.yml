@@ -37,6 +37,7 @@ nav:
 - Reference:
   - Settings: reference/settings.md
   - weftctl: reference/weftctl.md
+  - Faults: reference/faults.md
   - Metrics: reference/metrics.md
   - reference/cni.md
   - reference/limits.md

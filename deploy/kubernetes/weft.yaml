@@ -69,6 +69,10 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    # These are defaults. Without them, a later `kubectl apply --server-side` has a conflict.
+    matchPolicy: Equivalent
+    objectSelector: {}
+    namespaceSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]
@@ -120,6 +124,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    objectSelector: {}
     resourceRules:
     - apiGroups: ["", coordination.k8s.io]
       apiVersions: [v1]
@@ -173,6 +179,8 @@ spec:
   failurePolicy: Fail
   paramKind: {apiVersion: coordination.k8s.io/v1, kind: Lease}
   matchConstraints:
+    matchPolicy: Equivalent
+    objectSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]
@@ -225,6 +233,9 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    objectSelector: {}
+    namespaceSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]
@@ -297,6 +308,8 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    objectSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: [v1]
@@ -366,6 +379,7 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: weft}
+      annotations: {kubectl.kubernetes.io/default-container: weftd}
     spec:
       serviceAccountName: weft
       automountServiceAccountToken: false
@@ -389,9 +403,9 @@ spec:
         imagePullPolicy: IfNotPresent
         env:
         - name: WEFT_NAME
-          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
         - name: WEFT_NODE_IP
-          valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: status.hostIP}}
         # A node requests this many blocks of 64 addresses when it joins: room for 110 pods.
         - {name: WEFT_BLOCKS, value: "2"}
         # The agent gets the cluster's secret from weft-kube; only a host that has it can join. The
@@ -449,7 +463,7 @@ spec:
         command: [/usr/sbin/weft-kube]
         env:
         - name: WEFT_NAME
-          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
         securityContext:
           runAsUser: 6786
           runAsGroup: 6786

@@ -8,8 +8,8 @@ _Static_assert(METRIC_DISPLACED_CONNECTIONS - METRIC_FOREIGN_CONNECTIONS == CONN
 static void conn_closed(struct core *core, struct conn *conn, const char *reason)
 {
 	if (conn->state == CONN_UP)
-		out_event(&core->node.out, TRACE_WARN,
-			  "connection to %s lost (%s) -> dialling again", conn->name, reason);
+		out_log(&core->node.out, TRACE_WARN, "connection to %s lost (%s) -> dialling again",
+			conn->name, reason);
 	else if (conn->state != CONN_DRAIN && conn->dialled)
 		out_log(&core->node.out, TRACE_DEBUG, "%s: %s -> retrying later",
 			conn_label(conn, &core->node.out), reason);

@@ -4,6 +4,9 @@
  * keep-alive only proves that the event loop runs, because a restart does not help an agent that
  * lacks peers or waits for a slow disk. A suspend cannot trigger the watchdog: the clocks of both
  * sides stop during it.
+ *
+ * With or without systemd, each new verdict becomes an event. So every node has the history of the
+ * whole cluster's faults.
  */
 #include "daemon/daemon.h"
 
@@ -11,6 +14,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/crc32c.h"
 #include "core/api/status.h"
 #include "io/os/sd_notify.h"
 
@@ -24,8 +28,21 @@ struct agent_notify {
 	uint64_t watchdog_ms; /* 0: none */
 	struct loop_timer timer;
 	bool well;
+	uint32_t noted; /* the sum of the last event's fault and node; 0: all was well */
 	char status[NOTIFY_STATUS_MAX + 1];
 };
+
+/* The sentence may hold a number that keeps changing, so only its code and its node count. */
+static void note_verdict(struct agent *agent, const struct status_fault *verdict)
+{
+	const char *node = verdict->node ? verdict->node : "";
+	uint32_t sum = self(agent)->well ? 0 : crc32c(verdict->kind, node, strlen(node) + 1);
+
+	if (sum == self(agent)->noted || verdict->kind == FAULT_MEASURING)
+		return;
+	self(agent)->noted = sum;
+	log_of_nodes(agent->log, LOG_OUTSIDER, LOG_DEBUG, verdict->what);
+}
 
 void agent_notify_verdict(struct agent *agent, const struct status_report *report)
 {
@@ -33,6 +50,8 @@ void agent_notify_verdict(struct agent *agent, const struct status_report *repor
 	bool explained = verdict->why && *verdict->why;
 
 	self(agent)->well = report->health == HEALTH_WELL;
+	if (report->uptime_ms >= TICK_WELL_MS)
+		note_verdict(agent, verdict);
 	snprintf(self(agent)->status, sizeof(self(agent)->status), "%s%s%s", verdict->what,
 		 explained ? ": " : "", explained ? verdict->why : "");
 }
@@ -49,7 +68,7 @@ static void on_tick(void *arg)
 	request.brief = true;
 	agent_event(agent, &(struct event){ .type = EVENT_REQUEST, .request = &request });
 	notify_try_send(notify->socket, notify->watchdog_ms ? "WATCHDOG=1" : "", notify->status);
-	tick_ms = notify->well ? TICK_WELL_MS : TICK_UNWELL_MS;
+	tick_ms = notify->well || !notify->socket ? TICK_WELL_MS : TICK_UNWELL_MS;
 	loop_timer_start(&notify->timer, notify->watchdog_ms && keepalive_ms < tick_ms
 						 ? keepalive_ms + 1
 						 : tick_ms);
@@ -64,8 +83,7 @@ void agent_notify_open(struct agent *agent)
 	notify->socket = getenv("NOTIFY_SOCKET");
 	notify->watchdog_ms =
 		notify_watchdog_ms(getenv("WATCHDOG_USEC"), getenv("WATCHDOG_PID"), getpid());
-	if (notify->socket)
-		loop_timer_start(&notify->timer, 0);
+	loop_timer_start(&notify->timer, notify->socket ? 0 : TICK_WELL_MS);
 }
 
 /* The time lets Type=notify-reload of systemd 253 tell this reload from an earlier one. */

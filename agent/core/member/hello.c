@@ -338,8 +338,7 @@ bool hello_accept(struct member_ctx *ctx, struct conn *conn, const struct hello 
 		return false;
 	conn_move(conn, CONN_UP, ctx->out->now);
 	ctx->out->counters[METRIC_CONNS_OPENED]++;
-	(conn->want == CONN_WANT_COMMAND ? out_log : out_event)(
-		ctx->out, TRACE_INFO, "connection to %s up (%s)", conn->name,
+	out_log(ctx->out, TRACE_INFO, "connection to %s up (%s)", conn->name,
 		conn->dialled ? "we dialled" : "it dialled");
 	return true;
 }

@@ -2,7 +2,7 @@
 // Draws the matrix of paths. Neighbouring bars are turned by 90 degrees, which gives a woven look.
 import { isFault } from "./cluster.js";
 import { barOf } from "./view.js";
-import { count, shorten } from "./format.js";
+import { TONES, count, millis, shorten } from "./format.js";
 
 export const TILE_NODES_MAX = 6; // up to this size, each path gets a tile of many bars
 const BARS_ACROSS = 36;
@@ -11,16 +11,13 @@ const LETTER_WIDTH = 0.61; // of a monospaced font's size
 
 const style = name => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
-// The scale spans a factor of four at least, so that noise does not look like a difference.
-export function timeRange(times) {
-  const low = (d3.quantileSorted(times, 0.02) ?? 100) * 0.8;
-  return [low, Math.max(d3.quantileSorted(times, 0.998) ?? 0, low * 4)];
-}
+// The scale is fixed, so that a colour means the same in every cluster. index.html labels it.
+const FAST_US = 100, SLOW_US = 1000000;
+const NUMBER_MIN_PX = 26; // a smaller cell has no room for a number
 
-function paletteOf(times) {
-  const [low, high] = timeRange(times);
+function paletteOf() {
   const ramp = d3.piecewise(d3.interpolateLab, ["--fast", "--middle", "--slow"].map(style));
-  const share = us => Math.log(us / low) / Math.log(high / low);
+  const share = us => Math.log(us / FAST_US) / Math.log(SLOW_US / FAST_US);
   const names = ["ink", "soft", "line", "bad", "amber", "page", "mono", "sans"];
   return { ...Object.fromEntries(names.map(name => [name, style(`--${name}`)])),
            ramp: us => d3.lab(us ? ramp(Math.max(0, Math.min(1, share(us))))
@@ -58,7 +55,7 @@ function drawBar(pen, palette, { state, us, fault = state }) {
   fillBar(pen, gradient, 0, 1.18, 0.8);
   if (isFault({ state: fault })) {
     fillDot(pen, palette.page, 0.3);
-    fillDot(pen, fault === "unreachable" ? palette.bad : palette.amber, 0.23);
+    fillDot(pen, TONES[fault] === "bad" ? palette.bad : palette.amber, 0.23);
   }
 }
 
@@ -82,6 +79,25 @@ function drawTile(pen, palette, { cell, bars }, row, column, present, past) {
   for (const [down, across] of d3.cross(d3.range(bars), d3.range(bars)))
     placeBar(pen, palette, cell / bars, row * bars + down, column * bars + across,
           shown[across] ?? present);
+}
+
+// Writes a path's loss if it has one, and otherwise its round trip.
+function drawNumber(pen, palette, { cell, tiled }, row, column, { state, us, loss }) {
+  if (!us || cell < NUMBER_MIN_PX || (isFault({ state }) && !loss && !tiled))
+    return;
+  const size = tiled ? Math.min(14, cell / 6) : 10.5, [x, y] = [column, row].map(k => k + 0.5);
+  const text = loss ? `${loss}%${tiled ? " lost" : ""}`
+    : tiled ? millis(us) : (us / 1000).toFixed(us < 9950 ? 1 : 0);
+  const ground = state === "lossy" ? palette.bad : tiled ? palette.page : null;
+  pen.save();
+  pen.translate(x * cell, y * cell);
+  pen.font = `${ground ? 600 : 400} ${size}px ${palette.sans}`;
+  pen.textAlign = "center";
+  if (ground)
+    fillBar(pen, ground, 0, pen.measureText(text).width + size / 2, size * 1.9);
+  pen.fillStyle = d3.lab(ground ?? palette.ramp(us)).l > 52 ? "#000" : "#fff";
+  pen.fillText(text, 0, 1);
+  pen.restore();
 }
 
 function drawNode(pen, palette, cell, place, node) {
@@ -124,7 +140,7 @@ function measure(view, widthPx, tiled) {
 // readingsOf(from, to): the path's past, oldest first. Returns the layout.
 export function drawMatrix(canvas, widthPx, cluster, view, readingsOf) {
   const layout = measure(view, widthPx, cluster.nodes.length <= TILE_NODES_MAX);
-  const palette = paletteOf(cluster.times), { cell, margin } = layout;
+  const palette = paletteOf(), { cell, margin } = layout;
   const [width, height] = [view.columns, view.rows].map(bands => margin + bands.length * cell + 3);
   Object.assign(canvas, { width: width * devicePixelRatio, height: height * devicePixelRatio });
   Object.assign(canvas.style, { width: `${width}px`, height: `${height}px` });
@@ -144,5 +160,7 @@ export function drawMatrix(canvas, widthPx, cluster, view, readingsOf) {
     else
       drawTile(pen, palette, layout, row, column, barOf(paths), readingsOf(from, to));
   }));
+  view.cells.forEach((cells, row) => cells.forEach((paths, column) =>
+    drawNumber(pen, palette, layout, row, column, barOf(paths))));
   return layout;
 }

@@ -2,11 +2,12 @@
 // Turns /nodes.json into nodes in order of name, and one path for each direction that was measured.
 
 // From good to bad.
-const STATES = ["unknown", "reachable", "slow", "small", "silent", "unreachable"];
+const STATES =
+  ["unknown", "reachable", "small", "lossy", "no tcp", "silent", "unreachable"];
 const UNKNOWN = { state: "unknown" };
 
 export const rank = path => STATES.indexOf(path.state);
-export const isFault = path => rank(path) > STATES.indexOf("slow");
+export const isFault = path => rank(path) > STATES.indexOf("reachable");
 // A reachable path of an outline also stands for those that its node has left out.
 export const countOf = paths => Math.round(d3.sum(paths, path => path.weight ?? 1));
 export const pathOf = (from, to) => from.paths.get(to) ?? UNKNOWN;
@@ -41,12 +42,13 @@ function addPath(from, to, path, bySender) {
     from.paths.set(to, { ...path, from, to });
 }
 
-function addMeasurement(node, peer, [, us, word = "reachable", mtu]) {
+function addMeasurement(node, peer, [, us, word = "reachable", mtu, loss = 0]) {
   if (word === "not measured")
     return;
   if (!["unreachable", "unreachable in", "unreachable out"].includes(word)) {
     const weight = word === "reachable" ? node.reachableWeight : 1;
-    addPath(node, peer, { state: word, us, mtu, reporter: node, weight }, true);
+    addPath(node, peer,
+      { state: word, us, mtu, loss: us ? loss : null, reporter: node, weight }, true);
     return;
   }
   addPath(node, peer,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// This node's latest events about nodes and paths. Each reads "fact -> decision", as in the log.
+// The cluster's events: verdicts, nodes that come and go, leaders, and this node's paths.
 import { clock, setText, setParts } from "./format.js";
 
 function fillRow({ at_s, times, warning, text }) {

@@ -25,13 +25,16 @@ export function shorten(name, most = 14) {
   return label.length > most ? `…${label.slice(1 - most)}` : label;
 }
 
-export const TONES = { unreachable: "bad", silent: "warn", small: "warn", slow: "warn" };
+export const TONES = {
+  unreachable: "bad", lossy: "bad", "no tcp": "bad", silent: "warn", small: "warn",
+};
 
-export function describePath({ state, us, mtu }) {
+export function describePath({ state, us, mtu, loss }) {
   return {
     reachable: us ? `a round trip takes ${millis(us)}` : "packets arrive, but none come back",
-    slow: `slow: a round trip takes ${millis(us)}`,
     small: `packets above ${number(mtu ?? 0)} bytes do not arrive`,
+    lossy: `${loss}% of the packets are lost`,
+    "no tcp": "probes arrive, but TCP does not",
     silent: "no answer; the path or the agent is down",
     unreachable: "nothing arrives",
   }[state] ?? "not measured";

@@ -5,6 +5,7 @@ import { showAddresses } from "./addresses.js";
 import { hasOpenGroup, showMatrix } from "./matrix.js";
 import { readCluster } from "./cluster.js";
 import { showEvents } from "./events.js";
+import { showNodes } from "./nodes.js";
 import { showTrace } from "./trace.js";
 import { showVerdict } from "./verdict.js";
 import { clock, setText } from "./format.js";
@@ -58,6 +59,7 @@ async function refreshDetails(status) {
   Object.assign(last, { cluster: readCluster(nodes, status), stale: false });
   showMatrix(last.cluster);
   showAddresses(last.cluster);
+  showNodes(last.cluster, status);
   showEvents(events.events, status);
 }
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The matrix of paths: its cursor for pointer and keyboard, and groups that open and close.
 import { isFault } from "./cluster.js";
-import { TILE_NODES_MAX, drawMatrix, timeRange } from "./canvas.js";
+import { TILE_NODES_MAX, drawMatrix } from "./canvas.js";
 import { describeCell, viewOf } from "./view.js";
-import { millis, setText, setParts } from "./format.js";
+import { setText, setParts } from "./format.js";
 
 const READING_MS = 9000; // an agent probes each path every 10 s
 const READINGS_MAX = 9;
@@ -65,8 +65,6 @@ function draw() {
                       readingsOf);
   grid.classList.toggle("grouped", view.grouped);
   d3.select("#back").property("hidden", opened.length === 0);
-  setText("#scale",
-          cluster.times.length ? timeRange(cluster.times).map(millis).join(" to ") : "time");
   setText("#caption", view.grouped ? "each cell is the paths between two groups of nodes"
     : layout.tiled ? "each tile is a path: its past at the left, the present at the right"
     : "each cell is a path; rows send, columns hear");

@@ -21,7 +21,8 @@ function ofTrace({ from, to, at_s, hops, next, next_node }) {
 function hopOf(from, to) {
   const path = pathOf(from, to);
   const result = {
-    unreachable: "dropped", small: "dropped", silent: "unknown", unknown: "unknown",
+    unreachable: "dropped", small: "dropped", lossy: "dropped", "no tcp": "dropped",
+    silent: "unknown", unknown: "unknown",
   };
   return { node: from.name, result: result[path.state] ?? "ok",
            text: `to ${to.name}${to.address ? ` at ${to.address}` : ""}: ${describePath(path)}` };

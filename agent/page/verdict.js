@@ -44,7 +44,7 @@ function showFacts({ query }, { nodes, paths, times }) {
     query === "done" && nodes.length &&
       [`${number(answered)} of ${number(nodes.length)}`, "nodes answer"],
     paths.length && [`${number(reachable)} of ${number(measured)}`,
-                     `${sampled ? "measured " : ""}paths are reachable`],
+                     `${sampled ? "measured " : ""}paths are well`],
     times.length && [millis(d3.quantileSorted(times, 0.5)), "the median round trip"],
   ].filter(Boolean);
   d3.select("#facts").selectAll("div").data(facts).join("div").each(function ([figure, label]) {

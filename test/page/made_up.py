@@ -29,6 +29,8 @@ def paths_of(row, size, deaf, dice):
         us = int((220 + 450 * abs(row * 3 // size - peer * 3 // size)) * dice.uniform(0.9, 1.15))
         if deaf in (row, peer):
             yield [peer, 0, "unreachable in" if row == deaf else "unreachable out"]
+        elif (row, peer) == (size - 1, 0):
+            yield [peer, us, "lossy", 1450, 30]
         else:
             yield [peer, us, "small", 1400] if (row, peer % 3) == (size - 4, 0) else [peer, us]
 
@@ -41,7 +43,7 @@ def cluster(size, mark=""):
              "next": f"allow UDP 6785 into {names[deaf]}", "since_s": now - 120, "witness": mark}
     nodes = [{"name": name, "address": f"10.20.{row // 200}.{row % 200 + 1}",
               "state": "alive" if row else "this node", "answered": True,
-              "pods": 30 + row % 7, "n_blocks": 2,
+              "pods": 30 + row % 7, "n_blocks": 2, "version": f"0{mark}", "encrypt": "all",
               "blocks": [[f"10.{32 + row // 256}.{row % 256}.{64 * k}/26",
                           f"{dice.getrandbits(dice.randrange(8, 64)):x}"] for k in range(2)],
               "paths": list(paths_of(row, size, deaf, dice))} for row, name in enumerate(names)]
@@ -50,13 +52,13 @@ def cluster(size, mark=""):
     return {
         "status": {"node": names[0], "cluster": f"made-up{mark}", "version": f"0{mark}",
                    "health": "broken", "verdict": fault, "faults": [fault], "more_faults": False,
-                   "warnings": 1, "query": "done",
+                   "warnings": 1, "query": "done", "leader": names[0], "encrypt": "all",
                    "trace": mark and {"from": names[0], "to": names[deaf], "at_s": now,
                                       "hops": hops}},
         "nodes": {"count": size, "rows": 1, "range": "10.32.0.0/12", "blocks_total": 16384,
                   "blocks_free": 16384 - 2 * size, "nodes": nodes},
         "events": {"events": [{"at_s": now - 130 * k, "times": 1, "warning": k == 0,
-                               "text": f"connection to {names[deaf]} closed -> dialling{mark}"}
+                               "text": f"{names[deaf]} is back -> alive{mark}"}
                               for k in range(20)]},
     }
 

@@ -57,7 +57,9 @@ def watch_tour(browser, process):
     browser.wait_text("#verdict", "All is well on 3 nodes", TOUR_S)
     browser.wait_text("#facts", "6 of 6", TOUR_S)
     browser.wait_text("#lead", "7 pods on 3 nodes")
-    browser.wait_text("#events", "n3")
+    must("connection to" not in browser.wait_text("#events", "all is well"),
+         "events about connections")
+    browser.wait_text("#nodes", "n1 (leader)\talive\t192.168.56.11\t")
     keep_shot(browser, "healed")
     step(f"healed; {browser.received} bytes in {len(browser.answers)} answers, "
          f"{browser.answers.count(304)} of them 304")
@@ -110,10 +112,20 @@ def check_thousand(browser, server):
     step("1,000 nodes by keyboard and pointer")
 
 
+def check_loss(browser, server):
+    for size in (4, 12):
+        show(browser, server, size, DESKTOP)
+        browser.wait_text("#nodes tr:first-child", "has a fault")
+        browser.wait_text("#nodes tr:nth-child(2)", "up to 30%\tall")
+        browser.press("Tab", *["ArrowDown", "ArrowLeft"] * size)
+        browser.wait_text("#cell-info", "→ n1 30% of the packets are lost")
+        must_have_stayed_at(browser, server.url)
+
+
 def check_liars(browser, server):
     show(browser, server, 42, PHONE, made_up.MARKUP)
     for part in ("where", "verdict", "lead", "faults", "cell-info", "trace-title", "hops",
-                 "events"):
+                 "events", "nodes"):
         browser.wait_text(f"#{part}", made_up.MARKUP)
     must_equal(browser.value("[document.images.length, window.hit]"), [1, None], "images")
     must_equal(browser.text("#command"), "weftctl trace NODE NODE --send", "the command to copy")
@@ -128,6 +140,7 @@ def test():
         check_tour(browser)
         server = made_up.serve()
         check_thousand(browser, server)
+        check_loss(browser, server)
         check_liars(browser, server)
 
 

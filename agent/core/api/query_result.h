@@ -45,6 +45,7 @@ struct query_event {
 	uint32_t count;
 	enum event_ring_level level;
 	const char *text;
+	struct instant at; /* not sent to other nodes */
 };
 
 static inline struct query_facts query_no_facts(void)
@@ -82,6 +83,7 @@ struct query_row {
 	uint64_t liveness_ms;            /* for so long this agent has known that */
 	const char *version;             /* from its record; or "" */
 	struct ip underlay;              /* the same; or none */
+	enum encrypt_rule encrypt;       /* the same; not of this node */
 	const struct query_facts *facts; /* NULL: it did not answer, which proves nothing */
 	uint64_t age_ms;                 /* of the facts */
 };

@@ -76,6 +76,7 @@ struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid)
 	row.liveness_ms = (uint64_t)instant_diff_ms(ctx->out->now, member->since);
 	row.version = out_text(ctx->out, "%s", body.facts.agent_version);
 	row.underlay = body.vtep_ip;
+	row.encrypt = body.wg.rule;
 	return row;
 }
 

@@ -97,6 +97,8 @@ void page_json_status(struct writer *json, const struct answer *answer)
 	add_string(json, "{\"node\":", status->name);
 	add_string(json, ",\"cluster\":", status->cluster_name);
 	add_string(json, ",\"version\":", status->agent_version);
+	add_string(json, ",\"leader\":", status->leader);
+	add_string(json, ",\"encrypt\":", encrypt_rule_name(status->encryption.rule));
 	add_string(json, ",\"health\":", health_state_name(status->health));
 	add_string(json, ",\"query\":",
 		   query->too_large  ? "too large"
@@ -206,6 +208,8 @@ static void add_node(struct writer *json, const struct query_report *query, size
 	add_string(json, "{\"name\":", row->name);
 	add_string(json, ",\"state\":", liveness_name(row->liveness));
 	add_string(json, ",\"address\":", ip->len ? text_ip(TEXT_BUF(IP), ip->b, ip->len) : "");
+	add_string(json, ",\"version\":", row->version);
+	add_string(json, ",\"encrypt\":", encrypt_rule_name(row->encrypt));
 	add_blocks(json, node);
 	add_raw(json, ",\"answered\":%s,\"paths\":", json_bool(row->facts));
 	add_raw(json, ",\"left_out\":%zu}", add_paths(json, row->facts, at, outline));

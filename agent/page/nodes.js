@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// The table of nodes, the worst first.
+import { setParts, setText, shorten } from "./format.js";
+
+const ROWS_MAX = 200;
+
+const lossOf = node => d3.max(node.paths.values(), path => path.loss);
+
+function cellsOf(node, status) {
+  const state = node.away ? node.state
+    : node.blamed ? "has a fault" : node.silent ? "no answer" : "alive";
+  const loss = lossOf(node);
+  return [
+    [shorten(node.name, 26) + (node.name === status.leader ? " (leader)" : "")],
+    [state, node.blamed ? "bad" : node.silent ? "warn" : null],
+    [node.address],
+    [String(node.pods)],
+    [loss ? `up to ${loss}%` : loss === 0 && "0%", loss ? "warn" : null],
+    // Without a version, the agent has no record of that node.
+    [node.name === status.node ? status.encrypt : node.version && node.encrypt],
+    [node.version, node.version && node.version !== status.version ? "warn" : null],
+  ].map(([text, tone]) => ["td", text || "–", tone]);
+}
+
+// An outline has the details of only some nodes.
+export function showNodes({ nodes }, status) {
+  const known = nodes.filter(node => !node.abridged || node.blamed || node.silent);
+  const shown = d3.sort(known, node => -2 * node.blamed - node.silent, node => -(lossOf(node) ?? 0))
+    .slice(0, ROWS_MAX);
+  setText("#nodes-of", shown.length < nodes.length
+    ? `${shown.length} of them; weftctl status --all lists all` : "the worst first");
+  d3.select("#nodes").selectAll("tr").data(shown).join("tr").attr("title", node => node.name)
+    .each(function (node) {
+      setParts(this, cellsOf(node, status));
+    });
+}

@@ -187,19 +187,23 @@ const struct flag *flags_find(const struct flags *flags, const char *name)
 	return &flags->all[i];
 }
 
+const char *flags_next_argument(const struct flags *flags, char *const **at, const char *name)
+{
+	const char *value = NULL;
+	size_t i = flags->n;
+
+	while (*++*at && split_argument(flags, at, &i, &value, NULL) == 0)
+		if (&flags->all[i] == flags_find(flags, name))
+			return value;
+	return NULL;
+}
+
 const char *flags_argument(const struct flags *flags, char *const *argv, const char *name)
 {
-	const char *found = NULL;
+	const char *found = NULL, *value;
 
-	for (argv++; *argv; argv++) {
-		const char *value = NULL;
-		size_t i = flags->n;
-
-		if (split_argument(flags, &argv, &i, &value, NULL) < 0)
-			break;
-		if (&flags->all[i] == flags_find(flags, name))
-			found = value;
-	}
+	while ((value = flags_next_argument(flags, &argv, name)))
+		found = value;
 	return found;
 }
 

@@ -86,6 +86,8 @@ int flags_set(const struct flag *flag, struct options *options, const char *text
 const struct flag *flags_find(const struct flags *flags, const char *name);
 /* The last value that the command line gives to that flag, unchecked; or NULL. */
 const char *flags_argument(const struct flags *flags, char *const *argv, const char *name);
+/* The same for each value in turn, until the result is NULL. *at begins as argv. */
+const char *flags_next_argument(const struct flags *flags, char *const **at, const char *name);
 /* The name of the flag's variable; "" if it has none. */
 const char *flags_variable(const struct flag *flag, char buf[static FLAGS_VARIABLE_SIZE]);
 

@@ -88,7 +88,7 @@ struct verb {
 extern const struct verb verb_init, verb_join, verb_token;
 extern const struct verb verb_status;
 extern const struct verb verb_events, verb_ping, verb_test;
-extern const struct verb verb_peers;
+extern const struct verb verb_peers, verb_config, verb_version;
 extern const struct verb verb_ipam;
 extern const struct verb verb_range, verb_set, verb_ledger_save, verb_ledger_restore, verb_reload;
 extern const struct verb verb_who;
@@ -104,11 +104,15 @@ extern const struct verb verb_policy, verb_policy_list, verb_policy_load, verb_p
 extern const struct verb verb_secret, verb_rotate_key, verb_weave;
 extern const struct verb verb_migrate, verb_migrate_switch, verb_migrate_back, verb_migrate_clean;
 
-/* Ends the process at once, after a failure that has been printed. */
-_Noreturn void cli_exit(enum exit_status status);
-/* Prints "weftctl: " and the message on stderr, and ends the process with this status. */
-_Noreturn void die(enum exit_status status, const char *format, ...)
+/* Prints "weftctl: " and the message on stderr; further lines of it are advice. `code` is for
+ * -o json: the name of a fault, or one of those in docs/operate/troubleshooting.md. */
+void failure_report(const char *code, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
+void failure_print_json(void);
+/* Ends the process at once, after a failure that has been reported. */
+_Noreturn void cli_exit(enum exit_status status);
+#define die(status, ...) \
+	(failure_report((status) == EXIT_USAGE ? "usage" : "failed", __VA_ARGS__), cli_exit(status))
 
 /* Reads the file that the argument names, or the standard input for "-", into the arena. */
 struct bytes cli_read_file(const struct call *call, size_t max);
@@ -153,6 +157,12 @@ struct doctor_agent client_poll_status(const struct call *call, unsigned lists, 
 /* Frees all answers so far. A loop must call this: one answer can have many megabytes. */
 void client_free_answers(const struct call *call);
 
+/* Calls `show` with each new status, as long as somebody reads the output. While the agent is away,
+ * it says so once and waits. The answers and the arena last for one call. */
+typedef void client_watcher(const struct call *call, const Weft__Local__Status *status,
+			    bool was_away, void *state);
+enum exit_status client_watch(struct call call, client_watcher *show, void *state);
+
 /* Asks for confirmation, and exits unless the operator types "y". Without a terminal it exits. */
 void client_confirm(const char *question);
 /* The same, but it returns the answer. */
@@ -171,6 +181,9 @@ struct query_names {
 /* Runs a query, or exits as client_ask() does. This node is the first in the result. With `here`,
  * no other node is asked. `node` is the peer for the topic PATH, and otherwise NULL. */
 Weft__Local__Query *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
+			      bool here, const char *node);
+/* The same, but it returns NULL after a failure. */
+Weft__Local__Query *query_try(const struct call *call, Weft__Local__QueryAsk__Topic topic,
 			      bool here, const char *node);
 
 bool query_is_down(const Weft__Local__QueryNode *node);
@@ -191,6 +204,13 @@ enum exit_status status_print_verdict(const struct call *call, cJSON *json);
 const Weft__Local__Status *status_wait_well(const struct call *call, int64_t seconds);
 /* PAIR_STATES counts all pairs. */
 uint64_t status_count_pairs(const Weft__Local__Encryption *encryption, enum pair_state state);
+
+/* ---- settings.c and ledger.c */
+
+/* These print rows of `weftctl config`, or add them to `json` if that is not NULL. */
+void config_print(const struct call *call, cJSON *json, const char *name, const char *from,
+		  const char *value);
+void config_print_cluster(const struct call *call, cJSON *json);
 
 /* ---- policy.c */
 

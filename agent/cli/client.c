@@ -5,10 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include <poll.h>
 
 #include "base/firewall_hint.h"
 #include "base/vec.h"
 #include "cli/cli.h"
+#include "cli/print.h"
 #include "cni-shim/talk.h"
 #include "weft/paths.h"
 
@@ -16,68 +18,58 @@ static const char look_at_log[] = "journalctl -u weftd -n 50, or the log of this
 
 static void explain_unreachable(const char *socket, int error)
 {
-	if (error == EACCES || error == EPERM) {
-		fprintf(stderr, "weftctl: only root may talk to the agent (%s)\n  next: use sudo\n",
-			socket);
-		return;
-	}
-	if (error != ENOENT && error != ECONNREFUSED) {
-		fprintf(stderr, "weftctl: cannot reach the agent at %s (%s)\n  next: %s\n", socket,
-			talk_reason(error), look_at_log);
-		return;
-	}
-	fprintf(stderr, "weftctl: the agent is not running on this node: tried %s (%s)\n", socket,
-		talk_reason(error));
-	if (strcmp(socket, WEFT_SOCKET_PATH) != 0)
-		fprintf(stderr, "  note: the usual socket is %s\n", WEFT_SOCKET_PATH);
-	fprintf(stderr, "  next: weftctl doctor, which works without the agent\n"
-			"  also: systemctl status weftd, or in Kubernetes: "
-			"kubectl get pods -A -o wide | grep weft\n");
+	if (error == EACCES || error == EPERM)
+		failure_report("not-root", "only root may talk to the agent (%s)\n  next: use sudo",
+			       socket);
+	else if (error != ENOENT && error != ECONNREFUSED)
+		failure_report("no-agent", "cannot reach the agent at %s (%s)\n  next: %s", socket,
+			       talk_reason(error), look_at_log);
+	else
+		failure_report(
+			"no-agent",
+			"the agent is not running on this node: tried %s (%s)\n%s"
+			"  next: weftctl doctor, which works without the agent\n"
+			"  also: systemctl status weftd, or kubectl -n weft get pods -o wide",
+			socket, talk_reason(error),
+			strcmp(socket, WEFT_SOCKET_PATH) == 0
+				? ""
+				: "  note: the usual socket is " WEFT_SOCKET_PATH "\n");
 }
 
 static void report_slow(const struct talk *talk)
 {
-	fprintf(stderr, "weftctl: the agent at %s does not answer -> waiting up to %d s\n",
-		talk->socket, talk->total_ms / 1000);
+	show_error("the agent at %s does not answer -> waiting up to %d s", talk->socket,
+		   talk->total_ms / 1000);
 }
 
 /* A change may take the agent some time: it may have to wait for a block of addresses. */
 static void report_busy(const struct talk *talk)
 {
-	fprintf(stderr,
-		"weftctl: not done yet -> waiting up to %d s; 'weftctl status' shows what this "
-		"node lacks\n",
-		talk->total_ms / 1000);
+	show_error("not done yet -> waiting up to %d s; 'weftctl status' shows what this "
+		   "node lacks",
+		   talk->total_ms / 1000);
 }
 
 static void explain_no_answer(enum talk_end end, const struct talk *talk, int error)
 {
-	switch (end) {
-	case TALK_ANSWERED:
-		return;
-	case TALK_UNREACHABLE:
+	if (end == TALK_UNREACHABLE)
 		explain_unreachable(talk->socket, error);
-		return;
-	case TALK_HUNG_UP:
-		fprintf(stderr,
-			"weftctl: the agent at %s closed the connection %d times without an "
-			"answer\n  next: %s\n",
-			talk->socket, TALK_TRIES, look_at_log);
-		return;
-	case TALK_SILENT:
-		fprintf(stderr,
-			"weftctl: the agent at %s did not answer within %d s\n"
-			"  next: check whether it is stopped or stuck (systemctl status weftd, or "
-			"this node's weft pod) and restart it; pods keep their traffic\n",
-			talk->socket, talk->total_ms / 1000);
-		return;
-	case TALK_GARBLED:
-		fprintf(stderr,
-			"weftctl: the answer of the agent at %s cannot be read\n"
-			"  next: compare weftctl --version with weftd --version\n",
-			talk->socket);
-		return;
-	}
+	else if (end == TALK_HUNG_UP)
+		failure_report("no-answer",
+			       "the agent at %s closed the connection %d times without an "
+			       "answer\n  next: %s",
+			       talk->socket, TALK_TRIES, look_at_log);
+	else if (end == TALK_SILENT)
+		failure_report("no-answer",
+			       "the agent at %s did not answer within %d s\n"
+			       "  next: check whether it is stopped or stuck, and restart it;\n"
+			       "        pods keep their traffic",
+			       talk->socket, talk->total_ms / 1000);
+	else
+		failure_report("no-answer",
+			       "the answer of the agent at %s cannot be read\n"
+			       "  next: compare weftctl --version with weftd --version",
+			       talk->socket);
 }
 
 static void report_unknown_outcome(const Weft__Local__Request *request)
@@ -86,10 +78,10 @@ static void report_unknown_outcome(const Weft__Local__Request *request)
 			   : request->what_case == WEFT__LOCAL__REQUEST__WHAT_FORGET ? "peers"
 										     : "status";
 
-	fprintf(stderr,
-		"weftctl: the request was sent, and its outcome is unknown\n"
-		"  next: when the agent answers again, check with 'weftctl %s'\n",
-		verb);
+	failure_report("outcome-unknown",
+		       "the request was sent, and its outcome is unknown\n"
+		       "  next: when the agent answers again, check with 'weftctl %s'",
+		       verb);
 }
 
 /* The pod has no terminal and none of our files, so the command needs neither. */
@@ -186,8 +178,9 @@ static Weft__Local__Answer *send_request(const struct call *call,
 	if (answer->exit_code == 0)
 		explain_no_answer(TALK_GARBLED, &talk, 0);
 	else
-		fprintf(stderr, "weftctl: %s\n",
-			*answer->error ? answer->error : "the agent refused and gave no reason");
+		failure_report("rejected", "%s",
+			       *answer->error ? answer->error
+					      : "the agent refused and gave no reason");
 	if (*answer->run_on)
 		advise_kubectl(call, answer->run_on);
 	return NULL;
@@ -259,6 +252,35 @@ struct doctor_agent client_poll_status(const struct call *call, unsigned lists, 
 	return (struct doctor_agent){ answer->status ? end : TALK_GARBLED, 0, answer->status };
 }
 
+enum exit_status client_watch(struct call call, client_watcher *show, void *state)
+{
+	/* A query of all nodes is work for each of them. */
+	int pause_ms = call.all ? 10000 : 1000;
+	/* This reports an error when the reader of a pipe has gone, as `grep -m1` does. */
+	struct pollfd output = { .fd = STDOUT_FILENO };
+	bool away = false;
+
+	do {
+		struct doctor_agent agent = client_poll_status(&call, 0, CLIENT_SHOW_MS);
+		struct talk talk = { .socket = call.socket, .total_ms = CLIENT_SHOW_MS };
+		SCOPED_ARENA(arena);
+
+		call.arena = &arena;
+		json_is_due = call.json;
+		if (agent.status) {
+			show(&call, agent.status, away, state);
+		} else if (!away) {
+			explain_no_answer(agent.end, &talk, agent.error);
+			failure_print_json();
+		}
+		if (doctor_access_denied(&agent))
+			return EXIT_FAILED;
+		away = !agent.status;
+		client_free_answers(&call);
+	} while (fflush(stdout) == 0 && poll(&output, 1, pause_ms) <= 0);
+	return EXIT_OK;
+}
+
 /* Sorts this node first, then the others in natural order (n2 before n10). */
 static int peer_order(const void *a, const void *b)
 {
@@ -301,23 +323,35 @@ bool client_agrees(const char *question)
 void client_confirm(const char *question)
 {
 	if (!client_agrees(question))
-		cli_exit(EXIT_FAILED);
+		die(EXIT_FAILED, "nothing is changed");
 }
 
 /* ---- asking all nodes */
 
-Weft__Local__Query *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
+Weft__Local__Query *query_try(const struct call *call, Weft__Local__QueryAsk__Topic topic,
 			      bool here, const char *node)
 {
 	Weft__Local__QueryAsk ask = WEFT__LOCAL__QUERY_ASK__INIT;
+	Weft__Local__Answer *answer;
 
-	/* A query has a long timeout. Ask for the status first, to notice a hung agent quickly. */
-	client_ask_status(call, 0);
 	ask.topic = topic;
 	ask.here = here;
 	if (node)
 		ask.node = (char *)(uintptr_t)node;
-	return client_ask(call, REQUEST(QUERY, .query = &ask), CLIENT_QUERY_MS)->query;
+	answer = client_try(call, REQUEST(QUERY, .query = &ask), CLIENT_QUERY_MS);
+	return answer ? answer->query : NULL;
+}
+
+Weft__Local__Query *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
+			      bool here, const char *node)
+{
+	/* A query has a long timeout. Ask for the status first, to notice a hung agent quickly. */
+	Weft__Local__Query *query = client_try_status(call, 0) ? query_try(call, topic, here, node)
+							       : NULL;
+
+	if (!query)
+		cli_exit(EXIT_FAILED);
+	return query;
 }
 
 bool query_is_down(const Weft__Local__QueryNode *node)

@@ -120,6 +120,15 @@ static void print_events(struct arena *arena, const struct lines *lines, bool al
 			     query_names_text(TEXT_BUF(NAMES), &lines->absent));
 }
 
+static cJSON *json_of_line(const struct lines *lines, const struct line *line)
+{
+	cJSON *item = json_of(&line->event->base);
+
+	json_u64(item, "time_ms", (uint64_t)MAX(time_ms_of(lines, line), 0));
+	json_text(item, "node", line->node);
+	return item;
+}
+
 static void print_json(const struct lines *lines, const Weft__Local__Query *query,
 		       uint64_t max_age_ms)
 {
@@ -127,15 +136,8 @@ static void print_json(const struct lines *lines, const Weft__Local__Query *quer
 	cJSON *absent = cJSON_AddArrayToObject(json, "no_answer");
 	cJSON *cut = cJSON_AddArrayToObject(json, "incomplete");
 
-	for (size_t i = 0; i < lines->n; i++) {
-		const struct line *line = &lines->items[i];
-		int64_t time_ms = time_ms_of(lines, line);
-		cJSON *item = json_of(&line->event->base);
-
-		json_u64(item, "time_ms", time_ms > 0 ? (uint64_t)time_ms : 0);
-		json_text(item, "node", line->node);
-		cJSON_AddItemToArray(events, item);
-	}
+	for (size_t i = 0; i < lines->n; i++)
+		cJSON_AddItemToArray(events, json_of_line(lines, &lines->items[i]));
 	for (size_t i = 0; i < query->n_nodes; i++) {
 		const Weft__Local__QueryNode *node = query->nodes[i];
 
@@ -147,13 +149,50 @@ static void print_json(const struct lines *lines, const Weft__Local__Query *quer
 	json_end(json);
 }
 
-static enum exit_status run_events(const struct call *call)
+struct follower {
+	uint64_t max_age_ms; /* for the first answer */
+	uint64_t seen_ms;    /* at_ms of the newest event so far */
+	struct tm day;
+};
+
+static void print_news(const struct call *call, const Weft__Local__Status *status, bool was_away,
+		       void *state)
 {
 	const Weft__Local__Query *query =
-		query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS, !call->all, NULL);
-	uint64_t max_age_ms = call->since_s == UINT_MAX ? UINT64_MAX : call->since_s * 1000ULL;
-	struct lines lines = merge_events(query, max_age_ms);
+		query_try(call, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS, true, NULL);
+	struct follower *follower = state, before = *follower;
+	struct lines lines = query ? merge_events(query, UINT64_MAX) : (struct lines){ 0 };
 
+	(void)status, (void)was_away;
+	/* More events may come in the present millisecond, so its events wait for the next call. */
+	for (size_t i = 0; i < lines.n && lines.items[i].event->age_ms > 0; i++) {
+		const struct line *line = &lines.items[i];
+
+		follower->seen_ms = line->event->at_ms;
+		if (line->event->at_ms <= before.seen_ms || line->event->age_ms > before.max_age_ms)
+			continue;
+		if (call->json)
+			json_write(json_of_line(&lines, line), true);
+		else
+			print_event(call->arena, &lines, line, 0, &follower->day);
+	}
+	follower->max_age_ms = UINT64_MAX;
+	free(lines.items);
+}
+
+static enum exit_status run_events(const struct call *call)
+{
+	uint64_t max_age_ms = call->since_s == UINT_MAX ? UINT64_MAX : call->since_s * 1000ULL;
+	const Weft__Local__Query *query;
+	struct lines lines;
+
+	if (call->watch && call->all)
+		die(EXIT_USAGE,
+		    "-f follows one node; 'weftctl status --watch' shows faults of all");
+	if (call->watch)
+		return client_watch(*call, print_news, &(struct follower){ max_age_ms });
+	query = query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS, !call->all, NULL);
+	lines = merge_events(query, max_age_ms);
 	if (call->json)
 		print_json(&lines, query, max_age_ms);
 	else
@@ -165,12 +204,12 @@ static enum exit_status run_events(const struct call *call)
 const struct verb verb_events = {
 	.name = "events",
 	.summary = "what went wrong lately, and when it was over",
-	.help = "The agent's last 256 warnings, errors and recoveries, and the nodes that have\n"
+	.help = "The agent's last 256 warnings, errors and verdicts, and the nodes that have\n"
 		"joined, left, gone down or come back. The oldest is first, in local time. An\n"
 		"agent keeps them in memory: for the time before its start, read its log.\n\n"
 		"With --all the events of all nodes are merged, in the right order also if their\n"
 		"clocks differ. The more nodes there are, the fewer events each sends; a note\n"
 		"says whose are missing.\n",
-	.options = { "all", "since" },
+	.options = { "all", "since", "follow" },
 	.run = run_events,
 };

@@ -138,8 +138,9 @@ static void print_blocks(struct arena *arena, const Weft__Local__Status *status)
 	}
 	for (size_t i = 0; i < BAR_CELLS; i++)
 		bar[i] = marks[usage.cells[i]];
-	show_line("%s in %u blocks of /%u, at ledger version %ju", status->range,
-		  status->blocks_total, status->block_len, (uintmax_t)status->ledger_version);
+	show_line("%s in %u blocks of /%u, at ledger version %s", status->range,
+		  status->blocks_total, status->block_len,
+		  show_version(TEXT_BUF(VERSION), status->ledger_version));
 	printf("\n  [%s]\n", bar);
 	print_own(status, &usage);
 	show_paragraph("= others", "%u block%s, %u at nodes that are down", n[KIND_OTHERS],
@@ -269,12 +270,12 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 	if (since && gmtime_r(&since, &parts))
 		(void)strftime(date, sizeof(date), "%Y-%m-%d %H:%M UTC, ", &parts);
 	if (*address->pod && !pod)
-		show_line("%s is the pod %s on %s", ip, address->pod, address->owner);
+		show_sentence("%s is the pod %s on %s", ip, address->pod, address->owner);
 	else
-		show_line("%s is %s", ip,
-			  address->state < sizeof(states) / sizeof(states[0])
-				  ? states[address->state]
-				  : "not known");
+		show_sentence("%s is %s", ip,
+			      address->state < sizeof(states) / sizeof(states[0])
+				      ? states[address->state]
+				      : "not known");
 	if (*address->block)
 		show_paragraph("block", "%s", address->block);
 	else
@@ -283,9 +284,9 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 	if (*address->owner)
 		show_paragraph("owner", "%s", address->owner);
 	if (address->since_version)
-		show_paragraph("since", "%sledger version %ju (now %ju)", date,
-			       (uintmax_t)address->since_version,
-			       (uintmax_t)status->ledger_version);
+		show_paragraph("since", "%sledger version %s (now %s)", date,
+			       show_version(TEXT_BUF(VERSION), address->since_version),
+			       show_version(TEXT_BUF(VERSION), status->ledger_version));
 	if (address->evidence != EVIDENCE_NONE && address->evidence < EVIDENCE_COUNT)
 		show_paragraph("evidence", "%s", reasons[address->evidence]);
 	if (pod)
@@ -359,7 +360,7 @@ static enum exit_status run_who(const struct call *call)
 	ask.pods = true;
 	answer = client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS);
 	if (!answer->status->address)
-		return EXIT_FAILED;
+		die(EXIT_FAILED, "no pod has the address %s", ip);
 	if (call->json)
 		print_address_json(answer->status, ip);
 	else

@@ -62,7 +62,7 @@ static enum exit_status run_token(const struct call *call)
 const struct verb verb_token = {
 	.name = "token",
 	.options = { "ttl" },
-	.summary = "print a new command that joins a machine to this cluster",
+	.summary = "print a command that joins a machine to this cluster",
 	.help = "Works on any node, and any node accepts the token. Until it expires, its holder\n"
 		"can fetch the cluster's secret. Replacing the secret revokes all tokens.\n",
 	.run = run_token,

@@ -15,6 +15,8 @@
 #include "proto/local.pb-c.h"
 #include "weft/codes.h"
 
+bool json_is_due;
+
 void json_u64(cJSON *object, const char *key, uint64_t value)
 {
 	char digits[24];
@@ -65,15 +67,16 @@ static void print_escaped(const char *text)
 	putchar('\n');
 }
 
-void json_end(cJSON *json)
+void json_write(cJSON *json, bool one_line)
 {
-	char *text = cJSON_Print(json);
+	char *text = one_line ? cJSON_PrintUnformatted(json) : cJSON_Print(json);
 
 	if (!text)
 		abort();
 	print_escaped(text);
 	free(text);
 	cJSON_Delete(json);
+	json_is_due = false;
 }
 
 /* ---- the agent's messages */
@@ -103,6 +106,7 @@ static const struct field_rule {
 	{ FIELD(Encryption, trouble_text), .omitted = true },
 	{ FIELD(Enforcing, state), .code_name = policy_state_name },
 	{ FIELD(Event, level), .code_name = event_level_name },
+	{ FIELD(Event, at_ms), .omitted = true },
 	{ FIELD(Event, age_ms), .omitted = true },
 	{ FIELD(Explanation, verdict), .code_name = verdict_name },
 	{ FIELD(Explanation, kubernetes), .omitted = true },
@@ -139,11 +143,14 @@ static const struct field_rule {
 	{ FIELD(Status, peers), .omitted = true },
 	{ FIELD(Status, blocks), .omitted = true },
 	{ FIELD(Status, pods), .omitted = true },
+	{ FIELD(Status, all_pods), .omitted = true },
+	{ FIELD(Status, next_block), .omitted = true },
 	{ FIELD(Status, address), .omitted = true },
 	{ FIELD(Status, faults), .omitted = true },
 	{ FIELD(Status, more_faults), .omitted = true },
 	{ FIELD(Status, verdict), .omitted = true },
 	{ FIELD(Status, arguments), .omitted = true },
+	{ FIELD(Status, origins), .omitted = true },
 	{ FIELD(Status, variables), .omitted = true },
 	{ FIELD(QueryNode, liveness), .code_name = liveness_name },
 	{ FIELD(QueryNode, state), .code_name = agent_state_name },

@@ -15,8 +15,8 @@ static void print_text(const Weft__Local__Status *status, const Weft__Local__Ele
 			       election->missing_ms ? " for " : "",
 			       election->missing_ms ? show_age(TEXT_BUF(AGE), election->missing_ms)
 						    : "");
-		show_paragraph("ledger", "term %ju, version %ju, store: %s",
-			       (uintmax_t)election->term, (uintmax_t)status->ledger_version,
+		show_paragraph("ledger", "term %ju, version %u, store: %s",
+			       (uintmax_t)election->term, (uint32_t)status->ledger_version,
 			       ledger_store_name(election->store));
 	}
 	if (election->advice[0])

@@ -4,7 +4,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <getopt.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,67 +18,59 @@
 #include "weft/paths.h"
 #include "weft/version.h"
 
-/* --help lists the verbs in this order. */
-/* clang-format off */
-static const struct verb *const verbs[] = {
-	&verb_init,
-	&verb_join,
-	&verb_token,
-	&verb_status,
-	&verb_events,
-	&verb_test,
-	&verb_ping,
-	&verb_peers,
-	&verb_ipam,
-	&verb_who,
-	&verb_trace,
-	&verb_doctor,
-	&verb_pods,
-	&verb_attach,
-	&verb_detach,
-	&verb_policy,
-	&verb_policy_list,
-	&verb_policy_load,
-	&verb_policy_explain,
-	&verb_leave,
-	&verb_forget,
-	&verb_leader,
-	&verb_leader_move,
-	&verb_range,
-	&verb_set,
-	&verb_ledger_save,
-	&verb_ledger_restore,
-	&verb_secret,
-	&verb_rotate_key,
-	&verb_reload,
-	&verb_migrate,
-	&verb_migrate_switch,
-	&verb_migrate_back,
-	&verb_migrate_clean,
-	&verb_weave,
+static const struct verb verb_help = {
+	.name = "help",
+	.arg = "[VERB]",
+	.summary = "explain a verb, or list all",
+	.help = "'weftctl VERB --help' does the same.\n",
 };
-/* clang-format on */
 
-enum { N_VERBS = sizeof(verbs) / sizeof(verbs[0]), COLUMNS = 80 };
+/* --help lists the verbs in this order. A heading begins a group. */
+static const struct listed_verb {
+	const struct verb *verb;
+	const char *heading;
+} verbs[] = {
+	{ &verb_status, "Is all well?" },
+	{ &verb_peers },
+	{ &verb_pods },
+	{ &verb_events },
+	{ &verb_doctor, "Find a fault" },
+	{ &verb_ping },
+	{ &verb_trace },
+	{ &verb_test },
+	{ &verb_who },
+	{ &verb_init, "Add and remove nodes" },
+	{ &verb_token },
+	{ &verb_join },
+	{ &verb_leave },
+	{ &verb_forget },
+	{ &verb_attach, "Pods and network policies" },
+	{ &verb_detach },
+	{ &verb_policy },
+	{ &verb_policy_list },
+	{ &verb_policy_load },
+	{ &verb_policy_explain },
+	{ &verb_config, "Settings and keys" },
+	{ &verb_set },
+	{ &verb_reload },
+	{ &verb_secret },
+	{ &verb_rotate_key },
+	{ &verb_ipam, "Addresses and their ledger" },
+	{ &verb_range },
+	{ &verb_leader },
+	{ &verb_leader_move },
+	{ &verb_ledger_save },
+	{ &verb_ledger_restore },
+	{ &verb_migrate, "Coming from Weave Net" },
+	{ &verb_migrate_switch },
+	{ &verb_migrate_back },
+	{ &verb_migrate_clean },
+	{ &verb_weave },
+	{ &verb_version, "This program" },
+	{ &verb_help },
+};
 
-/* The callers free nothing, so this uses _exit(), which skips a sanitizer's search for leaks. */
-void cli_exit(enum exit_status status)
-{
-	fflush(stdout);
-	_exit((int)status);
-}
-
-void die(enum exit_status status, const char *format, ...)
-{
-	va_list args;
-
-	va_start(args, format);
-	fputs("weftctl: ", stderr);
-	vfprintf(stderr, format, args);
-	fputc('\n', stderr);
-	va_end(args);
-	cli_exit(status);
-}
+enum { N_VERBS = sizeof(verbs) / sizeof(verbs[0]) };
 
 struct bytes cli_read_file(const struct call *call, size_t max)
 {
@@ -135,7 +126,7 @@ static const struct cli_option options[] = {
 	  "write what a bug report needs to FILE, without secrets" },
 	{ "fix", 0, NULL, STORED(FLAG, fix), "offer to run each command that repairs this node" },
 	{ "pod-names", 0, NULL, STORED(FLAG, pod_names), "keep the names of pods in the bundle" },
-	{ "verbose", 'v', NULL, STORED(FLAG, verbose), "also show what is well" },
+	{ "verbose", 'v', NULL, STORED(FLAG, verbose), "show more" },
 	{ "id", 0, "ID", STORED(TEXT, id), "the pod's id" },
 	{ "ip", 0, "ADDR", STORED(TEXT, ip), "the pod gets this address" },
 	{ "ifname", 0, "NAME", STORED(TEXT, ifname), "the interface in the pod" },
@@ -147,8 +138,8 @@ static const struct cli_option options[] = {
 	{ "stolen", 0, NULL, STORED(FLAG, stolen), "the node's key is in the wrong hands" },
 	{ "send", 0, NULL, STORED(FLAG, send), "send a packet instead of waiting for one" },
 	{ "force", 0, NULL, STORED(FLAG, force), "do not wait for all peers" },
-	{ "watch", 0, NULL, STORED(FLAG, watch),
-	  "remove nothing; wait, and fail when Weave Net is back" },
+	{ "watch", 0, NULL, STORED(FLAG, watch), "change nothing, and go on watching" },
+	{ "follow", 'f', NULL, STORED(FLAG, watch), "also print new events as they happen" },
 	{ "host-root", 0, "DIR", STORED(TEXT, host_root),
 	  "in a container: the host's / is mounted there" },
 	{ "yes", 0, NULL, STORED(FLAG, yes), "do not ask for confirmation" },
@@ -415,12 +406,12 @@ static const struct verb *find_verb(const char *first, const char *next)
 	const struct verb *found = NULL;
 
 	for (size_t i = 0; i < N_VERBS && first; i++) {
-		const char *second = name_after(verbs[i]->name, first);
+		const char *second = name_after(verbs[i].verb->name, first);
 
-		if (strcmp(verbs[i]->name, first) == 0)
-			found = verbs[i];
+		if (strcmp(verbs[i].verb->name, first) == 0)
+			found = verbs[i].verb;
 		else if (second && next && strcmp(second, next) == 0)
-			return verbs[i];
+			return verbs[i].verb;
 	}
 	return found;
 }
@@ -431,7 +422,7 @@ static void offer_verbs(const struct line *line)
 	const char *first = "";
 
 	for (size_t i = 0; i < N_VERBS; i++) {
-		const struct verb *verb = verbs[i];
+		const struct verb *verb = verbs[i].verb;
 		const char *second = line->n_plain ? name_after(verb->name, line->plain[0]) : NULL;
 
 		if (second)
@@ -442,8 +433,6 @@ static void offer_verbs(const struct line *line)
 				     verb->name);
 		offer(line, first, verb->summary);
 	}
-	if (!line->n_plain && !line->help)
-		offer(line, "help", "explain a verb");
 }
 
 static void offer_options(const struct line *line, const struct verb *verb)
@@ -534,22 +523,27 @@ static void complete_print(struct call *call, char *const *words, size_t n_words
 
 /* ---- verbs */
 
-static void list_verb(FILE *to, const char *name, const char *arg, const char *summary)
+static void list_verb(struct arena *arena, FILE *to, const struct verb *verb)
 {
-	int len = fprintf(to, "  %-13s %-8s", name, arg ? arg : "");
+	const char *usage = arena_printf(arena, "%s %s", verb->name, verb->arg ? verb->arg : "");
 
-	fprintf(to, "%s %s\n", len > 24 ? "\n                        " : "", summary);
+	if (strlen(usage) > 22)
+		fprintf(to, "  %s\n%25s%s\n", usage, "", verb->summary);
+	else
+		fprintf(to, "  %-22s %s\n", usage, verb->summary);
 }
 
 static void print_usage(struct arena *arena, FILE *to)
 {
 	fprintf(to, "weftctl shows and controls weftd, the agent of this node.\n\n"
-		    "usage: weftctl VERB [-o json] [--socket PATH]\n\n");
-	for (size_t i = 0; i < N_VERBS; i++)
-		if (verbs[i]->summary)
-			list_verb(to, verbs[i]->name, verbs[i]->arg, verbs[i]->summary);
-	list_verb(to, "help", "VERB", "explain one of these");
-	fputc('\n', to);
+		    "usage: weftctl VERB [-o json] [--socket PATH]\n");
+	for (size_t i = 0; i < N_VERBS; i++) {
+		if (verbs[i].heading)
+			fprintf(to, "\n%s\n", verbs[i].heading);
+		if (verbs[i].verb->summary)
+			list_verb(arena, to, verbs[i].verb);
+	}
+	fputs("\nOptions of every verb\n", to);
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
 		if (option->common)
 			fprintf(to, "  %-14s %s\n", options_usage(arena, option), option->help);
@@ -596,9 +590,9 @@ static void print_help(struct arena *arena, const struct verb *verb)
 
 static const char *verb_name(const void *table, size_t i)
 {
-	const struct verb *const *all = table;
+	const struct listed_verb *all = table;
 
-	return all[i]->name;
+	return all[i].verb->name;
 }
 
 static _Noreturn void refuse_verb(const char *word)
@@ -609,7 +603,7 @@ static _Noreturn void refuse_verb(const char *word)
 		die(EXIT_USAGE, "'ledger' needs 'save FILE' or 'restore FILE'");
 	if (nearest < N_VERBS)
 		die(EXIT_USAGE, "there is no '%.80s'; did you mean 'weftctl %s'?", word,
-		    verbs[nearest]->name);
+		    verbs[nearest].verb->name);
 	die(EXIT_USAGE, "there is no '%.80s'; run 'weftctl help' for a list", word);
 }
 
@@ -641,6 +635,7 @@ static enum exit_status run_command_line(int argc, char **argv, struct call call
 	char **words = options_read(argc, argv, &call);
 	const struct verb *verb;
 
+	json_is_due = call.json;
 	if (call.version) {
 		printf("weftctl %s\n", weft_version_text);
 		return EXIT_OK;
@@ -649,6 +644,8 @@ static enum exit_status run_command_line(int argc, char **argv, struct call call
 		call.help = true;
 		words++;
 	}
+	if (!words[0] && call.json && !call.help)
+		die(EXIT_USAGE, "a verb is missing; run 'weftctl help' for a list");
 	if (!words[0]) {
 		print_usage(call.arena, call.help ? stdout : stderr);
 		return call.help ? EXIT_OK : EXIT_USAGE;
@@ -668,6 +665,17 @@ static enum exit_status run_command_line(int argc, char **argv, struct call call
 	return verb->run(&call);
 }
 
+/* An error may stand before -o on the command line, so this looks ahead. */
+static bool asks_for_json(char *const *argv)
+{
+	for (; argv[0] && argv[1]; argv++)
+		if (strcmp(argv[1], "-ojson") == 0 || strcmp(argv[1], "--output=json") == 0 ||
+		    (strcmp(argv[1], "json") == 0 &&
+		     (strcmp(argv[0], "-o") == 0 || strcmp(argv[0], "--output") == 0)))
+			return true;
+	return false;
+}
+
 int main(int argc, char **argv)
 {
 	SCOPED_ARENA(arena);
@@ -676,6 +684,7 @@ int main(int argc, char **argv)
 	enum exit_status status = EXIT_OK;
 
 	cJSON_InitHooks(&(cJSON_Hooks){ .malloc_fn = xmalloc, .free_fn = free });
+	json_is_due = asks_for_json(argv);
 	/* Check for a command of Weave Net first, because we would reject its options. */
 	if (argc > 1)
 		weave_advise(argv + 1);
@@ -683,6 +692,8 @@ int main(int argc, char **argv)
 		complete_print(&call, argv + 2, (size_t)argc - 2);
 	else
 		status = run_command_line(argc, argv, call);
+	if (status != EXIT_OK)
+		failure_print_json();
 	client_free_answers(&call);
 	free(call.answers->items);
 	if (!completes && (fflush(stdout) != 0 || ferror(stdout))) {

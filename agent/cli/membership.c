@@ -36,8 +36,8 @@ static enum exit_status run_leave(const struct call *call)
 		cJSON_AddBoolToObject(object, "left", true);
 		json_end(object);
 	} else {
-		show_line("this node has left the cluster; "
-			  "other nodes can get its blocks in half a minute");
+		show_sentence("this node has left the cluster; "
+			      "other nodes can get its blocks in half a minute");
 	}
 	return EXIT_OK;
 }
@@ -102,12 +102,13 @@ static enum exit_status run_forget(const struct call *call)
 	if (call->json)
 		json_end(json_with("forgotten", peer->name));
 	else
-		show_line("the name %s is free; other nodes can get its blocks in 10 minutes",
-			  peer->name);
+		show_sentence("the name %s is free; other nodes can get its blocks in 10 minutes",
+			      peer->name);
 	if (call->stolen)
 		fprintf(stderr,
 			"Its identity is banned, but the thief still has the cluster's secret.\n"
-			"  next: change it ('weftctl secret --help'); 'weftctl status' counts the\n"
+			"  next: change it ('weftctl secret --help'); 'weftctl status -v' counts "
+			"the\n"
 			"        nodes that still accept the old key\n");
 	return EXIT_OK;
 }

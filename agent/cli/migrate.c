@@ -411,8 +411,10 @@ static enum exit_status run_migrate(const struct call *call)
 
 	if (call->json) {
 		print_json(&plan, facts.query);
+	} else if (plan.step == PLAN_DONE) {
+		show_line("nothing to do: no node uses Weave Net");
 	} else {
-		show_line("%zu of %zu nodes have moved from Weave Net", plan.n_moved,
+		show_line("%zu of %zu nodes do not need Weave Net", plan.n_moved,
 			  facts.query->n_nodes);
 		puts("");
 		print_nodes(call->arena, facts.query);
@@ -487,6 +489,8 @@ static enum exit_status run_switch(const struct call *call)
 	const struct doctor_migration *here = &facts.here;
 	const char *name_at;
 
+	if (plan.step == PLAN_DONE)
+		refuse("no node uses Weave Net", "run 'weftctl status'");
 	if (here->to_weft)
 		return print_switched(call, "Weft");
 	if (here->first || !here->conf_dir[0])

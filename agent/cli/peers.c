@@ -5,9 +5,9 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 
-/* Shows all facts for this node. For a peer, it shows only those that differ from ours. */
+/* Without `verbose`, this shows only the facts that differ from ours. */
 static void note_facts(struct table *table, const Weft__Local__Peer *peer,
-		       const Weft__Local__Peer *self)
+		       const Weft__Local__Peer *self, bool verbose)
 {
 	for (size_t i = 0; i < peer->n_facts && i < self->n_facts; i++) {
 		const char *value = peer->facts[i]->value, *own = self->facts[i]->value;
@@ -15,7 +15,7 @@ static void note_facts(struct table *table, const Weft__Local__Peer *peer,
 
 		for (char *at = name; (at = strchr(at, '_'));)
 			*at = ' ';
-		if (*value && peer == self)
+		if (*value && verbose)
 			table_note(table, "%s %s", name, value);
 		else if (*value && strcmp(value, own) != 0)
 			table_note(table, "%s %s, this node %s", name, value, own);
@@ -27,13 +27,22 @@ static enum show_colour colour_of(bool bad, bool doubtful)
 	return bad ? SHOW_BAD : doubtful ? SHOW_WARN : SHOW_PLAIN;
 }
 
+/* The age of a good state is of little interest. */
+static const char *with_age(struct table *table, const char *state, bool good, uint64_t age_ms)
+{
+	return good ? state
+		    : arena_printf(table->arena, "%s %s", state, show_age(TEXT_BUF(AGE), age_ms));
+}
+
 static void add_path(struct table *table, const Weft__Local__Peer *peer)
 {
 	const char *text = "-";
 
 	if (peer->path != QUERY_PATH_UNKNOWN)
-		text = arena_printf(table->arena, "%s %s%s", query_path_state_name(peer->path),
-				    show_age(TEXT_BUF(AGE), peer->path_since_ms),
+		text = arena_printf(table->arena, "%s%s",
+				    with_age(table, query_path_state_name(peer->path),
+					     peer->path == QUERY_PATH_REACHABLE,
+					     peer->path_since_ms),
 				    peer->direct ? ", direct" : "");
 	table_cell(table, "PATH", "%s", text)->colour =
 		colour_of(query_path_is_unreachable(peer->path) || peer->path == QUERY_PATH_SMALL,
@@ -60,35 +69,40 @@ static void add_encryption(struct table *table, const Weft__Local__Peer *peer)
 		table_note(table, "%s", peer->encryption_why);
 }
 
-static void print_peers(struct arena *arena, const Weft__Local__Status *status)
+static void print_peers(struct arena *arena, const Weft__Local__Status *status, bool verbose)
 {
 	bool encrypts = has_encryption(status);
 	struct table table = { arena };
 
 	for (size_t i = 0; i < status->n_peers; i++) {
 		const Weft__Local__Peer *peer = status->peers[i];
+		bool alive = peer->state == LIVENESS_ALIVE || peer->state == LIVENESS_SELF;
+		const char *state = with_age(&table, liveness_name(peer->state), alive && !verbose,
+					     peer->since_ms);
 
-		table_cell(&table, "PEER", "%s", peer->name)->width_max = 28;
-		table_cell(&table, "STATE", "%s", liveness_name(peer->state))->colour = colour_of(
+		table_cell(&table, "NODE", "%s", peer->name)->width_max = 20;
+		table_cell(&table, "STATE", "%s", state)->colour = colour_of(
 			peer->state == LIVENESS_DOWN,
 			peer->state == LIVENESS_SUSPECT || peer->state == LIVENESS_UNHEARD);
-		table_cell(&table, "CONN", "%s",
-			   peer->connection == PEER_CONN_SELF ? "-"
-							      : peer_conn_name(peer->connection));
-		table_cell(&table, "FOR", "%s", show_age(TEXT_BUF(AGE), peer->since_ms));
 		add_path(&table, peer);
-		table_cell(&table, "ENDPOINT", "%s", *peer->endpoint ? peer->endpoint : "-");
-		table_cell(&table, "NODE ADDRESS", "%s", *peer->node_ip ? peer->node_ip : "-");
-		table_cell(&table, ">BLOCKS", "%u", peer->blocks);
 		if (encrypts)
 			add_encryption(&table, peer);
+		table_cell(&table, "ADDRESS", "%s", *peer->underlay ? peer->underlay : "-");
+		if (verbose) {
+			table_cell(&table, "CONN", "%s", peer_conn_name(peer->connection));
+			table_cell(&table, "ENDPOINT", "%s",
+				   *peer->endpoint ? peer->endpoint : "-");
+			table_cell(&table, "NODE ADDRESS", "%s",
+				   *peer->node_ip ? peer->node_ip : "-");
+			table_cell(&table, ">BLOCKS", "%u", peer->blocks);
+		}
 		if (*peer->why)
 			table_note(&table, "%s", peer->why);
 		if (peer->path == QUERY_PATH_SMALL)
 			table_note(&table, "packets above %u bytes do not reach it",
 				   peer->path_mtu);
 		if (status->peers[0]->connection == PEER_CONN_SELF) /* this node sorts first */
-			note_facts(&table, peer, status->peers[0]);
+			note_facts(&table, peer, status->peers[0], verbose);
 	}
 	table_end(&table);
 }
@@ -101,25 +115,25 @@ static enum exit_status run_peers(const struct call *call)
 		json_end(
 			json_field(json_with("node", status->name), &status->base, &status->peers));
 	else
-		print_peers(call->arena, status);
+		print_peers(call->arena, status, call->verbose);
 	return EXIT_OK;
 }
 
 const struct verb verb_peers = {
 	.name = "peers",
-	.summary = "the known nodes, and the connections to them",
+	.summary = "the known nodes, and the path to each",
+	.options = { "verbose" },
 	.help = "Every node of the cluster. STATE is \"alive\" until some node cannot reach the\n"
 		"peer's agent, then \"suspect\", and \"down\" if the peer does not object. Routes\n"
 		"to its pods stay. \"left\" follows 'weftctl leave'. \"not heard of\" is in the\n"
-		"ledger, but no agent has reported it since this one started. FOR is how long\n"
+		"ledger, but no agent has reported it since this one started. A time is how long\n"
 		"this node has known the state; \"down\" counts from \"suspect\". An agent\n"
 		"suspects nobody in its first minute, nor for a minute after it lost most\n"
 		"connections.\n"
 		"\n"
-		"CONN is \"dialled\" if this node opened the connection, \"accepted\" if the peer\n"
-		"did, and \"none\" if there is no connection, which is normal above eight nodes.\n"
-		"BLOCKS is how many address blocks the peer owns. Lines below a peer say what\n"
-		"is wrong or different with it.\n"
+		"Lines below a node say what is wrong or different with it. -v adds its blocks,\n"
+		"its own address in the range, and CONN: \"dialled\" by this node, \"accepted\",\n"
+		"or \"none\", which is normal above eight nodes.\n"
 		"\n"
 		"PATH is what probes find on the way of pods' packets, and for how long:\n"
 		"\"reachable\", \"slow\" (200 ms or more), \"small\" (large packets are lost),\n"

@@ -69,15 +69,15 @@ static void print_pods(struct arena *arena, const Weft__Local__Status *status)
 		const Weft__Local__Pod *pod = status->pods[i];
 
 		table_cell(&table, "ADDRESS", "%s", pod->ip);
+		table_cell(&table, "POD", "%s", *pod->pod ? pod->pod : pod->container_id)
+			->width_max = 20;
+		table_cell(&table, "STATE", "%s", pod_status_name(pod->state));
+		table_cell(&table, "FOR", "%s", show_age(TEXT_BUF(AGE), pod->since_ms));
+		table_cell(&table, "INTERFACE", "%s", pod->ifname);
+		table_cell(&table, "HOST VETH", "%s", pod->host_if);
 		if (ipv6)
 			table_cell(&table, "IPV6", "%s%s", *pod->ip6 ? pod->ip6 : "none",
 				   *pod->ip6 && !pod->ip6_routed ? " (not routed)" : "");
-		table_cell(&table, "INTERFACE", "%s", pod->ifname);
-		table_cell(&table, "HOST VETH", "%s", pod->host_if);
-		table_cell(&table, "STATE", "%s", pod_status_name(pod->state));
-		table_cell(&table, "FOR", "%s", show_age(TEXT_BUF(AGE), pod->since_ms));
-		table_cell(&table, "POD", "%s", *pod->pod ? pod->pod : pod->container_id)
-			->width_max = 40;
 		note_ports(&table, pod);
 		if (pod->ingress_bits_per_s || pod->egress_bits_per_s)
 			table_note(&table, "bandwidth: ingress %s, egress %s",
@@ -87,11 +87,48 @@ static void print_pods(struct arena *arena, const Weft__Local__Status *status)
 	table_end(&table);
 }
 
+static void add_cluster_pod(struct table *table, const Weft__Local__ClusterPod *pod)
+{
+	table_cell(table, "ADDRESS", "%s", *pod->ip ? pod->ip : "-");
+	table_cell(table, "POD", "%s", *pod->ip ? pod->pod : "(not heard of yet)")->width_max = 40;
+	table_cell(table, "NODE", "%s", pod->node)->width_max = 20;
+}
+
+static void list_all_pods(const struct call *call)
+{
+	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
+	cJSON *json = call->json ? cJSON_CreateObject() : NULL;
+	cJSON *list = json ? cJSON_AddArrayToObject(json, "pods") : NULL;
+	struct table table = { call->arena };
+
+	ask.all_pods = true;
+	do {
+		const Weft__Local__Status *page =
+			client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS)->status;
+
+		if (page->ledger_version == 0)
+			die(EXIT_FAILED, "this node has no ledger yet\n  next: weftctl status");
+		for (size_t i = 0; i < page->n_all_pods; i++)
+			if (json)
+				cJSON_AddItemToArray(list, json_of(&page->all_pods[i]->base));
+			else
+				add_cluster_pod(&table, page->all_pods[i]);
+		ask.first_block = page->next_block;
+	} while (ask.first_block);
+	if (json)
+		json_end(json);
+	else if (table.n_cells == 0)
+		show_line("no pods in the cluster");
+	table_end(&table);
+}
+
 static enum exit_status run_pods(const struct call *call)
 {
 	const Weft__Local__Status *status = client_ask_sorted(call, WITH_PODS);
 
-	if (call->json)
+	if (call->all)
+		list_all_pods(call);
+	else if (call->json)
 		json_end(json_field(json_with("node", status->name), &status->base, &status->pods));
 	else
 		print_pods(call->arena, status);
@@ -100,10 +137,13 @@ static enum exit_status run_pods(const struct call *call)
 
 const struct verb verb_pods = {
 	.name = "pods",
-	.summary = "the pods of this node and their addresses",
+	.summary = "the pods of this node, or with --all of every node",
+	.options = { "all" },
 	.help = "POD is the pod's name in Kubernetes, or else the container's id. HOST VETH is\n"
 		"the interface on this node that leads to the pod, for tcpdump. -o json has\n"
-		"the full ids, and all hostPorts.\n",
+		"the full ids, and all hostPorts.\n\n"
+		"--all lists the pods that each node has last announced. A row without an address\n"
+		"stands for a block whose pods this node has not heard of yet.\n",
 	.run = run_pods,
 };
 
@@ -235,9 +275,9 @@ static enum exit_status run_attach(const struct call *call)
 	if (call->json)
 		json_end(json_of(&answer->pod->base));
 	else
-		show_line("%s has %s%s%s on %s (host veth %s)", path, answer->pod->ip,
-			  *answer->pod->ip6 ? " and " : "", answer->pod->ip6, answer->pod->ifname,
-			  answer->pod->host_if);
+		show_sentence("%s has %s%s%s on %s (host veth %s)", path, answer->pod->ip,
+			      *answer->pod->ip6 ? " and " : "", answer->pod->ip6,
+			      answer->pod->ifname, answer->pod->host_if);
 	return EXIT_OK;
 }
 
@@ -313,8 +353,8 @@ static enum exit_status run_detach(const struct call *call)
 	if (call->json)
 		json_end(json_of(&pod->base));
 	else
-		show_line("%s no longer has %s on %s", *pod->netns ? pod->netns : pod->container_id,
-			  pod->ip, pod->ifname);
+		show_sentence("%s no longer has %s on %s",
+			      *pod->netns ? pod->netns : pod->container_id, pod->ip, pod->ifname);
 	return EXIT_OK;
 }
 

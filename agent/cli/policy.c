@@ -344,8 +344,8 @@ static void print_next(const Weft__Local__Explanation *all, const char *directio
 
 static void print_explanation(const Weft__Local__Explanation *all)
 {
-	show_line("%s to %s, %s: %s", policy_end_name(all->from), policy_end_name(all->to),
-		  all->port, verdict_name(all->verdict));
+	show_sentence("%s to %s, %s: %s", policy_end_name(all->from), policy_end_name(all->to),
+		      all->port, verdict_name(all->verdict));
 	print_end("from", all->from);
 	print_end("to", all->to);
 	print_ruling("egress", all->egress);

@@ -15,12 +15,12 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "core/ledger/ledger.h"
 
 enum {
 	INDENT = 13,
 	GAP = 2,
-	TABLE_COLUMNS_MAX = 10,
-	COLUMNS = 80,
+	TABLE_COLUMNS_MAX = 12,
 	TEXT_MIN = 20, /* columns of a paragraph's text on the narrowest terminal */
 };
 
@@ -49,12 +49,23 @@ __attribute__((format(printf, 1, 0))) static char *clean_text(const char *format
 	return text;
 }
 
+/* clean_text() of the arguments of the function that uses this. */
+#define CLEAN_TEXT(format)                        \
+	({                                        \
+		va_list args;                     \
+		char *clean;                      \
+		va_start(args, format);           \
+		clean = clean_text(format, args); \
+		va_end(args);                     \
+		clean;                            \
+	})
+
 /* Returns `fallback` unless the output goes to a terminal that knows its size. */
-static size_t terminal_columns(size_t fallback)
+static size_t terminal_columns(FILE *to, size_t fallback)
 {
 	struct winsize size = { 0 };
 
-	return ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col ? size.ws_col : fallback;
+	return ioctl(fileno(to), TIOCGWINSZ, &size) == 0 && size.ws_col ? size.ws_col : fallback;
 }
 
 void show_colour(enum show_colour colour)
@@ -84,33 +95,42 @@ const char *show_age(char text[static TEXT_AGE_MAX], uint64_t age_ms)
 	return text;
 }
 
-const char *show_node(char text[static TEXT_NODE_MAX], const char *name)
+const char *show_version(char text[static TEXT_VERSION_MAX], uint64_t version)
 {
-	if (strlen(name) < TEXT_NODE_MAX)
-		return name;
-	snprintf(text, TEXT_NODE_MAX, "%.11s..%.11s", name, name + strlen(name) - 11);
+	uintmax_t term = ledger_term_of(version);
+
+	snprintf(text, TEXT_VERSION_MAX, term > 1 ? "%u of term %ju" : "%u", (uint32_t)version,
+		 term);
 	return text;
 }
 
-void show_line(const char *format, ...)
+/* Writes `width` characters of a longer name. The names of a cloud differ at the end of their first
+ * label, so the cut spares that place. */
+static const char *shorten_name(char *text, size_t width, const char *name)
 {
-	_cleanup_(freep) char *text = NULL;
-	va_list args;
+	size_t label = strcspn(name, "."), tail = label > width - 2 ? width / 2 - 1 : 0;
 
-	va_start(args, format);
-	text = clean_text(format, args);
-	va_end(args);
-	puts(text);
+	snprintf(text, width + 1, "%.*s..%.*s", (int)(width - 2 - tail), name, (int)tail,
+		 name + label - tail);
+	return text;
+}
+
+const char *show_node(char text[static TEXT_NODE_MAX], const char *name)
+{
+	return strlen(name) < TEXT_NODE_MAX ? name : shorten_name(text, TEXT_NODE_MAX - 1, name);
+}
+
+void print_line(FILE *to, const char *format, ...)
+{
+	_cleanup_(freep) char *text = CLEAN_TEXT(format);
+
+	fprintf(to, "%s\n", text);
 }
 
 char *show_list_add(struct arena *arena, const char *list, const char *format, ...)
 {
-	_cleanup_(freep) char *text = NULL;
-	va_list args;
+	_cleanup_(freep) char *text = CLEAN_TEXT(format);
 
-	va_start(args, format);
-	text = clean_text(format, args);
-	va_end(args);
 	return arena_printf(arena, "%s%s%s", list ? list : "", list ? ", " : "", text);
 }
 
@@ -123,15 +143,19 @@ static size_t line_len(const char *text, size_t width)
 		return len;
 	while (cut > 0 && text[cut] != ' ')
 		cut--;
+	/* A list without spaces ends at a comma. */
+	for (size_t i = width; cut == 0 && i > 0; i--)
+		cut = text[i - 1] == ',' ? i : 0;
 	return cut > 0 ? cut : width;
 }
 
-__attribute__((format(printf, 4, 0))) static void
-print_wrapped(const char *head, const char *tail, size_t columns, const char *format, va_list args)
+void print_wrapped(FILE *to, const char *head, const char *tail, size_t fallback,
+		   const char *format, ...)
 {
-	_cleanup_(freep) char *all = clean_text(format, args);
+	_cleanup_(freep) char *all = CLEAN_TEXT(format);
 	const char *text = all;
 	size_t indent = strlen(head), used = indent + strlen(tail);
+	size_t columns = terminal_columns(to, fallback);
 	size_t width = columns > used + TEXT_MIN ? columns - used : TEXT_MIN;
 
 	do {
@@ -141,7 +165,7 @@ print_wrapped(const char *head, const char *tail, size_t columns, const char *fo
 		if (*tail)
 			len += strcspn(text + len, " ");
 		next = text + len + strspn(text + len, " ");
-		show_line("%-*s%.*s%s", (int)indent, head, (int)len, text, *next ? tail : "");
+		print_line(to, "%-*s%.*s%s", (int)indent, head, (int)len, text, *next ? tail : "");
 		text = next;
 		head = "";
 	} while (*text);
@@ -151,33 +175,18 @@ print_wrapped(const char *head, const char *tail, size_t columns, const char *fo
 void show_paragraph(const char *label, const char *format, ...)
 {
 	char head[2 * INDENT];
-	va_list args;
+	_cleanup_(freep) char *text = CLEAN_TEXT(format);
 
 	snprintf(head, sizeof(head), "  %-*s", INDENT - 2, label);
-	va_start(args, format);
-	print_wrapped(head, "", terminal_columns(SIZE_MAX), format, args);
-	va_end(args);
-}
-
-void show_wrapped(const char *head, const char *tail, const char *format, ...)
-{
-	va_list args;
-
-	va_start(args, format);
-	print_wrapped(head, tail, terminal_columns(COLUMNS), format, args);
-	va_end(args);
+	print_wrapped(stdout, head, "", SIZE_MAX, "%s", text);
 }
 
 struct cell *table_cell(struct table *table, const char *heading, const char *format, ...)
 {
 	struct cell *cell = VEC_PUSH(table->cells, table->n_cells, table->cap_cells);
 	bool right = heading[0] == '>';
-	_cleanup_(freep) char *text = NULL;
-	va_list args;
+	_cleanup_(freep) char *text = CLEAN_TEXT(format);
 
-	va_start(args, format);
-	text = clean_text(format, args);
-	va_end(args);
 	*cell = (struct cell){ heading + right, arena_strdup(table->arena, text), .notes = "",
 			       .align_right = right };
 	return cell;
@@ -186,34 +195,33 @@ struct cell *table_cell(struct table *table, const char *heading, const char *fo
 void table_note(struct table *table, const char *format, ...)
 {
 	struct cell *last;
-	_cleanup_(freep) char *text = NULL;
-	va_list args;
+	_cleanup_(freep) char *text = CLEAN_TEXT(format);
 
-	va_start(args, format);
-	text = clean_text(format, args);
-	va_end(args);
 	assert(table->n_cells > 0);
 	last = &table->cells[table->n_cells - 1];
-	last->notes = arena_printf(table->arena, "%s    %s\n", last->notes, text);
+	last->notes = arena_printf(table->arena, "%s%s\n", last->notes, text);
 }
 
-/* Columns that are wider than their width_max share what the terminal has to spare. */
-static void fit_columns(const struct table *table, size_t n, size_t *widths)
+/* Returns how many columns fit. Those that are wider than their width_max share the spare room. */
+static size_t fit_columns(const struct table *table, size_t n, size_t *widths)
 {
-	size_t used = GAP * (n - 1), available = terminal_columns(0);
+	size_t used = 0, available = terminal_columns(stdout, COLUMNS) + GAP, fit;
 	size_t longest[TABLE_COLUMNS_MAX] = { 0 };
 
 	for (size_t i = 0; i < table->n_cells; i++)
 		longest[i % n] = MAX(longest[i % n], strlen(table->cells[i].text));
-	for (size_t i = 0; i < n; i++) {
-		size_t limit = table->cells[i].width_max ? table->cells[i].width_max : SIZE_MAX;
+	for (fit = 0; fit < n; fit++) {
+		size_t limit = table->cells[fit].width_max ? table->cells[fit].width_max : SIZE_MAX;
 
-		widths[i] = MAX(MIN(longest[i], limit), strlen(table->cells[i].heading));
-		used += widths[i];
+		widths[fit] = MAX(MIN(longest[fit], limit), strlen(table->cells[fit].heading));
+		if (fit > 0 && used + widths[fit] + GAP > available)
+			break;
+		used += widths[fit] + GAP;
 	}
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < fit; i++)
 		for (; widths[i] < longest[i] && used < available; used++)
 			widths[i]++;
+	return fit;
 }
 
 /* Nothing is padded at the end of a line. */
@@ -222,34 +230,50 @@ static void print_row(const struct cell *row, size_t n, const size_t *widths, bo
 	for (size_t i = 0; i < n; i++) {
 		const char *text = headings ? row[i].heading : row[i].text;
 		bool cut = strlen(text) > widths[i], coloured = !headings && row[i].colour;
+		_cleanup_(freep) char *room = xmalloc(widths[i] + 1);
 		int padding = cut ? 0 : (int)(widths[i] - strlen(text));
 
 		printf("%*s", row[i].align_right ? padding : 0, "");
 		if (coloured)
 			show_colour(row[i].colour);
-		printf("%.*s%s", (int)(cut ? widths[i] - 2 : widths[i]), text, cut ? ".." : "");
+		fputs(cut ? shorten_name(room, widths[i], text) : text, stdout);
 		if (coloured)
 			show_colour(SHOW_PLAIN);
 		if (i + 1 < n)
 			printf("%*s", GAP + (row[i].align_right ? 0 : padding), "");
 	}
 	putchar('\n');
-	for (size_t i = 0; i < n && !headings; i++)
-		fputs(row[i].notes, stdout);
+}
+
+/* Prints the cells that did not fit beside the others, and then the notes. */
+static void print_below(struct arena *arena, const struct cell *row, size_t fit, size_t n)
+{
+	char *rest = NULL;
+
+	for (size_t i = fit; i < n; i++)
+		if (strcmp(row[i].text, "-") != 0)
+			rest = show_list_add(arena, rest, "%s %s", row[i].heading, row[i].text);
+	if (rest)
+		show_wrapped("    ", "", "%s", rest);
+	for (size_t i = 0; i < n; i++)
+		for (const char *note = row[i].notes; *note; note += strcspn(note, "\n") + 1)
+			show_wrapped("    ", "", "%.*s", (int)strcspn(note, "\n"), note);
 }
 
 void table_end(struct table *table)
 {
-	size_t widths[TABLE_COLUMNS_MAX], n = 1;
+	size_t widths[TABLE_COLUMNS_MAX], n = 1, fit;
 
 	if (table->n_cells == 0)
 		return;
 	while (n < table->n_cells && strcmp(table->cells[n].heading, table->cells[0].heading) != 0)
 		n++;
 	assert(n <= TABLE_COLUMNS_MAX && table->n_cells % n == 0);
-	fit_columns(table, n, widths);
-	print_row(table->cells, n, widths, true);
-	for (size_t i = 0; i < table->n_cells; i += n)
-		print_row(&table->cells[i], n, widths, false);
+	fit = fit_columns(table, n, widths);
+	print_row(table->cells, fit, widths, true);
+	for (size_t i = 0; i < table->n_cells; i += n) {
+		print_row(&table->cells[i], fit, widths, false);
+		print_below(table->arena, &table->cells[i], fit, n);
+	}
 	free(table->cells);
 }

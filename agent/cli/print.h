@@ -10,11 +10,14 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include "base/arena.h"
 #include "base/text.h"
 
-enum { TEXT_AGE_MAX = 32, TEXT_NODE_MAX = 25 }; /* for TEXT_BUF() */
+enum { TEXT_AGE_MAX = 32, TEXT_NODE_MAX = 25, TEXT_VERSION_MAX = 48 }; /* for TEXT_BUF() */
+
+enum { COLUMNS = 80 };
 
 enum show_colour { SHOW_PLAIN, SHOW_GOOD, SHOW_WARN, SHOW_BAD, SHOW_STRONG };
 
@@ -24,24 +27,34 @@ void show_colour(enum show_colour colour);
 
 /* Formats an age as "3 min", "2 h 5 min" or "4 d 3 h". */
 const char *show_age(char text[static TEXT_AGE_MAX], uint64_t age_ms);
-/* Shortens a node name to 24 columns. Long names differ at their ends, so the middle is cut. */
+/* Formats a version of the ledger as "7", or after the first term as "4 of term 8". */
+const char *show_version(char text[static TEXT_VERSION_MAX], uint64_t version);
+/* Shortens a node name to 24 columns. */
 const char *show_node(char text[static TEXT_NODE_MAX], const char *name);
 
 /* "label     text": further lines begin below the text, not below the label. */
 void show_paragraph(const char *label, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
-/* Prints `head` and the text, wrapped to the terminal or to 80 columns. `tail` is appended to each
- * line but the last. A text with a tail is a shell command, so no word of it is split. */
-void show_wrapped(const char *head, const char *tail, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
+/* Prints `head` and the text, wrapped to the terminal or to `fallback` columns. `tail` is appended
+ * to each line but the last. A text with a tail is a shell command, so no word of it is split. */
+void print_wrapped(FILE *to, const char *head, const char *tail, size_t fallback,
+		   const char *format, ...) __attribute__((format(printf, 5, 6)));
+#define show_wrapped(head, tail, ...) print_wrapped(stdout, head, tail, COLUMNS, __VA_ARGS__)
 
 /* Returns `list` with a comma and one more item appended. NULL is the empty list. */
 char *show_list_add(struct arena *arena, const char *list, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
+/* Prints "weftctl: " and one sentence on stderr. On a terminal it is wrapped between words. */
+#define show_error(...) print_wrapped(stderr, "weftctl: ", "", SIZE_MAX, __VA_ARGS__)
+
+/* Wraps between words, but only on a terminal. */
+#define show_sentence(...) print_wrapped(stdout, "", "", SIZE_MAX, __VA_ARGS__)
+
 /* Prints one line without wrapping it. */
-void show_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void print_line(FILE *to, const char *format, ...) __attribute__((format(printf, 2, 3)));
+#define show_line(...) print_line(stdout, __VA_ARGS__)
 
 /* The cells of the first row also define the columns. */
 struct cell {
@@ -66,7 +79,8 @@ struct cell *table_cell(struct table *table, const char *heading, const char *fo
 	__attribute__((format(printf, 3, 4)));
 /* Adds a line below the current row. */
 void table_note(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Prints the table and frees it. Every row must be complete. */
+/* Prints the table and frees it. Every row must be complete. The table fits the terminal, or else
+ * 80 columns: the last cells of each row move below it if they must. */
 void table_end(struct table *table);
 
 /* ---- json.c */
@@ -90,4 +104,8 @@ cJSON *json_of_all_fields(const ProtobufCMessage *message);
 cJSON *json_field(cJSON *json, const ProtobufCMessage *message, const void *member);
 
 /* Prints the object and frees it. */
-void json_end(cJSON *json);
+void json_write(cJSON *json, bool one_line);
+#define json_end(json) json_write(json, false)
+
+/* The user has asked for JSON, and none is printed yet. */
+extern bool json_is_due;

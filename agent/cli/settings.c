@@ -1,11 +1,137 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verbs for the agent's settings and keys: reload, secret and rotate-key. */
+/* The verbs for the agent's settings and keys: config, version, reload, secret and rotate-key. */
 #include <stdio.h>
 #include <sys/random.h>
 
 #include "base/text.h"
 #include "cli/cli.h"
 #include "cli/print.h"
+#include "config/config.h"
+#include "weft/version.h"
+
+struct origin {
+	const char *from, *value;
+};
+
+void config_print(const struct call *call, cJSON *json, const char *name, const char *from,
+		  const char *value)
+{
+	if (json) {
+		json = cJSON_AddObjectToObject(json, name);
+		json_text(json, "value", value);
+		json_text(json, "from", from);
+	} else if (*value) {
+		print_wrapped(stdout, arena_printf(call->arena, "%-26s%-13s", name, from), "",
+			      SIZE_MAX, "%s", value);
+	}
+}
+
+/* Finds what the agent was told, in the order of config/config.h. */
+static struct origin find_given(struct arena *arena, const Weft__Local__Status *status,
+				const char *flag, const char *variable)
+{
+	bool is_list = strcmp(flag, "peer") == 0 || strcmp(flag, "trusted-network") == 0;
+	char **argv = arena_array(arena, status->n_arguments + 2, sizeof(*argv));
+	const char *value, *given = NULL;
+
+	for (size_t i = 0; i < status->n_arguments; i++)
+		argv[i] = status->arguments[i];
+	for (char *const *at = argv; (value = flags_next_argument(&options_flags, &at, flag));)
+		given = is_list && given ? arena_printf(arena, "%s,%s", given, value) : value;
+	if (given)
+		return (struct origin){ "flag", given };
+	for (size_t i = 0; i < status->n_variables; i++)
+		if (*(value = flags_look_up((char *[]){ status->variables[i], NULL }, variable)))
+			return (struct origin){ i < status->n_origins ? status->origins[i] : "",
+						value };
+	return (struct origin){ "default",
+				flags_look_up((char *const *)options_defaults, variable) };
+}
+
+/* The cluster overrules some settings, and the agent chooses others unless they are given. */
+static struct origin find_in_force(struct arena *arena, const Weft__Local__Status *status,
+				   const char *flag, struct origin given)
+{
+	const Weft__Local__Encryption *wg = status->encryption;
+	bool has_file = !status->auth_none &&
+			!*find_given(arena, status, "kube", "WEFT_KUBE").value;
+	const struct {
+		const char *flag;
+		bool overrules;
+		struct origin origin;
+	} facts[] = {
+		{ "range", true, { "cluster", status->range } },
+		{ "encrypt", true, { "cluster", wg ? encrypt_rule_name(wg->rule) : "" } },
+		{ "name", false, { "detected", status->name } },
+		{ "secret-file", false, { "default", has_file ? SECRET_FILE : "" } },
+		{ "iface", false, { "detected", status->underlay_dev } },
+		{ "wireguard-port",
+		  false,
+		  { "default", arena_printf(arena, "%.0u", wg ? wg->port : 0) } },
+	};
+
+	for (size_t i = 0; i < sizeof(facts) / sizeof(facts[0]); i++)
+		if (strcmp(flag, facts[i].flag) == 0 && (facts[i].overrules || !*given.value) &&
+		    strcmp(given.value, facts[i].origin.value) != 0)
+			return facts[i].origin;
+	return given;
+}
+
+static enum exit_status run_config(const struct call *call)
+{
+	const Weft__Local__Status *status = client_ask_status(call, WITH_PEERS);
+	cJSON *json = call->json ? cJSON_CreateObject() : NULL;
+
+	if (!json)
+		config_print(call, NULL, "SETTING", "FROM", "VALUE");
+	for (size_t i = 0; i < options_flags.n; i++) {
+		char room[FLAGS_VARIABLE_SIZE];
+		const char *flag = options_flags.all[i].name;
+		const char *name = flags_variable(&options_flags.all[i], room);
+		struct origin origin = find_given(call->arena, status, flag, name);
+
+		origin = find_in_force(call->arena, status, flag, origin);
+		if (*name)
+			config_print(call, json, name, origin.from, origin.value);
+	}
+	if (status->ledger_version)
+		config_print_cluster(call, json);
+	if (json)
+		json_end(json);
+	return EXIT_OK;
+}
+
+const struct verb verb_config = {
+	.name = "config",
+	.summary = "the settings in force, and where each came from",
+	.help = "Asks the running agent, and shows no secret. FROM is a \"flag\", the \"file\" of\n"
+		"WEFT_CONF, the \"environment\", a variable of \"weave\", the \"default\",\n"
+		"\"detected\" on this host, or the \"cluster\" ('weftctl set', 'weftctl range').\n",
+	.run = run_config,
+};
+
+static enum exit_status run_version(const struct call *call)
+{
+	const Weft__Local__Status *status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
+
+	if (call->json) {
+		cJSON *json = json_with("weftctl", weft_version_text);
+
+		json_text(json, "weftd", status ? status->agent_version : "");
+		json_end(json);
+	} else {
+		show_line("weftctl %s", weft_version_text);
+		show_line("weftd   %s", status ? status->agent_version : "cannot be asked");
+	}
+	return EXIT_OK;
+}
+
+const struct verb verb_version = {
+	.name = "version",
+	.summary = "the versions of weftctl and of the running agent",
+	.help = "'weftctl status --all' shows the versions of all nodes.\n",
+	.run = run_version,
+};
 
 static enum exit_status run_reload(const struct call *call)
 {
@@ -13,10 +139,9 @@ static enum exit_status run_reload(const struct call *call)
 		client_ask(call, REQUEST(RELOAD, .reload = true), CLIENT_CHANGE_MS);
 
 	if (call->json) {
-		cJSON *object = cJSON_CreateObject();
+		cJSON *object = json_with("warning", answer->error);
 
 		cJSON_AddBoolToObject(object, "reloaded", true);
-		cJSON_AddStringToObject(object, "warning", answer->error);
 		json_end(object);
 	} else {
 		show_line("the agent has read its settings again");
@@ -58,7 +183,7 @@ const struct verb verb_secret = {
 	.summary = "print a new random key for the cluster's secret",
 	.help = "This changes nothing and needs no agent. 'weftctl init' makes the first key, in\n"
 		"/etc/weft/secret, and 'weftctl join' fetches it. To replace a key, add the\n"
-		"new line on every node; when 'weftctl status' shows it on all nodes, remove\n"
+		"new line on every node; when 'weftctl status -v' shows it on all nodes, remove\n"
 		"the old line. weftd reads the file again by itself.\n",
 	.run = run_secret,
 };
@@ -71,10 +196,9 @@ static enum exit_status run_rotate_key(const struct call *call)
 	rotate.force = call->force;
 	answer = client_ask(call, REQUEST(ROTATE_KEY, .rotate_key = &rotate), CLIENT_ROTATE_MS);
 	if (call->json) {
-		cJSON *object = cJSON_CreateObject();
+		cJSON *object = json_with("text", answer->error);
 
 		cJSON_AddBoolToObject(object, "rotated", true);
-		json_text(object, "text", answer->error);
 		json_end(object);
 	} else {
 		show_wrapped("", "", "%s", answer->error);

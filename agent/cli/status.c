@@ -8,6 +8,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "base/crc32c.h"
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "cli/cli.h"
@@ -77,7 +78,7 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 		show_colour(health == HEALTH_UNSURE || status->n_warnings || status->auth_none
 				    ? SHOW_WARN
 				    : SHOW_GOOD);
-	show_line("%s", format_fault(TEXT_BUF(SENTENCE), verdict));
+	show_sentence("%s", format_fault(TEXT_BUF(SENTENCE), verdict));
 	show_colour(SHOW_PLAIN);
 	print_advice(verdict, health == HEALTH_BROKEN);
 	if (*verdict->check)
@@ -247,7 +248,7 @@ static void add_row(struct table *table, const struct row *row)
 	static const enum show_colour colours[RANKS] = { SHOW_BAD, SHOW_BAD, SHOW_WARN };
 	const Weft__Local__QueryNode *node = row->node;
 
-	table_cell(table, "NODE", "%s", node->name)->width_max = 24;
+	table_cell(table, "NODE", "%s", node->name)->width_max = 20;
 	table_cell(table, "STATE", "%s", format_state(table->arena, node))->colour =
 		colours[row->rank];
 	add_paths(table, row);
@@ -262,20 +263,6 @@ static void add_row(struct table *table, const struct row *row)
 	if (node->warnings && strcmp(node->warning, node->detail) != 0)
 		table_note(table, "warning%s: %s", node->warnings > 1 ? " (one of several)" : "",
 			   node->warning);
-}
-
-/* Repeats the worst nodes below a long table, whose first rows have scrolled away. */
-static void print_summary(const struct all *all)
-{
-	static const char *const labels[RANK_WELL] = { "not well", "down", "no answer", "bad paths",
-						       "warnings" };
-
-	puts("");
-	for (size_t rank = 0; rank < RANK_WELL; rank++)
-		if (all->ranked[rank].n)
-			show_paragraph(labels[rank], "%s",
-				       query_names_text(TEXT_BUF(NAMES), &all->ranked[rank]));
-	show_paragraph("well", "%zu of %zu nodes", all->ranked[RANK_WELL].n, all->query->n_nodes);
 }
 
 static void print_rows(struct arena *arena, const struct all *all)
@@ -294,8 +281,10 @@ static void print_rows(struct arena *arena, const struct all *all)
 	if (all->query->sampled)
 		show_wrapped("note: ", "",
 			     "with so many nodes, each measures a sample of its paths");
+	/* The worst rows of a long table have scrolled away. */
 	if (all->query->n_nodes > SCREEN_ROWS)
-		print_summary(all);
+		show_line("%zu of %zu nodes are well", all->ranked[RANK_WELL].n,
+			  all->query->n_nodes);
 }
 
 static cJSON *json_of_row(const struct all *all, const struct row *row)
@@ -331,11 +320,15 @@ static void print_all_json(const struct all *all, const Weft__Local__Status *sta
 
 static enum exit_status status_all_run(const struct call *call, const Weft__Local__Status *status)
 {
-	struct all all =
-		rank_nodes(query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL));
+	const Weft__Local__Query *query =
+		query_try(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL);
 	enum health_state health = faults_health(status);
 	const char *verdict = NULL;
+	struct all all;
 
+	if (!query)
+		return EXIT_FAILED;
+	all = rank_nodes(query);
 	if (health != HEALTH_BROKEN && all.rows[0].rank != RANK_WELL)
 		health = evaluate_rows(call->arena, &all, &verdict);
 	if (call->json) {
@@ -368,7 +361,7 @@ uint64_t status_count_pairs(const Weft__Local__Encryption *encryption, enum pair
 	return n;
 }
 
-static void print_others(const Weft__Local__Encryption *encryption)
+static void print_others(const Weft__Local__Encryption *encryption, bool verbose)
 {
 	static const char *const texts[PAIR_STATES] = {
 		[PAIR_IS_PLAIN] = "in clear, as both nodes allow",
@@ -382,7 +375,7 @@ static void print_others(const Weft__Local__Encryption *encryption)
 	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++) {
 		uint64_t n = texts[i] ? status_count_pairs(encryption, i) : 0;
 
-		if (n)
+		if (n && (verbose || i != PAIR_IS_PLAIN))
 			show_paragraph("", "%ju %s", (uintmax_t)n, texts[i]);
 		has_problem = has_problem || (n && i != PAIR_IS_PLAIN);
 	}
@@ -398,14 +391,15 @@ static bool encryption_is_on(const Weft__Local__Encryption *encryption)
 				      status_count_pairs(encryption, PAIR_STATES));
 }
 
-static void encryption_print(struct arena *arena, const Weft__Local__Encryption *encryption)
+static void encryption_print(struct arena *arena, const Weft__Local__Encryption *encryption,
+			     bool verbose)
 {
 	char *rules = NULL;
 	uint64_t all = encryption ? status_count_pairs(encryption, PAIR_STATES) : 0;
 
 	if (!encryption_is_on(encryption))
 		return;
-	for (size_t i = 0; i < encryption->n_encrypted_by; i++)
+	for (size_t i = 0; verbose && i < encryption->n_encrypted_by; i++)
 		if (encryption->encrypted_by[i]->value)
 			rules = show_list_add(arena, rules, "%ju by '%s'",
 					      (uintmax_t)encryption->encrypted_by[i]->value,
@@ -413,7 +407,9 @@ static void encryption_print(struct arena *arena, const Weft__Local__Encryption 
 	show_paragraph("encrypted", "%ju of %ju %s with this node%s%s",
 		       (uintmax_t)status_count_pairs(encryption, PAIR_IS_ENCRYPTED), (uintmax_t)all,
 		       all == 1 ? "pair" : "pairs", rules ? ": " : "", rules ? rules : "");
-	print_others(encryption);
+	print_others(encryption, verbose);
+	if (!verbose)
+		return;
 	show_paragraph("", "the rule here is '%s'; packets to nodes' own addresses stay in clear",
 		       encrypt_rule_name(encryption->rule));
 	if (*encryption->key)
@@ -454,32 +450,34 @@ static void print_targets(struct arena *arena, const Weft__Local__Status *status
 			       status->n_targets - shown);
 }
 
-/* The authentication mode is printed near the top, because it decides who may join. */
-static void print_head(struct arena *arena, const Weft__Local__Status *status)
+static void print_obstacles(struct arena *arena, const Weft__Local__Status *status)
 {
-	if (status->auth_none)
-		show_line("weft %s: %s   auth=NONE (any host that reaches TCP %u can join: for "
-			  "labs only)",
-			  status->name, agent_state_name(status->state), status->port);
-	else
-		show_line("weft %s: %s   auth=secret", status->name,
-			  agent_state_name(status->state));
 	if (*status->detail &&
 	    !(status->verdict && strcmp(status->verdict->why, status->detail) == 0))
 		show_paragraph("", "%s", status->detail);
 	print_targets(arena, status);
 }
 
+/* With the verdict, encryption and policies, this must stay within 8 lines of 80 columns. */
+static void print_brief(const Weft__Local__Status *status)
+{
+	show_paragraph("this node", "%s%s%s", show_node(TEXT_BUF(NODE), status->name),
+		       *status->underlay ? " at " : "", status->underlay);
+	show_paragraph("pods", "%u here, in %s%s%s", status->pods_up, status->range,
+		       *status->range6 ? " and " : "", status->range6);
+	if (*status->leader)
+		show_paragraph("leader", "%.67s", status->is_leader ? "this node" : status->leader);
+}
+
 static void print_node(const Weft__Local__Status *status)
 {
+	show_paragraph("this node", "%s: %s, auth=%s", status->name,
+		       agent_state_name(status->state), status->auth_none ? "NONE" : "secret");
 	show_paragraph("agent", "weftd %s, pid %u, up %s", status->agent_version, status->pid,
 		       show_age(TEXT_BUF(AGE), status->uptime_ms));
 	if (*status->node_ip)
-		show_paragraph("node", "%s is this node's own address in the range",
+		show_paragraph("address", "%s is this node's own address in the range",
 			       status->node_ip);
-	else
-		show_paragraph("node",
-			       "no address in the range yet: it comes with the first block");
 	if (*status->underlay)
 		show_paragraph("underlay", "%s; MTU of pods %u",
 			       *status->underlay_reason ? status->underlay_reason
@@ -492,15 +490,10 @@ static void print_node(const Weft__Local__Status *status)
 
 static void print_leader(const Weft__Local__Status *status)
 {
-	if (!status->leader[0])
-		show_paragraph("ledger", "not known yet");
-	else if (!status->is_leader)
-		show_paragraph("ledger", "version %ju, kept by %s (%s)",
-			       (uintmax_t)status->ledger_version, status->leader,
-			       status->leader_path);
-	else
-		show_paragraph("ledger", "version %ju, kept by this node",
-			       (uintmax_t)status->ledger_version);
+	if (*status->leader)
+		show_paragraph("ledger", "version %s, kept by %s (%s)",
+			       show_version(TEXT_BUF(VERSION), status->ledger_version),
+			       status->leader, status->leader_path);
 	if (status->election && status->election->state == LEADER_IS_ASKING)
 		show_paragraph("", "changes wait for the other nodes to show their ledger");
 }
@@ -537,11 +530,9 @@ static void print_cluster(const Weft__Local__Status *status)
 		show_paragraph("cluster", "%s%s%s, epoch %llu of this node", status->cluster_name,
 			       *status->cluster_name ? " " : "", uuid,
 			       (unsigned long long)status->epoch);
-	else
-		show_paragraph("cluster", "none yet");
 	print_keys(status);
 	print_leader(status);
-	show_paragraph("members", "%u, connected to %u of them", status->members,
+	show_paragraph("nodes", "%u, connected to %u of them", status->members,
 		       status->connections_up);
 	show_paragraph("pods", "%u", status->pods_up);
 	snprintf(blocks, sizeof(blocks), "; %u of %u blocks are free", status->blocks_free,
@@ -636,18 +627,24 @@ static void print_counters(struct arena *arena, const Weft__Local__Status *statu
 		show_paragraph("counters", "%s", list);
 }
 
-static void print_status(struct arena *arena, const Weft__Local__Status *status)
+static void print_status(struct arena *arena, const Weft__Local__Status *status, bool verbose)
 {
-	faults_print(status, "paths are probed every 10 s; if a connection fails: "
-			     "weftctl trace FROM TO PORT");
-	print_head(arena, status);
-	puts("");
-	print_node(status);
-	print_cluster(status);
-	encryption_print(arena, status->encryption);
+	faults_print(status, NULL);
+	if (verbose) {
+		print_node(status);
+		print_cluster(status);
+		print_kernel(status);
+		print_counters(arena, status);
+	} else {
+		print_brief(status);
+	}
+	encryption_print(arena, status->encryption, verbose);
 	print_policies(status->enforcing);
-	print_kernel(status);
-	print_counters(arena, status);
+	if (verbose || faults_health(status) != HEALTH_WELL)
+		print_obstacles(arena, status);
+	if (status->auth_none)
+		show_paragraph("WARNING", "any host that reaches TCP %u can join: for labs only",
+			       status->port);
 	for (size_t i = 0; i < status->n_warnings; i++) {
 		show_colour(SHOW_WARN);
 		show_paragraph("WARNING", "%s", status->warnings[i]->text);
@@ -701,18 +698,42 @@ enum exit_status status_print_verdict(const struct call *call, cJSON *json)
 	return EXIT_NOT_READY;
 }
 
-static enum exit_status run_status(const struct call *call)
+static enum exit_status show_status(const struct call *call, const Weft__Local__Status *status)
 {
-	const Weft__Local__Status *well = status_wait_well(call, call->wait_s);
-	const Weft__Local__Status *status = well ? well : client_ask_status(call, 0);
-
 	if (call->all)
 		return status_all_run(call, status);
 	if (call->json)
 		print_status_json(status);
 	else
-		print_status(call->arena, status);
+		print_status(call->arena, status, call->verbose);
 	return faults_health(status) == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
+}
+
+/* Nothing is erased, so the screen keeps the history. `state` is the last sum. */
+static void show_change(const struct call *call, const Weft__Local__Status *status, bool was_away,
+			void *state)
+{
+	const char *verdict = first_fault(status) ? first_fault(status)->what : "";
+	uint32_t *last = state, sum = crc32c(status->pods_up, verdict, strlen(verdict) + 1);
+	char now[32];
+
+	for (size_t i = 0; i < status->n_faults; i++)
+		sum = crc32c(sum, status->faults[i]->what, strlen(status->faults[i]->what));
+	if (sum == *last && !was_away && !call->all)
+		return;
+	if (!call->json)
+		printf("%s--- %s", *last ? "\n" : "", ctime_r(&(time_t){ time(NULL) }, now));
+	*last = sum;
+	(void)show_status(call, status);
+}
+
+static enum exit_status run_status(const struct call *call)
+{
+	const Weft__Local__Status *well = status_wait_well(call, call->wait_s);
+
+	if (call->watch)
+		return client_watch(*call, show_change, &(uint32_t){ 0 });
+	return show_status(call, well ? well : client_ask_status(call, 0));
 }
 
 const struct verb verb_status = {
@@ -720,9 +741,10 @@ const struct verb verb_status = {
 	.summary = "is all well? If not: what is broken, and what to do",
 	.help = "The first line says whether all is well. If not, it says what is broken, on any\n"
 		"node, and since when; \"next\" says what to do, and \"check\" names the commands\n"
-		"that show more. Then a line says whether the agent can serve pods (\"ready\")\n"
-		"and who may join the cluster. \"dialling\" lists nodes that this one should\n"
-		"have a connection to, each with the reason why it has none.\n\n"
+		"that show more. \"dialling\" lists nodes that this one cannot connect to, and\n"
+		"why. -v adds the agent, keys, ledger, fast path and counters.\n\n"
+		"--watch prints the status again when the faults or the number of pods change;\n"
+		"with --all, every 10 s. It outlasts a restart of the agent.\n\n"
 		"The exit status is 0 when nothing is known to be broken, 3 when something is,\n"
 		"1 when no agent answers.\n\n"
 		"--wait returns as soon as all is well and the paths are measured. It also waits\n"
@@ -730,6 +752,6 @@ const struct verb verb_status = {
 		"--all asks every node, and shows one row for each, the worst first. PATHS is\n"
 		"what its probes find, FREE the unused addresses in its blocks. \"no answer\"\n"
 		"alone proves nothing, and leaves the exit status 0.\n",
-	.options = { "all", "wait" },
+	.options = { "all", "wait", "watch", "verbose" },
 	.run = run_status,
 };

@@ -11,7 +11,7 @@
 
 #define NO_DNS    "nothing; Weft has no DNS. 'weftctl who POD' finds a pod's address"
 #define NO_DOCKER "nothing; Weft has no Docker proxy. Use CNI, or 'weftctl attach NETNS'"
-#define NO_BRIDGE "nothing; Weft routes and has no bridge. 'weftctl status' shows its fast path"
+#define NO_BRIDGE "nothing; Weft routes and has no bridge. 'weftctl status -v' shows its fast path"
 
 static const struct {
 	const char *command, *here;
@@ -23,28 +23,27 @@ static const struct {
 	{ "reset", "'weftd --reset', while no agent runs" },
 	{ "setup", "nothing; weftd needs no images" },
 	{ "setup-cni", "'weftd --cni-bin-dir DIR --cni-conf-dir DIR', when the agent is started" },
-	{ "version", "'weftctl --version'" },
 	{ "connect", "'weftd --peer ADDR', or a line in its --peers-file, which needs no restart" },
 	{ "forget", "remove the address from weftd's --peer. 'weftctl forget' is Weave's 'rmpeer'",
 	  true },
 	{ "rmpeer", "'weftctl leave' on the node, or 'weftctl forget NODE'" },
 	{ "status connections", "'weftctl peers'" },
 	{ "status peers", "'weftctl peers'" },
-	{ "status targets", "'weftctl status', under \"dialling\"" },
+	{ "status targets", "'weftctl status -v', under \"dialling\"" },
 	{ "status ipam", "'weftctl ipam'" },
 	{ "status dns", NO_DNS },
 	{ "report", "'weftctl status -o json'" },
 	{ "ps", "'weftctl pods'" },
 	{ "attach", "'weftctl attach NETNS', with --ip ADDR for a certain address", true },
 	{ "detach", "'weftctl detach NETNS'", true },
-	{ "expose", "nothing, as each node has an address in the range ('weftctl status')" },
+	{ "expose", "nothing, as each node has an address in the range ('weftctl status -v')" },
 	{ "hide", "nothing; a node keeps its address in the range" },
 	{ "dns-add", NO_DNS },
 	{ "dns-remove", NO_DNS },
 	{ "dns-lookup", NO_DNS },
 	{ "dns-args", NO_DNS },
 	{ "env", NO_DOCKER },
-	{ "config", NO_DOCKER },
+	{ "config", NO_DOCKER, true },
 	{ "docker-bridge-ip", NO_DOCKER },
 	{ "attach-bridge", NO_BRIDGE },
 	{ "bridge-type", NO_BRIDGE },

@@ -32,7 +32,6 @@ enum {
 	OPTIONS_CLUSTER_MAX = 63,
 	OPTIONS_PATH_MAX = 200,
 	OPTIONS_METRICS_PORT = 6786,
-	OPTIONS_BLOCKS_DEFAULT = 4, /* 252 pods, so that most nodes never need the leader again */
 };
 
 #define SECRET_FILE "/etc/weft/secret"
@@ -92,6 +91,7 @@ struct options {
 	size_t n_arguments, n_variables;
 	const char *const *arguments;
 	const char *variables[FLAGS_MAX + 1]; /* ends with NULL */
+	const char *origins[FLAGS_MAX]; /* of each variable: "file", "environment" or "weave" */
 };
 
 /* hostname: the default for the name. On failure the caller has nothing to free. */
@@ -128,4 +128,6 @@ const char *options_value(const struct options *options, const char *variable);
 /* The name of Weave's i-th variable, and what it means here; NULL after the last. */
 const char *options_weave_help(size_t i, const char **ret_text);
 
+/* As "NAME=value"; ends with NULL. Any other setting is empty, "no", or derived from others. */
+extern const char *const options_defaults[];
 extern const struct flags options_flags;

@@ -171,6 +171,13 @@ static char **join_variables(const struct envfile *file, const struct options_so
 	return all + FLAGS_MAX;
 }
 
+static bool is_among(const char *variable, char *const *list)
+{
+	while (list && *list && *list != variable)
+		list++;
+	return list && *list;
+}
+
 int options_gather(struct options *ret, const struct options_sources *sources, struct bytes content,
 		   struct arena *arena, struct err *err)
 {
@@ -196,6 +203,11 @@ int options_gather(struct options *ret, const struct options_sources *sources, s
 	while (ret->arguments[ret->n_arguments])
 		ret->n_arguments++;
 	ret->n_variables = flags_variables(&options_flags, g.variables, ret->variables);
+	for (size_t i = 0; i < ret->n_variables; i++)
+		ret->origins[i] = is_among(ret->variables[i], file.variables) ? "file"
+				  : is_among(ret->variables[i], sources->environment)
+					  ? "environment"
+					  : "weave";
 	ret->notes = g.notes;
 	ret->weave_password = g.password;
 	ret->weave_password_in_conf = *flags_look_up(file.variables, WEAVE_PASSWORD) != '\0';

@@ -384,7 +384,7 @@ static const struct flag all_flags[] = {
 	{ "v6-prefix", "PREFIX", set_v6_prefix,
 	  "the /48 of pods' IPv6 (the cluster's, a random ULA)" },
 	{ "blocks", "N", FLAG_NUMBER(config.first_blocks, 1, GRANT_BLOCKS_MAX),
-	  "blocks of 64 addresses that this node starts with (1)" },
+	  "blocks of 64 addresses that this node starts with (4)" },
 	{ "port", "PORT", FLAG_PORT(config.port), "TCP port of peers (6785)" },
 	{ "vxlan-port", "PORT", FLAG_PORT(config.vxlan_port),
 	  "UDP port of the tunnel (6785); probes: + 2" },
@@ -473,6 +473,33 @@ const struct flags options_flags = {
 
 /* ---- the defaults, and the checks of several flags together */
 
+const char *const options_defaults[] = {
+	"WEFT_CLUSTER=weft",
+	"WEFT_AUTH=secret",
+	"WEFT_ENCRYPT=off",
+	"WEFT_RANGE=10.32.0.0/12",
+	"WEFT_DIRECT=never",
+	"WEFT_FAMILIES=v4",
+	"WEFT_BLOCKS=4", /* 252 pods, so that most nodes never need the leader again */
+	"WEFT_PORT=6785",
+	"WEFT_VXLAN_PORT=6785",
+	"WEFT_VNI=6785",
+	"WEFT_MASQUERADE=on",
+	"WEFT_NO_MASQUERADE_NODES=no",
+	"WEFT_OPEN_FORWARD=auto",
+	"WEFT_FAST_PATH=auto",
+	"WEFT_POLICY=on",
+	"WEFT_ON_LOST=isolate",
+	"WEFT_METRICS_ADDRESS=127.0.0.1:6786",
+	"WEFT_BANDWIDTH=on",
+	"WEFT_HOST_PORTS=weft",
+	"WEFT_STATE=/var/lib/weft",
+	"WEFT_RUN=/run/weft",
+	"WEFT_LOG_LEVEL=info",
+	("WEFT_CNI_SHIM=" SHIM_PATH),
+	NULL,
+};
+
 static int check_advertise(const struct options *o, struct err *err)
 {
 	if (o->advertise.len && o->node_ip.len && o->advertise.len != o->node_ip.len)
@@ -526,26 +553,12 @@ static int check_whole(struct options *o, const char *hostname, struct err *err)
 int options_parse(struct options *ret, char *const *argv, char *const *environment,
 		  const char *hostname, struct err *err)
 {
-	struct options o = {
-		.config.cluster_name = "weft",
-		.config.range = { .ip = 0x0a200000, .len = 12 },
-		.config.first_blocks = OPTIONS_BLOCKS_DEFAULT,
-		.config.port = 6785,
-		.config.vxlan_port = 6785,
-		.config.vni = 6785,
-		.config.masquerade = true,
-		.config.masquerade_nodes = true,
-		.config.open_forward = true,
-		.config.fast_path = true,
-		.bandwidth = true,
-		.state = "/var/lib/weft",
-		.run = "/run/weft",
-		.log_level = LOG_INFO,
-		.metrics = { .ip = { 127, 0, 0, 1 }, .ip_len = 4, .port = OPTIONS_METRICS_PORT },
-		.cni_shim = SHIM_PATH,
-	};
-	int result = flags_parse(&options_flags, &o, argv, environment, err);
+	struct options o = { 0 };
+	int result = flags_parse(&options_flags, &o, (char *[]){ argv[0], NULL },
+				 (char *const *)options_defaults, err);
 
+	if (result == 0)
+		result = flags_parse(&options_flags, &o, argv, environment, err);
 	if (result == 0)
 		result = check_whole(&o, hostname, err);
 	if (result < 0) {

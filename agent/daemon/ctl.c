@@ -362,7 +362,7 @@ static void on_asked(void *arg, uint32_t id, struct bytes question)
 		if (client->request.asked.peers)
 			client->request.asked.start =
 				(struct status_start){ o->n_arguments, o->n_variables, o->arguments,
-						       o->variables };
+						       o->variables, o->origins };
 		agent_secret_received(agent, client->request.secret);
 		ask_core(agent, client);
 	}

@@ -59,15 +59,20 @@ TARGETS = [
 ]
 
 STATUS_TEXT = """\
-weft n1: ready   auth=NONE (any host that reaches TCP 6785 can join: for labs only)
-
+  this node  n1 at 192.168.50.1
+  pods       2 here, in 10.32.0.0/12
+  leader     this node
+  WARNING    any host that reaches TCP 6785 can join: for labs only
+"""
+VERBOSE_TEXT = """\
+  this node  n1: ready, auth=NONE
   agent      weftd 0.1.0, pid 4711, up 3 min
-  node       10.32.0.1 is this node's own address in the range
+  address    10.32.0.1 is this node's own address in the range
   underlay   192.168.50.1 on eth0: given as --node-ip; MTU of pods 1450
   range      10.32.0.0/12 in blocks of /26
   cluster    10111213-1415-1617-1819-1a1b1c1d1e1f, epoch 3 of this node
-  ledger     version 7, kept by this node
-  members    3, connected to 2 of them
+  ledger     version 7, kept by n1 (this node)
+  nodes      3, connected to 2 of them
   pods       2
   addresses  60 free, 1 quarantined, in 1 block of this node; 16381 of 16384 blocks are free
   kernel     31 kernel objects managed, 1 repaired in 12 checks
@@ -75,19 +80,15 @@ weft n1: ready   auth=NONE (any host that reaches TCP 6785 can join: for labs on
   dropped    4 packets from pods, with a source address not their own
   dropped    1 packet to Weft's ports from pods, other containers or by a Service
   counters   pods attached 3, connections opened 2
+  WARNING    any host that reaches TCP 6785 can join: for labs only
 """
 PEERS_TEXT = """\
-PEER                          STATE      CONN     FOR        PATH           RTT  \
-ENDPOINT           NODE ADDRESS  BLOCKS
-n1                            this node  -        3 min      -                -  \
-192.168.50.1:6785  10.32.0.1          2
-    agent version 0.1.0
-n2.eu-central-1.compute.in..  alive      dialled  2 h 5 min  small 9 s  1.05 ms  \
-192.168.50.2:6785  10.32.1.1          4
+NODE                              STATE      PATH           RTT  ADDRESS
+n1                                this node  -                -  192.168.50.1
+n2.eu-central-1.compute.internal  alive      small 9 s  1.05 ms  -
     packets above 1350 bytes do not reach it
     agent version 0.2.0, this node 0.1.0
-n3                            down       none     9 s        -                -  \
--                  -                  0
+n3                                down 9 s   -                -  -
     no connection?[2J: dialled again??K soon\udcc2
     agent version 0.3.0, this node 0.1.0
 """
@@ -106,9 +107,9 @@ n1                                this node       2  0.01%
 n2.eu-central-1.compute.internal  alive           4  0.02%
 """
 PODS_TEXT = """\
-ADDRESS    INTERFACE  HOST VETH       STATE  FOR      POD
-10.32.0.2  eth0       wf0123456789ab  up     61 s     plain-a
-10.32.0.3  eth0       wfba98765432    up     2 d 3 h  default/web-1
+ADDRESS    POD            STATE  FOR      INTERFACE  HOST VETH
+10.32.0.2  plain-a        up     61 s     eth0       wf0123456789ab
+10.32.0.3  default/web-1  up     2 d 3 h  eth0       wfba98765432
 """
 
 

@@ -161,11 +161,11 @@ def the_pages_say_what_help_says(man):
 
 
 @table([(command, command) for command in (
-    "launch --password x", "prime", "stop", "reset --force", "setup", "setup-cni", "version",
+    "launch --password x", "prime", "stop", "reset --force", "setup", "setup-cni",
     "connect --replace h", "rmpeer n2", "status connections", "status peers", "status targets",
     "status ipam", "status dns", "report -f x", "ps", "expose", "hide", "dns-add", "dns-remove",
-    "dns-lookup", "dns-args", "env", "config", "docker-bridge-ip", "attach-bridge", "bridge-type",
-    "help ps", "weave ps", "-o json status ipam")])
+    "dns-lookup", "dns-args", "env", "docker-bridge-ip", "attach-bridge", "bridge-type",
+    "help ps", "weave ps", "-o text status ipam")])
 def a_command_of_weave_gets_wefts_word(command):
     done = subprocess.run(["weftctl", *command.split()], env=env, capture_output=True, text=True)
     equal((done.returncode, done.stdout), (2, ""), "the end")

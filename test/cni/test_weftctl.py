@@ -20,7 +20,7 @@ import cases
 import fakeagent
 from canned import (BLOCKS, BLOCK_KEYS, IPAM_TEXT, KUBE, NODE, PEERS, PEERS_TEXT, PEER_KEYS, PLAIN,
                     PODS_TEXT, POD_KEYS, SECOND, STATUS_JSON, STATUS_TEXT, TARGETS, UID_TEXT,
-                    filled)
+                    VERBOSE_TEXT, filled)
 from cases import case, contains, equal, table
 from fakeagent import FakeAgent, answers
 
@@ -54,16 +54,23 @@ def told(done, code, stdout, stderr):
     equal((done.returncode, done.stdout, done.stderr), (code, stdout, stderr), "the end")
 
 
+def code_of(program, path, *words):
+    done = weftctl(program, path, *words, "-o", "json")
+    failure = json.loads(done.stdout)
+    contains(done.stderr, failure["error"], "stderr")
+    return failure["code"]
+
+
 # ---- showing
 
 @table([("status", "status", [], STATUS_TEXT), ("peers", "peers", ["peers"], PEERS_TEXT),
         ("ipam", "ipam", ["blocks", "peers", "pods"], IPAM_TEXT),
-        ("pods", "pods", ["pods"], PODS_TEXT)])
+        ("pods", "pods", ["pods"], PODS_TEXT), ("status -v", "status -v", [], VERBOSE_TEXT)])
 @each_program
 def text_of(program, verb, parts, text):
     status = {**NODE, **{part: LISTS[part] for part in parts}}
     with FakeAgent(new_path(), answers(status=status)) as agent:
-        told(weftctl(program, agent.path, verb), OK, text, "")
+        told(weftctl(program, agent.path, *verb.split()), OK, text, "")
         asked = {"peers": False, "blocks": False, "pods": False, "config": b"",
                  "address": 0, **dict.fromkeys(parts, True)}
         equal(agent.only_request()["status"], asked, "what is asked for")
@@ -118,22 +125,11 @@ def status_of_a_beginner(program):
               "warnings": [{"text": "a\nwarning"}]}
     with FakeAgent(new_path(), answers(status=status)) as agent:
         told(weftctl(program, agent.path, "status"), NOT_READY, """\
-weft n2: searching   auth=secret
+  this node  n2
+  pods       0 here, in 10.32.0.0/12
              no cluster found yet: every --peer is asked again and again, for as long as it takes
   dialling   192.0.2.11  refuses: its --range is another (for 3 min)
              n3.example  has no address now
-
-  agent      weftd 0.1.0, pid 7, up 0 s
-  node       no address in the range yet: it comes with the first block
-  underlay   none: no route to any --peer
-  range      10.32.0.0/12 in blocks of /26
-  cluster    none yet
-  ledger     not known yet
-  members    0, connected to 0 of them
-  pods       0
-  addresses  0 free, 0 quarantined, in 0 blocks of this node
-  kernel     0 kernel objects managed, 0 repaired in 0 checks
-             2 REFUSED: route 10.32.4.0/24: file exists
   WARNING    a?warning
 """, "")
 
@@ -143,7 +139,7 @@ weft n2: searching   auth=secret
 def few_of_many_targets_are_shown(program):
     many = [{"target": f"192.0.2.{i}", "why": "no answer"} for i in range(50)]
     with FakeAgent(new_path(), answers(status={**NODE, "targets": many})) as agent:
-        done = weftctl(program, agent.path, "status")
+        done = weftctl(program, agent.path, "status", "-v")
         equal((done.returncode, done.stdout.count("no answer")), (OK, 5), "end and targets")
         contains(done.stdout, "   and 45 more: weftctl status -o json lists them\n", "text")
 
@@ -156,7 +152,7 @@ def paragraphs_fit_the_terminal(program):
     with FakeAgent(new_path(), answers(status={**NODE, "warnings": [{"text": words}]})) as agent:
         for columns in (40, 80, 200):
             text = cases.on_terminal(columns, program, "status", "--socket", agent.path)
-            paragraph = text[text.index("  WARNING"):].splitlines()
+            paragraph = text[text.rindex("  WARNING"):].splitlines()
             equal(max(map(len, paragraph)) <= columns, True, f"the width on {columns} columns")
             for line, after in zip(paragraph, paragraph[1:]):
                 equal(len(f"{line} {after.split()[0]}") > columns, True, f"room behind {line!r}")
@@ -165,11 +161,13 @@ def paragraphs_fit_the_terminal(program):
 
 @table([("another's", dict(is_leader=False, leader="n2", leader_path="connected"),
          "version 7, kept by n2 (connected)"),
-        ("unknown", dict(is_leader=False, leader=""), "not known yet")])
+        ("a later term", dict(ledger_version=7 << 32 | 4),
+         "version 4 of term 8, kept by n1 (this node)")])
 @each_program
 def status_says_who_keeps_the_ledger(program, changes, words):
     with FakeAgent(new_path(), answers(status={**NODE, **changes})) as agent:
-        contains(weftctl(program, agent.path, "status").stdout, f"  ledger     {words}\n", "text")
+        contains(weftctl(program, agent.path, "status", "-v").stdout,
+                 f"  ledger     {words}\n", "text")
 
 
 @case
@@ -185,7 +183,7 @@ def ten_thousand_peers(program):
     peers = [{**PEERS[1], "name": f"n{i}", "path": "reachable"} for i in range(9_999)] + [PEERS[0]]
     with FakeAgent(new_path(), answers(status={**NODE, "peers": peers})) as agent:
         done = weftctl(program, agent.path, "peers")
-        equal((done.returncode, done.stdout.count("\n")), (OK, 20_001), "end and lines")
+        equal((done.returncode, done.stdout.count("\n")), (OK, 20_000), "end and lines")
 
 
 def shown(program, changes, *words):
@@ -228,7 +226,8 @@ def ipam_with_a_lost_pod(program):
 @case
 @each_program
 def status_of_a_held_leader(program):
-    contains(shown(program, {"election": {"state": "asking"}}, "status"), "changes wait", "text")
+    contains(shown(program, {"election": {"state": "asking"}}, "status", "-v"),
+             "changes wait", "text")
 
 
 @case
@@ -372,6 +371,7 @@ def attach_refused(program):
     error = "no free address: 10.32.0.0/26 has 61 in use -> detach something"
     with FakeAgent(new_path(), answers(exit_code=11, error=error)) as agent:
         told(weftctl(program, agent.path, "attach", netns.path), FAILED, "", f"weftctl: {error}\n")
+        equal(code_of(program, agent.path, "attach", netns.path), "rejected", "the code")
 
 
 @table([("name", ["a"]), ("path", ["/run/netns/a"]), ("id", ["plain-a"]),
@@ -414,7 +414,7 @@ def detach_finds_not_one(program, words, code, text):
         ("empty", [""], "run 'weftctl help'"),
         ("help for a typing error", ["help", "peer"], "did you mean 'weftctl peers'?"),
         *[(f"Weave's {word}", [word], f"instead of Weave's '{word}': {here}")
-          for word, here in (("version", "'weftctl --version'"), ("ps", "'weftctl pods'"),
+          for word, here in (("ps", "'weftctl pods'"),
                              ("rmpeer", "'weftctl leave'"), ("reset", "'weftd --reset'"),
                              ("connect", "'weftd --peer ADDR'"), ("expose", "nothing, as"),
                              ("report", "'weftctl status -o json'"))],
@@ -430,6 +430,7 @@ def usage_error(program, words, text):
     done = weftctl(program, "/nowhere", *words)
     equal((done.returncode, done.stdout), (USAGE, ""), "end")
     contains(done.stderr, text, "stderr")
+    equal(code_of(program, "/nowhere", *words), "usage", "the code")
 
 
 @table([("unknown", ["status", "--bogus"],
@@ -451,6 +452,8 @@ def wrong_option(program, words, text):
 
 
 @table([("--version", ["--version"], "weftctl 0."), ("help", ["help"], "usage: weftctl VERB"),
+        ("version", ["version"], "weftd   cannot be asked"),
+        ("help help", ["help", "help"], "usage: weftctl help"),
         ("--help", ["--help"], "usage: weftctl VERB"),
         *[(f"help {verb}", ["help", verb], f"usage: weftctl {verb}")
           for verb in ("status", "peers", "ipam", "who", "pods", "attach", "detach", "policy",
@@ -486,7 +489,8 @@ def dead_socket():
         ("dead socket", dead_socket(), "ECONNREFUSED")])
 @each_program
 def no_agent(program, path, errno):
-    for words in (["status"], ["pods", "-o", "json"], ["detach", "a"], ["attach", netns.path]):
+    for words in (["status"], ["pods"], ["detach", "a"], ["attach", netns.path]):
+        equal(code_of(program, path, *words), "no-agent", "the code")
         done = weftctl(program, path, *words)
         equal((done.returncode, done.stdout), (FAILED, ""), "end")
         for part in (f"weftctl: the agent is not running on this node: tried {path} ({errno}",

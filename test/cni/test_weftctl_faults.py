@@ -79,19 +79,17 @@ UNREADY = {**BROKEN, "state": "denied", "detail": "its name is taken",
            "verdict": {"kind": "not ready", "what": "n1 cannot serve", "next": "its name is taken"}}
 
 
-@table([("well", WELL, 0, "all is well on 3 nodes\n  paths are probed every 10 s; if a connection "
-         "fails: weftctl trace FROM TO PORT\n\nweft n1: ready"),
-        ("unsure", UNSURE, 0, "n1 measures\n\nweft n1: ready"),
+@table([("well", WELL, 0, "all is well on 3 nodes\n\n  this node"),
+        ("unsure", UNSURE, 0, "n1 measures\n\n  this node"),
         ("broken", BROKEN, 3,
-         "n3 is down\n  next       start it\n  check      run 'weftctl doctor'\n\nweft n1: ready"),
+         "n3 is down\n  next       start it\n  check      run 'weftctl doctor'\n\n  this node"),
         ("not ready", UNREADY, 3, """\
 n1 cannot serve
   why        its name is taken
   also       n3 is down
   next       start it
 
-weft n1: denied   auth=secret
-
+  this node  n1 at 192.168.50.1
 """)])
 @each_program
 def the_agents_verdict_comes_first(program, answer, code, begin):
@@ -162,11 +160,27 @@ def colour(program, variables, begin):
 def tables_use_the_terminals_width(program):
     with agent_that(answers(status={**NODE, "peers": PEERS})) as agent:
         narrow, wide = (cases.on_terminal(columns, "env", "TERM=xterm", program, "peers",
-                                          "--socket", agent.path) for columns in (80, 200))
-    contains(narrow, "n2.eu-central-1.compute.in..", "on 80 columns")
-    contains(wide, "\x1b[1;31mdown\x1b[0m", "the colour of a cell")
-    head, _, _, row = re.sub(r"\x1b\[[\d;]+m", "", wide).splitlines()[:4]
+                                          "--socket", agent.path) for columns in (56, 200))
+    contains(narrow, "\nn2.eu-central-1.co", "the cut name")
+    contains(narrow, "ADDRESS 192.168.50.1\n", "the cell that has no room")
+    contains(wide, "\x1b[1;31mdown 9 s\x1b[0m", "the colour of a cell")
+    head, _, row = re.sub(r"\x1b\[[\d;]+m", "", wide).splitlines()[:3]
     equal((row.split()[0], row.index("alive")), (PEERS[1]["name"], head.index("STATE")), "on 200")
+
+
+@case
+@each_program
+def the_fullest_healthy_status_has_eight_lines(program):
+    full = {**WELL, "name": "n" * 253, "leader": "l" * 253, "is_leader": False, "pods_up": 4000,
+            "verdict": {**WELL["verdict"], "what": "all is well" + ", and a sample" * 8},
+            "underlay": ":".join(["fd00"] * 8), "range": "100.100.100.0/22",
+            "range6": "fd12:3456:789a::/50", "targets": [{"target": "a former seed"}],
+            "enforcing": {"policies": 1000},
+            "encryption": {"rule": "untrusted", "key": "k", "pairs": [
+                {"code": "plain", "value": 4000}, {"code": "encrypted", "value": 5000}]}}
+    with agent_that(answers(status=full)) as agent:
+        text = cases.on_terminal(80, program, "status", "--socket", agent.path)
+    equal(sum(max(len(line) - 1, 0) // 80 + 1 for line in text.splitlines()), 8, text)
 
 
 if __name__ == "__main__":

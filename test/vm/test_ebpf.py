@@ -39,7 +39,8 @@ class Flows(fast.Flows):
 def wait_state(node, state, words):
     wait_until(lambda: (have := node.agent.count("kernel", "fast_path")) == state or NotYet(have),
                WAIT_S, f"{node.name}'s fast path being {state}", poll_s=0.3)
-    must(words in " ".join(node.run("weftctl", "status").split()), f"status does not say '{words}'")
+    must(words in " ".join(node.run("weftctl", "status", "-v").split()),
+         f"status does not say '{words}'")
 
 
 def check_states(loaders, client, far):

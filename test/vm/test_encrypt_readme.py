@@ -113,7 +113,8 @@ def check_untrusted(rig):
     n3.run("weftctl", "set", "encrypt", "untrusted")
     for node in (n2, n3):
         wait_pairs(node, encrypted=1, plain=1)
-    must("2 of 2 pairs with this node: 2 by 'untrusted'" in said(n1, "status"), "n1's status")
+    must("2 of 2 pairs with this node: 2 by 'untrusted'" in said(n1, "status", "-v"),
+         "n1's status")
     must_equal(n1.agent.status()["mtu"], 1440, "the MTU of new pods")
     step("untrusted: the pair inside the trusted network goes back to the tunnel")
 

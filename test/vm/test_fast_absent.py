@@ -21,7 +21,8 @@ def check_state(node, state, words):
     status = node.agent.wait_ready()
     must_equal((status["kernel"]["fast_path"], status["kernel"]["failed"], status["warnings"]),
                (state, 0, []), "fast path, failures and warnings")
-    must(words in " ".join(node.run("weftctl", "status").split()), f"status does not say '{words}'")
+    must(words in " ".join(node.run("weftctl", "status", "-v").split()),
+         f"status does not say '{words}'")
     must_equal(fast.listed(node), None, "the flowtable")
 
 

@@ -241,9 +241,11 @@ struct request {
 	struct pod_request pod; /* ADD, DEL, CHECK */
 	uint32_t address;       /* STATUS: the one to explain */
 	struct ip address6;     /* STATUS: the same, if it was given as IPv6 */
-	bool brief;             /* STATUS: without the lists of peers and blocks */
-	bool force;             /* ROTATE, RESTORE: also if some peers do not answer */
-	uint8_t random[32];     /* ROTATE: secret, and drawn for this request */
+	uint32_t first_block;   /* STATUS: where the list of all_pods begins */
+	bool all_pods;
+	bool brief;         /* STATUS: without the lists of peers and blocks */
+	bool force;         /* ROTATE, RESTORE: also if some peers do not answer */
+	uint8_t random[32]; /* ROTATE: secret, and drawn for this request */
 	struct prefix range;
 	struct set_setting set;
 	const struct feed *saved;              /* RESTORE: a whole ledger, borrowed for the step */

@@ -108,6 +108,11 @@ struct status_pod {
 	const struct host_port *ports;
 };
 
+struct status_cluster_pod {
+	uint32_t ip; /* 0: the pods of one block of that node are not known */
+	const char *pod, *node;
+};
+
 struct status_leader {
 	enum leader_state state;
 	enum ledger_store store;
@@ -170,6 +175,8 @@ struct status_report {
 	const struct status_peer *peers;
 	const struct status_block *blocks;
 	const struct status_pod *pods;
+	struct status_cluster_pod *all_pods;
+	uint32_t n_all_pods, next_block;
 	struct status_address address;
 	struct status_leader election;
 	struct status_enforcing enforcing;

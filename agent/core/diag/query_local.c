@@ -129,6 +129,7 @@ struct query_facts query_own_events(struct diag_ctx *ctx, bool with_news)
 		if (with_news || line->level != EVENT_RING_CLUSTER)
 			facts.events[facts.n_events++] = (struct query_event){
 				.age_ms = age_ms > 0 ? (uint64_t)age_ms : 0,
+				.at = line->at,
 				.count = line->count,
 				.level = line->level,
 				.text = out_text(ctx->out, "%s", line->text),

@@ -158,3 +158,30 @@ struct status_address report_address(struct status_ctx *ctx, const struct status
 		address.state = piece->state == BLOCK_FREE ? ADDRESS_IS_FREE : ADDRESS_IS_COOLING;
 	return address;
 }
+
+/* Lists the cluster's pods by the endpoint slices, in pages, so that no answer grows with it. */
+void report_all_pods(struct status_ctx *ctx, struct status_report *report, uint32_t block)
+{
+	enum { PAGE_BLOCKS = 32 };
+	struct status_cluster_pod *pods =
+		out_alloc(ctx->out, sizeof(*pods) * PAGE_BLOCKS * BLOCK_SIZE);
+
+	for (size_t n = 0; block < ctx->view->n_blocks && n < PAGE_BLOCKS; block++) {
+		uint32_t base = ctx->view->config.range.ip + block * BLOCK_SIZE;
+		struct status_cluster_pod pod = { 0 };
+
+		if (ctx->view->blocks[block].state != BLOCK_OWNED)
+			continue;
+		n++;
+		pod.node = node_name_of(ctx->node, &ctx->view->blocks[block].owner);
+		if (!slices_at(ctx->policy, block) && strcmp(pod.node, report->name) != 0) {
+			pods[report->n_all_pods++] = pod;
+			continue;
+		}
+		for (pod.ip = base; pod.ip < base + BLOCK_SIZE; pod.ip++)
+			if ((pod.pod = slices_name_of(ctx->policy, pod.ip)))
+				pods[report->n_all_pods++] = pod;
+	}
+	report->all_pods = pods;
+	report->next_block = block < ctx->view->n_blocks ? block : 0;
+}

@@ -58,6 +58,7 @@ void report_enforce(struct status_ctx *ctx, struct status_report *report);
 void report_k8s(struct status_ctx *ctx, struct status_report *report);
 void report_peers(struct status_ctx *ctx, struct status_report *report);
 void report_blocks(struct status_ctx *ctx, struct status_report *report);
+void report_all_pods(struct status_ctx *ctx, struct status_report *report, uint32_t block);
 /* Call this after the node's facts and warnings are filled in. */
 void report_faults(struct status_ctx *ctx, struct status_report *report);
 /* Call this after report_faults(). */

@@ -235,6 +235,8 @@ const struct status_report *report_gather(struct status_ctx *ctx, const struct r
 		report_peers(ctx, report);
 		report_blocks(ctx, report);
 	}
+	if (request->all_pods)
+		report_all_pods(ctx, report, request->first_block);
 	report->address = report_address(ctx, report, request);
 	fill_pods(ctx, report, request->pod.wall_s);
 	return report;

@@ -262,6 +262,8 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 		memcpy(d->ret->request.address6.b, from->address6.data, 16);
 		d->ret->request.address6.len = 16;
 	}
+	d->ret->request.all_pods = from->all_pods;
+	d->ret->request.first_block = from->first_block;
 	d->ret->request.brief = !from->peers && !from->blocks && !from->address;
 	d->ret->asked = (struct status_asked){ from->peers, from->blocks, from->pods };
 	if (json.len == 0 || cni_config_decode(json, CNI_STATUS, "", d->arena, &config, &problem))

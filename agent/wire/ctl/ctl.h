@@ -39,7 +39,7 @@ enum {
 /* How the agent was started, which the core does not know. Borrowed. */
 struct status_start {
 	size_t n_arguments, n_variables;
-	const char *const *arguments, *const *variables;
+	const char *const *arguments, *const *variables, *const *origins;
 };
 
 struct status_asked {

@@ -160,6 +160,17 @@ static Weft__Local__Pod *encode_pod(const struct status_pod *pod, struct arena *
 	return to;
 }
 
+static Weft__Local__ClusterPod *encode_cluster_pod(const struct status_cluster_pod *from,
+						   struct arena *arena)
+{
+	Weft__Local__ClusterPod *to = NEW(cluster_pod, arena);
+
+	to->ip = encode_ip(from->ip, arena);
+	to->pod = encode_str(from->pod);
+	to->node = encode_str(from->node);
+	return to;
+}
+
 static Weft__Local__Target *encode_target(const struct status_target *from, struct arena *arena)
 {
 	Weft__Local__Target *to = NEW(target, arena);
@@ -391,13 +402,16 @@ Weft__Local__Status *status_encode(const struct status_report *report,
 	ENCODE_LIST(to, warnings, report->warnings, report->n_warnings, encode_warning, arena);
 	to->n_arguments = asked->start.n_arguments;
 	to->arguments = borrow_strings(asked->start.arguments);
-	to->n_variables = asked->start.n_variables;
+	to->origins = borrow_strings(asked->start.origins);
+	to->n_origins = to->n_variables = asked->start.n_variables;
 	to->variables = borrow_strings(asked->start.variables);
 	ENCODE_LIST(to, counters, report->counters, report->n_counters, encode_counter, arena);
 	ENCODE_LIST(to, faults, report->faults, report->n_faults, encode_fault, arena);
 	ENCODE_LIST(to, keys, report->keys, report->n_keys, encode_key, arena);
 	ENCODE_LIST(to, targets, report->targets, report->n_targets, encode_target, arena);
 	to->address = encode_address(&report->address, arena);
+	ENCODE_LIST(to, all_pods, report->all_pods, report->n_all_pods, encode_cluster_pod, arena);
+	to->next_block = report->next_block;
 	if (asked->peers)
 		ENCODE_LIST(to, peers, report->peers, report->n_peers, encode_peer, arena);
 	if (asked->blocks)
@@ -445,6 +459,7 @@ static void encode_events(const struct query_row *row, Weft__Local__QueryNode *t
 		Weft__Local__Event *item = to->events[i] = NEW(event, arena);
 
 		item->age_ms = facts->events[i].age_ms + row->age_ms;
+		item->at_ms = (uint64_t)facts->events[i].at.ms;
 		item->count = facts->events[i].count;
 		item->level = levels[facts->events[i].level];
 		item->text = pb_borrow_string(facts->events[i].text);

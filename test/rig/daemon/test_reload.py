@@ -64,7 +64,7 @@ def check_weave(n1, n2):
         bundle = doctors.read(node, "/tmp/bundle")
         must("WEFT_RANGE=10.2.0.0/16" in bundle, "doctor does not know the range")
         shown = [node.run("weftctl", verb, "-o", "json", check=False).stdout
-                 for verb in ("status", "peers", "events")]
+                 for verb in ("status", "peers", "events", "config")]
         for text in (bundle, node.agent.log_text(), *shown):
             must("horse" not in text and "hunter2" not in text, f"the password is in {text}")
         must_equal(node.agent.log_text(True).count("warn Weave's WEAVE_PASSWORD"), 1, "warnings")

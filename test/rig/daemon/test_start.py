@@ -105,7 +105,7 @@ def start_alone(rig):
     node = rig.nodes[0]
     node.start_agent([], init=True)
     status = node.agent.wait_ready()
-    peers = node.run("weftctl", "peers")
+    peers = node.run("weftctl", "peers", "-v")
     must(f"kernel version {os.uname().release}" in peers, peers)
     must_equal(status["auth"], "secret", "auth")
     return status["uid"]

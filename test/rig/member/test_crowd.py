@@ -50,7 +50,8 @@ def ask_all(agents):
     with concurrent.futures.ThreadPoolExecutor(4) as shells:
         answers = "".join(shells.map(
             lambda part: agents[0].node.run("sh", "-c", script, "sh", *part), parts))
-    return [json.loads(answer or "{}") for answer in answers.split("\0")[:-1]]
+    return [{} if "error" in answer else answer
+            for answer in map(json.loads, answers.split("\0")[:-1])]
 
 
 def wait_agreed(agents):

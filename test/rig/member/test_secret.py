@@ -46,7 +46,7 @@ class Keyed(Cluster):
 
 def wait_status(node, words):
     def shown():
-        text = " ".join(node.run("weftctl", "status", check=False).stdout.split())
+        text = " ".join(node.run("weftctl", "status", "-v", check=False).stdout.split())
         return words in text or NotYet(text)
     wait_until(shown, WAIT_S, f"'{words}' in the status of {node.name}", [node.agent.process])
 

@@ -72,7 +72,8 @@ def check_cut(cluster, node, pods):
     must_equal((status["encryption"]["rule"], status["health"], status["verdict"]),
                ("all", "broken", f"n1 and n2 must encrypt, and are cut off: {WHY}"), "the verdict")
     must("encrypted 0 of 1 pair with this node 1 CUT OFF" in said(node, "status", 3), "status")
-    must(f"cut {WHY}" in said(node, "peers", 0), "peers does not say why")
+    must(any(f"cut {peer.address} {WHY}" in said(node, "peers", 0) for peer in cluster.nodes),
+         "peers does not say why")
     must_equal(scrape(cluster, node)["weft_encryption_pairs{state=cut}"], 1, "/metrics")
     must_equal(scrape(cluster, node)["weft_ready"], 0, "weft_ready")
     must(probe.ping(pods[0], pods[1].address, 1), "the pods reach each other")

@@ -36,8 +36,7 @@ def check_agents(cluster):
                    f"status of {node.name}")
         must(status["kernel"]["failed"] == 0, f"{node.name}: {status['kernel']}")
     text = cluster.nodes[0].run("weftctl", "status", "--wait", "60")
-    head = (f"all is well on {len(cluster.nodes)} nodes\n  paths are probed every 10 s; if a "
-            "connection fails: weftctl trace FROM TO PORT\n\nweft n1: ready   auth=secret")
+    head = f"all is well on {len(cluster.nodes)} nodes\n\n  this node  n1 at "
     must(text.startswith(head), f"the first lines hide the verdict, or who may join: {text}")
 
 

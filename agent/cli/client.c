@@ -22,11 +22,11 @@ static void explain_unreachable(const char *socket, int error)
 		failure_report("not-root", "only root may talk to the agent (%s)\n  next: use sudo",
 			       socket);
 	else if (error != ENOENT && error != ECONNREFUSED)
-		failure_report("no-agent", "cannot reach the agent at %s (%s)\n  next: %s", socket,
-			       talk_reason(error), look_at_log);
+		failure_report("not-running", "cannot reach the agent at %s (%s)\n  next: %s",
+			       socket, talk_reason(error), look_at_log);
 	else
 		failure_report(
-			"no-agent",
+			"not-running",
 			"the agent is not running on this node: tried %s (%s)\n%s"
 			"  next: weftctl doctor, which works without the agent\n"
 			"  also: systemctl status weftd, or kubectl -n weft get pods -o wide",
@@ -145,6 +145,19 @@ static bool is_complete(const Weft__Local__Request *request, const Weft__Local__
 	}
 }
 
+/* An agent that is not ready puts requests off, and its verdict has the cause. */
+static const char *refusal_code(const struct call *call, const Weft__Local__Answer *answer)
+{
+	const Weft__Local__Status *status;
+
+	if (answer->fault || !answer->try_later || !call->json)
+		return answer->fault ? fault_code_name(answer->fault) : "rejected";
+	status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
+	return status && status->verdict && status->state != AGENT_IS_READY
+		       ? fault_code_name(status->verdict->kind)
+		       : "try-later";
+}
+
 static Weft__Local__Answer *send_request(const struct call *call,
 					 const Weft__Local__Request *request, const int *fds,
 					 size_t n_fds, int total_ms)
@@ -178,7 +191,7 @@ static Weft__Local__Answer *send_request(const struct call *call,
 	if (answer->exit_code == 0)
 		explain_no_answer(TALK_GARBLED, &talk, 0);
 	else
-		failure_report("rejected", "%s",
+		failure_report(refusal_code(call, answer), "%s",
 			       *answer->error ? answer->error
 					      : "the agent refused and gave no reason");
 	if (*answer->run_on)

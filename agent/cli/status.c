@@ -50,7 +50,7 @@ static const Weft__Local__Fault *first_fault(const Weft__Local__Status *status)
 
 static enum health_state faults_health(const Weft__Local__Status *status)
 {
-	if (status->state != AGENT_IS_READY || status->n_faults)
+	if (status->state != AGENT_IS_READY || status->n_faults || status->health == HEALTH_BROKEN)
 		return HEALTH_BROKEN;
 	return status->health == HEALTH_UNSURE ? HEALTH_UNSURE : HEALTH_WELL;
 }
@@ -85,16 +85,13 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 		show_paragraph("check", "%s", verdict->check);
 }
 
-/* `if_well` is an extra line that is printed if all is well. It may be NULL. */
-static void faults_print(const Weft__Local__Status *status, const char *if_well)
+static void faults_print(const Weft__Local__Status *status)
 {
 	const Weft__Local__Fault *verdict = first_fault(status);
 
 	if (!verdict)
 		return;
 	print_verdict(status, verdict);
-	if (if_well && faults_health(status) == HEALTH_WELL)
-		show_wrapped("  ", "", "%s", if_well);
 	for (size_t i = 0; i < status->n_faults; i++) {
 		const Weft__Local__Fault *fault = status->faults[i];
 
@@ -110,15 +107,13 @@ static void faults_print(const Weft__Local__Status *status, const char *if_well)
 	puts("");
 }
 
-/* If `verdict` is not NULL, it replaces that of the status. */
-static void faults_add_json(cJSON *json, const Weft__Local__Status *status, const char *verdict,
-			    enum health_state health)
+static void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 {
-	const Weft__Local__Fault *own = verdict ? NULL : first_fault(status);
+	const Weft__Local__Fault *own = first_fault(status);
 
-	json_text(json, "verdict", own ? format_fault(TEXT_BUF(SENTENCE), own) : verdict);
+	json_text(json, "verdict", own ? format_fault(TEXT_BUF(SENTENCE), own) : NULL);
 	json_text(json, "code", own ? fault_code_name(own->kind) : NULL);
-	json_text(json, "health", health_state_name(health));
+	json_text(json, "health", health_state_name(faults_health(status)));
 	json_field(json, &status->base, &status->faults);
 	cJSON_AddBoolToObject(json, "more_faults", status->more_faults);
 }
@@ -191,7 +186,7 @@ static struct all rank_nodes(const Weft__Local__Query *query)
 /* Sums up the worst rows, when this node knows of no fault but some row is not well. A missing
  * answer alone does not count as broken. */
 static enum health_state evaluate_rows(struct arena *arena, const struct all *all,
-				       const char **ret_verdict)
+				       Weft__Local__Fault *ret)
 {
 	static const struct {
 		const char *one, *many;
@@ -207,7 +202,10 @@ static enum health_state evaluate_rows(struct arena *arena, const struct all *al
 
 	if (rank == RANK_SILENT && all->ranked[RANK_BAD_PATHS].n)
 		rank = RANK_BAD_PATHS;
-	*ret_verdict =
+	/* Rows carry no codes, so only the node itself can name its fault. */
+	ret->kind = rank == RANK_DOWN ? FAULT_DOWN : FAULT_CODES;
+	ret->next = arena_strdup(arena, "run 'weftctl status' there");
+	ret->what =
 		arena_printf(arena, "%s %s", query_names_text(TEXT_BUF(NAMES), &all->ranked[rank]),
 			     all->ranked[rank].n == 1 ? sentences[rank].one : sentences[rank].many);
 	return sentences[rank].health;
@@ -303,13 +301,11 @@ static cJSON *json_of_row(const struct all *all, const struct row *row)
 	return json;
 }
 
-/* If `verdict` is not NULL, it and `health` replace those of this node's status. */
-static void print_all_json(const struct all *all, const Weft__Local__Status *status,
-			   const char *verdict, enum health_state health)
+static void print_all_json(const struct all *all, const Weft__Local__Status *status)
 {
 	cJSON *json = cJSON_CreateObject(), *nodes;
 
-	faults_add_json(json, status, verdict, health);
+	faults_add_json(json, status);
 	json_text(json, "node", status->name);
 	cJSON_AddBoolToObject(json, "sampled", all->query->sampled);
 	nodes = cJSON_AddArrayToObject(json, "nodes");
@@ -322,30 +318,25 @@ static enum exit_status status_all_run(const struct call *call, const Weft__Loca
 {
 	const Weft__Local__Query *query =
 		query_try(call, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE, false, NULL);
-	enum health_state health = faults_health(status);
-	const char *verdict = NULL;
+	Weft__Local__Fault verdict = WEFT__LOCAL__FAULT__INIT;
+	Weft__Local__Status whole = *status;
 	struct all all;
 
 	if (!query)
 		return EXIT_FAILED;
 	all = rank_nodes(query);
-	if (health != HEALTH_BROKEN && all.rows[0].rank != RANK_WELL)
-		health = evaluate_rows(call->arena, &all, &verdict);
+	if (faults_health(status) != HEALTH_BROKEN && all.rows[0].rank != RANK_WELL) {
+		whole.health = evaluate_rows(call->arena, &all, &verdict);
+		whole.verdict = &verdict;
+	}
 	if (call->json) {
-		print_all_json(&all, status, verdict, health);
-	} else if (verdict) {
-		show_colour(health == HEALTH_BROKEN ? SHOW_BAD : SHOW_WARN);
-		show_wrapped("", "", "%s", verdict);
-		show_colour(SHOW_PLAIN);
-		show_paragraph("next", "run 'weftctl status' there");
-		puts("");
-		print_rows(call->arena, &all);
+		print_all_json(&all, &whole);
 	} else {
-		faults_print(status, NULL);
+		faults_print(&whole);
 		print_rows(call->arena, &all);
 	}
 	free(all.rows);
-	return health == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
+	return faults_health(&whole) == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
 }
 
 /* ---- this node */
@@ -629,7 +620,7 @@ static void print_counters(struct arena *arena, const Weft__Local__Status *statu
 
 static void print_status(struct arena *arena, const Weft__Local__Status *status, bool verbose)
 {
-	faults_print(status, NULL);
+	faults_print(status);
 	if (verbose) {
 		print_node(status);
 		print_cluster(status);
@@ -657,7 +648,7 @@ static void print_status_json(const Weft__Local__Status *status)
 	cJSON *json = json_of(&status->base);
 	char uuid[TEXT_UUID_MAX];
 
-	faults_add_json(json, status, NULL, faults_health(status));
+	faults_add_json(json, status);
 	json_text(json, "auth", status->auth_none ? "none" : "secret");
 	json_text(json, "cluster_uuid", uuid_text(uuid, &status->cluster_uuid));
 	json_end(json);
@@ -688,9 +679,9 @@ enum exit_status status_print_verdict(const struct call *call, cJSON *json)
 	const Weft__Local__Status *status = well ? well : client_ask_status(call, 0);
 
 	if (json)
-		faults_add_json(json, status, NULL, faults_health(status));
+		faults_add_json(json, status);
 	else
-		faults_print(status, NULL);
+		faults_print(status);
 	if (well || status->state == AGENT_IS_READY)
 		return EXIT_OK;
 	fprintf(stderr, "weftctl: this node is not ready, and weftd keeps trying: %s\n",

@@ -44,6 +44,7 @@ MESSAGES = {
                7: ("stored_bytes", "uint"), 8: ("holder", "string"), 9: ("text", "string")},
     "Answer": {1: ("version", "uint"), 2: ("exit_code", "int32"), 3: ("output", "bytes"),
                4: ("error", "string"), 10: ("status", "Status"), 11: ("pod", "Pod"),
+               6: ("fault", "fault_code"), 7: ("try_later", "bool"),
                12: ("kube", "KubeAnswer"), 40: ("call", "Call"), 70: ("query", "Query"),
                99: ("not_yet_invented", "string")},
     "KubeAnswer": {1: ("uid", "bytes"), 2: ("name", "string"), 3: ("cluster", "bytes"),

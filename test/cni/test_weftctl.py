@@ -374,6 +374,14 @@ def attach_refused(program):
         equal(code_of(program, agent.path, "attach", netns.path), "rejected", "the code")
 
 
+@table([("not ready", "searching", "wrong-secret"), ("another's fault", "ready", "try-later")])
+@each_program
+def attach_put_off(program, state, code):
+    with FakeAgent(new_path(), answers(exit_code=1, error="no block", try_later=True),
+                   answers(status={"state": state, "verdict": {"kind": "wrong-secret"}})) as agent:
+        equal(code_of(program, agent.path, "attach", netns.path), code, "the code")
+
+
 @table([("name", ["a"]), ("path", ["/run/netns/a"]), ("id", ["plain-a"]),
         ("with its interface", ["a", "--ifname", "eth0"])])
 @each_program
@@ -490,7 +498,7 @@ def dead_socket():
 @each_program
 def no_agent(program, path, errno):
     for words in (["status"], ["pods"], ["detach", "a"], ["attach", netns.path]):
-        equal(code_of(program, path, *words), "no-agent", "the code")
+        equal(code_of(program, path, *words), "not-running", "the code")
         done = weftctl(program, path, *words)
         equal((done.returncode, done.stdout), (FAILED, ""), "end")
         for part in (f"weftctl: the agent is not running on this node: tried {path} ({errno}",

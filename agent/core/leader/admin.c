@@ -42,9 +42,14 @@ void admin_end(struct leader_ctx *ctx)
 	ctx->admin = (struct admin){ .raise_at = ctx->admin.raise_at };
 }
 
-static void fail_admin(struct leader_ctx *ctx, const char *why, const char *advice)
+static void fail_admin(struct leader_ctx *ctx, enum fault_code cause, const char *why,
+		       const char *advice)
 {
-	answer_refuse(ctx->node, ctx->admin.client, ANSWER_FAILED, advice, "%s", why);
+	struct answer no;
+
+	answer_set(&no, ANSWER_FAILED, advice, "%s", why);
+	no.cause = cause;
+	answer_refuse_as(ctx->node, ctx->admin.client, &no);
 	admin_end(ctx);
 }
 
@@ -119,7 +124,7 @@ void admin_reply(struct leader_ctx *ctx, const struct uid *from, const struct re
 	} else if (reply->outcome == OUTCOME_FENCED) {
 		admin_not_allowed(ctx, reply->text);
 	} else if (reply->outcome == OUTCOME_DENIED || reply->outcome == OUTCOME_OLD) {
-		fail_admin(ctx, reply->text, "");
+		fail_admin(ctx, FAULT_NONE, reply->text, "");
 	} else {
 		text_line(admin->why, "%s", reply->text);
 		admin->send_at = instant_add_ms(ctx->out->now, ADMIN_AGAIN_MS);
@@ -165,7 +170,7 @@ static void leader_is_gone(struct leader_ctx *ctx)
 		admin_end(ctx);
 		return;
 	}
-	fail_admin(ctx,
+	fail_admin(ctx, FAULT_LEADER_MISSING,
 		   out_text(ctx->out, "the leader %.64s does not answer, so %s",
 			    node_name_of(ctx->node, ledger_leader(ctx->view)),
 			    uid_is_zero(&admin->asked) ? "nothing was changed"
@@ -248,7 +253,8 @@ uint32_t admin_run(struct leader_ctx *ctx)
 			answer_done(ctx->node, admin->client);
 		admin_end(ctx);
 	} else if (instant_reached(ctx->out->now, admin->until)) {
-		fail_admin(ctx, out_text(ctx->out, "the change is not confirmed: %s", admin->why),
+		fail_admin(ctx, k8s_store_refusal(ctx) ? FAULT_STORE_REFUSES : FAULT_NONE,
+			   out_text(ctx->out, "the change is not confirmed: %s", admin->why),
 			   "run 'weftctl status'");
 	} else if (instant_reached(ctx->out->now, silent_at(ctx))) {
 		leader_is_gone(ctx);

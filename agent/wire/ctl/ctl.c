@@ -176,14 +176,16 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 			arena, "'weftctl detach %s --ifname %s' removes it, --ifname adds another",
 			pod->container_id, pod->ifname);
 	assert(advice);
-	if (answer->run_on) {
+	if (answer->code != ANSWER_OK && (request->plain || type > REQUEST_GC)) {
 		to.exit_code = 1;
-		to.error = pb_borrow_string(answer->text);
-		to.run_on = pb_borrow_string(answer->run_on);
+		to.error = arena_printf(arena, "%s%s%s", answer->text, *advice ? "; " : "", advice);
+		to.run_on = pb_borrow_string(answer->run_on ? answer->run_on : "");
+		to.fault = answer->code == ANSWER_IO ? FAULT_DISK : answer->cause;
+		to.try_later = answer->code == ANSWER_TRY_LATER;
 		return frame_answer(&to, arena);
 	}
 	if (answer->code != ANSWER_OK)
-		return refuse_request(request, answer->code, answer->text, advice, arena);
+		return refuse_cni(request, answer->code, answer->text, advice, arena);
 	if (request->reloads || type == REQUEST_ROTATE)
 		return answer_done(answer->text, arena);
 	if (type == REQUEST_ADD)

@@ -50,6 +50,8 @@ def test():
         addresses.must_work(rig.nodes)
         lose_leader(rig, leader, living)
         wait_until(lambda: advises_force(living[0]), 30, "status to name the leader")
+        refusal = living[0].run("weftctl", "set", "max-blocks", "9", "-o", "json", check=False)
+        must('"code":"leader-missing"' in refusal.stdout, f"the refusal is {refusal.stdout}")
         step(living[0].run("weftctl", "leader", "move", "--force"))
         wait_all(living, leader="n2", term=2)
         living[1].pod("contested").attach(CONTESTED)

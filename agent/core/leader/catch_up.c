@@ -6,6 +6,8 @@
  */
 #include "core/leader/private.h"
 
+#include "base/text.h"
+
 static void forget_answers(struct leader_ctx *ctx)
 {
 	bitmap_done(&ctx->witness.shown);
@@ -55,16 +57,20 @@ const char *catch_up_obstacle(const struct leader_ctx *ctx)
 	return NULL;
 }
 
-/* A machine that was installed anew has a member's name and address, and knows nothing. */
+/* A machine that was installed anew has a member's name and address, and knows nothing. The old
+ * row's name may have got a suffix already. */
 static const struct peer_row *row_behind(const struct leader_ctx *ctx, const struct conn *conn)
 {
 	const struct peer_row *own = ledger_member(ctx->view, &conn->uid);
-	const struct peer_row *named = own ? NULL : ledger_peer(ctx->view, conn->name);
 
-	return named && named->status == PEER_ATTACHED &&
-			       endpoint_eq(&named->endpoint, &conn->listens)
-		       ? named
-		       : own;
+	for (size_t i = 0; !own && i < ctx->view->n_peers; i++) {
+		const struct peer_row *row = &ctx->view->peers[i];
+
+		if (row->status == PEER_ATTACHED && endpoint_eq(&row->endpoint, &conn->listens) &&
+		    begins_with(row->name, conn->name))
+			return row;
+	}
+	return own;
 }
 
 void catch_up_end(struct leader_ctx *ctx)

@@ -172,7 +172,8 @@ static void repair_between(struct two_cores *pair, unsigned gap)
 		door->settings.uid = uid_of(5 + side);
 		door->settings.sign_key = sign_key_of(5 + side);
 		door_start(door);
-		door->core->node.underlay.ip = ip_from4(0xc6336401 + side);
+		/* the doors share an address */
+		door->core->status.health.announce_at = instant_never();
 		pair->third[side] = linked(door, 2);
 		door_attach(door, pair->third[side], 2, LAST);
 		door_agree(door, pair->third[side]);

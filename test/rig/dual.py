@@ -85,7 +85,7 @@ def wait_warning(node, words, there=True):
         status = node.agent.status()
         if not status:
             return status
-        texts = status["warnings"] + [f"{f['what']}: {f['next']}" for f in status["faults"]]
+        texts = status["warnings"] + ["{what}: {why}: {next}".format(**f) for f in status["faults"]]
         return any(words in text for text in texts) == there or NotYet(json.dumps(texts))
     wait_until(said, 30, f"{node.name} {'to' if there else 'not to'} warn of '{words}'",
                [node.agent.process])

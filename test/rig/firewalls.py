@@ -87,7 +87,7 @@ def passes(source, target, address=None, port=PORT):
 
 def complaint(node):
     faults = node.agent.wait_listening()["faults"]
-    return next((fault["next"] for fault in faults
+    return next((f"{fault['why']}: {fault['next']}" for fault in faults
                  if fault["what"] == f"{node.name} drops pods' packets in its firewall"), "")
 
 

@@ -139,8 +139,10 @@ const char *datagrams_verdict(struct node *node)
 {
 	struct status_report report = { 0 };
 
-	if (node->core)
-		report_faults(&node->core->status, &report);
+	if (!node->core)
+		return "";
+	report_causes(&node->core->status, &report);
+	report_faults(&node->core->status, &report);
 	return report.n_faults ? report.faults[0].what : "";
 }
 

@@ -271,7 +271,7 @@ static void report_kernel(struct world *world, uint32_t n, const char *firewall)
 {
 	struct kernel_report report = { 0 };
 
-	snprintf(report.firewall.text, sizeof(report.firewall.text), "%s", firewall);
+	snprintf(report.firewall.fact, sizeof(report.firewall.fact), "%s", firewall);
 	node_feed(world, nth(world, n), &(struct event){ .type = EVENT_KERNEL, .kernel = &report });
 }
 
@@ -284,7 +284,7 @@ static void tell_kernel(struct world *world)
 	records = count_records(world);
 	report_kernel(world, VICTIM, "open it");
 	expect(world, says(nth(world, VICTIM), sentence), "a node hides its own trouble");
-	pass(world, 2000);
+	pass(world, HEALTH_ANNOUNCE_MS - 1);
 	report_kernel(world, VICTIM, "");
 	pass_faultless(world, 5000);
 	expect(world, count_records(world) == records, "a short trouble is flooded");

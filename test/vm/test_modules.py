@@ -18,7 +18,7 @@ from space import NotYet, wait_until
 
 def lacks(node):
     faults = node.agent.wait_listening()["faults"]
-    return next((fault["next"] for fault in faults if "lacks" in fault["next"]), "")
+    return next(("{why}: {next}".format(**f) for f in faults if f["kind"] == "no-module"), "")
 
 
 def wait_lacks(node, modules):

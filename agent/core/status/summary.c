@@ -94,6 +94,9 @@ static struct status_fault fault_of_group(struct status_ctx *ctx, const struct g
 				      .peer = ctx->settings->name,
 				      .since_s = wall_s_of(ctx, group->since) };
 
+	/* Only a leader can forget a node. */
+	if (kind != FAULT_LATE && report_leader_state(ctx) == LEADER_IS_MISSING)
+		fault.next = "start the machine or its agent";
 	if (group->n == 2)
 		fault.what = out_text(ctx->out, "%s and %s %s", names[0], names[1], many);
 	else if (group->n > 2)
@@ -192,13 +195,8 @@ static bool add_missing_leader(struct status_ctx *ctx, struct status_report *rep
 static void add_group(struct status_ctx *ctx, struct status_report *report,
 		      const struct group *group, enum fault_code kind, const char *many)
 {
-	struct status_fault fault = fault_of_group(ctx, group, kind, many);
-
-	/* Only a leader can forget a node. */
-	if (report->election.state == LEADER_IS_MISSING)
-		fault.next = "start the machine or its agent";
 	if (group->n)
-		report_add(ctx, report, fault);
+		report_add(ctx, report, fault_of_group(ctx, group, kind, many));
 }
 
 static void add_absences(struct status_ctx *ctx, struct status_report *report,

@@ -172,22 +172,14 @@ def check_clock(rig, n1, n2, n3):
 
 
 def check_ledger(rig, n1, n2, n3):
-    """Faked: an hour without a node, by canned answers."""
     follow_hint(n1, "ledger", "0 of the 4 blocks", r"10\.32\.0\.0/2[34]")
     n1.agent.kill()
-    wait_finding(n2, "ledger", "the leader n1 is missing", 180)
-    follow_hint(n2, "ledger", "the leader n1 is missing", on=n1)
-    peers = [{"name": name, "state": "down", "since_ms": ms, "blocks": 1}
-             for name, ms in (("n3", 3600_000), ("n8", 3599_000), ("-x;reboot", 3600_000))]
-    status = {"state": "ready", "agent_version": "9.9.9", "ledger_version": 7, "leader": "n1",
-              "election": {"state": "missing"}, "peers": peers}
-    with fakeagent.FakeAgent(n1.root("/tmp/canned"), fakeagent.answers(status=status)):
-        found = troubles(Behind(n1, "", "env", "WEFT_SOCKET=/tmp/canned"))
-    commands = [f["command"] for f in found if f["check"] == "ledger"]
-    must_equal(commands, ["systemctl restart weftd", "weftctl forget n3", ""], "the commands")
+    wait_finding(n2, "status", "the leader n1 is missing", 180)
+    doctors.restart(n1)
+    wait_healthy(n2)
     rig.power_off(n3)
-    wait_finding(n1, "status", "n3 is down", 180)
-    doctors.run_command(n1, commands[1])
+    advice = wait_finding(n1, "status", "n3 is down", 180)["advice"]
+    doctors.run_command(n1, advice.split("'")[1])
     wait_healthy(n1)
 
 

@@ -80,11 +80,11 @@ def check_wrong_address(cluster, node):
     wrong = f"{BEYOND}.99"
     node.agent.stop()
     node.agent.start(*node.agent.options, "--advertise", wrong)
-    verdicts.wait_verdict(cluster.nodes, f"{node.name} and the others do not hear each other.*",
+    verdicts.wait_verdict(cluster.nodes, f"{node.name} is behind NAT, or names the wrong.*",
                           "a wrong --advertise")
     for asked in cluster.nodes:
-        advice = asked.agent.status()["faults"][0]["next"]
-        for words in ("--advertise", wrong, *([] if asked is node else [cluster.outer(node)])):
+        advice = str(asked.agent.status()["faults"][0])
+        for words in ("WEFT_ADVERTISE", *([] if asked is node else [wrong, cluster.outer(node)])):
             must(words in advice, f"{asked.name} advises, without '{words}': {advice}")
 
 

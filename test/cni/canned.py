@@ -134,7 +134,7 @@ STATUS_JSON = {
     **{k: v for k, v in NODE.items() if k not in ("uid", "auth_none", "cluster_uuid", "counters")},
     "uid": UID_TEXT, "auth": "none", "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
     "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,
-    "verdict": "", "health": "well", "faults": [], "more_faults": False,
+    "verdict": "", "code": "", "health": "well", "faults": [], "more_faults": False,
     "families": "", "range6": "", "node_ip6": "", "ipv6_trouble": "",
     "policy": {"state": "off", "policies": 0, "unknown_pods": 0, "stale_ms": 0},
     "encryption": {"rule": "off", "pairs": {}, "encrypted_by": {}, "port": 0, "key": "",

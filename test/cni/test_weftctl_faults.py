@@ -19,7 +19,7 @@ from fakeagent import FakeAgent, answers, hangs_up
 each_program = cases.with_each(cases.programs("agent", "cli", "weftctl"))
 NOW_S = int(time.time())
 FAULTS = [
-    {"kind": "deaf", "node": "n17", "what": "n17 does not hear the others", "next": "open it",
+    {"kind": "unreachable-in", "node": "n17", "what": "n17 does not hear the others", "next": "open it",
      "witness": "", "since_s": NOW_S},
     {"kind": "unreachable", "node": "n2", "what": "n2 does not hear n5", "next": "open that",
      "witness": "n5\x1b", "since_s": 11_520},
@@ -67,7 +67,8 @@ def faults_come_first(program):
 def json_says_the_same(program):
     shown = json.loads(status(program, "-o", "json"))
     equal((shown["verdict"], shown["faults"], shown["more_faults"], shown["state"]),
-          (VERDICT, [{**fault, "check": ""} for fault in FAULTS], True, "ready"), "JSON")
+          (VERDICT, [{**fault, "check": "", "why": "", "effect": "", "command": ""}
+                     for fault in FAULTS], True, "ready"), "JSON")
 
 
 WELL = {**NODE, "auth_none": False, "health": "well",
@@ -76,7 +77,7 @@ UNSURE = {**WELL, "health": "unsure", "verdict": {"kind": "measuring", "what": "
 DOWN = {"kind": "down", "what": "n3 is down", "next": "start it", "check": "run 'weftctl doctor'"}
 BROKEN = {**WELL, "health": "broken", "verdict": DOWN, "faults": [DOWN]}
 UNREADY = {**BROKEN, "state": "denied", "detail": "its name is taken",
-           "verdict": {"kind": "not ready", "what": "n1 cannot serve", "next": "its name is taken"}}
+           "verdict": {"kind": "not-ready", "what": "n1 cannot serve", "why": "its name is taken"}}
 
 
 @table([("well", WELL, 0, "all is well on 3 nodes\n\n  this node"),

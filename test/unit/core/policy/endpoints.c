@@ -256,6 +256,19 @@ static void a_pending_pod_keeps_its_kind(void)
 	end();
 }
 
+static void a_pending_pod_inherits_nothing_of_another(void)
+{
+	struct paper paper;
+
+	begin();
+	paper = with_web();
+	write_pod(&paper, 2, "shop/other", NO_KIND);
+	paper.head.pending = offset_bit(2);
+	tell(link_a, signed_by(4, &paper, WHOLE), NO_KIND);
+	CHECK_STR(app_at(paper.head.block, 2), "-");
+	end();
+}
+
 static void tell_empty_slices(unsigned number, unsigned n)
 {
 	while (n-- > 0) {
@@ -361,6 +374,7 @@ int main(void)
 	RUN(a_slice_ends_with_its_grant);
 	RUN(the_last_kind_stands_in_for_a_while);
 	RUN(a_slice_that_nobody_completes_gives_way);
+	RUN(a_pending_pod_inherits_nothing_of_another);
 	RUN(a_pending_pod_keeps_its_kind);
 	RUN(knowledge_needs_ledger_record_labels_and_kinds);
 	RUN(only_a_member_that_is_down_is_excused);

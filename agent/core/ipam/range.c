@@ -24,15 +24,15 @@ const char *range_start(struct ipam_ctx *ctx)
 		return out_text(ctx->out,
 				"this node's disk belongs to a cluster with /%u blocks, this "
 				"agent supports only /%u: run the version that wrote it, or "
-				"remove Weft from this node first (weftd --reset; its pods "
+				"remove Weft from this node first (%s; its pods "
 				"lose their network)",
-				node->block_len, BLOCK_LEN);
+				node->block_len, BLOCK_LEN, node_reset_name(ctx->node));
 	if (range.ip != flag.ip || range.len < RANGE_LEN_MIN || range.len > BLOCK_LEN)
 		return out_text(ctx->out,
 				"this node's disk belongs to a cluster with --range %s, but weftd "
 				"was started with %s: use %s, or remove Weft from this node first "
-				"(weftd --reset; its pods lose their network)",
-				text, range_text(ctx, flag), text);
+				"(%s; its pods lose their network)",
+				text, range_text(ctx, flag), text, node_reset_name(ctx->node));
 	if (range.len != flag.len)
 		out_log(ctx->out, TRACE_WARN,
 			"--range is %s, but the cluster has %s -> flag ignored; only "

@@ -54,9 +54,11 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 			  ctx->settings->k8s ? "the nodes that Kubernetes lists"
 					     : "the nodes named by --peer");
 	else if (ctx->node->logs_lost)
-		text_line(text, "the logs of this node's earlier cluster cannot be read, so it "
-				"founds no new one: waiting to reach the other nodes; "
-				"'weftd --reset' gives that cluster up");
+		text_line(text,
+			  "the logs of this node's earlier cluster cannot be read, so it "
+			  "founds no new one: waiting to reach the other nodes; "
+			  "'%s' gives that cluster up",
+			  node_reset_name(ctx->node));
 	else if (ctx->settings->k8s)
 		k8s_waiting_for(ctx, text);
 	else if (ctx->node->founding)

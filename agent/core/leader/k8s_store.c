@@ -235,9 +235,9 @@ static void learn_head(struct leader_ctx *ctx, const struct ledger_head *head)
 		out_log(ctx->out, TRACE_ERR,
 			"%s belongs to another cluster, kept by "
 			"%s, than this node is in -> no new pods here; keep one of the "
-			"two and remove the other: run 'weftd --reset' on its nodes, and "
+			"two and remove the other: run '%s' on its nodes, and "
 			"delete the stored ledger if it belongs to that one",
-			k8s_ledger_name(ctx->node), head->node);
+			k8s_ledger_name(ctx->node), head->node, node_reset_name(ctx->node));
 }
 
 static uint64_t highest_claim(const struct leader_ctx *ctx)

@@ -81,3 +81,8 @@ bool node_update_floor(struct node_ctx *ctx)
 		floor->policies_in = config->policies_in;
 	return has_rule || has_policies;
 }
+
+const char *node_reset_name(const struct node_ctx *ctx)
+{
+	return ctx->settings.k8s ? "reset.yaml" : "weftd --reset";
+}

@@ -143,6 +143,8 @@ struct node_ctx {
 void node_clear_store_error(struct node_ctx *ctx, enum store_file file);
 /* Follows the view. Returns true if the floor has changed. */
 bool node_update_floor(struct node_ctx *ctx);
+/* What removes Weft from this node, for a hint. */
+const char *node_reset_name(const struct node_ctx *ctx);
 bool node_in_cluster(const struct node_ctx *ctx);
 struct endpoint node_listen(const struct node_ctx *ctx);
 /* This node's address as other nodes see it; or none. */

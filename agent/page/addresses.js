@@ -3,7 +3,7 @@
 import { count, number, setText, shorten } from "./format.js";
 
 const NODES_MAX = 42; // a larger cluster shows only its fullest nodes
-const FEW = 18;
+const FEW = 8;
 const PITCH = 9; // the width of a block, with its gap
 const ALL = d3.range(64);
 

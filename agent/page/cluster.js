@@ -31,7 +31,8 @@ function readNode(json, blamed, asked) {
   const away = !["alive", "this node"].includes(json.state);
   const reachableWeight =
     1 + (json.left_out ?? 0) / json.paths.filter(([, , word]) => !word).length;
-  return { ...json, blocks, reachableWeight, away, blamed: away || blamed.has(json.name),
+  const missed = away && !["off", "removed"].includes(json.state);
+  return { ...json, blocks, reachableWeight, away, blamed: missed || blamed.has(json.name),
            silent: asked && !json.answered, paths: new Map() };
 }
 

@@ -69,7 +69,9 @@ function showFaults({ node, health, verdict, faults, more_faults, warnings }) {
   const tone = health === "broken" ? "bad" : "warn";
   const rows = [
     ...verdict.next ? [faultParts(verdict, tone)] : [],
-    ...others.map(fault => faultParts(fault, "bad")),
+    // The hint for a symptom would contradict the cause above it.
+    ...others.map(fault => fault.symptom && fault !== faults[0]
+      ? [["strong", fault.what, "bad"]] : faultParts(fault, "bad")),
     ...more_faults ? [[["span", "There are more faults: run weftctl status --all", "soft"]]] : [],
     ...warnings ? [[["strong", count(warnings, "warning"), "warn"],
                     ["span", `: run weftctl status on ${node}`]]] : [],

@@ -62,6 +62,7 @@ static void add_fault(struct writer *json, const struct status_fault *fault)
 {
 	add_string(json, "{\"what\":", fault->what);
 	add_string(json, ",\"node\":", fault->node);
+	add_raw(json, ",\"symptom\":%s", json_bool(fault_row(fault->kind)->level == IS_PATH));
 	add_string(json, ",\"effect\":", fault_row(fault->kind)->effect);
 	add_string(json, ",\"next\":", fault->next);
 	add_string(json, ",\"check\":", fault->check);

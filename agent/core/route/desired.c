@@ -136,9 +136,10 @@ void route_range_changed(struct route_ctx *ctx)
 	route_node_changed(ctx);
 }
 
-void route_family_changed(struct route_ctx *ctx)
+void route_underlay_changed(struct route_ctx *ctx)
 {
-	follow_all(ctx, &ctx->forwarding.nexthops);
+	if (ctx->forwarding.begun)
+		follow_all(ctx, &ctx->forwarding.nexthops);
 }
 
 bool route_is_sound(const struct route_ctx *ctx)

@@ -101,8 +101,7 @@ void route_member_changed(struct route_ctx *ctx, const struct uid *uid);
 /* Call this after our copy of the ledger got a new version or was replaced. */
 void route_view_changed(struct route_ctx *ctx);
 void route_range_changed(struct route_ctx *ctx);
-/* Call this after the underlay has changed from IPv4 to IPv6, or back. */
-void route_family_changed(struct route_ctx *ctx);
+void route_underlay_changed(struct route_ctx *ctx);
 /* Call this only at the end of a step, because the action points into the table of nexthops. */
 void route_emit(struct route_ctx *ctx);
 

@@ -19,8 +19,8 @@ from fakeagent import FakeAgent, answers, hangs_up
 each_program = cases.with_each(cases.programs("agent", "cli", "weftctl"))
 NOW_S = int(time.time())
 FAULTS = [
-    {"kind": "unreachable-in", "node": "n17", "what": "n17 does not hear the others", "next": "open it",
-     "witness": "", "since_s": NOW_S},
+    {"kind": "unreachable-in", "node": "n17", "what": "n17 does not hear the others",
+     "next": "open it", "witness": "", "since_s": NOW_S},
     {"kind": "unreachable", "node": "n2", "what": "n2 does not hear n5", "next": "open that",
      "witness": "n5\x1b", "since_s": 11_520},
     {"kind": "kernel", "node": "n1", "what": "no tunnel", "next": "free its port", "witness": "",

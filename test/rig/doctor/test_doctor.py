@@ -122,7 +122,8 @@ def check_fix(node):
 def check_probes(node):
     """Faked: the agent's answer, with two peers far apart in the range."""
     status = {"state": "ready", "name": "n1", "agent_version": "9.9.9", "node_ip": "10.32.0.1",
-              "faults": [{"kind": "unreachable-in", "node": "n1", "what": "n1 does not hear the others"}],
+              "faults": [{"kind": "unreachable-in", "node": "n1",
+                          "what": "n1 does not hear the others"}],
               "peers": [{"name": f"n{i}", "state": "alive", "underlay": f"192.0.2.{i}",
                          "node_ip": f"10.{i}.0.1"} for i in (33, 44)]}
     node.nft("flush chain inet mine in; add rule inet mine in udp dport 6787 drop")

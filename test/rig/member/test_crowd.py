@@ -37,7 +37,7 @@ class Gossiper(Agent):
         self.start(OFF, "--name", self.name, "--node-ip", self.address, "--port", 7000,
                    "--peer", ",".join(map(address_of, range(3))), "--secret-file", SECRET,
                    "--state", f"/var/lib/{self.name}", "--run", f"/run/{self.name}",
-                   "--metrics-address=off")
+                   "--metrics-address=off", "--blocks=1")
 
     def status(self, verb="status", *options):
         return super().status(verb, *options, "--socket", self.socket)

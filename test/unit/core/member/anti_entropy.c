@@ -173,6 +173,7 @@ static void repair_between(struct two_cores *pair, unsigned gap)
 		door->settings.sign_key = sign_key_of(5 + side);
 		door_start(door);
 		/* the doors share an address */
+		door->core->member.duplicate_id.asking = false;
 		door->core->status.health.announce_at = instant_never();
 		pair->third[side] = linked(door, 2);
 		door_attach(door, pair->third[side], 2, LAST);

@@ -180,9 +180,6 @@ const char *format_block_limit(const struct node_ctx *ctx, char text[static TEXT
 
 /* ---- underlay.c */
 
-struct underlay_change {
-	bool address, family;
-};
-
 void underlay_start(struct node_ctx *ctx, const struct underlay *underlay);
-struct underlay_change underlay_update(struct node_ctx *ctx, const struct underlay *underlay);
+/* Returns true if the address has changed. */
+bool underlay_update(struct node_ctx *ctx, const struct underlay *underlay);

@@ -16,23 +16,22 @@ void underlay_start(struct node_ctx *ctx, const struct underlay *underlay)
 	(void)underlay_update(ctx, underlay);
 }
 
-struct underlay_change underlay_update(struct node_ctx *ctx, const struct underlay *underlay)
+bool underlay_update(struct node_ctx *ctx, const struct underlay *underlay)
 {
-	struct underlay_change change = { 0 };
+	bool moved = false;
 	uint32_t mtu = node_pod_mtu(underlay);
 
 	ctx->underlay = *underlay;
 	if (!underlay->have) {
 		out_log(&ctx->out, TRACE_WARN,
 			"no underlay address: %s -> the tunnel stays as it is", underlay->text);
-		return change;
+		return moved;
 	}
 	out_log(&ctx->out, TRACE_INFO, "underlay: %s -> pods get MTU %u", underlay->text, mtu);
-	change.address = ctx->last_ip.len > 0 && !ip_eq(&ctx->last_ip, &underlay->ip);
-	change.family = underlay->ip.len != ctx->underlay_len;
+	moved = ctx->last_ip.len > 0 && !ip_eq(&ctx->last_ip, &underlay->ip);
 	ctx->out.counters[METRIC_MTU_CHANGES] += ctx->last_mtu != 0 && mtu != ctx->last_mtu;
 	ctx->last_mtu = mtu;
 	ctx->last_ip = underlay->ip;
 	ctx->underlay_len = underlay->ip.len;
-	return change;
+	return moved;
 }

@@ -156,13 +156,15 @@ static enum exit_status run_ping(const struct call *call)
 
 const struct verb verb_ping = {
 	.name = "ping",
-	.arg = "NODE",
+	.arg = "TO",
 	.summary = "measure the path to one node now, in each direction",
 	.help = "Both nodes send probes on the way of pods' packets. The result is the round trip\n"
 		"from agent to agent, and for each direction the largest packet that passes. A\n"
 		"good path takes a moment, a bad one up to 18 s. Probes end at the nodes, so\n"
 		"forward rules and policies do not see them: 'weftctl trace' follows a real\n"
 		"packet.\n\n"
+		"  TO  a node's name, a pod as namespace/name, or the address of either. A pod\n"
+		"      stands for its node\n\n"
 		"The exit status is 0 if the path is reachable, and 3 if it is unreachable, loses\n"
 		"large packets or gives no answer.\n",
 	.run = run_ping,

@@ -12,7 +12,7 @@ enum { PAUSE_FIRST_MS = 50, PAUSE_MAX_MS = 800, DECODED_MAX = 256 << 10 };
 static void refuse_ping(struct diag_ctx *ctx, uint32_t client, const struct peer_row *row)
 {
 	if (uid_eq(&row->uid, &ctx->settings->uid))
-		answer_refuse(ctx->node, client, ANSWER_FAILED, "name another node",
+		answer_refuse(ctx->node, client, ANSWER_FAILED, "name another node, or a pod there",
 			      "%.100s is this node", row->name);
 	else if (!members_by_uid(ctx->members, &row->uid))
 		answer_refuse(ctx->node, client, ANSWER_FAILED, "is its agent running?",
@@ -25,17 +25,31 @@ static void refuse_ping(struct diag_ctx *ctx, uint32_t client, const struct peer
 			      row->name, PATHS_MAX);
 }
 
+/* Finds the node that has this name, address or pod. Otherwise it answers the client. */
+static const struct peer_row *find_node(struct diag_ctx *ctx, uint32_t client, const char *word)
+{
+	const struct peer_row *row = ledger_peer(ctx->view, word);
+	struct ip ip;
+	const char *why_not = row ? NULL : flow_end_find(ctx->policy, word, &ip);
+
+	if (!row && !why_not)
+		row = ledger_peer(ctx->view, flow_end_at(ctx->policy, &ip).node);
+	if (row && row->status == PEER_ATTACHED)
+		return row;
+	answer_refuse(ctx->node, client, ANSWER_FAILED, "'weftctl peers' lists the nodes", "%s",
+		      why_not ? why_not
+			      : out_text(ctx->out, "%.100s is not in this cluster", word));
+	return NULL;
+}
+
 void ping_requested(struct diag_ctx *ctx, uint32_t client, const char *name)
 {
-	const struct peer_row *row = ledger_peer(ctx->view, name);
+	const struct peer_row *row = find_node(ctx, client, name);
 	struct queries *queries = ctx->queries;
 	const struct member *member;
 
-	if (!row || row->status != PEER_ATTACHED) {
-		answer_refuse(ctx->node, client, ANSWER_FAILED, "'weftctl peers' lists the nodes",
-			      "this cluster has no node %.100s", name);
+	if (!row)
 		return;
-	}
 	if (queries->n_pings == QUERY_PINGS_MAX) {
 		answer_refuse(ctx->node, client, ANSWER_TRY_LATER, "try again in a few seconds",
 			      "%d pings run on this node", QUERY_PINGS_MAX);

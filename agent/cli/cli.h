@@ -69,7 +69,7 @@ struct call {
 	unsigned given;           /* one bit for each row of main.c's options */
 	unsigned wait_s, since_s; /* since_s is UINT_MAX without --since */
 	unsigned ttl_s;           /* 0: not given */
-	bool help, version, json, yes, stolen, send, all, pods, verbose, pod_names, force, watch;
+	bool help, version, json, yes, stolen, all, pods, verbose, pod_names, force, watch;
 	bool fix;
 	int reach_ms; /* how long to wait for an agent that restarts */
 	struct values labels, ports;

@@ -129,7 +129,7 @@ static void run_round(struct run *run)
 		receive_answers(run, (int)left_ms);
 }
 
-int echo_all(struct echo *echoes, size_t n)
+int echo_all(struct echo *echoes, size_t n, int rounds)
 {
 	struct run run = { echoes, n, n, talk_number(), { { -1, POLLIN }, { -1, POLLIN } } };
 	int result = 0;
@@ -137,7 +137,7 @@ int echo_all(struct echo *echoes, size_t n)
 	for (size_t i = 0; result == 0 && i < n; i++)
 		if (run.sockets[echoes[i].six].fd < 0)
 			result = open_socket(&run, echoes[i].six);
-	for (int i = 0; result == 0 && run.n_waiting > 0 && i < ECHO_SECONDS * 1000 / ROUND_MS; i++)
+	for (int i = 0; result == 0 && run.n_waiting > 0 && i < rounds; i++)
 		run_round(&run);
 	for (size_t six = 0; six < 2; six++)
 		if (run.sockets[six].fd >= 0)

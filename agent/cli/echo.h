@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends ICMP echoes to many addresses at once, for test.c. It needs CAP_NET_RAW, or a group in
+/* Sends ICMP echoes to many addresses at once. It needs CAP_NET_RAW, or a group in
  * net.ipv4.ping_group_range; container runtimes grant one of them. */
 #pragma once
 
@@ -16,7 +16,7 @@ struct echo {
 	bool answered;
 };
 
-/* Repeats each echo until it is answered, for at most ECHO_SECONDS. Like TCP segments, the packets
+/* Repeats each echo until it is answered, in rounds of 0.5 s. Like TCP segments, the packets
  * have DF set until a router reports a smaller MTU. Returns 0, or a negative errno if no socket can
  * be opened. */
-int echo_all(struct echo *echoes, size_t n);
+int echo_all(struct echo *echoes, size_t n, int rounds);

@@ -136,7 +136,6 @@ static const struct cli_option options[] = {
 	{ "port", 0, "NAME=PORT", STORED(TEXTS, ports),
 	  "a named port of the pod, for policies; may be repeated" },
 	{ "stolen", 0, NULL, STORED(FLAG, stolen), "the node's key is in the wrong hands" },
-	{ "send", 0, NULL, STORED(FLAG, send), "send a packet instead of waiting for one" },
 	{ "force", 0, NULL, STORED(FLAG, force), "do not wait for all peers" },
 	{ "watch", 0, NULL, STORED(FLAG, watch), "change nothing, and go on watching" },
 	{ "follow", 'f', NULL, STORED(FLAG, watch), "also print new events as they happen" },

@@ -1,18 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The verbs about policies and flows: policy, policy load, policy explain and trace. */
+#include <errno.h>
 #include <netinet/in.h>
+#include <poll.h>
+#include <sched.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "base/arena.h"
 #include "base/firewall_hint.h"
 #include "base/text.h"
 #include "base/vec.h"
 #include "cli/cli.h"
+#include "cli/echo.h"
 #include "cli/print.h"
 #include "cli/yaml.h"
+#include "cni-shim/netns.h"
+#include "io/trace/trace.h"
 #include "weft/limits.h"
 
 static bool parse_protocol(const char *text, struct port *ret)
@@ -368,7 +375,6 @@ static Weft__Local__Explain parse_flow(const struct call *call)
 	flow.protocol = port.protocol;
 	flow.port = port.number;
 	flow.port_name = arena_strdup(call->arena, port.name);
-	flow.send = call->send;
 	return flow;
 }
 
@@ -419,52 +425,148 @@ static void print_hops(struct arena *arena, const Weft__Local__Trace *trace)
 		if (*hop->detail)
 			show_wrapped(head, "", "%s", hop->detail);
 	}
-}
-
-static void print_trace(struct arena *arena, const Weft__Local__Trace *trace)
-{
-	show_wrapped("", "", "%s to %s, %s: %s", policy_end_name(trace->from),
-		     policy_end_name(trace->to), trace->port, trace->summary);
-	print_hops(arena, trace);
 	for (size_t i = 0; i < trace->n_notes; i++)
 		show_wrapped("note: ", "", "%s", trace->notes[i]);
-	if (!*trace->next)
+}
+
+/* `answer` may be NULL. `last` is the one of the two traces that has the verdict. */
+static void print_trace(struct arena *arena, const Weft__Local__Trace *trace,
+			const Weft__Local__Trace *answer, const Weft__Local__Trace *last)
+{
+	show_wrapped("", "", "%s to %s, %s: %s%s%s", policy_end_name(trace->from),
+		     policy_end_name(trace->to), trace->port, trace->summary,
+		     answer ? "; the answer: " : "", answer ? answer->summary : "");
+	print_hops(arena, trace);
+	if (last == answer) {
+		show_line("the answer:");
+		print_hops(arena, answer);
+	}
+	if (!*last->next)
 		return;
-	show_wrapped("", "", "next, on %s:", trace->next_node);
-	show_wrapped("  ", " \\", "%s", trace->next);
+	show_wrapped("", "", "next, on %s:", last->next_node);
+	show_wrapped("  ", " \\", "%s", last->next);
+}
+
+/* Moves this process into the pod that has the address, if that is on this node and allowed. */
+static bool enter_pod(const struct call *call, const char *address)
+{
+	const Weft__Local__Status *status = client_ask_status(call, WITH_PODS);
+	char why[NETNS_WHY_SIZE];
+	int found = -1, fd;
+
+	for (size_t i = 0; i < status->n_pods; i++)
+		if (strcmp(status->pods[i]->ip, address) == 0 ||
+		    strcmp(status->pods[i]->ip6, address) == 0)
+			found = doctor_find_netns(status->pods[i]->netns);
+	return found >= 0 &&
+	       netns_open(arena_printf(call->arena, "/proc/self/fd/%d", found), &fd, why) == 0 &&
+	       setns(fd, CLONE_NEWNET) == 0;
+}
+
+/* Starts a child that sends from the pod until this process ends, which closes their pipe. */
+static bool send_as_pod(const struct call *call, const Weft__Local__Explanation *ends,
+			struct port port)
+{
+	struct flow flow = { .protocol = port.protocol, .port = port.number };
+	struct echo echo = { .six = strchr(ends->to->address, ':'), .size = ECHO_SMALL };
+	int alive[2];
+	pid_t child;
+
+	/* The namespace lacks the address if it serves a guest, or if its path has a new owner. */
+	if (!doctor_parse_ip(ends->from->address, &flow.from) ||
+	    !doctor_parse_ip(ends->to->address, &flow.to) ||
+	    !enter_pod(call, ends->from->address) ||
+	    send_probe(&(struct flow){ flow.from, flow.from }) == -EADDRNOTAVAIL || pipe(alive) < 0)
+		return false;
+	child = fork();
+	if (child != 0)
+		return child > 0;
+	close(alive[1]);
+	memcpy(echo.ip, flow.to.b, sizeof(echo.ip));
+	while (poll(&(struct pollfd){ alive[0], POLLIN }, 1, SEND_PROBE_MS) == 0)
+		(void)(flow.protocol == IPPROTO_ICMP ? echo_all((struct echo[]){ echo }, 1, 1)
+						     : send_probe(&flow));
+	_exit(EXIT_OK);
+}
+
+/* Has the pod send, or else its node. Returns false if neither can. */
+static bool choose_sender(const struct call *call, Weft__Local__Explain *flow)
+{
+	const Weft__Local__Explanation *ends =
+		client_ask(call, REQUEST(EXPLAIN, .explain = flow), CLIENT_SHOW_MS)->explanation;
+	struct port port;
+
+	if (!*ends->from->node || !policy_parse_port(call->args[2] ? ends->port : "tcp/9", &port) ||
+	    port.protocol == IPPROTO_SCTP)
+		return false;
+	flow->protocol = port.protocol;
+	flow->port = port.number;
+	if (send_as_pod(call, ends, port))
+		return true;
+	flow->send = port.protocol != IPPROTO_ICMP; /* the agent lacks CAP_NET_RAW */
+	return flow->send;
+}
+
+/* Returns NULL if no answer is due. Few servers answer our empty datagrams. */
+static const Weft__Local__Trace *trace_answer(const struct call *call, Weft__Local__Explain flow,
+					      const Weft__Local__Trace *trace, bool sends)
+{
+	struct port port;
+
+	if (trace->verdict != HOP_OK || !policy_parse_port(trace->port, &port) ||
+	    (sends && port.protocol == IPPROTO_UDP))
+		return NULL;
+	flow.from = trace->from->address;
+	flow.protocol = port.protocol;
+	flow.port = port.number;
+	flow.answer = true;
+	return client_ask(call, REQUEST(TRACE, .trace = &flow), CLIENT_TRACE_MS)->trace;
 }
 
 static enum exit_status run_trace(const struct call *call)
 {
 	Weft__Local__Explain flow = parse_flow(call);
-	const Weft__Local__Trace *trace =
-		client_ask(call, REQUEST(TRACE, .trace = &flow), CLIENT_TRACE_MS)->trace;
+	bool sends = !call->watch && choose_sender(call, &flow);
+	const Weft__Local__Trace *trace, *answer, *last;
 
-	if (call->json)
-		json_end(json_of(&trace->base));
-	else
-		print_trace(call->arena, trace);
-	if (trace->verdict == HOP_OK)
+	if (!sends && !call->watch && !call->json)
+		show_line("note: Weft cannot send this packet, and waits for one");
+	last = trace = client_ask(call, REQUEST(TRACE, .trace = &flow), CLIENT_TRACE_MS)->trace;
+	answer = trace_answer(call, flow, trace, sends);
+	/* A client that we only watch may have fallen silent, so then only a drop counts. */
+	if (answer && (sends ? answer->verdict != HOP_OK : answer->verdict == HOP_DROPPED))
+		last = answer;
+	if (call->json) {
+		Weft__Local__Trace whole = *trace;
+		cJSON *json;
+
+		whole.verdict = last->verdict;
+		json = json_of(&whole.base);
+		cJSON_AddItemToObject(json, "answer",
+				      answer ? json_of(&answer->base) : cJSON_CreateNull());
+		json_end(json);
+	} else {
+		print_trace(call->arena, trace, answer, last);
+	}
+	if (last->verdict == HOP_OK)
 		return EXIT_OK;
-	return trace->verdict == HOP_DROPPED ? EXIT_REFUSED : EXIT_FAILED;
+	return last->verdict == HOP_DROPPED ? EXIT_REFUSED : EXIT_FAILED;
 }
 
 const struct verb verb_trace = {
 	.name = "trace",
 	.arg = "FROM TO [PORT]",
 	.summary = "follow a real packet, and name the rule that drops it",
-	.help = "Waits up to 5 s for a packet from FROM to TO, and shows what the kernels of\n"
-		"both nodes do with it: links, routes, neighbours and rules, also other\n"
-		"programs'. If a firewall drops what Weft needs, it prints the fix. Run it on\n"
-		"any node, while FROM tries to connect. It does not follow the answer.\n\n"
+	.help = "Sends empty packets from FROM to TO, and shows what both kernels do with them\n"
+		"and with the answer: links, routes and rules, also other programs'. If a\n"
+		"firewall drops what Weft needs, it prints the fix. As root on FROM's host it\n"
+		"sends as the pod. Elsewhere FROM's node sends in its place.\n\n"
 		"  FROM, TO  a pod as namespace/name, a container id, what was given to 'weftctl\n"
 		"            attach', a node's name, or an address\n"
-		"  PORT      80, udp/53, sctp/9, icmp, or the name of a port of TO (any)\n"
-		"  --send    for a silent pair, on FROM's node: the node sends one TCP or UDP\n"
-		"            packet (udp/9) from its own address. So policies judge the node\n"
-		"            and not FROM, and this node's forward rules see nothing\n\n"
-		"The exit status is 0 if the packet arrives, 3 if it is dropped, 1 if that is\n"
-		"not known. It cannot see iptables-legacy, or connections on the fast path.\n",
-	.options = { "send" },
+		"  PORT      80, udp/53, sctp/9, icmp, or the name of a port of TO (tcp/9)\n"
+		"  --watch   send nothing, and wait 5 s for a new connection (to any port)\n\n"
+		"The exit status is 0 if packet and answer arrive, 3 if one is dropped, 1 if that\n"
+		"is not known. UDP needs no answer. Rules of iptables-legacy are not seen.\n",
+	.options = { "watch" },
 	.run = run_trace,
 };

@@ -591,7 +591,7 @@ static bool has_vanished(const struct plan *plan, const struct target *target)
 	return answer && strcmp(answer->explanation->to->address, target->address) != 0;
 }
 
-/* The temporary pod is gone when the user runs this command, so the node sends instead. --send has
+/* The temporary pod is gone when the user runs this command, so the node sends instead. It sends
  * only small packets, so ping sends the large ones. */
 static const char *trace_command(const struct plan *plan, size_t index)
 {
@@ -602,10 +602,10 @@ static const char *trace_command(const struct plan *plan, size_t index)
 	if (echoes[SMALL].answered)
 		return arena_printf(
 			plan->call->arena,
-			"ping -w 5 -s %d -I %s %s >/dev/null & weftctl trace %s %s icmp",
+			"ping -w 5 -s %d -I %s %s >/dev/null & weftctl trace %s %s icmp --watch",
 			echoes[FULL].size - (echoes->six ? PING6_HEADERS : PING_HEADERS), from, to,
 			from, to);
-	return arena_printf(plan->call->arena, "weftctl trace %s %s --send", from, to);
+	return arena_printf(plan->call->arena, "weftctl trace %s %s", from, to);
 }
 
 /* If nothing answers, the cause is most likely on this node. */
@@ -670,7 +670,7 @@ static void reach_nodes(struct plan *plan)
 				  status->peers[i]->name);
 			return;
 		}
-	result = echo_all(plan->echoes, plan->n * SIZES);
+	result = echo_all(plan->echoes, plan->n * SIZES, 2 * ECHO_SECONDS);
 	if (result < 0)
 		test_fail(plan->score, 1, status->name, NULL,
 			  "pods were not tested: no ICMP socket (%s). It needs CAP_NET_RAW, or the "

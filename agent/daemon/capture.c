@@ -25,6 +25,7 @@ struct agent_capture {
 	struct flow flow;            /* the flow of that capture */
 	struct nft_capture *kernel;  /* owned; NULL: no rules are in place */
 	struct loop_timer timer;
+	unsigned ticks;
 };
 
 static struct packet_trace packet_trace_of(const struct nft_followed *followed)
@@ -58,8 +59,6 @@ static void begin_capture(struct agent *agent)
 		err_refuse(&err, EOPNOTSUPP, "it runs with --data-plane=off");
 	else if (nft_capture_open(&kernel, &w->want, &err) == 0)
 		w->kernel = xmemdup(&kernel, sizeof(kernel));
-	if (w->kernel && w->want.send && send_probe(&w->want.flow, &err) < 0)
-		remove_capture(w);
 	if (!w->kernel) {
 		w->news.step = CAPTURE_REFUSED;
 		snprintf(w->news.text, sizeof(w->news.text), "%.*s", CAPTURE_TEXT_MAX,
@@ -96,11 +95,15 @@ static void on_capture_timer(void *arg)
 {
 	struct agent *agent = arg;
 	struct agent_capture *w = self(agent);
+	struct flow probe = flow_turned_if(w->want.answer, w->want.flow);
 
 	if (w->kernel)
 		read_capture(agent, w->want.number != w->news.number);
 	if (!w->kernel && w->want.number != 0 && w->want.number != w->news.number)
 		begin_capture(agent);
+	/* The other node may begin to watch later. The route lookups explain a failure to send. */
+	if (w->kernel && w->want.send && w->ticks++ % (SEND_PROBE_MS / READ_MS) == 0)
+		(void)send_probe(&probe);
 	if (w->kernel)
 		loop_timer_start(&w->timer, READ_MS);
 }

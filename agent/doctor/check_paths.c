@@ -349,7 +349,7 @@ static void propose_trace(struct doctor_ctx *ctx, const Weft__Local__Fault *faul
 	finding->command = finding->where = NULL;
 	if (!hint_is_plain(from) || !hint_is_plain(to))
 		return;
-	finding->command = FMT("weftctl trace %s %s --send", from, to);
+	finding->command = FMT("weftctl trace %s %s", from, to);
 	finding->where = streq(from, ctx->status->name) ? NULL : from;
 }
 

@@ -28,7 +28,7 @@ struct visit {
 /* Accepts only directories that root alone can write. Any other path could lead through a symlink
  * or a hung file system. An accepted path is also safe in a command. Returns an O_PATH descriptor,
  * or -1. */
-static int find_path(const char *path)
+int doctor_find_netns(const char *path)
 {
 	static const char *const homes[] = { "/run/netns/", "/var/run/netns/", "/run/docker/netns/",
 					     "/var/run/docker/netns/" };
@@ -45,7 +45,7 @@ static int find_path(const char *path)
 /* Returns a route socket, or -1. This process stays in the namespace. */
 static int enter(struct doctor_ctx *ctx, struct visit *visit)
 {
-	int found = find_path(visit->pod->netns), netns_fd = -1, route_fd = -1;
+	int found = doctor_find_netns(visit->pod->netns), netns_fd = -1, route_fd = -1;
 	char path[32], why[NETNS_WHY_SIZE];
 
 	if (found < 0)

@@ -75,3 +75,9 @@ struct doctor_migration {
 
 /* The texts of the result are in the arena. */
 struct doctor_migration doctor_migration(const struct doctor_agent *agent, struct arena *arena);
+
+/* `weftctl trace` and `weftctl test` share these two. */
+struct ip;
+bool doctor_parse_ip(const char *text, struct ip *ret);
+/* Returns an O_PATH descriptor for a pod's namespace, or -1 if the path is absent or unsafe. */
+int doctor_find_netns(const char *path);

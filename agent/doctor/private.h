@@ -100,7 +100,6 @@ const char *doctor_set_command(struct doctor_ctx *ctx, const char *variable, con
 bool doctor_link_is_ours(const struct rtnl_link *link);
 /* True if the path is safe in a shell command without quotes. */
 bool doctor_is_plain_path(const char *path);
-bool doctor_parse_ip(const char *text, struct ip *ret);
 const char *doctor_prefix(struct doctor_ctx *ctx, struct prefix prefix);
 uint64_t doctor_repairs(const struct doctor_ctx *ctx, enum drift_kind kind);
 

@@ -56,7 +56,7 @@ export function showTrace({ trace }, { worst, outline }) {
   d3.select("#hops").selectAll("li").data(card.hops).join("li").each(hopParts);
   setText("#command-for", card.command ? card.commandFor
     : `To follow a packet through both kernels, run this on ${ends[0].name}:`);
-  setText("#command", card.command || `weftctl trace ${ends.map(shellWord).join(" ")} --send`);
+  setText("#command", card.command || `weftctl trace ${ends.map(shellWord).join(" ")}`);
 }
 
 // Without the right to write the clipboard, the command is selected for Ctrl-C.

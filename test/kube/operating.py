@@ -72,7 +72,10 @@ def check_questions(cluster, web, db):
             for words in (db.address, "shop/db"):
                 wait_says(cluster, ("who", words), "shop/db", db.address, db.machine.name,
                           where=where)
-            wait_says(cluster, ("trace", "shop/web", "shop/db"), "^shop/web to shop/db.*: arrives$",
+            wait_says(cluster, ("trace", "shop/web", "shop/db"), "arrives; the answer: arrives$",
+                      "sent in place of the pod", where=where)
+            wait_says(cluster, ("trace", "shop/web", "shop/db", "--watch"),
+                      "^shop/web to shop/db.*: arrives",
                       *(rf"^  {pod.machine.name} +ok" for pod in (web, db)), where=where)
     step("status --all, events --all, who and trace answer in each agent's container")
 

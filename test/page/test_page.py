@@ -128,7 +128,7 @@ def check_liars(browser, server):
                  "events", "nodes"):
         browser.wait_text(f"#{part}", made_up.MARKUP)
     must_equal(browser.value("[document.images.length, window.hit]"), [1, None], "images")
-    must_equal(browser.text("#command"), "weftctl trace NODE NODE --send", "the command to copy")
+    must_equal(browser.text("#command"), "weftctl trace NODE NODE", "the command to copy")
     must_have_stayed_at(browser, server.url)
     step("markup in names and texts stays text")
 

@@ -60,6 +60,8 @@ static inline void random_watch(struct prng *prng, struct capture_message *watch
 	random_sighting(prng, &watch->tunnel);
 	watch->legacy = random_bool(prng);
 	watch->lossy = random_bool(prng);
+	watch->send = random_bool(prng);
+	watch->answer = random_bool(prng);
 	watch->yields = random_bool(prng);
 	random_route_lookup(prng, &watch->onward);
 	random_route_lookup(prng, &watch->back);
@@ -97,6 +99,6 @@ static inline bool same_watch(const struct capture_message *a, const struct capt
 	return a->number == b->number && a->step == b->step && same_flow(&a->flow, &b->flow) &&
 	       same_sighting(&a->packet, &b->packet) && same_sighting(&a->tunnel, &b->tunnel) &&
 	       a->legacy == b->legacy && a->lossy == b->lossy && strcmp(a->text, b->text) == 0 &&
-	       a->yields == b->yields && same_route_lookup(&a->onward, &b->onward) &&
-	       same_route_lookup(&a->back, &b->back);
+	       a->send == b->send && a->answer == b->answer && a->yields == b->yields &&
+	       same_route_lookup(&a->onward, &b->onward) && same_route_lookup(&a->back, &b->back);
 }

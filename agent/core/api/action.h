@@ -277,7 +277,7 @@ struct want_capture {
 	uint32_t number;  /* a new number begins a new capture; 0: none */
 	struct flow flow; /* protocol 0: any */
 	uint16_t tunnel_port;
-	bool send; /* one packet of the flow, as soon as the rules are in place */
+	bool send, answer; /* as in struct capture_message */
 	/* WireGuard hides the flow, so any of its packets to or from that node stands for it. */
 	uint16_t wg_port; /* ours; 0: the pair is not encrypted */
 	struct ip wg_peer;

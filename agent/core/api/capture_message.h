@@ -76,4 +76,12 @@ struct capture_message {
 	char text[CAPTURE_TEXT_MAX + 1]; /* REFUSED: one clause */
 	struct route_lookup onward, back; /* to the flow's receiver, to its sender */
 	bool yields;                      /* ASK: no operator waits for this capture */
+	bool send;   /* ASK: the node that has the client's address sends packets */
+	bool answer; /* ASK: `flow` leads back to the client, and its port is the source port */
 };
+
+/* Turns a flow into that of its answers, and back. */
+static inline struct flow flow_turned_if(bool turn, struct flow flow)
+{
+	return turn ? (struct flow){ flow.to, flow.from, flow.protocol, flow.port } : flow;
+}

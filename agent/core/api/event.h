@@ -214,7 +214,8 @@ struct explain_request {       /* `weftctl policy explain`, `weftctl trace` */
 	uint8_t protocol;
 	uint16_t port;
 	const char *port_name; /* instead of `port`, and of a protocol that is 0; or empty */
-	bool send;             /* TRACE: this node sends a packet in place of `from` */
+	bool send;             /* TRACE: the node of `from` sends packets in its place */
+	bool answer;           /* TRACE: follow the answers to these packets */
 	bool any_pod;          /* EXPLAIN: a pod on the node of `to` replaces it, if one is known */
 };
 

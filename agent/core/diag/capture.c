@@ -3,7 +3,7 @@
  * This node's part in a trace (protocol.md 2.15): the kernel reports what it does with one flow,
  * for this agent or for a member. Only one capture runs at a time. This node's own has the highest
  * priority, and one for the web page (`yields`) the lowest. A member can make this node capture
- * packets, but never send any.
+ * packets. It can make it send only empty ones, from a node address to an address of the cluster.
  */
 #include "core/diag/private.h"
 
@@ -55,8 +55,12 @@ static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
 	}
 }
 
-void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct capture_message *ask,
-		   bool send)
+static bool is_here(struct diag_ctx *ctx, const struct ip *ip)
+{
+	return strcmp(flow_end_at(ctx->policy, ip).node, ctx->settings->name) == 0;
+}
+
+void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct capture_message *ask)
 {
 	struct capture *capture = ctx->capture;
 	struct want_capture want;
@@ -73,7 +77,10 @@ void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct c
 				     .number = ask->number,
 				     .until = instant_add_ms(ctx->out->now, CAPTURE_MS),
 				     .paced = capture->paced };
-	want = (struct want_capture){ capture->serial, ask->flow, ctx->settings->vxlan_port, send };
+	want = (struct want_capture){ capture->serial, ask->flow, ctx->settings->vxlan_port,
+				      ask->send && is_here(ctx, ask->answer ? &ask->flow.to
+									    : &ask->flow.from),
+				      ask->answer };
 	want_wireguard(ctx, &want);
 	out_add(ctx->out, ACTION_CAPTURE)->capture = want;
 }
@@ -83,17 +90,12 @@ static void remove_rules(struct diag_ctx *ctx)
 	out_add(ctx->out, ACTION_CAPTURE)->capture = (struct want_capture){ 0 };
 }
 
-static bool is_here(struct diag_ctx *ctx, const struct ip *ip)
-{
-	return strcmp(flow_end_at(ctx->policy, ip).node, ctx->settings->name) == 0;
-}
-
 /* Returns why the request is refused, or NULL. Looking up the ends reads all members, so that check
  * comes after the rate limit. */
 static const char *why_not_capture(struct diag_ctx *ctx, const struct conn *conn,
 				   const struct capture_message *ask)
 {
-	const struct flow *flow = &ask->flow;
+	struct flow flow = flow_turned_if(ask->answer, ask->flow);
 	struct instant slow = { ctx->out->now.ms / CAPTURE_PACE_S };
 
 	if (!ledger_member(ctx->view, &conn->uid))
@@ -104,8 +106,11 @@ static const char *why_not_capture(struct diag_ctx *ctx, const struct conn *conn
 	if (!pace_admit(&ctx->capture->paced, ask->yields ? CAPTURE_BURST / 2 : CAPTURE_BURST,
 			slow))
 		return "other nodes have asked it for too many traces";
-	if (!is_here(ctx, &flow->from) && !is_here(ctx, &flow->to))
+	if (!is_here(ctx, &flow.from) && !is_here(ctx, &flow.to))
 		return "it has neither of the two addresses";
+	if (ask->send && (flow_end_at(ctx->policy, &flow.from).type != END_NODE ||
+			  !*flow_end_at(ctx->policy, &flow.to).node))
+		return "for other nodes it sends only within the cluster";
 	return NULL;
 }
 
@@ -121,7 +126,7 @@ void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture
 	out_log(ctx->out, TRACE_INFO, "%s traces %s to %s -> watching these packets", conn->name,
 		text_ip(TEXT_BUF(IP), flow->from.b, flow->from.len),
 		text_ip(TEXT_BUF(IP), flow->to.b, flow->to.len));
-	capture_begin(ctx, &conn->uid, ask, false);
+	capture_begin(ctx, &conn->uid, ask);
 }
 
 void capture_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number)

@@ -170,7 +170,7 @@ bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, stru
 	return false;
 }
 
-static struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow)
+struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow)
 {
 	struct explanation *ret = out_alloc(ctx->out, sizeof(*ret));
 	struct evaluation evaluation;

@@ -13,7 +13,7 @@
 
 enum {
 	CAPTURE_MS = 15000, /* a capture ends by itself; longer than any trace */
-	CAPTURE_BURST = 32, /* requests, from all members together */
+	CAPTURE_BURST = 64, /* requests, from all members together; a trace needs two */
 	CAPTURE_PACE_S = 5, /* after the burst, one request per interval */
 };
 
@@ -28,8 +28,8 @@ struct capture {
 
 /* True while a capture runs here for another node. */
 bool capture_is_for_peer(const struct diag_ctx *ctx);
-void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct capture_message *ask,
-		   bool send);
+void capture_begin(struct diag_ctx *ctx, const struct uid *asker,
+		   const struct capture_message *ask);
 void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask);
 void capture_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number);
 /* Handles a report of the kernel. Returns it if the capture is our own. Otherwise it is forwarded
@@ -40,6 +40,8 @@ const struct capture_message *capture_report(struct diag_ctx *ctx, const struct 
 
 /* Resolves the flow that the request names. On failure it answers the client and returns false. */
 bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, struct flow *ret);
+/* Judges the flow by this node's facts. The result is in the step's arena. */
+struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow);
 
 /* ---- member_events.c */
 
@@ -202,6 +204,7 @@ struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid);
 enum {
 	TRACE_ASK_MS = 3000,        /* for a node to start or stop, including the dial */
 	TRACE_WAIT_MS = 5000,       /* for a packet */
+	TRACE_ANSWER_MS = 2000,     /* for an answer */
 	TRACE_PROBE_WAIT_MS = 7000, /* for a probe of an unreachable path */
 	TRACE_PAUSE_MS = 300000,    /* between two attempts for the page */
 	TRACE_FLIGHT_MS = 1000      /* for a packet that has left one node to reach the other */
@@ -242,7 +245,9 @@ struct trace_side {
 
 struct trace_facts {
 	struct flow flow;
-	bool sent;     /* this node sent the packet (--send) */
+	bool sent;     /* a node sends the packets */
+	bool answer;   /* `flow` is that of the answers */
+	struct ip pod; /* the node sends in place of this address; or none */
 	bool had_time; /* the receiver captured long enough to see the tunnel packet */
 	struct trace_side sides[TRACE_SIDES];
 };

@@ -20,8 +20,6 @@
 
 enum phase { PHASE_RECEIVER, PHASE_SENDER, PHASE_WAITING, PHASE_CLOSING, PHASE_COUNT };
 
-enum { DISCARD_PORT = 9 };
-
 struct trace {
 	uint32_t client, number;
 	bool for_page; /* no client waits for this trace */
@@ -61,13 +59,17 @@ static void notify_side(struct diag_ctx *ctx, struct trace_side *side, enum capt
 {
 	const struct trace *trace = ctx->trace;
 	struct conn *conn = conns_up_with(ctx->conns, &side->uid);
-	struct capture_message message = { trace->number, step, trace->facts.flow,
-					   .yields = trace->for_page };
+	struct capture_message message = { trace->number,
+					   step,
+					   trace->facts.flow,
+					   .yields = trace->for_page,
+					   .send = trace->facts.sent,
+					   .answer = trace->facts.answer };
 
 	if (uid_eq(&side->uid, &ctx->settings->uid)) {
 		side->asked = true;
 		if (step == CAPTURE_ASK)
-			capture_begin(ctx, &side->uid, &message, trace->facts.sent);
+			capture_begin(ctx, &side->uid, &message);
 		else
 			capture_stop(ctx, &side->uid, trace->number);
 	} else if (conn) {
@@ -153,28 +155,19 @@ static void find_side(struct diag_ctx *ctx, const struct ip *ip, struct trace_si
 		side->uid = row->uid;
 }
 
-/* Rewrites the flow for --send. Without CAP_NET_RAW, the agent can send only TCP and UDP, and only
- * from an address of its node. */
-static bool replace_sender(struct diag_ctx *ctx, const struct request *request, struct flow *flow)
+/* An agent may not enter a pod, so it sends from the address of the pod's node. */
+static void replace_sender(struct diag_ctx *ctx, struct trace_facts *facts)
 {
-	struct flow_end from = flow_end_at(ctx->policy, &flow->from);
-	struct ip own = ip_from4(blocks_node_ip(ctx->blocks));
+	struct flow_end from = flow_end_at(ctx->policy, &facts->flow.from);
+	struct ip node;
 
-	if (*from.node && strcmp(from.node, ctx->settings->name) != 0) {
-		answer_refuse(ctx->node, request->client, ANSWER_FAILED, "run the command there",
-			      "--send works only on the sender's node, which is %.100s", from.node);
-		return false;
-	}
-	if (from.type != END_NODE)
-		flow->from = flow_end_twin(ctx->policy, &own, flow->to.len);
-	if (flow->protocol == 0)
-		*flow = (struct flow){ flow->from, flow->to, PROTOCOL_UDP, DISCARD_PORT };
-	if (ip_last4(&flow->from) != 0 &&
-	    (flow->protocol == PROTOCOL_TCP || flow->protocol == PROTOCOL_UDP))
-		return true;
-	answer_refuse(ctx->node, request->client, ANSWER_FAILED, "trace without --send",
-		      "--send needs TCP or UDP, and an address of this node in that family");
-	return false;
+	if (from.type == END_NODE)
+		return;
+	facts->sent = *from.node && !flow_end_find(ctx->policy, from.node, &node);
+	if (!facts->sent)
+		return;
+	facts->pod = from.ip;
+	facts->flow.from = flow_end_twin(ctx->policy, &node, from.ip.len);
 }
 
 static void dial_side(struct diag_ctx *ctx, const struct trace_side *side)
@@ -217,9 +210,12 @@ void trace_requested(struct diag_ctx *ctx, const struct request *request)
 			      "try again in a few seconds", "another trace runs on this node");
 		return;
 	}
-	if (!explain_find_flow(ctx, request, flow) ||
-	    (trace.facts.sent && !replace_sender(ctx, request, flow)))
+	if (!explain_find_flow(ctx, request, flow))
 		return;
+	if (trace.facts.sent)
+		replace_sender(ctx, &trace.facts);
+	trace.facts.answer = request->explain->answer;
+	*flow = flow_turned_if(trace.facts.answer, *flow);
 	if (flow->protocol == PROTOCOL_ICMP && flow->to.len == 16)
 		flow->protocol = PROTOCOL_ICMP6;
 	if (!begin_trace(ctx, &trace))
@@ -371,7 +367,9 @@ void trace_run(struct diag_ctx *ctx)
 		move_trace(ctx, PHASE_SENDER, TRACE_ASK_MS);
 	if (trace->phase == PHASE_SENDER && begin_side(ctx, &sides[SENDER]))
 		move_trace(ctx, PHASE_WAITING,
-			   trace->for_page ? TRACE_PROBE_WAIT_MS : TRACE_WAIT_MS);
+			   trace->for_page       ? TRACE_PROBE_WAIT_MS
+			   : trace->facts.answer ? TRACE_ANSWER_MS
+						 : TRACE_WAIT_MS);
 	if (trace->phase == PHASE_WAITING &&
 	    (has_seen_enough(ctx) || instant_reached(now, trace->until))) {
 		trace->facts.had_time =

@@ -18,6 +18,7 @@ struct hop_builder {
 	size_t which;          /* SENDER or RECEIVER */
 	uint32_t mtu;          /* the smallest so far, or 0 */
 	const char *narrowest; /* the device with that MTU */
+	bool refused;          /* by a policy */
 };
 
 static bool is_final(const struct packet_trace *seen)
@@ -76,14 +77,17 @@ static const char *flow_text(struct hop_builder *t, const struct flow *flow)
 }
 
 /* The command uses addresses, because they mean the same on every node and need no quotes. */
-static const char *trace_command(struct hop_builder *t, const struct flow *flow, const char *more)
+static const char *flow_command(struct hop_builder *t, const char *verb, struct flow flow)
 {
-	const char *port = flow->protocol ? acl_format_port(t->out, flow) : "";
+	const char *port;
 
-	if (strchr(port, ' '))
-		port = "";
-	return out_text(t->out, "weftctl trace %s %s%s%s%s", address_text(t, &flow->from),
-			address_text(t, &flow->to), *port ? " " : "", port, more);
+	if (t->facts->answer)
+		flow = flow_turned_if(true, t->facts->flow);
+	port = acl_format_port(t->out, &flow);
+	return out_text(t->out, "weftctl %s %s %s%s", verb,
+			address_text(t, t->facts->pod.len ? &t->facts->pod : &flow.from),
+			address_text(t, &flow.to),
+			strchr(port, ' ') ? "" : out_text(t->out, " %s", port));
 }
 
 static void add_hop(struct hop_builder *t, enum hop_result result, const char *text,
@@ -115,13 +119,11 @@ static void conclude(struct hop_builder *t, enum hop_result verdict, const char 
 
 static void report_refusal(struct hop_builder *t, const struct packet_trace *seen)
 {
+	t->refused = true;
 	add_hop(t, HOP_DROPPED, "refused by network policy", out_text(t->out, "%s", seen->comment));
 	conclude(t, HOP_DROPPED, out_text(t->out, "refused by a policy on %s", t->node),
 		 seen->last.protocol == PROTOCOL_ICMP || seen->last.port
-			 ? out_text(t->out, "weftctl policy explain %s %s %s",
-				    address_text(t, &seen->last.from),
-				    address_text(t, &seen->last.to),
-				    acl_format_port(t->out, &seen->last))
+			 ? flow_command(t, "policy explain", seen->last)
 			 : "weftctl policy");
 }
 
@@ -354,7 +356,7 @@ static void report_absence(struct hop_builder *t, const struct trace_side *side)
 		why = side->news.text;
 	add_hop(t, HOP_UNKNOWN, "this node was not watched", out_text(t->out, "%s", why));
 	conclude(t, HOP_UNKNOWN, out_text(t->out, "%s was not watched", t->node),
-		 trace_command(t, &t->facts->flow, ""));
+		 flow_command(t, "trace", t->facts->flow));
 }
 
 /* Only a missing tunnel packet proves a loss between the nodes. Unlike the inner packet, it passes
@@ -417,11 +419,13 @@ static void report_end(struct hop_builder *t, const struct packet_trace *seen, s
 	bool diverted = t->report->to.type != END_OUTSIDE && is_translated(seen) &&
 			!ip_eq(&seen->last.to, &t->facts->flow.to);
 
+	if (!t->facts->flow.protocol && seen->first.protocol)
+		t->report->port = acl_format_port(t->out, &seen->first);
 	if (last && is_delivered(seen) && !diverted)
 		conclude(t, HOP_OK, "arrives", "");
 	else if (is_translated(seen) && *flow_end_at(t->ctx->policy, &seen->last.to).node)
 		conclude(t, HOP_UNKNOWN, out_text(t->out, "%s changes its addresses", t->node),
-			 trace_command(t, &seen->last, ""));
+			 flow_command(t, "trace", seen->last));
 	else if (last && seen->verdict == PACKET_IS_LEFT)
 		conclude(t, HOP_UNKNOWN,
 			 out_text(t->out, "leaves %s, and Weft sees no further", t->node), "");
@@ -472,22 +476,35 @@ static bool report_side(struct hop_builder *t, size_t which)
 
 static void report_silence(struct hop_builder *t)
 {
-	const struct trace_facts *facts = t->facts;
-	const struct flow *flow = &facts->flow;
-	bool can_send = !facts->sent && (flow->protocol == 0 || flow->protocol == PROTOCOL_TCP ||
-					 flow->protocol == PROTOCOL_UDP);
-	const char *next = can_send ? trace_command(t, flow, " --send") : "";
-
 	t->node = *t->report->from.node ? t->report->from.node : t->ctx->settings->name;
-	add_note(t, "a trace needs a new packet to a pod's or node's address: established "
-		    "connections may take the fast path, which passes no rule");
-	if (t->report->from.type == END_POD) {
+	if (t->report->from.type == END_POD)
 		add_note(t,
-			 "if the pod did send, the fault may be inside it: 'weftctl doctor' looks "
-			 "there, and --send does not");
-		next = out_text(t->out, "weftctl doctor%s%s", can_send ? " && " : "", next);
-	}
-	conclude(t, HOP_UNKNOWN, "no packet was seen", next);
+			 "the fault may be inside the pod: its link, its routes or its firewall");
+	conclude(t, HOP_UNKNOWN, t->facts->answer ? "not seen" : "no packet was seen",
+		 "weftctl doctor");
+}
+
+/* If policies treat the pod and its node differently, the node's packet proves nothing. */
+static void report_stand_in(struct hop_builder *t)
+{
+	struct flow flow = t->facts->flow;
+	bool refused;
+
+	flow.from = t->facts->pod;
+	refused = explain_flow(t->ctx, &flow)->verdict == VERDICT_REFUSED;
+	add_note(t,
+		 out_text(t->out,
+			  "%s sent in place of the pod. That leaves out the pod's link and the "
+			  "node's forward rules, and policies judged the node. To send as the pod, "
+			  "run this as root on that host; or add --watch while the pod connects",
+			  t->report->from.node));
+	if (refused ? t->report->verdict != HOP_OK : !t->refused)
+		return;
+	t->report->summary = NULL;
+	conclude(t, HOP_UNKNOWN,
+		 refused ? "arrives, but policies refuse the pod"
+			 : "policies refuse the node, but not the pod",
+		 flow_command(t, "policy explain", flow));
 }
 
 /* Reports a packet that should have entered the tunnel, but was diverted by another program's route
@@ -556,16 +573,9 @@ const struct trace_report *trace_hops_report(struct diag_ctx *ctx, const struct 
 	if (!report->summary)
 		report_no_session(&t);
 	conclude(&t, HOP_UNKNOWN, "its end was not seen", "");
-	if (t.mtu && report->verdict != HOP_DROPPED)
+	if (t.mtu && !facts->answer && report->verdict != HOP_DROPPED)
 		report_size(&t);
-	if (report->verdict == HOP_OK && report->to.type == END_POD)
-		add_note(&t, out_text(t.out,
-				      "if the pod does not answer, 'weftctl doctor' on %s looks "
-				      "into it",
-				      report->to.node));
-	if (facts->sent)
-		add_note(&t, "the node sent this packet from its own address. That proves nothing "
-			     "about the forward rules on this node or a pod's egress, and the "
-			     "receiver's policies judged the node");
+	if (facts->pod.len)
+		report_stand_in(&t);
 	return report;
 }

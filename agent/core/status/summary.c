@@ -169,8 +169,8 @@ static const char *check_of(struct status_ctx *ctx, struct status_fault *fault,
 		return out_text(ctx->out, "run %s", doctor);
 	return out_text(ctx->out, "run %s. To see where a packet stops, run %s", doctor,
 			command_on(ctx, from,
-				   out_text(ctx->out, "weftctl trace %s %s --send",
-					    shell_safe_name(from), shell_safe_name(to))));
+				   out_text(ctx->out, "weftctl trace %s %s", shell_safe_name(from),
+					    shell_safe_name(to))));
 }
 
 /* Returns true if the leader is reported as missing. */

@@ -83,7 +83,7 @@ static void match_bytes(struct nftnl_rule *rule, uint32_t offset, const void *da
 	nft_compare(rule, NFT_CMP_EQ, data, len);
 }
 
-static void match_packet(struct nftnl_rule *rule, const struct flow *flow)
+static void match_packet(struct nftnl_rule *rule, const struct flow *flow, bool answer)
 {
 	uint16_t port = htons(flow->port);
 
@@ -92,7 +92,7 @@ static void match_packet(struct nftnl_rule *rule, const struct flow *flow)
 	if (flow->protocol)
 		nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, flow->protocol);
 	if (port)
-		match_bytes(rule, DPORT, &port, sizeof(port));
+		match_bytes(rule, answer ? SPORT : DPORT, &port, sizeof(port));
 }
 
 /* The trace mark does not cross the tunnel, so we match the inner header. We assume that it has no
@@ -109,7 +109,8 @@ static void match_tunnel(struct nftnl_rule *rule, const struct want_capture *wan
 	if (flow->protocol)
 		match_bytes(rule, INNER_AT + (six ? 6 : 9), &flow->protocol, 1);
 	if (port)
-		match_bytes(rule, INNER_AT + (six ? 40 : 20) + DPORT, &port, sizeof(port));
+		match_bytes(rule, INNER_AT + (six ? 40u : 20u) + (want->answer ? 0u : DPORT),
+			    &port, sizeof(port));
 }
 
 static void match_wireguard(struct nftnl_rule *rule, const struct want_capture *want)
@@ -177,9 +178,10 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 
 	nft_put_chain(batch, NFT_CAPTURE_TABLE, &base);
 	/* Both nodes send probes from that port, so conntrack sees those of one node as replies. We
-	 * must not ignore them. */
-	if (chain->role > NFT_CAPTURE_TUNNEL && want->flow.protocol == PROTOCOL_UDP &&
-	    want->flow.port == probe_port_beside(want->tunnel_port))
+	 * must not ignore them, nor the answers that we are to follow. */
+	if (chain->role > NFT_CAPTURE_TUNNEL &&
+	    (want->answer || (want->flow.protocol == PROTOCOL_UDP &&
+			      want->flow.port == probe_port_beside(want->tunnel_port))))
 		return;
 	rule = nft_new_rule(NFPROTO_INET, NFT_CAPTURE_TABLE, chain->name);
 	if (chain->role == NFT_CAPTURE_TUNNEL && want->wg_port)
@@ -187,7 +189,7 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 	else if (chain->role == NFT_CAPTURE_TUNNEL)
 		match_tunnel(rule, want);
 	else if (chain->role == NFT_CAPTURE_PACKET)
-		match_packet(rule, &want->flow);
+		match_packet(rule, &want->flow, want->answer);
 	else
 		nft_match_direction(rule, IP_CT_DIR_REPLY);
 	if (chain->role <= NFT_CAPTURE_TUNNEL)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends one test packet for `weftctl trace --send`. */
+/* Sends one test packet for `weftctl trace`. */
 #include "io/trace/trace.h"
 
 #include <errno.h>
@@ -21,7 +21,7 @@ static int send_from(int fd, const struct flow *flow)
 	return flow->protocol == PROTOCOL_UDP ? (int)send(fd, "", 0, 0) : 0;
 }
 
-int send_probe(const struct flow *flow, struct err *err)
+int send_probe(const struct flow *flow)
 {
 	int type = flow->protocol == PROTOCOL_UDP ? SOCK_DGRAM : SOCK_STREAM;
 	int fd = socket(flow->to.len == 16 ? AF_INET6 : AF_INET,
@@ -30,7 +30,5 @@ int send_probe(const struct flow *flow, struct err *err)
 
 	if (fd >= 0)
 		close(fd);
-	if (code == 0 || code == EINPROGRESS || code == EPERM || code == ECONNREFUSED)
-		return 0;
-	return err_set(err, code, "send a packet");
+	return -code;
 }

@@ -76,7 +76,8 @@ void route_lookup_check(const struct flow *flow, struct route_lookup *ret_onward
 
 /* ---- a test packet (send_probe.c) */
 
-/* Sends one packet from an address of this node, for `weftctl trace --send`. */
+enum { SEND_PROBE_MS = 100 }; /* between two packets of a trace */
 
-/* Sends a SYN or an empty datagram, and waits for no answer. A drop by a rule is not an error. */
-int send_probe(const struct flow *flow, struct err *err);
+/* Sends a SYN or an empty datagram from flow->from, and waits for no answer. Returns 0 or a
+ * negative errno, which is -EADDRNOTAVAIL if this network namespace lacks that address. */
+int send_probe(const struct flow *flow);

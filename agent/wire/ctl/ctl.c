@@ -401,6 +401,7 @@ static int decode_explain(struct decoding *d, enum request_type type,
 		.port = (uint16_t)from->port,
 		.port_name = arena_strdup(d->arena, from->port_name),
 		.send = from->send,
+		.answer = from->answer,
 		.any_pod = from->any_pod,
 	};
 	assert(ret->from && ret->to && ret->port_name);

@@ -542,6 +542,8 @@ static const struct pb_field capture_fields[] = {
 	{ FIELD(CAPTURE, onward, onward), PB_MESSAGE, .table = &route_lookup_table },
 	{ FIELD(CAPTURE, back, back), PB_MESSAGE, .table = &route_lookup_table },
 	{ FIELD(CAPTURE, yields, yields), PB_BOOL },
+	{ FIELD(CAPTURE, send, send), PB_BOOL },
+	{ FIELD(CAPTURE, answer, answer), PB_BOOL },
 };
 
 static bool decode_capture(struct pb_decoder *d, const void *pb, void *ours)

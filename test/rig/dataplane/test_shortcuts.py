@@ -177,7 +177,8 @@ def check_trace(client, far):
     node = client.node
     with Pair(client, far) as pair, open(os.devnull, "wb") as nothing:
         pair.warm()
-        trace = node.popen("weftctl", "trace", client.address, far.address, "9", stdout=nothing)
+        trace = node.popen("weftctl", "trace", client.address, far.address, "9", "--watch",
+                           stdout=nothing)
         wait_quiet(node, pair, "during a trace")
         trace.terminate()
         trace.wait()

@@ -15,12 +15,14 @@ import rigroot  # noqa: F401 - test/rig's modules
 import check
 import talk
 from check import must, must_equal, step
+from node import CONFINE
 from policy_objects import pods, policy, port, rule
 from space import NotYet, wait_until
 
 CODES = {"arrives": 0, "unknown": 1, "dropped": 3}
 PATIENCE_S = 60
 SERVICE = "198.51.100.7"
+TCP_IN_TUNNEL = "udp dport 6785 @th,312,8 6 drop"
 HOSTILE = "no \x1b[2J\x9b entry " + "x" * 90
 
 
@@ -31,7 +33,7 @@ def begin(node, *words):
 
 def run_once(node, words, traffic):
     """`traffic` is a pod, an address and perhaps a port. Each datagram begins a flow."""
-    with begin(node, *words) as process:
+    with begin(node, *words, *["--watch"] * bool(traffic)) as process:
         def is_over():
             if traffic:
                 with talk.new_socket(traffic[0], ":" in traffic[1], socket.SOCK_DGRAM) as sock:
@@ -46,7 +48,7 @@ def trace(node, words, summary, traffic=None):
     def is_whole():
         code, text = run_once(node, [*words, "-o", "json"], traffic)
         said = json.loads(text) if text.startswith("{") else None
-        if not said or any("not watched" in hop["text"] for hop in said["hops"]):
+        if not said or "not watched" in text:
             return NotYet(text)
         must_equal(code, CODES[said["verdict"]], f"exit status for {text}")
         unseen = traffic and any("no such packet" in hop["text"] for hop in said["hops"][:2])
@@ -133,7 +135,7 @@ def check_answers(nodes, web, job):
     talk.load(nodes, [policy("closed", {"app": "job"}, [])])
     with talk.Flows() as flows:
         flows.open(talk.Door(job, web, "udp/7"))
-        code, text = run_once(web.node, [web.address, job.address], None)
+        code, text = run_once(web.node, [web.address, job.address, "--watch"], None)
     must_equal(code, CODES["unknown"], f"exit status if only answers flow: {text}")
     talk.load(nodes, [])
     step("answers do not show that a connection would arrive")
@@ -162,7 +164,7 @@ def check_firewalls(nodes, web, db):
         must_end(said, n1, "the policy of chain inet fw gate")
         follow_hint(said, n1, words, traffic)
     with firewall(n1, "input", "tcp dport 81 drop"):
-        said = trace(n1, [web.address, "n1", "81", "--send"], "dropped on n1")
+        said = trace(n1, [web.address, "n1", "81"], "dropped on n1")
         must_end(said, n1, "fw gate")
         must("tcp dport 81 drop" in n1.run(*said["next"].split()), "Weft needs no port 81")
         n1.run(*next(note for note in said["notes"] if "nft delete" in note).split("'")[1].split())
@@ -187,20 +189,66 @@ def check_firewalls(nodes, web, db):
 
 def check_silence(nodes, web, db):
     n1, n2, _ = nodes
-    said = trace(n2, [web.address, db.address, "81"], "no packet was seen")
-    must_equal(said["next_node"], "n1", "where to send from")
-    must(said["next"].startswith("weftctl doctor && weftctl trace "), f"next: {said['next']}")
-    words = said["next"].split()[5:]
-    must("only on the sender's node" in run_once(n2, words, None)[1], "n2 has n1 send")
-    said = trace(n1, words, "arrives")
-    must_equal(said["from"]["type"], "node", "the sender")
-    must(any("proves nothing" in note for note in said["notes"]), f"the notes: {said['notes']}")
+    said = trace(n2, [web.address, db.address, "81", "--watch"], "no packet was seen")
+    must_equal((said["next"], said["next_node"]), ("weftctl doctor", "n1"), "the next step")
     if n2.run("iptables-legacy", "-nL", check=False).returncode == 0:
-        notes = trace(n1, [web.address, db.address, "--send"], "arrives")["notes"]
+        notes = trace(n1, [web.address, db.address], "arrives")["notes"]
         must(any("n2 has iptables-legacy" in note for note in notes), f"the notes: {notes}")
     for wrong in ([web.address], [web.address, db.address, "tcp/0"], ["a", "b", "80", "c"]):
         must_equal(run_once(n1, wrong, None)[0], 2, f"exit status for {wrong}")
-    step("a silent pair is said to be silent, and --send sends a packet")
+    step("a silent pair is said to be silent")
+
+
+def check_sending(nodes, web, db, job):
+    n1, n2, n3 = nodes
+    pair = [web.address, db.address]
+    for node, words, sender in ((n1, pair, "pod"), (n1, [*pair, "icmp"], "pod"),
+                                (n1, [web.address, job.address], "pod"), (n2, pair, "node"),
+                                (n3, pair, "node"), (n3, [web.address, job.address], "node")):
+        said = trace(node, words, "arrives")
+        must_equal((said["from"]["type"], said["from"]["node"], said["answer"]["verdict"],
+                    "leaves out" in str(said["notes"])),
+                   (sender, "n1", "arrives", sender == "node"), f"on {node.name}: {said}")
+    must_equal(trace(n1, [*pair, "udp/53"], "arrives")["verdict"], "arrives", "without an answer")
+    text = n1.run(*CONFINE, "weftctl", "trace", *pair)
+    print(text, end="")
+    must("n1 sent in place of the pod" in text, "without the right to enter the pod")
+    step("an idle pair is traced as the pod, and elsewhere from its node")
+    talk.load(nodes, [policy("db-only", {"app": "db"}, [rule([pods(app="web")])])])
+    trace(n1, [job.address, db.address], "refused by a policy on n2")
+    must_equal(trace(n1, pair, "arrives")["verdict"], "arrives", "as the pod")
+    n3.run(*trace(n3, pair, "policies refuse the node, but not the pod")["next"].split())
+    talk.load(nodes, [policy("quiet", {"app": "web"}, egress=[])])
+    trace(n3, pair, "arrives, but policies refuse the pod")
+    talk.load(nodes, [])
+    step("the policies' verdict on the node is not taken for that on the pod")
+
+
+def check_lost_answers(nodes, web, db):
+    n1, n2, n3 = nodes
+    pair = [web.address, db.address]
+    with firewall(n2, "output", TCP_IN_TUNNEL):
+        for node in n1, n3:
+            said = trace(node, pair, "arrives")
+            must_equal(said["verdict"], "dropped", f"the verdict of {said}")
+            must_end(said["answer"], n2, "inet fw gate")
+        show(n1, pair, None)
+    with firewall(n1, "forward", "udp sport 7 drop"), \
+            talk.new_socket(web, False, socket.SOCK_DGRAM) as client, \
+            talk.new_socket(db, False, socket.SOCK_DGRAM) as server:
+        server.bind(("", 7))
+        with begin(n3, *pair, "--watch") as process:
+            def is_over():
+                client.sendto(b"?", (db.address, 7))
+                server.sendto(b"!", (web.address, client.getsockname()[1]))
+                return process.poll() is not None
+            wait_until(is_over, PATIENCE_S, "weftctl trace to end")
+            must_equal(process.returncode, 3, f"exit status for {process.communicate()}")
+    with firewall(db, "input", "tcp dport 9 drop"):
+        said = trace(n1, pair, "arrives")
+        must_equal((said["verdict"], said["answer"]["next"], said["answer"]["next_node"]),
+                   ("unknown", "weftctl doctor", "n2"), "for a mute pod")
+    step("an answer that is dropped or not given fails the trace")
 
 
 def check_kill(nodes, web, db, before):
@@ -209,7 +257,7 @@ def check_kill(nodes, web, db, before):
 
     def is_killed_in_the_middle():
         if not clients or clients[-1].poll() is not None:
-            clients.append(begin(n1, web.address, db.address))
+            clients.append(begin(n1, web.address, db.address, "--watch"))
         if "weft_trace" not in tables(n1):
             return False
         with talk.stopped(n1.agent):
@@ -238,6 +286,8 @@ def test():
         db = talk.attach(n2, "db", app="db")
         talk.wait_open(talk.Door(web, db))
         before = tables(n1)
+        check_sending(nodes, web, db, job)
+        check_lost_answers(nodes, web, db)
         check_arrival(nodes, web, db, job)
         check_policies(nodes, web, db)
         check_answers(nodes, web, job)

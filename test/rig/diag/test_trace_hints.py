@@ -75,7 +75,6 @@ def check_tables(nodes, web, db):
     n1.ip(f"route add {db.address} via {hop} dev weft-vx onlink mtu 1300")
     notes = trace(n1, words, "arrives", traffic)["notes"]
     must(any("1300 bytes" in note and "weft-vx on n1" in note for note in notes), f"{notes}")
-    must(any("'weftctl doctor' on n2" in note for note in notes), f"for a mute pod: {notes}")
     n1.ip(f"route del {db.address}")
     dark = talk.attach(n2, "dark")
     dark.ip("link set eth0 down")

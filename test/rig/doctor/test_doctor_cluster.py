@@ -89,7 +89,7 @@ def check_between(rig, n1, n2, n3):
                      f"ip saddr {n1.address} ip daddr {n2.address} udp dport 6785 drop; }}; }}")
     for node, where in ((n2, "n1"), (n1, "")):
         finding = wait_finding(node, "tunnel", "n2 does not hear n1")
-        must_equal((finding["command"], finding["where"]), ("weftctl trace n1 n2 --send", where),
+        must_equal((finding["command"], finding["where"]), ("weftctl trace n1 n2", where),
                    f"the way on from {node.name} while other paths work")
     rig.underlay.nft("delete table bridge one")
     rig.underlay.nft("table bridge nsx { chain f { type filter hook forward priority 0; "

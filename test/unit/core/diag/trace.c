@@ -203,6 +203,27 @@ static void members_get_few_watches(void)
 	door_done(&door);
 }
 
+static void a_member_has_us_send_only_within_the_cluster(void)
+{
+	struct capture_message ask = { 1, CAPTURE_ASK, .send = true };
+
+	for (int answer = 0; answer < 2; answer++) {
+		struct flow flow = { .to = ip_from4(0xcb007109) };
+
+		begin();
+		flow.from = node_underlay_ip(&door.core->node);
+		ask.answer = answer;
+		ask.flow = flow_turned_if(answer, flow);
+		hear(link_a, ask);
+		CHECK(!door.core->diag.capture->wanted);
+		flow.to = underlay_of(3);
+		ask.flow = flow_turned_if(answer, flow);
+		hear(link_a, ask);
+		CHECK(door.core->diag.capture->wanted);
+		door_done(&door);
+	}
+}
+
 static void a_watch_ends_with_its_link(void)
 {
 	begin();
@@ -589,6 +610,7 @@ int main(void)
 	RUN(a_node_without_a_link_is_dialled);
 	RUN(one_trace_runs_until_its_client_leaves);
 	RUN(members_get_few_watches);
+	RUN(a_member_has_us_send_only_within_the_cluster);
 	RUN(a_watch_ends_with_its_link);
 	RUN(only_a_plain_device_gets_into_a_command);
 	RUN(only_what_weft_needs_has_a_hint);

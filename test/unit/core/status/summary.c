@@ -147,7 +147,7 @@ static void a_unreachable_path_comes_before_a_node_that_is_down(void)
 	set_path(6, PATH_UNREACHABLE, 0)->unreachable = UNREACHABLE_IN;
 	check_verdict("broken", "node-5 does not hear node-6");
 	CHECK_STR(status()->verdict.check, "run 'weftctl doctor'. To see where a packet stops, run "
-					   "'weftctl trace node-6 node-5 --send' on node-6");
+					   "'weftctl trace node-6 node-5' on node-6");
 	REQUIRE(status()->n_faults == 2);
 	CHECK_STR(fault_code_name(status()->faults[1].kind), "down");
 	door_done(&door);

@@ -381,9 +381,10 @@ static Weft__Local__Explain parse_flow(const struct call *call)
 static enum exit_status run_explain(const struct call *call)
 {
 	Weft__Local__Explain flow = parse_flow(call);
-	const Weft__Local__Explanation *all =
-		client_ask(call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_SHOW_MS)->explanation;
+	const Weft__Local__Explanation *all;
 
+	flow.ask_nodes = true;
+	all = client_ask(call, REQUEST(EXPLAIN, .explain = &flow), CLIENT_TRACE_MS)->explanation;
 	if (!call->json)
 		print_explanation(all);
 	policy_end_output(call, call->json ? json_of(&all->base) : NULL);
@@ -396,13 +397,13 @@ const struct verb verb_policy_explain = {
 	.name = "policy explain",
 	.arg = "FROM TO PORT",
 	.summary = "may FROM connect to TO, and which policy says so",
-	.help = "Judges a new connection by the policies and labels that this node knows. It\n"
-		"sends no packet, and both ends may be on other nodes.\n\n"
+	.help = "Asks the nodes of both ends how their policies judge a new connection. It\n"
+		"sends no packet, and works on any node.\n\n"
 		"  FROM, TO  a pod as namespace/name, a container id, what was given to 'weftctl\n"
 		"            attach', a node's name, or an address. For a Service, name its pod\n"
 		"  PORT      80, udp/53, sctp/9, icmp, or the name of a port of TO\n\n"
-		"The exit status is 0 for allowed and 3 for refused. It is 1 for unknown: this\n"
-		"node has not heard of the pod at one end.\n",
+		"The exit status is 0 for allowed and 3 for refused. It is 1 for unknown: a\n"
+		"node that decides does not answer.\n",
 	.run = run_explain,
 };
 

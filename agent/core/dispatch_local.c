@@ -101,6 +101,7 @@ void requests_client_gone(struct core *core, uint32_t client)
 	pod_requests_client_gone(&core->pod, client);
 	pod_gc_client_gone(&core->pod, client);
 	enforce_load_client_gone(&core->policy, client);
+	explain_client_gone(&core->diag, client);
 	trace_client_gone(&core->diag, client);
 	query_client_gone(&core->diag, client);
 	transport_keys_client_gone(&core->route, client);

@@ -62,6 +62,11 @@ static inline void random_watch(struct prng *prng, struct capture_message *watch
 	watch->lossy = random_bool(prng);
 	watch->send = random_bool(prng);
 	watch->answer = random_bool(prng);
+	for (size_t d = 0; d < DIRECTIONS; d++) {
+		watch->rulings[d].verdict = (enum verdict)prng_below(prng, VERDICT_REFUSED + 1);
+		watch->rulings[d].reason = (enum ruling_reason)prng_below(prng, RULING_UNKNOWN + 1);
+		random_string(prng, watch->rulings[d].text, 0, CAPTURE_TEXT_MAX, ' ');
+	}
 	watch->yields = random_bool(prng);
 	random_route_lookup(prng, &watch->onward);
 	random_route_lookup(prng, &watch->back);
@@ -96,6 +101,11 @@ static inline bool same_route_lookup(const struct route_lookup *a, const struct 
 
 static inline bool same_watch(const struct capture_message *a, const struct capture_message *b)
 {
+	for (size_t d = 0; d < DIRECTIONS; d++)
+		if (a->rulings[d].verdict != b->rulings[d].verdict ||
+		    a->rulings[d].reason != b->rulings[d].reason ||
+		    strcmp(a->rulings[d].text, b->rulings[d].text) != 0)
+			return false;
 	return a->number == b->number && a->step == b->step && same_flow(&a->flow, &b->flow) &&
 	       same_sighting(&a->packet, &b->packet) && same_sighting(&a->tunnel, &b->tunnel) &&
 	       a->legacy == b->legacy && a->lossy == b->lossy && strcmp(a->text, b->text) == 0 &&

@@ -63,7 +63,15 @@ enum capture_step {
 	CAPTURE_RUNS,  /* the rules are installed; sent again for each new verdict */
 	CAPTURE_ENDED, /* the answer to STOP */
 	CAPTURE_REFUSED,
+	CAPTURE_JUDGE, /* `weftctl policy explain` asks about `flow`; nothing is captured */
+	CAPTURE_JUDGED,
 	CAPTURE_STEP_COUNT,
+};
+
+struct peer_ruling {
+	enum verdict verdict;
+	enum ruling_reason reason;
+	char text[CAPTURE_TEXT_MAX + 1];
 };
 
 struct capture_message {
@@ -78,6 +86,7 @@ struct capture_message {
 	bool yields;                      /* ASK: no operator waits for this capture */
 	bool send;   /* ASK: the node that has the client's address sends packets */
 	bool answer; /* ASK: `flow` leads back to the client, and its port is the source port */
+	struct peer_ruling rulings[DIRECTIONS]; /* JUDGED */
 };
 
 /* Turns a flow into that of its answers, and back. */

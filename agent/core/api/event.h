@@ -217,6 +217,7 @@ struct explain_request {       /* `weftctl policy explain`, `weftctl trace` */
 	bool send;             /* TRACE: the node of `from` sends packets in its place */
 	bool answer;           /* TRACE: follow the answers to these packets */
 	bool any_pod;          /* EXPLAIN: a pod on the node of `to` replaces it, if one is known */
+	bool ask_nodes;        /* EXPLAIN: the nodes of both ends judge the flow */
 };
 
 struct attachment {

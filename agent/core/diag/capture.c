@@ -10,7 +10,7 @@
 #include "base/text.h"
 #include "core/api/ratelimit.h"
 
-static void copy_text(char to[static CAPTURE_TEXT_MAX + 1], const char *text)
+void capture_copy_text(char to[static CAPTURE_TEXT_MAX + 1], const char *text)
 {
 	size_t len = strnlen(text, CAPTURE_TEXT_MAX);
 
@@ -22,7 +22,7 @@ static void send_refusal(struct diag_ctx *ctx, struct conn *conn, uint32_t numbe
 {
 	struct capture_message refusal = { .number = number, .step = CAPTURE_REFUSED };
 
-	copy_text(refusal.text, why);
+	capture_copy_text(refusal.text, why);
 	if (conn && instant_is_never(conn->blocked_since))
 		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->capture = refusal;
 }
@@ -154,9 +154,9 @@ const struct capture_message *capture_report(struct diag_ctx *ctx, const struct 
 	capture->wanted = news->step == CAPTURE_RUNS;
 	if (event->captured.chain) {
 		news->packet.by_policy = true;
-		copy_text(news->packet.comment,
-			  deny_log_cause(ctx->policy, event->captured.direction,
-					 event->captured.chain));
+		capture_copy_text(news->packet.comment,
+				  deny_log_cause(ctx->policy, event->captured.direction,
+						 event->captured.chain));
 	}
 	if (is_for_us(ctx))
 		return news;

@@ -31,6 +31,9 @@ struct instant capture_deadline(const struct diag_ctx *ctx);
 /* ---- explain.c */
 
 void explain_requested(struct diag_ctx *ctx, const struct request *request);
+void explain_client_gone(struct diag_ctx *ctx, uint32_t client);
+void explain_run(struct diag_ctx *ctx);
+struct instant explain_deadline(const struct diag_ctx *ctx);
 
 /* ---- member_events.c */
 

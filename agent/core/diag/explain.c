@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Answers `weftctl policy explain` (policy.md 6). core/acl evaluates the flow. This file looks up
- * its ends, formats the result, and says where this node lacks information.
+ * its ends, formats the result, and asks the nodes that enforce each direction.
  */
 #include "core/diag/private.h"
 
+#include <sys/param.h>
+
+#include "base/vec.h"
+#include "core/api/ratelimit.h"
 #include "weft/test.h"
 
 enum { POLICIES_SHOWN = 20, DETAILS_MAX = 2 * POLICIES_SHOWN + 4, PODS_TRIED_MAX = 256 };
@@ -84,7 +88,7 @@ static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
 	if (remote && ruling->reason == RULING_NO_POD && has_policies) {
 		side->verdict = VERDICT_UNKNOWN;
 		side->reason = RULING_UNKNOWN;
-		side->text = "this node has not heard of the pod's labels; ask on its node";
+		side->text = "this node has not heard of the pod's labels";
 		return;
 	}
 	if (has_policies && own && enforce_is_open(ctx->policy, own)) {
@@ -96,10 +100,8 @@ static void explain_side(struct diag_ctx *ctx, const struct ruling *ruling,
 	if (remote && ruling->reason == RULING_NO_POD)
 		format_ruling(ctx, &(struct ruling){ true, RULING_NOT_ISOLATED }, direction, side);
 	if (own && own->kept && has_policies)
-		add_detail(side, "(the kernel still has the pod's earlier rules)");
-	if (remote && !ctx->settings->k8s && *end->node)
-		add_detail(side,
-			   out_text(ctx->out, "(if %s has loaded the same policies)", end->node));
+		side->text = out_text(ctx->out, "%s (the kernel still has the pod's earlier rules)",
+				      side->text);
 }
 
 /* A rule allows the flow, but its pods or ports exceed a limit and are not in the kernel. */
@@ -222,12 +224,136 @@ static struct explanation *explain_any_pod(struct diag_ctx *ctx, struct flow flo
 	return ret;
 }
 
+/* ---- asking the nodes that decide */
+
 void explain_requested(struct diag_ctx *ctx, const struct request *request)
 {
-	struct flow flow;
+	struct explain_waiter waiter = { request->client,
+					 .until = instant_add_ms(ctx->out->now, TRACE_ASK_MS) };
+	struct flow *flow = &waiter.flow;
 
-	if (explain_find_flow(ctx, request, &flow))
+	if (!explain_find_flow(ctx, request, flow))
+		return;
+	if (!request->explain->ask_nodes) {
 		answer_new(ctx->node, request->client)->explanation =
-			request->explain->any_pod ? explain_any_pod(ctx, flow)
-						  : explain_flow(ctx, &flow);
+			request->explain->any_pod ? explain_any_pod(ctx, *flow)
+						  : explain_flow(ctx, flow);
+		return;
+	}
+	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
+		struct flow_end end =
+			flow_end_at(ctx->policy, d == INGRESS ? &flow->to : &flow->from);
+		const struct peer_row *row = ledger_peer(ctx->view, end.node);
+
+		if (!row || end.type == END_NODE || uid_eq(&row->uid, &ctx->settings->uid))
+			continue;
+		waiter.judges[d] = (struct judge){ row->uid, .awaited = true };
+		diag_dial(ctx, &row->uid);
+	}
+	waiter.number = (uint32_t)prng_u64(&ctx->node->prng);
+	*VEC_PUSH(ctx->explains, ctx->n_explains, ctx->cap_explains) = waiter;
+}
+
+void explain_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask)
+{
+	struct capture_message news = { ask->number, CAPTURE_JUDGED };
+	struct instant fast = { ctx->out->now.ms * EXPLAIN_PER_SECOND };
+	const struct explained_side *sides;
+
+	if (!ledger_member(ctx->view, &conn->uid) || !instant_is_never(conn->blocked_since) ||
+	    !pace_admit(&ctx->explain_paced, 10 * EXPLAIN_PER_SECOND, fast))
+		return;
+	sides = explain_flow(ctx, &ask->flow)->sides;
+	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
+		news.rulings[d] = (struct peer_ruling){ sides[d].verdict, sides[d].reason };
+		capture_copy_text(news.rulings[d].text, sides[d].text);
+	}
+	conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->capture = news;
+}
+
+void explain_answered(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *news)
+{
+	for (size_t i = 0; i < ctx->n_explains; i++)
+		for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
+			struct judge *judge = &ctx->explains[i].judges[d];
+
+			if (ctx->explains[i].number == news->number &&
+			    uid_eq(&judge->uid, &conn->uid))
+				*judge = (struct judge){ conn->uid, true,
+							 .ruling = news->rulings[d] };
+		}
+}
+
+/* Our own details stay only if the node that decides has come to the same result. */
+static void apply_ruling(struct diag_ctx *ctx, const struct judge *judge,
+			 struct explained_side *side)
+{
+	const char *node = node_name_of(ctx->node, &judge->uid);
+	const struct peer_ruling *ruling = &judge->ruling;
+	struct explained_side own = *side;
+
+	if (judge->awaited)
+		*side = (struct explained_side){
+			VERDICT_UNKNOWN, RULING_UNKNOWN,
+			out_text(ctx->out, "%s decides, and its agent does not answer", node)
+		};
+	else if (ruling->verdict != own.verdict || strcmp(ruling->text, own.text) != 0)
+		*side = (struct explained_side){ ruling->verdict, ruling->reason,
+						 out_text(ctx->out, "%s", ruling->text) };
+	side->details = own.details;
+	add_detail(side, side->verdict == own.verdict
+				 ? out_text(ctx->out, "(%s was asked)", node)
+				 : out_text(ctx->out, "(%s was asked; this node would say: %s)",
+					    node, verdict_name(own.verdict)));
+}
+
+/* Returns true when the client has its answer. */
+static bool advance_waiter(struct diag_ctx *ctx, struct explain_waiter *waiter)
+{
+	struct judge *judges = waiter->judges;
+	struct explanation *all;
+
+	for (enum direction d = INGRESS; d < DIRECTIONS; d++) {
+		struct conn *conn = conns_up_with(ctx->conns, &judges[d].uid);
+
+		if (!conn || judges[d].asked)
+			continue;
+		judges[d].asked = true;
+		conn->commanded_at = ctx->out->now;
+		conn_send_new(conn, MESSAGE_CAPTURE, ctx->out)->capture =
+			(struct capture_message){ waiter->number, CAPTURE_JUDGE, waiter->flow };
+	}
+	if ((judges[INGRESS].awaited || judges[EGRESS].awaited) &&
+	    !instant_reached(ctx->out->now, waiter->until))
+		return false;
+	all = explain_flow(ctx, &waiter->flow);
+	for (enum direction d = INGRESS; d < DIRECTIONS; d++)
+		if (!uid_is_zero(&judges[d].uid))
+			apply_ruling(ctx, &judges[d], &all->sides[d]);
+	all->verdict = MAX(all->sides[INGRESS].verdict, all->sides[EGRESS].verdict);
+	answer_new(ctx->node, waiter->client)->explanation = all;
+	return true;
+}
+
+void explain_client_gone(struct diag_ctx *ctx, uint32_t client)
+{
+	for (size_t i = ctx->n_explains; i-- > 0;)
+		if (ctx->explains[i].client == client)
+			ctx->explains[i] = ctx->explains[--ctx->n_explains];
+}
+
+void explain_run(struct diag_ctx *ctx)
+{
+	for (size_t i = ctx->n_explains; i-- > 0;)
+		if (advance_waiter(ctx, &ctx->explains[i]))
+			ctx->explains[i] = ctx->explains[--ctx->n_explains];
+}
+
+struct instant explain_deadline(const struct diag_ctx *ctx)
+{
+	struct instant at = instant_never();
+
+	for (size_t i = 0; i < ctx->n_explains; i++)
+		at = instant_min(at, ctx->explains[i].until);
+	return at;
 }

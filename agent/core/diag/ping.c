@@ -46,7 +46,6 @@ void ping_requested(struct diag_ctx *ctx, uint32_t client, const char *name)
 {
 	const struct peer_row *row = find_node(ctx, client, name);
 	struct queries *queries = ctx->queries;
-	const struct member *member;
 
 	if (!row)
 		return;
@@ -59,9 +58,7 @@ void ping_requested(struct diag_ctx *ctx, uint32_t client, const char *name)
 		refuse_ping(ctx, client, row);
 		return;
 	}
-	member = members_by_uid(ctx->members, &row->uid);
-	if (dial_is_candidate(ctx->member, member) && !conns_with(ctx->conns, &row->uid))
-		(void)dial_probe(ctx->member, member);
+	diag_dial(ctx, &row->uid);
 	*VEC_PUSH(queries->pings, queries->n_pings, queries->cap_pings) = (struct path_ping){
 		.client = client,
 		.peer = row->uid,

@@ -26,6 +26,7 @@ struct capture {
 	struct instant paced;
 };
 
+void capture_copy_text(char to[static CAPTURE_TEXT_MAX + 1], const char *text);
 /* True while a capture runs here for another node. */
 bool capture_is_for_peer(const struct diag_ctx *ctx);
 void capture_begin(struct diag_ctx *ctx, const struct uid *asker,
@@ -37,6 +38,23 @@ void capture_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number
 const struct capture_message *capture_report(struct diag_ctx *ctx, const struct event *event);
 
 /* ---- explain.c */
+
+enum { EXPLAIN_PER_SECOND = 50 }; /* questions, from all members together */
+
+/* An explanation that waits for other nodes. */
+struct explain_waiter {
+	uint32_t client, number;
+	struct flow flow;
+	struct instant until;
+	struct judge {
+		struct uid uid; /* zero: no other node decides this direction */
+		bool asked, awaited;
+		struct peer_ruling ruling;
+	} judges[DIRECTIONS];
+};
+
+void explain_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask);
+void explain_answered(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *news);
 
 /* Resolves the flow that the request names. On failure it answers the client and returns false. */
 bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, struct flow *ret);
@@ -210,6 +228,9 @@ enum {
 	TRACE_FLIGHT_MS = 1000      /* for a packet that has left one node to reach the other */
 };
 
+/* Dials the member, unless there is a connection. */
+void diag_dial(struct diag_ctx *ctx, const struct uid *uid);
+
 /* ---- trace_hint.c */
 
 struct trace_hint {
@@ -278,6 +299,9 @@ struct diag_ctx {
 
 	struct member_events member_events;
 	struct queries *queries;
+	size_t n_explains, cap_explains;
+	struct explain_waiter *explains; /* owned; at most one for each client */
+	struct instant explain_paced;
 	struct capture *capture;
 	struct trace *trace;           /* NULL: none runs */
 	struct trace_kept *trace_kept; /* the page's last trace, or NULL */

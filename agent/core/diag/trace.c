@@ -129,6 +129,10 @@ void trace_message(struct diag_ctx *ctx, struct conn *conn, const struct capture
 		capture_asked(ctx, conn, message);
 	else if (message->step == CAPTURE_STOP)
 		capture_stop(ctx, &conn->uid, message->number);
+	else if (message->step == CAPTURE_JUDGE)
+		explain_asked(ctx, conn, message);
+	else if (message->step == CAPTURE_JUDGED)
+		explain_answered(ctx, conn, message);
 	else if (message->step != CAPTURE_UNKNOWN)
 		record_capture(ctx, &conn->uid, message);
 }
@@ -170,11 +174,11 @@ static void replace_sender(struct diag_ctx *ctx, struct trace_facts *facts)
 	facts->flow.from = flow_end_twin(ctx->policy, &node, from.ip.len);
 }
 
-static void dial_side(struct diag_ctx *ctx, const struct trace_side *side)
+void diag_dial(struct diag_ctx *ctx, const struct uid *uid)
 {
-	const struct member *member = members_by_uid(ctx->members, &side->uid);
+	const struct member *member = members_by_uid(ctx->members, uid);
 
-	if (member && dial_is_candidate(ctx->member, member) && !conns_with(ctx->conns, &side->uid))
+	if (member && dial_is_candidate(ctx->member, member) && !conns_with(ctx->conns, uid))
 		(void)dial_probe(ctx->member, member);
 }
 
@@ -196,7 +200,7 @@ static bool begin_trace(struct diag_ctx *ctx, struct trace *trace)
 	trace->left_at = instant_never();
 	ctx->trace = xmemdup(trace, sizeof(*trace));
 	for (size_t i = 0; i < TRACE_SIDES; i++)
-		dial_side(ctx, &sides[i]);
+		diag_dial(ctx, &sides[i].uid);
 	return true;
 }
 

@@ -403,6 +403,7 @@ static int decode_explain(struct decoding *d, enum request_type type,
 		.send = from->send,
 		.answer = from->answer,
 		.any_pod = from->any_pod,
+		.ask_nodes = from->ask_nodes,
 	};
 	assert(ret->from && ret->to && ret->port_name);
 	d->ret->request.explain = ret;

@@ -529,6 +529,16 @@ static const struct pb_table route_lookup_table = { &weft__peer__route_lookup__d
 						    .is_empty = is_empty_route_lookup,
 						    .is_unknown = is_unknown_route_lookup };
 
+#define RULING Weft__Peer__Ruling, struct peer_ruling
+static const struct pb_field ruling_fields[] = {
+	{ FIELD(RULING, verdict, verdict), PB_LENIENT, VERDICT_REFUSED, VERDICT_UNKNOWN },
+	{ FIELD(RULING, reason, reason), PB_LENIENT, RULING_UNKNOWN, RULING_UNKNOWN },
+	{ FIELD(RULING, text, text), PB_TEXT },
+};
+
+static const struct pb_table ruling_table = { &weft__peer__ruling__descriptor,
+					      FIELDS(ruling_fields) };
+
 #define CAPTURE Weft__Peer__Capture, struct capture_message
 static const struct pb_field capture_fields[] = {
 	{ FIELD(CAPTURE, number, number), PB_NUMBER },
@@ -544,6 +554,8 @@ static const struct pb_field capture_fields[] = {
 	{ FIELD(CAPTURE, yields, yields), PB_BOOL },
 	{ FIELD(CAPTURE, send, send), PB_BOOL },
 	{ FIELD(CAPTURE, answer, answer), PB_BOOL },
+	{ FIELD(CAPTURE, ingress, rulings[INGRESS]), PB_MESSAGE, .table = &ruling_table },
+	{ FIELD(CAPTURE, egress, rulings[EGRESS]), PB_MESSAGE, .table = &ruling_table },
 };
 
 static bool decode_capture(struct pb_decoder *d, const void *pb, void *ours)
@@ -551,7 +563,7 @@ static bool decode_capture(struct pb_decoder *d, const void *pb, void *ours)
 	const Weft__Peer__Capture *from = pb;
 	struct capture_message *ret = ours;
 
-	return ret->step != CAPTURE_ASK || from->flow ||
+	return (ret->step != CAPTURE_ASK && ret->step != CAPTURE_JUDGE) || from->flow ||
 	       pb_refuse(d, "Capture asks without a flow");
 }
 

@@ -213,6 +213,24 @@ def check_second_interface(db, job):
     step("a second interface has the labels of the first")
 
 
+def check_asking(db, job):
+    n1, n2 = db.node, job.node
+    words = job.address, db.address, "5432"
+    with talk.stopped(n1.agent):
+        text = weftctl(n2, "policy", "explain", *words, code=1)
+    print(text)
+    must("n1 decides, and its agent does not answer" in text, "a silent node")
+    n1.agent.stop()
+    n1.agent.start(*n1.agent.options, "--policy=off")
+    talk.wait_open(Door(job, db, "tcp/5432"))
+    wait_until(lambda: n2.run("weftctl", "policy", "explain", *words, check=False).returncode != 1,
+               60, "n1 to answer")
+    must_equal(explain(n2, 0, *words)["ingress"]["reason"], "not enforced", "n1's ingress")
+    must_equal(explain(n2, 0, db.address, "n2", "80")["egress"]["reason"], "not enforced", "egress")
+    print(weftctl(n2, "policy", "explain", *words))
+    step("the node that enforces a direction is asked, and its silence is no verdict")
+
+
 def test():
     with check.Cluster(2) as cluster:
         n1, n2 = cluster.nodes
@@ -230,6 +248,9 @@ def test():
         weftctl(n1, "policy", "load", "/dev/null", "--yes")
         must("no policies" in weftctl(n1, "policy"), "policies after an empty file")
         talk.must_judge([Door(job, db)], [], "without policies")
+        weftctl(n1, "policy", "load", "-", stdin=POLICIES)
+        wait_until(lambda: "closed" in counters(n2), 30, "n2 to have the policies")
+        check_asking(db, job)
 
 
 if __name__ == "__main__":

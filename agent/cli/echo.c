@@ -1,146 +1,94 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends and matches ICMP echoes, over a ping socket if possible and otherwise over a raw socket. */
+/* Sends pings, TCP segments and one datagram to each target, and counts the answers. */
 #include "cli/echo.h"
 
 #include <errno.h>
-#include <netinet/icmp6.h>
 #include <netinet/in.h>
-#include <netinet/ip_icmp.h>
+#include <netinet/tcp.h>
 #include <poll.h>
-#include <string.h>
-#include <sys/socket.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "cni-shim/talk.h"
+#include "io/trace/trace.h"
 
-enum { ROUND_MS = 500 };
+/* The pause keeps us from overflowing a queue ourselves. An answer ends it early. */
+enum { FLIGHTS = 512, PAUSE_MS = 2, WAIT_MS = 2000, DISCARD_PORT = 9 };
 
-/* The echo header of ICMP and ICMPv6, followed by our payload. A ping socket overwrites `id`. */
-struct head {
-	uint8_t type, code;
-	uint16_t checksum, id, sequence;
-	uint64_t token, index;
+/* One packet, with a socket of its own. */
+struct flight {
+	struct echo *echo; /* NULL: the place is free */
+	uint8_t protocol;
+	struct pollfd socket;
+	int error;
+	int64_t until_ms;
 };
 
-struct run {
-	struct echo *echoes;
-	size_t n, n_waiting;
-	uint64_t token;
-	struct pollfd sockets[2]; /* IPv4, IPv6 */
-	bool raw[2];
-	uint8_t packet[UINT16_MAX + 1];
-};
-
-union address {
-	struct sockaddr any;
-	struct sockaddr_in v4;
-	struct sockaddr_in6 v6;
-};
-
-static int open_socket(struct run *run, bool six)
+/* A raw socket also gets the target's other ICMP messages, which are shorter than our ping. */
+static bool await_answer(struct flight *flight)
 {
-	int family = six ? AF_INET6 : AF_INET, protocol = six ? (int)IPPROTO_ICMPV6 : IPPROTO_ICMP;
-	int fd = socket(family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol);
+	char data[UINT16_MAX];
 
-	run->raw[six] = fd < 0;
-	if (fd < 0)
-		fd = socket(family, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol);
-	run->sockets[six].fd = fd;
-	return fd < 0 ? -errno : 0;
+	for (int i = 0; i < FLIGHTS &&
+			poll(&flight->socket, 1, (int)MAX(flight->until_ms - talk_now_ms(), 0)) > 0;
+	     i++)
+		if (flight->protocol != PROTOCOL_ICMP ||
+		    recv(flight->socket.fd, data, sizeof(data), 0) > flight->echo->len)
+			return true;
+	return false;
 }
 
-static size_t icmp_len(const struct echo *echo)
+static void count_answer(struct flight *flight)
 {
-	return echo->size - (echo->six ? 40u : 20u);
-}
+	struct echo *echo = flight->echo;
+	int fd = flight->socket.fd, error = flight->error;
+	struct tcp_info tcp = { 0 };
 
-/* A failed send counts as a lost packet. For ICMPv6 the kernel sets the checksum. */
-static void send_echo(struct run *run, size_t index)
-{
-	const struct echo *echo = &run->echoes[index];
-	struct head head = { echo->six ? ICMP6_ECHO_REQUEST : ICMP_ECHO, .id = (uint16_t)run->token,
-			     .sequence = (uint16_t)index, .token = run->token, .index = index };
-	union address to = { .v6 = { .sin6_family = echo->six ? AF_INET6 : AF_INET } };
-	uint16_t words[sizeof(head) / 2];
-	uint32_t sum = 0;
-
-	memcpy(words, &head, sizeof(head));
-	for (size_t i = 0; i < sizeof(head) / 2; i++)
-		sum += words[i];
-	head.checksum = (uint16_t)(UINT16_MAX - sum % UINT16_MAX); /* RFC 1071; the rest is zero */
-	memset(run->packet, 0, icmp_len(echo));
-	memcpy(run->packet, &head, sizeof(head));
-	if (echo->six)
-		memcpy(&to.v6.sin6_addr, echo->ip, 16);
-	else
-		memcpy(&to.v4.sin_addr, echo->ip, 4);
-	(void)sendto(run->sockets[echo->six].fd, run->packet, icmp_len(echo), 0, &to.any,
-		     sizeof(to));
-}
-
-/* Returns false if no packet is queued. */
-static bool receive_answer(struct run *run, bool six)
-{
-	union address from = { 0 };
-	ssize_t got = recvfrom(run->sockets[six].fd, run->packet, sizeof(run->packet), 0, &from.any,
-			       &(socklen_t){ sizeof(from) });
-	size_t skip = !six && run->raw[six] ? (run->packet[0] & 15u) * 4 : 0;
-	struct echo *echo;
-	struct head head;
-
-	if (got < (ssize_t)(skip + sizeof(head)))
-		return got >= 0;
-	memcpy(&head, run->packet + skip, sizeof(head));
-	if (head.type != (six ? ICMP6_ECHO_REPLY : ICMP_ECHOREPLY) || head.token != run->token ||
-	    head.index >= run->n)
-		return true;
-	echo = &run->echoes[head.index];
-	if (!echo->answered && echo->six == six && (size_t)got - skip == icmp_len(echo) &&
-	    memcmp(echo->ip, six ? (void *)&from.v6.sin6_addr : &from.v4.sin_addr, six ? 16 : 4) ==
-		    0) {
-		echo->answered = true;
-		run->n_waiting--;
-	}
-	return true;
-}
-
-/* Reads a limited number of packets, because any host can flood a raw socket. */
-static void receive_answers(struct run *run, int wait_ms)
-{
-	if (poll(run->sockets, 2, wait_ms) <= 0)
+	if (!echo)
 		return;
-	for (size_t six = 0; six < 2; six++)
-		for (int i = 0; i < 256 && run->sockets[six].revents && receive_answer(run, six);)
-			i++;
+	if (!error && !await_answer(flight))
+		error = ETIMEDOUT;
+	if (!error)
+		(void)getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){ sizeof(error) });
+	(void)getsockopt(fd, IPPROTO_TCP, TCP_INFO, &tcp, &(socklen_t){ sizeof(tcp) });
+	/* A server without Fast Open has the data sent again, which is no loss. */
+	if (flight->protocol == PROTOCOL_TCP)
+		echo->segments += error == ECONNREFUSED
+					  ? !tcp.tcpi_total_retrans
+					  : !error || error == ECONNRESET || error == EPIPE;
+	else if (flight->protocol == PROTOCOL_UDP)
+		echo->datagrams += error == ECONNREFUSED;
+	else
+		echo->pings += !error;
+	close(fd);
 }
 
-static void run_round(struct run *run)
+/* The pings come first, because they teach the kernel a smaller path MTU. */
+int echo_all(struct echo *echoes, size_t n)
 {
-	int64_t end_ms, left_ms;
+	enum { EACH = ECHO_PINGS + ECHO_SEGMENTS + 1 };
+	struct flight flights[FLIGHTS] = { 0 };
 
-	for (size_t i = 0; i < run->n; i++) {
-		if (run->echoes[i].answered)
-			continue;
-		send_echo(run, i);
-		receive_answers(run, 0);
+	for (size_t i = 0; i < n * EACH; i++) {
+		struct flight *flight = &flights[i % FLIGHTS];
+		struct echo *echo = &echoes[i / EACH];
+		struct flow flow = { echo->from, echo->to, PROTOCOL_ICMP, DISCARD_PORT };
+		int fd, result;
+
+		if (i % EACH >= ECHO_PINGS)
+			flow.protocol = i % EACH < EACH - 1 ? PROTOCOL_TCP : PROTOCOL_UDP;
+		count_answer(flight);
+		result = send_probe(&flow, flow.protocol == PROTOCOL_UDP ? 0 : echo->len, &fd);
+		if (fd < 0)
+			return result;
+		*flight = (struct flight){ echo,
+					   flow.protocol,
+					   { fd, flow.protocol == PROTOCOL_TCP ? POLLOUT : POLLIN },
+					   -result,
+					   talk_now_ms() + WAIT_MS };
+		(void)poll(&flight->socket, 1, PAUSE_MS);
 	}
-	end_ms = talk_now_ms() + ROUND_MS;
-	while (run->n_waiting > 0 && (left_ms = end_ms - talk_now_ms()) > 0)
-		receive_answers(run, (int)left_ms);
-}
-
-int echo_all(struct echo *echoes, size_t n, int rounds)
-{
-	struct run run = { echoes, n, n, talk_number(), { { -1, POLLIN }, { -1, POLLIN } } };
-	int result = 0;
-
-	for (size_t i = 0; result == 0 && i < n; i++)
-		if (run.sockets[echoes[i].six].fd < 0)
-			result = open_socket(&run, echoes[i].six);
-	for (int i = 0; result == 0 && run.n_waiting > 0 && i < rounds; i++)
-		run_round(&run);
-	for (size_t six = 0; six < 2; six++)
-		if (run.sockets[six].fd >= 0)
-			close(run.sockets[six].fd);
-	return result;
+	for (size_t i = 0; i < FLIGHTS; i++)
+		count_answer(&flights[i]);
+	return 0;
 }

@@ -1,22 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends ICMP echoes to many addresses at once. It needs CAP_NET_RAW, or a group in
- * net.ipv4.ping_group_range; container runtimes grant one of them. */
 #pragma once
+/*
+ * Sends packets that the receiver's kernel answers, so that `weftctl test --pods` needs no server.
+ * Each TCP segment is the first of a connection to the discard port, and is full of data. The
+ * kernel verifies its checksum before it answers with a reset.
+ */
+#include "core/api/k8s_objects.h"
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-enum { ECHO_SMALL = 84, ECHO_SECONDS = 5 };
+enum { ECHO_PINGS = 10, ECHO_SEGMENTS = 50 };
 
 struct echo {
-	uint8_t ip[16];
-	bool six;
-	uint16_t size; /* of the IP packet; ECHO_SMALL at least */
-	bool answered;
+	struct ip from, to;
+	uint16_t len;                        /* of the data in a ping */
+	unsigned pings, segments, datagrams; /* how many were answered at the first attempt */
 };
 
-/* Repeats each echo until it is answered, in rounds of 0.5 s. Like TCP segments, the packets
- * have DF set until a router reports a smaller MTU. Returns 0, or a negative errno if no socket can
- * be opened. */
-int echo_all(struct echo *echoes, size_t n, int rounds);
+/* Returns 0, or a negative errno if a socket cannot be opened. */
+int echo_all(struct echo *echoes, size_t n);

@@ -15,7 +15,6 @@
 #include "base/text.h"
 #include "base/vec.h"
 #include "cli/cli.h"
-#include "cli/echo.h"
 #include "cli/print.h"
 #include "cli/yaml.h"
 #include "cni-shim/netns.h"
@@ -469,7 +468,6 @@ static bool send_as_pod(const struct call *call, const Weft__Local__Explanation 
 			struct port port)
 {
 	struct flow flow = { .protocol = port.protocol, .port = port.number };
-	struct echo echo = { .six = strchr(ends->to->address, ':'), .size = ECHO_SMALL };
 	int alive[2];
 	pid_t child;
 
@@ -477,16 +475,15 @@ static bool send_as_pod(const struct call *call, const Weft__Local__Explanation 
 	if (!doctor_parse_ip(ends->from->address, &flow.from) ||
 	    !doctor_parse_ip(ends->to->address, &flow.to) ||
 	    !enter_pod(call, ends->from->address) ||
-	    send_probe(&(struct flow){ flow.from, flow.from }) == -EADDRNOTAVAIL || pipe(alive) < 0)
+	    send_probe(&(struct flow){ flow.from, flow.from }, 0, NULL) == -EADDRNOTAVAIL ||
+	    pipe(alive) < 0)
 		return false;
 	child = fork();
 	if (child != 0)
 		return child > 0;
 	close(alive[1]);
-	memcpy(echo.ip, flow.to.b, sizeof(echo.ip));
 	while (poll(&(struct pollfd){ alive[0], POLLIN }, 1, SEND_PROBE_MS) == 0)
-		(void)(flow.protocol == IPPROTO_ICMP ? echo_all((struct echo[]){ echo }, 1, 1)
-						     : send_probe(&flow));
+		(void)send_probe(&flow, 0, NULL);
 	_exit(EXIT_OK);
 }
 

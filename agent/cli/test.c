@@ -34,7 +34,7 @@
 
 /* Each part of the test adds to one score, and prints its lines at once. */
 
-enum { SMALL, FULL, SIZES }; /* packet sizes */
+enum { SIZES = 2 }; /* of the probes on a path */
 
 struct test_score {
 	size_t passed, failed, untested;
@@ -494,17 +494,22 @@ static void temp_pod_leave(struct temp_pod *temp)
 #define AWAIT_KUBECTL "WEFT_AWAIT_KUBECTL"
 
 /* The agent's container may not create a namespace, so this command runs the test in a real pod,
- * which needs only the agent's socket. No quoted part has a space, so the line may wrap at any
- * space. */
-#define POD_COMMAND                                                                              \
-	"kubectl -n weft run " WEFT_TEST_NAME " --rm -i --restart=Never --image=$(kubectl -n "   \
-	"weft get ds weft -o 'jsonpath={.spec.template.spec.containers[0].image}') "             \
-	"--override-type=strategic --overrides='{\"spec\":{\"nodeName\":\"%s\",\"containers\":"  \
-	"[{\"name\":\"" WEFT_TEST_NAME "\",\"volumeMounts\":[{\"name\":\"run\",\"mountPath\":"   \
-	"\"/run/weft\"}]}],\"volumes\":[{\"name\":\"run\",\"hostPath\":{\"path\":\"/run/weft\"}" \
-	"}]}}' --env=" AWAIT_KUBECTL "=1 --command -- weftctl test --pods </dev/null"
+ * which needs only the agent's socket. A line may also wrap inside double quotes, so each space of
+ * the JSON stands in those. */
+#define BREAK "'\" \"'"
+#define POD_COMMAND                                                                             \
+	"kubectl -n weft run " WEFT_TEST_NAME " --rm -i --restart=Never --image=$(kubectl -n "  \
+	"weft get ds weft -o 'jsonpath={.spec.template.spec.containers[0].image}') "            \
+	"--override-type=strategic --overrides='{\"spec\":{\"nodeName\":" BREAK "\"%s\"," BREAK \
+	"\"containers\":[{\"name\":\"" WEFT_TEST_NAME "\"," BREAK                               \
+	"\"volumeMounts\":[{\"name\":\"run\",\"mountPath\":\"/run/weft\"}]}]," BREAK            \
+	"\"volumes\":[{\"name\":\"run\",\"hostPath\":{\"path\":\"/run/weft\"}}]}}' "            \
+	"--env=" AWAIT_KUBECTL "=1 --command -- weftctl test --pods </dev/null"
 
-enum { KUBECTL_MS = 30000, PING_HEADERS = 28, PING6_HEADERS = 48 };
+enum { KUBECTL_MS = 30000, CONNECT_S = 5, PING_HEADERS = 28, PING6_HEADERS = 48 };
+enum { CHECKS = 2 }; /* for each target: a full ping, and TCP */
+/* A firewall that rejects by ICMP answers a few segments, until the kernel's rate limit acts. */
+enum { SEGMENTS_LOST_MAX = 2, SEGMENTS_REJECTED_MAX = 10 };
 
 struct target {
 	const Weft__Local__Peer *peer;
@@ -519,10 +524,10 @@ struct plan {
 	const Weft__Local__Status *status;
 	const Weft__Local__Pod *pod;
 	bool kubernetes;
-	size_t n_unknown, n_empty, n_refused; /* targets that are left out */
+	size_t n_unknown, n_empty, n_refused, n_closed; /* targets that are left out */
 	size_t n;
 	struct target *targets;
-	struct echo *echoes; /* SIZES for each target */
+	struct echo *echoes; /* one for each target */
 };
 
 /* ---- the targets */
@@ -543,10 +548,10 @@ static bool add_target(struct plan *plan, struct target target)
 {
 	Weft__Local__Answer *answer = ask_target(plan, &target);
 	const Weft__Local__Explanation *result = answer ? answer->explanation : NULL;
-	struct echo echo = { .six = strchr(target.from, ':'), .size = ECHO_SMALL };
-	int family = echo.six ? AF_INET6 : AF_INET;
+	struct echo *echo = &plan->echoes[plan->n];
 
-	if (!result || inet_pton(family, result->to->address, echo.ip) != 1)
+	if (!result || !doctor_parse_ip(target.from, &echo->from) ||
+	    !doctor_parse_ip(result->to->address, &echo->to))
 		return false;
 	plan->kubernetes = result->kubernetes;
 	if (target.is_pod && result->to->type != END_POD) {
@@ -555,10 +560,8 @@ static bool add_target(struct plan *plan, struct target target)
 		plan->n_refused++;
 	} else {
 		target.address = result->to->address;
-		plan->echoes[plan->n * SIZES + SMALL] = echo;
-		if (plan->pod->mtu > ECHO_SMALL)
-			echo.size = (uint16_t)MIN(plan->pod->mtu, UINT16_MAX);
-		plan->echoes[plan->n * SIZES + FULL] = echo;
+		echo->len = (uint16_t)(plan->pod->mtu -
+				       (echo->to.len == 16 ? PING6_HEADERS : PING_HEADERS));
 		plan->targets[plan->n++] = target;
 	}
 	return true;
@@ -591,20 +594,19 @@ static bool has_vanished(const struct plan *plan, const struct target *target)
 	return answer && strcmp(answer->explanation->to->address, target->address) != 0;
 }
 
-/* The temporary pod is gone when the user runs this command, so the node sends instead. It sends
+/* The temporary pod is gone when the user runs this command, so the node sends instead. A trace has
  * only small packets, so ping sends the large ones. */
-static const char *trace_command(const struct plan *plan, size_t index)
+static const char *trace_command(const struct plan *plan, const struct echo *echo, const char *to)
 {
-	const struct echo *echoes = &plan->echoes[index * SIZES];
-	const char *from = echoes->six ? plan->status->node_ip6 : plan->status->node_ip;
-	const char *to = plan->targets[index].address;
+	const char *from = echo->to.len == 16 ? plan->status->node_ip6 : plan->status->node_ip;
 
-	if (echoes[SMALL].answered)
+	if (!echo->pings)
 		return arena_printf(
 			plan->call->arena,
 			"ping -w 5 -s %d -I %s %s >/dev/null & weftctl trace %s %s icmp --watch",
-			echoes[FULL].size - (echoes->six ? PING6_HEADERS : PING_HEADERS), from, to,
-			from, to);
+			echo->len, from, to, from, to);
+	if (echo->segments > SEGMENTS_REJECTED_MAX)
+		return arena_printf(plan->call->arena, "weftctl ping %s", to);
 	return arena_printf(plan->call->arena, "weftctl trace %s %s", from, to);
 }
 
@@ -612,24 +614,30 @@ static const char *trace_command(const struct plan *plan, size_t index)
 static void evaluate_target(struct plan *plan, size_t index, bool all_silent)
 {
 	const struct target *target = &plan->targets[index];
-	const struct echo *echoes = &plan->echoes[index * SIZES];
-	const char *what = target->is_pod ? "a pod on " : "";
+	const struct echo *echo = &plan->echoes[index];
+	const char *what = target->is_pod ? "a pod on " : "", *node = plan->status->name;
+	const char *next = all_silent ? "weftctl doctor"
+				      : trace_command(plan, echo, target->address);
+	unsigned lost = ECHO_SEGMENTS - echo->segments;
 
-	if (!(echoes[SMALL].answered && echoes[FULL].answered) && target->is_pod &&
-	    has_vanished(plan, target)) {
-		test_skip(plan->score, SIZES, "pod %s was removed during the test",
+	if (echo->pings && lost <= SEGMENTS_LOST_MAX) {
+		plan->score->passed += CHECKS;
+	} else if (target->is_pod && has_vanished(plan, target)) {
+		test_skip(plan->score, CHECKS, "pod %s was removed during the test",
 			  target->address);
-		return;
+	} else if (!echo->pings) {
+		test_fail(plan->score, CHECKS, node, next,
+			  "%s%s (%s) does not answer %u bytes from a pod on %s", what,
+			  target->peer->name, target->address, plan->pod->mtu, node);
+	} else if (!target->is_pod && !echo->datagrams && echo->segments <= SEGMENTS_REJECTED_MAX) {
+		plan->score->passed++;
+		plan->n_closed++; /* to UDP as well, so it is no fault of TCP */
+	} else {
+		plan->score->passed++;
+		test_fail(plan->score, 1, node, next,
+			  "%s%s (%s) does not answer %u of %d TCP segments from a pod on %s", what,
+			  target->peer->name, target->address, lost, ECHO_SEGMENTS, node);
 	}
-	for (size_t size = 0; size < SIZES; size++)
-		if (echoes[size].answered)
-			plan->score->passed++;
-		else
-			test_fail(plan->score, 1, plan->status->name,
-				  all_silent ? "weftctl doctor" : trace_command(plan, index),
-				  "%s%s (%s) does not answer %u bytes from a pod on %s", what,
-				  target->peer->name, target->address, echoes[size].size,
-				  plan->status->name);
 }
 
 static void evaluate_targets(struct plan *plan)
@@ -638,20 +646,21 @@ static void evaluate_targets(struct plan *plan)
 	size_t failed_before = score->failed;
 	bool all_silent = true;
 
-	for (size_t i = 0; i < plan->n * SIZES; i++)
-		all_silent = all_silent && !plan->echoes[i].answered;
+	for (size_t i = 0; i < plan->n; i++)
+		all_silent = all_silent && !plan->echoes[i].pings && !plan->echoes[i].datagrams;
 	for (size_t i = 0; i < plan->n; i++)
 		evaluate_target(plan, i, all_silent);
 	if (score->failed > failed_before && !all_silent)
-		test_note(score,
-			  "in these traces the node sends, past its own forward rules. If the "
-			  "packet arrives, send and trace it from one of the node's pods");
+		test_note(score, "if the node's packets arrive, trace from one of its pods");
+	if (plan->n_closed)
+		test_skip(score, plan->n_closed,
+			  "TCP to nodes that answer only pings, as behind a firewall");
 	if (plan->n_unknown)
-		test_skip(score, plan->n_unknown * SIZES, "nodes whose address is not known");
+		test_skip(score, plan->n_unknown * CHECKS, "nodes whose address is not known");
 	if (plan->n_empty)
-		test_skip(score, plan->n_empty * SIZES, "pods, on nodes that have none");
+		test_skip(score, plan->n_empty * CHECKS, "pods, on nodes that have none");
 	if (plan->n_refused)
-		test_skip(score, plan->n_refused * SIZES,
+		test_skip(score, plan->n_refused * CHECKS,
 			  "pods and nodes that network policies keep this test from");
 }
 
@@ -662,7 +671,7 @@ static void reach_nodes(struct plan *plan)
 	int result;
 
 	plan->targets = arena_array(plan->call->arena, capacity, sizeof(*plan->targets));
-	plan->echoes = arena_array(plan->call->arena, capacity * SIZES, sizeof(*plan->echoes));
+	plan->echoes = arena_array(plan->call->arena, capacity, sizeof(*plan->echoes));
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (!add_node(plan, status->peers[i])) {
 			test_fail(plan->score, 1, status->name, "weftctl status",
@@ -670,7 +679,7 @@ static void reach_nodes(struct plan *plan)
 				  status->peers[i]->name);
 			return;
 		}
-	result = echo_all(plan->echoes, plan->n * SIZES, 2 * ECHO_SECONDS);
+	result = echo_all(plan->echoes, plan->n);
 	if (result < 0)
 		test_fail(plan->score, 1, status->name, NULL,
 			  "pods were not tested: no ICMP socket (%s). It needs CAP_NET_RAW, or the "
@@ -686,7 +695,7 @@ static void reach_nodes(struct plan *plan)
 static int connect_to(const struct addrinfo *to)
 {
 	int fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0), error = 0;
-	struct timeval timeout = { ECHO_SECONDS };
+	struct timeval timeout = { CONNECT_S };
 
 	if (fd < 0)
 		return errno;
@@ -853,8 +862,9 @@ const struct verb verb_test = {
 		"20 s more for nodes that are not ready and for paths that are in doubt.\n\n"
 		"Lines that begin with \"not tested\" say what is left out: nodes that do not\n"
 		"answer, and above 101 nodes the paths outside each node's sample.\n\n"
-		"  --pods  also ping each other node, and a pod on each, from a temporary pod,\n"
-		"          with both sizes. In Kubernetes it also tries a Service and DNS. The\n"
+		"  --pods  also send full pings and 50 TCP segments with data from a temporary\n"
+		"          pod to each other node, and to a pod on each (port 9). At most two\n"
+		"          may be lost. In Kubernetes it also tries a Service and DNS. The\n"
 		"          agent's container may make no pod: there it prints a command.\n\n"
 		"The exit status is 3 if a check fails, else 1 if a node is silent, else 0.\n",
 	.options = { "pods" },

@@ -103,7 +103,7 @@ static void on_capture_timer(void *arg)
 		begin_capture(agent);
 	/* The other node may begin to watch later. The route lookups explain a failure to send. */
 	if (w->kernel && w->want.send && w->ticks++ % (SEND_PROBE_MS / READ_MS) == 0)
-		(void)send_probe(&probe);
+		(void)send_probe(&probe, 0, NULL);
 	if (w->kernel)
 		loop_timer_start(&w->timer, READ_MS);
 }

@@ -78,6 +78,7 @@ void route_lookup_check(const struct flow *flow, struct route_lookup *ret_onward
 
 enum { SEND_PROBE_MS = 100 }; /* between two packets of a trace */
 
-/* Sends a SYN or an empty datagram from flow->from, and waits for no answer. Returns 0 or a
- * negative errno, which is -EADDRNOTAVAIL if this network namespace lacks that address. */
-int send_probe(const struct flow *flow);
+/* Sends a SYN, a datagram or an echo request with `len` bytes of data. A SYN carries as many as fit
+ * (RFC 7413). Returns 0 or a negative errno: -EADDRNOTAVAIL if this namespace lacks flow->from.
+ * Unless `ret_fd` is NULL, the caller gets the socket or -1, also after a failure. */
+int send_probe(const struct flow *flow, uint16_t len, int *ret_fd);

@@ -17,7 +17,7 @@ from check import must, must_equal, step
 from node import CONFINE
 from policy_objects import policy
 from space import NotYet, wait_until
-from diag.test_trace import firewall
+from diag.test_trace import TCP_IN_TUNNEL, firewall
 
 PATIENCE_S = 60
 TEST = ("weftctl", "test", "--pods", "-o", "json")
@@ -67,10 +67,38 @@ def check_service(web, db, paths):
         must_equal(said["passed"], paths + 6 + 2, f"checks in {said}")
         dns, service = failures(in_kubernetes(444, ""))
     must("cannot resolve" in dns and "does not reach the Service" in service, f"{dns}; {service}")
-    said = run(web.node, "env", "KUBERNETES_SERVICE_HOST=x", *CONFINE)
-    spec = json.loads(said["failures"][0]["next"].split("--overrides='")[1].split("'")[0])["spec"]
+    text = web.node.run("env", "KUBERNETES_SERVICE_HOST=x", *CONFINE, *TEST[:3], check=False).stdout
+    must(max(map(len, text.splitlines())) <= 80, f"long lines: {text}")
+    words = web.node.run("sh", "-c", 'kubectl() { printf "%s\\n" "$@"; }; ' +
+                         text[text.index("kubectl"):text.index("</dev/null")])
+    spec = json.loads(words.split("--overrides=")[1].splitlines()[0])["spec"]
     must_equal(spec["nodeName"], "n1", "the node of the short-lived pod")
     step("a Service and its name are tried, and the agent's container names a command")
+
+
+def check_tcp(nodes, db):
+    """n3 has no pod. The agents' own probes may find these faults too, but need not."""
+    n1, n2, n3 = nodes
+
+    def must_lose(*places):
+        said = run(n1)
+        print(*failures(said), sep="\n")
+        must_equal([what.split(" (")[0] for what in failures(said) if "from a pod" in what],
+                   list(places), f"the losers in {said}")
+        return said
+    with firewall(n2, "input", "tcp dport 9 drop; udp dport 9 drop"), \
+            firewall(n3, "input", "tcp dport 9 reject; udp dport 9 reject"), \
+            talk.new_socket(db, False, socket.SOCK_STREAM) as server:
+        server.bind(("", 9))
+        server.listen()
+        must("only pings" in str(must_lose()["notes"]), "nodes with a firewall")
+    with firewall(n2, "forward", "meta l4proto tcp meta length > 1400 drop"):
+        must_lose("a pod on n2")
+    with firewall(n1, "input", TCP_IN_TUNNEL):
+        must_lose("a pod on n2", "n2", "n3")
+    with firewall(n2, "input", "udp dport 6785 numgen random mod 100 < 30 drop"):
+        must_lose("a pod on n2", "n2")
+    step("lost TCP data, lost TCP and 30 % of loss are found; a host firewall is no failure")
 
 
 def check_ends(n1, n2):
@@ -112,7 +140,7 @@ def test():
         with firewall(n2, "forward", f"ip daddr {db.address} drop"):
             said = run(n1)
             must_equal(said["failed"], 2, f"failures in {said}")
-            traced = n1.run("sh", "-c", said["failures"][0]["next"], check=False).stdout
+            traced = n1.run("sh", "-c", said["failures"][0]["next"] + "; wait", check=False).stdout
             must("inet fw gate" in " ".join(traced.split()), f"the rule is not named: {traced}")
         step("a forward chain that drops large packets, or all, is found")
         said = run(n1, *CONFINE)
@@ -123,6 +151,7 @@ def test():
         step("it runs in a pod without CAP_SYS_ADMIN and CAP_NET_RAW")
         check_service(web, db, paths)
         check_ends(n1, n2)
+        check_tcp(cluster.nodes, db)
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=test-pods time=600 needs=root tier=long
 """`weftctl test --pods` reaches nodes and pods from a pod, finds what probes cannot see, and leaves
-no address behind. test/kube/test_kube_dual.py has the part for Kubernetes, and IPv6."""
+no address behind. test/kube/test_kube_dual.py has the part for Kubernetes."""
 
 import json
 import os
@@ -12,12 +12,13 @@ import subprocess
 
 import rigroot  # noqa: F401 - test/rig's modules
 import check
+import dual
 import talk
 from check import must, must_equal, step
 from node import CONFINE
 from policy_objects import policy
 from space import NotYet, wait_until
-from diag.test_trace import TCP_IN_TUNNEL, firewall
+from diag.test_trace import TCP_IN_TUNNEL, firewall, trace
 
 PATIENCE_S = 60
 TEST = ("weftctl", "test", "--pods", "-o", "json")
@@ -120,7 +121,20 @@ def check_ends(n1, n2):
     step("Ctrl-C and kill -9 leave no address and no link")
 
 
+def check_ipv6():
+    with dual.DualCluster(2, dual.FLAGS) as cluster:
+        n1, n2 = cluster.nodes
+        near, far = cluster.attach_pods(1)
+        dual.reach(near, far.address6)
+        wait_counts(n1, 6, 8, 0)
+        for node, port, sender in (n1, "9", "pod"), (n1, "icmp", "pod"), (n2, "9", "node"):
+            said = trace(node, [near.address6, far.address6, port], "arrives")
+            must_equal((said["from"]["type"], said["verdict"]), (sender, "arrives"), f"{said}")
+    step("test and trace send IPv6, too")
+
+
 def test():
+    check_ipv6()
     with check.Cluster(3) as cluster:
         n1, n2, _ = cluster.nodes
         n1.run("weftctl", "status", "--wait", PATIENCE_S, timeout_s=2 * PATIENCE_S)

@@ -63,7 +63,15 @@ enum capture_step {
 	CAPTURE_RUNS,  /* the rules are installed; sent again for each new verdict */
 	CAPTURE_ENDED, /* the answer to STOP */
 	CAPTURE_REFUSED,
+	CAPTURE_JUDGE, /* `weftctl policy explain` asks about `flow`; nothing is captured */
+	CAPTURE_JUDGED,
 	CAPTURE_STEP_COUNT,
+};
+
+struct peer_ruling {
+	enum verdict verdict;
+	enum ruling_reason reason;
+	char text[CAPTURE_TEXT_MAX + 1];
 };
 
 struct capture_message {
@@ -76,4 +84,13 @@ struct capture_message {
 	char text[CAPTURE_TEXT_MAX + 1]; /* REFUSED: one clause */
 	struct route_lookup onward, back; /* to the flow's receiver, to its sender */
 	bool yields;                      /* ASK: no operator waits for this capture */
+	bool send;   /* ASK: the node that has the client's address sends packets */
+	bool answer; /* ASK: `flow` leads back to the client, and its port is the source port */
+	struct peer_ruling rulings[DIRECTIONS]; /* JUDGED */
 };
+
+/* Turns a flow into that of its answers, and back. */
+static inline struct flow flow_turned_if(bool turn, struct flow flow)
+{
+	return turn ? (struct flow){ flow.to, flow.from, flow.protocol, flow.port } : flow;
+}

@@ -13,7 +13,7 @@
 
 enum {
 	CAPTURE_MS = 15000, /* a capture ends by itself; longer than any trace */
-	CAPTURE_BURST = 32, /* requests, from all members together */
+	CAPTURE_BURST = 64, /* requests, from all members together; a trace needs two */
 	CAPTURE_PACE_S = 5, /* after the burst, one request per interval */
 };
 
@@ -26,10 +26,11 @@ struct capture {
 	struct instant paced;
 };
 
+void capture_copy_text(char to[static CAPTURE_TEXT_MAX + 1], const char *text);
 /* True while a capture runs here for another node. */
 bool capture_is_for_peer(const struct diag_ctx *ctx);
-void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct capture_message *ask,
-		   bool send);
+void capture_begin(struct diag_ctx *ctx, const struct uid *asker,
+		   const struct capture_message *ask);
 void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask);
 void capture_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number);
 /* Handles a report of the kernel. Returns it if the capture is our own. Otherwise it is forwarded
@@ -38,8 +39,27 @@ const struct capture_message *capture_report(struct diag_ctx *ctx, const struct 
 
 /* ---- explain.c */
 
+enum { EXPLAIN_PER_SECOND = 50 }; /* questions, from all members together */
+
+/* An explanation that waits for other nodes. */
+struct explain_waiter {
+	uint32_t client, number;
+	struct flow flow;
+	struct instant until;
+	struct judge {
+		struct uid uid; /* zero: no other node decides this direction */
+		bool asked, awaited;
+		struct peer_ruling ruling;
+	} judges[DIRECTIONS];
+};
+
+void explain_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask);
+void explain_answered(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *news);
+
 /* Resolves the flow that the request names. On failure it answers the client and returns false. */
 bool explain_find_flow(struct diag_ctx *ctx, const struct request *request, struct flow *ret);
+/* Judges the flow by this node's facts. The result is in the step's arena. */
+struct explanation *explain_flow(struct diag_ctx *ctx, const struct flow *flow);
 
 /* ---- member_events.c */
 
@@ -202,10 +222,14 @@ struct query_row query_row_of(struct diag_ctx *ctx, const struct uid *uid);
 enum {
 	TRACE_ASK_MS = 3000,        /* for a node to start or stop, including the dial */
 	TRACE_WAIT_MS = 5000,       /* for a packet */
+	TRACE_ANSWER_MS = 2000,     /* for an answer */
 	TRACE_PROBE_WAIT_MS = 7000, /* for a probe of an unreachable path */
 	TRACE_PAUSE_MS = 300000,    /* between two attempts for the page */
 	TRACE_FLIGHT_MS = 1000      /* for a packet that has left one node to reach the other */
 };
+
+/* Dials the member, unless there is a connection. */
+void diag_dial(struct diag_ctx *ctx, const struct uid *uid);
 
 /* ---- trace_hint.c */
 
@@ -242,7 +266,9 @@ struct trace_side {
 
 struct trace_facts {
 	struct flow flow;
-	bool sent;     /* this node sent the packet (--send) */
+	bool sent;     /* a node sends the packets */
+	bool answer;   /* `flow` is that of the answers */
+	struct ip pod; /* the node sends in place of this address; or none */
 	bool had_time; /* the receiver captured long enough to see the tunnel packet */
 	struct trace_side sides[TRACE_SIDES];
 };
@@ -273,6 +299,9 @@ struct diag_ctx {
 
 	struct member_events member_events;
 	struct queries *queries;
+	size_t n_explains, cap_explains;
+	struct explain_waiter *explains; /* owned; at most one for each client */
+	struct instant explain_paced;
 	struct capture *capture;
 	struct trace *trace;           /* NULL: none runs */
 	struct trace_kept *trace_kept; /* the page's last trace, or NULL */

@@ -76,7 +76,9 @@ void route_lookup_check(const struct flow *flow, struct route_lookup *ret_onward
 
 /* ---- a test packet (send_probe.c) */
 
-/* Sends one packet from an address of this node, for `weftctl trace --send`. */
+enum { SEND_PROBE_MS = 100 }; /* between two packets of a trace */
 
-/* Sends a SYN or an empty datagram, and waits for no answer. A drop by a rule is not an error. */
-int send_probe(const struct flow *flow, struct err *err);
+/* Sends a SYN, a datagram or an echo request with `len` bytes of data. A SYN carries as many as fit
+ * (RFC 7413). Returns 0 or a negative errno: -EADDRNOTAVAIL if this namespace lacks flow->from.
+ * Unless `ret_fd` is NULL, the caller gets the socket or -1, also after a failure. */
+int send_probe(const struct flow *flow, uint16_t len, int *ret_fd);

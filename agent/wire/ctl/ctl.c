@@ -401,7 +401,9 @@ static int decode_explain(struct decoding *d, enum request_type type,
 		.port = (uint16_t)from->port,
 		.port_name = arena_strdup(d->arena, from->port_name),
 		.send = from->send,
+		.answer = from->answer,
 		.any_pod = from->any_pod,
+		.ask_nodes = from->ask_nodes,
 	};
 	assert(ret->from && ret->to && ret->port_name);
 	d->ret->request.explain = ret;

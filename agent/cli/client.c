@@ -112,7 +112,7 @@ static bool has_valid_columns(const Weft__Local__Query *query)
 		size_t n = node->n_path_peer;
 
 		if (node->n_path_state != n || node->n_path_size != n || node->n_path_rtt_us != n ||
-		    node->n_path_unsettled != n)
+		    node->n_path_unsettled != n || node->n_path_loss != n)
 			return false;
 		while (n-- > 0)
 			if (node->path_peer[n] >= query->n_nodes ||

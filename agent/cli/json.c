@@ -160,6 +160,7 @@ static const struct field_rule {
 	{ FIELD(QueryNode, path_state), .omitted = true },
 	{ FIELD(QueryNode, path_size), .omitted = true },
 	{ FIELD(QueryNode, path_rtt_us), .omitted = true },
+	{ FIELD(QueryNode, path_loss), .omitted = true },
 	{ FIELD(QueryNode, path_unsettled), .omitted = true },
 	{ FIELD(QueryNode, events), .omitted = true },
 	{ FIELD(QueryNode, more_events_age_ms), .omitted = true },

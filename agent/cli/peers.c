@@ -45,10 +45,11 @@ static void add_path(struct table *table, const Weft__Local__Peer *peer)
 					     peer->path_since_ms),
 				    peer->direct ? ", direct" : "");
 	table_cell(table, "PATH", "%s", text)->colour =
-		colour_of(query_path_is_unreachable(peer->path) || peer->path == QUERY_PATH_SMALL,
-			  peer->path == QUERY_PATH_SILENT || peer->path == QUERY_PATH_SLOW);
+		colour_of(query_path_is_faulty(peer->path), peer->path == QUERY_PATH_SILENT);
 	table_cell(table, ">RTT", "%s",
 		   peer->rtt_us ? query_rtt(TEXT_BUF(RTT), peer->rtt_us) : "-");
+	table_cell(table, ">LOSS", peer->path > QUERY_PATH_SILENT ? "%u%%" : "-",
+		   peer->loss_percent);
 }
 
 static bool has_encryption(const Weft__Local__Status *status)
@@ -136,11 +137,12 @@ const struct verb verb_peers = {
 		"or \"none\", which is normal above eight nodes.\n"
 		"\n"
 		"PATH is what probes find on the way of pods' packets, and for how long:\n"
-		"\"reachable\", \"slow\" (200 ms or more), \"small\" (large packets are lost),\n"
+		"\"reachable\", \"lossy\", \"no tcp\", \"small\" (large packets are lost),\n"
 		"\"unreachable in\" (this node does not hear the peer), \"unreachable out\" (the\n"
 		"reverse), \"unreachable\" (both), or \"silent\" (no answer, but its agent may\n"
-		"just be away). RTT is the round trip from agent to agent. Above 100 peers, only\n"
-		"a changing sample has a PATH. \"direct\" means without the tunnel\n"
+		"just be away). RTT is the round trip from agent to agent, and LOSS the share of\n"
+		"recent probes that did not reach the peer. Above 30 nodes, only busy peers and\n"
+		"a changing sample have a PATH. \"direct\" means without the tunnel\n"
 		"(weftd --direct).\n"
 		"\n"
 		"PAIR appears with encryption: \"encrypted\", \"changing\", \"plain\" (no\n"

@@ -129,7 +129,7 @@ struct row {
 	const Weft__Local__QueryNode *node;
 	enum rank rank;
 	size_t n_paths[QUERY_PATH_REACHABLE + 1];
-	size_t n_good, n_unreachable;
+	size_t n_faulty;
 };
 
 struct all {
@@ -145,9 +145,8 @@ static struct row row_of(const Weft__Local__QueryNode *node)
 	for (size_t i = 0; i < node->n_path_state; i++) {
 		uint32_t state = node->path_state[i];
 
-		row.n_paths[state]++;
-		row.n_good += state >= QUERY_PATH_SLOW;
-		row.n_unreachable += query_path_is_unreachable(state);
+		row.n_paths[query_path_is_unreachable(state) ? QUERY_PATH_UNREACHABLE : state]++;
+		row.n_faulty += query_path_is_faulty(state);
 	}
 	if (node->liveness == LIVENESS_OFF || node->liveness == LIVENESS_REMOVED)
 		return row;
@@ -155,7 +154,7 @@ static struct row row_of(const Weft__Local__QueryNode *node)
 		row.rank = query_is_down(node) ? RANK_DOWN : RANK_SILENT;
 	else if (query_is_broken(node))
 		row.rank = RANK_BROKEN;
-	else if (row.n_unreachable || row.n_paths[QUERY_PATH_SMALL])
+	else if (row.n_faulty)
 		row.rank = RANK_BAD_PATHS;
 	else if (node->warnings)
 		row.rank = RANK_WARNS;
@@ -226,19 +225,13 @@ static const char *format_state(struct arena *arena, const Weft__Local__QueryNod
 static void add_paths(struct table *table, const struct row *row)
 {
 	char *list = NULL;
-	size_t n_small = row->n_paths[QUERY_PATH_SMALL];
-	size_t n_silent = row->n_paths[QUERY_PATH_SILENT];
 
-	if (row->n_unreachable)
-		list = show_list_add(table->arena, list, "%zu unreachable", row->n_unreachable);
-	if (n_small)
-		list = show_list_add(table->arena, list, "%zu small", n_small);
-	if (n_silent)
-		list = show_list_add(table->arena, list, "%zu silent", n_silent);
-	if (row->n_good)
-		list = show_list_add(table->arena, list, "%zu reachable", row->n_good);
-	table_cell(table, "PATHS", "%s", list ? list : "-")->colour =
-		row->n_unreachable || n_small ? SHOW_BAD : SHOW_PLAIN;
+	for (unsigned state = QUERY_PATH_UNREACHABLE; state < QUERY_PATH_STATES; state++)
+		if (row->n_paths[state])
+			list = show_list_add(table->arena, list, "%zu %s", row->n_paths[state],
+					     query_path_state_name(state));
+	table_cell(table, "PATHS", "%s", list ? list : "-")->colour = row->n_faulty ? SHOW_BAD
+										    : SHOW_PLAIN;
 }
 
 static void add_row(struct table *table, const struct row *row)
@@ -296,6 +289,7 @@ static cJSON *json_of_row(const struct all *all, const struct row *row)
 		json_text(path, "path", query_path_state_name(node->path_state[i]));
 		json_u64(path, "path_mtu", node->path_size[i]);
 		json_u64(path, "rtt_us", node->path_rtt_us[i]);
+		json_u64(path, "loss_percent", node->path_loss[i]);
 		cJSON_AddItemToArray(paths, path);
 	}
 	return json;

@@ -117,6 +117,8 @@ enum loss {
 	LOSS_LARGE_OUT,
 	LOSS_BOTH,
 	LOSS_SILENT,
+	LOSS_SOME,
+	LOSS_TCP,
 	LOSS_TYPES,
 };
 
@@ -142,7 +144,8 @@ static void add_failure(struct results *results, size_t from, size_t i)
 	static const enum loss losses[] = {
 		[QUERY_PATH_UNREACHABLE_IN] = LOSS_IN, [QUERY_PATH_UNREACHABLE_OUT] = LOSS_OUT,
 		[QUERY_PATH_UNREACHABLE] = LOSS_BOTH,  [QUERY_PATH_SILENT] = LOSS_SILENT,
-		[QUERY_PATH_SMALL] = LOSS_LARGE_OUT,
+		[QUERY_PATH_SMALL] = LOSS_LARGE_OUT,   [QUERY_PATH_NO_TCP] = LOSS_TCP,
+		[QUERY_PATH_LOSSY] = LOSS_SOME,
 	};
 	const Weft__Local__QueryNode *node = results->query->nodes[from];
 
@@ -172,7 +175,7 @@ static void evaluate_paths(struct results *results, size_t from, size_t n_answer
 		results->measured++;
 		n_known += runs;
 		results->unsettled |= pending && !query->sampled;
-		if (state >= QUERY_PATH_SLOW)
+		if (state == QUERY_PATH_REACHABLE)
 			results->passed += SIZES;
 		else
 			add_failure(results, from, i);
@@ -272,6 +275,8 @@ static void show_group(struct test_score *score, const char *node, enum loss los
 		[LOSS_OUT] = "is not heard by",
 		[LOSS_BOTH] = "neither hears nor is heard by",
 		[LOSS_SILENT] = "has no working path, of unknown direction, with",
+		[LOSS_SOME] = "loses packets to or from",
+		[LOSS_TCP] = "exchanges UDP, but no TCP, with",
 	};
 	bool in = loss == LOSS_LARGE_IN;
 	const char *peers = query_names_text(TEXT_BUF(NAMES), &group->peers);
@@ -861,7 +866,7 @@ const struct verb verb_test = {
 		"full size. The test waits 12 s, in which each path is probed anew, and up to\n"
 		"20 s more for nodes that are not ready and for paths that are in doubt.\n\n"
 		"Lines that begin with \"not tested\" say what is left out: nodes that do not\n"
-		"answer, and above 101 nodes the paths outside each node's sample.\n\n"
+		"answer, and above 30 nodes the paths outside each node's sample.\n\n"
 		"  --pods  also send full pings and 50 TCP segments with data from a temporary\n"
 		"          pod to each other node, and to a pod on each (port 9). At most two\n"
 		"          may be lost. In Kubernetes it also tries a Service and DNS. The\n"

@@ -33,7 +33,9 @@ static void dispatch_message(struct core *core, struct conn *conn, const struct 
 	switch (message->type) {
 	case MESSAGE_HELLO:
 	case MESSAGE_BYE:
+		break;
 	case MESSAGE_HELPER:
+		direction_test_helped(&core->route, conn, &message->helper);
 		break;
 	case MESSAGE_PING:
 		gossip_ping(&core->member, conn, &message->ping);

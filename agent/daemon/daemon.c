@@ -36,6 +36,9 @@ static void execute(struct agent *agent, const struct action *action)
 	case ACTION_SEND:
 		agent_send(agent, action->send.conn, action->send.message);
 		break;
+	case ACTION_FIND_TRAFFIC:
+		agent_find_traffic(agent, action->traffic_range);
+		break;
 	case ACTION_DATAGRAM:
 		agent_datagram(agent, action->datagram);
 		break;
@@ -313,8 +316,7 @@ void agent_done(struct agent *agent)
 	agent_local_done(agent);
 	if (daemon_of(agent)->conns)
 		tcp_done(&agent->tcp);
-	if (agent->config.probe_port)
-		udp_close(&agent->udp);
+	agent_probes_close(agent);
 	agent_fast_close(agent);
 	agent_capture_close(agent);
 	if (daemon_of(agent)->has_loop)

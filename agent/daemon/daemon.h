@@ -38,7 +38,6 @@
 #include "io/os/files.h"
 #include "io/os/loop.h"
 #include "io/os/tcp.h"
-#include "io/os/udp.h"
 #include "io/os/unix_server.h"
 #include "log/log.h"
 #include "wire/ctl/ctl.h"
@@ -126,7 +125,6 @@ struct agent {
 	struct kernel *kernel;
 	struct loop loop;
 	struct tcp tcp;
-	struct udp udp; /* open if config.probe_port is set */
 
 	/* The state of each part is private to its file. It is NULL until the part is opened, and
 	 * then lives in this arena until the loop has closed its timers. */
@@ -289,6 +287,8 @@ void agent_purge_cancel(struct agent *agent, uint32_t ip);
 /* probes.c */
 /* Sets config.probe_port. Without that port the agent still serves its pods. */
 void agent_probes_open(struct agent *agent);
+void agent_probes_close(struct agent *agent);
+void agent_find_traffic(struct agent *agent, struct prefix range);
 void agent_datagram(struct agent *agent, const struct datagram *datagram);
 
 /* ebpf.c */

@@ -58,6 +58,7 @@ static enum log_source source_of(enum event_type type)
 		return LOG_OUTSIDER;
 	case EVENT_TIME:
 	case EVENT_DATAGRAM: /* only members know the key */
+	case EVENT_TRAFFIC:
 	case EVENT_STORED:
 	case EVENT_CALLED:
 	case EVENT_REQUEST:

@@ -18,6 +18,7 @@ SLOT(ctl, agent_ctl);
 SLOT(passes, agent_passes);
 SLOT(purge, agent_purge);
 SLOT(watch, agent_watch);
+SLOT(probes, agent_probes);
 SLOT(filter, agent_filter);
 SLOT(fast, agent_fast);
 SLOT(capture, agent_capture);

@@ -1,14 +1,56 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends and receives the UDP datagrams with which the core tests the paths to other nodes. */
+/* The sockets with which the core tests the paths to other nodes, and the search for the paths
+ * that carry traffic. */
 #include "daemon/daemon.h"
 
+#include "io/netlink/netlink.h"
+#include "io/os/tcp_probe.h"
+#include "io/os/udp.h"
 #include "wire/peer/peer.h"
+
+AGENT_PART(probes, agent_probes);
+
+/* A large conntrack table is dumped less often, but before the core forgets the last result. */
+enum { PAUSE_PER_DUMP = 30, PAUSE_MAX_MS = 25000 };
+
+struct agent_probes {
+	struct udp udp;        /* open if config.probe_port is set */
+	struct tcp_probes tcp; /* open if config.probes_tcp is set */
+	struct conntrack_traffic traffic;
+	struct instant dumped_at, may_dump_at;
+};
 
 /* The core's clock has milliseconds, which is too coarse for a round trip. This stamp may wrap,
  * because only differences are used. */
 static uint32_t stamp_now_us(void)
 {
 	return (uint32_t)(uv_hrtime() / 1000);
+}
+
+static bool has_tcp_passed(struct agent *agent, const struct datagram *ready)
+{
+	struct tcp_probe want = { ready->to_ip, ready->from_ip, ready->stamp_us,
+				  .peer_port = agent->config.probe_port };
+	struct tcp_probe *probe = tcp_probe_find(&self(agent)->tcp, want);
+
+	return probe && tcp_probe_advance(probe);
+}
+
+/* Opens our end of the connection that this TCP_ASK or TCP_READY announces. */
+static bool connect_tcp(struct agent *agent, struct datagram *datagram)
+{
+	bool asks = datagram->type == DATAGRAM_TCP_ASK;
+	uint16_t port = agent->config.probe_port;
+	struct tcp_probe want = { datagram->from_ip, datagram->to_ip, datagram->stamp_us,
+				  .own_port = asks ? 0 : port,
+				  .peer_port = asks ? port : datagram->size };
+	struct tcp_probe *probe = tcp_probe_connect(&self(agent)->tcp, want);
+
+	if (probe && asks) {
+		datagram->size = probe->own_port;
+		(void)tcp_probe_advance(probe);
+	}
+	return probe != NULL;
 }
 
 static void on_datagram(void *arg, const struct udp_datagram *received)
@@ -23,6 +65,8 @@ static void on_datagram(void *arg, const struct udp_datagram *received)
 	datagram.to_ip = received->to_ip;
 	datagram.came_by = kernel_transport_of(agent->kernel, received->ifindex);
 	datagram.rtt_us = stamp_now_us() - datagram.stamp_us;
+	datagram.tcp_passed = datagram.type == DATAGRAM_TCP_READY &&
+			      has_tcp_passed(agent, &datagram);
 	agent_event(agent, &(struct event){ .type = EVENT_DATAGRAM, .datagram = &datagram });
 }
 
@@ -33,15 +77,32 @@ void agent_probes_open(struct agent *agent)
 
 	if (config->gossip_only)
 		return;
-	agent->udp = (struct udp){ .port = probe_port_beside(config->vxlan_port),
-				   .received = on_datagram,
-				   .arg = agent };
-	config->probe_port_refused = udp_open(&agent->udp, &agent->loop, config->nonce, &err) < 0;
-	if (config->probe_port_refused)
+	*agent_probes_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
+	self(agent)->udp = (struct udp){ .port = probe_port_beside(config->vxlan_port),
+					 .received = on_datagram,
+					 .arg = agent };
+	config->probe_port_refused =
+		udp_open(&self(agent)->udp, &agent->loop, config->nonce, &err) < 0;
+	if (config->probe_port_refused) {
 		log_line(agent->log, LOG_WARN, "%s -> this node's paths are not measured",
 			 ERR_TEXT(&err));
-	else
-		config->probe_port = agent->udp.port;
+		return;
+	}
+	config->probe_port = self(agent)->udp.port;
+	config->probes_loss = true;
+	config->probes_tcp =
+		tcp_probes_open(&self(agent)->tcp, &agent->loop, config->probe_port, &err) == 0;
+	if (!config->probes_tcp)
+		log_line(agent->log, LOG_WARN, "%s -> this node's paths are not tested with TCP",
+			 ERR_TEXT(&err));
+}
+
+void agent_probes_close(struct agent *agent)
+{
+	if (agent->config.probe_port)
+		udp_close(&self(agent)->udp);
+	if (agent->config.probes_tcp)
+		tcp_probes_close(&self(agent)->tcp);
 }
 
 static uint32_t find_device(const struct agent *agent, enum datagram_via via)
@@ -68,6 +129,43 @@ void agent_datagram(struct agent *agent, const struct datagram *datagram)
 	}
 	if (datagram->type == DATAGRAM_PROBE)
 		stamped.stamp_us = stamp_now_us();
+	if (datagram->type >= DATAGRAM_TCP_ASK &&
+	    !(agent->config.probes_tcp && connect_tcp(agent, &stamped)))
+		return;
 	sent.len = datagram_encode(&stamped, head);
-	udp_send(&agent->udp, &sent);
+	if (sent.len < sent.head.len)
+		sent.head.len = sent.len;
+	for (int i = 0; i <= datagram->repeats; i++)
+		udp_send(&self(agent)->udp, &sent);
+}
+
+/* ---- traffic */
+
+/* Without conntrack's netlink module only the random sample is probed. conntrack.c logs that. */
+static void dump_traffic(void *arg)
+{
+	(void)conntrack_find_traffic(&self(arg)->traffic, &(struct err){ 0 });
+}
+
+static void report_traffic(void *arg)
+{
+	struct agent_probes *probes = self(arg);
+	int64_t pause_ms = PAUSE_PER_DUMP * instant_diff_ms(loop_now(), probes->dumped_at);
+
+	probes->may_dump_at = instant_add_ms(probes->dumped_at,
+					     pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
+	agent_event(arg, &(struct event){ EVENT_TRAFFIC, .busy_blocks = &probes->traffic.blocks });
+	bitmap_done(&probes->traffic.blocks);
+}
+
+void agent_find_traffic(struct agent *agent, struct prefix range)
+{
+	struct agent_probes *probes = self(agent);
+
+	if (!instant_reached(loop_now(), probes->may_dump_at))
+		return;
+	probes->dumped_at = loop_now();
+	probes->may_dump_at = instant_never();
+	probes->traffic = (struct conntrack_traffic){ range, agent->config.probe_port };
+	loop_work(&agent->loop, dump_traffic, report_traffic, agent);
 }

@@ -17,6 +17,7 @@ struct daemon {
 	struct agent_passes *passes;
 	struct agent_purge *purge;
 	struct agent_watch *watch;
+	struct agent_probes *probes;
 	struct agent_filter *filter;
 	struct agent_fast *fast;
 	struct agent_capture *capture;

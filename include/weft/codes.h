@@ -139,7 +139,8 @@ CODE_NAMES(target_state_name, TARGET_STATE_LIST)
 	X(QUERY_PATH_UNREACHABLE, "unreachable") \
 	X(QUERY_PATH_SILENT, "silent") \
 	X(QUERY_PATH_SMALL, "small") \
-	X(QUERY_PATH_SLOW, "slow") \
+	X(QUERY_PATH_NO_TCP, "no tcp") \
+	X(QUERY_PATH_LOSSY, "lossy") \
 	X(QUERY_PATH_REACHABLE, "reachable")
 enum __attribute__((packed)) query_path_state {
 	QUERY_PATH_STATE_LIST(CODE_ENUM) QUERY_PATH_STATES
@@ -283,6 +284,12 @@ CODE_NAMES(end_type_name, END_TYPE_LIST)
 enum hop_result { HOP_RESULT_LIST(CODE_ENUM) };
 CODE_NAMES(hop_result_name, HOP_RESULT_LIST)
 /* clang-format on */
+
+static inline bool query_path_is_faulty(uint32_t state)
+{
+	return state != QUERY_PATH_UNKNOWN && state != QUERY_PATH_SILENT &&
+	       state < QUERY_PATH_REACHABLE;
+}
 
 static inline bool query_path_is_unreachable(uint32_t state)
 {

@@ -108,6 +108,16 @@ enum fault_level {
 	  "pods that ignore ICMP lose their large packets", \
 	  "the network carries {detail} bytes there, less than the nodes' interfaces claim: " \
 	  "repair it, or set the MTU of the underlay interface on {node} to {detail}") \
+	X(FAULT_PACKET_LOSS, "packet-loss", IS_PATH, "some packets of {node} are lost", \
+	  "connections between their pods are slow, and some fail", \
+	  "cause unknown. Most often a link is overloaded or damaged: look for errors and drops " \
+	  "in 'ip -s link' on the host {node}, and at its switch port") \
+	X(FAULT_TCP_LOST, "tcp-lost", IS_PATH, \
+	  "TCP between {node} and {peer} is lost, but UDP passes", \
+	  "their pods can ping each other, but connections hang", \
+	  "most often a checksum offload is broken: run 'ethtool -K weft-vx " \
+	  "tx-checksum-ip-generic off' on the host {node}, then on its peers. If pods do " \
+	  "connect, allow TCP {detail} from the pods' range in the hosts' firewalls") \
 	X(FAULT_DISK, "disk-full", IS_NODE, "a disk of {node} is full or cannot be written", \
 	  "the agent cannot record new blocks or pods", "make room there") \
 	X(FAULT_STORE_REFUSES, "store-refuses", IS_NODE, \

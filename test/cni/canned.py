@@ -28,7 +28,7 @@ PEERS = [
      "facts": [{"name": "agent_version", "value": "0.1.0"}], "node_ip": "10.32.0.1"},
     {"name": "n2.eu-central-1.compute.internal", "state": "alive", "connection": "dialled",
      "endpoint": "192.168.50.2:6785", "since_ms": 7_500_000, "blocks": 4,
-     "path": "small", "path_since_ms": 9_000, "rtt_us": 1_057, "path_mtu": 1350,
+     "path": "small", "path_since_ms": 9_000, "rtt_us": 1_057, "path_mtu": 1350, "loss_percent": 1,
      "facts": [{"name": "agent_version", "value": "0.2.0"}], "node_ip": "10.32.1.1"},
     {"name": "n3", "state": "down", "connection": "none", "since_ms": 9_000,
      "facts": [{"name": "agent_version", "value": "0.3.0"}],
@@ -83,12 +83,12 @@ VERBOSE_TEXT = """\
   WARNING    any host that reaches TCP 6785 can join: for labs only
 """
 PEERS_TEXT = """\
-NODE                              STATE      PATH           RTT  ADDRESS
-n1                                this node  -                -  192.168.50.1
-n2.eu-central-1.compute.internal  alive      small 9 s  1.05 ms  -
+NODE                           STATE      PATH           RTT  LOSS  ADDRESS
+n1                             this node  -                -     -  192.168.50.1
+n2.eu-central-1.compute.int..  alive      small 9 s  1.05 ms    1%  -
     packets above 1350 bytes do not reach it
     agent version 0.2.0, this node 0.1.0
-n3                                down 9 s   -                -  -
+n3                             down 9 s   -                -     -  -
     no connection?[2J: dialled again??K soon\udcc2
     agent version 0.3.0, this node 0.1.0
 """
@@ -124,7 +124,8 @@ PEER_KEYS = {"name": "", "state": "", "connection": "", "since_ms": 0, "endpoint
              "vtep_mac": "", "mtu": 0, "node_ip": "", "epoch": 0, "incarnation": 0, "blocks": 0,
              "agent_version": "", "why": "", "ipv6": False, "direct": False,
              "encryption": "", "encryption_rule": "", "encryption_why": "", "wireguard_key": "",
-             "path": "not measured", "path_since_ms": 0, "rtt_us": 0, "path_mtu": 0}
+             "path": "not measured", "path_since_ms": 0, "rtt_us": 0, "path_mtu": 0,
+             "loss_percent": 0}
 BLOCK_KEYS = {"prefix": "", "count": 0, "state": "", "owner": "", "own": False,
               "confirmed": False, "used": 0, "quarantined": 0, "free": 0}
 POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "host_if": "",

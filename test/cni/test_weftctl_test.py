@@ -17,14 +17,14 @@ from cases import equal, table
 from fakeagent import FakeAgent, answers
 
 each_program = cases.with_each(cases.programs("agent", "cli", "weftctl"))
-SILENT, SMALL, SLOW, WHOLE = 4, 5, 6, 7
+SILENT, SMALL, NO_TCP, LOSSY, WHOLE = 4, 5, 6, 7, 8
 
 
 def node(row, path=WHOLE, state="ready", unsettled=False):
     """One of two."""
     return {"name": f"n{row + 1}", "liveness": "alive", "answered": True, "state": state,
             "path_peer": [1 - row], "path_state": [path], "path_size": [1300], "path_rtt_us": [1],
-            "path_unsettled": [unsettled]}
+            "path_unsettled": [unsettled], "path_loss": [0]}
 
 
 def judge(program, *queries):
@@ -44,7 +44,8 @@ def judge(program, *queries):
 ABSENT = {"name": "n2", "liveness": "alive"}
 
 
-@table([("slow", SLOW, node(1), (0, 6, [])),
+@table([("lossy", LOSSY, node(1), (3, 4, ["n1 loses packets to or from n2"])),
+        ("no tcp", NO_TCP, node(1), (3, 4, ["n1 exchanges UDP, but no TCP, with n2"])),
         ("small", SMALL, node(1), (3, 5, ["packets above 1300 bytes from n1 do not reach n2"])),
         ("silent", SILENT, node(1),
          (3, 4, ["n1 has no working path, of unknown direction, with n2"])),

@@ -19,6 +19,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (len > size || !datagram_decode((struct bytes){ head, sizeof(head) }, len, &datagram) ||
 	    datagram_encode(&datagram, again) != len || memcmp(head, again, sizeof(head)) != 0)
 		abort();
+	if (datagram.type == DATAGRAM_BEACON) /* only a whole train gets a report */
+		return 0;
 	datagram.type = DATAGRAM_ANSWER;
 	if (datagram_encode(&datagram, head) > size)
 		abort();

@@ -23,7 +23,7 @@ MARKUP = "<img/src=//evil.invalid/x/onerror=window.hit=1>$(reboot)"
 
 
 def paths_of(row, size, deaf, dice):
-    """Three sites; above 100 peers an agent probes a sample."""
+    """Three sites; in a large cluster an agent probes a sample."""
     peers = [peer for peer in range(size) if peer != row]
     for peer in peers if size <= 101 else dice.sample(peers, 30):
         us = int((220 + 450 * abs(row * 3 // size - peer * 3 // size)) * dice.uniform(0.9, 1.15))

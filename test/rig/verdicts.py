@@ -30,7 +30,7 @@ def firewall(node, inbound="", outbound="", policy="accept"):
         """)
 
 
-def wait_verdict(nodes, pattern, what):
+def wait_verdict(nodes, pattern, what, within_s=NOTICED_S):
     """Until all these nodes begin their status with this fault; "": with none."""
     begun, left = time.monotonic(), list(nodes)
 
@@ -42,7 +42,7 @@ def wait_verdict(nodes, pattern, what):
                 return status and NotYet(f"{left[0].name} says '{status['verdict']}'")
             left.pop(0)
         return True
-    wait_until(said, NOTICED_S, what, [node.agent.process for node in nodes], POLL_S)
+    wait_until(said, within_s, what, [node.agent.process for node in nodes], POLL_S)
     step(f"{what}: after {time.monotonic() - begun:.0f} s")
 
 
@@ -70,5 +70,5 @@ def wait_whole(nodes):
 def must_have_blamed_nobody(nodes):
     """The log has every fault, also one that no status was asked about."""
     for node in nodes:
-        found = re.findall(r".*path to \S+ (?:is unreachable|carries).*", node.agent.log_text())
+        found = re.findall(r"path to \S+ (?:is unreachable|carries|loses).*", node.agent.log_text())
         must(not found, f"{node.name} has logged a false fault: {found[:3]}")

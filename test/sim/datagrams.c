@@ -13,7 +13,9 @@
 #include "wire/peer/peer.h"
 #include "wireguard.h"
 
-enum { POLL_MS = 250, TUNNEL_HEADERS = 50, WG_HEADERS = 60 };
+enum { POLL_MS = 250, TUNNEL_HEADERS = 50, WG_HEADERS = 60, ETHERNET_HEADER = 14 };
+/* Two full segments, six empty ones, and the second question and answer of real agents. */
+enum { TCP_TEST_BYTES = 2 * 1514 + 8 * 136 };
 
 struct datagrams *datagrams_new(const struct world *world)
 {
@@ -38,6 +40,7 @@ void datagrams_limit(struct world *world, uint32_t from, uint32_t to, uint16_t l
 
 void datagrams_mend_all(struct world *world)
 {
+	world->datagrams->loss.per_mille = world->datagrams->no_tcp = 0;
 	for (uint32_t i = 0; i < world->n_nodes * world->n_nodes; i++)
 		world->datagrams->largest[i] = DATAGRAMS_ALL;
 }
@@ -88,6 +91,28 @@ static uint32_t store_datagram(struct datagrams *datagrams, const struct datagra
 	return (uint32_t)slot;
 }
 
+static bool loss_applies(struct loss loss, const struct node *from, const struct node *to)
+{
+	return (!loss.from || loss.from == from->index + 1) &&
+	       (!loss.to || loss.to == to->index + 1);
+}
+
+static unsigned count_survivors(struct world *world, const struct node *from, const struct node *to,
+				unsigned n, size_t size)
+{
+	struct loss loss = world->datagrams->loss;
+	bool applies =
+		loss.per_mille && (size > 1000 || !loss.only_large) &&
+		(loss_applies(loss, from, to) || (loss.and_back && loss_applies(loss, to, from)));
+	unsigned n_left = 0;
+
+	while (n--)
+		n_left += !world_chance(world, RNG_NET, world->datagrams->loss_percent) &&
+			  !(applies && world_choose(world, RNG_NET, 1000) < loss.per_mille);
+	return n_left;
+}
+
+/* Repeats arrive as one event, which saves much time. */
 void datagrams_send(struct world *world, struct node *node, const struct datagram *datagram)
 {
 	struct datagrams *datagrams = world->datagrams;
@@ -95,10 +120,16 @@ void datagrams_send(struct world *world, struct node *node, const struct datagra
 	uint8_t head[DATAGRAM_HEAD_LEN];
 	size_t len = datagram_encode(datagram, head), pair;
 	size_t size = len + DATAGRAM_SIZE_MIN - DATAGRAM_HEAD_LEN;
-	struct datagram decoded;
+	struct datagram decoded, sent = *datagram;
+	unsigned n = datagram->repeats + 1U;
 
 	datagrams->n_sent++;
-	datagrams->n_bytes += size;
+	datagrams->n_bytes += n * (size + TUNNEL_HEADERS + ETHERNET_HEADER);
+	if (sent.type == DATAGRAM_TCP_ASK) {
+		sent.size = 40000; /* the daemon's port */
+		(void)datagram_encode(&sent, head);
+		datagrams->n_bytes += TCP_TEST_BYTES;
+	}
 	if (!datagram_decode((struct bytes){ head, sizeof(head) }, len, &decoded))
 		world_violation(world, "wire", "n%u sends a bad datagram", node->index + 1);
 	if (world->failed || !to || !net_passes(world, node->index, to->index))
@@ -106,9 +137,15 @@ void datagrams_send(struct world *world, struct node *node, const struct datagra
 	pair = node->index * world->n_nodes + to->index;
 	decoded.came_by = wireguard_carries(world, node, to, datagram->leaves_by);
 	if (decoded.came_by == TRANSPORT_NONE || size > datagrams->largest[pair] ||
-	    size + (decoded.came_by == TRANSPORT_TUNNEL ? TUNNEL_HEADERS : WG_HEADERS) > to->mtu ||
-	    world_chance(world, RNG_NET, datagrams->loss_percent))
+	    size + (decoded.came_by == TRANSPORT_TUNNEL ? TUNNEL_HEADERS : WG_HEADERS) > to->mtu)
 		return;
+	n = count_survivors(world, node, to, n, size);
+	if (n == 0)
+		return;
+	decoded.repeats = (uint8_t)(n - 1);
+	decoded.tcp_passed =
+		datagrams->no_tcp != node->index + 1 && datagrams->no_tcp != to->index + 1 &&
+		datagrams->largest[to->index * world->n_nodes + node->index] == DATAGRAMS_ALL;
 	decoded.from_ip = datagram->from_ip;
 	decoded.to_ip = datagram->to_ip;
 	if (decoded.type == DATAGRAM_PROBE)

@@ -15,8 +15,14 @@ enum {
 struct datagrams {
 	uint16_t *largest; /* owned; n_nodes squared, from * n + to */
 	uint32_t loss_percent;
-	uint32_t delay_ms; /* on top of the latency */
-	uint64_t n_sent, n_bytes;
+	/* More loss, from and to these nodes. They count from 1, and 0 is any node. */
+	struct loss {
+		uint32_t from, to, per_mille;
+		bool and_back, only_large;
+	} loss;
+	uint32_t no_tcp;          /* the node whose TCP is lost in the tunnel, or 0 */
+	uint32_t delay_ms;        /* on top of the latency */
+	uint64_t n_sent, n_bytes; /* bytes on the Ethernet, with those of TCP tests */
 	size_t n, cap, first_free;
 	struct datagram *flying; /* owned; type 0: a free slot */
 };

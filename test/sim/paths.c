@@ -17,7 +17,7 @@ enum { VICTIM = 3, OTHER = 2, LIAR = 4, POLL_MS = 250, FULL = 1450 };
 
 static void start_probing(struct world *world)
 {
-	world->climate.probes = 1;
+	world->climate.probes = world->n_nodes < 100 ? 2 : 1;
 	world->same_peers = true;
 	start_all(world);
 	pass(world, 15000);
@@ -56,7 +56,8 @@ static bool says(struct node *node, const char *pattern)
 	return fnmatch(pattern, datagrams_verdict(node), 0) == 0;
 }
 
-static void expect_verdict(struct world *world, const char *sentence)
+/* Returns how long it took until all nodes said so. */
+static int64_t await_verdict(struct world *world, const char *sentence, int64_t within_ms)
 {
 	int64_t from_ms = world->now_ms;
 
@@ -65,13 +66,19 @@ static void expect_verdict(struct world *world, const char *sentence)
 			n++;
 			continue;
 		}
-		if (world->now_ms - from_ms >= DATAGRAMS_NOTICED_MS)
+		if (world->now_ms - from_ms >= within_ms)
 			world_violation(world, "story", "n%u says '%s', not '%s'", n,
 					datagrams_verdict(nth(world, n)), sentence);
 		pass(world, POLL_MS);
 		n = 1;
 	}
 	world_say(world, 0, "after %" PRId64 " ms all say: %s", world->now_ms - from_ms, sentence);
+	return world->now_ms - from_ms;
+}
+
+static void expect_verdict(struct world *world, const char *sentence)
+{
+	(void)await_verdict(world, sentence, DATAGRAMS_NOTICED_MS);
 }
 
 static void pass_faultless(struct world *world, int64_t ms)
@@ -231,14 +238,10 @@ static void tell_dead_witness(struct world *world)
 
 static void tell_sample(struct world *world)
 {
-	uint64_t sent, records, dials;
+	uint64_t records, dials;
 
 	start_probing(world);
 	pass(world, 10000);
-	sent = world->datagrams->n_sent;
-	pass(world, PATH_PERIOD_MS);
-	expect(world, world->datagrams->n_sent - sent <= 2 * PATHS_SAMPLE * world->n_nodes,
-	       "more than a sample is probed");
 	records = count_records(world);
 	limit_node(world, VICTIM, UNREACHABLE_IN, 0);
 	expect_verdict(world, "n3 does not hear the others");
@@ -256,15 +259,169 @@ static void tell_sample(struct world *world)
 	for (int i = 0; i < 60 && !world->failed; i++) {
 		for (uint32_t n = 1; n <= OTHER; n++)
 			if (!path_of(world, VICTIM, n))
-				paths_add(&nth(world, VICTIM)->core->route.paths,
-					  &nth(world, n)->uid)
-					->due = node_now(world, nth(world, VICTIM));
+				paths_add(&nth(world, VICTIM)->core->route, &nth(world, n)->uid, 0);
 		pass(world, 500);
 		expect(world, !nth(world, VICTIM)->core->route.paths.unreachable_from_all,
 		       "two unreachable paths make a node blame itself");
 	}
 	expect(world, state_of(world, VICTIM, 1) == PATH_UNREACHABLE,
 	       "a fault has left the sample");
+}
+
+/* ---- loss, TCP and cuts */
+
+static void expect_one_fault(struct world *world)
+{
+	for (uint32_t n = 1; n <= world->n_nodes; n++) {
+		struct status_report report = { 0 };
+
+		report_faults(&nth(world, n)->core->status, &report);
+		expect(world, report.n_faults == 1, "one cause is not one fault");
+	}
+}
+
+/* Loss is random, so one run in a hundred may be late. */
+static void time_loss(struct world *world, struct loss loss, int64_t within_ms, int runs)
+{
+	int64_t sum_ms = 0, worst_ms = 0;
+	int n_late = 0;
+
+	for (int run = 0; run < runs && !world->failed; run++) {
+		int64_t ms;
+
+		world->datagrams->loss = loss;
+		ms = await_verdict(world, "*% of the packets * are lost", 3 * within_ms);
+		sum_ms += ms;
+		worst_ms = ms > worst_ms ? ms : worst_ms;
+		n_late += ms > within_ms;
+		pass(world, 5000);
+		datagrams_mend_all(world);
+		expect_verdict(world, "");
+		pass(world, 10000 + run * 130 % 4000);
+	}
+	printf("%u%% loss is named in %" PRId64 " ms, at worst %" PRId64 "; %d of %d are late\n",
+	       loss.per_mille / 10, sum_ms / runs, worst_ms, n_late, runs);
+	expect(world, n_late <= runs / 100, "loss is named too late");
+}
+
+static void tell_loss_times(struct world *world)
+{
+	start_probing(world);
+	time_loss(world, (struct loss){ 1, 2, 50 }, 60000, 200);
+	time_loss(world, (struct loss){ 1, 2, 300 }, 20000, 100);
+	time_loss(world, (struct loss){ 1, 2, 300, true }, 20000, 100);
+	time_loss(world, (struct loss){ 1, 2, 400, true, true }, 90000, 20);
+}
+
+static void tell_lasting_loss(struct world *world)
+{
+	static const uint32_t percents[] = { 5, 30, 50 };
+
+	start_probing(world);
+	for (size_t i = 0; i < sizeof(percents) / sizeof(percents[0]); i++) {
+		uint64_t records;
+		uint32_t measured;
+
+		world->datagrams->loss = (struct loss){ 1, 2, 10 * percents[i], true };
+		pass(world, 90000);
+		records = count_records(world);
+		for (int s = 0; s < 1800; s++) {
+			pass(world, 1000);
+			expect(world, state_of(world, 1, 2) == PATH_LOSSY, "loss has another name");
+		}
+		measured = path_loss_percent(&path_of(world, 1, 2)->loss);
+		expect(world, measured + 4 >= percents[i] && measured <= percents[i] + 4,
+		       "the rate is wrong");
+		expect(world, count_records(world) - records <= 4, "lasting loss floods records");
+		expect_hint(world);
+	}
+}
+
+static void tell_lossy_node(struct world *world)
+{
+	static const struct {
+		struct loss loss;
+		const char *sentence;
+	} cases[] = {
+		{ { VICTIM, 0, 50 }, "*% of the packets from n3 to * are lost" },
+		{ { 0, VICTIM, 50 }, "*% of the packets from * to n3 are lost" },
+		{ { VICTIM, 0, 300, true }, "*% of the packets between n3 and * are lost" },
+	};
+
+	start_probing(world);
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		world->datagrams->loss = cases[i].loss;
+		(void)await_verdict(world, cases[i].sentence, i < 2 ? 60000 : 20000);
+		pass(world, 30000);
+		expect_one_fault(world);
+		expect_hint(world);
+	}
+	world->datagrams->no_tcp = VICTIM;
+	(void)await_verdict(world, "TCP between n3 and * is lost*", 60000);
+	pass(world, 40000);
+	expect_one_fault(world);
+	expect_hint(world);
+}
+
+static void cut_pair(struct world *world, uint32_t a, uint32_t b)
+{
+	net_cut(world, a - 1, b - 1, true);
+	net_cut(world, b - 1, a - 1, true);
+	expect_verdict(world, "n* neither hears nor is heard by n*");
+	pass(world, 100000);
+	expect_one_fault(world);
+	net_mend_all(world);
+	expect_hint(world);
+}
+
+static void tell_cut_pair(struct world *world)
+{
+	start_probing(world);
+	for (uint32_t n = 2; n <= world->n_nodes; n += 1 + n / 3)
+		cut_pair(world, 1, n);
+}
+
+static void tell_busy_pair(struct world *world)
+{
+	struct bitmap blocks = { 0 };
+	uint32_t peer = 2;
+
+	start_probing(world);
+	while (path_of(world, 1, peer) || path_of(world, peer, 1))
+		peer++;
+	bitmap_set(&blocks, (nth(world, peer)->kernel.node_ip -
+			     nth(world, 1)->core->node.settings.range.ip) /
+				    BLOCK_SIZE);
+	for (int i = 0; i < 8; i++) {
+		node_feed(world, nth(world, 1),
+			  &(struct event){ EVENT_TRAFFIC, .busy_blocks = &blocks });
+		pass(world, PATH_PERIOD_MS);
+		expect(world, state_of(world, 1, peer) == PATH_REACHABLE,
+		       "traffic is not followed");
+	}
+	bitmap_done(&blocks);
+	cut_pair(world, 1, peer);
+}
+
+static void tell_idle_cost(struct world *world)
+{
+	start_probing(world);
+	for (int jumbo = 0; jumbo <= 1; jumbo++) {
+		uint64_t bytes;
+
+		pass(world, 20000);
+		bytes = world->datagrams->n_bytes;
+		pass(world, 180000);
+		bytes = (world->datagrams->n_bytes - bytes) / 180 / world->n_nodes;
+		printf("probes of %u nodes with MTU %u: %" PRIu64 " bytes a second and node\n",
+		       world->n_nodes, nth(world, 1)->mtu, bytes);
+		/* Gossip and the longer headers of IPv6 need the rest of the 5 and 20 KB/s. */
+		expect(world, bytes < (world->n_nodes <= 8 ? 4100 : 19000), "probes cost too much");
+		for (uint32_t n = 1; n <= world->n_nodes; n++) {
+			nth(world, n)->mtu = 9000;
+			node_underlay_changed(world, nth(world, n));
+		}
+	}
 }
 
 static void report_kernel(struct world *world, uint32_t n, const char *firewall)
@@ -368,25 +525,28 @@ static void tell_void_trials(struct world *world)
 static void tell_lossy(struct world *world)
 {
 	start_probing(world);
-	world->datagrams->loss_percent = 10;
+	world->datagrams->loss.per_mille = 5;
 	pass_faultless(world, 600000);
-	world->datagrams->loss_percent = 0;
+	world->datagrams->loss.per_mille = 0;
 	for (uint32_t ms = 150; ms < 1000; ms += 600) {
 		world->datagrams->delay_ms = ms;
 		pass_faultless(world, 40000);
-		expect(world, state_of(world, 1, OTHER) == PATH_SLOW, "the path is not slow");
+		expect(world, state_of(world, 1, OTHER) == PATH_REACHABLE, "delay is a fault");
 	}
 	world->datagrams->delay_ms = 0;
-	pass_faultless(world, 15000);
-	expect(world, state_of(world, 1, OTHER) == PATH_REACHABLE, "the path stays slow");
+	/* An outage, as while a route changes, at each phase of the trains. */
+	for (int i = 0; i < 40; i++) {
+		world->datagrams->loss.per_mille = i % 2 ? 1000 : 500;
+		pass_faultless(world, 2000);
+		world->datagrams->loss.per_mille = 0;
+		pass_faultless(world, 15250);
+	}
 }
 
 /* An agent of the previous version, or one whose port is taken. And an interface that is smaller,
  * and says so. */
 static void tell_unlike(struct world *world)
 {
-	uint64_t sent;
-
 	start_probing(world);
 	node_stop(world, nth(world, VICTIM));
 	world->climate.probes = 0;
@@ -397,10 +557,6 @@ static void tell_unlike(struct world *world)
 	pass_faultless(world, 40000);
 	expect(world, !path_of(world, 1, VICTIM), "an agent that answers no probes is probed");
 	expect(world, path_of(world, 1, OTHER)->full == 1350, "probes exceed the peer's MTU");
-	sent = world->datagrams->n_sent;
-	pass(world, 6 * PATH_PERIOD_MS);
-	expect(world, world->datagrams->n_sent - sent == 6 * 2 * 2,
-	       "a whole path costs more than a probe and its answer");
 }
 
 /* ---- liars */
@@ -523,6 +679,17 @@ const struct story path_stories[] = {
 	{ "unreachable-pair", "one path is unreachable, between nodes without a connection", 16,
 	  tell_unreachable_pair },
 	{ "unreachable-sample", "a deaf node among more peers than are probed", 110, tell_sample },
+	{ "loss-times", "5 % of loss are named in 60 s, and 30 % in 20 s", 2, tell_loss_times },
+	{ "lasting-loss", "loss is never taken for a cut or an MTU hole", 2, tell_lasting_loss },
+	{ "lossy-node", "a node that loses packets or TCP is blamed once", 4, tell_lossy_node },
+	{ "lossy-node-30", "the same with the most paths", 30, tell_lossy_node },
+	{ "lossy-sample", "the same where paths are sampled", 50, tell_lossy_node },
+	{ "cut-pair", "neither TCP nor UDP passes between two nodes", 3, tell_cut_pair },
+	{ "cut-pair-30", "the same, mostly without a connection", 30, tell_cut_pair },
+	{ "busy-pair", "a pair with traffic stays in the sample", 50, tell_busy_pair },
+	{ "idle-probes", "the probes of a small cluster", 8, tell_idle_cost },
+	{ "idle-probes-30", "those of the largest that probes all paths", 30, tell_idle_cost },
+	{ "idle-sample", "those of a sample", 50, tell_idle_cost },
 	{ "small-packets", "large packets are lost, and the size is found", 4, tell_small },
 	{ "small-to-many", "of more than three nodes, the rest is counted", 5, tell_small_to_many },
 	{ "dead-witness", "a deaf node dies, and its fault is no longer shown", 4,
@@ -530,7 +697,7 @@ const struct story path_stories[] = {
 	{ "kernel-trouble", "a lasting trouble of one kernel is shown everywhere", 4, tell_kernel },
 	{ "silent-paths", "stopped, restarting and cut off agents tear no path", 4, tell_away },
 	{ "void-trials", "a stall or an old record makes a trial void", 2, tell_void_trials },
-	{ "lossy-paths", "random loss and delay are no fault", 4, tell_lossy },
+	{ "lossy-paths", "slight loss, delay and short outages are no fault", 4, tell_lossy },
 	{ "unlike-peers", "a peer without probes, and one with a small MTU", 3, tell_unlike },
 	{ "forged-probes", "forged datagrams get no answer and hide no fault", 4, tell_forgeries },
 	{ "lying-faults", "a record with invented faults changes no path", 4, tell_lying_record },

@@ -12,8 +12,9 @@
 enum action_type {
 	ACTION_DIAL,
 	ACTION_SEND,
-	ACTION_DATAGRAM, /* from the probe socket; no event follows, also if it fails */
-	ACTION_HANGUP,   /* flush what is queued for at most `drain_ms`, then close */
+	ACTION_DATAGRAM,     /* from the probe socket; no event follows, also if it fails */
+	ACTION_FIND_TRAFFIC, /* list the blocks with which this node has flows; may be ignored */
+	ACTION_HANGUP,       /* flush what is queued for at most `drain_ms`, then close */
 	ACTION_STORE,
 	ACTION_CALL,   /* a request for the ledger or the Lease in the API server */
 	ACTION_ATTACH, /* create a pod's veth, and maintain it from now on */
@@ -311,6 +312,7 @@ struct action {
 		} store;
 		const struct store_call *call;
 		const struct datagram *datagram;
+		struct prefix traffic_range;
 		const struct attach_pod *wire;
 		struct {
 			uint32_t job;

@@ -7,6 +7,7 @@
  *
  * docs/reference/glossary.md explains the words.
  */
+#include "base/bitmap.h"
 #include "base/hint.h"
 #include "core/api/action.h"
 #include "core/api/message.h"
@@ -36,6 +37,7 @@ enum event_type {
 	EVENT_UNDERLAY,      /* the underlay's address, device or MTU changed */
 	EVENT_KERNEL,        /* io/ has reconciled the kernel with the desired state */
 	EVENT_HOST_VETHS,    /* host veths that exist now (after a dump) */
+	EVENT_TRAFFIC,       /* the result of ACTION_FIND_TRAFFIC */
 	EVENT_DATAGRAM,      /* came to the probe socket */
 	EVENT_REFUSED,       /* the filter dropped a packet; only some are reported */
 	EVENT_CAPTURED,      /* a capture has begun, failed, seen more or ended */
@@ -372,6 +374,7 @@ struct event {
 		const struct underlay *underlay;
 		const struct kernel_report *kernel;
 		const struct datagram *datagram;
+		const struct bitmap *busy_blocks;
 		struct {
 			struct flow flow;
 			enum direction direction;

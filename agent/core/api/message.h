@@ -109,13 +109,21 @@ struct trial_message {
 
 enum { DATAGRAM_SIZE_MIN = 72 }; /* with the headers of IPv4 and UDP */
 
-enum datagram_type { DATAGRAM_PROBE = 1, DATAGRAM_ANSWER = 2, DATAGRAM_BEACON = 3 };
+/* The protocol's numbers. An answer repeats the token, the size and the stamp of its question. */
+enum datagram_type {
+	DATAGRAM_PROBE = 1,
+	DATAGRAM_ANSWER,
+	DATAGRAM_BEACON,  /* stamp: the number of beacons before its train */
+	DATAGRAM_REPORT,  /* of the `size` beacons before number `stamp`, `lost` did not arrive */
+	DATAGRAM_TCP_ASK, /* connect to my port `size`; stamp: the number of the connection */
+	DATAGRAM_TCP_READY,
+};
 
 /* VIA_ROUTE follows the routes of pod traffic. The other values choose a device. The numbers are
  * part of the protocol. */
 enum datagram_via { VIA_ROUTE, VIA_LINK, VIA_TUNNEL, VIA_WG, VIA_DETOUR, DATAGRAM_VIAS };
 
-/* A probe, an answer or a beacon. It travels by UDP between node addresses. */
+/* A datagram travels by UDP between node addresses. */
 struct datagram {
 	enum datagram_type type;
 	enum datagram_via via;
@@ -129,6 +137,9 @@ struct datagram {
 	uint16_t size;     /* of the probe's IP packet; its answer repeats this, and is small */
 	uint32_t stamp_us; /* the prober's clock, set by its agent; an answer repeats it */
 	uint32_t rtt_us;   /* of a received answer */
+	uint16_t lost;
+	uint8_t repeats; /* it stands for so many more of the same; not sent */
+	bool tcp_passed; /* set by the daemon in a received TCP_READY */
 };
 
 /* All nodes derive the probe port in this way. The port in between is for WireGuard (decisions.md
@@ -145,9 +156,11 @@ enum unreachable { UNREACHABLE_IN = 1, UNREACHABLE_OUT = 2, UNREACHABLE_BOTH = 3
 struct path_fault {
 	struct uid peer; /* zero: all peers */
 	uint32_t minute; /* of its beginning, since 1970; for people only */
-	uint16_t mtu;    /* no larger packet reaches the peer; 0: the path is unreachable */
+	uint16_t mtu;    /* no larger packet reaches the peer; 0: another fault */
 	uint8_t unreachable;
 	uint8_t cause; /* enum fault_code, of `peer` or else of the member; then no path is meant */
+	uint8_t loss_percent; /* on the way to the peer */
+	bool no_tcp;          /* inside the tunnel; with `unreachable`, between the agents */
 };
 
 /* ---- members */

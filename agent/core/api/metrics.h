@@ -43,7 +43,7 @@ struct metric {
 	  { "code", "culprit", "effect" }) \
 	X(METRIC_VERDICT, "weft_verdict", "gauge", \
 	  "The first line of the status: 0 well, 1 unsure, 2 broken.", { "code" }) \
-	X(METRIC_PATHS, "weft_paths", "gauge", "Probed paths; above 100 peers a sample.", \
+	X(METRIC_PATHS, "weft_paths", "gauge", "Probed paths; above 30 nodes a sample.", \
 	  { "state" }) \
 	X(METRIC_PATH_RTT_SECONDS, "weft_path_rtt_seconds", "histogram", \
 	  "Round trips to peers. Each scrape adds the last one of each path.") \
@@ -51,6 +51,8 @@ struct metric {
 	  { "peer", "state" }, .per_peer = true) \
 	X(METRIC_PEER_RTT_SECONDS, "weft_peer_rtt_seconds", "gauge", \
 	  "The last round trip to a peer.", { "peer" }, .millionths = true, .per_peer = true) \
+	X(METRIC_PEER_LOSS_RATIO, "weft_peer_loss_ratio", "gauge", \
+	  "Recent loss on the way to a peer.", { "peer" }, .millionths = true, .per_peer = true) \
 	X(METRIC_KERNEL_WANTED, "weft_kernel_wanted", "gauge", "Kernel objects managed.") \
 	X(METRIC_KERNEL_REFUSED, "weft_kernel_refused", "gauge", \
 	  "Changes that the kernel refused in the last check.") \

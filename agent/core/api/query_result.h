@@ -19,10 +19,11 @@ _Static_assert((int)QUERY_PATH_UNREACHABLE_IN == UNREACHABLE_IN &&
 
 struct query_path {
 	uint32_t peer;   /* between agents its node address; in a report the index of its row */
-	uint32_t rtt_us; /* 0 unless the path is small, slow or reachable */
+	uint32_t rtt_us; /* 0 unless the path answers */
 	uint16_t size;   /* the largest packet that reaches the peer; 0 likewise */
 	enum query_path_state state;
-	bool unsettled; /* the node is probing it again, and the state may change in seconds */
+	uint8_t loss_percent : 7; /* bits, because a report may hold 640,000 paths */
+	bool unsettled : 1; /* the node is probing it again, and the state may change in seconds */
 };
 
 /* What one node says of itself. Texts are never NULL. */

@@ -33,7 +33,7 @@ struct status_peer {
 	uint64_t since_ms, incarnation;
 	enum query_path_state path;
 	uint64_t path_since_ms;
-	uint32_t rtt_us, path_mtu;
+	uint32_t rtt_us, path_mtu, loss_percent;
 	bool clock_known;
 	int32_t clock_ahead_s;
 	enum pair_state pair;

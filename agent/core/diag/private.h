@@ -88,7 +88,7 @@ enum {
 	QUERY_PAGE_KEEP_MS = 60000,
 	QUERY_PAGE_ROWS_MAX = 1024,
 	QUERY_PINGS_MAX = 8,
-	QUERY_PING_MS = 18000, /* an MTU search takes 8 s, a direction test up to 12 s */
+	QUERY_PING_MS = 18000, /* an MTU search takes 8 s, a direction or TCP test 15 s */
 };
 
 const struct overview *overview_gather(struct diag_ctx *ctx, const struct query_request *asked,

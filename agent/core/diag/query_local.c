@@ -62,7 +62,9 @@ struct query_path query_path_to(const struct diag_ctx *ctx, const struct uid *pe
 	ret.state = path_code(path);
 	ret.unsettled = path->state == PATH_UNKNOWN || path->wanted || path_is_unsettled(path);
 	if (ret.state > QUERY_PATH_SILENT) {
+		ret.unsettled |= path->loss.fast || (path->tcp.n_in_vain > 1 && !path->tcp.lost);
 		ret.size = path->mtu ? path->mtu : path->full;
+		ret.loss_percent = path_loss_percent(&path->loss) & 127U;
 		ret.rtt_us = path->rtt_us < QUERY_RTT_MAX_US ? path->rtt_us : QUERY_RTT_MAX_US;
 	}
 	return ret;

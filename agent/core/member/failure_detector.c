@@ -180,10 +180,13 @@ static bool can_help(const struct member_ctx *ctx, const struct conn *conn)
 	       instant_diff_ms(ctx->out->now, conn->heard) < 2 * CONN_PING_MS;
 }
 
-static void ask_helpers(struct member_ctx *ctx, struct peer_check *check)
+static bool ask_helpers(struct member_ctx *ctx, struct peer_check *check)
 {
-	size_t n = ctx->conns.n, start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
+	size_t n = ctx->conns.n, start;
 
+	if (!pace_admit(&ctx->detector.paced, DETECTOR_BURST, ctx->out->now))
+		return false;
+	start = n ? (size_t)prng_below(&ctx->node->prng, n) : 0;
 	check->n_asked = check->n_no = 0;
 	for (size_t i = 0; i < n && check->n_asked < DETECTOR_HELPERS; i++) {
 		struct conn *conn = ctx->conns.items[(start + i) % n];
@@ -193,7 +196,12 @@ static void ask_helpers(struct member_ctx *ctx, struct peer_check *check)
 		check->helpers[check->n_asked++] = conn->id;
 		indirect_ping_send(ctx, conn, (struct helper){ .target = check->uid });
 	}
-	move_check(ctx, check, CHECK_ASKING, stretch_ms(ctx, DETECTOR_ASK_MS));
+	return true;
+}
+
+bool detector_ask_about(struct member_ctx *ctx, const struct uid *uid)
+{
+	return ask_helpers(ctx, &(struct peer_check){ .uid = *uid });
 }
 
 static void count_answer(struct member_ctx *ctx, const struct conn *conn,
@@ -236,8 +244,8 @@ static bool advance_check(struct member_ctx *ctx, struct peer_check *check)
 	    member->incarnation != check->incarnation || member->version != check->version)
 		return false;
 	if (check->state == CHECK_WAITING) {
-		if (pace_admit(&ctx->detector.paced, DETECTOR_BURST, ctx->out->now))
-			ask_helpers(ctx, check);
+		if (ask_helpers(ctx, check))
+			move_check(ctx, check, CHECK_ASKING, stretch_ms(ctx, DETECTOR_ASK_MS));
 		else
 			check->until = pace_due(ctx->detector.paced, DETECTOR_BURST);
 		return true;

@@ -475,6 +475,8 @@ struct instant detector_deadline(const struct member_ctx *ctx);
 
 /* We cannot reach this member, but the returned one can. NULL: no such fault is known. */
 const struct peer_row *detector_path_fault(const struct member_ctx *ctx, const struct uid *uid);
+/* Asks neighbours whether they reach this member, and suspects nobody. False: try again later. */
+bool detector_ask_about(struct member_ctx *ctx, const struct uid *uid);
 /* This row has not been ATTACHED since then, or longer. */
 struct instant detector_left_at(const struct member_ctx *ctx, const struct peer_row *row);
 

@@ -27,8 +27,8 @@ static const char *flag_of(const struct pod_ctx *ctx, const struct host_port *po
 		return "--port";
 	if (port->protocol == PROTOCOL_TCP && port->port == settings->metrics_port)
 		return "--metrics-address";
-	if (port->protocol == PROTOCOL_UDP &&
-	    (port->port == settings->vxlan_port || port->port == settings->probe_port))
+	if ((port->protocol == PROTOCOL_UDP && port->port == settings->vxlan_port) ||
+	    port->port == settings->probe_port)
 		return "--vxlan-port";
 	if (port->protocol == PROTOCOL_UDP && ctx->transports->devices[0].wanted &&
 	    (port->port == settings->wg_ports[0] || port->port == settings->wg_ports[1]))

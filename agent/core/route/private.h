@@ -59,7 +59,8 @@ enum {
 
 /* Returns the measured path MTU, but at least PATH_MTU_MIN. Returns 0 if no limit was found. */
 uint16_t paths_mtu(const struct route_ctx *ctx, const struct uid *uid);
-struct path *paths_add(struct paths *paths, const struct uid *uid);
+struct path *paths_add(struct route_ctx *ctx, const struct uid *uid, int64_t wait_ms);
+void paths_beacon(struct route_ctx *ctx, const struct datagram *beacon);
 
 /* ---- probe_packet.c */
 
@@ -81,7 +82,8 @@ void direct_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 
 enum {
 	TRIAL_BEACONS = 3,
-	TRIAL_TIMEOUT_MS = 8000, /* for the connection, and again for the answer */
+	TRIAL_TIMEOUT_MS = 8000,  /* for the connection, and again for the answer */
+	TRIAL_BEACON_REPEATS = 9, /* heavy loss must not look like a cut */
 	TRIAL_DIALS_MAX = 4,
 	TRIAL_AGAIN_MS = 10000,         /* with a lasting connection, or after no result */
 	TRIAL_AGAIN_DIALLED_MS = 60000, /* if the next test must dial the peer */
@@ -93,6 +95,19 @@ void direction_test_abort(struct route_ctx *ctx, struct path *path);
 
 void direction_test_probed(struct route_ctx *ctx, const struct datagram *probe);
 void direction_test_respond(struct route_ctx *ctx);
+
+/* ---- probe_loss.c, probe_tcp.c. probe.c runs their timers while the path is not silent. */
+
+/* Tests the verdict again, which takes two seconds on a healthy path. */
+void path_loss_doubt(struct route_ctx *ctx, struct path_loss *loss);
+/* Tests with beacons of the full size, because a bad cable loses mostly large packets. */
+void path_loss_doubt_large(struct route_ctx *ctx, struct path_loss *loss);
+void path_loss_send(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
+void path_loss_reported(struct route_ctx *ctx, struct path *path, const struct datagram *report);
+void path_loss_beacon(struct route_ctx *ctx, uint32_t block, const struct datagram *beacon);
+
+void path_tcp_ask(struct route_ctx *ctx, struct path *path, const struct path_ends *ends);
+void path_tcp_ready(struct route_ctx *ctx, struct path *path, const struct datagram *ready);
 
 /* ---- probe_faults.c */
 

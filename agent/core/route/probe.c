@@ -7,8 +7,8 @@
  *
  * The state follows from the last rounds, so every move is legal:
  *
- *   UNKNOWN --answers--> REACHABLE, SLOW or SMALL --3 rounds lost--> SILENT --test--> UNREACHABLE
- *                          ^---------------------- an answer -----------+----------------+
+ *   UNKNOWN --answers--> REACHABLE, LOSSY, --3 rounds lost--> SILENT --test--> UNREACHABLE
+ *                        NO_TCP or SMALL <------ an answer ------+----------------+
  */
 #include "core/route/private.h"
 
@@ -17,7 +17,16 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 
-enum { SEARCH_PARTS = 8 }; /* four rounds find one size among 4,096 */
+enum {
+	SEARCH_PARTS = 8, /* four rounds find one size among 4,096 */
+	/* A round in doubt sends so many probes of each size. Random loss hits all sizes alike, so
+	 * a search begins only after many small probes have passed, and no large one. */
+	COPIES = 4,
+	COPIES_LOSSY = 16,
+	SMALL_ANSWERS_MIN = 2 * COPIES,
+	PATHS_FEW = 7, /* so many paths must cost less than 5 KB/s */
+	ETHERNET_MTU = 1500,
+};
 
 void paths_init(struct paths *paths)
 {
@@ -28,6 +37,7 @@ void paths_done(struct paths *paths)
 {
 	free(paths->items);
 	free(paths->responders);
+	free(paths->tallies);
 	free(paths->found);
 }
 
@@ -64,7 +74,9 @@ static enum path_state state_of(const struct path *path)
 		return PATH_UNKNOWN;
 	if (path->mtu)
 		return PATH_SMALL;
-	return path->n_slow == PATH_ROUNDS ? PATH_SLOW : PATH_REACHABLE;
+	if (path->tcp.lost)
+		return PATH_NO_TCP;
+	return path->loss.named ? PATH_LOSSY : PATH_REACHABLE;
 }
 
 static void log_path(struct route_ctx *ctx, const struct path *path, const struct path *was)
@@ -84,15 +96,19 @@ static void log_path(struct route_ctx *ctx, const struct path *path, const struc
 		out_event(out, TRACE_WARN,
 			  "path to %s carries %u bytes, not %u -> run 'weftctl status'", name,
 			  path->mtu, path->full);
-	else if (path->state == PATH_SLOW)
-		out_event(out, TRACE_INFO, "path to %s is slow (%u ms) -> shown by 'weftctl peers'",
-			  name, path->rtt_us / 1000);
+	else if (path->state == PATH_LOSSY)
+		out_event(out, TRACE_WARN,
+			  "path to %s loses %u%% of its packets -> run 'weftctl status'", name,
+			  path->loss.named);
+	else if (path->state == PATH_NO_TCP)
+		out_event(out, TRACE_WARN, "path to %s carries no TCP -> run 'weftctl status'",
+			  name);
 	else if (path->state == PATH_SILENT)
 		(was->unreachable ? out_event : out_log)(
 			out, was->unreachable ? TRACE_INFO : TRACE_DEBUG,
 			"%s answers no probe, and its agent may be away -> its path is not judged",
 			name);
-	else if (was->unreachable || (was->mtu && !path->mtu) || was->state == PATH_SLOW)
+	else if (path_is_faulty(was) || (was->mtu && !path->mtu))
 		out_event(out, TRACE_INFO, "path to %s works again -> its fault is withdrawn",
 			  name);
 }
@@ -130,29 +146,36 @@ static uint16_t search_step(const struct path *path, unsigned part)
 			  (unsigned)(path->fails - path->passes) * part / SEARCH_PARTS);
 }
 
-/* Send the largest probe first. When the peer answers a small one, the larger ones have then either
- * arrived or been lost. */
+static void send_large_probes(struct route_ctx *ctx, const struct path *path,
+			      const struct path_ends *ends, bool with_steps)
+{
+	path_send_probe(ctx, ends, VIA_ROUTE, path->full);
+	for (unsigned part = SEARCH_PARTS - 1; with_steps && path->fails && part > 0; part--)
+		if (search_step(path, part) > search_step(path, part - 1))
+			path_send_probe(ctx, ends, VIA_ROUTE, search_step(path, part));
+	if (!path->fails && path->mtu && path->mtu < path->full) {
+		path_send_probe(ctx, ends, VIA_ROUTE, path->mtu + 1);
+		path_send_probe(ctx, ends, VIA_ROUTE, path->mtu);
+	}
+}
+
+/* The sizes alternate, and the largest comes first. So an agent that stalls, or a queue that
+ * overflows, does not favour the small ones. */
 static void begin_round(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
+	int copies = !path_is_unsettled(path) ? 1 : path->loss.score ? COPIES_LOSSY : COPIES;
+
 	path->full = ends->full;
 	path->in_round = true;
 	path->due = instant_add_ms(ctx->out->now, PATH_ROUND_MS);
 	if (path->fails > path->full)
 		path->fails = 0;
-	if (path->n_lost < PATH_ROUNDS) {
-		path_send_probe(ctx, ends, VIA_ROUTE, path->full);
-		for (unsigned part = SEARCH_PARTS - 1; path->fails && part > 0; part--)
-			if (search_step(path, part) > search_step(path, part - 1))
-				path_send_probe(ctx, ends, VIA_ROUTE, search_step(path, part));
-		if (!path->fails && path->mtu && path->mtu < path->full) {
-			path_send_probe(ctx, ends, VIA_ROUTE, path->mtu + 1);
-			path_send_probe(ctx, ends, VIA_ROUTE, path->mtu);
-		}
+	for (int copy = 0; copy < copies; copy++) {
+		if (path->n_lost < PATH_ROUNDS)
+			send_large_probes(ctx, path, ends, copy < copies / 2);
+		if (path->n_lost || path->n_odd || path->mtu)
+			path_send_probe(ctx, ends, VIA_ROUTE, DATAGRAM_SIZE_MIN);
 	}
-	if (path->n_lost || path->n_odd || path->mtu)
-		path_send_probe(ctx, ends, VIA_ROUTE, DATAGRAM_SIZE_MIN);
-	if (path->n_lost)
-		path_send_probe(ctx, ends, VIA_ROUTE, DATAGRAM_SIZE_MIN);
 }
 
 static void narrow_search(struct path *path)
@@ -183,7 +206,6 @@ static void count_answered(struct path *path)
 	path->n_lost = path->unreachable = 0;
 	path->trial = (struct direction_test){ 0 };
 	path->rtt_us = path->best_rtt_us;
-	path->n_slow = path->rtt_us >= PATH_SLOW_US ? count_round(path->n_slow) : 0;
 	if (path->best >= path->full) {
 		path->mtu = path->fails = 0;
 		path->n_odd = 0;
@@ -193,7 +215,7 @@ static void count_answered(struct path *path)
 	} else {
 		path->n_odd = path->best == path->mtu ? 0 : count_round(path->n_odd);
 		path->measured |= path->best == path->mtu;
-		if (path->n_odd == PATH_ROUNDS) {
+		if (path->n_odd == PATH_ROUNDS && path->n_small >= SMALL_ANSWERS_MIN) {
 			path->passes = path->best;
 			path->fails = path->full;
 		}
@@ -206,7 +228,9 @@ static void count_lost(struct route_ctx *ctx, struct path *path, const struct pa
 	if (path->n_lost < PATH_ROUNDS)
 		return;
 	path->fails = 0;
-	path->n_odd = path->n_slow = 0;
+	path->n_odd = 0;
+	path->loss = (struct path_loss){ .due = path->loss.due };
+	path->tcp = (struct path_tcp){ .due = path->tcp.due };
 	if (ends->member->suspicion)
 		path->unreachable = 0;
 	direction_test_advance(ctx, path, ends);
@@ -216,11 +240,21 @@ static void count_lost(struct route_ctx *ctx, struct path *path, const struct pa
  * as its own. */
 static bool stays_in_sample(const struct route_ctx *ctx, const struct path *path)
 {
-	if (path->wanted)
+	if (path->wanted || !instant_reached(ctx->out->now, path->sampled_until))
 		return true;
 	if (path->unreachable)
 		return ctx->paths.unreachable_from_all || path_faults_unexplained(ctx, path);
-	return path->mtu || path_is_unsettled(path);
+	return path->mtu || path->announced || path_is_unsettled(path) ||
+	       (!path_is_faulty(path) && (path->loss.score || path->tcp.n_in_vain));
+}
+
+/* Jumbo probes are sent less often, so that they cost no more than ordinary ones. */
+static int64_t healthy_period_ms(const struct paths *paths, const struct path *path)
+{
+	size_t allowed = paths->n <= PATHS_FEW ? PATHS_FEW : PATHS_ALL_MAX;
+	size_t n = paths->n < allowed ? paths->n : allowed;
+
+	return PATH_PERIOD_MS * (int64_t)(1 + n * path->full / (allowed * ETHERNET_MTU));
 }
 
 /* Ten paths are probed in the same second, so that the agent wakes up less often. */
@@ -232,10 +266,8 @@ static struct instant next_round(const struct route_ctx *ctx, const struct path 
 
 	if (path_is_unsettled(path))
 		return ctx->out->now;
-	if (path->n_slow % PATH_ROUNDS)
-		return instant_add_ms(ctx->out->now, PATH_ROUND_MS);
-	if (paths_are_sampled(ctx) && !stays_in_sample(ctx, path))
-		return instant_add_ms(ctx->out->now, PATH_PERIOD_MS);
+	if (!path->n_lost && !path->mtu)
+		period_ms = healthy_period_ms(&ctx->paths, path);
 	return instant_add_ms(ctx->out->now, period_ms - at_ms % period_ms);
 }
 
@@ -243,25 +275,49 @@ static void end_round(struct route_ctx *ctx, struct path *path, const struct pat
 {
 	struct path was = *path;
 
+	/* A full probe was lost, and its repetition has passed. A stalled peer answers late. */
+	if (path->state == PATH_REACHABLE && (path->n_lost || path->n_odd) &&
+	    path->best >= path->full && path->best_rtt_us < PATH_ROUND_MS * 1000)
+		path_loss_doubt_large(ctx, &path->loss);
 	if (path->best)
 		count_answered(path);
 	else
 		count_lost(ctx, path, ends);
 	path->in_round = false;
 	path->best = 0;
+	if (!path->n_odd)
+		path->n_small = 0;
 	path->wanted = path->wanted && (path->round_is_old || path_is_unsettled(path));
 	path->due = path->round_is_old ? ctx->out->now : next_round(ctx, path);
 	path->round_is_old = false;
 	evaluate_path(ctx, path, &was);
 }
 
-/* Handles the path's timer. Returns false if the peer cannot be probed any more. */
+static bool path_answers(const struct path *path)
+{
+	return path->measured && path->n_lost < PATH_ROUNDS;
+}
+
+static struct instant path_deadline(const struct path *path)
+{
+	return path_answers(path)
+		       ? instant_min(path->due, instant_min(path->loss.due, path->tcp.due))
+		       : path->due;
+}
+
+/* Handles the path's timers. Returns false if the peer cannot be probed any more. */
 static bool advance_path(struct route_ctx *ctx, struct path *path)
 {
 	struct path_ends ends;
 
 	if (!path_ends_find(ctx, &path->uid, &ends))
 		return false;
+	if (path_answers(path) && instant_reached(ctx->out->now, path->loss.due))
+		path_loss_send(ctx, path, &ends);
+	if (path_answers(path) && instant_reached(ctx->out->now, path->tcp.due))
+		path_tcp_ask(ctx, path, &ends);
+	if (!instant_reached(ctx->out->now, path->due))
+		return true;
 	/* After our own stall the answers may still wait in the socket: the round is repeated. */
 	if (instant_diff_ms(ctx->out->now, path->due) > PATH_LATE_MS)
 		direction_test_abort(ctx, path);
@@ -274,21 +330,21 @@ static bool advance_path(struct route_ctx *ctx, struct path *path)
 
 /* ---- choosing the peers to probe */
 
-static void add_path(struct route_ctx *ctx, size_t ring_at, size_t *n_added)
+/* Returns the peer's path, or NULL if it can have none. */
+static struct path *add_path(struct route_ctx *ctx, const struct uid *uid, size_t *n_added)
 {
-	const struct members *members = ctx->members;
-	const struct uid *uid = &members->slots[members->ring[ring_at]]->uid;
-	struct paths *paths = &ctx->paths;
-	int64_t wait_ms = PATH_FIRST_MS + (int64_t)(*n_added / PATHS_PER_SECOND) * 1000;
+	struct path *path = paths_find(&ctx->paths, uid);
 	struct path_ends ends;
-	struct path *path;
 
-	if (paths->n == PATHS_MAX || paths_find(paths, uid) || !path_ends_find(ctx, uid, &ends))
-		return;
-	path = paths_add(paths, uid);
-	path->since = ctx->out->now;
-	path->due = instant_add_ms(ctx->out->now, wait_ms);
-	++*n_added;
+	if (path || ctx->paths.n == PATHS_MAX || !path_ends_find(ctx, uid, &ends))
+		return path;
+	return paths_add(ctx, uid,
+			 PATH_FIRST_MS + (int64_t)((*n_added)++ / PATHS_PER_SECOND) * 1000);
+}
+
+static const struct uid *uid_in_ring(const struct members *members, size_t at)
+{
+	return &members->slots[members->ring[at % members->n]]->uid;
 }
 
 /* The sample always includes our successor in the ring of uids, so every node is probed by some
@@ -297,13 +353,44 @@ static void draw_sample(struct route_ctx *ctx)
 {
 	const struct members *members = ctx->members;
 	size_t start = (size_t)prng_below(&ctx->node->prng, members->n), n_added = 0;
+	size_t n_idle = 0, n_healthy = 0;
 
-	for (size_t i = ctx->paths.n; i-- > 0;)
-		if (!stays_in_sample(ctx, &ctx->paths.items[i]))
+	for (size_t i = ctx->paths.n; i-- > 0;) {
+		const struct path *path = &ctx->paths.items[i];
+
+		if (!stays_in_sample(ctx, path)) {
 			remove_path(ctx, i);
-	add_path(ctx, members_ring_after(members, &ctx->settings->uid), &n_added);
-	for (size_t i = 1; i < PATHS_SAMPLE; i++)
-		add_path(ctx, (start + i) % members->n, &n_added);
+		} else if (!path->busy) {
+			n_idle++;
+			n_healthy += !path_is_faulty(path);
+		}
+	}
+	add_path(ctx, uid_in_ring(members, members_ring_after(members, &ctx->settings->uid)),
+		 &n_added);
+	for (size_t i = 0; i < PATHS_ALL_MAX; i++)
+		if (n_healthy + n_added < PATHS_SAMPLE && n_idle + n_added < PATHS_ALL_MAX)
+			add_path(ctx, uid_in_ring(members, start + i), &n_added);
+	out_add(ctx->out, ACTION_FIND_TRAFFIC)->traffic_range = ctx->settings->range;
+}
+
+/* If there are too many such peers, their paths expire, and others get a turn. */
+void paths_follow_traffic(struct route_ctx *ctx, const struct bitmap *blocks)
+{
+	uint32_t n = ctx->view->n_blocks, start = (uint32_t)prng_below(&ctx->node->prng, n + 1);
+	size_t n_added = 0;
+
+	for (uint32_t i = 0; i < n && ctx->paths.n < PATHS_BUSY_MAX; i++) {
+		uint32_t block = (start + i) % n;
+		struct path *path;
+
+		if (!bitmap_test(blocks, block))
+			continue;
+		path = add_path(ctx, &ctx->view->blocks[block].owner, &n_added);
+		if (path) {
+			path->busy = true;
+			path->sampled_until = instant_add_ms(ctx->out->now, PATH_SAMPLED_MS);
+		}
+	}
 }
 
 /* A new path keeps its initial delay, because the peer's kernel may not have a route to us yet. */
@@ -315,19 +402,20 @@ bool paths_measure(struct route_ctx *ctx, const struct uid *uid)
 
 	if (!path_ends_find(ctx, uid, &ends) || (!path && paths->n == PATHS_MAX))
 		return false;
-	if (!path) {
-		path = paths_add(paths, uid);
-		path->since = path->due = ctx->out->now;
-	} else if (!path->in_round && path->state != PATH_UNKNOWN) {
+	if (!path)
+		path = paths_add(ctx, uid, 0);
+	else if (!path->in_round && path->state != PATH_UNKNOWN)
 		path->due = ctx->out->now;
-	}
 	if (path->trial.state == TRIAL_NONE)
 		path->trial.at = ctx->out->now;
 	/* A round that is under way may have lost its probes before a repair. Requests that overlap
 	 * share one result, so that a stream of them cannot delay it for ever. */
 	path->round_is_old |= path->in_round && !path->wanted;
 	path->wanted = true;
-	paths->due = instant_min(paths->due, path->due);
+	path_loss_doubt(ctx, &path->loss);
+	if (ctx->settings->probes_tcp && (path->tcp.asked || !path->tcp.n_in_vain))
+		path->tcp.due = ctx->out->now;
+	paths->due = instant_min(paths->due, path_deadline(path));
 	return true;
 }
 
@@ -344,7 +432,7 @@ static void review_paths(struct route_ctx *ctx)
 		return;
 	}
 	for (size_t i = 0; i < ctx->members->n; i++)
-		add_path(ctx, i, &n_added);
+		add_path(ctx, uid_in_ring(ctx->members, i), &n_added);
 }
 
 static void plan_review(struct route_ctx *ctx)
@@ -372,14 +460,14 @@ void paths_run(struct route_ctx *ctx)
 	if (instant_reached(ctx->out->now, paths->review_at))
 		review_paths(ctx);
 	for (size_t i = paths->n; i-- > 0;)
-		if (instant_reached(ctx->out->now, paths->items[i].due) &&
+		if (instant_reached(ctx->out->now, path_deadline(&paths->items[i])) &&
 		    !advance_path(ctx, &paths->items[i]))
 			remove_path(ctx, i);
 	direction_test_respond(ctx);
 	path_faults_run(ctx);
 	paths->due = instant_min(paths->review_at, paths->announce_at);
 	for (size_t i = 0; i < paths->n; i++)
-		paths->due = instant_min(paths->due, paths->items[i].due);
+		paths->due = instant_min(paths->due, path_deadline(&paths->items[i]));
 	for (size_t i = 0; i < paths->n_responders; i++)
 		paths->due = instant_min(paths->due, paths->responders[i].due);
 }
@@ -394,6 +482,7 @@ static void count_answer(struct route_ctx *ctx, struct path *path, const struct 
 		return;
 	if (!path->best || answer->rtt_us < path->best_rtt_us)
 		path->best_rtt_us = answer->rtt_us;
+	path->n_small += answer->size == DATAGRAM_SIZE_MIN && path->n_lost < PATH_ROUNDS;
 	if (answer->size > path->best)
 		path->best = answer->size;
 	if (!path->in_round)
@@ -413,12 +502,37 @@ void paths_datagram(struct route_ctx *ctx, const struct path_ends *ends,
 		answer.type = DATAGRAM_ANSWER;
 		path_ends_send(ctx, ends, answer);
 		direction_test_probed(ctx, datagram);
-	} else if (path && datagram->token == ends->token) {
-		if (datagram->type == DATAGRAM_ANSWER)
+	} else if (datagram->type == DATAGRAM_TCP_ASK) {
+		answer.type = DATAGRAM_TCP_READY;
+		path_ends_send(ctx, ends, answer);
+	} else if (path && datagram->type == DATAGRAM_ANSWER) {
+		if (datagram->token == ends->token)
 			count_answer(ctx, path, ends, datagram);
-		else
-			path->trial.heard = true;
+	} else if (path) {
+		struct path was = *path;
+
+		if (datagram->type == DATAGRAM_REPORT)
+			path_loss_reported(ctx, path, datagram);
+		else if (datagram->token == ends->token)
+			path_tcp_ready(ctx, path, datagram);
+		evaluate_path(ctx, path, &was);
+		ctx->paths.due = instant_min(ctx->paths.due, path_deadline(path));
 	}
+}
+
+/* A beacon is too short to name its sender. It has our token if it belongs to a direction test. */
+void paths_beacon(struct route_ctx *ctx, const struct datagram *beacon)
+{
+	uint32_t block = (beacon->from_ip - ctx->settings->range.ip) / BLOCK_SIZE;
+	struct path *path;
+
+	if (block >= ctx->view->n_blocks)
+		return;
+	path = paths_find(&ctx->paths, &ctx->view->blocks[block].owner);
+	if (path && beacon->token == path_ends_token(ctx, &path->uid))
+		path->trial.heard = true;
+	else
+		path_loss_beacon(ctx, block, beacon);
 }
 
 /* ---- the table of paths */
@@ -428,13 +542,27 @@ struct path *paths_find(const struct paths *paths, const struct uid *uid)
 	return VEC_FIND(paths->items, paths->n, i, uid_cmp(&paths->items[i].uid, uid));
 }
 
-struct path *paths_add(struct paths *paths, const struct uid *uid)
+/* The first train and the first TCP test are spread out, so that they make no burst. */
+struct path *paths_add(struct route_ctx *ctx, const struct uid *uid, int64_t wait_ms)
 {
+	struct paths *paths = &ctx->paths;
 	size_t at = VEC_LOWER_BOUND(paths->n, i, uid_cmp(&paths->items[i].uid, uid) < 0);
+	struct instant due = instant_add_ms(ctx->out->now, wait_ms), never = instant_never();
+	int64_t spread_ms = (int64_t)(path_ends_token(ctx, uid) % 32 + 1) * 1000;
+	struct path path = {
+		.uid = *uid,
+		.since = ctx->out->now,
+		.sampled_until = instant_add_ms(ctx->out->now, PATH_SAMPLED_MS),
+		.due = due,
+		.second = (uint8_t)(paths->n / PATHS_PER_SECOND % (PATH_PERIOD_MS / 1000)),
+		.loss.due = ctx->settings->probes_loss
+				    ? instant_add_ms(due, spread_ms % PATH_TRAIN_MS)
+				    : never,
+		.tcp.due = ctx->settings->probes_tcp ? instant_add_ms(due, spread_ms) : never,
+	};
 
-	*VEC_INSERT(paths->items, paths->n, paths->cap, at) = (struct path){ .uid = *uid };
-	paths->items[at].second =
-		(uint8_t)((paths->n - 1) / PATHS_PER_SECOND % (PATH_PERIOD_MS / 1000));
+	*VEC_INSERT(paths->items, paths->n, paths->cap, at) = path;
+	paths->due = instant_min(paths->due, due);
 	return &paths->items[at];
 }
 
@@ -443,7 +571,6 @@ void paths_resume(struct route_ctx *ctx, const struct uid *uid, const struct mem
 {
 	struct paths *paths = &ctx->paths;
 	uint32_t block = (body->node_ip - ctx->settings->range.ip) / BLOCK_SIZE;
-	struct path *path;
 	uint16_t mtu;
 
 	if (block >= paths->n_found || !node_owns_address(ctx->node, uid, body->node_ip))
@@ -455,11 +582,7 @@ void paths_resume(struct route_ctx *ctx, const struct uid *uid, const struct mem
 				      transports_transport_to(ctx, uid)) ||
 	    paths->n == PATHS_MAX || paths_find(paths, uid))
 		return;
-	path = paths_add(paths, uid);
-	path->mtu = mtu;
-	path->since = ctx->out->now;
-	path->due = instant_add_ms(ctx->out->now, PATH_FIRST_MS);
-	paths->due = instant_min(paths->due, path->due);
+	paths_add(ctx, uid, PATH_FIRST_MS)->mtu = mtu;
 }
 
 uint16_t paths_mtu(const struct route_ctx *ctx, const struct uid *uid)

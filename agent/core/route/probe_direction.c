@@ -5,8 +5,12 @@
  * peer sends beacons for three seconds, and then reports over TCP whether any probe arrived. A test
  * has no result if either process stalls, or lacks the other's newest record.
  *
- *   NONE --a connection exists------------> ASKED --answer, stall or time-out--> NONE
- *     +--none--> DIALLING --connection up----^
+ * If TCP fails too, we ask neighbours. The pair is cut if one of them reaches the peer's agent
+ * while we still cannot.
+ *
+ *   NONE --> DIALLING --a connection is up--> ASKED --answer or stall--> NONE
+ *               +--time-out--> INDIRECT <--time-out--+
+ *                                 +--3 s--> NONE
  */
 #include "core/route/private.h"
 
@@ -38,6 +42,7 @@ static void ask_peer(struct route_ctx *ctx, struct path *path, const struct path
 	path->trial =
 		(struct direction_test){ .state = TRIAL_ASKED,
 					 .number = ++ctx->paths.n_tests,
+					 .ends = ends->hash,
 					 .at = instant_add_ms(ctx->out->now, TRIAL_TIMEOUT_MS) };
 	send_test(ctx, conn,
 		  (struct trial_message){
@@ -58,32 +63,73 @@ static bool may_dial(const struct route_ctx *ctx, const struct member *member)
 	return n_dials < TRIAL_DIALS_MAX && dial_is_candidate(ctx->member, member);
 }
 
+/* A neighbour may answer from a dial that is 10 s old. Our probes have been lost for longer, so the
+ * peer's process ran and did not answer them. */
+static void ask_neighbours(struct route_ctx *ctx, struct path *path)
+{
+	if (!detector_ask_about(ctx->member, &path->uid))
+		return;
+	path->trial.state = TRIAL_INDIRECT;
+	path->trial.at = instant_add_ms(ctx->out->now, DETECTOR_ASK_MS);
+}
+
+/* The peer may have come back just now, so it gets two more rounds to be heard. */
+void direction_test_helped(struct route_ctx *ctx, const struct conn *conn,
+			   const struct helper *answer)
+{
+	struct path *path = paths_find(&ctx->paths, &answer->target);
+
+	if (!path || path->trial.state != TRIAL_INDIRECT || path->trial.vouched ||
+	    !answer->reachable || !ledger_member(ctx->view, &conn->uid))
+		return;
+	path->trial.vouched = true;
+	path->trial.at = instant_add_ms(ctx->out->now, 2 * PATH_ROUND_MS);
+}
+
+static void advance_indirect(struct route_ctx *ctx, struct path *path, const struct path_ends *ends,
+			     const struct conn *conn)
+{
+	if (conn && instant_diff_ms(ctx->out->now, conn->heard) < TRIAL_TIMEOUT_MS) {
+		end_test(ctx, path, 0);
+	} else if (instant_reached(ctx->out->now, path->trial.at)) {
+		if (path->trial.vouched) {
+			path->unreachable = UNREACHABLE_BOTH;
+			path->cut = true;
+		}
+		end_test(ctx, path, TRIAL_AGAIN_DIALLED_MS);
+	} else if (path->trial.vouched) {
+		(void)dial_probe(ctx->member, ends->member);
+	}
+}
+
 void direction_test_advance(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
 	struct conn *conn = conns_up_with(ctx->conns, &path->uid);
-	struct endpoint control = members_control(ends->member);
 	struct direction_test *trial = &path->trial;
 	bool is_time = instant_reached(ctx->out->now, trial->at);
 
 	if (trial->result != TRIAL_VOID) {
 		path->unreachable = (trial->heard ? 0 : UNREACHABLE_IN) |
 				    (trial->result == TRIAL_HEARD ? 0 : UNREACHABLE_OUT);
+		path->cut = false;
 		end_test(ctx, path,
 			 conn && conn_is_lasting(conn) ? TRIAL_AGAIN_MS : TRIAL_AGAIN_DIALLED_MS);
-	} else if (trial->state == TRIAL_ASKED) {
-		if (is_time || !conn)
-			direction_test_abort(ctx, path);
-	} else if (trial->state == TRIAL_DIALLING) {
-		if (conn)
-			ask_peer(ctx, path, ends, conn);
-		else if (is_time || !conns_to(ctx->conns, &control))
-			end_test(ctx, path, TRIAL_AGAIN_DIALLED_MS);
-	} else if (is_time && !ends->member->suspicion) {
+	} else if (ends->member->suspicion ||
+		   (trial->state != TRIAL_NONE && trial->ends != ends->hash)) {
+		direction_test_abort(ctx, path);
+	} else if (trial->state == TRIAL_INDIRECT) {
+		advance_indirect(ctx, path, ends, conn);
+	} else if (trial->state == TRIAL_DIALLING && conn) {
+		ask_peer(ctx, path, ends, conn);
+	} else if (is_time && trial->state != TRIAL_NONE) {
+		ask_neighbours(ctx, path);
+	} else if (is_time) {
 		if (conn) {
 			ask_peer(ctx, path, ends, conn);
 		} else if (may_dial(ctx, ends->member)) {
 			(void)dial_probe(ctx->member, ends->member);
 			trial->state = TRIAL_DIALLING;
+			trial->ends = ends->hash;
 			trial->at = instant_add_ms(ctx->out->now, TRIAL_TIMEOUT_MS);
 		}
 	}
@@ -142,10 +188,11 @@ static bool advance_responder(struct route_ctx *ctx, struct test_responder *resp
 		return false;
 	if (instant_diff_ms(ctx->out->now, responder->due) <= PATH_LATE_MS &&
 	    path_ends_find(ctx, &responder->uid, &ends)) {
-		struct datagram beacon = { .type = DATAGRAM_BEACON, .token = responder->token };
+		struct datagram beacon = { .type = DATAGRAM_BEACON,
+					   .token = responder->token,
+					   .repeats = TRIAL_BEACON_REPEATS };
 
 		if (responder->n_beacons++ < TRIAL_BEACONS) {
-			path_ends_send(ctx, &ends, beacon);
 			path_ends_send(ctx, &ends, beacon);
 			responder->due = instant_add_ms(ctx->out->now, PATH_ROUND_MS);
 			return true;

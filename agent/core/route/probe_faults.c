@@ -6,6 +6,18 @@
  */
 #include "core/route/private.h"
 
+struct path_fault path_fault_of(const struct path *path)
+{
+	return (struct path_fault){
+		.peer = path->uid,
+		.minute = path->minute,
+		.unreachable = path->unreachable,
+		.mtu = path->state == PATH_SMALL ? path->mtu : 0,
+		.loss_percent = path->state == PATH_LOSSY ? path->loss.named : 0,
+		.no_tcp = path->unreachable ? path->cut : path->state == PATH_NO_TCP,
+	};
+}
+
 uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *path)
 {
 	const struct member *member = members_by_uid(ctx->members, &path->uid);
@@ -90,10 +102,10 @@ void path_faults_measured(struct route_ctx *ctx, struct path *path)
 
 	if (path || paths->unreachable_from_all)
 		evaluate_self(ctx);
-	if (path && path->state != PATH_UNREACHABLE && path->state != PATH_SMALL)
+	if (path && !path_is_faulty(path))
 		path->announced = false;
 	else if (path && ctx->members->n_with_faults < PATH_FAULTS_RECORDS_MAX)
-		path->announced |= path->state == PATH_SMALL || path_faults_unexplained(ctx, path);
+		path->announced |= !path->unreachable || path_faults_unexplained(ctx, path);
 	if (paths->n_announced || paths->unreachable_from_all || (path && path->announced))
 		plan_record(ctx, ctx->out->now);
 }
@@ -101,7 +113,7 @@ void path_faults_measured(struct route_ctx *ctx, struct path *path)
 static bool faults_equal(const struct path_fault *a, const struct path_fault *b)
 {
 	return uid_eq(&a->peer, &b->peer) && a->unreachable == b->unreachable && a->mtu == b->mtu &&
-	       a->cause == b->cause;
+	       a->cause == b->cause && a->loss_percent == b->loss_percent && a->no_tcp == b->no_tcp;
 }
 
 /* Returns true if this changes the record. */
@@ -131,14 +143,10 @@ void path_faults_run(struct route_ctx *ctx)
 						       .minute = paths->unreachable_minute });
 	for (size_t i = 0; i < paths->n && n < PATH_FAULTS_MAX; i++) {
 		const struct path *path = &paths->items[i];
-		struct path_fault fault = {
-			.peer = path->uid,
-			.minute = path->minute,
-			.mtu = path->unreachable ? 0 : path->mtu,
-			.unreachable = (uint8_t)(path->unreachable & ~paths->unreachable_from_all)
-		};
+		struct path_fault fault = path_fault_of(path);
 
-		if (path->announced && (fault.unreachable || fault.mtu))
+		fault.unreachable &= (uint8_t)~paths->unreachable_from_all;
+		if (path->announced && (fault.unreachable || !path->unreachable))
 			changed |= put_fault(paths, n++, fault);
 	}
 	if (!changed && n == paths->n_announced)

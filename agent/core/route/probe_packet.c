@@ -75,6 +75,10 @@ void route_datagram(struct route_ctx *ctx, const struct datagram *datagram)
 {
 	struct path_ends ends;
 
+	if (datagram->key == ctx->settings->nonce && datagram->type == DATAGRAM_BEACON) {
+		paths_beacon(ctx, datagram);
+		return;
+	}
 	/* The datagram must be for this process, and come from the node that it names. */
 	if (datagram->key != ctx->settings->nonce ||
 	    !path_ends_find(ctx, &datagram->sender, &ends) || datagram->from_ip != ends.peer_ip ||

@@ -13,8 +13,9 @@
  * use it.
  *
  * probe.c sends UDP probes along the routes that pods use. They give the round-trip time and the
- * MTU of a path. If they are lost, probe_direction.c finds out in which direction, and
- * probe_faults.c puts the fault into this node's record, so that every node can show it.
+ * MTU of a path. If they are lost, probe_direction.c finds out in which direction. probe_loss.c
+ * measures the rate of loss, and probe_tcp.c tests TCP. probe_faults.c puts a fault into this
+ * node's record, so that every node can show it.
  */
 #include "core/api/action.h"
 #include "core/api/event.h"
@@ -151,29 +152,64 @@ enum {
 	PATH_FIRST_MS = 2000, /* by then both kernels have their routes */
 	PATH_LATE_MS = 500,   /* a timer that is later shows that this process has stalled */
 	PATH_ROUNDS = 3,      /* in a row, before a result is believed */
-	PATH_SLOW_US = 200000,
-	PATH_MTU_MIN = 576, /* RFC 791 section 3.1 */
+	PATH_TRAIN_MS = 4000,
+	PATH_TCP_PERIOD_MS = 36000, /* a verdict takes 15 s more */
+	PATH_SAMPLED_MS = 40000,    /* a path stays in the sample for so long */
+	PATH_MTU_MIN = 576,         /* RFC 791 section 3.1 */
 	PATHS_PER_SECOND = 10,
-	PATHS_ALL_MAX = 100, /* with more peers, only a sample is probed */
-	PATHS_SAMPLE = 30,
+	PATHS_ALL_MAX = 29, /* a path costs 600 bytes a second; more peers are sampled */
+	PATHS_SAMPLE = 16,
+	PATHS_BUSY_MAX = 112, /* paths with traffic fill the table up to here */
 	PATHS_MAX = 128,
 };
 
 enum path_state {
 	PATH_UNKNOWN,
 	PATH_REACHABLE,
-	PATH_SLOW,
+	PATH_LOSSY,
+	PATH_NO_TCP,
 	PATH_SMALL,
 	PATH_SILENT,
 	PATH_UNREACHABLE
 };
 
 struct direction_test {
-	enum { TRIAL_NONE, TRIAL_DIALLING, TRIAL_ASKED } state;
+	enum { TRIAL_NONE, TRIAL_DIALLING, TRIAL_ASKED, TRIAL_INDIRECT } state;
 	uint32_t number;
 	enum trial_result result; /* VOID until the answer */
 	bool heard;               /* a beacon has arrived since our request */
+	bool vouched;             /* INDIRECT: a neighbour has reached the peer */
+	uint64_t ends;            /* the hash of the path's ends when the test began */
 	struct instant at;        /* NONE: the earliest start of a test; otherwise its timeout */
+};
+
+struct loss_rate {
+	uint32_t sent, lost;
+};
+
+struct path_loss {
+	struct instant due; /* of the next train */
+	uint64_t token;
+	uint32_t n_sent, reported; /* beacons; the stamp of the last report */
+	uint32_t n_unreported;     /* trains */
+	int score;
+	uint32_t n_reports; /* like `episode`, since the score has left zero */
+	struct loss_rate usual, episode;
+	uint8_t named; /* the percentage in the verdict; 0: the path is not lossy */
+	bool fast, large;
+};
+
+/* The newest train of beacons from the node whose address is in this block. */
+struct tally {
+	uint64_t token;
+	uint32_t block, first, n_heard;
+};
+
+struct path_tcp {
+	struct instant due;
+	uint32_t number;    /* of the connection */
+	uint32_t n_in_vain; /* questions in a row that were answered by UDP alone */
+	bool asked, lost;
 };
 
 struct path {
@@ -188,24 +224,34 @@ struct path {
 	bool wanted;         /* somebody waits for the result of a new round */
 	bool round_is_old;   /* the current round began before that request */
 	bool announced;      /* its fault should be announced in our record */
+	bool cut;            /* while unreachable: the agents cannot connect either */
+	bool busy;           /* it is in the sample because it carries traffic */
+	struct instant sampled_until;
 
 	struct instant due; /* the round ends, or the next one begins */
 	uint8_t second;     /* the second of each period in which it is probed */
 	bool in_round;
 	uint16_t full, best; /* of this round: the size that should pass, the largest that did */
 	uint32_t best_rtt_us;
-	uint8_t n_lost, n_odd, n_slow; /* rounds in a row; odd: `best` is not the known size */
-	uint16_t passes, fails;        /* bounds of the MTU search; fails 0: no search runs */
+	uint8_t n_lost, n_odd;  /* rounds in a row; odd: `best` is not the known size */
+	uint32_t n_small;       /* answers to the smallest probes in the odd rounds */
+	uint16_t passes, fails; /* bounds of the MTU search; fails 0: no search runs */
 	struct direction_test trial;
+	struct path_loss loss;
+	struct path_tcp tcp;
 };
 
 /* The state as it is reported, which includes the direction of a fault. */
 static inline enum query_path_state path_code(const struct path *path)
 {
 	static const enum query_path_state states[] = {
-		[PATH_UNKNOWN] = QUERY_PATH_UNKNOWN, [PATH_REACHABLE] = QUERY_PATH_REACHABLE,
-		[PATH_SLOW] = QUERY_PATH_SLOW,       [PATH_SMALL] = QUERY_PATH_SMALL,
-		[PATH_SILENT] = QUERY_PATH_SILENT,   [PATH_UNREACHABLE] = QUERY_PATH_UNREACHABLE,
+		[PATH_UNKNOWN] = QUERY_PATH_UNKNOWN,
+		[PATH_REACHABLE] = QUERY_PATH_REACHABLE,
+		[PATH_LOSSY] = QUERY_PATH_LOSSY,
+		[PATH_NO_TCP] = QUERY_PATH_NO_TCP,
+		[PATH_SMALL] = QUERY_PATH_SMALL,
+		[PATH_SILENT] = QUERY_PATH_SILENT,
+		[PATH_UNREACHABLE] = QUERY_PATH_UNREACHABLE,
 	};
 
 	return path->unreachable ? (enum query_path_state)path->unreachable : states[path->state];
@@ -233,7 +279,9 @@ struct paths {
 	struct path *items; /* owned; in order of uid */
 	size_t n_responders, cap_responders;
 	struct test_responder *responders; /* owned */
-	struct instant due;                /* the earliest of all */
+	size_t n_tallies, cap_tallies;
+	struct tally *tallies; /* owned; in order of block */
+	struct instant due;    /* the earliest of all */
 	uint32_t n_tests;
 	uint32_t n_found;
 	uint16_t *found; /* owned; by block: the MTU of its route at the start, or 0 */
@@ -255,6 +303,8 @@ void paths_start(struct route_ctx *ctx, const struct start *start);
 /* Probes this peer at once, even if it is outside the sample. The result clears path->wanted.
  * Returns false if the peer cannot be probed, or if the table is full. */
 bool paths_measure(struct route_ctx *ctx, const struct uid *uid);
+/* Adds the owners of these blocks to the sample. */
+void paths_follow_traffic(struct route_ctx *ctx, const struct bitmap *blocks);
 void paths_run(struct route_ctx *ctx);
 
 /* NULL: this peer is not probed now. The pointer lasts until the table changes. */
@@ -286,9 +336,23 @@ void route_datagram(struct route_ctx *ctx, const struct datagram *datagram);
 
 void direction_test_received(struct route_ctx *ctx, struct conn *conn,
 			     const struct trial_message *trial);
+void direction_test_helped(struct route_ctx *ctx, const struct conn *conn,
+			   const struct helper *answer);
+
+/* ---- probe_loss.c */
+
+/* The share of our recent packets that did not reach the peer. */
+uint8_t path_loss_percent(const struct path_loss *loss);
 
 /* ---- probe_faults.c */
 
+static inline bool path_is_faulty(const struct path *path)
+{
+	return path->state > PATH_REACHABLE && path->state != PATH_SILENT;
+}
+
+/* Describes the worst fault of a faulty path. */
+struct path_fault path_fault_of(const struct path *path);
 /* Returns the broken directions of this path, except those in which one of its two nodes reports
  * that all its paths are broken. */
 uint8_t path_faults_unexplained(const struct route_ctx *ctx, const struct path *path);

@@ -292,7 +292,7 @@ static void count_pair(struct transports *transports, const struct pair *pair, u
 
 static void log_pair(struct route_ctx *ctx, const struct pair *pair, const struct pair *was)
 {
-	enum trace_level level = ctx->view->n_peers > PATHS_ALL_MAX ? TRACE_DEBUG : TRACE_INFO;
+	enum trace_level level = ctx->view->n_peers > PATHS_MAX ? TRACE_DEBUG : TRACE_INFO;
 	const char *name = node_name_of(ctx->node, &pair->uid);
 	bool is_encrypted = transport_is_wg(pair->transport) && pair_nexthop(pair).sealed;
 	bool was_encrypted = transport_is_wg(was->transport) && pair_nexthop(was).sealed;

@@ -11,14 +11,15 @@
 
 enum { FAULTS_SHOWN = 8, EDGES_MAX = 256 };
 
-/* One faulty direction of a path. The names point into the ledger, so `==` compares them. */
+/* A fault of one path. The names point into the ledger, so `==` compares them. */
 struct edge {
 	const char *from, *to;
-	const char *witness; /* the only node that reports it, unless that is us */
-	enum { EDGE_UNREACHABLE, EDGE_UNREACHABLE_BOTH, EDGE_SMALL, EDGE_SHOWN } kind;
+	const char *witness;  /* the only node that reports it, unless that is us */
+	enum fault_code kind; /* FAULT_NONE: it is shown already */
 	uint32_t minute;
 	uint16_t mtu;
-	bool ours;
+	uint32_t loss_percent;
+	bool ours, both_ways, no_tcp;
 };
 
 struct fault_list {
@@ -118,15 +119,15 @@ static void add_edge(struct fault_list *found, struct edge edge)
 {
 	for (size_t i = 0; i < found->n_edges; i++) {
 		struct edge *known = &found->edges[i];
+		bool same = known->from == edge.from && known->to == edge.to;
+		bool reverse = known->from == edge.to && known->to == edge.from;
 
-		if (known->kind == EDGE_SMALL || edge.kind == EDGE_SMALL)
+		if (known->kind != edge.kind || edge.mtu || !(same || reverse))
 			continue;
-		if (known->from == edge.from && known->to == edge.to) {
-			known->witness = known->witness == edge.witness ? edge.witness : NULL;
-			return;
-		}
-		if (known->from == edge.to && known->to == edge.from)
-			known->kind = edge.kind = EDGE_UNREACHABLE_BOTH;
+		known->witness = known->witness == edge.witness ? edge.witness : NULL;
+		known->both_ways |= reverse;
+		known->loss_percent = (known->loss_percent + edge.loss_percent) / 2;
+		return;
 	}
 	if (found->n_edges < EDGES_MAX)
 		found->edges[found->n_edges++] = edge;
@@ -141,9 +142,12 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 	const struct member *peer = members_by_uid(ctx->members, &fault->peer);
 	bool ours = uid_eq(&origin->uid, &ctx->settings->uid);
 	const char *name = node_name_of(ctx->node, &origin->uid);
-	struct edge out = {
-		.from = name, .witness = ours ? NULL : name, .minute = fault->minute, .ours = ours
-	};
+	struct edge out = { .from = name,
+			    .witness = ours ? NULL : name,
+			    .minute = fault->minute,
+			    .ours = ours,
+			    .kind = FAULT_UNREACHABLE,
+			    .no_tcp = fault->no_tcp };
 	struct edge in = out;
 	uint8_t near = unreachable_from_all(ctx, origin), far;
 
@@ -157,10 +161,13 @@ static void add_path_fault(struct fault_list *found, const struct member *origin
 	    !(far & UNREACHABLE_OUT))
 		add_edge(found, in);
 	if (!fault->unreachable) {
-		out.kind = EDGE_SMALL;
+		out.kind = fault->mtu      ? FAULT_SMALL_PACKETS
+			   : fault->no_tcp ? FAULT_TCP_LOST
+					   : FAULT_PACKET_LOSS;
+		out.loss_percent = fault->loss_percent;
 		out.mtu = fault->mtu;
 	}
-	if ((fault->unreachable & UNREACHABLE_OUT || out.mtu) && !(near & UNREACHABLE_OUT) &&
+	if (fault->unreachable != UNREACHABLE_IN && !(near & UNREACHABLE_OUT) &&
 	    !(far & UNREACHABLE_IN))
 		add_edge(found, out);
 }
@@ -171,10 +178,20 @@ struct group {
 	bool inward;
 };
 
-static bool is_in_group(struct group group, const struct edge *edge)
+/* Returns the far end of an edge in the group, or NULL. Loss is found in one direction after the
+ * other, so the direction of such an edge does not matter. */
+static const char *peer_in_group(struct group group, const struct edge *edge)
 {
-	return edge->kind == group.first->kind &&
-	       (group.inward ? edge->to == group.first->to : edge->from == group.first->from);
+	const char *node = group.inward ? group.first->to : group.first->from;
+	bool partial = edge->kind == FAULT_PACKET_LOSS || edge->kind == FAULT_TCP_LOST;
+	bool any_way = partial || edge->both_ways;
+
+	if (edge->kind != group.first->kind ||
+	    (!partial && edge->both_ways != group.first->both_ways))
+		return NULL;
+	if (edge->to == node && (any_way || group.inward))
+		return edge->from;
+	return edge->from == node && (any_way || !group.inward) ? edge->to : NULL;
 }
 
 /* A group that begins with our own measurement wins over any other. */
@@ -187,10 +204,10 @@ static struct group largest_group(const struct fault_list *found)
 		struct group group = { &found->edges[i / 2], i % 2 == 0 };
 		size_t n = group.first->ours ? EDGES_MAX : 0;
 
-		if (group.first->kind == EDGE_SHOWN)
+		if (group.first->kind == FAULT_NONE)
 			continue;
 		for (size_t j = 0; j < found->n_edges; j++)
-			n += is_in_group(group, &found->edges[j]);
+			n += peer_in_group(group, &found->edges[j]) != NULL;
 		if (n > most) {
 			most = n;
 			largest = group;
@@ -205,24 +222,24 @@ static struct edge merge_group(struct fault_list *found, struct group group)
 	struct out *out = found->ctx->out;
 	struct edge first = *group.first, sum = first;
 	const char *names[3] = { "", "", "" }, **list = group.inward ? &sum.from : &sum.to;
-	size_t n = 0;
+	size_t n = 0, percents = 0;
 
 	group.first = &first;
 	for (size_t i = 0; i < found->n_edges; i++) {
 		struct edge *edge = &found->edges[i];
+		const char *peer = peer_in_group(group, edge);
 
-		if (is_in_group(group, edge)) {
-			if (n++ < 3)
-				names[n - 1] = group.inward ? edge->from : edge->to;
-			sum.minute = edge->minute < sum.minute ? edge->minute : sum.minute;
-			sum.mtu = edge->mtu < sum.mtu ? edge->mtu : sum.mtu;
-			sum.witness = edge->witness == sum.witness ? sum.witness : NULL;
-			edge->kind = EDGE_SHOWN;
-		} else if (first.kind == EDGE_UNREACHABLE_BOTH &&
-			   edge->kind == EDGE_UNREACHABLE_BOTH &&
-			   (group.inward ? edge->from == first.to : edge->to == first.from)) {
-			edge->kind = EDGE_SHOWN;
-		}
+		if (!peer)
+			continue;
+		if (n++ < 3)
+			names[n - 1] = peer;
+		sum.minute = edge->minute < sum.minute ? edge->minute : sum.minute;
+		sum.mtu = edge->mtu < sum.mtu ? edge->mtu : sum.mtu;
+		sum.witness = edge->witness == sum.witness ? sum.witness : NULL;
+		sum.both_ways |= edge->both_ways || (peer == edge->from) != group.inward;
+		percents += edge->loss_percent;
+		sum.loss_percent = (uint32_t)(percents / n);
+		edge->kind = FAULT_NONE;
 	}
 	if (n == 2)
 		*list = out_text(out, "%s and %s", names[0], names[1]);
@@ -240,29 +257,38 @@ static void add_group(struct fault_list *found, struct group group)
 	struct edge sum = merge_group(found, group);
 	const char *node = group.inward ? sum.to : sum.from;
 	const char *others = group.inward ? sum.from : sum.to;
-	struct status_fault fault = { .kind = FAULT_UNREACHABLE,
+	const char *where = sum.both_ways ? out_text(out, "between %s and %s", node, others)
+					  : out_text(out, "from %s to %s", sum.from, sum.to);
+	struct status_fault fault = { .kind = sum.kind,
+				      .peer = others,
 				      .node = node,
 				      .witness = sum.witness,
 				      .since_s = (uint64_t)sum.minute * 60 };
 	uint32_t carried = sum.mtu + ctx->node->underlay.mtu - node_pod_mtu(&ctx->node->underlay);
 
 	found->unconfirmed = !sum.ours;
-	if (sum.kind != EDGE_SMALL) { /* a trace sends a small packet, which would pass */
+	if (sum.kind == FAULT_UNREACHABLE) { /* otherwise a trace's one packet may well pass */
 		fault.from = group.first->from;
 		fault.to = group.first->to;
 	}
-	if (sum.kind == EDGE_SMALL) {
-		fault.kind = FAULT_SMALL_PACKETS;
+	if (sum.kind == FAULT_SMALL_PACKETS) {
 		fault.what = out_text(out, "packets above %u bytes from %s do not reach %s",
 				      sum.mtu, sum.from, sum.to);
 		fault.detail = out_text(out, "%u", carried);
-	} else if (sum.kind == EDGE_UNREACHABLE_BOTH) {
+	} else if (sum.kind == FAULT_PACKET_LOSS) {
+		fault.what =
+			out_text(out, "%u%% of the packets %s are lost", sum.loss_percent, where);
+	} else if (sum.kind == FAULT_TCP_LOST) {
+		fault.detail = out_text(out, "%u", probe_port_beside(ctx->settings->vxlan_port));
+	} else if (sum.both_ways) {
 		fault.what = out_text(out, "%s neither hears nor is heard by %s", node, others);
-		fault.detail = out_text(out, "between %s and %s", node, others);
+		fault.detail = sum.no_tcp
+				       ? out_text(out, "and TCP %u %s", ctx->settings->port, where)
+				       : where;
 	} else {
 		fault.what = out_text(out, "%s %s %s", node,
 				      group.inward ? "does not hear" : "is not heard by", others);
-		fault.detail = out_text(out, "from %s to %s", sum.from, sum.to);
+		fault.detail = where;
 	}
 	add_fault(found, fault);
 }
@@ -281,13 +307,10 @@ static void add_own_paths(struct fault_list *found)
 		       paths->unreachable_minute);
 	for (size_t i = 0; i < paths->n; i++) {
 		const struct path *path = &paths->items[i];
+		struct path_fault fault = path_fault_of(path);
 
-		if (path->state == PATH_UNREACHABLE || path->state == PATH_SMALL)
-			add_path_fault(found, self,
-				       &(struct path_fault){ .peer = path->uid,
-							     .minute = path->minute,
-							     .mtu = path->mtu,
-							     .unreachable = path->unreachable });
+		if (path_is_faulty(path))
+			add_path_fault(found, self, &fault);
 	}
 }
 

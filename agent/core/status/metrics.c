@@ -88,9 +88,13 @@ static void add_faults(struct status_ctx *ctx, struct scrape *scrape)
 static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	static const char *const names[] = {
-		[PATH_UNKNOWN] = "unknown", [PATH_REACHABLE] = "reachable",
-		[PATH_SLOW] = "slow",       [PATH_SMALL] = "small",
-		[PATH_SILENT] = "silent",   [PATH_UNREACHABLE] = "unreachable",
+		[PATH_UNKNOWN] = "unknown",
+		[PATH_REACHABLE] = "reachable",
+		[PATH_LOSSY] = "lossy",
+		[PATH_NO_TCP] = "no_tcp",
+		[PATH_SMALL] = "small",
+		[PATH_SILENT] = "silent",
+		[PATH_UNREACHABLE] = "unreachable",
 	};
 	uint32_t n[PATH_UNREACHABLE + 1] = { 0 };
 
@@ -104,8 +108,11 @@ static void add_paths(const struct status_ctx *ctx, struct scrape *scrape)
 		metrics_add_sample(
 			scrape, (struct metric_sample){
 					METRIC_PEER_PATH, { row->name, names[path->state] }, 1 });
-		if (path_code(path) > QUERY_PATH_SILENT)
-			metrics_add(scrape, METRIC_PEER_RTT_SECONDS, row->name, path->rtt_us);
+		if (path_code(path) <= QUERY_PATH_SILENT)
+			continue;
+		metrics_add(scrape, METRIC_PEER_RTT_SECONDS, row->name, path->rtt_us);
+		metrics_add(scrape, METRIC_PEER_LOSS_RATIO, row->name,
+			    path_loss_percent(&path->loss) * UINT64_C(10000));
 	}
 	for (size_t i = 0; i <= PATH_UNREACHABLE; i++)
 		metrics_add(scrape, METRIC_PATHS, names[i], n[i]);

@@ -61,6 +61,7 @@ static void show_path(const struct status_ctx *ctx, const struct path *path,
 	peer->path_since_ms = (uint64_t)instant_diff_ms(ctx->out->now, path->since);
 	if (path->state == PATH_UNREACHABLE || path->state == PATH_SILENT)
 		return;
+	peer->loss_percent = path_loss_percent(&path->loss);
 	peer->rtt_us = path->rtt_us;
 	peer->path_mtu = path->mtu ? path->mtu : path->full;
 }

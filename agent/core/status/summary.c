@@ -272,7 +272,9 @@ static struct status_fault verdict_of_well(struct status_ctx *ctx,
 				     "nothing is broken on %s, but any host can join (auth=NONE)",
 				     nodes);
 	else if (report->n_warnings == 0)
-		well.what = out_text(ctx->out, "all is well on %s", nodes);
+		well.what =
+			out_text(ctx->out, "all is well on %s%s", nodes,
+				 paths_are_sampled(ctx->route) ? " (idle paths are sampled)" : "");
 	else
 		well.what = out_text(ctx->out, "nothing is broken on %s, but %s", nodes,
 				     report->warnings[0].what);

@@ -172,6 +172,48 @@ int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct 
 	return -err->code;
 }
 
+/* Reads the flows of both families that have these status bits. */
+static int dump_flows(uint32_t status, netlink_visit visit, void *arg, struct err *err)
+{
+	struct netlink reader = NETLINK_CLOSED;
+	uint32_t buffer[16];
+	struct nlmsghdr *request =
+		netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET, sizeof(struct nfgenmsg));
+	int result = netlink_open(&reader, NETLINK_NETFILTER, err);
+
+	/* Kernels before 5.15 ignore this filter. */
+	if (status)
+		attr_put_be32(request, CTA_STATUS, status);
+	if (result == 0)
+		result = netlink_dump(&reader, request, visit, NULL, arg, err);
+	netlink_close(&reader);
+	return result;
+}
+
+/* ---- blocks with traffic */
+
+/* A pod's IPv6 address ends with its IPv4 address. A chance match only costs some probes. */
+static void note_blocks(void *arg, const struct nlmsghdr *entry)
+{
+	struct conntrack_traffic *traffic = arg;
+	const struct nlattr *attrs[CTA_MAX + 1];
+
+	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
+	for (int way = CTA_TUPLE_ORIG; way <= CTA_TUPLE_REPLY; way++) {
+		struct tuple from = decode_tuple(attrs[way]);
+		uint32_t ip = from.ip.len ? ip_last4(&from.ip) : 0;
+
+		if (prefix_has(traffic->range, ip) && from.port != traffic->ignored_port &&
+		    from.to_port != traffic->ignored_port)
+			bitmap_set(&traffic->blocks, (ip - traffic->range.ip) / BLOCK_SIZE);
+	}
+}
+
+int conntrack_find_traffic(struct conntrack_traffic *traffic, struct err *err)
+{
+	return dump_flows(0, note_blocks, traffic, err);
+}
+
 /* ---- flows in a flowtable */
 
 /* The sources of the two tuples are the addresses that the rules see: after DNAT, before SNAT. */
@@ -188,23 +230,6 @@ static void decode_offloaded(void *arg, const struct nlmsghdr *entry)
 	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
 	*VEC_PUSH(flows->items, flows->n, flows->cap) =
 		(struct flow){ client.ip, server.ip, server.protocol, server.port };
-}
-
-/* Reads the flows of both families that have these status bits. */
-static int dump_flows(uint32_t status, netlink_visit visit, void *arg, struct err *err)
-{
-	struct netlink reader = NETLINK_CLOSED;
-	uint32_t buffer[16];
-	struct nlmsghdr *request =
-		netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET, sizeof(struct nfgenmsg));
-	int result = netlink_open(&reader, NETLINK_NETFILTER, err);
-
-	/* Kernels before 5.15 ignore this filter. */
-	attr_put_be32(request, CTA_STATUS, status);
-	if (result == 0)
-		result = netlink_dump(&reader, request, visit, NULL, arg, err);
-	netlink_close(&reader);
-	return result;
 }
 
 int conntrack_offloaded(struct conntrack_flows *flows, struct err *err)

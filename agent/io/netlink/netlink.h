@@ -22,6 +22,7 @@
 #include <string.h>
 #include <sys/types.h>
 
+#include "base/bitmap.h"
 #include "base/bytes.h"
 #include "base/err.h"
 #include "core/api/action.h"
@@ -598,6 +599,14 @@ struct conntrack_moves {
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
 		    const struct port_mappings *ports, const struct conntrack_moves *moves,
 		    struct err *err);
+
+struct conntrack_traffic {
+	struct prefix range;
+	uint16_t ignored_port;
+	struct bitmap blocks; /* the caller's; those in which a flow has an end */
+};
+
+int conntrack_find_traffic(struct conntrack_traffic *traffic, struct err *err);
 
 struct conntrack_flows {
 	size_t n, cap;

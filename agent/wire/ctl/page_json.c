@@ -159,9 +159,9 @@ static struct outline plan_outline(const struct query_report *query)
 	return outline;
 }
 
-/* Writes each path as [peer's row, microseconds], with its state and size added unless it is simply
- * reachable. Returns how many reachable paths an outline omits. All nodes list their peers in the
- * same order, so the sample is shifted by `row` to cover all columns. */
+/* Writes each path as [peer's row, microseconds], with its state, size and loss added unless it is
+ * simply reachable. Returns how many reachable paths an outline omits. All nodes list their peers
+ * in the same order, so the sample is shifted by `row` to cover all columns. */
 static size_t add_paths(struct writer *json, const struct query_facts *facts, size_t row,
 			const struct outline *outline)
 {
@@ -182,8 +182,9 @@ static size_t add_paths(struct writer *json, const struct query_facts *facts, si
 			continue;
 		}
 		add_raw(json, "%s[%u,%u", comma(n_added++), path->peer, path->rtt_us);
-		if (!reachable)
-			add_raw(json, ",\"%s\",%u", query_path_state_name(path->state), path->size);
+		if (!reachable || path->loss_percent)
+			add_raw(json, ",\"%s\",%u,%u", query_path_state_name(path->state),
+				path->size, (unsigned)path->loss_percent);
 		add_raw(json, "]");
 	}
 	add_raw(json, "]");

@@ -98,6 +98,7 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 	to->path = peer->path;
 	to->path_since_ms = peer->path_since_ms;
 	to->rtt_us = peer->rtt_us;
+	to->loss_percent = peer->loss_percent;
 	to->path_mtu = peer->path_mtu;
 	to->clock_known = peer->clock_known;
 	to->clock_ahead_s = peer->clock_ahead_s;
@@ -428,18 +429,21 @@ static void encode_paths(const struct query_facts *facts, Weft__Local__QueryNode
 {
 	size_t n = facts->n_paths;
 
-	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = n;
+	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = to->n_path_loss =
+		n;
 	to->n_path_unsettled = n;
 	to->path_peer = encode_alloc(arena, n, sizeof(*to->path_peer));
 	to->path_state = encode_alloc(arena, n, sizeof(*to->path_state));
 	to->path_size = encode_alloc(arena, n, sizeof(*to->path_size));
 	to->path_rtt_us = encode_alloc(arena, n, sizeof(*to->path_rtt_us));
+	to->path_loss = encode_alloc(arena, n, sizeof(*to->path_loss));
 	to->path_unsettled = encode_alloc(arena, n, sizeof(*to->path_unsettled));
 	for (size_t i = 0; i < n; i++) {
 		to->path_peer[i] = facts->paths[i].peer;
 		to->path_state[i] = facts->paths[i].state;
 		to->path_size[i] = facts->paths[i].size;
 		to->path_rtt_us[i] = facts->paths[i].rtt_us;
+		to->path_loss[i] = facts->paths[i].loss_percent;
 		to->path_unsettled[i] = facts->paths[i].unsettled;
 	}
 }

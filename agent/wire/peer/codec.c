@@ -186,6 +186,8 @@ static const struct pb_field path_fault_fields[] = {
 	{ FIELD(PATH_FAULT, peer, peer), PB_BYTES_OR_NONE },
 	{ FIELD(PATH_FAULT, minute, minute), PB_NUMBER },
 	{ FIELD(PATH_FAULT, unreachable, unreachable), PB_LENIENT, .max = UINT8_MAX },
+	{ FIELD(PATH_FAULT, loss_percent, loss_percent), PB_LENIENT, .max = 100 },
+	{ FIELD(PATH_FAULT, no_tcp, no_tcp), PB_BOOL },
 	{ FIELD(PATH_FAULT, mtu, mtu), PB_LENIENT, .max = UINT16_MAX },
 	{ FIELD(PATH_FAULT, cause, cause), PB_LENIENT, .max = UINT8_MAX },
 };
@@ -200,7 +202,8 @@ static void drop_unknown_faults(const Weft__Peer__MemberBody *from, struct membe
 	body->n_faults = 0;
 	for (size_t i = 0; i < from->n_faults; i++) {
 		faults[i].unreachable = from->faults[i]->unreachable & UNREACHABLE_BOTH;
-		if (faults[i].unreachable || faults[i].mtu || faults[i].cause)
+		if (faults[i].unreachable || faults[i].mtu || faults[i].loss_percent ||
+		    faults[i].no_tcp || faults[i].cause)
 			faults[body->n_faults++] = faults[i];
 	}
 }
@@ -646,7 +649,8 @@ static bool decode_query_body(struct pb_decoder *d, const void *pb, void *ours)
 	struct query_facts *ret = ours;
 	size_t n = from->n_path_peer;
 
-	if (from->n_path_state != n || from->n_path_size != n || from->n_path_rtt_us != n)
+	if (from->n_path_state != n || from->n_path_size != n || from->n_path_rtt_us != n ||
+	    from->n_path_loss != n)
 		return pb_refuse(d, "QueryBody has columns of different lengths");
 	ret->paths = pb_alloc(d, n, sizeof(*ret->paths));
 	if (!ret->paths)
@@ -662,6 +666,7 @@ static bool decode_query_body(struct pb_decoder *d, const void *pb, void *ours)
 							: QUERY_PATH_UNKNOWN;
 		if (path->state <= QUERY_PATH_SILENT)
 			continue;
+		path->loss_percent = (from->path_loss[i] < 100 ? from->path_loss[i] : 100) & 127;
 		path->size = size < UINT16_MAX ? (uint16_t)size : UINT16_MAX;
 		path->rtt_us = rtt_us < QUERY_RTT_MAX_US ? rtt_us : QUERY_RTT_MAX_US;
 	}
@@ -674,11 +679,13 @@ static void encode_query_body(const void *ours, void *pb, struct arena *arena)
 	Weft__Peer__QueryBody *to = pb;
 	size_t n = from->n_paths;
 
-	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = n;
+	to->n_path_peer = to->n_path_state = to->n_path_size = to->n_path_rtt_us = to->n_path_loss =
+		n;
 	to->path_peer = encode_alloc(arena, n, sizeof(uint32_t));
 	to->path_state = encode_alloc(arena, n, sizeof(uint32_t));
 	to->path_size = encode_alloc(arena, n, sizeof(uint32_t));
 	to->path_rtt_us = encode_alloc(arena, n, sizeof(uint32_t));
+	to->path_loss = encode_alloc(arena, n, sizeof(uint32_t));
 	for (size_t i = 0; i < n; i++) {
 		const struct query_path *path = &from->paths[i];
 
@@ -686,6 +693,7 @@ static void encode_query_body(const void *ours, void *pb, struct arena *arena)
 		to->path_state[i] = (uint32_t)path->state + (path->unsettled ? UNSETTLED : 0U);
 		to->path_size[i] = path->size;
 		to->path_rtt_us[i] = path->rtt_us;
+		to->path_loss[i] = path->loss_percent;
 	}
 }
 
@@ -776,7 +784,10 @@ size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAG
 	writer_be32(&w, datagram->stamp_us);
 	writer_be64(&w, datagram->token);
 	writer_put(&w, datagram->sender.b, sizeof(datagram->sender.b));
-	writer_be32(&w, datagram->transport);
+	writer_be16(&w, datagram->lost);
+	writer_be16(&w, (uint16_t)datagram->transport);
+	if (datagram->type == DATAGRAM_BEACON)
+		return datagram->size ? (size_t)datagram->size - IP_AND_UDP : DATAGRAM_BEACON_LEN;
 	return datagram->type == DATAGRAM_PROBE ? (size_t)datagram->size - IP_AND_UDP
 						: DATAGRAM_HEAD_LEN;
 }
@@ -787,7 +798,7 @@ bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
 	uint8_t type, via;
 	uint32_t transport;
 
-	if (head.len < DATAGRAM_HEAD_LEN)
+	if (head.len < DATAGRAM_BEACON_LEN)
 		return false;
 	*ret = (struct datagram){ .key = reader_be64(&r) };
 	type = reader_u8(&r);
@@ -795,14 +806,20 @@ bool datagram_decode(struct bytes head, size_t len, struct datagram *ret)
 	ret->size = reader_be16(&r);
 	ret->stamp_us = reader_be32(&r);
 	ret->token = reader_be64(&r);
+	ret->type = DATAGRAM_BEACON;
+	if (type == DATAGRAM_BEACON || head.len < DATAGRAM_HEAD_LEN)
+		return type == DATAGRAM_BEACON && (ret->size == 0 || ret->size == len + IP_AND_UDP);
 	reader_copy(&r, ret->sender.b, sizeof(ret->sender.b));
-	transport = reader_be32(&r);
+	ret->lost = reader_be16(&r);
+	transport = reader_be16(&r);
 	ret->transport = transport < TRANSPORT_NONE ? (enum transport)transport : TRANSPORT_NONE;
-	if (type < DATAGRAM_PROBE || type > DATAGRAM_BEACON || via >= DATAGRAM_VIAS)
+	if (type < DATAGRAM_PROBE || type > DATAGRAM_TCP_READY || via >= DATAGRAM_VIAS)
 		return false;
 	ret->type = (enum datagram_type)type;
 	ret->via = (enum datagram_via)via;
 	if (type == DATAGRAM_PROBE)
 		return ret->size == len + IP_AND_UDP;
-	return type == DATAGRAM_BEACON || ret->size >= DATAGRAM_SIZE_MIN;
+	if (type == DATAGRAM_ANSWER)
+		return ret->size >= DATAGRAM_SIZE_MIN;
+	return via == VIA_ROUTE && ret->size > ret->lost;
 }

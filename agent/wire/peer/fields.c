@@ -29,6 +29,7 @@ static const struct unpack_count counts[] = {
 	{ &weft__peer__query_body__descriptor, 10, QUERY_PATHS_MAX },
 	{ &weft__peer__query_body__descriptor, 11, QUERY_PATHS_MAX },
 	{ &weft__peer__query_body__descriptor, 12, QUERY_PATHS_MAX },
+	{ &weft__peer__query_body__descriptor, 30, QUERY_PATHS_MAX },
 	{ &weft__peer__query_body__descriptor, 13, EVENT_RING_LINES },
 	{ &weft__peer__rows__descriptor, 2, FEED_PEERS_MAX },
 	{ &weft__peer__block_rows__descriptor, 1, FEED_BLOCKS_MAX },

@@ -311,12 +311,14 @@ struct member_wg wg_part_decode(struct bytes bytes);
 /*
  * The datagrams that measure paths (protocol.md 2.13), big-endian:
  *
- *   key u64 | type u8 | via u8 | size u16 | stamp u32 | token u64 | sender 16 bytes | 0 u32 | zeros
+ *   key u64 | type u8 | via u8 | size u16 | stamp u32 | token u64 |
+ *   sender 16 bytes | lost u16 | transport u16 | zeros
  *
- * The key comes first, so that the socket's filter finds it. Only a probe has the zeros.
+ * The key comes first, so that the socket's filter finds it. The zeros fill a probe or a beacon
+ * to its size. A beacon of size 0 ends after the token.
  */
 
-enum { DATAGRAM_HEAD_LEN = 44 };
+enum { DATAGRAM_HEAD_LEN = 44, DATAGRAM_BEACON_LEN = 24 };
 
 /* Returns the length of the whole UDP payload. */
 size_t datagram_encode(const struct datagram *datagram, uint8_t ret[static DATAGRAM_HEAD_LEN]);

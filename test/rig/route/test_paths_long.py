@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=paths-long time=1200 needs=root tier=long agents=release
 """60 agents are stopped, killed and restarted at random, and none ever names a path as
-unreachable or small. Then one node goes deaf, and all name it.
+faulty. Then one node goes deaf, and a pair with traffic loses packets. All name both.
 WEFT_SECONDS=3600 runs it for an hour, WEFT_SEED=N chooses other victims."""
 
 import os
@@ -12,11 +12,12 @@ import time
 
 import rigroot  # noqa: F401 - test/rig's modules
 import check
+import probe
 from check import must, step
 from space import NotYet, wait_until
 from member.test_many import Many
 from verdicts import (NOTICED_S, POLL_S, TUNNEL, firewall, must_have_blamed_nobody, path_of,
-                      wait_verdict)
+                      wait_path, wait_verdict)
 
 NODES = 60
 AWAY_S = (0.3, 0.7, 1.5, 2.5, 3.5, 5, 8, 13, 25)  # around each timer of a round and a trial
@@ -51,9 +52,23 @@ def wait_all_whole(node):
     def whole():
         answer = node.agent.status("peers")
         rest = answer and [f"{row['name']}: {row['path']}" for row in answer["peers"]
-                           if row["connection"] != "self" and row["path"] != "reachable"]
+                           if row["path"] not in ("reachable", "not measured")]
         return NotYet(f"{rest}") if rest else answer
     wait_until(whole, NOTICED_S, f"all paths of {node.name} whole", poll_s=POLL_S)
+
+
+def check_busy_pair(cluster):
+    near = cluster.nodes[1]
+    must("sampled" in near.agent.status()["verdict"], "status hides that it samples")
+    idle = [node for node in cluster.nodes[2:] if path_of(near, node)["path"] == "not measured"][:8]
+    pod = near.pod("busy").attach()
+    for node in idle:
+        must(probe.ping(pod, node.overlay_address(), 5) is None, f"no ping to {node.name}")
+    for node in idle:
+        wait_path(near, node, "reachable")
+    firewall(idle[0], inbound=f"ip saddr {near.address} {TUNNEL} numgen inc mod 20 0 drop")
+    wait_verdict(cluster.nodes, f".% of the packets from {near.name} to {idle[0].name} .*",
+                 "5 % loss", 60)
 
 
 def test():
@@ -70,6 +85,7 @@ def test():
         must(path_of(first, last)["path"] != "reachable", "a path to the deaf node is whole")
         firewall(last)
         wait_verdict(cluster.nodes, "", "fixed")
+        check_busy_pair(cluster)
 
 
 if __name__ == "__main__":

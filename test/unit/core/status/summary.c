@@ -57,7 +57,7 @@ static struct path *set_path(unsigned number, enum path_state state, int64_t age
 	struct uid uid = uid_of(number);
 	struct path *path = paths_find(&door.core->route.paths, &uid);
 
-	path = path ? path : paths_add(&door.core->route.paths, &uid);
+	path = path ? path : paths_add(&door.core->route, &uid, 0);
 	path->state = state;
 	path->since = (struct instant){ door.now.ms - age_ms };
 	path->due = instant_never();

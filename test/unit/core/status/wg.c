@@ -20,7 +20,7 @@ static void check_pair(struct pair pair, enum pair_state state, const char *heal
 	before = door.core->route.transports;
 	pair.uid = uid_of(6);
 	pair.heard = true;
-	paths_add(&door.core->route.paths, &pair.uid)->state = PATH_REACHABLE;
+	paths_add(&door.core->route, &pair.uid, 0)->state = PATH_REACHABLE;
 	door.core->node.settings.wg_ports[0] = 6786;
 	door.core->node.settings.wg_ports[1] = 6788;
 	door.core->route.transports = (struct transports){ .n = 1, .pairs = &pair, .shown = true };

@@ -38,13 +38,39 @@ static void an_answer_is_small(void)
 	(void)datagram_encode(&answer, head);
 	CHECK(!datagram_decode((struct bytes){ head, sizeof(head) }, sizeof(head), &back));
 	(void)datagram_encode(&probe, head);
-	head[8] = DATAGRAM_BEACON + 1;
+	head[8] = DATAGRAM_TCP_READY + 1;
 	CHECK(!datagram_decode((struct bytes){ head, sizeof(head) }, sizeof(head), &back));
+}
+
+static void a_beacon_is_tiny(void)
+{
+	uint8_t head[DATAGRAM_HEAD_LEN];
+	struct datagram beacon = { DATAGRAM_BEACON, .token = 77, .stamp_us = 99 }, back;
+	size_t len = datagram_encode(&beacon, head);
+
+	CHECK_UINT(len, DATAGRAM_BEACON_LEN);
+	REQUIRE(datagram_decode((struct bytes){ head, len }, len, &back));
+	CHECK(back.type == DATAGRAM_BEACON && back.token == 77 && back.stamp_us == 99);
+	CHECK(!datagram_decode((struct bytes){ head, len - 1 }, len - 1, &back));
+}
+
+static void a_report_has_heard_a_beacon(void)
+{
+	for (uint16_t lost = 9; lost <= 11; lost++) {
+		uint8_t head[DATAGRAM_HEAD_LEN];
+		struct datagram report = { DATAGRAM_REPORT, .size = 10, .lost = lost }, back;
+		size_t len = datagram_encode(&report, head);
+
+		CHECK(datagram_decode((struct bytes){ head, len }, len, &back) == (lost == 9));
+		CHECK_UINT(back.lost, lost);
+	}
 }
 
 int main(void)
 {
 	RUN(a_probe_has_its_size);
 	RUN(an_answer_is_small);
+	RUN(a_beacon_is_tiny);
+	RUN(a_report_has_heard_a_beacon);
 	return check_report();
 }

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Measures the loss on the way to a peer (protocol.md 2.13). We send trains of tiny beacons. The
+ * peer counts them, and reports the count when the next train begins. No timeout is involved, so
+ * neither a stalled agent nor delay, jitter or loss on the way back looks like loss.
+ *
+ * The verdict is a CUSUM test (Page 1954). Each lost beacon raises a score, and each sent one
+ * lowers it. The top means lossy, and zero means healthy. In between, long trains follow each other
+ * quickly, so a path is expensive only while it is in doubt.
+ */
+#include "core/route/private.h"
+
+#include "base/vec.h"
+
+enum {
+	/* A loss of 5 % hits one of the beacons of 50 s in 997 of 1,000 cases. */
+	IDLE_TRAIN = 9,
+	FAST_TRAIN = 25,
+	FAST_MS = 250,
+	FAST_PATHS_MAX = 10,
+	UNREPORTED_MAX = 8, /* trains; then the peer is away, and haste is useless */
+
+	/* The score rises above 2 % of loss. At 0.5 %, one loss in ten million leads to the top. */
+	WEIGHT = 50,
+	WEIGHT_LOSSY = 100, /* a fault ends only below 1 %, so that it does not flap */
+	SCORE_TOP = 9 * WEIGHT,
+	/* These two keep one short outage, such as the change of a route, from being a fault. */
+	LOST_PER_REPORT_MAX = 3,
+	REPORTS_MIN = 14,
+
+	WINDOW = 1000, /* beacons, of which the rate is computed */
+};
+
+/* ---- the sender */
+
+static void choose_pace(const struct paths *paths, struct path_loss *loss)
+{
+	bool in_doubt = loss->named ? loss->score < SCORE_TOP - IDLE_TRAIN : loss->score > 0;
+	size_t n_fast = 0;
+
+	loss->fast = false;
+	if (!in_doubt || loss->n_unreported >= UNREPORTED_MAX)
+		return;
+	for (size_t i = 0; i < paths->n; i++)
+		n_fast += paths->items[i].loss.fast;
+	loss->fast = n_fast < FAST_PATHS_MAX;
+}
+
+void path_loss_doubt(struct route_ctx *ctx, struct path_loss *loss)
+{
+	/* The last train may be from before a repair. A young count stays, so that a stream of
+	 * requests cannot prevent every report. */
+	if (!loss->fast || loss->n_sent > 2 * FAST_TRAIN)
+		loss->n_sent = loss->reported = 0;
+	if (loss->fast || !ctx->settings->probes_loss)
+		return;
+	loss->score = loss->named ? SCORE_TOP - WEIGHT : 3 * WEIGHT;
+	loss->fast = true;
+	loss->due = instant_add_ms(ctx->out->now, FAST_MS);
+}
+
+void path_loss_doubt_large(struct route_ctx *ctx, struct path_loss *loss)
+{
+	if (loss->score || !ctx->settings->probes_loss)
+		return;
+	loss->score = WEIGHT;
+	loss->large = true;
+	loss->due = ctx->out->now;
+}
+
+void path_loss_send(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
+{
+	struct path_loss *loss = &path->loss;
+	struct datagram train = { DATAGRAM_BEACON, .stamp_us = loss->n_sent };
+
+	/* A new token makes the peer begin a new count. */
+	if (loss->n_sent == 0)
+		loss->token = ends->token + (uint64_t)ctx->out->now.ms;
+	choose_pace(&ctx->paths, loss);
+	train.token = loss->token;
+	/* Large trains end in an MTU hole. They are no longer than TCP's first burst. */
+	loss->large &= loss->score && !path->mtu && loss->n_unreported < UNREPORTED_MAX;
+	train.size = loss->large ? ends->full : 0;
+	train.repeats = (loss->fast && !loss->large ? FAST_TRAIN : IDLE_TRAIN) - 1;
+	path_ends_send(ctx, ends, train);
+	loss->n_sent += train.repeats + 1U;
+	loss->due = instant_add_ms(ctx->out->now, loss->fast ? FAST_MS : PATH_TRAIN_MS);
+	/* Rounds are rare with jumbo frames, so a cut shows here first. */
+	if (++loss->n_unreported == 3 && !path->in_round)
+		path->due = ctx->out->now;
+}
+
+static void add_to_rate(struct loss_rate *rate, uint32_t sent, uint32_t lost)
+{
+	if (rate->sent > WINDOW)
+		*rate = (struct loss_rate){ rate->sent / 2, rate->lost / 2 };
+	rate->sent += sent;
+	rate->lost += lost;
+}
+
+/* The first lost beacon of a new path must not read as 10 %. */
+uint8_t path_loss_percent(const struct path_loss *loss)
+{
+	struct loss_rate rate = loss->named ? loss->episode : loss->usual;
+	uint32_t sent = rate.sent > WINDOW / 8 ? rate.sent : WINDOW / 8;
+
+	return (uint8_t)((100 * rate.lost + sent / 2) / sent);
+}
+
+/* Each new figure is flooded to all nodes, so it follows only large changes. */
+static void name_loss(struct path_loss *loss)
+{
+	uint32_t percent = (100 * loss->episode.lost + loss->episode.sent - 1) / loss->episode.sent;
+
+	if (percent > 2U * loss->named || 2 * percent < loss->named)
+		loss->named = (uint8_t)percent;
+	loss->usual = (struct loss_rate){ 0 };
+}
+
+static void count_report(struct path_loss *loss, uint32_t sent, uint32_t lost)
+{
+	uint32_t counted = lost < LOST_PER_REPORT_MAX ? lost : LOST_PER_REPORT_MAX;
+	/* The heavier the loss was, the fewer beacons show that it is over. */
+	int relief = (int)(sent - lost) * (1 + loss->named / 10);
+	int score = loss->score + (int)counted * (loss->named ? WEIGHT_LOSSY : WEIGHT) - relief;
+
+	if (loss->score == 0 && lost)
+		score += WEIGHT; /* a lucky second must not end the test */
+	add_to_rate(&loss->episode, sent, lost);
+	add_to_rate(&loss->usual, sent, counted);
+	loss->score = score < 0 ? 0 : score < SCORE_TOP ? score : SCORE_TOP;
+	if (++loss->n_reports >= REPORTS_MIN && loss->score == SCORE_TOP)
+		name_loss(loss);
+	if (loss->score == 0) {
+		loss->episode = (struct loss_rate){ 0 };
+		loss->n_reports = loss->named = 0;
+	}
+}
+
+void path_loss_reported(struct route_ctx *ctx, struct path *path, const struct datagram *report)
+{
+	struct path_loss *loss = &path->loss;
+	bool was_fast = loss->fast;
+
+	if (loss->n_sent == 0 || report->token != loss->token || report->stamp_us == loss->reported)
+		return;
+	loss->reported = report->stamp_us;
+	loss->n_unreported = 0;
+	count_report(loss, report->size, report->lost);
+	choose_pace(&ctx->paths, loss);
+	if (loss->fast && !was_fast)
+		loss->due = instant_add_ms(ctx->out->now, FAST_MS);
+}
+
+/* ---- the receiver */
+
+/* Bad news is sent three times, because the way back may lose packets too. */
+static void report_train(struct route_ctx *ctx, const struct tally *tally, uint32_t sent)
+{
+	struct datagram report = { DATAGRAM_REPORT, .token = tally->token,
+				   .stamp_us = tally->first + sent, .size = (uint16_t)sent };
+	struct path_ends ends;
+
+	if (tally->n_heard < sent) {
+		report.lost = (uint16_t)(sent - tally->n_heard);
+		report.repeats = 2;
+	}
+	if (sent <= WINDOW && path_ends_find(ctx, &ctx->view->blocks[tally->block].owner, &ends))
+		path_ends_send(ctx, &ends, report);
+}
+
+void path_loss_beacon(struct route_ctx *ctx, uint32_t block, const struct datagram *beacon)
+{
+	struct paths *paths = &ctx->paths;
+	size_t at = VEC_LOWER_BOUND(paths->n_tallies, i, paths->tallies[i].block < block);
+	struct tally fresh = { beacon->token, block, beacon->stamp_us }, *tally;
+	uint32_t ahead;
+
+	if (at == paths->n_tallies || paths->tallies[at].block != block)
+		*VEC_INSERT(paths->tallies, paths->n_tallies, paths->cap_tallies, at) = fresh;
+	tally = &paths->tallies[at];
+	ahead = fresh.first - tally->first;
+	if (tally->token != fresh.token) {
+		*tally = fresh;
+	} else if (ahead > 0 && ahead <= INT32_MAX) {
+		report_train(ctx, tally, ahead);
+		*tally = fresh;
+	}
+	tally->n_heard += beacon->repeats + 1U;
+}

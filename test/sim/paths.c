@@ -182,6 +182,7 @@ static void expect_mtu(struct world *world, uint32_t from, uint32_t to, uint16_t
 {
 	expect(world, paths_mtu(&nth(world, from)->core->route, &nth(world, to)->uid) == mtu,
 	       "another MTU was learnt");
+	expect(world, !path_of(world, from, to)->tcp.lost, "an MTU hole counts against TCP");
 }
 
 static void tell_small(struct world *world)
@@ -335,6 +336,18 @@ static void tell_lasting_loss(struct world *world)
 		expect(world, count_records(world) - records <= 4, "lasting loss floods records");
 		expect_hint(world);
 	}
+}
+
+static void tell_flapping(struct world *world)
+{
+	start_probing(world);
+	for (int s = 0; s < 300; s++) {
+		world->datagrams->loss.per_mille = s % 5 < 2 ? 1000 : 0;
+		pass(world, 1000);
+		expect(world, s < 45 || state_of(world, 1, 2) == PATH_LOSSY,
+		       "outages do not add up");
+	}
+	expect_hint(world);
 }
 
 static void tell_lossy_node(struct world *world)
@@ -681,6 +694,7 @@ const struct story path_stories[] = {
 	{ "unreachable-sample", "a deaf node among more peers than are probed", 110, tell_sample },
 	{ "loss-times", "5 % of loss are named in 60 s, and 30 % in 20 s", 2, tell_loss_times },
 	{ "lasting-loss", "loss is never taken for a cut or an MTU hole", 2, tell_lasting_loss },
+	{ "flapping-link", "a link is dead for two seconds of five", 2, tell_flapping },
 	{ "lossy-node", "a node that loses packets or TCP is blamed once", 4, tell_lossy_node },
 	{ "lossy-node-30", "the same with the most paths", 30, tell_lossy_node },
 	{ "lossy-sample", "the same where paths are sampled", 50, tell_lossy_node },

@@ -18,7 +18,7 @@ enum {
 	FAST_TRAIN = 25,
 	FAST_MS = 250,
 	FAST_PATHS_MAX = 10,
-	UNREPORTED_MAX = 8, /* trains; then the peer is away, and haste is useless */
+	UNREPORTED_MAX = 16, /* trains; then the peer is away, and haste is useless */
 
 	/* The score rises above 2 % of loss. At 0.5 %, one loss in ten million leads to the top. */
 	WEIGHT = 50,
@@ -27,17 +27,22 @@ enum {
 	/* These two keep one short outage, such as the change of a route, from being a fault. */
 	LOST_PER_REPORT_MAX = 3,
 	REPORTS_MIN = 14,
+	/* After the loss of a whole train the score does not fall for so long. The outages of a
+	 * flapping link then add up. */
+	HOLD_MS = 8000,
 
 	WINDOW = 1000, /* beacons, of which the rate is computed */
 };
 
 /* ---- the sender */
 
-static void choose_pace(const struct paths *paths, struct path_loss *loss)
+static void choose_pace(const struct route_ctx *ctx, struct path_loss *loss)
 {
+	const struct paths *paths = &ctx->paths;
 	bool in_doubt = loss->named ? loss->score < SCORE_TOP - IDLE_TRAIN : loss->score > 0;
 	size_t n_fast = 0;
 
+	in_doubt |= !instant_reached(ctx->out->now, loss->held_until);
 	loss->fast = false;
 	if (!in_doubt || loss->n_unreported >= UNREPORTED_MAX)
 		return;
@@ -76,7 +81,7 @@ void path_loss_send(struct route_ctx *ctx, struct path *path, const struct path_
 	/* A new token makes the peer begin a new count. */
 	if (loss->n_sent == 0)
 		loss->token = ends->token + (uint64_t)ctx->out->now.ms;
-	choose_pace(&ctx->paths, loss);
+	choose_pace(ctx, loss);
 	train.token = loss->token;
 	/* Large trains end in an MTU hole. They are no longer than TCP's first burst. */
 	loss->large &= loss->score && !path->mtu && loss->n_unreported < UNREPORTED_MAX;
@@ -117,11 +122,11 @@ static void name_loss(struct path_loss *loss)
 	loss->usual = (struct loss_rate){ 0 };
 }
 
-static void count_report(struct path_loss *loss, uint32_t sent, uint32_t lost)
+static void count_report(struct path_loss *loss, uint32_t sent, uint32_t lost, bool holds)
 {
 	uint32_t counted = lost < LOST_PER_REPORT_MAX ? lost : LOST_PER_REPORT_MAX;
 	/* The heavier the loss was, the fewer beacons show that it is over. */
-	int relief = (int)(sent - lost) * (1 + loss->named / 10);
+	int relief = holds ? 0 : (int)(sent - lost) * (1 + loss->named / 10);
 	int score = loss->score + (int)counted * (loss->named ? WEIGHT_LOSSY : WEIGHT) - relief;
 
 	if (loss->score == 0 && lost)
@@ -129,7 +134,7 @@ static void count_report(struct path_loss *loss, uint32_t sent, uint32_t lost)
 	add_to_rate(&loss->episode, sent, lost);
 	add_to_rate(&loss->usual, sent, counted);
 	loss->score = score < 0 ? 0 : score < SCORE_TOP ? score : SCORE_TOP;
-	if (++loss->n_reports >= REPORTS_MIN && loss->score == SCORE_TOP)
+	if (++loss->n_reports >= REPORTS_MIN && lost && loss->score == SCORE_TOP)
 		name_loss(loss);
 	if (loss->score == 0) {
 		loss->episode = (struct loss_rate){ 0 };
@@ -146,8 +151,11 @@ void path_loss_reported(struct route_ctx *ctx, struct path *path, const struct d
 		return;
 	loss->reported = report->stamp_us;
 	loss->n_unreported = 0;
-	count_report(loss, report->size, report->lost);
-	choose_pace(&ctx->paths, loss);
+	count_report(loss, report->size, report->lost,
+		     !instant_reached(ctx->out->now, loss->held_until));
+	if (report->lost && report->size != IDLE_TRAIN && report->size != FAST_TRAIN)
+		loss->held_until = instant_add_ms(ctx->out->now, HOLD_MS);
+	choose_pace(ctx, loss);
 	if (loss->fast && !was_fast)
 		loss->due = instant_add_ms(ctx->out->now, FAST_MS);
 }

@@ -193,6 +193,7 @@ struct path_loss {
 	uint32_t n_sent, reported; /* beacons; the stamp of the last report */
 	uint32_t n_unreported;     /* trains */
 	int score;
+	struct instant held_until;
 	uint32_t n_reports; /* like `episode`, since the score has left zero */
 	struct loss_rate usual, episode;
 	uint8_t named; /* the percentage in the verdict; 0: the path is not lossy */

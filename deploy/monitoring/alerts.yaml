@@ -5,11 +5,49 @@ groups:
 - name: weft
   interval: 15s
   rules:
+  # ---- The faults of docs/reference/faults.md. An agent lists a cause before its symptoms, so
+  # only its first fault of each culprit counts. An agent that is alone knows nothing of the others.
+  # NodeDown and NotReady cover the nodes that are away or not ready.
+  - record: weft:fault:witnesses
+    expr: >-
+      count by (job, code, culprit, effect) (
+        bottomk by (job, instance, culprit) (1, weft_fault{code!~"down|silent|not-ready"})
+        unless on (job, instance) weft_verdict{code="alone"})
+  # Where the agents disagree about a culprit, most of them decide. A reboot of the leader and a
+  # rolling change of WEFT_ENCRYPT get five minutes.
+  - record: weft:fault
+    expr: >-
+      weft:fault:witnesses
+      == on (job, culprit) group_left max by (job, culprit) (weft:fault:witnesses)
+      and weft:fault:witnesses offset 45s
+      unless (weft:fault:witnesses{code=~"leader-missing|no-encryption|in-clear"}
+        unless weft:fault:witnesses offset 5m)
+  - alert: Fault
+    expr: >-
+      (weft:fault unless on (job, code) count by (job, code) (weft:fault) > 3)
+      or label_replace(count by (job, code, effect) (weft:fault) > 3,
+        "culprit", "many nodes", "", "")
+    labels: {severity: critical}
+    annotations:
+      summary: "Weft: {{ $labels.code }} at {{ $labels.culprit }}: {{ $labels.effect }}"
+      description: >-
+        Run the command there for the evidence and the cure, or on any node if that one is away.
+        docs/reference/faults.md explains the code {{ $labels.code }}.
+      run: weftctl status
+  # NodeDown and Spoofing cover two codes.
+  - alert: Warning
+    expr: count by (job, code) (weft_verdict{code!~"well|off|spoofing"} == 0)
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "Weft: the warning {{ $labels.code }} on {{ $value }} of the nodes"
+      description: >-
+        The query weft_verdict lists them. Run the command on one.
+        docs/reference/faults.md explains the code {{ $labels.code }}.
+      run: weftctl status
+
   # ---- Troubles of single nodes. Each rule asks that the trouble has lasted on one node: `for`
   # on a sum would add up the restarts of a rolling upgrade.
-  - record: weft:trouble
-    labels: {trouble: PathUnreachable}
-    expr: max by (job, instance) (weft_fault == 1 and weft_fault offset 45s == 1)
   - record: weft:trouble
     labels: {trouble: NodeDown}
     expr: >-
@@ -28,6 +66,7 @@ groups:
       max by (job, instance) (max_over_time(weft_ready[5m])) == 0
       and on (job, instance) weft_ready offset 5m
       and on (job, instance) weft_ready
+      unless on (job, instance) (weft_verdict and on (job, code) weft:fault:witnesses)
   # In a busy cluster some node is always a version behind, but none for 3 minutes.
   - record: weft:trouble
     labels: {trouble: LedgerApart}
@@ -54,13 +93,6 @@ groups:
     expr: >-
       sum by (job, instance) (increase(weft_dropped_packets_total{reason=~"spoofed|forged"}[10m]))
       > 20
-  # A rolling change of WEFT_ENCRYPT has such pairs for moments, on one node after the other.
-  - record: weft:trouble
-    labels: {trouble: NotEncrypted}
-    expr: >-
-      max by (job, instance) (
-        min_over_time(weft_encryption_pairs{state=~"cut|exposed|fallback"}[5m]) > 0
-        and weft_encryption_pairs offset 5m and weft_encryption_pairs)
   # Three quarters of the DaemonSet's limit.
   - record: weft:trouble
     labels: {trouble: AgentMemory}
@@ -75,22 +107,6 @@ groups:
       (weft:trouble unless on (job, trouble) count by (job, trouble) (weft:trouble) > 3)
       or label_replace(count by (job, trouble) (weft:trouble) > 3, "instance", "many nodes", "", "")
 
-  - alert: PathUnreachable
-    expr: weft:trouble:named{trouble="PathUnreachable"}
-    labels: {severity: critical}
-    annotations:
-      summary: "Weft: pods' packets are lost at {{ $labels.instance }}"
-      description: A firewall drops them, or the network between the nodes does.
-      run: weftctl status
-  - alert: NotEncrypted
-    expr: weft:trouble:named{trouble="NotEncrypted"}
-    labels: {severity: critical}
-    annotations:
-      summary: "Weft: encryption fails between {{ $labels.instance }} and another node"
-      description: >-
-        For 5 minutes their pods' packets have been in clear, or have had no route. Run the command
-        there for the other node and the reason.
-      run: weftctl status
   - alert: NodeDown
     expr: weft:trouble:named{trouble="NodeDown"}
     labels: {severity: warning}
@@ -152,17 +168,6 @@ groups:
       run: weftctl doctor --bundle - >weft-bundle.json
 
   # ---- Troubles of the whole cluster.
-  # Most nodes miss the leader, or the leader itself says that it cannot write.
-  - alert: NoLeader
-    expr: >-
-      count by (job) (weft_leader{state!="alive"}) > count by (job) (weft_leader) / 2
-      or count by (job) (weft_leader{state=~"asking|restoring"})
-    for: 5m
-    labels: {severity: critical}
-    annotations:
-      summary: "Weft: the ledger of {{ $labels.job }} has no leader"
-      description: Pods work, but no node can join or get a new block. Run the command on any node.
-      run: weftctl leader
   - alert: AddressesLow
     expr: >-
       max by (job) (

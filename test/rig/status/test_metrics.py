@@ -60,8 +60,7 @@ def check_at_rest(cluster, node):
         "weft_blocks{state=free}": 16376, "weave_max_ips": 2**20, "weft_kernel_refused": 0,
         "weave_ipam_unreachable_percentage": 0, "weave_connections{state=established}": 1,
         "weft_ledger_version": lambda n: n > 2, "weft_kernel_wanted": lambda n: n > 10,
-        "weft_paths{state=reachable}": 1, "weft_fault{kind=unreachable}": 0,
-        "weft_fault{kind=firewall}": 0,
+        "weft_paths{state=reachable}": 1, "weft_verdict{code=well}": 0,
         "weft_path_rtt_seconds_sum": lambda s: s > 0, "process_cpu_seconds_total": lambda s: s > 0,
         "process_resident_memory_bytes": lambda n: 0.5 < n / 1024 / node.agent.rss_kib() < 2})
     must(f"weft_build_info{{version={status['agent_version']}}}" in have, "the version")
@@ -129,7 +128,9 @@ def check_restart(cluster, node, other):
                                  f"weft_peer_rtt_seconds{{peer={other.name}}}": lambda s: s > 0})
     node.nft("add table inet firewall\nadd chain inet firewall forward "
              "{ type filter hook forward priority 0; policy drop; }")
-    wait_samples(cluster, node, {"weft_fault{kind=firewall}": 1})
+    wait_samples(cluster, node, {
+        "weft_verdict{code=firewall}": 2,
+        f"weft_fault{{code=firewall,culprit={node.name},effect=its pods reach no other pod}}": 1})
     step("a restart, --path-metrics, a FORWARD chain that drops")
 
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=prometheus time=500 needs=root tier=long
 """Debian's Prometheus scrapes three agents with the files of deploy/monitoring. A firewall rule on
-one node fires PathUnreachable for that node alone within two minutes, and the fix ends it.
+one node fires one alert, with the cause and that node, within two minutes, and the fix ends it.
 promtool accepts each agent's metrics, and each query of the dashboard has data."""
 
 import json
@@ -75,10 +75,10 @@ def check_unreachable(prometheus, node):
     begun = time.monotonic()
     alert = prometheus.wait(lambda: prometheus.alerts() or NotYet("none"), "an alert")[0]
     step(f"after {time.monotonic() - begun:.0f} s: {alert['annotations']}")
-    must_equal(alert["annotations"]["summary"], f"Weft: pods' packets are lost at {node.name}",
-               "the summary")
+    must_equal(alert["annotations"]["summary"], f"Weft: udp-blocked at {node.name}: pods of these "
+               "nodes do not reach each other", "the summary")
     said = node.run(*alert["annotations"]["run"].split(), check=False).stdout
-    must(f"{node.name} does not hear the others" in said, f"the alert's command says: {said}")
+    must(f"the firewall of {node.name} drops" in said, f"the alert's command says: {said}")
 
 
 def check_dashboard(prometheus):
@@ -113,9 +113,10 @@ def test():
         n1.agent.kill()
         wait_samples(cluster, n3, {"weft_peers{state=down}": 1, "weft_leader{state=missing}": 1,
                                    "weft_peers_longest_down_seconds": lambda s: s >= 5,
+                                   "weft_verdict{code=leader-missing}": 2,
                                    "weave_connections{state=failed}": 1,
                                    "weave_ipam_unreachable_percentage": 0.024414})
-        step("the numbers of NodeDown and NoLeader follow a dead leader")
+        step("the numbers of NodeDown and Fault follow a dead leader")
 
 
 if __name__ == "__main__":

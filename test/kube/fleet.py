@@ -41,6 +41,15 @@ def wait_agent(node):
     step(f"{node.name} is ready; its agent has run for {status['uptime_ms'] / 1000:.0f} s")
 
 
+def wait_verdict(nodes, code, words="", seconds=90):
+    """Until all these nodes have that first line at once. One of them must say the words."""
+    def all_say():
+        said = [(status["code"], status["verdict"])
+                for status in (weft.ask(node, "status") for node in nodes)]
+        return all(one == code for one, _ in said) and words in str(said) or NotYet(str(said))
+    timed(all_say, seconds, f"the verdict is '{code}'")
+
+
 def add_node(cluster, name, number):
     node = cluster.make_node(name, number)
     cluster.start_nodes([node], lambda: networks.load(cluster, cluster.path("weft.tar"), [node]))

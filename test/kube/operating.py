@@ -96,6 +96,16 @@ def source_seen(cluster, web):
                    "/clientip", check=False).stdout.partition(":")[0]
 
 
+def check_masquerade_named(cluster, web):
+    """It is a warning until a policy needs the client's address."""
+    wait_says(cluster, ("status",), r"\Anothing is broken.*kube-proxy")
+    shop.apply(cluster, shop.admits("from-pods", "db", podSelector={}))
+    wait_until(lambda: not source_seen(cluster, web), PATIENCE_S, "the Service to fail", poll_s=1)
+    for where in agents(cluster):
+        wait_says(cluster, ("status",), r"\Akube-proxy on n\d masquerades", code=3, where=where)
+    cluster.kubectl("-n", shop.SHOP, "delete", "networkpolicy", "from-pods")
+
+
 def check_foreign_cidr(cluster, web, pod_range):
     """In both modes the finding is true, and goes with its cause."""
     for mode in ("nftables", "iptables"):
@@ -113,8 +123,9 @@ def check_foreign_cidr(cluster, web, pod_range):
             if theirs != pod_range:
                 wait_says(cluster, ("doctor",), "^1 fault found",
                           f"clusterCIDR is {theirs}, but pods are in\\s+{pod_range}", code=3)
+                check_masquerade_named(cluster, web)
         check_healthy(cluster)
-    step("doctor finds a foreign clusterCIDR in both modes of kube-proxy")
+    step("status and doctor find a foreign clusterCIDR in both modes of kube-proxy")
 
 
 def rules_of(node, mode):

@@ -2,15 +2,17 @@
 # SPDX-License-Identifier: Apache-2.0
 # weft-test: name=kube-power time=1200 needs=root tier=long
 """All nodes lose power while a webhook refuses every write of a ConfigMap, as a policy engine does
-whose own pod needs the network. Then all machines are installed anew under their names."""
+whose own pod needs the network. Then an agent hangs, all machines are installed anew under their
+names, and one is removed. The status must name each fault, and no other."""
 
 import json
+import re
+import time
 
 import fleet
 import kubetest
 import weft
-from check import must_equal, step
-from space import wait_until
+from check import must, must_equal, step
 
 WEBHOOK = {
     "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration",
@@ -36,11 +38,38 @@ def power_cut(cluster):
     for node in nodes:
         cluster.power_on(node)
     start_pods(cluster)
-    wait_until(lambda: any("dead.weft.test" in str(weft.ask(node, "status")) for node in nodes), 90,
-               "a status to name the webhook")
+    fleet.wait_verdict(nodes, "store-refuses", "dead.weft.test")
     must_equal(weft.head(cluster), before, "the stored ledger")
     cluster.kubectl("delete", "validatingwebhookconfiguration", "dead")
     step("pods start without any write of the ledger")
+    fleet.wait_verdict(nodes, "well")
+
+
+def agent_hangs(cluster):
+    """The kubelet restarts a hung agent, so each new one is stopped as well."""
+    def has_condition(status):
+        found = [c["status"] for c in cluster.get("node", node.name)["status"]["conditions"]
+                 if c["type"] == "NetworkUnavailable"]
+        return found == [status]
+    node, begun = cluster.nodes[-1], time.monotonic()
+    signal = "kill -%s $(pidof weftd) || true"
+    fleet.timed(lambda: node.run("sh", "-c", signal % "STOP") or has_condition("True"), 120,
+                "NetworkUnavailable is True")
+    must(time.monotonic() - begun > 55, "an upgrade of the agent would mark its Node")
+    node.run("sh", "-c", signal % "CONT")
+    fleet.timed(lambda: has_condition("False"), 90, "NetworkUnavailable is False again")
+    fleet.wait_verdict(cluster.nodes, "well")
+
+
+def scale_down(cluster):
+    gone = next(node for node in cluster.nodes if node is not weft.leader(cluster))
+    cluster.power_off(gone)
+    fleet.wait_verdict(cluster.nodes, "down", gone.name)
+    hint = weft.ask(cluster.nodes[0], "status")["faults"][0]["next"]
+    cluster.kubectl(*re.search("'kubectl (.*?)'", hint)[1].split())
+    fleet.wait_verdict(cluster.nodes, "well", "on 2 nodes", 30)
+    row, = (p for p in weft.ask(cluster.nodes[0], "peers")["peers"] if p["name"] == gone.name)
+    must("removed" in row.values(), f"a deleted Node is shown as {row}")
 
 
 def install_all_anew(cluster):
@@ -58,7 +87,9 @@ def test():
     with fleet.installed(3) as cluster:
         start_pods(cluster)
         power_cut(cluster)
+        agent_hangs(cluster)
         install_all_anew(cluster)
+        scale_down(cluster)
 
 
 if __name__ == "__main__":

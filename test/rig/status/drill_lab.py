@@ -33,6 +33,14 @@ def serve(listener):
             sock.sendall(bytes(BYTES))
 
 
+def start_server(pod):
+    listener, = sockets_in(pod, 1)
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4 * BYTES)
+    listener.bind(("", PORT))
+    listener.listen()
+    threading.Thread(target=serve, args=(listener,), daemon=True).start()
+
+
 def downloads(sock, address):
     until, left = time.monotonic() + LIMIT_S, BYTES
     with contextlib.suppress(OSError), sock:
@@ -59,12 +67,7 @@ class Lab(Cluster):
         wait_until(lambda: NotYet(harm) if (harm := self.harm()) else True, 30, "a healthy start")
 
     def add_server(self, node):
-        pod = node.pod(f"web{next(self.numbers)}").attach()
-        listener, = sockets_in(pod, 1)
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4 * BYTES)
-        listener.bind(("", PORT))
-        listener.listen()
-        threading.Thread(target=serve, args=(listener,), daemon=True).start()
+        start_server(node.pod(f"web{next(self.numbers)}").attach())
 
     def answering(self):
         return [node for node in self.nodes if node.agent.alive and node not in self.frozen]

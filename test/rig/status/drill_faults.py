@@ -10,13 +10,14 @@ import secrets
 import shutil
 import signal
 import socket
+import subprocess
 import time
 
 import etcd
-import policy_objects
 from check import must
 from leader.test_etcd_move import FULL, fill, make_room, wait_move
 from node import BEYOND, NAT_ADDRESS, NAT_ROUTER, OWN_SECRET, RANGE, SECRET, UNDERLAY
+from policy_objects import policy, port, rule
 from space import Netns, wait_until
 from status.drill_lab import sockets_in
 from verdicts import TUNNEL
@@ -34,6 +35,7 @@ class Row:
     others: str = None   # the same on all other nodes, if it differs
     also: str = ""       # other codes that are true, and so may be said meanwhile
     within_s: int = 60
+    aged: bool = False   # see Lab.age()
     culprit: str = "n2"  # each first line must name it
     words: str = ""      # the evidence, which some node must show
     paste: object = True  # the hint's command; or how a command within the advice begins
@@ -59,16 +61,16 @@ def on_host(name, do, undo, *expected, **more):
     ROWS[name] = Row(inject, *expected, **more)
 
 
-def in_iptables(name, rule, *expected, program="iptables", **more):
-    on_host(name, f"{program} -I {rule}", f"{program} -D {rule}", *expected, **more)
+def in_iptables(name, text, *expected, program="iptables", **more):
+    on_host(name, f"{program} -I {text}", f"{program} -D {text}", *expected, **more)
 
 
-def on_cable(rule):
-    return f"iifname n2 {rule}", f"oifname n2 {rule}"
+def on_cable(text):
+    return f"iifname n2 {text}", f"oifname n2 {text}"
 
 
-def in_pair(rule):
-    return f"iifname n2 oifname n1 {rule}", f"iifname n1 oifname n2 {rule}"
+def in_pair(text):
+    return f"iifname n2 oifname n1 {text}", f"iifname n1 oifname n2 {text}"
 
 
 # ---- the ledger and its leader
@@ -97,22 +99,22 @@ def etcd_down(lab):
     return store.restart_all
 
 
-@fault("leader-missing", culprit="n1", words="pods run and start", paste="weftctl leader move",
-       also="down")
+@fault("leader-missing", culprit="n1", words="pods run and start", also="down", aged=True,
+       paste="weftctl (?:leader move|forget)", within_s=30)
 def leader_off(lab):
     lab.power_off(lab.n1)
-    lab.after_hint = lambda: lab.boot(lab.n1)
 
 
-@fault("leader-missing", culprit="n1")
+@fault("leader-missing", culprit="n1", aged=True)
 def leader_off_reboot(lab):
+    """n3 loses all its connections at once, and so suspects nobody for a minute."""
     lab.power_off(lab.n1)
     lab.power_off(lab.n2)
     lab.boot(lab.n2)
     return lambda: lab.boot(lab.n1)
 
 
-@fault("leader-missing", culprit="n1")
+@fault("leader-missing", culprit="n1", aged=True, within_s=30)
 def leader_off_join(lab):
     lab.power_off(lab.n1)
     lab.faulty = lab.add_node(4)
@@ -120,9 +122,19 @@ def leader_off_join(lab):
     return lambda: lab.boot(lab.n1)
 
 
+# The survivors are in their first minute.
+@fault("leader-missing", culprit="n1")
+def power_cut(lab):
+    for node in lab.nodes:
+        lab.power_off(node)
+    lab.boot(lab.n2)
+    lab.boot(lab.n3)
+    return lambda: lab.boot(lab.n1)
+
+
 # ---- agents and machines
 
-@fault("down", paste="weftctl forget")
+@fault("down", aged=True, within_s=30, paste="weftctl forget")
 def node_off(lab):
     lab.power_off(lab.n2)
 
@@ -134,13 +146,13 @@ def node_off_for_long(lab):
     lab.power_off(lab.n2)
 
 
-@fault("down")
+@fault("down", aged=True, within_s=30)
 def agent_killed(lab):
     lab.n2.agent.kill()
     return lambda: lab.restart(lab.n2)
 
 
-@fault("down")
+@fault("down", aged=True, within_s=30)
 def agent_frozen(lab):
     def thaw():
         lab.n2.agent.process.send_signal(signal.SIGCONT)
@@ -162,7 +174,6 @@ def reboot_new_card(lab):
     lab.power_off(lab.n2)
     lab.n2.macs[0] = "02:57:00:00:99:02"
     lab.boot(lab.n2)
-    lab.add_server(lab.n2)
 
 
 @fault("well")
@@ -173,8 +184,8 @@ def clock_step(lab):
 
 def give_own_disk(lab):
     lab.n2.agent.stop()
-    lab.n2.run("sh", "-ec", "cp -a /var/lib/weft /tmp; mount -t tmpfs -o size=32m d /var/lib/weft\n"
-               "cp -a /tmp/weft /var/lib")
+    lab.n2.run("sh", "-ec", "cp -a /var/lib/weft /tmp; cd /var/lib\n"
+               "mount -t tmpfs -o size=32m,mode=700 disk weft; cp -a /tmp/weft/* weft")
     lab.restart(lab.n2)
     lab.wait_well()
 
@@ -192,10 +203,20 @@ def disk_full(lab):
 
 @fault("disk-full")
 def run_full(lab):
-    return fill_up(lab.n2, "/run")
+    """The last page of the pods' records has room for some more."""
+    undo = fill_up(lab.n2, "/run")
+    wait_until(lambda: not lab.starts_pod(lab.n2), 60, "a pod to fail", poll_s=0.01)
+    return undo
 
 
-@fault(ANY)
+@fault("well")
+def state_deleted(lab):
+    lab.n2.agent.kill()
+    lab.n2.run("rm", "-r", "/var/lib/weft")
+    lab.restart(lab.n2)
+
+
+@fault(ANY, also="down")
 def out_of_descriptors(lab):
     pid = lab.n2.agent.pid
     limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
@@ -213,7 +234,7 @@ def spoil_secret(lab, node):
     return lambda: node.run("cp", SECRET, OWN_SECRET)
 
 
-@fault("wrong-secret")
+@fault("wrong-secret", culprit=r"n2|\.12")
 def wrong_secret(lab):
     return spoil_secret(lab, lab.n2)
 
@@ -305,25 +326,27 @@ def wrong_advertise(lab):
 
 @fault("policy-budget", culprit="", words="rig")
 def policy_budget(lab):
-    def load(ports):
-        rule = policy_objects.rule(ports=map(policy_objects.port, ports))
-        lab.n2.run("weftctl", "policy", "load", "-",
-                   stdin=json.dumps(policy_objects.policy("wide", {}, [rule])))
-    load(range(8080, 10400, 2))
-    return lambda: load([8080])
+    """Each policy is valid, but together they need more than 1,024 rules for a pod."""
+    def load(*firsts):
+        items = [policy(f"p{first}", {}, [rule(ports=map(port, range(first, first + 1200, 2)))])
+                 for first in firsts]
+        lab.n2.run("weftctl", "policy", "load", "-", check=False,
+                   stdin=json.dumps({"kind": "List", "items": items}))
+    load(2000, 8080)
+    return lambda: load(8080)
 
 
 def open_flows(source, target, side):
     """Opens side * side flows of UDP. The kernel evicts none that has had traffic for 2 s."""
     def send(pod, peer):
         for sock in sockets[pod]:
-            for port in ports:
-                sock.sendto(b"", (peer.address, port))
+            for number in ports:
+                sock.sendto(b"", (peer.address, number))
     ports = range(20000, 20000 + side)
     sockets = {pod: sockets_in(pod, side, socket.SOCK_DGRAM) for pod in (source, target)}
-    for sock, port in zip(sockets[source] + sockets[target], [*ports, *ports]):
+    for sock, number in zip(sockets[source] + sockets[target], [*ports, *ports]):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
-        sock.bind(("", port))
+        sock.bind(("", number))
     send(source, target)
     opened = time.monotonic()
     send(target, source)
@@ -365,7 +388,7 @@ in_network("tcp-lost", [f"iifname n2 {INNER_TCP} drop"], "tcp-lost")
 in_network("tcp-data-lost", [f"iifname n2 {INNER_TCP} meta length gt 1000 drop"], "tcp-lost")
 in_network("pair-cut", in_pair("drop"), "unreachable", within_s=30)
 in_network("pair-cut-one-way", in_pair("drop")[:1], "unreachable", within_s=30)
-in_network("node-cut", on_cable("drop"), "alone", "down|silent", within_s=30)
+in_network("node-cut", on_cable("drop"), "alone", "down", aged=True, within_s=30)
 in_network("udp-in", [f"oifname n2 {TUNNEL} drop"], "unreachable-in", within_s=30)
 in_network("udp-out", [f"iifname n2 {TUNNEL} drop"], "unreachable-out", within_s=30)
 in_network("udp-everywhere", [f"{TUNNEL} drop"], "all-unreachable", within_s=30, culprit="")
@@ -385,6 +408,24 @@ def cable_pulled(lab):
     return lambda: lab.underlay.ip("link set n2 up")
 
 
+@fault(ANY)
+def link_flaps(lab):
+    """The switch's port forwards for three seconds of five."""
+    flapping = lab.underlay.popen("sh", "-c", "while bridge link set dev n2 state 0; do sleep 2; "
+                                  "bridge link set dev n2 state 3; sleep 3; done")
+    return lambda: flapping.kill() or lab.underlay.ip("link set n2 down\nlink set n2 up")
+
+
+@fault(ANY, also="down")
+def duplicate_mac(lab):
+    twin = lab.underlay.add_netns("twin")
+    lab.plug(twin, "lan", "twin", "eth0", f"{UNDERLAY}.99/24")
+    twin.ip(f"link set eth0 address {lab.n2.macs[0]}")
+    twin.popen("ping", "-qi0.05", f"{UNDERLAY}.1", stdout=subprocess.DEVNULL,
+               stderr=subprocess.DEVNULL)
+    return lambda: twin.ip("link del eth0")
+
+
 # ---- other programs on the host
 
 in_iptables("input-drop", "INPUT -p udp --dport 6785 -j DROP", "udp-blocked")
@@ -393,6 +434,15 @@ in_iptables("output-drop", "OUTPUT -p udp --dport 6785 -j DROP", "udp-blocked",
 in_iptables("forward-reject", "FORWARD -j REJECT", ANY, also="firewall")
 in_iptables("forward-drop-tcp", "FORWARD -p tcp -j DROP", ANY, also="firewall")
 in_iptables("bogon-filter", "PREROUTING -t raw -s 10.0.0.0/8 -j DROP", ANY, also="firewall")
+in_iptables("veths-filtered", "PREROUTING -t mangle -i wf+ -j DROP", ANY, also="firewall")
+in_iptables("one-pod-banned", "FORWARD -s $pod -j DROP", ANY, also="firewall")
+on_host("strict-firewall", "iptables -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT\n"
+        "for p in tcp udp; do iptables -A INPUT -p $p --dport 6785 -j ACCEPT; done\n"
+        "iptables -P INPUT DROP", "", "well")
+on_host("tunnel-throttled", "tc qdisc add dev weft-vx root tbf rate 64kbit burst 4k limit 8k",
+        "tc qdisc del dev weft-vx root", ANY)
+on_host("docker-in-range", "ip link add docker1 up type bridge; ip addr add ${far%.*}.14/28 dev "
+        "docker1", "ip link del docker1", ANY, also="route-conflict")
 on_host("forward-policy", "iptables -P FORWARD DROP", "", "well")
 on_host("vpn-rule", f"ip route add default via {NAT_ROUTER} table 52\n"
         f"ip route add throw {UNDERLAY}.0/24 table 52; ip rule add pref 5270 lookup 52", "",
@@ -418,6 +468,26 @@ on_host("all-flushed", "nft flush ruleset; ip route flush proto 87; ip link del 
 on_host("veth-down", "ip link set $veth down", "", "well")
 on_host("veth-in-bridge", "ip link add br0 up type bridge; ip link set $veth master br0",
         "ip link del br0", ANY)
+
+
+@fault("rp-filter")
+def rp_filter(lab):
+    """n2 reaches n1 through its other card, which works until a hardening script runs."""
+    box = Netns(lab.underlay, "nat-n2")
+    box.nft("flush ruleset\n")
+    box.ip(f"route add {UNDERLAY}.0/24 via {BEYOND}.1")
+    for router in (box, lab.router):
+        router.sysctl("net/ipv4/conf/all/rp_filter", 2)
+    lab.n2.ip(f"route add {lab.n1.address} via {NAT_ROUTER} src {lab.n2.address}")
+    lab.n2.sysctl("net/ipv4/conf/all/rp_filter", 1)
+
+
+@fault(ANY)
+def uplink_congested(lab):
+    lab.n2.run(*"tc qdisc add dev eth0 root tbf rate 1mbit burst 8k limit 16k".split())
+    flood = lab.n2.popen("ping", "-qi0.005", "-s1400", "-l100", f"{UNDERLAY}.1",
+                         stdout=subprocess.DEVNULL)
+    return lambda: flood.kill() or lab.n2.run(*"tc qdisc del dev eth0 root".split())
 
 
 @fault("no-tunnel")

@@ -9,6 +9,7 @@ import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import doctors
 import mtu
@@ -51,6 +52,13 @@ def downloads(sock, address):
     return left == 0
 
 
+def count_timeouts(pod):
+    """TCP's retransmission timeouts. Unlike a request's duration, they ignore the machine's
+    load."""
+    rows = call_inside(pod.namespaces[:1], Path("/proc/thread-self/net/netstat").read_text)
+    return int(dict(zip(*map(str.split, rows.splitlines()[:2])))["TCPTimeouts"])
+
+
 class Lab(Cluster):
     def start_agent(self, node, extra=()):
         node.run("cp", SECRET, OWN_SECRET)
@@ -59,7 +67,7 @@ class Lab(Cluster):
     def prepare(self):
         self.n1, self.n2, self.n3 = self.nodes
         self.faulty, self.numbers = self.n2, itertools.count()
-        self.frozen, self.after_hint = (), lambda: None
+        self.frozen = ()
         mtu.cut_into_frames(self)
         for node in (*self.nodes, self.n2):
             self.add_server(node)
@@ -84,9 +92,11 @@ class Lab(Cluster):
         pods = [pod for node in self.nodes for pod in node.pods.values()]
         requests = [(sock, target.address) for source, target in itertools.permutations(pods, 2)
                     for sock in sockets_in(source, ROUNDS)]
+        before = sum(map(count_timeouts, pods))
         with ThreadPoolExecutor(len(requests)) as threads:
             failed = list(threads.map(downloads, *zip(*requests))).count(False)
-        words = [f"{failed}/{len(requests)}"] if failed else []
+        stalls = sum(map(count_timeouts, pods)) - before
+        words = [f"{failed}/{len(requests)}"] if failed else [f"{stalls} stalls"] if stalls else []
         if self.faulty.holder.poll() is None and not self.starts_pod(self.faulty):
             words.append("no pod")
         return ", ".join(words)
@@ -99,6 +109,10 @@ class Lab(Cluster):
         return code == 0
 
     # ---- for the faults
+
+    def age(self):
+        """An agent suspects nobody in its first minute."""
+        wait_until(lambda: self.n3.agent.count("uptime_ms") > 60_000, 120, "a minute", poll_s=2)
 
     def shell(self, node, script):
         """Root's shell, which may write /proc/sys and a copy of /etc/sysctl.d."""
@@ -136,3 +150,5 @@ class Lab(Cluster):
     def boot(self, node):
         self.power_on(node)
         self.restart(node)
+        node.agent.wait_ready()
+        self.add_server(node)

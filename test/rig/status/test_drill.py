@@ -16,13 +16,14 @@ from concurrent.futures import ThreadPoolExecutor
 import rigroot  # noqa: F401 - test/rig's modules
 import check
 from check import must, step
-from space import NotYet, Patience, wait_until
+from space import NotYet, wait_until
 from status.drill_faults import ROWS
 from status.drill_lab import Lab
 
-AT_ONCE = 14
+AT_ONCE = 16
 WATCH_S = 45  # at least, because a wrong cause may come after the right one
 STAYS_S = 8
+HARM_S = 3
 GIVE_UP_S = 100
 # These say what was measured, or that it is too early to say. They blame no cause.
 SYMPTOMS = ("well|late|unheard|measuring|not-ready|alone|silent|unreachable|unreachable-in|"
@@ -41,7 +42,7 @@ class Watch:
 
     def __init__(self, lab, row):
         self.lab, self.row = lab, row
-        self.begun, self.limit = time.monotonic(), Patience(row.within_s)
+        self.begun, self.pasted = time.monotonic(), []
         self.said, self.named_s, self.complaints = {}, {}, {}
 
     def seconds(self):
@@ -60,7 +61,7 @@ class Watch:
         self.said = {node: status for node in self.lab.answering()
                      if (status := node.agent.status())}
         for node, status in self.said.items():
-            if status["verdict"] != before.get(node, {}).get("verdict"):
+            if any(status[key] != before.get(node, {}).get(key) for key in ("code", "verdict")):
                 step(f"{node.name} at {self.seconds():.0f} s: {status['verdict']} "
                      f"{[(f['kind'], f['why']) for f in status['faults']]} {status['detail']}")
             blamed = [(f["kind"], f["what"]) for f in status["faults"]
@@ -82,7 +83,7 @@ class Watch:
             status["code"] == "well" or re.search(self.row.culprit, status["verdict"]))
 
     def has_settled(self):
-        late = self.limit.is_over()
+        late = self.seconds() > self.row.within_s
         self.ask()
         for node, status in self.said.items():
             if self.is_named(node):
@@ -95,6 +96,13 @@ class Watch:
             return self.seconds() > max(WATCH_S, max(self.named_s.values()) + STAYS_S)
         return self.seconds() > (GIVE_UP_S if self.row.code else self.row.within_s + STAYS_S)
 
+    def find_harm(self):
+        """It tries for some seconds, because a fault may come and go."""
+        until_s = self.seconds() + HARM_S
+        found = wait_until(lambda: self.lab.harm() or self.seconds() > until_s, GIVE_UP_S,
+                           "the requests", poll_s=1.5)
+        return "" if found is True else found
+
     def judge(self, harm):
         for node, status in self.said.items():
             # A machine that was never admitted is not the cluster's business.
@@ -106,27 +114,27 @@ class Watch:
         if self.row.words not in str([status["faults"] for status in self.said.values()]):
             self.complain(self.lab.n3, f"and the others omit '{self.row.words}'")
 
-    def paste_hint(self):
-        """Returns false if no node's first line has a command."""
-        for node, status in self.said.items():
-            for first in status["faults"][:1]:
-                if self.row.paste is True and first["command"]:
-                    return self.paste(node, first["command"])
-            hints = [fault["next"] for fault in status["faults"][:1]] or status["warnings"]
-            if isinstance(self.row.paste, str) and (
-                    quoted := re.search(f"'({self.row.paste}.*?)'", " ".join(hints))):
-                return self.paste(node, f"{quoted[1]} --yes")
-        return False
+    def command_of(self, status):
+        for first in status["faults"][:1]:
+            if self.row.paste is True:
+                return first["command"]
+        hints = [fault["next"] for fault in status["faults"][:1]] or status["warnings"]
+        quoted = re.search(f"'({self.row.paste}.*?)'", " ".join(hints))
+        return quoted and quoted[1].replace("forget", "forget --yes")
 
-    def paste(self, node, command):
-        step(f"{node.name}# {command}\n{self.lab.shell(node, command)}")
-        self.lab.after_hint()
-        return True
+    def paste_hint(self):
+        """Runs the command of a first line on its node, unless it has run before."""
+        for node, status in self.said.items():
+            if (command := self.command_of(status)) and command not in self.pasted:
+                step(f"{node.name}# {command}\n{self.lab.shell(node, command)}")
+                self.pasted.append(command)
 
     def wait_cured(self):
         """Returns the seconds until all is well, and is so."""
         def has_ended():
             self.ask()
+            if self.pasted:
+                self.paste_hint()
             ill = [node for node, status in self.said.items() if status["code"] != "well"]
             if not ill and len(self.said) == len(self.lab.answering()) and not self.lab.harm():
                 return True
@@ -142,25 +150,27 @@ class Watch:
 def drill(name):
     with Lab() as lab:
         lab.prepare()
+        if ROWS[name].aged:
+            lab.age()
         undo = ROWS[name].inject(lab)
         watch, pair = Watch(lab, ROWS[name]), (lab.faulty, lab.n3)
         wait_until(watch.has_settled, 3 * GIVE_UP_S, "the verdicts", poll_s=1)
-        harm = lab.harm()
+        harm = watch.find_harm()
         watch.ask()
         watch.judge(harm)
         codes = {node: watch.said[node]["code"] for node in pair if node in watch.said}
         seconds = [f"{watch.named_s[node]:.0f}" if node in watch.named_s and
                    codes.get(node) != "well" else "-" for node in pair]
-        if watch.paste_hint():
-            hint = "pasted"
-        else:
-            hint = ("-" if set(codes.values()) == {"well"} else
-                    "advice" if watch.row.paste else "not pasted")
-            if undo:
-                undo()
+        watch.paste_hint()
+        if undo and not watch.pasted:
+            undo()
+        cured_s = watch.wait_cured()
+        hint = (f"{len(watch.pasted)} pasted" if watch.pasted else
+                "-" if set(codes.values()) == {"well"} else
+                "advice" if watch.row.paste else "not pasted")
         print("|", COLUMNS.format(name, harm or "none", *seconds,
                                   " / ".join(dict.fromkeys(codes.values())), hint,
-                                  f"{watch.wait_cured():.0f}"))
+                                  f"{cured_s:.0f}"))
         must(not watch.complaints, "; ".join(watch.complaints.values()))
 
 
@@ -174,9 +184,9 @@ def test():
     must(set(names) <= set(ROWS), f"the rows are: {' '.join(ROWS)}")
     if len(names) == 1:
         return drill(names[0])
-    print("HARM: failed downloads between pods, and whether a new pod fails. HERE, THERE: seconds\n"
-          "until the verdict on the faulty node, and on a bystander. CURED: seconds from the\n"
-          "pasted command or the followed advice until all is well.")
+    print("HARM: failed downloads between pods, else TCP's timeouts; whether a new pod fails.\n"
+          "HERE, THERE: seconds until the verdict on the faulty node, and on a bystander.\n"
+          "CURED: seconds from the pasted command or the followed advice until all is well.")
     print(COLUMNS.format("FAULT", "HARM", "HERE", "THERE", "CODE", "HINT", "CURED"), flush=True)
     with ThreadPoolExecutor(AT_ONCE) as threads:
         for name, done in zip(names, threads.map(drill_apart, names)):

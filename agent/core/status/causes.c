@@ -201,7 +201,8 @@ static void add_wrong_secret(struct status_ctx *ctx, struct status_report *repor
 		struct ip ip = endpoint_ip(&row->endpoint);
 
 		if (row->status == PEER_ATTACHED && ip_eq(&ip, &last->ip) &&
-		    !trust_is_alive(ctx->replica, &row->uid))
+		    (!trust_is_alive(ctx->replica, &row->uid) ||
+		     (is_failing(ctx, &row->uid) && !conns_up_with(ctx->conns, &row->uid))))
 			fault = (struct status_fault){ FAULT_WRONG_SECRET, row->name,
 						       .peer = ctx->settings->name };
 	}

@@ -34,6 +34,12 @@ static uint64_t wall_s_of(const struct status_ctx *ctx, struct instant at)
 	return (uint64_t)(at.ms + ctx->out->wall_offset_ms) / 60000 * 60;
 }
 
+static bool is_long_silent(const struct status_ctx *ctx, const struct path *path)
+{
+	return path && path->state == PATH_SILENT &&
+	       instant_diff_ms(ctx->out->now, path->since) >= SILENT_LASTS_MS;
+}
+
 static enum absence absence_of(const struct status_ctx *ctx, const struct uid *uid,
 			       struct instant *ret_since)
 {
@@ -53,7 +59,7 @@ static enum absence absence_of(const struct status_ctx *ctx, const struct uid *u
 	if (!member || member->suspicion)
 		return by_liveness[suspicions_presence(ctx->member, uid)];
 	if (silent)
-		return instant_diff_ms(now, path->since) >= SILENT_LASTS_MS ? SILENT : LATE;
+		return is_long_silent(ctx, path) ? SILENT : LATE;
 	if (instant_diff_ms(now, member->since) < MEASURING_MS &&
 	    (path ? path->state == PATH_UNKNOWN : !paths_are_sampled(ctx->route)))
 		return UNMEASURED;
@@ -173,19 +179,24 @@ static const char *check_of(struct status_ctx *ctx, struct status_fault *fault,
 					    shell_safe_name(to))));
 }
 
-/* Returns true if the leader is reported as missing. */
+/* Returns true if the leader is reported as missing. A long silence counts too, because the failure
+ * detector pauses for a minute after a start, or after the loss of most connections. */
 static bool add_missing_leader(struct status_ctx *ctx, struct status_report *report)
 {
 	const struct status_leader *leader = &report->election;
+	const struct uid *uid = ledger_leader(ctx->view);
+	const struct path *path = paths_find(ctx->paths, uid);
+	struct instant since = ctx->trust->missing_since;
 
-	if (leader->state != LEADER_IS_MISSING || ctx->session->state == SESSION_LEFT ||
-	    leader->missing_ms <
-		    (leader->store == LEDGER_IN_FILE ? LEADER_LASTS_MS : LEASE_LASTS_MS))
+	if (is_long_silent(ctx, path) && !conns_up_with(ctx->conns, uid))
+		since = path->since;
+	else if (leader->state != LEADER_IS_MISSING || ctx->session->state == SESSION_LEFT ||
+		 leader->missing_ms <
+			 (leader->store == LEDGER_IN_FILE ? LEADER_LASTS_MS : LEASE_LASTS_MS))
 		return false;
 	report_add(ctx, report,
 		   (struct status_fault){
-			   FAULT_LEADER_MISSING, report->leader,
-			   .since_s = wall_s_of(ctx, ctx->trust->missing_since),
+			   FAULT_LEADER_MISSING, report->leader, .since_s = wall_s_of(ctx, since),
 			   .next = leader->store == LEDGER_IN_ETCD
 					   ? "another node takes over when it can write to etcd"
 					   : NULL });

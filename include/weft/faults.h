@@ -46,7 +46,8 @@ enum fault_level {
 	  "set rp_filter to 2 on the underlay interface") \
 	X(FAULT_ROUTE_CONFLICT, "route-conflict", IS_CAUSE, \
 	  "another program's route on {node} covers pods' addresses", \
-	  "packets for those pods go elsewhere", "remove that route") \
+	  "packets for those pods go elsewhere", \
+	  "move that route or network out of the pods' range") \
 	X(FAULT_KERNEL, "kernel", IS_CAUSE, \
 	  "{node} cannot set up all that pods need in its kernel", \
 	  "its pods may lack routes or protection", \

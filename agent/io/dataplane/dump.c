@@ -224,9 +224,9 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 		 text_ip(TEXT_BUF(IP), route->dst.ip.b, route->dst.ip.len), route->dst.len);
 	/* The machine may need a connected route, so we do not advise deleting it. */
 	if (route->protocol == RTPROT_KERNEL) {
-		err_refuse(&have->shadowing, EEXIST,
-			   "%s: a link of this host is in %s: give it a network outside the range",
-			   name, theirs);
+		hint_set(&kernel->conflict, "",
+			 "%s: a link of this host is in %s: give it a network outside the range",
+			 name, theirs);
 	} else {
 		char command[HINT_TEXT_SIZE];
 
@@ -234,8 +234,8 @@ static void note_foreign_route(struct kernel_have *have, const struct kernel_ite
 			 route->protocol);
 		hint_set(&kernel->conflict, command,
 			 "%s: another program's route to %s is in the way", name, theirs);
-		err_refuse(&have->shadowing, KERNEL_ROUTE_CONFLICT, "%s", kernel->conflict.text);
 	}
+	err_refuse(&have->shadowing, KERNEL_ROUTE_CONFLICT, "%s", kernel->conflict.text);
 }
 
 static void decode_item(void *arg, const struct nlmsghdr *message)

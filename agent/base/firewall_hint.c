@@ -227,13 +227,14 @@ bool hint_open_device(char ret[static HINT_MAX], const struct hint_chain *chain,
 {
 	struct command command;
 
-	if (!begin_command(&command, ret, chain, range) || !hint_is_plain(device) ||
+	if (!begin_command(&command, ret, chain, range) || (device && !hint_is_plain(device)) ||
 	    chain->tool == HINT_UFW || chain->tool == HINT_FIREWALLD)
 		return false;
 	begin_rule(&command);
 	if (chain->tool == HINT_NFT)
-		append_text(&command, " saddr %s iifname %s accept", command.net, device);
+		append_text(&command, " saddr %s iifname %s accept", command.net,
+			    device ?: "wf\\*");
 	else
-		append_text(&command, " -i %s -s %s -j ACCEPT", device, command.net);
+		append_text(&command, " -i %s -s %s -j ACCEPT", device ?: "wf+", command.net);
 	return end_command(&command);
 }

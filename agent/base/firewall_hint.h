@@ -59,6 +59,7 @@ bool hint_open_port(char ret[static HINT_MAX], const struct hint_chain *chain,
 /* Forwards packets from the range, and answers to it. Other hosts still cannot reach pods. */
 bool hint_open_range(char ret[static HINT_MAX], const struct hint_chain *chain,
 		     const struct hint_net *range);
-/* For a chain before routing: accepts packets from the range that enter by this device. */
+/* For a chain before routing: accepts packets from the range that enter by this device.
+ * NULL stands for all host veths. */
 bool hint_open_device(char ret[static HINT_MAX], const struct hint_chain *chain,
 		      const struct hint_net *range, const char *device);

@@ -277,23 +277,24 @@ const char *check_tcp(struct doctor_ctx *ctx)
 /* ---- the tunnel */
 
 /* A bogon filter can drop all packets that come out of the tunnel, before any forward chain. The
- * test packet uses the same two pod addresses as firewall_walk_init(). */
+ * test packet uses the same two pod addresses as firewall_walk_init(). Without a device, it comes
+ * from a local pod. */
 static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 {
-	const struct rtnl_link *tunnel = rtnl_link_named(&ctx->links, device);
+	const struct rtnl_link *tunnel = device ? rtnl_link_named(&ctx->links, device) : NULL;
 	uint32_t last = prefix_last(ctx->range);
 	struct firewall_packet packet = { .forwarded = true,
 					  .protocol = IPPROTO_TCP,
 					  .port = FIREWALL_PORT,
 					  .here = ip_from4(last - 2),
 					  .there = ip_from4(last - 1),
-					  .ifindex = tunnel ? tunnel->ifindex : 0 };
+					  .ifindex = tunnel ? tunnel->ifindex : INT32_MAX };
 	struct hint_net range = { .ip_len = 4, .bits = ctx->range.len };
 	struct hint_chain chain;
 	char command[HINT_MAX];
 	struct err err = { 0 };
 
-	strcpy(packet.dev, device);
+	strcpy(packet.dev, device ?: "wf000000000000");
 	/* check_port() has reported why the rules cannot be read. */
 	if (ctx->why_no_rules || firewall_ports_check(&ctx->netfilter, &packet, 1, &err) < 0 ||
 	    packet.tool == HINT_UNKNOWN)
@@ -304,13 +305,23 @@ static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 	hint_open_device(command, &chain, &range, device);
 	*doctor_add(ctx) = (struct finding){
 		.fact = FMT("%s drops packets from %s that enter by %s",
-			    name_firewall(ctx, &packet), doctor_prefix(ctx, ctx->range), device),
-		.code = tunnel ? FAULT_UDP_BLOCKED : FAULT_NONE,
+			    name_firewall(ctx, &packet), doctor_prefix(ctx, ctx->range),
+			    device ?: "a pod's veth"),
+		.code = tunnel   ? FAULT_UDP_BLOCKED
+			: device ? FAULT_NONE
+				 : FAULT_FIREWALL,
 		.effect = "pods of other nodes do not reach pods here",
 		.advice = *command ? NULL : "accept these packets there",
 		.command = *command ? FMT("%s", command) : NULL,
 	};
 	return true;
+}
+
+/* No probe passes a veth, so only the rules show this fault. */
+const char *check_veths(struct doctor_ctx *ctx)
+{
+	check_arrivals(ctx, NULL);
+	return NULL;
 }
 
 /* Many firewalls pass probes through connection tracking, although no rule allows them. To avoid

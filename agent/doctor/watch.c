@@ -93,13 +93,10 @@ static const struct {
 	const char *(*run)(struct doctor_ctx *ctx);
 	enum condition when;
 } checks[WATCH_CHECKS] = {
-	{ check_routing, ALWAYS },
-	{ check_conntrack, ALWAYS },
-	{ check_disk, ALWAYS },
-	{ check_macs, ALWAYS },
-	{ check_kube_proxy, IN_KUBERNETES },
-	{ check_tunnel, PATH_FAILS },
-	{ check_tables, PATH_FAILS },
+	{ check_routing, ALWAYS },    { check_conntrack, ALWAYS },
+	{ check_disk, ALWAYS },       { check_macs, ALWAYS },
+	{ check_veths, ALWAYS },      { check_kube_proxy, IN_KUBERNETES },
+	{ check_tunnel, PATH_FAILS }, { check_tables, PATH_FAILS },
 	{ check_tcp, TCP_FAILS },
 };
 
@@ -167,7 +164,7 @@ void watch_run(struct watch *watch, struct instant now)
 		if (!holds[checks[i].when])
 			watch->found[i].code = FAULT_NONE;
 		else if (instant_reached(now, watch->due[i]) &&
-			 (checks[i].when == ALWAYS || ctx.netfilter.fd >= 0 ||
+			 (ctx.netfilter.fd >= 0 ||
 			  netlink_open(&ctx.netfilter, NETLINK_NETFILTER, &err) == 0))
 			run_check(&ctx, i);
 	}

@@ -433,7 +433,8 @@ in_iptables("output-drop", "OUTPUT -p udp --dport 6785 -j DROP", "udp-blocked",
             program="iptables-legacy")
 in_iptables("forward-reject", "FORWARD -j REJECT", ANY, also="firewall")
 in_iptables("forward-drop-tcp", "FORWARD -p tcp -j DROP", ANY, also="firewall")
-in_iptables("bogon-filter", "PREROUTING -t raw -s 10.0.0.0/8 -j DROP", ANY, also="firewall")
+in_iptables("bogon-filter", "PREROUTING -t raw -s 10.0.0.0/8 -j DROP", "firewall",
+            also="udp-blocked")
 in_iptables("veths-filtered", "PREROUTING -t mangle -i wf+ -j DROP", ANY, also="firewall")
 in_iptables("one-pod-banned", "FORWARD -s $pod -j DROP", ANY, also="firewall")
 on_host("strict-firewall", "iptables -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT\n"

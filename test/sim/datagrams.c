@@ -172,15 +172,47 @@ void datagrams_task(struct world *world, const struct task *task)
 			  &(struct event){ .type = EVENT_DATAGRAM, .datagram = &datagram });
 }
 
-const char *datagrams_verdict(struct node *node)
+static struct status_report faults_of(struct node *node)
 {
 	struct status_report report = { 0 };
 
-	if (!node->core)
-		return "";
-	report_causes(&node->core->status, &report);
-	report_faults(&node->core->status, &report);
+	if (node->core) {
+		report_causes(&node->core->status, &report);
+		report_faults(&node->core->status, &report);
+	}
+	return report;
+}
+
+const char *datagrams_verdict(struct node *node)
+{
+	struct status_report report = faults_of(node);
+
 	return report.n_faults ? report.faults[0].what : "";
+}
+
+/* A full range and isolated pods outlast the faults of a world. Other rules judge them. */
+static bool is_true(const struct world *world, const struct status_fault *fault)
+{
+	for (uint32_t i = 0; fault->node && i < world->n_nodes; i++) {
+		struct core *core = world->nodes[i].core;
+
+		if (!core || strcmp(core->node.settings.name, fault->node) != 0)
+			continue;
+		if (fault->kind == FAULT_NOT_READY)
+			return health_agent_state(&core->status) != AGENT_IS_READY;
+		return fault->kind == FAULT_FOREIGN_PODS && report_foreign_pods(&core->status);
+	}
+	return false;
+}
+
+static const char *false_fault(const struct world *world, struct node *node)
+{
+	struct status_report report = faults_of(node);
+
+	for (size_t i = 0; i < report.n_faults; i++)
+		if (!is_true(world, &report.faults[i]))
+			return report.faults[i].what;
+	return "";
 }
 
 /* A machine was replaced, and this node has no suspicion of its old agent yet. */
@@ -203,7 +235,7 @@ static bool trusts_a_dead_member(const struct world *world, const struct node *n
 void datagrams_expect_no_fault(struct world *world, int64_t within_ms)
 {
 	for (uint32_t i = 0; world->climate.probes && i < world->n_nodes && !world->failed;) {
-		const char *verdict = datagrams_verdict(&world->nodes[i]);
+		const char *verdict = false_fault(world, &world->nodes[i]);
 
 		if (!*verdict) {
 			i++;

@@ -345,20 +345,19 @@ static void install_want(struct world *world, struct node *node)
 	want_peers_done(&list);
 }
 
+/* A pod that is being deleted is not listed, and so gets no route back. */
 static void isolate_pods(struct kernel *kernel, const struct forward *forward)
 {
-	kernel->n_isolated = 0;
-	for (size_t i = 0; i < kernel->n_ends; i++)
-		kernel->ends[i].isolated = false;
 	for (size_t i = 0; i < forward->n_pods; i++) {
 		struct kernel_end *end = by_name(kernel, forward->pods[i].host_if);
 
 		for (size_t at = 0; at < kernel->n_ops; at++)
 			if (kernel->ops[at].wire.ip == forward->pods[i].ip)
 				kernel->ops[at].isolated = forward->pods[i].isolated;
-		if (end && forward->pods[i].isolated) {
-			end->isolated = true;
-			kernel->n_isolated++;
+		if (end) {
+			kernel->n_isolated -= end->isolated;
+			end->isolated = forward->pods[i].isolated;
+			kernel->n_isolated += end->isolated;
 		}
 	}
 }

@@ -224,12 +224,18 @@ static void count_answered(struct path *path)
 
 static void count_lost(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
+	/* One more outage of a flapping link is no news. */
+	if (path->n_lost && path->state == PATH_LOSSY &&
+	    !instant_reached(ctx->out->now, path->loss.held_until))
+		return;
 	path->n_lost = count_round(path->n_lost);
 	if (path->n_lost < PATH_ROUNDS)
 		return;
 	path->fails = 0;
 	path->n_odd = 0;
-	path->loss = (struct path_loss){ .due = path->loss.due };
+	if (path->unreachable || (path->state == PATH_SILENT &&
+				  instant_diff_ms(ctx->out->now, path->since) > PATH_TRAIN_MS))
+		path->loss = (struct path_loss){ .due = path->loss.due };
 	path->tcp = (struct path_tcp){ .due = path->tcp.due };
 	if (ends->member->suspicion)
 		path->unreachable = 0;

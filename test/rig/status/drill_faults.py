@@ -486,8 +486,9 @@ def rp_filter(lab):
 @fault(ANY)
 def uplink_congested(lab):
     lab.n2.run(*"tc qdisc add dev eth0 root tbf rate 1mbit burst 8k limit 16k".split())
-    flood = lab.n2.popen("ping", "-qi0.005", "-s1400", "-l100", f"{UNDERLAY}.1",
-                         stdout=subprocess.DEVNULL)
+    lab.router.popen("iperf3", "-s", stdout=subprocess.DEVNULL)
+    wait_until(lambda: lab.router.run("ss", "-Hltn"), 30, "iperf3 to listen")
+    flood = lab.n2.popen("iperf3", "-ub2M", "-t0", "-c", f"{UNDERLAY}.1", stdout=subprocess.DEVNULL)
     return lambda: flood.kill() or lab.n2.run(*"tc qdisc del dev eth0 root".split())
 
 

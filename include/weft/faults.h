@@ -24,6 +24,8 @@ enum fault_level {
 
 #define PODS_APART    "pods of these nodes do not reach each other"
 #define NO_NEW_BLOCKS "pods run and start, but no node joins or gets a new block"
+#define ALLOW_UDP     "cause unknown. Most often a firewall must allow UDP {udp} "
+#define OR_PROBES     ". If pods work, only probes are dropped: allow UDP {probe} in the tunnel"
 
 /* clang-format off */
 #define FAULT_CODE_LIST(X) \
@@ -91,20 +93,16 @@ enum fault_level {
 	X(FAULT_IN_CLEAR, "in-clear", IS_CAUSE, "two nodes must encrypt, but still talk in clear", \
 	  "the network between them can read pods' packets", "run 'weftctl doctor' on {node}") \
 	X(FAULT_DEAF, "unreachable-in", IS_PATH, "{node} does not hear the others", PODS_APART, \
-	  "cause unknown. Most often a firewall or security group must allow UDP {udp} into " \
-	  "{node}") \
+	  ALLOW_UDP "into {node}" OR_PROBES) \
 	X(FAULT_MUTE, "unreachable-out", IS_PATH, "{node} is not heard by the others", PODS_APART, \
-	  "cause unknown. Most often a firewall or security group must allow UDP {udp} out of " \
-	  "{node}") \
+	  ALLOW_UDP "out of {node}" OR_PROBES) \
 	X(FAULT_CUT_OFF, "cut-off", IS_PATH, "{node} and the others do not hear each other", \
 	  PODS_APART, \
-	  "cause unknown. Most often a firewall or security group must allow UDP {udp} into and" \
-	  " out of {node}") \
+	  ALLOW_UDP "into and out of {node}" OR_PROBES) \
 	X(FAULT_ALL_UNREACHABLE, "all-unreachable", IS_PATH, "no node hears another", PODS_APART, \
-	  "cause unknown. Most often a firewall or security group must allow UDP {udp} between " \
-	  "all nodes") \
+	  ALLOW_UDP "between all nodes" OR_PROBES) \
 	X(FAULT_UNREACHABLE, "unreachable", IS_PATH, "{node} does not hear {peer}", PODS_APART, \
-	  "cause unknown. Most often a firewall or security group must allow UDP {udp} {detail}") \
+	  ALLOW_UDP "{detail}" OR_PROBES) \
 	X(FAULT_SMALL_PACKETS, "mtu", IS_PATH, "large packets from {node} do not reach {peer}", \
 	  "pods that ignore ICMP lose their large packets", \
 	  "the network carries {detail} bytes there, less than the nodes' interfaces claim: " \
@@ -232,7 +230,7 @@ enum fault_level {
 	X(FAULT_UNDERLAY, "underlay", IS_WARNING, \
 	  "the underlay of {node} does not fit its pods or peers", "some packets are lost", \
 	  "use one family and one MTU") \
-	X(FAULT_PROBE_PORT, "probe-port", IS_WARNING, "{node} could not open UDP port {detail}", \
+	X(FAULT_PROBE_PORT, "probe-port", IS_WARNING, "{node} could not open UDP port {probe}", \
 	  "its paths are not measured", \
 	  "free it ('ss -uap' names its user) and restart the agent") \
 	X(FAULT_FALSE_LEDGER, "false-ledger", IS_WARNING, \

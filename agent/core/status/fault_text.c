@@ -24,6 +24,8 @@ static const char *value_of(struct status_ctx *ctx, const struct status_fault *f
 		return fault->peer ?: "another node";
 	if (begins_with(word, "{tcp}"))
 		return out_text(ctx->out, "%u", ctx->settings->port);
+	if (begins_with(word, "{probe}"))
+		return out_text(ctx->out, "%u", probe_port_beside(ctx->settings->vxlan_port));
 	if (begins_with(word, "{udp}"))
 		return report_pairs_ports(ctx);
 	return fault->detail ? out_text(ctx->out, word[1] == ':' ? ": %s" : "%s", fault->detail)

@@ -37,7 +37,7 @@ def one_is_deaf(n1, n2, n3):
     said = weftctl(n1, "ping", "n3", "-o", "json", code=3)
     must_equal((said["out"]["state"], said["in"]["state"]), ("unreachable", "passes"), "directions")
     until(n1, ("status", "--all"),
-          r"^n3 does not hear the others.*ADDRESS\nn3 +broken +2 unreachable")
+          r"^the firewall of n3 drops.*ADDRESS\nn3 +broken +2 unreachable")
     weftctl(n1, "status", "--all", code=3)
     said = weftctl(n2, "test", code=3)
     must("n3 does not hear n1 and n2\n" in said and said.endswith("6 passed, 9 failed\n"), said)

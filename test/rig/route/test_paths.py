@@ -19,7 +19,7 @@ from verdicts import (NOTICED_S, POLL_S, PROBE_PORT, TUNNEL, firewall, must_have
                       path_of, wait_path, wait_verdict, wait_whole)
 
 SINCE = r" since \d\d:\d\d"
-DROP_ALL = f"{TUNNEL} drop"
+DROP_ALL = f"{TUNNEL} meta length > 1 drop"  # the agent cannot judge it, so only symptoms show
 DROP_LARGE = f"{TUNNEL} meta length > 1400 drop"
 READY = "import urllib.request as u; print(u.urlopen('http://127.0.0.1:6786/readyz').status)"
 FLOOD = f"""import socket, sys

@@ -81,7 +81,7 @@ def test():
             wait_all_whole(node)
         must_have_blamed_nobody(cluster.nodes)
         firewall(last, inbound=f"{TUNNEL} drop")
-        wait_verdict(cluster.nodes, f"{last.name} does not hear the others since .*", "deaf")
+        wait_verdict(cluster.nodes, f"the firewall of {last.name} drops .*", "deaf")
         must(path_of(first, last)["path"] != "reachable", "a path to the deaf node is whole")
         firewall(last)
         wait_verdict(cluster.nodes, "", "fixed")

@@ -88,6 +88,8 @@ void report_add(struct status_ctx *ctx, struct status_report *report, struct sta
 	size_t at = report->n_faults;
 
 	fault = fault_complete(ctx, fault);
+	if (!fault.since_s && fault.kind == ctx->paths->cause.cause)
+		fault.since_s = (uint64_t)ctx->paths->cause.minute * 60;
 	if (fault.harmless || row->level >= IS_WARNING) {
 		add_warning(ctx, report, &fault,
 			    out_text(ctx->out, "%s: %s; %s", fault.why ?: fault.what, row->effect,

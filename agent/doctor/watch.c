@@ -2,6 +2,7 @@
 /* Runs the cheap checks for weftd (watch.h), and the one check that needs a history. */
 #include "doctor/watch.h"
 
+#include <errno.h>
 #include <linux/neighbour.h>
 #include <stdlib.h>
 #include <time.h>
@@ -168,6 +169,9 @@ void watch_run(struct watch *watch, struct instant now)
 			  netlink_open(&ctx.netfilter, NETLINK_NETFILTER, &err) == 0))
 			run_check(&ctx, i);
 	}
+	/* Only the other nodes can show this, because weftctl cannot connect either. */
+	if (err.code == EMFILE)
+		watch->found[0] = (struct host_fault){ .code = FAULT_NO_FILES };
 	free(ctx.report.findings);
 	collect_done(&ctx);
 }

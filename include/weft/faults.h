@@ -238,7 +238,9 @@ enum fault_level {
 	  "'weftctl events' names the peer") \
 	X(FAULT_SPOOFING, "spoofing", IS_WARNING, \
 	  "pods sent packets from addresses that are not theirs", "the packets were dropped", \
-	  "check the pods of {node}")
+	  "check the pods of {node}") \
+	X(FAULT_NO_FILES, "no-files", IS_CAUSE, "the agent of {node} can open no more files", \
+	  "new pods get no network there", "restart it with a higher limit of open files")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -67,7 +67,9 @@ static void add_cause(struct fault_list *found, const char *finder, const struct
 		.kind = cause->cause,
 		.node = of_peer ? node_name_of(ctx->node, &cause->peer) : finder,
 		.witness = of_peer ? finder : NULL,
-		.next = of_peer ? NULL : out_text(ctx->out, "run 'weftctl status' on %s", finder),
+		.next = of_peer || cause->cause == FAULT_NO_FILES
+				? NULL
+				: out_text(ctx->out, "run 'weftctl status' on %s", finder),
 		.since_s = (uint64_t)cause->minute * 60,
 	};
 

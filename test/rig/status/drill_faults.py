@@ -216,7 +216,7 @@ def state_deleted(lab):
     lab.restart(lab.n2)
 
 
-@fault(ANY, also="down")
+@fault("no-files")
 def out_of_descriptors(lab):
     pid = lab.n2.agent.pid
     limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
@@ -307,7 +307,8 @@ def behind_nat(lab):
     return hide_behind_nat(lab, [lab.n2])
 
 
-@fault("same-address", "same-address|behind-nat", also="port-closed", culprit="n[23]")
+# Both agents have just started. For their first minute they name the NAT, which is true as well.
+@fault("same-address", "same-address|behind-nat", also="port-closed", culprit="n[23]", within_s=90)
 def same_address(lab):
     def undo():
         must(NAT_ADDRESS not in lab.n2.run("bridge", "fdb", "show", "dev", "weft-vx"),
@@ -402,7 +403,7 @@ def port_closed(lab):
     return undo
 
 
-@fault(ANY, also="down|no-underlay")
+@fault(ANY, also="down|no-underlay", aged=True)
 def cable_pulled(lab):
     lab.underlay.ip("link set n2 down")
     return lambda: lab.underlay.ip("link set n2 up")

@@ -56,6 +56,10 @@ class Watch:
         own = node is self.lab.faulty or self.row.others is None
         return self.row.code if own else self.row.others
 
+    def concerns(self, node):
+        """For the members, a machine that they have never admitted is only a warning."""
+        return self.lab.faulty in (node, self.lab.n2)
+
     def ask(self):
         before, row = self.said, self.row
         self.said = {node: status for node in self.lab.answering()
@@ -79,6 +83,9 @@ class Watch:
         status = self.said[node]
         if not self.expected(node):
             return status["health"] == "broken"
+        if status["health"] != "broken" and self.concerns(node) and not among(
+                status["code"], "well|off"):
+            return False
         return among(status["code"], self.expected(node)) and (
             status["code"] == "well" or re.search(self.row.culprit, status["verdict"]))
 
@@ -105,9 +112,7 @@ class Watch:
 
     def judge(self, harm):
         for node, status in self.said.items():
-            # A machine that was never admitted is not the cluster's business.
-            concerned = node is self.lab.faulty or self.lab.faulty is self.lab.n2
-            if harm and concerned and status["health"] != "broken":
+            if harm and self.concerns(node) and status["health"] != "broken":
                 self.complain(node, "misses the harm")
             elif self.expected(node) and not self.is_named(node):
                 self.complain(node, f"does not say {self.expected(node)}")

@@ -38,8 +38,9 @@ enum { SIZES = 2 }; /* of the probes on a path */
 
 struct test_score {
 	size_t passed, failed, untested;
-	size_t silent_nodes;     /* they have not answered, and are not known to be down */
-	cJSON *failures, *notes; /* NULL: the output is text */
+	size_t messages, unnamed; /* about failures; failed checks that have no message yet */
+	size_t silent_nodes;      /* they have not answered, and are not known to be down */
+	cJSON *failures, *notes;  /* NULL: the output is text */
 };
 
 enum { SENTENCE_SIZE = 2048 };
@@ -57,6 +58,7 @@ __attribute__((format(printf, 5, 6))) static void test_fail(struct test_score *s
 	(void)vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
 	score->failed += n;
+	score->messages++;
 	if (!score->failures) {
 		show_colour(SHOW_BAD);
 		show_wrapped("FAILED      ", "", "%s", text);
@@ -105,245 +107,91 @@ static void test_note(const struct test_score *score, const char *text)
 enum {
 	FRESH_S = 12, /* one probe period, one round, and 1 s of margin (protocol.md 2.13) */
 	SETTLE_S = 20,
-	GROUPS_MAX = 12,
+	MESSAGES_MAX = 12,
 };
 
-/* Which packets are lost, as seen from one end of a path. Each IN value is even and is followed by
- * its OUT value, so `^ 1` gives the view from the other end. */
-enum loss {
-	LOSS_IN,
-	LOSS_OUT,
-	LOSS_LARGE_IN,
-	LOSS_LARGE_OUT,
-	LOSS_BOTH,
-	LOSS_SILENT,
-	LOSS_SOME,
-	LOSS_TCP,
-	LOSS_TYPES,
-};
-
-struct failure {
-	size_t ends[2]; /* the node that has measured it, and its peer */
-	enum loss loss; /* as seen from ends[0] */
-	uint32_t size;
-	bool shown;
-};
-
-struct results {
-	const Weft__Local__Query *query;
-	size_t passed, measured; /* passed checks; measured paths */
-	bool unsettled;          /* a later query may give other results */
-	size_t n, cap;
-	struct failure *failures; /* owned */
-};
-
-/* ---- evaluation */
-
-static void add_failure(struct results *results, size_t from, size_t i)
+static bool is_in_doubt(const Weft__Local__QueryNode *node, size_t i)
 {
-	static const enum loss losses[] = {
-		[QUERY_PATH_UNREACHABLE_IN] = LOSS_IN, [QUERY_PATH_UNREACHABLE_OUT] = LOSS_OUT,
-		[QUERY_PATH_UNREACHABLE] = LOSS_BOTH,  [QUERY_PATH_SILENT] = LOSS_SILENT,
-		[QUERY_PATH_SMALL] = LOSS_LARGE_OUT,   [QUERY_PATH_NO_TCP] = LOSS_TCP,
-		[QUERY_PATH_LOSSY] = LOSS_SOME,
-	};
-	const Weft__Local__QueryNode *node = results->query->nodes[from];
-
-	*VEC_PUSH(results->failures, results->n, results->cap) = (struct failure){
-		.ends = { from, node->path_peer[i] },
-		.loss = losses[node->path_state[i]],
-		.size = node->path_size[i],
-	};
+	return !query_path_is_unreachable(node->path_state[i]) &&
+	       (node->path_state[i] == QUERY_PATH_SILENT || node->path_unsettled[i]);
 }
 
-/* Silence is a failure only if the peer's agent is known to run. */
-static void evaluate_paths(struct results *results, size_t from, size_t n_answered)
+/* Returns false if a later query may give other results. */
+static bool is_settled(const Weft__Local__Query *query)
 {
-	const Weft__Local__Query *query = results->query;
-	const Weft__Local__QueryNode *node = query->nodes[from];
-	size_t n_known = 0; /* paths to nodes that have answered */
+	size_t n_answered = 0, n_measured = 0, n_final = 0;
 
-	for (size_t i = 0; i < node->n_path_peer; i++) {
-		uint32_t state = node->path_state[i];
-		bool runs = query->nodes[node->path_peer[i]]->answered;
-		bool silent = state == QUERY_PATH_SILENT;
-		bool pending = !query_path_is_unreachable(state) &&
-			       (silent || node->path_unsettled[i]);
+	for (size_t at = 0; at < query->n_nodes; at++) {
+		const Weft__Local__QueryNode *node = query->nodes[at];
 
-		if (state == QUERY_PATH_UNKNOWN || (pending && !runs))
-			continue;
-		results->measured++;
-		n_known += runs;
-		results->unsettled |= pending && !query->sampled;
-		if (state == QUERY_PATH_REACHABLE)
-			results->passed += SIZES;
-		else
-			add_failure(results, from, i);
-		results->passed += state == QUERY_PATH_SMALL;
+		if (node->answered && node->state != AGENT_IS_READY)
+			return false;
+		n_answered += node->answered != 0;
+		for (size_t i = 0; i < node->n_path_peer; i++)
+			if (node->path_state[i] && query->nodes[node->path_peer[i]]->answered) {
+				n_measured++;
+				n_final += !is_in_doubt(node, i);
+			}
 	}
-	results->unsettled |= !query->sampled && n_known + 1 < n_answered;
+	return n_final == n_answered * (n_answered - 1) || (query->sampled && n_measured);
 }
 
-static struct results evaluate_query(const Weft__Local__Query *query)
+static void judge_node(const Weft__Local__QueryNode *node, struct test_score *score)
 {
-	struct results results = { .query = query };
-	size_t n_answered = 0;
-
-	for (size_t i = 0; i < query->n_nodes; i++)
-		n_answered += query->nodes[i]->answered != 0;
-	for (size_t i = 0; i < query->n_nodes; i++) {
-		if (!query->nodes[i]->answered)
-			continue;
-		evaluate_paths(&results, i, n_answered);
-		results.unsettled |= query->nodes[i]->state != AGENT_IS_READY;
-	}
-	results.unsettled |= n_answered > 1 && results.measured == 0;
-	return results;
-}
-
-/* ---- failures, by node */
-
-static size_t checks_of(const struct failure *failure)
-{
-	return failure->loss == LOSS_LARGE_OUT ? 1 : SIZES;
-}
-
-static bool fails_itself(const Weft__Local__QueryNode *node)
-{
-	return query_is_broken(node) || query_is_down(node);
-}
-
-/* Returns the node with the most failures that are not shown yet, or n_nodes if none is left. On a
- * path that fails in one direction, the receiver is the more likely cause and weighs more. */
-static size_t worst_node(const struct results *results, const bool *shown)
-{
-	const Weft__Local__Query *query = results->query;
-	_cleanup_(freep) size_t *weights = xcalloc(query->n_nodes + 1, sizeof(*weights));
-	size_t worst = query->n_nodes;
-
-	for (size_t i = 0; i < results->n; i++) {
-		const struct failure *failure = &results->failures[i];
-
-		if (failure->shown)
-			continue;
-		weights[failure->ends[0]] += failure->loss == LOSS_IN ? 3 : 2;
-		weights[failure->ends[1]] += failure->loss == LOSS_OUT ? 3 : 2;
-	}
-	for (size_t i = 0; i < query->n_nodes; i++) {
-		weights[i] += !shown[i] && fails_itself(query->nodes[i]);
-		if (weights[i] > weights[worst])
-			worst = i;
-	}
-	return worst;
-}
-
-/* The failures of one kind at one node. */
-struct group {
-	struct query_names peers;
-	size_t checks;
-	uint32_t size; /* the smallest path MTU among them */
-};
-
-static struct group collect_group(struct results *results, size_t node, enum loss loss)
-{
-	_cleanup_(freep) bool *named = xcalloc(results->query->n_nodes, sizeof(*named));
-	struct group group = { .size = UINT32_MAX };
-
-	for (size_t i = 0; i < results->n; i++) {
-		struct failure *failure = &results->failures[i];
-		bool far = failure->ends[1] == node;
-		size_t peer = failure->ends[!far];
-
-		if (failure->shown || failure->ends[far] != node ||
-		    (failure->loss ^ (far && failure->loss < LOSS_BOTH)) != loss)
-			continue;
-		failure->shown = true;
-		group.checks += checks_of(failure);
-		group.size = failure->size < group.size ? failure->size : group.size;
-		if (!named[peer])
-			query_names_add(&group.peers, results->query->nodes[peer]->name);
-		named[peer] = true;
-	}
-	return group;
-}
-
-static void show_group(struct test_score *score, const char *node, enum loss loss,
-		       const struct group *group, const char *next)
-{
-	static const char *const verbs[LOSS_TYPES] = {
-		[LOSS_IN] = "does not hear",
-		[LOSS_OUT] = "is not heard by",
-		[LOSS_BOTH] = "neither hears nor is heard by",
-		[LOSS_SILENT] = "has no working path, of unknown direction, with",
-		[LOSS_SOME] = "loses packets to or from",
-		[LOSS_TCP] = "exchanges UDP, but no TCP, with",
-	};
-	bool in = loss == LOSS_LARGE_IN;
-	const char *peers = query_names_text(TEXT_BUF(NAMES), &group->peers);
-
-	if (verbs[loss])
-		test_fail(score, group->checks, node, next, "%s %s %s", node, verbs[loss], peers);
-	else
-		test_fail(score, group->checks, node, next,
-			  "packets above %u bytes from %s do not reach %s", group->size,
-			  in ? peers : node, in ? node : peers);
-}
-
-static void show_node_failures(struct results *results, size_t at, struct test_score *score)
-{
-	const Weft__Local__QueryNode *node = results->query->nodes[at];
-	const char *next = query_is_down(node) ? "systemctl status weftd" : "weftctl doctor";
-	struct group groups[LOSS_TYPES];
-	size_t n_left = 0;
-
-	for (enum loss loss = 0; loss < LOSS_TYPES; loss++) {
-		groups[loss] = collect_group(results, at, loss);
-		n_left += groups[loss].checks > 0;
-	}
-	if (query_is_down(node))
-		test_fail(score, 1, node->name, n_left ? NULL : next, "%s has been down for %s",
+	if (!query_is_down(node) && !query_is_broken(node))
+		score->passed += node->answered != 0;
+	else if (score->messages >= MESSAGES_MAX)
+		score->unnamed++;
+	else if (query_is_down(node))
+		test_fail(score, 1, node->name, "systemctl status weftd", "%s has been down for %s",
 			  node->name, show_age(TEXT_BUF(AGE), node->liveness_ms));
 	else if (*node->fault)
-		test_fail(score, 1, node->name, n_left ? NULL : next, "%s says: %s", node->name,
+		test_fail(score, 1, node->name, "weftctl doctor", "%s says: %s", node->name,
 			  node->fault);
-	else if (query_is_broken(node))
-		test_fail(score, 1, node->name, n_left ? NULL : next, "%s is not ready (%s)%s%s",
+	else
+		test_fail(score, 1, node->name, "weftctl doctor", "%s is not ready (%s)%s%s",
 			  node->name, agent_state_name(node->state), *node->detail ? ": " : "",
 			  node->detail);
-	for (enum loss loss = 0; loss < LOSS_TYPES; loss++)
-		if (groups[loss].checks)
-			show_group(score, node->name, loss, &groups[loss], --n_left ? NULL : next);
 }
 
-static void show_failures(struct results *results, struct test_score *score)
+/* Scores the node's paths in one state, and returns their number. The agents find out which end is
+ * at fault, so a healthy node is not named for its path to a broken one. */
+static size_t judge_paths(const Weft__Local__Query *query, const Weft__Local__QueryNode *node,
+			  enum query_path_state state, struct test_score *score)
 {
-	const Weft__Local__Query *query = results->query;
-	_cleanup_(freep) bool *shown = xcalloc(query->n_nodes, sizeof(*shown));
-	size_t rest = 0;
+	static const char *const verbs[QUERY_PATH_STATES] = {
+		[QUERY_PATH_UNREACHABLE_IN] = "does not hear",
+		[QUERY_PATH_UNREACHABLE_OUT] = "is not heard by",
+		[QUERY_PATH_UNREACHABLE] = "neither hears nor is heard by",
+		[QUERY_PATH_SILENT] = "has no working path, of unknown direction, with",
+		[QUERY_PATH_SMALL] = "loses its large packets to",
+		[QUERY_PATH_NO_TCP] = "exchanges UDP, but no TCP, with",
+		[QUERY_PATH_LOSSY] = "loses packets to",
+	};
+	size_t n = 0, failed = state == QUERY_PATH_SMALL ? 1 : verbs[state] ? SIZES : 0;
+	struct query_names peers = { 0 };
 
-	for (size_t n = 0; n < GROUPS_MAX; n++) {
-		size_t worst = worst_node(results, shown);
+	for (size_t i = 0; i < node->n_path_peer; i++) {
+		const Weft__Local__QueryNode *peer = query->nodes[node->path_peer[i]];
 
-		if (worst == query->n_nodes)
-			break;
-		show_node_failures(results, worst, score);
-		shown[worst] = true;
+		/* Silence is a failure only if the peer's agent is known to run. */
+		if (node->path_state[i] != state || (is_in_doubt(node, i) && !peer->answered))
+			continue;
+		n++;
+		if (failed && score->messages < MESSAGES_MAX && (*node->fault || !*peer->fault))
+			query_names_add(&peers, peer->name);
 	}
-	for (size_t i = 0; i < results->n; i++)
-		rest += results->failures[i].shown ? 0 : checks_of(&results->failures[i]);
-	for (size_t i = 0; i < query->n_nodes; i++) {
-		rest += !shown[i] && fails_itself(query->nodes[i]);
-		score->passed += query->nodes[i]->answered && !fails_itself(query->nodes[i]);
-	}
-	if (rest)
-		test_fail(score, rest, query->nodes[0]->name, "weftctl status --all",
-			  "%zu more checks, on other nodes", rest);
+	score->passed += n * (SIZES - failed);
+	score->unnamed += (n - peers.n) * failed;
+	if (peers.n)
+		test_fail(score, peers.n * failed, node->name, "weftctl status", "%s %s %s",
+			  node->name, verbs[state], query_names_text(TEXT_BUF(NAMES), &peers));
+	return n;
 }
 
-static void show_gaps(const struct results *results, struct test_score *score)
+static void show_gaps(const Weft__Local__Query *query, size_t measured, struct test_score *score)
 {
-	const Weft__Local__Query *query = results->query;
-	size_t all = query->n_nodes * (query->n_nodes - 1), gaps = all - results->measured;
+	size_t all = query->n_nodes * (query->n_nodes - 1), gaps = all - measured;
 	struct query_names silent = { 0 };
 	const char *why = "their nodes are away or not ready";
 
@@ -365,7 +213,8 @@ static void show_gaps(const struct results *results, struct test_score *score)
 static void test_paths(const struct call *call, struct test_score *score)
 {
 	const Weft__Local__QueryAsk__Topic topic = WEFT__LOCAL__QUERY_ASK__TOPIC__STATE;
-	struct results results;
+	const Weft__Local__Query *query;
+	size_t measured = 0;
 	int64_t until_ms;
 
 	/* After this wait, each path has a fresh result or is marked as unsettled. */
@@ -378,20 +227,24 @@ static void test_paths(const struct call *call, struct test_score *score)
 	client_free_answers(call);
 	until_ms = talk_now_ms() + SETTLE_S * 1000;
 	for (unsigned round = 0;; round++) {
-		results = evaluate_query(query_ask(call, topic, false, NULL));
-		if (!results.unsettled || talk_now_ms() >= until_ms)
+		query = query_ask(call, topic, false, NULL);
+		if (is_settled(query) || talk_now_ms() >= until_ms)
 			break;
-		free(results.failures);
 		client_free_answers(call);
 		if (round == 1 && isatty(STDERR_FILENO))
 			fprintf(stderr, "weftctl: not all is measured yet -> waiting up to %d s\n",
 				SETTLE_S);
 		sleep(1); /* weft-tidy: other nodes send no event when they have measured */
 	}
-	score->passed += results.passed;
-	show_failures(&results, score);
-	show_gaps(&results, score);
-	free(results.failures);
+	for (size_t i = 0; i < query->n_nodes; i++)
+		judge_node(query->nodes[i], score);
+	for (size_t i = 0; i < query->n_nodes; i++)
+		for (unsigned state = QUERY_PATH_UNKNOWN + 1; state < QUERY_PATH_STATES; state++)
+			measured += judge_paths(query, query->nodes[i], state, score);
+	if (score->unnamed)
+		test_fail(score, score->unnamed, query->nodes[0]->name, "weftctl status --all",
+			  "%zu more checks, on other nodes", score->unnamed);
+	show_gaps(query, measured, score);
 }
 
 /* ---- a temporary pod */

@@ -156,7 +156,8 @@ def check_verbs(node, growth):
     must_equal(len({event["node"] for event in found["events"]} - {"guest"}), PLAYED,
                "nodes with events")
     said = weftctl(node, growth, 3, "test")
-    must_equal(set(re.findall(r"^FAILED +(\S+)", said, re.M)), {DEAF}, "the nodes that fail")
+    must_equal(set(re.findall(r"^FAILED +(?!\d+ more)(\S+)", said, re.M)), {DEAF},
+               "the nodes that fail")
     passed, failed = map(int, re.search(r"(\d+) passed, (\d+) failed\n$", said).groups())
     must_equal(passed + failed, NODES + 2 * 30 * PLAYED, "checks")
 

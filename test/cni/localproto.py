@@ -15,7 +15,7 @@ MESSAGES = {
     "QueryAsk": {1: ("topic", "uint")},
     "Query": {1: ("nodes", "QueryNode*"), 2: ("sampled", "bool")},
     "QueryNode": {1: ("name", "string"), 2: ("liveness", "liveness"), 6: ("answered", "bool"),
-                   7: ("state", "agent_state"), 15: ("path_peer", "uint*"),
+                   7: ("state", "agent_state"), 8: ("fault", "string"), 15: ("path_peer", "uint*"),
                    16: ("path_state", "uint*"),
                    17: ("path_size", "uint*"), 18: ("path_rtt_us", "uint*"),
                    30: ("path_loss", "uint*"),

@@ -44,11 +44,13 @@ def judge(program, *queries):
 ABSENT = {"name": "n2", "liveness": "alive"}
 
 
-@table([("lossy", LOSSY, node(1), (3, 4, ["n1 loses packets to or from n2"])),
+@table([("lossy", LOSSY, node(1), (3, 4, ["n1 loses packets to n2"])),
         ("no tcp", NO_TCP, node(1), (3, 4, ["n1 exchanges UDP, but no TCP, with n2"])),
-        ("small", SMALL, node(1), (3, 5, ["packets above 1300 bytes from n1 do not reach n2"])),
+        ("small", SMALL, node(1), (3, 5, ["n1 loses its large packets to n2"])),
         ("silent", SILENT, node(1),
          (3, 4, ["n1 has no working path, of unknown direction, with n2"])),
+        ("to a broken node", LOSSY, {**node(1), "fault": "its cable"},
+         (3, 3, ["n2 says: its cable", "2 more checks, on other nodes"])),
         ("silent, as is its agent", SILENT, ABSENT, (1, 1, []))])
 @each_program
 def a_path_is_judged(program, path, peer, want):

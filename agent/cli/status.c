@@ -40,21 +40,6 @@ static const char *format_fault(char text[static TEXT_SENTENCE_MAX],
 	return text;
 }
 
-/* Returns NULL if the status has neither a verdict nor a fault. */
-static const Weft__Local__Fault *first_fault(const Weft__Local__Status *status)
-{
-	if (status->verdict)
-		return status->verdict;
-	return status->n_faults ? status->faults[0] : NULL;
-}
-
-static enum health_state faults_health(const Weft__Local__Status *status)
-{
-	if (status->state != AGENT_IS_READY || status->n_faults || status->health == HEALTH_BROKEN)
-		return HEALTH_BROKEN;
-	return status->health == HEALTH_UNSURE ? HEALTH_UNSURE : HEALTH_WELL;
-}
-
 /* A command is not wrapped, so that the user can paste it. */
 static void print_advice(const Weft__Local__Fault *fault, bool with_effect)
 {
@@ -70,7 +55,7 @@ static void print_advice(const Weft__Local__Fault *fault, bool with_effect)
 
 static void print_verdict(const Weft__Local__Status *status, const Weft__Local__Fault *verdict)
 {
-	enum health_state health = faults_health(status);
+	enum health_state health = status->health;
 
 	if (health == HEALTH_BROKEN)
 		show_colour(SHOW_BAD);
@@ -87,7 +72,7 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 
 static void faults_print(const Weft__Local__Status *status)
 {
-	const Weft__Local__Fault *verdict = first_fault(status);
+	const Weft__Local__Fault *verdict = status->verdict;
 
 	if (!verdict)
 		return;
@@ -109,11 +94,11 @@ static void faults_print(const Weft__Local__Status *status)
 
 static void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 {
-	const Weft__Local__Fault *own = first_fault(status);
+	const Weft__Local__Fault *own = status->verdict;
 
 	json_text(json, "verdict", own ? format_fault(TEXT_BUF(SENTENCE), own) : NULL);
 	json_text(json, "code", own ? fault_code_name(own->kind) : NULL);
-	json_text(json, "health", health_state_name(faults_health(status)));
+	json_text(json, "health", health_state_name(status->health));
 	json_field(json, &status->base, &status->faults);
 	cJSON_AddBoolToObject(json, "more_faults", status->more_faults);
 }
@@ -319,7 +304,7 @@ static enum exit_status status_all_run(const struct call *call, const Weft__Loca
 	if (!query)
 		return EXIT_FAILED;
 	all = rank_nodes(query);
-	if (faults_health(status) != HEALTH_BROKEN && all.rows[0].rank != RANK_WELL) {
+	if (status->health != HEALTH_BROKEN && all.rows[0].rank != RANK_WELL) {
 		whole.health = evaluate_rows(call->arena, &all, &verdict);
 		whole.verdict = &verdict;
 	}
@@ -330,7 +315,7 @@ static enum exit_status status_all_run(const struct call *call, const Weft__Loca
 		print_rows(call->arena, &all);
 	}
 	free(all.rows);
-	return faults_health(&whole) == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
+	return whole.health == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
 }
 
 /* ---- this node */
@@ -625,7 +610,7 @@ static void print_status(struct arena *arena, const Weft__Local__Status *status,
 	}
 	encryption_print(arena, status->encryption, verbose);
 	print_policies(status->enforcing);
-	if (verbose || faults_health(status) != HEALTH_WELL)
+	if (verbose || status->health != HEALTH_WELL)
 		print_obstacles(arena, status);
 	if (status->auth_none)
 		show_paragraph("WARNING", "any host that reaches TCP %u can join: for labs only",
@@ -659,7 +644,7 @@ const Weft__Local__Status *status_wait_well(const struct call *call, int64_t sec
 			client_poll_status(call, 0, (int)MIN(left_ms, CLIENT_SHOW_MS));
 
 		if (doctor_access_denied(&agent) ||
-		    (agent.status && faults_health(agent.status) == HEALTH_WELL))
+		    (agent.status && agent.status->health == HEALTH_WELL))
 			return agent.status;
 		client_free_answers(call);
 		poll(NULL, 0, WAIT_POLL_MS);
@@ -691,14 +676,14 @@ static enum exit_status show_status(const struct call *call, const Weft__Local__
 		print_status_json(status);
 	else
 		print_status(call->arena, status, call->verbose);
-	return faults_health(status) == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
+	return status->health == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
 }
 
 /* Nothing is erased, so the screen keeps the history. `state` is the last sum. */
 static void show_change(const struct call *call, const Weft__Local__Status *status, bool was_away,
 			void *state)
 {
-	const char *verdict = first_fault(status) ? first_fault(status)->what : "";
+	const char *verdict = status->verdict ? status->verdict->what : "";
 	uint32_t *last = state, sum = crc32c(status->pods_up, verdict, strlen(verdict) + 1);
 	char now[32];
 

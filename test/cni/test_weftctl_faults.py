@@ -42,7 +42,8 @@ def run(program, path, *arguments):
 
 
 def status(program, *arguments):
-    with agent_that(answers(status={**NODE, "faults": FAULTS, "more_faults": True})) as agent:
+    broken = {"health": "broken", "verdict": FAULTS[0], "faults": FAULTS, "more_faults": True}
+    with agent_that(answers(status={**NODE, **broken})) as agent:
         done = run(program, agent.path, *arguments)
     equal((done.returncode, done.stderr), (3, ""), "the end")
     return done.stdout
@@ -51,7 +52,6 @@ def status(program, *arguments):
 @case
 @each_program
 def faults_come_first(program):
-    """This agent is of the version before: it sends no verdict."""
     equal(status(program), f"""{VERDICT}
   next       open it
   also       n2 does not hear n5 since 1970-01-01 04:12, says n5?

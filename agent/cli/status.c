@@ -108,7 +108,7 @@ static void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 enum { SCREEN_ROWS = 20 };
 
 /* The worst first. */
-enum rank { RANK_BROKEN, RANK_DOWN, RANK_SILENT, RANK_BAD_PATHS, RANK_WARNS, RANK_WELL, RANKS };
+enum rank { RANK_BROKEN, RANK_DOWN, RANK_BAD_PATHS, RANK_SILENT, RANK_WARNS, RANK_WELL, RANKS };
 
 struct row {
 	const Weft__Local__QueryNode *node;
@@ -172,27 +172,22 @@ static struct all rank_nodes(const Weft__Local__Query *query)
 static enum health_state evaluate_rows(struct arena *arena, const struct all *all,
 				       Weft__Local__Fault *ret)
 {
-	static const struct {
-		const char *one, *many;
-		enum health_state health;
-	} sentences[RANK_WELL] = {
-		[RANK_BROKEN] = { "is not well", "are not well", HEALTH_BROKEN },
-		[RANK_DOWN] = { "is down", "are down", HEALTH_BROKEN },
-		[RANK_SILENT] = { "did not answer", "did not answer", HEALTH_UNSURE },
-		[RANK_BAD_PATHS] = { "has faulty paths", "have faulty paths", HEALTH_BROKEN },
-		[RANK_WARNS] = { "has warnings", "have warnings", HEALTH_UNSURE },
+	static const char *const sentences[RANK_WELL][2] = {
+		[RANK_BROKEN] = { "is not well", "are not well" },
+		[RANK_DOWN] = { "is down", "are down" },
+		[RANK_SILENT] = { "did not answer", "did not answer" },
+		[RANK_BAD_PATHS] = { "has faulty paths", "have faulty paths" },
+		[RANK_WARNS] = { "has warnings", "have warnings" },
 	};
 	enum rank rank = all->rows[0].rank;
 
-	if (rank == RANK_SILENT && all->ranked[RANK_BAD_PATHS].n)
-		rank = RANK_BAD_PATHS;
 	/* Rows carry no codes, so only the node itself can name its fault. */
 	ret->kind = rank == RANK_DOWN ? FAULT_DOWN : FAULT_CODES;
 	ret->next = arena_strdup(arena, "run 'weftctl status' there");
-	ret->what =
-		arena_printf(arena, "%s %s", query_names_text(TEXT_BUF(NAMES), &all->ranked[rank]),
-			     all->ranked[rank].n == 1 ? sentences[rank].one : sentences[rank].many);
-	return sentences[rank].health;
+	ret->what = arena_printf(arena, "%s %s",
+				 query_names_text(TEXT_BUF(NAMES), &all->ranked[rank]),
+				 sentences[rank][all->ranked[rank].n > 1]);
+	return rank < RANK_SILENT ? HEALTH_BROKEN : HEALTH_UNSURE;
 }
 
 static const char *format_state(struct arena *arena, const Weft__Local__QueryNode *node)
@@ -221,7 +216,8 @@ static void add_paths(struct table *table, const struct row *row)
 
 static void add_row(struct table *table, const struct row *row)
 {
-	static const enum show_colour colours[RANKS] = { SHOW_BAD, SHOW_BAD, SHOW_WARN };
+	static const enum show_colour colours[RANKS] = { SHOW_BAD, SHOW_BAD, SHOW_PLAIN,
+							 SHOW_WARN };
 	const Weft__Local__QueryNode *node = row->node;
 
 	table_cell(table, "NODE", "%s", node->name)->width_max = 20;

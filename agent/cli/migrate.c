@@ -10,7 +10,7 @@
 
 #include "base/firewall_hint.h"
 #include "base/text.h"
-#include "cli/cli.h"
+#include "cli/enrol.h"
 #include "cli/print.h"
 #include "doctor/doctor.h"
 #include "io/weave/clean.h"
@@ -426,34 +426,14 @@ static enum exit_status run_migrate(const struct call *call)
 
 /* ---- weftctl migrate switch, weftctl migrate back */
 
+#define RETRY_AS_ROOT "fix this, and run the command again as root"
+
 static _Noreturn void refuse(const char *why, const char *next)
 {
 	char *text = xstrdup(why);
 
 	text_copy_printable(text, why, strlen(why)); /* it may come from a peer */
 	die(EXIT_FAILED, "nothing is changed: %s\n  next: %s", text, next);
-}
-
-/* Writes a temporary file and renames it. So a runtime never reads half a file. Also, containerd
- * ignores the mere creation of a file. */
-static bool write_switch(struct arena *arena, const char *path, const char *conflist,
-			 const char *name_at)
-{
-	char *made = FMT("%s.XXXXXX", path);
-	int fd = mkostemp(made, O_CLOEXEC), error;
-	bool done;
-
-	if (fd < 0)
-		return false;
-	done = dprintf(fd, "%.*s\"" MIGRATION_NETWORK "\"%s", (int)(name_at - conflist), conflist,
-		       name_at + strlen("\"weft\"")) > 0 &&
-	       fchmod(fd, 0644) == 0 && fsync(fd) == 0 && rename(made, path) == 0;
-	error = errno;
-	close(fd);
-	if (!done)
-		unlink(made);
-	errno = error;
-	return done;
 }
 
 /* The query makes the agent read the CNI directory again, so its status is up to date at once. */
@@ -474,12 +454,6 @@ static enum exit_status print_switched(const struct call *call, const char *netw
 	return EXIT_OK;
 }
 
-static _Noreturn void refuse_path(struct arena *arena, const char *verb, const char *path)
-{
-	refuse(FMT("cannot %s %s: %s", verb, path, strerror(errno)),
-	       "fix this, and run the command again as root");
-}
-
 static enum exit_status run_switch(const struct call *call)
 {
 	struct migrate_facts facts = read_facts(call, false);
@@ -487,7 +461,8 @@ static enum exit_status run_switch(const struct call *call)
 	const char *path =
 		arena_printf(call->arena, "%s/" MIGRATION_CONF_NAME, facts.here.conf_dir);
 	const struct doctor_migration *here = &facts.here;
-	const char *name_at;
+	const char *name_at, *text;
+	struct err err = { 0 };
 
 	if (plan.step == PLAN_DONE)
 		refuse("no node uses Weave Net", "run 'weftctl status'");
@@ -501,8 +476,12 @@ static enum exit_status run_switch(const struct call *call)
 	if (plan.step != PLAN_MOVE)
 		refuse(plan.step == PLAN_ACCEPT ? plan.cautions[0] : plan.what,
 		       "run 'weftctl migrate'");
-	if (!write_switch(call->arena, path, here->conflist, name_at))
-		refuse_path(call->arena, "write", path);
+	text = arena_printf(call->arena, "%.*s\"" MIGRATION_NETWORK "\"%s",
+			    (int)(name_at - here->conflist), here->conflist,
+			    name_at + strlen("\"weft\""));
+	/* The file is renamed into place: containerd ignores the mere creation of a file. */
+	if (enrol_write_file(call->arena, path, bytes_of(text), 0644, &err) < 0)
+		refuse(ERR_TEXT(&err), RETRY_AS_ROOT);
 	return print_switched(call, "Weft");
 }
 
@@ -518,7 +497,7 @@ static enum exit_status run_back(const struct call *call)
 	if (facts.here.first)
 		refuse(migrate_why_not_weft(call->arena, &facts.here), "run 'weftctl migrate'");
 	if (unlink(path) < 0 && errno != ENOENT)
-		refuse_path(call->arena, "remove", path);
+		refuse(arena_printf(call->arena, "cannot remove %s: %m", path), RETRY_AS_ROOT);
 	return print_switched(call, "Weave Net");
 }
 

@@ -141,14 +141,12 @@ enum { WITH_PEERS = 1 << 0, WITH_BLOCKS = 1 << 1, WITH_PODS = 1 << 2 };
  * If the agent refuses or does not answer, they print why and exit with EXIT_FAILED. */
 Weft__Local__Answer *client_ask(const struct call *call, const Weft__Local__Request *request,
 				int total_ms);
+/* Peers and pods are in the order in which tables show them. */
 Weft__Local__Status *client_ask_status(const struct call *call, unsigned lists);
-/* The same, with peers and pods in the order in which tables show them. */
-Weft__Local__Status *client_ask_sorted(const struct call *call, unsigned lists);
 
 /* The same for a caller that goes on after a failure: these print why and return NULL. */
 Weft__Local__Answer *client_try(const struct call *call, const Weft__Local__Request *request,
 				int total_ms);
-Weft__Local__Status *client_try_status(const struct call *call, unsigned lists);
 /* Sends ADD with the two descriptors of a namespace, or DEL if `fds` is NULL. */
 Weft__Local__Answer *client_ask_cni(const struct call *call, Weft__Local__Cni *cni, const int *fds);
 

@@ -234,20 +234,34 @@ static Weft__Local__StatusAsk status_ask_for(unsigned lists)
 	return ask;
 }
 
-Weft__Local__Status *client_try_status(const struct call *call, unsigned lists)
+/* Sorts this node first, then the others in natural order (n2 before n10). */
+static int peer_order(const void *a, const void *b)
 {
-	Weft__Local__StatusAsk ask = status_ask_for(lists);
-	Weft__Local__Answer *answer =
-		client_try(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS);
+	const Weft__Local__Peer *const *left = a, *const *right = b;
+	int self =
+		((*right)->connection == PEER_CONN_SELF) - ((*left)->connection == PEER_CONN_SELF);
 
-	return answer ? answer->status : NULL;
+	return self ? self : strverscmp((*left)->name, (*right)->name);
+}
+
+static int pod_order(const void *a, const void *b)
+{
+	const Weft__Local__Pod *const *left = a, *const *right = b;
+
+	return strverscmp((*left)->ip, (*right)->ip);
 }
 
 Weft__Local__Status *client_ask_status(const struct call *call, unsigned lists)
 {
 	Weft__Local__StatusAsk ask = status_ask_for(lists);
+	Weft__Local__Status *status =
+		client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS)->status;
 
-	return client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS)->status;
+	if (status->n_peers > 1)
+		qsort(status->peers, status->n_peers, sizeof(status->peers[0]), peer_order);
+	if (status->n_pods > 1)
+		qsort(status->pods, status->n_pods, sizeof(status->pods[0]), pod_order);
+	return status;
 }
 
 struct doctor_agent client_poll_status(const struct call *call, unsigned lists, int total_ms)
@@ -294,34 +308,6 @@ enum exit_status client_watch(struct call call, client_watcher *show, void *stat
 	return EXIT_OK;
 }
 
-/* Sorts this node first, then the others in natural order (n2 before n10). */
-static int peer_order(const void *a, const void *b)
-{
-	const Weft__Local__Peer *const *left = a, *const *right = b;
-	int self =
-		((*right)->connection == PEER_CONN_SELF) - ((*left)->connection == PEER_CONN_SELF);
-
-	return self ? self : strverscmp((*left)->name, (*right)->name);
-}
-
-static int pod_order(const void *a, const void *b)
-{
-	const Weft__Local__Pod *const *left = a, *const *right = b;
-
-	return strverscmp((*left)->ip, (*right)->ip);
-}
-
-Weft__Local__Status *client_ask_sorted(const struct call *call, unsigned lists)
-{
-	Weft__Local__Status *status = client_ask_status(call, lists);
-
-	if (status->n_peers > 1)
-		qsort(status->peers, status->n_peers, sizeof(status->peers[0]), peer_order);
-	if (status->n_pods > 1)
-		qsort(status->pods, status->n_pods, sizeof(status->pods[0]), pod_order);
-	return status;
-}
-
 bool client_agrees(const char *question)
 {
 	char line[8];
@@ -358,10 +344,11 @@ Weft__Local__Query *query_try(const struct call *call, Weft__Local__QueryAsk__To
 Weft__Local__Query *query_ask(const struct call *call, Weft__Local__QueryAsk__Topic topic,
 			      bool here, const char *node)
 {
-	/* A query has a long timeout. Ask for the status first, to notice a hung agent quickly. */
-	Weft__Local__Query *query = client_try_status(call, 0) ? query_try(call, topic, here, node)
-							       : NULL;
+	Weft__Local__Query *query;
 
+	/* A query has a long timeout. Ask for the status first, to notice a hung agent quickly. */
+	client_ask_status(call, 0);
+	query = query_try(call, topic, here, node);
 	if (!query)
 		cli_exit(EXIT_FAILED);
 	return query;

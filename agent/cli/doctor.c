@@ -248,30 +248,26 @@ static bool fix_faults(const struct call *call, const struct doctor_report *repo
 }
 
 /* The agent needs some seconds to see a repair, and the report must not repeat its old faults. */
-static void run_fixes(const struct call *call)
-{
-	enum { SETTLE_S = 15 };
-	struct doctor_agent agent =
-		client_poll_status(call, WITH_PEERS | WITH_PODS, CLIENT_SHOW_MS);
-	struct doctor_report report;
+enum { SETTLE_S = 15 };
 
-	if (call->json || call->bundle)
-		die(EXIT_USAGE, "--fix cannot be combined with -o json or --bundle");
-	report = doctor_run(&agent, NULL, call->arena);
-	if (fix_faults(call, &report))
-		status_wait_well(call, SETTLE_S);
-	free(report.findings);
-}
-
-static enum exit_status examine(const struct call *call)
+static enum exit_status run_doctor(const struct call *call)
 {
-	struct doctor_agent agent = client_poll_status(
-		call, WITH_PEERS | WITH_PODS | (call->bundle ? WITH_BLOCKS : 0), CLIENT_SHOW_MS);
 	cJSON *host = call->bundle ? cJSON_CreateObject() : NULL;
-	struct doctor_report report = doctor_run(&agent, host, call->arena);
-	size_t faults = count_level(&report, FINDING_FAULT);
 	bool to_output = call->bundle && strcmp(call->bundle, "-") == 0;
+	unsigned lists = WITH_PEERS | WITH_PODS | (call->bundle ? WITH_BLOCKS : 0);
+	struct doctor_agent agent = client_poll_status(call, lists, CLIENT_SHOW_MS);
+	struct doctor_report report = doctor_run(&agent, host, call->arena);
+	size_t faults;
 
+	if (call->fix && (call->json || call->bundle))
+		die(EXIT_USAGE, "--fix cannot be combined with -o json or --bundle");
+	if (call->fix && fix_faults(call, &report)) {
+		free(report.findings);
+		status_wait_well(call, SETTLE_S);
+		agent = client_poll_status(call, lists, CLIENT_SHOW_MS);
+		report = doctor_run(&agent, NULL, call->arena);
+	}
+	faults = count_level(&report, FINDING_FAULT);
 	if (call->json && !to_output)
 		json_end(json_of_report(&report, call->verbose, true));
 	else if (!to_output)
@@ -289,13 +285,6 @@ static enum exit_status examine(const struct call *call)
 	if (!agent.status)
 		return EXIT_FAILED;
 	return faults ? EXIT_NOT_READY : EXIT_OK;
-}
-
-static enum exit_status run_doctor(const struct call *call)
-{
-	if (call->fix)
-		run_fixes(call);
-	return examine(call);
 }
 
 const struct verb verb_doctor = {

@@ -197,7 +197,7 @@ static void print_blocks_json(const Weft__Local__Status *status)
 static enum exit_status run_ipam(const struct call *call)
 {
 	const Weft__Local__Status *status =
-		client_ask_sorted(call, WITH_BLOCKS | WITH_PEERS | WITH_PODS);
+		client_ask_status(call, WITH_BLOCKS | WITH_PEERS | WITH_PODS);
 
 	if (call->json)
 		print_blocks_json(status);

@@ -110,7 +110,7 @@ static void print_peers(struct arena *arena, const Weft__Local__Status *status, 
 
 static enum exit_status run_peers(const struct call *call)
 {
-	const Weft__Local__Status *status = client_ask_sorted(call, WITH_PEERS);
+	const Weft__Local__Status *status = client_ask_status(call, WITH_PEERS);
 
 	if (call->json)
 		json_end(

@@ -124,7 +124,7 @@ static void list_all_pods(const struct call *call)
 
 static enum exit_status run_pods(const struct call *call)
 {
-	const Weft__Local__Status *status = client_ask_sorted(call, WITH_PODS);
+	const Weft__Local__Status *status = client_ask_status(call, WITH_PODS);
 
 	if (call->all)
 		list_all_pods(call);

@@ -72,7 +72,7 @@ bool policy_parse_port(const char *text, struct port *ret)
  * "enforcement" and prints the object. Without, it prints a note only if something is wrong. */
 static void policy_end_output(const struct call *call, cJSON *json)
 {
-	const Weft__Local__Status *status = client_try_status(call, 0);
+	const Weft__Local__Status *status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
 	const Weft__Local__Enforcing *enforcing = status ? status->enforcing : NULL;
 	const char *state = enforcing ? policy_state_name(enforcing->state) : "unknown";
 

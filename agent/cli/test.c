@@ -640,13 +640,9 @@ static void test_pods(const struct call *call, struct test_score *score)
 {
 	_cleanup_(temp_pod_leave) struct temp_pod temp = { 0 };
 	const char *host = getenv(SERVICE_HOST), *port = getenv(SERVICE_PORT);
-	struct plan plan = { call, score, client_try_status(call, WITH_PEERS | WITH_PODS) };
+	struct plan plan = { call, score, client_ask_status(call, WITH_PEERS | WITH_PODS) };
 	int result = 0;
 
-	if (!plan.status) {
-		test_fail(score, 1, "", NULL, "pods were not tested: the agent does not answer");
-		return;
-	}
 	plan.pod = find_own_pod(plan.status);
 	if (!plan.pod)
 		result = temp_pod_enter(&temp, call);

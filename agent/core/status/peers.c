@@ -151,37 +151,6 @@ static uint32_t *count_blocks_of_rows(struct status_ctx *ctx)
 	return counts;
 }
 
-static int underlay_cmp(const void *a, const void *b)
-{
-	const struct status_peer *left = *(struct status_peer *const *)a;
-	const struct status_peer *right = *(struct status_peer *const *)b;
-	int order = ip_cmp(&left->vtep_ip, &right->vtep_ip);
-
-	return order ? order : uid_cmp(&left->uid, &right->uid);
-}
-
-/* Marks peers that announce the same underlay address. No node can know which one is right, so all
- * of them keep their entries (protocol.md 2.7). */
-static void flag_shared_addresses(struct status_ctx *ctx, struct status_peer *peers, size_t n)
-{
-	struct status_peer **sorted = out_alloc(ctx->out, n * sizeof(struct status_peer *));
-
-	for (size_t i = 0; i < n; i++)
-		sorted[i] = &peers[i];
-	qsort(sorted, n, sizeof(struct status_peer *), underlay_cmp);
-	for (size_t i = 0; i < n; i++) {
-		struct status_peer *peer = sorted[i];
-		size_t other = i > 0 && ip_eq(&sorted[i - 1]->vtep_ip, &peer->vtep_ip) ? i - 1
-										       : i + 1;
-
-		if (peer->vtep_ip.len && other < n &&
-		    ip_eq(&sorted[other]->vtep_ip, &peer->vtep_ip))
-			peer->why = out_text(ctx->out, "%s names the same address%s%s",
-					     sorted[other]->name, *peer->why ? "; " : "",
-					     peer->why);
-	}
-}
-
 void report_peers(struct status_ctx *ctx, struct status_report *report)
 {
 	const struct ledger *view = ctx->view;
@@ -196,6 +165,5 @@ void report_peers(struct status_ctx *ctx, struct status_report *report)
 	report->n_peers = view->n_peers;
 	if (!ledger_peer_by_uid(view, &ctx->settings->uid))
 		peers[report->n_peers++] = peer_of(ctx, &ctx->settings->uid, ctx->settings->name);
-	flag_shared_addresses(ctx, peers, report->n_peers);
 	report->peers = peers;
 }

@@ -21,6 +21,9 @@ static void print_text(const Weft__Local__Status *status, const Weft__Local__Ele
 	}
 	if (election->advice[0])
 		show_paragraph("warning", "%s", election->advice);
+	for (size_t i = 0; i < status->n_faults; i++)
+		if (status->faults[i]->kind == FAULT_LEADER_MISSING)
+			show_paragraph("next", "%s", status->faults[i]->next);
 }
 
 static enum exit_status run_leader(const struct call *call)

@@ -117,8 +117,6 @@ struct status_leader {
 	enum leader_state state;
 	enum ledger_store store;
 	uint64_t term, missing_ms;
-	uint64_t refused_term; /* 0: none */
-	const char *refused_leader, *refused_shown_by;
 	const char *advice; /* NULL: nothing is to be done */
 };
 

@@ -2,28 +2,7 @@
 /* The facts of `weftctl leader`. Its advice is also a warning in `weftctl status`. */
 #include "core/status/private.h"
 
-enum { MISSING_SHOWN_MS = 5000, MOVING_SHOWN_MS = 15000 };
-
-static const char *name_of_leader(const struct status_ctx *ctx, const struct uid *uid)
-{
-	const struct peer_row *row = ledger_peer_by_uid(ctx->view, uid);
-
-	return row ? row->name : "an unknown node";
-}
-
-static void report_missing(struct status_ctx *ctx, struct status_leader *ret)
-{
-	int64_t missing_ms = instant_diff_ms(ctx->out->now, ctx->trust->missing_since);
-
-	ret->missing_ms = (uint64_t)missing_ms;
-	if (missing_ms >= MISSING_SHOWN_MS)
-		ret->advice = out_text(
-			ctx->out,
-			"the leader %.64s is missing: pods start, but no node joins or "
-			"gets a new block. If it is off for good, run 'weftctl leader move "
-			"--force' on one node",
-			name_of_leader(ctx, ledger_leader(ctx->view)));
-}
+enum { MOVING_SHOWN_MS = 15000 };
 
 static void report_moving(struct status_ctx *ctx, struct status_leader *ret)
 {
@@ -32,22 +11,18 @@ static void report_moving(struct status_ctx *ctx, struct status_leader *ret)
 			ctx->out,
 			"the new leader %.40s has not stored the ledger: no node gets a new block. "
 			"Check its disk, or stop it and run 'weftctl leader move --force'",
-			name_of_leader(ctx, ledger_leader(ctx->view)));
+			node_name_of(ctx->node, ledger_leader(ctx->view)));
 }
 
-static void report_refused(struct status_ctx *ctx, const struct conn *rival,
-			   struct status_leader *ret)
+static const char *warn_of_rival(struct status_ctx *ctx, const struct conn *rival)
 {
-	ret->refused_term = rival->term.number;
-	ret->refused_leader = name_of_leader(ctx, &rival->term.leader);
-	ret->refused_shown_by = rival->name;
-	ret->advice = out_text(ctx->out, "%.40s shows term %llu with %.40s as leader: refused%s",
-			       rival->name, (unsigned long long)rival->term.number,
-			       ret->refused_leader,
-			       trust_obeys_store(ctx->replica)
-				       ? out_text(ctx->out, " until this node reads it in %s",
-						  k8s_ledger_name(ctx->node))
-				       : " until one of the two leaders begins a higher term");
+	return out_text(ctx->out, "%.40s shows term %llu with %.40s as leader: refused%s",
+			rival->name, (unsigned long long)rival->term.number,
+			node_name_of(ctx->node, &rival->term.leader),
+			trust_obeys_store(ctx->replica)
+				? out_text(ctx->out, " until this node reads it in %s",
+					   k8s_ledger_name(ctx->node))
+				: " until one of the two leaders begins a higher term");
 }
 
 static const struct ledger *newest_value(const struct status_ctx *ctx)
@@ -82,7 +57,8 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 	if (ret->state == LEADER_IS_ASKING || ret->state == LEADER_IS_RESTORING) {
 		ret->advice = catch_up_obstacle(ctx->leader);
 	} else if (ret->state == LEADER_IS_MISSING) {
-		report_missing(ctx, ret);
+		ret->missing_ms =
+			(uint64_t)instant_diff_ms(ctx->out->now, ctx->trust->missing_since);
 	} else if (ret->state == LEADER_IS_MOVING) {
 		report_moving(ctx, ret);
 	}
@@ -95,7 +71,6 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 	if (shared)
 		ret->advice = NULL; /* the Lease elects a new leader without the operator */
 	if (rival && !trust_follows_term(ctx->replica, rival))
-		report_refused(ctx, rival, ret);
-	if (ret->refused_term || ret->state != LEADER_IS_MISSING)
-		report_warn(ctx, report, FAULT_LEADER, ret->advice);
+		ret->advice = warn_of_rival(ctx, rival);
+	report_warn(ctx, report, FAULT_LEADER, ret->advice);
 }

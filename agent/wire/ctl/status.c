@@ -300,12 +300,9 @@ static Weft__Local__Election *encode_leader(const struct status_leader *from, st
 
 	to->state = from->state;
 	to->store = from->store;
-	to->refused_leader = encode_str(from->refused_leader);
-	to->refused_shown_by = encode_str(from->refused_shown_by);
 	to->advice = encode_str(from->advice);
 	to->term = from->term;
 	to->missing_ms = from->missing_ms;
-	to->refused_term = from->refused_term;
 	return to;
 }
 

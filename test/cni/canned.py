@@ -123,7 +123,7 @@ PEER_KEYS = {"name": "", "state": "", "connection": "", "since_ms": 0, "endpoint
              "underlay": "",
              "vtep_mac": "", "mtu": 0, "node_ip": "", "epoch": 0, "incarnation": 0, "blocks": 0,
              "agent_version": "", "why": "", "ipv6": False, "direct": False,
-             "encryption": "", "encryption_rule": "", "encryption_why": "", "wireguard_key": "",
+             "encryption": "", "encryption_why": "", "wireguard_key": "",
              "path": "not measured", "path_since_ms": 0, "rtt_us": 0, "path_mtu": 0,
              "loss_percent": 0}
 BLOCK_KEYS = {"prefix": "", "count": 0, "state": "", "owner": "", "own": False,
@@ -136,7 +136,7 @@ STATUS_JSON = {
     "uid": UID_TEXT, "auth": "none", "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
     "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,
     "verdict": "", "code": "", "health": "well", "faults": [], "more_faults": False,
-    "families": "", "range6": "", "node_ip6": "", "ipv6_trouble": "",
+    "range6": "", "node_ip6": "",
     "policy": {"state": "off", "policies": 0, "unknown_pods": 0, "stale_ms": 0},
     "encryption": {"rule": "off", "pairs": {}, "encrypted_by": {}, "port": 0, "key": "",
                    "rotates": False, "trouble": ""},

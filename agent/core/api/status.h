@@ -37,7 +37,6 @@ struct status_peer {
 	bool clock_known;
 	int32_t clock_ahead_s;
 	enum pair_state pair;
-	enum encrypt_rule pair_by;
 	const char *pair_why; /* or NULL */
 	struct wg_pk wg_pk;
 };
@@ -122,7 +121,6 @@ struct status_leader {
 
 struct status_enforcing {
 	enum policy_state state;
-	const char *obstacle; /* why there are policies that are not enforced; or NULL */
 	uint32_t policies, unknown_pods;
 	uint64_t stale_ms;
 };
@@ -151,9 +149,7 @@ struct status_report {
 	struct uuid cluster;
 	uint64_t uptime_ms;
 	struct prefix range;
-	bool ipv6;                /* --families has it */
-	struct prefix48 prefix6;  /* that this node serves, or none */
-	const char *ipv6_trouble; /* or NULL */
+	struct prefix48 prefix6; /* that this node serves, or none */
 	uint8_t block_len;
 	uint64_t epoch;
 	struct ip underlay_ip;

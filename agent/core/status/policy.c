@@ -44,10 +44,8 @@ static const char *warn_of_state(struct status_ctx *ctx, struct status_enforcing
 			up_s < 120 ? up_s : up_s / 60, up_s < 120 ? "s" : "min",
 			enforce_obstacle(ctx->policy));
 	}
-	if (enforcing->keeps && ret->policies) {
+	if (enforcing->keeps && ret->policies)
 		ret->state = POLICY_IS_WAITING;
-		ret->obstacle = enforce_obstacle(ctx->policy);
-	}
 	return NULL;
 }
 
@@ -68,10 +66,10 @@ void report_enforce(struct status_ctx *ctx, struct status_report *report)
 	if (invalid)
 		report_warn(ctx, report, FAULT_POLICY,
 			    out_text(ctx->out, "%s -> that part allows nothing", invalid));
-	if (ret->obstacle)
+	if (ret->state == POLICY_IS_WAITING && enforce_obstacle(ctx->policy))
 		report_add(ctx, report,
 			   (struct status_fault){ FAULT_NO_POLICY, report->name,
-						  .why = ret->obstacle });
+						  .why = enforce_obstacle(ctx->policy) });
 	if (*ctx->store->log.trouble)
 		report_warn(
 			ctx, report, FAULT_POLICY,

@@ -198,9 +198,7 @@ static void fill_node(struct status_ctx *ctx, struct status_report *report)
 	report->uptime_ms = (uint64_t)instant_diff_ms(ctx->out->now, ctx->node->started_at);
 	report->range = ctx->view->version ? ctx->view->config.range : ctx->settings->range;
 	report->block_len = ctx->settings->block_len;
-	report->ipv6 = ctx->settings->ipv6;
 	report->prefix6 = ctx->ipv6->prefix;
-	report->ipv6_trouble = ipv6_trouble(ctx->ipam);
 	report->epoch = node_own_row(ctx->node) ? node_own_row(ctx->node)->epoch : 0;
 	report->node_ip = blocks_node_ip(ctx->blocks);
 	report->underlay_dev = ctx->node->underlay.dev;

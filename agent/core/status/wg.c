@@ -214,7 +214,6 @@ void report_pair(struct status_ctx *ctx, struct status_peer *peer)
 
 	transports_facts(ctx->route, &peer->uid, &facts);
 	peer->pair = state_of(&facts);
-	peer->pair_by = facts.by;
 	peer->wg_pk = facts.pk;
 	peer->pair_why = reason_of(ctx, &facts, peer->name);
 }

@@ -105,7 +105,6 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 	if (peer->pair == PAIR_IS_NONE)
 		return to;
 	to->encryption = peer->pair;
-	to->encryption_rule = encode_str(encrypt_rule_name(peer->pair_by));
 	to->encryption_why = encode_str(peer->pair_why);
 	to->wireguard_key = encode_wg_key(&peer->wg_pk, arena);
 	return to;
@@ -285,8 +284,6 @@ static void encode_ipv6(const struct status_report *report, Weft__Local__Status 
 {
 	struct ip_prefix range = ip6_of_blocks(report->prefix6, report->range, report->range);
 
-	to->families = encode_str(report->ipv6 ? "v4,v6" : "v4");
-	to->ipv6_trouble = encode_str(report->ipv6_trouble);
 	to->node_ip6 =
 		encode_any_ip(ip6_of(report->prefix6, report->range, report->node_ip), arena);
 	if (!prefix48_is_none(report->prefix6))

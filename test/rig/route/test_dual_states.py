@@ -27,7 +27,9 @@ def restart(cluster, node, *flags):
 
 def follow_hint(node):
     """As an operator would: with the command that status shows."""
-    command = re.search(r"'(sysctl .*)'", node.agent.status()["ipv6_trouble"])[1]
+    fault = next(f for f in node.agent.status()["faults"]
+                 if (f["kind"], f["node"]) == ("no-ipv6", node.name))
+    command = re.search(r"'(sysctl .*)'", fault["next"])[1]
     for setting in command.split()[2:]:
         key, value = setting.split("=")
         node.sysctl(key if "/" in key else key.replace(".", "/"), value)

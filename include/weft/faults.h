@@ -210,7 +210,7 @@ enum fault_level {
 	  "its pairs cannot encrypt", "run 'weftctl doctor'") \
 	X(FAULT_ENCRYPTION, "encryption", IS_WARNING, \
 	  "{node} cannot change the encryption of a pair", "the pair stays as it was", \
-	  "run 'weftctl peers'") \
+	  "run 'weftctl doctor' on {node}") \
 	X(FAULT_K8S_API, "k8s-api", IS_WARNING, "{node} has no news from Kubernetes", \
 	  "new nodes and policies are not noticed", "read the log of weft-kube") \
 	X(FAULT_K8S_STORE, "store", IS_WARNING, "{node} has trouble with the ledger's store", \

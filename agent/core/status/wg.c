@@ -116,41 +116,27 @@ static const char *hint_of(struct status_ctx *ctx, const struct transport_facts 
 	return NULL;
 }
 
-/* `what` is NULL for an empty group. The reason is that of its first pair. */
-static struct status_fault fault_of(struct status_ctx *ctx, struct group group,
-				    enum fault_code kind, const char *effect)
+/* Reports the group, with the reason of its first pair. */
+static void add_group(struct status_ctx *ctx, struct status_report *report, struct group group,
+		      enum fault_code kind, const char *effect)
 {
-	const char *self = ctx->settings->name, *name, *more, *node, *hint;
+	const char *self = ctx->settings->name, *name, *more;
+	struct status_fault fault = { kind };
 	struct transport_facts facts;
 
 	if (group.n == 0)
-		return (struct status_fault){ 0 };
+		return;
 	transports_facts(ctx->route, group.first, &facts);
-	name = node_name_of(ctx->node, group.first);
+	fault.node = name = node_name_of(ctx->node, group.first);
+	if (facts.blocker == BLOCKER_OWN_ERROR || facts.blocker == BLOCKER_OWN_KERNEL)
+		fault.node = self;
+	if (kind == FAULT_ENCRYPTION && fault.node == self && *transports_no_wg(ctx->route))
+		fault.kind = FAULT_NO_WIREGUARD;
 	more = group.n > 1 ? out_text(ctx->out, " (and %u more)", group.n - 1) : "";
-	node = facts.blocker == BLOCKER_OWN_ERROR || facts.blocker == BLOCKER_OWN_KERNEL ? self
-											 : name;
-	hint = hint_of(ctx, &facts, name);
-	return fault_complete(
-		ctx,
-		(struct status_fault){
-			.kind = kind,
-			.node = node,
-			.what = out_text(ctx->out, "%s and %s%s %s: %s", self, name, more, effect,
-					 reason_of(ctx, &facts, name) ?: "cause unknown"),
-			.next = hint,
-		});
-}
-
-static void warn_of_pairs(struct status_ctx *ctx, struct status_report *report, struct group group,
-			  const char *effect)
-{
-	struct status_fault fault = fault_of(ctx, group, FAULT_IN_CLEAR, effect);
-	bool own = fault.node == ctx->settings->name && *transports_no_wg(ctx->route);
-
-	if (fault.what)
-		report_warn(ctx, report, own ? FAULT_NO_WIREGUARD : FAULT_ENCRYPTION,
-			    out_text(ctx->out, "%s; %s", fault.what, fault.next));
+	fault.what = out_text(ctx->out, "%s and %s%s %s: %s", self, name, more, effect,
+			      reason_of(ctx, &facts, name) ?: "cause unknown");
+	fault.next = hint_of(ctx, &facts, name);
+	report_add(ctx, report, fault);
 }
 
 /* Peers that were never heard of are skipped, because summary.c reports them. */
@@ -193,16 +179,13 @@ void report_pairs(struct status_ctx *ctx, struct status_report *report)
 	if (!report_pairs_count(ctx, &ret->pairs))
 		ret->pairs.in_state[PAIR_IS_PLAIN] = count_others(ctx);
 	group_stalled_pairs(ctx, groups);
-	if (groups[PAIR_IS_EXPOSED].n)
-		report_add(ctx, report,
-			   fault_of(ctx, groups[PAIR_IS_EXPOSED], FAULT_IN_CLEAR,
-				    "must encrypt, but still talk in clear"));
-	if (groups[PAIR_IS_CUT].n)
-		report_add(ctx, report,
-			   fault_of(ctx, groups[PAIR_IS_CUT], FAULT_NO_ENCRYPTION,
-				    "must encrypt, and are cut off"));
-	warn_of_pairs(ctx, report, groups[PAIR_IS_FALLBACK], "talk in clear");
-	warn_of_pairs(ctx, report, groups[PAIR_IS_CHANGING], "cannot finish a change");
+	add_group(ctx, report, groups[PAIR_IS_EXPOSED], FAULT_IN_CLEAR,
+		  "must encrypt, but still talk in clear");
+	add_group(ctx, report, groups[PAIR_IS_CUT], FAULT_NO_ENCRYPTION,
+		  "must encrypt, and are cut off");
+	add_group(ctx, report, groups[PAIR_IS_FALLBACK], FAULT_ENCRYPTION, "talk in clear");
+	add_group(ctx, report, groups[PAIR_IS_CHANGING], FAULT_ENCRYPTION,
+		  "cannot finish a change");
 	/* If peers are affected, the messages above already contain this error. */
 	if (!(ctx->transports->trouble && ctx->transports->n_asking))
 		report_warn(ctx, report, FAULT_NO_WIREGUARD, ret->no_wg);

@@ -141,7 +141,7 @@ const char *check_identity(struct doctor_ctx *ctx)
 		rename = doctor_set_command(ctx, "WEFT_NAME",
 					    FMT("%.50s-%02x%02x", status->name, status->uid.data[0],
 						status->uid.data[1]));
-	if ((fact = doctor_claim_warning(ctx, FAULT_DUPLICATE_IDENTITY)))
+	if ((fact = doctor_claim(ctx, FAULT_DUPLICATE_IDENTITY)))
 		*doctor_add(ctx) = (struct finding){
 			.fact = fact,
 			.effect = copy->effect,
@@ -149,8 +149,7 @@ const char *check_identity(struct doctor_ctx *ctx)
 			.command = plain && status->state == AGENT_IS_DENIED ? renew : NULL,
 			.where = "the copy, not the original",
 		};
-	else if (status->state != AGENT_IS_READY &&
-		 (fact = doctor_claim_warning(ctx, FAULT_NAME_IN_USE)))
+	else if (status->state != AGENT_IS_READY && (fact = doctor_claim(ctx, FAULT_NAME_IN_USE)))
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("another machine has this node's name %s", status->name),
 			.effect = "this node cannot join, and its pods get no addresses",
@@ -233,11 +232,31 @@ const char *check_ledger(struct doctor_ctx *ctx)
 
 /* ---- all faults and warnings of the agent that no other check has claimed */
 
+static bool is_claimed(const struct doctor_ctx *ctx, uint32_t code)
+{
+	return code < FAULT_CODES && ctx->claimed[code];
+}
+
+/* A cause on this host does not explain the same cause on another. */
+static void report_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
+{
+	struct finding *finding;
+	struct ip ip;
+
+	if (is_claimed(ctx, fault->kind) &&
+	    (fault_row(fault->kind)->level == IS_PATH || streq(fault->node, ctx->status->name)))
+		return;
+	finding = doctor_add_fault(ctx, fault);
+	if (fault->kind == FAULT_BEHIND_NAT && !ctx->options.config.k8s &&
+	    doctor_parse_ip(fault->detail, &ip))
+		finding->command = doctor_set_command(ctx, "WEFT_ADVERTISE", FMT_IP(ip));
+}
+
 const char *check_status(struct doctor_ctx *ctx)
 {
 	const Weft__Local__Status *status = ctx->status;
 
-	if (status->state != AGENT_IS_READY && !doctor_is_claimed(ctx, status->detail))
+	if (status->state != AGENT_IS_READY && !is_claimed(ctx, status->detail_code))
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("the agent is not ready, but %s",
 				    agent_state_name(status->state)),
@@ -245,10 +264,9 @@ const char *check_status(struct doctor_ctx *ctx)
 			.advice = *status->detail ? status->detail : NULL,
 		};
 	for (size_t i = 0; i < status->n_faults; i++)
-		if (!doctor_is_claimed(ctx, status->faults[i]))
-			doctor_add_fault(ctx, status->faults[i]);
+		report_fault(ctx, status->faults[i]);
 	for (size_t i = 0; i < status->n_warnings; i++)
-		if (!doctor_is_claimed(ctx, status->warnings[i]->text))
+		if (!is_claimed(ctx, status->warnings[i]->code))
 			*doctor_add(ctx) = (struct finding){ .level = FINDING_NOTE,
 							     .fact = status->warnings[i]->text };
 	return "the agent complains of nothing else";

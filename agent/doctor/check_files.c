@@ -154,7 +154,7 @@ static void check_program(struct doctor_ctx *ctx, const char *path)
 		*doctor_add(ctx) = (struct finding){
 			.fact = fact,
 			.effect = "new pods may fail to start",
-			.advice = doctor_claim_warning(ctx, FAULT_CNI_PROGRAM),
+			.advice = doctor_claim(ctx, FAULT_CNI_PROGRAM),
 			.command = doctor_restart_command(ctx),
 		};
 	bytes_free(ours);
@@ -200,7 +200,7 @@ const char *check_cni(struct doctor_ctx *ctx)
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("%s is missing", list),
 			.effect = "the container runtime gives Weft no new pods",
-			.advice = doctor_claim_warning(ctx, FAULT_CNI_CONFIG),
+			.advice = doctor_claim(ctx, FAULT_CNI_CONFIG),
 			.command = doctor_restart_command(ctx),
 		};
 	return "the container runtime has Weft's program";

@@ -338,7 +338,7 @@ const char *check_modules(struct doctor_ctx *ctx)
 	const Weft__Local__Kernel *kernel = ctx->status ? ctx->status->kernel : NULL;
 
 	doctor_add_own(ctx, FAULT_NO_MODULE);
-	if (kernel && doctor_claim_warning(ctx, FAULT_NO_VXLAN)) {
+	if (kernel && doctor_claim(ctx, FAULT_NO_VXLAN)) {
 		check_report_module(ctx, "vxlan", "the kernel has no VXLAN",
 				    "pods here reach no other node");
 	} else if (!kernel || kernel->wanted == 0 || kernel->failed > 0) {
@@ -464,17 +464,27 @@ const char *check_neighbours(struct doctor_ctx *ctx)
 
 /* ---- encryption */
 
-/* This checks the state of the pairs. The check `tunnel` covers WireGuard's ports. */
-
-/* Returns false if the agent has its WireGuard devices, or needs none. */
-static bool report_own_error(struct doctor_ctx *ctx, const Weft__Local__Encryption *encryption)
+/* The check `tunnel` covers WireGuard's ports, and `status` the pairs. */
+const char *check_encryption(struct doctor_ctx *ctx)
 {
 	static const char effect[] = "pairs that must encrypt are cut off; with 'prefer' they talk "
 				     "in clear";
+	const Weft__Local__Encryption *encryption = ctx->status ? ctx->status->encryption : NULL;
 
+	if (!doctor_encrypts(ctx))
+		return "no node asks this one for it";
+	if (!encryption) {
+		const char *missing = find_missing_modules(ctx, "wireguard");
+
+		if (missing && strstr(missing, "wireguard"))
+			add_missing_modules(ctx, missing, "this node cannot encrypt");
+		return doctor_unseen(ctx, DOCTOR_NO_AGENT);
+	}
 	if (encryption->trouble == WG_NO_TROUBLE)
-		return false;
-	doctor_claim_warning(ctx, FAULT_NO_WIREGUARD);
+		return "this node can set up WireGuard";
+	doctor_claim(ctx, FAULT_NO_WIREGUARD);
+	doctor_claim(ctx, FAULT_NO_ENCRYPTION);
+	doctor_claim(ctx, FAULT_IN_CLEAR);
 	if (encryption->trouble == WG_NO_MODULE)
 		check_report_module(ctx, "wireguard", "the kernel has no WireGuard", effect);
 	else
@@ -483,32 +493,5 @@ static bool report_own_error(struct doctor_ctx *ctx, const Weft__Local__Encrypti
 			.effect = effect,
 			.command = *encryption->trouble_command ? encryption->trouble_command : NULL
 		};
-	return true;
-}
-
-const char *check_encryption(struct doctor_ctx *ctx)
-{
-	const Weft__Local__Status *status = ctx->status;
-	bool own;
-
-	if (!doctor_encrypts(ctx))
-		return "no node asks this one for it";
-	if (!status) {
-		const char *missing = find_missing_modules(ctx, "wireguard");
-
-		if (missing && strstr(missing, "wireguard"))
-			add_missing_modules(ctx, missing, "this node cannot encrypt");
-		return doctor_unseen(ctx, DOCTOR_NO_AGENT);
-	}
-	own = status->encryption && report_own_error(ctx, status->encryption);
-	for (size_t i = 0; i < status->n_faults; i++) {
-		const Weft__Local__Fault *fault = status->faults[i];
-
-		if (fault->kind != FAULT_NO_ENCRYPTION && fault->kind != FAULT_IN_CLEAR)
-			continue;
-		doctor_claim(ctx, fault);
-		if (!own || !streq(fault->node, status->name))
-			doctor_add_fault(ctx, fault);
-	}
-	return "no pair that must encrypt is cut off or in clear";
+	return NULL;
 }

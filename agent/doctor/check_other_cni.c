@@ -108,7 +108,7 @@ static void check_conflists(struct doctor_ctx *ctx)
 		doctor_unseen(ctx, FMT("%s cannot be read (%s)", dir, strerror(errno)));
 		return;
 	}
-	doctor_claim_warning(ctx, FAULT_CNI_NOT_FIRST); /* the agent's warning may be stale */
+	doctor_claim(ctx, FAULT_CNI_NOT_FIRST); /* the agent's warning may be stale */
 	if (!cni_host_is_shadowed(dir, CNI_CONF_NAME, other) || strstr(other, "multus"))
 		return;
 	if (streq(other, MIGRATION_CONF_NAME) ||
@@ -280,8 +280,7 @@ const char *check_kube_proxy(struct doctor_ctx *ctx)
 	if (ctx->weave_range.len)
 		ours = FMT("%s and, with Weave Net, in %s", ours,
 			   doctor_prefix(ctx, ctx->weave_range));
-	ctx->wrong_cluster_cidr = !holds(cidr, ctx->range) || !holds(cidr, ctx->weave_range);
-	if (ctx->wrong_cluster_cidr)
+	if (!holds(cidr, ctx->range) || !holds(cidr, ctx->weave_range))
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("kube-proxy's clusterCIDR is %s, but pods are in %s", theirs,
 				    ours),
@@ -328,7 +327,7 @@ struct doctor_migration check_weave_describe(struct doctor_ctx *ctx)
 const char *check_weave(struct doctor_ctx *ctx)
 {
 	check_weave_describe(ctx);
-	doctor_claim_warning(ctx, FAULT_WEAVE_FIRST); /* `networks` reports a leftover file */
+	doctor_claim(ctx, FAULT_WEAVE_FIRST); /* `networks` reports a leftover file */
 	if (ctx->weave_runs)
 		*doctor_add(ctx) = (struct finding){
 			.level = FINDING_NOTE,

@@ -60,35 +60,16 @@ static void propose_address(struct doctor_ctx *ctx, const char *fact, struct ip 
 	*doctor_add(ctx) = finding;
 }
 
-/* Reports a peer whose connection comes from another address than the one that it announces. */
-static void check_nat(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
-{
-	struct ip ip;
-
-	if (fault->kind != FAULT_BEHIND_NAT || !doctor_parse_ip(fault->detail, &ip))
-		return;
-	doctor_claim(ctx, fault);
-	*doctor_add(ctx) = (struct finding){
-		.fact = fault->why,
-		.effect = fault->effect,
-		.command = ctx->options.config.k8s
-				   ? NULL
-				   : doctor_set_command(ctx, "WEFT_ADVERTISE", FMT_IP(ip)),
-		.advice = fault->next,
-		.where = fault->node,
-	};
-}
-
 const char *check_underlay(struct doctor_ctx *ctx)
 {
 	const struct underlay *underlay = &ctx->underlay;
 	struct ip other = find_other_address(ctx);
-	const char *duplicate = doctor_claim_warning(ctx, FAULT_SAME_ADDRESS);
+	const char *duplicate = doctor_claim(ctx, FAULT_SAME_ADDRESS);
 
 	if (!underlay->have) {
 		struct underlay free_choice = collect_underlay(ctx, (struct ip){ 0 }, NULL);
 
-		doctor_claim_warning(ctx, FAULT_NO_UNDERLAY);
+		doctor_claim(ctx, FAULT_NO_UNDERLAY);
 		propose_address(ctx, FMT("%s", underlay->text), free_choice.ip);
 	} else if (duplicate) {
 		propose_address(ctx, duplicate, other);
@@ -101,8 +82,6 @@ const char *check_underlay(struct doctor_ctx *ctx)
 			    underlay->dev),
 			other);
 	}
-	for (size_t i = 0; ctx->status && i < ctx->status->n_faults; i++)
-		check_nat(ctx, ctx->status->faults[i]);
 	return FMT("%s", ctx->status ? ctx->status->underlay_reason : underlay->text);
 }
 
@@ -351,47 +330,26 @@ static bool check_wireguard(struct doctor_ctx *ctx)
 	return check_arrivals(ctx, WEFT_WG_NAME) || dropped;
 }
 
-/* The agent has chosen the two ends. The command must run on the sender. */
-static void propose_trace(struct doctor_ctx *ctx, const Weft__Local__Fault *fault,
-			  struct finding *finding)
-{
-	const char *from = fault->from, *to = fault->to;
-
-	finding->command = finding->where = NULL;
-	if (!hint_is_plain(from) || !hint_is_plain(to))
-		return;
-	finding->command = FMT("weftctl trace %s %s", from, to);
-	finding->where = streq(from, ctx->status->name) ? NULL : from;
-}
-
+/* Another VXLAN port is proposed only if no path works. Agents with different ports refuse each
+ * other, so a change would break the working paths. */
 static void report_unreachable(struct doctor_ctx *ctx, const Weft__Local__Fault *fault, bool ours)
 {
-	struct finding finding = { .fact = fault->what,
-				   .effect = PODS_APART,
-				   .command = "weftctl doctor",
-				   .where = fault->node };
+	struct finding *finding = doctor_add_fault(ctx, fault);
 	unsigned port = ctx->options.config.vxlan_port;
 
-	/* Propose another VXLAN port only if no path works. Agents with different ports refuse each
-	 * other, so a change would break the working paths. */
-	if (ours ? fault->kind != FAULT_ALL_UNREACHABLE : fault->kind == FAULT_UNREACHABLE) {
-		finding.advice = FMT(
-			"no firewall of this host is certain to drop them. The trace shows where "
-			"they stop. If that is between the machines: %s",
-			fault->next);
-		propose_trace(ctx, fault, &finding);
-	} else if (ours) {
-		finding.advice = FMT(
-			"no firewall of this host is certain to drop them: run 'weftctl doctor' at "
-			"the other end. If it finds none, they are lost between the machines: "
-			"%s. Where you cannot (VMware NSX), the command chooses another port",
-			fault->next);
-		finding.command = doctor_set_command(
+	if (fault->kind == FAULT_ALL_UNREACHABLE) {
+		finding->advice =
+			FMT("%s. Where you cannot (VMware NSX), the command chooses another port",
+			    fault->next);
+		finding->command = doctor_set_command(
 			ctx, "WEFT_VXLAN_PORT",
 			FMT("%u", port == OTHER_VXLAN_PORT ? port + 10 : OTHER_VXLAN_PORT));
-		finding.where = "every node";
+		finding->where = "every node";
+	} else if ((ours || fault->kind == FAULT_UNREACHABLE) && hint_is_plain(fault->from) &&
+		   hint_is_plain(fault->to)) {
+		finding->command = FMT("weftctl trace %s %s", fault->from, fault->to);
+		finding->where = streq(fault->from, ctx->status->name) ? NULL : fault->from;
 	}
-	*doctor_add(ctx) = finding;
 }
 
 const char *check_tunnel(struct doctor_ctx *ctx)
@@ -408,9 +366,9 @@ const char *check_tunnel(struct doctor_ctx *ctx)
 		const Weft__Local__Fault *fault = status->faults[i];
 		bool ours = !*fault->node || streq(fault->node, status->name);
 
-		if (!is_unreachable(fault) || doctor_is_claimed(ctx, fault))
+		if (!is_unreachable(fault))
 			continue;
-		doctor_claim(ctx, fault);
+		doctor_claim(ctx, fault->kind);
 		if (!dropped && !probed)
 			dropped = check_probes(ctx, WEFT_TUNNEL_NAME) ||
 				  (encrypts && check_probes(ctx, WEFT_WG_NAME));
@@ -478,9 +436,7 @@ const char *check_mtu(struct doctor_ctx *ctx)
 		if (status->encryption && *status->encryption->key &&
 		    worst->encryption != PAIR_IS_ENCRYPTED)
 			carried -= WEFT_WG_OVERHEAD - WEFT_TUNNEL_OVERHEAD;
-		for (size_t i = 0; i < status->n_faults; i++)
-			if (status->faults[i]->kind == FAULT_SMALL_PACKETS)
-				doctor_claim(ctx, status->faults[i]);
+		doctor_claim(ctx, FAULT_SMALL_PACKETS);
 		propose_mtu(ctx,
 			    FMT("the network carries only %u bytes to %s%s, but the "
 				"interfaces claim more",

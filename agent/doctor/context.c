@@ -31,12 +31,12 @@ const char *doctor_unseen(struct doctor_ctx *ctx, const char *why)
 	return NULL;
 }
 
-void doctor_add_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
+struct finding *doctor_add_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
 {
 	bool far = *fault->node && !streq(fault->node, ctx->status->name);
+	struct finding *finding = doctor_add(ctx);
 
-	doctor_claim(ctx, fault);
-	*doctor_add(ctx) = (struct finding){
+	*finding = (struct finding){
 		.fact = *fault->why ? FMT("%s: %s", fault->what, fault->why) : fault->what,
 		.effect = fault_row(fault->kind)->effect,
 		.advice = *fault->command ? NULL : fault->next,
@@ -45,14 +45,24 @@ void doctor_add_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
 					     : NULL,
 		.where = far ? fault->node : NULL,
 	};
+	return finding;
+}
+
+static const Weft__Local__Fault *find_own_fault(const Weft__Local__Status *status,
+						enum fault_code code)
+{
+	for (size_t i = 0; status && i < status->n_faults; i++)
+		if (status->faults[i]->kind == code && streq(status->faults[i]->node, status->name))
+			return status->faults[i];
+	return NULL;
 }
 
 bool doctor_add_own(struct doctor_ctx *ctx, enum fault_code code)
 {
-	const Weft__Local__Fault *fault = doctor_claim_fault(ctx, code);
+	const Weft__Local__Fault *fault = find_own_fault(ctx->status, code);
 
 	if (fault)
-		doctor_add_fault(ctx, fault);
+		doctor_add_fault(ctx, fault)->code = code;
 	return fault != NULL;
 }
 
@@ -63,49 +73,18 @@ bool doctor_access_denied(const struct doctor_agent *agent)
 	return agent->end == TALK_UNREACHABLE && (agent->error == EACCES || agent->error == EPERM);
 }
 
-void doctor_claim(struct doctor_ctx *ctx, const void *part)
-{
-	if (ctx->n_claims < DOCTOR_CLAIMS_MAX)
-		ctx->claims[ctx->n_claims++] = part;
-}
-
-bool doctor_is_claimed(const struct doctor_ctx *ctx, const void *part)
-{
-	for (size_t i = 0; i < ctx->n_claims; i++)
-		if (ctx->claims[i] == part)
-			return true;
-	return false;
-}
-
-const char *doctor_claim_warning(struct doctor_ctx *ctx, enum fault_code code)
+const char *doctor_claim(struct doctor_ctx *ctx, enum fault_code code)
 {
 	const Weft__Local__Status *status = ctx->status;
-	const Weft__Local__Fault *fault = doctor_claim_fault(ctx, code);
-	const char *text = fault ? fault->why : NULL;
+	const Weft__Local__Fault *fault = find_own_fault(status, code);
 
-	if (status && status->detail_code == code) {
-		text = status->detail;
-		doctor_claim(ctx, text);
-	}
+	ctx->claimed[code] = true;
 	for (size_t i = 0; status && i < status->n_warnings; i++)
-		if (status->warnings[i]->code == code) {
-			text = status->warnings[i]->text;
-			doctor_claim(ctx, text);
-		}
-	return text;
-}
-
-const Weft__Local__Fault *doctor_claim_fault(struct doctor_ctx *ctx, enum fault_code code)
-{
-	for (size_t i = 0; ctx->status && i < ctx->status->n_faults; i++) {
-		const Weft__Local__Fault *fault = ctx->status->faults[i];
-
-		if (streq(fault->node, ctx->status->name) && fault->kind == code) {
-			doctor_claim(ctx, fault);
-			return fault;
-		}
-	}
-	return NULL;
+		if (status->warnings[i]->code == code)
+			return status->warnings[i]->text;
+	if (status && status->detail_code == code)
+		return status->detail;
+	return fault ? fault->why : NULL;
 }
 
 uint64_t doctor_repairs(const struct doctor_ctx *ctx, enum drift_kind kind)

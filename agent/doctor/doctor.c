@@ -64,7 +64,7 @@ static void complete_finding(struct doctor_ctx *ctx, const char *check, struct f
 {
 	finding->check = check;
 	if (finding->code) {
-		doctor_claim_warning(ctx, finding->code);
+		doctor_claim(ctx, finding->code);
 		finding->effect = finding->effect ?: fault_row(finding->code)->effect;
 	}
 	if (finding->command && !finding->where && ctx->in_container)
@@ -108,8 +108,9 @@ struct doctor_migration doctor_migration(const struct doctor_agent *agent, struc
 	collect_gather(&ctx, agent, arena);
 	found = check_weave_describe(&ctx);
 	check_kube_proxy(&ctx);
-	if (ctx.wrong_cluster_cidr)
-		found.proxy = ctx.report.findings[ctx.report.n_findings - 1];
+	for (size_t i = 0; i < ctx.report.n_findings; i++)
+		if (ctx.report.findings[i].code == FAULT_CLUSTER_CIDR)
+			found.proxy = ctx.report.findings[i];
 	free(ctx.report.findings);
 	collect_done(&ctx);
 	return found;

@@ -29,7 +29,7 @@
 #define FMT_ERR(err) FMT("%s", log_error_text((char[LOG_ERROR_TEXT_MAX]){ 0 }, err))
 #define FMT_IP(ip)   FMT("%s", text_ip(TEXT_BUF(IP), (ip).b, (ip).len))
 
-enum { DOCTOR_NODES_MAX = HOST_PEERS_MAX, DOCTOR_CLAIMS_MAX = 128 };
+enum { DOCTOR_NODES_MAX = HOST_PEERS_MAX };
 
 /* Another node, used as the source or destination of test packets. */
 struct doctor_node {
@@ -45,8 +45,7 @@ struct doctor_ctx {
 	const Weft__Local__Status *status; /* NULL: no agent answers */
 	struct watch *watch;               /* NULL unless weftd runs the check */
 	struct host_fault result;          /* for the watch */
-	size_t n_claims;
-	const void *claims[DOCTOR_CLAIMS_MAX]; /* faults and warnings already reported */
+	bool claimed[FAULT_CODES];         /* faults and warnings already reported */
 
 	struct options options;     /* the agent's, or those that it would start with */
 	struct err options_error;   /* if set, `options` has the defaults */
@@ -64,7 +63,6 @@ struct doctor_ctx {
 	struct doctor_node nodes[DOCTOR_NODES_MAX]; /* unreachable ones first */
 
 	struct proxy_rules *proxy; /* NULL until a check has read them */
-	bool wrong_cluster_cidr;   /* the last finding of `kube-proxy` says so */
 	bool weave_runs;           /* known after the check `weave` */
 	struct prefix weave_range; /* also set there; length 0 if Weave is not in use */
 };
@@ -80,15 +78,10 @@ struct finding *doctor_add(struct doctor_ctx *ctx);
 const char *doctor_unseen(struct doctor_ctx *ctx, const char *why);
 /* Claims and reports this node's fault with that code. Returns false if there is none. */
 bool doctor_add_own(struct doctor_ctx *ctx, enum fault_code code);
-void doctor_add_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault);
-
-/* A check claims the parts of the status that it reports. The last check reports the others. */
-void doctor_claim(struct doctor_ctx *ctx, const void *part);
-bool doctor_is_claimed(const struct doctor_ctx *ctx, const void *part);
-/* Claims the detail, our fault and the warnings with this code. Returns the last text, or NULL. */
-const char *doctor_claim_warning(struct doctor_ctx *ctx, enum fault_code code);
-/* Claims the fault of this node with this code. Returns it, or NULL. */
-const Weft__Local__Fault *doctor_claim_fault(struct doctor_ctx *ctx, enum fault_code code);
+/* Reports a fault in the agent's words. The caller may add a better command. */
+struct finding *doctor_add_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault);
+/* Keeps the last check from repeating this code. Returns the agent's text for it, or NULL. */
+const char *doctor_claim(struct doctor_ctx *ctx, enum fault_code code);
 
 /* True if this node's setting, or that of a peer, asks for encryption. */
 bool doctor_encrypts(const struct doctor_ctx *ctx);

@@ -117,7 +117,7 @@ def check_underlay(rig, n1, n2, n3):
     """n3 names an address that its packets do not come from, as behind a NAT."""
     configure(rig, n3, ADVERTISE="203.0.113.9")
     doctors.restart(n3)
-    follow_hint(n1, "underlay", f"sees it at {n3.address}", "weftd.conf", on=n3)
+    follow_hint(n1, "status", f"sees it at {n3.address}", "weftd.conf", on=n3)
 
 
 def check_versions(rig, n1, n2, n3):

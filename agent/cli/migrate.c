@@ -275,7 +275,7 @@ static struct plan migrate_plan(struct arena *arena, const struct migrate_facts 
 		return plan;
 	if (counts.next && proxy->command && !facts->accepted) {
 		plan.step = PLAN_PROXY;
-		plan.what = FMT("%s: %s", proxy->fact, proxy->effect);
+		plan.what = FMT("%s: %s", proxy->fact, fault_row(proxy->code)->effect);
 		plan.where = KUBECTL;
 		plan.then = "the command is for kubeadm. To go on without it, run 'weftctl migrate "
 			    "--yes'";

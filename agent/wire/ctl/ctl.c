@@ -56,16 +56,6 @@ static struct bytes frame_answer(Weft__Local__Answer *answer, struct arena *aren
 	return (struct bytes){ framed, LENGTH_LEN + len };
 }
 
-static struct bytes refuse_plainly(const char *text, const char *details, struct arena *arena)
-{
-	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
-
-	to.exit_code = 1;
-	to.error = arena_printf(arena, "%s%s%s", text, *details ? "; " : "", details);
-	assert(to.error);
-	return frame_answer(&to, arena);
-}
-
 static struct bytes answer_output(const char *json, int exit_code, struct arena *arena)
 {
 	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
@@ -89,14 +79,6 @@ static struct bytes refuse_cni(const struct local_request *request, unsigned cod
 	}
 	return answer_output(cni_error_encode(request->cni_version, code, message, advice, arena),
 			     1, arena);
-}
-
-static struct bytes refuse_request(const struct local_request *request, unsigned code,
-				   const char *text, const char *details, struct arena *arena)
-{
-	if (!request->plain && request->request.type <= REQUEST_GC)
-		return refuse_cni(request, code, text, details, arena);
-	return refuse_plainly(text, details, arena);
 }
 
 /* Success, with nothing to print but a warning, which may be empty. */
@@ -232,8 +214,13 @@ struct decoding {
 /* Rejects the request with a plain message, not with a CNI error object. */
 static int reject(struct decoding *d, const char *text, const char *details)
 {
-	*d->ret_answer = refuse_plainly(text, details, d->arena);
-	return err_refuse(d->err, EINVAL, "%s; %s", text, details);
+	Weft__Local__Answer to = WEFT__LOCAL__ANSWER__INIT;
+
+	to.exit_code = 1;
+	to.error = arena_printf(d->arena, "%s%s%s", text, *details ? "; " : "", details);
+	assert(to.error);
+	*d->ret_answer = frame_answer(&to, d->arena);
+	return err_refuse(d->err, EINVAL, "%s", to.error);
 }
 
 static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
@@ -241,8 +228,10 @@ static int decode_cni(struct decoding *d, const Weft__Local__Cni *cni)
 	struct cni_problem problem = { 0 };
 
 	if (!local_cni_decode(cni, d->listener == LOCAL_SOCKET_ROOT, d->arena, d->ret, &problem)) {
-		*d->ret_answer = refuse_request(d->ret, problem.code, problem.text, problem.details,
-						d->arena);
+		if (cni->plain)
+			return reject(d, problem.text, problem.details);
+		*d->ret_answer =
+			refuse_cni(d->ret, problem.code, problem.text, problem.details, d->arena);
 		return err_refuse(d->err, EINVAL, "%s%s%s", problem.text,
 				  *problem.details ? "; " : "", problem.details);
 	}

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The verbs that show and change the ledger's leader: leader and leader move. */
-#include <stdio.h>
 
 #include "cli/cli.h"
 #include "cli/print.h"

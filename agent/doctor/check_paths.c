@@ -3,7 +3,6 @@
 #include <netinet/in.h> /* must precede the linux/ headers */
 
 #include <linux/if.h>
-#include <linux/netfilter.h>
 
 #include "doctor/private.h"
 #include "io/firewall/firewall.h"

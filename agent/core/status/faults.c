@@ -5,10 +5,6 @@
  */
 #include "core/status/private.h"
 
-#include <string.h>
-
-#include "base/text.h"
-
 enum { FAULTS_SHOWN = 8, EDGES_MAX = 256 };
 
 /* A fault of one path. The names point into the ledger, so `==` compares them. */

@@ -2,8 +2,6 @@
 /* The rows of `weftctl peers`. */
 #include "core/status/private.h"
 
-#include <stdlib.h>
-
 static void show_body(const struct member_body *body, struct status_peer *peer)
 {
 	peer->endpoint = body->control;

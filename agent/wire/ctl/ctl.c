@@ -6,7 +6,6 @@
 #include <errno.h>
 
 #include "base/text.h"
-#include "core/api/explanation.h"
 #include "core/api/query_result.h"
 #include "proto/local.pb-c.h"
 #include "weft/net.h"

@@ -118,7 +118,7 @@ def status_of_a_beginner(program):
     status = {"name": "n2", "state": "searching", "agent_version": "0.1.0", "pid": 7,
               "detail": "no cluster found yet: every --peer is asked again and again, for as long "
                         "as it takes",
-              "targets": TARGETS,
+              "targets": TARGETS, "health": "broken",
               "range": "10.32.0.0/12", "block_len": 26,
               "underlay_reason": "no route to any --peer", "not_yet_invented": "?",
               "kernel": {"failed": 2, "last_error": "route 10.32.4.0/24: file exists"},

@@ -58,8 +58,8 @@ def check_prefer(cluster, node, pods):
     restart(node, "--encrypt=prefer")
     status = wait_pair(node, "fallback", WHY)
     must_equal((status["faults"], status["warnings"]),
-               ([], [f"n1 and n2 talk in clear: {WHY}; the kernel has no WireGuard: run "
-                     "'modprobe wireguard'"]), "faults and warnings")
+               ([], [f"n1 and n2 talk in clear: {WHY}: its pairs cannot encrypt; the kernel has "
+                     "no WireGuard: run 'modprobe wireguard'"]), "faults and warnings")
     must_equal(scrape(cluster, node)["weft_ready"], 1, "weft_ready")
     must("1 in CLEAR" in said(node, "status", 0), "status hides the clear pair")
     probe.must_all_answer([(pods[0], pods[1].address, pods[1].name)])

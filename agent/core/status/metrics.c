@@ -2,47 +2,33 @@
 /* The core's numbers for /metrics. Their count does not grow with the cluster. */
 #include "core/status/private.h"
 
-#include <stdlib.h>
-
-#include "base/vec.h"
-
-/* Peers that are down or not heard of. */
-struct absent_peers {
-	size_t n, cap;
-	struct uid *uids; /* owned; sorted */
-};
-
-/* Merges the sorted ledger rows and members in one pass. At 10,000 nodes, a lookup for each row
- * would take milliseconds. */
-static void add_peers(const struct status_ctx *ctx, struct scrape *scrape,
-		      struct absent_peers *absent)
+/* The metrics count a node that has been off for long as down, or as not heard of. */
+static enum liveness liveness_of(const struct status_ctx *ctx, const struct uid *uid)
 {
-	const struct members *members = ctx->members;
+	enum liveness liveness = suspicions_presence(ctx->member, uid);
+
+	if (uid_eq(uid, &ctx->settings->uid))
+		return LIVENESS_SELF;
+	if (liveness != LIVENESS_OFF)
+		return liveness;
+	return members_by_uid(ctx->members, uid) ? LIVENESS_DOWN : LIVENESS_UNHEARD;
+}
+
+static void add_peers(const struct status_ctx *ctx, struct scrape *scrape)
+{
 	uint32_t n[LIVENESS_UNHEARD + 1] = { 0 };
 	struct instant now = ctx->out->now, down_since = now;
-	size_t at = 0;
 
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {
-		const struct peer_row *row = &ctx->view->peers[ctx->view->by_uid[i]];
-		const struct member *member = NULL;
-		enum liveness liveness = LIVENESS_UNHEARD;
+		const struct uid *uid = &ctx->view->peers[i].uid;
+		enum liveness liveness = liveness_of(ctx, uid);
 
-		if (row->status != PEER_ATTACHED || uid_eq(&row->uid, &ctx->settings->uid))
-			continue;
-		while (at < members->n &&
-		       uid_cmp(&members->slots[members->ring[at]]->uid, &row->uid) <= 0)
-			member = members->slots[members->ring[at++]];
-		if (member && uid_eq(&member->uid, &row->uid))
-			liveness = suspicions_liveness(ctx->member, member, now);
-		if (liveness != LIVENESS_ALIVE &&
-		    suspicions_presence(ctx->member, &row->uid) == LIVENESS_REMOVED)
+		if (ctx->view->peers[i].status != PEER_ATTACHED || liveness > LIVENESS_UNHEARD)
 			continue;
 		n[liveness]++;
 		if (liveness == LIVENESS_DOWN)
-			down_since = instant_min(down_since, member->since);
-		else if (liveness != LIVENESS_UNHEARD)
-			continue;
-		*VEC_PUSH(absent->uids, absent->n, absent->cap) = row->uid;
+			down_since =
+				instant_min(down_since, members_by_uid(ctx->members, uid)->since);
 	}
 	metrics_add(scrape, METRIC_PEERS, "alive", n[LIVENESS_ALIVE]);
 	metrics_add(scrape, METRIC_PEERS, "suspect", n[LIVENESS_SUSPECT]);
@@ -153,8 +139,7 @@ static void add_addresses(const struct status_ctx *ctx, struct scrape *scrape)
 	metrics_add(scrape, METRIC_WEAVE_PENDING_CLAIMS, NULL, exact);
 }
 
-static void add_blocks(const struct status_ctx *ctx, struct scrape *scrape,
-		       const struct absent_peers *absent)
+static void add_blocks(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	uint64_t n[BLOCK_HELD + 1] = { 0 }, all = ctx->view->n_blocks, unreachable = 0;
 
@@ -162,11 +147,11 @@ static void add_blocks(const struct status_ctx *ctx, struct scrape *scrape,
 		return;
 	for (size_t i = 0; i < all; i++) {
 		const struct block_row *row = &ctx->view->blocks[i];
+		enum liveness owner = row->state == BLOCK_OWNED ? liveness_of(ctx, &row->owner)
+								: LIVENESS_LEFT;
 
 		n[row->state]++;
-		unreachable += row->state == BLOCK_OWNED &&
-			       VEC_FIND(absent->uids, absent->n, k,
-					uid_cmp(&absent->uids[k], &row->owner));
+		unreachable += owner == LIVENESS_DOWN || owner == LIVENESS_UNHEARD;
 	}
 	for (uint32_t state = 0; state <= BLOCK_HELD; state++)
 		metrics_add(scrape, METRIC_BLOCKS, block_state_name(state), n[state]);
@@ -177,7 +162,6 @@ static void add_blocks(const struct status_ctx *ctx, struct scrape *scrape,
 
 void report_metrics(struct status_ctx *ctx, struct scrape *scrape)
 {
-	struct absent_peers absent = { 0 };
 	struct status_pairs pairs;
 
 	metrics_add(scrape, METRIC_BUILD_INFO, ctx->settings->facts.agent_version, 1);
@@ -185,9 +169,8 @@ void report_metrics(struct status_ctx *ctx, struct scrape *scrape)
 		    pod_requests_ready(ctx->pod, &(struct answer){ 0 }));
 	metrics_add(scrape, METRIC_LEDGER_VERSION, NULL, ctx->view->version);
 	metrics_add(scrape, METRIC_LEADER, leader_state_name(report_leader_state(ctx)), 1);
-	add_peers(ctx, scrape, &absent);
-	add_blocks(ctx, scrape, &absent);
-	free(absent.uids);
+	add_peers(ctx, scrape);
+	add_blocks(ctx, scrape);
 	add_connections(ctx, scrape);
 	add_faults(ctx, scrape);
 	add_paths(ctx, scrape);

@@ -126,39 +126,6 @@ const char *check_versions(struct doctor_ctx *ctx)
 	return "no node is more than one version apart";
 }
 
-/* ---- identity */
-
-/* A duplicate tunnel MAC needs no check, because the agent then renews its identity by itself. */
-const char *check_identity(struct doctor_ctx *ctx)
-{
-	static const char renew[] = "systemctl stop weftd && weftd --reset=force";
-	const struct fault_row *copy = fault_row(FAULT_DUPLICATE_IDENTITY);
-	const Weft__Local__Status *status = ctx->status;
-	const char *rename = NULL, *fact;
-	bool plain = !ctx->options.config.k8s;
-
-	if (plain && status->uid.len >= 2 && hint_is_plain(status->name))
-		rename = doctor_set_command(ctx, "WEFT_NAME",
-					    FMT("%.50s-%02x%02x", status->name, status->uid.data[0],
-						status->uid.data[1]));
-	if ((fact = doctor_claim(ctx, FAULT_DUPLICATE_IDENTITY)))
-		*doctor_add(ctx) = (struct finding){
-			.fact = fact,
-			.effect = copy->effect,
-			.advice = plain ? copy->hint : copy->k8s_hint,
-			.command = plain && status->state == AGENT_IS_DENIED ? renew : NULL,
-			.where = "the copy, not the original",
-		};
-	else if (status->state != AGENT_IS_READY && (fact = doctor_claim(ctx, FAULT_NAME_IN_USE)))
-		*doctor_add(ctx) = (struct finding){
-			.fact = FMT("another machine has this node's name %s", status->name),
-			.effect = "this node cannot join, and its pods get no addresses",
-			.advice = FMT("the leader says: %s", fact),
-			.command = rename,
-		};
-	return "no other agent has this node's name or identity";
-}
-
 /* ---- clocks */
 
 /* A node knows only the clocks of connected peers. If most of them differ, its own clock is
@@ -240,29 +207,39 @@ static bool is_claimed(const struct doctor_ctx *ctx, uint32_t code)
 /* A cause on this host does not explain the same cause on another. */
 static void report_fault(struct doctor_ctx *ctx, const Weft__Local__Fault *fault)
 {
+	const Weft__Local__Status *status = ctx->status;
+	bool own = streq(fault->node, status->name);
 	struct finding *finding;
 	struct ip ip;
 
-	if (is_claimed(ctx, fault->kind) &&
-	    (fault_row(fault->kind)->level == IS_PATH || streq(fault->node, ctx->status->name)))
+	if (is_claimed(ctx, fault->kind) && (own || fault_row(fault->kind)->level == IS_PATH))
 		return;
 	finding = doctor_add_fault(ctx, fault);
-	if (fault->kind == FAULT_BEHIND_NAT && !ctx->options.config.k8s &&
-	    doctor_parse_ip(fault->detail, &ip))
+	if (ctx->options.config.k8s)
+		return;
+	if (fault->kind == FAULT_BEHIND_NAT && doctor_parse_ip(fault->detail, &ip))
 		finding->command = doctor_set_command(ctx, "WEFT_ADVERTISE", FMT_IP(ip));
+	/* Of two machines with one name or identity, the one that works must stay as it is. */
+	if (!own || status->state == AGENT_IS_READY)
+		return;
+	if (fault->kind == FAULT_DUPLICATE_IDENTITY && status->state == AGENT_IS_DENIED) {
+		finding->command = "systemctl stop weftd && weftd --reset=force";
+		finding->where = "the copy, not the original";
+	}
+	if (fault->kind == FAULT_NAME_IN_USE && status->uid.len >= 2 && hint_is_plain(status->name))
+		finding->command =
+			doctor_set_command(ctx, "WEFT_NAME",
+					   FMT("%.50s-%02x%02x", status->name, status->uid.data[0],
+					       status->uid.data[1]));
 }
 
 const char *check_status(struct doctor_ctx *ctx)
 {
 	const Weft__Local__Status *status = ctx->status;
 
-	if (status->state != AGENT_IS_READY && !is_claimed(ctx, status->detail_code))
-		*doctor_add(ctx) = (struct finding){
-			.fact = FMT("the agent is not ready, but %s",
-				    agent_state_name(status->state)),
-			.effect = "new pods get no network on this node",
-			.advice = *status->detail ? status->detail : NULL,
-		};
+	if (status->verdict && status->state != AGENT_IS_READY &&
+	    status->verdict->kind == FAULT_NOT_READY && !is_claimed(ctx, status->detail_code))
+		doctor_add_fault(ctx, status->verdict)->advice = NULL;
 	for (size_t i = 0; i < status->n_faults; i++)
 		report_fault(ctx, status->faults[i]);
 	for (size_t i = 0; i < status->n_warnings; i++)

@@ -22,7 +22,6 @@ static const struct check {
 } checks[] = {
 	{ "agent", check_agent, 0 },
 	{ "versions", check_versions, AGENT },
-	{ "identity", check_identity, AGENT },
 	{ "disk", check_disk, SETTINGS },
 	{ "modules", check_modules, 0 },
 	{ "underlay", check_underlay, SETTINGS | LINKS },

@@ -135,7 +135,6 @@ int proxy_rules_read(struct netlink *nl, struct proxy_rules *proxy, struct err *
 /* check_agent.c */
 const char *check_agent(struct doctor_ctx *ctx);
 const char *check_versions(struct doctor_ctx *ctx);
-const char *check_identity(struct doctor_ctx *ctx);
 const char *check_clock(struct doctor_ctx *ctx);
 const char *check_ledger(struct doctor_ctx *ctx);
 const char *check_status(struct doctor_ctx *ctx);

@@ -98,12 +98,12 @@ def check_copied_disk(node):
     def finding(state):
         status = {"state": state, "name": "n1", "uid": bytes(range(16)),
                   "agent_version": "9.9.9",
-                  "detail_code": "FAULT_DUPLICATE_IDENTITY",
-                  "detail": "another agent runs with this node's identity"}
+                  "faults": [{"kind": "duplicate-identity", "node": "n1", "what": "a copy",
+                              "next": "on the copy, run 'weftd --reset=force'"}]}
         node.run("rm", "-f", "/tmp/canned")
         with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):
             found = troubles(Behind(node, "", "env", "WEFT_SOCKET=/tmp/canned"))
-        return next(f for f in found if f["check"] == "identity")
+        return next(f for f in found if f["fact"] == "a copy")
     must("weftd --reset" in finding("denied")["command"], "a member's copy has no hint")
     found = finding("ready")
     must(not found["command"] and "--reset=force" in found["advice"], f"the original: {found}")

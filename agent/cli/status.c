@@ -327,28 +327,6 @@ uint64_t status_count_pairs(const Weft__Local__Encryption *encryption, enum pair
 	return n;
 }
 
-static void print_others(const Weft__Local__Encryption *encryption, bool verbose)
-{
-	static const char *const texts[PAIR_STATES] = {
-		[PAIR_IS_PLAIN] = "in clear, as both nodes allow",
-		[PAIR_IS_CHANGING] = "changing",
-		[PAIR_IS_FALLBACK] = "in CLEAR, because 'prefer' failed",
-		[PAIR_IS_EXPOSED] = "in CLEAR against the rule",
-		[PAIR_IS_CUT] = "CUT OFF",
-	};
-	bool has_problem = false;
-
-	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++) {
-		uint64_t n = texts[i] ? status_count_pairs(encryption, i) : 0;
-
-		if (n && (verbose || i != PAIR_IS_PLAIN))
-			show_paragraph("", "%ju %s", (uintmax_t)n, texts[i]);
-		has_problem = has_problem || (n && i != PAIR_IS_PLAIN);
-	}
-	if (has_problem)
-		show_paragraph("", "'weftctl peers' names these nodes");
-}
-
 /* True if this node or one of its peers asks for encryption. */
 static bool encryption_is_on(const Weft__Local__Encryption *encryption)
 {
@@ -373,7 +351,12 @@ static void encryption_print(struct arena *arena, const Weft__Local__Encryption 
 	show_paragraph("encrypted", "%ju of %ju %s with this node%s%s",
 		       (uintmax_t)status_count_pairs(encryption, PAIR_IS_ENCRYPTED), (uintmax_t)all,
 		       all == 1 ? "pair" : "pairs", rules ? ": " : "", rules ? rules : "");
-	print_others(encryption, verbose);
+	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++) {
+		uintmax_t n = status_count_pairs(encryption, i);
+
+		if (n && i != PAIR_IS_ENCRYPTED && (verbose || i != PAIR_IS_PLAIN))
+			show_paragraph("", "%ju %s: see 'weftctl peers'", n, pair_state_name(i));
+	}
 	if (!verbose)
 		return;
 	show_paragraph("", "the rule here is '%s'; packets to nodes' own addresses stay in clear",

@@ -71,7 +71,7 @@ def check_cut(cluster, node, pods):
     status = wait_pair(node, "cut", WHY)
     must_equal((status["encryption"]["rule"], status["health"], status["verdict"]),
                ("all", "broken", f"n1 and n2 must encrypt, and are cut off: {WHY}"), "the verdict")
-    must("encrypted 0 of 1 pair with this node 1 CUT OFF" in said(node, "status", 3), "status")
+    must("encrypted 0 of 1 pair with this node 1 cut" in said(node, "status", 3), "status")
     must(any(f"cut {peer.address} {WHY}" in said(node, "peers", 0) for peer in cluster.nodes),
          "peers does not say why")
     must_equal(scrape(cluster, node)["weft_encryption_pairs{state=cut}"], 1, "/metrics")

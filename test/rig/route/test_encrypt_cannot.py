@@ -61,7 +61,7 @@ def check_prefer(cluster, node, pods):
                ([], [f"n1 and n2 talk in clear: {WHY}: its pairs cannot encrypt; the kernel has "
                      "no WireGuard: run 'modprobe wireguard'"]), "faults and warnings")
     must_equal(scrape(cluster, node)["weft_ready"], 1, "weft_ready")
-    must("1 in CLEAR" in said(node, "status", 0), "status hides the clear pair")
+    must("1 fallback" in said(node, "status", 0), "status hides the clear pair")
     probe.must_all_answer([(pods[0], pods[1].address, pods[1].name)])
     step("prefer: the pair works in clear, with a warning")
 

@@ -49,7 +49,7 @@ def one_is_deaf(n1, n2, n3):
 
 def large_packets_are_lost(n1, n3):
     firewall(n3, inbound=f"{TUNNEL} meta length > 1400 drop")
-    until(n3, ("ping", "n1"), "n1 +n3 +only packets of up to 1350 bytes")
+    until(n3, ("ping", "n1"), r"n1 +n3 +\d+% +only packets of up to 1350 bytes")
     weftctl(n3, "ping", "n1", code=3)
     firewall(n3)
     weftctl(n3, "ping", "n1")

@@ -239,7 +239,7 @@ static bool fix_faults(const struct call *call, const struct doctor_report *repo
 		fflush(stdout);
 		if (!call->yes && !client_agrees("Run it?"))
 			continue;
-		if (system(finding->command) != 0)
+		if (system(finding->command) != 0) /* weft-tidy: the operator has agreed */
 			die(EXIT_FAILED, "that command has failed, so no further one was run");
 		any = true;
 	}

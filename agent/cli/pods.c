@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/xalloc.h"
 #include "cli/cli.h"
@@ -124,7 +123,7 @@ static void list_all_pods(const struct call *call)
 
 static enum exit_status run_pods(const struct call *call)
 {
-	const Weft__Local__Status *status = client_ask_sorted(call, WITH_PODS);
+	const Weft__Local__Status *status = client_ask_status(call, WITH_PODS);
 
 	if (call->all)
 		list_all_pods(call);

@@ -40,21 +40,6 @@ static const char *format_fault(char text[static TEXT_SENTENCE_MAX],
 	return text;
 }
 
-/* Returns NULL if the status has neither a verdict nor a fault. */
-static const Weft__Local__Fault *first_fault(const Weft__Local__Status *status)
-{
-	if (status->verdict)
-		return status->verdict;
-	return status->n_faults ? status->faults[0] : NULL;
-}
-
-static enum health_state faults_health(const Weft__Local__Status *status)
-{
-	if (status->state != AGENT_IS_READY || status->n_faults || status->health == HEALTH_BROKEN)
-		return HEALTH_BROKEN;
-	return status->health == HEALTH_UNSURE ? HEALTH_UNSURE : HEALTH_WELL;
-}
-
 /* A command is not wrapped, so that the user can paste it. */
 static void print_advice(const Weft__Local__Fault *fault, bool with_effect)
 {
@@ -70,7 +55,7 @@ static void print_advice(const Weft__Local__Fault *fault, bool with_effect)
 
 static void print_verdict(const Weft__Local__Status *status, const Weft__Local__Fault *verdict)
 {
-	enum health_state health = faults_health(status);
+	enum health_state health = status->health;
 
 	if (health == HEALTH_BROKEN)
 		show_colour(SHOW_BAD);
@@ -87,7 +72,7 @@ static void print_verdict(const Weft__Local__Status *status, const Weft__Local__
 
 static void faults_print(const Weft__Local__Status *status)
 {
-	const Weft__Local__Fault *verdict = first_fault(status);
+	const Weft__Local__Fault *verdict = status->verdict;
 
 	if (!verdict)
 		return;
@@ -109,11 +94,11 @@ static void faults_print(const Weft__Local__Status *status)
 
 static void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 {
-	const Weft__Local__Fault *own = first_fault(status);
+	const Weft__Local__Fault *own = status->verdict;
 
 	json_text(json, "verdict", own ? format_fault(TEXT_BUF(SENTENCE), own) : NULL);
 	json_text(json, "code", own ? fault_code_name(own->kind) : NULL);
-	json_text(json, "health", health_state_name(faults_health(status)));
+	json_text(json, "health", health_state_name(status->health));
 	json_field(json, &status->base, &status->faults);
 	cJSON_AddBoolToObject(json, "more_faults", status->more_faults);
 }
@@ -123,7 +108,7 @@ static void faults_add_json(cJSON *json, const Weft__Local__Status *status)
 enum { SCREEN_ROWS = 20 };
 
 /* The worst first. */
-enum rank { RANK_BROKEN, RANK_DOWN, RANK_SILENT, RANK_BAD_PATHS, RANK_WARNS, RANK_WELL, RANKS };
+enum rank { RANK_BROKEN, RANK_DOWN, RANK_BAD_PATHS, RANK_SILENT, RANK_WARNS, RANK_WELL, RANKS };
 
 struct row {
 	const Weft__Local__QueryNode *node;
@@ -187,27 +172,22 @@ static struct all rank_nodes(const Weft__Local__Query *query)
 static enum health_state evaluate_rows(struct arena *arena, const struct all *all,
 				       Weft__Local__Fault *ret)
 {
-	static const struct {
-		const char *one, *many;
-		enum health_state health;
-	} sentences[RANK_WELL] = {
-		[RANK_BROKEN] = { "is not well", "are not well", HEALTH_BROKEN },
-		[RANK_DOWN] = { "is down", "are down", HEALTH_BROKEN },
-		[RANK_SILENT] = { "did not answer", "did not answer", HEALTH_UNSURE },
-		[RANK_BAD_PATHS] = { "has faulty paths", "have faulty paths", HEALTH_BROKEN },
-		[RANK_WARNS] = { "has warnings", "have warnings", HEALTH_UNSURE },
+	static const char *const sentences[RANK_WELL][2] = {
+		[RANK_BROKEN] = { "is not well", "are not well" },
+		[RANK_DOWN] = { "is down", "are down" },
+		[RANK_SILENT] = { "did not answer", "did not answer" },
+		[RANK_BAD_PATHS] = { "has faulty paths", "have faulty paths" },
+		[RANK_WARNS] = { "has warnings", "have warnings" },
 	};
 	enum rank rank = all->rows[0].rank;
 
-	if (rank == RANK_SILENT && all->ranked[RANK_BAD_PATHS].n)
-		rank = RANK_BAD_PATHS;
 	/* Rows carry no codes, so only the node itself can name its fault. */
 	ret->kind = rank == RANK_DOWN ? FAULT_DOWN : FAULT_CODES;
 	ret->next = arena_strdup(arena, "run 'weftctl status' there");
-	ret->what =
-		arena_printf(arena, "%s %s", query_names_text(TEXT_BUF(NAMES), &all->ranked[rank]),
-			     all->ranked[rank].n == 1 ? sentences[rank].one : sentences[rank].many);
-	return sentences[rank].health;
+	ret->what = arena_printf(arena, "%s %s",
+				 query_names_text(TEXT_BUF(NAMES), &all->ranked[rank]),
+				 sentences[rank][all->ranked[rank].n > 1]);
+	return rank < RANK_SILENT ? HEALTH_BROKEN : HEALTH_UNSURE;
 }
 
 static const char *format_state(struct arena *arena, const Weft__Local__QueryNode *node)
@@ -236,7 +216,8 @@ static void add_paths(struct table *table, const struct row *row)
 
 static void add_row(struct table *table, const struct row *row)
 {
-	static const enum show_colour colours[RANKS] = { SHOW_BAD, SHOW_BAD, SHOW_WARN };
+	static const enum show_colour colours[RANKS] = { SHOW_BAD, SHOW_BAD, SHOW_PLAIN,
+							 SHOW_WARN };
 	const Weft__Local__QueryNode *node = row->node;
 
 	table_cell(table, "NODE", "%s", node->name)->width_max = 20;
@@ -319,7 +300,7 @@ static enum exit_status status_all_run(const struct call *call, const Weft__Loca
 	if (!query)
 		return EXIT_FAILED;
 	all = rank_nodes(query);
-	if (faults_health(status) != HEALTH_BROKEN && all.rows[0].rank != RANK_WELL) {
+	if (status->health != HEALTH_BROKEN && all.rows[0].rank != RANK_WELL) {
 		whole.health = evaluate_rows(call->arena, &all, &verdict);
 		whole.verdict = &verdict;
 	}
@@ -330,7 +311,7 @@ static enum exit_status status_all_run(const struct call *call, const Weft__Loca
 		print_rows(call->arena, &all);
 	}
 	free(all.rows);
-	return faults_health(&whole) == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
+	return whole.health == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
 }
 
 /* ---- this node */
@@ -344,28 +325,6 @@ uint64_t status_count_pairs(const Weft__Local__Encryption *encryption, enum pair
 		if (state == PAIR_STATES || encryption->pairs[i]->code == state)
 			n += encryption->pairs[i]->value;
 	return n;
-}
-
-static void print_others(const Weft__Local__Encryption *encryption, bool verbose)
-{
-	static const char *const texts[PAIR_STATES] = {
-		[PAIR_IS_PLAIN] = "in clear, as both nodes allow",
-		[PAIR_IS_CHANGING] = "changing",
-		[PAIR_IS_FALLBACK] = "in CLEAR, because 'prefer' failed",
-		[PAIR_IS_EXPOSED] = "in CLEAR against the rule",
-		[PAIR_IS_CUT] = "CUT OFF",
-	};
-	bool has_problem = false;
-
-	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++) {
-		uint64_t n = texts[i] ? status_count_pairs(encryption, i) : 0;
-
-		if (n && (verbose || i != PAIR_IS_PLAIN))
-			show_paragraph("", "%ju %s", (uintmax_t)n, texts[i]);
-		has_problem = has_problem || (n && i != PAIR_IS_PLAIN);
-	}
-	if (has_problem)
-		show_paragraph("", "'weftctl peers' names these nodes");
 }
 
 /* True if this node or one of its peers asks for encryption. */
@@ -392,7 +351,12 @@ static void encryption_print(struct arena *arena, const Weft__Local__Encryption 
 	show_paragraph("encrypted", "%ju of %ju %s with this node%s%s",
 		       (uintmax_t)status_count_pairs(encryption, PAIR_IS_ENCRYPTED), (uintmax_t)all,
 		       all == 1 ? "pair" : "pairs", rules ? ": " : "", rules ? rules : "");
-	print_others(encryption, verbose);
+	for (enum pair_state i = PAIR_IS_PLAIN; i < PAIR_STATES; i++) {
+		uintmax_t n = status_count_pairs(encryption, i);
+
+		if (n && i != PAIR_IS_ENCRYPTED && (verbose || i != PAIR_IS_PLAIN))
+			show_paragraph("", "%ju %s: see 'weftctl peers'", n, pair_state_name(i));
+	}
 	if (!verbose)
 		return;
 	show_paragraph("", "the rule here is '%s'; packets to nodes' own addresses stay in clear",
@@ -625,7 +589,7 @@ static void print_status(struct arena *arena, const Weft__Local__Status *status,
 	}
 	encryption_print(arena, status->encryption, verbose);
 	print_policies(status->enforcing);
-	if (verbose || faults_health(status) != HEALTH_WELL)
+	if (verbose || status->health != HEALTH_WELL)
 		print_obstacles(arena, status);
 	if (status->auth_none)
 		show_paragraph("WARNING", "any host that reaches TCP %u can join: for labs only",
@@ -659,7 +623,7 @@ const Weft__Local__Status *status_wait_well(const struct call *call, int64_t sec
 			client_poll_status(call, 0, (int)MIN(left_ms, CLIENT_SHOW_MS));
 
 		if (doctor_access_denied(&agent) ||
-		    (agent.status && faults_health(agent.status) == HEALTH_WELL))
+		    (agent.status && agent.status->health == HEALTH_WELL))
 			return agent.status;
 		client_free_answers(call);
 		poll(NULL, 0, WAIT_POLL_MS);
@@ -691,14 +655,14 @@ static enum exit_status show_status(const struct call *call, const Weft__Local__
 		print_status_json(status);
 	else
 		print_status(call->arena, status, call->verbose);
-	return faults_health(status) == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
+	return status->health == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
 }
 
 /* Nothing is erased, so the screen keeps the history. `state` is the last sum. */
 static void show_change(const struct call *call, const Weft__Local__Status *status, bool was_away,
 			void *state)
 {
-	const char *verdict = first_fault(status) ? first_fault(status)->what : "";
+	const char *verdict = status->verdict ? status->verdict->what : "";
 	uint32_t *last = state, sum = crc32c(status->pods_up, verdict, strlen(verdict) + 1);
 	char now[32];
 

@@ -105,7 +105,6 @@ static Weft__Local__Peer *encode_peer(const struct status_peer *peer, struct are
 	if (peer->pair == PAIR_IS_NONE)
 		return to;
 	to->encryption = peer->pair;
-	to->encryption_rule = encode_str(encrypt_rule_name(peer->pair_by));
 	to->encryption_why = encode_str(peer->pair_why);
 	to->wireguard_key = encode_wg_key(&peer->wg_pk, arena);
 	return to;
@@ -285,8 +284,6 @@ static void encode_ipv6(const struct status_report *report, Weft__Local__Status 
 {
 	struct ip_prefix range = ip6_of_blocks(report->prefix6, report->range, report->range);
 
-	to->families = encode_str(report->ipv6 ? "v4,v6" : "v4");
-	to->ipv6_trouble = encode_str(report->ipv6_trouble);
 	to->node_ip6 =
 		encode_any_ip(ip6_of(report->prefix6, report->range, report->node_ip), arena);
 	if (!prefix48_is_none(report->prefix6))
@@ -300,12 +297,9 @@ static Weft__Local__Election *encode_leader(const struct status_leader *from, st
 
 	to->state = from->state;
 	to->store = from->store;
-	to->refused_leader = encode_str(from->refused_leader);
-	to->refused_shown_by = encode_str(from->refused_shown_by);
 	to->advice = encode_str(from->advice);
 	to->term = from->term;
 	to->missing_ms = from->missing_ms;
-	to->refused_term = from->refused_term;
 	return to;
 }
 

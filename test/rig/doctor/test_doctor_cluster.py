@@ -117,7 +117,7 @@ def check_underlay(rig, n1, n2, n3):
     """n3 names an address that its packets do not come from, as behind a NAT."""
     configure(rig, n3, ADVERTISE="203.0.113.9")
     doctors.restart(n3)
-    follow_hint(n1, "underlay", f"sees it at {n3.address}", "weftd.conf", on=n3)
+    follow_hint(n1, "status", f"sees it at {n3.address}", "weftd.conf", on=n3)
 
 
 def check_versions(rig, n1, n2, n3):
@@ -147,12 +147,12 @@ def check_identity(rig, n1, n2, n3):
     twin = rig.add_node(4)
     doctors.prepare(rig, twin, NAME="n3")
     doctors.restart(twin)
-    follow_hint(twin, "identity", "another machine has this node's name n3", joined)
+    follow_hint(twin, "status", "two machines have the name n3", joined)
     copy = rig.add_node(5)
     doctors.prepare(rig, copy, NAME="n2", PEER=f"{n1.address},{n2.address}")
     shutil.copytree(n2.root("/var/lib/weft"), copy.root("/var/lib/weft"))
     doctors.restart(copy)
-    found = doctors.wait_finding(copy, "identity", "has this node's identity")
+    found = doctors.wait_finding(copy, "status", "has this node's identity")
     doctors.run_command(copy, found["command"])
     doctors.configure(rig, copy)
     doctors.restart(copy)

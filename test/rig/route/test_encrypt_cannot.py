@@ -58,10 +58,10 @@ def check_prefer(cluster, node, pods):
     restart(node, "--encrypt=prefer")
     status = wait_pair(node, "fallback", WHY)
     must_equal((status["faults"], status["warnings"]),
-               ([], [f"n1 and n2 talk in clear: {WHY}; the kernel has no WireGuard: run "
-                     "'modprobe wireguard'"]), "faults and warnings")
+               ([], [f"n1 and n2 talk in clear: {WHY}: its pairs cannot encrypt; the kernel has "
+                     "no WireGuard: run 'modprobe wireguard'"]), "faults and warnings")
     must_equal(scrape(cluster, node)["weft_ready"], 1, "weft_ready")
-    must("1 in CLEAR" in said(node, "status", 0), "status hides the clear pair")
+    must("1 fallback" in said(node, "status", 0), "status hides the clear pair")
     probe.must_all_answer([(pods[0], pods[1].address, pods[1].name)])
     step("prefer: the pair works in clear, with a warning")
 
@@ -71,7 +71,7 @@ def check_cut(cluster, node, pods):
     status = wait_pair(node, "cut", WHY)
     must_equal((status["encryption"]["rule"], status["health"], status["verdict"]),
                ("all", "broken", f"n1 and n2 must encrypt, and are cut off: {WHY}"), "the verdict")
-    must("encrypted 0 of 1 pair with this node 1 CUT OFF" in said(node, "status", 3), "status")
+    must("encrypted 0 of 1 pair with this node 1 cut" in said(node, "status", 3), "status")
     must(any(f"cut {peer.address} {WHY}" in said(node, "peers", 0) for peer in cluster.nodes),
          "peers does not say why")
     must_equal(scrape(cluster, node)["weft_encryption_pairs{state=cut}"], 1, "/metrics")

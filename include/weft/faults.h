@@ -70,7 +70,8 @@ enum fault_level {
 	X(FAULT_DUPLICATE_ADDRESS, "duplicate-address", IS_CAUSE, \
 	  "another machine has the address of {node}", \
 	  "packets for its pods go to the wrong machine", \
-	  "give one of the two machines another address") \
+	  "give it another address. If it has replaced {node}, run 'weftctl forget {name}'", \
+	  "give it another address. If it has replaced {node}, delete that Node") \
 	X(FAULT_SAME_ADDRESS, "same-address", IS_CAUSE, \
 	  "{node} has the same address as another node", PODS_APART, \
 	  "give both a WEFT_NODE_IP or WEFT_ADVERTISE of their own, and restart weftd", \
@@ -179,7 +180,7 @@ enum fault_level {
 	  "run 'weftctl status --wait 60' for the result") \
 	X(FAULT_MEASURING, "measuring", IS_UNSURE, "{node} is ready, and still measures {detail}", \
 	  "", "run 'weftctl status --wait 60' for the result") \
-	X(FAULT_OFF, "off", IS_WARNING, "{node} has been off for long", \
+	X(FAULT_OFF, "off", IS_WARNING, "{node} was replaced, or is off for long", \
 	  "no other node can use its addresses", \
 	  "if it is gone for good, run 'weftctl forget {name}'", \
 	  "if it is gone for good, run 'kubectl delete node {name}'") \

@@ -54,7 +54,7 @@ static void rename_holder(struct ledger *ledger, struct peer_row row)
 	uint32_t suffix = reader_be32(&uid);
 
 	do {
-		text_line(name, "%.*s.old-%08x", NAME_SHOWN, row.name, suffix++);
+		text_line(name, "%.*s" LEDGER_REPLACED_MARK "%08x", NAME_SHOWN, row.name, suffix++);
 	} while (!GUARD(old_name_is_free, !ledger_peer(ledger, name)));
 	row.name = name;
 	row.changed = ledger->version;

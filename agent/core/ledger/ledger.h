@@ -18,6 +18,9 @@
 #include "core/api/message.h"
 #include "core/api/out.h"
 
+/* In the name of a member whose own name a new key has taken. */
+#define LEDGER_REPLACED_MARK ".old-"
+
 /* ---- ledger.c */
 
 enum {

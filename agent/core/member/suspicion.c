@@ -186,13 +186,16 @@ enum liveness suspicions_presence(const struct member_ctx *ctx, const struct uid
 {
 	enum { OFF_MS = 15 * 60000 };
 	const struct member *member = members_by_uid(&ctx->members, uid);
-	const struct peer_row *row;
+	const struct peer_row *row = ledger_member(ctx->view, uid);
+	bool replaced = row && strstr(row->name, LEDGER_REPLACED_MARK) &&
+			!conns_up_with(&ctx->conns, uid);
 
-	if (member && !member->suspicion)
+	if (member && !member->suspicion && !replaced)
 		return LIVENESS_ALIVE;
-	row = ledger_member(ctx->view, uid);
 	if (row && row->node_ref[0] && k8s_list_held(ctx->node) && !k8s_lists(ctx->node, row->name))
 		return LIVENESS_REMOVED;
+	if (replaced)
+		return LIVENESS_OFF;
 	/* The record of a newcomer is on its way. */
 	if (!member && row && row->changed > ctx->suspicions.old_version)
 		return LIVENESS_UNHEARD;

@@ -60,7 +60,8 @@ static bool is_failing(const struct status_ctx *ctx, const struct uid *uid)
 	const struct path *path = paths_find(ctx->paths, uid);
 
 	return path && path_code(path) != QUERY_PATH_UNKNOWN &&
-	       path_code(path) < QUERY_PATH_REACHABLE;
+	       path_code(path) < QUERY_PATH_REACHABLE &&
+	       suspicions_presence(ctx->member, uid) < LIVENESS_OFF;
 }
 
 void report_host_view(const struct status_ctx *ctx, struct host_view *ret)

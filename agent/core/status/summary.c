@@ -50,14 +50,15 @@ static enum absence absence_of(const struct status_ctx *ctx, const struct uid *u
 	};
 	const struct member *member = members_by_uid(ctx->members, uid);
 	const struct path *path = paths_find(ctx->paths, uid);
+	enum liveness liveness = suspicions_presence(ctx->member, uid);
 	bool silent = path && path->state == PATH_SILENT;
 	struct instant now = ctx->out->now;
 
 	*ret_since = silent ? path->since : instant_never();
 	if (member && member->suspicion)
 		*ret_since = instant_min(*ret_since, suspicions_since(ctx->member, member));
-	if (!member || member->suspicion)
-		return by_liveness[suspicions_presence(ctx->member, uid)];
+	if (!member || liveness != LIVENESS_ALIVE)
+		return by_liveness[liveness];
 	if (silent)
 		return is_long_silent(ctx, path) ? SILENT : LATE;
 	if (instant_diff_ms(now, member->since) < MEASURING_MS &&
@@ -225,7 +226,7 @@ static void add_absences(struct status_ctx *ctx, struct status_report *report,
 		add_group(ctx, report, &groups[SILENT], FAULT_SILENT, "do not answer");
 	if (!alone && !only_leader)
 		add_group(ctx, report, &groups[DOWN], FAULT_DOWN, "are down");
-	add_group(ctx, report, &groups[OFF], FAULT_OFF, "have been off for long");
+	add_group(ctx, report, &groups[OFF], FAULT_OFF, "were replaced, or are off for long");
 	for (size_t i = 0; i < report->n_faults; i++)
 		report->faults[i].check = check_of(ctx, &report->faults[i], &groups[PRESENT]);
 }

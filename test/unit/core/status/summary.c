@@ -269,6 +269,24 @@ static void each_hint_fits_the_place_where_it_is_read(void)
 	}
 }
 
+static void the_old_key_of_a_reinstalled_machine_is_no_fault(void)
+{
+	struct message message = { .type = MESSAGE_COMMAND, .command = attach_of(8, "node-7") };
+	struct hello hello;
+
+	start_three();
+	door_close(&door, conns[1]);
+	suspect(7);
+	wait_s(20);
+	check_verdict("broken", "node-7 is down");
+	hello = door_hello_of(&door, 8);
+	strcpy(hello.name, "node-7");
+	door_hear(&door, door_accept(&door, hello), &message);
+	CHECK_UINT(status()->n_faults, 0);
+	CHECK(warns(&door, "was replaced"));
+	door_done(&door);
+}
+
 int main(void)
 {
 	RUN(a_node_without_a_cluster_says_so_first);
@@ -284,5 +302,6 @@ int main(void)
 	RUN(a_cause_comes_before_its_symptom_and_is_announced);
 	RUN(a_stranger_with_another_secret_breaks_nothing);
 	RUN(each_hint_fits_the_place_where_it_is_read);
+	RUN(the_old_key_of_a_reinstalled_machine_is_no_fault);
 	return check_report();
 }

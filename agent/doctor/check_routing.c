@@ -25,6 +25,7 @@ struct diversion {
 	uint32_t table;
 	struct ip_prefix to;
 	int route_len, throw_len;
+	struct ip_prefix taken; /* holds all such routes */
 };
 
 struct rules {
@@ -126,6 +127,8 @@ static void parse_route(void *arg, const struct nlmsghdr *message)
 		return;
 	if (if_indextoname(route.oif, link.name) && doctor_link_is_ours(&link))
 		return;
+	if (route.type != RTN_THROW)
+		found->taken = found->route_len < 0 ? part_in(found->to, route.dst) : found->to;
 	len = route.type == RTN_THROW ? &found->throw_len : &found->route_len;
 	*len = route.dst.len > *len ? route.dst.len : *len;
 }
@@ -142,10 +145,14 @@ static bool diverts(struct doctor_ctx *ctx, const struct rule *rule, struct ip_p
 	struct diversion found = { rule->table, part_in(range, rule->to), -1, -1 };
 
 	if (rtnl_dump(&ctx->route, RTM_GETROUTE, range.ip.len == 4 ? AF_INET : AF_INET6, 0,
-		      parse_route, reset_diversion, &found, NULL) == 0)
-		return found.route_len > found.throw_len;
-	doctor_unseen(ctx, FMT("the routing table %u cannot be read", rule->table));
-	return false;
+		      parse_route, reset_diversion, &found, NULL) < 0)
+		doctor_unseen(ctx, FMT("the routing table %u cannot be read", rule->table));
+	if (found.route_len > found.throw_len)
+		ctx->result.covers = (struct prefix){ ip_to4(&found.taken.ip),
+						      range.ip.len == 4 && !ctx->report.n_findings
+							      ? found.taken.len
+							      : 0 };
+	return found.route_len > found.throw_len;
 }
 
 static const char *format_selector(struct doctor_ctx *ctx, const char *word,

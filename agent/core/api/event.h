@@ -313,7 +313,8 @@ struct host_view {
 
 struct host_fault {
 	enum fault_code code;
-	struct uid peer; /* zero: the fault is this node's */
+	struct uid peer;      /* zero: the fault is this node's */
+	struct prefix covers; /* the addresses that an ip rule takes */
 	char fact[HOST_TEXT_SIZE], command[HOST_TEXT_SIZE];
 	struct conntrack_user {
 		uint32_t ip, entries;

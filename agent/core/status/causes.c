@@ -94,6 +94,20 @@ static const char *name_address(struct status_ctx *ctx, uint32_t ip)
 	return slices_name_of(ctx->policy, ip) ?: "no pod of this node";
 }
 
+static bool is_harmless(const struct status_ctx *ctx, const struct host_fault *found)
+{
+	uint32_t first = ctx->settings->range.ip;
+
+	if (found->code != FAULT_IP_RULE || found->covers.len == 0)
+		return found->code == FAULT_CLUSTER_CIDR &&
+		       acl_count(ctx->policies, OBJECT_POLICY) == 0;
+	for (uint32_t i = (found->covers.ip - first) / BLOCK_SIZE;
+	     i < ctx->view->n_blocks && i <= (prefix_last(found->covers) - first) / BLOCK_SIZE; i++)
+		if (ctx->view->blocks[i].state == BLOCK_OWNED)
+			return false;
+	return true;
+}
+
 static void add_host(struct status_ctx *ctx, struct status_report *report,
 		     const struct host_fault *found)
 {
@@ -103,8 +117,7 @@ static void add_host(struct status_ctx *ctx, struct status_report *report,
 						  : node_name_of(ctx->node, &found->peer),
 		.why = found->fact,
 		.command = found->command,
-		.harmless = found->code == FAULT_CLUSTER_CIDR &&
-			    acl_count(ctx->policies, OBJECT_POLICY) == 0,
+		.harmless = is_harmless(ctx, found),
 	};
 
 	for (size_t i = 0; i < CONNTRACK_USERS && found->users[i].entries; i++)

@@ -237,7 +237,7 @@ static bool fix_faults(const struct call *call, const struct doctor_report *repo
 			continue;
 		print_finding(call->arena, finding);
 		fflush(stdout);
-		if (!call->yes && !client_agrees("Run it?"))
+		if (!client_agrees("Run it?"))
 			continue;
 		if (system(finding->command) != 0) /* weft-tidy: the operator has agreed */
 			die(EXIT_FAILED, "that command has failed, so no further one was run");
@@ -259,8 +259,8 @@ static enum exit_status run_doctor(const struct call *call)
 	struct doctor_report report = doctor_run(&agent, host, call->arena);
 	size_t faults;
 
-	if (call->fix && (call->json || call->bundle))
-		die(EXIT_USAGE, "--fix cannot be combined with -o json or --bundle");
+	if (call->fix && (call->json || call->bundle || !isatty(STDIN_FILENO)))
+		die(EXIT_USAGE, "--fix needs a terminal, and neither -o json nor --bundle");
 	if (call->fix && fix_faults(call, &report)) {
 		free(report.findings);
 		status_wait_well(call, SETTLE_S);
@@ -289,7 +289,7 @@ static enum exit_status run_doctor(const struct call *call)
 
 const struct verb verb_doctor = {
 	.name = "doctor",
-	.options = { "verbose", "bundle", "pod-names", "fix", "yes" },
+	.options = { "verbose", "bundle", "pod-names", "fix" },
 	.summary = "what is wrong with this machine, and how to repair it",
 	.help = "Checks firewall, kernel, network, disk, container runtime and what the agent\n"
 		"knows. Each fault comes with its effect and a command for root. It changes\n"

@@ -119,7 +119,7 @@ def check_fix(node):
     node.ip(f"rule add pref 100 to {RANGE} prohibit")
     verdicts.wait_verdict([node], "an 'ip rule' on n2 takes.*", "the rule is the first line")
     done = node.run("weftctl", "doctor", "--fix", check=False)
-    must("--yes" in done.stderr and "prohibit" in node.run("ip", "rule"), "it has not asked")
+    must("terminal" in done.stderr and "prohibit" in node.run("ip", "rule"), "it has not asked")
     doctors.run_command(node, "weftctl doctor --fix")
     must("prohibit" not in node.run("ip", "rule"), "the rule stays")
 

@@ -92,6 +92,7 @@ void agent_probes_open(struct agent *agent)
 	config->probes_loss = true;
 	config->probes_tcp =
 		tcp_probes_open(&self(agent)->tcp, &agent->loop, config->probe_port, &err) == 0;
+	config->probe_port_refused = !config->probes_tcp;
 	if (!config->probes_tcp)
 		log_line(agent->log, LOG_WARN, "%s -> this node's paths are not tested with TCP",
 			 ERR_TEXT(&err));

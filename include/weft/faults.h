@@ -80,7 +80,8 @@ enum fault_level {
 	  "{node} is behind NAT, or names the wrong address", \
 	  "its tunnel packets are dropped as a stranger's", \
 	  "with one-to-one NAT, set WEFT_ADVERTISE there to the outer address. With a shared " \
-	  "outer address, also run 'weftctl set encrypt all'", \
+	  "outer address, also run 'weftctl set encrypt all'. " \
+	  "If it only has two addresses, allow UDP {udp}", \
 	  "start its kubelet with a --node-ip that the other nodes reach without NAT") \
 	X(FAULT_WRONG_SECRET, "wrong-secret", IS_CAUSE, \
 	  "{node} and {peer} have different secrets", \
@@ -231,9 +232,9 @@ enum fault_level {
 	X(FAULT_UNDERLAY, "underlay", IS_WARNING, \
 	  "the underlay of {node} does not fit its pods or peers", "some packets are lost", \
 	  "use one family and one MTU") \
-	X(FAULT_PROBE_PORT, "probe-port", IS_WARNING, "{node} could not open UDP port {probe}", \
-	  "its paths are not measured", \
-	  "free it ('ss -uap' names its user) and restart the agent") \
+	X(FAULT_PROBE_PORT, "probe-port", IS_WARNING, "{node} could not open port {probe}", \
+	  "its paths are not measured, or not with TCP", \
+	  "free it ('ss -tuap' names its user) and restart the agent") \
 	X(FAULT_FALSE_LEDGER, "false-ledger", IS_WARNING, \
 	  "a peer sent a false copy of the ledger", "it was ignored", \
 	  "'weftctl events' names the peer") \

@@ -11,6 +11,7 @@
 enum {
 	/* For this long, the old record of a reinstalled machine may look like a second node. */
 	REPLACED_MS = 20000,
+	PATH_JUDGED_MS = 30000,
 	WRONG_KEY_SHOWN_MS = 25000, /* longer than the other side's pause between two dials */
 };
 
@@ -153,7 +154,8 @@ static const char *find_same_address(struct status_ctx *ctx)
 	return NULL;
 }
 
-/* A machine with two addresses may dial from either, so NAT is blamed only if no probe passes. */
+/* A machine with two addresses may dial from either, so NAT is blamed only if no probe has passed
+ * since it connected. */
 static void add_nat(struct status_ctx *ctx, struct status_report *report, const struct conn *conn)
 {
 	struct ip seen = endpoint_ip(&conn->remote),
@@ -161,7 +163,8 @@ static void add_nat(struct status_ctx *ctx, struct status_report *report, const 
 	const struct path *path = paths_find(ctx->paths, &conn->uid);
 
 	if (named.len == seen.len && !ip_eq(&named, &seen) && path &&
-	    path->unreachable == UNREACHABLE_BOTH)
+	    path->unreachable == UNREACHABLE_BOTH &&
+	    instant_diff_ms(path->since, conn->since) < PATH_JUDGED_MS)
 		report_add(ctx, report,
 			   (struct status_fault){
 				   FAULT_BEHIND_NAT, conn->name, .detail = ip_text(ctx, seen),
@@ -211,6 +214,7 @@ static void add_wrong_secret(struct status_ctx *ctx, struct status_report *repor
 	if (!last->ip.len || instant_diff_ms(ctx->out->now, last->at) > WRONG_KEY_SHOWN_MS)
 		return;
 	fault.peer = ip_text(ctx, last->ip);
+	fault.next = "it is no member: if it is yours, let it join again; else block it";
 	for (size_t i = 0; i < ctx->view->n_peers; i++) {
 		const struct peer_row *row = &ctx->view->peers[i];
 		struct ip ip = endpoint_ip(&row->endpoint);

@@ -69,7 +69,9 @@ static void add_cause(struct fault_list *found, const char *finder, const struct
 		.since_s = (uint64_t)cause->minute * 60,
 	};
 
-	if (fault_row(fault.kind)->level <= IS_ABSENCE)
+	/* A node can see only a few faults of another one. */
+	if (of_peer ? fault.kind >= FAULT_NAME_IN_USE && fault.kind <= FAULT_WRONG_SECRET
+		    : fault_row(fault.kind)->level <= IS_ABSENCE)
 		add_fault(found, fault);
 }
 
@@ -192,14 +194,16 @@ static const char *peer_in_group(struct group group, const struct edge *edge)
 	return edge->from == node && (any_way || !group.inward) ? edge->to : NULL;
 }
 
-/* A group that begins with our own measurement wins over any other. */
+/* A group that begins with our own measurement wins over any other. A tie blames the receiver, but
+ * for lost TCP the sender, whose offload is the usual cause. */
 static struct group largest_group(const struct fault_list *found)
 {
 	struct group largest = { 0 };
 	size_t most = 0;
 
 	for (size_t i = 0; i < 2 * found->n_edges; i++) {
-		struct group group = { &found->edges[i / 2], i % 2 == 0 };
+		struct group group = { &found->edges[i / 2],
+				       i % 2 == (found->edges[i / 2].kind == FAULT_TCP_LOST) };
 		size_t n = group.first->ours ? EDGES_MAX : 0;
 
 		if (group.first->kind == FAULT_NONE)

@@ -242,7 +242,9 @@ enum fault_level {
 	  "pods sent packets from addresses that are not theirs", "the packets were dropped", \
 	  "check the pods of {node}") \
 	X(FAULT_NO_FILES, "no-files", IS_CAUSE, "the agent of {node} can open no more files", \
-	  "new pods get no network there", "restart it with a higher limit of open files")
+	  "new pods get no network there", "restart it with a higher limit of open files") \
+	X(FAULT_NO_ADDRESS, "no-address", IS_ABSENCE, "{node} has no address for new pods", \
+	  "running pods work", "'weftctl ipam' shows who has the blocks")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

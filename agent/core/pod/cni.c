@@ -251,6 +251,8 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 		return ctx->hooks->admits(ctx->top, ret_why);
 	} else {
 		explain_no_address(ctx, ret_why);
+		ret_why->cause = blocks_count(ctx->blocks).confirmed ? FAULT_NO_ADDRESS
+								     : FAULT_NONE;
 	}
 	return false;
 }

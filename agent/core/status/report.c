@@ -283,7 +283,8 @@ void report_k8s_answer(struct status_ctx *ctx, uint32_t client)
 	k8s->object_lists[OBJECT_NAMESPACE] = ctx->store->lists[OBJECT_NAMESPACE].whole;
 	k8s->object_lists[OBJECT_POLICY] = ctx->store->lists[OBJECT_POLICY].whole;
 	k8s->object_lists[OBJECT_POD] = ctx->labelling->whole;
-	k8s->ready = pod_requests_ready(ctx->pod, &why);
+	/* Load balancers avoid a Node with NetworkUnavailable, but a full node's pods work. */
+	k8s->ready = pod_requests_ready(ctx->pod, &why) || why.cause == FAULT_NO_ADDRESS;
 	if (!k8s->ready)
 		text_line(k8s->detail, "%s", why.text);
 	fill_questions(ctx, k8s);

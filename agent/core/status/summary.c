@@ -235,7 +235,8 @@ static struct status_fault verdict_of_unready(struct status_ctx *ctx,
 					      const struct status_report *report)
 {
 	return (struct status_fault){
-		.kind = FAULT_NOT_READY,
+		.kind = report->detail_code == FAULT_NO_ADDRESS ? FAULT_NO_ADDRESS
+								: FAULT_NOT_READY,
 		.node = report->name,
 		.why = report->detail,
 		.check = "run 'weftctl doctor'",
@@ -303,7 +304,7 @@ static bool explains_unready(const struct status_ctx *ctx, const struct status_r
 	if (fault->kind == FAULT_NO_ENCRYPTION)
 		return transports_cut_off(ctx->transports);
 	if (fault->kind == FAULT_LEADER_MISSING || fault->kind == FAULT_STORE_REFUSES)
-		return report->detail_code == FAULT_NONE;
+		return report->detail_code == FAULT_NONE || report->detail_code == FAULT_NO_ADDRESS;
 	return (fault_row(fault->kind)->level == IS_CAUSE || fault->kind == FAULT_DISK) &&
 	       strcmp(fault->node, report->name) == 0;
 }

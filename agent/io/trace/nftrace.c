@@ -109,8 +109,8 @@ static void match_tunnel(struct nftnl_rule *rule, const struct want_capture *wan
 	if (flow->protocol)
 		match_bytes(rule, INNER_AT + (six ? 6 : 9), &flow->protocol, 1);
 	if (port)
-		match_bytes(rule, INNER_AT + (six ? 40u : 20u) + (want->answer ? 0u : DPORT),
-			    &port, sizeof(port));
+		match_bytes(rule, INNER_AT + (six ? 40u : 20u) + (want->answer ? 0u : DPORT), &port,
+			    sizeof(port));
 }
 
 static void match_wireguard(struct nftnl_rule *rule, const struct want_capture *want)

@@ -115,7 +115,7 @@ def check_fix(node):
     node.ip("rule add pref 90 lookup 52\nroute add 10.47.255.192/26 dev eth0 table 52")
     wait_until(lambda: node.agent.status()["code"] == "ip-rule", 30, "a warning", poll_s=0.3)
     must_equal(node.agent.status()["health"], "well", "the health while no pod is behind the rule")
-    node.ip("rule del pref 90")
+    node.ip("rule del pref 90\nroute flush table 52")
     node.ip(f"rule add pref 100 to {RANGE} prohibit")
     verdicts.wait_verdict([node], "an 'ip rule' on n2 takes.*", "the rule is the first line")
     done = node.run("weftctl", "doctor", "--fix", check=False)

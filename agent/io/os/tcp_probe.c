@@ -46,8 +46,8 @@ static void close_idle(void *arg)
 /* The listener drops everything. Without it, the first of the two SYNs would get a reset. */
 int tcp_probes_open(struct tcp_probes *probes, struct loop *loop, uint16_t port, struct err *err)
 {
-	static struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
-	static const struct sock_fprog program = { 1, &drop };
+	struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
+	struct sock_fprog program = { 1, &drop };
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), result;
 
 	if (fd < 0)

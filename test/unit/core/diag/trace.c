@@ -149,10 +149,18 @@ static void a_liar_speaks_only_for_itself(void)
 
 static void a_refusal_is_shown_with_its_reason(void)
 {
+	struct message refusal = { .type = MESSAGE_CAPTURE,
+				   .capture = { 0, CAPTURE_REFUSED, .text = "no" } };
+	const struct actions *actions;
+
 	begin();
 	request_trace(CLIENT, ip_from4(0xcb007109), underlay_of(3));
-	hear(link_b,
-	     (struct capture_message){ sent(link_b).number, CAPTURE_REFUSED, .text = "no" });
+	refusal.capture.number = sent(link_b).number;
+	/* door_step() would go on with further steps, which free the report. */
+	actions = core_step(door.core, &(struct event){ EVENT_CONN_MESSAGE, door.now,
+							.conn = { link_b, .message = &refusal } });
+	for (size_t i = 0; i < actions->n; i++)
+		door_keep(&door, &actions->items[i]);
 	CHECK(strcmp(await_report()->hops[0].detail, "no") == 0);
 	door_done(&door);
 }

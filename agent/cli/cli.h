@@ -71,6 +71,11 @@ struct call {
 	unsigned ttl_s;           /* 0: not given */
 	bool help, version, json, yes, stolen, all, pods, verbose, pod_names, force, watch;
 	bool fix;
+	struct outcome_text {
+		bool json_is_due; /* the user has asked for JSON, and none is printed yet */
+		const char *code; /* of the last failure */
+		char text[4096];
+	} * outcome;
 	int reach_ms; /* how long to wait for an agent that restarts */
 	struct values labels, ports;
 };
@@ -106,13 +111,14 @@ extern const struct verb verb_migrate, verb_migrate_switch, verb_migrate_back, v
 
 /* Prints "weftctl: " and the message on stderr; further lines of it are advice. `code` is for
  * -o json: the name of a fault, or one of those in docs/operate/troubleshooting.md. */
-void failure_report(const char *code, const char *format, ...)
-	__attribute__((format(printf, 2, 3)));
-void failure_print_json(void);
+void failure_report(const struct call *call, const char *code, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+void failure_print_json(const struct call *call);
 /* Ends the process at once, after a failure that has been reported. */
-_Noreturn void cli_exit(enum exit_status status);
-#define die(status, ...) \
-	(failure_report((status) == EXIT_USAGE ? "usage" : "failed", __VA_ARGS__), cli_exit(status))
+_Noreturn void cli_exit(const struct call *call, enum exit_status status);
+#define die(call, status, ...)                                                           \
+	(failure_report(call, (status) == EXIT_USAGE ? "usage" : "failed", __VA_ARGS__), \
+	 cli_exit(call, status))
 
 /* Reads the file that the argument names, or the standard input for "-", into the arena. */
 struct bytes cli_read_file(const struct call *call, size_t max);
@@ -162,9 +168,9 @@ typedef void client_watcher(const struct call *call, const Weft__Local__Status *
 enum exit_status client_watch(struct call call, client_watcher *show, void *state);
 
 /* Asks for confirmation, and exits unless the operator types "y". Without a terminal it exits. */
-void client_confirm(const char *question);
+void client_confirm(const struct call *call, const char *question);
 /* The same, but it returns the answer. */
-bool client_agrees(const char *question);
+bool client_agrees(const struct call *call, const char *question);
 
 /* The rest serves the verbs that query other nodes: status --all, events, ping and test. */
 
@@ -226,4 +232,4 @@ bool policy_parse_port(const char *text, struct port *ret);
 
 /* If the arguments begin with a command of Weave Net, prints its replacement and exits. `words` has
  * at least one entry, and ends with NULL. */
-void weave_advise(char *const *words);
+void weave_advise(const struct call *call, char *const *words);

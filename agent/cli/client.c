@@ -16,17 +16,17 @@
 
 static const char look_at_log[] = "journalctl -u weftd -n 50, or the log of this node's weft pod";
 
-static void explain_unreachable(const char *socket, int error)
+static void explain_unreachable(const struct call *call, const char *socket, int error)
 {
 	if (error == EACCES || error == EPERM)
-		failure_report("not-root", "only root may talk to the agent (%s)\n  next: use sudo",
-			       socket);
+		failure_report(call, "not-root",
+			       "only root may talk to the agent (%s)\n  next: use sudo", socket);
 	else if (error != ENOENT && error != ECONNREFUSED)
-		failure_report("not-running", "cannot reach the agent at %s (%s)\n  next: %s",
+		failure_report(call, "not-running", "cannot reach the agent at %s (%s)\n  next: %s",
 			       socket, talk_reason(error), look_at_log);
 	else
 		failure_report(
-			"not-running",
+			call, "not-running",
 			"the agent is not running on this node: tried %s (%s)\n%s"
 			"  next: weftctl doctor, which works without the agent\n"
 			"  also: systemctl status weftd, or kubectl -n weft get pods -o wide",
@@ -50,35 +50,36 @@ static void report_busy(const struct talk *talk)
 		   talk->total_ms / 1000);
 }
 
-static void explain_no_answer(enum talk_end end, const struct talk *talk, int error)
+static void explain_no_answer(const struct call *call, enum talk_end end, const struct talk *talk,
+			      int error)
 {
 	if (end == TALK_UNREACHABLE)
-		explain_unreachable(talk->socket, error);
+		explain_unreachable(call, talk->socket, error);
 	else if (end == TALK_HUNG_UP)
-		failure_report("no-answer",
+		failure_report(call, "no-answer",
 			       "the agent at %s closed the connection %d times without an "
 			       "answer\n  next: %s",
 			       talk->socket, TALK_TRIES, look_at_log);
 	else if (end == TALK_SILENT)
-		failure_report("no-answer",
+		failure_report(call, "no-answer",
 			       "the agent at %s did not answer within %d s\n"
 			       "  next: check whether it is stopped or stuck, and restart it;\n"
 			       "        pods keep their traffic",
 			       talk->socket, talk->total_ms / 1000);
 	else
-		failure_report("no-answer",
+		failure_report(call, "no-answer",
 			       "the answer of the agent at %s cannot be read\n"
 			       "  next: compare weftctl --version with weftd --version",
 			       talk->socket);
 }
 
-static void report_unknown_outcome(const Weft__Local__Request *request)
+static void report_unknown_outcome(const struct call *call, const Weft__Local__Request *request)
 {
 	const char *verb = request->what_case == WEFT__LOCAL__REQUEST__WHAT_LEADER   ? "leader"
 			   : request->what_case == WEFT__LOCAL__REQUEST__WHAT_FORGET ? "peers"
 										     : "status";
 
-	failure_report("outcome-unknown",
+	failure_report(call, "outcome-unknown",
 		       "the request was sent, and its outcome is unknown\n"
 		       "  next: when the agent answers again, check with 'weftctl %s'",
 		       verb);
@@ -180,18 +181,18 @@ static Weft__Local__Answer *send_request(const struct call *call,
 
 	end = talk_ask(&talk, request, fds, n_fds, &answer, &error);
 	if (end != TALK_ANSWERED) {
-		explain_no_answer(end, &talk, error);
+		explain_no_answer(call, end, &talk, error);
 		if (reached && (total_ms == CLIENT_CHANGE_MS || total_ms == CLIENT_ROTATE_MS))
-			report_unknown_outcome(request);
+			report_unknown_outcome(call, request);
 		return NULL;
 	}
 	*VEC_PUSH(call->answers->items, call->answers->n, call->answers->cap) = answer;
 	if (answer->exit_code == 0 && is_complete(request, answer))
 		return answer;
 	if (answer->exit_code == 0)
-		explain_no_answer(TALK_GARBLED, &talk, 0);
+		explain_no_answer(call, TALK_GARBLED, &talk, 0);
 	else
-		failure_report(refusal_code(call, answer), "%s",
+		failure_report(call, refusal_code(call, answer), "%s",
 			       *answer->error ? answer->error
 					      : "the agent refused and gave no reason");
 	if (*answer->run_on)
@@ -211,7 +212,7 @@ Weft__Local__Answer *client_ask(const struct call *call, const Weft__Local__Requ
 	Weft__Local__Answer *answer = client_try(call, request, total_ms);
 
 	if (!answer)
-		cli_exit(EXIT_FAILED);
+		cli_exit(call, EXIT_FAILED);
 	return answer;
 }
 
@@ -293,12 +294,12 @@ enum exit_status client_watch(struct call call, client_watcher *show, void *stat
 		SCOPED_ARENA(arena);
 
 		call.arena = &arena;
-		json_is_due = call.json;
+		call.outcome->json_is_due = call.json;
 		if (agent.status) {
 			show(&call, agent.status, away, state);
 		} else if (!away) {
-			explain_no_answer(agent.end, &talk, agent.error);
-			failure_print_json();
+			explain_no_answer(&call, agent.end, &talk, agent.error);
+			failure_print_json(&call);
 		}
 		if (doctor_access_denied(&agent))
 			return EXIT_FAILED;
@@ -308,21 +309,21 @@ enum exit_status client_watch(struct call call, client_watcher *show, void *stat
 	return EXIT_OK;
 }
 
-bool client_agrees(const char *question)
+bool client_agrees(const struct call *call, const char *question)
 {
 	char line[8];
 
 	if (!isatty(STDIN_FILENO))
-		die(EXIT_FAILED, "no terminal to ask on\n  next: run it again with --yes");
+		die(call, EXIT_FAILED, "no terminal to ask on\n  next: run it again with --yes");
 	fprintf(stderr, "%s [y/N] ", question);
 	return fgets(line, sizeof(line), stdin) &&
 	       (strcmp(line, "y\n") == 0 || strcmp(line, "yes\n") == 0);
 }
 
-void client_confirm(const char *question)
+void client_confirm(const struct call *call, const char *question)
 {
-	if (!client_agrees(question))
-		die(EXIT_FAILED, "nothing is changed");
+	if (!client_agrees(call, question))
+		die(call, EXIT_FAILED, "nothing is changed");
 }
 
 /* ---- asking all nodes */
@@ -350,7 +351,7 @@ Weft__Local__Query *query_ask(const struct call *call, Weft__Local__QueryAsk__To
 	client_ask_status(call, 0);
 	query = query_try(call, topic, here, node);
 	if (!query)
-		cli_exit(EXIT_FAILED);
+		cli_exit(call, EXIT_FAILED);
 	return query;
 }
 

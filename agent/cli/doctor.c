@@ -86,14 +86,14 @@ static void bundle_write(const struct call *call, cJSON *json, cJSON *host,
 	if (status && !call->pod_names)
 		hide_pods(json, status);
 	if (strcmp(call->bundle, "-") == 0) {
-		json_end(json);
+		json_end(call, json);
 		return;
 	}
 	text = cJSON_Print(json);
 	cJSON_Delete(json);
 	error = text ? write_new_file(call->arena, call->bundle, text) : ENOMEM;
 	if (error)
-		die(EXIT_FAILED,
+		die(call, EXIT_FAILED,
 		    "cannot write %s (%s)\n  next: name a new file in a writable "
 		    "directory, or use --bundle - for the standard output",
 		    call->bundle, strerror(error));
@@ -237,10 +237,11 @@ static bool fix_faults(const struct call *call, const struct doctor_report *repo
 			continue;
 		print_finding(call->arena, finding);
 		fflush(stdout);
-		if (!client_agrees("Run it?"))
+		if (!client_agrees(call, "Run it?"))
 			continue;
 		if (system(finding->command) != 0) /* weft-tidy: the operator has agreed */
-			die(EXIT_FAILED, "that command has failed, so no further one was run");
+			die(call, EXIT_FAILED,
+			    "that command has failed, so no further one was run");
 		any = true;
 	}
 	puts("");
@@ -260,7 +261,7 @@ static enum exit_status run_doctor(const struct call *call)
 	size_t faults;
 
 	if (call->fix && (call->json || call->bundle || !isatty(STDIN_FILENO)))
-		die(EXIT_USAGE, "--fix needs a terminal, and neither -o json nor --bundle");
+		die(call, EXIT_USAGE, "--fix needs a terminal, and neither -o json nor --bundle");
 	if (call->fix && fix_faults(call, &report)) {
 		free(report.findings);
 		status_wait_well(call, SETTLE_S);
@@ -269,7 +270,7 @@ static enum exit_status run_doctor(const struct call *call)
 	}
 	faults = count_level(&report, FINDING_FAULT);
 	if (call->json && !to_output)
-		json_end(json_of_report(&report, call->verbose, true));
+		json_end(call, json_of_report(&report, call->verbose, true));
 	else if (!to_output)
 		print_report(&report, call->verbose);
 	if (call->bundle) {

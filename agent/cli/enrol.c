@@ -18,9 +18,9 @@
 
 enum { IP4_MTU_MIN = 576 }; /* RFC 791: every host must accept a packet of this size */
 
-static _Noreturn void fail_enrolment(const struct err *err)
+static _Noreturn void fail_enrolment(const struct call *call, const struct err *err)
 {
-	die(EXIT_FAILED, "%s -> nothing was changed", ERR_TEXT(err));
+	die(call, EXIT_FAILED, "%s -> nothing was changed", ERR_TEXT(err));
 }
 
 /* ---- what the machine has */
@@ -38,7 +38,7 @@ static struct bytes read_if_present(const struct enrolment *e, const char *path,
 	if (result == -ENOENT)
 		return (struct bytes){ 0 };
 	if (result < 0)
-		fail_enrolment(&err);
+		fail_enrolment(e->call, &err);
 	copy = memcpy(arena_alloc(e->arena, file.len + 1), file.data, file.len);
 	bytes_free(file);
 	return (struct bytes){ copy, file.len };
@@ -57,7 +57,7 @@ static void parse_settings(struct enrolment *e)
 	(void)gethostname(hostname, sizeof(hostname) - 1);
 	options_done(&e->options);
 	if (options_gather(&e->options, &sources, bytes_of(e->conf), e->arena, &err) < 0)
-		fail_enrolment(&err);
+		fail_enrolment(e->call, &err);
 }
 
 static bool find_key(struct enrolment *e, const char *directory)
@@ -66,19 +66,20 @@ static bool find_key(struct enrolment *e, const char *directory)
 	struct bytes file = read_if_present(e, path, false);
 
 	if (file.data && identity_decode(file, &e->identity, NULL) < 0)
-		die(EXIT_FAILED, "%s is damaged: restore it, or run 'weftd --reset'", path);
+		die(e->call, EXIT_FAILED, "%s is damaged: restore it, or run 'weftd --reset'",
+		    path);
 	return file.data;
 }
 
-bool enrol_begin(struct enrolment *ret, struct arena *arena)
+bool enrol_begin(const struct call *call, struct enrolment *ret, struct arena *arena)
 {
 	const char *path = flags_look_up(environ, "WEFT_CONF");
 
 	if (geteuid() != 0)
-		die(EXIT_FAILED, "only root can make this machine a node: use sudo");
+		die(call, EXIT_FAILED, "only root can make this machine a node: use sudo");
 	if (sodium_init() < 0)
 		abort();
-	*ret = (struct enrolment){ arena, *path ? path : OPTIONS_CONF };
+	*ret = (struct enrolment){ call, arena, *path ? path : OPTIONS_CONF };
 	ret->old_conf = (const char *)read_if_present(ret, ret->conf_path, false).data;
 	ret->conf = ret->old_conf ? ret->old_conf : "";
 	parse_settings(ret);
@@ -93,7 +94,8 @@ void enrol_set(struct enrolment *e, const char *variable, const char *value)
 		return;
 	/* A member must not be able to write other lines into our file. */
 	if (value[strspn(value, TEXT_ALNUM "-_.,:/[]")])
-		die(EXIT_FAILED, "the value for %s has a character that is not allowed", variable);
+		die(e->call, EXIT_FAILED, "the value for %s has a character that is not allowed",
+		    variable);
 	e->conf = arena_printf(e->arena, "%s%s%s=%s\n", e->conf, open_line ? "\n" : "", variable,
 			       value);
 	parse_settings(e);
@@ -110,7 +112,7 @@ void enrol_set_address(struct enrolment *e, const char *address)
 
 	enrol_set(e, "WEFT_NODE_IP", address);
 	if (netlink_open(&nl, NETLINK_ROUTE, &err) < 0)
-		fail_enrolment(&err);
+		fail_enrolment(e->call, &err);
 	host_underlay(&nl, &(struct underlay_config){ .node_ip = e->options.node_ip }, &given);
 	host_underlay(&nl, &(struct underlay_config){ .iface = given.dev }, &first);
 	netlink_close(&nl);
@@ -131,20 +133,20 @@ bool enrol_keyring(const struct enrolment *e, struct keyring *ret)
 	if (!file.data && o->weave_password)
 		file = bytes_of(arena_printf(e->arena, "password:%s", o->weave_password));
 	if (file.data && keyring_decode(file, o->config.cluster_name, ret, &err) < 0)
-		die(EXIT_FAILED, "this machine's secret: %s", ERR_TEXT(&err));
+		die(e->call, EXIT_FAILED, "this machine's secret: %s", ERR_TEXT(&err));
 	return file.data;
 }
 
 /* ---- checks */
 
-static void check_port(int type, uint16_t port)
+static void check_port(const struct call *call, int type, uint16_t port)
 {
 	struct sockaddr_in any = { .sin_family = AF_INET, .sin_port = htons(port) };
 	int fd = socket(AF_INET, type | SOCK_CLOEXEC, 0), tcp = type == SOCK_STREAM;
 
 	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &tcp, sizeof(tcp));
 	if (bind(fd, (struct sockaddr *)&any, sizeof(any)) < 0 && errno == EADDRINUSE)
-		die(EXIT_FAILED,
+		die(call, EXIT_FAILED,
 		    "%s port %u is in use here: stop the program that 'ss -tulp' shows, or "
 		    "remove an earlier Weft with 'weftd --reset'",
 		    tcp ? "TCP" : "UDP", port);
@@ -160,24 +162,25 @@ void enrol_check_host(const struct enrolment *e, const struct endpoint *member)
 	struct underlay underlay;
 	struct err err = { 0 };
 
-	check_port(SOCK_STREAM, o->config.port);
-	check_port(SOCK_DGRAM, o->config.vxlan_port);
+	check_port(e->call, SOCK_STREAM, o->config.port);
+	check_port(e->call, SOCK_DGRAM, o->config.vxlan_port);
 	if (netlink_open(&nl, NETLINK_ROUTE, &err) < 0)
-		fail_enrolment(&err);
+		fail_enrolment(e->call, &err);
 	if (!o->config.allow_overlap &&
 	    host_range_overlap(&nl, ip_prefix_from4(o->config.range), &err) < 0)
-		die(EXIT_FAILED, "%s: %s in %s", ERR_TEXT(&err),
+		die(e->call, EXIT_FAILED, "%s: %s in %s", ERR_TEXT(&err),
 		    member ? "remove that route, or set WEFT_ALLOW_OVERLAP=yes"
 			   : "set another WEFT_RANGE",
 		    e->conf_path);
 	host_underlay(&nl, &wish, &underlay);
 	netlink_close(&nl);
 	if (!underlay.have)
-		die(EXIT_FAILED, "%s%s", underlay.text,
+		die(e->call, EXIT_FAILED, "%s%s", underlay.text,
 		    member ? "" : "; 'weftctl init ADDRESS' sets the address");
 	if (node_pod_mtu(&underlay) < (o->config.ipv6 ? IP6_MTU_MIN : IP4_MTU_MIN))
-		die(EXIT_FAILED, "the MTU of %s is %u, which is too small for a tunnel: raise it",
-		    underlay.dev, underlay.mtu);
+		die(e->call, EXIT_FAILED,
+		    "the MTU of %s is %u, which is too small for a tunnel: raise it", underlay.dev,
+		    underlay.mtu);
 }
 
 /* ---- writing */
@@ -220,10 +223,10 @@ void enrol_commit(struct enrolment *e, const struct uuid *cluster)
 	struct err err = { 0 };
 
 	if (directory_open(&state, e->options.state, &err) < 0 || directory_lock(&state, &err) < 0)
-		fail_enrolment(&err);
+		fail_enrolment(e->call, &err);
 	if (find_key(e, state.path) || faccessat(state.fd, "node.log", F_OK, 0) == 0)
-		die(EXIT_FAILED, "%s has the files of another node: run 'weftd --reset' first",
-		    state.path);
+		die(e->call, EXIT_FAILED,
+		    "%s has the files of another node: run 'weftd --reset' first", state.path);
 	randombytes_buf(random, sizeof(random));
 	identity_make(&e->identity, random);
 	e->identity.founds = !cluster;
@@ -235,7 +238,7 @@ void enrol_commit(struct enrolment *e, const struct uuid *cluster)
 	    enrol_write_file(e->arena, e->conf_path, bytes_of(e->conf), 0644, &err) < 0 ||
 	    file_replace(&state, IDENTITY_FILE, key, &err) < 0) {
 		undo_files(e, &state);
-		fail_enrolment(&err);
+		fail_enrolment(e->call, &err);
 	}
 	directory_close(&state);
 }

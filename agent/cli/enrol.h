@@ -9,6 +9,7 @@
 #include "wire/peer/peer.h"
 
 struct enrolment {
+	const struct call *call;
 	struct arena *arena; /* owns the texts */
 	const char *conf_path;
 	const char *old_conf, *conf; /* its content; the first is NULL if there is no file */
@@ -18,7 +19,7 @@ struct enrolment {
 };
 
 /* Reads the settings. Returns true if the machine has a key already, which is then in *ret. */
-bool enrol_begin(struct enrolment *ret, struct arena *arena);
+bool enrol_begin(const struct call *call, struct enrolment *ret, struct arena *arena);
 /* Adds a line to the settings, unless the variable has that value. */
 void enrol_set(struct enrolment *e, const char *variable, const char *value);
 /* Makes the node use this address of the machine. */

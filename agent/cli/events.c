@@ -129,8 +129,8 @@ static cJSON *json_of_line(const struct lines *lines, const struct line *line)
 	return item;
 }
 
-static void print_json(const struct lines *lines, const Weft__Local__Query *query,
-		       uint64_t max_age_ms)
+static void print_json(const struct call *call, const struct lines *lines,
+		       const Weft__Local__Query *query, uint64_t max_age_ms)
 {
 	cJSON *json = cJSON_CreateObject(), *events = cJSON_AddArrayToObject(json, "events");
 	cJSON *absent = cJSON_AddArrayToObject(json, "no_answer");
@@ -146,7 +146,7 @@ static void print_json(const struct lines *lines, const Weft__Local__Query *quer
 		else if (node->more_events_age_ms && node->more_events_age_ms <= max_age_ms)
 			cJSON_AddItemToArray(cut, cJSON_CreateString(node->name));
 	}
-	json_end(json);
+	json_end(call, json);
 }
 
 struct follower {
@@ -172,7 +172,7 @@ static void print_news(const struct call *call, const Weft__Local__Status *statu
 		if (line->event->at_ms <= before.seen_ms || line->event->age_ms > before.max_age_ms)
 			continue;
 		if (call->json)
-			json_write(json_of_line(&lines, line), true);
+			json_write(call, json_of_line(&lines, line), true);
 		else
 			print_event(call->arena, &lines, line, 0, &follower->day);
 	}
@@ -187,14 +187,14 @@ static enum exit_status run_events(const struct call *call)
 	struct lines lines;
 
 	if (call->watch && call->all)
-		die(EXIT_USAGE,
+		die(call, EXIT_USAGE,
 		    "-f follows one node; 'weftctl status --watch' shows faults of all");
 	if (call->watch)
 		return client_watch(*call, print_news, &(struct follower){ max_age_ms });
 	query = query_ask(call, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS, !call->all, NULL);
 	lines = merge_events(query, max_age_ms);
 	if (call->json)
-		print_json(&lines, query, max_age_ms);
+		print_json(call, &lines, query, max_age_ms);
 	else
 		print_events(call->arena, &lines, call->all);
 	free(lines.items);

@@ -9,42 +9,39 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 
-static const char *last_code = "failed";
-static char last_text[4096];
-
-void failure_report(const char *code, const char *format, ...)
+void failure_report(const struct call *call, const char *code, const char *format, ...)
 {
 	va_list args;
 	char *advice;
 
 	va_start(args, format);
-	vsnprintf(last_text, sizeof(last_text), format, args);
+	vsnprintf(call->outcome->text, sizeof(call->outcome->text), format, args);
 	va_end(args);
-	last_code = code;
-	advice = strchrnul(last_text, '\n');
-	show_error("%.*s", (int)(advice - last_text), last_text);
+	call->outcome->code = code;
+	advice = strchrnul(call->outcome->text, '\n');
+	show_error("%.*s", (int)(advice - call->outcome->text), call->outcome->text);
 	if (*advice)
 		fprintf(stderr, "%s\n", advice + 1);
 }
 
-void failure_print_json(void)
+void failure_print_json(const struct call *call)
 {
 	cJSON *json;
 
-	if (!json_is_due)
+	if (!call->outcome->json_is_due)
 		return;
-	json = json_with("code", last_code);
+	json = json_with("code", call->outcome->code);
 	/* The text may quote an argument that is no UTF-8. */
-	for (char *at = last_text; *at; at++)
+	for (char *at = call->outcome->text; *at; at++)
 		*at = *at & 0x80 ? '?' : *at;
-	json_text(json, "error", last_text);
-	json_write(json, true);
+	json_text(json, "error", call->outcome->text);
+	json_write(call, json, true);
 }
 
 /* The callers free nothing, so this uses _exit(), which skips a sanitizer's search for leaks. */
-void cli_exit(enum exit_status status)
+void cli_exit(const struct call *call, enum exit_status status)
 {
-	failure_print_json();
+	failure_print_json(call);
 	fflush(stdout);
 	_exit((int)status);
 }

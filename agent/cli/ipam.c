@@ -172,7 +172,7 @@ static void add_owners(cJSON *json, const Weft__Local__Status *status)
 	}
 }
 
-static void print_blocks_json(const Weft__Local__Status *status)
+static void print_blocks_json(const struct call *call, const Weft__Local__Status *status)
 {
 	cJSON *json = cJSON_CreateObject();
 	struct usage usage = count_usage(status);
@@ -191,7 +191,7 @@ static void print_blocks_json(const Weft__Local__Status *status)
 	json_u64(json, "addresses_lost", usage.lost);
 	add_owners(json, status);
 	json_field(json, &status->base, &status->blocks);
-	json_end(json);
+	json_end(call, json);
 }
 
 static enum exit_status run_ipam(const struct call *call)
@@ -200,7 +200,7 @@ static enum exit_status run_ipam(const struct call *call)
 		client_ask_status(call, WITH_BLOCKS | WITH_PEERS | WITH_PODS);
 
 	if (call->json)
-		print_blocks_json(status);
+		print_blocks_json(call, status);
 	else
 		print_blocks(call->arena, status);
 	return EXIT_OK;
@@ -301,7 +301,8 @@ static void print_address(const Weft__Local__Status *status, const char *ip)
 			address->owner);
 }
 
-static void print_address_json(const Weft__Local__Status *status, const char *ip)
+static void print_address_json(const struct call *call, const Weft__Local__Status *status,
+			       const char *ip)
 {
 	const Weft__Local__Pod *pod = pod_with(status, ip);
 	cJSON *json = json_of(&status->address->base);
@@ -310,7 +311,7 @@ static void print_address_json(const Weft__Local__Status *status, const char *ip
 	json_text(json, "address", ip);
 	json_u64(json, "ledger_version", status->ledger_version);
 	cJSON_AddItemToObject(json, "pod", pod ? json_of(&pod->base) : cJSON_CreateNull());
-	json_end(json);
+	json_end(call, json);
 }
 
 /* A pod's IPv6 address ends in its IPv4 address. The agent checks the rest. */
@@ -356,13 +357,13 @@ static enum exit_status run_who(const struct call *call)
 	uint8_t ip6[16] = { 0 };
 
 	if (parse_address(ip, ip6, &ask, &err) < 0)
-		die(EXIT_USAGE, "%s", err.text);
+		die(call, EXIT_USAGE, "%s", err.text);
 	ask.pods = true;
 	answer = client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS);
 	if (!answer->status->address)
-		die(EXIT_FAILED, "no pod has the address %s", ip);
+		die(call, EXIT_FAILED, "no pod has the address %s", ip);
 	if (call->json)
-		print_address_json(answer->status, ip);
+		print_address_json(call, answer->status, ip);
 	else
 		print_address(answer->status, ip);
 	return EXIT_OK;
@@ -401,7 +402,7 @@ static void confirm_range(const struct call *call, const Weft__Local__Status *st
 		"The range grows from %s to %s. It can never shrink.\n"
 		"No Service, and no host that nodes or pods talk to, may be in it.\n",
 		status->range, call->arg);
-	client_confirm("Enlarge the range?");
+	client_confirm(call, "Enlarge the range?");
 }
 
 static enum exit_status run_range(const struct call *call)
@@ -409,7 +410,7 @@ static enum exit_status run_range(const struct call *call)
 	confirm_range(call, client_ask_status(call, 0));
 	client_ask(call, REQUEST(RANGE, .range = (char *)(uintptr_t)call->arg), CLIENT_CHANGE_MS);
 	if (call->json)
-		json_end(json_with("range", call->arg));
+		json_end(call, json_with("range", call->arg));
 	else
 		show_line("the range is %s; all agents follow without a restart", call->arg);
 	return EXIT_OK;

@@ -39,7 +39,7 @@ static void print_join_command(const struct call *call, cJSON *json)
 		client_ask(call, REQUEST(TOKEN_TTL_S, .token_ttl_s = ttl_s), CLIENT_SHOW_MS)->token;
 
 	if (token->code != JOIN_WELCOME)
-		die(EXIT_FAILED, "this node %s",
+		die(call, EXIT_FAILED, "this node %s",
 		    refusals[token->code == JOIN_NODES_ONLY ? JOIN_NODES_ONLY : JOIN_NOT_READY]);
 	if (!json) {
 		printf("weftctl join %s %s\n", token->address, token->token);
@@ -55,7 +55,7 @@ static enum exit_status run_token(const struct call *call)
 
 	print_join_command(call, json);
 	if (json)
-		json_end(json);
+		json_end(call, json);
 	return EXIT_OK;
 }
 
@@ -90,8 +90,9 @@ static bool start_service(struct call *call, struct enrolment *e)
 		return status;
 	if (posix_spawnp(&pid, argv[0], NULL, NULL, (char *const *)argv, environ) != 0 ||
 	    waitpid(pid, &code, 0) < 0 || code != 0)
-		die(EXIT_FAILED, "weftd does not start: fix what 'systemctl status weftd' shows, "
-				 "and run this command again");
+		die(call, EXIT_FAILED,
+		    "weftd does not start: fix what 'systemctl status weftd' shows, "
+		    "and run this command again");
 	return true;
 }
 
@@ -116,7 +117,7 @@ static enum exit_status start_node(struct call call, struct enrolment *e, bool w
 		show_line(NO_SYSTEMD, e->conf_path);
 	}
 	if (json)
-		json_end(json);
+		json_end(&call, json);
 	return status;
 }
 
@@ -139,11 +140,12 @@ void join_saved_cluster(struct call *call, const struct ledger_config *config)
 {
 	struct enrolment e;
 
-	if (!enrol_begin(&e, call->arena)) {
+	if (!enrol_begin(call, &e, call->arena)) {
 		if (config->shared && !e.options.config.etcd)
-			die(EXIT_FAILED, "the file is from a shared store: set WEFT_STORE first");
+			die(call, EXIT_FAILED,
+			    "the file is from a shared store: set WEFT_STORE first");
 		if (!enrol_keyring(&e, &(struct keyring){ 0 }))
-			die(EXIT_FAILED,
+			die(call, EXIT_FAILED,
 			    "without the cluster's secret no other node would answer: put %s "
 			    "back, or if all nodes are lost, see 'weftctl help secret'",
 			    e.options.secret_file);
@@ -152,14 +154,14 @@ void join_saved_cluster(struct call *call, const struct ledger_config *config)
 		enrol_first(&e, &config->cluster);
 	}
 	if (!start_service(call, &e))
-		die(EXIT_FAILED, NO_SYSTEMD, e.conf_path);
+		die(call, EXIT_FAILED, NO_SYSTEMD, e.conf_path);
 }
 
 static enum exit_status run_init(const struct call *call)
 {
 	struct enrolment e;
 
-	if (enrol_begin(&e, call->arena))
+	if (enrol_begin(call, &e, call->arena))
 		return start_node(*call, &e, true, true);
 	if (call->arg)
 		enrol_set_address(&e, call->arg);
@@ -248,7 +250,8 @@ static struct peer_name add_member(struct enrolment *e, const char *address)
 
 	if (flags_set(flags_find(&options_flags, "peer"), &parsed, address, NULL) < 0 ||
 	    parsed.n_peers != 1)
-		die(EXIT_USAGE, "expected a node's address or name, like 192.0.2.7 or node1:6785");
+		die(e->call, EXIT_USAGE,
+		    "expected a node's address or name, like 192.0.2.7 or node1:6785");
 	member = parsed.peers[0];
 	options_done(&parsed);
 	for (size_t i = 0; i < e->options.n_peers; i++)
@@ -265,7 +268,8 @@ static void accept_offer(struct enrolment *e, const struct join_offer *offer)
 	struct envfile file;
 
 	if (envfile_decode(bytes_of(offer->settings), e->arena, &file, NULL) < 0)
-		die(EXIT_FAILED, "the cluster's settings cannot be read: install the same version");
+		die(e->call, EXIT_FAILED,
+		    "the cluster's settings cannot be read: install the same version");
 	for (const char *const *name = options_agreed; *name; name++)
 		enrol_set(e, *name, flags_look_up(file.variables, *name));
 	if (!enrol_keyring(e, &ours))
@@ -273,7 +277,8 @@ static void accept_offer(struct enrolment *e, const struct join_offer *offer)
 	else if (keyring_decode(bytes_of(offer->secret), e->options.config.cluster_name, &theirs,
 				NULL) < 0 ||
 		 !key_ids_have(&ours.ids, theirs.ids.id[0]))
-		die(EXIT_FAILED, "this machine has another secret than the cluster: remove %s",
+		die(e->call, EXIT_FAILED,
+		    "this machine has another secret than the cluster: remove %s",
 		    access(e->options.secret_file, F_OK) == 0 ? e->options.secret_file
 							      : "WEFT_AUTH or WEAVE_PASSWORD");
 }
@@ -283,7 +288,8 @@ static struct join_token token_of_secret(const struct enrolment *e)
 	struct keyring ring;
 
 	if (!enrol_keyring(e, &ring))
-		die(EXIT_USAGE, "'join' needs a token: 'weftctl token' on a node prints one");
+		die(e->call, EXIT_USAGE,
+		    "'join' needs a token: 'weftctl token' on a node prints one");
 	return join_token_make(&ring, &(struct uuid){ 0 }, 0);
 }
 
@@ -298,11 +304,13 @@ static enum exit_status run_join(const struct call *call)
 	const char *why;
 
 	if (call->args[1] && !join_token_parse(call->args[1], &token))
-		die(EXIT_USAGE, "this is not a whole token: 'weftctl token' on a node prints one");
-	if (enrol_begin(&e, call->arena)) {
+		die(call, EXIT_USAGE,
+		    "this is not a whole token: 'weftctl token' on a node prints one");
+	if (enrol_begin(call, &e, call->arena)) {
 		if (e.identity.founds || !join_token_fits(&token, &e.identity.cluster))
-			die(EXIT_FAILED, "this machine is a node of another cluster: stop weftd "
-					 "and run 'weftd --reset' first");
+			die(call, EXIT_FAILED,
+			    "this machine is a node of another cluster: stop weftd "
+			    "and run 'weftd --reset' first");
 		return start_node(*call, &e, true, false);
 	}
 	member = add_member(&e, call->arg);
@@ -310,7 +318,7 @@ static enum exit_status run_join(const struct call *call)
 		token = token_of_secret(&e);
 	while ((why = fetch_offer(&e, &member, &token, &at, &offer))) {
 		if (talk_now_ms() >= end_ms)
-			die(why == port_closed ? EXIT_NO_AGENT_THERE : EXIT_FAILED, "%s %s",
+			die(call, why == port_closed ? EXIT_NO_AGENT_THERE : EXIT_FAILED, "%s %s",
 			    call->arg, why);
 		poll(NULL, 0, RETRY_MS);
 	}

@@ -12,10 +12,9 @@
 
 #include "base/text.h"
 #include "base/xalloc.h"
+#include "cli/cli.h"
 #include "proto/local.pb-c.h"
 #include "weft/codes.h"
-
-bool json_is_due;
 
 void json_u64(cJSON *object, const char *key, uint64_t value)
 {
@@ -67,7 +66,7 @@ static void print_escaped(const char *text)
 	putchar('\n');
 }
 
-void json_write(cJSON *json, bool one_line)
+void json_write(const struct call *call, cJSON *json, bool one_line)
 {
 	char *text = one_line ? cJSON_PrintUnformatted(json) : cJSON_Print(json);
 
@@ -76,7 +75,7 @@ void json_write(cJSON *json, bool one_line)
 	print_escaped(text);
 	free(text);
 	cJSON_Delete(json);
-	json_is_due = false;
+	call->outcome->json_is_due = false;
 }
 
 /* ---- the agent's messages */

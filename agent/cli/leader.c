@@ -37,7 +37,7 @@ static enum exit_status run_leader(const struct call *call)
 		json_text(json, "leader", status->leader);
 		cJSON_AddBoolToObject(json, "is_leader", status->is_leader);
 		json_u64(json, "ledger_version", status->ledger_version);
-		json_end(json);
+		json_end(call, json);
 	} else {
 		print_text(status, election);
 	}

@@ -23,13 +23,14 @@ static struct feed decode_ledger(const struct call *call, struct bytes file, con
 	struct feed whole;
 
 	if (!saved_ledger_decode(file, call->arena, &whole))
-		die(EXIT_FAILED, "%s is damaged, or is not from 'weftctl ledger save'", name);
+		die(call, EXIT_FAILED, "%s is damaged, or is not from 'weftctl ledger save'", name);
 	return whole;
 }
 
 /* ---- set */
 
-static uint32_t parse_value(const struct setting *setting, const char *text)
+static uint32_t parse_value(const struct call *call, const struct setting *setting,
+			    const char *text)
 {
 	size_t digits = strspn(text, "0123456789");
 	char unit = text[digits];
@@ -46,8 +47,8 @@ static uint32_t parse_value(const struct setting *setting, const char *text)
 		   text_parse_number(text, setting->min, setting->max, &value, NULL) == 0) {
 		return (uint32_t)value;
 	}
-	die(EXIT_USAGE, "%s cannot be '%.40s'; 'weftctl help set' lists its values", setting->name,
-	    text);
+	die(call, EXIT_USAGE, "%s cannot be '%.40s'; 'weftctl help set' lists its values",
+	    setting->name, text);
 }
 
 static const char *format_value(struct arena *arena, const struct setting *setting, uint32_t value)
@@ -75,7 +76,7 @@ static const Weft__Local__Encryption *fetch_encryption(const struct call *call)
 	client_free_answers(call);
 	status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
 	if (!status || !status->encryption)
-		die(EXIT_FAILED, "weftd does not answer; run 'weftctl status'");
+		die(call, EXIT_FAILED, "weftd does not answer; run 'weftctl status'");
 	return status->encryption;
 }
 
@@ -99,7 +100,7 @@ static void try_encryption(const struct call *call, Weft__Local__Set set)
 			return;
 	}
 	send_setting(call, set, before);
-	die(EXIT_FAILED,
+	die(call, EXIT_FAILED,
 	    "the rule is unchanged, because %s: set 'prefer' and read 'weftctl status', "
 	    "or add --force",
 	    now->trouble ? "this node cannot encrypt" : "a node cannot encrypt or is off");
@@ -111,11 +112,11 @@ static void change_setting(const struct call *call)
 
 	while (strcmp(call->arg, ledger_settings[set.setting].name) != 0)
 		if (++set.setting == SETTING_COUNT)
-			die(EXIT_USAGE, "there is no setting '%.40s'; 'weftctl set' lists them",
-			    call->arg);
+			die(call, EXIT_USAGE,
+			    "there is no setting '%.40s'; 'weftctl set' lists them", call->arg);
 	if (!call->args[1])
 		return;
-	set.value = parse_value(&ledger_settings[set.setting], call->args[1]);
+	set.value = parse_value(call, &ledger_settings[set.setting], call->args[1]);
 	if (set.setting == SETTING_ENCRYPT && set.value > ENCRYPT_PREFER && !call->force)
 		try_encryption(call, set);
 	send_setting(call, set, set.value);
@@ -151,7 +152,7 @@ static enum exit_status run_set(const struct call *call)
 			show_line("%-14s %-10s %s", setting->name, value, setting->help);
 	}
 	if (json)
-		json_end(json);
+		json_end(call, json);
 	return EXIT_OK;
 }
 
@@ -178,7 +179,7 @@ static enum exit_status print_version(const struct call *call, uint64_t version,
 		cJSON *json = cJSON_CreateObject();
 
 		json_u64(json, "ledger_version", version);
-		json_end(json);
+		json_end(call, json);
 	} else {
 		show_line("ledger version %s is %s", show_version(TEXT_BUF(VERSION), version),
 			  done);
@@ -195,14 +196,16 @@ static enum exit_status run_save(const struct call *call)
 
 	if (strcmp(call->arg, "-") == 0) {
 		if (isatty(STDOUT_FILENO))
-			die(EXIT_USAGE, "the ledger is no text: redirect the output to a file");
+			die(call, EXIT_USAGE,
+			    "the ledger is no text: redirect the output to a file");
 		fwrite(file.data, 1, file.len, stdout);
 		return EXIT_OK;
 	}
 	if (stat(call->arg, &old) == 0 && !S_ISREG(old.st_mode))
-		die(EXIT_FAILED, "%s is no regular file; '-' is the standard output", call->arg);
+		die(call, EXIT_FAILED, "%s is no regular file; '-' is the standard output",
+		    call->arg);
 	if (enrol_write_file(call->arena, call->arg, file, 0600, &err) < 0)
-		die(EXIT_FAILED, "%s", ERR_TEXT(&err));
+		die(call, EXIT_FAILED, "%s", ERR_TEXT(&err));
 	return print_version(call, version, "saved");
 }
 

@@ -82,7 +82,7 @@ struct bytes cli_read_file(const struct call *call, size_t max)
 	if (file && !piped)
 		fclose(file);
 	if (error)
-		die(EXIT_FAILED, "cannot read %s: %s", piped ? "stdin" : call->arg,
+		die(call, EXIT_FAILED, "cannot read %s: %s", piped ? "stdin" : call->arg,
 		    strerror(error));
 	return (struct bytes){ arena_memdup(call->arena, data, len), len };
 }
@@ -184,8 +184,8 @@ static const char *option_name(const void *table, size_t i)
 }
 
 /* Explains why getopt_long() rejected `word`. `known` is the value of optopt. */
-static _Noreturn void refuse_option(struct arena *arena, const char *word, int known,
-				    bool lacks_value)
+static _Noreturn void refuse_option(const struct call *call, struct arena *arena, const char *word,
+				    int known, bool lacks_value)
 {
 	bool is_long = strncmp(word, "--", 2) == 0;
 	const char *name = is_long ? arena_printf(arena, "%.*s", (int)strcspn(word, "="), word)
@@ -195,15 +195,16 @@ static _Noreturn void refuse_option(struct arena *arena, const char *word, int k
 			: N_OPTIONS;
 
 	if (lacks_value)
-		die(EXIT_USAGE, "%s: expected a value after it", name);
+		die(call, EXIT_USAGE, "%s: expected a value after it", name);
 	if (is_long && known != 0)
-		die(EXIT_USAGE, "%s takes no value", name);
+		die(call, EXIT_USAGE, "%s takes no value", name);
 	if (nearest < N_OPTIONS)
-		die(EXIT_USAGE, "there is no %s; did you mean --%s?", name, options[nearest].name);
-	die(EXIT_USAGE, "there is no %s; run 'weftctl help' for a list", name);
+		die(call, EXIT_USAGE, "there is no %s; did you mean --%s?", name,
+		    options[nearest].name);
+	die(call, EXIT_USAGE, "there is no %s; run 'weftctl help' for a list", name);
 }
 
-static unsigned read_seconds(const char *name, const char *text)
+static unsigned read_seconds(const struct call *call, const char *name, const char *text)
 {
 	static const struct {
 		const char *suffix;
@@ -216,7 +217,7 @@ static unsigned read_seconds(const char *name, const char *text)
 		if (digits > 0 && strcmp(text + digits, units[i].suffix) == 0 &&
 		    count <= SECONDS_MAX / units[i].seconds)
 			return (unsigned)count * units[i].seconds;
-	die(EXIT_USAGE, "--%s %.40s: expected a time like 90, 90s, 5m, 2h or 1d", name, text);
+	die(call, EXIT_USAGE, "--%s %.40s: expected a time like 90, 90s, 5m, 2h or 1d", name, text);
 }
 
 /* Parses "03:00", "03:00:15" or RFC 3339, in local time unless a zone is given. Returns -1 for any
@@ -253,13 +254,13 @@ static time_t parse_timestamp(const char *text, time_t now)
 }
 
 /* Returns the age of the timestamp in seconds, rounded up. */
-static unsigned read_timestamp(const char *name, const char *text)
+static unsigned read_timestamp(const struct call *call, const char *name, const char *text)
 {
 	time_t now = time(NULL), at = parse_timestamp(text, now);
 
 	if (at >= 0 && at <= now)
 		return (unsigned)(now - at) + 1;
-	die(EXIT_USAGE,
+	die(call, EXIT_USAGE,
 	    "--%s %.40s: expected a time in the past, like 10m, 03:00 or "
 	    "2026-01-31T03:00:00Z",
 	    name, text);
@@ -272,7 +273,7 @@ static void read_option(const struct cli_option *option, const char *text, struc
 
 	call->given |= 1u << (option - options);
 	if ((option->kind == OPTION_TEXT || option->kind == OPTION_TEXTS) && !*text)
-		die(EXIT_USAGE, "--%s: expected a value that is not empty", option->name);
+		die(call, EXIT_USAGE, "--%s: expected a value that is not empty", option->name);
 	switch (option->kind) {
 	case OPTION_FLAG:
 		*(bool *)field = true;
@@ -283,17 +284,17 @@ static void read_option(const struct cli_option *option, const char *text, struc
 	case OPTION_TEXTS:
 		values = field;
 		if (values->n == sizeof(values->items) / sizeof(values->items[0]))
-			die(EXIT_USAGE, "--%s: at most %zu times", option->name, values->n);
+			die(call, EXIT_USAGE, "--%s: at most %zu times", option->name, values->n);
 		values->items[values->n++] = text;
 		break;
 	case OPTION_SECONDS:
 		*(unsigned *)field = field == &call->since_s && strchr(text, ':')
-					     ? read_timestamp(option->name, text)
-					     : read_seconds(option->name, text);
+					     ? read_timestamp(call, option->name, text)
+					     : read_seconds(call, option->name, text);
 		break;
 	case OPTION_FORM:
 		if (strcmp(text, "json") != 0 && strcmp(text, "text") != 0)
-			die(EXIT_USAGE, "-o %s: expected json or text", text);
+			die(call, EXIT_USAGE, "-o %s: expected json or text", text);
 		*(bool *)field = strcmp(text, "json") == 0;
 	}
 }
@@ -326,7 +327,7 @@ static char **options_read(int argc, char **argv, struct call *call)
 		while (i < N_OPTIONS && option_code(i) != code)
 			i++;
 		if (i == N_OPTIONS)
-			refuse_option(call->arena, argv[optind - 1], optopt, code == ':');
+			refuse_option(call, call->arena, argv[optind - 1], optopt, code == ':');
 		read_option(&options[i], optarg, call);
 	}
 	return argv + optind;
@@ -593,16 +594,16 @@ static const char *verb_name(const void *table, size_t i)
 	return all[i].verb->name;
 }
 
-static _Noreturn void refuse_verb(const char *word)
+static _Noreturn void refuse_verb(const struct call *call, const char *word)
 {
 	size_t nearest = guess_name(word, strlen(word), verbs, N_VERBS, verb_name);
 
 	if (strcmp(word, "ledger") == 0)
-		die(EXIT_USAGE, "'ledger' needs 'save FILE' or 'restore FILE'");
+		die(call, EXIT_USAGE, "'ledger' needs 'save FILE' or 'restore FILE'");
 	if (nearest < N_VERBS)
-		die(EXIT_USAGE, "there is no '%.80s'; did you mean 'weftctl %s'?", word,
+		die(call, EXIT_USAGE, "there is no '%.80s'; did you mean 'weftctl %s'?", word,
 		    verbs[nearest].verb->name);
-	die(EXIT_USAGE, "there is no '%.80s'; run 'weftctl help' for a list", word);
+	die(call, EXIT_USAGE, "there is no '%.80s'; run 'weftctl help' for a list", word);
 }
 
 /* Exits unless the options and the number of arguments fit the verb. */
@@ -616,12 +617,12 @@ static void check_call(const struct verb *verb, const struct call *call, ptrdiff
 	}
 	for (const struct cli_option *option = options; option < options + N_OPTIONS; option++)
 		if ((call->given & 1u << (option - options)) && !has_option(verb, option))
-			die(EXIT_USAGE, "'%s' has no --%s", verb->name, option->name);
+			die(call, EXIT_USAGE, "'%s' has no --%s", verb->name, option->name);
 	if (verb->arg && n_args < n_wanted - n_optional)
-		die(EXIT_USAGE, "'%s' needs %s; usage: weftctl %s %s", verb->name,
+		die(call, EXIT_USAGE, "'%s' needs %s; usage: weftctl %s %s", verb->name,
 		    n_args ? "more" : "an argument", verb->name, verb->arg);
 	if (n_args > n_wanted)
-		die(EXIT_USAGE, "'%s' is one word too many for 'weftctl %s'%s",
+		die(call, EXIT_USAGE, "'%s' is one word too many for 'weftctl %s'%s",
 		    call->args[n_wanted], verb->name,
 		    verb == &verb_policy ? "\n  next: weftctl policy load FILE, or "
 					   "weftctl policy explain FROM TO PORT"
@@ -633,7 +634,7 @@ static enum exit_status run_command_line(int argc, char **argv, struct call call
 	char **words = options_read(argc, argv, &call);
 	const struct verb *verb;
 
-	json_is_due = call.json;
+	call.outcome->json_is_due = call.json;
 	if (call.version) {
 		printf("weftctl %s\n", weft_version_text);
 		return EXIT_OK;
@@ -643,15 +644,15 @@ static enum exit_status run_command_line(int argc, char **argv, struct call call
 		words++;
 	}
 	if (!words[0] && call.json && !call.help)
-		die(EXIT_USAGE, "a verb is missing; run 'weftctl help' for a list");
+		die(&call, EXIT_USAGE, "a verb is missing; run 'weftctl help' for a list");
 	if (!words[0]) {
 		print_usage(call.arena, call.help ? stdout : stderr);
 		return call.help ? EXIT_OK : EXIT_USAGE;
 	}
-	weave_advise(words);
+	weave_advise(&call, words);
 	verb = find_verb(words[0], words[1]);
 	if (!verb)
-		refuse_verb(words[0]);
+		refuse_verb(&call, words[0]);
 	if (call.help) {
 		print_help(call.arena, verb);
 		return EXIT_OK;
@@ -677,21 +678,22 @@ static bool asks_for_json(char *const *argv)
 int main(int argc, char **argv)
 {
 	SCOPED_ARENA(arena);
-	struct call call = { &arena, &(struct answers){ 0 }, talk_socket(), .since_s = UINT_MAX };
+	struct call call = { &arena, &(struct answers){ 0 }, talk_socket(), .since_s = UINT_MAX,
+			     .outcome = &(struct outcome_text){ .code = "failed" } };
 	bool completes = argc > 1 && strcmp(argv[1], "--complete") == 0;
 	enum exit_status status = EXIT_OK;
 
 	cJSON_InitHooks(&(cJSON_Hooks){ .malloc_fn = xmalloc, .free_fn = free });
-	json_is_due = asks_for_json(argv);
+	call.outcome->json_is_due = asks_for_json(argv);
 	/* Check for a command of Weave Net first, because we would reject its options. */
 	if (argc > 1)
-		weave_advise(argv + 1);
+		weave_advise(&call, argv + 1);
 	if (completes)
 		complete_print(&call, argv + 2, (size_t)argc - 2);
 	else
 		status = run_command_line(argc, argv, call);
 	if (status != EXIT_OK)
-		failure_print_json();
+		failure_print_json(&call);
 	client_free_answers(&call);
 	free(call.answers->items);
 	if (!completes && (fflush(stdout) != 0 || ferror(stdout))) {

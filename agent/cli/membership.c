@@ -7,11 +7,12 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 
-static void confirm_leave(const Weft__Local__Status *status)
+static void confirm_leave(const struct call *call, const Weft__Local__Status *status)
 {
 	if (status->pods_up)
-		die(EXIT_FAILED, "a node with pods cannot leave\n"
-				 "  next: detach them first ('weftctl pods' lists them)");
+		die(call, EXIT_FAILED,
+		    "a node with pods cannot leave\n"
+		    "  next: detach them first ('weftctl pods' lists them)");
 	fprintf(stderr,
 		"%s owns %u block%s of addresses.\n"
 		"Its name becomes free at once, its blocks after half a minute.\n"
@@ -19,7 +20,7 @@ static void confirm_leave(const Weft__Local__Status *status)
 		status->name, status->blocks_own, plural(status->blocks_own));
 	if (status->is_leader)
 		fprintf(stderr, "It is the leader: another node must take over the ledger.\n");
-	client_confirm("Leave the cluster?");
+	client_confirm(call, "Leave the cluster?");
 }
 
 static enum exit_status run_leave(const struct call *call)
@@ -27,14 +28,14 @@ static enum exit_status run_leave(const struct call *call)
 	Weft__Local__Leave leave = WEFT__LOCAL__LEAVE__INIT;
 
 	if (!call->yes)
-		confirm_leave(client_ask_status(call, 0));
+		confirm_leave(call, client_ask_status(call, 0));
 	leave.confirmed = true;
 	client_ask(call, REQUEST(LEAVE, .leave = &leave), CLIENT_CHANGE_MS);
 	if (call->json) {
 		cJSON *object = cJSON_CreateObject();
 
 		cJSON_AddBoolToObject(object, "left", true);
-		json_end(object);
+		json_end(call, object);
 	} else {
 		show_sentence("this node has left the cluster; "
 			      "other nodes can get its blocks in half a minute");
@@ -57,25 +58,26 @@ const struct verb verb_leave = {
 /* ---- forget */
 
 /* Returns the peer to forget. Exits with advice if this node cannot forget it. */
-static const Weft__Local__Peer *find_peer(const char *name, const Weft__Local__Status *status)
+static const Weft__Local__Peer *find_peer(const struct call *call, const char *name,
+					  const Weft__Local__Status *status)
 {
 	if (strcmp(name, status->leader) == 0)
-		die(EXIT_FAILED,
+		die(call, EXIT_FAILED,
 		    "%s is the leader, which cannot be forgotten\n  next: run 'weftctl leader "
 		    "move' on another node",
 		    name);
 	if (strcmp(name, status->name) == 0)
-		die(EXIT_FAILED, "a node cannot forget itself\n  next: weftctl leave");
+		die(call, EXIT_FAILED, "a node cannot forget itself\n  next: weftctl leave");
 	for (size_t i = 0; i < status->n_peers; i++)
 		if (strcmp(status->peers[i]->name, name) == 0)
 			return status->peers[i];
-	die(EXIT_FAILED, "there is no node '%s'\n  next: weftctl peers%s", name,
+	die(call, EXIT_FAILED, "there is no node '%s'\n  next: weftctl peers%s", name,
 	    text_parse_ip4(name, &(uint32_t){ 0 }, NULL) == 0
 		    ? "\n  note: this is not Weave's 'forget'; run 'weftctl weave' for that"
 		    : "");
 }
 
-static void confirm_forget(const Weft__Local__Peer *peer, bool stolen)
+static void confirm_forget(const struct call *call, const Weft__Local__Peer *peer, bool stolen)
 {
 	fprintf(stderr,
 		"%s (%s) owns %u block%s of addresses.\n"
@@ -85,22 +87,23 @@ static void confirm_forget(const Weft__Local__Peer *peer, bool stolen)
 		peer->name, liveness_name(peer->state), peer->blocks, plural(peer->blocks));
 	if (stolen)
 		fprintf(stderr, "Its present identity is banned for ever.\n");
-	client_confirm("Forget this node?");
+	client_confirm(call, "Forget this node?");
 }
 
 static enum exit_status run_forget(const struct call *call)
 {
 	Weft__Local__Forget forget = WEFT__LOCAL__FORGET__INIT;
-	const Weft__Local__Peer *peer = find_peer(call->arg, client_ask_status(call, WITH_PEERS));
+	const Weft__Local__Peer *peer =
+		find_peer(call, call->arg, client_ask_status(call, WITH_PEERS));
 
 	if (!call->yes)
-		confirm_forget(peer, call->stolen);
+		confirm_forget(call, peer, call->stolen);
 	forget.name = peer->name;
 	forget.epoch = peer->epoch;
 	forget.stolen = call->stolen;
 	client_ask(call, REQUEST(FORGET, .forget = &forget), CLIENT_CHANGE_MS);
 	if (call->json)
-		json_end(json_with("forgotten", peer->name));
+		json_end(call, json_with("forgotten", peer->name));
 	else
 		show_sentence("the name %s is free; other nodes can get its blocks in 10 minutes",
 			      peer->name);

@@ -374,7 +374,8 @@ static void print_step(const struct plan *plan)
 		show_wrapped("then: ", "", "%s", plan->then);
 }
 
-static void print_json(const struct plan *plan, const Weft__Local__Query *query)
+static void print_json(const struct call *call, const struct plan *plan,
+		       const Weft__Local__Query *query)
 {
 	static const char *const steps[] = {
 		"repair", "accept", "proxy", "move", "remove", "done"
@@ -398,7 +399,7 @@ static void print_json(const struct plan *plan, const Weft__Local__Query *query)
 		json_u64(item, "weft_pods", node->pods);
 		cJSON_AddItemToArray(nodes, item);
 	}
-	json_end(json);
+	json_end(call, json);
 }
 
 static enum exit_status run_migrate(const struct call *call)
@@ -407,7 +408,7 @@ static enum exit_status run_migrate(const struct call *call)
 	struct plan plan = migrate_plan(call->arena, &facts);
 
 	if (call->json) {
-		print_json(&plan, facts.query);
+		print_json(call, &plan, facts.query);
 	} else if (plan.step == PLAN_DONE) {
 		show_line("nothing to do: no node uses Weave Net");
 	} else {
@@ -425,12 +426,12 @@ static enum exit_status run_migrate(const struct call *call)
 
 #define RETRY_AS_ROOT "fix this, and run the command again as root"
 
-static _Noreturn void refuse(const char *why, const char *next)
+static _Noreturn void refuse(const struct call *call, const char *why, const char *next)
 {
 	char *text = xstrdup(why);
 
 	text_copy_printable(text, why, strlen(why)); /* it may come from a peer */
-	die(EXIT_FAILED, "nothing is changed: %s\n  next: %s", text, next);
+	die(call, EXIT_FAILED, "nothing is changed: %s\n  next: %s", text, next);
 }
 
 /* The query makes the agent read the CNI directory again, so its status is up to date at once. */
@@ -443,7 +444,7 @@ static enum exit_status print_switched(const struct call *call, const char *netw
 		cJSON *json = json_with("node", self->name);
 
 		json_text(json, "stage", stage_name(self));
-		json_end(json);
+		json_end(call, json);
 	} else {
 		show_wrapped("", "", "new pods on %s go to %s; running pods stay where they are",
 			     self->name, network);
@@ -462,23 +463,23 @@ static enum exit_status run_switch(const struct call *call)
 	struct err err = { 0 };
 
 	if (plan.step == PLAN_DONE)
-		refuse("no node uses Weave Net", "run 'weftctl status'");
+		refuse(call, "no node uses Weave Net", "run 'weftctl status'");
 	if (here->to_weft)
 		return print_switched(call, "Weft");
 	if (here->first || !here->conf_dir[0])
-		refuse(migrate_why_not_weft(call->arena, here), "run 'weftctl migrate'");
+		refuse(call, migrate_why_not_weft(call->arena, here), "run 'weftctl migrate'");
 	name_at = here->conflist ? strstr(here->conflist, "\"weft\"") : NULL;
 	if (!name_at)
-		refuse("Weft's own CNI configuration is missing", "run 'weftctl doctor'");
+		refuse(call, "Weft's own CNI configuration is missing", "run 'weftctl doctor'");
 	if (plan.step != PLAN_MOVE)
-		refuse(plan.step == PLAN_ACCEPT ? plan.cautions[0] : plan.what,
+		refuse(call, plan.step == PLAN_ACCEPT ? plan.cautions[0] : plan.what,
 		       "run 'weftctl migrate'");
 	text = arena_printf(call->arena, "%.*s\"" MIGRATION_NETWORK "\"%s",
 			    (int)(name_at - here->conflist), here->conflist,
 			    name_at + strlen("\"weft\""));
 	/* The file is renamed into place: containerd ignores the mere creation of a file. */
 	if (enrol_write_file(call->arena, path, bytes_of(text), 0644, &err) < 0)
-		refuse(ERR_TEXT(&err), RETRY_AS_ROOT);
+		refuse(call, ERR_TEXT(&err), RETRY_AS_ROOT);
 	return print_switched(call, "Weft");
 }
 
@@ -489,12 +490,14 @@ static enum exit_status run_back(const struct call *call)
 		arena_printf(call->arena, "%s/" MIGRATION_CONF_NAME, facts.here.conf_dir);
 
 	if (!facts.here.weave_runs || !facts.here.weave_has_conflist)
-		refuse("Weave Net does not run here, or has no CNI configuration",
+		refuse(call, "Weave Net does not run here, or has no CNI configuration",
 		       "start it on all nodes first");
 	if (facts.here.first)
-		refuse(migrate_why_not_weft(call->arena, &facts.here), "run 'weftctl migrate'");
+		refuse(call, migrate_why_not_weft(call->arena, &facts.here),
+		       "run 'weftctl migrate'");
 	if (unlink(path) < 0 && errno != ENOENT)
-		refuse(arena_printf(call->arena, "cannot remove %s: %m", path), RETRY_AS_ROOT);
+		refuse(call, arena_printf(call->arena, "cannot remove %s: %m", path),
+		       RETRY_AS_ROOT);
 	return print_switched(call, "Weave Net");
 }
 
@@ -537,9 +540,9 @@ static enum exit_status run_clean(const struct call *call)
 	struct err err = { 0 };
 
 	if (call->json)
-		die(EXIT_USAGE, "migrate clean prints no JSON: use its exit status");
+		die(call, EXIT_USAGE, "migrate clean prints no JSON: use its exit status");
 	if (call->host_root && text_parse_path(call->host_root, root, sizeof(root) - 1, &err) < 0)
-		die(EXIT_USAGE, "--host-root: %s", err.text);
+		die(call, EXIT_USAGE, "--host-root: %s", err.text);
 	if (call->watch)
 		return weave_stays_away() ? EXIT_OK : EXIT_FAILED;
 	return weave_clean(root, call->force) ? EXIT_OK : EXIT_FAILED;

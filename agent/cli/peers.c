@@ -113,8 +113,8 @@ static enum exit_status run_peers(const struct call *call)
 	const Weft__Local__Status *status = client_ask_status(call, WITH_PEERS);
 
 	if (call->json)
-		json_end(
-			json_field(json_with("node", status->name), &status->base, &status->peers));
+		json_end(call, json_field(json_with("node", status->name), &status->base,
+					  &status->peers));
 	else
 		print_peers(call->arena, status, call->verbose);
 	return EXIT_OK;

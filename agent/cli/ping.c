@@ -110,7 +110,8 @@ static void print_ping(struct arena *arena, const Weft__Local__Query *query,
 		show_wrapped("next: ", "", "check that the machine and its weftd run");
 }
 
-static void print_json(const Weft__Local__Query *query, const struct direction dirs[static 2])
+static void print_json(const struct call *call, const Weft__Local__Query *query,
+		       const struct direction dirs[static 2])
 {
 	cJSON *json = json_with("node", dirs[0].from);
 
@@ -126,7 +127,7 @@ static void print_json(const Weft__Local__Query *query, const struct direction d
 		json_u64(dir, "loss_percent", dirs[i].loss_percent);
 		json_u64(dir, "size", dirs[i].size);
 	}
-	json_end(json);
+	json_end(call, json);
 }
 
 static enum exit_status run_ping(const struct call *call)
@@ -137,12 +138,12 @@ static enum exit_status run_ping(const struct call *call)
 	bool good;
 
 	if (query->n_nodes != 2 || query->nodes[0]->n_path_peer != 1)
-		die(EXIT_FAILED, "the agent's answer lacks the path");
+		die(call, EXIT_FAILED, "the agent's answer lacks the path");
 	dirs[0] = direction_of(query, 0);
 	dirs[1] = direction_of(query, 1);
 	good = worst_of(dirs) == QUERY_PATH_REACHABLE;
 	if (call->json)
-		print_json(query, dirs);
+		print_json(call, query, dirs);
 	else
 		print_ping(call->arena, query, dirs, good);
 	return good ? EXIT_OK : EXIT_NOT_READY;

@@ -106,7 +106,8 @@ static void list_all_pods(const struct call *call)
 			client_ask(call, REQUEST(STATUS, .status = &ask), CLIENT_SHOW_MS)->status;
 
 		if (page->ledger_version == 0)
-			die(EXIT_FAILED, "this node has no ledger yet\n  next: weftctl status");
+			die(call, EXIT_FAILED,
+			    "this node has no ledger yet\n  next: weftctl status");
 		for (size_t i = 0; i < page->n_all_pods; i++)
 			if (json)
 				cJSON_AddItemToArray(list, json_of(&page->all_pods[i]->base));
@@ -115,7 +116,7 @@ static void list_all_pods(const struct call *call)
 		ask.first_block = page->next_block;
 	} while (ask.first_block);
 	if (json)
-		json_end(json);
+		json_end(call, json);
 	else if (table.n_cells == 0)
 		show_line("no pods in the cluster");
 	table_end(&table);
@@ -128,7 +129,8 @@ static enum exit_status run_pods(const struct call *call)
 	if (call->all)
 		list_all_pods(call);
 	else if (call->json)
-		json_end(json_field(json_with("node", status->name), &status->base, &status->pods));
+		json_end(call,
+			 json_field(json_with("node", status->name), &status->base, &status->pods));
 	else
 		print_pods(call->arena, status);
 	return EXIT_OK;
@@ -181,45 +183,45 @@ static char *default_container_id(struct arena *arena, const char *path)
 
 /* Opens the namespace, and a route socket inside it. The process stays in the namespace, but still
  * reaches the agent, whose socket is a file. Both descriptors stay open until the exit. */
-static void enter_netns(const char *path, int *fds)
+static void enter_netns(const struct call *call, const char *path, int *fds)
 {
 	char why[NETNS_WHY_SIZE];
 	int error;
 
 	if (netns_is_own(path))
-		die(EXIT_FAILED, "'%s' is this node's own namespace, which needs no attaching",
-		    path);
+		die(call, EXIT_FAILED,
+		    "'%s' is this node's own namespace, which needs no attaching", path);
 	error = netns_open(path, &fds[0], why);
 	if (error == 0)
 		error = netns_route_socket(fds[0], &fds[1], why);
 	if (error == -ENOENT)
-		die(EXIT_FAILED,
+		die(call, EXIT_FAILED,
 		    "%s\n  next: run 'ip netns list' for a list, 'ip netns add NAME' for a new one",
 		    why);
 	if (error)
-		die(EXIT_FAILED, "%s%s", why,
+		die(call, EXIT_FAILED, "%s%s", why,
 		    error == -EPERM || error == -EACCES ? "\n  next: use sudo" : "");
 }
 
-static cJSON *parse_label(struct arena *arena, const char *pair)
+static cJSON *parse_label(const struct call *call, struct arena *arena, const char *pair)
 {
 	char *value = arena_strdup(arena, pair);
 	cJSON *json = json_with("key", strsep(&value, "="));
 
 	if (!value)
-		die(EXIT_USAGE, "--label %s: expected KEY=VALUE, like app=web", pair);
+		die(call, EXIT_USAGE, "--label %s: expected KEY=VALUE, like app=web", pair);
 	json_text(json, "value", value);
 	return json;
 }
 
-static cJSON *parse_named_port(struct arena *arena, const char *pair)
+static cJSON *parse_named_port(const struct call *call, struct arena *arena, const char *pair)
 {
 	char *value = arena_strdup(arena, pair);
 	cJSON *json = json_with("name", strsep(&value, "="));
 	struct port port;
 
 	if (!value || !policy_parse_port(value, &port) || !port.number)
-		die(EXIT_USAGE, "--port %s: expected NAME=PORT, like dns=53/udp", pair);
+		die(call, EXIT_USAGE, "--port %s: expected NAME=PORT, like dns=53/udp", pair);
 	json_u64(json, "containerPort", port.number);
 	json_text(json, "protocol", port.protocol_name);
 	return json;
@@ -238,9 +240,10 @@ static char *config_with_labels(const struct call *call)
 	if (call->ns)
 		json_text(cni, "namespace", call->ns);
 	for (size_t i = 0; i < call->labels.n; i++)
-		cJSON_AddItemToArray(labels, parse_label(call->arena, call->labels.items[i]));
+		cJSON_AddItemToArray(labels, parse_label(call, call->arena, call->labels.items[i]));
 	for (size_t i = 0; i < call->ports.n; i++)
-		cJSON_AddItemToArray(ports, parse_named_port(call->arena, call->ports.items[i]));
+		cJSON_AddItemToArray(ports,
+				     parse_named_port(call, call->arena, call->ports.items[i]));
 	text = cJSON_PrintUnformatted(config);
 	cJSON_Delete(config);
 	return text;
@@ -254,13 +257,13 @@ static enum exit_status run_attach(const struct call *call)
 	Weft__Local__Answer *answer;
 	int fds[TALK_FDS_MAX];
 
-	enter_netns(path, fds);
+	enter_netns(call, path, fds);
 	cni.netns = path;
 	cni.ifname = arena_strdup(call->arena, call->ifname ? call->ifname : "eth0");
 	cni.container_id = call->id ? arena_strdup(call->arena, call->id)
 				    : default_container_id(call->arena, path);
 	if (!cni.container_id)
-		die(EXIT_FAILED, "'%s' no longer exists", path);
+		die(call, EXIT_FAILED, "'%s' no longer exists", path);
 	if (call->ip)
 		cni.args = arena_printf(call->arena, "IP=%.60s", call->ip);
 	if (call->ns || call->labels.n > 0 || call->ports.n > 0)
@@ -269,10 +272,11 @@ static enum exit_status run_attach(const struct call *call)
 	if (!answer)
 		return EXIT_FAILED;
 	if (!answer->pod)
-		die(EXIT_FAILED, "the namespace is attached, but the agent's answer lacks the "
-				 "address\n  next: weftctl pods");
+		die(call, EXIT_FAILED,
+		    "the namespace is attached, but the agent's answer lacks the "
+		    "address\n  next: weftctl pods");
 	if (call->json)
-		json_end(json_of(&answer->pod->base));
+		json_end(call, json_of(&answer->pod->base));
 	else
 		show_sentence("%s has %s%s%s on %s (host veth %s)", path, answer->pod->ip,
 			      *answer->pod->ip6 ? " and " : "", answer->pod->ip6,
@@ -327,7 +331,7 @@ static const Weft__Local__Pod *find_pod(const struct call *call, const Weft__Loc
 		if (!pod_matches(status->pods[i], call, path, id))
 			continue;
 		if (found)
-			die(EXIT_USAGE,
+			die(call, EXIT_USAGE,
 			    "'%s' has several interfaces: add --ifname %s or "
 			    "--ifname %s",
 			    call->arg, found->ifname, status->pods[i]->ifname);
@@ -335,8 +339,9 @@ static const Weft__Local__Pod *find_pod(const struct call *call, const Weft__Loc
 	}
 	if (found)
 		return found;
-	die(EXIT_FAILED, "nothing is attached as '%s'%s%s on %s\n  next: weftctl pods", call->arg,
-	    call->ifname ? " with " : "", call->ifname ? call->ifname : "", status->name);
+	die(call, EXIT_FAILED, "nothing is attached as '%s'%s%s on %s\n  next: weftctl pods",
+	    call->arg, call->ifname ? " with " : "", call->ifname ? call->ifname : "",
+	    status->name);
 }
 
 static enum exit_status run_detach(const struct call *call)
@@ -350,7 +355,7 @@ static enum exit_status run_detach(const struct call *call)
 	if (!client_ask_cni(call, &cni, NULL))
 		return EXIT_FAILED;
 	if (call->json)
-		json_end(json_of(&pod->base));
+		json_end(call, json_of(&pod->base));
 	else
 		show_sentence("%s no longer has %s on %s",
 			      *pod->netns ? pod->netns : pod->container_id, pod->ip, pod->ifname);

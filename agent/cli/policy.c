@@ -77,7 +77,7 @@ static void policy_end_output(const struct call *call, cJSON *json)
 
 	if (json) {
 		json_text(json, "enforcement", state);
-		json_end(json);
+		json_end(call, json);
 		return;
 	}
 	if (!enforcing)
@@ -179,7 +179,7 @@ const struct verb verb_policy_list = { .name = "policy list", .help = list_help,
 enum { FILE_BYTES_MAX = 16 << 20 };
 
 struct loading {
-	struct arena *arena;
+	const struct call *call;
 	const char *file;       /* the name in error messages */
 	Weft__Local__Load load; /* `objects` is owned */
 	size_t cap, n_policies;
@@ -191,7 +191,7 @@ static cJSON *read_documents(const struct call *call, const char *name)
 	cJSON *documents = yaml_read(cli_read_file(call, FILE_BYTES_MAX), &err);
 
 	if (!documents)
-		die(EXIT_FAILED, "%s:%s", name, err.text);
+		die(call, EXIT_FAILED, "%s:%s", name, err.text);
 	return documents;
 }
 
@@ -206,7 +206,7 @@ static bool has_kind(const cJSON *object, const char *kind)
 static void add_object(struct loading *loading, cJSON *json)
 {
 	cJSON *metadata = cJSON_GetObjectItemCaseSensitive(json, "metadata");
-	Weft__Local__Object *object = arena_alloc(loading->arena, sizeof(*object));
+	Weft__Local__Object *object = arena_alloc(loading->call->arena, sizeof(*object));
 	Weft__Local__Load *load = &loading->load;
 	_cleanup_(freep) char *text = NULL;
 
@@ -215,8 +215,8 @@ static void add_object(struct loading *loading, cJSON *json)
 	text = cJSON_PrintUnformatted(json);
 	weft__local__object__init(object);
 	object->json.len = strlen(text);
-	object->json.data = arena_memdup(loading->arena, text, object->json.len);
-	object->place = arena_printf(loading->arena, "%s:%d", loading->file, yaml_line(json));
+	object->json.data = arena_memdup(loading->call->arena, text, object->json.len);
+	object->place = arena_printf(loading->call->arena, "%s:%d", loading->file, yaml_line(json));
 	*VEC_PUSH(load->objects, load->n_objects, loading->cap) = object;
 	loading->n_policies += has_kind(json, "NetworkPolicy");
 }
@@ -235,14 +235,14 @@ static void add_document(struct loading *loading, cJSON *document)
 		add_object(loading, item);
 	}
 	if (!good)
-		die(EXIT_FAILED, "%s:%d: expected a list of objects in 'items'", loading->file,
-		    yaml_line(document));
+		die(loading->call, EXIT_FAILED, "%s:%d: expected a list of objects in 'items'",
+		    loading->file, yaml_line(document));
 }
 
 static enum exit_status run_load(const struct call *call)
 {
 	struct loading loading = {
-		.arena = call->arena,
+		.call = call,
 		.file = strcmp(call->arg, "-") == 0 ? "stdin" : call->arg,
 		.load = WEFT__LOCAL__LOAD__INIT,
 	};
@@ -254,14 +254,14 @@ static enum exit_status run_load(const struct call *call)
 	cJSON_Delete(documents);
 	/* A failed command may have left the file empty. That must not remove all protection. */
 	if (loading.load.n_objects == 0 && !call->yes)
-		die(EXIT_FAILED,
+		die(call, EXIT_FAILED,
 		    "%s holds no objects, so it would remove all policies\n"
 		    "  next: if you mean that, run it again with --yes",
 		    loading.file);
 	len = weft__local__load__get_packed_size(&loading.load);
 	if (len > WEFT_CONFIG_MAX)
-		die(EXIT_FAILED, "%s has %zu KiB of objects, and the limit is %d KiB", loading.file,
-		    (len + 1023) >> 10, WEFT_CONFIG_MAX >> 10);
+		die(call, EXIT_FAILED, "%s has %zu KiB of objects, and the limit is %d KiB",
+		    loading.file, (len + 1023) >> 10, WEFT_CONFIG_MAX >> 10);
 	client_ask(call, REQUEST(LOAD, .load = &loading.load), CLIENT_CHANGE_MS);
 	free(loading.load.objects);
 	n_namespaces = loading.load.n_objects - loading.n_policies;
@@ -366,7 +366,7 @@ static Weft__Local__Explain parse_flow(const struct call *call)
 	struct port port = { 0 };
 
 	if (call->args[2] && !policy_parse_port(call->args[2], &port))
-		die(EXIT_USAGE, "expected a port like 80, udp/53, icmp or http, got '%s'",
+		die(call, EXIT_USAGE, "expected a port like 80, udp/53, icmp or http, got '%s'",
 		    call->args[2]);
 	flow.from = call->args[0];
 	flow.to = call->args[1];
@@ -541,7 +541,7 @@ static enum exit_status run_trace(const struct call *call)
 		json = json_of(&whole.base);
 		cJSON_AddItemToObject(json, "answer",
 				      answer ? json_of(&answer->base) : cJSON_CreateNull());
-		json_end(json);
+		json_end(call, json);
 	} else {
 		print_trace(call->arena, trace, answer, last);
 	}

@@ -15,6 +15,8 @@
 #include "base/arena.h"
 #include "base/text.h"
 
+struct call;
+
 enum { TEXT_AGE_MAX = 32, TEXT_NODE_MAX = 25, TEXT_VERSION_MAX = 48 }; /* for TEXT_BUF() */
 
 enum { COLUMNS = 80 };
@@ -104,8 +106,5 @@ cJSON *json_of_all_fields(const ProtobufCMessage *message);
 cJSON *json_field(cJSON *json, const ProtobufCMessage *message, const void *member);
 
 /* Prints the object and frees it. */
-void json_write(cJSON *json, bool one_line);
-#define json_end(json) json_write(json, false)
-
-/* The user has asked for JSON, and none is printed yet. */
-extern bool json_is_due;
+void json_write(const struct call *call, cJSON *json, bool one_line);
+#define json_end(call, json) json_write(call, json, false)

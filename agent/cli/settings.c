@@ -97,7 +97,7 @@ static enum exit_status run_config(const struct call *call)
 	if (status->ledger_version)
 		config_print_cluster(call, json);
 	if (json)
-		json_end(json);
+		json_end(call, json);
 	return EXIT_OK;
 }
 
@@ -118,7 +118,7 @@ static enum exit_status run_version(const struct call *call)
 		cJSON *json = json_with("weftctl", weft_version_text);
 
 		json_text(json, "weftd", status ? status->agent_version : "");
-		json_end(json);
+		json_end(call, json);
 	} else {
 		show_line("weftctl %s", weft_version_text);
 		show_line("weftd   %s", status ? status->agent_version : "cannot be asked");
@@ -142,7 +142,7 @@ static enum exit_status run_reload(const struct call *call)
 		cJSON *object = json_with("warning", answer->error);
 
 		cJSON_AddBoolToObject(object, "reloaded", true);
-		json_end(object);
+		json_end(call, object);
 	} else {
 		show_line("the agent has read its settings again");
 		if (*answer->error)
@@ -169,10 +169,10 @@ static enum exit_status run_secret(const struct call *call)
 	char key[2 * sizeof(random) + 1];
 
 	if (getrandom(random, sizeof(random), 0) != (ssize_t)sizeof(random))
-		die(EXIT_FAILED, "cannot get random bytes from the kernel: %m");
+		die(call, EXIT_FAILED, "cannot get random bytes from the kernel: %m");
 	text_hex(key, random, sizeof(random));
 	if (call->json)
-		json_end(json_with("key", key));
+		json_end(call, json_with("key", key));
 	else
 		puts(key);
 	return EXIT_OK;
@@ -199,7 +199,7 @@ static enum exit_status run_rotate_key(const struct call *call)
 		cJSON *object = json_with("text", answer->error);
 
 		cJSON_AddBoolToObject(object, "rotated", true);
-		json_end(object);
+		json_end(call, object);
 	} else {
 		show_wrapped("", "", "%s", answer->error);
 	}

@@ -276,7 +276,8 @@ static cJSON *json_of_row(const struct all *all, const struct row *row)
 	return json;
 }
 
-static void print_all_json(const struct all *all, const Weft__Local__Status *status)
+static void print_all_json(const struct call *call, const struct all *all,
+			   const Weft__Local__Status *status)
 {
 	cJSON *json = cJSON_CreateObject(), *nodes;
 
@@ -286,7 +287,7 @@ static void print_all_json(const struct all *all, const Weft__Local__Status *sta
 	nodes = cJSON_AddArrayToObject(json, "nodes");
 	for (size_t i = 0; i < all->query->n_nodes; i++)
 		cJSON_AddItemToArray(nodes, json_of_row(all, &all->rows[i]));
-	json_end(json);
+	json_end(call, json);
 }
 
 static enum exit_status status_all_run(const struct call *call, const Weft__Local__Status *status)
@@ -305,7 +306,7 @@ static enum exit_status status_all_run(const struct call *call, const Weft__Loca
 		whole.verdict = &verdict;
 	}
 	if (call->json) {
-		print_all_json(&all, &whole);
+		print_all_json(call, &all, &whole);
 	} else {
 		faults_print(&whole);
 		print_rows(call->arena, &all);
@@ -601,7 +602,7 @@ static void print_status(struct arena *arena, const Weft__Local__Status *status,
 	}
 }
 
-static void print_status_json(const Weft__Local__Status *status)
+static void print_status_json(const struct call *call, const Weft__Local__Status *status)
 {
 	cJSON *json = json_of(&status->base);
 	char uuid[TEXT_UUID_MAX];
@@ -609,7 +610,7 @@ static void print_status_json(const Weft__Local__Status *status)
 	faults_add_json(json, status);
 	json_text(json, "auth", status->auth_none ? "none" : "secret");
 	json_text(json, "cluster_uuid", uuid_text(uuid, &status->cluster_uuid));
-	json_end(json);
+	json_end(call, json);
 }
 
 /* Polls until the status is well, and returns it. Returns NULL after the timeout, or if we
@@ -652,7 +653,7 @@ static enum exit_status show_status(const struct call *call, const Weft__Local__
 	if (call->all)
 		return status_all_run(call, status);
 	if (call->json)
-		print_status_json(status);
+		print_status_json(call, status);
 	else
 		print_status(call->arena, status, call->verbose);
 	return status->health == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;

@@ -661,14 +661,14 @@ static void test_pods(const struct call *call, struct test_score *score)
 
 /* ---- the verb */
 
-static void print_score(const struct test_score *score, cJSON *json)
+static void print_score(const struct call *call, const struct test_score *score, cJSON *json)
 {
 	if (json) {
 		json_u64(json, "passed", score->passed);
 		json_u64(json, "failed", score->failed);
 		json_u64(json, "not_tested", score->untested);
 		json_u64(json, "nodes_not_tested", score->silent_nodes);
-		json_end(json);
+		json_end(call, json);
 		return;
 	}
 	show_colour(score->failed ? SHOW_BAD : score->untested ? SHOW_WARN : SHOW_GOOD);
@@ -698,7 +698,7 @@ static enum exit_status run_test(const struct call *call)
 		test_pods(call, &score);
 	else if (!score.failed && !score.silent_nodes)
 		test_note(&score, "probes end at the nodes: 'weftctl test --pods' also tries pods");
-	print_score(&score, json);
+	print_score(call, &score, json);
 	if (score.failed)
 		return EXIT_NOT_READY;
 	return score.silent_nodes ? EXIT_FAILED : EXIT_OK;

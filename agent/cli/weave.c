@@ -51,7 +51,7 @@ static const struct {
 
 enum { N_COMMANDS = sizeof(commands) / sizeof(commands[0]) };
 
-void weave_advise(char *const *words)
+void weave_advise(const struct call *call, char *const *words)
 {
 	char both[64] = "";
 
@@ -63,7 +63,8 @@ void weave_advise(char *const *words)
 		const char *name = commands[i].command;
 
 		if (!commands[i].ours && (strcmp(name, words[0]) == 0 || strcmp(name, both) == 0))
-			die(EXIT_USAGE, "instead of Weave's '%s': %s", name, commands[i].here);
+			die(call, EXIT_USAGE, "instead of Weave's '%s': %s", name,
+			    commands[i].here);
 	}
 }
 
@@ -79,7 +80,7 @@ static enum exit_status run_weave(const struct call *call)
 				     "%s", commands[i].here);
 	}
 	if (json)
-		json_end(json);
+		json_end(call, json);
 	return EXIT_OK;
 }
 

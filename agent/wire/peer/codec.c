@@ -524,7 +524,9 @@ static bool is_empty_route_lookup(const void *ours)
 
 static bool is_unknown_route_lookup(const void *pb)
 {
-	return ((const Weft__Peer__RouteLookup *)pb)->state >= ROUTE_LOOKUP_STATE_COUNT;
+	uint32_t state = ((const Weft__Peer__RouteLookup *)pb)->state;
+
+	return state == ROUTE_LOOKUP_NONE || state >= ROUTE_LOOKUP_STATE_COUNT;
 }
 
 static const struct pb_table route_lookup_table = { &weft__peer__route_lookup__descriptor,

@@ -114,7 +114,7 @@ def check_reload(machine, pid):
     configure(machine, "WEFT_PEER=192.0.2.11\nWEFT_VNI=5")
     must(machine.type("systemctl reload weftd", check=False).returncode, "the reload succeeds")
     wait_journal(machine, "weftctl: only a restart changes WEFT_VNI")
-    wait_shown(machine, "StatusText", "has 1 warning")
+    wait_shown(machine, "StatusText", "has refused new settings")
     configure(machine, "WEFT_PEER=192.0.2.11\nWEFT_PATH_METRICS=yes")
     machine.type(f"kill -HUP {pid}")
     wait_shown(machine, "StatusText", "all is well on 2 nodes")

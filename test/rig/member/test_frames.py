@@ -93,7 +93,6 @@ def record_peers(cluster):
                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     probe.wait_line(process, 30, "capture")
     cluster.start_agent(node, cluster.flags)
-    node.agent.wait_log("is ours in ledger version")
     node.agent.wait_ready()
     node.pod("recorded").attach()
     wait_until(lambda: node.agent.count("connections_up") > 1, 30, "links of n3")

@@ -86,13 +86,13 @@ def record_peers(cluster):
     These are thrown at the agents: without a secret, a sender that claims to be n1 or n2 is
     believed, and would do harm without any damage to a frame."""
     node = cluster.nodes[2]
-    node.run("weftctl", "leave", "--yes")
     cluster.power_off(node)
     cluster.power_on(node)
     process = cluster.underlay.popen(*probe.python("frames"), "capture", node.name, PORT,
                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     probe.wait_line(process, 30, "capture")
-    cluster.start_agent(node, cluster.flags)
+    cluster.start_agent(node, (*cluster.flags, "--blocks", 5))  # so that it sends a command
+    wait_until(lambda: node.agent.count("blocks_own") == 5, 60, "the fifth block")
     node.agent.wait_ready()
     node.pod("recorded").attach()
     wait_until(lambda: node.agent.count("connections_up") > 1, 30, "links of n3")

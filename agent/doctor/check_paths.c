@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks the paths to other nodes: the underlay, this host's firewall, the tunnel and the MTU. */
+#include <net/if.h>
 #include <netinet/in.h> /* must precede the linux/ headers */
 
 #include <linux/if.h>
 
 #include "doctor/private.h"
+#include "doctor/watch.h"
 #include "io/firewall/firewall.h"
 #include "weft/net.h"
 
@@ -299,6 +301,36 @@ static bool check_arrivals(struct doctor_ctx *ctx, const char *device)
 const char *check_veths(struct doctor_ctx *ctx)
 {
 	check_arrivals(ctx, NULL);
+	return NULL;
+}
+
+/* The dataplane finds a chain that drops all pods. The last packet here stands for those. */
+const char *check_banned_pods(struct doctor_ctx *ctx)
+{
+	const struct host_view *view = &ctx->watch->view;
+	struct firewall_packet *packets =
+		arena_array(ctx->report.arena, view->n_pods + 1, sizeof(*packets));
+	uint32_t last = prefix_last(ctx->range), tunnel = if_nametoindex(WEFT_TUNNEL_NAME);
+
+	for (size_t i = 0; i <= view->n_pods; i++)
+		packets[i] = (struct firewall_packet){
+			.forwarded = true,
+			.from_pod = true,
+			.protocol = IPPROTO_TCP,
+			.port = FIREWALL_PORT,
+			.here = ip_from4(last - 2),
+			.there = ip_from4(i < view->n_pods ? view->pods[i] : last - 1),
+			.ifindex = tunnel,
+			.dev = WEFT_TUNNEL_NAME
+		};
+	firewall_ports_check(&ctx->netfilter, packets, view->n_pods + 1, &(struct err){ 0 });
+	for (size_t i = 0; i < view->n_pods && packets[view->n_pods].tool == HINT_UNKNOWN; i++)
+		if (packets[i].tool != HINT_UNKNOWN)
+			*doctor_add(ctx) =
+				(struct finding){ .code = FAULT_FIREWALL,
+						  .fact = FMT("%s drops packets from the pod %s",
+							      name_firewall(ctx, &packets[i]),
+							      FMT_IP(packets[i].there)) };
 	return NULL;
 }
 

@@ -142,6 +142,7 @@ const char *check_status(struct doctor_ctx *ctx);
 /* check_paths.c */
 const char *check_underlay(struct doctor_ctx *ctx);
 const char *check_tcp(struct doctor_ctx *ctx);
+const char *check_banned_pods(struct doctor_ctx *ctx);
 const char *check_veths(struct doctor_ctx *ctx);
 const char *check_tunnel(struct doctor_ctx *ctx);
 const char *check_mtu(struct doctor_ctx *ctx);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs the cheap checks for weftd (watch.h), and the one check that needs a history. */
+/* Runs the cheap checks for weftd (watch.h), and has those that only weftd needs. */
 #include "doctor/watch.h"
 
 #include <errno.h>
@@ -9,6 +9,7 @@
 
 #include "base/vec.h"
 #include "doctor/private.h"
+#include "weft/net.h"
 
 enum {
 	/* A check pauses for this multiple of its CPU time, because a table may be huge. */
@@ -79,6 +80,25 @@ static const char *check_macs(struct doctor_ctx *ctx)
 	return NULL;
 }
 
+/* Probes are too few to feel a rate limit. */
+static const char *check_qdisc(struct doctor_ctx *ctx)
+{
+	_Alignas(struct nlmsghdr) char buffer[64];
+	struct nlmsghdr *request = netlink_request(buffer, RTM_GETLINK, sizeof(struct ifinfomsg));
+	char kind[IFNAME_LEN_MAX + 1] = "";
+
+	mnl_attr_put_strz(request, IFLA_IFNAME, WEFT_TUNNEL_NAME);
+	netlink_ask_attr(&ctx->route, request, sizeof(struct ifinfomsg), IFLA_QDISC, kind,
+			 IFNAME_LEN_MAX, &(struct err){ 0 });
+	if (streq(kind, "tbf") || streq(kind, "netem"))
+		*doctor_add(ctx) = (struct finding){
+			.code = FAULT_QDISC,
+			.fact = FMT(WEFT_TUNNEL_NAME " has the qdisc %s", kind),
+			.command = "tc qdisc del dev " WEFT_TUNNEL_NAME " root",
+		};
+	return NULL;
+}
+
 /* ---- running the checks */
 
 /* Some checks could be wrong on a host that works, so they only explain a measured failure. */
@@ -98,7 +118,8 @@ static const struct {
 	{ check_disk, ALWAYS },       { check_macs, ALWAYS },
 	{ check_veths, ALWAYS },      { check_kube_proxy, IN_KUBERNETES },
 	{ check_tunnel, PATH_FAILS }, { check_tables, PATH_FAILS },
-	{ check_tcp, TCP_FAILS },
+	{ check_tcp, TCP_FAILS },     { check_banned_pods, ALWAYS },
+	{ check_qdisc, ALWAYS },
 };
 
 static int64_t cpu_us(void)

@@ -6,7 +6,7 @@
  */
 #include "core/api/event.h"
 
-enum { WATCH_MS = 3000, WATCH_CHECKS = 9 };
+enum { WATCH_MS = 3000, WATCH_CHECKS = 11 };
 
 /* The caller zeroes it, and fills the first four fields before each run. */
 struct watch {

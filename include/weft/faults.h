@@ -36,7 +36,7 @@ enum fault_level {
 	  "{node} has no tunnel, because its kernel has no VXLAN", "its pods reach no other node", \
 	  "install and load the module vxlan") \
 	X(FAULT_FIREWALL, "firewall", IS_CAUSE, "{node} drops pods' packets in its firewall", \
-	  "its pods reach no other pod", "accept these packets in that chain") \
+	  "these pods reach no other pod", "accept these packets in that chain") \
 	X(FAULT_UDP_BLOCKED, "udp-blocked", IS_CAUSE, \
 	  "the firewall of {node} drops the tunnel's packets", PODS_APART, \
 	  "allow UDP {udp} there for all nodes") \
@@ -244,7 +244,9 @@ enum fault_level {
 	X(FAULT_NO_FILES, "no-files", IS_CAUSE, "the agent of {node} can open no more files", \
 	  "new pods get no network there", "restart it with a higher limit of open files") \
 	X(FAULT_NO_ADDRESS, "no-address", IS_ABSENCE, "{node} has no address for new pods", \
-	  "running pods work", "'weftctl ipam' shows who has the blocks")
+	  "running pods work", "'weftctl ipam' shows who has the blocks") \
+	X(FAULT_QDISC, "qdisc", IS_CAUSE, "a qdisc on {node} throttles the tunnel", \
+	  "pods' packets are delayed or lost", "remove it; limit single pods or the NIC instead")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

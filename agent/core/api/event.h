@@ -297,12 +297,14 @@ struct kernel_report {
 
 /* What the doctor's regular checks of the host (doctor/watch.c) need to know, and what they
  * find. */
-enum { HOST_PEERS_MAX = 32, HOST_TEXT_SIZE = 400, CONNTRACK_USERS = 3 };
+enum { HOST_PEERS_MAX = 32, HOST_PODS_MAX = 256, HOST_TEXT_SIZE = 400, CONNTRACK_USERS = 3 };
 
 struct host_view {
 	struct prefix range;
 	struct prefix48 prefix6;
 	bool tcp_fails;
+	size_t n_pods;
+	uint32_t pods[HOST_PODS_MAX];
 	size_t n_peers; /* 0 while all paths and connections work */
 	struct host_peer {
 		struct uid uid;

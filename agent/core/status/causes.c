@@ -72,6 +72,8 @@ void report_host_view(const struct status_ctx *ctx, struct host_view *ret)
 		.prefix6 = ctx->ipv6->prefix,
 		.tcp_fails = dial_back_fails(ctx->member) || targets_all_missed(ctx),
 	};
+	for (; ret->n_pods < ctx->pods->n && ret->n_pods < HOST_PODS_MAX; ret->n_pods++)
+		ret->pods[ret->n_pods] = ctx->pods->items[ret->n_pods]->ip;
 	for (size_t i = 0; i < ctx->paths->n && ret->n_peers < HOST_PEERS_MAX; i++) {
 		const struct uid *uid = &ctx->paths->items[i].uid;
 

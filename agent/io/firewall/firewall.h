@@ -252,6 +252,7 @@ bool firewall_legacy_drops(const struct firewall_legacy *table, struct firewall_
 struct firewall_packet {
 	bool outbound;
 	bool forwarded;   /* inbound to the pod `here`; only prerouting is evaluated */
+	bool from_pod;    /* forwarded from the pod `there` into `dev`; only forward is evaluated */
 	bool untracked;   /* our table hides the tunnel's packets from conntrack */
 	uint8_t protocol; /* IPPROTO_TCP or IPPROTO_UDP */
 	uint16_t port;    /* the destination port */

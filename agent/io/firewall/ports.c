@@ -20,8 +20,10 @@ static struct firewall_walk walk_of(const struct firewall_packet *packet)
 	bool out = packet->outbound;
 	struct firewall_walk walk = {
 		.range = firewall_range_of(&(struct firewall_want){ 0 }, family_of(packet)),
-		.in_index = out ? 0 : packet->ifindex,
-		.out_index = out ? packet->ifindex : 0,
+		.in_index = out                ? 0
+			    : packet->from_pod ? INT32_MAX
+					       : packet->ifindex,
+		.out_index = out || packet->from_pod ? packet->ifindex : 0,
 		.protocol = packet->protocol,
 		.untracked = packet->untracked,
 		.port = packet->port,
@@ -31,7 +33,9 @@ static struct firewall_walk walk_of(const struct firewall_packet *packet)
 		.rules_left = FIREWALL_RULES_MAX,
 	};
 
-	snprintf(out ? walk.out : walk.in, sizeof(walk.in), "%s", packet->dev);
+	if (packet->from_pod)
+		strcpy(walk.in, "wf000000000000");
+	snprintf(out || packet->from_pod ? walk.out : walk.in, sizeof(walk.in), "%s", packet->dev);
 	memcpy(walk.addresses, out ? packet->here.b : packet->there.b, walk.range.len);
 	memcpy(walk.addresses + walk.range.len, out ? packet->there.b : packet->here.b,
 	       walk.range.len);
@@ -40,7 +44,8 @@ static struct firewall_walk walk_of(const struct firewall_packet *packet)
 
 static bool meets_hook(const struct firewall_packet *packet, uint32_t hook)
 {
-	if (packet->forwarded && hook != NF_INET_PRE_ROUTING)
+	if (packet->forwarded ? hook != (packet->from_pod ? NF_INET_FORWARD : NF_INET_PRE_ROUTING)
+			      : hook == NF_INET_FORWARD)
 		return false;
 	return packet->tool == HINT_UNKNOWN && packet->outbound == (hook == NF_INET_LOCAL_OUT);
 }
@@ -64,7 +69,9 @@ static void evaluate_legacy(size_t family, uint32_t hook, struct firewall_packet
 					.table = "filter" };
 	struct firewall_legacy table;
 
-	strcpy(chain.name, hook == NF_INET_LOCAL_IN ? "INPUT" : "OUTPUT");
+	strcpy(chain.name, hook == NF_INET_LOCAL_IN  ? "INPUT"
+			   : hook == NF_INET_FORWARD ? "FORWARD"
+						     : "OUTPUT");
 	firewall_legacy_read(family, chain.table, hook, &table);
 	for (size_t i = 0; i < n; i++) {
 		struct firewall_walk walk = walk_of(&packets[i]);
@@ -81,12 +88,14 @@ static void evaluate_legacy(size_t family, uint32_t hook, struct firewall_packet
 int firewall_ports_check(struct netlink *nl, struct firewall_packet *packets, size_t n,
 			 struct err *err)
 {
-	static const uint32_t hooks[] = { NF_INET_PRE_ROUTING, NF_INET_LOCAL_IN,
-					  NF_INET_LOCAL_OUT };
+	static const uint32_t hooks[] = { NF_INET_PRE_ROUTING, NF_INET_LOCAL_IN, NF_INET_LOCAL_OUT,
+					  NF_INET_FORWARD };
 	struct firewall_chains chains = { 0 };
 	int result = 0;
 
 	for (size_t h = 0; h < sizeof(hooks) / sizeof(hooks[0]) && result == 0; h++) {
+		if (n > 0 && packets->forwarded && !meets_hook(packets, hooks[h]))
+			continue;
 		chains.hook = hooks[h];
 		result = firewall_chains_read(nl, &chains, err);
 		for (size_t c = 0; c < chains.n; c++)

@@ -437,12 +437,12 @@ in_iptables("forward-drop-tcp", "FORWARD -p tcp -j DROP", ANY, also="firewall")
 in_iptables("bogon-filter", "PREROUTING -t raw -s 10.0.0.0/8 -j DROP", "firewall",
             also="udp-blocked")
 in_iptables("veths-filtered", "PREROUTING -t mangle -i wf+ -j DROP", ANY, also="firewall")
-in_iptables("one-pod-banned", "FORWARD -s $pod -j DROP", ANY, also="firewall")
+in_iptables("one-pod-banned", "FORWARD -s $pod -j DROP", "firewall")
 on_host("strict-firewall", "iptables -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT\n"
         "for p in tcp udp; do iptables -A INPUT -p $p --dport 6785 -j ACCEPT; done\n"
         "iptables -P INPUT DROP", "", "well")
 on_host("tunnel-throttled", "tc qdisc add dev weft-vx root tbf rate 64kbit burst 4k limit 8k",
-        "tc qdisc del dev weft-vx root", ANY)
+        "tc qdisc del dev weft-vx root", "qdisc")
 on_host("docker-in-range", "ip link add docker1 up type bridge; ip addr add ${far%.*}.14/28 dev "
         "docker1", "ip link del docker1", ANY, also="route-conflict")
 on_host("forward-policy", "iptables -P FORWARD DROP", "", "well")

@@ -492,7 +492,7 @@ static void close_oldest_draining(struct tcp *tcp)
 		conn_close(oldest, "");
 }
 
-static void accept_conn(struct tcp *tcp)
+static void accept_conn(struct tcp *tcp, int fd)
 {
 	struct tcp_conn *conn = conn_new(tcp, CONN_OPEN), *displaced;
 	struct sockaddr_storage address = { 0 };
@@ -501,7 +501,7 @@ static void accept_conn(struct tcp *tcp)
 
 	conn->accepted = true;
 	tcp->n_accepted++;
-	if (uv_accept((uv_stream_t *)&tcp->listener, (uv_stream_t *)&conn->tcp_handle) == 0 &&
+	if (uv_tcp_open(&conn->tcp_handle, fd) == 0 &&
 	    uv_tcp_getpeername(&conn->tcp_handle, (struct sockaddr *)&address, &len) == 0)
 		from = endpoint_of_sockaddr((struct sockaddr *)&address);
 	if (from.ip_len == 0) {
@@ -525,20 +525,20 @@ static void accept_conn(struct tcp *tcp)
 		conn_read(conn);
 }
 
-static void on_connection(uv_stream_t *stream, int status)
+/* uv_listen() would accept for as long as connections arrive, and can loop for ever at EMFILE. */
+static void on_connection(uv_poll_t *handle, int status, int events)
 {
-	struct tcp *tcp = stream->data;
+	struct tcp *tcp = handle->data;
+	int fd = 0;
 
-	if (status < 0)
-		return; /* closed before we accepted it */
-	/* libuv accepts for as long as connections arrive, which would starve all other work. It
-	 * pauses if we do not call uv_accept(). */
-	if (share_is_spent(&tcp->accepting, tcp->loop, TCP_ACCEPT_MS)) {
-		tcp->accept_pending = true;
-		loop_soon(tcp->loop);
-		return;
+	(void)status, (void)events;
+	while (tcp->listening && !share_is_spent(&tcp->accepting, tcp->loop, TCP_ACCEPT_MS) &&
+	       (fd = accept4(tcp->fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK)) >= 0)
+		accept_conn(tcp, fd);
+	if (fd < 0 && (errno == EMFILE || errno == ENFILE)) {
+		uv_poll_stop(handle);
+		tcp->resume_ms = uv_now(handle->loop) + 100;
 	}
-	accept_conn(tcp);
 }
 
 int tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, uint16_t port,
@@ -550,17 +550,19 @@ int tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, uint16_t por
 		return err_set(err, -fd, "bind TCP port %u for peers", port);
 	*tcp = (struct tcp){ .loop = loop, .owner = owner, .arg = arg, .only_ip = only_ip };
 	tcp->buffer = xmalloc(TCP_READ_MAX);
-	uv_tcp_init(&loop->uv, &tcp->listener);
+	tcp->fd = fd;
 	tcp->listener.data = tcp;
 	tcp->listening = true;
-	if (uv_tcp_open(&tcp->listener, fd) < 0)
+	if (uv_poll_init(&loop->uv, &tcp->listener, fd) < 0)
 		abort(); /* cannot fail with a new socket and a new handle */
 	return 0;
 }
 
 int tcp_listen(struct tcp *tcp, struct err *err)
 {
-	int result = uv_listen((uv_stream_t *)&tcp->listener, BACKLOG, on_connection);
+	int result = listen(tcp->fd, BACKLOG) < 0
+			     ? -errno
+			     : uv_poll_start(&tcp->listener, UV_READABLE, on_connection);
 
 	return result < 0 ? err_set(err, -result, "listen on TCP port %u for peers", tcp_port(tcp))
 			  : 0;
@@ -569,18 +571,20 @@ int tcp_listen(struct tcp *tcp, struct err *err)
 uint16_t tcp_port(const struct tcp *tcp)
 {
 	struct sockaddr_storage address = { 0 };
-	int len = sizeof(address);
+	socklen_t len = sizeof(address);
 
-	if (uv_tcp_getsockname(&tcp->listener, (struct sockaddr *)&address, &len) < 0)
+	if (getsockname(tcp->fd, (struct sockaddr *)&address, &len) < 0)
 		return 0;
 	return endpoint_of_sockaddr((struct sockaddr *)&address).port;
 }
 
 void tcp_close_listener(struct tcp *tcp)
 {
-	if (tcp->listening)
-		uv_close((uv_handle_t *)&tcp->listener, NULL);
-	tcp->listening = tcp->accept_pending = false;
+	if (!tcp->listening)
+		return;
+	uv_close((uv_handle_t *)&tcp->listener, NULL);
+	close(tcp->fd);
+	tcp->listening = false;
 }
 
 void tcp_done(struct tcp *tcp)
@@ -617,9 +621,9 @@ static void settle_conn(struct tcp_conn *conn)
 
 void tcp_turn(struct tcp *tcp)
 {
-	if (tcp->accept_pending) {
-		tcp->accept_pending = false;
-		accept_conn(tcp);
+	if (tcp->listening && tcp->resume_ms && uv_now(&tcp->loop->uv) >= tcp->resume_ms) {
+		tcp->resume_ms = 0;
+		uv_poll_start(&tcp->listener, UV_READABLE, on_connection);
 	}
 	/* The owner may dial and hang up during this loop. That is safe: new conns are inserted at
 	 * the head, and conns are freed only in libuv's callbacks. */

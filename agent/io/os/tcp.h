@@ -84,7 +84,8 @@ struct tcp {
 	struct loop *loop;
 	const struct tcp_owner *owner;
 	void *arg;
-	uv_tcp_t listener;
+	uv_poll_t listener;
+	int fd;
 	struct ip only_ip;
 	LIST_HEAD(, tcp_conn) conns; /* owned, each until it is closed */
 	uint8_t *buffer;             /* owned; the bytes just read, of any conn */
@@ -93,8 +94,8 @@ struct tcp {
 	size_t queued; /* bytes, of all conns */
 	struct backlog backlog;
 	struct tcp_share accepting;
-	bool accept_pending; /* libuv holds a connection that tcp_turn() will accept */
-	bool listening;      /* the listener's handle is not closed */
+	uint64_t resume_ms; /* when to accept again after EMFILE, by uv_now(); or 0 */
+	bool listening;     /* the listener's handle is not closed */
 	bool done;
 };
 

@@ -236,7 +236,8 @@ static void test_paths(const struct call *call, struct test_score *score)
 	for (size_t i = 0; i < query->n_nodes; i++)
 		judge_node(query->nodes[i], score);
 	for (size_t i = 0; i < query->n_nodes; i++)
-		for (unsigned state = QUERY_PATH_UNKNOWN + 1; state < QUERY_PATH_STATES; state++)
+		for (enum query_path_state state = QUERY_PATH_UNKNOWN + 1;
+		     state < QUERY_PATH_STATES; state++)
 			measured += judge_paths(query, query->nodes[i], state, score);
 	if (score->unnamed)
 		test_fail(score, score->unnamed, query->nodes[0]->name, "weftctl status --all",

@@ -24,6 +24,9 @@ enum {
 	COPIES = 4,
 	COPIES_LOSSY = 16,
 	SMALL_ANSWERS_MIN = 2 * COPIES,
+	/* A full queue looks like an MTU hole for seconds, so a slow path needs more evidence. */
+	QUEUED_US = 50000,
+	SMALL_ANSWERS_QUEUED = 16 * COPIES_LOSSY,
 	PATHS_FEW = 7, /* so many paths must cost less than 5 KB/s */
 	ETHERNET_MTU = 1500,
 };
@@ -215,7 +218,9 @@ static void count_answered(struct path *path)
 	} else {
 		path->n_odd = path->best == path->mtu ? 0 : count_round(path->n_odd);
 		path->measured |= path->best == path->mtu;
-		if (path->n_odd == PATH_ROUNDS && path->n_small >= SMALL_ANSWERS_MIN) {
+		if (path->n_odd == PATH_ROUNDS &&
+		    path->n_small >=
+			    (path->rtt_us < QUEUED_US ? SMALL_ANSWERS_MIN : SMALL_ANSWERS_QUEUED)) {
 			path->passes = path->best;
 			path->fails = path->full;
 		}
@@ -281,9 +286,11 @@ static void end_round(struct route_ctx *ctx, struct path *path, const struct pat
 {
 	struct path was = *path;
 
-	/* A full probe was lost, and its repetition has passed. A stalled peer answers late. */
-	if (path->state == PATH_REACHABLE && (path->n_lost || path->n_odd) &&
-	    path->best >= path->full && path->best_rtt_us < PATH_ROUND_MS * 1000)
+	/* A full probe was lost. Trains of them tell loss from an MTU hole, in which none arrives.
+	 * A stalled peer answers late. */
+	if (path->measured && path->best && path->best_rtt_us < PATH_ROUND_MS * 1000 &&
+	    (path->best >= path->full ? path->n_lost || path->n_odd || path->mtu
+				      : path->n_odd == 1 && !path->mtu))
 		path_loss_doubt_large(ctx, &path->loss);
 	if (path->best)
 		count_answered(path);

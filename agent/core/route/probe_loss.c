@@ -66,9 +66,10 @@ void path_loss_doubt(struct route_ctx *ctx, struct path_loss *loss)
 
 void path_loss_doubt_large(struct route_ctx *ctx, struct path_loss *loss)
 {
-	if (loss->score || !ctx->settings->probes_loss)
+	if (loss->large || !ctx->settings->probes_loss)
 		return;
-	loss->score = WEIGHT;
+	loss->score = loss->score ?: WEIGHT;
+	loss->n_sent = loss->reported = 0;
 	loss->large = true;
 	loss->due = ctx->out->now;
 }
@@ -76,15 +77,21 @@ void path_loss_doubt_large(struct route_ctx *ctx, struct path_loss *loss)
 void path_loss_send(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
 	struct path_loss *loss = &path->loss;
-	struct datagram train = { DATAGRAM_BEACON, .stamp_us = loss->n_sent };
+	struct datagram train = { DATAGRAM_BEACON };
 
+	/* Large trains end in an MTU hole, and what they have lost there is no loss. */
+	if (loss->large && (path->mtu || (loss->n_unreported >= UNREPORTED_MAX && !loss->named))) {
+		loss->n_sent = loss->reported = 0;
+		loss->large = false;
+	}
+	loss->large &= loss->score > 0;
 	/* A new token makes the peer begin a new count. */
 	if (loss->n_sent == 0)
 		loss->token = ends->token + (uint64_t)ctx->out->now.ms;
 	choose_pace(ctx, loss);
+	train.stamp_us = loss->n_sent;
 	train.token = loss->token;
-	/* Large trains end in an MTU hole. They are no longer than TCP's first burst. */
-	loss->large &= loss->score && !path->mtu && loss->n_unreported < UNREPORTED_MAX;
+	/* Large trains are no longer than TCP's first burst. */
 	train.size = loss->large ? ends->full : 0;
 	train.repeats = (loss->fast && !loss->large ? FAST_TRAIN : IDLE_TRAIN) - 1;
 	path_ends_send(ctx, ends, train);
@@ -151,6 +158,9 @@ void path_loss_reported(struct route_ctx *ctx, struct path *path, const struct d
 		return;
 	loss->reported = report->stamp_us;
 	loss->n_unreported = 0;
+	/* A full queue favours small packets, but this report shows that large ones can pass. */
+	if (loss->large)
+		path->n_small = path->fails = path->n_odd = 0;
 	count_report(loss, report->size, report->lost,
 		     !instant_reached(ctx->out->now, loss->held_until));
 	if (report->lost && report->size != IDLE_TRAIN && report->size != FAST_TRAIN)

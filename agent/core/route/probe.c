@@ -25,6 +25,7 @@ enum {
 	COPIES_LOSSY = 16,
 	SMALL_ANSWERS_MIN = 2 * COPIES,
 	/* A full queue looks like an MTU hole for seconds, so a slow path needs more evidence. */
+	CONGESTED_TRAINS = 20,
 	QUEUED_US = 50000,
 	SMALL_ANSWERS_QUEUED = 16 * COPIES_LOSSY,
 	PATHS_FEW = 7, /* so many paths must cost less than 5 KB/s */
@@ -229,9 +230,10 @@ static void count_answered(struct path *path)
 
 static void count_lost(struct route_ctx *ctx, struct path *path, const struct path_ends *ends)
 {
-	/* One more outage of a flapping link is no news. */
+	/* One more outage of a flapping or congested link is no news. */
 	if (path->n_lost && path->state == PATH_LOSSY &&
-	    !instant_reached(ctx->out->now, path->loss.held_until))
+	    (!instant_reached(ctx->out->now, path->loss.held_until) ||
+	     (path->loss.large && path->loss.n_unreported < CONGESTED_TRAINS)))
 		return;
 	path->n_lost = count_round(path->n_lost);
 	if (path->n_lost < PATH_ROUNDS)

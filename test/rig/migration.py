@@ -28,7 +28,7 @@ SERVICE = """table ip kube-proxy; flush table ip kube-proxy
 table ip kube-proxy {{
     chain service-web {{
         ip daddr {ip} ip saddr != {cidr} meta mark set 0x4000
-        meta l4proto tcp dnat to numgen inc mod {n} map {{ {servers} }} : {port}
+        {servers}
     }}
     chain prerouting {{
         type nat hook prerouting priority dstnat
@@ -112,9 +112,11 @@ def must_refuse(node, words, *argv):
 
 
 def write_service(node, addresses, cidr=BOTH):
-    node.nft(SERVICE.format(ip=CLUSTER_IP, cidr=cidr, n=len(addresses), port=PORT,
-                            node_port=NODE_PORT,
-                            servers=", ".join(f"{i} : {a}" for i, a in enumerate(addresses))))
+    """It uses no map: a packet that is in the old rules during the change may find that empty."""
+    rules = [f"meta l4proto tcp numgen inc mod {len(addresses) - i} 0 dnat to {address}:{PORT}"
+             for i, address in enumerate(addresses)]
+    node.nft(SERVICE.format(ip=CLUSTER_IP, cidr=cidr, node_port=NODE_PORT,
+                            servers="; ".join(rules)))
 
 
 @contextlib.contextmanager

@@ -130,7 +130,7 @@ def check_restart(cluster, node, other):
              "{ type filter hook forward priority 0; policy drop; }")
     wait_samples(cluster, node, {
         "weft_verdict{code=firewall}": 2,
-        f"weft_fault{{code=firewall,culprit={node.name},effect=its pods reach no other pod}}": 1})
+        f"weft_fault{{code=firewall,culprit={node.name},effect=these pods reach no other pod}}": 1})
     step("a restart, --path-metrics, a FORWARD chain that drops")
 
 

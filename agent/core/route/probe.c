@@ -41,7 +41,7 @@ void paths_done(struct paths *paths)
 {
 	free(paths->items);
 	free(paths->responders);
-	free(paths->tallies);
+	free(paths->trains);
 	free(paths->found);
 }
 

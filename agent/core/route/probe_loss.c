@@ -173,36 +173,36 @@ void path_loss_reported(struct route_ctx *ctx, struct path *path, const struct d
 /* ---- the receiver */
 
 /* Bad news is sent three times, because the way back may lose packets too. */
-static void report_train(struct route_ctx *ctx, const struct tally *tally, uint32_t sent)
+static void report_train(struct route_ctx *ctx, const struct heard_train *train, uint32_t sent)
 {
-	struct datagram report = { DATAGRAM_REPORT, .token = tally->token,
-				   .stamp_us = tally->first + sent, .size = (uint16_t)sent };
+	struct datagram report = { DATAGRAM_REPORT, .token = train->token,
+				   .stamp_us = train->first + sent, .size = (uint16_t)sent };
 	struct path_ends ends;
 
-	if (tally->n_heard < sent) {
-		report.lost = (uint16_t)(sent - tally->n_heard);
+	if (train->n_heard < sent) {
+		report.lost = (uint16_t)(sent - train->n_heard);
 		report.repeats = 2;
 	}
-	if (sent <= WINDOW && path_ends_find(ctx, &ctx->view->blocks[tally->block].owner, &ends))
+	if (sent <= WINDOW && path_ends_find(ctx, &ctx->view->blocks[train->block].owner, &ends))
 		path_ends_send(ctx, &ends, report);
 }
 
 void path_loss_beacon(struct route_ctx *ctx, uint32_t block, const struct datagram *beacon)
 {
 	struct paths *paths = &ctx->paths;
-	size_t at = VEC_LOWER_BOUND(paths->n_tallies, i, paths->tallies[i].block < block);
-	struct tally fresh = { beacon->token, block, beacon->stamp_us }, *tally;
+	size_t at = VEC_LOWER_BOUND(paths->n_trains, i, paths->trains[i].block < block);
+	struct heard_train fresh = { beacon->token, block, beacon->stamp_us }, *train;
 	uint32_t ahead;
 
-	if (at == paths->n_tallies || paths->tallies[at].block != block)
-		*VEC_INSERT(paths->tallies, paths->n_tallies, paths->cap_tallies, at) = fresh;
-	tally = &paths->tallies[at];
-	ahead = fresh.first - tally->first;
-	if (tally->token != fresh.token) {
-		*tally = fresh;
+	if (at == paths->n_trains || paths->trains[at].block != block)
+		*VEC_INSERT(paths->trains, paths->n_trains, paths->cap_trains, at) = fresh;
+	train = &paths->trains[at];
+	ahead = fresh.first - train->first;
+	if (train->token != fresh.token) {
+		*train = fresh;
 	} else if (ahead > 0 && ahead <= INT32_MAX) {
-		report_train(ctx, tally, ahead);
-		*tally = fresh;
+		report_train(ctx, train, ahead);
+		*train = fresh;
 	}
-	tally->n_heard += beacon->repeats + 1U;
+	train->n_heard += beacon->repeats + 1U;
 }

@@ -201,7 +201,7 @@ struct path_loss {
 };
 
 /* The newest train of beacons from the node whose address is in this block. */
-struct tally {
+struct heard_train {
 	uint64_t token;
 	uint32_t block, first, n_heard;
 };
@@ -280,9 +280,9 @@ struct paths {
 	struct path *items; /* owned; in order of uid */
 	size_t n_responders, cap_responders;
 	struct test_responder *responders; /* owned */
-	size_t n_tallies, cap_tallies;
-	struct tally *tallies; /* owned; in order of block */
-	struct instant due;    /* the earliest of all */
+	size_t n_trains, cap_trains;
+	struct heard_train *trains; /* owned; in order of block */
+	struct instant due;         /* the earliest of all */
 	uint32_t n_tests;
 	uint32_t n_found;
 	uint16_t *found; /* owned; by block: the MTU of its route at the start, or 0 */

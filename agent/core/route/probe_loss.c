@@ -69,7 +69,7 @@ void path_loss_doubt_large(struct route_ctx *ctx, struct path_loss *loss)
 	if (loss->large || !ctx->settings->probes_loss)
 		return;
 	loss->score = loss->score ?: WEIGHT;
-	loss->n_sent = loss->reported = 0;
+	loss->first_large = loss->n_sent;
 	loss->large = true;
 	loss->due = ctx->out->now;
 }
@@ -80,14 +80,17 @@ void path_loss_send(struct route_ctx *ctx, struct path *path, const struct path_
 	struct datagram train = { DATAGRAM_BEACON };
 
 	/* Large trains end in an MTU hole, and what they have lost there is no loss. */
-	if (loss->large && (path->mtu || (loss->n_unreported >= UNREPORTED_MAX && !loss->named))) {
+	if (loss->large &&
+	    (path->mtu || (loss->n_unreported >= UNREPORTED_MAX && !loss->named && path->n_odd))) {
 		loss->n_sent = loss->reported = 0;
 		loss->large = false;
 	}
 	loss->large &= loss->score > 0;
 	/* A new token makes the peer begin a new count. */
-	if (loss->n_sent == 0)
+	if (loss->n_sent == 0) {
 		loss->token = ends->token + (uint64_t)ctx->out->now.ms;
+		loss->first_large = 0;
+	}
 	choose_pace(ctx, loss);
 	train.stamp_us = loss->n_sent;
 	train.token = loss->token;
@@ -159,7 +162,7 @@ void path_loss_reported(struct route_ctx *ctx, struct path *path, const struct d
 	loss->reported = report->stamp_us;
 	loss->n_unreported = 0;
 	/* A full queue favours small packets, but this report shows that large ones can pass. */
-	if (loss->large)
+	if (loss->large && report->stamp_us >= loss->first_large)
 		path->n_small = path->fails = path->n_odd = 0;
 	count_report(loss, report->size, report->lost,
 		     !instant_reached(ctx->out->now, loss->held_until));

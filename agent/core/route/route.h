@@ -192,6 +192,7 @@ struct path_loss {
 	uint64_t token;
 	uint32_t n_sent, reported; /* beacons; the stamp of the last report */
 	uint32_t n_unreported;     /* trains */
+	uint32_t first_large;      /* the stamp of the first large train */
 	int score;
 	struct instant held_until;
 	uint32_t n_reports; /* like `episode`, since the score has left zero */

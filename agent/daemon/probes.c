@@ -136,6 +136,7 @@ void agent_datagram(struct agent *agent, const struct datagram *datagram)
 	sent.len = datagram_encode(&stamped, head);
 	if (sent.len < sent.head.len)
 		sent.head.len = sent.len;
+	udp_change_flow(&self(agent)->udp);
 	for (int i = 0; i <= datagram->repeats; i++)
 		udp_send(&self(agent)->udp, &sent);
 }

@@ -82,6 +82,20 @@ static int filter_by_key(int fd, uint64_t key)
 	return setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof(program));
 }
 
+/* A socket that was once connected has a flow hash of its own, and udp_change_flow() needs one. */
+static void make_flow_hash(int fd)
+{
+	struct sockaddr_in self = { AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+
+	(void)connect(fd, (struct sockaddr *)&self, sizeof(self));
+	(void)connect(fd, &(struct sockaddr){ AF_UNSPEC }, sizeof(self));
+}
+
+void udp_change_flow(struct udp *udp)
+{
+	(void)set_option(udp->fd, SOL_SOCKET, SO_CNX_ADVICE, 1);
+}
+
 int udp_open(struct udp *udp, struct loop *loop, uint64_t key, struct err *err)
 {
 	struct sockaddr_in any = { .sin_family = AF_INET, .sin_port = htons(udp->port) };
@@ -89,6 +103,7 @@ int udp_open(struct udp *udp, struct loop *loop, uint64_t key, struct err *err)
 
 	if (fd < 0)
 		return err_set(err, errno, "open a UDP socket");
+	make_flow_hash(fd);
 	/* In a user namespace these fail, and the default sizes must do. */
 	(void)set_option(fd, SOL_SOCKET, SO_RCVBUFFORCE, QUEUE_BYTES);
 	(void)set_option(fd, SOL_SOCKET, SO_SNDBUFFORCE, QUEUE_BYTES);

@@ -29,4 +29,7 @@ struct udp {
 int udp_open(struct udp *udp, struct loop *loop, uint64_t key, struct err *err);
 /* Never fragments, whatever the route's MTU is. A failure to send counts as packet loss. */
 void udp_send(struct udp *udp, const struct udp_datagram *datagram);
+/* The tunnel takes its source port from the flow hash. So the next datagrams may take another link
+ * of a bundle, while the hosts' firewalls still see one flow. */
+void udp_change_flow(struct udp *udp);
 void udp_close(struct udp *udp);

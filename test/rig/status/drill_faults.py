@@ -383,7 +383,7 @@ in_network("loss-5-one-way", in_pair(f"{LOSS} 5 drop")[:1], "packet-loss")
 in_network("loss-30-pair", in_pair(f"{LOSS} 30 drop"), "packet-loss", within_s=20)
 # A bad cable hits long frames. A bundle chooses its link by the source port.
 in_network("loss-of-large", on_cable(f"meta length gt 1000 {LOSS} 40 drop"), ANY)
-in_network("bundle-link-dead", on_cable(f"{TUNNEL} udp sport & 3 == 1 drop"), ANY)
+in_network("bundle-link-dead", on_cable(f"{TUNNEL} udp sport & 3 == 1 drop"), "packet-loss")
 # A veth has no offload to break, so the switch drops what a wrong checksum would.
 in_network("tcp-lost", [f"iifname n2 {INNER_TCP} drop"], "tcp-lost")
 in_network("tcp-data-lost", [f"iifname n2 {INNER_TCP} meta length gt 1000 drop"], "tcp-lost")

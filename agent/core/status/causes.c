@@ -138,7 +138,8 @@ static const char *ip_text(struct status_ctx *ctx, struct ip ip)
 	return out_text(ctx->out, "%s", text_ip(TEXT_BUF(IP), ip.b, ip.len));
 }
 
-/* Two machines behind separate NATs can have the same private address. */
+/* Two machines behind separate NATs can have the same private address. A dead machine, whose
+ * address we have got by DHCP, neither is reached nor complains. */
 static const char *find_same_address(struct status_ctx *ctx)
 {
 	struct ip own = node_underlay_ip(ctx->node);
@@ -149,6 +150,7 @@ static const char *find_same_address(struct status_ctx *ctx)
 
 		if (ip_eq(&theirs, &own) && !uid_eq(&member->uid, &ctx->settings->uid) &&
 		    (conns_up_with(ctx->conns, &member->uid) ||
+		     (member->has_faults && !member->suspicion) ||
 		     detector_path_fault(ctx->member, &member->uid)))
 			return out_text(ctx->out, "%s has this node's own address %s",
 					node_name_of(ctx->node, &member->uid), ip_text(ctx, own));

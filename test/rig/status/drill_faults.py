@@ -307,8 +307,7 @@ def behind_nat(lab):
     return hide_behind_nat(lab, [lab.n2])
 
 
-# Both agents have just started. For their first minute they name the NAT, which is true as well.
-@fault("same-address", "same-address|behind-nat", also="port-closed", culprit="n[23]", within_s=90)
+@fault("same-address", "same-address|behind-nat", also="port-closed", culprit="n[23]")
 def same_address(lab):
     def undo():
         must(NAT_ADDRESS not in lab.n2.run("bridge", "fdb", "show", "dev", "weft-vx"),

@@ -180,6 +180,20 @@ static const char *check_of(struct status_ctx *ctx, struct status_fault *fault,
 					    shell_safe_name(to))));
 }
 
+/* A node that comes back from a cut has not had the time to dial the leader. */
+static bool has_just_reconnected(const struct status_ctx *ctx)
+{
+	bool any = false;
+
+	FOR_EACH_CONN (conn, ctx->conns) {
+		if (conn->state == CONN_UP &&
+		    instant_diff_ms(ctx->out->now, conn->since) >= LEADER_LASTS_MS)
+			return false;
+		any |= conn->state == CONN_UP;
+	}
+	return any;
+}
+
 /* Returns true if the leader is reported as missing. A long silence counts too, because the failure
  * detector pauses for a minute after a start, or after the loss of most connections. */
 static bool add_missing_leader(struct status_ctx *ctx, struct status_report *report)
@@ -189,7 +203,8 @@ static bool add_missing_leader(struct status_ctx *ctx, struct status_report *rep
 	const struct path *path = paths_find(ctx->paths, uid);
 	struct instant since = ctx->trust->missing_since;
 
-	if (is_long_silent(ctx, path) && !conns_up_with(ctx->conns, uid))
+	if (is_long_silent(ctx, path) && !conns_up_with(ctx->conns, uid) &&
+	    !has_just_reconnected(ctx))
 		since = path->since;
 	else if (leader->state != LEADER_IS_MISSING || ctx->session->state == SESSION_LEFT ||
 		 leader->missing_ms <

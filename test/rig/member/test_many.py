@@ -6,6 +6,7 @@ some are cut off, some stopped and some killed, while others replace their pods.
 ready and agree, no address is given twice, and no agent has grown or leaked a descriptor.
 WEFT_SEED=N chooses other victims. Ten minutes of this are test_many_long.py."""
 
+import contextlib
 import os
 import random
 import signal
@@ -121,16 +122,26 @@ def run_round(cluster, chance, killed, until_noticed):
     must_equal(sorted(addresses), sorted(set(addresses)), "the pods' addresses")
 
 
-def other_descriptors(agent):
+def descriptors_of(agent):
+    found = set()
+    for entry in os.scandir(f"/proc/{agent.pid}/fd"):
+        with contextlib.suppress(FileNotFoundError):
+            found.add((entry.name, os.readlink(entry)))
+    return found
+
+
+def other_descriptors(agent, among=None):
     """Descriptors that are no link. A dial or a request under way adds one for a moment."""
-    before = agent.count("connections_up")
-    n_open = len(os.listdir(f"/proc/{agent.pid}/fd"))
-    return n_open - min(before, agent.count("connections_up"))
+    before, found = agent.count("connections_up"), descriptors_of(agent)
+    return len(found & (among or found)) - min(before, agent.count("connections_up"))
 
 
 def check_descriptors(cluster, usual):
+    """Some TCP probe is nearly always open, so only descriptors that stay are counted."""
+    first = {node: descriptors_of(node.agent) for node in cluster.nodes}
+
     def as_before(node):
-        now = other_descriptors(node.agent)
+        now = other_descriptors(node.agent, first[node])
         return now <= usual[node] or NotYet(f"{now} beside its connections, {usual[node]} at first")
     for node in cluster.nodes:
         cluster.wait_for(lambda node=node: as_before(node), f"descriptors of {node.name}")

@@ -47,6 +47,15 @@ static bool has_old_pod(const struct world *world, const struct node *node)
 	return false;
 }
 
+/* A third node may hold the Lease behind a cut. Its term hides the older ledger of a neighbour
+ * until the Lease has moved again (limits.md). */
+static int64_t learn_ms(const struct world *world, const struct node *node)
+{
+	bool cut = world->now_ms - watch_of(world, node)->cut_ms < LEARN_MS;
+
+	return world->climate.shared && cut ? 2 * LEARN_MS : LEARN_MS;
+}
+
 static void check_block(struct world *world, const struct node *from, const struct node *to,
 			struct watch_block *block)
 {
@@ -68,7 +77,7 @@ static void check_block(struct world *world, const struct node *from, const stru
 	if (block->reachable && is_member && !price_covers_loss(world, to, block->index) &&
 	    world->now_ms - block->reachable_ms > LEARN_MS &&
 	    world->now_ms - watch_of(world, from)->joined_ms > LEARN_MS &&
-	    reach_clear_ms(world, from, to) > LEARN_MS &&
+	    reach_clear_ms(world, from, to) > learn_ms(world, from) &&
 	    (!routed || (has_old_pod(world, from) &&
 			 wireguard_carries(world, from, to, VIA_ROUTE) == TRANSPORT_NONE)))
 		world_violation(world, "R3", "n%u has no %s to the pods of n%u in block %u",
@@ -99,11 +108,15 @@ void reach_poll(struct world *world)
 	if (world->n_nodes > WORLD_SMALL)
 		return;
 	for (uint32_t a = 0; a < world->n_nodes; a++) {
-		for (uint32_t b = 0; b < world->n_nodes; b++)
-			if (is_troubled(world, &world->nodes[a]) ||
-			    is_troubled(world, &world->nodes[b]) || net_is_cut(world, a, b) ||
-			    net_is_cut(world, b, a))
+		for (uint32_t b = 0; b < world->n_nodes; b++) {
+			bool cut = net_is_cut(world, a, b) || net_is_cut(world, b, a);
+
+			if (cut)
+				world->checker->watch[a].cut_ms = world->now_ms;
+			if (cut || is_troubled(world, &world->nodes[a]) ||
+			    is_troubled(world, &world->nodes[b]))
 				world->checker->watch[a].troubled_ms[b] = world->now_ms;
+		}
 		reach_check(world, &world->nodes[a]);
 	}
 	world_push(world, POLL_MS, (struct task){ .kind = TASK_REACH });

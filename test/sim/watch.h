@@ -40,6 +40,7 @@ struct watch { /* what is known of one node from outside */
 	struct chosen_log leader_log;
 	uint64_t sent_seq;                /* the last command that may have left */
 	int64_t troubled_ms[WORLD_SMALL]; /* when the path to each node last had a fault */
+	int64_t cut_ms;                   /* when it was last cut from any node */
 	int64_t joined_ms;
 	uint64_t epoch; /* of its row; 0: it is no member */
 	bool reading;   /* the process reads its logs back: what they say counts at their end */

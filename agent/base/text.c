@@ -177,6 +177,11 @@ bool text_is_name(const char *text, size_t max)
 	return len > 0 && text[len] == '\0';
 }
 
+bool text_is_node_name(const char *text, size_t max)
+{
+	return text_is_name(text, max) && text[0] != '-' && !text[strspn(text, TEXT_ALNUM "-_.")];
+}
+
 void text_copy_printable(char *to, const char *from, size_t len)
 {
 	for (size_t i = 0; i < len; i++)

@@ -47,6 +47,9 @@ const char *text_hex(char *buf, const void *data, size_t len);
 /* Returns true for 1 to max printable ASCII characters without a blank. Such a text is safe as a
  * key and in a log line. */
 bool text_is_name(const char *text, size_t max);
+/* Such a name is safe in a shell and as an argument, so no printer has to quote it. */
+bool text_is_node_name(const char *text, size_t max);
+#define TEXT_NODE_NAME "a node name of letters, digits, '-', '_' and '.'"
 /* Copies len bytes and appends a 0. Each byte that is not printable ASCII becomes '?'. */
 void text_copy_printable(char *to, const char *from, size_t len);
 

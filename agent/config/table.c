@@ -24,8 +24,10 @@ enum { RANGE_LEN_MAX = 24 };
 
 static int set_name(struct options *o, const char *text, struct err *err)
 {
-	return text_parse_word(text, o->config.name, NAME_LEN_MAX, NAME_LETTERS,
-			       "a node name of letters, digits, '-', '_' and '.'", err);
+	if (!text_is_node_name(text, NAME_LEN_MAX))
+		return text_refuse(err, TEXT_NODE_NAME, text);
+	strcpy(o->config.name, text);
+	return 0;
 }
 
 static int set_cluster(struct options *o, const char *text, struct err *err)

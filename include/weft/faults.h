@@ -6,7 +6,7 @@
  *
  *   code, name, level, the fact, its effect on pods, the hint[, another hint for Kubernetes]
  *
- * core/status/fault_text.c fills in the words in braces. {name} is {node} for use in a command.
+ * core/status/fault_text.c fills in the words in braces.
  * The codes travel in members' records, so add a new row at the end.
  */
 #include <stdint.h>
@@ -70,7 +70,7 @@ enum fault_level {
 	X(FAULT_DUPLICATE_ADDRESS, "duplicate-address", IS_CAUSE, \
 	  "another machine has the address of {node}", \
 	  "packets for its pods go to the wrong machine", \
-	  "give it another address. If it has replaced {node}, run 'weftctl forget {name}'", \
+	  "give it another address. If it has replaced {node}, run 'weftctl forget {node}'", \
 	  "give it another address. If it has replaced {node}, delete that Node") \
 	X(FAULT_SAME_ADDRESS, "same-address", IS_CAUSE, \
 	  "{node} has the same address as another node", PODS_APART, \
@@ -167,15 +167,15 @@ enum fault_level {
 	X(FAULT_DOWN, "down", IS_ABSENCE, "{node} is down", \
 	  "if only the agent is away, its pods keep their traffic", \
 	  "start the machine or its agent, or allow TCP {tcp} to it. If it is gone for good, " \
-	  "run 'weftctl forget {name}'", \
+	  "run 'weftctl forget {node}'", \
 	  "start the machine or Weft's pod there, or allow TCP {tcp} to it. If it is gone for " \
-	  "good, run 'kubectl delete node {name}'") \
+	  "good, run 'kubectl delete node {node}'") \
 	X(FAULT_LATE, "late", IS_UNSURE, "{node} does not answer", "", \
 	  "an agent may be restarting: ask again in a minute. Or it is stopped, or a firewall " \
 	  "drops its packets") \
 	X(FAULT_UNHEARD, "unheard", IS_UNSURE, "{node} has not been heard of", "", \
-	  "start its agent. If it is gone for good, run 'weftctl forget {name}'", \
-	  "start Weft's pod there. If it is gone for good, run 'kubectl delete node {name}'") \
+	  "start its agent. If it is gone for good, run 'weftctl forget {node}'", \
+	  "start Weft's pod there. If it is gone for good, run 'kubectl delete node {node}'") \
 	X(FAULT_ENCRYPTING, "encrypting", IS_UNSURE, \
 	  "{node} still changes the encryption of {detail}", "", \
 	  "run 'weftctl status --wait 60' for the result") \
@@ -183,8 +183,8 @@ enum fault_level {
 	  "", "run 'weftctl status --wait 60' for the result") \
 	X(FAULT_OFF, "off", IS_WARNING, "{node} was replaced, or is off for long", \
 	  "no other node can use its addresses", \
-	  "if it is gone for good, run 'weftctl forget {name}'", \
-	  "if it is gone for good, run 'kubectl delete node {name}'") \
+	  "if it is gone for good, run 'weftctl forget {node}'", \
+	  "if it is gone for good, run 'kubectl delete node {node}'") \
 	X(FAULT_RELOAD, "reload", IS_WARNING, "{node} has refused new settings", \
 	  "the old ones stay in force", "correct them, and run 'weftctl reload'", \
 	  "correct the DaemonSet") \

@@ -4,13 +4,6 @@
 
 #include "base/text.h"
 
-const char *shell_safe_name(const char *name)
-{
-	bool plain = name[0] != '-' && name[strspn(name, TEXT_ALNUM "._-")] == '\0';
-
-	return plain ? name : "NODE";
-}
-
 static const char *value_of(struct status_ctx *ctx, const struct status_fault *fault,
 			    const char *word)
 {
@@ -18,8 +11,6 @@ static const char *value_of(struct status_ctx *ctx, const struct status_fault *f
 
 	if (begins_with(word, "{node}"))
 		return node;
-	if (begins_with(word, "{name}"))
-		return shell_safe_name(node);
 	if (begins_with(word, "{peer}"))
 		return fault->peer ?: "another node";
 	if (begins_with(word, "{tcp}"))

@@ -35,8 +35,6 @@ const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code);
 
 enum { REPORT_MAX = 48 };
 
-/* A peer chooses its own name, and root pastes our commands into a shell. */
-const char *shell_safe_name(const char *name);
 struct status_fault fault_complete(struct status_ctx *ctx, struct status_fault fault);
 /* Adds a fault or a warning, as its level says. All texts must live until the next step. */
 void report_add(struct status_ctx *ctx, struct status_report *report, struct status_fault fault);

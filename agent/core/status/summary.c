@@ -175,9 +175,7 @@ static const char *check_of(struct status_ctx *ctx, struct status_fault *fault,
 	if (!from || !to)
 		return out_text(ctx->out, "run %s", doctor);
 	return out_text(ctx->out, "run %s. To see where a packet stops, run %s", doctor,
-			command_on(ctx, from,
-				   out_text(ctx->out, "weftctl trace %s %s", shell_safe_name(from),
-					    shell_safe_name(to))));
+			command_on(ctx, from, out_text(ctx->out, "weftctl trace %s %s", from, to)));
 }
 
 /* A node that comes back from a cut has not had the time to dial the leader. */

@@ -46,7 +46,7 @@ static bool decode_word(const char **text, const char *label, char ret[static NA
 	memcpy(ret, *text, len);
 	ret[len] = '\0';
 	*text += len;
-	return text_is_name(ret, NAME_LEN_MAX);
+	return text_is_node_name(ret, NAME_LEN_MAX);
 }
 
 static bool decode_number(const char **text, const char *label, uint64_t *ret)

@@ -227,10 +227,8 @@ static bool decode_value(struct pb_decoder *d, const struct pb_field *field, con
 		*(struct bytes *)ret = pb_bytes_of(from);
 		return check_length(d, pb_bytes_of(from).len, field->max);
 	case PB_NAME:
-		if (!text_is_name(load_pointer(from), NAME_LEN_MAX))
-			return REFUSE_FIELD(d,
-					    " is not 1 to %d printable characters without a blank",
-					    NAME_LEN_MAX);
+		if (!text_is_node_name(load_pointer(from), NAME_LEN_MAX))
+			return REFUSE_FIELD(d, " is not " TEXT_NODE_NAME);
 		return decode_text(d, field, bytes_of(load_pointer(from)), ret);
 	case PB_TEXT:
 		return decode_text(d, field, bytes_of(load_pointer(from)), ret);

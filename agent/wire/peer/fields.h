@@ -23,9 +23,9 @@ enum pb_type {
 	PB_UID,           /* refused if it is all zeroes */
 	PB_IP,            /* struct ip: 4 or 16 bytes, or none */
 	PB_BLOB,          /* struct bytes, at most `max` of them; not copied */
-	PB_NAME,       /* printable and without a blank, because it is a key and stands in logs */
-	PB_TEXT,       /* for people; each byte that is not printable ASCII becomes '?' */
-	PB_TEXT_BYTES, /* the same, in a field of the type `bytes` */
+	PB_NAME,          /* of a node */
+	PB_TEXT,          /* for people; each byte that is not printable ASCII becomes '?' */
+	PB_TEXT_BYTES,    /* the same, in a field of the type `bytes` */
 	PB_ENDPOINT,
 	PB_MESSAGE, /* by `table`; an absent one leaves zeroes, or a NULL pointer */
 };

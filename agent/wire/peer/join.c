@@ -117,7 +117,8 @@ bool join_read_request(struct join *join, const struct keyring *ring, const stru
 
 		begin_noise(join, false, &token);
 		if (noise_read(&join->noise, message, &name))
-			return !join->name[NAME_LEN_MAX] && text_is_name(join->name, NAME_LEN_MAX);
+			return !join->name[NAME_LEN_MAX] &&
+			       text_is_node_name(join->name, NAME_LEN_MAX);
 	}
 	return false;
 }

@@ -259,9 +259,8 @@ static bool is_zero(const uint8_t *data, size_t len)
 bool pb_decode_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
 		    struct err *err)
 {
-	if (!text_is_name(from, NAME_LEN_MAX)) {
-		err_refuse(err, EBADMSG, "%s is not 1 to %d printable characters without a blank",
-			   field, NAME_LEN_MAX);
+	if (!text_is_node_name(from, NAME_LEN_MAX)) {
+		err_refuse(err, EBADMSG, "%s is not " TEXT_NODE_NAME, field);
 		return false;
 	}
 	memcpy(ret, from, strlen(from) + 1);

@@ -54,8 +54,7 @@ static inline struct bytes pb_bytes_of(const ProtobufCBinaryData *from)
 	return (struct bytes){ from->data, from->len };
 }
 
-/* Accepts 1 to NAME_LEN_MAX printable characters without a blank, which are safe as a key and in
- * logs. */
+/* Accepts only a node's name. */
 bool pb_decode_name(const char *from, const char *field, char ret[static NAME_LEN_MAX + 1],
 		    struct err *err);
 /* At most max characters for people to read; what is not plain ASCII becomes '?'. */

@@ -21,7 +21,8 @@ void failure_report(const struct call *call, const char *code, const char *forma
 	advice = strchrnul(call->outcome->text, '\n');
 	show_error("%.*s", (int)(advice - call->outcome->text), call->outcome->text);
 	if (*advice)
-		fprintf(stderr, "%s\n", advice + 1);
+		for (char *rest = arena_printf(call->arena, "%s", advice + 1); rest;)
+			print_line(stderr, "%s", strsep(&rest, "\n"));
 }
 
 void failure_print_json(const struct call *call)

@@ -42,7 +42,7 @@ static void print_join_command(const struct call *call, cJSON *json)
 		die(call, EXIT_FAILED, "this node %s",
 		    refusals[token->code == JOIN_NODES_ONLY ? JOIN_NODES_ONLY : JOIN_NOT_READY]);
 	if (!json) {
-		printf("weftctl join %s %s\n", token->address, token->token);
+		show_line("weftctl join %s %s", token->address, token->token);
 		return;
 	}
 	json_text(json, "address", token->address);

@@ -52,16 +52,23 @@ static void json_hex(cJSON *object, const char *key, const uint8_t *data, size_t
 	json_text(object, key, text_hex(digits, data, len));
 }
 
-/* JSON allows U+007F to U+009F unescaped, but terminals execute some of them. So we escape them. */
+/* JSON allows the control and direction characters above U+007E unescaped, but terminals obey them.
+ * All have at most three bytes. */
 static void print_escaped(const char *text)
 {
 	for (const unsigned char *at = (const unsigned char *)text; *at; at++) {
-		if (*at == 0x7f)
+		if (*at == 0x7f) {
 			fputs("\\u007f", stdout);
-		else if (*at == 0xc2 && at[1] >= 0x80 && at[1] < 0xa0)
-			printf("\\u%04x", *++at);
-		else
+		} else if (*at >> 5 == 6 && at[1] >> 6 == 2) {
+			printf("\\u%04x", (at[0] & 0x1fU) << 6 | (at[1] & 0x3fU));
+			at += 1;
+		} else if (*at >> 4 == 14 && at[1] >> 6 == 2 && at[2] >> 6 == 2) {
+			printf("\\u%04x",
+			       (at[0] & 0xfU) << 12 | (at[1] & 0x3fU) << 6 | (at[2] & 0x3fU));
+			at += 2;
+		} else {
 			putchar(*at);
+		}
 	}
 	putchar('\n');
 }

@@ -13,6 +13,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "core/ledger/ledger.h"
@@ -24,28 +25,15 @@ enum {
 	TEXT_MIN = 20, /* columns of a paragraph's text on the narrowest terminal */
 };
 
-/* ASCII's control characters, and those that Latin-1 added (U+0080 to U+009F in UTF-8). */
-static bool is_control(const char *at)
-{
-	unsigned char c = (unsigned char)at[0];
-
-	return c < 0x20 || c == 0x7f || (c == 0xc2 && ((unsigned char)at[1] & 0xe0) == 0x80);
-}
-
-/* Formats a text and replaces each control character by '?'. The caller frees the result. */
+/* Only printable ASCII stays: Unicode has controls, and characters that hide or reorder text. The
+ * caller frees the result. */
 __attribute__((format(printf, 1, 0))) static char *clean_text(const char *format, va_list args)
 {
 	char *text;
 
 	if (vasprintf(&text, format, args) < 0)
 		abort();
-	for (char *at = text; *at; at++) {
-		if (!is_control(at))
-			continue;
-		if ((unsigned char)*at == 0xc2)
-			*at++ = '?';
-		*at = '?';
-	}
+	text_copy_printable(text, text, strlen(text));
 	return text;
 }
 

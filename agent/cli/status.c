@@ -643,8 +643,7 @@ enum exit_status status_print_verdict(const struct call *call, cJSON *json)
 		faults_print(status);
 	if (well || status->state == AGENT_IS_READY)
 		return EXIT_OK;
-	fprintf(stderr, "weftctl: this node is not ready, and weftd keeps trying: %s\n",
-		status->detail);
+	show_error("this node is not ready, and weftd keeps trying: %s", status->detail);
 	return EXIT_NOT_READY;
 }
 

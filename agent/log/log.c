@@ -92,7 +92,7 @@ static void print_line(struct log *log, enum log_level level, const char *text)
 
 	/* Names come from outside, so no character may move the cursor or start a new line. */
 	for (; *text && len < sizeof(line) - 2; text++)
-		line[len++] = (unsigned char)*text < 0x20 || *text == 0x7f ? '?' : *text;
+		line[len++] = *text < ' ' || *text > '~' ? '?' : *text;
 	line[len++] = '\n';
 	log->lines[level]++;
 	/* One write per line keeps lines of threads and processes apart. A failure cannot be

@@ -229,11 +229,11 @@ static void add_row(struct table *table, const struct row *row)
 	table_cell(table, "VERSION", "%s", *node->version ? node->version : "-")->width_max = 12;
 	table_cell(table, "ADDRESS", "%s", *node->underlay ? node->underlay : "-");
 	if (*node->fault)
-		table_note(table, "%s", node->fault);
+		table_note(table, "it says: %s", node->fault);
 	if (*node->detail)
-		table_note(table, "%s", node->detail);
+		table_note(table, "it says: %s", node->detail);
 	if (node->warnings && strcmp(node->warning, node->detail) != 0)
-		table_note(table, "warning%s: %s", node->warnings > 1 ? " (one of several)" : "",
+		table_note(table, "it warns%s: %s", node->warnings > 1 ? " (one of several)" : "",
 			   node->warning);
 }
 

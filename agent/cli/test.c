@@ -147,8 +147,8 @@ static void judge_node(const Weft__Local__QueryNode *node, struct test_score *sc
 			  node->fault);
 	else
 		test_fail(score, 1, node->name, "weftctl doctor", "%s is not ready (%s)%s%s",
-			  node->name, agent_state_name(node->state), *node->detail ? ": " : "",
-			  node->detail);
+			  node->name, agent_state_name(node->state),
+			  *node->detail ? ", and says: " : "", node->detail);
 }
 
 /* Scores the node's paths in one state, and returns their number. The agents find out which end is

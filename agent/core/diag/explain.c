@@ -299,7 +299,8 @@ static void apply_ruling(struct diag_ctx *ctx, const struct judge *judge,
 		};
 	else if (ruling->verdict != own.verdict || strcmp(ruling->text, own.text) != 0)
 		*side = (struct explained_side){ ruling->verdict, ruling->reason,
-						 out_text(ctx->out, "%s", ruling->text) };
+						 out_text(ctx->out, "%s says: %s", node,
+							  ruling->text) };
 	side->details = own.details;
 	add_detail(side, side->verdict == own.verdict
 				 ? out_text(ctx->out, "(%s was asked)", node)

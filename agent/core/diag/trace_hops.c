@@ -353,8 +353,8 @@ static void report_absence(struct hop_builder *t, const struct trace_side *side)
 					       : "cannot be reached: it may be stopped");
 
 	if (side->news.step == CAPTURE_REFUSED)
-		why = side->news.text;
-	add_hop(t, HOP_UNKNOWN, "this node was not watched", out_text(t->out, "%s", why));
+		why = out_text(t->out, "it says: %s", side->news.text);
+	add_hop(t, HOP_UNKNOWN, "this node was not watched", why);
 	conclude(t, HOP_UNKNOWN, out_text(t->out, "%s was not watched", t->node),
 		 flow_command(t, "trace", t->facts->flow));
 }

@@ -370,5 +370,6 @@ void hello_bye(struct member_ctx *ctx, struct conn *conn, const struct bye *bye)
 		dial_offered(ctx, &bye->try_instead[i]);
 	if (conn->state == CONN_DRAIN)
 		return;
-	conn_close(conn, out_text(ctx->out, "it closed the connection: %s", bye->text), ctx->out);
+	conn_close(conn, out_text(ctx->out, "it closed the connection, and says: %s", bye->text),
+		   ctx->out);
 }

@@ -391,8 +391,10 @@ static void on_http_asked(void *arg, uint32_t id, struct bytes head)
 	client.request.request.type = client.http == HTTP_METRICS ? REQUEST_POLICIES
 								  : REQUEST_READY;
 	client.request.request.brief = true;
-	if (client.http == HTTP_UNKNOWN)
+	if (client.http == HTTP_UNKNOWN || client.http == HTTP_METRICS)
 		client.page = agent_page_admit(listener, id, head);
+	if (client.page.asked != PAGE_NOTHING)
+		client.http = HTTP_UNKNOWN;
 	if (client.page.asked == PAGE_STATUS || client.page.asked == PAGE_NODES)
 		ask_for_page(listener->agent, &client);
 	else if (client.http == HTTP_READYZ || client.http == HTTP_METRICS)

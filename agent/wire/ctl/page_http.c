@@ -81,7 +81,7 @@ struct page_request page_http_decode(struct bytes head, bool loopback,
 				     const struct page_file *files)
 {
 	struct reader target = reader_of(http_target(head));
-	struct bytes path = reader_until(&target, '?');
+	struct bytes path = reader_until(&target, '?'), host = http_header(head, "Host");
 	struct page_request request = { .file = files,
 					.outline = bytes_are(path, "/outline.json") };
 
@@ -93,10 +93,14 @@ struct page_request page_http_decode(struct bytes head, bool loopback,
 			: request.outline                 ? PAGE_NODES
 			: bytes_are(path, "/events.json") ? PAGE_EVENTS
 							  : PAGE_NOTHING;
+	/* Another host reaches /metrics only if the operator has opened it, and may use any
+	 * name. */
+	if (bytes_are(path, "/metrics") && loopback && host.len && !names_loopback(host))
+		return (struct page_request){ .asked = PAGE_FOREIGN };
 	if (request.asked == PAGE_NOTHING)
 		return request;
 	/* Another site may link to the page, but may not fetch the JSON documents. */
-	if (!loopback || !names_loopback(http_header(head, "Host")) ||
+	if (!loopback || !names_loopback(host) ||
 	    (request.asked != PAGE_FILE && is_from_other_site(head)))
 		request.asked = PAGE_FOREIGN;
 	else if (request.asked == PAGE_NODES &&

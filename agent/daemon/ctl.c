@@ -518,28 +518,13 @@ static int open_etcd_socket(struct agent *agent, struct err *err)
 			   err);
 }
 
-/* Pods work without the probes, so a port in use must not stop the agent. In Kubernetes, however,
- * the probes would ask the program that has the port, and restart the agent again and again: fail
- * now, with an explanation. */
-static int open_http(struct agent *agent, struct err *err)
+int agent_http_open(struct agent *agent, struct err *err)
 {
-	struct local_address http = { .http = agent->options->metrics };
-	struct err why = { 0 };
-	int result = open_listener(agent, LISTENER_HTTP, &http, &why);
+	struct local_address place = { .http = agent->options->metrics };
 
-	if (result == 0)
+	if (self(agent)->listeners[LISTENER_HTTP].open || !place.http.ip_len)
 		return 0;
-	if (agent->config.k8s)
-		return err_refuse(
-			err, EINVAL,
-			"%s, and the probes would reach another program: set WEFT_METRICS_ADDRESS "
-			"and both probes to another port",
-			ERR_TEXT(&why));
-	log_line(agent->log, LOG_WARN,
-		 "%s -> started without /healthz and /readyz; set --metrics-address to another "
-		 "address, or to 'off'",
-		 ERR_TEXT(&why));
-	return 0;
+	return open_listener(agent, LISTENER_HTTP, &place, err);
 }
 
 int agent_local_open(struct agent *agent, struct err *err)
@@ -555,8 +540,6 @@ int agent_local_open(struct agent *agent, struct err *err)
 		result = open_socket(agent, LISTENER_KUBE, "kube.sock", options->kube_group, err);
 	if (result == 0 && agent->config.etcd)
 		result = open_etcd_socket(agent, err);
-	if (result == 0 && options->metrics.ip_len)
-		result = open_http(agent, err);
 	return result;
 }
 

@@ -154,18 +154,15 @@ static const struct loop_owner loop_owner = {
 /* Read the state of the host, take the core's first step, and carry out its actions. */
 static int start_core(struct agent *agent, struct start *start, struct err *err)
 {
+	struct host_fault closed[AGENT_PORTS];
 	struct found_route *routes = NULL;
 	int result;
 
 	start->settings = &agent->config;
 	start->underlay = agent->underlay;
-	/* Listen before our first dial, because the peer may dial back. Connections are accepted
-	 * only when the loop runs. */
-	result = tcp_listen(&agent->tcp, err);
 	/* Listen before we read the host veths: while no agent listens, DEL removes them by
 	 * itself. */
-	if (result == 0)
-		result = agent_local_open(agent, err);
+	result = agent_local_open(agent, err);
 	if (result < 0)
 		return result;
 	if (!agent->config.gossip_only)
@@ -177,7 +174,10 @@ static int start_core(struct agent *agent, struct start *start, struct err *err)
 	if (result < 0)
 		return result;
 	start->routes = routes;
-	agent_probes_open(agent);
+	/* Listen before our first dial, because the peer may dial back. */
+	for (size_t i = agent_ports_open(agent, closed); i-- > 0;)
+		log_line(agent->log, LOG_WARN, "%s -> started without that port, trying again",
+			 closed[i].fact);
 	agent_cni_start(agent, start->host_veths.n);
 	agent_event(agent, &(struct event){ .type = EVENT_START, .start = start });
 	free(routes);
@@ -217,10 +217,8 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_metrics_open(agent);
 	agent_snapshot_open(agent);
 	agent_notify_open(agent);
-	result = tcp_init(&agent->tcp, &agent->loop, only_ip, agent->config.port, &agent_tcp_owner,
-			  agent, err);
-	if (result < 0)
-		return result;
+	agent_probes_init(agent);
+	tcp_init(&agent->tcp, &agent->loop, only_ip, &agent_tcp_owner, agent);
 	agent_conns_open(agent);
 	result = agent_kernel_watch(agent, err);
 	if (result == 0)

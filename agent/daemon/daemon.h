@@ -235,6 +235,7 @@ void agent_conns_free(struct agent *agent);
 
 /* ctl.c */
 int agent_local_open(struct agent *agent, struct err *err);
+int agent_http_open(struct agent *agent, struct err *err);
 void agent_local_close_listeners(struct agent *agent);
 void agent_local_done(struct agent *agent);
 void agent_answer(struct agent *agent, const struct answer *answer);
@@ -285,8 +286,9 @@ void agent_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool
 void agent_purge_cancel(struct agent *agent, uint32_t ip);
 
 /* probes.c */
-/* Sets config.probe_port. Without that port the agent still serves its pods. */
-void agent_probes_open(struct agent *agent);
+void agent_probes_init(struct agent *agent);
+int agent_probes_open_udp(struct agent *agent, struct err *err); /* sets config.probe_port */
+int agent_probes_open_tcp(struct agent *agent, struct err *err);
 void agent_probes_close(struct agent *agent);
 void agent_find_traffic(struct agent *agent, struct prefix range);
 void agent_datagram(struct agent *agent, const struct datagram *datagram);
@@ -329,3 +331,10 @@ struct underlay_config agent_underlay_hints(const struct agent *agent);
 /* Returns the exit code. RESET_WATCH removes nothing: it waits for a signal, and fails as soon as
  * the node has an identity of Weft's again. */
 int agent_reset(const struct setup *setup, struct log *log);
+
+/* ---- ports.c */
+
+enum { AGENT_PORTS = 4 };
+
+/* Opens the ports that are still closed. Returns the number of those that fail. */
+size_t agent_ports_open(struct agent *agent, struct host_fault ret[static AGENT_PORTS]);

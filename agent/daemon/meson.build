@@ -15,6 +15,7 @@ daemon_sources = files(
 	'main.c',
 	'metrics.c',
 	'parts.c',
+	'ports.c',
 	'probes.c',
 	'reload.c',
 	'reset.c',

@@ -14,8 +14,9 @@ AGENT_PART(probes, agent_probes);
 enum { PAUSE_PER_DUMP = 30, PAUSE_MAX_MS = 25000 };
 
 struct agent_probes {
-	struct udp udp;        /* open if config.probe_port is set */
-	struct tcp_probes tcp; /* open if config.probes_tcp is set */
+	struct udp udp; /* open if config.probe_port is set */
+	struct tcp_probes tcp;
+	bool has_tcp;
 	struct conntrack_traffic traffic;
 	struct instant dumped_at, may_dump_at;
 };
@@ -70,39 +71,39 @@ static void on_datagram(void *arg, const struct udp_datagram *received)
 	agent_event(agent, &(struct event){ .type = EVENT_DATAGRAM, .datagram = &datagram });
 }
 
-void agent_probes_open(struct agent *agent)
+void agent_probes_init(struct agent *agent)
 {
-	struct config *config = &agent->config;
-	struct err err = { 0 };
-
-	if (config->gossip_only)
-		return;
 	*agent_probes_slot(agent) = arena_alloc(&agent->parts, sizeof(*self(agent)));
-	self(agent)->udp = (struct udp){ .port = probe_port_beside(config->vxlan_port),
+	self(agent)->udp = (struct udp){ .port = probe_port_beside(agent->config.vxlan_port),
 					 .received = on_datagram,
 					 .arg = agent };
-	config->probe_port_refused =
-		udp_open(&self(agent)->udp, &agent->loop, config->nonce, &err) < 0;
-	if (config->probe_port_refused) {
-		log_line(agent->log, LOG_WARN, "%s -> this node's paths are not measured",
-			 ERR_TEXT(&err));
-		return;
-	}
-	config->probe_port = self(agent)->udp.port;
-	config->probes_loss = true;
-	config->probes_tcp =
-		tcp_probes_open(&self(agent)->tcp, &agent->loop, config->probe_port, &err) == 0;
-	config->probe_port_refused = !config->probes_tcp;
-	if (!config->probes_tcp)
-		log_line(agent->log, LOG_WARN, "%s -> this node's paths are not tested with TCP",
-			 ERR_TEXT(&err));
+	agent->config.probes_loss = agent->config.probes_tcp = true;
+}
+
+int agent_probes_open_udp(struct agent *agent, struct err *err)
+{
+	if (agent->config.probe_port || agent->config.gossip_only)
+		return 0;
+	if (udp_open(&self(agent)->udp, &agent->loop, agent->config.nonce, err) == 0)
+		agent->config.probe_port = self(agent)->udp.port;
+	return -err->code;
+}
+
+int agent_probes_open_tcp(struct agent *agent, struct err *err)
+{
+	struct agent_probes *probes = self(agent);
+
+	if (!probes->has_tcp && agent->config.probe_port)
+		probes->has_tcp =
+			tcp_probes_open(&probes->tcp, &agent->loop, probes->udp.port, err) == 0;
+	return -err->code;
 }
 
 void agent_probes_close(struct agent *agent)
 {
 	if (agent->config.probe_port)
 		udp_close(&self(agent)->udp);
-	if (agent->config.probes_tcp)
+	if (self(agent) && self(agent)->has_tcp)
 		tcp_probes_close(&self(agent)->tcp);
 }
 
@@ -131,7 +132,7 @@ void agent_datagram(struct agent *agent, const struct datagram *datagram)
 	if (datagram->type == DATAGRAM_PROBE)
 		stamped.stamp_us = stamp_now_us();
 	if (datagram->type >= DATAGRAM_TCP_ASK &&
-	    !(agent->config.probes_tcp && connect_tcp(agent, &stamped)))
+	    !(self(agent)->has_tcp && connect_tcp(agent, &stamped)))
 		return;
 	sent.len = datagram_encode(&stamped, head);
 	if (sent.len < sent.head.len)

@@ -442,11 +442,12 @@ spec:
           timeoutSeconds: 2
           failureThreshold: 1
         # After a minute without an answer only a restart helps; it loses no packet.
+        # It asks at the Unix socket, because any user of the node could hold the HTTP port.
         livenessProbe:
-          httpGet: {host: 127.0.0.1, port: 6786, path: /healthz}
-          periodSeconds: 10
-          timeoutSeconds: 5
-          failureThreshold: 6
+          exec: {command: [weftctl, events, --since, 1s]}
+          periodSeconds: 20
+          timeoutSeconds: 10
+          failureThreshold: 3
         # No CPU limit: it would delay new pods.
         resources:
           requests: {cpu: 20m, memory: 16Mi}

@@ -24,6 +24,7 @@ enum fault_level {
 
 #define PODS_APART    "pods of these nodes do not reach each other"
 #define NO_NEW_BLOCKS "pods run and start, but no node joins or gets a new block"
+#define FREE_PORT     "stop the program that holds it; the agent retries by itself"
 #define ALLOW_UDP     "cause unknown. Most often a firewall must allow UDP {udp} "
 #define OR_PROBES     ". If pods work, only probes are dropped: allow UDP {probe} in the tunnel"
 
@@ -233,8 +234,11 @@ enum fault_level {
 	  "the underlay of {node} does not fit its pods or peers", "some packets are lost", \
 	  "use one family and one MTU") \
 	X(FAULT_PROBE_PORT, "probe-port", IS_WARNING, "{node} could not open port {probe}", \
-	  "its paths are not measured, or not with TCP", \
-	  "free it ('ss -tuap' names its user) and restart the agent") \
+	  "its paths are not measured, or not with TCP", FREE_PORT) \
+	X(FAULT_HTTP_PORT, "http-port", IS_WARNING, "{node} could not open its HTTP port", \
+	  "metrics, the page and /readyz are missing", FREE_PORT) \
+	X(FAULT_PORT_TAKEN, "port-taken", IS_NODE, "{node} could not open TCP port {tcp}", \
+	  "pods work, but other nodes cannot dial it", FREE_PORT) \
 	X(FAULT_FALSE_LEDGER, "false-ledger", IS_WARNING, \
 	  "a peer sent a false copy of the ledger", "it was ignored", \
 	  "'weftctl events' names the peer") \

@@ -119,3 +119,11 @@ static inline unsigned fixture_open_fds(void)
 	closedir(dir);
 	return n;
 }
+
+static inline uint16_t port_of(int fd)
+{
+	struct sockaddr_in6 address = { 0 }; /* IPv4 has its port in the same place */
+
+	REQUIRE(getsockname(fd, (struct sockaddr *)&address, &(socklen_t){ sizeof(address) }) == 0);
+	return ntohs(address.sin6_port);
+}

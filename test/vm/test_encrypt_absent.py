@@ -58,7 +58,7 @@ def test():
             step("all: without the module the pair has no route")
             holder = encrypted.hold_port(n2, 6786)
             os.unlink(guest.WITHHELD)
-            n2.agent.wait_log("cannot use UDP port 6786", RETRY_S)
+            n2.agent.wait_log("holds port 6786/udp", RETRY_S)
             wait_until(lambda: not n1.agent.status()["encryption"]["trouble"], RETRY_S,
                        "n1's device", poll_s=1)
             check_cut(nodes, pods, "port")

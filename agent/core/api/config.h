@@ -65,9 +65,7 @@ struct config {
 	uint16_t probe_port;   /* UDP; 0: this agent has no such socket, and measures no path */
 	uint16_t metrics_port; /* TCP; 0: none */
 	struct key_ids keys;   /* at start; none: weft-kube has not brought the secret yet */
-	bool probe_port_refused;
-	bool probes_tcp;   /* the agent has the TCP port of that number too */
-	bool probes_loss;  /* most simulated worlds do without, to save time */
+	bool probes_tcp, probes_loss; /* most simulated worlds do without, to save time */
 	bool left_portmap; /* this start has removed portmap from the CNI configuration */
 	size_t n_peers, n_missing;
 	const struct endpoint *peers; /* --peer, as far as known at start */

@@ -373,6 +373,7 @@ struct event {
 		struct {
 			size_t n;
 			const struct host_fault *faults;
+			uint16_t probe_port; /* as in the settings; it may be opened late */
 		} host;
 		const struct underlay *underlay;
 		const struct kernel_report *kernel;

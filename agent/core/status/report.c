@@ -139,8 +139,6 @@ static void fill_warnings(struct status_ctx *ctx, struct status_report *report)
 		report_warn(ctx, report, FAULT_IPV6, ipv6[i]);
 	report_warn(ctx, report, FAULT_UNDERLAY, underlay_warn_of_family(ctx));
 	report_warn(ctx, report, FAULT_UNDERLAY, underlay_warn_of_pods(ctx));
-	if (ctx->settings->probe_port_refused)
-		report_add(ctx, report, (struct status_fault){ FAULT_PROBE_PORT });
 	if (ctx->out->counters[METRIC_FALSE_LEDGER_COPIES])
 		report_add(ctx, report, (struct status_fault){ FAULT_FALSE_LEDGER });
 	if (ctx->node->kernel.dropped[DROP_SPOOFED])

@@ -291,11 +291,7 @@ void kernel_check_port(struct kernel_pass *pass)
 			"that device, or give all nodes another --vxlan-port",
 			want->name, want->port, other->name);
 	else if (code == EADDRINUSE)
-		err_refuse(&pass->first, code,
-			   "tunnel %s cannot use UDP port %u, which another program has: stop the "
-			   "one that 'ss -ulpn sport = %u' shows, or give all nodes another "
-			   "--vxlan-port",
-			   want->name, want->port, want->port);
+		host_port_taken("udp", want->port, &pass->first);
 	else if (up && pass->failed++ == 0)
 		err_refuse(&pass->first, EADDRINUSE,
 			   "the VXLAN device %s shares UDP port %u with %s, so it receives from "

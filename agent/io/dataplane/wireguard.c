@@ -590,10 +590,8 @@ static void describe_error(const struct repair *r)
 		hint_set(&wg->no_wg, "modprobe wireguard", "the kernel has no WireGuard");
 	} else if (r->err.code == EADDRINUSE) {
 		wg->error = WG_PORT_TAKEN;
-		hint_set(&wg->no_wg, "",
-			 "%s cannot use UDP port %u, which another program has: stop the one that "
-			 "'ss -ulpn sport = %u' shows",
-			 r->name, r->want->port, r->want->port);
+		host_port_taken("udp", r->want->port, &r->err);
+		hint_set(&wg->no_wg, "", "%.150s", r->err.text);
 	} else {
 		wg->error = WG_REFUSED;
 		snprintf(command, sizeof(command), "ip link del %s", r->name);

@@ -17,6 +17,7 @@
 #include <sys/socket.h>
 #include <sys/vfs.h>
 #include <unistd.h>
+#include <netinet/tcp.h>
 
 #include "base/text.h"
 
@@ -471,4 +472,45 @@ void host_check_ipv6(struct netlink *route, const char *disabled_on, struct hint
 	} else {
 		hint_set(ret, "sysctl -w net.ipv6.conf.all.forwarding=1", "forwarding is off");
 	}
+}
+
+/* ---- ports */
+
+/* Returns the uid of the socket that listens at this port, or -1. */
+static long long find_port_user(const char *protocol, const char *family, uint16_t port)
+{
+	char path[32], line[256];
+	unsigned found, state;
+	long long uid = -1, user;
+	FILE *file;
+
+	snprintf(path, sizeof(path), "/proc/net/%s%s", protocol, family);
+	file = fopen(path, "re");
+	while (file && uid < 0 && fgets(line, sizeof(line), file)) {
+		if (sscanf(line, "%*s %*[^:]:%x %*s %x %*s %*s %*s %lld", &found, &state, &user) !=
+		    3)
+			continue;
+		/* Listeners come first, and a million connections may follow. */
+		if (*protocol == 't' && state != TCP_LISTEN)
+			break;
+		if (found == port)
+			uid = user;
+	}
+	if (file)
+		fclose(file);
+	return uid;
+}
+
+/* weftd may not look into other users' processes, so only the uid can be named. */
+void host_port_taken(const char *protocol, uint16_t port, struct err *err)
+{
+	long long uid = find_port_user(protocol, "", port);
+	char who[48] = "another program";
+
+	if (uid < 0)
+		uid = find_port_user(protocol, "6", port);
+	if (uid >= 0)
+		snprintf(who, sizeof(who), "a program of user %lld", uid);
+	err_refuse(err, EADDRINUSE, "%s holds port %u/%s ('ss -%capn sport = %u' shows it)", who,
+		   port, protocol, *protocol, port);
 }

@@ -669,6 +669,8 @@ struct host_usage {
 };
 
 struct host_usage host_usage(void);
+/* Says in `err` who holds this port of "tcp" or "udp". */
+void host_port_taken(const char *protocol, uint16_t port, struct err *err);
 
 /* Is `path`, or the nearest existing directory above it, in memory (tmpfs or ramfs)? Pod records
  * must vanish with the kernel. */

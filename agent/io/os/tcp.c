@@ -541,41 +541,30 @@ static void on_connection(uv_poll_t *handle, int status, int events)
 	}
 }
 
-int tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, uint16_t port,
-	     const struct tcp_owner *owner, void *arg, struct err *err)
+void tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, const struct tcp_owner *owner,
+	      void *arg)
 {
-	int fd = tcp_socket_listener(only_ip, port);
-
-	if (fd < 0)
-		return err_set(err, -fd, "bind TCP port %u for peers", port);
 	*tcp = (struct tcp){ .loop = loop, .owner = owner, .arg = arg, .only_ip = only_ip };
 	tcp->buffer = xmalloc(TCP_READ_MAX);
-	tcp->fd = fd;
 	tcp->listener.data = tcp;
-	tcp->listening = true;
-	if (uv_poll_init(&loop->uv, &tcp->listener, fd) < 0)
-		abort(); /* cannot fail with a new socket and a new handle */
-	return 0;
 }
 
-int tcp_listen(struct tcp *tcp, struct err *err)
+int tcp_listen(struct tcp *tcp, uint16_t port, struct err *err)
 {
-	int result = listen(tcp->fd, BACKLOG) < 0
-			     ? -errno
-			     : uv_poll_start(&tcp->listener, UV_READABLE, on_connection);
+	int error;
 
-	return result < 0 ? err_set(err, -result, "listen on TCP port %u for peers", tcp_port(tcp))
-			  : 0;
-}
-
-uint16_t tcp_port(const struct tcp *tcp)
-{
-	struct sockaddr_storage address = { 0 };
-	socklen_t len = sizeof(address);
-
-	if (getsockname(tcp->fd, (struct sockaddr *)&address, &len) < 0)
+	if (tcp->listening)
 		return 0;
-	return endpoint_of_sockaddr((struct sockaddr *)&address).port;
+	tcp->fd = tcp_socket_listener(tcp->only_ip, port);
+	error = tcp->fd < 0 ? -tcp->fd : listen(tcp->fd, BACKLOG) < 0 ? errno : 0;
+	if (error && tcp->fd >= 0)
+		close(tcp->fd);
+	if (error)
+		return err_set(err, error, "listen on TCP port %u for peers", port);
+	if (uv_poll_init(&tcp->loop->uv, &tcp->listener, tcp->fd) < 0)
+		abort(); /* cannot fail with a new socket and a new handle */
+	tcp->listening = true;
+	return uv_poll_start(&tcp->listener, UV_READABLE, on_connection);
 }
 
 void tcp_close_listener(struct tcp *tcp)

@@ -99,13 +99,11 @@ struct tcp {
 	bool done;
 };
 
-/* Binds the port at once, but listens later: errors show before peers can connect. Listens on
- * and dials from `only_ip`; none: all addresses. */
-int tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, uint16_t port,
-	     const struct tcp_owner *owner, void *arg, struct err *err);
-int tcp_listen(struct tcp *tcp, struct err *err);
-/* The port in use, if it was given as 0. */
-uint16_t tcp_port(const struct tcp *tcp);
+/* Listens on and dials from `only_ip`; none: all addresses. */
+void tcp_init(struct tcp *tcp, struct loop *loop, struct ip only_ip, const struct tcp_owner *owner,
+	      void *arg);
+/* Does nothing if it listens already. Dialling works without it. */
+int tcp_listen(struct tcp *tcp, uint16_t port, struct err *err);
 /* Accepts no more connections; existing ones stay. */
 void tcp_close_listener(struct tcp *tcp);
 /* Begins to close everything; owner->closed() is not called any more. The struct must live until

@@ -179,7 +179,7 @@ def check_port(pod, far):
         probe.wait_line(server, REPAIR_S, "a socket on the port")
         return server
     server = without_tunnel(listen)
-    wait_trouble(node, "UDP port 6785", "another program", "ss -ulpn")
+    wait_trouble(node, "a program of user 0 holds port 6785/udp")
     probe.stop(server)
     wait_trouble(node)
     node.ip("link add rival up type vxlan dstport 6785 id 7")

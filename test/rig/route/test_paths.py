@@ -166,8 +166,8 @@ def no_fault():
                       stdout=subprocess.PIPE) as holder:
             probe.wait_line(holder, NOTICED_S, "the port is taken")
             n2.agent.start()
-            warnings = n2.agent.wait_ready()["warnings"]
-            must(any("paths are not measured" in text for text in warnings), f"{warnings}")
+            wait_until(lambda: "paths are not measured" in str(n2.agent.wait_ready()["warnings"]),
+                       NOTICED_S, "the warning")
             wait_path(n1, n2, "not measured")
         wait_whole([n1, n3])
         must_have_blamed_nobody(cluster.nodes)

@@ -54,9 +54,8 @@ static struct agent *world_init(void)
 	world.fixture.arg = &agent->tcp;
 	identity_make(&agent->identity, (uint8_t[32]){ 0, 1 });
 	REQUIRE(keyring_decode(bytes_of(KEY_A), "weft", &agent->keyring, NULL) == 0);
-	REQUIRE(tcp_init(&agent->tcp, &world.fixture.loop, (struct ip){ 0 }, 0, &agent_tcp_owner,
-			 agent, NULL) == 0);
-	REQUIRE(tcp_listen(&agent->tcp, NULL) == 0);
+	tcp_init(&agent->tcp, &world.fixture.loop, (struct ip){ 0 }, &agent_tcp_owner, agent);
+	REQUIRE(tcp_listen(&agent->tcp, 0, NULL) == 0);
 	return agent;
 }
 
@@ -78,7 +77,9 @@ static void await_event(enum event_type type)
 /* Returns the accepted end. */
 static struct agent_conn *dial_self(struct agent *agent, uint32_t id)
 {
-	struct endpoint to = { .ip = { 127, 0, 0, 1 }, .ip_len = 4, .port = tcp_port(&agent->tcp) };
+	struct endpoint to = { .ip = { 127, 0, 0, 1 },
+			       .ip_len = 4,
+			       .port = port_of(agent->tcp.fd) };
 
 	agent_dial(agent, id, &to);
 	await_event(EVENT_CONN_SECURED);

@@ -130,8 +130,8 @@ static void world_init(struct world *w)
 
 	*w = (struct world){ 0 };
 	fixture_init(&w->fixture);
-	REQUIRE(tcp_init(&w->tcp, &w->fixture.loop, (struct ip){ 0 }, 0, &owner, w, &err) == 0);
-	REQUIRE(tcp_listen(&w->tcp, &err) == 0);
+	tcp_init(&w->tcp, &w->fixture.loop, (struct ip){ 0 }, &owner, w);
+	REQUIRE(tcp_listen(&w->tcp, 0, &err) == 0);
 	w->fixture.turn = on_turn;
 	w->fixture.arg = w;
 }
@@ -148,7 +148,7 @@ static void world_done(struct world *w)
 
 static struct endpoint here(const struct world *w)
 {
-	return (struct endpoint){ .ip = { 127, 0, 0, 1 }, .ip_len = 4, .port = tcp_port(&w->tcp) };
+	return (struct endpoint){ .ip = { 127, 0, 0, 1 }, .ip_len = 4, .port = port_of(w->tcp.fd) };
 }
 
 static void wait_until(struct world *w, bool (*enough)(const struct world *w))
@@ -403,7 +403,7 @@ static void slow_reader_is_given_up(void)
 static int connect_to(const struct world *w)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET,
-				       .sin_port = htons(tcp_port(&w->tcp)) };
+				       .sin_port = htons(port_of(w->tcp.fd)) };
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 	address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
@@ -455,9 +455,9 @@ static void port_is_taken(void)
 	struct tcp second;
 
 	world_init(&w);
-	CHECK_INT(tcp_init(&second, &w.fixture.loop, (struct ip){ 0 }, tcp_port(&w.tcp), &nobody,
-			   NULL, &err),
-		  -EADDRINUSE);
+	tcp_init(&second, &w.fixture.loop, (struct ip){ 0 }, &nobody, NULL);
+	CHECK_INT(tcp_listen(&second, port_of(w.tcp.fd), &err), -EADDRINUSE);
+	tcp_free(&second);
 	CHECK(strstr(err.text, "TCP port") != NULL);
 	world_done(&w);
 }

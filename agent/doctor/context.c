@@ -112,7 +112,7 @@ const char *doctor_restart_command(struct doctor_ctx *ctx)
 {
 	if (!ctx->options.config.k8s)
 		return "systemctl restart weftd";
-	if (!hint_is_plain(ctx->options.config.name))
+	if (!*ctx->options.config.name)
 		return "kubectl -n weft rollout restart daemonset/weft";
 	return FMT("kubectl -n weft delete pod --field-selector spec.nodeName=%s",
 		   ctx->options.config.name);

@@ -32,7 +32,7 @@ PEERS = [
      "facts": [{"name": "agent_version", "value": "0.2.0"}], "node_ip": "10.32.1.1"},
     {"name": "n3", "state": "down", "connection": "none", "since_ms": 9_000,
      "facts": [{"name": "agent_version", "value": "0.3.0"}],
-     "why": "no connection\x1b[2J: dialled again\u009bK soon\udcc2"},
+     "why": "no connection\x1b[2J: dialled again\u009bK \u202esoon\udcc2"},
 ]
 RANGE = ipaddress.ip_network(NODE["range"])
 BLOCKS = [
@@ -89,7 +89,7 @@ n2.eu-central-1.compute.int..  alive      small 9 s  1.05 ms    1%  -
     packets above 1350 bytes do not reach it
     agent version 0.2.0, this node 0.1.0
 n3                             down 9 s   -                -     -  -
-    no connection?[2J: dialled again??K soon\udcc2
+    no connection?[2J: dialled again??K ???soon?
     agent version 0.3.0, this node 0.1.0
 """
 IPAM_TEXT = """\

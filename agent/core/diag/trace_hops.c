@@ -548,8 +548,8 @@ static void report_size(struct hop_builder *t)
 	const char *test = "";
 
 	if (!uid_is_zero(&from->uid) && !uid_is_zero(&to->uid))
-		test = out_text(t->out, ". 'weftctl ping %s' on %s tests the path",
-				hint_is_plain(to->name) ? to->name : "NODE", from->name);
+		test = out_text(t->out, ". 'weftctl ping %s' on %s tests the path", to->name,
+				from->name);
 	add_note(t, out_text(t->out,
 			     "the routes allow packets of up to %u bytes (%s sets the limit), "
 			     "but that size was not tested%s",

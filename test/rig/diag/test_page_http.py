@@ -57,6 +57,7 @@ def check_strangers(n1, n2):
         must_equal(get(n2, path, n1.address)[0], 403, f"{path} from another host")
         must_equal(get(n1, path, Host="evil.example")[0], 403, f"{path} under another name")
     must_equal(get(n1, "/status.json", Sec_Fetch_Site="cross-site")[0], 403, "for another site")
+    must_equal(get(n1, "/metrics", Host="evil.example")[0], 403, "/metrics under another name")
     for path in ("/healthz", "/readyz", "/metrics"):
         must_equal(get(n2, path, n1.address, Host="n1.example")[0], 200, f"{path} from elsewhere")
 

@@ -3,6 +3,7 @@
  * them. */
 #include "wire/peer/peer.h"
 
+#include "base/text.h"
 #include "check.h"
 #include "protobuf.h"
 
@@ -82,13 +83,14 @@ static void hello_needs_uid_and_name(void)
 	refused(&p, MESSAGE_HELLO, "Hello.uid is all zeroes");
 	probe_begin(&p);
 	pb_bytes(&p.w, 2, some_uid, 16);
-	refused(&p, MESSAGE_HELLO,
-		"Hello.name is not 1 to 253 printable characters without a blank");
-	probe_begin(&p);
-	pb_bytes(&p.w, 2, some_uid, 16);
-	pb_string(&p.w, 3, "node 1");
-	refused(&p, MESSAGE_HELLO,
-		"Hello.name is not 1 to 253 printable characters without a blank");
+	refused(&p, MESSAGE_HELLO, "Hello.name is not " TEXT_NODE_NAME);
+	for (const char *const *name = (const char *[]){ "node 1", "n4;$(id)", "--force", NULL };
+	     *name; name++) {
+		probe_begin(&p);
+		pb_bytes(&p.w, 2, some_uid, 16);
+		pb_string(&p.w, 3, *name);
+		refused(&p, MESSAGE_HELLO, "Hello.name is not " TEXT_NODE_NAME);
+	}
 }
 
 static void hello_is_bounded(void)

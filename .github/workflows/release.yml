@@ -1,5 +1,6 @@
 # A tag such as v0.2.0 publishes the image as ghcr.io/OWNER/REPOSITORY, and a release with the
 # manifests that name it, the packages and the tarballs.
+# The secret RELEASE_KEY is the private SSH key that signs them.
 # Checked with actionlint only: this workflow has not run yet.
 name: release
 on:
@@ -30,10 +31,12 @@ jobs:
       - name: Build all files, and push the image
         env:
           TOKEN: ${{ github.token }}
+          KEY: ${{ secrets.RELEASE_KEY }}
           REGISTRY_AUTH_FILE: /tmp/auth.json
         run: |
           skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
-          deploy/release "$GITHUB_REF_NAME" --push "ghcr.io/${GITHUB_REPOSITORY,,}"
+          (umask 077 && cat >/tmp/key <<<"$KEY")
+          deploy/release "$GITHUB_REF_NAME" --sign /tmp/key --push "ghcr.io/${GITHUB_REPOSITORY,,}"
       - uses: actions/upload-artifact@v4
         with:
           name: release

@@ -97,6 +97,22 @@ def check_whole(repository):
     step("the release is complete, and the same when made again")
 
 
+def check_signed(repository, tmp):
+    def shell(line):
+        return subprocess.run(line, shell=True, cwd=repository.out, capture_output=True,
+                              check=False).returncode
+    page = repository.read(os.path.join(check.source_directory(), "docs/internals/releasing.md"))
+    verify, = (line for line in page.splitlines() if line.startswith("ssh-keygen -Y"))
+    shell(f"ssh-keygen -t ed25519 -N '' -f {tmp}/key")
+    shutil.rmtree(repository.out)
+    must("cannot sign" in release(repository, TAG, "--sign", f"{tmp}/none").stderr, "a wrong key")
+    release(repository, TAG, "--sign", f"{tmp}/key")
+    must_equal(shell(f"echo weft $(cat {tmp}/key.pub) >signers; {verify}"), 0, "the verification")
+    must(shell(f"echo >>weft.yaml; {verify}"), "a changed file passes")
+    must(shell(f"sha256sum weft.yaml >SHA256SUMS; {verify}"), "changed checksums pass")
+    step("the documented command verifies a signed release, and no changed one")
+
+
 def test():
     with tempfile.TemporaryDirectory(dir=os.environ.get("WEFT_TMP")) as tmp:
         repository = Repository(os.path.join(os.path.realpath(tmp), "weft"))
@@ -104,6 +120,7 @@ def test():
         check_versions(repository)
         check_interrupted(repository, tmp)
         check_whole(repository)
+        check_signed(repository, tmp)
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ import subprocess
 import sys
 import tempfile
 
-from tagged import TAG, VERSION, Repository
+from tagged import SOURCE, TAG, VERSION, Repository
 from check import RigError, must, must_equal, step
 
 
@@ -101,7 +101,7 @@ def check_signed(repository, tmp):
     def shell(line):
         return subprocess.run(line, shell=True, cwd=repository.out, capture_output=True,
                               check=False).returncode
-    page = repository.read(os.path.join(check.source_directory(), "docs/internals/releasing.md"))
+    page = repository.read(os.path.join(SOURCE, "docs/internals/releasing.md"))
     verify, = (line for line in page.splitlines() if line.startswith("ssh-keygen -Y"))
     shell(f"ssh-keygen -t ed25519 -N '' -f {tmp}/key")
     shutil.rmtree(repository.out)

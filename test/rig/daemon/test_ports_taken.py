@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-# weft-test: name=ports time=120 needs=root
+# weft-test: name=ports-taken time=120 needs=root
 """A local user takes the agent's ports while it restarts. The agent serves pods, names that user,
 and gets each port back by itself."""
 

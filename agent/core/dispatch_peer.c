@@ -5,6 +5,19 @@
 _Static_assert(METRIC_DISPLACED_CONNECTIONS - METRIC_FOREIGN_CONNECTIONS == CONN_FAULT_COUNT - 2,
 	       "each fault has a counter, in the same order");
 
+/* Probes miss a fault that ends whenever the peer sends, such as a second NIC with its MAC. */
+static void count_flap(struct conn_flaps *flaps, const struct conn *conn, struct instant now)
+{
+	int64_t pause_ms = instant_diff_ms(now, flaps->at);
+
+	if (!conn->was_up || instant_diff_ms(now, conn->heard) < 3 * CONN_PING_MS)
+		return;
+	if (pause_ms > CONN_FLAP_MS)
+		*flaps = (struct conn_flaps){ 1, conn->uid, now };
+	else if (uid_eq(&flaps->peer, &conn->uid) && pause_ms >= 3 * CONN_PING_MS)
+		*flaps = (struct conn_flaps){ flaps->n + 1, conn->uid, now };
+}
+
 static void conn_closed(struct core *core, struct conn *conn, const char *reason)
 {
 	if (conn->state == CONN_UP)
@@ -22,6 +35,7 @@ static void conn_closed(struct core *core, struct conn *conn, const char *reason
 		dial_ended(&core->member, conn, reason);
 	detector_conn_closed(&core->member, conn);
 	leader_conn_closed(core->node.leader, conn->id);
+	count_flap(&core->member.conns.flaps, conn, core->node.out.now);
 	if (conn->was_up)
 		core->member.conns.closed_at = core->node.out.now;
 	core->node.out.counters[METRIC_CONNS_CLOSED] += conn->was_up;

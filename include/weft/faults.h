@@ -171,6 +171,10 @@ enum fault_level {
 	  "run 'weftctl forget {node}'", \
 	  "start the machine or Weft's pod there, or allow TCP {tcp} to it. If it is gone for " \
 	  "good, run 'kubectl delete node {node}'") \
+	X(FAULT_FLAPPING, "flapping", IS_ABSENCE, \
+	  "the connection between {node} and {peer} breaks again and again", \
+	  "their pods' connections may hang", \
+	  "cause unknown. Check that no other machine has the MAC or the address of either") \
 	X(FAULT_LATE, "late", IS_UNSURE, "{node} does not answer", "", \
 	  "an agent may be restarting: ask again in a minute. Or it is stopped, or a firewall " \
 	  "drops its packets") \

@@ -108,6 +108,7 @@ enum {
 	CONN_GREET_MS = 5000,
 	CONN_DRAIN_MS = 2000,
 	CONN_PING_MS = 3000,
+	CONN_FLAP_MS = 20000,
 	CONN_DEAD_MS = 12000,
 	CONN_SLOW_MS = 15000,
 	CONN_FLUSH_MS = 20,
@@ -220,6 +221,12 @@ struct conns {
 	uint32_t last_id;
 	bool called_stolen; /* a peer has said so of our identity, and no PING has come since */
 	struct instant closed_at; /* when the last established connection ended */
+	/* Connections that came up, and then fell silent, one after another. */
+	struct conn_flaps {
+		uint32_t n;
+		struct uid peer;
+		struct instant at;
+	} flaps;
 	struct wrong_key {
 		struct ip ip;
 		struct instant at;

@@ -27,7 +27,7 @@ HARM_S = 3
 GIVE_UP_S = 100
 # These say what was measured, or that it is too early to say. They blame no cause.
 SYMPTOMS = ("well|late|unheard|measuring|not-ready|alone|silent|unreachable|unreachable-in|"
-            "unreachable-out|cut-off|all-unreachable|packet-loss|tcp-lost")
+            "unreachable-out|cut-off|all-unreachable|packet-loss|tcp-lost|flapping")
 # Below the first line, these are its consequences.
 CONSEQUENCES = "down|leader-missing"
 COLUMNS = "{:20} {:14} {:>5} {:>5}  {:34} {:11} {:>5}"

@@ -5,16 +5,21 @@
  * and the simulator's checker must hold.
  *
  * Input: a row of struct lie. Random bytes would hardly pass wire/, so a lie is a true message with
- * a few bytes changed.
+ * a few bytes changed. With AS_OWN the liar then makes it its own, and signs it.
  */
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "core/api/query_result.h"
+#include "core/diag/private.h"
+#include "core/member/private.h"
+#include "core/policy/private.h"
 #include "core/private.h"
+#include "core/route/private.h"
 #include "network.h"
 #include "script.h"
+#include "tenants.h"
 #include "wire/peer/peer.h"
 
 enum { LIAR = 3, LIES_MAX = 32, TYPES = MESSAGE_QUERY_ANSWERS + 1, KEPT = 8, CHANGES = 2 };
@@ -61,6 +66,9 @@ static bool overhear(struct world *world, struct node *from, const struct node *
 
 	(void)to;
 	keep_message(stage, message);
+	/* An asker takes the first answer, and that shall be a lie. */
+	if (from == nth(world, LIAR) && message->type == MESSAGE_QUERY_ANSWERS)
+		return false;
 	if (!lie || from != nth(world, LIAR) || message->type != MESSAGE_HELLO)
 		return true;
 	stage->greeting = NULL;
@@ -105,6 +113,117 @@ static bool choose_message(struct world *world, struct stage *stage, const struc
 	return true;
 }
 
+/* ---- signing. A decoded message is in our arena, so we may write to it. */
+
+#define WRITABLE(pointer) ((void *)(uintptr_t)(pointer))
+
+static void sign_record(struct stage *stage, const struct core *liar, const struct lie *lie,
+			struct member_update *update)
+{
+	const struct config *self = &liar->node.settings;
+	const struct member *own = members_by_uid(&liar->member.members, &self->uid);
+	struct suspicion *suspicion = WRITABLE(update->suspicion);
+	struct statement statement;
+
+	if (suspicion) {
+		*suspicion = (struct suspicion){ self->uid, self->sign_key.pk,
+						 .minute = suspicion->minute };
+		suspicions_statement(update, &liar->node.cluster, &statement);
+		suspicion->signature = sign_statement(&self->sign_key, &statement);
+		return;
+	}
+	update->uid = self->uid;
+	update->incarnation = own ? own->incarnation : 0;
+	update->version += lie->number;
+	update->body.epoch = node_own_row(&liar->node)->epoch;
+	transports_key_statement(&self->uid, &statement);
+	for (size_t i = 0; i < WG_DEVICES; i++)
+		if (lie->which >> (4 + i) & 1)
+			update->body.wg.keys[i] =
+				(struct wg_claim){ self->sign_key.pk,
+						   sign_statement(&self->sign_key, &statement),
+						   lie->number };
+	update->raw = member_codec.encode(&update->body, &stage->arena);
+	members_statement(update, &liar->node.cluster, &statement);
+	update->signature = sign_statement(&self->sign_key, &statement);
+}
+
+/* The pods get the batch's identities, whose ids are their hashes. */
+static void sign_slice(const struct core *liar, const struct lie *lie,
+		       const struct slice_batch *batch, struct slice_update *update)
+{
+	struct slice_entry *entry = WRITABLE(update->entries);
+	struct slice_head *head = &update->head;
+	struct slice_draft draft = { 0 };
+	struct statement statement;
+
+	for (uint32_t i = 0; i < liar->node.view.n_blocks; i++) {
+		const struct slice *own = slices_at(&liar->policy, i);
+
+		if (own && uid_eq(&own->head.owner, &liar->node.settings.uid))
+			*head = (struct slice_head){ i,
+						     own->head.owner,
+						     own->head.granted,
+						     own->head.incarnation,
+						     own->head.version + lie->number,
+						     update->given,
+						     head->pending & update->given };
+	}
+	head->used = update->given;
+	FOR_EACH_OFFSET (offset, head->used) {
+		if (batch->n_identities) {
+			struct bytes labels = batch->identities[offset % batch->n_identities];
+
+			(void)crypto_generichash(entry->identity.b, sizeof(entry->identity.b),
+						 labels.data, labels.len, NULL, 0);
+		}
+		draft.at[offset] = *entry++;
+	}
+	head->hash = slice_hash(head->used, &draft);
+	slice_statement(head, &liar->node.cluster, &statement);
+	head->signature = sign_statement(&liar->node.settings.sign_key, &statement);
+}
+
+static void sign_question(const struct core *liar, const struct lie *lie,
+			  struct query_question *question)
+{
+	const struct config *self = &liar->node.settings;
+	struct statement statement;
+
+	question->id =
+		(struct query_id){ self->uid, self->nonce, question->id.number + lie->number };
+	question->epoch = node_own_row(&liar->node)->epoch;
+	query_question_statement(question, &liar->node.cluster, &statement);
+	question->signature = sign_statement(&self->sign_key, &statement);
+}
+
+static void sign_answer(const struct core *liar, const struct query_id *id,
+			struct query_answer *answer)
+{
+	struct statement statement;
+
+	answer->uid = liar->node.settings.uid;
+	answer->epoch = node_own_row(&liar->node)->epoch;
+	query_answer_statement(id, answer, &liar->node.cluster, &statement);
+	answer->signature = sign_statement(&liar->node.settings.sign_key, &statement);
+}
+
+/* Only the ledger is missing here, because a member has no key for it. */
+static void sign_message(struct stage *stage, const struct core *liar, const struct lie *lie,
+			 struct message *m)
+{
+	for (size_t i = 0; m->type == MESSAGE_DELTA && i < m->delta.n_members; i++)
+		sign_record(stage, liar, lie, WRITABLE(&m->delta.members[i]));
+	for (size_t i = 0; m->type == MESSAGE_SLICES && i < m->slices.n_slices; i++)
+		sign_slice(liar, lie, &m->slices, WRITABLE(&m->slices.slices[i]));
+	for (size_t i = 0; m->type == MESSAGE_QUERY_ANSWERS && i < m->query_answers.n; i++)
+		sign_answer(liar, &m->query_answers.id, WRITABLE(&m->query_answers.items[i]));
+	if (m->type == MESSAGE_QUERY)
+		sign_question(liar, lie, &m->query);
+}
+
+/* ---- the run */
+
 static void tell_lie(struct world *world, struct stage *stage, const struct lie *lie)
 {
 	struct node *liar = nth(world, LIAR), *to = nth(world, lie->flags & TO_MEMBER ? 2 : 1);
@@ -116,14 +235,9 @@ static void tell_lie(struct world *world, struct stage *stage, const struct lie 
 	if (message.type == MESSAGE_HELLO && lie->flags & AS_OWN) {
 		stage->greeting = lie;
 		net_reset_between(world, liar->index, to->index);
-	} else if (message.type == MESSAGE_DELTA && lie->flags & AS_OWN &&
-		   message.delta.n_members > 0) {
-		struct member_update update = message.delta.members[0];
-
-		update.uid = liar->uid;
-		update.version += lie->number;
-		(void)liar_send_record(world, liar, to, update);
 	} else {
+		if (lie->flags & AS_OWN && node_own_row(&liar->core->node))
+			sign_message(stage, liar->core, lie, &message);
 		(void)liar_send(world, liar, to, &message);
 	}
 }
@@ -164,6 +278,16 @@ static void keep_questions(struct world *world, struct stage *stage)
 						       .capture = { 1, step, flow } });
 }
 
+/* The policy selects all pods as peers, so the liar's labels reach the sets of n2. */
+static void isolate_honest_pod(struct world *world, struct stage *stage)
+{
+	struct tenant_state state = { .policies[0] = { true, .own_namespace = true } };
+	struct object policy = tenants_policy(&state, 0, &stage->arena);
+
+	policy.ns = "default";
+	expect(world, acl_put(nth(world, 2)->core->policy.policies, &policy), "no policy");
+}
+
 static void begin_world(struct world *world, struct stage *stage)
 {
 	static const uint64_t sums[] = { 1, 2, 3 };
@@ -184,7 +308,10 @@ static void begin_world(struct world *world, struct stage *stage)
 		start(world, n);
 		pass(world, 300);
 	}
+	isolate_honest_pod(world, stage);
 	add(world, 2, "honest");
+	add(world, LIAR, "liar");
+	liar_suspect(world, nth(world, LIAR), nth(world, 2));
 	pass(world, 100);
 	expect_up(world, 2, "honest", true);
 	expect(world, node_own_row(&nth(world, LIAR)->core->node), "the liar is no member");
@@ -207,6 +334,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		tell_lie(world, &stage, &lies[i]);
 		pass(world, (lies[i].flags & LONG_PAUSE) == LONG_PAUSE ? 3500 : 50);
 	}
+	begin_queries(world); /* The reports read what the lies have left. */
 	if (world->failed) {
 		world_print_ring(world);
 		fprintf(stderr, "%s\n", world->violation);

@@ -589,9 +589,11 @@ static void describe_error(const struct repair *r)
 		wg->error = WG_NO_MODULE;
 		hint_set(&wg->no_wg, "modprobe wireguard", "the kernel has no WireGuard");
 	} else if (r->err.code == EADDRINUSE) {
+		struct err taken;
+
 		wg->error = WG_PORT_TAKEN;
-		host_port_taken("udp", r->want->port, &r->err);
-		hint_set(&wg->no_wg, "", "%.150s", r->err.text);
+		host_port_taken("udp", r->want->port, &taken);
+		hint_set(&wg->no_wg, "", "%.150s", taken.text);
 	} else {
 		wg->error = WG_REFUSED;
 		snprintf(command, sizeof(command), "ip link del %s", r->name);

@@ -83,6 +83,8 @@ def check_wrong_address(cluster, node):
     verdicts.wait_verdict(cluster.nodes, f"{node.name} is behind NAT, or names the wrong.*",
                           "a wrong --advertise")
     for asked in cluster.nodes:
+        if asked is not node:  # It may have heard of the fault before it has measured it.
+            wait_until(lambda a=asked: a.agent.status()["faults"][0]["why"], 30, "its own finding")
         advice = str(asked.agent.status()["faults"][0])
         for words in ("WEFT_ADVERTISE", *([] if asked is node else [wrong, cluster.outer(node)])):
             must(words in advice, f"{asked.name} advises, without '{words}': {advice}")

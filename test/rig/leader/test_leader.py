@@ -65,9 +65,16 @@ def move(rig, old, new):
     step(f"the ledger is moved:\n{said}")
 
 
+def attach_in_free_block(pod):
+    """A fixed address could be in a node's first grant, which is random."""
+    used = str(pod.node.agent.status("ipam")["blocks"])
+    free = next(f"10.{n}.1.9" for n in range(33, 48) if f"10.{n}." not in used)
+    return pod.attach({**CONFIG, "runtimeConfig": {"ips": [free]}})
+
+
 def put_back(rig, leader, other):
     old = log_of(leader).read_bytes()
-    pod = other.pod("late").attach({**CONFIG, "runtimeConfig": {"ips": ["10.40.0.9"]}})
+    pod = attach_in_free_block(other.pod("late"))
     leader.agent.kill()
     log_of(leader).write_bytes(old)
     leader.agent.start()
@@ -95,7 +102,7 @@ def test():
             second.run("weftctl", "leave", "--yes")
             rig.power_off(second)
             wait_all([first, *others], term=4)
-            first.pod("later").attach({**CONFIG, "runtimeConfig": {"ips": ["10.41.0.9"]}})
+            attach_in_free_block(first.pod("later"))
             must_equal(stream.end()["lost"], 0, "packets lost")
         step("the leader has left, and its successor grants a block")
 

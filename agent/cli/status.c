@@ -417,6 +417,8 @@ static void print_brief(const Weft__Local__Status *status)
 		       *status->range6 ? " and " : "", status->range6);
 	if (*status->leader)
 		show_paragraph("leader", "%.67s", status->is_leader ? "this node" : status->leader);
+	if (*status->leader && status->election && status->election->any_may_lead)
+		show_paragraph("", "any node may lead: the cluster has no control-plane Node");
 }
 
 static void print_node(const Weft__Local__Status *status)

@@ -85,6 +85,8 @@ static enum items_change fill_item(struct items *items, struct item *item,
 	/* A new uid means another machine, or pod, under the same name. */
 	bool is_new = item->gone || strcmp(item->uid, from->uid) != 0;
 
+	item->control_plane = from->control_plane;
+	item->leaders_crc = from->leaders_crc;
 	item->network_ours = from->network_ours;
 	item->network_up = from->network_up;
 	if (!is_new && bytes_equal(item->json, json) && item->address == from->address &&

@@ -25,6 +25,8 @@ struct item {
 	struct bytes json;    /* owned; empty for a Node, which uses the members below */
 	uint32_t address;     /* 0: none yet */
 	uint8_t address6[16]; /* all zero: none */
+	bool control_plane;
+	uint32_t leaders_crc; /* of its annotation weft/leaders; 0: none */
 	bool network_ours;    /* Weft has written that condition */
 	bool network_up;      /* NetworkUnavailable is False; not sent to the agent */
 };

@@ -52,27 +52,3 @@ bool question_request(struct question *question, const Weft__Local__Question *fr
 /* *ret_failure says why the finding is FAILED. */
 void question_ended(struct question *question, const struct reply *reply,
 		    const struct context *context, struct failure *ret_failure);
-
-/*
- * Tests the admission policy that lets only the holder of the Lease write the ledger (decisions.md
- * 6). The policy treats a dry run like a write by another node. So the holder sends one shortly
- * after a renewal, and expects a rejection. The agent shows the result in its status.
- */
-
-enum {
-	AUDIT_EARLIEST_MS = 1000, /* The policy has seen the renewal after this time. */
-	AUDIT_LATEST_MS = 5000,   /* The renewal is still valid at this time. */
-	AUDIT_PAUSE_MS = 60000,
-};
-
-struct audit {
-	struct instant renewed_at; /* this node wrote the Lease; 0: never */
-	struct instant due;
-	bool admitted; /* the last conclusive dry run was not rejected */
-};
-
-/* Returns true if *ret, which is in the arena, must be sent now. */
-bool audit_request(struct audit *audit, struct instant now, const struct context *context,
-		   struct arena *arena, struct request *ret);
-void audit_ended(struct audit *audit, const struct reply *reply);
-bool audit_warns(const struct audit *audit, struct instant now);

@@ -117,8 +117,6 @@ static void finish_call(struct kube *kube, const struct kube_call *call, const s
 {
 	SCOPED_ARENA(arena);
 
-	if (call->type == WEFT__LOCAL__CALL__TYPE__WRITE_LEASE && reply_succeeded(reply))
-		kube->audit.renewed_at = now();
 	push_result(&kube->push, call_ended(call, reply, &kube->context, &arena));
 }
 
@@ -181,8 +179,6 @@ static void on_reply(void *arg, size_t slot, const struct reply *reply)
 		condition_ended(&kube->condition, now(), reply);
 	else if (slot == SLOT_RESET)
 		reset_ended(&kube->reset, now(), reply);
-	else if (slot == SLOT_AUDIT)
-		audit_ended(&kube->audit, reply);
 	else if (slot == SLOT_NOTICE)
 		notice_ended(&kube->notice, reply);
 	else if (slot == SLOT_LEDGER || slot == SLOT_LEASE)
@@ -243,6 +239,17 @@ static uint64_t measure_stale_ms(struct kube *kube)
 	return stale ? 1 + (uint64_t)instant_diff_ms(now(), kube->stale_at) : 0;
 }
 
+static enum node_role role_of(const struct kube *kube)
+{
+	const struct informer *nodes = &kube->informers[KUBE_NODES];
+	const struct item *own = items_find(&nodes->held, kube->context.node);
+
+	for (size_t i = 0; i < nodes->held.n; i++)
+		if (nodes->held.all[i].control_plane && !nodes->held.all[i].gone)
+			return own && own->control_plane ? ROLE_CONTROL_PLANE : ROLE_WORKER;
+	return nodes->list ? ROLE_ANY : ROLE_UNKNOWN;
+}
+
 static void update_agent(struct kube *kube)
 {
 	Weft__Local__Finding *findings[WEFT_QUESTIONS_MAX];
@@ -251,7 +258,7 @@ static void update_agent(struct kube *kube)
 		.common = { .secret = secret_file(&kube->secret),
 			    .failure = first_failure(kube),
 			    .stale_ms = measure_stale_ms(kube),
-			    .unguarded = audit_warns(&kube->audit, now()),
+			    .role = role_of(kube),
 			    .token = read_proof(kube, token),
 			    .n_findings = collect_findings(kube, findings),
 			    .findings = findings },
@@ -281,15 +288,13 @@ static void start_due(struct kube *kube, struct arena *arena)
 		if (informer_request(&kube->informers[i], now(), arena, &request))
 			api_start(&kube->api, i, &request);
 	}
+	kube->secret.only_reads = role_of(kube) == ROLE_WORKER;
 	randomize(key, sizeof(key));
 	if (secret_request(&kube->secret, now(), key, arena, &request))
 		api_start(&kube->api, SLOT_SECRET, &request);
 	if (condition_request(&kube->condition, now(), time(NULL), agent_is_ready(kube), nodes,
 			      arena, &request))
 		api_start(&kube->api, SLOT_CONDITION, &request);
-	if (!kube->api.calls[SLOT_AUDIT].running &&
-	    audit_request(&kube->audit, now(), &kube->context, arena, &request))
-		api_start(&kube->api, SLOT_AUDIT, &request);
 	if (!kube->api.calls[SLOT_NOTICE].running && kube->push.state == PUSH_ANSWERS &&
 	    notice_request(&kube->notice, now(), time(NULL), kube->push.agent.lost,
 			   items_find(nodes, kube->context.node), arena, &request))

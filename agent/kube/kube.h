@@ -32,8 +32,7 @@ enum {
 	SLOT_CONDITION,
 	SLOT_RESET,
 	KUBE_TASK_COUNT,
-	SLOT_AUDIT = KUBE_TASK_COUNT,
-	SLOT_NOTICE,
+	SLOT_NOTICE = KUBE_TASK_COUNT,
 	SLOT_LEDGER,
 	SLOT_LEASE,
 	SLOT_QUESTIONS, /* the first of WEFT_QUESTIONS_MAX */
@@ -53,7 +52,6 @@ struct kube {
 	enum failure_kind question_failure; /* of the last question */
 	bool lacks_proof; /* the token cannot be read, which is logged only once */
 	struct condition condition;
-	struct audit audit;
 	struct notice notice;
 	struct reset reset;
 	struct push push;

@@ -100,7 +100,7 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 	kube->findings = message->findings;
 	kube->secret = pb_borrow_bytes(message->secret.data, message->secret.len);
 	kube->trouble = pb_borrow_string(message->failure);
-	kube->unguarded = message->unguarded;
+	kube->role = message->role;
 	return request;
 }
 

@@ -5,6 +5,7 @@
 #include "base/arena.h"
 #include "kube/cache.h"
 #include "proto/local.pb-c.h"
+#include "weft/codes.h"
 
 enum { MESSAGE_ITEMS_MAX = 256 };
 
@@ -18,7 +19,7 @@ struct message {
 	struct bytes secret; /* the key file; empty: not known */
 	const char *failure, *token;
 	uint64_t stale_ms; /* how long the informers for network policy have been failing */
-	bool unguarded;    /* the admission policy does not protect the ledger (call.h) */
+	enum node_role role;
 	size_t n_findings;
 	Weft__Local__Finding **findings;
 };

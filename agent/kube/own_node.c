@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Sets and removes this Node's condition, and writes its Event (own_node.h). */
+#include "base/crc32c.h"
 #include "kube/own_node.h"
 #include "log/log.h"
 
@@ -28,26 +29,45 @@ static bool is_missing(struct condition *condition, const struct items *nodes, b
 	return !set;
 }
 
+/* Returns the names of all control-plane Nodes, if this is one and its annotation differs. */
+static const char *missing_leaders(const struct items *nodes, const char *name, struct arena *arena)
+{
+	const struct item *own = items_find(nodes, name);
+	const char *names = "";
+
+	for (size_t i = 0; own && own->control_plane && i < nodes->n; i++)
+		if (nodes->all[i].control_plane && !nodes->all[i].gone)
+			names = arena_printf(arena, "%s%s%s", names, *names ? "," : "",
+					     nodes->all[i].name);
+	return *names && crc32c(0, names, strlen(names)) != own->leaders_crc ? names : NULL;
+}
+
 bool condition_request(struct condition *condition, struct instant now, int64_t wall_s,
 		       bool agent_ready, const struct items *nodes, struct arena *arena,
 		       struct request *ret)
 {
-	bool missing = is_missing(condition, nodes, agent_ready);
+	const char *leaders = missing_leaders(nodes, condition->context->node, arena);
+	bool missing = is_missing(condition, nodes, agent_ready) || leaders;
 	char at[32];
 
 	if (agent_ready || !condition->down_at.ms)
 		condition->down_at = instant_add_ms(now, UNREADY_MS);
+	if (condition->names_leaders && !leaders && !condition->in_flight)
+		backoff_reset(&condition->backoff);
 	if (!missing)
 		condition->failure = (struct failure){ 0 };
-	if (!missing || (!agent_ready && !instant_reached(now, condition->down_at)) ||
+	if (!missing || (!leaders && !agent_ready && !instant_reached(now, condition->down_at)) ||
 	    condition->in_flight || !backoff_over(&condition->backoff, now))
 		return false;
 	condition->in_flight = true;
 	condition->up = agent_ready;
+	condition->names_leaders = leaders;
 	*ret = (struct request){
 		.method = "PATCH",
 		.path = arena_printf(arena, "/api/v1/nodes/%s/status", condition->context->node),
-		.body = kube_network_encode(agent_ready, kube_time_encode(wall_s, at), arena),
+		.body = leaders ? kube_leaders_encode(leaders, arena)
+				: kube_network_encode(agent_ready, kube_time_encode(wall_s, at),
+						      arena),
 		.type = KUBE_PATCH_TYPE,
 		.answer_max = KUBE_ANSWER_MAX, /* the Node */
 		.limit_ms = REQUEST_MS,
@@ -68,6 +88,8 @@ void condition_ended(struct condition *condition, struct instant now, const stru
 		return;
 	}
 	condition->failure = (struct failure){ 0 };
+	if (condition->names_leaders)
+		return;
 	log_line(condition->context->log, LOG_INFO,
 		 "node %s had no condition NetworkUnavailable=%s -> set, the agent is %s",
 		 condition->context->node, condition->up ? "False" : "True",
@@ -135,7 +157,7 @@ bool reset_request(struct reset *reset, struct instant now, struct arena *arena,
 	} else {
 		ret->method = "PATCH";
 		ret->path = arena_printf(arena, "/api/v1/nodes/%s/status", reset->context->node);
-		ret->body = kube_network_gone_encode(reset->version, arena);
+		ret->body = kube_network_gone_encode(&reset->node, arena);
 		ret->type = KUBE_PATCH_TYPE;
 	}
 	return true;
@@ -156,15 +178,13 @@ static void finish_reset(struct reset *reset, const char *sentence)
 
 static void check_node(struct reset *reset, struct bytes body)
 {
-	struct kube_item node;
 	struct err err = { 0 };
 
-	if (kube_node_decode(body, &node, &err) < 0) {
+	if (kube_node_decode(body, &reset->node, &err) < 0) {
 		reply_explain_content(&err, reset->context, reset_purpose(reset), &reset->failure);
 		return;
 	}
-	strcpy(reset->version, node.version);
-	if (node.network_ours)
+	if (reset->node.network_ours || reset->node.leaders_crc)
 		reset->state = RESET_REMOVING;
 	else
 		finish_reset(reset, "has no condition that Weft set -> nothing to remove");

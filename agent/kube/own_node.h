@@ -6,16 +6,19 @@
  * not. It does so again whenever the condition is missing, for example after the Node was deleted
  * and registered again. This module decides when; the list and the watch of nodes (informer.h) show
  * whether it worked.
+ *
+ * A control-plane node keeps its annotation weft/leaders current in the same way. The admission
+ * policy weft-leaders reads it.
  */
 #include "base/instant.h"
 #include "kube/cache.h"
 #include "kube/request.h"
 
 struct condition {
-	bool in_flight, up;         /* of the last request */
-	struct instant down_at;     /* unless the agent is ready before */
-	bool set;                   /* the Node had the condition at the last check */
-	char uid[KUBE_UID_MAX + 1]; /* of that Node */
+	bool in_flight, up, names_leaders; /* of the last request */
+	struct instant down_at;            /* unless the agent is ready before */
+	bool set;                          /* the Node had the condition at the last check */
+	char uid[KUBE_UID_MAX + 1];        /* of that Node */
 	struct backoff backoff;
 	struct failure failure;
 	const struct context *context;
@@ -53,7 +56,7 @@ void notice_ended(struct notice *notice, const struct reply *reply);
 
 /*
  * Removes what Weft wrote to the API server about this node: the Node's condition
- * NetworkUnavailable, if it is ours.
+ * NetworkUnavailable, if it is ours, and the annotation.
  *
  *   WAITING --404--> READING --ours--> REMOVING --200--> OVER
  *    ^  |200            ^                |409              ^
@@ -72,9 +75,9 @@ enum reset_state { RESET_WAITING, RESET_READING, RESET_REMOVING, RESET_OVER };
 
 struct reset {
 	enum reset_state state;
-	bool logged;                        /* the wait has been logged */
-	struct instant again;               /* the next check of the namespace */
-	char version[KUBE_VERSION_MAX + 1]; /* of the Node as it was read */
+	bool logged;           /* the wait has been logged */
+	struct instant again;  /* the next check of the namespace */
+	struct kube_item node; /* as it was read */
 	bool in_flight;
 	struct backoff backoff;
 	struct failure failure;

@@ -38,7 +38,8 @@ bool secret_request(struct secret *secret, struct instant now,
 		    const uint8_t fresh[static SECRET_RANDOM_BYTES], struct arena *arena,
 		    struct request *ret)
 {
-	bool reads = secret->state == SECRET_UNKNOWN || instant_reached(now, secret->again);
+	bool reads = secret->state == SECRET_UNKNOWN || instant_reached(now, secret->again) ||
+		     (secret->state == SECRET_ABSENT && secret->only_reads);
 
 	if (secret->in_flight || !backoff_over(&secret->backoff, now) ||
 	    (!reads && secret->state != SECRET_ABSENT))
@@ -97,8 +98,9 @@ static void secret_missed(struct secret *secret, struct instant now)
 			 "Secret %s/" NAME " was deleted -> created again with a new key; hosts "
 			 "outside Kubernetes need that key, too",
 			 secret->context->namespace);
+	secret->unconfirmed |= secret->only_reads;
 	secret_move(secret, now, SECRET_ABSENT);
-	/* The Secret was deleted right after its creation, so pause before creating it again. */
+	/* Pause if another node must create it, or if it was deleted right after its creation. */
 	if (secret->unconfirmed)
 		backoff_fail(&secret->backoff, secret->context->prng, now, 0);
 }

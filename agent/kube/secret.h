@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The Secret `weft` holds the cluster's key file (protocol.md 2.3). Any node that finds none
+ * The Secret `weft` holds the cluster's key file (protocol.md 2.3). A node that may lead
  * creates it with one random key, and the first one wins. This module holds the file for kube.h,
  * and does not interpret it. The file never appears in a log line or an error.
  *
@@ -18,7 +18,8 @@ enum { SECRET_RANDOM_BYTES = 32, SECRET_AGAIN_MS = 60 * 1000 };
 struct secret {
 	enum secret_state { SECRET_UNKNOWN, SECRET_ABSENT, SECRET_KNOWN } state;
 	bool in_flight;
-	bool unconfirmed;        /* the Secret was created, but we have not read it since */
+	bool only_reads;         /* a worker waits for a control-plane node to create it */
+	bool unconfirmed;        /* the Secret should appear, but we have not read it yet */
 	struct instant again;    /* when to read it again */
 	bool creating;           /* the last request was a POST */
 	struct kube_secret file; /* empty: not read yet */

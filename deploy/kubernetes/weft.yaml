@@ -31,7 +31,7 @@ rules:
   resources: [nodes]
   verbs: [get, list, watch]
 # Network policy: the policies, and the labels of namespaces and pods. A node requests only its own
-# pods; RBAC cannot restrict it to those.
+# pods, but RBAC cannot restrict it to those: the token lists all pods, with their environment.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [list, watch]
@@ -43,9 +43,8 @@ rules:
   resources: [tokenreviews]
   verbs: [create]
 # Set NetworkUnavailable on its own node, so that the scheduler avoids a node without an agent.
-# RBAC cannot restrict this to one node; the ValidatingAdmissionPolicy below does. You may delete
-# this rule if no cloud provider sets NetworkUnavailable; weft-kube then logs the refusal and
-# continues.
+# A control-plane node also writes its annotation weft/leaders. RBAC cannot restrict this to one
+# node; the ValidatingAdmissionPolicy below does.
 - apiGroups: [""]
   resources: [nodes/status]
   verbs: [patch]
@@ -61,7 +60,7 @@ roleRef:
 subjects:
 - {kind: ServiceAccount, name: weft, namespace: weft}
 ---
-# Each node's token may write only the condition NetworkUnavailable, and only of its own node.
+# Each node's token may write only that condition and that annotation, and only of its own node.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -90,7 +89,9 @@ spec:
     reason: Forbidden
   - expression: >-
       object.metadata.?labels == oldObject.metadata.?labels &&
-      object.metadata.?annotations == oldObject.metadata.?annotations &&
+      [object, oldObject].all(node, node.metadata.?annotations.orValue({}).all(key,
+      key == 'weft/leaders' ||
+      object.metadata.?annotations[?key] == oldObject.metadata.?annotations[?key])) &&
       object.metadata.?finalizers == oldObject.metadata.?finalizers &&
       object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences &&
       object.status.?addresses == oldObject.status.?addresses &&
@@ -103,7 +104,7 @@ spec:
       object.status.?volumesAttached == oldObject.status.?volumesAttached &&
       object.status.?conditions.orValue([]).filter(c, c.type != 'NetworkUnavailable') ==
       oldObject.status.?conditions.orValue([]).filter(c, c.type != 'NetworkUnavailable')
-    message: weft-kube may write only the condition NetworkUnavailable
+    message: weft-kube may write only the condition NetworkUnavailable and weft/leaders
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -115,8 +116,7 @@ spec:
   validationActions: [Deny]
 ---
 # It may write only one ConfigMap and one Lease, and may take that Lease only for its own node. It
-# cannot make them immutable or undeletable. A node can take the Lease before it has run out;
-# leaders.yaml names the nodes that may take it at all.
+# cannot make them immutable or undeletable.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -129,14 +129,8 @@ spec:
     resourceRules:
     - apiGroups: ["", coordination.k8s.io]
       apiVersions: [v1]
-      operations: [CREATE]
+      operations: [CREATE, UPDATE]
       resources: [configmaps, leases]
-      scope: "*"
-    # Only the next policy sees updates of the ledger: each policy adds 100 ms for 1 MB.
-    - apiGroups: [coordination.k8s.io]
-      apiVersions: [v1]
-      operations: [UPDATE]
-      resources: [leases]
       scope: "*"
     namespaceSelector:
       matchLabels: {kubernetes.io/metadata.name: weft}
@@ -166,27 +160,24 @@ spec:
   policyName: weft-store
   validationActions: [Deny]
 ---
-# While the Lease is renewed, only its holder may write the ledger. An old Lease must not count:
-# after this policy was deleted and applied again, an API server shows it the same Lease until that
-# server restarts (github.com/kubernetes/kubernetes/issues/130887), and no other node could ever
-# be the leader. The clock is the time that the API server notes for a changed value.
-# The holder's dry run counts as another node's. If it passes, the leader's status warns.
+# If the cluster has control-plane Nodes, only they may write the Lease, the ledger and the Secret.
+# A kubelet cannot give itself their label. The API server runs this policy once for each of them,
+# and all must agree. One run cannot see the other Nodes, so each lists them in an annotation.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: weft-ledger
+  name: weft-leaders
 spec:
   failurePolicy: Fail
-  paramKind: {apiVersion: coordination.k8s.io/v1, kind: Lease}
+  paramKind: {apiVersion: v1, kind: Node}
   matchConstraints:
     matchPolicy: Equivalent
     objectSelector: {}
     resourceRules:
-    - apiGroups: [""]
+    - apiGroups: ["", coordination.k8s.io]
       apiVersions: [v1]
       operations: [CREATE, UPDATE]
-      resources: [configmaps]
-      resourceNames: [weft-ledger]
+      resources: [configmaps, leases, secrets]
       scope: "*"
     namespaceSelector:
       matchLabels: {kubernetes.io/metadata.name: weft}
@@ -194,34 +185,33 @@ spec:
   - name: weft-kube
     expression: request.userInfo.username == 'system:serviceaccount:weft:weft'
   variables:
-  - name: changed
-    expression: oldObject == null || object.?binaryData.?ledger != oldObject.?binaryData.?ledger
-  - name: times
+  - name: leaders
+    expression: params.metadata.?annotations[?'weft/leaders'].orValue('')
+  # A Node on which Weft has not run yet must not stop the leader. The first install waits for it,
+  # unless it is down: otherwise a worker could be faster, and choose the secret.
+  - name: abstains
     expression: >-
-      dyn(object.metadata).?managedFields.orValue([])
-      .filter(f, f.?fieldsV1[?'f:binaryData'][?'f:ledger'].hasValue()).map(f, timestamp(f.time))
+      variables.leaders == '' && (request.operation == 'UPDATE' ||
+      params.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'Unknown'))
   validations:
   - expression: >-
-      !has(object.immutable) && !has(object.metadata.finalizers) &&
-      !has(object.metadata.ownerReferences)
-    message: weft-kube may not set immutable, finalizers or ownerReferences
-    reason: Forbidden
-  - expression: >-
-      !request.dryRun && params.spec.?holderIdentity.orValue('') in
-      request.userInfo.extra[?'authentication.kubernetes.io/node-name'].orValue([]) ||
-      variables.changed && size(variables.times) == 1 &&
-      variables.times[0] > timestamp(params.spec.renewTime) + duration('15s')
-    message: only the holder of the Lease weft-leader may write the ledger
+      variables.abstains ||
+      request.userInfo.extra[?'authentication.kubernetes.io/node-name'].orValue([])
+      .exists(node, node == params.metadata.name || node in variables.leaders.split(','))
+    messageExpression: >-
+      params.metadata.name + ' does not list this node: start Weft there, or unlabel it'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: weft-ledger
+  name: weft-leaders
 spec:
-  policyName: weft-ledger
-  # Without a Lease any node could create one. Deny would only stop the restore of a backup.
-  paramRef: {name: weft-leader, namespace: weft, parameterNotFoundAction: Allow}
+  policyName: weft-leaders
+  paramRef:
+    selector:
+      matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: Exists}]
+    parameterNotFoundAction: Allow
   validationActions: [Deny]
 ---
 # It may create only one Secret, the cluster's. The type matters: Kubernetes writes a token that

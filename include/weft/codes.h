@@ -295,3 +295,6 @@ static inline bool query_path_is_unreachable(uint32_t state)
 {
 	return state >= QUERY_PATH_UNREACHABLE_IN && state <= QUERY_PATH_UNREACHABLE;
 }
+
+/* A Kubernetes node's right to lead (protocol.md 2.11). ANY: there is no control-plane Node. */
+enum node_role { ROLE_UNKNOWN, ROLE_ANY, ROLE_CONTROL_PLANE, ROLE_WORKER };

@@ -159,8 +159,8 @@ enum fault_level {
 	  NO_NEW_BLOCKS, \
 	  "start its machine or its agent. If it is off for good, run 'weftctl leader move " \
 	  "--force' on one node", \
-	  "another node takes over when it can write the Lease: run 'kubectl -n weft get " \
-	  "lease,pods -o wide'") \
+	  "another node takes over, but only one of the control plane if that has Nodes: run " \
+	  "'kubectl -n weft get nodes,lease,pods -o wide'") \
 	X(FAULT_SILENT, "silent", IS_ABSENCE, "{node} does not answer", \
 	  "its pods may be unreachable from here", \
 	  "cause unknown. Check that its agent runs, and allow TCP {tcp} and UDP {udp} between " \

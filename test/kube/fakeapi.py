@@ -356,9 +356,6 @@ class FakeApi:
     def do_other(self, conn, request):
         """The ledger and its Lease, for one writer: no write conflicts."""
         name = request.path.split("/")[-1]
-        if "dryRun" in request.query:
-            conn.reply(403, status(403, reason="Forbidden", details={"name": "weft-ledger"}))
-            return
         if request.body:
             new = json.loads(request.body)
             name = new["metadata"]["name"]

@@ -27,7 +27,7 @@ struct api_lease {
 struct api_node {
 	bool deleted;                /* its Node */
 	bool cut;                    /* from the API server */
-	bool barred;                 /* leaders.yaml does not name it */
+	bool barred;                 /* the policy weft-leaders refuses it */
 	bool list_is_stuck;          /* its watch brings nothing */
 	bool flaky;                  /* calls and answers come late, never or twice */
 	bool fooled;                 /* every answer says that it has the Lease */

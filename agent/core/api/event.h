@@ -191,9 +191,9 @@ struct k8s_news {
 	size_t n;
 	const struct k8s_node *nodes;
 	char trouble[TEXT_LEN_MAX + 1]; /* why weft-kube gets no updates; or empty */
-	bool unguarded;                 /* nodes without the Lease may write the ledger */
-	struct bytes token;             /* secret: this pod's; empty: not read yet */
-	size_t n_findings;              /* at most QUESTIONS_MAX */
+	enum node_role role;
+	struct bytes token; /* secret: this pod's; empty: not read yet */
+	size_t n_findings;  /* at most QUESTIONS_MAX */
 	const struct k8s_result *findings;
 	size_t n_lists;
 	const struct object_list *lists;

@@ -116,6 +116,7 @@ struct status_leader {
 	enum leader_state state;
 	enum ledger_store store;
 	uint64_t term, missing_ms;
+	bool any_may_lead;
 	const char *advice; /* NULL: nothing is to be done */
 };
 

@@ -252,6 +252,8 @@ uint32_t admin_run(struct leader_ctx *ctx)
 		else
 			answer_done(ctx->node, admin->client);
 		admin_end(ctx);
+	} else if (admin_wants_lease(ctx) && ctx->node->k8s.role == ROLE_WORKER) {
+		admin_not_allowed(ctx, "only control-plane nodes may");
 	} else if (instant_reached(ctx->out->now, admin->until)) {
 		fail_admin(ctx, k8s_store_refusal(ctx) ? FAULT_STORE_REFUSES : FAULT_NONE,
 			   out_text(ctx->out, "the change is not confirmed: %s", admin->why),

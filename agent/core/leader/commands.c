@@ -268,6 +268,8 @@ void commands_receive(struct leader_ctx *ctx, struct conn *conn, const struct co
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       out_text(ctx->out, "%s is full: forget the nodes that are gone",
 					k8s_ledger_name(ctx->node)));
+	else if (!token_review_admit_return(ctx, command))
+		refuse_command(ctx, conn, command, OUTCOME_BUSY, "it returns blocks too often");
 	else if (k8s_store_defers(ctx, command))
 		refuse_command(ctx, conn, command, OUTCOME_BUSY,
 			       "the leader waits for nodes with blocks of a lost term");

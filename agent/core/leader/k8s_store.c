@@ -67,7 +67,8 @@ bool k8s_store_may_lead(const struct leader_ctx *ctx)
 {
 	return ctx->node->k8s.head_read && (ctx->node->k8s.whole.has_self || ctx->settings->etcd) &&
 	       ctx->node->underlay.have && ctx->keys->ids.n > 0 &&
-	       ctx->session->state != SESSION_LEFT && ctx->node->id_state != ID_DUPLICATE &&
+	       ctx->node->k8s.role != ROLE_WORKER && ctx->session->state != SESSION_LEFT &&
+	       ctx->node->id_state != ID_DUPLICATE &&
 	       GUARD(keep_own_cluster, !k8s_is_another(ctx->node));
 }
 

@@ -262,6 +262,8 @@ struct reviews {
 /* Stamps an ATTACH from this source address, and removes its token. Unless OK, *ret_why is set. */
 enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source,
 				struct command *command, const char **ret_why);
+/* False: this RELEASE or LEAVE must wait. */
+bool token_review_admit_return(struct leader_ctx *ctx, const struct command *command);
 
 /* ---- transfer.c */
 

@@ -216,7 +216,7 @@ static bool may_be_plain(const struct leader_ctx *ctx, const char *name)
 	       GUARD(plain_has_no_node, !row || row->status != PEER_ATTACHED || !row->node_ref[0]);
 }
 
-/* Each new key gets fresh blocks, so one broken Node could otherwise take the whole range. */
+/* Each new key gets a row, so one broken Node could otherwise fill the ledger. */
 static bool has_room_for_identity(const struct leader_ctx *ctx, const char *ref)
 {
 	size_t n = 0;
@@ -262,4 +262,22 @@ enum outcome token_review_stamp(struct leader_ctx *ctx, const struct uid *source
 	*ret_why = "the leader waits for the API server to review this node's token; if this "
 		   "lasts, read the log of weft-kube on the leader's node";
 	return OUTCOME_BUSY;
+}
+
+/* Returned blocks cool, so a Node that acquires and returns them fast would keep the whole range
+ * cooling. The rate goes by Node, because a broken one can make new keys. */
+bool token_review_admit_return(struct leader_ctx *ctx, const struct command *command)
+{
+	const struct peer_row *row = ledger_member(ctx->view, &command->uid);
+	struct uid node;
+
+	if ((command->op != COMMAND_RELEASE && command->op != COMMAND_LEAVE) || !ctx->settings->k8s)
+		return true;
+	memcpy(node.b,
+	       hash_name(!row               ? ""
+			 : row->node_ref[0] ? row->node_ref
+					    : row->name)
+		       .b,
+	       sizeof(node.b));
+	return quota_admit(&ctx->reviews.quota, &node, LEADER_COOL_MS, ctx->out->now);
 }

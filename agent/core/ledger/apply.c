@@ -29,10 +29,11 @@ static uint32_t count_blocks(const struct ledger *ledger, enum block_state state
 
 /* How many blocks this ACQUIRE may give at most; the sentence says which bound it was. */
 static size_t acquire_bound(const struct ledger_chooser *chooser, uint32_t count,
-			    struct reply *reply)
+			    uint32_t node_room, struct reply *reply)
 {
 	size_t most = count;
-	uint32_t limit = ledger_max_blocks(chooser->ledger);
+	uint32_t setting = ledger_max_blocks(chooser->ledger);
+	uint32_t limit = setting < node_room ? setting : node_room;
 	size_t room = limit > chooser->n_own ? limit - chooser->n_own : 0;
 	uint32_t share = ledger_fair_share(chooser->ledger, chooser->members);
 
@@ -95,7 +96,8 @@ static void acquire(struct ledger *ledger, const struct command *command, struct
 	uint32_t block;
 
 	ledger_chooser_init(&chooser, ledger, &command->uid, command->observed.members);
-	most = acquire_bound(&chooser, acquire->count, reply);
+	most = acquire_bound(&chooser, acquire->count, ledger_node_room(ledger, &command->uid),
+			     reply);
 	if (acquire->exact && GUARD(exact_room, most > 0)) {
 		acquire_exact(ledger, command, reply);
 		return;

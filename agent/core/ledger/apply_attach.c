@@ -20,14 +20,30 @@ bool ledger_may_hold(const struct ledger *ledger, uint32_t block, const struct u
 					     GUARD(hold_own, uid_eq(&row->owner, uid))));
 }
 
+uint32_t ledger_node_room(const struct ledger *ledger, const struct uid *uid)
+{
+	const char *ref = ledger_peer_by_uid(ledger, uid)->node_ref;
+	uint32_t room = NODE_BLOCKS_MAX;
+
+	for (size_t p = 0; *ref && *ref != '?' && p < ledger->n_peers; p++) {
+		const struct peer_row *row = &ledger->peers[p];
+
+		if (row->status == PEER_ATTACHED && strcmp(row->node_ref, ref) == 0 &&
+		    !uid_eq(&row->uid, uid))
+			for (uint32_t i = 0; room > 0 && i < ledger->n_blocks; i++)
+				room -= ledger_block_is_of(&ledger->blocks[i], &row->uid);
+	}
+	return room < OWN_BLOCKS_MAX ? room : OWN_BLOCKS_MAX;
+}
+
 static void return_holds(struct ledger *ledger, const struct command *command)
 {
 	const struct attach *attach = &command->attach;
-	uint32_t n_own = 0;
+	uint32_t n_own = 0, most = attach->n_holds ? ledger_node_room(ledger, &command->uid) : 0;
 
 	for (uint32_t i = 0; attach->n_holds > 0 && i < ledger->n_blocks; i++)
 		n_own += ledger_block_is_of(&ledger->blocks[i], &command->uid);
-	for (size_t i = 0; i < attach->n_holds && GUARD(hold_room, n_own < OWN_BLOCKS_MAX); i++) {
+	for (size_t i = 0; i < attach->n_holds && GUARD(hold_room, n_own < most); i++) {
 		if (!ledger_may_hold(ledger, attach->holds[i], &command->uid) || MUTANT(no_holds))
 			continue;
 		ledger_set_block(ledger, attach->holds[i], BLOCK_OWNED, &command->uid,

@@ -29,6 +29,11 @@ void ledger_set_block(struct ledger *ledger, uint32_t block, enum block_state st
 
 bool ledger_attach(struct ledger *ledger, const struct command *command, struct reply *reply);
 
+/* All keys of one Kubernetes Node share this limit, because a broken Node can make new keys. */
+enum { NODE_BLOCKS_MAX = OWN_BLOCKS_MAX + OWN_BLOCKS_USUAL };
+/* Returns how many blocks this member may own beside those of its Node's other keys. */
+uint32_t ledger_node_room(const struct ledger *ledger, const struct uid *uid);
+
 /*
  * How the ledger's own files put rows in: no law is asked here, but the indexes are kept.
  * The root is valid again after ledger_rehash(). For ledger*.c and writer.c alone.

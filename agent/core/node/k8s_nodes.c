@@ -139,7 +139,8 @@ void k8s_update(struct node_ctx *ctx, const struct request *request)
 
 	k8s->told = true;
 	k8s->told_at = ctx->out.now;
-	k8s->unguarded = news->unguarded;
+	if (news->role != ROLE_UNKNOWN)
+		k8s->role = news->role;
 	update_error(ctx, news->trouble);
 	for (size_t i = 0; list && i < news->n; i++)
 		put_node(ctx, list, &news->nodes[i]);

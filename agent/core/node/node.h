@@ -62,7 +62,7 @@ struct k8s {
 	struct instant asking_since;    /* when the first list was complete */
 	char own_ref[NODE_REF_MAX + 1]; /* this node's; empty: not known */
 	char trouble[TEXT_LEN_MAX + 1]; /* between weft-kube and the API server */
-	bool unguarded;                 /* as in the last news */
+	enum node_role role;
 
 	bool has_store; /* weft-kube can reach a ledger in the API server */
 	bool head_read;

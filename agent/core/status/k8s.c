@@ -91,12 +91,6 @@ void report_k8s(struct status_ctx *ctx, struct status_report *report)
 		return;
 	report_warn(ctx, report, FAULT_K8S_API, warn_of_api(ctx));
 	report_warn(ctx, report, FAULT_K8S_STORE, k8s_store_warning(ctx->leader));
-	if (ctx->node->k8s.unguarded)
-		report_warn(ctx, report, FAULT_K8S_STORE,
-			    "the API server lets nodes without the Lease write the ledger, as it "
-			    "does after Weft was deleted and applied again (Kubernetes bug "
-			    "130887): restart the API server, or apply leaders.yaml; else check "
-			    "the policy weft-ledger and this node's clock");
 	report_warn(ctx, report, FAULT_K8S_NO_AGENT, warn_of_nodes(ctx));
 	report_warn(ctx, report, FAULT_K8S_NODES, node_gc_warning(ctx->leader));
 	report_warn(ctx, report, FAULT_K8S_NODES, warn_of_length(ctx));

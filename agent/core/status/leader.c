@@ -53,6 +53,7 @@ void report_leader(struct status_ctx *ctx, struct status_report *report)
 
 	*ret = (struct status_leader){ .state = report_leader_state(ctx),
 				       .store = shared ? LEDGER_IN_KUBERNETES : LEDGER_IN_FILE,
+				       .any_may_lead = ctx->node->k8s.role == ROLE_ANY,
 				       .term = ctx->trust->term };
 	if (ret->state == LEADER_IS_ASKING || ret->state == LEADER_IS_RESTORING) {
 		ret->advice = catch_up_obstacle(ctx->leader);

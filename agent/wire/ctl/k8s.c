@@ -199,7 +199,7 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 	struct k8s_result *findings = encode_alloc(arena, from->n_findings, sizeof(*findings));
 
 	*ret = (struct k8s_news){ .takes_calls = true,
-				  .unguarded = from->unguarded,
+				  .role = from->role < ROLE_WORKER ? from->role : ROLE_WORKER,
 				  .list = from->list,
 				  .first = from->first,
 				  .last = from->last,

@@ -299,6 +299,7 @@ static Weft__Local__Election *encode_leader(const struct status_leader *from, st
 	to->store = from->store;
 	to->advice = encode_str(from->advice);
 	to->term = from->term;
+	to->any_may_lead = from->any_may_lead;
 	to->missing_ms = from->missing_ms;
 	return to;
 }

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "base/crc32c.h"
 #include "base/text.h"
 #include "base/xalloc.h"
 #include "core/api/action.h"
@@ -20,6 +21,7 @@
 #define DOWN_REASON     "WeftIsDown"
 
 #define HEAD_ANNOTATION "weft/head"
+#define LEADERS         "weft/leaders"
 #define AUDIENCE        "weft"
 
 enum { BASE64 = sodium_base64_VARIANT_ORIGINAL };
@@ -150,9 +152,13 @@ static void find_network(struct bytes conditions, struct kube_item *ret)
 
 static void decode_node(struct bytes metadata, struct bytes status, struct kube_item *ret)
 {
-	struct bytes os = json_cut_field(json_cut_field(metadata, "labels"), "kubernetes.io/os");
+	struct bytes labels = json_cut_field(metadata, "labels");
+	struct bytes os = json_cut_field(labels, "kubernetes.io/os");
+	struct bytes leaders = json_cut_field(json_cut_field(metadata, "annotations"), LEADERS);
 	struct json_field fields[] = { { .name = "addresses" }, { .name = "conditions" } };
 
+	ret->control_plane = json_cut_field(labels, "node-role.kubernetes.io/control-plane").len;
+	ret->leaders_crc = leaders.len > 2 ? crc32c(0, leaders.data + 1, leaders.len - 2) : 0;
 	ret->ignored = os.len > 0 && !bytes_are(os, "\"linux\"");
 	(void)json_cut_fields(status, fields, 2);
 	find_addresses(fields[0].value, ret);
@@ -541,12 +547,23 @@ const char *kube_network_encode(bool up, const char *now, struct arena *arena)
 	return json_print(json, arena);
 }
 
-const char *kube_network_gone_encode(const char *version, struct arena *arena)
+const char *kube_leaders_encode(const char *names, struct arena *arena)
 {
-	cJSON *json = cJSON_CreateObject();
+	cJSON *json = cJSON_CreateObject(), *metadata = json_add_object(json, "metadata");
 
-	json_add_string(json_add_object(json, "metadata"), "resourceVersion", version);
-	json_add_string(add_condition(json), "$patch", "delete");
+	json_add_string(json_add_object(metadata, "annotations"), LEADERS, names);
+	return json_print(json, arena);
+}
+
+const char *kube_network_gone_encode(const struct kube_item *node, struct arena *arena)
+{
+	cJSON *json = cJSON_CreateObject(), *metadata = json_add_object(json, "metadata");
+
+	json_add_string(metadata, "resourceVersion", node->version);
+	if (node->leaders_crc)
+		json_add(json_add_object(metadata, "annotations"), LEADERS, cJSON_CreateNull());
+	if (node->network_ours)
+		json_add_string(add_condition(json), "$patch", "delete");
 	return json_print(json, arena);
 }
 

@@ -53,6 +53,8 @@ struct kube_item {
 	/* Only a Node has the members below. */
 	uint32_t address;     /* its first InternalIP that is IPv4; 0: none */
 	uint8_t address6[16]; /* the same of IPv6; all zero: none */
+	bool control_plane;
+	uint32_t leaders_crc; /* of its annotation weft/leaders; 0: none */
 	bool network_up;      /* its condition NetworkUnavailable is False */
 	bool network_ours;    /* Weft has set that condition */
 };
@@ -151,7 +153,9 @@ const char *kube_notice_encode(const char *name, const char *node, const char *u
  * The second removes that condition, if the Node still has this version. */
 #define KUBE_PATCH_TYPE "application/strategic-merge-patch+json"
 const char *kube_network_encode(bool up, const char *now, struct arena *arena);
-const char *kube_network_gone_encode(const char *version, struct arena *arena);
+const char *kube_network_gone_encode(const struct kube_item *node, struct arena *arena);
+/* A patch that sets a Node's annotation weft/leaders. */
+const char *kube_leaders_encode(const char *names, struct arena *arena);
 
 /*
  * Cuts a namespace, a policy or a pod down to what network policy needs (policy.md 4), for

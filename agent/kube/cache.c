@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <stdio.h>
 
 #include "base/vec.h"
 #include "base/xalloc.h"
@@ -48,39 +49,23 @@ static void insert_item(struct items *items, size_t at, const char *name)
 	items->n_gone++;
 }
 
-struct span {
-	size_t first, end;
-};
-
-/* Finds the items in the namespace of `name`. Returns false if the resource has no namespaces. */
-static bool find_namespace(const struct items *items, const char *name, struct span *ret)
+/* The agent keeps the JSON and its texts, and a struct for each object, member and element. */
+static size_t weight_of(struct bytes json)
 {
-	size_t len = strcspn(name, "/") + 1;
+	static const uint8_t struct_bytes[256] = { ['{'] = 80, [':'] = 40, [','] = 16 };
+	size_t weight = 2 * json.len;
 
-	ret->first = VEC_LOWER_BOUND(items->n, i, strncmp(items->all[i].name, name, len) < 0);
-	ret->end = VEC_LOWER_BOUND(items->n, i, strncmp(items->all[i].name, name, len) <= 0);
-	return name[len - 1] == '/';
-}
-
-static bool has_bytes(const struct items *items, const struct item *item, size_t len)
-{
-	size_t all = items->bytes - item->json.len + len, own = len;
-	struct span span;
-
-	if (all <= ITEMS_NAMESPACE_BYTES_MAX || !find_namespace(items, item->name, &span))
-		return all <= ITEMS_BYTES_MAX;
-	for (size_t i = span.first; i < span.end; i++)
-		own += &items->all[i] == item ? 0 : items->all[i].json.len;
-	if (all <= ITEMS_BYTES_MAX)
-		return own <= ITEMS_NAMESPACE_BYTES_MAX;
-	return own <= ITEMS_NAMESPACE_BYTES_MIN && all <= ITEMS_BYTES_MAX / 2 * 3;
+	for (size_t i = 0; i < json.len; i++)
+		weight += struct_bytes[json.data[i]];
+	return weight > ITEM_WEIGHT_MIN ? weight : ITEM_WEIGHT_MIN;
 }
 
 static enum items_change fill_item(struct items *items, struct item *item,
 				   const struct kube_item *from)
 {
 	size_t others = items->bytes - item->json.len;
-	bool fits = has_bytes(items, item, from->json.len) || bytes_equal(item->json, from->json);
+	bool fits = strchr(item->name, '/') || others + from->json.len <= ITEMS_BYTES_MAX ||
+		    bytes_equal(item->json, from->json);
 	struct bytes json = fits ? from->json : from->brief;
 	/* A new uid means another machine, or pod, under the same name. */
 	bool is_new = item->gone || strcmp(item->uid, from->uid) != 0;
@@ -97,6 +82,7 @@ static enum items_change fill_item(struct items *items, struct item *item,
 	items->bytes = others + json.len;
 	bytes_free(item->json);
 	item->json = (struct bytes){ json.len ? xmemdup(json.data, json.len) : NULL, json.len };
+	item->weight = *from->uid ? weight_of(json) : 0;
 	item->address = from->address;
 	memcpy(item->address6, from->address6, sizeof(item->address6));
 	strcpy(item->uid, from->uid);
@@ -104,50 +90,78 @@ static enum items_change fill_item(struct items *items, struct item *item,
 	return is_new ? ITEMS_NEW : ITEMS_CHANGED;
 }
 
-static bool has_quota(const struct items *items, const char *name)
+/* Only our own closing policy has no uid. A tenant may use its name. */
+static bool is_dropped(const struct items *items, const char *name)
 {
-	struct span span;
+	char closing[KUBE_NAME_MAX + sizeof("/" KUBE_CLOSING)];
+	const struct item *item;
 
-	if (!find_namespace(items, name, &span))
-		return items->n < KUBE_LIST_MAX;
-	if (items->n < KUBE_LIST_MAX)
-		return span.end - span.first < ITEMS_NAMESPACE_MAX;
-	return span.end - span.first < ITEMS_NAMESPACE_MIN && items->n < KUBE_LIST_MAX / 2 * 3;
+	snprintf(closing, sizeof(closing), "%.*s/" KUBE_CLOSING, (int)strcspn(name, "/"), name);
+	item = items_find(items, closing);
+	return item && !*item->uid;
 }
 
 enum items_change items_put(struct items *items, const struct kube_item *from)
 {
 	size_t at = index_of(items, from->name);
 
-	if (from->ignored) {
+	if (from->ignored || is_dropped(items, from->name)) {
 		items_remove(items, from->name, from->uid);
 		return ITEMS_SAME;
 	}
 	if (!is_at(items, at, from->name)) {
-		if (!has_quota(items, from->name))
+		/* Deleted items have no weight, and pile up while the agent is away. */
+		if (items->n >= (strchr(from->name, '/') ? 3 : 1) * (size_t)KUBE_LIST_MAX ||
+		    items->bytes > 3 * (size_t)ITEMS_BYTES_MAX)
 			return ITEMS_TOO_MANY;
 		insert_item(items, at, from->name);
 	}
 	return fill_item(items, &items->all[at], from);
 }
 
-bool items_leave_out(struct items *items, enum kube_resource resource, const char *name)
-{
-	struct kube_item closing;
-	SCOPED_ARENA(arena);
-	size_t at;
+struct span {
+	size_t first, end, weight;
+};
 
+static struct span namespace_at(const struct items *items, size_t first)
+{
+	const char *name = items->all[first].name;
+	size_t len = strcspn(name, "/") + 1;
+	struct span span = { first, first, 0 };
+
+	for (; span.end < items->n && strncmp(items->all[span.end].name, name, len) == 0;
+	     span.end++)
+		span.weight += items->all[span.end].gone ? 0 : items->all[span.end].weight;
+	return span;
+}
+
+const char *items_drop_largest(struct items *items, enum kube_resource resource, bool partial,
+			       struct arena *arena)
+{
+	struct span span = { 0 }, largest = { 0 };
+	struct kube_item closing;
+	size_t total = 0;
+
+	while (resource >= KUBE_POLICIES && span.end < items->n) {
+		span = namespace_at(items, span.end);
+		if (partial && span.end == items->n && span.weight <= ITEMS_NAMESPACE_WEIGHT_MAX)
+			break;
+		total += span.weight;
+		if (span.weight >= largest.weight)
+			largest = span;
+	}
+	if (total <= ITEMS_WEIGHT_MAX && largest.weight <= ITEMS_NAMESPACE_WEIGHT_MAX)
+		return NULL;
+	kube_closing_policy(items->all[largest.first].name, arena, &closing);
+	for (size_t i = largest.first; i < largest.end; i++)
+		items_remove(items, items->all[i].name, items->all[i].uid);
+	items_mark_sent(items, items->n);
 	items->overflowed = true;
-	if (resource != KUBE_POLICIES)
-		return true;
-	if (items->n == 2 * (size_t)KUBE_LIST_MAX)
-		return false;
-	kube_closing_policy(name, &arena, &closing);
-	at = index_of(items, closing.name);
-	if (!is_at(items, at, closing.name))
-		insert_item(items, at, closing.name);
-	fill_item(items, &items->all[at], &closing);
-	return true;
+	if (resource == KUBE_POLICIES) {
+		insert_item(items, index_of(items, closing.name), closing.name);
+		items_put(items, &closing);
+	}
+	return arena_printf(arena, "%.*s", (int)strcspn(closing.name, "/"), closing.name);
 }
 
 bool items_remove(struct items *items, const char *name, const char *uid)

@@ -6,15 +6,13 @@
  */
 #include "wire/k8s/api.h"
 
-/* These quotas keep one tenant from exhausting our memory, or from pushing out other tenants. */
+/* The budget for policies, and that for pods (policy.md 2.1). An item's weight is an upper bound
+ * for the bytes that the agent needs for it, so the agent has no budget of its own. */
 enum {
-	ITEMS_BYTES_MAX = 16 << 20, /* of JSON; further items are held in their brief form */
-	ITEMS_NAMESPACE_MAX = 4096, /* policies, or pods, of one namespace */
-	ITEMS_NAMESPACE_BYTES_MAX = 4 << 20,
-	/* A namespace still gets this minimum when the cache is full, up to 150 % of the total
-	 * limits. */
-	ITEMS_NAMESPACE_MIN = 16,
-	ITEMS_NAMESPACE_BYTES_MIN = 64 << 10,
+	ITEMS_WEIGHT_MAX = 32 << 20,
+	ITEMS_NAMESPACE_WEIGHT_MAX = 8 << 20,
+	ITEM_WEIGHT_MIN = ITEMS_WEIGHT_MAX / KUBE_LIST_MAX,
+	ITEMS_BYTES_MAX = 16 << 20, /* of Namespaces' JSON; further ones are held in brief form */
 };
 
 struct item {
@@ -22,6 +20,7 @@ struct item {
 	char uid[KUBE_UID_MAX + 1];
 	bool gone;
 	bool unsent;
+	size_t weight;
 	struct bytes json;    /* owned; empty for a Node, which uses the members below */
 	uint32_t address;     /* 0: none yet */
 	uint8_t address6[16]; /* all zero: none */
@@ -36,7 +35,7 @@ struct items {
 	size_t n, cap;
 	size_t n_unsent, n_gone;
 	size_t bytes;    /* of all JSON */
-	bool overflowed; /* an item of a namespace was left out */
+	bool overflowed; /* a namespace was dropped */
 };
 
 enum items_change { ITEMS_SAME, ITEMS_NEW, ITEMS_CHANGED, ITEMS_TOO_MANY };
@@ -46,9 +45,12 @@ void items_done(struct items *items);
 /* SAME: nothing changed that matters to the agent. TOO_MANY: the item was not added. An ignored
  * item is treated as if it did not exist. */
 enum items_change items_put(struct items *items, const struct kube_item *from);
-/* Notes that the item of this name, NAMESPACE/NAME, was left out. For a policy, adds one that
- * isolates its whole namespace. Returns false if even that one does not fit. */
-bool items_leave_out(struct items *items, enum kube_resource resource, const char *name);
+/* If a budget is exceeded, drops the items of the largest namespace, and returns its name in the
+ * arena. Its policies become one that isolates it. Returns NULL if all fits. With `partial`, more
+ * items of the last namespace may follow, so it does not count for the total yet. After a drop the
+ * agent needs the whole list. */
+const char *items_drop_largest(struct items *items, enum kube_resource resource, bool partial,
+			       struct arena *arena);
 /* Returns false if no item of this name and uid is known. */
 bool items_remove(struct items *items, const char *name, const char *uid);
 /* Returns NULL for an unknown or deleted item. The result is valid until the next change. */

@@ -16,7 +16,9 @@ enum {
 	REQUEST_MS = 15 * 1000,
 	WATCH_LATE_MS = 30 * 1000, /* our timeout for a watch exceeds the server's by this */
 	GOOD_WATCH_MS = 10 * 1000, /* a watch that lasts this long resets the backoff */
-	REFUSAL_MAX = 64 << 10,    /* bytes of a Status */
+	RELIST_MS = 4000,          /* doubles while a tenant keeps causing lists */
+	RELIST_DOUBLINGS = 6,
+	REFUSAL_MAX = 64 << 10, /* bytes of a Status */
 	PURPOSE_MAX = 32,
 	ESCAPED = 3, /* bytes in a URL for one byte of a token */
 };
@@ -69,6 +71,9 @@ struct instant informer_deadline(const struct informer *informer)
 {
 	if (!informer->in_flight)
 		return informer_due(informer);
+	if (informer->state == INFORMER_WATCHING && informer->may_fit)
+		return instant_add_ms(informer->began_at,
+				      (int64_t)RELIST_MS << informer->n_relists);
 	if (informer->state == INFORMER_WATCHING && informer->bookmarks)
 		return instant_add_ms(informer->heard_at, INFORMER_SILENCE_MS);
 	return instant_never();
@@ -185,9 +190,8 @@ static void finish_list(struct informer *informer, const struct kube_page *page)
 	items_done(&informer->held);
 	informer->held = informer->arriving;
 	informer->arriving = (struct items){ 0 };
-	do
-		informer->list = prng_u64(informer->context->prng);
-	while (informer->list == 0);
+	informer->list = 1 + prng_below(informer->context->prng, UINT64_MAX);
+	informer->may_fit = false;
 	strcpy(informer->version, page->version);
 	informer->state = INFORMER_WATCHING;
 	log_line(informer->context->log, LOG_INFO,
@@ -197,26 +201,22 @@ static void finish_list(struct informer *informer, const struct kube_page *page)
 		 informer->version);
 }
 
-/* Handles an item that does not fit into the cache. Returns false, and sets the error, if the list
- * is unusable without it. */
-static bool leave_out(struct informer *informer, struct items *items, const char *name)
+/* A new list number makes the agent replace all policies at once, so no pod is open in between. */
+static void keep_budget(struct informer *informer, struct items *items, bool partial)
 {
-	bool logged = items->overflowed;
+	SCOPED_ARENA(arena);
+	const char *name;
 
-	if (!strchr(name, '/') || !items_leave_out(items, informer->resource, name)) {
-		reply_explain_size(informer->context, plural_of(informer), &informer->failure);
-		return false;
+	while ((name = items_drop_largest(items, informer->resource, partial, &arena))) {
+		if (items == &informer->held)
+			informer->list = 1 + prng_below(informer->context->prng, UINT64_MAX);
+		log_limited(
+			informer->context->log, LOG_OUTSIDER, LOG_WARN,
+			"no room for all %s, and namespace %s has the largest -> %s; delete some",
+			plural_of(informer), name,
+			informer->resource == KUBE_PODS ? "labels of its pods may be unknown"
+							: "its pods are isolated");
 	}
-	if (!logged)
-		log_line(informer->context->log, LOG_WARN,
-			 "no room for the %s %s: Weft takes %d in a namespace and %d in all -> %s; "
-			 "delete some, and set a ResourceQuota",
-			 kube_names[informer->resource].one, name, ITEMS_NAMESPACE_MAX,
-			 KUBE_LIST_MAX,
-			 informer->resource == KUBE_PODS
-				 ? "its labels count as unknown"
-				 : "all pods of its namespace are isolated");
-	return true;
 }
 
 /* Returns false if the page cannot be used. The list must then begin again. */
@@ -232,9 +232,12 @@ static bool read_page(struct informer *informer, struct bytes body)
 		return false;
 	}
 	for (size_t i = 0; i < page.n; i++)
-		if (items_put(&informer->arriving, &page.items[i]) == ITEMS_TOO_MANY &&
-		    !leave_out(informer, &informer->arriving, page.items[i].name))
+		if (items_put(&informer->arriving, &page.items[i]) == ITEMS_TOO_MANY) {
+			reply_explain_size(informer->context, plural_of(informer),
+					   &informer->failure);
 			return false;
+		}
+	keep_budget(informer, &informer->arriving, *page.next);
 	strcpy(informer->next, page.next);
 	if (!*page.next)
 		finish_list(informer, &page);
@@ -303,8 +306,8 @@ static void upsert_item(struct informer *informer, const struct kube_item *item)
 	char what[64];
 
 	if (change == ITEMS_TOO_MANY) {
-		if (!leave_out(informer, &informer->held, item->name))
-			require_relist(informer, NULL);
+		reply_explain_size(informer->context, plural_of(informer), &informer->failure);
+		require_relist(informer, NULL);
 	} else if (change != ITEMS_SAME && informer->resource == KUBE_NODES) {
 		snprintf(what, sizeof(what), "%s (%s)",
 			 change == ITEMS_NEW ? "is new" : "has another address",
@@ -333,6 +336,7 @@ static void apply_event(struct informer *informer, const struct kube_event *even
 		return;
 	case KUBE_EVENT_THERE:
 		upsert_item(informer, &event->item);
+		keep_budget(informer, &informer->held, false);
 		break;
 	case KUBE_EVENT_DELETED:
 		if (items_remove(&informer->held, event->item.name, event->item.uid))
@@ -342,6 +346,7 @@ static void apply_event(struct informer *informer, const struct kube_event *even
 		informer->bookmarks = true;
 		break;
 	}
+	informer->may_fit |= informer->held.overflowed && event->type != KUBE_EVENT_BOOKMARK;
 	strcpy(informer->version, event->item.version);
 }
 
@@ -392,8 +397,11 @@ static void watch_ended(struct informer *informer, struct instant now, const str
 			 informer->version, plural_of(informer));
 	else if (informer->verdict == INFORMER_GOOD && reply->code != 200)
 		informer_refused(informer, now, reply);
+	informer->n_relists =
+		!informer->may_fit ? 0
+				   : informer->n_relists + (informer->n_relists < RELIST_DOUBLINGS);
 	/* Only a list brings back the items that were left out. */
-	if (expired || informer->verdict == INFORMER_BAD_DATA || informer->held.overflowed ||
+	if (expired || informer->verdict == INFORMER_BAD_DATA || informer->may_fit ||
 	    informer->failure.kind == FAILURE_UNEXPECTED)
 		restart_list(informer);
 	if (expired || reply->code == 200) {

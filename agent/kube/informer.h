@@ -64,6 +64,8 @@ struct informer {
 	char version[KUBE_VERSION_MAX + 1]; /* the watch continues from here */
 	struct lines lines;
 	bool in_flight;
+	bool may_fit;                      /* a namespace was dropped, and the list has changed */
+	unsigned n_relists;                /* for that reason, in a row */
 	struct instant began_at, heard_at; /* of the current watch */
 	bool bookmarks;                    /* the watch has sent a bookmark */
 	enum { INFORMER_GOOD, INFORMER_EXPIRED, INFORMER_BAD_DATA } verdict;
@@ -84,7 +86,8 @@ struct instant informer_deadline(const struct informer *informer);
 /* Returns true if *ret, which is in the arena, must be sent now. */
 bool informer_request(struct informer *informer, struct instant now, struct arena *arena,
 		      struct request *ret);
-/* Returns true if the watch hangs. The caller then stops it, and calls informer_ended(). */
+/* Returns true if the watch hangs, or a new list is due. The caller then stops the watch, and
+ * calls informer_ended(). */
 bool informer_is_silent(const struct informer *informer, struct instant now);
 
 /* Call this when the server accepts the watch. That clears the error, even if no event follows. */

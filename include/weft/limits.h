@@ -15,3 +15,6 @@ enum {
 
 /* Bytes of a key file: text, one key a line. */
 #define WEFT_SECRET_FILE_MAX 4096
+
+/* This policy replaces all those of a namespace for which there is no room, and isolates it. */
+#define KUBE_CLOSING "too-many-policies.weft"

@@ -64,8 +64,7 @@ void identity_release(struct policies *policies, const struct held_identity *ide
 /* ---- inputs. These functions copy their arguments, and take their own reference to an
  * identity. */
 
-/* Adds, replaces or removes a namespace or a policy. False: there are too many. A policy for which
- * there is no room leaves a stub that isolates its namespace (policy.md 2.1). */
+/* Adds, replaces or removes a namespace or a policy. False: there are too many namespaces. */
 bool acl_put(struct policies *policies, const struct object *object);
 const struct object *acl_find(const struct policies *policies, enum object_type type,
 			      const char *ns, const char *name);

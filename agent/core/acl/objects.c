@@ -1,15 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Holds policies and namespaces. Tenants write them, so their number and size are bounded for each
- * namespace. A policy that is dropped would leave pods open: a stub takes its place, which isolates
- * the whole namespace and allows nothing (policy.md 2.1).
+ * Holds policies and namespaces. No policy is dropped here, because that would leave pods open.
+ * Their sources bound them: kube/cache.c, and the size of the ledger (policy.md 2.1).
  */
 #include "core/acl/private.h"
 
 #include "base/xalloc.h"
-#include "core/api/mutants.h"
-
-#define TOO_MANY "too-many-policies.weft"
 
 /*
  * Copies an object with all that it points to into one allocation of the exact size. Each function
@@ -181,31 +177,10 @@ static struct stored_object *make_stored(const struct object *object)
 	stored = xcalloc(1, buffer.used);
 	buffer = (struct copy_buffer){ (uint8_t *)stored, sizeof(*stored) };
 	stored->object = copy_object(&buffer, *object);
-	stored->size = buffer.used;
 	if (object->type == OBJECT_POLICY) {
 		stored->id = policy_id(&stored->object);
 		stored->cost = policy_cost_of(&stored->object.policy);
 	}
-	return stored;
-}
-
-/* The stub gets the same JSON that wire/k8s/objects.c produces for a policy that is too large. */
-static struct stored_object *make_stub(const char *ns, const char *name, const char *trouble)
-{
-	struct object stub = { .type = OBJECT_POLICY, .ns = ns, .name = name, .trouble = trouble };
-	struct stored_object *stored;
-	struct arena arena;
-
-	stub.policy = (struct policy){ .tier = TIER_NAMESPACE,
-				       .subject = { .type = PEER_PODS, .own_namespace = true },
-				       .sides = { { .applies = true }, { .applies = true } } };
-	arena_init(&arena, ARENA_UNLIMITED);
-	stub.source = bytes_of(arena_printf(&arena,
-					    "{\"kind\":\"NetworkPolicy\",\"weftShortened\":true,"
-					    "\"metadata\":{\"namespace\":\"%s\",\"name\":\"%s\"}}",
-					    ns, name));
-	stored = make_stored(&stub);
-	arena_done(&arena);
 	return stored;
 }
 
@@ -218,8 +193,6 @@ static void remove_policy(struct policies *policies, const char *ns, const char 
 		return;
 	sorted_remove(objects, object_index(objects, ns, name));
 	old->space->n_policies--;
-	old->space->policy_bytes -= old->size;
-	policies->policy_bytes -= old->size;
 	namespace_release(policies, old->space);
 	free(old);
 }
@@ -233,34 +206,6 @@ static void add_policy(struct policies *policies, struct stored_object *stored)
 	sorted_insert(objects, object_index(objects, object->ns, object->name), stored);
 	stored->space = namespace_hold(policies, object->ns);
 	stored->space->n_policies++;
-	stored->space->policy_bytes += stored->size;
-	policies->policy_bytes += stored->size;
-}
-
-static bool put_policy(struct policies *policies, const struct ns_state *space,
-		       const struct object *object)
-{
-	const struct sorted *objects = &policies->objects[OBJECT_POLICY];
-	const struct stored_object *old = find_stored(objects, object->ns, object->name);
-	size_t most = objects->n < POLICIES_MAX ? NS_POLICIES_MAX : NS_POLICIES_MIN;
-	size_t freed = old ? old->size : 0;
-	struct stored_object *stored;
-
-	if (!old && !GUARD(policy_count, space->n_policies < most)) {
-		add_policy(policies,
-			   make_stub(space->name, TOO_MANY, "its namespace has too many policies"));
-		return strcmp(object->name, TOO_MANY) == 0;
-	}
-	stored = make_stored(object);
-	most = policies->policy_bytes - freed + stored->size <= POLICY_BYTES_MAX ? NS_BYTES_MAX
-										 : NS_BYTES_MIN;
-	if (!GUARD(policy_bytes, space->policy_bytes - freed + stored->size <= most)) {
-		free(stored);
-		stored = make_stub(space->name, object->name,
-				   "the policies of its namespace are too large");
-	}
-	add_policy(policies, stored);
-	return true;
 }
 
 static bool put_namespace(struct policies *policies, struct ns_state *space,
@@ -300,7 +245,7 @@ bool acl_put(struct policies *policies, const struct object *object)
 	else if (object->gone)
 		remove_policy(policies, object->ns, object->name);
 	else
-		done = put_policy(policies, space, object);
+		add_policy(policies, make_stored(object));
 	locals_outdate(policies, space->name[0] ? space : NULL);
 	namespace_release(policies, space);
 	return done;

@@ -24,11 +24,6 @@ enum { /* policy.md 2.1 */
        NS_ELEMENTS_MAX = 1 << 18, /* Kubernetes allows 150,000 pods */
        NS_EFFORT_MAX = 1 << 24,   /* one test of a pod's Bloom filter costs 1 */
        TERM_EFFORT = 8,
-       NS_POLICIES_MAX = 4096,
-       NS_POLICIES_MIN = 16, /* if all namespaces together have POLICIES_MAX */
-       NS_BYTES_MAX = 4 << 20,
-       NS_BYTES_MIN = 64 << 10, /* if all together have POLICY_BYTES_MAX */
-       POLICY_BYTES_MAX = 24 << 20,
 };
 
 struct sorted {
@@ -57,7 +52,7 @@ struct ns_state {
 	/* its pods on all nodes, sorted by identity and then by address */
 	struct ns_pod *ns_pods;
 	size_t n_ns_pods, cap_ns_pods;
-	size_t n_policies, policy_bytes;
+	size_t n_policies;
 	struct local *last_grouped; /* scratch of locals_group() */
 	char name[];
 };
@@ -72,7 +67,6 @@ struct policy_cost {
 struct stored_object {
 	struct object object;
 	struct ns_state *space;
-	size_t size;
 	uint64_t id;
 	struct policy_cost cost;
 };
@@ -180,7 +174,6 @@ struct policies {
 	struct sorted identities;            /* by id */
 	struct sorted spaces;                /* by name */
 	struct sorted objects[OBJECT_TYPES]; /* by namespace and name; no pods */
-	size_t policy_bytes;
 	bool namespaces_expected;
 
 	struct prefix range;

@@ -4,6 +4,7 @@
 #include "core/acl/private.h"
 
 #include "core/api/mutants.h"
+#include "weft/limits.h"
 
 static bool show_set(const struct set *set, struct filter_set *ret)
 {
@@ -206,6 +207,11 @@ static const char *describe_excess(const struct policies *policies, const struct
 	struct choices choices = { 0 };
 	const struct object *excess = NULL;
 
+	if (acl_find(policies, OBJECT_POLICY, local->identity->ns, KUBE_CLOSING))
+		return arena_printf(arena,
+				    "namespace %s has the largest policies, there is no room for "
+				    "them, and its pods are closed: delete some",
+				    local->identity->ns);
 	if (local->closed)
 		return arena_printf(
 			arena,

@@ -223,9 +223,7 @@ static bool put_object(struct policy_ctx *ctx, const struct object *object)
 	if (!object->gone && object->trouble[0])
 		out_log(ctx->out, TRACE_WARN, "%s: %s -> that part allows nothing",
 			name_of(ctx, object), object->trouble);
-	if (!acl_put(ctx->policies, object))
-		ctx->store.log.due = true; /* for the stub, which has another name */
-	return true;
+	return acl_put(ctx->policies, object);
 }
 
 /* Removals come first: they make room. */
@@ -313,7 +311,7 @@ static const char *collect_load(struct policy_ctx *ctx, const struct load_reques
 		if (acl_find(aside, object->type, object->ns, object->name))
 			return out_text(ctx->out, "%s is defined twice", name_of(ctx, object));
 		if (!acl_put(aside, object))
-			return "there are too many namespaces or policies";
+			return "there are too many namespaces";
 		if (object->type == OBJECT_POLICY && !policy_can_fit(object))
 			return out_text(ctx->out, "%s has too many peers or ports",
 					name_of(ctx, object));

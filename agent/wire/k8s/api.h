@@ -130,7 +130,6 @@ int kube_status_decode(struct bytes json, struct kube_status *ret, struct err *e
 /* Builds a policy that replaces those that did not fit into the cache, in the namespace of `name`,
  * which is NAMESPACE/NAME. It isolates all pods there, so nothing is more open than the real
  * policies would leave it. */
-#define KUBE_CLOSING "too-many-policies.weft"
 void kube_closing_policy(const char *name, struct arena *arena, struct kube_item *ret);
 
 /* `replaces` is a resourceVersion, or empty for a create. `now`: RFC 3339 with microseconds. */

@@ -12,6 +12,7 @@ struct policies *acl_new(void)
 	struct policies *policies = xcalloc(1, sizeof(*policies));
 
 	policies->too_many = true;
+	policies->resume_at = instant_never();
 	return policies;
 }
 
@@ -153,6 +154,12 @@ void acl_set_local(struct policies *policies, const struct local_pod *pod)
 		local = add_local(policies, pod->host_if, pod->ip);
 	if (local->pod.held != pod->held)
 		filter_note_pod(policies, local);
+	/* A pod must never begin with outdated chains, so it ends its namespace's pause. */
+	if (identity &&
+	    (!local->lent || local->pod.held != pod->held || local->open != pod->open)) {
+		identity->space->paid_at = policies->now;
+		policies->outdated |= !instant_is_never(policies->resume_at);
+	}
 	old = local->identity;
 	local->outdated |= old != identity || local->open != pod->open;
 	policies->outdated |= local->outdated && local != policies->new_local;

@@ -110,6 +110,10 @@ const struct held_identity *acl_identity_at(const struct policies *policies, uin
  * limit (policy.md 2.1). Returns NULL otherwise. */
 const char *acl_excess(const struct policies *policies, struct arena *arena);
 
+/* Once the time is set, a namespace waits after costly changes (policy.md 2.1). Set it before each
+ * acl_changed(), and at the deadline. */
+void acl_set_time(struct policies *policies, struct instant now);
+struct instant acl_deadline(const struct policies *policies);
 /* Whether the filter may have changed since the last acl_export(). */
 bool acl_changed(const struct policies *policies);
 void acl_export(struct policies *policies, struct arena *arena, struct filter *ret);

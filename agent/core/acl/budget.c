@@ -4,13 +4,21 @@
  * sets of its pods share one budget for their elements, and one for the effort of computing them. A
  * set is emptied if every namespace that uses it is over a budget. No further set is computed once
  * a budget is spent, so the check itself has a bounded cost.
+ *
+ * The budgets bound one change. To bound their rate, each change earns its namespace a pause of
+ * about ten times its CPU time. Running pods keep their chains meanwhile, and then get all
+ * changes at once.
  */
 #include "core/acl/private.h"
 
 #include "core/api/mutants.h"
 
+/* Microseconds of pause. A rule is written once, but compiled for each pod. */
+enum { RULE_US = 1000, POD_RULE_US = 20, SET_US = 4000, ELEMENT_US = 20, EFFORT_PER_US = 16 };
+enum { CREDIT_MS = 1000 }; /* Ordinary changes never wait. */
+
 struct spending {
-	uint64_t effort;
+	uint64_t effort, pause_us;
 	size_t elements;
 };
 
@@ -28,12 +36,17 @@ static void pay_for_set(const struct policies *policies, struct set *set, struct
 	if (is_affordable(spent, 0) && set->knowledge != SET_MEASURED)
 		set_measure(policies, set);
 	spent->elements += set->size;
+	spent->pause_us += SET_US;
+	if (set->has_fresh)
+		spent->pause_us += set->size * ELEMENT_US + set->effort / EFFORT_PER_US;
 }
 
 /* Sets `counted`, so that each chain and set counts once. */
 static void pay_for_chain(const struct policies *policies, struct chain *chain,
 			  struct spending *spent)
 {
+	if (chain)
+		spent->pause_us += chain->n_rules * (chain->counted ? POD_RULE_US : RULE_US);
 	if (!chain || chain->counted)
 		return;
 	chain->counted = true;
@@ -66,6 +79,7 @@ static void approve_sets(struct chain *chain, bool affordable)
 
 static void budget_namespace(const struct policies *policies, const struct local *first)
 {
+	struct ns_state *space = first->identity ? first->identity->space : NULL;
 	struct spending spent = { 0 };
 
 	for (const struct local *local = first; local; local = local->sibling)
@@ -74,12 +88,49 @@ static void budget_namespace(const struct policies *policies, const struct local
 	for (const struct local *local = first; local; local = local->sibling)
 		for (size_t d = 0; d < DIRECTIONS; d++)
 			approve_sets(local->chains[d], is_affordable(&spent, 0));
+	if (!space || !space->recompiled)
+		return;
+	space->recompiled = false;
+	/* A closed pod was compiled in full, although its chains do not show that. */
+	for (const struct local *local = first; local; local = local->sibling)
+		spent.pause_us += local->closed ? 2 * CHAIN_RULES_MAX * POD_RULE_US : 0;
+	space->paid_at = instant_add_ms(instant_max(space->paid_at, policies->now),
+					(int64_t)spent.pause_us / 1000);
+}
+
+bool namespace_waits(struct policies *policies, const struct local *first)
+{
+	const struct local *local = first;
+	struct instant due;
+
+	while (local && !(local->outdated && local->lent))
+		local = local->sibling;
+	if (!local || !first->identity || policies->now.ms == 0)
+		return false;
+	due = instant_add_ms(first->identity->space->paid_at, -CREDIT_MS);
+	if (instant_reached(policies->now, due)) {
+		first->identity->space->recompiled = true;
+		return false;
+	}
+	policies->resume_at = instant_min(policies->resume_at, due);
+	return true;
+}
+
+void acl_set_time(struct policies *policies, struct instant now)
+{
+	policies->now = now;
+	policies->outdated |= instant_reached(now, policies->resume_at);
+}
+
+struct instant acl_deadline(const struct policies *policies)
+{
+	return policies->resume_at;
 }
 
 void sets_settle(struct policies *policies)
 {
 	sets_remove_unused(policies);
-	if (policies->sets.n > 0) {
+	if (policies->chains.n > 0) {
 		locals_group(policies);
 		for (size_t i = 0; i < policies->locals.n; i++) {
 			const struct local *local = policies->locals.at[i];

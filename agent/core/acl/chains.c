@@ -413,11 +413,12 @@ static void share_budget(struct local *first)
 
 static void settle_namespaces(struct policies *policies, struct sorted *known)
 {
+	policies->resume_at = instant_never();
 	locals_group(policies);
 	for (size_t i = 0; i < policies->locals.n; i++) {
 		struct local *first = policies->locals.at[i];
 
-		if (!first->leads)
+		if (!first->leads || namespace_waits(policies, first))
 			continue;
 		for (struct local *local = first; local; local = local->sibling)
 			if (local->outdated)

@@ -53,6 +53,8 @@ struct ns_state {
 	struct ns_pod *ns_pods;
 	size_t n_ns_pods, cap_ns_pods;
 	size_t n_policies;
+	struct instant paid_at;     /* its past changes are paid for then (budget.c) */
+	bool recompiled;            /* running pods have new chains, which are not charged yet */
 	struct local *last_grouped; /* scratch of locals_group() */
 	char name[];
 };
@@ -175,6 +177,8 @@ struct policies {
 	struct sorted spaces;                /* by name */
 	struct sorted objects[OBJECT_TYPES]; /* by namespace and name; no pods */
 	bool namespaces_expected;
+	struct instant now;       /* 0: changes are not paced */
+	struct instant resume_at; /* the first namespace that waits is due then */
 
 	struct prefix range;
 	struct prefix48 prefix6;
@@ -301,6 +305,8 @@ void set_measure(const struct policies *policies, struct set *set);
 void set_commit(struct policies *policies, struct set *set, bool in_budget);
 void sets_remove_unused(struct policies *policies);
 
+/* True: the chains of this group of pods are outdated, and must stay so for now. */
+bool namespace_waits(struct policies *policies, const struct local *first);
 void sets_settle(struct policies *policies);
 
 struct policy_cost policy_cost_of(const struct policy *policy);

@@ -233,7 +233,7 @@ struct instant enforce_deadline(const struct policy_ctx *ctx)
 	const struct enforcing *enforcing = &ctx->enforcing;
 	bool looks = may_release(ctx) && (!enforcing->slices_over || labels_are_known(ctx));
 
-	return instant_min(policy_store_log_deadline(ctx),
+	return instant_min(instant_min(policy_store_log_deadline(ctx), acl_deadline(ctx->policies)),
 			   looks ? enforcing->look_at : instant_never());
 }
 
@@ -243,6 +243,8 @@ void enforce_emit(struct policy_ctx *ctx)
 	struct filter *filter;
 	size_t at = 0;
 
+	if (ctx->settings->k8s) /* Elsewhere only root writes policies. */
+		acl_set_time(ctx->policies, ctx->out->now);
 	if (!ctx->node->started || !acl_changed(ctx->policies))
 		return;
 	filter = out_alloc(ctx->out, sizeof(*filter));

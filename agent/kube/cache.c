@@ -52,7 +52,9 @@ static void insert_item(struct items *items, size_t at, const char *name)
 /* The agent keeps the JSON and its texts, and a struct for each object, member and element. */
 static size_t weight_of(struct bytes json)
 {
-	static const uint8_t struct_bytes[256] = { ['{'] = 80, [':'] = 40, [','] = 16 };
+	static const uint8_t struct_bytes[256] = {
+		['{'] = KUBE_OBJECT_WEIGHT, [':'] = KUBE_MEMBER_WEIGHT, [','] = 16
+	};
 	size_t weight = 2 * json.len;
 
 	for (size_t i = 0; i < json.len; i++)

@@ -3,9 +3,6 @@
 # weft-test: name=kube-lives time=1500 needs=root tier=long
 """What operators do to the nodes of a real cluster, and how each step must end."""
 
-import datetime
-import json
-
 import faults
 import fleet
 import kubetest
@@ -74,24 +71,10 @@ def leader_gone(cluster):
 def only_named_leaders(cluster):
     weft.name_leaders(cluster, "n4")
     fleet.timed(lambda: (head := fleet.all_show_the_store(cluster)) and head["node"] == "n4"
-                or NotYet(str(head)), 90, "the one node of leaders.yaml is the leader")
-    cluster.kubectl("delete", "validatingadmissionpolicy", "weft-leaders")
-
-
-def age_store(cluster):
-    """The last renewal of the Lease and the last write of the ledger become an hour older."""
-    def aged(fields):
-        for key in fields.keys() & {"time", "renewTime"}:
-            then = datetime.datetime.fromisoformat(fields[key][:19]) - datetime.timedelta(hours=1)
-            fields[key] = then.isoformat() + fields[key][19:]
-        return fields
-    cluster.kubectl("replace", "-f", "-", stdin=json.dumps(json.loads(cluster.kubectl(
-        "-n", weft.NAMESPACE, "get", "lease/weft-leader", "configmap/weft-ledger", "-o", "json",
-        "--show-managed-fields"), object_hook=aged)))
+                or NotYet(str(head)), 90, "the one control-plane node is the leader")
 
 
 def all_gone(cluster):
-    """No program of Weft runs in the hour between, so only the store must age."""
     before = weft.head(cluster)
     old = list(cluster.nodes)
     owned = {node.name: fleet.blocks_of(node.name, node) for node in old}
@@ -99,14 +82,13 @@ def all_gone(cluster):
         cluster.power_off(node)
     for node in old:
         fleet.delete_node(cluster, node)
-    age_store(cluster)
     new = [fleet.add_node(cluster, f"n{number}", number) for number in (5, 6)]
     for node in new:
         fleet.wait_agent(node)
     fleet.check_network(cluster, *(fleet.start_pod(cluster, node) for node in new))
     must_equal(weft.head(cluster)["cluster"], before["cluster"], "the cluster")
     must_equal({name: fleet.blocks_of(name, new[0]) for name in owned}, owned, "the old blocks")
-    step("an hour after all nodes were gone, new ones go on with the same ledger")
+    step("after all nodes were gone, new ones go on with the same ledger")
 
 
 def test():
@@ -116,7 +98,6 @@ def test():
         pod = installed_anew(cluster, next(n for n in cluster.nodes if n is not leader), at_leader)
         state_lost(cluster, pod, at_leader)
         state_lost(cluster, at_leader, pod)
-        must("without the Lease" not in str(weft.ask(leader, "status")), "a false warning")
         deleted_without_agents(cluster, pod)
         leader_gone(cluster)
         only_named_leaders(cluster)

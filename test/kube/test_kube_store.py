@@ -21,25 +21,16 @@ from space import NotYet, wait_until
 from weftkube import (CHANGED, DONE, FAILED, NO, READ_HEAD, READ_LEASE, READ_LEDGER, WRITE_LEASE,
                       WRITE_LEDGER, YES)
 
-NOT_HOLDER = "only the holder of the Lease"
-
-
-def take(agent):
-    return agent.call(WRITE_LEASE, replaces=agent.call(READ_LEASE)["revision"])
-
 
 def write(agent, size=100):
     return agent.call(WRITE_LEDGER, replaces=agent.call(READ_LEDGER)["revision"], head="a=b",
                       value=os.urandom(size))
 
 
-def wait_answer(call, refusal=None):
-    """A policy sees itself and the Lease a moment late."""
-    def came():
-        said = call()
-        good = refusal in said["text"] if refusal else said["result"] == DONE
-        return said if good else NotYet(str(said))
-    return wait_until(came, 30, refusal or "a write is stored", poll_s=0.3)
+def wait_answer(call):
+    """A role counts a moment after it was made."""
+    return wait_until(lambda: said if (said := call())["result"] == DONE else NotYet(str(said)),
+                      30, "a write is stored", poll_s=0.3)
 
 
 def check_compare_and_set(cluster, n1):
@@ -57,34 +48,18 @@ def check_compare_and_set(cluster, n1):
     must_equal(n1.call(WRITE_LEDGER, replaces=last)["result"], CHANGED, "a write after a delete")
 
 
-def check_holder(holder, other):
-    wait_answer(lambda: take(holder) and write(other), NOT_HOLDER)
-    wait_answer(lambda: write(holder))
-
-
-def check_thief(cluster, holder):
+def check_thief(cluster):
     """Requests that weft-kube never makes, with the tokens of n1 (the holder) and n2."""
     tokens = {node: bare.token(cluster, node) for node in ("n1", "n2")}
     ledger = cluster.get("-n", weft.NAMESPACE, "configmap", "weft-ledger")
-    other = {"binaryData": {"ledger": "YQ=="}}
-    late = {"manager": "thief", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1",
-            "time": "2999-01-01T00:00:00Z", "fieldsV1": {"f:binaryData": {"f:ledger": {}}}}
 
     def refused(node, words, *request, **more):
-        take(holder)
         said = dry_run(cluster, tokens[node], *request, **more)
         must(words in said.get("message", ""), f"{node}: {request} is answered with {said}")
 
     def put(node, words, change, **metadata):
         refused(node, words, "PUT", "namespaces/weft/configmaps/weft-ledger",
                 {**ledger, **change, "metadata": {**ledger["metadata"], **metadata}})
-    for change in (other, {}, {"binaryData": {}}):
-        for fields in ([late], [{}], [{**late, "manager": "curl"}], [{**late, "apiVersion": "v2"}],
-                       [{**late, "operation": "Apply"}]):
-            put("n2", NOT_HOLDER, change, managedFields=fields)
-    put("n2", NOT_HOLDER, {**other, "unknown": 1}, managedFields=[late])
-    refused("n1", NOT_HOLDER, "POST", "namespaces/weft/configmaps",  # as kube/call.c does
-            {"metadata": {"name": "weft-ledger"}, **other})
     put("n1", "may not set", {"immutable": True})
     put("n1", "may not set", {}, finalizers=["weft.test/stay"])
     refused("n1", "cannot delete", "DELETE", "namespaces/weft/configmaps/weft-ledger")
@@ -93,17 +68,6 @@ def check_thief(cluster, holder):
                               ("other", {"holderIdentity": "n2"}, "may write only")):
         refused("n2", words, "POST", "namespaces/weft/leases",
                 {"metadata": {"name": name}, "spec": spec}, api="apis/coordination.k8s.io/v1")
-
-
-def check_policy_applied_again(cluster, n1, n2):
-    """The API server may go on showing the policy n1's Lease (see weft.yaml)."""
-    cluster.kubectl("delete", "validatingadmissionpolicy", "weft-ledger")
-    wait_answer(lambda: take(n1) and write(n2))
-    cluster.kubectl("apply", "-f", weft.MANIFEST)
-    weft.name_leaders(cluster, "n2")  # when this policy counts, so does the earlier one
-    wait_answer(lambda: take(n1), "not among the leaders")
-    wait_answer(lambda: take(n2) and write(n2))
-    must_equal(write(n1)["result"], FAILED, "a write of a node that is not among the leaders")
 
 
 def check_questions(cluster, n1):
@@ -144,7 +108,6 @@ def check_event(cluster, n1):
 def check_move(cluster):
     """A plain host with the ledger in its file becomes the Node n1."""
     host = cluster.control
-    cluster.kubectl("delete", "validatingadmissionpolicy", "weft-leaders")
     cluster.kubectl("-n", weft.NAMESPACE, "delete", "configmap/weft-ledger", "lease/weft-leader")
     secret = base64.b64decode(cluster.get("secret", "weft", "-n", weft.NAMESPACE)["data"]["secret"])
     host.run("sh", "-c", "umask 077; cat >/run/secret", stdin=secret.decode())
@@ -170,25 +133,13 @@ def check_move(cluster):
                90, "the next term has the blocks of the file", poll_s=1)
 
 
-def check_warning(cluster):
-    """Once Kubernetes has repaired its bug, this needs a deleted policy."""
-    def warns():
-        return "without the Lease" in str(weft.ask(cluster.control, "status")["warnings"])
-    wait_until(warns, 150, "the leader warns of the policy that was applied again", poll_s=1)
-    weft.name_leaders(cluster, "n1")
-    wait_until(lambda: not warns(), 200, "the warning ends", poll_s=2)
-
-
 def check_weft_kube(cluster):
     with bare.agent(cluster, "n1") as n1, bare.agent(cluster, "n2") as n2:
         check_compare_and_set(cluster, n1)
         step("a write replaces only what was read")
-        check_holder(n2, n1)
-        check_holder(n1, n2)
-        check_thief(cluster, n1)
-        step("only the holder of the Lease writes the ledger")
-        check_policy_applied_again(cluster, n1, n2)
-        step("a policy that was applied again stops no leader; leaders.yaml stops other nodes")
+        wait_answer(lambda: write(n2))
+        check_thief(cluster)
+        step("a node writes only the ledger and the Lease, and cannot pin them")
         check_questions(cluster, n1)
         step("only an agent's token proves a node")
         check_event(cluster, n1)
@@ -201,8 +152,6 @@ def test():
         with bare.weft_kube(cluster, "n1", cluster.control.root("/run/weft/kube.sock")):
             check_move(cluster)
             step("weftctl leader move has put a file into the API server")
-            check_warning(cluster)
-            step("the leader's status warns while any node may write")
 
 
 if __name__ == "__main__":

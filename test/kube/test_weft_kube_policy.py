@@ -163,18 +163,17 @@ def huge_objects_are_closed_and_blind_nobody(program):
 @case
 @each_program
 def a_tenant_with_too_many_policies_closes_only_itself(program):
-    many, closing = [policy(f"bad/p{i:04}") for i in range(4097)], "bad/too-many-policies.weft"
+    many = [thing("NetworkPolicy", f"bad/p{i:04}", podSelector={}) for i in range(4097)]
+    closing = "bad/too-many-policies.weft"
     kept = ["shop/db", *map(name_of, many[:-1])]
     with World(program, things=SHOP + many) as (api, agent, kube):
-        wait_names(agent, policies=[*kept, closing])
-        kube.wait_line("no room for the network policy bad/p4096")
+        wait_names(agent, policies=["shop/db", closing])
+        kube.wait_line("namespace bad has the largest")
         # The watch must have begun: libcurl silently repeats a request that got no answer at all.
         api.happens("MODIFIED", policy("shop/db", RULES * 2))
         agent.wait(lambda a: len(a.held["policies"].items["shop/db"]["spec"]["ingress"]) >
                    len(RULES), "for a change through the watch")
         api.happens("DELETED", many[-1])
-        api.stop()
-        api.start()
         wait_names(agent, policies=kept)
 
 

@@ -18,6 +18,7 @@ MANIFESTS = os.path.join(source_directory(), "deploy", "kubernetes")
 MANIFEST = os.path.join(MANIFESTS, "weft.yaml")
 RESET = os.path.join(MANIFESTS, "reset.yaml")
 CLEAN_WEAVE = os.path.join(MANIFESTS, "clean-weave.yaml")
+CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 READY_S = 120
 IMAGE = re.compile(r"^( *image: )(\S+)$", re.M)
 
@@ -103,9 +104,12 @@ def leader(cluster):
 
 
 def name_leaders(cluster, *names):
-    with open(os.path.join(MANIFESTS, "leaders.yaml"), encoding="ascii") as f:
-        cluster.kubectl("apply", "-f", "-",
-                        stdin=f.read().replace("['first-node', 'second-node']", str(list(names))))
+    """These Nodes become the control plane."""
+    if names:
+        cluster.kubectl("label", "--overwrite", "nodes", *names, f"{CONTROL_PLANE}=")
+    for node in cluster.get("nodes", "-l", CONTROL_PLANE)["items"]:
+        if node["metadata"]["name"] not in names:
+            cluster.kubectl("label", "node", node["metadata"]["name"], f"{CONTROL_PLANE}-")
 
 
 def show(cluster):

@@ -36,7 +36,7 @@ static void pay_for_set(const struct policies *policies, struct set *set, struct
 	if (is_affordable(spent, 0) && set->knowledge != SET_MEASURED)
 		set_measure(policies, set);
 	spent->elements += set->size;
-	spent->pause_us += SET_US;
+	spent->pause_us += SET_US + set->n_ranges * ELEMENT_US;
 	if (set->has_fresh)
 		spent->pause_us += set->size * ELEMENT_US + set->effort / EFFORT_PER_US;
 }

@@ -578,6 +578,8 @@ enum {
 	SELECTOR_BYTES = KUBE_BRIEF_MAX - FRAME_BYTES - 3 * WORD_BYTES,
 };
 
+static_assert(sizeof(struct policy_peer) <= KUBE_OBJECT_WEIGHT, "the largest object");
+static_assert(sizeof(struct requirement) + sizeof(char *) <= KUBE_MEMBER_WEIGHT, "a label");
 static_assert((int)OBJECT_BYTES_MAX <= (int)WEFT_OBJECTS_BYTES_MAX, "each object fits an update");
 
 const struct kube_names kube_names[KUBE_RESOURCES] = {

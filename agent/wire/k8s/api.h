@@ -32,6 +32,8 @@ enum {
 	KUBE_HEAD_MAX = 1023,  /* the annotation of the ledger's ConfigMap */
 	KUBE_LIST_MAX = 16384, /* items of one resource */
 	KUBE_BRIEF_MAX = 2048,
+	KUBE_OBJECT_WEIGHT = 80, /* the agent's bytes for one JSON object of a policy, at most */
+	KUBE_MEMBER_WEIGHT = 40,
 };
 
 /* The resources that weft-kube follows, in the order in which the agent gets their changes. */
@@ -149,7 +151,7 @@ const char *kube_notice_encode(const char *name, const char *node, const char *u
 			       const char *text, const char *now, struct arena *arena);
 
 /* Patches of a Node's status. The first sets NetworkUnavailable to False since `now` (RFC 3339).
- * The second removes that condition, if the Node still has this version. */
+ * The second removes Weft's condition and annotation, if the Node still has this version. */
 #define KUBE_PATCH_TYPE "application/strategic-merge-patch+json"
 const char *kube_network_encode(bool up, const char *now, struct arena *arena);
 const char *kube_network_gone_encode(const struct kube_item *node, struct arena *arena);

@@ -221,70 +221,71 @@ static enum items_change put_json(struct items *items, const char *ns, size_t nu
 	return items_put(items, &item);
 }
 
-static void bounds_the_bytes(void)
+enum { LARGE = WEFT_OBJECTS_BYTES_MAX / 2 }; /* 128 of them fill the budget */
+
+static void drops_the_largest_in_any_order(void)
 {
-	enum { LARGE = WEFT_OBJECTS_BYTES_MAX / 2, FIT = ITEMS_NAMESPACE_BYTES_MAX / LARGE };
-	const struct item *page[10];
-	struct items items;
-	size_t at = 0;
+	static const size_t sizes[] = { 30, 31, 28, 32, 29, 27, 1 };
+	enum { N = sizeof(sizes) / sizeof(*sizes) };
+	SCOPED_ARENA(arena);
 
-	items = (struct items){ 0 };
-	for (size_t i = 0; i <= FIT; i++)
-		CHECK_INT(put_json(&items, "hog", i, LARGE), ITEMS_NEW);
-	CHECK_UINT(items.bytes, ITEMS_NAMESPACE_BYTES_MAX + 100);
-	CHECK_INT(put_json(&items, "hog", 0, LARGE), ITEMS_SAME);
-	CHECK_INT(put_json(&items, "other", 0, KUBE_BRIEF_MAX), ITEMS_NEW);
-	CHECK_UINT(items_find(&items, "other/00000")->json.len, KUBE_BRIEF_MAX);
-	CHECK_UINT(items_next(&items, false, &at, page, 10), 2);
-	CHECK_UINT(at, 2);
-	CHECK(items_remove(&items, "hog/00000", "u") && items_remove(&items, "hog/00001", "u"));
-	items_mark_sent(&items, items.n);
-	CHECK_INT(put_json(&items, "hog", FIT, LARGE), ITEMS_CHANGED);
-	items_done(&items);
-}
+	for (size_t shift = 0; shift < N; shift++) {
+		struct items items = { 0 };
 
-static void four_hogs_leave_room_for_others(void)
-{
-	enum { EACH = ITEMS_NAMESPACE_BYTES_MAX / ITEMS_NAMESPACE_MAX };
-	static const char *const hogs[] = { "a", "b", "c", "d" };
-	struct items items;
-
-	items = (struct items){ 0 };
-	for (size_t i = 0; i < KUBE_LIST_MAX; i++)
-		put_json(&items, hogs[i / ITEMS_NAMESPACE_MAX], i, EACH);
-	CHECK_UINT(items.bytes, ITEMS_BYTES_MAX);
-	REQUIRE(put_json(&items, "other", 0, ITEMS_NAMESPACE_BYTES_MIN) == ITEMS_NEW);
-	CHECK_UINT(items_find(&items, "other/00000")->json.len, ITEMS_NAMESPACE_BYTES_MIN);
-	for (size_t i = 1; i < ITEMS_NAMESPACE_MIN; i++)
-		CHECK_INT(put_json(&items, "other", i, KUBE_BRIEF_MAX + 1), ITEMS_NEW);
-	CHECK_UINT(items_find(&items, "other/00001")->json.len, 100);
-	CHECK_INT(put_json(&items, "other", ITEMS_NAMESPACE_MIN, 10), ITEMS_TOO_MANY);
-	items_done(&items);
+		for (size_t n = 0; n < N; n++)
+			for (size_t i = 0; i < sizes[(n + shift) % N]; i++) {
+				put_json(&items, arena_printf(&arena, "%zu", n), i, LARGE);
+				items_drop_largest(&items, KUBE_POLICIES, true, &arena);
+			}
+		items_drop_largest(&items, KUBE_POLICIES, false, &arena);
+		for (size_t n = 0; n < N; n++)
+			CHECK(!items_find(&items, arena_printf(&arena, "%zu/" KUBE_CLOSING, n)) ==
+			      (sizes[(n + shift) % N] < 31));
+		CHECK_UINT(items.n, 30 + 28 + 29 + 27 + 1 + 2);
+		items_done(&items);
+	}
 }
 
 static void bounds_each_namespace(void)
 {
-	struct items items;
+	SCOPED_ARENA(arena);
 
-	items = (struct items){ 0 };
-	for (size_t i = 0; i < ITEMS_NAMESPACE_MAX; i++)
-		CHECK_INT(put_json(&items, "hog", i, 10), ITEMS_NEW);
-	CHECK_INT(put_json(&items, "hog", ITEMS_NAMESPACE_MAX, 10), ITEMS_TOO_MANY);
-	CHECK_INT(put_json(&items, "hog", 0, 11), ITEMS_CHANGED);
-	CHECK_INT(put_json(&items, "ho", 0, 10), ITEMS_NEW);
-	CHECK_INT(put_json(&items, "hogs", 0, 10), ITEMS_NEW);
-	CHECK(items_leave_out(&items, KUBE_PODS, "hog/more") && items.overflowed);
-	CHECK(!items_find(&items, "hog/" KUBE_CLOSING));
-	CHECK(items_leave_out(&items, KUBE_POLICIES, "hog/more"));
-	CHECK(items_find(&items, "hog/" KUBE_CLOSING));
+	for (enum kube_resource type = KUBE_POLICIES; type <= KUBE_PODS; type++) {
+		struct items items = { 0 };
+
+		put(&items, "hog/" KUBE_CLOSING, "u", 0);
+		put_json(&items, "hogs", 0, 10);
+		for (size_t i = 1; i < 4096; i++)
+			CHECK_INT(put_json(&items, "hog", i, 10), ITEMS_NEW);
+		CHECK(!items_drop_largest(&items, type, false, &arena));
+		put_json(&items, "hog", 0, 10);
+		CHECK_STR(items_drop_largest(&items, type, false, &arena), "hog");
+		CHECK(!items_remove(&items, "hog/" KUBE_CLOSING, "u"));
+		CHECK_UINT(items.n, type == KUBE_PODS ? 1 : 2);
+		CHECK_INT(put_json(&items, "hog", 0, 10),
+			  type == KUBE_PODS ? ITEMS_NEW : ITEMS_SAME);
+		items_done(&items);
+	}
+}
+
+static void bounds_an_update_and_unsent_deletions(void)
+{
+	const struct item *page[10];
+	struct items items = { 0 };
+	size_t at = 0, n = 0;
+
+	for (; n < 999 && put_json(&items, "hog", n, LARGE) == ITEMS_NEW; n++)
+		items_remove(&items, items.all[n].name, "u");
+	CHECK(n < 999);
+	CHECK_UINT(items_next(&items, true, &at, page, 10), 2);
 	items_done(&items);
 }
 
 int main(void)
 {
-	RUN(bounds_the_bytes);
-	RUN(four_hogs_leave_room_for_others);
+	RUN(drops_the_largest_in_any_order);
 	RUN(bounds_each_namespace);
+	RUN(bounds_an_update_and_unsent_deletions);
 	RUN(tells_what_changes);
 	RUN(removes_only_whom_it_knows);
 	RUN(another_machine_under_the_same_name);

@@ -297,59 +297,47 @@ static void no_set_is_filled_once_the_budget_is_spent(void)
 	check_warning("too many pods");
 }
 
-/* After a restart it is read from the disk. */
-static void check_stub(const struct object *stub)
+/* Leaves the tenant with 1,001 rules, and with a change to two that must wait. */
+static void exhaust_credit(unsigned seconds)
 {
-	struct object again;
-
-	REQUIRE(stub && stub->trouble[0] && stub->source.len < 200);
-	again = object_of(TEXT("%.*s", (int)stub->source.len, stub->source.data));
-	for (int i = 0; i < 2; i++) {
-		CHECK(!reaches(CLIENT, TENANT, 1) && !reaches(TENANT, CLIENT, 1));
-		CHECK(acl_put(policies, &again));
-	}
-	check_victim();
+	acl_set_time(policies, (struct instant){ 1000LL * seconds });
+	lend();
+	put_rules("p", TEXT("{'ports':[%s]}", many(1000, "{'port':", "}")));
+	lend();
+	put_rules("p", "{'ports':[{'port':1}]}");
+	lend();
+	CHECK_UINT(rules_lent_for("we1"), 1001);
 }
 
-static void too_many_policies_isolate_their_namespace(void)
+static void a_costly_change_delays_only_its_namespace(void)
 {
-	struct object object;
-
 	begin();
-	object = policy_of("tenant", "p", "'podSelector':{'matchLabels':{'app':'x'}}");
-	for (unsigned i = 0; i < POLICIES_MAX; i++) {
-		object.ns = i < 4096 ? "tenant" : TEXT("tenant%u", i / 4096);
-		object.name = TEXT("p%05u", i);
-		REQUIRE(acl_put(policies, &object) || i == POLICIES_MAX - 1);
-	}
-	CHECK(reaches(CLIENT, TENANT, 1));
-	object.ns = "tenant";
-	CHECK(!acl_put(policies, &object));
-	put_policy("victim", "late", "'podSelector':{}");
-	check_stub(acl_find(policies, OBJECT_POLICY, "tenant", "too-many-policies.weft"));
+	exhaust_credit(1);
+	put_policy("victim", "p", "'podSelector':{}");
+	put_local(9, "victim", "", "");
+	lend();
+	CHECK(rules_lent_for("we3") == 1 && rules_lent_for("we1") == 1001);
+	REQUIRE(!acl_changed(policies) && acl_deadline(policies).ms < 3000);
+	acl_set_time(policies, acl_deadline(policies));
+	CHECK(acl_changed(policies));
+	lend();
+	CHECK(rules_lent_for("we1") == 2 && instant_is_never(acl_deadline(policies)));
 }
 
-static void a_policy_without_room_isolates_its_namespace(void)
+static void a_new_pod_gets_the_newest_policies(void)
 {
-	struct object object;
-
 	begin();
-	object = policy_of("tenant", "p", "'podSelector':{'matchLabels':{'app':'x'}}");
-	object.source = (struct bytes){ arena_alloc(&arena, 1 << 17), 1 << 17 };
-	for (unsigned i = 0; i < 8 * 32; i++) {
-		object.ns = i < 32 ? "tenant" : TEXT("tenant%u", i / 32);
-		object.name = TEXT("p%u", i % 32);
-		put(object);
-	}
-	CHECK_STR(acl_find(policies, OBJECT_POLICY, "tenant", "p30")->trouble, "");
-	CHECK(acl_find(policies, OBJECT_POLICY, "tenant7", "p0")->trouble[0]);
-	put_policy("victim", "late", "'podSelector':{}");
-	CHECK_STR(acl_find(policies, OBJECT_POLICY, "victim", "late")->trouble, "");
-	check_stub(acl_find(policies, OBJECT_POLICY, "tenant", "p31"));
+	exhaust_credit(1);
+	put_local(8, "other", "", "");
+	put_local(9, "tenant", "", "");
+	lend();
+	CHECK(rules_lent_for("we9") == 2 && rules_lent_for("we1") == 2);
 }
 
 int main(void)
 {
+	RUN(a_costly_change_delays_only_its_namespace);
+	RUN(a_new_pod_gets_the_newest_policies);
 	RUN(peers_and_ports_do_not_multiply);
 	RUN(a_policy_with_too_many_rules_allows_nothing);
 	RUN(the_selectors_of_a_namespace_are_bounded_together);
@@ -363,8 +351,6 @@ int main(void)
 	RUN(a_search_that_grows_too_long_finds_nobody);
 	RUN(a_list_of_namespaces_costs_each_pod_one_entry);
 	RUN(no_set_is_filled_once_the_budget_is_spent);
-	RUN(too_many_policies_isolate_their_namespace);
-	RUN(a_policy_without_room_isolates_its_namespace);
 	end_world();
 	return check_report();
 }

@@ -191,8 +191,53 @@ static void one_node_gets_few_identities(void)
 	door_done(&door);
 }
 
+/* Each new key claims running pods in as many free blocks as it can, and then asks for more. */
+static void one_node_cannot_own_the_range(void)
+{
+	uint32_t owned = 0;
+	struct door door;
+
+	start(&door, 0);
+	door.settings.range.len = 16;
+	door_again(&door);
+	tell_nodes(&door, 5, 11, 0);
+	offer_store(&door);
+	for (unsigned key = 20; key < 24; key++) {
+		struct command command = attach_with(&door, key, "node-11", "eyJ");
+		const struct ledger *view = core_inspect_view(door.core);
+
+		for (uint32_t i = 0; i < view->n_blocks && command.attach.n_holds < OWN_BLOCKS_MAX;
+		     i++)
+			if (view->blocks[i].state == BLOCK_FREE)
+				command.attach.holds[command.attach.n_holds++] = i;
+		CHECK_INT(attach_proven(&door, 11, command, "first"), OUTCOME_OK);
+		CHECK_INT(command_from(&door, 11, acquire_of(key, 1, 4)), OUTCOME_OK);
+		owned += owned_by(core_inspect_view(door.core), key);
+		door_wait(&door, 3000);
+	}
+	CHECK_UINT(owned, 80);
+	door_done(&door);
+}
+
+static void one_node_cannot_keep_the_range_cooling(void)
+{
+	unsigned n = 0;
+	struct door door;
+
+	start_leader(&door, false, false);
+	join_proven(&door, 11);
+	for (unsigned seq = 2; seq < 14; seq++) {
+		n += command_from(&door, 11, release_of(11, seq, 0)) == OUTCOME_OK;
+		door_wait(&door, 1000);
+	}
+	CHECK_UINT(n, QUOTA_BURST);
+	door_done(&door);
+}
+
 int main(void)
 {
+	RUN(one_node_cannot_own_the_range);
+	RUN(one_node_cannot_keep_the_range_cooling);
 	RUN(only_a_yes_for_this_node_admits);
 	RUN(a_plain_host_needs_the_flag_and_a_name_of_its_own);
 	RUN(bad_tokens_cost_few_reviews);

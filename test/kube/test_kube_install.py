@@ -196,6 +196,8 @@ def state(cluster, node):
     kernel = kernel_state(node)
     kernel["conditions"] = sorted(
         c["type"] for c in cluster.get("node", node.name)["status"]["conditions"])
+    kernel["annotations"] = [key for key in cluster.get("node", node.name)["metadata"].get(
+        "annotations", ()) if "weft" in key]
     kernel["nft"] = sorted(node.run("nft", "list", "tables").splitlines())
     kernel["files"] = sorted(
         path for path in node.run("find", "/opt/cni", "/etc/cni", "/var/lib/weft", "/run/weft",
@@ -271,6 +273,7 @@ def check_reset(cluster, before):
 def test():
     with kubetest.told(Cluster(2, build=kubetest.build_directory())) as cluster:
         weft.load_image(cluster)
+        weft.name_leaders(cluster, "n1")
         before = {node.name: state(cluster, node) for node in cluster.nodes}
         weft.install(cluster)
         weft.wait_rolled_out(cluster)

@@ -554,13 +554,14 @@ static void print_kernel(const Weft__Local__Status *status)
 	print_dropped(kernel->spoofed_packets, "from pods, with a source address not their own");
 	print_dropped(kernel->forged_packets, "from outside, with a source address in the range");
 	print_dropped(kernel->not_node_packets,
-		      "to Weft's ports from pods, other containers or by a Service");
+		      "to Weft's ports from pods, containers, local programs or by a Service");
 	print_dropped(
 		kernel->stranger_packets,
 		encryption_is_on(status->encryption)
 			? "in clear from encrypted peers, or to the tunnel from unknown hosts"
 			: "to the tunnel from unknown hosts: a NAT between nodes, a new address?");
 	print_dropped(kernel->loopback_packets, "from outside to 127.0.0.0/8");
+	print_dropped(kernel->not_owner_packets, "from nodes, with a source address not their own");
 }
 
 /* "connections_opened 3" reads better as "connections opened 3". */

@@ -78,7 +78,7 @@ VERBOSE_TEXT = """\
   kernel     31 kernel objects managed, 1 repaired in 12 checks
   fast path  no: the kernel has no flowtable (module nft_flow_offload)
   dropped    4 packets from pods, with a source address not their own
-  dropped    1 packet to Weft's ports from pods, other containers or by a Service
+  dropped    1 packet to Weft's ports from pods, containers, local programs or by a Service
   counters   pods attached 3, connections opened 2
   WARNING    any host that reaches TCP 6785 can join: for labs only
 """
@@ -144,5 +144,5 @@ STATUS_JSON = {
     "kernel": {"passes": 12, "repaired": 1, "wanted": 31, "failed": 0, "last_error": "",
                "repairs": {"route": 1}, "fast_path": "no_flowtable",
                "spoofed_packets": 4, "forged_packets": 0, "not_node_packets": 1,
-               "stranger_packets": 0, "loopback_packets": 0},
+               "stranger_packets": 0, "loopback_packets": 0, "not_owner_packets": 0},
 }

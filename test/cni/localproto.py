@@ -106,7 +106,8 @@ MESSAGES = {
                4: ("failed", "uint"), 5: ("last_error", "string"),
                6: ("spoofed_packets", "uint"), 7: ("forged_packets", "uint"),
                8: ("not_node_packets", "uint"), 9: ("stranger_packets", "uint"),
-               10: ("loopback_packets", "uint"), 20: ("repairs", "Counter*"),
+               10: ("loopback_packets", "uint"), 11: ("not_owner_packets", "uint"),
+               20: ("repairs", "Counter*"),
                40: ("fast_path", "fast_path")},
 }
 

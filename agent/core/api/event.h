@@ -265,11 +265,12 @@ struct request {
 
 /* Reasons to drop packets that mean an attack or a misconfigured network. */
 enum drop_reason {
-	DROP_SPOOFED,  /* a pod sent from an address that is not its own */
-	DROP_FORGED,   /* from outside, with an address of the range */
-	DROP_NOT_NODE, /* for an agent or a tunnel, from a pod, a container or through a Service */
-	DROP_STRANGER, /* for our tunnel, from an address that is no member's */
-	DROP_LOOPBACK, /* from outside, for 127.0.0.0/8 */
+	DROP_SPOOFED,   /* a pod sent from an address that is not its own */
+	DROP_FORGED,    /* from outside, with an address of the range */
+	DROP_NOT_NODE,  /* for an agent or a tunnel, from a pod, container, program or Service */
+	DROP_STRANGER,  /* for our tunnel, from an address that is no member's */
+	DROP_LOOPBACK,  /* from outside, for 127.0.0.0/8 */
+	DROP_NOT_OWNER, /* through the tunnel, with a source in a block that its sender lacks */
 	DROP_REASONS,
 };
 

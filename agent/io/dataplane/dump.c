@@ -126,6 +126,16 @@ static bool find_routed_peer(const struct kernel *kernel, const struct rtnl_rout
 	return false;
 }
 
+static struct kernel_retained *get_retained(struct kernel_have *have, uint32_t hop)
+{
+	size_t at = VEC_LOWER_BOUND(have->n_retained, i, have->retained[i].hop < hop);
+
+	if (at == have->n_retained || have->retained[at].hop != hop)
+		*VEC_INSERT(have->retained, have->n_retained, have->cap_retained, at) =
+			(struct kernel_retained){ hop };
+	return &have->retained[at];
+}
+
 /* Returns true for an item of a peer whose record has not arrived yet. Such routes stay, so that a
  * restart interrupts no traffic. Their neighbours and FDB entries stay with them, which is why
  * routes are dumped first. */
@@ -152,15 +162,14 @@ static bool retain_item(struct kernel_have *have, const struct kernel_item *item
 	if (item->kind != KERNEL_NEIGHS && item->kind != KERNEL_FDB)
 		return bitmap_test(hops, nexthop.hop & UINT16_MAX);
 	if (item->neigh.protocol == RTNL_PROTOCOL_WEFT) {
-		*VEC_PUSH(have->nics, have->n_nics, have->cap_nics) = item->neigh.mac;
+		get_retained(have, nexthop.hop)->nic = item->neigh.mac;
 		bitmap_set(hops, nexthop.hop & UINT16_MAX);
 		return true;
 	}
 	if (!bitmap_test(hops, nexthop.hop & UINT16_MAX) || !mac_eq(&item->neigh.mac, &nexthop.mac))
 		return false;
 	if (item->kind == KERNEL_FDB && item->neigh.dst.len)
-		*VEC_PUSH(have->retained, have->n_retained, have->cap_retained) =
-			(struct kernel_retained){ item->neigh.dst, nexthop.sealed };
+		get_retained(have, nexthop.hop)->dst = item->neigh.dst;
 	return true;
 }
 
@@ -265,10 +274,6 @@ static void forget_kind(void *arg)
 	while (have->state.n > 0 && have->state.items[have->state.n - 1].kind == have->reading)
 		have->state.n--;
 	bitmap_done(&have->as_wanted[have->reading]);
-	if (have->reading == KERNEL_FDB)
-		have->n_retained = 0;
-	if (have->reading == KERNEL_NEIGHS)
-		have->n_nics = 0;
 }
 
 static int dump_kind(struct netlink *nl, struct kernel_have *have, enum kernel_kind kind,
@@ -298,7 +303,7 @@ int kernel_dump_state(struct netlink *nl, struct kernel_have *have, struct err *
 {
 	int result = 0;
 
-	have->state.n = 0;
+	have->state.n = have->n_retained = 0;
 	have->shadowing.code = 0;
 	memset(have->retains_wg, 0, sizeof(have->retains_wg));
 	if (have->expected)
@@ -316,7 +321,6 @@ void kernel_have_done(struct kernel_have *have)
 	free(have->links.items);
 	free(have->ours);
 	free(have->retained);
-	free(have->nics);
 	kernel_state_done(&have->state);
 	*have = (struct kernel_have){ 0 };
 }

@@ -162,11 +162,10 @@ struct kernel_have {
 	enum kernel_kind reading;
 	size_t n_retained, cap_retained;
 	struct kernel_retained {
-		struct ip dst;
-		bool sealed;
-	} * retained; /* peers without a record yet, whose FDB entries stay */
-	size_t n_nics, cap_nics;
-	struct mac *nics;            /* the MACs of such peers with direct routes */
+		uint32_t hop;
+		struct ip dst;  /* from its FDB entry; or none */
+		struct mac nic; /* from the neighbour of its direct routes; or zero */
+	} * retained; /* peers without a record yet, whose entries stay; in order of hop */
 	bool retains_wg[WG_DEVICES]; /* such a peer has routes into this device */
 	struct err shadowing;        /* names a foreign route that wins against ours; or code 0 */
 };

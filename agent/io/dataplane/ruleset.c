@@ -3,6 +3,8 @@
  * part of a pass. */
 #include "io/dataplane/private.h"
 
+#include "base/vec.h"
+
 /* Removes a peer's old address from the members, unless another peer has it too. A peer without a
  * record might have it, which only an audit can find out. */
 static void note_left(struct kernel *kernel, const struct want_nexthop *was)
@@ -41,11 +43,10 @@ void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
 
 		if (nexthop->sealed && !kernel->wg.in_use)
 			kernel_schedule_audit(kernel);
-		if (nexthop->sealed && nexthop->run.len)
-			nft_want_encrypted(kernel->nft, nexthop->run, !changes[i].before);
+		if (nexthop->run.len)
+			nft_want_run(kernel->nft, nexthop, !changes[i].before);
 		if (nexthop->run.len || !nexthop->dst.len)
 			continue;
-		nft_want_nic(kernel->nft, &nexthop->nic, !changes[i].before);
 		if (kernel->wg.in_use)
 			note_no_vxlan(kernel, &changes[i]);
 		if (changes[i].before)
@@ -72,45 +73,45 @@ static void want_settings(struct kernel *kernel)
 	nft_want(kernel->nft, &want);
 }
 
+/* A peer without a record gets the addresses that the kernel has for it. */
+static bool next_nexthop(const struct kernel_pass *pass, size_t *cursor, struct want_nexthop *ret)
+{
+	const struct want_nexthops *nexthops = &pass->kernel->want.nexthops;
+	const struct kernel_retained *all = pass->have.retained, *found;
+
+	if (!nexthops->next(nexthops->nexthops, cursor, ret))
+		return false;
+	found = VEC_FIND(all, pass->have.n_retained, i, (int64_t)all[i].hop - ret->hop);
+	if (found) {
+		ret->dst = found->dst;
+		ret->nic = found->nic;
+	}
+	return true;
+}
+
 /* Call this first for the peers that require encryption, and then for the others. If two peers
  * share an address, the one that needs the plain tunnel wins. */
 static void want_no_vxlan(struct kernel_pass *pass, bool sealed)
 {
-	const struct want_nexthops *nexthops = &pass->kernel->want.nexthops;
-	struct nft *nft = pass->kernel->nft;
 	struct want_nexthop nexthop;
 
-	for (size_t cursor = 0;
-	     nexthops->next(nexthops->nexthops, &cursor, &nexthop) && !nexthop.run.len;)
-		if (nexthop.dst.len && nexthop.sealed == sealed)
-			nft_want_member(nft, NFT_NO_VXLAN, nexthop.dst, sealed);
-	for (size_t i = 0; i < pass->have.n_retained; i++)
-		if (pass->have.retained[i].sealed == sealed)
-			nft_want_member(nft, NFT_NO_VXLAN, pass->have.retained[i].dst, sealed);
+	for (size_t cursor = 0; next_nexthop(pass, &cursor, &nexthop) && !nexthop.run.len;)
+		if (nexthop.sealed == sealed)
+			nft_want_member(pass->kernel->nft, NFT_NO_VXLAN, nexthop.dst, sealed);
 }
 
 void kernel_table_want_all(struct kernel_pass *pass)
 {
 	struct kernel *kernel = pass->kernel;
-	const struct want_nexthops *nexthops = &kernel->want.nexthops;
 	struct want_nexthop nexthop;
 
 	want_settings(kernel);
 	nft_forget_peers_and_pods(kernel->nft);
-	for (size_t cursor = 0;
-	     nexthops->next(nexthops->nexthops, &cursor, &nexthop) && !nexthop.run.len;)
-		if (nexthop.dst.len) {
+	for (size_t cursor = 0; next_nexthop(pass, &cursor, &nexthop);)
+		if (nexthop.run.len)
+			nft_want_run(kernel->nft, &nexthop, true);
+		else
 			nft_want_member(kernel->nft, NFT_MEMBERS, nexthop.dst, true);
-			nft_want_nic(kernel->nft, &nexthop.nic, true);
-		}
-	for (size_t cursor = 0;
-	     kernel->wg.in_use && nexthops->next(nexthops->nexthops, &cursor, &nexthop);)
-		if (nexthop.sealed && nexthop.run.len)
-			nft_want_encrypted(kernel->nft, nexthop.run, true);
-	for (size_t i = 0; i < pass->have.n_nics; i++)
-		nft_want_nic(kernel->nft, &pass->have.nics[i], true);
-	for (size_t i = 0; i < pass->have.n_retained; i++)
-		nft_want_member(kernel->nft, NFT_MEMBERS, pass->have.retained[i].dst, true);
 	if (kernel->wg.in_use) {
 		want_no_vxlan(pass, true);
 		want_no_vxlan(pass, false);

@@ -78,7 +78,7 @@ static void list_lines(struct opening *opening)
 
 static void compare_range(struct nftnl_rule *rule, const struct firewall_range *range)
 {
-	nft_mask(rule, range->mask, range->len);
+	nft_mask(rule, NFT_REG_1, range->mask, range->len);
 	nft_compare(rule, NFT_CMP_EQ, range->first, range->len);
 }
 

@@ -143,16 +143,17 @@ void nft_compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_
 	nftnl_expr_set(expr, NFTNL_EXPR_CMP_DATA, data, len);
 }
 
-void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len)
+struct nftnl_expr *nft_mask(struct nftnl_rule *rule, uint32_t reg, const void *bits, uint32_t len)
 {
 	static const uint8_t zero[16];
 	struct nftnl_expr *expr = nft_add_expr(rule, "bitwise");
 
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_SREG, NFT_REG_1);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_DREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_SREG, reg);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_DREG, reg);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_BITWISE_LEN, len);
 	nftnl_expr_set(expr, NFTNL_EXPR_BITWISE_MASK, bits, len);
 	nftnl_expr_set(expr, NFTNL_EXPR_BITWISE_XOR, zero, len);
+	return expr;
 }
 
 struct nftnl_expr *nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted)
@@ -263,10 +264,42 @@ void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last)
 	nft_compare(rule, NFT_CMP_LTE, &last, 1);
 }
 
+/* ICMP's type 3 with code 4 (RFC 1191), or ICMPv6's type 2 with any code (RFC 4443 3.2). */
+void nft_match_too_big(struct nftnl_rule *rule, bool six)
+{
+	const uint8_t head[] = { six ? 2 : 3, 4 };
+
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, six ? IPPROTO_ICMPV6 : IPPROTO_ICMP);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, 0, six ? 1 : 2, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_EQ, head, six ? 1 : 2);
+}
+
+/* No user has the id -1, and the load fails unless a program in this namespace has the socket. */
+void nft_match_unprivileged(struct nftnl_rule *rule)
+{
+	nft_match_meta_u32(rule, NFT_META_SKUID, NFT_CMP_NEQ, UINT32_MAX);
+	nft_load_meta(rule, NFT_META_PRIORITY, NFT_REG_1);
+	nft_mask(rule, NFT_REG_1, &(uint32_t){ ~7u }, 4);
+	nft_compare(rule, NFT_CMP_EQ, &(uint32_t){ 0 }, 4);
+}
+
+/* Qdiscs with bands read only the lowest four bits. */
+void nft_set_privileged(struct nftnl_rule *rule)
+{
+	const uint32_t bit = 0x10, others = ~bit;
+	struct nftnl_expr *expr;
+
+	nft_load_meta(rule, NFT_META_PRIORITY, NFT_REG_1);
+	nftnl_expr_set_u32(nft_mask(rule, NFT_REG_1, &others, 4), NFTNL_EXPR_BITWISE_XOR, bit);
+	expr = nft_add_expr(rule, "meta");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_KEY, NFT_META_PRIORITY);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_SREG, NFT_REG_1);
+}
+
 void nft_match_ct_bits(struct nftnl_rule *rule, uint32_t key, uint32_t bits, bool any)
 {
 	nft_load_ct(rule, key, NFT_REG_1);
-	nft_mask(rule, &bits, sizeof(bits));
+	nft_mask(rule, NFT_REG_1, &bits, sizeof(bits));
 	nft_compare(rule, any ? NFT_CMP_NEQ : NFT_CMP_EQ, &(uint32_t){ 0 }, sizeof(bits));
 }
 
@@ -285,16 +318,21 @@ void nft_match_udp_port(struct nftnl_rule *rule, uint32_t field, uint16_t port)
 	nft_compare(rule, NFT_CMP_EQ, &be, sizeof(be));
 }
 
-void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, struct ip_prefix prefix)
+void nft_compare_prefix(struct nftnl_rule *rule, uint32_t op, struct ip_prefix prefix)
 {
 	uint8_t bits[sizeof(prefix.ip.b)] = { 0 };
 
 	for (unsigned i = 0; i < prefix.len; i++)
 		bits[i / 8] |= (uint8_t)(0x80 >> i % 8);
-	nft_load_ip(rule, field, prefix.ip.len);
 	if (prefix.len < 8 * prefix.ip.len)
-		nft_mask(rule, bits, prefix.ip.len);
+		nft_mask(rule, NFT_REG_1, bits, prefix.ip.len);
 	nft_compare(rule, op, prefix.ip.b, prefix.ip.len);
+}
+
+void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, struct ip_prefix prefix)
+{
+	nft_load_ip(rule, field, prefix.ip.len);
+	nft_compare_prefix(rule, op, prefix);
 }
 
 void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len)
@@ -312,7 +350,7 @@ void nft_match_unfragmented(struct nftnl_rule *rule, uint8_t len)
 
 	if (len == 4) {
 		nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, IP_FRAGMENT, 2, NFT_REG_1);
-		nft_mask(rule, &bits, 2);
+		nft_mask(rule, NFT_REG_1, &bits, 2);
 		nft_compare(rule, NFT_CMP_EQ, &none, 2);
 		return;
 	}
@@ -336,7 +374,7 @@ void nft_match_marked(struct nftnl_rule *rule)
 	uint32_t bit = 0x4000; /* kube-proxy uses this mark in all its modes */
 
 	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
-	nft_mask(rule, &bit, sizeof(bit));
+	nft_mask(rule, NFT_REG_1, &bit, sizeof(bit));
 	nft_compare(rule, NFT_CMP_EQ, &bit, sizeof(bit));
 }
 
@@ -346,7 +384,7 @@ void nft_match_syn(struct nftnl_rule *rule)
 
 	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_TCP);
 	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS, 1, NFT_REG_1);
-	nft_mask(rule, &syn_rst, 1);
+	nft_mask(rule, NFT_REG_1, &syn_rst, 1);
 	nft_compare(rule, NFT_CMP_EQ, &syn, 1);
 }
 

@@ -94,6 +94,7 @@ enum { IP6_SADDR = 8, IP6_DADDR = 24 };
 enum { IP_SADDR = 12, IP_DADDR = 16, DPORT = 2, TCP_FLAGS = 13 }; /* offsets in their headers */
 
 enum { ETHER_SADDR = 6, SPORT = 0 };
+enum { VXLAN_INNER_IP = 30 };   /* behind the headers of UDP, VXLAN and Ethernet */
 enum { NFT_COMMENT_MAX = 127 }; /* the limit of the nft program */
 enum { NFT_LOG_GROUP = 6785 };
 
@@ -133,7 +134,8 @@ struct nftnl_expr *nft_load_ct(struct nftnl_rule *rule, uint32_t key, uint32_t r
 /* `field` is IP_SADDR or IP_DADDR, also for IPv6. */
 void nft_load_address(struct nftnl_rule *rule, uint32_t field, uint8_t len, uint32_t reg);
 void nft_compare(struct nftnl_rule *rule, uint32_t op, const void *data, uint32_t len);
-void nft_mask(struct nftnl_rule *rule, const void *bits, uint32_t len);
+void nft_compare_prefix(struct nftnl_rule *rule, uint32_t op, struct ip_prefix prefix);
+struct nftnl_expr *nft_mask(struct nftnl_rule *rule, uint32_t reg, const void *bits, uint32_t len);
 struct nftnl_expr *nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted);
 void nft_map(struct nftnl_rule *rule, const char *map, uint32_t to_reg);
 /* Translates to the address in register 1. */
@@ -157,6 +159,11 @@ void nft_match_link(struct nftnl_rule *rule, uint32_t key, uint32_t op, const ch
 void nft_match_reverse_path(struct nftnl_rule *rule, bool exists);
 /* Matches the ICMPv6 types from `first` to `last`. */
 void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last);
+void nft_match_too_big(struct nftnl_rule *rule, bool six);
+/* Matches the packets of this host's programs, unless their priority is 8 or more. SO_PRIORITY
+ * needs CAP_NET_RAW or CAP_NET_ADMIN for that. nft_set_privileged() gives a packet such a one. */
+void nft_match_unprivileged(struct nftnl_rule *rule);
+void nft_set_privileged(struct nftnl_rule *rule);
 /* Is any of these bits of the connection set? With `any` false: is none of them set? */
 void nft_match_ct_bits(struct nftnl_rule *rule, uint32_t key, uint32_t bits, bool any);
 void nft_match_direction(struct nftnl_rule *rule, uint8_t direction);

@@ -454,10 +454,42 @@ void nft_put_counter(struct netlink_batch *batch, const char *name, uint64_t pac
 	mnl_attr_nest_end(message, data);
 }
 
+/* Describes a part of a key as the nft program does (its expr_ops.build_udata). */
+static void put_payload_type(struct nftnl_udata_buf *notes, uint8_t place, const uint32_t *fields,
+			     uint8_t n)
+{
+	enum { EXPR_PAYLOAD = 7 };
+	struct nftnl_udata *part = nftnl_udata_nest_start(notes, place), *data;
+
+	nftnl_udata_put_u32(notes, NFTNL_UDATA_SET_TYPEOF_EXPR, EXPR_PAYLOAD);
+	data = nftnl_udata_nest_start(notes, NFTNL_UDATA_SET_TYPEOF_DATA);
+	for (uint8_t i = 0; i < n; i++)
+		nftnl_udata_put_u32(notes, i, fields[i]);
+	nftnl_udata_nest_end(notes, data);
+	nftnl_udata_nest_end(notes, part);
+}
+
+/* Makes nft print "typeof ip saddr . @th,336,32". It has no type name for raw bytes of a packet, so
+ * without this it could not load a ruleset that it has listed. */
+static void put_senders_type(struct nftnl_udata_buf *notes, bool six)
+{
+	enum { EXPR_CONCAT = 13, TRANSPORT_HEADER = 3 };
+	const uint32_t saddr[2][2] = { { 12, 11 }, { 13, 8 } }; /* nft's protocol and field */
+	const uint32_t raw[] = { 0, 0, TRANSPORT_HEADER, 8 * (VXLAN_INNER_IP + IP_SADDR), 32 };
+	struct nftnl_udata *key = nftnl_udata_nest_start(notes, NFTNL_UDATA_SET_KEY_TYPEOF), *parts;
+
+	nftnl_udata_put_u32(notes, NFTNL_UDATA_SET_TYPEOF_EXPR, EXPR_CONCAT);
+	parts = nftnl_udata_nest_start(notes, NFTNL_UDATA_SET_TYPEOF_DATA);
+	put_payload_type(notes, 0, saddr[six], 2);
+	put_payload_type(notes, 1, raw, 5);
+	nftnl_udata_nest_end(notes, parts);
+	nftnl_udata_nest_end(notes, key);
+}
+
 void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set)
 {
 	struct nlmsghdr *message = nft_put_ours(batch, NFT_MSG_NEWSET, CREATE, set->name);
-	struct nftnl_udata_buf *order = nftnl_udata_buf_alloc(NFT_USERDATA_MAXLEN);
+	struct nftnl_udata_buf *notes = nftnl_udata_buf_alloc(NFT_USERDATA_MAXLEN);
 
 	attr_put_be32(message, NFTA_SET_FLAGS, set->flags);
 	attr_put_be32(message, NFTA_SET_KEY_TYPE, set->key_type);
@@ -474,11 +506,13 @@ void nft_put_set(struct netlink_batch *batch, const struct nft_set_kind *set)
 		attr_put_be32(message, NFTA_SET_DESC_SIZE, set->size);
 		mnl_attr_nest_end(message, limits);
 	}
-	if (!order || !nftnl_udata_put_u32(order, NFTNL_UDATA_SET_KEYBYTEORDER, set->key_order))
+	if (!notes || !nftnl_udata_put_u32(notes, NFTNL_UDATA_SET_KEYBYTEORDER, set->key_order))
 		abort();
-	mnl_attr_put(message, NFTA_SET_USERDATA, nftnl_udata_buf_len(order),
-		     nftnl_udata_buf_data(order));
-	nftnl_udata_buf_free(order);
+	if (set == &nft_sets[NFT_SENDERS] || set == &nft_sets[NFT_SENDERS6])
+		put_senders_type(notes, set == &nft_sets[NFT_SENDERS6]);
+	mnl_attr_put(message, NFTA_SET_USERDATA, nftnl_udata_buf_len(notes),
+		     nftnl_udata_buf_data(notes));
+	nftnl_udata_buf_free(notes);
 }
 
 void nft_put_chain(struct netlink_batch *batch, const char *table,

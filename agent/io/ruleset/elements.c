@@ -318,8 +318,8 @@ enum { PART_MAX = INET6_ADDRSTRLEN, KEY_TEXT_MAX = 3 * PART_MAX + 8 };
 /* Writes one part of a key for people; returns the bytes that it takes. */
 static size_t name_part(char text[static PART_MAX], uint32_t type, const uint8_t *key)
 {
-	if (type == TYPE_IPADDR || type == TYPE_IP6ADDR)
-		inet_ntop(type == TYPE_IPADDR ? AF_INET : AF_INET6, key, text, PART_MAX);
+	if (type == TYPE_IPADDR || type == TYPE_IP6ADDR || type == TYPE_INTEGER)
+		inet_ntop(type == TYPE_IP6ADDR ? AF_INET6 : AF_INET, key, text, PART_MAX);
 	else if (type == TYPE_IFNAME)
 		snprintf(text, PART_MAX, "%.*s", IFNAME_LEN_MAX, (const char *)key);
 	else if (type == TYPE_ETHER)

@@ -13,6 +13,7 @@
 #include <linux/netfilter/nf_nat.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter_ipv4.h>
+#include <net/ethernet.h>
 #include <net/if_arp.h>
 #include <netinet/icmp6.h>
 #include <string.h>
@@ -34,10 +35,11 @@ enum {
 	NO_FLOWTABLE = 1 << 7,
 	POLICY = 1 << 8,
 	HOST_PORTS = 1 << 9,
-	POLICY_OR_HOST_PORTS = 1 << 10,
+	SENDERS_KNOWN = 1 << 10,
 	NAT = 1 << 11, /* the kernel has it */
 	MASQUERADING = 1 << 12,
 	NODES_SEE_PODS = 1 << 13, /* pods reach other nodes without masquerading */
+	IPV6_UNDERLAY = 1 << 14,
 };
 
 bool nft_has_flowtable(const struct nft_settings *settings)
@@ -53,11 +55,13 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 	now |= settings->range6.len > 0 ? IPV6 : 0;
 	now |= settings->local_ip.len > 0 ? HAS_UNDERLAY : 0;
 	now |= settings->local_ip.len == 4 ? IPV4_UNDERLAY : 0;
+	now |= settings->local_ip.len == 16 ? IPV6_UNDERLAY : 0;
+	now |= settings->peers_known || !settings->upgraded ? SENDERS_KNOWN : 0;
 	now |= settings->nic != 0 ? DIRECT : 0;
 	now |= settings->transports ? ENCRYPTION : 0;
 	now |= nft_has_flowtable(settings) ? FLOWTABLE : NO_FLOWTABLE;
-	now |= settings->filtering ? POLICY | POLICY_OR_HOST_PORTS : 0;
-	now |= settings->host_ports ? HOST_PORTS | POLICY_OR_HOST_PORTS : 0;
+	now |= settings->filtering ? POLICY : 0;
+	now |= settings->host_ports ? HOST_PORTS : 0;
 	now |= !settings->lacks[NFT_PART_NAT] ? NAT : 0;
 	now |= config->masquerade ? MASQUERADING : 0;
 	now |= !config->masquerade || !config->masquerade_nodes ? NODES_SEE_PODS : 0;
@@ -81,6 +85,8 @@ bool nft_holds(const struct nft_settings *settings, unsigned when)
 /* The kernel fills a set of fixed size without rehashing it again and again. Such a set needs 256
  * KiB. Each member may have an old address and a new one. */
 enum { MEMBERS_SET_SIZE = 2 * MEMBERS_MAX };
+/* A block has an element for each family. The rest is room for the blocks that move. */
+enum { SENDERS_SET_SIZE = 3 * BLOCKS_MAX };
 
 const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ALWAYS,
@@ -89,7 +95,12 @@ const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_NO_VXLAN] = { "muted", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
 	[NFT_NO_VXLAN6] = { "muted6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
 			    ENCRYPTION },
-	[NFT_NICS] = { "cards", TYPE_ETHER, 6, ORDER_NETWORK, NFT_EXTRA_WAITS, DIRECT },
+	[NFT_SENDERS] = { "senders", TYPE_IPADDR << TYPE_BITS | TYPE_INTEGER, 8, ORDER_MIXED,
+			  NFT_EXTRA_WAITS, ALWAYS, SENDERS_SET_SIZE },
+	[NFT_SENDERS6] = { "senders6", TYPE_IP6ADDR << TYPE_BITS | TYPE_INTEGER, 20, ORDER_MIXED,
+			   NFT_EXTRA_WAITS, ALWAYS },
+	[NFT_NICS] = { "nics", TYPE_ETHER << TYPE_BITS | TYPE_IPADDR, 12, ORDER_MIXED,
+		       NFT_EXTRA_WAITS, DIRECT },
 	[NFT_ENCRYPTED] = { "sealed", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ENCRYPTION },
 	[NFT_ENCRYPTED6] = { "sealed6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_WAITS,
 			     ENCRYPTION | IPV6 },
@@ -101,7 +112,7 @@ const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_HOST_PORTS] = PORT_MAP("host_ports", TYPE_IPADDR, 4, HOST_PORTS),
 	[NFT_HOST_PORTS6] = PORT_MAP("host_ports6", TYPE_IP6ADDR, 16, HOST_PORTS | IPV6),
 	[NFT_PODS6] = { "pods6", TYPE_IFNAME << TYPE_BITS | TYPE_IP6ADDR, 32, ORDER_MIXED,
-			NFT_EXTRA_REMOVED, POLICY_OR_HOST_PORTS | IPV6 },
+			NFT_EXTRA_REMOVED, IPV6 },
 	[NFT_INGRESS] = CHAIN_MAP("ingress_of"),
 	[NFT_EGRESS] = CHAIN_MAP("egress_of"),
 	[NFT_INGRESS_BACK] = CHAIN_MAP("ingress_back_of"),
@@ -114,6 +125,7 @@ const char *const nft_counters[DROP_REASONS] = {
 	[DROP_NOT_NODE] = "port_not_node",
 	[DROP_STRANGER] = "vxlan_not_member",
 	[DROP_LOOPBACK] = "loopback_from_outside",
+	[DROP_NOT_OWNER] = "vxlan_not_owner",
 };
 
 /*
@@ -138,6 +150,9 @@ const char *const nft_counters[DROP_REASONS] = {
 const struct nft_chain_kind nft_chains[] = {
 	{ "from_pods", NULL, 0, 0, ALWAYS },
 	{ "translated", NULL, 0, 0, ALWAYS },
+	{ "from_members", NULL, 0, 0, SENDERS_KNOWN },
+	{ "from_sockets", NULL, 0, 0, ALWAYS },
+	{ "too_big", NULL, 0, 0, ALWAYS },
 	{ "input6", NULL, 0, 0, ALWAYS },
 	{ "asking", NULL, 0, 0, POLICY },
 	{ "asking_pod", NULL, 0, 0, POLICY },
@@ -163,7 +178,7 @@ const struct nft_chain_kind nft_chains[] = {
 /* ---- rules */
 
 /* A rule is left out while it names an address, a device or a port that is not known yet. */
-enum network { RANGE, UNDERLAY_IP, LOOPBACK, POD_LINK_LOCAL, LINK_LOCAL, MULTICAST };
+enum network { RANGE, NODE_IP, UNDERLAY_IP, LOOPBACK, POD_LINK_LOCAL, LINK_LOCAL, MULTICAST };
 /* OVERLAY is the tunnel or a WireGuard device. The node's own packets come from NO_DEVICE. */
 enum device { VETH, OVERLAY, WIREGUARD, UNDERLAY, NO_DEVICE, LO, BRIDGE };
 enum port { WG0, WG1, VXLAN };
@@ -177,8 +192,10 @@ enum keyword {
 	DADDR_IN,
 	IIF, /* enum device */
 	OIF,
-	MAC_IN,
-	SENDER_OWNS, /* the sending pod has the packet's IP_SADDR or IP_DADDR */
+	NIC_OWNS,      /* the source is in a block of the node with this source MAC */
+	MEMBER_OWNS,   /* enum nft_set: VXLAN's inner source is in a block of its outer source */
+	INNER_FOREIGN, /* VXLAN's inner source is outside the range */
+	SENDER_OWNS,   /* the sending pod has the packet's IP_SADDR or IP_DADDR */
 	RECEIVER_OWNS,
 	SENDER_OWNS_FLOW, /* it has the source address of this direction of the connection */
 	REVERSE_PATH,     /* the route to the source uses the input device */
@@ -187,7 +204,9 @@ enum keyword {
 	FAMILY,
 	L4PROTO,
 	ICMP,
-	UDP_SPORT, /* enum port */
+	TOO_BIG,      /* the ICMP error that lowers a path MTU */
+	UNPRIVILEGED, /* a program of this host has sent it, with a priority that anybody may set */
+	UDP_SPORT,    /* enum port */
 	UDP_DPORT,
 	TO_WEFT_PORT, /* this match is slow, so it comes last */
 	TCP_SYN,
@@ -207,6 +226,7 @@ enum keyword {
 	IIF_VMAP, /* the verdict that this map has for the device */
 	OIF_VMAP,
 	NOTRACK,
+	SET_PRIVILEGED,
 	OFFLOAD,
 	CLAMP_MSS,
 	MASQUERADE,
@@ -276,9 +296,11 @@ static const struct row {
 	{ "prerouting", "127.0.0.0/8 never comes from outside", ALWAYS,
 	  { { DADDR, LOOPBACK }, { IIF, LO, NOT }, { COUNT_DROP, DROP_LOOPBACK } } },
 
+	{ "arriving", "a pod lowers a path MTU", DUAL,
+	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .chain = "too_big" } } },
 	{ "arriving", "members send directly", DIRECT,
-	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE }, { MAC_IN, NFT_NICS },
-	    { ACCEPT } } },
+	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
+	    { NIC_OWNS, .when = SENDERS_KNOWN }, { ACCEPT } } },
 	/* With a direct route the reverse path uses the NIC, so the next rule would accept any host
 	 * on that LAN. */
 	{ "arriving", "only members send directly", DIRECT,
@@ -292,6 +314,15 @@ static const struct row {
 	  { { SADDR, RANGE }, { IIF, VETH, NOT }, { IIF, OVERLAY, NOT }, { DADDR, RANGE },
 	    { NO_REVERSE_PATH }, { CT_STATUS, IPS_DST_NAT, NOT, .when = NODES_SEE_PODS },
 	    { COUNT_DROP, DROP_FORGED } } },
+
+	/* Linux believes this error from any sender, about any packet. A pod with a VPN or a
+	 * virtual machine inside has honest reasons to send one. */
+	{ "too_big", "about a client's own flow", DUAL,
+	  { { SENDER_OWNS_FLOW, IP_CT_DIR_ORIGINAL }, { ACCEPT } } },
+	{ "too_big", "about a server's own flow", DUAL,
+	  { { SENDER_OWNS_FLOW, IP_CT_DIR_REPLY }, { ACCEPT } } },
+	{ "too_big", "about the packets of others", ALWAYS,
+	  { { COUNT_DROP, DROP_SPOOFED } } },
 
 	{ "output", "tunnel packets need no conntrack", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { SADDR, UNDERLAY_IP }, { NOTRACK }, { ACCEPT } } },
@@ -308,10 +339,12 @@ static const struct row {
 	 * NFT_ENCRYPTED does not cover it. */
 	{ "input", "this node must send encrypted", ENCRYPTION,
 	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_NO_VXLAN }, { COUNT_DROP, DROP_STRANGER } } },
-	/* A shortcut past rules that cannot match: that device is not the tunnel, and no member has
-	 * an address in the range (core/route/nexthop.c). */
-	{ "input", "a member's tunnel packet", IPV4_UNDERLAY,
-	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MEMBERS }, { ACCEPT } } },
+	/* A shortcut past rules that cannot match: that device is not the tunnel, no member has an
+	 * address in the range (core/route/nexthop.c), and one that must encrypt is no sender. */
+	{ "input", "a member's tunnel packet", IPV4_UNDERLAY | DUAL,
+	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { MEMBER_OWNS, NFT_SENDERS }, { ACCEPT } } },
+	{ "input", "a member's tunnel packet", IPV6_UNDERLAY | DUAL,
+	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { MEMBER_OWNS, NFT_SENDERS6 }, { ACCEPT } } },
 	/* Agents and tunnels use underlay addresses only. A packet from the range, or from the
 	 * tunnel, is not from an agent. */
 	{ "input", "Weft's ports are closed to pods", ALWAYS,
@@ -323,6 +356,20 @@ static const struct row {
 	/* IPv4 pays one comparison for all rules of that chain. */
 	{ "input", "IPv6", ALWAYS,
 	  { { FAMILY, NFPROTO_IPV6 }, { JUMP, .chain = "input6" } } },
+	{ "input", "the source inside a tunnel packet", SENDERS_KNOWN,
+	  { { UDP_DPORT, VXLAN }, { GOTO, .chain = "from_members" } } },
+
+	/* We look into the packet before the tunnel unwraps it. Afterwards its sender is forgotten,
+	 * and the flowtable takes it past all chains. */
+	{ "from_members", "in a block of the sender", DUAL,
+	  { { MEMBER_OWNS, NFT_SENDERS }, { ACCEPT } } },
+	{ "from_members", "in a block of the sender", DUAL,
+	  { { MEMBER_OWNS, NFT_SENDERS6 }, { ACCEPT } } },
+	{ "from_members", "a Service's client outside the range", DUAL,
+	  { { INNER_FOREIGN }, { ACCEPT } } },
+	/* This also drops frames with a VLAN tag, behind which the kernel would find a packet. */
+	{ "from_members", "not in a block of the sender", ALWAYS,
+	  { { COUNT_DROP, DROP_NOT_OWNER } } },
 
 	{ "input6", "this node must send encrypted", ENCRYPTION,
 	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_NO_VXLAN6 }, { COUNT_DROP, DROP_STRANGER } } },
@@ -413,8 +460,21 @@ static const struct row {
 	  { { TCP_SYN }, { OIF, OVERLAY }, { CLAMP_MSS } } },
 	{ "leaving", "TCP segments fit the direct route", DIRECT,
 	  { { TCP_SYN }, { OIF, UNDERLAY }, { DADDR, RANGE }, { CLAMP_MSS } } },
+	{ "leaving", "packets of this host's programs", ALWAYS,
+	  { { UNPRIVILEGED }, { JUMP, .chain = "from_sockets" } } },
 	{ "leaving", "translated connections", ALWAYS,
 	  { { CT_STATUS, IPS_NAT_MASK }, { GOTO, .chain = "translated" } } },
+
+	/* With IPV6_FREEBIND any user may choose any source. */
+	{ "from_sockets", "programs do not use pods' addresses", IPV6,
+	  { { SADDR, RANGE }, { SADDR, NODE_IP, NOT }, { OIF, OVERLAY },
+	    { COUNT_DROP, DROP_FORGED } } },
+	/* A tunnel packet keeps the socket and the priority of the packet inside, so only the
+	 * priority can tell it from a program's imitation. */
+	{ "from_sockets", "the tunnel will wrap this packet", ALWAYS,
+	  { { OIF, OVERLAY }, { SET_PRIVILEGED } } },
+	{ "from_sockets", "the tunnel's port is closed to programs", ALWAYS,
+	  { { UDP_DPORT, VXLAN }, { OIF, VETH, NOT }, { COUNT_DROP, DROP_NOT_NODE } } },
 
 	/* Answers go to the port that the client chose, which may be ours. TCP only: with UDP, a
 	 * pod that asks from our port could have a tunnel packet sent back to its node. */
@@ -429,6 +489,18 @@ static const struct row {
 	  { { CT_DIRECTION, IP_CT_DIR_ORIGINAL }, { CT_STATUS, IPS_SRC_NAT },
 	    { IIF, NO_DEVICE, NOT }, { OIF, VETH, NOT }, { OIF, OVERLAY, NOT }, { TO_WEFT_PORT },
 	    { COUNT_DROP, DROP_NOT_NODE } } },
+	/* Without SNAT the packet keeps its source, which may be a member that masquerades a
+	 * pod. */
+	{ "translated", "a Service does not lead to a tunnel", ALWAYS,
+	  { { UDP_DPORT, VXLAN }, { CT_STATUS, IPS_DST_NAT }, { IIF, UNDERLAY }, { OIF, UNDERLAY },
+	    { COUNT_DROP, DROP_NOT_NODE } } },
+	/* After NAT, an error about a pod's own flow is about a path between two nodes. */
+	{ "translated", "pods do not lower the MTU between nodes", DUAL,
+	  { { TOO_BIG }, { IIF, VETH }, { DADDR_IN, NFT_MEMBERS },
+	    { COUNT_DROP, DROP_SPOOFED } } },
+	{ "translated", "pods do not lower the MTU between nodes", DUAL,
+	  { { TOO_BIG }, { IIF, OVERLAY }, { DADDR_IN, NFT_MEMBERS },
+	    { COUNT_DROP, DROP_SPOOFED } } },
 	/* Answers to a connection whose destination was translated come from that destination. */
 	{ "translated", "other nodes' Weft ports are closed to SNAT", ALWAYS,
 	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { CT_STATUS, IPS_DST_NAT }, { IIF, NO_DEVICE, NOT },
@@ -508,10 +580,19 @@ struct builder {
 	bool incomplete; /* an operand is not known yet */
 };
 
+/* The node's address in the range; none while it is not known. */
+static struct ip node_ip_of(const struct builder *b)
+{
+	uint32_t ip = b->settings->node_ip;
+
+	return b->six ? nft_ip6_of(b->settings, ip) : ip_from4_or_none(ip);
+}
+
 static void match_network(struct builder *b, uint32_t field, const struct step *step)
 {
 	const struct ip_prefix networks[] = {
 		[RANGE] = b->six ? b->settings->range6 : b->settings->range,
+		[NODE_IP] = ip_prefix_of_host(node_ip_of(b)),
 		[UNDERLAY_IP] = ip_prefix_of_host(b->settings->local_ip),
 		[LOOPBACK] = { ip_from4(0x7f000000), 8 },
 		[POD_LINK_LOCAL] = { ip6_link_local(WEFT_POD_LINK_LOCAL), 128 },
@@ -523,17 +604,43 @@ static void match_network(struct builder *b, uint32_t field, const struct step *
 	nft_match_prefix(b->rule, field, step->op, networks[step->operand]);
 }
 
+static const uint8_t block4[4] = { 255, 255, 255, 256 - BLOCK_SIZE };
+
 /* NFT_ENCRYPTED has one element for each block, because a hash is faster than intervals. */
 static void match_set(struct builder *b, uint32_t field, const struct step *step)
 {
-	static const uint8_t block4[4] = { 255, 255, 255, 256 - BLOCK_SIZE };
 	static const uint8_t block6[16] = { 255, 255, 255, 255, 255, 255, 255, 255 };
 	const struct nft_set_kind *set = &nft_sets[step->operand + b->six];
 
 	nft_load_ip(b->rule, field, (uint8_t)set->key_len);
 	if (step->operand == NFT_ENCRYPTED)
-		nft_mask(b->rule, b->six ? block6 : block4, set->key_len);
+		nft_mask(b->rule, NFT_REG_1, b->six ? block6 : block4, set->key_len);
 	nft_look_up(b->rule, set->name, step->op == NOT);
+}
+
+/* Matches a VXLAN packet with the rule's family inside. An IPv6 block is known by its number, which
+ * follows the prefix. We need not compare the prefix, because a foreign source passes as well. */
+static void match_inner_source(struct builder *b, const struct step *step)
+{
+	static const uint8_t number6[4] = { 0, 0, 255, 255 };
+	struct ip_prefix range = b->six ? b->settings->range6 : b->settings->range;
+	uint32_t source = VXLAN_INNER_IP + (b->six ? IP6_SADDR : IP_SADDR);
+	uint16_t type = htons(b->six ? ETHERTYPE_IPV6 : ETHERTYPE_IP);
+	uint8_t outer_len = step->operand == NFT_SENDERS6 ? 16 : 4;
+	uint32_t reg = NFT_REG32_00 + outer_len / 4;
+
+	nft_load_payload(b->rule, NFT_PAYLOAD_TRANSPORT_HEADER, VXLAN_INNER_IP - 2, 2, NFT_REG_1);
+	nft_compare(b->rule, IS, &type, sizeof(type));
+	if (step->keyword == INNER_FOREIGN) {
+		nft_load_payload(b->rule, NFT_PAYLOAD_TRANSPORT_HEADER, source, range.ip.len,
+				 NFT_REG_1);
+		nft_compare_prefix(b->rule, NOT, range);
+		return;
+	}
+	nft_load_ip(b->rule, IP_SADDR, outer_len);
+	nft_load_payload(b->rule, NFT_PAYLOAD_TRANSPORT_HEADER, source + (b->six ? 4 : 0), 4, reg);
+	nft_mask(b->rule, reg, b->six ? number6 : block4, 4);
+	nft_look_up(b->rule, nft_sets[step->operand].name, false);
 }
 
 static void match_device(struct builder *b, bool in, enum device device, uint32_t op)
@@ -590,12 +697,18 @@ static void add_address_match(struct builder *b, const struct step *step)
 	case OIF:
 		match_device(b, step->keyword == IIF, step->operand, step->op);
 		break;
-	case MAC_IN:
+	case NIC_OWNS:
 		nft_load_meta(b->rule, NFT_META_IIFTYPE, NFT_REG_1);
 		nft_compare(b->rule, IS, &(uint16_t){ ARPHRD_ETHER }, sizeof(uint16_t));
 		nft_load_payload(b->rule, NFT_PAYLOAD_LL_HEADER, ETHER_SADDR, sizeof(struct mac),
 				 NFT_REG_1);
-		nft_look_up(b->rule, nft_sets[step->operand].name, false);
+		nft_load_address(b->rule, IP_SADDR, 4, NFT_REG32_02);
+		nft_mask(b->rule, NFT_REG32_02, block4, 4);
+		nft_look_up(b->rule, nft_sets[NFT_NICS].name, false);
+		break;
+	case MEMBER_OWNS:
+	case INNER_FOREIGN:
+		match_inner_source(b, step);
 		break;
 	case SENDER_OWNS:
 	case RECEIVER_OWNS:
@@ -634,6 +747,12 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 	case ICMP:
 		nft_match_meta_u8(rule, NFT_META_L4PROTO, IS,
 				  b->six ? IPPROTO_ICMPV6 : IPPROTO_ICMP);
+		break;
+	case TOO_BIG:
+		nft_match_too_big(rule, b->six);
+		break;
+	case UNPRIVILEGED:
+		nft_match_unprivileged(rule);
 		break;
 	case UDP_SPORT:
 	case UDP_DPORT:
@@ -712,6 +831,9 @@ static void add_statement(struct builder *b, const struct step *step)
 	case NOTRACK:
 		nft_add_expr(rule, "notrack");
 		break;
+	case SET_PRIVILEGED:
+		nft_set_privileged(rule);
+		break;
 	case OFFLOAD:
 		nftnl_expr_set_str(nft_add_expr(rule, "flow_offload"), NFTNL_EXPR_FLOW_TABLE_NAME,
 				   NFT_FLOWTABLE);
@@ -725,8 +847,7 @@ static void add_statement(struct builder *b, const struct step *step)
 		break;
 	case SNAT_TO_NODE:
 		b->incomplete |= settings->node_ip == 0;
-		nft_translate_source(rule, b->six ? nft_ip6_of(settings, settings->node_ip)
-						  : ip_from4(settings->node_ip));
+		nft_translate_source(rule, node_ip_of(b));
 		break;
 	case DNAT_HOST_PORT:
 		translate_host_port(rule, b->six);

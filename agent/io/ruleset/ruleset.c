@@ -151,25 +151,42 @@ void nft_want(struct nft *nft, const struct forward *forward)
 
 void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wanted)
 {
-	nft_elements_want(&nft->sets[set + (ip.len == 16)], ip.b, wanted);
+	if (ip.len > 0)
+		nft_elements_want(&nft->sets[set + (ip.len == 16)], ip.b, wanted);
 }
 
-void nft_want_nic(struct nft *nft, const struct mac *nic, bool wanted)
+/* The key is the sender, padded to 4 bytes, and the block. */
+static void want_sender(struct nft_elements *set, struct bytes sender, uint32_t block, bool wanted)
 {
-	if (!mac_is_zero(nic))
-		nft_elements_want(&nft->sets[NFT_NICS], nic->b, wanted);
+	uint8_t key[NFT_KEY_MAX] = { 0 };
+
+	memcpy(key, sender.data, sender.len);
+	memcpy(key + set->set->key_len - 4, ip_from4(block).b, 4);
+	nft_elements_want(set, key, wanted);
 }
 
-void nft_want_encrypted(struct nft *nft, struct prefix run, bool wanted)
+void nft_want_run(struct nft *nft, const struct want_nexthop *nexthop, bool wanted)
 {
-	for (uint32_t i = 0; i < UINT32_C(1) << (BLOCK_LEN - run.len); i++) {
-		struct ip four = ip_from4(run.ip + i * BLOCK_SIZE);
-		struct ip six = nft_ip6_of(&nft->settings, run.ip + i * BLOCK_SIZE);
+	struct nft_elements *senders = &nft->sets[NFT_SENDERS + (nexthop->dst.len == 16)];
+	struct bytes dst = { nexthop->dst.b, nexthop->dst.len };
+	struct bytes nic = { nexthop->nic.b, sizeof(nexthop->nic) };
 
-		nft_elements_want(&nft->sets[NFT_ENCRYPTED], four.b, wanted);
+	for (uint32_t block = nexthop->run.ip; prefix_has(nexthop->run, block);
+	     block += BLOCK_SIZE) {
+		struct ip six = nft_ip6_of(&nft->settings, block);
+
 		memset(six.b + 8, 0, 8);
-		if (six.len > 0)
-			nft_elements_want(&nft->sets[NFT_ENCRYPTED6], six.b, wanted);
+		if (nexthop->sealed) {
+			nft_elements_want(&nft->sets[NFT_ENCRYPTED], ip_from4(block).b, wanted);
+			if (six.len > 0)
+				nft_elements_want(&nft->sets[NFT_ENCRYPTED6], six.b, wanted);
+		} else if (dst.len > 0) {
+			want_sender(senders, dst, block, wanted);
+			if (six.len > 0)
+				want_sender(senders, dst, six.b[6] * 256u + six.b[7], wanted);
+			if (!mac_is_zero(&nexthop->nic))
+				want_sender(&nft->sets[NFT_NICS], nic, block, wanted);
+		}
 	}
 }
 
@@ -290,6 +307,13 @@ static void report_change(void *arg, const char *fact, const char *decision)
 			 decision);
 }
 
+/* An older release has left no senders. Until we know them, the check would drop every packet. */
+static void adopt_table(struct nft *nft, const struct nft_items *is)
+{
+	nft->settings.upgraded = !nft_items_find(is, NFT_ITEM_CHAIN, "from_members");
+	nft_items_want(&nft->want, &nft->settings);
+}
+
 /* Replaces `have` by the kernel's items. Returns 1 if the table must be recreated. */
 static int read_items(struct nft *nft, struct err *err)
 {
@@ -310,6 +334,8 @@ static int read_items(struct nft *nft, struct err *err)
 		if (chain && nft->have.items[i].touched)
 			chain->touched = true;
 	}
+	if (is.n > 0 && reading.first)
+		adopt_table(nft, &is);
 	if (is.n > 0) {
 		nft_items_compare(&nft->have, &is, &nft->want, report_change, nft);
 	} else if (nft->settled && nft->have.n > 0) {
@@ -525,7 +551,7 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 			nft_read_counters(nft->nl, nft->settings.filtering, &nft->counts, &refused);
 	memcpy(ret->dropped, nft->counts.packets, sizeof(ret->dropped));
 	ret->wanted = (uint32_t)nft->want.n;
-	for (enum nft_set set = 0; set < (nft->settings.filtering ? NFT_SETS : NFT_PODS6); set++)
+	for (enum nft_set set = 0; set < (nft->settings.filtering ? NFT_SETS : NFT_INGRESS); set++)
 		ret->wanted += (uint32_t)nft->sets[set].keys.n;
 	ret->wanted += (uint32_t)nft->filter.objects.all.n;
 	if (result < 0) {
@@ -619,6 +645,7 @@ int nft_allow_pod(struct nft *nft, const char *host_if, uint32_t ip, struct err 
 
 	if (nft->settings.filtering || nft->filter.objects.filter.needed)
 		return allow_with_filter(nft, host_if, ip, err);
+	nft->filter_due |= nft->settings.range6.len > 0; /* the next pass fills NFT_PODS6 */
 	nft_key_of_pod(key, host_if, ip_from4(ip));
 	batch = nft_begin(nft->nl, NFT_ANY_GENERATION);
 	nft_put_element(&list, key);

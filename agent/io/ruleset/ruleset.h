@@ -50,7 +50,11 @@ enum nft_set {
 	NFT_MEMBERS6, /* the same for IPv6 */
 	NFT_NO_VXLAN, /* members that require encryption, and so must not send VXLAN */
 	NFT_NO_VXLAN6,
-	NFT_NICS,      /* MACs that may send pods' packets without the tunnel */
+	/* Underlay address . block that it may send from. A block is its IPv4 address, and again
+	 * its number for IPv6. Several addresses may have the same block. */
+	NFT_SENDERS,
+	NFT_SENDERS6,  /* the same for an IPv6 underlay */
+	NFT_NICS,      /* MAC . block that it may send from without the tunnel */
 	NFT_ENCRYPTED, /* blocks that only WireGuard may carry */
 	NFT_ENCRYPTED6,
 	NFT_PODS,   /* host veth . address that it may send from */
@@ -78,6 +82,7 @@ enum {
 /* nft's numbers of types and of byte orders (its include/datatype.h); a concatenation has six bits
  * for the type of each part. */
 enum {
+	TYPE_INTEGER = 4,
 	TYPE_IPADDR = 7,
 	TYPE_IP6ADDR = 8,
 	TYPE_ETHER = 9,
@@ -106,7 +111,8 @@ struct nft_settings {
 	bool flowtable;                /* make NFT_FLOWTABLE, without devices */
 	bool filtering;                /* some pod has a chain; ruleset.c finds this out */
 	bool host_ports;               /* some pod has a hostPort; ruleset.c sets this */
-	bool lacks[NFT_PARTS];         /* features.c sets this */
+	bool upgraded;         /* the table that we found checked no senders; ruleset.c sets this */
+	bool lacks[NFT_PARTS]; /* features.c sets this */
 };
 
 /* What happens to an element that the kernel has and nobody wants. */
@@ -144,7 +150,7 @@ bool nft_holds(const struct nft_settings *settings, unsigned when);
 /* Visits each wanted rule, in the order of its chain. */
 void nft_rules_each(const struct nft_settings *settings, nft_rule_visit visit, void *arg);
 
-/* Sets all but `filtering`, `host_ports` and `lacks`. */
+/* Sets all but those that name another file. */
 void nft_settings_fill(struct nft_settings *settings, const struct forward *forward);
 
 /* The IPv6 address of a pod or node in the range; none without IPv6. */
@@ -254,15 +260,13 @@ void nft_want(struct nft *nft, const struct forward *forward);
 
 /* An address for NFT_MEMBERS or NFT_NO_VXLAN. While the peers are not known, none is removed. */
 void nft_want_member(struct nft *nft, enum nft_set set, struct ip ip, bool wanted);
-/* Likewise a MAC that may send pods' packets without the tunnel; zero is ignored. */
-void nft_want_nic(struct nft *nft, const struct mac *nic, bool wanted);
-/* Likewise blocks that only WireGuard may carry. */
-void nft_want_encrypted(struct nft *nft, struct prefix run, bool wanted);
+/* Likewise a run of blocks, and who may send from it: only WireGuard, or `dst` and `nic`. */
+void nft_want_run(struct nft *nft, const struct want_nexthop *nexthop, bool wanted);
 
 /* A host veth and the address that it may send from. */
 void nft_want_pod(struct nft *nft, const char *host_if, uint32_t ip, bool wanted);
 
-/* Clears what the four functions above have set. */
+/* Clears what the three functions above have set. */
 void nft_forget_peers_and_pods(struct nft *nft);
 
 /* Replaces all hostPorts. nft_filter_is_due() is true afterwards. */

@@ -45,7 +45,6 @@ enum {
 	FIRST = -500,         /* before table inet weft */
 	BEHIND_DNAT = -99,    /* DNAT has replaced a Service's address by a pod's */
 	LAST = INT32_MAX - 1, /* only conntrack's confirmation follows */
-	INNER_AT = 30,        /* behind the headers of UDP, VXLAN and Ethernet */
 	TYPE_NFPROTO = 2,
 };
 
@@ -104,12 +103,12 @@ static void match_tunnel(struct nftnl_rule *rule, const struct want_capture *wan
 	uint16_t port = htons(flow->port);
 
 	nft_match_udp_port(rule, DPORT, want->tunnel_port);
-	match_bytes(rule, INNER_AT + (six ? IP6_SADDR : IP_SADDR), flow->from.b, flow->from.len);
-	match_bytes(rule, INNER_AT + (six ? IP6_DADDR : IP_DADDR), flow->to.b, flow->to.len);
+	match_bytes(rule, VXLAN_INNER_IP + (six ? IP6_SADDR : IP_SADDR), flow->from.b, flow->from.len);
+	match_bytes(rule, VXLAN_INNER_IP + (six ? IP6_DADDR : IP_DADDR), flow->to.b, flow->to.len);
 	if (flow->protocol)
-		match_bytes(rule, INNER_AT + (six ? 6 : 9), &flow->protocol, 1);
+		match_bytes(rule, VXLAN_INNER_IP + (six ? 6 : 9), &flow->protocol, 1);
 	if (port)
-		match_bytes(rule, INNER_AT + (six ? 40u : 20u) + (want->answer ? 0u : DPORT), &port,
+		match_bytes(rule, VXLAN_INNER_IP + (six ? 40u : 20u) + (want->answer ? 0u : DPORT), &port,
 			    sizeof(port));
 }
 

@@ -255,6 +255,7 @@ static Weft__Local__Kernel *encode_kernel(const struct status_report *report, st
 	to->not_node_packets = report->kernel.dropped[DROP_NOT_NODE];
 	to->stranger_packets = report->kernel.dropped[DROP_STRANGER];
 	to->loopback_packets = report->kernel.dropped[DROP_LOOPBACK];
+	to->not_owner_packets = report->kernel.dropped[DROP_NOT_OWNER];
 	return to;
 }
 

@@ -405,6 +405,8 @@ static const struct flag all_flags[] = {
 	  "but reach other nodes with their own address" },
 	{ "open-forward", "WHEN", FLAG_EITHER(config.open_forward, "never", "auto"),
 	  "'auto' or 'never' open FORWARD for pods (auto)" },
+	{ "lock-table", "WHEN", FLAG_EITHER(config.lock_table, "never", "auto"),
+	  "'auto' or 'never' lock policies in nftables (auto)" },
 	{ "fast-path", "MODE", set_fast_path,
 	  "auto: pods' established connections bypass all" NEXT_LINE
 	  "firewall rules of the host, if the kernel can do it;" NEXT_LINE
@@ -489,6 +491,7 @@ const char *const options_defaults[] = {
 	"WEFT_MASQUERADE=on",
 	"WEFT_NO_MASQUERADE_NODES=no",
 	"WEFT_OPEN_FORWARD=auto",
+	"WEFT_LOCK_TABLE=auto",
 	"WEFT_FAST_PATH=auto",
 	"WEFT_POLICY=on",
 	"WEFT_ON_LOST=isolate",

@@ -32,6 +32,7 @@ struct config {
 	bool plain_nodes;      /* hosts that Kubernetes does not list may join */
 	bool masquerade, masquerade_nodes;
 	bool open_forward; /* add rules for pods to other programs' chains with policy drop */
+	bool lock_table;   /* keep other programs out of our nftables table once it has policies */
 	bool fast_path;
 	enum encrypt_rule encrypt;
 	uint16_t wg_ports[WG_DEVICES]; /* UDP */

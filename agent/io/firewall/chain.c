@@ -14,8 +14,6 @@
 #include "base/vec.h"
 #include "io/nft/nft.h"
 
-enum { TABLE_OWNED = 2 }; /* NFT_TABLE_F_OWNER, since Linux 5.12 */
-
 bool firewall_chain_parse(const struct nlmsghdr *message, uint32_t hook, struct firewall_chain *ret)
 {
 	const struct nlattr *place = nft_attr(message, NFTA_CHAIN_HOOK);

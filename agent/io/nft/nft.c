@@ -109,10 +109,10 @@ void nft_put_value(struct nlmsghdr *message, uint16_t type, const void *data, si
 	mnl_attr_nest_end(message, nest);
 }
 
-void nft_put_table(struct netlink_batch *batch, uint16_t what, uint16_t flags)
+struct nlmsghdr *nft_put_table(struct netlink_batch *batch, uint16_t what, uint16_t flags)
 {
-	mnl_attr_put_strz(nft_put_message(batch, what, flags, NFPROTO_INET, "the table"),
-			  NFTA_TABLE_NAME, NFT_TABLE);
+	return nft_put_names(nft_put_message(batch, what, flags, NFPROTO_INET, "the table"),
+			     NFT_TABLE, NULL);
 }
 
 void nft_put_rule(struct netlink_batch *batch, const struct nftnl_rule *rule, const char *name)

@@ -51,7 +51,10 @@ struct nlmsghdr *nft_put_names(struct nlmsghdr *message, const char *table, cons
 struct nlmsghdr *nft_put_ours(struct netlink_batch *batch, uint16_t what, uint16_t flags,
 			      const char *name);
 void nft_put_value(struct nlmsghdr *message, uint16_t type, const void *data, size_t len);
-void nft_put_table(struct netlink_batch *batch, uint16_t what, uint16_t flags);
+/* Only the socket that owns a table can change it, and `flush ruleset` skips it (Linux 5.12). A
+ * table that persists outlives that socket, and waits for a new owner (Linux 6.9). */
+enum { TABLE_OWNED = 2, TABLE_PERSISTS = 4, TABLE_LOCKED = TABLE_OWNED | TABLE_PERSISTS };
+struct nlmsghdr *nft_put_table(struct netlink_batch *batch, uint16_t what, uint16_t flags);
 /* Appends the rule to the chain and table that it names. */
 void nft_put_rule(struct netlink_batch *batch, const struct nftnl_rule *rule, const char *name);
 

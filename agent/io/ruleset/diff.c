@@ -48,7 +48,10 @@ static struct nft_item *add_item(struct nft_items *items, enum nft_item_kind kin
 
 static void nft_items_add_table(struct nft_items *items, uint32_t flags)
 {
-	add_item(items, NFT_ITEM_TABLE, NFT_TABLE, "flags %u", flags);
+	/* A table that has lost its owner need not be replaced. */
+	add_item(items, NFT_ITEM_TABLE, NFT_TABLE, "flags %u",
+		 flags == TABLE_PERSISTS ? TABLE_LOCKED : flags)
+		->object_type = flags;
 }
 
 void nft_items_add_object(struct nft_items *items, const char *name, uint32_t type)
@@ -312,7 +315,7 @@ void nft_items_want(struct nft_items *items, const struct nft_settings *settings
 		if (nft_holds(settings, chain->when))
 			nft_items_add_chain(items, chain, NF_ACCEPT);
 	nft_rules_each(settings, want_rule, items);
-	nft_items_add_table(items, 0);
+	nft_items_add_table(items, settings->table_flags);
 	for (size_t i = 0; i < DROP_REASONS; i++)
 		nft_items_add_object(items, nft_counters[i], NFT_OBJECT_COUNTER);
 	for (const struct nft_set_kind *set = nft_sets; set < nft_sets + NFT_SETS; set++)
@@ -609,7 +612,8 @@ void nft_items_put(struct netlink_batch *batch, const struct nft_items *have,
 
 	put_removals(&change);
 	if (is_due(&change, NFT_ITEM_TABLE, NFT_TABLE))
-		nft_put_table(batch, NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_EXCL);
+		attr_put_be32(nft_put_table(batch, NFT_MSG_NEWTABLE, CREATE), NFTA_TABLE_FLAGS,
+			      settings->table_flags);
 	for (size_t i = 0; i < DROP_REASONS; i++)
 		if (is_due(&change, NFT_ITEM_OBJECT, nft_counters[i]))
 			nft_put_counter(batch, nft_counters[i], counts->packets[i],

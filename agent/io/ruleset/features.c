@@ -96,6 +96,20 @@ bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings)
 	return found;
 }
 
+static struct nlmsghdr *put_sample_table(struct netlink_batch *batch, uint16_t what)
+{
+	return nft_put_names(nft_put_message(batch, what, 0, NFPROTO_INET, ""), "weft_try", NULL);
+}
+
+bool nft_can_lock(struct netlink *nl)
+{
+	struct netlink_batch batch = nft_begin(nl, NFT_ANY_GENERATION);
+
+	attr_put_be32(put_sample_table(&batch, NFT_MSG_NEWTABLE), NFTA_TABLE_FLAGS, TABLE_LOCKED);
+	put_sample_table(&batch, NFT_MSG_DELTABLE);
+	return nft_commit(&batch, NULL) == 0;
+}
+
 void nft_parts_describe(const bool lacks[NFT_PARTS], struct hint *ret)
 {
 	bool nat = lacks[NFT_PART_NAT], fib = lacks[NFT_PART_FIB];

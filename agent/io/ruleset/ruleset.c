@@ -83,6 +83,7 @@ struct nft {
 	bool differs;        /* `want` may differ from `have` */
 	bool stale;          /* `have` may differ from the kernel */
 	bool missed;         /* notifications may have been lost during our commit */
+	bool cannot_lock;    /* the kernel is too old */
 	bool audit;          /* the caller asks for a reading */
 	uint32_t generation; /* of the ruleset, before the last reading */
 	uint32_t reads;
@@ -307,10 +308,20 @@ static void report_change(void *arg, const char *fact, const char *decision)
 			 decision);
 }
 
-/* An older release has left no senders. Until we know them, the check would drop every packet. */
+/* Takes over the table of an earlier agent. An older release has left no senders in it, so their
+ * check would drop every packet until we know the peers. */
 static void adopt_table(struct nft *nft, const struct nft_items *is)
 {
-	nft->settings.upgraded = !nft_items_find(is, NFT_ITEM_CHAIN, "from_members");
+	const struct nft_item *table = nft_items_find(is, NFT_ITEM_TABLE, NFT_TABLE);
+
+	if (table && table->object_type == TABLE_PERSISTS) {
+		struct netlink_batch batch = nft_begin(nft->nl, NFT_ANY_GENERATION);
+
+		attr_put_be32(nft_put_table(&batch, NFT_MSG_NEWTABLE, 0), NFTA_TABLE_FLAGS,
+			      TABLE_LOCKED);
+		nft->settings.table_flags = nft_commit(&batch, NULL) == 0 ? TABLE_LOCKED : 0;
+	}
+	nft->settings.upgraded = table && !nft_items_find(is, NFT_ITEM_CHAIN, "from_members");
 	nft_items_want(&nft->want, &nft->settings);
 }
 
@@ -334,7 +345,7 @@ static int read_items(struct nft *nft, struct err *err)
 		if (chain && nft->have.items[i].touched)
 			chain->touched = true;
 	}
-	if (is.n > 0 && reading.first)
+	if (reading.first)
 		adopt_table(nft, &is);
 	if (is.n > 0) {
 		nft_items_compare(&nft->have, &is, &nft->want, report_change, nft);
@@ -399,6 +410,27 @@ static void plan_table(struct nft *nft, bool recreate)
 	}
 }
 
+/* Locks the table with the first isolated pod, and no sooner, because a file with a copy of a
+ * locked table cannot be loaded. Returns true if the table must be recreated to get its new
+ * flags. */
+static bool plan_lock(struct nft *nft)
+{
+	struct nft_settings *settings = &nft->settings;
+	bool is = settings->table_flags != 0;
+	bool wanted = settings->config->lock_table && (is || settings->filtering);
+
+	if (wanted == is || nft->cannot_lock || nft_filter_holds(&nft->filter))
+		return false;
+	nft->cannot_lock = wanted && !nft_can_lock(nft->nl);
+	if (nft->cannot_lock)
+		return false;
+	settings->table_flags = wanted ? TABLE_LOCKED : 0;
+	follow_settings(nft);
+	plan_table(nft, true);
+	nft->read = true; /* the flowtable is new */
+	return true;
+}
+
 /* The order matters: a map's elements refer to chains, and those refer to sets and to chain
  * `exempt`. */
 static void put_policy_removals(struct nft *nft, struct netlink_batch *batch)
@@ -435,6 +467,7 @@ static int write_table(struct nft *nft, bool recreate, struct nft_report *report
 	int result;
 
 	plan_table(nft, recreate);
+	recreate |= plan_lock(nft);
 	if (!recreate)
 		put_policy_removals(nft, &batch);
 	else if (nft->have.n > 0)

@@ -111,6 +111,7 @@ struct nft_settings {
 	bool flowtable;                /* make NFT_FLOWTABLE, without devices */
 	bool filtering;                /* some pod has a chain; ruleset.c finds this out */
 	bool host_ports;               /* some pod has a hostPort; ruleset.c sets this */
+	uint32_t table_flags;          /* 0 or TABLE_LOCKED; ruleset.c sets this */
 	bool upgraded;         /* the table that we found checked no senders; ruleset.c sets this */
 	bool lacks[NFT_PARTS]; /* features.c sets this */
 };
@@ -227,6 +228,8 @@ void nft_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, struct
 /* Both return true if they have changed settings->lacks. */
 bool nft_parts_find_missing(struct netlink *nl, struct nft_settings *settings);
 bool nft_parts_find_new(struct netlink *nl, struct nft_settings *settings);
+
+bool nft_can_lock(struct netlink *nl);
 
 /* Writes one sentence about what does not work and what to do, or "". A missing flowtable is not
  * reported. */
@@ -399,7 +402,7 @@ struct nft_item {
 	enum nft_item_kind kind;
 	/* 0, except for a rule, which has its chain's kind and name and is sorted by this */
 	uint32_t place;
-	uint32_t object_type; /* NFT_OBJECT_COUNTER, for example */
+	uint32_t object_type; /* NFT_OBJECT_COUNTER, for example; of the table, its flags */
 	bool touched;         /* another program has written a rule in this chain */
 	char name[64];
 	char shape[NFT_COMMENT_MAX + 1]; /* its definition as text, or a rule's comment */

@@ -39,7 +39,6 @@ enum nft_capture_role {
 #define GATE "armed"
 
 enum {
-	TABLE_OWNED = 2, /* NFT_TABLE_F_OWNER */
 	GATE_MS = 20000, /* longer than any capture */
 	MARKS_PER_SECOND = 5,
 	FIRST = -500,         /* before table inet weft */
@@ -103,13 +102,14 @@ static void match_tunnel(struct nftnl_rule *rule, const struct want_capture *wan
 	uint16_t port = htons(flow->port);
 
 	nft_match_udp_port(rule, DPORT, want->tunnel_port);
-	match_bytes(rule, VXLAN_INNER_IP + (six ? IP6_SADDR : IP_SADDR), flow->from.b, flow->from.len);
+	match_bytes(rule, VXLAN_INNER_IP + (six ? IP6_SADDR : IP_SADDR), flow->from.b,
+		    flow->from.len);
 	match_bytes(rule, VXLAN_INNER_IP + (six ? IP6_DADDR : IP_DADDR), flow->to.b, flow->to.len);
 	if (flow->protocol)
 		match_bytes(rule, VXLAN_INNER_IP + (six ? 6 : 9), &flow->protocol, 1);
 	if (port)
-		match_bytes(rule, VXLAN_INNER_IP + (six ? 40u : 20u) + (want->answer ? 0u : DPORT), &port,
-			    sizeof(port));
+		match_bytes(rule, VXLAN_INNER_IP + (six ? 40u : 20u) + (want->answer ? 0u : DPORT),
+			    &port, sizeof(port));
 }
 
 static void match_wireguard(struct nftnl_rule *rule, const struct want_capture *want)

@@ -31,6 +31,7 @@ struct firewall {
 	bool rules_changed;  /* our rules must be checked */
 	bool tables_changed; /* the next tick must evaluate the chains again */
 	bool postponed;      /* the next tick sets chains_changed */
+	size_t legacy_size;
 	int writes_left;
 	int failure; /* the one that was logged last */
 	struct hint nft_error, legacy_error;
@@ -189,6 +190,7 @@ static void walk_nft(struct firewall *firewall)
 static void walk_legacy(struct firewall *firewall)
 {
 	firewall->legacy_error = (struct hint){ 0 };
+	firewall->legacy_size = 0;
 	for (size_t family = 0; family < FIREWALL_FAMILIES; family++) {
 		struct firewall_legacy table;
 
@@ -196,8 +198,14 @@ static void walk_legacy(struct firewall *firewall)
 			continue;
 		firewall_legacy_read(family, "filter", NF_INET_FORWARD, &table);
 		look_for_drop(&firewall->legacy_error, firewall, NULL, &table, family);
+		firewall->legacy_size += table.size;
 		free(table.entries);
 	}
+}
+
+size_t firewall_legacy_size(const struct firewall *firewall)
+{
+	return firewall->legacy_size;
 }
 
 const struct hint *firewall_error(const struct firewall *firewall)

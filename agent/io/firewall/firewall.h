@@ -55,6 +55,9 @@ void firewall_invalidate(struct firewall *firewall);
  * after each. Returns true if a pass is needed. */
 bool firewall_tick(struct firewall *firewall);
 
+/* The bytes in iptables-legacy's filter tables, at the last tick or pass. */
+size_t firewall_legacy_size(const struct firewall *firewall);
+
 /* Costs nothing if nothing has changed. A failure is logged, and retried after the next tick. */
 void firewall_pass(struct firewall *firewall, struct firewall_report *ret);
 

@@ -61,6 +61,7 @@ static int nft_quiet_commit(struct netlink_batch *batch, struct netlink *monitor
 /* ---- the state */
 
 enum {
+	RENEWALS_MAX = 3,    /* between two ticks; each sends all flows down the slow path once */
 	REPAIRS_LOGGED = 10, /* of one reading; the rest are counted in one line */
 	DATAGRAMS_MAX =
 		512, /* in one call, so that a flood of notifications cannot block the loop */
@@ -84,6 +85,9 @@ struct nft {
 	bool stale;          /* `have` may differ from the kernel */
 	bool missed;         /* notifications may have been lost during our commit */
 	bool cannot_lock;    /* the kernel is too old */
+	bool host_changed;   /* the host's firewall may now stop a flow in the flowtable */
+	uint8_t renewals;    /* for that reason, since the last tick */
+	size_t legacy_size;  /* see firewall_legacy_size() */
 	bool audit;          /* the caller asks for a reading */
 	uint32_t generation; /* of the ruleset, before the last reading */
 	uint32_t reads;
@@ -261,6 +265,18 @@ static void note_touched(struct nft *nft, const struct nlmsghdr *message)
 	nft_objects_note_touched(&nft->filter.objects, name);
 }
 
+/* Any table may drop a packet, and a removed rule may have accepted it. But kube-proxy writes all
+ * the time, and means to stop no running flow. */
+static bool may_stop_flows(const struct nlmsghdr *message)
+{
+	char table[64], name[64];
+
+	attr_text(nft_attr(message, NFTA_TABLE_NAME), table, sizeof(table));
+	nft_read_name(message, name, sizeof(name));
+	return strcmp(table, "kube-proxy") != 0 && strncmp(name, "KUBE-", 5) != 0 &&
+	       strncmp(table, NFT_TABLE, 4) != 0;
+}
+
 /* Returns true if a pass is needed. */
 static bool on_message(struct nft *nft, const struct nlmsghdr *message)
 {
@@ -268,6 +284,7 @@ static bool on_message(struct nft *nft, const struct nlmsghdr *message)
 	    NFNL_SUBSYS_ID(message->nlmsg_type) != NFNL_SUBSYS_NFTABLES ||
 	    message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWGEN))
 		return false;
+	nft->host_changed |= may_stop_flows(message);
 	if (!nft_is_ours(message))
 		return firewall_notify(nft->firewall, message);
 	if (message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWRULE))
@@ -282,6 +299,12 @@ static void invalidate_all(struct nft *nft)
 	firewall_invalidate(nft->firewall);
 }
 
+static bool is_renewal_due(const struct nft *nft)
+{
+	return nft->host_changed && nft->renewals < RENEWALS_MAX &&
+	       nft_has_flowtable(&nft->settings);
+}
+
 bool nft_listen(struct nft *nft)
 {
 	struct netlink_cursor cursor = { nft->monitor, DATAGRAMS_MAX };
@@ -291,7 +314,8 @@ bool nft_listen(struct nft *nft)
 		due |= on_message(nft, cursor.message);
 	if (cursor.error) /* notifications were lost */
 		invalidate_all(nft);
-	return due || cursor.error;
+	nft->host_changed |= cursor.error != 0;
+	return due || cursor.error || is_renewal_due(nft);
 }
 
 void nft_audit(struct nft *nft)
@@ -517,7 +541,11 @@ bool nft_tick(struct nft *nft)
 {
 	bool found = nft->settled && follow_parts(nft, nft_parts_find_new(nft->nl, &nft->settings));
 
-	return (nft->settled && firewall_tick(nft->firewall)) || found;
+	found |= nft->settled && firewall_tick(nft->firewall);
+	nft->host_changed |= nft->legacy_size != firewall_legacy_size(nft->firewall);
+	nft->legacy_size = firewall_legacy_size(nft->firewall);
+	nft->renewals = 0;
+	return found || is_renewal_due(nft);
 }
 
 /* Logs missing parts when they change, not at each pass. */
@@ -548,6 +576,7 @@ static int change_table(struct nft *nft, struct nft_report *report, struct err *
 		return 0;
 	if (nft->missed)
 		firewall_invalidate(nft->firewall);
+	nft->host_changed |= nft->missed;
 	nft->missed = false;
 	nft->stale = true;
 	do {
@@ -578,6 +607,11 @@ int nft_pass(struct nft *nft, struct nft_report *ret, struct err *err)
 			   generation != nft->generation))
 		invalidate_all(nft);
 	nft->audit = false;
+	if (is_renewal_due(nft)) {
+		nft->renew = true;
+		nft->host_changed = false;
+		nft->renewals++;
+	}
 	result = change_table(nft, ret, &refused);
 	if (result == 0 && nft->reads == reads)
 		result =

@@ -183,6 +183,9 @@ struct want_nexthop {
 	struct want_wg_peer wg[WG_DEVICES];
 };
 
+/* Peers may share an underlay address. It is DST_SEALED if all of them are sealed. */
+enum dst_use { DST_UNUSED, DST_PLAIN, DST_SEALED };
+
 /* Read access to the core's nexthops, because a copy for 10,000 peers would take half a megabyte.
  * They change only in a step that ends with ACTION_FORWARD. Each function returns false if there is
  * no such nexthop. */
@@ -195,10 +198,7 @@ struct want_nexthops {
 	bool (*by_mac)(const void *nexthops, const struct mac *mac, struct want_nexthop *ret);
 	bool (*run_of)(const void *nexthops, uint32_t ip, struct want_nexthop *ret);
 	/* Reads all peers. An index would cost more than it saves: peers seldom leave or move. */
-	bool (*has_dst)(const void *nexthops, const struct ip *dst);
-	/* Whether some peer has this address, and all such peers are sealed. This reads all peers
-	 * too. */
-	bool (*is_dst_sealed)(const void *nexthops, const struct ip *dst);
+	enum dst_use (*dst_use)(const void *nexthops, const struct ip *dst);
 };
 
 /* Each nexthop that changes is listed as it was and as it is. The first entry that mentions a

@@ -184,17 +184,7 @@ static bool find_run(const void *arg, uint32_t ip, struct want_nexthop *ret)
 	       describe_run(nexthops, (ip - nexthops->range.ip) / BLOCK_SIZE, ret);
 }
 
-static bool has_dst(const void *arg, const struct ip *dst)
-{
-	const struct nexthops *nexthops = arg;
-
-	for (size_t i = 0; i < nexthops->n; i++)
-		if (memcmp(&nexthops->peers[i].dst, dst, sizeof(*dst)) == 0)
-			return true;
-	return false;
-}
-
-static bool is_dst_sealed(const void *arg, const struct ip *dst)
+static enum dst_use find_dst_use(const void *arg, const struct ip *dst)
 {
 	const struct nexthops *nexthops = arg;
 	bool found = false;
@@ -203,16 +193,16 @@ static bool is_dst_sealed(const void *arg, const struct ip *dst)
 		if (memcmp(&nexthops->peers[i].dst, dst, sizeof(*dst)) != 0)
 			continue;
 		if (!transport_of_nexthop(nexthops, &nexthops->peers[i])->sealed)
-			return false;
+			return DST_PLAIN;
 		found = true;
 	}
-	return found;
+	return found ? DST_SEALED : DST_UNUSED;
 }
 
 void nexthops_export(struct nexthops *nexthops, struct forward *ret)
 {
-	ret->nexthops = (struct want_nexthops){ nexthops, find_next, find_by_hop,  find_by_mac,
-						find_run, has_dst,   is_dst_sealed };
+	ret->nexthops = (struct want_nexthops){ nexthops,    find_next, find_by_hop,
+						find_by_mac, find_run,  find_dst_use };
 	ret->n_changes = nexthops->n_changes;
 	ret->changes = nexthops->changes;
 	ret->too_many = nexthops->changed && nexthops->n_changes == 0;

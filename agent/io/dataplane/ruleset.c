@@ -5,34 +5,25 @@
 
 #include "base/vec.h"
 
-/* Removes a peer's old address from the members, unless another peer has it too. A peer without a
- * record might have it, which only an audit can find out. */
-static void note_left(struct kernel *kernel, const struct want_nexthop *was)
-{
-	const struct want_nexthops *nexthops = &kernel->want.nexthops;
-	struct want_nexthop now;
-
-	if ((nexthops->by_hop(nexthops->nexthops, was->hop, &now) && ip_eq(&now.dst, &was->dst)) ||
-	    nexthops->has_dst(nexthops->nexthops, &was->dst))
-		return;
-	if (bitmap_any(&kernel->retained))
-		kernel_schedule_audit(kernel);
-	else
-		nft_want_member(kernel->nft, NFT_MEMBERS, was->dst, false);
-}
-
-static void note_no_vxlan(struct kernel *kernel, const struct nexthop_change *change)
+/* A peer's old address stays a member if another peer has it too. A peer without a record might
+ * have it, which only an audit can find out. */
+static void note_address(struct kernel *kernel, const struct nexthop_change *change)
 {
 	const struct want_nexthops *nexthops = &kernel->want.nexthops;
 	const struct want_nexthop *nexthop = &change->nexthop;
+	enum dst_use use = DST_PLAIN;
 	struct want_nexthop now;
 
 	if (change->before && nexthops->by_hop(nexthops->nexthops, nexthop->hop, &now) &&
 	    ip_eq(&now.dst, &nexthop->dst))
 		return; /* a later change in the list handles this address */
-	nft_want_member(kernel->nft, NFT_NO_VXLAN, nexthop->dst,
-			(change->before || nexthop->sealed) &&
-				nexthops->is_dst_sealed(nexthops->nexthops, &nexthop->dst));
+	if (change->before || nexthop->sealed)
+		use = nexthops->dst_use(nexthops->nexthops, &nexthop->dst);
+	if (use == DST_UNUSED && bitmap_any(&kernel->retained))
+		kernel_schedule_audit(kernel);
+	else
+		nft_want_member(kernel->nft, NFT_MEMBERS, nexthop->dst, use != DST_UNUSED);
+	nft_want_member(kernel->nft, NFT_NO_VXLAN, nexthop->dst, use == DST_SEALED);
 }
 
 void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
@@ -45,14 +36,8 @@ void kernel_table_note_nexthops(struct kernel *kernel, size_t n,
 			kernel_schedule_audit(kernel);
 		if (nexthop->run.len)
 			nft_want_run(kernel->nft, nexthop, !changes[i].before);
-		if (nexthop->run.len || !nexthop->dst.len)
-			continue;
-		if (kernel->wg.in_use)
-			note_no_vxlan(kernel, &changes[i]);
-		if (changes[i].before)
-			note_left(kernel, nexthop);
-		else
-			nft_want_member(kernel->nft, NFT_MEMBERS, nexthop->dst, true);
+		else if (nexthop->dst.len)
+			note_address(kernel, &changes[i]);
 	}
 }
 

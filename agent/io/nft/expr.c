@@ -172,6 +172,16 @@ void nft_map(struct nftnl_rule *rule, const char *map, uint32_t to_reg)
 	nftnl_expr_set_u32(nft_look_up(rule, map, false), NFTNL_EXPR_LOOKUP_DREG, to_reg);
 }
 
+void nft_remember(struct nftnl_rule *rule, const char *set, uint64_t timeout_ms)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "dynset");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_DYNSET_SREG_KEY, NFT_REG_1);
+	nftnl_expr_set_str(expr, NFTNL_EXPR_DYNSET_SET_NAME, set);
+	nftnl_expr_set_u64(expr, NFTNL_EXPR_DYNSET_TIMEOUT, timeout_ms);
+}
+
 struct nftnl_expr *nft_nat(struct nftnl_rule *rule, uint32_t type, bool six)
 {
 	struct nftnl_expr *expr = nft_add_expr(rule, "nat");

@@ -141,6 +141,8 @@ void nft_compare_prefix(struct nftnl_rule *rule, uint32_t op, struct ip_prefix p
 struct nftnl_expr *nft_mask(struct nftnl_rule *rule, uint32_t reg, const void *bits, uint32_t len);
 struct nftnl_expr *nft_look_up(struct nftnl_rule *rule, const char *set, bool inverted);
 void nft_map(struct nftnl_rule *rule, const char *map, uint32_t to_reg);
+/* Puts the key in register 1 into a set, for a time. */
+void nft_remember(struct nftnl_rule *rule, const char *set, uint64_t timeout_ms);
 /* Translates to the address in register 1. */
 struct nftnl_expr *nft_nat(struct nftnl_rule *rule, uint32_t type, bool six);
 void nft_verdict(struct nftnl_rule *rule, int code, const char *chain);

@@ -109,6 +109,8 @@ const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_OPENED] = { "opened", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_ADOPTED, ALWAYS },
 	[NFT_PORTS] = { "ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
 			NFT_EXTRA_REMOVED, ALWAYS },
+	[NFT_PASSED] = { "passed", TYPE_PORT << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
+			 NFT_EXTRA_UNREAD, FLOWTABLE, UINT16_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_HOST_PORTS] = PORT_MAP("host_ports", TYPE_IPADDR, 4, HOST_PORTS),
 	[NFT_HOST_PORTS6] = PORT_MAP("host_ports6", TYPE_IP6ADDR, 16, HOST_PORTS | IPV6),
 	[NFT_PODS6] = { "pods6", TYPE_IFNAME << TYPE_BITS | TYPE_IP6ADDR, 32, ORDER_MIXED,
@@ -208,7 +210,8 @@ enum keyword {
 	UNPRIVILEGED, /* a program of this host has sent it, with a priority that anybody may set */
 	UDP_SPORT,    /* enum port */
 	UDP_DPORT,
-	TO_WEFT_PORT, /* this match is slow, so it comes last */
+	TO_WEFT_PORT,   /* this match is slow, so it comes last */
+	REVERSE_PASSED, /* the opposite direction has just met NOTE_PASSED */
 	TCP_SYN,
 	NEIGHBOUR_DISCOVERY,
 	ANY_DISCOVERY, /* also router discovery and redirects */
@@ -227,6 +230,7 @@ enum keyword {
 	OIF_VMAP,
 	NOTRACK,
 	SET_PRIVILEGED,
+	NOTE_PASSED,
 	OFFLOAD,
 	CLAMP_MSS,
 	MASQUERADE,
@@ -234,7 +238,7 @@ enum keyword {
 	DNAT_HOST_PORT,
 };
 
-enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7 };
+enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, PASSED_MS = 1000 };
 
 struct step {
 	uint8_t keyword, operand, op; /* op: IS, which is 0, or NOT */
@@ -391,9 +395,15 @@ static const struct row {
 	 * flow would lose every answer. The kernel itself leaves out what it cannot offload, such
 	 * as ICMP and connections with a helper. */
 	{ "forward", "fast path to other nodes", ALWAYS,
-	  { { OIF, OVERLAY }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH }, { OFFLOAD } } },
+	  { { OIF, OVERLAY }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH }, { REVERSE_PASSED },
+	    { OFFLOAD } } },
 	{ "forward", "fast path on this node", ALWAYS,
-	  { { OIF, VETH }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH }, { OFFLOAD } } },
+	  { { OIF, VETH }, { CT_STATE, IP_CT_ESTABLISHED }, { IIF, VETH }, { REVERSE_PASSED },
+	    { OFFLOAD } } },
+	/* A new rule of the host may drop only one direction. The other one must not bring the flow
+	 * back into the flowtable. */
+	{ "forward", "the host's firewall passes this direction", DUAL,
+	  { { OIF, VETH }, { SADDR, RANGE }, { NOTE_PASSED } } },
 
 	/* A packet on a direct route gets the source that it would get in the tunnel (protocol.md
 	 * 3.12). Masquerading would take the NIC's address. That one is outside the range, so the
@@ -731,6 +741,12 @@ static void load_protocol_and_port(struct nftnl_rule *rule, uint32_t reg)
 	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, 2, reg + 1);
 }
 
+static void load_ports(struct nftnl_rule *rule, uint32_t first, uint32_t second)
+{
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, first, 2, NFT_REG32_00);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, second, 2, NFT_REG32_01);
+}
+
 static void add_protocol_match(struct builder *b, const struct step *step)
 {
 	const struct nft_settings *settings = b->settings;
@@ -763,6 +779,10 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 	case TO_WEFT_PORT:
 		load_protocol_and_port(rule, NFT_REG32_00);
 		nft_look_up(rule, nft_sets[NFT_PORTS].name, false);
+		break;
+	case REVERSE_PASSED:
+		load_ports(rule, DPORT, SPORT);
+		nft_look_up(rule, nft_sets[NFT_PASSED].name, false);
 		break;
 	case TCP_SYN:
 		nft_match_syn(rule);
@@ -833,6 +853,10 @@ static void add_statement(struct builder *b, const struct step *step)
 		break;
 	case SET_PRIVILEGED:
 		nft_set_privileged(rule);
+		break;
+	case NOTE_PASSED:
+		load_ports(rule, SPORT, DPORT);
+		nft_remember(rule, nft_sets[NFT_PASSED].name, PASSED_MS);
 		break;
 	case OFFLOAD:
 		nftnl_expr_set_str(nft_add_expr(rule, "flow_offload"), NFTNL_EXPR_FLOW_TABLE_NAME,

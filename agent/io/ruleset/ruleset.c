@@ -397,7 +397,8 @@ static int read_table(struct nft *nft, struct err *err)
 	if (result >= 0)
 		result = nft_read_counters(nft->nl, false, &nft->counts, err);
 	for (enum nft_set set = 0; set < NFT_SETS && result >= 0; set++)
-		if (nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[set].name)) {
+		if (nft_sets[set].extra != NFT_EXTRA_UNREAD &&
+		    nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[set].name)) {
 			result = nft_elements_read(&nft->sets[set], nft->nl, report_change, nft,
 						   err);
 			recreate = recreate || result > 0;
@@ -475,6 +476,8 @@ static void put_elements(struct nft *nft, enum nft_set set, bool recreate,
 		nft_elements_note_empty(&nft->sets[set], keep);
 	if (!nft_items_find(&nft->want, NFT_ITEM_SET, nft_sets[set].name))
 		return;
+	if (set == NFT_PASSED && nft->renew) /* without a list, this removes all elements */
+		nft_put_ours(batch, NFT_MSG_DELSETELEM, 0, nft_sets[set].name);
 	if (nft_sets[set].data_len > 0) /* a key may come again, with other data */
 		nft_elements_put(&nft->sets[set], batch, NFT_MSG_DELSETELEM);
 	nft_elements_put(&nft->sets[set], batch, NFT_MSG_NEWSETELEM);

@@ -110,7 +110,7 @@ const struct nft_set_kind nft_sets[NFT_SETS] = {
 	[NFT_PORTS] = { "ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
 			NFT_EXTRA_REMOVED, ALWAYS },
 	[NFT_PASSED] = { "passed", TYPE_PORT << TYPE_BITS | TYPE_PORT, 8, ORDER_NETWORK,
-			 NFT_EXTRA_UNREAD, FLOWTABLE, UINT16_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
+			 NFT_EXTRA_REMOVED, FLOWTABLE, UINT16_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_HOST_PORTS] = PORT_MAP("host_ports", TYPE_IPADDR, 4, HOST_PORTS),
 	[NFT_HOST_PORTS6] = PORT_MAP("host_ports6", TYPE_IP6ADDR, 16, HOST_PORTS | IPV6),
 	[NFT_PODS6] = { "pods6", TYPE_IFNAME << TYPE_BITS | TYPE_IP6ADDR, 32, ORDER_MIXED,
@@ -154,7 +154,7 @@ const struct nft_chain_kind nft_chains[] = {
 	{ "translated", NULL, 0, 0, ALWAYS },
 	{ "from_members", NULL, 0, 0, SENDERS_KNOWN },
 	{ "from_sockets", NULL, 0, 0, ALWAYS },
-	{ "too_big", NULL, 0, 0, ALWAYS },
+	{ "pod_errors", NULL, 0, 0, ALWAYS },
 	{ "input6", NULL, 0, 0, ALWAYS },
 	{ "asking", NULL, 0, 0, POLICY },
 	{ "asking_pod", NULL, 0, 0, POLICY },
@@ -301,7 +301,7 @@ static const struct row {
 	  { { DADDR, LOOPBACK }, { IIF, LO, NOT }, { COUNT_DROP, DROP_LOOPBACK } } },
 
 	{ "arriving", "a pod lowers a path MTU", DUAL,
-	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .chain = "too_big" } } },
+	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .chain = "pod_errors" } } },
 	{ "arriving", "members send directly", DIRECT,
 	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
 	    { NIC_OWNS, .when = SENDERS_KNOWN }, { ACCEPT } } },
@@ -319,14 +319,14 @@ static const struct row {
 	    { NO_REVERSE_PATH }, { CT_STATUS, IPS_DST_NAT, NOT, .when = NODES_SEE_PODS },
 	    { COUNT_DROP, DROP_FORGED } } },
 
-	/* Linux believes this error from any sender, about any packet. A pod with a VPN or a
+	/* Linux believes "too big" from any sender, about any packet. A pod with a VPN or a
 	 * virtual machine inside has honest reasons to send one. */
-	{ "too_big", "about a client's own flow", DUAL,
+	{ "pod_errors", "about a client's own flow", DUAL,
 	  { { SENDER_OWNS_FLOW, IP_CT_DIR_ORIGINAL }, { ACCEPT } } },
-	{ "too_big", "about a server's own flow", DUAL,
+	{ "pod_errors", "about a server's own flow", DUAL,
 	  { { SENDER_OWNS_FLOW, IP_CT_DIR_REPLY }, { ACCEPT } } },
-	{ "too_big", "about the packets of others", ALWAYS,
-	  { { COUNT_DROP, DROP_SPOOFED } } },
+	{ "pod_errors", "about the packets of others", DUAL,
+	  { { TOO_BIG }, { COUNT_DROP, DROP_SPOOFED } } },
 
 	{ "output", "tunnel packets need no conntrack", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { SADDR, UNDERLAY_IP }, { NOTRACK }, { ACCEPT } } },
@@ -572,12 +572,8 @@ static const struct row {
 	  { { SENDER_OWNS, IP_DADDR }, { ACCEPT } } },
 	{ "exempt", "ICMP errors from elsewhere", DUAL,
 	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { IIF, VETH, NOT }, { ACCEPT } } },
-	{ "exempt", "a client's ICMP errors about its own flow", DUAL,
-	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { SENDER_OWNS_FLOW, IP_CT_DIR_ORIGINAL },
-	    { ACCEPT } } },
-	{ "exempt", "a server's ICMP errors about its own flow", DUAL,
-	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { SENDER_OWNS_FLOW, IP_CT_DIR_REPLY },
-	    { ACCEPT } } },
+	{ "exempt", "a pod's ICMP errors", DUAL,
+	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { JUMP, .chain = "pod_errors" } } },
 };
 /* clang-format on */
 

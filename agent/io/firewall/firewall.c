@@ -27,11 +27,11 @@ struct firewall {
 	struct firewall_chains chains;
 	/* the chains that got our rules, even if they are gone now */
 	struct firewall_chains opened;
-	bool chains_changed; /* the list of chains must be read again */
-	bool rules_changed;  /* our rules must be checked */
-	bool tables_changed; /* the next tick must evaluate the chains again */
-	bool postponed;      /* the next tick sets chains_changed */
-	size_t legacy_size;
+	bool chains_changed;               /* the list of chains must be read again */
+	bool rules_changed;                /* our rules must be checked */
+	bool tables_changed;               /* the next tick must evaluate the chains again */
+	bool postponed;                    /* the next tick sets chains_changed */
+	size_t legacy_size, reported_size; /* of iptables-legacy's filter tables */
 	int writes_left;
 	int failure; /* the one that was logged last */
 	struct hint nft_error, legacy_error;
@@ -203,17 +203,12 @@ static void walk_legacy(struct firewall *firewall)
 	}
 }
 
-size_t firewall_legacy_size(const struct firewall *firewall)
-{
-	return firewall->legacy_size;
-}
-
 const struct hint *firewall_error(const struct firewall *firewall)
 {
 	return firewall->nft_error.text[0] ? &firewall->nft_error : &firewall->legacy_error;
 }
 
-bool firewall_tick(struct firewall *firewall)
+bool firewall_tick(struct firewall *firewall, bool *legacy_changed)
 {
 	firewall->writes_left = WRITES_MAX;
 	firewall->chains_changed = firewall->chains_changed || firewall->postponed;
@@ -227,6 +222,8 @@ bool firewall_tick(struct firewall *firewall)
 	if (firewall->tables_changed)
 		walk_nft(firewall);
 	walk_legacy(firewall);
+	*legacy_changed |= firewall->legacy_size != firewall->reported_size;
+	firewall->reported_size = firewall->legacy_size;
 	return strcmp(firewall_error(firewall)->text, firewall->logged_error) != 0;
 }
 

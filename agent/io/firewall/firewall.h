@@ -52,11 +52,9 @@ bool firewall_notify(struct firewall *firewall, const struct nlmsghdr *message);
 /* Call it when notifications may have been lost. */
 void firewall_invalidate(struct firewall *firewall);
 /* Checks iptables-legacy, which sends no notifications, and tables that send too many to check
- * after each. Returns true if a pass is needed. */
-bool firewall_tick(struct firewall *firewall);
-
-/* The bytes in iptables-legacy's filter tables, at the last tick or pass. */
-size_t firewall_legacy_size(const struct firewall *firewall);
+ * after each. Returns true if a pass is needed. Sets *legacy_changed if the size of
+ * iptables-legacy's filter tables has changed. */
+bool firewall_tick(struct firewall *firewall, bool *legacy_changed);
 
 /* Costs nothing if nothing has changed. A failure is logged, and retried after the next tick. */
 void firewall_pass(struct firewall *firewall, struct firewall_report *ret);

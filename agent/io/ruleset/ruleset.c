@@ -87,7 +87,6 @@ struct nft {
 	bool cannot_lock;    /* the kernel is too old */
 	bool host_changed;   /* the host's firewall may now stop a flow in the flowtable */
 	uint8_t renewals;    /* for that reason, since the last tick */
-	size_t legacy_size;  /* see firewall_legacy_size() */
 	bool audit;          /* the caller asks for a reading */
 	uint32_t generation; /* of the ruleset, before the last reading */
 	uint32_t reads;
@@ -397,7 +396,7 @@ static int read_table(struct nft *nft, struct err *err)
 	if (result >= 0)
 		result = nft_read_counters(nft->nl, false, &nft->counts, err);
 	for (enum nft_set set = 0; set < NFT_SETS && result >= 0; set++)
-		if (nft_sets[set].extra != NFT_EXTRA_UNREAD &&
+		if (set != NFT_PASSED &&
 		    nft_items_find(&nft->have, NFT_ITEM_SET, nft_sets[set].name)) {
 			result = nft_elements_read(&nft->sets[set], nft->nl, report_change, nft,
 						   err);
@@ -544,9 +543,7 @@ bool nft_tick(struct nft *nft)
 {
 	bool found = nft->settled && follow_parts(nft, nft_parts_find_new(nft->nl, &nft->settings));
 
-	found |= nft->settled && firewall_tick(nft->firewall);
-	nft->host_changed |= nft->legacy_size != firewall_legacy_size(nft->firewall);
-	nft->legacy_size = firewall_legacy_size(nft->firewall);
+	found |= nft->settled && firewall_tick(nft->firewall, &nft->host_changed);
 	nft->renewals = 0;
 	return found || is_renewal_due(nft);
 }

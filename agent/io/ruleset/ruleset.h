@@ -60,7 +60,7 @@ enum nft_set {
 	NFT_PODS,   /* host veth . address that it may send from */
 	NFT_OPENED, /* devices whose forwarding we switched on */
 	NFT_PORTS,  /* protocol . port where agents and tunnels listen */
-	NFT_PASSED, /* source port . destination port of the last packets to pods */
+	NFT_PASSED, /* source port . destination port of recent packets to pods; rules fill it */
 	/* Maps from the node's address . protocol . port to a pod's address . port. */
 	NFT_HOST_PORTS,
 	NFT_HOST_PORTS6,
@@ -121,7 +121,6 @@ struct nft_settings {
 enum nft_extra {
 	NFT_EXTRA_REMOVED,
 	NFT_EXTRA_WAITS,   /* it stays until the peers are known */
-	NFT_EXTRA_UNREAD,  /* a rule has added it */
 	NFT_EXTRA_ADOPTED, /* it is wanted from then on: the set is our memory across restarts */
 };
 

@@ -22,7 +22,7 @@ GOALS = {("round_trips", "across nodes"): (0.52, 0.36),
          ("round_trips", "on one node"): (0.86, 0.63),
          ("packets", "across nodes"): (0.32, 0.225),
          ("packets", "on one node"): (0.76, 0.50)}
-ROUND_TRIP_MAX = 54000  # across nodes, with the flowtable
+ROUND_TRIP_MAX = 55200  # across nodes, with the flowtable
 EBPF_GOALS = {"round_trips": 0.71, "packets": 0.56}  # across nodes, if weft-fast is built
 WIREGUARD_GOAL = 0.22  # bare link to a round trip with --encrypt=all
 CONNECTIONS_GOAL = 0.98  # of the rate with --fast-path=off: adding a flow has its price

@@ -231,7 +231,7 @@ def check_headers(client, far):
             pair.echo(3)
             pair.client.send(b"genuine")
             must_equal(fields(), [62, 0x20 | ECT0], "TTL and TOS")
-            member.sendto(congested, (far.node.address, 6785))
+            talk.as_tunnel(member).sendto(congested, (far.node.address, 6785))
             must_equal(fields(), [63, CE], "TTL and TOS after congestion of the underlay")
     with Pair(client, far) as pair, one_processor(), \
             talk.new_socket(client.node, False, socket.SOCK_DGRAM) as member, \

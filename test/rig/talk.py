@@ -31,6 +31,12 @@ def load(nodes, objects):
         node.run("weftctl", "policy", "load", "--yes", "/tmp/policies.json")
 
 
+def must_parse_ruleset(node):
+    """nft can read what it lists. The copy needs another name, because the table may be locked."""
+    node.run("nft", "-c", "-f", "-", stdin=node.run("nft", "list", "ruleset").replace(
+        "table inet weft ", "table inet copy "))
+
+
 def config(ns="rig", http=80, **labels):
     return {**CONFIG, "args": {"cni": {
         "namespace": ns, "labels": [{"key": k, "value": v} for k, v in labels.items()],
@@ -67,6 +73,12 @@ def new_socket(place, six, kind, protocol=0):
         sock = socket.socket(socket.AF_INET6 if six else socket.AF_INET, kind, protocol)
     sock.setblocking(False)
     sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 4 << 20)
+    return sock
+
+
+def as_tunnel(sock):
+    """Root may send to a tunnel's port, with a priority that users cannot set."""
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, 16)
     return sock
 
 

@@ -73,7 +73,7 @@ def test():
         n1.agent.wait_ready()
         wait_offloaded(n1, len(staying))
         must_end(flows, n1, doors, staying, "a change just before kill -9")
-        n1.run("sh", "-c", "nft list ruleset | nft -c -f -")
+        talk.must_parse_ruleset(n1)
 
 
 if __name__ == "__main__":

@@ -233,7 +233,7 @@ def check_kept(kernel):
         must_equal((report["sent"], report["failed"]), (0, 0), f"the peer is at {address}")
     kernel.change(f"peer {peer.uid} -")
     report = kernel.change(f"leave {peer.uid}")
-    must_equal((report["sent"], report["repaired"]), (4, 0), "a spared peer leaves")
+    must_equal((report["sent"], report["repaired"]), (5, 0), "a spared peer leaves")
     kernel.change(f"peer {peer.uid} {peer.address} {peer.block // 64}")
     kernel.quiet_pass("after the peer was heard of")
     must_equal(held(), before, "after the peer was heard of")
@@ -249,11 +249,11 @@ def check_peers(kernel):
     kernel.settings["peers_known"] = 1
     kernel.want()
     # route, neighbour, forwarding entry and member
-    must_equal(kernel.good_pass()["sent"], 4, "messages that take a peer away")
+    must_equal(kernel.good_pass()["sent"], 5, "messages that take a peer away")
     must_equal(kernel.node.json("bridge", "-j", "fdb", "show", "dev", "weft-vx"), [], "entries")
     kernel.peers = peers
     kernel.want()
-    must_equal(kernel.good_pass()["sent"], 4, "messages that add a peer")
+    must_equal(kernel.good_pass()["sent"], 5, "messages that add a peer")
     kernel.want(f"peer {peers[0].uid[:-1]}1 192.168.56.77")
     kernel.good_pass()
     kernel.quiet_pass("with two peers of one MAC")
@@ -471,7 +471,7 @@ def check_size(r):
         must(0 < fixed < 60, f"{count} peers took {first['sent']} messages")
         quiet = kernel.quiet_pass(f"with {count} peers")
         report = kernel.change("leave 98:00:00:00:07:00")
-        must_equal((report["sent"], report["audited"]), (4, False), f"one of {count} leaves")
+        must_equal((report["sent"], report["audited"]), (5, False), f"one of {count} leaves")
         step(f"{count} peers: {times[count]:.0f} ms, {quiet['us'] / 1000:.0f} ms to find nothing")
         kernel.driver.end()
     step(f"5 times the peers took {times[5000] / times[1000]:.1f} times as long")

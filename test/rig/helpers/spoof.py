@@ -73,6 +73,8 @@ def send_arp(interface, source_mac, address, target, count):
 def send_vxlan(address, port, vni, inner_mac, source, target, inner_port, count,
                own_port=0):
     sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
+    if os.geteuid() == 0:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, 16)  # see talk.as_tunnel()
     sock.bind(("", int(own_port)))
     inner = frame(inner_mac, "02:00:00:00:00:99", ETH_P_IP,
                   udp_packet(source, target, int(inner_port), TOKEN))

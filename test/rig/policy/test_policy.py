@@ -86,7 +86,7 @@ def check_services(cluster, db, web):
                 for address in (SERVICE, SERVICE6)]
     must_judge([*through(db, "tcp/81", "udp/81"), *through(web, "tcp/80"), *at_node(web, "udp/54")],
                [*through(web, "tcp/81"), *at_node(web, "udp/55")], "through a Service")
-    db.node.run("sh", "-c", "nft list ruleset | nft -c -f -")
+    talk.must_parse_ruleset(db.node)
     step("a Service is judged by its pod, a pod reaches itself, untracked packets are judged")
 
 

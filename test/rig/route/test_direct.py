@@ -43,7 +43,7 @@ def on_card(node):
     sets = [item["set"] for item in node.weft_table() if "set" in item]
     return (node.run("ip", "route", "show", "dev", "eth0", "proto", "87"),
             sorted(node.run("ip", "neigh", "show", "dev", "eth0", "nud", "permanent").splitlines()),
-            [sorted(s.get("elem", [])) for s in sets if s["name"] == "cards"])
+            [sorted(map(str, s.get("elem", []))) for s in sets if s["name"] == "nics"])
 
 
 def switch_on(cluster, pods):
@@ -115,6 +115,8 @@ def attack(cluster, a, b, plain):
                "from the LAN to a pod and to a remote pod, from a node without direct routes, and "
                "from a container with a member's MAC")
     must(node.drop_counters()["pod_from_outside"] >= before + 4 * COUNT, "they were not counted")
+    must_equal([forged(b.node, "eth0", node.macs[0], b.node.macs[0], source, a)
+                for source in (b, plain)], [COUNT, 0], "from a member, as its own pod and another")
     listener = Listener(a, "eth0")
     tunnel = node.json("ip", "-j", "link", "show", "weft-vx")[0]["address"]
     spoof(b, "vxlan", node.overlay_address(), 6785, 6785, tunnel, plain.address, a.address, PORT,
@@ -166,7 +168,7 @@ def outlive_unheard(cluster, a, b):
 def repair(a, b):
     node, before = a.node, on_card(a.node)
     for damage in ("ip route flush dev eth0 proto 87", "ip neigh flush dev eth0 nud permanent",
-                   "nft flush set inet weft cards", "ip link set eth0 down; ip link set eth0 up"):
+                   "nft flush set inet weft nics", "ip link set eth0 down; ip link set eth0 up"):
         node.run("sh", "-c", damage, check=False)
         wait_until(lambda: on_card(node) == before or NotYet(str(on_card(node))), 30, damage)
     logged = len(node.agent.log_text())

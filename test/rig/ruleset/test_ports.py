@@ -26,6 +26,7 @@ ENGINE = "172.17.0.1"                        # of the engine's bridge on n1
 NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--inh-caps=-all")
 # NodePorts; of the first three what is open is 100 above
 OWN, OTHER, LOCAL, POD, ECHO = 30001, 30002, 30003, 30004, 30005
+FOREIGN = "203.0.113.5"  # any member may send from here through the tunnel
 PUBLISHED = 8080  # of a container
 
 # Connections that must get through when a rule is missing. The words are the rule's comment.
@@ -188,7 +189,7 @@ class Scene:
             mark = 8000 + len(marks)
             marks[mark] = f"VXLAN {who} {where}"
             lines.append(f"vxlan {address} {port or TUNNEL_PORT} {VNI} {self.macs[node.name]} "
-                         f"{self.neighbour.address} {self.targets[node.name].address} {mark} 2")
+                         f"{FOREIGN} {self.targets[node.name].address} {mark} 2")
         place.run(*NOBODY, *probe.python("spoof"), "each", stdin="\n".join(lines))
 
     def echo(self, marks):
@@ -199,9 +200,8 @@ class Scene:
                         7900, 2, TUNNEL_PORT)
 
     def forge(self, marks):
-        """Plain packets in the name of n2's pod."""
-        n1, n2, _ = self.cluster.nodes
-        source = n2.pods["n2-a"].address
+        """Plain packets in the name of a pod. It is n1's, because n3 takes no other from n1."""
+        n1, source = self.pod.node, self.pod.address
         bridge = n1.json("ip", "-j", "link", "show", "docker0")[0]["address"]
         near, far = self.targets["n1"].address, self.targets["n3"].address
         for what, place, mac, target, mark in (

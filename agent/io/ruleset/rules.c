@@ -502,8 +502,8 @@ static const struct row {
 	/* Without SNAT the packet keeps its source, which may be a member that masquerades a
 	 * pod. */
 	{ "translated", "a Service does not lead to a tunnel", ALWAYS,
-	  { { UDP_DPORT, VXLAN }, { CT_STATUS, IPS_DST_NAT }, { IIF, UNDERLAY }, { OIF, UNDERLAY },
-	    { COUNT_DROP, DROP_NOT_NODE } } },
+	  { { UDP_DPORT, VXLAN }, { CT_STATUS, IPS_DST_NAT }, { CT_STATUS, IPS_SRC_NAT, NOT },
+	    { IIF, UNDERLAY }, { OIF, UNDERLAY }, { COUNT_DROP, DROP_NOT_NODE } } },
 	/* After NAT, an error about a pod's own flow is about a path between two nodes. */
 	{ "translated", "pods do not lower the MTU between nodes", DUAL,
 	  { { TOO_BIG }, { IIF, VETH }, { DADDR_IN, NFT_MEMBERS },

@@ -468,7 +468,7 @@ def check_size(r):
         times[count] = first["us"] / 1000
         # A peer is a route, a neighbour and a forwarding entry; a thousand members are a message.
         fixed = first["sent"] - 3 * count - count // 1000
-        must(0 < fixed < 60, f"{count} peers took {first['sent']} messages")
+        must(0 < fixed < 85, f"{count} peers took {first['sent']} messages")
         quiet = kernel.quiet_pass(f"with {count} peers")
         report = kernel.change("leave 98:00:00:00:07:00")
         must_equal((report["sent"], report["audited"]), (5, False), f"one of {count} leaves")

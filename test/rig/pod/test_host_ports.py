@@ -233,7 +233,7 @@ def test():
         for part in (scene.from_everywhere, scene.only_where_asked, scene.loopback_stays_closed,
                      scene.udp_is_answered, scene.addresses_come_and_go, scene.refusals,
                      scene.repairs, scene.behind_a_firewall, scene.udp_follows_the_port,
-                     scene.restarts, scene.under_a_policy, scene.check_looks_at_the_maps,
+                     scene.restarts, scene.check_looks_at_the_maps, scene.under_a_policy,
                      scene.as_many_as_allowed, scene.nothing_stays):
             part()
             step(part.__name__.replace("_", " "))

@@ -67,7 +67,8 @@ def check_untracked(node):
 def check_fragments(sender, node):
     """Linux does not fragment a tunnel's IPv6 packets, so this is a plain datagram to its port."""
     with talk.new_socket(sender, True, socket.SOCK_DGRAM) as sock:
-        talk.as_tunnel(sock).sendto(bytes(3000), (node.address, PORT))
+        ipv4_inside = bytes(20) + b"\x08\x00" + bytes(3000)
+        talk.as_tunnel(sock).sendto(ipv4_inside, (node.address, PORT))
         ports = f"sport={sock.getsockname()[1]} dport={PORT}"
     wait_until(lambda: ports in node.run("cat", "/proc/net/nf_conntrack") or NotYet("not tracked"),
                10, "fragments to be joined")

@@ -137,6 +137,7 @@ def check_user(s):
     for six in (False, True):
         must_equal(s.heard(six, s.send_as_user), set(), "a user's packets")
     wait_until(lambda: s.n3.agent.count("kernel", "not_node_packets") == 12, 30, "their count")
+    s.n1.ip(f"addr del {s.second}/{128 if ':' in s.second else 32} dev eth0")
 
 
 def check_root(s):

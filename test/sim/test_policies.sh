@@ -14,3 +14,5 @@ done
 if [ -n "${WEFT_BUILD_SANITIZED:-}" ]; then
 	"$WEFT_BUILD_SANITIZED/test/sim/sim" --story random-policies
 fi
+# A pod that had lost its name with /run got the labels of an earlier pod at its address.
+"$WEFT_BUILD/test/sim/sim" --story random-policies --seed 836497013676

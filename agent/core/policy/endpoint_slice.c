@@ -139,8 +139,8 @@ void slice_resolve(struct policies *policies, struct slice *slice)
 	}
 }
 
-/* While a pod's identity is unknown, its old one stays in use. It must be the same pod, unless
- * the owner has lost its NAMESPACE/NAME with /run. The old identities have a size limit of
+/* While a pod's identity is unknown, its old one stays in use. It must have the same name,
+ * because we may have missed the end of an earlier pod. The old identities have a size limit of
  * their own, so that a liar cannot pile them up slice by slice. */
 static void find_stand_ins(struct policies *policies, struct slice *slice, const struct slice *old)
 {
@@ -152,8 +152,7 @@ static void find_stand_ins(struct policies *policies, struct slice *slice, const
 
 		if (!before || !before->identity || MUTANT(slice_no_stand_in))
 			continue;
-		if ((slice->lacking & offset_bit(offset) || strchr(pod->entry.name, '/')) &&
-		    !GUARD(stand_in_same_pod, strcmp(before->entry.name, pod->entry.name) == 0))
+		if (!GUARD(stand_in_same_pod, strcmp(before->entry.name, pod->entry.name) == 0))
 			continue;
 		if (slice_size_add(&scale, before->identity))
 			pod->identity = identity_hold_id(policies, &before->identity->id);

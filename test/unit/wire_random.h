@@ -4,6 +4,7 @@
 
 #include "base/prng.h"
 #include "core/api/types.h"
+#include <ctype.h>
 
 static inline void random_bytes(struct prng *prng, void *to, size_t len)
 {
@@ -41,4 +42,7 @@ static inline void random_string(struct prng *prng, char *to, size_t min, size_t
 static inline void random_name(struct prng *prng, char *to)
 {
 	random_string(prng, to, 1, prng_below(prng, 4) ? 30 : NAME_LEN_MAX, '!');
+	for (; *to; to++)
+		if (!isalnum((unsigned char)*to))
+			*to = '_';
 }

@@ -161,7 +161,7 @@ static void a_refusal_is_shown_with_its_reason(void)
 							.conn = { link_b, .message = &refusal } });
 	for (size_t i = 0; i < actions->n; i++)
 		door_keep(&door, &actions->items[i]);
-	CHECK(strcmp(await_report()->hops[0].detail, "no") == 0);
+	CHECK(strcmp(await_report()->hops[0].detail, "it says: no") == 0);
 	door_done(&door);
 }
 

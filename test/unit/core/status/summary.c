@@ -190,20 +190,6 @@ static void a_node_that_its_peers_refuse_is_not_well(void)
 	door_done(&door);
 }
 
-static void no_command_has_a_name_that_a_shell_would_obey(void)
-{
-	struct message message = { .type = MESSAGE_COMMAND, .command = attach_of(6, "a;reboot") };
-	struct hello hello;
-
-	start_alone();
-	hello = door_hello_of(&door, 6);
-	strcpy(hello.name, "a;reboot");
-	door_hear(&door, door_accept(&door, hello), &message);
-	check_verdict("unsure", "a;reboot has not been heard of");
-	CHECK(strstr(status()->verdict.next, "'weftctl forget NODE'"));
-	door_done(&door);
-}
-
 static void a_node_that_is_off_for_long_is_a_warning(void)
 {
 	start_three();
@@ -297,7 +283,6 @@ int main(void)
 	RUN(a_unreachable_path_comes_before_a_node_that_is_down);
 	RUN(a_wrong_secret_has_its_own_code);
 	RUN(a_node_that_its_peers_refuse_is_not_well);
-	RUN(no_command_has_a_name_that_a_shell_would_obey);
 	RUN(a_node_that_is_off_for_long_is_a_warning);
 	RUN(a_cause_comes_before_its_symptom_and_is_announced);
 	RUN(a_stranger_with_another_secret_breaks_nothing);

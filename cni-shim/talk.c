@@ -15,6 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "weft/fds.h"
 #include "weft/limits.h"
 #include "weft/paths.h"
 
@@ -173,29 +174,6 @@ static struct frame pack_frame(const Weft__Local__Request *request)
 	return frame;
 }
 
-static ssize_t send_some(int fd, const uint8_t *data, size_t size, const int *fds, size_t n_fds)
-{
-	union {
-		struct cmsghdr header;
-		char room[CMSG_SPACE(TALK_FDS_MAX * sizeof(int))];
-	} control = { 0 };
-	struct iovec iov = { .iov_base = (void *)(uintptr_t)data, .iov_len = size };
-	struct msghdr message = { .msg_iov = &iov, .msg_iovlen = 1 };
-
-	if (n_fds > 0) {
-		struct cmsghdr *rights = &control.header;
-
-		message.msg_control = &control;
-		/* size_t in glibc, socklen_t in musl */
-		message.msg_controllen = (socklen_t)CMSG_SPACE(n_fds * sizeof(int));
-		rights->cmsg_level = SOL_SOCKET;
-		rights->cmsg_type = SCM_RIGHTS;
-		rights->cmsg_len = (socklen_t)CMSG_LEN(n_fds * sizeof(int));
-		memcpy(CMSG_DATA(rights), fds, n_fds * sizeof(int));
-	}
-	return sendmsg(fd, &message, MSG_NOSIGNAL);
-}
-
 /* Returns TALK_SILENT after a timeout, and otherwise TALK_ANSWERED, even after a write error. An
  * agent that rejects a frame answers and closes early, so the caller must still try to read. */
 static enum talk_end send_frame(int fd, const struct frame *frame, const int *fds, size_t n_fds,
@@ -204,8 +182,8 @@ static enum talk_end send_frame(int fd, const struct frame *frame, const int *fd
 	size_t sent = 0;
 
 	while (sent < frame->size) {
-		ssize_t n = send_some(fd, frame->data + sent, frame->size - sent, fds,
-				      sent == 0 ? n_fds : 0);
+		ssize_t n = fds_send(fd, frame->data + sent, frame->size - sent, fds,
+				     sent == 0 ? n_fds : 0);
 
 		if (n > 0)
 			sent += (size_t)n;

@@ -17,6 +17,7 @@
 #include "base/flags.h"
 #include "fast/load.h"
 #include "log/log.h"
+#include "weft/fds.h"
 #include "weft/paths.h"
 #include "weft/version.h"
 
@@ -97,20 +98,7 @@ static int wait_for_agent(const struct options *options, struct log *log)
 /* Closes the descriptors. A failure shows as the end of the connection. */
 static void send_offer(int agent, struct shortcut_offer offer, const int fds[static SHORTCUT_FDS])
 {
-	_Alignas(struct cmsghdr) char control[CMSG_SPACE(SHORTCUT_FDS * sizeof(int))] = { 0 };
-	struct msghdr message = { .msg_iov = &(struct iovec){ &offer, sizeof(offer) },
-				  .msg_iovlen = 1 };
-	struct cmsghdr *rights = (struct cmsghdr *)control;
-
-	if (offer.error == 0) {
-		*rights = (struct cmsghdr){ .cmsg_len = CMSG_LEN(SHORTCUT_FDS * sizeof(int)),
-					    .cmsg_level = SOL_SOCKET,
-					    .cmsg_type = SCM_RIGHTS };
-		memcpy(CMSG_DATA(rights), fds, SHORTCUT_FDS * sizeof(int));
-		message.msg_control = control;
-		message.msg_controllen = sizeof(control);
-	}
-	if (sendmsg(agent, &message, MSG_NOSIGNAL) < 0)
+	if (fds_send(agent, &offer, sizeof(offer), fds, offer.error ? 0 : SHORTCUT_FDS) < 0)
 		shutdown(agent, SHUT_RDWR);
 	for (int i = 0; offer.error == 0 && i < SHORTCUT_FDS; i++)
 		close(fds[i]);

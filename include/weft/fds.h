@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sends descriptors to weftd: from the CNI program, weft-fast and weft-helper. */
+#pragma once
+
+#include <stdint.h>
+#include <string.h>
+#include <sys/socket.h>
+
+enum { FDS_MAX = 8 };
+
+/* Like send(), with `n` descriptors, from 0 to FDS_MAX. */
+static inline ssize_t fds_send(int to, const void *data, size_t len, const int *fds, size_t n)
+{
+	_Alignas(struct cmsghdr) char control[CMSG_SPACE(FDS_MAX * sizeof(int))] = { 0 };
+	struct cmsghdr *rights = (struct cmsghdr *)control;
+	struct msghdr message = { .msg_iov = &(struct iovec){ (void *)(uintptr_t)data, len },
+				  .msg_iovlen = 1 };
+
+	if (n > 0) {
+		rights->cmsg_len = (socklen_t)CMSG_LEN(n * sizeof(int));
+		rights->cmsg_level = SOL_SOCKET;
+		rights->cmsg_type = SCM_RIGHTS;
+		memcpy(CMSG_DATA(rights), fds, n * sizeof(int));
+		message.msg_control = control;
+		message.msg_controllen = (socklen_t)CMSG_SPACE(n * sizeof(int));
+	}
+	return sendmsg(to, &message, MSG_NOSIGNAL);
+}
